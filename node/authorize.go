@@ -68,10 +68,11 @@ func (n *Node) Authorize(c Caller, need Permission) (*kernel.Access, error) {
 	return a, err
 }
 
-// currentAccess returns the users and roles in effect, or nil and possibly a more specific error than ErrNotCaughtUp.
+// currentAccess returns the users and roles in effect, or nil if they are unknown. The error, if any, explains why they
+// are unknown.
 func (n *Node) currentAccess(c Caller, need Permission) (*kernel.Access, error) {
 	switch m, b := n.Member(), n.Bootstrap(); {
-	case b == nil || b.InProgress(): // a new cluster does not have its users yet
+	case b == nil || b.InProgress(): // still starting, or a new cluster does not have its users yet
 		return nil, nil
 	case m != nil && c.Proxied: // the proxy may have newer permissions than this member, so use a linearizable read
 		view, err := m.replica.Linearizable(context.Background())
@@ -89,7 +90,8 @@ func (n *Node) currentAccess(c Caller, need Permission) (*kernel.Access, error) 
 	return n.agent.IdleAccess(), nil
 }
 
-// Check is like Authorize, but uses the given users and roles. If a is nil, only the owner of the data directory is allowed.
+// Check is like Authorize, but uses the given users and roles. If a is nil, only the [Embedder] and the owner of the
+// data directory are allowed.
 func (n *Node) Check(a *kernel.Access, c Caller, need Permission) error {
 	switch {
 	case need < AnyUser:

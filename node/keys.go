@@ -174,9 +174,9 @@ func (m *Member) authorizeWrite(a *kernel.Access, c Caller, command *kernel.KeyC
 	switch command.Op {
 	case kernel.OpCreateInOrder:
 		allowed = may.Below && (may.Self || asDir)
-	case kernel.OpSet, kernel.OpCreate: // an expiring directory also deletes keys that are added later
+	case kernel.OpSet, kernel.OpCreate: // a directory with a TTL needs permission for all descendants, which expire with it
 		allowed = allowed && (may.Below || !command.Dir || !command.HasTTL)
-	case kernel.OpUpdate: // defer the check to the kernel: the key may become a directory in the meantime
+	case kernel.OpUpdate: // let the kernel check, because the key may become a directory before the command is applied
 		command.Recursive = may.Below
 	}
 	mayRead = a.MayRead(roles, command.Path).Self
@@ -204,8 +204,9 @@ func (q *WatchQuery) watchedPath(dirOnly bool) string {
 	return strings.Clone(q.Path)
 }
 
-// Watch starts a watch, which the caller must close. It ends when the caller loses its permission, or when authentication is
-// enabled. dirOnly reports that the caller may see only the contents of a directory at the path, and not a key there.
+// Watch starts a watch, which the caller must close. The watch ends when the caller loses its permission, or when
+// authentication changes from disabled to enabled. dirOnly reports that the caller may see only the contents of a
+// directory at the path, not a key at that path.
 //
 // If the events from q.Since are no longer retained, the error is a *kernel.Error with code 401.
 func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, dirOnly bool, err error) {

@@ -18,8 +18,8 @@ import (
 
 // Member is a node's replica of the store. Its methods are safe for concurrent use.
 //
-// Operations that need the leader wait for at most [Node.RequestTimeout], and may then return a [Temporary] error. If the
-// state machine rejects an operation, the error is a *kernel.Error.
+// Operations that need the leader wait for at most [Node.RequestTimeout], and then return a [Temporary] error or
+// ErrUnknown. If the state machine rejects an operation, the error is a *kernel.Error.
 type Member struct {
 	node      *Node
 	member    *cluster.Member
@@ -128,7 +128,8 @@ func (m *Member) RaftStats() map[string]string { return m.replica.RaftStats() }
 // StateHash hashes the stored data, and returns the log index of that state. Its cost grows with the size of the store.
 func (m *Member) StateHash() (string, kernel.LogIndex) { return m.replica.StateHash() }
 
-// HistoryHash returns the history hash at the last command entry up to a log index. Only recent hashes are retained.
+// HistoryHash returns the history hash at a recent command entry, or the latest hash if index is 0. It returns false if
+// no hash is retained for index.
 func (m *Member) HistoryHash(index kernel.LogIndex) (health.HistoryHash, bool) {
 	return m.replica.HistoryHashAt(index)
 }
@@ -139,7 +140,7 @@ func (m *Member) SetSnapshotEntries(entries uint64) { m.replica.SetSnapshotEntri
 // SetDeadServerAfter changes how long a member may be unreachable before this member, as the leader, removes it.
 func (m *Member) SetDeadServerAfter(limit time.Duration) { m.member.SetDeadServerAfter(limit) }
 
-// CatchUp supports a member that proxies requests to other members until it has caught up after its start.
+// CatchUp is used to proxy requests to other members while this member catches up after startup.
 type CatchUp interface {
 	// NeedsProxy reports whether the member has not caught up yet.
 	NeedsProxy() bool

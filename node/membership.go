@@ -17,8 +17,8 @@ var (
 	ErrLagging    = errors.New("the member has not caught up with the leader yet; it is promoted automatically once it catches up")
 )
 
-// Members returns the applied member table, sorted by ID, and the cluster's API version. Both are empty until a new cluster
-// has been set up. The result must not be modified.
+// Members returns the member table, sorted by ID, and the cluster's API version. Until this member has caught up, both
+// are read from its snapshot and log. The result must not be modified.
 func (m *Member) Members() (members []kernel.Member, version string) { return m.replica.Members() }
 
 // Servers returns all members in the latest Raft configuration, and the voters among them.
@@ -54,8 +54,8 @@ func (m *Member) RemoveMember(ctx context.Context, c Caller, id uint64) error {
 	return m.changeMember(ctx, c, id, &kernel.RemoveMember{ID: id})
 }
 
-// RemoveServer removes a server in the Raft configuration. Unlike RemoveMember, it also works on a member that is not
-// ready, and its errors are worded for operators.
+// RemoveServer removes the member with the given ID. Unlike RemoveMember, it also works while this member is not ready,
+// and its errors are worded for operators.
 func (m *Member) RemoveServer(ctx context.Context, c Caller, id uint64) error {
 	return m.node.agent.RemoveMember(m.node.as(ctx, c), id)
 }

@@ -83,7 +83,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	cfg := n.cfg.Config
 	cfg.Log, cfg.Replica.Warnings = n.cfg.Log.Module("cluster"), n.Warnings
 	cfg.Fatal = func(err error) {
-		if n.cfg.Fatal == nil || errors.Is(err, replica.ErrRemoved) { // a removed member can finish its requests
+		if n.cfg.Fatal == nil || errors.Is(err, replica.ErrRemoved) { // a removal is not fatal: shut down gracefully
 			n.finish(err)
 		} else {
 			n.cfg.Fatal(err)
@@ -106,7 +106,8 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	return nil
 }
 
-// supervise waits for an idle server to become a member, and then for the node to leave its cluster.
+// supervise runs Agent.Wait, which starts the member once an idle server is admitted. It then closes Done when the node
+// leaves its cluster.
 func (n *Node) supervise() {
 	if n.Member() == nil {
 		switch m, err := n.agent.Wait(n.ctx); {
@@ -149,8 +150,8 @@ func (n *Node) Close() error {
 	return n.agent.Close()
 }
 
-// Done returns a channel that is closed when the node has left its cluster, was removed, or has failed. The caller
-// should then call Close.
+// Done returns a channel that is closed when the node has left its cluster, was removed, has failed, or is closed. The
+// caller should then call Close.
 func (n *Node) Done() <-chan struct{} { return n.done.Done() }
 
 // Err returns the error that closed Done. It returns nil if the node left its cluster or is still running.

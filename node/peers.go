@@ -42,7 +42,7 @@ type Upstream interface {
 	ServerRuns(url string) bool
 	// FoundCluster returns the identity of the upstream cluster.
 	FoundCluster() transport.ClusterIdentity
-	// ClusterRequiresAuth reports whether authentication was enabled when a member last responded.
+	// ClusterRequiresAuth reports whether authentication may be enabled, according to the last response from a member.
 	ClusterRequiresAuth() bool
 }
 

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	// MaxSnapshots limits the open results of [Member.Snapshot]. Each keeps a whole state of the store in memory.
+	// MaxSnapshots limits how many results of [Member.Snapshot] may be open concurrently. Each retains a version of the
+	// store in memory.
 	MaxSnapshots = 2
 	// minFreeBytes is the disk space that an upload must leave free, because a member stops if its log cannot grow.
 	minFreeBytes = 512 << 20
@@ -48,7 +49,7 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 		return nil, ErrTooManySnapshots
 	}
 	state, err := m.replica.Backup(since)
-	if err == nil { // without a leader the state includes unapplied entries, so it may have newer permissions
+	if err == nil { // check against the snapshot, which may include unapplied permission changes
 		err = m.node.Check(state.Access(), c, Root)
 	}
 	if err != nil {

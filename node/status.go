@@ -52,8 +52,8 @@ func (n *Node) Warnings() (list []string) {
 	return list
 }
 
-// CheckReady returns nil if this node is a voter that can serve a linearizable read, or a client agent of a cluster that
-// serves requests. It may be called in any state, and blocks for at most ProbeTimeout.
+// CheckReady returns nil if this node is a voter that can serve a linearizable read, or a client agent of a cluster
+// that serves requests. It may be called in any state. The read is limited to ProbeTimeout.
 func (n *Node) CheckReady() error {
 	health, m := n.Health(), n.Member()
 	switch {

@@ -50,8 +50,8 @@ type Meta struct {
 	ClusterID string
 	// Time is when the state was copied, in UTC, according to the member that wrote the archive.
 	Time time.Time `json:"Taken"`
-	// Committed is the last log index that was known to be committed, if the state includes later
-	// entries: see replica.Backup. Otherwise it is 0.
+	// Committed is the last log index known to be committed. It is 0 unless the state also includes later entries; see
+	// replica.Backup.
 	Committed kernel.LogIndex `json:",omitempty"`
 }
 

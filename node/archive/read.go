@@ -95,7 +95,7 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 	if _, err := t.Next(); !errors.Is(err, io.EOF) {
 		return meta, damaged("extra file after "+sumsFile, err)
 	}
-	// The end of the gzip stream contains its checksum.
+	// Read the gzip stream to its end, which verifies the gzip checksum.
 	if err := atPaddedEnd(z); err != nil {
 		return meta, damaged("after the last file", err)
 	}

@@ -19,10 +19,10 @@ import (
 var ErrStopped = errors.New("operation canceled")
 
 const (
-	// bufferBytes is the size of the write buffer.
+	// bufferBytes is the size of the read and write buffers.
 	bufferBytes = 64 << 10
-	// maxRatio is the maximum ratio of compressed to uncompressed size at which compression is used. Above it,
-	// compressing would use the member's CPU and take longer than writing the saved bytes at 100 MB/s.
+	// maxRatio is the largest ratio of compressed to uncompressed size for which an archive is compressed. Above it,
+	// compression takes longer than writing the extra bytes at 100 MB/s.
 	maxRatio = 0.5
 )
 
@@ -79,7 +79,6 @@ func measure(state *kernel.Snapshot, meta *Meta) (level int, err error) {
 	return gzip.NoCompression, nil
 }
 
-// counter counts the bytes written to it.
 type counter int64
 
 // Write implements io.Writer.
@@ -97,7 +96,6 @@ func stopped(stop <-chan struct{}) bool {
 	}
 }
 
-// tarWriter writes the files of an archive.
 type tarWriter struct {
 	*tar.Writer
 	modTime time.Time

@@ -90,7 +90,7 @@ type UserUpdate struct {
 	Roles, Grant, Revoke []string
 }
 
-// Apply is a [Change].
+// Apply returns a copy of a with the user created or updated. It can be used as a [Change].
 func (in *UserUpdate) Apply(a *kernel.Access) (_ *kernel.Access, err error) {
 	var u kernel.User
 	if len(in.Grant)+len(in.Revoke) == 0 && (a.User(in.Name) == nil || len(in.Roles) > 0) {
@@ -99,7 +99,7 @@ func (in *UserUpdate) Apply(a *kernel.Access) (_ *kernel.Access, err error) {
 		u, err = in.update(a)
 	}
 	for _, role := range slices.Concat(in.Roles, in.Grant) {
-		if err == nil { // otherwise the grant would silently take effect when the role is created
+		if err == nil { // reject unknown roles, or the grant would silently take effect once the role is created
 			_, err = FindRole(a, role)
 		}
 	}

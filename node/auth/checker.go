@@ -20,7 +20,8 @@ import (
 )
 
 var (
-	// ErrWrong indicates an unknown user, an incorrect password or a malformed header, without revealing which.
+	// ErrWrong indicates an unknown user, an incorrect password, an invalid token or a malformed header, without
+	// revealing which.
 	ErrWrong = errors.New("insufficient credentials")
 	// ErrBusy indicates that too many password checks are queued.
 	ErrBusy = errors.New("too many password checks in progress: the request was not processed; try again")
@@ -146,14 +147,15 @@ func (i Identity) hasPassword(a *kernel.Access) bool {
 	return u != nil && u.Password == i.hash
 }
 
-// sum returns the keyed hash of a header. The hash never leaves this process, so a key prefix is sufficient.
+// sum returns the keyed hash of a header. The hash never leaves this process, so prefixing the key is sufficient and
+// HMAC is not needed.
 func (c *Checker) sum(authorization []byte) [sha256.Size]byte {
 	var memory [256]byte
 	return sha256.Sum256(append(append(memory[:0], c.key[:]...), authorization...))
 }
 
 // NameIn returns the unverified name in an Authorization header. It returns "" if a has no such user or token, because
-// the name could be a mistyped password. a is nil if another node has accepted the credentials.
+// the name could be a mistyped password. Pass a nil a to skip that check if another node has accepted the credentials.
 func NameIn(a *kernel.Access, authorization []byte) string {
 	if text, ok := tokenIn(authorization); ok {
 		id, _, _ := parseToken(text)

@@ -51,7 +51,6 @@ func parseHash(hash string) (salt, sum []byte, ok bool) {
 	return salt, sum, ok && saltErr == nil && sumErr == nil && len(sum) == hashBytes
 }
 
-// matches reports whether password matches hash.
 func matches(hash, password string) bool {
 	salt, sum, ok := parseHash(hash)
 	return ok && subtle.ConstantTimeCompare(sum, compute(password, salt)) == 1

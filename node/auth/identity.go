@@ -57,8 +57,8 @@ func (i Identity) Roles(a *kernel.Access) []string {
 	return nil
 }
 
-// TokenCreator returns the kernel.Token.Creator for a token created by this identity. A token passes on its own
-// creator. The result is empty for the root user, which cannot lose its role.
+// TokenCreator returns the kernel.Token.Creator for a token created by this identity. If the identity is itself a
+// token, the new token inherits its creator. The result is empty for the root user, which cannot lose its role.
 func (i Identity) TokenCreator(a *kernel.Access) string {
 	if t := a.Token(i.name); i.isToken && t != nil {
 		return t.Creator

@@ -34,7 +34,8 @@ func randomText(length int) string {
 	return string(text)
 }
 
-// NewToken returns a token for a role and its secret text. If expires is zero, the token never expires.
+// NewToken returns a new token for role, and the text that clients present as their credential. If expires is zero, the
+// token never expires.
 func NewToken(role string, expires time.Time) (t kernel.Token, text string) {
 	secret := randomText(secretChars)
 	t = kernel.Token{ID: randomText(tokenIDChars), Hash: hashSecret(secret), Role: role}
@@ -50,7 +51,7 @@ func hashSecret(secret string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Expired reports whether a token is no longer valid.
+// Expired reports whether t has an expiry time that has passed.
 func Expired(t *kernel.Token) bool { return t.Expires != 0 && t.Expires <= uint64(time.Now().Unix()) }
 
 // tokenIn returns the token in an Authorization header. ok is false unless the scheme is Bearer or ApiKey.

@@ -27,7 +27,7 @@ type attempt struct {
 	BackupID string `json:"backup_id"`
 	// Writer is a random ID stored in every file of the attempt, because file names can collide between backups.
 	Writer string `json:"writer"`
-	// Member is the member argument passed to Create.
+	// Member identifies the member that made the attempt. It may be empty; see Backups.Create.
 	Member  string    `json:"member"`
 	Started time.Time `json:"started"`
 
@@ -38,8 +38,8 @@ func attemptName(id string, number int) string {
 	return url.PathEscape(id) + "-attempt-" + strconv.Itoa(number) + ".json"
 }
 
-// part returns the backup ID as it appears in the attempt's file names. An escaped ID never contains a comma. The comma
-// suffix also keeps a table's metadata file from being named like a manifest.
+// part returns the backup ID as it appears in the attempt's file names. It appends a comma and the attempt number for a
+// retry, or if a table's metadata file would otherwise be named like a manifest. An escaped ID never contains a comma.
 func (a *attempt) part() string {
 	id := url.PathEscape(a.BackupID)
 	if a.number == 1 && !strings.HasSuffix("-"+id+metadataSuffix, manifestSuffix) {

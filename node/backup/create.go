@@ -194,8 +194,8 @@ func (w *creation) complete() error {
 	return fmt.Errorf("%w; cannot determine whether the backup is complete: %w", failed, err)
 }
 
-// checkNew returns an error if the backup exists. It also removes leftover attempts, in case the member that completed
-// the backup was killed first.
+// checkNew returns an error if the backup already exists. In that case it also removes leftover attempts, because the
+// member that completed the backup may have been killed before cleaning up.
 func (w *creation) checkNew() error {
 	name := manifestName(w.BackupID)
 	m, err := readManifest(w.ctx, w, name)
@@ -224,7 +224,8 @@ func (w *creation) tidy(writer string) {
 	}
 }
 
-// cleanup returns a context that is not canceled when the client disconnects.
+// cleanup returns a context for removing files. It expires after cleanupTimeout, but is not canceled when the client
+// disconnects.
 func (w *creation) cleanup() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(w.ctx), cleanupTimeout)
 }

@@ -113,7 +113,6 @@ func within(dir, name string) (relative string, ok bool, err error) {
 	return r, err == nil && filepath.IsLocal(r), nil
 }
 
-// temporaryName returns the name of a writer's temporary file.
 func temporaryName(writer string) string { return ".holdfast-" + writer + ".tmp" }
 
 // Create implements Storage. The file has a temporary name until it is complete.

@@ -37,7 +37,8 @@ const (
 type Manifest struct {
 	BackupID  string    `json:"backup_id"`
 	Timestamp time.Time `json:"timestamp"`
-	// AntflyVersion is constant. HoldfastVersion is the version that wrote the backup.
+	// AntflyVersion is the Antfly version whose layout the backup follows. HoldfastVersion is the version that wrote
+	// the backup.
 	AntflyVersion   string `json:"antfly_version"`
 	HoldfastVersion string `json:"holdfast_version"`
 	// Format is the backup format version.
@@ -49,7 +50,7 @@ type Manifest struct {
 	// Lineage identifies the cluster in hexadecimal.
 	Lineage string  `json:"lineage"`
 	Tables  []Table `json:"tables"`
-	// AuthEnabled records that authentication was on. It only causes a warning.
+	// AuthEnabled records that authentication was enabled. A restore warns if it is disabled in the target cluster.
 	AuthEnabled bool `json:"auth_enabled,omitempty"`
 	// SHA256 is the checksum of the manifest without this field: see sum.
 	SHA256 string `json:"sha256"`
@@ -102,7 +103,6 @@ type ShardRange struct {
 	ByteRange [2][]byte `json:"byte_range"`
 }
 
-// manifestName returns the name of the manifest of a backup.
 func manifestName(id string) string { return url.PathEscape(id) + manifestSuffix }
 
 // tableFile returns the name of a table's file. part is the result of attempt.part. If the name would be too long, the
@@ -173,7 +173,6 @@ func readManifest(ctx context.Context, s Storage, name string) (m *Manifest, err
 	return m, nil
 }
 
-// exists reports whether the named file exists.
 func exists(ctx context.Context, s Storage, name string) (bool, error) {
 	f, err := s.Open(ctx, name)
 	switch {

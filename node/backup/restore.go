@@ -30,7 +30,7 @@ type RestoreRequest struct {
 // RestoreResult lists the tables that are being restored.
 type RestoreResult struct {
 	JobID string `json:"job_id"`
-	// Revision is lower than the revision of any later restore. See RestoreProgress.
+	// Revision orders this restore relative to others; see [RestoreProgress.Revision].
 	Revision uint64        `json:"revision"`
 	Tables   []TableResult `json:"tables"`
 	Status   string        `json:"status"`
@@ -94,7 +94,8 @@ const (
 	maxStepBytes = 64 << 10
 )
 
-// recorder records the steps of a job so that its text never runs out of space.
+// recorder appends steps to a job's text, the size-limited progress record in the replicated state. It reserves space
+// for the remaining steps.
 type recorder struct {
 	kernel.RestoreJob
 	free int // bytes remaining in the job's text
@@ -170,8 +171,9 @@ const (
 	endPoll    = 5 * time.Millisecond
 )
 
-// waitForEnd returns a linearizable view in which no restore is in progress. If all tables are in place, clients
-// consider the restore finished, so it waits for the final step. If tables are still missing, it returns ErrRestoring.
+// waitForEnd returns a linearizable view in which no restore is in progress. If a running restore has replaced all its
+// tables, clients consider it finished, so waitForEnd waits up to endTimeout for its final step. Any other running
+// restore results in ErrRestoring.
 func waitForEnd(ctx context.Context, store Store) (*kernel.View, error) {
 	for deadline := time.Now().Add(endTimeout); ; time.Sleep(endPoll) {
 		view, err := store.View(ctx)
@@ -216,8 +218,8 @@ func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 	return nil
 }
 
-// checkFiles verifies all files of the tables. It also detects paths that are a key in the backup but a directory in
-// the store, or vice versa.
+// checkFiles verifies the files of all tables that are not skipped, and checks that they fit within the quota and
+// MaxBytes. It also rejects top-level paths that are a key in the backup but a directory in the store, or vice versa.
 func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, tables []Table, p *RestoreProgress) error {
 	size, usage := uint64(0), v.Usage
 	for i, t := range tables {

@@ -103,7 +103,7 @@ func LastRestore(v *kernel.View) *RestoreProgress {
 	}
 	if i := p.next(); p.Status == Running && i < len(p.Tables) && v.Job.IsTable(v.Restoring.ID, i) {
 		t := &p.Tables[i]
-		t.State, t.KeysDone = Copying, min(uint64(v.Restoring.Nodes), t.Keys) // some nodes are directories
+		t.State, t.KeysDone = Copying, min(uint64(v.Restoring.Nodes), t.Keys) // cap the count, because Nodes includes directories
 	}
 	return p
 }

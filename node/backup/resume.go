@@ -35,7 +35,6 @@ func (r *Restores) Resume(ctx context.Context, store Store) error {
 	return r.restoreTables(ctx, store, job, p)
 }
 
-// restoreTables restores the pending tables.
 func (r *Restores) restoreTables(ctx context.Context, store Store, job *recorder, p *RestoreProgress) error {
 	s, tables, failure := r.reopen(ctx, p)
 	if failure != nil && ctx.Err() != nil {
@@ -87,8 +86,8 @@ func (r *Restores) reopen(ctx context.Context, p *RestoreProgress) (*source, []T
 	return s, tables, nil
 }
 
-// restore replaces one table and returns its new state. It returns an error if the store neither accepted nor rejected
-// the table.
+// restore replaces one table and returns its resulting state (Completed, Skipped or Failed), with the reason for a
+// failure. It returns an error if the store neither accepted nor rejected the table.
 func (s *source) restore(ctx context.Context, store Store, id string, t Table, mode string) (state, why string, err error) {
 	var unread error
 	err = store.Restore(ctx, id, func(to *kernel.Stager) (kernel.Swap, error) {

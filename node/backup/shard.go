@@ -134,8 +134,8 @@ func (c *countedHash) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// openShard calls read with a shard's reader and its underlying file. A storage error takes precedence over any errors
-// that it causes.
+// openShard opens the named shard and calls read with a reader for its contents and a hash of its raw bytes. If the
+// storage fails, that error is returned instead of the error from read.
 func openShard(ctx context.Context, st Storage, name string, read func(*shardReader, *countedHash) error) (err error) {
 	f, err := st.Open(ctx, name)
 	if err != nil {
@@ -178,7 +178,7 @@ type shardReader struct {
 	tar         *tar.Reader
 	of          table
 	want        about
-	keys, nodes uint64 // remaining counts
+	keys, nodes uint64 // number of keys and nodes still expected
 	path        string // path of the previous node
 	chunk       []byte
 }

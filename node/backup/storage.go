@@ -13,8 +13,9 @@ import (
 // Storage stores backup files, for example in a directory. Names are relative, slash-separated paths. Only Open is safe
 // for concurrent use.
 type Storage interface {
-	// Create creates a file with the output of write. The file exists only if Create returns nil, and is then complete
-	// and durable. If the name is taken, the existing file is unchanged and the error wraps fs.ErrExist.
+	// Create creates a file with the output of write. If it returns nil, the file is complete and durable. If the name
+	// is taken, the existing file is unchanged and the error wraps fs.ErrExist. After other errors, remote storage may
+	// still have created the file.
 	Create(ctx context.Context, name string, write func(io.Writer) error) error
 	// Open opens a file. The error wraps fs.ErrNotExist if the file does not exist.
 	Open(ctx context.Context, name string) (io.ReadCloser, error)
@@ -90,8 +91,8 @@ func redacted(location string) string {
 	return location
 }
 
-// withoutUser strips the user information and query from an invalid location. It allows for any character in a
-// password.
+// withoutUser strips the user information and query from an invalid location. It does not parse the URL, because a
+// password may contain any character.
 func withoutUser(location string) string {
 	scheme := ""
 	if i := strings.Index(location, "://"); i >= 0 {

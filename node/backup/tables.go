@@ -16,7 +16,7 @@ const MaxTables = 10_000
 // table is a subtree that is backed up and restored as a unit.
 type table struct {
 	name string
-	dir  string // its directory, "" for the keys directly below /
+	dir  string // the table's directory, or "" for the keys directly under /
 }
 
 // tableOf returns the table for a top-level directory. Names that JSON cannot represent are percent-encoded and given a

@@ -139,7 +139,7 @@ func (b *Bootstrap) authorizeJoin(a *kernel.Access, authorization []byte, from n
 	return isRoot, err
 }
 
-// Status returns the state of this node.
+// Status returns this node's bootstrap state and the result of the last action.
 func (b *Bootstrap) Status() Status {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -182,7 +182,7 @@ func (b *Bootstrap) unfinished(r *replica.Replica) (action, from string) {
 	switch {
 	case action == "" || !r.Access().Enabled:
 		return action, from
-	case r.Applied().Access.Enabled: // the change is committed, so it cannot be lost
+	case r.Applied().Access.Enabled: // authentication is enabled, so the setup is complete
 		_ = b.agent.DataDir().SetUnfinished("") // on failure, the next call retries
 	}
 	return "", ""
@@ -287,7 +287,7 @@ func (b *Bootstrap) run(ctx context.Context, action string, r *Request) {
 	b.end(problemOf(err))
 }
 
-// proceed sets the state after all checks have passed.
+// proceed advances the status from Initiated to s once all checks have passed.
 func (b *Bootstrap) proceed(s State) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -350,7 +350,8 @@ func (b *Bootstrap) complete(ctx context.Context) error {
 	return b.agent.DataDir().SetUnfinished("")
 }
 
-// labels returns this node's labels. Their Member field is a nonzero placeholder.
+// labels returns the rack and external address labels for this node. Their Member field is a nonzero placeholder for
+// the member ID, which is not known yet.
 func (r *Request) labels() (list []kernel.Label) {
 	id := &r.Node.Identity
 	external := slices.DeleteFunc(slices.Clone(id.ExternalAddr), func(addr string) bool { return addr == "" })

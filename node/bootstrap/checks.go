@@ -136,8 +136,8 @@ func (info *clusterInfo) racks() []string {
 	return racks
 }
 
-// repair returns the error that requires replacing a failed node first. It suggests a node in the given rack if
-// possible.
+// repair returns a RepairRequired problem that lists the lost members. It suggests one to replace, preferably in the
+// given rack.
 func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
 	candidate := lost[0]
 	if i := slices.IndexFunc(lost, func(m memberInfo) bool { return rack != "" && strings.EqualFold(m.RackID, rack) }); i >= 0 {

@@ -140,7 +140,8 @@ func (b *Bootstrap) query(ctx context.Context, addr string, credential cluster.C
 	if err := json.Unmarshal(description, info); err != nil {
 		return nil, 0, fmt.Errorf("unrecognized response: %w", err)
 	}
-	// The member read its clock between the two local readings, after checking the password.
+	// The member read its clock between sent and responded, so return the smallest offset consistent with that
+	// interval.
 	there, responded := time.Unix(0, info.UnixNano), b.now()
 	return info, min(max(0, sent.Sub(there)), responded.Sub(there)), nil
 }

@@ -32,8 +32,7 @@ func (s *saved) close() error {
 }
 
 // recoverCluster creates a single-node cluster from saved data. The old cluster's other nodes then join with their
-// UIDs. An earlier attempt may have created the cluster already; when recovering from a data directory, that also
-// restored the data.
+// UIDs. If an earlier attempt already created the cluster, only the remaining steps are run.
 func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 	path, isData, err := b.savedPath(r)
 	if m := b.agent.Member(); m != nil {
@@ -85,7 +84,8 @@ func (b *Bootstrap) restore(ctx context.Context, path string) error {
 	}
 }
 
-// endRecovery creates an administrator if authentication is disabled and the request includes credentials.
+// endRecovery completes a recovery. It first creates an administrator if authentication is disabled and the request
+// includes credentials.
 func (b *Bootstrap) endRecovery(ctx context.Context, r *Request) error {
 	if err := b.waitReady(ctx); err != nil {
 		return err
@@ -166,7 +166,7 @@ func (b *Bootstrap) openArchive(s *saved, r *Request) error {
 	if err != nil {
 		return wrongFile(s.path, err)
 	}
-	// A restore needs memory for both states, and as much again for uncollected garbage.
+	// Double the size, because a restore holds both the old and the new state in memory.
 	if err := b.checkLocal(r, 2*uint64(meta.Size)); err != nil {
 		return err
 	}

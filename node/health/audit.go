@@ -14,7 +14,7 @@ import (
 	"holdfast/transport/peer"
 )
 
-// auditInterval is how often a member compares its history hash with the other members, unless it is idle.
+// auditInterval is how often a member compares its history hash with the other voters, if it has applied new entries.
 const auditInterval = 10 * time.Second
 
 // ErrDiverged means that applying the same log produced a different state on this member than on the majority.

@@ -159,7 +159,8 @@ func (c *Checker) asLeader(fresh bool) Report {
 	return h
 }
 
-// Members returns the union of the member table and raft's configuration, with every member marked alive.
+// Members returns the union of the member table and raft's configuration. It does not check liveness: every State is
+// MemberAlive.
 func (c *Checker) Members() []Member {
 	table, _ := c.roster.Table()
 	servers, voters := c.roster.Servers(), c.roster.Voters()

@@ -11,7 +11,7 @@ import (
 )
 
 // CheckVoter returns nil if this member's promotion to voter is committed and replicated to all responding voters. A
-// voter without that entry would reject this member as a candidate. h is the result of Report.
+// voter that lacks the promotion would reject this member as a candidate. h is the result of Report.
 func (c *Checker) CheckVoter(h *Report) error {
 	current, err := c.roster.Committed()
 	switch {

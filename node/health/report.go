@@ -21,10 +21,10 @@ const (
 	Unknown State = "unknown"
 	// Healthy means that there is a leader and all voters are up to date.
 	Healthy State = "healthy"
-	// Degraded means that requests are served, but a voter is unresponsive or lagging, a restore is in progress, or the
-	// store is nearly full.
+	// Degraded means that requests are served, but something needs attention: for example, a voter is unresponsive or
+	// lagging, a restore is in progress, or the store is nearly full.
 	Degraded State = "degraded"
-	// Unhealthy means that there is no leader.
+	// Unhealthy means that there is no leader, or that the leader is unreachable.
 	Unhealthy State = "unhealthy"
 	// Inconsistent means that the members' states have diverged, or that this member's log conflicts with the leader's.
 	Inconsistent State = "error"

@@ -38,7 +38,6 @@ func (c *Checker) ownWarnings() []string {
 	return c.env.Warnings()
 }
 
-// recordWarnings stores a follower's warnings.
 func (c *Checker) recordWarnings(from uint64, warnings []string) {
 	if len(strings.Join(warnings, ",")) > maxWarningBytes {
 		return

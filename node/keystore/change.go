@@ -32,7 +32,7 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 	if !exists && len(c.view.Secrets) >= kernel.MaxSecrets {
 		return Entry{}, reject(Unavailable, "the limit of %d secrets has been reached; delete a secret first", kernel.MaxSecrets)
 	}
-	// Generating a new key would mask the loss of the old one.
+	// Fail if existing secrets are unreadable, because generating a new key would mask the loss of the old key.
 	if err := k.readable(c); err != nil {
 		return Entry{}, err
 	}

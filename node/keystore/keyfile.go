@@ -59,7 +59,7 @@ func readKeys(path string) (keys, error) {
 	return list, nil
 }
 
-// CheckKeyFile returns an error if a file does not exist or has no keys.
+// CheckKeyFile returns an error if the key file at path is missing, unreadable or malformed.
 func CheckKeyFile(path string) error {
 	list, err := readKeys(path)
 	if err == nil && len(list) == 0 {
@@ -94,7 +94,6 @@ func (list keys) replace(path string) error {
 	return durable.ReplaceFile(path, text)
 }
 
-// find returns the key with the given ID.
 func (list keys) find(id keyID) (*key, bool) {
 	i := slices.IndexFunc(list, func(k key) bool { return k.id == id })
 	if i < 0 {

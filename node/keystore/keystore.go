@@ -28,8 +28,8 @@ type Keystore struct {
 // awsNames lists the secrets used to access S3.
 var awsNames = []string{"aws.access_key_id", "aws.secret_access_key", "aws.session_token"}
 
-// New returns a keystore that uses the keys in keyFile, which the first Set creates. configured holds configuration
-// strings; List includes the environment secrets that they refer to.
+// New returns a keystore that uses the keys in keyFile, which the first Set creates if necessary. configured holds
+// configuration values that may contain ${secret:name} references; List looks up those names in the environment.
 //
 // Until SetReplica is called, secrets come only from the environment.
 func New(keyFile string, configured ...string) *Keystore {
@@ -58,8 +58,8 @@ type Entry struct {
 	Problem error
 }
 
-// List returns all stored secrets and the environment secrets that the configuration refers to, sorted by name. It
-// requires neither a leader nor the key.
+// List returns all stored secrets, plus the AWS and configured secrets that are set in the environment, sorted by name.
+// It requires neither a leader nor the key.
 func (k *Keystore) List() []Entry {
 	var stored []kernel.Secret
 	var list keys

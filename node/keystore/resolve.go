@@ -9,7 +9,7 @@ import (
 	"holdfast/node/replica"
 )
 
-// irregular lists the environment variables that do not follow the naming convention.
+// irregular maps secret names to environment variables that do not follow the naming convention.
 var irregular = map[string]string{
 	"google.credentials": "GOOGLE_APPLICATION_CREDENTIALS",
 	"google.project":     "GOOGLE_CLOUD_PROJECT",
@@ -50,8 +50,8 @@ func (k *Keystore) Resolve(name string) (string, error) {
 
 var (
 	errNotStored = errors.New("not stored")
-	// errNoState indicates that the keystore has no replica. The keystore that expands flags never has one, even during
-	// a reload.
+	// errNoState indicates that the keystore has no replica. This is always the case when flags are expanded, even
+	// during a reload.
 	errNoState = errors.New("the replicated state is not available")
 )
 

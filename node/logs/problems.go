@@ -31,8 +31,8 @@ type problems struct {
 	counts map[source]int      // number of entries in known per source
 }
 
-// source is the statement that reports a problem. Untrusted input can vary the text of a problem but not its source, so
-// it cannot crowd out the problems of other sources. The format distinguishes the callers of a wrapper.
+// source identifies the call site that reports a problem; format distinguishes callers that share a wrapper function.
+// Problems are limited per source, so that untrusted input in one message cannot crowd out other messages.
 type source struct {
 	pc     uintptr
 	format string

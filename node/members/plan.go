@@ -30,7 +30,7 @@ const (
 	stepWait // postpone removing or demoting a voter that is needed for quorum
 )
 
-// rackSizes returns the number of voters in each member's rack.
+// rackSizes maps each member that has a rack label to the number of voters in that rack.
 func rackSizes(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]int {
 	racks, voters := map[raft.ServerID]string{}, map[string]int{}
 	for _, l := range labels {
@@ -75,8 +75,8 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		if i >= 0 {
 			addrs = PeerAddrs(&table[i])
 		}
-		// raft rejects duplicate addresses, so when two members swap addresses, the first temporarily gets a qualified
-		// address.
+		// raft rejects duplicate addresses, so when two members swap addresses, the first temporarily gets its new
+		// address qualified with its ID.
 		wanted := s.Address
 		if len(addrs) > 0 && !slices.Contains(addrs, wanted) {
 			if wanted = addrs[0]; slices.ContainsFunc(servers, func(o raft.Server) bool { return o.Address == addrs[0] }) {

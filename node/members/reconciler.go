@@ -63,7 +63,7 @@ func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 				return fmt.Errorf("%w: %w", ErrNotLeader, err)
 			}
 			table, _ := r.roster.Table()
-			// If the member was seen at this address, the previous owner has vacated it.
+			// Allow a URL that is registered to another member if this member has been seen running at that address.
 			seen := r.addresses.get(ServerID(member.ID)).to
 			if url := urlInUse(&member, table); url != "" && PeerAddr(url) != seen {
 				return &kernel.Error{Code: kernel.CodeMemberExists, Cause: url}
@@ -94,8 +94,8 @@ func (r *Reconciler) AwaitMove(m *kernel.Member) bool {
 }
 
 // Reconcile updates raft's configuration to match the member table. possible reports whether another membership change
-// can start, which is the case if the only pending steps are promotions of lagging learners, or removals and moves of
-// voters needed for quorum. settled reports whether there are also no such voters.
+// can start: every remaining step is waiting, either for a learner to catch up or because a voter is needed for quorum.
+// settled additionally means that no step is waiting for such a voter.
 func (r *Reconciler) Reconcile() (possible, settled bool) {
 	for {
 		rf := r.roster.Raft()

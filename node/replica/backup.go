@@ -20,7 +20,7 @@ type Backup struct {
 	*kernel.Snapshot
 	// Term is the raft term of the last command in the snapshot.
 	Term uint64
-	// Committed is the last index known to be committed if the snapshot includes later entries, and 0 otherwise.
+	// Committed is the last index known to be committed. It is 0 unless the snapshot also includes later entries.
 	Committed kernel.LogIndex
 	// KnownLeader reports whether this member had a leader. LastContact is the time since the last contact with a
 	// leader, or since startup if there was none. It is zero on the leader.

@@ -204,8 +204,8 @@ func (b *batcher) close() {
 	wait.Signal(b.wake)
 }
 
-// takeAll empties the queue. Commands whose conditions are being evaluated are unaffected and remain counted. The
-// caller must hold mu.
+// takeAll removes and returns all waiting proposals. Commands whose conditions are being evaluated are not included,
+// and remain counted in b.bytes. The caller must hold mu.
 func (b *batcher) takeAll() []proposal {
 	all := append(b.queue, b.conditions.takeAll()...)
 	b.queue = nil

@@ -188,8 +188,8 @@ func (b *batcher) awaitOutcomes() {
 	}
 }
 
-// outcome translates the error from a raft proposal. The first three errors guarantee that the entry was not appended.
-// After any other error the outcome is unknown.
+// outcome translates the error from a raft proposal. It returns ErrNoLeader if the entry was definitely not appended,
+// and ErrUnknown otherwise.
 func outcome(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):

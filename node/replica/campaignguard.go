@@ -34,8 +34,8 @@ type campaignGuard struct {
 	last members.LogPosition // the last committed entry that other members have reported
 }
 
-// commitReport is the last committed position that a member knows of. It names the lineage because the handshake also
-// admits a peer that has no lineage yet, and that peer may already hold committed entries of another cluster.
+// commitReport carries a member's last known committed position. It includes the lineage because the handshake also
+// accepts peers without a lineage, which may hold committed entries of another cluster.
 type commitReport struct {
 	Lineage kernel.Lineage
 	Last    members.LogPosition
@@ -65,8 +65,8 @@ func (c *campaignGuard) report() commitReport {
 	return commitReport{c.cfg.Mux.Identity().Lineage, c.lastCommitted()}
 }
 
-// exchange reports the last committed entry to all other members, and records theirs. A member without a lineage
-// neither sends nor accepts reports, because it may be about to join another cluster.
+// exchange sends the last committed position to all other members, and records their positions. A member without a
+// lineage neither sends nor accepts reports, because it may be about to join another cluster.
 func (c *campaignGuard) exchange(ctx context.Context) {
 	if c.cfg.Mux.Identity().Lineage == (kernel.Lineage{}) {
 		return

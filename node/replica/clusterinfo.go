@@ -47,8 +47,9 @@ func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (Clus
 	return t, nil
 }
 
-// appliedAll waits until this member has applied everything committed before the call. Otherwise a lagging follower
-// could miss a removal, and give the removed ID to a new member at the same address.
+// appliedAll waits until this member has applied everything committed before the call, and reports whether it did so
+// within an election timeout. Without this wait, a lagging follower could give a removed member's ID to a new member at
+// the same address.
 func (r *Replica) appliedAll() bool {
 	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.ElectionTimeout)
 	defer cancel()
@@ -58,7 +59,7 @@ func (r *Replica) appliedAll() bool {
 
 var clusterInfoMethod = peer.Method[struct{}, ClusterInfo]{Service: members.Service, Name: "cluster-info", Access: peer.Servers}
 
-// QueryClusterInfo queries the member at a peer address about its cluster. The caller need not belong to one.
+// QueryClusterInfo queries the member at a peer address about its cluster. The caller need not belong to a cluster.
 func QueryClusterInfo(ctx context.Context, nw transport.Network, addr string) (ClusterInfo, error) {
 	anonymous := peer.Client{Network: nw, Identity: transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}}
 	info, err := clusterInfoMethod.Call(ctx, anonymous, addr, struct{}{})

@@ -196,8 +196,8 @@ func (b *batcher) rejectChunk(list []proposal, index kernel.LogIndex) {
 	results := make([]ProposeResult, len(list))
 	s.mu.Lock()
 	if s.lastEntryTerm == 0 || s.kernel.AppliedIndex() < index {
-		// A snapshot was installed, so this member is no longer the leader. The response must contain the index and
-		// term of a committed entry, which followers use as a commit notice, but the term is unknown after a restore.
+		// A snapshot was installed, so this member is no longer the leader. A rejection would also need the term of the
+		// last applied entry, which is unknown after an install.
 		s.mu.Unlock()
 		b.abandon(list, ErrNoLeader)
 		return

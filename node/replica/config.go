@@ -26,8 +26,8 @@ const (
 	// DefaultTrailingBytes is how much of the log is retained before the newest snapshot, so that a follower can catch
 	// up after a brief outage without a snapshot.
 	DefaultTrailingBytes = 32 << 20
-	// DefaultSnapshotEntries matches etcd's --snapshot-count. Like DefaultSnapshotBytes, it scales with the snapshot
-	// size.
+	// DefaultSnapshotEntries is the number of log entries that triggers a snapshot, as with etcd's --snapshot-count.
+	// Like DefaultSnapshotBytes, it scales with the snapshot size.
 	DefaultSnapshotEntries = 100_000
 	// DefaultSnapshotCheck is how often the snapshot thresholds are checked.
 	DefaultSnapshotCheck = time.Second
@@ -43,8 +43,8 @@ type Config struct {
 	Name          string
 	// Dir is an existing directory for the log, the stable store and the snapshots.
 	Dir string
-	// Network is used to dial peers. Mux is this member's peer port, and carries its cluster identity. The caller must
-	// close Mux after the replica.
+	// Network is used to dial peers. Mux is this member's peer port, and carries its cluster identity. [Replica.Close]
+	// closes Mux; if Open fails, the caller must close it.
 	Network transport.Network
 	Mux     *transport.Mux
 	// Addr is the host:port at which peers reach this member.

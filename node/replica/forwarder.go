@@ -67,8 +67,8 @@ func (f *forwarder) close() {
 	}
 }
 
-// setLeader closes the connection to a former leader, which may never respond. If addr is empty, the connection is
-// kept, because the same leader may still be in charge.
+// setLeader closes the connection if addr is a new leader, because the former leader may never respond. If addr is
+// empty, the connection is kept, because the leader may not have changed.
 func (f *forwarder) setLeader(addr string) {
 	f.mu.Lock()
 	c := f.conn

@@ -24,7 +24,8 @@ type fsm struct {
 	batcher  *batcher
 	counters *counters
 	fatal    func(error)
-	// adopt is called after each entry and snapshot, before anything later is applied. An error stops the member.
+	// adopt persists the lineage and member list after each command entry and snapshot, before anything later is
+	// applied. An error stops the member.
 	adopt func(*kernel.State) error
 	// onJob is called when the restore job may have changed, and onRestore after an archive has replaced the store.
 	onJob     func(*kernel.RestoreJob)
@@ -139,8 +140,8 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	return len(logs)
 }
 
-// aroundSwap splits events at a swap. The same entry can contain commands after the swap, whose events must not reach
-// watches that started before it.
+// aroundSwap splits events into those before and after an archive restore replaced the store. Events of later commands
+// in the same entry must not reach watches that started before the restore.
 func aroundSwap(events []*kernel.Event, swapped *kernel.Swapped) (before, after []*kernel.Event) {
 	i := slices.IndexFunc(events, func(e *kernel.Event) bool { return e.Index > swapped.Index })
 	if i < 0 {

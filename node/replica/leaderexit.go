@@ -25,12 +25,12 @@ type exitDetector struct {
 	raft     *raftHandle
 	roster   *members.Roster
 	stores   *stores
-	wg       *sync.WaitGroup // the replica's wait group
+	wg       *sync.WaitGroup
 	checking atomic.Bool
 }
 
-// candidateDelay is the interval between successive voters starting an election. It is long enough for an election to
-// complete.
+// candidateDelay is how long each voter waits after the previous voter's turn to campaign. It is long enough for an
+// election to complete.
 func (d *exitDetector) candidateDelay() time.Duration { return d.cfg.ElectionTimeout / 4 }
 
 // onPeerDisconnect is called when either side closes a connection on which peer sent AppendEntries

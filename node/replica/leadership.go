@@ -56,8 +56,8 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 				m.batcher.setLeadership(nil)
 			}
 		case <-m.ended:
-			// Reopening the same session would only delay cluster time. Compare with the batcher's session, because the
-			// state still has an earlier leader's session if a restore preceded this leader's opening entry.
+			// Reopen only if the session would change, because reopening delays cluster time. Compare with the
+			// batcher's session: after a restore, the state may still have an earlier leader's session.
 			if rf.State() == raft.Leader && m.batcher.session() != m.nextSession(rf) {
 				m.openSession(rf)
 			}

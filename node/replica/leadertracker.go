@@ -9,7 +9,6 @@ import (
 	"holdfast/node/members"
 )
 
-// leaderTracker tracks leader changes.
 type leaderTracker struct {
 	self     uint64
 	raft     *raftHandle

@@ -15,10 +15,10 @@ import (
 
 // hadLog tracks which members have ever had a log in this cluster.
 //
-// A member that starts with an empty disk queries its peers to find out whether it has run before. If none
-// responds, it starts to bootstrap a new cluster. Until it has a lineage, only this list distinguishes it from
-// a genuinely new member. Its vote could elect a stale leader, and its acknowledgments could commit entries
-// that are missing once the original disk returns.
+// A member that starts with an empty disk queries its peers to find out whether it has run before. If none responds, it
+// starts to bootstrap a new cluster. Until it has a lineage, only this list distinguishes it from a new member. It must
+// be excluded, because its vote could elect a stale leader, and its acknowledgments could commit entries that are
+// missing once the original disk returns.
 type hadLog struct {
 	members atomic.Pointer[[]uint64]
 	table   []kernel.Member // last member table seen by noteMembers
@@ -28,7 +28,7 @@ type hadLog struct {
 // removed members are dropped, because the table is incomplete during log replay.
 func (g *peerGuard) noteMembers(k *kernel.State) error {
 	h, table := &g.hadLog, k.Members()
-	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) { // the table is copy-on-write
+	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) { // unchanged, since the table is copy-on-write
 		return nil
 	}
 	h.table = table

@@ -187,7 +187,6 @@ func (r *Replica) Metrics() Metrics {
 	return out
 }
 
-// queueMetrics fills in the sizes of the queues.
 func (r *Replica) queueMetrics(out *Metrics) {
 	m, b := r.counters, r.batcher
 	b.mu.Lock()

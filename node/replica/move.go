@@ -35,8 +35,9 @@ type moveRequest struct {
 
 var moveMethod = peer.Method[moveRequest, struct{}]{Service: members.Service, Name: "move", Errors: map[string]error{"no_leader": ErrNoLeader, "stopped": ErrStopped, "unknown": ErrUnknown}}
 
-// Announce notifies the leader of this member's new peer URLs. The leader cannot reach this member and so may be
-// unknown to it, which is why the request goes to all members. Announce prefers the leader's error to others.
+// Announce notifies the leader of this member's new peer URLs. The request goes to all members, because a member that
+// has moved receives no heartbeats and may not know the leader. On failure, Announce returns the leader's error if
+// there is one.
 func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
 	if m.changes.batcher.isLeading() {
 		return moveOutcome(m.propose(Internal(ctx), &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}))

@@ -78,7 +78,6 @@ type AppliedState struct {
 	State *kernel.State
 }
 
-// newAppliedState describes the kernel's current state.
 func newAppliedState(k *kernel.State, term uint64, events []*kernel.Event) AppliedState {
 	return AppliedState{
 		Index: k.AppliedIndex(), Term: term, Hash: k.HistoryHash(), StoreIndex: k.Index(), Now: k.Now(), Session: k.ClockSession(),
@@ -131,7 +130,8 @@ var (
 	keyVoteCand = []byte("LastVoteCand")
 )
 
-// SetUint64 implements raft.StableStore. It is the only way to observe a candidate's new term.
+// SetUint64 implements raft.StableStore. It reports new terms to the observer, because raft emits no observation when a
+// candidate increments its term.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
 	err := s.stopOnFailure(s.Stable.SetUint64(key, value))
 	if err != nil || s.observer == nil || string(key) != string(keyTerm) {

@@ -25,7 +25,8 @@ type peerGuard struct {
 	hadLog    hadLog
 }
 
-// adoptCluster persists the cluster metadata that this member needs at startup, before it reads its log.
+// adoptCluster persists the lineage and the list of members that have had a log. After a restart, both are needed
+// before the log is replayed.
 func (g *peerGuard) adoptCluster(k *kernel.State) error {
 	if err := g.AdoptLineage(k.Lineage()); err != nil {
 		return err

@@ -168,7 +168,7 @@ func (s *peerServer) handlePropose(w *frameWriter, f frame) {
 func errorFrame(id uint64, err error) frame {
 	kind := byte(frameUnknown)
 	switch {
-	case errors.Is(err, ErrUnknown): // it may wrap one of the errors below, which would make the follower retry
+	case errors.Is(err, ErrUnknown): // check first: ErrUnknown may wrap an error below, which would make the follower retry
 	case errors.Is(err, ErrNoLeader), errors.Is(err, ErrStopped):
 		kind = frameRejected
 	case errors.Is(err, ErrBusy):

@@ -38,9 +38,9 @@ func (r *Replica) CurrentAccess() *kernel.Access {
 	return r.lastKnownAccess()
 }
 
-// lastKnownAccess returns the users and roles according to the local state and log, or nil if these predate the
-// member's join. A member publishes its client URLs after joining, so a state that includes them also includes all
-// earlier permission changes.
+// lastKnownAccess returns the users and roles according to the local state and log, or nil if that data lacks this
+// member's client URLs. A member publishes its URLs after joining, so data that includes them also includes all earlier
+// permission changes.
 func (r *Replica) lastKnownAccess() *kernel.Access {
 	var a *kernel.Access
 	var members []kernel.Member

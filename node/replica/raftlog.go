@@ -72,7 +72,6 @@ func unreachablePeer(text string, args []any) (addr raft.ServerAddress, found bo
 	return "", false
 }
 
-// unreachableText returns the log message for an unreachable peer.
 func unreachableText(addr raft.ServerAddress) string {
 	return fmt.Sprintf("peer %s is unreachable", addr)
 }

@@ -106,7 +106,7 @@ func (r *Replica) firstReadIndex(ctx context.Context) (kernel.LogIndex, bool) {
 	if r.currentRaft().State() != raft.Leader {
 		return 0, false
 	}
-	// Allow time for the current round to finish before the next round starts.
+	// The timeout covers two rounds: the round in progress and the round that this read joins.
 	index, err := r.readIndexer.joinRound(ctx, 2*r.cfg.ElectionTimeout)
 	return index, err == nil
 }

@@ -19,7 +19,7 @@ type readIndexerEnv struct {
 	electionTimeout, requestTimeout time.Duration
 	stop                            <-chan struct{} // closed when the replica stops
 	raft                            func() leaderRaft
-	// lastCommandTerm returns the term of the last entry that the kernel has applied.
+	// lastCommandTerm returns the term of the last applied entry with commands.
 	lastCommandTerm func() uint64
 	// lastAppend returns the sequence number of the latest AppendEntries request. heartbeatAfter forces the transport
 	// to send every follower a heartbeat with a higher sequence number.

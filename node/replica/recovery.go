@@ -105,12 +105,12 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 	return meta.Configuration, nil
 }
 
-// KeepOnly makes this member the sole member of a cluster with a new lineage. described is added to the member
-// table if the member is missing from it.
+// KeepOnly makes this member the sole member of a cluster with a new lineage. described is this member's entry, and is
+// added to the member table if missing.
 //
-// KeepOnly writes a single snapshot whose index is one past the end of the log. Nothing changes until the
-// snapshot is complete. The old log is then obsolete and is removed at the next start, as after a snapshot
-// install. KeepOnly is therefore crash-safe and can be retried.
+// KeepOnly writes a single snapshot whose index is one past the end of the log. Nothing changes until the snapshot is
+// complete. The old log is then obsolete and is removed at the next start, as after a snapshot install. KeepOnly is
+// therefore crash-safe and can be retried.
 func (m *StoppedMember) KeepOnly(self Server, described kernel.Member, lineage kernel.Lineage) error {
 	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
 	end := uint64(m.State.AppliedIndex())

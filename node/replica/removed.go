@@ -17,8 +17,8 @@ var ErrRemoved = errors.New("the member has been permanently removed from the cl
 // errStoppedByRemoval is returned for requests to a member that has detected its own removal.
 var errStoppedByRemoval = fmt.Errorf("%w (%w)", ErrStopped, ErrRemoved)
 
-// A member without a leader checks whether it was removed after two ticks of changeQueue.run (one election timeout),
-// and every leaderlessTicks after that.
+// leaderlessTicks is the number of changeQueue.run ticks between removal checks while there is no leader. The first
+// check happens after two ticks, or one election timeout.
 const leaderlessTicks = 8
 
 // removalDetector detects that this member was removed, and serves removal queries from other members.
@@ -66,7 +66,7 @@ func (d *removalDetector) stopIfRemoved(ctx context.Context, leaderless int) boo
 type Removal byte
 
 const (
-	// NotRemoved is also returned for an ID that never belonged to a member.
+	// NotRemoved means that the member has not been removed, or that the ID never belonged to a member.
 	NotRemoved Removal = 0
 	// Leaving means that the member was removed from the table, but may still be in the raft configuration.
 	Leaving Removal = 1

@@ -40,14 +40,14 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, c) })
 	w, err := stage(s)
 	if err == nil {
-		if w.Origin != view.Lineage { // the indices issued by the source cluster are unknown
+		if w.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
 			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, time.Now().UnixMicro())
 		}
 		err = s.Swap(w)
 	}
 	var rejection *kernel.Error
 	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &rejection) {
-		// Abort now: until the leader times this restore out, it blocks any other restore.
+		// Abort the restore now. Otherwise it would block other restores until the leader times it out.
 		ending, cancel := context.WithTimeout(Internal(context.Background()), r.cfg.RequestTimeout())
 		defer cancel()
 		if failed := r.endRestore(ending, id); failed != nil && failed.Error() != err.Error() {

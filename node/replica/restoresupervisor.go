@@ -67,7 +67,7 @@ func (s *restoreSupervisor) supervise() {
 		return
 	}
 	if time.Duration(idle) < restoreIdleTimeout {
-		s.batcher.expire() // cluster time advances only when entries are applied
+		s.batcher.expire() // propose an entry to advance cluster time, which measures the idle time
 		return
 	}
 	s.batcher.proposeInBackground(&kernel.AbortRestore{RestoreID: staged.ID}, func(result ProposeResult, err error) {

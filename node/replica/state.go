@@ -11,8 +11,8 @@ import (
 	"holdfast/node/members"
 )
 
-// state guards the kernel. Only raft's apply goroutine applies entries. Other goroutines hold mu to read the kernel or
-// count a rejected command, or read a view without locking.
+// state guards the kernel. Only raft's apply goroutine applies entries. Other goroutines either use an immutable view
+// without locking, or hold mu to read the kernel or count a rejected command.
 type state struct {
 	mu         sync.Mutex
 	kernel     *kernel.State

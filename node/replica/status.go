@@ -17,7 +17,7 @@ type Status struct {
 	// State is "leader", "follower", "candidate" or "shutdown".
 	State string
 	Term  uint64
-	// Applied and Commit are log indices.
+	// Applied and Commit are the indices of the last applied and last committed log entries.
 	Applied, Commit kernel.LogIndex
 	// Started is when this member started. LeaderSince is when it first observed the current leader, or zero if there
 	// is no leader.

@@ -19,11 +19,12 @@ import (
 )
 
 const (
-	// MinInterval is the resolution of the time in file names.
+	// MinInterval is the shortest allowed interval, because file names have one-second resolution.
 	MinInterval = time.Second
 	// maxRetryPause is the pause after a failure, unless the interval is shorter.
 	maxRetryPause = time.Minute
-	// A snapshot is overdue when it is late by one interval, clamped to this range.
+	// minGrace and maxGrace bound how late a snapshot may be before it is reported as overdue. Between them, the grace
+	// period is one interval.
 	minGrace, maxGrace = 5 * time.Second, time.Hour
 	// attemptTimeout bounds one attempt, so that a slow attempt cannot block later ones.
 	attemptTimeout = time.Hour
@@ -157,7 +158,7 @@ func (s *Schedule) attempt(ctx context.Context) (err error) {
 	if err := verify(ctx, storage, name); err != nil {
 		return errors.Join(fmt.Errorf("verify %s: %w", name, err), storage.Remove(ctx, name))
 	}
-	// Even if the success cannot be recorded, frequent retries must not displace the older snapshots.
+	// Wait a full interval even if RecordSuccess fails, so that rapid retries do not displace the older snapshots.
 	s.pause(s.cfg.Interval - time.Since(meta.Time))
 	s.cfg.Log.Infof("saved and verified scheduled snapshot %s (index %d) in %s", name, meta.Index, s.cfg.Location)
 	if err := s.prune(ctx, storage, name); err != nil {

@@ -225,7 +225,7 @@ func (h *Hub) add(w *Watcher, a *kernel.Access) error {
 		h.rejected++
 		return ErrTooManyWatchers
 	}
-	if w.allowed != nil && !w.isAllowed(a) { // the token has just expired, and expireTokens may already have run
+	if w.allowed != nil && !w.isAllowed(a) { // recheck: a token may have expired since Watch checked it
 		return ErrForbidden
 	}
 	list, _ := h.watchers.Get(w.path)
@@ -264,7 +264,7 @@ type Stats struct {
 	Watchers, Rejected uint64
 	// Lagged counts how often a slow watcher had to fall back to the event history.
 	Lagged uint64
-	// QueuedBytes is the size of all events since the oldest one that is queued for a watcher.
+	// QueuedBytes is the total size of the events produced since the oldest event still queued for any watcher.
 	QueuedBytes, QueuedBytesLimit uint64
 	// Pending is the number of published events that the hub has not dispatched yet.
 	Pending, PendingLimit uint64

@@ -13,14 +13,15 @@ type Receiver interface {
 	// Receive is called with events in order. ended marks the final call, which happens when:
 	//
 	//   - the watch is a long poll, and events contains its event;
-	//   - the client is so slow that the next events have left the event history; or
-	//   - this member has installed a snapshot or is stopping.
+	//   - the client is so slow that the next events have left the event history;
+	//   - the client has lost its permission; or
+	//   - this member has installed a snapshot, has restored an archive, or is stopping.
 	//
-	// Calls for one Watcher are never concurrent. Each delivers at most chunkBytes of events, or a
-	// single event. The receiver may clear the slice, but must not retain it.
+	// Calls for one Watcher are never concurrent. Each delivers at most chunkBytes of events, or a single event. The
+	// receiver may clear the slice, but must not retain it.
 	//
-	// Unless mayWait is set, Receive must not block, because that would delay other watches. It returns
-	// false if it would block, and is then called again with the same events and mayWait set.
+	// Unless mayWait is set, Receive must not block, because that would delay other watches. It returns false if it
+	// would block, and is then called again with the same events and mayWait set.
 	Receive(events []*SharedEvent, ended, mayWait bool) (done bool)
 }
 
@@ -30,12 +31,12 @@ type Watcher struct {
 	recursive bool
 	dirOnly   bool // skip events for a non-directory key at path
 	stream    bool // false for a long poll, which ends with its first event
-	listed    bool // guarded by the hub's lock
+	listed    bool // registered in Hub.watchers; guarded by the hub's lock
 	// next is the store index of the next event, which comes from the hub or, while readsHistory is set, from the event
 	// history. It is guarded by the hub's lock.
 	next kernel.StoreIndex
 	hub  *Hub
-	// allowed is Request.Allowed.
+	// allowed authorizes the watch; see Request.Allowed.
 	allowed func(*kernel.Access) bool
 
 	// Index, LogIndex and Term are the store index, raft log index and raft term at the start of the watch, for use in
@@ -245,8 +246,8 @@ func (w *Watcher) end() {
 	w.mu.Unlock()
 }
 
-// Take returns the events that a new watch has already replayed from the event history. ended reports whether they
-// complete the watch.
+// Take dequeues the first chunk of events that a new watch has replayed from the event history. ended reports whether
+// they complete the watch.
 func (w *Watcher) Take() (events []*SharedEvent, ended bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,2 +1,2 @@
-// Package wait provides helpers for sleeping, polling and signaling between goroutines.
+// Package wait provides helpers for sleeping, comparing times and signaling between goroutines.
 package wait
