@@ -29,7 +29,7 @@ type Options struct {
 	Out     string // the file to write
 	Overlay string // optional file for go build -overlay that injects bugs into this module
 	Modfile string // optional alternative go.mod that injects bugs into dependencies
-	Dir     string // the directory to build in; empty: the working directory
+	Dir     string // directory to build in; defaults to the working directory
 	// Edits are patches to this module or its dependencies, applied on top of Overlay and Modfile.
 	Edits []patch.Edit
 	// Mutants maps mutant IDs to their edits. All are compiled into the guest, and sim.Options.Mutant selects one at

@@ -13,7 +13,7 @@ import (
 	"holdfast/sim/patch"
 )
 
-// ErrSource is wrapped by errors about a source that cannot be parsed.
+// ErrSource is wrapped by the error that [File] returns if it cannot parse the source.
 var ErrSource = errors.New("insert interrupts")
 
 // Raft is the path of the Raft module, which is also instrumented.

@@ -21,7 +21,7 @@ type Limit struct {
 	OtherTypes []string
 	// Low and High bound the value that a run may choose. If both are 0, the limit is never changed.
 	Low, High int64
-	// Large restricts the limit to runs with maximum-size values. Such runs reduce no other limits.
+	// Large restricts the limit to runs with maximum-size values. In such runs, only Large limits are randomized.
 	Large bool
 	// Unreached explains why a sweep is not expected to reach the limit. If it is empty, the limit is listed in
 	// sim.LimitProbes.
@@ -97,7 +97,8 @@ func Of[T Number](limit int, constant T) T {
 	return constant
 }
 
-// Over returns exceeded. If it is true, Over records that the limit was reached.
+// Over wraps a comparison that is true at the limit. It returns exceeded, and reports the limit's probe if exceeded is
+// true.
 func Over(limit int, exceeded bool) bool {
 	if exceeded {
 		reach(limit)
@@ -105,7 +106,8 @@ func Over(limit int, exceeded bool) bool {
 	return exceeded
 }
 
-// Under returns within. If it is false, Under records that the limit was reached.
+// Under wraps a comparison that is false at the limit. It returns within, and reports the limit's probe if within is
+// false.
 func Under(limit int, within bool) bool {
 	if !within {
 		reach(limit)

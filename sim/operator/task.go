@@ -12,7 +12,7 @@ import (
 type Task struct {
 	// Endpoints lists the members' URLs (http://ip:port) in the order in which they are tried.
 	Endpoints []string `json:"endpoints"`
-	// Changes are applied in order.
+	// Changes lists the changes in the order in which they are applied.
 	Changes []Change `json:"changes"`
 	// Patience is how long each change is retried.
 	Patience time.Duration `json:"patience"`
@@ -35,7 +35,7 @@ type Change struct {
 	Eager bool `json:"eager,omitempty"`
 }
 
-// The operations of a Change.
+// Values of Change.Op.
 const (
 	Add     = "add"
 	Remove  = "remove"
@@ -45,7 +45,7 @@ const (
 // Outcome is the result of a change.
 type Outcome string
 
-// The outcomes of a change.
+// Possible outcomes.
 const (
 	Done    Outcome = "done"    // the change was applied, or was already in effect
 	Refused Outcome = "refused" // the cluster rejected the change
@@ -67,7 +67,7 @@ type Report struct {
 // Arg encodes the task as a command-line argument for [ParseArgs].
 func (t Task) Arg() string { return encode(t) }
 
-// String returns the report in JSON.
+// String returns the report encoded as JSON.
 func (r Report) String() string { return encode(r) }
 
 func encode(v any) string {

@@ -22,14 +22,16 @@ var ErrConflict = errors.New("changed twice")
 
 // Sources describes the source tree to patch and the changes to make in addition to the edits.
 type Sources struct {
-	Dir     string // a directory in the main module; empty: the working directory
+	Dir     string // a directory in the main module; defaults to the working directory
 	Overlay string // base overlay for go build -overlay, with paths relative to Dir; optional
 	Modfile string // alternative go.mod, with a go.sum next to it; optional
-	// Variants are alternative sets of edits, by name. All of them are compiled into the program, and VariantVariable
-	// selects one when it starts. They are applied after the other edits, and can only change the bodies of functions.
+	// Variants holds alternative sets of edits, keyed by name. All are compiled into the program, and VariantVariable
+	// selects one at startup. They are applied after the other edits, and can only change function bodies and add
+	// declarations.
 	Variants map[string][]Edit
-	// Rewrite, if not nil, changes the non-test Go files in Folders of the main module and in the root directories of other
-	// Modules, after all edits. folder is an element of one of those lists, and file is the base name.
+	// Rewrite, if not nil, is applied after all edits to each non-test Go file in Folders (directories of the main
+	// module) and in the root directories of Modules. folder is an element of one of those lists, and file is the base
+	// name.
 	Rewrite func(folder, file, source string) (string, error)
 	Folders []string
 	Modules []string
@@ -37,8 +39,8 @@ type Sources struct {
 	toolchain string // GOTOOLCHAIN setting; if empty, inherited from the environment
 }
 
-// Toolchain is the Go release that builds programs with edits of GOROOT. Such edits depend on the exact text of the runtime,
-// so they cannot use whichever release is installed. The go command downloads this one if necessary.
+// Toolchain is the Go release used for builds that patch GOROOT. It is pinned because such edits depend on the exact
+// runtime source. The go command downloads it if necessary.
 const Toolchain = "go1.26.8"
 
 // Flags holds the values of the go command's -overlay and -modfile flags. A field is empty if the flag is not needed.
@@ -369,7 +371,7 @@ func (p *patched) move(m module) error {
 	})
 }
 
-// writeModfile copies go.mod and go.sum and adds the replace lines.
+// writeModfile copies go.mod and go.sum, and adds a replace directive for each patched dependency.
 func (p *patched) writeModfile(into string) (string, error) {
 	mod, err := os.ReadFile(p.gomod)
 	if err != nil {

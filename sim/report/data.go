@@ -50,7 +50,7 @@ type client struct {
 	Does    string `json:"does"`
 }
 
-// counts holds the totals of the sim.Report, which tests compare with the rendered page.
+// counts holds the run's totals, which tests compare with the rendered page.
 type counts struct {
 	Operations    int `json:"operations"`
 	OK            int `json:"ok"`

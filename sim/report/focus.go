@@ -8,13 +8,14 @@ import (
 	"holdfast/sim"
 )
 
-// Source is the input of a report: a finished run and where it came from.
+// Source is the input of a report: the results of a finished run and its provenance.
 type Source struct {
 	Log       string // file name of the decision log, if any
 	Commit    string // commit of the simulator
 	Report    *sim.Report
 	Recording *sim.Recording
-	// Settings describes a run of real processes, in place of the simulator's plan and totals; nil for a simulation.
+	// Settings describes a run of real processes, and is displayed in place of the plan and totals. It is nil for a
+	// simulation.
 	Settings []string
 }
 
@@ -25,8 +26,7 @@ type focus struct {
 	// the finding involves no operation.
 	ops  []int
 	main int
-	// explanation is set if the history is not linearizable, even if something more serious decided
-	// the verdict.
+	// explanation is set if the history is not linearizable, even if a different check determined the verdict.
 	explanation *jepsen.Explanation
 	from, to    int64 // the time span of the finding
 }
@@ -72,7 +72,7 @@ func focusOn(src *Source) *focus {
 	return f
 }
 
-// lastAct returns the time of the last timeline entry of type what, or otherwise if there is none.
+// lastAct returns the time of the last timeline entry of type what. If there is none, it returns otherwise.
 func lastAct(rec *sim.Recording, what string, otherwise int64) int64 {
 	for i := len(rec.Acts) - 1; i >= 0; i-- {
 		if rec.Acts[i].What == what {

@@ -16,10 +16,10 @@ const (
 	MaxPageSteps      = 12_000 // applied and commit index changes, across all members
 	MaxPageLines      = 600    // lines of the summary
 	maxText           = 240    // length in bytes of an operation or fault description
-	maxOrder          = 400    // operations of an explanation
+	maxOrder          = 400    // operations shown in an explanation
 )
 
-// distance returns the time between an interval and the finding, or 0 if they overlap.
+// distance returns the time between an interval and the finding, or 0 if they overlap. If f is nil, it returns from.
 func (f *focus) distance(from, to int64) int64 {
 	switch {
 	case f == nil:
@@ -30,8 +30,7 @@ func (f *focus) distance(from, to int64) int64 {
 	return max(from-f.to, 0)
 }
 
-// nearest returns the indices of up to limit of n items, in their original order. It keeps those
-// with the lowest rank.
+// nearest selects the limit lowest-ranked of n items and returns their indexes in ascending order.
 func nearest(n, limit int, rank func(i int) (class int, distance int64)) []int {
 	all := make([]int, n)
 	for i := range all {
@@ -62,7 +61,7 @@ const (
 	wholeAfter  = 1_000_000_000
 )
 
-// messages chooses the messages that a page shows.
+// messages returns the indexes of the messages to show on the page.
 func (f *focus) messages(list []sim.Message) []int {
 	return nearest(len(list), MaxPageMessages, func(i int) (int, int64) {
 		m := &list[i]

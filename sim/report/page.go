@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// Report is a run with its summary, ready to be written as text or as a page.
+// Report is a summarized run that can be written as text or as an HTML page.
 type Report struct {
 	Summary *Summary
 	src     *Source
@@ -22,7 +22,7 @@ func Make(src *Source) *Report {
 	return &Report{Summary: summarize(src, f), src: src, focus: f}
 }
 
-// WriteText writes the summary for a terminal, see [Summary.WriteText].
+// WriteText writes the summary as plain text; see [Summary.WriteText].
 func (r *Report) WriteText(w io.Writer) error { return r.Summary.WriteText(w) }
 
 //go:embed web

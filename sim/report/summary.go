@@ -16,7 +16,7 @@ type Summary struct {
 	Title string   // the run and its result in one sentence
 	Facts []string // reproduction details and totals
 	Lines []Line   // ordered by time
-	// Finding is the reason for the verdict, in sentences; empty for a successful run.
+	// Finding holds the sentences that explain the verdict. It is empty if the run passed.
 	Finding []string
 	// Checked lists the checkers that ran.
 	Checked string
@@ -34,9 +34,9 @@ type Line struct {
 
 // Limits for the summary of a failed run.
 const (
-	maxKeyOps  = 8               // additional operations on the finding's key
-	maxChanges = 24              // member events; beyond this, events older than lookBack are omitted
-	lookBack   = 5 * time.Second // time before the finding's first operation
+	maxKeyOps  = 8               // additional operations shown for the finding's key
+	maxChanges = 24              // number of lines above which old lines are omitted
+	lookBack   = 5 * time.Second // how far before the finding lines are kept
 )
 
 // summarizer collects the lines of a summary.
@@ -202,7 +202,7 @@ func (t *summarizer) acts() {
 		case "restart":
 			t.add(a.At, "process", "%s restarts (%s).", a.Who, a.Detail)
 		case "rot":
-			if strings.HasPrefix(a.Detail, "{") { // otherwise it is the fault itself, which has its own line
+			if strings.HasPrefix(a.Detail, "{") { // skip the entry that announces the fault, which has its own line
 				t.add(a.At, "process", "Bits flip on %s's disk: %s.", a.Who, strings.Trim(a.Detail, "{}"))
 			}
 		case "EIO", "ENOSPC":
@@ -231,7 +231,7 @@ func (t *summarizer) snapshots() {
 		member string
 		n      int
 	}
-	begun := map[life]int64{} // time of each incarnation's first role; never iterated
+	begun := map[life]int64{} // when each process first reported a role; never iterated
 	for _, r := range run.Roles {
 		if at := (life{r.Member, r.Life}); begun[at] == 0 {
 			begun[at] = r.At

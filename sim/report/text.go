@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// textWidth is the line length of the text.
+// textWidth is the column at which text output is wrapped.
 const textWidth = 110
 
 // WriteText writes the summary as plain text, wrapped at 110 columns.

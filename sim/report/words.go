@@ -9,10 +9,10 @@ import (
 	"holdfast/sim"
 )
 
-// maxWords bounds the length of a value in the summary.
+// maxWords is the maximum length in bytes of a value in the summary.
 const maxWords = 60
 
-// short quotes a value and shortens a long one.
+// short quotes a value, truncating it to maxWords bytes.
 func short(s string) string {
 	if len(s) <= maxWords {
 		return squeeze(fmt.Sprintf("%q", s))

@@ -78,7 +78,7 @@ func fewerUpgrades(d *sim.Decisions) []*sim.Decisions {
 }
 
 // simplerSchedule returns candidates without goroutine delays, without priorities, or without both. Removing delays
-// shifts all later events, so the last variant is also tried with other seeds.
+// shifts all later events, so the candidate without both is also tried with other seeds.
 func simplerSchedule(d *sim.Decisions) []*sim.Decisions {
 	uniform := d.Plan.Priorities == (sim.Priorities{})
 	if d.Plan.Punctual && uniform {
@@ -236,7 +236,7 @@ func operations(d *sim.Decisions, began []int) []operation {
 	return out
 }
 
-// maxOperations is the maximum number of operations per client that are tried.
+// maxOperations limits how many of a client's operations are considered for removal.
 const maxOperations = 10_000
 
 func leftOut(d *sim.Decisions, client, n int) bool {
@@ -340,7 +340,7 @@ func lessTime(d *sim.Decisions) []*sim.Decisions {
 		last = max(last, d.Faults[i].At+d.Faults[i].For+1)
 	}
 	for _, at := range d.Plan.Upgrades {
-		if at < d.Plan.QuietAtNanos { // otherwise it is never upgraded
+		if at < d.Plan.QuietAtNanos { // later upgrades never happen
 			last = max(last, at+1)
 		}
 	}

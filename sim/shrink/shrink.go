@@ -44,7 +44,7 @@ type Progress struct {
 	Smallest *sim.Decisions // smallest failing log so far; read-only
 }
 
-// Result is the smallest log that was found.
+// Result holds the smallest failing log that was found.
 type Result struct {
 	Decisions *sim.Decisions
 	Tests     int
@@ -186,7 +186,7 @@ func (w *work) first(candidates []*sim.Decisions) int {
 	for at := 0; at < len(candidates) && !w.stopped(); at += w.Jobs {
 		some := candidates[at:min(at+w.Jobs, len(candidates))]
 		for i, o := range w.test(some) {
-			if o.err != nil { // ignore results after the first failure, so that the outcome is independent of Jobs
+			if o.err != nil { // results are examined in order, so that the outcome is independent of Jobs
 				w.err = fmt.Errorf("shrink %s: %w", w.what, o.err)
 				return -1
 			}

@@ -17,7 +17,7 @@ import (
 //go:embed corpus.txt
 var corpusText string
 
-// renewCorpus is the command that writes the corpus.
+// renewCorpus is the command that regenerates the corpus, for use in messages.
 const renewCorpus = "holdfast-sim corpus"
 
 // corpusSeed is a seed that is known to reach certain probes.
@@ -63,7 +63,7 @@ func readCorpus(text string) ([]corpusSeed, error) {
 	return out, nil
 }
 
-// scenario returns the scenario of the sweep for this seed.
+// scenario returns a copy of the template scenario with this seed's settings.
 func (k corpusSeed) scenario(of Scenario) Scenario {
 	of.Seed, of.Nodes, of.Duration, of.probes = k.seed, k.nodes, k.duration, k.probes
 	return of
@@ -169,7 +169,7 @@ func pick(of []entry, need map[string]int) []entry {
 	}
 }
 
-// prune removes the seeds that are not needed, the most expensive first.
+// prune removes redundant seeds, starting with the most expensive.
 func prune(chosen []entry) []entry {
 	slices.SortStableFunc(chosen, func(a, b entry) int { return cheaper(b, a) })
 	for i := 0; i < len(chosen); {

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// cpuTime returns the CPU time of this process so far, user and system.
+// cpuTime returns the user and system CPU time that this process has used.
 func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		panic(err) // this cannot fail for the calling process
+		panic(err) // cannot fail with RUSAGE_SELF
 	}
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

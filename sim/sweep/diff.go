@@ -17,7 +17,7 @@ import (
 // Replay is one of the two decision logs that [Diff] compares.
 type Replay struct {
 	File    string        // file name, used in messages
-	Options sim.Options   // Decisions is required; with a Module, the log is replayed
+	Options sim.Options   // Decisions is required; if Module is set, the log is also replayed
 	Timeout time.Duration // real-time limit of a replay
 	name    string
 }

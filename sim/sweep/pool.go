@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// tickEvery is the interval at which each calls tick.
+// tickEvery is the interval between calls to the tick callback of each.
 const tickEvery = 500 * time.Millisecond
 
 // each runs up to jobs calls of do concurrently, until next is exhausted or ctx is done, and waits for them to finish.

@@ -5,7 +5,7 @@ import (
 	"io"
 )
 
-// probes counts which probes the seeds of a sweep reached.
+// probes maps each probe's name to how often a sweep reached it.
 type probes map[string]*visits
 
 // visits counts how often one probe was reached.
@@ -26,7 +26,7 @@ func (p probes) add(seed uint64, reached map[string]int) {
 	}
 }
 
-// missing returns the probes that no seed reached.
+// missing returns an error message for each named probe that no seed reached.
 func (p probes) missing(names []string) []string {
 	var out []string
 	for _, name := range names {

@@ -45,7 +45,7 @@ func (p *progress) show(line string) {
 	}
 }
 
-// clear removes the line before something else is printed.
+// clear erases the status line, so that other output can be printed.
 func (p *progress) clear() {
 	if p.drawn {
 		fmt.Fprint(p.w, clearLine)

@@ -15,7 +15,7 @@ import (
 // nothing.
 const verdictFailed sim.Verdict = "failed"
 
-// Result is the result of a run as JSON. Workers return it, and --report writes it.
+// Result is the JSON summary of a run. Workers return it, and --report writes it.
 type Result struct {
 	Seed    Hex         `json:"seed"`
 	Nodes   int         `json:"nodes"`
@@ -35,7 +35,7 @@ type Result struct {
 	Checks        int       `json:"checks"`
 	CheckTimeouts int       `json:"check_timeouts"`
 	Stats         sim.Stats `json:"stats"`
-	// Probes is how often each probe was reached.
+	// Probes counts how often each probe was reached.
 	Probes       map[string]int `json:"probes,omitempty"`
 	Covered      build.Coverage `json:"covered,omitempty"`
 	Counts       sim.Counts     `json:"counts"`
@@ -118,7 +118,7 @@ type runner func(ctx context.Context, s Scenario) outcome
 // maxKeptOutput is the number of trailing bytes of a worker's stderr that are retained.
 const maxKeptOutput = 64 << 10
 
-// warm compiles the module into the cache, so that this time is not part of a measured run.
+// warm fills the compilation cache, so that compile time is not charged to a measured run.
 func warm(ctx context.Context, play runner, s Scenario) error {
 	s.Seed, s.Nodes, s.Duration, s.Faults, s.Workloads = 0, sim.MinNodes, sim.MinDuration, nil, nil
 	s.UntilStep, s.Twice = 1, false
@@ -129,13 +129,13 @@ func warm(ctx context.Context, play runner, s Scenario) error {
 	return nil
 }
 
-// tailWriter keeps the last bytes of what is written to it.
+// tailWriter is an io.Writer that keeps only the last max bytes.
 type tailWriter struct {
 	max  int
 	kept []byte
 }
 
-// Write never fails.
+// Write implements io.Writer; it never fails.
 func (t *tailWriter) Write(p []byte) (int, error) {
 	t.kept = append(t.kept, p...)
 	if over := len(t.kept) - t.max; over > 0 {

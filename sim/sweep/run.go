@@ -102,7 +102,7 @@ func sum(counts map[string]int) int {
 	return all
 }
 
-// RunTwice is like [RunOnce], but replays the run from its decision log and compares the steps.
+// RunTwice is like [RunOnce], but then replays the run from its decision log and compares the steps.
 func RunTwice(ctx context.Context, o sim.Options, wall time.Duration, stdout io.Writer) (*sim.Report, error) {
 	return compareWithReplay(o, stdout,
 		func(o sim.Options) (*sim.Report, error) { return RunOnce(ctx, o, wall, stdout) },

@@ -143,7 +143,7 @@ func (s Scenario) Options() (o sim.Options, err error) {
 	return o, err
 }
 
-// hashes returns the module hashes in the format of the last line of a run.
+// hashes returns the module hashes in the format of [sim.Report.Line].
 func (s Scenario) hashes() (string, error) {
 	o, err := s.Options()
 	if o.Before != nil {

@@ -24,7 +24,7 @@ type ShrinkOptions struct {
 	Log           string        // file name of the decision log
 	Scenario      Scenario      // supplies the modules and the timeout for each run
 	PassingModule string        // optional module with which the shrunk log must pass
-	Budget        time.Duration // CPU time
+	Budget        time.Duration // CPU time limit
 	Jobs          int           // number of worker processes
 }
 
@@ -37,7 +37,7 @@ type shrinking struct {
 
 	first outcome // result of the original log
 	tried atomic.Int64
-	cpu   atomic.Int64 // nanoseconds
+	cpu   atomic.Int64 // CPU time used, in nanoseconds
 }
 
 // Shrink reduces the decision log of a failed run to a minimal reproduction, and writes it to the file out.
@@ -157,7 +157,7 @@ func (sh *shrinking) red(o *outcome) bool {
 	return slices.Contains([]sim.Verdict{sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash}, o.verdict())
 }
 
-// alike reports whether a run failed in the same way as the first one.
+// alike reports whether a run failed with the same verdict and checker as the original log.
 func (sh *shrinking) alike(o *outcome) bool {
 	return sh.red(o) && o.verdict() == sh.first.verdict() && o.fired() == sh.first.fired()
 }

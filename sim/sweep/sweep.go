@@ -81,13 +81,13 @@ type Range struct {
 // Options configures a sweep.
 type Options struct {
 	Range
-	TimeLimit   time.Duration // real time after which no seed is started; 0: no limit
+	TimeLimit   time.Duration // if nonzero, real time after which no new seed is started
 	FailureDir  string        // directory for the files of failing seeds
-	StopAtFirst bool          // start no seed after the first failure
+	StopAtFirst bool          // stop starting seeds after the first failure
 	EveryProbe  bool          // fail unless every probe is reached
 	Corpus      bool          // run the corpus before the range
-	Ledger      string        // file that records passing seeds, so that a sweep can resume; empty: none
-	Profile     string        // coverage profile to update; empty: none
+	Ledger      string        // optional file that records passing seeds, so that a sweep can resume
+	Profile     string        // optional coverage profile to update
 }
 
 // run runs the seeds and returns the exit status. A failing seed is not an error.

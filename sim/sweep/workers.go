@@ -38,7 +38,7 @@ type worker struct {
 	tasks     int
 }
 
-// run runs a scenario on a worker. It has the signature of a runner.
+// run runs a scenario on a worker. It implements runner.
 func (ws *workerPool) run(ctx context.Context, s Scenario) outcome {
 	o := outcome{scenario: s}
 	o.err = cmp.Or(ws.do(ctx, &o), context.Cause(ctx))

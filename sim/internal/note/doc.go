@@ -1,3 +1,3 @@
-// Package note lets a simulated process send reports, called notes, to the simulator. It is used only by guests, never
-// by production code.
+// Package note defines the reports, called notes, that a simulated process sends to the simulator, and the settings
+// that it receives. Production code does not use it.
 package note

@@ -14,7 +14,7 @@ import (
 	"holdfast/sim/patch"
 )
 
-// ErrSource is wrapped by errors about a source that cannot be parsed.
+// ErrSource is wrapped by the error that [File] returns if it cannot parse the source.
 var ErrSource = errors.New("rewrite limits")
 
 // Folders returns the directories of the packages that have limits.
