@@ -102,7 +102,7 @@ func (c *changeQueue) propose(ctx context.Context, command []byte, timeout time.
 // waiter waits for the outcome of one proposal. Waiters are reused, so that a write allocates no
 // channel and no timer.
 type waiter struct {
-	outcome chan proposalOutcome
+	outcome chan proposalOutcome       // has room for both the outcome and the timeout
 	done    func(ProposeResult, error) // proposal callback that sends to outcome
 	timer   *time.Timer
 }
@@ -113,8 +113,11 @@ type proposalOutcome struct {
 }
 
 var waiters = sync.Pool{New: func() any {
-	w := &waiter{outcome: make(chan proposalOutcome, 1), timer: time.NewTimer(time.Hour)}
+	w := &waiter{outcome: make(chan proposalOutcome, 2)}
 	w.done = func(result ProposeResult, err error) { w.outcome <- proposalOutcome{result, err} }
+	w.timer = time.AfterFunc(time.Hour, func() {
+		w.done(ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, context.DeadlineExceeded))
+	})
 	w.timer.Stop()
 	return w
 }}
@@ -123,15 +126,19 @@ var waiters = sync.Pool{New: func() any {
 // reused, because the outcome may still arrive.
 func (w *waiter) wait(ctx context.Context, timeout time.Duration) (ProposeResult, error) {
 	w.timer.Reset(timeout)
-	select {
-	case o := <-w.outcome:
-		w.timer.Stop()
-		waiters.Put(w)
-		return o.result, o.err
-	case <-ctx.Done():
-		w.timer.Stop()
-		return ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, ctx.Err())
-	case <-w.timer.C:
-		return ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, context.DeadlineExceeded)
+	var o proposalOutcome
+	if canceled := ctx.Done(); canceled == nil { // a plain receive is much cheaper than a select
+		o = <-w.outcome
+	} else {
+		select {
+		case o = <-w.outcome:
+		case <-canceled:
+			w.timer.Stop()
+			return ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, ctx.Err())
+		}
 	}
+	if w.timer.Stop() {
+		waiters.Put(w)
+	}
+	return o.result, o.err
 }
