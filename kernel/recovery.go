@@ -15,8 +15,8 @@ const (
 // issued any number of indices after index, and clients hold them as watch positions and fencing tokens.
 //
 // savedAt is the wall time of the state and now the current one, in Unix microseconds. The result is at least now and at least
-// index + 10^9. It grows with now even if index is ahead of the clock, so clusters that continue from the same state at
-// different times do not share indices, unless they apply more than one write per microsecond.
+// index + 10^9. If index is ahead of the clock, the result still grows with now, for up to maxIndexAge. Clusters that continue
+// from the same state at different times then share no indices, unless they apply more than one write per microsecond.
 func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
 	now = min(max(now, 0), maxIndexClock)
 	age := min(now-min(max(savedAt, 0), now), maxIndexAge)

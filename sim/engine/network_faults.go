@@ -116,8 +116,8 @@ func (n *Network) DelayConns(a, b int, nanos int64) int {
 	return count
 }
 
-// powerOff disconnects a machine without notifying its peers, discarding its sockets and unsent data. It responds to
-// nothing, not even SYNs, until powerOn. The caller must kill its process before it is next resumed.
+// powerOff disconnects a machine without notifying its peers, discarding its sockets and unsent data. The machine does
+// not respond, even to SYNs, until powerOn. The caller must kill its process before that process runs again.
 func (n *Network) powerOff(m int) {
 	n.off[m] = true
 	if p := n.w.machines[m].proc; p != nil {
