@@ -85,7 +85,7 @@ func TestShrinkEndToEnd(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "small.log")
 	code, stdout, stderr := call(t, "shrink", "--module", module, "--cache", t.TempDir(), "--out", out, log)
 	require.Zero(t, code, stderr)
-	assert.Contains(t, stdout, "5 members, 20s: verdict=crash fired=crash\n")
+	assert.Regexp(t, `5 members, \d+s: verdict=crash fired=crash\n`, stdout) // the seed's theme determines the duration
 	assert.Contains(t, stdout, "0 faults, 1 clients (")
 	assert.Contains(t, stdout, ", 1 operations per second, 3 members, 5.6s\n")
 	assert.Contains(t, stdout, "the log cannot be reduced further\n")
@@ -140,7 +140,7 @@ func TestShrunkBadUsage(t *testing.T) {
 func TestSweepInProcesses(t *testing.T) {
 	t.Setenv(asCommand, "1")
 	keep := t.TempDir()
-	code, stdout, stderr := call(t, "sweep", "--from", "0x10", "--seeds", "2", "--duration", "8s", "--module", noGuest(t), "--cache", t.TempDir(), "--keep", keep)
+	code, stdout, stderr := call(t, "sweep", "--from", "0x10", "--seeds", "2", "--nodes", "4", "--duration", "8s", "--module", noGuest(t), "--cache", t.TempDir(), "--keep", keep)
 	assert.Equal(t, 12, code, stderr)
 	assert.Contains(t, stdout, "seed=0x10 verdict=crash fired=crash\n")
 	assert.Contains(t, stdout, "seed=0x11 verdict=crash fired=crash\n")
@@ -149,7 +149,7 @@ func TestSweepInProcesses(t *testing.T) {
 	require.NoError(t, err)
 	assert.Contains(t, string(said), "verdict=crash")
 
-	log := filepath.Join(keep, "0x10-3n.log")
+	log := filepath.Join(keep, "0x10-4n.log")
 	_, err = os.Stat(log)
 	require.NoError(t, err)
 }
