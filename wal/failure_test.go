@@ -3,6 +3,7 @@ package wal
 import (
 	"errors"
 	"path/filepath"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -175,19 +176,25 @@ func TestHangingWriteEndsTheLog(t *testing.T) {
 // If the disk hangs during a start or while a vote is stored, an error is returned after the
 // deadline. Otherwise nobody would notice.
 func TestHangIsAnError(t *testing.T) {
-	block, hanging := make(chan struct{}), new(atomic.Bool)
+	block, hanging, released := make(chan struct{}), new(atomic.Bool), new(atomic.Bool)
 	var running sync.WaitGroup
 	old := durable.Do
 	durable.Do = func(op, path string, do func() error) error {
 		if op == "sync" && hanging.Load() {
 			defer running.Done()
 			<-block
+			if strings.HasSuffix(path, durable.TempSuffix) {
+				running.Add(1) // ReplaceFile still has to remove the file, which uses durable.Do
+			}
 			return errIO // the operation is not executed
+		}
+		if op == "remove" && released.Load() {
+			defer running.Done()
 		}
 		return do()
 	}
 	t.Cleanup(func() { durable.Do = old })
-	t.Cleanup(func() { close(block); running.Wait() })
+	t.Cleanup(func() { released.Store(true); close(block); running.Wait() })
 	dir := t.TempDir()
 	const deadline = time.Second // much longer than a working disk needs
 	short := func(o *Options) { o.SyncDeadline = deadline }
