@@ -3,6 +3,8 @@ package kernel
 import (
 	"fmt"
 	"strings"
+
+	"holdfast/kernel/mvcc"
 )
 
 // EntryResult is the result of applying one entry.
@@ -11,6 +13,8 @@ type EntryResult struct {
 	Results []Result
 	// Events are in store index order. They include internal events and refreshes.
 	Events []*Event
+	// Changes are the events of the v3 key space, in revision order.
+	Changes []mvcc.Event
 	// Swapped is non-nil if the entry committed a restore, which replaces nodes without emitting an event for each.
 	Swapped *Swapped
 }
@@ -53,7 +57,9 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		for i := range e.commands {
 			out.Results[i] = s.applyCommand(&e.commands[i])
 		}
+		s.expireLeases()
 		out.Events, s.events = s.events, nil
+		out.Changes, s.changes = s.changes, nil
 	}
 	if s.swapped != swapped {
 		done := s.swapped.Swapped

@@ -77,6 +77,19 @@ func (c *codec) text(name string, v *string, limit int) {
 	c.limit(name, len(*v), limit)
 }
 
+// list encodes or decodes at most limit elements, each by a call to element.
+func list[T any](c *codec, v *[]T, limit int, element func(*T)) {
+	if !c.decoding {
+		c.require(len(*v) <= limit, "list too long")
+		c.out = binary.AppendUvarint(c.out, uint64(len(*v)))
+	} else if n := c.count(limit); n > 0 {
+		*v = make([]T, n)
+	}
+	for i := 0; i < len(*v) && c.err == nil; i++ {
+		element(&(*v)[i])
+	}
+}
+
 // array encodes or decodes a fixed number of bytes.
 func (c *codec) array(v []byte) {
 	if c.decoding {
@@ -86,7 +99,8 @@ func (c *codec) array(v []byte) {
 	}
 }
 
-func (c *codec) memberID(id *uint64) {
+// fixed encodes or decodes an ID as eight bytes.
+func (c *codec) fixed(id *uint64) {
 	if c.decoding {
 		*id = c.uint64()
 	} else {

@@ -19,6 +19,8 @@ type Command interface {
 type Result struct {
 	Event *Event
 	Err   *Error
+	// V3 is the result of a [V3Command].
+	V3 *V3Result
 }
 
 // opcode identifies an operation on the wire. The high byte is its family, and the low byte its number in that family.
@@ -47,6 +49,13 @@ const (
 	opCommitRestore opcode = 0x0402
 	opAbortRestore  opcode = 0x0403
 	opAdvanceJob    opcode = 0x0404
+
+	familyV3      opcode = 0x0500
+	opV3Write     opcode = 0x0501
+	opCompact     opcode = 0x0502
+	opGrantLease  opcode = 0x0503
+	opRenewLeases opcode = 0x0504
+	opRevokeLease opcode = 0x0505
 )
 
 // newCommand maps opcodes to constructors. KeyCommand is decoded separately.
@@ -68,6 +77,11 @@ var newCommand = map[opcode]func() Command{
 	opCommitRestore:     func() Command { return new(CommitRestore) },
 	opAbortRestore:      func() Command { return new(AbortRestore) },
 	opAdvanceJob:        func() Command { return new(AdvanceJob) },
+	opV3Write:           func() Command { return new(V3Write) },
+	opCompact:           func() Command { return new(Compact) },
+	opGrantLease:        func() Command { return new(GrantLease) },
+	opRenewLeases:       func() Command { return new(RenewLeases) },
+	opRevokeLease:       func() Command { return new(RevokeLease) },
 }
 
 // opcodeOf returns the opcode of an encoded command, or 0 if b is too short.
@@ -103,7 +117,7 @@ func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 	} else {
 		c = codec{out: append(dst, byte(op>>8), byte(op))}.run(cmd)
 	}
-	if c.err != nil {
+	if c.limit("command", len(c.out)-len(dst), MaxCommandBytes); c.err != nil {
 		return dst, fmt.Errorf("command: %w", c.err)
 	}
 	return c.out, nil
@@ -114,6 +128,9 @@ func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 func DecodeCommand(b []byte) (Command, error) {
 	if len(b) == 0 {
 		return nil, fmt.Errorf("empty command: %w", ErrMalformed)
+	}
+	if len(b) > MaxCommandBytes {
+		return nil, fmt.Errorf("command of %d bytes is %w of %d", len(b), ErrLimit, MaxCommandBytes)
 	}
 	var d decodedCommand
 	if err := d.decode(b[0], slices.Clone(b[1:])); err != nil {

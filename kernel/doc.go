@@ -1,8 +1,9 @@
 // Package kernel is Holdfast's replicated state machine, the FSM in hashicorp/raft's terms. Raft commits entries, each a
 // batch of commands, and [State.Apply] applies them in order.
 //
-// The state consists of the keys and directories of etcd's v2 API, the recent events that watches replay, the members and
-// their labels, users and roles, encrypted secrets, replicated settings, and any restore in progress.
+// The state consists of the keys and directories of etcd's v2 API, the recent events that watches replay, the keys and
+// leases of the v3 API (packages mvcc and lease), the members and their labels, users and roles, encrypted secrets,
+// replicated settings, and any restore in progress.
 //
 // # Determinism
 //

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 
 	"github.com/cespare/xxhash/v2"
+
+	"holdfast/kernel/mvcc"
 )
 
 // historyHasher computes [State.HistoryHash]. The hash covers the whole log, not only the event history: if a member's
@@ -22,6 +24,10 @@ func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 			h.string(r.Err.Cause)
 		case r.Event != nil:
 			h.numbers(uint64(i), uint64(r.Event.Index))
+		case r.V3 != nil && r.V3.Err != nil:
+			h.numbers(uint64(i)) // the text of the error may differ between builds
+		case r.V3 != nil:
+			h.numbers(uint64(i), uint64(r.V3.Revision), uint64(flagIf(r.V3.Succeeded, 1)))
 		}
 	}
 	for _, e := range out.Events {
@@ -29,7 +35,22 @@ func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 		h.node(e.Node)
 		h.node(e.Prev)
 	}
+	for _, e := range out.Changes {
+		h.version(e.KV)
+		h.version(e.Prev)
+	}
+	if history := s.v3.Keys.History(); history.Compacted != 0 || s.v3.size() != 0 {
+		h.numbers(uint64(history.Compacted), uint64(s.v3.size()))
+	}
 	return h.digest.Sum64()
+}
+
+func (h *historyHasher) version(kv *mvcc.KeyValue) {
+	if kv != nil {
+		h.numbers(uint64(kv.Create), uint64(kv.Mod), uint64(kv.Version), uint64(kv.Lease))
+		h.string(kv.Key)
+		h.string(kv.Value)
+	}
 }
 
 func (h *historyHasher) node(n *Node) {

@@ -13,6 +13,8 @@ type SnapshotInfo struct {
 	// Members, Removed (members), Secrets, Dirs, Keys and Events count the records of each kind. WithTTL counts the
 	// directories and keys that have a TTL.
 	Members, Removed, Secrets, Dirs, Keys, WithTTL, Events RecordCount
+	// V3Keys, Leases and V3Events count the records of the v3 key space.
+	V3Keys, Leases, V3Events RecordCount
 	// Access counts users, roles and tokens, which are in one record.
 	Access RecordCount
 }
@@ -26,7 +28,8 @@ func (c *RecordCount) add(rec []byte) {
 }
 
 // InspectSnapshot verifies a snapshot and summarizes its contents. Its memory use does not depend on the number of
-// nodes. It returns the same errors as [Restore], but cannot detect a node whose parent directory is missing.
+// nodes. It returns the same errors as [Restore], but cannot detect records that contradict each other, such as a node
+// whose parent directory is missing.
 func InspectSnapshot(r io.Reader) (*SnapshotInfo, error) {
 	l := newLoader()
 	l.info = new(SnapshotInfo)
@@ -51,6 +54,10 @@ func (i *SnapshotInfo) add(kind byte, rec []byte) {
 		i.Secrets.add(rec)
 	case recordEvent:
 		i.Events.add(rec)
+	case recordV3:
+		if count := [...]*RecordCount{v3Lease: &i.Leases, v3Key: &i.V3Keys, v3Change: &i.V3Events}[rec[1]]; count != nil {
+			count.add(rec)
+		}
 	case recordNode:
 		if rec[1]&nodeDir != 0 {
 			i.Dirs.add(rec)

@@ -26,7 +26,7 @@ func (*SetLabel) opcode() opcode          { return opSetLabel }
 func (l *SetLabel) apply(s *State) Result { return Result{Err: s.cluster.setLabel(Label(*l))} }
 
 func (l *SetLabel) fields(c *codec) {
-	c.memberID(&l.Member)
+	c.fixed(&l.Member)
 	c.text("name", &l.Name, MaxNameBytes)
 	c.require(l.Name != "", "label name is empty")
 	c.text("value", &l.Value, MaxNameBytes)

@@ -22,8 +22,11 @@ const (
 	// MaxBatchEntryBytes is the maximum size of an encoded entry. Package replica stays below it, and the limits of
 	// packages wal and raftrpc are higher.
 	MaxBatchEntryBytes = 4 << 20
-	// MaxExpirePerCommand bounds the work of one Expire command. A directory counts as one node, whatever it contains.
+	// MaxExpirePerCommand bounds the nodes that one Expire command removes, and the leases that expire in one entry. A
+	// directory or a lease counts once, whatever it contains.
 	MaxExpirePerCommand = 1000
+	// MaxRenewals is the maximum number of leases in a RenewLeases command.
+	MaxRenewals = 256
 	// DefaultHistoryEvents is the default capacity of the event history, as in etcd.
 	DefaultHistoryEvents = 1000
 	// MinHistoryEvents and MaxHistoryEvents are the bounds of that capacity.

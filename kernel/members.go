@@ -115,7 +115,7 @@ func (a *AddMember) apply(s *State) Result { return memberResult(s, s.cluster.ad
 
 func (a *AddMember) fields(c *codec) {
 	number(c, &a.AccessRevision)
-	c.memberID(&a.Member.ID)
+	c.fixed(&a.Member.ID)
 	c.require(a.Member.ID != 0, "member: id 0")
 	number(c, &a.Member.UID)
 	c.text("member: name", &a.Member.Name, MaxNameBytes)
@@ -133,7 +133,7 @@ type PublishMember struct {
 func (*PublishMember) opcode() opcode { return opPublishMember }
 
 func (p *PublishMember) fields(c *codec) {
-	c.memberID(&p.ID)
+	c.fixed(&p.ID)
 	c.require(p.ID != 0, "member: id 0")
 	c.text("member: name", &p.Name, MaxNameBytes)
 	c.urls(&p.ClientURLs)
@@ -157,7 +157,7 @@ func (*UpdateMember) opcode() opcode { return opUpdateMember }
 
 func (u *UpdateMember) fields(c *codec) {
 	number(c, &u.AccessRevision)
-	c.memberID(&u.ID)
+	c.fixed(&u.ID)
 	c.require(u.ID != 0, "member: id 0")
 	c.urls(&u.PeerURLs)
 }
@@ -181,7 +181,7 @@ func (r *RemoveMember) apply(s *State) Result { return memberResult(s, s.cluster
 
 func (r *RemoveMember) fields(c *codec) {
 	number(c, &r.AccessRevision)
-	c.memberID(&r.ID)
+	c.fixed(&r.ID)
 	c.require(r.ID != 0, "member: id 0")
 }
 

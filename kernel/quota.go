@@ -5,7 +5,7 @@ import (
 )
 
 // The quota limits the size of the store. The size estimates memory use, but depends only on the replicated state, so
-// that all members reject the same commands. It covers keys, directories, secrets, users, roles and tokens. The nodes
+// that all members reject the same commands. It covers keys, directories, leases, secrets, users, roles and tokens. The nodes
 // that a restore stages are limited to the quota separately, because they replace others. Members, labels and restore
 // jobs have small limits of their own and do not count, so that a full cluster can still be operated.
 const (
@@ -19,8 +19,10 @@ const (
 	// grows the store.
 	ItemOverheadBytes = 192
 	// The event history is limited to the quota divided by historyDivisor, or to MinHistoryBytes if that is more.
-	historyDivisor  = 4
-	MinHistoryBytes = 8 << 20
+	// The v3 history has a separate limit of the same form, which is 256 MiB with the default quota.
+	historyDivisor   = 4
+	v3HistoryDivisor = 8
+	MinHistoryBytes  = 8 << 20
 )
 
 // Usage is the size of the store and its quota, in bytes. Quota is 0, meaning unlimited, until the cluster is

@@ -26,13 +26,13 @@ func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
 // Copy returns an independent copy of the state, with Stats reset. Nodes are shared copy-on-write.
 func (s *State) Copy() *State {
 	c := *s
-	c.tree, c.deadlines = s.tree.copy(), s.deadlines.Copy()
+	c.tree, c.deadlines, c.v3 = s.tree.copy(), s.deadlines.Copy(), s.v3.copy()
 	history := *s.eventHistory
 	history.events = slices.Clone(history.events)
 	c.eventHistory = &history
 	if s.staging != nil {
 		st := *s.staging
-		st.tree, st.deadlines = st.tree.copy(), st.deadlines.Copy()
+		st.tree, st.deadlines, st.v3 = st.tree.copy(), st.deadlines.Copy(), st.v3.copy()
 		st.secrets = slices.Clip(st.secrets)
 		c.staging = &st
 	}
@@ -42,8 +42,8 @@ func (s *State) Copy() *State {
 
 // KeepOnlyMember turns the state into that of a new single-member cluster, for disaster recovery. It removes all
 // members but self, adding self if necessary, and sets a new lineage so that the logs of the lost members are rejected.
-// Nodes are kept. The store index continues at the [SuccessorIndex] for now (Unix microseconds), and the event history
-// is cleared.
+// Keys and leases are kept. The store index and the v3 revision continue at their [SuccessorIndex] for now (Unix
+// microseconds), and both histories are cleared.
 //
 // self must not be a removed member. The result is the start of a new log, which continues after index.
 func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now int64) {
@@ -58,5 +58,6 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 	s.level, s.lineage, s.staging = BuildFeatureLevel, lineage, nil
 	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
 	s.eventHistory = newEventHistory(s.settings, s.index+1)
+	s.v3.Keys.Restart(int64(SuccessorIndex(StoreIndex(s.v3.Keys.Revision()), s.clock.unixMicro(), now)))
 	s.Skip(index)
 }

@@ -14,7 +14,7 @@ func Restore(r io.Reader) (*State, error) {
 	if err := l.read(r); err != nil {
 		return nil, fmt.Errorf("restore snapshot: %w", err)
 	}
-	l.s.tree = l.tree.tree
+	l.s.tree, l.s.v3 = l.tree.tree, l.v3.finish()
 	l.s.updateOtherSize()
 	return l.s, nil
 }
@@ -25,18 +25,20 @@ type loader struct {
 	s              *State
 	last           byte       // kind of the previous record
 	tree           nodeLoader // builds the state's tree
+	v3             v3Loader
 	nodes, events  int
+	v3Records      int    // including the staged ones
 	pendingNodes   uint64 // staged nodes that are still expected
 	pendingRecords uint64 // staged secret and access records that are still expected
 	// info, if not nil, is filled instead of the tree and the event history.
 	info *SnapshotInfo
-	// visit, if not nil, is called with each access, secret and node record.
+	// visit, if not nil, is called with each record that a restore stages.
 	visit func(record []byte) error
 }
 
 func newLoader() *loader {
 	s := New()
-	return &loader{s: s, tree: nodeLoader{tree: s.tree, deadlines: s.deadlines}}
+	return &loader{s: s, tree: nodeLoader{tree: s.tree, deadlines: s.deadlines}, v3: newV3Loader()}
 }
 
 func (l *loader) read(r io.Reader) error {
@@ -80,6 +82,9 @@ func (l *loader) load(rec []byte) error {
 		l.s.secrets = r.nextSecret(l.s.secrets)
 	case recordNode:
 		l.node(r)
+	case recordV3:
+		l.v3Records++
+		l.v3.load(r, l.info == nil)
 	case recordEvent:
 		l.event(r)
 	case recordJob:
@@ -92,6 +97,8 @@ func (l *loader) load(rec []byte) error {
 		l.stagedSecret(r)
 	case recordStagedNode:
 		l.stagedNode(r)
+	case recordStagedV3:
+		l.stagedV3(r)
 	case recordEnd:
 		l.end(r)
 	}
@@ -101,7 +108,7 @@ func (l *loader) load(rec []byte) error {
 	if l.info != nil {
 		l.info.add(kind, rec)
 	}
-	if l.visit != nil && (kind == recordAccess || kind == recordSecret || kind == recordNode) {
+	if l.visit != nil && (kind == recordAccess || kind == recordSecret || kind == recordNode || kind == recordV3 && !isV3Change(rec)) {
 		return l.visit(rec)
 	}
 	return nil
@@ -200,7 +207,7 @@ func (l *loader) event(r *reader) {
 
 func (l *loader) end(r *reader) {
 	s := l.s
-	want := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets), len(s.cluster.labels), s.access.Revision)
+	want := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets), len(s.cluster.labels), l.v3Records, s.access.Revision)
 	if !slices.Equal(r.b, want[1:]) {
 		r.fail("counts differ")
 	}

@@ -81,7 +81,7 @@ func (c *codec) job(id *string, revision *uint64, step *RestoreStep, textLimit i
 	c.require(*id != "", "job ID is empty")
 	number(c, revision)
 	c.flags(&step.Anywhere, &step.Ended, &step.AnyRevision)
-	c.memberID(&step.Member)
+	c.fixed(&step.Member)
 	c.text("value", &step.Text, textLimit)
 }
 

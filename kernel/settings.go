@@ -1,6 +1,9 @@
 package kernel
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // Settings are the replicated settings. A flag can set an initial value when the cluster is
 // created. After that, only the log changes them.
@@ -23,6 +26,11 @@ func (s Settings) historyBytes() int64 {
 		return 0
 	}
 	return max(s.QuotaBytes/historyDivisor, MinHistoryBytes)
+}
+
+// v3HistoryBytes returns the size beyond which the v3 history is compacted automatically.
+func (s Settings) v3HistoryBytes() int64 {
+	return max(cmp.Or(s.QuotaBytes, DefaultQuotaBytes)/v3HistoryDivisor, MinHistoryBytes)
 }
 
 // SetHistoryEvents sets Settings.HistoryEvents. It fails with CodeInvalidField unless Events is between

@@ -10,6 +10,11 @@ type Sizes struct {
 	// HistoryBytes is the size of those events, HistoryBytesLimit its limit, or 0 without a quota.
 	HistoryBytes, HistoryBytesLimit int64
 	Usage                           Usage
+	// V3Keys and Leases count the v3 keys and the leases. Revision and Compacted are as in mvcc.History.
+	V3Keys, Leases      int
+	Revision, Compacted int64
+	// V3HistoryBytes is the size of the v3 history, and V3HistoryBytesLimit the size at which it is compacted.
+	V3HistoryBytes, V3HistoryBytesLimit int64
 	// Members is the number of members, at most MaxMembers.
 	Members int
 	// Secrets is the number of secrets, at most MaxSecrets.
@@ -20,7 +25,10 @@ type Sizes struct {
 
 // Sizes returns the current sizes. Its cost does not depend on the number of nodes.
 func (s *State) Sizes() Sizes {
+	history := s.v3.Keys.History()
 	return Sizes{
+		V3Keys: s.v3.Keys.Len(), Leases: s.v3.Leases.Len(), Revision: history.Revision, Compacted: history.Compacted,
+		V3HistoryBytes: history.Size(), V3HistoryBytesLimit: s.settings.v3HistoryBytes(),
 		Nodes: s.tree.nodes.Len(), Deadlines: s.deadlines.Len(), Index: s.index,
 		Events: len(s.eventHistory.events), EventsLimit: s.eventHistory.size, Members: len(s.cluster.members), Secrets: len(s.secrets),
 		AccessBytes: len(s.access.append(nil)), HistoryBytes: s.eventHistory.bytes, HistoryBytesLimit: s.eventHistory.maxBytes, Usage: s.Usage(),

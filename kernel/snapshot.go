@@ -33,24 +33,27 @@ const (
 	recordAccess       = 'A'
 	recordSecret       = 'K'
 	recordNode         = 'N'
+	recordV3           = 'V'
 	recordEvent        = 'E'
 	recordJob          = 'J'
 	recordRestore      = 'T'
 	recordStagedSecret = 'H'
 	recordStagedAccess = 'B'
 	recordStagedNode   = 'G'
+	recordStagedV3     = 'W'
 	recordEnd          = 'Z'
 )
 
 // recordOrder lists the kinds of records in the order of a snapshot. Those in singleRecords occur at most once.
 const (
-	recordOrder   = "SMRLAKNEJTBHGZ"
+	recordOrder   = "SMRLAKNVEJTBHGWZ"
 	singleRecords = "SAJTBZ"
 )
 
 // Snapshot is a point-in-time copy of a state. It can be serialized while the state continues to change.
 type Snapshot struct {
 	tree    tree
+	v3      V3
 	events  []*Event
 	members []Member
 	removed []uint64
@@ -64,6 +67,7 @@ type Snapshot struct {
 	stagedNodes   tree
 	stagedSecrets []Secret
 	stagedAccess  *Access
+	stagedV3      V3
 
 	appliedIndex LogIndex
 	index        StoreIndex
@@ -76,10 +80,11 @@ func (s *State) Snapshot() *Snapshot {
 	sn := &Snapshot{
 		tree: s.tree.copy(), events: s.eventHistory.list(), members: s.cluster.members, removed: s.cluster.removed, labels: s.cluster.labels, secrets: s.secrets, access: s.access,
 		head: s.appendStateRecord(nil), appliedIndex: s.appliedIndex, index: s.index, settings: s.settings,
-		job: s.job.appendJob(nil), restore: appendRestore(nil, &s.swapped, s.staging),
+		job: s.job.appendJob(nil), restore: appendRestore(nil, &s.swapped, s.staging), v3: s.v3.view(),
 	}
 	if s.staging != nil {
 		sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = s.staging.tree.copy(), s.staging.secrets, s.staging.access
+		sn.stagedV3 = s.staging.v3.view()
 	}
 	return sn
 }
@@ -87,6 +92,7 @@ func (s *State) Snapshot() *Snapshot {
 // WithoutRestore drops the restore job and any staged data, which are meaningless outside this cluster.
 func (sn *Snapshot) WithoutRestore() {
 	sn.job, sn.restore, sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = nil, nil, tree{}, nil, nil
+	sn.stagedV3 = V3{}
 }
 
 // AppliedIndex returns the log index of the last entry that the snapshot includes.
@@ -100,7 +106,7 @@ func (sn *Snapshot) Access() *Access { return sn.access }
 
 // Contents counts the data in a snapshot, so that a user can see what a restore would overwrite.
 type Contents struct {
-	Nodes   uint64 // keys and directories, including hidden ones
+	Nodes   uint64 // v2 keys and directories, including hidden ones, and v3 keys
 	Secrets uint64
 	Access  uint64 // users, roles and tokens
 }
@@ -109,7 +115,7 @@ type Contents struct {
 func (sn *Snapshot) Contents() Contents {
 	a := sn.access
 	return Contents{
-		Nodes: uint64(sn.tree.nodes.Len()), Secrets: uint64(len(sn.secrets)),
+		Nodes: uint64(sn.tree.nodes.Len() + sn.v3.Keys.Len()), Secrets: uint64(len(sn.secrets)),
 		Access: uint64(len(a.Users) + len(a.Roles) + len(a.Tokens)),
 	}
 }
@@ -155,17 +161,25 @@ const (
 )
 
 // EncodedSize returns the number of bytes that WriteTo would write, without encoding most nodes. It calls sample with a
-// subset of the encoded nodes; sample must not retain them.
+// subset of the encoded nodes and v3 records; sample must not retain them.
 func (sn *Snapshot) EncodedSize(sample func(record []byte)) int64 {
 	out := &blockSizer{n: int64(len(snapshotMagic) + 1)}
 	nodes := 0
 	var b []byte
-	sn.records(out.record, func(n *Node) bool {
-		if nodes < sampledFirst || nodes%sampledEach == 0 {
+	sampled := func() bool {
+		nodes++
+		return nodes <= sampledFirst || nodes%sampledEach == 1
+	}
+	sn.records(func(record []byte) {
+		if record[0] == recordV3 && sampled() {
+			sample(record)
+		}
+		out.record(record)
+	}, func(n *Node) bool {
+		if sampled() {
 			b = AppendNode(append(b[:0], recordNode), n)
 			sample(b)
 		}
-		nodes++
 		out.add(1 + nodeBytes(n))
 		return true
 	})
@@ -213,6 +227,11 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 		nodes++
 		return node(n)
 	})
+	v3 := 0
+	for rec := range sn.v3.records(recordV3) {
+		record(rec)
+		v3++
+	}
 	for _, e := range sn.events {
 		b = AppendEvent(append(b[:0], recordEvent), e)
 		record(b)
@@ -235,22 +254,29 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 			record(b)
 			return true
 		})
+		for rec := range sn.stagedV3.records(recordStagedV3) {
+			record(rec)
+			v3++
+		}
 	}
-	record(appendEnd(b[:0], len(sn.members), len(sn.removed), nodes, len(sn.events), len(sn.secrets), len(sn.labels), sn.access.Revision))
+	record(appendEnd(b[:0], len(sn.members), len(sn.removed), nodes, len(sn.events), len(sn.secrets), len(sn.labels), v3, sn.access.Revision))
 }
 
 // appendEnd appends the end record, whose counts let a reader detect missing blocks.
-func appendEnd(b []byte, members, removed, nodes, events, secrets, labels int, accessRevision uint64) []byte {
+func appendEnd(b []byte, members, removed, nodes, events, secrets, labels, v3 int, accessRevision uint64) []byte {
 	b = append(b, recordEnd)
 	for _, n := range []int{members, removed, nodes, events, secrets, labels} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
-	return binary.AppendUvarint(b, accessRevision)
+	if b = binary.AppendUvarint(b, accessRevision); v3 > 0 {
+		b = binary.AppendUvarint(b, uint64(v3))
+	}
+	return b
 }
 
 // StateHash returns a hexadecimal SHA-256 of the data that clients can see: the nodes, the event history capacity, the
-// secrets, and the users and roles. It excludes the log, the events and the members, so a cluster that was restored
-// from another one has the same hash.
+// v3 keys and leases, the secrets, and the users and roles. It excludes the log, the events, the v3 revision and the
+// members, so a cluster that was restored from another one has the same hash.
 func (sn *Snapshot) StateHash() string {
 	h := sha256.New()
 	b := binary.AppendUvarint(nil, uint64(sn.settings.HistoryEvents))
@@ -260,6 +286,14 @@ func (sn *Snapshot) StateHash() string {
 		h.Write(b)
 		return true
 	})
+	for rec := range sn.v3.records(recordV3) {
+		if isV3Change(rec) {
+			break
+		}
+		if rec[1] != v3Revisions {
+			h.Write(rec)
+		}
+	}
 	for i := range sn.secrets {
 		b = appendSecret(append(b[:0], recordSecret), &sn.secrets[i])
 		h.Write(b)

@@ -43,7 +43,7 @@ func (s *Stager) flush() error {
 	return err
 }
 
-// Snapshot stages the nodes, secrets, users and roles of a snapshot, and returns the Swap that replaces the whole store
+// Snapshot stages the nodes, v3 keys, leases, secrets, users and roles of a snapshot, and returns the Swap that replaces the whole store
 // with them. It returns the errors of [InspectSnapshot] and of propose.
 func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 	l := newLoader()

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/tidwall/btree"
+
+	"holdfast/kernel/mvcc"
 )
 
 // A restore replaces the whole store or one table. StageChunk commands load the new nodes into a staging area that is
@@ -14,10 +16,10 @@ import (
 //
 // Both commands are idempotent, so they can be retried when their outcome is unknown.
 
-// ChunkBytes is the target size of a chunk. MaxChunkBytes is the limit, which leaves room for a single node with the
-// longest path and value.
+// ChunkBytes is the target size of a chunk. MaxChunkBytes is the limit, which leaves room for the largest v3 key and
+// value.
 const (
-	MaxChunkBytes = MaxPathBytes + MaxValueBytes + 64
+	MaxChunkBytes = mvcc.MaxRequestBytes + 64
 	ChunkBytes    = 1 << 20
 )
 
@@ -31,6 +33,7 @@ type staging struct {
 	// secrets are append-only, because snapshots share them.
 	secrets []Secret
 	access  *Access // nil if no users and roles are staged
+	v3      V3      // without history
 	nodeLoader
 }
 
@@ -125,7 +128,7 @@ func (k *StageChunk) apply(s *State) Result {
 	case first && st != nil && st.id != id:
 		return reject(CodeRestoreRunning, st.id)
 	case first && st == nil && s.swapped.id != id:
-		st = &staging{id: id, nodeLoader: newNodeLoader()}
+		st = &staging{id: id, v3: newV3(), nodeLoader: newNodeLoader()}
 	case st == nil || st.id != id || k.Number != st.chunks+1:
 		return reject(CodeRestoreEnded, id)
 	}
@@ -134,7 +137,7 @@ func (k *StageChunk) apply(s *State) Result {
 		return reject(CodeInvalidField, fmt.Sprintf("chunk %d: %v", k.Number, err))
 	}
 	// The data to be replaced is not known until the commit, so check only the size of the staged data.
-	if size, quota := st.tree.size+secretsSize(st.secrets)+st.access.Size(), s.settings.QuotaBytes; quota != 0 && size > quota {
+	if size, quota := st.tree.size+st.v3.size()+secretsSize(st.secrets)+st.access.Size(), s.settings.QuotaBytes; quota != 0 && size > quota {
 		return reject(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
 	}
 	st.chunks, st.touched = st.chunks+1, s.clock.now
@@ -164,6 +167,8 @@ func (st *staging) load(chunk []byte) error {
 					rec.fail(problem)
 				}
 			}
+		case recordV3:
+			st.v3.stage(&rec)
 		default:
 			return fmt.Errorf("record %q: %w", kind, ErrMalformed)
 		}
@@ -230,7 +235,7 @@ func (l *loader) restore(r *reader) {
 	if r.err != nil || id == "" {
 		return
 	}
-	s.staging = &staging{id: id, chunks: r.uvarint(), nodeLoader: newNodeLoader()}
+	s.staging = &staging{id: id, chunks: r.uvarint(), v3: newV3(), nodeLoader: newNodeLoader()}
 	r.read(s.staging.sum[:])
 	s.staging.touched = r.time(s.clock.now)
 	if l.pendingRecords, l.pendingNodes = r.uvarint(), r.uvarint(); s.staging.chunks == 0 {
@@ -271,5 +276,16 @@ func (l *loader) stagedNode(r *reader) {
 	}
 	if problem := add(n); problem != "" {
 		r.fail(problem)
+	}
+}
+
+func (l *loader) stagedV3(r *reader) {
+	switch l.v3Records++; {
+	case l.s.staging == nil:
+		r.fail("staged v3 data without a restore")
+	case l.info != nil:
+		r.b = nil // an inspection retains nothing to check the record against
+	default:
+		l.s.staging.v3.stage(r)
 	}
 }

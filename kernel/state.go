@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/tidwall/btree"
+
+	"holdfast/kernel/mvcc"
 )
 
 // State is the state machine. It is not safe for concurrent use: its owner applies entries sequentially, and passes
@@ -12,6 +14,7 @@ type State struct {
 	tree         tree
 	deadlines    *btree.BTreeG[deadline] // expiry queue of all nodes with a TTL
 	eventHistory *eventHistory
+	v3           V3
 	clock        clock
 
 	index        StoreIndex // store index of the last change
@@ -32,8 +35,9 @@ type State struct {
 	swapped swapped
 	job     *RestoreJob // replaced as a whole, because views share it
 
-	stats  Stats
-	events []*Event // events of the entry being applied
+	stats   Stats
+	events  []*Event     // events of the entry being applied
+	changes []mvcc.Event // its v3 events
 }
 
 // New returns the state of a new cluster: empty, at store index 0.
@@ -43,6 +47,7 @@ func New() *State {
 		tree:         newTree(),
 		deadlines:    newDeadlines(),
 		eventHistory: newEventHistory(settings, 1),
+		v3:           newV3(),
 		settings:     settings,
 		access:       noAccess,
 	}
@@ -73,9 +78,12 @@ func (s *State) Members() []Member { return s.cluster.members }
 // ClusterVersion returns the etcd API version of the cluster, or "" until the cluster is initialized.
 func (s *State) ClusterVersion() string { return s.version }
 
-// NextDeadline returns the cluster time at which the next node expires, or false if no node has a TTL.
+// NextDeadline returns the cluster time at which the next node or lease expires, or false if nothing has a TTL.
 func (s *State) NextDeadline() (Time, bool) {
 	d, ok := s.deadlines.Min()
+	if l, leased := s.v3.Leases.Next(); leased && (!ok || Time(l.Deadline) < d.at) {
+		return Time(l.Deadline), true
+	}
 	return d.at, ok
 }
 
@@ -121,7 +129,9 @@ func (s *State) Job() *RestoreJob { return s.job }
 func (s *State) Stats() Stats { return s.stats }
 
 // Usage returns the size of the store and its quota in O(1).
-func (s *State) Usage() Usage { return Usage{s.tree.size + s.otherSize, s.settings.QuotaBytes} }
+func (s *State) Usage() Usage {
+	return Usage{s.tree.size + s.v3.size() + s.otherSize, s.settings.QuotaBytes}
+}
 
 // updateOtherSize must be called after secrets, users, roles or tokens have changed.
 func (s *State) updateOtherSize() { s.otherSize = secretsSize(s.secrets) + s.access.Size() }

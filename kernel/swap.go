@@ -26,7 +26,7 @@ type Swap struct {
 	// are not encoded: the proposer derives MinIndex from them.
 	Origin  Lineage
 	SavedAt int64
-	// MinIndex is a lower bound for the store index after the swap: see SuccessorIndex.
+	// MinIndex is a lower bound for the store index and the v3 revision after the swap: see SuccessorIndex.
 	MinIndex StoreIndex
 	// HistoryEvents is the source's Settings.HistoryEvents. It is ignored for a table.
 	HistoryEvents int
@@ -75,6 +75,8 @@ func (w *Swap) problem(st *staging) string {
 		return "the staged chunks do not match their checksum"
 	case w.Table == "" && st.modified > w.Index:
 		return "a node is newer than the store"
+	case st.v3.Keys.Revision() > maxRevision:
+		return "v3 revision out of range"
 	}
 	return ""
 }
@@ -113,9 +115,13 @@ func (r *CommitRestore) apply(s *State) Result {
 	return result
 }
 
-// replaceStore replaces all nodes and secrets, and adopts the source's cluster time. It replaces users and roles only
-// if the source ever had any; otherwise an old archive would disable authentication.
+// replaceStore replaces all keys, leases and secrets, and adopts the source's cluster time. It replaces users and roles
+// only if the source ever had any; otherwise an old archive would disable authentication.
 func (st *staging) replaceStore(s *State, w *Swap) {
+	// Skip every revision that a client may have seen, and the next one, at which a watch would resume.
+	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
+	s.v3 = st.v3
+	s.v3.Keys.Restart(max(revision, int64(min(w.MinIndex, maxRevision))))
 	s.tree, s.deadlines, s.secrets = st.tree, st.deadlines, st.secrets
 	if st.access != nil {
 		s.access = s.access.succeededBy(*st.access)

@@ -9,6 +9,8 @@ import (
 // modified.
 type View struct {
 	tree tree
+	// V3 is the v3 key space.
+	V3 V3
 	// Index, AppliedIndex and ClockSession are the state's values when the view was created.
 	Index        StoreIndex
 	AppliedIndex LogIndex
@@ -45,7 +47,7 @@ func (s *State) View() *View {
 		tree: s.tree.copy(), Index: s.index, AppliedIndex: s.appliedIndex, ClockSession: s.clock.session,
 		Clock: s.clock.export(), Members: s.cluster.members, ClusterVersion: s.version, FeatureLevel: s.level, Lineage: s.lineage,
 		Restoring: s.Restoring(), Restored: s.swapped.id, Job: s.job, removed: s.cluster.removed, Secrets: s.secrets, Access: s.access, Labels: s.cluster.labels,
-		Usage: s.Usage(),
+		Usage: s.Usage(), V3: s.v3.view(),
 	}
 }
 
@@ -64,8 +66,9 @@ func (v *View) MemberRemoved(id uint64) bool { return slices.Contains(v.removed,
 // Len returns the number of nodes, without the root.
 func (v *View) Len() int { return v.tree.nodes.Len() }
 
-// Keys returns the number of keys, excluding directories. It takes O(n).
-func (v *View) Keys() (n int) {
+// Keys returns the number of v2 and v3 keys, excluding directories. It takes O(n).
+func (v *View) Keys() int {
+	n := v.V3.Keys.Len()
 	v.tree.nodes.Scan(func(_ string, node *Node) bool {
 		if !node.Dir {
 			n++

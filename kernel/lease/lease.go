@@ -1,0 +1,133 @@
+package lease
+
+import (
+	"errors"
+	"iter"
+
+	"github.com/tidwall/btree"
+)
+
+const (
+	// MinTTL and MaxTTL bound the TTL of a lease, in seconds. They are the same as in etcd.
+	MinTTL = 2
+	MaxTTL = 9_000_000_000
+	// SizeBytes is the size charged for a lease against the storage quota.
+	SizeBytes = 64
+	// maxSeconds is about 100 years. Longer TTLs expire after this time, which keeps deadlines within int64.
+	maxSeconds = 3_000_000_000
+	second     = 1_000_000_000
+)
+
+// Errors of [Table.Grant].
+var (
+	ErrExists      = errors.New("the lease already exists")
+	ErrTTLTooLarge = errors.New("the lease's TTL is too large")
+)
+
+// Lease is a lease and its current deadline.
+type Lease struct {
+	// ID is not 0.
+	ID int64
+	// TTL is the granted time to live in seconds, from MinTTL to MaxTTL.
+	TTL int64
+	// Deadline is the time at which the lease expires unless it is renewed.
+	Deadline int64
+}
+
+// Remaining returns the whole seconds from now until the deadline, or 0 if the deadline has passed.
+func (l Lease) Remaining(now int64) int64 { return max(l.Deadline-now, 0) / second }
+
+// Table is a set of leases. It is not safe for concurrent use, except for the result of [Table.View].
+type Table struct {
+	byID  *btree.Map[int64, Lease]
+	queue *btree.BTreeG[Lease] // by deadline and ID
+	view  *Table               // an immutable copy, or nil if the table has changed since the last one
+}
+
+// New returns an empty table.
+func New() *Table {
+	return &Table{
+		byID: new(btree.Map[int64, Lease]),
+		queue: btree.NewBTreeGOptions(func(a, b Lease) bool {
+			return a.Deadline < b.Deadline || a.Deadline == b.Deadline && a.ID < b.ID
+		}, btree.Options{NoLocks: true}),
+	}
+}
+
+// Copy returns an independent copy in O(1). It must not be called on a view.
+func (t *Table) Copy() *Table { return &Table{byID: t.byID.Copy(), queue: t.queue.Copy()} }
+
+// View returns a read-only copy in O(1), which is safe for concurrent use while the table changes. It must not be called
+// on a view.
+func (t *Table) View() *Table {
+	if t.view == nil {
+		t.view = t.Copy()
+	}
+	return t.view
+}
+
+// Len returns the number of leases.
+func (t *Table) Len() int { return t.byID.Len() }
+
+// Get returns a lease, or false if it does not exist.
+func (t *Table) Get(id int64) (Lease, bool) { return t.byID.Get(id) }
+
+// All returns the leases in the order of their IDs.
+func (t *Table) All() iter.Seq[Lease] {
+	return func(yield func(Lease) bool) { t.byID.Scan(func(_ int64, l Lease) bool { return yield(l) }) }
+}
+
+// Next returns the lease with the earliest deadline, or false if there are no leases.
+func (t *Table) Next() (Lease, bool) { return t.queue.Min() }
+
+// Grant creates a lease with a nonzero ID. A TTL below MinTTL is raised to MinTTL.
+func (t *Table) Grant(id, ttl, now int64) (Lease, error) {
+	if ttl > MaxTTL {
+		return Lease{}, ErrTTLTooLarge
+	}
+	if _, ok := t.Get(id); ok {
+		return Lease{}, ErrExists
+	}
+	return t.start(Lease{ID: id, TTL: max(ttl, MinTTL)}, now), nil
+}
+
+// Renew restarts the TTL of a lease. It returns the zero Lease if the lease does not exist.
+func (t *Table) Renew(id, now int64) Lease {
+	l, ok := t.Get(id)
+	if !ok {
+		return Lease{}
+	}
+	t.queue.Delete(l)
+	return t.start(l, now)
+}
+
+func (t *Table) start(l Lease, now int64) Lease {
+	l.Deadline = now + min(l.TTL, maxSeconds)*second
+	t.set(l)
+	return l
+}
+
+func (t *Table) set(l Lease) {
+	t.view = nil
+	t.byID.Set(l.ID, l)
+	t.queue.Set(l)
+}
+
+// Revoke removes a lease, and reports whether it existed.
+func (t *Table) Revoke(id int64) bool {
+	l, ok := t.byID.Delete(id)
+	if ok {
+		t.view = nil
+		t.queue.Delete(l)
+	}
+	return ok
+}
+
+// Load adds a saved lease. It returns an error unless the leases are valid and in the order of their IDs.
+func (t *Table) Load(l Lease) error {
+	if last, _, ok := t.byID.Max(); ok && l.ID <= last || l.ID == 0 || l.TTL < MinTTL || l.TTL > MaxTTL || l.Deadline < 0 {
+		return errors.New("invalid lease")
+	}
+	t.set(l)
+	return nil
+}

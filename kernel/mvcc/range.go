@@ -1,0 +1,191 @@
+package mvcc
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"sort"
+)
+
+// Field is a property of a key that a [Range] sorts by, or that a [Compare] tests.
+type Field int
+
+// The fields. The numbers are part of the encoding of commands.
+const (
+	FieldKey Field = iota
+	FieldVersion
+	FieldCreate
+	FieldMod
+	FieldValue
+	FieldLease
+)
+
+func (f Field) compare(a, b *KeyValue) int {
+	switch f {
+	case FieldVersion:
+		return cmp.Compare(a.Version, b.Version)
+	case FieldCreate:
+		return cmp.Compare(a.Create, b.Create)
+	case FieldMod:
+		return cmp.Compare(a.Mod, b.Mod)
+	case FieldValue:
+		return cmp.Compare(a.Value, b.Value)
+	case FieldLease:
+		return cmp.Compare(a.Lease, b.Lease)
+	}
+	return cmp.Compare(a.Key, b.Key)
+}
+
+// Range reads the keys of a span. It filters them, then sorts them, and then applies the limit.
+type Range struct {
+	Span
+	// Revision selects an earlier state of the store. Zero or less selects the current state.
+	Revision int64
+	// Limit is the maximum number of keys to return. Zero or less means no limit.
+	Limit int64
+	// CountOnly returns no keys.
+	CountOnly bool
+	// SortBy and Descending determine the order. Ties are in ascending key order.
+	SortBy     Field
+	Descending bool
+	// These inclusive bounds filter the keys by their Mod and Create revisions. Zero means no bound.
+	MinMod, MaxMod, MinCreate, MaxCreate int64
+}
+
+func (r *Range) accepts(kv *KeyValue) bool {
+	return kv.Mod >= r.MinMod && (r.MaxMod == 0 || kv.Mod <= r.MaxMod) && kv.Create >= r.MinCreate && (r.MaxCreate == 0 || kv.Create <= r.MaxCreate)
+}
+
+// Page is the result of a [Range].
+type Page struct {
+	KVs []*KeyValue
+	// Count is the number of keys in the span, regardless of the filters and the limit.
+	Count int64
+	// More reports whether the limit omitted any keys.
+	More bool
+}
+
+// selection is the input of a Range, captured in O(1) so that the keys can be read later without blocking writes.
+type selection struct {
+	request *Range
+	view    *Store    // nil for the current version of a single key, because a view makes the next write copy tree nodes
+	single  *KeyValue // that version, or nil
+}
+
+func (s *Store) selectKeys(r *Range) selection {
+	if r.Single() && r.Revision <= 0 {
+		return selection{request: r, single: s.Get(r.Key)}
+	}
+	return selection{request: r, view: s.View()}
+}
+
+// Page returns the keys that a Range selected. It is safe to call while the store changes. Counting takes O(log² n), and
+// a read at an old revision also takes time proportional to the number of later changes.
+func (r *Result) Page() (p Page) {
+	q := r.selection.request
+	if view := r.selection.view; view != nil {
+		keys, count := view.at(q.Span, q.Revision)
+		return q.page(keys, count)
+	}
+	if kv := r.selection.single; kv != nil {
+		if p.Count = 1; !q.CountOnly && q.accepts(kv) {
+			p.KVs = []*KeyValue{kv}
+		}
+	}
+	return p
+}
+
+func (r *Range) page(keys iter.Seq[*KeyValue], count int64) Page {
+	p := Page{Count: count}
+	if r.CountOnly {
+		return p
+	}
+	needed, sorted := count, r.SortBy == FieldKey && !r.Descending
+	if sorted && r.Limit > 0 && r.Limit < count {
+		needed = r.Limit + 1 // one more key determines More
+	}
+	p.KVs = make([]*KeyValue, 0, needed)
+	for kv := range keys {
+		if r.accepts(kv) {
+			if p.KVs = append(p.KVs, kv); int64(len(p.KVs)) == needed {
+				break
+			}
+		}
+	}
+	if !sorted {
+		slices.SortFunc(p.KVs, func(a, b *KeyValue) int {
+			order := r.SortBy.compare(a, b)
+			if r.Descending {
+				order = -order
+			}
+			return cmp.Or(order, cmp.Compare(a.Key, b.Key))
+		})
+	}
+	if p.More = r.Limit > 0 && int64(len(p.KVs)) > r.Limit; p.More {
+		p.KVs = p.KVs[:r.Limit]
+	}
+	if cap(p.KVs) > 2*len(p.KVs) { // do not retain the omitted keys while the page is sent
+		p.KVs = slices.Clone(p.KVs)
+	}
+	return p
+}
+
+// at returns the keys of a span as of a revision that is not compacted, in order, and their number. These are the
+// current versions that are old enough, merged with the versions that later changes replaced.
+func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
+	count := s.count(span)
+	if revision <= 0 {
+		return s.current(span), count
+	}
+	var replaced []*KeyValue
+	for _, e := range s.eventsFrom(s.history.find(revision + 1)) {
+		switch {
+		case !span.Contains(e.KV.Key):
+			continue
+		case e.Prev == nil:
+			count--
+			continue
+		case e.Deleted():
+			count++
+		}
+		if e.Prev.Mod <= revision {
+			replaced = append(replaced, e.Prev)
+		}
+	}
+	return func(yield func(*KeyValue) bool) {
+		slices.SortFunc(replaced, FieldKey.compare)
+		rest := replaced
+		for kv := range s.current(span) {
+			for ; len(rest) > 0 && rest[0].Key <= kv.Key; rest = rest[1:] {
+				if !yield(rest[0]) {
+					return
+				}
+			}
+			if kv.Mod <= revision && !yield(kv) {
+				return
+			}
+		}
+		slices.Values(rest)(yield)
+	}, max(count, 0)
+}
+
+// count returns the number of current keys in a span without visiting them.
+func (s *Store) count(span Span) int64 {
+	switch {
+	case span.Single() && s.Get(span.Key) == nil:
+		return 0
+	case span.Single():
+		return 1
+	case span.End == Unbounded:
+		return int64(s.keys.Len() - s.rank(span.Key))
+	}
+	return int64(max(s.rank(span.End)-s.rank(span.Key), 0))
+}
+
+// rank returns the number of keys before key.
+func (s *Store) rank(key string) int {
+	return sort.Search(s.keys.Len(), func(i int) bool {
+		other, _, _ := s.keys.GetAt(i)
+		return other >= key
+	})
+}

@@ -1,0 +1,181 @@
+package mvcc
+
+import "slices"
+
+// Op is an operation: a [*Range], [*Put], [*Delete] or [*Txn].
+type Op interface{ isOp() }
+
+func (*Range) isOp()  {}
+func (*Put) isOp()    {}
+func (*Delete) isOp() {}
+func (*Txn) isOp()    {}
+
+// Put creates or replaces a key.
+type Put struct {
+	Key, Value string
+	// Lease is the lease to attach the key to. Zero detaches the key from its current lease.
+	Lease int64
+	// IgnoreValue and IgnoreLease keep the current value and lease. With either one, the key must exist.
+	IgnoreValue, IgnoreLease bool
+}
+
+// Delete deletes the keys of a span.
+type Delete struct{ Span }
+
+// Txn atomically executes Then if all comparisons hold, and Else otherwise. All comparisons, including those of nested
+// transactions, see the state before the first write. A Range sees the writes that precede it.
+type Txn struct {
+	If         []Compare
+	Then, Else []Op
+}
+
+// Branch returns Then if succeeded is true, and Else otherwise.
+func (t *Txn) Branch(succeeded bool) []Op {
+	if succeeded {
+		return t.Then
+	}
+	return t.Else
+}
+
+// Relation is the operator of a comparison.
+type Relation int
+
+// The relations. The numbers are part of the encoding of commands, and are the same as in etcd's API.
+const (
+	Equal Relation = iota
+	Greater
+	Less
+	NotEqual
+)
+
+// Compare tests a field of every key in a span. If the span is empty, a test of FieldValue fails, and the other fields
+// count as zero.
+type Compare struct {
+	Span
+	Field    Field
+	Relation Relation
+	// Value is the right operand for FieldValue, and Number for all other fields.
+	Value  string
+	Number int64
+}
+
+func (c *Compare) holds(kv *KeyValue) bool {
+	order := c.Field.compare(kv, &KeyValue{Value: c.Value, Create: c.Number, Mod: c.Number, Version: c.Number, Lease: c.Number})
+	return [...]bool{Equal: order == 0, Greater: order > 0, Less: order < 0, NotEqual: order != 0}[c.Relation]
+}
+
+func (s *Store) test(c *Compare) bool {
+	empty := true
+	for kv := range s.current(c.Span) {
+		if empty = false; !c.holds(kv) {
+			return false
+		}
+	}
+	return !empty || c.Field != FieldValue && c.holds(new(KeyValue))
+}
+
+// Result is the result of an operation. For a Range, call [Result.Page].
+type Result struct {
+	// Revision is the revision of the store after the operation.
+	Revision int64
+	// Events lists the changes that the operation made. The caller must not modify them.
+	Events []Event
+	// Succeeded reports whether a Txn executed Then, and Results has the result of each operation of its branch.
+	Succeeded bool
+	Results   []Result
+
+	selection selection
+}
+
+// Env describes the parts of the state that are outside the store.
+type Env interface {
+	// HasLease reports whether a lease exists.
+	HasLease(id int64) bool
+	// HasSpace reports whether the store may grow by this many bytes.
+	HasSpace(bytes int64) bool
+}
+
+// Do executes an operation that has passed [Validate], and uses at most one new revision. If the operation is
+// [ReadOnly], s may be a view and env may be nil.
+//
+// After an error nothing has changed. The error is ErrCompacted or ErrFutureRevision for a Range, and ErrLeaseNotFound,
+// ErrKeyNotFound or ErrNoSpace for a Put. Deletions in a Txn do not count against the space that its Puts need.
+func (s *Store) Do(op Op, env Env) (r Result, err error) {
+	growth, err := s.plan(op, env, &r)
+	if err == nil && growth > 0 && !env.HasSpace(growth) {
+		err = ErrNoSpace
+	}
+	if err != nil {
+		return Result{}, err
+	}
+	s.execute(op, s.history.Revision+1, &r)
+	return r, nil
+}
+
+// plan chooses the branches of op, records them in r, and checks that they can be executed. It returns the number of
+// bytes by which their Puts grow the store.
+func (s *Store) plan(op Op, env Env, r *Result) (growth int64, _ error) {
+	switch op := op.(type) {
+	case *Range:
+		if op.Revision > s.history.Revision {
+			return 0, ErrFutureRevision
+		}
+		if op.Revision > 0 && op.Revision < s.history.Compacted {
+			return 0, ErrCompacted
+		}
+	case *Put:
+		switch prev := s.Get(op.Key); {
+		case op.Lease != 0 && !env.HasLease(op.Lease):
+			return 0, ErrLeaseNotFound
+		case prev == nil && (op.IgnoreValue || op.IgnoreLease):
+			return 0, ErrKeyNotFound
+		case !op.IgnoreValue:
+			growth = (&KeyValue{Key: op.Key, Value: op.Value}).Size() - prev.Size()
+		}
+	case *Txn:
+		r.Succeeded = true
+		for i := 0; i < len(op.If) && r.Succeeded; i++ {
+			r.Succeeded = s.test(&op.If[i])
+		}
+		branch := op.Branch(r.Succeeded)
+		r.Results = make([]Result, len(branch))
+		for i, inner := range branch {
+			n, err := s.plan(inner, env, &r.Results[i])
+			if err != nil {
+				return 0, err
+			}
+			growth += n
+		}
+	}
+	return growth, nil
+}
+
+// execute performs the operations that plan has chosen. Their changes get the given revision.
+func (s *Store) execute(op Op, revision int64, r *Result) {
+	start := len(s.history.events)
+	switch op := op.(type) {
+	case *Range:
+		r.selection = s.selectKeys(op)
+	case *Put:
+		s.put(op, revision)
+	case *Delete:
+		s.deleteAll(slices.Collect(s.current(op.Span)), revision)
+	case *Txn:
+		for i, inner := range op.Branch(r.Succeeded) {
+			s.execute(inner, revision, &r.Results[i])
+		}
+	}
+	r.Revision, r.Events = s.history.Revision, s.eventsFrom(start)
+}
+
+// ReadOnly reports whether no branch of op contains a Put or a Delete.
+func ReadOnly(op Op) bool {
+	writes := func(op Op) bool { return !ReadOnly(op) }
+	switch op := op.(type) {
+	case *Range:
+		return true
+	case *Txn:
+		return !slices.ContainsFunc(op.Then, writes) && !slices.ContainsFunc(op.Else, writes)
+	}
+	return false
+}

@@ -1,0 +1,169 @@
+package kernel
+
+import (
+	"encoding/binary"
+	"errors"
+	"iter"
+	"slices"
+
+	"holdfast/kernel/lease"
+	"holdfast/kernel/mvcc"
+)
+
+// The second byte of a v3 record. The records are in this order, and the first kind occurs exactly once.
+const (
+	v3Revisions = 1 + iota
+	v3Lease
+	v3Key
+	v3Change // newest first; see mvcc.HistoryLoader
+)
+
+// maxRevision is the highest v3 revision that a restore accepts. A snapshot may exceed it by the same amount, which no
+// number of writes and restores can reach.
+const maxRevision = 1 << 61
+
+// records returns the encoded records of a view, each valid until the next one. A key space that has never been used
+// has none.
+func (v V3) records(kind byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		history := v.Keys.History()
+		if history.Revision == 1 && history.Compacted == 0 && v.size() == 0 {
+			return
+		}
+		b := appendNumbers([]byte{kind, v3Revisions}, history.Revision, history.Compacted)
+		if !yield(b) {
+			return
+		}
+		for l := range v.Leases.All() {
+			if b = appendNumbers(append(b[:0], kind, v3Lease), l.ID, l.TTL, l.Deadline); !yield(b) {
+				return
+			}
+		}
+		for kv := range v.Keys.All() {
+			if b = appendVersion(appendString(append(b[:0], kind, v3Key), kv.Key), kv); !yield(b) {
+				return
+			}
+		}
+		events, _ := history.Since(history.Compacted) // never discarded
+		for _, e := range slices.Backward(events) {
+			b = appendNumbers(appendString(append(b[:0], kind, v3Change), e.KV.Key), e.KV.Mod)
+			if e.Prev != nil {
+				b = appendVersion(b, e.Prev)
+			}
+			if !yield(b) {
+				return
+			}
+		}
+	}
+}
+
+func appendNumbers(b []byte, list ...int64) []byte {
+	for _, n := range list {
+		b = binary.AppendUvarint(b, uint64(n))
+	}
+	return b
+}
+
+// appendVersion appends all fields of kv except its key.
+func appendVersion(b []byte, kv *mvcc.KeyValue) []byte {
+	return appendNumbers(appendString(b, kv.Value), kv.Create, kv.Mod, kv.Version, kv.Lease)
+}
+
+func (r *reader) int64() int64 { return int64(r.uvarint()) }
+
+func (r *reader) version(key string) *mvcc.KeyValue {
+	return &mvcc.KeyValue{
+		Key: key, Value: r.string(mvcc.MaxRequestBytes-len(key), true), Create: r.int64(), Mod: r.int64(), Version: r.int64(), Lease: r.int64(),
+	}
+}
+
+// v3Loader builds a key space from its records.
+type v3Loader struct {
+	V3
+	last    byte // the kind of the previous record
+	history *mvcc.HistoryLoader
+}
+
+func newV3Loader() v3Loader { return v3Loader{V3: newV3()} }
+
+// load reads a record after its first byte. If keep is false, it checks only the record's syntax and position, and
+// retains no leases or keys.
+func (l *v3Loader) load(r *reader, keep bool) {
+	kind := r.byte()
+	if kind < l.last || (kind == v3Revisions) != (l.last == 0) {
+		r.fail("order of v3 records")
+		return
+	}
+	l.last = kind
+	var add func() error
+	switch kind {
+	case v3Revisions:
+		revision, compacted := r.int64(), r.int64()
+		if revision < 1 || revision > 2*maxRevision || compacted < 0 || compacted > revision {
+			r.fail("v3 revisions")
+		}
+		l.Keys = mvcc.NewAt(revision, compacted)
+		return
+	case v3Lease:
+		saved := lease.Lease{ID: r.int64(), TTL: r.int64(), Deadline: r.int64()}
+		add = func() error { return l.Leases.Load(saved) }
+	case v3Key:
+		kv := r.version(r.string(mvcc.MaxRequestBytes, true))
+		add = func() error { return l.addKey(kv) }
+	case v3Change:
+		key, revision, prev := r.string(mvcc.MaxRequestBytes, true), r.int64(), (*mvcc.KeyValue)(nil)
+		if len(r.b) > 0 {
+			prev = r.version(key)
+		}
+		add = func() error { return l.addChange(key, revision, prev) }
+	default:
+		r.fail("unknown v3 record")
+	}
+	if r.err == nil && keep {
+		if err := add(); err != nil {
+			r.fail(err.Error())
+		}
+	}
+}
+
+func (l *v3Loader) addKey(kv *mvcc.KeyValue) error {
+	if _, ok := l.Leases.Get(kv.Lease); kv.Lease != 0 && !ok {
+		return errors.New("a key without its lease")
+	}
+	return l.Keys.Load(kv)
+}
+
+func (l *v3Loader) addChange(key string, revision int64, prev *mvcc.KeyValue) error {
+	if l.history == nil {
+		l.history = l.Keys.LoadHistory()
+	}
+	return l.history.Add(key, revision, prev)
+}
+
+// finish returns the key space after its last record.
+func (l *v3Loader) finish() V3 {
+	if l.history != nil {
+		l.history.Finish()
+	}
+	return l.V3
+}
+
+// isV3Change reports whether a record belongs to the v3 history, which a restore omits.
+func isV3Change(record []byte) bool { return len(record) > 1 && record[1] == v3Change }
+
+// stage loads a record of a restore. Its position is derived from the staged data alone, because a member that has
+// loaded that data from a snapshot must accept the same records.
+func (v *V3) stage(r *reader) {
+	l := v3Loader{V3: *v}
+	switch {
+	case len(r.b) > 0 && r.b[0] == v3Change:
+		r.fail("v3 history in a restore")
+		return
+	case v.Keys.Len() > 0:
+		l.last = v3Key
+	case len(r.b) > 0 && r.b[0] != v3Revisions || v.Leases.Len() > 0:
+		l.last = v3Revisions
+	}
+	l.load(r, true)
+	*v = l.V3
+}
