@@ -154,3 +154,9 @@ func (m *Member) CatchUp() CatchUp { return m.replica }
 
 // Vouchers returns the issuer of the tokens that prove to another member that a user was authenticated by certificate.
 func (m *Member) Vouchers() *replica.Vouchers { return m.replica.Vouchers() }
+
+// Leader returns the ID of the leader, or 0 if this member has none, and the current Raft term.
+func (m *Member) Leader() (id, term uint64) { return m.replica.Leader() }
+
+// ElectionTimeout returns the time without contact after which a follower starts an election.
+func (m *Member) ElectionTimeout() time.Duration { return m.replica.Roster().ElectionTimeout }

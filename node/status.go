@@ -30,6 +30,9 @@ func NewTimeHistogram() TimeHistogram { return replica.NewTimeHistogram() }
 // SlowThreshold is the minimum duration for an operation to be logged as slow.
 const SlowThreshold = replica.SlowThreshold
 
+// EtcdVersion is the etcd release that the APIs report. Clients use it to decide which v3 features are available.
+const EtcdVersion = "3.7.4"
+
 // ProbeTimeout limits the quorum read of a health or readiness check. It is the same as in etcd.
 const ProbeTimeout = time.Second
 

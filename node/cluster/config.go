@@ -127,7 +127,7 @@ type Discovery interface {
 }
 
 // apiVersion is the cluster version: the version of etcd's API that all members support.
-const apiVersion = "3.4.0"
+const apiVersion = "3.7.0"
 
 // DefaultDatacenter is the default of Config.Datacenter, as in Consul.
 const DefaultDatacenter = "dc1"

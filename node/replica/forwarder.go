@@ -159,6 +159,20 @@ func (f *forwarder) open(addr string, d *pendingDial) {
 
 // propose forwards a command to the leader, and returns the result once the command is also applied locally.
 func (f *forwarder) propose(ctx context.Context, command []byte) (ProposeResult, error) {
+	id, isV3 := kernel.RequestID(command)
+	if !isV3 {
+		return f.forward(ctx, command)
+	}
+	f.state.v3Results.await(id)
+	result, err := f.forward(ctx, command)
+	if result.V3 = f.state.v3Results.take(id); err == nil && result.Err == nil && result.V3 == nil {
+		return ProposeResult{}, fmt.Errorf("%w (this member was removed, or received the entry in a snapshot)", ErrUnknown)
+	}
+	return result, err
+}
+
+// forward is like propose, but the result of a v3 command is empty.
+func (f *forwarder) forward(ctx context.Context, command []byte) (ProposeResult, error) {
 	c, err := f.connect(ctx)
 	if err != nil {
 		return ProposeResult{}, err

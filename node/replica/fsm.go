@@ -94,7 +94,8 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		}
 		term, s.lastEntryTerm = l.Term, l.Term
 		s.hashes.put(health.HistoryHash{Index: kernel.LogIndex(l.Index), Hash: s.kernel.HistoryHash()})
-		out[i] = &appliedEntry{done.Results, kernel.LogIndex(l.Index), l.Term, len(done.Events) > 0}
+		out[i] = &appliedEntry{done.Results, kernel.LogIndex(l.Index), l.Term, len(done.Events)+len(done.Changes) > 0}
+		s.v3Results.applied(done.Results)
 		if o := f.cfg.Observer; o != nil {
 			seen := newAppliedState(s.kernel, l.Term, done.Events)
 			seen.Swapped, seen.Entry, seen.Results = done.Swapped, l.Data, done.Results

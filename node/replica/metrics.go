@@ -12,6 +12,7 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/members"
 	"holdfast/node/watch"
+	"holdfast/node/watchv3"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -119,8 +120,10 @@ type Metrics struct {
 	// because its queue reached WatchQueueLimit or its oldest queued event became too old. OldestQueuedDistance is the
 	// number of event bytes produced since the oldest queued event, which is an upper bound on the size of all queued
 	// events.
-	Watchers             Gauge
-	WatchersLagged       uint64
+	Watchers       Gauge
+	WatchersLagged uint64
+	// V3Watches counts the watches of the v3 key space.
+	V3Watches            Gauge
 	WatchQueueLimit      uint64
 	OldestQueuedDistance Gauge
 	// EventQueue counts the events waiting for dispatch. Events are never dropped: a full queue blocks the apply loop.
@@ -204,6 +207,8 @@ func (r *Replica) queueMetrics(out *Metrics) {
 	out.ResponseUnsent = Gauge{responses, maxUnsentBytes, m.responseOverflows.Load()}
 	w := r.hub.Stats()
 	out.Watchers = Gauge{w.Watchers, watch.MaxWatchers, w.Rejected}
+	v3Watches, rejected := r.v3Hub.Load()
+	out.V3Watches = Gauge{uint64(v3Watches), watchv3.MaxWatches, rejected}
 	out.WatchersLagged, out.WatchQueueLimit = w.Lagged, watch.MaxQueuedEvents
 	out.OldestQueuedDistance = Gauge{Now: w.QueuedBytes, Limit: w.QueuedBytesLimit}
 	out.EventQueue = Gauge{Now: w.Pending, Limit: w.PendingLimit}

@@ -23,7 +23,8 @@ type ProposeResult struct {
 }
 
 // Propose validates a command, replicates it through the leader, and returns its result once this member has applied
-// it. A rejection by the state machine is a result, not an error. Propose does not retain c.
+// it. A rejection by the state machine is a result, not an error. Propose does not retain c. It sets the
+// RequestID of a [kernel.V3Command].
 //
 // A [kernel.Privileged] command is authorized for the caller in ctx (see [Permitted]), which overwrites its access
 // revision. It takes effect only if the caller is still permitted when it is applied. Privileged commands and
@@ -33,6 +34,9 @@ type ProposeResult struct {
 // include ErrNoLeader, ErrBusy, ErrStopped, ErrForbidden and the errors of [kernel.AppendCommand].
 func (r *Replica) Propose(ctx context.Context, c kernel.Command) (ProposeResult, error) {
 	_, privileged := c.(kernel.Privileged)
+	if v3, ok := c.(kernel.V3Command); ok {
+		v3.Header().RequestID = r.v3Results.lastID.Add(1)
+	}
 	for range maxAccessRetries {
 		command, err := r.encodeAs(ctx, c)
 		if err != nil {

@@ -124,6 +124,7 @@ func (r *Replica) start() error {
 	for _, run := range []func(){
 		r.batcher.run, r.readIndexer.run, r.snapshotter.run, r.notices.run, r.restartRaftAfterInstalls, r.catchUpAtStart,
 		func() { rpc.Serve(r.ctx) },
+		func() { r.v3Hub.Run(r.stop) },
 		func() { r.campaigns.exchange(r.ctx) },
 		func() { r.changes.run(r.ctx, r.checkMembership) },
 		func() {

@@ -9,6 +9,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/members"
+	"holdfast/node/watchv3"
 )
 
 // state guards the kernel. Only raft's apply goroutine applies entries. Other goroutines either use an immutable view
@@ -28,10 +29,12 @@ type state struct {
 	// with commands. Both may be read without the lock.
 	appliedIndex, lastCommandTerm atomic.Uint64
 	waiters                       applyWaiters
+	v3Results                     *v3Results
+	v3Hub                         *watchv3.Hub
 	stop                          <-chan struct{} // closed when the replica stops
 	removed                       chan struct{}   // closed once this member has been removed; see stopIfRemoved
 
-	hasTTLs       atomic.Bool                           // whether any key has a TTL
+	hasTTLs       atomic.Bool                           // whether any key has a TTL, or a lease exists
 	configuration atomic.Pointer[members.Configuration] // last applied configuration; nil after a restore
 
 	start     time.Time
@@ -39,7 +42,7 @@ type state struct {
 }
 
 func newState(stop <-chan struct{}) *state {
-	s := &state{kernel: kernel.New(), stop: stop, removed: make(chan struct{}), start: time.Now()}
+	s := &state{kernel: kernel.New(), stop: stop, removed: make(chan struct{}), start: time.Now(), v3Results: newV3Results(), v3Hub: watchv3.NewHub()}
 	s.access.Store(s.kernel.Access())
 	return s
 }
@@ -83,6 +86,7 @@ func (s *state) publishApplied(term uint64) (at time.Duration) {
 	s.changedAt.Store(int64(at))
 	s.cachedView.Store(nil)
 	s.access.Store(s.kernel.Access())
+	s.v3Hub.Publish(s.kernel.V3().Keys.History()) // after access, which watches check before they deliver events
 	s.appliedIndex.Store(uint64(index))
 	if term != 0 {
 		s.lastCommandTerm.Store(term)

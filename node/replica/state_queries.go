@@ -3,6 +3,7 @@ package replica
 import (
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/watchv3"
 )
 
 // Cluster returns the applied cluster metadata, even if this member is not ready.
@@ -61,6 +62,9 @@ func (s *state) MemberRemoved(id uint64) bool { return s.view().MemberRemoved(id
 // for commands and watches, which are checked again later. Use [Replica.CurrentAccess] for all other decisions. The
 // result must not be modified.
 func (s *state) Access() *kernel.Access { return s.access.Load() }
+
+// V3Hub returns the hub of the v3 watches.
+func (s *state) V3Hub() *watchv3.Hub { return s.v3Hub }
 
 // table returns the member table, and whether the cluster has been set up.
 func (s *state) table() ([]kernel.Member, bool) {

@@ -44,6 +44,13 @@ func (r *Replica) Status() Status {
 	return s
 }
 
+// Leader returns the ID of the leader, or 0 if it is unknown, and the current term. It is cheaper than Status.
+func (r *Replica) Leader() (id, term uint64) {
+	rf := r.currentRaft()
+	_, leader := rf.LeaderWithID()
+	return members.MemberID(leader), rf.CurrentTerm()
+}
+
 // Servers returns the voters and learners in the latest configuration.
 func (r *Replica) Servers() []Server {
 	return members.ServersOf(members.Latest(r.currentRaft()))

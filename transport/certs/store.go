@@ -40,6 +40,8 @@ type Options struct {
 	Tolerate func(cause error)
 	// TrustAnyServer disables verification of server certificates.
 	TrustAnyServer bool
+	// NextProtos lists the server's application protocols (ALPN), most preferred first.
+	NextProtos []string
 	// MinVersion is the minimum TLS version. Default: 1.2.
 	MinVersion uint16
 	// CipherSuites lists the TLS 1.2 cipher suites. If it is nil, the crypto/tls defaults are used.
@@ -190,6 +192,7 @@ func (l *loaded) configure(o *Options) {
 		DynamicRecordSizingDisabled: true, // reduces the system calls per response
 	}
 	l.server, l.client = common.Clone(), common.Clone()
+	l.server.NextProtos = o.NextProtos
 	check := func(state tls.ConnectionState) error { return l.checkPeer(o, state) }
 	l.client.VerifyConnection = func(state tls.ConnectionState) error {
 		if peer := state.PeerCertificates[0]; o.NoAgentServers && KindOf(peer) == Agent {

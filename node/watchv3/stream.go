@@ -1,0 +1,279 @@
+package watchv3
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/tidwall/btree"
+
+	"holdfast/kernel/mvcc"
+	"holdfast/node/internal/wait"
+)
+
+// Errors of [Stream.Add].
+var (
+	ErrEmptySpan      = errors.New("the watched range is empty")
+	ErrDuplicateID    = errors.New("the stream already has a watch with this ID")
+	ErrTooManyWatches = errors.New("too many watches")
+)
+
+// AllWatches is the ID of a progress notification that applies to every watch of a stream.
+const AllWatches = -1
+
+// responseBytes is the size at which a response ends with the current revision. Older events are sent in pieces, so that
+// a watch that is far behind does not delay the others of its stream.
+const responseBytes = 256 << 10
+
+// Request describes a watch.
+type Request struct {
+	mvcc.Span
+	// ID identifies the watch within its stream. Zero selects the next unused ID, counting from 0.
+	ID int64
+	// Start is the revision of the first event. Zero means the next change.
+	Start int64
+	// NoPut and NoDelete omit events of these kinds.
+	NoPut, NoDelete bool
+	// Progress requests a progress notification after each [Stream.Tick] interval without events.
+	Progress bool
+	// PrevKV and Fragment are not interpreted by this package. They are for the encoder of the responses.
+	PrevKV, Fragment bool
+}
+
+// Response is the next message for a client. If it has no events and Compacted is 0, it is a progress notification.
+type Response struct {
+	// Watch is the watch's request, with its actual ID. For a response to [Stream.RequestProgress], the ID is AllWatches.
+	Watch *Request
+	// Revision is the revision through which all of the watch's events have now been delivered. It is 0 with Compacted.
+	Revision int64
+	// Events contains complete revisions, in order.
+	Events []mvcc.Event
+	// Compacted is the store's compacted revision if the watch has ended because its next event was compacted.
+	Compacted int64
+}
+
+type watch struct {
+	Request
+	stream *Stream
+	quiet  bool // no events were delivered since the last Tick
+
+	// These fields are guarded by Hub.mu.
+	next    int64 // the first revision that has not been read
+	pending bool  // whether the watch is in Stream.pending
+	slot    int   // the position in its list in the hub
+}
+
+// markFrom records that the watch may have events from a revision on. The caller must hold Hub.mu.
+func (w *watch) markFrom(revision int64) {
+	if w.pending || w.next > w.stream.hub.revision {
+		return
+	}
+	w.next, w.pending = max(w.next, revision), true
+	w.stream.pending = append(w.stream.pending, w)
+	wait.Signal(w.stream.ready)
+}
+
+// Stream is a set of watches whose responses are delivered in one sequence. It must be used by one goroutine at a time.
+type Stream struct {
+	hub     *Hub
+	ready   chan struct{}
+	watches btree.Map[int64, *watch]
+	nextID  int64
+	pending []*watch // the watches that may have events; guarded by Hub.mu
+	reads   []read   // reused by Poll
+
+	progressRequested, ticked bool
+}
+
+// read is the position from which Poll reads a watch's events.
+type read struct {
+	*watch
+	from int64
+}
+
+// NewStream returns a stream without watches. The caller must close it.
+func (h *Hub) NewStream() *Stream { return &Stream{hub: h, ready: make(chan struct{}, 1)} }
+
+// Ready returns a channel that receives a value when [Stream.Poll] should be called.
+func (s *Stream) Ready() <-chan struct{} { return s.ready }
+
+// Add starts a watch. It returns the watch's ID and the current revision, after which a watch without Start begins. If
+// Start is compacted, compacted is the store's compacted revision, and the watch has already ended.
+func (s *Stream) Add(r Request) (id, revision, compacted int64, err error) {
+	h := s.hub
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	history := h.match()
+	switch {
+	case !r.Single() && !r.Contains(r.Key):
+		return 0, history.Revision, 0, ErrEmptySpan
+	case r.ID != 0 && s.has(r.ID) || r.ID == AllWatches:
+		return 0, history.Revision, 0, ErrDuplicateID
+	case h.count >= MaxWatches:
+		h.rejected++
+		return 0, history.Revision, 0, ErrTooManyWatches
+	case r.ID == 0:
+		for s.has(s.nextID) {
+			s.nextID++
+		}
+		r.ID = s.nextID
+		s.nextID++
+	}
+	if r.Start != 0 && r.Start < history.Compacted {
+		return r.ID, history.Revision, history.Compacted, nil
+	}
+	w := &watch{Request: r, stream: s, quiet: true, next: cmp.Or(r.Start, history.Revision+1)}
+	s.watches.Set(r.ID, w)
+	h.add(w)
+	w.markFrom(w.next)
+	return r.ID, history.Revision, 0, nil
+}
+
+func (s *Stream) has(id int64) bool {
+	_, ok := s.watches.Get(id)
+	return ok
+}
+
+// Cancel ends a watch, and reports whether it existed.
+func (s *Stream) Cancel(id int64) bool {
+	w, ok := s.watches.Delete(id)
+	if !ok {
+		return false
+	}
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	s.hub.remove(w)
+	if w.pending {
+		s.pending = slices.DeleteFunc(s.pending, func(other *watch) bool { return other == w })
+	}
+	return true
+}
+
+// Close ends all watches.
+func (s *Stream) Close() {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	for _, w := range s.watches.Values() {
+		s.hub.remove(w)
+	}
+	s.watches.Clear()
+	s.pending = nil
+}
+
+// RequestProgress requests one progress notification for all watches. It is delivered once they have all caught up, and
+// the store has reached each watch's Start. A stream without watches ignores the request.
+func (s *Stream) RequestProgress() {
+	s.progressRequested = s.watches.Len() > 0
+	wait.Signal(s.ready)
+}
+
+// Tick ends an interval of periodic progress notifications; see [Request.Progress].
+func (s *Stream) Tick() {
+	s.ticked = true
+	wait.Signal(s.ready)
+}
+
+// Poll calls send for the responses that are due, and returns its first error. The stream must be closed after an
+// error. send may retain the response.
+func (s *Stream) Poll(send func(Response) error) error {
+	through := s.takePending()
+	caughtUp := true
+	for i, r := range s.reads {
+		s.reads[i] = read{}
+		response, next := r.collect(s.hub.latest.Load(), through)
+		switch {
+		case response.Compacted != 0:
+			s.Cancel(r.ID)
+		case next <= through:
+			caughtUp = false
+			s.resume(r.watch, next)
+		}
+		if response.Compacted != 0 || len(response.Events) > 0 {
+			r.quiet = false
+			if err := send(response); err != nil {
+				return err
+			}
+		}
+	}
+	if !caughtUp {
+		return nil
+	}
+	return s.notifyProgress(through, send)
+}
+
+// takePending moves the pending watches to s.reads, and returns the revision through which they are to be read.
+func (s *Stream) takePending() int64 {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	through := s.hub.match().Revision
+	s.reads = s.reads[:0]
+	for _, w := range s.pending {
+		s.reads = append(s.reads, read{w, w.next})
+		w.next, w.pending = through+1, false
+	}
+	clear(s.pending)
+	s.pending = s.pending[:0]
+	return through
+}
+
+// resume moves a watch back to a revision that Poll has not reached.
+func (s *Stream) resume(w *watch, revision int64) {
+	s.hub.mu.Lock()
+	defer s.hub.mu.Unlock()
+	w.next = revision
+	w.markFrom(revision)
+}
+
+// collect returns the watch's next events up to a revision, and the revision at which to continue. The response does not
+// refer to the history, so a blocked client does not keep compacted events in memory.
+func (r read) collect(history *mvcc.History, through int64) (_ Response, next int64) {
+	response := Response{Watch: &r.Request}
+	events, complete := history.Since(r.from)
+	if !complete {
+		response.Compacted = history.Compacted
+		return response, 0
+	}
+	var size int64
+	for _, e := range events {
+		if e.KV.Mod > through {
+			break
+		}
+		if size >= responseBytes && e.KV.Mod != response.Revision {
+			return response, e.KV.Mod
+		}
+		if !r.Contains(e.KV.Key) || r.NoDelete && e.Deleted() || r.NoPut && !e.Deleted() {
+			continue
+		}
+		if size += e.KV.Size(); r.PrevKV {
+			size += e.Prev.Size()
+		}
+		response.Events, response.Revision = append(response.Events, e), e.KV.Mod
+	}
+	return response, through + 1
+}
+
+// notifyProgress sends the progress notifications that are due. All watches have caught up with the revision. A client
+// resumes after the revision of a notification, so none is sent for a revision before a watch's Start.
+func (s *Stream) notifyProgress(revision int64, send func(Response) error) error {
+	if !s.ticked && !s.progressRequested {
+		return nil
+	}
+	started := s.watches.Len() > 0
+	for _, w := range s.watches.Values() {
+		started = started && w.Start <= revision
+		if !s.ticked {
+			continue
+		}
+		if w.Progress && w.quiet && w.Start <= revision {
+			if err := send(Response{Watch: &w.Request, Revision: revision}); err != nil {
+				return err
+			}
+		}
+		w.quiet = true
+	}
+	if s.ticked = false; !s.progressRequested || !started {
+		return nil
+	}
+	s.progressRequested = false
+	return send(Response{Watch: &Request{ID: AllWatches}, Revision: revision})
+}
