@@ -26,12 +26,15 @@ help: ## list the available targets
 # Nothing but the source and the commit goes into the programs: the same commit
 # gives the same bytes in any directory.
 BUILDFLAGS = -trimpath -buildvcs=auto -o bin/
-BUILD      = CGO_ENABLED=0 $(GO) build $(BUILDFLAGS)
+# All targets compile with the same settings, so that they share the build cache. Compiling takes most of their time,
+# and less if the tools collect less garbage.
+TOOL       = CGO_ENABLED=0 GOGC=400 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath"
+BUILD      = $(TOOL) $(GO) build $(BUILDFLAGS)
 
 build: ## build all executables into bin/
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench ./cmd/holdfast-jepsen
 	$(GO) mod download github.com/tetratelabs/wazero
-	CGO_ENABLED=0 GOOS= GOARCH= $(GO) run -trimpath -exec 'env GOOS=$(GOOS) GOARCH=$(GOARCH)' ./sim/hostbuild $(BUILDFLAGS) ./cmd/holdfast-sim
+	$(TOOL) GOOS= GOARCH= $(GO) run -exec 'env GOOS=$(GOOS) GOARCH=$(GOARCH)' ./sim/hostbuild $(BUILDFLAGS) ./cmd/holdfast-sim
 
 # Only the daemon: the tools would take as long again.
 run: ## build and run a single node on 127.0.0.1:2379
@@ -42,8 +45,7 @@ cluster: ## run a local three-node cluster (stop it with Ctrl-C)
 	$(BUILD) ./cmd/holdfast
 	exec .ci/cluster
 
-# With the flags of BUILD, also for what tests build: no package is compiled twice. Compiling takes most of the time,
-# and less if compiler and linker collect less garbage.
+# Like TOOL, but the tests themselves run with the default GOGC.
 TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) -trimpath"
 TESTFLAGS = -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '$(TAGS)' $(TESTARGS)
 
@@ -58,19 +60,19 @@ check: lint cross race sim ## run all checks required for a change (about 30 min
 lint: ## run gofmt, vet, staticcheck and the repository rules
 	@unformatted=$$(gofmt -l $$(find . -name '*.go' -not -path './.*')); \
 	  test -z "$$unformatted" || { echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; }
-	$(GO) vet -tags gate,faults ./...
-	GOOS=wasip1 GOARCH=wasm $(GO) vet $(GUEST_PKGS)
-	$(GO) tool staticcheck -tags gate,faults ./...
-	$(GO) -C jepsen/external vet -tags gate,patroni ./...
-	staticcheck=$$($(GO) tool -n staticcheck) && cd jepsen/external && $$staticcheck -tags gate,patroni ./...
-	$(GO) test -count=1 ./cmd/internal/lint
+	$(TOOL) $(GO) vet -tags gate,faults ./...
+	$(TOOL) GOOS=wasip1 GOARCH=wasm $(GO) vet $(GUEST_PKGS)
+	$(TOOL) $(GO) tool staticcheck -tags gate,faults ./...
+	$(TOOL) $(GO) -C jepsen/external vet -tags gate,patroni ./...
+	staticcheck=$$($(TOOL) $(GO) tool -n staticcheck) && cd jepsen/external && $(TOOL) $$staticcheck -tags gate,patroni ./...
+	$(TOOL) $(GO) test -count=1 ./cmd/internal/lint
 
 # Without optimization, which takes half of the time and finds no errors.
 cross: ## check that the daemon compiles for 32-bit platforms
-	CGO_ENABLED=0 GOOS=linux GOARCH=arm $(GO) build -trimpath -gcflags='all=-N -l' -o /dev/null ./cmd/holdfast
+	$(TOOL) GOOS=linux GOARCH=arm $(GO) build -gcflags='all=-N -l' -o /dev/null ./cmd/holdfast
 
 race: ## run the tests with the race detector
-	$(GO) test -race -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
+	$(GO) test -race -toolexec 'env GOGC=400' -vet=off -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	@grep -rn --include='*_test.go' -o '^func Fuzz[A-Za-z0-9_]*' . | \
@@ -84,14 +86,14 @@ sim: guest ## run cluster simulations with fault injection (about 2 minutes)
 	bin/holdfast-sim sweep --preset quick
 
 guest: build ## build the simulator guest into OUT; use OVERLAY and MODFILE to inject bugs
-	GOOS=wasip1 GOARCH=wasm $(GO) build $(GUEST_PKGS)
+	$(TOOL) GOOS=wasip1 GOARCH=wasm $(GO) build $(GUEST_PKGS)
 	bin/holdfast-sim guest --out $(OUT) $(if $(OVERLAY),--overlay $(OVERLAY)) $(if $(MODFILE),--modfile $(MODFILE))
 
 bench: build ## benchmark against etcd (about 15 minutes)
 	bin/holdfast-bench run
 
 faults: ## build the daemon with disk fault injection, for holdfast-jepsen
-	CGO_ENABLED=0 $(GO) build -trimpath -tags faults -o bin/holdfast-faults ./cmd/holdfast
+	$(TOOL) $(GO) build -tags faults -o bin/holdfast-faults ./cmd/holdfast
 
 patroni: ## kill members while Patroni uses them (needs root, patroni and postgresql)
 	$(GO) -C jepsen/external test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvives ./patroni $(TESTARGS)
