@@ -25,6 +25,9 @@ type API struct {
 	// Unimplemented, if not nil, is called for paths without a route, and reports whether it wrote a response. It
 	// exists because a client of the original API could mistake a 404 for an empty result.
 	Unimplemented func(ctx *fasthttp.RequestCtx, path string) bool
+	// GRPC, if not nil, creates the server for the HTTP/2 connections of the client port. It is called when the first one
+	// arrives. Only one API may set it.
+	GRPC func(Limits) GRPCServer
 }
 
 // Handler serves a request. Neither argument is valid after it has returned.
@@ -84,6 +87,9 @@ func (s *Server) Mount(apis ...*API) {
 			}
 		}
 		s.opsRoutes = append(s.opsRoutes, api.OpsRoutes...)
+		if api.GRPC != nil {
+			s.grpc.newServer = api.GRPC
+		}
 	}
 }
 

@@ -5,12 +5,13 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
+	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/node"
 )
 
 func init() {
 	httpd.MountAPIs = func(s *httpd.Server, n *node.Node, metrics fasthttp.RequestHandler) {
-		daemon.Mount(s, n, ops.Config{Metrics: metrics})
+		daemon.Mount(s, n, ops.Config{Metrics: metrics}, etcdv3.Config{})
 	}
 }

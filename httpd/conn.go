@@ -41,6 +41,8 @@ type serverConn struct {
 	untracked bool
 	// active is set while fasthttp reads or serves a request.
 	active atomic.Bool
+	// http2 is set once the connection has been passed to the gRPC server.
+	http2 atomic.Bool
 	// draining is set after the last response is written, while waiting for the client to close.
 	draining atomic.Bool
 	// ended is set once a read from the client has failed or reached EOF.
@@ -116,6 +118,8 @@ type fasthttpConn struct {
 	writeDeadlineStale bool
 	// readErr is the error of the most recent read.
 	readErr error
+	// mayBeHTTP2 is set until the first read from a new connection of the client port.
+	mayBeHTTP2 bool
 }
 
 // Read implements io.Reader. On a hijacked connection it returns io.EOF, so that fasthttp's own
@@ -126,7 +130,14 @@ func (c *fasthttpConn) Read(p []byte) (int, error) {
 	}
 	c.writeDeadlineStale = true
 	if len(c.normalized) == 0 {
-		n, err := c.readRaw(p)
+		var n int
+		var err error
+		if c.mayBeHTTP2 {
+			c.mayBeHTTP2 = false
+			n, err = c.detectHTTP2(p)
+		} else {
+			n, err = c.readRaw(p)
+		}
 		if c.readErr = err; n == 0 {
 			return n, err
 		}
@@ -316,7 +327,7 @@ func (ln *listener) Accept() (net.Conn, error) {
 		pause = acceptPauseMin
 		conn := &serverConn{Conn: c, server: ln.server, port: ln.port, client: fair.ClientAt(c.RemoteAddr())}
 		if ln.server.addConn(conn) {
-			return &fasthttpConn{serverConn: conn}, nil
+			return &fasthttpConn{serverConn: conn, mayBeHTTP2: ln.port == &ln.server.clientPort}, nil
 		}
 		ln.server.refusedConns.add(c)
 	}

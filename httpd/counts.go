@@ -36,6 +36,9 @@ type Stats struct {
 	Client, Ops PortStats
 	// Latency holds the request durations on the client port in nanoseconds, indexed like Methods.
 	Latency [len(Methods)]node.Histogram
+	// GRPCCalls counts the finished gRPC calls. GRPCLatency holds their durations in nanoseconds, except for streams.
+	GRPCCalls   []GRPCCalls
+	GRPCLatency node.Histogram
 	// LongPolls and Streams count the watches that are waiting for an event.
 	LongPolls, Streams int
 	// ClientMemory is the size in bytes of large requests and responses. Its Refused field counts connections closed
@@ -55,6 +58,7 @@ func (s *Server) Stats() Stats {
 	for i := range s.latency {
 		out.Latency[i] = s.latency[i].Read()
 	}
+	out.GRPCCalls, out.GRPCLatency = s.grpc.stats()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out.Client.Conns, out.Client.ConnsRefused = s.clientPort.conns.Total(), s.clientPort.refused

@@ -83,7 +83,7 @@ func TestRequestsOnOneConnection(t *testing.T) {
 		{"PATCH", "/v2/keys/k", "", 405, "Method Not Allowed\n"},
 		{"GET", "/v2/keysfoo", "", 404, "404 page not found\n"},
 		{"GET", "/v2/stats/none", "", 404, "404 page not found\n"},
-		{"GET", "/version", "", 200, `{"etcdserver":"3.4.23","etcdcluster":"3.4.0"}`},
+		{"GET", "/version", "", 200, `{"etcdserver":"3.7.4","etcdcluster":"3.7.0"}`},
 		{"POST", "/version", "", 405, "Method Not Allowed\n"},
 		{"GET", "/health", "", 200, `{"health":"true"}`},
 		{"HEAD", "/health", "", 405, ""},

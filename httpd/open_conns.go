@@ -20,6 +20,8 @@ type connections struct {
 	log           *logs.Logger
 	clientMemory  *clientMemory
 	refusedConns  refusedConns
+	grpc          *grpcPort
+	audit         *audit // nil without an audit log
 
 	lastNumber         atomic.Uint64 // the most recently assigned serverConn.number
 	longPolls, streams atomic.Int64  // watches that wait for an event
@@ -37,6 +39,7 @@ func newConnections(limits Limits, log *logs.Logger) *connections {
 	return &connections{
 		limits: limits, deadlineSlack: limits.deadlineSlack(), log: log, clientMemory: newClientMemory(limits.MaxClientMemory),
 		conns: map[*serverConn]struct{}{}, changed: make(chan struct{}, 1), clientPort: port{limit: limits.MaxConns}, opsPort: port{limit: MaxOpsConns},
+		grpc: newGRPCPort(),
 	}
 }
 

@@ -70,7 +70,6 @@ type Server struct {
 	*connections
 	node      *node.Node
 	forwarder *forwarder
-	audit     *audit // nil without an audit log
 	http, ops *fasthttp.Server
 
 	apis                    []*API

@@ -37,6 +37,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.interruptReads(stageRejectPartial)
 	s.waitForConns(ctx, left)
 	defer s.forwarder.close()
+	defer s.grpc.running.Wait()
 	if n := s.closeRemaining(); n > 0 {
 		return fmt.Errorf("stop serving: %d connections were closed forcibly", n)
 	}
@@ -54,6 +55,7 @@ func (s *connections) beginStop() {
 	s.stage.Store(stageStopping)
 	conns := s.sortedConns()
 	s.mu.Unlock()
+	s.grpc.beginStop()
 	for _, c := range conns {
 		if w := c.watch.Load(); w != nil {
 			w.stop()
@@ -80,7 +82,7 @@ func (s *connections) interruptReads(stage int32) {
 	defer s.mu.Unlock()
 	s.stage.Store(stage)
 	for _, c := range s.sortedConns() {
-		if !c.draining.Load() && (stage == stageRejectPartial || !c.active.Load()) {
+		if !c.draining.Load() && !c.http2.Load() && (stage == stageRejectPartial || !c.active.Load()) {
 			_ = c.Conn.SetReadDeadline(longAgo) // fails only if already closed
 		}
 	}
@@ -104,7 +106,7 @@ func (s *connections) closeRemaining() (unanswered int) {
 	left := s.sortedConns()
 	s.mu.Unlock()
 	for _, c := range left {
-		if !c.draining.Load() {
+		if !c.draining.Load() && (!c.http2.Load() || c.idleSince.Load() == notIdle) {
 			unanswered++
 		}
 		_ = c.Close()

@@ -19,6 +19,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
+	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/jepsen"
 	"holdfast/node"
@@ -128,7 +129,7 @@ func member(t *testing.T) (network *transport.Memory, endpoint string) {
 	err = m.Start(context.Background())
 	require.NoError(t, err)
 	server := httpd.New(m, httpd.Config{Log: logs.New(logs.Options{Output: t.Output()})})
-	daemon.Mount(server, m, ops.Config{})
+	daemon.Mount(server, m, ops.Config{}, etcdv3.Config{})
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(ln) }()
 	t.Cleanup(func() {

@@ -19,6 +19,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
+	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/jepsen"
 	"holdfast/node"
@@ -76,7 +77,7 @@ func (m *machine) start() error {
 	}
 	m.member, m.failed, m.served = member, failed, make(chan error, 1)
 	m.server = httpd.New(member, httpd.Config{})
-	daemon.Mount(m.server, member, ops.Config{})
+	daemon.Mount(m.server, member, ops.Config{}, etcdv3.Config{})
 	go func(s *httpd.Server, served chan error) { served <- s.Serve(listener) }(m.server, m.served)
 	return nil
 }

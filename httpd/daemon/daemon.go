@@ -11,6 +11,7 @@ import (
 	"holdfast/httpd/antfly"
 	"holdfast/httpd/consul"
 	"holdfast/httpd/etcdv2"
+	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/httpd/redis"
 	"holdfast/node"
@@ -18,8 +19,8 @@ import (
 )
 
 // Mount adds all of Holdfast's APIs to a node's server.
-func Mount(s *httpd.Server, n *node.Node, cfg ops.Config) {
-	s.Mount(etcdv2.API(n), consul.API(n), antfly.API(n), redis.API(n), ops.API(n, cfg))
+func Mount(s *httpd.Server, n *node.Node, cfg ops.Config, v3 etcdv3.Config) {
+	s.Mount(etcdv2.API(n), etcdv3.API(n, v3), consul.API(n), antfly.API(n), redis.API(n), ops.API(n, cfg))
 }
 
 // Config configures Run. Node, Server and ClientPorts are required.
@@ -28,6 +29,7 @@ type Config struct {
 	Node   *node.Node
 	Server *httpd.Server
 	Ops    ops.Config
+	V3     etcdv3.Config
 	// ClientPorts and OpsPorts open the listeners. ClientPorts is called twice: first to detect a port that is in use, and
 	// again when the node can serve requests.
 	ClientPorts, OpsPorts func() ([]net.Listener, error)
@@ -46,7 +48,7 @@ type Config struct {
 // The operations ports open immediately. The client ports open only after the node has read its disk, which may take seconds.
 // Until then connections are refused, so that clients and load balancers try another member without delay.
 func Run(ctx context.Context, cfg Config) error {
-	Mount(cfg.Server, cfg.Node, cfg.Ops)
+	Mount(cfg.Server, cfg.Node, cfg.Ops, cfg.V3)
 	p := &ports{failed: make(chan error, 1)}
 	err := start(ctx, &cfg, p)
 	switch {

@@ -6,10 +6,8 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
+	"holdfast/node"
 )
-
-// Version is the etcd release that /version reports, and whose behavior this package reproduces.
-const Version = "3.4.23"
 
 func (h *handler) serveVersion(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if !httpd.Allows(ctx, "GET") {
@@ -20,7 +18,7 @@ func (h *handler) serveVersion(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	_, cluster := r.Member.Members()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
-	ctx.Response.SetBody(append(appendString([]byte(`{"etcdserver":"`+Version+`","etcdcluster":`), cmp.Or(cluster, "not_decided")), '}'))
+	ctx.Response.SetBody(append(appendString([]byte(`{"etcdserver":"`+node.EtcdVersion+`","etcdcluster":`), cmp.Or(cluster, "not_decided")), '}'))
 }
 
 func serveHealth(ctx *fasthttp.RequestCtx, r *httpd.Request) {

@@ -81,6 +81,16 @@ var httpFamilies = slices.Concat([]family{
 			}
 		},
 	},
+	{
+		name: "holdfast_grpc_calls_total", help: "Number of finished gRPC calls.",
+		kind: prometheus.CounterValue, labels: []string{"method", "code"},
+		collect: func(s *scrape, emit emit) {
+			for _, calls := range s.http.GRPCCalls {
+				emit(float64(calls.Count), calls.Method, calls.Code)
+			}
+		},
+	},
+	histogram("holdfast_grpc_call_seconds", "Latency of gRPC calls, excluding streams.", perNanosecond, func(s *scrape) node.Histogram { return s.http.GRPCLatency }),
 	byPort("holdfast_http_connections", "Number of open connections, including watches.", prometheus.GaugeValue,
 		func(p *httpd.PortStats) uint64 { return uint64(p.Conns) }),
 	byPort("holdfast_http_connections_limit", "Limit for holdfast_http_connections.", prometheus.GaugeValue,
@@ -114,6 +124,7 @@ var httpFamilies = slices.Concat([]family{
 
 var watchFamilies = slices.Concat(
 	boundedRefusing("holdfast_watchers", "", "Number of watchers registered on this member.", func(s *scrape) node.Gauge { return s.member.Watchers }),
+	boundedRefusing("holdfast_v3_watches", "", "Number of v3 watches on this member.", func(s *scrape) node.Gauge { return s.member.V3Watches }),
 	[]family{
 		timestamp("holdfast_backup_last_success_timestamp_seconds", "Unix time of the last successful table backup, or 0.",
 			func(s *scrape) time.Time { return s.http.LastBackup }),

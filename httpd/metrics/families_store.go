@@ -13,7 +13,14 @@ var storeFamilies = slices.Concat([]family{
 	gauge("holdfast_kernel_store_index", "Current store index (X-Etcd-Index).", func(s *scrape) uint64 { return uint64(s.member.Store.Index) }),
 	gauge("holdfast_kernel_size_bytes", "Size of the store, as counted against the quota.", func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Size) }),
 	gauge("holdfast_kernel_quota_bytes", "Storage quota, or 0 until all members support quotas.", func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Quota) }),
+	gauge("holdfast_v3_keys", "Number of v3 keys.", func(s *scrape) uint64 { return uint64(s.member.Store.V3Keys) }),
+	gauge("holdfast_v3_leases", "Number of leases.", func(s *scrape) uint64 { return uint64(s.member.Store.Leases) }),
+	gauge("holdfast_v3_revision", "Current v3 revision.", func(s *scrape) uint64 { return uint64(s.member.Store.Revision) }),
+	gauge("holdfast_v3_compacted_revision", "Oldest v3 revision that can be read, or 0 before the first compaction.", func(s *scrape) uint64 { return uint64(s.member.Store.Compacted) }),
 },
+	bounded("holdfast_v3_history", "bytes", "Size of the v3 history. The oldest revisions are compacted at the limit.", func(s *scrape) node.Gauge {
+		return node.Gauge{Now: uint64(s.member.Store.V3HistoryBytes), Limit: uint64(s.member.Store.V3HistoryBytesLimit)}
+	}),
 	bounded("holdfast_kernel_ring", "bytes", "Size of the event history.", func(s *scrape) node.Gauge {
 		return node.Gauge{Now: uint64(s.member.Store.HistoryBytes), Limit: uint64(s.member.Store.HistoryBytesLimit)}
 	}),

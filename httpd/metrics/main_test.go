@@ -22,6 +22,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
+	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/node"
 	"holdfast/node/cluster"
@@ -70,7 +71,7 @@ func newFixture(t *testing.T, limits httpd.Limits) *fixture {
 	f.server = httpd.New(m, httpd.Config{Limits: limits})
 	shown, err := Handler(m, f.server, sources)
 	require.NoError(t, err)
-	daemon.Mount(f.server, m, ops.Config{Metrics: shown})
+	daemon.Mount(f.server, m, ops.Config{Metrics: shown}, etcdv3.Config{})
 	t.Cleanup(func() { require.NoError(t, m.Close()) })
 	f.serve()
 	f.eventually("set up", func() bool {

@@ -16,6 +16,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
+	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/node"
 	"holdfast/node/replica"
@@ -194,7 +195,7 @@ func TestWithoutReplica(t *testing.T) {
 	server := httpd.New(n, httpd.Config{})
 	shown, err := Handler(n, server, sources)
 	require.NoError(t, err)
-	daemon.Mount(server, n, ops.Config{Metrics: shown, ClientMetrics: true})
+	daemon.Mount(server, n, ops.Config{Metrics: shown, ClientMetrics: true}, etcdv3.Config{})
 	f := &fixture{t: t, network: transport.NewMemory(), server: server}
 	f.serve()
 	for _, addr := range []string{clientAddr, opsAddr} {

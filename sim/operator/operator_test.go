@@ -10,6 +10,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
+	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/node"
 	"holdfast/node/cluster"
@@ -31,7 +32,7 @@ func startMember(t *testing.T) *transport.Memory {
 	err = m.Start(context.Background())
 	require.NoError(t, err)
 	server := httpd.New(m, httpd.Config{Log: logs.New(logs.Options{Output: t.Output()})})
-	daemon.Mount(server, m, ops.Config{})
+	daemon.Mount(server, m, ops.Config{}, etcdv3.Config{})
 	served := make(chan error, 1)
 	go func() { served <- server.Serve(ln) }()
 	t.Cleanup(func() {

@@ -130,6 +130,7 @@ func flags() []cli.Flag {
 			text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; applies only to a new cluster (default: the smaller of 2GiB and 1/8 of memory)"),
 			number("history-events", kernel.DefaultHistoryEvents,
 				"number of `EVENTS` retained for watches; applies only to a new cluster"),
+			text("watch-progress-notify-interval", "", "`INTERVAL` between progress notifications for idle v3 watches, at least 100ms (default: 5s)"),
 			number("snapshot-count", defaultSnapshotCount, "number of log `ENTRIES` between Raft snapshots; if unset, large stores are snapshotted less often"),
 			text("secrets-key-file", "", "`FILE` containing the key that encrypts stored secrets; create one with \"holdfast keygen\" (default: generated in --data-dir)"),
 		}),

@@ -67,10 +67,11 @@ type Options struct {
 	InitialClusterToken     string
 	HeartbeatInterval       time.Duration
 	ElectionTimeout         time.Duration
-	SnapshotCount           uint64 // log entries between snapshots; 0 if not set
-	HistoryEvents           int    // initial value for a new cluster; 0 if not set
-	QuotaBytes              int64  // initial value for a new cluster; 0 if not set
-	Pprof                   bool   // serve /debug/pprof/ on the ops port
+	SnapshotCount           uint64        // log entries between snapshots; 0 if not set
+	HistoryEvents           int           // initial value for a new cluster; 0 if not set
+	QuotaBytes              int64         // initial value for a new cluster; 0 if not set
+	WatchProgressInterval   time.Duration // 0 if not set
+	Pprof                   bool          // serve /debug/pprof/ on the ops port
 	LogLevel                hclog.Level
 	LogFormat               string // logText or logJSON
 	AuditLog                string // file path, "-" for standard output, or empty to disable
@@ -110,23 +111,24 @@ type Options struct {
 func parseAgentOptions(cmd *cli.Command) (Options, error) {
 	p := &optionParser{cmd: cmd}
 	o := Options{
-		Name:                p.name(), // consulOptions may override the default
-		DataDir:             p.required("data-dir"),
-		ListenClientURLs:    p.listenURLs("listen-client-urls"),
-		ListenPeerURLs:      p.listenURLs("listen-peer-urls"),
-		ListenOpsURLs:       p.listenURLs("listen-ops-urls"),
-		ClientMetrics:       cmd.Bool("metrics-on-client-port"),
-		InitialClusterState: p.state(),
-		InitialClusterToken: p.token(),
-		HeartbeatInterval:   p.millis("heartbeat-interval"),
-		ElectionTimeout:     p.millis("election-timeout"),
-		SnapshotCount:       p.snapshotCount(),
-		HistoryEvents:       p.historyEvents(),
-		QuotaBytes:          p.quota(),
-		Pprof:               cmd.Bool("enable-pprof"),
-		LogLevel:            p.logLevel(),
-		LogFormat:           p.logFormat(),
-		AuditLog:            p.optional("audit-log"),
+		Name:                  p.name(), // consulOptions may override the default
+		DataDir:               p.required("data-dir"),
+		ListenClientURLs:      p.listenURLs("listen-client-urls"),
+		ListenPeerURLs:        p.listenURLs("listen-peer-urls"),
+		ListenOpsURLs:         p.listenURLs("listen-ops-urls"),
+		ClientMetrics:         cmd.Bool("metrics-on-client-port"),
+		InitialClusterState:   p.state(),
+		InitialClusterToken:   p.token(),
+		HeartbeatInterval:     p.millis("heartbeat-interval"),
+		ElectionTimeout:       p.millis("election-timeout"),
+		SnapshotCount:         p.snapshotCount(),
+		HistoryEvents:         p.historyEvents(),
+		QuotaBytes:            p.quota(),
+		WatchProgressInterval: p.watchProgressInterval(),
+		Pprof:                 cmd.Bool("enable-pprof"),
+		LogLevel:              p.logLevel(),
+		LogFormat:             p.logFormat(),
+		AuditLog:              p.optional("audit-log"),
 	}
 	o.AdvertiseClientURLs = p.advertisedURLs("advertise-client-urls", "listen-client-urls", o.ListenClientURLs)
 	o.InitialAdvertisePeerURL = p.only("initial-advertise-peer-urls",

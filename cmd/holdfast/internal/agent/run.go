@@ -24,6 +24,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
+	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/metrics"
 	"holdfast/httpd/ops"
 	"holdfast/node"
@@ -126,7 +127,7 @@ func run(ctx context.Context, o Options) error {
 		stop() // a second signal terminates the process immediately
 	})()
 	err = daemon.Run(ctx, daemon.Config{
-		Node: n, Server: server, Ops: opsConfig,
+		Node: n, Server: server, Ops: opsConfig, V3: etcdv3.Config{ProgressInterval: o.WatchProgressInterval},
 		Waiting: waiting, Started: started, Leave: leave, Log: log,
 		ClientPorts: func() ([]net.Listener, error) {
 			return listenAll(network, secured, o.ListenClientURLs, "--listen-client-urls")

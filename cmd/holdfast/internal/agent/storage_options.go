@@ -5,10 +5,12 @@ import (
 	"math"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
+	"holdfast/httpd/etcdv3"
 	"holdfast/kernel"
 	"holdfast/node/cluster"
 	"holdfast/node/schedule"
@@ -43,6 +45,15 @@ func (p *optionParser) quota() int64 {
 		p.fail(kernel.SettingQuota, err.Error(), QuotaAdvice)
 	}
 	return bytes
+}
+
+// watchProgressInterval returns the value of --watch-progress-notify-interval. As in etcd, 0 selects the default.
+func (p *optionParser) watchProgressInterval() time.Duration {
+	const flag = "watch-progress-notify-interval"
+	if text := p.optional(flag); text == "" || text == "0" || text == "0s" {
+		return 0
+	}
+	return p.duration(flag, etcdv3.MinProgressInterval)
 }
 
 // backupDirs returns the directories that are allowed as backup locations.

@@ -119,6 +119,8 @@ func (p *optionParser) cipherSuites() (ids []uint16) {
 func (c *certificates) clientTLS(o *Options, network transport.Network, log *logs.Logger) (transport.Network, error) {
 	options := o.TLS
 	options.NoAgentServers = true // requests are forwarded only to members
+	// gRPC clients offer only h2. All other clients must get HTTP/1.1, because HTTP/2 serves only gRPC.
+	options.NextProtos = []string{"http/1.1", "h2"}
 	if o.AutoTLS {
 		if err := selfSigned(o, &options); err != nil {
 			return nil, err

@@ -13,6 +13,7 @@ import (
 var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls advertise-client-urls listen-peer-urls
 	initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token discovery heartbeat-interval
 	election-timeout snapshot-count quota-backend-bytes enable-pprof cors host-whitelist log-level log-format
+	watch-progress-notify-interval
 	cert-file key-file trusted-ca-file client-cert-auth client-crl-file auto-tls cipher-suites tls-min-version
 	peer-cert-file peer-key-file peer-trusted-ca-file peer-client-cert-auth peer-crl-file peer-cert-allowed-cn peer-auto-tls`)
 
@@ -30,7 +31,7 @@ var EtcdIgnored = strings.Fields(`enable-v2 v2-deprecation debug logger log-outp
 	grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout socket-reuse-port socket-reuse-address
 	raft-read-timeout raft-write-timeout initial-election-tick-advance pre-vote strict-reconfig-check
 	auto-compaction-mode auto-compaction-retention compaction-batch-limit compaction-sleep-interval
-	corrupt-check-time compact-hash-check-time downgrade-check-time watch-progress-notify-interval
+	corrupt-check-time compact-hash-check-time downgrade-check-time
 	warning-apply-duration warning-unary-request-duration auth-token auth-token-ttl bcrypt-cost
 	client-cert-file client-key-file self-signed-cert-validity peer-skip-client-san-verification
 	enable-distributed-tracing distributed-tracing-address distributed-tracing-service-name distributed-tracing-instance-id

@@ -176,7 +176,7 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		tally kernel.RecordCount
 	}{
 		{"Members", info.Members}, {"Removed members", info.Removed}, {"Secrets", info.Secrets}, {"Users and roles", info.Access}, {"Directories", info.Dirs}, {"Keys", info.Keys},
-		{"  Entries with TTL", info.WithTTL}, {"Events", info.Events},
+		{"  Entries with TTL", info.WithTTL}, {"Events", info.Events}, {"v3 keys", info.V3Keys}, {"v3 events", info.V3Events}, {"Leases", info.Leases},
 	} {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", kind.name, kind.tally.Count, kind.tally.Bytes)
 	}

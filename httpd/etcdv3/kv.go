@@ -1,0 +1,188 @@
+package etcdv3
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+)
+
+func serveRange(c *call, r *pb.RangeRequest) error {
+	result, err := c.member.V3().Do(c.ctx, rangeOf(r), r.Serializable)
+	if err != nil {
+		return err
+	}
+	m := c.newResponse(result.Revision)
+	m.page(result.Page(), r.KeysOnly)
+	return c.send(m)
+}
+
+// serveRangeStream sends a range in several messages. Only the last one has the header, the count and the flag "more".
+func serveRangeStream(c *call, r *pb.RangeRequest) error {
+	op := rangeOf(r)
+	switch err := mvcc.Validate(op); {
+	case err != nil:
+		return err
+	case op.SortBy != mvcc.FieldKey || op.Descending:
+		return status.Error(codes.Unimplemented, "RangeStream does not support custom sort orders")
+	case op.MinMod|op.MaxMod|op.MinCreate|op.MaxCreate != 0:
+		return status.Error(codes.Unimplemented, "RangeStream does not support revision filters")
+	}
+	result, err := c.member.V3().Do(c.ctx, op, r.Serializable)
+	if err != nil {
+		return err
+	}
+	revision, page := result.Revision, result.Page()
+	if !c.hold(len(page.KVs) * pointerBytes) {
+		return node.ErrBusy
+	}
+	for last := false; !last; {
+		part, inner := page, new(message)
+		n := prefixWithin(page.KVs, mvcc.MaxRequestBytes, keyValues{keysOnly: r.KeysOnly})
+		if last = n == len(page.KVs); last {
+			inner = c.newResponse(revision)
+		} else {
+			part, page.KVs = mvcc.Page{KVs: page.KVs[:n]}, page.KVs[n:]
+		}
+		var m message
+		inner.page(part, r.KeysOnly)
+		m.embed(1, inner)
+		if err := c.send(&m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func servePut(c *call, r *pb.PutRequest) error {
+	result, err := c.member.V3().Do(c.ctx, putOf(r), false)
+	if err != nil {
+		return err
+	}
+	m := c.newResponse(result.Revision)
+	m.put(r, &result)
+	return c.send(m)
+}
+
+func serveDeleteRange(c *call, r *pb.DeleteRangeRequest) error {
+	result, err := c.member.V3().Do(c.ctx, deleteOf(r), false)
+	if err != nil {
+		return err
+	}
+	m := c.newResponse(result.Revision)
+	m.deleteRange(r, &result)
+	return c.send(m)
+}
+
+func serveTxn(c *call, r *pb.TxnRequest) error {
+	result, err := c.member.V3().Do(c.ctx, txnOf(r), serializable(r))
+	if err != nil {
+		return err
+	}
+	m, before := c.newResponse(result.Revision), c.held
+	if !m.txn(r, &result, c.hold) {
+		return node.ErrUnknown // the connection is closed
+	}
+	c.hold(before - c.held) // send counts the response from here on
+	return c.send(m)
+}
+
+// serveCompact ignores the flag "physical", because a compaction takes effect immediately.
+func serveCompact(c *call, r *pb.CompactionRequest) error {
+	revision, err := c.member.V3().Compact(c.ctx, r.Revision)
+	if err != nil {
+		return err
+	}
+	return c.send(c.newResponse(revision))
+}
+
+// serializable reports whether a transaction consists of serializable reads.
+func serializable(r *pb.TxnRequest) bool {
+	for _, branch := range [...][]*pb.RequestOp{r.Success, r.Failure} {
+		for _, op := range branch {
+			if !op.GetRequestRange().GetSerializable() {
+				return false
+			}
+		}
+	}
+	return len(r.Success)+len(r.Failure) > 0
+}
+
+// invalidField stands for an unknown enum value, which mvcc.Validate rejects.
+const invalidField mvcc.Field = -1
+
+// sortFields and compareFields are indexed by the values of etcd's enums.
+var (
+	sortFields    = []mvcc.Field{mvcc.FieldKey, mvcc.FieldVersion, mvcc.FieldCreate, mvcc.FieldMod, mvcc.FieldValue}
+	compareFields = []mvcc.Field{mvcc.FieldVersion, mvcc.FieldCreate, mvcc.FieldMod, mvcc.FieldValue, mvcc.FieldLease}
+)
+
+func fieldOf[T ~int32](fields []mvcc.Field, target T) mvcc.Field {
+	if target < 0 || int(target) >= len(fields) {
+		return invalidField
+	}
+	return fields[target]
+}
+
+func spanOf(key, end []byte) mvcc.Span { return mvcc.Span{Key: string(key), End: string(end)} }
+
+func rangeOf(r *pb.RangeRequest) *mvcc.Range {
+	op := &mvcc.Range{
+		Span: spanOf(r.Key, r.RangeEnd), Revision: r.Revision, Limit: r.Limit, CountOnly: r.CountOnly,
+		SortBy: fieldOf(sortFields, r.SortTarget), Descending: r.SortOrder == pb.RangeRequest_DESCEND,
+		MinMod: r.MinModRevision, MaxMod: r.MaxModRevision, MinCreate: r.MinCreateRevision, MaxCreate: r.MaxCreateRevision,
+	}
+	if r.SortOrder < pb.RangeRequest_NONE || r.SortOrder > pb.RangeRequest_DESCEND {
+		op.SortBy = invalidField
+	}
+	return op
+}
+
+func putOf(r *pb.PutRequest) *mvcc.Put {
+	return &mvcc.Put{Key: string(r.Key), Value: string(r.Value), Lease: r.Lease, IgnoreValue: r.IgnoreValue, IgnoreLease: r.IgnoreLease}
+}
+
+func deleteOf(r *pb.DeleteRangeRequest) *mvcc.Delete {
+	return &mvcc.Delete{Span: spanOf(r.Key, r.RangeEnd)}
+}
+
+func txnOf(r *pb.TxnRequest) *mvcc.Txn {
+	t := &mvcc.Txn{If: make([]mvcc.Compare, len(r.Compare)), Then: opsOf(r.Success), Else: opsOf(r.Failure)}
+	for i, c := range r.Compare {
+		test := mvcc.Compare{Span: spanOf(c.Key, c.RangeEnd), Field: fieldOf(compareFields, c.Target), Relation: mvcc.Relation(c.Result)}
+		switch test.Field { // as in etcd, an operand of another type counts as zero
+		case mvcc.FieldVersion:
+			test.Number = c.GetVersion()
+		case mvcc.FieldCreate:
+			test.Number = c.GetCreateRevision()
+		case mvcc.FieldMod:
+			test.Number = c.GetModRevision()
+		case mvcc.FieldLease:
+			test.Number = c.GetLease()
+		default:
+			test.Value = string(c.GetValue())
+		}
+		t.If[i] = test
+	}
+	return t
+}
+
+// opsOf converts a branch. An empty operation becomes nil, which mvcc.Validate rejects.
+func opsOf(list []*pb.RequestOp) []mvcc.Op {
+	ops := make([]mvcc.Op, len(list))
+	for i, op := range list {
+		switch op := op.Request.(type) {
+		case *pb.RequestOp_RequestRange:
+			ops[i] = rangeOf(op.RequestRange)
+		case *pb.RequestOp_RequestPut:
+			ops[i] = putOf(op.RequestPut)
+		case *pb.RequestOp_RequestDeleteRange:
+			ops[i] = deleteOf(op.RequestDeleteRange)
+		case *pb.RequestOp_RequestTxn:
+			ops[i] = txnOf(op.RequestTxn)
+		}
+	}
+	return ops
+}

@@ -1,0 +1,83 @@
+package etcdv3
+
+import (
+	"context"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"holdfast/kernel"
+)
+
+func serveGrant(c *call, r *pb.LeaseGrantRequest) error {
+	granted, revision, err := c.member.V3().Grant(c.ctx, r.ID, r.TTL)
+	if err != nil {
+		return err
+	}
+	return c.sendProto(&pb.LeaseGrantResponse{Header: c.header(revision), ID: granted.ID, TTL: granted.TTL})
+}
+
+func serveRevoke(c *call, r *pb.LeaseRevokeRequest) error {
+	revision, err := c.member.V3().Revoke(c.ctx, r.ID)
+	if err != nil {
+		return err
+	}
+	return c.send(c.newResponse(revision))
+}
+
+// serveKeepAlive renews all leases whose requests have arrived with one command, so that a client with many leases does
+// not wait for one fsync per lease.
+func serveKeepAlive(c *call) error {
+	requests, ctx := receiveAll(c, kernel.MaxRenewals, (*pb.LeaseKeepAliveRequest).GetID)
+	for {
+		var ids []int64
+		select {
+		case id, ok := <-requests:
+			if !ok {
+				return nil
+			}
+			ids = append(ids, id)
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		for range min(len(requests), kernel.MaxRenewals-1) {
+			ids = append(ids, <-requests)
+		}
+		ttls, revision, err := c.member.V3().Renew(ctx, ids)
+		for i := 0; i < len(ids) && err == nil; i++ {
+			err = c.sendProto(&pb.LeaseKeepAliveResponse{Header: c.header(revision), ID: ids[i], TTL: ttls[i]})
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// serveTimeToLive reports a TTL of -1 for a lease that does not exist.
+func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
+	view, err := c.member.V3().View(c.ctx)
+	if err != nil {
+		return err
+	}
+	response := &pb.LeaseTimeToLiveResponse{Header: c.header(view.V3.Keys.Revision()), ID: r.ID, TTL: -1}
+	if l, ok := view.V3.Leases.Get(r.ID); ok {
+		response.TTL, response.GrantedTTL = l.Remaining(int64(view.Clock.Now)), l.TTL
+	}
+	if r.Keys {
+		for kv := range view.V3.Keys.Leased(r.ID) {
+			response.Keys = append(response.Keys, []byte(kv.Key))
+		}
+	}
+	return c.sendProto(response)
+}
+
+func serveLeases(c *call, _ *pb.LeaseLeasesRequest) error {
+	view, err := c.member.V3().View(c.ctx)
+	if err != nil {
+		return err
+	}
+	response := &pb.LeaseLeasesResponse{Header: c.header(view.V3.Keys.Revision())}
+	for l := range view.V3.Leases.All() {
+		response.Leases = append(response.Leases, &pb.LeaseStatus{ID: l.ID})
+	}
+	return c.sendProto(response)
+}

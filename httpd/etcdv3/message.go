@@ -1,0 +1,231 @@
+package etcdv3
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/httpd"
+	"holdfast/node"
+)
+
+const (
+	// pieceBytes is the size of the pieces in which a long list is encoded.
+	pieceBytes = 32 << 10
+	// responseBytes is the memory that a queued response is assumed to occupy without its data.
+	responseBytes = 512
+)
+
+// codec is gRPC's protobuf codec for [*incoming] requests and for responses that are already encoded.
+type codec struct{}
+
+// incoming receives a request and its encoded size.
+type incoming struct {
+	message proto.Message
+	size    int
+}
+
+// Name implements encoding.CodecV2.
+func (codec) Name() string { return "proto" }
+
+// Marshal implements encoding.CodecV2.
+func (codec) Marshal(v any) (mem.BufferSlice, error) { return v.(*message).pieces, nil }
+
+// Unmarshal implements encoding.CodecV2. It discards unknown fields, which newer clients may send.
+func (codec) Unmarshal(data mem.BufferSlice, v any) error {
+	buffer, in := data.MaterializeToBuffer(mem.DefaultBufferPool()), v.(*incoming)
+	defer buffer.Free()
+	in.size = buffer.Len()
+	return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(buffer.ReadOnlyData(), in.message)
+}
+
+// message is a protobuf message under construction.
+type message struct {
+	pieces mem.BufferSlice
+	tail   []byte // the encoding after the pieces
+	size   int64  // of the pieces
+	memory int    // the bytes that the pieces occupy until they are sent
+}
+
+func (m *message) len() int64 { return m.size + int64(len(m.tail)) }
+
+// number adds an integer field.
+func (m *message) number(field protowire.Number, v int64) { m.tail = appendNumber(m.tail, field, v) }
+
+// flag adds a boolean field.
+func (m *message) flag(field protowire.Number, v bool) {
+	m.number(field, int64(protowire.EncodeBool(v)))
+}
+
+// embed adds another message as a field.
+func (m *message) embed(field protowire.Number, inner *message) {
+	m.tail = protowire.AppendVarint(protowire.AppendTag(m.tail, field, protowire.BytesType), uint64(inner.len()))
+	if len(inner.pieces) > 0 {
+		m.endPiece()
+		m.pieces, m.size, m.memory = append(m.pieces, inner.pieces...), m.size+inner.size, m.memory+inner.memory
+	}
+	m.tail = append(m.tail, inner.tail...)
+}
+
+// endPiece moves the tail to the pieces.
+func (m *message) endPiece() {
+	if len(m.tail) > 0 {
+		m.pieces, m.size, m.memory = append(m.pieces, mem.SliceBuffer(m.tail)), m.size+int64(len(m.tail)), m.memory+cap(m.tail)
+		m.tail = nil
+	}
+}
+
+// element is the encoding of the elements of a repeated field.
+type element[T any] interface {
+	// size returns the number of bytes that append appends.
+	size(T) int
+	append([]byte, T) []byte
+}
+
+// repeated adds a repeated field. Unless the message is small, the elements are encoded only when gRPC sends them, so they
+// must not change. elementBytes is the size of a T.
+func repeated[T any, E element[T]](m *message, list []T, elementBytes int, e E) {
+	for len(list) > 0 {
+		n, size := 0, 0
+		for ; n < len(list) && size < pieceBytes; n++ {
+			size += e.size(list[n])
+		}
+		part := list[:n]
+		if list = list[n:]; m.len()+int64(size) < pieceBytes {
+			m.tail = appendAll(slices.Grow(m.tail, size), part, e)
+			continue
+		}
+		m.endPiece()
+		p := &piece{size: size, encode: func() []byte { return appendAll(make([]byte, 0, size), part, e) }}
+		p.refs.Store(1)
+		m.pieces, m.size, m.memory = append(m.pieces, p), m.size+int64(size), m.memory+n*elementBytes
+	}
+}
+
+func appendAll[T any, E element[T]](b []byte, list []T, e E) []byte {
+	for _, v := range list {
+		b = e.append(b, v)
+	}
+	return b
+}
+
+// piece is a buffer that is encoded when gRPC's writer first reads it, and is released when the writer has passed it.
+type piece struct {
+	// The embedded value supplies the methods that gRPC uses only for received data.
+	mem.SliceBuffer
+	size   int
+	encode func() []byte // nil once SliceBuffer holds the data
+	refs   atomic.Int32
+	onFree func()
+}
+
+// Len implements mem.Buffer.
+func (p *piece) Len() int { return p.size }
+
+// ReadOnlyData implements mem.Buffer. Only one goroutine reads a response.
+func (p *piece) ReadOnlyData() []byte {
+	if p.encode != nil {
+		p.SliceBuffer, p.encode = p.encode(), nil
+	}
+	return p.SliceBuffer
+}
+
+// Ref implements mem.Buffer.
+func (p *piece) Ref() { p.refs.Add(1) }
+
+// Free implements mem.Buffer.
+func (p *piece) Free() {
+	if p.refs.Add(-1) == 0 {
+		if p.SliceBuffer, p.encode = nil, nil; p.onFree != nil {
+			p.onFree()
+		}
+	}
+}
+
+// send sends a response. gRPC queues it, so it counts against the memory limit until the client has accepted it. A large
+// response keeps old versions of its keys in memory, so the connection is closed if that takes too long.
+func (c *call) send(m *message) error {
+	if m.len() > math.MaxInt32 {
+		return status.Errorf(codes.ResourceExhausted, "the response of %d bytes exceeds gRPC's limit; request fewer keys", m.len())
+	}
+	memory, conn := m.memory+cap(m.tail)+responseBytes, c.conn
+	var timeout *time.Timer
+	if len(m.pieces) > 0 {
+		memory += pieceBytes
+		timeout = time.AfterFunc(httpd.LargeResponseTimeout, func() { _ = conn.Close() })
+	}
+	release := sync.OnceFunc(func() {
+		if conn.Hold(-memory); timeout != nil {
+			timeout.Stop()
+		}
+	})
+	last := &piece{SliceBuffer: m.tail, size: len(m.tail), onFree: release}
+	last.refs.Store(1)
+	m.pieces = append(m.pieces, last)
+	if !conn.Hold(memory) {
+		release()
+		return node.ErrUnknown // the connection is closed, and the request may have been applied
+	}
+	err := c.stream.SendMsg(m)
+	if err != nil || c.ctx.Err() != nil { // gRPC may discard the response of a canceled call without freeing it
+		release()
+	}
+	return err
+}
+
+// sendProto sends a response that has no keys.
+func (c *call) sendProto(response proto.Message) error {
+	b, err := proto.Marshal(response)
+	if err != nil {
+		return fmt.Errorf("encode the response: %w", err)
+	}
+	return c.send(&message{tail: b})
+}
+
+// The functions below encode fields whose numbers are below 16, so that a tag is one byte. As in proto3, zero values are
+// omitted.
+
+func numberSize(v int64) int {
+	if v == 0 {
+		return 0
+	}
+	return 1 + protowire.SizeVarint(uint64(v))
+}
+
+func appendNumber(b []byte, field protowire.Number, v int64) []byte {
+	if v == 0 {
+		return b
+	}
+	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), uint64(v))
+}
+
+func textSize(v string) int {
+	if v == "" {
+		return 0
+	}
+	return nestedSize(len(v))
+}
+
+func appendText(b []byte, field protowire.Number, v string) []byte {
+	if v == "" {
+		return b
+	}
+	return append(appendNested(b, field, len(v)), v...)
+}
+
+// nestedSize returns the size of a field that contains size bytes.
+func nestedSize(size int) int { return 1 + protowire.SizeBytes(size) }
+
+// appendNested appends the start of a field that contains size bytes.
+func appendNested(b []byte, field protowire.Number, size int) []byte {
+	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.BytesType), uint64(size))
+}

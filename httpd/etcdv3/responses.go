@@ -1,0 +1,189 @@
+package etcdv3
+
+import (
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"holdfast/kernel/mvcc"
+)
+
+// This file encodes the messages of etcd's rpc.proto and kv.proto that contain keys. The literal numbers are their field
+// numbers.
+
+// Sizes of list elements in memory.
+const (
+	pointerBytes = 8
+	eventBytes   = 3 * pointerBytes
+)
+
+// header returns the header of a response.
+func (c *call) header(revision int64) *pb.ResponseHeader {
+	_, term := c.member.Leader()
+	return &pb.ResponseHeader{ClusterId: c.member.Identity().Cluster, MemberId: c.member.ID(), Revision: revision, RaftTerm: term}
+}
+
+// newResponse returns a message whose first field is the header.
+func (c *call) newResponse(revision int64) *message {
+	const usualBytes = 64
+	m := &message{tail: make([]byte, 0, usualBytes)}
+	m.header(c.header(revision))
+	return m
+}
+
+func (m *message) header(h *pb.ResponseHeader) {
+	fields := [...]int64{int64(h.ClusterId), int64(h.MemberId), h.Revision, int64(h.RaftTerm)}
+	size := 0
+	for _, v := range fields {
+		size += numberSize(v)
+	}
+	m.tail = appendNested(m.tail, 1, size)
+	for i, v := range fields {
+		m.number(protowire.Number(1+i), v)
+	}
+}
+
+// keyValues encodes KeyValue messages as a field.
+type keyValues struct {
+	field protowire.Number
+	// keysOnly omits the value and the lease.
+	keysOnly bool
+}
+
+func (f keyValues) contentSize(kv *mvcc.KeyValue) int {
+	size := textSize(kv.Key) + numberSize(kv.Create) + numberSize(kv.Mod) + numberSize(kv.Version)
+	if f.keysOnly {
+		return size
+	}
+	return size + textSize(kv.Value) + numberSize(kv.Lease)
+}
+
+func (f keyValues) size(kv *mvcc.KeyValue) int { return nestedSize(f.contentSize(kv)) }
+
+func (f keyValues) append(b []byte, kv *mvcc.KeyValue) []byte {
+	b = appendText(appendNested(b, f.field, f.contentSize(kv)), 1, kv.Key)
+	b = appendNumber(appendNumber(appendNumber(b, 2, kv.Create), 3, kv.Mod), 4, kv.Version)
+	if f.keysOnly {
+		return b
+	}
+	return appendNumber(appendText(b, 5, kv.Value), 6, kv.Lease)
+}
+
+// page adds the fields of a RangeResponse.
+func (m *message) page(p mvcc.Page, keysOnly bool) {
+	repeated(m, p.KVs, pointerBytes, keyValues{2, keysOnly})
+	m.flag(3, p.More)
+	m.number(4, p.Count)
+}
+
+// previous adds the versions that events replaced as a field.
+func (m *message) previous(field protowire.Number, events []mvcc.Event) {
+	list := make([]*mvcc.KeyValue, 0, len(events))
+	for _, e := range events {
+		if e.Prev != nil {
+			list = append(list, e.Prev)
+		}
+	}
+	repeated(m, list, pointerBytes, keyValues{field: field})
+}
+
+// put adds the fields of a PutResponse.
+func (m *message) put(r *pb.PutRequest, result *mvcc.Result) {
+	if r.PrevKv {
+		m.previous(2, result.Events)
+	}
+}
+
+// deleteRange adds the fields of a DeleteRangeResponse.
+func (m *message) deleteRange(r *pb.DeleteRangeRequest, result *mvcc.Result) {
+	if m.number(2, int64(len(result.Events))); r.PrevKv {
+		m.previous(3, result.Events)
+	}
+}
+
+// txn adds the fields of a TxnResponse. As in etcd, inner headers contain only a revision, and those of nested
+// transactions are empty. A transaction can read all keys many times, so txn calls hold with the memory of each range, and
+// stops if it returns false.
+func (m *message) txn(r *pb.TxnRequest, result *mvcc.Result, hold func(bytes int) bool) bool {
+	m.flag(2, result.Succeeded)
+	branch := r.Failure
+	if result.Succeeded {
+		branch = r.Success
+	}
+	for i, op := range branch {
+		var inner, wrapper message
+		var kind protowire.Number
+		result, header := &result.Results[i], new(pb.ResponseHeader)
+		if op.GetRequestTxn() == nil {
+			header.Revision = result.Revision
+		}
+		inner.header(header)
+		switch op := op.Request.(type) {
+		case *pb.RequestOp_RequestRange:
+			kind = 1
+			if inner.page(result.Page(), op.RequestRange.KeysOnly); !hold(inner.memory + len(inner.tail)) {
+				return false
+			}
+		case *pb.RequestOp_RequestPut:
+			kind = 2
+			inner.put(op.RequestPut, result)
+		case *pb.RequestOp_RequestDeleteRange:
+			kind = 3
+			inner.deleteRange(op.RequestDeleteRange, result)
+		case *pb.RequestOp_RequestTxn:
+			if kind = 4; !inner.txn(op.RequestTxn, result, hold) {
+				return false
+			}
+		}
+		wrapper.embed(kind, &inner)
+		m.embed(3, &wrapper)
+	}
+	return true
+}
+
+// events encodes the Event messages of a WatchResponse.
+type events struct{ prevKV bool }
+
+var currentField, previousField = keyValues{field: 2}, keyValues{field: 3}
+
+func eventType(e mvcc.Event) int64 {
+	if e.Deleted() {
+		return int64(mvccpb.Event_DELETE)
+	}
+	return int64(mvccpb.Event_PUT)
+}
+
+func (f events) contentSize(e mvcc.Event) int {
+	size := numberSize(eventType(e)) + currentField.size(e.KV)
+	if f.prevKV && e.Prev != nil {
+		size += previousField.size(e.Prev)
+	}
+	return size
+}
+
+func (f events) size(e mvcc.Event) int { return nestedSize(f.contentSize(e)) }
+
+func (f events) append(b []byte, e mvcc.Event) []byte {
+	b = currentField.append(appendNumber(appendNested(b, 11, f.contentSize(e)), 1, eventType(e)), e.KV)
+	if f.prevKV && e.Prev != nil {
+		b = previousField.append(b, e.Prev)
+	}
+	return b
+}
+
+// watchEvents adds the fields of a WatchResponse with events. fragment marks a response that the next one continues.
+func (m *message) watchEvents(id int64, list []mvcc.Event, encoding events, fragment bool) {
+	m.number(2, id)
+	m.flag(7, fragment)
+	repeated(m, list, eventBytes, encoding)
+}
+
+// prefixWithin returns the number of leading elements that fit into size bytes, but at least one if there are any.
+func prefixWithin[T any](list []T, size int, e element[T]) int {
+	for i, v := range list {
+		if size -= e.size(v); size < 0 {
+			return max(i, 1)
+		}
+	}
+	return len(list)
+}

@@ -1,0 +1,138 @@
+package etcdv3
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+	"holdfast/node/watchv3"
+)
+
+// watchBytes is the memory that a watch is assumed to occupy without its keys.
+const watchBytes = 256
+
+// watchCall serves the watches of one stream.
+type watchCall struct {
+	*call
+	watches node.WatchStream
+	memory  map[int64]int // what is held for each watch
+}
+
+// serveWatch serves a stream until it fails. It continues after the client has closed its side.
+func serveWatch(c *call) error {
+	watches, err := c.member.V3().Watch(c.ctx)
+	if err != nil {
+		return err
+	}
+	defer watches.Close()
+	w := &watchCall{c, watches, map[int64]int{}}
+	requests, ctx := receiveAll(c, 0, func(r *pb.WatchRequest) *pb.WatchRequest { return r })
+	progress := time.NewTicker(c.server.cfg.ProgressInterval)
+	defer progress.Stop()
+	for deliver := w.deliver; err == nil; {
+		select {
+		case r, ok := <-requests:
+			if ok {
+				err = w.handle(r)
+			} else {
+				requests = nil
+			}
+		case <-watches.Ready():
+			err = watches.Poll(deliver)
+		case <-progress.C:
+			watches.Tick()
+		case <-ctx.Done():
+			err = context.Cause(ctx)
+		}
+	}
+	return err
+}
+
+// handle serves a request. As in etcd, it ignores unknown requests and the cancellation of an unknown watch.
+func (w *watchCall) handle(r *pb.WatchRequest) error {
+	switch r := r.RequestUnion.(type) {
+	case *pb.WatchRequest_CreateRequest:
+		return w.create(r.CreateRequest)
+	case *pb.WatchRequest_CancelRequest:
+		if id := r.CancelRequest.WatchId; w.watches.Cancel(id) {
+			return w.ended(&pb.WatchResponse{Header: w.header(w.member.V3().Revision()), WatchId: id})
+		}
+	case *pb.WatchRequest_ProgressRequest:
+		w.watches.RequestProgress()
+	}
+	return nil
+}
+
+// rejections maps the errors of a new watch to etcd's texts.
+var rejections = map[error]string{
+	watchv3.ErrEmptySpan:   "mvcc: watcher range is empty",
+	watchv3.ErrDuplicateID: "mvcc: duplicate watch ID provided on the WatchStream",
+}
+
+func (w *watchCall) create(r *pb.WatchCreateRequest) error {
+	reject := func(reason string) error {
+		return w.respond(&pb.WatchResponse{
+			Header: w.header(w.member.V3().Revision()), WatchId: watchv3.AllWatches, Created: true, Canceled: true, CancelReason: reason,
+		})
+	}
+	if r.StartRevision < 0 {
+		return reject(rpctypes.ErrCompacted.Error())
+	}
+	span := spanOf(r.Key, r.RangeEnd)
+	span.Key = cmp.Or(span.Key, "\x00") // the smallest key
+	id, revision, compacted, err := w.watches.Add(watchv3.Request{
+		Span: span, ID: r.WatchId, Start: r.StartRevision, Progress: r.ProgressNotify, PrevKV: r.PrevKv, Fragment: r.Fragment,
+		NoPut: slices.Contains(r.Filters, pb.WatchCreateRequest_NOPUT), NoDelete: slices.Contains(r.Filters, pb.WatchCreateRequest_NODELETE),
+	})
+	if err != nil {
+		return reject(cmp.Or(rejections[err], err.Error()))
+	}
+	if w.memory[id] = watchBytes + len(span.Key) + len(span.End); !w.hold(w.memory[id]) {
+		return node.ErrBusy
+	}
+	if err := w.respond(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true}); err != nil || compacted == 0 {
+		return err
+	}
+	return w.ended(&pb.WatchResponse{Header: w.header(0), WatchId: id, CompactRevision: compacted})
+}
+
+// ended sends the last response of a watch.
+func (w *watchCall) ended(response *pb.WatchResponse) error {
+	w.hold(-w.memory[response.WatchId])
+	delete(w.memory, response.WatchId)
+	response.Canceled = true
+	return w.respond(response)
+}
+
+func (w *watchCall) respond(response *pb.WatchResponse) error {
+	if err := w.watches.Check(); err != nil {
+		return err
+	}
+	return w.sendProto(response)
+}
+
+// deliver sends events, a progress notification, or the end of a compacted watch.
+func (w *watchCall) deliver(r watchv3.Response) error {
+	if r.Compacted != 0 {
+		return w.ended(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CompactRevision: r.Compacted})
+	}
+	encoding := events{r.Watch.PrevKV}
+	for rest := r.Events; ; {
+		n := len(rest)
+		if r.Watch.Fragment {
+			n = prefixWithin(rest, mvcc.MaxRequestBytes, encoding)
+		}
+		m := w.newResponse(r.Revision)
+		m.watchEvents(r.Watch.ID, rest[:n], encoding, n < len(rest))
+		if err := w.send(m); err != nil || n == len(rest) {
+			return err
+		}
+		rest = rest[n:]
+	}
+}
