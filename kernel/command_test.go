@@ -13,7 +13,7 @@ import (
 
 // someCommands has every operation, and every field at least once.
 func someCommands() []Command {
-	return []Command{
+	return append(someV3Commands(),
 		set("/a", "v"),
 		withTTL(&KeyCommand{Op: OpSet, Path: "/d/e", Dir: true}, 60),
 		withTTL(&KeyCommand{Op: OpSet, Path: "/a", Refresh: true}, 0),
@@ -42,7 +42,7 @@ func someCommands() []Command {
 		&AbortRestore{"r"},
 		&AdvanceJob{Authorization{7}, "j", 1, RestoreStep{Member: 2, Anywhere: true, Ended: true, AnyRevision: true, Text: "t"}},
 		someAccess().Replace(),
-	}
+	)
 }
 
 func TestCommandRoundTrip(t *testing.T) {

@@ -25,25 +25,28 @@ import (
 // random numbers or environment, start no goroutines, and take no locks in what the kernel
 // calls. The same must be true of a new one.
 var allowedImports = []string{
-	"cmp", "crypto/sha256", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/crc32", "io", "math/bits",
-	"slices", "strconv", "strings", "unsafe",
-	"github.com/cespare/xxhash/v2", "github.com/tidwall/btree",
+	"cmp", "crypto/sha256", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/crc32", "io", "iter", "math/bits",
+	"slices", "sort", "strconv", "strings", "unsafe",
+	"github.com/cespare/xxhash/v2", "github.com/tidwall/btree", "holdfast/kernel/lease", "holdfast/kernel/mvcc",
 }
 
-// TestPurity checks the kernel's own sources.
+// TestPurity checks the sources of the kernel and its subpackages.
 func TestPurity(t *testing.T) {
-	files, err := filepath.Glob("*.go")
-	require.NoError(t, err)
-	sources := map[string]string{}
-	for _, file := range files {
-		if !strings.HasSuffix(file, "_test.go") {
-			b, err := os.ReadFile(file)
-			require.NoError(t, err)
-			sources[file] = string(b)
+	imports := newImports(t)
+	for _, dir := range []string{".", "lease", "mvcc"} {
+		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
+		require.NoError(t, err)
+		sources := map[string]string{}
+		for _, file := range files {
+			if !strings.HasSuffix(file, "_test.go") {
+				b, err := os.ReadFile(file)
+				require.NoError(t, err)
+				sources[file] = string(b)
+			}
 		}
+		require.NotEmpty(t, sources)
+		assert.Empty(t, impurities(t, imports, sources))
 	}
-	require.Greater(t, len(sources), 10)
-	assert.Empty(t, impurities(t, newImports(t), sources))
 }
 
 // TestImpuritiesFindsPlanted plants each fault and expects the check to report it and nothing

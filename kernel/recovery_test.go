@@ -45,7 +45,7 @@ func TestKeepOnlyMember(t *testing.T) {
 	require.Len(t, s.Members(), 1)
 	require.Equal(t, uint64(9), s.Members()[0].ID)
 	require.True(t, s.MemberRemoved(2))
-	require.Equal(t, 2, s.View().Keys(), "/a and /d/e/k")
+	require.Equal(t, 3, s.View().Keys(), "/a, /d/e/k and the v3 key k")
 }
 
 // someMicros is a wall time in 2027, in Unix microseconds.

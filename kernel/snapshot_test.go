@@ -16,6 +16,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"holdfast/kernel/mvcc"
 )
 
 // settled returns a state with every kind of record, and more events than the history can keep.
@@ -42,6 +44,8 @@ func settled(t testing.TB) *leader {
 	l.must(set("/a", "\xff"))
 	l.must(remove("/d/_h"))
 	l.do(remove("/nothing"))
+	l.v3(&GrantLease{ID: 4, TTL: 9}, put("k", "1", 0), put("gone", "", 0), put("k", "2", 4), &Compact{Revision: 3})
+	l.v3(&V3Write{Op: &mvcc.Delete{Span: mvcc.Span{Key: "gone"}}})
 	l.open(ClockSession{Term: 4, ArchiveRestores: 2})
 	l.advance(Second)
 	l.must(&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "\xff"})
@@ -439,6 +443,9 @@ func TestEncodedSize(t *testing.T) {
 		t.Helper()
 		nodes := 0
 		size := s.Snapshot().EncodedSize(func(record []byte) {
+			if record[0] == recordV3 {
+				return
+			}
 			nodes++
 			r := &reader{b: record[1:]}
 			n := r.node()

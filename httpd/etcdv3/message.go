@@ -100,7 +100,7 @@ func repeated[T any, E element[T]](m *message, list []T, elementBytes int, e E) 
 			size += e.size(list[n])
 		}
 		part := list[:n]
-		if list = list[n:]; m.len()+int64(size) < pieceBytes {
+		if list = list[n:]; len(m.pieces) == 0 && len(m.tail)+size < pieceBytes {
 			m.tail = appendAll(slices.Grow(m.tail, size), part, e)
 			continue
 		}

@@ -14,7 +14,7 @@ import (
 // Sizes of list elements in memory.
 const (
 	pointerBytes = 8
-	eventBytes   = 3 * pointerBytes
+	eventBytes   = 2 * pointerBytes
 )
 
 // header returns the header of a response.

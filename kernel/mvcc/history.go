@@ -11,8 +11,6 @@ type Event struct {
 	KV *KeyValue
 	// Prev is the version that was replaced, or nil if the key was created.
 	Prev *KeyValue
-
-	offset int64 // the total size of all earlier events
 }
 
 // Deleted reports whether the event deleted its key.
@@ -34,9 +32,12 @@ type History struct {
 	// Compacted is the oldest revision that can be read or watched, or 0 if there has been no compaction.
 	Compacted int64
 
-	events []Event // append-only, because copies share it
-	oldest int64   // events is complete from this revision on; at most Compacted
-	end    int64   // the offset of the next event
+	// These slices are append-only, because copies share them.
+	events  []Event
+	offsets []int64 // for each event, the total size of all earlier events
+
+	oldest int64 // events is complete from this revision on; at most Compacted
+	end    int64 // the offset of the next event
 }
 
 // Since returns the events from a revision on, or false if some of them have been discarded. Events may remain available
@@ -60,17 +61,17 @@ func (h *History) offsetAt(i int) int64 {
 	if i == len(h.events) {
 		return h.end
 	}
-	return h.events[i].offset
+	return h.offsets[i]
 }
 
 func (h *History) add(kv, prev *KeyValue) {
-	h.events = append(h.events, Event{kv, prev, h.end})
+	h.events, h.offsets = append(h.events, Event{kv, prev}), append(h.offsets, h.end)
 	h.end += eventBytes + prev.Size()
 }
 
 // oldestWithin returns the oldest revision whose events all start at or after an offset.
 func (h *History) oldestWithin(offset int64) int64 {
-	i := sort.Search(len(h.events), func(i int) bool { return h.events[i].offset >= offset })
+	i, _ := slices.BinarySearch(h.offsets, offset)
 	if i == 0 {
 		return h.oldest
 	}
@@ -84,6 +85,7 @@ func (h *History) compact(revision int64) {
 	start := h.offsetAt(h.find(revision))
 	if start-h.offsetAt(0) > 2*graceBytes+(h.end-start)/4 {
 		h.oldest = min(h.oldestWithin(start-graceBytes), revision)
-		h.events = slices.Clone(h.events[h.find(h.oldest):])
+		i := h.find(h.oldest)
+		h.events, h.offsets = slices.Clone(h.events[i:]), slices.Clone(h.offsets[i:])
 	}
 }

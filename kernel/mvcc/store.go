@@ -33,7 +33,7 @@ func NewAt(revision, compacted int64) *Store {
 // Copy returns an independent copy in O(1). It must not be called on a view.
 func (s *Store) Copy() *Store {
 	c := &Store{keys: s.keys.Copy(), leased: s.leased.Copy(), size: s.size, history: s.history}
-	c.history.events = slices.Clip(c.history.events)
+	c.history.events, c.history.offsets = slices.Clip(s.history.events), slices.Clip(s.history.offsets)
 	return c
 }
 

@@ -22,7 +22,7 @@ const Raft = "github.com/hashicorp/raft"
 // Folders returns the directories of the server packages that use locks or atomics.
 func Folders() []string {
 	return []string{
-		"node/replica", "node/logs", "node/watch", "node/members", "node/health", "node/cluster", "node/backup", "node/keystore", "wal", "wal/durable",
+		"node/replica", "node/logs", "node/watch", "node/watchv3", "httpd/etcdv3", "node/members", "node/health", "node/cluster", "node/backup", "node/keystore", "wal", "wal/durable",
 		"transport", "transport/certs", "transport/fair", "transport/peer", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/etcdv2",
 		"node", "node/auth", "node/bootstrap", "node/schedule",
 	}

@@ -31,7 +31,7 @@ func fixed(folder, unreached string, constants ...string) []Limit {
 // All returns the store's limits, grouped by package.
 func All() []Limit { return slices.Clone(all) }
 
-var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofLog, ofTransport,
+var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofV3, ofLog, ofTransport,
 	fixed("httpd", kind, "stageCloseIdle", "stageRejectPartial", "watchDone"),
 	fixed("httpd/etcdv2", kind, "paramTTL", "paramValue"),
 	fixed("httpd", answered, "MaxURIBytes", "MaxHeadBytes"),
@@ -149,6 +149,23 @@ var ofKernel = []Limit{
 	{Package: "kernel", Const: "MinHistoryBytes", Type: "int64", Low: 24 << 10, High: 64 << 10},
 	{Package: "kernel", Const: "sampledFirst", Low: 1, High: 16},
 }
+
+var ofV3 = slices.Concat([]Limit{
+	// A large divisor reduces the limit of the v3 history to kernel.MinHistoryBytes.
+	{Package: "kernel", Const: "v3HistoryDivisor", Type: "int64", Low: 1 << 20, High: 1 << 20, Unreached: uncompared},
+	{Package: "kernel/mvcc", Const: "graceBytes", Type: "int64", Low: 1, High: 4 << 10},
+	{Package: "node/watchv3", Const: "responseBytes", Type: "int64", Low: 1, High: 2 << 10},
+	{Package: "httpd/etcdv3", Const: "pieceBytes", Low: 64, High: 2 << 10},
+},
+	fixed("kernel", uncompared, "DefaultQuotaBytes"),
+	fixed("kernel", format, "MaxCommandBytes", "maxRevision"),
+	fixed("kernel/mvcc", kind, "FieldKey", "FieldVersion", "FieldValue", "FieldLease", "Equal", "NotEqual"),
+	fixed("kernel/mvcc", answered, "MaxRequestBytes", "maxSpans"),
+	fixed("kernel/lease", answered, "MinTTL", "MaxTTL", "maxSeconds"),
+	fixed("node/watchv3", answered, "MaxWatches"),
+	fixed("httpd", kind, "http2Start"),
+	fixed("httpd/etcdv3", uncompared, "leaderlessTimeouts", "kernel.MaxRenewals"),
+)
 
 var ofLog = []Limit{
 	{Package: "wal", Const: "readAheadBytes", Type: "int64", Low: 64, High: 4 << 10},

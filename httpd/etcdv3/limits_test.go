@@ -1,0 +1,160 @@
+package etcdv3
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net/http"
+	"runtime"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"golang.org/x/net/http2"
+	"golang.org/x/net/http2/hpack"
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/httpd"
+)
+
+// rawClient speaks HTTP/2 without the good behavior of a gRPC client. It ignores write errors, because the server may
+// close the connection.
+type rawClient struct {
+	*http2.Framer
+	stream uint32
+}
+
+func (m *member) connectRaw() *rawClient {
+	conn := m.dial("attacker")
+	for _, b := range []byte(http2.ClientPreface) { // the server must wait for enough of it
+		_, _ = conn.Write([]byte{b})
+	}
+	c := &rawClient{Framer: http2.NewFramer(conn, conn), stream: 1}
+	_ = c.WriteSettings()
+	return c
+}
+
+// call starts a call, and sends the first bytes of a request of the given size.
+func (c *rawClient) call(method string, size int, sent []byte) {
+	var block bytes.Buffer
+	e := hpack.NewEncoder(&block)
+	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", method}, {":authority", "h"}, {"content-type", "application/grpc"}} {
+		_ = e.WriteField(hpack.HeaderField{Name: f[0], Value: f[1], Sensitive: true})
+	}
+	_ = c.WriteHeaders(http2.HeadersFrameParam{StreamID: c.stream, BlockFragment: block.Bytes(), EndHeaders: true})
+	for part := range slices.Chunk(append(binary.BigEndian.AppendUint32([]byte{0}, uint32(size)), sent...), 16<<10) {
+		_ = c.WriteData(c.stream, false, part)
+	}
+	c.stream += 2
+}
+
+// discard reads frames until the connection is closed. It never extends a flow control window.
+func (c *rawClient) discard() {
+	for {
+		if _, err := c.ReadFrame(); err != nil {
+			return
+		}
+	}
+}
+
+func encoded(t *testing.T, m proto.Message) []byte {
+	b, err := proto.Marshal(m)
+	require.NoError(t, err)
+	return b
+}
+
+// A client that makes the server hold memory loses its connection, and other clients keep theirs.
+func TestMemoryLimit(t *testing.T) {
+	m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
+	m.put("large", make([]byte, 200<<10))
+	bystander := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
+	get := encoded(t, &pb.RangeRequest{Key: []byte("large")})
+	watch := encoded(t, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 100<<10)}}})
+	for name, attack := range map[string]struct {
+		calls int
+		call  func(*rawClient)
+	}{
+		"open calls":          {200, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 10, nil) }},
+		"incomplete requests": {12, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 1<<20, make([]byte, 200<<10)) }},
+		"unread responses":    {100, func(c *rawClient) { c.call(pb.KV_Range_FullMethodName, len(get), get) }},
+		"large watches":       {25, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, len(watch), watch) }},
+	} {
+		t.Log(name)
+		c, closed := m.connectRaw(), make(chan struct{})
+		go func() { c.discard(); close(closed) }()
+		for range attack.calls {
+			attack.call(c)
+		}
+		<-closed
+		m.put("a", nil)
+		assert.Len(t, next(t, bystander).Events, 1)
+		m.await(func(s httpd.Stats) bool { return s.Client.Conns == 1 && s.ClientMemory.Now < 100<<10 })
+	}
+}
+
+// A list is encoded while it is sent, so a client that does not read it holds only a small part of it.
+func TestListsAreNotCopied(t *testing.T) {
+	const keys, valueBytes, lists = 100, 40 << 10, 20
+	m := startMember(t, httpd.Limits{})
+	for i := range keys {
+		m.put(fmt.Sprint(i), make([]byte, valueBytes))
+	}
+	allocated := func() uint64 {
+		var stats runtime.MemStats
+		runtime.ReadMemStats(&stats)
+		return stats.TotalAlloc
+	}
+	c, before := m.connectRaw(), allocated()
+	go c.discard()
+	list := encoded(t, &pb.RangeRequest{Key: everything, RangeEnd: everything})
+	for range lists {
+		c.call(pb.KV_Range_FullMethodName, len(list), list)
+	}
+	m.await(func(s httpd.Stats) bool {
+		return slices.Contains(s.GRPCCalls, httpd.GRPCCalls{GRPCOutcome: httpd.GRPCOutcome{Method: pb.KV_Range_FullMethodName, Code: "OK"}, Count: lists})
+	})
+	assert.Less(t, allocated()-before, uint64(lists*keys*valueBytes/4))
+
+	for id := uint32(1); id < c.stream; id += 2 {
+		require.NoError(t, c.WriteRSTStream(id, http2.ErrCodeCancel))
+	}
+	m.await(func(s httpd.Stats) bool { return s.ClientMemory.Now == 0 })
+}
+
+// gRPC and HTTP/1 connections share the port and its limit. An idle connection is evicted before one with a watch.
+func TestConnectionLimit(t *testing.T) {
+	m := startMember(t, httpd.Limits{MaxConns: 2})
+	watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
+	require.NoError(t, errorOf(m.connect("client").Status(t.Context(), &pb.StatusRequest{})))
+
+	conn := m.dial("client")
+	for _, part := range []string{"P", "UT /v2/keys/a HTTP/1.1\r\nHost: localhost\r\n\r\n"} {
+		require.NoError(t, errorOf(io.WriteString(conn, part)))
+	}
+	response, err := http.ReadResponse(bufio.NewReader(conn), nil)
+	require.NoError(t, err)
+	assert.Equal(t, http.StatusCreated, response.StatusCode)
+	assert.EqualValues(t, 1, m.server.Stats().Client.ConnsRefused)
+
+	m.put("a", nil)
+	assert.EqualValues(t, 2, next(t, watch).Header.Revision, "v2 has its own keys")
+}
+
+// A shutdown ends streams with a status after which clients reconnect.
+func TestShutdownEndsStreams(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
+	renewals, err := m.LeaseKeepAlive(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, renewals.Send(&pb.LeaseKeepAliveRequest{ID: 1}))
+	next(t, renewals)
+	require.NoError(t, m.server.Shutdown(context.Background()))
+	assert.ErrorIs(t, errorOf(watch.Recv()), rpctypes.ErrGRPCStopped)
+	assert.ErrorIs(t, errorOf(renewals.Recv()), rpctypes.ErrGRPCStopped)
+}

@@ -1,0 +1,159 @@
+package etcdv3
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/goleak"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"holdfast/httpd"
+	"holdfast/httpd/etcdv2"
+	"holdfast/node"
+	"holdfast/node/cluster"
+	"holdfast/node/replica"
+	"holdfast/transport"
+)
+
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m,
+		// raft drops the futures of entries that are committed but not applied when it stops.
+		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
+		// These goroutines of fasthttp exit later, or never.
+		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
+		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
+}
+
+// member is a running member and a client of it.
+type member struct {
+	client
+	t       *testing.T
+	name    string
+	network *transport.Memory
+	node    *node.Node
+	server  *httpd.Server
+	audit   lockedBuffer
+}
+
+type client struct {
+	pb.KVClient
+	pb.WatchClient
+	pb.LeaseClient
+	pb.ClusterClient
+	pb.MaintenanceClient
+	conn *grpc.ClientConn
+}
+
+type lockedBuffer struct {
+	mu sync.Mutex
+	b  bytes.Buffer
+}
+
+func (l *lockedBuffer) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.Write(p)
+}
+
+func (l *lockedBuffer) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.b.String()
+}
+
+// startCluster starts members on an in-memory network, and returns them with the leader first.
+func startCluster(t *testing.T, size int, limits httpd.Limits) []*member {
+	network, members := transport.NewMemory(), make([]*member, size)
+	var initial []cluster.InitialMember
+	for i := range members {
+		members[i] = &member{t: t, name: fmt.Sprint("n", i), network: network}
+		initial = append(initial, cluster.InitialMember{Name: members[i].name, PeerURL: "http://" + members[i].name + ":2380"})
+	}
+	for i, m := range members {
+		host := network.Host(m.name)
+		m.node = node.New(node.Config{Config: cluster.Config{
+			Name: m.name, DataDir: t.TempDir(), Network: host, Initial: initial, Token: "t",
+			ListenPeer: []string{m.name + ":2380"}, PeerURL: initial[i].PeerURL, ClientURLs: []string{"http://" + m.name + ":2379"},
+			Replica: replica.Config{ElectionTimeout: time.Second},
+		}})
+		require.NoError(t, m.node.Start(t.Context()))
+		m.server = httpd.New(m.node, httpd.Config{Limits: limits, Audit: &m.audit})
+		m.server.Mount(etcdv2.API(m.node), API(m.node, Config{ProgressInterval: MinProgressInterval}))
+		ln, err := host.Listen(m.name + ":2379")
+		require.NoError(t, err)
+		served := make(chan error, 1)
+		go func() { served <- m.server.Serve(ln) }()
+		t.Cleanup(func() {
+			assert.NoError(t, errors.Join(m.server.Shutdown(context.Background()), <-served, m.node.Close()))
+		})
+	}
+	for i, m := range members {
+		require.True(t, m.node.Member().WaitReady(time.Minute))
+		if m.client = m.connect("client"); m.node.Member().Status().State == "leader" {
+			members[0], members[i] = m, members[0]
+		}
+	}
+	return members
+}
+
+func startMember(t *testing.T, limits httpd.Limits) *member { return startCluster(t, 1, limits)[0] }
+
+func (m *member) dial(from string) net.Conn {
+	c, err := m.network.Host(from).Dial(m.t.Context(), m.name+":2379")
+	require.NoError(m.t, err)
+	m.t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// connect returns a client on the host from.
+func (m *member) connect(from string) client {
+	conn, err := grpc.NewClient("passthrough:///"+m.name+":2379", grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(m.network.Host(from).Dial), grpc.WithStaticStreamWindowSize(64<<10),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<30), grpc.MaxCallSendMsgSize(1<<30)))
+	require.NoError(m.t, err)
+	m.t.Cleanup(func() { _ = conn.Close() })
+	return client{pb.NewKVClient(conn), pb.NewWatchClient(conn), pb.NewLeaseClient(conn), pb.NewClusterClient(conn), pb.NewMaintenanceClient(conn), conn}
+}
+
+func (m *member) put(key string, value []byte) int64 {
+	r, err := m.Put(m.t.Context(), &pb.PutRequest{Key: []byte(key), Value: value})
+	require.NoError(m.t, err)
+	return r.Header.Revision
+}
+
+// watch opens a stream with one watch.
+func (m *member) watch(ctx context.Context, r *pb.WatchCreateRequest) pb.Watch_WatchClient {
+	stream, err := m.Watch(ctx)
+	require.NoError(m.t, err)
+	require.NoError(m.t, stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}))
+	require.True(m.t, next(m.t, stream).Created)
+	return stream
+}
+
+func next[T any](t *testing.T, stream interface{ Recv() (*T, error) }) *T {
+	t.Helper()
+	r, err := stream.Recv()
+	require.NoError(t, err)
+	return r
+}
+
+func errorOf[T any](_ T, err error) error { return err }
+
+// await waits until the server's counters meet a condition.
+func (m *member) await(condition func(httpd.Stats) bool) {
+	m.t.Helper()
+	require.Eventually(m.t, func() bool { return condition(m.server.Stats()) }, time.Minute, time.Millisecond)
+}
+
+// everything is the key and the range end that select all keys.
+var everything = []byte{0}

@@ -1,0 +1,70 @@
+package lease
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+)
+
+func TestTableMatchesModel(t *testing.T) {
+	check := func(t *rapid.T, table *Table, model map[int64]Lease) {
+		byID := slices.SortedFunc(maps.Values(model), func(a, b Lease) int { return cmp.Compare(a.ID, b.ID) })
+		require.Equal(t, byID, slices.Collect(table.All()))
+		next, ok := table.Next()
+		if require.Equal(t, len(model) > 0, ok); ok {
+			require.Equal(t, slices.MinFunc(byID, func(a, b Lease) int { return cmp.Compare(a.Deadline, b.Deadline) }), next)
+		}
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		table, model := New(), map[int64]Lease{}
+		now := rapid.SampledFrom([]int64{0, 1 << 62}).Draw(t, "start")
+		ids := rapid.SampledFrom([]int64{-1, 1, 2, 3})
+		start := func(id, ttl int64) Lease {
+			model[id] = Lease{id, ttl, now + min(ttl, maxSeconds)*1e9}
+			require.Greater(t, model[id].Deadline, now)
+			return model[id]
+		}
+		view, viewed := table.View(), maps.Clone(model)
+		t.Repeat(map[string]func(*rapid.T){
+			"wait": func(t *rapid.T) { now += rapid.Int64Range(0, 3e9).Draw(t, "nanoseconds") },
+			"grant": func(t *rapid.T) {
+				id, ttl := ids.Draw(t, "id"), rapid.SampledFrom([]int64{-5, 0, 2, 3, MaxTTL, MaxTTL + 1}).Draw(t, "ttl")
+				granted, err := table.Grant(id, ttl, now)
+				if _, exists := model[id]; exists || ttl > MaxTTL {
+					require.Error(t, err)
+				} else {
+					require.Equal(t, start(id, max(ttl, 2)), granted)
+				}
+			},
+			"renew": func(t *rapid.T) {
+				id := ids.Draw(t, "id")
+				if l, exists := model[id]; exists {
+					start(id, l.TTL)
+				}
+				require.Equal(t, model[id], table.Renew(id, now))
+			},
+			"revoke": func(t *rapid.T) {
+				id := ids.Draw(t, "id")
+				require.Equal(t, model[id].ID != 0, table.Revoke(id))
+				delete(model, id)
+			},
+			"reload": func(t *rapid.T) {
+				saved := table
+				table = New()
+				for l := range saved.All() {
+					require.NoError(t, table.Load(l))
+					require.Error(t, table.Load(l))
+				}
+			},
+			"": func(t *rapid.T) {
+				check(t, view, viewed)
+				view, viewed = table.View(), maps.Clone(model)
+				check(t, view, model)
+			},
+		})
+	})
+}

@@ -1,0 +1,99 @@
+package mvcc
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+func put(key string) *Put     { return &Put{Key: key} }
+func then(ops ...Op) *Txn     { return &Txn{Then: ops} }
+func del(key, end string) Op  { return &Delete{Span{key, end}} }
+func times(n int, op Op) []Op { return slices.Repeat([]Op{op}, n) }
+
+func TestValidate(t *testing.T) {
+	get, scan := &Range{Span: Span{Key: "a"}}, &Range{Span: Span{"a", "b"}}
+	for name, c := range map[string]struct {
+		op   Op
+		want error
+	}{
+		"nil":                    {nil, ErrInvalidOp},
+		"empty key":              {then(put("")), ErrEmptyKey},
+		"empty key in compare":   {&Txn{If: []Compare{{Field: FieldMod}}}, ErrEmptyKey},
+		"unknown relation":       {&Txn{If: []Compare{{Span: get.Span, Field: FieldMod, Relation: 4}}}, ErrInvalidOp},
+		"sort by lease":          {&Range{Span: get.Span, SortBy: FieldLease}, ErrInvalidSort},
+		"ignored value":          {&Put{Key: "a", Value: "v", IgnoreValue: true}, ErrValueProvided},
+		"ignored lease":          {&Put{Key: "a", Lease: 1, IgnoreLease: true}, ErrLeaseProvided},
+		"too large":              {&Put{Key: "a", Value: strings.Repeat("v", MaxRequestBytes)}, ErrTooLarge},
+		"longest branch":         {then(times(MaxTxnOps, scan)...), nil},
+		"too many":               {then(times(MaxTxnOps+1, get)...), ErrTooManyOps},
+		"too many nested":        {then(then(times(MaxTxnOps, get)...)), ErrTooManyOps},
+		"many nested keys":       {then(times(20, then(times(20, get)...))...), nil},
+		"too many nested spans":  {then(times(20, then(times(20, scan)...))...), ErrTooManyOps},
+		"put twice":              {then(put("b"), put("a"), put("b")), ErrDuplicateKey},
+		"put in both branches":   {then(&Txn{Then: []Op{put("a")}, Else: []Op{put("a")}}), nil},
+		"put twice, once nested": {then(&Txn{Else: []Op{put("a")}}, put("a")), ErrDuplicateKey},
+		"put and delete":         {then(put("b"), del("a", "c")), ErrDuplicateKey},
+		"delete and nested put":  {&Txn{Else: []Op{del("b", ""), then(put("b"))}}, ErrDuplicateKey},
+		"put after a span":       {then(del("a", "c"), put("c")), nil},
+		"delete twice":           {then(del("a", "c"), del("b", "")), nil},
+	} {
+		assert.Equal(t, c.want, Validate(c.op), name)
+	}
+}
+
+// A full store rejects only what grows it, and accepts writes again after a deletion, without a compaction.
+func TestQuota(t *testing.T) {
+	s := New()
+	do := func(op Op) error {
+		_, err := s.Do(op, testEnv{s, OverheadBytes + 3})
+		return err
+	}
+	require.NoError(t, do(&Put{Key: "a", Value: "12"}))
+	assert.Equal(t, ErrNoSpace, do(&Put{Key: "a", Value: "123"}))
+	assert.Equal(t, ErrNoSpace, do(then(del("a", ""), put("b"))))
+	assert.EqualValues(t, 2, s.Revision())
+	assert.NoError(t, do(&Put{Key: "a", Value: "34"}))
+	assert.NoError(t, do(del("a", "")))
+	assert.NoError(t, do(put("b")))
+}
+
+// The compacted revision depends only on the writes, not on how much memory has been freed.
+func TestLimitHistory(t *testing.T) {
+	const limit, valueBytes = 2 << 20, 64 << 10
+	s, reloaded, value := New(), New(), strings.Repeat("v", valueBytes)
+	for i := range 500 {
+		for _, store := range []*Store{s, reloaded} {
+			_, err := store.Do(&Put{Key: strconv.Itoa(i % 3), Value: value}, testEnv{})
+			require.NoError(t, err)
+			store.LimitHistory(limit)
+		}
+		reloaded = reload(t, reloaded)
+		h := s.History()
+		require.Equal(t, reloaded.history.Compacted, h.Compacted)
+		require.LessOrEqual(t, h.Size(), int64(limit))
+		require.Less(t, len(h.events)*valueBytes, 2*limit+2*graceBytes, "memory is freed")
+		_, retained := h.Since(max(h.Compacted-graceBytes/valueBytes/2, 0))
+		require.True(t, retained, "running watches can read recently compacted events")
+	}
+	assert.Greater(t, s.history.Size(), int64(limit-2*valueBytes))
+	s.LimitHistory(0)
+	assert.Equal(t, s.Revision(), s.history.Compacted, "the last revision remains")
+}
+
+func TestLoadRejectsContradictions(t *testing.T) {
+	s := NewAt(5, 3)
+	assert.Error(t, s.Load(&KeyValue{Key: "b", Create: 2, Mod: 6, Version: 1}), "from the future")
+	require.NoError(t, s.Load(&KeyValue{Key: "b", Create: 2, Mod: 4, Version: 2}))
+	assert.Error(t, s.Load(&KeyValue{Key: "a", Create: 2, Mod: 2, Version: 1}), "out of order")
+	l, old := s.LoadHistory(), &KeyValue{Create: 2, Mod: 2, Version: 1}
+	assert.Error(t, l.Add("b", 5, old), "not the key's revision")
+	assert.Error(t, l.Add("c", 5, nil), "created but missing")
+	require.NoError(t, l.Add("b", 4, old))
+	assert.Error(t, l.Add("c", 5, old), "out of order")
+	assert.Error(t, l.Add("b", 2, nil), "compacted")
+}

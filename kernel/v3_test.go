@@ -1,0 +1,169 @@
+package kernel
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel/lease"
+	"holdfast/kernel/mvcc"
+)
+
+func put(key, value string, lease int64) *V3Write {
+	return &V3Write{Op: &mvcc.Put{Key: key, Value: value, Lease: lease}}
+}
+
+// v3 applies v3 commands that have to succeed, and returns the last result.
+func (l *leader) v3(list ...Command) (last *V3Result) {
+	l.t.Helper()
+	for _, c := range list {
+		r := l.do(c)
+		require.Nil(l.t, r.Err)
+		require.NoError(l.t, r.V3.Err)
+		last = r.V3
+	}
+	return last
+}
+
+// someV3Commands has every v3 operation, and every field at least once.
+func someV3Commands() []Command {
+	span := mvcc.Span{Key: "a", End: "z"}
+	return []Command{
+		&GrantLease{V3Header{1 << 63, 0}, -7, 3},
+		put("a", "1", -7), put("b", "2", 0),
+		&V3Write{V3Header{2, 9}, &mvcc.Txn{
+			If: []mvcc.Compare{{Span: span, Field: mvcc.FieldValue, Relation: mvcc.NotEqual, Value: "x", Number: -1}},
+			Then: []mvcc.Op{&mvcc.Put{Key: "a", IgnoreValue: true, IgnoreLease: true}, &mvcc.Txn{Then: []mvcc.Op{
+				&mvcc.Delete{Span: mvcc.Span{Key: "b"}},
+			}}},
+			Else: []mvcc.Op{&mvcc.Range{
+				Span: span, Revision: 1, Limit: 2, CountOnly: true, SortBy: mvcc.FieldMod, Descending: true, MinMod: 3, MaxMod: 4, MinCreate: 5, MaxCreate: 6,
+			}},
+		}},
+		&Compact{Revision: 3},
+		&RenewLeases{IDs: []int64{-7, 8}},
+		&RevokeLease{ID: -7},
+	}
+}
+
+func TestLeaseExpiry(t *testing.T) {
+	l := newLeader(t)
+	l.v3(&GrantLease{ID: 1, TTL: 10}, put("a", "", 1), put("b", "", 1), put("c", "", 1), put("c", "detached", 0))
+
+	l.advance(20 * Second) // a stall
+	renewed := l.batch(&Expire{}, &RenewLeases{IDs: []int64{1, 2}})
+	assert.Equal(t, []int64{10, 0}, renewed.Results[1].V3.TTLs, "a renewal that waited takes effect before the expiry")
+
+	l.advance(4 * Second)
+	l.batch(&Expire{})
+	l.s = restored(t, snapshotBytes(t, l.s))
+	l.open(ClockSession{Term: 2})
+	l.advance(6*Second - 1)
+	assert.Empty(t, l.batch(&Expire{}).Changes)
+	deadline, _ := l.s.NextDeadline()
+	assert.Equal(t, l.s.Now()+1, deadline, "a new leader does not renew the lease")
+
+	l.advance(1)
+	var deleted []mvcc.KeyValue
+	for _, e := range l.batch(&Expire{}).Changes {
+		deleted = append(deleted, *e.KV)
+	}
+	assert.Equal(t, []mvcc.KeyValue{{Key: "a", Mod: 6}, {Key: "b", Mod: 6}}, deleted)
+	assert.Equal(t, mvcc.ErrLeaseNotFound, l.do(put("a", "", 1)).V3.Err)
+	assert.Equal(t, mvcc.ErrLeaseNotFound, l.do(&RevokeLease{ID: 1}).V3.Err)
+}
+
+func TestLeasesExpireInBoundedSteps(t *testing.T) {
+	l := newLeader(t)
+	for id := range int64(MaxExpirePerCommand + 1) {
+		l.v3(&GrantLease{ID: id + 1})
+	}
+	l.expire(lease.MinTTL * Second)
+	assert.Equal(t, 1, l.s.V3().Leases.Len())
+}
+
+func TestV3SharesTheQuota(t *testing.T) {
+	l := newLeader(t)
+	l.must(&SetQuota{Bytes: MinQuotaBytes})
+	l.v3(put("k", strings.Repeat("v", MinQuotaBytes-mvcc.OverheadBytes-1), 0))
+	assert.Equal(t, CodeQuotaExceeded, l.do(set("/a", "")).Err.Code)
+	assert.Equal(t, mvcc.ErrNoSpace, l.do(&GrantLease{ID: 1}).V3.Err)
+	l.v3(&V3Write{Op: &mvcc.Delete{Span: mvcc.Span{Key: "k"}}})
+	l.must(set("/a", strings.Repeat("v", 700)))
+	assert.Equal(t, mvcc.ErrNoSpace, l.do(put("k", "", 0)).V3.Err)
+
+	l = newLeader(t)
+	l.must(&SetQuota{Bytes: 2 << 20})
+	for range 12 {
+		l.v3(put("k", strings.Repeat("v", 1<<20), 0))
+	}
+	sizes := l.s.Sizes()
+	assert.EqualValues(t, 7, sizes.Compacted, "the history is compacted instead of filling the store")
+	assert.LessOrEqual(t, sizes.V3HistoryBytes, sizes.V3HistoryBytesLimit)
+}
+
+func TestV3IsDeniedWithAuthentication(t *testing.T) {
+	l := newLeader(t)
+	l.must(someAccess().Replace())
+	for _, c := range someV3Commands() {
+		r := l.do(c)
+		assert.Equal(t, CodeAccessChanged, r.Err.Code, "%T", c)
+		assert.Nil(t, r.V3)
+	}
+}
+
+// A restore and a recovery keep keys and leases, and continue at a compacted revision that no client has seen.
+func TestV3RevisionNeverGoesBackward(t *testing.T) {
+	from, to := newLeader(t), newLeader(t)
+	from.v3(&GrantLease{ID: 1, TTL: 10}, put("leased", "", 1))
+	for i := range 6 {
+		from.v3(put(fmt.Sprint(i%3), strings.Repeat("v", mvcc.MaxRequestBytes-1), 0))
+	}
+	for range 20 {
+		to.v3(put("old", "", 0))
+	}
+	to.v3(&GrantLease{ID: 2})
+	s := NewStager("r", func(c Command) error {
+		to.s = restored(t, snapshotBytes(t, to.s)) // staged data survives a snapshot
+		to.must(c)
+		return nil
+	})
+	archive := snapshotBytes(t, from.s)
+	info, err := InspectSnapshot(bytes.NewReader(archive))
+	require.NoError(t, err)
+	assert.Equal(t, []uint64{4, 7, 1}, []uint64{info.V3Keys.Count, info.V3Events.Count, info.Leases.Count})
+	assert.EqualValues(t, len(archive), from.s.Snapshot().EncodedSize(func([]byte) {}))
+	w, err := s.Snapshot(bytes.NewReader(archive))
+	require.NoError(t, err)
+	assert.NotEqual(t, from.s.Snapshot().StateHash(), to.s.Snapshot().StateHash())
+	require.NoError(t, s.Swap(w))
+	assert.Equal(t, from.s.Snapshot().StateHash(), to.s.Snapshot().StateHash())
+	assert.Equal(t, []int64{21 + indexStep, 21 + indexStep}, []int64{to.s.Sizes().Revision, to.s.Sizes().Compacted})
+
+	recovered := to.s.Copy()
+	recovered.KeepOnlyMember(Member{ID: 1}, Lineage{1}, to.index, 0)
+	assert.Equal(t, from.s.Snapshot().StateHash(), recovered.Snapshot().StateHash())
+	assert.Equal(t, []int64{21 + 2*indexStep, 21 + 2*indexStep}, []int64{recovered.Sizes().Revision, recovered.Sizes().Compacted})
+
+	to.open(ClockSession{Term: 1, ArchiveRestores: 1})
+	to.advance(10 * Second)
+	assert.Len(t, to.batch(&Expire{}).Changes, 1, "the restored lease expires")
+}
+
+// An entry with a command that is too large could not be applied, and would stop every member.
+func TestV3CommandSizeIsLimited(t *testing.T) {
+	value := strings.Repeat("v", mvcc.MaxRequestBytes-1)
+	large := &V3Write{Op: &mvcc.Txn{Then: []mvcc.Op{put("a", value, 0).Op, put("b", value, 0).Op}}}
+	_, err := AppendCommand(nil, large)
+	assert.ErrorIs(t, err, ErrLimit)
+	_, err = DecodeCommand(unchecked(large))
+	assert.ErrorIs(t, err, ErrLimit)
+
+	deep := append(unchecked(&V3Write{}), bytes.Repeat([]byte{kindTxn, 0, 1}, 1<<18)...)
+	_, err = DecodeCommand(deep)
+	assert.ErrorContains(t, err, "nested too deeply")
+}
