@@ -57,8 +57,9 @@ func TestBrowserPolicy(t *testing.T) {
 
 // A client agent applies its own policy, not that of the server to which it forwards.
 func TestBrowserPolicyOfClientAgent(t *testing.T) {
-	c := newTrio(t)
-	c.members[1].server.browsers = BrowserPolicy{Origins: []string{"*"}, Hosts: []string{"store.example"}}
+	c := newTrio(t, withServers(func(s *Server) {
+		s.browsers = BrowserPolicy{Origins: []string{"*"}, Hosts: []string{"store.example"}}
+	}))
 	c.clientAgent(1)
 	resp, _ := c.ask(4, "PUT", "/v2/keys/k", "", "Origin: http://evil.example")
 	assert.Equal(t, 403, resp.StatusCode)

@@ -13,25 +13,37 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// longRequest adds a path whose requests take until end is closed or their client leaves.
-func (s *Server) longRequest(path string) (began <-chan context.Context, end chan struct{}) {
-	work, end := make(chan context.Context, 1), make(chan struct{})
-	s.clientRoutes = slices.Insert(s.clientRoutes, 0, Route{Path: path, Read: node.Public, Write: node.Public, Serve: func(ctx *fasthttp.RequestCtx, _ *Request) {
-		w, stop := whileConnected(ctx)
+// longRequest is a request that runs until end is closed or its context is canceled.
+type longRequest struct {
+	context.Context
+	end chan struct{}
+}
+
+// longRequests returns a function that adds routes to a server before it starts, and a channel that receives each
+// request for those routes.
+func longRequests(paths ...string) (mount func(*Server), began <-chan longRequest) {
+	running := make(chan longRequest, 1)
+	serve := func(ctx *fasthttp.RequestCtx, _ *Request) {
+		work, stop := whileConnected(ctx)
 		defer stop()
-		work <- w
+		end := make(chan struct{})
+		running <- longRequest{work, end}
 		select {
 		case <-end:
-		case <-w.Done():
+		case <-work.Done():
 		}
-	}})
-	return work, end
+	}
+	return func(s *Server) {
+		for _, path := range paths {
+			s.clientRoutes = slices.Insert(s.clientRoutes, 0, Route{Path: path, Read: node.Public, Write: node.Public, Serve: serve})
+		}
+	}, running
 }
 
 // The work on a request ends when its client leaves.
 func TestClientLeaves(t *testing.T) {
-	f := newFixture(t, Limits{})
-	began, _ := f.server.longRequest("/long")
+	mount, began := longRequests("/long")
+	f := newFixture(t, Limits{}, mount)
 	c := f.dial()
 	c.send(request("POST", "/long", ""))
 	work := <-began
@@ -43,8 +55,8 @@ func TestClientLeaves(t *testing.T) {
 
 // What the client sends meanwhile is answered afterwards, on the same connection.
 func TestClientGoesOn(t *testing.T) {
-	f := newFixture(t, Limits{})
-	began, end := f.server.longRequest("/long")
+	mount, began := longRequests("/long")
+	f := newFixture(t, Limits{}, mount)
 	c := f.dial()
 	c.send(request("POST", "/long", ""))
 	work := <-began
@@ -52,7 +64,7 @@ func TestClientGoesOn(t *testing.T) {
 	c.send(next[:9])
 	c.send(next[9:])
 	require.NoError(t, work.Err())
-	close(end)
+	close(work.end)
 	resp, _ := c.answer("POST")
 	assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
 	resp, body := c.answer("GET")
@@ -65,8 +77,8 @@ func TestClientGoesOn(t *testing.T) {
 // A server that stops ends the work, and still answers.
 func TestStopEndsWork(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, Limits{})
-	began, _ := f.server.longRequest("/long")
+	mount, began := longRequests("/long")
+	f := newFixture(t, Limits{}, mount)
 	c := f.dial()
 	c.send(request("POST", "/long", ""))
 	work := <-began

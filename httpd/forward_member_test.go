@@ -32,6 +32,8 @@ type trio struct {
 	members       [4]*one // the first is members[1]
 	snapshotBytes uint64  // replica.Config.SnapshotBytes of members that start later
 	agent         *Server // a client agent, if there is one
+	// prepare modifies the server of each member, and prepareAgent that of the client agent, before it accepts connections.
+	prepare, prepareAgent []func(*Server)
 	// With these networks member i also serves TLS, at server:i.
 	tlsServer, tlsClients transport.Network
 }
@@ -73,6 +75,11 @@ func newTrio(t *testing.T, options ...func(*trio)) *trio {
 	return c
 }
 
+// withServers is an option of newTrio that calls f for each member's server before it accepts connections.
+func withServers(f func(*Server)) func(*trio) {
+	return func(c *trio) { c.prepare = append(c.prepare, f) }
+}
+
 func (c *trio) start(i int) {
 	name := fmt.Sprintf("n%d", i)
 	addr := fmt.Sprintf("h%d:2379", i)
@@ -91,7 +98,7 @@ func (c *trio) start(i int) {
 	http := c.network.Host(fmt.Sprintf("h%d", i))
 	ln, err := http.Listen(addr)
 	require.NoError(c.t, err)
-	o := &one{Member: m, node: a, server: newServer(a, Config{Network: http, TLSNetwork: c.tlsClients}), served: make(chan error, 1)}
+	o := &one{Member: m, node: a, server: newServer(a, Config{Network: http, TLSNetwork: c.tlsClients}, c.prepare...), served: make(chan error, 1)}
 	go func() { o.served <- o.server.Serve(ln) }()
 	if c.tlsServer != nil {
 		c.serveTLS(o.server, i)

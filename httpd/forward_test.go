@@ -90,7 +90,7 @@ func (c *trio) clientAgent(servers ...int) *directory {
 	d.set(servers...)
 	ln, err := host.Listen("h4:2379")
 	require.NoError(c.t, err)
-	s, served := newServer(a, Config{Network: host}), make(chan error, 1)
+	s, served := newServer(a, Config{Network: host}, c.prepareAgent...), make(chan error, 1)
 	c.agent = s
 	go func() { served <- s.Serve(ln) }()
 	c.t.Cleanup(func() {
@@ -249,20 +249,20 @@ func TestClientAgentWatches(t *testing.T) {
 // A server answers requests for backups only when they are made. A client agent waits for that, whatever time it gives to
 // other requests, and ends it when its client leaves.
 func TestClientAgentWaitsForBackups(t *testing.T) {
-	c := newTrio(t)
+	mount, began := longRequests("/api/v1/backup", "/db/v1/restore", "/api/v1/backups")
+	c := newTrio(t, withServers(mount))
+	c.prepareAgent = append(c.prepareAgent, func(s *Server) {
+		impatient := proxy.New(proxy.Config{Networks: s.forwarder.networks, MaxRequests: 1, MaxPerOrigin: 1, PieceTimeout: answerTimeout, ResponseHeaderTimeout: -time.Second})
+		s.forwarder.client = func() *proxy.Client { return impatient }
+	})
 	c.clientAgent(1)
-	impatient := proxy.New(proxy.Config{Networks: c.agent.forwarder.networks, MaxRequests: 1, MaxPerOrigin: 1, PieceTimeout: answerTimeout, ResponseHeaderTimeout: -time.Second})
-	c.agent.forwarder.client = func() *proxy.Client { return impatient }
 	for _, target := range [][]string{{"POST", "/api/v1/backup"}, {"POST", "/db/v1/restore"}, {"GET", "/api/v1/backups"}} {
-		began, end := c.members[1].server.longRequest(target[1])
 		client := c.dial(4)
 		client.send(request(target[0], target[1], ""))
-		<-began
-		close(end)
+		close((<-began).end)
 		resp, body := client.answer(target[0])
 		require.Equal(t, 200, resp.StatusCode, body)
 
-		began, _ = c.members[1].server.longRequest(target[1])
 		client.send(request(target[0], target[1], ""))
 		work := <-began
 		require.NoError(t, work.Err())
@@ -273,9 +273,9 @@ func TestClientAgentWaitsForBackups(t *testing.T) {
 
 // A client agent does not wait for the backup of a server that has failed without closing its connections.
 func TestClientAgentLeavesFailedServer(t *testing.T) {
-	c := newTrio(t)
+	mount, began := longRequests("/api/v1/backup")
+	c := newTrio(t, withServers(mount))
 	d := c.clientAgent(1)
-	began, _ := c.members[1].server.longRequest("/api/v1/backup")
 	client := c.dial(4)
 	client.send(request("POST", "/api/v1/backup", ""))
 	<-began

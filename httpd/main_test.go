@@ -61,14 +61,17 @@ func (l logged) Write(line []byte) (int, error) {
 
 const clientAddr = "server:2379"
 
-func newFixture(t testing.TB, limits Limits) *fixture { return newFixtureOver(t, limits, plain) }
+// newFixture starts a fixture. prepare can modify the server before it accepts connections.
+func newFixture(t testing.TB, limits Limits, prepare ...func(*Server)) *fixture {
+	return newFixtureOver(t, limits, plain, prepare...)
+}
 
 // plain returns the networks of the server and of its clients. Tests with TLS have withTLS in its place.
 func plain(_ testing.TB, m *transport.Memory) (server, clients transport.Network) {
 	return m.Host("server"), m.Host("client")
 }
 
-func newFixtureOver(t testing.TB, limits Limits, over func(testing.TB, *transport.Memory) (server, clients transport.Network)) *fixture {
+func newFixtureOver(t testing.TB, limits Limits, over func(testing.TB, *transport.Memory) (server, clients transport.Network), prepare ...func(*Server)) *fixture {
 	f := &fixture{t: t, network: transport.NewMemory(), served: make(chan error, 1), logged: make(logged, 100)}
 	log := logs.New(logs.Options{Output: f.logged})
 	f.dir = t.TempDir()
@@ -84,7 +87,7 @@ func newFixtureOver(t testing.TB, limits Limits, over func(testing.TB, *transpor
 		members, _ := f.member.Members()
 		return f.member.Status().Ready && len(members) == 1 && len(members[0].ClientURLs) > 0 && f.member.Usage().Quota > 0
 	})
-	f.server = newServer(f.node, Config{Limits: limits, Browsers: BrowserPolicy{Origins: []string{"*"}}, Log: log})
+	f.server = newServer(f.node, Config{Limits: limits, Browsers: BrowserPolicy{Origins: []string{"*"}}, Log: log}, prepare...)
 	server, clients := over(t, f.network)
 	f.clients = clients
 	ln, err := server.Listen(clientAddr)
@@ -106,9 +109,12 @@ const (
 	formType     = "application/x-www-form-urlencoded"
 )
 
-func newServer(n *node.Node, cfg Config) *Server {
+func newServer(n *node.Node, cfg Config, prepare ...func(*Server)) *Server {
 	s := New(n, cfg)
 	MountAPIs(s, n, nil)
+	for _, f := range prepare {
+		f(s)
+	}
 	return s
 }
 
