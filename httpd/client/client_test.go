@@ -3,16 +3,20 @@ package client
 import (
 	"context"
 	"errors"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"strconv"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"holdfast/transport"
 )
 
 // Endpoints may be written in short forms. Invalid ones are errors.
@@ -44,17 +48,38 @@ func TestKeyPath(t *testing.T) {
 // A silent host uses up only its part of a read's timeout. A write that could not connect tries
 // the next endpoint.
 func TestDeadlineIsShared(t *testing.T) {
-	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
-	defer silent.Close()
-	good := httptest.NewServer(answerWith(`{"action":"get","node":{"key":"/a","value":"v"}}`))
-	defer good.Close()
-	c, err := New([]string{silent.URL, good.URL}, 400*time.Millisecond)
-	require.NoError(t, err)
-	defer c.Close()
-	result, err := c.GetKey(context.Background(), "/a", nil)
-	require.NoError(t, err)
-	assert.Equal(t, "v", result.Node.Value)
+	synctest.Test(t, func(t *testing.T) {
+		c := inMemory(t, time.Second, silent, answerWith(`{"action":"get","node":{"key":"/a","value":"v"}}`))
+		result, err := c.GetKey(context.Background(), "/a", nil)
+		require.NoError(t, err)
+		assert.Equal(t, "v", result.Node.Value)
+	})
 }
+
+// inMemory returns a client with one endpoint for each handler. A nil handler stands for a server that is down. The
+// network is in memory, so that tests of timeouts can use synctest's clock.
+func inMemory(t *testing.T, timeout time.Duration, handlers ...http.HandlerFunc) *Client {
+	host := transport.NewMemory().Host("h")
+	var endpoints []string
+	for i, handler := range handlers {
+		addr := "h:" + strconv.Itoa(i+1)
+		if endpoints = append(endpoints, addr); handler == nil {
+			continue
+		}
+		ln, err := host.Listen(addr)
+		require.NoError(t, err)
+		s := &http.Server{Handler: handler}
+		go func() { _ = s.Serve(ln) }()
+		t.Cleanup(func() { _ = s.Close() })
+	}
+	c, err := New(endpoints, timeout)
+	require.NoError(t, err)
+	t.Cleanup(c.Close)
+	c.http.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return host.Dial(ctx, addr) }
+	return c
+}
+
+func silent(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
 func answerWith(body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(body)) }
@@ -68,7 +93,7 @@ func TestWriteIsSentOnce(t *testing.T) {
 			w.Header().Set("Content-Length", "100")
 			_, _ = w.Write([]byte(`{"action":`))
 		},
-		"no answer in time": func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() },
+		"no answer in time": silent,
 		"error of the store": func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(500)
 			answerWith(`{"errorCode":300,"message":"m"}`)(w, nil)
@@ -76,21 +101,20 @@ func TestWriteIsSentOnce(t *testing.T) {
 		"error of a proxy": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(504) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			var sent atomic.Int32
-			counted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				sent.Add(1)
-				_ = r.ParseForm() // a server reads the body before it acts
-				handler(w, r)
-			}))
-			defer counted.Close()
-			c, err := New([]string{counted.URL, counted.URL + "/"}, 300*time.Millisecond)
-			require.NoError(t, err)
-			defer c.Close()
-			_, err = c.WriteKey(context.Background(), http.MethodPut, "/a", nil, url.Values{"value": {"v"}})
-			var unknown *UnknownOutcomeError
-			require.ErrorAs(t, err, &unknown)
-			assert.Equal(t, counted.URL, unknown.Endpoint)
-			assert.EqualValues(t, 1, sent.Load())
+			synctest.Test(t, func(t *testing.T) {
+				var sent atomic.Int32
+				counted := func(w http.ResponseWriter, r *http.Request) {
+					sent.Add(1)
+					_ = r.ParseForm() // a server reads the body before it acts
+					handler(w, r)
+				}
+				c := inMemory(t, time.Second, counted, counted)
+				_, err := c.WriteKey(context.Background(), http.MethodPut, "/a", nil, url.Values{"value": {"v"}})
+				var unknown *UnknownOutcomeError
+				require.ErrorAs(t, err, &unknown)
+				assert.Equal(t, c.Endpoints()[0], unknown.Endpoint)
+				assert.EqualValues(t, 1, sent.Load())
+			})
 		})
 	}
 }
@@ -132,33 +156,29 @@ func TestWatchSurvivesFailover(t *testing.T) {
 // After a server that accepts the connection but does not respond, the watch tries the next
 // one.
 func TestWatchLeavesSilentServer(t *testing.T) {
-	silent := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }))
-	defer silent.Close()
-	c, err := New([]string{silent.URL}, 150*time.Millisecond)
-	require.NoError(t, err)
-	defer c.Close()
-	_, err = c.Watch("/a", false, 0).Next(context.Background())
-	var unreachable *UnreachableError
-	require.ErrorAs(t, err, &unreachable)
-	assert.True(t, errors.Is(err, context.DeadlineExceeded))
+	synctest.Test(t, func(t *testing.T) {
+		c := inMemory(t, time.Second, silent)
+		_, err := c.Watch("/a", false, 0).Next(context.Background())
+		var unreachable *UnreachableError
+		require.ErrorAs(t, err, &unreachable)
+		assert.True(t, errors.Is(err, context.DeadlineExceeded))
+	})
 }
 
 // A server that rejects every watch, such as a gateway without a store, does not count as connected, so the watch
 // fails.
 func TestWatchLeavesRefusingServer(t *testing.T) {
-	gateway := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "bad gateway", http.StatusBadGateway)
-	}))
-	defer gateway.Close()
-	c, err := New([]string{gateway.URL}, 150*time.Millisecond)
-	require.NoError(t, err)
-	defer c.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-	defer cancel()
-	_, err = c.Watch("/a", false, 0).Next(ctx)
-	var unreachable *UnreachableError
-	require.ErrorAs(t, err, &unreachable)
-	assert.ErrorContains(t, err, "bad gateway")
+	synctest.Test(t, func(t *testing.T) {
+		c := inMemory(t, 150*time.Millisecond, func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "bad gateway", http.StatusBadGateway)
+		})
+		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+		defer cancel()
+		_, err := c.Watch("/a", false, 0).Next(ctx)
+		var unreachable *UnreachableError
+		require.ErrorAs(t, err, &unreachable)
+		assert.ErrorContains(t, err, "bad gateway")
+	})
 }
 
 // A client that uses TLS follows neither a member's URL nor a redirect to clear text, unless the user listed that URL.

@@ -6,26 +6,13 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-func serve(t *testing.T, handler http.HandlerFunc) string {
-	s := httptest.NewServer(handler)
-	t.Cleanup(s.Close)
-	return s.URL
-}
-
-func snapshotClient(t *testing.T, timeout time.Duration, endpoints ...string) *Client {
-	c, err := New(endpoints, timeout)
-	require.NoError(t, err)
-	t.Cleanup(c.Close)
-	return c
-}
 
 // beginning sends the beginning of a response and then calls then.
 func beginning(then func(r *http.Request)) http.HandlerFunc {
@@ -41,29 +28,30 @@ func beginning(then func(r *http.Request)) http.HandlerFunc {
 // A member that is down, silent or without a leader is skipped. If no member sends a snapshot,
 // the error of one that responded is returned.
 func TestSnapshotTriesNextEndpoint(t *testing.T) {
-	silent := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	refusing := serve(t, func(w http.ResponseWriter, _ *http.Request) {
-		http.Error(w, "503 no leader: the request was not processed; try again", http.StatusServiceUnavailable)
+	synctest.Test(t, func(t *testing.T) {
+		refusing := func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "503 no leader: the request was not processed; try again", http.StatusServiceUnavailable)
+		}
+		good := func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL) }
+		c := inMemory(t, 100*time.Millisecond, nil, silent, refusing, good)
+		for stale, want := range map[bool]string{false: "/v1/snapshot", true: "/v1/snapshot?stale=true"} {
+			s, err := c.Snapshot(t.Context(), stale)
+			require.NoError(t, err)
+			assert.Equal(t, c.Endpoints()[3], s.Endpoint)
+			body, err := io.ReadAll(s)
+			require.NoError(t, err)
+			assert.Equal(t, want, string(body))
+			require.NoError(t, s.Close())
+		}
+		_, err := inMemory(t, time.Second, refusing, nil).Snapshot(t.Context(), false)
+		var refusal *StoreError
+		require.ErrorAs(t, err, &refusal)
+		assert.Equal(t, "no leader: the request was not processed (status 503)", refusal.Error())
+		_, err = inMemory(t, 50*time.Millisecond, silent).Snapshot(t.Context(), false)
+		var unreachable *UnreachableError
+		require.ErrorAs(t, err, &unreachable)
+		assert.ErrorContains(t, err, "timed out")
 	})
-	good := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL) })
-	c := snapshotClient(t, 100*time.Millisecond, "http://127.0.0.1:1", silent, refusing, good)
-	for stale, want := range map[bool]string{false: "/v1/snapshot", true: "/v1/snapshot?stale=true"} {
-		s, err := c.Snapshot(t.Context(), stale)
-		require.NoError(t, err)
-		assert.Equal(t, good, s.Endpoint)
-		body, err := io.ReadAll(s)
-		require.NoError(t, err)
-		assert.Equal(t, want, string(body))
-		require.NoError(t, s.Close())
-	}
-	_, err := snapshotClient(t, time.Second, refusing, "http://127.0.0.1:1").Snapshot(t.Context(), false)
-	var refusal *StoreError
-	require.ErrorAs(t, err, &refusal)
-	assert.Equal(t, "no leader: the request was not processed (status 503)", refusal.Error())
-	_, err = snapshotClient(t, 50*time.Millisecond, silent).Snapshot(t.Context(), false)
-	var unreachable *UnreachableError
-	require.ErrorAs(t, err, &unreachable)
-	assert.ErrorContains(t, err, "timed out")
 }
 
 // A response that is not a snapshot gives an error and is not read completely.
@@ -84,7 +72,7 @@ func TestSnapshotOfAnotherService(t *testing.T) {
 			}
 		},
 	} {
-		_, err := snapshotClient(t, 5*time.Second, serve(t, handler)).Snapshot(t.Context(), false)
+		_, err := inMemory(t, 5*time.Second, handler).Snapshot(t.Context(), false)
 		require.Error(t, err, name)
 		protocol, ok := errors.AsType[*ProtocolError](err)
 		if assert.True(t, ok, "%s: %v", name, err) {
@@ -96,35 +84,37 @@ func TestSnapshotOfAnotherService(t *testing.T) {
 // A snapshot may take longer than the timeout, but not stall. If the connection ends early, the
 // reader returns an error.
 func TestSnapshotStallsOrEnds(t *testing.T) {
-	slow := serve(t, beginning(func(*http.Request) { <-time.After(200 * time.Millisecond) }))
-	s, err := snapshotClient(t, 100*time.Millisecond, slow).Snapshot(t.Context(), false)
-	require.NoError(t, err)
-	body, err := io.ReadAll(s)
-	require.NoError(t, err)
-	assert.Equal(t, "begin", string(body))
-	require.NoError(t, s.Close())
+	synctest.Test(t, func(t *testing.T) {
+		slow := beginning(func(*http.Request) { <-time.After(200 * time.Millisecond) })
+		s, err := inMemory(t, 100*time.Millisecond, slow).Snapshot(t.Context(), false)
+		require.NoError(t, err)
+		body, err := io.ReadAll(s)
+		require.NoError(t, err)
+		assert.Equal(t, "begin", string(body))
+		require.NoError(t, s.Close())
 
-	hangs := serve(t, beginning(func(r *http.Request) { <-r.Context().Done() }))
-	c := snapshotClient(t, 5*time.Second, hangs)
-	c.stall = 50 * time.Millisecond
-	s, err = c.Snapshot(t.Context(), false)
-	require.NoError(t, err)
-	_, err = io.ReadAll(s)
-	require.ErrorIs(t, err, ErrStalled)
-	require.NoError(t, s.Close())
+		hangs := beginning(func(r *http.Request) { <-r.Context().Done() })
+		c := inMemory(t, 5*time.Second, hangs)
+		c.stall = 50 * time.Millisecond
+		s, err = c.Snapshot(t.Context(), false)
+		require.NoError(t, err)
+		_, err = io.ReadAll(s)
+		require.ErrorIs(t, err, ErrStalled)
+		require.NoError(t, s.Close())
 
-	ctx, cancel := context.WithCancel(t.Context())
-	s, err = snapshotClient(t, 5*time.Second, hangs).Snapshot(ctx, false)
-	require.NoError(t, err)
-	cancel()
-	_, err = io.ReadAll(s)
-	require.ErrorIs(t, err, context.Canceled)
-	require.NoError(t, s.Close())
+		ctx, cancel := context.WithCancel(t.Context())
+		s, err = inMemory(t, 5*time.Second, hangs).Snapshot(ctx, false)
+		require.NoError(t, err)
+		cancel()
+		_, err = io.ReadAll(s)
+		require.ErrorIs(t, err, context.Canceled)
+		require.NoError(t, s.Close())
 
-	breaks := serve(t, beginning(func(*http.Request) { panic(http.ErrAbortHandler) }))
-	s, err = snapshotClient(t, 5*time.Second, breaks).Snapshot(t.Context(), false)
-	require.NoError(t, err)
-	_, err = io.ReadAll(s)
-	require.ErrorIs(t, err, io.ErrUnexpectedEOF)
-	require.NoError(t, s.Close())
+		breaks := beginning(func(*http.Request) { panic(http.ErrAbortHandler) })
+		s, err = inMemory(t, 5*time.Second, breaks).Snapshot(t.Context(), false)
+		require.NoError(t, err)
+		_, err = io.ReadAll(s)
+		require.ErrorIs(t, err, io.ErrUnexpectedEOF)
+		require.NoError(t, s.Close())
+	})
 }
