@@ -146,7 +146,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 			Contents map[string]kernel.RecordCount `json:"Holds"`
 		}{meta, map[string]kernel.RecordCount{
 			"Members": info.Members, "RemovedMembers": info.Removed, "Secrets": info.Secrets, "Access": info.Access, "Directories": info.Dirs,
-			"Keys": info.Keys, "WithTTL": info.WithTTL, "Events": info.Events,
+			"Keys": info.Keys, "WithTTL": info.WithTTL, "Events": info.Events, "V3Keys": info.V3Keys, "V3Events": info.V3Events, "Leases": info.Leases,
 		}})
 	}
 	return write(cmd.Root().Writer, describeSnapshot(meta, info))
