@@ -58,6 +58,6 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 	s.level, s.lineage, s.staging = BuildFeatureLevel, lineage, nil
 	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
 	s.eventHistory = newEventHistory(s.settings, s.index+1)
-	s.v3.Keys.Restart(int64(SuccessorIndex(StoreIndex(s.v3.Keys.Revision()), s.clock.unixMicro(), now)))
+	s.v3.Keys.ResetHistory(int64(SuccessorIndex(StoreIndex(s.v3.Keys.Revision()), s.clock.unixMicro(), now)))
 	s.Skip(index)
 }

@@ -121,7 +121,7 @@ func (st *staging) replaceStore(s *State, w *Swap) {
 	// Skip every revision that a client may have seen, and the next one, at which a watch would resume.
 	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
 	s.v3 = st.v3
-	s.v3.Keys.Restart(max(revision, int64(min(w.MinIndex, maxRevision))))
+	s.v3.Keys.ResetHistory(max(revision, int64(min(w.MinIndex, maxRevision))))
 	s.tree, s.deadlines, s.secrets = st.tree, st.deadlines, st.secrets
 	if st.access != nil {
 		s.access = s.access.succeededBy(*st.access)

@@ -70,10 +70,12 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 	txn := func(text string) error {
 		return errorOf(m.Txn(ctx, parse[pb.TxnRequest](t, `success {request_put {key: "first"}} `+text)))
 	}
+	nested := "{request_txn {" + strings.Repeat("compare {key: 'a'} success {request_range {key: 'a'}} failure {request_range {key: 'a'}} ", 48) + "}} "
 	for _, c := range [][2]error{
 		{rpctypes.ErrGRPCEmptyKey, errorOf(m.Range(ctx, &pb.RangeRequest{}))},
 		{rpctypes.ErrGRPCInvalidSortOption, errorOf(m.Range(ctx, &pb.RangeRequest{Key: everything, SortOrder: 3}))},
 		{rpctypes.ErrGRPCRequestTooLarge, errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, mvcc.MaxRequestBytes)}))},
+		{rpctypes.ErrGRPCTooManyOps, txn(strings.Repeat("success "+nested+"failure "+nested, 60))}, // too many in total
 		{rpctypes.ErrGRPCFutureRev, errorOf(m.Compact(ctx, &pb.CompactionRequest{Revision: 2}))},
 		{rpctypes.ErrGRPCLeaseTTLTooLarge, errorOf(m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1 << 40}))},
 		{rpctypes.ErrGRPCLeaseNotFound, txn(`success {request_put {key: "a" lease: 1}}`)},

@@ -10,13 +10,33 @@ import (
 )
 
 func serveRange(c *call, r *pb.RangeRequest) error {
-	result, err := c.member.V3().Do(c.ctx, rangeOf(r), r.Serializable)
+	revision, page, err := c.read(rangeOf(r), r.Serializable)
 	if err != nil {
 		return err
 	}
-	m := c.newResponse(result.Revision)
-	m.page(result.Page(), r.KeysOnly)
+	m := c.newResponse(revision)
+	m.page(page, r.KeysOnly)
 	return c.send(m)
+}
+
+// read executes a Range, and returns the current revision and the keys.
+func (c *call) read(op *mvcc.Range, serializable bool) (revision int64, page mvcc.Page, err error) {
+	result, err := c.member.V3().Do(c.ctx, op, serializable)
+	if err == nil {
+		page, err = c.page(&result, op.Single())
+	}
+	return result.Revision, page, err
+}
+
+// page reads the keys that a Range has selected. See maxScans.
+func (c *call) page(result *mvcc.Result, singleKey bool) (mvcc.Page, error) {
+	if !singleKey {
+		if err := c.server.scans.Acquire(c.ctx, 1); err != nil {
+			return mvcc.Page{}, err
+		}
+		defer c.server.scans.Release(1)
+	}
+	return result.Page(), nil
 }
 
 // serveRangeStream sends a range in several messages. Only the last one has the header, the count and the flag "more".
@@ -30,11 +50,10 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	case op.MinMod|op.MaxMod|op.MinCreate|op.MaxCreate != 0:
 		return status.Error(codes.Unimplemented, "RangeStream does not support revision filters")
 	}
-	result, err := c.member.V3().Do(c.ctx, op, r.Serializable)
+	revision, page, err := c.read(op, r.Serializable)
 	if err != nil {
 		return err
 	}
-	revision, page := result.Revision, result.Page()
 	if !c.hold(len(page.KVs) * pointerBytes) {
 		return node.ErrBusy
 	}
@@ -81,11 +100,11 @@ func serveTxn(c *call, r *pb.TxnRequest) error {
 	if err != nil {
 		return err
 	}
-	m, before := c.newResponse(result.Revision), c.held
-	if !m.txn(r, &result, c.hold) {
-		return node.ErrUnknown // the connection is closed
+	m := c.newResponse(result.Revision)
+	if !c.encodeTxn(m, r, &result) {
+		return node.ErrUnknown // the transaction is applied, but the client is gone
 	}
-	c.hold(before - c.held) // send counts the response from here on
+	c.hold(-c.held) // send counts the response from here on
 	return c.send(m)
 }
 

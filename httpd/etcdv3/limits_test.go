@@ -72,18 +72,21 @@ func encoded(t *testing.T, m proto.Message) []byte {
 // A client that makes the server hold memory loses its connection, and other clients keep theirs.
 func TestMemoryLimit(t *testing.T) {
 	m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
-	m.put("large", make([]byte, 200<<10))
 	bystander := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
-	get := encoded(t, &pb.RangeRequest{Key: []byte("large")})
-	watch := encoded(t, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 100<<10)}}})
+	watch := encoded(t, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 60<<10)}}})
 	for name, attack := range map[string]struct {
 		calls int
 		call  func(*rawClient)
 	}{
 		"open calls":          {200, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 10, nil) }},
-		"incomplete requests": {12, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 1<<20, make([]byte, 200<<10)) }},
-		"unread responses":    {100, func(c *rawClient) { c.call(pb.KV_Range_FullMethodName, len(get), get) }},
-		"large watches":       {25, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, len(watch), watch) }},
+		"incomplete requests": {40, func(c *rawClient) { c.call(pb.KV_Put_FullMethodName, 1<<20, make([]byte, 60<<10)) }},
+		"tiny frames": {1, func(c *rawClient) {
+			c.call(pb.KV_Put_FullMethodName, 1<<20, nil)
+			for range 40_000 {
+				_ = c.WriteData(1, false, []byte{0})
+			}
+		}},
+		"large watches": {40, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, len(watch), watch) }},
 	} {
 		t.Log(name)
 		c, closed := m.connectRaw(), make(chan struct{})
@@ -96,6 +99,51 @@ func TestMemoryLimit(t *testing.T) {
 		assert.Len(t, next(t, bystander).Events, 1)
 		m.await(func(s httpd.Stats) bool { return s.Client.Conns == 1 && s.ClientMemory.Now < 100<<10 })
 	}
+}
+
+// Requests fail while their connection has too many unread responses. Rejected requests leave nothing behind.
+func TestBusyConnection(t *testing.T) {
+	m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
+	m.put("large", make([]byte, 200<<10))
+	c, get := m.connectRaw(), encoded(t, &pb.RangeRequest{Key: []byte("large")})
+	go c.discard()
+	for calls, busy := uint64(1), false; !busy; calls++ {
+		c.call(pb.KV_Range_FullMethodName, len(get), get)
+		m.await(func(s httpd.Stats) bool {
+			busy = count(s, pb.KV_Range_FullMethodName, "ResourceExhausted") > 0
+			return busy || count(s, pb.KV_Range_FullMethodName, "OK") == calls
+		})
+	}
+
+	watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
+	for range 100 {
+		require.Error(t, m.conn.Invoke(t.Context(), "/unknown/method", &pb.PutRequest{Value: make([]byte, 100<<10)}, new(pb.PutResponse)))
+	}
+	m.put("a", nil)
+	assert.Len(t, next(t, watch).Events, 1)
+	assert.Zero(t, m.server.Stats().ClientMemory.Refused)
+}
+
+func count(s httpd.Stats, method, code string) uint64 {
+	for _, calls := range s.GRPCCalls {
+		if calls.Method == method && calls.Code == code {
+			return calls.Count
+		}
+	}
+	return 0
+}
+
+// A write whose request never arrives does not protect its connection from eviction.
+func TestStalledWritesAreEvicted(t *testing.T) {
+	m := startMember(t, httpd.Limits{MaxConns: 3})
+	for range 3 {
+		c := m.connectRaw()
+		go c.discard()
+		c.call(pb.KV_Put_FullMethodName, 10, nil)
+		c.call(pb.Maintenance_Status_FullMethodName, 0, nil)
+	}
+	m.await(func(s httpd.Stats) bool { return count(s, pb.Maintenance_Status_FullMethodName, "OK") == 3 })
+	m.put("a", nil)
 }
 
 // A list is encoded while it is sent, so a client that does not read it holds only a small part of it.
@@ -116,9 +164,7 @@ func TestListsAreNotCopied(t *testing.T) {
 	for range lists {
 		c.call(pb.KV_Range_FullMethodName, len(list), list)
 	}
-	m.await(func(s httpd.Stats) bool {
-		return slices.Contains(s.GRPCCalls, httpd.GRPCCalls{GRPCOutcome: httpd.GRPCOutcome{Method: pb.KV_Range_FullMethodName, Code: "OK"}, Count: lists})
-	})
+	m.await(func(s httpd.Stats) bool { return count(s, pb.KV_Range_FullMethodName, "OK") == lists })
 	assert.Less(t, allocated()-before, uint64(lists*keys*valueBytes/4))
 
 	for id := uint32(1); id < c.stream; id += 2 {

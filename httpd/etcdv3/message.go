@@ -25,29 +25,6 @@ const (
 	responseBytes = 512
 )
 
-// codec is gRPC's protobuf codec for [*incoming] requests and for responses that are already encoded.
-type codec struct{}
-
-// incoming receives a request and its encoded size.
-type incoming struct {
-	message proto.Message
-	size    int
-}
-
-// Name implements encoding.CodecV2.
-func (codec) Name() string { return "proto" }
-
-// Marshal implements encoding.CodecV2.
-func (codec) Marshal(v any) (mem.BufferSlice, error) { return v.(*message).pieces, nil }
-
-// Unmarshal implements encoding.CodecV2. It discards unknown fields, which newer clients may send.
-func (codec) Unmarshal(data mem.BufferSlice, v any) error {
-	buffer, in := data.MaterializeToBuffer(mem.DefaultBufferPool()), v.(*incoming)
-	defer buffer.Free()
-	in.size = buffer.Len()
-	return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(buffer.ReadOnlyData(), in.message)
-}
-
 // message is a protobuf message under construction.
 type message struct {
 	pieces mem.BufferSlice
@@ -92,8 +69,8 @@ type element[T any] interface {
 }
 
 // repeated adds a repeated field. Unless the message is small, the elements are encoded only when gRPC sends them, so they
-// must not change. elementBytes is the size of a T.
-func repeated[T any, E element[T]](m *message, list []T, elementBytes int, e E) {
+// must not change. itemBytes is the size of a T.
+func repeated[T any, E element[T]](m *message, list []T, itemBytes int, e E) {
 	for len(list) > 0 {
 		n, size := 0, 0
 		for ; n < len(list) && size < pieceBytes; n++ {
@@ -107,7 +84,7 @@ func repeated[T any, E element[T]](m *message, list []T, elementBytes int, e E) 
 		m.endPiece()
 		p := &piece{size: size, encode: func() []byte { return appendAll(make([]byte, 0, size), part, e) }}
 		p.refs.Store(1)
-		m.pieces, m.size, m.memory = append(m.pieces, p), m.size+int64(size), m.memory+n*elementBytes
+		m.pieces, m.size, m.memory = append(m.pieces, p), m.size+int64(size), m.memory+n*itemBytes
 	}
 }
 
@@ -155,6 +132,9 @@ func (p *piece) Free() {
 // response keeps old versions of its keys in memory, so the connection is closed if that takes too long.
 func (c *call) send(m *message) error {
 	if m.len() > math.MaxInt32 {
+		if c.method.write {
+			return node.ErrUnknown // any other error would mean that the write was not applied
+		}
 		return status.Errorf(codes.ResourceExhausted, "the response of %d bytes exceeds gRPC's limit; request fewer keys", m.len())
 	}
 	memory, conn := m.memory+cap(m.tail)+responseBytes, c.conn

@@ -101,10 +101,10 @@ func (m *message) deleteRange(r *pb.DeleteRangeRequest, result *mvcc.Result) {
 	}
 }
 
-// txn adds the fields of a TxnResponse. As in etcd, inner headers contain only a revision, and those of nested
-// transactions are empty. A transaction can read all keys many times, so txn calls hold with the memory of each range, and
-// stops if it returns false.
-func (m *message) txn(r *pb.TxnRequest, result *mvcc.Result, hold func(bytes int) bool) bool {
+// encodeTxn adds the fields of a TxnResponse to m. As in etcd, inner headers contain only a revision, and those of nested
+// transactions are empty. A transaction can read all keys many times, so each range is held against the memory limit.
+// The result is false if the call was canceled or its connection closed.
+func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool {
 	m.flag(2, result.Succeeded)
 	branch := r.Failure
 	if result.Succeeded {
@@ -120,8 +120,9 @@ func (m *message) txn(r *pb.TxnRequest, result *mvcc.Result, hold func(bytes int
 		inner.header(header)
 		switch op := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
-			kind = 1
-			if inner.page(result.Page(), op.RequestRange.KeysOnly); !hold(inner.memory + len(inner.tail)) {
+			page, err := c.page(result, len(op.RequestRange.RangeEnd) == 0)
+			inner.page(page, op.RequestRange.KeysOnly)
+			if kind = 1; err != nil || !c.hold(inner.memory+len(inner.tail)) {
 				return false
 			}
 		case *pb.RequestOp_RequestPut:
@@ -131,7 +132,7 @@ func (m *message) txn(r *pb.TxnRequest, result *mvcc.Result, hold func(bytes int
 			kind = 3
 			inner.deleteRange(op.RequestDeleteRange, result)
 		case *pb.RequestOp_RequestTxn:
-			if kind = 4; !inner.txn(op.RequestTxn, result, hold) {
+			if kind = 4; !c.encodeTxn(&inner, op.RequestTxn, result) {
 				return false
 			}
 		}

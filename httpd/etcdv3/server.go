@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/keepalive"
@@ -35,10 +36,12 @@ const (
 	minPingInterval = 5 * time.Second
 	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. Fixed sizes save the pings with which gRPC
 	// would estimate them.
-	streamWindowBytes = 256 << 10
+	streamWindowBytes = 64 << 10
 	connWindowBytes   = 4 << 20
 	// workers is the number of goroutines that are reused for calls, which saves growing a new stack for each.
 	workers = 128
+	// maxScans limits the ranges that are read concurrently. Their memory counts against the limit only once they are read.
+	maxScans = 16
 	// leaderlessTimeouts is the number of election timeouts after which a stream that requires a leader ends, as in etcd.
 	leaderlessTimeouts = 3
 )
@@ -60,13 +63,14 @@ type server struct {
 	node    *node.Node
 	cfg     Config
 	methods map[string]method
+	scans   *semaphore.Weighted // see maxScans
 	// stopping is done when streams must end.
 	stopping context.Context //nolint:containedctx // the lifetime of the server
 	stop     context.CancelFunc
 }
 
 func newServer(n *node.Node, cfg Config, limits httpd.Limits) *server {
-	s := &server{node: n, cfg: cfg, methods: methods()}
+	s := &server{node: n, cfg: cfg, methods: methods(), scans: semaphore.NewWeighted(maxScans)}
 	s.stopping, s.stop = context.WithCancel(context.Background())
 	s.Server = grpc.NewServer(
 		grpc.UnknownServiceHandler(s.handle), grpc.ForceServerCodecV2(codec{}), grpc.NumStreamWorkers(workers),
@@ -117,11 +121,12 @@ func methods() map[string]method {
 // call is a call in progress.
 type call struct {
 	server *server
+	method method
 	stream grpc.ServerStream
 	ctx    context.Context //nolint:containedctx // of the stream
 	conn   *httpd.GRPCConn
 	member *node.Member
-	// needsLeader is set if the client prefers an error to a member without a leader.
+	// needsLeader is set if the client has sent the require-leader metadata.
 	needsLeader bool
 	held        int // see hold
 }
@@ -132,11 +137,11 @@ func (s *server) handle(_ any, stream grpc.ServerStream) (err error) {
 	name, _ := grpc.Method(ctx)
 	from, _ := peer.FromContext(ctx)
 	m, known := s.methods[name]
-	c := &call{server: s, stream: stream, ctx: ctx, conn: httpd.GRPCConnAt(from.LocalAddr), member: s.node.Member()}
-	open := c.conn.BeginCall(m.write)
+	c := &call{server: s, method: m, stream: stream, ctx: ctx, conn: httpd.GRPCConnAt(from.LocalAddr), member: s.node.Member()}
+	c.conn.BeginCall()
 	defer func() {
-		if fault := recover(); fault != nil {
-			c.conn.LogPanic(fault)
+		if recovered := recover(); recovered != nil {
+			c.conn.LogPanic(recovered)
 			err = status.Error(codes.Internal, "internal error; see this member's log")
 		}
 		if httpd.IsDenial(err) {
@@ -151,13 +156,11 @@ func (s *server) handle(_ any, stream grpc.ServerStream) (err error) {
 			took = 0
 		}
 		c.conn.Hold(-c.held)
-		c.conn.EndCall(m.write, outcome, took)
+		c.conn.EndCall(outcome, took)
 	}()
 	values := metadata.ValueFromIncomingContext(ctx, rpctypes.MetadataRequireLeaderKey)
 	c.needsLeader = len(values) > 0 && values[0] == rpctypes.MetadataHasLeader
 	switch {
-	case !open:
-		return node.ErrBusy
 	case !known:
 		return status.Errorf(codes.Unimplemented, "holdfast does not implement %.200s; see docs/etcd-v3.md", name)
 	case s.node.State() == node.ClientAgent:
@@ -187,22 +190,14 @@ type request[R any] interface {
 	proto.Message
 }
 
-// receive reads the next request of a call, and returns its encoded size. The error is io.EOF after the last one.
-func receive[R any, P request[R]](c *call) (P, int, error) {
+// receive reads the next request of a call, and estimates the memory that serving it takes. The error is io.EOF after the last one.
+func receive[R any, P request[R]](c *call) (_ P, bytes int, _ error) {
 	in := incoming{message: P(new(R))}
 	if err := c.stream.RecvMsg(&in); err != nil {
 		return nil, 0, err
 	}
-	c.conn.Received(in.size)
-	if in.size > mvcc.MaxRequestBytes {
-		return nil, 0, mvcc.ErrTooLarge
-	}
-	return in.message.(P), in.size, nil
+	return in.message.(P), in.memory, in.rejection
 }
-
-// requestCopies is the number of copies of a write's data that exist until it is applied: the message, the operation and
-// the command.
-const requestCopies = 3
 
 // unary adapts the handler of a method with a single request.
 func unary[R any, P request[R]](serve func(*call, P) error) func(*call) error {
@@ -213,9 +208,10 @@ func unary[R any, P request[R]](serve func(*call, P) error) func(*call) error {
 		} else if err != nil {
 			return err
 		}
-		if !c.hold(requestCopies * size) {
+		if !c.conn.BeginRequest(size, c.method.write) {
 			return node.ErrBusy
 		}
+		defer c.conn.EndRequest(size, c.method.write)
 		return serve(c, r)
 	}
 }

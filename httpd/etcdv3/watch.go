@@ -8,6 +8,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
@@ -21,13 +23,15 @@ const watchBytes = 256
 type watchCall struct {
 	*call
 	watches node.WatchStream
-	memory  map[int64]int // what is held for each watch
+	memory  map[int64]int // the bytes held per watch ID
 }
 
 // serveWatch serves a stream until it fails. It continues after the client has closed its side.
 func serveWatch(c *call) error {
 	watches, err := c.member.V3().Watch(c.ctx)
-	if err != nil {
+	if cause := node.Temporary(err); cause != nil && !c.needsLeader {
+		return status.Error(codes.Unavailable, cause.Error()) // clients give up their watches after etcd's "no leader"
+	} else if err != nil {
 		return err
 	}
 	defer watches.Close()
@@ -61,7 +65,7 @@ func (w *watchCall) handle(r *pb.WatchRequest) error {
 		return w.create(r.CreateRequest)
 	case *pb.WatchRequest_CancelRequest:
 		if id := r.CancelRequest.WatchId; w.watches.Cancel(id) {
-			return w.ended(&pb.WatchResponse{Header: w.header(w.member.V3().Revision()), WatchId: id})
+			return w.sendCanceled(&pb.WatchResponse{Header: w.header(w.member.V3().Revision()), WatchId: id})
 		}
 	case *pb.WatchRequest_ProgressRequest:
 		w.watches.RequestProgress()
@@ -99,11 +103,11 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 	if err := w.respond(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true}); err != nil || compacted == 0 {
 		return err
 	}
-	return w.ended(&pb.WatchResponse{Header: w.header(0), WatchId: id, CompactRevision: compacted})
+	return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: id, CompactRevision: compacted})
 }
 
-// ended sends the last response of a watch.
-func (w *watchCall) ended(response *pb.WatchResponse) error {
+// sendCanceled sends the last response of a watch.
+func (w *watchCall) sendCanceled(response *pb.WatchResponse) error {
 	w.hold(-w.memory[response.WatchId])
 	delete(w.memory, response.WatchId)
 	response.Canceled = true
@@ -120,7 +124,7 @@ func (w *watchCall) respond(response *pb.WatchResponse) error {
 // deliver sends events, a progress notification, or the end of a compacted watch.
 func (w *watchCall) deliver(r watchv3.Response) error {
 	if r.Compacted != 0 {
-		return w.ended(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CompactRevision: r.Compacted})
+		return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CompactRevision: r.Compacted})
 	}
 	encoding := events{r.Watch.PrevKV}
 	for rest := r.Events; ; {

@@ -85,6 +85,9 @@ var httpFamilies = slices.Concat([]family{
 		name: "holdfast_grpc_calls_total", help: "Number of finished gRPC calls.",
 		kind: prometheus.CounterValue, labels: []string{"method", "code"},
 		collect: func(s *scrape, emit emit) {
+			if len(s.http.GRPCCalls) == 0 { // a metric without samples would be missing from the page
+				emit(0, "/etcdserverpb.KV/Range", "OK")
+			}
 			for _, calls := range s.http.GRPCCalls {
 				emit(float64(calls.Count), calls.Method, calls.Code)
 			}

@@ -108,9 +108,9 @@ func (s *Store) LimitHistory(bytes int64) {
 	}
 }
 
-// Restart discards the history and continues at a later revision, which counts as compacted. Every watch therefore
+// ResetHistory discards the history and continues at a later revision, which counts as compacted. Every watch therefore
 // fails, and its client reads the keys again.
-func (s *Store) Restart(revision int64) {
+func (s *Store) ResetHistory(revision int64) {
 	s.view, s.history = nil, History{Revision: revision, Compacted: revision, oldest: revision}
 }
 

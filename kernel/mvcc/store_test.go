@@ -97,3 +97,15 @@ func TestLoadRejectsContradictions(t *testing.T) {
 	assert.Error(t, l.Add("c", 5, old), "out of order")
 	assert.Error(t, l.Add("b", 2, nil), "compacted")
 }
+
+func TestComparisonsAreBounded(t *testing.T) {
+	s := NewAt(2, 0)
+	for i := range 10_000 {
+		require.NoError(t, s.Load(&KeyValue{Key: strconv.Itoa(1e6 + i), Create: 2, Mod: 2, Version: 1}))
+	}
+	exist := []Compare{{Span: Span{"\x00", Unbounded}, Field: FieldVersion, Relation: Greater}}
+	_, err := s.Do(&Txn{If: slices.Repeat(exist, 100)}, nil)
+	assert.NoError(t, err)
+	_, err = s.Do(&Txn{If: slices.Repeat(exist, MaxTxnOps)}, nil)
+	assert.Equal(t, ErrTooManyOps, err)
+}

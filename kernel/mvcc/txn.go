@@ -64,16 +64,6 @@ func (c *Compare) holds(kv *KeyValue) bool {
 	return [...]bool{Equal: order == 0, Greater: order > 0, Less: order < 0, NotEqual: order != 0}[c.Relation]
 }
 
-func (s *Store) test(c *Compare) bool {
-	empty := true
-	for kv := range s.current(c.Span) {
-		if empty = false; !c.holds(kv) {
-			return false
-		}
-	}
-	return !empty || c.Field != FieldValue && c.holds(new(KeyValue))
-}
-
 // Result is the result of an operation. For a Range, call [Result.Page].
 type Result struct {
 	// Revision is the revision of the store after the operation.
@@ -99,10 +89,11 @@ type Env interface {
 // [ReadOnly], s may be a view and env may be nil.
 //
 // After an error nothing has changed. The error is ErrCompacted or ErrFutureRevision for a Range, and ErrLeaseNotFound,
-// ErrKeyNotFound or ErrNoSpace for a Put. Deletions in a Txn do not count against the space that its Puts need.
+// ErrKeyNotFound or ErrNoSpace for a Put. Deletions in a Txn do not count against the space that its Puts need. A Txn
+// fails with ErrTooManyOps if its comparisons would visit the keys of a large store several times.
 func (s *Store) Do(op Op, env Env) (r Result, err error) {
-	growth, err := s.plan(op, env, &r)
-	if err == nil && growth > 0 && !env.HasSpace(growth) {
+	p := planner{Store: s, env: env, visits: 2*s.Len() + minVisits}
+	if err = p.plan(op, &r); err == nil && p.growth > 0 && !env.HasSpace(p.growth) {
 		err = ErrNoSpace
 	}
 	if err != nil {
@@ -112,42 +103,63 @@ func (s *Store) Do(op Op, env Env) (r Result, err error) {
 	return r, nil
 }
 
-// plan chooses the branches of op, records them in r, and checks that they can be executed. It returns the number of
-// bytes by which their Puts grow the store.
-func (s *Store) plan(op Op, env Env, r *Result) (growth int64, _ error) {
+// minVisits is the number of keys that the comparisons of a request may visit, in addition to twice the keys of the store.
+// Comparisons block all writes on every member.
+const minVisits = 1 << 20
+
+// planner checks an operation before the store changes.
+type planner struct {
+	*Store
+	env    Env
+	growth int64 // the bytes by which the Puts so far grow the store
+	visits int   // the number of keys that comparisons may still visit
+}
+
+// plan chooses the branches of op, records them in r, and checks that they can be executed.
+func (p *planner) plan(op Op, r *Result) error {
 	switch op := op.(type) {
 	case *Range:
-		if op.Revision > s.history.Revision {
-			return 0, ErrFutureRevision
+		if op.Revision > p.history.Revision {
+			return ErrFutureRevision
 		}
-		if op.Revision > 0 && op.Revision < s.history.Compacted {
-			return 0, ErrCompacted
+		if op.Revision > 0 && op.Revision < p.history.Compacted {
+			return ErrCompacted
 		}
 	case *Put:
-		switch prev := s.Get(op.Key); {
-		case op.Lease != 0 && !env.HasLease(op.Lease):
-			return 0, ErrLeaseNotFound
+		switch prev := p.Get(op.Key); {
+		case op.Lease != 0 && !p.env.HasLease(op.Lease):
+			return ErrLeaseNotFound
 		case prev == nil && (op.IgnoreValue || op.IgnoreLease):
-			return 0, ErrKeyNotFound
+			return ErrKeyNotFound
 		case !op.IgnoreValue:
-			growth = (&KeyValue{Key: op.Key, Value: op.Value}).Size() - prev.Size()
+			p.growth += (&KeyValue{Key: op.Key, Value: op.Value}).Size() - prev.Size()
 		}
 	case *Txn:
 		r.Succeeded = true
 		for i := 0; i < len(op.If) && r.Succeeded; i++ {
-			r.Succeeded = s.test(&op.If[i])
+			if r.Succeeded = p.test(&op.If[i]); p.visits < 0 {
+				return ErrTooManyOps
+			}
 		}
 		branch := op.Branch(r.Succeeded)
 		r.Results = make([]Result, len(branch))
 		for i, inner := range branch {
-			n, err := s.plan(inner, env, &r.Results[i])
-			if err != nil {
-				return 0, err
+			if err := p.plan(inner, &r.Results[i]); err != nil {
+				return err
 			}
-			growth += n
 		}
 	}
-	return growth, nil
+	return nil
+}
+
+func (p *planner) test(c *Compare) bool {
+	before := p.visits
+	for kv := range p.current(c.Span) {
+		if p.visits--; !c.holds(kv) {
+			return false
+		}
+	}
+	return p.visits < before || c.Field != FieldValue && c.holds(new(KeyValue))
 }
 
 // execute performs the operations that plan has chosen. Their changes get the given revision.

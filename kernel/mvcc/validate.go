@@ -149,8 +149,8 @@ func writesOfBranch(ops []Op) (all writes, err error) {
 				return all, err
 			}
 		}
-		if slices.ContainsFunc(w.deletes, all.putsInto) || slices.ContainsFunc(all.deletes, w.putsInto) ||
-			slices.ContainsFunc(w.puts, func(key string) bool { return all.putsInto(Span{Key: key}) }) {
+		if slices.ContainsFunc(w.deletes, all.hasPutIn) || slices.ContainsFunc(all.deletes, w.hasPutIn) ||
+			slices.ContainsFunc(w.puts, func(key string) bool { return all.hasPutIn(Span{Key: key}) }) {
 			return all, ErrDuplicateKey
 		}
 		all.puts, all.deletes = append(all.puts, w.puts...), append(all.deletes, w.deletes...)
@@ -159,7 +159,7 @@ func writesOfBranch(ops []Op) (all writes, err error) {
 	return all, nil
 }
 
-func (w *writes) putsInto(s Span) bool {
+func (w *writes) hasPutIn(s Span) bool {
 	i, _ := slices.BinarySearch(w.puts, s.Key)
 	return i < len(w.puts) && s.Contains(w.puts[i])
 }

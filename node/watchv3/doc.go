@@ -1,6 +1,6 @@
 // Package watchv3 delivers the events of the v3 key space to watches.
 //
-// A watch has no queue. It is a position in the store's history, so a slow client uses no memory and delays no one else.
+// A watch has no queue. It is a position in the store's history, so a slow client uses no memory and does not delay other clients.
 // It falls behind until it catches up, or until its position is compacted. For the same reason, a watch continues
 // when the member installs a snapshot.
 //

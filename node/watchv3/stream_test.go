@@ -179,7 +179,7 @@ func TestCompactionEndsOnlyLaggingWatches(t *testing.T) {
 	assert.Equal(t, []int64{0, 202}, []int64{got[1].Watch.ID, got[1].Revision})
 
 	before := f.store.History()
-	f.store.Restart(1000)
+	f.store.ResetHistory(1000)
 	f.hub.Publish(f.store.History())
 	f.hub.Publish(before) // ignored
 	got = f.drain()

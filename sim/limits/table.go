@@ -163,7 +163,8 @@ var ofV3 = slices.Concat([]Limit{
 	fixed("kernel/mvcc", answered, "MaxRequestBytes", "maxSpans"),
 	fixed("kernel/lease", answered, "MinTTL", "MaxTTL", "maxSeconds"),
 	fixed("node/watchv3", answered, "MaxWatches"),
-	fixed("httpd", kind, "http2Start"),
+	fixed("httpd", kind, "http2Start", "frameHeaders", "frameHeaderBytes", "messagePrefixBytes"),
+	fixed("httpd/etcdv3", answered, "maxElements"),
 	fixed("httpd/etcdv3", uncompared, "leaderlessTimeouts", "kernel.MaxRenewals"),
 )
 

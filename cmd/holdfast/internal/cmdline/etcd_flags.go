@@ -20,6 +20,7 @@ var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls advertise-
 // EtcdAliases maps etcd flags to the equivalent agent flags.
 var EtcdAliases = map[string]string{
 	"config-file": "config", "listen-metrics-urls": "listen-ops-urls", "ca-file": "trusted-ca-file", "peer-ca-file": "peer-trusted-ca-file",
+	"experimental-watch-progress-notify-interval": "watch-progress-notify-interval",
 }
 
 // EtcdIgnored lists the etcd flags that tune components Holdfast lacks, or that only apply together with a rejected

@@ -65,7 +65,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 		return fail("snapshot restore", args[0], plainPath(err), `nothing was changed; specify a file created by "holdfast snapshot save"`)
 	}
 	if !cmd.Bool("yes") {
-		if err := confirmReplace(ctx, cmd, c, args[0], info.Keys.Count); err != nil {
+		if err := confirmReplace(ctx, cmd, c, args[0], info.Keys.Count+info.V3Keys.Count); err != nil {
 			return err
 		}
 	}

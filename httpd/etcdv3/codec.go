@@ -1,0 +1,96 @@
+package etcdv3
+
+import (
+	"iter"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/kernel/mvcc"
+)
+
+const (
+	// requestCopies is the number of copies of a write's data that exist until it is applied: the message, the operation
+	// and the command.
+	requestCopies = 3
+	// elementBytes is the memory of a decoded comparison or operation, whose encoding may be as short as two bytes.
+	// maxElements limits their number in a request. Only nested transactions can reach it without being invalid.
+	elementBytes = 512
+	maxElements  = mvcc.MaxTxnOps * mvcc.MaxTxnOps
+)
+
+// codec is gRPC's protobuf codec for [*incoming] requests and for responses that are already encoded.
+type codec struct{}
+
+// incoming receives a request.
+type incoming struct {
+	message proto.Message
+	memory  int // the bytes that serving the request is assumed to take
+	// rejection is set instead of the message if the request is too large to decode. gRPC would report an error of the
+	// codec with the status Internal.
+	rejection error
+}
+
+// Name implements encoding.CodecV2.
+func (codec) Name() string { return "proto" }
+
+// Marshal implements encoding.CodecV2.
+func (codec) Marshal(v any) (mem.BufferSlice, error) { return v.(*message).pieces, nil }
+
+// Unmarshal implements encoding.CodecV2. It discards unknown fields, which newer clients may send.
+func (codec) Unmarshal(data mem.BufferSlice, v any) error {
+	buffer, in := data.MaterializeToBuffer(mem.DefaultBufferPool()), v.(*incoming)
+	defer buffer.Free()
+	b, elements := buffer.ReadOnlyData(), 0
+	if _, ok := in.message.(*pb.TxnRequest); ok {
+		countElements(b, &elements)
+	}
+	switch in.memory = requestCopies*len(b) + elementBytes*elements; {
+	case elements > maxElements:
+		in.rejection = mvcc.ErrTooManyOps
+	case len(b) > mvcc.MaxRequestBytes:
+		in.rejection = mvcc.ErrTooLarge
+	default:
+		return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(b, in.message)
+	}
+	return nil
+}
+
+// countElements counts the comparisons and operations of an encoded TxnRequest, until there are more than maxElements.
+func countElements(txn []byte, count *int) {
+	const compareField, nestedTxnField = 1, 4
+	for field, element := range nestedFields(txn) {
+		if *count++; *count > maxElements {
+			return
+		}
+		if field == compareField {
+			continue
+		}
+		for field, op := range nestedFields(element) {
+			if field == nestedTxnField {
+				countElements(op, count)
+			}
+		}
+	}
+}
+
+// nestedFields returns the length-delimited fields of an encoded message. It stops at a syntax error, as decoding would.
+func nestedFields(b []byte) iter.Seq2[protowire.Number, []byte] {
+	return func(yield func(protowire.Number, []byte) bool) {
+		for {
+			field, kind, size := protowire.ConsumeField(b)
+			if size < 0 {
+				return
+			}
+			if kind == protowire.BytesType {
+				_, _, tagSize := protowire.ConsumeTag(b)
+				if content, _ := protowire.ConsumeBytes(b[tagSize:]); !yield(field, content) {
+					return
+				}
+			}
+			b = b[size:]
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package httpd
+
+import "encoding/binary"
+
+// HTTP/2 framing (RFC 9113, sections 3.4, 4.1 and 6), and the length prefix of a gRPC message.
+const (
+	http2PrefaceBytes  = 24
+	frameHeaderBytes   = 9
+	messagePrefixBytes = 5
+
+	frameData, frameHeaders, frameReset = 0, 1, 3
+	flagEndStream, flagPadded           = 1, 8
+)
+
+// frameBytes is the memory that grpc-go uses for each DATA frame of a message, in addition to the data.
+const frameBytes = 64
+
+// partialRequests measures the request messages of a connection that have arrived only in part. grpc-go buffers them
+// without a limit on their total size, and does not report that size. So this type follows the frames on the wire. It
+// validates nothing, because grpc-go closes a connection that violates the protocol.
+type partialRequests struct {
+	in, out frameScanner
+	streams map[uint32]partialMessage // the streams on which the client may still send
+	bytes   int                       // the total memory of their messages
+}
+
+type partialMessage struct {
+	prefix  int    // the number of bytes of the length prefix that have arrived
+	missing uint32 // the length in the prefix, minus the bytes that have arrived after it
+	bytes   int
+}
+
+func newPartialRequests() *partialRequests {
+	return &partialRequests{in: frameScanner{skip: http2PrefaceBytes}, streams: map[uint32]partialMessage{}}
+}
+
+// received consumes the next bytes from the client.
+func (r *partialRequests) received(p []byte) {
+	r.in.scan(p, func(f *frameScanner, data []byte) {
+		m, open := r.streams[f.stream]
+		switch {
+		case f.kind == frameReset || f.kind <= frameHeaders && f.flags&flagEndStream != 0 && f.data == 0:
+			r.forget(f.stream)
+		case f.kind == frameHeaders && !open:
+			r.streams[f.stream] = m
+		case open && len(data) > 0:
+			r.bytes -= m.bytes
+			m.add(data)
+			r.bytes += m.bytes
+			r.streams[f.stream] = m
+		}
+	})
+}
+
+// sent consumes the next bytes from the server, which resets a stream if its call ends before the request does.
+func (r *partialRequests) sent(p []byte) {
+	r.out.scan(p, func(f *frameScanner, _ []byte) {
+		if f.kind == frameReset {
+			r.forget(f.stream)
+		}
+	})
+}
+
+func (r *partialRequests) forget(stream uint32) {
+	r.bytes -= r.streams[stream].bytes
+	delete(r.streams, stream)
+}
+
+func (m *partialMessage) add(data []byte) {
+	for m.bytes += frameBytes; len(data) > 0; {
+		n := 1
+		if m.prefix < messagePrefixBytes { // the first byte, a flag, is shifted out
+			m.prefix, m.missing = m.prefix+1, m.missing<<8|uint32(data[0])
+		} else {
+			n = int(min(uint32(len(data)), m.missing))
+			m.missing -= uint32(n)
+		}
+		if m.bytes, data = m.bytes+n, data[n:]; m.prefix == messagePrefixBytes && m.missing == 0 {
+			*m = partialMessage{}
+		}
+	}
+}
+
+// frameScanner splits one direction of a connection into frames.
+type frameScanner struct {
+	header []byte // the part of the next frame's header that has arrived, including the padding length of a DATA frame
+	// These fields describe the current frame. data and skip count the bytes of DATA payload and the other bytes that remain.
+	kind, flags byte
+	stream      uint32
+	data, skip  int
+}
+
+// scan consumes p. It calls visit after each frame header, and with each piece of DATA payload.
+func (f *frameScanner) scan(p []byte, visit func(f *frameScanner, data []byte)) {
+	for n := 0; len(p) > 0; p = p[n:] {
+		switch {
+		case f.data > 0:
+			n = min(f.data, len(p))
+			f.data -= n
+			visit(f, p[:n])
+		case f.skip > 0:
+			n = min(f.skip, len(p))
+			f.skip -= n
+		default:
+			n = min(max(frameHeaderBytes-len(f.header), 1), len(p))
+			if f.header = append(f.header, p[:n]...); f.parseHeader() {
+				visit(f, nil)
+			}
+		}
+	}
+}
+
+// parseHeader starts the next frame, and reports whether its header is complete.
+func (f *frameScanner) parseHeader() bool {
+	h := f.header
+	if len(h) < frameHeaderBytes || len(h) == frameHeaderBytes && h[3] == frameData && h[4]&flagPadded != 0 {
+		return false
+	}
+	f.skip = int(binary.BigEndian.Uint32(h)>>8) - len(h[frameHeaderBytes:])
+	f.kind, f.flags, f.stream, f.header = h[3], h[4], binary.BigEndian.Uint32(h[5:])&^(1<<31), h[:0]
+	if f.kind == frameData {
+		f.data, f.skip = f.skip, 0
+	}
+	if len(h) > frameHeaderBytes {
+		f.skip = int(h[frameHeaderBytes])
+		f.data -= f.skip
+	}
+	return true
+}
