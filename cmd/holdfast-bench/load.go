@@ -35,6 +35,7 @@ Workloads:
   quorum-get     read a random key with quorum=true
   mixed          get and put; see --read-percent
   cas            compare-and-swap on --hot-keys keys; counts successful swaps
+  update         like cas, but each client has its own keys
   watch          write one key that --watchers clients poll; counts delivered events
   watch-stream   like watch, with streams instead of long polls
   ttl            put a key with a TTL

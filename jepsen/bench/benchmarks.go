@@ -44,8 +44,18 @@ var benchmarks = slices.Concat(
 		{members: 1, workload: CAS, clients: 16, minRate: 1.5},
 		{members: 1, workload: Watch, minRate: 1.6},
 		{members: 1, workload: WatchStream, minRate: 1.1},
+
+		{v3: true, members: 1, workload: Put, clients: 64, minRate: 1.35, minPerCPU: 1.6},
+		{v3: true, members: 3, workload: Put, clients: 64, minRate: 1.35, minPerCPU: 1.6},
+		{v3: true, members: 1, workload: Update, clients: 64, minRate: 1.35, minPerCPU: 1.6},
+		{v3: true, members: 3, workload: Update, clients: 64, minRate: 1.35, minPerCPU: 1.6},
+		{v3: true, members: 1, workload: QuorumGet, clients: 64, minPerCPU: 1.3},
+		{v3: true, members: 3, workload: QuorumGet, clients: 64, minPerCPU: 1.3},
+		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1.2},
 	}),
 	[]benchmark{
+		{"v3/large-range", v3Only, overV3(largeRange(largeRangeLimits{count: 0.06, page: 0.25, peak: 0.6}))},
+
 		{"load/bare-http", nil, bareHTTP(Threshold{MinRatio: 0.5})},
 
 		{"recovery/failover", anyEtcd, failover(Threshold{MaxRatio: 0.1})},
@@ -82,6 +92,8 @@ type Sizes struct {
 	StableFor    time.Duration   // how long the leader must survive a full load
 	LargeKeys    int             // keys in the large store
 	Restarts     int             // restarts of the large store
+	RangeKeys    int             // keys under the prefix that is counted and listed
+	Lists        int             // repetitions of the concurrent full lists
 	Settle       time.Duration   // idle time before or during a resource usage measurement
 
 	// Parameter values for the scaling benchmarks, in increasing order. ClusterWatches are spread over four members,
@@ -94,6 +106,7 @@ func FullSizes() Sizes {
 	return Sizes{
 		Rounds: 20, Rejoins: 3, Downtimes: []time.Duration{30 * time.Second, 75 * time.Second, 130 * time.Second},
 		MissedKeys: 100_000, SingleWrites: 100, StableFor: 5 * time.Minute, LargeKeys: 1_000_000, Restarts: 5, Settle: 20 * time.Second,
+		RangeKeys: 200_000, Lists: 3,
 
 		Keys:           []int{10_000, 30_000, 100_000, 300_000, 1_000_000, 3_000_000},
 		Clients:        []int{1, 8, 64, 256, 1000, 2000},
@@ -106,6 +119,7 @@ func FullSizes() Sizes {
 
 // A loadCase compares two stores under one load.
 type loadCase struct {
+	v3            bool // the clients use the v3 API
 	members       int
 	follower      bool // the clients connect to a follower instead of the leader
 	workload      Workload
@@ -117,16 +131,27 @@ type loadCase struct {
 func loadBenchmarks(cases []loadCase) (list []benchmark) {
 	for _, c := range cases {
 		l := c.apply(DefaultLoad())
-		b := benchmark{name: "load/" + strings.Replace(l.name(), "/", "/"+plural(c.members, "member")+"/", 1), against: v2Only, run: c.run}
+		name := strings.Replace(l.name(), "/", "/"+plural(c.members, "member")+"/", 1)
 		if c.follower {
-			b.name += "/follower"
+			name += "/follower"
 		}
-		if c.rate == 0 && slices.Contains([]Workload{Put, Get, QuorumGet}, c.workload) {
+		b := benchmark{"load/" + name, v2Only, c.run}
+		if c.v3 {
+			b = benchmark{"v3/" + name, v3Only, overV3(c.run)}
+		} else if c.rate == 0 && slices.Contains([]Workload{Put, Get, QuorumGet}, c.workload) {
 			b.against = []Protocol{EtcdV2, Consul}
 		}
 		list = append(list, b)
 	}
 	return list
+}
+
+// overV3 makes the clients of a benchmark use the v3 API on both sides, without TLS or authentication.
+func overV3(run func(context.Context, *runner) error) func(context.Context, *runner) error {
+	return func(ctx context.Context, r *runner) error {
+		r.v3, r.TLS, r.Auth = true, false, false
+		return run(ctx, r)
+	}
 }
 
 func (c loadCase) apply(l Load) Load {
@@ -181,7 +206,7 @@ func bareHTTP(perCPU Threshold) func(context.Context, *runner) error {
 		if err := g.fill(ctx, l); err != nil {
 			return err
 		}
-		bare, err := r.startBareServer(ctx, s.Members[0].ClientURL+dialects[EtcdV2].root+string(g.client(0, l).key(0)))
+		bare, err := r.startBareServer(ctx, s.Members[0].ClientURL+dialects[EtcdV2].root+string(g.clients(1, l)[0].key(0)))
 		if err != nil {
 			return err
 		}

@@ -16,7 +16,7 @@ import (
 )
 
 func testClient(t *testing.T, target Target, w Workload) *client {
-	c := (&generator{Target: target, dir: "dir"}).client(0, Load{Workload: w, Timeout: time.Minute, ValueBytes: 12, Keys: 1, HotKeys: 1, TTLSeconds: 7})
+	c := (&generator{Target: target, dir: "dir"}).clients(1, Load{Workload: w, Timeout: time.Minute, ValueBytes: 12, Keys: 1, HotKeys: 1, TTLSeconds: 7})[0]
 	t.Cleanup(c.close)
 	return c
 }

@@ -1,191 +1,156 @@
 package bench
 
 import (
-	"bytes"
-	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"net"
-	"net/http"
-	"net/url"
 	"slices"
 
-	"google.golang.org/protobuf/encoding/protowire"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 )
 
-const maxMessageBytes = 4 << 20
+// grpcConnections is the number of connections that the callers of one load share. Clients of the
+// v3 API multiplex their calls, which lets a server read and write several in one system call.
+const grpcConnections = 4
 
-// grpcSession is a session with etcd's v3 API. It encodes the few messages that it needs by hand,
-// because etcd's client library would add all of etcd's modules to go.mod, and would choose
-// endpoints and retry on its own. TTLs, swaps and watches are not implemented.
+// grpcSession is a session with etcd's v3 API. It is safe for concurrent use. It calls the
+// generated stubs with gRPC's default transport settings, as etcd's client library does, but does
+// not choose endpoints or retry. Calls have no deadlines of their own; the socket's applies.
 type grpcSession struct {
 	*socket
-	transport *http.Transport
+	channel *grpc.ClientConn
+	kv      pb.KVClient
 }
 
 func newGRPCSession(s *socket) *grpcSession {
-	var protocols http.Protocols
-	protocols.SetUnencryptedHTTP2(true)
-	dial := func(context.Context, string, string) (net.Conn, error) { return s.dial() }
-	return &grpcSession{s, &http.Transport{Protocols: &protocols, DialContext: dial}}
-}
-
-// call sends one message to a method and passes each field of the response messages to visit.
-func (s *grpcSession) call(method string, message []byte, visit visitor) error {
-	frame := make([]byte, 5, 5+len(message)) // compression flag (0) and message length
-	binary.BigEndian.PutUint32(frame[1:], uint32(len(message)))
-	req, err := http.NewRequest(http.MethodPost, "http://"+s.address+"/etcdserverpb."+method, bytes.NewReader(append(frame, message...)))
+	channel, err := grpc.NewClient("passthrough:///store",
+		grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) { return s.dial() }),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 	if err != nil {
-		return fmt.Errorf("%s: %w", method, err)
+		panic(err) // the target and the options are constant
 	}
-	req.Header.Set("Content-Type", "application/grpc")
-	req.Header.Set("TE", "trailers")
-	resp, err := s.transport.RoundTrip(req)
-	if err != nil {
-		return fmt.Errorf("%s: %w", method, err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: HTTP status %d", method, resp.StatusCode)
-	}
-	if err := readMessages(resp.Body, visit); err != nil {
-		return fmt.Errorf("%s: %w", method, err)
-	}
-	// A response without messages carries its status in the headers instead of the trailers.
-	status, text := resp.Trailer.Get("Grpc-Status"), resp.Trailer.Get("Grpc-Message")
-	if status == "" {
-		status, text = resp.Header.Get("Grpc-Status"), resp.Header.Get("Grpc-Message")
-	}
-	if status != "0" {
-		if plain, err := url.PathUnescape(text); err == nil {
-			text = plain
-		}
-		return fmt.Errorf("%s: gRPC status %q: %s", method, status, text)
-	}
-	return nil
+	return &grpcSession{s, channel, pb.NewKVClient(channel)}
 }
 
-// readMessages reads the gRPC messages in r and calls visit for each of their fields.
-func readMessages(r io.Reader, visit visitor) error {
-	var head [5]byte
-	var message []byte
-	for {
-		switch _, err := io.ReadFull(r, head[:]); {
-		case err == io.EOF:
-			return nil
-		case err != nil:
-			return fmt.Errorf("read response: %w", err)
-		case head[0] != 0:
-			return errors.New("read response: unexpected compressed message")
-		}
-		n := binary.BigEndian.Uint32(head[1:])
-		if n > maxMessageBytes {
-			return fmt.Errorf("read response: message of %d bytes exceeds the limit of %d", n, maxMessageBytes)
-		}
-		message = slices.Grow(message[:0], int(n))[:n]
-		if _, err := io.ReadFull(r, message); err != nil {
-			return fmt.Errorf("read response: %w", errors.Join(err, io.ErrUnexpectedEOF))
-		}
-		if err := readFields(message, visit); err != nil {
-			return err
-		}
-	}
+func (s *grpcSession) close() {
+	_ = s.channel.Close() // fails only if already closed
+	s.socket.close()
 }
 
-// A visitor receives a field of a message. The content of a length-delimited field is valid only
-// during the call, and is nil for other fields.
-type visitor func(field protowire.Number, content []byte) error
-
-func ignoreFields(protowire.Number, []byte) error { return nil }
-
-func readFields(message []byte, visit visitor) error {
-	for len(message) > 0 {
-		field, kind, n := protowire.ConsumeField(message)
-		if n < 0 {
-			return fmt.Errorf("read message: %w", protowire.ParseError(n))
-		}
-		var content []byte
-		if kind == protowire.BytesType {
-			_, _, tag := protowire.ConsumeTag(message)
-			content, _ = protowire.ConsumeBytes(message[tag:])
-		}
-		if err := visit(field, content); err != nil {
-			return err
-		}
-		message = message[n:]
-	}
-	return nil
+// prefixEnd returns the end of the range of keys that start with prefix, whose last byte must not be 0xff.
+func prefixEnd(prefix []byte) []byte {
+	end := slices.Clone(prefix)
+	end[len(end)-1]++
+	return end
 }
 
-func appendField(b []byte, field protowire.Number, content []byte) []byte {
-	return protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), content)
+// rangeBelow returns a linearizable request for all keys below dir.
+func rangeBelow(dir []byte) *pb.RangeRequest {
+	prefix := append(slices.Clone(dir), '/')
+	return &pb.RangeRequest{Key: prefix, RangeEnd: prefixEnd(prefix)}
 }
 
-// prefixRange encodes the key (1) and range_end (2) fields for all keys below dir. The range ends at '0', the byte
-// after '/'.
-func prefixRange(dir []byte) []byte {
-	return appendField(appendField(nil, 1, []byte(string(dir)+"/")), 2, []byte(string(dir)+"0"))
-}
-
-// put sends a PutRequest with key (1) and value (2).
 func (s *grpcSession) put(key, value []byte, ttl int) error {
 	if ttl > 0 {
 		return errors.ErrUnsupported
 	}
-	return s.call("KV/Put", appendField(appendField(nil, 1, key), 2, value), ignoreFields)
+	_, err := s.kv.Put(context.Background(), &pb.PutRequest{Key: key, Value: value})
+	return err
 }
 
-// get sends a RangeRequest with key (1) and serializable (7), and expects kvs (2).
+// modRevision returns the revision of the last change to the first key in r.
+func modRevision(r *pb.RangeResponse, err error) (uint64, error) {
+	switch {
+	case err != nil:
+		return 0, err
+	case len(r.GetKvs()) == 0:
+		return 0, errNotFound
+	}
+	return uint64(r.Kvs[0].ModRevision), nil
+}
+
 func (s *grpcSession) get(key []byte, quorum bool) error {
-	request := protowire.AppendVarint(protowire.AppendTag(appendField(nil, 1, key), 7, protowire.VarintType), protowire.EncodeBool(!quorum))
-	missing := errNotFound
-	err := s.call("KV/Range", request, func(field protowire.Number, _ []byte) error {
-		if field == 2 {
-			missing = nil
-		}
-		return nil
-	})
-	return cmp.Or(err, missing)
+	_, err := modRevision(s.kv.Range(context.Background(), &pb.RangeRequest{Key: key, Serializable: !quorum}))
+	return err
+}
+
+func (s *grpcSession) index(key []byte) (uint64, error) {
+	return modRevision(s.kv.Range(context.Background(), &pb.RangeRequest{Key: key}))
 }
 
 func (s *grpcSession) list(dir []byte) error {
-	return s.call("KV/Range", prefixRange(dir), ignoreFields)
+	_, err := modRevision(s.kv.Range(context.Background(), rangeBelow(dir)))
+	return err
 }
 
 func (s *grpcSession) removeAll(dir []byte) error {
-	return s.call("KV/DeleteRange", prefixRange(dir), ignoreFields)
+	r := rangeBelow(dir)
+	_, err := s.kv.DeleteRange(context.Background(), &pb.DeleteRangeRequest{Key: r.Key, RangeEnd: r.RangeEnd})
+	return err
 }
 
-func (s *grpcSession) index([]byte) (uint64, error) { return 0, errors.ErrUnsupported }
-
-func (s *grpcSession) swap(_, _ []byte, _ uint64) (uint64, bool, error) {
-	return 0, false, errors.ErrUnsupported
-}
-
-func (s *grpcSession) watch([]byte, uint64, bool, func(), func()) error { return errors.ErrUnsupported }
-
-// An etcd snapshot consists of database pages followed by their SHA-256.
-const (
-	snapshotPageBytes = 512
-	snapshotSumBytes  = 32
-)
-
-// snapshot copies the blob (3) of each SnapshotResponse.
-func (s *grpcSession) snapshot(w io.Writer) error {
-	size := 0
-	err := s.call("Maintenance/Snapshot", nil, func(field protowire.Number, content []byte) error {
-		if field != 3 {
-			return nil
-		}
-		size += len(content)
-		_, err := w.Write(content)
-		return err
+// swap sends the transaction with which Kubernetes updates an object.
+func (s *grpcSession) swap(key, value []byte, index uint64) (current uint64, swapped bool, err error) {
+	r, err := s.kv.Txn(context.Background(), &pb.TxnRequest{
+		Compare: []*pb.Compare{{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: int64(index)}}},
+		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: value}}}},
+		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}},
 	})
-	if err == nil && (size <= snapshotSumBytes || size%snapshotPageBytes != snapshotSumBytes) {
-		err = fmt.Errorf("incomplete snapshot of %d bytes", size)
+	if err != nil || r.Succeeded || len(r.Responses) == 0 {
+		return uint64(r.GetHeader().GetRevision()), r.GetSucceeded(), err
+	}
+	current, err = modRevision(r.Responses[0].GetResponseRange(), nil)
+	return current, false, err
+}
+
+// watch opens a stream with one watch on all keys that start with prefix.
+func (s *grpcSession) watch(prefix []byte, after uint64, _ bool, registered, event func()) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	stream, err := pb.NewWatchClient(s.channel).Watch(ctx)
+	if err != nil {
+		return err
+	}
+	create := &pb.WatchCreateRequest{Key: prefix, RangeEnd: prefixEnd(prefix)}
+	if after > 0 {
+		create.StartRevision = int64(after) + 1
+	}
+	if err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}); err != nil {
+		return err
+	}
+	for {
+		r, err := stream.Recv()
+		switch {
+		case err != nil:
+			return err
+		case r.Canceled:
+			return fmt.Errorf("the server canceled the watch: %q, compact revision %d", r.CancelReason, r.CompactRevision)
+		case r.Created:
+			registered()
+		}
+		for range r.Events {
+			event()
+		}
+	}
+}
+
+func (s *grpcSession) snapshot(w io.Writer) error {
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	stream, err := pb.NewMaintenanceClient(s.channel).Snapshot(ctx, &pb.SnapshotRequest{})
+	for err == nil {
+		var r *pb.SnapshotResponse
+		if r, err = stream.Recv(); errors.Is(err, io.EOF) {
+			return nil
+		} else if err == nil {
+			_, err = w.Write(r.Blob)
+		}
 	}
 	return err
 }

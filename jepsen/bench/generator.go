@@ -19,6 +19,9 @@ const (
 	keysPerDir = 100
 	// fillClients is the number of clients that write the initial keys.
 	fillClients = 256
+	// ownKeys is the number of keys that each client of the Update workload writes. It is small enough for the warm-up
+	// to read the index of each.
+	ownKeys = 16
 	// errorBackoff keeps a client from flooding a store that rejects its requests.
 	errorBackoff = 10 * time.Millisecond
 	// maxIdle is how long a pool may be idle before it reconnects. Some servers close idle connections, which must not
@@ -43,10 +46,9 @@ func (g *generator) fill(ctx context.Context, l Load) error {
 	var next atomic.Int64
 	next.Store(int64(g.filled))
 	group, ctx := errgroup.WithContext(ctx)
-	for i := range min(fillClients, l.Keys-g.filled) {
-		c := g.client(i, l)
+	for _, c := range g.clients(min(fillClients, max(0, l.Keys-g.filled)), l) {
+		defer c.close()
 		group.Go(func() error {
-			defer c.close()
 			for ctx.Err() == nil {
 				key := int(next.Add(1)) - 1
 				if key >= l.Keys {
@@ -94,18 +96,27 @@ func (t Target) usage() (sum process.Usage, err error) {
 // A client generates the requests of a load on one session.
 type client struct {
 	session
+	number  int // position among the clients of the load
 	dir     string
 	load    Load
 	random  *rand.Rand
 	name    []byte // buffer reused for key names
 	value   []byte
 	puts    uint64
-	indexes map[int]uint64 // the last known index of each hot key
+	indexes map[int]uint64 // the last known index of each swapped key
 }
 
-func (g *generator) client(n int, l Load) *client {
+// clients returns count clients, which must be closed together.
+func (g *generator) clients(count int, l Load) (list []*client) {
+	for n, s := range g.sessions(count, l.Timeout) {
+		list = append(list, g.newClient(s, n, l))
+	}
+	return list
+}
+
+func (g *generator) newClient(s session, n int, l Load) *client {
 	c := &client{
-		session: g.session(n, l.Timeout), dir: g.dir, load: l,
+		session: s, number: n, dir: g.dir, load: l,
 		random: rand.New(rand.NewPCG(uint64(n), 0)), value: make([]byte, l.ValueBytes), indexes: map[int]uint64{},
 	}
 	const alphabet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
@@ -149,7 +160,9 @@ func (c *client) nextValue() []byte {
 func (c *client) request() (counts bool, err error) {
 	switch w, n := c.load.Workload, c.random.IntN(c.load.Keys); {
 	case w == CAS:
-		return c.swapHotKey(c.random.IntN(c.load.HotKeys))
+		return c.swapKey(c.random.IntN(c.load.HotKeys))
+	case w == Update: // the clients' keys are spread evenly over all keys
+		return c.swapKey((c.number*ownKeys + n%ownKeys) * c.load.Keys / (c.load.Clients * ownKeys))
 	case w == TTL:
 		return true, c.put(c.path("/ttl/k", n, 8), c.nextValue(), c.load.TTLSeconds)
 	case w == List:
@@ -161,7 +174,7 @@ func (c *client) request() (counts bool, err error) {
 	}
 }
 
-func (c *client) swapHotKey(n int) (swapped bool, err error) {
+func (c *client) swapKey(n int) (swapped bool, err error) {
 	index := c.indexes[n]
 	if index == 0 {
 		if index, err = c.index(c.key(n)); err != nil {
@@ -238,8 +251,8 @@ func (p *pool) open() {
 	if p.load.Workload.Watches() {
 		n = 1
 	}
-	for i := range n {
-		p.clients = append(p.clients, p.client(i, p.load))
+	p.clients = p.generator.clients(n, p.load)
+	for range n {
 		p.latencies = append(p.latencies, newHistogram())
 	}
 }

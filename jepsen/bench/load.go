@@ -18,6 +18,7 @@ const (
 	QuorumGet   Workload = "quorum-get"   // read a random key with a quorum
 	Mixed       Workload = "mixed"        // Get or Put, according to Load.ReadPercent
 	CAS         Workload = "cas"          // compare-and-swap one of Load.HotKeys keys; counts successful swaps
+	Update      Workload = "update"       // like CAS, but each client has its own keys
 	Watch       Workload = "watch"        // write one key that Load.Watchers clients poll; counts delivered events
 	WatchStream Workload = "watch-stream" // like Watch, with one stream per watcher
 	TTL         Workload = "ttl"          // put a random key that expires
@@ -25,7 +26,7 @@ const (
 )
 
 // Workloads lists all workloads.
-var Workloads = []Workload{Put, Get, QuorumGet, Mixed, CAS, Watch, WatchStream, TTL, List}
+var Workloads = []Workload{Put, Get, QuorumGet, Mixed, CAS, Update, Watch, WatchStream, TTL, List}
 
 // Watches reports whether w has a single writer and many watchers.
 func (w Workload) Watches() bool { return w == Watch || w == WatchStream }
@@ -36,7 +37,7 @@ func (w Workload) needsKeys() bool { return w != TTL && !w.Watches() }
 // unit returns the unit of throughput for w.
 func (w Workload) unit() string {
 	switch {
-	case w == CAS:
+	case w == CAS, w == Update:
 		return "swaps"
 	case w.Watches():
 		return "events"
@@ -47,7 +48,7 @@ func (w Workload) unit() string {
 // Load describes the requests and the duration of one measurement. Start from [DefaultLoad].
 type Load struct {
 	Workload Workload
-	Clients  int // number of clients, each with one connection; ignored by the watch workloads
+	Clients  int // number of clients, each with one request in flight; ignored by the watch workloads
 	// Rate is the total number of requests per second, or 0 for a closed loop.
 	Rate int
 
@@ -77,7 +78,7 @@ func (l Load) Validate() error {
 	switch {
 	case l.HotKeys > l.Keys:
 		return fmt.Errorf("the number of hot keys (%d) exceeds the number of keys (%d)", l.HotKeys, l.Keys)
-	case l.Rate > 0 && (l.Workload == CAS || l.Workload.Watches()):
+	case l.Rate > 0 && (l.Workload == CAS || l.Workload == Update || l.Workload.Watches()):
 		return fmt.Errorf("the %s workload does not support a fixed rate", l.Workload)
 	case l.Rate > 0 && float64(l.Rate)*l.Slice.Seconds() < 1:
 		return fmt.Errorf("at %d requests per second, a slice of %v contains no requests", l.Rate, l.Slice)

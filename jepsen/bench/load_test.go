@@ -41,7 +41,7 @@ func TestCounts(t *testing.T) {
 				changes -= int64(l.Keys)
 			}
 			switch w {
-			case Put, TTL:
+			case Put, TTL, Update:
 				assert.Equal(t, sum.requests, changes)
 				assert.Equal(t, sum.requests, sum.count)
 			case CAS:

@@ -116,6 +116,7 @@ type runner struct {
 	name     string
 	report   *Report
 	programs []process.Program // indexed by side
+	v3       bool              // clients use the v3 API, also with stores that have another
 
 	mu        sync.Mutex
 	processes []*process.Member
@@ -185,10 +186,11 @@ type store struct {
 	process.Program
 	side int
 	dir  string
+	v3   bool // see runner.v3
 }
 
 func (r *runner) start(ctx context.Context, side, members int, flags ...string) (s *store, err error) {
-	s = &store{Program: r.programs[side], side: side}
+	s = &store{Program: r.programs[side], side: side, v3: r.v3}
 	if s.dir, err = r.newDir(s.Title); err != nil {
 		return nil, err
 	}
@@ -229,6 +231,9 @@ func alternate(stores []*store, rounds int, f func(s *store, round int) error) e
 // target returns a target that connects to the given members and measures the whole cluster.
 func (s *store) target(members ...*process.Member) Target {
 	t := Target{Name: s.Title, Protocol: protocolOf(s.Program), PIDs: s.PIDs()}
+	if s.v3 {
+		t.Protocol = EtcdV3
+	}
 	for _, m := range members {
 		t.Addresses = append(t.Addresses, strings.TrimPrefix(m.ClientURL, "http://"))
 	}

@@ -21,7 +21,7 @@ func smallConfig(t *testing.T, program, against process.Program, only string) Co
 		Slices: 1, Slice: 100 * time.Millisecond, Helper: []string{os.Args[0], "helper"}, Progress: t.Output(),
 		Sizes: Sizes{
 			Rounds: 1, Rejoins: 1, Downtimes: []time.Duration{time.Millisecond}, MissedKeys: 300, SingleWrites: 3,
-			LargeKeys: 300, Restarts: 1, Settle: 100 * time.Millisecond,
+			LargeKeys: 300, RangeKeys: 600, Lists: 1, Restarts: 1, Settle: 100 * time.Millisecond,
 			Keys: []int{100, 300}, Clients: []int{64, 65}, ValueBytes: []int{64 << 10, 128 << 10},
 			MemberWatches: []int{1, 70}, ClusterWatches: []int{4, 50}, Watchers: []int{1, 3},
 		},
@@ -51,6 +51,8 @@ func TestBenchmarks(t *testing.T) {
 		"cluster/idle":            {holdfast, holdfast, false, 2},
 		"cluster/stable-leader":   {patient, etcd, false, 2},
 		"large-store":             {holdfast, etcdV3, false, 6},
+		"v3/update/1-member":      {holdfast, holdfast, true, 3},
+		"v3/large-range":          {holdfast, etcdV3, false, 5},
 		"scaling/keys":            {holdfast, etcd, false, 16},
 		"scaling/clients":         {holdfast, etcd, false, 8},
 		"scaling/values":          {holdfast, etcd, false, 8},

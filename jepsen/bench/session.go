@@ -19,7 +19,7 @@ type Protocol int
 // Supported protocols.
 const (
 	EtcdV2 Protocol = iota
-	EtcdV3          // gRPC without TLS or authentication; only puts, gets and lists
+	EtcdV3          // gRPC without TLS or authentication; no TTLs
 	Consul          // only puts and gets
 )
 
@@ -39,7 +39,7 @@ type Target struct {
 
 var errNotFound = errors.New("key not found")
 
-// A session sends one request at a time over its own connection, which it opens on demand. It hides the protocol from
+// A session sends requests over one connection, which it opens on demand. It hides the protocol from
 // the benchmarks. Keys have no leading slash, and neither keys nor values need escaping. Unsupported operations return
 // errors.ErrUnsupported.
 type session interface {
@@ -70,6 +70,20 @@ func (t Target) session(n int, timeout time.Duration) session {
 		return newGRPCSession(s)
 	}
 	return newHTTPSession(s, t)
+}
+
+// sessions returns a session for each of count callers that send one request at a time. Callers of the v3 API share
+// sessions, so none may be closed while another is in use.
+func (t Target) sessions(count int, timeout time.Duration) []session {
+	list, shared := make([]session, count), grpcConnections*len(t.Addresses)
+	for i := range list {
+		if t.Protocol == EtcdV3 && i >= shared {
+			list[i] = list[i-shared]
+		} else {
+			list[i] = t.session(i, timeout)
+		}
+	}
+	return list
 }
 
 // call runs f with a new session, which is closed when f returns, ctx is done or the timeout expires.

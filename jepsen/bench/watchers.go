@@ -26,12 +26,12 @@ func startWatchers(ctx context.Context, t Target, n int, key func(i int) []byte,
 	w := &watchers{base: time.Now(), received: make([]atomic.Int64, n), done: make(chan struct{}, 1), failed: make(chan error, 1)}
 	// Connecting in batches avoids overflowing the server's accept queue.
 	const batch = 64
-	for i := range n {
+	w.sessions = t.sessions(n, timeout)
+	for i, s := range w.sessions {
 		if i%batch == 0 {
 			w.pending.Store(int64(min(batch, n-i)))
 		}
-		s, key := t.session(i, timeout), key(i)
-		w.sessions = append(w.sessions, s)
+		key := key(i)
 		w.group.Go(func() {
 			err := s.watch(key, after, stream, w.countDown, func() {
 				w.received[i].Store(int64(time.Since(w.base)))
