@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -102,7 +101,6 @@ type piece struct {
 	size   int
 	encode func() []byte // nil once SliceBuffer holds the data
 	refs   atomic.Int32
-	onFree func()
 }
 
 // Len implements mem.Buffer.
@@ -122,9 +120,36 @@ func (p *piece) Ref() { p.refs.Add(1) }
 // Free implements mem.Buffer.
 func (p *piece) Free() {
 	if p.refs.Add(-1) == 0 {
-		if p.SliceBuffer, p.encode = nil, nil; p.onFree != nil {
-			p.onFree()
-		}
+		p.SliceBuffer, p.encode = nil, nil
+	}
+}
+
+// lastPiece is the end of a response. It holds the response's memory until gRPC frees it.
+type lastPiece struct {
+	mem.SliceBuffer
+	conn     *httpd.GRPCConn
+	memory   int
+	timeout  *time.Timer // nil for a small response
+	refs     atomic.Int32
+	released atomic.Bool
+}
+
+// Ref implements mem.Buffer.
+func (p *lastPiece) Ref() { p.refs.Add(1) }
+
+// Free implements mem.Buffer.
+func (p *lastPiece) Free() {
+	if p.refs.Add(-1) == 0 {
+		p.release()
+	}
+}
+
+func (p *lastPiece) release() {
+	if p.released.Swap(true) {
+		return
+	}
+	if p.conn.Hold(-p.memory); p.timeout != nil {
+		p.timeout.Stop()
 	}
 }
 
@@ -137,27 +162,20 @@ func (c *call) send(m *message) error {
 		}
 		return status.Errorf(codes.ResourceExhausted, "the response of %d bytes exceeds gRPC's limit; request fewer keys", m.len())
 	}
-	memory, conn := m.memory+cap(m.tail)+responseBytes, c.conn
-	var timeout *time.Timer
-	if len(m.pieces) > 0 {
-		memory += pieceBytes
-		timeout = time.AfterFunc(httpd.LargeResponseTimeout, func() { _ = conn.Close() })
-	}
-	release := sync.OnceFunc(func() {
-		if conn.Hold(-memory); timeout != nil {
-			timeout.Stop()
-		}
-	})
-	last := &piece{SliceBuffer: m.tail, size: len(m.tail), onFree: release}
+	last := &lastPiece{SliceBuffer: m.tail, conn: c.conn, memory: m.memory + cap(m.tail) + responseBytes}
 	last.refs.Store(1)
+	if len(m.pieces) > 0 {
+		last.memory += pieceBytes
+		last.timeout = time.AfterFunc(httpd.LargeResponseTimeout, func() { _ = last.conn.Close() })
+	}
 	m.pieces = append(m.pieces, last)
-	if !conn.Hold(memory) {
-		release()
+	if !c.conn.Hold(last.memory) {
+		last.release()
 		return node.ErrUnknown // the connection is closed, and the request may have been applied
 	}
 	err := c.stream.SendMsg(m)
 	if err != nil || c.ctx.Err() != nil { // gRPC may discard the response of a canceled call without freeing it
-		release()
+		last.release()
 	}
 	return err
 }

@@ -19,8 +19,14 @@ const (
 
 // header returns the header of a response.
 func (c *call) header(revision int64) *pb.ResponseHeader {
-	_, term := c.member.Leader()
-	return &pb.ResponseHeader{ClusterId: c.member.Identity().Cluster, MemberId: c.member.ID(), Revision: revision, RaftTerm: term}
+	h := new(pb.ResponseHeader)
+	c.fillHeader(h, revision) // header can be inlined, so h need not be on the heap
+	return h
+}
+
+func (c *call) fillHeader(h *pb.ResponseHeader, revision int64) {
+	h.ClusterId, h.MemberId, h.Revision = c.member.Identity().Cluster, c.member.ID(), revision
+	_, h.RaftTerm = c.member.Leader()
 }
 
 // newResponse returns a message whose first field is the header.
