@@ -51,7 +51,8 @@ var benchmarks = slices.Concat(
 		{v3: true, members: 3, workload: Update, clients: 64, minRate: 1.35, minPerCPU: 1.6},
 		{v3: true, members: 1, workload: QuorumGet, clients: 64, minPerCPU: 1.3},
 		{v3: true, members: 3, workload: QuorumGet, clients: 64, minPerCPU: 1.3},
-		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1.2},
+		{v3: true, members: 1, workload: Watch, minPerCPU: 1},
+		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1},
 	}),
 	[]benchmark{
 		{"v3/large-range", v3Only, overV3(largeRange(largeRangeLimits{count: 0.06, page: 0.25, peak: 0.6}))},

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"slices"
+	"sync"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
@@ -23,8 +24,9 @@ const grpcConnections = 4
 // not choose endpoints or retry. Calls have no deadlines of their own; the socket's applies.
 type grpcSession struct {
 	*socket
-	channel *grpc.ClientConn
-	kv      pb.KVClient
+	channel      *grpc.ClientConn
+	kv           pb.KVClient
+	sharedStream func() (*watchStream, error)
 }
 
 func newGRPCSession(s *socket) *grpcSession {
@@ -35,7 +37,9 @@ func newGRPCSession(s *socket) *grpcSession {
 	if err != nil {
 		panic(err) // the target and the options are constant
 	}
-	return &grpcSession{s, channel, pb.NewKVClient(channel)}
+	g := &grpcSession{socket: s, channel: channel, kv: pb.NewKVClient(channel)}
+	g.sharedStream = sync.OnceValues(g.openStream)
+	return g
 }
 
 func (s *grpcSession) close() {
@@ -109,11 +113,14 @@ func (s *grpcSession) swap(key, value []byte, index uint64) (current uint64, swa
 	return current, false, err
 }
 
-// watch opens a stream with one watch on all keys that start with prefix.
-func (s *grpcSession) watch(prefix []byte, after uint64, _ bool, registered, event func()) error {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	stream, err := pb.NewWatchClient(s.channel).Watch(ctx)
+// watch watches all keys that start with prefix. Without ownStream, it shares a stream with the session's other watches,
+// as in etcd's client library.
+func (s *grpcSession) watch(prefix []byte, after uint64, ownStream bool, registered, event func()) error {
+	open := s.sharedStream
+	if ownStream {
+		open = s.openStream
+	}
+	w, err := open()
 	if err != nil {
 		return err
 	}
@@ -121,21 +128,48 @@ func (s *grpcSession) watch(prefix []byte, after uint64, _ bool, registered, eve
 	if after > 0 {
 		create.StartRevision = int64(after) + 1
 	}
-	if err := stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}); err != nil {
-		return err
-	}
+	w.mu.Lock()
+	w.watches = append(w.watches, watchCallbacks{registered, event})
+	// If this fails, receive reports the reason.
+	_ = w.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
+	w.mu.Unlock()
+	return w.receive()
+}
+
+// A watchStream carries watches until its session is closed.
+type watchStream struct {
+	stream  pb.Watch_WatchClient
+	receive func() error // the first caller runs dispatch, and the others wait for its error
+	mu      sync.Mutex
+	watches []watchCallbacks // indexed by watch ID, which the server counts from 0
+}
+
+type watchCallbacks struct{ registered, event func() }
+
+func (s *grpcSession) openStream() (*watchStream, error) {
+	stream, err := pb.NewWatchClient(s.channel).Watch(context.Background())
+	w := &watchStream{stream: stream}
+	w.receive = sync.OnceValue(w.dispatch)
+	return w, err
+}
+
+func (w *watchStream) dispatch() error {
 	for {
-		r, err := stream.Recv()
-		switch {
-		case err != nil:
+		r, err := w.stream.Recv()
+		if err != nil {
 			return err
-		case r.Canceled:
-			return fmt.Errorf("the server canceled the watch: %q, compact revision %d", r.CancelReason, r.CompactRevision)
+		}
+		w.mu.Lock()
+		watches := w.watches
+		w.mu.Unlock()
+		switch {
+		case r.Canceled || r.WatchId < 0 || r.WatchId >= int64(len(watches)):
+			return fmt.Errorf("unexpected response: %v", r)
 		case r.Created:
-			registered()
+			watches[r.WatchId].registered()
 		}
 		for range r.Events {
-			event()
+			watches[r.WatchId].event()
 		}
 	}
 }

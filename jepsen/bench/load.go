@@ -19,7 +19,7 @@ const (
 	Mixed       Workload = "mixed"        // Get or Put, according to Load.ReadPercent
 	CAS         Workload = "cas"          // compare-and-swap one of Load.HotKeys keys; counts successful swaps
 	Update      Workload = "update"       // like CAS, but each client has its own keys
-	Watch       Workload = "watch"        // write one key that Load.Watchers clients poll; counts delivered events
+	Watch       Workload = "watch"        // write one key that Load.Watchers clients watch; counts delivered events
 	WatchStream Workload = "watch-stream" // like Watch, with one stream per watcher
 	TTL         Workload = "ttl"          // put a random key that expires
 	List        Workload = "list"         // list a directory of 100 keys
