@@ -62,7 +62,7 @@ apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
 
   ` + strings.Join(bench.Names(), "\n  "),
 		Flags: append(commonFlags(9, 2*time.Second),
-			program.Text("against", "etcd", "executable `FILE` to compare with: etcd, etcd35, etcd36, consul, or another holdfast; empty for none"),
+			program.Text("against", "etcd", "executable `FILE` to compare with: etcd, etcd35, etcd37, consul, or another holdfast; empty for none"),
 			program.Text("only", "^load/", "run the benchmarks whose names match `REGEXP`"),
 			&cli.BoolFlag{Name: "tls", Usage: "use TLS for the client connections of the load benchmarks"},
 			&cli.BoolFlag{Name: "auth", Usage: "authenticate Holdfast's clients in the load benchmarks with a password"},

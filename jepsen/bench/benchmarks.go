@@ -45,17 +45,17 @@ var benchmarks = slices.Concat(
 		{members: 1, workload: Watch, minRate: 1.6},
 		{members: 1, workload: WatchStream, minRate: 1.1},
 
-		{v3: true, members: 1, workload: Put, clients: 64, minRate: 1.35, minPerCPU: 1.6},
-		{v3: true, members: 3, workload: Put, clients: 64, minRate: 1.35, minPerCPU: 1.6},
-		{v3: true, members: 1, workload: Update, clients: 64, minRate: 1.35, minPerCPU: 1.6},
-		{v3: true, members: 3, workload: Update, clients: 64, minRate: 1.35, minPerCPU: 1.6},
-		{v3: true, members: 1, workload: QuorumGet, clients: 64, minPerCPU: 1.3},
-		{v3: true, members: 3, workload: QuorumGet, clients: 64, minPerCPU: 1.3},
-		{v3: true, members: 1, workload: Watch, minPerCPU: 1},
-		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1},
+		{v3: true, members: 1, workload: Put, clients: 64, minRate: 1.3, minPerCPU: 1.6},
+		{v3: true, members: 3, workload: Put, clients: 64, minRate: 1.5, minPerCPU: 2.0},
+		{v3: true, members: 1, workload: Update, clients: 64, minRate: 1.3, minPerCPU: 1.6},
+		{v3: true, members: 3, workload: Update, clients: 64, minRate: 1.5, minPerCPU: 2.0},
+		{v3: true, members: 1, workload: QuorumGet, clients: 64, minPerCPU: 1.9},
+		{v3: true, members: 3, workload: QuorumGet, clients: 64, minPerCPU: 1.35},
+		{v3: true, members: 1, workload: Watch, minPerCPU: 1.5},
+		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1.1},
 	}),
 	[]benchmark{
-		{"v3/large-range", v3Only, overV3(largeRange(largeRangeLimits{count: 0.06, page: 0.25, peak: 0.6}))},
+		{"v3/large-range", v3Only, overV3(largeRange(largeRangeLimits{count: 0.04, page: 0.12, peak: 0.4}))},
 
 		{"load/bare-http", nil, bareHTTP(Threshold{MinRatio: 0.5})},
 

@@ -111,7 +111,7 @@ func TestMinRatio(t *testing.T) {
 }
 
 func TestValidate(t *testing.T) {
-	v3, consul := process.Program{Path: "etcd36", V3: true}, process.Program{Path: "consul", Consul: true}
+	v3, consul := process.Program{Path: "etcd37", V3: true}, process.Program{Path: "consul", Consul: true}
 	only := regexp.MustCompile
 	assert.NoError(t, Config{Against: consul, Only: only("load/put")}.Validate())
 	assert.NoError(t, Config{Only: only("scaling")}.Validate())
