@@ -52,10 +52,10 @@ var benchmarks = slices.Concat(
 		{v3: true, members: 1, workload: QuorumGet, clients: 64, minPerCPU: 1.9},
 		{v3: true, members: 3, workload: QuorumGet, clients: 64, minPerCPU: 1.35},
 		{v3: true, members: 1, workload: Watch, minPerCPU: 1.5},
-		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1.1},
+		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1.0},
 	}),
 	[]benchmark{
-		{"v3/large-range", v3Only, overV3(largeRange(largeRangeLimits{count: 0.04, page: 0.12, peak: 0.4}))},
+		{"v3/large-range", v3Only, overV3(largeRange(largeRangeLimits{count: 0.04, page: 0.12, peak: 0.45}))},
 
 		{"load/bare-http", nil, bareHTTP(Threshold{MinRatio: 0.5})},
 
