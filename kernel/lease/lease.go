@@ -8,8 +8,9 @@ import (
 )
 
 const (
-	// MinTTL and MaxTTL bound the TTL of a lease, in seconds. They are the same as in etcd.
+	// MinTTL is the shortest TTL of a lease, in seconds. It is the same as in etcd.
 	MinTTL = 2
+	// MaxTTL is the longest TTL of a lease, in seconds. It is the same as in etcd.
 	MaxTTL = 9_000_000_000
 	// SizeBytes is the size charged for a lease against the storage quota.
 	SizeBytes = 64
