@@ -216,6 +216,7 @@ func (r *Replica) startTransport() (err error) {
 		OnDisconnect:     r.exits.onPeerDisconnect,
 		Replicates:       r.raft.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,
+		VoteTimeout:      max(2*r.cfg.ElectionTimeout, raftrpc.DefaultVoteTimeout),
 		OnConnError: func(peer net.Addr, cause error) {
 			r.cfg.Log.InfoRecurring("connection from "+hostOf(peer)+" closed", cause)
 		},

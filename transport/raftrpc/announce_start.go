@@ -38,7 +38,8 @@ func startedPeer(command any) (raft.ServerID, bool) {
 }
 
 // onPeerStarted abandons all earlier requests to a peer that has announced its start, including InstallSnapshot. A peer
-// that loses power does not close its connections, so those requests would otherwise wait until they time out.
+// that loses power does not close its connections, so those requests would otherwise wait until they time out. It also
+// closes idle vote connections, because raft does not retry a vote.
 func (t *Transport) onPeerStarted(peer raft.ServerID) {
 	if it := t.current.Load(); it != nil {
 		it.abandonRequests(peer)
@@ -46,6 +47,7 @@ func (t *Transport) onPeerStarted(peer raft.ServerID) {
 	t.mu.Lock()
 	t.monitor.cancelDials(peer, time.Now())
 	t.mu.Unlock()
+	t.dropIdleIf(func(rc *rpcConn) bool { return rc.class == ClassVote && rc.peer == peer })
 	t.onPeerResponse(peer)
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -70,7 +71,8 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 		err = req.decode(payload)
 	}
 	active := it.removeInflight(rc)
-	if active && reusable && (err == nil || errors.Is(err, ErrRemote)) {
+	// The peer closes the connection after some errors. That costs an append one retry, but a vote the election round.
+	if active && reusable && (err == nil || errors.Is(err, ErrRemote) && req.class != ClassVote) {
 		it.t.putIdle(rc, end)
 		return took, err
 	}
@@ -110,59 +112,90 @@ func (it *instanceTransport) closeCause(err error) error {
 	return err
 }
 
-// connect returns an idle connection of the given class to addr, or dials a new one. Only heartbeats and AppendEntries
-// reuse connections. Votes and snapshots are rare enough that an idle connection may be dead, and a lost vote can cost
-// an election.
+// connect returns an idle connection to addr, or dials a new one and waits for it until deadline.
+//
+// A dial that misses the deadline continues, and its connection is kept for the next request. Otherwise a cluster whose
+// TLS handshakes take longer than an election round would restart them forever and never elect a leader.
 func (it *instanceTransport) connect(class Class, peer raft.ServerID, addr raft.ServerAddress, now, deadline time.Time) (*rpcConn, error) {
 	if it.ctx.Err() != nil {
 		return nil, it.closeCause(it.ctx.Err())
 	}
 	addr = it.t.cfg.Locate(peer, addr)
-	if class == ClassHeartbeat || class == ClassAppend {
+	if class != ClassInstall {
 		if rc := it.t.takeIdle(class, addr, now); rc != nil {
 			return rc, nil
 		}
 	}
-	if d := now.Add(dialTimeout); d.Before(deadline) {
-		deadline = d
+	waiting, cancel := context.WithDeadline(it.ctx, deadline)
+	defer cancel()
+	type result struct {
+		rc  *rpcConn
+		err error
 	}
-	ctx, cancel := context.WithDeadline(it.ctx, deadline)
+	dialed := make(chan result)
+	it.t.run(func() {
+		rc, err := it.dial(class, peer, addr, now)
+		select {
+		case dialed <- result{rc, err}:
+		case <-waiting.Done():
+			if err == nil { // several late dials can complete together, but one connection is enough
+				it.t.dropIdleIf(func(other *rpcConn) bool { return other.class == class && other.addr == addr })
+				it.t.putIdle(rc, time.Now())
+			}
+		}
+	})
+	select {
+	case r := <-dialed:
+		return r.rc, it.closeCause(r.err)
+	case <-waiting.Done():
+		return nil, it.closeCause(fmt.Errorf("dial: %w", os.ErrDeadlineExceeded))
+	}
+}
+
+// dial opens and registers a connection. It takes at most dialTimeout.
+func (it *instanceTransport) dial(class Class, peer raft.ServerID, addr raft.ServerAddress, now time.Time) (*rpcConn, error) {
+	ctx, cancel := context.WithDeadline(it.ctx, now.Add(dialTimeout))
 	defer cancel()
 	if class == ClassAppend || class == ClassInstall {
 		defer it.t.onDial(&dial{peer, now, cancel})()
 	}
 	c, err := it.t.cfg.Dial(ctx, string(addr))
 	if err != nil {
-		return nil, it.closeCause(err)
+		return nil, err
 	}
 	if !it.t.trackConn(c, false) {
 		c.Close()
 		return nil, ErrClosed
 	}
 	rc := newRPCConn(c)
-	rc.class, rc.addr = class, addr
+	rc.class, rc.addr, rc.peer = class, addr, peer
 	return rc, nil
 }
 
-// takeIdle returns the most recently used idle connection of the given class to addr, or nil. It closes connections
-// that are nearing the peer's idle timeout.
+// takeIdle returns the most recently used idle connection to addr for the given class, or nil. Every class can take
+// over the connection of a vote, so that a new leader reaches its voters before its lease expires.
+//
+// It closes connections that are nearing the peer's idle timeout, and those of earlier elections.
 func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time) *rpcConn {
-	fresh := now.Add(-t.cfg.IdleTimeout / 2)
-	t.dropIdleIf(func(rc *rpcConn) bool { return rc.idleSince.Before(fresh) })
+	fresh, freshVote := now.Add(-t.cfg.IdleTimeout/2), now.Add(-voteIdleTimeouts*t.cfg.VoteTimeout)
+	t.dropIdleIf(func(rc *rpcConn) bool {
+		return rc.idleSince.Before(fresh) || rc.class == ClassVote && rc.idleSince.Before(freshVote)
+	})
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := len(t.idle) - 1; i >= 0; i-- {
-		if rc := t.idle[i]; rc.class == class && rc.addr == addr {
+		if rc := t.idle[i]; (rc.class == class || rc.class == ClassVote) && rc.addr == addr {
 			t.idle = slices.Delete(t.idle, i, i+1)
+			rc.class = class
 			return rc
 		}
 	}
 	return nil
 }
 
-// putIdle keeps a heartbeat or AppendEntries connection for reuse, and closes any other connection.
+// putIdle keeps a connection for reuse, unless it was opened for a snapshot.
 func (t *Transport) putIdle(rc *rpcConn, now time.Time) {
-	if rc.class != ClassHeartbeat && rc.class != ClassAppend {
+	if rc.class == ClassInstall {
 		t.closeConn(rc.conn, false)
 		return
 	}

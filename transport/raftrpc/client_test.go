@@ -39,12 +39,20 @@ func TestConnectionsAreReused(t *testing.T) {
 		}
 		require.EqualValues(t, 2, dials.Load(), "one for heartbeats, one for entries")
 		var v raft.RequestVoteResponse
-		for range 3 {
+		vote := func() {
 			require.NoError(t, p.h.RequestVote("s2", "s2:2380", &raft.RequestVoteRequest{Term: 1}, &v))
 		}
-		require.EqualValues(t, 5, dials.Load(), "a vote never meets a dead connection")
+		vote()
+		vote()
+		require.EqualValues(t, 3, dials.Load(), "one for the election")
+		p.caller.onPeerStarted("s2")
+		vote()
+		require.EqualValues(t, 4, dials.Load(), "the peer has restarted")
+		time.Sleep(voteIdleTimeouts*DefaultVoteTimeout + time.Millisecond)
+		vote()
+		require.EqualValues(t, 5, dials.Load(), "one for the next election")
 		synctest.Wait()
-		require.Equal(t, 2, p.called.Stats().Connections)
+		require.Equal(t, 3, p.called.Stats().Connections)
 
 		// After a pause the peer may be about to close them, so new ones are opened.
 		time.Sleep(DefaultIdleTimeout/2 + time.Second)

@@ -3,9 +3,11 @@
 package raftrpc
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -158,14 +160,15 @@ type cluster struct {
 	members []*member
 }
 
-func newCluster(t *testing.T) *cluster {
+// newCluster starts a cluster; change may alter the configuration of each transport.
+func newCluster(t *testing.T, change func(*Config)) *cluster {
 	t.Helper()
 	c := &cluster{network: transport.NewMemory()}
 	var membership raft.Configuration
 	for i := range 3 {
 		id := fmt.Sprintf("s%d", i+1)
 		membership.Servers = append(membership.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":2380")})
-		c.members = append(c.members, newMember(t, c.network, id, nil))
+		c.members = append(c.members, newMember(t, c.network, id, change))
 	}
 	for _, m := range c.members {
 		m.start(t)
@@ -225,10 +228,36 @@ func (c *cluster) agrees(t *testing.T, last string) {
 	})
 }
 
+// A cluster recovers even if every handshake takes longer than an election round, a heartbeat and the leader's lease.
+func TestClusterWithSlowHandshakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, func(cfg *Config) {
+			dial := cfg.Dial
+			cfg.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
+				select {
+				case <-time.After(dialTimeout * 5 / 6):
+					return dial(ctx, addr)
+				case <-ctx.Done():
+					return nil, ctx.Err()
+				}
+			}
+		})
+		first := c.leader(t, nil)
+		first.apply(t, "a")
+		c.agrees(t, "a")
+		for _, f := range c.followers(first) {
+			c.network.Cut(first.id, f.id)
+		}
+		c.leader(t, first).apply(t, "b")
+		c.network.HealAll()
+		c.agrees(t, "b")
+	})
+}
+
 // A cluster elects a leader, replicates, recovers from a leader partition, and transfers leadership.
 func TestClusterElectsAndReplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newCluster(t, nil)
 		first := c.leader(t, nil)
 		first.apply(t, "a", "b", "c")
 		c.agrees(t, "c")
@@ -265,7 +294,7 @@ func TestClusterElectsAndReplicates(t *testing.T) {
 // off, no confirmations come.
 func TestClusterConfirmsReads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newCluster(t, nil)
 		leader := c.leader(t, nil)
 		leader.apply(t, "a")
 		var mu sync.Mutex
@@ -303,7 +332,7 @@ func TestClusterConfirmsReads(t *testing.T) {
 // whose index is below the end of the log.
 func TestClusterRebuildsAnInstance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newCluster(t, nil)
 		leader := c.leader(t, nil)
 		leader.apply(t, "a")
 		c.agrees(t, "a")
@@ -324,7 +353,7 @@ func TestClusterRebuildsAnInstance(t *testing.T) {
 // A follower that is too far behind gets a snapshot and then the entries after it.
 func TestClusterInstallsSnapshots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newCluster(t, nil)
 		leader := c.leader(t, nil)
 		behind := c.followers(leader)[0]
 		leader.apply(t, "a")
@@ -349,7 +378,7 @@ func TestClusterInstallsSnapshots(t *testing.T) {
 // shortened request ended.
 func TestClusterCatchesUpWithLargeEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newCluster(t, nil)
 		leader := c.leader(t, nil)
 		behind := c.followers(leader)[0]
 		for _, m := range c.followers(behind) {
@@ -369,7 +398,7 @@ func TestClusterCatchesUpWithLargeEntries(t *testing.T) {
 // A request that is handled locally raises a follower's commit index like a request of the leader.
 func TestHandleLocallyAdvancesTheCommitIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newCluster(t, nil)
 		leader := c.leader(t, nil)
 		leader.apply(t, "a")
 		c.agrees(t, "a")

@@ -191,7 +191,7 @@ func TestAnnouncedStartAbandonsInflightRequests(t *testing.T) {
 // An announced start has no effect if it reaches Raft.
 func TestRaftIgnoresAnAnnouncedStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newCluster(t, nil)
 		leader := c.leader(t, nil)
 		term := leader.raft.CurrentTerm()
 		for _, m := range c.members {
@@ -221,7 +221,7 @@ func TestDelayedRequestsEndWithRemovalOrStepDown(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newCluster(t)
+				c := newCluster(t, nil)
 				leader := c.leader(t, nil)
 				unresponsive := c.followers(leader)[0]
 				delayed := func() int {

@@ -34,7 +34,6 @@ func (it *instanceTransport) sendInstall(id raft.ServerID, target raft.ServerAdd
 		return err
 	}
 	defer it.t.closeConn(rc.conn, false)
-	rc.peer = id
 	it.addInflight(rc)
 	defer it.removeInflight(rc)
 

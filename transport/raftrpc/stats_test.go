@@ -40,7 +40,7 @@ func TestTraffic(t *testing.T) {
 		require.InDelta(t, float64(sent.Traffic[ClassAppend].SentBytes)/0.2, sent.SendAppend.BytesPerSecond, 0.001)
 		require.Equal(t, sent.SendAppend, received.RecvAppend)
 		require.Zero(t, sent.RecvAppend)
-		require.Equal(t, 2, received.Connections)
+		require.Equal(t, 3, received.Connections)
 
 		time.Sleep(2 * time.Second)
 		require.Zero(t, p.caller.Stats().SendAppend)
