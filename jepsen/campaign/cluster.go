@@ -333,13 +333,18 @@ func each(nodes []*node, f func(*node) error) error {
 
 // retry calls f until it succeeds. After recoveryTimeout it returns the last error.
 func retry(ctx context.Context, f func(context.Context) error) error {
-	for deadline := time.Now().Add(recoveryTimeout); ; {
+	return retryFor(ctx, recoveryTimeout, f)
+}
+
+// retryFor is like retry, but with the given limit.
+func retryFor(ctx context.Context, limit time.Duration, f func(context.Context) error) error {
+	for deadline := time.Now().Add(limit); ; {
 		err := f(ctx)
 		switch {
 		case err == nil:
 			return nil
 		case time.Now().After(deadline):
-			return fmt.Errorf("still failing after %v: %w", recoveryTimeout, err)
+			return fmt.Errorf("still failing after %v: %w", limit, err)
 		case !sleep(ctx, 2*pollInterval):
 			return errors.Join(ctx.Err(), err)
 		}

@@ -20,6 +20,10 @@ var datasetTables = []string{"data0", "data1", "data2"}
 
 const datasetKeys = 20 // per table
 
+// abandonedRestoreTimeout is how long a snapshot restore blocks other restores after the member that ran it has
+// crashed; see docs/backup.md.
+const abandonedRestoreTimeout = 2 * time.Minute
+
 // dataset is a set of tables that is modified only by restores. It has two versions, 0 and 1. Each value starts with
 // its version, so that a partial restore can be detected.
 type dataset struct {
@@ -84,7 +88,7 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 	}
 	killSave, delay := in.rng.IntN(4) == 0, time.Duration(in.rng.Int64N(int64(30*time.Millisecond)))
 	// step retries f until it succeeds. If kill is set, the victim is killed and restarted concurrently.
-	step := func(f func(context.Context, int) error, version int, kill bool) error {
+	step := func(f func(context.Context, int) error, version int, kill bool, limit time.Duration) error {
 		var killer errgroup.Group
 		if kill && victim != nil {
 			killer.Go(func() error {
@@ -95,9 +99,9 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 				return in.start(ctx, victim)
 			})
 		}
-		return errors.Join(retry(ctx, func(ctx context.Context) error { return f(ctx, version) }), killer.Wait())
+		return errors.Join(retryFor(ctx, limit, func(ctx context.Context) error { return f(ctx, version) }), killer.Wait())
 	}
-	if err := step(save, d.version, killSave); err != nil {
+	if err := step(save, d.version, killSave, recoveryTimeout); err != nil {
 		return fmt.Errorf("save: %w", err)
 	}
 
@@ -107,7 +111,7 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 	var readers errgroup.Group
 	readers.Go(func() error { return each(in.nodes, func(n *node) error { return in.pollDataset(reading, n) }) })
 	d.version = 1 - d.version
-	err := step(restore, d.version, !killSave)
+	err := step(restore, d.version, !killSave, abandonedRestoreTimeout+recoveryTimeout)
 	stopReading()
 	if err := errors.Join(err, readers.Wait()); err != nil {
 		return fmt.Errorf("restore: %w", err)
