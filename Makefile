@@ -18,7 +18,7 @@ RACE_PKGS  = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./jep
 GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./sim/engine/simnet
 
 .DEFAULT_GOAL := help
-.PHONY: help build run cluster test check lint cross race fuzz sim guest bench faults patroni etcd35 etcd36 release clean
+.PHONY: help build run cluster test check lint cross race fuzz sim guest bench faults patroni etcd35 etcd37 etcdv3 release clean
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -98,10 +98,17 @@ faults: ## build the daemon with disk fault injection, for holdfast-jepsen
 patroni: ## kill members while Patroni uses them (needs root, patroni and postgresql)
 	$(GO) -C jepsen/external test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvives ./patroni $(TESTARGS)
 
-# Modules of their own: nothing of etcd enters Holdfast's go.mod.
-etcd35 etcd36: ## build etcd 3.5 or 3.6 from source, for holdfast-bench
-	@mkdir -p bin
-	cd jepsen/external/$@ && CGO_ENABLED=0 $(GO) build -trimpath -o ../../../bin/$@ .
+# Modules of their own: nothing of etcd's server enters Holdfast's go.mod.
+etcd35: ## build etcd 3.5 from source, for holdfast-bench
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcd35 .
+
+etcd37: ## build etcd 3.7 and its etcdctl from source, for holdfast-bench and make etcdv3
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcd37 go.etcd.io/etcd/server/v3
+	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdctl37 go.etcd.io/etcd/etcdctl/v3
+
+etcdv3: etcd37 ## test the v3 API with etcd 3.7, etcdctl and Kubernetes (needs kube-apiserver; about 10 minutes)
+	$(BUILD) ./cmd/holdfast
+	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -count=1 -timeout 1h -v ./... $(TESTARGS)
 
 release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) check
@@ -111,6 +118,7 @@ release: guest faults ## run all checks required for a release (many hours)
 	for preset in members stops restore backups powercut soak; do bin/holdfast-jepsen run --preset $$preset || exit 1; done
 	$(GO) test -tags gate -timeout 2h ./cmd/holdfast/acceptance/restore -full
 	$(GO) test -tags gate -count=3 -parallel 8 -timeout 1h ./jepsen/script -slow
+	$(MAKE) etcdv3
 	$(MAKE) patroni
 	$(MAKE) patroni TESTARGS=-secured
 	bin/holdfast-bench run --only .
