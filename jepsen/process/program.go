@@ -57,7 +57,7 @@ func Etcd() (Program, error) {
 	return p, nil
 }
 
-// FromPath returns the Program for the executable at path. The file names "etcd", "etcd35", "etcd36" and "consul"
+// FromPath returns the Program for the executable at path. The file names "etcd", "etcd35", "etcd37" and "consul"
 // select those programs, and any other name selects Holdfast.
 func FromPath(path string) (Program, error) {
 	full, err := exec.LookPath(path)
@@ -77,8 +77,8 @@ func FromPath(path string) (Program, error) {
 		return Program{Title: "etcd 3.5", Path: full, Lead: []string{"--enable-v2=true"}}, nil
 	case "consul":
 		return Program{Title: "consul", Path: full, Consul: true}, nil
-	case "etcd36":
-		return Program{Title: "etcd 3.6", Path: full, V3: true}, nil
+	case "etcd37":
+		return Program{Title: "etcd 3.7", Path: full, V3: true}, nil
 	}
 	return Holdfast(full), nil
 }
@@ -90,7 +90,7 @@ func advice(name string) string {
 		return "install it with: apt-get install etcd-server"
 	case "consul":
 		return "install it from developer.hashicorp.com/consul/install"
-	case "etcd35", "etcd36":
+	case "etcd35", "etcd37":
 		return "build it with: make " + name
 	case "holdfast-faults":
 		return "build it with: make faults"
