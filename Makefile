@@ -108,7 +108,8 @@ etcd37: ## build etcd 3.7 and its etcdctl from source, for holdfast-bench and ma
 
 etcdv3: etcd37 ## test the v3 API with etcd 3.7, etcdctl and Kubernetes (needs kube-apiserver; about 10 minutes)
 	$(BUILD) ./cmd/holdfast
-	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -count=1 -timeout 1h -v ./... $(TESTARGS)
+	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet ./...
+	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
 
 release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) check

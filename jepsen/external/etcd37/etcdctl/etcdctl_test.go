@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -88,8 +89,8 @@ func TestElect(t *testing.T) {
 
 // TestCheckPerf requires that no request fails. It only logs etcdctl's verdict, which depends on the machine's speed.
 func TestCheckPerf(t *testing.T) {
-	out, _ := etcdctl(t, etcd37.Start(t, 3).URLs(), "check", "perf", "--load=s", "--auto-compact", "--auto-defrag").CombinedOutput()
-	report := string(out[strings.LastIndex(string(out), "\r")+1:]) // without the progress bar
+	out, _ := etcdctl(t, etcd37.Start(t, 3).URLs(), "check", "perf", "--load=s", "--auto-compact").CombinedOutput()
+	report := regexp.MustCompile(`.*p/s.*\n`).ReplaceAllString(string(out), "") // without the progress bar
 	t.Log(report)
 	assert.Contains(t, report, "Throughput")
 	assert.NotContains(t, report, "too many errors")
