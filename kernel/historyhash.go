@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 
 	"github.com/cespare/xxhash/v2"
-
-	"holdfast/kernel/mvcc"
 )
 
 // historyHasher computes [State.HistoryHash]. The hash covers the whole log, not only the event history: if a member's
@@ -36,21 +34,14 @@ func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 		h.node(e.Prev)
 	}
 	for _, e := range out.Changes {
-		h.version(e.KV)
-		h.version(e.Prev)
+		h.numbers(uint64(e.KV.Create), uint64(e.KV.Mod), uint64(e.KV.Version), uint64(e.KV.Lease))
+		h.string(e.KV.Key)
+		h.string(e.KV.Value)
 	}
 	if history := s.v3.Keys.History(); history.Compacted != 0 || s.v3.size() != 0 {
 		h.numbers(uint64(history.Compacted), uint64(s.v3.size()))
 	}
 	return h.digest.Sum64()
-}
-
-func (h *historyHasher) version(kv *mvcc.KeyValue) {
-	if kv != nil {
-		h.numbers(uint64(kv.Create), uint64(kv.Mod), uint64(kv.Version), uint64(kv.Lease))
-		h.string(kv.Key)
-		h.string(kv.Value)
-	}
 }
 
 func (h *historyHasher) node(n *Node) {
