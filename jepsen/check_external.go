@@ -37,7 +37,10 @@ func CheckExternal(r *Run, proxies []string, lim Limits) []Result {
 			results = mergeResult(results, next)
 		}
 	}
-	return results
+	direct.History, direct.V3 = r.History, slices.DeleteFunc(slices.Clone(r.V3), func(o Operation) bool {
+		return o.Outcome == Fail && slices.Contains(proxies, o.Member) // proxies do not serve the v3 API
+	})
+	return append(results, CheckV3(&direct, lim)...)
 }
 
 // mergeResult merges next into the existing result of the same checker, or appends it.

@@ -17,6 +17,7 @@ var unchecked = map[string]string{
 	"Archive": "the request", "ArchiveEntry": "the request", "Member": "the client", "Conduct": "the client", "GaveUp": "the client",
 	"KeptConn": "the client", "EventsAt": "the client", "Error": "a text for people; what it must say is in Odd",
 	"SavedAccess": "for snapshots, see TestManagementTellsApart",
+	"V3":          "for the v3 API, see package etcdv3",
 	"Cluster":     "for runs with a formation, see TestFormationCheckers",
 	"Saved":       "for backups of tables, see TestBackupsTellsApart", "Outcome": "what the client makes of the answer",
 }

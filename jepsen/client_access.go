@@ -100,14 +100,17 @@ func (c *Client) managed(o *Operation) error {
 	return nil
 }
 
-// Split separates the operations on keys from the operations that belong in Run.Management.
-func (h History) Split() (keys, management History) {
+// Split separates the operations on keys from the operations that belong in Run.Management and Run.V3.
+func (h History) Split() (keys, management, v3 History) {
 	for _, o := range h {
-		if changesAccess(o.Op) || o.Op == Manage {
+		switch {
+		case o.V3 != nil:
+			v3 = append(v3, o)
+		case changesAccess(o.Op) || o.Op == Manage:
 			management = append(management, o)
-		} else {
+		default:
 			keys = append(keys, o)
 		}
 	}
-	return keys, management
+	return keys, management, v3
 }

@@ -92,13 +92,7 @@ func (c *Client) reach(ctx context.Context, until time.Time) (*link, error) {
 		ctx, cancel = context.WithDeadline(ctx, until)
 		defer cancel()
 	}
-	dial := c.Dial
-	if dial == nil {
-		dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
-		}
-	}
-	conn, err := dial(ctx, addr)
+	conn, err := c.dial(ctx, addr)
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", c.Endpoint, err)
 	}
@@ -106,6 +100,13 @@ func (c *Client) reach(ctx context.Context, until time.Time) (*link, error) {
 	l.reader = bufio.NewReader(l)
 	c.links = append(c.links, l)
 	return l, nil
+}
+
+func (c *Client) dial(ctx context.Context, addr string) (net.Conn, error) {
+	if c.Dial == nil {
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	}
+	return c.Dial(ctx, addr)
 }
 
 // drop closes a connection and removes it from c.links.

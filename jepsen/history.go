@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 
+	"holdfast/jepsen/etcdv3"
 	"holdfast/kernel"
 )
 
@@ -66,6 +67,10 @@ const (
 	// Manage is any other management request; it never changes the cluster. Key holds the method and URI, such as "GET
 	// /v1/agent/self".
 	Manage Kind = "manage"
+
+	// These kinds use etcd's v3 API. Key is "/", and Operation.V3 has the request and the response.
+	V3Read  Kind = "v3-read"
+	V3Write Kind = "v3-write"
 )
 
 // Manages reports whether operations of this type are management requests rather than requests for keys.
@@ -76,7 +81,7 @@ func (k Kind) Manages() bool {
 // Reads reports whether operations of this kind leave the store unchanged.
 func (k Kind) Reads() bool {
 	switch k {
-	case Read, LocalRead, Head, List, LocalList, Save, StaleSave, Watch, Stream, Backup, Manage:
+	case Read, LocalRead, Head, List, LocalList, Save, StaleSave, Watch, Stream, Backup, Manage, V3Read:
 		return true
 	}
 	return false
@@ -84,7 +89,7 @@ func (k Kind) Reads() bool {
 
 func (k Kind) known() bool {
 	switch k {
-	case Write, Create, Update, CAS, Refresh, Delete, CAD, InOrder, MakeDir, RemoveDir, RemoveAll, SetDir, Restore, RestoreTable, PutAccess, PostAccess, DeleteAccess:
+	case Write, Create, Update, CAS, Refresh, Delete, CAD, InOrder, MakeDir, RemoveDir, RemoveAll, SetDir, Restore, RestoreTable, PutAccess, PostAccess, DeleteAccess, V3Write:
 		return true
 	}
 	return k.Reads()
@@ -200,6 +205,8 @@ type Operation struct {
 	Cluster string `json:"cluster,omitempty"`
 	// Conduct is the client's deliberate misbehavior during the operation, if any.
 	Conduct Conduct `json:"conduct,omitempty"`
+	// V3 is set only for V3Read and V3Write.
+	V3 *etcdv3.Op `json:"v3,omitempty"`
 }
 
 // Client returns the client's base process number, which is shared by all slots of its pipeline.
@@ -399,6 +406,13 @@ func (r *Recorder) Record(o Operation) error {
 	if err != nil {
 		r.err = fmt.Errorf("record operation: %w", err)
 	}
+	return r.err
+}
+
+// failure returns the first error of Record.
+func (r *Recorder) failure() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	return r.err
 }
 

@@ -53,7 +53,7 @@ func (w whole) step(o Operation) (bool, whole) {
 	if o.Outcome == Fail {
 		return code == o.ErrorCode, w
 	}
-	if o.Missing {
+	if o.Missing && o.Op.Reads() { // for a write, Missing only means that the key was new
 		return code == codeKeyNotFound, w
 	}
 	if code != 0 {

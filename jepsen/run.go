@@ -28,6 +28,10 @@ type Run struct {
 	// operations, which are not in History.
 	Access     []Access
 	Management History
+	// V3 holds the operations of the v3 API, which are not in History either. AutoCompaction reports whether the members
+	// may have compacted the v3 history on their own.
+	V3             History
+	AutoCompaction bool
 	// Formation describes the nodes of a cluster formed through discovery. It is nil for a static cluster.
 	Formation *Formation
 	// Ring is the capacity of the event ring, or 0 if unknown.

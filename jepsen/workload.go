@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"holdfast/jepsen/etcdv3"
 	"holdfast/jepsen/internal/access"
 	"holdfast/kernel"
 )
@@ -76,7 +78,9 @@ type Env struct {
 	// Recorder records each operation when it completes.
 	Recorder *Recorder
 
-	tokens *access.Pool // shared by the clients of one workload
+	// These fields are shared by the clients of one workload.
+	tokens *access.Pool
+	v3     *etcdv3.Shared
 }
 
 // workload is a named client behavior. Its clients operate under the directory of the same name.
@@ -106,7 +110,7 @@ func (w *workload) names(keys int) []string {
 
 // allWorkloads returns all workloads, in the same order as Workloads.
 func allWorkloads() []workload {
-	return append(keyWorkloads(), workload{RightsWorkload, workRights, 0})
+	return slices.Concat(keyWorkloads(), []workload{{RightsWorkload, workRights, 0}}, v3Workloads())
 }
 
 // keyWorkloads returns the workloads that modify only keys.
@@ -123,9 +127,11 @@ func keyWorkloads() []workload {
 	}
 }
 
-// Workloads returns the names that RunWorkload accepts. Each workload writes only under the directory of the same name,
-// such as /register.
-func Workloads() []string { return append(KeyWorkloads(), RightsWorkload) }
+// Workloads returns the names that RunWorkload accepts. Each v2 workload writes only under the directory of the same
+// name, such as /register.
+func Workloads() []string {
+	return slices.Concat(KeyWorkloads(), []string{RightsWorkload}, V3Workloads())
+}
 
 // KeyWorkloads returns the names of the workloads that modify only keys. They require Env.Users when run alongside the
 // "rights" workload.
@@ -163,19 +169,17 @@ func RunWorkload(ctx context.Context, name string, env Env) error {
 	if err := env.complete(); err != nil {
 		return fmt.Errorf("workload %s: %w", name, err)
 	}
-	env.Users, env.tokens = env.Users || name == RightsWorkload, new(access.Pool)
-	errs := make([]error, env.Clients)
+	env.Users, env.tokens, env.v3 = env.Users || name == RightsWorkload, new(access.Pool), new(etcdv3.Shared)
 	var wg sync.WaitGroup
 	for i := range env.Clients {
 		wg.Go(func() {
 			s := newSession(ctx, &w, &env, i)
 			defer s.client.Close()
 			w.work(s)
-			errs[i] = s.err
 		})
 	}
 	wg.Wait()
-	return errors.Join(errs...)
+	return env.Recorder.failure()
 }
 
 func (env *Env) complete() error {
@@ -223,7 +227,7 @@ type Finished struct {
 // It then writes "/final/0", as process env.Process, through the first member that acknowledges the
 // write. This exposes members that no longer apply entries. On each member in turn, it lists the
 // directory "/NAME" of each workload, reads each shared key ("/NAME/0" and so on), saves a snapshot,
-// and watches "/" recursively for half a second.
+// and watches "/" recursively for half a second. After v3 workloads, it also runs [etcdv3.ReadBack].
 //
 // Requests are retried until they receive a response (for a watch, the response headers). A member that
 // is unresponsive for 6 seconds is skipped. If unread snapshot downloads exhaust a member's limit for
@@ -256,11 +260,16 @@ func ReadBack(ctx context.Context, work []Finished, env Env) error {
 	ask := append([]Operation{{Op: Write, Key: final.root() + "/0", Arg: s.fresh()}}, reads...)
 	for _, endpoint := range env.Endpoints {
 		s.client.Endpoint = endpoint
-		if s.readBack(ask) {
-			ask = reads
+		if !s.readBack(ask) {
+			continue
+		}
+		if ask = reads; slices.ContainsFunc(work, func(f Finished) bool { return IsV3(f.Name) }) {
+			v3 := v3Env(s)
+			v3.Endpoints = []string{endpoint}
+			etcdv3.ReadBack(ctx, v3, finalPatience)
 		}
 	}
-	return s.err
+	return env.Recorder.failure()
 }
 
 // readBack sends the requests to one member, retrying until finalPatience expires. It reports whether any request

@@ -38,7 +38,7 @@ func TestRightsWorkload(t *testing.T) {
 
 	h, err := jepsen.ReadHistory(&out)
 	require.NoError(t, err)
-	keys, changes := h.Split()
+	keys, changes, _ := h.Split()
 	refused, allowed := map[string]int{}, map[string]int{}
 	for i := range keys {
 		switch o := &keys[i]; {

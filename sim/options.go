@@ -137,8 +137,8 @@ func (o *Options) check() error {
 	case o.Formation == "":
 	case !slices.Contains(FormationModes(), o.Formation):
 		return fmt.Errorf("%w: formation: %q; valid values: %s", ErrOptions, o.Formation, strings.Join(FormationModes(), " "))
-	case len(o.Before) > 0 || o.Workloads != nil && len(o.Workloads) == 0 || slices.Contains(o.Workloads, jepsen.RightsWorkload):
-		return fmt.Errorf("%w: formation: not supported with authenticated clients or mixed versions; change the workloads, or omit the earlier version", ErrOptions)
+	case len(o.Before) > 0 || o.Workloads != nil && len(o.Workloads) == 0 || slices.Contains(o.Workloads, jepsen.RightsWorkload) || slices.ContainsFunc(o.Workloads, jepsen.IsV3):
+		return fmt.Errorf("%w: formation: not supported with authenticated clients, v3 clients or mixed versions; change the workloads, or omit the earlier version", ErrOptions)
 	}
 	return nil
 }

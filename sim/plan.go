@@ -327,6 +327,7 @@ func Derive(o Options) Plan {
 		p.drawChunks(d)
 		p.drawUsers(d, &o)
 		p.drawQuota(d, &o)
+		p.drawV3(d, &o)
 	}
 	if o.Formation != "" {
 		p.drawFormation(d, &o)

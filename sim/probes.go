@@ -48,6 +48,9 @@ const (
 	probeManageRestarting    = "management request to a restarted member without a leader"
 	probeManageRestoring     = "management request during a restore"
 	probeHeldUpload          = "upload denied after its last byte"
+	probeV3Overtaken         = "v3 watch overtaken by a compaction"
+	probeV3Install           = "v3 watch continued across a snapshot install"
+	probeV3Expiry            = "v3 lease ended in a later term"
 )
 
 // Probes returns the names of the member and host probes in display order. A probe that a sweep never reaches indicates
@@ -62,7 +65,7 @@ func Probes() []string {
 		probeBusyStop, probeSaveDuringChange, probeFullWindow, probeReadOn, probeOtherLeader, probePipeline, probeCutRequest,
 		probeUndone, probeLeaderRemoved, probeCompletedByNext, probeRejectedChange, probeRejectedOfTwo, probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
 		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableGoesOn, probeBackupKept,
-		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload)
+		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken, probeV3Install, probeV3Expiry)
 }
 
 // probeCounts counts how often each probe was reached.
@@ -88,6 +91,7 @@ func (pc probeCounts) countProbes(run *jepsen.Run, s *Stats, stops []stopRequest
 	pc.countBackupProbes(run)
 	pc.countManagementProbes(run)
 	pc.countClientProbes(run.History)
+	pc.countV3Probes(run)
 }
 
 // countClientProbes counts aborted and pipelined requests.

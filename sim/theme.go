@@ -53,6 +53,7 @@ var themes = [19]theme{
 	},
 	5: {name: "disks", always: "aimed-cut rot", some: diskFaults, workloads: strictWorkloads},
 	6: {name: "elections", always: "short-leaderships vote-kill", some: leaderChanges + " clock-step", workloads: "ttl register lock"},
+	7: {name: "v3 leases", always: "kill transfer-leader", some: leaderChanges + " pause clock-step clock-rate clock-stall", workloads: "v3-lease v3-lease v3-watch"},
 	8: {
 		name: "agents", always: "kill hung-followers", some: "stop isolate flaky reset", workloads: "watch queue register", formation: formBootstrap,
 		tune: func(p *Plan) { p.Formation.PreferAgents = true },
@@ -62,12 +63,14 @@ var themes = [19]theme{
 	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
 	12: {name: "restarts", always: "slow-start", some: "kill stop vote-kill aimed-kill write-error", closing: "absence", workloads: "register watch mixed"},
 	13: {name: "membership", always: "add-member replace-member remove-member", some: memberChanges, workloads: strictWorkloads},
+	14: {name: "v3 watches", always: "isolate pause", some: leaderChanges + " " + networkFaults, workloads: "v3-watch v3-kv v3-watch"},
 	15: {name: "identities", always: "foreign clone clock-step", some: leaderChanges + " wipe", workloads: "ttl register mixed"},
 	16: {
 		name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "register watch",
 		tune: func(p *Plan) { boostRestores(p); boostPermissions(p) },
 	},
 	17: {name: "growth", always: "slow-cluster leave new-addresses usurp", some: "kill isolate force-leave strand", formation: formGrow + " " + formBootstrap},
+	18: {name: "v3 restores", always: "restore-kill power-cut", some: leaderChanges + " recover replace-member", workloads: "v3-kv v3-watch v3-lease register"},
 }
 
 // themeBoost is the factor by which a theme increases the rate of an operation.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv3"
 	"holdfast/sim/engine"
 )
 
@@ -54,12 +55,12 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 		}
 	}
 	rep.CheckTimeouts = len(late)
-	keys, _ := history.Split()
+	keys, _, _ := history.Split()
 	stuck := w.progress(keys, finished)
 	switch {
 	case len(w.violations) > 0:
 		rep.Verdict, rep.Fired, rep.Detail = VerdictSafety, "host", strings.Join(w.violations, "\n")
-	case red.Checker != "" && red.Checker != serviceChecker && red.Checker != formedChecker:
+	case red.Checker != "" && red.Checker != serviceChecker && red.Checker != etcdv3.ServiceChecker && red.Checker != formedChecker:
 		rep.Verdict, rep.Fired, rep.Detail = VerdictSafety, red.Checker, findings(red)
 	case len(w.crashes) > 0:
 		rep.Verdict, rep.Fired, rep.Detail = VerdictCrash, "crash", strings.Join(w.crashes, "\n")
@@ -98,7 +99,7 @@ func check(run *jepsen.Run) []jepsen.Result {
 		}
 		out = append(out, c.Check(run, checkLimits))
 	}
-	return out
+	return append(out, jepsen.CheckV3(run, checkLimits)...)
 }
 
 // evidence assembles the input for the checkers.
@@ -107,13 +108,13 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	for _, m := range w.machines {
 		absent[m.Name] = m.absent()
 	}
-	keys, management := accountable(history, finished).Split()
+	keys, management, v3 := accountable(history, finished).Split()
 	run := &jepsen.Run{
-		History: keys, Management: management, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
+		History: keys, Management: management, V3: v3, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
 		Ring: w.plan.Knobs.HistoryEvents, Rho: float64(engine.MaxDriftPPM) / 1e6, Tick: w.plan.Knobs.Tick,
 		QuietAt: w.plan.QuietAtNanos, End: w.Now(), Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
 		MinRingBytes: w.plan.limit(minHistoryBytes), PasswordKiB: uint32(w.plan.limit(passwordMemory)),
-		SmallLimits: len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(),
+		SmallLimits: len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(), AutoCompaction: w.plan.autoCompaction(),
 	}
 	run.Configurations, run.Tables, run.MemberRequests, run.Silences = w.reported, w.tables, w.memberRequests, w.silences
 	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.ClockStepped() }) {

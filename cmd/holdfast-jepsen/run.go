@@ -22,6 +22,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/jepsen"
 	"holdfast/jepsen/campaign"
+	"holdfast/jepsen/etcdv3"
 	"holdfast/jepsen/process"
 	"holdfast/sim"
 	"holdfast/sim/mutant"
@@ -30,7 +31,7 @@ import (
 )
 
 func runCommand() *cli.Command {
-	mixed := campaign.Presets()["mixed"]
+	mixed, workloads := campaign.Presets()["mixed"], append(jepsen.KeyWorkloads(), jepsen.V3Workloads()...)
 	option := func(name, usage string) cli.Flag { return &cli.BoolFlag{Name: name, Usage: usage, Local: true} }
 	return experiment.Experiment{
 		Name:  "run",
@@ -40,14 +41,14 @@ Also fails if a node exits unexpectedly, the cluster does not recover, or the me
 differ. Writes history.jsonl and report.html to --dir. Partitions require root privileges,
 nsenter, ip and nft. Other flags override the preset; the defaults shown are those of "mixed".
 
-Workloads: ` + strings.Join(jepsen.KeyWorkloads(), ", ") + `
+Workloads: ` + strings.Join(workloads, ", ") + `
 Nemeses:   ` + strings.Join(campaign.Nemeses(), ", ") + `
 Presets:   ` + strings.Join(slices.Sorted(maps.Keys(campaign.Presets())), ", "),
 		Flags: []cli.Flag{
 			program.Text("preset", "mixed", "`NAME` of the settings to start from"),
 			program.Int("nodes", mixed.Nodes, 1, process.MaxMembers, "`NUMBER` of members"),
 			program.Int("agents", 0, 0, process.MaxMembers, "`NUMBER` of client agents"),
-			program.Names("workload", jepsen.KeyWorkloads(), "comma-separated `NAMES` of workloads"),
+			program.Names("workload", workloads, "comma-separated `NAMES` of workloads; --auth omits the v3 workloads"),
 			program.Text("nemesis", "", "comma-separated `NAMES` of nemeses, or none (default: all)"),
 			program.Duration("time", mixed.Time, time.Second, 24*time.Hour, "minimum `DURATION` of the workloads; each nemesis runs at least once"),
 			program.Duration("interval", mixed.Interval, time.Millisecond, time.Hour, "mean `DURATION` of the pause before each fault"),
@@ -97,6 +98,9 @@ func campaignConfig(r *experiment.Run) (campaign.Config, error) {
 	}
 	cfg.TLS, cfg.Auth, cfg.Gossip, cfg.Loopback, cfg.StrictReads = r.Bool("tls"), r.Bool("auth"), r.Bool("gossip"), r.Bool("loopback"), r.Bool("strict-reads")
 	cfg.Program, cfg.FaultsPath, cfg.Dir, cfg.Progress = r.Program, r.String("faults"), r.Dir, r.Progress
+	if !r.IsSet("workload") && cfg.SupportsV3() {
+		cfg.Workloads = append(cfg.Workloads, jepsen.V3Workloads()...)
+	}
 	if err := cfg.Validate(); err != nil {
 		return cfg, program.Usage(r.Command, "%v", err)
 	}
@@ -176,20 +180,21 @@ func reportSource(cfg *campaign.Config, result *campaign.Result) *report.Source 
 		rep.Plan.Workloads = append(rep.Plan.Workloads, sim.Work{Name: name, Clients: campaign.ClientsPerWorkload})
 	}
 	outcomes := map[jepsen.Outcome]int{}
-	for i := range run.History {
-		outcomes[run.History[i].Outcome]++
+	history := slices.Concat(run.History, run.V3)
+	for i := range history {
+		outcomes[history[i].Outcome]++
 	}
 	rep.OK, rep.Failed, rep.Unknown = outcomes[jepsen.OK], outcomes[jepsen.Fail], outcomes[jepsen.Unknown]
 	if failed := result.Failed(); failed != nil {
 		verdicts := map[string]sim.Verdict{
 			"exits": sim.VerdictCrash, "recovery": sim.VerdictLiveness, "progress": sim.VerdictLiveness, "availability": sim.VerdictLiveness,
-			"nemesis": "failed", "growth": "failed",
+			etcdv3.ServiceChecker: sim.VerdictLiveness, "nemesis": "failed", "growth": "failed",
 		}
 		if rep.Fired, rep.Verdict = failed.Checker, cmp.Or(verdicts[failed.Checker], sim.VerdictSafety); failed.Verdict == jepsen.Timeout {
 			rep.Verdict = sim.VerdictTimeout
 		}
 	}
-	recording := &sim.Recording{Members: result.Nodes, History: run.History, Run: run}
+	recording := &sim.Recording{Members: result.Nodes, History: history, Run: run}
 	for _, name := range result.Nodes {
 		recording.Acts = append(recording.Acts, sim.Act{Who: name, What: "start"})
 	}

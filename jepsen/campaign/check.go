@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/etcdv3"
 )
 
 // searchLimits bounds the search for a linearization. A search that times out fails the run.
@@ -115,7 +116,7 @@ func (r *runner) checkHistory() error {
 		return err
 	}
 	run := &r.result.Run
-	run.History, run.Management = history.Split()
+	run.History, run.Management, run.V3 = history.Split()
 	run.Ring, run.End, run.Whole, run.Rho, run.Addrs = historyEvents, r.now(), true, 0.01, map[string]string{}
 	var agents []string
 	for _, n := range r.nodes {
@@ -146,15 +147,18 @@ func (r *runner) checkHistory() error {
 // checkProgress returns the number of acknowledged workload writes, and an error if there were none or no operation was
 // checked.
 func checkProgress(result *Result) (writes int, err error) {
-	for _, o := range result.Run.History {
+	for _, o := range slices.Concat(result.Run.History, result.Run.V3) {
 		if o.Outcome == jepsen.OK && !o.Op.Reads() && o.Client() < firstSessionProcess && o.Call < result.Run.QuietAt {
 			writes++
 		}
 	}
+	checked := func(checker string) bool {
+		return slices.ContainsFunc(result.Checks, func(c jepsen.Result) bool { return c.Checker == checker && c.Operations > 0 })
+	}
 	switch {
 	case writes == 0:
 		err = errors.New("no write of a workload was acknowledged")
-	case !slices.ContainsFunc(result.Checks, func(c jepsen.Result) bool { return c.Checker == "linearizable" && c.Operations > 0 }):
+	case !checked("linearizable"), len(result.Run.V3) > 0 && !checked(etcdv3.TxnChecker):
 		err = errors.New("no operation was checked for linearizability")
 	}
 	return writes, err

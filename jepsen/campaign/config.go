@@ -33,7 +33,8 @@ type Config struct {
 	// Loopback disables network namespaces even if they are available.
 	Loopback bool
 
-	// Workloads lists names from jepsen.KeyWorkloads. Rate is the total number of steps per second across all clients.
+	// Workloads lists names from jepsen.KeyWorkloads and jepsen.V3Workloads. Rate is the total number of steps per second
+	// across all clients.
 	Workloads []string
 	Rate      int
 	// Nemeses lists names from [Nemeses]. Overlap is the maximum number of concurrent faults, and must be at least 1.
@@ -85,6 +86,9 @@ func Presets() map[string]Config {
 // holdfast reports whether the program is Holdfast rather than etcd.
 func (cfg *Config) holdfast() bool { return cfg.Program.Ops }
 
+// SupportsV3 reports whether the run can use jepsen.V3Workloads.
+func (cfg *Config) SupportsV3() bool { return cfg.holdfast() && !cfg.Auth && !cfg.Soak }
+
 // Validate returns an error if the configuration is invalid or not supported by the program.
 func (cfg *Config) Validate() error {
 	switch {
@@ -92,6 +96,8 @@ func (cfg *Config) Validate() error {
 		return fmt.Errorf("%d members and %d client agents; use at least 1 member and at most %d of each", cfg.Nodes, cfg.Agents, process.MaxMembers)
 	case len(cfg.Workloads) == 0 || cfg.Rate < 1 || cfg.Overlap < 1 || cfg.Interval <= 0 || cfg.Time <= 0:
 		return errors.New("a workload and a positive rate, overlap, interval and time are required")
+	case !cfg.SupportsV3() && slices.ContainsFunc(cfg.Workloads, jepsen.IsV3):
+		return errors.New("the v3 workloads require a holdfast executable, and do not support authentication or soak tests")
 	case cfg.Soak && cfg.Nodes < 3:
 		return errors.New("a soak test requires at least 3 members")
 	case !cfg.holdfast() && (cfg.TLS || cfg.Auth || cfg.Gossip || cfg.Soak || cfg.Agents > 0):

@@ -88,6 +88,7 @@ func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.Conf
 		run.Node = node.New(cfg)
 	}
 	run.Server = httpd.New(run.Node, httpd.Config{Network: cfg.Network, Log: cfg.Log.Module("httpd")})
+	run.V3.ProgressInterval = 2 * cfg.Replica.Tick // the default exceeds the lifetime of most streams
 	run.ClientPorts = func() ([]net.Listener, error) {
 		l, err := cfg.Network.Listen(ip + ":2379")
 		return []net.Listener{l}, err

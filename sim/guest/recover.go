@@ -120,6 +120,8 @@ func checkSuccessor(old *kernel.State, dir string) error {
 		return errors.New("the lineage has not changed, so the old members could rejoin")
 	case s.Index() < max(old.Index()+1e9, kernel.StoreIndex(time.Now().Add(-time.Minute).UnixMicro())):
 		return fmt.Errorf("the store index went from %d to %d, which the old cluster may have issued", old.Index(), s.Index())
+	case s.V3().Keys.Revision() < old.V3().Keys.Revision()+1e9 || s.V3().Keys.History().Compacted != s.V3().Keys.Revision():
+		return errors.New("the v3 history does not restart beyond the revisions that the old cluster may have issued")
 	case s.Restoring().ID != "":
 		return errors.New("an unfinished restore of the old cluster is still staged")
 	case s.Replay(old.Index()+1, func(*kernel.Event) bool { return false }) == nil:

@@ -29,7 +29,7 @@ type Mutant struct {
 
 // All returns the mutants ordered by ID.
 func All() []Mutant {
-	all := slices.Concat(reads, votes, replication, snapshots, expiry, disk, watches, foreign, work, stops, clients, limits, members, restores, tables, rights, formation, unseen, accessAndRestore, fresh)
+	all := slices.Concat(reads, votes, replication, snapshots, expiry, disk, watches, foreign, work, stops, clients, limits, members, restores, tables, rights, formation, unseen, accessAndRestore, fresh, v3)
 	slices.SortFunc(all, Compare)
 	return all
 }

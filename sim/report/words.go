@@ -64,6 +64,9 @@ var verbs = map[jepsen.Kind]string{ // never iterated
 
 // describeRequest describes an operation's request, for example: p2 PUTs /a = "3" via m1.
 func (t *summarizer) describeRequest(o *jepsen.Operation) string {
+	if o.V3 != nil {
+		return fmt.Sprintf("p%d's v3 %s via %s", o.Process, o.V3.Summary(), t.member(o.Member))
+	}
 	var b strings.Builder
 	if o.Op.Reads() {
 		fmt.Fprintf(&b, "p%d's %s %s", o.Process, verbs[o.Op], o.Key)
@@ -108,6 +111,10 @@ func (t *summarizer) describeResult(o *jepsen.Operation) string {
 		return text
 	case o.Outcome == jepsen.Fail:
 		return fmt.Sprintf("failed after %s", took)
+	case o.V3 != nil && o.V3.Watches != nil:
+		return fmt.Sprintf("in %s, received %s", took, count(len(o.V3.Messages), "message"))
+	case o.V3 != nil:
+		return fmt.Sprintf("acknowledged after %s at revision %d", took, o.V3.Revision)
 	case o.Op == jepsen.Watch || o.Op == jepsen.Stream:
 		return fmt.Sprintf("in %s, received %s", took, describeEvents(o.Events))
 	case o.Op == jepsen.List || o.Op == jepsen.LocalList || o.Op == jepsen.Save || o.Op == jepsen.StaleSave:
@@ -152,6 +159,12 @@ var promises = map[string]string{ // never iterated
 	"answers":       "Every response must be valid for its request, as defined by the API.",
 	"unanswered":    "Every applied write must get a response, unless the client or a fault closed the connection.",
 	"service":       "During the quiet period, every request must get a timely response.",
+	"v3-revisions":  "Revisions must never decrease, and a restore must advance the revision and restore the archive's keys.",
+	"v3-watch":      "A watch must deliver each revision once, completely and in order, and report progress and compaction truthfully.",
+	"v3-txn":        "Every transaction must appear to take effect atomically between its call and its return.",
+	"v3-reads":      "A read must return the keys at its revision, unless that revision was compacted or does not exist yet.",
+	"v3-leases":     "A lease must end soon after its TTL has elapsed since its last renewal, and never earlier.",
+	"v3-service":    "During the quiet period, every member must serve lists and watches without falling behind.",
 	"one-cluster":   "Servers configured as one cluster must acknowledge writes in only one cluster, and must never join another.",
 	"agent-cluster": "All responses that a client agent returns must come from the same cluster.",
 	"formed":        "After the last fault, every server must become a voter and every node must serve requests.",

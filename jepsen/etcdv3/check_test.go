@@ -1,0 +1,185 @@
+package etcdv3
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+)
+
+const milli = int64(time.Millisecond)
+
+// sample is a correct history whose responses are written by hand, so that they also test the model.
+type sample struct {
+	History
+	named map[string]*Op
+}
+
+// add adds an operation that is called at a time in milliseconds and takes one millisecond.
+func (s *sample) add(name string, at, revision int64, r Request, resp Response) *Op {
+	o := &Op{Call: at * milli, Return: (at + 1) * milli, Member: "m1", Outcome: ok, Request: r, Response: resp, Revision: revision, Term: 1}
+	s.Ops, s.named[name] = append(s.Ops, o), o
+	return o
+}
+
+func (o *Op) fail(outcome string, err error) {
+	o.Outcome, o.Error, o.Revision, o.Response = outcome, err.Error(), 0, Response{}
+}
+
+func newSample() *sample {
+	s := &sample{History{QuietAt: 1000 * milli}, map[string]*Op{}}
+	a, b, c := Span{Key: "a"}, Span{Key: "b"}, Span{Key: "c"}
+	a2, a4, b3, c3 := KV{"a", "1", 2, 2, 1, 0}, KV{"a", "4", 2, 4, 2, 0}, KV{"b", "2", 3, 3, 1, 7}, KV{"c", "3", 3, 3, 1, 7}
+	deleted := func(key string, revision int64, prev KV) Event { return Event{KV{Key: key, Mod: revision}, true, prev} }
+
+	s.add("put", 10, 2, Request{Kind: Put, Span: a, Value: "1"}, Response{})
+	s.add("grant", 20, 2, Request{Kind: Grant, TTL: 2}, Response{Lease: 7, TTL: 2})
+	s.add("txn", 30, 3, Request{
+		Kind: Txn, If: []Compare{{Span: a, Target: pb.Compare_MOD, With: KV{Mod: 2}}},
+		Then: []Request{
+			{Kind: Put, Span: b, Value: "2", Lease: 7},
+			{Kind: Txn, If: []Compare{{Span: b, Target: pb.Compare_VALUE, Result: pb.Compare_NOT_EQUAL}}, Else: []Request{{Kind: Put, Span: c, Value: "3", Lease: 7}}},
+			{Kind: Range, Span: allKeys, Limit: 2},
+		},
+	}, Response{Succeeded: true, Responses: []Response{{}, {Responses: []Response{{}}}, {KVs: []KV{a2, b3}, Count: 3, More: true}}})
+	s.add("unknown put", 40, 0, Request{Kind: Put, Span: a, Value: "4"}, Response{}).fail(unknown, rpctypes.ErrTimeout)
+	s.add("lost put", 45, 0, Request{Kind: Put, Span: a, Value: "5"}, Response{}).fail(unknown, rpctypes.ErrTimeout)
+	s.add("read", 50, 4, Request{Kind: Range, Span: a}, Response{KVs: []KV{a4}, Count: 1})
+	s.add("old read", 60, 4, Request{Kind: Range, Span: a, Revision: 3}, Response{KVs: []KV{a2}, Count: 1})
+	s.add("local read", 70, 3, Request{Kind: Range, Span: a, Serializable: true}, Response{KVs: []KV{a2}, Count: 1})
+	s.add("next local read", 75, 3, Request{Kind: Range, Span: a, Serializable: true}, Response{KVs: []KV{a2}, Count: 1})
+	s.add("compact", 80, 4, Request{Kind: Compact, Revision: 3}, Response{})
+	s.add("compacted read", 90, 0, Request{Kind: Range, Span: a, Revision: 2}, Response{}).fail(failed, rpctypes.ErrCompacted)
+	s.add("keepalive", 1000, 4, Request{Kind: KeepAlive, Lease: 7}, Response{TTL: 2})
+	s.add("quiet read", 2100, 4, Request{Kind: Range, Span: a}, Response{KVs: []KV{a4}, Count: 1})
+	s.add("ttl", 2900, 4, Request{Kind: TimeToLive, Lease: 7}, Response{KVs: []KV{{Key: "b"}, {Key: "c"}}})
+	s.add("gone", 6000, 5, Request{Kind: TimeToLive, Lease: 7}, Response{TTL: -1, Gone: true})
+	s.add("unknown delete", 6100, 0, Request{Kind: Delete, Span: a}, Response{}).fail(unknown, rpctypes.ErrTimeout)
+	s.add("last read", 6200, 6, Request{Kind: Range, Span: allKeys}, Response{})
+	s.Restores = []Restore{{Interval{7000 * milli, 7001 * milli}, Interval{12 * milli, 13 * milli}, true}}
+	s.add("restored", 7100, restoreGap+6, Request{Kind: Range, Span: allKeys, Revision: restoreGap + 6}, Response{KVs: []KV{a2}, Count: 1}).Mirror = true
+	s.add("catch-up", 7200, 0, Request{Kind: CatchUp}, Response{})
+
+	mirror := s.add("mirror", 0, 0, Request{Kind: Stream}, Response{})
+	mirror.Mirror, mirror.Watches, mirror.Messages = true, []Watch{{Span: allKeys, Start: 2}}, []Message{
+		{At: 1, ID: 1, Revision: 1, Created: true},
+		{At: 48 * milli, ID: 1, Revision: 4, Events: []Event{{KV: a2}, {KV: b3}, {KV: c3}, {KV: a4}}},
+		{At: 5900 * milli, ID: 1, Revision: 5, Events: []Event{deleted("b", 5, KV{}), deleted("c", 5, KV{})}},
+		{At: 6150 * milli, ID: 1, Revision: 6, Events: []Event{deleted("a", 6, KV{})}},
+		{At: 7050 * milli, ID: 1, Canceled: true, Compacted: restoreGap + 6},
+	}
+	watch := s.add("watch", 100, 0, Request{Kind: Stream}, Response{})
+	watch.Watches = []Watch{{Span: Span{"b", "d"}, Start: 3, PrevKV: true, Fragment: true}, {Span: a, Start: 2}, {Span: a, NoDelete: true}}
+	watch.Messages = []Message{
+		{At: 101 * milli, ID: 1, Revision: 4, Created: true},
+		{At: 102 * milli, ID: 2, Revision: 4, Created: true},
+		{At: 103 * milli, ID: 2, Canceled: true, Compacted: 3},
+		{At: 104 * milli, ID: 1, Revision: 3, Events: []Event{{KV: b3}}, Fragment: true},
+		{At: 105 * milli, ID: 1, Revision: 3, Events: []Event{{KV: c3}}},
+		{At: 106 * milli, ID: 3, Revision: 4, Created: true},
+		{At: 5901 * milli, ID: 1, Revision: 5, Events: []Event{deleted("b", 5, b3), deleted("c", 5, c3)}},
+		{At: 6300 * milli, ID: allWatches, Revision: 6},
+	}
+	return s
+}
+
+func (s *sample) message(i int) *Message { return &s.named["watch"].Messages[i] }
+
+func (s *sample) drop(stream string, i int) {
+	s.named[stream].Messages = slices.Delete(s.named[stream].Messages, i, i+1)
+}
+
+func (s *sample) moveTo(name string, at int64) {
+	s.named[name].Call, s.named[name].Return = at*milli, (at+1)*milli
+}
+
+func TestCorrectHistory(t *testing.T) {
+	for _, res := range Check(newSample().History) {
+		assert.Empty(t, res.Findings, res.Checker)
+		assert.Positive(t, res.Checked, res.Checker)
+		assert.False(t, res.TimedOut, res.Checker)
+	}
+}
+
+func TestViolations(t *testing.T) {
+	for _, c := range []struct {
+		name, checker, finding string
+		spoil                  func(*sample)
+	}{
+		{"stale read", revisionChecker, "had already seen revision 4", func(s *sample) { s.named["next local read"].Request.Serializable = false }},
+		{"local read goes back", revisionChecker, "had already seen revision 3", func(s *sample) { s.named["next local read"].Revision = 2 }},
+		{"revision used twice", revisionChecker, "both created", func(s *sample) { s.add("", 10, 2, Request{Kind: Put, Span: Span{Key: "x"}}, Response{}) }},
+		{"restore without a jump", revisionChecker, "although a restore", func(s *sample) { s.add("", 7010, 6, Request{Kind: Range}, Response{}) }},
+		{"restore loses keys", revisionChecker, "no restored archive", func(s *sample) { s.named["restored"].Response = Response{} }},
+
+		{"wrong branch", TxnChecker, "expected {}", func(s *sample) { s.named["txn"].Request.If[0].With.Mod = 1 }},
+		{"wrong effect", TxnChecker, "whose events are", func(s *sample) { s.named["put"].Request.Value = "other" }},
+		{"failed write applied", TxnChecker, "explains revision 4", func(s *sample) { s.named["unknown put"].Outcome = failed }},
+		{"applied before its call", TxnChecker, "explains revision 6", func(s *sample) { s.moveTo("unknown delete", 6160) }},
+		{"lease keys removed separately", TxnChecker, "explains revision 5", func(s *sample) {
+			m := &s.named["mirror"].Messages[2]
+			m.Events, s.named["last read"].Outcome = m.Events[:1], failed
+		}},
+
+		{"wrong old read", readChecker, "revision 4 has", func(s *sample) { s.named["old read"].Request.Revision = 4 }},
+		{"wrong local read", readChecker, "revision 4 has", func(s *sample) { s.named["next local read"].Revision = 4 }},
+		{"false compaction", readChecker, "not been compacted", func(s *sample) { s.named["compacted read"].Request.Revision = 3 }},
+		{"compaction ignored", readChecker, "had been compacted", func(s *sample) { s.moveTo("old read", 95); s.named["old read"].Request.Revision = 2 }},
+		{"false future", readChecker, "revision existed", func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrFutureRev) }},
+		{"unexpected error", readChecker, "unexpected", func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrEmptyKey) }},
+
+		{"not created", watchChecker, "confirm the creation", func(s *sample) { s.drop("watch", 0) }},
+		{"event at the compacted revision lost", watchChecker, "skipped revision 3", func(s *sample) { s.drop("watch", 3); s.drop("watch", 3) }},
+		{"gap in the mirror", watchChecker, "skipped revision 5", func(s *sample) { s.drop("mirror", 2) }},
+		{"duplicate", watchChecker, "after reaching", func(s *sample) { *s.message(7) = *s.message(6) }},
+		{"split revision", watchChecker, "for revision 3; expected", func(s *sample) { s.message(3).Fragment = false }},
+		{"wrong previous value", watchChecker, "for revision 5; expected", func(s *sample) { s.message(6).Events[0].Prev.Value = "x" }},
+		{"filter ignored", watchChecker, "expected null", func(s *sample) { *s.message(7) = s.named["mirror"].Messages[3]; s.message(7).ID = 3 }},
+		{"progress overtakes", watchChecker, "before it delivered revision 5", func(s *sample) { s.drop("watch", 6) }},
+		{"progress below the start", watchChecker, "below its start", func(s *sample) { s.named["watch"].Watches[2].Start = 7 }},
+		{"false compaction of a watch", watchChecker, "compaction", func(s *sample) { s.message(2).Compacted = 4 }},
+		{"watch survives a restore", watchChecker, "restore", func(s *sample) { s.message(7).Revision = restoreGap + 6 }},
+
+		{"early expiry", leaseChecker, "to last until 3.0", func(s *sample) { s.named["mirror"].Messages[2].At = 2950 * milli }},
+		{"late expiry", leaseChecker, "since the last renewal", func(s *sample) { s.moveTo("ttl", 5800) }},
+		{"renewed without a keepalive", leaseChecker, "since the last renewal", func(s *sample) { s.moveTo("ttl", 4500); s.named["ttl"].Response.TTL = 2 }},
+		{"lease returns", leaseChecker, "had ended by", func(s *sample) { s.add("", 6400, 6, Request{Kind: TimeToLive, Lease: 7}, Response{}) }},
+		{"keys outlive the lease", leaseChecker, "has the keys", func(s *sample) { s.named["gone"].Revision = 4 }},
+		{"repeated ID", leaseChecker, "new ID", func(s *sample) { s.add("", 6400, 6, Request{Kind: Grant, TTL: 2}, Response{Lease: 7, TTL: 2}) }},
+
+		{"late event", ServiceChecker, "still not delivered", func(s *sample) { s.message(6).At, s.message(7).At = 9000*milli, 9001*milli }},
+		{"no catch-up", ServiceChecker, "did not serve", func(s *sample) { s.named["catch-up"].Outcome = failed }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newSample()
+			c.spoil(s)
+			all := Check(s.History)
+			findings := all[slices.IndexFunc(all, func(r Result) bool { return r.Checker == c.checker })].Findings
+			require.NotEmpty(t, findings, "%+v", all)
+			assert.Contains(t, findings[0].Detail, c.finding)
+		})
+	}
+}
+
+// A request with an unknown outcome can explain either of two revisions, but not both.
+func TestUnknownWriteAppliesOnce(t *testing.T) {
+	s := &sample{named: map[string]*Op{}}
+	a := Span{Key: "a"}
+	mirror := s.add("", 0, 0, Request{Kind: Stream}, Response{})
+	mirror.Mirror = true
+	for _, r := range []int64{2, 4} {
+		s.add("", r*10, r, Request{Kind: Put, Span: a}, Response{})
+		events := []Event{{KV: KV{"a", "", r, r, 1, 0}}, {KV: KV{Key: "a", Mod: r + 1}, Deleted: true}}
+		mirror.Messages = append(mirror.Messages, Message{At: (r*10 + 5) * milli, Revision: r + 1, Events: events})
+	}
+	findings := func() []Finding { return Check(s.History)[2].Findings }
+	s.add("", 1, 0, Request{Kind: Delete, Span: a}, Response{}).fail(unknown, rpctypes.ErrTimeout)
+	require.Len(t, findings(), 1)
+	assert.Contains(t, findings()[0].Detail, "took effect twice")
+	s.add("", 30, 0, Request{Kind: Delete, Span: allKeys}, Response{}).fail(unknown, rpctypes.ErrTimeout)
+	assert.Empty(t, findings())
+}

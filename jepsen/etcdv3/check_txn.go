@@ -1,0 +1,157 @@
+package etcdv3
+
+import (
+	"math"
+	"reflect"
+	"slices"
+
+	"github.com/anishathalye/porcupine"
+)
+
+// maxSearchRevisions bounds the length of one search, whose memory grows quadratically.
+const maxSearchRevisions = 2000
+
+// executedAt returns the revision on which an acknowledged operation was executed.
+func (o *Op) executedAt() int64 {
+	if wrote(&o.Request, &o.Response) {
+		return o.Revision - 1
+	}
+	return o.Revision
+}
+
+// checkResponse compares the response and the effect of o with those of the model at a revision, if it is known.
+func (c *checker) checkResponse(res *Result, o *Op, number int64) {
+	rev := c.at(number)
+	if rev == nil {
+		return
+	}
+	res.Checked++
+	want, events := rev.execute(&o.Request)
+	if !reflect.DeepEqual(want, o.Response) {
+		res.add(o.Return, "%s returned %s; expected %s, because revision %d has the keys %s", o, text(o.Response), text(want), number, text(rev.store))
+	} else if next := c.at(number + 1); events != nil && next != nil && next.previous != nil && !slices.Equal(events, next.events) {
+		res.add(o.Return, "%s created revision %d, whose events are %s; expected %s", o, next.number, text(next.events), text(events))
+	}
+}
+
+// checkTxns checks that each acknowledged request on the current keys agrees with the model at its revision, and that
+// each of the other revisions has a possible cause.
+func (c *checker) checkTxns() Result {
+	res := Result{Checker: TxnChecker}
+	for _, o := range c.Ops {
+		if r := &o.Request; o.linearizable() && r.Revision == 0 && slices.Contains([]Kind{Range, Put, Delete, Txn}, r.Kind) {
+			c.checkResponse(&res, o, o.executedAt())
+		}
+	}
+	for _, rev := range c.revisions {
+		if c.unacknowledged(rev) && rev.endedLease() == 0 && c.possibleWriters(rev) == nil {
+			res.add(c.seen.first(rev.number), "neither a request nor the end of a lease explains revision %d, whose events are %s", rev.number, text(rev.events))
+		}
+	}
+	return res
+}
+
+// unacknowledged reports whether the events of a revision are known, but no acknowledged write created it.
+func (c *checker) unacknowledged(rev *revision) bool {
+	return rev.previous != nil && c.writers[rev.number] == nil
+}
+
+// possibleWriters returns the requests with an unknown outcome that may have created a revision.
+func (c *checker) possibleWriters(rev *revision) (list []*Op) {
+	for _, o := range c.unknown {
+		if o.Call > c.seen.first(rev.number) {
+			break
+		}
+		if _, events := rev.previous.execute(&o.Request); slices.Equal(events, rev.events) {
+			list = append(list, o)
+		}
+	}
+	return list
+}
+
+// step is an input of the search. It is a read at revision at, or a write that may create any one of some revisions.
+type step struct {
+	at      int64
+	creates []int64
+	// optional marks a write that may never have taken effect. last marks the read that ends the search.
+	optional, last bool
+}
+
+// position is the state of the search: a revision and the number of reads so far at that revision. Once finished, the
+// search discards the remaining optional writes.
+type position struct {
+	revision int64
+	reads    int
+	finished bool
+}
+
+// linearize checks strict serializability. It searches for an order of all requests and lease expirations that respects
+// real time, in which each takes effect at most once and together they create every revision. The model is not part of
+// the search, because the other checks have already determined the revisions at which each request is valid.
+func (c *checker) linearize(res *Result) {
+	for rest := c.revisions; len(rest) > 0; {
+		n := 1
+		for n < min(len(rest), maxSearchRevisions) && rest[n].previous != nil {
+			n++
+		}
+		switch first, last := rest[0].number, rest[n-1].number; c.search(first, last) {
+		case porcupine.Illegal:
+			res.add(c.seen.first(last), "no order of the requests explains revisions %d to %d; a request took effect twice, or before it was sent", first, last)
+		case porcupine.Unknown:
+			res.TimedOut = true
+		}
+		if n < len(rest) && rest[n].previous != nil {
+			n-- // the next search starts where this one ended
+		}
+		rest = rest[n:]
+	}
+}
+
+// search linearizes the operations between two revisions. All revisions between them must be known.
+func (c *checker) search(first, last int64) porcupine.CheckResult {
+	const never = math.MaxInt64
+	ops := []porcupine.Operation{{Input: &step{at: last, last: true}, Call: never - 2, Return: never - 1}}
+	reads := map[int64]int{}
+	for _, o := range c.Ops {
+		switch at := o.executedAt(); {
+		case !o.linearizable() || at < first || o.Revision > last:
+		case at < o.Revision:
+			ops = append(ops, porcupine.Operation{Input: &step{creates: []int64{o.Revision}}, Call: o.Call, Return: o.Return})
+		default:
+			reads[at]++
+			ops = append(ops, porcupine.Operation{Input: &step{at: at}, Call: o.Call, Return: o.Return})
+		}
+	}
+	optional := map[*Op]*step{}
+	for _, rev := range c.between(first+1, last) {
+		if !c.unacknowledged(rev) {
+			continue
+		}
+		if id := rev.endedLease(); id != 0 {
+			if at := c.earliestEnd(id, rev.number); at <= c.seen.first(rev.number) {
+				ops = append(ops, porcupine.Operation{Input: &step{creates: []int64{rev.number}}, Call: at, Return: never})
+				continue // requests remain available for other revisions
+			}
+		}
+		for _, o := range c.possibleWriters(rev) {
+			if optional[o] == nil {
+				optional[o] = &step{optional: true}
+				ops = append(ops, porcupine.Operation{Input: optional[o], Call: o.Call, Return: never})
+			}
+			optional[o].creates = append(optional[o].creates, rev.number)
+		}
+	}
+	return porcupine.CheckOperationsTimeout(porcupine.Model{
+		Init: func() any { return position{revision: first} },
+		Step: func(state, input, _ any) (bool, any) {
+			switch p, s := state.(position), input.(*step); {
+			case p.finished:
+				return s.optional, p
+			case s.creates == nil:
+				return s.at == p.revision, position{p.revision, p.reads + 1, s.last}
+			default: // waiting for all reads avoids most backtracking
+				return p.reads == reads[p.revision] && slices.Contains(s.creates, p.revision+1), position{revision: p.revision + 1}
+			}
+		},
+	}, ops, c.SearchTimeout)
+}

@@ -1,0 +1,138 @@
+package etcdv3
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// maxDelay is how long a member may take, during the quiet period, to deliver an event that it has applied.
+const maxDelay = int64(2 * time.Second)
+
+// watcher tracks one watch through the messages of its stream.
+type watcher struct {
+	Watch
+	stream            *Op
+	created, canceled bool
+	late              bool // whether delays are expected or already reported
+	createdAt         int64
+	position          int64   // all events up to this revision have been delivered
+	fragments         []Event // events of an incomplete response
+}
+
+// expected returns the events of a revision that the watch must deliver.
+func (w *watcher) expected(rev *revision) (list []Event) {
+	for _, e := range rev.events {
+		if !w.PrevKV {
+			e.Prev = KV{}
+		}
+		if w.contains(e.Key) && (e.Deleted && !w.NoDelete || !e.Deleted && !w.NoPut) {
+			list = append(list, e)
+		}
+	}
+	return list
+}
+
+// checkWatches checks the guarantees of watches. The second result reports watches that fall behind, and members that do
+// not serve the final reads, during the quiet period.
+func (c *checker) checkWatches() (res, service Result) {
+	res.Checker, service.Checker = watchChecker, ServiceChecker
+	applied := c.sightingsByMember(func(o *Op) bool { return o.Request.Kind == Range })
+	for _, o := range c.Ops {
+		if o.Request.Kind == CatchUp {
+			if service.Checked++; o.Outcome != ok {
+				service.add(o.Return, "%s did not serve a list and a watch long after the last fault: %s", o.Member, o.Error)
+			}
+		}
+		for i, spec := range o.Watches {
+			w := &watcher{Watch: spec, stream: o, late: o.Slow}
+			for _, m := range o.Messages {
+				// Any message proves that the connection still works.
+				if since := m.At - maxDelay; w.created && !w.canceled && !w.late && since > max(w.createdAt, c.QuietAt+maxDelay/2) {
+					service.Checked++
+					if skipped := c.skipped(w, applied[o.Member].before(since).revision); skipped != "" {
+						service.add(m.At, "watch %s on %s: %s was still not delivered %s after the member had applied it", text(spec), o, skipped, sec(maxDelay))
+						w.late = true
+					}
+				}
+				if active := w.created && !w.canceled; m.ID != int64(i+1) && (m.ID != allWatches || m.Created || !active) {
+					continue
+				}
+				res.Checked++
+				if problem := c.receive(w, &m); problem != "" {
+					res.add(m.At, "watch %s on %s: %s; the message was %.600s", text(spec), o, problem, text(m))
+					break
+				}
+			}
+		}
+	}
+	return res, service
+}
+
+// skipped describes the first change up to a revision that the watch has yet to deliver, or returns "".
+func (c *checker) skipped(w *watcher, upTo int64) string {
+	for _, rev := range c.between(w.position+1, upTo) {
+		if events := w.expected(rev); events != nil {
+			return fmt.Sprintf("revision %d with the events %s", rev.number, text(events))
+		}
+	}
+	switch {
+	case restoredBetween(w.position, upTo):
+		return "the compaction by a restore"
+	case w.stream.Mirror && upTo > w.position:
+		return fmt.Sprintf("revision %d", w.position+1)
+	}
+	return ""
+}
+
+// receive processes a message for a watch. It describes the violation, or returns "".
+func (c *checker) receive(w *watcher, m *Message) string {
+	switch {
+	case w.canceled:
+		return "a message followed the cancellation"
+	case w.created == m.Created:
+		return "exactly the first message must confirm the creation"
+	case w.fragments != nil && len(m.Events) == 0 || m.Fragment && !w.Fragment:
+		return "a fragment was not requested or not completed"
+	case m.Created:
+		if w.created, w.createdAt, w.position = true, m.At, w.Start-1; w.Start == 0 {
+			w.position = m.Revision
+		}
+		return ""
+	case m.Compacted != 0:
+		if w.canceled = true; m.Compacted <= w.position+1 || !c.mayBeCompacted(m.Compacted-1, m.At) {
+			return fmt.Sprintf("it reported a compaction that did not happen or does not affect revision %d", w.position+1)
+		}
+		return ""
+	case m.Canceled:
+		if w.canceled = true; !w.Cancel {
+			return "it was canceled without a reason"
+		}
+		return ""
+	case m.Fragment:
+		w.fragments = append(w.fragments, m.Events...)
+		return ""
+	}
+	for _, events := range byRevision(append(w.fragments, m.Events...)) {
+		number := events[0].Mod
+		if number <= w.position {
+			return fmt.Sprintf("it delivered revision %d after reaching revision %d", number, w.position)
+		}
+		if skipped := c.skipped(w, number-1); skipped != "" {
+			return "it skipped " + skipped
+		}
+		if rev := c.at(number); rev != nil && rev.previous != nil && !slices.Equal(events, w.expected(rev)) {
+			return fmt.Sprintf("it delivered %s for revision %d; expected %s", text(events), number, text(w.expected(rev)))
+		}
+		w.position = number
+	}
+	// Clients resume after the revision in the header, whether or not the message has events.
+	if m.Revision < max(w.position, w.Start) {
+		return fmt.Sprintf("it reported progress up to revision %d, below its start or its position %d", m.Revision, w.position)
+	}
+	if skipped := c.skipped(w, m.Revision); skipped != "" {
+		return fmt.Sprintf("it reported progress up to revision %d before it delivered %s", m.Revision, skipped)
+	}
+	w.position, w.fragments = m.Revision, nil
+	return ""
+}

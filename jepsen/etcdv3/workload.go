@@ -1,0 +1,261 @@
+package etcdv3
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"holdfast/jepsen/internal/values"
+)
+
+// The workloads. They share their keys and differ in the mix of requests.
+const (
+	KVWorkload    = "v3-kv"
+	WatchWorkload = "v3-watch"
+	LeaseWorkload = "v3-lease"
+)
+
+// Workloads returns the names that Run accepts.
+func Workloads() []string { return []string{KVWorkload, WatchWorkload, LeaseWorkload} }
+
+// Env configures one client. See jepsen.Env for the fields of the same name.
+type Env struct {
+	// Index is the client's position in its workload. Its streams use the process numbers Process+Stride and
+	// Process+2*Stride, because they overlap its requests.
+	Index, Process, Stride int
+	Endpoints              []string
+	Dial                   func(ctx context.Context, addr string) (net.Conn, error)
+	Now                    func() int64
+	Seed                   uint64
+	Bulk                   int
+	Timeout                time.Duration
+	// Next waits for the next step and reports whether to continue. Skip reports whether to skip the next request.
+	Next, Skip func() bool
+	// Record stores a completed operation. It must be safe for concurrent use.
+	Record func(*Op)
+	Shared *Shared
+}
+
+// Shared holds the revisions that the clients of one workload share. The zero value is ready to use.
+type Shared struct {
+	latest    atomic.Int64 // approximately the highest revision in a response
+	mirrored  atomic.Int64 // the mirror's position
+	compacted atomic.Int64 // the last compaction that a client observed
+}
+
+func (s *Shared) saw(revision int64) { s.latest.Store(max(s.latest.Load(), revision)) }
+
+// All clients write the hot keys. Each lease also has keys of its own, which usually last until it ends.
+var (
+	hotKeys = []string{"k/0", "k/1", "k/2", "k/3", "k/4", "k/5"}
+	allKeys = Span{"a", "z"}
+)
+
+// Inverse probabilities that a step switches members or compacts.
+const (
+	moveOneIn    = 60
+	compactOneIn = 25
+)
+
+// worker generates the requests of one client.
+type worker struct {
+	*client
+	values int           // number of unique values generated so far
+	known  map[string]KV // the last observed version of each key; never iterated
+	leases [3]heldLease
+}
+
+// heldLease is a lease that the client believes to exist. It is renewed until the time until, and then abandoned.
+type heldLease struct{ id, until int64 }
+
+// Run runs one client of the named workload until env.Next returns false. Its streams end then or when ctx is done.
+func Run(ctx context.Context, name string, env Env) {
+	ctx, cancel := context.WithCancel(ctx)
+	var streams sync.WaitGroup
+	defer streams.Wait()
+	defer cancel()
+	if env.Index == 0 {
+		streams.Go(func() { newClient(&env, 2).mirror(ctx) })
+	}
+	if env.Index == 1 || name == WatchWorkload {
+		streams.Go(func() { newClient(&env, 1).watch(ctx) })
+	}
+	w := &worker{client: newClient(&env, 0), known: map[string]KV{}}
+	defer w.close()
+	for env.Next() {
+		if w.oneIn(moveOneIn) {
+			w.move()
+		}
+		switch {
+		case w.oneIn(compactOneIn):
+			w.compact()
+		case name == LeaseWorkload && !w.oneIn(4), name == WatchWorkload && w.oneIn(8):
+			w.useLease()
+		case name == KVWorkload && w.oneIn(3), w.oneIn(8):
+			w.read()
+		default:
+			w.write()
+		}
+	}
+}
+
+func (w *worker) send(r Request) *Op {
+	if w.env.Skip() {
+		return &Op{Outcome: failed}
+	}
+	o := w.do(Op{Request: r})
+	if o.Outcome == ok {
+		w.learn(&r, &o.Response, o.Revision)
+	}
+	return o
+}
+
+// learn updates w.known, so that many comparisons succeed.
+func (w *worker) learn(r *Request, resp *Response, revision int64) {
+	switch branch := r.branch(resp.Succeeded); r.Kind {
+	case Put:
+		w.known[r.Key] = KV{Value: r.Value, Mod: revision, Lease: r.Lease}
+	case Delete:
+		delete(w.known, r.Key)
+	case Range:
+		delete(w.known, r.Key)
+		for _, kv := range resp.KVs {
+			w.known[kv.Key] = kv
+		}
+	case Txn:
+		for i := range min(len(branch), len(resp.Responses)) {
+			w.learn(&branch[i], &resp.Responses[i], revision)
+		}
+	}
+}
+
+// span returns one hot key or a range of them.
+func (c *client) span() Span {
+	i := c.rng.IntN(len(hotKeys))
+	if c.oneIn(2) {
+		return Span{Key: hotKeys[i]}
+	}
+	return Span{hotKeys[i], pick(c, hotKeys[i:]...) + "\x00"}
+}
+
+// revision returns a past or future revision, often at the boundary of the last compaction.
+func (c *client) revision() int64 {
+	latest, compacted := c.env.Shared.latest.Load(), c.env.Shared.compacted.Load()
+	return max(1, pick(c, compacted, compacted, compacted-1, latest-c.rng.Int64N(20), latest-c.rng.Int64N(5), latest+c.rng.Int64N(20)))
+}
+
+func (w *worker) put(key string, lease int64) Request {
+	w.values++
+	value := fmt.Sprintf("p%d-%d", w.process, w.values)
+	if w.env.Bulk > 0 && lease == 0 && w.oneIn(3) {
+		value = values.Long(value, len(value)+w.rng.IntN(w.env.Bulk))
+	}
+	return Request{Kind: Put, Span: Span{Key: key}, Value: value, Lease: lease, PrevKV: w.oneIn(2)}
+}
+
+func (w *worker) get() Request {
+	return Request{Kind: Range, Span: pick(w.client, w.span(), w.span(), w.span(), allKeys), Limit: pick[int64](w.client, 0, 0, 1, 3), CountOnly: w.oneIn(6)}
+}
+
+func (w *worker) read() {
+	r := w.get()
+	if r.Serializable = w.oneIn(3); w.oneIn(2) {
+		r.Revision = w.revision()
+	}
+	w.send(r)
+}
+
+func (w *worker) write() {
+	key := Span{Key: pick(w.client, hotKeys...)}
+	switch w.rng.IntN(8) {
+	case 0, 1:
+		w.send(w.put(key.Key, 0))
+	case 2, 3:
+		w.send(Request{Kind: Delete, Span: w.span(), PrevKV: w.oneIn(2)})
+	case 4, 5: // how Kubernetes creates, updates and deletes an object
+		unchanged := Compare{Span: key, Target: pb.Compare_MOD, With: KV{Mod: w.known[key.Key].Mod}}
+		change := pick(w.client, w.put(key.Key, 0), w.put(key.Key, 0), Request{Kind: Delete, Span: key})
+		r := Request{Kind: Txn, If: []Compare{unchanged}, Then: []Request{change}, Else: []Request{{Kind: Range, Span: key}}}
+		if o := w.send(r); o.Outcome == ok && !o.Response.Succeeded {
+			r.If, r.Then = []Compare{{Span: key, Target: pb.Compare_MOD, With: KV{Mod: w.known[key.Key].Mod}}}, []Request{w.put(key.Key, 0)}
+			w.send(r)
+		}
+	default:
+		keys := slices.Clone(hotKeys)
+		w.rng.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+		w.send(w.txn(keys))
+	}
+}
+
+// txn returns a random transaction in which each branch writes each of the keys at most once.
+func (w *worker) txn(keys []string) Request {
+	r := Request{Kind: Txn}
+	for range w.rng.IntN(3) {
+		span := w.span()
+		r.If = append(r.If, Compare{
+			Span: span, With: w.known[span.Key],
+			Target: pick(w.client, pb.Compare_VERSION, pb.Compare_CREATE, pb.Compare_MOD, pb.Compare_VALUE, pb.Compare_LEASE),
+			Result: pick(w.client, pb.Compare_EQUAL, pb.Compare_NOT_EQUAL, pb.Compare_LESS, pb.Compare_GREATER),
+		})
+	}
+	branch := func(length int) (list []Request) {
+		for i, key := range keys[:min(length, len(keys))] {
+			switch w.rng.IntN(8) {
+			case 0:
+				return append(list, w.txn(keys[i+1:]))
+			case 1, 2:
+				list = append(list, w.get())
+			case 3, 4:
+				list = append(list, Request{Kind: Delete, Span: Span{Key: key}, PrevKV: w.oneIn(2)})
+			default:
+				list = append(list, w.put(key, 0))
+			}
+		}
+		return list
+	}
+	r.Then, r.Else = branch(1+w.rng.IntN(4)), branch(w.rng.IntN(4))
+	return r
+}
+
+// compact compacts the history at or shortly before the mirror's position.
+func (w *worker) compact() {
+	at := w.env.Shared.mirrored.Load() - pick(w.client, 0, w.rng.Int64N(20))
+	if at > 0 && w.send(Request{Kind: Compact, Revision: at}).Outcome == ok {
+		w.env.Shared.compacted.Store(at)
+	}
+}
+
+// useLease performs the next step in the life of one of the client's leases.
+func (w *worker) useLease() {
+	slot := w.rng.IntN(len(w.leases))
+	l := &w.leases[slot]
+	key := func(i int) string { return fmt.Sprintf("l/%d/%d/%d", w.process, slot, i) }
+	var o *Op
+	switch n := w.rng.IntN(24); {
+	case l.id == 0:
+		w.values++
+		grant := Request{Kind: Grant, TTL: 2 + w.rng.Int64N(3), Lease: pick(w.client, 0, int64(w.process+1)<<32+int64(w.values))}
+		if o = w.send(grant); o.Outcome == ok {
+			*l = heldLease{o.Response.Lease, o.Return + pick(w.client, 0, w.rng.Int64N(int64(6*time.Second)))}
+			o = w.send(Request{Kind: Txn, Then: []Request{w.put(key(0), l.id), w.put(key(1), l.id)}})
+		}
+	case n == 0:
+		o = w.send(Request{Kind: Revoke, Lease: l.id})
+	case n < 5: // attach a key, which may belong to another lease, or detach it
+		o = w.send(w.put(pick(w.client, key(1), key(2), pick(w.client, hotKeys...)), pick(w.client, l.id, l.id, 0)))
+	case n < 18 && w.env.Now() < l.until, n == 5:
+		o = w.send(Request{Kind: KeepAlive, Lease: l.id})
+	default:
+		o = w.send(Request{Kind: TimeToLive, Lease: l.id})
+	}
+	if o.Response.Gone || o.failedWith(rpctypes.ErrLeaseNotFound) {
+		*l = heldLease{}
+	}
+}

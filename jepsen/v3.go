@@ -1,0 +1,89 @@
+package jepsen
+
+import (
+	"fmt"
+	"slices"
+
+	"holdfast/jepsen/etcdv3"
+)
+
+// v3Stride gives the streams of a v3 client process numbers beyond those of its session's pipeline; see Places.
+const v3Stride = 20 * Places
+
+// V3Workloads returns the names of the workloads that use etcd's v3 API. Authentication must be off.
+func V3Workloads() []string { return etcdv3.Workloads() }
+
+// IsV3 reports whether name is one of the V3Workloads.
+func IsV3(name string) bool { return slices.Contains(V3Workloads(), name) }
+
+// v3Env returns the settings for a v3 client that runs in a session. Between its steps, the session still saves and
+// restores snapshots.
+func v3Env(s *session) etcdv3.Env {
+	return etcdv3.Env{
+		Index: s.index, Process: s.client.Process, Stride: v3Stride, Endpoints: s.env.Endpoints, Dial: s.client.dial, Now: s.env.Now,
+		Seed: s.env.Seed, Bulk: s.env.Bulk, Timeout: s.client.Timeout, Shared: s.env.v3, Skip: s.skipsNext,
+		Next: func() bool { return s.env.Recorder.failure() == nil && s.next() },
+		Record: func(v *etcdv3.Op) {
+			o := Operation{Process: v.Process, Call: v.Call, Return: v.Return, Op: V3Write, Key: "/", Member: v.Member, Outcome: Outcome(v.Outcome), Error: v.Error, V3: v}
+			if v.Reads() {
+				o.Op = V3Read
+			}
+			_ = s.env.Recorder.Record(o) // the recorder keeps the error
+		},
+	}
+}
+
+// v3Workloads returns the workloads that V3Workloads names.
+func v3Workloads() (list []workload) {
+	for _, name := range V3Workloads() {
+		list = append(list, workload{name: name, work: func(s *session) { etcdv3.Run(s.ctx, name, v3Env(s)) }})
+	}
+	return list
+}
+
+// CheckV3 runs the checkers of the v3 API on r.V3. It returns nil if there are no such operations or the history is
+// incomplete.
+func CheckV3(r *Run, lim Limits) (results []Result) {
+	if len(r.V3) == 0 || !r.Whole {
+		return nil
+	}
+	h := etcdv3.History{Restores: v3Restores(r.History), AutoCompaction: r.AutoCompaction, Rho: r.Rho, QuietAt: r.QuietAt, SearchTimeout: lim.orDefaults().Total}
+	for _, s := range r.Stalls {
+		h.Stalls = append(h.Stalls, etcdv3.Interval(s))
+	}
+	for i := range r.V3 {
+		o := &r.V3[i]
+		v := *o.V3
+		v.Process, v.Call, v.Return, v.Member, v.Outcome, v.Error = o.Process, o.Call, o.Return, r.member(o.Member), string(o.Outcome), o.Error
+		if joined := r.identity(v.Member, o.Return).joined; joined > 0 {
+			v.Member += fmt.Sprintf(" (join %d)", joined)
+		}
+		h.Ops = append(h.Ops, &v)
+	}
+	for _, res := range etcdv3.Check(h) {
+		c := &collector{checker: res.Checker, operations: res.Checked}
+		for _, f := range res.Findings {
+			c.add("", f.At, "%s", f.Detail)
+		}
+		if results = append(results, c.result()); res.TimedOut && len(res.Findings) == 0 {
+			results[len(results)-1].Verdict = Timeout
+		}
+	}
+	return results
+}
+
+// v3Restores pairs each restore with its client's last saved snapshot.
+func v3Restores(h History) (list []etcdv3.Restore) {
+	saved := map[int]etcdv3.Interval{}
+	for _, o := range h.byCall() {
+		switch {
+		case o.Op == Save && o.Outcome == OK:
+			saved[o.Client()] = etcdv3.Interval{From: o.Call, To: o.Return}
+		case o.Op == StaleSave && o.Outcome == OK:
+			saved[o.Client()] = etcdv3.Interval{To: o.Return}
+		case o.Op == Restore && o.Outcome != Fail:
+			list = append(list, etcdv3.Restore{Interval: etcdv3.Interval{From: o.Call, To: o.Return}, Saved: saved[o.Client()], Acknowledged: o.Outcome == OK})
+		}
+	}
+	return list
+}
