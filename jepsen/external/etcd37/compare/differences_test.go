@@ -126,15 +126,22 @@ func (p *pair) mayReject(request proto.Message, err error) bool {
 // bound, and one in a later nested Txn. It then changes the key twice in one revision, or crashes if the Put has
 // ignore_value.
 func hasOverlookedConflict(request proto.Message) bool {
-	for i, txn := range find[*pb.TxnRequest](request) {
-		for _, op := range slices.Concat(txn.Success, txn.Failure) {
-			d := op.GetRequestDeleteRange()
-			if unbounded := string(d.GetRangeEnd()) == "\x00"; d == nil || i == 0 && !unbounded {
-				continue
-			}
+	conflicts := func(deleting, putting *pb.RequestOp) bool {
+		for _, d := range find[*pb.DeleteRangeRequest](deleting) {
 			span := mvcc.Span{Key: string(d.Key), End: string(d.RangeEnd)}
-			if slices.ContainsFunc(find[*pb.PutRequest](request), func(p *pb.PutRequest) bool { return span.Contains(string(p.Key)) }) {
+			overlooked := span.End == mvcc.Unbounded || deleting.GetRequestTxn() != nil && putting.GetRequestTxn() != nil
+			if overlooked && slices.ContainsFunc(find[*pb.PutRequest](putting), func(p *pb.PutRequest) bool { return span.Contains(string(p.Key)) }) {
 				return true
+			}
+		}
+		return false
+	}
+	for _, txn := range find[*pb.TxnRequest](request) {
+		for _, branch := range [][]*pb.RequestOp{txn.Success, txn.Failure} {
+			for _, a := range branch {
+				if slices.ContainsFunc(branch, func(b *pb.RequestOp) bool { return a != b && conflicts(a, b) }) {
+					return true
+				}
 			}
 		}
 	}
