@@ -28,8 +28,8 @@ var (
 	ErrDamaged = errors.New("damaged")
 	// ErrBootstrapped means that this member has no log, but its peers report that it has run before.
 	ErrBootstrapped = errors.New("member ID has already been bootstrapped")
-	// ErrUnverified means that the peers cannot confirm whether this member has run before, because they have no
-	// leader.
+	// ErrUnverified means that the peers cannot confirm whether this member has run before, because they are
+	// unreachable or have no leader.
 	ErrUnverified = errors.New("membership cannot be verified yet")
 	// ErrOtherCluster means that an initial member already belongs to a different cluster.
 	ErrOtherCluster = errors.New("belongs to another cluster")

@@ -148,21 +148,21 @@ func TestLogOrIDLost(t *testing.T) {
 	}
 }
 
+// Unreachable peers are no evidence that a member was not added.
 func TestExistingWithoutPeers(t *testing.T) {
 	c := newTrio(t)
 	cfg := c.config(3)
-	cfg.Existing = true
+	cfg.Existing, cfg.BootstrapTimeout = true, 50*time.Millisecond
 	err := startError(t, cfg)
-	require.ErrorIs(t, err, ErrNotMember)
+	require.ErrorIs(t, err, ErrUnverified)
+	require.NotErrorIs(t, err, ErrNotMember)
 	require.ErrorContains(t, err, "n1:2380")
 	require.ErrorContains(t, err, "n2:2380")
 	require.ErrorContains(t, err, "start the other members first")
 	require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
 
 	cfg.Initial = c.initial[2:]
-	err = startError(t, cfg)
-	require.ErrorIs(t, err, ErrNotMember)
-	require.ErrorContains(t, err, "--initial-cluster lists no other members")
+	require.ErrorContains(t, startError(t, cfg), "--initial-cluster lists no other members")
 }
 
 // Peers reject a member that was not added. An added member keeps its assigned ID, even if it restarts before it has a

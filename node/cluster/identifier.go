@@ -145,7 +145,7 @@ func (d identifier) checkNotBootstrapped(ctx context.Context, id, cluster uint64
 }
 
 // identifyExisting returns the identity of a new member of an existing cluster. It waits up to
-// BootstrapTimeout while the cluster has no leader.
+// BootstrapTimeout while the cluster is unreachable or has no leader.
 func (d identifier) identifyExisting(ctx context.Context) (memberIdentity, error) {
 	deadline := time.Now().Add(d.cfg.BootstrapTimeout)
 	for {
@@ -163,8 +163,8 @@ func (d identifier) identifyExisting(ctx context.Context) (memberIdentity, error
 // queryExisting queries an existing cluster for the ID under which this member was added. It trusts only up-to-date
 // peers, because a stale peer may not know that this member has already run and voted.
 func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err error) {
-	cause, advice := ErrNotMember, "start the other members first, or correct their peer URLs in --initial-cluster"
 	var failures []string
+	stale, unlisted := false, false
 	for _, i := range d.cfg.Initial {
 		addr, err := hostPort(i.PeerURL)
 		if err != nil {
@@ -185,20 +185,23 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 		case own >= 0 && len(t.Members[own].ClientURLs) > 0:
 			return id, d.errBootstrapped(t.Members[own].ID, addr)
 		case t.Freshness != replica.UpToDate:
-			cause = ErrUnverified
+			stale = true
 			failures = append(failures, addr+" has no leader")
 		case own >= 0:
 			return memberIdentity{Member: t.Members[own].ID, Cluster: t.ClusterID, Lineage: t.Lineage}, nil
 		default:
-			advice = "add this member first with 'holdfast member add', using its advertised peer URL"
+			unlisted = true
 			failures = append(failures, fmt.Sprintf("%s has no member with peer URL %s", addr, d.cfg.PeerURL))
 		}
 	}
-	if len(failures) == 0 {
-		failures = []string{"--initial-cluster lists no other members"}
-	}
-	if errors.Is(cause, ErrUnverified) {
+	cause, advice := ErrUnverified, "start the other members first, or correct their peer URLs in --initial-cluster"
+	switch {
+	case len(failures) == 0:
+		return id, errors.New("start: --initial-cluster-state existing: --initial-cluster lists no other members; list the current members of the cluster")
+	case stale:
 		advice = "start a majority of the other members first"
+	case unlisted:
+		cause, advice = ErrNotMember, "add this member first with 'holdfast member add', using its advertised peer URL"
 	}
 	return id, fmt.Errorf("start: --initial-cluster-state existing: %w: %s; %s", cause, strings.Join(failures, ", "), advice)
 }
