@@ -82,3 +82,11 @@ func TestMentioned(t *testing.T) {
 	assert.Equal(t, []int{2, 0}, r.Mentioned(f))
 	assert.Empty(t, r.Mentioned(&Finding{Detail: "nobody"}))
 }
+
+// A response without a node shows only by its status that a write has created its key.
+func TestCreationWithoutNode(t *testing.T) {
+	h := History{{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, Missing: true, ModifiedIndex: 5}}
+	assert.Nil(t, Explain(&Run{History: h}, "", time.Second))
+	h = append(h, Operation{Process: 1, Call: 30, Return: 40, Op: Write, Key: "/k", Arg: "b", Outcome: OK, Missing: true, ModifiedIndex: 6})
+	assert.NotNil(t, Explain(&Run{History: h}, "", time.Second))
+}

@@ -83,7 +83,7 @@ func replaces(o *Operation, n *leaf) bool {
 	if n == nil {
 		return o.Result == "" && o.PrevModified == 0
 	}
-	return (o.Result == "" || o.Result == n.value) && (o.PrevModified == 0 || o.PrevModified == n.modified)
+	return !o.Missing && (o.Result == "" || o.Result == n.value) && (o.PrevModified == 0 || o.PrevModified == n.modified)
 }
 
 func showsNode(o *Operation, n *leaf, t *tree) bool {
