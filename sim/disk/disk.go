@@ -60,7 +60,7 @@ func (d *Disk) Copy() *Disk {
 
 func (d *Disk) copied(n *inode) *inode {
 	c := d.newInode(n.mode)
-	c.nlink = 1
+	c.nlink, c.target = 1, n.target
 	for _, e := range n.dir.entries {
 		c.dir.entries = append(c.dir.entries, entry{e.name, d.copied(e.node)})
 	}
@@ -88,15 +88,40 @@ func (d *Disk) newInode(mode fs.FileMode) *inode {
 	return &inode{ino: d.lastIno, mode: mode, mtime: now, atime: now}
 }
 
+// maxLinks is the maximum number of symbolic links in one path, as in Linux.
+const maxLinks = 40
+
+// resolve returns the elements of path after replacing up to maxLinks symbolic links with their targets.
+func (d *Disk) resolve(path string) []string {
+	names := split(path)
+	for i, n, links := 0, d.root, 0; i < len(names) && n != nil && links < maxLinks; i++ {
+		if n = n.dir.get(names[i]); n != nil && n.target != "" {
+			names, i, n, links = append(split(n.target), names[i+1:]...), -1, d.root, links+1
+		}
+	}
+	return names
+}
+
+// entry is like walk, but does not follow a symbolic link in the final path element.
+func (d *Disk) entry(path string) (*inode, sys.Errno) {
+	if dir, name, errno := d.parent(path); errno == 0 && dir.dir.get(name) != nil {
+		return dir.dir.get(name), 0
+	}
+	return d.walk(path)
+}
+
 // walk returns the inode for a clean relative path. "." and "" refer to the root.
 func (d *Disk) walk(path string) (*inode, sys.Errno) {
 	n := d.root
-	for _, name := range split(path) {
+	for _, name := range d.resolve(path) {
 		if !n.isDir() {
 			return nil, sys.ENOTDIR
 		}
 		if n = n.dir.get(name); n == nil {
 			return nil, sys.ENOENT
+		}
+		if n.target != "" {
+			return nil, sys.ELOOP
 		}
 	}
 	return n, 0
@@ -126,8 +151,9 @@ func (d *Disk) parent(path string) (*inode, string, sys.Errno) {
 func (d *Disk) above(path string) []*inode {
 	names := split(path)
 	var out []*inode
-	for n := d.root; len(names) > 1; names = names[1:] {
-		n = n.dir.get(names[0])
+	n := d.root
+	for _, name := range d.resolve(strings.Join(names[:len(names)-1], "/")) {
+		n = n.dir.get(name)
 		out = append(out, n)
 	}
 	return out

@@ -263,3 +263,26 @@ func TestListingIsAnnounced(t *testing.T) {
 	}
 	assert.Equal(t, want, log.of[OpReaddir])
 }
+
+func TestSymlinks(t *testing.T) {
+	d, m := mounted()
+	require.Zero(t, m.Mkdir("dir", 0o700))
+	require.Zero(t, m.Symlink("/dir", "link"))
+	assert.Equal(t, sys.EEXIST, m.Symlink("/dir", "link"))
+	assert.Equal(t, sys.ENOTSUP, m.Symlink("dir", "relative"))
+	write(t, m, "f", "text")
+	require.Zero(t, m.Rename("f", "link/f"))
+	content, _ := d.Copy().ReadFile("link/f")
+	assert.Equal(t, "text", string(content))
+
+	followed, _ := m.Stat("link")
+	own, _ := m.Lstat("link")
+	target, _ := m.Readlink("link")
+	assert.Equal(t, []any{fs.ModeDir, fs.ModeSymlink, "/dir"}, []any{followed.Mode.Type(), own.Mode.Type(), target})
+
+	require.Zero(t, m.Unlink("link"))
+	assert.Equal(t, []string{"dir/f"}, d.Files(""))
+	require.Zero(t, m.Symlink("/loop", "loop"))
+	_, errno := m.Stat("loop")
+	assert.Equal(t, sys.ELOOP, errno)
+}

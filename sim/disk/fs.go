@@ -64,7 +64,7 @@ func (m *mount) open(path string, flag sys.Oflag, perm fs.FileMode) (*handle, sy
 	n, errno := m.d.walk(path)
 	switch {
 	case errno == sys.ENOENT && flag&sys.O_CREAT != 0:
-		dir, name, errno := m.d.parent(path)
+		dir, name, errno := m.d.parent(strings.Join(m.d.resolve(path), "/"))
 		if errno != 0 {
 			return nil, errno
 		}
@@ -92,11 +92,16 @@ func (m *mount) open(path string, flag sys.Oflag, perm fs.FileMode) (*handle, sy
 }
 
 // Stat implements sys.FS.
-func (m *mount) Stat(path string) (wsys.Stat_t, sys.Errno) {
+func (m *mount) Stat(path string) (wsys.Stat_t, sys.Errno) { return m.statWith(m.d.walk, path) }
+
+// Lstat implements sys.FS.
+func (m *mount) Lstat(path string) (wsys.Stat_t, sys.Errno) { return m.statWith(m.d.entry, path) }
+
+func (m *mount) statWith(find func(string) (*inode, sys.Errno), path string) (wsys.Stat_t, sys.Errno) {
 	errno := m.enter(OpStat, path).Errno
 	var n *inode
 	if errno == 0 {
-		n, errno = m.d.walk(path)
+		n, errno = find(path)
 	}
 	if errno != 0 {
 		return wsys.Stat_t{}, m.done(OpStat, path, 0, 0, errno)
@@ -104,30 +109,43 @@ func (m *mount) Stat(path string) (wsys.Stat_t, sys.Errno) {
 	return m.stat(path, n)
 }
 
-// Lstat implements sys.FS. It is equivalent to Stat, because links are not supported.
-func (m *mount) Lstat(path string) (wsys.Stat_t, sys.Errno) { return m.Stat(path) }
-
-// Readlink implements sys.FS. It always fails, because links are not supported.
-func (m *mount) Readlink(path string) (string, sys.Errno) {
+// Readlink implements sys.FS.
+func (m *mount) Readlink(path string) (target string, _ sys.Errno) {
 	errno := m.enter(OpReadlink, path).Errno
 	if errno == 0 {
-		if _, errno = m.d.walk(path); errno == 0 {
-			errno = sys.EINVAL
+		var n *inode
+		if n, errno = m.d.entry(path); errno == 0 {
+			if target = n.target; target == "" {
+				errno = sys.EINVAL
+			}
 		}
 	}
-	return "", m.done(OpReadlink, path, 0, 0, errno)
+	return target, m.done(OpReadlink, path, int64(len(target)), 0, errno)
+}
+
+// Symlink implements sys.FS. It fails with ENOTSUP unless target is absolute.
+func (m *mount) Symlink(target, path string) sys.Errno {
+	errno := m.enter(OpSymlink, path).Errno
+	if errno == 0 && !strings.HasPrefix(target, "/") {
+		errno = sys.ENOTSUP
+	}
+	if errno == 0 {
+		errno = m.create(path, fs.ModeSymlink|fs.ModePerm, strings.Clone(target)) // target aliases the guest's memory
+	}
+	return m.done(OpSymlink, path, int64(len(target)), 0, errno)
 }
 
 // Mkdir implements sys.FS.
 func (m *mount) Mkdir(path string, perm fs.FileMode) sys.Errno {
 	errno := m.enter(OpMkdir, path).Errno
 	if errno == 0 {
-		errno = m.mkdir(path, perm)
+		errno = m.create(path, fs.ModeDir|perm.Perm(), "")
 	}
 	return m.done(OpMkdir, path, int64(perm), 0, errno)
 }
 
-func (m *mount) mkdir(path string, perm fs.FileMode) sys.Errno {
+// create creates a directory or a symbolic link.
+func (m *mount) create(path string, mode fs.FileMode, target string) sys.Errno {
 	if len(split(path)) == 0 {
 		return sys.EEXIST
 	}
@@ -138,7 +156,9 @@ func (m *mount) mkdir(path string, perm fs.FileMode) sys.Errno {
 	if dir.dir.get(name) != nil {
 		return sys.EEXIST
 	}
-	m.d.link(dir, name, m.d.newInode(fs.ModeDir|perm.Perm()))
+	n := m.d.newInode(mode)
+	n.target = target
+	m.d.link(dir, name, n)
 	return 0
 }
 

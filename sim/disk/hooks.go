@@ -21,6 +21,7 @@ const (
 	OpTruncate
 	OpSync
 	OpReadlink
+	OpSymlink
 )
 
 // Hooks connects a disk to the simulator.
@@ -77,6 +78,7 @@ func (quiet) Now() int64                                        { return 0 }
 var opNames = map[Op]string{
 	OpOpen: "open", OpStat: "stat", OpMkdir: "mkdir", OpRename: "rename", OpRemove: "remove", OpChmod: "chmod", OpUtimens: "utimens",
 	OpRead: "read", OpWrite: "write", OpSeek: "seek", OpReaddir: "readdir", OpTruncate: "truncate", OpSync: "sync", OpReadlink: "readlink",
+	OpSymlink: "symlink",
 }
 
 // String returns the name of the operation, such as "write".

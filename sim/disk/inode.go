@@ -11,7 +11,7 @@ import (
 // SectorBytes is the unit in which unsynced bytes persist or are lost.
 const SectorBytes = 512
 
-// inode is a file or a directory. It exists as long as a directory entry or an open file refers to it.
+// inode is a file, a directory or a symbolic link. It exists as long as a directory entry or an open file refers to it.
 type inode struct {
 	ino   uint64
 	mode  fs.FileMode
@@ -19,8 +19,9 @@ type inode struct {
 	mtime int64 // nanoseconds since 1970
 	atime int64
 
-	file file
-	dir  dir
+	file   file
+	dir    dir
+	target string // absolute path; set only for a symbolic link
 }
 
 func (n *inode) isDir() bool { return n.mode.IsDir() }
