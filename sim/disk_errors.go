@@ -21,6 +21,7 @@ func isSegment(file string) bool {
 func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 	switch {
 	case op != disk.OpWrite && op != disk.OpSync, errno == 0 && p.logFailure == "", !isSegment(file):
+	case p.m.Name == drillName: // a drill opens the log again for each step
 	case p.logFailure != "":
 		p.m.w.violate("%s: kept using its log after %s failed", p.m.Name, p.logFailure)
 		p.logFailure = ""
@@ -31,23 +32,30 @@ func (p *process) checkLogFailure(op disk.Op, file string, errno sys.Errno) {
 
 // diskError makes one disk operation fail. The member may exit then, but must not ignore the error.
 func diskError(n *nemesis, f *Fault) (string, func()) {
-	return failOne(n, f, anyOp, "disk operation", f.N)
+	return failOne(n, f, anyOp, "", "disk operation", f.N)
 }
+
+// logOnly is the lowest Fault.N with which writeError targets the log. Frequent snapshots would otherwise absorb most errors.
+const logOnly = 8
 
 // writeError is like diskError, but targets writes and syncs, which are a small fraction of all disk operations.
 func writeError(n *nemesis, f *Fault) (string, func()) {
-	if f.N%2 == 0 {
-		return failOne(n, f, disk.OpSync, "sync", f.N/2)
+	op, path, name := disk.OpSync, "", ""
+	if f.N%2 == 1 {
+		op = disk.OpWrite
 	}
-	return failOne(n, f, disk.OpWrite, "write", f.N/2)
+	if f.N >= logOnly {
+		path, name = logFiles+"0", "log " // the names of segments have leading zeros
+	}
+	return failOne(n, f, op, path, name+op.String(), f.N%logOnly/2)
 }
 
-func failOne(n *nemesis, f *Fault, op disk.Op, name string, after int64) (string, func()) {
+func failOne(n *nemesis, f *Fault, op disk.Op, path, name string, after int64) (string, func()) {
 	m := n.member(f)
 	if m == nil {
 		return "", nil
 	}
-	m.cond.failing, m.cond.failOp, m.cond.failAfter, m.cond.chance, m.cond.failure = true, op, after, n.chance(f), f
+	m.cond.failing, m.cond.failOp, m.cond.failPath, m.cond.failAfter, m.cond.chance, m.cond.failure = true, op, path, after, n.chance(f), f
 	return fmt.Sprintf("%s number %d from now fails", name, after), func() {
 		if m.cond.failure == f { // unless a later fault has replaced this one
 			m.cond.failing = false
@@ -67,4 +75,16 @@ func fullDisk(n *nemesis, f *Fault) (string, func()) {
 		m.cond.full = false
 		on.SetCapacity(disk.MaxBytes)
 	}
+}
+
+// startError restarts a member, and makes one disk operation of its startup fail. The next start must succeed.
+func startError(n *nemesis, f *Fault) (string, func()) {
+	m := n.member(f)
+	if m == nil {
+		return "", nil
+	}
+	detail, undo := diskError(n, f)
+	m.cond.downUntil = n.s.w.Now() + slowStartDown
+	m.KillAfter(0, nil)
+	return "killed and restarted immediately; " + detail, undo
 }

@@ -108,7 +108,7 @@ var kinds = []kind{
 	{name: "blink", weight: 4, shortest: 400 * time.Millisecond, longest: 1600 * time.Millisecond, strike: (*nemesis).isolate},
 	{name: "stale-leader", about: "which traffic gets through partway, and which clients can reach the leader", weight: 10, shortest: 1600 * time.Millisecond, longest: 3600 * time.Millisecond, hi: 12, strike: (*nemesis).staleLeader, share: oftenShare, leads: true},
 	{name: "rot", about: "the bit to flip; odd values target the last entries while a majority depends on them", weight: 1, shortest: 100 * time.Millisecond, longest: time.Second, hi: 1 << 32, strike: (*nemesis).rot, share: rotShare, destroys: true, armed: true, fixedMembers: true},
-	{name: "wipe", weight: 1, shortest: 100 * time.Millisecond, longest: time.Second, strike: (*nemesis).wipe, destroys: true, fixedMembers: true},
+	{name: "wipe", about: "what is lost, and with which flags the member restarts", weight: 1, shortest: 100 * time.Millisecond, longest: time.Second, hi: 8, strike: (*nemesis).wipe, destroys: true, fixedMembers: true},
 	{name: "vote-kill", about: "twice the host calls between the second record of a vote and the voter's crash; odd values cut the power", weight: 4, shortest: 800 * time.Millisecond, longest: 1800 * time.Millisecond, hi: 24, strike: (*nemesis).voteKill, downs: true, armed: true, share: oftenShare, leads: true},
 	{name: "short-leaderships", about: "maximum time until a new leader is isolated, in microseconds", weight: 12, shortest: 5 * time.Second, longest: 10 * time.Second, lo: 2_000, hi: 120_000, strike: shortLeaderships, leads: true, share: oftenShare},
 	{name: "slow-start", about: "delay of each turn after the restart, in microseconds", weight: 8, shortest: 800 * time.Millisecond, longest: 2500 * time.Millisecond, lo: 2_000, hi: 60_000, strike: (*nemesis).slowStart, exclusive: perMember, downs: true},
@@ -129,15 +129,15 @@ var kinds = []kind{
 	{name: "backup-trouble", about: "which failure affects the member, and when", weight: 40, shortest: 200 * time.Millisecond, longest: 2 * time.Second, hi: troublesOfBackups * 60,
 		strike: backupTrouble, downs: true, armed: true, share: changeShare, needsBackups: true},
 	{name: "hung-leader", weight: 1, shortest: 5 * time.Second, longest: 7 * time.Second, strike: (*nemesis).hungLeader},
-	{name: "write-error", about: "even: twice the syncs until one fails; odd: twice the writes until one runs out of space", weight: 14, shortest: 500 * time.Millisecond, longest: 2 * time.Second, hi: 8,
+	{name: "write-error", about: "even: twice the syncs until one fails; odd: twice the writes until one runs out of space; from 8: only those of the log", weight: 14, shortest: 500 * time.Millisecond, longest: 2 * time.Second, hi: 2 * logOnly,
 		strike: writeError, downs: true, armed: true, share: oftenShare, exclusive: perMember},
 	{name: "revoke-kill", about: "host calls between the revocation and the crash", weight: 40, shortest: 5 * time.Second, longest: 10 * time.Second, lo: 2, hi: 60,
 		strike: revokeKill, downs: true, armed: true, share: changeShare, needsUsers: true},
-	{name: "recover", about: "host calls until the recovery loses power; 300 or more: it does not", weight: 8, hi: 2 * maxDrillCalls, strike: recoverCopy},
+	{name: "recover", about: "n%10 selects the procedure and what interrupts it; n/10: disk operations until then", weight: 8, hi: 10 * maxDrillOps, strike: recoverCopy},
 	{name: "transfer-leader", weight: 10, strike: transferLeader, leads: true},
 	{name: "creator-kill", about: "host calls until the crash", shortest: 2 * time.Second, longest: 10 * time.Second, hi: 600, strike: creatorKill, armed: true, formation: atStart},
 	{name: "dns-outage", shortest: 500 * time.Millisecond, longest: 4 * time.Second, strike: dnsOutage, formation: anyTime},
-	{name: "leave", about: "odd: leave by request instead of SIGINT; n/2 selects one server, two servers, or any node", shortest: 100 * time.Millisecond, longest: 2 * time.Second, hi: 6,
+	{name: "leave", about: "odd: leave by request instead of SIGINT; n/2 selects the nodes", shortest: 100 * time.Millisecond, longest: 2 * time.Second, hi: 2 * waysToLeave,
 		strike: asProcedure("nodes leave and rejoin", (*formation).leave), armed: true, formation: procedure},
 	{name: "force-leave", about: "the server returns with 0: its disk, 1: an empty disk, 2: a wrong address at first, 3: an address that soon changes", shortest: time.Second, longest: 2 * time.Second, hi: 4,
 		strike: asProcedure("a server is forcibly removed and rejoins", (*formation).forceLeave), armed: true, formation: procedure},
@@ -150,8 +150,10 @@ var kinds = []kind{
 	{name: "neighbor", about: "seconds until the other cluster starts", hi: 8,
 		strike: asProcedure("another cluster starts at the address of a removed server", (*formation).neighbor), armed: true, formation: procedure},
 	{name: "strand", strike: asProcedure("a server is permanently cut off from the other servers, but not from the client agents", (*formation).strand), armed: true, formation: procedure},
-	{name: "slow-cluster", shortest: time.Second, longest: 6 * time.Second, strike: slowCluster, armed: true, formation: atStart},
+	{name: "slow-cluster", about: "0: the servers pause, otherwise they are killed", shortest: 2 * time.Second, longest: 6 * time.Second, hi: 4, strike: slowCluster, armed: true, formation: atStart},
 	{name: "hung-followers", about: "0: one follower, otherwise all", weight: 3, shortest: 700 * time.Millisecond, longest: 2200 * time.Millisecond, hi: 2, strike: hungFollowers},
+	{name: "start-error", about: "disk operations until the failure", weight: 3, shortest: 500 * time.Millisecond, longest: time.Second, hi: 100, strike: startError, downs: true, armed: true},
+	{name: "restore-cut", weight: 10, shortest: 8 * time.Second, longest: 20 * time.Second, strike: restoreCut, armed: true, needsRestores: true},
 }
 
 // FaultKinds returns the names of all kinds of faults.
@@ -187,7 +189,7 @@ const (
 func Schedule(o Options, p *Plan) []Fault {
 	theme := o.applyTheme()
 	if p.Forms() {
-		return scheduleFormation(&o, p)
+		return scheduleFormation(&o, p, theme.opening)
 	}
 	d := draws(o.Seed)
 	mix := drawMix(d, o.Faults, p)
@@ -199,10 +201,17 @@ func Schedule(o Options, p *Plan) []Fault {
 	if o.Faults == nil || theme.closing != "" || p.Theme != "" && d.at(forFaults, closingID, 11)%3 == 0 {
 		out = withClosing(out, drawClosing(d, p, theme.closing), p)
 		last = min(last, out[len(out)-1].At) // the closing fault must not overlap any other
+		if theme.closing != "" && faultKind(theme.closing).leads {
+			last -= healedBefore
+		}
 	}
 	mix = slices.DeleteFunc(mix, func(m mixed) bool { return m.destroys })
 	for _, m := range mix {
 		total += m.weight
+	}
+	opening := theme.opening
+	if p.Spares > 0 && o.Faults == nil && d.at(forFaults, 1, 7)%4 == 0 {
+		opening = "unsafe-removal"
 	}
 	for at, n := int64(firstFault), uint64(1); total > 0; n++ {
 		pace := cmp.Or(int64(o.Pace), drawPace(d, n, p))
@@ -218,10 +227,14 @@ func Schedule(o Options, p *Plan) []Fault {
 			}
 			which -= m.weight
 		}
-		if n == 1 && p.Spares > 0 && o.Faults == nil && d.at(forFaults, n, 7)%4 == 0 {
-			k = faultKind("unsafe-removal") // it requires a healthy cluster, which is rare later in the run
+		if n == 1 && opening != "" {
+			k = faultKind(opening)
 		}
-		out = append(out, drawFault(d, k, n, at, p))
+		f := drawFault(d, k, n, at, p)
+		if theme.closing != "" { // the closing fault needs a healthy cluster
+			f.For = min(f.For, last-at)
+		}
+		out = append(out, f)
 	}
 	slices.SortStableFunc(out, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 	return out

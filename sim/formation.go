@@ -72,6 +72,7 @@ func newFormation(s *scenario) *formation {
 		}
 		n := &node{joins: true, flags: note.NodeFlags{
 			Name: m.Name, Expect: plan.Expect, GossipInterval: time.Duration(plan.GossipNanos), FailAfter: time.Duration(plan.FailAfterNanos),
+			DeadAfter: time.Duration(plan.DeadAfterNanos),
 		}}
 		m.node, m.cond.downUntil = n, pick(0, 0, 600e6)
 		switch {
@@ -149,6 +150,9 @@ func (f *formation) ended(m *machine, e engine.Exit) bool {
 	if m.Panicked() || !e.Exited || e.Code != 1 || !strings.Contains(last, replica.ErrRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
 		return false
 	}
+	if n := m.node; n.flags.DeadAfter > 0 && n.meant == "" { // the leader may have removed a server without a join list
+		n.flags.Join, n.joins = nil, true
+	}
 	m.cond.downUntil = f.w.Now() + restartPause
 	f.w.At(m.cond.downUntil, func() { f.s.startIfDown(m) })
 	return true
@@ -204,7 +208,6 @@ func (f *formation) after(d time.Duration, do func()) { f.w.At(f.w.Now()+int64(d
 func (f *formation) introduce() {
 	servers, again := f.servers(), func(bool) { f.after(300*time.Millisecond, f.introduce) }
 	first, viaHTTP := servers[0], f.w.plan.Formation.Mode == formHTTP
-	credentials := fmt.Sprintf(`"credentials":{"username":%q,"password":%q}`, jepsen.Root, jepsen.Root)
 	idle := slices.DeleteFunc(slices.Clone(servers), func(m *machine) bool { return m.node.life != nil && m.node.life.Cluster != "" })
 	switch {
 	case len(idle) == 0 && f.secured && f.allVote():
@@ -216,17 +219,28 @@ func (f *formation) introduce() {
 	case len(idle) == 0:
 		again(false)
 	case viaHTTP && idle[0] == first:
-		f.request(1, idle[:1], operator.Change{Method: "POST", Path: "/v1/bootstrap/create_cluster", Body: `{"cluster":{"name":"sim"},` + credentials + `}`}, 0, again)
+		f.request(1, idle[:1], operator.Change{Method: "POST", Path: "/v1/bootstrap/create_cluster", Body: f.bootstrapBody(first, `"name":"sim"`)}, 0, again)
 	case viaHTTP:
-		body := fmt.Sprintf(`{"cluster":{"nodes":[%q]},%s}`, first.IP, credentials)
 		f.lookups++
-		f.request(1, idle[f.lookups%uint64(len(idle)):][:1], operator.Change{Method: "POST", Path: "/v1/bootstrap/join_cluster", Body: body}, 0, again)
+		m := idle[f.lookups%uint64(len(idle))]
+		body := f.bootstrapBody(m, fmt.Sprintf(`"nodes":[%q]`, first.IP))
+		f.request(1, []*machine{m}, operator.Change{Method: "POST", Path: "/v1/bootstrap/join_cluster", Body: body}, 0, again)
 	default:
 		f.lookups++
 		m := idle[f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(idle))]
 		other := servers[(m.Index+1+int(f.w.draws.at(forFormation, 9, f.lookups)%uint64(len(servers)-1)))%len(servers)]
 		f.request(1, []*machine{m}, operator.Change{Method: "PUT", Path: "/v1/agent/join/" + peerAddr(other)}, 0, again)
 	}
+}
+
+// bootstrapBody returns a request to m's bootstrap API, given the fields of its "cluster" object. Two in three servers
+// have a rack, and keep their log and temporary files outside their data directory.
+func (f *formation) bootstrapBody(m *machine, cluster string) string {
+	node := ""
+	if f.w.draws.at(forFormation, 100+uint64(m.Index), 4)%3 != 0 {
+		node = fmt.Sprintf(`"identity":{"rack_id":%q},"paths":{"persistent_path":"/","ephemeral_path":"/"}`, m.Name)
+	}
+	return fmt.Sprintf(`{"cluster":{%s},"node":{%s},"credentials":{"username":%q,"password":%[3]q}}`, cluster, node, jepsen.Root)
 }
 
 // allVote reports whether all servers are running and use a configuration in which they are the only members and all

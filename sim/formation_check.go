@@ -18,6 +18,9 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, e
 	n := p.m.node
 	switch kind {
 	case note.Identity:
+		if p.m == f.s.drill {
+			break
+		}
 		known := n.life.Cluster != ""
 		n.life.Cluster, n.life.member, _ = strings.Cut(string(b), " ")
 		if !known {
@@ -62,7 +65,7 @@ func (l *nodeLife) updateVotes() {
 // rememberData saves the largest data file of a server that has just left its cluster.
 func (f *formation) rememberData(m *machine) {
 	n := m.node
-	n.old, n.applied = nil, f.lastApplied(m)
+	n.old, n.applied = nil, f.w.lastApplied(m)
 	for _, path := range m.Disk.Files(m.Name + ".data/raft") {
 		if content, _ := m.Disk.ReadFile(path); len(content) > len(n.old) {
 			n.old = bytes.Clone(content)
@@ -71,8 +74,8 @@ func (f *formation) rememberData(m *machine) {
 }
 
 // lastApplied returns the last log index applied by the machine's most recent process.
-func (f *formation) lastApplied(m *machine) uint64 {
-	for _, c := range slices.Backward(f.w.commits) {
+func (w *world) lastApplied(m *machine) uint64 {
+	for _, c := range slices.Backward(w.commits) {
 		if c.Member == m.Name && c.Life == m.Incarnation {
 			return c.LogIndex
 		}
@@ -84,10 +87,10 @@ func (f *formation) lastApplied(m *machine) uint64 {
 func (f *formation) checkOldData(m *machine) {
 	n := m.node
 	old := n.old
-	if n.old = nil; len(old) == 0 || f.lastApplied(m) >= n.applied {
+	if n.old = nil; len(old) == 0 || f.w.lastApplied(m) >= n.applied {
 		return
 	}
-	if !slices.ContainsFunc(m.Disk.Files(m.Name+".data"), func(path string) bool {
+	if !slices.ContainsFunc(m.Disk.Files(""), func(path string) bool {
 		content, _ := m.Disk.ReadFile(path)
 		return bytes.HasPrefix(content, old)
 	}) {

@@ -42,6 +42,8 @@ type Formation struct {
 	// failed.
 	GossipNanos    int64 `json:"gossip"`
 	FailAfterNanos int64 `json:"fail_after"`
+	// DeadAfterNanos is the time after which the leader removes an unreachable server. Zero means never.
+	DeadAfterNanos int64 `json:"dead_after,omitempty"`
 }
 
 // formWithin is the time allowed after the last fault for procedures to finish and clusters to form. It covers two
@@ -66,12 +68,15 @@ func (p *Plan) drawFormation(d draws, o *Options) {
 	case formGrow:
 		f.Servers = 6
 	}
+	if (f.Mode == formBootstrap || f.Mode == formExpect) && pick(6, 0, 3) == 0 {
+		f.DeadAfterNanos = pick(7, 1e9, 3e9)
+	}
 	if f.Servers == 3 {
 		f.Agents = int(pick(5, 1, 3))
 	}
 	p.Formation, p.Nodes = f, min(f.Servers+f.Agents+2, MaxNodes)
 	p.Spares, p.Restores, p.Backups, p.WorkTakesTime, p.LongestValues, p.ClientWindow, p.Limits = 0, false, false, false, false, 0, nil
-	p.OpsPerSecond = cmp.Or(o.OpsPerSecond, p.OpsPerSecond/2)
+	p.OpsPerSecond /= 2
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, 20)
 	p.QuietAtNanos, p.EndNanos = max(int64(o.Duration)*7/10, int64(o.Duration)-longestQuiet), int64(o.Duration)
 	if f.Mode == formHTTP {
@@ -91,6 +96,7 @@ func (p *Plan) formationBounds() []bound {
 		{"formation.expect", int64(f.Expect), 0, int64(f.Servers)},
 		{"formation.gossip", f.GossipNanos, minPlanTick, maxPlanTick},
 		{"formation.fail_after", f.FailAfterNanos, f.GossipNanos, maxPlanTick},
+		{"formation.dead_after", f.DeadAfterNanos, 0, maxPlanTick},
 	}
 	if !p.Forms() {
 		for i := range list {
@@ -109,14 +115,14 @@ func (p *Plan) checkFormation() error {
 
 // String describes the formation in one line.
 func (f *Formation) String() string {
-	return fmt.Sprintf("formation=%s servers=%d expect=%d agents=%d join-by-name=%t advertise-names=%t gossip=%v fail-after=%v",
-		f.Mode, f.Servers, f.Expect, f.Agents, f.JoinByName, f.AdvertiseNames, time.Duration(f.GossipNanos), time.Duration(f.FailAfterNanos))
+	return fmt.Sprintf("formation=%s servers=%d expect=%d agents=%d join-by-name=%t advertise-names=%t gossip=%v fail-after=%v dead-after=%v",
+		f.Mode, f.Servers, f.Expect, f.Agents, f.JoinByName, f.AdvertiseNames, time.Duration(f.GossipNanos), time.Duration(f.FailAfterNanos), time.Duration(f.DeadAfterNanos))
 }
 
 // formationFaults lists the general kinds of faults that also apply to runs with a formation.
 var formationFaults = []string{
 	"isolate", "one-way", "split", "clog", "slow-link", "flaky", "lossy", "reset", "kill", "power-cut", "blackout", "pause", "slow-process",
-	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover", "hung-followers",
+	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover", "hung-followers", "disk-error", "start-error",
 }
 
 // fits reports whether the kind can be used in a run. The argument specifies whether the run has a formation.
@@ -124,9 +130,9 @@ func (k *kind) fits(formation bool) bool {
 	return formation == (k.formation != notFormation) || formation && slices.Contains(formationFaults, k.name)
 }
 
-// scheduleFormation generates the faults for a run with a formation, including up to two procedures. Faults can begin
-// as soon as the first process starts.
-func scheduleFormation(o *Options, p *Plan) (out []Fault) {
+// scheduleFormation generates the faults for a run with a formation, including up to two procedures after the
+// optional opening procedure. Faults can begin as soon as the first process starts.
+func scheduleFormation(o *Options, p *Plan, opening string) (out []Fault) {
 	d := draws(o.Seed)
 	var faults, procedures []*kind
 	add := func(k *kind, at int64) {
@@ -151,6 +157,9 @@ func scheduleFormation(o *Options, p *Plan) (out []Fault) {
 		}
 	}
 	last := p.QuietAtNanos - lastFault
+	if opening != "" {
+		add(faultKind(opening), clientStart)
+	}
 	for n := range uint64(min(len(procedures), 2)) {
 		add(procedures[d.at(forFormation, 2, n)%uint64(len(procedures))], d.between(forFormation, 3, n, firstFault, max(last/2, firstFault)))
 	}

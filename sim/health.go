@@ -17,6 +17,7 @@ type health struct {
 	hungUntil  int64   // fsync blocks until this time
 	failAfter  int64   // disk operations remaining before the failure; valid if failing is set
 	failOp     disk.Op // operation type to count, or anyOp
+	failPath   string  // substring of the paths to count
 	failing    bool
 	chance     disk.Chance // determines how much of the failing operation completes
 	failure    *Fault      // fault that causes the disk error
@@ -81,7 +82,7 @@ func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 	if !c.failing || op == disk.OpStat || op == disk.OpSeek || op == disk.OpReadlink || op == disk.OpOpen && path == rootPath {
 		return disk.Fault{}
 	}
-	if c.failOp != anyOp && op != c.failOp {
+	if c.failOp != anyOp && op != c.failOp || !strings.Contains(path, c.failPath) {
 		return disk.Fault{}
 	}
 	if c.failAfter--; c.failAfter >= 0 {

@@ -3,6 +3,7 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"strconv"
 
 	"holdfast/sim/build"
 	"holdfast/sim/disk"
@@ -67,11 +68,12 @@ func (m *machine) environment() (env []string) {
 	member := !m.mayExit
 	set(member && plan.Priorities != Priorities{}, build.PrioritiesEnv, plan.Priorities.variable())
 	set(member && !plan.Punctual, build.DelayEnv, d.lateness(who))
-	set(member && !plan.Punctual, build.InterruptsEnv, d.interrupts(who))
+	set(member && !plan.Punctual && plan.Preempts, build.InterruptsEnv, d.interrupts(who))
+	set(member && plan.Discovery, note.DiscoveryEnv, strconv.FormatBool(m.membership.ran && !m.isForeign()))
 	set(true, patch.VariantVariable, plan.Mutant)
 	set(member, limits.Variable, limits.Encode(plan.Limits))
 	// The recovery drill needs the members' password hashing limit to verify the passwords on the recovered disk.
-	set(m.Name == drillName, limits.Variable, limits.Encode([]limits.Value{{Limit: passwordMemory, Value: plan.limit(passwordMemory)}}))
+	set(m.Name == drillName, limits.Variable, limits.Encode([]limits.Value{{Limit: passwordMemory, Value: minPasswordMemory}}))
 	set(member && plan.WorkTakesTime, build.WorkEnv, d.workPrices(who))
 	return env
 }

@@ -109,7 +109,8 @@ const (
 	lastAlone   = 1_900_000_000
 )
 
-// wipe erases a member's disk. The member must not rejoin as if it were new.
+// wipe erases a member's disk, or only its log or ID file. The member must not rejoin as if it were new, even if the
+// operator changes its flags.
 func (n *nemesis) wipe(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
@@ -120,12 +121,23 @@ func (n *nemesis) wipe(f *Fault) (string, func()) {
 	for _, other := range n.s.members {
 		other.cond.trigger = nil // pending triggers must not fire during the fault-free interval
 	}
+	lost, detail := "", "its disk is replaced with an empty disk"
+	switch f.N {
+	case 1:
+		lost, detail = "/raft/log", "its log is deleted"
+	case 2:
+		lost, detail = "/raft/id", "its ID file is deleted"
+	case 3:
+		m.Args, detail = n.s.joinArgs(m), detail+", and it restarts as a new member of an existing cluster"
+	case 4:
+		m.Args, detail = n.s.memberArgs(m, n.s.members[1:]), detail+", and it restarts with an incomplete initial cluster"
+	}
 	m.cond.downUntil = n.s.w.Now() + f.For
 	m.KillAfter(0, func() {
 		m.cond.destroyed = wiped
-		m.Disk.Wipe(m.Name + ".data")
+		m.Disk.Wipe(m.Name + ".data" + lost)
 	})
-	return "its disk is replaced with an empty disk", nil
+	return detail, nil
 }
 
 // destroyRetry is the retry interval for a destructive fault that the cluster cannot yet tolerate.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/jepsen"
 	"holdfast/sim/disk"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
@@ -102,14 +103,36 @@ func (f *formation) interrupt(m *machine, byRequest bool, then func()) {
 	}
 }
 
-// leave makes one server, two servers or an arbitrary node leave the cluster and rejoin.
+// The nodes that leave in the "leave" procedure, selected by Fault.N/2. Other values select one server.
+const (
+	twoServers = iota + 1
+	anyNode
+	allInTurn     // the last voter must remain a member
+	allTogether   // the servers that remain must still have a quorum
+	withoutQuorum // one server, while the other servers are down
+	waysToLeave   = 8
+)
+
+// leave makes some nodes leave the cluster and rejoin.
 func (f *formation) leave(fault *Fault, m *machine, done func()) {
-	list := []*machine{m}
+	list, down := []*machine{m}, []*machine(nil)
 	switch fault.N / 2 {
-	case 1:
+	case twoServers:
 		list = f.othersThan(m)[:2]
-	case 2:
+	case anyNode:
 		list = []*machine{f.s.nemesis.machine(fault.Member)}
+	case allInTurn:
+		list = f.servers()
+	case allTogether:
+		down = f.othersThan(m)
+		for _, one := range down {
+			f.interrupt(one, false, func() {})
+		}
+	case withoutQuorum:
+		down = f.othersThan(m)
+		for _, one := range down {
+			f.halt(one)
+		}
 	}
 	var next func(i int)
 	next = func(i int) {
@@ -117,26 +140,46 @@ func (f *formation) leave(fault *Fault, m *machine, done func()) {
 			f.interrupt(list[i], fault.N%2 == 1, func() { next(i + 1) })
 			return
 		}
+		exited := func() bool { return !slices.ContainsFunc(down, func(one *machine) bool { return one.proc != nil }) }
 		f.after(time.Duration(fault.For), func() {
-			for _, one := range list {
-				f.resume(one)
-			}
-			done()
+			f.await(exited, func() {
+				for _, one := range slices.Concat(list, down) {
+					f.resume(one)
+				}
+				done()
+			})
 		})
 	}
 	next(0)
 }
 
-// evict kills a server and removes it with force-leave.
-func (f *formation) evict(m *machine, then func(removed bool)) {
+// evict kills a server and has it removed: by the leader if dead-server removal is enabled, and otherwise by one of the
+// operator's requests.
+func (f *formation) evict(fault *Fault, m *machine, then func(removed bool)) {
 	f.halt(m)
-	f.request(0, f.othersThan(m), operator.Change{Method: "PUT", Path: "/v1/agent/force-leave/" + m.node.member}, 4*time.Second, then)
+	to, change := f.othersThan(m), operator.Change{Method: "PUT", Path: "/v1/agent/force-leave/" + m.node.member}
+	if m.node.flags.DeadAfter > 0 {
+		id := m.node.member
+		lists := func(one *machine) bool {
+			return slices.ContainsFunc(one.node.life.used, func(s jepsen.Server) bool { return strings.TrimLeft(s.ID, "0") == id })
+		}
+		f.await(func() bool { return !slices.ContainsFunc(to, lists) }, func() { then(true) })
+		return
+	}
+	switch f.s.nemesis.chance(fault)(0) % 3 {
+	case 1:
+		agent := f.s.members[f.w.plan.Formation.Servers]
+		to, change.Path = append([]*machine{agent}, to...), "/v1/agent/force-leave/"+m.Name+"?prune"
+	case 2:
+		change = operator.Change{Method: "DELETE", Path: "/v1/operator/raft/peer?id=" + m.node.member}
+	}
+	f.request(0, to, change, 4*time.Second, then)
 }
 
 // forceLeave removes a server and restarts it with its old disk or an empty one. With an empty disk, it may initially
 // advertise a wrong address, or change its address right after being admitted.
 func (f *formation) forceLeave(fault *Fault, m *machine, done func()) {
-	f.evict(m, func(removed bool) {
+	f.evict(fault, m, func(removed bool) {
 		if removed && fault.N > 0 {
 			f.wipe(m)
 		}
@@ -235,7 +278,7 @@ func (f *formation) neighbor(fault *Fault, m *machine, done func()) {
 		done()
 		return
 	}
-	f.evict(m, func(removed bool) {
+	f.evict(fault, m, func(removed bool) {
 		if !removed {
 			f.resume(m)
 			done()
@@ -281,7 +324,7 @@ func creatorKill(n *nemesis, f *Fault) (string, func()) {
 	return fmt.Sprintf("the first server to write a log crashes %d host calls later", f.N), nil
 }
 
-// slowCluster pauses the initial servers of a growing cluster just before the new servers start.
+// slowCluster pauses or kills the initial servers of a growing cluster just before the new servers start.
 func slowCluster(n *nemesis, f *Fault) (string, func()) {
 	w := n.s.w
 	if plan := &w.plan.Formation; plan.Mode == formGrow {
@@ -289,12 +332,18 @@ func slowCluster(n *nemesis, f *Fault) (string, func()) {
 		first := slices.MinFunc(servers[plan.Expect:], func(a, b *machine) int { return cmp.Compare(a.cond.downUntil, b.cond.downUntil) })
 		w.At(max(first.cond.downUntil, w.Now()), func() {
 			w.hit(f)
+			until := min(w.Now()+f.For, w.plan.QuietAtNanos)
 			for _, m := range servers[:plan.Expect] {
-				m.PausedUntil = max(m.PausedUntil, min(w.Now()+f.For, w.plan.QuietAtNanos))
+				if f.N == 0 {
+					m.PausedUntil = max(m.PausedUntil, until)
+				} else if m.proc != nil {
+					m.cond.downUntil = until
+					m.proc.Kill()
+				}
 			}
 		})
 	}
-	return "if the cluster grows, the existing servers pause when the new servers start", nil
+	return "if the cluster grows, the existing servers become unavailable when the new servers start", nil
 }
 
 func dnsOutage(n *nemesis, _ *Fault) (string, func()) {

@@ -1,23 +1,23 @@
 package sim
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
+	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
 )
 
 const (
 	// drillName is the name of the machine on which recoveries run.
 	drillName = "d1"
-	// maxDrillCalls is the approximate number of host calls in a recovery.
-	maxDrillCalls = 300
+	// maxDrillOps is the approximate number of disk operations up to the end of a recovery.
+	maxDrillOps = 500
 )
 
 // recoverCopy copies a member's disk to the drill machine, which recovers a new cluster from it and checks the result
-// (see sim/guest/recover.go). Half of the drills lose power once and start over. Drills are expensive, so a run has at
-// most one.
+// (see sim/guest/recover.go). Most drills are interrupted once, by a power cut or a disk error, and start over. Drills
+// are expensive, so a run has at most one.
 func recoverCopy(n *nemesis, f *Fault) (string, func()) {
 	w, m, d := n.s.w, n.machine(f.Member), n.s.drill
 	if d == nil || w.toys || d.Incarnation > 0 || m.Incarnation == 0 || m.cond.destroyed != "" || m.isForeign() || len(w.plan.Upgrades) > 0 {
@@ -31,14 +31,15 @@ func recoverCopy(n *nemesis, f *Fault) (string, func()) {
 		}
 	}
 	d.Disk = m.Disk.Copy()
-	d.Args = []string{"recover", m.Name, m.IP, w.plan.Knobs.Arg(), fmt.Sprint(applied)}
-	n.s.start(d)
-	if f.N < maxDrillCalls {
-		d.KillAfter(f.N, func() {
-			d.Disk.PowerCut(n.chance(f))
-			w.At(w.Now()+restartPause, func() { n.s.start(d) })
-		})
+	how, ops := f.N%10/2, f.N/10
+	switch how {
+	case 0:
+		d.cond.trigger = &trigger{skip: ops, fault: f, instead: func() { d.KillAfter(0, func() { d.Disk.PowerCut(n.chance(f)) }) }}
+	case 1, 2:
+		d.cond.failing, d.cond.failAfter, d.cond.chance, d.cond.failure = true, ops/2, n.chance(f), f // stats do not count
 	}
+	d.Args = []string{"recover", note.Drill{Name: m.Name, IP: m.IP, Applied: applied, Adopt: f.N%2 == 1, Interrupted: how < 3}.Arg(), w.plan.Knobs.Arg()}
+	n.s.start(d)
 	return "a copy of its disk becomes a new cluster", nil
 }
 

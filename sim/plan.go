@@ -29,6 +29,8 @@ type Plan struct {
 	Spares int `json:"spares,omitempty"`
 	// Formation specifies how the nodes discover their cluster. The zero value is a static cluster.
 	Formation Formation `json:"formation,omitzero"`
+	// Discovery makes the members of a static cluster obtain the initial cluster from a discovery service.
+	Discovery bool `json:"discovery,omitempty"`
 	// Segment latency is uniform between Min and Max, scaled by a per-link factor. TailPerMille of the segments are
 	// delayed by up to an additional TailMax.
 	LatencyMinNanos int64 `json:"latency_min"`
@@ -71,6 +73,8 @@ type Plan struct {
 
 	// Priorities configures goroutine scheduling in the members. Older decision logs omit it.
 	Priorities Priorities `json:"priorities,omitzero"`
+	// Preempts enables the preemption points in the members. It is set in half of the runs.
+	Preempts bool `json:"preempts,omitempty"`
 	// Punctual disables goroutine delays in the members. Derive never sets it.
 	Punctual bool `json:"punctual,omitempty"`
 
@@ -160,6 +164,7 @@ const (
 	drawQuota
 	drawTheme
 	drawThemeWorkloads
+	drawDiscovery
 	drawClients  = 100 // base; one per workload
 	drawFaultMix = 200 // base; two per kind of fault
 )
@@ -270,9 +275,6 @@ func Derive(o Options) Plan {
 	if !silent && d.at(forOptions, drawDaemonKnobs, 0)%12 == 0 {
 		p.Knobs = daemonKnobs
 	}
-	if o.OpsPerSecond > 0 {
-		p.OpsPerSecond = o.OpsPerSecond
-	}
 	// With long timeouts, clients are still waiting when a paused leader resumes. Short timeouts fill its log with
 	// abandoned requests. They are used in a third of the runs, or two thirds if the clients stop with the last fault.
 	p.TimeoutNanos = pick(drawTimeout, 800_000_000, 3_000_000_000)
@@ -294,7 +296,8 @@ func Derive(o Options) Plan {
 	}
 	p.Spares = drawSpareMachines(d, &o)
 	p.Workloads = theme.drawWork(d, o.Workloads)
-	p.Priorities = drawPriorities(d, o.Schedule)
+	p.Priorities, p.Preempts = drawPriorities(d, o.Schedule), d.at(forInterrupts, 0, 0)%2 == 1
+	p.Discovery = o.Formation == "" && d.at(forOptions, drawDiscovery, 0)%4 == 0
 	if p.WorkTakesTime = d.at(forOptions, drawPaidWork, 0)%3 == 0; p.WorkTakesTime {
 		// A member that takes seconds to install a snapshot never catches up unless enough log is retained.
 		p.Knobs.TrailingBytes = max(p.Knobs.TrailingBytes, paidTrailingBytes)
@@ -335,6 +338,9 @@ func Derive(o Options) Plan {
 	}
 	if theme.tune != nil {
 		theme.tune(&p)
+	}
+	if o.OpsPerSecond > 0 {
+		p.OpsPerSecond = o.OpsPerSecond
 	}
 	return p
 }
@@ -413,6 +419,9 @@ func (p *Plan) Lines() []string {
 	if p.Forms() {
 		lines = append(lines, p.Formation.String())
 	}
+	if p.Discovery {
+		lines = append(lines, "members use a discovery service")
+	}
 	if p.RoundNanos > 0 {
 		lines = append(lines, fmt.Sprintf("clients start operations in bursts, every %v", d(p.RoundNanos)))
 	}
@@ -448,6 +457,8 @@ func (p *Plan) scheduled() string {
 	text := p.Priorities.String()
 	if p.Punctual {
 		text += ", no delayed wake-ups"
+	} else if p.Preempts {
+		text += ", with preemption"
 	}
 	if p.WorkTakesTime {
 		text += ", computation takes virtual time"

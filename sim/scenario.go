@@ -100,6 +100,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	planUpgrades(s.nemesis)
 	w.At(w.plan.QuietAtNanos, s.endFaults)
 	w.At(w.plan.QuietAtNanos+stopWithin, s.checkStopped)
+	w.At(w.plan.QuietAtNanos+readBackAfter/2, s.watchCatchUp)
 	return s
 }
 
@@ -166,7 +167,11 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		}
 		return
 	case m == s.drill:
-		if m.Panicked() || !e.Killed && e.Code != 0 {
+		switch {
+		case !m.Panicked() && (e.Killed || m.cond.excuses(e, w.Now())):
+			m.cond = health{}
+			w.At(w.Now()+restartPause, func() { s.start(m) })
+		case m.Panicked() || e.Code != 0:
 			w.crash(m, e.Text)
 		}
 		return
@@ -226,6 +231,22 @@ func (w *world) participated(m *machine) bool {
 func (s *scenario) endFaults() {
 	s.w.log("all", "quiet", "quiet period: no more faults are injected")
 	s.heal()
+}
+
+// watchCatchUp checks, when the read-back starts, that every member has applied the entries that are committed now. The
+// read-back itself may miss a member that is stuck, because its write can trigger a snapshot that unblocks the member.
+func (s *scenario) watchCatchUp() {
+	w, committed, since := s.w, s.w.applied, time.Duration(s.w.Now())
+	if p := &w.plan; p.Forms() || p.Spares > 0 || len(p.Upgrades) > 0 || !p.quickReturns() {
+		return
+	}
+	w.At(w.plan.QuietAtNanos+readBackAfter, func() {
+		for _, m := range s.members {
+			if applied := w.lastApplied(m); m.proc != nil && !m.absent() && applied < committed {
+				w.violate("%s: has applied the log only up to index %d, although index %d was committed by %v", m.Name, applied, committed, since)
+			}
+		}
+	})
 }
 
 // heal heals all faults and restarts the members that are down.

@@ -12,11 +12,8 @@ const (
 	maxRateShift  = 9
 )
 
-// interrupts returns the value of build.InterruptsEnv for a process. Half of the runs have no interrupts.
+// interrupts returns the value of build.InterruptsEnv for a process.
 func (d draws) interrupts(life uint64) string {
-	if d.at(forInterrupts, 0, 0)%2 == 0 {
-		return ""
-	}
 	return fmt.Sprintf("%d/%d/%d", d.between(forInterrupts, life, 1, 1, 1<<31-1),
 		1<<d.between(forInterrupts, life, 2, 0, maxPointShift), 1<<d.between(forInterrupts, life, 3, 0, maxRateShift))
 }

@@ -16,13 +16,13 @@ import (
 func TestInterruptsAreDrawn(t *testing.T) {
 	off, drawn := 0, map[string]bool{}
 	for seed := range 100 {
-		if text := draws(seed).interrupts(life(1, 1)); text == "" {
+		if !Derive(Options{Seed: uint64(seed), Nodes: MinNodes, Duration: MinDuration, Faults: []string{}}).Preempts {
 			off++
 		}
 		drawn[draws(seed).interrupts(life(1, 1))] = true
 	}
 	assert.InDelta(t, 50, off, 20)
-	require.Len(t, drawn, 100-off+1)
+	require.Len(t, drawn, 100)
 }
 
 // Each process has its own delay rate, and the rates span all orders of magnitude.

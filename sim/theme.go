@@ -18,6 +18,8 @@ type theme struct {
 	// some at half the rate. The kinds also determine whether it has spare machines, restores, backups and users. If
 	// always is empty, the seed chooses from all kinds.
 	always, some string
+	// opening, if set, is the kind of the first fault or procedure, for kinds that require a healthy cluster.
+	opening string
 	// closing is the kind of the last fault (see drawClosing). If it is empty, a third of the runs get a random closing
 	// fault.
 	closing string
@@ -36,14 +38,14 @@ const (
 	memberChanges = "replace-disk unsafe-removal two-changes stray-member"
 	leaderChanges = "isolate blink stale-leader hiccup kill stop power-cut transfer-leader"
 	networkFaults = "one-way split ring bridge clog flaky slow-link lossy"
-	diskFaults    = "power-cut blackout aimed-kill write-error disk-error full-disk slow-disk"
+	diskFaults    = "power-cut blackout aimed-kill start-error disk-error full-disk slow-disk"
 
 	// Every write of these workloads is visible in later reads, so a lost, repeated or stale operation is detected.
 	strictWorkloads = "register cas queue"
 )
 
 // themes is indexed by the seed, so that any range of consecutive seeds covers all themes. The zero theme restricts nothing.
-var themes = [19]theme{
+var themes = [29]theme{
 	1: {name: "membership", always: "add-member remove-member replace-member", some: leaderChanges, workloads: strictWorkloads},
 	2: {name: "restores", always: "restore-kill recover", some: leaderChanges + " clock-step", workloads: "ttl watch mixed dirs", tune: boostRestores},
 	3: {name: "access", always: "revoke-kill", some: leaderChanges + " slow-start", workloads: "register watch", tune: boostPermissions},
@@ -51,26 +53,46 @@ var themes = [19]theme{
 		name: "forwarding", always: "hung-followers slow-start reset", some: networkFaults + " kill stop", workloads: strictWorkloads + " watch",
 		tune: shortenRequestTimeout,
 	},
-	5: {name: "disks", always: "aimed-cut rot", some: diskFaults, workloads: strictWorkloads},
+	5: {name: "disks", always: "aimed-cut write-error rot", some: diskFaults, workloads: strictWorkloads},
 	6: {name: "elections", always: "short-leaderships vote-kill", some: leaderChanges + " clock-step", workloads: "ttl register lock"},
 	7: {name: "v3 leases", always: "kill transfer-leader", some: leaderChanges + " pause clock-step clock-rate clock-stall", workloads: "v3-lease v3-lease v3-watch"},
 	8: {
 		name: "agents", always: "kill hung-followers", some: "stop isolate flaky reset", workloads: "watch queue register", formation: formBootstrap,
 		tune: func(p *Plan) { p.Formation.PreferAgents = true },
 	},
-	9:  {name: "stale leaders", always: "stale-leader", some: "hiccup blink slow-process slow-link", closing: "stale-leader", silent: true, workloads: strictWorkloads},
+	9: {
+		name: "stale leaders", always: "stale-leader", some: "hiccup blink slow-process slow-link", closing: "stale-leader", silent: true,
+		workloads: strictWorkloads, tune: divergeLogs,
+	},
 	10: {name: "backups", always: "backup-trouble restore-kill recover power-cut", some: leaderChanges + " blackout"},
 	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
-	12: {name: "restarts", always: "slow-start", some: "kill stop vote-kill aimed-kill write-error", closing: "absence", workloads: "register watch mixed"},
-	13: {name: "membership", always: "add-member replace-member remove-member", some: memberChanges, workloads: strictWorkloads},
+	12: {name: "restarts", always: "slow-start write-error", some: "kill stop vote-kill aimed-kill start-error", closing: "absence", workloads: "register watch mixed"},
+	13: {name: "membership", always: "add-member replace-member remove-member", some: memberChanges, opening: "unsafe-removal", workloads: strictWorkloads},
 	14: {name: "v3 watches", always: "isolate pause", some: leaderChanges + " " + networkFaults, workloads: "v3-watch v3-kv v3-watch"},
-	15: {name: "identities", always: "foreign clone clock-step", some: leaderChanges + " wipe", workloads: "ttl register mixed"},
+	15: {name: "identities", always: "foreign clone wipe", some: leaderChanges, workloads: "ttl register mixed"},
 	16: {
 		name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "register watch",
 		tune: func(p *Plan) { boostRestores(p); boostPermissions(p) },
 	},
-	17: {name: "growth", always: "slow-cluster leave new-addresses usurp", some: "kill isolate force-leave strand", formation: formGrow + " " + formBootstrap},
+	17: {name: "growth", always: "slow-cluster", some: "creator-kill dns-outage slow-link slow-disk leave start-error", formation: formGrow},
 	18: {name: "v3 restores", always: "restore-kill power-cut", some: leaderChanges + " recover replace-member", workloads: "v3-kv v3-watch v3-lease register"},
+	19: {name: "clocks", always: "clock-step", some: "clock-rate clock-stall kill stop transfer-leader", workloads: "ttl lock watch"},
+	20: {name: "races", always: "slow-disk lossy", some: "slow-link slow-process transfer-leader", workloads: "register cas", tune: crowd},
+	22: {name: "hung disks", always: "write-error", some: "slow-disk start-error recover", closing: "hung-leader", workloads: strictWorkloads},
+	23: {
+		name: "addresses", always: "usurp force-leave", some: "neighbor strand update-member new-addresses kill isolate", opening: "new-addresses",
+		formation: formBootstrap + " " + formExpect,
+	},
+	24: {
+		name: "departures", always: "leave force-leave recover", some: "rolling-replace power-cut kill start-error", opening: "leave",
+		formation: formHTTP + " " + formBootstrap,
+	},
+	26: {
+		name: "restore timeouts", always: "restore-cut recover", some: "hung-followers reset flaky", workloads: "register watch",
+		tune: func(p *Plan) { boostRestores(p); shortenRequestTimeout(p) },
+	},
+	27: {name: "log replay", always: "slow-start", some: "slow-start start-error recover", workloads: "watch register", tune: keepLog},
+	28: {name: "races", always: "slow-link slow-disk", some: "lossy slow-process clog", workloads: "register watch", tune: crowd},
 }
 
 // themeBoost is the factor by which a theme increases the rate of an operation.
@@ -80,6 +102,28 @@ func boostRestores(p *Plan) { p.RestoreBoost = themeBoost }
 
 func boostPermissions(p *Plan) {
 	p.Workloads[slices.IndexFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload })].Boost = themeBoost
+}
+
+// divergeLogs makes a stale leader's log grow with abandoned requests, while its successor truncates its own log.
+func divergeLogs(p *Plan) {
+	p.WorkTakesTime, p.LongestValues, p.RoundNanos, p.TimeoutNanos = false, false, 0, min(p.TimeoutNanos, int64(300*time.Millisecond))
+	p.Knobs.SnapshotEntries, p.Knobs.SnapshotCheck, p.Knobs.TrailingBytes = 2, 100*time.Millisecond, 1
+}
+
+// crowd makes many requests overlap, in members that are preempted and that lag behind each other.
+func crowd(p *Plan) {
+	keepLog(p)
+	p.OpsPerSecond, p.BulkBytes = themeBoost*p.OpsPerSecond, 0
+	p.LatencyMaxNanos, p.TailPerMille = 2*p.LatencyMaxNanos, 100
+	for i := range p.Workloads {
+		p.Workloads[i].Clients *= 2
+	}
+}
+
+// keepLog disables snapshots, so that a restarted member replays a long log while it is being preempted.
+func keepLog(p *Plan) {
+	p.Knobs.SnapshotEntries, p.Knobs.SnapshotBytes, p.Knobs.SegmentBytes = daemonKnobs.SnapshotEntries, daemonKnobs.SnapshotBytes, 64<<10
+	p.Preempts, p.LongestValues, p.RoundNanos = true, false, 0
 }
 
 // shortenRequestTimeout makes requests time out in the members while their clients still wait.

@@ -6,7 +6,7 @@
 //
 //	guest member NAME IP INITIAL-CLUSTER KNOBS [existing]
 //	guest node FLAGS KNOBS
-//	guest recover NAME IP KNOBS APPLIED-LOG-INDEX
+//	guest recover DRILL KNOBS
 //	guest client CONFIG
 //	guest operator TASK
 package main

@@ -46,8 +46,27 @@ func member(args []string) error {
 		}
 		run.Initial = append(run.Initial, cluster.InitialMember{Name: peer, PeerURL: url})
 	}
+	if registered, err := strconv.ParseBool(os.Getenv(note.DiscoveryEnv)); err == nil && !existing {
+		run.Discovery, run.Initial = discovery{registered, run.Initial}, nil
+	}
 	return serve(args[1], *run, daemon.Config{})
 }
+
+// discovery implements cluster.Discovery for a service with which all other initial members have registered.
+type discovery struct {
+	registered bool
+	members    []cluster.InitialMember
+}
+
+// Registered implements cluster.Discovery.
+func (d discovery) Registered(context.Context, uint64) (bool, error) { return d.registered, nil }
+
+// Join implements cluster.Discovery.
+func (d discovery) Join(context.Context, uint64) ([]cluster.InitialMember, error) {
+	return d.members, nil
+}
+
+func dataDir(name string) string { return "/" + name + ".data" }
 
 // configure returns the settings common to all nodes.
 func configure(name, ip, knobsArg string, network transport.Network) (*node.Config, error) {
@@ -57,7 +76,7 @@ func configure(name, ip, knobsArg string, network transport.Network) (*node.Conf
 	}
 	log := logs.New(logs.Options{Output: os.Stderr, NoTime: true})
 	cfg := cluster.Config{
-		Name: name, DataDir: "/" + name + ".data", Network: network,
+		Name: name, DataDir: dataDir(name), Network: network,
 		ListenPeer: []string{ip + ":2380"}, PeerURL: "http://" + ip + ":2380", ClientURLs: []string{"http://" + ip + ":2379"},
 		Token: cluster.DefaultToken, Log: log, HistoryEvents: knobs.HistoryEvents, QuotaBytes: knobs.QuotaBytes,
 		Replica: replica.Config{

@@ -5,89 +5,115 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net"
+	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strconv"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
-	"holdfast/httpd/daemon"
-	"holdfast/jepsen"
 	"holdfast/kernel"
-	"holdfast/node"
 	"holdfast/node/archive"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
+	"holdfast/sim/internal/note"
 	"holdfast/transport"
 )
 
-// drill runs the procedure in docs/disaster.md on a copy of a member's disk. The new clusters use a private network,
-// isolated from the original cluster. If the process is killed, the drill starts over.
+// drill runs the procedures in docs/disaster.md on a copy of a member's disk. The new clusters use a private network,
+// isolated from the original cluster. If the process is killed or a disk operation fails, the drill starts over.
 type drill struct {
-	name, ip, knobs string
-	network         transport.Network
-	err             error // the first failure; later requests are skipped
+	note.Drill
+	knobs  string
+	memory *transport.Memory
 }
 
-// recoverCopy runs a drill. It returns an error if a step fails or loses data.
-func recoverCopy(args []string) error {
-	if len(args) != 4 {
-		return fmt.Errorf("guest: recover: invalid arguments %q; expected NAME IP KNOBS APPLIED-LOG-INDEX", args)
-	}
-	applied, err := strconv.ParseUint(args[3], 10, 64)
+// must exits if a step of a drill has failed.
+func must(step string, err error) {
 	if err != nil {
-		return fmt.Errorf("guest: recover: %w", err)
+		fmt.Fprintf(os.Stderr, "drill: %s: %v\n", step, err)
+		os.Exit(1)
 	}
-	d := &drill{name: args[0], ip: args[1], knobs: args[2], network: transport.NewMemory().Host(args[1])}
-	dir, restoredDir := "/"+d.name+".data", "/restored.data"
-	switch err := d.recover(dir, kernel.LogIndex(applied)); {
-	case errors.Is(err, cluster.ErrNoData), errors.Is(err, cluster.ErrNotMember):
-		return nil // the member was still joining
-	case err != nil && !errors.Is(err, cluster.ErrAlone):
-		return fmt.Errorf("recover: %w", err)
+}
+
+// mustFail exits unless err wraps want.
+func mustFail(step string, err, want error) {
+	if !errors.Is(err, want) {
+		must(step, fmt.Errorf("got the error %q; expected %q", fmt.Sprint(err), want))
 	}
-	var saved *kernel.State
-	if d.serve(d.name, func() { saved = d.restoreOnline() }); d.err != nil {
-		return fmt.Errorf("recovered member: %w", d.err)
+}
+
+// recoverCopy runs a drill. It exits with status 1 if a step fails or loses data.
+func recoverCopy(args []string) error {
+	d := &drill{memory: transport.NewMemory()}
+	if len(args) != 2 || json.Unmarshal([]byte(args[0]), &d.Drill) != nil {
+		return fmt.Errorf("guest: recover: invalid arguments %q; expected DRILL KNOBS", args)
 	}
-	if err = cluster.Restore(restoredDir, saved.Copy()); err == nil {
-		err = checkSuccessor(saved, restoredDir)
-	}
-	if err != nil && !errors.Is(err, cluster.ErrHasData) {
-		return fmt.Errorf("offline restore: %w", err)
-	}
-	if d.serve("restored", func() { d.request("PUT", "/v2/quota?bytes="+strconv.Itoa(2*drillQuota), nil) }); d.err != nil {
-		return fmt.Errorf("restored member: %w", d.err)
+	d.knobs = args[1]
+	dir := dataDir(d.Name)
+	switch err := d.checkRecovery(dir); {
+	case errors.Is(err, cluster.ErrNoData), errors.Is(err, cluster.ErrNotMember): // the member was still joining
+	case d.Adopt:
+		d.adopt(dir)
+	default:
+		if !errors.Is(err, cluster.ErrAlone) {
+			must("recover", d.recover(dir, d.Applied))
+		}
+		d.restore()
 	}
 	return nil
 }
 
-// recover converts the member into a single-member cluster and checks that it retains every entry up to index applied.
-func (d *drill) recover(dir string, applied kernel.LogIndex) error {
-	r, err := cluster.OpenRecovery(context.Background(), dir, d.network, io.Discard)
+// restore restores a snapshot of the recovered member, first into the same cluster and then into a new cluster.
+func (d *drill) restore() {
+	const name = "restored"
+	s := d.start(d.Name, d.IP, nil).awaitReady()
+	saved := s.restoreOnline()
+	s.stop()
+	if err := cluster.Restore(dataDir(name), saved.Copy()); !errors.Is(err, cluster.ErrHasData) {
+		must("offline restore", err)
+		must("offline restore", checkSuccessor(saved, dataDir(name)))
+	}
+	s = d.start(name, d.IP, nil).awaitReady()
+	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(2*drillQuota), nil)
+	s.stop()
+	if !d.Interrupted {
+		mustFail("second offline restore", cluster.Restore(dataDir(name), saved.Copy()), cluster.ErrHasData)
+		d.makeMistakes(name)
+	}
+}
+
+func (d *drill) openRecovery(dir string) (*cluster.Recovery, error) {
+	return cluster.OpenRecovery(context.Background(), dir, d.memory.Host(d.IP), io.Discard)
+}
+
+// checkRecovery returns the reason why dir cannot be recovered, if any.
+func (d *drill) checkRecovery(dir string) error {
+	r, err := d.openRecovery(dir)
 	if err != nil {
 		return err
 	}
-	if err := r.Close(); err != nil {
+	return r.Close()
+}
+
+// recover converts the member into a single-member cluster and checks that it retains every entry up to index applied.
+func (d *drill) recover(dir string, applied uint64) error {
+	before, unreadable := readState(dir)
+	r, err := d.openRecovery(dir)
+	if err != nil {
 		return err
 	}
-	before, err := readState(dir)
-	if err != nil || before.AppliedIndex() != r.Last {
+	if unreadable != nil || before.AppliedIndex() != r.Last {
 		before = nil // the recovery uses data that was set aside for a join
-	}
-	if r, err = cluster.OpenRecovery(context.Background(), dir, d.network, io.Discard); err != nil {
-		return err
 	}
 	if err := errors.Join(r.Run(), r.Close()); err != nil || before == nil {
 		return err
 	}
-	if r.Last < applied {
+	if uint64(r.Last) < applied {
 		return fmt.Errorf("the log ends at index %d, but the member had applied index %d", r.Last, applied)
 	}
 	return checkSuccessor(before, dir)
@@ -135,85 +161,31 @@ const drillQuota = 100 << 20
 
 // restoreOnline takes a snapshot, modifies secrets, and restores and returns the snapshot. Modifying secrets requires a
 // single-member cluster.
-func (d *drill) restoreOnline() *kernel.State {
-	d.request("PUT", "/v2/quota?bytes="+strconv.Itoa(drillQuota), nil)
+func (s *server) restoreOnline() *kernel.State {
+	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(drillQuota), nil)
 	for _, name := range []string{"a", "b"} {
-		d.request("PUT", "/api/v1/secrets/"+name, []byte(`{"value":"saved"}`))
+		s.request("PUT", "/api/v1/secrets/"+name, []byte(`{"value":"saved"}`))
 	}
-	d.request("POST", "/api/v1/secrets/rotate", nil)
-	body, saved := d.save()
-	d.request("DELETE", "/api/v1/secrets/a", nil)
-	d.request("PUT", "/api/v1/secrets/c", []byte(`{"value":"undone"}`))
-	d.request("PUT", "/v2/quota?bytes="+strconv.Itoa(drillQuota+1), nil)
-	d.request("PUT", "/v1/snapshot", body)
-	_, now := d.save()
-	if d.err == nil && (!reflect.DeepEqual(now.View().Secrets, saved.View().Secrets) || len(saved.View().Secrets) < 2 || now.Settings().QuotaBytes != drillQuota+1) {
-		d.err = errors.New("a restore must replace the secrets and keep the quota")
+	s.request("POST", "/api/v1/secrets/rotate", nil)
+	body, saved := s.save()
+	s.request("DELETE", "/api/v1/secrets/a", nil)
+	s.request("PUT", "/api/v1/secrets/c", []byte(`{"value":"undone"}`))
+	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(drillQuota+1), nil)
+	s.request("PUT", "/v1/snapshot", body)
+	_, now := s.save()
+	if !reflect.DeepEqual(now.View().Secrets, saved.View().Secrets) || len(saved.View().Secrets) < 2 || now.Settings().QuotaBytes != drillQuota+1 {
+		must("online restore", errors.New("a restore must replace the secrets and keep the quota"))
 	}
 	return saved
 }
 
 // save downloads a snapshot and returns the archive and its decoded state.
-func (d *drill) save() (body []byte, state *kernel.State) {
-	if body = d.request("GET", "/v1/snapshot", nil); d.err == nil {
-		_, d.err = archive.Read(bytes.NewReader(body), func(_ archive.Meta, from io.Reader) (err error) {
-			state, err = kernel.Restore(from)
-			return err
-		})
-	}
+func (s *server) save() (body []byte, state *kernel.State) {
+	body = s.request("GET", "/v1/snapshot", nil)
+	_, err := archive.Read(bytes.NewReader(body), func(_ archive.Meta, from io.Reader) (err error) {
+		state, err = kernel.Restore(from)
+		return err
+	})
+	must("read snapshot", err)
 	return body, state
-}
-
-// drillTimeout bounds member startup and each request in a drill.
-const drillTimeout = 10 * time.Second
-
-// request sends a request as root and returns the response body. It records a failure in d.err.
-func (d *drill) request(method, uri string, body []byte) []byte {
-	if d.err != nil {
-		return nil
-	}
-	var req fasthttp.Request
-	var resp fasthttp.Response
-	req.SetRequestURI("http://" + d.ip + ":2379" + uri)
-	req.Header.SetMethod(method)
-	req.Header.Set("Authorization", jepsen.Authorization(jepsen.Root))
-	req.SetBody(body)
-	req.SetConnectionClose()
-	client := fasthttp.Client{Dial: func(addr string) (net.Conn, error) { return d.network.Dial(context.Background(), addr) }}
-	var err error
-	for until := time.Now().Add(drillTimeout); ; time.Sleep(drillTimeout / 20) { // retry, because a table restore may still be in progress
-		if err = client.DoDeadline(&req, &resp, until); err != nil || resp.StatusCode() != fasthttp.StatusServiceUnavailable {
-			break
-		}
-	}
-	if err != nil {
-		d.err = fmt.Errorf("%s %s: %w", method, uri, err)
-	} else if resp.StatusCode() >= fasthttp.StatusMultipleChoices {
-		d.err = fmt.Errorf("%s %s: status %d: %s", method, uri, resp.StatusCode(), resp.Body())
-	}
-	return resp.Body()
-}
-
-// serve starts the named member, calls use once it is ready, and then stops it.
-func (d *drill) serve(name string, use func()) {
-	cfg, err := configure(name, d.ip, d.knobs, d.network)
-	if err != nil {
-		d.err = err
-		return
-	}
-	ctx, stop := context.WithCancel(context.Background())
-	defer stop()
-	cfg.Replica.Observer = nil
-	run := daemon.Config{Started: func(m *node.Member) {
-		go func() {
-			defer stop()
-			if !m.WaitReady(drillTimeout) {
-				d.err = fmt.Errorf("not ready after %v", drillTimeout)
-			}
-			m.AwaitProgress()
-			use()
-		}()
-	}}
-	err = serveUntil(ctx, d.ip, *cfg, run)
-	d.err = errors.Join(d.err, err)
 }

@@ -26,16 +26,12 @@ type NodeFlags struct {
 	// GossipInterval is the time between gossip rounds. A node is considered failed after FailAfter without updates.
 	GossipInterval time.Duration `json:"gossip_interval"`
 	FailAfter      time.Duration `json:"fail_after"`
+	// DeadAfter is the value of --dead-server-after. Zero disables the removal of unreachable servers.
+	DeadAfter time.Duration `json:"dead_after,omitempty"`
 }
 
 // Arg encodes the flags as a command-line argument for [ParseNodeFlags].
-func (f *NodeFlags) Arg() string {
-	b, err := json.Marshal(f)
-	if err != nil {
-		panic(err) // cannot fail: strings and numbers only
-	}
-	return string(b)
-}
+func (f *NodeFlags) Arg() string { return encode(f) }
 
 // ParseNodeFlags is the inverse of Arg.
 func ParseNodeFlags(arg string) (f NodeFlags, err error) {

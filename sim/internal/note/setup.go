@@ -24,13 +24,7 @@ type Knobs struct {
 }
 
 // Arg encodes the knobs as a command-line argument for [ParseKnobs].
-func (k Knobs) Arg() string {
-	b, err := json.Marshal(k)
-	if err != nil {
-		panic(err) // cannot fail: numbers only
-	}
-	return string(b)
-}
+func (k Knobs) Arg() string { return encode(k) }
 
 // ParseKnobs is the inverse of Arg.
 func ParseKnobs(arg string) (k Knobs, err error) {
@@ -38,4 +32,31 @@ func ParseKnobs(arg string) (k Knobs, err error) {
 		return k, fmt.Errorf("knobs: %q: %w", arg, err)
 	}
 	return k, nil
+}
+
+// DiscoveryEnv is the environment variable that makes a member obtain the initial cluster from a discovery service. Its
+// value is "true" if the member has already registered with the service, and "false" otherwise.
+const DiscoveryEnv = "HOLDFAST_DISCOVERY"
+
+// Drill describes a recovery drill, which runs on a copy of a member's disk.
+type Drill struct {
+	Name string `json:"name"`
+	IP   string `json:"ip"`
+	// Applied is a log index that the copy must contain.
+	Applied uint64 `json:"applied"`
+	// Adopt recovers through the bootstrap API of an idle server, instead of offline.
+	Adopt bool `json:"adopt,omitempty"`
+	// Interrupted omits the steps that cannot be repeated, because the process will fail once and start over.
+	Interrupted bool `json:"interrupted,omitempty"`
+}
+
+// Arg encodes the drill as a command-line argument, in JSON.
+func (d Drill) Arg() string { return encode(d) }
+
+func encode(v any) string {
+	b, err := json.Marshal(v)
+	if err != nil {
+		panic(err) // cannot fail: strings and numbers only
+	}
+	return string(b)
 }

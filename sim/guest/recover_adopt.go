@@ -1,0 +1,123 @@
+//go:build wasip1
+
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/jepsen"
+	"holdfast/node"
+	"holdfast/node/bootstrap"
+	"holdfast/node/cluster"
+)
+
+// The servers of the cluster that a drill recovers through the bootstrap API.
+const (
+	firstName  = "first"
+	secondName = "second"
+	secondIP   = "10.0.6.1"
+)
+
+// startServer starts a server that finds its cluster by gossip. adjust, if not nil, changes its settings.
+func (d *drill) startServer(name, ip string, adjust func(*node.Config)) *server {
+	return d.start(name, ip, func(cfg *node.Config) {
+		cfg.Mode, cfg.QuotaBytes = cluster.Server, 0
+		cfg.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) {
+			return startGossip(c, time.Second/2, drillTimeout), nil
+		}
+		if adjust != nil {
+			adjust(cfg)
+		}
+	})
+}
+
+// adopt makes an idle server recover the cluster from the data in dir, with recover_cluster.
+func (d *drill) adopt(dir string) {
+	s := d.startServer(firstName, d.IP, nil)
+	if !d.Interrupted && cluster.HasMember(dir) {
+		for _, path := range []string{"relative", "/missing", dir + "/raft/id", dir} {
+			body := fmt.Appendf(nil, `{"cluster":{"name":"drill"},"node":{"paths":{"persistent_path":%q}},%s}`, path, rootCredentials)
+			if status, response := s.send("POST", "/v1/bootstrap/validate/create_cluster", body); status != fasthttp.StatusNotAcceptable {
+				must("validate the path "+path, fmt.Errorf("status %d: %s", status, response))
+			}
+		}
+	}
+	body := fmt.Appendf(nil, `{"recovery_filename":%q,"node":{"identity":{"rack_id":"drill"},"paths":{"ephemeral_path":"/"}}}`, dir)
+	if s.Bootstrap().Status().State != bootstrap.Completed {
+		s.request("POST", "/v1/bootstrap/recover_cluster", body)
+	}
+	await("recover_cluster", func() bool {
+		status := s.Bootstrap().Status()
+		if status.State == bootstrap.Failed {
+			must("recover_cluster", fmt.Errorf("%v", status.Details))
+		}
+		return status.State == bootstrap.Completed
+	})
+	if v := s.awaitReady().Member().Applied(); uint64(v.AppliedIndex) < d.Applied || len(v.Members) != 1 {
+		must("recover_cluster", fmt.Errorf("%d members at log index %d; expected one member and at least index %d", len(v.Members), v.AppliedIndex, d.Applied))
+	}
+	if !d.Interrupted {
+		d.regrow(s)
+	}
+}
+
+var (
+	rootCredentials = fmt.Sprintf(`"credentials":{"username":%q,"password":%[1]q}`, jepsen.Root)
+	rootJoin        = cluster.Credential{Authorization: jepsen.Authorization(jepsen.Root)}
+)
+
+// regrow adds a second server to a recovered cluster with authentication, loses that cluster again while the first
+// server is rejoining, and recovers from the first server. Each step that could create two clusters, or that lacks
+// root's consent, must be rejected.
+func (d *drill) regrow(first *server) {
+	ctx, root, dir := context.Background(), node.Embedder(), dataDir(firstName)
+	first.request("PUT", fmt.Sprint("/v2/quota?bytes=", drillQuota), nil)
+	if access := first.Member().Access(); !access.Enabled {
+		if access.User(jepsen.Root) == nil {
+			first.request("PUT", "/v2/auth/users/root", fmt.Appendf(nil, `{"user":%q,"password":%[1]q}`, jepsen.Root))
+		}
+		first.request("PUT", "/v2/auth/enable", nil)
+	}
+
+	second := d.startServer(secondName, secondIP, func(cfg *node.Config) { cfg.Bootstrap, cfg.RetryJoin = true, []string{d.IP + ":2380"} })
+	impostor := node.Caller{Authorization: []byte(jepsen.Authorization(jepsen.Root + ":wrong"))}
+	mustFail("join with a wrong password", second.Join(ctx, impostor, d.IP), cluster.ErrNoConsent)
+	mustFail("add a server as a guest", first.Join(ctx, node.Caller{}, secondIP), cluster.ErrNoConsent)
+	must("add a server", first.Join(ctx, root, secondIP))
+	second.awaitReady().request("PUT", "/v2/keys/drill?value=kept", nil)
+	mustFail("force-leave of a running server", first.ForceLeave(ctx, root, secondName, false), cluster.ErrAlive)
+	mustFail("force-leave of an unknown node", first.ForceLeave(ctx, root, "unknown", false), cluster.ErrNoNode)
+
+	first.stop()
+	mustFail("recover next to a running member", d.checkRecovery(dir), cluster.ErrMajority)
+	first = d.startServer(firstName, d.IP, func(cfg *node.Config) { cfg.Bootstrap = true }).awaitReady()
+	must("leave", first.Leave(ctx, root))
+	first.stop()
+	mustFail("recover after leaving a running cluster", d.checkRecovery(dir), cluster.ErrMajority)
+
+	first = d.startServer(firstName, d.IP, func(cfg *node.Config) { cfg.Bootstrap = true })
+	if _, err := first.Authorize(node.Caller{}, node.Root); err == nil || first.Member() != nil {
+		must("restart after leaving", errors.New("the server created a cluster, or is no longer protected by its users"))
+	}
+	first.stop()
+	first = d.startServer(firstName, d.IP, func(cfg *node.Config) { cfg.Join, cfg.JoinCredential = []string{secondIP + ":2380"}, rootJoin })
+	select {
+	case <-first.Joined():
+	case <-time.After(drillTimeout):
+		must("rejoin", context.DeadlineExceeded)
+	}
+	first.stop() // usually before it has a new copy of the data
+	second.stop()
+
+	must("recover during a join", d.recover(dir, 0))
+	first = d.startServer(firstName, d.IP, nil).awaitReady()
+	first.request("GET", "/v2/keys/drill", nil)
+	second = d.startServer(secondName, secondIP, nil)
+	mustFail("join the recovered cluster from the old one", second.Join(ctx, root, d.IP), cluster.ErrTwoClusters)
+	mustFail("leave as the only voter", first.Leave(ctx, root), cluster.ErrStillMember)
+}

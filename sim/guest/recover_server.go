@@ -1,0 +1,97 @@
+//go:build wasip1
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd/daemon"
+	"holdfast/jepsen"
+	"holdfast/node"
+	"holdfast/transport"
+)
+
+// drillTimeout bounds each step of a drill.
+const drillTimeout = 10 * time.Second
+
+// server is a running node of a drill.
+type server struct {
+	*node.Node
+	ip      string
+	network transport.Network
+	stop    func() // returns after the node has stopped
+}
+
+// configure returns the settings of a node that does not report to the simulator.
+func (d *drill) configure(name, ip string) *node.Config {
+	cfg, err := configure(name, ip, d.knobs, d.memory.Host(ip))
+	must("configure "+name, err)
+	cfg.Replica.Observer = nil
+	return cfg
+}
+
+// start starts a node and waits until its client port is open. adjust, if not nil, changes its settings.
+func (d *drill) start(name, ip string, adjust func(*node.Config)) *server {
+	cfg := d.configure(name, ip)
+	if adjust != nil {
+		adjust(cfg)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	open, stopped := make(chan struct{}, 2), make(chan struct{})
+	s := &server{Node: node.New(*cfg), ip: ip, network: cfg.Network, stop: func() { cancel(); <-stopped }}
+	run := daemon.Config{Node: s.Node, Waiting: func() { open <- struct{}{} }, Started: func(*node.Member) { open <- struct{}{} }}
+	go func() {
+		defer close(stopped)
+		must("run "+name, serveUntil(ctx, ip, *cfg, run))
+	}()
+	<-open
+	return s
+}
+
+// await polls until a condition holds, and exits after drillTimeout.
+func await(step string, holds func() bool) {
+	for until := time.Now().Add(drillTimeout); !holds(); time.Sleep(drillTimeout / 100) {
+		if time.Now().After(until) {
+			must(step, fmt.Errorf("not done after %v", drillTimeout))
+		}
+	}
+}
+
+// awaitReady waits until s is a voter that serves requests, and returns s.
+func (s *server) awaitReady() *server {
+	await("start the member at "+s.ip, func() bool { return s.Member() != nil && s.Member().Votes() && s.Member().WaitReady(0) })
+	s.Member().AwaitProgress()
+	return s
+}
+
+// request sends a request as root, which must succeed, and returns the response body.
+func (s *server) request(method, uri string, body []byte) []byte {
+	status, response := s.send(method, uri, body)
+	if status >= fasthttp.StatusMultipleChoices {
+		must(method+" "+uri, fmt.Errorf("status %d: %s", status, response))
+	}
+	return response
+}
+
+// send sends a request as root. It retries after status 503, because a table restore may still be in progress.
+func (s *server) send(method, uri string, body []byte) (status int, response []byte) {
+	var req fasthttp.Request
+	var resp fasthttp.Response
+	req.SetRequestURI("http://" + s.ip + ":2379" + uri)
+	req.Header.SetMethod(method)
+	req.Header.Set("Authorization", jepsen.Authorization(jepsen.Root))
+	req.Header.SetContentType("application/json")
+	req.SetBody(body)
+	req.SetConnectionClose()
+	client := fasthttp.Client{Dial: func(addr string) (net.Conn, error) { return s.network.Dial(context.Background(), addr) }}
+	await(method+" "+uri, func() bool {
+		must(method+" "+uri, client.DoTimeout(&req, &resp, drillTimeout))
+		return resp.StatusCode() != fasthttp.StatusServiceUnavailable
+	})
+	return resp.StatusCode(), resp.Body()
+}
