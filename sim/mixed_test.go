@@ -54,10 +54,10 @@ func TestUpgradesOfManySeeds(t *testing.T) {
 		if slices.Contains(p.Upgrades, 0) {
 			fresh++
 		}
-		// Mixed-version runs have no reduced limits, quota, membership changes, restores or users.
+		// Mixed-version runs have no reduced limits, quota, membership changes, restores, users or v3 workloads.
 		p.Upgrades, plain.Limits, plain.Spares, plain.Restores, plain.Backups = nil, nil, 0, false, false
 		plain.Knobs.QuotaBytes = 0
-		plain.Workloads = slices.DeleteFunc(plain.Workloads, func(w Work) bool { return w.Name == "rights" })
+		plain.Workloads = slices.DeleteFunc(plain.Workloads, func(w Work) bool { return w.Name == "rights" || jepsen.IsV3(w.Name) })
 		assert.Equal(t, plain, p, "all else is drawn as without it")
 	}
 	assert.InDelta(t, 200, kept, 40)

@@ -57,6 +57,9 @@ func recoverCopy(args []string) error {
 	dir := dataDir(d.Name)
 	switch err := d.checkRecovery(dir); {
 	case errors.Is(err, cluster.ErrNoData), errors.Is(err, cluster.ErrNotMember): // the member was still joining
+	case errors.Is(err, cluster.ErrAlone) && hasLearner(dir): // no recovery is needed, and the later steps require a single member
+	case err != nil && !errors.Is(err, cluster.ErrAlone):
+		return fmt.Errorf("recover: %w", err)
 	case d.Adopt:
 		d.adopt(dir)
 	default:
@@ -117,6 +120,13 @@ func (d *drill) recover(dir string, applied uint64) error {
 		return fmt.Errorf("the log ends at index %d, but the member had applied index %d", r.Last, applied)
 	}
 	return checkSuccessor(before, dir)
+}
+
+// hasLearner reports whether the cluster of the sole voter in dir has another member.
+func hasLearner(dir string) bool {
+	s, err := readState(dir)
+	must("read "+dir, err)
+	return len(s.Members()) > 1
 }
 
 func readState(dir string) (*kernel.State, error) {
