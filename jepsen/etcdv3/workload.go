@@ -58,11 +58,12 @@ var (
 	allKeys = Span{"a", "z"}
 )
 
-// Inverse probabilities that a step switches members or compacts.
-const (
-	moveOneIn    = 60
-	compactOneIn = 25
-)
+// moveOneIn is the inverse probability that a step switches members.
+const moveOneIn = 60
+
+// compactOneIn holds the inverse probabilities that a step compacts, of which the seed selects one. Frequent compactions
+// overtake watches. Rare ones let a watch continue after its member has installed a snapshot.
+var compactOneIn = [...]int{25, 250}
 
 // worker generates the requests of one client.
 type worker struct {
@@ -94,7 +95,7 @@ func Run(ctx context.Context, name string, env Env) {
 			w.move()
 		}
 		switch {
-		case w.oneIn(compactOneIn):
+		case w.oneIn(compactOneIn[env.Seed%uint64(len(compactOneIn))]):
 			w.compact()
 		case name == LeaseWorkload && !w.oneIn(4), name == WatchWorkload && w.oneIn(8):
 			w.useLease()
