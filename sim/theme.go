@@ -68,7 +68,10 @@ var themes = [29]theme{
 	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
 	12: {name: "restarts", always: "slow-start write-error", some: "kill stop vote-kill aimed-kill start-error", closing: "absence", workloads: "register watch mixed"},
 	13: {name: "membership", always: "add-member replace-member remove-member", some: memberChanges, opening: "unsafe-removal", workloads: strictWorkloads},
-	14: {name: "v3 watches", always: "isolate pause", some: leaderChanges + " " + networkFaults, workloads: "v3-watch v3-kv v3-watch"},
+	14: {
+		name: "v3 watches", always: "isolate pause", some: leaderChanges + " " + networkFaults, workloads: "v3-watch v3-kv v3-watch",
+		tune: divergeLogs, // members install snapshots while their streams are open
+	},
 	15: {name: "identities", always: "foreign clone wipe", some: leaderChanges, workloads: "ttl register mixed"},
 	16: {
 		name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "register watch",
