@@ -92,6 +92,12 @@ func (d *drill) regrow(first *server) {
 	second.awaitReady().request("PUT", "/v2/keys/drill?value=kept", nil)
 	mustFail("force-leave of a running server", first.ForceLeave(ctx, root, secondName, false), cluster.ErrAlive)
 	mustFail("force-leave of an unknown node", first.ForceLeave(ctx, root, "unknown", false), cluster.ErrNoNode)
+	other := d.startServer("other", "10.0.6.2", func(cfg *node.Config) { cfg.Mode, cfg.Datacenter = cluster.Client, "other" })
+	mustFail("join from another datacenter", other.Join(ctx, root, d.IP), cluster.ErrTwoClusters)
+	other.stop()
+	other = d.startServer("other", "10.0.6.2", func(cfg *node.Config) { cfg.Mode = cluster.Client })
+	must("join a client agent", other.Join(ctx, root, d.IP))
+	other.stop()
 
 	first.stop()
 	mustFail("recover next to a running member", d.checkRecovery(dir), cluster.ErrMajority)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/node"
@@ -77,8 +78,28 @@ func (d *drill) makeMistakes(name string) {
 	edit("log/header", "", "x", func() { mustFail("recover a damaged log", d.checkRecovery(dir), wal.ErrCorrupt) })
 
 	// Flags that apply only to a new cluster are ignored, and so is a peer URL that other hosts cannot reach.
-	d.start("renamed", d.IP, func(cfg *node.Config) {
-		cfg.DataDir, cfg.Token, cfg.PeerURL = dir, "other", "http://127.0.0.1:2380"
+	s := d.start("renamed", d.IP, func(cfg *node.Config) {
+		cfg.DataDir, cfg.Token, cfg.PeerURL, cfg.HistoryEvents = dir, "other", "http://127.0.0.1:2380", cfg.HistoryEvents+1
 		cfg.Initial = []cluster.InitialMember{{Name: cfg.Name, PeerURL: cfg.PeerURL}, {Name: secondName, PeerURL: "http://" + secondIP + ":2380"}}
-	}).awaitReady().request("PUT", "/v2/keys/drill?value=kept", nil)
+	})
+	s.awaitReady().request("PUT", "/v2/keys/drill?value=kept", nil)
+	d.addUnreachable(s)
+}
+
+// addUnreachable adds a member that listens on the wrong port, and therefore receives no entries. It must keep waiting
+// while s is running, and give up once s has stopped.
+func (d *drill) addUnreachable(s *server) {
+	ctx, cfg := context.Background(), d.configure(secondName, secondIP)
+	cfg.Existing, cfg.BootstrapTimeout, cfg.ListenPeer, cfg.Fatal = true, time.Second, []string{secondIP + ":2381"}, nil
+	cfg.Initial = []cluster.InitialMember{{Name: cfg.Name, PeerURL: cfg.PeerURL}, {Name: firstName, PeerURL: "http://" + s.ip + ":2380"}}
+	mustFail("start before being added", node.New(*cfg).Start(ctx), cluster.ErrNotMember)
+	_, err := s.Member().AddMember(ctx, node.Embedder(), []string{cfg.PeerURL})
+	must("add a member", err)
+	n := node.New(*cfg)
+	must("start the added member", n.Start(ctx))
+	time.Sleep(2 * cfg.BootstrapTimeout)
+	must("wait for the first entry", n.Err())
+	s.stop()
+	await("give up without peers", func() bool { return n.Err() != nil })
+	mustFail("give up without peers", n.Err(), cluster.ErrUnverified)
 }
