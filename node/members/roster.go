@@ -30,6 +30,16 @@ type Raft struct {
 	Await func(raft.Future) error
 }
 
+// LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft may
+// report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without becoming a
+// follower, and does not clear it for as long as it campaigns.
+func (r Raft) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
+	if r.State() == raft.Candidate {
+		return "", ""
+	}
+	return r.Raft.LeaderWithID()
+}
+
 // Roster is one member's view of the cluster: the member table, the raft configuration and, on the leader, follower
 // progress. All fields are required. Its methods are safe for concurrent use once raft has started.
 type Roster struct {

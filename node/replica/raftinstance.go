@@ -16,6 +16,11 @@ type raftInstance struct {
 	stopped  chan struct{} // closed when shutdown is complete
 }
 
+// LeaderWithID replaces raft's method; see [members.Raft.LeaderWithID].
+func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
+	return members.Raft{Raft: rf.Raft}.LeaderWithID()
+}
+
 // shutDown stops raft. await then returns ErrRaftShutdown for futures that raft never completes.
 func (rf *raftInstance) shutDown() error {
 	close(rf.stopping)
