@@ -78,6 +78,19 @@ func (in *injection) removeMember(ctx context.Context, n *node, current []*node)
 	if err != nil {
 		return err
 	}
+	// The leader changes the Raft configuration in the background. Until then, the cluster may need the member's vote.
+	rest := slices.DeleteFunc(slices.Clone(current), func(m *node) bool { return m == n })
+	err = in.changeMember(ctx, n, rest, func(url, _ string) error {
+		var peers []string
+		_, err := in.request(ctx, 2*time.Second, http.MethodGet, strings.TrimSuffix(url, "/v2/members")+"/v1/status/peers", nil, &peers)
+		if err == nil && slices.Contains(peers, n.peerAddr) {
+			return fmt.Errorf("%s is still in the Raft configuration", n.name)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
 	n.awaitExit(ctx, 2*time.Second) // a partitioned node may not learn of its removal
 	n.term = 0
 	return cmp.Or(n.ensureDown(), os.RemoveAll(n.dataDir))
