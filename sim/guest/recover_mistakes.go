@@ -43,7 +43,7 @@ func (d *drill) makeMistakes(name string) {
 	rejected("peer port in use", func(cfg *node.Config) { cfg.ListenPeer = append(cfg.ListenPeer, cfg.ListenPeer...) })
 
 	must("create etcd's directories", os.MkdirAll("/etcd/member/snap", 0o700))
-	for _, wrong := range []string{"/", "/etcd", filepath.Join(dir, "raft")} {
+	for _, wrong := range []string{"/etcd/member", "/etcd", filepath.Join(dir, "raft")} {
 		_, err := cluster.CheckDataDir(wrong)
 		mustFail("check "+wrong, err, cluster.ErrNotDataDirectory)
 		mustFail("start in "+wrong, start(func(cfg *node.Config) { asServer(cfg); cfg.DataDir = wrong }), cluster.ErrNotDataDirectory)
