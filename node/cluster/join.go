@@ -67,7 +67,11 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 		if len(peers) == 0 || errors.Is(errs, ErrNoConsent) || errors.Is(errs, ErrClearText) || errors.Is(errs, replica.ErrRemoved) {
 			return errs
 		}
-		if ctx.Err() == nil || errs == nil || reason == nil {
+		// An attempt that timed out must not hide the reason why a member rejected an earlier one. A connection can reach the
+		// deadline before ctx reports it.
+		deadline, _ := ctx.Deadline()
+		timedOut := ctx.Err() != nil || !time.Now().Before(deadline) || errors.Is(errs, errNoMember)
+		if !timedOut || errs == nil || reason == nil {
 			reason = errs
 		}
 	}
