@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -19,6 +20,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv2"
+	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
@@ -99,6 +101,9 @@ func startCluster(t *testing.T, size int, limits httpd.Limits) []*member {
 	}
 	for i, m := range members {
 		require.True(t, m.node.Member().WaitReady(time.Minute))
+		require.Eventually(t, func() bool { // until then, a member without a leader cannot check permissions
+			return !slices.ContainsFunc(m.node.Member().Applied().Members, func(k kernel.Member) bool { return len(k.ClientURLs) == 0 })
+		}, time.Minute, time.Millisecond)
 		if m.client = m.connect("client"); m.node.Member().Status().State == "leader" {
 			members[0], members[i] = m, members[0]
 		}

@@ -123,6 +123,9 @@ func TestSecretsCoverAllPaths(t *testing.T) {
 		}
 		source, err := os.ReadFile(path)
 		for _, match := range literal.FindAllSubmatch(source, -1) {
+			if strings.HasPrefix(string(match[1]), "/etcdserverpb.") {
+				continue // a gRPC method, which the HTTP router does not serve
+			}
 			found++
 			assert.True(t, strings.Contains(string(script), string(match[1])), "add %s from %s to testdata/secrets.txtar", match[1], path)
 		}
