@@ -71,10 +71,10 @@ func (k *permissionCheck) allow(o *Operation, from, to uint64) bool {
 func (k *permissionCheck) answered(o *Operation) {
 	k.c.operations++
 	from, to := o.RaftIndex, o.RaftIndex
-	switch {
-	case o.RaftIndex == 0:
+	if o.RaftIndex == 0 {
 		from, to = k.entriesOf(o)
-	case !o.Op.Reads():
+	}
+	if !o.Op.Reads() && from > 0 { // a write may precede a permission change in the same entry
 		from--
 	}
 	if !k.allow(o, from, to) {
