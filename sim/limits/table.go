@@ -12,7 +12,7 @@ const (
 	// Only corrupt data or a misbehaving peer exceeds the limit. Unit tests and fuzzing cover it.
 	format = "part of a format"
 	// Exceeding the limit causes an error response, which unit tests cover.
-	answered = "a refusal that is tested without the simulator"
+	rejected = "a refusal that is tested without the simulator"
 	// Simulated clusters are too small to reach the limit, or do not use the feature.
 	absent = "nothing in a run does that"
 	// The constant is not used in a comparison, so reaching it cannot be detected.
@@ -34,19 +34,19 @@ func All() []Limit { return slices.Clone(all) }
 var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofV3, ofLog, ofTransport,
 	fixed("httpd", kind, "stageCloseIdle", "stageRejectPartial", "watchDone"),
 	fixed("httpd/etcdv2", kind, "paramTTL", "paramValue"),
-	fixed("httpd", answered, "MaxURIBytes", "MaxHeadBytes"),
-	fixed("node", answered, "minFreeBytes"),
+	fixed("httpd", rejected, "MaxURIBytes", "MaxHeadBytes"),
+	fixed("node", rejected, "minFreeBytes"),
 	fixed("node", kind, "AnyUser"),
 	fixed("httpd", uncompared, "acceptPauseMax", "idleGraceTime", "uploadCheckInterval", "proxyRetryPause"),
 	fixed("httpd", absent, "maxAuditedDenials", "maxAuditedDenialsPerHost", "maxAuditedFieldBytes"),
-	fixed("httpd/etcdv2", answered, "maxTokenTTL", "kernel.MaxValueBytes", "kernel.MaxTTLSeconds"),
+	fixed("httpd/etcdv2", rejected, "maxTokenTTL", "kernel.MaxValueBytes", "kernel.MaxTTLSeconds"),
 	fixed("node/schedule", absent, "maxGrace", "minGrace", "maxRetryPause"),
-	fixed("node/auth", answered, "maxRunning"),
+	fixed("node/auth", rejected, "maxRunning"),
 	fixed("node/auth", kind, "alphabet", "tokenIDChars"),
-	fixed("node/bootstrap", answered, "maxClusterName", "kernel.MaxNameBytes", "kernel.MaxMembers", "maxRetries", "maxRetrySecs"),
+	fixed("node/bootstrap", rejected, "maxClusterName", "kernel.MaxNameBytes", "kernel.MaxMembers", "maxRetries", "maxRetrySecs"),
 	fixed("kernel", kind, "OpSet", "OpCompareAndDelete", "accessFlagsEnd", "actionEnd", "nodeFlagsEnd", "eventFlagsEnd"),
 	fixed("kernel", format, "blockHeaderBytes", "snapshotVersion", "maxBlockBytes", "entryVersion", "kindSession", "BuildFeatureLevel", "singleRecords", "keyFlagsEnd", "MaxValueBytes"),
-	fixed("kernel", answered, "MaxNameBytes", "MaxTTLSeconds", "MaxPathBytes", "MaxDepth", "parentBytes", "parentFactor", "MaxURLs", "MaxRestoreJobBytes", "MaxMembers", "MaxRemovedMembers", "MaxLabels",
+	fixed("kernel", rejected, "MaxNameBytes", "MaxTTLSeconds", "MaxPathBytes", "MaxDepth", "parentBytes", "parentFactor", "MaxURLs", "MaxRestoreJobBytes", "MaxMembers", "MaxRemovedMembers", "MaxLabels",
 		"MinHistoryEvents", "MaxHistoryEvents", "MaxSecrets", "MaxAccessBytes", "MaxBatchEntryBytes", "Second", "maxTime", "maxDeadline"),
 	fixed("node/replica", uncompared, "maxOverlapDelay", "quickWrite"),
 	fixed("node/health", uncompared, "cacheTTL", "lagThreshold"),
@@ -65,15 +65,15 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofV3, ofLo
 	fixed("node/cluster", kind, "quietMoveAttempts"),
 	fixed("kernel", uncompared, "indexStep", "maxIndexAge", "maxIndexClock"),
 	fixed("node/backup", absent, "maxStepBytes"),
-	fixed("kernel", answered, "MinQuotaBytes", "MaxQuotaBytes"),
+	fixed("kernel", rejected, "MinQuotaBytes", "MaxQuotaBytes"),
 	fixed("kernel", uncompared, "historyDivisor"),
 	fixed("node/replica", kind, "SlowThreshold"),
 	fixed("httpd/etcdv2", absent, "kernel.MinQuotaBytes", "kernel.MaxQuotaBytes", "MaxUsageEntries"),
 	fixed("node/archive", format, "version", "maxRatio"),
-	fixed("node/keystore", answered, "MaxValueBytes", "kernel.MaxSecrets", "maxKeys", "maxKeyFileBytes"),
+	fixed("node/keystore", rejected, "MaxValueBytes", "kernel.MaxSecrets", "maxKeys", "maxKeyFileBytes"),
 	fixed("node/keystore", format, "headerBytes"),
 	fixed("node/backup", format, "version", "chunkBytes", "shardBytes", "maxFileNameBytes", "MaxManifestBytes"),
-	fixed("node/backup", answered, "MaxIDBytes", "MaxTables", "maxAttempts"),
+	fixed("node/backup", rejected, "MaxIDBytes", "MaxTables", "maxAttempts"),
 	fixed("node/backup", absent, "tableOverhead", "maxListBytes"),
 	fixed("wal", format, "MaxEntryDataBytes", "frameHeaderBytes", "maxPrefixBytes", "maxFrameBytes", "MaxSegmentBytes", "segmentNameLen", "MaxSnapshotMetaBytes",
 		"snapHeadBytes", "stableHeadBytes", "MaxStableKeys", "MaxStableKeyBytes", "MaxStableValueBytes"),
@@ -160,11 +160,11 @@ var ofV3 = slices.Concat([]Limit{
 	fixed("kernel", uncompared, "DefaultQuotaBytes"),
 	fixed("kernel", format, "MaxCommandBytes", "maxRevision"),
 	fixed("kernel/mvcc", kind, "FieldKey", "FieldVersion", "FieldValue", "FieldLease", "Equal", "NotEqual"),
-	fixed("kernel/mvcc", answered, "MaxRequestBytes", "maxSpans"),
-	fixed("kernel/lease", answered, "MinTTL", "MaxTTL", "maxSeconds"),
-	fixed("node/watchv3", answered, "MaxWatches"),
+	fixed("kernel/mvcc", rejected, "MaxRequestBytes", "maxSpans"),
+	fixed("kernel/lease", rejected, "MinTTL", "MaxTTL", "maxSeconds"),
+	fixed("node/watchv3", rejected, "MaxWatches"),
 	fixed("httpd", kind, "http2Start", "frameHeaders", "frameHeaderBytes", "messagePrefixBytes"),
-	fixed("httpd/etcdv3", answered, "maxElements"),
+	fixed("httpd/etcdv3", rejected, "maxElements"),
 	fixed("httpd/etcdv3", uncompared, "leaderlessTimeouts", "kernel.MaxRenewals"),
 )
 
