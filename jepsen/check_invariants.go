@@ -25,6 +25,7 @@ func checkInvariants(r *Run, _ Limits) Result {
 	checkProgress(r, c)
 	checkTerms(r, c)
 	checkVotes(r, c)
+	checkVotesKept(r, c)
 	return c.result()
 }
 
@@ -237,6 +238,18 @@ func checkVotes(r *Run, c *collector) {
 		if len(r.Roles) > 0 && !stood[process{r.member(v.Candidate), int(v.Term)}] {
 			c.add("", v.At, "%s (incarnation %d) %s for %s in term %d at %s, but %s was never a candidate in that term",
 				v.Member, v.Life, how, r.member(v.Candidate), v.Term, sec(v.At), r.member(v.Candidate))
+		}
+	}
+}
+
+// checkVotesKept checks that a member that has voted recovers a vote in every later incarnation. A forgotten vote rarely causes a
+// second vote in the same term, because an election must still be in progress after the restart.
+func checkVotesKept(r *Run, c *collector) {
+	for _, o := range r.Roles {
+		v := lastWhere(r.Votes, func(v *Vote) bool { return v.Member == o.Member && v.At <= o.At })
+		if v != nil && v.Life < o.Life && r.identity(v.Member, v.At) == r.identity(o.Member, o.At) {
+			c.add("", o.At, "%s (incarnation %d) was %s at %s without recovering its vote for %s in term %d",
+				o.Member, o.Life, o.State, sec(o.At), r.member(v.Candidate), v.Term)
 		}
 	}
 }

@@ -22,7 +22,6 @@ const (
 	prepareOneIn = 10 // re-create the basic users and roles, which a restore or a change may have removed
 	openOneIn    = 10 // disable authentication for a while
 	revokeOneIn  = 6  // revoke the root role during an upload
-	outliveOneIn = 24 // use a token beyond its expiration
 )
 
 const (
@@ -51,7 +50,7 @@ var preparations = []Operation{
 	putUser(access.UserRequest{User: Root, Password: Root, Roles: []string{Root}}),
 	putRole(access.RoleRequest{Role: worker, Permissions: access.Keys([]string{"/*"}, []string{"/*"})}),
 	putUser(access.UserRequest{User: worker, Password: worker, Roles: []string{worker}}),
-	putRole(access.RoleRequest{Role: visitor}),
+	putRole(access.RoleRequest{Role: visitor, Permissions: access.Keys([]string{"/rights/a*"}, visitKeys[:1])}),
 	putUser(access.UserRequest{User: visitor, Password: visitor, Roles: []string{visitor}}),
 	putRole(access.RoleRequest{Role: kernel.GuestRole, Permissions: access.Keys(visitKeys[:1], nil)}),
 	{Op: PutAccess, Key: "/enable"},
@@ -125,18 +124,19 @@ func workRights(s *session) {
 	defer a.rival.client.Close()
 	defer a.deputy.client.Close()
 	intruders := s.startIntruders()
-	for ready, outlived := false, false; s.next(); {
+	outlive := !s.env.Restores && s.env.Operations == 0 // a restore would remove the token, and visitors would use up their steps
+	for ready := false; s.next(); {
 		switch {
 		case !ready || s.oneIn(prepareOneIn):
 			ready = s.prepare()
+		case outlive: // first, because it takes several seconds, and a fault would end the stream
+			outlive = false
+			a.outliveToken()
 		case s.oneIn(openOneIn):
 			intruders.reopen()
 			ready = false
 		case s.oneIn(revokeOneIn):
 			intruders.revoke()
-		case !outlived && s.oneIn(outliveOneIn): // only once, because it takes several seconds
-			outlived = true
-			a.outliveToken()
 		default:
 			for range 1 + s.rng.IntN(changesPerStep) {
 				a.race(s.drawChange())
@@ -253,7 +253,7 @@ func (a *administrator) outliveToken() {
 		return
 	}
 	a.listen(Stream, key, "", token, func() {
-		a.sleep(time.Second + 2*wallTolerance)
+		a.sleep(2*time.Second + wallTolerance) // the expiration is rounded up to whole seconds
 		a.perform(Operation{Op: Write, Key: key, Arg: a.fresh()})
 		a.rival.client.Token = token
 		a.probe()

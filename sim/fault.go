@@ -154,6 +154,7 @@ var kinds = []kind{
 	{name: "hung-followers", about: "0: one follower, otherwise all", weight: 3, shortest: 700 * time.Millisecond, longest: 2200 * time.Millisecond, hi: 2, strike: hungFollowers},
 	{name: "start-error", about: "disk operations until the failure", weight: 3, shortest: 500 * time.Millisecond, longest: time.Second, hi: 100, strike: startError, downs: true, armed: true},
 	{name: "restore-cut", weight: 10, shortest: 8 * time.Second, longest: 20 * time.Second, strike: restoreCut, armed: true, needsRestores: true},
+	{name: "commit-reset", about: "committed entries between two resets", weight: 2, shortest: time.Second, longest: 3 * time.Second, lo: 3, hi: 12, strike: (*nemesis).commitReset},
 }
 
 // FaultKinds returns the names of all kinds of faults.
@@ -198,7 +199,7 @@ func Schedule(o Options, p *Plan) []Fault {
 	}
 	out, total := drawDestructions(d, mix, p), int64(0)
 	last := p.QuietAtNanos - lastFault
-	if o.Faults == nil || theme.closing != "" || p.Theme != "" && d.at(forFaults, closingID, 11)%3 == 0 {
+	if o.Faults == nil || theme.closing != "" || p.Theme != "" && !theme.serial && d.at(forFaults, closingID, 11)%3 == 0 {
 		out = withClosing(out, drawClosing(d, p, theme.closing), p)
 		last = min(last, out[len(out)-1].At) // the closing fault must not overlap any other
 		if theme.closing != "" && faultKind(theme.closing).leads {
@@ -231,8 +232,14 @@ func Schedule(o Options, p *Plan) []Fault {
 			k = faultKind(opening)
 		}
 		f := drawFault(d, k, n, at, p)
+		if list := theme.variants[k.name]; list != nil { // used in turn, because a run has few faults
+			f.N = list[(d.at(forFaults, 0, 8)+n)%uint64(len(list))]
+		}
 		if theme.closing != "" { // the closing fault needs a healthy cluster
 			f.For = min(f.For, last-at)
+		}
+		if theme.serial {
+			at += f.For
 		}
 		out = append(out, f)
 	}
@@ -292,6 +299,8 @@ func drawClosing(d draws, p *Plan, kind string) Fault {
 	}
 	name, form := "stale-leader", int64(lateClients)
 	switch silent := p.silent(); {
+	case kind != "":
+		form = aloneReached
 	case silent && pick(1, 10) == 0:
 		name = "isolate"
 	case silent && pick(7, 10) == 0:

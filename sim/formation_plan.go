@@ -122,7 +122,7 @@ func (f *Formation) String() string {
 // formationFaults lists the general kinds of faults that also apply to runs with a formation.
 var formationFaults = []string{
 	"isolate", "one-way", "split", "clog", "slow-link", "flaky", "lossy", "reset", "kill", "power-cut", "blackout", "pause", "slow-process",
-	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover", "hung-followers", "disk-error", "start-error",
+	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover", "hung-followers", "disk-error", "start-error", "commit-reset",
 }
 
 // fits reports whether the kind can be used in a run. The argument specifies whether the run has a formation.

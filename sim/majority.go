@@ -37,6 +37,9 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 	}
 	lc.checkUndone(p, first)
 	p.storing = p.Now()
+	if p.m == lc.w.leader {
+		lc.w.membersStep(stepProposed, nil)
+	}
 	if lc.holders == nil {
 		lc.holders = map[logEntry]uint64{}
 	}

@@ -64,16 +64,25 @@ func shortLeaderships(n *nemesis, f *Fault) (string, func()) {
 		}
 		w.At(w.Now()+pollInterval, look)
 	}
-	w.applying = append(w.applying, applyWatch{f.ID, func() {
+	stopWatching := n.onApply(f, func() {
 		if m := fallsAtCommit; m != nil {
 			fallsAtCommit = nil
 			depose(m)
 		}
-	}})
+	})
 	look()
 	return fmt.Sprintf("this leader and every later leader are isolated within %v of their election, or at their first commit", time.Duration(f.N)*time.Microsecond), func() {
 		over = true
-		w.applying = slices.DeleteFunc(w.applying, func(one applyWatch) bool { return one.fault == f.ID })
+		stopWatching()
 		heal()
+	}
+}
+
+// onApply calls notify whenever an entry is first applied, until stop is called.
+func (n *nemesis) onApply(f *Fault, notify func()) (stop func()) {
+	w := n.s.w
+	w.applying = append(w.applying, applyWatch{f.ID, notify})
+	return func() {
+		w.applying = slices.DeleteFunc(w.applying, func(one applyWatch) bool { return one.fault == f.ID })
 	}
 }

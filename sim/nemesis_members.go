@@ -140,8 +140,15 @@ func (n *nemesis) loseDisk(f *Fault, begin func(*machine) bool) (*machine, strin
 	return m, "the disk is lost; an operator removes the member and adds it back with an empty disk"
 }
 
-// pairsOfChanges is the number of combinations in twoChanges.
-const pairsOfChanges = 5
+// Values of Fault.N for twoChanges.
+const (
+	addAndRemove = iota
+	addTwice
+	removeTwice
+	removeTwo
+	addTwo
+	pairsOfChanges
+)
 
 // twoChanges makes two operators change the membership concurrently.
 func (n *nemesis) twoChanges(f *Fault) (string, func()) {
@@ -152,19 +159,19 @@ func (n *nemesis) twoChanges(f *Fault) (string, func()) {
 	var a, b operator.Change
 	removals := 1
 	switch f.N {
-	case 0:
+	case addAndRemove:
 		a, b = toAdd(added), toRemove(removed)
-	case 1:
+	case addTwice:
 		a, b, removals = toAdd(added), toAdd(added), 0
-	case 2:
+	case removeTwice:
 		a, b = toRemove(removed), toRemove(removed)
-	case 3:
+	case removeTwo:
 		other := n.from(f, isMember, removed)
 		if other == nil {
 			return "", nil
 		}
 		a, b, removals = toRemove(removed), toRemove(other), 2
-	case 4:
+	case addTwo:
 		other := n.from(f, isOutside, added)
 		if other == nil {
 			return "", nil

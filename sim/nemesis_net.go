@@ -101,3 +101,27 @@ func (n *nemesis) reset(f *Fault) (string, func()) {
 	broken := n.s.w.net.ResetConns(from.Index, to.Index, f.N == 1)
 	return fmt.Sprintf("%d connections with %s", broken, to.Name), nil
 }
+
+// commitReset resets connections just as an entry is committed, so that the responses to forwarded writes are lost. It targets the
+// client agents if there are any.
+func (n *nemesis) commitReset(f *Fault) (string, func()) {
+	w, targets := n.s.w, []*machine{n.machine(f.Member)}
+	if form := &w.plan.Formation; form.Agents > 0 {
+		targets = n.s.members[form.Servers:][:form.Agents]
+		f.Member = targets[0].Name
+	}
+	reset := func() {
+		for _, target := range targets {
+			for _, m := range n.s.members {
+				if m != target {
+					w.net.ResetConns(target.Index, m.Index, false)
+				}
+			}
+		}
+	}
+	return fmt.Sprintf("its connections to other nodes are reset every %d entries", f.N), n.onApply(f, func() {
+		if w.applied%uint64(max(f.N, 1)) == 0 {
+			w.At(w.Now(), reset)
+		}
+	})
+}

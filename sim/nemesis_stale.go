@@ -23,11 +23,11 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 	case 2:
 		return "clock stopped; briefly isolated", n.until(halfway, n.cutAll(both))
 	case metFresh, 10, 11:
-		late := w.Now() + f.For*78/100
-		heal, clients := n.cutAll(both), n.withoutClients(m, late+successorFirst)
-		members := n.until(late, func() {
+		heal, clients := n.cutAll(both), n.withoutClients(m, w.Now()+f.For)
+		members := n.until(w.Now()+f.For*7/10, func() {
 			heal()
 			n.delayConns(m, oldConns)
+			n.whenDeposed(m, w.Now()+oldConns, func() { w.At(w.Now()+successorFirst, clients) })
 		})
 		return "clock stopped; briefly isolated from both members and clients", func() { members(); clients() }
 	}
@@ -106,9 +106,18 @@ func (n *nemesis) delayResponses(m *machine, at, lasts int64) func() {
 // Existing connections, which carry entries, are delayed by oldConns nanoseconds, so that heartbeats on new connections
 // arrive first.
 const (
-	successorFirst = 120_000_000
-	oldConns       = 350_000_000
+	successorFirst = 20_000_000
+	oldConns       = 700_000_000
 )
+
+// whenDeposed calls then as soon as m reports that it is not the leader, or at the given time.
+func (n *nemesis) whenDeposed(m *machine, latest int64, then func()) {
+	if w := n.s.w; m.configurations.leads != 0 && w.Now() < latest {
+		w.At(w.Now()+pollInterval, func() { n.whenDeposed(m, latest, then) })
+		return
+	}
+	then()
+}
 
 // withoutClients cuts a member off from the clients until the given time. Requests sent in the meantime are dropped.
 func (n *nemesis) withoutClients(m *machine, until int64) func() {

@@ -22,6 +22,8 @@ const (
 	stepApplied
 	// stepPublished occurs when the new member has published its client URLs but is still a learner.
 	stepPublished
+	// stepProposed occurs when a leader stores any entry after the request, which may be the change of the member table.
+	stepProposed
 )
 
 // memberChange is a membership change in progress and the failure to inject during it.
@@ -68,6 +70,7 @@ var allTroubles = [...]trouble{
 	{stepRequested, otherVoter, cutOff}, {stepRequested, otherVoter, cutOff}, {stepRequested, otherVoter, cutOff},
 	{stepTable, otherVoter, cutOff}, {stepTable, otherVoter, cutOff},
 	{stepPublished, theLeader, turnsStale}, {stepPublished, theLeader, turnsStale}, {stepPublished, changedMember, cutOff},
+	{stepProposed, theLeader, cutOff},
 }
 
 const troubles = int64(len(allTroubles))
@@ -81,7 +84,7 @@ func (t trouble) String() string {
 	when := map[memberStep]string{
 		stepRequested: "when the operator sends the request", stepTable: "when the member table changes",
 		stepStored: "when the leader stores a configuration", stepApplied: "when a configuration is committed",
-		stepPublished: "when the new member has published its URLs",
+		stepPublished: "when the new member has published its URLs", stepProposed: "when it stores the next entry",
 	}[t.at]
 	return fmt.Sprintf("; %s %s %s", t.victim, how, when)
 }

@@ -75,7 +75,7 @@ type Plan struct {
 	Priorities Priorities `json:"priorities,omitzero"`
 	// Preempts enables the preemption points in the members. It is set in half of the runs.
 	Preempts bool `json:"preempts,omitempty"`
-	// Punctual disables goroutine delays in the members. Derive never sets it.
+	// Punctual disables goroutine delays in the members.
 	Punctual bool `json:"punctual,omitempty"`
 
 	// WorkTakesTime makes long computations in the members consume virtual time, at a cost that varies by process. It
@@ -105,9 +105,9 @@ type Skip = client.Skip
 func (p *Plan) silent() bool { return p.EndNanos == p.QuietAtNanos }
 
 // quickReturns reports whether a returning member must catch up within a few election timeouts. There is no such bound
-// if WorkTakesTime is set, or if the leader tracks too few peers to notice that the member is reachable again.
+// if WorkTakesTime is set, all disks are slow, or if the leader tracks too few peers to notice that the member is reachable again.
 func (p *Plan) quickReturns() bool {
-	return !p.WorkTakesTime && !slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
+	return !p.WorkTakesTime && p.SyncMinNanos < int64(time.Millisecond) && !slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
 		return v.Limit == trackedPeers && v.Value < int64(p.machines()-1)
 	})
 }

@@ -18,6 +18,10 @@ type theme struct {
 	// some at half the rate. The kinds also determine whether it has spare machines, restores, backups and users. If
 	// always is empty, the seed chooses from all kinds.
 	always, some string
+	// variants restricts Fault.N to the given values, for kinds that have many variants.
+	variants map[string][]int64
+	// serial makes each fault wait for the end of the previous one, for kinds that need a working cluster.
+	serial bool
 	// opening, if set, is the kind of the first fault or procedure, for kinds that require a healthy cluster.
 	opening string
 	// closing is the kind of the last fault (see drawClosing). If it is empty, a third of the runs get a random closing
@@ -46,23 +50,35 @@ const (
 
 // themes is indexed by the seed, so that any range of consecutive seeds covers all themes. The zero theme restricts nothing.
 var themes = [29]theme{
-	1: {name: "membership", always: "add-member remove-member replace-member", some: leaderChanges, workloads: strictWorkloads},
+	1: {
+		name: "concurrent changes", always: "two-changes add-member remove-member replace-member", some: leaderChanges, opening: "two-changes",
+		workloads: strictWorkloads, variants: map[string][]int64{"two-changes": {addAndRemove, addTwo}}, tune: slowCommits,
+	},
 	2: {name: "restores", always: "restore-kill recover", some: leaderChanges + " clock-step", workloads: "ttl watch mixed dirs", tune: boostRestores},
 	3: {name: "access", always: "revoke-kill", some: leaderChanges + " slow-start", workloads: "register watch", tune: boostPermissions},
 	4: {
-		name: "forwarding", always: "hung-followers slow-start reset", some: networkFaults + " kill stop", workloads: strictWorkloads + " watch",
-		tune: shortenRequestTimeout,
+		name: "forwarding", always: "hung-followers hung-followers slow-start commit-reset", some: networkFaults + " kill stop reset",
+		opening: "hung-followers", workloads: strictWorkloads + " watch",
+		variants: map[string][]int64{"hung-followers": {0, 0, 1}}, tune: shortenRequestTimeout,
 	},
-	5: {name: "disks", always: "aimed-cut write-error rot", some: diskFaults, workloads: strictWorkloads},
+	5: {
+		name: "disks", always: "aimed-cut write-error rot", some: diskFaults, opening: "write-error", workloads: strictWorkloads,
+		variants: map[string][]int64{"write-error": {logOnly, logOnly + 1, logOnly + 2}},
+	},
 	6: {name: "elections", always: "short-leaderships vote-kill", some: leaderChanges + " clock-step", workloads: "ttl register lock"},
 	7: {name: "v3 leases", always: "kill transfer-leader", some: leaderChanges + " pause clock-step clock-rate clock-stall", workloads: "v3-lease v3-lease v3-watch"},
 	8: {
-		name: "agents", always: "kill hung-followers", some: "stop isolate flaky reset", workloads: "watch queue register", formation: formBootstrap,
+		name: "agents", always: "commit-reset kill hung-followers", some: "stop isolate flaky reset", workloads: "watch queue register", formation: formBootstrap,
 		tune: func(p *Plan) { p.Formation.PreferAgents = true },
 	},
 	9: {
-		name: "stale leaders", always: "stale-leader", some: "hiccup blink slow-process slow-link", closing: "stale-leader", silent: true,
-		workloads: strictWorkloads, tune: divergeLogs,
+		name: "stale leaders", always: "stale-leader", some: "hiccup blink slow-process slow-link", closing: "stale-leader", silent: true, serial: true,
+		workloads: strictWorkloads,
+		tune: func(p *Plan) {
+			divergeLogs(p)
+			runWithoutClock(p)
+			p.OpsPerSecond, p.Limits = 2*p.OpsPerSecond, nil // short queues would limit the growth of the log
+		},
 	},
 	10: {name: "backups", always: "backup-trouble restore-kill recover power-cut", some: leaderChanges + " blackout"},
 	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
@@ -81,6 +97,11 @@ var themes = [29]theme{
 	18: {name: "v3 restores", always: "restore-kill power-cut", some: leaderChanges + " recover replace-member", workloads: "v3-kv v3-watch v3-lease register"},
 	19: {name: "clocks", always: "clock-step", some: "clock-rate clock-stall kill stop transfer-leader", workloads: "ttl lock watch"},
 	20: {name: "races", always: "slow-disk lossy", some: "slow-link slow-process transfer-leader", workloads: "register cas", tune: crowd},
+	21: {
+		name: "returning leaders", always: "stale-leader", serial: true, workloads: "register cas",
+		variants: map[string][]int64{"stale-leader": {metFresh, metFresh, metFresh, lateClients}},
+		tune:     func(p *Plan) { crowd(p); keepWaiting(p); runWithoutClock(p) },
+	},
 	22: {name: "hung disks", always: "write-error", some: "slow-disk start-error recover", closing: "hung-leader", workloads: strictWorkloads},
 	23: {
 		name: "addresses", always: "usurp force-leave", some: "neighbor strand update-member new-addresses kill isolate", opening: "new-addresses",
@@ -90,12 +111,23 @@ var themes = [29]theme{
 		name: "departures", always: "leave force-leave recover", some: "rolling-replace power-cut kill start-error", opening: "leave",
 		formation: formHTTP + " " + formBootstrap,
 	},
+	25: {
+		name: "interrupted changes", always: "remove-member replace-member", some: "add-member", serial: true, workloads: strictWorkloads,
+		variants: map[string][]int64{"remove-member": leaderCutOff, "replace-member": leaderCutOff, "add-member": leaderCutOff},
+		tune:     func(p *Plan) { keepLog(p); p.OpsPerSecond /= themeBoost }, // the next entry after a request is usually its own
+	},
 	26: {
 		name: "restore timeouts", always: "restore-cut recover", some: "hung-followers reset flaky", workloads: "register watch",
 		tune: func(p *Plan) { boostRestores(p); shortenRequestTimeout(p) },
 	},
-	27: {name: "log replay", always: "slow-start", some: "slow-start start-error recover", workloads: "watch register", tune: keepLog},
+	27: {name: "log replay", always: "slow-start", some: "slow-start start-error recover", workloads: "register watch", tune: crowd},
 	28: {name: "races", always: "slow-link slow-disk", some: "lossy slow-process clog", workloads: "register watch", tune: crowd},
+}
+
+// leaderCutOff selects the troubles that isolate the leader before it can commit a membership change.
+var leaderCutOff = []int64{
+	int64(slices.Index(allTroubles[:], trouble{stepStored, theLeader, cutOff})),
+	int64(slices.Index(allTroubles[:], trouble{stepProposed, theLeader, cutOff})),
 }
 
 // themeBoost is the factor by which a theme increases the rate of an operation.
@@ -132,7 +164,23 @@ func keepLog(p *Plan) {
 // shortenRequestTimeout makes requests time out in the members while their clients still wait.
 func shortenRequestTimeout(p *Plan) {
 	p.setLimit(requestTimeout, limits.All()[limits.ByName(requestTimeout)].Low)
-	p.TimeoutNanos = max(p.TimeoutNanos, int64(3*time.Second))
+	p.Knobs.ElectionTimeout = 300 * time.Millisecond // the request timeout includes two election timeouts
+	keepWaiting(p)
+}
+
+// runWithoutClock lets a member keep working while its clock is stopped. A delayed goroutine would wait for the clock.
+func runWithoutClock(p *Plan) { p.Punctual, p.WorkTakesTime = true, false }
+
+// keepWaiting makes clients wait for a response for as long as most faults last.
+func keepWaiting(p *Plan) { p.TimeoutNanos = max(p.TimeoutNanos, int64(3*time.Second)) }
+
+// slowCommits slows down all disks, so that the steps of different membership changes overlap.
+func slowCommits(p *Plan) {
+	keepLog(p)
+	p.SyncMinNanos, p.SyncMaxNanos = int64(10*time.Millisecond), int64(25*time.Millisecond)
+	if p.Nodes == MinNodes {
+		p.Spares = maxSpares
+	}
 }
 
 const requestTimeout = "node/replica.baseRequestTimeout"
@@ -168,7 +216,7 @@ func (t *theme) drawWork(d draws, given []string) []Work {
 
 // subset picks n random names from all and appends them to list, skipping duplicates.
 func (d draws) subset(which uint64, list, all []string, n uint64) []string {
-	for i := range n {
+	for i := uint64(0); i < n && len(all) > 0; i++ {
 		if name := all[d.at(forOptions, which, i)%uint64(len(all))]; !slices.Contains(list, name) {
 			list = append(list, name)
 		}

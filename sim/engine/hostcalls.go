@@ -245,7 +245,10 @@ func lookupHost(p *Process, mem api.Memory, a []uint64) int32 {
 // its other goroutines can run, and the fsync then takes no time.
 func syncMicros(p *Process, _ api.Memory, _ []uint64) int32 {
 	p.slept++
-	took := (p.syncNanos() + 999) / 1000
+	took := int64(0)
+	if c := &p.m.clock; !c.stalled || c.limit.from <= p.local { // with a stopped clock, the sleep would hang the disk too
+		took = (p.syncNanos() + 999) / 1000
+	}
 	p.step(opSyncTime, uint64(took), 0, 0, nil)
 	return int32(took)
 }
