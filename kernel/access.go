@@ -35,7 +35,7 @@ type Access struct {
 // User is an account that clients authenticate as.
 type User struct {
 	Name string
-	// Password is a password hash, opaque to the state machine.
+	// Password is a password hash, opaque to the state machine. It is empty if the user needs a client certificate.
 	Password string
 	// Roles are the names of the granted roles; see [User.AllRoles]. Unknown roles grant nothing. As in etcd, a nil
 	// list (never set) is distinct from an empty one, here and in Role.
@@ -50,10 +50,13 @@ func (u *User) AllRoles() []string {
 	return append(slices.Clone(u.Roles), RootName)
 }
 
-// Role is a set of permissions on keys. Each permission is a path, or a path prefix followed by "*".
+// Role is a set of permissions on keys.
 type Role struct {
-	Name        string
+	Name string
+	// Read and Write apply to v2 keys. Each element is a path, or a path prefix followed by "*".
 	Read, Write []string
+	// Ranges applies to v3 keys.
+	Ranges []RangePermission
 }
 
 var noAccess = new(Access)

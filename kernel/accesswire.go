@@ -3,17 +3,21 @@ package kernel
 import (
 	"encoding/binary"
 	"fmt"
+	"slices"
+
+	"holdfast/kernel/mvcc"
 )
 
 const (
 	accessEnabled = 1 << iota
 	accessWasEnabled
+	accessHasRanges // every role is followed by its ranges
 	accessFlagsEnd
 )
 
 // append appends the encoding of everything but the revision.
 func (a *Access) append(b []byte) []byte {
-	flags := flagIf(a.Enabled, accessEnabled) | flagIf(a.WasEnabled, accessWasEnabled)
+	flags := flagIf(a.Enabled, accessEnabled) | flagIf(a.WasEnabled, accessWasEnabled) | flagIf(a.hasRanges(), accessHasRanges)
 	b = binary.AppendUvarint(append(b, flags), uint64(len(a.Users)))
 	for i := range a.Users {
 		u := &a.Users[i]
@@ -23,6 +27,9 @@ func (a *Access) append(b []byte) []byte {
 	for i := range a.Roles {
 		r := &a.Roles[i]
 		b = appendOptional(appendOptional(appendString(b, r.Name), r.Read), r.Write)
+		if flags&accessHasRanges != 0 {
+			b = appendRanges(b, r.Ranges)
+		}
 	}
 	b = binary.AppendUvarint(b, uint64(len(a.Tokens)))
 	for i := range a.Tokens {
@@ -31,6 +38,35 @@ func (a *Access) append(b []byte) []byte {
 		b = appendString(binary.AppendUvarint(b, t.Expires), t.Creator)
 	}
 	return b
+}
+
+func (a *Access) hasRanges() bool {
+	return slices.ContainsFunc(a.Roles, func(r Role) bool { return len(r.Ranges) > 0 })
+}
+
+const (
+	rangeRead = 1 << iota
+	rangeWrite
+)
+
+func appendRanges(b []byte, list []RangePermission) []byte {
+	b = binary.AppendUvarint(b, uint64(len(list)))
+	for _, p := range list {
+		b = append(appendString(appendString(b, p.Key), p.End), flagIf(p.Read, rangeRead)|flagIf(p.Write, rangeWrite))
+	}
+	return b
+}
+
+func (r *reader) ranges() (list []RangePermission) {
+	for range r.count(MaxAccessBytes) {
+		span, flags := mvcc.Span{Key: r.string(MaxAccessBytes, true), End: r.string(MaxAccessBytes, true)}, r.byte()
+		if span.Key == "" || !span.Contains(span.Key) || flags == 0 || flags&^(rangeRead|rangeWrite) != 0 {
+			r.fail("a range permission")
+			return nil
+		}
+		list = append(list, RangePermission{span, flags&rangeRead != 0, flags&rangeWrite != 0})
+	}
+	return list
 }
 
 // appendOptional preserves the difference between a nil and an empty list, which is visible in etcd's responses.
@@ -80,13 +116,19 @@ func (r *reader) access() *Access {
 	}
 	last = ""
 	for range r.count(MaxAccessBytes) {
-		role := Role{r.string(MaxNameBytes, true), r.optional(MaxPathBytes), r.optional(MaxPathBytes)}
+		role := Role{r.string(MaxNameBytes, true), r.optional(MaxPathBytes), r.optional(MaxPathBytes), nil}
+		if flags&accessHasRanges != 0 {
+			role.Ranges = r.ranges()
+		}
 		if role.Name <= last || role.Name == RootName {
 			r.fail("order of roles")
 			return a
 		}
 		last = role.Name
 		a.Roles = append(a.Roles, role)
+	}
+	if a.hasRanges() != (flags&accessHasRanges != 0) {
+		r.fail("flags of users and roles")
 	}
 	a.WasEnabled, a.Tokens = flags&accessWasEnabled != 0, r.tokens()
 	if err := a.check(); err != nil && r.err == nil {

@@ -44,6 +44,7 @@ const (
 	opReplaceAccess opcode = 0x0301
 	opSetSecret     opcode = 0x0302
 	opDeleteSecret  opcode = 0x0303
+	opPutLogin      opcode = 0x0304
 
 	opStageChunk    opcode = 0x0401
 	opCommitRestore opcode = 0x0402
@@ -73,6 +74,7 @@ var newCommand = map[opcode]func() Command{
 	opReplaceAccess:     func() Command { return new(ReplaceAccess) },
 	opSetSecret:         func() Command { return new(SetSecret) },
 	opDeleteSecret:      func() Command { return new(DeleteSecret) },
+	opPutLogin:          func() Command { return new(PutLogin) },
 	opStageChunk:        func() Command { return new(StageChunk) },
 	opCommitRestore:     func() Command { return new(CommitRestore) },
 	opAbortRestore:      func() Command { return new(AbortRestore) },

@@ -93,6 +93,9 @@ func (a *Access) Size() (size int64) {
 		if r.Name != GuestRole {
 			add(r.Name, r.Read, r.Write)
 		}
+		for _, p := range r.Ranges {
+			size += int64(len(p.Key) + len(p.End))
+		}
 	}
 	for _, t := range a.Tokens {
 		add(t.ID)

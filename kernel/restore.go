@@ -38,6 +38,7 @@ type loader struct {
 
 func newLoader() *loader {
 	s := New()
+	s.logins = new(Logins)
 	return &loader{s: s, tree: nodeLoader{tree: s.tree, deadlines: s.deadlines}, v3: newV3Loader()}
 }
 
@@ -78,6 +79,8 @@ func (l *loader) load(rec []byte) error {
 		l.label(r)
 	case recordAccess:
 		l.s.access = r.accessRecord()
+	case recordLogin:
+		l.s.logins.load(r)
 	case recordSecret:
 		l.s.secrets = r.nextSecret(l.s.secrets)
 	case recordNode:

@@ -31,6 +31,7 @@ const (
 	recordRemoved      = 'R'
 	recordLabel        = 'L'
 	recordAccess       = 'A'
+	recordLogin        = 'U'
 	recordSecret       = 'K'
 	recordNode         = 'N'
 	recordV3           = 'V'
@@ -46,7 +47,7 @@ const (
 
 // recordOrder lists the kinds of records in the order of a snapshot. Those in singleRecords occur at most once.
 const (
-	recordOrder   = "SMRLAKNVEJTBHGWZ"
+	recordOrder   = "SMRLAUKNVEJTBHGWZ"
 	singleRecords = "SAJTBZ"
 )
 
@@ -60,6 +61,7 @@ type Snapshot struct {
 	labels  []Label
 	secrets []Secret
 	access  *Access
+	logins  *Logins
 	head    []byte // the encoded state record
 	job     []byte // the encoded record of the last job, if any
 	restore []byte // the encoded restore record, if any
@@ -80,7 +82,7 @@ func (s *State) Snapshot() *Snapshot {
 	sn := &Snapshot{
 		tree: s.tree.copy(), events: s.eventHistory.list(), members: s.cluster.members, removed: s.cluster.removed, labels: s.cluster.labels, secrets: s.secrets, access: s.access,
 		head: s.appendStateRecord(nil), appliedIndex: s.appliedIndex, index: s.index, settings: s.settings,
-		job: s.job.appendJob(nil), restore: appendRestore(nil, &s.swapped, s.staging), v3: s.v3.view(),
+		job: s.job.appendJob(nil), restore: appendRestore(nil, &s.swapped, s.staging), v3: s.v3.view(), logins: s.logins,
 	}
 	if s.staging != nil {
 		sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = s.staging.tree.copy(), s.staging.secrets, s.staging.access
@@ -89,10 +91,10 @@ func (s *State) Snapshot() *Snapshot {
 	return sn
 }
 
-// WithoutRestore drops the restore job and any staged data, which are meaningless outside this cluster.
+// WithoutRestore drops the restore job, any staged data and the logins, which are meaningless outside this cluster.
 func (sn *Snapshot) WithoutRestore() {
 	sn.job, sn.restore, sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = nil, nil, tree{}, nil, nil
-	sn.stagedV3 = V3{}
+	sn.stagedV3, sn.logins = V3{}, noLogins
 }
 
 // AppliedIndex returns the log index of the last entry that the snapshot includes.
@@ -216,6 +218,10 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 		record(b)
 	}
 	if b = appendAccess(b[:0], recordAccess, sn.access); len(b) > 0 {
+		record(b)
+	}
+	for _, l := range sn.logins.list {
+		b = appendLogin(append(b[:0], recordLogin), l)
 		record(b)
 	}
 	for i := range sn.secrets {

@@ -26,7 +26,8 @@ type State struct {
 	version  string
 	secrets  []Secret // ordered by name; copied on write, because views share it
 	access   *Access  // replaced as a whole, because views share it
-	level    int      // see ClusterFeatureLevel
+	logins   *Logins
+	level    int // see ClusterFeatureLevel
 	lineage  Lineage
 
 	otherSize int64 // size of secrets and access; see Usage
@@ -50,6 +51,7 @@ func New() *State {
 		v3:           newV3(),
 		settings:     settings,
 		access:       noAccess,
+		logins:       noLogins,
 	}
 }
 
@@ -78,11 +80,14 @@ func (s *State) Members() []Member { return s.cluster.members }
 // ClusterVersion returns the etcd API version of the cluster, or "" until the cluster is initialized.
 func (s *State) ClusterVersion() string { return s.version }
 
-// NextDeadline returns the cluster time at which the next node or lease expires, or false if nothing has a TTL.
+// NextDeadline returns the cluster time at which the next node, lease or login expires, or false if nothing has a TTL.
 func (s *State) NextDeadline() (Time, bool) {
 	d, ok := s.deadlines.Min()
 	if l, leased := s.v3.Leases.Next(); leased && (!ok || Time(l.Deadline) < d.at) {
-		return Time(l.Deadline), true
+		d.at, ok = Time(l.Deadline), true
+	}
+	if next := s.logins.next; next != 0 && (!ok || next < d.at) {
+		return next, true
 	}
 	return d.at, ok
 }
@@ -121,6 +126,9 @@ func (s *State) Lineage() Lineage { return s.lineage }
 
 // Access returns the users and roles. The caller must not modify them.
 func (s *State) Access() *Access { return s.access }
+
+// Logins returns the logins that have not expired.
+func (s *State) Logins() *Logins { return s.logins }
 
 // Job returns the latest table restore job, or nil. The caller must not modify it.
 func (s *State) Job() *RestoreJob { return s.job }

@@ -27,7 +27,7 @@ func (s *State) V3() V3 { return s.v3 }
 // members. Instead, the member that proposed the command recognizes it by its RequestID.
 type V3Result struct {
 	RequestID uint64
-	// Err is an error of package mvcc or lease. If it is not nil, the command had no effect.
+	// Err is ErrLeaseDenied or an error of package mvcc or lease. If it is not nil, the command had no effect.
 	Err error
 	// Result is the result of a V3Write. For the other commands only its Revision is set.
 	mvcc.Result
@@ -46,12 +46,15 @@ func (s *v3Env) HasLease(id int64) bool {
 func (s *v3Env) HasSpace(bytes int64) bool { return (*State)(s).Usage().Check(bytes) == nil }
 
 // applyV3 runs a command if its authorization is current.
-func (s *State) applyV3(h *V3Header, run func(r *V3Result) error) Result {
+func (s *State) applyV3(c V3Command, run func(r *V3Result) error) Result {
+	h := c.Header()
 	if failure := s.access.checkRevision(h.AccessRevision); failure != nil {
 		return Result{Err: failure}
 	}
-	r := &V3Result{RequestID: h.RequestID}
-	r.Err = run(r)
+	r := &V3Result{RequestID: h.RequestID, Err: ErrLeaseDenied}
+	if s.access.mayUseLeases(c, s.v3.Keys) {
+		r.Err = run(r)
+	}
 	r.Revision = s.v3.Keys.Revision()
 	return Result{V3: r}
 }

@@ -33,9 +33,9 @@ func (l *leader) v3(list ...Command) (last *V3Result) {
 func someV3Commands() []Command {
 	span := mvcc.Span{Key: "a", End: "z"}
 	return []Command{
-		&GrantLease{V3Header{1 << 63, 0}, -7, 3},
+		&GrantLease{V3Header{RequestID: 1 << 63}, -7, 3},
 		put("a", "1", -7), put("b", "2", 0),
-		&V3Write{V3Header{2, 9}, &mvcc.Txn{
+		&V3Write{V3Header{2, 9, true, []string{"app", "web"}}, &mvcc.Txn{
 			If: []mvcc.Compare{{Span: span, Field: mvcc.FieldValue, Relation: mvcc.NotEqual, Value: "x", Number: -1}},
 			Then: []mvcc.Op{&mvcc.Put{Key: "a", IgnoreValue: true, IgnoreLease: true}, &mvcc.Txn{Then: []mvcc.Op{
 				&mvcc.Delete{Span: mvcc.Span{Key: "b"}},

@@ -21,6 +21,10 @@ type V3Header struct {
 	RequestID uint64
 	// AccessRevision is as in [KeyCommand].
 	AccessRevision uint64
+	// Restricted is set if the proposer lacks the root role. The command then fails with ErrLeaseDenied unless Roles may
+	// write the keys of its leases. The proposer checks all other permissions, which do not depend on the keys.
+	Restricted bool
+	Roles      []string
 }
 
 // Header implements V3Command.
@@ -28,7 +32,10 @@ func (h *V3Header) Header() *V3Header { return h }
 
 func (h *V3Header) fields(c *codec) {
 	c.fixed(&h.RequestID)
-	number(c, &h.AccessRevision)
+	if number(c, &h.AccessRevision); h.AccessRevision != 0 { // otherwise it fails if authentication is on
+		c.flags(&h.Restricted)
+		list(c, &h.Roles, MaxAccessBytes, func(name *string) { c.text("role", name, MaxNameBytes) })
+	}
 }
 
 // RequestID returns the V3Header.RequestID of an encoded command, or false if it is not a [V3Command].
@@ -64,7 +71,7 @@ func (w *V3Write) fields(c *codec) {
 }
 
 func (w *V3Write) apply(s *State) Result {
-	return s.applyV3(&w.V3Header, func(r *V3Result) (err error) {
+	return s.applyV3(w, func(r *V3Result) (err error) {
 		r.Result, err = s.v3.Keys.Do(w.Op, (*v3Env)(s))
 		s.emitV3(r.Events)
 		return err
@@ -160,7 +167,7 @@ func (k *Compact) fields(c *codec) {
 }
 
 func (k *Compact) apply(s *State) Result {
-	return s.applyV3(&k.V3Header, func(*V3Result) error { return s.v3.Keys.Compact(k.Revision) })
+	return s.applyV3(k, func(*V3Result) error { return s.v3.Keys.Compact(k.Revision) })
 }
 
 // GrantLease creates a lease with a nonzero ID and a TTL in seconds. It fails with mvcc.ErrNoSpace or an error of
@@ -180,7 +187,7 @@ func (g *GrantLease) fields(c *codec) {
 }
 
 func (g *GrantLease) apply(s *State) Result {
-	return s.applyV3(&g.V3Header, func(r *V3Result) error {
+	return s.applyV3(g, func(r *V3Result) error {
 		if !(*v3Env)(s).HasSpace(lease.SizeBytes) {
 			return mvcc.ErrNoSpace
 		}
@@ -204,7 +211,7 @@ func (k *RenewLeases) fields(c *codec) {
 }
 
 func (k *RenewLeases) apply(s *State) Result {
-	return s.applyV3(&k.V3Header, func(r *V3Result) error {
+	return s.applyV3(k, func(r *V3Result) error {
 		for _, id := range k.IDs {
 			r.TTLs = append(r.TTLs, s.v3.Leases.Renew(id, int64(s.clock.now)).TTL)
 		}
@@ -226,7 +233,7 @@ func (k *RevokeLease) fields(c *codec) {
 }
 
 func (k *RevokeLease) apply(s *State) Result {
-	return s.applyV3(&k.V3Header, func(*V3Result) error {
+	return s.applyV3(k, func(*V3Result) error {
 		if !s.revokeLease(k.ID) {
 			return mvcc.ErrLeaseNotFound
 		}

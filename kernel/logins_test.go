@@ -1,0 +1,63 @@
+package kernel
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel/mvcc"
+)
+
+func TestLoginsExpireUnlessRenewed(t *testing.T) {
+	l := newLeader(t)
+	l.batch(&PutLogin{"a", "ann", "hash"}, &PutLogin{"b", "bob", "hash"})
+	l.advance(LoginTTL - 1)
+	l.batch(&PutLogin{"b", "bob", "hash"})
+	l.s = restored(t, snapshotBytes(t, l.s))
+	assert.Equal(t, &Login{"a", "ann", "hash", LoginTTL}, l.s.Logins().Get("a"))
+	next, _ := l.s.NextDeadline()
+	assert.Equal(t, LoginTTL, next)
+	l.expire(1)
+	assert.Nil(t, l.s.Logins().Get("a"))
+	assert.NotNil(t, l.s.Logins().Get("b"))
+	l.expire(LoginTTL)
+	_, ticking := l.s.NextDeadline()
+	assert.False(t, ticking)
+	assert.Zero(t, l.s.Access().Revision)
+}
+
+func TestOneUserCannotEvictTheLoginsOfOthers(t *testing.T) {
+	l := newLeader(t)
+	list := []*Login{{"", "ann", "", LoginTTL}}
+	for i := range MaxLogins - 1 {
+		list = append(list, &Login{fmt.Sprintf("%06d", i), "eve", "", 2*LoginTTL - Time(i)})
+	}
+	l.s.logins = newLogins(list)
+	l.batch(&PutLogin{"new", "eve", ""})
+	assert.Len(t, l.s.logins.list, MaxLogins)
+	assert.NotNil(t, l.s.Logins().Get(""))
+	assert.Nil(t, l.s.Logins().Get(list[MaxLogins-1].TokenHash))
+}
+
+// The keys of a lease are checked when the command is applied, because they can change after it was proposed.
+func TestLeaseKeysAreCheckedWhenApplied(t *testing.T) {
+	l := newLeader(t)
+	l.v3(&GrantLease{ID: 1, TTL: 60}, put("app/a", "", 1))
+	a := (&Access{Enabled: true}).WithUser(User{Name: RootName}).WithRole(Role{Name: "app", Ranges: []RangePermission{{Span: mvcc.Prefix("app/"), Write: true}}})
+	require.Nil(t, l.do(a.Replace()).Err)
+	l.s = restored(t, snapshotBytes(t, l.s))
+	root, app := V3Header{AccessRevision: 1}, V3Header{AccessRevision: 1, Restricted: true, Roles: []string{"app"}}
+	results := l.batch(
+		&RenewLeases{app, []int64{1}},
+		&RevokeLease{V3Header{AccessRevision: 1, Restricted: true}, 1},
+		&V3Write{root, &mvcc.Put{Key: "other", Lease: 1}},
+		&RenewLeases{app, []int64{1}},
+		&V3Write{app, &mvcc.Put{Key: "app/b", Lease: 1}},
+		&RevokeLease{app, 1},
+	).Results
+	for i, want := range []error{nil, ErrLeaseDenied, nil, ErrLeaseDenied, ErrLeaseDenied, ErrLeaseDenied} {
+		assert.Equal(t, want, results[i].V3.Err, i)
+	}
+}

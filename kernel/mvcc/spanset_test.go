@@ -1,0 +1,49 @@
+package mvcc
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+)
+
+// keysUpTo returns every key of at most n bytes over a small alphabet with both extreme bytes.
+func keysUpTo(n int) (keys []string) {
+	for _, first := range []string{"\x00", "a", "\xff"} {
+		keys = append(keys, first)
+		if n > 1 {
+			for _, rest := range keysUpTo(n - 1) {
+				keys = append(keys, first+rest)
+			}
+		}
+	}
+	return keys
+}
+
+func TestSpanSet(t *testing.T) {
+	bounds, universe := rapid.SampledFrom(keysUpTo(2)), keysUpTo(3)
+	spans := rapid.Custom(func(t *rapid.T) Span {
+		return Span{bounds.Draw(t, "key"), rapid.OneOf(rapid.Just(""), bounds).Draw(t, "end")}
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		granted, wanted := rapid.SliceOfN(spans, 0, 6).Draw(t, "granted"), spans.Draw(t, "wanted")
+		outside := func(key string) bool {
+			return !slices.ContainsFunc(granted, func(s Span) bool { return s.Contains(key) })
+		}
+		set := Union(granted...)
+		require.Equal(t, !outside(wanted.Key) && !slices.ContainsFunc(universe, func(key string) bool { return wanted.Contains(key) && outside(key) }), set.Covers(wanted))
+
+		store, leased := New(), rapid.SliceOfN(rapid.SampledFrom(universe), 0, 3).Draw(t, "leased")
+		store.put(&Put{Key: "other", Lease: 2}, 2)
+		for _, key := range leased {
+			store.put(&Put{Key: key, Lease: 1}, 2)
+		}
+		require.Equal(t, !slices.ContainsFunc(leased, outside), set.CoversLease(store, 1))
+
+		prefix := bounds.Draw(t, "prefix")
+		for _, key := range universe {
+			require.Equal(t, len(key) >= len(prefix) && key[:len(prefix)] == prefix, Prefix(prefix).Contains(key))
+		}
+	})
+}
