@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"hash"
 	"io"
 
 	"github.com/klauspost/compress/gzip"
@@ -67,7 +68,8 @@ func (s *source) Read(p []byte) (int, error) {
 }
 
 func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err error) {
-	raw := bufio.NewReaderSize(in, bufferBytes)
+	sum := &trailerSum{Hash: sha256.New()}
+	raw := bufio.NewReaderSize(io.TeeReader(in, sum), bufferBytes)
 	z, err := gzip.NewReader(raw)
 	if err != nil {
 		return meta, damaged("gzip", err)
@@ -99,7 +101,7 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 	if err := atPaddedEnd(z); err != nil {
 		return meta, damaged("after the last file", err)
 	}
-	if err := atEnd(raw); err != nil {
+	if err := atEndOrTrailer(raw, sum); err != nil {
 		return meta, damaged("after the end of the archive", err)
 	}
 	return meta, nil
@@ -209,4 +211,33 @@ func checkSums(sums []byte, metaSum, stateSum [sha256.Size]byte) error {
 		return fmt.Errorf("%s: %w: checksum does not match %s", metaFile, ErrDamaged, sumsFile)
 	}
 	return fmt.Errorf("%s: %w: checksum does not match %s", stateFile, ErrDamaged, sumsFile)
+}
+
+// TrailerBlockBytes is the multiple to which an archive is padded with zeros when it is sent through etcd's Snapshot call. The
+// SHA-256 of the padded archive follows, because etcdctl requires this layout.
+const TrailerBlockBytes = 512
+
+// trailerSum hashes all input except the last bytes, which could be the checksum of a trailer.
+type trailerSum struct {
+	hash.Hash
+	last []byte
+}
+
+// Write implements io.Writer.
+func (t *trailerSum) Write(p []byte) (int, error) {
+	t.last = append(t.last, p...)
+	n := max(len(t.last)-sha256.Size, 0)
+	t.Hash.Write(t.last[:n])
+	t.last = append(t.last[:0], t.last[n:]...)
+	return len(p), nil
+}
+
+// atEndOrTrailer is like atEnd, but allows the trailer of etcd's Snapshot call.
+func atEndOrTrailer(r io.Reader, sum *trailerSum) error {
+	rest, err := io.ReadAll(io.LimitReader(r, TrailerBlockBytes+sha256.Size))
+	padding := len(rest) - sha256.Size
+	if err == nil && len(rest) > 0 && (padding < 0 || padding >= TrailerBlockBytes || !bytes.Equal(rest, sum.Sum(make([]byte, padding)))) {
+		return errMore
+	}
+	return err
 }
