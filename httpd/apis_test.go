@@ -14,4 +14,7 @@ func init() {
 	httpd.MountAPIs = func(s *httpd.Server, n *node.Node, metrics fasthttp.RequestHandler) {
 		daemon.Mount(s, n, ops.Config{Metrics: metrics}, etcdv3.Config{})
 	}
+	for _, m := range etcdv3.Methods() {
+		httpd.V3Methods = append(httpd.V3Methods, httpd.V3Method{Name: m.Name, Path: m.Path, Need: m.Need})
+	}
 }

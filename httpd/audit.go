@@ -11,6 +11,7 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/logs"
@@ -53,7 +54,7 @@ type auditLine struct {
 
 // record logs a request that has been served, if it was denied or manages the cluster. a may be nil.
 func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
-	if a == nil {
+	if a == nil || r.isCall {
 		return
 	}
 	status := ctx.Response.StatusCode()
@@ -75,17 +76,23 @@ func newAuditLine(ctx *fasthttp.RequestCtx, r *Request) auditLine {
 		r.Route = route
 		line.Path = route.Redact(r)
 	}
-	switch a, c, upstream := r.Access(), r.KeyCaller(), r.server.node.Upstream(); {
-	case r.server.node.IsOwner(c):
-		line.User = dataOwner
-	case len(c.Authorization) == 0:
-		line.User = auth.Certified(a, c.Certified).Name()
-	case line.Allowed && upstream != nil && upstream.ClusterRequiresAuth():
+	c, upstream := r.KeyCaller(), r.server.node.Upstream()
+	if line.User = auditedUser(r.server.node, r.Access(), c); line.User == "" && line.Allowed && upstream != nil && upstream.ClusterRequiresAuth() {
 		line.User = auth.NameIn(nil, c.Authorization)
-	case a.Enabled: // otherwise the credentials were not checked
-		line.User = auth.NameIn(a, c.Authorization)
 	}
 	return line
+}
+
+// auditedUser returns the name of a caller. Credentials count only while authentication is enabled, because they are not
+// checked otherwise.
+func auditedUser(n *node.Node, a *kernel.Access, c node.Caller) string {
+	switch {
+	case n.IsOwner(c):
+		return dataOwner
+	case a.Enabled || len(c.Authorization) == 0:
+		return n.NameOf(a, c)
+	}
+	return ""
 }
 
 // add writes a line to the audit log and logs a warning if that fails. a may be nil.

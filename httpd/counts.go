@@ -36,9 +36,7 @@ type Stats struct {
 	Client, Ops PortStats
 	// Latency holds the request durations on the client port in nanoseconds, indexed like Methods.
 	Latency [len(Methods)]node.Histogram
-	// GRPCCalls counts the finished gRPC calls. GRPCLatency holds their durations in nanoseconds, except for streams.
-	GRPCCalls   []GRPCCalls
-	GRPCLatency node.Histogram
+	GRPC    GRPCStats
 	// LongPolls and Streams count the watches that are waiting for an event.
 	LongPolls, Streams int
 	// ClientMemory is the size in bytes of large requests and responses. Its Refused field counts connections closed
@@ -58,7 +56,7 @@ func (s *Server) Stats() Stats {
 	for i := range s.latency {
 		out.Latency[i] = s.latency[i].Read()
 	}
-	out.GRPCCalls, out.GRPCLatency = s.grpc.stats()
+	out.GRPC = s.grpc.stats()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out.Client.Conns, out.Client.ConnsRefused = s.clientPort.conns.Total(), s.clientPort.refused
@@ -69,8 +67,9 @@ func (s *Server) Stats() Stats {
 
 // observeLatency records how long a request took to handle, and logs slow key requests. Other requests, such as backups,
 // are expected to take long. Watches and uploads continue after the handler has returned, and are not recorded.
+// Calls of the JSON gateway are recorded with those of gRPC.
 func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.Duration) {
-	if ctx.Hijacked() {
+	if ctx.Hijacked() || r.isCall {
 		return
 	}
 	method := methodNumber(ctx.Method())

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// forwardTimeout limits how long a client agent looks for a member that accepts a request. It is slightly longer
+	// ForwardTimeout limits how long a client agent looks for a member that accepts a request. It is slightly longer
 	// than the time after which a leaderless member responds with an error.
-	forwardTimeout = 7 * time.Second
+	ForwardTimeout = 7 * time.Second
 	// authorizeTimeout limits how long a client agent waits for a member to authorize a request.
 	authorizeTimeout = 4 * time.Second
 	// proxyRetryPause is the pause before a request that no member has accepted is retried.
@@ -53,7 +53,7 @@ func newForwarder(n *node.Node, conns *connections, networks proxy.Networks) *fo
 		// Allow for the other member's full request timeout, plus time to deliver the response.
 		cfg.MaxPerOrigin, cfg.ResponseHeaderTimeout = (f.limit()+1)/2, n.RequestTimeout()+time.Second
 		if n.State() == node.ClientAgent {
-			cfg.MaxPerOrigin, cfg.ResponseHeaderTimeout = f.limit(), forwardTimeout+time.Second
+			cfg.MaxPerOrigin, cfg.ResponseHeaderTimeout = f.limit(), ForwardTimeout+time.Second
 		}
 		return proxy.New(cfg)
 	})
@@ -87,7 +87,7 @@ func (f *forwarder) close() {
 // agentRequest builds the request to forward for r's client. Only members of the agent's cluster accept it.
 func (r *Request) agentRequest(h *fasthttp.RequestHeader, uri []byte) *proxy.Request {
 	return &proxy.Request{
-		Header: h, URI: uri, Sender: proxy.AgentSender, Cluster: formatIdentity(r.server.node.Upstream().FoundCluster()),
+		Header: h, URI: uri, Sender: proxy.AgentSender, Cluster: FormatIdentity(r.server.node.Upstream().FoundCluster()),
 		OverTLS: r.overTLS(), Origin: r.client.Host,
 	}
 }
@@ -107,7 +107,7 @@ func (r *Request) Forward(ctx *fasthttp.RequestCtx) {
 	if r.isSlow(ctx) { // connections to a frozen member stay open, so only the member list reveals the failure
 		out.KeepWaiting = func(server string) bool { return work.Err() == nil && upstream.ServerRuns(server) }
 	}
-	limited, cancel := context.WithTimeout(work, forwardTimeout)
+	limited, cancel := context.WithTimeout(work, ForwardTimeout)
 	defer cancel()
 	for began := time.Now(); ; {
 		urls := upstream.ServerURLs()

@@ -75,7 +75,7 @@ func (r *Request) SendToOthers(ctx *fasthttp.RequestCtx, uri []byte) (*http.Resp
 	}
 	limited, cancel := context.WithTimeout(context.Background(), f.node.RequestTimeout())
 	defer cancel()
-	out := &proxy.Request{Header: r.Header, URI: uri, Body: ctx.Request.Body(), Sender: formatIdentity(m.Identity()), OverTLS: r.overTLS(), Origin: r.client.Host}
+	out := &proxy.Request{Header: r.Header, URI: uri, Body: ctx.Request.Body(), Sender: FormatIdentity(m.Identity()), OverTLS: r.overTLS(), Origin: r.client.Host}
 	if r.certified != "" && len(r.authorization()) == 0 {
 		var done func()
 		out.Voucher, done = m.Vouchers().Issue(r.certified)
@@ -108,7 +108,7 @@ func (f *forwarder) checkSender(r *Request) (err error) {
 	if r.Member == nil {
 		return errors.New(f.node.UnavailableReason())
 	}
-	if meant := proxy.ClusterOf(h); len(meant) > 0 && string(meant) != formatIdentity(r.Member.Identity()) {
+	if meant := proxy.ClusterOf(h); len(meant) > 0 && string(meant) != FormatIdentity(r.Member.Identity()) {
 		return errors.New("this server belongs to a different cluster than the client agent")
 	}
 	if peer, ok := parseIdentity(string(proxy.SenderOf(h))); ok {
@@ -131,8 +131,8 @@ func (f *forwarder) checkSender(r *Request) (err error) {
 	return err
 }
 
-// formatIdentity formats the cluster and lineage IDs for the header of a proxied request.
-func formatIdentity(id transport.ClusterIdentity) string {
+// FormatIdentity formats the cluster and lineage IDs for the header of a proxied request.
+func FormatIdentity(id transport.ClusterIdentity) string {
 	return fmt.Sprintf("%x/%x", id.Cluster, id.Lineage)
 }
 

@@ -294,7 +294,7 @@ func TestProxiedByForeignMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			id := own
 			row.change(&id)
-			got, body := c.ask(1, "POST", "/v2/keys/q", "value=1", "Content-Type: "+formType, "X-Holdfast-Forwarded: "+formatIdentity(id))
+			got, body := c.ask(1, "POST", "/v2/keys/q", "value=1", "Content-Type: "+formType, "X-Holdfast-Forwarded: "+FormatIdentity(id))
 			assert.Equal(t, row.status, got.StatusCode, body)
 			assert.Equal(t, row.status == 503, got.Header.Get("X-Holdfast-Forwarded") == "refused")
 		})
@@ -304,7 +304,7 @@ func TestProxiedByForeignMember(t *testing.T) {
 // A member without a lineage may be about to form another cluster, which has no users. It refuses what members forward.
 func TestProxiedToMemberWithoutLineage(t *testing.T) {
 	c := newTrio(t)
-	sender := formatIdentity(c.members[1].Identity())
+	sender := FormatIdentity(c.members[1].Identity())
 	for i := 1; i <= 3; i++ {
 		c.stop(i)
 	}
@@ -331,7 +331,7 @@ func TestProxiedManagementNeedsLeader(t *testing.T) {
 	c.stop(3)
 	got, body := c.ask(1, "GET", "/v2/auth/tokens", "")
 	assert.Equal(t, 200, got.StatusCode, body)
-	got, body = c.ask(1, "GET", "/v2/auth/tokens", "", "X-Holdfast-Forwarded: "+formatIdentity(c.members[1].Identity()))
+	got, body = c.ask(1, "GET", "/v2/auth/tokens", "", "X-Holdfast-Forwarded: "+FormatIdentity(c.members[1].Identity()))
 	assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"), body)
 }
 

@@ -311,7 +311,7 @@ func TestClientAgentSkipsForeignServer(t *testing.T) {
 			}
 			c.start(1)
 			c.ready(1)
-			resp, _ := c.ask(1, "GET", "/version", "", proxy.MarkHeader+": "+proxy.AgentSender, "X-Holdfast-Cluster: "+formatIdentity(d.agent.FoundCluster()))
+			resp, _ := c.ask(1, "GET", "/version", "", proxy.MarkHeader+": "+proxy.AgentSender, "X-Holdfast-Cluster: "+FormatIdentity(d.agent.FoundCluster()))
 			require.Equal(t, "refused", resp.Header.Get(proxy.MarkHeader))
 
 			require.Eventually(t, func() bool {

@@ -58,7 +58,7 @@ func (f *forwarder) dialServer(probe *proxy.Request) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	limited, cancel := context.WithTimeout(context.Background(), forwardTimeout)
+	limited, cancel := context.WithTimeout(context.Background(), ForwardTimeout)
 	defer cancel()
 	err = proxy.ErrNoMember
 	for _, server := range servers {

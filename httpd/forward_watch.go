@@ -78,9 +78,9 @@ func (r *Request) ForwardWatch(ctx *fasthttp.RequestCtx, cursor Cursor) {
 	}, w.stop)
 }
 
-// open tries the members in turn until one responds or forwardTimeout expires.
+// open tries the members in turn until one responds or ForwardTimeout expires.
 func (w *forwardedWatch) open() (*http.Response, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), ForwardTimeout)
 	defer cancel()
 	for {
 		urls, err := w.request.Targets(w.node.Upstream().ServerURLs())

@@ -1,29 +1,30 @@
 package httpd
 
 import (
-	"cmp"
 	"io"
 	"maps"
 	"net"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"holdfast/node"
 )
 
-// GRPCServer serves the connections of the client port that speak HTTP/2. Each connection that it accepts is a
-// [*GRPCConn].
+// GRPCServer serves the connections of the client port that speak HTTP/2. A call finds its connection with
+// [CallConnAt].
 type GRPCServer interface {
 	// Serve serves connections until GracefulStop is called.
 	Serve(net.Listener) error
-	// GracefulStop ends all streams, and returns when all calls have finished and all connections are closed.
+	// GracefulStop returns when all calls have finished and all connections are closed.
 	GracefulStop()
 }
 
 // grpcPort passes connections from fasthttp to a GRPCServer, and counts its calls. It is the server's listener.
 type grpcPort struct {
-	conns   chan *GRPCConn
+	conns   chan *grpcConn
 	closed  chan struct{}
 	close   func()
 	running sync.WaitGroup
@@ -31,12 +32,13 @@ type grpcPort struct {
 	mu        sync.Mutex
 	newServer func(Limits) GRPCServer // nil without a gRPC API, and once a shutdown has begun
 	server    GRPCServer              // nil until the first connection
-	calls     map[GRPCOutcome]uint64
-	latency   node.TimeHistogram
+	methods   map[GRPCMethod]*GRPCCounters
+
+	received, sent atomic.Uint64 // bytes
 }
 
 func newGRPCPort() *grpcPort {
-	p := &grpcPort{conns: make(chan *GRPCConn), closed: make(chan struct{}), calls: map[GRPCOutcome]uint64{}, latency: node.NewTimeHistogram()}
+	p := &grpcPort{conns: make(chan *grpcConn), closed: make(chan struct{}), methods: map[GRPCMethod]*GRPCCounters{}}
 	p.close = sync.OnceFunc(func() { close(p.closed) })
 	return p
 }
@@ -62,7 +64,7 @@ func (p *grpcPort) Addr() net.Addr { return new(net.TCPAddr) }
 
 // serve passes a connection to the gRPC server, which it starts if necessary. It closes the connection if there is no
 // server.
-func (p *grpcPort) serve(c *GRPCConn) {
+func (p *grpcPort) serve(c *grpcConn) {
 	p.mu.Lock()
 	if p.server == nil && p.newServer != nil {
 		p.server = p.newServer(c.server.limits)
@@ -89,24 +91,62 @@ func (p *grpcPort) beginStop() {
 	}
 }
 
-// GRPCOutcome is the method and the status code of a finished call, such as "/etcdserverpb.KV/Put" and "OK".
-type GRPCOutcome struct{ Method, Code string }
-
-// GRPCCalls is the number of calls with one outcome.
-type GRPCCalls struct {
-	GRPCOutcome
-	Count uint64
+// GRPCMethod identifies a method in the metrics.
+type GRPCMethod struct {
+	// Name is the full name, such as "/etcdserverpb.KV/Put".
+	Name string
+	// Type is "unary", "server_stream" or "bidi_stream".
+	Type string
 }
 
-func (p *grpcPort) stats() (list []GRPCCalls, latency node.Histogram) {
+// GRPCCounters counts the calls of one method, including those of the JSON gateway.
+type GRPCCounters struct {
+	GRPCMethod
+	Started uint64
+	// Handled counts the finished calls by the name of their status code.
+	Handled map[string]uint64
+	// Latency holds the durations of the calls that cannot run indefinitely.
+	Latency node.TimeHistogram
+}
+
+// GRPCStats are the counters of gRPC.
+type GRPCStats struct {
+	// Methods lists the methods that have been called, by name.
+	Methods []GRPCCounters
+	// ReceivedBytes and SentBytes count the traffic of the HTTP/2 connections.
+	ReceivedBytes, SentBytes uint64
+}
+
+func (p *grpcPort) begin(method GRPCMethod) *GRPCCounters {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, outcome := range slices.SortedFunc(maps.Keys(p.calls), func(a, b GRPCOutcome) int {
-		return cmp.Or(strings.Compare(a.Method, b.Method), strings.Compare(a.Code, b.Code))
-	}) {
-		list = append(list, GRPCCalls{outcome, p.calls[outcome]})
+	counters := p.methods[method]
+	if counters == nil {
+		counters = &GRPCCounters{GRPCMethod: method, Handled: map[string]uint64{}, Latency: node.NewTimeHistogram()}
+		p.methods[method] = counters
 	}
-	return list, p.latency.Read()
+	counters.Started++
+	return counters
+}
+
+func (p *grpcPort) end(counters *GRPCCounters, code string, took time.Duration) {
+	if took > 0 {
+		counters.Latency.Observe(took)
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	counters.Handled[code]++
+}
+
+func (p *grpcPort) stats() GRPCStats {
+	s := GRPCStats{ReceivedBytes: p.received.Load(), SentBytes: p.sent.Load()}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, c := range p.methods {
+		s.Methods = append(s.Methods, GRPCCounters{c.GRPCMethod, c.Started, maps.Clone(c.Handled), c.Latency})
+	}
+	slices.SortFunc(s.Methods, func(a, b GRPCCounters) int { return strings.Compare(a.Name, b.Name) })
+	return s
 }
 
 // http2Start is enough of HTTP/2's connection preface (RFC 9113, section 3.4) to distinguish it from any HTTP/1 request.
@@ -126,6 +166,6 @@ func (c *fasthttpConn) detectHTTP2(p []byte) (n int, err error) {
 	c.hijacked.Store(true)
 	c.active.Store(false)
 	c.http2.Store(true)
-	c.server.grpc.serve(&GRPCConn{serverConn: c.serverConn, buffered: slices.Clone(p[:n]), partial: newPartialRequests()})
+	c.server.grpc.serve(&grpcConn{CallConn: &CallConn{serverConn: c.serverConn}, buffered: slices.Clone(p[:n]), partial: newPartialRequests()})
 	return 0, io.EOF
 }

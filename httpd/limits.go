@@ -45,8 +45,8 @@ const (
 	// until they are sent.
 	LargeResponseTimeout = 5 * time.Minute
 
-	// streamedResponseTimeout limits the total time to send a snapshot or a proxied response of unknown length.
-	streamedResponseTimeout = 15 * time.Minute
+	// StreamedResponseTimeout limits the total time to send a snapshot or a proxied response of unknown length.
+	StreamedResponseTimeout = 15 * time.Minute
 
 	// ShutdownTimeout limits Shutdown, even if its context has a later deadline.
 	ShutdownTimeout = 2 * time.Second

@@ -9,23 +9,30 @@ import (
 
 	"github.com/valyala/fasthttp"
 
+	"holdfast/httpd/proxy"
+	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport/fair"
 )
 
 // connections tracks a server's open connections and watches, enforces the limits on them, and closes them at a shutdown.
 type connections struct {
-	limits        Limits
-	deadlineSlack time.Duration // limits.deadlineSlack(), computed once
-	log           *logs.Logger
-	clientMemory  *clientMemory
-	refusedConns  refusedConns
-	grpc          *grpcPort
-	audit         *audit // nil without an audit log
+	node             *node.Node
+	networks         proxy.Networks
+	certificateUsers bool
+	limits           Limits
+	deadlineSlack    time.Duration // limits.deadlineSlack(), computed once
+	log              *logs.Logger
+	clientMemory     *clientMemory
+	refusedConns     refusedConns
+	grpc             *grpcPort
+	audit            *audit // nil without an audit log
 
 	lastNumber         atomic.Uint64 // the most recently assigned serverConn.number
 	longPolls, streams atomic.Int64  // watches that wait for an event
 	stage              atomic.Int32  // shutdown stage; written with mu held
+
+	stopped chan struct{} // closed when stage leaves stageServing
 
 	mu                  sync.Mutex
 	conns               map[*serverConn]struct{}
@@ -35,11 +42,13 @@ type connections struct {
 	listeners           []net.Listener
 }
 
-func newConnections(limits Limits, log *logs.Logger) *connections {
+func newConnections(n *node.Node, cfg *Config) *connections {
+	limits := cfg.Limits.withDefaults()
 	return &connections{
-		limits: limits, deadlineSlack: limits.deadlineSlack(), log: log, clientMemory: newClientMemory(limits.MaxClientMemory),
+		node: n, networks: proxy.Networks{HTTP: cfg.Network, HTTPS: cfg.TLSNetwork}, certificateUsers: cfg.CertificateUsers,
+		limits: limits, deadlineSlack: limits.deadlineSlack(), log: cfg.Log, clientMemory: newClientMemory(limits.MaxClientMemory),
 		conns: map[*serverConn]struct{}{}, changed: make(chan struct{}, 1), clientPort: port{limit: limits.MaxConns}, opsPort: port{limit: MaxOpsConns},
-		grpc: newGRPCPort(),
+		grpc: newGRPCPort(), stopped: make(chan struct{}),
 	}
 }
 

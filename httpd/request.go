@@ -32,6 +32,7 @@ type Request struct {
 	rejection error          // why a proxied request is not served
 	access    *kernel.Access // the permissions that a management request was checked against; nil if unknown
 	denied    bool
+	isCall    bool // see CallConn
 	forwarded bool // another member authorizes and serves the request
 }
 
@@ -116,7 +117,7 @@ func (r *Request) Access() *kernel.Access {
 }
 
 // Context returns the context for handling the request. It is canceled early only for requests selected by Route.Slow.
-// The handler must call stop before it returns.
+// The handler must call stop before it returns, or when it closes the body that it has passed to Stream.
 func (r *Request) Context(ctx *fasthttp.RequestCtx) (work context.Context, stop func()) {
 	if !r.isSlow(ctx) {
 		return context.Background(), func() {}

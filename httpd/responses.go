@@ -92,14 +92,17 @@ type Body struct {
 	// Closer, if not nil, is closed when the response has been sent or abandoned.
 	Closer io.Closer
 	// Timeout limits the total time to send the body; the default is 15 minutes. Limits.WriteTimeout also applies to
-	// each write.
+	// each write. A body with the timeout NoTimeout is treated like a watch when connections are evicted.
 	Timeout time.Duration
 }
+
+// NoTimeout is the Body.Timeout of a response that may never end.
+const NoTimeout = 100 * 365 * 24 * time.Hour
 
 // Stream responds with a body of unknown length. The status and the headers must have been set.
 func (r *Request) Stream(ctx *fasthttp.RequestCtx, body Body) {
 	b := &streamedBody{Body: body, conn: ctx.Conn(), pieceTimeout: r.server.limits.WriteTimeout}
-	b.end = time.Now().Add(cmp.Or(body.Timeout, streamedResponseTimeout))
+	b.end = time.Now().Add(cmp.Or(body.Timeout, StreamedResponseTimeout))
 	if ctx.Request.Header.IsHTTP11() {
 		ctx.Response.SetBodyStream(b, -1)
 		return
@@ -129,6 +132,10 @@ type streamedBody struct {
 // WriteTo implements io.WriterTo.
 func (b *streamedBody) WriteTo(to io.Writer) (int64, error) {
 	b.to = to
+	if c, ok := b.conn.(*fasthttpConn); ok && b.Timeout == NoTimeout {
+		c.idleSince.Store(notIdle)
+		defer c.setIdle()
+	}
 	err := b.Body.Write(b)
 	return b.written, err
 }

@@ -163,7 +163,12 @@ func (c *trio) statusWithoutCredentials(at int, method string, r *Route) int {
 // the request must be denied. The results are the table in docs/security.md, so a route that becomes public shows up
 // there, too.
 func TestRoutesWithoutCredentials(t *testing.T) {
-	routes := newServer(node.New(node.Config{}), Config{}).clientRoutes
+	routes := slices.DeleteFunc(newServer(node.New(node.Config{}), Config{}).clientRoutes, func(r Route) bool { return strings.HasPrefix(r.Path, "/v3") })
+	for _, m := range V3Methods { // one row per service and permission
+		if row := m.row(); !slices.ContainsFunc(routes, func(r Route) bool { return r.Path == row.Path && r.Read == row.Read }) {
+			routes = append(routes, row)
+		}
+	}
 	cells := make([][]string, len(nodeStates))
 	kinds := make([]node.State, len(nodeStates))
 	t.Run("states", func(t *testing.T) {
@@ -215,6 +220,9 @@ func TestRoutesWithoutCredentials(t *testing.T) {
 
 // tryRoute tries all methods of a route, and returns its cell of the table.
 func (c *trio) tryRoute(s *Server, at int, r *Route, mayBeOpen bool) string {
+	if r.Serve == nil {
+		return c.tryV3(at, r)
+	}
 	methods := []string{"GET", "HEAD", "PUT", "POST", "DELETE"}
 	results := make([]string, len(methods))
 	var wg sync.WaitGroup

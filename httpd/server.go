@@ -68,7 +68,6 @@ type Config struct {
 // Server serves a node's client port and operations port. Its methods are safe for concurrent use.
 type Server struct {
 	*connections
-	node      *node.Node
 	forwarder *forwarder
 	http, ops *fasthttp.Server
 
@@ -76,7 +75,6 @@ type Server struct {
 	clientRoutes, opsRoutes []Route
 	uploadPaths             []string
 	browsers                BrowserPolicy
-	certificateUsers        bool
 
 	requests, opsRequests requestCounts
 	latency               [len(Methods)]node.TimeHistogram
@@ -85,11 +83,8 @@ type Server struct {
 
 // New returns a server for n, which need not have started yet. Call Mount to add routes, and then Serve.
 func New(n *node.Node, cfg Config) *Server {
-	s := &Server{
-		connections: newConnections(cfg.Limits.withDefaults(), cfg.Log), node: n,
-		browsers: cfg.Browsers, certificateUsers: cfg.CertificateUsers, started: time.Now(),
-	}
-	s.forwarder = newForwarder(n, s.connections, proxy.Networks{HTTP: cfg.Network, HTTPS: cfg.TLSNetwork})
+	s := &Server{connections: newConnections(n, &cfg), browsers: cfg.Browsers, started: time.Now()}
+	s.forwarder = newForwarder(n, s.connections, s.networks)
 	if cfg.Audit != nil {
 		s.audit = &audit{to: cfg.Audit, log: cfg.Log}
 	}

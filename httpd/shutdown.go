@@ -37,6 +37,11 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.interruptReads(stageRejectPartial)
 	s.waitForConns(ctx, left)
 	defer s.forwarder.close()
+	for _, api := range s.apis {
+		if api.Close != nil {
+			defer api.Close()
+		}
+	}
 	defer s.grpc.running.Wait()
 	if n := s.closeRemaining(); n > 0 {
 		return fmt.Errorf("stop serving: %d connections were closed forcibly", n)
@@ -52,7 +57,9 @@ func (s *connections) beginStop() {
 		_ = ln.Close() // fails only if already closed
 	}
 	// This must follow closing the listeners, because disconnected clients redial immediately.
-	s.stage.Store(stageStopping)
+	if s.stage.CompareAndSwap(stageServing, stageStopping) {
+		close(s.stopped)
+	}
 	conns := s.sortedConns()
 	s.mu.Unlock()
 	s.grpc.beginStop()

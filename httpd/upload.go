@@ -63,7 +63,7 @@ const (
 var ErrSlowUpload = errors.New("the upload timed out")
 
 // uploadReader reads an upload from a hijacked connection. A member accepts one upload at a time, so a client must not
-// be able to hold it open: it may pause for BodyTimeout, must sustain minUploadRate, and has streamedResponseTimeout in
+// be able to hold it open: it may pause for BodyTimeout, must sustain minUploadRate, and has StreamedResponseTimeout in
 // total.
 type uploadReader struct {
 	c *hijackedConn
@@ -75,7 +75,7 @@ type uploadReader struct {
 
 func newUploadReader(c *hijackedConn, permitted func() bool) *uploadReader {
 	now, timeout := time.Now(), c.server.limits.BodyTimeout
-	return &uploadReader{c, permitted, timeout, now.Add(timeout), now.Add(streamedResponseTimeout)}
+	return &uploadReader{c, permitted, timeout, now.Add(timeout), now.Add(StreamedResponseTimeout)}
 }
 
 // Read implements io.Reader.

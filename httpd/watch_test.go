@@ -195,7 +195,7 @@ func TestClientThatStopsReading(t *testing.T) {
 
 // watchOn returns a stream on a fake connection.
 func watchOn(bare net.Conn) *clientWatch {
-	server := &Server{connections: newConnections(Limits{}.withDefaults(), nil)}
+	server := &Server{connections: newConnections(nil, new(Config))}
 	return &clientWatch{server: server, format: plainFormat{}, stream: true, chunked: true, keepConn: true, conn: &hijackedConn{serverConn: &serverConn{Conn: bare, server: server.connections}}}
 }
 

@@ -128,11 +128,37 @@ func (n *Node) identify(a *kernel.Access, c Caller) (auth.Identity, error) {
 	case len(c.Authorization) == 0:
 		return auth.Certified(a, c.Certified), nil
 	}
+	if tokenHash, ok := auth.LoginIn(c.Authorization); ok {
+		return n.Member().identifyLogin(a, tokenHash)
+	}
 	who, err := n.passwords.Identify(a, c.Authorization, c.Client)
 	if err != nil && !errors.Is(err, auth.ErrBusy) {
 		err = ErrUnauthenticated
 	}
 	return who, err
+}
+
+// UserOf authenticates a caller, and returns its user in a. It returns nil for every other caller.
+func (n *Node) UserOf(a *kernel.Access, c Caller) *kernel.User {
+	if !a.Enabled {
+		return nil
+	}
+	who, _ := n.identify(a, c) // a guest after an error
+	return who.User(a)
+}
+
+// NameOf returns the name of the user or token in a caller's credentials, for the audit log. It does not verify a password,
+// and returns "" for a name that does not exist in a, which could be a mistyped password.
+func (n *Node) NameOf(a *kernel.Access, c Caller) string {
+	if len(c.Authorization) == 0 {
+		return auth.Certified(a, c.Certified).Name()
+	}
+	if tokenHash, ok := auth.LoginIn(c.Authorization); ok && n.Member() != nil {
+		if login, _ := n.Member().replica.Login(tokenHash); login != nil {
+			return login.User
+		}
+	}
+	return auth.NameIn(a, c.Authorization)
 }
 
 // as returns a context for proposals on behalf of c. They take effect only if c still has the root role when they are

@@ -31,6 +31,7 @@ type Member struct {
 	upload    uploadFile
 
 	readsSuccess, readsFail atomic.Uint64
+	renewingLogin           atomic.Bool
 }
 
 func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"holdfast/kernel"
@@ -75,4 +76,51 @@ func (m *Member) CreateToken(ctx context.Context, c Caller, role string, ttl tim
 		return a.WithToken(t, uint64(time.Now().Unix())), nil
 	})
 	return t, text, err
+}
+
+// ErrAuthDisabled is returned by [Member.Login] while authentication is disabled.
+var ErrAuthDisabled = errors.New("authentication is not enabled")
+
+// Login checks a user's password, and returns a bearer token that every member accepts in its place. The token is valid until
+// the password changes, or until it has not been used for between a half and the whole of kernel.LoginTTL. The error may be
+// ErrAuthDisabled, [auth.ErrWrong] or [auth.ErrBusy].
+func (m *Member) Login(ctx context.Context, c Caller, name, password string) (token string, err error) {
+	view, err := m.Linearizable(ctx)
+	if err != nil {
+		return "", err
+	}
+	if !view.Access.Enabled {
+		return "", ErrAuthDisabled
+	}
+	user, err := m.node.passwords.Verify(view.Access, name, password, c.Client)
+	if err != nil {
+		return "", err
+	}
+	command, token := auth.NewLogin(user)
+	if err := m.propose(ctx, c, command); err != nil {
+		return "", err
+	}
+	return token, nil
+}
+
+// identifyLogin authenticates the token of a login, and renews the login if it is old. m may be nil.
+func (m *Member) identifyLogin(a *kernel.Access, tokenHash string) (auth.Identity, error) {
+	if m == nil {
+		return auth.Identity{}, ErrUnauthenticated
+	}
+	login, remaining := m.replica.Login(tokenHash)
+	if login == nil { // the client may have just logged in at another member
+		m.accessChanged(a)
+		login, remaining = m.replica.Login(tokenHash)
+	}
+	if login == nil || !auth.LoggedIn(login).Valid(a) {
+		return auth.Identity{}, ErrUnauthenticated
+	}
+	if remaining < kernel.LoginTTL/2 && !m.renewingLogin.Swap(true) {
+		go func() { // after a failure, or while another login is renewed, the next use tries again
+			defer m.renewingLogin.Store(false)
+			_, _ = m.replica.Propose(m.node.ctx, &kernel.PutLogin{TokenHash: login.TokenHash, User: login.User, Password: login.Password})
+		}()
+	}
+	return auth.LoggedIn(login), nil
 }

@@ -5,54 +5,108 @@ import (
 	"errors"
 	"math"
 	"math/rand/v2"
+	"slices"
 
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
-	"holdfast/node/watchv3"
+	"holdfast/node/auth"
 )
 
-// V3 provides the operations of the v3 key space. Its methods are safe for concurrent use.
+// V3 provides the operations of the v3 key space to one caller. It is not safe for concurrent use.
 //
-// Roles have no permissions for v3 keys, so every operation fails with ErrUnauthenticated while authentication is
-// enabled. A member that is still catching up after its start waits for up to [Node.RequestTimeout], because clients do
-// not retry writes. If the store rejects an operation, the error is one of package mvcc or lease. All other errors are as
-// for [Member].
-type V3 struct{ m *Member }
+// While authentication is enabled, an operation fails with ErrUnauthenticated unless the caller is a user or has a token,
+// and with ErrForbidden unless the range permissions of its roles allow the operation. The rules are etcd's. Credentials
+// are verified once, so a V3 keeps working after the caller's login has expired.
+//
+// A member that is still catching up after its start waits for up to [Node.RequestTimeout], because clients do not retry
+// writes. If the store rejects an operation, the error is one of package mvcc or lease. All other errors are as for [Member].
+type V3 struct {
+	m      *Member
+	caller Caller
+	who    auth.Identity // a guest until the credentials have been verified
+	last   grant         // caches the scope
+}
 
-// V3 returns the member's v3 key space.
-func (m *Member) V3() V3 { return V3{m} }
+// grant is what a caller may do under one version of the users and roles.
+type grant struct {
+	kernel.V3Scope
+	access     *kernel.Access
+	roles      []string
+	restricted bool // authentication is enabled, and the caller lacks the root role
+}
+
+// V3 returns the member's v3 key space for a caller, whose Authorization must not change while the result is in use.
+func (m *Member) V3(c Caller) *V3 { return &V3{m: m, caller: c} }
+
+// Revision returns the v3 revision that this member has applied. It checks no permissions.
+func (m *Member) Revision() int64 { return m.replica.V3Hub().Revision() }
+
+// authorize authenticates the caller against a, and returns ErrForbidden unless allowed accepts its permissions.
+func (v *V3) authorize(a *kernel.Access, allowed func(*grant) bool) error {
+	if !a.Enabled || v.caller.embedder {
+		v.last = grant{V3Scope: kernel.FullV3Scope, access: a}
+		return nil
+	}
+	if v.who.IsGuest() {
+		who, err := v.m.node.identify(a, v.caller)
+		if err != nil {
+			return err
+		}
+		v.who = who
+	}
+	if !v.who.Valid(a) { // the guest role does not apply to v3 keys
+		return ErrUnauthenticated
+	}
+	if v.last.access != a {
+		roles := v.who.Roles(a)
+		v.last = grant{a.V3Scope(roles), a, roles, !slices.Contains(roles, kernel.RootName)}
+	}
+	if v.last.restricted && !allowed(&v.last) {
+		return ErrForbidden
+	}
+	return nil
+}
+
+// anyUser allows every authenticated caller.
+func anyUser(*grant) bool { return true }
 
 // Do executes an operation atomically. A write returns once this member has applied it. A read is linearizable, unless
 // serializable is set; it may then be stale, but is never older than an earlier read from this member.
-func (v V3) Do(ctx context.Context, op mvcc.Op, serializable bool) (mvcc.Result, error) {
+//
+// The result of a write includes the versions that it replaced. A program that shows these to the caller must pass their
+// spans as shown, which then require the permission to read.
+func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvcc.Span) (mvcc.Result, error) {
 	if err := mvcc.Validate(op); err != nil {
 		return mvcc.Result{}, err
 	}
+	allowed := func(g *grant) bool {
+		return g.Allows(op) && !slices.ContainsFunc(shown, func(s mvcc.Span) bool { return !g.Read.Covers(s) })
+	}
 	if !mvcc.ReadOnly(op) {
-		result, err := v.propose(ctx, &kernel.V3Write{Op: op})
+		result, err := v.propose(ctx, &kernel.V3Write{Op: op}, allowed)
 		return result.Result, err
 	}
-	view, err := v.read(ctx, serializable)
+	view, err := v.read(ctx, serializable, allowed)
 	if err != nil {
 		return mvcc.Result{}, err
 	}
 	return view.V3.Keys.Do(op, nil)
 }
 
-// Compact discards the history before a revision, and returns the current revision.
-func (v V3) Compact(ctx context.Context, revision int64) (current int64, _ error) {
-	result, err := v.propose(ctx, &kernel.Compact{Revision: revision})
+// Compact discards the history before a revision, and returns the current revision. It requires the root role.
+func (v *V3) Compact(ctx context.Context, revision int64) (current int64, _ error) {
+	result, err := v.propose(ctx, &kernel.Compact{Revision: revision}, func(*grant) bool { return false })
 	return result.Revision, err
 }
 
 // Grant creates a lease with a TTL in seconds, and returns its ID and actual TTL. If id is 0, the ID is a random positive
 // number, so that it is not reused even after a restore.
-func (v V3) Grant(ctx context.Context, id, ttl int64) (_ lease.Lease, revision int64, _ error) {
+func (v *V3) Grant(ctx context.Context, id, ttl int64) (_ lease.Lease, revision int64, _ error) {
 	if id == 0 {
 		id = 1 + rand.Int64N(math.MaxInt64)
 	}
-	result, err := v.propose(ctx, &kernel.GrantLease{ID: id, TTL: ttl})
+	result, err := v.propose(ctx, &kernel.GrantLease{ID: id, TTL: ttl}, anyUser)
 	if err != nil {
 		return lease.Lease{}, 0, err
 	}
@@ -60,101 +114,88 @@ func (v V3) Grant(ctx context.Context, id, ttl int64) (_ lease.Lease, revision i
 }
 
 // Renew restarts the TTLs of up to kernel.MaxRenewals leases. It returns the TTL of each in seconds, or 0 for a lease that
-// does not exist. A renewal is replicated like a write, so it survives a leader change.
-func (v V3) Renew(ctx context.Context, ids []int64) (ttls []int64, revision int64, _ error) {
-	result, err := v.propose(ctx, &kernel.RenewLeases{IDs: ids})
+// does not exist. A renewal is replicated like a write, so it survives a leader change. It requires the permission to write
+// all keys of the leases.
+func (v *V3) Renew(ctx context.Context, ids []int64) (ttls []int64, revision int64, _ error) {
+	result, err := v.propose(ctx, &kernel.RenewLeases{IDs: ids}, anyUser)
 	return result.TTLs, result.Revision, err
 }
 
-// Revoke removes a lease and its keys.
-func (v V3) Revoke(ctx context.Context, id int64) (revision int64, _ error) {
-	result, err := v.propose(ctx, &kernel.RevokeLease{ID: id})
+// Revoke removes a lease and its keys. It requires the permission to write these keys.
+func (v *V3) Revoke(ctx context.Context, id int64) (revision int64, _ error) {
+	result, err := v.propose(ctx, &kernel.RevokeLease{ID: id}, anyUser)
 	return result.Revision, err
 }
 
-// View returns a linearizable view, for reading leases.
-func (v V3) View(ctx context.Context) (View, error) { return v.read(ctx, false) }
-
-// Revision returns the revision that this member has applied. It checks no permissions.
-func (v V3) Revision() int64 { return v.m.replica.V3Hub().Revision() }
-
-func (v V3) read(ctx context.Context, serializable bool) (view View, err error) {
-	v.awaitReady(ctx)
-	if serializable {
-		view, err = v.m.replica.Local()
-	}
-	if !serializable || err == nil && view.Access.Enabled { // authentication may have been disabled since
-		view, err = v.m.replica.Linearizable(ctx)
-	}
-	if err == nil && view.Access.Enabled {
-		return View{}, ErrUnauthenticated
+// Leases returns a linearizable view for reading leases. It requires the permission to read the keys of the leases that
+// shown selects.
+func (v *V3) Leases(ctx context.Context, shown func(*lease.Table) []int64) (View, error) {
+	view, err := v.read(ctx, false, anyUser)
+	if err == nil && v.last.restricted &&
+		slices.ContainsFunc(shown(view.V3.Leases), func(id int64) bool { return !v.last.Read.CoversLease(view.V3.Keys, id) }) {
+		return View{}, ErrForbidden
 	}
 	return view, err
 }
 
-// propose applies a command. Its AccessRevision is 0, so the kernel rejects it if authentication is enabled by then.
-func (v V3) propose(ctx context.Context, command kernel.V3Command) (kernel.V3Result, error) {
-	v.awaitReady(ctx)
-	if v.m.Access().Enabled { // keep unauthenticated clients from writing to the log
-		if _, err := v.read(ctx, false); err != nil {
+// read returns a view whose users and roles allow a read.
+func (v *V3) read(ctx context.Context, serializable bool, allowed func(*grant) bool) (view View, err error) {
+	v.m.AwaitReady(ctx)
+	for range maxAccessAttempts {
+		if serializable {
+			view, err = v.m.replica.Local()
+		} else {
+			view, err = v.m.replica.Linearizable(ctx)
+		}
+		if err != nil {
+			return View{}, err
+		}
+		if err = v.authorize(view.Access, allowed); err == nil {
+			return view, nil
+		}
+		if !serializable || !errors.Is(err, ErrForbidden) || !v.m.accessChanged(view.Access) {
+			return View{}, err
+		}
+	}
+	return View{}, ErrBusy
+}
+
+// propose applies a command under the users and roles that allowed it. A denied command does not reach the log, unless only
+// the keys of a lease forbid it.
+func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func(*grant) bool) (kernel.V3Result, error) {
+	v.m.AwaitReady(ctx)
+	for range maxAccessAttempts {
+		err := v.authorize(v.m.Access(), allowed)
+		if errors.Is(err, ErrForbidden) { // this member may not have applied the permission yet
+			_, err = v.read(ctx, false, allowed)
+		}
+		if err != nil {
 			return kernel.V3Result{}, err
 		}
-	}
-	switch result, err := v.m.replica.Propose(ctx, command); {
-	case errors.Is(err, kernel.ErrLimit):
-		return kernel.V3Result{}, mvcc.ErrTooLarge
-	case err != nil:
-		return kernel.V3Result{}, err
-	case result.Err != nil:
-		return kernel.V3Result{}, ErrUnauthenticated
-	default:
-		return *result.V3, result.V3.Err
-	}
-}
-
-// awaitReady waits for the member to catch up. If it does not, the operation that follows returns ErrNotReady.
-func (v V3) awaitReady(ctx context.Context) {
-	const steps = 50 // WaitReady cannot be canceled
-	for i := 0; i < steps && !v.m.replica.Ready() && ctx.Err() == nil; i++ {
-		v.m.replica.WaitReady(v.m.node.RequestTimeout() / steps)
-	}
-}
-
-// WatchStream is a set of v3 watches. See [watchv3.Stream] for its methods.
-type WatchStream struct {
-	*watchv3.Stream
-	m *Member
-}
-
-// Watch returns a stream without watches, which the caller must close. The stream never starts before a revision that
-// this member has served.
-func (v V3) Watch(ctx context.Context) (WatchStream, error) {
-	if _, err := v.read(ctx, true); err != nil {
-		return WatchStream{}, err
-	}
-	return WatchStream{v.m.replica.V3Hub().NewStream(), v.m}, nil
-}
-
-// Check returns ErrUnauthenticated if authentication has been enabled. The caller must call it after Add, and must close
-// the stream after an error.
-func (s WatchStream) Check() error {
-	if s.m.Access().Enabled {
-		return ErrUnauthenticated
-	}
-	return nil
-}
-
-// Poll is like [watchv3.Stream.Poll], but also returns the error of Check. No event is delivered that was applied after
-// authentication was enabled.
-func (s WatchStream) Poll(send func(watchv3.Response) error) error {
-	err := s.Stream.Poll(func(r watchv3.Response) error {
-		if err := s.Check(); err != nil {
-			return err
+		h := command.Header()
+		if *h = (kernel.V3Header{Restricted: v.last.restricted, Roles: v.last.roles}); v.last.access.Enabled {
+			h.AccessRevision = v.last.access.Revision
 		}
-		return send(r)
-	})
-	if err != nil {
-		return err
+		switch result, err := v.m.replica.Propose(ctx, command); {
+		case errors.Is(err, kernel.ErrLimit):
+			return kernel.V3Result{}, mvcc.ErrTooLarge
+		case err != nil:
+			return kernel.V3Result{}, err
+		case result.Err != nil: // the command had no effect, and this member now has the new users and roles
+		case errors.Is(result.V3.Err, kernel.ErrLeaseDenied):
+			return kernel.V3Result{}, ErrForbidden
+		default:
+			return *result.V3, result.V3.Err
+		}
 	}
-	return s.Check()
+	return kernel.V3Result{}, ErrBusy
+}
+
+// AwaitReady waits for up to [Node.RequestTimeout] for the member to catch up after its start. If it does not, operations
+// return ErrNotReady.
+func (m *Member) AwaitReady(ctx context.Context) {
+	const steps = 50 // WaitReady cannot be canceled
+	for i := 0; i < steps && !m.replica.Ready() && ctx.Err() == nil; i++ {
+		m.replica.WaitReady(m.node.RequestTimeout() / steps)
+	}
 }

@@ -4,10 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"net"
-	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -81,40 +77,11 @@ func readPeerURLs(ctx *fasthttp.RequestCtx) (urls []string, ok bool) {
 	}{}
 	err := json.Unmarshal(ctx.Request.Body(), &request)
 	if err == nil {
-		urls, err = checkURLs(request.PeerURLs)
+		urls, err = httpd.CheckPeerURLs(request.PeerURLs)
 	}
 	if err != nil {
 		sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return nil, false
 	}
 	return urls, true
-}
-
-// checkURLs validates peer URLs as etcd does, with its error messages, and sorts them.
-func checkURLs(list []string) ([]string, error) {
-	if len(list) == 0 {
-		return nil, errors.New("no valid URLs given")
-	}
-	urls := make([]string, len(list))
-	for i, text := range list {
-		text = strings.TrimSpace(text)
-		u, err := url.Parse(text)
-		if err != nil {
-			return nil, err
-		}
-		switch u.Scheme {
-		case "http", "https", "unix", "unixs":
-		default:
-			return nil, fmt.Errorf("URL scheme must be http, https, unix, or unixs: %s", text)
-		}
-		if _, _, err := net.SplitHostPort(u.Host); err != nil {
-			return nil, fmt.Errorf(`URL address does not have the form "host:port": %s`, text)
-		}
-		if u.Path != "" {
-			return nil, fmt.Errorf("URL must not contain a path: %s", text)
-		}
-		urls[i] = u.String()
-	}
-	slices.Sort(urls)
-	return urls, nil
 }

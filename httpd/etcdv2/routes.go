@@ -58,13 +58,6 @@ func API(n *node.Node) *httpd.API {
 		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, _ int) {
 			sendMessage(ctx, fasthttp.StatusUnauthorized, errDenied.Cause)
 		},
-		Unimplemented: func(ctx *fasthttp.RequestCtx, path string) bool {
-			isV3 := strings.HasPrefix(path, "/v3/") || strings.HasPrefix(path, "/v3beta/") || strings.HasPrefix(path, "/v3alpha/")
-			if isV3 {
-				httpd.Error(ctx, fasthttp.StatusNotImplemented, "Holdfast does not implement the JSON gateway of etcd's v3 API; configure the client for gRPC or for the v2 API (/v2/keys)")
-			}
-			return isV3
-		},
 	}
 }
 

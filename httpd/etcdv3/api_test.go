@@ -22,7 +22,6 @@ import (
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
-	"holdfast/node"
 )
 
 func parse[R any, P request[R]](t *testing.T, text string) P {
@@ -222,30 +221,4 @@ func TestRequireLeader(t *testing.T) {
 	members[0].put("a", nil)
 	m.network.HealAll()
 	assert.Len(t, next(t, patient).Events, 1)
-}
-
-// Every method is denied while authentication is enabled, and open streams end before they deliver anything.
-func TestAuthenticationDeniesEverything(t *testing.T) {
-	m, ctx := startMember(t, httpd.Limits{}), t.Context()
-	watch := m.watch(ctx, &pb.WatchCreateRequest{RangeEnd: everything})
-	enable := func(enabled bool) {
-		_, _, err := m.node.Member().ChangeAccess(ctx, node.Embedder(), func(a *kernel.Access) (*kernel.Access, error) {
-			return &kernel.Access{Revision: a.Revision, Enabled: enabled, Users: []kernel.User{{Name: kernel.RootName, Password: "x", Roles: []string{kernel.RootName}}}}, nil
-		})
-		require.NoError(t, err)
-	}
-	enable(true)
-	assert.ErrorIs(t, errorOf(watch.Recv()), rpctypes.ErrGRPCUserEmpty)
-	before := m.node.Member().Status().Applied
-	for name := range methods() {
-		request := new(pb.PutRequest)
-		if strings.Contains(name, "KV/") && !strings.HasSuffix(name, "Txn") && !strings.HasSuffix(name, "Compact") {
-			request.Key = everything
-		}
-		assert.ErrorIs(t, m.conn.Invoke(ctx, name, request, new(pb.PutResponse)), rpctypes.ErrGRPCUserEmpty, name)
-	}
-	assert.Equal(t, before, m.node.Member().Status().Applied, "denied writes do not reach the log")
-	assert.Contains(t, m.audit.String(), `"method":"gRPC","path":"/etcdserverpb.Watch/Watch","allowed":false`)
-	enable(false)
-	m.put("a", nil)
 }

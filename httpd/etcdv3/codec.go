@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"holdfast/kernel/mvcc"
 )
@@ -39,11 +40,17 @@ func (codec) Name() string { return "proto" }
 // Marshal implements encoding.CodecV2.
 func (codec) Marshal(v any) (mem.BufferSlice, error) { return v.(*message).pieces, nil }
 
-// Unmarshal implements encoding.CodecV2. It discards unknown fields, which newer clients may send.
+// Unmarshal implements encoding.CodecV2.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
-	buffer, in := data.MaterializeToBuffer(mem.DefaultBufferPool()), v.(*incoming)
+	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buffer.Free()
-	b, elements := buffer.ReadOnlyData(), 0
+	return v.(*incoming).decode(buffer.ReadOnlyData())
+}
+
+// decode discards unknown fields, which newer clients may send. An empty message instead keeps all fields undecoded.
+func (in *incoming) decode(b []byte) error {
+	elements := 0
+	_, raw := in.message.(*emptypb.Empty)
 	if _, ok := in.message.(*pb.TxnRequest); ok {
 		countElements(b, &elements)
 	}
@@ -53,7 +60,7 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	case len(b) > mvcc.MaxRequestBytes:
 		in.rejection = mvcc.ErrTooLarge
 	default:
-		return proto.UnmarshalOptions{DiscardUnknown: true}.Unmarshal(b, in.message)
+		return proto.UnmarshalOptions{DiscardUnknown: !raw}.Unmarshal(b, in.message)
 	}
 	return nil
 }

@@ -8,9 +8,12 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"holdfast/kernel"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
+	"holdfast/node/auth"
+	"holdfast/node/watchv3"
 )
 
 // statuses maps errors to those of etcd, whose texts clients compare. The first match applies. An unknown outcome comes
@@ -23,7 +26,10 @@ var statuses = []struct{ err, status error }{
 	{node.ErrAccessUnknown, rpctypes.ErrGRPCNoLeader},
 	{node.ErrStopped, rpctypes.ErrGRPCStopped},
 	{node.ErrBusy, rpctypes.ErrGRPCRequestTooManyRequests},
-	{node.ErrForbidden, rpctypes.ErrGRPCUserEmpty},
+	{auth.ErrBusy, rpctypes.ErrGRPCRequestTooManyRequests},
+	{node.ErrTooManySnapshots, rpctypes.ErrGRPCRequestTooManyRequests},
+	{watchv3.ErrTooManyWatches, rpctypes.ErrGRPCRequestTooManyRequests},
+	{node.ErrForbidden, rpctypes.ErrGRPCPermissionDenied},
 	{context.Canceled, rpctypes.ErrGRPCCanceled},
 	{context.DeadlineExceeded, rpctypes.ErrGRPCDeadlineExceeded},
 
@@ -42,17 +48,53 @@ var statuses = []struct{ err, status error }{
 	{mvcc.ErrInvalidOp, rpctypes.ErrGRPCKeyNotFound}, // etcd's response to an empty operation
 	{lease.ErrExists, rpctypes.ErrGRPCLeaseExist},
 	{lease.ErrTTLTooLarge, rpctypes.ErrGRPCLeaseTTLTooLarge},
+	{node.ErrCandidateGone, errNotLeader},
+	{node.ErrNoCandidate, errNoLeader},
+
+	{node.ErrNoMember, rpctypes.ErrGRPCMemberNotFound},
+	{node.ErrRemoved, rpctypes.ErrGRPCMemberNotFound},
+	{node.ErrNotStarted, rpctypes.ErrGRPCLearnerNotReady},
+	{node.ErrLagging, rpctypes.ErrGRPCLearnerNotReady},
+
+	{node.ErrAuthDisabled, rpctypes.ErrGRPCAuthNotEnabled},
+	{auth.ErrWrong, rpctypes.ErrGRPCAuthFailed},
+	{auth.ErrNoUser, rpctypes.ErrGRPCUserNotFound},
+	{auth.ErrUserExists, rpctypes.ErrGRPCUserAlreadyExist},
+	{auth.ErrNoRole, rpctypes.ErrGRPCRoleNotFound},
+	{auth.ErrRoleExists, rpctypes.ErrGRPCRoleAlreadyExist},
+	{auth.ErrRoleNotGranted, rpctypes.ErrGRPCRoleNotGranted},
+	{auth.ErrRangeNotGranted, rpctypes.ErrGRPCPermissionNotGranted},
+	{auth.ErrNoRoot, rpctypes.ErrGRPCRootUserNotExist},
+	{auth.ErrProtected, rpctypes.ErrGRPCInvalidAuthMgmt},
 }
 
 // statusOf converts an error to a gRPC status. It returns nil and gRPC's own errors unchanged.
-func statusOf(err error) error {
+func (c *call) statusOf(err error) error {
 	if _, ok := status.FromError(err); ok {
 		return err
+	}
+	switch unauthenticated := errors.Is(err, node.ErrUnauthenticated); {
+	case unauthenticated && len(c.caller.Authorization) > 0:
+		return rpctypes.ErrGRPCInvalidAuthToken // clients log in again
+	case unauthenticated && c.caller.Certified == "":
+		return rpctypes.ErrGRPCUserEmpty
 	}
 	for _, s := range statuses {
 		if errors.Is(err, s.err) {
 			return s.status
 		}
 	}
-	return status.Error(codes.Unknown, err.Error())
+	switch rejected, ok := errors.AsType[*kernel.Error](err); {
+	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
+		return status.Error(codes.InvalidArgument, err.Error())
+	case !ok:
+		return status.Error(codes.Unknown, err.Error())
+	case rejected.Code == kernel.CodeQuotaExceeded:
+		return rpctypes.ErrGRPCNoSpace
+	case rejected.Code == kernel.CodeMemberExists:
+		return rpctypes.ErrGRPCPeerURLExist
+	case rejected.Code == kernel.CodeUnsafeChange: // with etcd's status Unavailable, clients would not show the reason
+		return status.Errorf(codes.FailedPrecondition, "%v: %s", rpctypes.ErrUnhealthy, rejected.Cause)
+	}
+	return status.Error(codes.FailedPrecondition, err.Error())
 }

@@ -21,7 +21,7 @@ func serveRange(c *call, r *pb.RangeRequest) error {
 
 // read executes a Range, and returns the current revision and the keys.
 func (c *call) read(op *mvcc.Range, serializable bool) (revision int64, page mvcc.Page, err error) {
-	result, err := c.member.V3().Do(c.ctx, op, serializable)
+	result, err := c.keys.Do(c.ctx, op, serializable)
 	if err == nil {
 		page, err = c.page(&result, op.Single())
 	}
@@ -76,7 +76,7 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 }
 
 func servePut(c *call, r *pb.PutRequest) error {
-	result, err := c.member.V3().Do(c.ctx, putOf(r), false)
+	result, err := c.keys.Do(c.ctx, putOf(r), false, shownBy(r.PrevKv, r.Key, nil)...)
 	if err != nil {
 		return err
 	}
@@ -86,7 +86,7 @@ func servePut(c *call, r *pb.PutRequest) error {
 }
 
 func serveDeleteRange(c *call, r *pb.DeleteRangeRequest) error {
-	result, err := c.member.V3().Do(c.ctx, deleteOf(r), false)
+	result, err := c.keys.Do(c.ctx, deleteOf(r), false, shownBy(r.PrevKv, r.Key, r.RangeEnd)...)
 	if err != nil {
 		return err
 	}
@@ -96,25 +96,45 @@ func serveDeleteRange(c *call, r *pb.DeleteRangeRequest) error {
 }
 
 func serveTxn(c *call, r *pb.TxnRequest) error {
-	result, err := c.member.V3().Do(c.ctx, txnOf(r), serializable(r))
+	result, err := c.keys.Do(c.ctx, txnOf(r), serializable(r), shownByTxn(r)...)
 	if err != nil {
 		return err
 	}
-	m := c.newResponse(result.Revision)
+	m, before := c.newResponse(result.Revision), c.held
 	if !c.encodeTxn(m, r, &result) {
 		return node.ErrUnknown // the transaction is applied, but the client is gone
 	}
-	c.hold(-c.held) // send counts the response from here on
+	c.hold(before - c.held) // send counts the response from here on
 	return c.send(m)
 }
 
 // serveCompact ignores the flag "physical", because a compaction takes effect immediately.
 func serveCompact(c *call, r *pb.CompactionRequest) error {
-	revision, err := c.member.V3().Compact(c.ctx, r.Revision)
-	if err != nil {
-		return err
+	return c.sendHeader(c.keys.Compact(c.ctx, r.Revision))
+}
+
+// shownBy returns the span whose previous versions the response to a write contains, if any.
+func shownBy(prevKV bool, key, end []byte) []mvcc.Span {
+	if !prevKV {
+		return nil
 	}
-	return c.send(c.newResponse(revision))
+	return []mvcc.Span{spanOf(key, end)}
+}
+
+func shownByTxn(r *pb.TxnRequest) (spans []mvcc.Span) {
+	for _, branch := range [...][]*pb.RequestOp{r.Success, r.Failure} {
+		for _, op := range branch {
+			switch op := op.Request.(type) {
+			case *pb.RequestOp_RequestPut:
+				spans = append(spans, shownBy(op.RequestPut.PrevKv, op.RequestPut.Key, nil)...)
+			case *pb.RequestOp_RequestDeleteRange:
+				spans = append(spans, shownBy(op.RequestDeleteRange.PrevKv, op.RequestDeleteRange.Key, op.RequestDeleteRange.RangeEnd)...)
+			case *pb.RequestOp_RequestTxn:
+				spans = append(spans, shownByTxn(op.RequestTxn)...)
+			}
+		}
+	}
+	return spans
 }
 
 // serializable reports whether a transaction consists of serializable reads.

@@ -6,10 +6,11 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"holdfast/kernel"
+	"holdfast/kernel/lease"
 )
 
 func serveGrant(c *call, r *pb.LeaseGrantRequest) error {
-	granted, revision, err := c.member.V3().Grant(c.ctx, r.ID, r.TTL)
+	granted, revision, err := c.keys.Grant(c.ctx, r.ID, r.TTL)
 	if err != nil {
 		return err
 	}
@@ -17,11 +18,7 @@ func serveGrant(c *call, r *pb.LeaseGrantRequest) error {
 }
 
 func serveRevoke(c *call, r *pb.LeaseRevokeRequest) error {
-	revision, err := c.member.V3().Revoke(c.ctx, r.ID)
-	if err != nil {
-		return err
-	}
-	return c.send(c.newResponse(revision))
+	return c.sendHeader(c.keys.Revoke(c.ctx, r.ID))
 }
 
 // serveKeepAlive renews all leases whose requests have arrived with one command, so that a client with many leases does
@@ -42,7 +39,7 @@ func serveKeepAlive(c *call) error {
 		for range min(len(requests), kernel.MaxRenewals-1) {
 			ids = append(ids, <-requests)
 		}
-		ttls, revision, err := c.member.V3().Renew(ctx, ids)
+		ttls, revision, err := c.keys.Renew(ctx, ids)
 		for i := 0; i < len(ids) && err == nil; i++ {
 			err = c.sendProto(&pb.LeaseKeepAliveResponse{Header: c.header(revision), ID: ids[i], TTL: ttls[i]})
 		}
@@ -54,7 +51,12 @@ func serveKeepAlive(c *call) error {
 
 // serveTimeToLive reports a TTL of -1 for a lease that does not exist.
 func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
-	view, err := c.member.V3().View(c.ctx)
+	view, err := c.keys.Leases(c.ctx, func(*lease.Table) []int64 {
+		if r.Keys {
+			return []int64{r.ID}
+		}
+		return nil
+	})
 	if err != nil {
 		return err
 	}
@@ -71,7 +73,12 @@ func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
 }
 
 func serveLeases(c *call, _ *pb.LeaseLeasesRequest) error {
-	view, err := c.member.V3().View(c.ctx)
+	view, err := c.keys.Leases(c.ctx, func(t *lease.Table) (ids []int64) {
+		for l := range t.All() {
+			ids = append(ids, l.ID)
+		}
+		return ids
+	})
 	if err != nil {
 		return err
 	}

@@ -125,9 +125,9 @@ func TestBusyConnection(t *testing.T) {
 }
 
 func count(s httpd.Stats, method, code string) uint64 {
-	for _, calls := range s.GRPCCalls {
-		if calls.Method == method && calls.Code == code {
-			return calls.Count
+	for _, calls := range s.GRPC.Methods {
+		if calls.Name == method {
+			return calls.Handled[code]
 		}
 	}
 	return 0

@@ -53,6 +53,7 @@ type client struct {
 	pb.LeaseClient
 	pb.ClusterClient
 	pb.MaintenanceClient
+	pb.AuthClient
 	conn *grpc.ClientConn
 }
 
@@ -127,7 +128,7 @@ func (m *member) connect(from string) client {
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<30), grpc.MaxCallSendMsgSize(1<<30)))
 	require.NoError(m.t, err)
 	m.t.Cleanup(func() { _ = conn.Close() })
-	return client{pb.NewKVClient(conn), pb.NewWatchClient(conn), pb.NewLeaseClient(conn), pb.NewClusterClient(conn), pb.NewMaintenanceClient(conn), conn}
+	return client{pb.NewKVClient(conn), pb.NewWatchClient(conn), pb.NewLeaseClient(conn), pb.NewClusterClient(conn), pb.NewMaintenanceClient(conn), pb.NewAuthClient(conn), conn}
 }
 
 func (m *member) put(key string, value []byte) int64 {

@@ -37,6 +37,9 @@ func (m *message) len() int64 { return m.size + int64(len(m.tail)) }
 // number adds an integer field.
 func (m *message) number(field protowire.Number, v int64) { m.tail = appendNumber(m.tail, field, v) }
 
+// text adds a field of bytes.
+func (m *message) text(field protowire.Number, v string) { m.tail = appendText(m.tail, field, v) }
+
 // flag adds a boolean field.
 func (m *message) flag(field protowire.Number, v bool) {
 	m.number(field, int64(protowire.EncodeBool(v)))
@@ -127,7 +130,7 @@ func (p *piece) Free() {
 // lastPiece is the end of a response. It holds the response's memory until gRPC frees it.
 type lastPiece struct {
 	mem.SliceBuffer
-	conn     *httpd.GRPCConn
+	conn     *httpd.CallConn
 	memory   int
 	timeout  *time.Timer // nil for a small response
 	refs     atomic.Int32
@@ -178,6 +181,14 @@ func (c *call) send(m *message) error {
 		last.release()
 	}
 	return err
+}
+
+// sendHeader sends a response that consists of a header, unless the operation has failed.
+func (c *call) sendHeader(revision int64, err error) error {
+	if err != nil {
+		return err
+	}
+	return c.send(c.newResponse(revision))
 }
 
 // sendProto sends a response that has no keys.

@@ -24,6 +24,9 @@ func (c *call) header(revision int64) *pb.ResponseHeader {
 	return h
 }
 
+// currentHeader returns a header with the revision that this member has applied.
+func (c *call) currentHeader() *pb.ResponseHeader { return c.header(c.member.Revision()) }
+
 func (c *call) fillHeader(h *pb.ResponseHeader, revision int64) {
 	h.ClusterId, h.MemberId, h.Revision = c.member.Identity().Cluster, c.member.ID(), revision
 	_, h.RaftTerm = c.member.Leader()

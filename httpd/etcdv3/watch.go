@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"holdfast/httpd"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/watchv3"
@@ -22,13 +23,13 @@ const watchBytes = 256
 // watchCall serves the watches of one stream.
 type watchCall struct {
 	*call
-	watches node.WatchStream
+	watches *node.WatchStream
 	memory  map[int64]int // the bytes held per watch ID
 }
 
 // serveWatch serves a stream until it fails. It continues after the client has closed its side.
 func serveWatch(c *call) error {
-	watches, err := c.member.V3().Watch(c.ctx)
+	watches, err := c.keys.Watch(c.ctx)
 	if cause := node.Temporary(err); cause != nil && !c.needsLeader {
 		return status.Error(codes.Unavailable, cause.Error()) // clients give up their watches after etcd's "no leader"
 	} else if err != nil {
@@ -65,7 +66,7 @@ func (w *watchCall) handle(r *pb.WatchRequest) error {
 		return w.create(r.CreateRequest)
 	case *pb.WatchRequest_CancelRequest:
 		if id := r.CancelRequest.WatchId; w.watches.Cancel(id) {
-			return w.sendCanceled(&pb.WatchResponse{Header: w.header(w.member.V3().Revision()), WatchId: id})
+			return w.sendCanceled(&pb.WatchResponse{Header: w.currentHeader(), WatchId: id})
 		}
 	case *pb.WatchRequest_ProgressRequest:
 		w.watches.RequestProgress()
@@ -81,8 +82,8 @@ var rejections = map[error]string{
 
 func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 	reject := func(reason string) error {
-		return w.respond(&pb.WatchResponse{
-			Header: w.header(w.member.V3().Revision()), WatchId: watchv3.AllWatches, Created: true, Canceled: true, CancelReason: reason,
+		return w.sendProto(&pb.WatchResponse{
+			Header: w.currentHeader(), WatchId: watchv3.AllWatches, Created: true, Canceled: true, CancelReason: reason,
 		})
 	}
 	if r.StartRevision < 0 {
@@ -94,13 +95,15 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 		Span: span, ID: r.WatchId, Start: r.StartRevision, Progress: r.ProgressNotify, PrevKV: r.PrevKv, Fragment: r.Fragment,
 		NoPut: slices.Contains(r.Filters, pb.WatchCreateRequest_NOPUT), NoDelete: slices.Contains(r.Filters, pb.WatchCreateRequest_NODELETE),
 	})
-	if err != nil {
+	if httpd.IsDenial(err) {
+		return reject(w.denial(err))
+	} else if err != nil {
 		return reject(cmp.Or(rejections[err], err.Error()))
 	}
 	if w.memory[id] = watchBytes + len(span.Key) + len(span.End); !w.hold(w.memory[id]) {
 		return node.ErrBusy
 	}
-	if err := w.respond(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true}); err != nil || compacted == 0 {
+	if err := w.sendProto(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true}); err != nil || compacted == 0 {
 		return err
 	}
 	return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: id, CompactRevision: compacted})
@@ -111,18 +114,20 @@ func (w *watchCall) sendCanceled(response *pb.WatchResponse) error {
 	w.hold(-w.memory[response.WatchId])
 	delete(w.memory, response.WatchId)
 	response.Canceled = true
-	return w.respond(response)
-}
-
-func (w *watchCall) respond(response *pb.WatchResponse) error {
-	if err := w.watches.Check(); err != nil {
-		return err
-	}
 	return w.sendProto(response)
 }
 
-// deliver sends events, a progress notification, or the end of a compacted watch.
+// denial records that a watch was denied, and returns the reason for the client.
+func (w *watchCall) denial(err error) string {
+	w.audit(false)
+	return w.statusOf(err).Error()
+}
+
+// deliver sends events, a progress notification, or the end of a watch.
 func (w *watchCall) deliver(r watchv3.Response) error {
+	if r.Denied != nil {
+		return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CancelReason: w.denial(r.Denied)})
+	}
 	if r.Compacted != 0 {
 		return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CompactRevision: r.Compacted})
 	}

@@ -60,8 +60,8 @@ func families() []family { return slices.Concat(nodeFamilies, memberFamilies) }
 
 // Every node exports nodeFamilies. Only members export memberFamilies.
 var (
-	nodeFamilies   = slices.Concat(infoFamilies, httpFamilies)
-	memberFamilies = slices.Concat(memberInfoFamilies, watchFamilies, replicaFamilies, raftFamilies, storeFamilies, peerFamilies)
+	nodeFamilies   = slices.Concat(infoFamilies, httpFamilies, grpcFamilies)
+	memberFamilies = slices.Concat(memberInfoFamilies, watchFamilies, replicaFamilies, raftFamilies, storeFamilies, peerFamilies, etcdFamilies)
 )
 
 type collector struct {

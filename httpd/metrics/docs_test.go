@@ -26,7 +26,7 @@ const (
 	endTables   = "<!-- end generated -->\n"
 )
 
-var namePattern = regexp.MustCompile(`\b(?:holdfast|process|go)_[a-z0-9_]+`)
+var namePattern = regexp.MustCompile(`\b(?:holdfast|etcd|grpc_server|process|go)_[a-z0-9_]+`)
 
 // The tables in docs/metrics.md match the metric descriptions, and the page mentions exactly the
 // metrics that a member exports.
@@ -68,6 +68,7 @@ func tables(exported map[string]*dto.MetricFamily) string {
 		{"Raft", raftFamilies},
 		{"Storage", storeFamilies},
 		{"Peer connections", peerFamilies},
+		{"Metrics with etcd's names", slices.Concat(grpcFamilies, etcdFamilies)},
 	} {
 		fmt.Fprintf(&out, "\n## %s\n\n| Metric | Type | Description |\n| --- | --- | --- |\n", section.title)
 		for i := 0; i < len(section.families); i++ {

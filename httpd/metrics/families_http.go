@@ -81,19 +81,6 @@ var httpFamilies = slices.Concat([]family{
 			}
 		},
 	},
-	{
-		name: "holdfast_grpc_calls_total", help: "Number of finished gRPC calls.",
-		kind: prometheus.CounterValue, labels: []string{"method", "code"},
-		collect: func(s *scrape, emit emit) {
-			if len(s.http.GRPCCalls) == 0 { // a metric without samples would be missing from the page
-				emit(0, "/etcdserverpb.KV/Range", "OK")
-			}
-			for _, calls := range s.http.GRPCCalls {
-				emit(float64(calls.Count), calls.Method, calls.Code)
-			}
-		},
-	},
-	histogram("holdfast_grpc_call_seconds", "Latency of gRPC calls, excluding streams.", perNanosecond, func(s *scrape) node.Histogram { return s.http.GRPCLatency }),
 	byPort("holdfast_http_connections", "Number of open connections, including watches.", prometheus.GaugeValue,
 		func(p *httpd.PortStats) uint64 { return uint64(p.Conns) }),
 	byPort("holdfast_http_connections_limit", "Limit for holdfast_http_connections.", prometheus.GaugeValue,

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
 )
 
 // Change computes new users, roles and tokens without modifying the current ones. It is called again if another change
@@ -26,19 +27,31 @@ const (
 type Error struct {
 	Reason  Reason
 	Message string
+
+	cause error
 }
+
+// Unwrap returns the cause that the v3 API reports, such as ErrNoUser, or nil.
+func (e *Error) Unwrap() error { return e.cause }
 
 // Error implements error.
 func (e *Error) Error() string { return "auth: " + e.Message }
 
 func errorf(reason Reason, format string, args ...any) error {
-	return &Error{reason, fmt.Sprintf(format, args...)}
+	return causedBy(nil, reason, format, args...)
+}
+
+func causedBy(cause error, reason Reason, format string, args ...any) error {
+	return &Error{reason, fmt.Sprintf(format, args...), cause}
 }
 
 // RootRole describes the built-in role, which is not stored.
-var RootRole = kernel.Role{Name: kernel.RootName, Read: []string{"/*"}, Write: []string{"/*"}}
+var RootRole = kernel.Role{
+	Name: kernel.RootName, Read: []string{"/*"}, Write: []string{"/*"},
+	Ranges: []kernel.RangePermission{{Span: mvcc.Span{End: mvcc.Unbounded}, Read: true, Write: true}},
+}
 
-var errRootRole = errorf(Protected, "Cannot modify role root: is root role.")
+var errRootRole = causedBy(ErrProtected, Protected, "Cannot modify role root: is root role.")
 
 // FindRole returns a stored role or RootRole. The error is an *Error.
 func FindRole(a *kernel.Access, name string) (*kernel.Role, error) {
@@ -48,7 +61,7 @@ func FindRole(a *kernel.Access, name string) (*kernel.Role, error) {
 	if r := a.Role(name); r != nil {
 		return r, nil
 	}
-	return nil, errorf(NotFound, "Role %s does not exist.", name)
+	return nil, causedBy(ErrNoRole, NotFound, "Role %s does not exist.", name)
 }
 
 // FindUser returns the named user, or an *Error if it does not exist.
@@ -56,7 +69,7 @@ func FindUser(a *kernel.Access, name string) (*kernel.User, error) {
 	if u := a.User(name); u != nil {
 		return u, nil
 	}
-	return nil, errorf(NotFound, "User %s does not exist.", name)
+	return nil, causedBy(ErrNoUser, NotFound, "User %s does not exist.", name)
 }
 
 // SetEnabled enables or disables authentication. When it is first enabled, a guest role with full access is created
@@ -152,9 +165,9 @@ func DeleteUser(name string) Change {
 	return func(a *kernel.Access) (*kernel.Access, error) {
 		switch {
 		case a.Enabled && name == kernel.RootName:
-			return nil, errorf(Protected, "Cannot delete root user while auth is enabled.")
+			return nil, causedBy(ErrProtected, Protected, "Cannot delete root user while auth is enabled.")
 		case a.User(name) == nil:
-			return nil, errorf(NotFound, "User %s does not exist", name)
+			return nil, causedBy(ErrNoUser, NotFound, "User %s does not exist", name)
 		}
 		return a.WithoutUser(name), nil
 	}
@@ -167,7 +180,7 @@ func CreateRole(r kernel.Role) Change {
 		case r.Name == kernel.RootName:
 			return nil, errRootRole
 		case a.Role(r.Name) != nil:
-			return nil, errorf(Conflict, "Role %s already exists.", r.Name)
+			return nil, causedBy(ErrRoleExists, Conflict, "Role %s already exists.", r.Name)
 		}
 		return a.WithRole(r), nil
 	}
@@ -233,7 +246,7 @@ func DeleteRole(name string) Change {
 		case name == kernel.RootName:
 			return nil, errRootRole
 		case a.Role(name) == nil:
-			return nil, errorf(NotFound, "Role %s doesn't exist.", name)
+			return nil, causedBy(ErrNoRole, NotFound, "Role %s doesn't exist.", name)
 		}
 		return a.WithoutRole(name), nil
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"maps"
 	"runtime"
@@ -40,11 +41,11 @@ const (
 type Checker struct {
 	key   [sha256.Size]byte // random key for sum, so that no fast unkeyed password hash is kept in memory
 	turns fair.Queue
-	// checks deduplicates concurrent checks of the same header.
+	// checks deduplicates concurrent checks of the same credentials.
 	checks singleflight.Group
 
 	mu       sync.RWMutex
-	verified map[[sha256.Size]byte]Identity // cache of verified headers; a password change invalidates the entry
+	verified map[[sha256.Size]byte]Identity // cache of verified credentials; a password change invalidates the entry
 }
 
 // NewChecker returns a Checker with an empty cache.
@@ -81,21 +82,21 @@ func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.C
 	if token, ok := tokenIn(authorization); ok {
 		return checkToken(a, token)
 	}
+	name, password, ok := parseBasic(authorization)
+	if !ok {
+		return Identity{}, ErrWrong
+	}
+	return c.Verify(a, name, password, client)
+}
+
+// Verify authenticates a user by password. The error is ErrWrong or ErrBusy.
+func (c *Checker) Verify(a *kernel.Access, name, password string, client fair.Client) (Identity, error) {
 	// Reject before checking the cache. Otherwise a throttled client could test guesses against it without the cost of
 	// hashing.
 	if c.turns.Rejects(client) {
 		return Identity{}, ErrBusy
 	}
-	sum := c.sum(authorization)
-	if user, ok := c.remembered(a, sum); ok {
-		return user, nil
-	}
-	name, password, ok := parseBasic(authorization)
-	if !ok {
-		return Identity{}, ErrWrong
-	}
-	// Equivalent headers can be encoded differently. Cache only the canonical form, so that each user has one entry.
-	sum = c.sum(base64.StdEncoding.AppendEncode([]byte("Basic "), []byte(name+":"+password)))
+	sum := c.sum(name, password)
 	if user, ok := c.remembered(a, sum); ok {
 		return user, nil
 	}
@@ -117,10 +118,10 @@ func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.C
 // verify checks a user's password and, if it is correct, caches the identity under sum.
 func (c *Checker) verify(a *kernel.Access, name, password string, sum [sha256.Size]byte) (Identity, error) {
 	u, hash := a.User(name), unknownUser
-	if u != nil {
+	if u != nil && u.Password != "" {
 		hash = u.Password
 	}
-	if !matches(hash, password) || u == nil {
+	if !matches(hash, password) || hash == unknownUser {
 		return Identity{}, ErrWrong
 	}
 	c.mu.Lock()
@@ -147,11 +148,12 @@ func (i Identity) hasPassword(a *kernel.Access) bool {
 	return u != nil && u.Password == i.hash
 }
 
-// sum returns the keyed hash of a header. The hash never leaves this process, so prefixing the key is sufficient and
+// sum returns the keyed hash of credentials. The hash never leaves this process, so prefixing the key is sufficient and
 // HMAC is not needed.
-func (c *Checker) sum(authorization []byte) [sha256.Size]byte {
+func (c *Checker) sum(name, password string) [sha256.Size]byte {
 	var memory [256]byte
-	return sha256.Sum256(append(append(memory[:0], c.key[:]...), authorization...))
+	b := binary.AppendUvarint(append(memory[:0], c.key[:]...), uint64(len(name)))
+	return sha256.Sum256(append(append(b, name...), password...))
 }
 
 // NameIn returns the unverified name in an Authorization header. It returns "" if a has no such user or token, because

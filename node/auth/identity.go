@@ -57,6 +57,25 @@ func (i Identity) Roles(a *kernel.Access) []string {
 	return nil
 }
 
+// User returns the identity's user in a, or nil for a token or a guest.
+func (i Identity) User(a *kernel.Access) *kernel.User {
+	if i.isToken || !i.Valid(a) {
+		return nil
+	}
+	return a.User(i.name)
+}
+
+// Valid reports whether the identity is a user or token whose credentials are still accepted in a.
+func (i Identity) Valid(a *kernel.Access) bool {
+	switch {
+	case i.isToken:
+		return i.Roles(a) != nil
+	case i.certified:
+		return a.User(i.name) != nil
+	}
+	return !i.IsGuest() && i.hasPassword(a)
+}
+
 // TokenCreator returns the kernel.Token.Creator for a token created by this identity. If the identity is itself a
 // token, the new token inherits its creator. The result is empty for the root user, which cannot lose its role.
 func (i Identity) TokenCreator(a *kernel.Access) string {

@@ -57,7 +57,10 @@ func Expired(t *kernel.Token) bool { return t.Expires != 0 && t.Expires <= uint6
 // tokenIn returns the token in an Authorization header. ok is false unless the scheme is Bearer or ApiKey.
 func tokenIn(authorization []byte) (text string, ok bool) {
 	scheme, rest, _ := bytes.Cut(authorization, []byte(" "))
-	return string(rest), strings.EqualFold(string(scheme), "Bearer") || strings.EqualFold(string(scheme), "ApiKey")
+	if !bytes.EqualFold(scheme, []byte("Bearer")) && !bytes.EqualFold(scheme, []byte("ApiKey")) {
+		return "", false
+	}
+	return string(rest), true
 }
 
 // TokenID returns the token ID in text, which is either an ID or a complete token.
@@ -85,3 +88,24 @@ func checkToken(a *kernel.Access, text string) (Identity, error) {
 	}
 	return Identity{name: t.ID, hash: t.Hash, isToken: true}, nil
 }
+
+// loginPrefix distinguishes the token of a login from the text of a kernel.Token, which never contains a period.
+const loginPrefix = "login."
+
+// NewLogin returns the command that creates a login for a user whom [Checker.Verify] has authenticated, and the token that
+// the client presents from then on.
+func NewLogin(user Identity) (_ *kernel.PutLogin, token string) {
+	token = loginPrefix + randomText(secretChars)
+	return &kernel.PutLogin{TokenHash: hashSecret(token), User: user.name, Password: user.hash}, token
+}
+
+// LoginIn returns the kernel.Login.TokenHash for an Authorization header, or false unless it contains the token of a login.
+func LoginIn(authorization []byte) (tokenHash string, ok bool) {
+	if token, ok := tokenIn(authorization); ok && strings.HasPrefix(token, loginPrefix) {
+		return hashSecret(token), true
+	}
+	return "", false
+}
+
+// LoggedIn returns the user of a login. The identity outlasts the login, but not a change of the password.
+func LoggedIn(l *kernel.Login) Identity { return Identity{name: l.User, hash: l.Password} }

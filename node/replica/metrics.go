@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -141,6 +142,7 @@ type Metrics struct {
 
 // counters holds the metrics that no other component tracks.
 type counters struct {
+	roundTrips                                                      roundTrips
 	proposals                                                       [Outcomes]atomic.Uint64
 	queueRejected, readsRejected, forwardsRejected                  atomic.Uint64
 	forwards, forwardBytesRejected, rejectedUnlogged                atomic.Uint64
@@ -261,6 +263,41 @@ type FollowerMetrics struct {
 	AppendSeconds float64
 	// LagEntries is the number of entries that the follower has not acknowledged.
 	LagEntries uint64
+	// RoundTrip holds the durations of the completed requests in nanoseconds, and Failures counts the others. Both include
+	// heartbeats.
+	RoundTrip Histogram
+	Failures  uint64
+}
+
+// roundTrips records the AppendEntries requests to each follower.
+type roundTrips struct {
+	mu     sync.Mutex
+	byPeer map[raft.ServerID]*peerTrips
+}
+
+type peerTrips struct {
+	times    histogram
+	failures atomic.Uint64
+}
+
+func (t *roundTrips) of(peer raft.ServerID) *peerTrips {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byPeer[peer] == nil {
+		if t.byPeer == nil || len(t.byPeer) >= kernel.MaxMembers { // most of them have been removed
+			t.byPeer = map[raft.ServerID]*peerTrips{}
+		}
+		t.byPeer[peer] = &peerTrips{times: histogram{bounds: timeBounds}}
+	}
+	return t.byPeer[peer]
+}
+
+func (t *roundTrips) observe(peer raft.ServerID, took time.Duration, ok bool) {
+	if trips := t.of(peer); ok {
+		trips.times.observeDuration(took)
+	} else {
+		trips.failures.Add(1)
+	}
 }
 
 func (r *Replica) followerMetrics(lastIndex uint64) (list []FollowerMetrics) {
@@ -271,6 +308,8 @@ func (r *Replica) followerMetrics(lastIndex uint64) (list []FollowerMetrics) {
 		}
 		id := members.ServerID(m.ID)
 		f := FollowerMetrics{ID: m.ID, Name: m.Name, LagEntries: lastIndex - min(lastIndex, r.transport.Progress(id).Match)}
+		trips := r.counters.roundTrips.of(id)
+		f.RoundTrip, f.Failures = trips.times.read(), trips.failures.Load()
 		for _, s := range stats {
 			if s.ID == id {
 				f.Appends, f.AppendSeconds = s.Success, s.Latency.Average*float64(s.Success)

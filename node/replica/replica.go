@@ -213,6 +213,7 @@ func (r *Replica) startTransport() (err error) {
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
 		OnAppend:         r.observeAppend,
+		OnRoundTrip:      r.counters.roundTrips.observe,
 		OnDisconnect:     r.exits.onPeerDisconnect,
 		Replicates:       r.raft.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,

@@ -19,6 +19,8 @@ type state struct {
 	kernel     *kernel.State
 	cachedView atomic.Pointer[kernel.View]   // view of the current state; created lazily
 	access     atomic.Pointer[kernel.Access] // the kernel's users and roles, readable without creating a view
+	logins     atomic.Pointer[kernel.Logins] // likewise
+	now        atomic.Int64                  // the kernel's cluster time
 	hashes     hashRing
 	broken     error // set by an entry that cannot be applied; nothing is applied after it
 	// lastEntryTerm is the term of the last applied entry of any type. It is 0 after a snapshot restore, until the next
@@ -44,6 +46,7 @@ type state struct {
 func newState(stop <-chan struct{}) *state {
 	s := &state{kernel: kernel.New(), stop: stop, removed: make(chan struct{}), start: time.Now(), v3Results: newV3Results(), v3Hub: watchv3.NewHub()}
 	s.access.Store(s.kernel.Access())
+	s.logins.Store(s.kernel.Logins())
 	return s
 }
 
@@ -86,6 +89,8 @@ func (s *state) publishApplied(term uint64) (at time.Duration) {
 	s.changedAt.Store(int64(at))
 	s.cachedView.Store(nil)
 	s.access.Store(s.kernel.Access())
+	s.logins.Store(s.kernel.Logins())
+	s.now.Store(int64(s.kernel.Now()))
 	s.v3Hub.Publish(s.kernel.V3().Keys.History()) // after access, which watches check before they deliver events
 	s.appliedIndex.Store(uint64(index))
 	if term != 0 {

@@ -82,3 +82,13 @@ func (s *state) reject(rejection *kernel.Error) (ProposeResult, error) {
 	rejection.Index = s.kernel.Index()
 	return ProposeResult{kernel.Result{Err: rejection}, s.kernel.AppliedIndex(), s.lastEntryTerm, true}, nil
 }
+
+// Login returns an applied login and the cluster time until it expires, or nil. Unlike Applied, it does not trigger
+// copy-on-write.
+func (s *state) Login(tokenHash string) (_ *kernel.Login, remaining kernel.Time) {
+	l := s.logins.Load().Get(tokenHash)
+	if l == nil {
+		return nil, 0
+	}
+	return l, l.Deadline - kernel.Time(s.now.Load())
+}

@@ -40,7 +40,7 @@ type Request struct {
 	PrevKV, Fragment bool
 }
 
-// Response is the next message for a client. If it has no events and Compacted is 0, it is a progress notification.
+// Response is the next message for a client. If it has no events and does not end its watch, it is a progress notification.
 type Response struct {
 	// Watch is the watch's request, with its actual ID. For a response to [Stream.RequestProgress], the ID is AllWatches.
 	Watch *Request
@@ -50,6 +50,8 @@ type Response struct {
 	Events []mvcc.Event
 	// Compacted is the store's compacted revision if the watch has ended because its next event was compacted.
 	Compacted int64
+	// Denied is the reason if the watch has ended because its client lost the permission. It is not set by this package.
+	Denied error
 }
 
 type watch struct {
@@ -134,6 +136,15 @@ func (s *Stream) has(id int64) bool {
 	return ok
 }
 
+// Requests returns the requests of the current watches, in the order of their IDs.
+func (s *Stream) Requests() []*Request {
+	list := make([]*Request, 0, s.watches.Len())
+	for _, w := range s.watches.Values() {
+		list = append(list, &w.Request)
+	}
+	return list
+}
+
 // Cancel ends a watch, and reports whether it existed.
 func (s *Stream) Cancel(id int64) bool {
 	w, ok := s.watches.Delete(id)
@@ -174,7 +185,7 @@ func (s *Stream) Tick() {
 }
 
 // Poll calls send for the responses that are due, and returns its first error. The stream must be closed after an
-// error. send may retain the response.
+// error. send may retain the response, and may cancel its watch.
 func (s *Stream) Poll(send func(Response) error) error {
 	through := s.takePending()
 	caughtUp := true

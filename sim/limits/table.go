@@ -106,7 +106,7 @@ var ofServer = []Limit{
 	{Package: "httpd", Const: "DefaultWriteTimeout", Type: "time.Duration", Low: 2 * second, High: 8 * second, Unreached: uncompared},
 	// A slow member can need more than a second to send its full state, even to a fast client.
 	{Package: "httpd", Const: "LargeResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
-	{Package: "httpd", Const: "streamedResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
+	{Package: "httpd", Const: "StreamedResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
 	{Package: "httpd/proxy", Const: "idleTime", Type: "time.Duration", Low: second / 16, High: 4 * second, Unreached: uncompared},
 }
 
@@ -164,7 +164,12 @@ var ofV3 = slices.Concat([]Limit{
 	fixed("kernel/lease", rejected, "MinTTL", "MaxTTL", "maxSeconds"),
 	fixed("node/watchv3", rejected, "MaxWatches"),
 	fixed("httpd", kind, "http2Start", "frameHeaders", "frameHeaderBytes", "messagePrefixBytes"),
-	fixed("httpd/etcdv3", rejected, "maxElements"),
+	fixed("httpd/etcdv3", rejected, "maxElements", "maxObjects"),
+	fixed("httpd/etcdv3", kind, "serverStream"),
+	fixed("kernel", absent, "MaxLogins"),
+	fixed("node", absent, "kernel.LoginTTL"),
+	fixed("node/replica", absent, "kernel.MaxMembers"),
+	fixed("node/archive", format, "TrailerBlockBytes"),
 	fixed("httpd/etcdv3", uncompared, "leaderlessTimeouts", "kernel.MaxRenewals"),
 )
 

@@ -72,6 +72,9 @@ type Config struct {
 	// OnAppend, if not nil, is called with the round-trip time of each completed AppendEntries, except heartbeats. It
 	// must be safe for concurrent use and must not block.
 	OnAppend func(peer raft.ServerID, addr raft.ServerAddress, took time.Duration)
+	// OnRoundTrip, if not nil, is called after every AppendEntries, including heartbeats and failed requests. It must be
+	// safe for concurrent use and must not block.
+	OnRoundTrip func(peer raft.ServerID, took time.Duration, ok bool)
 	// OnConnError, if not nil, is called when an inbound connection is closed because of an error. It must not block.
 	OnConnError func(peer net.Addr, cause error)
 

@@ -169,6 +169,9 @@ func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.S
 			t.cfg.OnAppend(id, target, took)
 		}
 	}
+	if t.cfg.OnRoundTrip != nil {
+		t.cfg.OnRoundTrip(id, took, err == nil)
+	}
 	if err != nil {
 		t.heartbeatSuppressor.forget(id)
 		t.progressTable.fail(id)

@@ -1,0 +1,211 @@
+package httpd
+
+import (
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"holdfast/httpd/proxy"
+	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/transport"
+)
+
+// callBytes is the memory that a call is assumed to occupy without its messages.
+const callBytes = 16 << 10
+
+// CallConn is a connection that carries gRPC calls, either over HTTP/2 or as a JSON request. It applies the server's limits
+// on connections and memory to them. If the memory limit is exceeded, the connection may be closed at any time. Its methods
+// are safe for concurrent use.
+type CallConn struct {
+	*serverConn
+
+	mu            sync.Mutex
+	calls, writes int
+	held          int
+	reported      int // the size that clientMemory has recorded
+}
+
+// CallConn returns the connection of a request that is served as a call. From then on, the call counts the request's
+// memory and writes its audit log entries. It returns nil if the request did not arrive through a listener.
+func (r *Request) CallConn() *CallConn {
+	c, ok := r.conn.(*fasthttpConn)
+	if !ok {
+		return nil
+	}
+	c.writesKey.Store(false)
+	calls := &CallConn{serverConn: c.serverConn, reported: c.allocated}
+	r.isCall, c.received, c.allocated = true, 0, 0
+	return calls
+}
+
+// Caller returns the caller of the connection's calls, without credentials other than its certificate.
+func (c *CallConn) Caller() node.Caller {
+	caller := node.Caller{Client: c.client, OverTLS: transport.IsTLS(c.Conn)}
+	if c.server.certificateUsers {
+		caller.Certified = transport.PeerName(c.Conn)
+	}
+	return caller
+}
+
+// Networks returns the networks on which a client agent reaches the members.
+func (c *CallConn) Networks() proxy.Networks { return c.server.networks }
+
+// Limits returns the server's limits.
+func (c *CallConn) Limits() Limits { return c.server.limits }
+
+// Stopping returns a channel that is closed when the server begins to shut down. Streams must then end.
+func (c *CallConn) Stopping() <-chan struct{} { return c.server.stopped }
+
+// BeginCall records a new call, which must be finished with EndCall. There must be few distinct methods, because each has
+// its own metrics.
+func (c *CallConn) BeginCall(method GRPCMethod) *GRPCCounters {
+	c.update(func() {
+		c.calls++
+		c.idleSince.Store(notIdle)
+	})
+	return c.server.grpc.begin(method)
+}
+
+// BeginRequest is called when a call has received its only request, which occupies the given number of bytes until
+// EndRequest. The connection is not evicted while it carries a write.
+//
+// If the result is false, the request must not be executed: either the connection has been evicted, or it uses half of the
+// memory limit. A burst of requests thus gets errors before the limit closes the connection.
+func (c *CallConn) BeginRequest(bytes int, write bool) (ok bool) {
+	open := c.update(func() {
+		if ok = c.held == 0 || uint64(c.size()+bytes) <= c.server.limits.MaxClientMemory/2; ok {
+			c.countRequest(bytes, write, 1)
+		}
+	})
+	if ok && (!open || c.evicted.Load()) {
+		c.EndRequest(bytes, write)
+		return false
+	}
+	return ok
+}
+
+// EndRequest reverses a successful BeginRequest with the same arguments.
+func (c *CallConn) EndRequest(bytes int, write bool) {
+	c.update(func() { c.countRequest(bytes, write, -1) })
+}
+
+func (c *CallConn) countRequest(bytes int, write bool, change int) {
+	if c.held += change * bytes; write {
+		c.writes += change
+		c.writesKey.Store(c.writes > 0)
+	}
+}
+
+// EndCall records the end of a call. counters is the result of BeginCall, and code the name of the status code. took is
+// the duration, or 0 for a call that may run indefinitely.
+func (c *CallConn) EndCall(counters *GRPCCounters, code string, took time.Duration) {
+	c.update(func() {
+		if c.calls--; c.calls == 0 {
+			c.setIdle()
+		}
+	})
+	c.server.grpc.end(counters, code, took)
+	if took >= node.SlowThreshold {
+		c.server.log.InfoRecurring("slow request", fmt.Sprintf("%s from %v took %v (status %s); look for slow fsyncs and slow peers in the leader's log",
+			counters.Name, c.client.Host, took.Round(time.Millisecond), code))
+	}
+}
+
+// Hold counts memory against the limit, or releases it if bytes is negative. It returns false if the limit has closed the
+// connection.
+func (c *CallConn) Hold(bytes int) bool { return bytes == 0 || c.update(func() { c.held += bytes }) }
+
+func (c *CallConn) size() int { return c.calls*callBytes + c.held }
+
+// update calls change with mu held, and reports significant changes of the connection's memory to clientMemory.
+func (c *CallConn) update(change func()) (open bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	change()
+	size := c.size()
+	if max(size-c.reported, c.reported-size) < minTrackedBytes && (size > 0 || c.reported == 0) {
+		return true
+	}
+	c.reported = size
+	return c.server.clientMemory.set(c.serverConn, size, nil, time.Time{})
+}
+
+// Audit writes a call that was denied, or that manages the cluster, to the audit log. a holds the users and roles from before
+// the call.
+func (c *CallConn) Audit(method string, a *kernel.Access, caller node.Caller, allowed bool) {
+	c.server.audit.add(auditLine{
+		Time: time.Now(), From: c.RemoteAddr().String(), For: shorten(caller.Client.Origin), User: auditedUser(c.server.node, a, caller),
+		Method: "gRPC", Path: method, Allowed: allowed,
+	})
+}
+
+// LogPanic logs the value that was recovered from a panic in a call.
+func (c *CallConn) LogPanic(recovered any) { c.server.logPanic(recovered) }
+
+// grpcConn is an HTTP/2 connection.
+type grpcConn struct {
+	*CallConn
+	buffered []byte // what fasthttp has read; used only by the reading goroutine
+
+	// These fields are guarded by CallConn.mu.
+	writeDeadline deadline
+	partial       *partialRequests
+}
+
+// grpcAddr is the local address of a grpcConn. It is how a call finds its connection, because grpc-go exposes only the
+// addresses.
+type grpcAddr struct {
+	net.Addr
+	conn *CallConn
+}
+
+// LocalAddr implements net.Conn. See [CallConnAt].
+func (c *grpcConn) LocalAddr() net.Addr { return grpcAddr{c.serverConn.LocalAddr(), c.CallConn} }
+
+// CallConnAt returns the HTTP/2 connection whose LocalAddr is local.
+func CallConnAt(local net.Addr) *CallConn { return local.(grpcAddr).conn }
+
+// track calls change with mu held, and counts the incomplete requests against the memory limit afterward.
+func (c *grpcConn) track(change func()) {
+	c.update(func() {
+		c.held -= c.partial.bytes
+		change()
+		c.held += c.partial.bytes
+	})
+}
+
+// Read implements io.Reader.
+func (c *grpcConn) Read(p []byte) (n int, err error) {
+	if len(c.buffered) > 0 {
+		n = copy(p, c.buffered)
+		c.buffered = c.buffered[n:]
+	} else {
+		n, err = c.serverConn.Read(p)
+	}
+	c.server.grpc.received.Add(uint64(n))
+	c.track(func() { c.partial.received(p[:n]) })
+	return n, err
+}
+
+// Write implements io.Writer. It fails if the client does not read for Limits.WriteTimeout.
+func (c *grpcConn) Write(p []byte) (n int, err error) {
+	c.track(func() {
+		c.partial.sent(p)
+		d := &c.writeDeadline
+		if d.wanted = time.Now().Add(c.server.limits.WriteTimeout); d.needsSyscall(c.server.deadlineSlack) {
+			d.current, err = d.wanted, c.serverConn.SetWriteDeadline(d.wanted)
+		}
+	})
+	if err == nil {
+		n, err = c.serverConn.Write(p)
+	}
+	if c.server.grpc.sent.Add(uint64(n)); err != nil {
+		_ = c.Close() // grpc-go would wait for a read to fail
+	}
+	return n, err
+}
+
+// SetDeadline implements net.Conn. It sets only the read deadline, because Write sets its own.
+func (c *grpcConn) SetDeadline(t time.Time) error { return c.SetReadDeadline(t) }

@@ -1,0 +1,183 @@
+package etcdv3
+
+import (
+	"slices"
+	"strings"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"holdfast/kernel"
+	"holdfast/node/auth"
+)
+
+func serveAuthenticate(c *call, r *pb.AuthenticateRequest) error {
+	c.member.AwaitReady(c.ctx)
+	token, err := c.member.Login(c.ctx, c.caller, r.Name, r.Password)
+	if err != nil {
+		return err
+	}
+	return c.sendProto(&pb.AuthenticateResponse{Header: c.currentHeader(), Token: token})
+}
+
+func serveAuthStatus(c *call, _ *pb.AuthStatusRequest) error {
+	a, err := c.member.CurrentAccess()
+	if err != nil {
+		return err
+	}
+	return c.sendProto(&pb.AuthStatusResponse{Header: c.currentHeader(), Enabled: a.Enabled, AuthRevision: a.Revision + 1}) // etcd counts from 1
+}
+
+// changesAccess adapts a method that changes users or roles. All their responses consist of a header.
+func changesAccess[R any, P request[R]](changeOf func(*call, P) (auth.Change, error)) func(*call) error {
+	return unary(func(c *call, r P) error {
+		change, err := changeOf(c, r)
+		if err == nil {
+			_, _, err = c.member.ChangeAccess(c.ctx, c.caller, change)
+		}
+		if err != nil {
+			return err
+		}
+		return c.send(c.newResponse(c.member.Revision()))
+	})
+}
+
+func authEnable(*call, *pb.AuthEnableRequest) (auth.Change, error)   { return auth.Enable, nil }
+func authDisable(*call, *pb.AuthDisableRequest) (auth.Change, error) { return auth.Disable, nil }
+
+func userAdd(c *call, r *pb.AuthUserAddRequest) (auth.Change, error) {
+	if r.Options.GetNoPassword() {
+		r.Password, r.HashedPassword = "", ""
+	}
+	hash, err := c.hashPassword(r.Name, r.Password, r.HashedPassword)
+	return auth.AddUser(r.Name, hash), err
+}
+
+func userChangePassword(c *call, r *pb.AuthUserChangePasswordRequest) (auth.Change, error) {
+	hash, err := c.hashPassword(r.Name, r.Password, r.HashedPassword)
+	return auth.SetPassword(r.Name, hash), err
+}
+
+// hashPassword returns "" for an empty password, with which a user cannot log in, as in etcd.
+func (c *call) hashPassword(name, password, bcryptHash string) (string, error) {
+	switch {
+	case name == "":
+		return "", rpctypes.ErrGRPCUserEmpty
+	case bcryptHash != "":
+		return "", status.Error(codes.Unimplemented, "holdfast does not accept bcrypt hashes; send the password instead")
+	case len(name)+len(password) > auth.MaxBytes:
+		return "", status.Errorf(codes.InvalidArgument, "the user name and password exceed %d bytes combined; choose a shorter password", auth.MaxBytes)
+	case password == "":
+		return "", nil
+	}
+	return c.member.HashPassword(c.caller, password)
+}
+
+func userDelete(_ *call, r *pb.AuthUserDeleteRequest) (auth.Change, error) {
+	return auth.DeleteUser(r.Name), nil
+}
+
+func userGrantRole(_ *call, r *pb.AuthUserGrantRoleRequest) (auth.Change, error) {
+	return auth.GrantRole(r.User, r.Role), nil
+}
+
+func userRevokeRole(_ *call, r *pb.AuthUserRevokeRoleRequest) (auth.Change, error) {
+	return auth.RevokeRole(r.Name, r.Role), nil
+}
+
+// roleAdd accepts the built-in root role, which etcd's setup instructions create.
+func roleAdd(_ *call, r *pb.AuthRoleAddRequest) (auth.Change, error) {
+	switch r.Name {
+	case "":
+		return nil, rpctypes.ErrGRPCRoleEmpty
+	case kernel.RootName:
+		return auth.Unchanged, nil
+	}
+	return auth.CreateRole(kernel.Role{Name: r.Name}), nil
+}
+
+func roleDelete(_ *call, r *pb.AuthRoleDeleteRequest) (auth.Change, error) {
+	return auth.DeleteRole(r.Role), nil
+}
+
+func roleGrantPermission(_ *call, r *pb.AuthRoleGrantPermissionRequest) (auth.Change, error) {
+	if r.Perm == nil {
+		return nil, rpctypes.ErrGRPCPermissionNotGiven
+	}
+	kind := r.Perm.PermType
+	p := kernel.RangePermission{
+		Span: spanOf(r.Perm.Key, r.Perm.RangeEnd),
+		Read: kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE, Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
+	}
+	if p.Key == "" || !p.Contains(p.Key) || !p.Read && !p.Write {
+		return nil, rpctypes.ErrGRPCInvalidAuthMgmt
+	}
+	return auth.GrantRange(r.Name, p), nil
+}
+
+func roleRevokePermission(_ *call, r *pb.AuthRoleRevokePermissionRequest) (auth.Change, error) {
+	return auth.RevokeRange(r.Role, spanOf(r.Key, r.RangeEnd)), nil
+}
+
+// requireRootUnless denies a caller without the root role, unless it is a user for whom own returns true.
+func (c *call) requireRootUnless(own func(*kernel.User) bool) error {
+	if u := c.server.node.UserOf(c.access, c.caller); u != nil && own(u) {
+		return nil
+	}
+	return c.server.node.Check(c.access, c.caller, root)
+}
+
+func serveUserGet(c *call, r *pb.AuthUserGetRequest) error {
+	if err := c.requireRootUnless(func(u *kernel.User) bool { return u.Name == r.Name }); err != nil {
+		return err
+	}
+	u, err := auth.FindUser(c.access, r.Name)
+	if err != nil {
+		return err
+	}
+	return c.sendProto(&pb.AuthUserGetResponse{Header: c.currentHeader(), Roles: names(u.AllRoles(), func(role string) string { return role })})
+}
+
+func serveRoleGet(c *call, r *pb.AuthRoleGetRequest) error {
+	if err := c.requireRootUnless(func(u *kernel.User) bool { return slices.Contains(u.Roles, r.Role) }); err != nil {
+		return err
+	}
+	role, err := auth.FindRole(c.access, r.Role)
+	if err != nil {
+		return err
+	}
+	response := &pb.AuthRoleGetResponse{Header: c.currentHeader()}
+	for _, p := range role.Ranges {
+		kind := authpb.Permission_READWRITE
+		if !p.Write {
+			kind = authpb.Permission_READ
+		} else if !p.Read {
+			kind = authpb.Permission_WRITE
+		}
+		response.Perm = append(response.Perm, &authpb.Permission{PermType: kind, Key: []byte(p.Key), RangeEnd: []byte(p.End)})
+	}
+	return c.sendProto(response)
+}
+
+func serveUserList(c *call, _ *pb.AuthUserListRequest) error {
+	return c.sendProto(&pb.AuthUserListResponse{Header: c.currentHeader(), Users: names(c.access.Users, func(u kernel.User) string { return u.Name })})
+}
+
+func serveRoleList(c *call, _ *pb.AuthRoleListRequest) error {
+	roles := c.access.WithRole(auth.RootRole).Roles
+	return c.sendProto(&pb.AuthRoleListResponse{Header: c.currentHeader(), Roles: names(roles, func(r kernel.Role) string { return r.Name })})
+}
+
+// names returns the sorted names of a list. Protobuf requires them to be valid UTF-8, and the other APIs do not.
+func names[T any](list []T, name func(T) string) (sorted []string) {
+	for _, element := range list {
+		sorted = append(sorted, validUTF8(name(element)))
+	}
+	slices.Sort(sorted)
+	return sorted
+}
+
+func validUTF8(text string) string { return strings.ToValidUTF8(text, "\uFFFD") }

@@ -1,0 +1,229 @@
+package etcdv3
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/httpd"
+	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/node/auth"
+)
+
+// stream is the transport of a call. RecvMsg takes an [*incoming], and SendMsg a [*message].
+type stream interface {
+	RecvMsg(any) error
+	SendMsg(any) error
+}
+
+// call is a call in progress.
+type call struct {
+	server *server
+	method *Method
+	stream stream
+	ctx    context.Context //nolint:containedctx // canceled when the call ends
+	conn   *httpd.CallConn
+	caller node.Caller
+	// needsLeader is set if the client has sent the require-leader metadata.
+	needsLeader bool
+	// cluster is the cluster for which a client agent has proxied the call, or "".
+	cluster string
+
+	member *node.Member // nil on a client agent
+	keys   *node.V3
+	// access holds the users and roles that allowed a method that requires node.AnyUser or node.Root.
+	access *kernel.Access
+	held   int // see hold
+}
+
+// unimplemented returns a method for an unknown name. All such methods share their metrics.
+func unimplemented(name string) *Method {
+	return &Method{Name: "/unknown/unknown", Need: public, serve: func(*call) error {
+		return status.Errorf(codes.Unimplemented, "holdfast does not implement %.200s; see docs/etcd-v3.md", name)
+	}}
+}
+
+// readMetadata sets the fields of the call that the client's metadata determines.
+func (c *call) readMetadata(get func(key string) string) {
+	c.needsLeader = get(rpctypes.MetadataRequireLeaderKey) == rpctypes.MetadataHasLeader
+	credentials := get(rpctypes.TokenFieldNameGRPC)
+	if credentials == "" {
+		credentials = cmp.Or(get(rpctypes.TokenFieldNameSwagger), string(c.caller.Authorization))
+	}
+	if credentials != "" && !strings.Contains(credentials, " ") { // etcd's clients omit the scheme
+		credentials = "Bearer " + credentials
+	}
+	c.caller.Authorization = []byte(credentials)
+	if c.cluster = get(clusterKey); c.cluster != "" { // the certificate is the agent's, not its client's
+		c.caller.Certified, c.caller.Client.Origin = "", get(originKey)
+	}
+}
+
+// run serves a call of either transport, and returns its gRPC status.
+func (c *call) run() (err error) {
+	began := time.Now()
+	counters := c.conn.BeginCall(httpd.GRPCMethod{Name: c.method.Name, Type: c.method.shape.grpcType()})
+	defer func() {
+		if recovered := recover(); recovered != nil {
+			c.conn.LogPanic(recovered)
+			err = status.Error(codes.Internal, "internal error; see this member's log")
+		}
+		if denied := httpd.IsDenial(err) || errors.Is(err, auth.ErrWrong); denied || c.method.Need == root && c.access != nil {
+			c.audit(!denied)
+		}
+		var took time.Duration
+		if c.method.shape == single {
+			took = time.Since(began)
+		}
+		err = c.statusOf(err)
+		c.conn.Hold(-c.held)
+		c.conn.EndCall(counters, status.Code(err).String(), took)
+	}()
+	n := c.server.node
+	switch c.member = n.Member(); {
+	case n.State() == node.ClientAgent && c.cluster == "" && methodsByName()[c.method.Name] != nil:
+		return c.proxy()
+	case n.State() == node.ClientAgent && c.cluster == "":
+		return c.method.serve(c) // unimplemented
+	case c.member == nil:
+		return status.Error(codes.Unavailable, n.UnavailableReason())
+	case c.cluster != "" && c.cluster != httpd.FormatIdentity(c.member.Identity()):
+		return status.Error(codes.Unavailable, "this server belongs to a different cluster than the client agent")
+	case c.needsLeader && !c.hasLeader():
+		return node.ErrNoLeader
+	}
+	if c.keys = c.member.V3(c.caller); c.method.write {
+		c.member.AwaitReady(c.ctx)
+	}
+	if need := c.method.Need; need != public && need != perKey { // unlike a read, this succeeds without a quorum
+		if c.access, err = n.Authorize(c.caller, need); err != nil {
+			return err
+		}
+	}
+	return c.method.serve(c)
+}
+
+func (c *call) audit(allowed bool) {
+	a := c.access
+	if a == nil {
+		a = c.member.Access()
+	}
+	c.conn.Audit(c.method.Name, a, c.caller, allowed)
+}
+
+// hold is like [httpd.CallConn.Hold], but releases the memory when the call ends.
+func (c *call) hold(bytes int) bool {
+	c.held += bytes
+	return c.conn.Hold(bytes)
+}
+
+func (c *call) hasLeader() bool {
+	id, _ := c.member.Leader()
+	return id != 0
+}
+
+// request is a pointer to a request message of type R.
+type request[R any] interface {
+	*R
+	proto.Message
+}
+
+// receive reads the next request of a call, and estimates the memory that serving it takes. The error is io.EOF after the last one.
+func receive[R any, P request[R]](c *call) (_ P, bytes int, _ error) {
+	in := incoming{message: P(new(R))}
+	if err := c.stream.RecvMsg(&in); err != nil {
+		return nil, 0, err
+	}
+	return in.message.(P), in.memory, in.rejection
+}
+
+// unary adapts the handler of a method with a single request.
+func unary[R any, P request[R]](serve func(*call, P) error) func(*call) error {
+	return func(c *call) error {
+		r, size, err := receive[R, P](c)
+		if err == io.EOF { //nolint:errorlint // gRPC never wraps it
+			return status.Error(codes.InvalidArgument, "the request message is missing")
+		} else if err != nil {
+			return err
+		}
+		if !c.conn.BeginRequest(size, c.method.write) {
+			return node.ErrBusy
+		}
+		defer c.conn.EndRequest(size, c.method.write)
+		return serve(c, r)
+	}
+}
+
+// receiveAll reads the requests of a stream in the background, and passes them through convert to a channel with the
+// given capacity. It closes the channel when the client has closed its side of the stream.
+//
+// The context is that of [call.lifetime]. It is also done after an invalid request. The goroutine ends with the call.
+func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(P) T) (<-chan T, context.Context) {
+	ctx, end := c.lifetime()
+	requests := make(chan T, capacity)
+	go func() {
+		for {
+			r, _, err := receive[R, P](c)
+			if err == io.EOF { //nolint:errorlint // gRPC never wraps it
+				close(requests)
+				return
+			} else if err != nil {
+				end(err)
+				return
+			}
+			select {
+			case requests <- convert(r):
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	return requests, ctx
+}
+
+// lifetime returns the context for a call that may run indefinitely. It is done when the call must end, and its cause is the
+// error to return: the client is gone, the server is stopping, or the leader that the client requires is missing.
+func (c *call) lifetime() (context.Context, context.CancelCauseFunc) {
+	ctx, end := context.WithCancelCause(c.ctx)
+	go func() { end(c.awaitEnd(ctx)) }()
+	return ctx, end
+}
+
+// awaitEnd blocks until ctx is done or the member can no longer serve the stream, and returns the reason. Clients reopen
+// a stream only after the status Unavailable.
+func (c *call) awaitEnd(ctx context.Context) error {
+	var ticks <-chan time.Time
+	var stopped <-chan struct{}
+	if c.member != nil {
+		stopped = c.member.Stopped()
+	}
+	if c.member != nil && c.needsLeader {
+		ticker := time.NewTicker(c.member.ElectionTimeout())
+		defer ticker.Stop()
+		ticks = ticker.C
+	}
+	for leaderless := 0; leaderless < leaderlessTimeouts; {
+		select {
+		case <-ticks:
+			if leaderless++; c.hasLeader() {
+				leaderless = 0
+			}
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-c.conn.Stopping():
+			return node.ErrStopped
+		case <-stopped:
+			return node.ErrStopped
+		}
+	}
+	return node.ErrNoLeader
+}

@@ -1,0 +1,78 @@
+package etcdv3
+
+import (
+	"slices"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"holdfast/httpd"
+	"holdfast/node"
+)
+
+// As in etcd, the headers of this service have no revision.
+
+// isVoter reports whether a member is a voter in the latest Raft configuration.
+func (c *call) isVoter(id uint64) bool {
+	_, voters := c.member.Servers()
+	return slices.ContainsFunc(voters, func(s node.Server) bool { return s.ID == id })
+}
+
+func (c *call) members() (list []*pb.Member) {
+	members, _ := c.member.Members()
+	for _, m := range members {
+		list = append(list, &pb.Member{ID: m.ID, Name: validUTF8(m.Name), PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: !c.isVoter(m.ID)})
+	}
+	return list
+}
+
+func serveMemberList(c *call, r *pb.MemberListRequest) error {
+	if r.Linearizable {
+		c.member.AwaitReady(c.ctx)
+		if _, err := c.member.Linearizable(c.ctx); err != nil {
+			return err
+		}
+	}
+	return c.sendProto(&pb.MemberListResponse{Header: c.header(0), Members: c.members()})
+}
+
+// serveMemberAdd always adds a learner, which the leader promotes once it has caught up. A client that requested a
+// learner can still call MemberPromote to wait for that.
+func serveMemberAdd(c *call, r *pb.MemberAddRequest) error {
+	urls, err := httpd.CheckPeerURLs(r.PeerURLs)
+	if err != nil {
+		return rpctypes.ErrGRPCMemberBadURLs
+	}
+	added, err := c.member.AddMember(c.ctx, c.caller, urls)
+	if err != nil {
+		return err
+	}
+	return c.sendProto(&pb.MemberAddResponse{Header: c.header(0), Member: &pb.Member{ID: added.ID, PeerURLs: urls, IsLearner: r.IsLearner}, Members: c.members()})
+}
+
+func serveMemberRemove(c *call, r *pb.MemberRemoveRequest) error {
+	if err := c.member.RemoveMember(c.ctx, c.caller, r.ID); err != nil {
+		return err
+	}
+	// A member that removes itself may not apply the change.
+	return c.sendProto(&pb.MemberRemoveResponse{Header: c.header(0), Members: slices.DeleteFunc(c.members(), func(m *pb.Member) bool { return m.ID == r.ID })})
+}
+
+func serveMemberUpdate(c *call, r *pb.MemberUpdateRequest) error {
+	urls, err := httpd.CheckPeerURLs(r.PeerURLs)
+	if err != nil {
+		return rpctypes.ErrGRPCMemberBadURLs
+	}
+	if err := c.member.UpdateMember(c.ctx, c.caller, r.ID, urls); err != nil {
+		return err
+	}
+	return c.sendProto(&pb.MemberUpdateResponse{Header: c.header(0), Members: c.members()})
+}
+
+// serveMemberPromote succeeds once the leader has promoted the member.
+func serveMemberPromote(c *call, r *pb.MemberPromoteRequest) error {
+	if err := c.member.CheckPromoted(c.ctx, r.ID); err != nil {
+		return err
+	}
+	return c.sendProto(&pb.MemberPromoteResponse{Header: c.header(0), Members: c.members()})
+}

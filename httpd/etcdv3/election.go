@@ -1,0 +1,96 @@
+package etcdv3
+
+import (
+	"errors"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+)
+
+// This file serves the Lock and Election services. The literal numbers are the field numbers of the messages in schema.go.
+
+// These errors have the texts of etcd's package clientv3/concurrency.
+var (
+	errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
+	errNotLeader      = status.Error(codes.Unknown, "election: not leader")
+	errNoLeader       = status.Error(codes.Unknown, "election: no leader")
+	errNoLeaderKey    = status.Error(codes.Unknown, `"leader" field must be provided`)
+)
+
+func serveLock(c *call, r fields) error {
+	ctx, _ := c.lifetime()
+	holder, revision, err := c.keys.Campaign(ctx, r.text("name"), r.number("lease"), "")
+	if errors.Is(err, node.ErrCandidateGone) {
+		return errSessionExpired
+	} else if err != nil {
+		return err
+	}
+	m := c.newResponse(revision)
+	m.text(2, holder.Key)
+	return c.send(m)
+}
+
+func serveUnlock(c *call, r fields) error {
+	result, err := c.keys.Do(c.ctx, &mvcc.Delete{Span: mvcc.Span{Key: r.text("key")}}, false)
+	return c.sendHeader(result.Revision, err)
+}
+
+func serveCampaign(c *call, r fields) error {
+	ctx, _ := c.lifetime()
+	leader, revision, err := c.keys.Campaign(ctx, r.text("name"), r.number("lease"), r.text("value"))
+	if err != nil {
+		return err
+	}
+	var key message
+	key.text(1, r.text("name"))
+	key.text(2, leader.Key)
+	key.number(3, leader.Create)
+	key.number(4, leader.Lease)
+	m := c.newResponse(revision)
+	m.embed(2, &key)
+	return c.send(m)
+}
+
+// candidateOf returns the field "leader" of a request, or false if it is missing.
+func candidateOf(r fields) (node.Candidate, bool) {
+	key := fields{r.get("leader").Message()}
+	return node.Candidate{Key: key.text("key"), Create: key.number("rev"), Lease: key.number("lease")}, key.IsValid()
+}
+
+func serveProclaim(c *call, r fields) error {
+	leader, ok := candidateOf(r)
+	if !ok {
+		return errNoLeaderKey
+	}
+	return c.sendHeader(c.keys.Proclaim(c.ctx, leader, r.text("value")))
+}
+
+func serveResign(c *call, r fields) error {
+	leader, ok := candidateOf(r)
+	if !ok {
+		return errNoLeaderKey
+	}
+	return c.sendHeader(c.keys.Resign(c.ctx, leader))
+}
+
+func serveLeader(c *call, r fields) error {
+	leader, revision, err := c.keys.Leader(c.ctx, r.text("name"), 0)
+	if err != nil {
+		return err
+	}
+	return c.sendLeader(leader, revision)
+}
+
+func serveObserve(c *call, r fields) error {
+	ctx, _ := c.lifetime()
+	return c.keys.Observe(ctx, r.text("name"), c.sendLeader)
+}
+
+func (c *call) sendLeader(leader *mvcc.KeyValue, revision int64) error {
+	m := c.newResponse(revision)
+	m.tail = keyValues{field: 2}.append(m.tail, leader)
+	return c.send(m)
+}

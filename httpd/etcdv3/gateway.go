@@ -1,0 +1,240 @@
+package etcdv3
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"io"
+	"iter"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/valyala/fasthttp"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+
+	"holdfast/httpd"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+)
+
+const (
+	// maxObjects limits the objects in a JSON request. Each operation of a transaction has two.
+	maxObjects = 2*maxElements + 1
+	// maxChunkBytes is the size up to which a message of a stream is sent as one HTTP chunk. Several clients parse each chunk
+	// by itself.
+	maxChunkBytes = 4 << 20
+)
+
+// methodsByPath indexes Methods by their gateway paths.
+var methodsByPath = sync.OnceValue(func() map[string]*Method {
+	index := map[string]*Method{}
+	for _, m := range methodsByName() {
+		index[m.Path] = m
+	}
+	delete(index, "")
+	for _, path := range []string{"/lease/revoke", "/lease/timetolive", "/lease/leases"} {
+		index["/kv"+path] = index[path]
+	}
+	return index
+})
+
+func (s *server) gatewayRoutes() (routes []httpd.Route) {
+	for _, prefix := range []string{"/v3", "/v3beta"} {
+		routes = append(routes, httpd.Route{
+			Path: prefix, Subtree: true, Read: perKey, Write: perKey, Local: node.ClientAgent, Serve: s.serveJSON,
+			Slow: func(ctx *fasthttp.RequestCtx) bool {
+				m := methodsByPath()[strings.TrimPrefix(string(ctx.Path()), prefix)]
+				return m == nil || m.shape != single
+			},
+			Error: func(ctx *fasthttp.RequestCtx, httpStatus int, text string) {
+				sendError(ctx, status.Error(codes.Unavailable, text), single)
+				ctx.SetStatusCode(httpStatus)
+			},
+		})
+	}
+	return routes
+}
+
+// serveJSON serves a call of the gateway. The HTTP status depends on whether the call has a response, so the call runs as a
+// coroutine: up to its first response in this handler, and from there on while the body is written.
+func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	method := methodsByPath()[string(r.Path[len(r.Route.Path):])]
+	switch {
+	case method == nil:
+		sendError(ctx, status.Error(codes.NotFound, "Not Found"), single)
+		return
+	case !ctx.IsPost():
+		sendError(ctx, status.Error(codes.Unimplemented, "Method Not Allowed"), single)
+		ctx.SetStatusCode(fasthttp.StatusMethodNotAllowed)
+		ctx.Response.Header.Set(fasthttp.HeaderAllow, fasthttp.MethodPost)
+		return
+	}
+	j := s.newJSONCall(ctx, r, method)
+	first, ok := j.next()
+	ctx.Response.Header.SetContentType(httpd.TypeJSON)
+	switch {
+	case !ok:
+		if _ = j.Close(); j.err != nil {
+			sendError(ctx, j.err, method.shape)
+		}
+	case method.shape < serverStream && first.len() < pieceBytes:
+		_, response := method.schema()
+		var w jsonWriter
+		err := w.convert(first, response)
+		ctx.Response.SetBodyRaw(w.out)
+		if j.next(); cmp.Or(err, j.Close()) != nil {
+			sendError(ctx, j.statusOf(node.ErrUnknown), single)
+		}
+	default:
+		timeout := httpd.LargeResponseTimeout
+		if method.shape >= serverStream {
+			timeout = httpd.NoTimeout
+		}
+		j.unsent = first
+		r.Stream(ctx, httpd.Body{Write: j.writeBody, Closer: j, Timeout: timeout})
+	}
+}
+
+// jsonCall is a call of the gateway, and its stream.
+type jsonCall struct {
+	call
+	body     []byte        // of a method with a single request
+	requests *json.Decoder // of all other methods
+	yield    func(*message) bool
+
+	next   func() (*message, bool) // runs the call until its next response or its end
+	unsent *message
+	err    error // the status, once the call has ended
+	stop   func()
+}
+
+func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method *Method) *jsonCall {
+	connected, disconnect := r.Context(ctx)
+	work, cancel := context.WithCancel(connected)
+	j := &jsonCall{call: call{server: s, method: method, ctx: work, conn: r.CallConn(), caller: r.Caller()}, body: ctx.Request.Body()}
+	j.stream = j
+	j.readMetadata(func(key string) string { return string(r.Header.Peek("Grpc-Metadata-" + key)) })
+	if method.shape == bidiStream { // the body is read after the handler has returned
+		j.requests = json.NewDecoder(bytes.NewReader(bytes.Clone(j.body)))
+	}
+	next, stop := iter.Pull(func(yield func(*message) bool) {
+		j.yield = yield
+		j.hold(2 * len(j.body))
+		j.err = j.run()
+	})
+	j.next, j.stop = next, sync.OnceFunc(func() { cancel(); stop(); disconnect() })
+	return j
+}
+
+// Close ends the call.
+func (j *jsonCall) Close() error {
+	if j.unsent != nil {
+		j.unsent.pieces.Free()
+		j.unsent = nil
+	}
+	j.stop()
+	return nil
+}
+
+// RecvMsg implements stream. It converts the next request to protobuf, so that both transports decode and limit it in the
+// same way. An empty body is an empty request.
+func (j *jsonCall) RecvMsg(in any) error {
+	var text json.RawMessage
+	if j.requests != nil {
+		if err := j.requests.Decode(&text); err == io.EOF { //nolint:errorlint // never wrapped
+			return err
+		} else if err != nil {
+			return status.Errorf(codes.InvalidArgument, "invalid JSON: %v", err)
+		}
+	} else {
+		text = bytes.TrimSpace(j.body)
+	}
+	objects := bytes.Count(text, []byte("{"))
+	if objects > maxObjects {
+		return mvcc.ErrTooManyOps
+	}
+	defer j.conn.Hold(-objects * elementBytes)
+	if !j.conn.Hold(objects * elementBytes) {
+		return node.ErrBusy
+	}
+	request, _ := j.method.schema()
+	if len(text) > 0 {
+		if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(text, request); err != nil {
+			return status.Errorf(codes.InvalidArgument, "%.500s", validUTF8(err.Error()))
+		}
+	}
+	encoded, err := proto.Marshal(request)
+	if err != nil {
+		return status.Error(codes.InvalidArgument, err.Error())
+	}
+	return in.(*incoming).decode(encoded)
+}
+
+// SendMsg implements stream.
+func (j *jsonCall) SendMsg(m any) error {
+	if !j.yield(m.(*message)) {
+		return context.Canceled
+	}
+	return nil
+}
+
+// writeBody writes the remaining responses. In a stream, each is a line with a result or an error.
+func (j *jsonCall) writeBody(to io.Writer) error {
+	write := func(p []byte) error {
+		defer j.conn.Hold(-cap(p))
+		j.conn.Hold(cap(p))
+		_, err := to.Write(p)
+		return err
+	}
+	_, response := j.method.schema()
+	before, after, flushBytes := "", "", httpd.ChunkBytes
+	if j.method.shape >= serverStream {
+		before, after, flushBytes = `{"result":`, "}\n", maxChunkBytes
+	}
+	m := j.unsent
+	for j.unsent = nil; m != nil; m, _ = j.next() {
+		w := jsonWriter{out: []byte(before), flush: write, flushBytes: flushBytes}
+		if err := w.convert(m, response); err != nil {
+			return err
+		}
+		if err := write(append(w.out, after...)); err != nil {
+			return err
+		}
+	}
+	if j.err == nil || j.method.shape < serverStream {
+		return j.err
+	}
+	body, _ := json.Marshal(errorBody(j.err, j.method.shape)) // never fails
+	return write(append(body, '\n'))
+}
+
+func sendError(ctx *fasthttp.RequestCtx, err error, s shape) {
+	httpd.SendJSON(ctx, httpStatus(status.Code(err)), errorBody(err, s))
+}
+
+// errorBody returns the JSON of a status. etcd 3.6 changed the format, so it has the fields of both versions.
+func errorBody(err error, s shape) map[string]any {
+	code, text := status.Code(err), status.Convert(err).Message()
+	if s < serverStream {
+		return map[string]any{"error": text, "code": code, "message": text}
+	}
+	return map[string]any{"error": map[string]any{
+		"code": code, "grpc_code": code, "http_code": httpStatus(code), "http_status": http.StatusText(httpStatus(code)), "message": text,
+	}}
+}
+
+// httpStatus maps a status code as specified in google/rpc/code.proto.
+func httpStatus(code codes.Code) int {
+	const clientClosedRequest = 499
+	return cmp.Or(map[codes.Code]int{
+		codes.Canceled: clientClosedRequest, codes.InvalidArgument: http.StatusBadRequest, codes.FailedPrecondition: http.StatusBadRequest,
+		codes.OutOfRange: http.StatusBadRequest, codes.Unauthenticated: http.StatusUnauthorized, codes.PermissionDenied: http.StatusForbidden,
+		codes.NotFound: http.StatusNotFound, codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unimplemented: http.StatusNotImplemented,
+		codes.Unavailable: http.StatusServiceUnavailable, codes.DeadlineExceeded: http.StatusGatewayTimeout,
+	}[code], http.StatusInternalServerError)
+}

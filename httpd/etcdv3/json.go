@@ -1,0 +1,123 @@
+package etcdv3
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+	"strconv"
+
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+var errEncoding = errors.New("cannot convert the response to JSON")
+
+// jsonWriter converts an encoded response to the JSON of etcd's gateway: fields have the names of the .proto file, 64-bit
+// numbers are strings, bytes are base64, and zero values are omitted. Unlike protojson, it does not need the whole message in
+// memory. It supports only what etcd's responses contain, and requires the elements of a list to be adjacent.
+type jsonWriter struct {
+	in    *mem.Reader
+	out   []byte
+	value []byte // reused for each string
+	// flush, if not nil, receives the output whenever it has reached flushBytes.
+	flush      func([]byte) error
+	flushBytes int
+}
+
+// convert appends a message to w.out, and frees it.
+func (w *jsonWriter) convert(m *message, d protoreflect.MessageDescriptor) error {
+	w.in = m.pieces.Reader()
+	m.pieces.Free()
+	defer w.in.Close()
+	return w.object(d, w.in.Remaining())
+}
+
+// object converts the next size bytes.
+func (w *jsonWriter) object(d protoreflect.MessageDescriptor, size int) error {
+	w.out = append(w.out, '{')
+	var previous protoreflect.FieldDescriptor
+	for end := w.in.Remaining() - size; w.in.Remaining() > end; {
+		tag, tagErr := binary.ReadUvarint(w.in)
+		n, err := binary.ReadUvarint(w.in) // the value, or its length
+		number, kind := protowire.DecodeTag(tag)
+		f := d.Fields().ByNumber(number)
+		if tagErr != nil || err != nil || f == nil || kind != wireType(f) || kind == protowire.BytesType && n > uint64(max(w.in.Remaining()-end, 0)) {
+			return errEncoding
+		}
+		w.beginValue(previous, f)
+		if previous = f; f.Kind() == protoreflect.MessageKind {
+			err = w.object(f.Message(), int(n))
+		} else {
+			err = w.scalar(f, n)
+		}
+		if err == nil && w.flush != nil && len(w.out) >= w.flushBytes {
+			err, w.out = w.flush(w.out), w.out[:0]
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if previous != nil && previous.IsList() {
+		w.out = append(w.out, ']')
+	}
+	w.out = append(w.out, '}')
+	return nil
+}
+
+func wireType(f protoreflect.FieldDescriptor) protowire.Type {
+	if k := f.Kind(); k == protoreflect.MessageKind || k == protoreflect.BytesKind || k == protoreflect.StringKind {
+		return protowire.BytesType
+	}
+	return protowire.VarintType
+}
+
+// beginValue appends what separates a value of f from the preceding value, which belongs to previous if there is one.
+func (w *jsonWriter) beginValue(previous, f protoreflect.FieldDescriptor) {
+	if previous != nil && previous != f && previous.IsList() {
+		w.out = append(w.out, ']')
+	}
+	if previous != nil {
+		w.out = append(w.out, ',')
+	}
+	if previous != f {
+		if w.out = append(append(append(w.out, '"'), f.Name()...), `":`...); f.IsList() {
+			w.out = append(w.out, '[')
+		}
+	}
+}
+
+// scalar converts the number n, or a string of n bytes.
+func (w *jsonWriter) scalar(f protoreflect.FieldDescriptor, n uint64) error {
+	if wireType(f) == protowire.BytesType {
+		w.value = slices.Grow(w.value[:0], int(n))[:n]
+		if _, err := io.ReadFull(w.in, w.value); err != nil {
+			return errEncoding
+		}
+	}
+	switch f.Kind() {
+	case protoreflect.BytesKind:
+		w.out = append(base64.StdEncoding.AppendEncode(append(w.out, '"'), w.value), '"')
+	case protoreflect.StringKind:
+		quoted, _ := json.Marshal(string(w.value)) // never fails
+		w.out = append(w.out, quoted...)
+	case protoreflect.Int64Kind:
+		w.out = append(strconv.AppendInt(append(w.out, '"'), int64(n), 10), '"')
+	case protoreflect.Uint64Kind:
+		w.out = append(strconv.AppendUint(append(w.out, '"'), n, 10), '"')
+	case protoreflect.BoolKind:
+		w.out = strconv.AppendBool(w.out, n != 0)
+	case protoreflect.EnumKind:
+		if v := f.Enum().Values().ByNumber(protoreflect.EnumNumber(n)); v != nil {
+			w.out = strconv.AppendQuote(w.out, string(v.Name()))
+			break
+		}
+		fallthrough
+	default:
+		w.out = strconv.AppendInt(w.out, int64(n), 10)
+	}
+	return nil
+}

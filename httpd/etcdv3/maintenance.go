@@ -1,0 +1,151 @@
+package etcdv3
+
+import (
+	"bufio"
+	"cmp"
+	"crypto/sha256"
+	"hash/crc32"
+	"io"
+	"time"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"holdfast/httpd"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+	"holdfast/node/archive"
+)
+
+// serveStatus reports the size that counts against the quota as both database sizes, because there is no fragmentation.
+func serveStatus(c *call, _ *pb.StatusRequest) error {
+	s, usage := c.member.Status(), c.member.Usage()
+	_, clusterVersion := c.member.Members()
+	response := &pb.StatusResponse{
+		Header: c.currentHeader(), Version: node.EtcdVersion, StorageVersion: clusterVersion,
+		Leader: s.LeaderID, RaftTerm: s.Term, RaftIndex: uint64(s.Commit), RaftAppliedIndex: uint64(s.Applied), IsLearner: !c.isVoter(s.ID),
+		DbSize: usage.Size, DbSizeInUse: usage.Size, DbSizeQuota: usage.Quota, DowngradeInfo: new(pb.DowngradeInfo),
+	}
+	if s.LeaderID == 0 {
+		response.Errors = []string{rpctypes.ErrNoLeader.Error()}
+	}
+	return c.sendProto(response)
+}
+
+// serveAlarm reports no alarms. A full store accepts writes again as soon as it has space, so there is nothing to disarm.
+func serveAlarm(c *call, r *pb.AlarmRequest) error {
+	if r.Action != pb.AlarmRequest_GET {
+		if err := c.server.node.Check(c.access, c.caller, root); err != nil {
+			return err
+		}
+	}
+	if r.Action == pb.AlarmRequest_ACTIVATE {
+		return status.Error(codes.Unimplemented, "holdfast has no alarms: a full store rejects only the writes that add data; see docs/etcd-v3.md")
+	}
+	return c.send(c.newResponse(c.member.Revision()))
+}
+
+// serveDefragment has nothing to do, because there is no database file.
+func serveDefragment(c *call, _ *pb.DefragmentRequest) error { return c.send(new(message)) }
+
+func serveDowngrade(*call, *pb.DowngradeRequest) error {
+	return status.Error(codes.Unimplemented, "holdfast cannot be downgraded to an earlier version of etcd's API; see docs/etcd-v3.md")
+}
+
+func serveHash(c *call, _ *pb.HashRequest) error {
+	hash, revision, err := c.hashKeys(0)
+	if err != nil {
+		return err
+	}
+	return c.sendProto(&pb.HashResponse{Header: c.header(revision), Hash: hash})
+}
+
+func serveHashKV(c *call, r *pb.HashKVRequest) error {
+	hash, revision, err := c.hashKeys(r.Revision)
+	if err != nil {
+		return err
+	}
+	compacted := cmp.Or(c.member.Applied().V3.Keys.History().Compacted, -1) // -1 in etcd before the first compaction
+	return c.sendProto(&pb.HashKVResponse{Header: c.header(revision), Hash: hash, CompactRevision: compacted, HashRevision: cmp.Or(max(r.Revision, 0), revision)})
+}
+
+// hashKeys returns a checksum of this member's keys as of a revision, and its current revision. Checksums are equal among
+// members, but differ from etcd's.
+func (c *call) hashKeys(at int64) (sum uint32, revision int64, _ error) {
+	revision, page, err := c.read(&mvcc.Range{Span: mvcc.All, Revision: at}, true)
+	if err != nil {
+		return 0, 0, err
+	}
+	if !c.hold(len(page.KVs) * pointerBytes) {
+		return 0, 0, node.ErrBusy
+	}
+	table, b := crc32.MakeTable(crc32.Castagnoli), []byte(nil)
+	for _, kv := range page.KVs {
+		b = currentField.append(b[:0], kv)
+		sum = crc32.Update(sum, table, b)
+	}
+	return sum, revision, nil
+}
+
+func serveMoveLeader(c *call, r *pb.MoveLeaderRequest) error {
+	switch leader, _ := c.member.Leader(); {
+	case leader != c.member.ID():
+		return rpctypes.ErrGRPCNotLeader
+	case !c.isVoter(r.TargetID):
+		return rpctypes.ErrGRPCBadLeaderTransferee
+	case r.TargetID != leader:
+		if err := c.member.TransferLeadership(r.TargetID); err != nil {
+			return err
+		}
+	}
+	return c.send(new(message))
+}
+
+// serveSnapshot sends an archive with the trailer that etcdctl requires. Its compressed size is not known in advance, so
+// the responses do not report the remaining bytes.
+func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
+	view, err := c.member.Linearizable(c.ctx)
+	if err != nil {
+		return err
+	}
+	snapshot, err := c.member.Snapshot(c.caller, view.AppliedIndex)
+	if err != nil {
+		return err
+	}
+	defer snapshot.Close()
+	defer time.AfterFunc(httpd.StreamedResponseTimeout, func() { _ = c.conn.Close() }).Stop()
+	blobs, hash := &blobWriter{call: c, version: view.ClusterVersion}, sha256.New()
+	out := bufio.NewWriterSize(io.MultiWriter(blobs, hash), pieceBytes)
+	if err := cmp.Or(snapshot.WriteArchive(out), out.Flush()); err != nil {
+		return cmp.Or(blobs.err, err)
+	}
+	padding := make([]byte, (archive.TrailerBlockBytes-blobs.size%archive.TrailerBlockBytes)%archive.TrailerBlockBytes)
+	hash.Write(padding)
+	_, err = blobs.Write(hash.Sum(padding))
+	return err
+}
+
+// blobWriter sends each write as a SnapshotResponse.
+type blobWriter struct {
+	call    *call
+	version string
+	size    int64
+	err     error
+}
+
+// Write implements io.Writer.
+func (w *blobWriter) Write(p []byte) (int, error) {
+	select {
+	case <-w.call.conn.Stopping():
+		w.err = node.ErrStopped
+	default:
+		w.err = w.call.sendProto(&pb.SnapshotResponse{Blob: p, Version: w.version})
+	}
+	if w.err != nil {
+		return 0, w.err
+	}
+	w.size += int64(len(p))
+	return len(p), nil
+}

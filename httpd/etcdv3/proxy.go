@@ -1,0 +1,222 @@
+package etcdv3
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/emptypb"
+
+	"holdfast/httpd"
+	"holdfast/httpd/proxy"
+	"holdfast/node"
+)
+
+// A client agent proxies each call to a member over gRPC. It does not decode messages, but carries them as the unknown
+// fields of an empty message.
+
+// The metadata that marks a proxied call: the agent's cluster, and the address of its client.
+const (
+	clusterKey = "x-holdfast-cluster"
+	originKey  = "x-holdfast-client"
+)
+
+const (
+	// connectTimeout limits how long an unreachable member delays a call, and redialPause is the pause before the next attempt.
+	connectTimeout = 2 * time.Second
+	redialPause    = 500 * time.Millisecond
+	// retryPause is the pause before a call that no member has accepted is tried again.
+	retryPause = 50 * time.Millisecond
+	// relayWeight is the share of maxScans that receiving a response takes. Its size is not known beforehand.
+	relayWeight = 4
+)
+
+// upstreams holds a client agent's connections to the members.
+type upstreams struct {
+	mu     sync.Mutex
+	conns  map[string]*grpc.ClientConn // by client URL
+	closed bool
+}
+
+// get returns the connection to a member. It is closed once that member is no longer alive, which ends its calls; a
+// connection to a frozen member would otherwise stay open.
+func (u *upstreams) get(url string, from *httpd.CallConn, members node.Upstream) (*grpc.ClientConn, error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.closed {
+		return nil, node.ErrStopped
+	}
+	if conn := u.conns[url]; conn != nil {
+		return conn, nil
+	}
+	networks := from.Networks()
+	conn, err := grpc.NewClient("passthrough:///member",
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return networks.Dial(ctx, url) }),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), // the network provides TLS
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: redialPause, MaxDelay: redialPause}, MinConnectTimeout: connectTimeout}),
+		grpc.WithStaticStreamWindowSize(streamWindowBytes), grpc.WithStaticConnWindowSize(connWindowBytes),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(int(min(from.Limits().MaxClientMemory/2, 1<<30)))))
+	if err != nil {
+		return nil, err
+	}
+	if u.conns == nil {
+		u.conns = map[string]*grpc.ClientConn{}
+	}
+	u.conns[url] = conn
+	var check func()
+	check = func() {
+		alive := members.ServerRuns(url)
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		if alive && !u.closed {
+			time.AfterFunc(time.Second, check)
+			return
+		}
+		delete(u.conns, url)
+		_ = conn.Close() // fails only if already closed
+	}
+	time.AfterFunc(time.Second, check)
+	return conn, nil
+}
+
+func (u *upstreams) close() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.closed = true
+	for _, url := range slices.Sorted(maps.Keys(u.conns)) {
+		_ = u.conns[url].Close() // fails only if already closed
+	}
+}
+
+// proxy serves a call on a client agent.
+func (c *call) proxy() error {
+	if c.method.shape == bidiStream {
+		requests, ctx := receiveAll(c, 0, func(r *emptypb.Empty) *emptypb.Empty { return r })
+		return c.proxyTo(ctx, func(to grpc.ClientStream) { go forwardAll(requests, to) })
+	}
+	return unary(func(c *call, r *emptypb.Empty) error {
+		ctx, cancel := context.WithTimeoutCause(c.ctx, httpd.ForwardTimeout+time.Second, node.ErrTimeout)
+		defer cancel()
+		if c.method.shape != single {
+			ctx, _ = c.lifetime()
+		}
+		return c.proxyTo(ctx, func(to grpc.ClientStream) { _, _ = to.SendMsg(r), to.CloseSend() }) // RecvMsg reports their errors
+	})(c)
+}
+
+func forwardAll(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
+	for done := to.Context().Done(); ; {
+		select {
+		case r, ok := <-requests:
+			if !ok {
+				_ = to.CloseSend() // never fails
+			}
+			if !ok || to.SendMsg(r) != nil { // RecvMsg reports the error
+				return
+			}
+		case <-done:
+			return
+		}
+	}
+}
+
+// proxyTo opens the call at the first member that is reachable, calls send to forward the requests, and relays the responses.
+// A read is repeated at another member if its connection breaks.
+func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error {
+	members := c.server.node.Upstream()
+	md := metadata.Pairs(clusterKey, httpd.FormatIdentity(members.FoundCluster()), originKey, c.caller.Client.Host)
+	if credentials := string(c.caller.Authorization); strings.ContainsFunc(credentials, func(r rune) bool { return r < ' ' || r > '~' }) {
+		return rpctypes.ErrGRPCInvalidAuthToken // not valid in metadata
+	} else if credentials != "" {
+		md.Set(rpctypes.TokenFieldNameGRPC, credentials)
+	}
+	if c.needsLeader {
+		md.Set(rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+	}
+	ctx = metadata.NewOutgoingContext(ctx, md)
+	for began := time.Now(); ctx.Err() == nil; time.Sleep(retryPause) {
+		urls, err := (&proxy.Request{OverTLS: c.caller.OverTLS}).Targets(members.ServerURLs())
+		switch {
+		case err != nil:
+			return status.Error(codes.Unavailable, err.Error())
+		case len(urls) == 0:
+			return status.Error(codes.Unavailable, c.server.node.UnavailableReason())
+		case time.Since(began) > httpd.ForwardTimeout:
+			return node.ErrNoLeader
+		}
+		for _, url := range urls {
+			if done, err := c.proxyOnce(ctx, url, send); done {
+				return err
+			}
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// proxyOnce returns false if the call may be sent to another member.
+func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientStream)) (done bool, _ error) {
+	conn, err := c.server.upstreams.get(url, c.conn, c.server.node.Upstream())
+	if err != nil {
+		return true, err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	to, err := conn.NewStream(ctx, &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}, c.method.Name)
+	if err != nil {
+		return false, nil
+	}
+	send(to)
+	for {
+		response, err := c.receiveFrom(ctx, to)
+		if err == nil {
+			if err := c.send(&message{tail: response}); err != nil || c.method.shape < serverStream {
+				return true, err
+			}
+			continue
+		}
+		s := status.Convert(err)
+		switch code := s.Code(); {
+		case errors.Is(err, io.EOF):
+			return true, nil
+		case strings.HasPrefix(s.Message(), "etcdserver: ") ||
+			!slices.Contains([]codes.Code{codes.Unavailable, codes.Canceled, codes.DeadlineExceeded, codes.Internal, codes.ResourceExhausted}, code):
+			return true, err // the member's own status
+		case c.method.write:
+			return true, node.ErrUnknown
+		case ctx.Err() != nil:
+			return true, context.Cause(ctx)
+		case code == codes.ResourceExhausted:
+			return true, err
+		}
+		return c.method.shape != single, status.Error(codes.Unavailable, s.Message())
+	}
+}
+
+// receiveFrom returns a member's next response. The responses of streams are small, but a single one can be a whole key space.
+func (c *call) receiveFrom(ctx context.Context, from grpc.ClientStream) ([]byte, error) {
+	if c.method.shape == single {
+		if _, err := from.Header(); err != nil {
+			return nil, err
+		}
+		if err := c.server.scans.Acquire(ctx, relayWeight); err != nil {
+			return nil, status.FromContextError(err).Err()
+		}
+		defer c.server.scans.Release(relayWeight)
+	}
+	var response emptypb.Empty
+	err := from.RecvMsg(&response)
+	return response.ProtoReflect().GetUnknown(), err
+}

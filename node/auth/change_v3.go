@@ -1,0 +1,136 @@
+package auth
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"strings"
+
+	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
+)
+
+// The changes in this file follow the rules of etcd's v3 API, in which more of them are idempotent.
+
+// Causes of a failed [Change], for errors.Is.
+var (
+	ErrNoUser          = errors.New("the user does not exist")
+	ErrUserExists      = errors.New("the user already exists")
+	ErrNoRole          = errors.New("the role does not exist")
+	ErrRoleExists      = errors.New("the role already exists")
+	ErrRoleNotGranted  = errors.New("the user does not have the role")
+	ErrRangeNotGranted = errors.New("the role does not have the permission")
+	ErrNoRoot          = errors.New("the root user does not exist")
+	ErrProtected       = errors.New("the root user or role cannot be changed in this way")
+)
+
+// Unchanged is a [Change] that has no effect.
+func Unchanged(a *kernel.Access) (*kernel.Access, error) { return a, nil }
+
+// Enable is a [Change] that enables authentication. Unlike [SetEnabled], it never creates a guest role, so v2 keys are not
+// left open to users of the v3 API who do not know that they exist.
+func Enable(a *kernel.Access) (*kernel.Access, error) {
+	if a.User(kernel.RootName) == nil {
+		return nil, ErrNoRoot
+	}
+	next := *a
+	next.Enabled = true
+	return &next, nil
+}
+
+// Disable is a [Change] that disables authentication if it is enabled.
+func Disable(a *kernel.Access) (*kernel.Access, error) {
+	if !a.Enabled {
+		return a, nil
+	}
+	return SetEnabled(false)(a)
+}
+
+// AddUser creates a user without roles. If passwordHash is empty, the user can authenticate only with a certificate.
+func AddUser(name, passwordHash string) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		if a.User(name) != nil {
+			return nil, ErrUserExists
+		}
+		return a.WithUser(kernel.User{Name: name, Password: passwordHash}), nil
+	}
+}
+
+// changeUser applies a function to a copy of an existing user.
+func changeUser(name string, change func(*kernel.Access, *kernel.User) error) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		old, err := FindUser(a, name)
+		if err != nil {
+			return nil, err
+		}
+		u := kernel.User{Name: name, Password: old.Password, Roles: slices.Clone(old.AllRoles())}
+		err = change(a, &u)
+		return a.WithUser(u), err
+	}
+}
+
+// SetPassword replaces a user's password, which invalidates the user's logins. See [AddUser] for an empty hash.
+func SetPassword(name, passwordHash string) Change {
+	return changeUser(name, func(_ *kernel.Access, u *kernel.User) error {
+		u.Password = passwordHash
+		return nil
+	})
+}
+
+// GrantRole grants a role to a user, unless the user has it.
+func GrantRole(user, role string) Change {
+	return changeUser(user, func(a *kernel.Access, u *kernel.User) error {
+		u.Roles = slices.Compact(slices.Sorted(slices.Values(append(u.Roles, role))))
+		_, err := FindRole(a, role)
+		return err
+	})
+}
+
+// RevokeRole revokes a role from a user. The root user always keeps the root role.
+func RevokeRole(user, role string) Change {
+	return changeUser(user, func(_ *kernel.Access, u *kernel.User) error {
+		switch {
+		case user == kernel.RootName && role == kernel.RootName:
+			return ErrProtected
+		case !slices.Contains(u.Roles, role):
+			return ErrRoleNotGranted
+		}
+		u.Roles = slices.DeleteFunc(u.Roles, func(name string) bool { return name == role })
+		return nil
+	})
+}
+
+// GrantRange adds a permission to a role, or replaces the permission for the same span.
+func GrantRange(role string, p kernel.RangePermission) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		old, err := FindRole(a, role)
+		if err != nil || role == kernel.RootName {
+			return a, err
+		}
+		r := *old
+		r.Ranges = append(withoutSpan(r.Ranges, p.Span), p)
+		slices.SortFunc(r.Ranges, func(a, b kernel.RangePermission) int {
+			return cmp.Or(strings.Compare(a.Key, b.Key), strings.Compare(a.End, b.End))
+		})
+		return a.WithRole(r), nil
+	}
+}
+
+// RevokeRange removes a role's permission for exactly this span.
+func RevokeRange(role string, span mvcc.Span) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		old, err := FindRole(a, role)
+		if err != nil {
+			return nil, err
+		}
+		r := *old
+		if r.Ranges = withoutSpan(r.Ranges, span); len(r.Ranges) == len(old.Ranges) || role == kernel.RootName {
+			return nil, ErrRangeNotGranted
+		}
+		return a.WithRole(r), nil
+	}
+}
+
+func withoutSpan(list []kernel.RangePermission, span mvcc.Span) []kernel.RangePermission {
+	return slices.DeleteFunc(slices.Clone(list), func(p kernel.RangePermission) bool { return p.Span == span })
+}

@@ -1,0 +1,170 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"holdfast/kernel/mvcc"
+	"holdfast/node/watchv3"
+)
+
+// Locks and elections use the keys of etcd's package clientv3/concurrency, so clients of both exclude each other. Each
+// candidate has the key NAME/LEASE, with the lease ID in hexadecimal. The key that was created first is the leader, or
+// holds the lock.
+
+// defaultCandidateTTL is the TTL in seconds of the lease for a candidate that specifies none, as in etcd.
+const defaultCandidateTTL = 60
+
+// Errors of elections.
+var (
+	ErrCandidateGone = errors.New("the candidate's key has been deleted, or its lease has expired")
+	ErrNoCandidate   = errors.New("the election has no candidates")
+)
+
+// Candidate identifies a candidate of an election by its key, and by the revision that created the key. That revision
+// increases with each leader, so it can serve as a fencing token.
+type Candidate struct {
+	Key           string
+	Create, Lease int64
+}
+
+func (c Candidate) exists() mvcc.Compare {
+	return mvcc.Compare{Span: mvcc.Span{Key: c.Key}, Field: mvcc.FieldCreate, Number: c.Create}
+}
+
+// Campaign adds a candidate with a value to an election, and blocks until it is the leader. It returns the revision at
+// which that was confirmed. If lease is 0, a lease of 60 seconds is granted. A second call with the same lease keeps the
+// candidate's position.
+//
+// If the call fails or ctx is canceled while it waits, the candidate is withdrawn if possible; otherwise it remains until its
+// lease ends. The error may be ErrCandidateGone or the cause of ctx.
+func (v *V3) Campaign(ctx context.Context, name string, lease int64, value string) (c Candidate, revision int64, err error) {
+	if lease == 0 {
+		granted, _, err := v.Grant(ctx, 0, defaultCandidateTTL)
+		if lease = granted.ID; err != nil {
+			return c, 0, err
+		}
+	}
+	candidates, own := mvcc.Prefix(name+"/"), mvcc.Span{Key: fmt.Sprintf("%s/%x", name, lease)}
+	result, err := v.Do(ctx, &mvcc.Put{Key: own.Key, Value: value, Lease: lease}, false, candidates)
+	if err != nil {
+		return c, 0, err
+	}
+	put := result.Events[0].KV
+	c, waiting := Candidate{put.Key, put.Create, lease}, put.Version == 1 // an existing candidate may be the leader already
+	query := &mvcc.Txn{
+		If:   []mvcc.Compare{c.exists()},
+		Then: []mvcc.Op{&mvcc.Range{Span: candidates, MaxCreate: c.Create - 1, SortBy: mvcc.FieldCreate, Descending: true, Limit: 1}},
+	}
+	for err == nil {
+		result, err = v.Do(ctx, query, false)
+		switch cause := Temporary(err); {
+		case ctx.Err() != nil:
+			err = context.Cause(ctx)
+		case errors.Is(cause, ErrNoLeader) || errors.Is(cause, ErrTimeout): // both take a request timeout
+			err = nil
+		case err != nil:
+		case !result.Succeeded:
+			return Candidate{}, 0, ErrCandidateGone
+		default:
+			predecessor := result.Results[0].Page().KVs
+			if len(predecessor) == 0 {
+				return c, result.Revision, nil
+			}
+			waiting = true
+			_, err = v.awaitChange(ctx, result.Revision, own, mvcc.Span{Key: predecessor[0].Key})
+		}
+	}
+	if waiting {
+		// The client may have repeated the call at another member, and may even be the leader by now. That call has changed
+		// the key, which must then stay.
+		unchanged := mvcc.Compare{Span: own, Field: mvcc.FieldMod, Number: put.Mod}
+		_, _ = v.Do(context.WithoutCancel(ctx), &mvcc.Txn{If: []mvcc.Compare{unchanged}, Then: []mvcc.Op{&mvcc.Delete{Span: own}}}, false)
+	}
+	return Candidate{}, 0, err
+}
+
+// Proclaim replaces a candidate's value. The error may be ErrCandidateGone.
+func (v *V3) Proclaim(ctx context.Context, c Candidate, value string) (revision int64, _ error) {
+	result, err := v.Do(ctx, &mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{&mvcc.Put{Key: c.Key, Value: value, Lease: c.Lease}}}, false)
+	if err == nil && !result.Succeeded {
+		err = ErrCandidateGone
+	}
+	return result.Revision, err
+}
+
+// Resign withdraws a candidate. It succeeds if the candidate no longer exists.
+func (v *V3) Resign(ctx context.Context, c Candidate) (revision int64, _ error) {
+	result, err := v.Do(ctx, &mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{&mvcc.Delete{Span: mvcc.Span{Key: c.Key}}}}, false)
+	return result.Revision, err
+}
+
+// Leader returns the key of an election's leader as of a revision, and the current revision. If at is 0, it returns the
+// current leader. The error may be ErrNoCandidate.
+func (v *V3) Leader(ctx context.Context, name string, at int64) (_ *mvcc.KeyValue, revision int64, _ error) {
+	result, err := v.Do(ctx, &mvcc.Range{Span: mvcc.Prefix(name + "/"), Revision: at, SortBy: mvcc.FieldCreate, Limit: 1}, false)
+	if err != nil {
+		return nil, 0, err
+	}
+	if first := result.Page().KVs; len(first) > 0 {
+		return first[0], result.Revision, nil
+	}
+	return nil, result.Revision, ErrNoCandidate
+}
+
+// Observe calls send for the current leader of an election, and then for each new leader or value, with the revision of the
+// change. It returns the first error of send, or the cause of ctx. A caller that falls behind a compaction continues with the
+// current leader.
+func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.KeyValue, revision int64) error) error {
+	var at, sent int64
+	for {
+		leader, revision, err := v.Leader(ctx, name, at)
+		if at == 0 {
+			at = revision
+		}
+		switch {
+		case errors.Is(err, mvcc.ErrCompacted):
+			at = 0
+			continue
+		case errors.Is(err, ErrNoCandidate):
+			err = nil
+		case err == nil && leader.Mod != sent:
+			sent, err = leader.Mod, send(leader, at)
+		}
+		if err == nil {
+			at, err = v.awaitChange(ctx, at, mvcc.Prefix(name+"/"))
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// awaitChange blocks until a key in one of the spans has changed after a revision. It returns the revision of the first change
+// in that span, or 0 if it has been compacted.
+func (v *V3) awaitChange(ctx context.Context, after int64, spans ...mvcc.Span) (int64, error) {
+	stream, err := v.Watch(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer stream.Close()
+	for _, span := range spans {
+		if _, _, compacted, err := stream.Add(watchv3.Request{Span: span, Start: after + 1}); err != nil || compacted != 0 {
+			return 0, err
+		}
+	}
+	var responses []watchv3.Response
+	for len(responses) == 0 {
+		select {
+		case <-stream.Ready():
+			_ = stream.Poll(func(r watchv3.Response) error { responses = append(responses, r); return nil })
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		}
+	}
+	if len(responses[0].Events) == 0 {
+		return 0, responses[0].Denied
+	}
+	return responses[0].Events[0].KV.Mod, nil
+}

@@ -1,0 +1,75 @@
+package node
+
+import (
+	"context"
+	"errors"
+
+	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
+	"holdfast/node/watchv3"
+)
+
+// WatchStream is a set of v3 watches of one caller. See [watchv3.Stream] for its other methods.
+type WatchStream struct {
+	*watchv3.Stream
+	v3 *V3
+	// checked is the version of the users and roles that allows all watches.
+	checked *kernel.Access
+}
+
+// Watch returns a stream without watches, which the caller must close. The stream never starts before a revision that
+// this member has served.
+func (v *V3) Watch(ctx context.Context) (*WatchStream, error) {
+	v.m.AwaitReady(ctx)
+	if _, err := v.m.replica.Local(); err != nil {
+		return nil, err
+	}
+	if a := v.m.Access(); a.Enabled {
+		_ = v.authorize(a, anyUser) // verify the token now, because it may have expired when a watch is added; Add reports errors
+	}
+	return &WatchStream{Stream: v.m.replica.V3Hub().NewStream(), v3: v}, nil
+}
+
+// check returns an error unless the applied users and roles allow the caller to read a span.
+func (s *WatchStream) check(span mvcc.Span) error {
+	return s.v3.authorize(s.v3.m.Access(), func(g *grant) bool { return g.Read.Covers(span) })
+}
+
+// Add is like [watchv3.Stream.Add], but also returns the errors of authorization.
+func (s *WatchStream) Add(r watchv3.Request) (id, revision, compacted int64, err error) {
+	a := s.v3.m.Access()
+	if err = s.check(r.Span); errors.Is(err, ErrForbidden) && s.v3.m.accessChanged(a) {
+		err = s.check(r.Span)
+	}
+	if err != nil {
+		return 0, 0, 0, err
+	}
+	return s.Stream.Add(r)
+}
+
+// Poll is like [watchv3.Stream.Poll], but ends the watches that the caller may no longer read; see [watchv3.Response.Denied].
+// A member publishes users and roles before the events that follow them, so no event from after a revocation is delivered.
+func (s *WatchStream) Poll(send func(watchv3.Response) error) error {
+	deny := func(w *watchv3.Request, reason error) error {
+		s.Cancel(w.ID)
+		return send(watchv3.Response{Watch: w, Denied: reason})
+	}
+	if a := s.v3.m.Access(); a.Enabled && (a != s.checked || !s.v3.who.Valid(a)) { // a token can expire at any time
+		s.checked = a
+		for _, w := range s.Requests() {
+			if reason := s.check(w.Span); reason != nil {
+				if err := deny(w, reason); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return s.Stream.Poll(func(r watchv3.Response) error {
+		if len(r.Events) > 0 {
+			if reason := s.check(r.Watch.Span); reason != nil {
+				return deny(r.Watch, reason)
+			}
+		}
+		return send(r)
+	})
+}
