@@ -13,7 +13,7 @@ PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 WAITING   = ./node/replica ./node/cluster ./wal
 
 # What the race detector runs on: all that runs goroutines, but for the tests that only drive other processes.
-RACE_PKGS  = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./jepsen ./jepsen/process ./jepsen/bench ./cmd/holdfast ./cmd/holdfast/internal/...
+RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./jepsen ./jepsen/process ./jepsen/bench ./kernel/... ./cmd/holdfast/internal/...
 # What the simulator's guest is made of: it must build for WebAssembly too.
 GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./sim/engine/simnet
 
@@ -71,8 +71,9 @@ lint: ## run gofmt, vet, staticcheck and the repository rules
 cross: ## check that the daemon compiles for 32-bit platforms
 	$(TOOL) GOOS=linux GOARCH=arm $(GO) build -gcflags='all=-N -l' -o /dev/null ./cmd/holdfast
 
+# By default, every process that a test starts would sleep for a second when it exits.
 race: ## run the tests with the race detector
-	$(GO) test -race -toolexec 'env GOGC=400' -vet=off -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
+	GORACE=atexit_sleep_ms=0 $(GO) test -race -toolexec 'env GOGC=400' -parallel 4 -vet=off -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	@grep -rn --include='*_test.go' -o '^func Fuzz[A-Za-z0-9_]*' . | \
