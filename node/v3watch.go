@@ -27,7 +27,7 @@ func (v *V3) Watch(ctx context.Context) (*WatchStream, error) {
 	if a := v.m.Access(); a.Enabled {
 		_ = v.authorize(a, anyUser) // verify the token now, because it may have expired when a watch is added; Add reports errors
 	}
-	return &WatchStream{Stream: v.m.replica.V3Hub().NewStream(), v3: v}, nil
+	return &WatchStream{Stream: v.m.replica.V3Hub().NewStream(v.caller.Client.Host), v3: v}, nil
 }
 
 // check returns an error unless the applied users and roles allow the caller to read a span.

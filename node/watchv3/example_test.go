@@ -18,7 +18,7 @@ func Example() {
 	store, hub, stop := mvcc.New(), watchv3.NewHub(), make(chan struct{})
 	go hub.Run(stop)
 	defer close(stop)
-	stream := hub.NewStream()
+	stream := hub.NewStream("client")
 	defer stream.Close()
 	_, _, _, _ = stream.Add(watchv3.Request{Span: mvcc.Span{Key: "color"}})
 

@@ -13,6 +13,9 @@ import (
 // MaxWatches is the maximum number of v3 watches per member.
 const MaxWatches = 65536
 
+// An owner may have at most ownerFactor times as many watches as are still available, so that it cannot lock out the others.
+const ownerFactor = 4
+
 // Hub tracks the watches of a member. Its methods are safe for concurrent use.
 type Hub struct {
 	latest  atomic.Pointer[mvcc.History]
@@ -25,13 +28,14 @@ type Hub struct {
 	byKey    map[string][]*watch // the watches of single keys
 	spans    []*watch            // all other watches
 	count    int
+	byOwner  map[string]int
 	rejected uint64
 }
 
 // NewHub returns a hub for a new store. The caller must start [Hub.Run].
 func NewHub() *Hub {
 	history := mvcc.New().History()
-	h := &Hub{changed: make(chan struct{}, 1), revision: history.Revision, byKey: map[string][]*watch{}}
+	h := &Hub{changed: make(chan struct{}, 1), revision: history.Revision, byKey: map[string][]*watch{}, byOwner: map[string]int{}}
 	h.latest.Store(&history)
 	return h
 }
@@ -114,6 +118,7 @@ func (h *Hub) all() []*watch {
 }
 
 func (h *Hub) add(w *watch) {
+	h.byOwner[w.stream.owner]++
 	if h.count++; w.Single() {
 		w.slot, h.byKey[w.Key] = len(h.byKey[w.Key]), append(h.byKey[w.Key], w)
 	} else {
@@ -122,6 +127,9 @@ func (h *Hub) add(w *watch) {
 }
 
 func (h *Hub) remove(w *watch) {
+	if h.byOwner[w.stream.owner]--; h.byOwner[w.stream.owner] == 0 {
+		delete(h.byOwner, w.stream.owner)
+	}
 	if h.count--; !w.Single() {
 		h.spans = without(h.spans, w)
 	} else if rest := without(h.byKey[w.Key], w); len(rest) > 0 {

@@ -78,6 +78,7 @@ func (w *watch) markFrom(revision int64) {
 // Stream is a set of watches whose responses are delivered in one sequence. It must be used by one goroutine at a time.
 type Stream struct {
 	hub     *Hub
+	owner   string
 	ready   chan struct{}
 	watches btree.Map[int64, *watch]
 	nextID  int64
@@ -93,8 +94,11 @@ type read struct {
 	from int64
 }
 
-// NewStream returns a stream without watches. The caller must close it.
-func (h *Hub) NewStream() *Stream { return &Stream{hub: h, ready: make(chan struct{}, 1)} }
+// NewStream returns a stream without watches. The caller must close it. owner identifies the client, such as by its
+// address; one owner can use four fifths of the watches that the others leave.
+func (h *Hub) NewStream(owner string) *Stream {
+	return &Stream{hub: h, owner: owner, ready: make(chan struct{}, 1)}
+}
 
 // Ready returns a channel that receives a value when [Stream.Poll] should be called.
 func (s *Stream) Ready() <-chan struct{} { return s.ready }
@@ -111,7 +115,7 @@ func (s *Stream) Add(r Request) (id, revision, compacted int64, err error) {
 		return 0, history.Revision, 0, ErrEmptySpan
 	case r.ID != 0 && s.has(r.ID) || r.ID == AllWatches:
 		return 0, history.Revision, 0, ErrDuplicateID
-	case h.count >= MaxWatches:
+	case h.byOwner[s.owner] >= ownerFactor*(MaxWatches-h.count):
 		h.rejected++
 		return 0, history.Revision, 0, ErrTooManyWatches
 	case r.ID == 0:

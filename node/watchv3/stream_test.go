@@ -22,7 +22,7 @@ type fixture struct {
 }
 
 func newFixture(t require.TestingT) *fixture {
-	return &fixture{Stream: NewHub().NewStream(), t: t, store: mvcc.New()}
+	return &fixture{Stream: NewHub().NewStream("client"), t: t, store: mvcc.New()}
 }
 
 func (*fixture) HasLease(int64) bool { return false }
@@ -197,8 +197,14 @@ func TestAddRejects(t *testing.T) {
 	assert.Equal(t, ErrEmptySpan, add(Request{Span: mvcc.Span{Key: "b", End: "b"}}))
 	require.NoError(t, add(Request{Span: key, ID: 5}))
 	assert.Equal(t, ErrDuplicateID, add(Request{Span: key, ID: 5}))
-	for range MaxWatches - 1 {
+	for range MaxWatches * 4 / 5 {
 		require.NoError(t, add(Request{Span: key}))
 	}
 	assert.Equal(t, ErrTooManyWatches, add(Request{Span: key}))
+	for _, owner := range "abcdefgh" { // other clients get the rest
+		for f.Stream = f.hub.NewStream(string(owner)); add(Request{Span: key}) == nil; {
+		}
+	}
+	watches, _ := f.hub.Load()
+	assert.Equal(t, MaxWatches, watches)
 }

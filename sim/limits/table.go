@@ -162,7 +162,7 @@ var ofV3 = slices.Concat([]Limit{
 	fixed("kernel/mvcc", kind, "FieldKey", "FieldVersion", "FieldValue", "FieldLease", "Equal", "NotEqual"),
 	fixed("kernel/mvcc", rejected, "MaxRequestBytes", "maxSpans"),
 	fixed("kernel/lease", rejected, "MinTTL", "MaxTTL", "maxSeconds"),
-	fixed("node/watchv3", rejected, "MaxWatches"),
+	fixed("node/watchv3", rejected, "MaxWatches", "ownerFactor"),
 	fixed("httpd", kind, "http2Start", "frameHeaders", "frameHeaderBytes", "messagePrefixBytes"),
 	fixed("httpd/etcdv3", rejected, "maxElements", "maxObjects"),
 	fixed("httpd/etcdv3", kind, "serverStream"),
