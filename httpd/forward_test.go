@@ -123,7 +123,7 @@ func TestClientAgentPassesOn(t *testing.T) {
 		{"PUT", "/v2/keys/a", "value=1", 201}, {"PUT", "/v2/keys/a", "value=2&prevValue=3", 412}, {"GET", "/v2/keys/a", "", 200},
 		{"GET", "/v2/keys/a?wait=true&waitIndex=x", "", 400}, {"GET", "/v1/snapshot", "", 200}, {"DELETE", "/v2/keys/a", "", 200},
 		{"GET", "/v2/members", "", 200}, {"GET", "/v1/agent/none", "", 501}, {"GET", "/v1/kv/?recurse", "", 501}, {"PUT", "/v1/session/create", "", 501},
-		{"GET", "/v1/catalog/nodes", "", 501}, {"GET", "/v1/status/peers?filter=x", "", 501}, {"POST", "/v3/kv/range", "", 501}, {"GET", "/v1/keys", "", 404},
+		{"GET", "/v1/catalog/nodes", "", 501}, {"GET", "/v1/status/peers?filter=x", "", 501}, {"POST", "/v3/kv/range", "", 400}, {"GET", "/v1/keys", "", 404},
 	} {
 		resp, _ := c.ask(4, row.method, row.target, row.body)
 		assert.Equal(t, row.status, resp.StatusCode, row.method+" "+row.target)

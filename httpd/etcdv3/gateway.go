@@ -8,6 +8,7 @@ import (
 	"io"
 	"iter"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync"
 
@@ -141,6 +142,8 @@ func (j *jsonCall) Close() error {
 	return nil
 }
 
+var errorPosition = regexp.MustCompile(`\(line \d+:\d+\)`)
+
 // RecvMsg implements stream. It converts the next request to protobuf, so that both transports decode and limit it in the
 // same way. An empty body is an empty request.
 func (j *jsonCall) RecvMsg(in any) error {
@@ -165,7 +168,8 @@ func (j *jsonCall) RecvMsg(in any) error {
 	request, _ := j.method.schema()
 	if len(text) > 0 {
 		if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(text, request); err != nil {
-			return status.Errorf(codes.InvalidArgument, "%.500s", validUTF8(err.Error()))
+			where := errorPosition.FindString(err.Error()) // the rest of the error quotes the request, which may contain a password
+			return status.Errorf(codes.InvalidArgument, "the body is not a valid %s %s; keys and values must be encoded in base64", request.ProtoReflect().Descriptor().Name(), where)
 		}
 	}
 	encoded, err := proto.Marshal(request)

@@ -110,7 +110,7 @@ func TestGateway(t *testing.T) {
 		"/kv/put", `{}`, failure(400, 3, "etcdserver: key is not provided"),
 		"/lease/revoke", `{"ID": 8}`, failure(404, 5, "etcdserver: requested lease not found"),
 		"/kv/put", `{"key": 'a'} {"key": 'b'}`, `400 {"code":3,...`,
-		"/kv/put", `{"key": "not base64!"}`, `400 {"code":3,...`,
+		"/kv/put", `{"key": "not base64!"}`, failure(400, 3, "the body is not a valid PutRequest (line 1:9); keys and values must be encoded in base64"),
 		"/kv/put", `{"key": 'a', "value": '`+strings.Repeat("v", 1600<<10)+`'}`, failure(400, 3, "etcdserver: request is too large"),
 		"/kv/txn", `{"success": [`+strings.Repeat("{},", 500_000)+`{}]}`, failure(400, 3, "etcdserver: too many operations in txn request"),
 		"/lease/keepalive", `{"ID"`, `400 {"error":{"code":3,"grpc_code":3,"http_code":400,"http_status":"Bad Request","message":"invalid JSON: unexpected EOF"}}`,

@@ -118,14 +118,14 @@ func TestSecretsCoverAllPaths(t *testing.T) {
 	literal := regexp.MustCompile(`"(/[a-z][a-zA-Z0-9./_-]*)"`)
 	found := 0
 	require.NoError(t, filepath.WalkDir("../../httpd", func(path string, _ fs.DirEntry, err error) error {
+		if filepath.Base(path) == "etcdv3" { // its methods share one handler, and several of them never return
+			return fs.SkipDir
+		}
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		source, err := os.ReadFile(path)
 		for _, match := range literal.FindAllSubmatch(source, -1) {
-			if strings.HasPrefix(string(match[1]), "/etcdserverpb.") {
-				continue // a gRPC method, which the HTTP router does not serve
-			}
 			found++
 			assert.True(t, strings.Contains(string(script), string(match[1])), "add %s from %s to testdata/secrets.txtar", match[1], path)
 		}
