@@ -50,7 +50,7 @@ var preparations = []Operation{
 	putUser(access.UserRequest{User: Root, Password: Root, Roles: []string{Root}}),
 	putRole(access.RoleRequest{Role: worker, Permissions: access.Keys([]string{"/*"}, []string{"/*"})}),
 	putUser(access.UserRequest{User: worker, Password: worker, Roles: []string{worker}}),
-	putRole(access.RoleRequest{Role: visitor, Permissions: access.Keys([]string{"/rights/a*"}, visitKeys[:1])}),
+	putRole(access.RoleRequest{Role: visitor}),
 	putUser(access.UserRequest{User: visitor, Password: visitor, Roles: []string{visitor}}),
 	putRole(access.RoleRequest{Role: kernel.GuestRole, Permissions: access.Keys(visitKeys[:1], nil)}),
 	{Op: PutAccess, Key: "/enable"},
@@ -128,7 +128,9 @@ func workRights(s *session) {
 	for ready := false; s.next(); {
 		switch {
 		case !ready || s.oneIn(prepareOneIn):
-			ready = s.prepare()
+			if ready = s.prepare(); ready { // random changes alone would leave the visitor without permissions most of the time
+				s.change(putRole(access.RoleRequest{Role: visitor, Grant: access.Keys([]string{"/rights/a*"}, visitKeys[:1])}))
+			}
 		case outlive: // first, because it takes several seconds, and a fault would end the stream
 			outlive = false
 			a.outliveToken()
