@@ -155,7 +155,7 @@ var ofV3 = slices.Concat([]Limit{
 	{Package: "kernel", Const: "v3HistoryDivisor", Type: "int64", Low: 1 << 20, High: 1 << 20, Unreached: uncompared},
 	{Package: "kernel/mvcc", Const: "graceBytes", Type: "int64", Low: 1, High: 4 << 10},
 	{Package: "node/watchv3", Const: "responseBytes", Type: "int64", Low: 1, High: 2 << 10},
-	{Package: "httpd/etcdv3", Const: "pieceBytes", Low: 64, High: 2 << 10},
+	{Package: "httpd/etcdv3", Const: "pieceBytes", OtherTypes: []string{"serveJSON: int64"}, Low: 64, High: 2 << 10},
 },
 	fixed("kernel", uncompared, "DefaultQuotaBytes"),
 	fixed("kernel", format, "MaxCommandBytes", "maxRevision"),
