@@ -19,6 +19,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
 	"holdfast/transport"
 )
 
@@ -256,16 +258,17 @@ func jsonBody(request any) (body, error) {
 func (c *Client) write(ctx context.Context, method, path string, query url.Values, content body) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	// A proxy may return 503 after forwarding the request. The store returns 503 only if nothing was changed.
-	r, err := c.failover(ctx, method, target(path, query), content, func(r Response) bool {
-		_, fromStore := errors.AsType[*StoreError](r.err())
-		return fromStore
-	})
+	// A proxy may return 503 after forwarding the request. The store returns 503 only if nothing was changed,
+	// except for the timeouts of the v3 API.
+	unapplied := func(r Response) bool {
+		e, fromStore := errors.AsType[*StoreError](r.err())
+		return fromStore && r.Status == http.StatusServiceUnavailable && !strings.HasPrefix(e.Message, rpctypes.ErrTimeout.Error())
+	}
+	r, err := c.failover(ctx, method, target(path, query), content, unapplied)
 	if err != nil {
 		return r, err
 	}
-	err = r.err()
-	if _, fromStore := errors.AsType[*StoreError](err); r.Status/100 == 5 && (!fromStore || r.Status != http.StatusServiceUnavailable) {
+	if err = r.err(); r.Status/100 == 5 && !unapplied(r) {
 		err = &UnknownOutcomeError{Endpoint: r.Endpoint, Err: err}
 	}
 	return r, err

@@ -15,7 +15,8 @@ type Node struct {
 	Key           string `json:"key"`
 	Dir           bool   `json:"dir"`
 	Value         string `json:"value"`
-	TTLSeconds    int64  `json:"ttl"` // 0 if the node does not expire
+	TTLSeconds    int64  `json:"ttl"`        // 0 if the node does not expire
+	Expiration    string `json:"expiration"` // RFC 3339; empty if the node does not expire
 	Nodes         []Node `json:"nodes"`
 	ModifiedIndex uint64 `json:"modifiedIndex"`
 	CreatedIndex  uint64 `json:"createdIndex"`
