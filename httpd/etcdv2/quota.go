@@ -7,11 +7,13 @@ import (
 	"path"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
 	"holdfast/kernel"
+	"holdfast/kernel/lease"
 	"holdfast/transport/fair"
 )
 
@@ -48,6 +50,8 @@ type Usage struct {
 	// their number.
 	Omitted         UsageEntry `json:"omitted"`
 	OmittedChildren int64      `json:"omitted_children"`
+	// V3 is the size of all v3 keys and leases, and the number of keys.
+	V3 UsageEntry `json:"v3,omitzero"`
 }
 
 // serveQuota serves /v2/quota. A PUT sets the quota to its parameter "bytes".
@@ -78,7 +82,8 @@ func setQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) bool {
 	return succeeded(ctx, r, r.Member.SetQuota(context.Background(), r.Caller(), bytes))
 }
 
-// serveUsage returns the handler for /v2/usage/KEY, which reports a directory's space usage. Scans run one at a time.
+// serveUsage returns the handler for /v2/usage/KEY, which reports a directory's space usage, and for
+// /v2/usage?v3=PREFIX. Scans run one at a time.
 func serveUsage(scans *fair.Queue) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		if !httpd.Allows(ctx, "GET") {
@@ -99,7 +104,9 @@ func serveUsage(scans *fair.Queue) httpd.Handler {
 		if !succeeded(ctx, r, err) {
 			return
 		}
-		if n, missing := view.Get(path.Join("/", string(r.Path[len(usagePrefix):]))); missing != nil {
+		if args := ctx.QueryArgs(); args.Has("v3") {
+			sendJSON(ctx, usageOfV3(view.View, string(args.Peek("v3")), limit))
+		} else if n, missing := view.Get(path.Join("/", string(r.Path[len(usagePrefix):]))); missing != nil {
 			sendError(ctx, missing)
 		} else {
 			sendJSON(ctx, usageOf(view.View, n, limit))
@@ -107,33 +114,72 @@ func serveUsage(scans *fair.Queue) httpd.Handler {
 	}
 }
 
-// usageOf returns the space usage of a node and of its largest children. It visits each descendant once and keeps at
-// most 2*limit children in memory.
+// add adds a child to the total. It keeps at most 2*limit children in memory.
+func (u *Usage) add(child UsageEntry, limit int) {
+	u.Total.add(child.Bytes, child.Nodes)
+	if u.Children = append(u.Children, child); len(u.Children) == 2*limit {
+		u.keepLargest(limit)
+	}
+}
+
+func (u *Usage) keepLargest(limit int) {
+	slices.SortStableFunc(u.Children, func(a, b UsageEntry) int { return cmp.Compare(b.Bytes, a.Bytes) })
+	kept := min(limit, len(u.Children))
+	for _, e := range u.Children[kept:] {
+		u.Omitted.add(e.Bytes, e.Nodes)
+		u.OmittedChildren++
+	}
+	u.Children = u.Children[:kept]
+}
+
+func newUsage(v *kernel.View, total UsageEntry) *Usage {
+	v3 := UsageEntry{Bytes: v.V3.Keys.Size() + int64(v.V3.Leases.Len())*lease.SizeBytes, Nodes: int64(v.V3.Keys.Len())}
+	return &Usage{Quota: Quota{v.Usage.Size, v.Usage.Quota}, Total: total, Children: []UsageEntry{}, V3: v3}
+}
+
+// usageOf returns the space usage of a node and of its largest children. It visits each descendant once.
 func usageOf(v *kernel.View, node *kernel.Node, limit int) *Usage {
-	u := &Usage{Quota: Quota{v.Usage.Size, v.Usage.Quota}, Total: UsageEntry{Key: node.Path, Dir: node.Dir}, Children: []UsageEntry{}}
+	u := newUsage(v, UsageEntry{Key: node.Path, Dir: node.Dir})
 	if node.Path != "/" {
 		u.Total.add(node.Size(), 1)
-	}
-	keepLargest := func() {
-		slices.SortStableFunc(u.Children, func(a, b UsageEntry) int { return cmp.Compare(b.Bytes, a.Bytes) })
-		kept := min(limit, len(u.Children))
-		for _, e := range u.Children[kept:] {
-			u.Omitted.add(e.Bytes, e.Nodes)
-			u.OmittedChildren++
-		}
-		u.Children = u.Children[:kept]
 	}
 	v.Children(node.Path, func(child *kernel.Node) bool {
 		e := UsageEntry{child.Path, child.Dir, child.Size(), 1}
 		if child.Dir {
 			v.Descendants(child.Path, func(n *kernel.Node) bool { e.add(n.Size(), 1); return true })
 		}
-		u.Total.add(e.Bytes, e.Nodes)
-		if u.Children = append(u.Children, e); len(u.Children) == 2*limit {
-			keepLargest()
-		}
+		u.add(e, limit)
 		return true
 	})
-	keepLargest()
+	u.keepLargest(limit)
+	return u
+}
+
+// usageOfV3 returns the space usage of the v3 keys with a prefix. Keys that are equal up to the next slash count as one
+// directory. A slash that directly follows the prefix is skipped.
+func usageOfV3(v *kernel.View, prefix string, limit int) *Usage {
+	u, group := newUsage(v, UsageEntry{Key: prefix}), UsageEntry{}
+	for kv := range v.V3.Keys.All() {
+		rest, ok := strings.CutPrefix(kv.Key, prefix)
+		if !ok {
+			continue
+		}
+		_, below, dir := strings.Cut(strings.TrimPrefix(rest, "/"), "/")
+		name := kv.Key
+		if dir {
+			name = kv.Key[:len(kv.Key)-len(below)-1]
+		}
+		if name != group.Key || dir != group.Dir {
+			if group.Nodes > 0 {
+				u.add(group, limit)
+			}
+			group = UsageEntry{Key: name, Dir: dir}
+		}
+		group.add(kv.Size(), 1)
+	}
+	if group.Nodes > 0 {
+		u.add(group, limit)
+	}
+	u.keepLargest(limit)
 	return u
 }

@@ -104,7 +104,11 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 	if err := w.write(tables, func() { b.update(func(p *Progress) { p.TablesDone++ }) }); err != nil {
 		return nil, w.undo(err)
 	}
-	return newResult(&w.manifest, tables, missing), nil
+	result := newResult(&w.manifest, tables, missing)
+	if n := v.V3.Keys.Len(); n > 0 {
+		result.Warnings = append(result.Warnings, fmt.Sprintf(`a table backup covers only v2 directories, so it omits the %d v3 keys; "holdfast snapshot save" includes them`, n))
+	}
+	return result, nil
 }
 
 func newResult(m *Manifest, tables []table, missing []string) *Result {
