@@ -1,0 +1,185 @@
+package migrate
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
+)
+
+const (
+	// fileVersion is the version of the format of a File.
+	fileVersion = 1
+	// batchBytes is the size of keys and values beyond which a transaction is split.
+	batchBytes = 1 << 20
+)
+
+// File is an exported subtree. docs/migration.md describes its JSON format.
+type File struct {
+	Version int `json:"version"`
+	// Prefix is the path of the v2 subtree, and the prefix of the v3 keys.
+	Prefix Text       `json:"prefix"`
+	V2     []FileNode `json:"v2,omitempty"`
+	V3     []FileKey  `json:"v3,omitempty"`
+	// Leases maps the IDs of the leases of V3 to their granted TTLs in seconds.
+	Leases map[int64]int64 `json:"leases,omitempty"`
+}
+
+// FileNode is a v2 key or directory. A directory precedes its contents.
+type FileNode struct {
+	Key   Text `json:"key"`
+	Value Text `json:"value,omitempty"`
+	Dir   bool `json:"dir,omitempty"`
+	// TTL is the remaining time in seconds, or 0 if the node does not expire.
+	TTL int64 `json:"ttl,omitempty"`
+}
+
+// FileKey is a v3 key.
+type FileKey struct {
+	Key   Text  `json:"key"`
+	Value Text  `json:"value"`
+	Lease int64 `json:"lease,omitempty,string"`
+}
+
+// Text is a key or a value. It is encoded as a JSON string if it is valid UTF-8, and as {"base64": "..."} otherwise.
+type Text string
+
+type binaryText struct {
+	Base64 []byte `json:"base64"`
+}
+
+// MarshalJSON implements json.Marshaler.
+func (t Text) MarshalJSON() ([]byte, error) {
+	if utf8.ValidString(string(t)) {
+		return json.Marshal(string(t))
+	}
+	return json.Marshal(binaryText{[]byte(t)})
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (t *Text) UnmarshalJSON(data []byte) error {
+	var binary binaryText
+	if json.Unmarshal(data, &binary) != nil || binary.Base64 == nil {
+		return json.Unmarshal(data, (*string)(t))
+	}
+	*t = Text(binary.Base64)
+	return nil
+}
+
+// Export returns the v2 subtree at prefix, and the v3 keys that start with it.
+func Export(v *kernel.View, prefix string) *File {
+	f, all := &File{Version: fileVersion, Prefix: Text(prefix), Leases: map[int64]int64{}}, contents(v, prefix)
+	for _, n := range all.Nodes {
+		node := FileNode{Key: Text(n.Path), Value: Text(n.Value), Dir: n.Dir}
+		if n.Deadline != 0 {
+			node.TTL = max(v.Clock.TTLSeconds(n.Deadline), 1)
+		}
+		f.V2 = append(f.V2, node)
+	}
+	for _, kv := range all.Keys {
+		f.V3 = append(f.V3, FileKey{Text(kv.Key), Text(kv.Value), kv.Lease})
+		if l, ok := v.V3.Leases.Get(kv.Lease); ok {
+			f.Leases[l.ID] = l.TTL
+		}
+	}
+	return f
+}
+
+// Select removes the key spaces that are not selected.
+func (f *File) Select(v2, v3 bool) {
+	if !v2 {
+		f.V2 = nil
+	}
+	if !v3 {
+		f.V3, f.Leases = nil, nil
+	}
+}
+
+// String counts the keys.
+func (f *File) String() string {
+	return fmt.Sprintf("%d v2 keys and directories and %d v3 keys", len(f.V2), len(f.V3))
+}
+
+// ReadFile decodes a file, and checks that it writes only under its prefix.
+func ReadFile(r io.Reader) (*File, error) {
+	f, decoder := new(File), json.NewDecoder(r)
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(f); err != nil {
+		return nil, err
+	}
+	if f.Version != fileVersion || decoder.More() {
+		return nil, fmt.Errorf("expected one JSON object with \"version\": %d", fileVersion)
+	}
+	dir := client.CleanKey(string(f.Prefix))
+	for _, n := range f.V2 {
+		if key := string(n.Key); key == "/" || !kernel.ValidPath(key) || key != dir && !kernel.Below(key, dir) || n.TTL < 0 {
+			return nil, fmt.Errorf("v2 key %.200q is invalid or outside the prefix %q", key, f.Prefix)
+		}
+	}
+	for _, kv := range f.V3 {
+		if _, known := f.Leases[kv.Lease]; kv.Key == "" || !strings.HasPrefix(string(kv.Key), string(f.Prefix)) || kv.Lease != 0 && !known {
+			return nil, fmt.Errorf("v3 key %.200q is outside the prefix %q, or its lease is missing", kv.Key, f.Prefix)
+		}
+	}
+	return f, nil
+}
+
+// Write writes the keys to a cluster, and overwrites existing ones. It is not atomic, but it can be repeated.
+func (f *File) Write(ctx context.Context, c *client.Client) error {
+	for _, n := range f.V2 {
+		if err := n.write(ctx, c); err != nil {
+			return fmt.Errorf("v2 key %.200q: %w", n.Key, err)
+		}
+	}
+	granted := map[int64]bool{0: true}
+	for rest := f.V3; len(rest) > 0; {
+		var txn pb.TxnRequest
+		for size := 0; len(rest) > 0 && len(txn.Success) < mvcc.MaxTxnOps; rest = rest[1:] {
+			kv := rest[0]
+			if size += len(kv.Key) + len(kv.Value); size > batchBytes && len(txn.Success) > 0 {
+				break
+			}
+			if !granted[kv.Lease] {
+				err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{ID: kv.Lease, TTL: f.Leases[kv.Lease]}, new(pb.LeaseGrantResponse))
+				if err != nil && !errors.Is(err, rpctypes.ErrLeaseExist) {
+					return fmt.Errorf("lease %d: %w", kv.Lease, err)
+				}
+				granted[kv.Lease] = true
+			}
+			put := &pb.PutRequest{Key: []byte(kv.Key), Value: []byte(kv.Value), Lease: kv.Lease}
+			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+		}
+		if err := c.WriteV3(ctx, "kv/txn", &txn, new(pb.TxnResponse)); err != nil {
+			return fmt.Errorf("v3 keys from %.200q: %w", txn.Success[0].GetRequestPut().Key, err)
+		}
+	}
+	return nil
+}
+
+func (n *FileNode) write(ctx context.Context, c *client.Client) error {
+	form := url.Values{"value": {string(n.Value)}}
+	if n.Dir {
+		form = url.Values{"dir": {"true"}}
+	}
+	if n.TTL > 0 {
+		form.Set("ttl", strconv.FormatInt(n.TTL, 10))
+	}
+	_, err := c.WriteKey(ctx, http.MethodPut, string(n.Key), nil, form)
+	if e, ok := errors.AsType[*client.StoreError](err); ok && n.Dir && e.Code == int(kernel.CodeNotFile) {
+		return nil // keep the existing directory, because its TTL also applies to keys that are not in the file
+	}
+	return err
+}

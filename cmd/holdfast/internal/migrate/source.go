@@ -1,0 +1,209 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+)
+
+// progressInterval is the minimum interval between progress messages.
+const progressInterval = 2 * time.Second
+
+// Config describes an etcd to import from.
+type Config struct {
+	// URL is the client URL of one member, and TLS applies if its scheme is https.
+	URL *url.URL
+	TLS *tls.Config
+	// User and Password are used for both APIs, unless User is empty.
+	User, Password string
+	// V2 and V3 select the key spaces. If both are set, v2 is skipped for an etcd that does not serve it.
+	V2, V3 bool
+	// Hidden lists hidden v2 keys and directories, which etcd omits from listings.
+	Hidden []string
+	// Timeout limits each request.
+	Timeout time.Duration
+	// Logf reports progress and warnings.
+	Logf func(format string, args ...any)
+}
+
+// Source reads a running etcd. It never writes to it. It is not safe for concurrent use.
+type Source struct {
+	cfg      Config
+	v2       *v2Source // nil if the key space is not imported, like v3
+	v3       *v3Source
+	progress rate.Sometimes
+}
+
+// Open connects to etcd. The caller must close the result.
+func Open(ctx context.Context, cfg Config) (*Source, error) {
+	s := &Source{cfg: cfg, progress: rate.Sometimes{Interval: progressInterval}}
+	s.progress.Do(func() {}) // a short copy needs no progress message
+	if cfg.V2 {
+		c := client.ForURL(cfg.URL, cfg.Timeout)
+		if c.UseTLS(cfg.TLS); cfg.User != "" {
+			c.Authenticate(cfg.User, cfg.Password)
+		}
+		s.v2 = newV2Source(c, cfg.Hidden)
+		if _, err := s.v2.index(ctx); err != nil {
+			c.Close()
+			if client.StatusOf(err) != http.StatusNotFound || !cfg.V3 || len(cfg.Hidden) > 0 {
+				return nil, fmt.Errorf("v2 API: %w", err)
+			}
+			cfg.Logf("The source does not serve the v2 API, so only v3 keys are imported.")
+			s.v2 = nil
+		}
+	}
+	if cfg.V3 {
+		security := insecure.NewCredentials()
+		if cfg.URL.Scheme == "https" {
+			security = credentials.NewTLS(cfg.TLS)
+		}
+		conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(cfg.URL.Host), grpc.WithAuthority(cfg.URL.Host), grpc.WithNoProxy(),
+			grpc.WithTransportCredentials(security), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
+		if err != nil {
+			s.Close()
+			return nil, fmt.Errorf("v3 API: %w", err)
+		}
+		s.v3 = &v3Source{cfg: cfg, conn: conn, progress: &s.progress, pageKeys: pageKeys}
+	}
+	return s, nil
+}
+
+// Close closes the connections.
+func (s *Source) Close() {
+	if s.v2 != nil {
+		s.v2.client.Close()
+	}
+	if s.v3 != nil {
+		_ = s.v3.conn.Close() // nothing was written
+	}
+}
+
+// Follow catches up with the changes that the source has made so far, and reports its position from time to time.
+func (s *Source) Follow(ctx context.Context) error {
+	var reached []string
+	if s.v2 != nil {
+		before := s.v2.scanned
+		if err := s.v2.scan(ctx); err != nil {
+			return fmt.Errorf("v2 API: %w", err)
+		}
+		if s.v2.scanned != before {
+			reached = append(reached, fmt.Sprint("v2 index ", s.v2.scanned))
+		}
+	}
+	if s.v3 != nil {
+		before := s.v3.revision
+		if err := s.v3.retry(ctx, s.v3.catchUp); err != nil {
+			return fmt.Errorf("v3 API: %w", err)
+		}
+		if s.v3.revision != before {
+			reached = append(reached, fmt.Sprint("v3 revision ", s.v3.revision))
+		}
+	}
+	if len(reached) > 0 {
+		s.progress.Do(func() {
+			s.cfg.Logf("The source has changed; caught up to %s.", strings.Join(reached, " and "))
+		})
+	}
+	return nil
+}
+
+// Copy is the data of a source at one point in time.
+type Copy struct {
+	kernel.Foreign
+	// Warnings describe what the copy lacks.
+	Warnings []string
+
+	read   time.Time     // when the first TTL was requested
+	access kernel.Access // users without passwords, and roles
+}
+
+// Read returns the current keys, leases, users and roles. After the first call, it transfers only those v3 keys that
+// have changed.
+func (s *Source) Read(ctx context.Context) (*Copy, error) {
+	c := &Copy{read: time.Now()}
+	if s.v2 != nil {
+		if err := s.v2.read(ctx, c); err != nil {
+			return nil, fmt.Errorf("v2 API: %w", err)
+		}
+		c.noteAccessError("v2", s.v2.readAccess(ctx, &c.access))
+	}
+	if s.v3 != nil {
+		if err := s.v3.retry(ctx, func(ctx context.Context) error { return s.v3.read(ctx, c) }); err != nil {
+			return nil, fmt.Errorf("v3 API: %w", err)
+		}
+		c.noteAccessError("v3", s.v3.retry(ctx, func(ctx context.Context) error { return s.v3.readAccess(ctx, &c.access) }))
+	}
+	return c, nil
+}
+
+// noteAccessError records a failure to read users and roles, which requires more permissions than reading keys.
+func (c *Copy) noteAccessError(api string, err error) {
+	if err != nil {
+		c.warn("%s users and roles are not imported completely: %v", api, err)
+	}
+}
+
+func (c *Copy) warn(format string, args ...any) {
+	c.Warnings = append(c.Warnings, fmt.Sprintf(format, args...))
+}
+
+// String counts the keys and leases.
+func (c *Copy) String() string {
+	return fmt.Sprintf("%d v2 keys and directories, %d v3 keys and %d leases", len(c.Nodes), len(c.Keys), len(c.Leases))
+}
+
+// ErrDiffers is wrapped by the error of [Verify] if the stores are not equal.
+var ErrDiffers = errors.New("the stores are not equal")
+
+// Verify reads all keys of both stores again, and compares them with the copy that was loaded.
+func Verify(ctx context.Context, s *Source, target *client.Client, c *Copy) error {
+	state, err := Download(ctx, target)
+	if err != nil {
+		return fmt.Errorf("read the target: %w", err)
+	}
+	if differing := c.compare(contents(state.View(), ""), true); differing != "" {
+		return fmt.Errorf("%w: the target has changed since the cutover: %s", ErrDiffers, differing)
+	}
+	var again Copy
+	if s.v2 != nil {
+		err = s.v2.read(ctx, &again)
+	}
+	if s.v3 != nil && err == nil {
+		err = s.v3.retry(ctx, s.v3.list)
+		again.Keys = s.v3.sortedKeys()
+	}
+	if err != nil {
+		return fmt.Errorf("read the source: %w", err)
+	}
+	if differing := c.compare(again.Foreign, false); differing != "" {
+		return fmt.Errorf("%w: the source has changed since the cutover: %s", ErrDiffers, differing)
+	}
+	return nil
+}
+
+// examples formats the first few of a list of names.
+func examples(names []string) string {
+	const shown = 10
+	more := ""
+	if len(names) > shown {
+		more = fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	text := fmt.Sprintf("%.200q", names[:min(len(names), shown)])
+	return cmp.Or(text[1:len(text)-1], "none") + more
+}

@@ -1,0 +1,174 @@
+package migrate
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+)
+
+// replayWait is how long, in addition to the round-trip time, a watch may take to return an event from the history.
+const replayWait = 200 * time.Millisecond
+
+// v2Source reads the v2 tree. A v2 watch omits TTL refreshes, so it cannot keep a copy exact, and each read lists the
+// whole tree. The watch serves to find hidden keys: etcd omits them from listings and from live events, but includes
+// them when it replays its history.
+type v2Source struct {
+	client    *client.Client
+	requested []string        // the hidden paths that the user specified
+	hidden    map[string]bool // the known paths whose last element is hidden
+	scanned   uint64          // the index of the last event that was examined
+	missed    bool            // some events had left the history before they were examined
+}
+
+func newV2Source(c *client.Client, hidden []string) *v2Source {
+	s := &v2Source{client: c, requested: hidden, hidden: map[string]bool{}, scanned: 1} // index 1 adds a member
+	for _, key := range hidden {
+		s.noteHidden(key)
+	}
+	return s
+}
+
+func (s *v2Source) noteHidden(key string) {
+	for key = client.CleanKey(key); key != "/"; key = path.Dir(key) {
+		if strings.HasPrefix(path.Base(key), "_") {
+			s.hidden[key] = true
+		}
+	}
+}
+
+// get reads a subtree. If it does not exist, the result has only an index.
+func (s *v2Source) get(ctx context.Context, key string) (client.Result, error) {
+	result, err := s.client.GetKey(ctx, key, url.Values{"recursive": {"true"}, "quorum": {"true"}})
+	if e, ok := errors.AsType[*client.StoreError](err); ok && (e.Code == int(kernel.CodeKeyNotFound) || e.Code == int(kernel.CodeNotDir)) {
+		return client.Result{Index: e.Index}, nil
+	}
+	return result, err
+}
+
+// index returns the current index. It reads a key that is unlikely to exist, because the root may be large.
+func (s *v2Source) index(ctx context.Context) (uint64, error) {
+	result, err := s.get(ctx, "/holdfast-import-probe")
+	return result.Index, err
+}
+
+// scan searches the events up to the current index for hidden paths.
+func (s *v2Source) scan(ctx context.Context) error {
+	began := time.Now()
+	current, err := s.index(ctx)
+	if err != nil {
+		return err
+	}
+	wait := replayWait + 2*time.Since(began)
+	for s.scanned < current {
+		replaying, cancel := context.WithTimeout(ctx, wait)
+		event, err := s.client.Watch("/", true, s.scanned).Next(replaying)
+		cancel()
+		rejection, _ := errors.AsType[*client.StoreError](err)
+		switch {
+		case rejection != nil && rejection.Code == int(kernel.CodeEventCleared):
+			oldest := current + 1
+			_, _ = fmt.Sscanf(rejection.Cause, "the requested history has been cleared [%d/", &oldest) // otherwise skip all events
+			s.scanned, s.missed = max(s.scanned+1, oldest-1), true
+		case errors.Is(err, context.DeadlineExceeded) || err == nil && event.Node.ModifiedIndex > current:
+			// The remaining indices belong to refreshes or members. A live event may have overtaken a hidden one, so it
+			// is left for the next scan.
+			return ctx.Err()
+		case err != nil:
+			return err
+		default:
+			s.noteHidden(event.Node.Key)
+			s.scanned = max(s.scanned+1, event.Node.ModifiedIndex)
+		}
+	}
+	return nil
+}
+
+// read sets the nodes and the index of c.
+func (s *v2Source) read(ctx context.Context, c *Copy) error {
+	if err := s.scan(ctx); err != nil {
+		return err
+	}
+	nodes := map[string]*kernel.Node{}
+	var found, altered []string
+	var add func(n *client.Node)
+	add = func(n *client.Node) {
+		if n.Key != "" && n.Key != "/" {
+			node := &kernel.Node{Path: n.Key, Value: n.Value, Dir: n.Dir, Created: kernel.StoreIndex(n.CreatedIndex), Modified: kernel.StoreIndex(n.ModifiedIndex)}
+			if n.Expiration != "" { // the TTL can be zero or negative just before the expiration
+				node.Deadline = max(kernel.Time(min(n.TTLSeconds, kernel.MaxTTLSeconds))*kernel.Second, 1)
+			}
+			nodes[n.Key], c.Index = node, max(c.Index, node.Modified)
+		}
+		if strings.ContainsRune(n.Key, utf8.RuneError) || strings.ContainsRune(n.Value, utf8.RuneError) {
+			altered = append(altered, n.Key)
+		}
+		for i := range n.Nodes {
+			add(&n.Nodes[i])
+		}
+	}
+	for _, key := range append([]string{"/"}, slices.Sorted(maps.Keys(s.hidden))...) {
+		if parent := path.Dir(key); parent != "/" && (nodes[parent] == nil || !nodes[parent].Dir) {
+			continue
+		}
+		result, err := s.get(ctx, key)
+		if err != nil {
+			return err
+		}
+		c.Index = max(c.Index, kernel.StoreIndex(result.Index))
+		if add(&result.Node); nodes[key] != nil {
+			found = append(found, key)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(nodes)) {
+		c.Nodes = append(c.Nodes, nodes[key])
+	}
+
+	if s.missed {
+		c.warn("etcd does not list hidden v2 keys, whose names start with \"_\", and its event history is incomplete; "+
+			"hidden keys and directories found: %s; specify any others with --hidden", examples(found))
+	}
+	for _, key := range s.requested {
+		if nodes[client.CleanKey(key)] == nil {
+			c.warn("--hidden %q does not exist in the source", key)
+		}
+	}
+	if len(altered) > 0 {
+		c.warn("etcd's v2 API replaces bytes that are not UTF-8, so these keys may be altered: %s", examples(altered))
+	}
+	return nil
+}
+
+// readAccess adds the v2 users and roles to a.
+func (s *v2Source) readAccess(ctx context.Context, a *kernel.Access) error {
+	var list struct {
+		Users []client.User
+		Roles []client.Role
+	}
+	for _, kind := range []string{"roles", "users"} {
+		if _, err := s.client.Access(ctx, http.MethodGet, kind, nil, &list); err != nil {
+			return err
+		}
+	}
+	for _, r := range list.Roles {
+		*a = *a.WithRole(kernel.Role{Name: r.Name, Read: r.Permissions.KV.Read, Write: r.Permissions.KV.Write})
+	}
+	for _, u := range list.Users {
+		user := kernel.User{Name: u.Name}
+		for _, r := range u.Roles {
+			user.Roles = append(user.Roles, r.Name)
+		}
+		*a = *grant(a, user)
+	}
+	return nil
+}

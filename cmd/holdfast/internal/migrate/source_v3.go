@@ -1,0 +1,253 @@
+package migrate
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"go.etcd.io/etcd/api/v3/authpb"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	"holdfast/kernel"
+	"holdfast/kernel/lease"
+	"holdfast/kernel/mvcc"
+)
+
+const (
+	// pageKeys is the number of keys per request. It is large, because etcd counts all remaining keys for every page.
+	// safePageKeys applies after a page has failed: with the largest values, it stays below gRPC's limit of 2 GiB.
+	pageKeys     = 10_000
+	safePageKeys = 1000
+	// leaseRequests is the number of concurrent requests for TTLs.
+	leaseRequests = 32
+	// attempts and retryPause let an operation survive an expired token, a compaction or an election.
+	attempts   = 3
+	retryPause = time.Second
+)
+
+// allKeys selects every key if it is both the start and the end of a range.
+var allKeys = []byte(mvcc.Unbounded)
+
+// v3Source maintains a copy of the v3 keys. It uses gRPC, because etcd's JSON gateway can be disabled, and does not
+// support users from client certificates.
+type v3Source struct {
+	cfg      Config
+	conn     *grpc.ClientConn
+	progress *rate.Sometimes
+	token    string
+	pageKeys int64
+	keys     map[string]*mvcc.KeyValue // nil if they must be listed
+	revision int64                     // the revision of keys
+}
+
+// retry calls do with credentials in its context until it succeeds, at most a few times.
+func (s *v3Source) retry(ctx context.Context, do func(context.Context) error) (err error) {
+	for attempt := 1; ; attempt++ {
+		if err = s.authenticate(ctx); err == nil && s.token == "" {
+			err = do(ctx)
+		} else if err == nil {
+			err = do(metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token))
+		}
+		err = rpctypes.Error(err)
+		if err == nil || attempt == attempts || slices.Contains([]error{rpctypes.ErrAuthFailed, rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty}, err) {
+			return err
+		}
+		s.token = ""
+		select {
+		case <-ctx.Done():
+			return err
+		case <-time.After(retryPause):
+		}
+	}
+}
+
+func (s *v3Source) authenticate(ctx context.Context) error {
+	if s.cfg.User == "" || s.token != "" {
+		return nil
+	}
+	response, err := call(ctx, s, pb.NewAuthClient(s.conn).Authenticate, &pb.AuthenticateRequest{Name: s.cfg.User, Password: s.cfg.Password})
+	if errors.Is(rpctypes.Error(err), rpctypes.ErrAuthNotEnabled) { // the credentials may be meant for v2
+		s.cfg.User, err = "", nil
+	}
+	s.token = response.GetToken()
+	return err
+}
+
+// call calls a method with the request timeout.
+func call[Q, R any](ctx context.Context, s *v3Source, method func(context.Context, Q, ...grpc.CallOption) (R, error), request Q) (R, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
+	defer cancel()
+	return method(ctx, request)
+}
+
+func keyValue(kv *mvccpb.KeyValue) *mvcc.KeyValue {
+	return &mvcc.KeyValue{Key: string(kv.Key), Value: string(kv.Value), Create: kv.CreateRevision, Mod: kv.ModRevision, Version: kv.Version, Lease: kv.Lease}
+}
+
+// list replaces the copy with the keys at the current revision.
+func (s *v3Source) list(ctx context.Context) error {
+	keys := map[string]*mvcc.KeyValue{}
+	for request := (&pb.RangeRequest{Key: allKeys, RangeEnd: allKeys, Limit: s.pageKeys}); ; {
+		page, err := call(ctx, s, pb.NewKVClient(s.conn).Range, request)
+		if err != nil {
+			if !errors.Is(rpctypes.Error(err), rpctypes.ErrCompacted) {
+				s.pageKeys = safePageKeys
+			}
+			return err
+		}
+		request.Revision = cmp.Or(request.Revision, page.GetHeader().GetRevision())
+		for _, kv := range page.Kvs {
+			keys[string(kv.Key)], request.Key = keyValue(kv), append(kv.Key, 0)
+		}
+		if !page.More {
+			s.keys, s.revision = keys, request.Revision
+			return nil
+		}
+		s.progress.Do(func() { s.cfg.Logf("Read %d of %d v3 keys.", len(keys), int64(len(keys)-len(page.Kvs))+page.Count) })
+	}
+}
+
+// catchUp brings the copy up to the current revision, by watch if the history is still available.
+func (s *v3Source) catchUp(ctx context.Context) error {
+	if s.keys == nil {
+		return s.list(ctx)
+	}
+	now, err := call(ctx, s, pb.NewKVClient(s.conn).Range, &pb.RangeRequest{Key: allKeys, CountOnly: true})
+	current := now.GetHeader().GetRevision()
+	if err != nil || current == s.revision {
+		return err
+	}
+	if current > s.revision { // otherwise the source was restored
+		if err := s.watch(ctx, current); !errors.Is(err, rpctypes.ErrCompacted) {
+			return err
+		}
+	}
+	s.cfg.Logf("The source no longer has revision %d; reading all v3 keys again.", s.revision)
+	s.keys = nil
+	return s.list(ctx)
+}
+
+// watch applies events until the copy has reached a revision. Every revision has an event, because all keys are watched.
+func (s *v3Source) watch(ctx context.Context, until int64) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stall := time.AfterFunc(s.cfg.Timeout, cancel)
+	defer stall.Stop()
+	stream, err := pb.NewWatchClient(s.conn).Watch(ctx)
+	if err != nil {
+		return err
+	}
+	// Repeat the last revision, because etcd 3.4 loses a deletion at a compacted start revision.
+	create := &pb.WatchCreateRequest{Key: allKeys, RangeEnd: allKeys, StartRevision: s.revision}
+	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}) // Recv returns the cause of an error
+	for s.revision < until {
+		response, err := stream.Recv()
+		switch {
+		case err != nil:
+			return err
+		case response.CompactRevision != 0:
+			return rpctypes.ErrCompacted
+		case response.Canceled:
+			return fmt.Errorf("the watch was canceled: %s", response.CancelReason)
+		}
+		for _, e := range response.Events {
+			switch {
+			case e.Kv.ModRevision > s.revision+1: // a compaction has overtaken the watch
+				s.keys = nil
+				return rpctypes.ErrCompacted
+			case e.Type == mvccpb.Event_DELETE:
+				delete(s.keys, string(e.Kv.Key))
+			default:
+				s.keys[string(e.Kv.Key)] = keyValue(e.Kv)
+			}
+			s.revision = e.Kv.ModRevision
+			stall.Reset(s.cfg.Timeout)
+		}
+	}
+	return nil
+}
+
+func (s *v3Source) sortedKeys() []*mvcc.KeyValue {
+	return slices.SortedFunc(maps.Values(s.keys), func(a, b *mvcc.KeyValue) int { return cmp.Compare(a.Key, b.Key) })
+}
+
+// read sets the keys, the leases and the revision of c.
+func (s *v3Source) read(ctx context.Context, c *Copy) error {
+	if err := s.catchUp(ctx); err != nil {
+		return err
+	}
+	api := pb.NewLeaseClient(s.conn)
+	list, err := call(ctx, s, api.LeaseLeases, new(pb.LeaseLeasesRequest))
+	if err != nil {
+		return err
+	}
+	ids := map[int64]bool{}
+	for _, l := range list.Leases {
+		ids[l.ID] = true
+	}
+	for _, kv := range s.keys {
+		ids[kv.Lease] = true // if the lease has just expired, it expires again on the target and deletes the key
+	}
+	delete(ids, 0)
+	c.Keys, c.Revision, c.Leases = s.sortedKeys(), s.revision, make([]lease.Lease, len(ids))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(leaseRequests)
+	for i, id := range slices.Sorted(maps.Keys(ids)) {
+		group.Go(func() error {
+			l, err := call(ctx, s, api.LeaseTimeToLive, &pb.LeaseTimeToLiveRequest{ID: id})
+			seconds := min(max(l.GetTTL()+1, 0), kernel.MaxTTLSeconds) // etcd rounds down, and a lease must not expire early
+			c.Leases[i] = lease.Lease{ID: id, TTL: max(l.GetGrantedTTL(), lease.MinTTL), Deadline: seconds * int64(kernel.Second)}
+			return err
+		})
+	}
+	return group.Wait()
+}
+
+// readAccess adds the v3 users and roles to a. They are merged with those of v2 that have the same names.
+func (s *v3Source) readAccess(ctx context.Context, a *kernel.Access) error {
+	api := pb.NewAuthClient(s.conn)
+	roles, err := call(ctx, s, api.RoleList, new(pb.AuthRoleListRequest))
+	if err != nil {
+		return err
+	}
+	for _, name := range roles.Roles {
+		response, err := call(ctx, s, api.RoleGet, &pb.AuthRoleGetRequest{Role: name})
+		if err != nil {
+			return err
+		}
+		role := *cmp.Or(a.Role(name), &kernel.Role{Name: name})
+		role.Ranges = nil
+		for _, p := range response.Perm {
+			span := mvcc.Span{Key: string(p.Key), End: string(p.RangeEnd)}
+			if !span.Single() {
+				span.Key = max(span.Key, mvcc.All.Key)
+			}
+			if span.Key != "" && span.Contains(span.Key) { // older versions of etcd accept ranges without keys
+				role.Ranges = append(role.Ranges, kernel.RangePermission{Span: span, Read: p.PermType != authpb.Permission_WRITE, Write: p.PermType != authpb.Permission_READ})
+			}
+		}
+		*a = *a.WithRole(role)
+	}
+	users, err := call(ctx, s, api.UserList, new(pb.AuthUserListRequest))
+	if err != nil {
+		return err
+	}
+	for _, name := range users.Users {
+		user, err := call(ctx, s, api.UserGet, &pb.AuthUserGetRequest{Name: name})
+		if err != nil {
+			return err
+		}
+		*a = *grant(a, kernel.User{Name: name, Roles: user.Roles})
+	}
+	return nil
+}

@@ -1,0 +1,192 @@
+package migrate
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"path"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+	"holdfast/kernel/lease"
+	"holdfast/kernel/mvcc"
+	"holdfast/node/archive"
+)
+
+// Download returns the current state of a Holdfast cluster. Unlike a listing, it includes hidden keys, and is consistent
+// across both key spaces. It requires the root role.
+func Download(ctx context.Context, c *client.Client) (state *kernel.State, _ error) {
+	snapshot, err := c.Snapshot(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	defer snapshot.Close()
+	_, err = archive.Read(snapshot, func(_ archive.Meta, from io.Reader) (err error) {
+		state, err = kernel.Restore(from)
+		return err
+	})
+	return state, err
+}
+
+// contents returns the v2 subtree at a path, the v3 keys with that prefix, and all leases. Deadlines remain in cluster
+// time.
+func contents(v *kernel.View, prefix string) (f kernel.Foreign) {
+	dir := client.CleanKey(prefix)
+	if n, _ := v.Get(dir); n != nil && dir != "/" {
+		f.Nodes = append(f.Nodes, n)
+	}
+	v.Descendants(dir, func(n *kernel.Node) bool {
+		f.Nodes = append(f.Nodes, n)
+		return true
+	})
+	for kv := range v.V3.Keys.All() {
+		if strings.HasPrefix(kv.Key, prefix) {
+			f.Keys = append(f.Keys, kv)
+		}
+	}
+	f.Leases = slices.Collect(v.V3.Leases.All())
+	return f
+}
+
+// Prepare returns the state that replaces the target's, and warnings about what it lacks. It fails if the target cannot
+// store the copy.
+func (c *Copy) Prepare(target *kernel.State) (_ *kernel.State, warnings []string, _ error) {
+	f := c.Foreign
+	f.Access, warnings = mergeAccess(target.Access(), &c.access)
+	state, err := f.Replace(target)
+	if err != nil {
+		return nil, nil, err
+	}
+	if u := state.Usage(); u.Quota != 0 && u.Size > u.Quota {
+		return nil, nil, fmt.Errorf("the data needs %d bytes, and the target's quota is %d bytes", u.Size, u.Quota)
+	}
+	return state, slices.Concat(c.Warnings, warnings), nil
+}
+
+// Load atomically replaces a cluster's data with the result of [Copy.Prepare]. It returns the errors of
+// [client.Client.Restore].
+func Load(ctx context.Context, target *client.Client, state *kernel.State) error {
+	var file bytes.Buffer
+	snapshot := state.Snapshot()
+	if err := archive.Write(&file, snapshot, archive.NewMeta(snapshot, 0, 0, time.Now()), ctx.Done()); err != nil {
+		return err
+	}
+	return target.Restore(ctx, bytes.NewReader(file.Bytes()), int64(file.Len()), nil)
+}
+
+// grant returns a copy of a in which a user exists, and has the roles of u in addition to any others.
+func grant(a *kernel.Access, u kernel.User) *kernel.Access {
+	merged := *cmp.Or(a.User(u.Name), &kernel.User{Name: u.Name})
+	for _, role := range u.Roles {
+		if !slices.Contains(merged.Roles, role) {
+			merged.Roles = append(slices.Clone(merged.Roles), role)
+			slices.Sort(merged.Roles)
+		}
+	}
+	return a.WithUser(merged)
+}
+
+// mergeAccess adds the source's users and roles to the target's. It returns nil if there is nothing to add.
+func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings []string) {
+	merged = target
+	var kept, locked []string
+	for _, r := range source.Roles {
+		switch existing := target.Role(r.Name); {
+		case r.Name == kernel.RootName:
+		case existing != nil:
+			if fmt.Sprint(*existing) != fmt.Sprint(r) { // nil and empty lists are equivalent
+				kept = append(kept, r.Name)
+			}
+		case r.Name == kernel.GuestRole && target.Enabled:
+			warnings = append(warnings, "the guest role is not imported, because it would open the target to unauthenticated clients")
+		default:
+			merged = merged.WithRole(r)
+		}
+	}
+	for _, u := range source.Users {
+		// A root user without a password would let "auth enable" lock everyone out.
+		if u.Name != kernel.RootName {
+			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool { return role != kernel.RootName && merged.Role(role) == nil })
+			if merged = grant(merged, u); merged.User(u.Name).Password == "" {
+				locked = append(locked, u.Name)
+			}
+		}
+	}
+	if len(kept) > 0 {
+		warnings = append(warnings, "these roles exist on the target with different permissions, and are not changed: "+examples(kept))
+	}
+	if len(locked) > 0 {
+		warnings = append(warnings, "etcd does not reveal passwords, so these users have none: "+examples(locked)+
+			`; run "holdfast user add" before the cutover, or "holdfast user passwd" after it`)
+	}
+	if len(source.Users) > 0 && !target.Enabled {
+		warnings = append(warnings, `the source has users, but authentication is disabled on the target; run "holdfast user add root" and "holdfast auth enable"`)
+	}
+	if reflect.DeepEqual(merged, target) {
+		return nil, warnings
+	}
+	return merged, warnings
+}
+
+// compare describes how other differs from the copy, or returns "". Items that may have expired since the copy was read
+// can be missing.
+func (c *Copy) compare(other kernel.Foreign, withLeases bool) string {
+	elapsed := kernel.Time(time.Since(c.read)) + kernel.Second // TTLs were rounded up
+	expiredLeases, expiredNodes := map[int64]bool{}, map[string]bool{}
+	for _, l := range c.Leases {
+		expiredLeases[l.ID] = kernel.Time(l.Deadline) <= elapsed
+	}
+	for _, n := range c.Nodes {
+		if expiredNodes[path.Dir(n.Path)] || n.Deadline != 0 && n.Deadline <= elapsed {
+			expiredNodes[n.Path] = true
+		}
+	}
+	var parts []string
+	report := func(what string, names []string) {
+		if len(names) > 0 {
+			parts = append(parts, what+" "+examples(names))
+		}
+	}
+	report("v2 keys", differences(c.Nodes, other.Nodes, func(n *kernel.Node) (string, kernel.Node, bool) {
+		compared := *n
+		compared.Deadline = min(n.Deadline, 1) // only whether there is a TTL
+		return n.Path, compared, expiredNodes[n.Path]
+	}))
+	report("v3 keys", differences(c.Keys, other.Keys, func(kv *mvcc.KeyValue) (string, mvcc.KeyValue, bool) {
+		return kv.Key, *kv, expiredLeases[kv.Lease]
+	}))
+	if withLeases {
+		report("leases", differences(c.Leases, other.Leases, func(l lease.Lease) (string, int64, bool) {
+			return fmt.Sprintf("%x", l.ID), l.TTL, expiredLeases[l.ID]
+		}))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// differences returns the sorted names of the items that differ. describe returns an item's name, the value to compare,
+// and whether the item may be missing from got.
+func differences[T any, V comparable](want, got []T, describe func(T) (name string, value V, optional bool)) (names []string) {
+	unmatched := make(map[string]V, len(got))
+	for _, item := range got {
+		name, value, _ := describe(item)
+		unmatched[name] = value
+	}
+	for _, item := range want {
+		name, value, optional := describe(item)
+		if found, ok := unmatched[name]; ok && found != value || !ok && !optional {
+			names = append(names, name)
+		}
+		delete(unmatched, name)
+	}
+	for name := range unmatched {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names
+}

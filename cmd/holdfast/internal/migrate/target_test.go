@@ -1,0 +1,77 @@
+package migrate
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holdfast/kernel"
+	"holdfast/kernel/lease"
+	"holdfast/kernel/mvcc"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func sample() kernel.Foreign {
+	const long = 3600 * kernel.Second
+	return kernel.Foreign{
+		Index: 9, Revision: 9,
+		Nodes: []*kernel.Node{
+			{Path: "/a", Value: "1", Created: 1, Modified: 2},
+			{Path: "/b", Created: 3, Modified: 3, Deadline: long},
+			{Path: "/c", Created: 4, Modified: 4, Dir: true, Deadline: 1},
+			{Path: "/c/d", Created: 4, Modified: 4},
+		},
+		Keys:   []*mvcc.KeyValue{{Key: "a", Create: 2, Mod: 2, Version: 1, Lease: 1}, {Key: "b", Create: 3, Mod: 3, Version: 1, Lease: 2}},
+		Leases: []lease.Lease{{ID: 1, TTL: 3600, Deadline: int64(long)}, {ID: 2, TTL: 2}},
+	}
+}
+
+func TestCompare(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		change func(f *kernel.Foreign)
+		want   string
+	}{
+		{"equal", func(*kernel.Foreign) {}, ""},
+		{"expired", func(f *kernel.Foreign) { f.Nodes, f.Keys, f.Leases = f.Nodes[:2], f.Keys[:1], f.Leases[:1] }, ""},
+		{"missing before its deadline", func(f *kernel.Foreign) { *f = kernel.Foreign{} }, `v2 keys "/a" "/b", v3 keys "a", leases "1"`},
+		{"value", func(f *kernel.Foreign) { f.Nodes[3].Value, f.Keys[1].Value = "x", "x" }, `v2 keys "/c/d", v3 keys "b"`},
+		{"index", func(f *kernel.Foreign) { f.Nodes[0].Modified++; f.Keys[0].Mod++ }, `v2 keys "/a", v3 keys "a"`},
+		{"TTL", func(f *kernel.Foreign) { f.Nodes[1].Deadline = 0 }, `v2 keys "/b"`},
+		{"added", func(f *kernel.Foreign) { f.Keys = append(f.Keys, &mvcc.KeyValue{Key: "z"}) }, `v3 keys "z"`},
+	} {
+		other := sample()
+		c.change(&other)
+		assert.Equal(t, c.want, (&Copy{Foreign: sample(), read: time.Now()}).compare(other, true), c.name)
+	}
+}
+
+func TestPrepareNamesAnOversizedKey(t *testing.T) {
+	c := &Copy{Foreign: sample()}
+	state, _, err := c.Prepare(kernel.New())
+	require.NoError(t, err)
+	assert.Empty(t, c.compare(contents(state.View(), ""), true))
+
+	c.Keys[0].Value = string(make([]byte, mvcc.MaxRequestBytes))
+	_, _, err = c.Prepare(kernel.New())
+	assert.ErrorContains(t, err, `v3 key "a"`)
+	c.Nodes[0].Value = c.Keys[0].Value
+	_, _, err = c.Prepare(kernel.New())
+	assert.ErrorContains(t, err, `v2 key "/a"`)
+}
+
+func TestMergeAccessDoesNotOpenTheTarget(t *testing.T) {
+	all := []string{"/*"}
+	target := &kernel.Access{Enabled: true, Users: []kernel.User{{Name: "root", Password: "hash"}}, Roles: []kernel.Role{{Name: "app"}}}
+	source := &kernel.Access{
+		Users: []kernel.User{{Name: "root"}},
+		Roles: []kernel.Role{{Name: "app", Write: all}, {Name: "guest", Write: all}, {Name: "root", Write: all}},
+	}
+	merged, warnings := mergeAccess(target, source)
+	assert.Nil(t, merged)
+	assert.Len(t, warnings, 2)
+}
