@@ -20,7 +20,7 @@ func main() {
 func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {
 	return &cli.Command{
 		Name:   "holdfast",
-		Usage:  "a coordination store with the etcd v2 API",
+		Usage:  "a coordination store with the etcd v2 and v3 APIs",
 		Reader: stdin, Writer: stdout, ErrWriter: stderr,
 		EnableShellCompletion: true,
 		Flags:                 cmdline.GlobalFlags(),

@@ -11,7 +11,7 @@ import (
 const (
 	CategoryServer        = "Running a node"
 	CategoryKeys          = "Keys"
-	CategoryWatch         = "Watches"
+	CategoryWatch         = "Watches and locks"
 	CategoryConditional   = "Conditional writes and directories"
 	CategoryCluster       = "Cluster"
 	CategoryBackup        = "Backup and recovery"

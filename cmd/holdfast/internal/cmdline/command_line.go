@@ -124,7 +124,7 @@ func (l *Line) record(name, value string, accumulates bool) {
 }
 
 // textCommands lists the commands without JSON output. They print a log, a prompt, or another program's output.
-var textCommands = []string{AgentCommand, "exec-watch", "recover", "wal inspect", "help"}
+var textCommands = []string{AgentCommand, "exec-watch", "lock", "recover", "wal inspect", "help"}
 
 func (l *Line) printsText() bool {
 	return slices.Contains(textCommands, strings.Join(l.path, " "))

@@ -13,11 +13,12 @@ import (
 // Commands returns the client commands and tools, in the order shown in the help.
 func Commands() []*cli.Command {
 	commands := slices.Concat([]*cli.Command{
-		setCommand(), getCommand(), rmCommand(), lsCommand(), duCommand(),
-		watchCommand(), execWatchCommand(),
+		withV3(setCommand(), setV3, ""), withV3(getCommand(), getV3, ""), withV3(rmCommand(), rmV3, "remove all keys that start with KEY"),
+		withV3(lsCommand(), lsV3, ""), duCommand(),
+		withV3(watchCommand(), watchV3, "watch all keys that start with KEY"), execWatchCommand(), lockCommand(),
 		mkCommand(), updateCommand(), mkdirCommand(), setdirCommand(), updatedirCommand(), rmdirCommand(),
 		statusCommand(), memberCommand(), quotaCommand(),
-		snapshotCommand(), backupCommand(), recoverCommand(),
+		snapshotCommand(), backupCommand(), recoverCommand(), importCommand(), exportCommand(),
 		authCommand(), userCommand(), roleCommand(), tokenCommand(), secretsCommand(),
 		certCommand(), clusterHealthCommand(),
 	}, nodeCommands(), []*cli.Command{bootstrapCommand(), antflyRestoreCommand(), walCommand(), versionCommand()})

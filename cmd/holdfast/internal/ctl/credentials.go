@@ -40,7 +40,7 @@ func authenticate(cmd *cli.Command, c *client.Client) error {
 	name, password, given := strings.Cut(username, ":")
 	if !given {
 		var err error
-		if password, err = findPassword(cmd, name); err != nil {
+		if password, err = findPassword(cmd, name, ""); err != nil {
 			return err
 		}
 		// Save the password, so that a command that creates several clients prompts only once.
@@ -52,20 +52,25 @@ func authenticate(cmd *cli.Command, c *client.Client) error {
 	return nil
 }
 
-func findPassword(cmd *cli.Command, name string) (string, error) {
-	if file := cmd.String("password-file"); file != "" {
+// findPassword returns a user's password. prefix precedes the names of the flags. The environment applies only without a
+// prefix, so that the cluster's password is not sent to another server.
+func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
+	if file := cmd.String(prefix + "password-file"); file != "" {
 		content, err := os.ReadFile(file)
 		if err != nil {
-			return "", fail("password", "--password-file", err, "specify a readable file")
+			return "", fail("password", "--"+prefix+"password-file", err, "specify a readable file")
 		}
 		line, _, _ := strings.Cut(string(content), "\n")
 		return strings.TrimSuffix(line, "\r"), nil
 	}
-	if password, ok := os.LookupEnv(cmdline.EnvPrefix + cmdline.PasswordVariable); ok {
+	if password, ok := os.LookupEnv(cmdline.EnvPrefix + cmdline.PasswordVariable); ok && prefix == "" {
 		return password, nil
 	}
 	if in, ok := cmd.Root().Reader.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
 		return promptPassword(cmd, in, "Password for "+name+": ")
+	}
+	if prefix != "" {
+		return "", program.Usage(cmd, "no password provided for --%susername %s; use --%[1]spassword-file", prefix, name)
 	}
 	return "", program.Usage(cmd, "no password provided for --username %s; set HOLDFAST_PASSWORD or use --password-file", name)
 }

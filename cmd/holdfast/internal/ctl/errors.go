@@ -8,6 +8,8 @@ import (
 
 	"holdfast/httpd/client"
 	"holdfast/kernel"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 // fail returns an error in the form "what: where: cause; advice".
@@ -52,9 +54,18 @@ func failText(what string) error {
 	return fail(what, "arguments and input", client.ErrNotUTF8, "convert the text to UTF-8")
 }
 
-// advice returns a suggested fix for a store error, based on its etcd v2 error code.
+// advice returns a suggested fix for a store error, based on its etcd v2 error code or its v3 message.
 func advice(rejection *client.StoreError) string {
-	switch rejection.Code {
+	code := rejection.Code
+	switch {
+	case deniedV3(rejection):
+		code = int(kernel.CodeUnauthorized)
+	case errors.Is(rejection, rpctypes.ErrNoSpace):
+		code = int(kernel.CodeQuotaExceeded)
+	case errors.Is(rejection, rpctypes.ErrCompacted):
+		code = int(kernel.CodeEventCleared)
+	}
+	switch code {
 	case 100:
 		return `list the existing keys with "holdfast ls"`
 	case 101:

@@ -33,19 +33,9 @@ func execWatchCommand() *cli.Command {
 			recursiveFlag("also watch all keys under KEY"),
 		},
 		Action: func(ctx context.Context, cmd *cli.Command) error {
-			args, err := program.Arguments(cmd, 1, -1, "KEY")
+			key, command, err := nameAndCommand(cmd, "KEY")
 			if err != nil {
 				return err
-			}
-			key, command := args[0], args[1:]
-			if len(command) > 0 && command[0] == "--" {
-				command = command[1:]
-			}
-			if len(command) == 0 {
-				return program.Usage(cmd, "COMMAND is missing")
-			}
-			if _, err := exec.LookPath(command[0]); err != nil {
-				return fail("exec-watch "+client.CleanKey(key), command[0], err, "check that the command exists and is executable")
 			}
 			return follow(ctx, cmd, key, func(event client.Result) (bool, error) {
 				if event.Node.Dir {
@@ -56,6 +46,24 @@ func execWatchCommand() *cli.Command {
 			})
 		},
 	}
+}
+
+// nameAndCommand returns the first argument, which what describes, and the command line that follows it.
+func nameAndCommand(cmd *cli.Command, what string) (name string, command []string, _ error) {
+	args, err := program.Arguments(cmd, 1, -1, what)
+	if err != nil {
+		return "", nil, err
+	}
+	if name, command = args[0], args[1:]; len(command) > 0 && command[0] == "--" {
+		command = command[1:]
+	}
+	if len(command) == 0 {
+		return "", nil, program.Usage(cmd, "COMMAND is missing")
+	}
+	if _, err := exec.LookPath(command[0]); err != nil {
+		return "", nil, fail(cmd.Name+" "+printableKey(name), command[0], err, "check that the command exists and is executable")
+	}
+	return name, command, nil
 }
 
 // runForEvent runs the command and waits for it to exit, so that events are handled in order. It returns an error if

@@ -11,6 +11,8 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/kernel"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 // Exit codes of the commands that send requests, in addition to the codes in package program. Scripts depend on these
@@ -46,7 +48,7 @@ func exitCode(err error) int {
 	if _, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
 		return exitUnknown
 	}
-	if client.IsCertificateRejected(err) || client.IsUntrusted(err) {
+	if client.IsCertificateRejected(err) || client.IsUntrusted(err) || deniedV3(err) {
 		return exitDenied
 	}
 	if _, ok := errors.AsType[*client.UnreachableError](err); ok {
@@ -80,6 +82,11 @@ func exitCode(err error) int {
 		return exitCondition
 	}
 	return program.ExitFailed
+}
+
+// deniedV3 reports whether the v3 API has rejected the credentials, which it does not always report with status 401 or 403.
+func deniedV3(err error) bool {
+	return errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrPermissionDenied)
 }
 
 // report prints the failure of a command, and returns the exit code.

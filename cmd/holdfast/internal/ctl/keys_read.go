@@ -56,6 +56,7 @@ func lsCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ls", Category: cmdline.CategoryKeys,
 		Usage: "list a directory (default: /)", ArgsUsage: "[KEY]",
+		Description: "With --v3, the command lists all keys that start with KEY, in order.",
 		Flags: []cli.Flag{
 			sortFlag(),
 			recursiveFlag("list subdirectories recursively"),
@@ -90,7 +91,10 @@ func read(ctx context.Context, cmd *cli.Command, key string, print func(client.R
 	defer c.Close()
 	result, err := c.GetKey(ctx, key, readOptions(cmd))
 	if err != nil {
-		return failRequest(program.CommandName(cmd)+" "+client.CleanKey(key), c, err)
+		return failKey(ctx, cmd, c, program.CommandName(cmd)+" "+client.CleanKey(key), err)
+	}
+	if cmd.Name == "ls" && result.Node.Dir && len(result.Node.Nodes) == 0 {
+		warnOfHint(cmd, hintV3(ctx, cmd, c, cmd.Args().First()))
 	}
 	return print(result, outputFormat(cmd))
 }

@@ -34,10 +34,9 @@ func (kw keyWrite) send(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer c.Close()
-	what := program.CommandName(cmd) + " " + client.CleanKey(kw.key)
 	result, err := c.WriteKey(ctx, kw.method, kw.key, kw.query, kw.form)
 	if err != nil {
-		return failRequest(what, c, err)
+		return failKey(ctx, cmd, c, program.CommandName(cmd)+" "+client.CleanKey(kw.key), err)
 	}
 	format := outputFormat(cmd)
 	deletedDir := kw.method == http.MethodDelete && result.Node.Dir
@@ -111,7 +110,7 @@ func setCommand() *cli.Command {
 // shell variable, because the store would ignore it and write unconditionally.
 func indexFlag(name string) cli.Flag {
 	return &cmdline.NumberFlag{
-		Name: name, Config: cmdline.ParseNumber, Usage: "require the key's modifiedIndex to be `INDEX`", Local: true,
+		Name: name, Config: cmdline.ParseNumber, Usage: "require the key's modifiedIndex (v3: mod revision) to be `INDEX`", Local: true,
 		Validator: func(index uint64) error {
 			if index == 0 {
 				return errors.New("must be greater than 0")

@@ -40,8 +40,9 @@ func quotaCommand() *cli.Command {
 func duCommand() *cli.Command {
 	return &cli.Command{
 		Name: "du", Category: cmdline.CategoryKeys, ArgsUsage: "[DIR]", Action: du,
-		Usage: "show the largest keys and directories",
-		Flags: []cli.Flag{&cmdline.NumberFlag{Name: "limit", Config: cmdline.ParseNumber, Value: etcdv2.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000", Local: true}},
+		Usage:       "show the largest keys and directories",
+		Flags:       []cli.Flag{&cmdline.NumberFlag{Name: "limit", Config: cmdline.ParseNumber, Value: etcdv2.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000", Local: true}, v3Flag()},
+		Description: "With --v3, DIR is a prefix, and keys are grouped by the text up to their next slash.",
 	}
 }
 
@@ -55,7 +56,7 @@ func describeQuota(q etcdv2.Quota) string {
 }
 
 func quotaGet(ctx context.Context, cmd *cli.Command) error {
-	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Response, error) { return c.Get(ctx, "/v2/quota", nil) })
+	return requestReport(ctx, cmd, describeQuota, func(c *client.Client) (client.Response, error) { return c.Get(ctx, "/v2/quota", nil) })
 }
 
 func quotaSet(ctx context.Context, cmd *cli.Command) error {
@@ -67,7 +68,7 @@ func quotaSet(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return program.Usage(cmd, "%q: %v; %s", text, err, agent.QuotaAdvice)
 	}
-	return requestReport(cmd, describeQuota, func(c *client.Client) (client.Response, error) {
+	return requestReport(ctx, cmd, describeQuota, func(c *client.Client) (client.Response, error) {
 		return c.Write(ctx, http.MethodPut, "/v2/quota", url.Values{"bytes": {strconv.FormatInt(bytes, 10)}}, nil)
 	})
 }
@@ -80,8 +81,13 @@ func du(ctx context.Context, cmd *cli.Command) error {
 	if limit < 1 || limit > etcdv2.MaxUsageEntries {
 		return program.Usage(cmd, "--limit must be between 1 and %d", etcdv2.MaxUsageEntries)
 	}
-	return requestReport(cmd, describeUsage, func(c *client.Client) (client.Response, error) {
-		return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), url.Values{"limit": {strconv.FormatUint(limit, 10)}})
+	return requestReport(ctx, cmd, describeUsage, func(c *client.Client) (client.Response, error) {
+		query := url.Values{"limit": {strconv.FormatUint(limit, 10)}}
+		if cmd.Bool("v3") {
+			query.Set("v3", cmd.Args().First())
+			return c.Get(ctx, "/v2/usage", query)
+		}
+		return c.Get(ctx, "/v2/usage"+path.Join("/", cmd.Args().First()), query)
 	})
 }
 
@@ -104,7 +110,12 @@ func describeUsage(u etcdv2.Usage) string {
 	if u.OmittedChildren > 0 {
 		row(u.Omitted, fmt.Sprintf("(%d more; see --limit)", u.OmittedChildren))
 	}
-	if other := u.SizeBytes - u.Total.Bytes; u.Total.Key == "/" && other > 0 {
+	whole := u.Total.Key == "/" && u.Total.Dir
+	if whole && u.V3.Bytes > 0 {
+		row(u.V3, `(v3 keys and leases; see "holdfast du --v3")`)
+		u.Total.Bytes, u.Total.Nodes = u.Total.Bytes+u.V3.Bytes, u.Total.Nodes+u.V3.Nodes
+	}
+	if other := u.SizeBytes - u.Total.Bytes; whole && other > 0 {
 		fmt.Fprintf(table, "%s\t-\t(users, roles, tokens and secrets)\n", formatSize(other))
 		u.Total.Bytes += other
 	}
@@ -114,7 +125,7 @@ func describeUsage(u etcdv2.Usage) string {
 }
 
 // requestReport sends a request and prints the response, either as raw JSON or formatted by describe.
-func requestReport[T any](cmd *cli.Command, describe func(T) string, request func(*client.Client) (client.Response, error)) error {
+func requestReport[T any](ctx context.Context, cmd *cli.Command, describe func(T) string, request func(*client.Client) (client.Response, error)) error {
 	c, err := newClient(cmd)
 	if err != nil {
 		return err
@@ -122,7 +133,7 @@ func requestReport[T any](cmd *cli.Command, describe func(T) string, request fun
 	defer c.Close()
 	response, err := request(c)
 	if err != nil {
-		return failRequest(program.CommandName(cmd), c, err)
+		return failKey(ctx, cmd, c, program.CommandName(cmd), err)
 	}
 	var report T
 	if json.Unmarshal(response.Body, &report) != nil {

@@ -25,8 +25,8 @@ func watchCommand() *cli.Command {
 	return &cli.Command{
 		Name: "watch", Category: cmdline.CategoryWatch,
 		Usage: "wait for a key to change and print the new value", ArgsUsage: "KEY",
-		Description: "With --recursive, each value is preceded by a line \"[ACTION] KEY\".\n" +
-			"Directory events are printed only in JSON output.",
+		Description: "With --recursive or --prefix, each value is preceded by a line \"[ACTION] KEY\".\n" +
+			"Directory events are printed only in JSON output. With --v3, --after-index is a revision.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "forever", Aliases: []string{"f"}, Usage: "keep watching until interrupted", Local: true},
 			afterIndexFlag(),

@@ -1,0 +1,284 @@
+package ctl
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math"
+	"net/url"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+
+	"github.com/urfave/cli/v3"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+)
+
+// listPageKeys is the number of keys that "ls --v3" requests at a time.
+const listPageKeys = 10_000
+
+// v3Action is the action of a key command with --v3.
+type v3Action func(context.Context, *cli.Command, *client.Client) error
+
+// withV3 adds the flag --v3 to a key command, which selects another action. If prefix is not empty, it is the usage of an
+// additional flag --prefix.
+func withV3(command *cli.Command, action v3Action, prefix string) *cli.Command {
+	v2 := command.Action
+	command.Flags = append(command.Flags, v3Flag())
+	if prefix != "" {
+		command.Flags = append(command.Flags, &cli.BoolFlag{Name: "prefix", Usage: "with --v3, " + prefix, Local: true})
+	}
+	command.Action = func(ctx context.Context, cmd *cli.Command) error {
+		switch {
+		case !cmd.Bool("v3") && cmd.Bool("prefix"):
+			return program.Usage(cmd, "--prefix requires --v3; for a v2 directory, use --recursive")
+		case !cmd.Bool("v3"):
+			return v2(ctx, cmd)
+		case prefix != "" && (cmd.Bool("recursive") || cmd.Bool("dir")): // a prefix can select more keys than a directory
+			return program.Usage(cmd, "the v3 key space has no directories; use --prefix to select all keys that start with KEY")
+		}
+		return withClient(action)(ctx, cmd)
+	}
+	return command
+}
+
+func v3Flag() cli.Flag {
+	return &cli.BoolFlag{Name: "v3", Usage: "use the v3 key space instead of the v2 key space", Local: true}
+}
+
+// hintV3 returns advice if a v2 lookup has missed keys that exist in the v3 key space, and "" otherwise.
+func hintV3(ctx context.Context, cmd *cli.Command, c *client.Client, key string) string {
+	for _, key := range slices.Compact([]string{key, client.CleanKey(key)}) {
+		request, response := &pb.RangeRequest{Key: []byte(key), CountOnly: true, Serializable: true}, new(pb.RangeResponse)
+		if cmd.Name == "ls" || cmd.Name == "du" || cmd.Bool("recursive") {
+			request.Key, request.RangeEnd = client.PrefixRange(key)
+		}
+		if c.ReadV3(ctx, "kv/range", request, response) != nil {
+			break // for example, because the user has no v3 permissions
+		}
+		if response.Count > 0 {
+			return fmt.Sprintf("the separate v3 key space has a match for %q; use --v3", key)
+		}
+	}
+	return ""
+}
+
+// hintV2 is like hintV3 for a v3 lookup.
+func hintV2(ctx context.Context, c *client.Client, key string) string {
+	if r, err := c.GetKey(ctx, key, url.Values{}); err != nil || client.CleanKey(key) == "/" && len(r.Node.Nodes) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("the separate v2 key space has a match for %q; omit --v3", client.CleanKey(key))
+}
+
+// failKey is like failRequest for a v2 key command, but also looks for a missing key in the v3 key space.
+func failKey(ctx context.Context, cmd *cli.Command, c *client.Client, what string, err error) error {
+	if e, ok := errors.AsType[*client.StoreError](err); ok && e.Code == int(kernel.CodeKeyNotFound) && cmd.Category == cmdline.CategoryKeys {
+		if hint := hintV3(ctx, cmd, c, cmd.Args().First()); hint != "" {
+			return fail(what, e.Endpoint, err, hint)
+		}
+	}
+	return failRequest(what, c, err)
+}
+
+func describeV3(cmd *cli.Command) string {
+	return strings.TrimSpace(program.CommandName(cmd) + " --v3 " + printableKey(cmd.Args().First()))
+}
+
+func failMissingV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	advice := cmp.Or(hintV2(ctx, c, cmd.Args().First()), `list the existing keys with "holdfast ls --v3"`)
+	return fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), codedError{errors.New("key not found"), exitNotFound}, advice)
+}
+
+// v3Range returns the range that the argument KEY and the flag --prefix select.
+func v3Range(cmd *cli.Command) (key, end []byte, _ error) {
+	name, err := nameArgument(cmd, "KEY")
+	if key = []byte(name); cmd.Bool("prefix") {
+		key, end = client.PrefixRange(name)
+	}
+	return key, end, err
+}
+
+// printV3 prints a response in the format of the JSON gateway if --json is set, and text otherwise.
+func printV3(cmd *cli.Command, response proto.Message, text string) error {
+	if outputFormat(cmd) != cmdline.FormatJSON {
+		return write(cmd.Root().Writer, []byte(text))
+	}
+	encoded, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(response)
+	if err != nil {
+		return fmt.Errorf("encode response: %w", err)
+	}
+	return printJSON(cmd.Root().Writer, json.RawMessage(encoded)) // removes protojson's random white space
+}
+
+// formatV3 formats a key that was read at a revision.
+func formatV3(cmd *cli.Command, kv *mvccpb.KeyValue, revision int64) string {
+	if outputFormat(cmd) != cmdline.FormatExtended {
+		return string(kv.GetValue()) + "\n"
+	}
+	return fmt.Sprintf("Key: %s\nCreate-Revision: %d\nMod-Revision: %d\nVersion: %d\nLease: %x\nRevision: %d\n\n%s\n",
+		printableKey(string(kv.GetKey())), kv.GetCreateRevision(), kv.GetModRevision(), kv.GetVersion(), kv.GetLease(), revision, kv.GetValue())
+}
+
+func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	key, _, err := v3Range(cmd)
+	if err != nil {
+		return err
+	}
+	response := new(pb.RangeResponse)
+	if err := c.ReadV3(ctx, "kv/range", &pb.RangeRequest{Key: key}, response); err != nil {
+		return failRequest(describeV3(cmd), c, err)
+	}
+	if len(response.Kvs) == 0 {
+		return failMissingV3(ctx, cmd, c)
+	}
+	return printV3(cmd, response, formatV3(cmd, response.Kvs[0], response.GetHeader().GetRevision()))
+}
+
+func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	if _, err := program.Arguments(cmd, 0, 1); err != nil {
+		return err
+	}
+	request, all := &pb.RangeRequest{KeysOnly: outputFormat(cmd) != cmdline.FormatJSON, Limit: listPageKeys}, new(pb.RangeResponse)
+	request.Key, request.RangeEnd = client.PrefixRange(cmd.Args().First())
+	var text bytes.Buffer
+	for more := true; more; {
+		page := new(pb.RangeResponse)
+		if err := c.ReadV3(ctx, "kv/range", request, page); err != nil {
+			return failRequest(describeV3(cmd), c, err)
+		}
+		all.Header, all.Kvs, all.Count = cmp.Or(all.Header, page.Header), append(all.Kvs, page.Kvs...), max(all.Count, page.Count)
+		request.Revision, more = all.GetHeader().GetRevision(), page.More
+		for _, kv := range page.Kvs {
+			text.WriteString(printableKey(string(kv.Key)) + "\n")
+			request.Key = append(slices.Clip(kv.Key), 0)
+		}
+	}
+	if len(all.Kvs) == 0 {
+		warnOfHint(cmd, hintV2(ctx, c, cmd.Args().First()))
+	}
+	return printV3(cmd, all, text.String())
+}
+
+// warnOfHint explains an empty listing.
+func warnOfHint(cmd *cli.Command, hint string) {
+	if hint != "" {
+		cmdline.Warn(cmd, "no keys found, but %s", hint)
+	}
+}
+
+// writeV3 executes op if the conditions in the named flags hold.
+func writeV3(ctx context.Context, cmd *cli.Command, c *client.Client, valueFlag, indexFlag string, op *pb.RequestOp) (*pb.TxnResponse, error) {
+	key := []byte(cmd.Args().First())
+	count := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key, CountOnly: true}}}
+	txn, response := &pb.TxnRequest{Success: []*pb.RequestOp{op}}, new(pb.TxnResponse)
+	if cmd.IsSet(valueFlag) {
+		txn.Compare = append(txn.Compare, &pb.Compare{Key: key, Target: pb.Compare_VALUE, TargetUnion: &pb.Compare_Value{Value: []byte(cmd.String(valueFlag))}})
+	}
+	if cmd.IsSet(indexFlag) {
+		txn.Compare = append(txn.Compare, &pb.Compare{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: int64(cmd.Uint64(indexFlag))}})
+	}
+	if len(txn.Compare) > 0 { // an unconditional write must not need the permission to read
+		txn.Failure = []*pb.RequestOp{count}
+	}
+	switch err := c.WriteV3(ctx, "kv/txn", txn, response); {
+	case err != nil:
+		return nil, failRequest(describeV3(cmd), c, err)
+	case len(response.Responses) != 1:
+		return nil, fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), errors.New("unexpected response"), "check that --endpoints is the client URL of a node")
+	case response.Succeeded:
+		return response, nil
+	case response.Responses[0].GetResponseRange().GetCount() == 0:
+		return nil, failMissingV3(ctx, cmd, c)
+	}
+	return nil, fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), codedError{errors.New("compare failed"), exitCondition}, "read the current value and retry")
+}
+
+func setV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	key, value, err := keyAndValue(cmd)
+	if err != nil {
+		return err
+	}
+	lease := new(pb.LeaseGrantResponse)
+	if ttl := cmd.Uint64("ttl"); ttl > 0 { // if the write fails, the lease expires unused
+		if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: int64(min(ttl, math.MaxInt64))}, lease); err != nil {
+			return failRequest(describeV3(cmd), c, err)
+		}
+	}
+	put := &pb.PutRequest{Key: []byte(key), Value: []byte(value), Lease: lease.ID}
+	response, err := writeV3(ctx, cmd, c, "swap-with-value", "swap-with-index", &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+	if err != nil {
+		return err
+	}
+	text := value + "\n"
+	if outputFormat(cmd) == cmdline.FormatExtended {
+		text = fmt.Sprintf("Key: %s\nMod-Revision: %d\nLease: %x\n\n%s", printableKey(key), response.GetHeader().GetRevision(), lease.ID, text)
+	}
+	return printV3(cmd, &pb.PutResponse{Header: response.Header}, text)
+}
+
+func rmV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	key, end, err := v3Range(cmd)
+	if err != nil {
+		return err
+	}
+	if end != nil && (cmd.IsSet("with-value") || cmd.IsSet("with-index")) {
+		return program.Usage(cmd, "--prefix cannot be combined with a condition")
+	}
+	op := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key, RangeEnd: end}}}
+	response, err := writeV3(ctx, cmd, c, "with-value", "with-index", op)
+	if err != nil {
+		return err
+	}
+	deleted := response.Responses[0].GetResponseDeleteRange().GetDeleted()
+	if deleted == 0 {
+		return failMissingV3(ctx, cmd, c)
+	}
+	return printV3(cmd, &pb.DeleteRangeResponse{Header: response.Header, Deleted: deleted}, fmt.Sprintf("Deleted: %d\n", deleted))
+}
+
+func watchV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	key, end, err := v3Range(cmd)
+	if err != nil {
+		return err
+	}
+	watch := &pb.WatchCreateRequest{Key: key, RangeEnd: end, ProgressNotify: true}
+	if after := cmd.Uint64("after-index"); after > 0 {
+		watch.StartRevision = int64(min(after, math.MaxInt64-1)) + 1
+	}
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
+	defer stop()
+	var printErr error
+	err = c.WatchV3(ctx, watch, func(response *pb.WatchResponse) bool {
+		for _, e := range response.Events {
+			// Without --forever, stop after a whole revision, so that a script can continue with --after-index.
+			if !cmd.Bool("forever") && e.GetKv().GetModRevision() != response.Events[0].GetKv().GetModRevision() {
+				break
+			}
+			text := formatV3(cmd, e.Kv, response.GetHeader().GetRevision())
+			if end != nil {
+				text = fmt.Sprintf("[%s] %s\n%s", strings.ToLower(e.Type.String()), printableKey(string(e.GetKv().GetKey())), text)
+			}
+			if printErr = printV3(cmd, e, text); printErr != nil {
+				return false
+			}
+		}
+		return cmd.Bool("forever")
+	})
+	if err != nil && !errors.Is(err, context.Canceled) {
+		return failRequest(describeV3(cmd), c, err)
+	}
+	return printErr
+}

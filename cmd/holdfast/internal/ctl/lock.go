@@ -1,0 +1,249 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"strconv"
+	"syscall"
+	"time"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+	"holdfast/kernel/lease"
+
+	"github.com/urfave/cli/v3"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/mvccpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+)
+
+// defaultLockTTL is the default TTL of a lock in seconds. It lets the holder survive a leader election.
+const defaultLockTTL = 15
+
+// The schedule of a lock holder, in tenths of the TTL. The command is killed 9 tenths after the last confirmed keepalive
+// was sent, which leaves a margin before the lease expires.
+const (
+	renewTenths  = 2 // the interval between keepalives
+	giveUpTenths = 7 // the time without a confirmed keepalive after which the lock counts as lost
+	graceTenths  = 2 // the time between SIGTERM and SIGKILL
+)
+
+// lockRetryPause is the delay after a failed request.
+const lockRetryPause = 100 * time.Millisecond
+
+// exitSignaled plus the number of a signal is the exit code after that signal, as in a shell.
+const exitSignaled = 128
+
+var errLockLost = errors.New("the lock was lost")
+
+func lockCommand() *cli.Command {
+	flagsEndAtName := 1
+	return &cli.Command{
+		Name: "lock", Category: cmdline.CategoryWatch,
+		Usage:     "run a command while holding a lock",
+		ArgsUsage: "NAME [--] COMMAND [ARGUMENT...]",
+		Description: "The lock uses the v3 keys NAME/*, and is compatible with \"etcdctl lock\" and etcd's client\n" +
+			"libraries. The command receives a fencing token, which is higher for each new holder, in\n" +
+			"HOLDFAST_FENCING_TOKEN and ETCD_LOCK_REV, and the lock's key in ETCD_LOCK_KEY.\n\n" +
+			"If the key is deleted, or no keepalive is confirmed for 70% of the TTL, the command receives\n" +
+			"SIGTERM, followed by SIGKILL after 20% of the TTL, and the exit code is 4. On Linux, this\n" +
+			"includes the command's process group. Otherwise the exit code is that of the command.",
+		StopOnNthArg: &flagsEndAtName,
+		Flags: []cli.Flag{
+			&cmdline.NumberFlag{Name: "ttl", Value: defaultLockTTL, Config: cmdline.CountOf(time.Second), Local: true, Usage: "`SECONDS` after which the lock of a failed holder is released"},
+			&cli.BoolFlag{Name: "no-wait", Usage: "exit with code 4 if the lock is held", Local: true},
+		},
+		Action: withClient(runLocked),
+	}
+}
+
+// lock is one client's place in the queue for a lock. The key with the lowest create revision holds the lock.
+type lock struct {
+	client    *client.Client
+	name, key string
+	lease     int64
+	tenth     time.Duration // of the TTL
+	token     int64         // the create revision of key
+}
+
+func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	name, command, err := nameAndCommand(cmd, "NAME")
+	if err != nil {
+		return err
+	}
+	ttl := cmd.Uint64("ttl")
+	if name == "" || ttl < lease.MinTTL || ttl > kernel.MaxTTLSeconds {
+		return program.Usage(cmd, "NAME must not be empty, and --ttl must be between %d seconds and 100 years", lease.MinTTL)
+	}
+	what := "lock " + printableKey(name)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	defer signal.Stop(signals)
+
+	sent, granted := time.Now(), new(pb.LeaseGrantResponse)
+	if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: int64(ttl)}, granted); err != nil {
+		return failRequest(what, c, err)
+	}
+	l := &lock{client: c, name: name, key: fmt.Sprintf("%s/%x", name, granted.ID), lease: granted.ID, tenth: time.Duration(granted.TTL) * time.Second / 10}
+	held, lose := context.WithCancelCause(ctx)
+	defer func() {
+		lose(nil)
+		err := c.ReadV3(ctx, "lease/revoke", &pb.LeaseRevokeRequest{ID: l.lease}, new(pb.LeaseRevokeResponse))
+		if err != nil && !errors.Is(err, rpctypes.ErrLeaseNotFound) {
+			cmdline.Warn(cmd, "could not release the lock: %v; it expires within %d seconds", err, ttl)
+		}
+	}()
+	go func() { lose(l.keepAlive(held, sent)) }()
+
+	acquired := make(chan error, 1)
+	go func() { acquired <- l.acquire(held, !cmd.Bool("no-wait")) }()
+	select {
+	case err = <-acquired:
+	case s := <-signals:
+		return &program.PlainError{Code: exitSignaled + int(s.(syscall.Signal))}
+	}
+	if lost := context.Cause(held); lost != nil {
+		return fail(what, l.key, lost, "the command was not started; try again")
+	} else if coded, ok := errors.AsType[codedError](err); ok {
+		return fail(what, name, coded, "the command was not started; try again later")
+	} else if err != nil {
+		return failRequest(what, c, err)
+	}
+	go func() { lose(l.monitor(held)) }()
+	return l.run(held, cmd, command, signals)
+}
+
+// keepAlive renews the lease, which was requested at the given time, until ctx is done or the lock is lost.
+func (l *lock) keepAlive(ctx context.Context, confirmed time.Time) error {
+	var failure error
+	for pause := renewTenths * l.tenth; ; {
+		deadline := confirmed.Add(giveUpTenths * l.tenth)
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(min(pause, time.Until(deadline))):
+		}
+		sent, response := time.Now(), new(pb.LeaseKeepAliveResponse)
+		if !sent.Before(deadline) {
+			return codedError{fmt.Errorf("%w: no keepalive was confirmed for %v: %v", errLockLost, giveUpTenths*l.tenth, cmp.Or(failure, context.DeadlineExceeded)), exitCondition}
+		}
+		attempt, cancel := context.WithDeadline(ctx, deadline)
+		failure = l.client.ReadV3(attempt, "lease/keepalive", &pb.LeaseKeepAliveRequest{ID: l.lease}, response)
+		cancel()
+		switch {
+		case failure != nil:
+			pause = lockRetryPause
+		case response.TTL <= 0:
+			return codedError{fmt.Errorf("%w: its lease has expired or was revoked", errLockLost), exitCondition}
+		default:
+			confirmed, pause = sent, renewTenths*l.tenth-time.Since(sent)
+		}
+	}
+}
+
+// acquire joins the queue, and waits until the keys ahead have been deleted.
+func (l *lock) acquire(ctx context.Context, wait bool) error {
+	put := new(pb.PutResponse)
+	if err := l.client.WriteV3(ctx, "kv/put", &pb.PutRequest{Key: []byte(l.key), Lease: l.lease}, put); err != nil {
+		return err
+	}
+	l.token = put.GetHeader().GetRevision()
+	for {
+		// The last two keys up to the token are the client's own, and its predecessor.
+		request := &pb.RangeRequest{MaxCreateRevision: l.token, SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND, Limit: 2}
+		request.Key, request.RangeEnd = client.PrefixRange(l.name + "/")
+		queue, err := l.read(ctx, request)
+		switch {
+		case err != nil:
+			return err
+		case len(queue.Kvs) == 1:
+			return nil
+		case !wait:
+			return codedError{errors.New("the lock is held"), exitCondition}
+		}
+		l.awaitDeletion(ctx, queue.Kvs[1], queue.GetHeader().GetRevision())
+	}
+}
+
+// monitor waits until ctx is done or the client's key is deleted.
+func (l *lock) monitor(ctx context.Context) error {
+	for {
+		own, err := l.read(ctx, &pb.RangeRequest{Key: []byte(l.key)})
+		if err != nil {
+			return err
+		}
+		l.awaitDeletion(ctx, own.Kvs[0], own.GetHeader().GetRevision())
+	}
+}
+
+// read reads a range that starts with the client's key, and fails if that key is missing. It retries while the cluster is
+// unavailable, because keepAlive decides when to give up.
+func (l *lock) read(ctx context.Context, request *pb.RangeRequest) (*pb.RangeResponse, error) {
+	for {
+		response := new(pb.RangeResponse)
+		switch err := l.client.ReadV3(ctx, "kv/range", request, response); {
+		case err == nil && (len(response.Kvs) == 0 || response.Kvs[0].CreateRevision != l.token):
+			return nil, codedError{fmt.Errorf("%w: its key was deleted", errLockLost), exitCondition}
+		case err == nil || ctx.Err() != nil || exitCode(err) == exitDenied:
+			return response, err
+		}
+		time.Sleep(lockRetryPause)
+	}
+}
+
+// awaitDeletion returns when a key is deleted after a revision. It also returns after an error or a timeout, because a
+// member that is cut off from the cluster sends no events.
+func (l *lock) awaitDeletion(ctx context.Context, kv *mvccpb.KeyValue, revision int64) {
+	ctx, cancel := context.WithTimeout(ctx, renewTenths*l.tenth)
+	defer cancel()
+	watch := &pb.WatchCreateRequest{Key: kv.Key, StartRevision: revision + 1, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT}}
+	if err := l.client.WatchV3(ctx, watch, func(*pb.WatchResponse) bool { return false }); err != nil && ctx.Err() == nil {
+		time.Sleep(lockRetryPause)
+	}
+}
+
+// run runs the command until it exits or held is done. It forwards signals, and keeps the lock while the command handles
+// them.
+func (l *lock) run(held context.Context, cmd *cli.Command, command []string, signals <-chan os.Signal) error {
+	what, token := "lock "+printableKey(l.name), strconv.FormatInt(l.token, 10)
+	child := exec.Command(command[0], command[1:]...)
+	child.Env = append(os.Environ(), "HOLDFAST_FENCING_TOKEN="+token, "ETCD_LOCK_REV="+token, "ETCD_LOCK_KEY="+l.key)
+	child.Stdin, child.Stdout, child.Stderr = cmd.Root().Reader, cmd.Root().Writer, cmd.Root().ErrWriter
+	defer isolate(child)()
+	if err := child.Start(); err != nil {
+		return fail(what, command[0], err, "check that the command exists and is executable")
+	}
+	exited := make(chan error, 1)
+	go func() { exited <- child.Wait() }()
+	for {
+		select {
+		case s := <-signals:
+			signalCommand(child, s.(syscall.Signal))
+		case <-held.Done():
+			signalCommand(child, syscall.SIGTERM)
+			// Wait for the whole group, in which a shell may exit before the programs that it started.
+			for end := time.Now().Add(graceTenths * l.tenth); time.Now().Before(end) && signalCommand(child, 0); {
+				time.Sleep(min(lockRetryPause, time.Until(end)))
+			}
+			signalCommand(child, syscall.SIGKILL)
+			<-exited
+			return fail(what, l.key, context.Cause(held), "the command was stopped")
+		case err := <-exited:
+			exit, ok := errors.AsType[*exec.ExitError](err)
+			if !ok {
+				return err
+			}
+			if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+				return &program.PlainError{Code: exitSignaled + int(status.Signal())}
+			}
+			return &program.PlainError{Code: exit.ExitCode()}
+		}
+	}
+}

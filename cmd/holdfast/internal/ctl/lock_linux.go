@@ -1,0 +1,31 @@
+package ctl
+
+import (
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// isolate makes a command start in its own process group, and die if this process is killed. If this process is in the
+// foreground of the terminal on standard input, the group takes its place until restore is called.
+func isolate(child *exec.Cmd) (restore func()) {
+	child.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	signal.Ignore(syscall.SIGTSTP) // suspending only one of the processes would lose the lock or block the terminal
+	terminal := int(os.Stdin.Fd())
+	if group, err := unix.IoctlGetInt(terminal, unix.TIOCGPGRP); err != nil || group != unix.Getpgrp() {
+		return func() {}
+	}
+	child.SysProcAttr.Foreground, child.SysProcAttr.Ctty = true, terminal
+	return func() {
+		signal.Ignore(syscall.SIGTTOU)
+		_ = unix.IoctlSetPointerInt(terminal, unix.TIOCSPGRP, unix.Getpgrp()) // fails if the terminal is gone
+	}
+}
+
+// signalCommand sends a signal to the process group of a command, and reports whether the group still exists.
+func signalCommand(child *exec.Cmd, s syscall.Signal) bool {
+	return syscall.Kill(-child.Process.Pid, s) == nil
+}
