@@ -123,6 +123,7 @@ release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) etcdv3
 	$(MAKE) patroni
 	$(MAKE) patroni TESTARGS=-secured
+	$(MAKE) patroni TESTARGS="-run TestMigration"
 	bin/holdfast-bench run --only .
 
 clean: ## remove bin/ and .cache/, including the data of make cluster
