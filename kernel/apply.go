@@ -58,7 +58,7 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 			out.Results[i] = s.applyCommand(&e.commands[i])
 		}
 		s.expireLeases()
-		s.logins = s.logins.at(s.clock.now)
+		s.logins.expire(s.clock.now)
 		out.Events, s.events = s.events, nil
 		out.Changes, s.changes = s.changes, nil
 	}

@@ -1,9 +1,11 @@
 package kernel
 
 import (
+	"cmp"
 	"encoding/binary"
-	"slices"
 	"strings"
+
+	"github.com/tidwall/btree"
 )
 
 const (
@@ -26,54 +28,98 @@ type Login struct {
 	Deadline Time
 }
 
-// Logins is an immutable table of logins.
-type Logins struct {
-	list []*Login // sorted by TokenHash
-	next Time     // the earliest deadline, or 0 if list is empty
-}
-
-var noLogins = new(Logins)
-
-func newLogins(list []*Login) *Logins {
-	l := &Logins{list: list}
-	for _, login := range list {
-		l.observe(login.Deadline)
-	}
-	return l
-}
-
-func (l *Logins) observe(deadline Time) {
-	if l.next == 0 || deadline < l.next {
-		l.next = deadline
-	}
-}
-
-func compareLogin(l *Login, tokenHash string) int { return strings.Compare(l.TokenHash, tokenHash) }
+// Logins is an immutable set of logins.
+type Logins struct{ byToken *btree.Map[string, *Login] }
 
 // Get returns the login with this token hash, or nil. The caller must not modify it.
 func (l *Logins) Get(tokenHash string) *Login {
-	if found := lookup(l.list, tokenHash, compareLogin); found != nil {
-		return *found
-	}
-	return nil
+	login, _ := l.byToken.Get(tokenHash)
+	return login
 }
 
-func (l *Logins) without(remove func(*Login) bool) *Logins {
-	return newLogins(slices.DeleteFunc(slices.Clone(l.list), remove))
+// loginTable holds the logins of a state.
+type loginTable struct {
+	byToken       *btree.Map[string, *Login]
+	queue, byUser *btree.BTreeG[*Login]   // by deadline, and by user and deadline
+	counts        *btree.Map[string, int] // by user
+	cached        *Logins                 // nil if the table has changed since the last view
+}
+
+func newLoginTable() loginTable {
+	byDeadline := func(a, b *Login) int {
+		return cmp.Or(cmp.Compare(a.Deadline, b.Deadline), strings.Compare(a.TokenHash, b.TokenHash))
+	}
+	options := btree.Options{NoLocks: true}
+	return loginTable{
+		byToken: new(btree.Map[string, *Login]), counts: new(btree.Map[string, int]),
+		queue:  btree.NewBTreeGOptions(func(a, b *Login) bool { return byDeadline(a, b) < 0 }, options),
+		byUser: btree.NewBTreeGOptions(func(a, b *Login) bool { return cmp.Or(strings.Compare(a.User, b.User), byDeadline(a, b)) < 0 }, options),
+	}
+}
+
+func (t *loginTable) copy() loginTable {
+	return loginTable{byToken: t.byToken.Copy(), queue: t.queue.Copy(), byUser: t.byUser.Copy(), counts: t.counts.Copy()}
+}
+
+func (t *loginTable) view() *Logins {
+	if t.cached == nil {
+		t.cached = &Logins{t.byToken.Copy()}
+	}
+	return t.cached
+}
+
+// put adds or replaces a login.
+func (t *loginTable) put(l *Login) {
+	if old, ok := t.byToken.Get(l.TokenHash); ok {
+		t.remove(old)
+	} else if t.byToken.Len() >= MaxLogins {
+		t.remove(t.victim())
+	}
+	t.byToken.Set(l.TokenHash, l)
+	t.queue.Set(l)
+	t.byUser.Set(l)
+	t.count(l.User, 1)
+}
+
+func (t *loginTable) remove(l *Login) {
+	t.byToken.Delete(l.TokenHash)
+	t.queue.Delete(l)
+	t.byUser.Delete(l)
+	t.count(l.User, -1)
+}
+
+func (t *loginTable) count(user string, change int) {
+	t.cached = nil
+	if n, _ := t.counts.Delete(user); n+change > 0 {
+		t.counts.Set(user, n+change)
+	}
 }
 
 // victim returns the login to evict from a full table. One user therefore cannot log out the others.
-func (l *Logins) victim() (victim *Login) {
-	counts := map[string]int{}
-	for _, login := range l.list {
-		counts[login.User]++
-	}
-	for _, login := range l.list {
-		if victim == nil || counts[login.User] > counts[victim.User] || login.User == victim.User && login.Deadline < victim.Deadline {
-			victim = login
+func (t *loginTable) victim() (victim *Login) {
+	var first Login
+	most := 0
+	t.counts.Scan(func(user string, n int) bool {
+		if n > most {
+			first.User, most = user, n
 		}
-	}
+		return true
+	})
+	t.byUser.Ascend(&first, func(l *Login) bool { victim = l; return false })
 	return victim
+}
+
+func (t *loginTable) expire(now Time) {
+	for l, ok := t.queue.Min(); ok && l.Deadline <= now; l, ok = t.queue.Min() {
+		t.remove(l)
+	}
+}
+
+// shift moves every deadline by the same amount, for a jump of the cluster time.
+func (t *loginTable) shift(by Time) {
+	for _, l := range t.byToken.Values() {
+		t.put(&Login{l.TokenHash, l.User, l.Password, max(l.Deadline+by, 0)})
+	}
 }
 
 // PutLogin creates a login, or restarts the [LoginTTL] of an existing one. The fields are those of [Login].
@@ -88,42 +134,19 @@ func (p *PutLogin) fields(c *codec) {
 }
 
 func (p *PutLogin) apply(s *State) Result {
-	if len(s.logins.list) >= MaxLogins && s.logins.Get(p.TokenHash) == nil {
-		victim := s.logins.victim()
-		s.logins = s.logins.without(func(l *Login) bool { return l == victim })
-	}
-	login := &Login{p.TokenHash, p.User, p.Password, s.clock.now + LoginTTL}
-	s.logins = newLogins(upsert(s.logins.list, login, login.TokenHash, compareLogin))
+	s.logins.put(&Login{p.TokenHash, p.User, p.Password, s.clock.now + LoginTTL})
 	return Result{}
-}
-
-// at returns the table without the logins that have expired.
-func (l *Logins) at(now Time) *Logins {
-	if l.next == 0 || l.next > now {
-		return l
-	}
-	return l.without(func(login *Login) bool { return login.Deadline <= now })
-}
-
-// shifted returns the table with every deadline moved by the same amount, for a jump of the cluster time.
-func (l *Logins) shifted(by Time) *Logins {
-	list := make([]*Login, len(l.list))
-	for i, old := range l.list {
-		list[i] = &Login{old.TokenHash, old.User, old.Password, max(old.Deadline+by, 1)}
-	}
-	return newLogins(list)
 }
 
 func appendLogin(b []byte, l *Login) []byte {
 	return binary.AppendUvarint(appendString(appendString(appendString(b, l.TokenHash), l.User), l.Password), uint64(l.Deadline))
 }
 
-// load adds the next login of a snapshot to a table that is not shared yet.
-func (l *Logins) load(r *reader) {
-	login := &Login{r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.time(maxDeadline)}
-	if n := len(l.list); login.Deadline == 0 || n >= MaxLogins || n > 0 && login.TokenHash <= l.list[n-1].TokenHash {
-		r.fail("a login")
+// load adds the next login of a snapshot.
+func (t *loginTable) load(r *reader) {
+	l := &Login{r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.time(maxDeadline)}
+	if last, _, ok := t.byToken.Max(); ok && l.TokenHash <= last {
+		r.fail("order of logins")
 	}
-	l.list = append(l.list, login)
-	l.observe(login.Deadline)
+	t.put(l)
 }

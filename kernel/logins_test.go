@@ -30,15 +30,14 @@ func TestLoginsExpireUnlessRenewed(t *testing.T) {
 
 func TestOneUserCannotEvictTheLoginsOfOthers(t *testing.T) {
 	l := newLeader(t)
-	list := []*Login{{"", "ann", "", LoginTTL}}
+	l.s.logins.put(&Login{"", "ann", "", LoginTTL})
 	for i := range MaxLogins - 1 {
-		list = append(list, &Login{fmt.Sprintf("%06d", i), "eve", "", 2*LoginTTL - Time(i)})
+		l.s.logins.put(&Login{fmt.Sprint(i), "eve", "", 2*LoginTTL - Time(i)})
 	}
-	l.s.logins = newLogins(list)
 	l.batch(&PutLogin{"new", "eve", ""})
-	assert.Len(t, l.s.logins.list, MaxLogins)
+	assert.Equal(t, MaxLogins, l.s.logins.byToken.Len())
 	assert.NotNil(t, l.s.Logins().Get(""))
-	assert.Nil(t, l.s.Logins().Get(list[MaxLogins-1].TokenHash))
+	assert.Nil(t, l.s.Logins().Get(fmt.Sprint(MaxLogins-2)))
 }
 
 // The keys of a lease are checked when the command is applied, because they can change after it was proposed.

@@ -27,6 +27,7 @@ func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
 func (s *State) Copy() *State {
 	c := *s
 	c.tree, c.deadlines, c.v3 = s.tree.copy(), s.deadlines.Copy(), s.v3.copy()
+	c.logins = s.logins.copy()
 	history := *s.eventHistory
 	history.events = slices.Clone(history.events)
 	c.eventHistory = &history

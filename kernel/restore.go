@@ -38,7 +38,6 @@ type loader struct {
 
 func newLoader() *loader {
 	s := New()
-	s.logins = new(Logins)
 	return &loader{s: s, tree: nodeLoader{tree: s.tree, deadlines: s.deadlines}, v3: newV3Loader()}
 }
 

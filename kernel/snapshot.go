@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"io"
 	"math/bits"
+
+	"github.com/tidwall/btree"
 )
 
 // A snapshot is a header followed by blocks. Each block has a length and a CRC-32C. It contains
@@ -82,7 +84,7 @@ func (s *State) Snapshot() *Snapshot {
 	sn := &Snapshot{
 		tree: s.tree.copy(), events: s.eventHistory.list(), members: s.cluster.members, removed: s.cluster.removed, labels: s.cluster.labels, secrets: s.secrets, access: s.access,
 		head: s.appendStateRecord(nil), appliedIndex: s.appliedIndex, index: s.index, settings: s.settings,
-		job: s.job.appendJob(nil), restore: appendRestore(nil, &s.swapped, s.staging), v3: s.v3.view(), logins: s.logins,
+		job: s.job.appendJob(nil), restore: appendRestore(nil, &s.swapped, s.staging), v3: s.v3.view(), logins: s.Logins(),
 	}
 	if s.staging != nil {
 		sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = s.staging.tree.copy(), s.staging.secrets, s.staging.access
@@ -94,7 +96,7 @@ func (s *State) Snapshot() *Snapshot {
 // WithoutRestore drops the restore job, any staged data and the logins, which are meaningless outside this cluster.
 func (sn *Snapshot) WithoutRestore() {
 	sn.job, sn.restore, sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = nil, nil, tree{}, nil, nil
-	sn.stagedV3, sn.logins = V3{}, noLogins
+	sn.stagedV3, sn.logins = V3{}, &Logins{new(btree.Map[string, *Login])}
 }
 
 // AppliedIndex returns the log index of the last entry that the snapshot includes.
@@ -220,7 +222,7 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 	if b = appendAccess(b[:0], recordAccess, sn.access); len(b) > 0 {
 		record(b)
 	}
-	for _, l := range sn.logins.list {
+	for _, l := range sn.logins.byToken.Values() {
 		b = appendLogin(append(b[:0], recordLogin), l)
 		record(b)
 	}

@@ -26,7 +26,7 @@ type State struct {
 	version  string
 	secrets  []Secret // ordered by name; copied on write, because views share it
 	access   *Access  // replaced as a whole, because views share it
-	logins   *Logins
+	logins   loginTable
 	level    int // see ClusterFeatureLevel
 	lineage  Lineage
 
@@ -51,7 +51,7 @@ func New() *State {
 		v3:           newV3(),
 		settings:     settings,
 		access:       noAccess,
-		logins:       noLogins,
+		logins:       newLoginTable(),
 	}
 }
 
@@ -86,8 +86,8 @@ func (s *State) NextDeadline() (Time, bool) {
 	if l, leased := s.v3.Leases.Next(); leased && (!ok || Time(l.Deadline) < d.at) {
 		d.at, ok = Time(l.Deadline), true
 	}
-	if next := s.logins.next; next != 0 && (!ok || next < d.at) {
-		return next, true
+	if l, found := s.logins.queue.Min(); found && (!ok || l.Deadline < d.at) {
+		return l.Deadline, true
 	}
 	return d.at, ok
 }
@@ -127,8 +127,8 @@ func (s *State) Lineage() Lineage { return s.lineage }
 // Access returns the users and roles. The caller must not modify them.
 func (s *State) Access() *Access { return s.access }
 
-// Logins returns the logins that have not expired.
-func (s *State) Logins() *Logins { return s.logins }
+// Logins returns the logins that have not expired, in O(1). The result is safe for concurrent use.
+func (s *State) Logins() *Logins { return s.logins.view() }
 
 // Job returns the latest table restore job, or nil. The caller must not modify it.
 func (s *State) Job() *RestoreJob { return s.job }

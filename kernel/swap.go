@@ -128,7 +128,7 @@ func (st *staging) replaceStore(s *State, w *Swap) {
 	}
 	s.updateOtherSize()
 	s.settings.HistoryEvents = w.HistoryEvents // the quota is not restored, because it depends on this cluster's memory
-	s.logins = s.logins.shifted(w.Now - s.clock.now)
+	s.logins.shift(w.Now - s.clock.now)
 	s.clock.restart(w.Now)
 }
 
