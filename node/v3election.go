@@ -55,7 +55,7 @@ func (v *V3) Campaign(ctx context.Context, name string, lease int64, value strin
 	c, waiting := Candidate{put.Key, put.Create, lease}, put.Version == 1 // an existing candidate may be the leader already
 	query := &mvcc.Txn{
 		If:   []mvcc.Compare{c.exists()},
-		Then: []mvcc.Op{&mvcc.Range{Span: candidates, MaxCreate: c.Create - 1, SortBy: mvcc.FieldCreate, Descending: true, Limit: 1}},
+		Then: []mvcc.Op{&mvcc.Range{Span: candidates, MaxCreate: c.Create - 1, SortBy: mvcc.FieldCreate, Descending: true, Limit: 1}, &mvcc.Range{Span: own}},
 	}
 	for err == nil {
 		result, err = v.Do(ctx, query, false)
@@ -70,7 +70,7 @@ func (v *V3) Campaign(ctx context.Context, name string, lease int64, value strin
 		default:
 			predecessor := result.Results[0].Page().KVs
 			if len(predecessor) == 0 {
-				return c, result.Revision, nil
+				return v.confirm(ctx, c, put, &result)
 			}
 			waiting = true
 			_, err = v.awaitChange(ctx, result.Revision, own, mvcc.Span{Key: predecessor[0].Key})
@@ -78,11 +78,21 @@ func (v *V3) Campaign(ctx context.Context, name string, lease int64, value strin
 	}
 	if waiting {
 		// The client may have repeated the call at another member, and may even be the leader by now. That call has changed
-		// the key, which must then stay.
+		// the key, which must then stay; see confirm.
 		unchanged := mvcc.Compare{Span: own, Field: mvcc.FieldMod, Number: put.Mod}
 		_, _ = v.Do(context.WithoutCancel(ctx), &mvcc.Txn{If: []mvcc.Compare{unchanged}, Then: []mvcc.Op{&mvcc.Delete{Span: own}}}, false)
 	}
 	return Candidate{}, 0, err
+}
+
+// confirm completes the Campaign of a candidate that is first in line. If another call has written the key since this call's
+// put, it could still withdraw the candidate, so the key is written again.
+func (v *V3) confirm(ctx context.Context, c Candidate, put *mvcc.KeyValue, query *mvcc.Result) (_ Candidate, revision int64, err error) {
+	if current := query.Results[1].Page().KVs[0]; current.Mod != put.Mod {
+		revision, err = v.Proclaim(ctx, c, current.Value)
+		return c, revision, err
+	}
+	return c, query.Revision, nil
 }
 
 // Proclaim replaces a candidate's value. The error may be ErrCandidateGone.

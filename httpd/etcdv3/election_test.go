@@ -76,3 +76,20 @@ func TestElection(t *testing.T) {
 		observer.expectLine(leaders, `{"result":{"header":{"revision":`+want+`}}}`)
 	}
 }
+
+// Two calls wait with the same lease, as after a retry. The later one could withdraw the key that it wrote, so the earlier one
+// must write it again before it reports that it holds the lock.
+func TestRepeatedLockCallCannotReleaseTheLock(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	holder, first, second := m.connectJSON(), m.connectJSON(), m.connectJSON()
+	holder.script("/lease/grant", `{"TTL": 600, "ID": 1}`, ok, "/lease/grant", `{"TTL": 600, "ID": 2}`, ok, "/lock/lock", `{"name": 'l', "lease": 1}`, ok)
+	version := func() int64 { return m.node.Member().Applied().V3.Keys.Get("l/2").Version }
+	first.send("/v3/lock/lock", `{"name": 'l', "lease": 2}`)
+	m.awaitKeys(2)
+	second.send("/v3/lock/lock", `{"name": 'l', "lease": 2}`)
+	m.await(func(httpd.Stats) bool { return version() == 2 })
+	holder.script("/lock/unlock", `{"key": 'l/1'}`, ok)
+	status, _ := first.receive()
+	assert.Equal(t, 200, status)
+	assert.Greater(t, version(), int64(2))
+}
