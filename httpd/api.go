@@ -28,8 +28,6 @@ type API struct {
 	// GRPC, if not nil, creates the server for the HTTP/2 connections of the client port. It is called when the first one
 	// arrives. Only one API may set it.
 	GRPC func(Limits) GRPCServer
-	// Close, if not nil, is called at the end of each [Server.Shutdown].
-	Close func()
 }
 
 // Handler serves a request. Neither argument is valid after it has returned.

@@ -1,12 +1,12 @@
 package httpd
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"sync"
 	"time"
 
-	"holdfast/httpd/proxy"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/transport"
@@ -20,12 +20,31 @@ const callBytes = 16 << 10
 // are safe for concurrent use.
 type CallConn struct {
 	*serverConn
+	done chan struct{}
 
-	mu            sync.Mutex
-	calls, writes int
-	held          int
-	reported      int // the size that clientMemory has recorded
+	mu           sync.Mutex
+	open, writes int
+	held         int
+	reported     int // the size that clientMemory has recorded
 }
+
+// closedCallConn is the value of serverConn.calls after Close.
+var closedCallConn = new(CallConn)
+
+// callConn returns the connection's CallConn. Only the reading goroutine may call it.
+func (c *serverConn) callConn() *CallConn {
+	if calls := c.calls.Load(); calls != nil && calls != closedCallConn {
+		return calls
+	}
+	calls := &CallConn{serverConn: c, done: make(chan struct{})}
+	if !c.calls.CompareAndSwap(nil, calls) {
+		close(calls.done)
+	}
+	return calls
+}
+
+// Done returns a channel that is closed when the connection is.
+func (c *CallConn) Done() <-chan struct{} { return c.done }
 
 // CallConn returns the connection of a request that is served as a call. From then on, the call counts the request's
 // memory and writes its audit log entries. It returns nil if the request did not arrive through a listener.
@@ -35,7 +54,10 @@ func (r *Request) CallConn() *CallConn {
 		return nil
 	}
 	c.writesKey.Store(false)
-	calls := &CallConn{serverConn: c.serverConn, reported: c.allocated}
+	calls := c.callConn()
+	calls.mu.Lock()
+	defer calls.mu.Unlock()
+	calls.reported = c.allocated
 	r.isCall, c.received, c.allocated = true, 0, 0
 	return calls
 }
@@ -49,23 +71,60 @@ func (c *CallConn) Caller() node.Caller {
 	return caller
 }
 
-// Networks returns the networks on which a client agent reaches the members.
-func (c *CallConn) Networks() proxy.Networks { return c.server.networks }
+// DialMember opens an HTTP/2 connection on which a client agent proxies the calls of c. Responses that have arrived only in
+// part count against c's memory.
+func (c *CallConn) DialMember(ctx context.Context, url string) (net.Conn, error) {
+	conn, err := c.server.networks.Dial(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	return &memberConn{conn, c, newPartialResponses()}, nil
+}
 
-// Limits returns the server's limits.
-func (c *CallConn) Limits() Limits { return c.server.limits }
+// memberConn is the result of DialMember.
+type memberConn struct {
+	net.Conn
+	client  *CallConn
+	partial *partialMessages // guarded by client.mu
+}
+
+// Read implements io.Reader.
+func (c *memberConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if !c.client.track(c.partial, func() { c.partial.received(p[:n]) }) {
+		err = net.ErrClosed
+	}
+	return n, err
+}
+
+// Write implements io.Writer.
+func (c *memberConn) Write(p []byte) (int, error) {
+	c.client.track(c.partial, func() { c.partial.sent(p) })
+	return c.Conn.Write(p)
+}
+
+// Close implements io.Closer.
+func (c *memberConn) Close() error {
+	c.client.track(c.partial, c.partial.forgetAll)
+	return c.Conn.Close()
+}
 
 // Stopping returns a channel that is closed when the server begins to shut down. Streams must then end.
 func (c *CallConn) Stopping() <-chan struct{} { return c.server.stopped }
 
 // BeginCall records a new call, which must be finished with EndCall. There must be few distinct methods, because each has
 // its own metrics.
-func (c *CallConn) BeginCall(method GRPCMethod) *GRPCCounters {
-	c.update(func() {
-		c.calls++
+//
+// If ok is false, the call must be rejected. Either the connection is closed, or the call is a stream and the server has too
+// many calls in progress. Those of closed connections no longer count against the memory limit, but take time to end.
+func (c *CallConn) BeginCall(method GRPCMethod, stream bool) (_ *GRPCCounters, ok bool) {
+	ok = c.update(func() {
+		c.open++
 		c.idleSince.Store(notIdle)
 	})
-	return c.server.grpc.begin(method)
+	counters, inProgress := c.server.grpc.begin(method)
+	limit := c.server.limits.MaxClientMemory
+	return counters, ok && (!stream || inProgress*callBytes <= limit+limit/4)
 }
 
 // BeginRequest is called when a call has received its only request, which occupies the given number of bytes until
@@ -102,7 +161,7 @@ func (c *CallConn) countRequest(bytes int, write bool, change int) {
 // the duration, or 0 for a call that may run indefinitely.
 func (c *CallConn) EndCall(counters *GRPCCounters, code string, took time.Duration) {
 	c.update(func() {
-		if c.calls--; c.calls == 0 {
+		if c.open--; c.open == 0 {
 			c.setIdle()
 		}
 	})
@@ -113,11 +172,11 @@ func (c *CallConn) EndCall(counters *GRPCCounters, code string, took time.Durati
 	}
 }
 
-// Hold counts memory against the limit, or releases it if bytes is negative. It returns false if the limit has closed the
-// connection.
+// Hold counts memory against the limit, or releases it if bytes is negative. It returns false if the connection is
+// closed.
 func (c *CallConn) Hold(bytes int) bool { return bytes == 0 || c.update(func() { c.held += bytes }) }
 
-func (c *CallConn) size() int { return c.calls*callBytes + c.held }
+func (c *CallConn) size() int { return c.open*callBytes + c.held }
 
 // update calls change with mu held, and reports significant changes of the connection's memory to clientMemory.
 func (c *CallConn) update(change func()) (open bool) {
@@ -126,7 +185,7 @@ func (c *CallConn) update(change func()) (open bool) {
 	change()
 	size := c.size()
 	if max(size-c.reported, c.reported-size) < minTrackedBytes && (size > 0 || c.reported == 0) {
-		return true
+		return c.calls.Load() == c
 	}
 	c.reported = size
 	return c.server.clientMemory.set(c.serverConn, size, nil, time.Time{})
@@ -151,7 +210,7 @@ type grpcConn struct {
 
 	// These fields are guarded by CallConn.mu.
 	writeDeadline deadline
-	partial       *partialRequests
+	partial       *partialMessages
 }
 
 // grpcAddr is the local address of a grpcConn. It is how a call finds its connection, because grpc-go exposes only the
@@ -167,12 +226,12 @@ func (c *grpcConn) LocalAddr() net.Addr { return grpcAddr{c.serverConn.LocalAddr
 // CallConnAt returns the HTTP/2 connection whose LocalAddr is local.
 func CallConnAt(local net.Addr) *CallConn { return local.(grpcAddr).conn }
 
-// track calls change with mu held, and counts the incomplete requests against the memory limit afterward.
-func (c *grpcConn) track(change func()) {
-	c.update(func() {
-		c.held -= c.partial.bytes
+// track is like update for a change of the incomplete messages.
+func (c *CallConn) track(partial *partialMessages, change func()) (open bool) {
+	return c.update(func() {
+		c.held -= partial.bytes
 		change()
-		c.held += c.partial.bytes
+		c.held += partial.bytes
 	})
 }
 
@@ -185,13 +244,13 @@ func (c *grpcConn) Read(p []byte) (n int, err error) {
 		n, err = c.serverConn.Read(p)
 	}
 	c.server.grpc.received.Add(uint64(n))
-	c.track(func() { c.partial.received(p[:n]) })
+	c.track(c.partial, func() { c.partial.received(p[:n]) })
 	return n, err
 }
 
 // Write implements io.Writer. It fails if the client does not read for Limits.WriteTimeout.
 func (c *grpcConn) Write(p []byte) (n int, err error) {
-	c.track(func() {
+	c.track(c.partial, func() {
 		c.partial.sent(p)
 		d := &c.writeDeadline
 		if d.wanted = time.Now().Add(c.server.limits.WriteTimeout); d.needsSyscall(c.server.deadlineSlack) {

@@ -10,8 +10,8 @@ import (
 
 var errClientGone = errors.New("the client closed the connection, or this member is shutting down")
 
-// whileConnected returns a context for a long-running request. It is canceled when the client disconnects or the server
-// shuts down. stop must be called before fasthttp reads the next request.
+// whileConnected returns a context for a long-running request. It is canceled when the client disconnects or sends more than
+// maxPipelined, or when the server shuts down. stop must be called before fasthttp reads the next request.
 func whileConnected(ctx *fasthttp.RequestCtx) (work context.Context, stop func()) {
 	work, cancel := context.WithCancelCause(context.Background())
 	c, ok := ctx.Conn().(*fasthttpConn)
@@ -25,14 +25,12 @@ func whileConnected(ctx *fasthttp.RequestCtx) (work context.Context, stop func()
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
+		defer cancel(errClientGone) // once the buffer is full, a disconnect could not be detected
 		buffer := make([]byte, maxPipelined)
-		for len(sent) < len(buffer) {
-			n, err := c.serverConn.Read(buffer[len(sent):])
+		for err := error(nil); err == nil && len(sent) < len(buffer); {
+			var n int
+			n, err = c.serverConn.Read(buffer[len(sent):])
 			sent = buffer[:len(sent)+n]
-			if err != nil {
-				cancel(errClientGone)
-				return
-			}
 		}
 	}()
 	return work, func() {

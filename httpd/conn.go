@@ -47,6 +47,8 @@ type serverConn struct {
 	draining atomic.Bool
 	// ended is set once a read from the client has failed or reached EOF.
 	ended atomic.Bool
+	// calls is set by the first gRPC call or gateway request.
+	calls atomic.Pointer[CallConn]
 	// watch is the watch that is waiting on this connection, or nil.
 	watch atomic.Pointer[clientWatch]
 }
@@ -56,6 +58,9 @@ func (c *serverConn) Close() (err error) {
 	c.closed.Do(func() {
 		c.server.removeConn(c)
 		err = c.Conn.Close()
+		if calls := c.calls.Swap(closedCallConn); calls != nil {
+			close(calls.done)
+		}
 	})
 	return err
 }

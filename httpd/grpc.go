@@ -29,10 +29,11 @@ type grpcPort struct {
 	close   func()
 	running sync.WaitGroup
 
-	mu        sync.Mutex
-	newServer func(Limits) GRPCServer // nil without a gRPC API, and once a shutdown has begun
-	server    GRPCServer              // nil until the first connection
-	methods   map[GRPCMethod]*GRPCCounters
+	mu         sync.Mutex
+	newServer  func(Limits) GRPCServer // nil without a gRPC API, and once a shutdown has begun
+	server     GRPCServer              // nil until the first connection
+	methods    map[GRPCMethod]*GRPCCounters
+	inProgress uint64
 
 	received, sent atomic.Uint64 // bytes
 }
@@ -117,7 +118,7 @@ type GRPCStats struct {
 	ReceivedBytes, SentBytes uint64
 }
 
-func (p *grpcPort) begin(method GRPCMethod) *GRPCCounters {
+func (p *grpcPort) begin(method GRPCMethod) (_ *GRPCCounters, inProgress uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	counters := p.methods[method]
@@ -126,7 +127,8 @@ func (p *grpcPort) begin(method GRPCMethod) *GRPCCounters {
 		p.methods[method] = counters
 	}
 	counters.Started++
-	return counters
+	p.inProgress++
+	return counters, p.inProgress
 }
 
 func (p *grpcPort) end(counters *GRPCCounters, code string, took time.Duration) {
@@ -136,6 +138,7 @@ func (p *grpcPort) end(counters *GRPCCounters, code string, took time.Duration) 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	counters.Handled[code]++
+	p.inProgress--
 }
 
 func (p *grpcPort) stats() GRPCStats {
@@ -166,6 +169,6 @@ func (c *fasthttpConn) detectHTTP2(p []byte) (n int, err error) {
 	c.hijacked.Store(true)
 	c.active.Store(false)
 	c.http2.Store(true)
-	c.server.grpc.serve(&grpcConn{CallConn: &CallConn{serverConn: c.serverConn}, buffered: slices.Clone(p[:n]), partial: newPartialRequests()})
+	c.server.grpc.serve(&grpcConn{CallConn: c.callConn(), buffered: slices.Clone(p[:n]), partial: newPartialRequests()})
 	return 0, io.EOF
 }

@@ -15,13 +15,14 @@ const (
 // frameBytes is the memory that grpc-go uses for each DATA frame of a message, in addition to the data.
 const frameBytes = 64
 
-// partialRequests measures the request messages of a connection that have arrived only in part. grpc-go buffers them
+// partialMessages measures the incoming messages of a connection that have arrived only in part. grpc-go buffers them
 // without a limit on their total size, and does not report that size. So this type follows the frames on the wire. It
 // validates nothing, because grpc-go closes a connection that violates the protocol.
-type partialRequests struct {
-	in, out frameScanner
-	streams map[uint32]partialMessage // the streams on which the client may still send
-	bytes   int                       // the total memory of their messages
+type partialMessages struct {
+	in, out  frameScanner
+	streams  map[uint32]partialMessage // the streams on which the peer may still send
+	isClient bool                      // this side opens the streams
+	bytes    int                       // the total memory of their messages
 }
 
 type partialMessage struct {
@@ -30,18 +31,22 @@ type partialMessage struct {
 	bytes   int
 }
 
-func newPartialRequests() *partialRequests {
-	return &partialRequests{in: frameScanner{skip: http2PrefaceBytes}, streams: map[uint32]partialMessage{}}
+func newPartialRequests() *partialMessages {
+	return &partialMessages{in: frameScanner{skip: http2PrefaceBytes}, streams: map[uint32]partialMessage{}}
 }
 
-// received consumes the next bytes from the client.
-func (r *partialRequests) received(p []byte) {
+func newPartialResponses() *partialMessages {
+	return &partialMessages{out: frameScanner{skip: http2PrefaceBytes}, streams: map[uint32]partialMessage{}, isClient: true}
+}
+
+// received consumes the next bytes from the peer.
+func (r *partialMessages) received(p []byte) {
 	r.in.scan(p, func(f *frameScanner, data []byte) {
 		m, open := r.streams[f.stream]
 		switch {
 		case f.kind == frameReset || f.kind <= frameHeaders && f.flags&flagEndStream != 0 && f.data == 0:
 			r.forget(f.stream)
-		case f.kind == frameHeaders && !open:
+		case f.kind == frameHeaders && !open && !r.isClient:
 			r.streams[f.stream] = m
 		case open && len(data) > 0:
 			r.bytes -= m.bytes
@@ -52,16 +57,23 @@ func (r *partialRequests) received(p []byte) {
 	})
 }
 
-// sent consumes the next bytes from the server, which resets a stream if its call ends before the request does.
-func (r *partialRequests) sent(p []byte) {
+// sent consumes the next bytes from this side, which resets a stream if its call ends before the peer has finished.
+func (r *partialMessages) sent(p []byte) {
 	r.out.scan(p, func(f *frameScanner, _ []byte) {
 		if f.kind == frameReset {
 			r.forget(f.stream)
+		} else if f.kind == frameHeaders && r.isClient {
+			r.streams[f.stream] = partialMessage{}
 		}
 	})
 }
 
-func (r *partialRequests) forget(stream uint32) {
+func (r *partialMessages) forgetAll() {
+	clear(r.streams)
+	r.bytes = 0
+}
+
+func (r *partialMessages) forget(stream uint32) {
 	r.bytes -= r.streams[stream].bytes
 	delete(r.streams, stream)
 }

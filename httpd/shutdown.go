@@ -37,11 +37,6 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	s.interruptReads(stageRejectPartial)
 	s.waitForConns(ctx, left)
 	defer s.forwarder.close()
-	for _, api := range s.apis {
-		if api.Close != nil {
-			defer api.Close()
-		}
-	}
 	defer s.grpc.running.Wait()
 	if n := s.closeRemaining(); n > 0 {
 		return fmt.Errorf("stop serving: %d connections were closed forcibly", n)

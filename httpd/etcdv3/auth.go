@@ -18,6 +18,7 @@ func serveAuthenticate(c *call, r *pb.AuthenticateRequest) error {
 	c.member.AwaitReady(c.ctx)
 	token, err := c.member.Login(c.ctx, c.caller, r.Name, r.Password)
 	if err != nil {
+		c.caller.Authorization, c.caller.Certified = nil, r.Name // the audit log shows this name if the user exists
 		return err
 	}
 	return c.sendProto(&pb.AuthenticateResponse{Header: c.currentHeader(), Token: token})

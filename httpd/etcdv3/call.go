@@ -71,14 +71,14 @@ func (c *call) readMetadata(get func(key string) string) {
 // run serves a call of either transport, and returns its gRPC status.
 func (c *call) run() (err error) {
 	began := time.Now()
-	counters := c.conn.BeginCall(httpd.GRPCMethod{Name: c.method.Name, Type: c.method.shape.grpcType()})
+	counters, admitted := c.conn.BeginCall(httpd.GRPCMethod{Name: c.method.Name, Type: c.method.shape.grpcType()}, c.method.shape != single)
 	defer func() {
 		if recovered := recover(); recovered != nil {
 			c.conn.LogPanic(recovered)
 			err = status.Error(codes.Internal, "internal error; see this member's log")
 		}
-		if denied := httpd.IsDenial(err) || errors.Is(err, auth.ErrWrong); denied || c.method.Need == root && c.access != nil {
-			c.audit(!denied)
+		if httpd.IsDenial(err) || errors.Is(err, auth.ErrWrong) {
+			c.audit(false)
 		}
 		var took time.Duration
 		if c.method.shape == single {
@@ -90,6 +90,8 @@ func (c *call) run() (err error) {
 	}()
 	n := c.server.node
 	switch c.member = n.Member(); {
+	case !admitted:
+		return node.ErrBusy
 	case n.State() == node.ClientAgent && c.cluster == "" && methodsByName()[c.method.Name] != nil:
 		return c.proxy()
 	case n.State() == node.ClientAgent && c.cluster == "":
@@ -107,6 +109,9 @@ func (c *call) run() (err error) {
 	if need := c.method.Need; need != public && need != perKey { // unlike a read, this succeeds without a quorum
 		if c.access, err = n.Authorize(c.caller, need); err != nil {
 			return err
+		}
+		if need == root {
+			c.audit(true)
 		}
 	}
 	return c.method.serve(c)
@@ -139,7 +144,7 @@ type request[R any] interface {
 
 // receive reads the next request of a call, and estimates the memory that serving it takes. The error is io.EOF after the last one.
 func receive[R any, P request[R]](c *call) (_ P, bytes int, _ error) {
-	in := incoming{message: P(new(R))}
+	in := incoming{call: c, message: P(new(R))}
 	if err := c.stream.RecvMsg(&in); err != nil {
 		return nil, 0, err
 	}
@@ -171,8 +176,10 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 	ctx, end := c.lifetime()
 	requests := make(chan T, capacity)
 	go func() {
-		for {
-			r, _, err := receive[R, P](c)
+		previous := 0 // the size of the request that the receiver may still be using
+		defer func() { context.AfterFunc(ctx, func() { c.conn.Hold(-previous) }) }()
+		for ctx.Err() == nil {
+			r, size, err := receive[R, P](c)
 			if err == io.EOF { //nolint:errorlint // gRPC never wraps it
 				close(requests)
 				return
@@ -180,11 +187,13 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 				end(err)
 				return
 			}
+			c.conn.Hold(size)
 			select {
 			case requests <- convert(r):
 			case <-ctx.Done():
-				return
 			}
+			c.conn.Hold(-previous)
+			previous = size
 		}
 	}()
 	return requests, ctx

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	"holdfast/kernel/mvcc"
+	"holdfast/node"
 )
 
 const (
@@ -27,6 +28,7 @@ type codec struct{}
 
 // incoming receives a request.
 type incoming struct {
+	call    *call
 	message proto.Message
 	memory  int // the bytes that serving the request is assumed to take
 	// rejection is set instead of the message if the request is too large to decode. gRPC would report an error of the
@@ -42,9 +44,32 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) { return v.(*message).piece
 
 // Unmarshal implements encoding.CodecV2.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
-	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
-	defer buffer.Free()
-	return v.(*incoming).decode(buffer.ReadOnlyData())
+	in := v.(*incoming)
+	return in.limited(data.Len(), func() error {
+		buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
+		defer buffer.Free()
+		return in.decode(buffer.ReadOnlyData())
+	})
+}
+
+// limited calls decode for a request of the given size, when maxDecodes allows it. If the connection is closed in the meantime,
+// it rejects the request instead.
+func (in *incoming) limited(size int, decode func() error) error {
+	if size < largeRequestBytes {
+		return decode()
+	}
+	c := in.call
+	defer c.conn.Hold(-size)
+	if c.conn.Hold(size) && c.server.decodes.Acquire(c.ctx, 1) == nil {
+		defer c.server.decodes.Release(1)
+		select {
+		case <-c.conn.Done():
+		default:
+			return decode()
+		}
+	}
+	in.rejection = node.ErrBusy
+	return nil
 }
 
 // decode discards unknown fields, which newer clients may send. An empty message instead keeps all fields undecoded.
@@ -52,7 +77,7 @@ func (in *incoming) decode(b []byte) error {
 	elements := 0
 	_, raw := in.message.(*emptypb.Empty)
 	if _, ok := in.message.(*pb.TxnRequest); ok {
-		countElements(b, &elements)
+		countElements(b, 0, &elements)
 	}
 	switch in.memory = requestCopies*len(b) + elementBytes*elements; {
 	case elements > maxElements:
@@ -65,9 +90,13 @@ func (in *incoming) decode(b []byte) error {
 	return nil
 }
 
-// countElements counts the comparisons and operations of an encoded TxnRequest, until there are more than maxElements.
-func countElements(txn []byte, count *int) {
+// countElements counts the comparisons and operations of an encoded TxnRequest, until there are more than maxElements. It also
+// reports that many for a transaction that is nested too deeply to be valid, because decoding is recursive.
+func countElements(txn []byte, depth int, count *int) {
 	const compareField, nestedTxnField = 1, 4
+	if depth > mvcc.MaxTxnOps {
+		*count += maxElements
+	}
 	for field, element := range nestedFields(txn) {
 		if *count++; *count > maxElements {
 			return
@@ -77,7 +106,7 @@ func countElements(txn []byte, count *int) {
 		}
 		for field, op := range nestedFields(element) {
 			if field == nestedTxnField {
-				countElements(op, count)
+				countElements(op, depth+1, count)
 			}
 		}
 	}

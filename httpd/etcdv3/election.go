@@ -91,6 +91,6 @@ func serveObserve(c *call, r fields) error {
 
 func (c *call) sendLeader(leader *mvcc.KeyValue, revision int64) error {
 	m := c.newResponse(revision)
-	m.tail = keyValues{field: 2}.append(m.tail, leader)
+	repeated(m, []*mvcc.KeyValue{leader}, pointerBytes, keyValues{field: 2})
 	return c.send(m)
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"io"
 	"iter"
+	"net"
 	"net/http"
 	"regexp"
 	"strings"
@@ -26,6 +27,8 @@ import (
 const (
 	// maxObjects limits the objects in a JSON request. Each operation of a transaction has two.
 	maxObjects = 2*maxElements + 1
+	// maxDepth limits the nesting of a JSON request. It allows every valid transaction.
+	maxDepth = 2*mvcc.MaxTxnOps + 4
 	// maxChunkBytes is the size up to which a message of a stream is sent as one HTTP chunk. Several clients parse each chunk
 	// by itself.
 	maxChunkBytes = 4 << 20
@@ -104,8 +107,8 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 // jsonCall is a call of the gateway, and its stream.
 type jsonCall struct {
 	call
-	body     []byte        // of a method with a single request
-	requests *json.Decoder // of all other methods
+	body     []byte
+	requests *json.Decoder // reads body if the method has several requests
 	yield    func(*message) bool
 
 	next   func() (*message, bool) // runs the call until its next response or its end
@@ -116,16 +119,19 @@ type jsonCall struct {
 
 func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method *Method) *jsonCall {
 	connected, disconnect := r.Context(ctx)
-	work, cancel := context.WithCancel(connected)
+	work, cancel := context.WithCancel(context.Background())
+	context.AfterFunc(connected, cancel) // unlike a child context, work does not inherit a cause that has no status
 	j := &jsonCall{call: call{server: s, method: method, ctx: work, conn: r.CallConn(), caller: r.Caller()}, body: ctx.Request.Body()}
 	j.stream = j
 	j.readMetadata(func(key string) string { return string(r.Header.Peek("Grpc-Metadata-" + key)) })
 	if method.shape == bidiStream { // the body is read after the handler has returned
-		j.requests = json.NewDecoder(bytes.NewReader(bytes.Clone(j.body)))
+		j.body = bytes.Clone(bytes.TrimSpace(j.body))
+		j.requests = json.NewDecoder(bytes.NewReader(j.body))
+		j.hold(3 * len(j.body)) // the decoder's buffer grows to the size of the longest request
 	}
 	next, stop := iter.Pull(func(yield func(*message) bool) {
 		j.yield = yield
-		j.hold(2 * len(j.body))
+		j.hold(len(j.body))
 		j.err = j.run()
 	})
 	j.next, j.stop = next, sync.OnceFunc(func() { cancel(); stop(); disconnect() })
@@ -142,11 +148,11 @@ func (j *jsonCall) Close() error {
 	return nil
 }
 
-var errorPosition = regexp.MustCompile(`\(line \d+:\d+\)`)
+var errorPosition = regexp.MustCompile(`.\(line \d+:\d+\)`)
 
 // RecvMsg implements stream. It converts the next request to protobuf, so that both transports decode and limit it in the
 // same way. An empty body is an empty request.
-func (j *jsonCall) RecvMsg(in any) error {
+func (j *jsonCall) RecvMsg(v any) error {
 	var text json.RawMessage
 	if j.requests != nil {
 		if err := j.requests.Decode(&text); err == io.EOF { //nolint:errorlint // never wrapped
@@ -157,26 +163,29 @@ func (j *jsonCall) RecvMsg(in any) error {
 	} else {
 		text = bytes.TrimSpace(j.body)
 	}
-	objects := bytes.Count(text, []byte("{"))
-	if objects > maxObjects {
-		return mvcc.ErrTooManyOps
+	in := v.(*incoming)
+	return in.limited(len(text), func() error {
+		encoded, err := j.convertRequest(text)
+		if err != nil {
+			return err
+		}
+		return in.decode(encoded)
+	})
+}
+
+func (j *jsonCall) convertRequest(text []byte) ([]byte, error) {
+	if len(text) == 0 {
+		return nil, nil
 	}
-	defer j.conn.Hold(-objects * elementBytes)
-	if !j.conn.Hold(objects * elementBytes) {
-		return node.ErrBusy
+	if bytes.Count(text, []byte("{")) > maxObjects {
+		return nil, mvcc.ErrTooManyOps
 	}
 	request, _ := j.method.schema()
-	if len(text) > 0 {
-		if err := (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(text, request); err != nil {
-			where := errorPosition.FindString(err.Error()) // the rest of the error quotes the request, which may contain a password
-			return status.Errorf(codes.InvalidArgument, "the body is not a valid %s %s; keys and values must be encoded in base64", request.ProtoReflect().Descriptor().Name(), where)
-		}
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: maxDepth}).Unmarshal(text, request); err != nil {
+		where := errorPosition.FindString(err.Error()) // the rest of the error quotes the request, which may contain a password
+		return nil, status.Errorf(codes.InvalidArgument, "the body is not a valid %s%s; keys and values must be encoded in base64", request.ProtoReflect().Descriptor().Name(), where)
 	}
-	encoded, err := proto.Marshal(request)
-	if err != nil {
-		return status.Error(codes.InvalidArgument, err.Error())
-	}
-	return in.(*incoming).decode(encoded)
+	return proto.Marshal(request)
 }
 
 // SendMsg implements stream.
@@ -202,11 +211,17 @@ func (j *jsonCall) writeBody(to io.Writer) error {
 	}
 	m := j.unsent
 	for j.unsent = nil; m != nil; m, _ = j.next() {
-		w := jsonWriter{out: []byte(before), flush: write, flushBytes: flushBytes}
-		if err := w.convert(m, response); err != nil {
-			return err
+		size := int(min(m.len()*3/2+responseBytes, int64(flushBytes+httpd.ChunkBytes))) // base64 adds a third
+		if !j.hold(size) {
+			m.pieces.Free()
+			return net.ErrClosed
 		}
-		if err := write(append(w.out, after...)); err != nil {
+		w := jsonWriter{out: append(make([]byte, 0, size), before...), flush: write, flushBytes: flushBytes}
+		err := w.convert(m, response)
+		if j.hold(-size); err == nil {
+			err = write(append(w.out, after...))
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -1,12 +1,12 @@
 package etcdv3
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"io"
-	"slices"
 	"strconv"
 
 	"google.golang.org/grpc/mem"
@@ -22,7 +22,7 @@ var errEncoding = errors.New("cannot convert the response to JSON")
 type jsonWriter struct {
 	in    *mem.Reader
 	out   []byte
-	value []byte // reused for each string
+	piece [3 << 8]byte // its length is a multiple of 3, so that only the last piece of a value is padded
 	// flush, if not nil, receives the output whenever it has reached flushBytes.
 	flush      func([]byte) error
 	flushBytes int
@@ -54,10 +54,7 @@ func (w *jsonWriter) object(d protoreflect.MessageDescriptor, size int) error {
 		} else {
 			err = w.scalar(f, n)
 		}
-		if err == nil && w.flush != nil && len(w.out) >= w.flushBytes {
-			err, w.out = w.flush(w.out), w.out[:0]
-		}
-		if err != nil {
+		if err = cmp.Or(err, w.flushIfFull()); err != nil {
 			return err
 		}
 	}
@@ -66,6 +63,27 @@ func (w *jsonWriter) object(d protoreflect.MessageDescriptor, size int) error {
 	}
 	w.out = append(w.out, '}')
 	return nil
+}
+
+func (w *jsonWriter) flushIfFull() (err error) {
+	if w.flush != nil && len(w.out) >= w.flushBytes {
+		err, w.out = w.flush(w.out), w.out[:0]
+	}
+	return err
+}
+
+// base64 converts the next n bytes in pieces, because a value can be much larger than the output buffer.
+func (w *jsonWriter) base64(n int) (err error) {
+	w.out = append(w.out, '"')
+	for ; n > 0 && err == nil; n -= len(w.piece) {
+		part := w.piece[:min(n, len(w.piece))]
+		if _, err = io.ReadFull(w.in, part); err == nil {
+			w.out = base64.StdEncoding.AppendEncode(w.out, part)
+			err = w.flushIfFull()
+		}
+	}
+	w.out = append(w.out, '"')
+	return err
 }
 
 func wireType(f protoreflect.FieldDescriptor) protowire.Type {
@@ -92,17 +110,15 @@ func (w *jsonWriter) beginValue(previous, f protoreflect.FieldDescriptor) {
 
 // scalar converts the number n, or a string of n bytes.
 func (w *jsonWriter) scalar(f protoreflect.FieldDescriptor, n uint64) error {
-	if wireType(f) == protowire.BytesType {
-		w.value = slices.Grow(w.value[:0], int(n))[:n]
-		if _, err := io.ReadFull(w.in, w.value); err != nil {
-			return errEncoding
-		}
-	}
 	switch f.Kind() {
 	case protoreflect.BytesKind:
-		w.out = append(base64.StdEncoding.AppendEncode(append(w.out, '"'), w.value), '"')
+		return w.base64(int(n))
 	case protoreflect.StringKind:
-		quoted, _ := json.Marshal(string(w.value)) // never fails
+		text := make([]byte, n)
+		if _, err := io.ReadFull(w.in, text); err != nil {
+			return err
+		}
+		quoted, _ := json.Marshal(string(text)) // never fails
 		w.out = append(w.out, quoted...)
 	case protoreflect.Int64Kind:
 		w.out = append(strconv.AppendInt(append(w.out, '"'), int64(n), 10), '"')

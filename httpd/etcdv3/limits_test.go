@@ -10,7 +10,9 @@ import (
 	"net/http"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
+	"unsafe"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -18,9 +20,12 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
+	"google.golang.org/grpc/mem"
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/httpd"
+	"holdfast/kernel/mvcc"
 )
 
 // rawClient speaks HTTP/2 without the good behavior of a gRPC client. It ignores write errors, because the server may
@@ -203,4 +208,67 @@ func TestShutdownEndsStreams(t *testing.T) {
 	require.NoError(t, m.server.Shutdown(context.Background()))
 	assert.ErrorIs(t, errorOf(watch.Recv()), rpctypes.ErrGRPCStopped)
 	assert.ErrorIs(t, errorOf(renewals.Recv()), rpctypes.ErrGRPCStopped)
+}
+
+// Decoding is recursive, so a deep transaction would grow the stack to thousands of times its size.
+func TestDeepTransactionsAreNotDecoded(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	nested := func(depth int) *pb.TxnRequest {
+		r := new(pb.TxnRequest)
+		for range depth {
+			r = &pb.TxnRequest{Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestTxn{RequestTxn: r}}}}
+		}
+		return r
+	}
+	in := incoming{message: new(pb.TxnRequest)}
+	require.NoError(t, in.decode(encoded(t, nested(mvcc.MaxTxnOps+2))))
+	assert.Equal(t, mvcc.ErrTooManyOps, in.rejection)
+	assert.Zero(t, proto.Size(in.message))
+	m.connectJSON().script(
+		"/kv/txn", protojson.Format(nested(mvcc.MaxTxnOps)), ok,
+		"/kv/txn", protojson.Format(nested(2*mvcc.MaxTxnOps)), `400 {"code":3,"error":"the body is not a valid TxnRequest...`,
+	)
+}
+
+// Unread responses with a large value share it with the store.
+func TestLargeValuesAreNotCopied(t *testing.T) {
+	kv := &mvcc.KeyValue{Key: "a", Value: strings.Repeat("v", 1<<20)}
+	var m message
+	m.page(mvcc.Page{KVs: []*mvcc.KeyValue{kv}}, false)
+	assert.True(t, slices.ContainsFunc(m.pieces, func(b mem.Buffer) bool { return &b.ReadOnlyData()[0] == unsafe.StringData(kv.Value) }))
+}
+
+// The server stops reading from a client that sends too much during a stream, so it must end the stream instead of waiting
+// for a disconnect.
+func TestGatewayStreamEndsAfterTooMuchInput(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	c := m.connectJSON()
+	c.send("/v3/watch", `{"create_request": {"key": 'a'}}`)
+	_, events := c.receive()
+	_, err := c.conn.Write(make([]byte, httpd.MaxHeadBytes))
+	require.NoError(t, err)
+	require.NoError(t, errorOf(io.ReadAll(events)))
+	m.await(func(s httpd.Stats) bool { return count(s, pb.Watch_Watch_FullMethodName, "Canceled") == 1 })
+}
+
+// Streams that are reset immediately leave nothing behind.
+func TestRapidResets(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	c := m.connectRaw()
+	go c.discard()
+	watch := encoded(t, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 8<<10)}}})
+	const streams = 500
+	for range streams {
+		c.call(pb.Watch_Watch_FullMethodName, len(watch), watch)
+		_ = c.WriteRSTStream(c.stream-2, http2.ErrCodeCancel)
+	}
+	m.await(func(s httpd.Stats) bool {
+		var ended uint64
+		for _, method := range s.GRPC.Methods {
+			for _, n := range method.Handled {
+				ended += n
+			}
+		}
+		return ended == streams && s.ClientMemory.Now == 0 && m.node.Member().Metrics().V3Watches.Now == 0
+	})
 }

@@ -81,10 +81,10 @@ func (c *call) hashKeys(at int64) (sum uint32, revision int64, _ error) {
 	if !c.hold(len(page.KVs) * pointerBytes) {
 		return 0, 0, node.ErrBusy
 	}
-	table, b := crc32.MakeTable(crc32.Castagnoli), []byte(nil)
+	table, m := crc32.MakeTable(crc32.Castagnoli), new(message)
 	for _, kv := range page.KVs {
-		b = currentField.append(b[:0], kv)
-		sum = crc32.Update(sum, table, b)
+		currentField.add(m, kv)
+		sum, m.tail = crc32.Update(sum, table, m.tail), m.tail[:0]
 	}
 	return sum, revision, nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/mem"
@@ -30,6 +31,8 @@ type message struct {
 	tail   []byte // the encoding after the pieces
 	size   int64  // of the pieces
 	memory int    // the bytes that the pieces occupy until they are sent
+	// sharing makes text refer to long strings instead of copying them.
+	sharing bool
 }
 
 func (m *message) len() int64 { return m.size + int64(len(m.tail)) }
@@ -38,7 +41,22 @@ func (m *message) len() int64 { return m.size + int64(len(m.tail)) }
 func (m *message) number(field protowire.Number, v int64) { m.tail = appendNumber(m.tail, field, v) }
 
 // text adds a field of bytes.
-func (m *message) text(field protowire.Number, v string) { m.tail = appendText(m.tail, field, v) }
+func (m *message) text(field protowire.Number, v string) {
+	if v == "" {
+		return
+	}
+	if m.nested(field, len(v)); !m.sharing || len(v) < pieceBytes/32 {
+		m.tail = append(m.tail, v...)
+		return
+	}
+	m.endPiece()
+	m.pieces, m.size = append(m.pieces, mem.SliceBuffer(unsafe.Slice(unsafe.StringData(v), len(v)))), m.size+int64(len(v))
+}
+
+// nested begins a field that contains size bytes.
+func (m *message) nested(field protowire.Number, size int) {
+	m.tail = protowire.AppendVarint(protowire.AppendTag(m.tail, field, protowire.BytesType), uint64(size))
+}
 
 // flag adds a boolean field.
 func (m *message) flag(field protowire.Number, v bool) {
@@ -65,36 +83,47 @@ func (m *message) endPiece() {
 
 // element is the encoding of the elements of a repeated field.
 type element[T any] interface {
-	// size returns the number of bytes that append appends.
+	// size returns the number of bytes that add adds.
 	size(T) int
-	append([]byte, T) []byte
+	add(*message, T)
 }
 
 // repeated adds a repeated field. Unless the message is small, the elements are encoded only when gRPC sends them, so they
-// must not change. itemBytes is the size of a T.
+// must not change. The keys and values of a large element are not copied at all. itemBytes is the size of a T.
 func repeated[T any, E element[T]](m *message, list []T, itemBytes int, e E) {
 	for len(list) > 0 {
 		n, size := 0, 0
-		for ; n < len(list) && size < pieceBytes; n++ {
-			size += e.size(list[n])
+		for ; n < len(list); n++ {
+			next := e.size(list[n])
+			if size+next > pieceBytes {
+				break
+			}
+			size += next
+		}
+		if n == 0 {
+			m.sharing = true
+			e.add(m, list[0])
+			m.sharing, list = false, list[1:]
+			continue
 		}
 		part := list[:n]
 		if list = list[n:]; len(m.pieces) == 0 && len(m.tail)+size < pieceBytes {
-			m.tail = appendAll(slices.Grow(m.tail, size), part, e)
+			m.tail = slices.Grow(m.tail, size)
+			addAll(m, part, e)
 			continue
 		}
 		m.endPiece()
-		p := &piece{size: size, encode: func() []byte { return appendAll(make([]byte, 0, size), part, e) }}
+		p := &piece{size: size, encode: func() []byte { return addAll(&message{tail: make([]byte, 0, size)}, part, e).tail }}
 		p.refs.Store(1)
 		m.pieces, m.size, m.memory = append(m.pieces, p), m.size+int64(size), m.memory+n*itemBytes
 	}
 }
 
-func appendAll[T any, E element[T]](b []byte, list []T, e E) []byte {
+func addAll[T any, E element[T]](m *message, list []T, e E) *message {
 	for _, v := range list {
-		b = e.append(b, v)
+		e.add(m, v)
 	}
-	return b
+	return m
 }
 
 // piece is a buffer that is encoded when gRPC's writer first reads it, and is released when the writer has passed it.
@@ -224,17 +253,5 @@ func textSize(v string) int {
 	return nestedSize(len(v))
 }
 
-func appendText(b []byte, field protowire.Number, v string) []byte {
-	if v == "" {
-		return b
-	}
-	return append(appendNested(b, field, len(v)), v...)
-}
-
 // nestedSize returns the size of a field that contains size bytes.
 func nestedSize(size int) int { return 1 + protowire.SizeBytes(size) }
-
-// appendNested appends the start of a field that contains size bytes.
-func appendNested(b []byte, field protowire.Number, size int) []byte {
-	return protowire.AppendVarint(protowire.AppendTag(b, field, protowire.BytesType), uint64(size))
-}

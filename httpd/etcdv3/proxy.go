@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"maps"
+	"math"
 	"net"
 	"slices"
 	"strings"
@@ -40,64 +40,64 @@ const (
 	redialPause    = 500 * time.Millisecond
 	// retryPause is the pause before a call that no member has accepted is tried again.
 	retryPause = 50 * time.Millisecond
-	// relayWeight is the share of maxScans that receiving a response takes. Its size is not known beforehand.
-	relayWeight = 4
+	// aliveInterval is how often a connection checks that its member is still alive.
+	aliveInterval = 2 * time.Second
 )
 
-// upstreams holds a client agent's connections to the members.
+// upstreams holds a client agent's connections to the members. Each connection of a client has its own, so that the members'
+// limits apply to it as if it were direct, and so that one client cannot exhaust a connection that others share.
 type upstreams struct {
-	mu     sync.Mutex
-	conns  map[string]*grpc.ClientConn // by client URL
-	closed bool
+	mu    sync.Mutex
+	conns map[upstream]*grpc.ClientConn
 }
 
-// get returns the connection to a member. It is closed once that member is no longer alive, which ends its calls; a
-// connection to a frozen member would otherwise stay open.
-func (u *upstreams) get(url string, from *httpd.CallConn, members node.Upstream) (*grpc.ClientConn, error) {
+type upstream struct {
+	client *httpd.CallConn
+	url    string
+}
+
+// get returns a client's connection to a member.
+func (u *upstreams) get(key upstream, members node.Upstream) (*grpc.ClientConn, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if u.closed {
-		return nil, node.ErrStopped
-	}
-	if conn := u.conns[url]; conn != nil {
+	if conn := u.conns[key]; conn != nil {
 		return conn, nil
 	}
-	networks := from.Networks()
 	conn, err := grpc.NewClient("passthrough:///member",
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return networks.Dial(ctx, url) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return key.client.DialMember(ctx, key.url) }),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // the network provides TLS
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: redialPause, MaxDelay: redialPause}, MinConnectTimeout: connectTimeout}),
 		grpc.WithStaticStreamWindowSize(streamWindowBytes), grpc.WithStaticConnWindowSize(connWindowBytes),
-		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(int(min(from.Limits().MaxClientMemory/2, 1<<30)))))
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32))) // DialMember applies the memory limit
 	if err != nil {
 		return nil, err
 	}
 	if u.conns == nil {
-		u.conns = map[string]*grpc.ClientConn{}
+		u.conns = map[upstream]*grpc.ClientConn{}
 	}
-	u.conns[url] = conn
-	var check func()
-	check = func() {
-		alive := members.ServerRuns(url)
+	u.conns[key] = conn
+	go func() {
+		key.awaitEnd(members)
 		u.mu.Lock()
-		defer u.mu.Unlock()
-		if alive && !u.closed {
-			time.AfterFunc(time.Second, check)
-			return
-		}
-		delete(u.conns, url)
+		delete(u.conns, key)
+		u.mu.Unlock()
 		_ = conn.Close() // fails only if already closed
-	}
-	time.AfterFunc(time.Second, check)
+	}()
 	return conn, nil
 }
 
-func (u *upstreams) close() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.closed = true
-	for _, url := range slices.Sorted(maps.Keys(u.conns)) {
-		_ = u.conns[url].Close() // fails only if already closed
+// awaitEnd blocks until the client has disconnected, or the member is no longer alive. A connection to a frozen member would
+// otherwise stay open.
+func (u upstream) awaitEnd(members node.Upstream) {
+	ticker := time.NewTicker(aliveInterval)
+	defer ticker.Stop()
+	for alive := true; alive; {
+		select {
+		case <-u.client.Done():
+			return
+		case <-ticker.C:
+			alive = members.ServerRuns(u.url)
+		}
 	}
 }
 
@@ -168,7 +168,7 @@ func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error 
 
 // proxyOnce returns false if the call may be sent to another member.
 func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientStream)) (done bool, _ error) {
-	conn, err := c.server.upstreams.get(url, c.conn, c.server.node.Upstream())
+	conn, err := c.server.upstreams.get(upstream{c.conn, url}, c.server.node.Upstream())
 	if err != nil {
 		return true, err
 	}
@@ -180,9 +180,10 @@ func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientS
 	}
 	send(to)
 	for {
-		response, err := c.receiveFrom(ctx, to)
+		var response emptypb.Empty
+		err := to.RecvMsg(&response)
 		if err == nil {
-			if err := c.send(&message{tail: response}); err != nil || c.method.shape < serverStream {
+			if err := c.send(&message{tail: response.ProtoReflect().GetUnknown()}); err != nil || c.method.shape < serverStream {
 				return true, err
 			}
 			continue
@@ -192,31 +193,13 @@ func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientS
 		case errors.Is(err, io.EOF):
 			return true, nil
 		case strings.HasPrefix(s.Message(), "etcdserver: ") ||
-			!slices.Contains([]codes.Code{codes.Unavailable, codes.Canceled, codes.DeadlineExceeded, codes.Internal, codes.ResourceExhausted}, code):
+			!slices.Contains([]codes.Code{codes.Unavailable, codes.Canceled, codes.DeadlineExceeded, codes.Internal}, code):
 			return true, err // the member's own status
 		case c.method.write:
 			return true, node.ErrUnknown
 		case ctx.Err() != nil:
 			return true, context.Cause(ctx)
-		case code == codes.ResourceExhausted:
-			return true, err
 		}
 		return c.method.shape != single, status.Error(codes.Unavailable, s.Message())
 	}
-}
-
-// receiveFrom returns a member's next response. The responses of streams are small, but a single one can be a whole key space.
-func (c *call) receiveFrom(ctx context.Context, from grpc.ClientStream) ([]byte, error) {
-	if c.method.shape == single {
-		if _, err := from.Header(); err != nil {
-			return nil, err
-		}
-		if err := c.server.scans.Acquire(ctx, relayWeight); err != nil {
-			return nil, status.FromContextError(err).Err()
-		}
-		defer c.server.scans.Release(relayWeight)
-	}
-	var response emptypb.Empty
-	err := from.RecvMsg(&response)
-	return response.ProtoReflect().GetUnknown(), err
 }

@@ -46,7 +46,7 @@ func (m *message) header(h *pb.ResponseHeader) {
 	for _, v := range fields {
 		size += numberSize(v)
 	}
-	m.tail = appendNested(m.tail, 1, size)
+	m.nested(1, size)
 	for i, v := range fields {
 		m.number(protowire.Number(1+i), v)
 	}
@@ -69,13 +69,14 @@ func (f keyValues) contentSize(kv *mvcc.KeyValue) int {
 
 func (f keyValues) size(kv *mvcc.KeyValue) int { return nestedSize(f.contentSize(kv)) }
 
-func (f keyValues) append(b []byte, kv *mvcc.KeyValue) []byte {
-	b = appendText(appendNested(b, f.field, f.contentSize(kv)), 1, kv.Key)
-	b = appendNumber(appendNumber(appendNumber(b, 2, kv.Create), 3, kv.Mod), 4, kv.Version)
-	if f.keysOnly {
-		return b
+func (f keyValues) add(m *message, kv *mvcc.KeyValue) {
+	m.nested(f.field, f.contentSize(kv))
+	m.text(1, kv.Key)
+	m.tail = appendNumber(appendNumber(appendNumber(m.tail, 2, kv.Create), 3, kv.Mod), 4, kv.Version)
+	if !f.keysOnly {
+		m.text(5, kv.Value)
+		m.number(6, kv.Lease)
 	}
-	return appendNumber(appendText(b, 5, kv.Value), 6, kv.Lease)
 }
 
 // page adds the fields of a RangeResponse.
@@ -173,12 +174,12 @@ func (f events) contentSize(e mvcc.Event) int {
 
 func (f events) size(e mvcc.Event) int { return nestedSize(f.contentSize(e)) }
 
-func (f events) append(b []byte, e mvcc.Event) []byte {
-	b = currentField.append(appendNumber(appendNested(b, 11, f.contentSize(e)), 1, eventType(e)), e.KV)
-	if f.prevKV && e.Prev != nil {
-		b = previousField.append(b, e.Prev)
+func (f events) add(m *message, e mvcc.Event) {
+	m.nested(11, f.contentSize(e))
+	m.number(1, eventType(e))
+	if currentField.add(m, e.KV); f.prevKV && e.Prev != nil {
+		previousField.add(m, e.Prev)
 	}
-	return b
 }
 
 // watchEvents adds the fields of a WatchResponse with events. fragment marks a response that the next one continues.

@@ -37,6 +37,10 @@ const (
 	workers = 128
 	// maxScans limits the ranges that are read concurrently. Their memory counts against the limit only once they are read.
 	maxScans = 16
+	// maxDecodes limits the requests of at least largeRequestBytes that are decoded concurrently. Decoding can take many
+	// times the memory of the request, and happens before it is authorized.
+	maxDecodes        = 4
+	largeRequestBytes = 4 << 10
 	// leaderlessTimeouts is the number of election timeouts after which a stream that requires a leader ends, as in etcd.
 	leaderlessTimeouts = 3
 )
@@ -50,8 +54,8 @@ type Config struct {
 // API returns the v3 API of a node.
 func API(n *node.Node, cfg Config) *httpd.API {
 	cfg.ProgressInterval = cmp.Or(cfg.ProgressInterval, DefaultProgressInterval)
-	s := &server{node: n, cfg: cfg, scans: semaphore.NewWeighted(maxScans)}
-	return &httpd.API{Routes: s.gatewayRoutes(), Etcd: true, GRPC: s.newGRPCServer, Close: s.upstreams.close}
+	s := &server{node: n, cfg: cfg, scans: semaphore.NewWeighted(maxScans), decodes: semaphore.NewWeighted(maxDecodes)}
+	return &httpd.API{Routes: s.gatewayRoutes(), Etcd: true, GRPC: s.newGRPCServer}
 }
 
 // server holds the state that all calls share.
@@ -59,6 +63,7 @@ type server struct {
 	node      *node.Node
 	cfg       Config
 	scans     *semaphore.Weighted // see maxScans
+	decodes   *semaphore.Weighted // see maxDecodes
 	upstreams upstreams
 }
 

@@ -165,7 +165,7 @@ var ofV3 = slices.Concat([]Limit{
 	fixed("node/watchv3", rejected, "MaxWatches", "ownerFactor"),
 	fixed("httpd", kind, "http2Start", "frameHeaders", "frameHeaderBytes", "messagePrefixBytes"),
 	fixed("httpd/etcdv3", rejected, "maxElements", "maxObjects"),
-	fixed("httpd/etcdv3", kind, "serverStream"),
+	fixed("httpd/etcdv3", kind, "serverStream", "largeRequestBytes"),
 	fixed("kernel", absent, "MaxLogins"),
 	fixed("node", absent, "kernel.LoginTTL"),
 	fixed("node/replica", absent, "kernel.MaxMembers"),
