@@ -28,11 +28,13 @@ func roleCommand() *cli.Command {
 		Usage: "manage roles and their permissions",
 		Commands: []*cli.Command{
 			{Name: "add", Usage: "add a role", ArgsUsage: "ROLE", Action: roleAdd},
-			{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet},
+			withV3(&cli.Command{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet}, roleGetV3, ""),
 			{Name: "list", Usage: "list roles", Action: roleList},
 			{Name: "remove", Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
-			{Name: "grant", Usage: "grant a permission to a role", ArgsUsage: "ROLE", Flags: permissions(), Action: rolePermissions("grant")},
-			{Name: "revoke", Usage: "revoke a permission from a role", ArgsUsage: "ROLE", Flags: permissions(), Action: rolePermissions("revoke")},
+			withV3(&cli.Command{Name: "grant", Usage: "grant a permission to a role", ArgsUsage: "ROLE", Flags: permissions(), Action: rolePermissions("grant")},
+				rolePermissionsV3(true), ""),
+			withV3(&cli.Command{Name: "revoke", Usage: "revoke a permission from a role", ArgsUsage: "ROLE", Flags: permissions(), Action: rolePermissions("revoke")},
+				rolePermissionsV3(false), ""),
 		},
 	}
 }
@@ -65,28 +67,36 @@ func canonicalPattern(text string) string {
 	return clean
 }
 
+// permissionFlags returns the key pattern and the kinds of access that a command specifies.
+func permissionFlags(cmd *cli.Command) (pattern string, read, write bool, err error) {
+	pattern, read, write = cmd.String("path"), cmd.Bool("read"), cmd.Bool("write")
+	both := cmd.Bool("readwrite")
+	switch clean := canonicalPattern(pattern); {
+	case pattern == "":
+		err = program.Usage(cmd, "No path specified; please use `--path`")
+	case clean != pattern && !cmd.Bool("v3"):
+		err = program.Usage(cmd, "Not canonical path; please use `--path=%s`", clean)
+	case read && write || both == (read || write):
+		err = program.Usage(cmd, "Please specify exactly one of --read, --write or --readwrite")
+	}
+	return pattern, read || both, write || both, err
+}
+
 func rolePermissions(change string) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		name, err := nameArgument(cmd, "ROLE")
 		if err != nil {
 			return err
 		}
-		pattern := cmd.String("path")
-		if pattern == "" {
-			return program.Usage(cmd, "No path specified; please use `--path`")
-		}
-		if clean := canonicalPattern(pattern); clean != pattern {
-			return program.Usage(cmd, "Not canonical path; please use `--path=%s`", clean)
-		}
-		read, write, both := cmd.Bool("read"), cmd.Bool("write"), cmd.Bool("readwrite")
-		if read && write || both == (read || write) {
-			return program.Usage(cmd, "Please specify exactly one of --read, --write or --readwrite")
+		pattern, read, write, err := permissionFlags(cmd)
+		if err != nil {
+			return err
 		}
 		var permissions client.Permissions
-		if read || both {
+		if read {
 			permissions.KV.Read = []string{pattern}
 		}
-		if write || both {
+		if write {
 			permissions.KV.Write = []string{pattern}
 		}
 		return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, map[string]any{"role": name, change: permissions}, "Role "+name+" updated")
