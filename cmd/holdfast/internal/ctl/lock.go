@@ -84,7 +84,11 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	what := "lock " + printableKey(name)
 	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
+		if !signal.Ignored(s) { // as under nohup
+			signal.Notify(signals, s)
+		}
+	}
 	defer signal.Stop(signals)
 
 	sent, granted := time.Now(), new(pb.LeaseGrantResponse)
@@ -222,28 +226,37 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- child.Wait() }()
-	for {
+	for interrupted := false; ; {
 		select {
 		case s := <-signals:
+			interrupted = true
 			signalCommand(child, s.(syscall.Signal))
 		case <-held.Done():
 			signalCommand(child, syscall.SIGTERM)
-			// Wait for the whole group, in which a shell may exit before the programs that it started.
-			for end := time.Now().Add(graceTenths * l.tenth); time.Now().Before(end) && signalCommand(child, 0); {
-				time.Sleep(min(lockRetryPause, time.Until(end)))
-			}
-			signalCommand(child, syscall.SIGKILL)
+			killAfter(context.Background(), child, graceTenths*l.tenth)
 			<-exited
 			return fail(what, l.key, context.Cause(held), "the command was stopped")
 		case err := <-exited:
-			exit, ok := errors.AsType[*exec.ExitError](err)
-			if !ok {
-				return err
+			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+				code := exit.ExitCode()
+				if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+					interrupted, code = true, exitSignaled+int(status.Signal())
+				}
+				err = &program.PlainError{Code: code}
 			}
-			if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-				return &program.PlainError{Code: exitSignaled + int(status.Signal())}
+			if interrupted {
+				killAfter(held, child, 10*l.tenth)
 			}
-			return &program.PlainError{Code: exit.ExitCode()}
+			return err
 		}
 	}
+}
+
+// killAfter waits for a command's whole process group, in which a shell may exit before the programs that it started. It
+// kills the group when the timeout expires or ctx is done.
+func killAfter(ctx context.Context, child *exec.Cmd, timeout time.Duration) {
+	for end := time.Now().Add(timeout); time.Now().Before(end) && ctx.Err() == nil && signalCommand(child, 0); {
+		time.Sleep(min(lockRetryPause, time.Until(end)))
+	}
+	signalCommand(child, syscall.SIGKILL)
 }

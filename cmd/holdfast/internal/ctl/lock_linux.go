@@ -14,8 +14,12 @@ import (
 func isolate(child *exec.Cmd) (restore func()) {
 	child.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	signal.Ignore(syscall.SIGTSTP) // suspending only one of the processes would lose the lock or block the terminal
+	// These signals stop the whole job if one of its programs uses the terminal from the background.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGTTIN, syscall.SIGTTOU)
 	terminal := int(os.Stdin.Fd())
-	if group, err := unix.IoctlGetInt(terminal, unix.TIOCGPGRP); err != nil || group != unix.Getpgrp() {
+	output, err := os.Stdout.Stat()
+	piped := err == nil && output.Mode()&os.ModeNamedPipe != 0 // the next program, such as a pager, may need the terminal
+	if group, err := unix.IoctlGetInt(terminal, unix.TIOCGPGRP); err != nil || group != unix.Getpgrp() || piped {
 		return func() {}
 	}
 	child.SysProcAttr.Foreground, child.SysProcAttr.Ctty = true, terminal
