@@ -67,6 +67,9 @@ func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
 		return password, nil
 	}
 	if in, ok := cmd.Root().Reader.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
+		if prefix != "" {
+			name += " at " + cmd.String(strings.TrimSuffix(prefix, "-"))
+		}
 		return promptPassword(cmd, in, "Password for "+name+": ")
 	}
 	if prefix != "" {

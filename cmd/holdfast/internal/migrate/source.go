@@ -24,7 +24,7 @@ import (
 // progressInterval is the minimum interval between progress messages.
 const progressInterval = 2 * time.Second
 
-// Config describes an etcd to import from.
+// Config describes the source etcd cluster.
 type Config struct {
 	// URL is the client URL of one member, and TLS applies if its scheme is https.
 	URL *url.URL
@@ -94,12 +94,12 @@ func (s *Source) Close() {
 	}
 }
 
-// Follow catches up with the changes that the source has made so far, and reports its position from time to time.
+// Follow catches up with the changes that the source has made so far, and periodically logs its progress.
 func (s *Source) Follow(ctx context.Context) error {
 	var reached []string
 	if s.v2 != nil {
 		before := s.v2.scanned
-		if err := s.v2.scan(ctx); err != nil {
+		if err := s.v2.scan(ctx, followWait); err != nil {
 			return fmt.Errorf("v2 API: %w", err)
 		}
 		if s.v2.scanned != before {
@@ -141,12 +141,16 @@ func (s *Source) Read(ctx context.Context) (*Copy, error) {
 		if err := s.v2.read(ctx, c); err != nil {
 			return nil, fmt.Errorf("v2 API: %w", err)
 		}
-		c.noteAccessError("v2", s.v2.readAccess(ctx, &c.access))
 	}
 	if s.v3 != nil {
 		if err := s.v3.retry(ctx, func(ctx context.Context) error { return s.v3.read(ctx, c) }); err != nil {
 			return nil, fmt.Errorf("v3 API: %w", err)
 		}
+	}
+	if s.v2 != nil {
+		c.noteAccessError("v2", s.v2.readAccess(ctx, &c.access, s.v3 != nil && s.v3.token != ""))
+	}
+	if s.v3 != nil {
 		c.noteAccessError("v3", s.v3.retry(ctx, func(ctx context.Context) error { return s.v3.readAccess(ctx, &c.access) }))
 	}
 	return c, nil

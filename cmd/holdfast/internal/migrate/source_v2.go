@@ -17,8 +17,12 @@ import (
 	"holdfast/kernel"
 )
 
-// replayWait is how long, in addition to the round-trip time, a watch may take to return an event from the history.
-const replayWait = 200 * time.Millisecond
+// A watch may take this long, in addition to the round-trip time, to return an event from the history. A scan that gives up
+// too early is repeated while following the source, but not after the last read.
+const (
+	followWait = 200 * time.Millisecond
+	readWait   = time.Second
+)
 
 // v2Source reads the v2 tree. A v2 watch omits TTL refreshes, so it cannot keep a copy exact, and each read lists the
 // whole tree. The watch serves to find hidden keys: etcd omits them from listings and from live events, but includes
@@ -63,13 +67,13 @@ func (s *v2Source) index(ctx context.Context) (uint64, error) {
 }
 
 // scan searches the events up to the current index for hidden paths.
-func (s *v2Source) scan(ctx context.Context) error {
+func (s *v2Source) scan(ctx context.Context, wait time.Duration) error {
 	began := time.Now()
 	current, err := s.index(ctx)
 	if err != nil {
 		return err
 	}
-	wait := replayWait + 2*time.Since(began)
+	wait += 2 * time.Since(began)
 	for s.scanned < current {
 		replaying, cancel := context.WithTimeout(ctx, wait)
 		event, err := s.client.Watch("/", true, s.scanned).Next(replaying)
@@ -96,7 +100,7 @@ func (s *v2Source) scan(ctx context.Context) error {
 
 // read sets the nodes and the index of c.
 func (s *v2Source) read(ctx context.Context, c *Copy) error {
-	if err := s.scan(ctx); err != nil {
+	if err := s.scan(ctx, readWait); err != nil {
 		return err
 	}
 	nodes := map[string]*kernel.Node{}
@@ -149,19 +153,24 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 	return nil
 }
 
-// readAccess adds the v2 users and roles to a.
-func (s *v2Source) readAccess(ctx context.Context, a *kernel.Access) error {
+// readAccess adds the v2 users and roles to a. If only v3 is protected, it omits the users: anyone could have created them,
+// to gain the roles of v3 once both are merged.
+func (s *v2Source) readAccess(ctx context.Context, a *kernel.Access, v3Protected bool) error {
 	var list struct {
-		Users []client.User
-		Roles []client.Role
+		Users   []client.User
+		Roles   []client.Role
+		Enabled bool
 	}
-	for _, kind := range []string{"roles", "users"} {
+	for _, kind := range []string{"roles", "users", "enable"} {
 		if _, err := s.client.Access(ctx, http.MethodGet, kind, nil, &list); err != nil {
 			return err
 		}
 	}
 	for _, r := range list.Roles {
 		*a = *a.WithRole(kernel.Role{Name: r.Name, Read: r.Permissions.KV.Read, Write: r.Permissions.KV.Write})
+	}
+	if v3Protected && !list.Enabled && len(list.Users) > 0 {
+		return errors.New("the users are omitted, because the source requires authentication only for v3")
 	}
 	for _, u := range list.Users {
 		user := kernel.User{Name: u.Name}

@@ -205,7 +205,7 @@ func (s *v3Source) read(ctx context.Context, c *Copy) error {
 	for i, id := range slices.Sorted(maps.Keys(ids)) {
 		group.Go(func() error {
 			l, err := call(ctx, s, api.LeaseTimeToLive, &pb.LeaseTimeToLiveRequest{ID: id})
-			seconds := min(max(l.GetTTL()+1, 0), kernel.MaxTTLSeconds) // etcd rounds down, and a lease must not expire early
+			seconds := min(max(l.GetTTL()+1, 0), l.GetGrantedTTL()+1, kernel.MaxTTLSeconds) // etcd rounds down, and a lease must not expire early
 			c.Leases[i] = lease.Lease{ID: id, TTL: max(l.GetGrantedTTL(), lease.MinTTL), Deadline: seconds * int64(kernel.Second)}
 			return err
 		})

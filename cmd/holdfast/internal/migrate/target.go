@@ -95,7 +95,7 @@ func grant(a *kernel.Access, u kernel.User) *kernel.Access {
 // mergeAccess adds the source's users and roles to the target's. It returns nil if there is nothing to add.
 func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings []string) {
 	merged = target
-	var kept, locked []string
+	var kept, locked, admins []string
 	for _, r := range source.Roles {
 		switch existing := target.Role(r.Name); {
 		case r.Name == kernel.RootName:
@@ -112,7 +112,10 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 	for _, u := range source.Users {
 		// A root user without a password would let "auth enable" lock everyone out.
 		if u.Name != kernel.RootName {
-			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool { return role != kernel.RootName && merged.Role(role) == nil })
+			if slices.Contains(u.Roles, kernel.RootName) { // here the role covers both key spaces, the secrets and the cluster
+				admins = append(admins, u.Name)
+			}
+			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool { return merged.Role(role) == nil })
 			if merged = grant(merged, u); merged.User(u.Name).Password == "" {
 				locked = append(locked, u.Name)
 			}
@@ -120,6 +123,9 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 	}
 	if len(kept) > 0 {
 		warnings = append(warnings, "these roles exist on the target with different permissions, and are not changed: "+examples(kept))
+	}
+	if len(admins) > 0 {
+		warnings = append(warnings, "the root role of these users is not imported: "+examples(admins)+`; grant it with "holdfast user grant"`)
 	}
 	if len(locked) > 0 {
 		warnings = append(warnings, "etcd does not reveal passwords, so these users have none: "+examples(locked)+
