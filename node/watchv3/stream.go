@@ -95,7 +95,7 @@ type read struct {
 }
 
 // NewStream returns a stream without watches. The caller must close it. owner identifies the client, such as by its
-// address; one owner can use four fifths of the watches that the others leave.
+// address; one owner can use 80% of the watches that the others are not using.
 func (h *Hub) NewStream(owner string) *Stream {
 	return &Stream{hub: h, owner: owner, ready: make(chan struct{}, 1)}
 }
