@@ -54,6 +54,7 @@ func (m *member) secure() {
 func TestPermissions(t *testing.T) {
 	members := startCluster(t, 3, httpd.Limits{})
 	members[0].secure()
+	members[0].connectJSON().script("/cluster/member/list", ``, ok)
 	root, ann := members[0].login("root", members[0]), members[0].login("ann", members[1])
 	root.script(
 		"/lease/grant", `{"TTL": 600, "ID": 1}`, ok,

@@ -67,7 +67,7 @@ func Methods() []Method {
 		{"/v3electionpb.Election/Leader", "/election/leader", perKey, dynamic(serveLeader), single, reads},
 		{"/v3electionpb.Election/Observe", "/election/observe", perKey, dynamic(serveObserve), serverStream, reads},
 
-		{"/etcdserverpb.Cluster/MemberList", "/cluster/member/list", anyUser, unary(serveMemberList), single, reads},
+		{"/etcdserverpb.Cluster/MemberList", "/cluster/member/list", public, unary(serveMemberList), single, reads},
 		{"/etcdserverpb.Cluster/MemberAdd", "/cluster/member/add", root, unary(serveMemberAdd), single, writes},
 		{"/etcdserverpb.Cluster/MemberRemove", "/cluster/member/remove", root, unary(serveMemberRemove), single, writes},
 		{"/etcdserverpb.Cluster/MemberUpdate", "/cluster/member/update", root, unary(serveMemberUpdate), single, writes},
