@@ -64,6 +64,15 @@ func TestTxn(t *testing.T) {
 			responses {response_range {header {revision: 4} kvs {key: "a" create_revision: 2 mod_revision: 4 version: 2 value: "2" lease: -5} count: 1}}}}`, r)
 }
 
+func TestRangeStreamSortsByTarget(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	m.put("b", nil)
+	m.put("a", nil)
+	stream, err := m.RangeStream(t.Context(), &pb.RangeRequest{Key: everything, RangeEnd: everything, SortTarget: pb.RangeRequest_CREATE, Limit: 1})
+	require.NoError(t, err)
+	assertResponse(t, `header {revision: 3} kvs {key: "b" create_revision: 2 mod_revision: 2 version: 1} more: true count: 2`, next(t, stream).RangeResponse)
+}
+
 func TestInvalidRequestsChangeNothing(t *testing.T) {
 	m, ctx := startMember(t, httpd.Limits{}), t.Context()
 	txn := func(text string) error {

@@ -45,7 +45,7 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	switch err := mvcc.Validate(op); {
 	case err != nil:
 		return err
-	case op.SortBy != mvcc.FieldKey || op.Descending:
+	case r.SortOrder != pb.RangeRequest_NONE && (op.SortBy != mvcc.FieldKey || op.Descending): // etcd accepts a target without an order
 		return status.Error(codes.Unimplemented, "RangeStream does not support custom sort orders")
 	case op.MinMod|op.MaxMod|op.MinCreate|op.MaxCreate != 0:
 		return status.Error(codes.Unimplemented, "RangeStream does not support revision filters")
