@@ -1,4 +1,5 @@
-// Package compare sends the same random requests to Holdfast and etcd, and compares the responses.
+// Package compare sends the same random requests to Holdfast and etcd, over gRPC and through the JSON gateway,
+// and compares the responses.
 package compare
 
 import (
@@ -35,7 +36,10 @@ const (
 	sequenceTimeout  = 30 * time.Second
 )
 
-func TestRandomSequences(t *testing.T) {
+func TestGRPC(t *testing.T)    { runSequences(t, false) }
+func TestGateway(t *testing.T) { runSequences(t, true) }
+
+func runSequences(t *testing.T, useGateway bool) {
 	t.Setenv("GOTMPDIR", "/dev/shm") // for the data directories, so that syncs are free
 	first := *firstSeed
 	if first == 0 {
@@ -51,7 +55,8 @@ func TestRandomSequences(t *testing.T) {
 				member, err = cluster.Follower(t.Context())
 				require.NoError(t, err)
 			}
-			p := &pair{t: t, etcd: connect(t, etcd37.StartReference(t)), tested: connect(t, member), outcomes: outcomes}
+			p := &pair{t: t, useGateway: useGateway, outcomes: outcomes}
+			p.etcd, p.tested = connect(t, etcd37.StartReference(t), useGateway), connect(t, member, useGateway)
 			p.etcd.reference, p.revision = true, 1
 			for i := range min(sequencesPerPair, end-seed) {
 				p.run(seed + i)
@@ -68,6 +73,7 @@ type pair struct {
 	generator
 	t            *testing.T
 	etcd, tested *server
+	useGateway   bool
 	outcomes     map[string]int // the number of compared responses, by call and error
 
 	// The following fields belong to the current sequence.
@@ -115,7 +121,8 @@ func (p *pair) step() {
 	case n < 16:
 		p.send(g.rangeRequest())
 	case n < 22:
-		p.call("RangeStream", (*server).rangeStream, g.rangeRequest())
+		r := g.rangeRequest()
+		p.call("RangeStream", rangeStreamFor(r), r)
 	case n < 42:
 		p.send(g.put())
 	case n < 47:
@@ -147,7 +154,8 @@ func (p *pair) step() {
 }
 
 func (p *pair) compact(r *pb.CompactionRequest) {
-	p.compareEvents() // otherwise, timing decides whether a watch is canceled
+	p.compareEvents()       // otherwise, timing decides whether a watch is canceled
+	clear(p.tested.mirrors) // a mirror without events may still be behind
 	if p.send(r) != nil {
 		p.compacted = r.Revision
 	}
@@ -155,12 +163,19 @@ func (p *pair) compact(r *pb.CompactionRequest) {
 
 func (p *pair) createWatch(r *pb.WatchCreateRequest) {
 	created := p.send(r).(*pb.WatchResponse)
+	id := created.WatchId
+	if p.useGateway {
+		p.call("Watch, gateway", func(s *server, _ proto.Message) (proto.Message, error) { return s.createMirror(id, r) }, r)
+	}
 	switch {
 	case created.Canceled:
 	case r.StartRevision > 0 && r.StartRevision < p.compacted:
+		if p.useGateway {
+			p.call("Watch, gateway, compacted", func(s *server, _ proto.Message) (proto.Message, error) { return s.mirrors[id].receive(nil) }, r)
+		}
 		p.call("Watch, compacted", func(s *server, _ proto.Message) (proto.Message, error) { return s.receiveCompacted() }, r)
 	default:
-		p.watches[created.WatchId] = r
+		p.watches[id] = r
 	}
 }
 
@@ -180,7 +195,10 @@ func (p *pair) compareEvents() {
 	p.call("WatchProgress", func(s *server, _ proto.Message) (proto.Message, error) { return s.catchUp(needed) }, &pb.WatchProgressRequest{})
 	for _, id := range slices.Sorted(maps.Keys(p.watches)) {
 		all := p.call("Watch, events", func(s *server, _ proto.Message) (proto.Message, error) { return s.events(id), nil }, p.watches[id])
-		p.outcomes["events"] += len(all.(*pb.WatchResponse).Events)
+		n := len(all.(*pb.WatchResponse).Events)
+		if p.outcomes["events"] += n; p.tested.mirrors[id] != nil {
+			p.call("Watch, gateway, events", func(s *server, _ proto.Message) (proto.Message, error) { return s.mirroredEvents(id, n) }, p.watches[id])
+		}
 	}
 	require.Empty(p.t, p.tested.pending, "events for watches that are not open")
 }

@@ -100,6 +100,20 @@ func forReference(request proto.Message) proto.Message {
 	return request
 }
 
+// rangeStreamFor returns the call that performs r as a RangeStream. etcd would reject the sort order that forReference
+// adds, so a Range provides the expected keys in that case.
+func rangeStreamFor(r *pb.RangeRequest) func(*server, proto.Message) (proto.Message, error) {
+	return func(s *server, request proto.Message) (proto.Message, error) {
+		if request.(*pb.RangeRequest).SortOrder == r.SortOrder {
+			return s.rangeStream(request)
+		} else if _, err := s.rangeStream(r); err != nil {
+			return nil, err
+		}
+		response, err := pb.NewKVClient(s.conn).Range(s.ctx, request.(*pb.RangeRequest))
+		return &pb.RangeStreamResponse{RangeResponse: response}, err
+	}
+}
+
 // mayReject reports whether Holdfast may reject a request with err even if etcd would not. etcd does not receive such a
 // request.
 func (p *pair) mayReject(request proto.Message, err error) bool {
@@ -109,6 +123,10 @@ func (p *pair) mayReject(request proto.Message, err error) bool {
 		r, ok := request.(*pb.CompactionRequest)
 		return ok && r.Revision == 0 && p.compacted == 0
 	case codes.InvalidArgument:
+		// Difference: above 2 MiB, etcd's gateway reports the error of its internal gRPC connection.
+		if p.useGateway && proto.Size(request) > 2<<20 {
+			return errors.Is(err, rpctypes.ErrGRPCRequestTooLarge)
+		}
 		// Difference: the limit of 1.5 MiB applies to all requests. etcd allows 2 MiB for a read.
 		if _, ok := request.(*pb.RangeRequest); ok {
 			return errors.Is(err, rpctypes.ErrGRPCRequestTooLarge) && proto.Size(request) > maxRequestBytes

@@ -21,22 +21,28 @@ import (
 // server is a connection to one of the two servers. It uses gRPC directly, because etcd's client would reject or
 // rewrite some requests, and hide some responses.
 type server struct {
-	conn      *grpc.ClientConn
-	reference bool // whether this is the etcd that provides the expected responses
+	conn      grpc.ClientConnInterface
+	calls     grpc.ClientConnInterface // conn or the gateway; for all methods except Watch and RangeStream
+	reference bool                     // whether this is the etcd that provides the expected responses
 
 	// The following fields belong to the current sequence.
 	ctx       context.Context
 	stream    pb.Watch_WatchClient
 	responses chan *pb.WatchResponse        // from stream; closed when it fails
 	pending   map[int64][]*pb.WatchResponse // received responses with events, by watch ID
+	err       error                         // why stream failed
+	mirrors   map[int64]*server             // by watch ID; see createMirror
 }
 
-func connect(t *testing.T, m *process.Member) *server {
+func connect(t *testing.T, m *process.Member, useGateway bool) *server {
 	conn, err := grpc.NewClient(m.ClientURL[len("http://"):], grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
-	return &server{conn: conn}
+	if useGateway {
+		return &server{conn: conn, calls: gateway(m.ClientURL)}
+	}
+	return &server{conn: conn, calls: conn}
 }
 
 // begin opens the watch stream for a sequence, which lasts until ctx is canceled.
@@ -47,11 +53,13 @@ func (s *server) begin(ctx context.Context) error {
 	}
 	responses := make(chan *pb.WatchResponse)
 	s.ctx, s.stream, s.responses, s.pending = ctx, stream, responses, map[int64][]*pb.WatchResponse{}
+	s.mirrors = map[int64]*server{}
 	go func() {
 		defer close(responses)
 		for {
 			r, err := stream.Recv()
 			if err != nil {
+				s.err = err
 				return
 			}
 			select {
@@ -65,7 +73,7 @@ func (s *server) begin(ctx context.Context) error {
 
 // send performs the call that takes request.
 func (s *server) send(request proto.Message) (proto.Message, error) {
-	kv, lease := pb.NewKVClient(s.conn), pb.NewLeaseClient(s.conn)
+	kv, lease := pb.NewKVClient(s.calls), pb.NewLeaseClient(s.calls)
 	switch r := request.(type) {
 	case *pb.RangeRequest:
 		return kv.Range(s.ctx, r)
@@ -158,7 +166,7 @@ func (s *server) receiveUntil(timeout <-chan time.Time, revision int64) (*pb.Wat
 		case r, ok := <-s.responses:
 			switch {
 			case !ok:
-				return nil, errors.New("the watch stream ended or timed out")
+				return nil, fmt.Errorf("the watch stream ended: %w", s.err)
 			case len(r.Events) > 0:
 				s.pending[r.WatchId] = append(s.pending[r.WatchId], r)
 			case r.Created || r.Canceled || r.Header.Revision >= revision:
