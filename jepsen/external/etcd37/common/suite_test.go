@@ -1,0 +1,92 @@
+//go:build linux
+
+// Package common runs etcd's own end-to-end tests, go.etcd.io/etcd/tests/v3/common, which drive a cluster with etcdctl.
+// It requires curl, ip and permission to create user namespaces.
+package common
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	_ "go.etcd.io/gofail/runtime" // keeps "go mod tidy" from removing this dependency of the suite
+
+	"holdfast/jepsen/external/etcd37"
+)
+
+const suite = "go.etcd.io/etcd/tests/v3/common"
+
+// differences lists the tests that must fail against Holdfast, each with a pattern for the names of its failing subtests.
+var differences = map[string]string{
+	// Holdfast has no alarms.
+	"TestAlarm": "", "TestAuthAlarm": "",
+	// --snapshot-count must be at least 100.
+	"TestAlarmlistOnMemberRestart": "",
+	// --auth-token is ignored, so a JSON Web Token that the client has signed is invalid.
+	"TestAuthJWTOnly": "",
+	// The member list is public.
+	"TestAuthMemberList": "",
+	// The built-in root role is always listed.
+	"TestAuthRoleList": "",
+	// etcd rejects membership changes until all members have been connected for 5 seconds. Holdfast does not wait, and
+	// has a different message for the removal of the last member.
+	"TestMemberAdd":    "/StrictReconfigCheck/NoWaitForQuorum/PeerTLS",
+	"TestMemberRemove": "/StrictReconfigCheck/(NoWaitForQuorum/|WaitForQuorum/NoTLS)",
+	// --peer-auto-tls requires --encrypt.
+	"TestWaitLeader_MemberStop": "/PeerAutoTLS",
+}
+
+// failedSubtest matches the indented line that reports a failure.
+var failedSubtest = regexp.MustCompile(`(?m)^ +--- FAIL: .*`)
+
+func TestCommon(t *testing.T) {
+	bin := t.TempDir()
+	links := map[string]string{"etcd": "testdata/etcd", "etcdctl": etcd37.Path("etcdctl37"), "holdfast": etcd37.Path("holdfast")}
+	if !etcd37.TestsHoldfast() {
+		links["etcd"] = etcd37.Path("etcd37")
+	}
+	for name, target := range links {
+		target, err := filepath.Abs(target)
+		require.NoError(t, err)
+		require.NoError(t, os.Symlink(target, filepath.Join(bin, name)))
+	}
+	output := func(name string, args ...string) string {
+		cmd := exec.CommandContext(t.Context(), name, args...)
+		cmd.Stderr = t.Output()
+		out, err := cmd.Output()
+		require.NoError(t, err)
+		return strings.TrimSpace(string(out))
+	}
+	program := filepath.Join(bin, "common.test")
+	output("go", "test", "-c", "-vet=off", "-tags=e2e", "-o", program, suite)
+	dir := output("go", "list", "-f", "{{.Dir}}", suite)
+
+	for name := range strings.FieldsSeq(output(program, "-test.list", ".")) {
+		if name == "TestAuthority" {
+			continue // it tests the client, by searching etcd's debug log
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			// The tests use fixed ports, so each gets a network namespace.
+			cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--net", "sh", "-c", `ip link set lo up && exec "$0" "$@"`,
+				program, "-bin-dir", bin, "-test.timeout=15m", "-test.v", "-test.run", "^"+name+"$")
+			cmd.Dir, cmd.Env = dir, append(os.Environ(), "E2E_TEST_MINIMAL=true")
+			out, err := cmd.CombinedOutput()
+			if want, differs := differences[name]; differs && etcd37.TestsHoldfast() {
+				require.Error(t, err, "the test passes; remove it from the differences")
+				for _, line := range failedSubtest.FindAllString(string(out), -1) {
+					require.Regexp(t, want, line, "%s", out)
+				}
+				return
+			}
+			require.NoError(t, err, "%s", out)
+			if strings.Contains(string(out), "--- SKIP: "+name+" ") {
+				t.Log("etcd has disabled this test")
+			}
+		})
+	}
+}
