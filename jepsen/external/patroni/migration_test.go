@@ -60,9 +60,8 @@ func migrate(t *testing.T, section string) {
 		require.NoError(t, process.Command(ctx, "patronictl", dir, "", append([]string{"-c", config(r.primary)}, args...)...))
 	}
 	for i := range members {
-		n, err := newNode(p, dir, fmt.Sprintf("pg%d", i+1), source.URLs(), nil)
+		n, err := newNode(p, dir, fmt.Sprintf("pg%d", i+1), section, source.URLs(), nil)
 		require.NoError(t, err)
-		reconfigure(n, "\netcd:", "\n"+section+":")
 		require.NoError(t, n.Start())
 		r.nodes = append(r.nodes, n)
 	}

@@ -36,7 +36,7 @@ const (
 const settings = `scope: holdfast
 name: %[1]s
 restapi: {listen: "%[2]s", connect_address: "%[2]s"}
-etcd: {hosts: [%[3]s]%[8]s}
+%[9]s: {hosts: [%[3]s]%[8]s}
 bootstrap:
   dcs: {ttl: 30, loop_wait: %[7]d, retry_timeout: 10, maximum_lag_on_failover: 1048576}
   initdb: [encoding: UTF8]
@@ -79,8 +79,9 @@ func find() (p programs, err error) {
 	return p, nil
 }
 
-// newNode creates a node's directory and configuration without starting the node.
-func newNode(p programs, dir, name string, stores []string, keys *credentials) (*node, error) {
+// newNode creates a node's directory and configuration without starting the node. section selects the API: "etcd"
+// or "etcd3".
+func newNode(p programs, dir, name, section string, stores []string, keys *credentials) (*node, error) {
 	n := &node{dir: filepath.Join(dir, name)}
 	var addresses []string // listen addresses for Patroni's API and PostgreSQL
 	for range 2 {
@@ -103,7 +104,7 @@ func newNode(p programs, dir, name string, stores []string, keys *credentials) (
 	if err != nil {
 		return nil, fmt.Errorf("place %s: %w", name, err)
 	}
-	text := fmt.Sprintf(settings, name, addresses[0], strings.Join(hosts, ", "), addresses[1], n.dir, filepath.Dir(p.postgres), loopWait/time.Second, proof)
+	text := fmt.Sprintf(settings, name, addresses[0], strings.Join(hosts, ", "), addresses[1], n.dir, filepath.Dir(p.postgres), loopWait/time.Second, proof, section)
 	file := filepath.Join(n.dir, "patroni.yml")
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		return nil, fmt.Errorf("place %s: %w", name, err)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,6 +36,8 @@ type Config struct {
 	Away    time.Duration
 	// Secured enables TLS and password authentication.
 	Secured bool
+	// V3 makes Patroni use the v3 API, through the JSON gateway.
+	V3 bool
 	// Progress receives a line for each step.
 	Progress io.Writer
 }
@@ -48,8 +51,8 @@ type run struct {
 	report  *Report
 }
 
-// Run starts the store and PostgreSQL, and then repeatedly kills and restarts members. It stops all processes before
-// returning. Use [Report.Err] to check whether the primary changed.
+// Run starts the store and PostgreSQL, repeatedly kills and restarts members, and finally replaces the primary twice. It
+// stops all processes before returning. Use [Report.Err] to check whether the primary changed because of the members.
 func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	p, err := find()
 	if err != nil {
@@ -72,8 +75,12 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 			return nil, err
 		}
 	}
+	section := "etcd"
+	if cfg.V3 {
+		section = "etcd3"
+	}
 	for i := range members {
-		n, err := newNode(p, cfg.Dir, fmt.Sprintf("pg%d", i+1), urls, keys)
+		n, err := newNode(p, cfg.Dir, fmt.Sprintf("pg%d", i+1), section, urls, keys)
 		if err != nil {
 			return nil, err
 		}
@@ -93,7 +100,36 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	for i, n := range r.nodes {
 		err = errors.Join(err, r.report.read(n.Name, n.LogFile, lengths[i]))
 	}
-	return r.report, err
+	if report = r.report; err != nil || report.Err() != nil {
+		return report, err
+	}
+	return report, r.changePrimary(ctx)
+}
+
+// changePrimary requests a switchover, and then causes a failover by killing the new primary's Patroni and PostgreSQL.
+func (r *run) changePrimary(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
+	defer cancel()
+	old := r.primary
+	if err := process.Command(ctx, "patronictl", old.dir, "", "-c", "patroni.yml", "switchover", "--force"); err != nil {
+		return err
+	}
+	if err := r.settle(ctx); err != nil {
+		return err
+	} else if r.primary == old {
+		return fmt.Errorf("%s is still the primary after a switchover", old.Name)
+	}
+	old = r.primary
+	if err := errors.Join(old.Kill(), old.end()); err != nil {
+		return err
+	}
+	r.progress("%s is killed", old.Name)
+	r.nodes = slices.DeleteFunc(r.nodes, func(n *node) bool { return n == old })
+	if err := r.settle(ctx); err != nil {
+		return err
+	}
+	// Patroni reports the new role early, and delays its exit while it polls for the end of the promotion.
+	return pause(ctx, loopWait)
 }
 
 // end stops all nodes concurrently, because a primary waits for its replicas when it shuts down.
@@ -113,6 +149,7 @@ func (r *run) settle(ctx context.Context) error {
 	defer cancel()
 	for {
 		running := 0
+		r.primary = nil
 		var last error
 		for _, n := range r.nodes {
 			s, err := n.status(ctx)

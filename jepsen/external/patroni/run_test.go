@@ -18,6 +18,7 @@ var (
 	returns = flag.Int("returns", 3, "number of member restarts")
 	away    = flag.Duration("away", 75*time.Second, "how long each member stays down")
 	secured = flag.Bool("secured", false, "use TLS for all connections, and a user that can write only Patroni's keys")
+	v3      = flag.Bool("v3", false, "use Patroni's etcd3 section; with -secured, this requires etcdctl")
 )
 
 // TestPrimarySurvives restarts one member just as the next is killed, and checks that Patroni keeps its primary.
@@ -34,7 +35,7 @@ func TestPrimarySurvives(t *testing.T) {
 	dir, err := os.MkdirTemp("", "holdfast-patroni-")
 	require.NoError(t, err)
 	t.Logf("data and logs are in %s, which is kept if the test fails", dir)
-	report, err := Run(t.Context(), Config{Program: program, Dir: dir, Returns: *returns, Away: *away, Secured: *secured, Progress: t.Output()})
+	report, err := Run(t.Context(), Config{Program: program, Dir: dir, Returns: *returns, Away: *away, Secured: *secured, V3: *v3, Progress: t.Output()})
 	if report != nil {
 		require.NoError(t, report.Write(t.Output()))
 	}

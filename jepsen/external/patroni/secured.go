@@ -84,7 +84,12 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 	line("", client("", "auth", "enable")...)
 	line("", client("root:"+rootPassword, "role", "remove", "guest")...)
 	line("", client("root:"+rootPassword, "role", "add", "patroni")...)
-	line("", client("root:"+rootPassword, "role", "grant", "patroni", "--path", "/service/*", "--readwrite")...)
+	if !r.V3 {
+		line("", client("root:"+rootPassword, "role", "grant", "patroni", "--path", "/service/*", "--readwrite")...)
+	} else if err == nil {
+		err = process.Command(ctx, "etcdctl", dir, "", "--endpoints", urls[0], "--cacert", "ca.crt", "--cert", "patroni.crt", "--key", "patroni.key",
+			"--user", "root:"+rootPassword, "role", "grant-permission", "patroni", "--prefix", "readwrite", "/service/")
+	}
 	line(patroniPassword, client("root:"+rootPassword, "user", "add", "patroni")...)
 	line("", client("root:"+rootPassword, "user", "grant", "patroni", "--roles", "patroni")...)
 	if err != nil {
