@@ -107,7 +107,7 @@ etcd37: ## build etcd 3.7 and its etcdctl from source, for holdfast-bench and ma
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcd37 go.etcd.io/etcd/server/v3
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd37 build -trimpath -o ../../../bin/etcdctl37 go.etcd.io/etcd/etcdctl/v3
 
-etcdv3: etcd37 ## test the v3 API with etcd 3.7, etcdctl and Kubernetes (needs kube-apiserver; about 10 minutes)
+etcdv3: etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other clients (see docs/testing.md; about 15 minutes)
 	$(BUILD) ./cmd/holdfast
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 vet ./...
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
@@ -124,6 +124,7 @@ release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) patroni
 	$(MAKE) patroni TESTARGS=-secured
 	$(MAKE) patroni TESTARGS="-run TestMigration"
+	$(MAKE) patroni TESTARGS='-secured -v3'
 	bin/holdfast-bench run --only .
 
 clean: ## remove bin/ and .cache/, including the data of make cluster
