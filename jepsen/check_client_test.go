@@ -128,11 +128,15 @@ func TestLinearizableTellsApart(t *testing.T) {
 			*o = Operation{Process: 1, Call: o.Call, Return: o.Return, Op: Create, Key: "/r", Arg: "d", Outcome: OK, ModifiedIndex: 7}
 		}, "the operations on /r are not linearizable"},
 		{"an unknown update is lost", func(s *runBuilder) { s.r.History[3].Result, s.r.History[3].ModifiedIndex = "b", 0 }, "the operations on /r are not linearizable"},
-		{"a listing lacks a key", func(s *runBuilder) { s.r.History[8].Nodes = nil }, "on the entire tree"},
 		{"a compare met what it expected", func(s *runBuilder) {
 			s.r.History[1].Outcome, s.r.History[1].ErrorCode = Fail, 101
 		}, "not linearizable"},
 	})
+}
+
+// Directories are not registers, so only the order checker covers them.
+func TestOrderChecksListings(t *testing.T) {
+	tellsApart(t, "order", registers, []bend{{"a listing lacks a key", func(s *runBuilder) { s.r.History[8].Nodes = nil }, "omitted /q"}})
 }
 
 // The committed log resolves register operations that received no response.
@@ -162,7 +166,7 @@ func TestLinearizableTimeoutAndLimits(t *testing.T) {
 	res := checkLinearizable(&Run{History: h}, Limits{PerKey: 20 * time.Millisecond})
 	require.Equal(t, Timeout, res.Verdict)
 	require.NotEmpty(t, res.Findings)
-	res = checkLinearizable(&Run{History: h}, Limits{KeyOperations: 40, TreeOperations: 1})
+	res = checkLinearizable(&Run{History: h}, Limits{KeyOperations: 40})
 	require.Equal(t, Legal, res.Verdict)
 	require.Zero(t, res.Operations)
 }

@@ -23,7 +23,7 @@ func CheckExternal(r *Run, proxies []string, lim Limits) []Result {
 	direct.History = slices.DeleteFunc(slices.Clone(r.History), func(o Operation) bool { return slices.Contains(proxies, o.Member) })
 	results := []Result{checkOrder(r, lim), checkInOrder(r, lim), checkLocalReads(&direct, lim), checkResponses(r, lim), checkRestoredWatches(r)}
 
-	lim.KeyOperations, lim.TreeOperations = math.MaxInt, 1 // the whole-tree model cannot start from a snapshot
+	lim.KeyOperations = math.MaxInt
 	seen := observationsOf(r.History)
 	for _, s := range segmentsOf(r.History) {
 		run := s.run(r, seen)
@@ -108,11 +108,7 @@ func observationsOf(h History) (list []observation) {
 			list = append(list, observation{o.EtcdIndex, o.Return})
 		}
 		for j := 0; j < len(o.Events) && watches(o.Op); j++ {
-			at := o.Return
-			if j < len(o.EventsAt) {
-				at = o.EventsAt[j]
-			}
-			list = append(list, observation{o.Events[j].Index, at})
+			list = append(list, observation{o.Events[j].Index, o.eventAt(j)})
 		}
 	}
 	slices.SortFunc(list, func(a, b observation) int { return cmp.Compare(a.index, b.index) })
@@ -232,5 +228,5 @@ func CreateUsers(ctx context.Context, env Env) error {
 	defer s.client.Close()
 	for !s.prepare() && s.sleep(finalPause) {
 	}
-	return errors.Join(s.err, ctx.Err())
+	return errors.Join(env.Recorder.failure(), ctx.Err())
 }

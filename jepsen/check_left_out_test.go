@@ -160,9 +160,11 @@ func TestLinearizableReadsPrevNodes(t *testing.T) {
 		{"a write replaced another value", func(s *runBuilder) { s.r.History[1].Result = "z" }, "on /r"},
 		{"an update replaced another value", func(s *runBuilder) { s.r.History[2].Result = "a" }, "on /r"},
 		{"a first write replaced something", func(s *runBuilder) { s.r.History[0].Result = "z" }, "on /r"},
-		{"below a directory that is removed", func(s *runBuilder) { s.r.History[4].Result = "z" }, "on the entire tree"},
-		{"another index", func(s *runBuilder) { s.r.History[1].PrevModified++ }, "on the entire tree"},
-		{"an index of nothing", func(s *runBuilder) { s.r.History[3].PrevModified = 1 }, "on the entire tree"},
+	})
+	tellsApart(t, "order", good, []bend{
+		{"below a directory that is removed", func(s *runBuilder) { s.r.History[4].Result = "z" }, `reports replacing "z"`},
+		{"another index", func(s *runBuilder) { s.r.History[1].PrevModified++ }, "reports replacing index"},
+		{"an index of nothing", func(s *runBuilder) { s.r.History[3].PrevModified = 1 }, "reports replacing index 1"},
 	})
 }
 

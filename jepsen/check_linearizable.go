@@ -1,23 +1,18 @@
 package jepsen
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"time"
-
-	"github.com/anishathalye/porcupine"
 )
 
-// checkLinearizable searches for a linearization of the history. Independent keys (no TTL, no removed
-// ancestor directory) are checked one at a time. Short histories are also checked against a model of
-// the whole tree. Histories that exceed the limits are skipped and not counted. If a search runs out
-// of time, the verdict is Timeout.
+// checkLinearizable searches for a linearization of the operations on each independent key (no TTL, no removed ancestor directory).
+// Histories that exceed the limits are skipped and not counted. If a search runs out of time, the verdict is Timeout.
 //
-// The linearization must be consistent with the indexes in the responses, so wrong indexes alone can
-// fail the check. The modifiedIndex of acknowledged writes must increase, per key or across the tree;
-// a read must return the index of the write that it observed; and an index comparison must have the
-// correct result. The whole-tree model also checks the index of the replaced node. A missing index
-// matches any order, but the whole-tree check is skipped if an acknowledged write lacks one.
-// createdIndex and X-Etcd-Index are ignored.
+// The linearization must be consistent with the indexes in the responses, so wrong indexes alone can fail the check. The
+// modifiedIndex of a key's acknowledged writes must increase, a read must return the index of the write that it observed, and an
+// index comparison must have the correct result. A missing index matches any order. createdIndex and X-Etcd-Index are ignored.
 //
 // A complete committed log resolves all unknown outcomes: a write that is in the log took effect no
 // later than when a member first applied it, and any other write never took effect. The same upper
@@ -25,7 +20,7 @@ import (
 func checkLinearizable(r *Run, lim Limits) Result {
 	lim = lim.orDefaults()
 	c := &collector{checker: "linearizable"}
-	s := &search{run: r, c: c, lim: lim, until: time.Now().Add(lim.Total)}
+	until := time.Now().Add(lim.Total)
 	l := newEventLog(r, nil)
 	if l.gap != 0 && len(l.restores) > 0 {
 		return c.result() // the restored states are unknown
@@ -37,91 +32,39 @@ func checkLinearizable(r *Run, lim Limits) Result {
 	}
 	l.addRestores(byKey)
 	apart := newApart(h, l)
-	keys := make([]string, 0, len(byKey))
-	for k := range byKey {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
-	for _, k := range keys {
-		if apart.holds(k, byKey[k]) {
-			s.key(k, registerOperations(dropUnobserved(byKey[k].byCall())))
+	var timedOut []Finding
+	for _, key := range slices.Sorted(maps.Keys(byKey)) {
+		ops := registerOperations(dropUnobserved(byKey[key].byCall()))
+		if !apart.holds(key, byKey[key]) || len(ops) == 0 || len(ops) > lim.KeyOperations {
+			continue
+		}
+		verdict, e := linearize(key, ops, max(min(time.Until(until), lim.PerKey), 1)) // 0 would mean no limit
+		if verdict == Timeout {
+			detail := fmt.Sprintf("%s: timed out checking %d operations; use shorter histories, more keys, or a longer timeout", key, len(ops))
+			timedOut = append(timedOut, Finding{Checker: c.checker, Detail: detail})
+			continue
+		}
+		if c.operations += len(ops); verdict == Illegal {
+			c.addUnordered(r, e)
 		}
 	}
-	if ops, ok := treeOperations(h, l, lim.TreeOperations); ok {
-		s.tree(ops)
-	}
 	res := c.result()
-	if s.timedOut != "" && res.Verdict == Legal {
-		res.Verdict = Timeout
-		res.Findings = []Finding{{Checker: c.checker, Detail: s.timedOut}}
+	if timedOut != nil && res.Verdict == Legal {
+		res.Verdict, res.Findings = Timeout, timedOut[:1]
 	}
 	return res
 }
 
-type search struct {
-	run      *Run
-	c        *collector
-	lim      Limits
-	until    time.Time
-	timedOut string
-}
-
-// left returns the time budget for the next search, and false if the budget is exhausted.
-func (s *search) left() (time.Duration, bool) {
-	left := min(time.Until(s.until), s.lim.PerKey)
-	return left, left > 0
-}
-
-func (s *search) late(key string, n int) {
-	if s.timedOut == "" {
-		s.timedOut = key + ": timed out checking " + uintString(uint64(n)) + " operations; use shorter histories, more keys, or a longer timeout"
+// addUnordered reports the operations that cannot extend the longest partial linearization.
+func (c *collector) addUnordered(r *Run, e *Explanation) {
+	const shown = 5
+	text, at := "", int64(0)
+	for _, next := range e.Next[:min(len(e.Next), shown)] {
+		o := &e.Ops[next.Op]
+		text, at = text+"\n  "+r.describe(o)+": "+next.Why, max(at, o.Return)
 	}
-}
-
-func (s *search) key(key string, ops []porcupine.Operation) {
-	if len(ops) == 0 || len(ops) > s.lim.KeyOperations {
-		return
-	}
-	left, ok := s.left()
-	if !ok {
-		s.late(key, len(ops))
-		return
-	}
-	switch v, detail := checkOneRegister(ops, left); v {
-	case Illegal:
-		s.c.operations += len(ops)
-		s.c.add(key, lastReturn(ops), "the operations on %s are not linearizable (times in ns): %s", key, detail)
-	case Timeout:
-		s.late(key, len(ops))
-	default:
-		s.c.operations += len(ops)
-	}
-}
-
-func (s *search) tree(ops []porcupine.Operation) {
-	left, ok := s.left()
-	if !ok {
-		s.late("the entire tree", len(ops))
-		return
-	}
-	switch res, info := porcupine.CheckOperationsVerbose(treeModel(), ops, left); res {
-	case porcupine.Illegal:
-		s.c.operations += len(ops)
-		s.c.add("", lastReturn(ops), "the operations on the entire tree are not linearizable: %s", s.explainTree(ops, info))
-	case porcupine.Ok:
-		s.c.operations += len(ops)
-	default:
-		s.late("the entire tree", len(ops))
-	}
-}
-
-func lastReturn(ops []porcupine.Operation) (at int64) {
-	for i := range ops {
-		if ops[i].Return != openEnd {
-			at = max(at, ops[i].Return)
-		}
-	}
-	return at
+	c.add(e.Key, at, "the operations on %s are not linearizable: the longest valid ordering covers %d of %d operations; no remaining operation can come next:%s",
+		e.Key, len(e.Order), len(e.Ops), text)
 }
 
 // resolve returns the history without restores, using the committed log to determine the outcome of unknown writes. It

@@ -28,23 +28,18 @@ func checkLocalReads(r *Run, _ Limits) Result {
 		return cmp.Or(cmp.Compare(a.member, b.member), cmp.Compare(a.joined, b.joined))
 	})
 	for _, m := range members {
-		byMember[m].check(r, c)
+		for next, most := range highestBefore(byMember[m].asked, byMember[m].told) {
+			if c.operations++; next.index < most.index {
+				c.add(next.o.Key, next.at, "%s went back to index %d; the same member had returned index %d at %s to %s",
+					r.describe(next.o), next.index, most.index, sec(most.at), r.describe(most.o))
+			}
+		}
 	}
 	return c.result()
 }
 
 // views holds the local reads and watches sent to one member, and the indexes that the member returned.
-type views struct {
-	asked []*Operation
-	told  []told
-}
-
-// told records an index that a client received, and when.
-type told struct {
-	o     *Operation
-	index uint64
-	at    int64
-}
+type views struct{ asked, told []told }
 
 func (v *views) add(o *Operation) {
 	watch := watches(o.Op)
@@ -53,33 +48,9 @@ func (v *views) add(o *Operation) {
 	}
 	v.told = append(v.told, told{o, o.EtcdIndex, o.Return})
 	if watch || o.Op == LocalRead || o.Op == LocalList {
-		v.asked = append(v.asked, o)
+		v.asked = append(v.asked, told{o, o.EtcdIndex, o.Return})
 	}
 	for i := range o.Events {
-		at := o.Return
-		if i < len(o.EventsAt) {
-			at = o.EventsAt[i]
-		}
-		v.told = append(v.told, told{o, o.Events[i].Index, at})
-	}
-}
-
-// check verifies that no request observes a lower index than the member returned before the request was sent.
-func (v *views) check(r *Run, c *collector) {
-	slices.SortStableFunc(v.asked, func(a, b *Operation) int { return cmp.Compare(a.Call, b.Call) })
-	slices.SortStableFunc(v.told, func(a, b told) int { return cmp.Compare(a.at, b.at) })
-	var most told
-	left := v.told
-	for _, o := range v.asked {
-		c.operations++
-		for ; len(left) > 0 && left[0].at < o.Call; left = left[1:] {
-			if left[0].index > most.index {
-				most = left[0]
-			}
-		}
-		if o.EtcdIndex < most.index {
-			c.add(o.Key, o.Return, "%s went back to index %d; the same member had returned index %d at %s to %s",
-				r.describe(o), o.EtcdIndex, most.index, sec(most.at), r.describe(most.o))
-		}
+		v.told = append(v.told, told{o, o.Events[i].Index, o.eventAt(i)})
 	}
 }

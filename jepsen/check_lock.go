@@ -1,6 +1,10 @@
 package jepsen
 
-import "sort"
+import (
+	"maps"
+	"slices"
+	"sort"
+)
 
 // checkLock checks the guarantees for a lock that is acquired by creating a key, with the key's modifiedIndex as the
 // fencing token. The next holder must get a higher token, and only after the key has been removed. A fenced write must
@@ -19,16 +23,12 @@ func checkLock(r *Run, _ Limits) Result {
 		}
 	}
 	gotten := map[string][]*Operation{}
-	var keys []string
 	for i := range r.History {
 		o := &r.History[i]
 		switch {
 		case o.Outcome != OK || o.ModifiedIndex == 0:
 		case o.Op == Create:
 			c.operations++
-			if gotten[o.Key] == nil {
-				keys = append(keys, o.Key)
-			}
 			gotten[o.Key] = append(gotten[o.Key], o)
 		case (o.Op == CAS || o.Op == CAD) && o.PrevIndex != 0:
 			c.operations++
@@ -38,8 +38,7 @@ func checkLock(r *Run, _ Limits) Result {
 			}
 		}
 	}
-	sort.Strings(keys)
-	for _, key := range keys {
+	for _, key := range slices.Sorted(maps.Keys(gotten)) {
 		checkTokens(r, l, key, gotten[key], removals, c)
 	}
 	return c.result()
@@ -67,11 +66,8 @@ func checkTokens(r *Run, l *eventLog, key string, got []*Operation, removals map
 			continue
 		}
 		released := !l.restores.stands(key, false, a.ModifiedIndex, b.ModifiedIndex)
-		for path := key; !released; path = parent(path) {
-			released = l.between(removals[path], a.ModifiedIndex, b.ModifiedIndex) != nil
-			if path == "/" {
-				break
-			}
+		for path := range ancestry(key) {
+			released = released || l.between(removals[path], a.ModifiedIndex, b.ModifiedIndex) != nil
 		}
 		if !released {
 			c.add(key, b.Return, "%s got token %d and %s got token %d, although the lock was not released in between",

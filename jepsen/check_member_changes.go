@@ -206,7 +206,7 @@ func (m *memberModel) checkConfigurations() {
 		if k.Stage != Stored || slices.ContainsFunc(earlier, func(e Configuration) bool { return e.Index == k.Index && e.Term == k.Term }) {
 			continue
 		}
-		before := lastWhere(earlier, func(e *Configuration) bool { return e.Member == k.Member && e.Stage != Applied })
+		before := usedBy(k.Member, earlier)
 		table := lastWhere(m.Tables, func(t *Table) bool { return t.Member == k.Member && t.At <= k.At })
 		if before == nil || table == nil {
 			continue

@@ -1,7 +1,9 @@
 package jepsen
 
 import (
+	"math"
 	"slices"
+	"sort"
 	"strings"
 )
 
@@ -29,18 +31,10 @@ func checkElections(r *Run, c *collector) {
 		v := &r.Votes[i]
 		given[ballot{v.Member, r.member(v.Candidate), v.Term}] = true
 	}
-	used, committed, next := map[string]*Configuration{}, (*Configuration)(nil), 0
 	for i := range r.Roles {
 		o := &r.Roles[i]
-		for ; next < len(r.Configurations) && r.Configurations[next].At <= o.At; next++ {
-			switch k := &r.Configurations[next]; {
-			case k.Stage != Applied:
-				used[k.Member] = k
-			case committed == nil || k.Index > committed.Index:
-				committed = k
-			}
-		}
-		k := used[o.Member]
+		earlier := r.Configurations[:sort.Search(len(r.Configurations), func(i int) bool { return r.Configurations[i].At > o.At })]
+		k, committed := usedBy(o.Member, earlier), lastCommitted(earlier)
 		if o.State != "leader" || k == nil {
 			continue
 		}
@@ -60,11 +54,36 @@ func checkElections(r *Run, c *collector) {
 			c.add("", o.At, "%s (incarnation %d) became leader of term %d at %s with votes from %q, but the voters in its configuration are %q",
 				o.Member, o.Life, o.Term, sec(o.At), votes, voters)
 		}
-		if committed != nil && committed.Term < o.Term && !r.mayLead(o.Member, committed, r.Configurations[:next]) {
+		if committed != nil && committed.Term < o.Term && !r.mayLead(o.Member, committed, earlier) {
 			c.add("", o.At, "%s (incarnation %d) became leader of term %d at %s, but has not been a voter since the configuration in entry %d, committed by %s: %s",
 				o.Member, o.Life, o.Term, sec(o.At), committed.Index, sec(committed.At), namesOf(r, committed.Servers))
 		}
 	}
+}
+
+// usedBy returns the configuration that a member uses after the given reports, or nil.
+func usedBy(member string, reported []Configuration) *Configuration {
+	return lastWhere(reported, func(k *Configuration) bool { return k.Member == member && k.Stage != Applied })
+}
+
+// lastCommitted returns the first report of the latest committed configuration, or nil.
+func lastCommitted(reported []Configuration) (last *Configuration) {
+	for i := range reported {
+		if k := &reported[i]; k.Stage == Applied && (last == nil || k.Index > last.Index) {
+			last = k
+		}
+	}
+	return last
+}
+
+// tableAt returns the first report of the latest member table at the given time, or nil.
+func (r *Run) tableAt(at int64) (last *Table) {
+	for i := range r.Tables {
+		if t := &r.Tables[i]; t.At <= at && (last == nil || t.LogIndex > last.LogIndex) {
+			last = t
+		}
+	}
+	return last
 }
 
 // mayLead reports whether a member is a voter in the last committed configuration or in a later one that it has stored.
@@ -79,22 +98,7 @@ func (r *Run) mayLead(member string, committed *Configuration, reported []Config
 // checkSettled checks that the final member table, the committed Raft configuration and each member's configuration
 // agree. It does nothing if the run ended too soon after the last change.
 func checkSettled(r *Run, c *collector) {
-	var table *Table
-	var committed *Configuration
-	used := map[string]*Configuration{}
-	for i := range r.Tables {
-		if t := &r.Tables[i]; table == nil || t.LogIndex > table.LogIndex {
-			table = t
-		}
-	}
-	for i := range r.Configurations {
-		k := &r.Configurations[i]
-		if k.Stage != Applied {
-			used[k.Member] = k
-		} else if committed == nil || k.Index > committed.Index {
-			committed = k
-		}
-	}
+	table, committed := r.tableAt(math.MaxInt64), lastCommitted(r.Configurations)
 	if !r.Whole || table == nil || committed == nil || r.End < max(r.QuietAt, table.At)+int64(settle) {
 		return
 	}
@@ -105,7 +109,7 @@ func checkSettled(r *Run, c *collector) {
 	}
 	for _, s := range table.Servers {
 		name := r.member(s.Addr)
-		k := used[name]
+		k := usedBy(name, r.Configurations)
 		if k == nil || r.Absent[name] {
 			continue
 		}

@@ -3,8 +3,8 @@ package jepsen
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 )
@@ -94,23 +94,12 @@ func newReplay(r *Run, l *eventLog, m *causes, c *collector) *replay {
 // revealsState reports whether a response depends on the state at its index, as a successful read or a state-dependent
 // rejection does.
 func revealsState(o *Operation) bool {
-	switch o.Op {
-	case Watch, Stream:
-		return false
-	case Read, LocalRead, Head, List, LocalList, Save, StaleSave, Backup:
-		if o.Outcome == OK {
-			return true
-		}
-	}
-	return o.Outcome == Fail && (rejectedByState(o.ErrorCode) || o.OverQuota())
+	read := o.Op.Reads() && o.Op != Manage && o.Op != V3Read
+	return !watches(o.Op) && (read && o.Outcome == OK || o.Outcome == Fail && (rejectedByState(o.ErrorCode) || o.OverQuota()))
 }
 
 func rejectedByState(code int) bool {
-	switch code {
-	case codeKeyNotFound, codeTestFailed, codeNotFile, codeNotDir, codeNodeExist, codeRootReadOnly, codeDirNotEmpty:
-		return true
-	}
-	return false
+	return slices.Contains([]int{codeKeyNotFound, codeTestFailed, codeNotFile, codeNotDir, codeNodeExist, codeRootReadOnly, codeDirNotEmpty}, code)
 }
 
 func (p *replay) answers(index uint64) {
@@ -150,10 +139,8 @@ func (p *replay) follow(g *logged) {
 	if o == nil || restoring(o.Op) {
 		return
 	}
-	if o.Op == InOrder {
-		if want := inOrderName(g.Index); !strings.HasSuffix(g.Key, "/"+want) {
-			p.c.add(g.Key, g.At, "%s created %s at index %d; expected the name %s", p.r.describe(o), g.Key, g.Index, want)
-		}
+	if want := inOrderName(g.Index); o.Op == InOrder && !strings.HasSuffix(g.Key, "/"+want) {
+		p.c.add(g.Key, g.At, "%s created %s at index %d; expected the name %s", p.r.describe(o), g.Key, g.Index, want)
 	}
 	if code := p.tree.answer(o); code != 0 && o.Outcome == OK {
 		p.c.add(g.Key, o.Return, "%s was acknowledged at index %d, but at index %d it should have been rejected with code %d", p.r.describe(o), g.Index, g.Index-1, code)
@@ -233,25 +220,10 @@ func reportsMismatch(o *Operation, n *leaf) bool {
 }
 
 func codeName(code int) string {
-	switch code {
-	case 0:
+	if code == 0 {
 		return "success"
-	case codeKeyNotFound:
-		return "code 100 (absent)"
-	case codeTestFailed:
-		return "code 101 (compare failed)"
-	case codeNotFile:
-		return "code 102 (not a file)"
-	case codeNotDir:
-		return "code 104 (not a directory)"
-	case codeNodeExist:
-		return "code 105 (exists)"
-	case codeRootReadOnly:
-		return "code 107 (root is read only)"
-	case codeQuota:
-		return "code 1005 (quota exceeded)"
 	}
-	return "code 108 (directory not empty)"
+	return fmt.Sprintf("code %d (%s)", code, messages[code])
 }
 
 // checkContent compares the node returned by a read, and its descendants, with the model.
@@ -358,9 +330,6 @@ func (p *replay) lately(o *Operation) string { return p.lastEvent(o.Key, o) }
 
 // lastEvent describes the last event for key at or before the index of o.
 func (p *replay) lastEvent(key string, o *Operation) string {
-	if p.c.full() {
-		return ""
-	}
 	n, _ := p.log.position(o.EtcdIndex + 1)
 	for _, g := range slices.Backward(p.log.events[:n]) {
 		if g.Action != actionInternal && (g.Key == key || removes(g.Action) && below(key, g.Key)) {
@@ -374,41 +343,52 @@ func (p *replay) lastEvent(key string, o *Operation) string {
 // not have a lower index, and a write must have a higher one. Restores use the index of their event, because the
 // response contains none.
 func checkRealTime(r *Run, m *causes, c *collector) {
-	type claim struct {
-		o      *Operation
-		index  uint64
-		change bool
-	}
-	var claims []claim
+	var claims []told
 	for i := range r.History {
 		o := &r.History[i]
 		switch {
 		case o.Op == Watch || o.Op == Stream || o.Outcome == Unknown:
 		case restoring(o.Op) && o.Outcome == OK:
 			if m != nil && m.event[i] != 0 {
-				claims = append(claims, claim{o, m.event[i], true})
+				claims = append(claims, told{o, m.event[i], o.Return})
 			}
 		case !o.Op.Reads() && o.Outcome == OK:
-			claims = append(claims, claim{o, o.ModifiedIndex, true})
+			claims = append(claims, told{o, o.ModifiedIndex, o.Return})
 		case o.EtcdIndex != 0 && revealsState(o):
-			claims = append(claims, claim{o, o.EtcdIndex, false})
+			claims = append(claims, told{o, o.EtcdIndex, o.Return})
 		}
 	}
-	byCall := slices.Clone(claims)
-	sort.SliceStable(byCall, func(a, b int) bool { return byCall[a].o.Call < byCall[b].o.Call })
-	sort.SliceStable(claims, func(a, b int) bool { return claims[a].o.Return < claims[b].o.Return })
-	var most claim // highest index returned before the current call
-	for _, b := range byCall {
-		for ; len(claims) > 0 && claims[0].o.Return < b.o.Call; claims = claims[1:] {
-			if claims[0].index > most.index {
-				most = claims[0]
-			}
-		}
+	for b, most := range highestBefore(claims, claims) {
 		if b.o.Op == LocalRead || b.o.Op == LocalList || b.o.Op == StaleSave || b.index == 0 {
 			continue // local reads may be stale
 		}
-		if b.index < most.index || b.change && b.index == most.index {
+		if b.index < most.index || b.o.Outcome == OK && !b.o.Op.Reads() && b.index == most.index {
 			c.add(b.o.Key, b.o.Return, "%s got index %d, although %s had already returned index %d", r.describe(b.o), b.index, r.describe(most.o), most.index)
+		}
+	}
+}
+
+// told records an index that a client received, and when.
+type told struct {
+	o     *Operation
+	index uint64
+	at    int64
+}
+
+// highestBefore yields the requests in the order of their calls, each with the highest index that had been received before the call.
+func highestBefore(requests, received []told) iter.Seq2[told, told] {
+	return func(yield func(request, highest told) bool) {
+		left := slices.SortedStableFunc(slices.Values(received), func(a, b told) int { return cmp.Compare(a.at, b.at) })
+		var most told
+		for _, next := range slices.SortedStableFunc(slices.Values(requests), func(a, b told) int { return cmp.Compare(a.o.Call, b.o.Call) }) {
+			for ; len(left) > 0 && left[0].at < next.o.Call; left = left[1:] {
+				if left[0].index > most.index {
+					most = left[0]
+				}
+			}
+			if !yield(next, most) {
+				return
+			}
 		}
 	}
 }

@@ -220,7 +220,7 @@ func TestOrderTellsApart(t *testing.T) {
 		}, "twice"},
 		{"a refusal that the state does not ask for", func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 2 }, "expected success"},
 		{"a compare that met something else", func(s *runBuilder) { find(s, CAS, Fail).Result = "p1-1" }, "reported the current value as"},
-		{"a refusal of another kind", func(s *runBuilder) { find(s, RemoveDir, Fail).ErrorCode = 100 }, "directory not empty"},
+		{"a refusal of another kind", func(s *runBuilder) { find(s, RemoveDir, Fail).ErrorCode = 100 }, "Directory not empty"},
 		{"expirations are those of another wall clock", func(s *runBuilder) {
 			s.pass(5 * time.Second)
 			s.elect("n2", 3)

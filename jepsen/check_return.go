@@ -56,17 +56,13 @@ type Return struct {
 
 // Returns lists the members that restarted after the last fault and were not destroyed, in restart order.
 func (r *Run) Returns() []Return {
-	type life struct {
-		member string
-		n      int
-	}
 	var out []Return
-	newest, seen := map[string]int{}, map[life]bool{}
+	newest, seen := map[string]int{}, map[process]bool{}
 	for _, role := range r.Roles {
 		newest[role.Member] = role.Life
 	}
 	for _, role := range r.Roles {
-		at := life{role.Member, role.Life}
+		at := process{role.Member, role.Life}
 		if !seen[at] && r.QuietAt > 0 && role.At >= r.QuietAt && role.Life == newest[role.Member] && !r.Absent[role.Member] && !r.atOtherAddress(role.Member, role.At) {
 			out = append(out, r.returned(role))
 		}
@@ -78,12 +74,7 @@ func (r *Run) Returns() []Return {
 // atOtherAddress reports whether the member table lacked the member's address at the given time, as happens when a
 // clone has replaced it. The member needs several election timeouts to detect this.
 func (r *Run) atOtherAddress(member string, at int64) bool {
-	var last *Table
-	for i := range r.Tables {
-		if t := &r.Tables[i]; t.At <= at && (last == nil || t.LogIndex > last.LogIndex) {
-			last = t
-		}
-	}
+	last := r.tableAt(at)
 	return last != nil && !slices.ContainsFunc(last.Servers, func(s Server) bool { return r.member(s.Addr) == member })
 }
 

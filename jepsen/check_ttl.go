@@ -2,6 +2,7 @@ package jepsen
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -150,11 +151,8 @@ func (t *ttlCheck) checkLives() {
 	if t.log.gap != 0 {
 		return
 	}
-	slices.Sort(v.order)
-	for _, key := range slices.Compact(v.order) {
-		if set := v.open[key]; set != nil {
-			t.checkEnd(set, nil, t.end)
-		}
+	for _, key := range sortedBelow(v.open, "/") {
+		t.checkEnd(v.open[key], nil, t.end)
 	}
 }
 
@@ -168,31 +166,24 @@ func (t *ttlCheck) follow(v *lifetimes, g *logged) {
 	}
 	if set := v.open[g.Key]; set != nil {
 		t.checkEnd(set, g, g.At)
-		v.put(g.Key, nil)
+		delete(v.open, g.Key)
 	}
-	if removes(g.Action) && g.Dir && v.tops[g.Key] > 0 {
+	if removes(g.Action) && g.Dir {
 		for _, key := range sortedBelow(v.open, g.Key) {
 			t.checkEnd(v.open[key], nil, g.At)
-			v.put(key, nil)
+			delete(v.open, key)
 		}
 	}
 	if removes(g.Action) {
 		return
 	}
 	if t.checkDeadline(g); g.Deadline != 0 {
-		v.put(g.Key, g)
+		v.open[g.Key] = g
 	}
 }
 
 func sortedBelow(open map[string]*logged, dir string) []string {
-	var keys []string
-	for key := range open {
-		if below(key, dir) {
-			keys = append(keys, key)
-		}
-	}
-	slices.Sort(keys)
-	return keys
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(open)), func(key string) bool { return !below(key, dir) })
 }
 
 // checkDeadline checks that the deadline set by g matches the TTL that the client requested.
@@ -250,11 +241,7 @@ func (t *ttlCheck) checkShown() {
 			continue
 		}
 		if !o.Dir && o.Op != MakeDir && o.Op != SetDir {
-			key := o.Key
-			if o.Node != "" {
-				key = o.Node
-			}
-			t.shown(o, key, o.ModifiedIndex, o.TTLLeft)
+			t.shown(o, cmp.Or(o.Node, o.Key), o.ModifiedIndex, o.TTLLeft)
 		}
 		for j := range o.Nodes {
 			if n := &o.Nodes[j]; !n.Dir {
@@ -271,7 +258,7 @@ func (t *ttlCheck) shown(o *Operation, key string, index uint64, left int64) {
 	}
 	asked := int64(0)
 	if g.Deadline != 0 {
-		asked = (g.Deadline - g.nowAt() + int64(time.Second) - 1) / int64(time.Second)
+		asked = secondsUp(g.Deadline - g.nowAt())
 	}
 	if left > asked {
 		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s, but the last write (event %d) set %d s", t.run.describe(o), left, key, index, asked)

@@ -22,9 +22,7 @@ func checkWatch(r *Run, _ Limits) Result {
 	if len(r.Commits) == 0 {
 		return c.result()
 	}
-	w := &watchCheck{run: r, log: newEventLog(r, nil), c: c}
-	w.index()
-	w.members = newMemberTimes(r)
+	w := &watchCheck{run: r, log: newEventLog(r, nil), c: c, members: newMemberTimes(r)}
 	for i := range r.History {
 		o := &r.History[i]
 		if o.Op == Watch || o.Op == Stream {
@@ -35,40 +33,10 @@ func checkWatch(r *Run, _ Limits) Result {
 }
 
 type watchCheck struct {
-	run *Run
-	log *eventLog
-	c   *collector
-	// Events indexed by path: events on the path itself, non-hidden events below it, and removals of the directory at
-	// that path.
-	exact, under, gone map[string][]*logged
-	// restored holds the restore events. A restore terminates all earlier watches, so its event is treated as matching
-	// every watch, although clients never receive it.
-	restored []*logged
-	members  map[string]*memberTimes
-}
-
-func (w *watchCheck) index() {
-	w.exact, w.under, w.gone = map[string][]*logged{}, map[string][]*logged{}, map[string][]*logged{}
-	for g := range w.log.all {
-		if g.Action == actionRestore {
-			w.restored = append(w.restored, g)
-		}
-		if g.Action == actionInternal || g.Refresh || g.Key == "" || g.Key == "/" {
-			continue
-		}
-		w.exact[g.Key] = append(w.exact[g.Key], g)
-		for dir := parent(g.Key); ; dir = parent(dir) {
-			if !hiddenBelow(g.Key, dir) {
-				w.under[dir] = append(w.under[dir], g)
-			}
-			if dir == "/" {
-				break
-			}
-		}
-		if g.Dir && removes(g.Action) {
-			w.gone[g.Key] = append(w.gone[g.Key], g)
-		}
-	}
+	run     *Run
+	log     *eventLog
+	c       *collector
+	members map[string]*memberTimes
 }
 
 // hiddenBelow reports whether any element of path below dir begins with "_".
@@ -76,25 +44,19 @@ func hiddenBelow(path, dir string) bool {
 	return strings.Contains(path[len(strings.TrimSuffix(dir, "/")):], "/_")
 }
 
-// first returns the first event at or after index from that matches the watch, or nil.
+// first returns the first event at or after index from that matches the watch, or nil. A restore terminates all earlier watches, so
+// its event is treated as matching every watch, although clients never receive it.
 func (w *watchCheck) first(o *Operation, from uint64) *logged {
-	var best *logged
-	look := func(list []*logged) {
-		i := sort.Search(len(list), func(i int) bool { return list[i].Index >= from })
-		if i < len(list) && (best == nil || list[i].Index < best.Index) {
-			best = list[i]
+	for i, _ := w.log.position(from); i < len(w.log.events); i++ {
+		switch g := &w.log.events[i]; {
+		case g.Action == actionRestore:
+			return g
+		case g.Action == actionInternal || g.Refresh || g.Key == "" || g.Key == "/":
+		case g.Key == o.Key, o.Recursive && below(g.Key, o.Key) && !hiddenBelow(g.Key, o.Key), g.Dir && removes(g.Action) && below(o.Key, g.Key):
+			return g
 		}
 	}
-	look(w.restored)
-	look(w.exact[o.Key])
-	if o.Recursive {
-		look(w.under[o.Key])
-	}
-	for dir := o.Key; dir != "/"; {
-		dir = parent(dir)
-		look(w.gone[dir])
-	}
-	return best
+	return nil
 }
 
 func (w *watchCheck) check(o *Operation) {
@@ -144,10 +106,7 @@ func (w *watchCheck) checkBreak(o *Operation) {
 // checkEvent reports whether event i of the watch is the first matching event at or after index from, and records a
 // finding if not.
 func (w *watchCheck) checkEvent(o *Operation, i int, from uint64) bool {
-	shown, when := &o.Events[i], o.Return
-	if i < len(o.EventsAt) {
-		when = o.EventsAt[i]
-	}
+	shown, when := &o.Events[i], o.eventAt(i)
 	want := w.first(o, from)
 	switch {
 	case want == nil:
@@ -252,11 +211,10 @@ func (w *watchCheck) fellBehind(o *Operation, t *memberTimes, from uint64) bool 
 
 // memberTimes is the timeline of one member.
 type memberTimes struct {
-	commits []*Commit
-	breaks  []int64 // times of process starts and snapshot restores
-	soonest []int   // soonest[i] is the index of the first operation to return in byCall[i:]
-	byCall  []*Operation
-	answers []int64 // response times of requests other than watches
+	commits   []*Commit
+	breaks    []int64      // times of process starts and snapshot restores
+	served    []*Operation // successful requests other than watches
+	responses []int64      // the return times of served, in order
 }
 
 func newMemberTimes(r *Run) map[string]*memberTimes {
@@ -266,10 +224,6 @@ func newMemberTimes(r *Run) map[string]*memberTimes {
 			all[name] = &memberTimes{}
 		}
 		return all[name]
-	}
-	type process struct {
-		member string
-		life   int
 	}
 	begun := map[process]int64{}
 	note := func(member string, life int, at int64) {
@@ -299,7 +253,7 @@ func newMemberTimes(r *Run) map[string]*memberTimes {
 	for i := range r.History {
 		if o := &r.History[i]; o.Outcome == OK && o.Op != Watch && o.Op != Stream {
 			t := get(r.member(o.Member))
-			t.byCall, t.answers = append(t.byCall, o), append(t.answers, o.Return)
+			t.served, t.responses = append(t.served, o), append(t.responses, o.Return)
 		}
 	}
 	for _, t := range all {
@@ -311,39 +265,32 @@ func newMemberTimes(r *Run) map[string]*memberTimes {
 func (t *memberTimes) sort() {
 	slices.SortStableFunc(t.commits, func(a, b *Commit) int { return cmp.Compare(a.At, b.At) })
 	slices.Sort(t.breaks)
-	slices.Sort(t.answers)
-	slices.SortStableFunc(t.byCall, func(a, b *Operation) int { return cmp.Compare(a.Call, b.Call) })
-	t.soonest = make([]int, len(t.byCall))
-	for i := len(t.byCall) - 1; i >= 0; i-- {
-		t.soonest[i] = i
-		if i+1 < len(t.byCall) && t.byCall[t.soonest[i+1]].Return < t.byCall[i].Return {
-			t.soonest[i] = t.soonest[i+1]
-		}
-	}
+	slices.Sort(t.responses)
 }
 
 // witness returns the earliest operation to return among those called at or after from, or nil.
-func (t *memberTimes) witness(from int64) *Operation {
-	i := sort.Search(len(t.byCall), func(i int) bool { return t.byCall[i].Call >= from })
-	if i == len(t.byCall) {
-		return nil
+func (t *memberTimes) witness(from int64) (first *Operation) {
+	for _, o := range t.served {
+		if o.Call >= from && (first == nil || o.Return < first.Return) {
+			first = o
+		}
 	}
-	return t.byCall[t.soonest[i]]
+	return first
 }
 
 // reachable reports whether a message sent at time sent must have arrived by end, given that it would arrive by due on
 // a healthy link. Gaps between responses count as interruptions. TCP backs off exponentially (RFC 6298, section 5.5),
 // so each interruption can delay delivery by its own length after it ends.
 func (t *memberTimes) reachable(sent, due, end int64) bool {
-	i, _ := slices.BinarySearch(t.answers, sent)
+	i, _ := slices.BinarySearch(t.responses, sent)
 	last := int64(0)
 	if i > 0 {
-		last = t.answers[i-1]
+		last = t.responses[i-1]
 	}
 	for ; last < due && due <= end; i++ {
 		next := end
-		if i < len(t.answers) {
-			next = min(end, t.answers[i])
+		if i < len(t.responses) {
+			next = min(end, t.responses[i])
 		}
 		if next-last > watchLull {
 			due = max(due, next+next-last+watchSlack)

@@ -9,8 +9,8 @@
 //
 // A [Run] combines the history with the members' own reports, if available: applied entries
 // ([Commit]), role changes ([Role]) and votes ([Vote]). Each of the [Checkers] verifies one
-// guarantee and returns a [Result] that lists the violations. [CheckRegister] checks only registers
-// and needs no member reports. [CheckV3] checks the operations of package etcdv3. The verdict is ok,
+// guarantee and returns a [Result] that lists the violations. [CheckExternal] needs no member
+// reports. [CheckV3] checks the operations of package etcdv3. The verdict is ok,
 // illegal or timeout; a timeout never counts as success.
 //
 // An operation is marked as failed only if it definitely had no effect; otherwise its outcome is

@@ -36,7 +36,7 @@ func TestExplain(t *testing.T) {
 		e := explained(t, "/k", History{o, wrote})
 		assert.Equal(t, []int{0}, e.Order)
 		assert.Equal(t, []string{`"a" (index = 5)`}, e.States)
-		assert.Equal(t, []Refusal{{1, why}}, e.Next, why)
+		assert.Equal(t, []Rejection{{1, why}}, e.Next, why)
 	}
 }
 
@@ -51,17 +51,6 @@ func TestExplainBlamesTheFirst(t *testing.T) {
 	require.Len(t, e.Next, 2)
 	assert.Equal(t, 2, e.Ops[e.Next[0].Op].Process)
 	assert.Equal(t, 3, e.Ops[e.Next[1].Op].Process)
-}
-
-// Violations in the whole-tree model are explained too.
-func TestExplainTree(t *testing.T) {
-	e := explained(t, "", History{
-		{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/d/a", Arg: "a", Outcome: OK, ModifiedIndex: 1, Action: "set"},
-		{Process: 2, Call: 30, Return: 40, Op: List, Key: "/d", Outcome: OK, Dir: true, Nodes: []Node{{Key: "/d/b", Value: "b", ModifiedIndex: 1}}},
-	})
-	require.Len(t, e.Next, 1)
-	assert.Equal(t, "it returned /d/b, nothing else, but /d is a directory containing /d/a, nothing else", e.Next[0].Why)
-	assert.Equal(t, []string{"2 nodes (index = 1)"}, e.States)
 }
 
 // A linearizable history has no explanation.
@@ -81,12 +70,4 @@ func TestMentioned(t *testing.T) {
 	f := &Finding{Detail: r.describe(&r.History[2]) + " shows something else than " + r.describe(&r.History[0])}
 	assert.Equal(t, []int{2, 0}, r.Mentioned(f))
 	assert.Empty(t, r.Mentioned(&Finding{Detail: "nobody"}))
-}
-
-// A response without a node shows only by its status that a write has created its key.
-func TestCreationWithoutNode(t *testing.T) {
-	h := History{{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, Missing: true, ModifiedIndex: 5}}
-	assert.Nil(t, Explain(&Run{History: h}, "", time.Second))
-	h = append(h, Operation{Process: 1, Call: 30, Return: 40, Op: Write, Key: "/k", Arg: "b", Outcome: OK, Missing: true, ModifiedIndex: 6})
-	assert.NotNil(t, Explain(&Run{History: h}, "", time.Second))
 }

@@ -2,27 +2,21 @@ package jepsen
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"slices"
-	"sort"
-	"strings"
 	"sync"
 
 	"holdfast/jepsen/etcdv3"
 	"holdfast/kernel"
 )
 
-// Limits for history files.
-const (
-	// MaxLineBytes bounds one line of a history file.
-	MaxLineBytes = 1 << 20
-	// MaxOperations bounds the number of operations in one history file.
-	MaxOperations = 5_000_000
-)
+// MaxLineBytes bounds one line of a history file.
+const MaxLineBytes = 1 << 20
 
 // ErrHistory indicates a malformed history.
 var ErrHistory = errors.New("malformed history")
@@ -307,10 +301,8 @@ func (o *Operation) validate() error {
 // Validate returns an error wrapping [ErrHistory] if an operation is incomplete or if two operations of the same
 // process overlap.
 func (h History) Validate() error {
-	sorted := h.byCall()
 	last := map[int]Operation{}
-	for i := range sorted {
-		o := sorted[i]
+	for _, o := range h.byCall() {
 		if err := o.validate(); err != nil {
 			return fmt.Errorf("%w: process %d, call %d: %w; record the history again", ErrHistory, o.Process, o.Call, err)
 		}
@@ -325,18 +317,9 @@ func (h History) Validate() error {
 
 // byCall returns a copy of h sorted by call time, return time and process.
 func (h History) byCall() History {
-	s := append(History(nil), h...)
-	sort.SliceStable(s, func(i, j int) bool {
-		a, b := &s[i], &s[j]
-		if a.Call != b.Call {
-			return a.Call < b.Call
-		}
-		if a.Return != b.Return {
-			return a.Return < b.Return
-		}
-		return a.Process < b.Process
+	return slices.SortedStableFunc(slices.Values(h), func(a, b Operation) int {
+		return cmp.Or(cmp.Compare(a.Call, b.Call), cmp.Compare(a.Return, b.Return), cmp.Compare(a.Process, b.Process))
 	})
-	return s
 }
 
 // Encode writes the history as JSON lines.
@@ -351,7 +334,7 @@ func (h History) Encode(w io.Writer) error {
 }
 
 // ReadHistory decodes and validates a history in JSON Lines format, skipping blank lines and lines that begin with #.
-// It reads at most [MaxOperations] operations of up to [MaxLineBytes] bytes each. Errors caused by malformed input wrap
+// Lines may have up to [MaxLineBytes] bytes. Errors caused by malformed input wrap
 // [ErrHistory].
 func ReadHistory(r io.Reader) (History, error) {
 	sc := bufio.NewScanner(r)
@@ -361,9 +344,6 @@ func ReadHistory(r io.Reader) (History, error) {
 		b := sc.Bytes()
 		if len(b) == 0 || b[0] == '#' {
 			continue
-		}
-		if len(h) == MaxOperations {
-			return nil, fmt.Errorf("%w: line %d: more than %d operations; split the file", ErrHistory, line, MaxOperations)
 		}
 		var o Operation
 		if err := json.Unmarshal(b, &o); err != nil {
@@ -433,37 +413,12 @@ func (o *Operation) answered() bool {
 	return o.Outcome == OK && !watches(o.Op) || o.ErrorCode != 0 && !internal(o.ErrorCode)
 }
 
-func (o *Operation) readsLate() bool { return o.Conduct == Pauses || o.Conduct == ReadsSlowly }
-
-// String describes the operation in one line for reports.
-func (o Operation) String() string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "p%d [%d,%d] %s", o.Process, o.Call, o.Return, o.Op)
-	switch o.Op {
-	case Write, Create, Update:
-		fmt.Fprintf(&b, " %q", o.Arg)
-	case CAS, CAD:
-		expected := fmt.Sprintf("%q", o.Prev)
-		switch {
-		case o.PrevIndex != 0 && o.Prev == "":
-			expected = fmt.Sprintf("@%d", o.PrevIndex)
-		case o.PrevIndex != 0:
-			expected += fmt.Sprintf("@%d", o.PrevIndex)
-		}
-		fmt.Fprintf(&b, " %s to %q", expected, o.Arg)
+// eventAt returns the arrival time of event i of a watch.
+func (o *Operation) eventAt(i int) int64 {
+	if i < len(o.EventsAt) {
+		return o.EventsAt[i]
 	}
-	fmt.Fprintf(&b, " %s", o.Outcome)
-	switch {
-	case o.Missing:
-		b.WriteString(", absent")
-	case o.Result != "" || (o.Op == Read && o.Outcome == OK):
-		fmt.Fprintf(&b, ", saw %q", o.Result)
-	}
-	if o.ModifiedIndex != 0 {
-		fmt.Fprintf(&b, " @%d", o.ModifiedIndex)
-	}
-	if o.ErrorCode != 0 {
-		fmt.Fprintf(&b, " code %d", o.ErrorCode)
-	}
-	return b.String()
+	return o.Return
 }
+
+func (o *Operation) readsLate() bool { return o.Conduct == Pauses || o.Conduct == ReadsSlowly }

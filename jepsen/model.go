@@ -2,6 +2,7 @@ package jepsen
 
 import (
 	"fmt"
+	"iter"
 	"sort"
 	"strings"
 )
@@ -67,6 +68,14 @@ func parent(path string) string {
 		return path[:i]
 	}
 	return "/"
+}
+
+// ancestry yields path and then each of its ancestors, up to the root.
+func ancestry(path string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for at := path; yield(at) && at != "/"; at = parent(at) {
+		}
+	}
 }
 
 // below reports whether path is below dir, at any depth.
@@ -364,9 +373,6 @@ func (t *tree) change(e *Event, now int64) {
 	}
 	t.put(e.Key, n, e.Index)
 }
-
-// clone returns a deep copy of the tree, without its archives.
-func (t *tree) clone() *tree { return &tree{root: *t.root.clone()} }
 
 func (n *leaf) clone() *leaf {
 	c := *n

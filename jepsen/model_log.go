@@ -18,9 +18,7 @@ type eventLog struct {
 	events   []logged  // sorted by store index, which jumps when another cluster's archive is restored
 	entries  []*Commit // the first commit of each log index, in order, excluding snapshot restores
 	restores restores
-	// ringSizes[i] caches the total size of the first i events; see ringStartBySize.
-	ringSizes []int64
-	gap       uint64 // first store index whose event is missing from the reports, or 0
+	gap      uint64 // first store index whose event is missing from the reports, or 0
 }
 
 // last returns the highest store index with a reported event.
@@ -33,9 +31,6 @@ func (l *eventLog) last() uint64 {
 
 // position returns the number of events before a store index and reports whether an event exists at that index.
 func (l *eventLog) position(index uint64) (int, bool) {
-	if i := index - 1; i < uint64(len(l.events)) && l.events[i].Index == index {
-		return int(i), true
-	}
 	return slices.BinarySearchFunc(l.events, index, func(g logged, index uint64) int { return cmp.Compare(g.Index, index) })
 }
 

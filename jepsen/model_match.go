@@ -1,6 +1,7 @@
 package jepsen
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -95,10 +96,7 @@ func mismatch(o *Operation, e *Event) string {
 // responseMismatch describes how the response to an acknowledged write differs from its event or log entry, or returns
 // "" if they match.
 func responseMismatch(o *Operation, g *logged) string {
-	key, e := o.Node, g.Event
-	if key == "" {
-		key = o.Key
-	}
+	key, e := cmp.Or(o.Node, o.Key), g.Event
 	shows := !o.hides()
 	if shows && o.restricted() && o.PrevModified == 0 {
 		hidden := *e
@@ -235,27 +233,16 @@ func candidates(h History) (byValue, byKey map[string][]int) {
 		}
 	}
 	for _, list := range byKey {
+		// Sort the most specific kinds first, so that an event that matches a plain delete does not consume a recursive delete
+		// that another event needs.
 		slices.SortStableFunc(list, func(a, b int) int {
-			// Sort the most specific kinds first, so that an event that matches a plain delete does not consume a
-			// recursive delete that another event needs.
-			if d := generality(h[a].Op) - generality(h[b].Op); d != 0 {
-				return d
-			}
-			return int(min(max(h[a].Call-h[b].Call, -1), 1))
+			return cmp.Or(generality[h[a].Op]-generality[h[b].Op], cmp.Compare(h[a].Call, h[b].Call))
 		})
 	}
 	return byValue, byKey
 }
 
-func generality(k Kind) int {
-	switch k {
-	case RemoveDir:
-		return 1
-	case RemoveAll:
-		return 2
-	}
-	return 0
-}
+var generality = map[Kind]int{RemoveDir: 1, RemoveAll: 2}
 
 // matchValue finds the operation that wrote the event's value. earlier is the index of a previous event with the same
 // value, or 0.

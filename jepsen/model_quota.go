@@ -2,7 +2,6 @@ package jepsen
 
 import (
 	"cmp"
-	"sort"
 
 	"holdfast/jepsen/internal/values"
 
@@ -56,7 +55,7 @@ func (p *replay) exceedsQuota(o *Operation) bool {
 	if o.Op == InOrder {
 		e.Key += "/" + inOrderName(e.Index)
 	}
-	next := p.tree.clone()
+	next := &tree{root: *p.tree.root.clone()}
 	next.change(&e, 0)
 	after := next.root.bytes("")
 	return quota != 0 && after > quota && after > p.tree.root.bytes("")
@@ -74,15 +73,14 @@ func (l *eventLog) ringStartBySize(r *Run, index uint64) uint64 {
 	if last == nil || last.Quota == 0 {
 		return 0
 	}
-	if l.ringSizes == nil {
-		l.ringSizes = make([]int64, len(l.events)+1)
-		for i, g := range l.events {
-			l.ringSizes[i+1] = l.ringSizes[i] + g.Event.size()
-		}
-	}
 	limit := max(last.Quota/4, cmp.Or(r.MinRingBytes, kernel.MinHistoryBytes))
 	i, _ := l.position(index)
-	return l.events[sort.Search(i, func(dropped int) bool { return l.ringSizes[i+1]-l.ringSizes[dropped] <= limit })].Index
+	for size := l.events[i].Event.size(); i > 0; i-- {
+		if size += l.events[i-1].Event.size(); size > limit {
+			break
+		}
+	}
+	return l.events[i].Index
 }
 
 // size returns the number of bytes that an event occupies in the ring, including the previous node.

@@ -2,7 +2,6 @@ package jepsen
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -94,7 +93,7 @@ func Neglect(ctx context.Context, env Env) error {
 		s.perform(save)
 		wg.Wait()
 	}
-	return errors.Join(s.err, other.err, second.err)
+	return env.Recorder.failure()
 }
 
 // neglectLong writes a maximum-size value and requests it several times without reading the responses.

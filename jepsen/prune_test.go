@@ -49,8 +49,8 @@ func TestDropUnobservedKeepsTheVerdict(t *testing.T) {
 			h = append(h, o)
 		}
 		pruned := dropUnobserved(h)
-		full, _ := checkOneRegister(registerOperations(h), time.Minute)
-		short, _ := checkOneRegister(registerOperations(pruned), time.Minute)
+		full, _ := linearize("/k", registerOperations(h), time.Minute)
+		short, _ := linearize("/k", registerOperations(pruned), time.Minute)
 		require.Equal(t, full, short)
 		verdicts[full]++
 		dropped += len(h) - len(pruned)

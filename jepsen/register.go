@@ -3,9 +3,6 @@ package jepsen
 import (
 	"fmt"
 	"math"
-	"sort"
-	"strings"
-	"time"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -20,87 +17,16 @@ const (
 	Timeout Verdict = "timeout" // the search timed out, so the result is inconclusive
 )
 
-// Report is the result of CheckRegister.
-type Report struct {
-	Verdict Verdict
-	// Keys and Operations are the numbers of keys and operations checked.
-	Keys       int
-	Operations int
-	// Key is the first failing key in lexical order, or empty if all keys passed.
-	Key string
-	// Detail is a human-readable description of the longest partial linearization and the operations that cannot extend
-	// it.
-	Detail string
-	// TimedOut lists the keys whose search timed out.
-	TimedOut []string
-}
-
-// CheckRegister checks that the reads, writes, creates, updates, swaps and deletes on each key are
-// linearizable. perKey limits the real time spent on each key; zero means no limit. Local reads are
-// not linearizable and are ignored.
-//
-// The model also checks modifiedIndex: the indexes of a key's writes must increase, and a read must
-// return the index of the write that it observed. This detects a write that was applied twice, even
-// though the value is unchanged.
-//
-// CheckRegister returns an error only if [History.Validate] fails.
-func CheckRegister(h History, perKey time.Duration) (Report, error) {
-	if err := h.Validate(); err != nil {
-		return Report{}, err
-	}
-	byKey := map[string]History{}
-	for _, o := range h.byCall() {
-		byKey[o.Key] = append(byKey[o.Key], o)
-	}
-	keys := make([]string, 0, len(byKey))
-	for k := range byKey {
-		keys = append(keys, k)
-	}
-	sort.Strings(keys)
-
-	rep := Report{Verdict: Legal, Keys: len(keys)}
-	for _, k := range keys {
-		ops := registerOperations(dropUnobserved(byKey[k]))
-		rep.Operations += len(ops)
-		switch v, detail := checkOneRegister(ops, perKey); v {
-		case Illegal:
-			if rep.Verdict != Illegal {
-				rep.Verdict, rep.Key, rep.Detail = Illegal, k, detail
-			}
-		case Timeout:
-			rep.TimedOut = append(rep.TimedOut, k)
-			if rep.Verdict == Legal {
-				rep.Verdict, rep.Key = Timeout, k
-				rep.Detail = fmt.Sprintf("key %s: checking %d operations timed out after %v; use shorter histories or more keys", k, len(ops), perKey)
-			}
-		}
-	}
-	return rep, nil
-}
-
-func checkOneRegister(ops []porcupine.Operation, limit time.Duration) (Verdict, string) {
-	res, info := porcupine.CheckOperationsVerbose(RegisterModel(), ops, limit)
-	switch res {
-	case porcupine.Ok:
-		return Legal, ""
-	case porcupine.Illegal:
-		return Illegal, explain(ops, info)
-	default:
-		return Timeout, ""
-	}
-}
-
 // openEnd is the return time of an operation that may take effect at any time after its call.
 const openEnd = math.MaxInt64
 
-// registerOperations converts the history of one key for porcupine.
+// registerOperations converts the history of one key for porcupine, in the same order.
 //
 // An operation with an unknown outcome never returns. If it was never applied, it can be linearized
 // after all other operations.
 func registerOperations(h History) []porcupine.Operation {
 	var ops []porcupine.Operation
-	for i := range h {
-		o := h[i]
+	for _, o := range h {
 		if !constrains(&o) {
 			continue
 		}
@@ -108,7 +34,7 @@ func registerOperations(h History) []porcupine.Operation {
 		if o.Outcome == Unknown {
 			end = openEnd
 		}
-		ops = append(ops, porcupine.Operation{ClientId: o.Process, Input: o, Output: o, Call: o.Call, Return: end})
+		ops = append(ops, porcupine.Operation{ClientId: o.Process, Input: o, Call: o.Call, Return: end})
 	}
 	return ops
 }
@@ -116,8 +42,6 @@ func registerOperations(h History) []porcupine.Operation {
 // constrains reports whether an operation can modify or observe the state.
 func constrains(o *Operation) bool {
 	switch {
-	case o.Op == LocalRead:
-		return false
 	case o.Op == Read:
 		return o.Outcome == OK
 	case o.Op.Reads():
@@ -193,18 +117,11 @@ type register struct {
 	exact bool
 }
 
-// RegisterModel returns the sequential specification of one key for porcupine. Inputs and outputs
-// are [Operation] values of a single key.
-func RegisterModel() porcupine.Model {
-	return porcupine.Model{
-		Init: func() any { return register{} },
-		Step: func(state, input, _ any) (bool, any) {
-			return state.(register).step(input.(Operation))
-		},
-		Equal:             func(a, b any) bool { return a == b },
-		DescribeOperation: func(input, _ any) string { return input.(Operation).String() },
-		DescribeState:     func(s any) string { return s.(register).String() },
-	}
+// registerModel is the sequential specification of one key. Its inputs are Operation values. It also checks modifiedIndex, which
+// detects a write that was applied twice although the value is unchanged.
+var registerModel = porcupine.Model{
+	Init: func() any { return register{} },
+	Step: func(state, input, _ any) (bool, any) { return state.(register).step(input.(Operation)) },
 }
 
 func (r register) step(o Operation) (bool, register) {
@@ -321,34 +238,4 @@ func (r register) String() string {
 		return fmt.Sprintf("absent (index %s %d)", sign, r.index)
 	}
 	return fmt.Sprintf("%q (index %s %d)", r.value, sign, r.index)
-}
-
-// explain describes the longest partial linearization and the operations that cannot extend it.
-func explain(ops []porcupine.Operation, info porcupine.LinearizationInfo) string {
-	longest := longestOrder(info)
-	state := register{}
-	placed := map[called]int{}
-	for _, p := range longest {
-		o := p.Input.(Operation)
-		_, state = state.step(o)
-		placed[calledBy(&o)]++
-	}
-	var b strings.Builder
-	fmt.Fprintf(&b, "the longest valid ordering covers %d of %d operations and ends in state %s; no remaining operation can come next:", len(longest), len(ops), state)
-	const shown = 5
-	n := 0
-	for _, p := range ops {
-		o := p.Input.(Operation)
-		if at := calledBy(&o); placed[at] > 0 {
-			placed[at]--
-			continue
-		}
-		if ok, _ := state.step(o); ok {
-			continue
-		}
-		if n++; n <= shown {
-			fmt.Fprintf(&b, "\n  %s", o)
-		}
-	}
-	return b.String()
 }

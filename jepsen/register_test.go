@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,6 +26,13 @@ func loadHistory(t testing.TB, file string) jepsen.History {
 	return h
 }
 
+// linearizable runs the linearizability checker without member reports.
+func linearizable(h jepsen.History) jepsen.Result {
+	all := jepsen.Checkers()
+	c := all[slices.IndexFunc(all, func(c jepsen.Checker) bool { return c.Name == "linearizable" })]
+	return c.Check(&jepsen.Run{History: h}, jepsen.Limits{PerKey: time.Minute, Total: time.Minute, KeyOperations: len(h)})
+}
+
 // The checker accepts valid handwritten histories and rejects invalid ones. Each file name begins with the expected
 // verdict.
 func TestRegisterTellsGoodFromBad(t *testing.T) {
@@ -38,31 +46,17 @@ func TestRegisterTellsGoodFromBad(t *testing.T) {
 			want = jepsen.Illegal
 		}
 		t.Run(strings.TrimSuffix(name, ".jsonl"), func(t *testing.T) {
-			rep, err := jepsen.CheckRegister(loadHistory(t, f), time.Minute)
-			require.NoError(t, err)
-			assert.Equal(t, want, rep.Verdict, rep.Detail)
+			rep := linearizable(loadHistory(t, f))
+			require.Equal(t, want, rep.Verdict, rep.Findings)
 			if want == jepsen.Illegal {
-				assert.Equal(t, "/r/1", rep.Key)
-				assert.Contains(t, rep.Detail, "can come next")
+				assert.Equal(t, "/r/1", rep.Findings[0].Key)
+				assert.Contains(t, rep.Findings[0].Detail, "can come next")
 			}
 			seen[rep.Verdict]++
 		})
 	}
 	assert.GreaterOrEqual(t, seen[jepsen.Legal], 8)
 	assert.GreaterOrEqual(t, seen[jepsen.Illegal], 10)
-}
-
-// A search that times out is neither ok nor illegal.
-func TestRegisterTimeoutIsItsOwnVerdict(t *testing.T) {
-	var h jepsen.History
-	for p := range 40 {
-		h = append(h, jepsen.Operation{Process: p, Call: 0, Return: 100, Op: jepsen.Write, Key: "/k", Arg: fmt.Sprint(p), Outcome: jepsen.OK})
-	}
-	h = append(h, jepsen.Operation{Process: 99, Call: 200, Return: 210, Op: jepsen.Read, Key: "/k", Result: "none of them", Outcome: jepsen.OK})
-	rep, err := jepsen.CheckRegister(h, 20*time.Millisecond)
-	require.NoError(t, err)
-	assert.Equal(t, jepsen.Timeout, rep.Verdict)
-	assert.Equal(t, []string{"/k"}, rep.TimedOut)
 }
 
 // drawHistory simulates a correct register. Each operation takes effect between its call and return; an unknown
@@ -140,10 +134,8 @@ func drawHistory(t *rapid.T) jepsen.History {
 // All histories of a correct register are accepted.
 func TestRegisterAcceptsWhatACorrectOneDoes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h := drawHistory(t)
-		rep, err := jepsen.CheckRegister(h, time.Minute)
-		require.NoError(t, err)
-		require.Equal(t, jepsen.Legal, rep.Verdict, "%s", rep.Detail)
+		rep := linearizable(drawHistory(t))
+		require.Equal(t, jepsen.Legal, rep.Verdict, rep.Findings)
 	})
 }
 

@@ -1,6 +1,7 @@
 package jepsen
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -145,25 +146,12 @@ type Checker struct {
 type Limits struct {
 	// PerKey and Total limit the real time spent on one key and on all keys. The defaults are 500 ms and 2 s.
 	PerKey, Total time.Duration
-	// KeyOperations and TreeOperations are the maximum history lengths for one key and for the whole tree. Longer
-	// histories are skipped. The defaults are 400 and 60.
-	KeyOperations, TreeOperations int
+	// KeyOperations is the maximum number of operations on one key. Longer histories are skipped. The default is 400.
+	KeyOperations int
 }
 
 func (l Limits) orDefaults() Limits {
-	if l.PerKey <= 0 {
-		l.PerKey = 500 * time.Millisecond
-	}
-	if l.Total <= 0 {
-		l.Total = 2 * time.Second
-	}
-	if l.KeyOperations <= 0 {
-		l.KeyOperations = 400
-	}
-	if l.TreeOperations <= 0 {
-		l.TreeOperations = 60
-	}
-	return l
+	return Limits{cmp.Or(l.PerKey, 500*time.Millisecond), cmp.Or(l.Total, 2*time.Second), cmp.Or(l.KeyOperations, 400)}
 }
 
 const maxFindings = 10
@@ -186,9 +174,6 @@ func (c *collector) add(key string, at int64, format string, args ...any) {
 	}
 	c.findings = append(c.findings, Finding{Checker: c.checker, Key: key, At: at, Detail: fmt.Sprintf(format, args...)})
 }
-
-// full reports whether further findings are only counted.
-func (c *collector) full() bool { return len(c.findings) == maxFindings }
 
 func (c *collector) result() Result {
 	res := Result{Checker: c.checker, Verdict: Legal, Operations: c.operations, Findings: c.findings}

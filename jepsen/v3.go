@@ -22,7 +22,7 @@ func v3Env(s *session) etcdv3.Env {
 	return etcdv3.Env{
 		Index: s.index, Process: s.client.Process, Stride: v3Stride, Endpoints: s.env.Endpoints, Dial: s.client.dial, Now: s.env.Now,
 		Seed: s.env.Seed, Bulk: s.env.Bulk, Timeout: s.client.Timeout, Shared: s.env.v3, Skip: s.skipsNext,
-		Next: func() bool { return s.env.Recorder.failure() == nil && s.next() },
+		Next: s.next,
 		Record: func(v *etcdv3.Op) {
 			o := Operation{Process: v.Process, Call: v.Call, Return: v.Return, Op: V3Write, Key: "/", Member: v.Member, Outcome: Outcome(v.Outcome), Error: v.Error, V3: v}
 			if v.Reads() {

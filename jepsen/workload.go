@@ -276,7 +276,7 @@ func ReadBack(ctx context.Context, work []Finished, env Env) error {
 // succeeded.
 func (s *session) readBack(reads []Operation) bool {
 	answered := s.env.Now()
-	for i := 0; i < len(reads) && s.err == nil; {
+	for i := 0; i < len(reads) && s.env.Recorder.failure() == nil; {
 		o := s.perform(reads[i])
 		if o.Outcome == OK && (o.Op != Watch || o.EtcdIndex != 0) || o.OverQuota() {
 			i, answered = i+1, o.Return

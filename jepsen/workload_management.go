@@ -79,9 +79,8 @@ type intruders struct {
 	revoked atomic.Pointer[Token]
 	archive atomic.Pointer[archived]
 
-	sessions []*session
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
+	cancel  context.CancelFunc
+	running sync.WaitGroup
 }
 
 // startIntruders starts the intruders of every member. The caller must call stop.
@@ -90,29 +89,21 @@ func (s *session) startIntruders() *intruders {
 	in := &intruders{admin: s, uploader: s.visitor(ctx, uploaderPlace), cancel: cancel}
 	in.uploader.client.KeepArchive = true
 	in.revoked.Store(&Token{ID: absent, Text: absent})
-	for _, endpoint := range s.env.Endpoints {
-		first := len(in.sessions)
-		for i := range intrudersPerMember {
-			v := s.visitor(ctx, intruderPlace+first+i)
-			v.client.Endpoint, v.client.Timeout, v.client.KeepArchive = endpoint, intruderTimeout, false
-			in.sessions = append(in.sessions, v)
+	for member, endpoint := range s.env.Endpoints {
+		group := make([]*session, intrudersPerMember)
+		for i := range group {
+			group[i] = s.visitor(ctx, intruderPlace+member*intrudersPerMember+i)
+			group[i].client.Endpoint, group[i].client.Timeout, group[i].client.KeepArchive = endpoint, intruderTimeout, false
 		}
-		group := in.sessions[first:]
 		in.running.Go(func() { in.besiege(group) })
 	}
 	return in
 }
 
-// stop waits for the requests in progress and returns the first recorder error.
-func (in *intruders) stop() error {
+// stop waits for the requests in progress.
+func (in *intruders) stop() {
 	in.cancel()
 	in.running.Wait()
-	for _, v := range in.sessions {
-		if v.err != nil {
-			return v.err
-		}
-	}
-	return in.uploader.err
 }
 
 // besiege sends requests to one member: a burst as soon as its port opens, when its state is most likely to be stale,

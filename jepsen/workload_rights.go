@@ -3,7 +3,6 @@ package jepsen
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -77,7 +76,7 @@ func (s *session) prepare() bool {
 
 // prepareFor retries prepare until it succeeds or the timeout expires.
 func (s *session) prepareFor(patience time.Duration) {
-	for until := s.env.Now() + int64(patience); s.err == nil && !s.prepare() && s.env.Now() < until && s.sleep(finalPause); {
+	for until := s.env.Now() + int64(patience); !s.prepare() && s.env.Now() < until && s.sleep(finalPause); {
 	}
 }
 
@@ -124,6 +123,7 @@ func workRights(s *session) {
 	defer a.rival.client.Close()
 	defer a.deputy.client.Close()
 	intruders := s.startIntruders()
+	defer intruders.stop()
 	outlive := !s.env.Restores && s.env.Operations == 0 // a restore would remove the token, and visitors would use up their steps
 	for ready := false; s.next(); {
 		switch {
@@ -148,7 +148,6 @@ func workRights(s *session) {
 			}
 		}
 	}
-	s.err = errors.Join(s.err, a.rival.err, a.deputy.err, intruders.stop())
 }
 
 // visitor returns a new session with the visitor's credentials.
@@ -220,7 +219,6 @@ func (a *administrator) listen(k Kind, key, user string, token Token, during fun
 	stop()
 	wg.Wait()
 	l.client.Close()
-	a.err = errors.Join(a.err, l.err)
 }
 
 // overhear revokes a permission of the rival during a watch, which must not receive the next event.

@@ -49,7 +49,6 @@ type session struct {
 	began    int // number of operations started so far
 	// latest is the highest store index in any response.
 	latest  uint64
-	err     error // first error from the recorder
 	backups backups
 }
 
@@ -80,7 +79,7 @@ func newSession(ctx context.Context, w *workload, env *Env, index int) *session 
 
 // next waits until the next step is due. It returns false if the session should stop.
 func (s *session) next() bool {
-	if s.err != nil || s.left == 0 {
+	if s.env.Recorder.failure() != nil || s.left == 0 {
 		return false
 	}
 	s.left--
@@ -142,9 +141,7 @@ func (s *session) send(ops []Operation) {
 
 func (s *session) record(ops []Operation) {
 	for i := range ops {
-		if err := s.env.Recorder.Record(ops[i]); err != nil && s.err == nil {
-			s.err = err
-		}
+		_ = s.env.Recorder.Record(ops[i]) // the recorder keeps the error
 		s.latest = max(s.latest, ops[i].EtcdIndex)
 	}
 }

@@ -102,14 +102,10 @@ func TestWorkloadAndCheckerMeet(t *testing.T) {
 	newStore := func(forget int) *fakeStore {
 		return &fakeStore{values: map[string]string{}, at: map[string]int{}, index: 3, forget: forget}
 	}
-	rep, err := jepsen.CheckRegister(run(t, newStore(0), 150), time.Minute)
-	require.NoError(t, err)
-	assert.Equal(t, jepsen.Legal, rep.Verdict, rep.Detail)
-	assert.Equal(t, 4, rep.Keys, "three, and the root, of which clients save snapshots")
-
-	rep, err = jepsen.CheckRegister(run(t, newStore(5), 150), time.Minute)
-	require.NoError(t, err)
-	assert.Equal(t, jepsen.Illegal, rep.Verdict)
+	rep := linearizable(run(t, newStore(0), 150))
+	assert.Equal(t, jepsen.Legal, rep.Verdict, rep.Findings)
+	assert.Positive(t, rep.Operations)
+	assert.Equal(t, jepsen.Illegal, linearizable(run(t, newStore(5), 150)).Verdict)
 }
 
 // ring is the number of events that the member retains. It is small so that watches reach evicted events.

@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"strconv"
 	"unicode"
+
+	"github.com/valyala/fasthttp"
 )
 
 // dialect holds the differences between etcd's v2 API and Consul's key-value API.
@@ -27,17 +29,21 @@ var dialects = map[Protocol]*dialect{
 
 const (
 	modifiedIndex = `"modifiedIndex":`
-	// wholeBody is a size limit that retains the entire response body, which is needed to read the index after a node's
-	// value.
-	wholeBody = math.MaxInt32
+	// bufferBytes is the size of a connection's read buffer, which limits the length of a response header.
+	bufferBytes = 16 << 10
+	// sampleBytes is the maximum number of bytes of an error response to show.
+	sampleBytes = 160
 )
 
-// httpSession is a session with etcd's v2 API or with Consul.
+// httpSession is a session with etcd's v2 API or with Consul. It reuses its buffers, because the generator usually shares its CPUs
+// with the servers that it measures.
 type httpSession struct {
-	conn
+	*socket
 	*dialect
-	headers string // rest of the request line, and the headers common to all requests
-	request []byte // buffer reused across requests
+	headers  string // rest of the request line, and the headers common to all requests
+	request  []byte
+	in       *bufio.Reader
+	response fasthttp.Response
 }
 
 func newHTTPSession(s *socket, t Target) *httpSession {
@@ -45,7 +51,7 @@ func newHTTPSession(s *socket, t Target) *httpSession {
 	if t.Authorization != "" {
 		headers += "\r\nAuthorization: " + t.Authorization
 	}
-	return &httpSession{conn: conn{socket: s, in: bufio.NewReaderSize(nil, bufferBytes)}, dialect: dialects[t.Protocol], headers: headers}
+	return &httpSession{socket: s, in: bufio.NewReaderSize(nil, bufferBytes), dialect: dialects[t.Protocol], headers: headers}
 }
 
 // begin starts a request. A nonzero number is appended to the query.
@@ -71,13 +77,39 @@ func (s *httpSession) endWithValue(value []byte) []byte {
 	return s.request
 }
 
-// exchange is like do, but returns an error for an unsuccessful status.
-func (s *httpSession) exchange(request []byte, keep int) ([]byte, error) {
-	status, body, err := s.do(request, keep)
-	if err != nil {
+func (s *httpSession) connect() error {
+	if s.raw != nil {
+		return nil
+	}
+	raw, err := s.dial()
+	s.in.Reset(raw)
+	return err
+}
+
+// send sends a request and reads s.response. If stream is set, a chunked body is left for the caller to read.
+func (s *httpSession) send(request []byte, stream bool) error {
+	err := s.connect()
+	if err == nil {
+		_, err = s.raw.Write(request)
+	}
+	if s.response.StreamBody = stream; err == nil {
+		err = s.response.Read(s.in)
+	}
+	if err != nil || !stream && s.response.ConnectionClose() {
+		s.drop()
+	}
+	if errors.Is(err, io.EOF) {
+		return fmt.Errorf("the server closed the connection: %w", err)
+	}
+	return err
+}
+
+// exchange sends a request and returns the response body, which is valid until the next request. An unsuccessful status is an error.
+func (s *httpSession) exchange(request []byte) ([]byte, error) {
+	if err := s.send(request, false); err != nil {
 		return nil, err
 	}
-	return body, checkStatus(status, body)
+	return s.response.Body(), checkStatus(s.response.StatusCode(), s.response.Body())
 }
 
 func checkStatus(status int, body []byte) error {
@@ -103,7 +135,7 @@ func (s *httpSession) put(key, value []byte, ttl int) error {
 		query = "?ttl="
 	}
 	s.begin(http.MethodPut, key, query, uint64(ttl))
-	_, err := s.exchange(s.endWithValue(value), 0)
+	_, err := s.exchange(s.endWithValue(value))
 	return err
 }
 
@@ -113,19 +145,19 @@ func (s *httpSession) get(key []byte, quorum bool) error {
 		query = s.quorum
 	}
 	s.begin(http.MethodGet, key, query, 0)
-	_, err := s.exchange(s.end(), 0)
+	_, err := s.exchange(s.end())
 	return err
 }
 
 func (s *httpSession) list(dir []byte) error {
 	s.begin(http.MethodGet, dir, s.recursive, 0)
-	_, err := s.exchange(s.end(), 0)
+	_, err := s.exchange(s.end())
 	return err
 }
 
 func (s *httpSession) removeAll(dir []byte) error {
 	s.begin(http.MethodDelete, dir, s.recursive, 0)
-	if _, err := s.exchange(s.end(), 0); !errors.Is(err, errNotFound) {
+	if _, err := s.exchange(s.end()); !errors.Is(err, errNotFound) {
 		return err
 	}
 	return nil
@@ -133,17 +165,17 @@ func (s *httpSession) removeAll(dir []byte) error {
 
 func (s *httpSession) index(key []byte) (uint64, error) {
 	s.begin(http.MethodGet, key, s.quorum, 0)
-	body, err := s.exchange(s.end(), wholeBody)
+	body, err := s.exchange(s.end())
 	return numberAfter(body, modifiedIndex), err
 }
 
 func (s *httpSession) swap(key, value []byte, index uint64) (uint64, bool, error) {
 	s.begin(http.MethodPut, key, "?prevIndex=", index)
-	status, body, err := s.do(s.endWithValue(value), wholeBody)
-	switch {
-	case err != nil:
+	if err := s.send(s.endWithValue(value), false); err != nil {
 		return 0, false, err
-	case status == http.StatusPreconditionFailed: // the cause is "[sent index != current index]"
+	}
+	status, body := s.response.StatusCode(), s.response.Body()
+	if status == http.StatusPreconditionFailed { // the cause is "[sent index != current index]"
 		return numberAfter(body, " != "), false, nil
 	}
 	return numberAfter(body, modifiedIndex), status == http.StatusOK, checkStatus(status, body)
@@ -154,7 +186,7 @@ func (s *httpSession) watch(key []byte, after uint64, stream bool, registered, e
 	if stream {
 		query += "&stream=true"
 	}
-	indexed := query + "&waitIndex="
+	indexed, buffer := query+"&waitIndex=", make([]byte, 4<<10)
 	for first := true; ; first = false {
 		if after > 0 {
 			s.begin(http.MethodGet, key, indexed, after+1)
@@ -162,52 +194,28 @@ func (s *httpSession) watch(key []byte, after uint64, stream bool, registered, e
 			s.begin(http.MethodGet, key, query, 0)
 		}
 		// The server sends the response header when it has registered the watch.
-		h, err := s.send(s.end())
-		if err != nil {
+		if err := s.send(s.end(), true); err != nil {
 			return err
 		}
-		if first && h.status == http.StatusOK {
+		if status := s.response.StatusCode(); status != http.StatusOK {
+			return cmp.Or(checkStatus(status, s.response.Body()), errors.New("the response is not a watch"))
+		}
+		if first {
 			registered()
 		}
-		if stream && h.status == http.StatusOK && h.chunked {
-			return s.readStream(event)
+		// Each event is a line. A server may end a poll without an event.
+		lines := bufio.NewScanner(s.response.BodyStream())
+		for lines.Buffer(buffer, math.MaxInt32); lines.Scan(); {
+			if index := numberAfter(lines.Bytes(), modifiedIndex); index > 0 {
+				after = index
+				event()
+			}
 		}
-		if err := cmp.Or(s.readBody(h, wholeBody), checkStatus(h.status, s.kept)); err != nil {
-			return err
+		if err := errors.Join(lines.Err(), s.response.CloseBodyStream()); err != nil || stream {
+			return errors.Join(errors.New("the server closed the connection"), err)
 		}
-		if stream {
-			return errors.New("the response is not a stream")
-		}
-		if h.last {
+		if s.response.ConnectionClose() {
 			s.drop()
-		}
-		// A server may end a poll without an event.
-		if index := numberAfter(s.kept, modifiedIndex); index > 0 {
-			after = index
-			event()
-		}
-	}
-}
-
-// readStream calls event for each line of a chunked body.
-func (s *httpSession) readStream(event func()) error {
-	for {
-		n, err := s.chunk()
-		if err != nil {
-			return err
-		}
-		if n == 0 {
-			return errors.New("the server closed the stream")
-		}
-		s.kept = s.kept[:0]
-		if err := s.readBytes(n, n); err != nil {
-			return err
-		}
-		for range bytes.Count(s.kept, []byte{'\n'}) {
-			event()
-		}
-		if err := s.chunkEnd(); err != nil {
-			return err
 		}
 	}
 }

@@ -1,8 +1,6 @@
 package bench
 
 import (
-	"bufio"
-	"bytes"
 	"net"
 	"net/http"
 	"net/http/httputil"
@@ -94,65 +92,6 @@ func TestSwapKeepsIndex(t *testing.T) {
 		}
 		c.close()
 	}
-}
-
-func TestReadResponse(t *testing.T) {
-	for _, row := range []struct {
-		response string
-		keep     int
-		body     string // or "error: " followed by the expected message
-		last     bool
-	}{
-		{"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello", 100, "hello", false},
-		{"HTTP/1.1 200 OK\ncontent-LENGTH:5\n\nhello", 3, "hel", false},
-		{"HTTP/1.1 200 OK\r\nContent-Length: 5\r\nConnection: Close\r\n\r\nhello", 0, "", true},
-		{"HTTP/1.0 200 OK\r\nContent-Length: 5\r\n\r\nhello", 5, "hello", true},
-		{"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3;x=y\r\nhel\r\nA\r\nlo, store!\r\n0\r\n\r\n", 8, "hello, s", false},
-		{"HTTP/1.1 200 OK\r\n\r\n", 0, "error: missing Content-Length or chunked encoding", false},
-		{"HTTP/1.1 200 OK\r\nContent-Length: -5\r\n\r\n", 0, "error: invalid content length", false},
-		{"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhel", 9, "error: unexpected EOF", false},
-		{"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhel", 0, "error: EOF", false},
-		{"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nx\r\n", 0, "error: invalid chunk length", false},
-		{"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nfffffffff\r\n", 0, "error: invalid chunk length", false},
-		{"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nhello\r\n", 0, "error: after a chunk", false},
-		{"HTTP/1.1 two OK\r\n\r\n", 0, "error: missing HTTP status", false},
-		{"GET / HTTP/1.1\r\n\r\n", 0, "error: invalid HTTP status line", false},
-		{"", 0, "error: the server closed the connection", false},
-		{"HTTP/1.1 200 OK\r\nX: " + strings.Repeat("x", bufferBytes), 0, "error: line is longer than", false},
-		{"HTTP/1.1 200 OK\r\n" + strings.Repeat("X: y\r\n", maxHeadLines), 0, "error: more than 200 header lines", false},
-	} {
-		h, body, err := readText([]byte(row.response), row.keep)
-		if cause, wrong := strings.CutPrefix(row.body, "error: "); wrong {
-			assert.ErrorContains(t, err, cause, row.response)
-			continue
-		}
-		require.NoError(t, err, row.response)
-		assert.Equal(t, row.body, string(body), row.response)
-		assert.Equal(t, head{h.status, h.length, h.chunked, row.last}, h)
-		assert.Equal(t, 200, h.status)
-	}
-}
-
-func readText(response []byte, keep int) (head, []byte, error) {
-	c := conn{in: bufio.NewReaderSize(bytes.NewReader(response), bufferBytes)}
-	h, err := c.readHead()
-	if err == nil {
-		err = c.readBody(h, keep)
-	}
-	return h, c.kept, err
-}
-
-// An invalid response causes an error, not a panic. At most keep bytes of a body are retained.
-func FuzzReadResponse(f *testing.F) {
-	f.Add([]byte("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"), 3)
-	f.Add([]byte("HTTP/1.1 412 No\r\nTransfer-Encoding: chunked\r\n\r\n3;x\r\nhel\r\n7fffffff\r\nlo"), 100)
-	f.Fuzz(func(t *testing.T, response []byte, keep int) {
-		keep = min(max(keep, 0), 1000)
-		_, body, _ := readText(response, keep)
-		if len(body) > keep {
-			t.Fatalf("kept %d bytes of %d", len(body), keep)
-		}
-	})
 }
 
 // After a response with "Connection: close" the client connects again.

@@ -122,7 +122,7 @@ func TestUnusableStore(t *testing.T) {
 	exited.PIDs = []int{1 << 30}
 	for cause, target := range map[string]Target{
 		"connection refused": targetAt(listener.Addr().String()), "a: status 503: no leader": unavailable,
-		"invalid HTTP status line": foreign, "process 1073741824": exited,
+		"error when reading response headers": foreign, "process 1073741824": exited,
 	} {
 		_, err := Measure(t.Context(), []Load{smallLoad(Get)}, 0, target)
 		assert.ErrorContains(t, err, cause)

@@ -50,7 +50,8 @@ func (t *Table) WriteText(w io.Writer) error {
 		}
 		text.WriteString(strings.TrimRight(line, " ") + "\n")
 	}
-	return write(w, text.String())
+	_, err := io.WriteString(w, text.String())
+	return err
 }
 
 // WriteMarkdown writes the table in GitHub-flavored Markdown.
@@ -72,7 +73,8 @@ func (t *Table) WriteMarkdown(w io.Writer) error {
 		}
 		text.WriteString("\n")
 	}
-	return write(w, text.String())
+	_, err := io.WriteString(w, text.String())
+	return err
 }
 
 // numbers reports for each column whether all its cells begin with a digit or are blank.
@@ -84,11 +86,4 @@ func (t *Table) numbers() []bool {
 		})
 	}
 	return numbers
-}
-
-func write(w io.Writer, text string) error {
-	if _, err := io.WriteString(w, text); err != nil {
-		return fmt.Errorf("write table: %w", err)
-	}
-	return nil
 }

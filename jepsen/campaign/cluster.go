@@ -345,17 +345,8 @@ func retryFor(ctx context.Context, limit time.Duration, f func(context.Context) 
 			return nil
 		case time.Now().After(deadline):
 			return fmt.Errorf("still failing after %v: %w", limit, err)
-		case !sleep(ctx, 2*pollInterval):
+		case !process.Sleep(ctx, 2*pollInterval):
 			return errors.Join(ctx.Err(), err)
 		}
 	}
-}
-
-// sleep waits for d, and returns false if ctx is canceled first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/process"
 )
 
 var datasetTables = []string{"data0", "data1", "data2"}
@@ -92,7 +93,7 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 		var killer errgroup.Group
 		if kill && victim != nil {
 			killer.Go(func() error {
-				sleep(ctx, delay)
+				process.Sleep(ctx, delay)
 				if err := victim.kill(); err != nil {
 					return err
 				}
@@ -124,7 +125,7 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 func (in *injection) pollDataset(ctx context.Context, n *node) error {
 	s := in.session(n)
 	defer s.close()
-	for i := 0; sleep(ctx, pollInterval/2); i++ {
+	for i := 0; process.Sleep(ctx, pollInterval/2); i++ {
 		o := s.do(ctx, jepsen.Operation{Op: jepsen.LocalList, Key: "/" + datasetTables[i%len(datasetTables)]})
 		if _, err := versionOf(&o); err != nil && o.Outcome == jepsen.OK && o.EtcdIndex >= in.dataset.index {
 			return err

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/process"
 )
 
 // nemesis is one kind of fault.
@@ -174,7 +175,7 @@ func (r *runner) injectFaults(ctx context.Context, enabled []nemesis, end time.T
 				defer func() { <-slots }()
 				locks[i].Lock()
 				defer locks[i].Unlock()
-				if sleep(ctx, delay) {
+				if process.Sleep(ctx, delay) {
 					in.run(ctx, enabled[i])
 				}
 			})

@@ -28,7 +28,7 @@ func clockJump(ctx context.Context, in *injection) error {
 		if err != nil {
 			return cmp.Or(n.process.Load().Unexpected(), err)
 		}
-		sleep(ctx, duration)
+		process.Sleep(ctx, duration)
 		err = undo()
 		return cmp.Or(n.process.Load().Unexpected(), err)
 	})

@@ -4,6 +4,8 @@ package campaign
 
 import (
 	"context"
+
+	"holdfast/jepsen/process"
 )
 
 // kill sends SIGKILL to some nodes and restarts them later.
@@ -16,6 +18,6 @@ func kill(ctx context.Context, in *injection) error {
 	if err := each(victims, (*node).kill); err != nil {
 		return err
 	}
-	sleep(ctx, in.duration())
+	process.Sleep(ctx, in.duration())
 	return each(victims, func(n *node) error { return in.start(ctx, n) })
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/process"
 )
 
 // membership shrinks the cluster, sometimes to a single member, and grows it again with members that have empty disks.
@@ -30,7 +31,7 @@ func membership(ctx context.Context, in *injection) error {
 		}
 		current = slices.DeleteFunc(current, func(m *node) bool { return m == n })
 	}
-	sleep(ctx, in.duration())
+	process.Sleep(ctx, in.duration())
 	for _, n := range victims {
 		if err := in.addMember(ctx, n, current); err != nil {
 			return fmt.Errorf("add %s: %w", n.name, err)

@@ -5,6 +5,8 @@ package campaign
 import (
 	"context"
 	"slices"
+
+	"holdfast/jepsen/process"
 )
 
 // partition drops packets between members. Clients can still reach every node.
@@ -44,6 +46,6 @@ func partition(ctx context.Context, in *injection) error {
 	if err != nil {
 		return err
 	}
-	sleep(ctx, in.cfg.Interval/2+in.duration())
+	process.Sleep(ctx, in.cfg.Interval/2+in.duration())
 	return each(order, func(n *node) error { return n.namespace.Run(ctx, "delete table ip partition", "nft", "-f", "-") })
 }

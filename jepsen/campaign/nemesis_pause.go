@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"syscall"
+
+	"holdfast/jepsen/process"
 )
 
 // pause suspends some nodes, as if their hosts were frozen.
@@ -25,6 +27,6 @@ func pause(ctx context.Context, in *injection) error {
 	}
 	in.describe("SIGSTOP to %v", names(victims))
 	err = send(syscall.SIGSTOP)
-	sleep(ctx, in.duration())
+	process.Sleep(ctx, in.duration())
 	return errors.Join(err, send(syscall.SIGCONT))
 }

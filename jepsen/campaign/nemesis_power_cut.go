@@ -90,7 +90,7 @@ func (in *injection) cutPower(ctx context.Context, n *node, rng *rand.Rand) erro
 	if err := disk.build(n.dataDir); err != nil {
 		return fmt.Errorf("reconstruct the disk of %s: %w", n.name, err)
 	}
-	in.logf("power-cut: unsynced data of %s: %v", n.name, disk.counts)
+	in.logf("power-cut: unsynced data of %s: %s; directory changes lost with probability %g", n.name, cmp.Or(disk.damageMode, "mixed"), disk.entries)
 	return in.verifyLog(ctx, n)
 }
 

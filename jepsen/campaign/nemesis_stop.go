@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/process"
 )
 
 // Size of the burst of writes sent to a stopping node. The burst must fit in the event history.
@@ -48,6 +49,6 @@ func stop(ctx context.Context, in *injection) error {
 		return err
 	}
 	in.do(ctx, in.anyMember(), jepsen.Operation{Op: jepsen.StaleSave, Key: "/"})
-	sleep(ctx, in.duration())
+	process.Sleep(ctx, in.duration())
 	return in.start(ctx, n)
 }

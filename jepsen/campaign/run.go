@@ -150,7 +150,7 @@ func (r *runner) run(ctx context.Context, history io.Writer) error {
 		env.Process += env.Clients
 	}
 	r.injectFaults(ctx, enabled, end)
-	sleep(working, time.Until(end))
+	process.Sleep(working, time.Until(end))
 	r.result.Run.QuietAt = r.now()
 	stopWorking()
 	if err := background.Wait(); err != nil || ctx.Err() != nil {
@@ -220,7 +220,7 @@ func (r *runner) enableAuth(ctx context.Context) error {
 		s.client.User = ""
 		return retry(ctx, func(ctx context.Context) error {
 			if o := s.do(ctx, r.write("/anonymous")); !o.Denied() {
-				return fmt.Errorf("%s did not deny an anonymous write: %v", n.name, o)
+				return fmt.Errorf("%s did not deny an anonymous write: %s %s", n.name, o.Outcome, o.Error)
 			}
 			return nil
 		})
@@ -245,7 +245,7 @@ func (r *runner) env() jepsen.Env {
 
 // monitor aborts the run if a node exits on its own. It also records the periods in which the runner was not scheduled.
 func (r *runner) monitor(ctx context.Context) {
-	for last := r.now(); sleep(ctx, pollInterval); {
+	for last := r.now(); process.Sleep(ctx, pollInterval); {
 		now := r.now()
 		if time.Duration(now-last) > 500*time.Millisecond {
 			r.stalls = append(r.stalls, jepsen.Stall{From: last, To: now})

@@ -52,10 +52,10 @@ type point struct {
 
 // checkGrowth samples each member after a warm-up period until ctx is canceled, and reports growing resource usage.
 func (r *runner) checkGrowth(ctx context.Context) {
-	sleep(ctx, min(5*time.Minute, r.cfg.Time/3))
+	process.Sleep(ctx, min(5*time.Minute, r.cfg.Time/3))
 	r.report("growth", r.cfg.Nodes*len(resources), each(r.members(), func(n *node) (all error) {
 		series := make([][]point, len(resources))
-		for sleep(ctx, r.cfg.Time/300) {
+		for process.Sleep(ctx, r.cfg.Time/300) {
 			values, _ := r.sample(ctx, n) // a member that is down or paused has no values
 			for i, v := range values {
 				series[i] = append(series[i], point{time.Since(r.began), v})

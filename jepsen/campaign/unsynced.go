@@ -38,8 +38,6 @@ type crashedDisk struct {
 	record *faults.Record
 	rng    *rand.Rand
 	paths  map[uint64]string // current paths, keyed by inode
-	// counts tallies the outcomes for files and directory entries.
-	counts map[string]int
 	// damageMode applies to all files; if empty, a random mode is chosen for each file. entries is the probability that
 	// an unsynced directory change is lost.
 	damageMode damageMode
@@ -48,7 +46,7 @@ type crashedDisk struct {
 
 // newCrashedDisk reads a directory and the record of its syncs.
 func newCrashedDisk(root, record string, rng *rand.Rand) (*crashedDisk, error) {
-	r := &crashedDisk{root: root, rng: rng, paths: map[uint64]string{}, counts: map[string]int{}}
+	r := &crashedDisk{root: root, rng: rng, paths: map[uint64]string{}}
 	var err error
 	if r.record, err = faults.ReadRecord(record); err != nil {
 		return nil, err
@@ -141,30 +139,14 @@ func (r *crashedDisk) survivors(old, now map[string]uint64) map[string]uint64 {
 	left := map[string]uint64{}
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		before, child := old[name], now[name]
-		if before != child {
-			what := "entry kept"
-			if r.rng.Float64() < r.entries {
-				what = lossOf(before, child)
-				child = before
-			}
-			r.counts[what]++
+		if before != child && r.rng.Float64() < r.entries {
+			child = before
 		}
 		if child != 0 {
 			left[name] = child
 		}
 	}
 	return left
-}
-
-// lossOf describes the effect of losing a directory entry's change from inode before to inode now.
-func lossOf(before, now uint64) string {
-	switch {
-	case before == 0:
-		return "entry lost"
-	case now == 0:
-		return "removed entry reappeared"
-	}
-	return "replaced entry reappeared"
 }
 
 // buildFile writes the surviving content of an inode to the path to.
@@ -190,7 +172,6 @@ func (r *crashedDisk) damagedContent(old, now []byte) []byte {
 	if s == "" {
 		s = damageModes[r.rng.IntN(len(damageModes))]
 	}
-	r.counts[string(s)]++
 	length := len(now)
 	switch {
 	case s == lost:

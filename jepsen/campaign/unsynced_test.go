@@ -28,7 +28,7 @@ func TestDamageKeepsWhatWasSynced(t *testing.T) {
 		}
 		shortest := len(now)
 		now = append(now, rapid.SliceOfN(rapid.Byte(), 0, 3*sector).Draw(t, "since")...)
-		r := &crashedDisk{rng: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0)), counts: map[string]int{}}
+		r := &crashedDisk{rng: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 0))}
 		got := r.damagedContent(old, now)
 		require.GreaterOrEqual(t, len(got), min(len(old), len(now)))
 		require.LessOrEqual(t, len(got), max(len(old), len(now)))
@@ -54,7 +54,7 @@ func TestDamageModes(t *testing.T) {
 	for _, s := range damageModes {
 		seen[s] = map[string]bool{}
 		for seed := range uint64(200) {
-			r := &crashedDisk{rng: rand.New(rand.NewPCG(seed, 0)), counts: map[string]int{}, damageMode: s}
+			r := &crashedDisk{rng: rand.New(rand.NewPCG(seed, 0)), damageMode: s}
 			got := r.damagedContent(old, now)
 			seen[s]["whole"] = seen[s]["whole"] || string(got) == string(now)
 			seen[s]["nothing"] = seen[s]["nothing"] || string(got) == string(old)

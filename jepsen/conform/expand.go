@@ -17,7 +17,7 @@ type scope struct {
 	at    time.Time         // the time that @time refers to
 }
 
-var placeholder = regexp.MustCompile(`\$\$\{|\$\{[^}]*\}`)
+var placeholder = regexp.MustCompile(`\$\{[^}]*\}`)
 
 // expand replaces the placeholders in s:
 //
@@ -25,13 +25,9 @@ var placeholder = regexp.MustCompile(`\$\$\{|\$\{[^}]*\}`)
 //	${@+3}   the base index plus 3;  ${@020+3}  the same with 20 digits
 //	${x*10}  ten times x
 //	${var}, ${var.path.0}  a captured value or a part of it
-//	$${      the two characters ${
 func (s *scope) expand(text string) (string, error) {
 	var firstErr error
 	out := placeholder.ReplaceAllStringFunc(text, func(m string) string {
-		if m == "$${" {
-			return "${"
-		}
 		v, err := s.value(m[2 : len(m)-1])
 		if err != nil && firstErr == nil {
 			firstErr = err

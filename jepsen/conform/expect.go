@@ -88,14 +88,7 @@ func (c *comparison) checkBody(x *Expect, a *response) {
 		c.match(*x.Text, string(a.body), "text")
 	}
 	if x.Raw != nil {
-		want, err := c.expand(*x.Raw)
-		if strings.HasPrefix(want, "@@") {
-			want = want[1:]
-		}
-		if err == nil {
-			err = demand(want == string(a.body), show(want), string(a.body))
-		}
-		c.add("raw body", err)
+		c.match(*x.Raw, string(a.body), "raw body")
 	}
 }
 

@@ -48,6 +48,13 @@ func Generate(seed uint64) Script {
 
 func (g *generator) chance(p float64) bool { return g.rng.Float64() < p }
 
+// maybe appends a parameter to a list with probability p.
+func (g *generator) maybe(p float64, list *[]string, param string) {
+	if g.chance(p) {
+		*list = append(*list, param)
+	}
+}
+
 // pick returns a random element of odd with probability g.oddity, and of plain otherwise.
 func (g *generator) pick(plain, odd []string) string {
 	if g.chance(g.oddity) {
@@ -127,9 +134,7 @@ func (g *generator) flag(name string) string {
 func (g *generator) flags(of ...string) []string {
 	var q []string
 	for _, name := range of {
-		if g.chance(0.3) {
-			q = append(q, g.flag(name))
-		}
+		g.maybe(0.3, &q, g.flag(name))
 	}
 	return q
 }
@@ -141,25 +146,13 @@ func (g *generator) put() Call {
 	}
 	c := Call{Method: "PUT", Key: g.key()}
 	var params []string
-	if g.chance(0.85) {
-		params = append(params, "value="+url.QueryEscape(g.pick(values, oddValues)))
-	}
-	if g.chance(0.2) {
-		params = append(params, g.flag("dir"))
-	}
-	if g.chance(0.25) {
-		params = append(params, "ttl="+g.pick(ttls, oddTTLs))
-	}
-	if g.chance(0.03) {
-		params = append(params, g.flag("refresh"))
-	}
-	if g.chance(0.1) {
-		params = append(params, g.flag("noValueOnSuccess"))
-	}
+	g.maybe(0.85, &params, "value="+url.QueryEscape(g.pick(values, oddValues)))
+	g.maybe(0.2, &params, g.flag("dir"))
+	g.maybe(0.25, &params, "ttl="+g.pick(ttls, oddTTLs))
+	g.maybe(0.03, &params, g.flag("refresh"))
+	g.maybe(0.1, &params, g.flag("noValueOnSuccess"))
 	params = append(params, g.conditions(&c, 0.08)...)
-	if g.chance(g.oddity / 3) {
-		params = append(params, g.stray())
-	}
+	g.maybe(g.oddity/3, &params, g.stray())
 	g.place(&c, params)
 	return c
 }
@@ -178,13 +171,9 @@ func (g *generator) conditional() Call {
 		params = []string{value, g.flag("prevExist")}
 	default:
 		params = []string{"refresh=true", "ttl=" + url.QueryEscape(g.pick(ttls, oddTTLs))}
-		if g.chance(0.7) {
-			params = append(params, g.flag("prevExist"))
-		}
+		g.maybe(0.7, &params, g.flag("prevExist"))
 	}
-	if g.chance(0.2) {
-		params = append(params, "ttl="+g.pick(ttls, ttls))
-	}
+	g.maybe(0.2, &params, "ttl="+g.pick(ttls, ttls))
 	g.place(&c, params)
 	return c
 }
@@ -192,12 +181,8 @@ func (g *generator) conditional() Call {
 // conditions generates prevExist, prevValue and prevIndex, each with the given probability.
 func (g *generator) conditions(c *Call, chance float64) []string {
 	var params []string
-	if g.chance(chance) {
-		params = append(params, g.flag("prevExist"))
-	}
-	if g.chance(chance) {
-		params = append(params, "prevValue="+url.QueryEscape(g.pick(values, oddValues)))
-	}
+	g.maybe(chance, &params, g.flag("prevExist"))
+	g.maybe(chance, &params, "prevValue="+url.QueryEscape(g.pick(values, oddValues)))
 	if g.chance(chance) {
 		params = append(params, g.conditionIndex(c)...)
 	}
@@ -247,24 +232,16 @@ func (g *generator) place(c *Call, params []string) {
 
 func (g *generator) get() Call {
 	c := Call{Method: "GET", Key: g.key(), Query: g.flags("recursive", "sorted", "quorum")}
-	if g.chance(g.oddity / 2) {
-		c.Query = append(c.Query, []string{"waitIndex=x", "waitIndex=1", "stream=true", "wait=false", "wait=x", "wait", "ttl=x", "prevIndex=x"}[g.rng.IntN(8)])
-	}
+	g.maybe(g.oddity/2, &c.Query, []string{"waitIndex=x", "waitIndex=1", "stream=true", "wait=false", "wait=x", "wait", "ttl=x", "prevIndex=x"}[g.rng.IntN(8)])
 	return c
 }
 
 func (g *generator) post() Call {
 	c := Call{Method: "POST", Key: g.key()}
 	params := []string{"value=" + url.QueryEscape(g.pick(values, oddValues))}
-	if g.chance(0.15) {
-		params = append(params, "ttl="+g.pick(ttls, oddTTLs))
-	}
-	if g.chance(0.15) {
-		params = append(params, g.flag("dir"))
-	}
-	if g.chance(0.1) {
-		params = append(params, g.flag("noValueOnSuccess"))
-	}
+	g.maybe(0.15, &params, "ttl="+g.pick(ttls, oddTTLs))
+	g.maybe(0.15, &params, g.flag("dir"))
+	g.maybe(0.1, &params, g.flag("noValueOnSuccess"))
 	params = append(params, g.conditions(&c, g.oddity/4)...)
 	g.place(&c, params)
 	return c
@@ -301,11 +278,7 @@ func (g *generator) replay() Call {
 // live generates a watch that stays open.
 func (g *generator) live() Call {
 	c := Call{Method: "GET", Key: g.key(), Query: []string{"wait=true"}, Watch: LiveWatch}
-	if g.chance(0.6) {
-		c.Query = append(c.Query, "recursive=true")
-	}
-	if g.chance(0.5) {
-		c.Query = append(c.Query, "stream=true")
-	}
+	g.maybe(0.6, &c.Query, "recursive=true")
+	g.maybe(0.5, &c.Query, "stream=true")
 	return c
 }

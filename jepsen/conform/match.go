@@ -53,12 +53,9 @@ func (c *comparison) match(want, got any, at string) {
 }
 
 func (c *comparison) matchString(want string, got any, at string) {
-	if isToken(want) {
+	if strings.HasPrefix(want, "@") {
 		c.add(at, c.token(want, got))
 		return
-	}
-	if strings.HasPrefix(want, "@@") {
-		want = want[1:]
 	}
 	text, err := c.expand(want)
 	if err == nil {

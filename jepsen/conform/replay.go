@@ -1,7 +1,6 @@
 package conform
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/base64"
@@ -28,7 +27,7 @@ type replay struct {
 func (s *Server) Replay(ctx context.Context, sc *Scenario) (failures []string) {
 	root := s.newRoot()
 	r := &replay{server: s, background: map[string]*exchange{}, scope: scope{vars: map[string]any{}, names: map[string]string{
-		"rname": root, "root": "/" + root, "hroot": "/_" + root, "hostport": s.base.Host, "url": s.base.String(),
+		"rname": root, "root": "/" + root, "hroot": "/_" + root,
 		// An otherwise unused loopback address for peer URLs.
 		"loop": fmt.Sprintf("127.%d.%d.%d", 1+s.roots>>16%250, s.roots>>8&255, 1+s.roots%250),
 	}}}
@@ -130,8 +129,6 @@ func (r *replay) request(st *Step) (req request, err error) {
 	switch {
 	case st.Body != nil:
 		req.body = strings.NewReader(expand(*st.Body))
-	case st.BodyBase64 != nil:
-		req.body = bytes.NewReader(st.BodyBase64)
 	case st.Form != nil:
 		var pairs []string
 		for _, f := range st.Form {

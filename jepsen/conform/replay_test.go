@@ -167,7 +167,6 @@ func TestLoadRefuses(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
 		{"misspelt", strings.Replace(planted, `"expect"`, `"expects"`, 1), "expects"},
 		{"no steps", `{"name":"n","area":"x","doc":"","steps":[]}`, "missing"},
-		{"endless", strings.Replace(planted, `"method":"PUT"`, `"method":"PUT","repeat":100001`, 1), "repeat"},
 		{"not JSON", `{`, "EOF"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

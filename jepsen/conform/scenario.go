@@ -12,8 +12,6 @@ import (
 	"strings"
 )
 
-const maxRepeat = 100_000
-
 // ErrScenario is wrapped by errors about a scenario file.
 var ErrScenario = errors.New("bad scenario")
 
@@ -45,14 +43,13 @@ func (s *Scenario) ID() string { return s.Area + "/" + s.Name }
 // Step is one action of a scenario: sending a request, awaiting or canceling a background request, or rereading the
 // base index.
 type Step struct {
-	Note       string            `json:"note"`
-	Method     string            `json:"method"`
-	Path       string            `json:"path"` // sent verbatim after placeholder expansion
-	Form       fields            `json:"form"`
-	Body       *string           `json:"body"`
-	BodyBase64 []byte            `json:"body_base64"`
-	Headers    map[string]string `json:"headers"`
-	Auth       string            `json:"auth"` // user:password
+	Note    string            `json:"note"`
+	Method  string            `json:"method"`
+	Path    string            `json:"path"` // sent verbatim after placeholder expansion
+	Form    fields            `json:"form"`
+	Body    *string           `json:"body"`
+	Headers map[string]string `json:"headers"`
+	Auth    string            `json:"auth"` // user:password
 
 	SleepMS    int    `json:"sleep_ms"` // delay before the step
 	Repeat     int    `json:"repeat"`   // number of times to send; only the last response is checked
@@ -118,8 +115,6 @@ func Load(dir string) ([]*Scenario, error) {
 			return nil, err
 		case s.Name == "" || s.Area == "" || len(s.Steps) == 0:
 			return nil, fmt.Errorf("%w: %s: name, area or steps are missing", ErrScenario, file)
-		case slices.ContainsFunc(s.Steps, func(st Step) bool { return st.Repeat > maxRepeat }):
-			return nil, fmt.Errorf("%w: %s: repeat exceeds %d", ErrScenario, file, maxRepeat)
 		case byID[s.ID()] != nil:
 			return nil, fmt.Errorf("%w: %s: another scenario is also named %s", ErrScenario, file, s.ID())
 		}

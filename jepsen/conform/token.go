@@ -23,11 +23,6 @@ var hexID = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
 // defaultTolerance is the default tolerance for matching a @time token.
 const defaultTolerance = 2 * time.Second
 
-// isToken reports whether an expected string is a token. "@@" begins a literal @.
-func isToken(want string) bool {
-	return strings.HasPrefix(want, "@") && !strings.HasPrefix(want, "@@")
-}
-
 // token returns an error if got does not match the token want:
 //
 //	@+3 @-1          the base index plus 3, minus 1

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/process"
 )
 
 // bystanderInterval is the pause between the bystander's rounds.
@@ -31,7 +32,7 @@ func (b *bystander) run(ctx context.Context, address string) {
 			c.Close()
 		}
 		b.err = b.writeAndRead(c, fmt.Sprint(n))
-		sleep(ctx, bystanderInterval)
+		process.Sleep(ctx, bystanderInterval)
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"holdfast/jepsen/process"
 )
 
 const (
@@ -81,7 +83,7 @@ func drip(prefixes []string, text string) action {
 			stop := background(ctx, func(sending context.Context) error {
 				_, err := io.WriteString(c, prefixes[i%len(prefixes)])
 				for n := 0; n < len(text) && sending.Err() == nil; n++ {
-					sleep(sending, 500*time.Millisecond)
+					process.Sleep(sending, 500*time.Millisecond)
 					_, _ = io.WriteString(c, text[n:n+1]) // fails once the server has responded
 				}
 				return err

@@ -10,6 +10,8 @@ import (
 	"net"
 	"strings"
 	"time"
+
+	"holdfast/jepsen/process"
 )
 
 const (
@@ -55,7 +57,7 @@ func connectionCases() []Case {
 				return s.writeValues(ctx, 1, func(int) (string, string) { return "/pipelined", strings.Repeat("v", 10_000) })
 			},
 			attack: func(ctx context.Context, s *stage) error {
-				defer sleep(ctx, 3*observeTime)
+				defer process.Sleep(ctx, 3*observeTime)
 				return s.clients(ctx, s.client, s.count, s.count, func(c *conn, _ int) error {
 					err := c.SetWriteDeadline(time.Now().Add(3 * observeTime))
 					_, _ = io.WriteString(c, pipeline) // this times out when the socket buffers are full
@@ -91,7 +93,7 @@ func connectOnly(ctx context.Context, s *stage, address string) error {
 
 // observe waits briefly and then records the state of each connection.
 func (s *stage) observe(ctx context.Context, read func(*conn) string) error {
-	sleep(ctx, observeTime)
+	process.Sleep(ctx, observeTime)
 	return each(ctx, len(s.conns), len(s.conns), func(i int) error {
 		err := s.conns[i].SetReadDeadline(time.Now().Add(observeTime))
 		s.record(read(s.conns[i]))

@@ -13,6 +13,8 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
+
+	"holdfast/jepsen/process"
 )
 
 const (
@@ -41,7 +43,7 @@ func downloadCases() []Case {
 			description: "the store holds 32 MiB of random data; %d clients request a snapshot and read only the response header",
 			want:        map[string]int{accepted: maxSnapshots, tooManySnapshots: 200 - maxSnapshots},
 			attack: func(ctx context.Context, s *stage) error {
-				defer sleep(ctx, 5*observeTime)
+				defer process.Sleep(ctx, 5*observeTime)
 				return s.clients(ctx, s.client, s.count, dialers, func(c *conn, _ int) error {
 					s.open(c, get("/v1/snapshot"))
 					return nil

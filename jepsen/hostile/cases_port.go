@@ -8,6 +8,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"holdfast/jepsen/process"
 )
 
 // garbage holds payloads that might be sent to the wrong port.
@@ -121,7 +123,7 @@ func claim(ctx context.Context, s *stage) error {
 	}
 	// Connect sequentially, because the daemon evicts the oldest connections that have not sent anything yet.
 	if err := each(ctx, s.count, 1, func(i int) error {
-		sleep(ctx, time.Millisecond)
+		process.Sleep(ctx, time.Millisecond)
 		b := beginnings[i%len(beginnings)]
 		c, _, err := s.greet(b[0], learned)
 		if err == nil {

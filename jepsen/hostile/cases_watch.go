@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"strings"
+
+	"holdfast/jepsen/process"
 )
 
 const (
@@ -24,7 +26,7 @@ func watchCases() []Case {
 			Name: "watches, closed", count: manyWatches, exclusive: true, want: want,
 			description: "%d clients watch a key, half of them with streams, and then close their connections",
 			attack: func(ctx context.Context, s *stage) error {
-				defer sleep(ctx, observeTime)
+				defer process.Sleep(ctx, observeTime)
 				return openWatches(ctx, s)
 			},
 		},
@@ -32,7 +34,7 @@ func watchCases() []Case {
 			Name: "watches, reset", count: manyWatches, exclusive: true, want: want,
 			description: "%d clients watch a key, half of them with streams, and then reset their connections",
 			attack: func(ctx context.Context, s *stage) error {
-				defer sleep(ctx, observeTime)
+				defer process.Sleep(ctx, observeTime)
 				err := openWatches(ctx, s)
 				for _, c := range s.conns {
 					err = errors.Join(err, c.SetLinger(0)) // Close will send a reset
@@ -54,7 +56,7 @@ func watchCases() []Case {
 			flags: []string{"--history-events", fmt.Sprint(largeValues)}, prepare: writeLargeValues,
 			description: "the history holds 300 values of 256 KiB; %d streams start at the first and read nothing",
 			attack: func(ctx context.Context, s *stage) error {
-				defer sleep(ctx, 5*observeTime)
+				defer process.Sleep(ctx, 5*observeTime)
 				return s.clients(ctx, s.client, s.count, dialers, func(c *conn, _ int) error {
 					_, err := io.WriteString(c, watch("stream=true&waitIndex=1"))
 					return err

@@ -45,7 +45,7 @@ func (m meter) peak(ctx context.Context) (peak sample, err error) {
 		var s sample
 		s, err = m.sample()
 		peak = sample{max(peak.goroutines, s.goroutines), max(peak.descriptors, s.descriptors), max(peak.resident, s.resident)}
-		sleep(ctx, sampleInterval)
+		process.Sleep(ctx, sampleInterval)
 	}
 	return peak, err
 }

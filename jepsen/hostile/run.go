@@ -139,7 +139,7 @@ func (r *Result) measure(ctx context.Context, s *stage, settle time.Duration) er
 			return fmt.Errorf("prepare: %w", err)
 		}
 		s.closeAll()
-		sleep(ctx, settle)
+		process.Sleep(ctx, settle)
 	}
 	ops, err := dial(nil, s.ops)
 	if err != nil {
@@ -149,7 +149,7 @@ func (r *Result) measure(ctx context.Context, s *stage, settle time.Duration) er
 	m := meter{ops, s.pid}
 	stopBystander := background(ctx, func(ctx context.Context) error { r.bystander.run(ctx, s.client); return nil })
 	defer stopBystander()
-	sleep(ctx, warmupTime)
+	process.Sleep(ctx, warmupTime)
 	if r.before, err = m.sample(); err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (r *Result) measure(ctx context.Context, s *stage, settle time.Duration) er
 		return err
 	}
 	s.closeAll()
-	sleep(ctx, settle)
+	process.Sleep(ctx, settle)
 	r.responses, r.logBytes = s.responses, s.logBytes()-logBytes
 	r.after, err = m.sample()
 	if err := errors.Join(err, stopBystander()); err != nil {
@@ -197,12 +197,5 @@ func background(ctx context.Context, f func(context.Context) error) (stop func()
 	return func() error {
 		cancel()
 		return group.Wait()
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
+	"slices"
 	"strings"
 	"time"
 )
@@ -96,47 +98,35 @@ func (c *Cluster) Restart(ctx context.Context, flags ...string) error {
 // waitPublished waits until m lists every member's client URLs. Members publish their URLs through the log after
 // starting, which would otherwise advance the index in the middle of a test.
 func (c *Cluster) waitPublished(ctx context.Context, m *Member) error {
-	for {
-		published := 0
-		var list struct {
-			Members []struct{ ClientURLs []string }
+	return Retry(ctx, func() error {
+		type listed struct{ ClientURLs []string }
+		var list struct{ Members []listed }
+		err := m.query(ctx, "/v2/members", &list)
+		if published := slices.DeleteFunc(list.Members, func(l listed) bool { return len(l.ClientURLs) == 0 }); len(published) != len(c.Members) {
+			return errors.Join(fmt.Errorf("%s lists the URLs of %d of %d members", m.Name, len(published), len(c.Members)), err)
 		}
-		body, status, err := Fetch(ctx, m.ClientURL+"/v2/members")
-		if err == nil {
-			err = json.Unmarshal(body, &list)
-		}
-		for _, x := range list.Members {
-			if len(x.ClientURLs) > 0 {
-				published++
-			}
-		}
-		if published == len(c.Members) {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait until %s lists all members: %d of %d, status %d: %w", m.Name, published, len(c.Members), status, errors.Join(ctx.Err(), err))
-		case <-time.After(pollInterval):
-		}
+		return nil
+	})
+}
+
+// query decodes the response to a GET request on the member's client port.
+func (m *Member) query(ctx context.Context, path string, into any) error {
+	body, status, err := Fetch(ctx, m.ClientURL+path)
+	if err == nil && (status != http.StatusOK || json.Unmarshal(body, into) != nil) {
+		return fmt.Errorf("query %s of %s: status %d: %.100s", path, m.Name, status, body)
 	}
+	return err
 }
 
 // KillAll kills all running members with SIGKILL.
-func (c *Cluster) KillAll() error {
-	var all error
-	for _, m := range c.Members {
-		if err := m.Kill(); err != nil && !errors.Is(err, ErrNotRunning) {
-			all = errors.Join(all, err)
-		}
-	}
-	return all
-}
+func (c *Cluster) KillAll() error { return c.endAll((*Member).Kill) }
 
 // StopAll stops all running members with SIGTERM.
-func (c *Cluster) StopAll() error {
-	var all error
+func (c *Cluster) StopAll() error { return c.endAll((*Member).Stop) }
+
+func (c *Cluster) endAll(end func(*Member) error) (all error) {
 	for _, m := range c.Members {
-		if err := m.Stop(); err != nil && !errors.Is(err, ErrNotRunning) {
+		if err := end(m); !errors.Is(err, ErrNotRunning) {
 			all = errors.Join(all, err)
 		}
 	}
@@ -171,41 +161,28 @@ func (m *Member) IsLeader(ctx context.Context) (bool, error) {
 		metrics, err := m.Metrics(ctx)
 		return metrics["etcd_server_is_leader"] == 1, err
 	}
-	body, status, err := Fetch(ctx, m.ClientURL+"/v2/stats/self")
-	if err != nil {
-		return false, err
-	}
-	var self struct {
-		State string `json:"state"`
-	}
-	if err := json.Unmarshal(body, &self); err != nil {
-		return false, fmt.Errorf("query the state of %s: status %d: %w", m.Name, status, err)
-	}
-	return self.State == "StateLeader", nil
+	var self struct{ State string }
+	err := m.query(ctx, "/v2/stats/self", &self)
+	return self.State == "StateLeader", err
 }
 
 // Leader waits until a running member reports that it is the leader, and returns that member.
-func (c *Cluster) Leader(ctx context.Context) (*Member, error) {
-	for {
-		var last error
+func (c *Cluster) Leader(ctx context.Context) (leader *Member, err error) {
+	err = Retry(ctx, func() error {
+		all := errors.New("no member is the leader")
 		for _, m := range c.Members {
 			if !m.Running() {
 				continue
 			}
 			leads, err := m.IsLeader(ctx)
-			if leads {
-				return m, nil
-			}
-			if err != nil {
-				last = err
+			if all = errors.Join(all, err); leads {
+				leader = m
+				return nil
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return nil, errors.Join(fmt.Errorf("find the leader: %w", ctx.Err()), last)
-		case <-time.After(pollInterval):
-		}
-	}
+		return all
+	})
+	return leader, err
 }
 
 // Follower returns a running follower, once there is a leader.
@@ -230,44 +207,42 @@ const maxRetryInterval = 11 * time.Second
 // the worst case, because the delay until the next attempt is longest. AfterRetry also returns after 11 seconds without
 // a failure.
 func (c *Cluster) AfterRetry(ctx context.Context) error {
-	enough := time.After(maxRetryInterval)
-	for before := uint64(math.MaxUint64); ; {
+	for before, end := uint64(math.MaxUint64), time.Now().Add(maxRetryInterval); time.Now().Before(end) && Sleep(ctx, pollInterval); {
 		leader, err := c.Leader(ctx)
 		if err != nil {
 			return err
 		}
-		failed, err := leader.failures(ctx)
-		if err != nil {
+		var stats struct {
+			Followers map[string]struct{ Counts struct{ Fail uint64 } }
+		}
+		err = leader.query(ctx, "/v2/stats/leader", &stats)
+		failed := uint64(0)
+		for _, f := range stats.Followers {
+			failed += f.Counts.Fail
+		}
+		if err != nil || failed > before {
 			return err
 		}
-		if failed > before {
-			return nil
-		}
 		before = failed
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("wait for a failure of %s: %w", leader.Name, ctx.Err())
-		case <-enough:
-			return nil
-		case <-time.After(pollInterval):
-		}
 	}
+	return ctx.Err()
 }
 
-// failures returns the leader's total number of failed attempts to send entries to followers.
-func (m *Member) failures(ctx context.Context) (sum uint64, err error) {
-	body, status, err := Fetch(ctx, m.ClientURL+"/v2/stats/leader")
-	if err != nil {
-		return 0, err
+// Sleep waits for d. It returns false if ctx is done first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
 	}
-	var stats struct {
-		Followers map[string]struct{ Counts struct{ Fail uint64 } }
+	return ctx.Err() == nil
+}
+
+// Retry calls f every 20 ms until it succeeds. If ctx is done first, the error wraps that of ctx and the last one of f.
+func Retry(ctx context.Context, f func() error) error {
+	for err := f(); err != nil; err = f() {
+		if !Sleep(ctx, pollInterval) {
+			return fmt.Errorf("%w (%w)", ctx.Err(), err)
+		}
 	}
-	if err := json.Unmarshal(body, &stats); err != nil {
-		return 0, fmt.Errorf("query the followers of %s: status %d: %w", m.Name, status, err)
-	}
-	for _, f := range stats.Followers {
-		sum += f.Counts.Fail
-	}
-	return sum, nil
+	return nil
 }

@@ -2,8 +2,7 @@ package process
 
 import (
 	"context"
-	"fmt"
-	"net/http"
+	"errors"
 	"strconv"
 	"strings"
 )
@@ -30,11 +29,9 @@ func (c *Cluster) consulPeers() []string {
 func port(url string) string { return url[strings.LastIndexByte(url, ':')+1:] }
 
 // consulLeader queries a Consul server for the leader's server address.
-func (m *Member) consulLeader(ctx context.Context) (string, error) {
-	body, status, err := Fetch(ctx, m.ClientURL+"/v1/status/leader")
-	address := strings.Trim(string(body), "\"\n")
-	if err == nil && (status != http.StatusOK || address == "") {
-		err = fmt.Errorf("/v1/status/leader: status %d: %.100s", status, body)
+func (m *Member) consulLeader(ctx context.Context) (address string, err error) {
+	if err = m.query(ctx, "/v1/status/leader", &address); err == nil && address == "" {
+		err = errors.New("there is no leader")
 	}
 	return address, err
 }

@@ -1,7 +1,6 @@
 package process
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -211,28 +210,16 @@ func (m *Member) Kill() error {
 // Stop sends SIGTERM and waits for the process to exit. It returns an error unless the process exits within 10 seconds,
 // either with status 0 or by SIGTERM.
 func (m *Member) Stop() error {
-	done, err := m.signal(syscall.SIGTERM)
-	if err != nil {
+	if _, err := m.signal(syscall.SIGTERM); err != nil {
 		return err
 	}
-	select {
-	case <-done:
-	case <-time.After(stopGrace):
-		if err := m.Kill(); err != nil && !errors.Is(err, ErrNotRunning) {
-			return err
-		}
+	ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
+	defer cancel()
+	switch code, signal, err := m.Wait(ctx); {
+	case err != nil:
+		_ = m.Kill() // fails only if the process has just exited
 		return fmt.Errorf("stop %s: still running %v after SIGTERM, killed; its last output:\n%s", m.Name, stopGrace, m.LogTail())
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	var exit *exec.ExitError
-	if errors.As(m.end, &exit) {
-		// etcd re-raises the signal after cleaning up.
-		if ws, ok := exit.Sys().(syscall.WaitStatus); ok && ws.Signaled() && ws.Signal() == syscall.SIGTERM {
-			return nil
-		}
-	}
-	if m.end != nil {
+	case code != 0 && signal != syscall.SIGTERM: // etcd raises the signal again after cleaning up
 		return fmt.Errorf("stop %s: %w; its last output:\n%s", m.Name, m.end, m.LogTail())
 	}
 	return nil
@@ -268,14 +255,11 @@ func (m *Member) healthy(ctx context.Context) error {
 		_, err := m.consulLeader(ctx)
 		return err
 	}
-	body, status, err := Fetch(ctx, m.ClientURL+"/health")
-	if err != nil {
+	var report struct{ Health string }
+	if err := m.query(ctx, "/health", &report); err != nil || report.Health == "true" {
 		return err
 	}
-	if status != http.StatusOK || !bytes.Contains(body, []byte(`"health":"true"`)) {
-		return fmt.Errorf("/health: status %d: %.100s", status, body)
-	}
-	return nil
+	return fmt.Errorf("/health reports %q", report.Health)
 }
 
 // Wait waits for the process to exit and returns its exit code, or -1 and the signal that terminated it. It fails if

@@ -14,19 +14,16 @@ const (
 	lastPort  = 32000
 )
 
-var ports struct {
+var ports = struct {
 	sync.Mutex
 	given map[int]bool
-}
+}{given: map[int]bool{}}
 
 // FreeURL returns a loopback URL with a free port. The port is never returned again, by this or any other process,
 // until this process exits. FreeURL fails if too many ports are in use.
 func FreeURL() (string, error) {
 	ports.Lock()
 	defer ports.Unlock()
-	if ports.given == nil {
-		ports.given = map[int]bool{}
-	}
 	for range 1000 {
 		p := firstPort + rand.IntN(lastPort-firstPort)
 		if ports.given[p] {
@@ -45,10 +42,9 @@ func FreeURL() (string, error) {
 			return "", fmt.Errorf("reserve port %d: %w", p, err)
 		}
 		ports.given[p] = true // never try this port again, even if another process reserved it
-		if !ours {
-			continue
+		if ours {
+			return "http://" + addr, nil
 		}
-		return "http://" + addr, nil
 	}
 	return "", fmt.Errorf("find a free port: all ports from 127.0.0.1:%d to %d are in use; stop some daemons", firstPort, lastPort)
 }

@@ -2,16 +2,11 @@ package process
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 )
-
-// ErrNoEtcd is returned if etcd is not installed.
-var ErrNoEtcd = errors.New("etcd: not found in PATH; install it with: apt-get install etcd-server")
 
 // Program describes how to run a daemon.
 type Program struct {
@@ -48,15 +43,6 @@ func BuildHoldfast(dir string, tags ...string) (Program, error) {
 	return Holdfast(path), nil
 }
 
-// Etcd returns the Program for the etcd in PATH, with its v2 API enabled, or [ErrNoEtcd] if etcd is not installed.
-func Etcd() (Program, error) {
-	p, err := FromPath("etcd")
-	if err != nil {
-		return p, ErrNoEtcd
-	}
-	return p, nil
-}
-
 // FromPath returns the Program for the executable at path. The file names "etcd", "etcd35", "etcd37" and "consul"
 // select those programs, and any other name selects Holdfast.
 func FromPath(path string) (Program, error) {
@@ -65,9 +51,6 @@ func FromPath(path string) (Program, error) {
 		return Program{}, fmt.Errorf("find daemon: %w; %s", err, advice(filepath.Base(path)))
 	}
 	if full, err = filepath.Abs(full); err != nil {
-		return Program{}, fmt.Errorf("find daemon: %w", err)
-	}
-	if _, err := os.Stat(full); err != nil {
 		return Program{}, fmt.Errorf("find daemon: %w", err)
 	}
 	switch filepath.Base(full) {

@@ -32,7 +32,7 @@ func TestProgram(t TB, tags ...string) Program {
 // skipped comparison could be mistaken for a successful one.
 func TestEtcd(t TB) Program {
 	t.Helper()
-	p, err := Etcd()
+	p, err := FromPath("etcd")
 	if err != nil {
 		t.Fatalf("%v", err)
 	}

@@ -2,10 +2,8 @@ package script
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/jepsen"
 	"holdfast/jepsen/process"
 )
 
@@ -28,12 +27,6 @@ type keySet struct {
 	acked map[string]string
 }
 
-type keyNode struct {
-	Key, Value    string
-	ModifiedIndex uint64
-	Nodes         []keyNode
-}
-
 func (s *state) keySet(name string) *keySet {
 	if s.keySets[name] == nil {
 		s.keySets[name] = &keySet{dir: "/" + name, acked: map[string]string{}}
@@ -41,18 +34,26 @@ func (s *state) keySet(name string) *keySet {
 	return s.keySets[name]
 }
 
-func (s *state) keyClient() *client { return newClient(s.ts.Getenv("HOLDFAST_USERNAME")) }
+// keyClient returns a client that the caller must close.
+func (s *state) keyClient() *jepsen.Client {
+	return &jepsen.Client{User: s.ts.Getenv("HOLDFAST_USERNAME"), Timeout: timeout, WatchTimeout: time.Second, Now: func() int64 { return 0 }}
+}
+
+// send performs an operation, and returns an error unless it succeeds.
+func send(ctx context.Context, c *jepsen.Client, endpoint string, o jepsen.Operation) (jepsen.Operation, error) {
+	c.Endpoint = endpoint
+	if o = c.Do(ctx, o); o.Outcome != jepsen.OK {
+		return o, fmt.Errorf("%s of %s via %s: %s", o.Op, o.Key, endpoint, o.Error)
+	}
+	return o, nil
+}
 
 // put writes a new key and records it if acknowledged. Value lengths vary, to produce log records of different sizes.
-func (k *keySet) put(ctx context.Context, c *client, endpoint string) (key, value string, err error) {
+func (k *keySet) put(ctx context.Context, c *jepsen.Client, endpoint string) (key, value string, err error) {
 	n := int(k.last.Add(1))
 	key, value = fmt.Sprintf("%s/%06d", k.dir, n), strconv.Itoa(n)+strings.Repeat("v", n%100)
-	status, body, err := c.fetch(ctx, http.MethodPut, endpoint+"/v2/keys"+key+"?value="+value)
-	if err != nil {
-		return "", "", fmt.Errorf("write %s: %w", key, err)
-	}
-	if status/100 != 2 {
-		return "", "", fmt.Errorf("write %s: status %d: %s", key, status, body)
+	if _, err := send(ctx, c, endpoint, jepsen.Operation{Op: jepsen.Write, Key: key, Arg: value}); err != nil {
+		return "", "", err
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -73,22 +74,6 @@ func (k *keySet) missing(found map[string]string) (keys []string) {
 	return keys
 }
 
-// get performs a linearizable read. It returns an empty node if the key does not exist.
-func get(ctx context.Context, c *client, endpoint, key string) (keyNode, error) {
-	var response struct{ Node keyNode }
-	status, body, err := c.fetch(ctx, http.MethodGet, endpoint+"/v2/keys"+key+"?quorum=true")
-	if err == nil && status != http.StatusOK && status != http.StatusNotFound {
-		err = fmt.Errorf("status %d: %s", status, body)
-	}
-	if err == nil {
-		err = json.Unmarshal(body, &response)
-	}
-	if err != nil {
-		return keyNode{}, fmt.Errorf("read %s from %s: %w", key, endpoint, err)
-	}
-	return response.Node, nil
-}
-
 func (s *state) write(args []string) error {
 	k, count, names := s.keySet(args[0]), s.number(args[1]), args[2:]
 	i := slices.IndexFunc(names, func(name string) bool { return s.node(name).Running() })
@@ -96,7 +81,7 @@ func (s *state) write(args []string) error {
 		return process.ErrNotRunning
 	}
 	c := s.keyClient()
-	defer c.transport.CloseIdleConnections()
+	defer c.Close()
 	for range count {
 		if _, _, err := k.put(s.ctx, c, s.node(names[i]).ClientURL); err != nil {
 			return err
@@ -111,9 +96,9 @@ func (s *state) verify(args []string) error {
 		s.ts.Fatalf("unknown key set %q", args[0])
 	}
 	c := s.keyClient()
-	defer c.transport.CloseIdleConnections()
+	defer c.Close()
 	return s.eachNode(args[1:], func(ctx context.Context, n *node) error {
-		dir, err := get(ctx, c, n.ClientURL, k.dir)
+		dir, err := send(ctx, c, n.ClientURL, jepsen.Operation{Op: jepsen.List, Key: k.dir})
 		if err != nil {
 			return err
 		}
@@ -134,7 +119,6 @@ const loadPause = 20 * time.Millisecond
 // workload is a set of background clients. They tolerate failed requests, but not wrong responses.
 type workload struct {
 	keys      *keySet
-	client    *client
 	endpoints []string
 	stopping  atomic.Bool // signals the writers to stop
 
@@ -145,24 +129,23 @@ type workload struct {
 
 func (s *state) load(args []string) error {
 	const writerCount = 4
-	w := &workload{keys: s.keySet(args[0]), client: s.keyClient(), watched: map[string]string{}}
+	w := &workload{keys: s.keySet(args[0]), watched: map[string]string{}}
 	for _, name := range args[1:] {
 		w.endpoints = append(w.endpoints, s.node(name).ClientURL)
 	}
 	// Write once before returning, so that the workload always has something to check.
-	if _, _, err := w.keys.put(s.ctx, w.client, w.endpoints[0]); err != nil {
+	if err := s.write([]string{args[0], "1", args[1]}); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(s.ctx)
 	var writers sync.WaitGroup
 	for i := range writerCount {
-		writers.Go(func() { w.writeAndRead(ctx, i) })
+		c := s.keyClient()
+		writers.Go(func() { w.writeAndRead(ctx, c, i) })
 	}
-	s.background.Go(func() {
-		w.watch(ctx)
-		writers.Wait()
-		w.client.transport.CloseIdleConnections()
-	})
+	watcher := s.keyClient()
+	s.background.Go(func() { w.watch(ctx, watcher) })
+	s.background.Go(writers.Wait)
 	s.pending = append(s.pending, func() (string, error) {
 		defer cancel()
 		w.stopping.Store(true)
@@ -181,49 +164,31 @@ func (w *workload) fail(format string, args ...any) {
 }
 
 // writeAndRead writes through each node in turn, and reads every acknowledged key from the next node.
-func (w *workload) writeAndRead(ctx context.Context, first int) {
-	for i := first; ctx.Err() == nil && !w.stopping.Load(); i++ {
-		if key, value, err := w.keys.put(ctx, w.client, w.endpoint(i)); err == nil {
-			if got, err := get(ctx, w.client, w.endpoint(i+1), key); err == nil && got.Value != value {
+func (w *workload) writeAndRead(ctx context.Context, c *jepsen.Client, first int) {
+	defer c.Close()
+	for i := first; !w.stopping.Load() && process.Sleep(ctx, loadPause); i++ {
+		if key, value, err := w.keys.put(ctx, c, w.endpoint(i)); err == nil {
+			if got, err := send(ctx, c, w.endpoint(i+1), jepsen.Operation{Op: jepsen.Read, Key: key}); err == nil && got.Result != value {
 				w.fail("%w: stale read of %s from %s", errLost, key, w.endpoint(i+1))
 			}
 		}
-		time.Sleep(loadPause)
 	}
 }
 
 // watch records all events. Every second, it resumes on the next node.
-func (w *workload) watch(ctx context.Context) {
-	for i, next := 0, uint64(1); ctx.Err() == nil; i++ {
-		next = w.stream(ctx, w.endpoint(i), next)
-		time.Sleep(loadPause)
-	}
-}
-
-// stream records the events of one watch from an index, and returns the index to resume from.
-func (w *workload) stream(ctx context.Context, endpoint string, next uint64) uint64 {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	response, err := w.client.open(ctx, http.MethodGet,
-		fmt.Sprintf("%s/v2/keys%s?wait=true&stream=true&recursive=true&waitIndex=%d", endpoint, w.keys.dir, next))
-	if err != nil {
-		return next
-	}
-	defer response.Body.Close()
-	for events := json.NewDecoder(response.Body); ; {
-		var event struct {
-			Node      keyNode
-			ErrorCode int
-		}
-		if events.Decode(&event) != nil || response.StatusCode >= http.StatusInternalServerError {
-			return next
-		}
-		if event.ErrorCode != 0 {
-			w.fail("watch from index %d on %s: error code %d", next, endpoint, event.ErrorCode)
-			return 0
+func (w *workload) watch(ctx context.Context, c *jepsen.Client) {
+	defer c.Close()
+	const unavailable = 300 // the error code of a node that cannot serve requests now
+	for i, next := 0, uint64(1); process.Sleep(ctx, loadPause); i++ {
+		o, err := send(ctx, c, w.endpoint(i), jepsen.Operation{Op: jepsen.Stream, Key: w.keys.dir, Recursive: true, WaitIndex: next})
+		if o.ErrorCode != 0 && o.ErrorCode != unavailable {
+			w.fail("watch from index %d: %w", next, err)
+			return
 		}
 		w.mu.Lock()
-		w.watched[event.Node.Key], next = event.Node.Value, event.Node.ModifiedIndex+1
+		for _, e := range o.Events {
+			w.watched[e.Key], next = e.Value, e.Index+1
+		}
 		w.mu.Unlock()
 	}
 }

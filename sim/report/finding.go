@@ -28,11 +28,7 @@ func (t *summarizer) finding() []string {
 		out = append(out, p)
 	}
 	if e := f.explanation; e != nil && !f.unordered() {
-		of := e.Key
-		if of == "" {
-			of = "the entire tree"
-		}
-		out = append(out, fmt.Sprintf("The operations on %s are also not linearizable: only %d of %d can be ordered.", of, len(e.Order), len(e.Ops)))
+		out = append(out, fmt.Sprintf("The operations on %s are also not linearizable: only %d of %d can be ordered.", e.Key, len(e.Order), len(e.Ops)))
 	}
 	return out
 }
@@ -41,11 +37,7 @@ func (t *summarizer) finding() []string {
 func (t *summarizer) unexplained(e *jepsen.Explanation) []string {
 	h := t.src.Recording.History
 	o := &h[t.focus.main]
-	of := e.Key
-	if of == "" {
-		of = "the entire tree"
-	}
-	out := []string{fmt.Sprintf("%s, called at %s; %s. No ordering of the operations on %s allows this result.", t.describeRequest(o), seconds(o.Call), t.describeResult(o), of)}
+	out := []string{fmt.Sprintf("%s, called at %s; %s. No ordering of the operations on %s allows this result.", t.describeRequest(o), seconds(o.Call), t.describeResult(o), e.Key)}
 	state := "nothing"
 	if n := len(e.States); n > 0 {
 		state = e.States[n-1]

@@ -49,7 +49,7 @@ function orderPanel() {
   const box = $('order'), shownFirst = 12, o = D.order, placed = list(o.placed);
   box.hidden = false;
   box.append(el('h2', {}, 'Linearizability violation'),
-    el('p', {}, `The longest valid ordering of the operations on ${o.key || 'the entire tree'} covers ${o.before + placed.length} of ${o.of}. The timeline shows it as a dotted path, with each operation at its earliest possible point.`));
+    el('p', {}, `The longest valid ordering of the operations on ${o.key} covers ${o.before + placed.length} of ${o.of}. The timeline shows it as a dotted path, with each operation at its earliest possible point.`));
   const row = (p, n, cls) => el('li', { class: cls }, el('button', { onclick: () => { if (byIndex.has(p.i)) { choose({ what: 'op', i: byIndex.get(p.i) }, true); $('picture').scrollIntoView({ block: 'nearest' }); } } },
     el('span', { class: 'n' }, n), el('span', { class: 't' }, (p.at / 1e9).toFixed(6)), el('span', {}, p.text), el('span', { class: 's' }, p.state)));
   const ol = el('ol'), from = Math.max(placed.length - shownFirst, 0);
