@@ -20,19 +20,13 @@ const (
 // The order checker verifies the restored data.
 func checkBackups(r *Run, _ Limits) Result {
 	c := &collector{checker: "backups"}
-	made := map[string][]*Operation{} // keyed by backup ID
-	for i := range r.History {
-		if o := &r.History[i]; o.Op == Backup {
-			made[o.BackupID] = append(made[o.BackupID], o)
-		}
-	}
 	for i := range r.History {
 		o := &r.History[i]
 		if o.Op != Backup && o.Op != RestoreTable {
 			continue
 		}
 		c.operations++
-		b := lastBefore(made[o.BackupID], o.Call)
+		b := lastWhere(r.History, func(b *Operation) bool { return b.Op == Backup && b.BackupID == o.BackupID && b.Return <= o.Call })
 		if b == nil || o.Status == 0 && o.Outcome != OK || r.identity(r.member(b.Member), b.Call) != r.identity(r.member(o.Member), o.Return) {
 			continue
 		}
@@ -47,14 +41,4 @@ func checkBackups(r *Run, _ Limits) Result {
 		}
 	}
 	return c.result()
-}
-
-// lastBefore returns the last operation in ops that returned by the given time, or nil.
-func lastBefore(ops []*Operation, at int64) (last *Operation) {
-	for _, o := range ops {
-		if o.Return <= at && (last == nil || o.Return > last.Return) {
-			last = o
-		}
-	}
-	return last
 }

@@ -38,18 +38,18 @@ func locking(s *runBuilder) {
 	}
 }
 
-func TestLockTellsApart(t *testing.T) {
-	tellsApart(t, "lock", locking, []bend{
+func TestOrderDetectsBrokenLocks(t *testing.T) {
+	tellsApart(t, "order", locking, []bend{
 		{"two hold it at once", func(s *runBuilder) {
 			eachEvent(s, action(actionCAD), func(e *Event) { e.Action = actionUpdate })
-		}, "the lock was not released"},
+		}, "its action is update"},
 		{"a token is lower than an earlier one", func(s *runBuilder) {
 			s.r.History[0].ModifiedIndex += 20
-		}, "not greater"},
+		}, "had already returned index 23"},
 		{"a fenced write goes through too late", func(s *runBuilder) {
 			o := &s.r.History[4]
 			o.PrevIndex = s.r.History[0].ModifiedIndex
-		}, "despite the intervening event"},
+		}, "should have been rejected"},
 	})
 }
 
@@ -92,20 +92,20 @@ func confirmed(s *runBuilder) {
 	s.do(Operation{Op: Read, Key: "/d/a"})
 }
 
-func TestDurableTellsApart(t *testing.T) {
-	tellsApart(t, "durable", confirmed, []bend{
+func TestOrderDetectsLostWrites(t *testing.T) {
+	tellsApart(t, "order", confirmed, []bend{
 		{"a write is in no log", func(s *runBuilder) {
 			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Value = "z" })
-		}, "no member applied"},
+		}, "the event at that index is"},
 		{"a write is not found at the end", func(s *runBuilder) {
 			o := &s.r.History[4]
 			o.Missing, o.Result, o.ModifiedIndex = true, "", 0
-		}, "did not find the key"},
+		}, "expected success"},
 		{"a listing at the end lacks a write", func(s *runBuilder) {
 			s.r.History = s.r.History[:4]
 			s.r.History[3].Nodes = nil
-		}, "did not find the key"},
-		{"an older write is found at the end", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 1 }, "still returned index 1"},
+		}, "omitted /d/a"},
+		{"an older write is found at the end", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 1 }, "from index 1 "},
 	})
 }
 

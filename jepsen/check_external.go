@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -31,15 +32,18 @@ func CheckExternal(r *Run, proxies []string, lim Limits) []Result {
 		timed.Tick, timed.Stalls = time.Second, []Stall{{0, r.End}} // a stall spanning the run disables the late-expiry check
 		searched.History = append(s.initialWrites(), run.History...)
 		for _, next := range []Result{
-			checkOrder(run, lim), checkDurable(run, lim), checkWatch(run, lim), checkTTL(&timed, lim),
-			checkLock(run, lim), checkLinearizable(&searched, lim), checkUnanswered(run, lim),
+			checkOrder(run, lim), checkWatch(run, lim), checkTTL(&timed, lim),
+			checkLinearizable(&searched, lim), checkUnanswered(run, lim),
 		} {
 			results = mergeResult(results, next)
 		}
 	}
-	direct.History, direct.V3 = r.History, slices.DeleteFunc(slices.Clone(r.V3), func(o Operation) bool {
-		return o.Outcome == Fail && slices.Contains(proxies, o.Member) // proxies do not serve the v3 API
-	})
+	direct.History, direct.V3 = r.History, slices.Clone(r.V3)
+	for i := range direct.V3 {
+		if o := &direct.V3[i]; slices.Contains(proxies, o.Member) { // each request may go to another member
+			o.Member += fmt.Sprintf(" (request %d)", i)
+		}
+	}
 	return append(results, CheckV3(&direct, lim)...)
 }
 

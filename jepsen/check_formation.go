@@ -76,29 +76,24 @@ func checkOneCluster(r *Run, _ Limits) Result {
 	if first != nil && len(started) < r.Formation.Expect {
 		c.add(first.Key, first.Return, "%s was acknowledged when only %d of %d expected servers had started", r.describe(first), len(started), r.Formation.Expect)
 	}
-	for i := range r.History {
-		o := &r.History[i]
-		if n := r.NodeOf(o); first == nil || o.Outcome != OK || o.Cluster == "" || n == nil || n.Agent || n.Meant != "" {
-			continue
-		}
-		if c.operations++; o.Cluster != first.Cluster {
-			c.add(o.Key, o.Return, "cluster %s served %s, but cluster %s acknowledged %s", o.Cluster, r.describe(o), first.Cluster, r.describe(first))
-		}
-	}
-	return c.result()
+	return checkCluster(r, c, func(o *Operation, n *NodeLife) bool { return o.Outcome == OK && !n.Agent && n.Meant == "" })
 }
 
 // checkAgentCluster checks that all responses through client agents come from the clients' cluster.
 func checkAgentCluster(r *Run, _ Limits) Result {
-	c := &collector{checker: "agent-cluster"}
+	return checkCluster(r, &collector{checker: "agent-cluster"}, func(_ *Operation, n *NodeLife) bool { return n.Agent })
+}
+
+// checkCluster checks that the selected responses come from the cluster that acknowledged the first write.
+func checkCluster(r *Run, c *collector, selected func(*Operation, *NodeLife) bool) Result {
 	first := r.FirstWrite()
 	for i := range r.History {
 		o := &r.History[i]
-		if n := r.NodeOf(o); first == nil || o.Cluster == "" || n == nil || !n.Agent {
+		if n := r.NodeOf(o); first == nil || o.Cluster == "" || n == nil || !selected(o, n) {
 			continue
 		}
 		if c.operations++; o.Cluster != first.Cluster {
-			c.add(o.Key, o.Return, "a client agent of cluster %s returned a response of cluster %s to %s", first.Cluster, o.Cluster, r.describe(o))
+			c.add(o.Key, o.Return, "cluster %s served %s, but cluster %s acknowledged %s", o.Cluster, r.describe(o), first.Cluster, r.describe(first))
 		}
 	}
 	return c.result()

@@ -33,7 +33,7 @@ func TestFormationCheckers(t *testing.T) {
 		{"reads in a second cluster", func(r *Run, _ []NodeLife) { r.History[3].Cluster = "c" }, "one-cluster", "cluster c served"},
 		{"write before the expected servers", func(_ *Run, n []NodeLife) { n[1].From = 15 }, "one-cluster", "only 1 of 2"},
 		{"absorbed neighbor", func(_ *Run, n []NodeLife) { n[3].Cluster = "a" }, "one-cluster", "different clusters"},
-		{"agent uses the neighbor", func(r *Run, _ []NodeLife) { r.History[4].Cluster = "b" }, "agent-cluster", "response of cluster b"},
+		{"agent uses the neighbor", func(r *Run, _ []NodeLife) { r.History[4].Cluster = "b" }, "agent-cluster", "cluster b served"},
 		{"learner", func(_ *Run, n []NodeLife) { n[1].Votes = false }, "formed", "m2 is not a voter"},
 		{"lost learner", func(r *Run, n []NodeLife) { n[1].Votes, r.Absent["m2"] = false, true }, "", ""},
 		{"silent second cluster", func(_ *Run, n []NodeLife) { n[1].Cluster = "c" }, "formed", "in cluster c"},

@@ -171,18 +171,10 @@ func checkProgress(r *Run, c *collector) {
 
 // rebuilt reports whether the member may have rebuilt its Raft instance since the given time.
 func rebuilt(r *Run, k *Commit, since int64) bool {
-	voted := false
-	for i := range r.Votes {
-		v := &r.Votes[i]
-		if v.Member != k.Member || v.At > k.At {
-			continue
-		}
-		voted = true
-		if v.ReadBack && v.Life == k.Life && v.At >= since {
-			return true
-		}
-	}
-	return !voted
+	v := lastWhere(r.Votes, func(v *Vote) bool { return v.Member == k.Member && v.At <= k.At })
+	return v == nil || slices.ContainsFunc(r.Votes, func(v Vote) bool {
+		return v.Member == k.Member && v.ReadBack && v.Life == k.Life && since <= v.At && v.At <= k.At
+	})
 }
 
 // checkTerms checks that each term has at most one leader and that a member's term never decreases.

@@ -169,8 +169,8 @@ func TestLinearizableReadsPrevNodes(t *testing.T) {
 }
 
 // A final read without an index does not prove that the acknowledged write survived.
-func TestDurableMissesAnIndex(t *testing.T) {
-	tellsApart(t, "durable", confirmed, []bend{
-		{"a read has no modifiedIndex", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 0 }, "still returned index 0"},
+func TestOrderDetectsAMissingIndex(t *testing.T) {
+	tellsApart(t, "order", confirmed, []bend{
+		{"a read has no modifiedIndex", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 0 }, "from index 0 "},
 	})
 }

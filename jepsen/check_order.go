@@ -20,6 +20,8 @@ import (
 //   - Every read, listing and rejection matches the model at its index. The Raft index of a read
 //     corresponds to that store index.
 //   - An operation that starts after another has returned never has a lower index.
+//
+// It follows that no acknowledged write is lost, that locks are exclusive, and that fencing tokens increase.
 func checkOrder(r *Run, _ Limits) Result {
 	c := &collector{checker: "order"}
 	l := newEventLog(r, c)
@@ -287,16 +289,17 @@ func (p *replay) checkNodes(o *Operation, dir *leaf) {
 		}
 		last = shown.Key
 	}
-	if len(o.Nodes) == dir.size(all, deep) || !deep && o.restricted() {
+	paths := dir.paths(o.Key, all, deep)
+	if len(o.Nodes) == len(paths) || !deep && o.restricted() {
 		return
 	}
-	for _, path := range dir.paths(o.Key, all, deep) {
+	for _, path := range paths {
 		if !slices.ContainsFunc(o.Nodes, func(n Node) bool { return n.Key == path }) {
 			p.c.add(path, o.Return, "%s returned %d nodes and omitted %s, which exists at index %d%s", p.r.describe(o), len(o.Nodes), path, o.EtcdIndex, p.lastEvent(path, o))
 			return
 		}
 	}
-	p.c.add(o.Key, o.Return, "%s returned %d nodes, including duplicates; at index %d, there are %d", p.r.describe(o), len(o.Nodes), o.EtcdIndex, dir.size(all, deep))
+	p.c.add(o.Key, o.Return, "%s returned %d nodes, including duplicates; at index %d, there are %d", p.r.describe(o), len(o.Nodes), o.EtcdIndex, len(paths))
 }
 
 // ttlFault returns the reason why left is not a valid remaining TTL, in seconds, for n, or "" if it is valid. A member

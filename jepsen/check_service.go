@@ -176,16 +176,10 @@ func serviceOf(k Kind) string {
 	return toChange
 }
 
-// asking identifies the requests of one client to one member.
-type asking struct {
-	process int
-	member  string
-}
-
-// row identifies the requests of one kind from one client to one member.
+// row identifies the requests of one kind, or of all kinds if service is empty, from one client to one member.
 type row struct {
-	asking
-	service string
+	process         int
+	member, service string
 }
 
 // check looks for consecutive failures of each kind of request. A gap does not reset the count if other kinds of
@@ -202,7 +196,7 @@ func (s *serviceCheck) check() {
 	slices.SortStableFunc(sorted, func(a, b *Operation) int { return cmp.Compare(a.Call, b.Call) })
 	failed := map[row][]*Operation{}
 	told := map[row]bool{}
-	silent := map[asking]int64{} // return time of the last failed request
+	silent := map[row]int64{} // return time of the last failed request
 	for _, o := range sorted {
 		member := s.run.member(o.Member)
 		if o.Call < s.run.QuietAt+int64(settle) || s.run.Absent[member] {
@@ -220,19 +214,19 @@ func (s *serviceCheck) check() {
 			continue
 		}
 		s.c.operations++
-		at := row{asking{o.Process, member}, serviceOf(o.Op)}
+		at, all := row{o.Process, member, serviceOf(o.Op)}, row{o.Process, member, ""}
 		if o.answered() {
 			delete(failed, at)
 			delete(told, at)
 			continue
 		}
-		if o.Call-silent[at.asking] > int64(unasked) {
+		if o.Call-silent[all] > int64(unasked) {
 			for _, service := range services {
-				delete(failed, row{at.asking, service})
-				delete(told, row{at.asking, service})
+				delete(failed, row{o.Process, member, service})
+				delete(told, row{o.Process, member, service})
 			}
 		}
-		silent[at.asking] = o.Return
+		silent[all] = o.Return
 		failed[at] = append(failed[at], o)
 		if why := s.outage(failed[at]); why != "" && !told[at] {
 			told[at] = true

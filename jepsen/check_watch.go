@@ -225,30 +225,19 @@ func newMemberTimes(r *Run) map[string]*memberTimes {
 		}
 		return all[name]
 	}
-	begun := map[process]int64{}
-	note := func(member string, life int, at int64) {
-		if first, ok := begun[process{member, life}]; !ok || at < first {
-			begun[process{member, life}] = at
+	begun := map[process]bool{}
+	note := func(p process, at int64, restored bool) {
+		if t := get(p.member); !begun[p] || restored {
+			begun[p], t.breaks = true, append(t.breaks, at)
 		}
+	}
+	for _, o := range r.Roles {
+		note(process{o.Member, o.Life}, o.At, false)
 	}
 	for i := range r.Commits {
 		k := &r.Commits[i]
-		t := get(k.Member)
-		t.commits = append(t.commits, k)
-		note(k.Member, k.Life, k.At)
-		if k.Restored {
-			t.breaks = append(t.breaks, k.At)
-		}
-	}
-	for i := range r.Roles {
-		note(r.Roles[i].Member, r.Roles[i].Life, r.Roles[i].At)
-	}
-	for i := range r.Votes {
-		note(r.Votes[i].Member, r.Votes[i].Life, r.Votes[i].At)
-	}
-	for p, at := range begun {
-		t := get(p.member)
-		t.breaks = append(t.breaks, at)
+		get(k.Member).commits = append(get(k.Member).commits, k)
+		note(process{k.Member, k.Life}, k.At, k.Restored)
 	}
 	for i := range r.History {
 		if o := &r.History[i]; o.Outcome == OK && o.Op != Watch && o.Op != Stream {

@@ -57,6 +57,11 @@ const tokenPrefix = access.TokenPrefix
 
 func changesAccess(k Kind) bool { return k == PutAccess || k == PostAccess || k == DeleteAccess }
 
+// changesRange reports whether the operation changes a permission for v3 keys, through the JSON gateway.
+func (o *Operation) changesRange() bool {
+	return o.Op == PutAccess && strings.HasPrefix(o.Key, "/role/")
+}
+
 // userFor returns the identity to use for a kind of request. Management requests use c.Manager.
 func (c *Client) userFor(k Kind) string {
 	if k.Manages() {
@@ -85,7 +90,7 @@ func (c *Client) appendAuthorization(user string) {
 func (c *Client) managed(o *Operation) error {
 	answer := &c.resp
 	switch status := answer.StatusCode(); {
-	case status == http.StatusOK || status == http.StatusCreated:
+	case status >= http.StatusOK && status <= http.StatusAccepted:
 		o.Outcome = OK
 		if o.Op == PostAccess {
 			if err := json.Unmarshal(answer.Body(), &c.Made); err != nil {
@@ -93,6 +98,8 @@ func (c *Client) managed(o *Operation) error {
 			}
 			o.Result = c.Made.ID
 		}
+	case o.changesRange() && status > http.StatusTooManyRequests: // the v3 API does not say whether such a request had an effect
+		return fmt.Errorf("status %d: %s", status, answer.Body())
 	default:
 		o.Status = status
 		return denied(status, 0, string(answer.Body()))

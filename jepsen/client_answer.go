@@ -345,25 +345,6 @@ func (r *reply) event() Event {
 	return e
 }
 
-// asked sets the outcome of a backup or restore request from err. An error status means failure unless the response
-// reports an unknown outcome.
-func (o *Operation) asked(c *Client, err error) {
-	var refusal *tablesError
-	switch {
-	case err == nil:
-		o.Outcome = OK
-	case errors.As(err, &refusal) && !strings.Contains(refusal.why, outcomeUnknown):
-		o.Outcome, o.Status = Fail, refusal.status
-	case c.unreached:
-		o.Outcome = Fail
-	default:
-		o.GaveUp = true
-	}
-	if err != nil {
-		o.Error = err.Error()
-	}
-}
-
 // restored fills in o from the response to a Restore. It returns an error if the restore was not acknowledged.
 func (o *Operation) restored(answer *fasthttp.Response) error {
 	if status := answer.StatusCode(); status != fasthttp.StatusOK {

@@ -38,6 +38,9 @@ func (c *Client) build(o *Operation) error {
 	if changesAccess(o.Op) {
 		path = accessPath + o.Key
 	}
+	if o.changesRange() {
+		method, path = "POST", "/v3/auth"+o.Key
+	}
 	if o.Op == Manage {
 		var uri, query string
 		method, uri, _ = strings.Cut(o.Key, " ")
@@ -59,7 +62,7 @@ func (c *Client) build(o *Operation) error {
 			return fmt.Errorf("build request: %w", err)
 		}
 	}
-	if changesAccess(o.Op) {
+	if changesAccess(o.Op) || o.Op == Manage && hasBody {
 		body = []byte(o.Arg)
 	}
 	if len(query) > 0 {

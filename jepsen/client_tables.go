@@ -3,11 +3,9 @@ package jepsen
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
+	"strings"
 	"time"
-
-	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -41,8 +39,8 @@ func (c *Client) backUp(id string, tables []string, limit time.Duration) Operati
 			Name, Status string
 		} `json:"tables"`
 	}
-	err := c.ask("POST", "/backup", &tablesRequest{BackupID: id, Location: c.Backups, Tables: tables}, time.Now().Add(limit), &answer)
-	if o.asked(c, err); o.Outcome == OK {
+	request := c.ask("POST", "/backup", &tablesRequest{BackupID: id, Location: c.Backups, Tables: tables}, time.Now().Add(limit), &answer)
+	if o.asked(c, &request); o.Outcome == OK {
 		o.EtcdIndex = answer.Index
 		for _, t := range answer.Tables {
 			if t.Status == "completed" {
@@ -67,11 +65,11 @@ func (c *Client) restoreTables(from *savedTables, tables []string, mode string, 
 	var begun struct {
 		JobID string `json:"job_id"`
 	}
-	err := c.ask("POST", "/restore", &tablesRequest{from.id, c.Backups, tables, mode}, until, &begun)
+	request := c.ask("POST", "/restore", &tablesRequest{from.id, c.Backups, tables, mode}, until, &begun)
 	for i := range ops {
-		ops[i].asked(c, err)
+		ops[i].asked(c, &request)
 	}
-	if err == nil {
+	if request.Outcome == OK {
 		c.awaitRestore(begun.JobID, ops, until)
 	}
 	for i := range ops {
@@ -95,8 +93,7 @@ func (c *Client) awaitRestore(job string, ops []Operation, until time.Time) {
 			Status string `json:"status"`
 			Tables []struct{ Name, State, Error string }
 		}
-		err := c.ask("GET", "/restore", nil, until, &now)
-		if err != nil || now == nil || now.JobID != job || now.Status == "running" {
+		if c.ask("GET", "/restore", nil, until, &now).Outcome != OK || now == nil || now.JobID != job || now.Status == "running" {
 			time.Sleep(restorePause)
 			continue
 		}
@@ -118,51 +115,26 @@ func (c *Client) awaitRestore(job string, ops []Operation, until time.Time) {
 	}
 }
 
-// tablesError is an error response from the backup and restore API.
-type tablesError struct {
-	status int
-	why    string
+// ask sends a request to the backup and restore API, and decodes a successful response into result.
+func (c *Client) ask(method, path string, body *tablesRequest, until time.Time, result any) Operation {
+	defer func(timeout time.Duration) { c.Timeout = timeout }(c.Timeout)
+	c.Timeout = max(time.Until(until), 1)
+	o := c.Do(context.Background(), accessRequest(Manage, method+" "+tablesPath+path, body))
+	if o.Outcome == OK && json.Unmarshal(c.resp.Body(), result) != nil {
+		o.Outcome, o.Error = Unknown, ErrAnswer.Error()
+	}
+	return o
 }
 
-// Error returns the status and body of the response.
-func (r *tablesError) Error() string { return fmt.Sprintf("status %d: %s", r.status, r.why) }
-
-// ask sends a request to the backup and restore API and decodes the response into answer. For an error status, it
-// returns a *tablesError.
-func (c *Client) ask(method, path string, body *tablesRequest, until time.Time, answer any) error {
-	var content []byte
-	if body != nil {
-		var err error
-		if content, err = json.Marshal(body); err != nil {
-			return err
-		}
+// asked sets the outcome of a backup or restore from the request that started it. An error status means failure unless the
+// response reports an unknown outcome.
+func (o *Operation) asked(c *Client, request *Operation) {
+	switch o.Error = request.Error; {
+	case request.Outcome == OK:
+		o.Outcome = OK
+	case request.Status != 0 && !strings.Contains(request.Error, outcomeUnknown), c.unreached:
+		o.Outcome, o.Status = Fail, request.Status
+	default:
+		o.GaveUp = true
 	}
-	c.unreached = false
-	l, err := c.reach(context.Background(), until)
-	if err != nil {
-		c.unreached = true
-		return err
-	}
-	release := l.setDeadline(context.Background(), until)
-	l.reading = Conduct("").reading(nil)
-	c.out = fmt.Appendf(c.out[:0], "%s %s%s HTTP/1.1\r\nHost: member", method, tablesPath, path)
-	c.appendAuthorization(c.Manager)
-	c.out = fmt.Appendf(c.out, "\r\nContent-Length: %d\r\n\r\n%s", len(content), content)
-	c.resp.StreamBody, c.resp.SkipBody = false, false
-	if _, err = l.conn.Write(c.out); err == nil {
-		err = c.resp.ReadLimitBody(l.reader, maxResponseBytes)
-	}
-	l.used = true
-	if !release() || err != nil || c.resp.ConnectionClose() {
-		c.drop(l)
-	}
-	switch status := c.resp.StatusCode(); {
-	case err != nil:
-		return err
-	case status >= fasthttp.StatusBadRequest:
-		return &tablesError{status, string(c.resp.Body())}
-	case answer != nil:
-		return json.Unmarshal(c.resp.Body(), answer)
-	}
-	return nil
 }

@@ -50,20 +50,20 @@ func linearize(key string, ops []porcupine.Operation, limit time.Duration) (Verd
 		return Timeout, nil
 	}
 	e := &Explanation{Key: key}
-	at := map[called][]int{} // indexes into ops
 	for i := range ops {
-		o := ops[i].Input.(Operation)
-		e.Ops, e.Open = append(e.Ops, o), append(e.Open, ops[i].Return == openEnd)
-		at[calledBy(&o)] = append(at[calledBy(&o)], i)
+		e.Ops, e.Open = append(e.Ops, ops[i].Input.(Operation)), append(e.Open, ops[i].Return == openEnd)
+	}
+	for _, partition := range info.PartialLinearizations() {
+		for _, order := range partition {
+			if len(order) > len(e.Order) {
+				e.Order = order
+			}
+		}
 	}
 	state, placed := register{}, make([]bool, len(ops))
-	for _, p := range longestOrder(info) {
-		o := p.Input.(Operation)
-		same := at[calledBy(&o)]
-		i := same[0]
-		at[calledBy(&o)], placed[i] = same[1:], true
-		_, state = state.step(o)
-		e.Order, e.States = append(e.Order, i), append(e.States, state.String())
+	for _, i := range e.Order {
+		_, state = state.step(e.Ops[i])
+		e.States, placed[i] = append(e.States, state.String()), true
 	}
 	first := int64(openEnd) // earliest return time among the remaining operations
 	for i := range ops {
@@ -78,25 +78,6 @@ func linearize(key string, ops []porcupine.Operation, limit time.Duration) (Verd
 	}
 	slices.SortStableFunc(e.Next, func(a, b Rejection) int { return cmp.Compare(ops[a.Op].Return, ops[b.Op].Return) })
 	return Illegal, e
-}
-
-// called identifies an operation by its process and call time.
-type called struct {
-	process int
-	call    int64
-}
-
-func calledBy(o *Operation) called { return called{o.Process, o.Call} }
-
-func longestOrder(info porcupine.LinearizationInfo) (longest []porcupine.Operation) {
-	for _, part := range info.PartialLinearizationsOperations() {
-		for _, p := range part {
-			if len(p) > len(longest) {
-				longest = p
-			}
-		}
-	}
-	return longest
 }
 
 // rejection returns why step rejects the operation in this state.

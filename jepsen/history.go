@@ -53,7 +53,7 @@ const (
 	Backup       Kind = "backup"        // POST /api/v1/backup for Tables, or for all tables; Key is "/"
 	RestoreTable Kind = "restore-table" // POST /api/v1/restore for Table; Key is "/"
 
-	// These kinds modify users, roles and tokens. Key is the path below /v2/auth, and Arg is the request body.
+	// These kinds modify users, roles and tokens. Key is the path below /v2/auth, or /v3/auth for ranges, and Arg is the request body.
 	PutAccess    Kind = "put-access"    // creates or updates a user or role, or enables authentication
 	PostAccess   Kind = "post-access"   // creates a token; Result is the token ID
 	DeleteAccess Kind = "delete-access" // deletes a user, role or token, or disables authentication

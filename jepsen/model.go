@@ -2,7 +2,6 @@ package jepsen
 
 import (
 	"fmt"
-	"iter"
 	"sort"
 	"strings"
 )
@@ -68,14 +67,6 @@ func parent(path string) string {
 		return path[:i]
 	}
 	return "/"
-}
-
-// ancestry yields path and then each of its ancestors, up to the root.
-func ancestry(path string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for at := path; yield(at) && at != "/"; at = parent(at) {
-		}
-	}
 }
 
 // below reports whether path is below dir, at any depth.
@@ -151,21 +142,8 @@ func (t *tree) remove(path string) {
 	}
 }
 
-// size counts the children of n, or all descendants if deep is set. Hidden nodes (names beginning with "_") and their
-// descendants are counted only if all is set.
-func (n *leaf) size(all, deep bool) int {
-	count := 0
-	for name, child := range n.children {
-		if all || !strings.HasPrefix(name, "_") {
-			if count++; deep {
-				count += child.size(all, deep)
-			}
-		}
-	}
-	return count
-}
-
-// paths returns the paths of the nodes that size counts, in lexical order.
+// paths returns the paths of the children of n, or of all descendants if deep is set, in lexical order. Hidden nodes (names
+// beginning with "_") and their descendants are included only if all is set.
 func (n *leaf) paths(at string, all, deep bool) []string {
 	var list []string
 	for name, child := range n.children {
@@ -202,30 +180,23 @@ func (t *tree) answer(o *Operation) int {
 	n, code := t.walk(o.Key)
 	switch o.Op {
 	case Write, SetDir:
-		return writeErrorCode(n, code)
-	case Create, MakeDir:
-		switch {
-		case n != nil:
-			return codeNodeExist
-		case code == codeNotDir:
-			return code
+		if n != nil && n.dir {
+			return codeNotFile
 		}
+	case Create, MakeDir:
+		if n != nil {
+			return codeNodeExist
+		}
+	default:
+		if n != nil {
+			return changeErrorCode(n, o)
+		}
+		return code
+	}
+	if code == codeKeyNotFound { // the operation creates the key
 		return 0
 	}
-	if n == nil {
-		return code
-	}
-	return changeErrorCode(n, o)
-}
-
-func writeErrorCode(n *leaf, code int) int {
-	switch {
-	case n != nil && n.dir:
-		return codeNotFile
-	case n == nil && code == codeNotDir:
-		return code
-	}
-	return 0
+	return code
 }
 
 // otherValue and otherIndex report whether the operation's value or index condition fails.

@@ -2,6 +2,7 @@ package jepsen
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )
@@ -64,7 +65,7 @@ func (l *eventLog) all(yield func(*logged) bool) {
 
 // newEventLog merges the commits of all members and reports disagreements to c.
 func newEventLog(r *Run, c *collector) *eventLog {
-	l := &eventLog{restores: restoresOf(r.Commits), base: r.base}
+	l := &eventLog{base: r.base}
 	byLog := make(map[uint64]*Commit, len(r.Commits))
 	for i := range r.Commits {
 		k := &r.Commits[i]
@@ -75,16 +76,15 @@ func newEventLog(r *Run, c *collector) *eventLog {
 			byLog[k.LogIndex] = k
 		}
 	}
-	l.entries = make([]*Commit, 0, len(byLog))
-	for i := range r.Commits {
-		if k := &r.Commits[i]; byLog[k.LogIndex] == k {
-			l.entries = append(l.entries, k)
-		}
-	}
-	slices.SortFunc(l.entries, func(a, b *Commit) int { return cmp.Compare(a.LogIndex, b.LogIndex) })
+	l.entries = slices.SortedFunc(maps.Values(byLog), func(a, b *Commit) int { return cmp.Compare(a.LogIndex, b.LogIndex) })
 	for i := range r.Commits {
 		for j := range r.Commits[i].Events {
 			l.add(&r.Commits[i].Events[j], &r.Commits[i], c)
+		}
+	}
+	for g := range l.all {
+		if g.Action == actionRestore {
+			l.restores = append(l.restores, *g.Event)
 		}
 	}
 	end := uint64(0)

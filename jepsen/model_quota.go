@@ -58,7 +58,7 @@ func (p *replay) exceedsQuota(o *Operation) bool {
 	next := &tree{root: *p.tree.root.clone()}
 	next.change(&e, 0)
 	after := next.root.bytes("")
-	return quota != 0 && after > quota && after > p.tree.root.bytes("")
+	return quota != 0 && (after > quota || len(p.r.V3) > 0) && after > p.tree.root.bytes("") // the size of v3 keys is unknown
 }
 
 // ringStart returns the index of the oldest event in the ring of a member that has applied all events up to index.

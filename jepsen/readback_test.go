@@ -89,7 +89,7 @@ func TestReadBackIsPatient(t *testing.T) {
 				return ours, nil
 			},
 		}
-		require.NoError(t, jepsen.ReadBack(t.Context(), []jepsen.Finished{{Name: "register", Keys: 2}, {Name: "dirs"}, {Name: "lock"}}, env))
+		require.NoError(t, jepsen.ReadBack(t.Context(), []string{"register", "dirs", "lock"}, env))
 		close(listener)
 		require.ErrorIs(t, <-served, net.ErrClosed)
 		require.NoError(t, server.Close())
@@ -104,7 +104,7 @@ func TestReadBackIsPatient(t *testing.T) {
 			}
 		}
 		all := []string{
-			"list /register", "head /register", "read /register/0", "read /register/1", "list /dirs", "head /dirs",
+			"list /register", "head /register", "read /register/0", "read /register/1", "read /register/2", "read /register/3", "list /dirs", "head /dirs",
 			"list /lock", "head /lock", "read /lock/0", "save /", "watch /",
 		}
 		first := append([]string{"write /final/0"}, all...) // only once, through the first member that responds

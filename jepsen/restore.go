@@ -72,37 +72,6 @@ func (k *Commit) swapsTime() bool {
 // restores holds the restore events of a run, in log order.
 type restores []Event
 
-func restoresOf(commits []Commit) (list restores) {
-	for i := range commits {
-		for _, e := range commits[i].Events {
-			if e.Action == actionRestore && !slices.ContainsFunc(list, func(known Event) bool { return known.Index == e.Index }) {
-				list = append(list, e)
-			}
-		}
-	}
-	slices.SortFunc(list, func(a, b Event) int { return int(a.Index) - int(b.Index) })
-	return list
-}
-
-// undid reports whether a restore at or before index until undid the write to key at index change. A later restore may
-// have reinstated the write.
-func (l restores) undid(key string, dir bool, change, until uint64) bool {
-	return slices.ContainsFunc(l, func(e Event) bool {
-		return e.Archive < change && change < e.Index && e.Index <= until && e.replaces(key, dir)
-	})
-}
-
-// stands reports whether the state at index at includes the write to key at index change, either because no restore
-// undid the write or because a later restore reinstated it.
-func (l restores) stands(key string, dir bool, change, at uint64) bool {
-	for i := len(l) - 1; i >= 0; i-- { // follow each restore back to the state of its archive
-		if e := &l[i]; change < e.Index && e.Index <= at && e.replaces(key, dir) {
-			at = e.Archive
-		}
-	}
-	return change <= at
-}
-
 // ringStart returns the oldest index in the event ring of a member that has applied all events up to index. A restore
 // clears the ring.
 func (l restores) ringStart(ring int, index uint64) uint64 {

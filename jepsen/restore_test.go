@@ -75,6 +75,12 @@ func TestRestoresTellApart(t *testing.T) {
 	good := func(s *runBuilder) { restores1(s) }
 	for checker, bends := range map[string][]bend{
 		"order": {
+			{"a lock is given away", func(s *runBuilder) {
+				s.do(Operation{Op: Create, Key: "/lock", Arg: "2"})
+				o := s.r.History[len(s.r.History)-1]
+				o.Call, o.Return, o.ModifiedIndex = s.now, s.now+ms, o.ModifiedIndex+1
+				s.r.History = append(s.r.History, o)
+			}, "no member applied that event"},
 			{"one that was refused", func(s *runBuilder) { o, _ := restoreAt(s); o.Outcome = Fail }, "has no cause: every matching request"},
 			{"another archive", func(s *runBuilder) { o, _ := restoreAt(s); o.Archive++ }, "no member applied it"},
 			{"one that was not carried out", func(s *runBuilder) {
@@ -123,40 +129,8 @@ func TestRestoresTellApart(t *testing.T) {
 				}
 			}, "still existed when the run ended"},
 		},
-		"lock": {
-			{"a lock is given away", func(s *runBuilder) {
-				s.do(Operation{Op: Create, Key: "/lock", Arg: "2"})
-				o := s.r.History[len(s.r.History)-1]
-				o.Call, o.Return, o.ModifiedIndex = s.now, s.now+ms, o.ModifiedIndex+1
-				s.r.History = append(s.r.History, o)
-			}, "the lock was not released"},
-		},
 	} {
 		t.Run(checker, func(t *testing.T) { tellsApart(t, checker, good, bends) })
-	}
-}
-
-// A write stands at an index if following the restores leads back to a state that includes the write.
-func TestChangeStands(t *testing.T) {
-	l := restores{{Index: 20, Archive: 10}, {Index: 30, Archive: 15, Table: "a"}, {Index: 40, Archive: 35, Table: "b"}}
-	for _, c := range []struct {
-		key        string
-		change, at uint64
-		want       bool
-	}{
-		{"/a/k", 12, 19, true},
-		{"/a/k", 12, 20, false},
-		{"/a/k", 9, 20, true},
-		{"/a/k", 12, 30, true}, // reinstated
-		{"/a/k", 16, 30, false},
-		{"/b/k", 12, 30, false},
-		{"/b/k", 25, 50, true},
-		{"/b/k", 37, 50, false},
-		{"/b/k", 41, 50, true},
-		{"/k", 25, 50, true},
-		{"/k", 51, 50, false},
-	} {
-		require.Equal(t, c.want, l.stands(c.key, false, c.change, c.at), "%+v", c)
 	}
 }
 

@@ -98,6 +98,9 @@ func TestTableRestoresTellApart(t *testing.T) {
 	refusal := `status 400: {"error":"backup \"x\" not found in file:///backup"}`
 	for checker, bends := range map[string][]bend{
 		"order": {
+			{"a change from before the backup came between", func(s *runBuilder) {
+				s.eachSwap(func(e *Event) { e.Table = "b" })
+			}, "has no cause"},
 			{"one that was refused", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Outcome = Fail }, "has no cause: every matching request"},
 			{"another table", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Table = "b" }, "no member applied it"},
 			{"one that must not replace", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Mode = skipIfExists }, "has no cause: every matching request"},
@@ -114,11 +117,6 @@ func TestTableRestoresTellApart(t *testing.T) {
 		},
 		"ttl": {
 			{"a key lives as if it were new", func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow -= int64(3 * time.Second) }) }, "expired early"},
-		},
-		"lock": {
-			{"a change from before the backup came between", func(s *runBuilder) {
-				s.eachSwap(func(e *Event) { e.Table = "b" })
-			}, "despite the intervening event"},
 		},
 		"backups": {
 			{"a confirmed one is gone", func(s *runBuilder) {

@@ -1,36 +1,61 @@
 package jepsen
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"holdfast/jepsen/etcdv3"
+	"holdfast/jepsen/internal/access"
 )
 
 // v3Stride gives the streams of a v3 client process numbers beyond those of its session's pipeline; see Places.
 const v3Stride = 20 * Places
 
-// V3Workloads returns the names of the workloads that use etcd's v3 API. Authentication must be off.
+// rangeOneIn is the inverse probability that a client changes a range permission before a step.
+const rangeOneIn = 5
+
+// V3Workloads returns the names of the workloads that use etcd's v3 API.
 func V3Workloads() []string { return etcdv3.Workloads() }
 
 // IsV3 reports whether name is one of the V3Workloads.
 func IsV3(name string) bool { return slices.Contains(V3Workloads(), name) }
 
 // v3Env returns the settings for a v3 client that runs in a session. Between its steps, the session still saves and
-// restores snapshots.
+// restores snapshots. With Env.Users, every second client is the visitor, and the others change its ranges.
 func v3Env(s *session) etcdv3.Env {
-	return etcdv3.Env{
+	env := etcdv3.Env{
 		Index: s.index, Process: s.client.Process, Stride: v3Stride, Endpoints: s.env.Endpoints, Dial: s.client.dial, Now: s.env.Now,
 		Seed: s.env.Seed, Bulk: s.env.Bulk, Timeout: s.client.Timeout, Shared: s.env.v3, Skip: s.skipsNext,
 		Next: s.next,
 		Record: func(v *etcdv3.Op) {
-			o := Operation{Process: v.Process, Call: v.Call, Return: v.Return, Op: V3Write, Key: "/", Member: v.Member, Outcome: Outcome(v.Outcome), Error: v.Error, V3: v}
+			o := Operation{Process: v.Process, Call: v.Call, Return: v.Return, Op: V3Write, Key: "/", User: v.User, Member: v.Member, Outcome: Outcome(v.Outcome), Error: v.Error, V3: v}
 			if v.Reads() {
 				o.Op = V3Read
 			}
 			_ = s.env.Recorder.Record(o) // the recorder keeps the error
 		},
 	}
+	if !s.env.Users {
+		return env
+	}
+	if env.User, env.Authorization = Root, Authorization(Root); s.index%2 == 1 {
+		env.Logins = []string{visitor, visitor + ":" + otherPassword}
+		return env
+	}
+	env.Trespasser, env.Permit = worker, func(permission string) {
+		path, body := access.ChangeRange(worker, "a", "z", permission)
+		s.change(accessRequest(PutAccess, path, body))
+	}
+	env.Next = func() bool {
+		if s.oneIn(rangeOneIn) {
+			path, body := access.DrawRange(s.rng, pick(s, []string{visitor, visitor, visitor, extraRole}))
+			s.change(accessRequest(PutAccess, path, body))
+		}
+		return s.next()
+	}
+	return env
 }
 
 // v3Workloads returns the workloads that V3Workloads names.
@@ -48,13 +73,16 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 		return nil
 	}
 	h := etcdv3.History{Restores: v3Restores(r.History), AutoCompaction: r.AutoCompaction, Rho: r.Rho, QuietAt: r.QuietAt, SearchTimeout: lim.orDefaults().Total}
+	if len(r.Commits) > 0 {
+		h.Scopes = v3Scopes(r)
+	}
 	for _, s := range r.Stalls {
 		h.Stalls = append(h.Stalls, etcdv3.Interval(s))
 	}
 	for i := range r.V3 {
 		o := &r.V3[i]
 		v := *o.V3
-		v.Process, v.Call, v.Return, v.Member, v.Outcome, v.Error = o.Process, o.Call, o.Return, r.member(o.Member), string(o.Outcome), o.Error
+		v.Process, v.Call, v.Return, v.User, v.Member, v.Outcome, v.Error = o.Process, o.Call, o.Return, o.User, r.member(o.Member), string(o.Outcome), o.Error
 		if joined := r.identity(v.Member, o.Return).joined; joined > 0 {
 			v.Member += fmt.Sprintf(" (join %d)", joined)
 		}
@@ -70,6 +98,25 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 		}
 	}
 	return results
+}
+
+// v3Scopes returns the value of etcdv3.History.Scopes.
+func v3Scopes(r *Run) func(o *etcdv3.Op, local bool, from, to int64) []etcdv3.Scope {
+	rights, applied := newPermissionLog(r, nil), newProgress(r)
+	return func(o *etcdv3.Op, local bool, from, to int64) (list []etcdv3.Scope) {
+		member, _, _ := strings.Cut(o.Member, " ")
+		first, last := applied.span(r, &Operation{Member: member, Call: from, Return: to})
+		if !local {
+			first = lastUntil(applied.highest, from-1).LogIndex
+		}
+		for _, s := range rights.between(first, last) {
+			roles, authenticated := s.model.RolesOf(o.User, 0)
+			list = append(list, func(span etcdv3.Span, write bool) bool {
+				return !s.Is.Enabled || authenticated && (span.Key == "" || s.model.Covers(roles, span.Key, cmp.Or(span.End, span.Key+"\x00"), write))
+			})
+		}
+		return list
+	}
 }
 
 // v3Restores pairs each restore with its client's last saved snapshot.

@@ -1,6 +1,7 @@
 package jepsen
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,22 +96,14 @@ func (w *workload) root() string { return "/" + w.name }
 
 // names returns the paths of the shared keys. If keys is 0, the workload's default count is used.
 func (w *workload) names(keys int) []string {
-	if keys == 0 {
-		keys = w.keys
-	}
 	if w.keys == 0 {
 		return nil
 	}
-	list := make([]string, keys)
+	list := make([]string, cmp.Or(keys, w.keys))
 	for i := range list {
 		list[i] = fmt.Sprintf("%s/%d", w.root(), i)
 	}
 	return list
-}
-
-// allWorkloads returns all workloads, in the same order as Workloads.
-func allWorkloads() []workload {
-	return slices.Concat(keyWorkloads(), []workload{{RightsWorkload, workRights, 0}}, v3Workloads())
 }
 
 // keyWorkloads returns the workloads that modify only keys.
@@ -144,7 +137,7 @@ func KeyWorkloads() []string {
 }
 
 func findWorkload(name string) (workload, error) {
-	for _, w := range allWorkloads() {
+	for _, w := range slices.Concat(keyWorkloads(), []workload{{RightsWorkload, workRights, 0}}, v3Workloads()) {
 		if w.name == name {
 			return w, nil
 		}
@@ -192,15 +185,8 @@ func (env *Env) complete() error {
 	case env.Now == nil || env.Recorder == nil:
 		return errors.New("missing clock or recorder; set Now and Recorder")
 	}
-	if env.Ring == 0 {
-		env.Ring = kernel.DefaultHistoryEvents
-	}
-	if env.Timeout <= 0 {
-		env.Timeout = DefaultTimeout
-	}
-	if env.WatchTimeout <= 0 {
-		env.WatchTimeout = DefaultWatchTimeout
-	}
+	env.Ring = cmp.Or(env.Ring, kernel.DefaultHistoryEvents)
+	env.Timeout, env.WatchTimeout = cmp.Or(env.Timeout, DefaultTimeout), cmp.Or(env.WatchTimeout, DefaultWatchTimeout)
 	return nil
 }
 
@@ -212,12 +198,6 @@ const (
 	finalTimeout  = time.Second
 	finalWatch    = 500 * time.Millisecond
 )
-
-// Finished identifies a completed workload for ReadBack.
-type Finished struct {
-	Name string
-	Keys int // the Env.Keys that the workload used
-}
 
 // ReadBack reads the final state of the workloads from every member. Call it after all other clients
 // have finished. It waits until env.PatientUntil, and stops when ctx is done.
@@ -232,19 +212,19 @@ type Finished struct {
 // Requests are retried until they receive a response (for a watch, the response headers). A member that
 // is unresponsive for 6 seconds is skipped. If unread snapshot downloads exhaust a member's limit for
 // that long, only the snapshot is skipped.
-func ReadBack(ctx context.Context, work []Finished, env Env) error {
+func ReadBack(ctx context.Context, workloads []string, env Env) error {
 	env.Clients, env.Longest = 1, false
 	if err := env.complete(); err != nil {
 		return fmt.Errorf("read back: %w", err)
 	}
 	var reads []Operation
-	for _, f := range work {
-		w, err := findWorkload(f.Name)
+	for _, name := range workloads {
+		w, err := findWorkload(name)
 		if err != nil {
 			return fmt.Errorf("read back: %w", err)
 		}
 		reads = append(reads, Operation{Op: List, Key: w.root()}, Operation{Op: Head, Key: w.root()})
-		for _, key := range w.names(f.Keys) {
+		for _, key := range w.names(env.Keys) {
 			reads = append(reads, Operation{Op: Read, Key: key})
 		}
 	}
@@ -263,7 +243,7 @@ func ReadBack(ctx context.Context, work []Finished, env Env) error {
 		if !s.readBack(ask) {
 			continue
 		}
-		if ask = reads; slices.ContainsFunc(work, func(f Finished) bool { return IsV3(f.Name) }) {
+		if ask = reads; slices.ContainsFunc(workloads, IsV3) {
 			v3 := v3Env(s)
 			v3.Endpoints = []string{endpoint}
 			etcdv3.ReadBack(ctx, v3, finalPatience)

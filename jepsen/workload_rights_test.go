@@ -34,7 +34,7 @@ func TestRightsWorkload(t *testing.T) {
 	require.NoError(t, jepsen.RunWorkload(t.Context(), jepsen.RightsWorkload, env))
 	wg.Wait()
 	env.Process = 6
-	require.NoError(t, jepsen.ReadBack(context.Background(), []jepsen.Finished{{Name: jepsen.RightsWorkload}, {Name: "mixed"}}, env))
+	require.NoError(t, jepsen.ReadBack(context.Background(), []string{jepsen.RightsWorkload, "mixed"}, env))
 
 	h, err := jepsen.ReadHistory(&out)
 	require.NoError(t, err)

@@ -200,7 +200,7 @@ func TestWorkloads(t *testing.T) {
 			}
 			require.NoError(t, jepsen.RunWorkload(ctx, want.workload, env))
 			env.Process = 14
-			require.NoError(t, jepsen.ReadBack(context.Background(), []jepsen.Finished{{Name: want.workload}}, env))
+			require.NoError(t, jepsen.ReadBack(context.Background(), []string{want.workload}, env))
 			h, err := jepsen.ReadHistory(&out.Buffer)
 			require.NoError(t, err)
 			requireEnds(t, &want, h)
@@ -369,9 +369,9 @@ func TestWorkloadErrors(t *testing.T) {
 		env := good
 		env.Recorder = jepsen.NewRecorder(&brokenWriter{left: 1})
 		require.Error(t, jepsen.RunWorkload(context.Background(), name, env), name)
-		require.Error(t, jepsen.ReadBack(context.Background(), []jepsen.Finished{{Name: name}}, env), name)
+		require.Error(t, jepsen.ReadBack(context.Background(), []string{name}, env), name)
 	}
-	require.ErrorContains(t, jepsen.ReadBack(context.Background(), []jepsen.Finished{{Name: "leisure"}}, good), "leisure")
+	require.ErrorContains(t, jepsen.ReadBack(context.Background(), []string{"leisure"}, good), "leisure")
 }
 
 // No operation starts after the context is done.

@@ -99,7 +99,7 @@ func (f *formation) checkOldData(m *machine) {
 }
 
 // formationCheckers lists the standard checkers that also apply to the main cluster in a run with a formation.
-var formationCheckers = []string{"invariants", "order", "durable", "in-order", "watch", "ttl", "local-reads", "lock", "linearizable", "answers"}
+var formationCheckers = []string{"invariants", "order", "in-order", "watch", "ttl", "local-reads", "linearizable", "answers"}
 
 // check runs the formation checkers on the whole run, and the standard checkers on the main cluster only.
 func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {

@@ -15,9 +15,9 @@ const (
 
 // drawQuota sometimes sets a quota small enough for the workloads to reach: 10 to 30 keys and directories, plus one or
 // two large values. It keeps the default in runs with explicit workloads, maximum-size values, a formation (procedures
-// must be able to write), users or v3 keys (the checkers do not model their size).
+// must be able to write) or users (the checkers do not model their size).
 func (p *Plan) drawQuota(d draws, o *Options) {
-	if o.Workloads == nil && o.Formation == "" && !p.hasUsers() && !p.hasV3() && !p.LongestValues && d.at(forOptions, drawQuota, 0)%quotaOneIn == 0 {
+	if o.Workloads == nil && o.Formation == "" && !p.hasUsers() && !p.LongestValues && d.at(forOptions, drawQuota, 0)%quotaOneIn == 0 {
 		p.Knobs.QuotaBytes = d.between(forOptions, drawQuota, 1, 2<<10, 6<<10+p.BulkBytes)
 	}
 }

@@ -66,7 +66,7 @@ var themes = [29]theme{
 		variants: map[string][]int64{"write-error": {logOnly, logOnly + 1, logOnly + 2}},
 	},
 	6: {name: "elections", always: "short-leaderships vote-kill", some: leaderChanges + " clock-step", workloads: "ttl register lock"},
-	7: {name: "v3 leases", always: "kill transfer-leader", some: leaderChanges + " pause clock-step clock-rate clock-stall", workloads: "v3-lease v3-lease v3-watch"},
+	7: {name: "v3 leases", always: "kill transfer-leader", some: leaderChanges + " revoke-kill pause clock-step clock-rate clock-stall", workloads: "v3-lease v3-lease v3-watch"},
 	8: {
 		name: "agents", always: "commit-reset kill hung-followers", some: "stop isolate flaky reset", workloads: "watch queue register", formation: formBootstrap,
 		tune: func(p *Plan) { p.Formation.PreferAgents = true },
@@ -90,7 +90,7 @@ var themes = [29]theme{
 	},
 	15: {name: "identities", always: "foreign clone wipe", some: leaderChanges, workloads: "ttl register mixed"},
 	16: {
-		name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "register watch",
+		name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "v3-watch v3-kv v3-lease",
 		tune: func(p *Plan) { boostRestores(p); boostPermissions(p) },
 	},
 	17: {name: "growth", always: "slow-cluster", some: "creator-kill dns-outage slow-link slow-disk leave start-error", formation: formGrow},
@@ -121,7 +121,10 @@ var themes = [29]theme{
 		tune: func(p *Plan) { boostRestores(p); shortenRequestTimeout(p) },
 	},
 	27: {name: "log replay", always: "slow-start", some: "slow-start start-error recover", workloads: "register watch", tune: crowd},
-	28: {name: "races", always: "slow-link slow-disk", some: "lossy slow-process clog", workloads: "register watch", tune: crowd},
+	28: {
+		name: "torn writes", always: "aimed-cut", workloads: strictWorkloads, variants: map[string][]int64{"aimed-cut": tearingCuts},
+		tune: func(p *Plan) { p.BulkBytes, p.OpsPerSecond, p.RoundNanos = 3000, 2*p.OpsPerSecond, 0 },
+	},
 }
 
 // leaderCutOff selects the troubles that isolate the leader before it can commit a membership change.
@@ -129,6 +132,9 @@ var leaderCutOff = []int64{
 	int64(slices.Index(allTroubles[:], trouble{stepStored, theLeader, cutOff})),
 	int64(slices.Index(allTroubles[:], trouble{stepProposed, theLeader, cutOff})),
 }
+
+// tearingCuts selects power cuts during a write to the log, and just after a write to its hint file; see cutTriggers.
+var tearingCuts = []int64{0, 1<<8 + 7, 1 << 8, 2<<8 + 7}
 
 // themeBoost is the factor by which a theme increases the rate of an operation.
 const themeBoost = 3

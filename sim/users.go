@@ -14,15 +14,14 @@ const (
 )
 
 // drawUsers decides whether to add the workload with users, roles and changing permissions. It is not added to explicit
-// workloads, or in mixed-version runs, because the earlier version may not support it. Authentication would also
-// disable the v3 API.
+// workloads, or in mixed-version runs, because the earlier version may not support it.
 func (p *Plan) drawUsers(d draws, o *Options) {
 	oneIn := uint64(costlyOneIn)
 	if p.Spares > 0 || p.Restores { // joins and restores are the hardest cases for access control
 		oneIn = 2
 	}
 	asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsUsers })
-	if o.Workloads == nil && !p.hasV3() && (asked || d.at(forOptions, drawRights, 0)%oneIn == 0) {
+	if o.Workloads == nil && (asked || d.at(forOptions, drawRights, 0)%oneIn == 0) {
 		p.Workloads = append(p.Workloads, Work{Name: jepsen.RightsWorkload, Clients: int(d.between(forOptions, drawRights, 1, 3, 5))})
 	}
 	if p.hasUsers() {

@@ -30,7 +30,7 @@ func (p *Plan) drawV3(d draws, o *Options) {
 		for _, name := range []string{minHistoryBytes, v3HistoryDivisor, v3GraceBytes} {
 			p.setLimit(name, limits.All()[limits.ByName(name)].Low)
 		}
-	case p.Theme == "" && !p.hasUsers() && p.Knobs.QuotaBytes == 0:
+	case p.Theme == "":
 		p.Workloads = append(p.Workloads, Work{Name: all[d.at(forV3, 1, 0)%uint64(len(all))], Clients: 3})
 	}
 }
@@ -38,7 +38,7 @@ func (p *Plan) drawV3(d draws, o *Options) {
 // autoCompaction reports whether the v3 history can outgrow its limit. Clients compact it long before it reaches the
 // default limit.
 func (p *Plan) autoCompaction() bool {
-	return p.limit(minHistoryBytes) > 0 && p.limit(v3HistoryDivisor) > 0
+	return p.limit(minHistoryBytes) > 0 && (p.limit(v3HistoryDivisor) > 0 || p.Knobs.QuotaBytes > 0)
 }
 
 // countV3Probes counts the rare states in the history of the v3 API.

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"holdfast/jepsen/process"
 )
 
 // Protocol is the client API of a store.
@@ -148,12 +150,8 @@ func firstSuccess(ctx context.Context, interval time.Duration, attempt func(ctx 
 
 // sleep waits for d, or returns an error when ctx is done.
 func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	process.Sleep(ctx, d)
+	return ctx.Err()
 }
 
 // poll calls done until it returns true or an error, for at most recoveryTimeout.

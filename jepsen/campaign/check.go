@@ -40,11 +40,7 @@ func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
 		return nil
 	}
 	if r.cfg.holdfast() {
-		var finished []jepsen.Finished
-		for _, name := range r.cfg.Workloads {
-			finished = append(finished, jepsen.Finished{Name: name})
-		}
-		if err := jepsen.ReadBack(ctx, finished, env); err != nil {
+		if err := jepsen.ReadBack(ctx, r.cfg.Workloads, env); err != nil {
 			return err
 		}
 		_, err := r.mustDo(ctx, r.nodes[0], jepsen.Operation{Op: jepsen.Save, Key: "/"})

@@ -87,7 +87,7 @@ func Presets() map[string]Config {
 func (cfg *Config) holdfast() bool { return cfg.Program.Ops }
 
 // SupportsV3 reports whether the run can use jepsen.V3Workloads.
-func (cfg *Config) SupportsV3() bool { return cfg.holdfast() && !cfg.Auth && !cfg.Soak }
+func (cfg *Config) SupportsV3() bool { return cfg.holdfast() && !cfg.Soak }
 
 // Validate returns an error if the configuration is invalid or not supported by the program.
 func (cfg *Config) Validate() error {
@@ -97,7 +97,7 @@ func (cfg *Config) Validate() error {
 	case len(cfg.Workloads) == 0 || cfg.Rate < 1 || cfg.Overlap < 1 || cfg.Interval <= 0 || cfg.Time <= 0:
 		return errors.New("a workload and a positive rate, overlap, interval and time are required")
 	case !cfg.SupportsV3() && slices.ContainsFunc(cfg.Workloads, jepsen.IsV3):
-		return errors.New("the v3 workloads require a holdfast executable, and do not support authentication or soak tests")
+		return errors.New("the v3 workloads require a holdfast executable, and do not support soak tests")
 	case cfg.Soak && cfg.Nodes < 3:
 		return errors.New("a soak test requires at least 3 members")
 	case !cfg.holdfast() && (cfg.TLS || cfg.Auth || cfg.Gossip || cfg.Soak || cfg.Agents > 0):

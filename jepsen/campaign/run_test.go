@@ -52,7 +52,7 @@ func testTamperedHistory(t *testing.T, config func(*testing.T, string) Config) {
 		op      jepsen.Kind
 		tamper  func(*jepsen.Operation)
 	}{
-		{"durable", jepsen.Write, func(o *jepsen.Operation) { o.Arg = "lost" }},
+		{"order", jepsen.Write, func(o *jepsen.Operation) { o.Arg = "lost" }},
 		{"unanswered", jepsen.Write, func(o *jepsen.Operation) { o.Outcome, o.ModifiedIndex = jepsen.Unknown, 0 }},
 		{"order", jepsen.Write, func(o *jepsen.Operation) { o.Outcome, o.ModifiedIndex = jepsen.Fail, 0 }},
 		{"linearizable", jepsen.Read, func(o *jepsen.Operation) { o.Missing = true }},

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
+	"holdfast/jepsen/bench"
 	"holdfast/jepsen/process"
 )
 
@@ -118,17 +119,12 @@ func (res resource) evaluate(points []point) (summary string, err error) {
 	if len(first) < minSamples || len(last) < minSamples {
 		return fmt.Sprintf("%d samples", len(points)), errTooFewSamples
 	}
-	from, to, trend := median(first), median(last), median(slopes)
+	from, to, trend := bench.SpreadOf(first).Median, bench.SpreadOf(last).Median, bench.SpreadOf(slopes).Median
 	allowed := res.share*from + res.margin
 	if max(to-from, trend) > allowed {
 		err = errGrowing
 	}
 	return fmt.Sprintf("from %.1f to %.1f, trend %+.1f, allowed %+.1f", from, to, trend, allowed), err
-}
-
-func median(values []float64) float64 {
-	slices.Sort(values)
-	return (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 }
 
 // checkAvailability returns an error if a request before end failed while no fault was active and the machine was responsive.

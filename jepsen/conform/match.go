@@ -15,10 +15,7 @@ func show(v any) string {
 	if _, none := v.(missing); none {
 		return "nothing"
 	}
-	b, err := json.Marshal(v)
-	if err != nil {
-		return fmt.Sprint(v)
-	}
+	b, _ := json.Marshal(v) // cannot fail: v was decoded from JSON
 	if len(b) > maxShown {
 		return fmt.Sprintf("%s... (%d bytes)", b[:maxShown], len(b))
 	}

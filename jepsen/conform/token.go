@@ -18,8 +18,6 @@ type missing struct{}
 // tokenForm matches a token of the form "@name(args)suffix". Index tokens, such as "@+1", have no name.
 var tokenForm = regexp.MustCompile(`^@([a-z0-9]*)(?:\((.*)\))?([^()]*)$`)
 
-var hexID = regexp.MustCompile(`^[0-9a-f]{1,16}$`)
-
 // defaultTolerance is the default tolerance for matching a @time token.
 const defaultTolerance = 2 * time.Second
 
@@ -75,23 +73,18 @@ func matchClass(want, name, args string, got any) error {
 	case "uint":
 		n, ok := number(got)
 		return demand(ok && n.Sign() >= 0, want, got)
-	case "hex":
-		return demand(isText && hexID.MatchString(text), want, got)
-	case "string":
-		return demand(isText, want, got)
 	case "rfc3339":
 		_, err := time.Parse(time.RFC3339Nano, text)
-		return demand(isText && err == nil, want, got)
-	case "re":
-		re, err := regexp.Compile(args)
-		if err != nil {
-			return fmt.Errorf("token %s: %w", want, err)
-		}
-		return demand(isText && re.MatchString(text), want, got)
+		return demand(err == nil, want, got)
 	case "set":
 		return demand(isText && sortedList(text) == sortedList(args), want, got)
 	}
-	return invalidToken(want)
+	pattern, known := map[string]string{"hex": `^[0-9a-f]{1,16}$`, "string": "", "re": args}[name]
+	matches, err := regexp.MatchString(pattern, text)
+	if !known || err != nil {
+		return invalidToken(want)
+	}
+	return demand(isText && matches, want, got)
 }
 
 // sortedList returns a comma-separated list in canonical form.

@@ -19,6 +19,7 @@ const (
 	TxnChecker      = "v3-txn"
 	readChecker     = "v3-reads"
 	leaseChecker    = "v3-leases"
+	rightsChecker   = "v3-rights"
 	ServiceChecker  = "v3-service"
 )
 
@@ -42,6 +43,9 @@ type History struct {
 	Stalls []Interval
 	// QuietAt is the time after which no faults were injected.
 	QuietAt int64
+	// Scopes, if not nil, returns the scopes that the user of o may have had between two times. If local is set, they include
+	// those that the member may still have used because it was behind.
+	Scopes func(o *Op, local bool, from, to int64) []Scope
 	// SearchTimeout limits the real time of each search for a linearization. Zero means no limit.
 	SearchTimeout time.Duration
 }
@@ -139,7 +143,7 @@ func Check(h History) []Result {
 	if len(revisions.Findings)+len(leases.Findings)+len(watches.Findings)+len(txns.Findings) == 0 {
 		c.linearize(&txns) // a search that is bound to fail is slow and explains little
 	}
-	return []Result{revisions, watches, txns, c.checkReads(), leases, service}
+	return []Result{revisions, watches, txns, c.checkReads(), leases, c.checkRights(), service}
 }
 
 func (c *checker) index() {

@@ -51,6 +51,14 @@ func leasesIn(r *Request, resp *Response) (ids []int64) {
 	return append(ids, r.Lease)
 }
 
+// usedLease returns the lease of a request, or 0. The workloads attach all keys of a transaction to the same lease.
+func (r *Request) usedLease() int64 {
+	if len(r.Then) > 0 {
+		return r.Then[0].Lease
+	}
+	return r.Lease
+}
+
 // collectLeases fills c.leases, and checks grants and the keys of leases.
 func (c *checker) collectLeases(res *Result) {
 	for _, o := range c.Ops {
@@ -66,10 +74,7 @@ func (c *checker) collectLeases(res *Result) {
 			c.leases, c.leaseByID[resp.Lease] = append(c.leases, l), l
 			continue
 		}
-		id := r.Lease
-		if len(r.Then) > 0 { // the workloads attach all keys of a transaction to the same lease
-			id = r.Then[0].Lease
-		}
+		id := r.usedLease()
 		if l := c.leaseByID[id]; l != nil {
 			if r.Kind == Revoke && o.Outcome != failed {
 				l.revoked = min(l.revoked, o.Call)

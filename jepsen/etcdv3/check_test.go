@@ -32,6 +32,7 @@ func (o *Op) fail(outcome string, err error) {
 
 func newSample() *sample {
 	s := &sample{History{QuietAt: 1000 * milli}, map[string]*Op{}}
+	s.forbid("", "")
 	a, b, c := Span{Key: "a"}, Span{Key: "b"}, Span{Key: "c"}
 	a2, a4, b3, c3 := KV{"a", "1", 2, 2, 1, 0}, KV{"a", "4", 2, 4, 2, 0}, KV{"b", "2", 3, 3, 1, 7}, KV{"c", "3", 3, 3, 1, 7}
 	deleted := func(key string, revision int64, prev KV) Event { return Event{KV{Key: key, Mod: revision}, true, prev} }
@@ -85,6 +86,13 @@ func newSample() *sample {
 		{At: 6300 * milli, ID: allWatches, Revision: 6},
 	}
 	return s
+}
+
+// forbid lets all operations use all keys, except that the named one may not use key.
+func (s *sample) forbid(name, key string) {
+	s.Scopes = func(o *Op, _ bool, _, _ int64) []Scope {
+		return []Scope{func(span Span, _ bool) bool { return o != s.named[name] || span.Key != key }}
+	}
 }
 
 func (s *sample) message(i int) *Message { return &s.named["watch"].Messages[i] }
@@ -143,6 +151,11 @@ func TestViolations(t *testing.T) {
 		{"progress below the start", watchChecker, "below its start", func(s *sample) { s.named["watch"].Watches[2].Start = 7 }},
 		{"false compaction of a watch", watchChecker, "compaction", func(s *sample) { s.message(2).Compacted = 4 }},
 		{"watch survives a restore", watchChecker, "restore", func(s *sample) { s.message(7).Revision = restoreGap + 6 }},
+
+		{"forbidden key in an inner branch", rightsChecker, "do not allow", func(s *sample) { s.forbid("txn", "c") }},
+		{"forbidden key of a lease", rightsChecker, "do not allow", func(s *sample) { s.forbid("keepalive", "b") }},
+		{"forbidden event", rightsChecker, "not been allowed to read", func(s *sample) { s.forbid("watch", "b") }},
+		{"false denial", rightsChecker, "in effect allow it", func(s *sample) { s.named["read"].fail(failed, rpctypes.ErrPermissionDenied) }},
 
 		{"early expiry", leaseChecker, "to last until 3.0", func(s *sample) { s.named["mirror"].Messages[2].At = 2950 * milli }},
 		{"late expiry", leaseChecker, "since the last renewal", func(s *sample) { s.moveTo("ttl", 5800) }},

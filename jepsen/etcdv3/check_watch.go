@@ -105,7 +105,7 @@ func (c *checker) receive(w *watcher, m *Message) string {
 		}
 		return ""
 	case m.Canceled:
-		if w.canceled = true; !w.Cancel {
+		if w.canceled = true; !w.Cancel && !m.Denied {
 			return "it was canceled without a reason"
 		}
 		return ""

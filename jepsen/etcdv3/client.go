@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
+	"holdfast/jepsen/internal/access"
 	"holdfast/jepsen/internal/values"
 )
 
@@ -28,14 +29,17 @@ const (
 )
 
 // rejections are the expected errors that guarantee that a request had no effect.
-var rejections = []error{
+var rejections = append([]error{
 	rpctypes.ErrNoLeader, rpctypes.ErrTooManyRequests, rpctypes.ErrStopped, rpctypes.ErrNotCapable, rpctypes.ErrNoSpace, rpctypes.ErrRequestTooLarge,
-	rpctypes.ErrUserEmpty, rpctypes.ErrPermissionDenied, rpctypes.ErrCompacted, rpctypes.ErrFutureRev, rpctypes.ErrLeaseNotFound,
-}
+	rpctypes.ErrAuthNotEnabled, rpctypes.ErrCompacted, rpctypes.ErrFutureRev, rpctypes.ErrLeaseNotFound,
+}, denials...)
+
+// denials are the errors for missing credentials or permissions.
+var denials = []error{rpctypes.ErrUserEmpty, rpctypes.ErrPermissionDenied, rpctypes.ErrAuthFailed, rpctypes.ErrInvalidAuthToken}
 
 // failedWith reports whether the operation ended with one of the errors.
 func (o *Op) failedWith(errs ...error) bool {
-	return slices.ContainsFunc(errs, func(err error) bool { return o.Error == status.Convert(err).Message() })
+	return slices.ContainsFunc(errs, func(err error) bool { return strings.HasSuffix(o.Error, status.Convert(err).Message()) })
 }
 
 // client performs and records one operation at a time, on one connection. It never retries.
@@ -45,11 +49,13 @@ type client struct {
 	rng      *rand.Rand
 	endpoint string
 	conn     *grpc.ClientConn // nil until the next operation
+	// token is sent with every request, and stands for the credentials in user.
+	user, token string
 }
 
 // newClient returns a client for one slot of a process; see Env.Stride.
 func newClient(env *Env, slot int) *client {
-	c := &client{env: env, process: env.Process + slot*env.Stride}
+	c := &client{env: env, process: env.Process + slot*env.Stride, user: env.User, token: env.Authorization}
 	c.rng = rand.New(rand.NewPCG(^env.Seed, uint64(c.process)))
 	c.move()
 	return c
@@ -74,7 +80,7 @@ func (c *client) close() {
 
 // begin starts an operation. Some operations require the member to have a leader.
 func (c *client) begin(ctx context.Context, o *Op, timeout time.Duration) (context.Context, context.CancelFunc) {
-	o.Process, o.Member, o.Call = c.process, c.endpoint, c.env.Now()
+	o.Process, o.User, o.Member, o.Call = c.process, c.user, c.endpoint, c.env.Now()
 	if c.conn == nil {
 		var err error
 		c.conn, err = grpc.NewClient("passthrough:///"+strings.TrimPrefix(c.endpoint, "http://"),
@@ -88,7 +94,16 @@ func (c *client) begin(ctx context.Context, o *Op, timeout time.Duration) (conte
 	if c.oneIn(3) {
 		ctx = metadata.AppendToOutgoingContext(ctx, rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 	}
-	return context.WithTimeout(ctx, timeout)
+	return context.WithTimeout(metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, c.token), timeout)
+}
+
+// logIn obtains a token for one of Env.Logins if the client has none. Some requests are deliberately sent without.
+func (c *client) logIn() {
+	if len(c.env.Logins) > 0 && (c.user == c.env.User || c.token == "" && c.oneIn(2)) {
+		if c.user, c.token = pick(c, c.env.Logins...), ""; c.do(Op{Request: Request{Kind: Login}}).Outcome != ok {
+			c.user = ""
+		}
+	}
 }
 
 // do performs and records a request. After a failure the client often stays with its member, to observe a deposed
@@ -108,9 +123,17 @@ func (c *client) do(o Op) *Op {
 			c.move()
 		}
 	}
-	c.env.Record(&o)
-	c.env.Shared.saw(o.Revision)
+	c.finish(&o)
 	return &o
+}
+
+// finish records an operation. The client keeps using a rejected token for a while, because every member must reject it.
+func (c *client) finish(o *Op) {
+	c.env.Record(o)
+	c.env.Shared.saw(o.Revision)
+	if o.failedWith(rpctypes.ErrInvalidAuthToken) && c.user != c.env.User && c.oneIn(2) {
+		c.user, c.token = "", ""
+	}
 }
 
 // call sends o.Request and sets o.Response.
@@ -136,6 +159,11 @@ func (c *client) call(ctx context.Context, o *Op, option grpc.CallOption) (*pb.R
 	case Compact:
 		resp, err := kv.Compact(ctx, &pb.CompactionRequest{Revision: r.Revision}, option)
 		return resp.GetHeader(), err
+	case Login:
+		name, password := access.SplitUser(c.user)
+		resp, err := pb.NewAuthClient(c.conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: name, Password: password}, option)
+		c.token = resp.GetToken()
+		return nil, err
 	case Grant:
 		resp, err := leases.LeaseGrant(ctx, &pb.LeaseGrantRequest{ID: r.Lease, TTL: r.TTL}, option)
 		o.Response = Response{Lease: resp.GetID(), TTL: resp.GetTTL()}

@@ -22,6 +22,7 @@ const (
 	KeepAlive  Kind = "keepalive"
 	Revoke     Kind = "revoke"
 	TimeToLive Kind = "time-to-live"
+	Login      Kind = "login"
 	Stream     Kind = "watch"
 	CatchUp    Kind = "catch-up"
 )
@@ -36,9 +37,9 @@ const (
 // Op is a request and its response, or a watch stream and all its messages.
 type Op struct {
 	// These fields are stored in the enclosing jepsen.Operation, which documents them.
-	Process                int    `json:"-"`
-	Call, Return           int64  `json:"-"`
-	Member, Outcome, Error string `json:"-"`
+	Process                      int    `json:"-"`
+	Call, Return                 int64  `json:"-"`
+	User, Member, Outcome, Error string `json:"-"`
 
 	Request  Request  `json:"request"`
 	Response Response `json:"response,omitzero"`
@@ -151,6 +152,7 @@ type Message struct {
 	Revision  int64   `json:"revision"`
 	Created   bool    `json:"created,omitempty"`
 	Canceled  bool    `json:"canceled,omitempty"`
+	Denied    bool    `json:"denied,omitempty"` // canceled for lack of permission
 	Compacted int64   `json:"compacted,omitempty"`
 	Fragment  bool    `json:"fragment,omitempty"`
 	Events    []Event `json:"events,omitempty"`
@@ -158,7 +160,7 @@ type Message struct {
 
 // Reads reports whether the operation cannot change the store.
 func (o *Op) Reads() bool {
-	return slices.Contains([]Kind{Range, TimeToLive, Stream, CatchUp}, o.Request.Kind)
+	return slices.Contains([]Kind{Range, TimeToLive, Login, Stream, CatchUp}, o.Request.Kind)
 }
 
 // linearizable reports whether o.Revision was the latest revision at some time during the operation.

@@ -1,6 +1,7 @@
 package etcdv3
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,7 +10,6 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/status"
 )
 
@@ -100,13 +100,12 @@ func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more
 		if r, err = stream.Recv(); err != nil {
 			break
 		}
-		m := Message{c.env.Now(), r.WatchId, r.GetHeader().GetRevision(), r.Created, r.Canceled, r.CompactRevision, r.Fragment, convert(r.Events, decodeEvent)}
+		o.Error = cmp.Or(r.CancelReason, o.Error)
+		denied := r.CancelReason != "" && o.failedWith(denials...)
+		m := Message{c.env.Now(), r.WatchId, r.GetHeader().GetRevision(), r.Created, r.Canceled, denied, r.CompactRevision, r.Fragment, convert(r.Events, decodeEvent)}
 		o.Messages, events = append(o.Messages, m), events+len(m.Events)
 		if m.Compacted != 0 {
 			c.env.Shared.compacted.Store(m.Compacted)
-		}
-		if r.CancelReason != "" {
-			o.Error = r.CancelReason
 		}
 		if !more(&m) {
 			break
@@ -121,7 +120,7 @@ func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more
 	if err != nil && (broken || o.Outcome == failed) {
 		o.Error = status.Convert(err).Message()
 	}
-	c.env.Record(o)
+	c.finish(o)
 	return o.Error == ""
 }
 
@@ -134,6 +133,7 @@ func (c *client) watch(ctx context.Context) {
 	defer c.close()
 	var resumed []Watch
 	for sleep(ctx, c.duration(retryPause)) {
+		c.logIn()
 		o := &Op{Watches: resumed, Slow: c.oneIn(5)}
 		for len(o.Watches) == 0 || len(o.Watches) < 4 && c.oneIn(2) {
 			filter := c.rng.IntN(8)
@@ -211,7 +211,7 @@ func ReadBack(ctx context.Context, env Env, patience time.Duration) {
 			o = c.follow(ctx, target)
 		}
 		result.Error = fmt.Sprintf("reached revision %d of %d; last error: %q", at.Load(), target, o.Error)
-		if target > 0 && max(at.Load(), 1) >= target || o.failedWith(rpctypes.ErrUserEmpty) { // authentication disables the API
+		if target > 0 && max(at.Load(), 1) >= target {
 			result.Outcome, result.Error = ok, ""
 		} else if o.Error != "" {
 			sleep(ctx, retryPause)

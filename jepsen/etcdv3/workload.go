@@ -36,6 +36,13 @@ type Env struct {
 	Seed                   uint64
 	Bulk                   int
 	Timeout                time.Duration
+	// User and Authorization are root's credentials and their Authorization header, or empty. If Logins is not empty, the client
+	// instead logs in with one of these credentials, except in its role as a mirror.
+	User, Authorization string
+	Logins              []string
+	// Permit, if not nil, sets the permission that the user in Trespasser has for all keys. An empty one revokes it.
+	Permit     func(permission string)
+	Trespasser string
 	// Next waits for the next step and reports whether to continue. Skip reports whether to skip the next request.
 	Next, Skip func() bool
 	// Record stores a completed operation. It must be safe for concurrent use.
@@ -58,8 +65,8 @@ var (
 	allKeys = Span{"a", "z"}
 )
 
-// moveOneIn is the inverse probability that a step switches members.
-const moveOneIn = 60
+// Inverse probabilities that a step switches members, and that it calls trespass.
+const moveOneIn, trespassOneIn = 60, 8
 
 // compactOneIn holds the inverse probabilities that a step compacts, of which the seed selects one. Frequent compactions
 // overtake watches. Rare ones let a watch continue after its member has installed a snapshot.
@@ -94,9 +101,11 @@ func Run(ctx context.Context, name string, env Env) {
 		if w.oneIn(moveOneIn) {
 			w.move()
 		}
-		switch {
+		switch w.logIn(); {
 		case w.oneIn(compactOneIn[env.Seed%uint64(len(compactOneIn))]):
 			w.compact()
+		case env.Permit != nil && w.oneIn(trespassOneIn):
+			w.trespass(ctx)
 		case name == LeaseWorkload && !w.oneIn(4), name == WatchWorkload && w.oneIn(8):
 			w.useLease()
 		case name == KVWorkload && w.oneIn(3), w.oneIn(8):
@@ -259,4 +268,29 @@ func (w *worker) useLease() {
 	if o.Response.Gone || o.failedWith(rpctypes.ErrLeaseNotFound) {
 		*l = heldLease{}
 	}
+}
+
+// trespass lets another user attach a key to a lease and watch it. It then revokes the permission, and the user tries to go on.
+func (w *worker) trespass(ctx context.Context) {
+	t, key := &worker{client: newClient(w.env, 3), known: w.known}, Span{Key: fmt.Sprint("t/", w.process)}
+	defer t.close()
+	t.rng, t.endpoint, t.user, t.token = w.rng, pick(w.client, w.env.Endpoints...), w.env.Trespasser, ""
+	if t.send(Request{Kind: Login}).Outcome != ok {
+		t.user = ""
+	}
+	id := t.send(Request{Kind: Grant, TTL: 2}).Response.Lease
+	if id == 0 {
+		return
+	}
+	w.env.Permit("READWRITE")
+	t.send(w.put(key.Key, id))
+	t.stream(ctx, &Op{Watches: []Watch{{Span: key}}, Slow: true}, time.Second, func(m *Message) bool {
+		if m.Created {
+			w.env.Permit(pick(w.client, "", "", "READ", "WRITE"))
+			w.send(w.put(key.Key, id))
+		}
+		return !m.Canceled
+	})
+	t.send(Request{Kind: pick(w.client, KeepAlive, KeepAlive, Revoke, TimeToLive), Lease: id})
+	t.send(Request{Kind: Txn, Else: []Request{pick(w.client, w.put(key.Key, 0), w.get())}})
 }

@@ -228,25 +228,19 @@ func (m *Member) Stop() error {
 // WaitReady waits until /health reports that the member is healthy (for Consul, until it has a leader). If the process
 // exits or ctx is canceled first, the error includes the end of the log.
 func (m *Member) WaitReady(ctx context.Context) error {
-	m.mu.Lock()
-	done, running := m.done, m.cmd != nil
-	m.mu.Unlock()
-	if !running {
-		return fmt.Errorf("wait for %s: %w; its last output:\n%s", m.Name, ErrNotRunning, m.LogTail())
-	}
-	for {
-		last := m.healthy(ctx)
-		if last == nil {
-			return nil
+	err := Retry(ctx, func() error {
+		if !m.Running() {
+			return nil // reported below
 		}
-		select {
-		case <-done:
-			return fmt.Errorf("wait for %s: the process exited (%w); its last output:\n%s", m.Name, m.end, m.LogTail())
-		case <-ctx.Done():
-			return fmt.Errorf("wait for %s: %w (%w); its last output:\n%s", m.Name, ctx.Err(), last, m.LogTail())
-		case <-time.After(pollInterval):
-		}
+		return m.healthy(ctx)
+	})
+	if !m.Running() {
+		err = fmt.Errorf("the process exited (%v): %w", m.end, ErrNotRunning)
 	}
+	if err != nil {
+		return fmt.Errorf("wait for %s: %w; its last output:\n%s", m.Name, err, m.LogTail())
+	}
+	return nil
 }
 
 // healthy returns an error unless /health reports success or, for Consul, there is a leader.

@@ -48,9 +48,9 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 	if err := errors.Join(errs...); err != nil || !cfg.FinalRead {
 		return err
 	}
-	var finished []jepsen.Finished
+	var finished []string
 	for _, w := range cfg.Workloads {
-		finished = append(finished, jepsen.Finished{Name: w.Name, Keys: w.Keys})
+		finished = append(finished, w.Name)
 	}
 	// env.Process is now the first unused process number.
 	if err := jepsen.ReadBack(context.Background(), finished, env); err != nil {

@@ -2,7 +2,7 @@ package mutant
 
 import "holdfast/sim/patch"
 
-// v3 holds bugs in the v3 API that etcd has had.
+// v3 holds bugs in the v3 API that etcd has had, and bugs in its permissions.
 var v3 = []Mutant{
 	{
 		ID:    "M160",
@@ -70,5 +70,31 @@ var v3 = []Mutant{
 				"		if test, err := v.Do(ctx, &mvcc.Txn{If: txn.If}, false); err == nil && test.Succeeded {\n" +
 				"			op = &mvcc.Txn{Then: txn.Then, Else: txn.Else}\n		}\n	}\n	if !mvcc.ReadOnly(op) {\n",
 		}},
+	},
+	{
+		ID:    "M166",
+		Fault: "a transaction needs only the permissions for its first branch",
+		Known: "synthetic: v3 permissions",
+		Edits: []patch.Edit{{
+			File: "kernel/v3access.go",
+			Old:  "	allowed := true\n",
+			New:  "	if t, ok := op.(*mvcc.Txn); ok {\n		op = &mvcc.Txn{If: t.If, Then: t.Then}\n	}\n	allowed := true\n",
+		}},
+	},
+	{
+		ID:    "M167",
+		Fault: "an open v3 watch keeps the permissions with which its stream started",
+		Known: "synthetic: v3 permissions",
+		Edits: []patch.Edit{{
+			File: "node/v3.go",
+			Old:  "	if v.last.access != a {\n",
+			New:  "	if v.last.access == nil || !v.last.access.Enabled {\n",
+		}},
+	},
+	{
+		ID:    "M168",
+		Fault: "a lease can be renewed without the permission to write its keys",
+		Known: "synthetic: v3 permissions",
+		Edits: []patch.Edit{{File: "kernel/v3access.go", Old: "		ids = c.IDs\n", New: ""}},
 	},
 }

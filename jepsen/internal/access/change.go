@@ -30,6 +30,9 @@ func factsOf(a *kernel.Access) facts {
 		f.set(true, "role", r.Name, "")
 		f.set(true, "read", r.Name, r.Read...)
 		f.set(true, "write", r.Name, r.Write...)
+		for _, p := range r.Ranges {
+			f.setRange(r.Name, p.Key+" "+p.End, p.Read, p.Write)
+		}
 	}
 	for i := range a.Tokens {
 		f.addToken(&a.Tokens[i])
@@ -44,6 +47,11 @@ func (f facts) set(holds bool, kind, subject string, objects ...string) {
 			f[fact{kind, subject, object}] = true
 		}
 	}
+}
+
+func (f facts) setRange(role, span string, read, write bool) {
+	f.set(read, "read range", role, span)
+	f.set(write, "write range", role, span)
 }
 
 func (f facts) addToken(t *kernel.Token) {
@@ -70,7 +78,7 @@ func Equal(a, b *kernel.Access) bool { return maps.Equal(factsOf(a), factsOf(b))
 
 // Change is a request to the auth API.
 type Change struct {
-	// Path is relative to /v2/auth. User holds the sender's credentials; see TokenPrefix for the format.
+	// Path is relative to /v2/auth or /v3/auth. User holds the sender's credentials; see TokenPrefix for the format.
 	Method, Path, Body, User string
 	// TokenID is the ID of the token in the response, if any.
 	TokenID string
@@ -115,6 +123,21 @@ type TokenRequest struct {
 	TTL  int64  `json:"ttl,omitempty"` // in seconds
 }
 
+// RangeRequest is the body of POST /v3/auth/role/grant, which has Name and Perm, or of /v3/auth/role/revoke, which has the others.
+type RangeRequest struct {
+	Name string `json:"name,omitempty"`
+	Perm Range  `json:"perm,omitzero"`
+	Role string `json:"role,omitempty"`
+	Range
+}
+
+// Range is a permission for v3 keys. Type is READ, WRITE or READWRITE.
+type Range struct {
+	Type string `json:"permType,omitempty"`
+	Key  []byte `json:"key,omitempty"`
+	End  []byte `json:"range_end,omitempty"`
+}
+
 // Explains reports whether o is a valid change to the previous state, from, and transforms that state into a.
 func (a *State) Explains(o *Change, from *kernel.Access) bool {
 	want, valid := factsOf(from), false
@@ -123,6 +146,11 @@ func (a *State) Explains(o *Change, from *kernel.Access) bool {
 		valid = want.enable(from, o.Method == "PUT")
 	case collection == "roles":
 		valid = want.changeRole(from, o, name)
+	case collection == "role": // the v3 API
+		var in RangeRequest
+		valid = json.Unmarshal([]byte(o.Body), &in) == nil && from.Role(in.Name+in.Role) != nil
+		want.setRange(in.Name+in.Role, string(in.Perm.Key)+string(in.Key)+" "+string(in.Perm.End)+string(in.End),
+			strings.HasPrefix(in.Perm.Type, "READ"), strings.HasSuffix(in.Perm.Type, "WRITE"))
 	case collection == "users":
 		valid = a.changeUser(want, from, o, name)
 	case o.Method == "POST":
@@ -150,7 +178,7 @@ func (f facts) enable(from *kernel.Access, on bool) (valid bool) {
 func (f facts) changeRole(from *kernel.Access, o *Change, name string) (valid bool) {
 	exists := from.Role(name) != nil
 	if o.Method == "DELETE" {
-		f.remove(name, "role", "read", "write")
+		f.remove(name, "role", "read", "write", "read range", "write range")
 		f.revoke(from, func(t *kernel.Token) bool { return t.Role == name })
 		for _, u := range from.Users {
 			f.set(false, "member", u.Name, name)

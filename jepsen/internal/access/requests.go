@@ -66,3 +66,21 @@ func Draw(rng *rand.Rand, s Subjects) (method, path string, body any) {
 	}
 	return "DELETE", "/tokens/" + s.TokenID, nil
 }
+
+// spans lists the ranges that DrawRange grants and revokes. They touch and overlap within the keys of the v3 workloads.
+var spans = [][2]string{{"k/0", ""}, {"k/0", "k/3"}, {"k/3", "k/6"}, {"k/2", "k/4\x00"}, {"l/", "l0"}, {"a", "z"}}
+
+// DrawRange returns a random result of ChangeRange.
+func DrawRange(rng *rand.Rand, role string) (path string, body RangeRequest) {
+	span := spans[rng.IntN(len(spans))]
+	return ChangeRange(role, span[0], span[1], []string{"", "", "READ", "WRITE", "READWRITE", "READWRITE", "READWRITE"}[rng.IntN(7)])
+}
+
+// ChangeRange returns a request that grants a range, or revokes it if permission is empty. The path is relative to /v3/auth.
+func ChangeRange(role, key, end, permission string) (path string, body RangeRequest) {
+	r := Range{permission, []byte(key), []byte(end)}
+	if permission == "" {
+		return "/role/revoke", RangeRequest{Role: role, Range: r}
+	}
+	return "/role/grant", RangeRequest{Name: role, Perm: r}
+}

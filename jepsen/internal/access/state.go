@@ -50,6 +50,19 @@ func (a *State) Grants(roles []string, path string, write bool) (self, below boo
 	return self, below
 }
 
+// Covers reports whether roles grant read access (or write access, if write is set) to all v3 keys in [key, end).
+func (a *State) Covers(roles []string, key, end string, write bool) bool {
+	for _, r := range a.Roles {
+		for _, p := range r.Ranges {
+			next := cmp.Or(p.End, p.Key+"\x00")
+			if slices.Contains(roles, r.Name) && (write && p.Write || !write && p.Read) && p.Key <= key && key < next {
+				return next >= end || a.Covers(roles, next, end, write)
+			}
+		}
+	}
+	return slices.Contains(roles, kernel.RootName)
+}
+
 // RolesOf returns the roles that the credentials in user confer at time now, in Unix nanoseconds, and whether the
 // credentials are valid.
 func (a *State) RolesOf(user string, now int64) (roles []string, authenticated bool) {
