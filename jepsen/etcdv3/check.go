@@ -291,7 +291,9 @@ func (c *checker) checkReads() Result {
 			if res.Checked++; !r.Serializable && r.Revision <= c.seen.before(o.Call).revision {
 				res.add(o.Return, "%s failed with %q, but the revision existed at %s", o, o.Error, sec(c.seen.first(r.Revision)))
 			}
-		case strings.HasPrefix(o.Error, "etcdserver: ") && !o.failedWith(rejections...) && !o.failedWith(rpctypes.ErrTimeout, rpctypes.ErrGRPCCanceled, rpctypes.ErrGRPCDeadlineExceeded):
+		case r.Invalid && o.Outcome == ok:
+			res.add(o.Return, "%s succeeded, although it is invalid", o)
+		case strings.HasPrefix(o.Error, "etcdserver: ") && !r.Invalid && !o.failedWith(rejections...) && !o.failedWith(rpctypes.ErrTimeout, rpctypes.ErrGRPCCanceled, rpctypes.ErrGRPCDeadlineExceeded):
 			res.add(o.Return, "%s failed with the unexpected error %q", o, o.Error)
 		case o.Outcome != ok || r.Revision == 0 && !r.Serializable:
 		case r.Revision > o.Revision || restoredBetween(needed, o.Revision):

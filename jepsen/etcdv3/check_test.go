@@ -138,6 +138,8 @@ func TestViolations(t *testing.T) {
 		{"false compaction", readChecker, "not been compacted", func(s *sample) { s.named["compacted read"].Request.Revision = 3 }},
 		{"compaction ignored", readChecker, "had been compacted", func(s *sample) { s.moveTo("old read", 95); s.named["old read"].Request.Revision = 2 }},
 		{"false future", readChecker, "revision existed", func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrFutureRev) }},
+		{"invalid request accepted", readChecker, "it is invalid", func(s *sample) { s.named["txn"].Request.Invalid = true }},
+		{"wrong sort order", TxnChecker, "expected", func(s *sample) { s.named["txn"].Request.Then[2].NewestFirst = true }},
 		{"unexpected error", readChecker, "unexpected", func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrEmptyKey) }},
 
 		{"not created", watchChecker, "confirm the creation", func(s *sample) { s.drop("watch", 0) }},

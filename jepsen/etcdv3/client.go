@@ -116,7 +116,7 @@ func (c *client) do(o Op) *Op {
 	o.Return, o.Outcome, o.Revision, o.Term = c.env.Now(), ok, header.GetRevision(), header.GetRaftTerm()
 	if err != nil {
 		o.Outcome, o.Error, o.Response = unknown, status.Convert(err).Message(), Response{}
-		if o.Reads() || reached.Addr == nil || o.failedWith(rejections...) {
+		if o.Reads() || o.Request.Invalid || reached.Addr == nil || o.failedWith(rejections...) {
 			o.Outcome = failed
 		}
 		if reached.Addr == nil || !o.failedWith(rpctypes.ErrCompacted, rpctypes.ErrFutureRev, rpctypes.ErrLeaseNotFound) && c.oneIn(3) {
@@ -197,9 +197,11 @@ func encode(r *Request) *pb.RequestOp {
 	key, end := []byte(r.Key), []byte(r.End)
 	switch r.Kind {
 	case Range:
-		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{
-			Key: key, RangeEnd: end, Limit: r.Limit, Revision: r.Revision, Serializable: r.Serializable, CountOnly: r.CountOnly,
-		}}}
+		get := &pb.RangeRequest{Key: key, RangeEnd: end, Limit: r.Limit, Revision: r.Revision, Serializable: r.Serializable, CountOnly: r.CountOnly}
+		if r.NewestFirst {
+			get.SortTarget, get.SortOrder = pb.RangeRequest_MOD, pb.RangeRequest_DESCEND
+		}
+		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: get}}
 	case Put:
 		put := &pb.PutRequest{Key: key, Value: []byte(values.Expand(r.Value)), Lease: r.Lease, PrevKv: r.PrevKV}
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}

@@ -76,6 +76,8 @@ type Request struct {
 	PrevKV       bool      `json:"prev_kv,omitempty"`
 	CountOnly    bool      `json:"count_only,omitempty"`
 	Serializable bool      `json:"serializable,omitempty"`
+	NewestFirst  bool      `json:"newest_first,omitempty"`
+	Invalid      bool      `json:"invalid,omitempty"` // the member must reject the request
 	If           []Compare `json:"if,omitempty"`
 	Then         []Request `json:"then,omitempty"`
 	Else         []Request `json:"else,omitempty"`

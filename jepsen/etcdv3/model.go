@@ -84,6 +84,9 @@ func (rev *revision) execute(r *Request) (Response, []Event) {
 		kvs := now.in(r.Span)
 		switch r.Kind {
 		case Range:
+			if r.NewestFirst {
+				slices.SortStableFunc(kvs, func(a, b KV) int { return cmp.Compare(b.Mod, a.Mod) })
+			}
 			if resp.Count = int64(len(kvs)); !r.CountOnly {
 				resp.KVs = kvs[:min(cmp.Or(r.Limit, resp.Count), resp.Count)]
 				resp.More = len(resp.KVs) < len(kvs)

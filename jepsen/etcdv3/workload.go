@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"holdfast/jepsen/internal/values"
+	"holdfast/kernel/mvcc"
 )
 
 // The workloads. They share their keys and differ in the mix of requests.
@@ -171,7 +172,8 @@ func (w *worker) put(key string, lease int64) Request {
 }
 
 func (w *worker) get() Request {
-	return Request{Kind: Range, Span: pick(w.client, w.span(), w.span(), w.span(), allKeys), Limit: pick[int64](w.client, 0, 0, 1, 3), CountOnly: w.oneIn(6)}
+	span := pick(w.client, w.span(), w.span(), w.span(), allKeys)
+	return Request{Kind: Range, Span: span, Limit: pick[int64](w.client, 0, 0, 1, 3), CountOnly: w.oneIn(6), NewestFirst: w.oneIn(4)}
 }
 
 func (w *worker) read() {
@@ -184,9 +186,13 @@ func (w *worker) read() {
 
 func (w *worker) write() {
 	key := Span{Key: pick(w.client, hotKeys...)}
-	switch w.rng.IntN(8) {
+	switch w.rng.IntN(9) {
 	case 0, 1:
 		w.send(w.put(key.Key, 0))
+	case 8: // the valid put must have no effect either
+		bad := pick(w.client, Request{Kind: Put}, Request{Kind: Range}, Request{Kind: Delete, Span: allKeys}, Request{Kind: Txn, If: []Compare{{}}},
+			Request{Kind: Txn, Else: []Request{{Kind: Put, Span: key}, {Kind: Put, Span: key}}}, Request{Kind: Txn, If: make([]Compare, mvcc.MaxTxnOps)})
+		w.send(Request{Kind: Txn, Then: []Request{w.put(key.Key, 0), bad}, Invalid: true})
 	case 2, 3:
 		w.send(Request{Kind: Delete, Span: w.span(), PrevKV: w.oneIn(2)})
 	case 4, 5: // how Kubernetes creates, updates and deletes an object
