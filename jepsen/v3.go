@@ -121,15 +121,15 @@ func v3Scopes(r *Run) func(o *etcdv3.Op, local bool, from, to int64) []etcdv3.Sc
 
 // v3Restores pairs each restore with its client's last saved snapshot.
 func v3Restores(h History) (list []etcdv3.Restore) {
-	saved := map[int]etcdv3.Interval{}
+	saved := map[uint64]etcdv3.Interval{} // by log index
 	for _, o := range h.byCall() {
 		switch {
 		case o.Op == Save && o.Outcome == OK:
-			saved[o.Client()] = etcdv3.Interval{From: o.Call, To: o.Return}
+			saved[o.RaftIndex] = etcdv3.Interval{From: o.Call, To: o.Return}
 		case o.Op == StaleSave && o.Outcome == OK:
-			saved[o.Client()] = etcdv3.Interval{To: o.Return}
+			saved[o.RaftIndex] = etcdv3.Interval{To: o.Return}
 		case o.Op == Restore && o.Outcome != Fail:
-			list = append(list, etcdv3.Restore{Interval: etcdv3.Interval{From: o.Call, To: o.Return}, Saved: saved[o.Client()], Acknowledged: o.Outcome == OK})
+			list = append(list, etcdv3.Restore{Interval: etcdv3.Interval{From: o.Call, To: o.Return}, Saved: saved[o.ArchiveEntry], Acknowledged: o.Outcome == OK})
 		}
 	}
 	return list
