@@ -126,6 +126,9 @@ func TestSecretsCoverAllPaths(t *testing.T) {
 		}
 		source, err := os.ReadFile(path)
 		for _, match := range literal.FindAllSubmatch(source, -1) {
+			if strings.HasPrefix(string(match[1]), "/etcdserverpb.") || string(match[1]) == "/v3/watch" {
+				continue // a method of package etcdv3
+			}
 			found++
 			assert.True(t, strings.Contains(string(script), string(match[1])), "add %s from %s to testdata/secrets.txtar", match[1], path)
 		}

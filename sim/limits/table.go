@@ -166,6 +166,8 @@ var ofV3 = slices.Concat([]Limit{
 	fixed("node/watchv3", rejected, "MaxWatches", "ownerFactor"),
 	fixed("httpd", kind, "http2Start", "frameHeaders", "frameHeaderBytes", "messagePrefixBytes"),
 	fixed("httpd/etcdv3", rejected, "maxElements", "maxObjects"),
+	fixed("httpd", rejected, "callBytes"),
+	fixed("httpd/etcdv3", uncompared, "responseBytes"),
 	fixed("httpd/etcdv3", kind, "serverStream", "largeRequestBytes"),
 	fixed("node", absent, "kernel.LoginTTL"),
 	fixed("node/replica", absent, "kernel.MaxMembers"),
