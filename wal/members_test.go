@@ -172,11 +172,9 @@ func (w *world) now() int64 { return int64(time.Since(w.began)) }
 func (w *world) work(faults func()) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var clients sync.WaitGroup
-	var done []jepsen.Finished
 	for i, name := range workloads {
 		env := w.env
 		env.Process = i * env.Clients
-		done = append(done, jepsen.Finished{Name: name})
 		clients.Go(func() { assert.NoError(w.t, jepsen.RunWorkload(ctx, name, env)) })
 	}
 	faults()
@@ -190,7 +188,7 @@ func (w *world) work(faults func()) {
 	clients.Wait()
 	if w.sound() {
 		w.env.Process = len(workloads) * w.env.Clients
-		require.NoError(w.t, jepsen.ReadBack(w.t.Context(), done, w.env))
+		require.NoError(w.t, jepsen.ReadBack(w.t.Context(), workloads, w.env))
 	}
 	w.run.End, w.run.Whole = w.now(), true
 }
