@@ -81,13 +81,16 @@ func (v *View) Keys() int {
 // Children calls f for each direct child of the directory dir, in name order, until f returns
 // false. It includes hidden nodes. The cost is one step in the tree per child, and one more per
 // child directory that is not empty.
-func (v *View) Children(dir string, f func(*Node) bool) {
+func (v *View) Children(dir string, f func(*Node) bool) { v.ChildrenFrom(dir, "", f) }
+
+// ChildrenFrom is like Children, but skips the children whose paths are less than from.
+func (v *View) ChildrenFrom(dir, from string, f func(*Node) bool) {
 	prefix := dir + "/"
 	if dir == "/" {
 		prefix = "/"
 	}
 	it := v.tree.nodes.Iter()
-	for ok := it.Seek(prefix); ok; {
+	for ok := it.Seek(max(prefix, from)); ok; {
 		key := it.Key()
 		if !strings.HasPrefix(key, prefix) {
 			return

@@ -67,6 +67,14 @@ func (s *Store) Get(key string) *KeyValue {
 // All returns the current keys in order.
 func (s *Store) All() iter.Seq[*KeyValue] { return s.current(Span{End: Unbounded}) }
 
+// Seek returns the first current key that is not less than key, or nil if there is none.
+func (s *Store) Seek(key string) *KeyValue {
+	for kv := range s.current(Span{Key: key, End: Unbounded}) {
+		return kv
+	}
+	return nil
+}
+
 // Leased returns the keys that are attached to a lease, in order.
 func (s *Store) Leased(lease int64) iter.Seq[*KeyValue] {
 	return func(yield func(*KeyValue) bool) {

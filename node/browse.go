@@ -1,0 +1,128 @@
+package node
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
+)
+
+// Entry is a key or a directory of either key space, as shown by a key browser.
+type Entry struct {
+	// Key ends with a slash if Dir is set. In the v3 key space, a directory stands for all keys with that prefix.
+	Key, Value string
+	Dir        bool
+	// Created and Modified are store indices (v2) or revisions (v3). Version and Lease apply only to v3 keys.
+	Created, Modified, Version, Lease int64
+	// Expires reports whether the entry has a TTL or a lease, and TTL is then its remaining time.
+	Expires bool
+	TTL     time.Duration
+}
+
+// BrowseQuery selects entries in key order.
+type BrowseQuery struct {
+	// V3 selects the v3 key space instead of the v2 key space.
+	V3 bool
+	// Prefix selects the keys that begin with it. Keys with a slash after the prefix are grouped into one directory. The
+	// leading slash of a v2 prefix is optional.
+	Prefix string
+	// Exact selects only the key that equals Prefix, even if it is hidden.
+	Exact bool
+	// After is the Key of the last entry of the previous page, or "".
+	After string
+	// Limit is the maximum number of entries. It must be positive.
+	Limit int
+}
+
+// Browse returns one page of entries from this member's state, which may be stale, and whether more entries follow. Its
+// cost depends on the size of the page, not on the number of keys. It requires the permissions of the equivalent
+// [Member.Get] or v3 Range. If nothing matches, the page is empty.
+func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (page []Entry, more bool, err error) {
+	add := func(e Entry) bool {
+		if more = len(page) == q.Limit; !more {
+			page = append(page, e)
+		}
+		return !more
+	}
+	if q.V3 {
+		err = m.V3(c).browse(ctx, q, add)
+	} else {
+		err = m.browseV2(c, q, add)
+	}
+	return page, more, err
+}
+
+func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err error) {
+	q.Prefix = "/" + strings.TrimPrefix(q.Prefix, "/")
+	query := Query{Path: q.Prefix}
+	if !q.Exact {
+		query = Query{Path: q.Prefix[:max(strings.LastIndexByte(q.Prefix, '/'), 1)], AsDir: true}
+	}
+	var l Listing
+	if l.View, err = m.replica.Local(); err == nil {
+		err = m.authorizeRead(&l, c, query)
+	}
+	if err != nil {
+		return err
+	}
+	entry := func(n *kernel.Node) Entry {
+		e := Entry{Key: n.Path, Value: n.Value, Dir: n.Dir, Created: int64(n.Created), Modified: int64(n.Modified), Expires: n.Deadline != 0}
+		if n.Dir {
+			e.Key = strings.TrimSuffix(n.Path, "/") + "/"
+		}
+		if e.Expires {
+			e.TTL = max(time.Duration(n.Deadline-l.View.Clock.Now), 0)
+		}
+		return e
+	}
+	if q.Exact {
+		if n, missing := l.View.Get(q.Prefix); missing == nil {
+			add(entry(n))
+		}
+		return nil
+	}
+	from := q.Prefix
+	if q.After != "" {
+		from = max(from, strings.TrimSuffix(q.After, "/")+"\x00")
+	}
+	l.View.ChildrenFrom(query.Path, from, func(n *kernel.Node) bool {
+		return strings.HasPrefix(n.Path, q.Prefix) && (n.Hidden() || l.Visible != nil && !l.Visible(n) || add(entry(n)))
+	})
+	return nil
+}
+
+func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) error {
+	span := mvcc.Prefix(q.Prefix)
+	if q.Exact {
+		span = mvcc.Span{Key: q.Prefix}
+	}
+	view, err := v.read(ctx, true, func(g *grant) bool { return g.Allows(&mvcc.Range{Span: span}) })
+	if err != nil {
+		return err
+	}
+	// skip returns the smallest key that can follow an entry.
+	skip := func(key string) string {
+		if len(key) > len(q.Prefix) && strings.HasSuffix(key, "/") {
+			return mvcc.Prefix(key).End
+		}
+		return key + "\x00"
+	}
+	from := span.Key
+	if q.After != "" {
+		from = max(from, skip(q.After))
+	}
+	for kv := view.V3.Keys.Seek(from); kv != nil && span.Contains(kv.Key); kv = view.V3.Keys.Seek(from) {
+		e := Entry{Key: kv.Key, Value: kv.Value, Created: kv.Create, Modified: kv.Mod, Version: kv.Version, Lease: kv.Lease}
+		if i := strings.IndexByte(kv.Key[len(q.Prefix):], '/'); i >= 0 {
+			e = Entry{Key: kv.Key[:len(q.Prefix)+i+1], Dir: true}
+		} else if l, ok := view.V3.Leases.Get(kv.Lease); ok {
+			e.Expires, e.TTL = true, max(time.Duration(l.Deadline-int64(view.Clock.Now)), 0)
+		}
+		if from = skip(e.Key); !add(e) {
+			break
+		}
+	}
+	return nil
+}
