@@ -147,6 +147,17 @@ func (n *Node) UserOf(a *kernel.Access, c Caller) *kernel.User {
 	return who.User(a)
 }
 
+// Roles authenticates a caller, and returns its roles in a. They are empty for a guest, and while authentication is disabled.
+func (n *Node) Roles(a *kernel.Access, c Caller) []string {
+	if !a.Enabled {
+		return nil
+	}
+	if who, _ := n.identify(a, c); !who.IsGuest() { // a guest after an error
+		return who.Roles(a)
+	}
+	return nil
+}
+
 // NameOf returns the name of the user or token in a caller's credentials, for the audit log. It does not verify a password,
 // and returns "" for a name that does not exist in a, which could be a mistyped password.
 func (n *Node) NameOf(a *kernel.Access, c Caller) string {

@@ -113,6 +113,9 @@ func (m *Member) CheckHealth() error {
 // Metrics returns the counters of the member's log, queues and peers.
 func (m *Member) Metrics() Metrics { return m.replica.Metrics() }
 
+// Events returns the latest elections and membership changes that this member has observed since it started, oldest first.
+func (m *Member) Events() []ClusterEvent { return m.replica.Events() }
+
 // StoreStats returns the counts of key operations applied since startup, and the number of open watches.
 func (m *Member) StoreStats() (_ kernel.Stats, watchers int) {
 	return m.replica.StoreStats(), m.replica.Watchers()

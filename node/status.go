@@ -16,6 +16,7 @@ type (
 	View            = replica.View            // an immutable state of the store
 	Server          = replica.Server          // a member in the Raft configuration
 	Contact         = members.Contact         // the leader's last exchange with a member
+	ClusterEvent    = members.Event           // an election or a membership change
 	Metrics         = replica.Metrics         // a member's counters
 	FollowerMetrics = replica.FollowerMetrics // the leader's counters for one follower
 	ProposalKind    = replica.Outcome         // an index into Metrics.Proposals

@@ -140,14 +140,18 @@ func (c *Checker) asLeader(fresh bool) Report {
 	for _, cause := range unconfirmed {
 		h.add(Degraded, "%s", cause)
 	}
-	since := c.env.LeaderChanged()
+	since, committed := c.env.LeaderChanged(), h.Replicated
 	for i := range h.Members {
 		m := &h.Members[i]
 		if m.Leader = m.ID == c.roster.Self.ID; m.Leader {
+			m.Replication = &Replication{Term: c.roster.Raft().CurrentTerm()}
 			continue
 		}
 		// Measure from the last leader change, because earlier progress is unknown.
 		p := c.roster.Progress(m.ID)
+		if !p.Heard.IsZero() {
+			m.Replication = &Replication{Term: p.Term, Lag: committed - min(committed, p.Match), LastContact: time.Since(p.Heard)}
+		}
 		if cause := m.check(time.Since(wait.Later(p.Heard, since)), time.Since(wait.Later(p.CaughtUp, since)), c.roster.ElectionTimeout); cause != "" && m.Voter {
 			h.add(Degraded, "%s", cause)
 		}

@@ -68,6 +68,18 @@ type Member struct {
 	State  MemberState `json:"state"`
 	Leader bool        `json:"leader"`
 	Voter  bool        `json:"voter"`
+	// Replication is nil unless the report comes from the leader and the member has responded to it.
+	Replication *Replication `json:"replication,omitempty"`
+}
+
+// Replication is the leader's record of a member's progress.
+type Replication struct {
+	// Term is the last Raft term in which the member accepted the leader.
+	Term uint64 `json:"term"`
+	// Lag is the number of committed entries that the member has not acknowledged.
+	Lag uint64 `json:"lag"`
+	// LastContact is the time since the member's last response. It is 0 for the leader.
+	LastContact time.Duration `json:"last_contact"`
 }
 
 // Label returns the member's name and address for use in messages.

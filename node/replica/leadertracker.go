@@ -13,6 +13,7 @@ type leaderTracker struct {
 	self     uint64
 	raft     *raftHandle
 	counters *counters
+	journal  members.Journal
 
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced on every leader change
@@ -81,6 +82,7 @@ func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, f 
 			leader := o.Data.(raft.LeaderObservation)
 			if l.isNew(leaderTerm{leader.LeaderID, rf.CurrentTerm()}) {
 				l.counters.leaderChanges.Add(1)
+				l.journal.ObserveLeader(members.MemberID(leader.LeaderID), rf.CurrentTerm())
 			}
 			l.noteChange()
 			f.setLeader(string(leader.LeaderAddr))

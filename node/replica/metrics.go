@@ -192,6 +192,9 @@ func (r *Replica) Metrics() Metrics {
 	return out
 }
 
+// Events returns the latest elections and membership changes since Open, oldest first.
+func (r *Replica) Events() []members.Event { return r.leader.journal.Events() }
+
 func (r *Replica) queueMetrics(out *Metrics) {
 	m, b := r.counters, r.batcher
 	b.mu.Lock()

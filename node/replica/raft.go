@@ -134,7 +134,11 @@ func (r *Replica) electSoleVoter(rf *raft.Raft) error {
 func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
 	return &fsm{
 		cfg: &r.cfg, state: r.state, hub: r.hub, batcher: r.batcher, counters: r.counters, fatal: r.fatal,
-		adopt: r.adoptCluster, onJob: r.restores.onJobChanged, onRestore: r.sessions.reopen, restoringOwnSnapshot: restoringOwnSnapshot,
+		adopt: func(k *kernel.State) error {
+			r.leader.journal.ObserveTable(k.Members(), r.serving.Load())
+			return r.adoptCluster(k)
+		},
+		onJob: r.restores.onJobChanged, onRestore: r.sessions.reopen, restoringOwnSnapshot: restoringOwnSnapshot,
 	}
 }
 
