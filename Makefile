@@ -73,7 +73,7 @@ cross: ## check that the daemon compiles for 32-bit platforms
 
 # By default, every process that a test starts would sleep for a second when it exits.
 race: ## run the tests with the race detector
-	GORACE=atexit_sleep_ms=0 $(GO) test -race -toolexec 'env GOGC=400' -parallel 4 -vet=off -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -toolexec 'env GOGC=400' -parallel 4 -vet=off -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	@grep -rn --include='*_test.go' -o '^func Fuzz[A-Za-z0-9_]*' . | \

@@ -59,6 +59,8 @@ type Route struct {
 	Slow func(*fasthttp.RequestCtx) bool
 	// Upload keeps the server from reading the body of a PUT into memory. The handler calls [Request.Receive].
 	Upload bool
+	// Polled keeps the route's requests out of the latency metrics, which a polling client would distort.
+	Polled bool
 	// NextWatch starts a watch that follows another one on the same connection, which avoids a round trip through fasthttp.
 	// If it returns false, the request goes to Serve. It is used only if Read is node.PerKey.
 	NextWatch func(*Request) (Watch, bool)

@@ -69,7 +69,7 @@ func (s *Server) Stats() Stats {
 // are expected to take long. Watches and uploads continue after the handler has returned, and are not recorded.
 // Calls of the JSON gateway are recorded with those of gRPC.
 func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.Duration) {
-	if ctx.Hijacked() || r.isCall {
+	if ctx.Hijacked() || r.isCall || r.Route != nil && r.Route.Polled {
 		return
 	}
 	method := methodNumber(ctx.Method())

@@ -30,6 +30,8 @@ type Config struct {
 	Server *httpd.Server
 	Ops    ops.Config
 	V3     etcdv3.Config
+	// Console, if not nil, is mounted after the other APIs. It is the result of console.API.
+	Console *httpd.API
 	// ClientPorts and OpsPorts open the listeners. ClientPorts is called twice: first to detect a port that is in use, and
 	// again when the node can serve requests.
 	ClientPorts, OpsPorts func() ([]net.Listener, error)
@@ -49,6 +51,9 @@ type Config struct {
 // Until then connections are refused, so that clients and load balancers try another member without delay.
 func Run(ctx context.Context, cfg Config) error {
 	Mount(cfg.Server, cfg.Node, cfg.Ops, cfg.V3)
+	if cfg.Console != nil {
+		cfg.Server.Mount(cfg.Console)
+	}
 	p := &ports{failed: make(chan error, 1)}
 	err := start(ctx, &cfg, p)
 	switch {
