@@ -30,6 +30,7 @@ BUILDFLAGS = -trimpath -buildvcs=auto -o bin/
 # and less if the tools collect less garbage.
 TOOL       = CGO_ENABLED=0 GOGC=400 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath"
 BUILD      = $(TOOL) $(GO) build $(BUILDFLAGS)
+GOTOOL     = $(GO) tool -modfile=.ci/tools/go.mod
 
 build: ## build all executables into bin/
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench ./cmd/holdfast-jepsen
@@ -62,9 +63,9 @@ lint: ## run gofmt, vet, staticcheck and the repository rules
 	  test -z "$$unformatted" || { echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; }
 	$(TOOL) $(GO) vet -tags gate,faults ./...
 	$(TOOL) GOOS=wasip1 GOARCH=wasm $(GO) vet $(GUEST_PKGS)
-	$(TOOL) $(GO) tool staticcheck -tags gate,faults ./...
+	$(TOOL) $(GOTOOL) staticcheck -tags gate,faults ./...
 	$(TOOL) $(GO) -C jepsen/external vet -tags gate,patroni ./...
-	staticcheck=$$($(TOOL) $(GO) tool -n staticcheck) && cd jepsen/external && $(TOOL) $$staticcheck -tags gate,patroni ./...
+	staticcheck=$$($(TOOL) $(GOTOOL) -n staticcheck) && cd jepsen/external && $(TOOL) $$staticcheck -tags gate,patroni ./...
 	$(TOOL) $(GO) test -count=1 ./cmd/internal/lint
 
 # Without optimization, which takes half of the time and finds no errors.
