@@ -31,6 +31,7 @@ var examples = map[string][]string{
 	"updatedir":              {"/jobs --ttl 1h"},
 	"rmdir":                  {"/jobs"},
 	"status":                 {"", "--wait --timeout 2m"},
+	"ready":                  {"", "http://10.0.0.1:4200"},
 	"member list":            {""},
 	"member add":             {"n4 http://10.0.0.4:2380"},
 	"member remove":          {"n3"},

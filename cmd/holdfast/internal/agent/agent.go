@@ -22,7 +22,7 @@ const (
 	DefaultDataDir         = "holdfast.data"
 	defaultClientURL       = "http://127.0.0.1:2379"
 	defaultPeerURL         = "http://127.0.0.1:2380"
-	defaultOpsURL          = "http://127.0.0.1:4200"
+	DefaultOpsURL          = "http://127.0.0.1:4200"
 	defaultHeartbeatMillis = 100
 	defaultElectionMillis  = 500
 	defaultSnapshotCount   = 100_000
@@ -109,7 +109,7 @@ func flags() []cli.Flag {
 			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
 			text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
 			text("initial-advertise-peer-urls", "", "peer `URL` to advertise (default: the first of --listen-peer-urls)"),
-			text("listen-ops-urls", defaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
+			text("listen-ops-urls", DefaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
 			text("cors", "", "comma-separated `ORIGINS` allowed to send cross-origin requests, or * for all"),
 			text("host-whitelist", "", "comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),
 		}),

@@ -17,7 +17,7 @@ func Commands() []*cli.Command {
 		withV3(lsCommand(), lsV3, ""), duCommand(),
 		withV3(watchCommand(), watchV3, "watch all keys that start with KEY"), execWatchCommand(), lockCommand(),
 		mkCommand(), updateCommand(), mkdirCommand(), setdirCommand(), updatedirCommand(), rmdirCommand(),
-		statusCommand(), memberCommand(), quotaCommand(),
+		statusCommand(), readyCommand(), memberCommand(), quotaCommand(),
 		snapshotCommand(), backupCommand(), recoverCommand(), importCommand(), exportCommand(),
 		authCommand(), userCommand(), roleCommand(), tokenCommand(), secretsCommand(),
 		certCommand(), clusterHealthCommand(),

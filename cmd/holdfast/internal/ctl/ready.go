@@ -1,0 +1,44 @@
+package ctl
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net/http"
+
+	"holdfast/cmd/holdfast/internal/agent"
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
+	"holdfast/httpd/client"
+
+	"github.com/urfave/cli/v3"
+)
+
+func readyCommand() *cli.Command {
+	return &cli.Command{
+		Name: "ready", Category: cmdline.CategoryCluster, Action: withClient(ready),
+		Usage: "check that one node can serve reads and writes", ArgsUsage: "[URL]",
+		Description: "Requests /readyz from the node's operations port at URL (default: " + agent.DefaultOpsURL + "),\n" +
+			"which requires no credentials. Use it as the health check of a container.\n\n" +
+			"The exit code is 0 if the node is ready, and 1 if it is not ready or does not respond.",
+	}
+}
+
+func ready(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+	if _, err := program.Arguments(cmd, 0, 1); err != nil {
+		return err
+	}
+	url, err := agent.ParseAddress(cmp.Or(cmd.Args().First(), agent.DefaultOpsURL))
+	if err != nil {
+		return program.Usage(cmd, "%v", err)
+	}
+	response, err := c.GetFrom(ctx, url, "/readyz")
+	if err == nil {
+		return write(cmd.Root().Writer, response.Body)
+	}
+	advice := "check that the node is running and that the URL is in its --listen-ops-urls"
+	if rejection, ok := errors.AsType[*client.ProtocolError](err); ok && rejection.Status == http.StatusServiceUnavailable {
+		err, advice = errors.New(rejection.Body), "see docs/monitoring.md"
+	}
+	return codedError{fail("ready", url, err, advice), program.ExitFailed} // Docker defines only the codes 0 and 1
+}
