@@ -30,9 +30,21 @@ func TestLive(t *testing.T) {
 	runLive(t, "testdata/live")
 }
 
+// TestReleases opens the golden data of every release.
+func TestReleases(t *testing.T) {
+	archives, err := filepath.Glob("testdata/releases/*.tar.gz")
+	require.NoError(t, err)
+	require.NotEmpty(t, archives)
+	for _, archive := range archives {
+		path, err := filepath.Abs(archive)
+		require.NoError(t, err)
+		t.Run(filepath.Base(archive), func(t *testing.T) { runLive(t, "testdata/releases", "RELEASE="+path) })
+	}
+}
+
 // runLive runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports, $CLIENT_TLS and $OPS_TLS
-// are their https variants, and $CLIENT2 and so on are for additional agents.
-func runLive(t *testing.T, dir string) {
+// are their https variants, and $CLIENT2 and so on are for additional agents. variables have the form NAME=VALUE.
+func runLive(t *testing.T, dir string, variables ...string) {
 	testscript.Run(t, script.WithVerbs(testscript.Params{
 		Dir: dir,
 		Setup: func(env *testscript.Env) error {
@@ -46,6 +58,10 @@ func runLive(t *testing.T, dir string) {
 			env.Setenv("HOLDFAST_LISTEN_CLIENT_URLS", env.Getenv("CLIENT"))
 			env.Setenv("HOLDFAST_LISTEN_PEER_URLS", env.Getenv("PEER"))
 			env.Setenv("HOLDFAST_LISTEN_OPS_URLS", env.Getenv("OPS"))
+			for _, variable := range variables {
+				name, value, _ := strings.Cut(variable, "=")
+				env.Setenv(name, value)
+			}
 			return nil
 		},
 		Cmds: script.Cmds{"certificate": certificateCommand, "halfask": halfAskCommand},
