@@ -29,7 +29,9 @@ func (c *certificates) open(o certs.Options, of string, log *logs.Logger) (*cert
 			log.Warnf("cannot reload the TLS files for %s, will retry: %v", of, err)
 			return
 		}
-		log.Infof("reloaded the TLS files for %s", of)
+		if o.CertFile != "" || o.CAFile != "" { // SIGHUP also reloads a store that has no files
+			log.Infof("reloaded the TLS files for %s", of)
+		}
 	}
 	store, err := certs.Open(o)
 	if err == nil {

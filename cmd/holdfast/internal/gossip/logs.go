@@ -23,7 +23,7 @@ func (f *logFilter) Write(line []byte) (int, error) {
 	if match := unreadable.FindStringSubmatch(text); match != nil && isKeyError(match[1]) {
 		f.logf("rejected gossip from %s: the --encrypt keys do not match, or only one node has a key; start all nodes with the same --encrypt key", match[2])
 	} else if !f.noUDP && strings.HasPrefix(text, "[WARN] memberlist: Was able to connect to ") {
-		f.logf("a node is reachable over TCP but not UDP; allow both protocols on the peer port")
+		f.logf("a node is reachable over TCP but not UDP; unless its address has just changed, allow both protocols on the peer port")
 	}
 	return len(line), nil
 }
