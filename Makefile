@@ -18,7 +18,7 @@ RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./j
 GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./sim/engine/simnet
 
 .DEFAULT_GOAL := help
-.PHONY: help build run cluster test check lint cross race fuzz sim guest bench faults patroni etcd35 etcd37 etcdv3 release clean
+.PHONY: help build dist run cluster test check lint cross race fuzz sim guest bench faults patroni etcd35 etcd37 etcdv3 release clean
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -36,6 +36,15 @@ build: ## build all executables into bin/
 	$(BUILD) ./cmd/holdfast ./cmd/holdfast-bench ./cmd/holdfast-jepsen
 	$(GO) mod download github.com/tetratelabs/wazero
 	$(TOOL) GOOS= GOARCH= $(GO) run -exec 'env GOOS=$(GOOS) GOARCH=$(GOARCH)' ./sim/hostbuild $(BUILDFLAGS) ./cmd/holdfast-sim
+
+# The version is defined in the source. MAINTAINER appears in the packages; use the form "Name <address>".
+VERSION     = $(shell sed -n 's/^const Version = "\(.*\)"/\1/p' cmd/internal/program/version.go)
+MAINTAINER ?= Holdfast maintainers
+
+dist: ## build archives, .deb and .rpm packages, SBOMs and checksums into dist/ (needs goreleaser and syft)
+	@hash goreleaser syft || { echo "install goreleaser and syft first; see docs/install.md"; exit 1; }
+	$(TOOL) GOOS= GOARCH= GO='$(GO)' .ci/package/generate bin/share
+	$(TOOL) VERSION='$(VERSION)' MAINTAINER='$(MAINTAINER)' goreleaser release --config .ci/package/goreleaser.yaml --snapshot --clean
 
 # Only the daemon: the tools would take as long again.
 run: ## build and run a single node on 127.0.0.1:2379
@@ -128,5 +137,5 @@ release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) patroni TESTARGS='-secured -v3'
 	bin/holdfast-bench run --only .
 
-clean: ## remove bin/ and .cache/, including the data of make cluster
-	rm -rf bin .cache
+clean: ## remove bin/, dist/ and .cache/, including the data of make cluster
+	rm -rf bin dist .cache

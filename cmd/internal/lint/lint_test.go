@@ -306,12 +306,12 @@ func purityOf(t *testing.T, body string) []string {
 // topLevel lists the entries allowed in the repository root.
 var topLevel = []string{
 	"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd", "docs", "deploy",
-	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "LICENSE",
+	".ci", ".gitignore", "go.mod", "go.sum", "Makefile", "Dockerfile", ".dockerignore", "LICENSE",
 	"README.md", "SECURITY.md", "CONTRIBUTING.md", "CHANGELOG.md",
 }
 
 // ignored lists the generated directories, which are not under version control.
-var ignored = []string{".git", "bin", ".cache", "holdfast.data"}
+var ignored = []string{".git", "bin", "dist", ".cache", "holdfast.data"}
 
 func checkTopLevel(t *testing.T) (problems []string) {
 	entries, err := os.ReadDir(".")

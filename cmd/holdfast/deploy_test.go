@@ -1,0 +1,100 @@
+package main
+
+import (
+	"encoding/base64"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"holdfast/cmd/holdfast/internal/agent"
+	"holdfast/cmd/holdfast/internal/gossip"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"gopkg.in/yaml.v3"
+)
+
+// The tests in this file parse the command lines of the deployment files with the agent's flags.
+
+// matchIn returns the first group of a pattern in a file. The path is relative to the root of the repository.
+func matchIn(t *testing.T, path, pattern string) string {
+	content, err := os.ReadFile("../../" + path)
+	require.NoError(t, err)
+	match := regexp.MustCompile("(?m)" + pattern).FindSubmatch(content)
+	require.NotNil(t, match, "%s: no match for %s", path, pattern)
+	return string(match[1])
+}
+
+func parseAgent(t *testing.T, args []string) agent.Options {
+	require.Equal(t, "agent", args[0])
+	options, err := agent.ParseOptions(append([]string{"holdfast"}, args...))
+	require.NoError(t, err)
+	return options
+}
+
+func TestDeploySystemdUnit(t *testing.T) {
+	line := matchIn(t, "deploy/holdfast.service", `^ExecStart=/usr/bin/holdfast (.*)`)
+	options := parseAgent(t, strings.Fields(strings.ReplaceAll(line, "/etc/holdfast/", "../../.ci/package/")))
+	assert.Equal(t, "/var/lib/"+matchIn(t, "deploy/holdfast.service", `^StateDirectory=(.*)`), options.DataDir)
+}
+
+func TestDeployDockerfile(t *testing.T) {
+	var args []string
+	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "Dockerfile", `^CMD (.*)`)), &args))
+	parseAgent(t, args)
+	assert.NotNil(t, completeApp(t).Command(matchIn(t, "Dockerfile", `^HEALTHCHECK .* \["holdfast", "(.*)"\]`)))
+	assert.Equal(t, matchIn(t, "go.mod", `^go (\d+\.\d+)`), matchIn(t, "Dockerfile", `^ARG GO_IMAGE=golang:(.*)`))
+}
+
+func TestDeployCompose(t *testing.T) {
+	var file struct {
+		Services map[string]struct {
+			Command     []string
+			Environment map[string]string
+		}
+	}
+	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "deploy/compose.yaml", `(?s)(.*)`)), &file))
+	require.Len(t, file.Services, 3)
+	for name, service := range file.Services {
+		for variable, value := range service.Environment {
+			t.Setenv(variable, value)
+		}
+		options := parseAgent(t, service.Command)
+		assert.Equal(t, "http://"+name+":2380", options.InitialAdvertisePeerURL)
+		assert.Contains(t, options.RetryJoin, name+":2380")
+		assert.Equal(t, len(file.Services), options.BootstrapExpect)
+	}
+}
+
+func TestDeployKubernetes(t *testing.T) {
+	var set struct {
+		ServiceName string `yaml:"serviceName"`
+		Replicas    int
+		Template    struct {
+			Spec struct {
+				Containers []struct {
+					Args []string
+					Env  []struct{ Name string }
+				}
+			}
+		}
+	}
+	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "deploy/kubernetes/holdfast.yaml", `(?s)^kind: StatefulSet$.*?^spec:(.*)`)), &set))
+	container := set.Template.Spec.Containers[0]
+	values := map[string]string{
+		"POD_NAME": "holdfast-0", "POD_NAMESPACE": "default",
+		"HOLDFAST_ENCRYPT": base64.StdEncoding.EncodeToString(slices.Repeat([]byte{1}, gossip.KeyBytes)),
+	}
+	for _, variable := range container.Env {
+		t.Setenv(variable.Name, values[variable.Name])
+		for i, arg := range container.Args {
+			container.Args[i] = strings.ReplaceAll(arg, "$("+variable.Name+")", values[variable.Name])
+		}
+	}
+	options := parseAgent(t, container.Args)
+	assert.Equal(t, "http://holdfast-0."+set.ServiceName+".default.svc:2380", options.InitialAdvertisePeerURL)
+	assert.Equal(t, []string{set.ServiceName + ".default.svc:2380"}, options.RetryJoin)
+	assert.Equal(t, set.Replicas, options.BootstrapExpect)
+}
