@@ -129,15 +129,10 @@ func (h handler) sendCurrentHashes(ctx *fasthttp.RequestCtx, r *httpd.Request, a
 		return
 	}
 	defer h.stateHashes.Release()
-	state, at := r.Member.StateHash()
-	hashes, ok := r.Member.HistoryHash(at)
-	if !ok {
-		sendMessage(ctx, fasthttp.StatusNotFound, fmt.Sprintf("the hash for index %d is no longer available; try again", at))
-		return
-	}
+	state, hashes := r.Member.StateHash()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 	ctx.Response.SetBodyString(fmt.Sprintf(`{"index":%d,"history_hash":"%016x","state_hash":%q,"applied":%d}`+"\n",
-		hashes.Index, hashes.Hash, state, max(applied, at)))
+		hashes.Index, hashes.Hash, state, max(applied, hashes.Index)))
 }
 
 func sendMessage(ctx *fasthttp.RequestCtx, status int, text string) {

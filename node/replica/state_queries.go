@@ -39,13 +39,13 @@ func (s *state) HistoryHashAt(index kernel.LogIndex) (health.HistoryHash, bool) 
 	return s.hashes.get(index)
 }
 
-// StateHash returns a digest of the client-visible state, and its log index. It reads the whole state without blocking
-// writes.
-func (s *state) StateHash() (string, kernel.LogIndex) {
+// StateHash returns a digest of the client-visible state, and the history hash at the same log index. It reads the whole
+// state without blocking writes.
+func (s *state) StateHash() (string, health.HistoryHash) {
 	s.mu.Lock()
-	sn := s.kernel.Snapshot()
+	sn, history := s.kernel.Snapshot(), s.kernel.HistoryHash()
 	s.mu.Unlock()
-	return sn.StateHash(), sn.AppliedIndex()
+	return sn.StateHash(), health.HistoryHash{Index: sn.AppliedIndex(), Hash: history}
 }
 
 // FeatureLevel returns the applied cluster feature level. Only operations up to that level may be proposed.
