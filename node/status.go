@@ -92,6 +92,8 @@ type Stats struct {
 	Snapshots, Passwords Gauge
 	// LastBackup and LastSnapshot are the times of the cluster's last table backup and scheduled snapshot, or zero.
 	LastBackup, LastSnapshot time.Time
+	// SnapshotInterval is the time between scheduled snapshots, or 0 if this node has no schedule.
+	SnapshotInterval time.Duration
 }
 
 // Stats returns the current counters. It may be called in any state.
@@ -100,6 +102,9 @@ func (n *Node) Stats() Stats {
 	if m := n.Member(); m != nil {
 		s.ReadsSuccess, s.ReadsFail, s.Snapshots = m.readsSuccess.Load(), m.readsFail.Load(), m.downloads.load()
 		s.LastBackup, s.LastSnapshot = m.replica.LastSuccess(replica.TableBackup), m.replica.LastSuccess(replica.ScheduledSnapshot)
+		if m.schedule != nil {
+			s.SnapshotInterval = n.cfg.Schedule.Interval
+		}
 	}
 	return s
 }

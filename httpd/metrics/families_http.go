@@ -24,7 +24,7 @@ var infoFamilies = []family{
 		kind: prometheus.GaugeValue, labels: []string{"state"},
 		collect: func(s *scrape, emit emit) {
 			for _, state := range health.States() {
-				emit(boolValue(s.health == state), string(state))
+				emit(boolValue(s.health.State == state), string(state))
 			}
 		},
 	},
@@ -120,6 +120,8 @@ var watchFamilies = slices.Concat(
 			func(s *scrape) time.Time { return s.http.LastBackup }),
 		timestamp("holdfast_snapshot_last_success_timestamp_seconds", "Unix time of the last successful scheduled snapshot, or 0.",
 			func(s *scrape) time.Time { return s.http.LastSnapshot }),
+		gauge("holdfast_snapshot_interval_seconds", "Time between scheduled snapshots, or 0 if this member has no schedule.",
+			func(s *scrape) uint64 { return uint64(s.http.SnapshotInterval / time.Second) }),
 		counter("holdfast_watchers_lagged_total", "Number of times a slow watcher fell back to the event history.",
 			func(s *scrape) uint64 { return s.member.WatchersLagged }),
 		gauge("holdfast_watch_backlog_limit_events", "Maximum number of events queued for one watcher.",

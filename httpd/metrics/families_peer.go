@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"holdfast/node"
+	"holdfast/node/health"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 )
@@ -25,6 +26,18 @@ func byFollower(name, help string, kind prometheus.ValueType, read func(f *node.
 }
 
 var peerFamilies = slices.Concat([]family{
+	{
+		name: "holdfast_raft_peer_state", help: "Health of each follower: 1 for the current state, otherwise 0. Leader only.",
+		kind: prometheus.GaugeValue, labels: []string{"peer", "peer_id", "state"},
+		collect: func(s *scrape, emit emit) {
+			for _, f := range s.member.Followers {
+				for _, state := range []health.MemberState{health.MemberAlive, health.MemberLagging, health.MemberFailed} {
+					current := slices.ContainsFunc(s.health.Members, func(m health.Member) bool { return m.ID == f.ID && m.State == state })
+					emit(boolValue(current), f.Name, strconv.FormatUint(f.ID, 16), string(state))
+				}
+			}
+		},
+	},
 	byFollower("holdfast_raft_peer_appends_total", "Number of AppendEntries responses from each follower. Leader only.", prometheus.CounterValue,
 		func(f *node.FollowerMetrics) float64 { return float64(f.Appends) }),
 	byFollower("holdfast_raft_peer_append_seconds_total", "Total AppendEntries round-trip time, including the follower's fsync. Leader only.", prometheus.CounterValue,

@@ -45,6 +45,7 @@ var raftFamilies = []family{
 		},
 	},
 	counter("holdfast_raft_snapshots_taken_total", "Number of Raft snapshots created by this member.", func(s *scrape) uint64 { return s.member.SnapshotsTaken }),
+	counter("holdfast_raft_snapshots_failed_total", "Number of failed attempts to create a Raft snapshot.", func(s *scrape) uint64 { return s.member.SnapshotsFailed }),
 	counter("holdfast_raft_snapshots_installed_total", "Number of Raft snapshots installed from a leader.", func(s *scrape) uint64 { return s.member.SnapshotsInstalled }),
 	counter("holdfast_raft_rebuilds_total", "Number of in-process Raft restarts after installing a snapshot.", func(s *scrape) uint64 { return s.member.RaftRestarts }),
 }

@@ -26,7 +26,7 @@ type Sources struct {
 // node has joined a cluster. If gathering fails, the handler responds with status 500 and the error.
 func Handler(n *node.Node, server *httpd.Server, sources Sources) (fasthttp.RequestHandler, error) {
 	registry, err := register(func() scrape {
-		s := scrape{http: server.Stats(), health: n.Health().State, sources: sources}
+		s := scrape{http: server.Stats(), health: n.Health(), sources: sources}
 		s.version, s.revision = n.Build()
 		if r := n.Member(); r != nil {
 			member := r.Metrics()
@@ -52,7 +52,7 @@ func Handler(n *node.Node, server *httpd.Server, sources Sources) (fasthttp.Requ
 // scrape is the data for one response.
 type scrape struct {
 	http              httpd.Stats
-	health            health.State
+	health            health.Report
 	member            *node.Metrics // nil if the node is not a member
 	version, revision string
 	sources           Sources

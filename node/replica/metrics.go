@@ -85,6 +85,8 @@ type Metrics struct {
 	// SnapshotsTaken counts local snapshots, and SnapshotsInstalled counts snapshots received from a leader.
 	// RaftRestarts counts raft restarts after an install.
 	SnapshotsTaken, SnapshotsInstalled, RaftRestarts uint64
+	// SnapshotsFailed counts the failed attempts to take a local snapshot.
+	SnapshotsFailed uint64
 
 	// Proposals counts the proposals of this member's clients by outcome.
 	Proposals [Outcomes]uint64
@@ -147,7 +149,7 @@ type counters struct {
 	queueRejected, readsRejected, forwardsRejected                  atomic.Uint64
 	forwards, forwardBytesRejected, rejectedUnlogged                atomic.Uint64
 	peerConnsRejected, responseOverflows                            atomic.Uint64
-	readRounds, readRoundsFailed                                    atomic.Uint64
+	readRounds, readRoundsFailed, snapshotsFailed                   atomic.Uint64
 	leaderChanges, snapshotsTaken, snapshotsInstalled, raftRestarts atomic.Uint64
 	batchCommands, batchBytes, commitTime, applyTime, syncTime      histogram
 }
@@ -166,7 +168,7 @@ func (r *Replica) Metrics() Metrics {
 	out := Metrics{
 		Status:        r.Status(),
 		SnapshotIndex: r.newestSnapshotIndex(),
-		LeaderChanges: m.leaderChanges.Load(), SnapshotsTaken: m.snapshotsTaken.Load(),
+		LeaderChanges: m.leaderChanges.Load(), SnapshotsTaken: m.snapshotsTaken.Load(), SnapshotsFailed: m.snapshotsFailed.Load(),
 		SnapshotsInstalled: m.snapshotsInstalled.Load(), RaftRestarts: m.raftRestarts.Load(),
 		BatchCommands: m.batchCommands.read(), BatchBytes: m.batchBytes.read(), CommitTime: m.commitTime.read(),
 		ApplyTime: m.applyTime.read(), SyncTime: m.syncTime.read(),

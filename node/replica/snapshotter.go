@@ -75,6 +75,7 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 		s.counters.snapshotsTaken.Add(1)
 		s.cfg.Log.Recovered(failed, "snapshots are succeeding again")
 	case !errors.Is(err, raft.ErrNothingNewToSnapshot) && !errors.Is(err, raft.ErrRaftShutdown):
+		s.counters.snapshotsFailed.Add(1)
 		s.cfg.Log.WarnRecurring(failed, err)
 	}
 }
