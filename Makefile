@@ -18,7 +18,7 @@ RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./j
 GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./sim/engine/simnet
 
 .DEFAULT_GOAL := help
-.PHONY: help build dist run cluster test check lint cross race fuzz sim guest bench faults patroni etcd35 etcd37 etcdv3 release clean
+.PHONY: help build dist run cluster test check lint cross race fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -106,6 +106,10 @@ bench: build ## benchmark against etcd (about 15 minutes)
 faults: ## build the daemon with disk fault injection, for holdfast-jepsen
 	$(TOOL) $(GO) build -tags faults -o bin/holdfast-faults ./cmd/holdfast
 
+alerts: ## check and test the Prometheus alerting rules (needs promtool)
+	promtool check rules deploy/monitoring/alerts.yaml
+	promtool test rules deploy/monitoring/alerts_test.yaml
+
 patroni: ## kill members while Patroni uses them (needs root, patroni and postgresql)
 	$(GO) -C jepsen/external test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvives ./patroni $(TESTARGS)
 
@@ -123,7 +127,7 @@ etcdv3: etcd37 ## test the v3 API with etcd 3.7, Kubernetes and other clients (s
 	$(TESTENV) $(GO) -C jepsen/external/etcd37 test -vet=off -count=1 -timeout 1h -v ./... $(TESTARGS)
 
 release: guest faults ## run all checks required for a release (many hours)
-	$(MAKE) check
+	$(MAKE) check alerts
 	bin/holdfast-sim sweep --preset release --resume bin/release-$$(git rev-parse --short HEAD).ledger
 	bin/holdfast-jepsen all
 	bin/holdfast-jepsen run --time 10m --tls --auth --gossip --agents 2
