@@ -12,6 +12,7 @@ import (
 	"holdfast/httpd/consul"
 	"holdfast/httpd/etcdv2"
 	"holdfast/httpd/etcdv3"
+	"holdfast/httpd/openapi"
 	"holdfast/httpd/ops"
 	"holdfast/httpd/redis"
 	"holdfast/node"
@@ -20,7 +21,7 @@ import (
 
 // Mount adds all of Holdfast's APIs to a node's server.
 func Mount(s *httpd.Server, n *node.Node, cfg ops.Config, v3 etcdv3.Config) {
-	s.Mount(etcdv2.API(n), etcdv3.API(n, v3), consul.API(n), antfly.API(n), redis.API(n), ops.API(n, cfg))
+	s.Mount(etcdv2.API(n), etcdv3.API(n, v3), consul.API(n), antfly.API(n), redis.API(n), ops.API(n, cfg), openapi.API())
 }
 
 // Config configures Run. Node, Server and ClientPorts are required.

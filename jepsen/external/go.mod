@@ -4,6 +4,7 @@ go 1.26.7
 
 require (
 	github.com/antflydb/antfly/pkg/client v0.0.1
+	github.com/getkin/kin-openapi v0.133.0
 	github.com/hashicorp/consul/api v1.34.5
 	github.com/hashicorp/go-hclog v1.6.3 // indirect
 	github.com/mattn/go-isatty v0.0.22 // indirect
@@ -15,7 +16,6 @@ require (
 require (
 	github.com/antflydb/antfly/pkg/libaf v0.0.1 // indirect
 	github.com/apapsch/go-jsonmerge/v2 v2.0.0 // indirect
-	github.com/getkin/kin-openapi v0.133.0 // indirect
 	github.com/go-json-experiment/json v0.0.0-20260214004413-d219187c3433 // indirect
 	github.com/go-openapi/jsonpointer v0.22.5 // indirect
 	github.com/go-openapi/swag/jsonname v0.25.5 // indirect
