@@ -115,7 +115,7 @@ type Upload interface {
 }
 
 // Receive calls read with the body of an upload, usually after the handler has returned, and responds with the status
-// and text that read returns. It then closes upload.
+// and text that read returns. It closes upload before the response is sent.
 func (r *Request) Receive(ctx *fasthttp.RequestCtx, upload Upload, read func(io.Reader) (status int, text string)) {
 	s := r.server
 	if !s.isUpload(r.Header) { // the path was escaped, so fasthttp has read the body
@@ -126,8 +126,10 @@ func (r *Request) Receive(ctx *fasthttp.RequestCtx, upload Upload, read func(io.
 	}
 	framing, line := string(r.Header.Peek(headerUpload)), newAuditLine(ctx, r)
 	s.hijack(ctx, func(c *hijackedConn) (again bool) {
-		defer upload.Close()
-		status, text := read(uploadBody(framing, newUploadReader(c, upload.Permitted)))
+		status, text := func() (int, string) {
+			defer upload.Close() // before the response, which allows the client to start another upload
+			return read(uploadBody(framing, newUploadReader(c, upload.Permitted)))
+		}()
 		if status == fasthttp.StatusForbidden { // the request is already logged as allowed
 			line.Time, line.Allowed = time.Now(), false
 			s.audit.add(line)
