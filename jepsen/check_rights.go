@@ -125,11 +125,11 @@ func (k *permissionCheck) watched(o *Operation) {
 		if g == nil || g.LogIndex <= o.RaftIndex {
 			continue
 		}
-		// The member was running when it delivered the previous event, so it must have noticed tokens that expired
-		// earlier.
+		// The member was running when it delivered an earlier event, so it must have noticed tokens that had expired by
+		// then.
 		later := *o
-		if i > 0 && i <= len(o.EventsAt) && o.EventsAt[i-1]+int64(expiryDelay) < g.At {
-			if previous := k.log.at(o.Events[i-1].Index); previous != nil {
+		for j, at := range o.EventsAt[:min(i, len(o.EventsAt))] {
+			if previous := k.log.at(o.Events[j].Index); previous != nil && at+int64(expiryDelay) < g.At {
 				later.Call = max(o.Call, previous.At)
 			}
 		}

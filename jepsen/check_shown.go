@@ -88,7 +88,7 @@ func (r *Run) wallTimes(at int64) (earliest, latest int64) {
 	}
 	off := int64(wallTolerance) + int64(r.Rho*float64(at))
 	for _, s := range r.Stalls {
-		off += s.To - s.From
+		off += max(min(s.To, at)-s.From, 0)
 	}
 	return r.Epoch + at - off, r.Epoch + at + off
 }
