@@ -105,7 +105,7 @@ var kinds = []kind{
 	{name: "aimed-kill", about: "low byte: the file that triggers the fault; remaining bits: host calls after the trigger", weight: 6, shortest: 100 * time.Millisecond, longest: 2 * time.Second, hi: 48 << 8, strike: (*nemesis).aimedKill, downs: true, armed: true, share: oftenShare},
 	{name: "aimed-cut", about: "same as aimed-kill", weight: 12, shortest: 100 * time.Millisecond, longest: 2 * time.Second, hi: 48 << 8, strike: (*nemesis).aimedCut, downs: true, armed: true, share: oftenShare},
 	{name: "hiccup", weight: 4, shortest: 500 * time.Millisecond, longest: 1400 * time.Millisecond, strike: (*nemesis).pause},
-	{name: "blink", weight: 4, shortest: 400 * time.Millisecond, longest: 1600 * time.Millisecond, strike: (*nemesis).isolate},
+	{name: "blink", about: "1: the leader, just as it commits a write", weight: 4, shortest: 400 * time.Millisecond, longest: 1600 * time.Millisecond, hi: 2, strike: (*nemesis).blink},
 	{name: "stale-leader", about: "which traffic gets through partway, and which clients can reach the leader", weight: 10, shortest: 1600 * time.Millisecond, longest: 3600 * time.Millisecond, hi: 12, strike: (*nemesis).staleLeader, share: oftenShare, leads: true},
 	{name: "rot", about: "the bit to flip; odd values target the last entries while a majority depends on them", weight: 1, shortest: 100 * time.Millisecond, longest: time.Second, hi: 1 << 32, strike: (*nemesis).rot, share: rotShare, destroys: true, armed: true, fixedMembers: true},
 	{name: "wipe", about: "what is lost, and with which flags the member restarts", weight: 1, shortest: 100 * time.Millisecond, longest: time.Second, hi: 8, strike: (*nemesis).wipe, destroys: true, fixedMembers: true},
@@ -113,7 +113,7 @@ var kinds = []kind{
 	{name: "short-leaderships", about: "maximum time until a new leader is isolated, in microseconds", weight: 12, shortest: 5 * time.Second, longest: 10 * time.Second, lo: 2_000, hi: 120_000, strike: shortLeaderships, leads: true, share: oftenShare},
 	{name: "slow-start", about: "delay of each turn after the restart, in microseconds", weight: 8, shortest: 800 * time.Millisecond, longest: 2500 * time.Millisecond, lo: 2_000, hi: 60_000, strike: (*nemesis).slowStart, exclusive: perMember, downs: true},
 	{name: "absence", about: "host calls until the crash", weight: 1, shortest: 2700 * time.Millisecond, longest: 7 * time.Second, hi: 300, strike: (*nemesis).absence, downs: true},
-	{name: "foreign", about: "maximum time until the member returns, in milliseconds", weight: 10, shortest: 2 * time.Second, longest: 4 * time.Second, lo: 100, hi: 2000,
+	{name: "foreign", about: "maximum time until the member returns, in milliseconds; odd: the other members are then separated", weight: 10, shortest: 2 * time.Second, longest: 4 * time.Second, lo: 100, hi: 2000,
 		strike: (*nemesis).foreign, downs: true, armed: true, fixedMembers: true},
 	{name: "clone", weight: 5, shortest: 1500 * time.Millisecond, longest: 3 * time.Second, strike: (*nemesis).clone, downs: true, fixedMembers: true},
 	{name: "stop", weight: 6, shortest: 10 * time.Millisecond, longest: 3 * time.Second, strike: gracefulStop, downs: true, share: oftenShare},
@@ -155,6 +155,7 @@ var kinds = []kind{
 	{name: "start-error", about: "disk operations until the failure", weight: 3, shortest: 500 * time.Millisecond, longest: time.Second, hi: 100, strike: startError, downs: true, armed: true},
 	{name: "restore-cut", weight: 10, shortest: 8 * time.Second, longest: 20 * time.Second, strike: restoreCut, armed: true, needsRestores: true},
 	{name: "commit-reset", about: "committed entries between two resets", weight: 2, shortest: time.Second, longest: 3 * time.Second, lo: 3, hi: 12, strike: (*nemesis).commitReset},
+	{name: "slow-replay", about: "delay of each turn during the replay, in microseconds", weight: 4, shortest: 800 * time.Millisecond, longest: 1600 * time.Millisecond, lo: 2_000, hi: 30_000, strike: (*nemesis).slowReplay, downs: true},
 }
 
 // FaultKinds returns the names of all kinds of faults.
@@ -190,7 +191,7 @@ const (
 func Schedule(o Options, p *Plan) []Fault {
 	theme := o.applyTheme()
 	if p.Forms() {
-		return scheduleFormation(&o, p, theme.opening)
+		return scheduleFormation(&o, p, &theme)
 	}
 	d := draws(o.Seed)
 	mix := drawMix(d, o.Faults, p)
@@ -214,7 +215,7 @@ func Schedule(o Options, p *Plan) []Fault {
 	if p.Spares > 0 && o.Faults == nil && d.at(forFaults, 1, 7)%4 == 0 {
 		opening = "unsafe-removal"
 	}
-	for at, n := int64(firstFault), uint64(1); total > 0; n++ {
+	for at, n := firstFault+int64(theme.delay), uint64(1); total > 0; n++ {
 		pace := cmp.Or(int64(o.Pace), drawPace(d, n, p))
 		at += d.between(forFaults, n, 0, pace/4, pace*7/4)
 		if at >= last {
@@ -232,9 +233,7 @@ func Schedule(o Options, p *Plan) []Fault {
 			k = faultKind(opening)
 		}
 		f := drawFault(d, k, n, at, p)
-		if list := theme.variants[k.name]; list != nil { // used in turn, because a run has few faults
-			f.N = list[(d.at(forFaults, 0, 8)+n)%uint64(len(list))]
-		}
+		theme.vary(d, &f)
 		if theme.closing != "" { // the closing fault needs a healthy cluster
 			f.For = min(f.For, last-at)
 		}

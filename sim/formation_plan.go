@@ -130,14 +130,15 @@ func (k *kind) fits(formation bool) bool {
 	return formation == (k.formation != notFormation) || formation && slices.Contains(formationFaults, k.name)
 }
 
-// scheduleFormation generates the faults for a run with a formation, including up to two procedures after the
-// optional opening procedure. Faults can begin as soon as the first process starts.
-func scheduleFormation(o *Options, p *Plan, opening string) (out []Fault) {
+// scheduleFormation generates the faults for a run with a formation, including up to two procedures between the
+// theme's opening and closing procedures. Faults can begin as soon as the first process starts.
+func scheduleFormation(o *Options, p *Plan, t *theme) (out []Fault) {
 	d := draws(o.Seed)
 	var faults, procedures []*kind
 	add := func(k *kind, at int64) {
 		n := uint64(len(out) + 1)
 		f := drawFault(d, k, n, at, p)
+		t.vary(d, &f)
 		nodes := int64(p.Formation.Servers + p.Formation.Agents)
 		first := d.between(forFaults, n, 5, 0, nodes)
 		f.Member, f.Other = memberName(int(first)), memberName(int((first+d.between(forFaults, n, 6, 1, nodes))%nodes))
@@ -157,8 +158,11 @@ func scheduleFormation(o *Options, p *Plan, opening string) (out []Fault) {
 		}
 	}
 	last := p.QuietAtNanos - lastFault
-	if opening != "" {
-		add(faultKind(opening), clientStart)
+	if t.opening != "" {
+		add(faultKind(t.opening), clientStart)
+	}
+	if t.closing != "" {
+		add(faultKind(t.closing), max(last/2, firstFault))
 	}
 	for n := range uint64(min(len(procedures), 2)) {
 		add(procedures[d.at(forFormation, 2, n)%uint64(len(procedures))], d.between(forFormation, 3, n, firstFault, max(last/2, firstFault)))

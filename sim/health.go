@@ -35,6 +35,8 @@ type health struct {
 	stopRequested int64
 	// onChange, if set, is called when a client's write request arrives.
 	onChange func()
+	// onApply, if set, is called when the member applies an entry of its log.
+	onApply func()
 	// onRevoke, if set, is called when the member applies a revocation. See revokeKill.
 	onRevoke func()
 	// downUntil is the earliest time at which a stopped process can be restarted.

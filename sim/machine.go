@@ -68,7 +68,7 @@ func (m *machine) environment() (env []string) {
 	member := !m.mayExit
 	set(member && plan.Priorities != Priorities{}, build.PrioritiesEnv, plan.Priorities.variable())
 	set(member && !plan.Punctual, build.DelayEnv, d.lateness(who))
-	set(member && !plan.Punctual && plan.Preempts, build.InterruptsEnv, d.interrupts(who))
+	set(member && !plan.Punctual && plan.Preempts, build.InterruptsEnv, d.interrupts(who, plan.PreemptsOften))
 	set(member && plan.Discovery, note.DiscoveryEnv, strconv.FormatBool(m.membership.ran && !m.isForeign()))
 	set(true, patch.VariantVariable, plan.Mutant)
 	set(member, limits.Variable, limits.Encode(plan.Limits))

@@ -312,11 +312,7 @@ func (n *nemesis) slowProcess(f *Fault) (string, func()) {
 // Requests and missed entries pile up in the meantime. The leader is never targeted, because an election would make the
 // queued requests obsolete.
 func (n *nemesis) slowStart(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m != nil && m == n.s.w.leader {
-		f.Member, f.Other, f.Leader = f.Other, f.Member, false
-		m = n.member(f)
-	}
+	m := n.follower(f)
 	if m == nil {
 		return "", nil
 	}
@@ -325,12 +321,41 @@ func (n *nemesis) slowStart(f *Fault) (string, func()) {
 	return fmt.Sprintf("killed and restarted immediately, then each turn delayed by %v", time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
 }
 
+// slowReplay is like slowStart, but slows the follower down only once it replays its log. Requests are held back until
+// then, so that they find a state that is older than the state before the crash.
+func (n *nemesis) slowReplay(f *Fault) (string, func()) {
+	m := n.follower(f)
+	if m == nil || m.cond.onApply != nil {
+		return "", nil
+	}
+	m.cond.downUntil = n.s.w.Now() + slowStartDown
+	m.KillAfter(0, nil)
+	crashed, release := m.proc, n.until(f.At+f.For, n.clogged(n.s.client, m))
+	m.cond.onApply = func() {
+		if m.proc != crashed {
+			m.cond.onApply, m.LagNanos = nil, f.N*1000
+			n.s.w.At(n.s.w.Now(), release)
+		}
+	}
+	return fmt.Sprintf("killed and restarted immediately, then each turn of its log replay delayed by %v", time.Duration(f.N)*time.Microsecond), func() {
+		m.cond.onApply, m.LagNanos = nil, 0
+		release()
+	}
+}
+
+// follower is like member, but first redirects a fault that targets the leader to another member.
+func (n *nemesis) follower(f *Fault) *machine {
+	if m := n.member(f); m != nil && m == n.s.w.leader {
+		f.Member, f.Other, f.Leader = f.Other, f.Member, false
+	}
+	return n.member(f)
+}
+
 // absence keeps a follower down long enough for the leader's retries to back off. The leader is never targeted, because
 // a new leader would reset the backoff.
 func (n *nemesis) absence(f *Fault) (string, func()) {
-	m := n.member(f)
-	if m != nil && m == n.s.w.leader {
-		f.Member, f.Other, f.Leader = f.Other, f.Member, false
+	if n.follower(f) == nil {
+		return "", nil
 	}
 	return n.kill(f)
 }

@@ -23,6 +23,9 @@ type foreignProcess struct {
 // machines get empty disks and form a new cluster. The member restarts during or after that, and must not exchange any
 // data with them. When the fault ends, the original disks are restored, and no data may be missing. Clients cannot
 // reach the other cluster, because its responses would corrupt the history.
+//
+// If f.N is odd, the other machines cannot reach each other for a while after the restart. The member then meets them
+// before they have a log.
 func (n *nemesis) foreign(f *Fault) (string, func()) {
 	m, w := n.member(f), n.s.w
 	if m == nil || !n.mayMeetForeign(m) {
@@ -35,6 +38,7 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 		one.runForeign(disk.New(), one.Args)
 	}
 	clients, over, latest := n.cutClients((*machine).isForeign), false, w.Now()+f.N*int64(time.Millisecond)
+	apart := func() {}
 	var look func()
 	look = func() {
 		switch {
@@ -44,6 +48,9 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 		default:
 			w.hit(f)
 			w.reached(probeForeign)
+			if f.N%2 == 1 {
+				apart = n.until(w.Now()+foreignApart, n.cutAll(func(from, to int) bool { return from != m.Index && to != m.Index }))
+			}
 			m.cond.downUntil = w.Now()
 			n.s.startIfDown(m)
 		}
@@ -52,6 +59,7 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 	return "down while the other members start forming a new cluster on empty disks", func() {
 		over = true
 		clients()
+		apart()
 		for _, one := range others {
 			one.endForeign()
 		}
@@ -59,6 +67,9 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 		n.s.startIfDown(m)
 	}
 }
+
+// foreignApart is how long foreign separates the other machines, in nanoseconds. It allows for one election.
+const foreignApart = 1_300_000_000
 
 // clone isolates a member and starts a copy of its disk at a new address, as if an operator had presumed the original
 // lost. The copy displaces another member from its machine. No member may vote for the copy: in a three-member cluster,

@@ -14,6 +14,32 @@ func (n *nemesis) isolate(f *Fault) (string, func()) {
 	return "from all other members, in both directions", n.cutAll(func(from, to int) bool { return from == v || to == v })
 }
 
+// atCommit is the value of Fault.N with which blink waits for a commit.
+const atCommit = 1
+
+// blink isolates a member briefly. With atCommit, it isolates the leader just as it commits the next write that it has
+// received from a client. The write is acknowledged, but the next leader does not know that it is committed.
+func (n *nemesis) blink(f *Fault) (string, func()) {
+	m := n.s.w.leader
+	if f.N != atCommit || m == nil || m.cond.onChange != nil {
+		return n.isolate(f)
+	}
+	f.Member = m.Name
+	stop, heal, over := func() {}, func() {}, false
+	m.cond.onChange = func() {
+		if m.cond.onChange = nil; over {
+			return
+		}
+		stop = n.onApply(f, func() {
+			if !over {
+				over = true
+				_, heal = n.isolate(f)
+			}
+		})
+	}
+	return "from all other members, when it commits its next write", func() { over = true; stop(); heal() }
+}
+
 func (n *nemesis) oneWay(f *Fault) (string, func()) {
 	v := n.machine(f.Member).Index
 	if f.N == 0 {

@@ -27,7 +27,14 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 		members := n.until(w.Now()+f.For*7/10, func() {
 			heal()
 			n.delayConns(m, oldConns)
-			n.whenDeposed(m, w.Now()+oldConns, func() { w.At(w.Now()+successorFirst, clients) })
+			n.whenDeposed(m, w.Now()+oldConns, func() {
+				w.At(w.Now()+successorFirst, clients)
+				for _, other := range n.s.members { // the next message that it receives is from a client
+					if other != m && w.Now() < f.At+f.For {
+						w.At(min(w.Now()+oldConns/2, f.At+f.For), n.clogged(other, m))
+					}
+				}
+			})
 		})
 		return "clock stopped; briefly isolated from both members and clients", func() { members(); clients() }
 	}

@@ -122,6 +122,9 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		p.m.configurations.restored(c.LogIndex, c.Life)
 	} else {
 		w.configurations.commits(c.Term)
+		if notify := p.m.cond.onApply; notify != nil {
+			notify()
+		}
 	}
 	if c.LogIndex > w.applied {
 		if !c.Restored && w.formation == nil {

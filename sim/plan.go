@@ -75,6 +75,8 @@ type Plan struct {
 	Priorities Priorities `json:"priorities,omitzero"`
 	// Preempts enables the preemption points in the members. It is set in half of the runs.
 	Preempts bool `json:"preempts,omitempty"`
+	// PreemptsOften enables all preemption points, and makes goroutines sleep at them more often. It requires Preempts.
+	PreemptsOften bool `json:"preempts_often,omitempty"`
 	// Punctual disables goroutine delays in the members.
 	Punctual bool `json:"punctual,omitempty"`
 

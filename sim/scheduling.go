@@ -12,10 +12,17 @@ const (
 	maxRateShift  = 9
 )
 
-// interrupts returns the value of build.InterruptsEnv for a process.
-func (d draws) interrupts(life uint64) string {
-	return fmt.Sprintf("%d/%d/%d", d.between(forInterrupts, life, 1, 1, 1<<31-1),
-		1<<d.between(forInterrupts, life, 2, 0, maxPointShift), 1<<d.between(forInterrupts, life, 3, 0, maxRateShift))
+// sleepBoost is limited by goroutines that pass many points, such as raft's main loop, which must keep up with the clients.
+const sleepBoost = 5
+
+// interrupts returns the value of build.InterruptsEnv for a process. If often is set, all points are enabled, and goroutines
+// sleep at them sleepBoost times as often.
+func (d draws) interrupts(life uint64, often bool) string {
+	salt := d.between(forInterrupts, life, 1, 1, 1<<31-1)
+	if often {
+		return fmt.Sprintf("%d/1/%d/%d", salt, 1<<maxRateShift, sleepBoost) // a yield rarely lets a whole operation overtake
+	}
+	return fmt.Sprintf("%d/%d/%d", salt, 1<<d.between(forInterrupts, life, 2, 0, maxPointShift), 1<<d.between(forInterrupts, life, 3, 0, maxRateShift))
 }
 
 // Each process delays one in 2^n goroutine wake-ups, where n is in [minDelayShift, maxDelayShift). Most processes are

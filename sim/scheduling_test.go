@@ -19,7 +19,7 @@ func TestInterruptsAreDrawn(t *testing.T) {
 		if !Derive(Options{Seed: uint64(seed), Nodes: MinNodes, Duration: MinDuration, Faults: []string{}}).Preempts {
 			off++
 		}
-		drawn[draws(seed).interrupts(life(1, 1))] = true
+		drawn[draws(seed).interrupts(life(1, 1), false)] = true
 	}
 	assert.InDelta(t, 50, off, 20)
 	require.Len(t, drawn, 100)

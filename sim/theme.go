@@ -24,12 +24,17 @@ type theme struct {
 	serial bool
 	// opening, if set, is the kind of the first fault or procedure, for kinds that require a healthy cluster.
 	opening string
-	// closing is the kind of the last fault (see drawClosing). If it is empty, a third of the runs get a random closing
-	// fault.
+	// closing is the kind of the last fault (see drawClosing) or procedure. If it is empty, a third of the runs without a
+	// formation get a random closing fault.
 	closing string
+	// delay postpones the faults, for workloads that begin with a long operation.
+	delay time.Duration
 	// workloads is a space-separated list. A run uses the first and one or two of the others. If it is empty, the seed
 	// chooses from all workloads.
 	workloads string
+	// watchers is the number of clients of an additional "watch" workload, which also samples the local state of members
+	// in rapid bursts.
+	watchers int
 	// formation lists the allowed formation modes. If it is empty, the cluster is static.
 	formation string
 	// silent makes the clients stop with the last fault.
@@ -52,10 +57,19 @@ const (
 var themes = [29]theme{
 	1: {
 		name: "concurrent changes", always: "two-changes add-member remove-member replace-member", some: leaderChanges, opening: "two-changes",
-		workloads: strictWorkloads, variants: map[string][]int64{"two-changes": {addAndRemove, addTwo}}, tune: slowCommits,
+		workloads: strictWorkloads, variants: map[string][]int64{"two-changes": {addAndRemove, addTwo}, "remove-member": {0}}, tune: slowCommits,
 	},
 	2: {name: "restores", always: "restore-kill recover", some: leaderChanges + " clock-step", workloads: "ttl watch mixed dirs", tune: boostRestores},
-	3: {name: "access", always: "revoke-kill", some: leaderChanges + " slow-start", workloads: "register watch", tune: boostPermissions},
+	3: {
+		name: "access", always: "revoke-kill revoke-kill", some: leaderChanges + " slow-start", workloads: "register watch",
+		delay: 2 * time.Second, // the administrator first waits for a token to expire
+		tune: func(p *Plan) {
+			boostPermissions(p)
+			p.Restores, p.RoundNanos = false, 0
+			// A member's snapshot then holds the permissions from just before a revocation.
+			p.Knobs.SnapshotEntries, p.Knobs.SnapshotCheck = 3, 20*time.Millisecond
+		},
+	},
 	4: {
 		name: "forwarding", always: "hung-followers hung-followers slow-start commit-reset", some: networkFaults + " kill stop reset",
 		opening: "hung-followers", workloads: strictWorkloads + " watch",
@@ -69,7 +83,7 @@ var themes = [29]theme{
 	7: {name: "v3 leases", always: "kill transfer-leader", some: leaderChanges + " revoke-kill pause clock-step clock-rate clock-stall", workloads: "v3-lease v3-lease v3-watch"},
 	8: {
 		name: "agents", always: "commit-reset kill hung-followers", some: "stop isolate flaky reset", workloads: "watch queue register", formation: formBootstrap,
-		tune: func(p *Plan) { p.Formation.PreferAgents = true },
+		closing: "usurp", tune: func(p *Plan) { p.Formation.PreferAgents = true },
 	},
 	9: {
 		name: "stale leaders", always: "stale-leader", some: "hiccup blink slow-process slow-link", closing: "stale-leader", silent: true, serial: true,
@@ -86,9 +100,10 @@ var themes = [29]theme{
 	13: {name: "membership", always: "add-member replace-member remove-member", some: memberChanges, opening: "unsafe-removal", workloads: strictWorkloads},
 	14: {
 		name: "v3 watches", always: "isolate pause", some: leaderChanges + " " + networkFaults, workloads: "v3-watch v3-kv v3-watch",
-		tune: divergeLogs, // members install snapshots while their streams are open
+		opening: "isolate", watchers: 8,
+		tune: func(p *Plan) { divergeLogs(p); p.OpsPerSecond *= 2 }, // members install snapshots while their streams are open
 	},
-	15: {name: "identities", always: "foreign clone wipe", some: leaderChanges, workloads: "ttl register mixed"},
+	15: {name: "identities", always: "foreign clone wipe", some: leaderChanges, opening: "foreign", workloads: "ttl register mixed", variants: map[string][]int64{"foreign": {101}}},
 	16: {
 		name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "v3-watch v3-kv v3-lease",
 		tune: func(p *Plan) { boostRestores(p); boostPermissions(p) },
@@ -96,7 +111,10 @@ var themes = [29]theme{
 	17: {name: "growth", always: "slow-cluster", some: "creator-kill dns-outage slow-link slow-disk leave start-error", formation: formGrow},
 	18: {name: "v3 restores", always: "restore-kill power-cut", some: leaderChanges + " recover replace-member", workloads: "v3-kv v3-watch v3-lease register"},
 	19: {name: "clocks", always: "clock-step", some: "clock-rate clock-stall kill stop transfer-leader", workloads: "ttl lock watch"},
-	20: {name: "races", always: "slow-disk lossy", some: "slow-link slow-process transfer-leader", workloads: "register cas", tune: crowd},
+	20: {
+		name: "races", always: "lossy blink", some: "slow-link slow-process transfer-leader", opening: "blink", workloads: "register", watchers: 4,
+		variants: map[string][]int64{"blink": {atCommit}}, tune: func(p *Plan) { crowd(p); keepInFlight(p); p.PreemptsOften = true },
+	},
 	21: {
 		name: "returning leaders", always: "stale-leader", serial: true, workloads: "register cas",
 		variants: map[string][]int64{"stale-leader": {metFresh, metFresh, metFresh, lateClients}},
@@ -105,7 +123,8 @@ var themes = [29]theme{
 	22: {name: "hung disks", always: "write-error", some: "slow-disk start-error recover", closing: "hung-leader", workloads: strictWorkloads},
 	23: {
 		name: "addresses", always: "usurp force-leave", some: "neighbor strand update-member new-addresses kill isolate", opening: "new-addresses",
-		formation: formBootstrap + " " + formExpect,
+		formation: formBootstrap + " " + formExpect, variants: map[string][]int64{"new-addresses": {1}},
+		tune: func(p *Plan) { p.Formation.AdvertiseNames = false }, // a name would follow its node to the new address
 	},
 	24: {
 		name: "departures", always: "leave force-leave recover", some: "rolling-replace power-cut kill start-error", opening: "leave",
@@ -120,7 +139,14 @@ var themes = [29]theme{
 		name: "restore timeouts", always: "restore-cut recover", some: "hung-followers reset flaky", workloads: "register watch",
 		tune: func(p *Plan) { boostRestores(p); shortenRequestTimeout(p) },
 	},
-	27: {name: "log replay", always: "slow-start", some: "slow-start start-error recover", workloads: "register watch", tune: crowd},
+	27: {
+		name: "log replay", always: "slow-replay slow-replay", some: "slow-start start-error recover", serial: true, workloads: "register watch",
+		tune: func(p *Plan) {
+			crowd(p)
+			keepWaiting(p)
+			p.WorkTakesTime, p.Knobs.SegmentBytes = true, 1<<10 // each segment is a separate read, which takes time
+		},
+	},
 	28: {
 		name: "torn writes", always: "aimed-cut", workloads: strictWorkloads, variants: map[string][]int64{"aimed-cut": tearingCuts},
 		tune: func(p *Plan) { p.BulkBytes, p.OpsPerSecond, p.RoundNanos = 3000, 2*p.OpsPerSecond, 0 },
@@ -156,6 +182,10 @@ func crowd(p *Plan) {
 	keepLog(p)
 	p.OpsPerSecond, p.BulkBytes = themeBoost*p.OpsPerSecond, 0
 	p.LatencyMaxNanos, p.TailPerMille = 2*p.LatencyMaxNanos, 100
+	doubleClients(p)
+}
+
+func doubleClients(p *Plan) {
 	for i := range p.Workloads {
 		p.Workloads[i].Clients *= 2
 	}
@@ -180,10 +210,19 @@ func runWithoutClock(p *Plan) { p.Punctual, p.WorkTakesTime = true, false }
 // keepWaiting makes clients wait for a response for as long as most faults last.
 func keepWaiting(p *Plan) { p.TimeoutNanos = max(p.TimeoutNanos, int64(3*time.Second)) }
 
-// slowCommits slows down all disks, so that the steps of different membership changes overlap.
+// keepInFlight slows down all disks, so that requests arrive while earlier entries are being committed.
+func keepInFlight(p *Plan) {
+	keepWaiting(p)
+	p.SyncMinNanos, p.SyncMaxNanos = int64(10*time.Millisecond), int64(25*time.Millisecond)
+}
+
+// slowCommits makes the steps of different membership changes overlap. A removed member keeps receiving writes until
+// its next tick.
 func slowCommits(p *Plan) {
 	keepLog(p)
-	p.SyncMinNanos, p.SyncMaxNanos = int64(10*time.Millisecond), int64(25*time.Millisecond)
+	keepInFlight(p)
+	doubleClients(p)
+	p.OpsPerSecond, p.Knobs.Tick = 2*p.OpsPerSecond, 500*time.Millisecond
 	if p.Nodes == MinNodes {
 		p.Spares = maxSpares
 	}
@@ -217,7 +256,19 @@ func (t *theme) drawWork(d draws, given []string) []Work {
 	if names := strings.Fields(t.workloads); len(names) > 0 {
 		given = d.subset(drawThemeWorkloads, names[:1:1], names[1:], 2)
 	}
-	return drawWork(d, given)
+	work := drawWork(d, given)
+	if t.watchers > 0 {
+		work = append(work, Work{Name: "watch", Clients: t.watchers})
+	}
+	return work
+}
+
+// vary replaces f.N with one of the theme's variants for the kind, if there are any. They are used in turn, because a run
+// has few faults.
+func (t *theme) vary(d draws, f *Fault) {
+	if list := t.variants[f.Kind]; list != nil {
+		f.N = list[(d.at(forFaults, 0, 8)+uint64(f.ID))%uint64(len(list))]
+	}
 }
 
 // subset picks n random names from all and appends them to list, skipping duplicates.

@@ -23,11 +23,11 @@ func TestThemes(t *testing.T) {
 		assert.Equal(t, want.formation != "", d.Plan.Forms(), "seed %d", seed)
 		for _, f := range d.Faults {
 			if want.always != "" && f.ID != closingID {
-				assert.Contains(t, strings.Fields(want.always+" "+want.some+" "+want.opening), f.Kind, "seed %d", seed)
+				assert.Contains(t, strings.Fields(want.always+" "+want.some+" "+want.opening+" "+want.closing), f.Kind, "seed %d", seed)
 			}
 		}
 		for _, w := range d.Plan.Workloads {
-			if want.workloads != "" {
+			if want.workloads != "" && (want.watchers == 0 || w.Name != "watch") {
 				assert.Contains(t, strings.Fields(want.workloads+" rights"), w.Name, "seed %d", seed)
 			}
 		}

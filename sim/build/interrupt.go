@@ -4,7 +4,8 @@ import "holdfast/sim/patch"
 
 // interrupts implements the preemption points that package interrupt inserts. InterruptsEnv has the form "salt/n/m": a
 // salted hash enables one in n points, and an enabled point yields with probability 1/m. It sometimes sleeps instead,
-// as if the thread had been descheduled, so that external events can overtake the goroutine.
+// as if the thread had been descheduled, so that external events can overtake the goroutine. An optional suffix
+// "/k" makes these sleeps k times as frequent.
 var interrupts = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/time_nofake.go",
@@ -22,7 +23,7 @@ var interrupts = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",
 		Old: `// lateOneIn says that`,
-		New: `var interruptSalt, interruptPoints, interruptTimes, interruptSleeps uint32
+		New: `var interruptSalt, interruptPoints, interruptTimes, interruptSleeps, interruptBoost uint32
 
 // Interrupt is called where other goroutines can see what the running one has done by half. It is inlined.
 func Interrupt(point uint32) {
@@ -39,7 +40,7 @@ func interrupt(point uint32) {
 	}
 	if next := &interruptNext[point%uint32(len(interruptNext))]; *next <= interruptNow && cheaprandn(interruptSleeps) == 0 {
 		lasts := int64(cheaprandn(1 << (18 + cheaprandn(8))))
-		*next = interruptNow + lasts*int64(max(16, 512/interruptPoints))
+		*next = interruptNow + lasts*int64(max(16, 512/interruptPoints/interruptBoost))
 		timeSleep(lasts)
 	} else if cheaprandn(interruptTimes) == 0 {
 		Gosched()
@@ -53,17 +54,21 @@ var interruptNext [4096]int64
 // interruptNow is the last reading of the clock. Another one would be a host call.
 var interruptNow int64
 
-// readInterrupts reads "salt/points/times".
+// readInterrupts reads "salt/points/times[/boost]".
 func readInterrupts(text string) {
 	if text == "" {
 		return
 	}
 	salt, rest, _ := stringslite.Cut(text, "/")
-	points, times, _ := stringslite.Cut(rest, "/")
+	points, rest, _ := stringslite.Cut(rest, "/")
+	times, boost, boosted := stringslite.Cut(rest, "/")
+	if !boosted {
+		boost = "1"
+	}
 	for _, one := range []struct {
 		text string
 		into *uint32
-	}{{salt, &interruptSalt}, {points, &interruptPoints}, {times, &interruptTimes}} {
+	}{{salt, &interruptSalt}, {points, &interruptPoints}, {times, &interruptTimes}, {boost, &interruptBoost}} {
 		n, err := strconv.ParseInt(one.text, 10, 32)
 		if err != nil || n < 1 {
 			throw("bad interrupts")
@@ -77,5 +82,5 @@ func readInterrupts(text string) {
 	},
 }
 
-// InterruptsEnv is the environment variable that enables preemption points, in the form "salt/points/times".
+// InterruptsEnv is the environment variable that enables preemption points, in the form "salt/points/times[/boost]".
 const InterruptsEnv = "HOLDFAST_INTERRUPTS"
