@@ -123,7 +123,7 @@ func keyWorkloads() []workload {
 // Workloads returns the names that RunWorkload accepts. Each v2 workload writes only under the directory of the same
 // name, such as /register.
 func Workloads() []string {
-	return slices.Concat(KeyWorkloads(), []string{RightsWorkload}, V3Workloads())
+	return slices.Concat(KeyWorkloads(), []string{RightsWorkload, "poll"}, V3Workloads())
 }
 
 // KeyWorkloads returns the names of the workloads that modify only keys. They require Env.Users when run alongside the
@@ -137,7 +137,7 @@ func KeyWorkloads() []string {
 }
 
 func findWorkload(name string) (workload, error) {
-	for _, w := range slices.Concat(keyWorkloads(), []workload{{RightsWorkload, workRights, 0}}, v3Workloads()) {
+	for _, w := range slices.Concat(keyWorkloads(), []workload{{RightsWorkload, workRights, 0}, {"poll", workPoll, 0}}, v3Workloads()) {
 		if w.name == name {
 			return w, nil
 		}

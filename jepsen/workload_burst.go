@@ -33,6 +33,13 @@ func (s *session) burst() {
 	}
 }
 
+// workPoll sends only bursts of local reads. It detects a view that is stale only until the next write.
+func workPoll(s *session) {
+	for ; s.next(); s.move() {
+		s.repeat(Operation{Op: LocalRead, Key: s.root}, burstReads, burstPause/2)
+	}
+}
+
 // repeat performs o the given number of times, with random pauses of up to pause. It waits for a member that is down,
 // and stops early if the member does not restart or respond, because failed reads test nothing.
 func (s *session) repeat(o Operation, times int, pause time.Duration) {

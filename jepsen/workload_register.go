@@ -32,6 +32,8 @@ func workRegister(s *session) {
 
 var casKinds = []chosen{{CAS, 60}, {CAD, 12}, {Create, 14}, {Update, 11}, {Delete, 3}}
 
+var readKinds = []chosen{{LocalRead, 1}, {Read, 4}}
+
 // workCAS reads a key and conditionally updates it, usually immediately but sometimes after a delay that lets other
 // clients interfere. Some reads are local, so the condition may be stale.
 func workCAS(s *session) {
@@ -43,11 +45,7 @@ func workCAS(s *session) {
 		k := s.rng.IntN(len(s.names))
 		o := Operation{Op: s.choose(casKinds), Key: s.names[k]}
 		if (o.Op == CAS || o.Op == CAD) && !s.oneIn(4) {
-			look := Operation{Op: Read, Key: o.Key}
-			if s.oneIn(5) {
-				look.Op = LocalRead
-			}
-			look = s.do(look)
+			look := s.do(Operation{Op: s.choose(readKinds), Key: o.Key})
 			last[k].learn(&look)
 			if s.oneIn(3) && !s.next() {
 				return
@@ -76,11 +74,7 @@ func (s *session) wanders() bool {
 	s.client.Timeout = min(s.client.Timeout, wanderTimeout)
 	for s.next() {
 		s.move()
-		k := Read
-		if s.oneIn(5) {
-			k = LocalRead
-		}
-		s.perform(Operation{Op: k, Key: pick(s, s.names)})
+		s.perform(Operation{Op: s.choose(readKinds), Key: pick(s, s.names)})
 	}
 	return true
 }
