@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/sim/engine"
@@ -113,9 +114,9 @@ var kinds = []kind{
 	{name: "short-leaderships", about: "maximum time until a new leader is isolated, in microseconds", weight: 12, shortest: 5 * time.Second, longest: 10 * time.Second, lo: 2_000, hi: 120_000, strike: shortLeaderships, leads: true, share: oftenShare},
 	{name: "slow-start", about: "delay of each turn after the restart, in microseconds", weight: 8, shortest: 800 * time.Millisecond, longest: 2500 * time.Millisecond, lo: 2_000, hi: 60_000, strike: (*nemesis).slowStart, exclusive: perMember, downs: true},
 	{name: "absence", about: "host calls until the crash", weight: 1, shortest: 2700 * time.Millisecond, longest: 7 * time.Second, hi: 300, strike: (*nemesis).absence, downs: true},
-	{name: "foreign", about: "maximum time until the member returns, in milliseconds; odd: the other members are then separated", weight: 10, shortest: 2 * time.Second, longest: 4 * time.Second, lo: 100, hi: 2000,
+	{name: "foreign", about: "maximum time until the member returns, in milliseconds; odd: the other members are then separated", weight: 10, shortest: 2500 * time.Millisecond, longest: 3500 * time.Millisecond, lo: 100, hi: 2000,
 		strike: (*nemesis).foreign, downs: true, armed: true, fixedMembers: true},
-	{name: "clone", weight: 5, shortest: 1500 * time.Millisecond, longest: 3 * time.Second, strike: (*nemesis).clone, downs: true, fixedMembers: true},
+	{name: "clone", about: "1: always the leader", weight: 5, shortest: 1500 * time.Millisecond, longest: 3 * time.Second, hi: 2, strike: (*nemesis).clone, downs: true, fixedMembers: true},
 	{name: "stop", weight: 6, shortest: 10 * time.Millisecond, longest: 3 * time.Second, strike: gracefulStop, downs: true, share: oftenShare},
 	{name: "add-member", about: "the failure to inject during the change", weight: 40, shortest: time.Second, longest: 3 * time.Second, hi: troubles, strike: (*nemesis).addMember, share: changeShare, changesMembers: true},
 	{name: "remove-member", about: "the failure to inject during the change", weight: 30, shortest: time.Second, longest: 3 * time.Second, hi: troubles, strike: (*nemesis).removeMember, share: changeShare, changesMembers: true},
@@ -201,7 +202,11 @@ func Schedule(o Options, p *Plan) []Fault {
 	out, total := drawDestructions(d, mix, p), int64(0)
 	last := p.QuietAtNanos - lastFault
 	if o.Faults == nil || theme.closing != "" || p.Theme != "" && !theme.serial && d.at(forFaults, closingID, 11)%3 == 0 {
-		out = withClosing(out, drawClosing(d, p, theme.closing), p)
+		closing := drawClosing(d, p, theme.closing)
+		if theme.closing != "" {
+			theme.vary(d, &closing)
+		}
+		out = withClosing(out, closing, p)
 		last = min(last, out[len(out)-1].At) // the closing fault must not overlap any other
 		if theme.closing != "" && faultKind(theme.closing).leads {
 			last -= healedBefore
@@ -211,9 +216,9 @@ func Schedule(o Options, p *Plan) []Fault {
 	for _, m := range mix {
 		total += m.weight
 	}
-	opening := theme.opening
+	opening := strings.Fields(theme.opening)
 	if p.Spares > 0 && o.Faults == nil && d.at(forFaults, 1, 7)%4 == 0 {
-		opening = "unsafe-removal"
+		opening = []string{"unsafe-removal"}
 	}
 	for at, n := firstFault+int64(theme.delay), uint64(1); total > 0; n++ {
 		pace := cmp.Or(int64(o.Pace), drawPace(d, n, p))
@@ -229,8 +234,8 @@ func Schedule(o Options, p *Plan) []Fault {
 			}
 			which -= m.weight
 		}
-		if n == 1 && opening != "" {
-			k = faultKind(opening)
+		if n <= uint64(len(opening)) {
+			k = faultKind(opening[n-1])
 		}
 		f := drawFault(d, k, n, at, p)
 		theme.vary(d, &f)

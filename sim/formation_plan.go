@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/sim/limits"
@@ -158,8 +159,8 @@ func scheduleFormation(o *Options, p *Plan, t *theme) (out []Fault) {
 		}
 	}
 	last := p.QuietAtNanos - lastFault
-	if t.opening != "" {
-		add(faultKind(t.opening), clientStart)
+	for _, name := range strings.Fields(t.opening) {
+		add(faultKind(name), clientStart)
 	}
 	if t.closing != "" {
 		add(faultKind(t.closing), max(last/2, firstFault))

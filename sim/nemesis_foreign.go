@@ -78,6 +78,9 @@ const foreignApart = 1_300_000_000
 // The copy announces its new address. If the leader accepts the address, the fault ends before the copy can vote or
 // store an entry, because the copy's disk is discarded afterward.
 func (n *nemesis) clone(f *Fault) (string, func()) {
+	if leader := n.s.w.leader; f.N == 1 && leader != nil { // the copy can then campaign with the newest log
+		f.Member = leader.Name
+	}
 	_, place := n.link(f)
 	m := n.member(f)
 	if m == nil || n.member(&Fault{Member: place.Name}) == nil || !n.mayMeetForeign(m) {

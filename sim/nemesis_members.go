@@ -74,8 +74,14 @@ func (n *nemesis) strayMember(f *Fault) (string, func()) {
 	return n.begin(f, m, "an operator adds the member, but first starts a member of another cluster at its address")
 }
 
+// ofFollower is the value of Fault.N with which removeMember spares the leader. It selects no trouble.
+const ofFollower = 1
+
 func (n *nemesis) removeMember(f *Fault) (string, func()) {
 	m := n.from(f, isMember)
+	if f.N == ofFollower {
+		m = n.from(f, isMember, n.s.w.leader)
+	}
 	if m == nil || !n.mayRemove(1) || !n.s.operate(f, toRemove(m)) {
 		return "", nil
 	}

@@ -22,7 +22,7 @@ type theme struct {
 	variants map[string][]int64
 	// serial makes each fault wait for the end of the previous one, for kinds that need a working cluster.
 	serial bool
-	// opening, if set, is the kind of the first fault or procedure, for kinds that require a healthy cluster.
+	// opening is a space-separated list of the first faults or procedures, for kinds that require a healthy cluster.
 	opening string
 	// closing is the kind of the last fault (see drawClosing) or procedure. If it is empty, a third of the runs without a
 	// formation get a random closing fault.
@@ -32,9 +32,8 @@ type theme struct {
 	// workloads is a space-separated list. A run uses the first and one or two of the others. If it is empty, the seed
 	// chooses from all workloads.
 	workloads string
-	// watchers is the number of clients of an additional "watch" workload, which also samples the local state of members
-	// in rapid bursts.
-	watchers int
+	// extra, if set, is a workload that every run adds.
+	extra Work
 	// formation lists the allowed formation modes. If it is empty, the cluster is static.
 	formation string
 	// silent makes the clients stop with the last fault.
@@ -57,7 +56,8 @@ const (
 var themes = [29]theme{
 	1: {
 		name: "concurrent changes", always: "two-changes add-member remove-member replace-member", some: leaderChanges, opening: "two-changes",
-		workloads: strictWorkloads, variants: map[string][]int64{"two-changes": {addAndRemove, addTwo}, "remove-member": {0}}, tune: slowCommits,
+		workloads: strictWorkloads, variants: map[string][]int64{"two-changes": {addAndRemove, addTwo}, "remove-member": {ofFollower}},
+		closing: "remove-member", tune: slowCommits,
 	},
 	2: {name: "restores", always: "restore-kill recover", some: leaderChanges + " clock-step", workloads: "ttl watch mixed dirs", tune: boostRestores},
 	3: {
@@ -96,24 +96,36 @@ var themes = [29]theme{
 	},
 	10: {name: "backups", always: "backup-trouble restore-kill recover power-cut", some: leaderChanges + " blackout"},
 	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
-	12: {name: "restarts", always: "slow-start write-error", some: "kill stop vote-kill aimed-kill start-error", closing: "absence", workloads: "register watch mixed"},
+	12: {name: "restarts", always: "slow-start write-error", some: "kill stop vote-kill aimed-kill start-error wipe", closing: "absence", workloads: "register watch mixed"},
 	13: {name: "membership", always: "add-member replace-member remove-member", some: memberChanges, opening: "unsafe-removal", workloads: strictWorkloads},
 	14: {
 		name: "v3 watches", always: "isolate pause", some: leaderChanges + " " + networkFaults, workloads: "v3-watch v3-kv v3-watch",
-		opening: "isolate", watchers: 8,
+		opening: "isolate", extra: Work{Name: "watch", Clients: 8},
 		tune: func(p *Plan) { divergeLogs(p); p.OpsPerSecond *= 2 }, // members install snapshots while their streams are open
 	},
-	15: {name: "identities", always: "foreign clone wipe", some: leaderChanges, opening: "foreign", workloads: "ttl register mixed", variants: map[string][]int64{"foreign": {101}}},
+	15: {
+		name: "identities", always: "foreign clone", some: leaderChanges, opening: "foreign clone", serial: true, workloads: "ttl register mixed",
+		variants: map[string][]int64{"foreign": {101}, "clone": {1}}, // the member returns early, and the leader is copied
+	},
 	16: {
 		name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "v3-watch v3-kv v3-lease",
 		tune: func(p *Plan) { boostRestores(p); boostPermissions(p) },
 	},
 	17: {name: "growth", always: "slow-cluster", some: "creator-kill dns-outage slow-link slow-disk leave start-error", formation: formGrow},
 	18: {name: "v3 restores", always: "restore-kill power-cut", some: leaderChanges + " recover replace-member", workloads: "v3-kv v3-watch v3-lease register"},
-	19: {name: "clocks", always: "clock-step", some: "clock-rate clock-stall kill stop transfer-leader", workloads: "ttl lock watch"},
+	19: {
+		name: "clocks and handovers", always: "clock-step blink blink", some: "clock-rate clock-stall kill stop transfer-leader", workloads: "ttl lock watch",
+		extra: Work{Name: "register", Clients: 8, Boost: 2}, variants: map[string][]int64{"blink": {atCommit}},
+		tune: func(p *Plan) { keepInFlight(p); p.Knobs.ElectionTimeout, p.RoundNanos = 300*time.Millisecond, 0 },
+	},
 	20: {
-		name: "races", always: "lossy blink", some: "slow-link slow-process transfer-leader", opening: "blink", workloads: "register", watchers: 4,
-		variants: map[string][]int64{"blink": {atCommit}}, tune: func(p *Plan) { crowd(p); keepInFlight(p); p.PreemptsOften = true },
+		name: "races", always: "lossy", some: "slow-disk slow-link slow-process transfer-leader", workloads: "register watch",
+		extra: Work{Name: "poll", Clients: 2, Boost: themeBoost},
+		tune: func(p *Plan) {
+			crowd(p)
+			p.PreemptsOften, p.WorkTakesTime = true, false
+			p.Workloads[0].Boost, p.TailPerMille, p.ClientWindow = themeBoost, 10, 0 // many fast writes overtake a preempted goroutine
+		},
 	},
 	21: {
 		name: "returning leaders", always: "stale-leader", serial: true, workloads: "register cas",
@@ -149,7 +161,9 @@ var themes = [29]theme{
 	},
 	28: {
 		name: "torn writes", always: "aimed-cut", workloads: strictWorkloads, variants: map[string][]int64{"aimed-cut": tearingCuts},
-		tune: func(p *Plan) { p.BulkBytes, p.OpsPerSecond, p.RoundNanos = 3000, 2*p.OpsPerSecond, 0 },
+		tune: func(p *Plan) {
+			p.BulkBytes, p.OpsPerSecond, p.RoundNanos, p.ClientWindow = 3000, 2*p.OpsPerSecond, 0, 0
+		},
 	},
 }
 
@@ -257,8 +271,8 @@ func (t *theme) drawWork(d draws, given []string) []Work {
 		given = d.subset(drawThemeWorkloads, names[:1:1], names[1:], 2)
 	}
 	work := drawWork(d, given)
-	if t.watchers > 0 {
-		work = append(work, Work{Name: "watch", Clients: t.watchers})
+	if t.extra.Clients > 0 {
+		work = append(work, t.extra)
 	}
 	return work
 }

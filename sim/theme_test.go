@@ -27,7 +27,7 @@ func TestThemes(t *testing.T) {
 			}
 		}
 		for _, w := range d.Plan.Workloads {
-			if want.workloads != "" && (want.watchers == 0 || w.Name != "watch") {
+			if want.workloads != "" && w.Name != want.extra.Name {
 				assert.Contains(t, strings.Fields(want.workloads+" rights"), w.Name, "seed %d", seed)
 			}
 		}
