@@ -118,7 +118,8 @@ func (c *trio) tryV3(at int, row *Route) string {
 		})
 	}
 	wg.Wait()
-	return strings.Join(slices.Compact(slices.Sorted(slices.Values(results))), ", ")
+	// An election can make any single call unavailable, so a row in which other calls are denied counts as denied.
+	return strings.Replace(strings.Join(slices.Compact(slices.Sorted(slices.Values(results))), ", "), "-, denied", "denied", 1)
 }
 
 func TestClientAgentProxiesV3(t *testing.T) {

@@ -148,7 +148,7 @@ func (j *jsonCall) Close() error {
 	return nil
 }
 
-var errorPosition = regexp.MustCompile(`.\(line \d+:\d+\)`)
+var errorPosition = regexp.MustCompile(`\(line \d+:\d+\)`)
 
 // RecvMsg implements stream. It converts the next request to protobuf, so that both transports decode and limit it in the
 // same way. An empty body is an empty request.
@@ -183,7 +183,8 @@ func (j *jsonCall) convertRequest(text []byte) ([]byte, error) {
 	request, _ := j.method.schema()
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: maxDepth}).Unmarshal(text, request); err != nil {
 		where := errorPosition.FindString(err.Error()) // the rest of the error quotes the request, which may contain a password
-		return nil, status.Errorf(codes.InvalidArgument, "the body is not a valid %s%s; keys and values must be encoded in base64", request.ProtoReflect().Descriptor().Name(), where)
+		what := strings.TrimSpace(string(request.ProtoReflect().Descriptor().Name()) + " " + where)
+		return nil, status.Errorf(codes.InvalidArgument, "the body is not a valid %s; keys and values must be encoded in base64", what)
 	}
 	return proto.Marshal(request)
 }
