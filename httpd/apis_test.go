@@ -4,6 +4,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
+	"holdfast/httpd/console"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
@@ -13,6 +14,7 @@ import (
 func init() {
 	httpd.MountAPIs = func(s *httpd.Server, n *node.Node, metrics fasthttp.RequestHandler) {
 		daemon.Mount(s, n, ops.Config{Metrics: metrics}, etcdv3.Config{})
+		s.Mount(console.API(n, s, console.Config{}))
 	}
 	for _, m := range etcdv3.Methods() {
 		httpd.V3Methods = append(httpd.V3Methods, httpd.V3Method{Name: m.Name, Path: m.Path, Need: m.Need})

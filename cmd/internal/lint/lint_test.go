@@ -332,7 +332,7 @@ func readTree(t *testing.T) map[string]string {
 			return err
 		}
 		if entry.IsDir() {
-			if slices.Contains(ignored, path) || entry.Name() == "testdata" {
+			if slices.Contains(ignored, path) || entry.Name() == "testdata" || entry.Name() == "node_modules" {
 				return filepath.SkipDir
 			}
 			return nil

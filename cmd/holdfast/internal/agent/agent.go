@@ -104,6 +104,12 @@ func flags() []cli.Flag {
 			text("name", defaultName, "unique `NAME` of this node; with --server or --client, defaults to the host in the peer URL"),
 			text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`"),
 		}),
+		cmdline.Category("Web console", []cli.Flag{
+			&cmdline.ParsedFlag[bool]{
+				Name: "ui", Value: true, Usage: "serve the web console at /ui on the client port; turn it off with --ui=false",
+				Config: cmdline.ParseBool, Sources: sources("ui"), Local: true,
+			},
+		}),
 		cmdline.Category("Networking", []cli.Flag{
 			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic"),
 			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),

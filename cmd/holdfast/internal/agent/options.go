@@ -61,6 +61,7 @@ type Options struct {
 	ListenOpsURLs           []string
 	Browsers                httpd.BrowserPolicy
 	ClientMetrics           bool                    // serve /metrics on the client port
+	UI                      bool                    // serve the web console
 	InitialCluster          []cluster.InitialMember // in flag order; nil for a single-member cluster
 	Discovery               *url.URL                // discovery token URL, or nil
 	InitialClusterState     string                  // stateNew or stateExisting
@@ -117,6 +118,7 @@ func parseAgentOptions(cmd *cli.Command) (Options, error) {
 		ListenPeerURLs:        p.listenURLs("listen-peer-urls"),
 		ListenOpsURLs:         p.listenURLs("listen-ops-urls"),
 		ClientMetrics:         cmd.Bool("metrics-on-client-port"),
+		UI:                    cmd.Bool("ui"),
 		InitialClusterState:   p.state(),
 		InitialClusterToken:   p.token(),
 		HeartbeatInterval:     p.millis("heartbeat-interval"),

@@ -23,6 +23,7 @@ import (
 	"holdfast/cmd/holdfast/internal/memory"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
+	"holdfast/httpd/console"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/metrics"
@@ -103,11 +104,18 @@ func run(ctx context.Context, o Options) error {
 	if o.Pprof {
 		opsConfig.Pprof = pprofHandler()
 	}
+	var ui *httpd.API
+	if o.UI {
+		ui = console.API(n, server, console.Config{Certificates: files.expiries})
+	}
 	ports := fmt.Sprintf("clients %s, peers %s, operations %s",
 		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","), strings.Join(o.ListenOpsURLs, ","))
 	started := func(m *node.Member) {
 		svc.listening.Store(true)
 		log.Infof("holdfast %s: member %016x %q: %s, data %s", program.Version, m.ID(), o.Name, ports, o.DataDir)
+		if o.UI {
+			log.Infof("web console: %s/ui/", o.AdvertiseClientURLs[0])
+		}
 		go memory.ReleaseWhenIdle(background)
 	}
 	waiting := func() {
@@ -128,7 +136,7 @@ func run(ctx context.Context, o Options) error {
 	})()
 	err = daemon.Run(ctx, daemon.Config{
 		Node: n, Server: server, Ops: opsConfig, V3: etcdv3.Config{ProgressInterval: o.WatchProgressInterval},
-		Waiting: waiting, Started: started, Leave: leave, Log: log,
+		Console: ui, Waiting: waiting, Started: started, Leave: leave, Log: log,
 		ClientPorts: func() ([]net.Listener, error) {
 			return listenAll(network, secured, o.ListenClientURLs, "--listen-client-urls")
 		},

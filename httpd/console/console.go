@@ -1,0 +1,154 @@
+package console
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"embed"
+	"fmt"
+	"path"
+	"strings"
+	"sync"
+
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+	"holdfast/node"
+	"holdfast/transport/certs"
+)
+
+// Config supplies data that is not available from the node or the server.
+type Config struct {
+	// Certificates returns the expiry of each TLS file in use. It may be nil.
+	Certificates func() []certs.Expiry
+}
+
+type handler struct {
+	cfg    Config
+	node   *node.Node
+	server *httpd.Server
+	nodes  nodeList
+}
+
+// API returns the routes of the console for a node and its server. The pages contain no data, so they are public.
+func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
+	h := &handler{cfg: cfg, node: n, server: server}
+	data := func(path string, need node.Permission, local node.State, serve httpd.Handler) httpd.Route {
+		return httpd.Route{Path: path, Read: need, Write: need, Local: local, Polled: true, Error: fail, Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+			if httpd.Allows(ctx, "GET") {
+				ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
+				serve(ctx, r)
+			}
+		}}
+	}
+	return &httpd.API{
+		Routes: []httpd.Route{
+			{Path: "/", Read: node.Public, Write: node.Public, Local: httpd.AllStates, Serve: h.serveRoot},
+			{Path: "/ui", Subtree: true, Read: node.Public, Write: node.Public, Local: httpd.AllStates, Polled: true, Serve: serveFile},
+			data("/v1/overview", node.AnyUser, node.Idle, h.serveOverview),
+			data("/v1/overview/nodes", node.AnyUser, node.Idle, h.serveNodes),
+			data("/v1/browse", node.PerKey, 0, serveBrowse),
+		},
+		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) { // WWW-Authenticate would open the browser's own prompt
+			if status == fasthttp.StatusUnauthorized {
+				fail(ctx, status, "invalid or missing credentials")
+			} else {
+				fail(ctx, status, "permission denied")
+			}
+		},
+	}
+}
+
+func fail(ctx *fasthttp.RequestCtx, status int, message string) {
+	httpd.SendJSON(ctx, status, map[string]string{"message": message})
+}
+
+// serveRoot redirects browsers to the console. Other clients get the response for a path without a route.
+func (h *handler) serveRoot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	switch {
+	case ctx.IsGet() && isNavigation(r.Header):
+		redirect(ctx, "ui/")
+	case r.Member != nil:
+		httpd.NotFound(ctx)
+	case h.node.State() == node.ClientAgent:
+		r.Forward(ctx)
+	default:
+		httpd.SendText(ctx, fasthttp.StatusServiceUnavailable, h.node.UnavailableReason())
+	}
+}
+
+// isNavigation reports whether a request comes from a browser's address bar. Accept alone is not enough, because Java's
+// HTTP client also prefers HTML.
+func isNavigation(h *fasthttp.RequestHeader) bool {
+	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) && bytes.HasPrefix(h.UserAgent(), []byte("Mozilla/"))
+}
+
+// redirect uses a relative URL, which also works behind a reverse proxy that adds a path prefix.
+func redirect(ctx *fasthttp.RequestCtx, to string) {
+	ctx.SetStatusCode(fasthttp.StatusFound)
+	ctx.Response.Header.Set(fasthttp.HeaderLocation, to)
+}
+
+//go:embed dist
+var dist embed.FS
+
+var contentTypes = map[string]string{
+	".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8",
+	".svg": "image/svg+xml", ".txt": "text/plain; charset=utf-8",
+}
+
+// policy allows the console's own files and requests, and nothing else. Trusted Types make the browser reject any
+// attempt to turn a string into markup.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+type file struct {
+	plain, gzipped []byte
+	etag           string
+}
+
+// files indexes the embedded files by name. They are compressed on the first request, so an unused console costs nothing.
+var files = sync.OnceValue(func() map[string]file {
+	index := map[string]file{}
+	entries, _ := dist.ReadDir("dist") // reading embedded files cannot fail
+	for _, entry := range entries {
+		content, _ := dist.ReadFile("dist/" + entry.Name())
+		sum := sha256.Sum256(content)
+		index[entry.Name()] = file{content, fasthttp.AppendGzipBytesLevel(nil, content, fasthttp.CompressBestCompression), fmt.Sprintf(`W/"%x"`, sum[:12])}
+	}
+	index[""] = index["index.html"]
+	return index
+})
+
+func serveFile(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	name, hasSlash := strings.CutPrefix(string(r.Path), "/ui/")
+	f, found := files()[name]
+	switch {
+	case !httpd.Allows(ctx, "GET", "HEAD"):
+		return
+	case !hasSlash:
+		redirect(ctx, "ui/")
+		return
+	case !found:
+		httpd.NotFound(ctx)
+		return
+	case name == "":
+		name = "index.html"
+	}
+	h := &ctx.Response.Header
+	h.SetContentType(contentTypes[path.Ext(name)])
+	h.Set(fasthttp.HeaderContentSecurityPolicy, policy)
+	h.Set(fasthttp.HeaderXContentTypeOptions, "nosniff")
+	h.Set(fasthttp.HeaderReferrerPolicy, "no-referrer")
+	h.Set(fasthttp.HeaderCacheControl, "no-cache") // an upgrade takes effect at the next page load
+	h.Set(fasthttp.HeaderETag, f.etag)
+	h.Add(fasthttp.HeaderVary, fasthttp.HeaderAcceptEncoding)
+	switch {
+	case string(r.Header.Peek(fasthttp.HeaderIfNoneMatch)) == f.etag:
+		ctx.SetStatusCode(fasthttp.StatusNotModified)
+	case r.Header.HasAcceptEncoding("gzip"):
+		h.SetContentEncoding("gzip")
+		ctx.Response.SetBodyRaw(f.gzipped)
+	default:
+		ctx.Response.SetBodyRaw(f.plain)
+	}
+}

@@ -1,0 +1,320 @@
+// Snapshots of the whole store, and backups of v2 tables.
+import { useState } from "preact/hooks";
+import { APIError, authorization, chunksOf, download, endpoint, noResponse, request, send } from "./api";
+import {
+  Badge,
+  Card,
+  Dialog,
+  DialogButton,
+  type DialogProps,
+  Empty,
+  Failure,
+  Field,
+  Notice,
+  Progress,
+  Select,
+  Table,
+  Time,
+  useCommands,
+  useFields,
+} from "./controls";
+import { formatCount, formatSize, plural, sentence } from "./format";
+import { reloadAll, useAction, useLoad } from "./hooks";
+import { useOverview } from "./overview";
+
+/** Snapshots and backups have no time limit. */
+const unlimited = () => new AbortController().signal;
+
+export function BackupsSection() {
+  return (
+    <>
+      <Snapshots />
+      <TableBackups />
+    </>
+  );
+}
+
+function Snapshots() {
+  const { store, health } = useOverview();
+  const { busy, error, run } = useAction();
+  const [received, setReceived] = useState(0);
+  const [result, setResult] = useState("");
+  const stale = health === "unhealthy";
+  const save = async () => {
+    const [name, chunks] = [`holdfast-${new Date().toISOString().replace(/[-:]|\.\d+/g, "")}.snap`, [] as BlobPart[]];
+    let size = 0;
+    setReceived(0);
+    setResult("");
+    for await (const chunk of chunksOf(await send("GET", stale ? "/v1/snapshot?stale" : "/v1/snapshot", { signal: unlimited() }))) {
+      chunks.push(chunk);
+      setReceived((size += chunk.length));
+    }
+    download(name, chunks);
+    setResult(`Downloaded ${name} (${formatSize(size)}).${stale ? " There is no leader, so it may lack the latest writes." : ""}`);
+  };
+  const actions = (
+    <>
+      <DialogButton class="caution" dialog={(props) => <RestoreSnapshot {...props} onDone={setResult} />}>
+        Restore snapshot
+      </DialogButton>
+      <button class="primary" aria-disabled={busy} onClick={() => busy || run(save)}>
+        {busy ? `Downloading… ${formatSize(received)}` : "Download snapshot"}
+      </button>
+    </>
+  );
+  return (
+    <Card title="Snapshots" actions={actions}>
+      <p class="muted">
+        A snapshot is a single file with all v2 and v3 keys, users, roles and encrypted secrets.{" "}
+        {store!.last_snapshot ? (
+          <>
+            The last scheduled snapshot was saved <Time at={store!.last_snapshot} />.
+          </>
+        ) : (
+          <>
+            To save snapshots on a schedule, start the members with <code>--snapshot-location</code>.
+          </>
+        )}
+      </p>
+      {result && <Notice tone="good">{result}</Notice>}
+      <Failure error={error} />
+    </Card>
+  );
+}
+
+/** Uploads a snapshot with XMLHttpRequest, because fetch does not report the progress of an upload. */
+const upload = (file: File, onProgress: (sent: number) => void) =>
+  new Promise((resolve, reject) => {
+    const xhr = new XMLHttpRequest();
+    xhr.open("PUT", `${endpoint}/v1/snapshot`);
+    for (const [name, value] of Object.entries(authorization())) xhr.setRequestHeader(name, value);
+    xhr.upload.onprogress = (e) => onProgress(e.loaded);
+    xhr.onload = () => (xhr.status === 200 ? resolve(null) : reject(APIError.from(xhr.status, xhr.responseText)));
+    xhr.onerror = () => reject(noResponse());
+    xhr.send(file);
+  });
+
+function RestoreSnapshot({ onDone, onClose }: DialogProps & { onDone: (result: string) => void }) {
+  const [file, setFile] = useState<File>();
+  const [sent, setSent] = useState<number>();
+  const restore = async () => {
+    await upload(file!, setSent).finally(() => setSent(undefined));
+    onDone(`Restored ${file!.name}.`);
+  };
+  return (
+    <Dialog
+      title="Restore a snapshot?"
+      action="Replace all data"
+      destructive
+      command={useCommands().holdfast("snapshot", "restore", file?.name ?? "FILE")}
+      onSubmit={restore}
+      onClose={onClose}
+    >
+      <p>This replaces all keys, users, roles and secrets with those in the snapshot, and ends all watches. It cannot be undone.</p>
+      <label class="field">
+        Snapshot file
+        <input type="file" required onChange={(e) => setFile(e.currentTarget.files?.[0])} />
+      </label>
+      {sent !== undefined && (
+        <div class="field">
+          <Progress label="Upload" done={sent} total={file!.size} />
+          <small>{sent < file!.size ? `Uploaded ${formatSize(sent)} of ${formatSize(file!.size)}` : "Verifying and restoring…"}</small>
+        </div>
+      )}
+    </Dialog>
+  );
+}
+
+interface Job {
+  backup_id: string;
+  status: "" | "running" | "completed" | "partial" | "failed";
+  started: string;
+}
+
+interface BackupJob extends Job {
+  error?: string;
+  keys_done: number;
+  nodes_done: number;
+  nodes: number;
+}
+
+interface RestoreJob extends Job {
+  tables: { name: string; state: string; error?: string; keys_done: number; keys: number }[];
+  warnings?: string[];
+}
+
+interface Backup {
+  backup_id: string;
+  timestamp: string;
+  tables: string[];
+  location: string;
+}
+
+/** Loads the state of a job. It polls only while the job is running, because each request is written to the audit log. */
+function useJob<T extends Job>(path: string, starting: boolean) {
+  const [running, setRunning] = useState(false);
+  const load = async (signal: AbortSignal) => {
+    const job = await request<T | null>("GET", path, { signal });
+    setRunning(job?.status === "running");
+    return job;
+  };
+  return useLoad(load, [], running || starting ? 500 : undefined).data;
+}
+
+function TableBackups() {
+  const [fields, bind] = useFields({ location: "" });
+  const [location, setLocation] = useState("");
+  const [creating, setCreating] = useState(false);
+  const backup = useJob<BackupJob>("/api/v1/backup", creating);
+  const restore = useJob<RestoreJob>("/api/v1/restore", false);
+  const list = async (signal: AbortSignal) =>
+    location ? request<{ backups: Backup[]; warnings?: string[] }>("GET", `/api/v1/backups?${new URLSearchParams({ location })}`, { signal }) : null;
+  const { data, error } = useLoad(list, [location]);
+  const [warnings, setWarnings] = useState<string[]>([]);
+
+  const create = async (json: { location: string }) => {
+    setCreating(true);
+    const result = request<{ warnings: string[] | null }>("POST", "/api/v1/backup", { json, signal: unlimited() });
+    setWarnings((await result.finally(() => setCreating(false))).warnings ?? []);
+    bind("location").onValue(json.location);
+    setLocation(json.location);
+  };
+  const rows = data?.backups.toReversed().map((b) => ({
+    key: b.location + b.backup_id,
+    cells: [
+      <strong>{b.backup_id}</strong>,
+      <Time at={b.timestamp} />,
+      b.tables.slice(0, 8).join(", ") + (b.tables.length > 8 ? ` and ${b.tables.length - 8} more` : ""),
+      <DialogButton class="caution" label={`Restore ${b.backup_id}`} dialog={(props) => <RestoreTables {...props} backup={b} />}>
+        Restore
+      </DialogButton>,
+    ],
+  }));
+  const button = (
+    <DialogButton dialog={(props) => <CreateBackup {...props} location={fields.location} create={create} job={creating ? backup : null} />}>
+      Create backup
+    </DialogButton>
+  );
+  return (
+    <Card title="Table backups" actions={button}>
+      <p class="muted">A table is a top-level v2 directory. Table backups do not include v3 keys, users or secrets.</p>
+      {backup?.status && <BackupProgress job={backup} />}
+      {restore && <RestoreProgress job={restore} />}
+      <form class="inline" onSubmit={(e) => (e.preventDefault(), setLocation(fields.location), reloadAll())}>
+        <Field label="Location" required placeholder="s3://bucket/path or file:///srv/backups" {...bind("location")} />
+        <button>List backups</button>
+      </form>
+      <Failure error={error} />
+      {[...warnings, ...(data?.warnings ?? [])].map((warning) => (
+        <Notice tone="warning">{sentence(warning)}</Notice>
+      ))}
+      {rows && (rows.length > 0 ? <Table columns={["Name", "Created", "Tables", ""]} rows={rows} /> : <Empty title="There are no backups at this location" />)}
+    </Card>
+  );
+}
+
+function JobHeading({ kind, job }: { kind: string; job: Job }) {
+  const tone = job.status === "completed" ? "good" : job.status === "running" ? "accent" : job.status === "partial" ? "warning" : "bad";
+  return (
+    <span>
+      <Badge tone={tone}>{job.status}</Badge> {kind} <strong>{job.backup_id}</strong>, started <Time at={job.started} />
+    </span>
+  );
+}
+
+const BackupProgress = ({ job }: { job: BackupJob }) => (
+  <div class="job">
+    <div class="toolbar">
+      <JobHeading kind="Backup" job={job} />
+      <span class="muted">{plural(job.keys_done, "key")}</span>
+    </div>
+    {job.status === "running" && <Progress label="Backup" done={job.nodes_done} total={job.nodes} />}
+    {job.error && <Notice tone="bad">{sentence(job.error)}</Notice>}
+  </div>
+);
+
+function RestoreProgress({ job }: { job: RestoreJob }) {
+  const command = useCommands().holdfast("backup", "restore", "--cancel");
+  const [done, total] = [job.tables.reduce((n, t) => n + t.keys_done, 0), job.tables.reduce((n, t) => n + t.keys, 0)];
+  const cancel = (props: DialogProps) => (
+    <Dialog {...props} title="Stop the restore?" action="Stop restore" destructive command={command} onSubmit={() => request("DELETE", "/api/v1/restore")}>
+      <p>Tables that have already been restored are not rolled back.</p>
+    </Dialog>
+  );
+  const problems = job.tables.filter((t) => t.error || t.state === "skipped").map((t) => `table ${t.name}: ${t.error ?? t.state}`);
+  return (
+    <div class="job">
+      <div class="toolbar">
+        <JobHeading kind="Restore of" job={job} />
+        <span class="actions muted">
+          {formatCount(done)} of {plural(total, "key")}
+          {job.status === "running" && <DialogButton dialog={cancel}>Stop</DialogButton>}
+        </span>
+      </div>
+      {job.status === "running" && <Progress label="Restore" done={done} total={total} />}
+      {[...problems, ...(job.warnings ?? [])].map((problem) => (
+        <Notice tone="warning">{sentence(problem)}</Notice>
+      ))}
+    </div>
+  );
+}
+
+const tablesOf = (text: string) => text.split(",").flatMap((name) => name.trim() || []);
+
+const backupFlags = (id: string, location: string, tables: string[]) => [
+  ...["--backup-id", id || "NAME", "--location", location || "URL"],
+  ...(tables.length > 0 ? ["--tables", tables.join(",")] : []),
+];
+
+const tablesHint = "Separate the names with commas. Leave it empty for all tables.";
+
+interface CreateBackupProps extends DialogProps {
+  location: string;
+  job?: BackupJob | null;
+  create: (json: { location: string; backup_id: string; table_names: string[] }) => Promise<void>;
+}
+
+function CreateBackup({ location, job, create, onClose }: CreateBackupProps) {
+  const [fields, bind] = useFields({ id: new Date().toISOString().replace(/[-:]|\.\d+/g, ""), location, tables: "" });
+  const tables = tablesOf(fields.tables);
+  return (
+    <Dialog
+      title="Create a table backup"
+      action="Create backup"
+      command={useCommands().holdfast("backup", "create", ...backupFlags(fields.id, fields.location, tables))}
+      onSubmit={() => create({ backup_id: fields.id, location: fields.location, table_names: tables })}
+      onClose={onClose}
+    >
+      <Field label="Name" required {...bind("id")} />
+      <Field label="Location" required hint="An s3:// URL, or a file:// URL within this member's --backup-dirs." {...bind("location")} />
+      <Field label="Tables" hint={tablesHint} {...bind("tables")} />
+      {job?.status === "running" && <BackupProgress job={job} />}
+    </Dialog>
+  );
+}
+
+function RestoreTables({ backup: { backup_id, location }, onClose }: DialogProps & { backup: Backup }) {
+  const [fields, bind] = useFields({ mode: "fail_if_exists", tables: "" });
+  const json = { backup_id, location, table_names: tablesOf(fields.tables), restore_mode: fields.mode };
+  return (
+    <Dialog
+      title={`Restore ${backup_id}?`}
+      action="Restore"
+      destructive
+      command={useCommands().holdfast("backup", "restore", ...backupFlags(backup_id, location, json.table_names), "--mode", fields.mode)}
+      onSubmit={() => request("POST", "/api/v1/restore", { json, signal: unlimited() })}
+      onClose={onClose}
+    >
+      <Field label="Tables" hint={tablesHint} {...bind("tables")} />
+      <Select
+        label="If a table already exists"
+        options={[
+          ["fail_if_exists", "Restore nothing"],
+          ["skip_if_exists", "Skip that table"],
+          ["overwrite", "Replace all of its keys"],
+        ]}
+        {...bind("mode")}
+      />
+    </Dialog>
+  );
+}

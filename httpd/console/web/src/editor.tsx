@@ -1,0 +1,122 @@
+// The dialog that creates or changes a key. It never overwrites a version that the user has not seen.
+import { useId, useState } from "preact/hooks";
+import { type Bytes, decode, display, encode, fromHex, isPlainText, toHex } from "./bytes";
+import { Choice, Dialog, type DialogProps, Field, Notice, useFields } from "./controls";
+import { type Entry, get, linkTo, type Space, spaces } from "./spaces";
+import { Diff } from "./value";
+
+interface EditorProps extends DialogProps {
+  space: Space;
+  /** The version to change, or null to create a key. */
+  entry: Entry | null;
+  /** The key, unless the user enters it. name is then the initial text. */
+  fixedKey?: Bytes;
+  name?: string;
+}
+
+export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorProps) {
+  // base is the version that a save replaces. After a conflict, it is the version that the conflict has shown.
+  const [base, setBase] = useState(entry);
+  const [conflict, setConflict] = useState<{ key: Bytes; mine: Bytes }>();
+  const [isNew] = useState(!entry);
+  const [draft, setDraft] = useState(() => draftOf(entry?.value ?? ""));
+  const [formatError, setFormatError] = useState("");
+  const remaining = entry?.expires !== undefined && space === spaces.v2 && Math.max(Math.ceil((entry.expires - performance.now()) / 1000), 1);
+  const [fields, bind] = useFields({ name, ttl: remaining ? String(remaining) : "" });
+  const id = useId();
+
+  const key = fixedKey ?? encode(space === spaces.v2 ? fields.name.replace(/^\/?/, "/") : fields.name);
+  const value = () => (draft.format === "Hex" ? fromHex(draft.text) : encode(draft.text));
+  const conflicted = conflict?.key === key ? conflict : undefined;
+
+  const save = async () => {
+    const mine = value();
+    const expected = fixedKey !== undefined || conflicted ? base : null;
+    if (await space.write({ key, value: mine, base: expected, ttl: fields.ttl || undefined })) {
+      location.hash = linkTo(space, { key, prefix: false });
+      return;
+    }
+    const current = await get(space, key);
+    if (current?.dir) throw new Error("A directory has this name. Choose another name.");
+    setBase(current);
+    setConflict({ key, mine });
+    return "keep open";
+  };
+
+  const setFormat = (format: Draft["format"]) => {
+    try {
+      const next = format === "Hex" ? { format, text: toHex(value()) } : draftOf(value());
+      setDraft(next);
+      setFormatError(next.format === format ? "" : "The value contains bytes that a text field cannot preserve.");
+    } catch (error) {
+      setFormatError((error as Error).message);
+    }
+  };
+
+  const ttlHint = base?.lease ? "Leave it empty to keep the current lease." : "Leave it empty for a key that never expires.";
+  return (
+    <Dialog
+      title={fixedKey === undefined ? `New ${space.name} key` : `${isNew ? "Create" : "Edit"} ${display(fixedKey)}`}
+      action={conflicted && base ? "Overwrite" : isNew || !base ? "Create" : "Save"}
+      destructive={!!conflicted && !!base}
+      wide
+      onSubmit={save}
+      onClose={onClose}
+    >
+      {fixedKey === undefined && <Field label="Key" required {...bind("name")} />}
+      {conflicted && <Conflict space={space} current={base} mine={conflicted.mine} isNew={isNew} />}
+      <div class="field">
+        <div class="toolbar">
+          <label for={id}>Value</label>
+          <Choice label="Format" options={["Text", "Hex"]} value={draft.format} onChange={setFormat} />
+        </div>
+        <textarea
+          id={id}
+          rows={conflicted ? 5 : 10}
+          spellcheck={false}
+          value={draft.text}
+          onInput={(e) => setDraft({ ...draft, text: e.currentTarget.value })}
+        />
+        {formatError && <Notice tone="warning">{formatError}</Notice>}
+      </div>
+      <Field label="Time to live in seconds" inputMode="numeric" pattern="[1-9][0-9]*" hint={ttlHint} {...bind("ttl")} />
+    </Dialog>
+  );
+}
+
+interface Draft {
+  format: "Text" | "Hex";
+  text: string;
+}
+
+const draftOf = (value: Bytes): Draft => (isPlainText(value) ? { format: "Text", text: decode(value)! } : { format: "Hex", text: toHex(value) });
+
+function Conflict({ space, current, mine, isNew }: { space: Space; current: Entry | null; mine: Bytes; isNew: boolean }) {
+  if (!current) {
+    return (
+      <Notice tone="warning">
+        <strong>This key was deleted while you were editing it.</strong> Nothing was saved. Create it again, or cancel.
+      </Notice>
+    );
+  }
+  return (
+    <>
+      <Notice tone="warning">
+        <strong>{isNew ? "This key already exists." : "This key was changed while you were editing it."}</strong> Nothing was saved. Merge the two versions
+        below and overwrite the stored one, or cancel.
+      </Notice>
+      <div class="sides">
+        <div>
+          <h3>
+            Stored version <span class="muted">{`at ${space.revision} ${current.modified}`}</span>
+          </h3>
+          <Diff label="Stored version" before={current.value} after={mine} side="before" />
+        </div>
+        <div>
+          <h3>Your version</h3>
+          <Diff label="Your version" before={current.value} after={mine} side="after" />
+        </div>
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,44 @@
+// Formatting of numbers, sizes and times.
+
+export const formatCount = (n: number) => n.toLocaleString("en-US");
+
+export const plural = (n: number, noun: string) => `${formatCount(n)} ${noun}${n === 1 ? "" : "s"}`;
+
+const threeDigits = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 }).format;
+
+export const formatCompact = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 3 }).format;
+
+export function formatSize(bytes: number): string {
+  const unit = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), 4);
+  return unit === 0 ? `${bytes} B` : `${threeDigits(bytes / 1024 ** unit)} ${["KiB", "MiB", "GiB", "TiB"][unit - 1]}`;
+}
+
+export const formatLatency = (ms: number) => (ms >= 1000 ? `${threeDigits(ms / 1000)} s` : `${threeDigits(ms)} ms`);
+
+/** Formats a duration with its two largest units, such as "3m 20s". */
+export function formatDuration(ms: number): string {
+  const s = Math.max(Math.ceil(ms / 1000), 0);
+  const parts = [`${Math.floor(s / 86400)}d`, `${Math.floor(s / 3600) % 24}h`, `${Math.floor(s / 60) % 60}m`, `${s % 60}s`];
+  const first = s === 0 ? 3 : parts.findIndex((part) => parseInt(part) > 0);
+  return parts.slice(first, first + 2).join(" ");
+}
+
+/** Formats the distance between two timestamps, such as "5 minutes ago" or "in 30 days". */
+export function formatRelative(time: string, now: string): string {
+  const s = (Date.parse(time) - Date.parse(now)) / 1000;
+  const units = [
+    ["day", 86400],
+    ["hour", 3600],
+    ["minute", 60],
+    ["second", 1],
+  ] as const;
+  const [unit, length] = units.find(([, length]) => Math.abs(s) >= length) ?? [];
+  return unit && length ? new Intl.RelativeTimeFormat("en-US").format(Math.trunc(s / length), unit) : "just now";
+}
+
+export const formatTime = (time: string | number) => new Date(time).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" });
+
+export const formatClock = (time: number) => new Date(time).toLocaleTimeString("en-GB");
+
+/** Turns one of the server's messages into a sentence. */
+export const sentence = (message: string) => message.charAt(0).toUpperCase() + message.slice(1) + (/[.?]$/.test(message) ? "" : ".");

@@ -1,0 +1,281 @@
+// The Keys page: the tree on the left, and the selected key or prefix on the right.
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { type Bytes, decode, display, encode } from "./bytes";
+import { Choice, Command, CopyButton, Dialog, DialogButton, type DialogProps, Empty, Failure, Icon, useCommands } from "./controls";
+import { Editor } from "./editor";
+import { EventStream } from "./events";
+import { formatSize } from "./format";
+import { History } from "./history";
+import { type Route, useLoad } from "./hooks";
+import { type Caller, useOverview } from "./overview";
+import { directoryOf, type Entry, get, linkTo, type Space, spaces, type Target } from "./spaces";
+import { Countdown, Tree } from "./tree";
+import { Value } from "./value";
+
+/** Returns the keys that the caller can list, without those that another target contains. */
+function readable(caller: Caller, space: Space): Target[] {
+  if (caller.root) return [{ key: space.root, prefix: true }];
+  const targets = caller[space.name].flatMap((p) => (p.read && space.targetOf(p)) || []);
+  const contains = (a: Target, b: Target) => (a.prefix ? b.key.startsWith(a.key) : !b.prefix && a.key === b.key);
+  return targets
+    .sort((a, b) => (a.key === b.key ? Number(b.prefix) - Number(a.prefix) : a.key < b.key ? -1 : 1))
+    .filter((target, i) => !targets.slice(0, i).some((earlier) => contains(earlier, target)));
+}
+
+/** Decides whether to offer a change. The server decides whether to allow it. */
+const mayWrite = (caller: Caller, space: Space, key?: Bytes) =>
+  caller.root || caller[space.name].some((p) => p.write && (key === undefined || space.covers(p, key)));
+
+export function KeysPage({ route }: { route: Route }) {
+  const { store } = useOverview();
+  const [preferred] = useState(store!.v3_keys > store!.v2_keys ? spaces.v3 : spaces.v2);
+  const space = route.path[1] === "v3" ? spaces.v3 : route.path[1] === "v2" ? spaces.v2 : preferred;
+  // A v2 location must stay below /v2/keys.
+  const clean = (key: Bytes) => (space === spaces.v2 ? `/${key}`.replace(/\/(\.{0,2}\/)+/g, "/").replace(/\/\.\.?$/, "/") : key);
+  const { key, prefix } = route.parameters;
+  const selected = key ? { key: clean(key), prefix: false } : prefix === undefined ? undefined : { key: clean(prefix), prefix: true };
+  return <Browser key={space.name} space={space} selected={selected} />;
+}
+
+function Browser({ space, selected }: { space: Space; selected?: Target }) {
+  const { caller } = useOverview();
+  const [search, setSearch] = useState("");
+  const prefix = space === spaces.v2 ? encode(search).replace(/^\/?/, "/") : encode(search);
+  const targets = search ? [{ key: prefix, prefix: true }] : readable(caller, space);
+  const open = (e: Event) => {
+    e.preventDefault();
+    location.hash = linkTo(space, { key: prefix, prefix: !search || prefix.endsWith("/") });
+  };
+  return (
+    <div class={`browser ${selected ? "has-selection" : ""}`}>
+      <h1 class="hidden">Keys</h1>
+      <section class="card sidebar" aria-label="Key tree">
+        <div class="toolbar">
+          <nav class="choice" aria-label="Key space">
+            {Object.values(spaces).map(({ name }) => (
+              <a href={`#/keys/${name}`} aria-current={name === space.name ? "page" : undefined}>
+                {name} keys
+              </a>
+            ))}
+          </nav>
+          {mayWrite(caller, space) && <NewKey space={space} prefix={directoryOf(selected?.key ?? space.root)} />}
+        </div>
+        <form role="search" onSubmit={open}>
+          <input
+            type="search"
+            aria-label="Search by prefix"
+            placeholder={`Search by prefix, such as ${space.root}app/`}
+            autocapitalize="off"
+            spellcheck={false}
+            value={search}
+            onInput={(e) => setSearch(e.currentTarget.value)}
+          />
+        </form>
+        {search && (
+          <a class="watch" href={linkTo(space, { key: prefix, prefix: true })}>
+            Watch this prefix
+          </a>
+        )}
+        {targets.length > 0 && <Tree space={space} targets={targets} selected={selected} />}
+      </section>
+      <section class="card details" aria-label="Details">
+        {!selected ? (
+          <Welcome space={space} />
+        ) : selected.prefix ? (
+          <PrefixDetails key={selected.key} space={space} target={selected} />
+        ) : (
+          <KeyDetails key={selected.key} space={space} target={selected} />
+        )}
+      </section>
+    </div>
+  );
+}
+
+const NewKey = ({ space, prefix }: { space: Space; prefix: Bytes }) => (
+  <DialogButton class="primary" dialog={(props) => <Editor {...props} space={space} name={decode(prefix) ?? space.root} entry={null} />}>
+    <Icon name="plus" /> New key
+  </DialogButton>
+);
+
+function Welcome({ space }: { space: Space }) {
+  const { caller, store } = useOverview();
+  const { holdfast } = useCommands();
+  const other = space === spaces.v2 ? "v3" : "v2";
+  const [first] = readable(caller, space);
+  const elsewhere = store![`${other}_keys`] > 0 && (
+    <p>
+      v2 and v3 are separate key spaces. <a href={`#/keys/${other}`}>Browse the {other} keys</a>.
+    </p>
+  );
+  if (!first) {
+    return (
+      <Empty title={`You cannot list any ${space.name} keys`}>
+        <p>Ask an administrator to grant a permission to one of your roles:</p>
+        <Command text={`holdfast role grant ROLE ${space === spaces.v3 ? "--v3 " : ""}--path '${space.root}app/*' --read`} />
+        {elsewhere}
+      </Empty>
+    );
+  }
+  return store![`${space.name}_keys`] === 0 ? (
+    <Empty title={`There are no ${space.name} keys yet`}>
+      <p>Choose New key, or run this command. The key appears here as soon as it is written.</p>
+      <Command text={holdfast("set", ...(space === spaces.v3 ? ["--v3"] : []), `${space.root}message`, "hello")} />
+      {elsewhere}
+    </Empty>
+  ) : (
+    <Empty title="Select a key or a directory">
+      <p>
+        You can also <a href={linkTo(space, first)}>watch changes as they happen</a>.
+      </p>
+      {elsewhere}
+    </Empty>
+  );
+}
+
+interface DetailsProps {
+  space: Space;
+  target: Target;
+}
+
+/** The name of the selection, in which each directory is a link. */
+function Heading({ space, target, children }: DetailsProps & { children?: ComponentChildren }) {
+  const segments = target.key.match(/[^/]*\/|[^/]+/g) ?? [];
+  return (
+    <header>
+      <a class="back" href={`#/keys/${space.name}`}>
+        ‹ All keys
+      </a>
+      <h2 class="path">
+        {segments.length === 0 && "All keys"}
+        {segments.map((segment, i) =>
+          i < segments.length - 1 ? (
+            <a href={linkTo(space, { key: segments.slice(0, i + 1).join(""), prefix: true })}>{display(segment)}</a>
+          ) : (
+            <bdi>{display(segment)}</bdi>
+          ),
+        )}
+      </h2>
+      <div class="actions">{children}</div>
+    </header>
+  );
+}
+
+function CopyCommands({ space, target }: DetailsProps) {
+  const commands = useCommands();
+  return (
+    <div class="actions">
+      <CopyButton label="Copy as curl" text={() => space.curl(commands, target)} />
+      <CopyButton label="Copy as etcdctl" text={() => space.etcdctl(commands, "get", target)} />
+    </div>
+  );
+}
+
+function PrefixDetails({ space, target }: DetailsProps) {
+  const { caller } = useOverview();
+  const directory = { key: target.key, dir: true, size: 0, value: "", created: "0", modified: "0" };
+  const removable = target.key !== space.root && target.key.endsWith("/") && mayWrite(caller, space, target.key);
+  return (
+    <>
+      <Heading space={space} target={target}>
+        {removable && <DeleteButton space={space} entry={directory} />}
+      </Heading>
+      <div class="toolbar">
+        <h3>Live events</h3>
+        <CopyCommands space={space} target={target} />
+      </div>
+      <EventStream space={space} target={target} />
+    </>
+  );
+}
+
+function KeyDetails({ space, target }: DetailsProps) {
+  const { caller } = useOverview();
+  const { data: entry, error } = useLoad((signal) => get(space, target.key, signal), [space.name, target.key], 1000);
+  const [tab, setTab] = useState("Value");
+  const writable = mayWrite(caller, space, target.key);
+  if (entry?.dir) return <PrefixDetails space={space} target={{ key: entry.key, prefix: true }} />;
+  return (
+    <>
+      <Heading space={space} target={target}>
+        {entry !== undefined && writable && (
+          <DialogButton dialog={(props) => <Editor {...props} space={space} fixedKey={target.key} entry={entry} />}>{entry ? "Edit" : "Create"}</DialogButton>
+        )}
+        {entry && writable && <DeleteButton space={space} entry={entry} />}
+        {entry && !writable && <span class="badge neutral">Read-only</span>}
+      </Heading>
+      <Failure error={error} />
+      {entry && <Facts space={space} entry={entry} />}
+      {entry !== undefined && (
+        <div class="toolbar">
+          <Choice label="View" options={space === spaces.v3 ? ["Value", "History", "Events"] : ["Value", "Events"]} value={tab} onChange={setTab} />
+          <CopyCommands space={space} target={target} />
+        </div>
+      )}
+      {tab === "Events" ? (
+        <EventStream space={space} target={target} />
+      ) : entry === null ? (
+        <Empty title="This key does not exist">
+          <p>
+            It may have been deleted, or may have expired. <a href={linkTo(space, { ...target, prefix: true })}>Watch it as a prefix</a>.
+          </p>
+        </Empty>
+      ) : (
+        entry && (tab === "History" ? <History entry={entry} /> : <Value entry={entry} />)
+      )}
+    </>
+  );
+}
+
+function Facts({ space, entry }: { space: Space; entry: Entry }) {
+  const facts = {
+    Size: formatSize(entry.size),
+    [`Modified ${space.revision}`]: entry.modified,
+    [`Created ${space.revision}`]: entry.created,
+    Version: entry.version,
+    Expires: entry.expires === undefined ? "Never" : <Countdown expires={entry.expires} />,
+    Lease: entry.lease && <code>{BigInt(entry.lease).toString(16)}</code>,
+  };
+  return (
+    <dl class="facts">
+      {Object.entries(facts).map(
+        ([name, value]) =>
+          value && (
+            <div key={name}>
+              <dt>{name}</dt>
+              <dd>{value}</dd>
+            </div>
+          ),
+      )}
+    </dl>
+  );
+}
+
+const DeleteButton = ({ space, entry }: { space: Space; entry: Entry }) => (
+  <DialogButton class="caution" dialog={(props) => <DeleteDialog {...props} space={space} entry={entry} />}>
+    Delete
+  </DialogButton>
+);
+
+function DeleteDialog({ space, entry: latest, onClose }: DialogProps & { space: Space; entry: Entry }) {
+  const [entry] = useState(latest); // the version that the user saw
+  const remove = async () => {
+    if (!(await space.remove(entry))) throw new Error("It was changed or deleted in the meantime, so nothing was deleted.");
+    location.hash = `#/keys/${space.name}`;
+  };
+  return (
+    <Dialog
+      title={entry.dir ? "Delete this directory?" : "Delete this key?"}
+      action="Delete"
+      destructive
+      command={space.etcdctl(useCommands(), "delete", { key: entry.key, prefix: entry.dir })}
+      onSubmit={remove}
+      onClose={onClose}
+    >
+      <p>
+        This permanently deletes {entry.dir && "every key that starts with "}
+        <code>{display(entry.key)}</code>.
+      </p>
+    </Dialog>
+  );
+}

@@ -1,0 +1,86 @@
+// The response of /v1/overview, which every page uses. docs/console.md describes the fields.
+import { createContext } from "preact";
+import { useContext } from "preact/hooks";
+
+export interface Overview {
+  time: string;
+  name: string;
+  health: "healthy" | "degraded" | "unhealthy" | "error" | "unknown";
+  causes: string[];
+  caller: Caller;
+  certificates: { name: string; expires: string }[];
+  members: Member[];
+  events: ClusterEvent[];
+  store?: Store;
+  counters?: Counters;
+}
+
+export interface Caller {
+  auth_enabled: boolean;
+  guest_access?: { read: string; write: string };
+  name: string;
+  root: boolean;
+  v2: Permission[];
+  v3: Permission[];
+}
+
+/** A v2 pattern or a v3 range, in base64. */
+export interface Permission {
+  key: string;
+  range_end?: string;
+  read: boolean;
+  write: boolean;
+}
+
+export interface Member {
+  id: string;
+  name: string;
+  peer_urls: string[];
+  client_urls: string[];
+  state: "alive" | "lagging" | "failed";
+  leader: boolean;
+  voter: boolean;
+  replication?: { term: number; lag: number; last_contact_ms: number };
+}
+
+export interface ClusterEvent {
+  time: string;
+  kind: "elected" | "added" | "started" | "removed";
+  id: string;
+  name?: string;
+  peer_urls?: string[];
+  term?: number;
+}
+
+export interface Store {
+  size_bytes: number;
+  quota_bytes: number;
+  v2_keys: number;
+  v3_keys: number;
+  leases: number;
+  index: string;
+  revision: string;
+  last_backup?: string;
+  last_snapshot?: string;
+}
+
+export interface Counters {
+  started: string;
+  watches: number;
+  requests: Histogram;
+  fsyncs: Histogram;
+}
+
+/** counts has one more element than bounds_ns, for the durations above the last bound. */
+export interface Histogram {
+  bounds_ns: number[];
+  counts: number[];
+}
+
+export const OverviewContext = createContext<Overview>(null!);
+
+/** Returns the latest overview. The component is rendered again with each new one. */
+export const useOverview = () => useContext(OverviewContext);
+
+/** Returns the name of a member, or its ID if it has not started yet. */
+export const nameOf = (member: { id: string; name?: string }) => member.name || member.id;

@@ -1,0 +1,326 @@
+// Browser tests against real members. The Go test in jepsen/external/console starts them, and describes them in CLUSTER.
+// The tests run in order: the later ones enable authentication and kill members.
+import assert from "node:assert/strict";
+import { execFileSync } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { after, afterEach, before, test } from "node:test";
+import axe from "axe-core";
+import { chromium } from "playwright-core";
+
+const { members, idle, backups, browserPath } = JSON.parse(process.env.CLUSTER);
+let browser, page, served, authorization;
+const problems = [];
+
+/** Sends a request to the member that serves the console. */
+async function api(method, path, body, member = served) {
+  const headers = { ...(authorization && { authorization }), ...(!(body instanceof URLSearchParams) && { "content-type": "application/json" }) };
+  const response = await fetch(member.url + path, { method, headers, body: body instanceof URLSearchParams ? body : JSON.stringify(body) });
+  const text = await response.text();
+  assert.ok(response.ok, `${method} ${path}: ${text}`);
+  return text && JSON.parse(text);
+}
+
+const putV2 = (key, value, more) => api("PUT", `/v2/keys${encodeURI(key)}`, new URLSearchParams({ value, ...more }));
+const getV2 = async (key) => (await api("GET", `/v2/keys${encodeURI(key)}?quorum=true`)).node.value;
+const putV3 = (key, value) => api("POST", "/v3/kv/put", { key: btoa(key), value: btoa(value) });
+const getV3 = async (key) => atob((await api("POST", "/v3/kv/range", { key: btoa(key) })).kvs[0].value);
+const leader = async () => (await api("GET", "/v1/overview")).members.find((m) => m.leader)?.name;
+
+const open = (location, member = served) => page.goto(`${member.url}/ui/#/${location}`);
+const button = (name, scope = page) => scope.getByRole("button", { name, exact: true });
+const dialog = () => page.getByRole("dialog");
+const row = (name) => page.getByRole("treeitem").filter({ has: page.getByText(name, { exact: true }) });
+const value = () => page.getByRole("region", { name: "Value" });
+const see = (text, scope = page) => scope.getByText(text).first().waitFor();
+
+/** Fills in the fields of the open dialog, submits it, and waits until it closes. */
+async function submit(action, fields = {}) {
+  for (const [label, text] of Object.entries(fields)) await dialog().getByLabel(label, { exact: true }).fill(text);
+  await button(action, dialog()).click();
+  await dialog().waitFor({ state: "hidden" });
+}
+
+/** Checks the page with axe-core in both themes, and checks that it fits a narrow screen. */
+async function checkAccessibility() {
+  if (!(await page.evaluate(() => "axe" in globalThis))) await page.evaluate(axe.source);
+  const violations = async (runOnly) => {
+    const { violations } = await page.evaluate((runOnly) => axe.run({ runOnly, preload: false, resultTypes: ["violations"] }), runOnly);
+    return violations.filter((v) => ["serious", "critical"].includes(v.impact)).map((v) => `${v.id}: ${v.nodes.map((n) => n.html)}`);
+  };
+  assert.deepEqual(await violations(), []);
+  await page.emulateMedia({ colorScheme: "dark" });
+  assert.deepEqual(await violations(["color-contrast"]), []);
+  await page.emulateMedia({ colorScheme: "light" });
+  await page.setViewportSize({ width: 360, height: 740 });
+  await page.waitForFunction(() => document.documentElement.scrollWidth <= 360);
+  await page.setViewportSize({ width: 1280, height: 800 });
+}
+
+/** Runs the command that a button copies, and returns its output. */
+async function runCopied(name) {
+  await button(name).click();
+  await see("Copied");
+  const command = await page.evaluate(() => navigator.clipboard.readText());
+  await page.getByText("Copied").waitFor({ state: "detached" });
+  return execFileSync("bash", ["-c", command], { encoding: "latin1", stdio: "pipe" });
+}
+
+before(async () => {
+  served = members[0];
+  const name = await leader();
+  served = members.find((m) => m.name !== name);
+  browser = await chromium.launch({ executablePath: browserPath });
+  const context = await browser.newContext({ permissions: ["clipboard-read", "clipboard-write"], viewport: { width: 1280, height: 800 } });
+  context.setDefaultTimeout(Number(process.env.CONSOLE_TIMEOUT_MS ?? 60_000));
+  page = await context.newPage();
+  page.on("pageerror", (error) => problems.push(error.stack));
+  page.on("dialog", (alert) => (problems.push(`a script ran: ${alert.message()}`), alert.dismiss()));
+  page.on("console", (message) => /Content Security Policy|Trusted/.test(message.text()) && problems.push(message.text()));
+  page.on("request", (request) => /^(blob:)?http:\/\/127\.0\.0\.1:/.test(request.url()) || problems.push(`request for ${request.url()}`));
+});
+afterEach(() => assert.deepEqual(problems.splice(0), []));
+after(() => browser.close());
+
+test("a browser is sent to the cluster page", async () => {
+  await page.goto(served.url);
+  await see("The cluster is healthy");
+  await page.getByRole("row", { name: new RegExp(`^${await leader()} .* Leader Up`) }).waitFor();
+  await see("became the leader in term");
+  await checkAccessibility();
+});
+
+test("an idle node and an empty store say what to do", async () => {
+  await open("cluster", { url: idle });
+  await see("holdfast join ADDRESS");
+  await checkAccessibility();
+  await open("keys/v2");
+  await see("There are no v2 keys yet");
+});
+
+for (const [space, key, put, get] of [
+  ["v2", "/app/color", putV2, getV2],
+  ["v3", "app/color", putV3, getV3],
+]) {
+  test(`${space}: create a key and see it change live`, async () => {
+    await open(`keys/${space}`);
+    await button("New key").click();
+    await submit("Create", { Key: key, Value: "red", "Time to live in seconds": "7200" });
+    assert.equal(await get(key), "red");
+    await see("red", value());
+    await see(/^1h 59m$/, row("color"));
+    await put(key, "green");
+    await see("green", value());
+
+    await row("app/").click();
+    await see("Watching");
+    await put(key, "blue");
+    await page.getByRole("row", { name: new RegExp(`${key} blue`) }).waitFor();
+    if (space === "v2") await checkAccessibility();
+  });
+
+  test(`${space}: lose a compare-and-swap`, async () => {
+    await row("color").click();
+    await see("blue", value());
+    await button("Edit").click();
+    await dialog().getByLabel("Value", { exact: true }).fill("mine");
+    await put(key, "theirs");
+    await see("theirs", value()); // the page knows the new version, but the editor must not adopt it
+    await button("Save").click();
+    await see("theirs", dialog().getByLabel("Stored version"));
+    await see("mine", dialog().getByLabel("Your version"));
+    assert.equal(await get(key), "theirs");
+    if (space === "v2") await checkAccessibility();
+    await submit("Overwrite");
+    assert.equal(await get(key), "mine");
+  });
+}
+
+test("the history of a v3 key shows differences", async () => {
+  await button("History").click();
+  const changes = page.getByLabel("Changes in version 5");
+  await see("theirs", changes.locator("del"));
+  await see("mine", changes.locator("ins"));
+  await see("red", page.getByLabel("Changes in version 1"));
+  await checkAccessibility();
+});
+
+test("script in a key and its value is only text", async () => {
+  const name = `<img src=x onerror=alert(1)> '"$(false)`;
+  const script = "<script>alert(2)</script><svg onload=alert(3)>";
+  await putV2(`/${name}`, script);
+  await open("keys/v2");
+  await row(name).click();
+  assert.equal(await value().textContent(), script);
+  assert.equal(await page.getByRole("heading", { level: 2 }).textContent(), `/${name}`);
+  assert.equal(await page.locator("main").locator("img, script, [onload]").count(), 0);
+  assert.equal(JSON.parse(await runCopied("Copy as curl")).node.value, script);
+  assert.equal(await runCopied("Copy as etcdctl"), `${script}\n`);
+  await checkAccessibility();
+
+  await button("Delete").click();
+  await see("etcdctl", dialog());
+  await submit("Delete");
+  await row(name).waitFor({ state: "detached" });
+});
+
+test("bytes that are not UTF-8 survive an edit", async () => {
+  await putV3("-\xff\n", "\x00\xfe\r\n");
+  await open("keys/v3");
+  await row("-\\xff\\x0a").click();
+  await see("00 fe 0d 0a", value());
+  assert.equal(await runCopied("Copy as etcdctl"), "-\xff\n\n\x00\xfe\r\n\n");
+  await button("Edit").click();
+  await submit("Save", { Value: `${await dialog().getByLabel("Value", { exact: true }).inputValue()} 80` });
+  assert.equal(await getV3("-\xff\n"), "\x00\xfe\r\n\x80");
+});
+
+test("a large directory is paged, searched and navigated by keyboard", async () => {
+  const success = Array.from({ length: 120 }, (_, i) => ({ request_put: { key: btoa(`many/${1000 + i}`), value: btoa(`{"n":9007199254740${i}93}`) } }));
+  await api("POST", "/v3/kv/txn", { success });
+  await page.getByRole("searchbox").fill("many/");
+  await row("many/1099").waitFor();
+  for (const key of ["Tab", "Tab", "End", "Enter"]) await page.keyboard.press(key);
+  await row("many/1119").waitFor();
+  for (const key of ["End", "ArrowUp", "Enter"]) await page.keyboard.press(key);
+  await see('"n": 900719925474011893', value());
+  await page.getByRole("searchbox").fill("many/105");
+  await row("many/1059").waitFor();
+  assert.equal(await page.getByRole("treeitem").count(), 10);
+});
+
+test("snapshots and table backups restore data", async () => {
+  await open("operations/backups");
+  const download = page.waitForEvent("download");
+  await button("Download snapshot").click();
+  const buffer = readFileSync(await (await download).path());
+  await putV2("/app/color", "backed up");
+  await button("Create backup").click();
+  await submit("Create backup", { Name: "first", Location: backups });
+  await putV2("/app/color", "lost");
+
+  await button("Restore first").click();
+  await dialog().getByLabel("If a table already exists").selectOption("overwrite");
+  await see("--mode overwrite", dialog());
+  await submit("Restore");
+  await see("completed Restore of first");
+  assert.equal(await getV2("/app/color"), "backed up");
+  await checkAccessibility();
+
+  await button("Restore snapshot").click();
+  await dialog().getByLabel("Snapshot file").setInputFiles({ name: "store.snap", mimeType: "application/octet-stream", buffer });
+  await submit("Replace all data");
+  assert.equal(await getV2("/app/color"), "mine");
+});
+
+test("members are added, removed and made leader", async () => {
+  await open("operations/members");
+  await button("Add member").click();
+  await dialog().getByLabel("Name").fill("n4");
+  await dialog().getByLabel("Peer URL").fill("http://127.0.0.1:1");
+  await button("Add member", dialog()).click();
+  await see("n4=http://127.0.0.1:1", dialog());
+  await submit("Close");
+  await page
+    .getByRole("row", { name: /Learner/ })
+    .getByRole("button", { name: "Remove" })
+    .click();
+  await submit("Remove member");
+  await page.getByRole("row", { name: /Learner/ }).waitFor({ state: "detached" });
+
+  const current = await leader();
+  const { name } = members.find((m) => m !== served && m.name !== current);
+  await button(`Make leader: ${name}`).click();
+  await see(`member transfer-leader ${name}`, dialog());
+  await submit("Transfer leadership");
+  await page.getByRole("row", { name: new RegExp(`^${name} .* Leader`) }).waitFor();
+  await open("cluster");
+  await see("http://127.0.0.1:1 was removed");
+});
+
+const logIn = (name, password) => submit("Log in", { "User name": name, Password: password });
+
+test("a read-only user logs in", async () => {
+  await putV2("/private/key", "secret");
+  await open("operations/access");
+  await button("Add role").click();
+  await submit("Add role", { Name: "reader" });
+  for (const [space, keys] of [
+    ["v2", "/app/*"],
+    ["v3", "app/*"],
+  ]) {
+    await button("Grant a permission to reader").click();
+    await dialog().getByLabel("Key space").selectOption(space);
+    await submit("Grant", { Keys: keys });
+  }
+  for (const name of ["root", "alice"]) {
+    await button("Add user").click();
+    if (name === "alice") await dialog().getByLabel("reader").check();
+    await submit("Add user", { Name: name, Password: `${name}-example`, "Repeat the password": `${name}-example` });
+  }
+  await button("Create token").click();
+  await button("Create token", dialog()).click();
+  await see("Token created");
+  const token = await dialog().locator("code").textContent();
+  await submit("Close");
+  await checkAccessibility();
+  await button("Enable authentication").click();
+  await button("Enable", dialog()).click();
+  authorization = `Basic ${btoa("root:root-example")}`;
+
+  await page.getByLabel("User name").fill("alice");
+  await page.getByLabel("Password", { exact: true }).fill("wrong");
+  await button("Log in").click();
+  await see("The user name or password is incorrect.");
+  await checkAccessibility();
+  await logIn("alice", "alice-example");
+  await see("Operations require the root role");
+  for (const [space, key] of [
+    ["v2", "/app/color"],
+    ["v3", "app/color"],
+  ]) {
+    await open(`keys/${space}`);
+    await row(key).click();
+    await see("mine", value());
+    await see("Read-only");
+    assert.equal(await page.getByRole("button", { name: /Edit|Delete|New key/ }).count(), 0);
+  }
+  await open("keys/v2?key=/private/key");
+  await see("Permission denied.");
+  assert.deepEqual(await page.context().storageState({ indexedDB: true }), { cookies: [], origins: [] });
+  assert.equal(await page.evaluate(() => sessionStorage.length), 0);
+
+  await button("Log out alice").click();
+  await button("Token").click();
+  await submit("Log in", { Token: token });
+  await open("cluster");
+  await see("The cluster is healthy");
+});
+
+test("the page follows a new leader within 2 s", async (t) => {
+  const name = await leader();
+  const killed = performance.now();
+  process.kill(members.find((m) => m.name === name).pid, "SIGKILL");
+  const followed = page.getByRole("row", { name: new RegExp(`^(?!${name} ).* Leader`) }).waitFor();
+  followed.then(
+    () => t.diagnostic(`the new leader was shown ${Math.round(performance.now() - killed)} ms after the kill`),
+    () => {},
+  );
+  // A busy machine can delay an election, so count the page's polls after the election, which are one second apart.
+  while ([name, undefined].includes(await leader()));
+  let polls = 0;
+  page.on("request", (request) => request.url().endsWith("/v1/overview") && polls++);
+  await followed;
+  assert.ok(polls <= 2, `the page needed ${polls} polls`);
+  await see(`member remove ${name}`);
+  await checkAccessibility();
+});
+
+test("a lost quorum and a lost connection say what to do", async () => {
+  const { members: states } = await api("GET", "/v1/overview");
+  process.kill(members.find((m) => m !== served && states.some((s) => s.name === m.name && s.state !== "failed")).pid, "SIGKILL");
+  await see("The cluster has no leader");
+  await see("holdfast recover");
+  process.kill(served.pid, "SIGKILL");
+  await see(`Lost the connection to ${served.name}.`);
+  await checkAccessibility();
+});

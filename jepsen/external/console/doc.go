@@ -1,0 +1,3 @@
+// Package console tests the web console in Chromium, and checks that its committed build matches its source. The tests
+// need npm and chromium on the PATH.
+package console
