@@ -15,7 +15,7 @@ import (
 	"holdfast/node/health"
 )
 
-// overview is the response of /v1/overview. docs/console.md describes the fields.
+// overview is the response of /v1/overview. The OpenAPI document describes the fields.
 type overview struct {
 	Time         time.Time     `json:"time"`
 	Name         string        `json:"name"`

@@ -35,7 +35,7 @@ func optionsOf(t *testing.T, args ...string) Options {
 // Without flags the agent is a single member that listens on loopback.
 func TestAgentDefaults(t *testing.T) {
 	assert.Equal(t, Options{
-		Name: "default", DataDir: "holdfast.data", Datacenter: "dc1",
+		Name: "default", DataDir: "holdfast.data", Datacenter: "dc1", UI: true,
 		ListenClientURLs: []string{"http://127.0.0.1:2379"}, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"},
 		ListenPeerURLs: []string{"http://127.0.0.1:2380"}, InitialAdvertisePeerURL: "http://127.0.0.1:2380",
 		ListenOpsURLs:       []string{"http://127.0.0.1:4200"},
@@ -71,7 +71,7 @@ func TestAgentFlags(t *testing.T) {
 		"--listen-ops-urls", "http://localhost:4", "--initial-cluster", "n2=http://10.0.0.2:3,n1=http://10.0.0.1:3",
 		"--initial-cluster-state", "existing", "--initial-cluster-token", "t", "--heartbeat-interval", "20",
 		"--election-timeout", "200", "--snapshot-count", "1000", "--history-events", "5", "--backup-dirs", "/a/,/b",
-		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port",
+		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port", "--ui=false",
 		"--cert-expiry-warning", "1h", "--snapshot-location", "s3://b/p", "--snapshot-interval", "1m", "--snapshot-retain", "3",
 		"--cors", "https://a.example/, http://b:1", "--host-whitelist", "store.example:2379"))
 }
@@ -114,7 +114,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {
-		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "WatchProgressInterval", "settings"}, field.Name) {
+		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "UI", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "WatchProgressInterval", "settings"}, field.Name) {
 			continue // used directly by run
 		}
 		require.False(t, value.IsZero(), "give %s a value above", field.Name)

@@ -1,4 +1,4 @@
-// The response of /v1/overview, which every page uses. docs/console.md describes the fields.
+// The response of /v1/overview, which every page uses. The OpenAPI document describes the fields.
 import { createContext } from "preact";
 import { useContext } from "preact/hooks";
 
