@@ -18,7 +18,7 @@ RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./j
 GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./sim/engine/simnet
 
 .DEFAULT_GOAL := help
-.PHONY: help build dist run cluster test check lint cross race fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
+.PHONY: help build console dist run cluster test check lint cross race fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -45,6 +45,9 @@ dist: ## build archives, .deb and .rpm packages, SBOMs and checksums into dist/ 
 	@hash goreleaser syft || { echo "install goreleaser and syft first; see docs/install.md"; exit 1; }
 	$(TOOL) GOOS= GOARCH= GO='$(GO)' .ci/package/generate bin/share
 	$(TOOL) VERSION='$(VERSION)' MAINTAINER='$(MAINTAINER)' goreleaser release --config .ci/package/goreleaser.yaml --snapshot --clean
+
+console: ## rebuild httpd/console/dist after a change of the web console (needs npm)
+	cd httpd/console/web && npm ci --ignore-scripts && npm run format && npm run check && npm run build
 
 # Only the daemon: the tools would take as long again.
 run: ## build and run a single node on 127.0.0.1:2379
