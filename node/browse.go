@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
@@ -9,11 +10,16 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
+// MaxListedKeyBytes is the length at which [Member.Browse] truncates v3 keys, which limits the size of a page.
+const MaxListedKeyBytes = 2048
+
 // Entry is a key or a directory of either key space, as shown by a key browser.
 type Entry struct {
 	// Key ends with a slash if Dir is set. In the v3 key space, a directory stands for all keys with that prefix.
 	Key, Value string
 	Dir        bool
+	// Truncated is set if the entry stands for all v3 keys that begin with Key, because they are too long to list.
+	Truncated bool
 	// Created and Modified are store indices (v2) or revisions (v3). Version and Lease apply only to v3 keys.
 	Created, Modified, Version, Lease int64
 	// Expires reports whether the entry has a TTL or a lease, and TTL is then its remaining time.
@@ -36,9 +42,9 @@ type BrowseQuery struct {
 	Limit int
 }
 
-// Browse returns one page of entries from this member's state, which may be stale, and whether more entries follow. Its
-// cost depends on the size of the page, not on the number of keys. It requires the permissions of the equivalent
-// [Member.Get] or v3 Range. If nothing matches, the page is empty.
+// Browse returns one page of entries from this member's state, which may be stale, and whether more entries follow. It
+// seeks to the page instead of scanning the keys before it. It requires the permissions of the equivalent [Member.Get] or
+// v3 Range. If nothing matches, the page is empty.
 func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (page []Entry, more bool, err error) {
 	add := func(e Entry) bool {
 		if more = len(page) == q.Limit; !more {
@@ -63,6 +69,11 @@ func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err er
 	var l Listing
 	if l.View, err = m.replica.Local(); err == nil {
 		err = m.authorizeRead(&l, c, query)
+	}
+	// A pattern such as "/conf*" covers a prefix, but not the directory that contains it.
+	mayRead := func(q Query) bool { return m.authorizeRead(&Listing{View: l.View}, c, q) == nil }
+	if errors.Is(err, ErrForbidden) && !q.Exact && mayRead(Query{Path: q.Prefix}) {
+		err, l.Visible = nil, func(n *kernel.Node) bool { return mayRead(Query{Path: n.Path, AsDir: n.Dir}) }
 	}
 	if err != nil {
 		return err
@@ -102,25 +113,26 @@ func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) er
 	if err != nil {
 		return err
 	}
-	// skip returns the smallest key that can follow an entry.
-	skip := func(key string) string {
-		if len(key) > len(q.Prefix) && strings.HasSuffix(key, "/") {
-			return mvcc.Prefix(key).End
+	keys, longest := view.V3.Keys, max(MaxListedKeyBytes, len(q.Prefix)+1)
+	// next returns the first key after an entry, or nil.
+	next := func(key string) *mvcc.KeyValue {
+		if len(key) < longest && (len(key) <= len(q.Prefix) || !strings.HasSuffix(key, "/")) {
+			return keys.Seek(max(key+"\x00", span.Key))
+		} else if end := mvcc.Prefix(key).End; end != mvcc.Unbounded {
+			return keys.Seek(max(end, span.Key))
 		}
-		return key + "\x00"
+		return nil
 	}
-	from := span.Key
-	if q.After != "" {
-		from = max(from, skip(q.After))
-	}
-	for kv := view.V3.Keys.Seek(from); kv != nil && span.Contains(kv.Key); kv = view.V3.Keys.Seek(from) {
+	for kv := next(q.After); kv != nil && span.Contains(kv.Key); {
 		e := Entry{Key: kv.Key, Value: kv.Value, Created: kv.Create, Modified: kv.Mod, Version: kv.Version, Lease: kv.Lease}
-		if i := strings.IndexByte(kv.Key[len(q.Prefix):], '/'); i >= 0 {
+		if i := strings.IndexByte(kv.Key[len(q.Prefix):min(len(kv.Key), longest)], '/'); i >= 0 {
 			e = Entry{Key: kv.Key[:len(q.Prefix)+i+1], Dir: true}
+		} else if len(kv.Key) >= longest {
+			e = Entry{Key: kv.Key[:longest], Truncated: true}
 		} else if l, ok := view.V3.Leases.Get(kv.Lease); ok {
 			e.Expires, e.TTL = true, max(time.Duration(l.Deadline-int64(view.Clock.Now)), 0)
 		}
-		if from = skip(e.Key); !add(e) {
+		if kv = next(e.Key); !add(e) {
 			break
 		}
 	}

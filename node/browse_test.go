@@ -34,6 +34,8 @@ func TestBrowse(t *testing.T) {
 		false: {"/a/a", "/a/a.", "/a/b/a", "/a/b/b", "/a/b0", "/a.", "/a0/a", "/a\xff", "/b", "/a/_a", "/_b/a"},
 		true:  {"a", "a/", "a//", "a/a", "a/a/", "a/a/b", "a/a.", "a.", "a0/a", "/", "/a/b", "\x00", "\xff", "\xff/a", "\xff\xff", "_b"},
 	}
+	long := strings.Repeat("\xff", node.MaxListedKeyBytes)
+	stored[true] = append(stored[true], long[1:], long, long+"a", long+"b/c", "a"+long, "a"+long+"/")
 	for _, key := range stored[false] {
 		_, err := m.Write(ctx, root, &kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: key}, false)
 		require.NoError(t, err)
@@ -52,6 +54,7 @@ func TestBrowse(t *testing.T) {
 		for _, key := range stored[q.V3] {
 			if rest, ok := strings.CutPrefix(key, q.Prefix); ok {
 				name := q.Prefix + strings.SplitAfter(rest, "/")[0]
+				name = name[:min(len(name), max(node.MaxListedKeyBytes, len(q.Prefix)+1))]
 				if base := name[strings.LastIndex(strings.TrimSuffix(name, "/"), "/")+1:]; q.V3 || !strings.HasPrefix(base, "_") {
 					want[name] = true
 				}
@@ -65,7 +68,7 @@ func TestBrowse(t *testing.T) {
 			require.NoError(t, err)
 			require.True(t, len(page) == q.Limit || !more)
 			for _, e := range page {
-				require.Equal(t, e.Dir, e.Value == "")
+				require.Equal(t, e.Dir || e.Truncated, e.Value == "")
 				got, q.After = append(got, e.Key), e.Key
 			}
 		}

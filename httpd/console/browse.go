@@ -20,15 +20,16 @@ const (
 // entry is the JSON form of a [node.Entry]. Keys and values are encoded in base64, because they need not be valid UTF-8.
 // Integers that can exceed 2^53 are strings, as in the v3 API.
 type entry struct {
-	Key      []byte `json:"key"`
-	Dir      bool   `json:"dir,omitempty"`
-	Size     int    `json:"size"`
-	Value    []byte `json:"value,omitempty"`
-	Created  int64  `json:"created,string"`
-	Modified int64  `json:"modified,string"`
-	Version  int64  `json:"version,omitempty"`
-	Lease    int64  `json:"lease,omitempty,string"`
-	TTL      *int64 `json:"ttl_ms,omitempty"`
+	Key       []byte `json:"key"`
+	Dir       bool   `json:"dir,omitempty"`
+	Truncated bool   `json:"truncated,omitempty"`
+	Size      int    `json:"size"`
+	Value     []byte `json:"value,omitempty"`
+	Created   int64  `json:"created,string"`
+	Modified  int64  `json:"modified,string"`
+	Version   int64  `json:"version,omitempty"`
+	Lease     int64  `json:"lease,omitempty,string"`
+	TTL       *int64 `json:"ttl_ms,omitempty"`
 }
 
 // serveBrowse returns a page of the keys with a prefix, without their values, or one key with its value.
@@ -48,7 +49,7 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	entries := make([]entry, len(page))
 	for i, e := range page {
-		entries[i] = entry{Key: []byte(e.Key), Dir: e.Dir, Size: len(e.Value), Created: e.Created, Modified: e.Modified, Version: e.Version, Lease: e.Lease}
+		entries[i] = entry{Key: []byte(e.Key), Dir: e.Dir, Truncated: e.Truncated, Size: len(e.Value), Created: e.Created, Modified: e.Modified, Version: e.Version, Lease: e.Lease}
 		if q.Exact {
 			entries[i].Value = []byte(e.Value)
 		}

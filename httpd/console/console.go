@@ -106,7 +106,7 @@ type file struct {
 	etag           string
 }
 
-// files indexes the embedded files by name. They are compressed on the first request, so an unused console costs nothing.
+// files indexes the embedded files by name. They are compressed on the first request.
 var files = sync.OnceValue(func() map[string]file {
 	index := map[string]file{}
 	entries, _ := dist.ReadDir("dist") // reading embedded files cannot fail

@@ -12,6 +12,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
+	"holdfast/node/cluster"
 	"holdfast/node/health"
 )
 
@@ -117,8 +118,7 @@ func (h *histogram) add(other node.Histogram) {
 
 func formatID(id uint64) string { return strconv.FormatUint(id, 16) }
 
-// serveOverview responds with 200 even if the cluster is unhealthy. The health report is cached, so many consoles cause no
-// more traffic between members than one.
+// serveOverview responds with 200 even if the cluster is unhealthy.
 func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	report := h.node.Health()
 	o := overview{
@@ -210,21 +210,23 @@ type knownNode struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
 	Role    string `json:"role"`
-	Address string `json:"address"`
 	Status  string `json:"status"`
 	Version string `json:"version"`
 }
 
-func (h *handler) serveNodes(ctx *fasthttp.RequestCtx, _ *httpd.Request) {
+func (h *handler) serveNodes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	root := h.node.Check(r.Access(), r.Caller(), node.Root) == nil
 	list := &h.nodes
 	list.mu.Lock()
 	defer list.mu.Unlock()
 	if time.Since(list.updated) >= nodeListTTL {
 		list.nodes = nil
 		for _, n := range h.node.Nodes() {
-			list.nodes = append(list.nodes, knownNode{formatID(n.Member), n.Name, string(n.Role), n.PeerAddr, n.Status.String(), n.Build})
+			list.nodes = append(list.nodes, knownNode{formatID(n.Member), n.Name, string(n.Role), n.Status.String(), n.Build})
 		}
 		list.updated = time.Now()
 	}
-	httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"nodes": list.nodes})
+	// As in Consul's API, only the root role may list client agents.
+	nodes := slices.DeleteFunc(slices.Clone(list.nodes), func(n knownNode) bool { return !root && n.Role != string(cluster.RoleServer) })
+	httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"nodes": nodes})
 }

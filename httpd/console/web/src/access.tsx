@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useState } from "preact/hooks";
 import { callV3, request } from "./api";
-import { decode, display, encode, prefixEnd } from "./bytes";
+import { display, encode, prefixEnd } from "./bytes";
 import {
   Badge,
   Card,
@@ -71,7 +71,9 @@ async function loadRoles(signal: AbortSignal): Promise<Role[]> {
     const { perm = [] } = await callV3<{ perm?: V3Permission[] }>("/auth/role/get", { role }, signal);
     const v3 = perm.map(({ permType = "READ", ...range }): Grant => {
       const target = spaces.v3.targetOf({ ...range, read: true, write: true });
-      const path = target ? display(target.key) + (target.prefix ? "*" : "") : `[${display(atob(range.key))}, ${display(atob(range.range_end!))})`;
+      const path = target
+        ? display(target.key) + (target.prefix ? "*" : target.key.endsWith("*") ? " (exact key)" : "")
+        : `[${display(atob(range.key))}, ${display(atob(range.range_end!))})`;
       return { space: "v3", path, access: permType.toLowerCase() as Access, range };
     });
     return { name: role, grants: [...v2, ...v3] };
@@ -92,8 +94,9 @@ function changeGrant(verb: "grant" | "revoke", role: string, { space, path, acce
 
 function useGrantCommand(verb: "grant" | "revoke", role: string, { space, path, access, range }: Grant) {
   const { holdfast, etcdctl } = useCommands();
+  // A path cannot express every range, or a key that contains "*" or unusual bytes.
   const target = range && spaces.v3.targetOf({ ...range, read: true, write: true });
-  return range && (!target || decode(target.key) === undefined)
+  return range && (!target || /[^!-~]|[*\\]/.test(target.key))
     ? etcdctl("v3", "role", "revoke-permission", encode(role), atob(range.key), ...(range.range_end ? [atob(range.range_end)] : []))
     : holdfast("role", verb, role, ...(space === "v3" ? ["--v3"] : []), "--path", path || "KEY", `--${access}`);
 }
@@ -201,7 +204,7 @@ function Users({ users, roles }: { users: User[]; roles: Role[] }) {
           action="Remove"
           title={`Remove user ${user.user}`}
           words={["user", "remove", user.user]}
-          run={() => request("DELETE", authPath("users", user.user))}
+          run={() => callV3("/auth/user/delete", { name: user.user })}
         >
           The user loses access immediately, and the tokens that the user created are revoked.
         </Confirm>
@@ -217,22 +220,27 @@ function Users({ users, roles }: { users: User[]; roles: Role[] }) {
 }
 
 function EditUser({ user, roles, onClose }: DialogProps & { user?: User; roles: Role[] }) {
-  const { holdfast } = useCommands();
+  const { holdfast, etcdctl } = useCommands();
   const [{ name, password, repeated }, bind] = useFields({ name: user?.user ?? "", password: "", repeated: "" });
   const before = user?.roles?.map(({ role }) => role) ?? [];
   const [chosen, setChosen] = useState(before);
+  const [added, setAdded] = useState<string>(); // in case granting the roles fails
   const [grant, revoke] = [chosen.filter((role) => !before.includes(role)), before.filter((role) => !chosen.includes(role))];
   const save = async () => {
     if (password !== repeated) throw new Error("The passwords do not match.");
     // A v2 PUT would change the password of an existing user instead of failing.
-    if (!user) await callV3("/auth/user/add", { name, password });
+    if (!user && added !== name) await callV3("/auth/user/add", { name, password });
+    setAdded(name);
     const json = { user: name, password: user && password, grant, revoke };
     if (json.password || grant.length + revoke.length > 0) await request("PUT", authPath("users", name), { json });
   };
+  // --roles would split a name at its commas.
+  const roleCommand = (verb: string, role: string) =>
+    role.includes(",") ? etcdctl("v3", "user", `${verb}-role`, encode(name), encode(role)) : holdfast("user", verb, name || "USER", "--roles", role);
   const commands = [
     (!user || password) && holdfast("user", user ? "passwd" : "add", name || "USER"),
-    grant.length > 0 && holdfast("user", "grant", name || "USER", "--roles", grant.join(",")),
-    revoke.length > 0 && holdfast("user", "revoke", name, "--roles", revoke.join(",")),
+    ...grant.map((role) => roleCommand("grant", role)),
+    ...revoke.map((role) => roleCommand("revoke", role)),
   ];
   const secret = { type: "password", autocomplete: "new-password", required: !user } as const;
   return (
@@ -280,7 +288,7 @@ function Roles({ roles }: { roles: Role[] }) {
               <DialogButton label={`Grant a permission to ${name}`} dialog={(props) => <AddGrant {...props} role={name} />}>
                 Grant
               </DialogButton>
-              <Confirm action="Remove" title={`Remove role ${name}`} words={["role", "remove", name]} run={() => request("DELETE", authPath("roles", name))}>
+              <Confirm action="Remove" title={`Remove role ${name}`} words={["role", "remove", name]} run={() => callV3("/auth/role/delete", { role: name })}>
                 All users lose this role, and its tokens are revoked.
               </Confirm>
             </>,

@@ -31,8 +31,9 @@ export function displayValue(bytes: Bytes): string {
   return text.replace(/(?![\t\n\u200d])[\p{Cc}\p{Cf}]/gu, (c) => escapeBytes(encode(c)));
 }
 
-/** Like displayValue, but the result is a single line. */
-export const display = (bytes: Bytes) => displayValue(bytes).replace(/[\t\n]/g, escapeBytes);
+/** Returns a single line for a name. It escapes more than displayValue, so that different names look different. */
+export const display = (bytes: Bytes) =>
+  displayValue(bytes.replace(/\\(?=x)/g, escapeBytes)).replace(/(?! )[\t\n\p{Z}\p{Default_Ignorable_Code_Point}]/gu, (c) => escapeBytes(encode(c)));
 
 /** Reports whether a text field preserves the bytes. For example, a text field would drop carriage returns. */
 export const isPlainText = (bytes: Bytes) => displayValue(bytes) === decode(bytes);

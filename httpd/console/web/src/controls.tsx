@@ -79,7 +79,7 @@ export function Failure({ error, change }: { error?: Error; change?: boolean }) 
   );
 }
 
-/** A table that scrolls sideways, or becomes a list on a narrow screen. Each row has one cell per column. */
+/** A table that becomes a list on a narrow screen. Each row has one cell per column. */
 export function Table({ columns, rows }: { columns: string[]; rows: { key: string; cells: ComponentChildren[] }[] }) {
   return (
     <table>
@@ -153,7 +153,7 @@ export function Field({ label, hint, onValue, ...input }: FieldProps & Partial<I
   );
 }
 
-/** A list of options, which map values to their labels. */
+/** A drop-down list. */
 export function Select({ label, value, onValue, options }: FieldProps & { options: [value: string, label: string][] }) {
   const id = useId();
   return (
@@ -250,8 +250,8 @@ export function Dialog({ title, action, onSubmit, destructive, wide, command, on
         )}
         <Failure error={error} change />
         <footer class="actions">
-          <button type="button" onClick={close}>
-            {action && !busy ? "Cancel" : "Close"}
+          <button type="button" aria-disabled={busy} onClick={() => busy || close()}>
+            {action ? "Cancel" : "Close"}
           </button>
           {action && (
             <button class={destructive ? "danger" : "primary"} aria-disabled={busy}>

@@ -3,6 +3,7 @@ import { useId, useState } from "preact/hooks";
 import { type Bytes, decode, display, encode, fromHex, isPlainText, toHex } from "./bytes";
 import { Choice, Dialog, type DialogProps, Field, Notice, useFields } from "./controls";
 import { type Entry, get, linkTo, type Space, spaces } from "./spaces";
+import { Countdown } from "./tree";
 import { Diff } from "./value";
 
 interface EditorProps extends DialogProps {
@@ -21,8 +22,11 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
   const [isNew] = useState(!entry);
   const [draft, setDraft] = useState(() => draftOf(entry?.value ?? ""));
   const [formatError, setFormatError] = useState("");
-  const remaining = entry?.expires !== undefined && space === spaces.v2 && Math.max(Math.ceil((entry.expires - performance.now()) / 1000), 1);
-  const [fields, bind] = useFields({ name, ttl: remaining ? String(remaining) : "" });
+  const [fields, bind] = useFields({ name });
+  // Until the user enters a TTL, a v2 key keeps the time that its stored version has left.
+  const [enteredTTL, setEnteredTTL] = useState<string>();
+  const remaining = space === spaces.v2 && base?.expires !== undefined && Math.max(Math.ceil((base.expires - performance.now()) / 1000), 1);
+  const ttl = enteredTTL ?? String(remaining || "");
   const id = useId();
 
   const key = fixedKey ?? encode(space === spaces.v2 ? fields.name.replace(/^\/?/, "/") : fields.name);
@@ -32,7 +36,7 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
   const save = async () => {
     const mine = value();
     const expected = fixedKey !== undefined || conflicted ? base : null;
-    if (await space.write({ key, value: mine, base: expected, ttl: fields.ttl || undefined })) {
+    if (await space.write({ key, value: mine, base: expected, ttl: ttl || undefined })) {
       location.hash = linkTo(space, { key, prefix: false });
       return;
     }
@@ -40,6 +44,7 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
     if (current?.dir) throw new Error("A directory has this name. Choose another name.");
     setBase(current);
     setConflict({ key, mine });
+    document.getElementById(id)?.focus(); // pressing Enter again must not overwrite the key
     return "keep open";
   };
 
@@ -79,7 +84,15 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
         />
         {formatError && <Notice tone="warning">{formatError}</Notice>}
       </div>
-      <Field label="Time to live in seconds" inputMode="numeric" pattern="[1-9][0-9]*" hint={ttlHint} {...bind("ttl")} />
+      <Field
+        label="Time to live in seconds"
+        inputMode="numeric"
+        pattern="[1-9][0-9]*"
+        hint={ttlHint}
+        value={ttl}
+        onValue={setEnteredTTL}
+        onFocus={() => setEnteredTTL(ttl)}
+      />
     </Dialog>
   );
 }
@@ -108,7 +121,8 @@ function Conflict({ space, current, mine, isNew }: { space: Space; current: Entr
       <div class="sides">
         <div>
           <h3>
-            Stored version <span class="muted">{`at ${space.revision} ${current.modified}`}</span>
+            Stored version <span class="muted">{`at ${space.revision} ${current.modified}`}</span>{" "}
+            {current.expires !== undefined && <Countdown expires={current.expires} />}
           </h3>
           <Diff label="Stored version" before={current.value} after={mine} side="before" />
         </div>

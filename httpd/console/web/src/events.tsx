@@ -7,6 +7,7 @@ import { type Change, linkTo, type Space, type Target } from "./spaces";
 
 const maxShown = 100;
 const previewBytes = 120;
+const maxKeyBytes = 2048;
 
 /** Events are displayed at this interval in milliseconds, however often they arrive. */
 const renderInterval = 250;
@@ -38,7 +39,9 @@ export function EventStream({ space, target }: { space: Space; target: Target })
       for await (const changes of space.watch(target, stop.signal)) {
         const time = Date.now();
         setStatus("live");
-        pending.push(...changes.slice(-maxShown).map((c) => ({ ...c, value: c.value?.slice(0, previewBytes), id: Math.random(), time })));
+        pending.push(
+          ...changes.slice(-maxShown).map((c) => ({ ...c, key: c.key.slice(0, maxKeyBytes), value: c.value?.slice(0, previewBytes), id: Math.random(), time })),
+        );
         if (time - second > 1000) [second, count] = [time, 0];
         if ((count += changes.length) > maxRate) return "overloaded";
       }
@@ -58,7 +61,7 @@ export function EventStream({ space, target }: { space: Space; target: Target })
       formatClock(time),
       revision,
       <Badge tone={/delete|expire/i.test(action) ? "bad" : "good"}>{action}</Badge>,
-      <a href={linkTo(space, { key, prefix: false })}>{display(key)}</a>,
+      key.length < maxKeyBytes ? <a href={linkTo(space, { key, prefix: false })}>{display(key)}</a> : `${display(key.slice(0, previewBytes))}…`,
       display(value ?? "") + (value?.length === previewBytes ? "…" : ""),
     ],
   }));

@@ -2,7 +2,7 @@ import { useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 import { type Bytes, percentDecode } from "./bytes";
 
 export interface Loaded<T> {
-  /** The result of the last successful attempt. */
+  /** The result of the last successful attempt, unless access has been denied since. */
   data?: T;
   /** The error of the last attempt. */
   error?: Error;
@@ -34,7 +34,7 @@ export function useLoad<T>(load: (signal: AbortSignal) => Promise<T>, dependenci
       const { signal } = (attempt = new AbortController());
       const result = await latest.current(AbortSignal.any([signal, AbortSignal.timeout(interval ? 5000 : 30_000)])).then(
         (data) => ({ data, error: undefined }),
-        (error) => ({ error }),
+        (error) => ({ error, ...(error.status === 403 && { data: undefined }) }),
       );
       if (signal.aborted) return;
       setState((old) => ({ ...(old.key === key && old), ...result, key }));
@@ -80,7 +80,7 @@ export interface Route {
   parameters: Record<string, Bytes | undefined>;
 }
 
-/** Returns the location after the "#", such as /keys/v2?key=/a. Key names therefore stay out of the logs of proxies. */
+/** Returns the location after the "#", such as /keys/v2?key=/a. */
 export function useRoute(): Route {
   const [hash, setHash] = useState(location.hash);
   useLayoutEffect(() => {

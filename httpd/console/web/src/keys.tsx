@@ -140,7 +140,8 @@ interface DetailsProps {
 
 /** The name of the selection, in which each directory is a link. */
 function Heading({ space, target, children }: DetailsProps & { children?: ComponentChildren }) {
-  const segments = target.key.match(/[^/]*\/|[^/]+/g) ?? [];
+  const segments = target.key.match(/[^/]*\/|[^/]+/g) ?? ([] as string[]);
+  if (segments.length > 20) segments.unshift(segments.splice(0, segments.length - 19).join(""));
   return (
     <header>
       <a class="back" href={`#/keys/${space.name}`}>
@@ -173,12 +174,16 @@ function CopyCommands({ space, target }: DetailsProps) {
 
 function PrefixDetails({ space, target }: DetailsProps) {
   const { caller } = useOverview();
-  const directory = { key: target.key, dir: true, size: 0, value: "", created: "0", modified: "0" };
-  const removable = target.key !== space.root && target.key.endsWith("/") && mayWrite(caller, space, target.key);
+  const isDirectory = target.key !== space.root && target.key.endsWith("/");
+  // A v2 directory is stored, and can have a TTL. A v3 directory is only a prefix.
+  const load = async (signal: AbortSignal): Promise<Entry | null> =>
+    space === spaces.v2 ? get(space, target.key.slice(0, -1), signal) : { key: target.key, dir: true, size: 0, value: "", created: "0", modified: "0" };
+  const { data: directory } = useLoad(async (signal) => (isDirectory ? load(signal) : null), [], 2000);
   return (
     <>
       <Heading space={space} target={target}>
-        {removable && <DeleteButton space={space} entry={directory} />}
+        {directory?.expires !== undefined && <Countdown expires={directory.expires} />}
+        {directory?.dir && mayWrite(caller, space, target.key) && <DeleteButton space={space} entry={directory} />}
       </Heading>
       <div class="toolbar">
         <h3>Live events</h3>

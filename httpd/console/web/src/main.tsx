@@ -30,7 +30,7 @@ function Console({ onLogout }: { onLogout: () => void }) {
 
   const needsLogin = error instanceof APIError && error.status === 401;
   if (!overview) return needsLogin ? <Login /> : error ? <Unavailable error={error} /> : null;
-  // The page stays mounted during a new login, so that an unsaved value is not lost.
+  // The page stays mounted during a new login, so that an unsaved value is not lost. Its key discards it if the user differs.
   return (
     <OverviewContext.Provider value={overview}>
       {needsLogin && <Login again />}
@@ -54,7 +54,7 @@ function Console({ onLogout }: { onLogout: () => void }) {
             )}
           </div>
         </header>
-        <main class={error ? "stale" : ""}>
+        <main key={overview.caller.name} class={error ? "stale" : ""}>
           {error && <Disconnected overview={overview} error={error} />}
           {!error && overview.health === "unhealthy" && page !== "cluster" && (
             <Notice tone="bad">

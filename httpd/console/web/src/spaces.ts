@@ -11,6 +11,8 @@ export interface Entry {
   /** The key of a directory ends with a slash. */
   key: Bytes;
   dir: boolean;
+  /** The key is too long to list or to open. */
+  truncated?: boolean;
   size: number;
   /** Empty in a listing. */
   value: Bytes;
@@ -133,7 +135,7 @@ const v2: Space = {
     return target.prefix ? key.startsWith(target.key) : key === target.key;
   },
 
-  curl: ({ curl }, { key }) => curl("GET", v2Path(key)),
+  curl: ({ curl }, { key, prefix }) => curl("GET", prefix ? v2Path(directoryOf(key), { recursive: "true" }) : v2Path(key)),
 
   etcdctl({ etcdctl }, verb, { key, prefix }) {
     const words = { get: [prefix ? "ls" : "get"], watch: ["watch", "--forever"], delete: ["rm"] }[verb];
@@ -163,7 +165,9 @@ const v3: Space = {
 
   async write({ key, value, base, ttl }) {
     const lease = ttl ? (await callV3<{ ID: string }>("/lease/grant", { TTL: ttl })).ID : base?.lease;
-    return v3Conditional(key, base, { request_put: { key: btoa(key), value: btoa(value), lease } });
+    const written = await v3Conditional(key, base, { request_put: { key: btoa(key), value: btoa(value), lease } });
+    if (ttl && !written) await callV3("/lease/revoke", { ID: lease });
+    return written;
   },
 
   async remove(entry) {

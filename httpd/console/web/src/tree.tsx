@@ -89,15 +89,19 @@ function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: 
   return (
     <div role="none" ref={element}>
       {after !== undefined && turn(`Previous page (${cursors.length})`, cursors.slice(0, -1))}
-      {data.entries.map((entry) => (
-        <Row
-          key={entry.key}
-          {...shared}
-          entry={entry}
-          name={level === 1 && parent !== shared.space.root ? entry.key : entry.key.slice(parent.length)}
-          level={level}
-        />
-      ))}
+      {data.entries.map((entry) =>
+        entry.truncated ? (
+          note(`${display(entry.key.slice(parent.length, parent.length + 20))}… (too long to open)`)
+        ) : (
+          <Row
+            key={entry.key}
+            {...shared}
+            entry={entry}
+            name={level === 1 && parent !== shared.space.root ? entry.key : entry.key.slice(parent.length)}
+            level={level}
+          />
+        ),
+      )}
       {data.entries.length === 0 && note(level > 1 ? "Empty directory" : prefix === shared.space.root ? "No keys" : "No keys have this prefix.")}
       {data.more && turn(`Next page (${cursors.length + 2})`, [...cursors, data.entries.at(-1)!.key])}
     </div>

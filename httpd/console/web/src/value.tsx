@@ -10,12 +10,15 @@ import type { Entry } from "./spaces";
 /** Longer values are truncated for display, which keeps the page responsive. */
 const maxShownBytes = 128 * 1024;
 
+/** JSON is formatted, and differences are shown, only up to this number of lines. */
+const maxLines = 3000;
+
 const isBinary = (value: Bytes) => decode(value) === undefined || value.includes("\0");
 
 /** Returns the text of a value in each format that applies to it, the most readable first. */
 function formatsOf(value: Bytes): Record<string, () => string> {
   const shown = value.slice(0, maxShownBytes);
-  const json = shown === value ? formatJSON(displayValue(value.replace(/\r\n/g, "\n"))) : undefined;
+  const json = shown === value && value.split(/[,{[]/).length < maxLines ? formatJSON(displayValue(value.replace(/\r\n/g, "\n"))) : undefined;
   const Text = () => displayValue(shown);
   const Hex = () => hexDump(shown, innerWidth < 640 ? 8 : 16);
   return json ? { JSON: () => json, Text, Hex } : isBinary(value) ? { Hex, Text } : { Text, Hex };
@@ -32,7 +35,7 @@ export function Value({ entry: { key, value } }: { entry: Entry }) {
   const formats = useMemo(() => formatsOf(value), [value]);
   const format = chosen in formats ? chosen : Object.keys(formats)[0];
   const content = useMemo(() => (format === "JSON" ? highlight(formats.JSON()) : formats[format]()), [formats, format]);
-  const fileName = key.replace(/.*\//s, "").replace(/[^\w.-]/g, "_") || "value";
+  const fileName = key.slice(key.lastIndexOf("/") + 1).replace(/[^\w.-]/g, "_") || "value";
   return (
     <div class="viewer">
       <div class="toolbar">
@@ -63,7 +66,7 @@ function differences(before: Bytes, after: Bytes) {
     { removed: true, added: false, value: old },
     { removed: false, added: true, value: current },
   ];
-  return diffLines(old, current, { timeout: 200 }) ?? replaced;
+  return diffLines(old, current, { timeout: 50, maxEditLength: maxLines }) ?? replaced;
 }
 
 /** Shows how a value has changed. With side, it shows only that value, and marks the lines that the other one lacks. */
@@ -76,7 +79,8 @@ export function Diff({ before, after, side, label }: { before: Bytes; after: Byt
         const Line = added ? "ins" : removed ? "del" : "span";
         const lines = value.slice(0, -1).split("\n");
         if (Line === "span" && !side && lines.length > 8) lines.splice(3, lines.length - 6, "⋯");
-        return lines.map((line) => <Line>{line || " "}</Line>);
+        if (lines.length > maxLines) lines.splice(maxLines, Infinity, "⋯");
+        return <Line>{lines.map((line) => (added ? "+ " : removed ? "− " : "  ") + line).join("\n")}</Line>;
       })}
       {Math.max(before.length, after.length) > maxShownBytes && <span>Only the first {formatSize(maxShownBytes)} are compared.</span>}
     </pre>

@@ -135,6 +135,17 @@ for (const [space, key, put, get] of [
   });
 }
 
+test("creating a key that exists is a conflict, even if Enter is pressed twice", async () => {
+  await button("New key").click();
+  await dialog().getByLabel("Key").fill("app/color");
+  await page.keyboard.press("Enter");
+  await see("This key already exists.");
+  await page.keyboard.press("Enter");
+  assert.equal(await dialog().getByLabel("Value", { exact: true }).inputValue(), "\n");
+  await submit("Cancel");
+  assert.equal(await getV3("app/color"), "mine");
+});
+
 test("the history of a v3 key shows differences", async () => {
   await button("History").click();
   const changes = page.getByLabel("Changes in version 5");
