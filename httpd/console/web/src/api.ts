@@ -31,7 +31,7 @@ export class APIError extends Error {
     try {
       const { message, error, cause, errorCode, code } = JSON.parse(body);
       const text = (message ?? error.message ?? error).replace(/^(etcdserver|auth): /, "");
-      return new APIError(status, cause ? `${text}: ${cause}` : text, errorCode ?? code);
+      return new APIError(status, errorCode === 300 ? cause : cause ? `${text}: ${cause}` : text, errorCode ?? code);
     } catch {
       return new APIError(status, body.trim().slice(0, 500) || `the request failed with status ${status}`);
     }

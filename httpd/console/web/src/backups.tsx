@@ -1,5 +1,5 @@
 // Snapshots of the whole store, and backups of v2 tables.
-import { useState } from "preact/hooks";
+import { useEffect, useState } from "preact/hooks";
 import { APIError, authorization, chunksOf, download, endpoint, noResponse, request, send } from "./api";
 import {
   Badge,
@@ -89,7 +89,15 @@ const upload = (file: File, onProgress: (sent: number) => void) =>
     xhr.open("PUT", `${endpoint}/v1/snapshot`);
     for (const [name, value] of Object.entries(authorization())) xhr.setRequestHeader(name, value);
     xhr.upload.onprogress = (e) => onProgress(e.loaded);
-    xhr.onload = () => (xhr.status === 200 ? resolve(null) : reject(APIError.from(xhr.status, xhr.responseText)));
+    xhr.onload = () => {
+      if (xhr.status === 200) resolve(null);
+      else
+        reject(
+          xhr.status === 400
+            ? new Error("This file is not a Holdfast snapshot, or it is damaged. Nothing was changed.")
+            : APIError.from(xhr.status, xhr.responseText),
+        );
+    };
     xhr.onerror = () => reject(noResponse());
     xhr.send(file);
   });
@@ -105,6 +113,7 @@ function RestoreSnapshot({ onDone, onClose }: DialogProps & { onDone: (result: s
     <Dialog
       title="Restore a snapshot?"
       action="Replace all data"
+      confirmation="replace"
       destructive
       command={useCommands().holdfast("snapshot", "restore", file?.name ?? "FILE")}
       onSubmit={restore}
@@ -127,6 +136,7 @@ function RestoreSnapshot({ onDone, onClose }: DialogProps & { onDone: (result: s
 
 interface Job {
   backup_id: string;
+  location: string;
   status: "" | "running" | "completed" | "partial" | "failed";
   started: string;
 }
@@ -167,6 +177,10 @@ function TableBackups() {
   const [creating, setCreating] = useState(false);
   const backup = useJob<BackupJob>("/api/v1/backup", creating);
   const restore = useJob<RestoreJob>("/api/v1/restore", false);
+  // Start with the location that was used last.
+  const lastLocation = backup?.location || restore?.location;
+  useEffect(() => void (lastLocation && !fields.location && show(lastLocation)), [lastLocation]);
+  const show = (location: string) => (bind("location").onValue(location), setLocation(location));
   const list = async (signal: AbortSignal) =>
     location ? request<{ backups: Backup[]; warnings?: string[] }>("GET", `/api/v1/backups?${new URLSearchParams({ location })}`, { signal }) : null;
   const { data, error } = useLoad(list, [location]);
@@ -176,8 +190,7 @@ function TableBackups() {
     setCreating(true);
     const result = request<{ warnings: string[] | null }>("POST", "/api/v1/backup", { json, signal: unlimited() });
     setWarnings((await result.finally(() => setCreating(false))).warnings ?? []);
-    bind("location").onValue(json.location);
-    setLocation(json.location);
+    show(json.location);
   };
   const rows = data?.backups.toReversed().map((b) => ({
     key: b.location + b.backup_id,
@@ -197,7 +210,9 @@ function TableBackups() {
   );
   return (
     <Card title="Table backups" actions={button}>
-      <p class="muted">A table is a top-level v2 directory. Table backups do not include v3 keys, users or secrets.</p>
+      <p class="muted">
+        A table is a top-level v2 directory, and the table _root holds the top-level keys. Table backups do not include v3 keys, users or secrets.
+      </p>
       {backup?.status && <BackupProgress job={backup} />}
       {restore && <RestoreProgress job={restore} />}
       <form class="inline" onSubmit={(e) => (e.preventDefault(), setLocation(fields.location), reloadAll())}>

@@ -1,5 +1,5 @@
 // Live charts, computed from the counters in consecutive overviews.
-import { useLayoutEffect, useRef } from "preact/hooks";
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
 import { formatClock, formatCompact, formatLatency } from "./format";
 import type { Counters, Histogram, Overview } from "./overview";
@@ -78,35 +78,39 @@ interface ChartProps {
 /** The colors of the series, which have enough contrast in both themes. They match .series-N in style.css. */
 const colors = ["#14a394", "#8b7cf6"];
 
+/** Rounds up to a number whose half is also a round number. */
+function roundUp(value: number) {
+  const magnitude = 10 ** Math.floor(Math.log10(value));
+  return magnitude * [1, 2, 4, 6, 8, 10].find((factor) => factor * magnitude >= value)!;
+}
+
 function Chart({ title, samples, series, format, integers }: ChartProps) {
   const element = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot>(null);
+  const [hovered, setHovered] = useState<number>();
   const values = series.map(({ value }) => samples.slice(1).map((sample, i) => value(samples[i], sample)));
+  const idle = values.flat().every((value) => value === null);
   const show = (value?: number | null) => (value == null ? "–" : format(value));
 
   useLayoutEffect(() => {
     const target = element.current!;
     const axis = { stroke: () => getComputedStyle(target).color, font: "11px Inter, system-ui, sans-serif", ticks: { show: false }, gap: 4 };
     const size = () => ({ width: target.clientWidth, height: target.clientHeight });
-    const showCursor = ({ cursor: { idx }, data, over }: uPlot) => {
-      over.title = idx == null ? "" : [formatClock(1000 * data[0][idx]), ...series.map((s, i) => `${s.label}: ${show(data[i + 1][idx])}`)].join("\n");
-    };
     const options: uPlot.Options = {
       ...size(),
       legend: { show: false },
       cursor: { y: false, drag: { x: false } },
-      hooks: { setCursor: [showCursor] },
+      hooks: { setCursor: [({ cursor }) => setHovered(cursor.idx ?? undefined)] },
       padding: [8, 22, 0, 0],
-      scales: { x: { time: false, range: (_, min, max) => [Math.min(min, max - 20), max] }, y: { range: (_, __, max) => [0, 1.15 * (max || 1)] } },
+      scales: { x: { time: false, range: (_, min, max) => [Math.min(min, max - 20), max] }, y: { range: (_, __, max) => [0, roundUp(max || 1)] } },
       axes: [
-        { ...axis, size: 22, grid: { show: false }, space: 70, incrs: [10, 30, 60], values: (_, ticks) => ticks.map((t) => formatClock(1000 * t)) },
+        { ...axis, size: 26, gap: 10, grid: { show: false }, space: 70, incrs: [10, 30, 60], values: (_, ticks) => ticks.map((t) => formatClock(1000 * t)) },
         {
           ...axis,
           size: (_, labels) => 12 + 6.5 * Math.max(1, ...(labels ?? []).map((label) => label.length)),
-          space: 28,
+          splits: (_, __, ___, max) => (integers && max % 2 ? [0, max] : [0, max / 2, max]),
           grid: { stroke: "#8882", width: 1 },
           values: (_, ticks) => ticks.map(format),
-          ...(integers && { incrs: [1, 2, 5, 10, 25, 50, 100, 250, 500, 1e3, 2500, 5e3, 1e4, 5e4] }),
         },
       ],
       series: [
@@ -124,17 +128,19 @@ function Chart({ title, samples, series, format, integers }: ChartProps) {
   return (
     <figure class="card chart">
       <figcaption>
-        <h3>{title}</h3>
+        <h3>
+          {title} {hovered !== undefined && samples[hovered + 1] && <span class="muted">{formatClock(1000 * samples[hovered + 1].time)}</span>}
+        </h3>
         <div class="legend">
           {series.map(({ label }, i) => (
             <span class={`series-${i}`}>
-              {label} <strong>{show(values[i].at(-1))}</strong>
+              {label} <strong>{show(values[i].at(hovered ?? -1))}</strong>
             </span>
           ))}
         </div>
       </figcaption>
-      <div class="plot" ref={element} aria-hidden="true" />
-      {values.flat().every((value) => value === null) && <p class="placeholder">{samples.length < 2 ? "Collecting data…" : "No activity"}</p>}
+      <div class={`plot ${idle ? "idle" : ""}`} ref={element} aria-hidden="true" />
+      {idle && <p class="placeholder">{samples.length < 2 ? "Collecting data…" : "No activity"}</p>}
     </figure>
   );
 }

@@ -68,6 +68,7 @@ function Health() {
       </span>
       <div>
         <h1 aria-live="polite">{headlines[health]}</h1>
+        {health === "degraded" && spare === 0 && voters.some((m) => m.state === "failed") && <strong>One more failure will stop all writes.</strong>}
         {health === "healthy" ? (
           <p class="muted">
             {causes.map(sentence).join(" ")}{" "}
@@ -105,7 +106,7 @@ function Figures() {
   const certificate = certificates.toSorted((a, b) => Date.parse(a.expires) - Date.parse(b.expires))[0];
   const backups = [
     ["Scheduled snapshot", store.last_snapshot],
-    ["Table backup", store.last_backup],
+    ["Table backup (v2 keys only)", store.last_backup],
   ];
   const [kind, lastBackup] = backups.filter(([, at]) => at).sort(([, a], [, b]) => Date.parse(b!) - Date.parse(a!))[0] ?? [];
   const percent = Math.floor((100 * store.size_bytes) / (store.quota_bytes || Infinity));
@@ -189,8 +190,8 @@ function Events() {
     return [<strong>{who}</strong>, " ", what[event.kind]];
   };
   return (
-    <Card title="Recent events">
-      <ol class="timeline" tabIndex={0} aria-label="Elections and membership changes">
+    <Card title="Elections and membership changes">
+      <ol class="timeline" tabIndex={0} aria-label="Recent events">
         {events.toReversed().map((event) => (
           <li class={event.kind}>
             <span>{describe(event)}</span>

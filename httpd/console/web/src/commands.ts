@@ -18,9 +18,11 @@ export function commandsFor(caller: Caller) {
   const usesToken = caller.name.startsWith("token ");
   const login = (flag: string) => (caller.name && !usesToken ? [flag, encode(caller.name)] : []);
   const endpoints = endpoint === "http://127.0.0.1:2379" ? [] : ["--endpoints", endpoint];
+  const holdfastBytes = (...words: Bytes[]) => shell(["holdfast", ...endpoints, ...login("--username"), ...words]);
   return {
+    holdfastBytes,
     /** Its arguments are text. */
-    holdfast: (...words: string[]) => shell(["holdfast", ...endpoints, ...login("--username"), ...words.map(encode)]),
+    holdfast: (...words: string[]) => holdfastBytes(...words.map(encode)),
     /** Its arguments are bytes. The v2 API requires etcdctl 3.5 or earlier. */
     etcdctl: (space: "v2" | "v3", ...words: Bytes[]) =>
       (space === "v2" ? "ETCDCTL_API=2 " : "") + shell(["etcdctl", ...endpoints, ...login(space === "v2" ? "--username" : "--user"), ...words]),

@@ -217,15 +217,20 @@ interface FormDialogProps extends Parent, DialogProps {
   onSubmit?: () => Promise<unknown>;
   destructive?: boolean;
   wide?: boolean;
+  /** A word that the user must type to confirm. */
+  confirmation?: string;
+  /** Escape does not close the dialog, because it holds unsaved work. */
+  dirty?: boolean;
   /** The equivalent command. */
   command?: string;
 }
 
 /** A modal form that confirms an action, runs it, and shows its error. */
-export function Dialog({ title, action, onSubmit, destructive, wide, command, onClose, children }: FormDialogProps) {
+export function Dialog({ title, action, onSubmit, destructive, wide, confirmation, dirty, command, onClose, children }: FormDialogProps) {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
   const { busy, error, run } = useAction();
+  const [typed, setTyped] = useState("");
   useLayoutEffect(() => {
     const element = dialog.current!;
     element.showModal();
@@ -237,11 +242,16 @@ export function Dialog({ title, action, onSubmit, destructive, wide, command, on
     e.preventDefault();
     if (!busy && onSubmit) run(async () => (await onSubmit()) === "keep open" || close());
   };
+  const shortcut = (e: KeyboardEvent) => {
+    if (e.key === "Escape" && (busy || dirty)) e.preventDefault();
+    if (e.key === "Enter" && (e.ctrlKey || e.metaKey) && !destructive) dialog.current!.querySelector("form")!.requestSubmit();
+  };
   return (
-    <dialog ref={dialog} class={wide ? "wide" : ""} aria-labelledby={id} onClose={onClose} onCancel={(e) => busy && e.preventDefault()}>
+    <dialog ref={dialog} class={wide ? "wide" : ""} aria-labelledby={id} onClose={onClose} onKeyDown={shortcut}>
       <form onSubmit={submit}>
         <h2 id={id}>{title}</h2>
         {children}
+        {confirmation && <Field label={`Type “${confirmation}” to confirm`} required pattern={confirmation} value={typed} onValue={setTyped} />}
         {command && (
           <div class="field">
             <small>Equivalent command</small>

@@ -1,7 +1,8 @@
 // The dialog that creates or changes a key. It never overwrites a version that the user has not seen.
-import { useId, useState } from "preact/hooks";
-import { type Bytes, decode, display, encode, fromHex, isPlainText, toHex } from "./bytes";
+import { useId, useMemo, useState } from "preact/hooks";
+import { type Bytes, decode, display, encode, formatJSON, fromHex, isPlainText, toHex } from "./bytes";
 import { Choice, Dialog, type DialogProps, Field, Notice, useFields } from "./controls";
+import { parseDuration } from "./format";
 import { type Entry, get, linkTo, type Space, spaces } from "./spaces";
 import { Countdown } from "./tree";
 import { Diff } from "./value";
@@ -20,7 +21,8 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
   const [base, setBase] = useState(entry);
   const [conflict, setConflict] = useState<{ key: Bytes; mine: Bytes }>();
   const [isNew] = useState(!entry);
-  const [draft, setDraft] = useState(() => draftOf(entry?.value ?? ""));
+  const [original] = useState(() => draftOf(entry?.value ?? ""));
+  const [draft, setDraft] = useState(original);
   const [formatError, setFormatError] = useState("");
   const [fields, bind] = useFields({ name });
   // Until the user enters a TTL, a v2 key keeps the time that its stored version has left.
@@ -36,7 +38,7 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
   const save = async () => {
     const mine = value();
     const expected = fixedKey !== undefined || conflicted ? base : null;
-    if (await space.write({ key, value: mine, base: expected, ttl: ttl || undefined })) {
+    if (await space.write({ key, value: mine, base: expected, ttl: ttl ? String(parseDuration(ttl)) : undefined })) {
       location.hash = linkTo(space, { key, prefix: false });
       return;
     }
@@ -58,13 +60,16 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
     }
   };
 
-  const ttlHint = base?.lease ? "Leave it empty to keep the current lease." : "Leave it empty for a key that never expires.";
+  const ttlHint = `Seconds, or a duration such as 5m. Leave it empty ${base?.lease ? "to keep the current lease" : "for a key that never expires"}.`;
+  const json = useMemo(() => (draft.format === "Text" ? formatJSON(draft.text) : undefined), [draft]);
+  const wasJSON = useMemo(() => !!formatJSON(original.text), []);
   return (
     <Dialog
       title={fixedKey === undefined ? `New ${space.name} key` : `${isNew ? "Create" : "Edit"} ${display(fixedKey)}`}
       action={conflicted && base ? "Overwrite" : isNew || !base ? "Create" : "Save"}
       destructive={!!conflicted && !!base}
       wide
+      dirty={draft.text !== original.text}
       onSubmit={save}
       onClose={onClose}
     >
@@ -73,7 +78,14 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
       <div class="field">
         <div class="toolbar">
           <label for={id}>Value</label>
-          <Choice label="Format" options={["Text", "Hex"]} value={draft.format} onChange={setFormat} />
+          <div class="actions">
+            {json && json !== draft.text && (
+              <button type="button" class="quiet" onClick={() => setDraft({ ...draft, text: json })}>
+                Format JSON
+              </button>
+            )}
+            <Choice label="Format" options={["Text", "Hex"]} value={draft.format} onChange={setFormat} />
+          </div>
         </div>
         <textarea
           id={id}
@@ -82,17 +94,10 @@ export function Editor({ space, entry, fixedKey, name = "", onClose }: EditorPro
           value={draft.text}
           onInput={(e) => setDraft({ ...draft, text: e.currentTarget.value })}
         />
+        {wasJSON && !json && draft.format === "Text" && <Notice tone="warning">The value is no longer valid JSON.</Notice>}
         {formatError && <Notice tone="warning">{formatError}</Notice>}
       </div>
-      <Field
-        label="Time to live in seconds"
-        inputMode="numeric"
-        pattern="[1-9][0-9]*"
-        hint={ttlHint}
-        value={ttl}
-        onValue={setEnteredTTL}
-        onFocus={() => setEnteredTTL(ttl)}
-      />
+      <Field label="Time to live" hint={ttlHint} value={ttl} onValue={setEnteredTTL} onFocus={() => setEnteredTTL(ttl)} />
     </Dialog>
   );
 }

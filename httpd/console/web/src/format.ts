@@ -6,14 +6,14 @@ export const plural = (n: number, noun: string) => `${formatCount(n)} ${noun}${n
 
 const threeDigits = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 }).format;
 
-export const formatCompact = new Intl.NumberFormat("en-US", { notation: "compact", maximumSignificantDigits: 3 }).format;
+export const formatCompact = new Intl.NumberFormat("en-US", { notation: "compact" }).format;
 
 export function formatSize(bytes: number): string {
   const unit = Math.min(Math.floor(Math.log2(Math.max(bytes, 1)) / 10), 4);
-  return unit === 0 ? `${bytes} B` : `${threeDigits(bytes / 1024 ** unit)} ${["KiB", "MiB", "GiB", "TiB"][unit - 1]}`;
+  return unit === 0 ? `${bytes}\u00a0B` : `${threeDigits(bytes / 1024 ** unit)}\u00a0${["KiB", "MiB", "GiB", "TiB"][unit - 1]}`;
 }
 
-export const formatLatency = (ms: number) => (ms >= 1000 ? `${threeDigits(ms / 1000)} s` : `${threeDigits(ms)} ms`);
+export const formatLatency = (ms: number) => (ms >= 1000 ? `${formatCompact(ms / 1000)} s` : `${formatCompact(ms)} ms`);
 
 /** Formats a duration with its two largest units, such as "3m 20s". */
 export function formatDuration(ms: number): string {
@@ -21,6 +21,14 @@ export function formatDuration(ms: number): string {
   const parts = [`${Math.floor(s / 86400)}d`, `${Math.floor(s / 3600) % 24}h`, `${Math.floor(s / 60) % 60}m`, `${s % 60}s`];
   const first = s === 0 ? 3 : parts.findIndex((part) => parseInt(part) > 0);
   return parts.slice(first, first + 2).join(" ");
+}
+
+/** Returns the seconds in a text such as "90" or "1h 30m". */
+export function parseDuration(text: string): number {
+  const units: Record<string, number> = { "": 1, s: 1, m: 60, h: 3600, d: 86400 };
+  const seconds = [...text.matchAll(/(\d+)([smhd]?)/g)].reduce((sum, [, count, unit]) => sum + Number(count) * units[unit], 0);
+  if (!/^(\d+[smhd] ?)*\d*$/.test(text.trim()) || seconds === 0) throw new Error("Enter a positive number of seconds, or a duration such as 90s, 5m or 30d.");
+  return seconds;
 }
 
 /** Formats the distance between two timestamps, such as "5 minutes ago" or "in 30 days". */

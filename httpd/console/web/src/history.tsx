@@ -46,6 +46,7 @@ export function History({ entry }: { entry: Entry }) {
             Version {version}{" "}
             <span class="muted">
               Revision {modified} · {formatSize(value.length)}
+              {i === 0 && " · Current"}
               {version === 1 && " · Created"}
               {value === versions[i + 1]?.value && " · Same value"}
             </span>

@@ -1,16 +1,16 @@
 // The Keys page: the tree on the left, and the selected key or prefix on the right.
 import type { ComponentChildren } from "preact";
-import { useState } from "preact/hooks";
-import { type Bytes, decode, display, encode } from "./bytes";
-import { Choice, Command, CopyButton, Dialog, DialogButton, type DialogProps, Empty, Failure, Icon, useCommands } from "./controls";
+import { useLayoutEffect, useState } from "preact/hooks";
+import { type Bytes, decode, display, encode, isPlainText } from "./bytes";
+import { Choice, Command, CopyButton, Dialog, DialogButton, type DialogProps, Empty, Failure, Icon, Table, useCommands } from "./controls";
 import { Editor } from "./editor";
 import { EventStream } from "./events";
 import { formatSize } from "./format";
 import { History } from "./history";
-import { type Route, useLoad } from "./hooks";
+import { type Route, useLoad, useRoute } from "./hooks";
 import { type Caller, useOverview } from "./overview";
 import { directoryOf, type Entry, get, linkTo, type Space, spaces, type Target } from "./spaces";
-import { Countdown, Tree } from "./tree";
+import { Countdown, Tree, usePages } from "./tree";
 import { Value } from "./value";
 
 /** Returns the keys that the caller can list, without those that another target contains. */
@@ -42,7 +42,10 @@ function Browser({ space, selected }: { space: Space; selected?: Target }) {
   const { caller } = useOverview();
   const [search, setSearch] = useState("");
   const prefix = space === spaces.v2 ? encode(search).replace(/^\/?/, "/") : encode(search);
-  const targets = search ? [{ key: prefix, prefix: true }] : readable(caller, space);
+  // A search is narrowed to the keys that the caller can list.
+  const allowed = readable(caller, space);
+  const within = allowed.filter((target) => target.key.startsWith(prefix));
+  const targets = !search ? allowed : within.length > 0 ? within : [{ key: prefix, prefix: true }];
   const open = (e: Event) => {
     e.preventDefault();
     location.hash = linkTo(space, { key: prefix, prefix: !search || prefix.endsWith("/") });
@@ -73,7 +76,7 @@ function Browser({ space, selected }: { space: Space; selected?: Target }) {
           />
         </form>
         {search && (
-          <a class="watch" href={linkTo(space, { key: prefix, prefix: true })}>
+          <a class="watch" href={`${linkTo(space, { key: prefix, prefix: true })}&view=Events`}>
             Watch this prefix
           </a>
         )}
@@ -126,7 +129,7 @@ function Welcome({ space }: { space: Space }) {
   ) : (
     <Empty title="Select a key or a directory">
       <p>
-        You can also <a href={linkTo(space, first)}>watch changes as they happen</a>.
+        You can also <a href={`${linkTo(space, first)}&view=Events`}>watch changes as they happen</a>.
       </p>
       {elsewhere}
     </Empty>
@@ -145,7 +148,7 @@ function Heading({ space, target, children }: DetailsProps & { children?: Compon
   return (
     <header>
       <a class="back" href={`#/keys/${space.name}`}>
-        ‹ All keys
+        ‹ All {space.name} keys
       </a>
       <h2 class="path">
         {segments.length === 0 && "All keys"}
@@ -166,6 +169,7 @@ function CopyCommands({ space, target }: DetailsProps) {
   const commands = useCommands();
   return (
     <div class="actions">
+      {isPlainText(target.key) && <CopyButton label="Copy name" text={() => decode(target.key)!} />}
       <CopyButton label="Copy as curl" text={() => space.curl(commands, target)} />
       <CopyButton label="Copy as etcdctl" text={() => space.etcdctl(commands, "get", target)} />
     </div>
@@ -174,6 +178,7 @@ function CopyCommands({ space, target }: DetailsProps) {
 
 function PrefixDetails({ space, target }: DetailsProps) {
   const { caller } = useOverview();
+  const [tab, setTab] = useTab("Keys");
   const isDirectory = target.key !== space.root && target.key.endsWith("/");
   // A v2 directory is stored, and can have a TTL. A v3 directory is only a prefix.
   const load = async (signal: AbortSignal): Promise<Entry | null> =>
@@ -186,18 +191,55 @@ function PrefixDetails({ space, target }: DetailsProps) {
         {directory?.dir && mayWrite(caller, space, target.key) && <DeleteButton space={space} entry={directory} />}
       </Heading>
       <div class="toolbar">
-        <h3>Live events</h3>
+        <Choice label="View" options={["Keys", "Events"]} value={tab} onChange={setTab} />
         <CopyCommands space={space} target={target} />
       </div>
-      <EventStream space={space} target={target} />
+      {tab === "Events" ? <EventStream space={space} target={target} /> : <Contents space={space} target={target} />}
     </>
   );
+}
+
+function Contents({ space, target }: DetailsProps) {
+  const { data, error, previous, next } = usePages(space, target.key);
+  const rows = data?.entries.map(({ key, dir, truncated, size, modified, expires }) => {
+    const name = display(key.slice(directoryOf(target.key).length) || key);
+    const cells = [
+      truncated ? `${name.slice(0, 40)}…` : <a href={linkTo(space, { key, prefix: dir })}>{name}</a>,
+      dir || truncated ? "–" : formatSize(size),
+      dir || truncated ? "–" : modified,
+      expires === undefined ? "–" : <Countdown expires={expires} />,
+    ];
+    return { key, cells };
+  });
+  return (
+    <div class="contents">
+      <Failure error={error} />
+      {rows &&
+        (rows.length > 0 ? (
+          <Table columns={["Name", "Size", `Modified ${space.revision}`, "Expires"]} rows={rows} />
+        ) : (
+          <Empty title="There are no keys here" />
+        ))}
+      <div class="actions">
+        {previous && <button onClick={previous}>Earlier keys</button>}
+        {next && <button onClick={next}>More keys</button>}
+      </div>
+    </div>
+  );
+}
+
+/** Holds the selected tab of the details. A link can choose it with the parameter "view". */
+function useTab(initial: string) {
+  const { view } = useRoute().parameters;
+  const [tab, setTab] = useState(view ?? initial);
+  useLayoutEffect(() => void (view && setTab(view)), [view]);
+  return [tab, setTab] as const;
 }
 
 function KeyDetails({ space, target }: DetailsProps) {
   const { caller } = useOverview();
   const { data: entry, error } = useLoad((signal) => get(space, target.key, signal), [space.name, target.key], 1000);
-  const [tab, setTab] = useState("Value");
+  const [tab, setTab] = useTab("Value");
   const writable = mayWrite(caller, space, target.key);
   if (entry?.dir) return <PrefixDetails space={space} target={{ key: entry.key, prefix: true }} />;
   return (
@@ -222,7 +264,7 @@ function KeyDetails({ space, target }: DetailsProps) {
       ) : entry === null ? (
         <Empty title="This key does not exist">
           <p>
-            It may have been deleted, or may have expired. <a href={linkTo(space, { ...target, prefix: true })}>Watch it as a prefix</a>.
+            It may have been deleted, or may have expired. <a href={linkTo(space, { ...target, prefix: true })}>List the keys that start with this name</a>.
           </p>
         </Empty>
       ) : (
@@ -264,6 +306,10 @@ const DeleteButton = ({ space, entry }: { space: Space; entry: Entry }) => (
 
 function DeleteDialog({ space, entry: latest, onClose }: DialogProps & { space: Space; entry: Entry }) {
   const [entry] = useState(latest); // the version that the user saw
+  const flags = [
+    ...(space === spaces.v3 ? ["--v3"] : []),
+    ...(!entry.dir ? ["--with-index", entry.modified] : space === spaces.v3 ? ["--prefix"] : ["--recursive"]),
+  ];
   const remove = async () => {
     if (!(await space.remove(entry))) throw new Error("It was changed or deleted in the meantime, so nothing was deleted.");
     location.hash = `#/keys/${space.name}`;
@@ -273,7 +319,8 @@ function DeleteDialog({ space, entry: latest, onClose }: DialogProps & { space: 
       title={entry.dir ? "Delete this directory?" : "Delete this key?"}
       action="Delete"
       destructive
-      command={space.etcdctl(useCommands(), "delete", { key: entry.key, prefix: entry.dir })}
+      confirmation={entry.dir ? "delete" : undefined}
+      command={useCommands().holdfastBytes("rm", ...flags, ...(entry.key.startsWith("-") ? ["--"] : []), entry.key)}
       onSubmit={remove}
       onClose={onClose}
     >

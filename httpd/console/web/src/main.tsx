@@ -4,8 +4,8 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { APIError, callV3, request, setToken } from "./api";
 import { ClusterPage, healthTones } from "./cluster";
 import { type Sample, withSample } from "./charts";
-import { Badge, Choice, Command, Empty, Field, Notice, useFields } from "./controls";
-import { sentence } from "./format";
+import { Badge, Choice, Command, Empty, Field, Notice, useCommands, useFields } from "./controls";
+import { formatClock, sentence } from "./format";
 import { reloadAll, useAction, useLoad, useRoute } from "./hooks";
 import { KeysPage } from "./keys";
 import { OperationsPage } from "./operations";
@@ -26,7 +26,7 @@ function Console({ onLogout }: { onLogout: () => void }) {
   const page = Object.hasOwn(pages, route.path[0]) ? (route.path[0] as keyof typeof pages) : "cluster";
   const samples = useRef<Sample[]>([]);
   if (overview) samples.current = withSample(samples.current, overview);
-  useEffect(() => void (document.title = `${pages[page]} · Holdfast`), [page]);
+  useEffect(() => void (document.title = [pages[page], overview?.name, "Holdfast"].filter(Boolean).join(" · ")), [page, overview?.name]);
 
   const needsLogin = error instanceof APIError && error.status === 401;
   if (!overview) return needsLogin ? <Login /> : error ? <Unavailable error={error} /> : null;
@@ -45,8 +45,14 @@ function Console({ onLogout }: { onLogout: () => void }) {
             ))}
           </nav>
           <div class="session">
-            <span class="muted node">Connected to {overview.name}</span>
-            {error ? <Badge tone="bad">Disconnected</Badge> : <Badge tone={healthTones[overview.health]}>{sentence(overview.health).slice(0, -1)}</Badge>}
+            <span class="muted node">
+              <span>{error ? `Last seen at ${formatClock(Date.parse(overview.time))}:` : "Connected to"}</span> {overview.name}
+            </span>
+            {error ? (
+              <Badge tone="bad">Disconnected</Badge>
+            ) : (
+              <Badge tone={healthTones[overview.health]}>{overview.store ? sentence(overview.health).slice(0, -1) : "Not joined"}</Badge>
+            )}
             {overview.caller.auth_enabled && (
               <button class="quiet" onClick={onLogout}>
                 Log out {overview.caller.name}
@@ -79,7 +85,7 @@ function Console({ onLogout }: { onLogout: () => void }) {
 function Disconnected({ overview, error }: { overview: Overview; error: Error }) {
   const others = overview.members.flatMap((m) => {
     const url = m.client_urls.find((url) => /^https?:\/\//.test(url));
-    return url && m.name !== overview.name ? <a href={`${url}/ui/${location.hash}`}>{nameOf(m)}</a> : [];
+    return url && m.name !== overview.name && m.state !== "failed" ? <a href={`${url}/ui/${location.hash}`}>{nameOf(m)}</a> : [];
   });
   return (
     <Notice tone="bad">
@@ -104,20 +110,23 @@ const Unavailable = ({ error }: { error: Error }) => (
   </main>
 );
 
-const Idle = () => (
-  <div class="card">
-    <h1 class="hidden">Idle node</h1>
-    <Empty title="This node has not joined a cluster">
-      <p>
-        If it was started with <code>--bootstrap-expect</code>, start the other servers. To add it to an existing cluster, run this command on its host, with
-        the peer address of any member:
-      </p>
-      <Command text="holdfast join ADDRESS" />
-      <p>To create a new cluster on this node instead:</p>
-      <Command text="holdfast bootstrap create --cluster-name NAME --username USER" />
-    </Empty>
-  </div>
-);
+function Idle() {
+  const { holdfast } = useCommands();
+  return (
+    <div class="card">
+      <h1 class="hidden">Idle node</h1>
+      <Empty title="This node has not joined a cluster">
+        <p>
+          If it was started with <code>--bootstrap-expect</code>, start the other servers. To add it to an existing cluster, run this command with the peer
+          address of any member:
+        </p>
+        <Command text={holdfast("join", "ADDRESS")} />
+        <p>To create a new cluster on this node instead:</p>
+        <Command text={holdfast("bootstrap", "create", "--cluster-name", "NAME", "--username", "USER")} />
+      </Empty>
+    </div>
+  );
+}
 
 function Login({ again }: { again?: boolean }) {
   const [method, setMethod] = useState<"Password" | "Token">("Password");

@@ -4,6 +4,7 @@ import { AccessSection } from "./access";
 import { request } from "./api";
 import { BackupsSection } from "./backups";
 import { MemberName, MemberRole, MemberState } from "./cluster";
+import { commandsFor } from "./commands";
 import { Card, Command, Dialog, DialogButton, type DialogProps, Empty, Field, Notice, Table, useCommands, useFields } from "./controls";
 import type { Route } from "./hooks";
 import { type Member, nameOf, useOverview } from "./overview";
@@ -35,7 +36,15 @@ export function OperationsPage({ route }: { route: Route }) {
         <div class="card">
           <Empty title="Operations require the root role">
             <p>Log in as another user, or ask an administrator to grant you the role:</p>
-            <Command text="holdfast --username root user grant USER --roles root" />
+            <Command
+              text={commandsFor({ ...caller, name: "root" }).holdfast(
+                "user",
+                "grant",
+                caller.name.startsWith("token ") ? "USER" : caller.name,
+                "--roles",
+                "root",
+              )}
+            />
           </Empty>
         </div>
       )}
@@ -93,7 +102,15 @@ const TransferLeadership = ({ member, onClose }: DialogProps & { member: Member 
 
 function RemoveMember({ member, onClose }: DialogProps & { member: Member }) {
   const { members, name } = useOverview();
-  const remaining = members.filter((m) => m.voter && m.id !== member.id).length;
+  const remaining = members.filter((m) => m.voter && m.id !== member.id);
+  const failed = remaining.filter((m) => m.state === "failed");
+  if (2 * failed.length >= remaining.length) {
+    return (
+      <Dialog title={`${nameOf(member)} cannot be removed now`} onClose={onClose}>
+        <p>The remaining members would not have a quorum. First start or remove {failed.map(nameOf).join(" and ") || "the learners"}.</p>
+      </Dialog>
+    );
+  }
   return (
     <Dialog
       title={`Remove ${nameOf(member)} from the cluster?`}
@@ -104,7 +121,7 @@ function RemoveMember({ member, onClose }: DialogProps & { member: Member }) {
       onClose={onClose}
     >
       <p>The member stops, and cannot rejoin with its current data directory.</p>
-      {member.voter && remaining < 3 && <Notice tone="warning">With fewer than three voters, the cluster cannot tolerate a failure.</Notice>}
+      {member.voter && remaining.length < 3 && <Notice tone="warning">With fewer than three voters, the cluster cannot tolerate a failure.</Notice>}
       {member.name === name && <Notice tone="warning">This member serves the console, so this page will lose its connection.</Notice>}
     </Dialog>
   );

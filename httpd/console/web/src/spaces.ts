@@ -35,6 +35,7 @@ async function browse(parameters: Record<string, Bytes | undefined>, signal?: Ab
   const entries = page.entries.map(({ ttl_ms, ...entry }) => ({
     ...entry,
     key: atob(entry.key),
+    dir: !!entry.dir,
     value: atob(entry.value ?? ""),
     expires: ttl_ms === undefined ? undefined : performance.now() + ttl_ms,
   }));
@@ -85,7 +86,7 @@ export interface Space {
   targetOf(permission: Permission): Target | undefined;
   covers(permission: Permission, key: Bytes): boolean;
   curl(commands: Commands, target: Target): string;
-  etcdctl(commands: Commands, verb: "get" | "watch" | "delete", target: Target): string;
+  etcdctl(commands: Commands, verb: "get" | "watch", target: Target): string;
 }
 
 const v2Path = (key: Bytes, parameters: Record<string, Bytes | undefined> = {}) => `/v2/keys${percentEncode(key)}?${query(parameters)}`.replace(/\?$/, "");
@@ -138,7 +139,7 @@ const v2: Space = {
   curl: ({ curl }, { key, prefix }) => curl("GET", prefix ? v2Path(directoryOf(key), { recursive: "true" }) : v2Path(key)),
 
   etcdctl({ etcdctl }, verb, { key, prefix }) {
-    const words = { get: [prefix ? "ls" : "get"], watch: ["watch", "--forever"], delete: ["rm"] }[verb];
+    const words = verb === "watch" ? ["watch", "--forever"] : [prefix ? "ls" : "get"];
     return etcdctl("v2", ...words, ...(prefix ? ["--recursive", directoryOf(key)] : [key]));
   },
 };
@@ -206,8 +207,7 @@ const v3: Space = {
 
   curl: ({ curl }, target) => curl("POST", "/v3/kv/range", JSON.stringify(v3Range(target))),
 
-  etcdctl: ({ etcdctl }, verb, { key, prefix }) =>
-    etcdctl("v3", verb === "delete" ? "del" : verb, ...(prefix ? ["--prefix"] : []), ...(key.startsWith("-") ? ["--"] : []), key),
+  etcdctl: ({ etcdctl }, verb, { key, prefix }) => etcdctl("v3", verb, ...(prefix ? ["--prefix"] : []), ...(key.startsWith("-") ? ["--"] : []), key),
 };
 
 export const spaces = { v2, v3 };

@@ -61,11 +61,28 @@ function navigate(e: TargetedKeyboardEvent<HTMLElement>) {
 
 const rowAttributes = (level: number) => ({ role: "treeitem", "aria-level": level, tabIndex: -1, style: { "--level": level } }) as const;
 
-function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: number }) {
-  // The last key of each earlier page.
-  const [cursors, setCursors] = useState<Bytes[]>([]);
+/** Loads one page of the keys with a prefix. previous and next turn the page, and are undefined at either end. */
+export function usePages(space: Space, prefix: Bytes) {
+  const [cursors, setCursors] = useState<Bytes[]>([]); // the key that precedes each page after the first
   const after = cursors.at(-1);
-  const { data, error } = useLoad((signal) => list(shared.space, prefix, after, signal), [shared.space.name, prefix, after], 2000);
+  const { data, error } = useLoad((signal) => list(space, prefix, after, signal), [space.name, prefix, after], 2000);
+  const skipTo = (key: Bytes) => setCursors([...cursors, key]);
+  const previous = after === undefined ? undefined : () => setCursors(cursors.slice(0, -1));
+  return { data, error, skipTo, previous, next: data?.more ? () => skipTo(data.entries.at(-1)!.key) : undefined };
+}
+
+function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: number }) {
+  const { data, error, skipTo, previous, next } = usePages(shared.space, prefix);
+  // If the selected key is on a later page, skip to it once.
+  const selected = shared.selected?.key.startsWith(prefix) ? shared.selected.key : "";
+  const revealed = useRef("");
+  useLayoutEffect(() => {
+    if (!data || revealed.current === selected) return;
+    const before = prefix + selected.slice(prefix.length).split("/")[0].slice(0, -1);
+    const last = data.entries.at(-1)?.key;
+    if (selected && last && next && selected > last && !selected.startsWith(last)) skipTo(before > last ? before : last);
+    revealed.current = selected;
+  }, [data, selected]);
   const [element, turned] = [useRef<HTMLDivElement>(null), useRef(false)];
   useLayoutEffect(() => {
     if (!data || !turned.current) return;
@@ -78,8 +95,8 @@ function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: 
       {text}
     </div>
   );
-  const turn = (label: string, to: Bytes[]) => (
-    <button class="row pager" {...rowAttributes(level)} onClick={() => ((turned.current = true), setCursors(to))}>
+  const turn = (label: string, to: () => void) => (
+    <button class="row pager" {...rowAttributes(level)} onClick={() => ((turned.current = true), to())}>
       {label}
     </button>
   );
@@ -88,7 +105,7 @@ function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: 
   const parent = directoryOf(prefix);
   return (
     <div role="none" ref={element}>
-      {after !== undefined && turn(`Previous page (${cursors.length})`, cursors.slice(0, -1))}
+      {previous && turn("Earlier keys", previous)}
       {data.entries.map((entry) =>
         entry.truncated ? (
           note(`${display(entry.key.slice(parent.length, parent.length + 20))}… (too long to open)`)
@@ -102,8 +119,15 @@ function Listing({ prefix, level, ...shared }: Shared & { prefix: Bytes; level: 
           />
         ),
       )}
-      {data.entries.length === 0 && note(level > 1 ? "Empty directory" : prefix === shared.space.root ? "No keys" : "No keys have this prefix.")}
-      {data.more && turn(`Next page (${cursors.length + 2})`, [...cursors, data.entries.at(-1)!.key])}
+      {data.entries.length === 0 &&
+        note(
+          level > 1
+            ? "Empty directory"
+            : prefix === shared.space.root
+              ? "No keys"
+              : "No key starts with this text. Search matches the beginning of the full key.",
+        )}
+      {next && turn("More keys", next)}
     </div>
   );
 }
@@ -121,9 +145,15 @@ function Row({ entry, name, level, ...shared }: RowProps) {
   const [open, setOpen] = useState(containsSelected);
   useLayoutEffect(() => void (containsSelected && setOpen(true)), [containsSelected, selected?.key]);
   const toggle = (e: Event) => (e.preventDefault(), e.stopPropagation(), setOpen(!open));
+  const link = useRef<HTMLAnchorElement>(null);
+  useLayoutEffect(() => void (isSelected && link.current!.scrollIntoView({ block: "nearest" })), [isSelected]);
+  // A long name is truncated in the middle, because siblings often differ only at the end.
+  const characters = [...display(name || entry.key)];
+  const tail = characters.length > 24 ? characters.splice(-10).join("") : "";
   return (
     <>
       <a
+        ref={link}
         class="row"
         href={linkTo(space, { key: entry.key, prefix: entry.dir })}
         {...rowAttributes(level)}
@@ -136,7 +166,8 @@ function Row({ entry, name, level, ...shared }: RowProps) {
         </span>
         <Icon name={entry.dir ? "folder" : "key"} />
         <bdi class="name" title={display(entry.key)}>
-          {display(name || entry.key)}
+          <span>{characters.join("")}</span>
+          {tail}
         </bdi>
         {entry.expires !== undefined && <Countdown expires={entry.expires} />}
         {!entry.dir && entry.size !== undefined && <span class="size">{formatSize(entry.size)}</span>}

@@ -58,7 +58,7 @@ export function Value({ entry: { key, value } }: { entry: Entry }) {
 /** Returns the line differences between two values, in a format that applies to both. */
 function differences(before: Bytes, after: Bytes) {
   const [a, b] = [formatsOf(before), formatsOf(after)];
-  const json = a.JSON && b.JSON && a.JSON() !== b.JSON();
+  const json = a.JSON && b.JSON && (before === after || a.JSON() !== b.JSON()); // formatting must not hide the only change
   const format = json ? "JSON" : isBinary(before) || isBinary(after) ? "Hex" : "Text";
   const [old, current] = [`${a[format]()}\n`, `${b[format]()}\n`];
   // The algorithm is slow for long, unrelated values.

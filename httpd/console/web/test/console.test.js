@@ -91,7 +91,7 @@ test("a browser is sent to the cluster page", async () => {
 
 test("an idle node and an empty store say what to do", async () => {
   await open("cluster", { url: idle });
-  await see("holdfast join ADDRESS");
+  await see("join ADDRESS");
   await checkAccessibility();
   await open("keys/v2");
   await see("There are no v2 keys yet");
@@ -104,14 +104,16 @@ for (const [space, key, put, get] of [
   test(`${space}: create a key and see it change live`, async () => {
     await open(`keys/${space}`);
     await button("New key").click();
-    await submit("Create", { Key: key, Value: "red", "Time to live in seconds": "7200" });
+    await submit("Create", { Key: key, Value: "red", "Time to live": "2h" });
     assert.equal(await get(key), "red");
     await see("red", value());
-    await see(/^1h 59m$/, row("color"));
+    await see(/^1h \d+m$/, row("color"));
     await put(key, "green");
     await see("green", value());
 
     await row("app/").click();
+    await page.getByRole("row", { name: /^color 5.B/ }).waitFor();
+    await button("Events").click();
     await see("Watching");
     await put(key, "blue");
     await page.getByRole("row", { name: new RegExp(`${key} blue`) }).waitFor();
@@ -121,8 +123,10 @@ for (const [space, key, put, get] of [
   test(`${space}: lose a compare-and-swap`, async () => {
     await row("color").click();
     await see("blue", value());
+    await page.getByRole("treeitem", { name: /^color/, selected: true }).waitFor();
     await button("Edit").click();
     await dialog().getByLabel("Value", { exact: true }).fill("mine");
+    await page.keyboard.press("Escape"); // must not discard the draft
     await put(key, "theirs");
     await see("theirs", value()); // the page knows the new version, but the editor must not adopt it
     await button("Save").click();
@@ -169,7 +173,7 @@ test("script in a key and its value is only text", async () => {
   await checkAccessibility();
 
   await button("Delete").click();
-  await see("etcdctl", dialog());
+  await see("rm --with-index", dialog());
   await submit("Delete");
   await row(name).waitFor({ state: "detached" });
 });
@@ -197,6 +201,13 @@ test("a large directory is paged, searched and navigated by keyboard", async () 
   await page.getByRole("searchbox").fill("many/105");
   await row("many/1059").waitFor();
   assert.equal(await page.getByRole("treeitem").count(), 10);
+
+  await page.reload(); // the tree opens at the page of the selected key
+  await page.getByRole("treeitem", { name: /^1118/, selected: true }).waitFor();
+  await row("many/").click();
+  await button("Delete").click();
+  await submit("Delete", { "Type “delete” to confirm": "delete" });
+  await row("many/").waitFor({ state: "detached" });
 });
 
 test("snapshots and table backups restore data", async () => {
@@ -219,7 +230,7 @@ test("snapshots and table backups restore data", async () => {
 
   await button("Restore snapshot").click();
   await dialog().getByLabel("Snapshot file").setInputFiles({ name: "store.snap", mimeType: "application/octet-stream", buffer });
-  await submit("Replace all data");
+  await submit("Replace all data", { "Type “replace” to confirm": "replace" });
   assert.equal(await getV2("/app/color"), "mine");
 });
 
