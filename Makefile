@@ -13,7 +13,7 @@ PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 WAITING   = ./node/replica ./node/cluster ./wal
 
 # What the race detector runs on: all that runs goroutines, but for the tests that only drive other processes.
-RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./jepsen ./jepsen/process ./jepsen/bench ./kernel/... ./cmd/holdfast/internal/...
+RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./jepsen ./kernel/... ./cmd/holdfast/internal/...
 # What the simulator's guest is made of: it must build for WebAssembly too.
 GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./sim/engine/simnet
 

@@ -69,7 +69,7 @@ func TestOpenAPIMatchesRoutes(t *testing.T) {
 	}
 	for _, routes := range [][]Route{s.clientRoutes, s.opsRoutes} {
 		for i := range routes {
-			if path := routes[i].Path; !isUnder([]byte(path), "/ui") { // the web console is not an API
+			if path := routes[i].Path; path != "/" && path != "/ui" { // the pages of the web console are not an API
 				assert.True(t, documented[&routes[i]], "add %s to openapi/openapi.yaml", path)
 			}
 		}

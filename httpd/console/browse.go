@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,7 +62,7 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 }
 
 func parseBrowse(args *fasthttp.Args) (node.BrowseQuery, error) {
-	space := string(args.Peek("space"))
+	space := cmp.Or(string(args.Peek("space")), "v2")
 	q := node.BrowseQuery{V3: space == "v3", Prefix: string(args.Peek("prefix")), After: string(args.Peek("after")), Limit: defaultEntries}
 	if q.Exact = args.Has("key"); q.Exact {
 		q.Prefix = string(args.Peek("key"))

@@ -33,8 +33,8 @@ type handler struct {
 func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
 	h := &handler{cfg: cfg, node: n, server: server}
 	data := func(path string, need node.Permission, local node.State, serve httpd.Handler) httpd.Route {
-		return httpd.Route{Path: path, Read: need, Write: need, Local: local, Polled: true, Error: fail, Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-			if httpd.Allows(ctx, "GET") {
+		return httpd.Route{Path: path, Read: need, Write: max(need, node.AnyUser), Local: local, Polled: true, Error: fail, Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+			if httpd.Allows(ctx, "GET", "HEAD") {
 				ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
 				serve(ctx, r)
 			}

@@ -40,6 +40,7 @@ tags:
   - {name: Nodes, description: "Nodes and Raft, in Consul's formats."}
   - {name: Bootstrap, description: "Cluster formation, in Redis Enterprise's formats."}
   - {name: Operations, description: "Health checks, metrics and debugging."}
+  - {name: Console, description: "Read-only endpoints for the web console. They are not served with `--ui=false`."}
   - name: v3
     description: >-
       The JSON gateway of the etcd v3 API; see docs/etcd-v3.md. Bytes are encoded in base64, 64-bit integers are
@@ -181,6 +182,71 @@ paths:
             application/json: {schema: {$ref: "#/components/schemas/KeyError"}}
         default: {$ref: "#/components/responses/KeyError"}
 
+  /v1/overview:
+    get:
+      operationId: getOverview
+      tags: [Console]
+      summary: Get the cluster's health, members, recent events and usage
+      x-permission: user
+      responses:
+        "200":
+          description: The overview, even if the cluster is unhealthy.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/Overview"}}
+        default: {$ref: "#/components/responses/V2Error"}
+  /v1/overview/nodes:
+    get:
+      operationId: getOverviewNodes
+      tags: [Console]
+      summary: List the version and status of every known node
+      x-permission: user
+      responses:
+        "200":
+          description: The servers and, for the root role, the client agents. The list may be two seconds old.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  nodes:
+                    type: array
+                    items:
+                      type: object
+                      properties:
+                        id: {$ref: "#/components/schemas/ID"}
+                        name: {type: string}
+                        role: {type: string, example: server}
+                        status: {type: string, example: alive}
+                        version: {type: string, description: Empty if the node is unreachable.}
+        default: {$ref: "#/components/responses/V2Error"}
+  /v1/browse:
+    get:
+      operationId: browse
+      tags: [Console]
+      summary: List one page of keys, or get one key
+      description: Reads the member's local state, which may be stale. Keys in parameters are percent-encoded bytes.
+      x-permission: per-key
+      parameters:
+        - {name: space, in: query, description: The key space., schema: {type: string, enum: [v2, v3], default: v2}}
+        - name: prefix
+          in: query
+          description: List the keys with this prefix. Keys with a further slash are grouped into a directory.
+          schema: {type: string}
+        - {name: after, in: query, description: The last key of the previous page., schema: {type: string}}
+        - {name: limit, in: query, description: The page size., schema: {type: integer, minimum: 1, maximum: 250, default: 100}}
+        - {name: key, in: query, description: "Return only this key, with its value.", schema: {type: string}}
+      responses:
+        "200":
+          description: The entries in key order. The list is empty if nothing matches.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [entries, more]
+                properties:
+                  entries: {type: array, items: {$ref: "#/components/schemas/BrowseEntry"}}
+                  more: {type: boolean, description: Whether another page follows.}
+        default: {$ref: "#/components/responses/V2Error"}
   /v2/quota:
     get:
       operationId: getQuota
@@ -1624,6 +1690,110 @@ components:
     ID: {type: string, pattern: "^[0-9a-f]{1,16}$", description: A hexadecimal member or cluster ID.}
     Strings: {type: array, nullable: true, items: {type: string}}
     StringMap: {type: object, additionalProperties: {type: string}}
+
+    # Console
+
+    BrowseEntry:
+      type: object
+      required: [key, size, created, modified]
+      properties:
+        key: {type: string, format: byte, description: The key of a directory ends with a slash.}
+        dir: {type: boolean}
+        truncated: {type: boolean, description: "The entry stands for v3 keys of 2,048 bytes or more that begin with `key`."}
+        size: {type: integer, description: The length of the value in bytes.}
+        value: {type: string, format: byte, description: Returned only for the key parameter.}
+        created: {type: string, description: "A decimal index (v2) or revision (v3)."}
+        modified: {type: string, description: "A decimal index (v2) or revision (v3)."}
+        version: {type: integer, description: The number of writes to a v3 key since it was created.}
+        lease: {type: string, description: The decimal ID of a v3 key's lease.}
+        ttl_ms: {type: integer, format: int64, description: The time until the key expires.}
+    Overview:
+      type: object
+      required: [time, name, health, causes, caller, certificates, members, events]
+      properties:
+        time: {type: string, format: date-time, description: The node's clock.}
+        name: {type: string, description: The node that handled the request.}
+        health: {type: string, enum: [healthy, degraded, unhealthy, error, unknown]}
+        causes: {$ref: "#/components/schemas/Strings"}
+        caller:
+          type: object
+          properties:
+            auth_enabled: {type: boolean}
+            guest_access: {$ref: "#/components/schemas/StringMap"}
+            name: {type: string, description: The user or token. Empty while authentication is disabled.}
+            root: {type: boolean, description: Whether the caller may do everything.}
+            v2: {$ref: "#/components/schemas/CallerPermissions"}
+            v3: {$ref: "#/components/schemas/CallerPermissions"}
+        certificates:
+          type: array
+          items: {type: object, properties: {name: {type: string}, expires: {type: string, format: date-time}}}
+        members:
+          type: array
+          items:
+            type: object
+            properties:
+              id: {$ref: "#/components/schemas/ID"}
+              name: {type: string, description: Empty until the member has started.}
+              peer_urls: {$ref: "#/components/schemas/Strings"}
+              client_urls: {$ref: "#/components/schemas/Strings"}
+              state: {type: string, enum: [alive, lagging, failed]}
+              leader: {type: boolean}
+              voter: {type: boolean}
+              replication:
+                type: object
+                description: The leader's record of the member. Absent without a leader, or if the member has not responded to it.
+                properties:
+                  term: {type: integer, format: int64}
+                  lag: {type: integer, format: int64, description: The number of committed entries that the member lacks.}
+                  last_contact_ms: {type: integer, format: int64}
+        events:
+          type: array
+          description: Up to 50 elections and membership changes since this node started, oldest first.
+          items:
+            type: object
+            properties:
+              time: {type: string, format: date-time}
+              kind: {type: string, enum: [elected, added, started, removed]}
+              id: {$ref: "#/components/schemas/ID"}
+              name: {type: string}
+              peer_urls: {$ref: "#/components/schemas/Strings"}
+              term: {type: integer, format: int64}
+        store:
+          type: object
+          description: Absent until the node has joined a cluster.
+          properties:
+            size_bytes: {type: integer, format: int64}
+            quota_bytes: {type: integer, format: int64}
+            v2_keys: {type: integer, description: Includes directories.}
+            v3_keys: {type: integer}
+            leases: {type: integer}
+            index: {type: string, description: The v2 store index in decimal.}
+            revision: {type: string, description: The v3 revision in decimal.}
+            last_backup: {type: string, format: date-time}
+            last_snapshot: {type: string, format: date-time}
+        counters:
+          type: object
+          description: This member's activity since it started. Absent until the node has joined a cluster.
+          properties:
+            started: {type: string, format: date-time}
+            watches: {type: integer, description: The number of open watches.}
+            requests: {$ref: "#/components/schemas/Durations"}
+            fsyncs: {$ref: "#/components/schemas/Durations"}
+    CallerPermissions:
+      type: array
+      items:
+        type: object
+        properties:
+          key: {type: string, format: byte, description: "A v2 pattern, or the start of a v3 range."}
+          range_end: {type: string, format: byte}
+          read: {type: boolean}
+          write: {type: boolean}
+    Durations:
+      type: object
+      description: A histogram. The last count is for durations above the last bound.
+      properties:
+        bounds_ns: {type: array, items: {type: integer, format: int64}}
+        counts: {type: array, items: {type: integer, format: int64}}
 
     # Errors
 

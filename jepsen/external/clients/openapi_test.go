@@ -49,6 +49,9 @@ func TestOpenAPI(t *testing.T) {
 	c.backups("file://" + backups)
 	c.v3()
 	c.v3Access()
+	for _, path := range []string{"overview", "overview/nodes", "browse?space=v2", "browse?space=v3", "browse?space=v2&key=/"} {
+		c.call(200, "GET /v1/"+path)
+	}
 	c.at(b.ClientURL).bootstrap("join_cluster", `{"nodes":["`+a.peer+`"]}`)
 	require.NoError(t, b.WaitReady(t.Context()))
 	c.status(a.OpsURL)
@@ -207,6 +210,7 @@ func (c apiClient) field(object []byte, names ...string) string {
 func (c apiClient) idleServer(ops string) {
 	c.call(200, "GET /openapi.yaml")
 	c.call(200, "GET /api/v1/status")
+	c.call(200, "GET /v1/overview")
 	c.call(200, "GET /v1/agent/self")
 	c.call(200, "GET /v1/bootstrap")
 	c.call(400, `POST /v1/bootstrap/{action=create_cluster} []`)
