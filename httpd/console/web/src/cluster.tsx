@@ -186,7 +186,7 @@ function Events() {
   const describe = (event: ClusterEvent) => {
     const known = [...members, ...events].find((m) => m.id === event.id && m.name);
     const who = known?.name ?? event.peer_urls?.[0] ?? event.id;
-    const what = { elected: `became the leader in term ${event.term}`, added: "was added", started: "joined", removed: "was removed" };
+    const what = { elected: `became the leader in term\u00a0${event.term}`, added: "was added", started: "joined", removed: "was removed" };
     return [<strong>{who}</strong>, " ", what[event.kind]];
   };
   return (

@@ -2,7 +2,7 @@
 
 export const formatCount = (n: number) => n.toLocaleString("en-US");
 
-export const plural = (n: number, noun: string) => `${formatCount(n)} ${noun}${n === 1 ? "" : "s"}`;
+export const plural = (n: number, noun: string) => `${formatCount(n)}\u00a0${noun}${n === 1 ? "" : "s"}`;
 
 const threeDigits = new Intl.NumberFormat("en-US", { maximumSignificantDigits: 3 }).format;
 
