@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"slices"
 	"strings"
@@ -352,7 +353,7 @@ func TestMoved(t *testing.T) {
 	}
 	copied, logged := moved(3)
 	copied.DataDir = c.data(33)
-	require.NoError(t, os.CopyFS(copied.DataDir, os.DirFS(c.data(3))))
+	require.NoError(t, os.CopyFS(copied.DataDir, runningDir{os.DirFS(c.data(3))}))
 	imposter := start(t, copied)
 	eventually(t, "refused", func() bool { return logged.contain(replica.ErrOldAddressInUse.Error()) })
 	imposter.end(t)
@@ -391,7 +392,7 @@ func TestCopyTakesThePlace(t *testing.T) {
 	cfg := c.config(3)
 	cfg.DataDir, cfg.Network = c.data(33), c.memory.Host("n4")
 	cfg.PeerURL, cfg.ListenPeer = "http://n4:2380", []string{"n4:2380"}
-	require.NoError(t, os.CopyFS(cfg.DataDir, os.DirFS(c.data(3))))
+	require.NoError(t, os.CopyFS(cfg.DataDir, runningDir{os.DirFS(c.data(3))}))
 	imposter := start(t, cfg)
 	votesAt := func(addr string) {
 		t.Helper()
@@ -418,4 +419,12 @@ func TestSingleMoved(t *testing.T) {
 	eventually(t, "moved", func() bool {
 		return slices.Contains(m.Replica().Servers(), replica.Server{ID: m.ID(), Addr: "n1:3380"})
 	})
+}
+
+// runningDir is the data directory of a running member without its temporary files, which can vanish during a copy.
+type runningDir struct{ fs.FS }
+
+func (d runningDir) ReadDir(name string) ([]fs.DirEntry, error) {
+	entries, err := fs.ReadDir(d.FS, name)
+	return slices.DeleteFunc(entries, func(e fs.DirEntry) bool { return strings.HasSuffix(e.Name(), ".tmp") }), err
 }
