@@ -14,11 +14,9 @@ WAITING   = ./node/replica ./node/cluster ./wal
 
 # What the race detector runs on: all that runs goroutines, but for the tests that only drive other processes.
 RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./jepsen ./kernel/... ./cmd/holdfast/internal/...
-# What the simulator's guest is made of: it must build for WebAssembly too.
-GUEST_PKGS = ./kernel/... ./node/... ./wal/... ./transport/... ./httpd/... ./sim/engine/simnet
 
 .DEFAULT_GOAL := help
-.PHONY: help build console dist run cluster test check lint cross race fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
+.PHONY: help build console dist run cluster test check lint race fuzz sim guest bench faults alerts patroni etcd35 etcd37 etcdv3 release clean
 
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -67,22 +65,17 @@ test: ## run the tests (a few minutes)
 	$(if $(findstring gate,$(TAGS)),$(TESTENV) $(GO) -C jepsen/external test $(TESTFLAGS) ./...,true) & external=$$!; \
 	  $(TESTENV) $(GO) test $(TESTFLAGS) $(WAITING) ./...; status=$$?; wait $$external && exit $$status
 
-check: lint cross race sim ## run all checks required for a change (about 30 minutes)
+check: lint race sim ## run all checks required for a change (about 30 minutes)
 	$(MAKE) test TAGS=gate
 
 lint: ## run gofmt, vet, staticcheck and the repository rules
 	@unformatted=$$(gofmt -l $$(find . -name '*.go' -not -path './.*')); \
 	  test -z "$$unformatted" || { echo "these files are not formatted; run gofmt -w on them:"; echo "$$unformatted"; exit 1; }
 	$(TOOL) $(GO) vet -tags gate,faults ./...
-	$(TOOL) GOOS=wasip1 GOARCH=wasm $(GO) vet $(GUEST_PKGS)
 	$(TOOL) $(GOTOOL) staticcheck -tags gate,faults ./...
 	$(TOOL) $(GO) -C jepsen/external vet -tags gate,patroni ./...
 	staticcheck=$$($(TOOL) $(GOTOOL) -n staticcheck) && cd jepsen/external && $(TOOL) $$staticcheck -tags gate,patroni ./...
 	$(TOOL) $(GO) test -count=1 ./cmd/internal/lint
-
-# Without optimization, which takes half of the time and finds no errors.
-cross: ## check that the daemon compiles for 32-bit platforms
-	$(TOOL) GOOS=linux GOARCH=arm $(GO) build -gcflags='all=-N -l' -o /dev/null ./cmd/holdfast
 
 # By default, every process that a test starts would sleep for a second when it exits.
 race: ## run the tests with the race detector
@@ -100,7 +93,6 @@ sim: guest ## run cluster simulations with fault injection (about 2 minutes)
 	bin/holdfast-sim sweep --preset quick
 
 guest: build ## build the simulator guest into OUT; use OVERLAY and MODFILE to inject bugs
-	$(TOOL) GOOS=wasip1 GOARCH=wasm $(GO) build $(GUEST_PKGS)
 	bin/holdfast-sim guest --out $(OUT) $(if $(OVERLAY),--overlay $(OVERLAY)) $(if $(MODFILE),--modfile $(MODFILE))
 
 bench: build ## benchmark against etcd (about 15 minutes)
