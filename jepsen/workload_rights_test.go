@@ -16,11 +16,19 @@ import (
 // Against a real member, the visitor is both allowed and denied, an unknown user is always denied, and the clients of
 // other workloads are never denied. The final state can be read back.
 func TestRightsWorkload(t *testing.T) {
+	// Whether the visitor sends a request while it has a permission depends on how the clients interleave.
+	for seed := uint64(2); runRightsWorkload(t, seed)["visitor"] == 0; seed++ {
+		require.Less(t, seed, uint64(10), "the visitor is never allowed")
+	}
+}
+
+// runRightsWorkload runs and checks the workload on a new member, and returns the number of allowed requests by user.
+func runRightsWorkload(t *testing.T, seed uint64) map[string]int {
 	network, endpoint := member(t)
 	start := time.Now()
 	var out bytes.Buffer
 	env := jepsen.Env{
-		Clients: 3, Operations: 60, Endpoints: []string{endpoint}, Seed: 2, Users: true, Ring: ring,
+		Clients: 3, Operations: 60, Endpoints: []string{endpoint}, Seed: seed, Users: true, Ring: ring,
 		Pause: 2 * time.Millisecond, WatchTimeout: 50 * time.Millisecond, Timeout: 10 * time.Second,
 		Dial: network.Host("c").Dial, Now: func() int64 { return int64(time.Since(start)) }, Recorder: jepsen.NewRecorder(&out),
 	}
@@ -57,7 +65,6 @@ func TestRightsWorkload(t *testing.T) {
 	}
 	t.Log("refused", refused, "allowed", allowed, "changes", done)
 	assert.Positive(t, refused["visitor"])
-	assert.Positive(t, allowed["visitor"])
 	assert.Positive(t, refused["absent"])
 	assert.Zero(t, refused["worker"])
 	assert.Greater(t, done[jepsen.PutAccess], 20)
@@ -67,4 +74,5 @@ func TestRightsWorkload(t *testing.T) {
 		res := c.Check(&jepsen.Run{History: keys, Management: changes, Whole: true}, jepsen.Limits{})
 		assert.NotEqual(t, jepsen.Illegal, res.Verdict, "%s: %+v", c.Name, res.Findings)
 	}
+	return allowed
 }

@@ -11,8 +11,8 @@ import (
 // reproducible.
 const Version = "0.1.0-dev"
 
-// APIVersion is the etcd API version used by the server and the client commands.
-const APIVersion = "2"
+// APIVersion lists the etcd API versions that the server and the client commands support.
+const APIVersion = "2, 3"
 
 // PrintVersion writes the program's version, the API version, the revision and the Go version to w.
 func PrintVersion(w io.Writer, name string) error {
