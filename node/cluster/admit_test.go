@@ -51,9 +51,10 @@ func (r *runningServer) enableAuth() *presented {
 	access := m.Access().WithUser(kernel.User{Name: kernel.RootName, Password: "hash", Roles: []string{kernel.RootName}})
 	access.Enabled = true
 	change := access.Replace()
-	result, err := m.Propose(t.Context(), change)
-	require.NoError(t, err)
-	require.Nil(t, result.Err)
+	eventually(t, "authentication", func() bool {
+		_, _ = m.Propose(t.Context(), change) // an election can interrupt it; the change applies at most once
+		return m.Access().Enabled
+	})
 	return p
 }
 

@@ -37,6 +37,7 @@ var all = slices.Concat(ofServer, ofCredentials, ofReplica, ofKernel, ofV3, ofLo
 	fixed("httpd", rejected, "MaxURIBytes", "MaxHeadBytes"),
 	fixed("node", rejected, "minFreeBytes"),
 	fixed("node", kind, "AnyUser"),
+	fixed("node", absent, "MaxListedKeyBytes"),
 	fixed("httpd", uncompared, "acceptPauseMax", "idleGraceTime", "uploadCheckInterval", "proxyRetryPause"),
 	fixed("httpd", absent, "maxAuditedDenials", "maxAuditedDenialsPerHost", "maxAuditedFieldBytes"),
 	fixed("httpd/etcdv2", rejected, "maxTokenTTL", "kernel.MaxValueBytes", "kernel.MaxTTLSeconds"),
