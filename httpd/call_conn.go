@@ -43,7 +43,7 @@ func (c *serverConn) callConn() *CallConn {
 	return calls
 }
 
-// Done returns a channel that is closed when the connection is.
+// Done returns a channel that is closed when the connection closes.
 func (c *CallConn) Done() <-chan struct{} { return c.done }
 
 // CallConn returns the connection of a request that is served as a call. From then on, the call counts the request's
@@ -71,8 +71,8 @@ func (c *CallConn) Caller() node.Caller {
 	return caller
 }
 
-// DialMember opens an HTTP/2 connection on which a client agent proxies the calls of c. Responses that have arrived only in
-// part count against c's memory.
+// DialMember opens an HTTP/2 connection on which a client agent proxies the calls of c. Partially received responses
+// count against c's memory.
 func (c *CallConn) DialMember(ctx context.Context, url string) (net.Conn, error) {
 	conn, err := c.server.networks.Dial(ctx, url)
 	if err != nil {
@@ -116,7 +116,7 @@ func (c *CallConn) Stopping() <-chan struct{} { return c.server.stopped }
 // its own metrics.
 //
 // If ok is false, the call must be rejected. Either the connection is closed, or the call is a stream and the server has too
-// many calls in progress. Those of closed connections no longer count against the memory limit, but take time to end.
+// many calls in progress. Calls on closed connections no longer count against the memory limit, but take time to finish.
 func (c *CallConn) BeginCall(method GRPCMethod, stream bool) (_ *GRPCCounters, ok bool) {
 	ok = c.update(func() {
 		c.open++
@@ -131,7 +131,7 @@ func (c *CallConn) BeginCall(method GRPCMethod, stream bool) (_ *GRPCCounters, o
 // EndRequest. The connection is not evicted while it carries a write.
 //
 // If the result is false, the request must not be executed: either the connection has been evicted, or it uses half of the
-// memory limit. A burst of requests thus gets errors before the limit closes the connection.
+// memory limit. A burst of requests is thus rejected before it can cause the connection to be closed.
 func (c *CallConn) BeginRequest(bytes int, write bool) (ok bool) {
 	open := c.update(func() {
 		if ok = c.held == 0 || uint64(c.size()+bytes) <= c.server.limits.MaxClientMemory/2; ok {
@@ -145,7 +145,7 @@ func (c *CallConn) BeginRequest(bytes int, write bool) (ok bool) {
 	return ok
 }
 
-// EndRequest reverses a successful BeginRequest with the same arguments.
+// EndRequest releases what a successful BeginRequest reserved. It must be called with the same arguments.
 func (c *CallConn) EndRequest(bytes int, write bool) {
 	c.update(func() { c.countRequest(bytes, write, -1) })
 }
@@ -226,7 +226,7 @@ func (c *grpcConn) LocalAddr() net.Addr { return grpcAddr{c.serverConn.LocalAddr
 // CallConnAt returns the HTTP/2 connection whose LocalAddr is local.
 func CallConnAt(local net.Addr) *CallConn { return local.(grpcAddr).conn }
 
-// track is like update for a change of the incomplete messages.
+// track is like update, but also accounts for the change in partial's memory.
 func (c *CallConn) track(partial *partialMessages, change func()) (open bool) {
 	return c.update(func() {
 		c.held -= partial.bytes

@@ -67,7 +67,7 @@ func (s *Server) Stats() Stats {
 
 // observeLatency records how long a request took to handle, and logs slow key requests. Other requests, such as backups,
 // are expected to take long. Watches and uploads continue after the handler has returned, and are not recorded.
-// Calls of the JSON gateway are recorded with those of gRPC.
+// JSON gateway calls are recorded in the gRPC metrics instead.
 func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.Duration) {
 	if ctx.Hijacked() || r.isCall || r.Route != nil && r.Route.Polled {
 		return

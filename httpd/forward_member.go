@@ -23,7 +23,7 @@ import (
 // member returned earlier. Before relaying one, the member calls AllowProxiedResponse, which ensures that later local
 // reads are at least as recent.
 
-// MustProxy reports whether the request's member has not caught up, so that another member should serve the request.
+// MustProxy reports whether the request should be proxied because this member is still catching up.
 func (r *Request) MustProxy() bool {
 	return r.server.forwarder.networks.HTTP != nil && r.Member.CatchUp().NeedsProxy()
 }

@@ -110,7 +110,7 @@ type GRPCCounters struct {
 	Latency node.TimeHistogram
 }
 
-// GRPCStats are the counters of gRPC.
+// GRPCStats holds the gRPC call and traffic counters.
 type GRPCStats struct {
 	// Methods lists the methods that have been called, by name.
 	Methods []GRPCCounters

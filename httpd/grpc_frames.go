@@ -15,8 +15,8 @@ const (
 // frameBytes is the memory that grpc-go uses for each DATA frame of a message, in addition to the data.
 const frameBytes = 64
 
-// partialMessages measures the incoming messages of a connection that have arrived only in part. grpc-go buffers them
-// without a limit on their total size, and does not report that size. So this type follows the frames on the wire. It
+// partialMessages measures the memory of a connection's partially received messages. grpc-go buffers them
+// without a limit on their total size, and does not report that size, so this type tracks the frames on the wire. It
 // validates nothing, because grpc-go closes a connection that violates the protocol.
 type partialMessages struct {
 	in, out  frameScanner
@@ -57,7 +57,7 @@ func (r *partialMessages) received(p []byte) {
 	})
 }
 
-// sent consumes the next bytes from this side, which resets a stream if its call ends before the peer has finished.
+// sent scans outgoing bytes. This side resets a stream if its call ends before the peer has finished sending.
 func (r *partialMessages) sent(p []byte) {
 	r.out.scan(p, func(f *frameScanner, _ []byte) {
 		if f.kind == frameReset {

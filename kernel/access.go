@@ -136,7 +136,7 @@ func (r *ReplaceAccess) apply(s *State) Result {
 	return Result{}
 }
 
-// succeededBy returns next with the revision that follows a's.
+// succeededBy returns a copy of next with its revision set to a.Revision + 1.
 func (a *Access) succeededBy(next Access) *Access {
 	next.Revision = a.Revision + 1
 	return &next
@@ -158,7 +158,7 @@ type Authorization struct {
 }
 
 // InternalRevision authorizes a privileged command that the cluster issues by itself, such as the removal of a dead
-// member. It is valid under any users and roles.
+// member. It is accepted regardless of the current Access.Revision.
 const InternalRevision = uint64(1<<64 - 1)
 
 // Authorize implements [Privileged].

@@ -9,7 +9,7 @@ import (
 
 // EntryResult is the result of applying one entry.
 type EntryResult struct {
-	// Results has one result per command, in their order.
+	// Results holds one result per command, in command order.
 	Results []Result
 	// Events are in store index order. They include internal events and refreshes.
 	Events []*Event

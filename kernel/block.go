@@ -78,7 +78,7 @@ type blockReader struct {
 	start int64 // offset of the current block in the snapshot
 	end   int64 // offset of the next block
 	buf   []byte
-	rest  []byte // records of the current block that are not read yet
+	rest  []byte // unread records of the current block
 }
 
 func (br *blockReader) header() error {

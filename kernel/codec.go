@@ -13,7 +13,7 @@ type codec struct {
 	out      []byte // the encoding so far
 }
 
-// run takes the codec by value, so that only its copy escapes to the heap.
+// run encodes or decodes cmd. It takes the codec by value, so that only the copy escapes to the heap.
 func (c codec) run(cmd Command) codec {
 	cmd.fields(&c)
 	return c

@@ -9,7 +9,7 @@ import (
 // per operation, such as [*KeyCommand] or [*AddMember].
 type Command interface {
 	opcode() opcode
-	// fields passes every field to c in wire order, and states its constraints. It serves both to encode and to decode.
+	// fields passes every field to c in wire order and checks its constraints. It is used for both encoding and decoding.
 	fields(c *codec)
 	// apply executes a valid command. The caller sets the index of the result's error.
 	apply(s *State) Result

@@ -19,7 +19,7 @@ const (
 const (
 	// EntryOverheadBytes is the maximum size of an entry without its commands.
 	EntryOverheadBytes = 2 + 4*binary.MaxVarintLen64
-	// CommandOverheadBytes is the maximum that an entry adds to the size of each encoded command.
+	// CommandOverheadBytes is the maximum per-command overhead in an encoded entry.
 	CommandOverheadBytes = 4
 )
 

@@ -17,7 +17,7 @@ const BuildFeatureLevel = 1
 // Lineage is a random ID that a cluster receives when it is created. A disaster recovery starts a new lineage.
 //
 // The cluster ID of etcd's API is derived from the flags, so only the lineage distinguishes two clusters that were
-// created with the same flags. The zero Lineage means that none is committed yet.
+// created with the same flags. The zero Lineage means that no lineage has been committed yet.
 type Lineage [16]byte
 
 // String returns the lineage as 32 hexadecimal digits.

@@ -22,9 +22,9 @@ type Foreign struct {
 	Access *Access
 }
 
-// Replace returns a state whose snapshot, when it is restored into the cluster of s, replaces all keys and leases with
-// those of f, and keeps the secrets, the settings and the cluster time. The result has no lineage, so the restore
-// continues at the [SuccessorIndex]. The error describes the first item that is invalid or exceeds a limit.
+// Replace builds a state from f's keys and leases and s's secrets, settings and cluster time. Restoring its snapshot
+// imports f into s's cluster. The result has no lineage, so the restore continues at the [SuccessorIndex]. The error
+// describes the first item that is invalid or exceeds a limit.
 func (f *Foreign) Replace(s *State) (*State, error) {
 	out := New()
 	out.appliedIndex, out.clock, out.settings, out.secrets = s.appliedIndex, s.clock, s.settings, s.secrets

@@ -64,8 +64,8 @@ const (
 	keyFlagsEnd
 )
 
-// fields is on the path of every write, so it bypasses the codec's helpers, which would add about 50 ns in each
-// direction. Decoded strings point into the input.
+// fields encodes or decodes k. It runs on every write, so it bypasses the codec's helpers, which would add about 50 ns in
+// each direction. Decoded strings point into the input.
 func (k *KeyCommand) fields(c *codec) {
 	if c.decoding {
 		k.AccessRevision = c.uvarint()

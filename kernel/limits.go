@@ -46,8 +46,7 @@ const (
 	MaxAccessBytes = 256 << 10
 	// MaxLabels limits the total number of cluster and member labels.
 	MaxLabels = 512
-	// maxRestoreStepBytes is the maximum length of the text of a RestoreStep, and MaxRestoreJobBytes that of a
-	// whole RestoreJob.
+	// maxRestoreStepBytes limits the text of one RestoreStep. MaxRestoreJobBytes limits the total text of a RestoreJob.
 	maxRestoreStepBytes = 1 << 20
 	MaxRestoreJobBytes  = 2 * maxRestoreStepBytes
 	// MaxURLs and MaxURLBytes bound each list of URLs of a member.

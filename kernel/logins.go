@@ -11,11 +11,12 @@ import (
 const (
 	// LoginTTL is the cluster time after which a login expires unless it is renewed.
 	LoginTTL = 600 * Second
-	// MaxLogins is the maximum number of logins. A further one replaces the oldest login of the user who has the most.
+	// MaxLogins is the maximum number of logins. At the limit, a new login evicts the oldest login of the user with the most
+	// logins.
 	MaxLogins = 16384
 )
 
-// Login records that a user has presented a password, and may present a token instead from now on. Logins are separate
+// Login records a successful password authentication, after which the user can authenticate with a token. Logins are separate
 // from [Access], because a change of Access.Revision fails the commands that are in flight. They do not count against
 // the quota, so that users can log in to a full store, and a restore leaves them unchanged.
 type Login struct {
@@ -95,7 +96,8 @@ func (t *loginTable) count(user string, change int) {
 	}
 }
 
-// victim returns the login to evict from a full table. One user therefore cannot log out the others.
+// victim returns the login to evict from a full table. It picks from the user with the most logins, so that one user
+// cannot log out the others.
 func (t *loginTable) victim() (victim *Login) {
 	var first Login
 	most := 0
@@ -115,14 +117,14 @@ func (t *loginTable) expire(now Time) {
 	}
 }
 
-// shift moves every deadline by the same amount, for a jump of the cluster time.
+// shift moves every deadline by the same amount, to compensate for a jump in cluster time.
 func (t *loginTable) shift(by Time) {
 	for _, l := range t.byToken.Values() {
 		t.put(&Login{l.TokenHash, l.User, l.Password, max(l.Deadline+by, 0)})
 	}
 }
 
-// PutLogin creates a login, or restarts the [LoginTTL] of an existing one. The fields are those of [Login].
+// PutLogin creates a login, or restarts the [LoginTTL] of an existing one. See [Login] for the fields.
 type PutLogin struct{ TokenHash, User, Password string }
 
 func (*PutLogin) opcode() opcode { return opPutLogin }

@@ -78,7 +78,7 @@ func memberNotFound(id uint64) *Error {
 	return &Error{Code: CodeKeyNotFound, Cause: "member " + strconv.FormatUint(id, 16)}
 }
 
-// memberResult returns the result of a command that changed the member table, or failed to.
+// memberResult returns the result of a membership command: the failure, if any, or else an internal event.
 func memberResult(s *State, failure *Error) Result {
 	if failure != nil {
 		return Result{Err: failure}

@@ -6,7 +6,8 @@ const (
 	// indexStep is the minimum increase of the store index in a new lineage. It skips the indices of lost writes even
 	// if the wall clock is wrong.
 	indexStep = 1_000_000_000
-	// maxIndexClock and maxIndexAge limit what a wrong wall clock can add, so that indices stay below 2^53 and are exact in JSON.
+	// maxIndexClock and maxIndexAge limit the effect of an incorrect wall clock, so that indices stay below 2^53 and are
+	// exact in JSON.
 	maxIndexClock = 1 << 52
 	maxIndexAge   = 100 * indexStep
 )

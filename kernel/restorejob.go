@@ -30,7 +30,7 @@ type RestoreStep struct {
 	Text string
 }
 
-// Running reports whether the job is not nil and has not ended.
+// Running reports whether the job is in progress. It returns false for a nil job.
 func (j *RestoreJob) Running() bool { return j != nil && !j.Ended }
 
 // RestoreID returns the restore ID for the table with the given position in the job. It is valid until the next step.

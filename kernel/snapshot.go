@@ -141,7 +141,7 @@ func (s *State) appendStateRecord(b []byte) []byte {
 }
 
 // WriteTo implements [io.WriterTo]. It buffers one block at a time, and is safe to call while the state changes. The
-// error wraps the first error of w.
+// error wraps the first write error.
 func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	out := &blockWriter{w: w, buf: make([]byte, 0, firstBlockBytes)}
 	out.raw(append([]byte(snapshotMagic), snapshotVersion))

@@ -43,8 +43,8 @@ func (s *Stager) flush() error {
 	return err
 }
 
-// Snapshot stages the nodes, v3 keys, leases, secrets, users and roles of a snapshot, and returns the Swap that replaces the whole store
-// with them. It returns the errors of [InspectSnapshot] and of propose.
+// Snapshot stages the nodes, v3 keys, leases, secrets, users and roles of a snapshot, and returns the Swap that replaces
+// the whole store with them. It fails like [InspectSnapshot], or with an error from propose.
 func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 	l := newLoader()
 	l.info, l.visit = new(SnapshotInfo), s.add

@@ -51,7 +51,7 @@ func nextSum(sum [sha256.Size]byte, chunk []byte) [sha256.Size]byte {
 	return [sha256.Size]byte(h.Sum(nil))
 }
 
-// nodeLoader builds a tree from nodes in the order of their paths.
+// nodeLoader builds a tree from nodes sorted by path.
 type nodeLoader struct {
 	tree      tree
 	deadlines *btree.BTreeG[deadline]

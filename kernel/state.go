@@ -141,10 +141,10 @@ func (s *State) Usage() Usage {
 	return Usage{s.tree.size + s.v3.size() + s.otherSize, s.settings.QuotaBytes}
 }
 
-// updateOtherSize must be called after secrets, users, roles or tokens have changed.
+// updateOtherSize recomputes otherSize. It must be called after secrets, users, roles or tokens have changed.
 func (s *State) updateOtherSize() { s.otherSize = secretsSize(s.secrets) + s.access.Size() }
 
-// Restoring describes the restore in progress, or returns the zero value.
+// Restoring returns the status of the restore in progress, or the zero value if there is none.
 func (s *State) Restoring() Restoring {
 	if s.staging == nil {
 		return Restoring{}

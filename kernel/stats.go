@@ -10,7 +10,7 @@ type Stats struct {
 	Expired uint64
 }
 
-// Count holds the outcomes of one kind of operation.
+// Count holds the number of successes and failures for one kind of operation.
 type Count struct{ Success, Fail uint64 }
 
 // count records a command and its error, if any.

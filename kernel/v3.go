@@ -31,7 +31,7 @@ type V3Result struct {
 	Err error
 	// Result is the result of a V3Write. For the other commands only its Revision is set.
 	mvcc.Result
-	// TTLs has the TTL in seconds of each granted or renewed lease, or 0 for a lease that does not exist.
+	// TTLs holds the TTL in seconds of each granted or renewed lease, or 0 for a lease that does not exist.
 	TTLs []int64
 }
 
@@ -74,8 +74,8 @@ func (s *State) revokeLease(id int64) bool {
 	return true
 }
 
-// expireLeases runs after the commands of each entry. After a stall, the renewals that were waiting therefore take effect
-// first, wherever they are in the entry.
+// expireLeases revokes leases whose deadline has passed. It runs after all commands of an entry, so that renewals delayed
+// by a stall take effect first.
 func (s *State) expireLeases() {
 	for range MaxExpirePerCommand {
 		next, ok := s.v3.Leases.Next()

@@ -6,8 +6,8 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// ErrLeaseDenied is the V3Result.Err of a command that would attach a key to a lease, renew it or revoke it, although its
-// proposer may not write all keys of that lease.
+// ErrLeaseDenied is the V3Result.Err of a command that would attach a key to a lease, renew it or revoke it without write
+// permission for all of the lease's keys.
 var ErrLeaseDenied = errors.New("the lease has keys that the caller may not write")
 
 // RangePermission grants access to v3 keys. Span selects at least one key, and at least one of Read and Write is set.
@@ -64,7 +64,7 @@ func (s V3Scope) Allows(op mvcc.Op) bool {
 	return allowed
 }
 
-// leasesOf returns the existing leases that a command may use.
+// leasesOf returns the IDs of the leases that a command refers to, excluding any lease that it grants.
 func leasesOf(c V3Command) (ids []int64) {
 	switch c := c.(type) {
 	case *V3Write:

@@ -32,7 +32,7 @@ func (h *V3Header) Header() *V3Header { return h }
 
 func (h *V3Header) fields(c *codec) {
 	c.fixed(&h.RequestID)
-	if number(c, &h.AccessRevision); h.AccessRevision != 0 { // otherwise it fails if authentication is on
+	if number(c, &h.AccessRevision); h.AccessRevision != 0 { // at revision 0, the command fails anyway if authentication is on
 		c.flags(&h.Restricted)
 		list(c, &h.Roles, MaxAccessBytes, func(name *string) { c.text("role", name, MaxNameBytes) })
 	}

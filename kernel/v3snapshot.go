@@ -18,8 +18,8 @@ const (
 	v3Change // newest first; see mvcc.HistoryLoader
 )
 
-// maxRevision is the highest v3 revision that a restore accepts. A snapshot may exceed it by the same amount, which no
-// number of writes and restores can reach.
+// maxRevision is the highest v3 revision that a restore accepts. Snapshots allow up to twice this value, which leaves
+// ample headroom for later writes and restores.
 const maxRevision = 1 << 61
 
 // records returns the encoded records of a view, each valid until the next one. A key space that has never been used
@@ -140,7 +140,7 @@ func (l *v3Loader) addChange(key string, revision int64, prev *mvcc.KeyValue) er
 	return l.history.Add(key, revision, prev)
 }
 
-// finish returns the key space after its last record.
+// finish returns the loaded key space. Call it after the last record.
 func (l *v3Loader) finish() V3 {
 	if l.history != nil {
 		l.history.Finish()

@@ -138,12 +138,13 @@ func (n *Node) identify(a *kernel.Access, c Caller) (auth.Identity, error) {
 	return who, err
 }
 
-// UserOf authenticates a caller, and returns its user in a. It returns nil for every other caller.
+// UserOf authenticates a caller and returns its user in a. It returns nil if authentication is disabled or the caller is
+// not an authenticated user.
 func (n *Node) UserOf(a *kernel.Access, c Caller) *kernel.User {
 	if !a.Enabled {
 		return nil
 	}
-	who, _ := n.identify(a, c) // a guest after an error
+	who, _ := n.identify(a, c) // on error, who is a guest
 	return who.User(a)
 }
 
@@ -152,7 +153,7 @@ func (n *Node) Roles(a *kernel.Access, c Caller) []string {
 	if !a.Enabled {
 		return nil
 	}
-	if who, _ := n.identify(a, c); !who.IsGuest() { // a guest after an error
+	if who, _ := n.identify(a, c); !who.IsGuest() { // on error, who is a guest
 		return who.Roles(a)
 	}
 	return nil

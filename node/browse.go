@@ -114,7 +114,7 @@ func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) er
 		return err
 	}
 	keys, longest := view.V3.Keys, max(MaxListedKeyBytes, len(q.Prefix)+1)
-	// next returns the first key after an entry, or nil.
+	// next returns the first key that follows the entry and all keys that it represents, or nil.
 	next := func(key string) *mvcc.KeyValue {
 		if len(key) < longest && (len(key) <= len(q.Prefix) || !strings.HasSuffix(key, "/")) {
 			return keys.Seek(max(key+"\x00", span.Key))

@@ -78,7 +78,7 @@ func (m *Member) SetQuota(ctx context.Context, c Caller, bytes int64) error {
 // ID returns the member ID.
 func (m *Member) ID() uint64 { return m.member.ID() }
 
-// Identity returns the IDs of the member's cluster and of its lineage.
+// Identity returns the member's cluster ID and lineage.
 func (m *Member) Identity() transport.ClusterIdentity { return m.replica.Identity() }
 
 // Status returns the member's role, leader and log position.
@@ -146,7 +146,7 @@ func (m *Member) SetDeadServerAfter(limit time.Duration) { m.member.SetDeadServe
 
 // CatchUp is used to proxy requests to other members while this member catches up after startup.
 type CatchUp interface {
-	// NeedsProxy reports whether the member has not caught up yet.
+	// NeedsProxy reports whether requests should be proxied because the member is still catching up.
 	NeedsProxy() bool
 	// AllowProxiedResponse must succeed before a client receives another member's response. It ensures that later local reads
 	// are not older than that response.
@@ -156,10 +156,10 @@ type CatchUp interface {
 // CatchUp returns the interface used to proxy requests while the member catches up.
 func (m *Member) CatchUp() CatchUp { return m.replica }
 
-// Vouchers returns the issuer of the tokens that prove to another member that a user was authenticated by certificate.
+// Vouchers returns the voucher issuer. A voucher proves to another member that a user was authenticated by certificate.
 func (m *Member) Vouchers() *replica.Vouchers { return m.replica.Vouchers() }
 
-// Leader returns the ID of the leader, or 0 if this member has none, and the current Raft term.
+// Leader returns the ID of the leader, or 0 if it is unknown, and the current Raft term.
 func (m *Member) Leader() (id, term uint64) { return m.replica.Leader() }
 
 // ElectionTimeout returns the time without contact after which a follower starts an election.

@@ -60,7 +60,7 @@ type Node struct {
 
 	done    context.Context //nolint:containedctx // its cause is the result of Err
 	finish  context.CancelCauseFunc
-	ctx     context.Context //nolint:containedctx // of the workers; canceled by Close
+	ctx     context.Context //nolint:containedctx // used by the workers; canceled by Close
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
 	closed  atomic.Bool

@@ -38,7 +38,7 @@ func (n *Node) ForceLeave(ctx context.Context, c Caller, name string, prune bool
 type Upstream interface {
 	// ServerURLs returns the client URLs of the reachable members, preferring members that have a leader.
 	ServerURLs() []string
-	// ServerRuns reports whether the member with a client URL is still alive.
+	// ServerRuns reports whether the member with the given client URL is still alive.
 	ServerRuns(url string) bool
 	// FoundCluster returns the identity of the upstream cluster.
 	FoundCluster() transport.ClusterIdentity

@@ -18,8 +18,8 @@ func (m *Member) CurrentAccess() (*kernel.Access, error) {
 	return nil, ErrNotCaughtUp
 }
 
-// ChangeAccess applies a change of users, roles or tokens, and returns the state before and after it. The caller needs the
-// root role in the state that the change replaces. If the change is invalid in that state, the error is an *auth.Error.
+// ChangeAccess applies a change of users, roles or tokens, and returns the state before and after it. The caller must have
+// the root role before the change. If the change is invalid in that state, the error is an *auth.Error.
 func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change) (before, after *kernel.Access, err error) {
 	for range maxAccessAttempts {
 		view, err := m.Linearizable(ctx)
@@ -53,8 +53,8 @@ func (m *Member) HashPassword(c Caller, password string) (string, error) {
 	return m.node.passwords.Hash(password, c.Client)
 }
 
-// CreateToken creates a token with a role. It expires after ttl, or never if ttl is 0. text is the credential, which is
-// not stored.
+// CreateToken creates a token with a role. It expires after ttl, or never if ttl is 0. text is the plaintext token, which
+// is not stored.
 func (m *Member) CreateToken(ctx context.Context, c Caller, role string, ttl time.Duration) (t kernel.Token, text string, err error) {
 	var expires time.Time
 	if ttl > 0 {
@@ -81,8 +81,8 @@ func (m *Member) CreateToken(ctx context.Context, c Caller, role string, ttl tim
 // ErrAuthDisabled is returned by [Member.Login] while authentication is disabled.
 var ErrAuthDisabled = errors.New("authentication is not enabled")
 
-// Login checks a user's password, and returns a bearer token that every member accepts in its place. The token is valid until
-// the password changes, or until it has not been used for between a half and the whole of kernel.LoginTTL. The error may be
+// Login verifies a user's password and returns a bearer token that all members accept. The token is valid until the
+// password changes, or until an idle timeout of between kernel.LoginTTL/2 and kernel.LoginTTL expires. The error may be
 // ErrAuthDisabled, [auth.ErrWrong] or [auth.ErrBusy].
 func (m *Member) Login(ctx context.Context, c Caller, name, password string) (token string, err error) {
 	view, err := m.Linearizable(ctx)
@@ -103,7 +103,7 @@ func (m *Member) Login(ctx context.Context, c Caller, name, password string) (to
 	return token, nil
 }
 
-// identifyLogin authenticates the token of a login, and renews the login if it is old. m may be nil.
+// identifyLogin authenticates a login token, and renews the login if less than half of its TTL remains. m may be nil.
 func (m *Member) identifyLogin(a *kernel.Access, tokenHash string) (auth.Identity, error) {
 	if m == nil {
 		return auth.Identity{}, ErrUnauthenticated
@@ -117,7 +117,7 @@ func (m *Member) identifyLogin(a *kernel.Access, tokenHash string) (auth.Identit
 		return auth.Identity{}, ErrUnauthenticated
 	}
 	if remaining < kernel.LoginTTL/2 && !m.renewingLogin.Swap(true) {
-		go func() { // after a failure, or while another login is renewed, the next use tries again
+		go func() { // if this renewal fails or is skipped, the next use of the token retries it
 			defer m.renewingLogin.Store(false)
 			_, _ = m.replica.Propose(m.node.ctx, &kernel.PutLogin{TokenHash: login.TokenHash, User: login.User, Password: login.Password})
 		}()

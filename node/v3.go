@@ -16,11 +16,12 @@ import (
 // V3 provides the operations of the v3 key space to one caller. It is not safe for concurrent use.
 //
 // While authentication is enabled, an operation fails with ErrUnauthenticated unless the caller is a user or has a token,
-// and with ErrForbidden unless the range permissions of its roles allow the operation. The rules are etcd's. Credentials
-// are verified once, so a V3 keeps working after the caller's login has expired.
+// and with ErrForbidden unless the range permissions of its roles allow the operation. The rules are the same as in etcd.
+// Credentials are verified once, so a V3 keeps working after the caller's login has expired.
 //
-// A member that is still catching up after its start waits for up to [Node.RequestTimeout], because clients do not retry
-// writes. If the store rejects an operation, the error is one of package mvcc or lease. All other errors are as for [Member].
+// While the member is catching up after startup, operations wait for up to [Node.RequestTimeout], because clients do not
+// retry writes. If the store rejects an operation, the error comes from package mvcc or lease. All other errors are as for
+// [Member].
 type V3 struct {
 	m      *Member
 	caller Caller
@@ -28,7 +29,7 @@ type V3 struct {
 	last   grant         // caches the scope
 }
 
-// grant is what a caller may do under one version of the users and roles.
+// grant holds a caller's permissions under one version of the users and roles.
 type grant struct {
 	kernel.V3Scope
 	access     *kernel.Access
@@ -74,8 +75,8 @@ func anyUser(*grant) bool { return true }
 // Do executes an operation atomically. A write returns once this member has applied it. A read is linearizable, unless
 // serializable is set; it may then be stale, but is never older than an earlier read from this member.
 //
-// The result of a write includes the versions that it replaced. A program that shows these to the caller must pass their
-// spans as shown, which then require the permission to read.
+// The result of a write includes the versions that it replaced. If they are returned to the client, pass their spans in
+// shown so that Do also checks read permission for them.
 func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvcc.Span) (mvcc.Result, error) {
 	if err := mvcc.Validate(op); err != nil {
 		return mvcc.Result{}, err
@@ -114,21 +115,21 @@ func (v *V3) Grant(ctx context.Context, id, ttl int64) (_ lease.Lease, revision 
 }
 
 // Renew restarts the TTLs of up to kernel.MaxRenewals leases. It returns the TTL of each in seconds, or 0 for a lease that
-// does not exist. A renewal is replicated like a write, so it survives a leader change. It requires the permission to write
-// all keys of the leases.
+// does not exist. A renewal is replicated like a write, so it survives a leader change. It requires write permission for
+// all keys attached to the leases.
 func (v *V3) Renew(ctx context.Context, ids []int64) (ttls []int64, revision int64, _ error) {
 	result, err := v.propose(ctx, &kernel.RenewLeases{IDs: ids}, anyUser)
 	return result.TTLs, result.Revision, err
 }
 
-// Revoke removes a lease and its keys. It requires the permission to write these keys.
+// Revoke removes a lease and its keys. It requires write permission for these keys.
 func (v *V3) Revoke(ctx context.Context, id int64) (revision int64, _ error) {
 	result, err := v.propose(ctx, &kernel.RevokeLease{ID: id}, anyUser)
 	return result.Revision, err
 }
 
-// Leases returns a linearizable view for reading leases. It requires the permission to read the keys of the leases that
-// shown selects.
+// Leases returns a linearizable view for reading leases. It requires read permission for all keys attached to the leases
+// whose IDs shown returns.
 func (v *V3) Leases(ctx context.Context, shown func(*lease.Table) []int64) (View, error) {
 	view, err := v.read(ctx, false, anyUser)
 	if err == nil && v.last.restricted &&
@@ -138,7 +139,7 @@ func (v *V3) Leases(ctx context.Context, shown func(*lease.Table) []int64) (View
 	return view, err
 }
 
-// read returns a view whose users and roles allow a read.
+// read returns a view of the store, after authorizing the caller against the users and roles in that view.
 func (v *V3) read(ctx context.Context, serializable bool, allowed func(*grant) bool) (view View, err error) {
 	v.m.AwaitReady(ctx)
 	for range maxAccessAttempts {
@@ -160,8 +161,8 @@ func (v *V3) read(ctx context.Context, serializable bool, allowed func(*grant) b
 	return View{}, ErrBusy
 }
 
-// propose applies a command under the users and roles that allowed it. A denied command does not reach the log, unless only
-// the keys of a lease forbid it.
+// propose authorizes and applies a command, and retries if users or roles change in between. A denied command is not
+// written to the log, except that permissions for the keys attached to a lease are checked when the command is applied.
 func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func(*grant) bool) (kernel.V3Result, error) {
 	v.m.AwaitReady(ctx)
 	for range maxAccessAttempts {
@@ -191,8 +192,8 @@ func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func
 	return kernel.V3Result{}, ErrBusy
 }
 
-// AwaitReady waits for up to [Node.RequestTimeout] for the member to catch up after its start. If it does not, operations
-// return ErrNotReady.
+// AwaitReady waits up to [Node.RequestTimeout] for the member to catch up after startup. If it does not, operations return
+// ErrNotReady.
 func (m *Member) AwaitReady(ctx context.Context) {
 	const steps = 50 // WaitReady cannot be canceled
 	for i := 0; i < steps && !m.replica.Ready() && ctx.Err() == nil; i++ {

@@ -9,14 +9,15 @@ import (
 	"holdfast/node/watchv3"
 )
 
-// Locks and elections use the keys of etcd's package clientv3/concurrency, so clients of both exclude each other. Each
+// Locks and elections use the same key layout as etcd's clientv3/concurrency package, so the two interoperate. Each
 // candidate has the key NAME/LEASE, with the lease ID in hexadecimal. The key that was created first is the leader, or
 // holds the lock.
 
-// defaultCandidateTTL is the TTL in seconds of the lease for a candidate that specifies none, as in etcd.
+// defaultCandidateTTL is the lease TTL, in seconds, for a candidate that does not specify a lease. It is the same as in
+// etcd.
 const defaultCandidateTTL = 60
 
-// Errors of elections.
+// Errors returned by election operations.
 var (
 	ErrCandidateGone = errors.New("the candidate's key has been deleted, or its lease has expired")
 	ErrNoCandidate   = errors.New("the election has no candidates")
@@ -34,11 +35,11 @@ func (c Candidate) exists() mvcc.Compare {
 }
 
 // Campaign adds a candidate with a value to an election, and blocks until it is the leader. It returns the revision at
-// which that was confirmed. If lease is 0, a lease of 60 seconds is granted. A second call with the same lease keeps the
-// candidate's position.
+// which leadership was confirmed. If lease is 0, a lease of 60 seconds is granted. A second call with the same lease keeps
+// the candidate's position.
 //
-// If the call fails or ctx is canceled while it waits, the candidate is withdrawn if possible; otherwise it remains until its
-// lease ends. The error may be ErrCandidateGone or the cause of ctx.
+// If the call fails or ctx is canceled while it waits, the candidate is withdrawn if possible; otherwise it remains until
+// its lease expires. The error may be ErrCandidateGone or context.Cause(ctx).
 func (v *V3) Campaign(ctx context.Context, name string, lease int64, value string) (c Candidate, revision int64, err error) {
 	if lease == 0 {
 		granted, _, err := v.Grant(ctx, 0, defaultCandidateTTL)
@@ -62,7 +63,7 @@ func (v *V3) Campaign(ctx context.Context, name string, lease int64, value strin
 		switch cause := Temporary(err); {
 		case ctx.Err() != nil:
 			err = context.Cause(ctx)
-		case errors.Is(cause, ErrNoLeader) || errors.Is(cause, ErrTimeout): // both take a request timeout
+		case errors.Is(cause, ErrNoLeader) || errors.Is(cause, ErrTimeout): // retry immediately: both errors follow a full request timeout
 			err = nil
 		case err != nil:
 		case !result.Succeeded:
@@ -77,16 +78,16 @@ func (v *V3) Campaign(ctx context.Context, name string, lease int64, value strin
 		}
 	}
 	if waiting {
-		// The client may have repeated the call at another member, and may even be the leader by now. That call has changed
-		// the key, which must then stay; see confirm.
+		// Delete the key only if it is unmodified. The client may have retried the call on another member, and may even be
+		// the leader by now; see confirm.
 		unchanged := mvcc.Compare{Span: own, Field: mvcc.FieldMod, Number: put.Mod}
 		_, _ = v.Do(context.WithoutCancel(ctx), &mvcc.Txn{If: []mvcc.Compare{unchanged}, Then: []mvcc.Op{&mvcc.Delete{Span: own}}}, false)
 	}
 	return Candidate{}, 0, err
 }
 
-// confirm completes the Campaign of a candidate that is first in line. If another call has written the key since this call's
-// put, it could still withdraw the candidate, so the key is written again.
+// confirm completes the Campaign of a candidate that is first in line. If a concurrent Campaign has written the key since
+// put, confirm rewrites the key so that the other call cannot withdraw the candidate.
 func (v *V3) confirm(ctx context.Context, c Candidate, put *mvcc.KeyValue, query *mvcc.Result) (_ Candidate, revision int64, err error) {
 	if current := query.Results[1].Page().KVs[0]; current.Mod != put.Mod {
 		revision, err = v.Proclaim(ctx, c, current.Value)
@@ -123,9 +124,9 @@ func (v *V3) Leader(ctx context.Context, name string, at int64) (_ *mvcc.KeyValu
 	return nil, result.Revision, ErrNoCandidate
 }
 
-// Observe calls send for the current leader of an election, and then for each new leader or value, with the revision of the
-// change. It returns the first error of send, or the cause of ctx. A caller that falls behind a compaction continues with the
-// current leader.
+// Observe calls send for the current leader of an election, and then for each new leader or value, with the revision of
+// the change. It runs until send or a read fails, or until ctx is done. A caller that falls behind a compaction continues
+// with the current leader.
 func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.KeyValue, revision int64) error) error {
 	var at, sent int64
 	for {

@@ -9,16 +9,16 @@ import (
 	"holdfast/node/watchv3"
 )
 
-// WatchStream is a set of v3 watches of one caller. See [watchv3.Stream] for its other methods.
+// WatchStream is a set of v3 watches that belong to one caller. See [watchv3.Stream] for its other methods.
 type WatchStream struct {
 	*watchv3.Stream
 	v3 *V3
-	// checked is the version of the users and roles that allows all watches.
+	// checked is the version of the users and roles against which all watches were last authorized.
 	checked *kernel.Access
 }
 
-// Watch returns a stream without watches, which the caller must close. The stream never starts before a revision that
-// this member has served.
+// Watch returns an empty watch stream, which the caller must close. The stream never starts before a revision that this
+// member has served.
 func (v *V3) Watch(ctx context.Context) (*WatchStream, error) {
 	v.m.AwaitReady(ctx)
 	if _, err := v.m.replica.Local(); err != nil {
@@ -35,7 +35,7 @@ func (s *WatchStream) check(span mvcc.Span) error {
 	return s.v3.authorize(s.v3.m.Access(), func(g *grant) bool { return g.Read.Covers(span) })
 }
 
-// Add is like [watchv3.Stream.Add], but also returns the errors of authorization.
+// Add is like [watchv3.Stream.Add], but first checks that the caller may read the span.
 func (s *WatchStream) Add(r watchv3.Request) (id, revision, compacted int64, err error) {
 	a := s.v3.m.Access()
 	if err = s.check(r.Span); errors.Is(err, ErrForbidden) && s.v3.m.accessChanged(a) {
@@ -47,8 +47,9 @@ func (s *WatchStream) Add(r watchv3.Request) (id, revision, compacted int64, err
 	return s.Stream.Add(r)
 }
 
-// Poll is like [watchv3.Stream.Poll], but ends the watches that the caller may no longer read; see [watchv3.Response.Denied].
-// A member publishes users and roles before the events that follow them, so no event from after a revocation is delivered.
+// Poll is like [watchv3.Stream.Poll], but cancels watches for which the caller has lost read permission; see
+// [watchv3.Response.Denied]. A member publishes users and roles before the events that follow them, so no event from after
+// a revocation is delivered.
 func (s *WatchStream) Poll(send func(watchv3.Response) error) error {
 	deny := func(w *watchv3.Request, reason error) error {
 		s.Cancel(w.ID)

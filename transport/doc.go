@@ -27,8 +27,8 @@
 //	8       8     cluster ID, little-endian
 //	16      16    lineage ID; zero if none is committed
 //
-// A connection is closed and counted if its preamble is invalid, late, or for a protocol without a listener. Each
-// protocol defines the data that follows the preamble.
+// A connection is closed, and counted in [MuxStats], if its preamble is invalid, times out, or specifies a protocol
+// without a listener. Each protocol defines the data that follows the preamble.
 //
 // # Limitations
 //

@@ -6,8 +6,8 @@ import "time"
 const (
 	// PreambleTimeout bounds the preamble exchange on both inbound and outbound connections.
 	PreambleTimeout = 5 * time.Second
-	// MaxPending is the maximum number of accepted connections awaiting a preamble. At the limit, the host with the
-	// most pending connections loses its oldest one, so that a flood cannot lock out peers.
+	// MaxPending is the maximum number of accepted connections awaiting a preamble. At the limit, the oldest
+	// connection from the host with the most pending connections is closed, so that a flood cannot lock out peers.
 	MaxPending = 64
 	// AcceptQueue is the maximum number of connections per protocol waiting to be accepted. Additional connections are
 	// closed.

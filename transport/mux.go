@@ -292,7 +292,7 @@ type muxListener struct {
 	done   chan struct{}
 }
 
-// offer queues c. It returns false if the queue is full or closed.
+// offer queues c for Accept. It returns false if the queue is full or the listener is closed.
 func (ml *muxListener) offer(c net.Conn) bool {
 	ml.mu.Lock()
 	defer ml.mu.Unlock()

@@ -62,7 +62,7 @@ const (
 	onlyMembers   = 8
 )
 
-// rejections maps the status codes sent before the cluster identity is checked to their errors.
+// rejections maps status codes to errors. It covers the rejections that are sent before the cluster identity is checked.
 var rejections = map[Proto]error{
 	needsTLS: ErrNeedsTLS, withoutTLS: ErrWithoutTLS,
 	needsSecret: ErrNeedsSecret, withoutSecret: ErrWithoutSecret, otherSecret: ErrOtherSecret, relayed: ErrRelayed,

@@ -117,7 +117,7 @@ func newNonce() []byte {
 	return nonce
 }
 
-// Each end uses a different label to prevent reflection attacks.
+// Labels for proof. Each end uses a different label to prevent reflection attacks.
 const (
 	byDialer   = "holdfast peer port: dialer"
 	byListener = "holdfast peer port: listener"

@@ -66,7 +66,7 @@ func (c *secretConn) Write(p []byte) (int, error) {
 
 func isNone(key []byte) bool { return len(key) == 0 }
 
-// admit returns nil if the peer authenticates or authentication is optional.
+// admit authenticates the peer. A peer that skips authentication is accepted only if Keys includes an empty key.
 func (c *secretConn) admit() error {
 	head := make([]byte, headBytes)
 	if _, err := io.ReadFull(c.Conn, head); err != nil {
@@ -96,7 +96,7 @@ func (c *secretConn) admit() error {
 	return nil
 }
 
-// verify exchanges proofs with the peer, whose first message begins with head. It returns the index of the key.
+// verify exchanges proofs with the peer, whose first message begins with head. It returns the index of the matching key.
 func (c *secretConn) verify(head []byte) (key int, err error) {
 	hello := append(head, make([]byte, 2*secretBytes)...)
 	if _, err := io.ReadFull(c.Conn, hello[headBytes:]); err != nil {

@@ -36,8 +36,8 @@ type TLSConfig struct {
 // stalled client does not block others. Write fails until then.
 func TLS(nw Network, cfg TLSConfig) Network { return &tlsNetwork{nw, cfg} }
 
-// WithServerName returns a context with which a TLS network checks the server's certificate against name instead of the
-// dialed host. Use it to dial an address to which name resolves.
+// WithServerName returns a copy of ctx that makes a [TLS] network verify the server's certificate against name instead
+// of the dialed host. Use it when dialing an IP address that was resolved from name.
 func WithServerName(ctx context.Context, name string) context.Context {
 	return context.WithValue(ctx, serverNameKey{}, name)
 }

@@ -3,7 +3,7 @@ package wal
 import "math"
 
 // StageCommitIndex stores the commit index in memory. The next StoreLogs writes it together with
-// its entries. An index lower than the last one is ignored. The returned error is always nil.
+// its entries. An index lower than the current one is ignored. The returned error is always nil.
 func (l *Log) StageCommitIndex(index uint64) error {
 	for {
 		old := l.commit.Load()

@@ -9,8 +9,8 @@ import (
 	"holdfast/wal/durable"
 )
 
-// removeTmp removes a temporary file that an interrupted durable.ReplaceFile has left, and reports whether
-// there was one. The removal need not be durable, because the next start would repeat it.
+// removeTmp removes the temporary file left by an interrupted durable.ReplaceFile, and reports whether it existed. The
+// removal need not be durable, because the next start would repeat it.
 func removeTmp(path string) (found bool, err error) {
 	err = durable.Remove(path + durable.TempSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -120,8 +120,8 @@ type Log struct {
 	closed   atomic.Bool
 }
 
-// Open opens the log in dir, creating both if necessary. It verifies every segment and truncates a torn write. If
-// synced data is damaged, the error is a *CorruptionError.
+// Open opens the log in dir, creating the directory and the log if necessary. It verifies every segment and truncates a
+// torn write. If synced data is damaged, the error is a *CorruptionError.
 func Open(dir string, o Options) (*Log, error) {
 	if err := o.setDefaults(); err != nil {
 		return nil, err
@@ -265,7 +265,7 @@ func (l *Log) Close() error {
 	}
 	l.worker.close()
 	if l.hung.Load() {
-		return *l.failure.Load() // the hanging write still uses the files
+		return *l.failure.Load() // the hung write may still be using the files
 	}
 	var err error
 	if l.failure.Load() == nil {
@@ -281,7 +281,7 @@ func (l *Log) Close() error {
 	return nil
 }
 
-// OnSync registers a function that each successful StoreLogs calls with the index of the last stored entry. OnSync must
+// OnSync registers f to be called after each successful StoreLogs with the index of the last stored entry. OnSync must
 // be called before any other method.
 func (l *Log) OnSync(f func(lastIndex uint64)) { l.onSync = f }
 

@@ -113,8 +113,8 @@ func (l *Log) GetLog(index uint64, out *raft.Log) error {
 	}
 }
 
-// cacheEntries caches entries and returns true, unless the log was truncated after they were located. truncations is
-// the value of l.truncations when they were located.
+// cacheEntries caches entries unless the log was truncated after they were located, and reports whether it cached them.
+// truncations is the value of l.truncations when they were located.
 func (l *Log) cacheEntries(entries []raft.Log, truncations uint64) bool {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -126,7 +126,7 @@ func (p *reconcileSteps) decideReset(l logReader) error {
 	return err
 }
 
-// sameTerm reports whether the log contains the last entry of a snapshot.
+// sameTerm reports whether the log contains an entry with the snapshot's index and term.
 func sameTerm(l logReader, id snapID) (bool, error) {
 	var e raft.Log
 	err := l.GetLog(id.index, &e)

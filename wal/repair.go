@@ -193,8 +193,8 @@ func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 	return durable.SyncDir(dir)
 }
 
-// rewrite overwrites a part of a file with the same bytes. After a failed sync the system may treat
-// pages as clean although they were never written to disk. Another sync alone would not write them.
+// rewrite overwrites a part of a file with the same bytes. After a failed sync, the kernel may mark pages clean although
+// they never reached the disk, so another sync alone would not write them.
 func rewrite(f *os.File, from, to int64) error {
 	buf := make([]byte, min(to-from, 1<<20))
 	for from < to {

@@ -80,7 +80,7 @@ func scanSegment(dir string, k frameKey, first uint64) (segmentScan, error) {
 	return s, err
 }
 
-// scanRest resumes after the last valid record. On a running member, more records may have been written since.
+// scanRest resumes the scan after the last valid record. On a running member, more records may have been written since.
 func (s *segmentScan) scanRest(dir string, k frameKey) error {
 	f, err := os.Open(segmentPath(dir, s.first))
 	if err != nil {

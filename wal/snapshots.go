@@ -29,7 +29,7 @@ type Snapshots struct {
 	mu       sync.Mutex
 	counter  uint64 // highest snapID.counter in use
 	logf     func(format string, args ...any)
-	reported map[string]bool // damaged snapshots that were logged already
+	reported map[string]bool // damaged snapshots that have already been logged
 	metas    metaCache
 }
 
@@ -79,8 +79,8 @@ type foundSnapshot struct {
 	fault error // a *CorruptionError, or nil
 }
 
-// scanSnapshots returns all snapshots, newest first. It does not read their state. If the directory
-// does not exist it returns none.
+// scanSnapshots returns all snapshots, newest first. It does not read their state. A missing directory is treated as
+// empty.
 func scanSnapshots(dir string) ([]foundSnapshot, error) {
 	files, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -266,7 +266,7 @@ func (s *Snapshots) removeOld() error {
 	return nil
 }
 
-// remove renames a snapshot before it deletes the files, so that an interrupted removal does not
+// remove deletes a snapshot. It renames the directory first, so that an interrupted removal does not
 // leave a damaged snapshot.
 func (s *Snapshots) remove(name string, id snapID) error {
 	tmp := filepath.Join(s.dir, id.String()+durable.TempSuffix)

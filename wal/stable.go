@@ -34,7 +34,7 @@ const (
 type Stable struct {
 	path        string
 	deadline    time.Duration // write timeout
-	interrupted bool          // the result of Interrupted
+	interrupted bool          // see Interrupted
 
 	mu     sync.Mutex
 	number uint64            // sequence number of the record, incremented by each write
@@ -46,9 +46,9 @@ type Stable struct {
 	failure         error
 }
 
-// OpenStable opens the store in dir, creating both if necessary. A corrupt record results in a *CorruptionError. Every
-// write, including the one in OpenStable, times out after DefaultSyncDeadline, so that a hung disk does not block Raft
-// silently.
+// OpenStable opens the store in dir, creating the directory and the store if necessary. A corrupt record results in a
+// *CorruptionError. Every write, including the one in OpenStable, times out after DefaultSyncDeadline, so that a hung
+// disk does not block Raft silently.
 func OpenStable(dir string) (*Stable, error) { return loadStable(dir, DefaultSyncDeadline) }
 
 func loadStable(dir string, deadline time.Duration) (*Stable, error) {

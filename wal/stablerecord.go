@@ -37,7 +37,7 @@ func (r stableRecord) encode() []byte {
 	return b
 }
 
-// decodeStable accepts only what encode returns: keys in order, and nothing after them.
+// decodeStable decodes a stable record. It accepts only the canonical encoding: sorted keys and no trailing bytes.
 func decodeStable(b []byte) (r stableRecord, cause string) {
 	le := binary.LittleEndian
 	switch {
@@ -76,7 +76,7 @@ func decodeStable(b []byte) (r stableRecord, cause string) {
 	return r, ""
 }
 
-// readStable reads the stable file. If there is none it returns an empty record and fs.ErrNotExist.
+// readStable reads the stable file. If the file does not exist, it returns an empty record and fs.ErrNotExist.
 func readStable(path string) (stableRecord, error) {
 	empty := stableRecord{values: map[string][]byte{}}
 	b, err := readBounded(path, maxStableBytes)
@@ -93,5 +93,5 @@ func readStable(path string) (stableRecord, error) {
 	return r, nil
 }
 
-// be64 decodes a number as Raft's stable stores encode it.
+// be64 decodes a big-endian uint64, the encoding that Raft's stable stores use.
 func be64(b []byte) uint64 { return binary.BigEndian.Uint64(b) }

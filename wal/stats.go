@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Stats describes the content of a log and what was written to it.
+// Stats reports the size of a log and its write counters.
 type Stats struct {
 	// FirstIndex and LastIndex are the indices of the oldest and newest entries, or 0 if the log is empty. Segments is
 	// the number of segment files, and Bytes is the total size of their records.

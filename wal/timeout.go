@@ -21,7 +21,8 @@ type writeWorker struct {
 	timer   *time.Timer
 }
 
-// run returns ErrWriteTimeout if op is still running after the timeout. It must not be called again after that.
+// run runs op on the worker goroutine. If op does not finish within the timeout, run returns ErrWriteTimeout and must not
+// be called again.
 func (w *writeWorker) run(op func() error) error {
 	if w.ops == nil {
 		w.ops, w.done, w.timer = make(chan func() error), make(chan error, 1), time.NewTimer(w.timeout)

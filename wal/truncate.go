@@ -127,8 +127,7 @@ func (l *Log) removeSegment(first uint64) error {
 	return durable.SyncDir(l.dir)
 }
 
-// cutSuffix deletes the entries from index from on. After each of these steps the files are a valid
-// log:
+// cutSuffix deletes all entries with an index of at least from. The files form a valid log after each step:
 //
 //  1. Move the watermark back. Otherwise it would prove that entries are missing.
 //  2. Remove the segments after the cut, newest first, and sync the directory after each, so that

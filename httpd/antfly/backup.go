@@ -17,7 +17,7 @@ import (
 // formats are the accepted names of the only backup format.
 var formats = []string{"", "native", "portable"}
 
-// createBackup responds when the backup is complete. The backup is canceled if the client disconnects.
+// createBackup creates a backup and responds when it is complete. The backup is canceled if the client disconnects.
 func createBackup(c call) {
 	var request struct {
 		backup.Request
@@ -48,7 +48,7 @@ func listBackups(c call) {
 	c.respond(fasthttp.StatusOK, found, err, backupAdvice)
 }
 
-// startRestore responds when the backup has been verified. The restore continues in the background.
+// startRestore starts a restore and responds once the backup has been verified. The restore continues in the background.
 func startRestore(c call) {
 	var request backup.RestoreRequest
 	if decode(c.RequestCtx, &request) {

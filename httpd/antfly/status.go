@@ -36,8 +36,8 @@ type member struct {
 	Voter   bool               `json:"voter"`
 }
 
-// serveStatus responds with 200 in every state, because clients could not read "unhealthy" or "unknown" otherwise. With
-// fresh=true, the leader contacts all members first.
+// serveStatus serves GET /status. It responds with 200 in every state, because clients could not read "unhealthy" or
+// "unknown" otherwise. With fresh=true, the leader contacts all members first.
 func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
 	switch fresh := ctx.QueryArgs().GetBool("fresh"); {
 	case fresh && n.State() == node.ClientAgent:

@@ -97,7 +97,7 @@ func (r Response) decodeV3(response proto.Message) error {
 	return nil
 }
 
-// Is reports whether target is the error of etcd's package rpctypes that has the same message.
+// Is reports whether target is an rpctypes.EtcdError with the same message as e.
 func (e *StoreError) Is(target error) bool {
 	etcd, ok := target.(rpctypes.EtcdError)
 	return ok && etcd.Error() == e.Message

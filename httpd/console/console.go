@@ -62,7 +62,7 @@ func fail(ctx *fasthttp.RequestCtx, status int, message string) {
 	httpd.SendJSON(ctx, status, map[string]string{"message": message})
 }
 
-// serveRoot redirects browsers to the console. Other clients get the response for a path without a route.
+// serveRoot redirects browsers to the console. For other clients, it treats "/" as an unknown path.
 func (h *handler) serveRoot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	switch {
 	case ctx.IsGet() && isNavigation(r.Header):
@@ -82,7 +82,7 @@ func isNavigation(h *fasthttp.RequestHeader) bool {
 	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) && bytes.HasPrefix(h.UserAgent(), []byte("Mozilla/"))
 }
 
-// redirect uses a relative URL, which also works behind a reverse proxy that adds a path prefix.
+// redirect responds with a redirect to a relative URL, which also works behind a reverse proxy that adds a path prefix.
 func redirect(ctx *fasthttp.RequestCtx, to string) {
 	ctx.SetStatusCode(fasthttp.StatusFound)
 	ctx.Response.Header.Set(fasthttp.HeaderLocation, to)
@@ -96,8 +96,8 @@ var contentTypes = map[string]string{
 	".svg": "image/svg+xml", ".txt": "text/plain; charset=utf-8",
 }
 
-// policy allows the console's own files and requests, and nothing else. Trusted Types make the browser reject any
-// attempt to turn a string into markup.
+// policy is the Content-Security-Policy. It allows only the console's own files and requests. Trusted Types make the
+// browser reject any attempt to turn a string into markup.
 const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 

@@ -2,6 +2,6 @@
 // and /v1/browse. The console makes all changes through the other APIs, with the user's own credentials. See
 // docs/console.md.
 //
-// The console's source is in the directory web. Its build output in dist is committed, so that Go alone builds the daemon.
+// The console's source is in the web directory. The build output in dist is committed, so building needs only Go.
 // Run "make console" after changing the source.
 package console

@@ -118,7 +118,7 @@ func (h *histogram) add(other node.Histogram) {
 
 func formatID(id uint64) string { return strconv.FormatUint(id, 16) }
 
-// serveOverview responds with 200 even if the cluster is unhealthy.
+// serveOverview serves /v1/overview. It responds with 200 even if the cluster is unhealthy.
 func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	report := h.node.Health()
 	o := overview{

@@ -140,7 +140,7 @@ type serverHealth struct {
 	StableSince time.Time
 }
 
-// health responds with status 429 if any server is unhealthy, as Consul does.
+// health reports the health of each server. It responds with status 429 if any server is unhealthy, as Consul does.
 func (h handler) health(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	m := r.Member
 	servers, voters := m.Servers()

@@ -54,7 +54,7 @@ type Usage struct {
 	V3 UsageEntry `json:"v3,omitzero"`
 }
 
-// serveQuota serves /v2/quota. A PUT sets the quota to its parameter "bytes".
+// serveQuota serves /v2/quota. A PUT sets the quota from the "bytes" parameter.
 func serveQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if !httpd.Allows(ctx, "GET", "PUT") || ctx.IsPut() && !setQuota(ctx, r) {
 		return

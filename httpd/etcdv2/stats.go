@@ -99,7 +99,7 @@ func selfStats(m *node.Member) (any, bool) {
 	}, true
 }
 
-// stateName returns etcd's name of a raft state: StateLeader, StateFollower, ...
+// stateName returns etcd's name for a Raft state: StateLeader, StateFollower, ...
 func stateName(state string) string {
 	if state == "" {
 		return "State"

@@ -32,7 +32,7 @@ func serveAuthStatus(c *call, _ *pb.AuthStatusRequest) error {
 	return c.sendProto(&pb.AuthStatusResponse{Header: c.currentHeader(), Enabled: a.Enabled, AuthRevision: a.Revision + 1}) // etcd counts from 1
 }
 
-// changesAccess adapts a method that changes users or roles. All their responses consist of a header.
+// changesAccess adapts a method that changes users or roles. The response contains only a header.
 func changesAccess[R any, P request[R]](changeOf func(*call, P) (auth.Change, error)) func(*call) error {
 	return unary(func(c *call, r P) error {
 		change, err := changeOf(c, r)
@@ -62,7 +62,7 @@ func userChangePassword(c *call, r *pb.AuthUserChangePasswordRequest) (auth.Chan
 	return auth.SetPassword(r.Name, hash), err
 }
 
-// hashPassword returns "" for an empty password, with which a user cannot log in, as in etcd.
+// hashPassword validates and hashes a password. It returns "" for an empty password, which disables password login, as in etcd.
 func (c *call) hashPassword(name, password, bcryptHash string) (string, error) {
 	switch {
 	case name == "":
@@ -89,7 +89,7 @@ func userRevokeRole(_ *call, r *pb.AuthUserRevokeRoleRequest) (auth.Change, erro
 	return auth.RevokeRole(r.Name, r.Role), nil
 }
 
-// roleAdd accepts the built-in root role, which etcd's setup instructions create.
+// roleAdd returns the change that creates a role. Adding the built-in root role, as etcd's setup guide does, is a no-op.
 func roleAdd(_ *call, r *pb.AuthRoleAddRequest) (auth.Change, error) {
 	switch r.Name {
 	case "":
@@ -172,7 +172,8 @@ func serveRoleList(c *call, _ *pb.AuthRoleListRequest) error {
 	return c.sendProto(&pb.AuthRoleListResponse{Header: c.currentHeader(), Roles: names(roles, func(r kernel.Role) string { return r.Name })})
 }
 
-// names returns the sorted names of a list. Protobuf requires them to be valid UTF-8, and the other APIs do not.
+// names returns the sorted names of the elements of list. It converts them to valid UTF-8, which protobuf requires but
+// the other APIs do not enforce.
 func names[T any](list []T, name func(T) string) (sorted []string) {
 	for _, element := range list {
 		sorted = append(sorted, validUTF8(name(element)))

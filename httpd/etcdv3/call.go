@@ -25,7 +25,7 @@ type stream interface {
 	SendMsg(any) error
 }
 
-// call is a call in progress.
+// call holds the state of one RPC, received over gRPC or through the JSON gateway.
 type call struct {
 	server *server
 	method *Method
@@ -40,19 +40,19 @@ type call struct {
 
 	member *node.Member // nil on a client agent
 	keys   *node.V3
-	// access holds the users and roles that allowed a method that requires node.AnyUser or node.Root.
+	// access holds the users and roles that the call was authorized against, if it requires node.AnyUser or node.Root.
 	access *kernel.Access
 	held   int // see hold
 }
 
-// unimplemented returns a method for an unknown name. All such methods share their metrics.
+// unimplemented returns a method that fails with Unimplemented. All unknown methods share one set of metrics.
 func unimplemented(name string) *Method {
 	return &Method{Name: "/unknown/unknown", Need: public, serve: func(*call) error {
 		return status.Errorf(codes.Unimplemented, "holdfast does not implement %.200s; see docs/etcd-v3.md", name)
 	}}
 }
 
-// readMetadata sets the fields of the call that the client's metadata determines.
+// readMetadata reads the credentials, the require-leader flag and the proxy fields from the client's metadata.
 func (c *call) readMetadata(get func(key string) string) {
 	c.needsLeader = get(rpctypes.MetadataRequireLeaderKey) == rpctypes.MetadataHasLeader
 	credentials := get(rpctypes.TokenFieldNameGRPC)
@@ -142,7 +142,8 @@ type request[R any] interface {
 	proto.Message
 }
 
-// receive reads the next request of a call, and estimates the memory that serving it takes. The error is io.EOF after the last one.
+// receive reads the next request of a call and estimates the memory needed to serve it. It returns io.EOF after the
+// last request.
 func receive[R any, P request[R]](c *call) (_ P, bytes int, _ error) {
 	in := incoming{call: c, message: P(new(R))}
 	if err := c.stream.RecvMsg(&in); err != nil {
@@ -171,7 +172,8 @@ func unary[R any, P request[R]](serve func(*call, P) error) func(*call) error {
 // receiveAll reads the requests of a stream in the background, and passes them through convert to a channel with the
 // given capacity. It closes the channel when the client has closed its side of the stream.
 //
-// The context is that of [call.lifetime]. It is also done after an invalid request. The goroutine ends with the call.
+// The returned context comes from [call.lifetime], and is also canceled by an invalid request. The goroutine ends with
+// the call.
 func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(P) T) (<-chan T, context.Context) {
 	ctx, end := c.lifetime()
 	requests := make(chan T, capacity)
@@ -200,7 +202,7 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 }
 
 // lifetime returns the context for a call that may run indefinitely. It is done when the call must end, and its cause is the
-// error to return: the client is gone, the server is stopping, or the leader that the client requires is missing.
+// error to return: the client is gone, the server is stopping, or the client requires a leader and there is none.
 func (c *call) lifetime() (context.Context, context.CancelCauseFunc) {
 	ctx, end := context.WithCancelCause(c.ctx)
 	go func() { end(c.awaitEnd(ctx)) }()

@@ -26,8 +26,8 @@ func (c *call) members() (list []*pb.Member) {
 	return list
 }
 
-// serveMemberList needs no credentials, like /v2/members. etcd 3.7 requires them, but Patroni 3.0 lists the members before
-// it logs in.
+// serveMemberList lists the members. It needs no credentials, like /v2/members. etcd 3.7 requires them, but Patroni 3.0
+// lists the members before it logs in.
 func serveMemberList(c *call, r *pb.MemberListRequest) error {
 	if r.Linearizable {
 		c.member.AwaitReady(c.ctx)

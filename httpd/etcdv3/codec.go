@@ -26,13 +26,13 @@ const (
 // codec is gRPC's protobuf codec for [*incoming] requests and for responses that are already encoded.
 type codec struct{}
 
-// incoming receives a request.
+// incoming is the destination into which a request is decoded.
 type incoming struct {
 	call    *call
 	message proto.Message
-	memory  int // the bytes that serving the request is assumed to take
-	// rejection is set instead of the message if the request is too large to decode. gRPC would report an error of the
-	// codec with the status Internal.
+	memory  int // estimated bytes needed to serve the request
+	// rejection is set instead of the message if the request is too large to decode. gRPC would report a codec error as
+	// Internal.
 	rejection error
 }
 
@@ -52,8 +52,8 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	})
 }
 
-// limited calls decode for a request of the given size, when maxDecodes allows it. If the connection is closed in the meantime,
-// it rejects the request instead.
+// limited calls decode. A large request first waits for one of the maxDecodes slots, and is rejected if the connection
+// closes in the meantime.
 func (in *incoming) limited(size int, decode func() error) error {
 	if size < largeRequestBytes {
 		return decode()
@@ -72,7 +72,8 @@ func (in *incoming) limited(size int, decode func() error) error {
 	return nil
 }
 
-// decode discards unknown fields, which newer clients may send. An empty message instead keeps all fields undecoded.
+// decode checks the request limits and unmarshals b into in.message. It discards unknown fields, which newer clients
+// may send, unless the message is an emptypb.Empty, which carries the raw request in them.
 func (in *incoming) decode(b []byte) error {
 	elements := 0
 	_, raw := in.message.(*emptypb.Empty)
@@ -90,8 +91,8 @@ func (in *incoming) decode(b []byte) error {
 	return nil
 }
 
-// countElements counts the comparisons and operations of an encoded TxnRequest, until there are more than maxElements. It also
-// reports that many for a transaction that is nested too deeply to be valid, because decoding is recursive.
+// countElements counts the comparisons and operations of an encoded TxnRequest, stopping once the count exceeds
+// maxElements. A transaction that is nested too deeply also counts as over the limit, because decoding is recursive.
 func countElements(txn []byte, depth int, count *int) {
 	const compareField, nestedTxnField = 1, 4
 	if depth > mvcc.MaxTxnOps {

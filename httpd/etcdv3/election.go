@@ -12,7 +12,7 @@ import (
 
 // This file serves the Lock and Election services. The literal numbers are the field numbers of the messages in schema.go.
 
-// These errors have the texts of etcd's package clientv3/concurrency.
+// These errors use the same messages as etcd's clientv3/concurrency package.
 var (
 	errSessionExpired = status.Error(codes.Unknown, "mutex: session is expired")
 	errNotLeader      = status.Error(codes.Unknown, "election: not leader")
@@ -54,7 +54,7 @@ func serveCampaign(c *call, r fields) error {
 	return c.send(m)
 }
 
-// candidateOf returns the field "leader" of a request, or false if it is missing.
+// candidateOf returns the candidate in a request's "leader" field, or false if it is missing.
 func candidateOf(r fields) (node.Candidate, bool) {
 	key := fields{r.get("leader").Message()}
 	return node.Candidate{Key: key.text("key"), Create: key.number("rev"), Lease: key.number("lease")}, key.IsValid()

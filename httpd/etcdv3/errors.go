@@ -16,8 +16,8 @@ import (
 	"holdfast/node/watchv3"
 )
 
-// statuses maps errors to those of etcd, whose texts clients compare. The first match applies. An unknown outcome comes
-// first, because it may wrap an error that would tell the client that nothing happened.
+// statuses maps internal errors to etcd's errors, which clients match by message. The first match applies. An unknown
+// outcome comes first, because it may wrap an error that would tell the client that nothing happened.
 var statuses = []struct{ err, status error }{
 	{node.ErrUnknown, rpctypes.ErrGRPCTimeout},
 	{node.ErrTimeout, rpctypes.ErrGRPCTimeout},

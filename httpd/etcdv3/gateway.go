@@ -29,8 +29,8 @@ const (
 	maxObjects = 2*maxElements + 1
 	// maxDepth limits the nesting of a JSON request. It allows every valid transaction.
 	maxDepth = 2*mvcc.MaxTxnOps + 4
-	// maxChunkBytes is the size up to which a message of a stream is sent as one HTTP chunk. Several clients parse each chunk
-	// by itself.
+	// maxChunkBytes is the size up to which a message of a stream is sent as one HTTP chunk. Several clients parse each
+	// chunk as a complete message.
 	maxChunkBytes = 4 << 20
 )
 
@@ -64,7 +64,7 @@ func (s *server) gatewayRoutes() (routes []httpd.Route) {
 	return routes
 }
 
-// serveJSON serves a call of the gateway. The HTTP status depends on whether the call has a response, so the call runs as a
+// serveJSON serves a gateway call. The HTTP status depends on whether the call has a response, so the call runs as a
 // coroutine: up to its first response in this handler, and from there on while the body is written.
 func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	method := methodsByPath()[string(r.Path[len(r.Route.Path):])]
@@ -104,7 +104,7 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
-// jsonCall is a call of the gateway, and its stream.
+// jsonCall is a gateway call. It also implements the call's stream.
 type jsonCall struct {
 	call
 	body     []byte
@@ -237,7 +237,8 @@ func sendError(ctx *fasthttp.RequestCtx, err error, s shape) {
 	httpd.SendJSON(ctx, httpStatus(status.Code(err)), errorBody(err, s))
 }
 
-// errorBody returns the JSON of a status. etcd 3.6 changed the format, so it has the fields of both versions.
+// errorBody returns the JSON body for an error. etcd 3.6 changed the format, so the body includes both the old and the
+// new fields.
 func errorBody(err error, s shape) map[string]any {
 	code, text := status.Code(err), status.Convert(err).Message()
 	if s < serverStream {

@@ -36,7 +36,7 @@ func (w *jsonWriter) convert(m *message, d protoreflect.MessageDescriptor) error
 	return w.object(d, w.in.Remaining())
 }
 
-// object converts the next size bytes.
+// object converts the next size bytes of input to a JSON object.
 func (w *jsonWriter) object(d protoreflect.MessageDescriptor, size int) error {
 	w.out = append(w.out, '{')
 	var previous protoreflect.FieldDescriptor
@@ -93,7 +93,8 @@ func wireType(f protoreflect.FieldDescriptor) protowire.Type {
 	return protowire.VarintType
 }
 
-// beginValue appends what separates a value of f from the preceding value, which belongs to previous if there is one.
+// beginValue appends the punctuation and field name that precede a value of f. previous is the field of the preceding
+// value, or nil.
 func (w *jsonWriter) beginValue(previous, f protoreflect.FieldDescriptor) {
 	if previous != nil && previous != f && previous.IsList() {
 		w.out = append(w.out, ']')

@@ -39,7 +39,7 @@ func (c *call) page(result *mvcc.Result, singleKey bool) (mvcc.Page, error) {
 	return result.Page(), nil
 }
 
-// serveRangeStream sends a range in several messages. Only the last one has the header, the count and the flag "more".
+// serveRangeStream sends a range in several messages. Only the last one has the header, the count and the More flag.
 func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	op := rangeOf(r)
 	switch err := mvcc.Validate(op); {
@@ -108,12 +108,12 @@ func serveTxn(c *call, r *pb.TxnRequest) error {
 	return c.send(m)
 }
 
-// serveCompact ignores the flag "physical", because a compaction takes effect immediately.
+// serveCompact compacts the history. It ignores the Physical flag, because a compaction takes effect immediately.
 func serveCompact(c *call, r *pb.CompactionRequest) error {
 	return c.sendHeader(c.keys.Compact(c.ctx, r.Revision))
 }
 
-// shownBy returns the span whose previous versions the response to a write contains, if any.
+// shownBy returns the span whose previous values a write's response reveals, or nil if prevKV is false.
 func shownBy(prevKV bool, key, end []byte) []mvcc.Span {
 	if !prevKV {
 		return nil

@@ -21,8 +21,8 @@ func serveRevoke(c *call, r *pb.LeaseRevokeRequest) error {
 	return c.sendHeader(c.keys.Revoke(c.ctx, r.ID))
 }
 
-// serveKeepAlive renews all leases whose requests have arrived with one command, so that a client with many leases does
-// not wait for one fsync per lease.
+// serveKeepAlive serves a keepalive stream. It batches pending renewals into one command, so that a client with many
+// leases does not wait for one fsync per lease.
 func serveKeepAlive(c *call) error {
 	requests, ctx := receiveAll(c, kernel.MaxRenewals, (*pb.LeaseKeepAliveRequest).GetID)
 	for {
@@ -49,7 +49,7 @@ func serveKeepAlive(c *call) error {
 	}
 }
 
-// serveTimeToLive reports a TTL of -1 for a lease that does not exist.
+// serveTimeToLive reports the remaining TTL of a lease, or -1 if the lease does not exist.
 func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
 	view, err := c.keys.Leases(c.ctx, func(*lease.Table) []int64 {
 		if r.Keys {

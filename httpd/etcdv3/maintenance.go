@@ -19,7 +19,8 @@ import (
 	"holdfast/node/archive"
 )
 
-// serveStatus reports the size that counts against the quota as both database sizes, because there is no fragmentation.
+// serveStatus reports the member's status. There is no fragmentation, so DbSize and DbSizeInUse are both the size that
+// counts against the quota.
 func serveStatus(c *call, _ *pb.StatusRequest) error {
 	s, usage := c.member.Status(), c.member.Usage()
 	_, clusterVersion := c.member.Members()
@@ -47,7 +48,7 @@ func serveAlarm(c *call, r *pb.AlarmRequest) error {
 	return c.send(c.newResponse(c.member.Revision()))
 }
 
-// serveDefragment has nothing to do, because there is no database file.
+// serveDefragment is a no-op, because there is no database file.
 func serveDefragment(c *call, _ *pb.DefragmentRequest) error { return c.send(new(message)) }
 
 func serveDowngrade(*call, *pb.DowngradeRequest) error {

@@ -29,7 +29,7 @@ const (
 type message struct {
 	pieces mem.BufferSlice
 	tail   []byte // the encoding after the pieces
-	size   int64  // of the pieces
+	size   int64  // total length of pieces
 	memory int    // the bytes that the pieces occupy until they are sent
 	// sharing makes text refer to long strings instead of copying them.
 	sharing bool
@@ -40,7 +40,7 @@ func (m *message) len() int64 { return m.size + int64(len(m.tail)) }
 // number adds an integer field.
 func (m *message) number(field protowire.Number, v int64) { m.tail = appendNumber(m.tail, field, v) }
 
-// text adds a field of bytes.
+// text adds a string or bytes field.
 func (m *message) text(field protowire.Number, v string) {
 	if v == "" {
 		return
@@ -81,9 +81,9 @@ func (m *message) endPiece() {
 	}
 }
 
-// element is the encoding of the elements of a repeated field.
+// element encodes the elements of a repeated field.
 type element[T any] interface {
-	// size returns the number of bytes that add adds.
+	// size returns the encoded size of an element in bytes.
 	size(T) int
 	add(*message, T)
 }
@@ -126,7 +126,7 @@ func addAll[T any, E element[T]](m *message, list []T, e E) *message {
 	return m
 }
 
-// piece is a buffer that is encoded when gRPC's writer first reads it, and is released when the writer has passed it.
+// piece is a buffer that is encoded when gRPC's writer first reads it, and is released once it has been written.
 type piece struct {
 	// The embedded value supplies the methods that gRPC uses only for received data.
 	mem.SliceBuffer
@@ -212,7 +212,7 @@ func (c *call) send(m *message) error {
 	return err
 }
 
-// sendHeader sends a response that consists of a header, unless the operation has failed.
+// sendHeader sends a header-only response, or returns err if it is not nil.
 func (c *call) sendHeader(revision int64, err error) error {
 	if err != nil {
 		return err
@@ -220,7 +220,7 @@ func (c *call) sendHeader(revision int64, err error) error {
 	return c.send(c.newResponse(revision))
 }
 
-// sendProto sends a response that has no keys.
+// sendProto marshals and sends a response. It is meant for responses that contain no key-value pairs.
 func (c *call) sendProto(response proto.Message) error {
 	b, err := proto.Marshal(response)
 	if err != nil {

@@ -9,7 +9,7 @@ type shape uint8
 
 const (
 	single       shape = iota // one request and one response, within the request timeout
-	blocking                  // like single, but the response may take indefinitely
+	blocking                  // like single, but may block indefinitely
 	serverStream              // one request and any number of responses
 	bidiStream                // any number of both
 )

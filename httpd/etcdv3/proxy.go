@@ -44,8 +44,9 @@ const (
 	aliveInterval = 2 * time.Second
 )
 
-// upstreams holds a client agent's connections to the members. Each connection of a client has its own, so that the members'
-// limits apply to it as if it were direct, and so that one client cannot exhaust a connection that others share.
+// upstreams holds a client agent's connections to the members. They are not shared between client connections, so that
+// the members' limits apply as if the client had connected directly, and so that one client cannot exhaust a connection
+// that others share.
 type upstreams struct {
 	mu    sync.Mutex
 	conns map[upstream]*grpc.ClientConn
@@ -133,8 +134,8 @@ func forwardAll(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
 	}
 }
 
-// proxyTo opens the call at the first member that is reachable, calls send to forward the requests, and relays the responses.
-// A read is repeated at another member if its connection breaks.
+// proxyTo opens the call on the first reachable member, calls send to forward the requests, and relays the responses.
+// A read is retried on another member if its connection breaks.
 func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error {
 	members := c.server.node.Upstream()
 	md := metadata.Pairs(clusterKey, httpd.FormatIdentity(members.FoundCluster()), originKey, c.caller.Client.Host)
@@ -166,7 +167,7 @@ func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error 
 	return context.Cause(ctx)
 }
 
-// proxyOnce returns false if the call may be sent to another member.
+// proxyOnce proxies the call to the member at url. done is false if the call may be retried on another member.
 func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientStream)) (done bool, _ error) {
 	conn, err := c.server.upstreams.get(upstream{c.conn, url}, c.server.node.Upstream())
 	if err != nil {

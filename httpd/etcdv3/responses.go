@@ -86,7 +86,7 @@ func (m *message) page(p mvcc.Page, keysOnly bool) {
 	m.number(4, p.Count)
 }
 
-// previous adds the versions that events replaced as a field.
+// previous adds a repeated field with the previous key-value pair of each event that has one.
 func (m *message) previous(field protowire.Number, events []mvcc.Event) {
 	list := make([]*mvcc.KeyValue, 0, len(events))
 	for _, e := range events {
@@ -112,7 +112,7 @@ func (m *message) deleteRange(r *pb.DeleteRangeRequest, result *mvcc.Result) {
 }
 
 // encodeTxn adds the fields of a TxnResponse to m. As in etcd, inner headers contain only a revision, and those of nested
-// transactions are empty. A transaction can read all keys many times, so each range is held against the memory limit.
+// transactions are empty. A transaction can read all keys many times, so each range counts against the memory limit.
 // The result is false if the call was canceled or its connection closed.
 func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool {
 	m.flag(2, result.Succeeded)
@@ -182,7 +182,7 @@ func (f events) add(m *message, e mvcc.Event) {
 	}
 }
 
-// watchEvents adds the fields of a WatchResponse with events. fragment marks a response that the next one continues.
+// watchEvents adds the fields of a WatchResponse with events. fragment is set if more fragments follow.
 func (m *message) watchEvents(id int64, list []mvcc.Event, encoding events, fragment bool) {
 	m.number(2, id)
 	m.flag(7, fragment)

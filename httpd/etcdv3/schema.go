@@ -75,7 +75,7 @@ func (m *Method) schema() (request proto.Message, response protoreflect.MessageD
 	return requestType.New().Interface(), d.Output()
 }
 
-// fields is a message without a Go type.
+// fields provides access by field name to a message that has no generated Go type.
 type fields struct{ protoreflect.Message }
 
 func (f fields) get(name protoreflect.Name) protoreflect.Value {

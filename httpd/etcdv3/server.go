@@ -29,8 +29,8 @@ const (
 	maxStreams = 16384
 	// minPingInterval is how often a client may send keepalive pings, as in etcd.
 	minPingInterval = 5 * time.Second
-	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. Fixed sizes save the pings with which gRPC
-	// would estimate them.
+	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. Fixed sizes avoid the pings that gRPC
+	// sends to size them dynamically.
 	streamWindowBytes = 64 << 10
 	connWindowBytes   = 4 << 20
 	// workers is the number of goroutines that are reused for calls, which saves growing a new stack for each.

@@ -31,7 +31,7 @@ type watchCall struct {
 func serveWatch(c *call) error {
 	watches, err := c.keys.Watch(c.ctx)
 	if cause := node.Temporary(err); cause != nil && !c.needsLeader {
-		return status.Error(codes.Unavailable, cause.Error()) // clients give up their watches after etcd's "no leader"
+		return status.Error(codes.Unavailable, cause.Error()) // clients abandon their watches after etcd's "no leader"
 	} else if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (w *watchCall) handle(r *pb.WatchRequest) error {
 	return nil
 }
 
-// rejections maps the errors of a new watch to etcd's texts.
+// rejections maps watch creation errors to etcd's messages.
 var rejections = map[error]string{
 	watchv3.ErrEmptySpan:   "mvcc: watcher range is empty",
 	watchv3.ErrDuplicateID: "mvcc: duplicate watch ID provided on the WatchStream",

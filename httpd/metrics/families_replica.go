@@ -9,7 +9,7 @@ import (
 	"holdfast/node"
 )
 
-// perNanosecond converts nanoseconds into seconds.
+// perNanosecond is the factor that converts nanoseconds to seconds.
 const perNanosecond = 1 / float64(time.Second)
 
 var replicaFamilies = slices.Concat([]family{

@@ -57,16 +57,16 @@ type Request struct {
 
 var canonicalMarkHeader, canonicalVoucherHeader, canonicalOriginHeader = []byte(MarkHeader), []byte(voucherHeader), []byte(originHeader)
 
-// OriginOf returns the unverified Origin of a proxied request, nil if it has none.
+// OriginOf returns the unverified Origin of a proxied request, or nil if it has none.
 func OriginOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalOriginHeader) }
 
-// ClusterOf returns the Cluster of a proxied request, nil if it has none.
+// ClusterOf returns the Cluster of a proxied request, or nil if it has none.
 func ClusterOf(h *fasthttp.RequestHeader) []byte { return h.Peek(clusterHeader) }
 
-// VoucherOf returns the voucher of a proxied request, nil if it has none.
+// VoucherOf returns the voucher of a proxied request, or nil if it has none.
 func VoucherOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalVoucherHeader) }
 
-// SenderOf returns the value of a request's MarkHeader, nil if it has none.
+// SenderOf returns the value of a request's MarkHeader, or nil if it has none.
 func SenderOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalMarkHeader) }
 
 // IsProxied reports whether a request was proxied by a member or a client agent.

@@ -19,7 +19,7 @@ const (
 	second     = 1_000_000_000
 )
 
-// Errors of [Table.Grant].
+// Errors returned by [Table.Grant].
 var (
 	ErrExists      = errors.New("the lease already exists")
 	ErrTTLTooLarge = errors.New("the lease's TTL is too large")
@@ -27,7 +27,7 @@ var (
 
 // Lease is a lease and its current deadline.
 type Lease struct {
-	// ID is not 0.
+	// ID identifies the lease. It is never 0.
 	ID int64
 	// TTL is the granted time to live in seconds, from MinTTL to MaxTTL.
 	TTL int64
@@ -73,7 +73,7 @@ func (t *Table) Len() int { return t.byID.Len() }
 // Get returns a lease, or false if it does not exist.
 func (t *Table) Get(id int64) (Lease, bool) { return t.byID.Get(id) }
 
-// All returns the leases in the order of their IDs.
+// All returns an iterator over the leases in ID order.
 func (t *Table) All() iter.Seq[Lease] {
 	return func(yield func(Lease) bool) { t.byID.Scan(func(_ int64, l Lease) bool { return yield(l) }) }
 }
@@ -124,7 +124,7 @@ func (t *Table) Revoke(id int64) bool {
 	return ok
 }
 
-// Load adds a saved lease. It returns an error unless the leases are valid and in the order of their IDs.
+// Load adds a saved lease. It returns an error if l is invalid or is not loaded in ascending ID order.
 func (t *Table) Load(l Lease) error {
 	if last, _, ok := t.byID.Max(); ok && l.ID <= last || l.ID == 0 || l.TTL < MinTTL || l.TTL > MaxTTL || l.Deadline < 0 {
 		return errors.New("invalid lease")

@@ -78,7 +78,7 @@ func (h *History) oldestWithin(offset int64) int64 {
 	return h.events[i-1].KV.Mod + 1
 }
 
-// compact sets the compacted revision. Freeing events requires a copy of the others, so it is deferred until it frees a
+// compact sets the compacted revision. Freeing events requires copying the remaining ones, so it is deferred until it frees a
 // fraction of the history. This makes the amortized cost per event constant.
 func (h *History) compact(revision int64) {
 	h.Compacted = revision

@@ -13,7 +13,8 @@ func (kv *KeyValue) check(revision int64) error {
 	return nil
 }
 
-// Load adds a saved key without recording an event. It returns an error unless the keys are valid and in ascending order.
+// Load adds a saved key without recording an event. It returns an error if kv is invalid or is not loaded in ascending
+// key order.
 func (s *Store) Load(kv *KeyValue) error {
 	if err := kv.check(s.history.Revision); err != nil {
 		return err
@@ -34,7 +35,7 @@ func (s *Store) Load(kv *KeyValue) error {
 // change needs only the version that it replaced, and no version is saved twice.
 type HistoryLoader struct {
 	store  *Store
-	undone map[string]*KeyValue // each changed key before the oldest change so far; nil if it did not exist
+	undone map[string]*KeyValue // version of each key before its oldest loaded change; nil if it did not exist
 	events []Event              // newest first
 }
 

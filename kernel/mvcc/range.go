@@ -10,7 +10,7 @@ import (
 // Field is a property of a key that a [Range] sorts by, or that a [Compare] tests.
 type Field int
 
-// The fields. The numbers are part of the encoding of commands.
+// Field values. The numbers are part of the command encoding.
 const (
 	FieldKey Field = iota
 	FieldVersion
@@ -43,7 +43,7 @@ type Range struct {
 	Revision int64
 	// Limit is the maximum number of keys to return. Zero or less means no limit.
 	Limit int64
-	// CountOnly returns no keys.
+	// CountOnly omits the keys and returns only their count.
 	CountOnly bool
 	// SortBy and Descending determine the order. Ties are in ascending key order.
 	SortBy     Field
@@ -130,8 +130,8 @@ func (r *Range) page(keys iter.Seq[*KeyValue], count int64) Page {
 	return p
 }
 
-// at returns the keys of a span as of a revision that is not compacted, in order, and their number. These are the
-// current versions that are old enough, merged with the versions that later changes replaced.
+// at returns the keys of a span as of a revision that is not compacted, in order, and their count. It merges the keys
+// that are unchanged since that revision with the versions that later changes replaced.
 func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
 	count := s.count(span)
 	if revision <= 0 {

@@ -49,7 +49,7 @@ func (s *Store) View() *Store {
 // Revision returns the revision of the last change.
 func (s *Store) Revision() int64 { return s.history.Revision }
 
-// History returns the changes so far in O(1).
+// History returns an immutable view of the change history in O(1).
 func (s *Store) History() History { return s.history }
 
 // Len returns the number of keys.
@@ -89,8 +89,8 @@ func (s *Store) current(span Span) iter.Seq[*KeyValue] {
 	}
 }
 
-// Compact discards the history before a revision. Reads at that revision, and its events, remain available. The error is
-// ErrFutureRevision, or ErrCompacted unless the revision is later than that of the last compaction.
+// Compact discards the history before a revision. Reads at that revision, and its events, remain available. It returns
+// ErrFutureRevision if the revision does not exist yet, and ErrCompacted if it is at or before the last compaction.
 func (s *Store) Compact(revision int64) error {
 	switch {
 	case revision <= s.history.Compacted:

@@ -40,7 +40,7 @@ func (t *Txn) Branch(succeeded bool) []Op {
 // Relation is the operator of a comparison.
 type Relation int
 
-// The relations. The numbers are part of the encoding of commands, and are the same as in etcd's API.
+// Relation values. The numbers are part of the command encoding and match etcd's API.
 const (
 	Equal Relation = iota
 	Greater
@@ -88,8 +88,8 @@ type Env interface {
 // Do executes an operation that has passed [Validate], and uses at most one new revision. If the operation is
 // [ReadOnly], s may be a view and env may be nil.
 //
-// After an error nothing has changed. The error is ErrCompacted or ErrFutureRevision for a Range, and ErrLeaseNotFound,
-// ErrKeyNotFound or ErrNoSpace for a Put. Deletions in a Txn do not count against the space that its Puts need. A Txn
+// On error, the store is unchanged. The error is ErrCompacted or ErrFutureRevision for a Range, and ErrLeaseNotFound,
+// ErrKeyNotFound or ErrNoSpace for a Put. Deletions in a Txn do not offset the space that its Puts need. A Txn
 // fails with ErrTooManyOps if its comparisons would visit the keys of a large store several times.
 func (s *Store) Do(op Op, env Env) (r Result, err error) {
 	p := planner{Store: s, env: env, visits: 2*s.Len() + minVisits}
@@ -103,8 +103,8 @@ func (s *Store) Do(op Op, env Env) (r Result, err error) {
 	return r, nil
 }
 
-// minVisits is the number of keys that the comparisons of a request may visit, in addition to twice the keys of the store.
-// Comparisons block all writes on every member.
+// minVisits is the number of keys that the comparisons of a request may visit, beyond twice the store's key count. The
+// limit exists because comparisons block all writes on every member.
 const minVisits = 1 << 20
 
 // planner checks an operation before the store changes.

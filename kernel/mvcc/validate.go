@@ -8,15 +8,15 @@ import (
 const (
 	// MaxRequestBytes limits the size of a request, and therefore that of a key and its value. It is etcd's default.
 	MaxRequestBytes = 1536 << 10
-	// MaxTxnOps limits the length of each list in a Txn. As in etcd, the longest list of a Txn is subtracted from the
-	// limit of the transactions that are nested in it.
+	// MaxTxnOps limits the length of each list in a Txn. As in etcd, the limit for a nested Txn is reduced by the length of
+	// its parent's longest list.
 	MaxTxnOps = 128
 	// maxSpans limits the comparisons and operations of a request that may visit many keys. Only nested transactions can
 	// reach it. They could otherwise block all writes for minutes.
 	maxSpans = 3 * MaxTxnOps
 )
 
-// Errors of [Validate].
+// Errors returned by [Validate].
 var (
 	ErrEmptyKey      = errors.New("the key is empty")
 	ErrValueProvided = errors.New("a value is specified although the current value is to be kept")
@@ -134,8 +134,8 @@ func writesOfTxn(t *Txn) (all writes, _ error) {
 	return all, nil
 }
 
-// writesOfBranch returns ErrDuplicateKey if one operation may put a key that another one may put or delete. A key
-// therefore changes at most once per revision.
+// writesOfBranch returns the writes of ops, or ErrDuplicateKey if one operation may put a key that another may put or
+// delete. This ensures that a key changes at most once per revision.
 func writesOfBranch(ops []Op) (all writes, err error) {
 	for _, op := range ops {
 		var w writes

@@ -213,11 +213,11 @@ func checkSums(sums []byte, metaSum, stateSum [sha256.Size]byte) error {
 	return fmt.Errorf("%s: %w: checksum does not match %s", stateFile, ErrDamaged, sumsFile)
 }
 
-// TrailerBlockBytes is the multiple to which an archive is padded with zeros when it is sent through etcd's Snapshot call. The
-// SHA-256 of the padded archive follows, because etcdctl requires this layout.
+// TrailerBlockBytes is the block size for etcd's Snapshot RPC. As etcdctl requires, the archive is zero-padded to a
+// multiple of this size and followed by the SHA-256 of the padded data.
 const TrailerBlockBytes = 512
 
-// trailerSum hashes all input except the last bytes, which could be the checksum of a trailer.
+// trailerSum hashes all input except the last sha256.Size bytes, which may be the trailer's checksum.
 type trailerSum struct {
 	hash.Hash
 	last []byte

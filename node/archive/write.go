@@ -21,7 +21,7 @@ var ErrStopped = errors.New("operation canceled")
 const (
 	// bufferBytes is the size of the read and write buffers.
 	bufferBytes = 64 << 10
-	// maxRatio is the largest ratio of compressed to uncompressed size for which an archive is compressed. Above it,
+	// maxRatio is the maximum ratio of compressed to uncompressed size at which compression is used. Above it,
 	// compression takes longer than writing the extra bytes at 100 MB/s.
 	maxRatio = 0.5
 )

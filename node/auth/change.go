@@ -9,8 +9,8 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// Change computes new users, roles and tokens without modifying the current ones. It is called again if another change
-// commits first. The rules and error messages match etcd's v2 auth API.
+// Change returns an updated copy of the users, roles and tokens. It must not modify its argument, and is called again if
+// another change commits first. The rules and error messages match etcd's v2 auth API.
 type Change func(*kernel.Access) (*kernel.Access, error)
 
 // Reason classifies an [Error].

@@ -10,7 +10,7 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// The changes in this file follow the rules of etcd's v3 API, in which more of them are idempotent.
+// The changes in this file follow etcd's v3 API, which treats more operations as idempotent than the v2 API does.
 
 // Causes of a failed [Change], for errors.Is.
 var (
@@ -27,8 +27,8 @@ var (
 // Unchanged is a [Change] that has no effect.
 func Unchanged(a *kernel.Access) (*kernel.Access, error) { return a, nil }
 
-// Enable is a [Change] that enables authentication. Unlike [SetEnabled], it never creates a guest role, so v2 keys are not
-// left open to users of the v3 API who do not know that they exist.
+// Enable is a [Change] that enables authentication. Unlike [SetEnabled], it never creates a guest role, so that a v3 user
+// does not unknowingly leave the v2 keys open to guests.
 func Enable(a *kernel.Access) (*kernel.Access, error) {
 	if a.User(kernel.RootName) == nil {
 		return nil, ErrNoRoot
@@ -56,7 +56,7 @@ func AddUser(name, passwordHash string) Change {
 	}
 }
 
-// changeUser applies a function to a copy of an existing user.
+// changeUser returns a Change that applies change to a copy of the named user.
 func changeUser(name string, change func(*kernel.Access, *kernel.User) error) Change {
 	return func(a *kernel.Access) (*kernel.Access, error) {
 		old, err := FindUser(a, name)
@@ -77,7 +77,7 @@ func SetPassword(name, passwordHash string) Change {
 	})
 }
 
-// GrantRole grants a role to a user, unless the user has it.
+// GrantRole grants a role to a user. Granting the same role again has no effect.
 func GrantRole(user, role string) Change {
 	return changeUser(user, func(a *kernel.Access, u *kernel.User) error {
 		u.Roles = slices.Compact(slices.Sorted(slices.Values(append(u.Roles, role))))

@@ -157,7 +157,8 @@ func (c *Checker) sum(name, password string) [sha256.Size]byte {
 }
 
 // NameIn returns the unverified name in an Authorization header. It returns "" if a has no such user or token, because
-// the name could be a mistyped password. Pass a nil a to skip that check if another node has accepted the credentials.
+// the name could be a mistyped password. If a is nil, that check is skipped; use this when another node has
+// accepted the credentials.
 func NameIn(a *kernel.Access, authorization []byte) string {
 	if text, ok := tokenIn(authorization); ok {
 		id, _, _ := parseToken(text)

@@ -89,17 +89,17 @@ func checkToken(a *kernel.Access, text string) (Identity, error) {
 	return Identity{name: t.ID, hash: t.Hash, isToken: true}, nil
 }
 
-// loginPrefix distinguishes the token of a login from the text of a kernel.Token, which never contains a period.
+// loginPrefix distinguishes a login token from an encoded kernel.Token, which never contains a period.
 const loginPrefix = "login."
 
-// NewLogin returns the command that creates a login for a user whom [Checker.Verify] has authenticated, and the token that
-// the client presents from then on.
+// NewLogin returns the command that creates a login for a user authenticated by [Checker.Verify], and the token that
+// the client presents in subsequent requests.
 func NewLogin(user Identity) (_ *kernel.PutLogin, token string) {
 	token = loginPrefix + randomText(secretChars)
 	return &kernel.PutLogin{TokenHash: hashSecret(token), User: user.name, Password: user.hash}, token
 }
 
-// LoginIn returns the kernel.Login.TokenHash for an Authorization header, or false unless it contains the token of a login.
+// LoginIn returns the kernel.Login.TokenHash for the login token in an Authorization header. ok is false if there is none.
 func LoginIn(authorization []byte) (tokenHash string, ok bool) {
 	if token, ok := tokenIn(authorization); ok && strings.HasPrefix(token, loginPrefix) {
 		return hashSecret(token), true
@@ -107,5 +107,5 @@ func LoginIn(authorization []byte) (tokenHash string, ok bool) {
 	return "", false
 }
 
-// LoggedIn returns the user of a login. The identity outlasts the login, but not a change of the password.
+// LoggedIn returns the identity of l's user. It remains valid after the login expires, until the password changes.
 func LoggedIn(l *kernel.Login) Identity { return Identity{name: l.User, hash: l.Password} }

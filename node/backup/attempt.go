@@ -48,7 +48,7 @@ func (a *attempt) part() string {
 	return id + "," + strconv.Itoa(a.number)
 }
 
-// readAttempt returns nil if there is no attempt with this number.
+// readAttempt reads the attempt file with the given number. It returns nil if the file does not exist.
 func readAttempt(ctx context.Context, s Storage, id string, number int) (*attempt, error) {
 	content, err := readSmall(ctx, s, attemptName(id, number))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -129,7 +129,7 @@ func tidy(ctx context.Context, s Storage, id, writer string) error {
 	return nil
 }
 
-// writerOf returns the writer of a shard, or of a table's metadata.
+// writerOf returns the writer ID stored in a shard or table metadata file.
 func writerOf(ctx context.Context, s Storage, name string) (string, error) {
 	if strings.HasSuffix(name, metadataSuffix) {
 		content, err := readSmall(ctx, s, name)

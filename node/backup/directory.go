@@ -81,7 +81,7 @@ func OpenDirectory(name, writer string) (Storage, error) {
 	return &directory{root, ".", writer}, nil
 }
 
-// plain removes the operation and the path from an error of package os.
+// plain strips the operation and path from an *fs.PathError.
 func plain(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {

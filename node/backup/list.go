@@ -27,7 +27,7 @@ const (
 type Listing struct {
 	// Backups is sorted by time, oldest first.
 	Backups []Listed `json:"backups"`
-	// Warnings name the manifests and directories that were skipped, and why.
+	// Warnings list the manifests and directories that were skipped, and why.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

@@ -52,7 +52,7 @@ type Manifest struct {
 	Tables  []Table `json:"tables"`
 	// AuthEnabled records that authentication was enabled. A restore warns if it is disabled in the target cluster.
 	AuthEnabled bool `json:"auth_enabled,omitempty"`
-	// SHA256 is the checksum of the manifest without this field: see sum.
+	// SHA256 is the checksum of the manifest without this field; see sum.
 	SHA256 string `json:"sha256"`
 }
 
@@ -64,7 +64,7 @@ func (m Manifest) sum() (string, error) {
 	return hex.EncodeToString(sum[:]), err
 }
 
-// Table is a table in a manifest.
+// Table is a manifest entry that describes one table and its shards.
 type Table struct {
 	Name string `json:"name"`
 	// Directory is the table's directory name, or empty for _root. It is a byte slice because it need not be valid

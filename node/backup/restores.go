@@ -48,7 +48,7 @@ type Store interface {
 	ID() uint64
 	// View returns a state that includes all acknowledged writes.
 	View(context.Context) (*kernel.View, error)
-	// Restore replaces a table on all members: see replica.Restore.
+	// Restore replaces a table on all members; see replica.Restore.
 	Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error
 	// RestoreStep proposes a step of a restore job. It returns a [kernel.Error] if the state machine rejects the step.
 	RestoreStep(context.Context, kernel.Command) error

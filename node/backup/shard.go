@@ -64,8 +64,8 @@ func newShardWriter(modTime time.Time, counted func(keys, nodes uint64)) (*shard
 	return &shardWriter{zstd: z, modTime: modTime, counted: counted}, nil
 }
 
-// write writes a shard that begins with the node n. It returns its description, and the first node of the
-// next shard, or nil if there is none.
+// write writes a shard that begins with node n. It returns the shard's manifest entry and the first node of the next
+// shard, which is nil after the last shard.
 func (sw *shardWriter) write(w io.Writer, a about, n *kernel.Node, next func() (*kernel.Node, bool)) (s Shard, _ *kernel.Node, err error) {
 	out := &countedHash{w: w, hash: sha256.New()}
 	buffered := bufio.NewWriterSize(out, chunkBytes/4)
@@ -106,7 +106,7 @@ func (sw *shardWriter) file(t *tar.Writer, name string, content []byte) error {
 	return err
 }
 
-// countedHash computes the size and the hash of what is written or read.
+// countedHash computes the size and hash of the data that passes through it.
 type countedHash struct {
 	w    io.Writer
 	r    io.Reader

@@ -40,7 +40,7 @@ type File struct {
 // MaxFound is the maximum number of files that Storage.Find returns.
 const MaxFound = 100_000
 
-// ErrTooMany is returned in place of a listing that is too large.
+// ErrTooMany is returned when a listing is too large.
 var ErrTooMany = reject("the location contains too many files to list; specify a subdirectory, or delete old backups")
 
 // Locations opens the storage for a location URL.
@@ -105,7 +105,7 @@ func withoutUser(location string) string {
 // isFile reports whether location is a local directory, which other members may be unable to access.
 func isFile(location string) bool { return strings.HasPrefix(strings.ToLower(location), "file:") }
 
-// below returns the URL of name relative to location.
+// below returns the URL of the file name under location.
 func below(location, name string) string {
 	u, err := url.Parse(location)
 	if err != nil {

@@ -59,7 +59,7 @@ func listTables(v *kernel.View, names []string) (tables []table, missing []strin
 	return tables, missing, nil
 }
 
-// part returns the table that an entry of a manifest describes.
+// part returns the table described by this manifest entry.
 func (t *Table) part() table {
 	if len(t.Directory) == 0 {
 		return table{name: kernel.RootTable}
@@ -75,7 +75,7 @@ func (t table) swapName() string {
 	return t.dir[1:]
 }
 
-// exists reports whether the table is in a view. RootTable exists if it has a key.
+// exists reports whether the table exists in v. RootTable exists if it has at least one key.
 func (t table) exists(v *kernel.View) bool {
 	for range t.nodes(v) {
 		return true
@@ -83,7 +83,7 @@ func (t table) exists(v *kernel.View) bool {
 	return false
 }
 
-// nodes returns the nodes of the table in the order of their paths, the directory itself first.
+// nodes returns the table's nodes in path order, starting with the directory itself.
 func (t table) nodes(v *kernel.View) iter.Seq[*kernel.Node] {
 	return func(yield func(*kernel.Node) bool) {
 		if t.dir == "" {

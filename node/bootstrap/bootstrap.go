@@ -146,7 +146,7 @@ func (b *Bootstrap) Status() Status {
 	return b.status()
 }
 
-// InProgress reports whether this node is creating or recovering a cluster, which does not have its users yet.
+// InProgress reports whether this node is creating or recovering a cluster. The cluster's users may not exist yet.
 func (b *Bootstrap) InProgress() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -224,7 +224,7 @@ func (b *Bootstrap) checkJoinList(action string) error {
 	return nil
 }
 
-// Parser returns either a request that has passed [Request.Check] or its problem, along with any warnings.
+// Parser parses a request and validates it with [Request.Check]. It returns the request or a problem, and any warnings.
 type Parser func() (*Request, []Warning, *Problem)
 
 // Start starts an action in the background. The error is a ConflictError, or the *Problem of an invalid request, which

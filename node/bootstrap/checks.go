@@ -136,7 +136,7 @@ func (info *clusterInfo) racks() []string {
 	return racks
 }
 
-// repair returns a RepairRequired problem that lists the lost members. It suggests one to replace, preferably in the
+// repair returns a RepairRequired problem that lists the lost members and suggests one to replace, preferably in the
 // given rack.
 func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
 	candidate := lost[0]

@@ -2,7 +2,7 @@ package bootstrap
 
 import "runtime"
 
-// Host describes the machine of this node.
+// Host provides information about the machine on which this node runs.
 type Host interface {
 	// Describe returns information about the machine. The arguments are the node's data directories.
 	Describe(persistent, ephemeral string) HostInfo

@@ -8,7 +8,7 @@ import (
 	"holdfast/node/replica"
 )
 
-// IdleAccess returns the users and roles that protect a server without a member. A new server has none, so
+// IdleAccess returns the users and roles that protect an idle server. A new server has none, so
 // authentication is off. A server that has left a cluster still holds its data and is protected by its users.
 //
 // It returns nil if the permissions are unknown: the old data is unreadable, or the server is becoming a member.
@@ -29,11 +29,11 @@ func (a *Agent) isNewJoiner() bool {
 	return access != nil && !access.Enabled && a.JoinsAtStart()
 }
 
-// SeeksCluster reports whether this is a new server that was started to join a cluster, and has not found it yet.
+// SeeksCluster reports whether this is a new server with join addresses that has not yet found its cluster.
 func (a *Agent) SeeksCluster() bool { return a.isNewJoiner() && a.view.Load().cluster == 0 }
 
-// AwaitsConsent reports whether this is a new server that was started to join a cluster with authentication, which has
-// not admitted it yet.
+// AwaitsConsent reports whether this is a new server with join addresses that is waiting to be admitted to a cluster
+// that requires authentication.
 func (a *Agent) AwaitsConsent() bool { return a.isNewJoiner() && a.ClusterRequiresAuth() }
 
 // follows reports whether this idle server may join a cluster that its own operator did not specify. This prevents

@@ -264,8 +264,8 @@ func (a *Agent) DataDir() *DataDir { return &a.dir }
 // Done returns a channel that is closed when this node has left its cluster and the process should exit.
 func (a *Agent) Done() <-chan struct{} { return a.done }
 
-// reconcile does the periodic work of this node: a member removes dead servers, an idle server looks for its cluster, and
-// a client agent updates its list of servers.
+// reconcile runs this node's periodic tasks: a member removes dead servers, an idle server searches for its cluster, and
+// a client agent refreshes its server list.
 func (a *Agent) reconcile(ctx context.Context) {
 	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()

@@ -199,8 +199,8 @@ func (f *founder) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	return slices.SortedFunc(maps.Values(candidates), func(a, b acceptor) int { return cmp.Compare(a.ID, b.ID) }), nil
 }
 
-// startAsFounder reports whether this server is in the accepted configuration, which must have been chosen. If so, it
-// sends the server's identity to Agent.Wait, which starts the member.
+// startAsFounder sends this server's identity to Agent.Wait, which starts the member. It returns false if the server is
+// not in the accepted configuration. That configuration must already have been chosen.
 func (f *founder) startAsFounder() bool {
 	own := f.ownAcceptor()
 	if !slices.ContainsFunc(own.Voters, func(v replica.Server) bool { return v.ID == own.ID }) {

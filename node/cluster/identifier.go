@@ -67,7 +67,7 @@ func (d identifier) identifyInitial(ctx context.Context) (id memberIdentity, err
 	return id, d.checkNotBootstrapped(ctx, id.Member, id.Cluster, id.Voters)
 }
 
-// errOtherCluster is the error for a peer that belongs to another cluster.
+// errOtherCluster returns the error for a peer that belongs to another cluster.
 func (d identifier) errOtherCluster(addr string, theirs, ours uint64) error {
 	return fmt.Errorf("start: --initial-cluster: %s %w: its cluster ID is %x, but the ID derived from this list and --initial-cluster-token is %x; use the same values on all members, or add this member to that cluster and start it with --initial-cluster-state existing",
 		addr, ErrOtherCluster, theirs, ours)
@@ -232,7 +232,7 @@ func (d identifier) discover(ctx context.Context, begun uint64) error {
 	return err
 }
 
-// errRemoved is the error for a member that was removed from its cluster.
+// errRemoved returns the error for a member that was removed from its cluster.
 func (c *Config) errRemoved(id uint64) error {
 	if c.Mode == Server {
 		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run 'holdfast join'", c.DataDir, id, replica.ErrRemoved)

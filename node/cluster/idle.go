@@ -153,7 +153,7 @@ func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bo
 	return r, nil
 }
 
-// reports reports whether any responding node belongs to the given cluster or has found it.
+// reports returns true if any responding node belongs to the given cluster or has found it.
 func (r *round) reports(cluster uint64) bool {
 	return cluster != 0 && slices.ContainsFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Found == cluster })
 }

@@ -67,8 +67,8 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 		if len(peers) == 0 || errors.Is(errs, ErrNoConsent) || errors.Is(errs, ErrClearText) || errors.Is(errs, replica.ErrRemoved) {
 			return errs
 		}
-		// An attempt that timed out must not hide the reason why a member rejected an earlier one. A connection can reach the
-		// deadline before ctx reports it.
+		// Do not let a timeout mask the rejection from an earlier attempt. Check the deadline directly, because a
+		// connection can time out before ctx is done.
 		deadline, _ := ctx.Deadline()
 		timedOut := ctx.Err() != nil || !time.Now().Before(deadline) || errors.Is(errs, errNoMember)
 		if !timedOut || errs == nil || reason == nil {
@@ -123,8 +123,8 @@ func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (pe
 	return peers, nil
 }
 
-// chooseCluster records the cluster that the nodes at the join addresses report as the one that this non-member has
-// found. Only an explicit join command (direct) replaces a cluster that was found earlier.
+// chooseCluster selects the cluster for a client agent or idle server, based on the responses from the join
+// addresses. Only an explicit join command (direct) replaces a cluster that was found earlier.
 func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error {
 	v := a.view.Load()
 	if a.Member() != nil || v.cluster != 0 && !direct {
@@ -142,7 +142,7 @@ func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error 
 		}
 		a.refreshServers(ctx, peer)
 		return nil
-	case v.cluster == 0 && peer.Cluster != 0: // so that AwaitsConsent holds from the start
+	case v.cluster == 0 && peer.Cluster != 0: // set the view now, so that AwaitsConsent is accurate immediately
 		first := v.with(peer)
 		a.view.CompareAndSwap(v, &first)
 	}

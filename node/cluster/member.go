@@ -39,8 +39,8 @@ type Member struct {
 	wg              sync.WaitGroup
 }
 
-// Start starts a new member, or restarts the member in cfg.DataDir. Errors wrap the sentinels of this package and
-// package wal with advice for the operator.
+// Start starts a new member, or restarts the member in cfg.DataDir. Errors wrap the sentinel errors of this package and
+// package wal, and add advice for the operator.
 func Start(ctx context.Context, cfg Config) (*Member, error) {
 	locked, err := prepare(cfg)
 	if err != nil {
@@ -226,7 +226,7 @@ func (m *Member) logf(format string, args ...any) { m.cfg.Log.Infof(format, args
 
 func (m *Member) warnf(format string, args ...any) { m.cfg.Log.Warnf(format, args...) }
 
-// awaitFirstEntry stops a new member that has not received a configuration yet if no peer responds for
+// awaitFirstEntry waits for a new member to receive its configuration, and stops the member if no peer responds for
 // BootstrapTimeout. Otherwise, a member that was removed along with those peers would wait forever.
 func (m *Member) awaitFirstEntry(ctx context.Context) {
 	responds := func(peer InitialMember) bool {

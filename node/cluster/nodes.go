@@ -93,7 +93,7 @@ func (n *Node) observe(from *Node) {
 // Self returns the metadata that this node advertises.
 func (a *Agent) Self() Node { return a.describe() }
 
-// UnavailableReason returns why a node without a member cannot serve requests.
+// UnavailableReason returns the reason why a client agent or idle server cannot serve requests.
 func (a *Agent) UnavailableReason() string {
 	if a.cfg.Mode == Client {
 		return noServers
@@ -101,7 +101,7 @@ func (a *Agent) UnavailableReason() string {
 	return NoCluster
 }
 
-// Datacenter returns the name that all nodes of this cluster share.
+// Datacenter returns the datacenter name, which is the same on all nodes of a cluster.
 func (a *Agent) Datacenter() string { return a.cfg.datacenter() }
 
 // Health returns the health of the cluster. A client agent queries the servers, and an idle server reports Unknown.

@@ -62,7 +62,7 @@ func (p *prober) lookup(ctx context.Context, entry string) (addrs []string, err 
 	return addrs, err
 }
 
-// round is the result of querying every address of a join list.
+// round holds the results of querying every address of a join list.
 type round struct {
 	// named holds the resolved addresses of the join list. The nodes at these addresses are the named nodes.
 	named []string
@@ -135,8 +135,8 @@ func (p *prober) query(ctx context.Context, entries []string, more ...string) *r
 	return r
 }
 
-// checkNoData returns an error if a server that responded holds data from a cluster that it has left. The rest of that cluster
-// may only be down.
+// checkNoData returns an error if any responding server holds data from a cluster that it has left, because that
+// cluster may still exist and only be temporarily down.
 func (r *round) checkNoData() error {
 	for _, addr := range slices.Sorted(maps.Keys(r.found)) {
 		if s := r.found[addr]; s.HasData {

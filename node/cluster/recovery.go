@@ -57,13 +57,13 @@ type Recovery struct {
 	// alone is set before open to accept a single-member cluster. Afterward it reports whether the cluster has a single
 	// member.
 	alone bool
-	// target is the directory that the operator specified. It differs from dir if the data was set aside for a join that did not finish.
+	// target is the directory that the operator specified. It differs from dir if an unfinished join set the data aside.
 	target string
 }
 
 // OpenRecovery reads the data directory of a stopped member. It fails if a quorum is still reachable, because a
-// recovery would then create a second cluster. Errors wrap the sentinels of this package and package wal with advice
-// for the operator. Log repairs are reported to log.
+// recovery would then create a second cluster. Errors wrap the sentinel errors of this package and package wal, and add
+// advice for the operator. Log repairs are reported to log.
 func OpenRecovery(ctx context.Context, dir string, network transport.Network, log io.Writer) (*Recovery, error) {
 	return openRecovery(ctx, dir, network, log, false)
 }

@@ -14,11 +14,11 @@ import (
 // ErrHasData is returned by [Restore] for a data directory that a node has already used.
 var ErrHasData = errors.New("the directory already contains data")
 
-// Restore creates a new cluster with one member in the data directory dir. The cluster has new IDs and everything in state
-// except its members; the store index continues at the [kernel.SuccessorIndex]. Restore modifies state.
+// Restore creates a single-member cluster from state in the data directory dir. The cluster gets new IDs and keeps all data
+// except the member list. The store index continues from [kernel.SuccessorIndex]. Restore modifies state.
 //
-// It never overwrites data: the error wraps ErrHasData, ErrInUse or ErrNotDataDirectory instead. An interrupted Restore leaves
-// no member in dir and can be repeated.
+// Rather than overwrite data, Restore returns an error that wraps ErrHasData, ErrInUse or ErrNotDataDirectory. If it is
+// interrupted, it leaves no member in dir and is safe to retry.
 func Restore(dir string, state *kernel.State) (err error) {
 	locked, err := prepare(Config{DataDir: dir})
 	if err != nil {

@@ -109,7 +109,7 @@ func (a *Agent) DescribeCluster(ctx context.Context, addr string, c Credential) 
 	return callAs(ctx, describeMethod, a.cfg.anonymous(), addr, joinRequest{}, c)
 }
 
-// callAs sends the request of a joining server, and repeats it with the credential only if the cluster requires one.
+// callAs sends a joining server's request without credentials, and retries with c only if the cluster requires them.
 func callAs[R any](ctx context.Context, m peer.Method[joinRequest, R], client peer.Client, addr string, q joinRequest, c Credential) (R, error) {
 	call := func() (R, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -135,7 +135,7 @@ var (
 	errStarting  = errors.New("this member is still starting; try again")
 )
 
-// newRPCServer returns the server for the requests of other nodes.
+// newRPCServer returns the server that handles RPCs from other nodes.
 func (a *Agent) newRPCServer() *peer.Server {
 	s := peer.NewServer(nodeService, a.mux, callTimeout)
 	statusMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (status, error) { return *a.status(), nil })

@@ -78,8 +78,8 @@ func (t *viewTracker) exclusively(ctx context.Context, f func() error) error {
 	}
 }
 
-// refreshServers updates a client agent's server list, and reports whether any member responded. It ignores all
-// clusters but the first that the agent found. joined, if not nil, is a node that an operator has just joined, and
+// refreshServers updates a client agent's server list, and reports whether any member responded. It considers only
+// the first cluster that the agent found. joined, if not nil, is a node that an operator has just joined, and
 // selects the cluster.
 func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (responded bool) {
 	_ = t.exclusively(ctx, func() error {
@@ -172,12 +172,12 @@ func (t *viewTracker) ServerURLs() []string {
 	return withLeader
 }
 
-// ServerRuns reports whether a client URL belongs to a running server of this client agent, with or without a leader.
+// ServerRuns reports whether url is the client URL of a running server known to this client agent, even one with no leader.
 func (t *viewTracker) ServerRuns(url string) bool {
 	return slices.ContainsFunc(t.servers(), func(n Node) bool { return slices.Contains(n.ClientURLs, url) })
 }
 
-// servers returns the running servers of a client agent, sorted by address.
+// servers returns the running servers known to a client agent, sorted by address.
 func (t *viewTracker) servers() []Node {
 	if t.cfg.Mode != Client {
 		return nil

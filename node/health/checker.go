@@ -24,7 +24,8 @@ type Env struct {
 	Auditor *Auditor
 	// Ready reports whether the member serves clients.
 	Ready func() bool
-	// Conflict returns why, and since when, the log rejects the leader's entries. The error is nil if it accepts them.
+	// Conflict returns the start time and cause of a conflict between the local log and the leader's. The error is nil if
+	// there is no conflict.
 	Conflict func() (since time.Time, err error)
 	// LeaderChanged returns when the member last found or lost a leader.
 	LeaderChanged func() time.Time

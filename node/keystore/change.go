@@ -70,7 +70,7 @@ func (k *Keystore) Delete(ctx context.Context, name string) error {
 	return c.propose(ctx, name, &kernel.DeleteSecret{Name: name})
 }
 
-// Rotate generates a new key, re-encrypts all secrets, and returns their number. The old key stays in the key file
+// Rotate generates a new key, re-encrypts all secrets, and returns the count. The old key stays in the key file
 // until no secret uses it. If Rotate is interrupted, all secrets remain readable and it is safe to retry.
 func (k *Keystore) Rotate(ctx context.Context) (int, error) {
 	c, err := k.begin(ctx, "the key can be rotated only when the cluster has a single voter")

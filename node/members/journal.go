@@ -27,7 +27,7 @@ type Event struct {
 	// Time is when this member observed the event.
 	Time time.Time
 	Kind EventKind
-	// Member has only an ID if the event is an election.
+	// Member is the affected member. For an election, only its ID is set.
 	Member kernel.Member
 	// Term is the Raft term of an election, and otherwise 0.
 	Term uint64

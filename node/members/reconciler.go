@@ -165,7 +165,8 @@ func (r *Reconciler) votesAtOldAddress(m *kernel.Member) bool {
 	})
 }
 
-// canSpare repeats the quorum check immediately before a voter is demoted or removed.
+// canSpare reports whether a quorum remains without the given voter. It repeats the quorum check immediately before the
+// voter is demoted or removed.
 func (r *Reconciler) canSpare(id raft.ServerID, servers []raft.Server) bool {
 	if whyNeeded(id, servers, r.roster.responsive) != "" {
 		return false // waiting for a voter that is known to be down would delay promotions

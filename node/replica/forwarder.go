@@ -171,7 +171,7 @@ func (f *forwarder) propose(ctx context.Context, command []byte) (ProposeResult,
 	return result, err
 }
 
-// forward is like propose, but the result of a v3 command is empty.
+// forward is like propose, but does not retrieve the result of a v3 command.
 func (f *forwarder) forward(ctx context.Context, command []byte) (ProposeResult, error) {
 	c, err := f.connect(ctx)
 	if err != nil {

@@ -12,7 +12,7 @@ type Histogram struct {
 	// Counts holds the non-cumulative count of each bucket. An extra final element counts the values above the last
 	// bound.
 	Counts []uint64
-	// Sum is the sum of all values.
+	// Sum is the total of the observed values, in the same unit as Bounds.
 	Sum uint64
 }
 

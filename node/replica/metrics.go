@@ -268,8 +268,8 @@ type FollowerMetrics struct {
 	AppendSeconds float64
 	// LagEntries is the number of entries that the follower has not acknowledged.
 	LagEntries uint64
-	// RoundTrip holds the durations of the completed requests in nanoseconds, and Failures counts the others. Both include
-	// heartbeats.
+	// RoundTrip holds the durations of successful requests in nanoseconds, and Failures counts the failed requests. Both
+	// include heartbeats.
 	RoundTrip Histogram
 	Failures  uint64
 }
@@ -289,7 +289,7 @@ func (t *roundTrips) of(peer raft.ServerID) *peerTrips {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byPeer[peer] == nil {
-		if t.byPeer == nil || len(t.byPeer) >= kernel.MaxMembers { // most of them have been removed
+		if t.byPeer == nil || len(t.byPeer) >= kernel.MaxMembers { // reset, because most entries belong to removed members
 			t.byPeer = map[raft.ServerID]*peerTrips{}
 		}
 		t.byPeer[peer] = &peerTrips{times: histogram{bounds: timeBounds}}

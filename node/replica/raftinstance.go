@@ -16,7 +16,7 @@ type raftInstance struct {
 	stopped  chan struct{} // closed when shutdown is complete
 }
 
-// LeaderWithID replaces raft's method; see [members.Raft.LeaderWithID].
+// LeaderWithID returns the current leader. It overrides raft's method; see [members.Raft.LeaderWithID].
 func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 	return members.Raft{Raft: rf.Raft}.LeaderWithID()
 }

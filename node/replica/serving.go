@@ -89,7 +89,7 @@ func (g *servingGate) caughtUp() bool {
 	return !applied.Before(*g.catchUpTo.Load())
 }
 
-// logConflict records why, and since when, the log has rejected the leader's entries.
+// logConflict records the cause and start time of a conflict between the local log and the leader's.
 type logConflict struct {
 	error
 	since time.Time

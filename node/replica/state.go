@@ -19,7 +19,7 @@ type state struct {
 	kernel     *kernel.State
 	cachedView atomic.Pointer[kernel.View]   // view of the current state; created lazily
 	access     atomic.Pointer[kernel.Access] // the kernel's users and roles, readable without creating a view
-	logins     atomic.Pointer[kernel.Logins] // likewise
+	logins     atomic.Pointer[kernel.Logins] // the kernel's logins, readable without creating a view
 	now        atomic.Int64                  // the kernel's cluster time
 	hashes     hashRing
 	broken     error // set by an entry that cannot be applied; nothing is applied after it

@@ -83,8 +83,8 @@ func (s *state) reject(rejection *kernel.Error) (ProposeResult, error) {
 	return ProposeResult{kernel.Result{Err: rejection}, s.kernel.AppliedIndex(), s.lastEntryTerm, true}, nil
 }
 
-// Login returns an applied login and the cluster time until it expires, or nil. Unlike Applied, it does not trigger
-// copy-on-write.
+// Login returns the login with the given token hash and its remaining lifetime in cluster time, or nil if there is none.
+// Unlike Applied, it does not trigger copy-on-write.
 func (s *state) Login(tokenHash string) (_ *kernel.Login, remaining kernel.Time) {
 	l := s.logins.Load().Get(tokenHash)
 	if l == nil {

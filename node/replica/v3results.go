@@ -17,15 +17,15 @@ type v3Results struct {
 	awaited map[uint64]*kernel.V3Result // by request ID; nil until the command is applied
 }
 
-// newV3Results starts the request IDs at a random number, so that they differ from those of other members and of earlier
-// processes.
+// newV3Results returns an empty v3Results. Request IDs start at a random number to avoid collisions with other members and
+// earlier processes.
 func newV3Results() *v3Results {
 	r := &v3Results{awaited: map[uint64]*kernel.V3Result{}}
 	r.lastID.Store(rand.Uint64())
 	return r
 }
 
-// await retains the result of a command until take is called.
+// await registers a request ID, so that its result is retained until take is called. It does not block.
 func (r *v3Results) await(id uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

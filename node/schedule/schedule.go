@@ -77,7 +77,7 @@ func (s *Schedule) lastSuccess() time.Time {
 	return time.Time{}
 }
 
-// Warnings reports snapshots that are overdue, and old ones that cannot be deleted.
+// Warnings returns warnings about overdue snapshots and failures to delete old snapshots.
 func (s *Schedule) Warnings() (list []string) {
 	failure := s.saveErr.Load()
 	switch last := s.lastSuccess(); {

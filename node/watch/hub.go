@@ -12,7 +12,7 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// Errors of [Hub.Watch].
+// Errors returned by [Hub.Watch].
 var (
 	// ErrTooManyWatchers means that MaxWatchers watchers are already waiting.
 	ErrTooManyWatchers = errors.New("too many watchers")
@@ -260,7 +260,7 @@ func (h *Hub) unlist(w *Watcher) {
 
 // Stats describes the load on a hub.
 type Stats struct {
-	// Watchers is the number of waiting watchers. Rejected counts the watches beyond MaxWatchers.
+	// Watchers is the number of waiting watchers. Rejected counts the watches rejected because of MaxWatchers.
 	Watchers, Rejected uint64
 	// Lagged counts how often a slow watcher had to fall back to the event history.
 	Lagged uint64

@@ -13,7 +13,8 @@ import (
 // MaxWatches is the maximum number of v3 watches per member.
 const MaxWatches = 65536
 
-// An owner may have at most ownerFactor times as many watches as are still available, so that it cannot lock out the others.
+// ownerFactor limits each owner to this multiple of the remaining watch capacity, so that one client cannot starve the
+// others.
 const ownerFactor = 4
 
 // Hub tracks the watches of a member. Its methods are safe for concurrent use.
@@ -40,8 +41,8 @@ func NewHub() *Hub {
 	return h
 }
 
-// Publish makes a history available to watches, without blocking. Calls must not be concurrent. A history that is older
-// than an earlier one is ignored, because a member that restarts Raft applies some entries again.
+// Publish makes a history available to watches, without blocking. Calls must not be concurrent. A history older than the
+// latest published history is ignored, because a member reapplies some entries after a Raft restart.
 func (h *Hub) Publish(history mvcc.History) {
 	last := h.latest.Load()
 	if history.Revision > last.Revision || history.Revision == last.Revision && history.Compacted > last.Compacted {
@@ -67,7 +68,7 @@ func (h *Hub) Run(stop <-chan struct{}) {
 // Revision returns the revision of the latest history.
 func (h *Hub) Revision() int64 { return h.latest.Load().Revision }
 
-// Load returns the number of watches, and the number that were rejected because of MaxWatches.
+// Load returns the number of watches, and the number of watches rejected because of MaxWatches.
 func (h *Hub) Load() (watches int, rejected uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

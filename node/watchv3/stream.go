@@ -11,7 +11,7 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// Errors of [Stream.Add].
+// Errors returned by [Stream.Add].
 var (
 	ErrEmptySpan      = errors.New("the watched range is empty")
 	ErrDuplicateID    = errors.New("the stream already has a watch with this ID")
@@ -21,8 +21,8 @@ var (
 // AllWatches is the ID of a progress notification that applies to every watch of a stream.
 const AllWatches = -1
 
-// responseBytes is the size at which a response ends with the current revision. Older events are sent in pieces, so that
-// a watch that is far behind does not delay the others of its stream.
+// responseBytes is a soft limit on the size of a response; a revision is never split. A backlog is sent in chunks, so that
+// a lagging watch does not delay the other watches on its stream.
 const responseBytes = 256 << 10
 
 // Request describes a watch.
@@ -36,7 +36,7 @@ type Request struct {
 	NoPut, NoDelete bool
 	// Progress requests a progress notification after each [Stream.Tick] interval without events.
 	Progress bool
-	// PrevKV and Fragment are not interpreted by this package. They are for the encoder of the responses.
+	// PrevKV and Fragment are options for the response encoder. This package ignores them.
 	PrevKV, Fragment bool
 }
 
@@ -44,13 +44,15 @@ type Request struct {
 type Response struct {
 	// Watch is the watch's request, with its actual ID. For a response to [Stream.RequestProgress], the ID is AllWatches.
 	Watch *Request
-	// Revision is the revision through which all of the watch's events have now been delivered. It is 0 with Compacted.
+	// Revision is the revision through which all of the watch's events have now been delivered. It is 0 if Compacted is
+	// set.
 	Revision int64
 	// Events contains complete revisions, in order.
 	Events []mvcc.Event
 	// Compacted is the store's compacted revision if the watch has ended because its next event was compacted.
 	Compacted int64
-	// Denied is the reason if the watch has ended because its client lost the permission. It is not set by this package.
+	// Denied is the authorization error if the watch has ended because its client lost read permission. It is not set by
+	// this package.
 	Denied error
 }
 
@@ -65,7 +67,7 @@ type watch struct {
 	slot    int   // the position in its list in the hub
 }
 
-// markFrom records that the watch may have events from a revision on. The caller must hold Hub.mu.
+// markFrom marks the watch as pending, with possible events at or after revision. The caller must hold Hub.mu.
 func (w *watch) markFrom(revision int64) {
 	if w.pending || w.next > w.stream.hub.revision {
 		return
@@ -94,8 +96,8 @@ type read struct {
 	from int64
 }
 
-// NewStream returns a stream without watches. The caller must close it. owner identifies the client, such as by its
-// address; one owner can use 80% of the watches that the others are not using.
+// NewStream returns an empty stream, which the caller must close. owner identifies the client, for example by address. One
+// owner may use up to 80% of the watch capacity not used by other owners.
 func (h *Hub) NewStream(owner string) *Stream {
 	return &Stream{hub: h, owner: owner, ready: make(chan struct{}, 1)}
 }
@@ -103,8 +105,8 @@ func (h *Hub) NewStream(owner string) *Stream {
 // Ready returns a channel that receives a value when [Stream.Poll] should be called.
 func (s *Stream) Ready() <-chan struct{} { return s.ready }
 
-// Add starts a watch. It returns the watch's ID and the current revision, after which a watch without Start begins. If
-// Start is compacted, compacted is the store's compacted revision, and the watch has already ended.
+// Add starts a watch. It returns the watch's ID and the current revision. If Start is 0, the watch begins after that
+// revision. If Start has been compacted, compacted is the store's compacted revision, and the watch has already ended.
 func (s *Stream) Add(r Request) (id, revision, compacted int64, err error) {
 	h := s.hub
 	h.mu.Lock()
@@ -140,7 +142,7 @@ func (s *Stream) has(id int64) bool {
 	return ok
 }
 
-// Requests returns the requests of the current watches, in the order of their IDs.
+// Requests returns the requests of the current watches, sorted by ID.
 func (s *Stream) Requests() []*Request {
 	list := make([]*Request, 0, s.watches.Len())
 	for _, w := range s.watches.Values() {
@@ -182,13 +184,13 @@ func (s *Stream) RequestProgress() {
 	wait.Signal(s.ready)
 }
 
-// Tick ends an interval of periodic progress notifications; see [Request.Progress].
+// Tick schedules a progress notification for watches with no events since the previous Tick; see [Request.Progress].
 func (s *Stream) Tick() {
 	s.ticked = true
 	wait.Signal(s.ready)
 }
 
-// Poll calls send for the responses that are due, and returns its first error. The stream must be closed after an
+// Poll calls send for each pending response, and returns the first error from send. The stream must be closed after an
 // error. send may retain the response, and may cancel its watch.
 func (s *Stream) Poll(send func(Response) error) error {
 	through := s.takePending()
@@ -231,7 +233,7 @@ func (s *Stream) takePending() int64 {
 	return through
 }
 
-// resume moves a watch back to a revision that Poll has not reached.
+// resume rewinds a partially read watch, so that the next Poll continues at revision.
 func (s *Stream) resume(w *watch, revision int64) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()

@@ -99,7 +99,7 @@ func (a *Authority) Issue(kind Kind, name string, hosts []string, life time.Dura
 	return issue(template, a.certificate, a.key)
 }
 
-// limit returns notAfter, or the CA's expiry time if that is earlier. It fails if the CA is not valid now.
+// limit caps notAfter at the CA's expiry time. It returns an error if the CA is expired or not yet valid.
 func (a *Authority) limit(notAfter time.Time) (time.Time, error) {
 	if notAfter.After(a.certificate.NotAfter) {
 		notAfter = a.certificate.NotAfter

@@ -71,7 +71,7 @@ func (s *Store) Check() error {
 	return nil
 }
 
-// checkPurpose checks the usage and the hosts of the store's certificate.
+// checkPurpose checks that the store's certificate has the required extended key usages and is valid for o.Hosts.
 func (l *loaded) checkPurpose(o *Options) error {
 	if l.chain == nil {
 		return nil

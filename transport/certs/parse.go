@@ -30,7 +30,7 @@ func decodePEM(name string, content []byte) (blocks []*pem.Block, outside []byte
 	return blocks, outside, nil
 }
 
-// isText reports whether b has no control characters other than white space. DER always has some.
+// isText reports whether b has no control characters other than white space. DER data always contains control characters.
 func isText(b []byte) bool {
 	return !slices.ContainsFunc(b, func(c byte) bool { return c < '\t' || c > '\r' && c < ' ' })
 }

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// replacedSuffix names the file that stores a certificate's previous versions. They share its key, so Revoke revokes
-// them too.
+// replacedSuffix is appended to a certificate's file name to form the name of the file that stores its previous
+// versions. All versions share one key, so Revoke revokes them together.
 const replacedSuffix = ".replaced"
 
 // Renew replaces certFile with a certificate that expires after life or with the CA, whichever is earlier, and returns
@@ -75,7 +75,7 @@ func readReplaced(certFile string, current *x509.Certificate) ([]*x509.Certifica
 	return list, nil
 }
 
-// readIssued reads a chain whose first certificate this CA has signed.
+// readIssued reads the chain in certFile and verifies that its first certificate was signed by this CA.
 func (a *Authority) readIssued(certFile string) ([]*x509.Certificate, error) {
 	chain, err := readAuthorities(certFile)
 	if err != nil {

@@ -282,7 +282,7 @@ func readCertificate(certFile, keyFile string) (*tls.Certificate, []*x509.Certif
 	return &pair, chain, nil
 }
 
-// checkValidity checks that a certificate is valid now.
+// checkValidity returns an error if c is expired or not yet valid.
 func checkValidity(file string, c *x509.Certificate) error {
 	switch now := time.Now(); {
 	case now.After(c.NotAfter):
@@ -293,7 +293,7 @@ func checkValidity(file string, c *x509.Certificate) error {
 	return nil
 }
 
-// maxFileBytes limits certificate, key and CRL files. A bundle of all public CAs is about 250 KiB.
+// maxFileBytes is the maximum size of a certificate, key or CRL file. A bundle of all public CAs is about 250 KiB.
 const maxFileBytes = 4 << 20
 
 func readFile(name string) ([]byte, error) {

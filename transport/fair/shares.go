@@ -39,7 +39,7 @@ type Share[T any] struct {
 	named    map[string]*Share[T]
 }
 
-// Add records that a client holds an item with a weight, and returns the handle for Remove.
+// Add records that c holds an item of the given weight, and returns a handle to pass to Remove.
 func (s *Shares[T]) Add(c Client, item T, weight int) *Share[T] {
 	leaf := s.root.group(c.Host).group(c.Origin).adopt(&Share[T]{item: item})
 	for n := leaf; n != nil; n = n.parent {

@@ -15,7 +15,7 @@ import (
 // ErrNoTLS means that a request was not sent because of [Client.RequireTLS].
 var ErrNoTLS = errors.New("the peer connection does not use TLS")
 
-// Client is the calling side of an RPC.
+// Client holds the connection settings for outbound RPCs.
 type Client struct {
 	Network transport.Network
 	// Identity is sent to the peer, which rejects the connection if it belongs to another cluster.
@@ -38,7 +38,7 @@ type Error struct {
 // Error implements error.
 func (e *Error) Error() string { return e.message }
 
-// Unwrap returns the local cause, or the matching entry of [Method.Errors].
+// Unwrap returns the underlying error. For a remote error, it returns the matching entry of [Method.Errors], if any.
 func (e *Error) Unwrap() error { return e.cause }
 
 // Handshake connects to the peer port at addr without sending a request, and returns the peer's identity.

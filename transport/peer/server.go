@@ -17,13 +17,13 @@ import (
 	"holdfast/transport/fair"
 )
 
-// maxCalls limits a server's concurrent calls. Beyond it, the oldest call of the host with the most calls is canceled.
-// Its handler may take a while to return, so new connections are closed while twice as many handlers are running.
+// maxCalls limits a server's concurrent calls. At the limit, the oldest call from the host with the most calls is
+// canceled. Canceled handlers may be slow to return, so new connections are closed while 2*maxCalls handlers are running.
 const maxCalls = 256
 
 var errNotMember = errors.New("only members of this cluster may send this request")
 
-// Caller is the origin of a request.
+// Caller identifies the peer that sent a request.
 type Caller struct {
 	Addr     net.Addr
 	Identity transport.ClusterIdentity

@@ -71,7 +71,8 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 		err = req.decode(payload)
 	}
 	active := it.removeInflight(rc)
-	// The peer closes the connection after some errors. That costs an append one retry, but a vote the election round.
+	// The peer closes the connection after some errors. Reusing a closed connection costs an append only a retry, but
+	// a lost vote can cost an election round, so a vote connection is not reused after an error.
 	if active && reusable && (err == nil || errors.Is(err, ErrRemote) && req.class != ClassVote) {
 		it.t.putIdle(rc, end)
 		return took, err
@@ -172,10 +173,10 @@ func (it *instanceTransport) dial(class Class, peer raft.ServerID, addr raft.Ser
 	return rc, nil
 }
 
-// takeIdle returns the most recently used idle connection to addr for the given class, or nil. Every class can take
-// over the connection of a vote, so that a new leader reaches its voters before its lease expires.
+// takeIdle returns the most recently used idle connection to addr for the given class, or nil. Any class can reuse a
+// vote connection, so that a new leader reaches its voters before its lease expires.
 //
-// It closes connections that are nearing the peer's idle timeout, and those of earlier elections.
+// It first closes connections that are nearing the peer's idle timeout, and vote connections from earlier elections.
 func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time) *rpcConn {
 	fresh, freshVote := now.Add(-t.cfg.IdleTimeout/2), now.Add(-voteIdleTimeouts*t.cfg.VoteTimeout)
 	t.dropIdleIf(func(rc *rpcConn) bool {

@@ -74,8 +74,8 @@ func (d *decoder) bool(field string) bool {
 	return v == 1
 }
 
-// bytes returns a part of the payload without copying it, or nil if the length is zero. The
-// capacity is limited, so that an append to it cannot overwrite what follows.
+// bytes reads a length-prefixed byte string and returns it without copying, or nil if it is empty. The
+// slice's capacity is clipped, so that appending to it cannot overwrite the rest of the payload.
 func (d *decoder) bytes(field string, limit int) []byte {
 	n := d.uvarint(field)
 	if n > uint64(limit) || n > uint64(len(d.b)) {
@@ -100,7 +100,7 @@ func (d *decoder) version(field string) int {
 	return int(v)
 }
 
-// done returns the first error. Unread bytes are an error, too.
+// done returns the first decoding error, or an error if unread bytes remain.
 func (d *decoder) done() error {
 	if len(d.b) > 0 {
 		d.fail("%d trailing bytes", len(d.b))

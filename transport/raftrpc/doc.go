@@ -78,7 +78,7 @@
 // # Connections
 //
 // A server keeps two connections to each peer, one for heartbeats and one for other AppendEntries, and dials them on
-// demand. Each snapshot uses a new connection. The connection of a vote is reused only for the rest of the election and
-// by its winner. When a connection fails, all idle connections to the same peer are closed too, and the next RPC
+// demand. Each snapshot uses a new connection. A vote connection is reused only during the same election, or afterward
+// by the winner. When a connection fails, all idle connections to the same peer are closed too, and the next RPC
 // redials. Backoff is left to raft.
 package raftrpc

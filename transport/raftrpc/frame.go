@@ -80,7 +80,7 @@ func finishFrame(b []byte, start int) error {
 	return nil
 }
 
-// parseHeader decodes a header and checks all but its checksum, which needs the payload.
+// parseHeader decodes and validates a header. It does not verify the checksum, which also covers the payload.
 func parseHeader(b *[headerBytes]byte) (header, error) {
 	h := header{kind: kind(b[1]), request: binary.LittleEndian.Uint32(b[4:]), sum: binary.LittleEndian.Uint32(b[12:])}
 	length := binary.LittleEndian.Uint32(b[8:])

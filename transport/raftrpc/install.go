@@ -154,8 +154,8 @@ func (t *Transport) Installing() bool { return t.installing.Load() > 0 }
 // The snapshot's last index must be strictly greater than the state machine's applied index. After an install, a
 // follower may have acknowledged entries that it has not applied yet, and repeating the install would delete them.
 //
-// The applied index is read while raft is handling no other RPC. A leader sends its requests in order, so any later
-// request finds the install applied.
+// The applied index is read while raft is handling no other RPC. A leader sends its requests in order, so the install
+// is applied before any later request is handled.
 func (it *instanceTransport) receiveInstall(req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration) (any, error) {
 	timer := lazyTimer{timeout: timeout}
 	defer timer.stop()
@@ -172,8 +172,8 @@ func (it *instanceTransport) receiveInstall(req *raft.InstallSnapshotRequest, bo
 	return it.respondToStale(req, body, timeout)
 }
 
-// respondToStale responds to the install of a stale snapshot. It probes raft with an empty AppendEntries from the same
-// term and leader, because reporting success unconditionally could confirm a deposed leader.
+// respondToStale handles an InstallSnapshot for a stale snapshot. It probes raft with an empty AppendEntries from the
+// same term and leader, because reporting success unconditionally could confirm a deposed leader.
 func (it *instanceTransport) respondToStale(req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration) (any, error) {
 	it.t.counters.add(&it.t.counters.StaleInstalls)
 	if _, err := io.Copy(io.Discard, body); err != nil {

@@ -78,7 +78,7 @@ func (it *instanceTransport) Consumer() <-chan raft.RPC { return it.consumer }
 // LocalAddr returns the address that peers use for this server.
 func (it *instanceTransport) LocalAddr() raft.ServerAddress { return it.t.cfg.LocalAddr }
 
-// SetHeartbeatHandler does nothing, which its interface allows. A heartbeat handler is not safe: it
+// SetHeartbeatHandler is a no-op, as raft.Transport permits. A heartbeat handler is not safe: it
 // changes raft's term and state on a goroutine of the transport while raft's main loop still acts
 // as the leader. The leader's next entry would then be written with the new leader's term
 // (hashicorp/raft#695).
@@ -141,7 +141,7 @@ func (it *instanceTransport) checkTerm(id raft.ServerID, term uint64) error {
 	return nil
 }
 
-// append sends args once.
+// append sends a single AppendEntries request, without retrying, and records the result.
 func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	t, began := it.t, time.Now()
 	number := t.lastNumber.Add(1) // assigned before sending, as linearizable reads require

@@ -54,7 +54,7 @@ const (
 	responseTimeout = 10 * time.Second
 	// dialTimeout bounds dialing, including the TLS handshake. A dial can outlive the RPC that started it.
 	dialTimeout = 3 * time.Second
-	// voteIdleTimeouts is how long the connection of a vote is reused, in units of Config.VoteTimeout. It covers the next
+	// voteIdleTimeouts is how long an idle vote connection is kept, in units of Config.VoteTimeout. It covers the next
 	// election round. An older connection may be dead, and a lost vote can cost an election.
 	voteIdleTimeouts = 2
 	// maxRaftWait is the longest time that an RPC waits for raft to receive it.

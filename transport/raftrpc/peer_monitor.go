@@ -77,7 +77,7 @@ func (t *Transport) onRequest(rc *rpcConn, now time.Time) {
 	t.monitor.appends = append(t.monitor.appends, rc)
 }
 
-// onRequestDone is called with the result of a request. It reports whether the connection can be reused.
+// onRequestDone records the result of a request and reports whether the connection can be reused.
 func (t *Transport) onRequestDone(rc *rpcConn, now time.Time, err error) (reusable bool) {
 	switch rc.class {
 	case ClassAppend:

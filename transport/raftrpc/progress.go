@@ -22,7 +22,7 @@ type Progress struct {
 	Heard, CaughtUp time.Time
 }
 
-// Progress returns what a follower has acknowledged. It is zero if the follower has never accepted
+// Progress returns a follower's replication progress. It is zero if the follower has never accepted
 // this server as the leader.
 func (p *progressTable) Progress(id raft.ServerID) Progress {
 	p.mu.Lock()

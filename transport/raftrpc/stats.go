@@ -16,7 +16,7 @@ type Class int
 
 // The classes of RPCs.
 const (
-	ClassHeartbeat Class = iota // AppendEntries that only confirm the leadership
+	ClassHeartbeat Class = iota // AppendEntries that only assert leadership
 	ClassAppend                 // any other AppendEntries
 	ClassVote                   // RequestVote, RequestPreVote, TimeoutNow
 	ClassInstall                // InstallSnapshot
@@ -46,8 +46,8 @@ type Traffic struct {
 	ReceivedBytes    uint64
 }
 
-// Rate is measured over the last 200 requests, as in etcd's statistics. It is zero if the last request is more than a
-// second old.
+// Rate is the throughput over the last 200 requests, as in etcd's statistics. It is zero if the last request is more
+// than a second old.
 type Rate struct {
 	RequestsPerSecond float64
 	BytesPerSecond    float64

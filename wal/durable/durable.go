@@ -66,7 +66,7 @@ func WriteFile(path string, data []byte) error {
 // MkdirAll creates a directory and its missing parents, and syncs the parent of each.
 //
 // It syncs the parent even if dir exists, because the process that created dir may have been killed before the sync.
-// That sync is skipped if the parent is not readable: another user must have created dir.
+// That sync is skipped if the parent is not readable, since another user must then have created dir.
 func MkdirAll(dir string) error {
 	parent := filepath.Dir(dir)
 	if _, err := os.Stat(dir); err == nil {

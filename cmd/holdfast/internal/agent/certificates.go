@@ -22,7 +22,7 @@ type certificates struct {
 	automatic string
 }
 
-// open loads the TLS files for one port. The parameter of, "clients" or "members", names the port in log messages.
+// open loads the TLS files for one port. The of argument ("clients" or "members") identifies the port in log messages.
 func (c *certificates) open(o certs.Options, of string, log *logs.Logger) (*certs.Store, error) {
 	o.Changed = func(err error) {
 		if err != nil {

@@ -83,7 +83,7 @@ func isUnsupported(err error) bool {
 	return false
 }
 
-// part is the body of one request, with its checksums as S3 encodes them.
+// part is the body of one request, with its checksums in the encoding that S3 expects.
 type part struct {
 	*bytes.Reader
 	md5, sha256 string

@@ -26,7 +26,7 @@ var Categories = []string{
 	CategoryLocal, CategoryCompatibility,
 }
 
-// Category assigns flags to a heading in the help and in docs/configuration.md.
+// Category groups flags under a heading in the help and in docs/configuration.md.
 func Category(name string, lists ...[]cli.Flag) []cli.Flag {
 	flags := slices.Concat(lists...)
 	for _, f := range flags {

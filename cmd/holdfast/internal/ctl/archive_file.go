@@ -89,8 +89,7 @@ func download(ctx context.Context, from bucket.Location) (*os.File, error) {
 	return copyToTemporary(object)
 }
 
-// fileAdvice returns its advice argument if name is a local file, and a suggestion about AWS settings if it is in a
-// bucket.
+// fileAdvice returns advice if name is a local file, and a hint about AWS settings if name is an S3 URL.
 func fileAdvice(name, advice string) string {
 	if p, _ := bucket.ParseLocation(name); p.Bucket != "" {
 		return "check the URL and your AWS settings (see docs/backup.md)"

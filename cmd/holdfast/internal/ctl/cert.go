@@ -194,7 +194,7 @@ func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time)
 		fmt.Sprintf("%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly)))
 }
 
-// withAuthority returns an action that calls do with the CA, the argument NAME and the path of the revocation list.
+// withAuthority returns an action that calls do with the CA, the NAME argument and the path of the revocation list.
 func withAuthority(do func(cmd *cli.Command, authority *certs.Authority, name, list string) error) cli.ActionFunc {
 	return func(_ context.Context, cmd *cli.Command) error {
 		args, err := program.Arguments(cmd, 1, 1, "NAME")

@@ -52,8 +52,8 @@ func authenticate(cmd *cli.Command, c *client.Client) error {
 	return nil
 }
 
-// findPassword returns a user's password. prefix precedes the names of the flags. The environment applies only without a
-// prefix, so that the cluster's password is not sent to another server.
+// findPassword returns the password of the named user. prefix is prepended to flag names. The environment is consulted
+// only if prefix is empty, so that the cluster's password is not sent to another server.
 func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
 	if file := cmd.String(prefix + "password-file"); file != "" {
 		content, err := os.ReadFile(file)

@@ -48,7 +48,8 @@ func execWatchCommand() *cli.Command {
 	}
 }
 
-// nameAndCommand returns the first argument, which what describes, and the command line that follows it.
+// nameAndCommand returns the first argument and the command line that follows it. what names the first argument in
+// errors.
 func nameAndCommand(cmd *cli.Command, what string) (name string, command []string, _ error) {
 	args, err := program.Arguments(cmd, 1, -1, what)
 	if err != nil {

@@ -84,7 +84,7 @@ func exitCode(err error) int {
 	return program.ExitFailed
 }
 
-// deniedV3 reports whether the v3 API has rejected the credentials, which it does not always report with status 401 or 403.
+// deniedV3 reports whether err is a v3 authentication or permission error. These do not always have status 401 or 403.
 func deniedV3(err error) bool {
 	return errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrPermissionDenied)
 }

@@ -51,7 +51,7 @@ func keySpaceFlags(verb string) []cli.Flag {
 	}
 }
 
-// keySpaces returns the key spaces that the flags of keySpaceFlags select.
+// keySpaces reports which key spaces --v2 and --v3 select. The default is both.
 func keySpaces(cmd *cli.Command) (v2, v3 bool) {
 	return cmd.Bool("v2") || !cmd.Bool("v3"), cmd.Bool("v3") || !cmd.Bool("v2")
 }
@@ -162,7 +162,7 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	return write(cmd.Root().Writer, fmt.Appendf(nil, "Imported %v.\n", file))
 }
 
-// sourceConfig returns the source that the flags describe.
+// sourceConfig builds the configuration of the source cluster from the flags.
 func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	cfg = migrate.Config{Hidden: cmd.StringSlice("hidden"), Timeout: timeoutOr(cmd, sourceTimeout)}
 	cfg.V2, cfg.V3 = keySpaces(cmd)
@@ -203,7 +203,7 @@ type etcdImport struct {
 	cfg       migrate.Config
 	target    *client.Client
 	source    *migrate.Source
-	confirmed bool // the target's keys may be replaced
+	confirmed bool // overwriting the target's keys has been confirmed
 }
 
 func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (err error) {
@@ -218,7 +218,7 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (e
 		return m.failSource(err)
 	}
 	defer m.source.Close()
-	// Unless this is the cutover, it is a rehearsal that reveals problems while the clients are still running.
+	// Without --now, this is a dry run that reveals problems while the source's clients are still running.
 	copied, state, warnings, err := m.prepare(ctx, nil)
 	if err != nil {
 		return err
@@ -262,7 +262,7 @@ func (m *etcdImport) checkTarget(ctx context.Context) (*kernel.State, error) {
 	return state, err
 }
 
-// prepare reads the source, and builds the target's new state. It prints the warnings that were not shown before.
+// prepare reads the source and builds the target's new state. It prints any warnings that are not in shown.
 func (m *etcdImport) prepare(ctx context.Context, shown []string) (copied *migrate.Copy, state *kernel.State, warnings []string, err error) {
 	if copied, err = m.source.Read(ctx); err != nil {
 		return nil, nil, nil, m.failSource(err)
@@ -281,7 +281,7 @@ func (m *etcdImport) prepare(ctx context.Context, shown []string) (copied *migra
 	return copied, state, warnings, nil
 }
 
-// follow keeps up with the source until a line is entered.
+// follow replicates changes from the source until the user presses Enter.
 func (m *etcdImport) follow(ctx context.Context) error {
 	m.cfg.Logf("Following the source. Stop its clients, then press Enter to cut over.")
 	entered := make(chan error, 1)

@@ -32,8 +32,8 @@ const listPageKeys = 10_000
 // v3Action is the action of a key command with --v3.
 type v3Action func(context.Context, *cli.Command, *client.Client) error
 
-// withV3 adds the flag --v3 to a key command, which selects another action. If prefix is not empty, it is the usage of an
-// additional flag --prefix.
+// withV3 adds a --v3 flag to a key command, which runs action instead of the v2 action. If prefix is not empty, withV3
+// also adds a --prefix flag with that usage text.
 func withV3(command *cli.Command, action v3Action, prefix string) *cli.Command {
 	v2 := command.Action
 	command.Flags = append(command.Flags, v3Flag())
@@ -58,7 +58,7 @@ func v3Flag() cli.Flag {
 	return &cli.BoolFlag{Name: "v3", Usage: "use the v3 key space instead of the v2 key space", Local: true}
 }
 
-// hintV3 returns advice if a v2 lookup has missed keys that exist in the v3 key space, and "" otherwise.
+// hintV3 returns a hint if a key that was not found in v2 has a match in the v3 key space, and "" otherwise.
 func hintV3(ctx context.Context, cmd *cli.Command, c *client.Client, key string) string {
 	for _, key := range slices.Compact([]string{key, client.CleanKey(key)}) {
 		request, response := &pb.RangeRequest{Key: []byte(key), CountOnly: true, Serializable: true}, new(pb.RangeResponse)
@@ -75,7 +75,7 @@ func hintV3(ctx context.Context, cmd *cli.Command, c *client.Client, key string)
 	return ""
 }
 
-// hintV2 is like hintV3 for a v3 lookup.
+// hintV2 is like hintV3, but checks the v2 key space for a key that was not found in v3.
 func hintV2(ctx context.Context, c *client.Client, key string) string {
 	if r, err := c.GetKey(ctx, key, url.Values{}); err != nil || client.CleanKey(key) == "/" && len(r.Node.Nodes) == 0 {
 		return ""
@@ -102,7 +102,7 @@ func failMissingV3(ctx context.Context, cmd *cli.Command, c *client.Client) erro
 	return fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), codedError{errors.New("key not found"), exitNotFound}, advice)
 }
 
-// v3Range returns the range that the argument KEY and the flag --prefix select.
+// v3Range returns the key range selected by the KEY argument and --prefix.
 func v3Range(cmd *cli.Command) (key, end []byte, _ error) {
 	name, err := nameArgument(cmd, "KEY")
 	if key = []byte(name); cmd.Bool("prefix") {
@@ -123,7 +123,7 @@ func printV3(cmd *cli.Command, response proto.Message, text string) error {
 	return printJSON(cmd.Root().Writer, json.RawMessage(encoded)) // removes protojson's random white space
 }
 
-// formatV3 formats a key that was read at a revision.
+// formatV3 formats kv for output. revision is the store revision at which it was read.
 func formatV3(cmd *cli.Command, kv *mvccpb.KeyValue, revision int64) string {
 	if outputFormat(cmd) != cmdline.FormatExtended {
 		return string(kv.GetValue()) + "\n"
@@ -172,7 +172,7 @@ func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	return printV3(cmd, all, text.String())
 }
 
-// warnOfHint explains an empty listing.
+// warnOfHint prints hint, if any, to explain why a listing is empty.
 func warnOfHint(cmd *cli.Command, hint string) {
 	if hint != "" {
 		cmdline.Warn(cmd, "no keys found, but %s", hint)
@@ -190,7 +190,7 @@ func writeV3(ctx context.Context, cmd *cli.Command, c *client.Client, valueFlag,
 	if cmd.IsSet(indexFlag) {
 		txn.Compare = append(txn.Compare, &pb.Compare{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: int64(cmd.Uint64(indexFlag))}})
 	}
-	if len(txn.Compare) > 0 { // an unconditional write must not need the permission to read
+	if len(txn.Compare) > 0 { // an unconditional write must not require read permission
 		txn.Failure = []*pb.RequestOp{count}
 	}
 	switch err := c.WriteV3(ctx, "kv/txn", txn, response); {

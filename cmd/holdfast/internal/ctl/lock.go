@@ -27,8 +27,8 @@ import (
 // defaultLockTTL is the default TTL of a lock in seconds. It lets the holder survive a leader election.
 const defaultLockTTL = 15
 
-// The schedule of a lock holder, in tenths of the TTL. The command is killed 9 tenths after the last confirmed keepalive
-// was sent, which leaves a margin before the lease expires.
+// Lock timing, in tenths of the TTL. The command is killed at 90% of the TTL after the last acknowledged keepalive was
+// sent, which leaves a margin before the lease expires.
 const (
 	renewTenths  = 2 // the interval between keepalives
 	giveUpTenths = 7 // the time without a confirmed keepalive after which the lock counts as lost
@@ -38,7 +38,7 @@ const (
 // lockRetryPause is the delay after a failed request.
 const lockRetryPause = 100 * time.Millisecond
 
-// exitSignaled plus the number of a signal is the exit code after that signal, as in a shell.
+// exitSignaled is added to a signal's number to form the exit code, as in a shell.
 const exitSignaled = 128
 
 var errLockLost = errors.New("the lock was lost")
@@ -69,7 +69,7 @@ type lock struct {
 	client    *client.Client
 	name, key string
 	lease     int64
-	tenth     time.Duration // of the TTL
+	tenth     time.Duration // one tenth of the TTL
 	token     int64         // the create revision of key
 }
 
@@ -85,7 +85,7 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	what := "lock " + printableKey(name)
 	signals := make(chan os.Signal, 1)
 	for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
-		if !signal.Ignored(s) { // as under nohup
+		if !signal.Ignored(s) { // keep ignoring signals that are already ignored, as under nohup
 			signal.Notify(signals, s)
 		}
 	}
@@ -124,7 +124,7 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	return l.run(held, cmd, command, signals)
 }
 
-// keepAlive renews the lease, which was requested at the given time, until ctx is done or the lock is lost.
+// keepAlive renews the lease until ctx is done or the lock is lost. confirmed is when the lease was requested.
 func (l *lock) keepAlive(ctx context.Context, confirmed time.Time) error {
 	var failure error
 	for pause := renewTenths * l.tenth; ; {
@@ -160,7 +160,7 @@ func (l *lock) acquire(ctx context.Context, wait bool) error {
 	}
 	l.token = put.GetHeader().GetRevision()
 	for {
-		// The last two keys up to the token are the client's own, and its predecessor.
+		// Fetch the two newest keys created at or before the token: the client's own key and its predecessor.
 		request := &pb.RangeRequest{MaxCreateRevision: l.token, SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND, Limit: 2}
 		request.Key, request.RangeEnd = client.PrefixRange(l.name + "/")
 		queue, err := l.read(ctx, request)
@@ -202,8 +202,8 @@ func (l *lock) read(ctx context.Context, request *pb.RangeRequest) (*pb.RangeRes
 	}
 }
 
-// awaitDeletion returns when a key is deleted after a revision. It also returns after an error or a timeout, because a
-// member that is cut off from the cluster sends no events.
+// awaitDeletion waits for kv to be deleted after the given revision. It also returns on an error or a timeout, because a
+// partitioned member sends no events.
 func (l *lock) awaitDeletion(ctx context.Context, kv *mvccpb.KeyValue, revision int64) {
 	ctx, cancel := context.WithTimeout(ctx, renewTenths*l.tenth)
 	defer cancel()
@@ -252,8 +252,8 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 	}
 }
 
-// killAfter waits for a command's whole process group, in which a shell may exit before the programs that it started. It
-// kills the group when the timeout expires or ctx is done.
+// killAfter waits for the command's process group to exit, and kills it when the timeout expires or ctx is done. It waits
+// for the whole group because a shell may exit before its children.
 func killAfter(ctx context.Context, child *exec.Cmd, timeout time.Duration) {
 	for end := time.Now().Add(timeout); time.Now().Before(end) && ctx.Err() == nil && signalCommand(child, 0); {
 		time.Sleep(min(lockRetryPause, time.Until(end)))

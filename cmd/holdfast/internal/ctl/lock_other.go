@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// isolate does nothing, so signals do not reach the programs that the command starts.
+// isolate is a no-op on this platform, so signals do not reach the command's child processes.
 func isolate(*exec.Cmd) (restore func()) { return func() {} }
 
 // signalCommand sends a signal to a command, and reports whether it is still running.

@@ -131,7 +131,7 @@ func changeMember(done string, change func(*client.Client, context.Context, stri
 	}
 }
 
-// sendChange applies a membership change and prints the format string done with the member's ID.
+// sendChange applies a membership change. On success, it prints the member's ID using the format string done.
 func sendChange(ctx context.Context, cmd *cli.Command, member, done string, change func(*client.Client, context.Context, string) error) error {
 	c, err := newClient(cmd)
 	if err != nil {

@@ -67,7 +67,7 @@ func canonicalPattern(text string) string {
 	return clean
 }
 
-// permissionFlags returns the key pattern and the kinds of access that a command specifies.
+// permissionFlags returns the key pattern and the permissions specified by the flags.
 func permissionFlags(cmd *cli.Command) (pattern string, read, write bool, err error) {
 	pattern, read, write = cmd.String("path"), cmd.Bool("read"), cmd.Bool("write")
 	both := cmd.Bool("readwrite")

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	// fileVersion is the version of the format of a File.
+	// fileVersion is the version of the export file format.
 	fileVersion = 1
-	// batchBytes is the size of keys and values beyond which a transaction is split.
+	// batchBytes is the maximum total size of the keys and values in a transaction with more than one key.
 	batchBytes = 1 << 20
 )
 
@@ -34,7 +34,7 @@ type File struct {
 	Prefix Text       `json:"prefix"`
 	V2     []FileNode `json:"v2,omitempty"`
 	V3     []FileKey  `json:"v3,omitempty"`
-	// Leases maps the IDs of the leases of V3 to their granted TTLs in seconds.
+	// Leases maps the ID of each lease used in V3 to its granted TTL in seconds.
 	Leases map[int64]int64 `json:"leases,omitempty"`
 }
 
@@ -98,7 +98,7 @@ func Export(v *kernel.View, prefix string) *File {
 	return f
 }
 
-// Select removes the key spaces that are not selected.
+// Select discards the v2 data unless v2 is set, and the v3 data unless v3 is set.
 func (f *File) Select(v2, v3 bool) {
 	if !v2 {
 		f.V2 = nil
@@ -108,12 +108,12 @@ func (f *File) Select(v2, v3 bool) {
 	}
 }
 
-// String counts the keys.
+// String returns a summary of the number of keys in f.
 func (f *File) String() string {
 	return fmt.Sprintf("%d v2 keys and directories and %d v3 keys", len(f.V2), len(f.V3))
 }
 
-// ReadFile decodes a file, and checks that it writes only under its prefix.
+// ReadFile decodes an export file and checks that all of its keys are under its prefix.
 func ReadFile(r io.Reader) (*File, error) {
 	f, decoder := new(File), json.NewDecoder(r)
 	decoder.DisallowUnknownFields()
@@ -137,7 +137,7 @@ func ReadFile(r io.Reader) (*File, error) {
 	return f, nil
 }
 
-// Write writes the keys to a cluster, and overwrites existing ones. It is not atomic, but it can be repeated.
+// Write stores the keys in a cluster, overwriting existing ones. It is not atomic, but it is safe to retry.
 func (f *File) Write(ctx context.Context, c *client.Client) error {
 	for _, n := range f.V2 {
 		if err := n.write(ctx, c); err != nil {

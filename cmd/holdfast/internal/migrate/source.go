@@ -26,7 +26,7 @@ const progressInterval = 2 * time.Second
 
 // Config describes the source etcd cluster.
 type Config struct {
-	// URL is the client URL of one member, and TLS applies if its scheme is https.
+	// URL is the client URL of one member. TLS is used if the URL's scheme is https.
 	URL *url.URL
 	TLS *tls.Config
 	// User and Password are used for both APIs, unless User is empty.
@@ -41,10 +41,10 @@ type Config struct {
 	Logf func(format string, args ...any)
 }
 
-// Source reads a running etcd. It never writes to it. It is not safe for concurrent use.
+// Source is a read-only client of a running etcd cluster. It is not safe for concurrent use.
 type Source struct {
 	cfg      Config
-	v2       *v2Source // nil if the key space is not imported, like v3
+	v2       *v2Source // v2 and v3 are nil if their key space is not imported
 	v3       *v3Source
 	progress rate.Sometimes
 }
@@ -126,7 +126,7 @@ func (s *Source) Follow(ctx context.Context) error {
 // Copy is the data of a source at one point in time.
 type Copy struct {
 	kernel.Foreign
-	// Warnings describe what the copy lacks.
+	// Warnings describe source data that could not be copied.
 	Warnings []string
 
 	read   time.Time     // when the first TTL was requested
@@ -167,12 +167,12 @@ func (c *Copy) warn(format string, args ...any) {
 	c.Warnings = append(c.Warnings, fmt.Sprintf(format, args...))
 }
 
-// String counts the keys and leases.
+// String returns a summary of the number of keys and leases in c.
 func (c *Copy) String() string {
 	return fmt.Sprintf("%d v2 keys and directories, %d v3 keys and %d leases", len(c.Nodes), len(c.Keys), len(c.Leases))
 }
 
-// ErrDiffers is wrapped by the error of [Verify] if the stores are not equal.
+// ErrDiffers is returned, wrapped, by [Verify] if the stores are not equal.
 var ErrDiffers = errors.New("the stores are not equal")
 
 // Verify reads all keys of both stores again, and compares them with the copy that was loaded.
@@ -201,7 +201,7 @@ func Verify(ctx context.Context, s *Source, target *client.Client, c *Copy) erro
 	return nil
 }
 
-// examples formats the first few of a list of names.
+// examples formats the first few names for use in a message.
 func examples(names []string) string {
 	const shown = 10
 	more := ""

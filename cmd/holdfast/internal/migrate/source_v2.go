@@ -17,22 +17,22 @@ import (
 	"holdfast/kernel"
 )
 
-// A watch may take this long, in addition to the round-trip time, to return an event from the history. A scan that gives up
-// too early is repeated while following the source, but not after the last read.
+// Timeouts for a watch to return an event from the history, excluding the round-trip time. readWait is longer because a
+// scan that times out too early is retried while following the source, but not after the final read.
 const (
 	followWait = 200 * time.Millisecond
 	readWait   = time.Second
 )
 
-// v2Source reads the v2 tree. A v2 watch omits TTL refreshes, so it cannot keep a copy exact, and each read lists the
-// whole tree. The watch serves to find hidden keys: etcd omits them from listings and from live events, but includes
-// them when it replays its history.
+// v2Source reads the v2 tree. Each read lists the whole tree, because a v2 watch omits TTL refreshes and so cannot
+// maintain an exact copy. Watches are used only to find hidden keys: etcd omits them from listings and from live events,
+// but includes them when it replays its history.
 type v2Source struct {
 	client    *client.Client
 	requested []string        // the hidden paths that the user specified
 	hidden    map[string]bool // the known paths whose last element is hidden
 	scanned   uint64          // the index of the last event that was examined
-	missed    bool            // some events had left the history before they were examined
+	missed    bool            // some events were dropped from the history before they were examined
 }
 
 func newV2Source(c *client.Client, hidden []string) *v2Source {
@@ -98,7 +98,7 @@ func (s *v2Source) scan(ctx context.Context, wait time.Duration) error {
 	return nil
 }
 
-// read sets the nodes and the index of c.
+// read lists the v2 tree and stores its nodes and index in c.
 func (s *v2Source) read(ctx context.Context, c *Copy) error {
 	if err := s.scan(ctx, readWait); err != nil {
 		return err
@@ -153,8 +153,8 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 	return nil
 }
 
-// readAccess adds the v2 users and roles to a. If only v3 is protected, it omits the users: anyone could have created them,
-// to gain the roles of v3 once both are merged.
+// readAccess adds the v2 users and roles to a. If authentication is enabled only for v3, it omits the users, because
+// anyone could have created a v2 user to gain the roles of the v3 user with the same name.
 func (s *v2Source) readAccess(ctx context.Context, a *kernel.Access, v3Protected bool) error {
 	var list struct {
 		Users   []client.User

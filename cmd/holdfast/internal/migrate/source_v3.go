@@ -25,7 +25,7 @@ import (
 
 const (
 	// pageKeys is the number of keys per request. It is large, because etcd counts all remaining keys for every page.
-	// safePageKeys applies after a page has failed: with the largest values, it stays below gRPC's limit of 2 GiB.
+	// safePageKeys is used after a request fails. It keeps a page of maximum-size values below gRPC's 2 GiB limit.
 	pageKeys     = 10_000
 	safePageKeys = 1000
 	// leaseRequests is the number of concurrent requests for TTLs.
@@ -46,11 +46,11 @@ type v3Source struct {
 	progress *rate.Sometimes
 	token    string
 	pageKeys int64
-	keys     map[string]*mvcc.KeyValue // nil if they must be listed
-	revision int64                     // the revision of keys
+	keys     map[string]*mvcc.KeyValue // nil if a full listing is required
+	revision int64                     // the revision that keys reflects
 }
 
-// retry calls do with credentials in its context until it succeeds, at most a few times.
+// retry calls do with an authenticated context, and retries a limited number of times on failure.
 func (s *v3Source) retry(ctx context.Context, do func(context.Context) error) (err error) {
 	for attempt := 1; ; attempt++ {
 		if err = s.authenticate(ctx); err == nil && s.token == "" {
@@ -83,7 +83,7 @@ func (s *v3Source) authenticate(ctx context.Context) error {
 	return err
 }
 
-// call calls a method with the request timeout.
+// call invokes a gRPC method with the configured request timeout.
 func call[Q, R any](ctx context.Context, s *v3Source, method func(context.Context, Q, ...grpc.CallOption) (R, error), request Q) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()
@@ -117,7 +117,7 @@ func (s *v3Source) list(ctx context.Context) error {
 	}
 }
 
-// catchUp brings the copy up to the current revision, by watch if the history is still available.
+// catchUp updates the copy to the current revision. It uses a watch if the history is still available.
 func (s *v3Source) catchUp(ctx context.Context) error {
 	if s.keys == nil {
 		return s.list(ctx)
@@ -137,7 +137,7 @@ func (s *v3Source) catchUp(ctx context.Context) error {
 	return s.list(ctx)
 }
 
-// watch applies events until the copy has reached a revision. Every revision has an event, because all keys are watched.
+// watch applies events until the copy reaches revision until. Every revision has an event, because all keys are watched.
 func (s *v3Source) watch(ctx context.Context, until int64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -181,7 +181,7 @@ func (s *v3Source) sortedKeys() []*mvcc.KeyValue {
 	return slices.SortedFunc(maps.Values(s.keys), func(a, b *mvcc.KeyValue) int { return cmp.Compare(a.Key, b.Key) })
 }
 
-// read sets the keys, the leases and the revision of c.
+// read updates the copy and stores its keys, leases and revision in c.
 func (s *v3Source) read(ctx context.Context, c *Copy) error {
 	if err := s.catchUp(ctx); err != nil {
 		return err
@@ -213,7 +213,7 @@ func (s *v3Source) read(ctx context.Context, c *Copy) error {
 	return group.Wait()
 }
 
-// readAccess adds the v3 users and roles to a. They are merged with those of v2 that have the same names.
+// readAccess adds the v3 users and roles to a, merging them with v2 users and roles of the same name.
 func (s *v3Source) readAccess(ctx context.Context, a *kernel.Access) error {
 	api := pb.NewAuthClient(s.conn)
 	roles, err := call(ctx, s, api.RoleList, new(pb.AuthRoleListRequest))
@@ -232,7 +232,7 @@ func (s *v3Source) readAccess(ctx context.Context, a *kernel.Access) error {
 			if !span.Single() {
 				span.Key = max(span.Key, mvcc.All.Key)
 			}
-			if span.Key != "" && span.Contains(span.Key) { // older versions of etcd accept ranges without keys
+			if span.Key != "" && span.Contains(span.Key) { // older versions of etcd accept empty ranges
 				role.Ranges = append(role.Ranges, kernel.RangePermission{Span: span, Read: p.PermType != authpb.Permission_WRITE, Write: p.PermType != authpb.Permission_READ})
 			}
 		}

@@ -34,8 +34,8 @@ func Download(ctx context.Context, c *client.Client) (state *kernel.State, _ err
 	return state, err
 }
 
-// contents returns the v2 subtree at a path, the v3 keys with that prefix, and all leases. Deadlines remain in cluster
-// time.
+// contents returns the v2 subtree at prefix, the v3 keys that start with prefix, and all leases. Deadlines remain in
+// cluster time.
 func contents(v *kernel.View, prefix string) (f kernel.Foreign) {
 	dir := client.CleanKey(prefix)
 	if n, _ := v.Get(dir); n != nil && dir != "/" {
@@ -54,8 +54,8 @@ func contents(v *kernel.View, prefix string) (f kernel.Foreign) {
 	return f
 }
 
-// Prepare returns the state that replaces the target's, and warnings about what it lacks. It fails if the target cannot
-// store the copy.
+// Prepare builds the target's new state from c, and returns it with warnings about data that is not imported. It fails if
+// the target cannot store the copy.
 func (c *Copy) Prepare(target *kernel.State) (_ *kernel.State, warnings []string, _ error) {
 	f := c.Foreign
 	f.Access, warnings = mergeAccess(target.Access(), &c.access)
@@ -80,7 +80,7 @@ func Load(ctx context.Context, target *client.Client, state *kernel.State) error
 	return target.Restore(ctx, bytes.NewReader(file.Bytes()), int64(file.Len()), nil)
 }
 
-// grant returns a copy of a in which a user exists, and has the roles of u in addition to any others.
+// grant returns a copy of a in which the user u.Name is granted u's roles. The user is created if necessary.
 func grant(a *kernel.Access, u kernel.User) *kernel.Access {
 	merged := *cmp.Or(a.User(u.Name), &kernel.User{Name: u.Name})
 	for _, role := range u.Roles {
@@ -112,7 +112,7 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 	for _, u := range source.Users {
 		// A root user without a password would let "auth enable" lock everyone out.
 		if u.Name != kernel.RootName {
-			if slices.Contains(u.Roles, kernel.RootName) { // here the role covers both key spaces, the secrets and the cluster
+			if slices.Contains(u.Roles, kernel.RootName) { // in Holdfast, root covers both key spaces, the secrets and the cluster
 				admins = append(admins, u.Name)
 			}
 			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool { return merged.Role(role) == nil })
@@ -161,7 +161,7 @@ func (c *Copy) compare(other kernel.Foreign, withLeases bool) string {
 	}
 	report("v2 keys", differences(c.Nodes, other.Nodes, func(n *kernel.Node) (string, kernel.Node, bool) {
 		compared := *n
-		compared.Deadline = min(n.Deadline, 1) // only whether there is a TTL
+		compared.Deadline = min(n.Deadline, 1) // compare only whether a TTL is set
 		return n.Path, compared, expiredNodes[n.Path]
 	}))
 	report("v3 keys", differences(c.Keys, other.Keys, func(kv *mvcc.KeyValue) (string, mvcc.KeyValue, bool) {
