@@ -24,8 +24,8 @@ var zeros [64 << 10]byte
 // journal. The zeros are actually written, because blocks that are only reserved with fallocate cause journal writes on
 // first use.
 //
-// tailFile has its own descriptor, because tidwall/wal does not expose its own. tidwall/wal writes at its own offset,
-// and ignores what follows it.
+// tailFile opens the segment separately because tidwall/wal does not expose its descriptor. This is safe: tidwall/wal
+// tracks its write offset and ignores any bytes beyond that offset.
 //
 // Zeros are not a valid record, and Open and Close truncate them. They never extend beyond Options.SegmentBytes, so a
 // full segment ends with its last record.
