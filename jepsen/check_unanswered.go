@@ -50,13 +50,13 @@ func checkUnanswered(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// soon is shorter than any request timeout on a leader. A member that stays leader from this long before a request
-// until this long after it must be able to determine the outcome.
+// A member that stays leader from soon before a request until soon after it must be able to determine the outcome,
+// unless the request times out. The shortest request timeout of a run exceeds four fifths of soon.
 const soon = time.Second
 
 // knewOutcome reports whether a member returned "outcome unknown" although it could have determined the outcome.
 func (r *Run) knewOutcome(o *Operation) bool {
-	if !strings.Contains(o.Error, outcomeUnknown) || o.Return-o.Call > int64(soon) {
+	if !strings.Contains(o.Error, outcomeUnknown) || o.Return-o.Call > int64(soon)*4/5 {
 		return false
 	}
 	leads := false
