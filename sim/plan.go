@@ -321,9 +321,7 @@ func Derive(o Options) Plan {
 			p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "wal.DefaultCacheBytes" })
 		}
 		if p.RoundNanos > 0 {
-			// A leader disconnects a member whose unsent responses exceed this limit, so a small value would break
-			// every burst.
-			p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "node/replica.maxUnsentBytes" })
+			p.useBursts(p.RoundNanos)
 		}
 		asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsRestores })
 		p.Restores = asked || d.at(forOptions, drawRestores, 0)%costlyOneIn == 0
@@ -345,6 +343,13 @@ func Derive(o Options) Plan {
 		p.OpsPerSecond = o.OpsPerSecond
 	}
 	return p
+}
+
+// useBursts makes the clients start their operations together, at the given interval in nanoseconds.
+func (p *Plan) useBursts(interval int64) {
+	p.RoundNanos = interval
+	// A leader disconnects a member whose unsent responses exceed this limit, so a small value would break every burst.
+	p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "node/replica.maxUnsentBytes" })
 }
 
 // drawSpareMachines chooses the number of spare machines. Membership faults require at least one.

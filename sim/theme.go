@@ -115,8 +115,17 @@ var themes = [29]theme{
 	18: {name: "v3 restores", always: "restore-kill power-cut", some: leaderChanges + " recover replace-member", workloads: "v3-kv v3-watch v3-lease register"},
 	19: {
 		name: "clocks and handovers", always: "clock-step blink blink", some: "clock-rate clock-stall kill stop transfer-leader", workloads: "ttl lock watch",
-		extra: Work{Name: "register", Clients: 8, Boost: 2}, variants: map[string][]int64{"blink": {atCommit}},
-		tune: func(p *Plan) { keepInFlight(p); p.Knobs.ElectionTimeout, p.RoundNanos = 300*time.Millisecond, 0 },
+		extra: Work{Name: "register", Clients: 8, Boost: 2}, opening: "clock-step stale-leader clock-step", serial: true,
+		variants: map[string][]int64{
+			"blink": {atCommit}, "stale-leader": {lateClients}, "clock-step": {int64(time.Hour / 2), int64(time.Minute)},
+		},
+		tune: func(p *Plan) {
+			keepInFlight(p)
+			runWithoutClock(p)
+			p.Knobs.ElectionTimeout = 300 * time.Millisecond
+			// Between bursts the leader is idle, so that no earlier read blocks those that arrive after it is deposed.
+			p.useBursts(int64(200 * time.Millisecond))
+		},
 	},
 	20: {
 		name: "races", always: "lossy", some: "slow-disk slow-link slow-process transfer-leader", workloads: "register watch",
