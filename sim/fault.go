@@ -201,7 +201,7 @@ func Schedule(o Options, p *Plan) []Fault {
 	}
 	out, total := drawDestructions(d, mix, p), int64(0)
 	last := p.QuietAtNanos - lastFault
-	if o.Faults == nil || theme.closing != "" || p.Theme != "" && !theme.serial && d.at(forFaults, closingID, 11)%3 == 0 {
+	if o.Faults == nil || theme.closing != "" || p.Theme != "" && !theme.serial && theme.delay == 0 && d.at(forFaults, closingID, 11)%3 == 0 {
 		closing := drawClosing(d, p, theme.closing)
 		if theme.closing != "" {
 			theme.vary(d, &closing)

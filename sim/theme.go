@@ -27,7 +27,7 @@ type theme struct {
 	// closing is the kind of the last fault (see drawClosing) or procedure. If it is empty, a third of the runs without a
 	// formation get a random closing fault.
 	closing string
-	// delay postpones the faults, for workloads that begin with a long operation.
+	// delay postpones the faults, for workloads that begin with a long operation. It leaves no time for a random closing fault.
 	delay time.Duration
 	// workloads is a space-separated list. A run uses the first and one or two of the others. If it is empty, the seed
 	// chooses from all workloads.
@@ -56,12 +56,15 @@ const (
 var themes = [29]theme{
 	1: {
 		name: "concurrent changes", always: "two-changes add-member remove-member replace-member", some: leaderChanges, opening: "two-changes",
-		workloads: strictWorkloads, variants: map[string][]int64{"two-changes": {addAndRemove, addTwo}, "remove-member": {ofFollower}},
-		closing: "remove-member", tune: slowCommits,
+		variants: map[string][]int64{
+			"two-changes": {addAndRemove, addTwo}, "remove-member": {ofFollower}, "add-member": leaderLost, "replace-member": leaderLost,
+		},
+		workloads: strictWorkloads,
+		closing:   "remove-member", tune: slowCommits,
 	},
 	2: {name: "restores", always: "restore-kill recover", some: leaderChanges + " clock-step", workloads: "ttl watch mixed dirs", tune: boostRestores},
 	3: {
-		name: "access", always: "revoke-kill revoke-kill", some: leaderChanges + " slow-start", workloads: "register watch",
+		name: "access", always: "revoke-kill revoke-kill", some: leaderChanges + " slow-start", opening: "revoke-kill revoke-kill revoke-kill", workloads: "register watch",
 		delay: 2 * time.Second, // the administrator first waits for a token to expire
 		tune: func(p *Plan) {
 			boostPermissions(p)
@@ -181,6 +184,9 @@ var leaderCutOff = []int64{
 	int64(slices.Index(allTroubles[:], trouble{stepStored, theLeader, cutOff})),
 	int64(slices.Index(allTroubles[:], trouble{stepProposed, theLeader, cutOff})),
 }
+
+// leaderLost selects the trouble that kills the leader once the member table has changed, before it can respond.
+var leaderLost = []int64{int64(slices.Index(allTroubles[:], trouble{stepTable, theLeader, killed}))}
 
 // tearingCuts selects power cuts during a write to the log, and just after a write to its hint file; see cutTriggers.
 var tearingCuts = []int64{0, 1<<8 + 7, 1 << 8, 2<<8 + 7}
