@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -253,3 +254,23 @@ func (c *scripted) Write(p []byte) (int, error) { return len(p), nil }
 func (c *scripted) SetDeadline(time.Time) error { return nil }
 func (c *scripted) LocalAddr() net.Addr         { return memAddr("n1:2380") }
 func (c *scripted) RemoteAddr() net.Addr        { return memAddr("n2:1") }
+
+// After a rejection, the listener waits for the peer to close the connection. Closing first would reset it if input
+// is unread, and the peer would lose the reason.
+func TestRejectionWaitsForPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := NewMemory()
+		port := listenWithKeys(t, m.Host("n1"), keyA, nil)
+		old := appendPreamble(nil, ProtoRaft, ClusterIdentity{})
+		old[5] = 2
+		c := dialRaw(t, m, old...)
+		response, err := readPreamble(c)
+		require.NoError(t, err)
+		require.EqualValues(t, refused, response.proto)
+		synctest.Wait()
+		require.Zero(t, port.Stats().ClosedBadPreamble)
+		require.NoError(t, c.Close())
+		synctest.Wait()
+		require.EqualValues(t, 1, port.Stats().ClosedBadPreamble)
+	})
+}

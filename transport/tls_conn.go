@@ -180,9 +180,10 @@ func sendFinalResponse(c net.Conn, response []byte) {
 	if _, err := c.Write(response); err != nil {
 		return
 	}
-	if w, ok := c.(interface{ CloseWrite() error }); ok && w.CloseWrite() == nil {
-		_, _ = io.CopyN(io.Discard, c, maxRecordBytes)
+	if w, ok := c.(interface{ CloseWrite() error }); ok {
+		_ = w.CloseWrite() // without it, a peer that reads to the end waits for the deadline
 	}
+	_, _ = io.CopyN(io.Discard, c, maxRecordBytes)
 }
 
 // Write implements net.Conn.
