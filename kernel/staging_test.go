@@ -99,7 +99,7 @@ func TestRestoreRefused(t *testing.T) {
 		{"a swap of fewer chunks", swap(Swap{Chunks: 2, Sum: sum}), CodeInvalidField, "do not match"},
 		{"a node newer than its store", swap(Swap{Chunks: 1, Sum: sum}), CodeInvalidField, "newer than the store"},
 		{"no table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "a/b"}), CodeInvalidField, "invalid table name"},
-		{"nodes of another table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "b"}), CodeNodeExist, "/a is not of table b"},
+		{"nodes of another table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "b"}), CodeNodeExist, "/a is not in table b"},
 		{"a negative time", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Now: -1}), CodeInvalidField, "cluster time"},
 		{"no history capacity", &CommitRestore{RestoreID: "r", Swap: Swap{Chunks: 1, Sum: sum, Index: 1}}, CodeInvalidField, "capacity"},
 		{"a swap without chunks", &CommitRestore{RestoreID: "other"}, CodeRestoreEnded, "other"},

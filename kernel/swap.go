@@ -145,9 +145,9 @@ func (st *staging) replaceTable(s *State, w *Swap) *Error {
 	st.tree.nodes.Scan(func(path string, n *Node) bool {
 		switch {
 		case !inTable(n, w.Table):
-			problem = path + " is not of table " + w.Table
+			problem = path + " is not in table " + w.Table
 		case s.tree.get(path) != nil && !replaced[path]:
-			problem = path + " is of another table" // a key and a directory have the same name
+			problem = path + " belongs to another table" // a key and a directory have the same name
 		}
 		return problem == ""
 	})
