@@ -18,7 +18,7 @@ const (
 	intruderPlace = 13
 	// When a member opens its port, it receives openingRounds rounds of intrudersPerMember concurrent requests.
 	intrudersPerMember = 3
-	openingRounds      = 4
+	openingRounds      = 6
 	// intruderRestoreOneIn is the inverse probability that an intruder uploads a valid archive, if Env.Restores is set.
 	intruderRestoreOneIn = 16
 )
@@ -28,7 +28,7 @@ const (
 	// powered-off machine does not refuse connections.
 	dialPause   = 15 * time.Millisecond
 	dialTimeout = 100 * time.Millisecond
-	// intruderPause is the maximum pause between requests after the opening rounds.
+	// intruderPause is the maximum pause between requests after the opening rounds. A shorter outage may go unnoticed.
 	intruderPause = 600 * time.Millisecond
 	// intruderTimeout is longer than a member waits for its leader to confirm permissions.
 	intruderTimeout = 3 * time.Second
@@ -63,20 +63,15 @@ var intrusions = []Operation{
 	{Op: DeleteAccess, Key: "/enable"}, putRole(access.RoleRequest{Role: visitor, Grant: access.Keys(visitKeys[:1], nil)}),
 }
 
-// intruderUsers lists the intruders' credentials, repeated by weight. revokedToken stands for the most recently revoked
-// root token, and tokenPrefix for any recent token.
-var intruderUsers = []string{
-	"", "", "", "", revokedToken, revokedToken, revokedToken, tokenPrefix, impostor, absent, worker, worker, worker, manager, manager + ":" + otherPassword, Root,
-}
-
-const revokedToken = "revoked token"
+// intruderUsers lists the intruders' credentials, repeated by weight. tokenPrefix stands for any recent token.
+var intruderUsers = []string{"", "", "", "", tokenPrefix, impostor, absent, worker, worker, worker, manager, manager + ":" + otherPassword, Root}
 
 // intruders are the clients that send management requests, mostly without permission, while admin changes users and roles.
 type intruders struct {
 	admin, uploader *session
 	token           Token // the next root token to be revoked
 
-	revoked atomic.Pointer[Token]
+	revoked [3]atomic.Pointer[Client] // credentials that lost root access, the newest first
 	archive atomic.Pointer[archived]
 
 	cancel  context.CancelFunc
@@ -88,7 +83,6 @@ func (s *session) startIntruders() *intruders {
 	ctx, cancel := context.WithCancel(s.ctx)
 	in := &intruders{admin: s, uploader: s.visitor(ctx, uploaderPlace), cancel: cancel}
 	in.uploader.client.KeepArchive = true
-	in.revoked.Store(&Token{ID: absent, Text: absent})
 	for member, endpoint := range s.env.Endpoints {
 		group := make([]*session, intrudersPerMember)
 		for i := range group {
@@ -107,7 +101,7 @@ func (in *intruders) stop() {
 }
 
 // besiege sends requests to one member: a burst as soon as its port opens, when its state is most likely to be stale,
-// and occasional requests afterward.
+// and occasional requests afterward. Every other round of the burst uses revoked credentials.
 func (in *intruders) besiege(group []*session) {
 	first := group[0]
 	for rounds, pause := 0, time.Duration(0); first.sleep(pause); {
@@ -117,12 +111,12 @@ func (in *intruders) besiege(group []*session) {
 		case rounds > 0:
 			var wg sync.WaitGroup
 			for _, v := range group {
-				wg.Go(func() { in.intrude(v) })
+				wg.Go(func() { in.intrude(v, rounds%2 == 0) })
 			}
 			wg.Wait()
 			rounds--
 		default:
-			in.intrude(first)
+			in.intrude(first, false)
 			pause = time.Duration(first.rng.Int64N(int64(intruderPause)))
 		}
 	}
@@ -134,16 +128,16 @@ func (c *Client) portIsOpen() bool {
 	return err == nil
 }
 
-// intrude sends a random management request with random credentials.
-func (in *intruders) intrude(v *session) {
+// intrude sends a random management request, with revoked or random credentials.
+func (in *intruders) intrude(v *session, useRevoked bool) {
 	c, o := v.client, Operation{Op: Manage, Key: pick(v, manageRequests)}
 	defer c.Close()
 	if v.oneIn(4) {
 		o = pick(v, intrusions)
 	}
-	if v.manageAs(pick(v, intruderUsers)); c.Manager == revokedToken {
-		c.Token = *in.revoked.Load()
-		c.Manager = c.Token.User()
+	v.manageAs(pick(v, intruderUsers))
+	if revoked := in.revoked[v.rng.IntN(len(in.revoked))].Load(); revoked != nil && (useRevoked || v.oneIn(5)) {
+		c.Manager, c.Token = revoked.Manager, revoked.Token
 	}
 	if a := in.archive.Load(); a != nil && v.env.Restores && v.oneIn(intruderRestoreOneIn) {
 		c.archive, o = *a, Operation{Op: Restore, Key: "/"}
@@ -188,7 +182,6 @@ func (in *intruders) revoke() {
 	}
 	if token := in.token; token.Text != "" {
 		in.uploader.client.Token = token
-		in.revoked.Store(&token)
 		in.uploadDuring(Operation{Op: DeleteAccess, Key: "/tokens/" + token.ID}, token.User())
 		in.token = in.admin.createToken(access.TokenRequest{Role: Root})
 	}
@@ -199,7 +192,10 @@ func (in *intruders) revoke() {
 func (in *intruders) uploadDuring(withdrawal Operation, user string) {
 	v, c := in.uploader, in.uploader.client
 	defer c.Close()
-	withdraw := sync.OnceValue(func() bool { return in.admin.perform(withdrawal).Outcome == OK })
+	withdraw := sync.OnceValue(func() bool {
+		in.revoked[2].Store(in.revoked[1].Swap(in.revoked[0].Swap(&Client{Manager: user, Token: c.Token})))
+		return in.admin.perform(withdrawal).Outcome == OK
+	})
 	defer withdraw()
 	v.move()
 	c.Manager = user

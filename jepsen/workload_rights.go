@@ -20,7 +20,7 @@ const RightsWorkload = "rights"
 const (
 	prepareOneIn = 10 // re-create the basic users and roles, which a restore or a change may have removed
 	openOneIn    = 10 // disable authentication for a while
-	revokeOneIn  = 6  // revoke the root role during an upload
+	revokeOneIn  = 4  // revoke the root role during an upload
 )
 
 const (

@@ -2,18 +2,17 @@ package sim
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 
 	"holdfast/jepsen"
 	"holdfast/kernel"
 )
 
-// revokeKill keeps a member down for revokeDown and isolated for revokeAlone, which is long enough for the member to
-// time out waiting for a leader.
+// revokeKill keeps a member down for revokeDown, so that even an intruder that is pausing finds its port closed and
+// sends a burst when it opens. The member stays isolated for revokeAlone, until it has timed out waiting for a leader.
 const (
-	revokeDown  = 100_000_000
-	revokeAlone = 2_500_000_000
+	revokeDown  = 650_000_000
+	revokeAlone = 2_800_000_000
 )
 
 // revokeKill kills a member right after it applies the next entry that revokes a client's management access. The member
@@ -36,16 +35,17 @@ func revokeKill(n *nemesis, f *Fault) (string, func()) {
 		_, undo = n.isolate(f)
 		w.At(w.Now()+revokeAlone, func() { n.end(f) })
 	}
-	return "after it enables authentication or revokes a token with the root role", func() { undo() }
+	return "after it enables authentication or revokes the root role", func() { undo() }
 }
 
-// revokes reports whether an access change enables authentication, deletes a token with the root role, or modifies or
-// deletes a user with that role.
+// revokes reports whether an access change enables authentication, deletes a token with the root role, or takes that role
+// from a user. Setting a password does not count, because the workload often sets the same one again.
 func revokes(before, after *kernel.Access) bool {
 	return after.Enabled && (!before.Enabled || slices.ContainsFunc(before.Tokens, func(t kernel.Token) bool {
 		return t.Role == kernel.RootName && after.Token(t.ID) == nil
 	}) || slices.ContainsFunc(before.Users, func(u kernel.User) bool {
-		return slices.Contains(u.Roles, kernel.RootName) && !reflect.DeepEqual(&u, after.User(u.Name))
+		now := after.User(u.Name)
+		return slices.Contains(u.Roles, kernel.RootName) && (now == nil || !slices.Contains(now.Roles, kernel.RootName))
 	}))
 }
 
