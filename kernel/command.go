@@ -6,7 +6,7 @@ import (
 )
 
 // Command is one request to the state machine. The interface is sealed: it is implemented by a pointer to one struct
-// per operation, such as [*KeyCommand] or [*AddMember].
+// per operation, such as [*AddMember]. The operations on v2 keys share [*KeyCommand], because they take the same options.
 type Command interface {
 	opcode() opcode
 	// fields passes every field to c in wire order and checks its constraints. It is used for both encoding and decoding.

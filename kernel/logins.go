@@ -5,7 +5,7 @@ import (
 	"encoding/binary"
 	"strings"
 
-	"github.com/tidwall/btree"
+	"holdfast/kernel/sorted"
 )
 
 const (
@@ -30,7 +30,7 @@ type Login struct {
 }
 
 // Logins is an immutable set of logins.
-type Logins struct{ byToken *btree.Map[string, *Login] }
+type Logins struct{ byToken sorted.Map[string, *Login] }
 
 // Get returns the login with this token hash, or nil. The caller must not modify it.
 func (l *Logins) Get(tokenHash string) *Login {
@@ -40,9 +40,9 @@ func (l *Logins) Get(tokenHash string) *Login {
 
 // loginTable holds the logins of a state.
 type loginTable struct {
-	byToken       *btree.Map[string, *Login]
-	queue, byUser *btree.BTreeG[*Login]   // by deadline, and by user and deadline
-	counts        *btree.Map[string, int] // by user
+	byToken       sorted.Map[string, *Login]
+	queue, byUser sorted.Set[*Login]      // by deadline, and by user and deadline
+	counts        sorted.Map[string, int] // by user
 	cached        *Logins                 // nil if the table has changed since the last view
 }
 
@@ -50,11 +50,10 @@ func newLoginTable() loginTable {
 	byDeadline := func(a, b *Login) int {
 		return cmp.Or(cmp.Compare(a.Deadline, b.Deadline), strings.Compare(a.TokenHash, b.TokenHash))
 	}
-	options := btree.Options{NoLocks: true}
 	return loginTable{
-		byToken: new(btree.Map[string, *Login]), counts: new(btree.Map[string, int]),
-		queue:  btree.NewBTreeGOptions(func(a, b *Login) bool { return byDeadline(a, b) < 0 }, options),
-		byUser: btree.NewBTreeGOptions(func(a, b *Login) bool { return cmp.Or(strings.Compare(a.User, b.User), byDeadline(a, b)) < 0 }, options),
+		byToken: sorted.NewMap[string, *Login](), counts: sorted.NewMap[string, int](),
+		queue:  sorted.NewSet(func(a, b *Login) bool { return byDeadline(a, b) < 0 }),
+		byUser: sorted.NewSet(func(a, b *Login) bool { return cmp.Or(strings.Compare(a.User, b.User), byDeadline(a, b)) < 0 }),
 	}
 }
 

@@ -27,13 +27,15 @@ import (
 var allowedImports = []string{
 	"cmp", "crypto/sha256", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/crc32", "io", "iter", "math/bits",
 	"slices", "sort", "strconv", "strings", "unsafe",
-	"github.com/cespare/xxhash/v2", "github.com/tidwall/btree", "holdfast/kernel/lease", "holdfast/kernel/mvcc",
+	"github.com/cespare/xxhash/v2", "github.com/tidwall/btree", "holdfast/kernel/lease", "holdfast/kernel/mvcc", "holdfast/kernel/sorted",
 }
 
 // TestPurity checks the sources of the kernel and its subpackages.
 func TestPurity(t *testing.T) {
 	imports := newImports(t)
-	for _, dir := range []string{".", "lease", "mvcc"} {
+	dirs, err := exec.CommandContext(t.Context(), "go", "list", "-f", "{{.Dir}}", "./...").Output()
+	require.NoError(t, err)
+	for dir := range strings.SplitSeq(strings.TrimSpace(string(dirs)), "\n") {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		require.NoError(t, err)
 		sources := map[string]string{}

@@ -8,7 +8,7 @@ import (
 	"io"
 	"math/bits"
 
-	"github.com/tidwall/btree"
+	"holdfast/kernel/sorted"
 )
 
 // A snapshot is a header followed by blocks. Each block has a length and a CRC-32C. It contains
@@ -96,7 +96,7 @@ func (s *State) Snapshot() *Snapshot {
 // WithoutRestore drops the restore job, any staged data and the logins, which are meaningless outside this cluster.
 func (sn *Snapshot) WithoutRestore() {
 	sn.job, sn.restore, sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = nil, nil, tree{}, nil, nil
-	sn.stagedV3, sn.logins = V3{}, &Logins{new(btree.Map[string, *Login])}
+	sn.stagedV3, sn.logins = V3{}, &Logins{sorted.NewMap[string, *Login]()}
 }
 
 // AppliedIndex returns the log index of the last entry that the snapshot includes.

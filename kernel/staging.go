@@ -5,9 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/tidwall/btree"
-
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/sorted"
 )
 
 // A restore replaces the whole store or one table. StageChunk commands load the new nodes into a staging area that is
@@ -54,7 +53,7 @@ func nextSum(sum [sha256.Size]byte, chunk []byte) [sha256.Size]byte {
 // nodeLoader builds a tree from nodes sorted by path.
 type nodeLoader struct {
 	tree      tree
-	deadlines *btree.BTreeG[deadline]
+	deadlines sorted.Set[deadline]
 	path      string     // path of the last node
 	dir       string     // the last directory that is known to exist
 	modified  StoreIndex // highest Node.Modified so far

@@ -3,16 +3,15 @@ package kernel
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/sorted"
 )
 
 // State is the state machine. It is not safe for concurrent use: its owner applies entries sequentially, and passes
 // views to other goroutines.
 type State struct {
 	tree         tree
-	deadlines    *btree.BTreeG[deadline] // expiry queue of all nodes with a TTL
+	deadlines    sorted.Set[deadline] // expiry queue of all nodes with a TTL
 	eventHistory *eventHistory
 	v3           V3
 	clock        clock
@@ -99,10 +98,10 @@ type deadline struct {
 	path string
 }
 
-func newDeadlines() *btree.BTreeG[deadline] {
-	return btree.NewBTreeGOptions(func(a, b deadline) bool {
+func newDeadlines() sorted.Set[deadline] {
+	return sorted.NewSet(func(a, b deadline) bool {
 		return a.at < b.at || a.at == b.at && a.path < b.path
-	}, btree.Options{NoLocks: true})
+	})
 }
 
 // MemberRemoved reports whether id is among the last MaxRemovedMembers removed members.

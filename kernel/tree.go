@@ -1,16 +1,16 @@
 package kernel
 
-import "github.com/tidwall/btree"
+import "holdfast/kernel/sorted"
 
 // tree stores all nodes except the root in one ordered map, by path. The descendants of a
 // directory d are exactly the range [d+"/", d+"0"), because '0' follows '/'. A copy costs O(1)
 // and shares its pages until one side writes.
 type tree struct {
-	nodes *btree.Map[string, *Node]
+	nodes sorted.Map[string, *Node]
 	size  int64 // the sum of Node.Size
 }
 
-func newTree() tree { return tree{nodes: btree.NewMap[string, *Node](0)} }
+func newTree() tree { return tree{nodes: sorted.NewMap[string, *Node]()} }
 
 func (t tree) copy() tree { return tree{nodes: t.nodes.Copy(), size: t.size} }
 

@@ -89,7 +89,7 @@ func (v *View) ChildrenFrom(dir, from string, f func(*Node) bool) {
 	if dir == "/" {
 		prefix = "/"
 	}
-	it := v.tree.nodes.Iter()
+	it := v.tree.nodes.Cursor()
 	for ok := it.Seek(max(prefix, from)); ok; {
 		key := it.Key()
 		if !strings.HasPrefix(key, prefix) {

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"iter"
 
-	"github.com/tidwall/btree"
+	"holdfast/kernel/sorted"
 )
 
 const (
@@ -40,18 +40,18 @@ func (l Lease) Remaining(now int64) int64 { return max(l.Deadline-now, 0) / seco
 
 // Table is a set of leases. It is not safe for concurrent use, except for the result of [Table.View].
 type Table struct {
-	byID  *btree.Map[int64, Lease]
-	queue *btree.BTreeG[Lease] // by deadline and ID
-	view  *Table               // an immutable copy, or nil if the table has changed since the last one
+	byID  sorted.Map[int64, Lease]
+	queue sorted.Set[Lease] // by deadline and ID
+	view  *Table            // an immutable copy, or nil if the table has changed since the last one
 }
 
 // New returns an empty table.
 func New() *Table {
 	return &Table{
-		byID: new(btree.Map[int64, Lease]),
-		queue: btree.NewBTreeGOptions(func(a, b Lease) bool {
+		byID: sorted.NewMap[int64, Lease](),
+		queue: sorted.NewSet(func(a, b Lease) bool {
 			return a.Deadline < b.Deadline || a.Deadline == b.Deadline && a.ID < b.ID
-		}, btree.Options{NoLocks: true}),
+		}),
 	}
 }
 

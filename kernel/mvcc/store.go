@@ -4,13 +4,13 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/tidwall/btree"
+	"holdfast/kernel/sorted"
 )
 
 // Store holds the keys and their history. It is not safe for concurrent use, except for the result of [Store.View].
 type Store struct {
-	keys    *btree.Map[string, *KeyValue]
-	leased  *btree.BTreeG[*KeyValue] // the keys that have a lease, by lease and key
+	keys    sorted.Map[string, *KeyValue]
+	leased  sorted.Set[*KeyValue] // the keys that have a lease, by lease and key
 	size    int64
 	history History
 	view    *Store // an immutable copy, or nil if the store has changed since the last one; a view points to itself
@@ -22,10 +22,10 @@ func New() *Store { return NewAt(1, 0) }
 // NewAt returns an empty store with the given current and compacted revisions, to be filled by [Store.Load].
 func NewAt(revision, compacted int64) *Store {
 	return &Store{
-		keys: new(btree.Map[string, *KeyValue]),
-		leased: btree.NewBTreeGOptions(func(a, b *KeyValue) bool {
+		keys: sorted.NewMap[string, *KeyValue](),
+		leased: sorted.NewSet(func(a, b *KeyValue) bool {
 			return a.Lease < b.Lease || a.Lease == b.Lease && a.Key < b.Key
-		}, btree.Options{NoLocks: true}),
+		}),
 		history: History{Revision: revision, Compacted: compacted, oldest: compacted},
 	}
 }

@@ -6,9 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/tidwall/btree"
-
 	"holdfast/kernel"
+	"holdfast/kernel/sorted"
 	"holdfast/node/internal/wait"
 )
 
@@ -57,11 +56,11 @@ type Hub struct {
 	term  func() uint64
 
 	mu                sync.Mutex
-	watchers          btree.Map[string, []*Watcher] // keyed by path
-	count             int                           // total number of watchers
-	deliverable       []*Watcher                    // watchers with events to deliver; only the hub's goroutine uses it
-	rejected          uint64                        // watches rejected because of MaxWatchers
-	lagged            uint64                        // number of fallbacks to the event history
+	watchers          sorted.Map[string, []*Watcher] // keyed by path
+	count             int                            // total number of watchers
+	deliverable       []*Watcher                     // watchers with events to deliver; only the hub's goroutine uses it
+	rejected          uint64                         // watches rejected because of MaxWatchers
+	lagged            uint64                         // number of fallbacks to the event history
 	ended             bool
 	expiry            tokenExpiry
 	producedBytes     atomic.Int64 // cumulative size of the events and encodings produced for watchers
@@ -77,7 +76,7 @@ type Hub struct {
 
 // NewHub starts a hub for the events of a store. term returns the current raft term. Call [Hub.Close] to stop it.
 func NewHub(store Store, term func() uint64) *Hub {
-	h := &Hub{store: store, term: term, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	h := &Hub{watchers: sorted.NewMap[string, []*Watcher](), store: store, term: term, wake: make(chan struct{}, 1), done: make(chan struct{})}
 	h.notFull.L = &h.queueMu
 	go h.run()
 	return h

@@ -5,9 +5,8 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/sorted"
 	"holdfast/node/internal/wait"
 )
 
@@ -82,7 +81,7 @@ type Stream struct {
 	hub     *Hub
 	owner   string
 	ready   chan struct{}
-	watches btree.Map[int64, *watch]
+	watches sorted.Map[int64, *watch]
 	nextID  int64
 	pending []*watch // the watches that may have events; guarded by Hub.mu
 	reads   []read   // reused by Poll
@@ -99,7 +98,7 @@ type read struct {
 // NewStream returns an empty stream, which the caller must close. owner identifies the client, for example by address. One
 // owner may use up to 80% of the watch capacity not used by other owners.
 func (h *Hub) NewStream(owner string) *Stream {
-	return &Stream{hub: h, owner: owner, ready: make(chan struct{}, 1)}
+	return &Stream{hub: h, owner: owner, watches: sorted.NewMap[int64, *watch](), ready: make(chan struct{}, 1)}
 }
 
 // Ready returns a channel that receives a value when [Stream.Poll] should be called.

@@ -94,7 +94,7 @@ func (s *State) ExpireHere(later Time) {
 		ev := s.remove(ActionExpire, s.tree.get(d.path))
 `,
 			New: `	due := map[string]bool{}
-	s.deadlines.Scan(func(d deadline) bool {
+	s.deadlines.Ascend(deadline{}, func(d deadline) bool {
 		if d.at > s.clock.now || len(due) == MaxExpirePerCommand {
 			return false
 		}
