@@ -13,8 +13,11 @@ import (
 	"math/big"
 	"net"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
+
+	"holdfast/wal/durable"
 )
 
 const (
@@ -197,7 +200,7 @@ func writeNew(name string, content []byte, mode os.FileMode) error {
 		return fmt.Errorf("%w; choose a writable directory", err)
 	}
 	_, err = f.Write(content)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if err = errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(name))); err != nil {
 		return errors.Join(fmt.Errorf("write %s: %w", name, err), os.Remove(name))
 	}
 	return nil

@@ -9,7 +9,10 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"time"
+
+	"holdfast/wal/durable"
 )
 
 // replacedSuffix is appended to a certificate's file name to form the name of the file that stores its previous
@@ -94,11 +97,14 @@ func encodeCertificates(list []*x509.Certificate) (content []byte) {
 	return content
 }
 
-// replace atomically replaces a world-readable file, so that concurrent readers see either the old or the new content.
+// replace atomically and durably replaces a world-readable file. Concurrent readers see either the old or the new content.
 func replace(name string, content []byte) error {
 	next := name + ".new"
 	if err := writeNew(next, content, 0o644); err != nil {
 		return err
 	}
-	return os.Rename(next, name)
+	if err := os.Rename(next, name); err != nil {
+		return err
+	}
+	return durable.SyncDir(filepath.Dir(name))
 }

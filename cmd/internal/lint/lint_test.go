@@ -79,7 +79,7 @@ var layers = []layer{
 	{"kernel", []string{"kernel"}},
 	{"wal", []string{"wal"}},
 	{"wal/faults", nil},
-	{"transport", []string{"transport"}},
+	{"transport", []string{"transport", "wal/durable"}},
 	{"node", []string{"kernel", "wal", "transport", "node"}},
 	{"httpd", []string{"kernel", "wal", "transport", "node", "httpd"}},
 	{"jepsen", []string{"kernel", "node", "jepsen", "wal/faults", "httpd/client"}},
