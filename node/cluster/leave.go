@@ -34,7 +34,8 @@ const (
 )
 
 // Leave removes this node from its cluster. The process should exit afterward, even on error; see Done. Leave fails if
-// this member is the last voter, the remaining members would have no quorum, or there is no leader.
+// this member is the last voter, the remaining members would have no quorum, or there is no leader. If the removal was
+// proposed but not confirmed, the error wraps replica.ErrUnknown.
 func (a *Agent) Leave(ctx context.Context) error {
 	a.leaving.Do(func() {
 		if a.leaveErr = a.leave(ctx); a.leaveErr != nil {
@@ -75,7 +76,7 @@ func (m *Member) leave(ctx context.Context) error {
 		if m.awaitRemoval(ctx) {
 			return nil
 		}
-		err = errors.New("the removal may still complete once the other members are running; check with 'holdfast member list' on one of them")
+		err = fmt.Errorf("%w: the removal may still complete once the other members are running; check with 'holdfast member list' on one of them", replica.ErrUnknown)
 	}
 	m.leaving.Store(false)
 	if h := m.replica.Health().Report(); h.State == health.Unhealthy {
