@@ -49,7 +49,7 @@ func (r *Request) Deny(ctx *fasthttp.RequestCtx, err error) {
 	case unknown && api.DeniesUnknown:
 		api.Deny(ctx, r, fasthttp.StatusServiceUnavailable)
 	case unknown && proxy.IsProxied(r.Header):
-		proxy.Refuse(ctx, err.Error()) // the sender tries another member
+		proxy.Reject(ctx, err.Error()) // the sender tries another member
 	default:
 		r.unavailable(ctx, err.Error())
 	}

@@ -138,5 +138,5 @@ func longestIdle(uses iter.Seq[*memoryUse]) (first *memoryUse) {
 func (m *clientMemory) load() node.Gauge {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return node.Gauge{Now: m.total, Limit: m.limit, Refused: m.closed}
+	return node.Gauge{Now: m.total, Limit: m.limit, Rejected: m.closed}
 }

@@ -53,7 +53,7 @@ func TestClientMemoryLimit(t *testing.T) {
 	}
 	require.Zero(t, h.load().Now)
 	require.Empty(t, h.shared)
-	require.EqualValues(t, 4, h.load().Refused)
+	require.EqualValues(t, 4, h.load().Rejected)
 }
 
 // A connection with a change that is being carried out stays open. Instead those are closed that send
@@ -70,7 +70,7 @@ func TestClientMemoryKeepsChangesInProgress(t *testing.T) {
 	require.False(t, open(time.Time{}))
 	require.True(t, open(later))
 	require.EqualValues(t, 3*minTrackedBytes, server.clientMemory.load().Now)
-	require.EqualValues(t, 1, server.clientMemory.load().Refused)
+	require.EqualValues(t, 1, server.clientMemory.load().Rejected)
 }
 
 // Clients that stop while they send a large body, or while they read a large response, do not keep
@@ -89,7 +89,7 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 		}
 		silent = append(silent, c)
 	}
-	f.eventually("some were closed", func() bool { return f.server.Stats().ClientMemory.Refused >= 4 })
+	f.eventually("some were closed", func() bool { return f.server.Stats().ClientMemory.Rejected >= 4 })
 	c := f.dial()
 	for range 5 {
 		resp, _ := c.ask("PUT", "/v2/keys/mine", "value="+value)

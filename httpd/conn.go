@@ -85,9 +85,9 @@ func (c *serverConn) drain() {
 	if c.ended.Load() {
 		return
 	}
-	timeout := drainTime
+	timeout := drainTimeout
 	if c.server.stopping() {
-		timeout = stopDrainTime
+		timeout = stopDrainTimeout
 	}
 	c.draining.Store(true)
 	c.setIdle()

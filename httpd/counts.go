@@ -39,7 +39,7 @@ type Stats struct {
 	GRPC    GRPCStats
 	// LongPolls and Streams count the watches that are waiting for an event.
 	LongPolls, Streams int
-	// ClientMemory is the size in bytes of large requests and responses. Its Refused field counts connections closed
+	// ClientMemory is the size in bytes of large requests and responses. Its Rejected field counts connections closed
 	// because of the limit.
 	ClientMemory node.Gauge
 	// Proxied is the number of requests that are currently proxied to other members.

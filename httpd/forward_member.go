@@ -48,7 +48,7 @@ func otherClientURLs(m *node.Member) (urls []string) {
 // up in the meantime or no other member is available. The handler must then serve the request locally.
 func (r *Request) Proxy(ctx *fasthttp.RequestCtx, uri []byte) (responded bool) {
 	if proxy.IsProxied(r.Header) {
-		proxy.Refuse(ctx, node.ErrNotReady.Error())
+		proxy.Reject(ctx, node.ErrNotReady.Error())
 		r.forwarded = true
 		return true
 	}

@@ -255,7 +255,7 @@ func TestReadsNeverGoBack(t *testing.T) {
 		if got.StatusCode < 300 {
 			written++
 		} else { // a busy machine may change its leader
-			require.Contains(t, body, "outcome unknown")
+			require.Regexp(t, "outcome unknown|no leader", body)
 		}
 	}
 	client := c.dial(3) // a connection without a request is closed after a while

@@ -55,14 +55,14 @@ const (
 	//
 	//   - During shutdown, idle connections are still read for idleGraceTime, so a request that is already on its way
 	//     gets a response.
-	//   - During shutdown, the server waits up to stopDrainTime after the last response for the client to close.
-	//   - Otherwise, the server drains incoming data for up to drainTime. This also applies to rejected connections.
+	//   - During shutdown, the server waits up to stopDrainTimeout after the last response for the client to close.
+	//   - Otherwise, the server drains incoming data for up to drainTimeout. This also applies to rejected connections.
 	//
 	// drainBytes limits the data that is read in the last two cases.
-	idleGraceTime = 100 * time.Millisecond
-	stopDrainTime = 250 * time.Millisecond
-	drainTime     = time.Second
-	drainBytes    = 64 << 20
+	idleGraceTime    = 100 * time.Millisecond
+	stopDrainTimeout = 250 * time.Millisecond
+	drainTimeout     = time.Second
+	drainBytes       = 64 << 20
 
 	// ChunkBytes is the size of the pieces in which a large body is sent.
 	ChunkBytes = 32 << 10
@@ -79,9 +79,9 @@ const (
 	// acceptPauseMin and acceptPauseMax limit the pause after a temporary error of a listener.
 	acceptPauseMin = 5 * time.Millisecond
 	acceptPauseMax = time.Second
-	// idleWorkerTime is how long fasthttp keeps an idle worker goroutine and its stack. The actual time can be up to
+	// idleWorkerTimeout is how long fasthttp keeps an idle worker goroutine and its stack. The actual time can be up to
 	// twice as long.
-	idleWorkerTime = time.Second
+	idleWorkerTimeout = time.Second
 	// pipelineBuffer is the initial size of the buffer for the next request during a watch. It
 	// grows for longer requests, up to maxPipelined.
 	pipelineBuffer = 512

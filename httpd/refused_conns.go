@@ -16,7 +16,7 @@ const tooManyConns = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/pla
 // a client that has already sent its request would otherwise lose the response. The response fits in the socket buffer,
 // so the deadline matters only on unbuffered networks.
 func refuseConn(c net.Conn) {
-	if c.SetWriteDeadline(time.Now().Add(drainTime)) == nil {
+	if c.SetWriteDeadline(time.Now().Add(drainTimeout)) == nil {
 		_, _ = io.WriteString(c, tooManyConns)
 	}
 	if w, ok := c.(interface{ CloseWrite() error }); ok {
@@ -31,7 +31,7 @@ type refusedConns struct {
 	next  int
 }
 
-// add rejects a connection. It is closed after drainTime, or sooner if maxRefusedConns more connections are rejected.
+// add rejects a connection. It is closed after drainTimeout, or sooner if maxRefusedConns more connections are rejected.
 func (r *refusedConns) add(c net.Conn) {
 	refuseConn(c)
 	r.mu.Lock()
@@ -41,5 +41,5 @@ func (r *refusedConns) add(c net.Conn) {
 	}
 	r.conns[r.next] = c
 	r.next = (r.next + 1) % maxRefusedConns
-	time.AfterFunc(drainTime, func() { _ = c.Close() })
+	time.AfterFunc(drainTimeout, func() { _ = c.Close() })
 }

@@ -112,7 +112,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		r.denied = true
 		Error(ctx, fasthttp.StatusForbidden, "cross-origin request denied; to allow this web page, add its origin to --cors")
 	case foreignSender:
-		proxy.Refuse(ctx, r.rejection.Error())
+		proxy.Reject(ctx, r.rejection.Error())
 	case pathNotClean:
 		redirect(ctx, location(cleanPath(string(r.Path)), r.Query))
 	}

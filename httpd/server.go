@@ -117,7 +117,7 @@ func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts)
 		ReadTimeout:                  s.limits.HeadTimeout,
 		WriteTimeout:                 s.limits.WriteTimeout,
 		IdleTimeout:                  s.limits.IdleTimeout,
-		MaxIdleWorkerDuration:        idleWorkerTime,
+		MaxIdleWorkerDuration:        idleWorkerTimeout,
 		DisablePreParseMultipartForm: true,
 		NoDefaultServerHeader:        true,
 		NoDefaultContentType:         true,

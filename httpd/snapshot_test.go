@@ -102,7 +102,7 @@ func TestSnapshotRefusals(t *testing.T) {
 	resp, body := c.answer("GET")
 	require.Equal(t, http.StatusHTTPVersionNotSupported, resp.StatusCode)
 	require.Contains(t, body, "use HTTP/1.1")
-	require.Zero(t, f.server.Stats().Snapshots.Now+f.server.Stats().Snapshots.Refused)
+	require.Zero(t, f.server.Stats().Snapshots.Now+f.server.Stats().Snapshots.Rejected)
 
 	require.NoError(t, f.node.Close())
 	for query, advice := range map[string]string{"": "or add ?stale", "?stale": "or use another member"} {
@@ -131,7 +131,7 @@ func TestMaxSnapshots(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 	require.Equal(t, "503 2 snapshot downloads are already in progress; try again later, or use another member\n", body)
 	stats := f.server.Stats().Snapshots
-	require.Equal(t, [3]uint64{node.MaxSnapshots, node.MaxSnapshots, 1}, [3]uint64{stats.Now, stats.Limit, stats.Refused})
+	require.Equal(t, [3]uint64{node.MaxSnapshots, node.MaxSnapshots, 1}, [3]uint64{stats.Now, stats.Limit, stats.Rejected})
 	index := f.put("/beside", "v")
 
 	require.NoError(t, stuck[0].Close())

@@ -5,9 +5,9 @@
 // creates it, [Node.Start] starts it and [Node.Close] stops it. Once the node belongs to a cluster, [Node.Member]
 // returns the [Member] that reads and changes the store.
 //
-// Operations that need a permission take a [Caller], and are authorized against the state to which they apply. After an
-// operation that changes the store, [OutcomeOf] reports whether it was applied, was rejected without any effect, or may
-// still be applied.
+// An operation that takes a [Caller] is authorized against the state to which it applies. The others check no
+// permissions, so an API must call [Node.Authorize] first. After an operation that changes the store, [OutcomeOf]
+// reports whether it was applied, was rejected without any effect, or may still be applied.
 //
 // The subpackages implement the node. Their types appear in this package's API, but the HTTP APIs never use them to
 // access the store directly.

@@ -9,12 +9,12 @@ import (
 // Secrets describes the stored secrets and those in the environment, without their values.
 func (m *Member) Secrets() []keystore.Entry { return m.node.cfg.Secrets.List() }
 
-// SetSecret encrypts and stores a secret. If the name or the value is invalid, the error is a *keystore.Refusal.
+// SetSecret encrypts and stores a secret. If the name or the value is invalid, the error is a *keystore.RequestError.
 func (m *Member) SetSecret(ctx context.Context, c Caller, name, value string) (keystore.Entry, error) {
 	return m.node.cfg.Secrets.Set(m.node.as(ctx, c), name, value)
 }
 
-// DeleteSecret deletes a stored secret. If there is none, the error is a *keystore.Refusal.
+// DeleteSecret deletes a stored secret. If there is none, the error is a *keystore.RequestError.
 func (m *Member) DeleteSecret(ctx context.Context, c Caller, name string) error {
 	return m.node.cfg.Secrets.Delete(m.node.as(ctx, c), name)
 }

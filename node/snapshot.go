@@ -97,7 +97,7 @@ func (s *snapshotSlots) acquire() (release func(), ok bool) {
 func (s *snapshotSlots) load() Gauge {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return Gauge{Now: s.open, Limit: MaxSnapshots, Refused: s.rejected}
+	return Gauge{Now: s.open, Limit: MaxSnapshots, Rejected: s.rejected}
 }
 
 // Restore is an exclusive reservation for restoring one archive on a member.

@@ -11,6 +11,8 @@
 //   - [TryWriter]: writes to a connection without blocking.
 //   - [Mux] and [DialProto]: multiplex several protocols on one port.
 //   - Package raftrpc: the raft transport on top of a Network.
+//   - Package peer: RPCs between nodes.
+//   - Package fair: divides a limited resource among clients.
 //
 // # The preamble
 //

@@ -125,7 +125,7 @@ var (
 // respond sends the result of an operation, or maps its error to a response.
 func (c call) respond(status int, result any, err error, advice advice) {
 	ctx := c.RequestCtx
-	secret, isSecret := errors.AsType[*keystore.Refusal](err)
+	secret, isSecret := errors.AsType[*keystore.RequestError](err)
 	switch outcome := node.OutcomeOf(err); {
 	case outcome == node.Applied && result == nil:
 		ctx.SetStatusCode(status)
@@ -137,7 +137,7 @@ func (c call) respond(status int, result any, err error, advice advice) {
 		fail(ctx, map[keystore.Cause]int{
 			keystore.Invalid: fasthttp.StatusBadRequest, keystore.NotFound: fasthttp.StatusNotFound, keystore.Unavailable: fasthttp.StatusServiceUnavailable,
 		}[secret.Cause], err.Error())
-	case errors.As(err, new(*backup.Refusal)):
+	case errors.As(err, new(*backup.RequestError)):
 		fail(ctx, fasthttp.StatusBadRequest, err.Error())
 	case errors.Is(err, node.ErrForbidden):
 		fail(ctx, fasthttp.StatusForbidden, permissionDenied)

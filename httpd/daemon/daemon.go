@@ -19,7 +19,7 @@ import (
 	"holdfast/node/logs"
 )
 
-// Mount adds all of Holdfast's APIs to a node's server.
+// Mount adds Holdfast's APIs, except for the web console, to a node's server.
 func Mount(s *httpd.Server, n *node.Node, cfg ops.Config, v3 etcdv3.Config) {
 	s.Mount(etcdv2.API(n), etcdv3.API(n, v3), consul.API(n), antfly.API(n), redis.API(n), ops.API(n, cfg), openapi.API())
 }

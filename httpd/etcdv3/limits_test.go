@@ -126,7 +126,7 @@ func TestBusyConnection(t *testing.T) {
 	}
 	m.put("a", nil)
 	assert.Len(t, next(t, watch).Events, 1)
-	assert.Zero(t, m.server.Stats().ClientMemory.Refused)
+	assert.Zero(t, m.server.Stats().ClientMemory.Rejected)
 }
 
 func count(s httpd.Stats, method, code string) uint64 {

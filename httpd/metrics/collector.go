@@ -47,12 +47,12 @@ func bounded(name, unit, help string, read func(s *scrape) node.Gauge) []family 
 	}
 }
 
-// boundedRefusing is like bounded, but adds a counter of rejections.
-func boundedRefusing(name, unit, help string, read func(s *scrape) node.Gauge) []family {
+// boundedWithRejections is like bounded, but adds a counter of rejections.
+func boundedWithRejections(name, unit, help string, read func(s *scrape) node.Gauge) []family {
 	pair := bounded(name, unit, help, read)
 	return append(pair,
 		counter(name+"_refused_total", "Number of rejections due to reaching "+pair[1].name+".",
-			func(s *scrape) uint64 { return read(s).Refused }))
+			func(s *scrape) uint64 { return read(s).Rejected }))
 }
 
 // families returns Holdfast's own metrics, excluding the process and Go runtime metrics.

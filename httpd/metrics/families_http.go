@@ -104,17 +104,17 @@ var httpFamilies = slices.Concat([]family{
 		},
 	},
 },
-	boundedRefusing("holdfast_http_snapshots", "", "Number of snapshot downloads in progress.", func(s *scrape) node.Gauge { return s.http.Snapshots }),
-	boundedRefusing("holdfast_http_client_memory", "bytes", "Memory used to buffer large requests and responses.",
+	boundedWithRejections("holdfast_http_snapshots", "", "Number of snapshot downloads in progress.", func(s *scrape) node.Gauge { return s.http.Snapshots }),
+	boundedWithRejections("holdfast_http_client_memory", "bytes", "Memory used to buffer large requests and responses.",
 		func(s *scrape) node.Gauge { return s.http.ClientMemory }),
-	boundedRefusing("holdfast_http_passwords", "", "Number of requests waiting for a password check.", func(s *scrape) node.Gauge { return s.http.Passwords }),
+	boundedWithRejections("holdfast_http_passwords", "", "Number of requests waiting for a password check.", func(s *scrape) node.Gauge { return s.http.Passwords }),
 	bounded("holdfast_http_proxied", "requests", "Number of in-flight requests that this node is proxying to other members.",
 		func(s *scrape) node.Gauge { return s.http.Proxied }),
 )
 
 var watchFamilies = slices.Concat(
-	boundedRefusing("holdfast_watchers", "", "Number of watchers registered on this member.", func(s *scrape) node.Gauge { return s.member.Watchers }),
-	boundedRefusing("holdfast_v3_watches", "", "Number of v3 watches on this member.", func(s *scrape) node.Gauge { return s.member.V3Watches }),
+	boundedWithRejections("holdfast_watchers", "", "Number of watchers registered on this member.", func(s *scrape) node.Gauge { return s.member.Watchers }),
+	boundedWithRejections("holdfast_v3_watches", "", "Number of v3 watches on this member.", func(s *scrape) node.Gauge { return s.member.V3Watches }),
 	[]family{
 		timestamp("holdfast_backup_last_success_timestamp_seconds", "Unix time of the last successful table backup, or 0.",
 			func(s *scrape) time.Time { return s.http.LastBackup }),

@@ -78,9 +78,9 @@ var peerFamilies = slices.Concat([]family{
 		},
 	},
 },
-	boundedRefusing("holdfast_raft_rpc_connections", "", "Number of incoming Raft connections.", func(s *scrape) node.Gauge {
+	boundedWithRejections("holdfast_raft_rpc_connections", "", "Number of incoming Raft connections.", func(s *scrape) node.Gauge {
 		t := &s.member.Transport
-		return node.Gauge{Now: uint64(t.Connections), Limit: t.ConnectionsLimit, Refused: t.ClosedTooMany}
+		return node.Gauge{Now: uint64(t.Connections), Limit: t.ConnectionsLimit, Rejected: t.ClosedTooMany}
 	}),
 	bounded("holdfast_raft_rpc_inbound", "bytes", "Memory used to receive Raft requests.", func(s *scrape) node.Gauge {
 		return node.Gauge{Now: s.member.Transport.InboundBytes, Limit: s.member.Transport.InboundBytesLimit}

@@ -106,7 +106,7 @@ func (p *Client) Do(ctx context.Context, members []string, r *Request) (*http.Re
 			why = ctx.Err()
 			break
 		}
-		resp, err := p.ask(ctx, member, r)
+		resp, err := p.send(ctx, member, r)
 		p.recordResult(member, r, err)
 		if err == nil {
 			resp.Body = &slotBody{ReadCloser: resp.Body, release: release}
@@ -202,9 +202,9 @@ func (p *Client) recordResult(member string, r *Request, err error) {
 	}
 }
 
-// ask sends a request to one member and reads the response headers. ErrNoResponse means that the member received the
+// send sends a request to one member and reads the response headers. ErrNoResponse means that the member received the
 // request. After any other error, the request was not executed.
-func (p *Client) ask(ctx context.Context, member string, r *Request) (*http.Response, error) {
+func (p *Client) send(ctx context.Context, member string, r *Request) (*http.Response, error) {
 	c, err := p.connect(ctx, member)
 	if err != nil {
 		return nil, err

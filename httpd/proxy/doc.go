@@ -1,6 +1,6 @@
 // Package proxy forwards clients' HTTP requests to members. Client agents use it for nearly all requests, and a
 // restarted member uses it until it has caught up. It is unrelated to the commands that a follower forwards to the
-// leader over the peer port; see package replica.
+// leader over the peer port; see package replica. Calls of the v3 API are proxied by package etcdv3 instead.
 //
 // Guarantees:
 //

@@ -10,7 +10,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// MarkHeader marks a proxied request. A member that cannot serve a marked request calls Refuse instead of proxying it
+// MarkHeader marks a proxied request. A member that cannot serve a marked request calls Reject instead of proxying it
 // again. The header is also set on that rejection.
 const MarkHeader = "X-Holdfast-Forwarded"
 
@@ -77,8 +77,8 @@ func FromMember(h *fasthttp.RequestHeader) bool {
 	return IsProxied(h) && string(SenderOf(h)) != AgentSender
 }
 
-// Refuse rejects a proxied request without executing it, so the sender may try another member.
-func Refuse(ctx *fasthttp.RequestCtx, why string) {
+// Reject rejects a proxied request without executing it, so the sender may try another member.
+func Reject(ctx *fasthttp.RequestCtx, why string) {
 	ctx.Response.Header.Set(MarkHeader, "refused")
 	ctx.SetStatusCode(fasthttp.StatusServiceUnavailable)
 	ctx.Response.SetBodyString(why + "\n")

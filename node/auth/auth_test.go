@@ -71,7 +71,7 @@ func TestOnePasswordIsCheckedOnce(t *testing.T) {
 	for range cap(failed) {
 		require.NoError(t, <-failed)
 	}
-	require.Zero(t, c.Waiting().Refused)
+	require.Zero(t, c.Waiting().Rejected)
 }
 
 // A user occupies one entry of the cache, however the header is spelled and however often the password changes.

@@ -62,7 +62,7 @@ func NewChecker() *Checker {
 // Waiting returns the number of requests queued for a password check.
 func (c *Checker) Waiting() replica.Gauge {
 	waiting, rejected := c.turns.Load()
-	return replica.Gauge{Now: uint64(waiting), Limit: MaxWaiting, Refused: rejected}
+	return replica.Gauge{Now: uint64(waiting), Limit: MaxWaiting, Rejected: rejected}
 }
 
 // Hash returns the hash to store for password. client identifies the requester for fair queuing.

@@ -115,7 +115,7 @@ func TestTwoWriters(t *testing.T) {
 			}
 			complete = f.files()
 		})
-		var rejection *Refusal
+		var rejection *RequestError
 		require.ErrorAs(t, err, &rejection)
 		assert.ErrorContains(t, err, "n-cluster-metadata.json already exists")
 		assert.Equal(t, complete, f.files())

@@ -185,7 +185,7 @@ func TestNothingIsOverwritten(t *testing.T) {
 			f := newFixture(t)
 			require.NoError(t, os.WriteFile(filepath.Join(f.dir, taken), []byte("precious"), 0o600))
 			_, err := f.create("b-c", someView(t))
-			var rejection *Refusal
+			var rejection *RequestError
 			require.ErrorAs(t, err, &rejection)
 			assert.ErrorContains(t, err, taken+" already exists in "+f.location)
 			assert.Equal(t, map[string]string{taken: "precious"}, f.files())
@@ -280,7 +280,7 @@ func TestCredentialsInLocation(t *testing.T) {
 		"s3://KEY:S@RET@bucket/x", "s3://KEY@bucket/x", "KEY:SECRET@bucket/x", "s3://bucket/x?secret=SECRET", "file://KEY:SECRET@localhost/x",
 	} {
 		_, err := f.Create(t.Context(), "", Request{BackupID: "n", Location: location}, nil)
-		var rejection *Refusal
+		var rejection *RequestError
 		require.ErrorAs(t, err, &rejection, location)
 		_, listErr := f.List(t.Context(), location)
 		require.ErrorAs(t, listErr, &rejection, location)
@@ -326,7 +326,7 @@ func TestDamage(t *testing.T) {
 			require.Equal(t, manifestName("n"), name)
 			require.Equal(t, whole, nodes, "%s", content)
 		} else {
-			var rejection *Refusal
+			var rejection *RequestError
 			assert.True(t, errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) || errors.As(err, &rejection), "%s: %v", name, err)
 		}
 		require.NoError(t, os.WriteFile(path, []byte(files[name]), 0o600))
@@ -366,7 +366,7 @@ func TestDamage(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, manifestName("n")), content, 0o600))
 		_, err = f.read("n")
-		var rejection *Refusal
+		var rejection *RequestError
 		assert.True(t, errors.Is(err, errDamaged) || errors.As(err, &rejection), "%s: %v", name, err)
 	}
 }
@@ -405,7 +405,7 @@ func TestLocations(t *testing.T) {
 			require.NoError(t, s.Close())
 			continue
 		}
-		var rejection *Refusal
+		var rejection *RequestError
 		require.ErrorAs(t, err, &rejection, c.location)
 		assert.ErrorContains(t, err, c.refused)
 	}

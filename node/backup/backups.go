@@ -81,7 +81,7 @@ func (b *Backups) end(status string, err error) {
 	now := time.Now().UTC()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	var rejection *Refusal
+	var rejection *RequestError
 	if errors.As(err, &rejection) {
 		b.progress = b.before
 		return

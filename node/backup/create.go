@@ -49,7 +49,7 @@ type TableResult struct {
 }
 
 // Create creates a backup. On error no backup exists, and any files written are either removed or listed in the error.
-// It returns a *Refusal for an invalid request, ErrBusy, or an error from the view or the storage. member, if not
+// It returns a *RequestError for an invalid request, ErrBusy, or an error from the view or the storage. member, if not
 // empty, must identify this member uniquely across clusters.
 func (b *Backups) Create(ctx context.Context, member string, r Request, view View) (*Result, error) {
 	if err := checkID(r.BackupID); err != nil {
@@ -235,7 +235,7 @@ func (w *creation) cleanup() (context.Context, context.CancelFunc) {
 }
 
 func (w *creation) taken(name string) error {
-	return &Refusal{
+	return &RequestError{
 		fmt.Sprintf("%s already exists in %s, and backup files are never overwritten; choose another backup_id or location", name, w.location), fs.ErrExist,
 	}
 }

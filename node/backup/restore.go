@@ -42,7 +42,7 @@ type RestoreResult struct {
 const triggered = "triggered"
 
 // Start verifies an entire backup and then assigns the restore job to this member; see Resume. On error nothing is
-// changed, unless the error reports an unknown outcome. It returns a *Refusal for an invalid request or backup,
+// changed, unless the error reports an unknown outcome. It returns a *RequestError for an invalid request or backup,
 // ErrRestoring, or an error from the store or the storage.
 func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Store) (*RestoreResult, error) {
 	switch request.Mode {
@@ -242,7 +242,7 @@ func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 		if errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) {
 			return reject("%v; nothing was changed; choose another backup", err)
 		}
-		var rejection *Refusal
+		var rejection *RequestError
 		if errors.As(err, &rejection) {
 			return rejection // unwrapped, to omit the file name
 		}

@@ -213,7 +213,7 @@ func TestRestoreRefused(t *testing.T) {
 	assert.ErrorContains(t, err, "shard-1-users-n.tar.zst: corrupt")
 	require.NoError(t, os.Remove(path))
 	_, err = f.restore(s, Overwrite)
-	var rejection *Refusal
+	var rejection *RequestError
 	require.ErrorAs(t, err, &rejection, "a missing file is a fault of the backup, too")
 	assert.ErrorContains(t, err, "; nothing was changed; choose another backup")
 	assert.Zero(t, s.restores)

@@ -125,16 +125,18 @@ func parent(location, name string) string {
 	return location
 }
 
-// Refusal is the error for an invalid request. Nothing was changed.
-type Refusal struct {
-	Sentence string
-	cause    error // may be nil
+// RequestError is the error for an invalid request. Nothing was changed.
+type RequestError struct {
+	Message string
+	cause   error // may be nil
 }
 
 // Error implements error.
-func (r *Refusal) Error() string { return r.Sentence }
+func (e *RequestError) Error() string { return e.Message }
 
 // Unwrap returns the cause.
-func (r *Refusal) Unwrap() error { return r.cause }
+func (e *RequestError) Unwrap() error { return e.cause }
 
-func reject(format string, args ...any) error { return &Refusal{fmt.Sprintf(format, args...), nil} }
+func reject(format string, args ...any) error {
+	return &RequestError{fmt.Sprintf(format, args...), nil}
+}

@@ -2,7 +2,7 @@ package keystore
 
 import "fmt"
 
-// Cause classifies a Refusal.
+// Cause classifies a RequestError.
 type Cause uint8
 
 // Possible causes.
@@ -15,15 +15,15 @@ const (
 	Unavailable
 )
 
-// Refusal is the error for a rejected operation. Nothing was changed. The message suggests a fix.
-type Refusal struct {
+// RequestError is the error for a rejected operation. Nothing was changed. The message suggests a fix.
+type RequestError struct {
 	Cause Cause
 	text  string
 }
 
 // Error implements error.
-func (r *Refusal) Error() string { return r.text }
+func (e *RequestError) Error() string { return e.text }
 
 func reject(c Cause, format string, args ...any) error {
-	return &Refusal{c, fmt.Sprintf(format, args...)}
+	return &RequestError{c, fmt.Sprintf(format, args...)}
 }

@@ -15,7 +15,7 @@ import (
 var background = context.Background()
 
 func causeOf(t *testing.T, err error) Cause {
-	var refusal *Refusal
+	var refusal *RequestError
 	require.ErrorAs(t, err, &refusal)
 	return refusal.Cause
 }

@@ -66,8 +66,8 @@ func outcomeOf(err error) Outcome {
 type Gauge struct {
 	// Now is the current size, and Limit is the maximum.
 	Now, Limit uint64
-	// Refused counts the items rejected because the limit was reached.
-	Refused uint64
+	// Rejected counts the items rejected because the limit was reached.
+	Rejected uint64
 }
 
 // Metrics holds a member's counters and gauges. Counters and histograms are cumulative since Open, and are not reset by

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 )
 
 func TestHistogramBuckets(t *testing.T) {
@@ -76,59 +77,63 @@ func TestRefusalsAreCounted(t *testing.T) {
 
 // A follower counts forwarded requests, and the leader counts batched commands.
 func TestForwardsAreCounted(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	lead := c.leader()
-	follower := c.live[(lead+1)%3]
-	before, leaderBefore := follower.Metrics(), c.live[lead].Metrics()
-	for range 3 {
-		_, err := follower.Propose(context.Background(), set("/k", "v"))
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		follower := c.live[(lead+1)%3]
+		before, leaderBefore := follower.Metrics(), c.live[lead].Metrics()
+		for range 3 {
+			_, err := follower.Propose(context.Background(), set("/k", "v"))
+			require.NoError(t, err)
+		}
+		_, err := follower.Linearizable(context.Background())
 		require.NoError(t, err)
-	}
-	_, err := follower.Linearizable(context.Background())
-	require.NoError(t, err)
-	m, leader := follower.Metrics(), c.live[lead].Metrics()
-	require.EqualValues(t, 4, m.ForwardsSent-before.ForwardsSent)
-	require.EqualValues(t, 3, m.Proposals[OutcomeApplied]-before.Proposals[OutcomeApplied])
-	require.Equal(t, before.BatchCommands, m.BatchCommands, "a follower seals nothing")
-	require.EqualValues(t, 3, leader.BatchCommands.Sum-leaderBefore.BatchCommands.Sum)
-	require.Equal(t, leaderBefore.Proposals, leader.Proposals, "they are the follower's clients'")
-	require.EqualValues(t, 1, leader.ReadRounds-leaderBefore.ReadRounds)
-	require.Equal(t, Gauge{Limit: maxLeaderRequests}, m.Forwards)
-	require.Positive(t, leader.ForwardConns.Now)
-	require.Equal(t, "leader", leader.State)
-	require.Zero(t, leader.LastContact)
-	require.Equal(t, "follower", m.State)
-	require.GreaterOrEqual(t, m.LastContact, time.Duration(0))
+		m, leader := follower.Metrics(), c.live[lead].Metrics()
+		require.EqualValues(t, 4, m.ForwardsSent-before.ForwardsSent)
+		require.EqualValues(t, 3, m.Proposals[OutcomeApplied]-before.Proposals[OutcomeApplied])
+		require.Equal(t, before.BatchCommands, m.BatchCommands, "a follower seals nothing")
+		require.EqualValues(t, 3, leader.BatchCommands.Sum-leaderBefore.BatchCommands.Sum)
+		require.Equal(t, leaderBefore.Proposals, leader.Proposals, "they are the follower's clients'")
+		require.EqualValues(t, 1, leader.ReadRounds-leaderBefore.ReadRounds)
+		require.Equal(t, Gauge{Limit: maxLeaderRequests}, m.Forwards)
+		require.Positive(t, leader.ForwardConns.Now)
+		require.Equal(t, "leader", leader.State)
+		require.Zero(t, leader.LastContact)
+		require.Equal(t, "follower", m.State)
+		require.GreaterOrEqual(t, m.LastContact, time.Duration(0))
+	})
 }
 
 // A write whose leader was lost counts as unknown. A new leader counts as a change. The same leader
 // in the same term does not count again.
 func TestLeaderChangesAreCounted(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	old := c.leader()
-	before := c.live[old].Metrics()
-	for i := range c.live {
-		if i != old {
-			c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		old := c.leader()
+		before := c.live[old].Metrics()
+		for i := range c.live {
+			if i != old {
+				c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
+			}
 		}
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
-	defer cancel()
-	_, err := c.live[old].Propose(ctx, set("/k", "lost"))
-	require.ErrorIs(t, err, ErrUnknown)
-	c.put(c.live[(old+1)%3], "/k", "2")
-	c.memory.HealAll()
-	c.eventually("another leader is seen", func() bool { return c.live[old].Metrics().LeaderChanges > before.LeaderChanges })
-	require.EqualValues(t, 1, c.live[old].Metrics().Proposals[OutcomeUnknown]-before.Proposals[OutcomeUnknown])
+		ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
+		defer cancel()
+		_, err := c.live[old].Propose(ctx, set("/k", "lost"))
+		require.ErrorIs(t, err, ErrUnknown)
+		c.put(c.live[(old+1)%3], "/k", "2")
+		c.memory.HealAll()
+		c.eventually("another leader is seen", func() bool { return c.live[old].Metrics().LeaderChanges > before.LeaderChanges })
+		require.EqualValues(t, 1, c.live[old].Metrics().Proposals[OutcomeUnknown]-before.Proposals[OutcomeUnknown])
 
-	var l leaderTracker
-	for _, one := range []struct {
-		id    raft.ServerID
-		term  uint64
-		begun bool
-	}{{"", 1, false}, {"a", 1, true}, {"", 1, false}, {"a", 1, false}, {"a", 2, true}, {"b", 3, true}, {"b", 3, false}} {
-		require.Equal(t, one.begun, l.isNew(leaderTerm{one.id, one.term}), one)
-	}
+		var l leaderTracker
+		for _, one := range []struct {
+			id    raft.ServerID
+			term  uint64
+			begun bool
+		}{{"", 1, false}, {"a", 1, true}, {"", 1, false}, {"a", 1, false}, {"a", 2, true}, {"b", 3, true}, {"b", 3, false}} {
+			require.Equal(t, one.begun, l.isNew(leaderTerm{one.id, one.term}), one)
+		}
+	})
 }
 
 // requireOnward checks that no counter has decreased.
@@ -141,8 +146,8 @@ func onward(before, after Metrics) (err error) {
 	counts := func(m *Metrics) []uint64 {
 		list := append([]uint64{
 			m.LeaderChanges, m.SnapshotsTaken, m.SnapshotsInstalled, m.RaftRestarts, m.ReadRounds, m.ReadRoundsFailed, m.ForwardsSent,
-			m.QueuedCommands.Refused, m.WaitingReads.Refused, m.Forwards.Refused, m.ForwardUnsent.Refused, m.ForwardConns.Refused,
-			m.ResponseUnsent.Refused, m.Watchers.Refused, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
+			m.QueuedCommands.Rejected, m.WaitingReads.Rejected, m.Forwards.Rejected, m.ForwardUnsent.Rejected, m.ForwardConns.Rejected,
+			m.ResponseUnsent.Rejected, m.Watchers.Rejected, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
 			m.Transport.ClosedTooMany, m.Peers.Accepted,
 		}, m.Proposals[:]...)
 		for _, h := range []Histogram{m.BatchCommands, m.BatchBytes, m.CommitTime, m.ApplyTime, m.SyncTime} {

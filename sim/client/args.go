@@ -67,7 +67,7 @@ type Workload struct {
 // Rate is the default number of steps per second across all clients. Most steps are a single operation.
 const Rate = 50
 
-// All returns every workload, each with a few clients.
+// All returns the main v2 workloads, each with a few clients.
 func All() []Workload {
 	return []Workload{
 		{Name: "register", Clients: 3}, {Name: "cas", Clients: 3}, {Name: "queue", Clients: 2}, {Name: "dirs", Clients: 2},

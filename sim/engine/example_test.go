@@ -30,7 +30,9 @@ func (s server) Printed(line []byte) {
 // built with GOOS=wasip1 GOARCH=wasm go build.
 func Example() {
 	ctx := context.Background()
-	runtime, err := engine.NewRuntime(ctx, engine.TestCacheDir, engine.TestGuest)
+	guest := engine.TestGuest       // the contents of the .wasm file, as from os.ReadFile
+	cacheDir := engine.TestCacheDir // any directory; it caches the compiled guest
+	runtime, err := engine.NewRuntime(ctx, cacheDir, guest)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func (secret Secret) credentials(ctx context.Context, roleARN string) (_ *creden
 	found := map[string]string{}
 	for _, name := range []string{accessKeyID, secretAccessKey, sessionToken} {
 		value, err := secret(name)
-		var missing *keystore.Refusal
+		var missing *keystore.RequestError
 		if err != nil && !(errors.As(err, &missing) && missing.Cause == keystore.NotFound) {
 			return nil, nil, fmt.Errorf("credentials: %w", err)
 		}
