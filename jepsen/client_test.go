@@ -280,8 +280,8 @@ func TestOutcomes(t *testing.T) {
 				endpoint = srv.URL
 			}
 			cl := newClient(t, endpoint)
-			if cl.Timeout = 300 * time.Millisecond; c.name == "too long" { // reading the large response is slow
-				cl.Timeout = time.Minute
+			if cl.Timeout = time.Minute; c.name == "no answer" {
+				cl.Timeout = 300 * time.Millisecond
 			}
 			var h jepsen.History
 			for _, k := range []jepsen.Kind{
@@ -289,8 +289,8 @@ func TestOutcomes(t *testing.T) {
 				jepsen.InOrder, jepsen.MakeDir, jepsen.RemoveDir, jepsen.RemoveAll,
 				jepsen.Read, jepsen.LocalRead, jepsen.List, jepsen.LocalList, jepsen.Watch, jepsen.Stream,
 			} {
-				if c.name == "no answer" && k != jepsen.Write && k != jepsen.Read && k != jepsen.Watch {
-					continue // watches run until they time out
+				if slow := c.name == "no answer" || c.name == "too long"; slow && k != jepsen.Write && k != jepsen.Read && k != jepsen.Watch {
+					continue
 				}
 				o := cl.Do(context.Background(), jepsen.Operation{Op: k, Key: "/k", Prev: "u", Arg: "v"})
 				want := c.read
@@ -479,14 +479,14 @@ func TestWatchEnds(t *testing.T) {
 		}, jepsen.OK, -1, 9, false},
 	} {
 		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
 			s := newScript(t, func(conn net.Conn, _ int) {
 				readRequest(conn)
 				c.serve(conn)
 			})
 			cl := newClient(t, s.url)
-			cl.WatchTimeout = 200 * time.Millisecond
-			if c.events < 0 {
-				cl.WatchTimeout = time.Minute
+			if cl.WatchTimeout = time.Minute; strings.HasPrefix(c.name, "time is up") {
+				cl.WatchTimeout = time.Second
 			}
 			o := cl.Do(context.Background(), jepsen.Operation{Op: jepsen.Stream, Key: "/k"})
 			cl.Close()

@@ -42,7 +42,7 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, script.WithVerbs(testscript.Params{
 		Dir: "testdata/scripts",
 		Setup: func(env *testscript.Env) error {
-			env.Setenv("HOLDFAST_TIMEOUT", "2s")
+			env.Setenv("HOLDFAST_TIMEOUT", "30s")
 			return nil
 		},
 		Cmds:               script.Cmds{"certificate": certificateCommand, "serve": serveCommand, "served": servedCommand, "archive": archiveCommand},

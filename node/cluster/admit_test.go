@@ -14,6 +14,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/certs"
@@ -74,233 +75,242 @@ func (r *runningServer) awaitsConsent() {
 // With authentication enabled, each form of root approval admits exactly one server, and no server is admitted without
 // it.
 func TestAdmissionNeedsConsent(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a := c.first("a")
-	received := a.enableAuth()
-	b, d, e := c.start("b", joining("a:2380", Credential{})), c.start("d", nil), c.start("e", nil)
-	d.joins("e")
-	b.awaitsConsent()
-	require.ErrorIs(t, a.Join(t.Context(), "d", rootCredential), ErrNoConsent, "a guest")
-	require.ErrorIs(t, d.Join(t.Context(), "a", Credential{}), ErrNoConsent)
-	require.ErrorIs(t, d.Join(t.Context(), "a", Credential{Authorization: "Bearer wrong"}), ErrNoConsent)
-	require.ErrorIs(t, d.Join(t.Context(), "a", Credential{Authorization: "Bearer secret", NeedsTLS: true}), ErrClearText)
-	require.ErrorIs(t, d.Join(t.Context(), "e", rootCredential), ErrNoConsent, "only gossip suggests the member")
-	require.Equal(t, []string{"Bearer wrong"}, received.all())
-	require.Len(t, tableOf(a), 1)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		received := a.enableAuth()
+		b, d, e := c.start("b", joining("a:2380", Credential{})), c.start("d", nil), c.start("e", nil)
+		d.joins("e")
+		b.awaitsConsent()
+		require.ErrorIs(t, a.Join(t.Context(), "d", rootCredential), ErrNoConsent, "a guest")
+		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{}), ErrNoConsent)
+		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{Authorization: "Bearer wrong"}), ErrNoConsent)
+		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{Authorization: "Bearer secret", NeedsTLS: true}), ErrClearText)
+		require.ErrorIs(t, d.Join(t.Context(), "e", rootCredential), ErrNoConsent, "only gossip suggests the member")
+		require.Equal(t, []string{"Bearer wrong"}, received.all())
+		require.Len(t, tableOf(a), 1)
 
-	require.NoError(t, a.Join(asRoot(t), "d", Credential{}))
-	d.votes(2)
-	e.awaitsConsent()
-	require.NoError(t, e.Join(t.Context(), "a", rootCredential))
-	e.votes(3)
-	require.NoError(t, a.Member().changeMembers(asRoot(t), &kernel.AddMember{Member: kernel.Member{ID: 7, PeerURLs: []string{"https://b:2380"}}}))
-	b.votes(4)
-	require.Equal(t, uint64(7), b.Member().ID())
-	c.start("f", joining("a:2380", rootCredential)).votes(5)
+		require.NoError(t, a.Join(asRoot(t), "d", Credential{}))
+		d.votes(2)
+		e.awaitsConsent()
+		require.NoError(t, e.Join(t.Context(), "a", rootCredential))
+		e.votes(3)
+		require.NoError(t, a.Member().changeMembers(asRoot(t), &kernel.AddMember{Member: kernel.Member{ID: 7, PeerURLs: []string{"https://b:2380"}}}))
+		b.votes(4)
+		require.Equal(t, uint64(7), b.Member().ID())
+		c.start("f", joining("a:2380", rootCredential)).votes(5)
 
-	// An empty server at the address of a member does not displace it.
-	old := e.Member().ID()
-	e.end()
-	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "e")))
-	c.start("e", joining("a:2380", Credential{})).awaitsConsent()
-	require.True(t, a.Member().lists(old))
+		// An empty server at the address of a member does not displace it.
+		old := e.Member().ID()
+		e.end()
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "e")))
+		c.start("e", joining("a:2380", Credential{})).awaitsConsent()
+		require.True(t, a.Member().lists(old))
+	})
 }
 
 // Forged gossip does not change the members, the target of force-leave, or the servers of a client agent.
 func TestGossipOnlySuggests(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d, other := c.first("a"), c.start("b", nil), c.start("d", nil), c.first("other")
-	a.joins("b")
-	a.joins("d")
-	other.votes(1)
-	web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.Join = Client, []string{"a:2380"} })
-	down, forged := d.Member().ID(), a.Self()
-	d.end()
-	forged.Name, forged.ClientURLs = "forged", []string{"http://attacker:2379"}
-	for addr, change := range map[string]func(*Node){
-		"phantom:2380": func(n *Node) { n.Member, n.Cluster = 66, 0 },
-		"d:2380":       func(n *Node) { n.Member, n.Cluster = 67, 0 },
-		"a:2380":       func(n *Node) { n.Status = Left },
-		"other:2380":   func(n *Node) { n.Member = other.Member().ID() },
-		"web2:2380":    func(n *Node) { n.Name, n.Member = "web2", down },
-	} {
-		claim := forged
-		claim.PeerAddr = addr
-		change(&claim)
-		c.memoryGossip.forge("b:2380", claim)
-	}
-	eventually(t, "the real servers", func() bool {
-		web.refreshServers(t.Context(), nil)
-		return slices.Equal(web.ServerURLs(), []string{"http://a:2379", "http://b:2379"})
-	})
-	require.ErrorIs(t, b.ForceLeave(t.Context(), "web2", false), ErrNoNode)
-	require.ErrorIs(t, b.ForceLeave(t.Context(), "a", false), ErrAlive)
-	require.Len(t, tableOf(a), 3)
-	require.True(t, a.Member().lists(down))
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d, other := c.first("a"), c.start("b", nil), c.start("d", nil), c.first("other")
+		a.joins("b")
+		a.joins("d")
+		other.votes(1)
+		web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.Join = Client, []string{"a:2380"} })
+		down, forged := d.Member().ID(), a.Self()
+		d.end()
+		forged.Name, forged.ClientURLs = "forged", []string{"http://attacker:2379"}
+		for addr, change := range map[string]func(*Node){
+			"phantom:2380": func(n *Node) { n.Member, n.Cluster = 66, 0 },
+			"d:2380":       func(n *Node) { n.Member, n.Cluster = 67, 0 },
+			"a:2380":       func(n *Node) { n.Status = Left },
+			"other:2380":   func(n *Node) { n.Member = other.Member().ID() },
+			"web2:2380":    func(n *Node) { n.Name, n.Member = "web2", down },
+		} {
+			claim := forged
+			claim.PeerAddr = addr
+			change(&claim)
+			c.memoryGossip.forge("b:2380", claim)
+		}
+		eventually(t, "the real servers", func() bool {
+			web.refreshServers(t.Context(), nil)
+			return slices.Equal(web.ServerURLs(), []string{"http://a:2379", "http://b:2379"})
+		})
+		require.ErrorIs(t, b.ForceLeave(t.Context(), "web2", false), ErrNoNode)
+		require.ErrorIs(t, b.ForceLeave(t.Context(), "a", false), ErrAlive)
+		require.Len(t, tableOf(a), 3)
+		require.True(t, a.Member().lists(down))
 
-	require.False(t, web.ClusterRequiresAuth())
-	a.enableAuth()
-	eventually(t, "authentication", web.ClusterRequiresAuth)
-	a.end()
-	b.end()
-	web.refreshServers(t.Context(), nil)
-	require.NotContains(t, web.ServerURLs(), "http://other:2379")
-	require.True(t, web.ClusterRequiresAuth())
+		require.False(t, web.ClusterRequiresAuth())
+		a.enableAuth()
+		eventually(t, "authentication", web.ClusterRequiresAuth)
+		a.end()
+		b.end()
+		web.refreshServers(t.Context(), nil)
+		require.NotContains(t, web.ServerURLs(), "http://other:2379")
+		require.True(t, web.ClusterRequiresAuth())
+	})
 }
 
 // Forged candidates do not make a server create a cluster.
 func TestExpectIgnoresForgedCandidates(t *testing.T) {
-	c := newServers(t)
-	a := c.start("a", func(cfg *Config) { cfg.BootstrapExpect = 2 })
-	c.memoryGossip.forge("a:2380", Node{Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1<<64 - 1, Expect: 2})
-	for range 3 {
-		require.ErrorIs(t, a.requestAdmission(t.Context(), "", Credential{}), errNoMember)
-	}
-	require.False(t, a.found.Load())
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.start("a", func(cfg *Config) { cfg.BootstrapExpect = 2 })
+		c.memoryGossip.forge("a:2380", Node{Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1<<64 - 1, Expect: 2})
+		for range 3 {
+			require.ErrorIs(t, a.requestAdmission(t.Context(), "", Credential{}), errNoMember)
+		}
+		require.False(t, a.found.Load())
+	})
 }
 
 // A cluster reported only by gossip blocks the bootstrap, and the reason is logged.
 func TestExpectReportsUnconfirmedCluster(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	expect := func(cfg *Config) { cfg.BootstrapExpect = 2 }
-	a, b := c.start("a", expect), c.start("b", expect)
-	c.memoryGossip.forge("a:2380", Node{Name: "x", Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1, Cluster: 1})
-	a.joins("b")
-	eventually(t, "the warning", func() bool { return b.log.contain("gossip reports a cluster member at x:2380") })
-	require.Nil(t, a.Member())
-	require.Nil(t, b.Member())
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		expect := func(cfg *Config) { cfg.BootstrapExpect = 2 }
+		a, b := c.start("a", expect), c.start("b", expect)
+		c.memoryGossip.forge("a:2380", Node{Name: "x", Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1, Cluster: 1})
+		a.joins("b")
+		eventually(t, "the warning", func() bool { return b.log.contain("gossip reports a cluster member at x:2380") })
+		require.Nil(t, a.Member())
+		require.Nil(t, b.Member())
+	})
 }
 
 // Invented nodes with the name, address or ID of a dead member do not make force-leave ambiguous.
 func TestForceLeavePrefersMembers(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	a.joins("b")
-	a.joins("d")
-	b.votes(3)
-	names := []string{"b", "b:2380", formatID(b.Member().ID()), "d"}
-	d.end()
-	for i, name := range names {
-		c.memoryGossip.forge("a:2380", Node{Name: name, Role: RoleClient, Status: Alive, PeerAddr: string(rune('p'+i)) + ":2380"})
-	}
-	for _, name := range names[:3] {
-		require.ErrorIs(t, a.ForceLeave(t.Context(), name, false), ErrAlive)
-	}
-	require.NoError(t, a.ForceLeave(t.Context(), "d", false))
-	a.votes(2)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		b.votes(3)
+		names := []string{"b", "b:2380", formatID(b.Member().ID()), "d"}
+		d.end()
+		for i, name := range names {
+			c.memoryGossip.forge("a:2380", Node{Name: name, Role: RoleClient, Status: Alive, PeerAddr: string(rune('p'+i)) + ":2380"})
+		}
+		for _, name := range names[:3] {
+			require.ErrorIs(t, a.ForceLeave(t.Context(), name, false), ErrAlive)
+		}
+		require.NoError(t, a.ForceLeave(t.Context(), "d", false))
+		a.votes(2)
+	})
 }
 
 // Nodes join a static cluster without gossip from their side, and its members report each other's status.
 func TestStaticClusterWithoutGossip(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a := c.start("a", func(cfg *Config) { cfg.Mode, cfg.StartGossip, cfg.Initial = Static, nil, nil })
-	a.votes(1)
-	require.ErrorContains(t, a.Join(t.Context(), "b", Credential{}), "does not use gossip")
-	b, d := c.start("b", joining("a:2380", Credential{})), c.start("d", joining("a:2380", Credential{}))
-	b.votes(3)
-	web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.Join = Client, []string{"a:2380"} })
-	require.Len(t, web.ServerURLs(), 3)
-	d.end()
-	var statuses []NodeStatus
-	for _, n := range a.Nodes() {
-		statuses = append(statuses, n.Status)
-	}
-	require.Equal(t, []NodeStatus{Alive, Alive, Failed}, statuses)
-	require.ErrorIs(t, a.ForceLeave(t.Context(), "b", false), ErrAlive)
-	require.NoError(t, a.ForceLeave(t.Context(), "d", false))
-	a.votes(2)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.start("a", func(cfg *Config) { cfg.Mode, cfg.StartGossip, cfg.Initial = Static, nil, nil })
+		a.votes(1)
+		require.ErrorContains(t, a.Join(t.Context(), "b", Credential{}), "does not use gossip")
+		b, d := c.start("b", joining("a:2380", Credential{})), c.start("d", joining("a:2380", Credential{}))
+		b.votes(3)
+		web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.Join = Client, []string{"a:2380"} })
+		require.Len(t, web.ServerURLs(), 3)
+		d.end()
+		var statuses []NodeStatus
+		for _, n := range a.Nodes() {
+			statuses = append(statuses, n.Status)
+		}
+		require.Equal(t, []NodeStatus{Alive, Alive, Failed}, statuses)
+		require.ErrorIs(t, a.ForceLeave(t.Context(), "b", false), ErrAlive)
+		require.NoError(t, a.ForceLeave(t.Context(), "d", false))
+		a.votes(2)
+	})
 }
 
 // An agent certificate permits gossip, status and health, and nothing else in either direction.
 func TestAgentCertificate(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	path := func(name string) string { return filepath.Join(c.dir, name) }
-	ca, err := certs.NewAuthority("test", certs.AuthorityLife)
-	require.NoError(t, err)
-	require.NoError(t, ca.Save(path("ca.crt"), path("ca.key")))
-	authority, err := certs.OpenAuthority(path("ca.crt"), path("ca.key"))
-	require.NoError(t, err)
-	with := func(kind certs.Kind, mode Mode) func(*Config) {
-		return func(cfg *Config) {
-			o := certs.Options{CertFile: path(cfg.Name + ".crt"), KeyFile: path(cfg.Name + ".key"), CAFile: path("ca.crt"), VerifyClients: true, Members: true}
-			issued, err := authority.Issue(kind, cfg.Name, []string{cfg.Name}, certs.CertificateLife)
-			require.NoError(t, err)
-			require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
-			store, err := certs.Open(o)
-			require.NoError(t, err)
-			secured := transport.TLS(cfg.Network, transport.TLSConfig{Server: store.Server, Client: store.Client, PeerPort: true})
-			cfg.Network, cfg.Mode, cfg.Bootstrap = transport.Secret(secured, transport.SecretConfig{}), mode, cfg.Name == "a"
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		path := func(name string) string { return filepath.Join(c.dir, name) }
+		ca, err := certs.NewAuthority("test", certs.AuthorityLife)
+		require.NoError(t, err)
+		require.NoError(t, ca.Save(path("ca.crt"), path("ca.key")))
+		authority, err := certs.OpenAuthority(path("ca.crt"), path("ca.key"))
+		require.NoError(t, err)
+		with := func(kind certs.Kind, mode Mode) func(*Config) {
+			return func(cfg *Config) {
+				o := certs.Options{CertFile: path(cfg.Name + ".crt"), KeyFile: path(cfg.Name + ".key"), CAFile: path("ca.crt"), VerifyClients: true, Members: true}
+				issued, err := authority.Issue(kind, cfg.Name, []string{cfg.Name}, certs.CertificateLife)
+				require.NoError(t, err)
+				require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
+				store, err := certs.Open(o)
+				require.NoError(t, err)
+				secured := transport.TLS(cfg.Network, transport.TLSConfig{Server: store.Server, Client: store.Client, PeerPort: true})
+				cfg.Network, cfg.Mode, cfg.Bootstrap = transport.Secret(secured, transport.SecretConfig{}), mode, cfg.Name == "a"
+			}
 		}
-	}
-	a, web, rogue := c.start("a", with(certs.Member, Server)), c.start("web", with(certs.Agent, Client)), c.start("rogue", with(certs.Agent, Server))
-	a.votes(1)
-	web.joins("a")
-	require.Equal(t, []string{"http://a:2379"}, web.ServerURLs())
-	require.Equal(t, health.Healthy, web.Health().State)
+		a, web, rogue := c.start("a", with(certs.Member, Server)), c.start("web", with(certs.Agent, Client)), c.start("rogue", with(certs.Agent, Server))
+		a.votes(1)
+		web.joins("a")
+		require.Equal(t, []string{"http://a:2379"}, web.ServerURLs())
+		require.Equal(t, health.Healthy, web.Health().State)
 
-	for _, proto := range []transport.Proto{transport.ProtoRaft, transport.ProtoMember} {
-		_, _, err := transport.DialProto(t.Context(), web.cfg.Network, "a:2380", proto, a.mux.Identity())
-		assert.ErrorIs(t, err, transport.ErrAgentCertificate, "from the agent: %v", proto)
-	}
-	for _, proto := range []transport.Proto{transport.ProtoRaft, transport.ProtoMember, transport.ProtoNode} {
-		_, _, err := transport.DialProto(t.Context(), a.cfg.Network, "rogue:2380", proto, a.mux.Identity())
-		assert.ErrorIs(t, err, transport.ErrAgentCertificate, "to the agent: %v", proto)
-	}
-	require.ErrorContains(t, rogue.requestAdmission(t.Context(), "a:2380", Credential{}), "agent certificate")
-	_, err = rogue.DescribeCluster(t.Context(), "a:2380", Credential{})
-	require.ErrorContains(t, err, "agent certificate")
-	_, err = a.Member().admit(asRoot(t), a.prober, "rogue:2380", rogue.memberID())
-	require.ErrorIs(t, err, transport.ErrAgentCertificate)
+		for _, proto := range []transport.Proto{transport.ProtoRaft, transport.ProtoMember} {
+			_, _, err := transport.DialProto(t.Context(), web.cfg.Network, "a:2380", proto, a.mux.Identity())
+			assert.ErrorIs(t, err, transport.ErrAgentCertificate, "from the agent: %v", proto)
+		}
+		for _, proto := range []transport.Proto{transport.ProtoRaft, transport.ProtoMember, transport.ProtoNode} {
+			_, _, err := transport.DialProto(t.Context(), a.cfg.Network, "rogue:2380", proto, a.mux.Identity())
+			assert.ErrorIs(t, err, transport.ErrAgentCertificate, "to the agent: %v", proto)
+		}
+		require.ErrorContains(t, rogue.requestAdmission(t.Context(), "a:2380", Credential{}), "agent certificate")
+		_, err = rogue.DescribeCluster(t.Context(), "a:2380", Credential{})
+		require.ErrorContains(t, err, "agent certificate")
+		_, err = a.Member().admit(asRoot(t), a.prober, "rogue:2380", rogue.memberID())
+		require.ErrorIs(t, err, transport.ErrAgentCertificate)
 
-	// A member certificate issued by a different CA grants no role.
-	a.enableAuth()
-	b := c.start("b", with(certs.User, Server))
-	require.NoError(t, b.Join(t.Context(), "a", Credential{Authorization: rootCredential.Authorization, NeedsTLS: true}))
-	b.votes(2)
+		// A member certificate issued by a different CA grants no role.
+		a.enableAuth()
+		b := c.start("b", with(certs.User, Server))
+		require.NoError(t, b.Join(t.Context(), "a", Credential{Authorization: rootCredential.Authorization, NeedsTLS: true}))
+		b.votes(2)
 
-	// A certificate may list the name in the join list instead of the address to which that name resolves.
-	alias := c.start("10.0.0.9", func(cfg *Config) { cfg.Name = "alias"; with(certs.Member, Server)(cfg) })
-	byName := c.start("byname", func(cfg *Config) {
-		with(certs.Member, Server)(cfg)
-		cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"10.0.0.9"}, nil }
+		// A certificate may list the name in the join list instead of the address to which that name resolves.
+		alias := c.start("10.0.0.9", func(cfg *Config) { cfg.Name = "alias"; with(certs.Member, Server)(cfg) })
+		byName := c.start("byname", func(cfg *Config) {
+			with(certs.Member, Server)(cfg)
+			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"10.0.0.9"}, nil }
+		})
+		require.Error(t, byName.prober.query(t.Context(), []string{"other:2380"}).unknown)
+		require.Equal(t, alias.memberID(), byName.prober.query(t.Context(), []string{"alias:2380"}).found["10.0.0.9:2380"].Member)
 	})
-	require.Error(t, byName.prober.query(t.Context(), []string{"other:2380"}).unknown)
-	require.Equal(t, alias.memberID(), byName.prober.query(t.Context(), []string{"alias:2380"}).found["10.0.0.9:2380"].Member)
 }
 
 // Another cluster cannot capture nodes that belong elsewhere by joining their gossip.
 func TestOtherClusterCannotCapture(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, left, other := c.first("a"), c.start("left", nil), c.first("other")
-	a.joins("left")
-	left.votes(2)
-	a.enableAuth()
-	eventually(t, "authentication", func() bool { return left.Member().replica.Access().Enabled })
-	require.NoError(t, left.Leave(asRoot(t)))
-	left.end()
-	other.votes(1)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, left, other := c.first("a"), c.start("left", nil), c.first("other")
+		a.joins("left")
+		left.votes(2)
+		a.enableAuth()
+		eventually(t, "authentication", func() bool { return left.Member().replica.Access().Enabled })
+		require.NoError(t, left.Leave(asRoot(t)))
+		left.end()
+		other.votes(1)
 
-	left = c.start("left", nil)
-	early := c.start("early", func(cfg *Config) { cfg.RetryJoin = []string{"down:2380"} })
-	web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.RetryJoin = Client, []string{"down:2380"} })
-	for _, victim := range []*runningServer{left, early, web} {
-		require.NoError(t, other.gossip.Join(t.Context(), victim.cfg.peerAddr()))
-	}
-	require.ErrorIs(t, left.requestAdmission(t.Context(), "", Credential{}), errNoMember)
-	require.ErrorIs(t, early.requestAdmission(t.Context(), "", Credential{}), errNoMember)
-	require.False(t, web.refreshServers(t.Context(), nil))
+		left = c.start("left", nil)
+		early := c.start("early", func(cfg *Config) { cfg.RetryJoin = []string{"down:2380"} })
+		web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.RetryJoin = Client, []string{"down:2380"} })
+		for _, victim := range []*runningServer{left, early, web} {
+			require.NoError(t, other.gossip.Join(t.Context(), victim.cfg.peerAddr()))
+		}
+		require.ErrorIs(t, left.requestAdmission(t.Context(), "", Credential{}), errNoMember)
+		require.ErrorIs(t, early.requestAdmission(t.Context(), "", Credential{}), errNoMember)
+		require.False(t, web.refreshServers(t.Context(), nil))
 
-	waiting := c.start("waiting", joining("a:2380", Credential{}))
-	require.ErrorContains(t, waiting.Join(t.Context(), "other", Credential{}), "was configured to join another cluster")
-	require.ErrorIs(t, waiting.requestAdmission(t.Context(), "other:2380", Credential{}), ErrNoConsent)
+		waiting := c.start("waiting", joining("a:2380", Credential{}))
+		require.ErrorContains(t, waiting.Join(t.Context(), "other", Credential{}), "was configured to join another cluster")
+		require.ErrorIs(t, waiting.requestAdmission(t.Context(), "other:2380", Credential{}), ErrNoConsent)
 
-	require.NoError(t, left.Join(t.Context(), "other", Credential{}), "the operator of a server may still move it")
-	left.votes(2)
+		require.NoError(t, left.Join(t.Context(), "other", Credential{}), "the operator of a server may still move it")
+		left.votes(2)
+	})
 }

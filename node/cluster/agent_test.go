@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/transport"
@@ -105,178 +106,188 @@ func (r *runningServer) read(path string) string {
 
 // A join works in either direction, and the new server is a voter when Join returns.
 func TestServersJoinFromEitherSide(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	require.Nil(t, b.Member())
-	eventually(t, "b says that it is alone", func() bool { return b.log.contain("no known peers") })
-	put(t, a.Member(), "/x", "1")
-	b.joins("a")
-	require.Len(t, a.Member().replica.Voters(), 2)
-	a.joins("d")
-	require.Len(t, a.Member().replica.Voters(), 3)
-	d.votes(3)
-	require.Equal(t, "1", d.read("/x"))
-	require.True(t, a.log.contain("added peer b:2380 (b"))
-	require.True(t, a.log.contain("3 or 5 servers are recommended"))
-	for _, n := range d.Nodes() {
-		require.Equal(t, Alive, n.Status)
-		require.Equal(t, a.Self().Lineage, n.Lineage)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		require.Nil(t, b.Member())
+		eventually(t, "b says that it is alone", func() bool { return b.log.contain("no known peers") })
+		put(t, a.Member(), "/x", "1")
+		b.joins("a")
+		require.Len(t, a.Member().replica.Voters(), 2)
+		a.joins("d")
+		require.Len(t, a.Member().replica.Voters(), 3)
+		d.votes(3)
+		require.Equal(t, "1", d.read("/x"))
+		require.True(t, a.log.contain("added peer b:2380 (b"))
+		require.True(t, a.log.contain("3 or 5 servers are recommended"))
+		for _, n := range d.Nodes() {
+			require.Equal(t, Alive, n.Status)
+			require.Equal(t, a.Self().Lineage, n.Lineage)
+		}
+	})
 }
 
 // Idle servers that are connected to each other are all added when one of them joins a cluster.
 func TestIdleServersWaitTogether(t *testing.T) {
-	c := newServers(t)
-	b, d := c.start("b", nil), c.start("d", nil)
-	b.joins("d")
-	a := c.first("a")
-	d.joins("a")
-	for _, r := range []*runningServer{a, b, d} {
-		r.votes(3)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		b, d := c.start("b", nil), c.start("d", nil)
+		b.joins("d")
+		a := c.first("a")
+		d.joins("a")
+		for _, r := range []*runningServer{a, b, d} {
+			r.votes(3)
+		}
+	})
 }
 
 // The cluster keeps running after its leader leaves. The restarted server keeps its old data, and rejoins as a new
 // member.
 func TestLeaveAndRejoin(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	a.joins("b")
-	a.joins("d")
-	put(t, a.Member(), "/x", "1")
-	old := a.Member().ID()
-	require.NoError(t, a.Leave(context.Background()))
-	<-a.Done()
-	a.end()
-	b.votes(2)
-	put(t, b.Member(), "/y", "2")
-	require.Equal(t, Left, b.Nodes()[0].Status)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		put(t, a.Member(), "/x", "1")
+		old := a.Member().ID()
+		require.NoError(t, a.Leave(context.Background()))
+		<-a.Done()
+		a.end()
+		b.votes(2)
+		put(t, b.Member(), "/y", "2")
+		require.Equal(t, Left, b.Nodes()[0].Status)
 
-	a = c.first("a") // a leftover --bootstrap flag is ignored
-	eventually(t, "a waits", func() bool { return a.log.contain("has left its cluster") && a.log.contain("--bootstrap is ignored") })
-	require.Nil(t, a.Member())
-	require.Contains(t, files(t, filepath.Join(c.dir, "a")), "raft/log")
-	a.joins("d")
-	a.votes(3)
-	require.NotEqual(t, old, a.Member().ID())
-	require.Equal(t, "2", a.read("/y"))
-	for _, r := range []*runningServer{b, d} {
-		require.True(t, r.Member().replica.MemberRemoved(old))
-	}
+		a = c.first("a") // a leftover --bootstrap flag is ignored
+		eventually(t, "a waits", func() bool { return a.log.contain("has left its cluster") && a.log.contain("--bootstrap is ignored") })
+		require.Nil(t, a.Member())
+		require.Contains(t, files(t, filepath.Join(c.dir, "a")), "raft/log")
+		a.joins("d")
+		a.votes(3)
+		require.NotEqual(t, old, a.Member().ID())
+		require.Equal(t, "2", a.read("/y"))
+		for _, r := range []*runningServer{b, d} {
+			require.True(t, r.Member().replica.MemberRemoved(old))
+		}
+	})
 }
 
 // Servers that have left do not bootstrap over their old data. If they join another cluster, the old data remains
 // recoverable.
 func TestDataOfLeftServersIsKept(t *testing.T) {
-	c := newServers(t)
-	a, b := c.first("a"), c.start("b", nil)
-	a.joins("b")
-	put(t, a.Member(), "/old", "1")
-	require.NoError(t, b.Leave(context.Background()))
-	b.end()
-	_, err := OpenRecovery(context.Background(), filepath.Join(c.dir, "b"), c.memory.Host("shell"), os.Stderr)
-	require.ErrorIs(t, err, ErrMajority)
-	require.ErrorContains(t, err, "a:2380); start this server and rejoin the cluster")
-	a.end()
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b := c.first("a"), c.start("b", nil)
+		a.joins("b")
+		put(t, a.Member(), "/old", "1")
+		require.NoError(t, b.Leave(context.Background()))
+		b.end()
+		_, err := OpenRecovery(context.Background(), filepath.Join(c.dir, "b"), c.memory.Host("shell"), os.Stderr)
+		require.ErrorIs(t, err, ErrMajority)
+		require.ErrorContains(t, err, "a:2380); start this server and rejoin the cluster")
+		a.end()
 
-	b = c.start("b", func(cfg *Config) { cfg.BootstrapExpect = 1 })
-	require.True(t, b.log.contain("--bootstrap-expect are ignored"))
-	x := c.first("x")
-	put(t, x.Member(), "/new", "2")
-	x.joins("b")
-	x.votes(2)
-	require.Equal(t, "2", x.read("/new"))
-	b.end()
+		b = c.start("b", func(cfg *Config) { cfg.BootstrapExpect = 1 })
+		require.True(t, b.log.contain("--bootstrap-expect are ignored"))
+		x := c.first("x")
+		put(t, x.Member(), "/new", "2")
+		x.joins("b")
+		x.votes(2)
+		require.Equal(t, "2", x.read("/new"))
+		b.end()
 
-	// Simulate a crash before any new data reaches the disk.
-	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b", raftDir)))
-	b = c.first("b")
-	require.True(t, b.log.contain("--bootstrap-expect are ignored"))
-	b.end()
+		// Simulate a crash before any new data reaches the disk.
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b", raftDir)))
+		b = c.first("b")
+		require.True(t, b.log.contain("--bootstrap-expect are ignored"))
+		b.end()
 
-	kept, err := filepath.Glob(filepath.Join(c.dir, "b", leftPrefix+"*"))
-	require.NoError(t, err)
-	require.Len(t, kept, 1)
-	r, err := OpenRecovery(context.Background(), kept[0], c.memory.Host("shell"), os.Stderr)
-	require.NoError(t, err)
-	require.True(t, r.Left)
-	require.NoError(t, r.Run())
-	require.NoError(t, r.Close())
-	back := c.start("y", func(cfg *Config) { cfg.DataDir = kept[0] })
-	back.votes(1)
-	require.Equal(t, "1", back.read("/old"))
+		kept, err := filepath.Glob(filepath.Join(c.dir, "b", leftPrefix+"*"))
+		require.NoError(t, err)
+		require.Len(t, kept, 1)
+		r, err := OpenRecovery(context.Background(), kept[0], c.memory.Host("shell"), os.Stderr)
+		require.NoError(t, err)
+		require.True(t, r.Left)
+		require.NoError(t, r.Run())
+		require.NoError(t, r.Close())
+		back := c.start("y", func(cfg *Config) { cfg.DataDir = kept[0] })
+		back.votes(1)
+		require.Equal(t, "1", back.read("/old"))
+	})
 }
 
 // A leave that would lose quorum is rejected. The server stops but remains a member, and restarts without a join.
 func TestLastVotersAreKept(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b := c.first("a"), c.start("b", nil)
-	a.joins("b")
-	put(t, a.Member(), "/x", "1")
-	b.end() // crash, not yet detected by the other members
-	err := a.Leave(context.Background())
-	require.ErrorIs(t, err, ErrStillMember)
-	require.ErrorContains(t, err, "a quorum")
-	<-a.Done()
-	a.end()
-	a, b = c.start("a", nil), c.start("b", nil)
-	a.votes(2)
-	require.NoError(t, b.Leave(context.Background()))
-	a.votes(1)
-	err = a.Leave(context.Background())
-	require.ErrorIs(t, err, ErrStillMember)
-	require.ErrorContains(t, err, "the only voter")
-	a.end()
-	a = c.start("a", nil)
-	a.votes(1)
-	require.Equal(t, "1", a.read("/x"))
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b := c.first("a"), c.start("b", nil)
+		a.joins("b")
+		put(t, a.Member(), "/x", "1")
+		b.end() // crash, not yet detected by the other members
+		time.Sleep(time.Millisecond)
+		err := a.Leave(context.Background())
+		require.ErrorIs(t, err, ErrStillMember)
+		require.ErrorContains(t, err, "a quorum")
+		<-a.Done()
+		a.end()
+		a, b = c.start("a", nil), c.start("b", nil)
+		a.votes(2)
+		require.NoError(t, b.Leave(context.Background()))
+		a.votes(1)
+		err = a.Leave(context.Background())
+		require.ErrorIs(t, err, ErrStillMember)
+		require.ErrorContains(t, err, "the only voter")
+		a.end()
+		a = c.start("a", nil)
+		a.votes(1)
+		require.Equal(t, "1", a.read("/x"))
+	})
 }
 
 // Two clusters never merge, in either direction. The server can join once its raft/ is deleted.
 func TestSecondBootstrap(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, x := c.first("a"), c.start("b", nil), c.first("x")
-	a.joins("b")
-	put(t, a.Member(), "/a", "1")
-	put(t, x.Member(), "/x", "2")
-	for _, try := range []struct {
-		from *runningServer
-		to   string
-	}{{a, "x"}, {x, "a"}, {b, "x"}} {
-		err := try.from.Join(context.Background(), try.to, Credential{})
-		require.ErrorIs(t, err, ErrTwoClusters)
-		require.ErrorContains(t, err, "remove raft/")
-	}
-	require.Equal(t, "1", b.read("/a"))
-	require.Equal(t, "2", x.read("/x"))
-	x.end()
-	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "x", raftDir)))
-	x = c.start("x", nil)
-	x.joins("b")
-	x.votes(3)
-	require.Equal(t, "1", x.read("/a"))
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, x := c.first("a"), c.start("b", nil), c.first("x")
+		a.joins("b")
+		put(t, a.Member(), "/a", "1")
+		put(t, x.Member(), "/x", "2")
+		for _, try := range []struct {
+			from *runningServer
+			to   string
+		}{{a, "x"}, {x, "a"}, {b, "x"}} {
+			err := try.from.Join(context.Background(), try.to, Credential{})
+			require.ErrorIs(t, err, ErrTwoClusters)
+			require.ErrorContains(t, err, "remove raft/")
+		}
+		require.Equal(t, "1", b.read("/a"))
+		require.Equal(t, "2", x.read("/x"))
+		x.end()
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "x", raftDir)))
+		x = c.start("x", nil)
+		x.joins("b")
+		x.votes(3)
+		require.Equal(t, "1", x.read("/a"))
+	})
 }
 
 // A server that has lost its disk replaces its old member, but cannot replace a member that is still responding.
 func TestWipedServerIsReplaced(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	a.joins("b")
-	a.joins("d")
-	old := d.Member().ID()
-	_, err := a.Member().admit(context.Background(), a.prober, "d:2380", 7)
-	require.ErrorContains(t, err, "responded at this address")
-	d.end()
-	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
-	d = c.start("d", nil)
-	d.joins("b")
-	d.votes(3)
-	require.True(t, b.Member().replica.MemberRemoved(old))
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		old := d.Member().ID()
+		_, err := a.Member().admit(context.Background(), a.prober, "d:2380", 7)
+		require.ErrorContains(t, err, "responded at this address")
+		d.end()
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
+		d = c.start("d", nil)
+		d.joins("b")
+		d.votes(3)
+		require.True(t, b.Member().replica.MemberRemoved(old))
+	})
 }
 
 func tableOf(r *runningServer) []kernel.Member {
@@ -286,81 +297,87 @@ func tableOf(r *runningServer) []kernel.Member {
 
 // ForceLeave removes only unresponsive nodes.
 func TestForceLeave(t *testing.T) {
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	a.joins("b")
-	a.joins("d")
-	ctx := context.Background()
-	require.ErrorIs(t, b.ForceLeave(ctx, "nobody", false), ErrNoNode)
-	err := b.ForceLeave(ctx, "d", false)
-	require.ErrorIs(t, err, ErrAlive)
-	require.ErrorContains(t, err, "run 'holdfast leave' on that node")
-	id := d.Member().ID()
-	d.end()
-	eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Roster().Responsive(id) })
-	require.NoError(t, b.ForceLeave(ctx, formatID(id), false))
-	a.votes(2)
-	require.Equal(t, Left, b.Nodes()[2].Status)
-	require.NoError(t, b.ForceLeave(ctx, "d:2380", true), "a second time")
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		ctx := context.Background()
+		require.ErrorIs(t, b.ForceLeave(ctx, "nobody", false), ErrNoNode)
+		err := b.ForceLeave(ctx, "d", false)
+		require.ErrorIs(t, err, ErrAlive)
+		require.ErrorContains(t, err, "run 'holdfast leave' on that node")
+		id := d.Member().ID()
+		d.end()
+		eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Roster().Responsive(id) })
+		require.NoError(t, b.ForceLeave(ctx, formatID(id), false))
+		a.votes(2)
+		require.Equal(t, Left, b.Nodes()[2].Status)
+		require.NoError(t, b.ForceLeave(ctx, "d:2380", true), "a second time")
+	})
 }
 
 // A member that has moved is listed once, and cannot be removed by its old address.
 func TestForceLeaveOfAMovedMember(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	a.joins("b")
-	a.joins("d")
-	b.end()
-	b = c.start("b2", func(cfg *Config) { cfg.Name, cfg.DataDir = "b", filepath.Join(c.dir, "b") })
-	b.joins("a")
-	for _, asked := range []*runningServer{a, d} {
-		eventually(t, "one line for b", func() bool {
-			nodes := asked.Nodes()
-			return len(nodes) == 3 && nodes[1].PeerAddr == "b2:2380" && nodes[1].Status == Alive
-		})
-	}
-	require.ErrorIs(t, d.ForceLeave(context.Background(), "b", false), ErrAlive)
-	require.ErrorIs(t, d.ForceLeave(context.Background(), "b:2380", true), ErrNoNode)
-	a.votes(3)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		b.end()
+		b = c.start("b2", func(cfg *Config) { cfg.Name, cfg.DataDir = "b", filepath.Join(c.dir, "b") })
+		b.joins("a")
+		for _, asked := range []*runningServer{a, d} {
+			eventually(t, "one line for b", func() bool {
+				nodes := asked.Nodes()
+				return len(nodes) == 3 && nodes[1].PeerAddr == "b2:2380" && nodes[1].Status == Alive
+			})
+		}
+		require.ErrorIs(t, d.ForceLeave(context.Background(), "b", false), ErrAlive)
+		require.ErrorIs(t, d.ForceLeave(context.Background(), "b:2380", true), ErrNoNode)
+		a.votes(3)
+	})
 }
 
 // A member that was removed while it was down reports the removal, and then waits for a join.
 func TestRemovedServerComesBack(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	a.joins("b")
-	a.joins("d")
-	id := d.Member().ID()
-	d.end()
-	eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Roster().Responsive(id) })
-	require.NoError(t, b.ForceLeave(context.Background(), "d", false))
-	fatal := make(chan error, 1)
-	d = c.start("d", func(cfg *Config) { cfg.Fatal = func(err error) { fatal <- err } })
-	err := <-fatal
-	require.ErrorIs(t, err, replica.ErrRemoved)
-	require.ErrorContains(t, err, "run 'holdfast join'")
-	d.end()
-	d = c.start("d", nil)
-	require.Nil(t, d.Member())
-	d.joins("a")
-	d.votes(3)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		id := d.Member().ID()
+		d.end()
+		eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Roster().Responsive(id) })
+		require.NoError(t, b.ForceLeave(context.Background(), "d", false))
+		fatal := make(chan error, 1)
+		d = c.start("d", func(cfg *Config) { cfg.Fatal = func(err error) { fatal <- err } })
+		err := <-fatal
+		require.ErrorIs(t, err, replica.ErrRemoved)
+		require.ErrorContains(t, err, "run 'holdfast join'")
+		d.end()
+		d = c.start("d", nil)
+		require.Nil(t, d.Member())
+		d.joins("a")
+		d.votes(3)
+	})
 }
 
 // A failed start unlocks the data directory.
 func TestGossipDoesNotStart(t *testing.T) {
-	c := newServers(t)
-	cfg := c.config("a")
-	cfg.StartGossip = func(GossipConfig) (Gossip, error) {
-		var none *gossipNode // typed nil
-		return none, os.ErrPermission
-	}
-	for _, cfg.Bootstrap = range []bool{false, true} {
-		_, err := StartAgent(context.Background(), cfg)
-		require.ErrorIs(t, err, os.ErrPermission)
-	}
-	c.start("a", nil)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		cfg := c.config("a")
+		cfg.StartGossip = func(GossipConfig) (Gossip, error) {
+			var none *gossipNode // typed nil
+			return none, os.ErrPermission
+		}
+		for _, cfg.Bootstrap = range []bool{false, true} {
+			_, err := StartAgent(context.Background(), cfg)
+			require.ErrorIs(t, err, os.ErrPermission)
+		}
+		c.start("a", nil)
+	})
 }
 
 // Two calls to Leave perform one removal and return the same result.
@@ -378,43 +395,59 @@ func TestLeaveTwice(t *testing.T) {
 
 // A server with --join fails to start if no address responds. Otherwise startup completes before the server is added.
 func TestJoinAtStart(t *testing.T) {
-	c := newServers(t)
-	cfg := c.config("b")
-	cfg.Join = []string{"nobody:2380", "a:2380"}
-	_, err := StartAgent(context.Background(), cfg)
-	require.ErrorContains(t, err, "--retry-join")
-	c.first("a")
-	begun := time.Now()
-	b := c.start("b", func(cfg *Config) { cfg.Join = []string{"nobody:2380", "a:2380"} })
-	require.Less(t, time.Since(begun), settleTimeout)
-	b.votes(2)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		cfg := c.config("b")
+		cfg.Join = []string{"nobody:2380", "a:2380"}
+		_, err := StartAgent(context.Background(), cfg)
+		require.ErrorContains(t, err, "--retry-join")
+		c.first("a")
+		begun := time.Now()
+		b := c.start("b", func(cfg *Config) { cfg.Join = []string{"nobody:2380", "a:2380"} })
+		require.Less(t, time.Since(begun), settleTimeout)
+		b.votes(2)
+	})
 }
 
 // The leader removes a server that stays unreachable, unless the removal would lose quorum.
 func TestDeadServerIsRemoved(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	impatient := func(cfg *Config) { cfg.DeadServerAfter = 300 * time.Millisecond }
-	a := c.start("a", func(cfg *Config) { cfg.Bootstrap = true; impatient(cfg) })
-	b, d := c.start("b", impatient), c.start("d", impatient)
-	a.joins("b")
-	a.joins("d")
-	d.end()
-	for _, r := range []*runningServer{a, b} {
-		eventually(t, "the dead server is removed", func() bool { return len(r.Member().replica.Servers()) == 2 })
-	}
-	require.True(t, a.log.contain("removed d (member") || b.log.contain("removed d (member"))
-	put(t, a.Member(), "/x", "1")
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		impatient := func(cfg *Config) { cfg.DeadServerAfter = 300 * time.Millisecond }
+		a := c.start("a", func(cfg *Config) { cfg.Bootstrap = true; impatient(cfg) })
+		b, d := c.start("b", impatient), c.start("d", impatient)
+		a.joins("b")
+		a.joins("d")
+		d.end()
+		for _, r := range []*runningServer{a, b} {
+			eventually(t, "the dead server is removed", func() bool { return len(r.Member().replica.Servers()) == 2 })
+		}
+		require.True(t, a.log.contain("removed d (member") || b.log.contain("removed d (member"))
+		put(t, a.Member(), "/x", "1")
+	})
 }
 
 // A restarted member without a leader does not falsely report a successful removal.
 func TestForceLeaveWithoutLeader(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b := c.first("a"), c.start("b", nil)
-	a.joins("b")
-	a.end()
-	b.end()
-	a = c.start("a", nil)
-	require.Error(t, a.ForceLeave(t.Context(), "b:2380", false))
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b := c.first("a"), c.start("b", nil)
+		a.joins("b")
+		a.end()
+		b.end()
+		a = c.start("a", nil)
+		require.Error(t, a.ForceLeave(t.Context(), "b:2380", false))
+	})
+}
+
+// A removal that was proposed may commit later, so it must not be reported as rejected.
+func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b := c.first("a"), c.start("b", nil)
+		a.joins("b")
+		put(t, a.Member(), "/x", "1")
+		b.end() // no time has passed since its last response, so the leader proposes the removal
+		require.ErrorIs(t, a.Leave(context.Background()), replica.ErrUnknown)
+	})
 }

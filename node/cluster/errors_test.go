@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/replica"
 	"holdfast/transport"
 )
@@ -87,47 +88,51 @@ func TestDataDirIsCreated(t *testing.T) {
 // A known member that has lost its log cannot start, because it may have voted in the current term. Failed attempts
 // must not leave files that let a later attempt succeed.
 func TestWipedMember(t *testing.T) {
-	c := newTrio(t)
-	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
-	published(t, members[1], "n1", "n2", "n3")
-	published(t, members[2], "n1", "n2", "n3")
-	members[3].end(t)
-	require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
-	for range 2 {
-		err := startError(t, c.config(3))
-		require.ErrorIs(t, err, ErrBootstrapped)
-		require.ErrorContains(t, err, "run 'holdfast member remove "+formatID(members[3].ID())+"', then add it again")
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+		published(t, members[1], "n1", "n2", "n3")
+		published(t, members[2], "n1", "n2", "n3")
+		members[3].end(t)
+		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
+		for range 2 {
+			err := startError(t, c.config(3))
+			require.ErrorIs(t, err, ErrBootstrapped)
+			require.ErrorContains(t, err, "run 'holdfast member remove "+formatID(members[3].ID())+"', then add it again")
+			require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
+		}
+		// --initial-cluster-state existing does not help either.
+		cfg := c.config(3)
+		cfg.Existing = true
+		require.ErrorIs(t, startError(t, cfg), ErrBootstrapped)
 		require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
-	}
-	// --initial-cluster-state existing does not help either.
-	cfg := c.config(3)
-	cfg.Existing = true
-	require.ErrorIs(t, startError(t, cfg), ErrBootstrapped)
-	require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
 
-	// A single peer that has a record of the member is enough.
-	members[1].end(t)
-	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+		// A single peer that has a record of the member is enough.
+		members[1].end(t)
+		require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+	})
 }
 
 // All members restart after a power failure, and one has lost its disk. The first peer to start cannot yet determine
 // which entries are committed. The wiped member must not conclude from this that it is new.
 func TestWipedMemberWhenAllRestart(t *testing.T) {
-	c := newTrio(t)
-	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
-	published(t, members[1], "n1", "n2", "n3")
-	for _, m := range members[1:] {
-		m.end(t)
-	}
-	require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
-	first := c.start(1)
-	cfg := c.config(3)
-	cfg.BootstrapTimeout = 100 * time.Millisecond
-	require.ErrorIs(t, startError(t, cfg), ErrUnverified)
-	second := c.start(2)
-	published(t, first, "n1", "n2", "n3")
-	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
-	second.end(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+		published(t, members[1], "n1", "n2", "n3")
+		for _, m := range members[1:] {
+			m.end(t)
+		}
+		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
+		first := c.start(1)
+		cfg := c.config(3)
+		cfg.BootstrapTimeout = 100 * time.Millisecond
+		require.ErrorIs(t, startError(t, cfg), ErrUnverified)
+		second := c.start(2)
+		published(t, first, "n1", "n2", "n3")
+		require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+		second.end(t)
+	})
 }
 
 // If either the log or raft/id is lost, the member must not start as a new one.
@@ -150,19 +155,21 @@ func TestLogOrIDLost(t *testing.T) {
 
 // Unreachable peers are no evidence that a member was not added.
 func TestExistingWithoutPeers(t *testing.T) {
-	c := newTrio(t)
-	cfg := c.config(3)
-	cfg.Existing, cfg.BootstrapTimeout = true, 50*time.Millisecond
-	err := startError(t, cfg)
-	require.ErrorIs(t, err, ErrUnverified)
-	require.NotErrorIs(t, err, ErrNotMember)
-	require.ErrorContains(t, err, "n1:2380")
-	require.ErrorContains(t, err, "n2:2380")
-	require.ErrorContains(t, err, "start the other members first")
-	require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		cfg := c.config(3)
+		cfg.Existing, cfg.BootstrapTimeout = true, 50*time.Millisecond
+		err := startError(t, cfg)
+		require.ErrorIs(t, err, ErrUnverified)
+		require.NotErrorIs(t, err, ErrNotMember)
+		require.ErrorContains(t, err, "n1:2380")
+		require.ErrorContains(t, err, "n2:2380")
+		require.ErrorContains(t, err, "start the other members first")
+		require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
 
-	cfg.Initial = c.initial[2:]
-	require.ErrorContains(t, startError(t, cfg), "--initial-cluster lists no other members")
+		cfg.Initial = c.initial[2:]
+		require.ErrorContains(t, startError(t, cfg), "--initial-cluster lists no other members")
+	})
 }
 
 // Peers reject a member that was not added. An added member keeps its assigned ID, even if it restarts before it has a
@@ -319,12 +326,14 @@ func TestInterruptedFirstStart(t *testing.T) {
 
 // A request to a peer that accepts the connection but never responds is canceled with its context.
 func TestSilentPeer(t *testing.T) {
-	c := newTrio(t)
-	unresponsive, err := c.memory.Host("n2").Listen("n2:2380")
-	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
-	_, err = replica.QueryClusterInfo(ctx, c.memory.Host("n1"), "n2:2380")
-	require.ErrorIs(t, err, context.DeadlineExceeded)
-	require.NoError(t, unresponsive.Close())
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		unresponsive, err := c.memory.Host("n2").Listen("n2:2380")
+		require.NoError(t, err)
+		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
+		defer cancel()
+		_, err = replica.QueryClusterInfo(ctx, c.memory.Host("n1"), "n2:2380")
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		require.NoError(t, unresponsive.Close())
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holdfast/node/internal/bubble"
 	"holdfast/node/replica"
 )
 
@@ -75,213 +76,228 @@ func (r *runningServer) logs(text string) {
 
 // Twice as many servers as expected create one cluster.
 func TestExpectWithSurplusServers(t *testing.T) {
-	t.Parallel()
-	c, list := newServers(t), []string{"a:2380", "b:2380", "d:2380", "e:2380"}
-	all := []*runningServer{c.start("a", expecting(2, list...)), c.start("b", expecting(2, list...))}
-	all[0].logs("2 known servers are down")
-	all = append(all, c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...)))
-	for _, r := range all {
-		r.votes(4)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c, list := newServers(t), []string{"a:2380", "b:2380", "d:2380", "e:2380"}
+		all := []*runningServer{c.start("a", expecting(2, list...)), c.start("b", expecting(2, list...))}
+		all[0].logs("2 known servers are down")
+		all = append(all, c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...)))
+		for _, r := range all {
+			r.votes(4)
+		}
+	})
 }
 
 // Servers with different --bootstrap-expect values do not create a cluster.
 func TestExpectMustMatch(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	c.start("d", expecting(3))
-	a, b := c.start("a", expecting(2, "b:2380", "d:2380")), c.start("b", expecting(2, "a:2380"))
-	a.logs("use the same value on all servers")
-	require.Nil(t, a.Member())
-	require.Nil(t, b.Member())
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		c.start("d", expecting(3))
+		a, b := c.start("a", expecting(2, "b:2380", "d:2380")), c.start("b", expecting(2, "a:2380"))
+		a.logs("use the same value on all servers")
+		require.Nil(t, a.Member())
+		require.Nil(t, b.Member())
+	})
 }
 
 // An initial member cannot serve alone, even after a restart. A server that has accepted the configuration keeps its
 // ID.
 func TestFounderWaitsForMajority(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	cfg := c.config("b")
-	expecting(2, "a:2380")(&cfg)
-	stalled, err := StartAgent(t.Context(), cfg) // without Wait, it never starts its member
-	require.NoError(t, err)
-	a := c.start("a", expecting(2))
-	eventually(t, "a member", func() bool { return a.Member() != nil })
-	id := stalled.memberID()
-	require.NoError(t, stalled.Close())
-	a.end()
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		cfg := c.config("b")
+		expecting(2, "a:2380")(&cfg)
+		stalled, err := StartAgent(t.Context(), cfg) // without Wait, it never starts its member
+		require.NoError(t, err)
+		a := c.start("a", expecting(2))
+		eventually(t, "a member", func() bool { return a.Member() != nil })
+		id := stalled.memberID()
+		require.NoError(t, stalled.Close())
+		a.end()
 
-	a = c.start("a", expecting(2))
-	require.Len(t, a.Member().replica.Voters(), 2)
-	require.False(t, a.Member().replica.Ready())
-	require.ErrorIs(t, a.RemoveMember(t.Context(), id), errNotReady, "before the cluster is set up")
-	b := c.start("b", expecting(2))
-	b.votes(2)
-	require.Equal(t, id, b.Member().ID())
-	require.NoFileExists(t, acceptorPath(cfg.DataDir))
+		a = c.start("a", expecting(2))
+		require.Len(t, a.Member().replica.Voters(), 2)
+		require.False(t, a.Member().replica.Ready())
+		require.ErrorIs(t, a.RemoveMember(t.Context(), id), errNotReady, "before the cluster is set up")
+		b := c.start("b", expecting(2))
+		b.votes(2)
+		require.Equal(t, id, b.Member().ID())
+		require.NoFileExists(t, acceptorPath(cfg.DataDir))
+	})
 }
 
 // New servers do not create a cluster while an address in their join list may belong to one, wherever DNS lists it.
 func TestExpectContactsEveryAddress(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	slow, err := c.memory.Host("old").Listen("old:2380") // accepts connections but never responds
-	require.NoError(t, err)
-	byName := func(cfg *Config) {
-		expecting(2, "servers:2380")(cfg)
-		cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"a", "b", "old"}, nil }
-	}
-	a, b := c.start("a", byName), c.start("b", byName)
-	a.logs("cannot determine whether a cluster already exists")
-	b.logs("cannot determine whether a cluster already exists")
-	for _, r := range []*runningServer{a, b} { // hold both servers while the address is closed
-		r.surveying <- struct{}{}
-	}
-	require.NoError(t, slow.Close())
-	old := c.first("old")
-	for _, r := range []*runningServer{a, b} {
-		<-r.surveying
-	}
-	old.votes(3)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		slow, err := c.memory.Host("old").Listen("old:2380") // accepts connections but never responds
+		require.NoError(t, err)
+		byName := func(cfg *Config) {
+			expecting(2, "servers:2380")(cfg)
+			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"a", "b", "old"}, nil }
+		}
+		a, b := c.start("a", byName), c.start("b", byName)
+		a.logs("cannot determine whether a cluster already exists")
+		b.logs("cannot determine whether a cluster already exists")
+		for _, r := range []*runningServer{a, b} { // hold both servers while the address is closed
+			r.surveying <- struct{}{}
+		}
+		require.NoError(t, slow.Close())
+		old := c.first("old")
+		for _, r := range []*runningServer{a, b} {
+			<-r.surveying
+		}
+		old.votes(3)
+	})
 }
 
 // A cluster does not absorb a new server at the address of a lost member, even if their gossip meets.
 func TestAddressIsNotAnIdentity(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	a.joins("b")
-	a.joins("d")
-	lost := d.Self()
-	d.end()
-	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		lost := d.Self()
+		d.end()
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
 
-	d = c.start("d", expecting(2, "d:2380", "e:2380"))
-	b.reconnect(t.Context(), []Node{lost})
-	require.Empty(t, d.prober.contacts.addrs())
-	require.ErrorIs(t, d.checkGossip(nil, []Node{a.Self()}), ErrNotJoined)
-	_, err := a.contact(t.Context(), false, "d:2380") // a join list that is out of date
-	require.NoError(t, err)
-	require.Len(t, d.gossip.Nodes(), 1)
+		d = c.start("d", expecting(2, "d:2380", "e:2380"))
+		b.reconnect(t.Context(), []Node{lost})
+		require.Empty(t, d.prober.contacts.addrs())
+		require.ErrorIs(t, d.checkGossip(nil, []Node{a.Self()}), ErrNotJoined)
+		_, err := a.contact(t.Context(), false, "d:2380") // a join list that is out of date
+		require.NoError(t, err)
+		require.Len(t, d.gossip.Nodes(), 1)
 
-	c.start("e", expecting(2, "d:2380", "e:2380"))
-	d.votes(2)
-	require.NotEqual(t, a.Self().Cluster, d.Self().Cluster)
+		c.start("e", expecting(2, "d:2380", "e:2380"))
+		d.votes(2)
+		require.NotEqual(t, a.Self().Cluster, d.Self().Cluster)
+	})
 }
 
 // Nodes of different datacenters do not join, from either side.
 func TestDatacenter(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	west := func(cfg *Config) { cfg.Datacenter = "west" }
-	a, b := c.first("a"), c.start("b", west)
-	web := c.start("web", func(cfg *Config) { west(cfg); cfg.Mode = Client })
-	for _, err := range []error{a.Join(t.Context(), "b", Credential{}), b.Join(t.Context(), "a", Credential{}), web.Join(t.Context(), "a", Credential{})} {
-		require.ErrorIs(t, err, ErrTwoClusters)
-		require.ErrorContains(t, err, "--datacenter")
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		west := func(cfg *Config) { cfg.Datacenter = "west" }
+		a, b := c.first("a"), c.start("b", west)
+		web := c.start("web", func(cfg *Config) { west(cfg); cfg.Mode = Client })
+		for _, err := range []error{a.Join(t.Context(), "b", Credential{}), b.Join(t.Context(), "a", Credential{}), web.Join(t.Context(), "a", Credential{})} {
+			require.ErrorIs(t, err, ErrTwoClusters)
+			require.ErrorContains(t, err, "--datacenter")
+		}
+	})
 }
 
 // A join list that leads to two clusters is an error.
 func TestAmbiguousJoinList(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	c.first("a")
-	c.first("x")
-	b := c.start("b", expecting(0, "a:2380", "x:2380"))
-	b.logs("specify addresses from only one cluster")
-	require.Nil(t, b.Member())
-	b.joins("x")
-	b.votes(2)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		c.first("a")
+		c.first("x")
+		b := c.start("b", expecting(0, "a:2380", "x:2380"))
+		b.logs("specify addresses from only one cluster")
+		require.Nil(t, b.Member())
+		b.joins("x")
+		b.votes(2)
+	})
 }
 
 // Servers with --bootstrap-expect create one cluster, regardless of the join direction.
 func TestBootstrapExpect(t *testing.T) {
-	c := newServers(t)
-	expect := func(cfg *Config) { cfg.BootstrapExpect = 3 }
-	a, b := c.start("a", expect), c.start("b", expect)
-	b.joins("a")
-	d := c.start("d", func(cfg *Config) { expect(cfg); cfg.RetryJoin = []string{"nobody:2380", "b:2380"} })
-	for _, r := range []*runningServer{a, b, d} {
-		r.votes(3)
-		require.Equal(t, a.Self().Cluster, r.Self().Cluster)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		expect := func(cfg *Config) { cfg.BootstrapExpect = 3 }
+		a, b := c.start("a", expect), c.start("b", expect)
+		b.joins("a")
+		d := c.start("d", func(cfg *Config) { expect(cfg); cfg.RetryJoin = []string{"nobody:2380", "b:2380"} })
+		for _, r := range []*runningServer{a, b, d} {
+			r.votes(3)
+			require.Equal(t, a.Self().Cluster, r.Self().Cluster)
+		}
+	})
 }
 
 // An unresolvable name blocks the bootstrap, because it may refer to an existing cluster.
 func TestExpectWaitsForDNS(t *testing.T) {
-	t.Parallel()
-	a := newServers(t).start("a", func(cfg *Config) {
-		expecting(1, "old:2380")(cfg)
-		cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsNotFound: true} }
+	bubble.Test(t, func(t *testing.T) {
+		a := newServers(t).start("a", func(cfg *Config) {
+			expecting(1, "old:2380")(cfg)
+			cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsNotFound: true} }
+		})
+		a.logs("cannot determine whether a cluster already exists")
+		require.Nil(t, a.Member())
 	})
-	a.logs("cannot determine whether a cluster already exists")
-	require.Nil(t, a.Member())
 }
 
 // A server that has lost its disk and still has --bootstrap joins the cluster in its join list.
 func TestBootstrapChecksJoinList(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	flags := func(cfg *Config) { cfg.Bootstrap, cfg.RetryJoin = true, []string{"a:2380", "b:2380"} }
-	require.NotNil(t, c.start("a", flags).Member())
-	b := c.start("b", flags)
-	b.votes(2)
-	b.logs("--bootstrap is ignored")
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		flags := func(cfg *Config) { cfg.Bootstrap, cfg.RetryJoin = true, []string{"a:2380", "b:2380"} }
+		require.NotNil(t, c.start("a", flags).Member())
+		b := c.start("b", flags)
+		b.votes(2)
+		b.logs("--bootstrap is ignored")
+	})
 }
 
 // New servers do not create a cluster next to a server that has left one, whose last member may only be down.
 func TestExpectWaitsForLeftServer(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b := c.first("a"), c.start("b", nil)
-	a.joins("b")
-	require.NoError(t, b.Leave(t.Context()))
-	b.end()
-	a.end()
-	list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
-	c.start("b", expecting(2, "b:2380")) // the join list is useless, so b falls back to the members in its log
-	d, e := c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...))
-	d.logs("has data from an earlier cluster")
-	e.logs("has data from an earlier cluster")
-	c.start("a", nil).votes(4)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b := c.first("a"), c.start("b", nil)
+		a.joins("b")
+		require.NoError(t, b.Leave(t.Context()))
+		b.end()
+		a.end()
+		list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
+		c.start("b", expecting(2, "b:2380")) // the join list is useless, so b falls back to the members in its log
+		d, e := c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...))
+		d.logs("has data from an earlier cluster")
+		e.logs("has data from an earlier cluster")
+		c.start("a", nil).votes(4)
+	})
 }
 
 // A server with a join list does not follow a server that lists it, and that later enters an unrelated cluster.
 func TestListedServerKeepsItsOwnList(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	d, b := c.start("d", expecting(2, "d:2380")), c.start("b", nil)
-	_, err := b.contact(t.Context(), false, "d:2380")
-	require.NoError(t, err)
-	c.first("a")
-	b.joins("a")
-	require.ErrorIs(t, d.requestAdmission(t.Context(), "", Credential{}), errNoMember)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		d, b := c.start("d", expecting(2, "d:2380")), c.start("b", nil)
+		_, err := b.contact(t.Context(), false, "d:2380")
+		require.NoError(t, err)
+		c.first("a")
+		b.joins("a")
+		require.ErrorIs(t, d.requestAdmission(t.Context(), "", Credential{}), errNoMember)
+	})
 }
 
 // A client agent with a join list takes its cluster neither from gossip nor from a tie.
 func TestAgentChoosesByJoinList(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a := c.first("a")
-	c.first("x")
-	c.start("idle", nil)
-	for name, list := range map[string][]string{"tie": {"a:2380", "x:2380"}, "early": {"idle:2380"}} {
-		web := c.start(name, func(cfg *Config) { cfg.Mode, cfg.RetryJoin = Client, list })
-		web.contacted.Store(true)
-		c.memoryGossip.forge(name+":2380", a.Self())
-		require.False(t, web.refreshServers(t.Context(), nil), name)
-		require.Empty(t, web.ServerURLs(), name)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		c.first("x")
+		c.start("idle", nil)
+		for name, list := range map[string][]string{"tie": {"a:2380", "x:2380"}, "early": {"idle:2380"}} {
+			web := c.start(name, func(cfg *Config) { cfg.Mode, cfg.RetryJoin = Client, list })
+			web.contacted.Store(true)
+			c.memoryGossip.forge(name+":2380", a.Self())
+			require.False(t, web.refreshServers(t.Context(), nil), name)
+			require.Empty(t, web.ServerURLs(), name)
+		}
+	})
 }
 
 // A name with an IPv4 and an IPv6 address is one server.
 func TestDualStackNameCountsOnce(t *testing.T) {
-	t.Parallel()
-	a := newServers(t).start("a", func(cfg *Config) {
-		cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"fd00::1", "10.0.0.1"}, nil }
+	bubble.Test(t, func(t *testing.T) {
+		a := newServers(t).start("a", func(cfg *Config) {
+			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"fd00::1", "10.0.0.1"}, nil }
+		})
+		r := a.prober.query(t.Context(), []string{"down:2380"})
+		require.NoError(t, r.unknown)
+		require.Equal(t, 1, r.down)
 	})
-	r := a.prober.query(t.Context(), []string{"down:2380"})
-	require.NoError(t, r.unknown)
-	require.Equal(t, 1, r.down)
 }

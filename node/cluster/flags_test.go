@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/transport"
 )
@@ -57,30 +58,32 @@ func TestRestartFlags(t *testing.T) {
 
 // A member does not start with another member's directory. All members start with their own directories.
 func TestSwappedDirectories(t *testing.T) {
-	c := newTrio(t)
-	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
-	published(t, members[1], "n1", "n2", "n3")
-	for _, m := range members[1:] {
-		m.end(t)
-	}
-	for _, listed := range []bool{true, false} {
-		cfg := c.config(2)
-		cfg.DataDir = c.data(1)
-		if !listed {
-			cfg.Initial = nil
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+		published(t, members[1], "n1", "n2", "n3")
+		for _, m := range members[1:] {
+			m.end(t)
 		}
-		err := startError(t, cfg)
-		require.ErrorIs(t, err, ErrOtherMember)
-		require.ErrorContains(t, err, "start: "+c.data(1)+": the directory belongs to another member: that member's peer URL is http://n1:2380, not http://n2:2380; ")
-	}
-	members = []*running{nil, c.start(1), c.start(2)}
-	published(t, members[1], "n1", "n2", "n3")
+		for _, listed := range []bool{true, false} {
+			cfg := c.config(2)
+			cfg.DataDir = c.data(1)
+			if !listed {
+				cfg.Initial = nil
+			}
+			err := startError(t, cfg)
+			require.ErrorIs(t, err, ErrOtherMember)
+			require.ErrorContains(t, err, "start: "+c.data(1)+": the directory belongs to another member: that member's peer URL is http://n1:2380, not http://n2:2380; ")
+		}
+		members = []*running{nil, c.start(1), c.start(2)}
+		published(t, members[1], "n1", "n2", "n3")
 
-	// With its own URL but another member's name, it serves and logs the conflict.
-	cfg, logged := c.config(3), &lines{}
-	cfg.Name, cfg.Initial, cfg.Log = "n2", nil, logs.New(logs.Options{Output: io.MultiWriter(os.Stderr, logged)})
-	start(t, cfg)
-	eventually(t, "logged", func() bool {
-		return logged.contain("name: member " + formatID(members[2].ID()) + ` is also named "n2"; set a unique --name on each member`)
+		// With its own URL but another member's name, it serves and logs the conflict.
+		cfg, logged := c.config(3), &lines{}
+		cfg.Name, cfg.Initial, cfg.Log = "n2", nil, logs.New(logs.Options{Output: io.MultiWriter(os.Stderr, logged)})
+		start(t, cfg)
+		eventually(t, "logged", func() bool {
+			return logged.contain("name: member " + formatID(members[2].ID()) + ` is also named "n2"; set a unique --name on each member`)
+		})
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/replica"
 )
 
@@ -30,71 +31,75 @@ func (c *servers) interruptJoin(name string, a *runningServer) (id uint64) {
 
 // A server that rejoins keeps its old data until it has a new copy, and recover finds that data.
 func TestRejoinKeepsOldData(t *testing.T) {
-	t.Parallel()
-	for _, clusterLost := range []bool{false, true} {
-		c := newServers(t)
-		a, b := c.first("a"), c.start("b", nil)
-		a.joins("b")
-		put(t, a.Member(), "/x", "1")
-		require.NoError(t, b.Leave(t.Context()))
-		b.end()
-		c.interruptJoin("b", a)
-		dir := filepath.Join(c.dir, "b")
-		kept, err := keptDirs(dir, "")
-		require.NoError(t, err)
-		require.Len(t, kept, 1)
-
-		voters := 2
-		if clusterLost {
-			r, err := OpenRecovery(t.Context(), dir, c.memory.Host("shell"), io.Discard)
+	bubble.Test(t, func(t *testing.T) {
+		for _, clusterLost := range []bool{false, true} {
+			c := newServers(t)
+			a, b := c.first("a"), c.start("b", nil)
+			a.joins("b")
+			put(t, a.Member(), "/x", "1")
+			require.NoError(t, b.Leave(t.Context()))
+			b.end()
+			c.interruptJoin("b", a)
+			dir := filepath.Join(c.dir, "b")
+			kept, err := keptDirs(dir, "")
 			require.NoError(t, err)
-			require.NoError(t, r.Run())
-			require.NoError(t, r.Close())
-			voters = 1
-		} else {
-			c.start("a", nil)
+			require.Len(t, kept, 1)
+
+			voters := 2
+			if clusterLost {
+				r, err := OpenRecovery(t.Context(), dir, c.memory.Host("shell"), io.Discard)
+				require.NoError(t, err)
+				require.NoError(t, r.Run())
+				require.NoError(t, r.Close())
+				voters = 1
+			} else {
+				c.start("a", nil)
+			}
+			b = c.start("b", nil)
+			b.votes(voters)
+			require.Equal(t, "1", b.read("/x"))
+			require.NoDirExists(t, kept[0])
 		}
-		b = c.start("b", nil)
-		b.votes(voters)
-		require.Equal(t, "1", b.read("/x"))
-		require.NoDirExists(t, kept[0])
-	}
+	})
 }
 
 // A server that moves before receiving any entry can join again without leaving a stale member behind.
 func TestNewServerMoves(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	c.interruptJoin("b", c.first("a"))
-	a := c.start("a", nil)
-	b := c.start("b2", func(cfg *Config) { cfg.DataDir, cfg.RetryJoin = filepath.Join(c.dir, "b"), []string{"a:2380"} })
-	b.votes(2)
-	require.Len(t, tableOf(a), 2)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		c.interruptJoin("b", c.first("a"))
+		a := c.start("a", nil)
+		b := c.start("b2", func(cfg *Config) { cfg.DataDir, cfg.RetryJoin = filepath.Join(c.dir, "b"), []string{"a:2380"} })
+		b.votes(2)
+		require.Len(t, tableOf(a), 2)
+	})
 }
 
 // A server that was removed before receiving any entry detects the removal, and the join fails.
 func TestNewServerIsRemoved(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	id := c.interruptJoin("b", c.first("a"))
-	a := c.start("a", nil)
-	a.votes(1)
-	require.NoError(t, a.Member().changeMembers(t.Context(), &kernel.RemoveMember{ID: id}))
-	eventually(t, "the removal", func() bool { return len(a.Member().replica.Servers()) == 1 })
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		id := c.interruptJoin("b", c.first("a"))
+		a := c.start("a", nil)
+		a.votes(1)
+		require.NoError(t, a.Member().changeMembers(t.Context(), &kernel.RemoveMember{ID: id}))
+		eventually(t, "the removal", func() bool { return len(a.Member().replica.Servers()) == 1 })
 
-	b := c.start("b", func(cfg *Config) { cfg.Fatal = func(error) {} })
-	require.ErrorIs(t, b.Join(t.Context(), "a", Credential{}), replica.ErrRemoved)
-	b.end()
-	b = c.start("b", nil)
-	b.joins("a")
-	b.votes(2)
+		b := c.start("b", func(cfg *Config) { cfg.Fatal = func(error) {} })
+		require.ErrorIs(t, b.Join(t.Context(), "a", Credential{}), replica.ErrRemoved)
+		b.end()
+		b = c.start("b", nil)
+		b.joins("a")
+		b.votes(2)
+	})
 }
 
 // Join fails if the cluster cannot reach the new server at its advertised address.
 func TestJoinWithWrongAddress(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	c.first("a").votes(1)
-	b := c.start("b", func(cfg *Config) { cfg.PeerURL = "http://typo:2380" })
-	require.ErrorContains(t, b.Join(t.Context(), "a", Credential{}), "--initial-advertise-peer-urls")
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		c.first("a").votes(1)
+		b := c.start("b", func(cfg *Config) { cfg.PeerURL = "http://typo:2380" })
+		require.ErrorContains(t, b.Join(t.Context(), "a", Credential{}), "--initial-advertise-peer-urls")
+	})
 }

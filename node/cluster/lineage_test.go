@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 )
 
@@ -17,134 +18,140 @@ import (
 // second cluster with the same IDs. The third member keeps its log despite their higher term, and logs the conflict.
 // Once an old disk is restored, all acknowledged writes are present.
 func TestMajorityRecreated(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t)
-	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
-	for _, m := range members[1:] {
-		published(t, m, "n1", "n2", "n3")
-	}
-	put(t, members[1].Member, "/a", "acknowledged")
-	lineage := members[1].identity.get().Lineage
-	require.NotZero(t, lineage)
-	for _, m := range members[1:] {
-		m.end(t)
-	}
-	survivor, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
-	require.NoError(t, err)
-	require.Equal(t, lineage, survivor.Lineage, "known before there is a leader")
-	saved := filepath.Join(c.dir, "saved")
-	require.NoError(t, os.Rename(c.data(2), saved))
-	require.NoError(t, os.RemoveAll(c.data(3)))
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+		for _, m := range members[1:] {
+			published(t, m, "n1", "n2", "n3")
+		}
+		put(t, members[1].Member, "/a", "acknowledged")
+		lineage := members[1].identity.get().Lineage
+		require.NotZero(t, lineage)
+		for _, m := range members[1:] {
+			m.end(t)
+		}
+		survivor, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
+		require.NoError(t, err)
+		require.Equal(t, lineage, survivor.Lineage, "known before there is a leader")
+		saved := filepath.Join(c.dir, "saved")
+		require.NoError(t, os.Rename(c.data(2), saved))
+		require.NoError(t, os.RemoveAll(c.data(3)))
 
-	second, third := c.start(2), c.start(3)
-	published(t, third, "n2", "n3")
-	for range 3 { // each start has a higher term
+		second, third := c.start(2), c.start(3)
+		published(t, third, "n2", "n3")
+		for range 3 { // each start has a higher term
+			second.end(t)
+			third.end(t)
+			second, third = c.start(2), c.start(3)
+			put(t, third.Member, "/b", "of the new cluster")
+		}
+		require.NotEqual(t, lineage, second.identity.get().Lineage)
+
+		logged := &lines{}
+		cfg := c.config(1)
+		cfg.Log = logs.New(logs.Options{Output: logged})
+		first := start(t, cfg)
+		eventually(t, "the survivor refuses them", func() bool {
+			return logged.contain("different clusters") && logged.contain("see docs/troubleshooting.md") && logged.contain(lineage.String()) &&
+				logged.contain(second.identity.get().Lineage.String())
+		})
+		require.False(t, first.Replica().Status().Ready)
+		put(t, third.Member, "/c", "they go on without it")
+
 		second.end(t)
 		third.end(t)
-		second, third = c.start(2), c.start(3)
-		put(t, third.Member, "/b", "of the new cluster")
-	}
-	require.NotEqual(t, lineage, second.identity.get().Lineage)
-
-	logged := &lines{}
-	cfg := c.config(1)
-	cfg.Log = logs.New(logs.Options{Output: logged})
-	first := start(t, cfg)
-	eventually(t, "the survivor refuses them", func() bool {
-		return logged.contain("different clusters") && logged.contain("see docs/troubleshooting.md") && logged.contain(lineage.String()) &&
-			logged.contain(second.identity.get().Lineage.String())
+		require.NoError(t, os.RemoveAll(c.data(2)))
+		require.NoError(t, os.Rename(saved, c.data(2)))
+		second = c.start(2)
+		put(t, first.Member, "/d", "after")
+		eventually(t, "the second has caught up", func() bool { return second.Replica().Status().Ready })
+		v, err := second.Replica().Linearizable(context.Background())
+		require.NoError(t, err)
+		n, failure := v.Get("/a")
+		require.Nil(t, failure)
+		require.Equal(t, "acknowledged", n.Value)
+		_, failure = v.Get("/b")
+		require.NotNil(t, failure)
 	})
-	require.False(t, first.Replica().Status().Ready)
-	put(t, third.Member, "/c", "they go on without it")
-
-	second.end(t)
-	third.end(t)
-	require.NoError(t, os.RemoveAll(c.data(2)))
-	require.NoError(t, os.Rename(saved, c.data(2)))
-	second = c.start(2)
-	put(t, first.Member, "/d", "after")
-	eventually(t, "the second has caught up", func() bool { return second.Replica().Status().Ready })
-	v, err := second.Replica().Linearizable(context.Background())
-	require.NoError(t, err)
-	n, failure := v.Get("/a")
-	require.Nil(t, failure)
-	require.Equal(t, "acknowledged", n.Value)
-	_, failure = v.Get("/b")
-	require.NotNil(t, failure)
 }
 
 // A member starts from an old copy of its directory, missing entries that the third member also missed. These two must
 // not elect a leader, because the first member is running and has those entries.
 func TestOldCopyIsNotElected(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t)
-	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
-	for _, m := range members[1:] {
-		published(t, m, "n1", "n2", "n3")
-	}
-	members[2].end(t)
-	saved := filepath.Join(c.dir, "saved")
-	require.NoError(t, os.CopyFS(saved, os.DirFS(c.data(2))))
-	members[2] = c.start(2)
-	members[3].end(t)
-	for _, key := range []string{"/a", "/b", "/c"} {
-		put(t, members[1].Member, key, "acknowledged")
-	}
-	members[1].end(t)
-	members[2].end(t)
-	require.NoError(t, os.RemoveAll(c.data(2)))
-	require.NoError(t, os.Rename(saved, c.data(2)))
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+		for _, m := range members[1:] {
+			published(t, m, "n1", "n2", "n3")
+		}
+		members[2].end(t)
+		saved := filepath.Join(c.dir, "saved")
+		require.NoError(t, os.CopyFS(saved, os.DirFS(c.data(2))))
+		members[2] = c.start(2)
+		members[3].end(t)
+		for _, key := range []string{"/a", "/b", "/c"} {
+			put(t, members[1].Member, key, "acknowledged")
+		}
+		members[1].end(t)
+		members[2].end(t)
+		require.NoError(t, os.RemoveAll(c.data(2)))
+		require.NoError(t, os.Rename(saved, c.data(2)))
 
-	patient := c.config(1) // keep this member from campaigning
-	patient.Replica.ElectionTimeout = time.Hour
-	first := start(t, patient)
-	logged := []*lines{2: {}, 3: {}}
-	for i := 2; i <= 3; i++ {
-		cfg := c.config(i)
-		cfg.Log = logs.New(logs.Options{Output: logged[i]})
-		members[i] = start(t, cfg)
-	}
-	for i := 2; i <= 3; i++ {
-		eventually(t, "it does not stand, and says so", func() bool {
-			return logged[i].contain("election: not campaigning") && logged[i].contain("start the members that have these entries")
-		})
-	}
-	first.end(t)
-	c.start(1)
-	put(t, members[3].Member, "/d", "after")
-	v, err := members[3].Replica().Linearizable(context.Background())
-	require.NoError(t, err)
-	_, failure := v.Get("/c")
-	require.Nil(t, failure)
+		patient := c.config(1) // keep this member from campaigning
+		patient.Replica.ElectionTimeout = time.Hour
+		first := start(t, patient)
+		logged := []*lines{2: {}, 3: {}}
+		for i := 2; i <= 3; i++ {
+			cfg := c.config(i)
+			cfg.Log = logs.New(logs.Options{Output: logged[i]})
+			members[i] = start(t, cfg)
+		}
+		for i := 2; i <= 3; i++ {
+			eventually(t, "it does not stand, and says so", func() bool {
+				return logged[i].contain("election: not campaigning") && logged[i].contain("start the members that have these entries")
+			})
+		}
+		first.end(t)
+		c.start(1)
+		put(t, members[3].Member, "/d", "after")
+		v, err := members[3].Replica().Linearizable(context.Background())
+		require.NoError(t, err)
+		_, failure := v.Get("/c")
+		require.Nil(t, failure)
+	})
 }
 
 // A member whose peers already belong to another cluster does not start. With a different
 // --initial-cluster it would create its own cluster.
 func TestDifferentInitialClusters(t *testing.T) {
-	c := newTrio(t)
-	alone := c.config(1)
-	alone.Initial = nil
-	put(t, start(t, alone).Member, "/a", "1")
-	err := startError(t, c.config(2))
-	require.ErrorIs(t, err, ErrOtherCluster)
-	require.ErrorContains(t, err, "n1:2380")
-	require.ErrorContains(t, err, "--initial-cluster-state existing")
-	require.Empty(t, files(t, filepath.Join(c.data(2), raftDir)))
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		alone := c.config(1)
+		alone.Initial = nil
+		put(t, start(t, alone).Member, "/a", "1")
+		err := startError(t, c.config(2))
+		require.ErrorIs(t, err, ErrOtherCluster)
+		require.ErrorContains(t, err, "n1:2380")
+		require.ErrorContains(t, err, "--initial-cluster-state existing")
+		require.Empty(t, files(t, filepath.Join(c.data(2), raftDir)))
+	})
 }
 
 // If raft/id and the log come from different clusters, the member stops as soon as it detects the mismatch.
 func TestMixedFiles(t *testing.T) {
-	c := newTrio(t)
-	cfg := c.config(1)
-	cfg.Initial = nil
-	m := start(t, cfg)
-	put(t, m.Member, "/a", "1")
-	m.end(t)
-	id := m.identity.get()
-	id.Lineage = kernel.Lineage{1}
-	require.NoError(t, saveIdentity(cfg.DataDir, id))
-	fatal := make(chan error, 1)
-	cfg.Fatal = func(err error) { fatal <- err }
-	start(t, cfg)
-	require.ErrorContains(t, <-fatal, "contains files from different members")
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		cfg := c.config(1)
+		cfg.Initial = nil
+		m := start(t, cfg)
+		put(t, m.Member, "/a", "1")
+		m.end(t)
+		id := m.identity.get()
+		id.Lineage = kernel.Lineage{1}
+		require.NoError(t, saveIdentity(cfg.DataDir, id))
+		fatal := make(chan error, 1)
+		cfg.Fatal = func(err error) { fatal <- err }
+		start(t, cfg)
+		require.ErrorContains(t, <-fatal, "contains files from different members")
+	})
 }

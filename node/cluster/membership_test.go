@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/transport/raftrpc"
@@ -106,58 +107,62 @@ func removed(t *testing.T, c *growing) {
 // A cluster grows from one member to three. Its leader is then removed through a follower, transfers leadership, and
 // stops. It cannot restart, with or without its log.
 func TestGrowAndRemoveTheLeader(t *testing.T) {
-	c, first := newGrowing(t)
-	put(t, first.Member, "/a", "1")
-	second := c.join(first, 2)
-	third := c.join(second, 3)
-	put(t, third.Member, "/b", "2")
-	require.True(t, leads(first))
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		put(t, first.Member, "/a", "1")
+		second := c.join(first, 2)
+		third := c.join(second, 3)
+		put(t, third.Member, "/b", "2")
+		require.True(t, leads(first))
 
-	require.Nil(t, change(t, third, &kernel.RemoveMember{ID: first.ID()}))
-	removed(t, c)
-	put(t, second.Member, "/c", "3")
-	first.end(t)
-	voters(t, second, func(ids []uint64) bool { slices.Sort(ids); return slices.Equal(ids, []uint64{2, 3}) })
-	require.Equal(t, kernel.CodeMemberExists, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: first.ID()}}).Code)
+		require.Nil(t, change(t, third, &kernel.RemoveMember{ID: first.ID()}))
+		removed(t, c)
+		put(t, second.Member, "/c", "3")
+		first.end(t)
+		voters(t, second, func(ids []uint64) bool { slices.Sort(ids); return slices.Equal(ids, []uint64{2, 3}) })
+		require.Equal(t, kernel.CodeMemberExists, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: first.ID()}}).Code)
 
-	c.initial = append(c.initial, InitialMember{"n2", "http://n2:2380"})
-	cfg := c.config(1)
-	cfg.Network = c.memory.Host("nowhere") // the removal is detected without contacting a peer
-	_, err := Start(t.Context(), cfg)
-	require.ErrorIs(t, err, replica.ErrRemoved)
-	require.NoError(t, os.RemoveAll(c.data(1)))
-	cfg = c.config(1)
-	cfg.Existing, cfg.Initial = true, c.initial
-	require.ErrorIs(t, startError(t, cfg), ErrNotMember)
-	put(t, third.Member, "/d", "4")
+		c.initial = append(c.initial, InitialMember{"n2", "http://n2:2380"})
+		cfg := c.config(1)
+		cfg.Network = c.memory.Host("nowhere") // the removal is detected without contacting a peer
+		_, err := Start(t.Context(), cfg)
+		require.ErrorIs(t, err, replica.ErrRemoved)
+		require.NoError(t, os.RemoveAll(c.data(1)))
+		cfg = c.config(1)
+		cfg.Existing, cfg.Initial = true, c.initial
+		require.ErrorIs(t, startError(t, cfg), ErrNotMember)
+		put(t, third.Member, "/d", "4")
+	})
 }
 
 // A removed follower rejoins with an empty disk and a new ID. If it loses its disk again, that ID is rejected, even by
 // a peer without a leader.
 func TestReplaceAFollower(t *testing.T) {
-	c, first := newGrowing(t)
-	second, third := c.join(first, 2), c.join(first, 3)
-	require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
-	removed(t, c)
-	third.end(t)
-	put(t, second.Member, "/a", "1")
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		second, third := c.join(first, 2), c.join(first, 3)
+		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
+		removed(t, c)
+		third.end(t)
+		put(t, second.Member, "/a", "1")
 
-	require.NoError(t, os.RemoveAll(c.data(3)))
-	require.ErrorIs(t, startError(t, c.config(3)), ErrNotMember)
-	third = c.joinAs(second, 3, 33)
-	put(t, third.Member, "/b", "2")
+		require.NoError(t, os.RemoveAll(c.data(3)))
+		require.ErrorIs(t, startError(t, c.config(3)), ErrNotMember)
+		third = c.joinAs(second, 3, 33)
+		put(t, third.Member, "/b", "2")
 
-	for _, m := range []*running{first, second, third} {
-		m.end(t)
-	}
-	require.NoError(t, os.RemoveAll(c.data(3)))
-	first = start(t, c.config(1))
-	cfg := c.config(3)
-	cfg.BootstrapTimeout = 100 * time.Millisecond
-	require.ErrorIs(t, startError(t, cfg), ErrUnverified)
-	start(t, c.config(2))
-	put(t, first.Member, "/c", "3")
-	require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+		for _, m := range []*running{first, second, third} {
+			m.end(t)
+		}
+		require.NoError(t, os.RemoveAll(c.data(3)))
+		first = start(t, c.config(1))
+		cfg := c.config(3)
+		cfg.BootstrapTimeout = 100 * time.Millisecond
+		require.ErrorIs(t, startError(t, cfg), ErrUnverified)
+		start(t, c.config(2))
+		put(t, first.Member, "/c", "3")
+		require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
+	})
 }
 
 // A removed follower acknowledges the writes that it forwarded, although it never receives their entries. It therefore
@@ -188,86 +193,95 @@ func TestRemovedMemberAnswers(t *testing.T) {
 // A newly partitioned follower still has a leader, but may be missing membership changes, so a new member must not get
 // its ID from that follower.
 func TestCutOffMemberIsNotUpToDate(t *testing.T) {
-	c, first := newGrowing(t)
-	c.join(first, 2)
-	c.join(first, 3)
-	ask := func() replica.Freshness {
-		info, err := replica.QueryClusterInfo(t.Context(), c.memory.Host("new"), "n2:2380")
-		require.NoError(t, err)
-		return info.Freshness
-	}
-	eventually(t, "up to date", func() bool { return ask() == replica.UpToDate })
-	c.memory.Cut("n2", "n1")
-	c.memory.Cut("n2", "n3")
-	require.Equal(t, replica.Behind, ask())
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		c.join(first, 2)
+		c.join(first, 3)
+		ask := func() replica.Freshness {
+			info, err := replica.QueryClusterInfo(t.Context(), c.memory.Host("new"), "n2:2380")
+			require.NoError(t, err)
+			return info.Freshness
+		}
+		eventually(t, "up to date", func() bool { return ask() == replica.UpToDate })
+		c.memory.Cut("n2", "n1")
+		c.memory.Cut("n2", "n3")
+		require.Equal(t, replica.Behind, ask())
+	})
 }
 
 // A static member that was removed and has lost its disk does not reuse its old ID.
 func TestRemovedMemberWithoutLog(t *testing.T) {
-	c := newTrio(t)
-	members := []*running{nil, c.start(1), c.start(2), c.start(3)}
-	for _, m := range members[1:] {
-		published(t, m, "n1", "n2", "n3")
-	}
-	members[3].end(t)
-	eventually(t, "removed", func() bool {
-		rejected := change(t, members[1], &kernel.RemoveMember{ID: members[3].ID()})
-		return rejected == nil
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
+		for _, m := range members[1:] {
+			published(t, m, "n1", "n2", "n3")
+		}
+		members[3].end(t)
+		eventually(t, "removed", func() bool {
+			rejected := change(t, members[1], &kernel.RemoveMember{ID: members[3].ID()})
+			return rejected == nil
+		})
+		voters(t, members[1], func(ids []uint64) bool { return len(ids) == 2 })
+		require.NoError(t, os.RemoveAll(c.data(3)))
+		require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
 	})
-	voters(t, members[1], func(ids []uint64) bool { return len(ids) == 2 })
-	require.NoError(t, os.RemoveAll(c.data(3)))
-	require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
 }
 
 // A member that was removed while it was down detects the removal at startup.
 func TestRemovedWhileDown(t *testing.T) {
-	c, first := newGrowing(t)
-	second, third := c.join(first, 2), c.join(first, 3)
-	third.end(t)
-	require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
-	voters(t, first, func(ids []uint64) bool { return len(ids) == 2 })
-	term := first.Replica().Status().Term
-	third = start(t, c.config(3))
-	removed(t, c)
-	require.Equal(t, term, first.Replica().Status().Term, "it disturbs nobody")
-	third.end(t)
-	require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		second, third := c.join(first, 2), c.join(first, 3)
+		third.end(t)
+		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
+		voters(t, first, func(ids []uint64) bool { return len(ids) == 2 })
+		term := first.Replica().Status().Term
+		third = start(t, c.config(3))
+		removed(t, c)
+		require.Equal(t, term, first.Replica().Status().Term, "it disturbs nobody")
+		third.end(t)
+		require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
+	})
 }
 
 // A new member that is removed before it receives any entry learns of the removal from its peers.
 func TestRemovedBeforeTheFirstEntry(t *testing.T) {
-	c, first := newGrowing(t)
-	c.join(first, 2)
-	require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}}))
-	c.memory.Cut("n1", "n3")
-	cfg := c.config(3)
-	for i := range cfg.Initial {
-		cfg.Initial[i].PeerURL = strings.Replace(cfg.Initial[i].PeerURL, "n1", "n2", 1)
-	}
-	start(t, cfg)
-	require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
-	removed(t, c)
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		c.join(first, 2)
+		require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}}))
+		c.memory.Cut("n1", "n3")
+		cfg := c.config(3)
+		for i := range cfg.Initial {
+			cfg.Initial[i].PeerURL = strings.Replace(cfg.Initial[i].PeerURL, "n1", "n2", 1)
+		}
+		start(t, cfg)
+		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
+		removed(t, c)
+	})
 }
 
 // A new member stops even if it cannot learn of its removal because its only known peer was also removed.
 func TestRemovedWithItsOnlyPeer(t *testing.T) {
-	t.Parallel()
-	c, first := newGrowing(t)
-	second := c.join(first, 2)
-	require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}}))
-	c.memory.Cut("n1", "n3")
-	cfg := c.config(3)
-	cfg.Initial[0] = InitialMember{"n2", "http://n2:2380"}
-	start(t, cfg).end(t)
-	require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
-	require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 2}))
-	removed(t, c)
-	second.end(t)
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		second := c.join(first, 2)
+		require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}}))
+		c.memory.Cut("n1", "n3")
+		cfg := c.config(3)
+		cfg.Initial[0] = InitialMember{"n2", "http://n2:2380"}
+		start(t, cfg).end(t)
+		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
+		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 2}))
+		removed(t, c)
+		second.end(t)
 
-	cfg.BootstrapTimeout = 100 * time.Millisecond
-	start(t, cfg)
-	eventually(t, "the new member stops", func() bool { return len(c.fatal) > 0 })
-	require.ErrorIs(t, <-c.fatal, ErrUnverified)
+		cfg.BootstrapTimeout = 100 * time.Millisecond
+		start(t, cfg)
+		eventually(t, "the new member stops", func() bool { return len(c.fatal) > 0 })
+		require.ErrorIs(t, <-c.fatal, ErrUnverified)
+	})
 }
 
 // A new member announces its start even before it has a configuration, so that it need not wait for the leader's
@@ -283,141 +297,148 @@ func TestNewMemberAnnouncesItsStart(t *testing.T) {
 
 // Changes that would lose quorum are rejected with a reason.
 func TestUnsafeChanges(t *testing.T) {
-	t.Parallel()
-	c, first := newGrowing(t)
-	put(t, first.Member, "/a", "1")
-	rejected := change(t, first, &kernel.RemoveMember{ID: first.ID()})
-	require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
-	require.Contains(t, rejected.Cause, "only voter")
-	require.Equal(t, kernel.CodeKeyNotFound, change(t, first, &kernel.RemoveMember{ID: 77}).Code)
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		put(t, first.Member, "/a", "1")
+		rejected := change(t, first, &kernel.RemoveMember{ID: first.ID()})
+		require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
+		require.Contains(t, rejected.Cause, "only voter")
+		require.Equal(t, kernel.CodeKeyNotFound, change(t, first, &kernel.RemoveMember{ID: 77}).Code)
 
-	second, third := c.join(first, 2), c.join(first, 3)
-	urls := []string{"http://n4:2380", "https://n2:2380"}
-	for _, command := range []kernel.MemberChange{&kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: urls}}, &kernel.UpdateMember{ID: 3, PeerURLs: urls}} {
-		rejected = change(t, second, command)
-		require.Equal(t, kernel.CodeMemberExists, rejected.Code)
-		require.Equal(t, "http://n2:2380", rejected.Cause, "one address, whatever the scheme")
-	}
-	failures := first.Replica().PeerStats()[1].Fail
-	third.end(t)
-	eventually(t, "the leader knows that the third does not answer", func() bool {
-		return first.Replica().PeerStats()[1].Fail > failures
+		second, third := c.join(first, 2), c.join(first, 3)
+		urls := []string{"http://n4:2380", "https://n2:2380"}
+		for _, command := range []kernel.MemberChange{&kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: urls}}, &kernel.UpdateMember{ID: 3, PeerURLs: urls}} {
+			rejected = change(t, second, command)
+			require.Equal(t, kernel.CodeMemberExists, rejected.Code)
+			require.Equal(t, "http://n2:2380", rejected.Cause, "one address, whatever the scheme")
+		}
+		failures := first.Replica().PeerStats()[1].Fail
+		third.end(t)
+		eventually(t, "the leader knows that the third does not answer", func() bool {
+			return first.Replica().PeerStats()[1].Fail > failures
+		})
+		for _, m := range []*running{first, second} { // on the leader, and through a follower
+			rejected = change(t, m, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}})
+			require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
+			require.Contains(t, rejected.Cause, "after adding a voter, only 2 of 4 voters would be reachable")
+			require.Contains(t, rejected.Cause, "3 at n3:2380")
+			rejected = change(t, m, &kernel.RemoveMember{ID: 2})
+			require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
+			require.Contains(t, rejected.Cause, "1 of 2 voters")
+		}
+		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
+		require.Nil(t, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}}))
 	})
-	for _, m := range []*running{first, second} { // on the leader, and through a follower
-		rejected = change(t, m, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}})
-		require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
-		require.Contains(t, rejected.Cause, "after adding a voter, only 2 of 4 voters would be reachable")
-		require.Contains(t, rejected.Cause, "3 at n3:2380")
-		rejected = change(t, m, &kernel.RemoveMember{ID: 2})
-		require.Equal(t, kernel.CodeUnsafeChange, rejected.Code)
-		require.Contains(t, rejected.Cause, "1 of 2 voters")
-	}
-	require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
-	require.Nil(t, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}}))
 }
 
 // Of two concurrent additions, only one succeeds if they share a URL, and both succeed otherwise.
 func TestChangesAtOnce(t *testing.T) {
-	c, first := newGrowing(t)
-	second := c.join(first, 2)
-	var wg sync.WaitGroup
-	results := make([]*kernel.Error, 4)
-	for i, url := range []string{"http://n3:2380", "http://n3:2380", "http://n4:2380", "http://n5:2380"} {
-		wg.Go(func() {
-			m := []*running{first, second}[i%2]
-			results[i] = change(t, m, &kernel.AddMember{Member: kernel.Member{ID: uint64(10 + i), PeerURLs: []string{url}}})
-		})
-	}
-	wg.Wait()
-	assert.Nil(t, results[2])
-	assert.Nil(t, results[3])
-	require.True(t, (results[0] == nil) != (results[1] == nil), "%v %v", results[0], results[1])
-	eventually(t, "the configuration follows", func() bool { return len(first.Replica().Servers()) == 5 })
-	require.Len(t, first.Replica().Voters(), 2, "those that have not started do not vote")
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		second := c.join(first, 2)
+		var wg sync.WaitGroup
+		results := make([]*kernel.Error, 4)
+		for i, url := range []string{"http://n3:2380", "http://n3:2380", "http://n4:2380", "http://n5:2380"} {
+			wg.Go(func() {
+				m := []*running{first, second}[i%2]
+				results[i] = change(t, m, &kernel.AddMember{Member: kernel.Member{ID: uint64(10 + i), PeerURLs: []string{url}}})
+			})
+		}
+		wg.Wait()
+		assert.Nil(t, results[2])
+		assert.Nil(t, results[3])
+		require.True(t, (results[0] == nil) != (results[1] == nil), "%v %v", results[0], results[1])
+		eventually(t, "the configuration follows", func() bool { return len(first.Replica().Servers()) == 5 })
+		require.Len(t, first.Replica().Voters(), 2, "those that have not started do not vote")
+	})
 }
 
 // Members, including the leader, restart with new peer URLs, which the cluster learns automatically. A copy of a
 // running member's directory at another address is rejected.
 func TestMoved(t *testing.T) {
-	t.Parallel()
-	c, first := newGrowing(t)
-	second, third := c.join(first, 2), c.join(first, 3)
-	moved := func(i int) (Config, *lines) {
-		cfg, logged := c.config(i), &lines{}
-		cfg.PeerURL, cfg.ListenPeer, cfg.Log = fmt.Sprintf("http://n%d:3380", i), []string{fmt.Sprintf("n%d:3380", i)}, logs.New(logs.Options{Output: logged})
-		return cfg, logged
-	}
-	at := func(m *running, id uint64, addr string) {
-		t.Helper()
-		eventually(t, addr, func() bool { return slices.Contains(m.Replica().Servers(), replica.Server{ID: id, Addr: addr}) })
-	}
-	copied, logged := moved(3)
-	copied.DataDir = c.data(33)
-	require.NoError(t, os.CopyFS(copied.DataDir, runningDir{os.DirFS(c.data(3))}))
-	imposter := start(t, copied)
-	eventually(t, "refused", func() bool { return logged.contain(replica.ErrOldAddressInUse.Error()) })
-	imposter.end(t)
-	at(first, 3, "n3:2380")
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		second, third := c.join(first, 2), c.join(first, 3)
+		moved := func(i int) (Config, *lines) {
+			cfg, logged := c.config(i), &lines{}
+			cfg.PeerURL, cfg.ListenPeer, cfg.Log = fmt.Sprintf("http://n%d:3380", i), []string{fmt.Sprintf("n%d:3380", i)}, logs.New(logs.Options{Output: logged})
+			return cfg, logged
+		}
+		at := func(m *running, id uint64, addr string) {
+			t.Helper()
+			eventually(t, addr, func() bool { return slices.Contains(m.Replica().Servers(), replica.Server{ID: id, Addr: addr}) })
+		}
+		copied, logged := moved(3)
+		copied.DataDir = c.data(33)
+		require.NoError(t, os.CopyFS(copied.DataDir, runningDir{os.DirFS(c.data(3))}))
+		imposter := start(t, copied)
+		eventually(t, "refused", func() bool { return logged.contain(replica.ErrOldAddressInUse.Error()) })
+		imposter.end(t)
+		at(first, 3, "n3:2380")
 
-	third.end(t)
-	cfg, logged := moved(3)
-	third = start(t, cfg)
-	at(first, 3, "n3:3380")
-	require.True(t, logged.contain("changed from http://n3:2380 to http://n3:3380"))
-	put(t, third.Member, "/a", "1")
-	// Wait for the remaining members, because the leader may stop before notifying them.
-	for _, m := range []*running{second, third} {
-		voters(t, m, func(ids []uint64) bool { return slices.Contains(ids, 3) })
-	}
+		third.end(t)
+		cfg, logged := moved(3)
+		third = start(t, cfg)
+		at(first, 3, "n3:3380")
+		require.True(t, logged.contain("changed from http://n3:2380 to http://n3:3380"))
+		put(t, third.Member, "/a", "1")
+		// Wait for the remaining members, because the leader may stop before notifying them.
+		for _, m := range []*running{second, third} {
+			voters(t, m, func(ids []uint64) bool { return slices.Contains(ids, 3) })
+		}
 
-	first.end(t)
-	cfg, _ = moved(1)
-	first = start(t, cfg)
-	at(second, first.ID(), "n1:3380")
-	put(t, first.Member, "/b", "2")
-	members, _, _ := first.Replica().Cluster()
-	i := slices.IndexFunc(members, func(k kernel.Member) bool { return k.ID == first.ID() })
-	require.Equal(t, []string{"http://n1:3380"}, members[i].PeerURLs)
+		first.end(t)
+		cfg, _ = moved(1)
+		first = start(t, cfg)
+		at(second, first.ID(), "n1:3380")
+		put(t, first.Member, "/b", "2")
+		members, _, _ := first.Replica().Cluster()
+		i := slices.IndexFunc(members, func(k kernel.Member) bool { return k.ID == first.ID() })
+		require.Equal(t, []string{"http://n1:3380"}, members[i].PeerURLs)
+	})
 }
 
 // A copy of a partitioned member's directory starts elsewhere. The leader treats it as a move and promotes the copy.
 // After the copy exits, the original member reclaims its address.
 func TestCopyTakesThePlace(t *testing.T) {
-	t.Parallel()
-	c, first := newGrowing(t)
-	second, third := c.join(first, 2), c.join(first, 3)
-	for _, host := range []string{"n1", "n2"} {
-		c.memory.Cut("n3", host)
-	}
-	cfg := c.config(3)
-	cfg.DataDir, cfg.Network = c.data(33), c.memory.Host("n4")
-	cfg.PeerURL, cfg.ListenPeer = "http://n4:2380", []string{"n4:2380"}
-	require.NoError(t, os.CopyFS(cfg.DataDir, runningDir{os.DirFS(c.data(3))}))
-	imposter := start(t, cfg)
-	votesAt := func(addr string) {
-		t.Helper()
-		eventually(t, addr, func() bool { return slices.Contains(first.Replica().Voters(), replica.Server{ID: 3, Addr: addr}) })
-	}
-	votesAt("n4:2380")
-	put(t, imposter.Member, "/a", "1")
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		second, third := c.join(first, 2), c.join(first, 3)
+		for _, host := range []string{"n1", "n2"} {
+			c.memory.Cut("n3", host)
+		}
+		cfg := c.config(3)
+		cfg.DataDir, cfg.Network = c.data(33), c.memory.Host("n4")
+		cfg.PeerURL, cfg.ListenPeer = "http://n4:2380", []string{"n4:2380"}
+		require.NoError(t, os.CopyFS(cfg.DataDir, runningDir{os.DirFS(c.data(3))}))
+		imposter := start(t, cfg)
+		votesAt := func(addr string) {
+			t.Helper()
+			eventually(t, addr, func() bool { return slices.Contains(first.Replica().Voters(), replica.Server{ID: 3, Addr: addr}) })
+		}
+		votesAt("n4:2380")
+		put(t, imposter.Member, "/a", "1")
 
-	imposter.end(t)
-	c.memory.HealAll()
-	votesAt("n3:2380")
-	put(t, third.Member, "/b", "2")
-	put(t, second.Member, "/c", "3")
+		imposter.end(t)
+		c.memory.HealAll()
+		votesAt("n3:2380")
+		put(t, third.Member, "/b", "2")
+		put(t, second.Member, "/c", "3")
+	})
 }
 
 // A single-member cluster can also move.
 func TestSingleMoved(t *testing.T) {
-	c, m := newGrowing(t)
-	put(t, m.Member, "/a", "1")
-	m.end(t)
-	cfg := c.config(1)
-	cfg.PeerURL, cfg.ListenPeer = "http://n1:3380", []string{"n1:3380"}
-	m = start(t, cfg)
-	eventually(t, "moved", func() bool {
-		return slices.Contains(m.Replica().Servers(), replica.Server{ID: m.ID(), Addr: "n1:3380"})
+	bubble.Test(t, func(t *testing.T) {
+		c, m := newGrowing(t)
+		put(t, m.Member, "/a", "1")
+		m.end(t)
+		cfg := c.config(1)
+		cfg.PeerURL, cfg.ListenPeer = "http://n1:3380", []string{"n1:3380"}
+		m = start(t, cfg)
+		eventually(t, "moved", func() bool {
+			return slices.Contains(m.Replica().Servers(), replica.Server{ID: m.ID(), Addr: "n1:3380"})
+		})
 	})
 }
 

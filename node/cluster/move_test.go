@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/replica"
 )
 
@@ -68,81 +69,85 @@ func TestRestartAtNewAddresses(t *testing.T) {
 
 // One member moves away from an address that is now silent, and another loses its disk. The remaining two elect a leader.
 func TestMoveAndLostDisk(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	a.joins("b")
-	a.joins("d")
-	for _, r := range []*runningServer{a, b, d} {
-		r.votes(3)
-	}
-	a.end()
-	b.end()
-	unresponsive, err := c.memory.Host("a").Listen("a:2380")
-	require.NoError(t, err)
-	defer unresponsive.Close()
-	require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b")))
-	c.start("x", func(cfg *Config) { cfg.Name, cfg.DataDir = "a", filepath.Join(c.dir, "a") })
-	c.start("b", expecting(0, "d:2380")).votes(3)
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		for _, r := range []*runningServer{a, b, d} {
+			r.votes(3)
+		}
+		a.end()
+		b.end()
+		unresponsive, err := c.memory.Host("a").Listen("a:2380")
+		require.NoError(t, err)
+		defer unresponsive.Close()
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b")))
+		c.start("x", func(cfg *Config) { cfg.Name, cfg.DataDir = "a", filepath.Join(c.dir, "a") })
+		c.start("b", expecting(0, "d:2380")).votes(3)
+	})
 }
 
 // An initial member that moves before it has received any entry catches up at its new address.
 func TestFounderMoves(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	cfg := c.config("d")
-	expecting(3, "a:2380", "b:2380")(&cfg)
-	stalled, err := StartAgent(t.Context(), cfg) // without Wait, it never starts its member
-	require.NoError(t, err)
-	a := c.start("a", expecting(3))
-	c.start("b", expecting(3))
-	a.votes(3)
-	eventually(t, "the identity", stalled.found.Load)
-	c.memory.Cut("d", "a")
-	c.memory.Cut("d", "b")
-	require.NoError(t, stalled.Close())
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		cfg := c.config("d")
+		expecting(3, "a:2380", "b:2380")(&cfg)
+		stalled, err := StartAgent(t.Context(), cfg) // without Wait, it never starts its member
+		require.NoError(t, err)
+		a := c.start("a", expecting(3))
+		c.start("b", expecting(3))
+		a.votes(3)
+		eventually(t, "the identity", stalled.found.Load)
+		c.memory.Cut("d", "a")
+		c.memory.Cut("d", "b")
+		require.NoError(t, stalled.Close())
 
-	d := c.start("x", func(moved *Config) { expecting(3, "a:2380")(moved); moved.DataDir = cfg.DataDir })
-	d.votes(3)
-	require.Equal(t, stalled.memberID(), d.Member().ID())
+		d := c.start("x", func(moved *Config) { expecting(3, "a:2380")(moved); moved.DataDir = cfg.DataDir })
+		d.votes(3)
+		require.Equal(t, stalled.memberID(), d.Member().ID())
+	})
 }
 
 // A client agent avoids a server that is cut off from the others, unless no server has a leader.
 func TestAgentAvoidsLeaderlessServer(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a := c.first("a")
-	for _, name := range []string{"b", "d"} {
-		c.start(name, nil).joins("a")
-	}
-	a.votes(3)
-	web := c.start("web", func(cfg *Config) { cfg.Mode = Client })
-	web.joins("a")
-	uses := func(urls ...string) {
-		t.Helper()
-		eventually(t, "the agent's servers", func() bool { return slices.Equal(web.ServerURLs(), urls) })
-	}
-	c.memory.Cut("a", "b")
-	c.memory.Cut("a", "d")
-	uses("http://b:2379", "http://d:2379")
-	require.True(t, web.ServerRuns("http://a:2379"))
-	c.memory.Cut("b", "d")
-	uses("http://a:2379", "http://b:2379", "http://d:2379")
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		for _, name := range []string{"b", "d"} {
+			c.start(name, nil).joins("a")
+		}
+		a.votes(3)
+		web := c.start("web", func(cfg *Config) { cfg.Mode = Client })
+		web.joins("a")
+		uses := func(urls ...string) {
+			t.Helper()
+			eventually(t, "the agent's servers", func() bool { return slices.Equal(web.ServerURLs(), urls) })
+		}
+		c.memory.Cut("a", "b")
+		c.memory.Cut("a", "d")
+		uses("http://b:2379", "http://d:2379")
+		require.True(t, web.ServerRuns("http://a:2379"))
+		c.memory.Cut("b", "d")
+		uses("http://a:2379", "http://b:2379", "http://d:2379")
+	})
 }
 
 // An update succeeds only when the member's vote is no longer needed at its old address.
 func TestUpdateWaitsForConfiguration(t *testing.T) {
-	t.Parallel()
-	c := newServers(t)
-	a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
-	a.joins("b")
-	a.joins("d")
-	b.votes(3)
-	d.votes(3)
-	old := replica.Server{ID: d.Member().ID(), Addr: "d:2380"}
-	d.end()
-	eventually(t, "the update", func() bool {
-		return a.Member().changeMembers(t.Context(), &kernel.UpdateMember{ID: old.ID, PeerURLs: []string{"http://x:2380"}}) == nil
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		b.votes(3)
+		d.votes(3)
+		old := replica.Server{ID: d.Member().ID(), Addr: "d:2380"}
+		d.end()
+		eventually(t, "the update", func() bool {
+			return a.Member().changeMembers(t.Context(), &kernel.UpdateMember{ID: old.ID, PeerURLs: []string{"http://x:2380"}}) == nil
+		})
+		require.NotContains(t, a.Member().replica.Voters(), old)
 	})
-	require.NotContains(t, a.Member().replica.Voters(), old)
 }

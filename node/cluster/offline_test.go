@@ -5,50 +5,54 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"holdfast/node/internal/bubble"
 )
 
 // A member without a leader reads the member table from its snapshot and log, or from the snapshot alone if the log is
 // long.
 func TestMembersWithoutLeader(t *testing.T) {
-	c := newTrio(t)
-	var members [4]*running
-	run := func(change func(cfg *Config), which ...int) {
-		for _, i := range which {
-			cfg := c.config(i)
-			change(&cfg)
-			members[i] = start(t, cfg)
-		}
-	}
-	end := func(which ...int) {
-		for _, i := range which {
-			members[i].end(t)
-		}
-	}
-	known := func(url string) bool {
-		list, version := members[1].Replica().Members()
-		for _, m := range list {
-			if m.ID == members[1].ID() {
-				return version != "" && m.ClientURLs[0] == url
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		var members [4]*running
+		run := func(change func(cfg *Config), which ...int) {
+			for _, i := range which {
+				cfg := c.config(i)
+				change(&cfg)
+				members[i] = start(t, cfg)
 			}
 		}
-		return false
-	}
-	const first, second = "http://n1:2379", "http://n1:9999"
-	run(func(cfg *Config) { cfg.Replica.SnapshotBytes, cfg.Replica.SnapshotCheck = 1, 10*time.Millisecond }, 1, 2, 3)
-	published(t, members[1], "n1", "n2", "n3")
-	eventually(t, "a snapshot with all members", func() bool {
-		m := members[1].Replica().Metrics()
-		return m.SnapshotIndex == uint64(m.Applied)
-	})
-	end(1, 2, 3)
-	run(func(cfg *Config) { cfg.ClientURLs = []string{second} }, 1)
-	run(func(*Config) {}, 2, 3)
-	eventually(t, "another address, in the log", func() bool { return members[1].Replica().Ready() && known(second) })
-	end(1, 2, 3)
+		end := func(which ...int) {
+			for _, i := range which {
+				members[i].end(t)
+			}
+		}
+		known := func(url string) bool {
+			list, version := members[1].Replica().Members()
+			for _, m := range list {
+				if m.ID == members[1].ID() {
+					return version != "" && m.ClientURLs[0] == url
+				}
+			}
+			return false
+		}
+		const first, second = "http://n1:2379", "http://n1:9999"
+		run(func(cfg *Config) { cfg.Replica.SnapshotBytes, cfg.Replica.SnapshotCheck = 1, 10*time.Millisecond }, 1, 2, 3)
+		published(t, members[1], "n1", "n2", "n3")
+		eventually(t, "a snapshot with all members", func() bool {
+			m := members[1].Replica().Metrics()
+			return m.SnapshotIndex == uint64(m.Applied)
+		})
+		end(1, 2, 3)
+		run(func(cfg *Config) { cfg.ClientURLs = []string{second} }, 1)
+		run(func(*Config) {}, 2, 3)
+		eventually(t, "another address, in the log", func() bool { return members[1].Replica().Ready() && known(second) })
+		end(1, 2, 3)
 
-	run(func(*Config) {}, 1)
-	require.True(t, known(second))
-	end(1)
-	run(func(cfg *Config) { cfg.Replica.SnapshotBytes = 1 }, 1)
-	require.True(t, known(first))
+		run(func(*Config) {}, 1)
+		require.True(t, known(second))
+		end(1)
+		run(func(cfg *Config) { cfg.Replica.SnapshotBytes = 1 }, 1)
+		require.True(t, known(first))
+	})
 }

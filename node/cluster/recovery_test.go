@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/wal"
@@ -218,40 +219,42 @@ func TestRecoveryInterrupted(t *testing.T) {
 
 // An impossible or unnecessary recovery is rejected with advice, and leaves the directory unchanged.
 func TestRecoveryRefused(t *testing.T) {
-	c, _ := newLost(t, func(*Config) {})
-	rejected := func(dir string, cause error, advice string) {
-		t.Helper()
-		before := files(t, dir)
-		_, err := OpenRecovery(context.Background(), dir, c.memory.Host("shell"), io.Discard)
-		require.ErrorIs(t, err, cause)
-		require.ErrorContains(t, err, advice)
-		require.NotContains(t, err.Error(), "\n")
-		require.Equal(t, before, files(t, dir))
-	}
-	rejected(t.TempDir(), ErrNoData, "set --data-dir to the data directory of an existing member")
+	bubble.Test(t, func(t *testing.T) {
+		c, _ := newLost(t, func(*Config) {})
+		rejected := func(dir string, cause error, advice string) {
+			t.Helper()
+			before := files(t, dir)
+			_, err := OpenRecovery(context.Background(), dir, c.memory.Host("shell"), io.Discard)
+			require.ErrorIs(t, err, cause)
+			require.ErrorContains(t, err, advice)
+			require.NotContains(t, err.Error(), "\n")
+			require.Equal(t, before, files(t, dir))
+		}
+		rejected(t.TempDir(), ErrNoData, "set --data-dir to the data directory of an existing member")
 
-	second := c.start(2)
-	rejected(c.data(2), ErrInUse, "stop that process")
-	rejected(c.data(1), ErrMajority, "start this member normally")
-	second.end(t)
+		second := c.start(2)
+		rejected(c.data(2), ErrInUse, "stop that process")
+		rejected(c.data(1), ErrMajority, "start this member normally")
+		second.end(t)
 
-	fresh := newTrio(t)
-	m := fresh.start(1)
-	eventually(t, "a log", func() bool { return m.identity.get().LogCreated })
-	m.end(t)
-	rejected(fresh.data(1), ErrNoData, "recover a different member")
+		fresh := newTrio(t)
+		m := fresh.start(1)
+		eventually(t, "a log", func() bool { return m.identity.get().LogCreated })
+		m.end(t)
+		rejected(fresh.data(1), ErrNoData, "recover a different member")
 
-	recoverFrom(t, c, 1)
-	first := c.start(1)
-	rejected(c.data(2), ErrOtherCluster, "stop that cluster first")
-	first.end(t)
-	rejected(c.data(1), ErrAlone, "holdfast agent --data-dir "+c.data(1))
+		recoverFrom(t, c, 1)
+		first := c.start(1)
+		rejected(c.data(2), ErrOtherCluster, "stop that cluster first")
+		first.end(t)
+		rejected(c.data(1), ErrAlone, "holdfast agent --data-dir "+c.data(1))
 
-	id, err := readIdentity(filepath.Join(c.data(3), raftDir, idFile))
-	require.NoError(t, err)
-	id.Member = 7
-	require.NoError(t, saveIdentity(c.data(3), id))
-	rejected(c.data(3), ErrNotMember, "recover a different member")
-	require.NoError(t, os.WriteFile(filepath.Join(c.data(3), raftDir, logDir, "header"), []byte("?"), 0o600))
-	rejected(c.data(3), wal.ErrCorrupt, "recover a different member if possible")
+		id, err := readIdentity(filepath.Join(c.data(3), raftDir, idFile))
+		require.NoError(t, err)
+		id.Member = 7
+		require.NoError(t, saveIdentity(c.data(3), id))
+		rejected(c.data(3), ErrNotMember, "recover a different member")
+		require.NoError(t, os.WriteFile(filepath.Join(c.data(3), raftDir, logDir, "header"), []byte("?"), 0o600))
+		rejected(c.data(3), wal.ErrCorrupt, "recover a different member if possible")
+	})
 }

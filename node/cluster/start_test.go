@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/transport"
@@ -171,8 +172,10 @@ func TestThreeMembers(t *testing.T) {
 
 // A member can be closed while it waits for a leader.
 func TestCloseBeforeLeader(t *testing.T) {
-	c := newTrio(t)
-	m := c.start(1)
-	require.Zero(t, m.Replica().Status().LeaderID)
-	m.end(t)
+	bubble.Test(t, func(t *testing.T) {
+		c := newTrio(t)
+		m := c.start(1)
+		require.Zero(t, m.Replica().Status().LeaderID)
+		m.end(t)
+	})
 }

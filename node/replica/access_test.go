@@ -8,27 +8,30 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 )
 
 // A watch that began before a restarted member had applied its log ends when the log denies it.
 func TestWatchAfterRestart(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	access := (&kernel.Access{Enabled: true}).WithUser(kernel.User{Name: kernel.RootName, Password: "hash"})
-	command := access.Replace()
-	result, err := c.live[1].Propose(context.Background(), command)
-	require.NoError(t, err)
-	require.Nil(t, result.Err)
-	require.True(t, c.live[1].Access().Enabled)
-	for i := range c.live {
-		c.stop(i)
-	}
-	c.start(1)
-	require.False(t, c.live[1].Ready())
-	_, err = c.live[1].WatchUnchecked("/a", false, false, 0, nil)
-	require.NoError(t, err, "another member has checked it")
-	c.start(0)
-	require.Eventually(t, c.live[1].Ready, limit, time.Millisecond)
-	_, err = c.live[1].Watch("/a", false, false, 0, nil)
-	require.ErrorIs(t, err, ErrForbidden)
-	require.Eventually(t, func() bool { return c.live[1].Watchers() == 0 }, limit, time.Millisecond, "the other watch ends with the change in the log")
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		access := (&kernel.Access{Enabled: true}).WithUser(kernel.User{Name: kernel.RootName, Password: "hash"})
+		command := access.Replace()
+		result, err := c.live[1].Propose(context.Background(), command)
+		require.NoError(t, err)
+		require.Nil(t, result.Err)
+		require.True(t, c.live[1].Access().Enabled)
+		for i := range c.live {
+			c.stop(i)
+		}
+		c.start(1)
+		require.False(t, c.live[1].Ready())
+		_, err = c.live[1].WatchUnchecked("/a", false, false, 0, nil)
+		require.NoError(t, err, "another member has checked it")
+		c.start(0)
+		require.Eventually(t, c.live[1].Ready, limit, time.Millisecond)
+		_, err = c.live[1].Watch("/a", false, false, 0, nil)
+		require.ErrorIs(t, err, ErrForbidden)
+		require.Eventually(t, func() bool { return c.live[1].Watchers() == 0 }, limit, time.Millisecond, "the other watch ends with the change in the log")
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 )
 
 // newRemovableCluster starts a cluster whose members can be removed. The channel receives the ID of each removed member
@@ -31,22 +32,23 @@ func newRemovableCluster(t *testing.T, n int) (c *trio, stopped chan uint64) {
 
 // A disk failure is still fatal while a removed member drains its requests. Otherwise raft would panic.
 func TestFailureAfterRemovalIsFatal(t *testing.T) {
-	t.Parallel()
-	reported := make(chan error, 2)
-	c := newCluster(t, 3, func(cfg *Config) { cfg.Fatal = func(err error) { reported <- err } })
-	leader := c.leader()
-	removed := c.live[(leader+1)%3]
-	command := &kernel.RemoveMember{ID: removed.cfg.ID}
-	c.eventually("the removal is reported", func() bool {
-		_, _ = c.live[leader].Propose(t.Context(), command) // rejected until all members have responded, and again once it is applied
-		return len(reported) > 0
-	})
-	require.ErrorIs(t, <-reported, ErrRemoved)
+	bubble.Test(t, func(t *testing.T) {
+		reported := make(chan error, 2)
+		c := newCluster(t, 3, func(cfg *Config) { cfg.Fatal = func(err error) { reported <- err } })
+		leader := c.leader()
+		removed := c.live[(leader+1)%3]
+		command := &kernel.RemoveMember{ID: removed.cfg.ID}
+		c.eventually("the removal is reported", func() bool {
+			_, _ = c.live[leader].Propose(t.Context(), command) // rejected until all members have responded, and again once it is applied
+			return len(reported) > 0
+		})
+		require.ErrorIs(t, <-reported, ErrRemoved)
 
-	failure := errors.New("the disk has failed")
-	removed.fatal(failure)
-	require.Len(t, reported, 1)
-	require.Equal(t, failure, <-reported)
+		failure := errors.New("the disk has failed")
+		removed.fatal(failure)
+		require.Len(t, reported, 1)
+		require.Equal(t, failure, <-reported)
+	})
 }
 
 // A member is removed from the table, and another fails before the configuration changes. The removed member keeps its
@@ -124,7 +126,7 @@ func TestLeaderKilledBetweenTableAndConfiguration(t *testing.T) {
 func TestChangesNeedFreshResponses(t *testing.T) {
 	for _, name := range []string{"update", "remove"} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				c := newCluster(t, 3, nil)
 				leader := c.leader()
 				r := c.live[leader]

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 )
 
 func swap(path, value string, index kernel.StoreIndex) kernel.Command {
@@ -81,55 +82,59 @@ func TestRejectedCommandsAreNotLogged(t *testing.T) {
 // If many clients swap one key from the same version, through all members, exactly one succeeds. After an election the
 // winner's outcome may be unknown.
 func TestOneSwapWins(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	for range 10 {
-		index := c.put(c.live[c.leader()], "/k", "0").Event.Index
-		var wg sync.WaitGroup
-		var accepted, unknown atomic.Int32
-		for i := range 24 {
-			wg.Go(func() {
-				result, err := c.live[i%3].Propose(context.Background(), swap("/k", "x", index))
-				if errors.Is(err, ErrUnknown) {
-					unknown.Add(1)
-				} else if err == nil && result.Err == nil {
-					accepted.Add(1)
-				}
-			})
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		for range 10 {
+			index := c.put(c.live[c.leader()], "/k", "0").Event.Index
+			var wg sync.WaitGroup
+			var accepted, unknown atomic.Int32
+			for i := range 24 {
+				wg.Go(func() {
+					result, err := c.live[i%3].Propose(context.Background(), swap("/k", "x", index))
+					if errors.Is(err, ErrUnknown) {
+						unknown.Add(1)
+					} else if err == nil && result.Err == nil {
+						accepted.Add(1)
+					}
+				})
+			}
+			wg.Wait()
+			require.LessOrEqual(t, accepted.Load(), int32(1))
+			require.Positive(t, accepted.Load()+unknown.Load())
+			c.settledQueue(c.live[c.leader()])
 		}
-		wg.Wait()
-		require.LessOrEqual(t, accepted.Load(), int32(1))
-		require.Positive(t, accepted.Load()+unknown.Load())
-		c.settledQueue(c.live[c.leader()])
-	}
+	})
 }
 
 // A deposed leader does not reject a command based on its stale state. The command waits until a leader is confirmed.
 func TestDeposedLeaderRefusesNoCondition(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	old := c.leader()
-	first := c.put(c.live[old], "/k", "1").Event.Index
-	for i := range c.live {
-		if i != old {
-			c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		old := c.leader()
+		first := c.put(c.live[old], "/k", "1").Event.Index
+		for i := range c.live {
+			if i != old {
+				c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
+			}
 		}
-	}
-	// The majority will advance the key to this version without the old leader.
-	answered := make(chan ProposeResult, 1)
-	go func() {
-		result, err := c.live[old].Propose(context.Background(), swap("/k", "3", first+1))
-		if err == nil {
-			answered <- result
+		// The majority will advance the key to this version without the old leader.
+		answered := make(chan ProposeResult, 1)
+		go func() {
+			result, err := c.live[old].Propose(context.Background(), swap("/k", "3", first+1))
+			if err == nil {
+				answered <- result
+			}
+			close(answered)
+		}()
+		other := c.live[(old+1)%3]
+		second := c.put(other, "/k", "2").Event.Index
+		require.Equal(t, first+1, second)
+		c.memory.HealAll()
+		if result, ok := <-answered; ok {
+			require.Nil(t, result.Err, "refused by a leader that was deposed: %v", result.Err)
+			require.Equal(t, second, result.Event.Prev.Modified)
 		}
-		close(answered)
-	}()
-	other := c.live[(old+1)%3]
-	second := c.put(other, "/k", "2").Event.Index
-	require.Equal(t, first+1, second)
-	c.memory.HealAll()
-	if result, ok := <-answered; ok {
-		require.Nil(t, result.Err, "refused by a leader that was deposed: %v", result.Err)
-		require.Equal(t, second, result.Event.Prev.Modified)
-	}
+	})
 }
 
 // A conditional command waits only for in-flight conditional commands on the same key.

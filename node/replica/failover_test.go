@@ -8,30 +8,32 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/wal"
 )
 
 // A new leader expires keys that were set under the previous leader.
 func TestKeysExpireAfterFailover(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, nil)
-	command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 2}
-	lead := c.leader()
-	c.propose(c.live[lead], command)
-	next := c.live[(lead+1)%3]
-	// By then the followers have seen ticks, which must not leave an expire command marked as pending.
-	c.eventually("followers know of it", func() bool { return next.hasTTLs.Load() })
-	other := c.live[(lead+2)%3]
-	next.batcher.expire()
-	other.batcher.expire()
-	c.stop(lead)
-	c.put(next, "/x", "1")
-	c.eventually("expired", func() bool {
-		v, err := next.Local()
-		require.NoError(t, err)
-		_, rejected := v.Get("/t")
-		return rejected != nil
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 2}
+		lead := c.leader()
+		c.propose(c.live[lead], command)
+		next := c.live[(lead+1)%3]
+		// By then the followers have seen ticks, which must not leave an expire command marked as pending.
+		c.eventually("followers know of it", func() bool { return next.hasTTLs.Load() })
+		other := c.live[(lead+2)%3]
+		next.batcher.expire()
+		other.batcher.expire()
+		c.stop(lead)
+		c.put(next, "/x", "1")
+		c.eventually("expired", func() bool {
+			v, err := next.Local()
+			require.NoError(t, err)
+			_, rejected := v.Get("/t")
+			return rejected != nil
+		})
 	})
 }
 
@@ -73,41 +75,45 @@ func (c *trio) firstServed(member int) (first kernel.StoreIndex) {
 // Local reads on a follower stay monotonic across a restart, even though the first replayed entries belong to the
 // current term.
 func TestLocalReadsDoNotGoBackOverARestart(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	lead := c.leader()
-	f := (lead + 1) % 3
-	var last ProposeResult
-	for range 300 {
-		last = c.put(c.live[lead], "/k", "x")
-	}
-	for range 3 {
-		c.eventually("caught up", func() bool {
-			v, err := c.live[f].Local()
-			return err == nil && v.Index >= last.Event.Index
-		})
-		c.stop(f)
-		c.start(f)
-		require.GreaterOrEqual(t, c.firstServed(f), last.Event.Index)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		f := (lead + 1) % 3
+		var last ProposeResult
+		for range 300 {
+			last = c.put(c.live[lead], "/k", "x")
+		}
+		for range 3 {
+			c.eventually("caught up", func() bool {
+				v, err := c.live[f].Local()
+				return err == nil && v.Index >= last.Event.Index
+			})
+			c.stop(f)
+			c.start(f)
+			require.GreaterOrEqual(t, c.firstServed(f), last.Event.Index)
+		}
+	})
 }
 
 // Proxied responses before a restart may have included entries that the member lacked, so its first local read must be
 // at least as new as the leader's state at that time.
 func TestLocalReadsDoNotGoBackBehindAnswersOfOthers(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	lead := c.leader()
-	f := (lead + 1) % 3
-	c.put(c.live[lead], "/k", "x")
-	c.eventually("serves", func() bool { _, err := c.live[f].Local(); return err == nil })
-	for range 10 {
-		c.stop(f)
-		var last ProposeResult
-		for range 50 {
-			last = c.put(c.live[lead], "/k", "x")
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		f := (lead + 1) % 3
+		c.put(c.live[lead], "/k", "x")
+		c.eventually("serves", func() bool { _, err := c.live[f].Local(); return err == nil })
+		for range 10 {
+			c.stop(f)
+			var last ProposeResult
+			for range 50 {
+				last = c.put(c.live[lead], "/k", "x")
+			}
+			c.start(f)
+			require.GreaterOrEqual(t, c.firstServed(f), last.Event.Index)
 		}
-		c.start(f)
-		require.GreaterOrEqual(t, c.firstServed(f), last.Event.Index)
-	}
+	})
 }
 
 // Close returns although raft never completes the future of an entry that is committed and not yet
@@ -148,14 +154,16 @@ func TestCloseWithEntriesBetweenCommitAndApply(t *testing.T) {
 
 // A leader whose opening entry failed opens another clock session.
 func TestLeaderWithoutASessionOpensOne(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	l := c.live[c.leader()]
-	l.batcher.mu.Lock()
-	g := l.batcher.leadership
-	l.batcher.mu.Unlock()
-	l.batcher.endLeadership(g)
-	c.eventually("leads again", l.batcher.isLeading)
-	c.put(l, "/k", "v")
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		l := c.live[c.leader()]
+		l.batcher.mu.Lock()
+		g := l.batcher.leadership
+		l.batcher.mu.Unlock()
+		l.batcher.endLeadership(g)
+		c.eventually("leads again", l.batcher.isLeading)
+		c.put(l, "/k", "v")
+	})
 }
 
 // If the first start was interrupted between raft's term and its first entry, the next start

@@ -6,10 +6,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 )
 
 func TestSupportedFeatureLevel(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		report := func(r *Replica, level uint16) {
 			id := r.Identity()

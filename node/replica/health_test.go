@@ -10,6 +10,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/members"
 )
 
@@ -27,100 +28,107 @@ func (c *trio) says(r *Replica, state health.State, words string) health.Report 
 
 // Each member reports the cluster's health, and identifies the failed member.
 func TestHealth(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, nil)
-	for _, r := range c.live {
-		h := c.says(r, health.Healthy, "all 3 voters are reachable and up to date")
-		require.Equal(t, 3, h.Voters())
-	}
-	leader := c.leader()
-	first, last := (leader+1)%3, (leader+2)%3
-	silent := c.peers[last].Addr[:2]
-	c.stop(last)
-	for _, i := range []int{leader, first} {
-		h := c.says(c.live[i], health.Degraded, `member `+silent+`:2380 \(`+silent+`\) has not responded for \d+ s`)
-		require.True(t, h.Serves())
-		require.Equal(t, health.MemberFailed, h.Members[last].State)
-		require.True(t, h.Members[leader].Leader)
-	}
-	c.stop(leader)
-	h := c.says(c.live[first], health.Unhealthy, `no leader for \d+ s: a quorum requires 2 of 3 voters; no response from member n\d:2380 \(n\d\) and member n\d:2380 \(n\d\)`)
-	require.False(t, h.Serves())
-	c.start(leader)
-	c.start(last)
-	c.says(c.live[leader], health.Healthy, ".*")
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		for _, r := range c.live {
+			h := c.says(r, health.Healthy, "all 3 voters are reachable and up to date")
+			require.Equal(t, 3, h.Voters())
+		}
+		leader := c.leader()
+		first, last := (leader+1)%3, (leader+2)%3
+		silent := c.peers[last].Addr[:2]
+		c.stop(last)
+		for _, i := range []int{leader, first} {
+			h := c.says(c.live[i], health.Degraded, `member `+silent+`:2380 \(`+silent+`\) has not responded for \d+ s`)
+			require.True(t, h.Serves())
+			require.Equal(t, health.MemberFailed, h.Members[last].State)
+			require.True(t, h.Members[leader].Leader)
+		}
+		c.stop(leader)
+		h := c.says(c.live[first], health.Unhealthy, `no leader for \d+ s: a quorum requires 2 of 3 voters; no response from member n\d:2380 \(n\d\) and member n\d:2380 \(n\d\)`)
+		require.False(t, h.Serves())
+		c.start(leader)
+		c.start(last)
+		c.says(c.live[leader], health.Healthy, ".*")
+	})
 }
 
 // The most severe condition determines the state, and is listed first.
 func TestWorstConditionDecides(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, nil)
-	leader := c.leader()
-	r := c.live[leader]
-	c.stop((leader + 1) % 3)
-	c.says(r, health.Degraded, ".*")
-	other := c.peers[(leader+2)%3]
-	index := c.put(r, "/k", "v").LogIndex
-	c.eventually("applied", func() bool { return c.live[(leader+2)%3].Status().Applied >= index })
-	mine, _ := r.HistoryHashAt(index)
-	require.NoError(t, r.auditor.Compare(health.HistoryHash{Index: index, Hash: mine.Hash + 1}))
-	h := c.says(r, health.Inconsistent, `state mismatch between this member \(.*\) and member `+other.Addr+` \(n\d\) for \d+ s \(log index `+fmt.Sprint(index)+`\); a majority of members do not agree on the state; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
-	require.Len(t, h.Causes, 2)
-	require.NoError(t, r.auditor.Compare(mine))
-	c.says(r, health.Degraded, ".*")
-	r.noteConflict(errors.New("planted"))
-	c.says(r, health.Inconsistent, `log conflict between this member \(.*\) and the leader, unresolved for 0 s: planted; .*`)
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.leader()
+		r := c.live[leader]
+		c.stop((leader + 1) % 3)
+		c.says(r, health.Degraded, ".*")
+		other := c.peers[(leader+2)%3]
+		index := c.put(r, "/k", "v").LogIndex
+		c.eventually("applied", func() bool { return c.live[(leader+2)%3].Status().Applied >= index })
+		mine, _ := r.HistoryHashAt(index)
+		require.NoError(t, r.auditor.Compare(health.HistoryHash{Index: index, Hash: mine.Hash + 1}))
+		h := c.says(r, health.Inconsistent, `state mismatch between this member \(.*\) and member `+other.Addr+` \(n\d\) for \d+ s \(log index `+fmt.Sprint(index)+`\); a majority of members do not agree on the state; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
+		require.Len(t, h.Causes, 2)
+		require.NoError(t, r.auditor.Compare(mine))
+		c.says(r, health.Degraded, ".*")
+		r.noteConflict(errors.New("planted"))
+		c.says(r, health.Inconsistent, `log conflict between this member \(.*\) and the leader, unresolved for 0 s: planted; .*`)
+	})
 }
 
 // While a restore runs, the cluster is degraded.
 func TestHealthDuringRestore(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.raiseLevel()
-	r := c.live[0]
-	stage := &kernel.StageChunk{RestoreID: "r", Number: 1}
-	_, err := r.Propose(t.Context(), stage)
-	require.NoError(t, err)
-	c.says(r, health.Degraded, "a restore is in progress: 0 keys and directories received")
-	require.NoError(t, r.endRestore(t.Context(), "r"))
-	c.says(r, health.Healthy, ".*")
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.raiseLevel()
+		r := c.live[0]
+		stage := &kernel.StageChunk{RestoreID: "r", Number: 1}
+		_, err := r.Propose(t.Context(), stage)
+		require.NoError(t, err)
+		c.says(r, health.Degraded, "a restore is in progress: 0 keys and directories received")
+		require.NoError(t, r.endRestore(t.Context(), "r"))
+		c.says(r, health.Healthy, ".*")
+	})
 }
 
 // A follower rejects health queries, so that queries never form a cycle.
 func TestOnlyTheLeaderAnswersAsLeader(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	leader := c.leader()
-	for i, r := range c.live {
-		_, err := rawMethod("health").Call(t.Context(), r.cfg.peers(), r.cfg.Addr, nil)
-		require.Equal(t, i == leader, err == nil, "%v", err)
-		h := r.Health().Report()
-		require.Equal(t, health.Healthy, h.State, h.Message())
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		leader := c.leader()
+		for i, r := range c.live {
+			_, err := rawMethod("health").Call(t.Context(), r.cfg.peers(), r.cfg.Addr, nil)
+			require.Equal(t, i == leader, err == nil, "%v", err)
+			h := r.Health().Report()
+			require.Equal(t, health.Healthy, h.State, h.Message())
+		}
+	})
 }
 
 // Every member shows the warnings of a follower, even if no client queries that follower.
 func TestWarningsReachAllMembers(t *testing.T) {
-	t.Parallel()
-	var warned atomic.Uint64
-	c := newCluster(t, 3, func(cfg *Config) {
-		cfg.Warnings = func() []string {
-			if warned.Load() == cfg.ID {
-				return []string{"planted"}
+	bubble.Test(t, func(t *testing.T) {
+		var warned atomic.Uint64
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.Warnings = func() []string {
+				if warned.Load() == cfg.ID {
+					return []string{"planted"}
+				}
+				return nil
 			}
-			return nil
-		}
+		})
+		leader := c.leader()
+		follower, other := c.live[(leader+1)%3], c.live[(leader+2)%3]
+		warned.Store(follower.cfg.ID)
+		c.says(other, health.Degraded, `member .*: planted`)
+		c.says(follower, health.Degraded, `member [^;]*: planted`)
+		warned.Store(0)
+		c.says(other, health.Healthy, ".*")
 	})
-	leader := c.leader()
-	follower, other := c.live[(leader+1)%3], c.live[(leader+2)%3]
-	warned.Store(follower.cfg.ID)
-	c.says(other, health.Degraded, `member .*: planted`)
-	c.says(follower, health.Degraded, `member [^;]*: planted`)
-	warned.Store(0)
-	c.says(other, health.Healthy, ".*")
 }
 
 // A learner that serves is not ready, and is not confirmed. A new voter is ready once the other voters have its promotion.
 func TestLearnerIsNotReady(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		leader := c.leader()
 		r, learner := c.live[leader], c.live[(leader+1)%3]

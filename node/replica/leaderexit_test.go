@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
+	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/node/members"
 	"holdfast/transport"
@@ -80,18 +81,19 @@ func TestSuccession(t *testing.T) {
 
 // A leader that merely closes a connection remains the leader. Closing a follower's connection has no effect.
 func TestNoSuccessionWhileTheLeaderListens(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, patient(map[uint64]*said{}))
-	lead := c.leader()
-	term := c.live[lead].currentRaft().CurrentTerm()
-	for i, r := range c.live {
-		r.exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
-		r.exits.onPeerDisconnect(members.ServerID(c.peers[(i+1)%3].ID))
-		c.eventually("looked", func() bool { return !r.exits.checking.Load() })
-	}
-	c.put(c.live[(lead+1)%3], "/k", "v")
-	require.Equal(t, lead, c.leader())
-	require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm())
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, patient(map[uint64]*said{}))
+		lead := c.leader()
+		term := c.live[lead].currentRaft().CurrentTerm()
+		for i, r := range c.live {
+			r.exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
+			r.exits.onPeerDisconnect(members.ServerID(c.peers[(i+1)%3].ID))
+			c.eventually("looked", func() bool { return !r.exits.checking.Load() })
+		}
+		c.put(c.live[(lead+1)%3], "/k", "v")
+		require.Equal(t, lead, c.leader())
+		require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm())
+	})
 }
 
 // successors returns the members other than the leader, sorted by ID.
@@ -115,54 +117,56 @@ func patient(all map[uint64]*said) func(*Config) {
 
 // A slow successor does not depose a newly elected leader.
 func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, patient(map[uint64]*said{}))
-	lead := c.leader()
-	successors := c.successors(lead)
-	first, second := c.live[successors[0]], c.live[successors[1]]
-	asked := make(chan struct{})
-	var once sync.Once
-	second.currentRaft().RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		if _, ok := o.Data.(raft.RequestVoteRequest); ok {
-			once.Do(func() {
-				close(asked)
-				// Simulate a sync longer than candidateDelay, but well below raftrpc.DefaultVoteTimeout.
-				time.Sleep(second.exits.candidateDelay() * 5 / 4)
-			})
-		}
-		return false
-	}))
-	c.stop(lead)
-	<-asked
-	c.eventually("elected", func() bool { return first.currentRaft().State() == raft.Leader })
-	term := first.currentRaft().CurrentTerm()
-	c.eventually("the second successor is done", func() bool { return !second.exits.checking.Load() })
-	c.put(second, "/k", "v")
-	require.Equal(t, raft.Leader, first.currentRaft().State())
-	require.Equal(t, term, first.currentRaft().CurrentTerm())
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, patient(map[uint64]*said{}))
+		lead := c.leader()
+		successors := c.successors(lead)
+		first, second := c.live[successors[0]], c.live[successors[1]]
+		asked := make(chan struct{})
+		var once sync.Once
+		second.currentRaft().RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+			if _, ok := o.Data.(raft.RequestVoteRequest); ok {
+				once.Do(func() {
+					close(asked)
+					// Simulate a sync longer than candidateDelay, but well below raftrpc.DefaultVoteTimeout.
+					time.Sleep(second.exits.candidateDelay() * 5 / 4)
+				})
+			}
+			return false
+		}))
+		c.stop(lead)
+		<-asked
+		c.eventually("elected", func() bool { return first.currentRaft().State() == raft.Leader })
+		term := first.currentRaft().CurrentTerm()
+		c.eventually("the second successor is done", func() bool { return !second.exits.checking.Load() })
+		c.put(second, "/k", "v")
+		require.Equal(t, raft.Leader, first.currentRaft().State())
+		require.Equal(t, term, first.currentRaft().CurrentTerm())
+	})
 }
 
 // If a lagging successor loses its election, the next voter is elected without a timeout.
 func TestSuccessorWhoseLogIsBehind(t *testing.T) {
-	t.Parallel()
-	all := map[uint64]*said{}
-	c := newCluster(t, 3, patient(all))
-	lead := c.leader()
-	successors := c.successors(lead)
-	c.memory.Cut(fmt.Sprintf("n%d", lead), fmt.Sprintf("n%d", successors[0]))
-	c.put(c.live[lead], "/k", "v")
-	for _, l := range all {
-		l.mu.Lock()
-		l.b.Reset()
-		l.mu.Unlock()
-	}
-	c.stop(lead)
-	c.memory.HealAll() // in-flight messages may or may not arrive
-	next := c.leader()
-	require.True(t, all[c.peers[next].ID].has(stands))
-	for _, i := range successors {
-		require.False(t, all[c.peers[i].ID].has(timedOut), "member %d", i)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		all := map[uint64]*said{}
+		c := newCluster(t, 3, patient(all))
+		lead := c.leader()
+		successors := c.successors(lead)
+		c.memory.Cut(fmt.Sprintf("n%d", lead), fmt.Sprintf("n%d", successors[0]))
+		c.put(c.live[lead], "/k", "v")
+		for _, l := range all {
+			l.mu.Lock()
+			l.b.Reset()
+			l.mu.Unlock()
+		}
+		c.stop(lead)
+		c.memory.HealAll() // in-flight messages may or may not arrive
+		next := c.leader()
+		require.True(t, all[c.peers[next].ID].has(stands))
+		for _, i := range successors {
+			require.False(t, all[c.peers[i].ID].has(timedOut), "member %d", i)
+		}
+	})
 }
 
 // unreachable is a network on which connections to one address time out.
@@ -180,22 +184,23 @@ func (n unreachable) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // A connection timeout does not prove that the leader has exited.
 func TestNoSuccessionWithoutARefusal(t *testing.T) {
-	t.Parallel()
-	var addr atomic.Pointer[string]
-	c := newCluster(t, 3, func(cfg *Config) {
-		patient(map[uint64]*said{})(cfg)
-		cfg.Network = unreachable{cfg.Network, &addr}
+	bubble.Test(t, func(t *testing.T) {
+		var addr atomic.Pointer[string]
+		c := newCluster(t, 3, func(cfg *Config) {
+			patient(map[uint64]*said{})(cfg)
+			cfg.Network = unreachable{cfg.Network, &addr}
+		})
+		lead := c.leader()
+		term := c.live[lead].currentRaft().CurrentTerm()
+		addr.Store(&c.peers[lead].Addr)
+		for _, i := range c.successors(lead) {
+			c.live[i].exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
+			c.eventually("looked", func() bool { return !c.live[i].exits.checking.Load() })
+		}
+		addr.Store(nil)
+		c.put(c.live[lead], "/k", "v")
+		require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm())
 	})
-	lead := c.leader()
-	term := c.live[lead].currentRaft().CurrentTerm()
-	addr.Store(&c.peers[lead].Addr)
-	for _, i := range c.successors(lead) {
-		c.live[i].exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
-		c.eventually("looked", func() bool { return !c.live[i].exits.checking.Load() })
-	}
-	addr.Store(nil)
-	c.put(c.live[lead], "/k", "v")
-	require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm())
 }
 
 // refusing wraps a member's network, and counts the connections closed while its peer port is still listening.
@@ -233,13 +238,15 @@ func (c refusingConn) Close() error {
 // A stopping leader closes its listener before its connections, so that voters detect the exit regardless of how long
 // shutdown takes.
 func TestStoppingLeaderRefusesFirst(t *testing.T) {
-	var stopping [3]atomic.Bool
-	var early atomic.Int32
-	c := newCluster(t, 3, func(cfg *Config) {
-		cfg.Network = refusing{cfg.Network, cfg.Mux, &stopping[cfg.ID-1], &early}
+	bubble.Test(t, func(t *testing.T) {
+		var stopping [3]atomic.Bool
+		var early atomic.Int32
+		c := newCluster(t, 3, func(cfg *Config) {
+			cfg.Network = refusing{cfg.Network, cfg.Mux, &stopping[cfg.ID-1], &early}
+		})
+		lead := c.leader()
+		stopping[lead].Store(true)
+		c.stop(lead)
+		require.Zero(t, early.Load())
 	})
-	lead := c.leader()
-	stopping[lead].Store(true)
-	c.stop(lead)
-	require.Zero(t, early.Load())
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/peer"
@@ -64,14 +65,16 @@ func FuzzPeerFrames(f *testing.F) {
 
 // A command that cannot be read never reaches the log, where it would stop every member.
 func TestUnreadableCommandIsNotProposed(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	lead := c.leader()
-	before := c.live[lead].currentRaft().LastIndex()
-	_, err := c.live[(lead+1)%3].propose(context.Background(), []byte{99, 1, 0, 0})
-	require.ErrorIs(t, err, ErrUnreadable)
-	_, err = c.live[lead].Propose(context.Background(), set("no slash", ""))
-	require.ErrorIs(t, err, kernel.ErrMalformed)
-	require.Equal(t, before, c.live[lead].currentRaft().LastIndex())
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		before := c.live[lead].currentRaft().LastIndex()
+		_, err := c.live[(lead+1)%3].propose(context.Background(), []byte{99, 1, 0, 0})
+		require.ErrorIs(t, err, ErrUnreadable)
+		_, err = c.live[lead].Propose(context.Background(), set("no slash", ""))
+		require.ErrorIs(t, err, kernel.ErrMalformed)
+		require.Equal(t, before, c.live[lead].currentRaft().LastIndex())
+	})
 }
 
 // A peer that has not identified itself as a member may only query the members.

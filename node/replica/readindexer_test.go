@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
+
+	"holdfast/node/internal/bubble"
 )
 
 func round(after uint64, voters ...raft.ServerID) *readRound {
@@ -127,28 +129,30 @@ func TestReadWaitsForWhatIsCommitted(t *testing.T) {
 // A deposed leader whose main loop hangs, so that it does not notice, serves no linearizable read
 // from its own state.
 func TestHungDeposedLeaderServesNoStaleRead(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	old := c.leader()
-	r := c.live[old]
-	c.put(r, "/k", "1")
-	hang, hangs := make(chan struct{}), make(chan struct{})
-	r.currentRaft().RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
-		if _, ok := o.Data.(raft.PeerObservation); ok {
-			close(hangs)
-			<-hang
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		old := c.leader()
+		r := c.live[old]
+		c.put(r, "/k", "1")
+		hang, hangs := make(chan struct{}), make(chan struct{})
+		r.currentRaft().RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
+			if _, ok := o.Data.(raft.PeerObservation); ok {
+				close(hangs)
+				<-hang
+			}
+			return false
+		}))
+		go r.currentRaft().AddNonvoter("77", "n9:2380", 0, 0)
+		<-hangs
+		for _, i := range c.successors(old) {
+			c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
 		}
-		return false
-	}))
-	go r.currentRaft().AddNonvoter("77", "n9:2380", 0, 0)
-	<-hangs
-	for _, i := range c.successors(old) {
-		c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
-	}
-	c.put(c.live[(old+1)%3], "/k", "2")
-	require.Equal(t, raft.Leader, r.currentRaft().State())
-	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
-	defer cancel()
-	_, err := r.Linearizable(ctx)
-	close(hang)
-	require.ErrorIs(t, err, ErrTimeout)
+		c.put(c.live[(old+1)%3], "/k", "2")
+		require.Equal(t, raft.Leader, r.currentRaft().State())
+		ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
+		defer cancel()
+		_, err := r.Linearizable(ctx)
+		close(hang)
+		require.ErrorIs(t, err, ErrTimeout)
+	})
 }

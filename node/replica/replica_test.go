@@ -11,92 +11,98 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 )
 
 // A write through any member is visible, once it is acknowledged, in a local read of that member
 // and in a linearizable read of every member.
 func TestWritesAndReadsThroughAnyMember(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	for i, r := range c.live {
-		for k := range 20 {
-			want := fmt.Sprintf("%d-%d", i, k)
-			result := c.put(r, "/k", want)
-			v, err := r.Local()
-			require.NoError(t, err)
-			require.GreaterOrEqual(t, v.Index, result.Event.Index)
-			require.Equal(t, want, value(v, "/k"))
-			for _, other := range c.live {
-				v, err := other.Linearizable(context.Background())
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		for i, r := range c.live {
+			for k := range 20 {
+				want := fmt.Sprintf("%d-%d", i, k)
+				result := c.put(r, "/k", want)
+				v, err := r.Local()
 				require.NoError(t, err)
+				require.GreaterOrEqual(t, v.Index, result.Event.Index)
 				require.Equal(t, want, value(v, "/k"))
+				for _, other := range c.live {
+					v, err := other.Linearizable(context.Background())
+					require.NoError(t, err)
+					require.Equal(t, want, value(v, "/k"))
+				}
 			}
 		}
-	}
+	})
 }
 
 // Acknowledged writes survive the loss of the leader. Members that come back have them, with the
 // same history hash at the same log index.
 func TestLeaderIsLostAndComesBack(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	for round := range 3 {
-		lost := c.leader()
-		c.put(c.live[lost], fmt.Sprintf("/before%d", round), "x")
-		c.stop(lost)
-		survivor := c.live[(lost+1)%3]
-		c.put(survivor, fmt.Sprintf("/after%d", round), "y")
-		c.start(lost)
-	}
-	c.put(c.live[0], "/last", "z")
-	for _, r := range c.live {
-		c.eventually("caught up", func() bool {
-			v, err := r.Local()
-			return err == nil && value(v, "/last") == "z"
-		})
-		v, err := r.Local()
-		require.NoError(t, err)
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
 		for round := range 3 {
-			require.Equal(t, "x", value(v, fmt.Sprintf("/before%d", round)))
-			require.Equal(t, "y", value(v, fmt.Sprintf("/after%d", round)))
+			lost := c.leader()
+			c.put(c.live[lost], fmt.Sprintf("/before%d", round), "x")
+			c.stop(lost)
+			survivor := c.live[(lost+1)%3]
+			c.put(survivor, fmt.Sprintf("/after%d", round), "y")
+			c.start(lost)
 		}
-	}
-	latest, ok := c.live[0].HistoryHashAt(0)
-	require.True(t, ok)
-	for _, r := range c.live {
-		c.eventually("same index", func() bool { return r.state.appliedIndex.Load() >= uint64(latest.Index) })
-		h, ok := r.HistoryHashAt(latest.Index)
+		c.put(c.live[0], "/last", "z")
+		for _, r := range c.live {
+			c.eventually("caught up", func() bool {
+				v, err := r.Local()
+				return err == nil && value(v, "/last") == "z"
+			})
+			v, err := r.Local()
+			require.NoError(t, err)
+			for round := range 3 {
+				require.Equal(t, "x", value(v, fmt.Sprintf("/before%d", round)))
+				require.Equal(t, "y", value(v, fmt.Sprintf("/after%d", round)))
+			}
+		}
+		latest, ok := c.live[0].HistoryHashAt(0)
 		require.True(t, ok)
-		require.Equal(t, latest, h)
-	}
+		for _, r := range c.live {
+			c.eventually("same index", func() bool { return r.state.appliedIndex.Load() >= uint64(latest.Index) })
+			h, ok := r.HistoryHashAt(latest.Index)
+			require.True(t, ok)
+			require.Equal(t, latest, h)
+		}
+	})
 }
 
 // A partitioned leader serves no linearizable reads, and its writes fail with ErrUnknown. The other members continue.
 func TestDeposedLeader(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, nil)
-	old := c.leader()
-	c.put(c.live[old], "/k", "1")
-	for i := range c.live {
-		if i != old {
-			c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		old := c.leader()
+		c.put(c.live[old], "/k", "1")
+		for i := range c.live {
+			if i != old {
+				c.memory.Cut(fmt.Sprintf("n%d", old), fmt.Sprintf("n%d", i))
+			}
 		}
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
-	defer cancel()
-	_, err := c.live[old].Propose(ctx, set("/k", "lost"))
-	require.ErrorIs(t, err, ErrUnknown)
-	next := c.live[(old+1)%3]
-	c.put(next, "/k", "2")
-	ctx, cancel = context.WithTimeout(context.Background(), 400*time.Millisecond)
-	defer cancel()
-	_, err = c.live[old].Linearizable(ctx)
-	require.ErrorIs(t, err, ErrNoLeader)
-	v, err := c.live[old].Local()
-	require.NoError(t, err)
-	require.Equal(t, "1", value(v, "/k"), "a local read may be old, not wrong")
-	c.memory.HealAll()
-	c.eventually("healed", func() bool {
-		v, err := c.live[old].Linearizable(context.Background())
-		return err == nil && value(v, "/k") == "2"
+		ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
+		defer cancel()
+		_, err := c.live[old].Propose(ctx, set("/k", "lost"))
+		require.ErrorIs(t, err, ErrUnknown)
+		next := c.live[(old+1)%3]
+		c.put(next, "/k", "2")
+		ctx, cancel = context.WithTimeout(context.Background(), 400*time.Millisecond)
+		defer cancel()
+		_, err = c.live[old].Linearizable(ctx)
+		require.ErrorIs(t, err, ErrNoLeader)
+		v, err := c.live[old].Local()
+		require.NoError(t, err)
+		require.Equal(t, "1", value(v, "/k"), "a local read may be old, not wrong")
+		c.memory.HealAll()
+		c.eventually("healed", func() bool {
+			v, err := c.live[old].Linearizable(context.Background())
+			return err == nil && value(v, "/k") == "2"
+		})
 	})
 }
 
@@ -128,49 +134,52 @@ func TestFollowerIsBroughtUpBySnapshot(t *testing.T) {
 // The members of a busy cluster apply the same entries, and every acknowledged write has its own
 // index.
 func TestConcurrentWriters(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	var mu sync.Mutex
-	seen := map[kernel.StoreIndex]bool{}
-	var wg sync.WaitGroup
-	for w := range 24 {
-		wg.Add(1)
-		go func() {
-			defer wg.Done()
-			for i := range 50 {
-				result, err := c.live[w%3].Propose(context.Background(), set(fmt.Sprintf("/w%d", w), fmt.Sprint(i)))
-				if err != nil {
-					t.Errorf("write: %v", err)
-					return
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		var mu sync.Mutex
+		seen := map[kernel.StoreIndex]bool{}
+		var wg sync.WaitGroup
+		for w := range 24 {
+			wg.Add(1)
+			go func() {
+				defer wg.Done()
+				for i := range 50 {
+					result, err := c.live[w%3].Propose(context.Background(), set(fmt.Sprintf("/w%d", w), fmt.Sprint(i)))
+					if err != nil {
+						t.Errorf("write: %v", err)
+						return
+					}
+					mu.Lock()
+					if seen[result.Event.Index] {
+						t.Errorf("index %d twice", result.Event.Index)
+					}
+					seen[result.Event.Index] = true
+					mu.Unlock()
 				}
-				mu.Lock()
-				if seen[result.Event.Index] {
-					t.Errorf("index %d twice", result.Event.Index)
-				}
-				seen[result.Event.Index] = true
-				mu.Unlock()
-			}
-		}()
-	}
-	wg.Wait()
-	require.Len(t, seen, 1200)
+			}()
+		}
+		wg.Wait()
+		require.Len(t, seen, 1200)
+	})
 }
 
 // Keys expire through the log, on every member, and not too early.
 func TestExpiry(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, nil)
-	command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 1}
-	called := time.Now()
-	c.propose(c.live[0], command)
-	for _, r := range c.live {
-		c.eventually("expired", func() bool {
-			v, err := r.Local()
-			require.NoError(t, err)
-			_, rejected := v.Get("/t")
-			return rejected != nil
-		})
-		require.GreaterOrEqual(t, time.Since(called), time.Second)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 1}
+		called := time.Now()
+		written := c.propose(c.live[0], command).Event.Index
+		for _, r := range c.live {
+			c.eventually("expired", func() bool {
+				v, err := r.Local()
+				require.NoError(t, err)
+				_, rejected := v.Get("/t")
+				return v.Index >= written && rejected != nil
+			})
+			require.GreaterOrEqual(t, time.Since(called), time.Second)
+		}
+	})
 }
 
 // The length of the log is limited by bytes: a few large entries cause a snapshot and shorten the

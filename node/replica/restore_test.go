@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
 )
 
 func (c *trio) raiseLevel() {
@@ -47,41 +48,42 @@ func (c *trio) sameState(want string) {
 // A restore through a follower completes on all members even if the leader stops midway. Watches are terminated, and
 // TTLs keep running.
 func TestRestoreWhileTheLeaderStops(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, nil)
-	c.raiseLevel()
-	for i := range 4 {
-		c.put(c.live[0], fmt.Sprintf("/large/%d", i), strings.Repeat("v", 1<<20))
-	}
-	lead := c.leader()
-	follower := c.live[(lead+1)%3]
-	soon := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/soon", HasTTL: true, TTLSeconds: 1}
-	_, err := follower.Propose(context.Background(), soon)
-	require.NoError(t, err)
-	saved := archiveOf(t, follower)
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.raiseLevel()
+		for i := range 4 {
+			c.put(c.live[0], fmt.Sprintf("/large/%d", i), strings.Repeat("v", 1<<20))
+		}
+		lead := c.leader()
+		follower := c.live[(lead+1)%3]
+		soon := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/soon", HasTTL: true, TTLSeconds: 1}
+		_, err := follower.Propose(context.Background(), soon)
+		require.NoError(t, err)
+		saved := archiveOf(t, follower)
 
-	c.put(follower, "/later", "x")
-	_, err = follower.Watch("/", true, true, 0, nil)
-	require.NoError(t, err)
-	half := io.MultiReader(bytes.NewReader(saved[:len(saved)/2]), readerFunc(func([]byte) (int, error) {
-		c.stop(lead)
-		return 0, io.EOF
-	}), bytes.NewReader(saved[len(saved)/2:]))
-	err = follower.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) { return s.Snapshot(half) })
-	require.NoError(t, err)
-	require.Nil(t, c.live[lead])
-	has := func(path string) bool {
-		_, rejected := follower.state.view().Get(path)
-		return rejected == nil
-	}
-	require.False(t, has("/later"))
-	require.True(t, has("/large/3"))
-	c.eventually("the watch has ended", func() bool { return follower.Watchers() == 0 })
-	c.eventually("the key has expired", func() bool { return !has("/soon") })
+		c.put(follower, "/later", "x")
+		_, err = follower.Watch("/", true, true, 0, nil)
+		require.NoError(t, err)
+		half := io.MultiReader(bytes.NewReader(saved[:len(saved)/2]), readerFunc(func([]byte) (int, error) {
+			c.stop(lead)
+			return 0, io.EOF
+		}), bytes.NewReader(saved[len(saved)/2:]))
+		err = follower.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) { return s.Snapshot(half) })
+		require.NoError(t, err)
+		require.Nil(t, c.live[lead])
+		has := func(path string) bool {
+			_, rejected := follower.state.view().Get(path)
+			return rejected == nil
+		}
+		require.False(t, has("/later"))
+		require.True(t, has("/large/3"))
+		c.eventually("the watch has ended", func() bool { return follower.Watchers() == 0 })
+		c.eventually("the key has expired", func() bool { return !has("/soon") })
 
-	c.start(lead)
-	hash, _ := follower.StateHash()
-	c.sameState(hash)
+		c.start(lead)
+		hash, _ := follower.StateHash()
+		c.sameState(hash)
+	})
 }
 
 type readerFunc func(p []byte) (int, error)
@@ -90,42 +92,45 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // Only one restore runs at a time, and a failed restore has no effect.
 func TestRestoreThatFails(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.put(c.live[0], "/k", "v")
-	saved := archiveOf(t, c.live[0])
-	whole := func(s *kernel.Stager) (kernel.Swap, error) { return s.Snapshot(bytes.NewReader(saved)) }
-	c.raiseLevel()
-	hash, _ := c.live[0].StateHash()
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.put(c.live[0], "/k", "v")
+		saved := archiveOf(t, c.live[0])
+		whole := func(s *kernel.Stager) (kernel.Swap, error) { return s.Snapshot(bytes.NewReader(saved)) }
+		c.raiseLevel()
+		hash, _ := c.live[0].StateHash()
 
-	large := &kernel.Node{Path: "/a", Value: strings.Repeat("v", 1<<20), Created: 1, Modified: 1}
-	broken := errors.New("broken")
-	err := c.live[0].Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
-		require.NoError(t, s.Node(large))
-		require.NoError(t, s.Node(&kernel.Node{Path: "/b", Created: 1, Modified: 1}), "which stages the first")
-		var running *kernel.Error
-		require.ErrorAs(t, c.live[1].Restore(context.Background(), rand.Text(), whole), &running)
-		require.Equal(t, kernel.CodeRestoreRunning, running.Code)
-		return kernel.Swap{}, broken
+		large := &kernel.Node{Path: "/a", Value: strings.Repeat("v", 1<<20), Created: 1, Modified: 1}
+		broken := errors.New("broken")
+		err := c.live[0].Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
+			require.NoError(t, s.Node(large))
+			require.NoError(t, s.Node(&kernel.Node{Path: "/b", Created: 1, Modified: 1}), "which stages the first")
+			var running *kernel.Error
+			require.ErrorAs(t, c.live[1].Restore(context.Background(), rand.Text(), whole), &running)
+			require.Equal(t, kernel.CodeRestoreRunning, running.Code)
+			return kernel.Swap{}, broken
+		})
+		require.ErrorIs(t, err, broken)
+		c.sameState(hash)
+		require.NoError(t, c.live[1].Restore(context.Background(), rand.Text(), whole))
+		c.sameState(hash)
 	})
-	require.ErrorIs(t, err, broken)
-	c.sameState(hash)
-	require.NoError(t, c.live[1].Restore(context.Background(), rand.Text(), whole))
-	c.sameState(hash)
 }
 
 // Without a quorum a restore does not begin.
 func TestRestoreWithoutQuorum(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, nil)
-	c.raiseLevel()
-	c.stop(1)
-	c.stop(2)
-	err := c.live[0].Restore(context.Background(), rand.Text(), func(*kernel.Stager) (kernel.Swap, error) {
-		return kernel.Swap{}, errors.New("begun")
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.raiseLevel()
+		c.stop(1)
+		c.stop(2)
+		err := c.live[0].Restore(context.Background(), rand.Text(), func(*kernel.Stager) (kernel.Swap, error) {
+			return kernel.Swap{}, errors.New("begun")
+		})
+		require.Error(t, err)
+		require.True(t, errors.Is(err, ErrNoLeader) || errors.Is(err, ErrTimeout), "%v", err)
+		require.NotContains(t, err.Error(), "begun")
 	})
-	require.Error(t, err)
-	require.True(t, errors.Is(err, ErrNoLeader) || errors.Is(err, ErrTimeout), "%v", err)
-	require.NotContains(t, err.Error(), "begun")
 }
 
 // The outcome is unknown if the swap may have been applied and another restore may have followed it.
@@ -142,43 +147,46 @@ func TestRestoreThatAnotherFollows(t *testing.T) {
 
 // The leader advances cluster time while data is staged, and aborts a restore that makes no progress.
 func TestIdleRestore(t *testing.T) {
-	c := newCluster(t, 3, nil)
-	c.raiseLevel()
-	lead := c.live[c.leader()]
-	require.NoError(t, lead.proposeStep(context.Background(), &kernel.StageChunk{RestoreID: "r", Number: 1}))
-	staged := lead.state.view().Clock.Now
-	c.eventually("cluster time advances without clients", func() bool { return lead.state.view().Clock.Now > staged })
-	require.Equal(t, kernel.Restoring{ID: "r", Chunks: 1}, lead.state.view().Restoring, "it has just begun")
-	expire, err := kernel.AppendCommand(nil, &kernel.Expire{})
-	require.NoError(t, err)
-	c.eventually("it is aborted", func() bool {
-		lead = c.live[c.leader()]
-		later := kernel.AppendBatch(nil, lead.state.clockSession(), kernel.Time(2*restoreIdleTimeout), [][]byte{expire})
-		_ = lead.currentRaft().Apply(later, 0).Error() // retried if the leader changes
-		return lead.state.view().Restoring.ID == ""
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.raiseLevel()
+		lead := c.live[c.leader()]
+		require.NoError(t, lead.proposeStep(context.Background(), &kernel.StageChunk{RestoreID: "r", Number: 1}))
+		staged := lead.state.view().Clock.Now
+		c.eventually("cluster time advances without clients", func() bool { return lead.state.view().Clock.Now > staged })
+		require.Equal(t, kernel.Restoring{ID: "r", Chunks: 1}, lead.state.view().Restoring, "it has just begun")
+		expire, err := kernel.AppendCommand(nil, &kernel.Expire{})
+		require.NoError(t, err)
+		c.eventually("it is aborted", func() bool {
+			lead = c.live[c.leader()]
+			later := kernel.AppendBatch(nil, lead.state.clockSession(), kernel.Time(2*restoreIdleTimeout), [][]byte{expire})
+			_ = lead.currentRaft().Apply(later, 0).Error() // retried if the leader changes
+			return lead.state.view().Restoring.ID == ""
+		})
 	})
 }
 
 // Only data from another lineage raises the index, whether it replaces the store or one table.
 func TestRestoreFromAnotherLineage(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3, nil)
-	c.raiseLevel()
-	r := c.live[0]
-	saved := archiveOf(t, r)
-	restore := func(change func(*kernel.Swap)) kernel.StoreIndex {
-		require.NoError(t, r.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
-			w, err := s.Snapshot(bytes.NewReader(saved))
-			change(&w)
-			return w, err
-		}))
-		return r.state.view().Index
-	}
-	require.Less(t, restore(func(*kernel.Swap) {}), kernel.StoreIndex(100))
-	for _, table := range []string{"", "t"} {
-		now := kernel.StoreIndex(time.Now().UnixMicro())
-		require.Greater(t, restore(func(w *kernel.Swap) { w.Origin, w.Table = kernel.Lineage{1}, table }), now)
-	}
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.raiseLevel()
+		r := c.live[0]
+		saved := archiveOf(t, r)
+		restore := func(change func(*kernel.Swap)) kernel.StoreIndex {
+			require.NoError(t, r.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
+				w, err := s.Snapshot(bytes.NewReader(saved))
+				change(&w)
+				return w, err
+			}))
+			return r.state.view().Index
+		}
+		require.Less(t, restore(func(*kernel.Swap) {}), kernel.StoreIndex(100))
+		for _, table := range []string{"", "t"} {
+			now := kernel.StoreIndex(time.Now().UnixMicro())
+			require.Greater(t, restore(func(w *kernel.Swap) { w.Origin, w.Table = kernel.Lineage{1}, table }), now)
+		}
+	})
 }
 
 // Commands after a swap can be in the same entry. Watches from before the swap end before their events.

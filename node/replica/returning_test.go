@@ -1,25 +1,13 @@
 package replica
 
 import (
-	"runtime"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
-)
 
-// inBubble runs f with a synctest clock, so that durations are independent of the machine's speed. Two garbage
-// collections empty the pools, so that timers do not leak between bubbles.
-func inBubble(t *testing.T, f func(*testing.T)) {
-	emptyPools := func() {
-		runtime.GC()
-		runtime.GC()
-	}
-	emptyPools()
-	defer emptyPools()
-	synctest.Test(t, f)
-}
+	"holdfast/node/internal/bubble"
+)
 
 // A restarted member serves clients and acknowledges writes immediately, regardless of how long it was down.
 func TestReturningMemberTakesPartAtOnce(t *testing.T) {
@@ -33,7 +21,7 @@ func TestReturningMemberTakesPartAtOnce(t *testing.T) {
 		{"needs a snapshot", 75 * time.Second, func(c *Config) { c.SnapshotEntries, c.TrailingBytes = 20, 1 }},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			inBubble(t, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
 				c := newCluster(t, 3, row.tune)
 				lead := c.leader()
 				away, other := (lead+1)%3, (lead+2)%3
@@ -63,7 +51,7 @@ func TestReturningMemberTakesPartAtOnce(t *testing.T) {
 
 // Followers apply a single write as soon as it is acknowledged, not with raft's next request.
 func TestFollowersSeeASingleWriteAtOnce(t *testing.T) {
-	inBubble(t, func(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		lead := c.leader()
 		for i := range 20 {

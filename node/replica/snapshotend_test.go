@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"holdfast/node/internal/bubble"
 	"holdfast/transport/raftrpc"
 )
 
@@ -14,35 +15,37 @@ import (
 // no newer snapshot. Regression test for simulator seed 0x79100000: raft looked up the snapshot's last entry in the
 // log, and rejected every request.
 func TestTailBehindASnapshotIsReplaced(t *testing.T) {
-	c := newCluster(t, 3, nil) // no automatic snapshots
-	old := c.leader()
-	c.put(c.live[old], "/k", "before")
-	last, err := c.live[old].log.LastIndex()
-	require.NoError(t, err)
-	for _, r := range c.live {
-		c.eventually("applied", func() bool { return r.state.appliedIndex.Load() == last })
-		rc := r.currentRaft().ReloadableConfig()
-		rc.TrailingLogs = 0
-		require.NoError(t, r.currentRaft().ReloadConfig(rc))
-		require.NoError(t, r.currentRaft().Snapshot().Error())
-		end, err := r.log.LastIndex()
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil) // no automatic snapshots
+		old := c.leader()
+		c.put(c.live[old], "/k", "before")
+		last, err := c.live[old].log.LastIndex()
 		require.NoError(t, err)
-		require.Zero(t, end, "all of the log is in the snapshot")
-	}
-	term, end := c.live[old].currentRaft().CurrentTerm(), c.live[old].newestSnapshotIndex()
-	c.stop(old)
-	lead := c.leader()
-	require.Greater(t, c.live[lead].currentRaft().CurrentTerm(), term)
-	c.extend(old, term, end, end+2)
-	c.start(old)
-	c.eventually("it follows", func() bool {
-		return c.live[old].state.appliedIndex.Load() > end
-	})
-	require.Equal(t, end, c.live[lead].newestSnapshotIndex(), "a later snapshot would have helped it on")
-	c.put(c.live[lead], "/k", "after")
-	c.eventually("goes on", func() bool {
-		v, err := c.live[old].Local()
-		return err == nil && value(v, "/k") == "after"
+		for _, r := range c.live {
+			c.eventually("applied", func() bool { return r.state.appliedIndex.Load() == last })
+			rc := r.currentRaft().ReloadableConfig()
+			rc.TrailingLogs = 0
+			require.NoError(t, r.currentRaft().ReloadConfig(rc))
+			require.NoError(t, r.currentRaft().Snapshot().Error())
+			end, err := r.log.LastIndex()
+			require.NoError(t, err)
+			require.Zero(t, end, "all of the log is in the snapshot")
+		}
+		term, end := c.live[old].currentRaft().CurrentTerm(), c.live[old].newestSnapshotIndex()
+		c.stop(old)
+		lead := c.leader()
+		require.Greater(t, c.live[lead].currentRaft().CurrentTerm(), term)
+		c.extend(old, term, end, end+2)
+		c.start(old)
+		c.eventually("it follows", func() bool {
+			return c.live[old].state.appliedIndex.Load() > end
+		})
+		require.Equal(t, end, c.live[lead].newestSnapshotIndex(), "a later snapshot would have helped it on")
+		c.put(c.live[lead], "/k", "after")
+		c.eventually("goes on", func() bool {
+			v, err := c.live[old].Local()
+			return err == nil && value(v, "/k") == "after"
+		})
 	})
 }
 
