@@ -12,7 +12,7 @@ PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 # Those that wait longest begin first: the others are compiled meanwhile.
 WAITING   = ./node/replica ./node/cluster ./wal
 
-# What the race detector runs on: all that runs goroutines, but for the tests that only drive other processes.
+# The packages for the race detector: the store, and the clients that test it in the same process.
 RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./jepsen ./kernel/... ./cmd/holdfast/internal/...
 
 .DEFAULT_GOAL := help
@@ -135,6 +135,7 @@ release: guest faults ## run all checks required for a release (many hours)
 	$(MAKE) patroni TESTARGS="-run TestMigration"
 	$(MAKE) patroni TESTARGS='-secured -v3'
 	bin/holdfast-bench run --only .
+	bin/holdfast-bench run --against bin/etcd37 --only '^v3/|large-store'
 
 clean: ## remove bin/, dist/ and .cache/, including the data of make cluster
 	rm -rf bin dist .cache
