@@ -25,11 +25,11 @@ func TestAgainstBadUsage(t *testing.T) {
 	half := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(half, "holdfast-sim"), nil, 0o600))
 	for want, args := range map[string][]string{
-		"add --against": {"bench", "--module", wasm, "--floor", "2"},
+		"add --against": {"bench", "--module", wasm, "--min-ratio", "2"},
 		"against: " + filepath.Join(empty, "holdfast-sim") + ": no such": {"bench", "--module", wasm, "--against", empty},
 		"against: " + filepath.Join(half, "guest.wasm") + ": no such":    {"bench", "--module", wasm, "--against", half},
-		"idle-floor: invalid ratio -1":                                   {"bench", "--module", wasm, "--against", half, "--idle-floor=-1"},
-		"floor: invalid ratio -1":                                        {"bench", "--module", wasm, "--against", half, "--floor=-1"},
+		"idle-min-ratio: invalid ratio -1":                               {"bench", "--module", wasm, "--against", half, "--idle-min-ratio=-1"},
+		"min-ratio: invalid ratio -1":                                    {"bench", "--module", wasm, "--against", half, "--min-ratio=-1"},
 	} {
 		code, _, stderr := call(t, args...)
 		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)

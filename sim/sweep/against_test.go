@@ -26,9 +26,9 @@ func TestCompareSpeed(t *testing.T) {
 		return speed, nil
 	}
 	for _, c := range []struct {
-		floors []float64
-		code   int
-		want   string
+		minimums []float64
+		code     int
+		want     string
 	}{
 		{[]float64{0, 0}, 0, "mean 12.0, baseline 8.0: x1.50; expected at least x0: ok\n"},
 		{[]float64{1.5, 2.2}, 0, "x1.50; expected at least x1.5: ok\n"},
@@ -37,7 +37,7 @@ func TestCompareSpeed(t *testing.T) {
 	} {
 		order = nil
 		var out bytes.Buffer
-		code, err := compareSpeed(t.Context(), play, own, other, c.floors, &out)
+		code, err := compareSpeed(t.Context(), play, own, other, c.minimums, &out)
 		require.NoError(t, err)
 		assert.Equal(t, c.code, code)
 		assert.Contains(t, out.String(), c.want)
