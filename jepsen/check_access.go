@@ -1,6 +1,7 @@
 package jepsen
 
 import (
+	"cmp"
 	"slices"
 
 	"holdfast/jepsen/internal/access"
@@ -9,7 +10,7 @@ import (
 // checkAccess checks that every change to users and roles was requested by an authorized client, that every
 // acknowledged change was applied, and that a restore installs the users and roles of its archive.
 func (k *permissionCheck) checkAccess() {
-	matched, unclear := make([]bool, len(k.run.Management)), []accessState(nil)
+	effect, unclear := make([]int, len(k.run.Management)), []accessState(nil)
 	for i := 1; i < len(k.rights); i++ {
 		before, s := k.rights[i-1], k.rights[i]
 		if s.Is.Revision != before.Is.Revision+1 { // the entry contains several changes
@@ -22,16 +23,14 @@ func (k *permissionCheck) checkAccess() {
 			}
 			continue
 		}
-		if cause := k.causeOf(&before, &s, matched); cause >= 0 {
-			matched[cause] = true
-		} else if k.run.Whole {
+		if !k.assign(i, effect, map[int]bool{}) && k.run.Whole {
 			k.c.add("", s.at, "users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no authorized client requested this change",
 				s.from, s.Member, sec(s.at), before.Summary(), s.Summary())
 		}
 	}
 	for i := range k.run.Management {
 		o := &k.run.Management[i]
-		if o.Op != Manage && o.Outcome == OK && !matched[i] && !slices.ContainsFunc(unclear, func(s accessState) bool { return o.Call <= s.at && s.at <= o.Return }) {
+		if o.Op != Manage && o.Outcome == OK && effect[i] == 0 && !slices.ContainsFunc(unclear, func(s accessState) bool { return o.Call <= s.at && s.at <= o.Return }) {
 			k.c.add("", o.Return, "%s was acknowledged, but no member applied it during the request", k.run.describe(o))
 		}
 	}
@@ -68,21 +67,27 @@ func (s accessState) comesFrom(archive accessState) bool {
 	return !archive.empty() && access.Equal(&archive.Is, &s.Is)
 }
 
-// causeOf returns the index of the operation that turned before into s, or -1. It prefers the acknowledged candidate
-// that returned first, because the others may have been applied later.
-func (k *permissionCheck) causeOf(before, s *accessState, matched []bool) int {
-	best := -1
-	for i := range k.run.Management {
-		o := &k.run.Management[i]
-		if matched[i] || o.Op == Manage || o.Outcome == Fail || o.Call > s.at || o.Outcome == OK && o.Return < s.at ||
-			!before.allows(o) || !s.explains(o, *before) {
-			continue
-		}
-		if best < 0 || o.Outcome == OK && (k.run.Management[best].Outcome != OK || o.Return < k.run.Management[best].Return) {
-			best = i
+// assign finds an operation that turned k.rights[i-1] into k.rights[i], and sets its element of effect to i. It prefers
+// the acknowledged candidate that returned first, because the others may have been applied later. If all candidates have
+// an effect already, it looks for another cause of that effect (an augmenting path in a bipartite matching).
+func (k *permissionCheck) assign(i int, effect []int, tried map[int]bool) bool {
+	before, s, ops, candidates := k.rights[i-1], k.rights[i], k.run.Management, []int(nil)
+	for j := range ops {
+		if o := &ops[j]; !tried[j] && o.Op != Manage && o.Call <= s.at && (o.Outcome == Unknown || o.Outcome == OK && o.Return >= s.at) &&
+			before.allows(o) && s.explains(o, before) {
+			candidates = append(candidates, j)
 		}
 	}
-	return best
+	slices.SortFunc(candidates, func(a, b int) int { // "ok" sorts before "unknown"
+		return cmp.Or(cmp.Compare(effect[a], effect[b]), cmp.Compare(ops[a].Outcome, ops[b].Outcome), cmp.Compare(ops[a].Return, ops[b].Return))
+	})
+	for _, j := range candidates {
+		if tried[j] = true; effect[j] == 0 || k.assign(effect[j], effect, tried) {
+			effect[j] = i
+			return true
+		}
+	}
+	return false
 }
 
 // checkRestored checks that the users and roles after a restore match the archive.

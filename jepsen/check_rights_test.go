@@ -219,3 +219,21 @@ func TestLateReaderLosesItsRight(t *testing.T) {
 		assert.Len(t, findings(t, s.end(), "watch"), found, user)
 	}
 }
+
+// If several requests with an unknown outcome can explain a change, a later change may need the first of them.
+func TestAmbiguousCause(t *testing.T) {
+	s := newRunBuilder(t)
+	s.prepare()
+	s.allow(true)
+	first := len(s.r.Management)
+	s.allow(true) // changes nothing, as would setting the visitor's current password
+	rehashed := "$argon2id$v=19$m=8,t=1,p=1$cGVwcGVy$" + base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(visitor), []byte("pepper"), 1, 8, 1, 32))
+	s.ask(putUser(access.UserRequest{User: visitor, Password: visitor}), s.k.Access().WithUser(kernel.User{Name: visitor, Password: rehashed, Roles: []string{visitor}}))
+	r := s.end()
+	grant, password := &r.Management[first], &r.Management[first+1]
+	grant.Outcome, password.Outcome, password.Call, password.Return = Unknown, Unknown, grant.Call, grant.Return-1
+	*grant, *password = *password, *grant
+	assert.Empty(t, findings(t, r, "rights"))
+	r.Management = r.Management[:first+1]
+	assert.Len(t, findings(t, r, "rights"), 1, "one request cannot explain both changes")
+}

@@ -43,7 +43,7 @@ func replayAll(t *testing.T, base string, scenarios []*Scenario, allowed []Diffe
 func replayCorpus(t *testing.T, base, differences string) {
 	allowed, err := LoadDifferences(differences)
 	require.NoError(t, err)
-	replayAll(t, base, scenarios(t, corpusSize, func(s *Scenario) bool { return !s.HasTag(TagAuth, TagDestructive) }), allowed)
+	replayAll(t, base, scenarios(t, corpusSize, func(s *Scenario) bool { return !s.hasTag(TagAuth, TagDestructive) }), allowed)
 }
 
 // A single member and a follower in a three-member cluster both match the recordings, except for the listed
@@ -73,7 +73,7 @@ func TestCorpus(t *testing.T) {
 // Responses to membership changes match the recordings, on a single member and on a follower.
 func TestChangesOfMembers(t *testing.T) {
 	t.Parallel()
-	changes := scenarios(t, 4, func(s *Scenario) bool { return s.HasTag(TagDestructive) })
+	changes := scenarios(t, 4, func(s *Scenario) bool { return s.hasTag(TagDestructive) })
 	program := process.TestProgram(t)
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprintf("cluster of %d", size), func(t *testing.T) {
@@ -90,4 +90,9 @@ func TestChangesOfMembers(t *testing.T) {
 			replayAll(t, member.ClientURL, changes, nil)
 		})
 	}
+}
+
+// hasTag reports whether the scenario has any of the given tags.
+func (s *Scenario) hasTag(tags ...string) bool {
+	return slices.ContainsFunc(tags, func(t string) bool { return slices.Contains(s.Tags, t) })
 }

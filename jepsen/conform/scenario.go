@@ -32,11 +32,6 @@ type Scenario struct {
 	Finally []Step `json:"finally"`
 }
 
-// HasTag reports whether the scenario has any of the given tags.
-func (s *Scenario) HasTag(tags ...string) bool {
-	return slices.ContainsFunc(tags, func(t string) bool { return slices.Contains(s.Tags, t) })
-}
-
 // ID returns the scenario's unique identifier, "area/name".
 func (s *Scenario) ID() string { return s.Area + "/" + s.Name }
 
