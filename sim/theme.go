@@ -76,7 +76,13 @@ var themes = [29]theme{
 	4: {
 		name: "forwarding", always: "hung-followers hung-followers slow-start commit-reset", some: networkFaults + " kill stop reset",
 		opening: "hung-followers", workloads: strictWorkloads + " watch",
-		variants: map[string][]int64{"hung-followers": {0, 0, 1}}, tune: shortenRequestTimeout,
+		variants: map[string][]int64{"hung-followers": {0, 0, 1}},
+		tune: func(p *Plan) {
+			shortenRequestTimeout(p)
+			// A hung follower forwards writes only until it loses its leader, and each read blocks a client meanwhile.
+			doubleClients(p)
+			p.OpsPerSecond, p.RoundNanos = 2*p.OpsPerSecond, 0
+		},
 	},
 	5: {
 		name: "disks", always: "aimed-cut write-error rot", some: diskFaults, opening: "write-error", workloads: strictWorkloads,
@@ -94,7 +100,13 @@ var themes = [29]theme{
 		tune: func(p *Plan) {
 			divergeLogs(p)
 			runWithoutClock(p)
-			p.OpsPerSecond, p.Limits = 2*p.OpsPerSecond, nil // short queues would limit the growth of the log
+			// The stale leader's log grows by one entry per write. Short queues would limit that, and restores, backups and
+			// changes of users would keep the clients from writing.
+			p.Workloads = slices.DeleteFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload })
+			p.OpsPerSecond, p.Limits, p.Restores, p.Backups = 4*p.OpsPerSecond, nil, false, false
+			p.TimeoutNanos = int64(100 * time.Millisecond) // most attempts go to unreachable members and time out
+			doubleClients(p)
+			doubleClients(p)
 		},
 	},
 	10: {name: "backups", always: "backup-trouble restore-kill recover power-cut", some: leaderChanges + " blackout"},

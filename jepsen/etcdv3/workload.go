@@ -73,6 +73,9 @@ const moveOneIn, trespassOneIn = 60, 8
 // overtake watches. Rare ones let a watch continue after its member has installed a snapshot.
 var compactOneIn = [...]int{25, 250}
 
+// A client compacts often until it has generated earlyValues values, so that every run has compactions.
+const earlyValues = 12
+
 // worker generates the requests of one client.
 type worker struct {
 	*client
@@ -103,8 +106,8 @@ func Run(ctx context.Context, name string, env Env) {
 			w.move()
 		}
 		switch w.logIn(); {
-		case w.oneIn(compactOneIn[env.Seed%uint64(len(compactOneIn))]):
-			w.compact()
+		case w.oneIn(compactOneIn[env.Seed%uint64(len(compactOneIn))]), w.values < earlyValues && w.oneIn(5):
+			w.compact(ctx)
 		case env.Permit != nil && w.oneIn(trespassOneIn):
 			w.trespass(ctx)
 		case name == LeaseWorkload && !w.oneIn(4), name == WatchWorkload && w.oneIn(8):
@@ -240,11 +243,13 @@ func (w *worker) txn(keys []string) Request {
 	return r
 }
 
-// compact compacts the history at or shortly before the mirror's position.
-func (w *worker) compact() {
+// compact compacts the history at or shortly before the mirror's position. It then watches from exactly that revision,
+// whose events must still be delivered.
+func (w *worker) compact(ctx context.Context) {
 	at := w.env.Shared.mirrored.Load() - pick(w.client, 0, w.rng.Int64N(20))
 	if at > 0 && w.send(Request{Kind: Compact, Revision: at}).Outcome == ok {
 		w.env.Shared.compacted.Store(at)
+		w.stream(ctx, &Op{Watches: []Watch{{Span: allKeys, Start: at}}}, retryPause, func(m *Message) bool { return m.Created })
 	}
 }
 
