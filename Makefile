@@ -23,10 +23,11 @@ help: ## list the available targets
 
 # Nothing but the source and the commit goes into the programs: the same commit
 # gives the same bytes in any directory.
-BUILDFLAGS = -trimpath -buildvcs=auto -o bin/
+BUILDFLAGS = $(COMPILE) -buildvcs=auto -o bin/
 # All targets compile with the same settings, so that they share the build cache. Compiling takes most of their time,
-# and less if the tools collect less garbage.
-TOOL       = CGO_ENABLED=0 GOGC=400 GOFLAGS="$$($(GO) env GOFLAGS) -trimpath"
+# and less without debugging information and if the tools collect less garbage. For a debugger, use: make build COMPILE=
+COMPILE    = -trimpath -gcflags=all=-dwarf=false
+TOOL       = CGO_ENABLED=0 GOGC=400 GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
 BUILD      = $(TOOL) $(GO) build $(BUILDFLAGS)
 GOTOOL     = $(GO) tool -modfile=.ci/tools/go.mod
 
@@ -57,7 +58,7 @@ cluster: ## run a local three-node cluster (stop it with Ctrl-C)
 	exec .ci/cluster
 
 # Like TOOL, but the tests themselves run with the default GOGC.
-TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) -trimpath"
+TESTENV   = CGO_ENABLED=$(if $(filter -race,$(TESTARGS)),1,0) GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
 TESTFLAGS = -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '$(TAGS)' $(TESTARGS)
 
 # With the tag "gate", the module jepsen/external is tested concurrently.
@@ -79,7 +80,7 @@ lint: ## run gofmt, vet, staticcheck and the repository rules
 
 # By default, every process that a test starts would sleep for a second when it exits.
 race: ## run the tests with the race detector
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -toolexec 'env GOGC=400' -parallel 4 -vet=off -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
+	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -gcflags=all=-dwarf=false -toolexec 'env GOGC=400' -parallel 4 -vet=off -tags '$(TAGS)' $(TESTARGS) $(RACE_PKGS)
 
 fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	@grep -rn --include='*_test.go' -o '^func Fuzz[A-Za-z0-9_]*' . | \
