@@ -224,6 +224,7 @@ func TestLastVotersAreKept(t *testing.T) {
 		a.joins("b")
 		put(t, a.Member(), "/x", "1")
 		b.end() // crash, not yet detected by the other members
+		// Let b's last response age, so that the leader does not propose the removal.
 		time.Sleep(time.Millisecond)
 		err := a.Leave(context.Background())
 		require.ErrorIs(t, err, ErrStillMember)
@@ -448,6 +449,8 @@ func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
 		a.joins("b")
 		put(t, a.Member(), "/x", "1")
 		b.end() // no time has passed since its last response, so the leader proposes the removal
-		require.ErrorIs(t, a.Leave(context.Background()), replica.ErrUnknown)
+		err := a.Leave(context.Background())
+		require.ErrorIs(t, err, replica.ErrUnknown)
+		require.NotErrorIs(t, err, ErrStillMember)
 	})
 }

@@ -48,7 +48,9 @@ func (a *Agent) Leave(ctx context.Context) error {
 
 func (a *Agent) leave(ctx context.Context) error {
 	if m := a.Member(); m != nil {
-		if err := m.leave(ctx); err != nil {
+		if err := m.leave(ctx); errors.Is(err, replica.ErrUnknown) {
+			return fmt.Errorf("this server is stopping and may still be a member: %w", err)
+		} else if err != nil {
 			return fmt.Errorf("%w: %w", ErrStillMember, err)
 		}
 		a.logf("this server has left its cluster; it can rejoin after a restart")
