@@ -68,8 +68,8 @@ func (s accessState) comesFrom(archive accessState) bool {
 }
 
 // assign finds an operation that turned k.rights[i-1] into k.rights[i], and sets its element of effect to i. It prefers
-// the acknowledged candidate that returned first, because the others may have been applied later. If all candidates have
-// an effect already, it looks for another cause of that effect (an augmenting path in a bipartite matching).
+// the acknowledged candidate that returned first, because the others may have been applied later. If a candidate has an
+// effect already, it looks for another cause of that effect (an augmenting path in a bipartite matching).
 func (k *permissionCheck) assign(i int, effect []int, tried map[int]bool) bool {
 	before, s, ops, candidates := k.rights[i-1], k.rights[i], k.run.Management, []int(nil)
 	for j := range ops {
@@ -79,7 +79,7 @@ func (k *permissionCheck) assign(i int, effect []int, tried map[int]bool) bool {
 		}
 	}
 	slices.SortFunc(candidates, func(a, b int) int { // "ok" sorts before "unknown"
-		return cmp.Or(cmp.Compare(effect[a], effect[b]), cmp.Compare(ops[a].Outcome, ops[b].Outcome), cmp.Compare(ops[a].Return, ops[b].Return))
+		return cmp.Or(cmp.Compare(ops[a].Outcome, ops[b].Outcome), cmp.Compare(effect[a], effect[b]), cmp.Compare(ops[a].Return, ops[b].Return))
 	})
 	for _, j := range candidates {
 		if tried[j] = true; effect[j] == 0 || k.assign(effect[j], effect, tried) {
