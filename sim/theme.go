@@ -74,8 +74,8 @@ var themes = [29]theme{
 		},
 	},
 	4: {
-		name: "forwarding", always: "hung-followers hung-followers slow-start commit-reset", some: networkFaults + " kill stop reset",
-		opening: "hung-followers", workloads: strictWorkloads + " watch",
+		name: "forwarding", always: "hung-followers hung-followers slow-start commit-reset stop", some: networkFaults + " kill reset",
+		opening: "stop stop hung-followers", workloads: strictWorkloads + " watch",
 		variants: map[string][]int64{"hung-followers": {0, 0, 1}},
 		tune: func(p *Plan) {
 			shortenRequestTimeout(p)
