@@ -24,8 +24,8 @@ help: ## list the available targets
 # Nothing but the source and the commit goes into the programs: the same commit
 # gives the same bytes in any directory.
 BUILDFLAGS = $(COMPILE) -buildvcs=auto -o bin/
-# All targets compile with the same settings, so that they share the build cache. Compiling takes most of their time,
-# and less without debugging information and if the tools collect less garbage. For a debugger, use: make build COMPILE=
+# All targets compile with the same settings, so that they share the build cache. Omitting debugging information and
+# raising GOGC shorten compilation. For a debugger, use: make build COMPILE=
 COMPILE    = -trimpath -gcflags=all=-dwarf=false
 TOOL       = CGO_ENABLED=0 GOGC=400 GOFLAGS="$$($(GO) env GOFLAGS) $(COMPILE)"
 BUILD      = $(TOOL) $(GO) build $(BUILDFLAGS)

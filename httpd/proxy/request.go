@@ -77,7 +77,7 @@ func FromMember(h *fasthttp.RequestHeader) bool {
 	return IsProxied(h) && string(SenderOf(h)) != AgentSender
 }
 
-// Reject rejects a proxied request without executing it, so the sender may try another member.
+// Reject responds to a proxied request without executing it, so the sender may try another member.
 func Reject(ctx *fasthttp.RequestCtx, why string) {
 	ctx.Response.Header.Set(MarkHeader, "refused")
 	ctx.SetStatusCode(fasthttp.StatusServiceUnavailable)
