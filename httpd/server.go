@@ -17,7 +17,7 @@ import (
 
 // Limits holds the configurable limits. A zero field selects its default, such as DefaultMaxConns.
 type Limits struct {
-	MaxConns                                            int
+	MaxConns, MaxBodyBytes                              int
 	MaxClientMemory                                     uint64 // bytes
 	HeadTimeout, BodyTimeout, IdleTimeout, WriteTimeout time.Duration
 }
@@ -25,6 +25,9 @@ type Limits struct {
 func (l Limits) withDefaults() Limits {
 	if l.MaxConns <= 0 {
 		l.MaxConns = DefaultMaxConns
+	}
+	if l.MaxBodyBytes <= 0 {
+		l.MaxBodyBytes = DefaultMaxBodyBytes
 	}
 	if l.MaxClientMemory == 0 {
 		l.MaxClientMemory = DefaultMaxClientMemory
@@ -113,7 +116,7 @@ func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts)
 		// Allow more than the connection limits, because the handlers of evicted connections may still be running.
 		Concurrency:                  2 * (s.limits.MaxConns + MaxOpsConns),
 		ReadBufferSize:               MaxHeadBytes,
-		MaxRequestBodySize:           MaxBodyBytes,
+		MaxRequestBodySize:           s.limits.MaxBodyBytes,
 		ReadTimeout:                  s.limits.HeadTimeout,
 		WriteTimeout:                 s.limits.WriteTimeout,
 		IdleTimeout:                  s.limits.IdleTimeout,
@@ -244,7 +247,7 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 		s.setCORS(ctx)
 		// There is no route yet. Large bodies are mostly values, so the error has the format of etcd's keys API.
 		SendText(ctx, fasthttp.StatusRequestEntityTooLarge,
-			fmt.Sprintf(`{"errorCode":210,"message":"Invalid POST form","cause":"the request body is longer than %d bytes","index":0}`+"\n", MaxBodyBytes))
+			fmt.Sprintf(`{"errorCode":210,"message":"Invalid POST form","cause":"the request body is longer than %d bytes","index":0}`+"\n", s.limits.MaxBodyBytes))
 		ctx.Response.Header.SetContentType(TypeJSON)
 		ctx.Response.Header.Set("X-Etcd-Index", "0")
 	case errors.As(err, &tooLong):

@@ -30,7 +30,7 @@ func TestLimits(t *testing.T) {
 		{"long URI", "GET", "/v2/keys/" + strings.Repeat("k", MaxURIBytes), "", nil, 414, "414 URI too long"},
 		{"long head", "GET", "/v2/keys/k", "", []string{"X-A: " + strings.Repeat("a", MaxHeadBytes)}, 431, "431 the request line and headers exceed 16384 bytes"},
 		{"long line", "GET", "/v2/keys/" + strings.Repeat("k", MaxHeadBytes), "", nil, 431, "431 the request line"},
-		{"large body", "PUT", "/v2/keys/k", "value=" + strings.Repeat("v", MaxBodyBytes), nil, 413,
+		{"large body", "PUT", "/v2/keys/k", "value=" + strings.Repeat("v", DefaultMaxBodyBytes), nil, 413,
 			`{"errorCode":210,"message":"Invalid POST form","cause":"the request body is longer than 4194304 bytes","index":0}`},
 		{"large value", "PUT", "/v2/keys/k", "value=" + strings.Repeat("v", kernel.MaxValueBytes+1), nil, 413,
 			`{"errorCode":209,"message":"Invalid field","cause":"\"value\" is longer than 1048576 bytes","index":0}`},

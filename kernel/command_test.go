@@ -32,7 +32,7 @@ func someCommands() []Command {
 		&SetHistoryEvents{Events: 10},
 		&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{1, 0xab}},
 		&SetSecret{Name: "aws.access_key_id", Sealed: "\x01sealed"},
-		&PutLogin{"token", "ann", "password"},
+		&PutLogin{"token", "ann", "password", Second},
 		&SetSecret{Name: "s", Sealed: "\xff"},
 		&DeleteSecret{Name: "s"},
 		&KeyCommand{Op: OpSet, Path: "/a", AccessRevision: 300},

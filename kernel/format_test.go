@@ -208,8 +208,8 @@ func TestFormat(t *testing.T) {
 func TestFormatLimitsAreDocumented(t *testing.T) {
 	page, err := os.ReadFile("../docs/formats.md")
 	require.NoError(t, err)
-	for _, limit := range []string{"4,096", "2,113,792", "16 KiB", "512 components", "1,024", "65,664", "256 secrets", "256 KiB"} {
+	for _, limit := range []string{"4,096", "12 MiB", "16 KiB", "512 components", "1,024", "65,664", "256 secrets", "256 KiB"} {
 		assert.Contains(t, string(page), limit)
 	}
-	assert.Equal(t, []int{4096, 2113792, 16 << 10, 512, 1024, 1024, 65664, 256}, []int{MaxCommandsPerEntry, MaxCommandBytes, MaxPathBytes, MaxDepth, MaxURLBytes, MaxRemovedMembers, MaxSecretBytes, MaxSecrets})
+	assert.Equal(t, []int{4096, 12 << 20, 16 << 10, 512, 1024, 1024, 65664, 256}, []int{MaxCommandsPerEntry, MaxCommandBytes, MaxPathBytes, MaxDepth, MaxURLBytes, MaxRemovedMembers, MaxSecretBytes, MaxSecrets})
 }

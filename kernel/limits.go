@@ -1,5 +1,7 @@
 package kernel
 
+import "holdfast/kernel/mvcc"
+
 // Limits on entries and snapshots. They are checked when a command is encoded, so that the client gets an error, and
 // again when it is decoded, so that a corrupt or malicious entry cannot cause a panic or an unbounded allocation.
 const (
@@ -15,13 +17,14 @@ const (
 	MaxValueBytes = 1 << 20
 	// MaxTTLSeconds is 100 years, which keeps deadlines within int64 nanoseconds; see maxDeadline.
 	MaxTTLSeconds = 100 * 365 * 24 * 3600
-	// MaxCommandBytes is the maximum size of an encoded command, which is reached by a compare-and-swap.
-	MaxCommandBytes = MaxPathBytes + 2*MaxValueBytes + 256
+	// MaxCommandBytes is the maximum size of an encoded command, which is reached by a v3 transaction. The margin is for
+	// the caller's roles, and for operations whose encoding is a few bytes longer than in the request.
+	MaxCommandBytes = mvcc.MaxRequestBytes + 2<<20
 	// MaxCommandsPerEntry is the maximum number of commands in a batch.
 	MaxCommandsPerEntry = 4096
 	// MaxBatchEntryBytes is the maximum size of an encoded entry. Package replica stays below it, and the limits of
 	// packages wal and raftrpc are higher.
-	MaxBatchEntryBytes = 4 << 20
+	MaxBatchEntryBytes = 14 << 20
 	// MaxExpirePerCommand bounds the nodes that one Expire command removes, and the leases that expire in one entry. A
 	// directory or a lease counts once, whatever it contains.
 	MaxExpirePerCommand = 1000

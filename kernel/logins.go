@@ -8,13 +8,9 @@ import (
 	"holdfast/kernel/sorted"
 )
 
-const (
-	// LoginTTL is the cluster time after which a login expires unless it is renewed.
-	LoginTTL = 600 * Second
-	// MaxLogins is the maximum number of logins. At the limit, a new login evicts the oldest login of the user with the most
-	// logins.
-	MaxLogins = 16384
-)
+// MaxLogins is the maximum number of logins. At the limit, a new login evicts the oldest login of the user with the most
+// logins.
+const MaxLogins = 16384
 
 // Login records a successful password authentication, after which the user can authenticate with a token. Logins are separate
 // from [Access], because a change of Access.Revision fails the commands that are in flight. They do not count against
@@ -123,8 +119,13 @@ func (t *loginTable) shift(by Time) {
 	}
 }
 
-// PutLogin creates a login, or restarts the [LoginTTL] of an existing one. See [Login] for the fields.
-type PutLogin struct{ TokenHash, User, Password string }
+// PutLogin creates a login, or renews an existing one.
+type PutLogin struct {
+	// TokenHash, User and Password are as in [Login].
+	TokenHash, User, Password string
+	// TTL is the cluster time after which the login expires unless it is renewed. It is at most MaxTTLSeconds.
+	TTL Time
+}
 
 func (*PutLogin) opcode() opcode { return opPutLogin }
 
@@ -132,10 +133,12 @@ func (p *PutLogin) fields(c *codec) {
 	c.text("token hash", &p.TokenHash, MaxNameBytes)
 	c.text("user", &p.User, MaxNameBytes)
 	c.text("password hash", &p.Password, MaxNameBytes)
+	number(c, &p.TTL)
+	c.require(p.TTL > 0 && p.TTL <= MaxTTLSeconds*Second, "TTL of a login")
 }
 
 func (p *PutLogin) apply(s *State) Result {
-	s.logins.put(&Login{p.TokenHash, p.User, p.Password, s.clock.now + LoginTTL})
+	s.logins.put(&Login{p.TokenHash, p.User, p.Password, s.clock.now + p.TTL})
 	return Result{}
 }
 

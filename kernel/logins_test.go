@@ -10,19 +10,21 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
+const loginTTL = 600 * Second
+
 func TestLoginsExpireUnlessRenewed(t *testing.T) {
 	l := newLeader(t)
-	l.batch(&PutLogin{"a", "ann", "hash"}, &PutLogin{"b", "bob", "hash"})
-	l.advance(LoginTTL - 1)
-	l.batch(&PutLogin{"b", "bob", "hash"})
+	l.batch(&PutLogin{"a", "ann", "hash", loginTTL}, &PutLogin{"b", "bob", "hash", loginTTL})
+	l.advance(loginTTL - 1)
+	l.batch(&PutLogin{"b", "bob", "hash", loginTTL})
 	l.s = restored(t, snapshotBytes(t, l.s))
-	assert.Equal(t, &Login{"a", "ann", "hash", LoginTTL}, l.s.Logins().Get("a"))
+	assert.Equal(t, &Login{"a", "ann", "hash", loginTTL}, l.s.Logins().Get("a"))
 	next, _ := l.s.NextDeadline()
-	assert.Equal(t, LoginTTL, next)
+	assert.Equal(t, loginTTL, next)
 	l.expire(1)
 	assert.Nil(t, l.s.Logins().Get("a"))
 	assert.NotNil(t, l.s.Logins().Get("b"))
-	l.expire(LoginTTL)
+	l.expire(loginTTL)
 	_, ticking := l.s.NextDeadline()
 	assert.False(t, ticking)
 	assert.Zero(t, l.s.Access().Revision)
@@ -30,11 +32,11 @@ func TestLoginsExpireUnlessRenewed(t *testing.T) {
 
 func TestOneUserCannotEvictTheLoginsOfOthers(t *testing.T) {
 	l := newLeader(t)
-	l.s.logins.put(&Login{"", "ann", "", LoginTTL})
+	l.s.logins.put(&Login{"", "ann", "", loginTTL})
 	for i := range MaxLogins - 1 {
-		l.s.logins.put(&Login{fmt.Sprint(i), "eve", "", 2*LoginTTL - Time(i)})
+		l.s.logins.put(&Login{fmt.Sprint(i), "eve", "", 2*loginTTL - Time(i)})
 	}
-	l.batch(&PutLogin{"new", "eve", ""})
+	l.batch(&PutLogin{"new", "eve", "", loginTTL})
 	assert.Equal(t, MaxLogins, l.s.logins.byToken.Len())
 	assert.NotNil(t, l.s.Logins().Get(""))
 	assert.Nil(t, l.s.Logins().Get(fmt.Sprint(MaxLogins-2)))

@@ -8,6 +8,7 @@ import (
 	"io"
 	"math/bits"
 
+	"holdfast/kernel/mvcc"
 	"holdfast/kernel/sorted"
 )
 
@@ -22,8 +23,8 @@ const (
 	snapshotBlockBytes = 64 << 10
 	// firstBlockBytes is the initial capacity of the block buffer, which is enough for a small store.
 	firstBlockBytes = 4 << 10
-	// maxRecordBytes is the longest record: an event with two nodes.
-	maxRecordBytes = 2*(MaxPathBytes+MaxValueBytes) + 512
+	// maxRecordBytes is the longest record: a v3 key with its value.
+	maxRecordBytes = mvcc.MaxRequestBytes + 512
 	maxBlockBytes  = maxRecordBytes + binary.MaxVarintLen32
 )
 

@@ -121,7 +121,7 @@ func TestV3RevisionNeverGoesBackward(t *testing.T) {
 	from, to := newLeader(t), newLeader(t)
 	from.v3(&GrantLease{ID: 1, TTL: 10}, put("leased", "", 1))
 	for i := range 6 {
-		from.v3(put(fmt.Sprint(i%3), strings.Repeat("v", mvcc.MaxRequestBytes-1), 0))
+		from.v3(put(fmt.Sprint(i%3), strings.Repeat("v", mvcc.DefaultRequestBytes), 0))
 	}
 	for range 20 {
 		to.v3(put("old", "", 0))
@@ -166,4 +166,21 @@ func TestV3CommandSizeIsLimited(t *testing.T) {
 	deep := append(unchecked(&V3Write{}), bytes.Repeat([]byte{kindTxn, 0, 1}, 1<<18)...)
 	_, err = DecodeCommand(deep)
 	assert.ErrorContains(t, err, "nested too deeply")
+}
+
+// A key of the maximum size fits into a command, a snapshot with its history, and the chunk of a restore.
+func TestLargestV3Key(t *testing.T) {
+	from, to := newLeader(t), newLeader(t)
+	value := strings.Repeat("v", mvcc.MaxRequestBytes-1)
+	from.v3(put("a", value, 0))
+	from.v3(put("a", value, 0))
+	archive := snapshotBytes(t, restored(t, snapshotBytes(t, from.s)))
+	s := NewStager("r", func(c Command) error {
+		to.must(c)
+		return nil
+	})
+	swap, err := s.Snapshot(bytes.NewReader(archive))
+	require.NoError(t, err)
+	require.NoError(t, s.Swap(swap))
+	assert.True(t, to.s.V3().Keys.Get("a").Value == value)
 }

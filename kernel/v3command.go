@@ -116,7 +116,7 @@ func (c *codec) op(op *mvcc.Op, depth int) {
 		c.span(&op.Span)
 	case *mvcc.Txn:
 		kind(kindTxn)
-		c.require(depth <= mvcc.MaxTxnOps, "transactions nested too deeply")
+		c.require(depth <= mvcc.MaxTxnDepth, "transactions nested too deeply")
 		list(c, &op.If, mvcc.MaxTxnOps, c.compare)
 		inner := func(op *mvcc.Op) { c.op(op, depth+1) }
 		list(c, &op.Then, mvcc.MaxTxnOps, inner)

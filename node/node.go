@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/kernel/mvcc"
 	"holdfast/node/auth"
 	"holdfast/node/backup"
 	"holdfast/node/bootstrap"
@@ -35,6 +36,11 @@ type Config struct {
 	Schedule schedule.Config
 	// Checks configures the checks that precede a bootstrap action, see [Node.Bootstrap].
 	Checks bootstrap.Config
+	// V3Limits limits the v3 requests that this node accepts. Zero fields select the defaults.
+	V3Limits mvcc.Limits
+	// LoginTimeout is how long a token from [Member.Login] stays valid after its last use on this member. The default is
+	// DefaultLoginTimeout, and the maximum MaxLoginTimeout.
+	LoginTimeout time.Duration
 }
 
 // State is the stage of a node's life cycle. States are bits, so that they can be combined into a set.
@@ -71,6 +77,8 @@ func New(cfg Config) *Node {
 	if cfg.Secrets == nil {
 		cfg.Secrets = keystore.New(keystore.KeyFile(cfg.DataDir))
 	}
+	cfg.V3Limits = cfg.V3Limits.OrDefault()
+	cfg.LoginTimeout = cmp.Or(cfg.LoginTimeout, DefaultLoginTimeout)
 	n := &Node{cfg: cfg, passwords: auth.NewChecker(), joined: make(chan struct{})}
 	n.done, n.finish = context.WithCancelCause(context.Background())
 	n.ctx, n.cancel = context.WithCancel(context.Background())

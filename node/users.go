@@ -78,11 +78,20 @@ func (m *Member) CreateToken(ctx context.Context, c Caller, role string, ttl tim
 	return t, text, err
 }
 
+// DefaultLoginTimeout is the default of Config.LoginTimeout, as in etcd, and MaxLoginTimeout is its maximum.
+const (
+	DefaultLoginTimeout = 5 * time.Minute
+	MaxLoginTimeout     = 80 * 365 * 24 * time.Hour
+)
+
+// loginTTL returns the TTL of a new or renewed login. It exceeds the timeout, so that most uses of a token need no renewal.
+func (n *Node) loginTTL() kernel.Time { return kernel.Time(n.cfg.LoginTimeout + n.cfg.LoginTimeout/5) }
+
 // ErrAuthDisabled is returned by [Member.Login] while authentication is disabled.
 var ErrAuthDisabled = errors.New("authentication is not enabled")
 
 // Login verifies a user's password and returns a bearer token that all members accept. The token is valid until the
-// password changes, or until an idle timeout of between kernel.LoginTTL/2 and kernel.LoginTTL expires. The error may be
+// password changes, or until it has been unused for 1 to 1.2 times Config.LoginTimeout. The error may be
 // ErrAuthDisabled, [auth.ErrWrong] or [auth.ErrBusy].
 func (m *Member) Login(ctx context.Context, c Caller, name, password string) (token string, err error) {
 	view, err := m.Linearizable(ctx)
@@ -96,14 +105,14 @@ func (m *Member) Login(ctx context.Context, c Caller, name, password string) (to
 	if err != nil {
 		return "", err
 	}
-	command, token := auth.NewLogin(user)
+	command, token := auth.NewLogin(user, m.node.loginTTL())
 	if err := m.propose(ctx, c, command); err != nil {
 		return "", err
 	}
 	return token, nil
 }
 
-// identifyLogin authenticates a login token, and renews the login if less than half of its TTL remains. m may be nil.
+// identifyLogin authenticates a login token, and renews the login if it would expire within Config.LoginTimeout. m may be nil.
 func (m *Member) identifyLogin(a *kernel.Access, tokenHash string) (auth.Identity, error) {
 	if m == nil {
 		return auth.Identity{}, ErrUnauthenticated
@@ -116,10 +125,11 @@ func (m *Member) identifyLogin(a *kernel.Access, tokenHash string) (auth.Identit
 	if login == nil || !auth.LoggedIn(login).Valid(a) {
 		return auth.Identity{}, ErrUnauthenticated
 	}
-	if remaining < kernel.LoginTTL/2 && !m.renewingLogin.Swap(true) {
+	if remaining < kernel.Time(m.node.cfg.LoginTimeout) && !m.renewingLogin.Swap(true) {
 		go func() { // if this renewal fails or is skipped, the next use of the token retries it
 			defer m.renewingLogin.Store(false)
-			_, _ = m.replica.Propose(m.node.ctx, &kernel.PutLogin{TokenHash: login.TokenHash, User: login.User, Password: login.Password})
+			renewal := &kernel.PutLogin{TokenHash: login.TokenHash, User: login.User, Password: login.Password, TTL: m.node.loginTTL()}
+			_, _ = m.replica.Propose(m.node.ctx, renewal)
 		}()
 	}
 	return auth.LoggedIn(login), nil

@@ -40,6 +40,9 @@ type grant struct {
 // V3 returns the member's v3 key space for a caller, whose Authorization must not change while the result is in use.
 func (m *Member) V3(c Caller) *V3 { return &V3{m: m, caller: c} }
 
+// V3Limits returns the limits on the v3 requests that this node accepts.
+func (n *Node) V3Limits() mvcc.Limits { return n.cfg.V3Limits }
+
 // Revision returns the v3 revision that this member has applied. It checks no permissions.
 func (m *Member) Revision() int64 { return m.replica.V3Hub().Revision() }
 
@@ -78,7 +81,7 @@ func anyUser(*grant) bool { return true }
 // The result of a write includes the versions that it replaced. If they are returned to the client, pass their spans in
 // shown so that Do also checks read permission for them.
 func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvcc.Span) (mvcc.Result, error) {
-	if err := mvcc.Validate(op); err != nil {
+	if err := v.m.node.V3Limits().Validate(op); err != nil {
 		return mvcc.Result{}, err
 	}
 	allowed := func(g *grant) bool {

@@ -82,7 +82,7 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 	for _, c := range [][2]error{
 		{rpctypes.ErrGRPCEmptyKey, errorOf(m.Range(ctx, &pb.RangeRequest{}))},
 		{rpctypes.ErrGRPCInvalidSortOption, errorOf(m.Range(ctx, &pb.RangeRequest{Key: everything, SortOrder: 3}))},
-		{rpctypes.ErrGRPCRequestTooLarge, errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, mvcc.MaxRequestBytes)}))},
+		{rpctypes.ErrGRPCRequestTooLarge, errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, mvcc.DefaultRequestBytes)}))},
 		{rpctypes.ErrGRPCTooManyOps, txn(strings.Repeat("success "+nested+"failure "+nested, 60))}, // too many in total
 		{rpctypes.ErrGRPCFutureRev, errorOf(m.Compact(ctx, &pb.CompactionRequest{Revision: 2}))},
 		{rpctypes.ErrGRPCLeaseTTLTooLarge, errorOf(m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1 << 40}))},
@@ -94,7 +94,7 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 	} {
 		assert.ErrorIs(t, c[1], c[0])
 	}
-	assert.Equal(t, codes.ResourceExhausted, status.Code(errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, maxMessageBytes)}))))
+	assert.Equal(t, codes.ResourceExhausted, status.Code(errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, mvcc.DefaultRequestBytes+messageSlackBytes)}))))
 	assert.Equal(t, codes.Unimplemented, status.Code(errorOf(m.Downgrade(ctx, &pb.DowngradeRequest{}))))
 	// The value of a Put is not a valid operation of a Txn.
 	assert.Equal(t, codes.Internal, status.Code(m.conn.Invoke(ctx, pb.KV_Txn_FullMethodName, &pb.PutRequest{Value: []byte{0xff}}, new(pb.TxnResponse))))
@@ -139,7 +139,7 @@ func TestLargeResultsOnAFollower(t *testing.T) {
 	kvs = nil
 	for more := true; more; {
 		r := next(t, watch)
-		assert.Less(t, proto.Size(r), maxMessageBytes)
+		assert.Less(t, proto.Size(r), mvcc.DefaultRequestBytes+messageSlackBytes)
 		for _, e := range r.Events {
 			kvs = append(kvs, e.PrevKv)
 		}

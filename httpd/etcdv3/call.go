@@ -145,7 +145,7 @@ type request[R any] interface {
 // receive reads the next request of a call and estimates the memory needed to serve it. It returns io.EOF after the
 // last request.
 func receive[R any, P request[R]](c *call) (_ P, bytes int, _ error) {
-	in := incoming{call: c, message: P(new(R))}
+	in := incoming{call: c, limits: c.server.limits, message: P(new(R))}
 	if err := c.stream.RecvMsg(&in); err != nil {
 		return nil, 0, err
 	}

@@ -18,10 +18,11 @@ const (
 	// and the command.
 	requestCopies = 3
 	// elementBytes is the memory of a decoded comparison or operation, whose encoding may be as short as two bytes.
-	// maxElements limits their number in a request. Only nested transactions can reach it without being invalid.
 	elementBytes = 512
-	maxElements  = mvcc.MaxTxnOps * mvcc.MaxTxnOps
 )
+
+// requestMemory estimates the memory needed to serve a request with the given size and number of comparisons and operations.
+func requestMemory(bytes, elements int) int { return requestCopies*bytes + elementBytes*elements }
 
 // codec is gRPC's protobuf codec for [*incoming] requests and for responses that are already encoded.
 type codec struct{}
@@ -29,6 +30,7 @@ type codec struct{}
 // incoming is the destination into which a request is decoded.
 type incoming struct {
 	call    *call
+	limits  mvcc.Limits
 	message proto.Message
 	memory  int // estimated bytes needed to serve the request
 	// rejection is set instead of the message if the request is too large to decode. gRPC would report a codec error as
@@ -52,16 +54,18 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	})
 }
 
-// limited calls decode. A large request first waits for one of the maxDecodes slots, and is rejected if the connection
+// limited calls decode. A large request first waits for its share of the maxDecodes slots, and is rejected if the connection
 // closes in the meantime.
 func (in *incoming) limited(size int, decode func() error) error {
 	if size < largeRequestBytes {
 		return decode()
 	}
 	c := in.call
+	worstCase := requestMemory(size, min(size/2, in.limits.TxnElements()))
+	slots := int64(min(1+worstCase/decodeSlotBytes, maxDecodes))
 	defer c.conn.Hold(-size)
-	if c.conn.Hold(size) && c.server.decodes.Acquire(c.ctx, 1) == nil {
-		defer c.server.decodes.Release(1)
+	if c.conn.Hold(size) && c.server.decodes.Acquire(c.ctx, slots) == nil {
+		defer c.server.decodes.Release(slots)
 		select {
 		case <-c.conn.Done():
 		default:
@@ -78,12 +82,13 @@ func (in *incoming) decode(b []byte) error {
 	elements := 0
 	_, raw := in.message.(*emptypb.Empty)
 	if _, ok := in.message.(*pb.TxnRequest); ok {
-		countElements(b, 0, &elements)
+		countElements(b, 0, in.limits.TxnElements(), &elements)
 	}
-	switch in.memory = requestCopies*len(b) + elementBytes*elements; {
-	case elements > maxElements:
+	in.memory = requestMemory(len(b), elements)
+	switch {
+	case elements > in.limits.TxnElements():
 		in.rejection = mvcc.ErrTooManyOps
-	case len(b) > mvcc.MaxRequestBytes:
+	case len(b) > in.limits.RequestBytes:
 		in.rejection = mvcc.ErrTooLarge
 	default:
 		return proto.UnmarshalOptions{DiscardUnknown: !raw}.Unmarshal(b, in.message)
@@ -92,14 +97,15 @@ func (in *incoming) decode(b []byte) error {
 }
 
 // countElements counts the comparisons and operations of an encoded TxnRequest, stopping once the count exceeds
-// maxElements. A transaction that is nested too deeply also counts as over the limit, because decoding is recursive.
-func countElements(txn []byte, depth int, count *int) {
+// limit. A transaction that is nested too deeply also counts as over the limit, because decoding is recursive.
+func countElements(txn []byte, depth, limit int, count *int) {
 	const compareField, nestedTxnField = 1, 4
-	if depth > mvcc.MaxTxnOps {
-		*count += maxElements
+	if depth > mvcc.MaxTxnDepth {
+		*count += limit
 	}
 	for field, element := range nestedFields(txn) {
-		if *count++; *count > maxElements {
+		*count++
+		if *count > limit {
 			return
 		}
 		if field == compareField {
@@ -107,7 +113,7 @@ func countElements(txn []byte, depth int, count *int) {
 		}
 		for field, op := range nestedFields(element) {
 			if field == nestedTxnField {
-				countElements(op, depth+1, count)
+				countElements(op, depth+1, limit, count)
 			}
 		}
 	}

@@ -25,13 +25,11 @@ import (
 )
 
 const (
-	// maxObjects limits the objects in a JSON request. Each operation of a transaction has two.
-	maxObjects = 2*maxElements + 1
 	// maxDepth limits the nesting of a JSON request. It allows every valid transaction.
-	maxDepth = 2*mvcc.MaxTxnOps + 4
-	// maxChunkBytes is the size up to which a message of a stream is sent as one HTTP chunk. Several clients parse each
-	// chunk as a complete message.
-	maxChunkBytes = 4 << 20
+	maxDepth = 2*mvcc.MaxTxnDepth + 4
+	// chunkRequests is the size up to which a message of a stream is sent as one HTTP chunk, as a multiple of the request
+	// limit. Several clients parse each chunk as a complete message, and an event has up to two values in base64.
+	chunkRequests = 3
 )
 
 // methodsByPath indexes Methods by their gateway paths.
@@ -177,7 +175,7 @@ func (j *jsonCall) convertRequest(text []byte) ([]byte, error) {
 	if len(text) == 0 {
 		return nil, nil
 	}
-	if bytes.Count(text, []byte("{")) > maxObjects {
+	if bytes.Count(text, []byte("{")) > 2*j.server.limits.TxnElements()+1 { // each operation of a transaction has two objects
 		return nil, mvcc.ErrTooManyOps
 	}
 	request, _ := j.method.schema()
@@ -208,7 +206,7 @@ func (j *jsonCall) writeBody(to io.Writer) error {
 	_, response := j.method.schema()
 	before, after, flushBytes := "", "", httpd.ChunkBytes
 	if j.method.shape >= serverStream {
-		before, after, flushBytes = `{"result":`, "}\n", maxChunkBytes
+		before, after, flushBytes = `{"result":`, "}\n", chunkRequests*max(j.server.limits.RequestBytes, mvcc.DefaultRequestBytes)
 	}
 	m := j.unsent
 	for j.unsent = nil; m != nil; m, _ = j.next() {

@@ -42,7 +42,7 @@ func (c *call) page(result *mvcc.Result, singleKey bool) (mvcc.Page, error) {
 // serveRangeStream sends a range in several messages. Only the last one has the header, the count and the More flag.
 func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	op := rangeOf(r)
-	switch err := mvcc.Validate(op); {
+	switch err := c.server.limits.Validate(op); {
 	case err != nil:
 		return err
 	case r.SortOrder != pb.RangeRequest_NONE && (op.SortBy != mvcc.FieldKey || op.Descending): // etcd accepts a target without an order
@@ -59,7 +59,7 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	}
 	for last := false; !last; {
 		part, inner := page, new(message)
-		n := prefixWithin(page.KVs, mvcc.MaxRequestBytes, keyValues{keysOnly: r.KeysOnly})
+		n := prefixWithin(page.KVs, c.server.limits.RequestBytes, keyValues{keysOnly: r.KeysOnly})
 		if last = n == len(page.KVs); last {
 			inner = c.newResponse(revision)
 		} else {

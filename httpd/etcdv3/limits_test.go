@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 	"unsafe"
 
 	"github.com/stretchr/testify/assert"
@@ -26,6 +27,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/kernel/mvcc"
+	"holdfast/node"
 )
 
 // rawClient speaks HTTP/2 without the good behavior of a gRPC client. It ignores write errors, because the server may
@@ -220,13 +222,13 @@ func TestDeepTransactionsAreNotDecoded(t *testing.T) {
 		}
 		return r
 	}
-	in := incoming{message: new(pb.TxnRequest)}
-	require.NoError(t, in.decode(encoded(t, nested(mvcc.MaxTxnOps+2))))
+	in := incoming{limits: m.node.V3Limits(), message: new(pb.TxnRequest)}
+	require.NoError(t, in.decode(encoded(t, nested(mvcc.MaxTxnDepth+2))))
 	assert.Equal(t, mvcc.ErrTooManyOps, in.rejection)
 	assert.Zero(t, proto.Size(in.message))
 	m.connectJSON().script(
-		"/kv/txn", protojson.Format(nested(mvcc.MaxTxnOps)), ok,
-		"/kv/txn", protojson.Format(nested(2*mvcc.MaxTxnOps)), `400 {"code":3,"error":"the body is not a valid TxnRequest...`,
+		"/kv/txn", protojson.Format(nested(mvcc.MaxTxnDepth)), ok,
+		"/kv/txn", protojson.Format(nested(2*mvcc.MaxTxnDepth)), `400 {"code":3,"error":"the body is not a valid TxnRequest...`,
 	)
 }
 
@@ -271,4 +273,74 @@ func TestRapidResets(t *testing.T) {
 		}
 		return ended == streams && s.ClientMemory.Now == 0 && m.node.Member().Metrics().V3Watches.Now == 0
 	})
+}
+
+// Each member applies its own limits to its clients, and applies the commands of other members whatever their limits are.
+func TestMembersWithDifferentLimits(t *testing.T) {
+	highest := mvcc.Limits{RequestBytes: mvcc.MaxRequestBytes, TxnOps: mvcc.MaxTxnOps}
+	limits := []mvcc.Limits{{RequestBytes: 1 << 10, TxnOps: 2}, highest, highest}
+	members := startConfigured(t, 3, ServerLimits(highest), func(i int, cfg *node.Config, _ *Config) {
+		cfg.V3Limits = limits[i]
+		cfg.Replica.ElectionTimeout = 3 * time.Second
+	})
+	var strict, generous *member
+	for _, m := range members { // the last one is a follower
+		if m.node.V3Limits() == highest {
+			generous = m
+		} else {
+			strict = m
+		}
+	}
+	ctx := t.Context()
+	watch := strict.watch(ctx, &pb.WatchCreateRequest{Key: []byte("large"), PrevKv: true})
+
+	large := &pb.PutRequest{Key: []byte("large"), Value: make([]byte, mvcc.MaxRequestBytes-12)}
+	require.Equal(t, mvcc.MaxRequestBytes, proto.Size(large))
+	require.NoError(t, errorOf(generous.Put(ctx, large)))
+	generous.connectJSON().script("/kv/put", protojson.Format(large), ok)
+	assert.Len(t, next(t, watch).Events[0].Kv.Value, len(large.Value))
+	assert.Len(t, next(t, watch).Events[0].PrevKv.Value, len(large.Value))
+	large.Value = append(large.Value, 0)
+	assert.ErrorIs(t, errorOf(generous.Put(ctx, large)), rpctypes.ErrGRPCRequestTooLarge)
+	assert.ErrorIs(t, errorOf(strict.Put(ctx, &pb.PutRequest{Key: make([]byte, 1<<10)})), rpctypes.ErrGRPCRequestTooLarge)
+
+	long := new(pb.TxnRequest)
+	for i := range mvcc.MaxTxnOps {
+		put := &pb.PutRequest{Key: fmt.Append(nil, i)}
+		long.Success = append(long.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+	}
+	require.NoError(t, errorOf(generous.Txn(ctx, long)))
+	assert.ErrorIs(t, errorOf(strict.Txn(ctx, &pb.TxnRequest{Success: long.Success[:3]})), rpctypes.ErrGRPCTooManyOps)
+	long.Success = append(long.Success, long.Success[0])
+	assert.ErrorIs(t, errorOf(generous.Txn(ctx, long)), rpctypes.ErrGRPCTooManyOps)
+
+	for _, m := range members {
+		all, err := m.Range(ctx, &pb.RangeRequest{Key: everything, RangeEnd: everything, CountOnly: true})
+		require.NoError(t, err)
+		assert.EqualValues(t, mvcc.MaxTxnOps+1, all.Count)
+	}
+}
+
+// The server announces its limit on streams, and pings a silent client and then disconnects it.
+func TestConnectionSettings(t *testing.T) {
+	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
+		api.MaxStreams = 7
+		api.PingInterval = time.Second
+		api.PingTimeout = time.Millisecond
+	})[0]
+	c := m.connectRaw()
+	var streams uint32
+	pinged := false
+	for frame, err := c.ReadFrame(); err == nil; frame, err = c.ReadFrame() {
+		switch frame := frame.(type) {
+		case *http2.SettingsFrame:
+			if value, ok := frame.Value(http2.SettingMaxConcurrentStreams); ok {
+				streams = value
+			}
+		case *http2.PingFrame:
+			pinged = true
+		}
+	}
+	assert.EqualValues(t, 7, streams)
+	assert.True(t, pinged)
 }

@@ -76,6 +76,11 @@ func (l *lockedBuffer) String() string {
 
 // startCluster starts members on an in-memory network, and returns them with the leader first.
 func startCluster(t *testing.T, size int, limits httpd.Limits) []*member {
+	return startConfigured(t, size, limits, func(int, *node.Config, *Config) {})
+}
+
+// startConfigured is like startCluster, but calls configure with the number and the configuration of each member.
+func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func(int, *node.Config, *Config)) []*member {
 	network, members := transport.NewMemory(), make([]*member, size)
 	var initial []cluster.InitialMember
 	for i := range members {
@@ -84,14 +89,17 @@ func startCluster(t *testing.T, size int, limits httpd.Limits) []*member {
 	}
 	for i, m := range members {
 		host := network.Host(m.name)
-		m.node = node.New(node.Config{Config: cluster.Config{
+		cfg := node.Config{Config: cluster.Config{
 			Name: m.name, DataDir: t.TempDir(), Network: host, Initial: initial, Token: "t",
 			ListenPeer: []string{m.name + ":2380"}, PeerURL: initial[i].PeerURL, ClientURLs: []string{"http://" + m.name + ":2379"},
 			Replica: replica.Config{ElectionTimeout: time.Second},
-		}})
+		}}
+		api := Config{ProgressInterval: MinProgressInterval}
+		configure(i, &cfg, &api)
+		m.node = node.New(cfg)
 		require.NoError(t, m.node.Start(t.Context()))
 		m.server = httpd.New(m.node, httpd.Config{Limits: limits, Audit: &m.audit})
-		m.server.Mount(etcdv2.API(m.node), API(m.node, Config{ProgressInterval: MinProgressInterval}))
+		m.server.Mount(etcdv2.API(m.node), API(m.node, api))
 		ln, err := host.Listen(m.name + ":2379")
 		require.NoError(t, err)
 		served := make(chan error, 1)

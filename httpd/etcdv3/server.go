@@ -22,13 +22,16 @@ const (
 	MinProgressInterval     = 100 * time.Millisecond
 )
 
+// MaxStreams is the default and the maximum of Config.MaxStreams. The memory limit bounds the calls of all connections.
+const MaxStreams = 16384
+
+// DefaultMinPingInterval is the default of Config.MinPingInterval, as in etcd.
+const DefaultMinPingInterval = 5 * time.Second
+
 const (
-	// maxMessageBytes is the limit above which gRPC rejects a request without reading it. It is the same as in etcd.
-	maxMessageBytes = mvcc.MaxRequestBytes + 512<<10
-	// maxStreams limits the concurrent calls of a connection. The memory limit bounds the calls of all connections.
-	maxStreams = 16384
-	// minPingInterval is how often a client may send keepalive pings, as in etcd.
-	minPingInterval = 5 * time.Second
+	// messageSlackBytes is the amount by which a request must exceed the limit for gRPC to reject it without reading it. It
+	// is the same as in etcd.
+	messageSlackBytes = 512 << 10
 	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. Fixed sizes avoid the pings that gRPC
 	// sends to size them dynamically.
 	streamWindowBytes = 64 << 10
@@ -38,8 +41,10 @@ const (
 	// maxScans limits the ranges that are read concurrently. Their memory counts against the limit only once they are read.
 	maxScans = 16
 	// maxDecodes limits the requests of at least largeRequestBytes that are decoded concurrently. Decoding can take many
-	// times the memory of the request, and happens before it is authorized.
+	// times the memory of the request, and happens before it is authorized. A request counts once more for every
+	// decodeSlotBytes that it may need.
 	maxDecodes        = 4
+	decodeSlotBytes   = 16 << 20
 	largeRequestBytes = 4 << 10
 	// leaderlessTimeouts is the number of election timeouts after which a stream that requires a leader ends, as in etcd.
 	leaderlessTimeouts = 3
@@ -49,12 +54,31 @@ const (
 type Config struct {
 	// ProgressInterval is the time between the progress notifications of an idle watch that requested them.
 	ProgressInterval time.Duration
+	// MaxStreams limits the concurrent calls of a gRPC connection.
+	MaxStreams uint32
+	// MinPingInterval is how often a client may send keepalive pings. A client that sends them more often is disconnected.
+	MinPingInterval time.Duration
+	// PingInterval is the time after which the server pings a silent client, and PingTimeout is how long it waits for the
+	// response before it closes the connection. The defaults are 2 hours and 20 seconds.
+	PingInterval, PingTimeout time.Duration
+}
+
+// ServerLimits returns the minimum limits with which an httpd.Server can serve every request within the given v3 limits.
+func ServerLimits(limits mvcc.Limits) httpd.Limits {
+	const elementJSONBytes = 64
+	// Twice the size allows for base64 and escape sequences.
+	body := max(2*limits.RequestBytes+elementJSONBytes*limits.TxnElements(), httpd.DefaultMaxBodyBytes)
+	request := body + requestMemory(limits.RequestBytes, limits.TxnElements())
+	// One connection may use half of the memory limit.
+	return httpd.Limits{MaxBodyBytes: body, MaxClientMemory: 2 * uint64(request)}
 }
 
 // API returns the v3 API of a node.
 func API(n *node.Node, cfg Config) *httpd.API {
 	cfg.ProgressInterval = cmp.Or(cfg.ProgressInterval, DefaultProgressInterval)
-	s := &server{node: n, cfg: cfg, scans: semaphore.NewWeighted(maxScans), decodes: semaphore.NewWeighted(maxDecodes)}
+	cfg.MaxStreams = cmp.Or(cfg.MaxStreams, MaxStreams)
+	cfg.MinPingInterval = cmp.Or(cfg.MinPingInterval, DefaultMinPingInterval)
+	s := &server{node: n, cfg: cfg, limits: n.V3Limits(), scans: semaphore.NewWeighted(maxScans), decodes: semaphore.NewWeighted(maxDecodes)}
 	return &httpd.API{Routes: s.gatewayRoutes(), Etcd: true, GRPC: s.newGRPCServer}
 }
 
@@ -62,6 +86,7 @@ func API(n *node.Node, cfg Config) *httpd.API {
 type server struct {
 	node      *node.Node
 	cfg       Config
+	limits    mvcc.Limits
 	scans     *semaphore.Weighted // see maxScans
 	decodes   *semaphore.Weighted // see maxDecodes
 	upstreams upstreams
@@ -79,10 +104,12 @@ var methodsByName = sync.OnceValue(func() map[string]*Method {
 func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 	return grpc.NewServer(
 		grpc.UnknownServiceHandler(s.serveGRPC), grpc.ForceServerCodecV2(codec{}), grpc.NumStreamWorkers(workers),
-		grpc.MaxRecvMsgSize(maxMessageBytes), grpc.MaxHeaderListSize(httpd.MaxHeadBytes), grpc.MaxConcurrentStreams(maxStreams),
+		grpc.MaxRecvMsgSize(s.limits.RequestBytes+messageSlackBytes), grpc.MaxHeaderListSize(httpd.MaxHeadBytes),
+		grpc.MaxConcurrentStreams(s.cfg.MaxStreams),
 		grpc.StaticStreamWindowSize(streamWindowBytes), grpc.StaticConnWindowSize(connWindowBytes),
-		grpc.ConnectionTimeout(limits.HeadTimeout), grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: limits.IdleTimeout}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
+		grpc.ConnectionTimeout(limits.HeadTimeout),
+		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: limits.IdleTimeout, Time: s.cfg.PingInterval, Timeout: s.cfg.PingTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: s.cfg.MinPingInterval, PermitWithoutStream: true}),
 	)
 }
 

@@ -12,7 +12,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"holdfast/httpd"
-	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/watchv3"
 )
@@ -135,7 +134,7 @@ func (w *watchCall) deliver(r watchv3.Response) error {
 	for rest := r.Events; ; {
 		n := len(rest)
 		if r.Watch.Fragment {
-			n = prefixWithin(rest, mvcc.MaxRequestBytes, encoding)
+			n = prefixWithin(rest, w.server.limits.RequestBytes, encoding)
 		}
 		m := w.newResponse(r.Revision)
 		m.watchEvents(r.Watch.ID, rest[:n], encoding, n < len(rest))

@@ -194,7 +194,7 @@ func (w *worker) write() {
 		w.send(w.put(key.Key, 0))
 	case 8: // the valid put must have no effect either
 		bad := pick(w.client, Request{Kind: Put}, Request{Kind: Range}, Request{Kind: Delete, Span: allKeys}, Request{Kind: Txn, If: []Compare{{}}},
-			Request{Kind: Txn, Else: []Request{{Kind: Put, Span: key}, {Kind: Put, Span: key}}}, Request{Kind: Txn, If: make([]Compare, mvcc.MaxTxnOps)})
+			Request{Kind: Txn, Else: []Request{{Kind: Put, Span: key}, {Kind: Put, Span: key}}}, Request{Kind: Txn, If: make([]Compare, mvcc.DefaultTxnOps)})
 		w.send(Request{Kind: Txn, Then: []Request{w.put(key.Key, 0), bad}, Invalid: true})
 	case 2, 3:
 		w.send(Request{Kind: Delete, Span: w.span(), PrevKV: w.oneIn(2)})

@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,10 +29,10 @@ func TestValidate(t *testing.T) {
 		"sort by lease":          {&Range{Span: get.Span, SortBy: FieldLease}, ErrInvalidSort},
 		"ignored value":          {&Put{Key: "a", Value: "v", IgnoreValue: true}, ErrValueProvided},
 		"ignored lease":          {&Put{Key: "a", Lease: 1, IgnoreLease: true}, ErrLeaseProvided},
-		"too large":              {&Put{Key: "a", Value: strings.Repeat("v", MaxRequestBytes)}, ErrTooLarge},
-		"longest branch":         {then(times(MaxTxnOps, scan)...), nil},
-		"too many":               {then(times(MaxTxnOps+1, get)...), ErrTooManyOps},
-		"too many nested":        {then(then(times(MaxTxnOps, get)...)), ErrTooManyOps},
+		"too large":              {&Put{Key: "a", Value: strings.Repeat("v", DefaultRequestBytes)}, ErrTooLarge},
+		"longest branch":         {then(times(DefaultTxnOps, scan)...), nil},
+		"too many":               {then(times(DefaultTxnOps+1, get)...), ErrTooManyOps},
+		"too many nested":        {then(then(times(DefaultTxnOps, get)...)), ErrTooManyOps},
 		"many nested keys":       {then(times(20, then(times(20, get)...))...), nil},
 		"too many nested spans":  {then(times(20, then(times(20, scan)...))...), ErrTooManyOps},
 		"put twice":              {then(put("b"), put("a"), put("b")), ErrDuplicateKey},
@@ -39,11 +40,27 @@ func TestValidate(t *testing.T) {
 		"put twice, once nested": {then(&Txn{Else: []Op{put("a")}}, put("a")), ErrDuplicateKey},
 		"put and delete":         {then(put("b"), del("a", "c")), ErrDuplicateKey},
 		"delete and nested put":  {&Txn{Else: []Op{del("b", ""), then(put("b"))}}, ErrDuplicateKey},
+		"put or delete":          {then(&Txn{Then: []Op{put("a")}, Else: []Op{del("a", "c")}}, put("c")), nil},
+		"put or delete, and put": {then(&Txn{Then: []Op{put("a")}, Else: []Op{del("a", "c")}}, put("b")), ErrDuplicateKey},
 		"put after a span":       {then(del("a", "c"), put("c")), nil},
 		"delete twice":           {then(del("a", "c"), del("b", "")), nil},
 	} {
-		assert.Equal(t, c.want, Validate(c.op), name)
+		assert.Equal(t, c.want, Limits{}.OrDefault().Validate(c.op), name)
 	}
+
+	// The state machine accepts whatever a member with the highest limits may propose.
+	longest := &Txn{Else: times(MaxTxnOps, scan)}
+	for i := range MaxTxnOps {
+		longest.Then = append(longest.Then, put(fmt.Sprint(i)))
+	}
+	assert.NoError(t, Validate(longest))
+	assert.Equal(t, ErrTooManyOps, Validate(then(longest)))
+	deep := then()
+	for range MaxTxnDepth {
+		deep = then(deep)
+	}
+	assert.NoError(t, Validate(deep))
+	assert.Equal(t, ErrTooManyOps, Validate(then(deep)))
 }
 
 // A full store rejects only what grows it, and accepts writes again after a deletion, without a compaction.
@@ -106,6 +123,6 @@ func TestComparisonsAreBounded(t *testing.T) {
 	exist := []Compare{{Span: Span{"\x00", Unbounded}, Field: FieldVersion, Relation: Greater}}
 	_, err := s.Do(&Txn{If: slices.Repeat(exist, 100)}, nil)
 	assert.NoError(t, err)
-	_, err = s.Do(&Txn{If: slices.Repeat(exist, MaxTxnOps)}, nil)
+	_, err = s.Do(&Txn{If: slices.Repeat(exist, DefaultTxnOps)}, nil)
 	assert.Equal(t, ErrTooManyOps, err)
 }

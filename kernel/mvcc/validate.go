@@ -3,18 +3,52 @@ package mvcc
 import (
 	"errors"
 	"slices"
+	"sort"
 )
 
+// The limits of the state machine. They are the same on every member, so every member can apply every command.
 const (
-	// MaxRequestBytes limits the size of a request, and therefore that of a key and its value. It is etcd's default.
-	MaxRequestBytes = 1536 << 10
-	// MaxTxnOps limits the length of each list in a Txn. As in etcd, the limit for a nested Txn is reduced by the length of
-	// its parent's longest list.
-	MaxTxnOps = 128
-	// maxSpans limits the comparisons and operations of a request that may visit many keys. Only nested transactions can
-	// reach it. They could otherwise block all writes for minutes.
-	maxSpans = 3 * MaxTxnOps
+	// MaxRequestBytes limits the size of a request, and therefore that of a key and its value.
+	MaxRequestBytes = 10 << 20
+	// MaxTxnOps limits the length of each list in a Txn.
+	MaxTxnOps = 1 << 16
+	// MaxTxnDepth limits the number of transactions in which a Txn is nested, because they are processed recursively.
+	MaxTxnDepth = 128
 )
+
+// The defaults of [Limits], as in etcd.
+const (
+	DefaultRequestBytes = 1536 << 10
+	DefaultTxnOps       = 128
+)
+
+// Limits holds the limits that a node applies to the requests of its own clients. They may differ between members, so they
+// are checked before a command is proposed, and never when it is applied.
+type Limits struct {
+	// RequestBytes limits the size of a request. It is at most MaxRequestBytes.
+	RequestBytes int
+	// TxnOps limits the length of each list in a Txn. It is at most MaxTxnOps. As in etcd, the limit for a nested Txn is
+	// reduced by the length of its parent's longest list.
+	TxnOps int
+}
+
+// OrDefault returns l with the default in place of each zero field.
+func (l Limits) OrDefault() Limits {
+	if l.RequestBytes == 0 {
+		l.RequestBytes = DefaultRequestBytes
+	}
+	if l.TxnOps == 0 {
+		l.TxnOps = DefaultTxnOps
+	}
+	return l
+}
+
+// TxnElements returns the limit on all comparisons and operations of a request. Only nested transactions can exceed it.
+func (l Limits) TxnElements() int { return max(3*l.TxnOps, DefaultTxnOps*DefaultTxnOps) }
+
+// txnSpans returns the limit on the comparisons and operations of a request that may visit many keys. Only nested
+// transactions can exceed it. They could otherwise block all writes for minutes.
+func (l Limits) txnSpans() int { return 3 * max(l.TxnOps, DefaultTxnOps) }
 
 // Errors returned by [Validate].
 var (
@@ -28,10 +62,16 @@ var (
 	ErrInvalidOp     = errors.New("invalid operation or comparison")
 )
 
-// Validate checks the constraints of an operation that do not depend on the store. It returns one of the errors above.
+// Validate checks the constraints of an operation that do not depend on the store, with the limits of the state machine. It
+// returns one of the errors above.
 func Validate(op Op) error {
-	var v validator
-	if err := v.check(op, MaxTxnOps); err != nil {
+	return Limits{RequestBytes: MaxRequestBytes, TxnOps: MaxTxnOps}.Validate(op)
+}
+
+// Validate is like the function [Validate], but applies these limits.
+func (l Limits) Validate(op Op) error {
+	v := validator{limits: l}
+	if err := v.check(op, l.TxnOps, 0); err != nil {
 		return err
 	}
 	if t, ok := op.(*Txn); ok {
@@ -42,9 +82,13 @@ func Validate(op Op) error {
 	return nil
 }
 
-type validator struct{ spans int }
+type validator struct {
+	limits Limits
+	spans  int
+}
 
-func (v *validator) check(op Op, maxOps int) error {
+// check validates an operation that is nested in depth transactions.
+func (v *validator) check(op Op, maxOps, depth int) error {
 	switch op := op.(type) {
 	case *Range:
 		if err := v.span(op.Span, op.Revision > 0); err != nil {
@@ -55,16 +99,16 @@ func (v *validator) check(op Op, maxOps int) error {
 		}
 		return nil
 	case *Put:
-		return op.validate()
+		return v.put(op)
 	case *Delete:
 		return v.span(op.Span, false)
 	case *Txn:
-		return v.txn(op, maxOps)
+		return v.txn(op, maxOps, depth)
 	}
 	return ErrInvalidOp
 }
 
-func (p *Put) validate() error {
+func (v *validator) put(p *Put) error {
 	switch {
 	case p.Key == "":
 		return ErrEmptyKey
@@ -72,7 +116,7 @@ func (p *Put) validate() error {
 		return ErrValueProvided
 	case p.IgnoreLease && p.Lease != 0:
 		return ErrLeaseProvided
-	case len(p.Key)+len(p.Value) > MaxRequestBytes:
+	case len(p.Key)+len(p.Value) > v.limits.RequestBytes:
 		return ErrTooLarge
 	}
 	return nil
@@ -84,15 +128,17 @@ func (v *validator) span(s Span, readsHistory bool) error {
 		return ErrEmptyKey
 	}
 	if !s.Single() || readsHistory {
-		if v.spans++; v.spans > maxSpans {
+		v.spans++
+		if v.spans > v.limits.txnSpans() {
 			return ErrTooManyOps
 		}
 	}
 	return nil
 }
 
-func (v *validator) txn(t *Txn, maxOps int) error {
-	if maxOps -= max(len(t.If), len(t.Then), len(t.Else)); maxOps < 0 {
+func (v *validator) txn(t *Txn, maxOps, depth int) error {
+	maxOps -= max(len(t.If), len(t.Then), len(t.Else))
+	if maxOps < 0 || depth > MaxTxnDepth {
 		return ErrTooManyOps
 	}
 	for i := range t.If {
@@ -106,7 +152,7 @@ func (v *validator) txn(t *Txn, maxOps int) error {
 	}
 	for _, branch := range [...][]Op{t.Then, t.Else} {
 		for _, op := range branch {
-			if err := v.check(op, maxOps); err != nil {
+			if err := v.check(op, maxOps, depth+1); err != nil {
 				return err
 			}
 		}
@@ -136,30 +182,48 @@ func writesOfTxn(t *Txn) (all writes, _ error) {
 
 // writesOfBranch returns the writes of ops, or ErrDuplicateKey if one operation may put a key that another may put or
 // delete. This ensures that a key changes at most once per revision.
-func writesOfBranch(ops []Op) (all writes, err error) {
+func writesOfBranch(ops []Op) (all writes, _ error) {
+	var nested []writes
 	for _, op := range ops {
-		var w writes
 		switch op := op.(type) {
 		case *Put:
-			w.puts = []string{op.Key}
+			all.puts = append(all.puts, op.Key)
 		case *Delete:
-			w.deletes = []Span{op.Span}
+			all.deletes = append(all.deletes, op.Span)
 		case *Txn:
-			if w, err = writesOfTxn(op); err != nil {
+			w, err := writesOfTxn(op)
+			if err != nil {
 				return all, err
 			}
+			all.puts = append(all.puts, w.puts...)
+			nested = append(nested, w)
 		}
-		if slices.ContainsFunc(w.deletes, all.hasPutIn) || slices.ContainsFunc(all.deletes, w.hasPutIn) ||
-			slices.ContainsFunc(w.puts, func(key string) bool { return all.hasPutIn(Span{Key: key}) }) {
+	}
+	count := len(all.puts)
+	slices.Sort(all.puts)
+	all.puts = slices.Compact(all.puts)
+	if len(all.puts) < count {
+		return all, ErrDuplicateKey
+	}
+	for _, s := range all.deletes {
+		if all.putsIn(s) > 0 {
 			return all, ErrDuplicateKey
 		}
-		all.puts, all.deletes = append(all.puts, w.puts...), append(all.deletes, w.deletes...)
-		slices.Sort(all.puts)
+	}
+	for _, w := range nested {
+		for _, s := range w.deletes {
+			if all.putsIn(s) > w.putsIn(s) { // a Txn may delete in one branch what it puts in the other
+				return all, ErrDuplicateKey
+			}
+		}
+		all.deletes = append(all.deletes, w.deletes...)
 	}
 	return all, nil
 }
 
-func (w *writes) hasPutIn(s Span) bool {
-	i, _ := slices.BinarySearch(w.puts, s.Key)
-	return i < len(w.puts) && s.Contains(w.puts[i])
+// putsIn counts the puts within a span.
+func (w *writes) putsIn(s Span) int {
+	first, _ := slices.BinarySearch(w.puts, s.Key)
+	rest := w.puts[first:]
+	return sort.Search(len(rest), func(i int) bool { return !s.Contains(rest[i]) })
 }

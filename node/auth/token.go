@@ -94,9 +94,9 @@ const loginPrefix = "login."
 
 // NewLogin returns the command that creates a login for a user authenticated by [Checker.Verify], and the token that
 // the client presents in subsequent requests.
-func NewLogin(user Identity) (_ *kernel.PutLogin, token string) {
+func NewLogin(user Identity, ttl kernel.Time) (_ *kernel.PutLogin, token string) {
 	token = loginPrefix + randomText(secretChars)
-	return &kernel.PutLogin{TokenHash: hashSecret(token), User: user.name, Password: user.hash}, token
+	return &kernel.PutLogin{TokenHash: hashSecret(token), User: user.name, Password: user.hash, TTL: ttl}, token
 }
 
 // LoginIn returns the kernel.Login.TokenHash for the login token in an Authorization header. ok is false if there is none.

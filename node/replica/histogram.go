@@ -3,6 +3,8 @@ package replica
 import (
 	"sync/atomic"
 	"time"
+
+	"holdfast/kernel"
 )
 
 // Histogram is the distribution of observed values.
@@ -34,7 +36,7 @@ var (
 		8*time.Millisecond, 16*time.Millisecond, 32*time.Millisecond, 64*time.Millisecond, 128*time.Millisecond, 256*time.Millisecond,
 		512*time.Millisecond, time.Second, 3*time.Second, 10*time.Second)
 	commandBounds = []uint64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096}
-	byteBounds    = []uint64{256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20}
+	byteBounds    = []uint64{256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20, kernel.MaxBatchEntryBytes}
 )
 
 func durations(list ...time.Duration) (bounds []uint64) {

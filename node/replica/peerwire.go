@@ -14,7 +14,7 @@ import (
 // pipelined, and responses may arrive in any order.
 const (
 	frameHeadBytes = 4 + 1 + 8
-	maxFrameBytes  = kernel.MaxCommandBytes + 2*(kernel.MaxPathBytes+kernel.MaxValueBytes) + 1024
+	maxFrameBytes  = kernel.MaxCommandBytes + 1024 // a result is smaller than the largest command
 )
 
 const (

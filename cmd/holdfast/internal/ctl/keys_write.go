@@ -13,12 +13,10 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
 
 	"github.com/urfave/cli/v3"
 )
-
-// maxStdinBytes is the maximum size of a value read from standard input. The store rejects larger values.
-const maxStdinBytes = kernel.MaxValueBytes
 
 // keyWrite is the request sent by a write command.
 type keyWrite struct {
@@ -68,15 +66,19 @@ func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 	if len(args) == 2 {
 		return args[0], args[1], nil
 	}
-	input, err := io.ReadAll(io.LimitReader(cmd.Root().Reader, maxStdinBytes+1))
+	maxBytes := kernel.MaxValueBytes // the store rejects larger values
+	if cmd.Bool("v3") {
+		maxBytes = mvcc.MaxRequestBytes
+	}
+	input, err := io.ReadAll(io.LimitReader(cmd.Root().Reader, int64(maxBytes)+1))
 	what := program.CommandName(cmd) + " " + client.CleanKey(args[0])
 	switch {
 	case err != nil:
 		return "", "", fail(what, "standard input", err, "pass the value as an argument")
 	case len(input) == 0:
 		return "", "", program.Usage(cmd, "VALUE is missing; pass it as an argument or on standard input")
-	case len(input) > maxStdinBytes:
-		tooLong := fmt.Errorf("value exceeds %d bytes", maxStdinBytes)
+	case len(input) > maxBytes:
+		tooLong := fmt.Errorf("value exceeds %d bytes", maxBytes)
 		return "", "", fail(what, "standard input", tooLong, "store large data elsewhere and save a reference to it in the key")
 	}
 	return args[0], string(input), nil

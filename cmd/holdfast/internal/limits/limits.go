@@ -60,7 +60,7 @@ func For(p Process) Limits {
 	}
 	l := Limits{
 		ClientConns: int(max(clients, 1)), PeerConns: int(max(peers, 1)),
-		BodyBytes: max(min(httpd.DefaultMaxClientMemory, p.Memory/bodyMemoryFraction), 2*httpd.MaxBodyBytes),
+		BodyBytes: max(min(httpd.DefaultMaxClientMemory, p.Memory/bodyMemoryFraction), 2*httpd.DefaultMaxBodyBytes),
 	}
 	if p.Memory != unknown {
 		l.RestoreBytes = p.Memory / restoreMemoryFraction

@@ -147,7 +147,7 @@ func (f *File) Write(ctx context.Context, c *client.Client) error {
 	granted := map[int64]bool{0: true}
 	for rest := f.V3; len(rest) > 0; {
 		var txn pb.TxnRequest
-		for size := 0; len(rest) > 0 && len(txn.Success) < mvcc.MaxTxnOps; rest = rest[1:] {
+		for size := 0; len(rest) > 0 && len(txn.Success) < mvcc.DefaultTxnOps; rest = rest[1:] {
 			kv := rest[0]
 			if size += len(kv.Key) + len(kv.Value); size > batchBytes && len(txn.Success) > 0 {
 				break

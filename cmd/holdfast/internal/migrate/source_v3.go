@@ -27,7 +27,7 @@ const (
 	// pageKeys is the number of keys per request. It is large, because etcd counts all remaining keys for every page.
 	// safePageKeys is used after a request fails. It keeps a page of maximum-size values below gRPC's 2 GiB limit.
 	pageKeys     = 10_000
-	safePageKeys = 1000
+	safePageKeys = 200
 	// leaseRequests is the number of concurrent requests for TTLs.
 	leaseRequests = 32
 	// attempts and retryPause let an operation survive an expired token, a compaction or an election.
