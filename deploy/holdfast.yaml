@@ -43,7 +43,7 @@ snapshot-retain: 24
 #client-crl-file: /etc/holdfast/ca.crl
 #peer-crl-file: /etc/holdfast/ca.crl
 
-# Maximum size of the store. It applies only when the cluster is created; to change it later,
+# Maximum size of the store. It never lowers the quota of an existing cluster; to do that,
 # run "holdfast quota set". Each member needs memory equal to eight times the quota.
 #quota-backend-bytes: 2GiB
 

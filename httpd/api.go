@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/valyala/fasthttp"
@@ -83,6 +84,9 @@ func (s *Server) Mount(apis ...*API) {
 	for _, api := range apis {
 		s.apis = append(s.apis, api)
 		for _, r := range api.Routes {
+			if slices.ContainsFunc(s.disabledPaths, func(prefix string) bool { return strings.HasPrefix(r.Path, prefix) }) {
+				continue
+			}
 			r.api = api
 			if s.clientRoutes = append(s.clientRoutes, r); r.Upload {
 				s.uploadPaths = append(s.uploadPaths, r.Path)

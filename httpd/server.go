@@ -62,6 +62,8 @@ type Config struct {
 	CertificateUsers bool
 	// Browsers limits what web pages can do.
 	Browsers BrowserPolicy
+	// DisabledPaths lists path prefixes of the client port. Routes whose paths begin with one of them are not mounted.
+	DisabledPaths []string
 	// Audit receives a line of JSON for each request that manages the cluster or is denied.
 	Audit io.Writer
 	// Log receives messages for the operator.
@@ -74,10 +76,10 @@ type Server struct {
 	forwarder *forwarder
 	http, ops *fasthttp.Server
 
-	apis                    []*API
-	clientRoutes, opsRoutes []Route
-	uploadPaths             []string
-	browsers                BrowserPolicy
+	apis                       []*API
+	clientRoutes, opsRoutes    []Route
+	uploadPaths, disabledPaths []string
+	browsers                   BrowserPolicy
 
 	requests, opsRequests requestCounts
 	latency               [len(Methods)]node.TimeHistogram
@@ -86,7 +88,7 @@ type Server struct {
 
 // New returns a server for n, which need not have started yet. Call Mount to add routes, and then Serve.
 func New(n *node.Node, cfg Config) *Server {
-	s := &Server{connections: newConnections(n, &cfg), browsers: cfg.Browsers, started: time.Now()}
+	s := &Server{connections: newConnections(n, &cfg), browsers: cfg.Browsers, disabledPaths: cfg.DisabledPaths, started: time.Now()}
 	s.forwarder = newForwarder(n, s.connections, s.networks)
 	if cfg.Audit != nil {
 		s.audit = &audit{to: cfg.Audit, log: cfg.Log}

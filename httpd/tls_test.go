@@ -19,7 +19,7 @@ import (
 func withTLS(t testing.TB, m *transport.Memory) (server, clients transport.Network) {
 	dir := t.TempDir()
 	o := certs.Options{CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key"), CAFile: filepath.Join(dir, "cert"), VerifyClients: true}
-	issued, err := certs.SelfSigned([]string{"server"})
+	issued, err := certs.SelfSigned([]string{"server"}, certs.CertificateLife)
 	require.NoError(t, err)
 	require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
 	store, err := certs.Open(o)

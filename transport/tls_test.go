@@ -30,7 +30,7 @@ func secured(nw Network) Network {
 	}
 	defer os.RemoveAll(dir)
 	cert, key := filepath.Join(dir, "cert"), filepath.Join(dir, "key")
-	issued, err := certs.SelfSigned([]string{"n1", "127.0.0.1"})
+	issued, err := certs.SelfSigned([]string{"n1", "127.0.0.1"}, certs.CertificateLife)
 	if err == nil {
 		err = issued.Save(cert, key)
 	}

@@ -42,25 +42,32 @@ func TestReleases(t *testing.T) {
 	}
 }
 
-// runLive runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports, $CLIENT_TLS and $OPS_TLS
-// are their https variants, and $CLIENT2 and so on are for additional agents. variables have the form NAME=VALUE.
+// TestManifests starts the agent with the settings that etcd's installers and images use.
+func TestManifests(t *testing.T) { runWithPorts(t, "testdata/manifests") }
+
+// runLive is like runWithPorts, but makes the agent listen on $CLIENT, $PEER and $OPS by default.
 func runLive(t *testing.T, dir string, variables ...string) {
+	listen := []string{"HOLDFAST_LISTEN_CLIENT_URLS=$CLIENT", "HOLDFAST_LISTEN_PEER_URLS=$PEER", "HOLDFAST_LISTEN_OPS_URLS=$OPS"}
+	runWithPorts(t, dir, append(listen, variables...)...)
+}
+
+// runWithPorts runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports, $CLIENT_TLS and so on
+// are their https variants, and $CLIENT2 and so on are for additional agents. variables have the form NAME=VALUE, and may
+// refer to these.
+func runWithPorts(t *testing.T, dir string, variables ...string) {
 	testscript.Run(t, script.WithVerbs(testscript.Params{
 		Dir: dir,
 		Setup: func(env *testscript.Env) error {
 			for _, name := range []string{"CLIENT", "PEER", "OPS", "CLIENT2", "PEER2", "OPS2", "CLIENT3", "PEER3", "OPS3"} {
 				env.Setenv(name, freeURL(t))
 			}
-			for _, name := range []string{"CLIENT", "CLIENT2", "CLIENT3", "OPS"} {
+			for _, name := range []string{"CLIENT", "CLIENT2", "CLIENT3", "PEER", "PEER2", "OPS"} {
 				env.Setenv(name+"_TLS", "https"+strings.TrimPrefix(env.Getenv(name), "http"))
 			}
 			env.Setenv("HOLDFAST_ENDPOINTS", env.Getenv("CLIENT"))
-			env.Setenv("HOLDFAST_LISTEN_CLIENT_URLS", env.Getenv("CLIENT"))
-			env.Setenv("HOLDFAST_LISTEN_PEER_URLS", env.Getenv("PEER"))
-			env.Setenv("HOLDFAST_LISTEN_OPS_URLS", env.Getenv("OPS"))
 			for _, variable := range variables {
 				name, value, _ := strings.Cut(variable, "=")
-				env.Setenv(name, value)
+				env.Setenv(name, os.Expand(value, env.Getenv))
 			}
 			return nil
 		},

@@ -59,12 +59,24 @@ func checkEntries(dir string) error {
 	return nil
 }
 
+// The files that startup scripts keep in a data directory. RKE2 and Bitnami's image of etcd write those with fixed names
+// before the first start.
+var (
+	incidentalNames      = strings.Fields("config name tombstone member_id new_member_envs")
+	incidentalExtensions = strings.Fields(".out .log .pid .yaml .yml .conf .env .snap .db .pem .crt .key")
+)
+
 // isIncidental reports whether e is a file that file systems or startup scripts commonly create in an otherwise empty
 // directory.
 func isIncidental(e fs.DirEntry) bool {
 	name := e.Name()
-	return strings.HasPrefix(name, ".") || slices.Contains([]string{"lost+found", "System Volume Information", "@eaDir"}, name) ||
-		!e.IsDir() && slices.Contains([]string{".out", ".log", ".pid", ".yaml", ".yml", ".snap"}, filepath.Ext(name))
+	if strings.HasPrefix(name, ".") {
+		return true
+	}
+	if e.IsDir() { // wal is the usual value of etcd's --wal-dir
+		return slices.Contains([]string{"lost+found", "System Volume Information", "@eaDir", "wal"}, name)
+	}
+	return slices.Contains(incidentalNames, name) || slices.Contains(incidentalExtensions, filepath.Ext(name))
 }
 
 // prepareDataDir creates the data directory, or validates an existing directory.

@@ -160,8 +160,8 @@ func (in *initializer) isSetUp() bool {
 	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
 		in.cfg.Log.Warnf("settings: --history-events %d is ignored: the cluster's value is %d; the flag applies only when the cluster is created", n, settings.HistoryEvents)
 	}
-	if n := in.cfg.QuotaBytes; n != 0 && settings.QuotaBytes != 0 && n != settings.QuotaBytes {
-		in.cfg.Log.Warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to change it, run: holdfast quota set %d", n, settings.QuotaBytes, n)
+	if n := in.cfg.QuotaBytes; n != 0 && n < settings.QuotaBytes {
+		in.cfg.Log.Warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to lower it, run: holdfast quota set %d", n, settings.QuotaBytes, n)
 	}
 	return true
 }

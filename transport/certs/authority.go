@@ -111,8 +111,8 @@ func (a *Authority) limit(notAfter time.Time) (time.Time, error) {
 }
 
 // SelfSigned creates a self-signed server certificate for hosts.
-func SelfSigned(hosts []string) (Issued, error) {
-	template := newTemplate("holdfast", CertificateLife)
+func SelfSigned(hosts []string, life time.Duration) (Issued, error) {
+	template := newTemplate("holdfast", life)
 	template.addHosts(hosts)
 	return issue(template, nil, nil)
 }

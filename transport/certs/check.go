@@ -63,7 +63,7 @@ func (s *Store) Check() error {
 	}
 	err := l.verifyClient(l.chain)
 	if err == nil {
-		err = l.checkPeer(o, tls.ConnectionState{PeerCertificates: l.chain})
+		err = l.checkClient(o, tls.ConnectionState{PeerCertificates: l.chain})
 	}
 	if err != nil {
 		return fmt.Errorf("%s: certificate verification against the CA in %s failed: %w; use a valid certificate from that CA", o.CertFile, o.CAFile, err)

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -24,8 +26,10 @@ type Options struct {
 	CRLFile string
 	// VerifyClients requires a client certificate from a trusted CA.
 	VerifyClients bool
-	// AllowedName, if set, is the common name that the peer's certificate must have.
-	AllowedName string
+	// AllowedNames, if set, lists common names. The peer's certificate must have one of them.
+	AllowedNames []string
+	// AllowedHosts, if set, lists host names and addresses. A client's certificate must be valid for one of them.
+	AllowedHosts []string
 	// Members rejects client-only certificates, so that a user cannot impersonate a member.
 	Members bool
 	// Hosts lists this port's advertised names and addresses. Dials is set if the certificate is also used as a client
@@ -42,8 +46,8 @@ type Options struct {
 	TrustAnyServer bool
 	// NextProtos lists the server's application protocols (ALPN), most preferred first.
 	NextProtos []string
-	// MinVersion is the minimum TLS version. Default: 1.2.
-	MinVersion uint16
+	// MinVersion and MaxVersion limit the TLS version. Defaults: 1.2 and the latest version.
+	MinVersion, MaxVersion uint16
 	// CipherSuites lists the TLS 1.2 cipher suites. If it is nil, the crypto/tls defaults are used.
 	CipherSuites []uint16
 	// Changed, if not nil, is called with the result of reloading changed files.
@@ -187,18 +191,18 @@ func (o *Options) load() (*loaded, error) {
 // configure builds the server and client TLS configurations.
 func (l *loaded) configure(o *Options) {
 	common := tls.Config{
-		MinVersion: max(o.MinVersion, tls.VersionTLS12), CipherSuites: o.CipherSuites,
+		MinVersion: max(o.MinVersion, tls.VersionTLS12), MaxVersion: o.MaxVersion, CipherSuites: o.CipherSuites,
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true, // reduces the system calls per response
 	}
 	l.server, l.client = common.Clone(), common.Clone()
 	l.server.NextProtos = o.NextProtos
-	check := func(state tls.ConnectionState) error { return l.checkPeer(o, state) }
+	check := func(state tls.ConnectionState) error { return l.checkClient(o, state) }
 	l.client.VerifyConnection = func(state tls.ConnectionState) error {
 		if peer := state.PeerCertificates[0]; o.NoAgentServers && KindOf(peer) == Agent {
 			return fmt.Errorf("the certificate for %q was issued to a client agent, not a member", peer.Subject.CommonName)
 		}
-		return check(state)
+		return l.checkPeer(o, state)
 	}
 	switch {
 	case o.VerifyClients && o.Tolerate != nil:
@@ -226,12 +230,22 @@ func (l *loaded) configure(o *Options) {
 	l.client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return l.certificate, nil }
 }
 
+// checkClient is like checkPeer, but adds the checks that apply only to clients.
+func (l *loaded) checkClient(o *Options, state tls.ConnectionState) error {
+	client := state.PeerCertificates[0]
+	isValidFor := func(host string) bool { return client.VerifyHostname(host) == nil }
+	if len(o.AllowedHosts) > 0 && !slices.ContainsFunc(o.AllowedHosts, isValidFor) {
+		return fmt.Errorf("the certificate for %q is not valid for any of the allowed hosts %v", client.Subject.CommonName, o.AllowedHosts)
+	}
+	return l.checkPeer(o, state)
+}
+
 // checkPeer performs the peer certificate checks that crypto/tls does not.
 func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	peer := state.PeerCertificates[0]
 	switch name := peer.Subject.CommonName; {
-	case o.AllowedName != "" && name != o.AllowedName:
-		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed", name, o.AllowedName)
+	case len(o.AllowedNames) > 0 && !slices.Contains(o.AllowedNames, name):
+		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed", name, strings.Join(o.AllowedNames, ","))
 	case o.Members && !allows(peer, x509.ExtKeyUsageServerAuth):
 		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication", name)
 	}
@@ -253,7 +267,7 @@ func (l *loaded) verifyClient(chain []*x509.Certificate) error {
 
 // makeCertificate returns a new self-signed certificate.
 func makeCertificate() (*tls.Certificate, error) {
-	issued, err := SelfSigned(nil)
+	issued, err := SelfSigned(nil, CertificateLife)
 	if err != nil {
 		return nil, err
 	}

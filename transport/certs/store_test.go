@@ -100,7 +100,12 @@ func TestForeignCertificates(t *testing.T) {
 	client := ours.issueFiles(t, dir, "client")
 	user := ours.issueFiles(t, dir, "user")
 	named, members := port, port
-	named.AllowedName, members.Members = "n2", true
+	named.AllowedNames, members.Members = []string{"n2"}, true
+	names, host, otherHost, old := port, port, port, port
+	names.AllowedNames = []string{"n2", "client"}
+	host.AllowedHosts = []string{"elsewhere", "127.0.0.1"}
+	otherHost.AllowedHosts = []string{"elsewhere"}
+	old.MaxVersion = tls.VersionTLS12
 	for _, row := range []struct {
 		name             string
 		port             Options
@@ -112,6 +117,10 @@ func TestForeignCertificates(t *testing.T) {
 		{"wrong authority", port, with(foreign, same), "certificate signed by unknown authority", "unknown certificate authority"},
 		{"revoked", port, with(mallory, same), "revoked", "bad certificate"},
 		{"another name", named, with(client, same), `the certificate was issued to "client", but only "n2" is allowed`, "bad certificate"},
+		{"one of the names", names, with(client, same), "", ""},
+		{"one of the hosts", host, with(client, same), "", ""},
+		{"another host", otherHost, with(client, same), "not valid for any of the allowed hosts [elsewhere]", "bad certificate"},
+		{"a newer version", old, with(client, func(o *Options) { o.MinVersion = tls.VersionTLS13 }), "unsupported versions", "protocol version not supported"},
 		{"a user", port, with(user, same), "", ""},
 		{"a member among members", members, with(client, same), "", ""},
 		{"a user among members", members, with(user, same), `the certificate for "user" is valid only for client authentication`, "bad certificate"},

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
+	"holdfast/node"
 	"holdfast/node/bootstrap"
 	"holdfast/node/cluster"
 
@@ -28,6 +30,9 @@ const (
 	defaultSnapshotCount   = 100_000
 )
 
+// printVersion is the flag that makes the agent print its version and exit.
+const printVersion = "version"
+
 // Command returns the "holdfast agent" command. Each flag can also be set as HOLDFAST_<FLAG> in the environment, or in
 // the YAML file specified by --config. The command line overrides the environment, which overrides the file.
 func Command() *cli.Command {
@@ -42,6 +47,10 @@ func Command() *cli.Command {
 			"configuration files are also accepted; see docs/etcd.md.",
 		Flags: flags(),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
+			if cmd.Bool(printVersion) { // scripts parse the first line of "etcd --version"
+				fmt.Fprintf(cmd.Root().Writer, "etcd Version: %s\n", node.EtcdVersion)
+				return program.PrintVersion(cmd.Root().Writer, "holdfast")
+			}
 			options, ignored, err := readSettings(cmd)
 			for _, line := range ignored {
 				cmdline.Warn(cmd, "%s", line)
@@ -66,13 +75,16 @@ func readSettings(cmd *cli.Command) (o Options, ignored []string, err error) {
 	if ignored, err = cmdline.CheckEnvironment(cmd, cmd.Flags); err != nil {
 		return o, nil, err
 	}
-	notes, err := applySettings(cmd)
-	if ignored = append(ignored, notes...); err != nil {
+	reader := &settingsReader{cmd: cmd}
+	err = reader.applySettings()
+	ignored = append(ignored, reader.notes...)
+	if err != nil {
 		return o, ignored, err
 	}
-	o, err = parseAgentOptions(cmd)
+	parser := &optionParser{cmd: cmd, etcdFile: reader.etcdFile}
+	o = parser.agentOptions()
 	o.settings = settingsOf(cmd)
-	return o, ignored, err
+	return o, append(ignored, parser.notes...), parser.err
 }
 
 func flags() []cli.Flag {
@@ -94,6 +106,10 @@ func flags() []cli.Flag {
 	flag := func(name, usage string) cli.Flag {
 		return &cmdline.ParsedFlag[bool]{Name: name, Usage: usage, Config: cmdline.ParseBool, Sources: sources(name), Local: true}
 	}
+	enabled := func(name, usage string) cli.Flag {
+		usage += "; turn it off with --" + name + "=false"
+		return &cmdline.ParsedFlag[bool]{Name: name, Value: true, Usage: usage, Config: cmdline.ParseBool, Sources: sources(name), Local: true}
+	}
 	return slices.Concat(
 		cmdline.Category("General", []cli.Flag{
 			&cli.StringFlag{
@@ -101,23 +117,26 @@ func flags() []cli.Flag {
 				Sources: cli.EnvVars("HOLDFAST_CONFIG"), TakesFile: true, Local: true,
 			},
 			&cli.BoolFlag{Name: checkConfig, Usage: "validate the configuration and exit", Local: true},
+			&cli.BoolFlag{Name: printVersion, Usage: "print the supported etcd version and Holdfast's version, and exit", Local: true},
 			text("name", defaultName, "unique `NAME` of this node; with --server or --client, defaults to the host in the peer URL"),
-			text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`"),
+			text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`; with --name, and without --server, defaults to NAME.holdfast"),
 		}),
 		cmdline.Category("Web console", []cli.Flag{
-			&cmdline.ParsedFlag[bool]{
-				Name: "ui", Value: true, Usage: "serve the web console at /ui on the client port; turn it off with --ui=false",
-				Config: cmdline.ParseBool, Sources: sources("ui"), Local: true,
-			},
+			enabled("ui", "serve the web console at /ui on the client port"),
 		}),
 		cmdline.Category("Networking", []cli.Flag{
 			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic"),
+			text("listen-client-http-urls", "", "additional `URLS` to listen on for client traffic, which are not advertised"),
 			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
 			text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
 			text("initial-advertise-peer-urls", "", "peer `URL` to advertise (default: the first of --listen-peer-urls)"),
 			text("listen-ops-urls", DefaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
 			text("cors", "", "comma-separated `ORIGINS` allowed to send cross-origin requests, or * for all"),
 			text("host-whitelist", "", "comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),
+		}),
+		cmdline.Category("Client APIs", apiFlags(text, number), []cli.Flag{
+			enabled("enable-grpc-gateway", "serve the v3 API as JSON, which the web console and the holdfast command also use"),
+			enabled("enable-v2", "serve the v2 keys"),
 		}),
 		cmdline.Category("Clustering", []cli.Flag{
 			flag("server", `run as a member that forms or joins a cluster through --retry-join or "holdfast join"`),
@@ -128,15 +147,14 @@ func flags() []cli.Flag {
 			text("datacenter", cluster.DefaultDatacenter, "cluster `NAME`; a node only joins nodes that use the same name"),
 			text("dead-server-after", "", "remove members that are unreachable for this `DURATION`, such as 72h (default: never)"),
 		}),
-		cmdline.Category("Client TLS", tlsFlags(text, flag)),
+		cmdline.Category("Client TLS", tlsFlags(text, number, flag)),
 		cmdline.Category("Peer security", []cli.Flag{
 			encryptFlag(text),
 		}, peerTLSFlags(text, flag)),
 		cmdline.Category("Storage", []cli.Flag{
-			text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; applies only to a new cluster (default: the smaller of 2GiB and 1/8 of memory)"),
+			text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; raises the quota of an existing cluster, but does not lower it (default: the smaller of 2GiB and 1/8 of memory)"),
 			number("history-events", kernel.DefaultHistoryEvents,
 				"number of `EVENTS` retained for watches; applies only to a new cluster"),
-			text("watch-progress-notify-interval", "", "`INTERVAL` between progress notifications for idle v3 watches, at least 100ms (default: 5s)"),
 			number("snapshot-count", defaultSnapshotCount, "number of log `ENTRIES` between Raft snapshots; if unset, large stores are snapshotted less often"),
 			text("secrets-key-file", "", "`FILE` containing the key that encrypts stored secrets; create one with \"holdfast keygen\" (default: generated in --data-dir)"),
 		}),

@@ -32,8 +32,10 @@ func checkStart(cmd *cli.Command, o Options) error {
 	err := errors.Join(
 		clientErr, peerErr, files.check(),
 		checkPorts(o.ListenClientURLs, "--listen-client-urls", running),
-		checkPorts(o.ListenPeerURLs, "--listen-peer-urls", running),
-		checkPorts(o.ListenOpsURLs, "--listen-ops-urls", running))
+		checkPorts(o.ListenPeerURLs, "--listen-peer-urls", running))
+	if !o.OptionalOpsPort {
+		err = errors.Join(err, checkPorts(o.ListenOpsURLs, "--listen-ops-urls", running))
+	}
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}

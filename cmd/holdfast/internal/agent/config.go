@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
@@ -18,6 +19,9 @@ import (
 )
 
 const maxConfigBytes = 1 << 20
+
+// commandLineOnly lists the flags that the configuration file cannot set.
+var commandLineOnly = []string{"config", checkConfig, printVersion}
 
 type source int
 
@@ -56,8 +60,8 @@ type settingsReader struct {
 
 // applySettings sets flags from etcd's flags, the configuration file and etcd's environment variables, in that order of
 // precedence. The returned error lists all invalid settings.
-func applySettings(cmd *cli.Command) (notes []string, err error) {
-	r := &settingsReader{cmd: cmd}
+func (r *settingsReader) applySettings() error {
+	cmd := r.cmd
 	ours, etcdSettings := r.environment()
 	var unknown []setting
 	for _, f := range cmdline.Of(cmd).Unknown {
@@ -70,7 +74,11 @@ func applySettings(cmd *cli.Command) (notes []string, err error) {
 		etcdSettings = slices.Delete(etcdSettings, i, i+1)
 	}
 	r.apply(r.file(cmd.String("config")))
-	r.apply(etcdSettings)
+	if r.etcdFile && len(etcdSettings) > 0 { // as in etcd; unit files set defaults that contradict the file
+		r.notes = append(r.notes, "ignoring the ETCD_* environment variables, because etcd's configuration file is used")
+	} else {
+		r.apply(etcdSettings)
+	}
 	if len(r.etcdVariables) > 0 {
 		r.notes = append(r.notes, "using etcd environment variables: "+strings.Join(r.etcdVariables, ", "))
 	}
@@ -79,9 +87,9 @@ func applySettings(cmd *cli.Command) (notes []string, err error) {
 	}
 	if len(r.problems) > 0 {
 		text := strings.ReplaceAll(strings.Join(r.problems, "\n"+cmd.FullName()+": "), "--data-dir DATA_DIR", "--data-dir "+cmd.String("data-dir"))
-		err = &program.UsageError{Text: cmdline.AgentCommand + ": " + text}
+		return &program.UsageError{Text: cmdline.AgentCommand + ": " + text}
 	}
-	return r.notes, err
+	return nil
 }
 
 func (r *settingsReader) problem(format string, args ...any) {
@@ -99,15 +107,19 @@ func (r *settingsReader) apply(settings []setting) {
 		if s.name == "debug" && on {
 			flag, s.value = "log-level", "debug"
 		}
-		rule, rejected := cmdline.EtcdRejected[s.name]
+		reason, rejected := cmdline.EtcdRejected[s.name]
 		switch {
-		case slices.Contains(own, flag) && (s.from != fromFile || flag != "config" && flag != checkConfig):
+		case slices.Contains(own, flag) && (s.from != fromFile || !slices.Contains(commandLineOnly, flag)):
 			r.set(s, flag, where)
-		case rejected && s.value != "" && s.value != rule.Neutral && (on || notBool != nil):
-			r.problem("%s: %s", where, rule.Reason)
+		case rejected && s.value != "" && (on || notBool != nil):
+			r.problem("%s: %s", where, reason)
 		case rejected:
-		case slices.Contains(cmdline.EtcdIgnored, s.name) || strings.HasPrefix(s.name, "experimental-"):
+		case s.name == "feature-gates" && cmdline.CheckFeatureGates(s.value) != nil:
+			r.problem("%s: %v", where, cmdline.CheckFeatureGates(s.value))
+		case cmdline.IsIgnoredEtcdFlag(s.name):
 			r.ignored = append(r.ignored, s.label())
+		case s.from == fromFile && r.etcdFile: // etcd ignores unknown keys
+			r.notes = append(r.notes, fmt.Sprintf("%s: ignoring unknown setting %q%s", s.where, s.name, program.DidYouMean("", s.name, own)))
 		case s.from == fromCommandLine:
 			r.problem(`command line: flag provided but not defined: -%s%s; see "holdfast agent --help"`, s.name, program.DidYouMean("--", s.name, append(own, cmdline.EtcdOnlyFlags()...)))
 		default:
@@ -156,7 +168,9 @@ func (r *settingsReader) environment() (ours, etcdSettings []setting) {
 		case slices.Contains(known, name):
 			etcdSettings = append(etcdSettings, setting{name, value, fromEtcdVariable, variable})
 		case program.Nearest(name, cmdline.SharedWithEtcd) != "":
-			r.problem("unknown setting %s in the environment; use %s, or unset it", variable, etcdVariable(program.Nearest(name, cmdline.SharedWithEtcd)))
+			// Not an error, because images of etcd set variables of their own, such as ETCD_BASE_DIR.
+			meant := etcdVariable(program.Nearest(name, cmdline.SharedWithEtcd))
+			r.notes = append(r.notes, fmt.Sprintf("ignoring unknown environment variable %s (did you mean %s?)", variable, meant))
 		default: // the variable may belong to another program
 			r.ignored = append(r.ignored, variable)
 		}
@@ -189,6 +203,8 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		}
 		values := []string{value.Value}
 		switch {
+		case r.etcdFile && value.Kind == yaml.MappingNode && !r.isKnown(name):
+			r.ignored = append(r.ignored, name)
 		case value.Kind != yaml.ScalarNode && value.Decode(&values) != nil:
 			r.problem("%s: %s must be a single value or a list of values", where, name)
 		case len(values) == 0:
@@ -196,10 +212,20 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		case value.Tag == "!!null":
 			r.problem("%s: %s has no value; set a value or remove the line", where, name)
 		default:
-			settings = append(settings, setting{name, strings.Join(values, ","), fromFile, where})
+			text := strings.Join(values, ",")
+			nanoseconds, err := cmdline.ParseNumber(text, 0)
+			if r.etcdFile && err == nil && slices.Contains(cmdline.EtcdDurations, cmp.Or(cmdline.EtcdAliases[name], name)) {
+				text = time.Duration(nanoseconds).String()
+			}
+			settings = append(settings, setting{name, text, fromFile, where})
 		}
 	}
 	return settings
+}
+
+// isKnown reports whether name is a flag of the agent or of etcd.
+func (r *settingsReader) isKnown(name string) bool {
+	return slices.Contains(program.FlagNames(r.cmd.Flags), name) || slices.Contains(cmdline.EtcdOnlyFlags(), name)
 }
 
 // readConfigFile returns the file's top-level mapping, which is empty if the file is empty.

@@ -18,7 +18,9 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
 	"holdfast/httpd/client"
+	"holdfast/httpd/etcdv3"
 	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
 	"holdfast/node/cluster"
 	"holdfast/node/schedule"
 	"holdfast/transport/certs"
@@ -36,8 +38,8 @@ const (
 // Limits on flag values.
 const (
 	maxTokenBytes     = 256
-	maxURLs           = 8  // per flag
-	maxInitialMembers = 15 // a larger quorum slows down writes and barely improves availability
+	maxURLs           = kernel.MaxURLs // per flag
+	maxInitialMembers = 15             // a larger quorum slows down writes and barely improves availability
 	minHeartbeat      = 10 * time.Millisecond
 	maxElection       = 50 * time.Second // etcd's limit
 	// minElectionHeartbeats is the minimum ratio of election timeout to heartbeat interval, as in etcd. With a lower
@@ -59,6 +61,7 @@ type Options struct {
 	ListenPeerURLs          []string
 	InitialAdvertisePeerURL string
 	ListenOpsURLs           []string
+	OptionalOpsPort         bool // ListenOpsURLs has its default value, so the node also starts without that port
 	Browsers                httpd.BrowserPolicy
 	ClientMetrics           bool                    // serve /metrics on the client port
 	UI                      bool                    // serve the web console
@@ -68,14 +71,18 @@ type Options struct {
 	InitialClusterToken     string
 	HeartbeatInterval       time.Duration
 	ElectionTimeout         time.Duration
-	SnapshotCount           uint64        // log entries between snapshots; 0 if not set
-	HistoryEvents           int           // initial value for a new cluster; 0 if not set
-	QuotaBytes              int64         // initial value for a new cluster; 0 if not set
-	WatchProgressInterval   time.Duration // 0 if not set
-	Pprof                   bool          // serve /debug/pprof/ on the ops port
+	SnapshotCount           uint64 // log entries between snapshots; 0 if not set
+	HistoryEvents           int    // initial value for a new cluster; 0 if not set
+	QuotaBytes              int64  // initial value for a new cluster; 0 if not set
+	Pprof                   bool   // serve /debug/pprof/ on the ops port
 	LogLevel                hclog.Level
 	LogFormat               string // logText or logJSON
 	AuditLog                string // file path, "-" for standard output, or empty to disable
+
+	V3            etcdv3.Config
+	V3Limits      mvcc.Limits   // fields are 0 if not set
+	LoginTimeout  time.Duration // 0 if not set
+	DisabledPaths []string      // see httpd.Config
 
 	Mode              cluster.Mode
 	Bootstrap         bool
@@ -92,7 +99,8 @@ type Options struct {
 	TLS certs.Options // TLS settings for client connections
 	// ExpiryWarning is how long before a certificate expires to start warning about it.
 	ExpiryWarning time.Duration
-	AutoTLS       bool // generate a self-signed certificate
+	AutoTLS       bool          // generate a self-signed certificate
+	AutoTLSLife   time.Duration // the lifetime of that certificate; 0 without AutoTLS
 	// CertificateUsers enables using the common name of a client certificate as the user name.
 	CertificateUsers bool
 	PeerTLS          certs.Options // TLS settings for peer connections
@@ -107,53 +115,58 @@ type Options struct {
 	settings         map[string]string // flag values, keyed by flag name
 }
 
-// parseAgentOptions parses and validates the flags. An error is a usage error that includes the flag, its value and a
-// suggested fix.
-func parseAgentOptions(cmd *cli.Command) (Options, error) {
-	p := &optionParser{cmd: cmd}
+// agentOptions parses and validates the agent's flags.
+func (p *optionParser) agentOptions() Options {
+	cmd := p.cmd
 	o := Options{
-		Name:                  p.name(), // consulOptions may override the default
-		DataDir:               p.required("data-dir"),
-		ListenClientURLs:      p.listenURLs("listen-client-urls"),
-		ListenPeerURLs:        p.listenURLs("listen-peer-urls"),
-		ListenOpsURLs:         p.listenURLs("listen-ops-urls"),
-		ClientMetrics:         cmd.Bool("metrics-on-client-port"),
-		UI:                    cmd.Bool("ui"),
-		InitialClusterState:   p.state(),
-		InitialClusterToken:   p.token(),
-		HeartbeatInterval:     p.millis("heartbeat-interval"),
-		ElectionTimeout:       p.millis("election-timeout"),
-		SnapshotCount:         p.snapshotCount(),
-		HistoryEvents:         p.historyEvents(),
-		QuotaBytes:            p.quota(),
-		WatchProgressInterval: p.watchProgressInterval(),
-		Pprof:                 cmd.Bool("enable-pprof"),
-		LogLevel:              p.logLevel(),
-		LogFormat:             p.logFormat(),
-		AuditLog:              p.optional("audit-log"),
+		Name:                p.name(), // consulOptions may override the default
+		DataDir:             p.dataDir(),
+		ListenClientURLs:    p.listenURLs("listen-client-urls"),
+		ListenPeerURLs:      p.listenURLs("listen-peer-urls"),
+		ListenOpsURLs:       p.listenURLs("listen-ops-urls"),
+		ClientMetrics:       cmd.Bool("metrics-on-client-port"),
+		UI:                  cmd.Bool("ui"),
+		InitialClusterState: p.state(),
+		InitialClusterToken: p.token(),
+		HeartbeatInterval:   p.millis("heartbeat-interval"),
+		ElectionTimeout:     p.millis("election-timeout"),
+		SnapshotCount:       p.snapshotCount(),
+		HistoryEvents:       p.historyEvents(),
+		QuotaBytes:          p.quota(),
+		OptionalOpsPort:     !cmd.IsSet("listen-ops-urls"),
+		Pprof:               cmd.Bool("enable-pprof"),
+		LogLevel:            p.logLevel(),
+		LogFormat:           p.logFormat(),
+		AuditLog:            p.optional("audit-log"),
 	}
 	o.AdvertiseClientURLs = p.advertisedURLs("advertise-client-urls", "listen-client-urls", o.ListenClientURLs)
-	o.InitialAdvertisePeerURL = p.only("initial-advertise-peer-urls",
-		p.advertisedURLs("initial-advertise-peer-urls", "listen-peer-urls", o.ListenPeerURLs[:min(1, len(o.ListenPeerURLs))]))
-	o.InitialCluster = p.initialCluster(o.Name, o.InitialAdvertisePeerURL, o.DataDir)
+	o.ListenClientURLs = slices.Concat(o.ListenClientURLs, p.listenURLs("listen-client-http-urls"))
+	p.peerOptions(&o)
 	o.Discovery = p.discovery()
 	o.DeadServerAfter, o.MaxClockOffset = p.deadServerAfter(), p.maxClockOffset()
 	o.SocketDir, o.LicenseKey = p.optional("socket-dir"), p.licenseKey()
 	o.BackupDirs, o.Browsers = p.backupDirs(), p.browserPolicy(&o)
 	p.consulOptions(&o)
+	p.apiOptions(&o)
 	p.secretOptions(&o)
 	o.Schedule = p.scheduleOptions(&o)
 	p.tlsOptions(&o)
 	p.peerTLSOptions(&o)
 	p.checkTimes(o.HeartbeatInterval, o.ElectionTimeout)
+	p.yieldOpsPort(&o)
 	p.checkSharedPorts(o)
-	return o, p.err
+	return o
 }
 
-// optionParser records the first error, so that parseAgentOptions does not need to check each call.
+// optionParser records the first error, so that its callers do not need to check each call.
 type optionParser struct {
 	cmd *cli.Command
+	// etcdFile is set if the settings come from etcd's configuration file.
+	etcdFile bool
+	// err is a usage error that includes the flag, its value and a suggested fix.
 	err error
+	// notes holds warnings about values that are accepted.
+	notes []string
 	// securePeers is set if any peer URL uses https.
 	securePeers bool
 }
@@ -165,6 +178,11 @@ func (p *optionParser) fail(flag, cause, advice string) {
 	}
 }
 
+// note records a warning.
+func (p *optionParser) note(format string, args ...any) {
+	p.notes = append(p.notes, fmt.Sprintf(format, args...))
+}
+
 func (p *optionParser) required(flag string) string {
 	text := p.cmd.String(flag)
 	if text == "" {
@@ -174,10 +192,13 @@ func (p *optionParser) required(flag string) string {
 }
 
 // optional returns the value of an optional flag. It rejects an explicitly empty value, which usually comes from an
-// unset shell variable.
+// unset shell variable, unless etcd accepts it.
 func (p *optionParser) optional(flag string) string {
 	if !p.cmd.IsSet(flag) {
 		return ""
+	}
+	if slices.Contains(cmdline.EtcdOptional, flag) {
+		return p.cmd.String(flag)
 	}
 	return p.required(flag)
 }
@@ -185,7 +206,7 @@ func (p *optionParser) optional(flag string) string {
 // list returns the entries of an optional list. Like optional, it rejects an empty value.
 func (p *optionParser) list(flag string) []string {
 	list := cmdline.SplitList(cmdline.FormatValue(p.cmd.Value(flag)))
-	if len(list) == 0 && p.cmd.IsSet(flag) {
+	if len(list) == 0 && p.cmd.IsSet(flag) && !slices.Contains(cmdline.EtcdOptional, flag) {
 		p.fail(flag, "must not be empty", "set a value or omit the flag")
 	}
 	return list
@@ -198,6 +219,19 @@ func (p *optionParser) name() string {
 	}
 	return name
 }
+
+// dataDir returns the data directory. As in etcd, the default depends on --name, so that the members of a static cluster can
+// be started in one directory.
+func (p *optionParser) dataDir() string {
+	name := p.cmd.String("name")
+	if !p.cmd.IsSet("data-dir") && name != defaultName && p.isStatic() {
+		return name + ".holdfast"
+	}
+	return p.required("data-dir")
+}
+
+// isStatic reports whether the node is started like etcd, without --server or --client.
+func (p *optionParser) isStatic() bool { return !p.cmd.Bool("server") && !p.cmd.Bool("client") }
 
 func badName(name string) string {
 	switch {
@@ -223,9 +257,6 @@ func (p *optionParser) state() string {
 	state := p.cmd.String("initial-cluster-state")
 	if state != stateNew && state != stateExisting {
 		p.fail("initial-cluster-state", "unknown state", "use new or existing")
-	}
-	if state == stateExisting && p.cmd.String("initial-cluster") == "" {
-		p.fail("initial-cluster-state", "requires --initial-cluster", "use it to list the cluster's members")
 	}
 	return state
 }
@@ -301,13 +332,13 @@ func (p *optionParser) maxClockOffset() time.Duration {
 // snapshotCount returns 0 if the flag is not set, in which case the interval also depends on the size of the last
 // snapshot.
 func (p *optionParser) snapshotCount() uint64 {
-	if !p.cmd.IsSet("snapshot-count") {
+	entries := p.cmd.Uint64("snapshot-count")
+	if !p.cmd.IsSet("snapshot-count") || entries == 0 {
 		return 0
 	}
-	entries := p.cmd.Uint64("snapshot-count")
 	if entries < minSnapshotCount {
-		p.fail("snapshot-count", fmt.Sprintf("must be at least %d", minSnapshotCount),
-			"use a larger value or omit the flag")
+		p.note("--snapshot-count is raised to its minimum, %d", minSnapshotCount)
+		return minSnapshotCount
 	}
 	return entries
 }
@@ -361,58 +392,6 @@ func (p *optionParser) listenURLs(flag string) []string {
 	return list
 }
 
-// advertisedURLs parses the URLs to advertise to clients or peers. They default to the listen URLs. Wildcard addresses
-// such as 0.0.0.0 are rejected.
-func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) []string {
-	list := listen
-	if p.optional(flag) != "" {
-		list = p.urls(flag)
-	}
-	for _, text := range list {
-		if ip := net.ParseIP(urlHost(text)); ip != nil && ip.IsUnspecified() {
-			p.fail(flag, fmt.Sprintf("--%s listens on all interfaces, so its address cannot be advertised", listenFlag),
-				"set --"+flag+" to an address that is reachable from other machines")
-		}
-	}
-	return list
-}
-
-// only returns the single element of list, and records an error if there are more.
-func (p *optionParser) only(flag string, list []string) string {
-	if len(list) == 0 {
-		return "" // an error is already recorded
-	}
-	if len(list) > 1 {
-		p.fail(flag, "a member can have only one peer URL", "specify a single URL")
-	}
-	return list[0]
-}
-
-// initialCluster parses --initial-cluster and checks that it includes this member's name and, for a new member, its
-// peer URL.
-func (p *optionParser) initialCluster(name, peerURL, dataDir string) []cluster.InitialMember {
-	const flag = "initial-cluster"
-	text := strings.Join(p.list(flag), ",")
-	if text == "" {
-		return nil
-	}
-	p.securePeers = p.securePeers || strings.Contains(text, "=https://")
-	members, advice, err := parseInitialCluster(text)
-	if err != nil {
-		p.fail(flag, err.Error(), advice)
-		return nil
-	}
-	self := slices.IndexFunc(members, func(m cluster.InitialMember) bool { return m.Name == name })
-	switch {
-	case self < 0:
-		p.fail(flag, fmt.Sprintf("does not include this member (--name %s)", name), "add the member or check --name")
-	case members[self].PeerURL != peerURL && !cluster.HasMember(dataDir): // an existing member may have changed its address
-		p.fail(flag, fmt.Sprintf("lists %s=%s, but this member advertises %s", name, members[self].PeerURL, peerURL),
-			"use the same URL in --initial-advertise-peer-urls")
-	}
-	return members
-}
-
 func (p *optionParser) discovery() *url.URL {
 	const flag = "discovery"
 	text := p.optional(flag)
@@ -437,8 +416,11 @@ func parseInitialCluster(text string) (members []cluster.InitialMember, advice s
 		if err != nil {
 			return nil, "use the form NAME=http://HOST:PORT,NAME=http://HOST:PORT", err
 		}
-		if slices.ContainsFunc(members, func(o cluster.InitialMember) bool { return o.Name == m.Name || o.PeerURL == m.PeerURL }) {
-			return nil, "list each member once", fmt.Errorf("%s=%s has a duplicate name or address", m.Name, m.PeerURL)
+		if slices.ContainsFunc(members, func(o cluster.InitialMember) bool { return o.Name == m.Name }) {
+			continue // etcd's syntax for another URL of the same member
+		}
+		if slices.ContainsFunc(members, func(o cluster.InitialMember) bool { return o.PeerURL == m.PeerURL }) {
+			return nil, "list each member once", fmt.Errorf("%s=%s has a duplicate address", m.Name, m.PeerURL)
 		}
 		members = append(members, m)
 	}
@@ -461,10 +443,17 @@ func parseInitialMember(entry string) (cluster.InitialMember, error) {
 		return cluster.InitialMember{}, err
 	}
 	peerURL = plainPeerURL(peerURL)
-	if ip := net.ParseIP(urlHost(peerURL)); ip != nil && ip.IsUnspecified() {
-		return cluster.InitialMember{}, fmt.Errorf("%q is not a routable address", entry)
-	}
 	return cluster.InitialMember{Name: name, PeerURL: peerURL}, nil
+}
+
+// yieldOpsPort disables the default operations port if another flag uses its port number.
+func (p *optionParser) yieldOpsPort(o *Options) {
+	port := urlPort(DefaultOpsURL)
+	usesPort := func(u string) bool { return urlPort(u) == port }
+	if o.OptionalOpsPort && slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenPeerURLs), usesPort) {
+		p.note("running without an operations port, because another flag uses port %s; set --listen-ops-urls to get one", port)
+		o.ListenOpsURLs = nil
+	}
 }
 
 // checkSharedPorts records an error if two listeners use the same address. This gives a clearer message than the
@@ -525,4 +514,10 @@ func urlHost(text string) string {
 	}
 	host, _, _ := strings.Cut(u.Hostname(), "%")
 	return host
+}
+
+// urlPort returns the port of a validated URL.
+func urlPort(text string) string {
+	_, port, _ := net.SplitHostPort(HostPort(text))
+	return port
 }

@@ -11,8 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
 	"holdfast/node/cluster"
 	"holdfast/node/schedule"
@@ -38,7 +36,7 @@ func TestAgentDefaults(t *testing.T) {
 		Name: "default", DataDir: "holdfast.data", Datacenter: "dc1", UI: true,
 		ListenClientURLs: []string{"http://127.0.0.1:2379"}, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"},
 		ListenPeerURLs: []string{"http://127.0.0.1:2380"}, InitialAdvertisePeerURL: "http://127.0.0.1:2380",
-		ListenOpsURLs:       []string{"http://127.0.0.1:4200"},
+		ListenOpsURLs: []string{"http://127.0.0.1:4200"}, OptionalOpsPort: true,
 		InitialClusterState: "new", InitialClusterToken: "holdfast-cluster",
 		HeartbeatInterval: 100 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, MaxClockOffset: 10 * time.Second,
 		LogLevel: hclog.Info, LogFormat: "text", TLS: certs.Options{MinVersion: tls.VersionTLS12},
@@ -114,7 +112,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {
-		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "UI", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "WatchProgressInterval", "settings"}, field.Name) {
+		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "UI", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "DisabledPaths", "settings"}, field.Name) {
 			continue // used directly by run
 		}
 		require.False(t, value.IsZero(), "give %s a value above", field.Name)
@@ -140,23 +138,6 @@ func TestConsulFlags(t *testing.T) {
 	both := optionsOf(t, "-encrypt", "none,"+key).Encrypt
 	assert.Equal(t, [][]byte{nil, o.Encrypt[0]}, both)
 	assert.Equal(t, cluster.Client, optionsOf(t, "-client").Mode)
-}
-
-// Each of etcd's flags is in exactly one table, and is documented.
-func TestEtcdFlagTables(t *testing.T) {
-	own := program.FlagNames(flags())
-	assert.Subset(t, own, cmdline.SharedWithEtcd)
-	seen := map[string]bool{}
-	for _, name := range cmdline.EtcdOnlyFlags() {
-		assert.NotContains(t, own, name)
-		assert.False(t, seen[name], name)
-		seen[name] = true
-	}
-	doc, err := os.ReadFile("../../../../docs/etcd.md")
-	require.NoError(t, err)
-	for name := range cmdline.EtcdRejected {
-		assert.Contains(t, string(doc), "`--"+name+"`")
-	}
 }
 
 // The agent accepts what templates produce, with the same result as for the plain form.

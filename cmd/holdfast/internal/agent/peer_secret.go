@@ -51,7 +51,8 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 // peerPortIsOpen reports whether the peer port accepts nodes that present neither a certificate nor a key.
 func (o *Options) peerPortIsOpen() bool {
 	hasKey := len(o.Encrypt) > 0 && !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return key == nil })
-	return !hasKey && o.PeerTLSUse != peerTLSRequire
+	verifiesCertificates := o.PeerTLSUse == peerTLSRequire && !o.PeerTLS.SelfSigned
+	return !hasKey && !verifiesCertificates
 }
 
 // withSecret wraps network so that peers must authenticate with the --encrypt key.

@@ -30,17 +30,21 @@ func peerTLSFlags(text func(name, value, usage string) cli.Flag, flag func(name,
 		text("peer-trusted-ca-file", "", "PEM `FILE` of CAs trusted for peer certificates"),
 		flag("peer-client-cert-auth", "require peer certificates; implied by --peer-trusted-ca-file"),
 		text("peer-crl-file", "", "certificate revocation list `FILE` for peers"),
-		text("peer-cert-allowed-cn", "", "common `NAME` required in peer certificates"),
-		flag("peer-auto-tls", "use self-signed peer certificates; requires the same --encrypt key on all nodes"),
+		text("peer-cert-allowed-cn", "", "comma-separated `NAMES`; a peer's certificate must have one of them as its common name"),
+		text("peer-cert-allowed-hostname", "", "comma-separated host `NAMES`; a peer's certificate must be valid for one of them"),
+		flag("peer-auto-tls", "use self-signed peer certificates; add --encrypt to authenticate the peers"),
 		text("peer-tls", "", "peer TLS `MODE`: off, prefer (while migrating a running cluster) or require (default: require with --peer-cert-file or --peer-auto-tls)"),
 	}
 }
 
-// peerTLSOptions parses the peer TLS flags. --cipher-suites and --tls-min-version also apply to peer connections.
+// peerTLSOptions parses the peer TLS flags. The cipher suites and TLS versions also apply to peer connections.
 func (p *optionParser) peerTLSOptions(o *Options) {
 	t := &o.PeerTLS
 	t.CertFile, t.KeyFile, t.CAFile = p.optional("peer-cert-file"), p.optional("peer-key-file"), p.optional("peer-trusted-ca-file")
-	t.CRLFile, t.AllowedName = p.optional("peer-crl-file"), p.optional("peer-cert-allowed-cn")
+	t.CRLFile = p.optional("peer-crl-file")
+	t.AllowedNames = p.list("peer-cert-allowed-cn")
+	t.AllowedHosts = p.list("peer-cert-allowed-hostname")
+	t.MaxVersion = o.TLS.MaxVersion
 	t.VerifyClients, t.Members, t.CipherSuites, t.MinVersion = true, true, o.TLS.CipherSuites, o.TLS.MinVersion
 	o.PeerTLSUse = p.optional("peer-tls")
 	auto := p.cmd.Bool("peer-auto-tls") && t.CertFile == ""
@@ -69,24 +73,29 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	}
 }
 
-// peerAutoTLS configures self-signed peer certificates. They are not verified, so it requires --encrypt to authenticate
-// peers.
+// peerAutoTLS configures self-signed peer certificates. They are not verified, so only --encrypt authenticates peers. As
+// in etcd, a static member may run without it. Other nodes may not, because they send credentials to their peers.
 func (p *optionParser) peerAutoTLS(o *Options) {
 	const flag = "peer-auto-tls"
-	for _, other := range []string{"peer-key-file", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-cn"} {
-		if p.cmd.IsSet(other) {
+	for _, other := range []string{"peer-key-file", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"} {
+		if p.optional(other) != "" {
 			p.fail(other, "cannot be combined with --peer-auto-tls", "omit the flag, or specify a certificate with --peer-cert-file")
 		}
 	}
 	without := func(key []byte) bool { return key == nil }
 	switch {
+	case o.Encrypt == nil && o.Mode == cluster.Static:
+		p.note("--peer-auto-tls encrypts peer traffic, but does not authenticate peers; add --encrypt (see docs/tls.md)")
 	case !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return !without(key) }):
 		p.fail(flag, "requires --encrypt, because self-signed certificates do not authenticate peers",
 			`start all nodes with the same --encrypt key from "holdfast keygen"`)
 	case o.PeerTLSUse == peerTLSRequire && slices.ContainsFunc(o.Encrypt, without):
 		p.fail(flag, `"none" in --encrypt allows unauthenticated peers`, `remove "none", or use --peer-tls prefer until all nodes have the key`)
 	}
-	o.PeerTLS = certs.Options{SelfSigned: true, TrustAnyServer: true, CipherSuites: o.PeerTLS.CipherSuites, MinVersion: o.PeerTLS.MinVersion}
+	o.PeerTLS = certs.Options{
+		SelfSigned: true, TrustAnyServer: true,
+		CipherSuites: o.TLS.CipherSuites, MinVersion: o.TLS.MinVersion, MaxVersion: o.TLS.MaxVersion,
+	}
 }
 
 // parsePeerAddress parses a peer URL. The scheme is normalized to http, so that member IDs do not change when TLS is

@@ -69,7 +69,7 @@ func (s *service) reload() {
 			advice := "restart this node to apply the change"
 			switch name {
 			case kernel.SettingQuota:
-				advice = "this setting only applies to a new cluster; run: holdfast quota set SIZE"
+				advice = "to change the cluster's quota, run: holdfast quota set SIZE"
 			case kernel.SettingHistoryEvents:
 				advice = "this setting only applies to a new cluster"
 			}

@@ -25,9 +25,9 @@ import (
 	"holdfast/httpd"
 	"holdfast/httpd/console"
 	"holdfast/httpd/daemon"
-	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/metrics"
 	"holdfast/httpd/ops"
+	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/backup"
 	"holdfast/node/bootstrap"
@@ -78,11 +78,17 @@ func run(ctx context.Context, o Options) error {
 	if o.Mode == cluster.Client {
 		limit.ClientConns /= 2 // each forwarded watch also needs a connection to a member
 	}
+	v3Limits, serverLimits := o.requestLimits(httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes})
+	if needed := serverLimits.MaxClientMemory; needed > limit.BodyBytes && needed > process.Memory/4 {
+		log.Warnf("limits: with --max-request-bytes and --max-txn-ops, requests may use %s of this node's %s of memory; add memory, or lower the flags",
+			formatSize(int64(needed)), formatSize(int64(process.Memory)))
+	}
 	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
 	cfg := node.Config{
 		Config: memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns)), Revision: program.Revision(), Secrets: secrets,
 		Backups:         backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve).Open},
 		MaxRestoreBytes: limit.RestoreBytes, Schedule: o.Schedule, Checks: bootstrapConfig(&o),
+		V3Limits: v3Limits, LoginTimeout: o.LoginTimeout,
 	}
 	cfg.Replica.Warnings, cfg.DefaultQuotaBytes = files.warnings, usable.DefaultQuota()
 	cfg.Schedule.Log, cfg.Schedule.Open = log, func(ctx context.Context, writer string) (backup.Storage, error) {
@@ -93,7 +99,7 @@ func run(ctx context.Context, o Options) error {
 	startService(ctx, svc)
 	server := httpd.New(n, httpd.Config{
 		Audit: audit.writer(), CertificateUsers: o.CertificateUsers, Browsers: o.Browsers, Network: network, TLSNetwork: secured, Log: log.Module("httpd"),
-		Limits: httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes},
+		Limits: serverLimits, DisabledPaths: o.DisabledPaths,
 	})
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
@@ -108,19 +114,18 @@ func run(ctx context.Context, o Options) error {
 	if o.UI {
 		ui = console.API(n, server, console.Config{Certificates: files.expiries})
 	}
-	ports := fmt.Sprintf("clients %s, peers %s, operations %s",
-		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","), strings.Join(o.ListenOpsURLs, ","))
 	started := func(m *node.Member) {
 		svc.listening.Store(true)
-		log.Infof("holdfast %s: member %016x %q: %s, data %s", program.Version, m.ID(), o.Name, ports, o.DataDir)
+		log.Infof("holdfast %s: member %016x %q: %s, data %s", program.Version, m.ID(), o.Name, o.describePorts(), o.DataDir)
 		if o.UI {
 			log.Infof("web console: %s/ui/", o.AdvertiseClientURLs[0])
 		}
 		go memory.ReleaseWhenIdle(background)
+		go raiseQuota(background, m, o.QuotaBytes, log)
 	}
 	waiting := func() {
 		svc.listening.Store(true)
-		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, ports)
+		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, o.describePorts())
 		if o.Mode == cluster.Server && isExposed(o.ListenClientURLs) && len(o.Join)+len(o.RetryJoin) == 0 {
 			log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
 		}
@@ -135,13 +140,19 @@ func run(ctx context.Context, o Options) error {
 		stop() // a second signal terminates the process immediately
 	})()
 	err = daemon.Run(ctx, daemon.Config{
-		Node: n, Server: server, Ops: opsConfig, V3: etcdv3.Config{ProgressInterval: o.WatchProgressInterval},
+		Node: n, Server: server, Ops: opsConfig, V3: o.V3,
 		Console: ui, Waiting: waiting, Started: started, Leave: leave, Log: log,
 		ClientPorts: func() ([]net.Listener, error) {
 			return listenAll(network, secured, o.ListenClientURLs, "--listen-client-urls")
 		},
 		OpsPorts: func() ([]net.Listener, error) {
-			return listenAll(network, secured, o.ListenOpsURLs, "--listen-ops-urls")
+			listeners, err := listenAll(network, secured, o.ListenOpsURLs, "--listen-ops-urls")
+			if err != nil && o.OptionalOpsPort { // typically because another node runs on this host
+				log.Warnf("running without an operations port for health checks and metrics: %v", err)
+				o.ListenOpsURLs = nil
+				return nil, nil
+			}
+			return listeners, err
 		},
 	})
 	if err != nil {
@@ -150,11 +161,40 @@ func run(ctx context.Context, o Options) error {
 	return nil
 }
 
+// describePorts lists the node's listen URLs for the log.
+func (o *Options) describePorts() string {
+	return fmt.Sprintf("clients %s, peers %s, operations %s",
+		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","), cmp.Or(strings.Join(o.ListenOpsURLs, ","), "none"))
+}
+
 // escapedError escapes an error's text, which may quote a peer and is printed to the same stream as the log.
 type escapedError struct{ error }
 
 func (e escapedError) Error() string { return logs.Escape(e.error.Error()) }
 func (e escapedError) Unwrap() error { return e.error }
+
+// raiseQuota raises the cluster's quota to the value of --quota-backend-bytes, because that is how etcd's users get more
+// space. It never lowers the quota, so members with different flags do not undo each other's changes.
+func raiseQuota(ctx context.Context, m *node.Member, bytes int64, log *logs.Logger) {
+	for bytes > 0 {
+		_, err := m.Linearizable(ctx)
+		quota := m.Usage().Quota // 0 until a new cluster is initialized
+		if err == nil && quota >= bytes {
+			return
+		}
+		if err == nil && quota > 0 {
+			log.Infof("quota: raising the cluster's quota to %s, as set by --%s", formatSize(bytes), kernel.SettingQuota)
+			if err := m.SetQuota(ctx, node.Embedder(), bytes); err != nil {
+				log.Warnf("quota: cannot raise the quota yet: %v", err)
+			}
+		}
+		select {
+		case <-time.After(pollInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
 
 // bootstrapConfig returns the configuration of the Redis Enterprise bootstrap API.
 func bootstrapConfig(o *Options) bootstrap.Config {

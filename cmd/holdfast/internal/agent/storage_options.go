@@ -5,12 +5,10 @@ import (
 	"math"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
-	"holdfast/httpd/etcdv3"
 	"holdfast/kernel"
 	"holdfast/node/cluster"
 	"holdfast/node/schedule"
@@ -19,12 +17,18 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// ParseQuota parses a size such as 1048576, 512MiB or 4GB.
-func ParseQuota(text string) (int64, error) {
+// parseSize parses a size such as 1048576, 512MiB or 4GB.
+func parseSize(text string) (uint64, error) {
 	bytes, err := cmdline.ParseNumber(text, 0)
 	if err != nil {
-		bytes, err = humanize.ParseBytes(strings.TrimSpace(text))
+		return humanize.ParseBytes(strings.TrimSpace(text))
 	}
+	return bytes, nil
+}
+
+// ParseQuota parses a size such as 1048576, 512MiB or 4GB, and checks that it is a valid quota.
+func ParseQuota(text string) (int64, error) {
+	bytes, err := parseSize(text)
 	if err != nil || bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
 		return 0, fmt.Errorf("must be a size between %s and %s", humanize.IBytes(kernel.MinQuotaBytes), humanize.IBytes(kernel.MaxQuotaBytes))
 	}
@@ -34,26 +38,20 @@ func ParseQuota(text string) (int64, error) {
 // QuotaAdvice is the suggestion to append to an error from [ParseQuota].
 const QuotaAdvice = "use a value such as 2GiB, or a number of bytes"
 
-// quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default.
+// quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default, and -1 the maximum.
 func (p *optionParser) quota() int64 {
 	text := p.optional(kernel.SettingQuota)
 	if text == "" || text == "0" {
 		return 0
+	}
+	if text == "-1" {
+		return kernel.MaxQuotaBytes
 	}
 	bytes, err := ParseQuota(text)
 	if err != nil {
 		p.fail(kernel.SettingQuota, err.Error(), QuotaAdvice)
 	}
 	return bytes
-}
-
-// watchProgressInterval returns the value of --watch-progress-notify-interval. As in etcd, 0 selects the default.
-func (p *optionParser) watchProgressInterval() time.Duration {
-	const flag = "watch-progress-notify-interval"
-	if text := p.optional(flag); text == "" || text == "0" || text == "0s" {
-		return 0
-	}
-	return p.duration(flag, etcdv3.MinProgressInterval)
 }
 
 // backupDirs returns the directories that are allowed as backup locations.

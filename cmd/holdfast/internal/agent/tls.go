@@ -20,21 +20,31 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// tlsVersions lists the valid values of --tls-min-version.
+// maxAutoTLSYears keeps the lifetime of a generated certificate within the range of time.Duration.
+const maxAutoTLSYears = 290
+
+// tlsVersions lists the valid values of --tls-min-version and --tls-max-version.
 var tlsVersions = map[string]uint16{"TLS1.2": tls.VersionTLS12, "TLS1.3": tls.VersionTLS13}
 
-// tlsFlags returns the etcd-compatible flags for client TLS. text and flag construct string and boolean flags.
-func tlsFlags(text func(name, value, usage string) cli.Flag, flag func(name, usage string) cli.Flag) []cli.Flag {
+// tlsFlags returns the etcd-compatible flags for client TLS. The arguments construct string, numeric and boolean flags.
+func tlsFlags(
+	text func(name, value, usage string) cli.Flag,
+	number func(name string, value uint64, usage string) cli.Flag,
+	flag func(name, usage string) cli.Flag,
+) []cli.Flag {
 	return []cli.Flag{
 		text("cert-file", "", "PEM certificate `FILE` for https:// client and operations URLs"),
 		text("key-file", "", "PEM private key `FILE` for --cert-file"),
 		text("trusted-ca-file", "", "PEM `FILE` of CAs trusted for clients and other members; if set, clients must present a certificate"),
 		flag("client-cert-auth", "use the common name of a client certificate as the user name"),
 		text("client-crl-file", "", "certificate revocation list `FILE` for clients"),
+		text("client-cert-allowed-hostname", "", "comma-separated host `NAMES`; a client's certificate must be valid for one of them"),
 		flag("auto-tls", "generate a self-signed certificate in --data-dir if --cert-file is not set"),
+		number("self-signed-cert-validity", 1, "lifetime in `YEARS` of the certificate that --auto-tls generates"),
 		text("cipher-suites", "", "comma-separated `NAMES` of TLS 1.2 cipher suites (default: all secure suites)"),
 		text("cert-expiry-warning", defaultExpiryWarning.String(), "log a warning and report degraded health this `DURATION` before a certificate expires"),
 		text("tls-min-version", "TLS1.2", "minimum TLS `VERSION`: TLS1.2 or TLS1.3"),
+		text("tls-max-version", "", "maximum TLS `VERSION`: TLS1.2 or TLS1.3 (default: TLS1.3)"),
 	}
 }
 
@@ -43,9 +53,20 @@ func (p *optionParser) tlsOptions(o *Options) {
 	t.CertFile, t.KeyFile = p.optional("cert-file"), p.optional("key-file")
 	t.CAFile, t.CRLFile = p.optional("trusted-ca-file"), p.optional("client-crl-file")
 	t.VerifyClients, o.CertificateUsers = t.CAFile != "", p.cmd.Bool("client-cert-auth")
-	t.CipherSuites, t.MinVersion = p.cipherSuites(), p.tlsVersion()
+	t.AllowedHosts = p.list("client-cert-allowed-hostname")
+	t.CipherSuites = p.cipherSuites()
+	t.MinVersion = p.tlsVersion("tls-min-version")
+	t.MaxVersion = p.tlsVersion("tls-max-version")
 	o.AutoTLS = p.cmd.Bool("auto-tls") && t.CertFile == ""
 	usesTLS := slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), IsHTTPS)
+	if o.AutoTLS && !usesTLS {
+		p.note("--auto-tls has no effect, because no listener uses TLS; use https:// in --listen-client-urls")
+		o.AutoTLS = false
+	}
+	if o.AutoTLS {
+		years := max(p.atMost("self-signed-cert-validity", maxAutoTLSYears), 1)
+		o.AutoTLSLife = time.Duration(years) * 365 * 24 * time.Hour
+	}
 	o.ExpiryWarning = p.duration("cert-expiry-warning", 0)
 	t.Dials = t.VerifyClients && o.Mode == cluster.Client
 	for _, u := range o.AdvertiseClientURLs {
@@ -65,8 +86,10 @@ func (p *optionParser) tlsOptions(o *Options) {
 	case usesTLS && t.CertFile == "" && !o.AutoTLS:
 		p.fail("listen-client-urls", "https:// requires a certificate",
 			`set --cert-file and --key-file (see "holdfast cert"), or use --auto-tls`)
-	case o.AutoTLS && !usesTLS:
-		p.fail("auto-tls", "no listener uses TLS", "use https:// in --listen-client-urls")
+	case t.AllowedHosts != nil && t.CAFile == "":
+		p.fail("client-cert-allowed-hostname", "has no effect unless client certificates are required", "set --trusted-ca-file")
+	case t.MaxVersion != 0 && t.MaxVersion < t.MinVersion:
+		p.fail("tls-max-version", "is below --tls-min-version", "change one of the flags")
 	}
 }
 
@@ -82,10 +105,11 @@ func (p *optionParser) duration(flag string, minimum time.Duration) time.Duratio
 // IsHTTPS reports whether a URL uses TLS.
 func IsHTTPS(url string) bool { return strings.HasPrefix(url, "https://") }
 
-func (p *optionParser) tlsVersion() uint16 {
-	const flag = "tls-min-version"
-	version, ok := tlsVersions[p.cmd.String(flag)]
-	if !ok {
+// tlsVersion returns 0 if the flag is empty.
+func (p *optionParser) tlsVersion(flag string) uint16 {
+	text := p.cmd.String(flag)
+	version, ok := tlsVersions[text]
+	if !ok && text != "" {
 		p.fail(flag, "unknown version", "use TLS1.2 or TLS1.3")
 	}
 	return version
@@ -94,20 +118,23 @@ func (p *optionParser) tlsVersion() uint16 {
 func (p *optionParser) cipherSuites() (ids []uint16) {
 	const flag = "cipher-suites"
 	names := p.list(flag)
-	if len(names) > 0 && p.tlsVersion() == tls.VersionTLS13 {
+	if len(names) > 0 && p.tlsVersion("tls-min-version") == tls.VersionTLS13 {
 		p.fail(flag, "TLS 1.3 cipher suites are not configurable", "omit the flag or lower --tls-min-version")
 	}
-	suites := tls.CipherSuites()
+	suites := slices.Concat(tls.CipherSuites(), tls.InsecureCipherSuites())
 	for _, name := range names {
 		// Older Go versions named the ChaCha20 suites without the hash suffix.
 		i := slices.IndexFunc(suites, func(s *tls.CipherSuite) bool { return s.Name == name || s.Name == name+"_SHA256" })
 		if i < 0 {
 			var known []string
-			for _, s := range suites {
+			for _, s := range tls.CipherSuites() {
 				known = append(known, s.Name)
 			}
-			p.fail(flag, name+" is unknown or insecure", "choose from "+strings.Join(known, ","))
+			p.fail(flag, name+" is unknown", "choose from "+strings.Join(known, ","))
 			return nil
+		}
+		if suites[i].Insecure { // common hardening guides still list such suites
+			p.note("--cipher-suites: %s has known weaknesses; remove it unless a client needs it", name)
 		}
 		ids = append(ids, suites[i].ID) // TLS 1.3 suites are always enabled
 	}
@@ -158,7 +185,7 @@ func selfSigned(o *Options, to *certs.Options) error {
 	if certs.Covers(to.CertFile, to.KeyFile, hosts) {
 		return nil
 	}
-	issued, err := certs.SelfSigned(hosts)
+	issued, err := certs.SelfSigned(hosts, o.AutoTLSLife)
 	if err == nil {
 		err = errors.Join(os.RemoveAll(dir), os.MkdirAll(dir, 0o700))
 	}

@@ -36,8 +36,6 @@ var differences = map[string]string{
 	// has a different message for the removal of the last member.
 	"TestMemberAdd":    "/StrictReconfigCheck/NoWaitForQuorum/PeerTLS",
 	"TestMemberRemove": "/StrictReconfigCheck/(NoWaitForQuorum/|WaitForQuorum/NoTLS)",
-	// --peer-auto-tls requires --encrypt.
-	"TestWaitLeader_MemberStop": "/PeerAutoTLS",
 }
 
 // failedSubtest matches the indented line that reports a failure.

@@ -1,0 +1,105 @@
+package agent
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/node/cluster"
+)
+
+// etcdDefaultCluster is etcd's default for --initial-cluster, which its sample files repeat. It stands for a single member of
+// any name.
+const etcdDefaultCluster = "default=http://localhost:2380"
+
+// lookupTimeout bounds the DNS queries that compare two peer URLs.
+const lookupTimeout = 10 * time.Second
+
+// advertisedURLs parses the URLs to advertise to clients or peers. They default to the listen URLs. Other machines cannot
+// reach a wildcard address such as 0.0.0.0, so it is accepted only where etcd accepts it.
+func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) []string {
+	list := slices.Clone(listen)
+	if p.optional(flag) != "" {
+		list = p.urls(flag)
+	}
+	advice := "set --" + flag + " to an address that is reachable from other machines"
+	for i, text := range list {
+		ip := net.ParseIP(urlHost(text))
+		switch {
+		case ip == nil || !ip.IsUnspecified():
+		case p.isStatic() && p.cmd.IsSet(flag):
+			p.note("--%s %s works only on this host; %s", flag, text, advice)
+		case p.isStatic() && (p.etcdFile || listenFlag == "listen-peer-urls"):
+			scheme, _, _ := strings.Cut(text, "://")
+			list[i] = scheme + "://localhost:" + urlPort(text)
+		default:
+			p.fail(flag, fmt.Sprintf("--%s listens on all interfaces, so its address cannot be advertised", listenFlag), advice)
+		}
+	}
+	return list
+}
+
+// peerOptions sets the advertised peer URL and the initial cluster, and checks that they agree. An existing member needs no
+// such agreement, because it may have changed its name or address since the cluster was created.
+func (p *optionParser) peerOptions(o *Options) {
+	const flag = "initial-advertise-peer-urls"
+	if len(o.ListenPeerURLs) == 0 {
+		return // an error is already recorded
+	}
+	preferred := max(slices.IndexFunc(o.ListenPeerURLs, func(u string) bool { return isExposed([]string{u}) }), 0)
+	advertised := p.advertisedURLs(flag, "listen-peer-urls", o.ListenPeerURLs[preferred:preferred+1])
+	if len(advertised) == 0 {
+		return
+	}
+	o.InitialAdvertisePeerURL = advertised[0]
+	o.InitialCluster = p.initialCluster(o.Name)
+	self := slices.IndexFunc(o.InitialCluster, func(m cluster.InitialMember) bool { return m.Name == o.Name })
+	switch {
+	case self >= 0 && slices.ContainsFunc(advertised, func(u string) bool { return sameAddress(u, o.InitialCluster[self].PeerURL) }):
+		o.InitialAdvertisePeerURL = o.InitialCluster[self].PeerURL // the member's ID is derived from this form
+	case cluster.HasMember(o.DataDir):
+	case self >= 0:
+		p.fail("initial-cluster", fmt.Sprintf("lists %s=%s, but this member advertises %s", o.Name, o.InitialCluster[self].PeerURL, advertised[0]),
+			"use the same URL in --"+flag)
+	case o.InitialCluster != nil:
+		p.fail("initial-cluster", fmt.Sprintf("does not include this member (--name %s)", o.Name), "add the member or check --name")
+	case o.InitialClusterState == stateExisting:
+		p.fail("initial-cluster-state", "requires --initial-cluster", "use it to list the cluster's members")
+	}
+	if len(advertised) > 1 {
+		p.note("--%s: a member has only one peer URL, so the other members will use %s", flag, o.InitialAdvertisePeerURL)
+	}
+}
+
+// sameAddress reports whether two URLs have the same port, and hosts that are equal or resolve to a common address.
+func sameAddress(a, b string) bool {
+	if urlPort(a) != urlPort(b) {
+		return false
+	}
+	if urlHost(a) == urlHost(b) {
+		return true
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
+	defer cancel()
+	ofA, errA := net.DefaultResolver.LookupHost(ctx, urlHost(a))
+	ofB, errB := net.DefaultResolver.LookupHost(ctx, urlHost(b))
+	return errA == nil && errB == nil && slices.ContainsFunc(ofA, func(ip string) bool { return slices.Contains(ofB, ip) })
+}
+
+// initialCluster parses --initial-cluster for the member with the given name.
+func (p *optionParser) initialCluster(name string) []cluster.InitialMember {
+	const flag = "initial-cluster"
+	text := strings.Join(p.list(flag), ",")
+	if text == "" || text == etcdDefaultCluster && name != defaultName {
+		return nil
+	}
+	p.securePeers = p.securePeers || strings.Contains(text, "=https://")
+	members, advice, err := parseInitialCluster(text)
+	if err != nil {
+		p.fail(flag, err.Error(), advice)
+	}
+	return members
+}

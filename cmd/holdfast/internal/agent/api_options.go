@@ -1,0 +1,151 @@
+package agent
+
+import (
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v3"
+
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/httpd"
+	"holdfast/httpd/etcdv3"
+	"holdfast/kernel/mvcc"
+	"holdfast/node"
+	"holdfast/node/cluster"
+)
+
+// apiFlags returns etcd's flags for the v3 API. As in etcd, 0 selects the default. text and number construct string and
+// numeric flags.
+func apiFlags(text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag) []cli.Flag {
+	return []cli.Flag{
+		text("max-request-bytes", "", "maximum `SIZE` of a v3 request, up to 10MiB (default: 1.5MiB; a client agent leaves the decision to the members)"),
+		number("max-txn-ops", mvcc.DefaultTxnOps, fmt.Sprintf("maximum `NUMBER` of operations in a v3 transaction, up to %d", mvcc.MaxTxnOps)),
+		number("max-concurrent-streams", etcdv3.MaxStreams, "maximum `NUMBER` of concurrent calls on a gRPC connection; it can only be lowered"),
+		text("grpc-keepalive-min-time", "", "minimum `INTERVAL` between the pings of a gRPC client (default: 5s)"),
+		text("grpc-keepalive-interval", "", "ping a gRPC client that has been silent for this `DURATION` (default: 2h)"),
+		text("grpc-keepalive-timeout", "", "disconnect a gRPC client that does not respond to a ping within this `DURATION` (default: 20s)"),
+		text("watch-progress-notify-interval", "", "`INTERVAL` between progress notifications for idle v3 watches, at least 100ms (default: 5s)"),
+		number("auth-token-ttl", uint64(node.DefaultLoginTimeout/time.Second), "`SECONDS` after its last use at which the token from a v3 login expires"),
+		text("auth-token", "simple", "etcd's token `TYPE` with its options; tokens are never JWTs, but the ttl option of jwt replaces --auth-token-ttl"),
+	}
+}
+
+// apiOptions parses the flags of the client APIs. Options whose flags are not set remain zero.
+func (p *optionParser) apiOptions(o *Options) {
+	o.V3Limits = mvcc.Limits{
+		RequestBytes: p.requestBytes(),
+		TxnOps:       int(p.atMost("max-txn-ops", mvcc.MaxTxnOps)),
+	}
+	o.V3 = etcdv3.Config{
+		ProgressInterval: p.optionalDuration("watch-progress-notify-interval", etcdv3.MinProgressInterval),
+		MaxStreams:       p.maxStreams(),
+		MinPingInterval:  p.optionalDuration("grpc-keepalive-min-time", 0),
+		PingInterval:     p.optionalDuration("grpc-keepalive-interval", 0),
+		PingTimeout:      p.optionalDuration("grpc-keepalive-timeout", 0),
+	}
+	o.LoginTimeout = p.loginTimeout()
+	if !p.cmd.Bool("enable-grpc-gateway") {
+		o.DisabledPaths = append(o.DisabledPaths, "/v3")
+	}
+	if !p.cmd.Bool("enable-v2") {
+		o.DisabledPaths = append(o.DisabledPaths, "/v2/keys") // the other paths manage the cluster
+	}
+}
+
+// atMost returns the value of a numeric flag, or 0 if the flag is not set.
+func (p *optionParser) atMost(flag string, limit uint64) uint64 {
+	if !p.cmd.IsSet(flag) {
+		return 0
+	}
+	n := p.cmd.Uint64(flag)
+	if n > limit {
+		p.fail(flag, fmt.Sprintf("Holdfast supports at most %d", limit), "use a smaller value")
+		return limit
+	}
+	return n
+}
+
+func (p *optionParser) requestBytes() int {
+	const flag = "max-request-bytes"
+	text := p.optional(flag)
+	if text == "" {
+		return 0
+	}
+	bytes, err := parseSize(text)
+	switch {
+	case err != nil:
+		p.fail(flag, "invalid size", "use a value such as 8MiB, or a number of bytes")
+	case bytes > mvcc.MaxRequestBytes:
+		p.fail(flag, "Holdfast supports requests of at most "+humanize.IBytes(mvcc.MaxRequestBytes), fmt.Sprintf("use %d or less", mvcc.MaxRequestBytes))
+	}
+	return int(bytes)
+}
+
+func (p *optionParser) maxStreams() uint32 {
+	const flag = "max-concurrent-streams"
+	if p.cmd.Uint64(flag) == math.MaxUint32 { // etcd's default, which generated configurations repeat
+		return 0
+	}
+	return uint32(p.atMost(flag, etcdv3.MaxStreams))
+}
+
+// optionalDuration returns 0 if the flag is not set or is zero. As in etcd, other values are raised to minimum.
+func (p *optionParser) optionalDuration(flag string, minimum time.Duration) time.Duration {
+	if p.optional(flag) == "" {
+		return 0
+	}
+	d := p.duration(flag, 0)
+	if d > 0 && d < minimum {
+		p.note("--%s is raised to its minimum, %v", flag, minimum)
+		return minimum
+	}
+	return d
+}
+
+// loginTimeout parses --auth-token-ttl and --auth-token, whose form is TYPE,OPTION=VALUE,...
+func (p *optionParser) loginTimeout() time.Duration {
+	const flag = "auth-token"
+	timeout := time.Duration(p.atMost("auth-token-ttl", uint64(node.MaxLoginTimeout/time.Second))) * time.Second
+	kind, list, _ := strings.Cut(p.cmd.String(flag), ",")
+	if kind == "simple" || kind == "" {
+		return timeout
+	}
+	options := map[string]string{}
+	for _, option := range cmdline.SplitList(list) {
+		name, value, _ := strings.Cut(option, "=")
+		options[name] = value
+	}
+	switch {
+	case kind != "jwt":
+		p.fail(flag, "unknown type", "use simple or jwt")
+	case options["priv-key"] == "": // etcd could not sign tokens, so the clients must get theirs elsewhere
+		p.fail(flag, "tokens that are signed by another program are not supported", `let clients log in with a password, or use "holdfast token create"`)
+	}
+	p.note("--auth-token: logins return opaque tokens instead of JWTs; clients that sign their own tokens are rejected")
+	if options["ttl"] == "" {
+		return timeout
+	}
+	timeout, err := time.ParseDuration(options["ttl"])
+	if err != nil || timeout <= 0 || timeout > node.MaxLoginTimeout {
+		p.fail(flag, "invalid ttl", "use a value such as ttl=10m")
+	}
+	return timeout
+}
+
+// requestLimits returns the node's limits on v3 requests, and raises the server's limits so that such requests fit.
+func (o *Options) requestLimits(server httpd.Limits) (mvcc.Limits, httpd.Limits) {
+	limits := o.V3Limits
+	if o.Mode == cluster.Client && limits.RequestBytes == 0 {
+		limits.RequestBytes = mvcc.MaxRequestBytes // the members apply their own limits
+	}
+	needed := etcdv3.ServerLimits(limits.OrDefault())
+	server.MaxBodyBytes = needed.MaxBodyBytes
+	// The default requests do not justify using more than the usual share of a small machine's memory.
+	if o.V3Limits.RequestBytes > mvcc.DefaultRequestBytes || o.V3Limits.TxnOps > mvcc.DefaultTxnOps {
+		server.MaxClientMemory = max(server.MaxClientMemory, needed.MaxClientMemory)
+	}
+	return limits, server
+}
