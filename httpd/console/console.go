@@ -65,7 +65,7 @@ func fail(ctx *fasthttp.RequestCtx, status int, message string) {
 // serveRoot redirects browsers to the console. For other clients, it treats "/" as an unknown path.
 func (h *handler) serveRoot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	switch {
-	case ctx.IsGet() && isNavigation(r.Header):
+	case (ctx.IsGet() || ctx.IsHead()) && isNavigation(r.Header):
 		redirect(ctx, "ui/")
 	case r.Member != nil:
 		httpd.NotFound(ctx)
@@ -76,10 +76,10 @@ func (h *handler) serveRoot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
-// isNavigation reports whether a request comes from a browser's address bar. Accept alone is not enough, because Java's
-// HTTP client also prefers HTML.
+// isNavigation reports whether a request comes from a browser's address bar. Java's HTTP client also asks for HTML by
+// default, but must receive the same response as from etcd.
 func isNavigation(h *fasthttp.RequestHeader) bool {
-	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) && bytes.HasPrefix(h.UserAgent(), []byte("Mozilla/"))
+	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) && !bytes.HasPrefix(h.UserAgent(), []byte("Java/"))
 }
 
 // redirect responds with a redirect to a relative URL, which also works behind a reverse proxy that adds a path prefix.
