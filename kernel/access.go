@@ -9,8 +9,8 @@ import (
 
 // Reserved names, as in etcd.
 const (
-	// RootName is the name of the user that must exist while authentication is on. It is also the name of the built-in
-	// role that has all permissions, which is not stored.
+	// RootName is the name of the user that must exist while authentication is on. It is also the name of the role
+	// that has all permissions, whether or not a role of that name is stored.
 	RootName = "root"
 	// GuestRole is the role of requests without credentials.
 	GuestRole = "guest"
@@ -64,7 +64,7 @@ var noAccess = new(Access)
 // User returns the user with this name, or nil.
 func (a *Access) User(name string) *User { return lookup(a.Users, name, compareUser) }
 
-// Role returns the role with this name, or nil. The role RootName is not stored.
+// Role returns the stored role with this name, or nil.
 func (a *Access) Role(name string) *Role { return lookup(a.Roles, name, compareRole) }
 
 func compareUser(u User, name string) int { return strings.Compare(u.Name, name) }
@@ -96,9 +96,9 @@ func (a *Access) WithoutUser(name string) *Access {
 }
 
 // WithoutRole returns a copy without the named role, its tokens and its grants, so that a later role of the same name
-// inherits none of them.
+// inherits none of them. Users who lose the root role also lose the tokens that they created.
 func (a *Access) WithoutRole(name string) *Access {
-	next := a.withoutTokens(func(t Token) bool { return t.Role == name })
+	next := a.withoutTokens(func(t Token) bool { return t.Role == name || name == RootName && t.Creator != "" })
 	next.Roles = slices.DeleteFunc(slices.Clone(a.Roles), func(r Role) bool { return r.Name == name })
 	next.Users = slices.Clone(a.Users)
 	for i := range next.Users {

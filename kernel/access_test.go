@@ -110,7 +110,6 @@ func TestAccessRefused(t *testing.T) {
 	}
 	for name, a := range map[string]*Access{
 		"on without root":     someAccess().WithoutUser(RootName),
-		"the role root":       role(func(a *Access) { a.Roles[1].Name = RootName }),
 		"no name":             role(func(a *Access) { a.Users[0].Name = "" }),
 		"wrong order":         role(func(a *Access) { a.Users[0].Name = "zoe" }),
 		"a token twice":       role(func(a *Access) { a.Tokens[1].ID = "a" }),

@@ -120,7 +120,7 @@ func (r *reader) access() *Access {
 		if flags&accessHasRanges != 0 {
 			role.Ranges = r.ranges()
 		}
-		if role.Name <= last || role.Name == RootName {
+		if role.Name <= last {
 			r.fail("order of roles")
 			return a
 		}

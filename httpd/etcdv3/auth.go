@@ -89,19 +89,15 @@ func userRevokeRole(_ *call, r *pb.AuthUserRevokeRoleRequest) (auth.Change, erro
 	return auth.RevokeRole(r.Name, r.Role), nil
 }
 
-// roleAdd returns the change that creates a role. Adding the built-in root role, as etcd's setup guide does, is a no-op.
 func roleAdd(_ *call, r *pb.AuthRoleAddRequest) (auth.Change, error) {
-	switch r.Name {
-	case "":
+	if r.Name == "" {
 		return nil, rpctypes.ErrGRPCRoleEmpty
-	case kernel.RootName:
-		return auth.Unchanged, nil
 	}
-	return auth.CreateRole(kernel.Role{Name: r.Name}), nil
+	return auth.AddRole(r.Name), nil
 }
 
 func roleDelete(_ *call, r *pb.AuthRoleDeleteRequest) (auth.Change, error) {
-	return auth.DeleteRole(r.Role), nil
+	return auth.RemoveRole(r.Role), nil
 }
 
 func roleGrantPermission(_ *call, r *pb.AuthRoleGrantPermissionRequest) (auth.Change, error) {
@@ -139,16 +135,23 @@ func serveUserGet(c *call, r *pb.AuthUserGetRequest) error {
 	if err != nil {
 		return err
 	}
-	return c.sendProto(&pb.AuthUserGetResponse{Header: c.currentHeader(), Roles: names(u.AllRoles(), func(role string) string { return role })})
+	roles := u.Roles
+	if c.access.Enabled { // the v2 API can enable authentication without granting the root role first
+		roles = u.AllRoles()
+	}
+	return c.sendProto(&pb.AuthUserGetResponse{Header: c.currentHeader(), Roles: names(roles, func(role string) string { return role })})
 }
 
 func serveRoleGet(c *call, r *pb.AuthRoleGetRequest) error {
 	if err := c.requireRootUnless(func(u *kernel.User) bool { return slices.Contains(u.Roles, r.Role) }); err != nil {
 		return err
 	}
-	role, err := auth.FindRole(c.access, r.Role)
-	if err != nil {
-		return err
+	role := c.access.Role(r.Role)
+	if role == nil {
+		return auth.ErrNoRole
+	}
+	if role.Name == kernel.RootName {
+		role = &auth.RootRole
 	}
 	response := &pb.AuthRoleGetResponse{Header: c.currentHeader()}
 	for _, p := range role.Ranges {
@@ -168,8 +171,7 @@ func serveUserList(c *call, _ *pb.AuthUserListRequest) error {
 }
 
 func serveRoleList(c *call, _ *pb.AuthRoleListRequest) error {
-	roles := c.access.WithRole(auth.RootRole).Roles
-	return c.sendProto(&pb.AuthRoleListResponse{Header: c.currentHeader(), Roles: names(roles, func(r kernel.Role) string { return r.Name })})
+	return c.sendProto(&pb.AuthRoleListResponse{Header: c.currentHeader(), Roles: names(c.access.Roles, func(r kernel.Role) string { return r.Name })})
 }
 
 // names returns the sorted names of the elements of list. It converts them to valid UTF-8, which protobuf requires but

@@ -160,6 +160,36 @@ func TestUsersAndRoles(t *testing.T) {
 	ann.script("/kv/put", `{"key": 'z'}`, ok)
 }
 
+// As in etcd, the root role is listed only after it has been added, and is protected only while authentication is enabled.
+func TestRootRole(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	const empty = `200 {"header":{"revision":"1"}}`
+	notFound := precondition("role name not found")
+	m.connectJSON().script(
+		"/auth/role/list", ``, empty,
+		"/auth/role/get", `{"role": "root"}`, notFound,
+		"/auth/role/delete", `{"role": "root"}`, notFound,
+		"/auth/user/add", `{"name": "root", "password": "root"}`, ok,
+		"/auth/user/get", `{"name": "root"}`, empty,
+		"/auth/enable", ``, precondition("root user does not have root role"),
+		"/auth/user/grant", `{"user": "root", "role": "root"}`, ok,
+		"/auth/user/revoke", `{"name": "root", "role": "root"}`, ok,
+		"/auth/role/add", `{"name": "root"}`, ok,
+		"/auth/role/add", `{"name": "root"}`, precondition("role name already exists"),
+		"/auth/role/get", `{"role": "root"}`, `200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
+		"/auth/user/grant", `{"user": "root", "role": "root"}`, ok,
+		"/auth/enable", ``, ok,
+	)
+	m.login("root", m).script(
+		"/auth/role/list", ``, `200 {"header":{"revision":"1"},"roles":["root"]}`,
+		"/auth/role/delete", `{"role": "root"}`, failure(400, 3, "etcdserver: invalid auth management"),
+		"/auth/disable", ``, ok,
+		"/auth/role/delete", `{"role": "root"}`, ok,
+		"/auth/role/list", ``, empty,
+		"/auth/user/get", `{"name": "root"}`, empty,
+	)
+}
+
 // A watch ends when its permission does, without delivering a later event. The other watches of its stream continue.
 func TestWatchLosesItsPermission(t *testing.T) {
 	m := startMember(t, httpd.Limits{})

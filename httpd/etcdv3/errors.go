@@ -65,6 +65,7 @@ var statuses = []struct{ err, status error }{
 	{auth.ErrRoleNotGranted, rpctypes.ErrGRPCRoleNotGranted},
 	{auth.ErrRangeNotGranted, rpctypes.ErrGRPCPermissionNotGranted},
 	{auth.ErrNoRoot, rpctypes.ErrGRPCRootUserNotExist},
+	{auth.ErrNoRootRole, rpctypes.ErrGRPCRootRoleNotExist},
 	{auth.ErrProtected, rpctypes.ErrGRPCInvalidAuthMgmt},
 }
 

@@ -45,7 +45,8 @@ func causedBy(cause error, reason Reason, format string, args ...any) error {
 	return &Error{reason, fmt.Sprintf(format, args...), cause}
 }
 
-// RootRole describes the built-in role, which is not stored.
+// RootRole describes the permissions of the root role. It can be granted even if it is not stored. The v2 API always lists
+// it, and the v3 API only after [AddRole].
 var RootRole = kernel.Role{
 	Name: kernel.RootName, Read: []string{"/*"}, Write: []string{"/*"},
 	Ranges: []kernel.RangePermission{{Span: mvcc.Span{End: mvcc.Unbounded}, Read: true, Write: true}},

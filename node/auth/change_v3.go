@@ -21,17 +21,19 @@ var (
 	ErrRoleNotGranted  = errors.New("the user does not have the role")
 	ErrRangeNotGranted = errors.New("the role does not have the permission")
 	ErrNoRoot          = errors.New("the root user does not exist")
+	ErrNoRootRole      = errors.New("the root user does not have the root role")
 	ErrProtected       = errors.New("the root user or role cannot be changed in this way")
 )
-
-// Unchanged is a [Change] that has no effect.
-func Unchanged(a *kernel.Access) (*kernel.Access, error) { return a, nil }
 
 // Enable is a [Change] that enables authentication. Unlike [SetEnabled], it never creates a guest role, so that a v3 user
 // does not unknowingly leave the v2 keys open to guests.
 func Enable(a *kernel.Access) (*kernel.Access, error) {
-	if a.User(kernel.RootName) == nil {
+	root := a.User(kernel.RootName)
+	if root == nil {
 		return nil, ErrNoRoot
+	}
+	if !a.Enabled && !slices.Contains(root.Roles, kernel.RootName) {
+		return nil, ErrNoRootRole
 	}
 	next := *a
 	next.Enabled = true
@@ -63,7 +65,7 @@ func changeUser(name string, change func(*kernel.Access, *kernel.User) error) Ch
 		if err != nil {
 			return nil, err
 		}
-		u := kernel.User{Name: name, Password: old.Password, Roles: slices.Clone(old.AllRoles())}
+		u := kernel.User{Name: name, Password: old.Password, Roles: slices.Clone(old.Roles)}
 		err = change(a, &u)
 		return a.WithUser(u), err
 	}
@@ -86,11 +88,11 @@ func GrantRole(user, role string) Change {
 	})
 }
 
-// RevokeRole revokes a role from a user. The root user always keeps the root role.
+// RevokeRole revokes a role from a user. The root user keeps the root role while authentication is enabled.
 func RevokeRole(user, role string) Change {
-	return changeUser(user, func(_ *kernel.Access, u *kernel.User) error {
+	return changeUser(user, func(a *kernel.Access, u *kernel.User) error {
 		switch {
-		case user == kernel.RootName && role == kernel.RootName:
+		case a.Enabled && user == kernel.RootName && role == kernel.RootName:
 			return ErrProtected
 		case !slices.Contains(u.Roles, role):
 			return ErrRoleNotGranted
@@ -100,12 +102,35 @@ func RevokeRole(user, role string) Change {
 	})
 }
 
+// AddRole creates a role without permissions. Unlike [CreateRole], it accepts the name of the root role.
+func AddRole(name string) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		if a.Role(name) != nil {
+			return nil, ErrRoleExists
+		}
+		return a.WithRole(kernel.Role{Name: name}), nil
+	}
+}
+
+// RemoveRole is like [DeleteRole], but can also remove the root role while authentication is disabled.
+func RemoveRole(name string) Change {
+	return func(a *kernel.Access) (*kernel.Access, error) {
+		if a.Enabled && name == kernel.RootName {
+			return nil, ErrProtected
+		}
+		if a.Role(name) == nil {
+			return nil, ErrNoRole
+		}
+		return a.WithoutRole(name), nil
+	}
+}
+
 // GrantRange adds a permission to a role, or replaces the permission for the same span.
 func GrantRange(role string, p kernel.RangePermission) Change {
 	return func(a *kernel.Access) (*kernel.Access, error) {
-		old, err := FindRole(a, role)
-		if err != nil || role == kernel.RootName {
-			return a, err
+		old := a.Role(role)
+		if old == nil {
+			return nil, ErrNoRole
 		}
 		r := *old
 		r.Ranges = append(withoutSpan(r.Ranges, p.Span), p)
@@ -119,12 +144,13 @@ func GrantRange(role string, p kernel.RangePermission) Change {
 // RevokeRange removes a role's permission for exactly this span.
 func RevokeRange(role string, span mvcc.Span) Change {
 	return func(a *kernel.Access) (*kernel.Access, error) {
-		old, err := FindRole(a, role)
-		if err != nil {
-			return nil, err
+		old := a.Role(role)
+		if old == nil {
+			return nil, ErrNoRole
 		}
 		r := *old
-		if r.Ranges = withoutSpan(r.Ranges, span); len(r.Ranges) == len(old.Ranges) || role == kernel.RootName {
+		r.Ranges = withoutSpan(r.Ranges, span)
+		if len(r.Ranges) == len(old.Ranges) {
 			return nil, ErrRangeNotGranted
 		}
 		return a.WithRole(r), nil

@@ -115,7 +115,7 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 			if slices.Contains(u.Roles, kernel.RootName) { // in Holdfast, root covers both key spaces, the secrets and the cluster
 				admins = append(admins, u.Name)
 			}
-			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool { return merged.Role(role) == nil })
+			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool { return role == kernel.RootName || merged.Role(role) == nil })
 			if merged = grant(merged, u); merged.User(u.Name).Password == "" {
 				locked = append(locked, u.Name)
 			}

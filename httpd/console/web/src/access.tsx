@@ -159,7 +159,10 @@ function Authentication({ hasRoot }: { hasRoot: boolean }) {
       action="Enable"
       destructive
       command={etcdctl("v3", "auth", "enable")}
-      onSubmit={() => callV3("/auth/enable")}
+      onSubmit={async () => {
+        await callV3("/auth/user/grant", { user: "root", role: "root" });
+        await callV3("/auth/enable");
+      }}
     >
       <p>Clients without credentials lose access, except to the v2 keys that a role named guest allows. You will need to log in.</p>
     </Dialog>

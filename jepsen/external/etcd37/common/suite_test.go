@@ -22,7 +22,7 @@ const suite = "go.etcd.io/etcd/tests/v3/common"
 
 // differences lists the tests that must fail against Holdfast, each with a pattern for the names of its failing subtests.
 var differences = map[string]string{
-	// Holdfast has no alarms.
+	// A full store accepts deletions and has no free pages, so its alarm neither blocks writes nor needs to be disarmed.
 	"TestAlarm": "", "TestAuthAlarm": "",
 	// --snapshot-count must be at least 100.
 	"TestAlarmlistOnMemberRestart": "",
@@ -30,8 +30,6 @@ var differences = map[string]string{
 	"TestAuthJWTOnly": "",
 	// The member list is public.
 	"TestAuthMemberList": "",
-	// The built-in root role is always listed.
-	"TestAuthRoleList": "",
 	// etcd rejects membership changes until all members have been connected for 5 seconds. Holdfast does not wait, and
 	// has a different message for the removal of the last member.
 	"TestMemberAdd":    "/StrictReconfigCheck/NoWaitForQuorum/PeerTLS",
