@@ -197,7 +197,14 @@ func (r *Replica) catchUpWithProxied() error {
 // catchUpAtStart prepares this member for local reads eagerly, because there may be no leader when the first request
 // arrives.
 func (r *Replica) catchUpAtStart() {
-	for !r.WaitReady(r.cfg.ElectionTimeout) || r.catchUpWithProxied() != nil {
+	for !r.WaitReady(r.cfg.ElectionTimeout) { // no pause, so that the first request ends the wait
+		select {
+		case <-r.stop:
+			return
+		default:
+		}
+	}
+	for r.catchUpWithProxied() != nil {
 		if !wait.Sleep(r.ctx, r.cfg.Tick) {
 			return
 		}
