@@ -13,7 +13,7 @@ import (
 
 func init() {
 	httpd.MountAPIs = func(s *httpd.Server, n *node.Node, metrics fasthttp.RequestHandler) {
-		daemon.Mount(s, n, ops.Config{Metrics: metrics}, etcdv3.Config{})
+		daemon.Mount(s, n, ops.Config{Metrics: metrics, ClientMetrics: true}, etcdv3.Config{})
 		s.Mount(console.API(n, s, console.Config{}))
 	}
 	for _, m := range etcdv3.Methods() {

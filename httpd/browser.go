@@ -58,9 +58,10 @@ func (p *BrowserPolicy) allowedOrigin(h *fasthttp.RequestHeader) string {
 
 // isForgedWrite reports whether a request is a write from a web page whose origin is not allowed. CORS alone does not
 // prevent these, because browsers submit forms without a preflight request. The rules match
-// [net/http.CrossOriginProtection].
+// [net/http.CrossOriginProtection]. A WebSocket counts as a write, because CORS does not apply to it at all.
 func (p *BrowserPolicy) isForgedWrite(h *fasthttp.RequestHeader) bool {
-	if h.IsGet() || h.IsHead() || h.IsOptions() || p.allowedOrigin(h) != "" {
+	isRead := h.IsGet() && !IsWebSocket(h) || h.IsHead() || h.IsOptions()
+	if isRead || p.allowedOrigin(h) != "" {
 		return false
 	}
 	if site := string(h.PeekCanonical(headerFetchSite)); site != "" {

@@ -203,7 +203,7 @@ func TestMembersBeforeCatchUp(t *testing.T) {
 	c.stop(1)
 	c.stop(2)
 	for target, want := range map[string]string{
-		"/v2/machines": machines, "/v2/members": members, "/version": `{"etcdserver":"3.7.4","etcdcluster":"3.7.0"}`,
+		"/v2/machines": machines, "/v2/members": members, "/version": `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`,
 	} {
 		got, body := c.ask(3, "GET", target, "")
 		assert.Equal(t, 200, got.StatusCode, target)

@@ -55,7 +55,7 @@ func TestOpenAPIMatchesRoutes(t *testing.T) {
 	for path, item := range document.Paths {
 		for method, o := range item.Operations {
 			if slices.ContainsFunc(item.Servers, func(s server) bool { return s.URL != "/" }) {
-				check(s.opsRoutes, path, method, o)
+				check(s.opsRoutes, path, method, operation{Permission: "public", Security: &[]any{}}) // the port has no authentication
 			}
 			if item.Servers == nil || slices.Contains(item.Servers, server{"/"}) {
 				check(s.clientRoutes, path, method, o)

@@ -129,6 +129,15 @@ func (r *Request) isSlow(ctx *fasthttp.RequestCtx) bool {
 	return r.Route != nil && r.Route.Slow != nil && r.Route.Slow(ctx)
 }
 
+// Upgrade passes the connection to serve once the handler has returned, and closes it afterward. serve must write the response
+// to the request. Each write times out after Limits.WriteTimeout, and reads fail when the server shuts down.
+func (r *Request) Upgrade(ctx *fasthttp.RequestCtx, serve func(net.Conn)) {
+	r.server.hijack(ctx, func(c *hijackedConn) (again bool) {
+		serve(upgradedConn{c})
+		return false
+	}, func() {})
+}
+
 // fail sends an error in the route's format.
 func (r *Request) fail(ctx *fasthttp.RequestCtx, status int, message string) {
 	if r.Route != nil && r.Route.Error != nil {

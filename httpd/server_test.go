@@ -205,7 +205,7 @@ func TestAcceptErrorsPass(t *testing.T) {
 	require.NoError(t, err)
 	answer, err := io.ReadAll(raw)
 	require.NoError(t, err)
-	require.Contains(t, string(answer), `{"etcdserver":"3.7.4","etcdcluster":"3.7.0"}`)
+	require.Contains(t, string(answer), `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`)
 	require.Contains(t, string(answer), "X-Holdfast-Version: 0.0.0-test")
 	require.NoError(t, f.server.Shutdown(context.Background()))
 	require.NoError(t, <-served)

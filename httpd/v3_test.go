@@ -37,7 +37,7 @@ var V3Methods []V3Method
 
 // row returns the method's row in the table of TestRoutesWithoutCredentials.
 func (m V3Method) row() Route {
-	_, service, _ := strings.Cut(m.Name[:strings.LastIndex(m.Name, "/")], ".")
+	service := m.Name[strings.LastIndex(m.Name, ".")+1 : strings.LastIndex(m.Name, "/")]
 	return Route{Path: "v3 " + service, Read: m.Need, Write: m.Need}
 }
 

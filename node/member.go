@@ -60,6 +60,18 @@ func (m *Member) propose(ctx context.Context, c Caller, command kernel.Command) 
 // Linearizable returns a state that includes every write that completed before the call. It checks no permissions.
 func (m *Member) Linearizable(ctx context.Context) (View, error) { return m.replica.Linearizable(ctx) }
 
+// Sync tries for two election timeouts to apply every write that completed before the call. It returns the applied index, or
+// 0 if it did not reach a quorum. It is meant for reads that should be current, but must also work without a quorum.
+func (m *Member) Sync(ctx context.Context) kernel.LogIndex {
+	ctx, cancel := context.WithTimeout(ctx, 2*m.ElectionTimeout())
+	defer cancel()
+	view, err := m.replica.Linearizable(ctx)
+	if err != nil {
+		return 0
+	}
+	return view.AppliedIndex
+}
+
 // Applied returns the state that this member has applied. It checks no permissions. Until the member is ready, the state
 // may be older than one that it served before a restart.
 func (m *Member) Applied() *kernel.View { return m.replica.Applied() }
@@ -96,17 +108,20 @@ func (m *Member) AwaitProgress() { m.replica.AwaitProgress() }
 // FreshHealth is like [Node.Health], but the leader contacts every member first.
 func (m *Member) FreshHealth() health.Report { return m.replica.Health().FreshReport() }
 
-// CheckHealth returns nil if the member can serve a linearizable read within ProbeTimeout, and its state has not diverged.
-func (m *Member) CheckHealth() error {
+// CheckQuorumRead returns nil if the member can serve a linearizable read within ProbeTimeout.
+func (m *Member) CheckQuorumRead() error {
 	ctx, cancel := context.WithTimeout(context.Background(), ProbeTimeout)
 	defer cancel()
 	_, err := m.replica.Linearizable(ctx)
 	if errors.Is(err, ErrNotReady) && m.replica.WaitReady(ProbeTimeout) {
 		_, err = m.replica.Linearizable(ctx)
 	}
-	if err == nil && m.Status().Diverged {
-		return errors.New("member states have diverged")
-	}
+	return err
+}
+
+// CheckLocalRead returns nil if the member can serve a serializable read.
+func (m *Member) CheckLocalRead() error {
+	_, err := m.replica.Local()
 	return err
 }
 

@@ -42,7 +42,7 @@ type Snapshot struct {
 }
 
 // Snapshot returns a snapshot of the member's state, which the caller must close. since is the minimum log index: pass
-// the AppliedIndex from [Member.Linearizable], or 0 to accept stale state even if there is no leader.
+// the result of [Member.Sync] or [Member.Linearizable], or 0 to accept stale state even if there is no leader.
 func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 	release, ok := m.downloads.acquire()
 	if !ok {

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"holdfast/node/health"
@@ -74,6 +75,20 @@ func (n *Node) CheckReady() error {
 		return err
 	}
 	return m.replica.Health().CheckVoter(&health)
+}
+
+// CheckReadable is like CheckReady, but also accepts a learner.
+func (n *Node) CheckReadable() error {
+	err := n.CheckReady()
+	if errors.Is(err, health.ErrLearner) && !n.Member().IsListedVoter() {
+		return nil
+	}
+	return err
+}
+
+// IsListedVoter reports whether this member is a voter in its latest Raft configuration, which may not be applied yet.
+func (m *Member) IsListedVoter() bool {
+	return slices.ContainsFunc(m.replica.Voters(), func(s Server) bool { return s.ID == m.ID() })
 }
 
 // UnavailableReason explains why a node without a member cannot serve a request. It may be called in any state.

@@ -131,10 +131,10 @@ func (v *V3) Revoke(ctx context.Context, id int64) (revision int64, _ error) {
 	return result.Revision, err
 }
 
-// Leases returns a linearizable view for reading leases. It requires read permission for all keys attached to the leases
-// whose IDs shown returns.
-func (v *V3) Leases(ctx context.Context, shown func(*lease.Table) []int64) (View, error) {
-	view, err := v.read(ctx, false, anyUser)
+// Leases returns a view for reading leases, which is linearizable unless serializable is set. It requires read permission for
+// all keys attached to the leases whose IDs shown returns.
+func (v *V3) Leases(ctx context.Context, serializable bool, shown func(*lease.Table) []int64) (View, error) {
+	view, err := v.read(ctx, serializable, anyUser)
 	if err == nil && v.last.restricted &&
 		slices.ContainsFunc(shown(view.V3.Leases), func(id int64) bool { return !v.last.Read.CoversLease(view.V3.Keys, id) }) {
 		return View{}, ErrForbidden

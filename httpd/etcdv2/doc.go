@@ -1,4 +1,4 @@
-// Package etcdv2 serves etcd's v2 API: keys, members, authentication, statistics, /version and /health. It also serves the
+// Package etcdv2 serves etcd's v2 API: keys, members, authentication, statistics and /version. It also serves the
 // extensions below /v2, which are tokens, the quota and usage.
 //
 // The status, headers and body of each response are those of etcd 3.4, except for the differences that docs/etcd.md lists.

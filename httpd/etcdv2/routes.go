@@ -52,7 +52,6 @@ func API(n *node.Node) *httpd.API {
 			{Path: "/v2/quota", Read: node.AnyUser, Write: node.Root, Serve: serveQuota, Delegate: always},
 			{Path: usagePrefix, Subtree: true, Read: node.Root, Write: node.Root, Serve: serveUsage(httpd.NewQueue()), Delegate: always},
 			public("/version", h.serveVersion),
-			public("/health", serveHealth),
 		},
 		Etcd: true,
 		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, _ int) {

@@ -18,15 +18,8 @@ func (h *handler) serveVersion(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	_, cluster := r.Member.Members()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
-	ctx.Response.SetBody(append(appendString([]byte(`{"etcdserver":"`+node.EtcdVersion+`","etcdcluster":`), cmp.Or(cluster, "not_decided")), '}'))
-}
-
-func serveHealth(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	switch {
-	case !httpd.Allows(ctx, "GET"):
-	case r.Member.CheckHealth() != nil:
-		httpd.SendText(ctx, fasthttp.StatusServiceUnavailable, `{"health":"false"}`)
-	default:
-		httpd.SendText(ctx, fasthttp.StatusOK, `{"health":"true"}`)
-	}
+	body := []byte(`{"etcdserver":"` + node.EtcdVersion + `"`)
+	body = appendString(append(body, `,"etcdcluster":`...), cmp.Or(cluster, "not_decided"))
+	body = appendString(append(body, `,"storage":`...), cmp.Or(cluster, "unknown"))
+	ctx.Response.SetBody(append(body, '}'))
 }

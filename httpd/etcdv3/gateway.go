@@ -70,6 +70,9 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	case method == nil:
 		sendError(ctx, status.Error(codes.NotFound, "Not Found"), single)
 		return
+	case httpd.IsWebSocket(r.Header):
+		s.serveWebSocket(ctx, r, method)
+		return
 	case !ctx.IsPost():
 		sendError(ctx, status.Error(codes.Unimplemented, "Method Not Allowed"), single)
 		ctx.SetStatusCode(fasthttp.StatusMethodNotAllowed)
@@ -148,8 +151,7 @@ func (j *jsonCall) Close() error {
 
 var errorPosition = regexp.MustCompile(`\(line \d+:\d+\)`)
 
-// RecvMsg implements stream. It converts the next request to protobuf, so that both transports decode and limit it in the
-// same way. An empty body is an empty request.
+// RecvMsg implements stream.
 func (j *jsonCall) RecvMsg(v any) error {
 	var text json.RawMessage
 	if j.requests != nil {
@@ -161,9 +163,14 @@ func (j *jsonCall) RecvMsg(v any) error {
 	} else {
 		text = bytes.TrimSpace(j.body)
 	}
-	in := v.(*incoming)
+	return v.(*incoming).decodeJSON(text)
+}
+
+// decodeJSON converts a request to protobuf, so that all transports decode and limit it in the same way. An empty text is an
+// empty request.
+func (in *incoming) decodeJSON(text []byte) error {
 	return in.limited(len(text), func() error {
-		encoded, err := j.convertRequest(text)
+		encoded, err := in.convertRequest(text)
 		if err != nil {
 			return err
 		}
@@ -171,14 +178,14 @@ func (j *jsonCall) RecvMsg(v any) error {
 	})
 }
 
-func (j *jsonCall) convertRequest(text []byte) ([]byte, error) {
+func (in *incoming) convertRequest(text []byte) ([]byte, error) {
 	if len(text) == 0 {
 		return nil, nil
 	}
-	if bytes.Count(text, []byte("{")) > 2*j.server.limits.TxnElements()+1 { // each operation of a transaction has two objects
+	if bytes.Count(text, []byte("{")) > 2*in.limits.TxnElements()+1 { // each operation of a transaction has two objects
 		return nil, mvcc.ErrTooManyOps
 	}
-	request, _ := j.method.schema()
+	request, _ := in.call.method.schema()
 	if err := (protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: maxDepth}).Unmarshal(text, request); err != nil {
 		where := errorPosition.FindString(err.Error()) // the rest of the error quotes the request, which may contain a password
 		what := strings.TrimSpace(string(request.ProtoReflect().Descriptor().Name()) + " " + where)
@@ -197,30 +204,9 @@ func (j *jsonCall) SendMsg(m any) error {
 
 // writeBody writes the remaining responses. In a stream, each is a line with a result or an error.
 func (j *jsonCall) writeBody(to io.Writer) error {
-	write := func(p []byte) error {
-		defer j.conn.Hold(-cap(p))
-		j.conn.Hold(cap(p))
-		_, err := to.Write(p)
-		return err
-	}
-	_, response := j.method.schema()
-	before, after, flushBytes := "", "", httpd.ChunkBytes
-	if j.method.shape >= serverStream {
-		before, after, flushBytes = `{"result":`, "}\n", chunkRequests*max(j.server.limits.RequestBytes, mvcc.DefaultRequestBytes)
-	}
 	m := j.unsent
 	for j.unsent = nil; m != nil; m, _ = j.next() {
-		size := int(min(m.len()*3/2+responseBytes, int64(flushBytes+httpd.ChunkBytes))) // base64 adds a third
-		if !j.hold(size) {
-			m.pieces.Free()
-			return net.ErrClosed
-		}
-		w := jsonWriter{out: append(make([]byte, 0, size), before...), flush: write, flushBytes: flushBytes}
-		err := w.convert(m, response)
-		if j.hold(-size); err == nil {
-			err = write(append(w.out, after...))
-		}
-		if err != nil {
+		if err := writeJSON(to, &j.call, m, "\n"); err != nil {
 			return err
 		}
 	}
@@ -228,7 +214,37 @@ func (j *jsonCall) writeBody(to io.Writer) error {
 		return j.err
 	}
 	body, _ := json.Marshal(errorBody(j.err, j.method.shape)) // never fails
-	return write(append(body, '\n'))
+	_, err := to.Write(append(body, '\n'))
+	return err
+}
+
+// writeJSON writes a response of c as JSON, and frees it. The response of a stream is wrapped in a result, and followed by separator.
+func writeJSON(to io.Writer, c *call, m *message, separator string) error {
+	write := func(p []byte) error {
+		defer c.conn.Hold(-cap(p))
+		c.conn.Hold(cap(p))
+		_, err := to.Write(p)
+		return err
+	}
+	var before, after string
+	flushBytes := httpd.ChunkBytes
+	if c.method.shape >= serverStream {
+		before, after = `{"result":`, "}"+separator
+		flushBytes = chunkRequests * max(c.server.limits.RequestBytes, mvcc.DefaultRequestBytes)
+	}
+	size := int(min(m.len()*3/2+responseBytes, int64(flushBytes+httpd.ChunkBytes))) // base64 adds a third
+	if !c.hold(size) {
+		m.pieces.Free()
+		return net.ErrClosed
+	}
+	_, response := c.method.schema()
+	w := jsonWriter{out: append(make([]byte, 0, size), before...), flush: write, flushBytes: flushBytes}
+	err := w.convert(m, response)
+	c.hold(-size)
+	if err != nil {
+		return err
+	}
+	return write(append(w.out, after...))
 }
 
 func sendError(ctx *fasthttp.RequestCtx, err error, s shape) {

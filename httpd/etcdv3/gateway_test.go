@@ -177,6 +177,9 @@ func FuzzJSONWriter(f *testing.F) {
 	f.Add(seed)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		for _, method := range Methods() {
+			if method.Path == "" {
+				continue
+			}
 			_, d := method.schema()
 			convert := func(b []byte) ([]byte, error) {
 				m, w := message{tail: b}, jsonWriter{}

@@ -15,7 +15,7 @@ func serveRange(c *call, r *pb.RangeRequest) error {
 		return err
 	}
 	m := c.newResponse(revision)
-	m.page(page, r.KeysOnly)
+	m.page(page, r)
 	return c.send(m)
 }
 
@@ -59,14 +59,14 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	}
 	for last := false; !last; {
 		part, inner := page, new(message)
-		n := prefixWithin(page.KVs, c.server.limits.RequestBytes, keyValues{keysOnly: r.KeysOnly})
+		n := prefixWithin(page.KVs, c.server.limits.RequestBytes, rangeKeyValues(r))
 		if last = n == len(page.KVs); last {
 			inner = c.newResponse(revision)
 		} else {
 			part, page.KVs = mvcc.Page{KVs: page.KVs[:n]}, page.KVs[n:]
 		}
 		var m message
-		inner.page(part, r.KeysOnly)
+		inner.page(part, r)
 		m.embed(1, inner)
 		if err := c.send(&m); err != nil {
 			return err

@@ -51,7 +51,7 @@ func serveKeepAlive(c *call) error {
 
 // serveTimeToLive reports the remaining TTL of a lease, or -1 if the lease does not exist.
 func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
-	view, err := c.keys.Leases(c.ctx, func(*lease.Table) []int64 {
+	view, err := c.keys.Leases(c.ctx, false, func(*lease.Table) []int64 {
 		if r.Keys {
 			return []int64{r.ID}
 		}
@@ -72,8 +72,10 @@ func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
 	return c.sendProto(response)
 }
 
+// serveLeases lists the leases. As in etcd, it needs no quorum.
 func serveLeases(c *call, _ *pb.LeaseLeasesRequest) error {
-	view, err := c.keys.Leases(c.ctx, func(t *lease.Table) (ids []int64) {
+	c.member.Sync(c.ctx)
+	view, err := c.keys.Leases(c.ctx, true, func(t *lease.Table) (ids []int64) {
 		for l := range t.All() {
 			ids = append(ids, l.ID)
 		}

@@ -236,7 +236,7 @@ func TestDeepTransactionsAreNotDecoded(t *testing.T) {
 func TestLargeValuesAreNotCopied(t *testing.T) {
 	kv := &mvcc.KeyValue{Key: "a", Value: strings.Repeat("v", 1<<20)}
 	var m message
-	m.page(mvcc.Page{KVs: []*mvcc.KeyValue{kv}}, false)
+	m.page(mvcc.Page{KVs: []*mvcc.KeyValue{kv}}, new(pb.RangeRequest))
 	assert.True(t, slices.ContainsFunc(m.pieces, func(b mem.Buffer) bool { return &b.ReadOnlyData()[0] == unsafe.StringData(kv.Value) }))
 }
 

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"hash/crc32"
 	"io"
+	"slices"
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -18,6 +19,10 @@ import (
 	"holdfast/node"
 	"holdfast/node/archive"
 )
+
+// fullPercent is the share of the quota at which the NOSPACE alarm begins. A store rarely reaches its quota exactly, because
+// the write that would exceed it is rejected.
+const fullPercent = 99
 
 // serveStatus reports the member's status. There is no fragmentation, so DbSize and DbSizeInUse are both the size that
 // counts against the quota.
@@ -32,18 +37,34 @@ func serveStatus(c *call, _ *pb.StatusRequest) error {
 	if s.LeaderID == 0 {
 		response.Errors = []string{rpctypes.ErrNoLeader.Error()}
 	}
+	for _, alarm := range c.alarms() {
+		response.Errors = append(response.Errors, alarm.String())
+	}
 	return c.sendProto(response)
 }
 
-// serveAlarm reports no alarms. A full store accepts writes again as soon as it has space, so there is nothing to disarm.
+// alarms returns this member's alarms. They describe its current state, and end together with their cause.
+func (c *call) alarms() (list []*pb.AlarmMember) {
+	if usage := c.member.Usage(); usage.Quota > 0 && usage.Size*100 >= usage.Quota*fullPercent {
+		list = append(list, &pb.AlarmMember{MemberID: c.member.ID(), Alarm: pb.AlarmType_NOSPACE})
+	}
+	if c.member.Status().Diverged {
+		list = append(list, &pb.AlarmMember{MemberID: c.member.ID(), Alarm: pb.AlarmType_CORRUPT})
+	}
+	return list
+}
+
+// serveAlarm lists the alarms. They block nothing, so disarming them has no effect.
 func serveAlarm(c *call, r *pb.AlarmRequest) error {
-	if r.Action != pb.AlarmRequest_GET {
-		if err := c.server.node.Check(c.access, c.caller, root); err != nil {
-			return err
-		}
+	if r.Action == pb.AlarmRequest_GET {
+		alarms := slices.DeleteFunc(c.alarms(), func(a *pb.AlarmMember) bool { return r.Alarm != pb.AlarmType_NONE && a.Alarm != r.Alarm })
+		return c.sendProto(&pb.AlarmResponse{Header: c.currentHeader(), Alarms: alarms})
+	}
+	if err := c.server.node.Check(c.access, c.caller, root); err != nil {
+		return err
 	}
 	if r.Action == pb.AlarmRequest_ACTIVATE {
-		return status.Error(codes.Unimplemented, "holdfast has no alarms: a full store rejects only the writes that add data; see docs/etcd-v3.md")
+		return status.Error(codes.Unimplemented, "holdfast derives alarms from the state of the store, so they cannot be raised; see docs/etcd-v3.md")
 	}
 	return c.send(c.newResponse(c.member.Revision()))
 }
@@ -105,19 +126,17 @@ func serveMoveLeader(c *call, r *pb.MoveLeaderRequest) error {
 }
 
 // serveSnapshot sends an archive with the trailer that etcdctl requires. Its compressed size is not known in advance, so
-// the responses do not report the remaining bytes.
+// the responses do not report the remaining bytes. It needs no quorum, because etcd's recovery procedure begins with a snapshot
+// of a surviving member.
 func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
-	view, err := c.member.Linearizable(c.ctx)
-	if err != nil {
-		return err
-	}
-	snapshot, err := c.member.Snapshot(c.caller, view.AppliedIndex)
+	snapshot, err := c.member.Snapshot(c.caller, c.member.Sync(c.ctx))
 	if err != nil {
 		return err
 	}
 	defer snapshot.Close()
 	defer time.AfterFunc(httpd.StreamedResponseTimeout, func() { _ = c.conn.Close() }).Stop()
-	blobs, hash := &blobWriter{call: c, version: view.ClusterVersion}, sha256.New()
+	_, clusterVersion := c.member.Members()
+	blobs, hash := &blobWriter{call: c, version: clusterVersion}, sha256.New()
 	out := bufio.NewWriterSize(io.MultiWriter(blobs, hash), pieceBytes)
 	if err := cmp.Or(snapshot.WriteArchive(out), out.Flush()); err != nil {
 		return cmp.Or(blobs.err, err)

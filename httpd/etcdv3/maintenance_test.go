@@ -2,30 +2,42 @@ package etcdv3
 
 import (
 	"bytes"
+	"context"
 	"crypto/sha256"
 	"errors"
 	"io"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"holdfast/httpd"
+	"holdfast/node"
 	"holdfast/node/archive"
 )
+
+// saveSnapshot returns the file that etcdctl would save.
+func (m *member) saveSnapshot(ctx context.Context) (file []byte) {
+	stream, err := m.Snapshot(ctx, new(pb.SnapshotRequest))
+	require.NoError(m.t, err)
+	for r, err := stream.Recv(); !errors.Is(err, io.EOF); r, err = stream.Recv() {
+		require.NoError(m.t, err)
+		file = append(file, r.Blob...)
+	}
+	return file
+}
 
 func TestSnapshotCanBeRestored(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.put("a", []byte("1"))
-	stream, err := m.Snapshot(t.Context(), new(pb.SnapshotRequest))
-	require.NoError(t, err)
-	var file []byte
-	for r, err := stream.Recv(); !errors.Is(err, io.EOF); r, err = stream.Recv() {
-		require.NoError(t, err)
-		file = append(file, r.Blob...)
-	}
+	file := m.saveSnapshot(t.Context())
 	require.Equal(t, sha256.Size, len(file)%512, "etcdctl checks this")
 	assert.Equal(t, sha256.Sum256(file[:len(file)-sha256.Size]), [sha256.Size]byte(file[len(file)-sha256.Size:]))
 	_, info, err := archive.Verify(bytes.NewReader(file))
@@ -69,4 +81,64 @@ func TestClusterMaintenance(t *testing.T) {
 	assert.ErrorIs(t, errorOf(follower.MoveLeader(ctx, move)), rpctypes.ErrGRPCNotLeader)
 	require.NoError(t, errorOf(leader.MoveLeader(ctx, move)))
 	follower.await(func(httpd.Stats) bool { return follower.node.Member().Status().State == "leader" })
+}
+
+// The last member of a cluster serves everything that etcd serves without a quorum, to a client that has logged in before.
+func TestMethodsWithoutQuorum(t *testing.T) {
+	members := startCluster(t, 3, httpd.Limits{})
+	last := members[2]
+	last.put("a", []byte("1"))
+	last.secure()
+	root := last.login("root", last)
+	for _, m := range members[:2] {
+		require.NoError(t, m.node.Close())
+	}
+	require.Eventually(t, func() bool { return last.node.Member().Status().LeaderID == 0 }, time.Minute, time.Millisecond)
+
+	root.script(
+		"/kv/range", `{"key": 'a', "serializable": true}`, ok,
+		"/kv/txn", `{"success": [{"request_range": {"key": 'a', "serializable": true}}]}`, ok,
+		"/lease/leases", ``, ok,
+		"/cluster/member/list", ``, ok,
+		"/maintenance/status", ``, ok,
+		"/maintenance/hash", ``, ok,
+		"/maintenance/hashkv", ``, ok,
+		"/maintenance/defragment", ``, ok,
+	)
+	last.connectJSON().script("/maintenance/snapshot", ``, `400 {"error":{"code":3,...`)
+	ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.TokenFieldNameGRPC, root.token)
+	assert.Len(t, next(t, last.watch(ctx, &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 1})).Events, 1)
+	_, info, err := archive.Verify(bytes.NewReader(last.saveSnapshot(ctx)))
+	require.NoError(t, err)
+	assert.EqualValues(t, 1, info.V3Keys.Count)
+	assert.NoError(t, errorOf(healthpb.NewHealthClient(last.conn).Check(t.Context(), new(healthpb.HealthCheckRequest))))
+}
+
+func TestHealthService(t *testing.T) {
+	health := healthpb.NewHealthClient(startMember(t, httpd.Limits{}).conn)
+	_, err := health.Check(t.Context(), &healthpb.HealthCheckRequest{Service: "other"})
+	assert.Equal(t, codes.NotFound, status.Code(err))
+	list, err := health.List(t.Context(), new(healthpb.HealthListRequest))
+	require.NoError(t, err)
+	assert.Equal(t, healthpb.HealthCheckResponse_SERVING, list.Statuses[""].GetStatus())
+	for service, want := range map[string]string{"": "SERVING", "other": "SERVICE_UNKNOWN"} {
+		stream, err := health.Watch(t.Context(), &healthpb.HealthCheckRequest{Service: service})
+		require.NoError(t, err)
+		assert.Equal(t, want, next(t, stream).Status.String())
+	}
+}
+
+func TestAlarmLastsWhileStoreIsFull(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	m.put("a", make([]byte, 4096))
+	store := m.node.Member()
+	require.NoError(t, store.SetQuota(t.Context(), node.Embedder(), store.Usage().Size+1))
+	alarms, err := m.Alarm(t.Context(), new(pb.AlarmRequest))
+	require.NoError(t, err)
+	require.Len(t, alarms.Alarms, 1)
+	assert.Equal(t, pb.AlarmType_NOSPACE, alarms.Alarms[0].Alarm)
+	m.connectJSON().script(
+		"/kv/deleterange", `{"key": 'a'}`, ok,
+		"/maintenance/alarm", ``, `200 {"header":{"revision":"3"}}`,
+	)
 }

@@ -99,5 +99,9 @@ func Methods() []Method {
 		{"/etcdserverpb.Auth/RoleDelete", "/auth/role/delete", root, changesAccess(roleDelete), single, writes},
 		{"/etcdserverpb.Auth/RoleGrantPermission", "/auth/role/grant", root, changesAccess(roleGrantPermission), single, writes},
 		{"/etcdserverpb.Auth/RoleRevokePermission", "/auth/role/revoke", root, changesAccess(roleRevokePermission), single, writes},
+
+		{"/grpc.health.v1.Health/Check", "", public, unary(serveHealthCheck), single, reads},
+		{"/grpc.health.v1.Health/List", "", public, unary(serveHealthList), single, reads},
+		{"/grpc.health.v1.Health/Watch", "", public, unary(serveHealthWatch), serverStream, reads},
 	}
 }

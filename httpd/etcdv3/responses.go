@@ -54,17 +54,25 @@ func (m *message) header(h *pb.ResponseHeader) {
 
 // keyValues encodes KeyValue messages as a field.
 type keyValues struct {
-	field protowire.Number
-	// keysOnly omits the value and the lease.
-	keysOnly bool
+	field                protowire.Number
+	omitValue, omitLease bool
+}
+
+// rangeKeyValues returns the encoding of the keys in the response to r. With keys_only, etcd omits the lease as well, unless
+// it sorts by value.
+func rangeKeyValues(r *pb.RangeRequest) keyValues {
+	return keyValues{field: 2, omitValue: r.KeysOnly, omitLease: r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE}
 }
 
 func (f keyValues) contentSize(kv *mvcc.KeyValue) int {
 	size := textSize(kv.Key) + numberSize(kv.Create) + numberSize(kv.Mod) + numberSize(kv.Version)
-	if f.keysOnly {
-		return size
+	if !f.omitValue {
+		size += textSize(kv.Value)
 	}
-	return size + textSize(kv.Value) + numberSize(kv.Lease)
+	if !f.omitLease {
+		size += numberSize(kv.Lease)
+	}
+	return size
 }
 
 func (f keyValues) size(kv *mvcc.KeyValue) int { return nestedSize(f.contentSize(kv)) }
@@ -73,15 +81,17 @@ func (f keyValues) add(m *message, kv *mvcc.KeyValue) {
 	m.nested(f.field, f.contentSize(kv))
 	m.text(1, kv.Key)
 	m.tail = appendNumber(appendNumber(appendNumber(m.tail, 2, kv.Create), 3, kv.Mod), 4, kv.Version)
-	if !f.keysOnly {
+	if !f.omitValue {
 		m.text(5, kv.Value)
+	}
+	if !f.omitLease {
 		m.number(6, kv.Lease)
 	}
 }
 
 // page adds the fields of a RangeResponse.
-func (m *message) page(p mvcc.Page, keysOnly bool) {
-	repeated(m, p.KVs, pointerBytes, keyValues{2, keysOnly})
+func (m *message) page(p mvcc.Page, r *pb.RangeRequest) {
+	repeated(m, p.KVs, pointerBytes, rangeKeyValues(r))
 	m.flag(3, p.More)
 	m.number(4, p.Count)
 }
@@ -131,7 +141,7 @@ func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool
 		switch op := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
 			page, err := c.page(result, len(op.RequestRange.RangeEnd) == 0)
-			inner.page(page, op.RequestRange.KeysOnly)
+			inner.page(page, op.RequestRange)
 			if kind = 1; err != nil || !c.hold(inner.memory+len(inner.tail)) {
 				return false
 			}

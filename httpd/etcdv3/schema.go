@@ -63,7 +63,7 @@ var electionSchema = sync.OnceValue(func() protoreflect.MessageDescriptors {
 	return schema.Messages()
 })
 
-// schema returns an empty request of the method, and the descriptor of its responses.
+// schema returns an empty request of a method that has a Path, and the descriptor of its responses.
 func (m *Method) schema() (request proto.Message, response protoreflect.MessageDescriptor) {
 	service, name, _ := strings.Cut(m.Name[1:], "/")
 	service, generated := strings.CutPrefix(service, "etcdserverpb.")

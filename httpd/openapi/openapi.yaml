@@ -724,10 +724,11 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [etcdserver, etcdcluster]
+                required: [etcdserver, etcdcluster, storage]
                 properties:
                   etcdserver: {type: string}
                   etcdcluster: {type: string}
+                  storage: {type: string}
         default: {$ref: "#/components/responses/TextError"}
   /openapi.yaml:
     get:
@@ -1278,27 +1279,31 @@ paths:
         default: {$ref: "#/components/responses/BootstrapError"}
 
   /health:
-    servers: [{url: /, description: Client port}, &operations {url: "http://127.0.0.1:4200", description: Operations port}]
+    servers: &bothPorts [{url: /, description: Client port}, &operations {url: "http://127.0.0.1:4200", description: Operations port}]
     get:
       operationId: getHealth
       tags: [Operations]
-      summary: Check readiness, in etcd's format
+      summary: Check that the node can serve reads, in etcd's format
       x-permission: public
       security: []
       parameters:
         - name: serializable
           in: query
-          description: Do not require a quorum. Applies only on the operations port.
+          description: Do not require a quorum.
           schema: {type: boolean}
+        - name: exclude
+          in: query
+          description: Alarms to ignore. Only `CORRUPT` can fail this check.
+          schema: {type: array, items: {type: string}}
       responses:
         "200":
-          description: A quorum read succeeded. As in etcd, the body is JSON with the content type of plain text.
+          description: The node is healthy. As in etcd, the body is JSON with the content type of plain text.
           content:
-            text/plain: {schema: {type: string, example: '{"health":"true"}'}}
+            text/plain: {schema: {type: string, example: '{"health":"true","reason":""}'}}
         "503":
-          description: The node is not ready.
+          description: The node is not healthy.
           content:
-            text/plain: {schema: {type: string, example: '{"health":"false"}'}}
+            text/plain: {schema: {type: string, example: '{"health":"false","reason":"RAFT NO LEADER"}'}}
   /healthz:
     servers: [*operations]
     get:
@@ -1317,46 +1322,72 @@ paths:
           content:
             text/plain: {schema: {type: string}}
   /livez:
-    servers: [*operations]
+    servers: *bothPorts
     get:
       operationId: getLivez
       tags: [Operations]
-      summary: Check that the process is running (same as /healthz)
+      summary: Check that the process is running, in etcd's format
       x-permission: public
       security: []
-      responses:
+      parameters:
+        - &verboseChecks {name: verbose, in: query, description: List the checks that passed., allowEmptyValue: true, schema: {type: string}}
+        - &excludeChecks {name: exclude, in: query, description: Checks to skip., schema: {type: array, items: {type: string}}}
+      responses: &checkResults
         "200":
-          description: The process is running.
+          description: The checks passed.
           content:
             text/plain: {schema: {type: string}}
         "503":
-          description: The node is shutting down.
+          description: A check failed.
           content:
             text/plain: {schema: {type: string}}
+        default: {$ref: "#/components/responses/TextError"}
+  /livez/{check}:
+    servers: *bothPorts
+    parameters:
+      - {name: check, in: path, required: true, description: "The name of the check: `serializable_read`.", schema: {type: string}}
+    get:
+      operationId: getLivenessCheck
+      tags: [Operations]
+      summary: Run one liveness check
+      x-permission: public
+      security: []
+      parameters: [*verboseChecks]
+      responses: *checkResults
   /readyz:
-    servers: [*operations]
+    servers: *bothPorts
     get:
       operationId: getReadiness
       tags: [Operations]
       summary: Check that the node can serve reads and writes
+      description: A quorum read must succeed, and the node must be a voter or a client agent.
       x-permission: public
       security: []
-      responses:
-        "200":
-          description: A quorum read succeeded, and the node is a voter or a client agent.
-          content:
-            text/plain: {schema: {type: string}}
-        "503":
-          description: The reason why the node is not ready.
-          content:
-            text/plain: {schema: {type: string}}
+      parameters: [*verboseChecks, *excludeChecks]
+      responses: *checkResults
+  /readyz/{check}:
+    servers: *bothPorts
+    parameters:
+      - name: check
+        in: path
+        required: true
+        description: "The name of the check: `data_corruption`, `non_learner`, `linearizable_read` or `serializable_read`."
+        schema: {type: string}
+    get:
+      operationId: getReadinessCheck
+      tags: [Operations]
+      summary: Run one readiness check
+      x-permission: public
+      security: []
+      parameters: [*verboseChecks]
+      responses: *checkResults
   /metrics:
-    servers: [*operations]
+    servers: *bothPorts
     get:
       operationId: getMetrics
       tags: [Operations]
       summary: Get the Prometheus metrics
-      description: With `--metrics-on-client-port`, the client port also serves this path.
+      description: With `--metrics-on-client-port=false`, only the operations port serves this path.
       x-permission: public
       security: []
       responses:
@@ -1364,6 +1395,20 @@ paths:
           description: The metrics in the Prometheus text format.
           content:
             text/plain: {schema: {type: string}}
+        default: {$ref: "#/components/responses/TextError"}
+  /debug/vars:
+    get:
+      operationId: getVariables
+      tags: [Operations]
+      summary: Get the memory statistics of the Go runtime
+      description: With `--metrics-on-client-port=false`, this path is not served.
+      x-permission: public
+      security: []
+      responses:
+        "200":
+          description: The statistics, in the format of Go's package expvar.
+          content:
+            application/json: {schema: {type: object, required: [memstats], properties: {memstats: {type: object, additionalProperties: true}}}}
         default: {$ref: "#/components/responses/TextError"}
   /debug/kernel:
     servers: [*operations]
@@ -1401,7 +1446,7 @@ paths:
             application/json: {schema: {$ref: "#/components/schemas/Message"}}
         default: {$ref: "#/components/responses/TextError"}
   /debug/pprof/{profile}:
-    servers: [*operations]
+    servers: *bothPorts
     parameters:
       - name: profile
         in: path
@@ -1412,8 +1457,8 @@ paths:
       operationId: getProfile
       tags: [Operations]
       summary: Get a Go profile
-      x-permission: public
-      security: []
+      description: The operations port requires no credentials.
+      x-permission: root
       responses:
         "200":
           description: The profile.

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"fmt"
+	"runtime"
 	"strconv"
 
 	"github.com/valyala/fasthttp"
@@ -16,30 +17,52 @@ import (
 type Config struct {
 	// Metrics serves /metrics, and Pprof serves /debug/pprof/. If a handler is nil, its path returns 404.
 	Metrics, Pprof fasthttp.RequestHandler
-	// ClientMetrics serves /metrics on the client port as well.
+	// ClientMetrics serves /metrics and /debug/vars on the client port as well.
 	ClientMetrics bool
+	// EtcdReadiness selects etcd's response format for /readyz on the operations port, instead of Antfly's.
+	EtcdReadiness bool
 }
 
 type handler struct {
 	node        *node.Node
+	cfg         Config
 	stateHashes *fair.Queue
 }
 
-// API returns the routes of the operations port for a node.
+// API returns the routes of the operations port for a node, and those of them that etcd also serves on its client port.
 func API(n *node.Node, cfg Config) *httpd.API {
-	h := handler{n, httpd.NewQueue()}
-	metrics := httpd.Route{Path: "/metrics", Read: node.Public, Write: node.Public, Serve: queued(cfg.Metrics), Local: httpd.AllStates}
-	api := &httpd.API{OpsRoutes: []httpd.Route{
-		{Path: "/healthz", Read: node.Public, Serve: serveLiveness},
-		{Path: "/livez", Read: node.Public, Serve: serveLiveness}, // etcd serves this and /health at --listen-metrics-urls
-		{Path: "/health", Read: node.Public, Serve: h.serveHealth},
-		{Path: "/readyz", Read: node.Public, Serve: h.serveReadiness},
-		metrics,
-		{Path: "/debug/kernel", Read: node.Public, Serve: h.serveHashes},
-		{Path: "/debug/pprof", Subtree: true, Read: node.Public, Serve: queued(cfg.Pprof)},
-	}}
+	h := handler{node: n, cfg: cfg, stateHashes: httpd.NewQueue()}
+	public := func(path string, serve httpd.Handler) httpd.Route {
+		return httpd.Route{Path: path, Read: node.Public, Write: node.Public, Local: httpd.AllStates, Serve: serve}
+	}
+	publicSubtree := func(path string, serve httpd.Handler) httpd.Route {
+		route := public(path, serve)
+		route.Subtree = true
+		return route
+	}
+	health := public("/health", h.serveHealth)
+	livez := publicSubtree("/livez", serveChecks(liveness))
+	readyz := publicSubtree("/readyz", serveChecks(h.readiness()))
+	metrics := public("/metrics", queued(cfg.Metrics))
+	profiles := queued(cfg.Pprof)
+	api := &httpd.API{
+		Routes: []httpd.Route{
+			health, livez, readyz,
+			{Path: "/debug/pprof", Subtree: true, Read: node.Root, Write: node.Root, Serve: profiles, Local: node.ClientAgent},
+		},
+		OpsRoutes: []httpd.Route{
+			public("/healthz", serveLiveness),
+			public("/readyz", h.serveReadiness),
+			health, livez, readyz, metrics,
+			public("/debug/kernel", h.serveHashes),
+			publicSubtree("/debug/pprof", profiles),
+		},
+		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
+			httpd.Error(ctx, status, "profiles require the root role")
+		},
+	}
 	if cfg.ClientMetrics {
-		api.Routes = []httpd.Route{metrics}
+		api.Routes = append(api.Routes, metrics, public("/debug/vars", queued(serveVariables)))
 	}
 	return api
 }
@@ -57,42 +80,11 @@ func queued(serve fasthttp.RequestHandler) httpd.Handler {
 	}
 }
 
-// serveLiveness responds with 200, or with 503 once the member is stopping.
-func serveLiveness(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	if r.Member != nil {
-		select {
-		case <-r.Member.Stopped():
-			httpd.Error(ctx, fasthttp.StatusServiceUnavailable, "stopping")
-			return
-		default:
-		}
-	}
-	httpd.SendText(ctx, fasthttp.StatusOK, "ok\n")
-}
-
-// checkReady returns nil if this node can serve reads and writes. A member must also be a voter.
-func (h handler) checkReady(r *httpd.Request) error {
-	if err := h.node.CheckReady(); err != nil || h.node.State() != node.ClientAgent {
-		return err
-	}
-	return r.CheckUpstream()
-}
-
-func (h handler) serveReadiness(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	if err := h.checkReady(r); err != nil {
-		httpd.Error(ctx, fasthttp.StatusServiceUnavailable, "not ready: "+err.Error())
-		return
-	}
-	httpd.SendText(ctx, fasthttp.StatusOK, "ready\n")
-}
-
-// serveHealth is /readyz in the format of etcd's /health. With serializable=true, which liveness probes send, it needs no quorum.
-func (h handler) serveHealth(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	if !ctx.QueryArgs().GetBool("serializable") && h.checkReady(r) != nil {
-		httpd.SendText(ctx, fasthttp.StatusServiceUnavailable, `{"health":"false"}`)
-		return
-	}
-	httpd.SendText(ctx, fasthttp.StatusOK, `{"health":"true"}`)
+// serveVariables responds like package expvar, but omits the command line, which may contain secrets.
+func serveVariables(ctx *fasthttp.RequestCtx) {
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"memstats": &stats})
 }
 
 // serveHashes returns the hashes of the state at a log index, or of the current state. At the same index, all members must

@@ -29,6 +29,7 @@ const defaultTolerance = 2 * time.Second
 //	@ref(var.path)+3 a captured number plus 3;  @ref(...)>=3  at least plus 3
 //	@set(a,b)        a comma-separated list in any order
 //	@re(...)         a string that matches
+//	@optional        anything or nothing: a field that only later versions of etcd have
 //	@any @absent @uint @hex @string @rfc3339
 func (s *scope) token(want string, got any) error {
 	m := tokenForm.FindStringSubmatch(want)
@@ -40,6 +41,8 @@ func (s *scope) token(want string, got any) error {
 	switch {
 	case name == "absent":
 		return demand(none, want, got)
+	case name == "optional":
+		return nil
 	case name == "range":
 		return matchRange(want, args, got)
 	case none:

@@ -307,7 +307,7 @@ func TestStoreMatchesModel(t *testing.T) {
 			"do1": do, "do2": do, "do3": do, "do4": do, "do5": do, "do6": do,
 			"compact": func(t *rapid.T) {
 				revision := generator{t, s.Revision()}.number()
-				valid := revision > m.compacted && revision <= m.revision()
+				valid := revision > m.compacted && revision <= m.revision() || revision == 0 && m.compacted == 0
 				if require.Equal(t, valid, s.Compact(revision) == nil); valid {
 					m.compacted = revision
 				}

@@ -93,6 +93,8 @@ func (s *Store) current(span Span) iter.Seq[*KeyValue] {
 // ErrFutureRevision if the revision does not exist yet, and ErrCompacted if it is at or before the last compaction.
 func (s *Store) Compact(revision int64) error {
 	switch {
+	case revision == 0 && s.history.Compacted == 0: // etcd accepts this in a new store
+		return nil
 	case revision <= s.history.Compacted:
 		return ErrCompacted
 	case revision > s.history.Revision:

@@ -10,6 +10,9 @@ import (
 	"holdfast/node/members"
 )
 
+// ErrLearner is returned by [Checker.CheckVoter] on a learner.
+var ErrLearner = errors.New("this member is not a voter yet")
+
 // CheckVoter returns nil if this member's promotion to voter is committed and replicated to all responding voters. A
 // voter that lacks the promotion would reject this member as a candidate. h is the result of Report.
 func (c *Checker) CheckVoter(h *Report) error {
@@ -19,7 +22,7 @@ func (c *Checker) CheckVoter(h *Report) error {
 		return err
 	case !current.IsVoter(c.roster.Self.ID):
 		c.voteReplicated.Store(false)
-		return errors.New("this member is not a voter yet")
+		return ErrLearner
 	case h.Replicated >= current.Index:
 		c.voteReplicated.Store(true) // later configuration changes do not affect this member's vote
 	case !c.voteReplicated.Load():

@@ -337,13 +337,14 @@ func (c apiClient) v3Access() {
 
 // status calls the operations without arguments on the leader of two members.
 func (c apiClient) status(ops string) {
-	for _, path := range strings.Fields(`/api/v1/status?fresh=true /version /health /v2/stats/self /v2/stats/leader /v2/stats/store
+	for _, path := range strings.Fields(`/api/v1/status?fresh=true /version /health /livez /readyz /debug/vars /v2/stats/self /v2/stats/leader /v2/stats/store
 		/v2/members /v2/members/leader /v2/machines /v1/agent/self /v1/agent/members /v1/agent/metrics /v1/status/leader /v1/status/peers
 		/v1/operator/raft/configuration /v1/cluster /v1/cluster/check /v1/nodes`) {
 		c.call(200, "GET "+path)
 	}
 	c.await("GET /v1/operator/autopilot/health", `"Healthy":true`)
-	for _, path := range strings.Fields("/health /healthz /livez /readyz /metrics /debug/kernel /debug/pprof/{profile=goroutine}") {
+	for _, path := range strings.Fields(`/health /healthz /livez /livez/{check=serializable_read} /readyz /readyz/{check=non_learner}
+		/metrics /debug/kernel /debug/pprof/{profile=goroutine}`) {
 		c.at(ops).call(200, "GET "+path)
 	}
 	c.at(ops).call(400, "GET /debug/kernel?index=0")

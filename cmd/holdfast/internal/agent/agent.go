@@ -162,8 +162,8 @@ func flags() []cli.Flag {
 			list("backup-dirs", "comma-separated `DIRECTORIES` allowed as table backup locations (default: S3 only)"),
 		}),
 		cmdline.Category("Logging and monitoring", logFlags(text), []cli.Flag{
-			flag("metrics-on-client-port", "also serve /metrics on the client port, as etcd does"),
-			flag("enable-pprof", "serve unauthenticated Go profiles at /debug/pprof/ on the operations port"),
+			enabled("metrics-on-client-port", "also serve /metrics on the client port, as etcd does"),
+			flag("enable-pprof", "serve Go profiles at /debug/pprof/, to anyone on the operations port and to the root role on the client port"),
 		}),
 		cmdline.Category("Raft timing", []cli.Flag{
 			millis("heartbeat-interval", defaultHeartbeatMillis, "maximum interval between leader heartbeats, in `MILLISECONDS`"),

@@ -74,7 +74,7 @@ type Options struct {
 	SnapshotCount           uint64 // log entries between snapshots; 0 if not set
 	HistoryEvents           int    // initial value for a new cluster; 0 if not set
 	QuotaBytes              int64  // initial value for a new cluster; 0 if not set
-	Pprof                   bool   // serve /debug/pprof/ on the ops port
+	Pprof                   bool   // serve /debug/pprof/
 	LogLevel                hclog.Level
 	LogFormat               string // logText or logJSON
 	AuditLog                string // file path, "-" for standard output, or empty to disable

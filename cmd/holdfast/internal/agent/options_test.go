@@ -33,7 +33,7 @@ func optionsOf(t *testing.T, args ...string) Options {
 // Without flags the agent is a single member that listens on loopback.
 func TestAgentDefaults(t *testing.T) {
 	assert.Equal(t, Options{
-		Name: "default", DataDir: "holdfast.data", Datacenter: "dc1", UI: true,
+		Name: "default", DataDir: "holdfast.data", Datacenter: "dc1", UI: true, ClientMetrics: true,
 		ListenClientURLs: []string{"http://127.0.0.1:2379"}, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"},
 		ListenPeerURLs: []string{"http://127.0.0.1:2380"}, InitialAdvertisePeerURL: "http://127.0.0.1:2380",
 		ListenOpsURLs: []string{"http://127.0.0.1:4200"}, OptionalOpsPort: true,
@@ -55,7 +55,7 @@ func TestAgentFlags(t *testing.T) {
 		InitialCluster:      []cluster.InitialMember{{Name: "n2", PeerURL: "http://10.0.0.2:3"}, {Name: "n1", PeerURL: "http://10.0.0.1:3"}},
 		InitialClusterState: "existing", InitialClusterToken: "t",
 		HeartbeatInterval: 20 * time.Millisecond, ElectionTimeout: 200 * time.Millisecond,
-		SnapshotCount: 1000, HistoryEvents: 5, BackupDirs: []string{"/a", "/b"}, LogLevel: hclog.Warn, LogFormat: "json", AuditLog: "audit", ClientMetrics: true,
+		SnapshotCount: 1000, HistoryEvents: 5, BackupDirs: []string{"/a", "/b"}, LogLevel: hclog.Warn, LogFormat: "json", AuditLog: "audit",
 		TLS: certs.Options{
 			CertFile: "c", KeyFile: "k", CAFile: "a", CRLFile: "r", VerifyClients: true, MinVersion: tls.VersionTLS12,
 			CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
@@ -69,7 +69,7 @@ func TestAgentFlags(t *testing.T) {
 		"--listen-ops-urls", "http://localhost:4", "--initial-cluster", "n2=http://10.0.0.2:3,n1=http://10.0.0.1:3",
 		"--initial-cluster-state", "existing", "--initial-cluster-token", "t", "--heartbeat-interval", "20",
 		"--election-timeout", "200", "--snapshot-count", "1000", "--history-events", "5", "--backup-dirs", "/a/,/b",
-		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port", "--ui=false",
+		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port=false", "--ui=false",
 		"--cert-expiry-warning", "1h", "--snapshot-location", "s3://b/p", "--snapshot-interval", "1m", "--snapshot-retain", "3",
 		"--cors", "https://a.example/, http://b:1", "--host-whitelist", "store.example:2379"))
 }

@@ -17,6 +17,7 @@ func pprofHandler() fasthttp.RequestHandler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("/debug/pprof/", pprof.Index)
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	return fasthttpadaptor.NewFastHTTPHandler(http.TimeoutHandler(mux, pprofTimeout, "the profile timed out; request a shorter duration\n"))
 }

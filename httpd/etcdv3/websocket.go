@@ -1,0 +1,167 @@
+package etcdv3
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/gorilla/websocket"
+	"github.com/valyala/fasthttp"
+
+	"holdfast/httpd"
+)
+
+// bearerProtocol is the subprotocol with which browsers, which cannot set headers, pass a token: "Bearer, TOKEN". etcd also
+// reads a token from a cookie, but browsers would attach that to the requests of other sites.
+const bearerProtocol = "Bearer"
+
+var upgrader = websocket.Upgrader{
+	Subprotocols: []string{bearerProtocol},
+	CheckOrigin:  func(*http.Request) bool { return true }, // httpd has applied its BrowserPolicy
+}
+
+// socketCall is a gateway call over a WebSocket, in which each message is one request or one response. It also implements the
+// call's stream.
+type socketCall struct {
+	call
+	socket   *websocket.Conn
+	requests chan []byte
+}
+
+// serveWebSocket serves a gateway call over a WebSocket. Unlike the body of a POST, it can carry further requests after the first
+// response.
+func (s *server) serveWebSocket(ctx *fasthttp.RequestCtx, r *httpd.Request, method *Method) {
+	request := &http.Request{Method: http.MethodGet, Header: http.Header{}}
+	for name, value := range r.Header.All() {
+		request.Header.Add(string(name), string(value))
+	}
+	c := &socketCall{call: call{server: s, method: method, conn: r.CallConn(), caller: r.Caller()}, requests: make(chan []byte)}
+	c.stream = c
+	if token, ok := strings.CutPrefix(request.Header.Get("Sec-WebSocket-Protocol"), bearerProtocol+","); ok {
+		c.caller.Authorization = []byte(strings.TrimSpace(token))
+	}
+	c.readMetadata(func(key string) string { return request.Header.Get("Grpc-Metadata-" + key) })
+	r.Upgrade(ctx, func(conn net.Conn) {
+		socket, err := upgrader.Upgrade(handshake{conn}, request, nil)
+		if err != nil {
+			return // Upgrade has responded
+		}
+		c.socket = socket
+		c.serve(conn)
+	})
+}
+
+// serve runs the call until it ends or the client disconnects. Write errors are ignored, because the connection closes next.
+func (c *socketCall) serve(conn net.Conn) {
+	ctx, cancel := context.WithCancel(context.Background())
+	c.ctx = ctx
+	var reading sync.WaitGroup
+	reading.Go(func() {
+		defer cancel()
+		c.readRequests()
+	})
+	if err := c.run(); err != nil {
+		_ = c.socket.WriteJSON(errorBody(err, c.method.shape))
+	}
+	_ = c.socket.WriteMessage(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""))
+	cancel()
+	if conn.SetReadDeadline(time.Now()) != nil {
+		_ = conn.Close()
+	}
+	reading.Wait()
+}
+
+// readRequests passes the client's messages to RecvMsg until the connection ends. If the method has a single request, later
+// messages are discarded.
+func (c *socketCall) readRequests() {
+	c.socket.SetReadLimit(int64(ServerLimits(c.server.limits).MaxBodyBytes))
+	for count := 0; ; count++ {
+		_, message, err := c.socket.NextReader()
+		if err == nil && (count == 0 || c.method.shape == bidiStream) {
+			err = c.readRequest(message)
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+func (c *socketCall) readRequest(message io.Reader) error {
+	text := heldBuffer{conn: c.conn}
+	defer text.release()
+	if _, err := io.Copy(&text, message); err != nil {
+		return err
+	}
+	select {
+	case c.requests <- text.bytes:
+		return nil
+	case <-c.ctx.Done():
+		return c.ctx.Err()
+	}
+}
+
+// RecvMsg implements stream.
+func (c *socketCall) RecvMsg(v any) error {
+	select {
+	case text := <-c.requests:
+		return v.(*incoming).decodeJSON(bytes.TrimSpace(text))
+	case <-c.ctx.Done():
+		return c.ctx.Err()
+	}
+}
+
+// SendMsg implements stream.
+func (c *socketCall) SendMsg(v any) error {
+	m := v.(*message)
+	w, err := c.socket.NextWriter(websocket.TextMessage)
+	if err != nil {
+		m.pieces.Free()
+		return err
+	}
+	if err := writeJSON(w, &c.call, m, ""); err != nil {
+		_ = c.conn.Close() // the next write would complete the truncated message
+		return err
+	}
+	return w.Close()
+}
+
+// heldBuffer is a buffer that counts against the memory limit of a connection while it grows.
+type heldBuffer struct {
+	conn  *httpd.CallConn
+	bytes []byte
+}
+
+// Write implements io.Writer.
+func (b *heldBuffer) Write(p []byte) (int, error) {
+	before := cap(b.bytes)
+	b.bytes = append(b.bytes, p...)
+	if !b.conn.Hold(cap(b.bytes) - before) {
+		return 0, net.ErrClosed
+	}
+	return len(p), nil
+}
+
+func (b *heldBuffer) release() { b.conn.Hold(-cap(b.bytes)) }
+
+// handshake adapts a connection to the http.ResponseWriter that a websocket.Upgrader needs.
+type handshake struct{ net.Conn }
+
+// Header implements http.ResponseWriter. The headers of an error response are not sent.
+func (handshake) Header() http.Header { return http.Header{} }
+
+// WriteHeader implements http.ResponseWriter. It is called only for an error, after which the connection closes.
+func (h handshake) WriteHeader(status int) {
+	_, _ = fmt.Fprintf(h, "HTTP/1.1 %d %s\r\nConnection: close\r\n\r\n", status, http.StatusText(status))
+}
+
+// Hijack implements http.Hijacker.
+func (h handshake) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	return h.Conn, bufio.NewReadWriter(bufio.NewReader(h), bufio.NewWriter(h)), nil
+}

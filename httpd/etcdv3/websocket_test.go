@@ -1,0 +1,75 @@
+package etcdv3
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/gorilla/websocket"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/httpd"
+)
+
+// openSocket opens a WebSocket to a path below /v3. It returns the HTTP status, and nil if the handshake fails.
+func (m *member) openSocket(path string, header http.Header) (*websocket.Conn, int) {
+	var dialer websocket.Dialer
+	dialer.NetDialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return m.network.Host("client").Dial(ctx, addr)
+	}
+	socket, response, _ := dialer.Dial("ws://"+m.name+":2379/v3"+path, header)
+	require.NotNil(m.t, response)
+	require.NoError(m.t, response.Body.Close())
+	if socket != nil {
+		m.t.Cleanup(func() { _ = socket.Close() })
+	}
+	return socket, response.StatusCode
+}
+
+// exchange sends a request, unless it is empty, and returns the next message.
+func exchange(t *testing.T, socket *websocket.Conn, request string) string {
+	t.Helper()
+	if request != "" {
+		require.NoError(t, socket.WriteMessage(websocket.TextMessage, []byte(encodeQuoted(request))))
+	}
+	_, text, err := socket.ReadMessage()
+	require.NoError(t, err)
+	return headerIDs.ReplaceAllString(string(text), "")
+}
+
+func TestWebSocketCarriesRequestsBetweenResponses(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	watch, _ := m.openSocket("/watch", nil)
+	assert.Equal(t, `{"result":{"header":{"revision":"1"},"created":true}}`, exchange(t, watch, `{"create_request": {"key": 'a'}}`))
+
+	put, _ := m.openSocket("/kv/put", nil)
+	value := strings.Repeat("v", 300_000)
+	assert.Equal(t, `{"header":{"revision":"2"}}`, exchange(t, put, `{"key": 'a', "value": '`+value+`'}`))
+	_, _, err := put.ReadMessage()
+	assert.True(t, websocket.IsCloseError(err, websocket.CloseNormalClosure), "%v", err)
+
+	assert.Contains(t, exchange(t, watch, ""), encodeQuoted(`"value":'`+value+`'`))
+	assert.Equal(t, `{"result":{"header":{"revision":"2"},"canceled":true}}`, exchange(t, watch, `{"cancel_request": {}}`))
+	assert.Contains(t, exchange(t, watch, `[`), `{"error":{"code":3,`)
+
+	m.openSocket("/watch", nil) // the shutdown must end an open socket
+}
+
+func TestWebSocketIsAuthorized(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	m.secure()
+	token := m.login("ann", m).token
+	for _, c := range []struct{ header, value, want string }{
+		{header: "Sec-WebSocket-Protocol", value: "Bearer, " + token, want: `{"header":`},
+		{header: "Authorization", value: token, want: `{"header":`},
+		{header: "Cookie", value: "token=" + token, want: "user name is empty"},
+	} {
+		socket, _ := m.openSocket("/kv/range", http.Header{c.header: {c.value}})
+		assert.Contains(t, exchange(t, socket, `{"key": 'a'}`), c.want, c.header)
+	}
+	_, status := m.openSocket("/kv/range", http.Header{"Origin": {"http://other.example"}})
+	assert.Equal(t, http.StatusForbidden, status)
+}
