@@ -129,7 +129,17 @@ func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool)
 
 // foreignStep is the minimum amount by which the store index must exceed the index of an archive from another cluster.
 // See docs/guarantees.md.
-const foreignStep = 1_000_000_000
+const foreignStep = 100_000_000
+
+// ClockIndex returns the lowest store index that is allowed after a recovery or a restore from another cluster at the given
+// time: 50,000 for each second since the start of 2026.
+func ClockIndex(now time.Time) uint64 {
+	elapsed := now.Sub(time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC))
+	return uint64(max(elapsed, 0) / (time.Second / 50_000))
+}
+
+// MaxIndex is the highest store index or revision that clients with 14 significant digits can send back.
+const MaxIndex = 1e14 - 1
 
 // indexFits reports whether a restore event has the store index that o requires. The index increases by one, unless the
 // archive is from another cluster, in which case it must exceed every index that the other cluster may have issued.
@@ -138,7 +148,7 @@ func (l *eventLog) indexFits(r *Run, o *Operation, g *logged) bool {
 		return g.Index == 1 || l.at(g.Index-1) != nil || l.gap != 0
 	}
 	earliest, _ := r.wallTimes(o.Call)
-	return g.Index > max(o.Archive+foreignStep, uint64(earliest/int64(time.Microsecond)))
+	return g.Index > max(o.Archive+foreignStep, ClockIndex(time.Unix(0, earliest))) && g.Index <= MaxIndex
 }
 
 // matchRestore checks that a restore event has a cause and that a restored backup is a consistent point-in-time copy.

@@ -2,26 +2,45 @@ package kernel
 
 import "slices"
 
+// Indices and revisions stay below 10^14, because some JSON libraries write numbers with only 14 significant digits.
+// Lua's cjson, which APISIX uses, is one of them.
+//
+// A new lineage must nevertheless skip the indices of writes that were lost. It therefore continues no lower than the
+// clock index, which starts at 0 in 2026 and grows by 50,000 a second, or about 1.6*10^12 a year. No cluster whose
+// average write rate is lower overtakes it. The clock index stops at 9*10^13 in 2083, which leaves 10^13 indices for
+// writes even if a clock is set far into the future. Apart from the clock, a restore or recovery adds only indexStep,
+// so an hourly restore would take a century to reach 10^14.
 const (
+	// indexEpoch is the time at which the clock index is 0, in Unix microseconds: 2026-01-01T00:00:00Z.
+	indexEpoch = 1_767_225_600_000_000
+	// microsPerIndex is the time in which the clock index grows by one.
+	microsPerIndex = 20
+	// maxIndexClock is the highest clock index.
+	maxIndexClock = 90_000_000_000_000
 	// indexStep is the minimum increase of the store index in a new lineage. It skips the indices of lost writes even
-	// if the wall clock is wrong.
-	indexStep = 1_000_000_000
-	// maxIndexClock and maxIndexAge limit the effect of an incorrect wall clock, so that indices stay below 2^53 and are
-	// exact in JSON.
-	maxIndexClock = 1 << 52
-	maxIndexAge   = 100 * indexStep
+	// if the wall clock is wrong. The clock index needs 2,000 seconds to grow by as much.
+	indexStep = 100_000_000
+	// maxIndexAge limits how much the age of a saved state adds to its index, in case its time is wrong.
+	maxIndexAge = 100 * indexStep
 )
+
+// clockIndex returns the clock index at a time in Unix microseconds.
+func clockIndex(unixMicro int64) StoreIndex {
+	elapsed := max(unixMicro, indexEpoch) - indexEpoch
+	return StoreIndex(min(elapsed/microsPerIndex, maxIndexClock))
+}
 
 // SuccessorIndex returns the store index at which a new lineage continues from a saved state. The old cluster may have
 // issued any number of indices after index, and clients hold them as watch positions and fencing tokens.
 //
-// savedAt is the wall time of the state and now the current one, in Unix microseconds. The result is at least now and at least
-// index + 10^9. If index is ahead of the clock, the result still grows with now, for up to maxIndexAge. Clusters that continue
-// from the same state at different times then share no indices, unless they apply more than one write per microsecond.
+// savedAt is the wall time of the state and now the current one, in Unix microseconds. The result is at least
+// index + 10^8, and at least 50,000 times the seconds since the start of 2026. If index is ahead of the clock, the result
+// still grows at that rate, for about two days. Clusters that continue from the same state at different times then share
+// no indices, unless they apply more than 50,000 writes a second on average.
 func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
-	now = min(max(now, 0), maxIndexClock)
-	age := min(now-min(max(savedAt, 0), now), maxIndexAge)
-	return max(index+indexStep+StoreIndex(age), StoreIndex(now))
+	current := clockIndex(now)
+	age := current - min(clockIndex(savedAt), current)
+	return max(index+indexStep+min(age, maxIndexAge), current)
 }
 
 // Copy returns an independent copy of the state, with Stats reset. Nodes are shared copy-on-write.

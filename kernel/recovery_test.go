@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"math"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -39,7 +40,8 @@ func TestKeepOnlyMember(t *testing.T) {
 	s := restored(t, snapshotBytes(t, l.s))
 	require.Equal(t, nodes, s.Snapshot().StateHash())
 	require.Equal(t, l.index+1, s.AppliedIndex())
-	require.EqualValues(t, someMicros, s.Index())
+	require.Equal(t, clockIndex(someMicros), s.Index())
+	require.EqualValues(t, clockIndex(someMicros), s.Sizes().Revision)
 	require.Equal(t, CodeEventCleared, s.Replay(index+50, nil).Code, "a watch from an index that only the lost members had")
 	require.Equal(t, Lineage{8}, s.Lineage())
 	require.Len(t, s.Members(), 1)
@@ -53,24 +55,40 @@ const someMicros = 1_800_000_000_000_000
 
 func TestSuccessorIndex(t *testing.T) {
 	const minute = 60_000_000
+	ahead := clockIndex(someMicros) + indexStep
 	for name, c := range map[string]struct {
 		index   StoreIndex
 		savedAt int64
 		now     int64
 	}{
 		"a young cluster":             {50, someMicros - minute, someMicros},
-		"an index ahead of the clock": {someMicros + indexStep, someMicros - minute, someMicros},
-		"a clock in 1970":             {someMicros, someMicros, 0},
-		"a clock before 1970":         {50, -minute, -2 * minute},
-		"saved in 1970":               {4 * someMicros, 0, someMicros},
-		"a clock in the far future":   {50, someMicros, 1 << 62},
+		"an index ahead of the clock": {ahead, someMicros - minute, someMicros},
+		"a clock in 1970":             {ahead, someMicros, 0},
+		"a clock before 1970":         {50, -minute, math.MinInt64},
+		"saved in 1970":               {4 * ahead, 0, someMicros},
+		"a clock in the far future":   {50, someMicros, math.MaxInt64},
 	} {
 		next := SuccessorIndex(c.index, c.savedAt, c.now)
 		require.GreaterOrEqual(t, next, c.index+indexStep, name)
-		require.GreaterOrEqual(t, int64(next), min(c.now, maxIndexClock), name)
-		require.Less(t, next, StoreIndex(1<<53), name)
+		require.GreaterOrEqual(t, next, clockIndex(c.now), name)
+		require.Less(t, next, StoreIndex(1e14), name)
 		if c.now == someMicros && c.savedAt > 0 {
-			require.Equal(t, next+minute, SuccessorIndex(c.index, c.savedAt, c.now+minute), "%s, restored again later", name)
+			require.Equal(t, next+60*50_000, SuccessorIndex(c.index, c.savedAt, c.now+minute), "%s, restored again later", name)
 		}
 	}
+}
+
+// A busy cluster loses a day of writes every day for 50 years. Its indices never repeat, and keep 14 digits.
+func TestIndicesFitIn14DigitsForDecades(t *testing.T) {
+	const (
+		day          = 86_400_000_000
+		writesPerDay = 86_400 * 40_000
+	)
+	index := StoreIndex(1)
+	for savedAt := int64(someMicros); savedAt < someMicros+50*365*day; savedAt += day {
+		next := SuccessorIndex(index, savedAt, savedAt+day)
+		require.Greater(t, next, index+writesPerDay)
+		index = next
+	}
+	require.Less(t, index, StoreIndex(1e14))
 }

@@ -24,7 +24,7 @@ const (
 )
 
 // restoreGap is the minimum by which a restore advances the revision.
-const restoreGap = 1_000_000_000
+const restoreGap = 100_000_000
 
 // restoredBetween reports whether revision b follows a restore that revision a precedes. Clients also request revisions
 // that are slightly in the future, hence the margin.

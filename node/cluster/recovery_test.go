@@ -91,7 +91,7 @@ func TestRecovery(t *testing.T) {
 			require.Equal(t, before.Member, first.ID())
 			require.Equal(t, before.Cluster, first.Replica().Status().ClusterID)
 			require.NotEqual(t, before.Lineage, first.identity.get().Lineage)
-			require.Greater(t, put(t, first.Member, "/new", "1").Event.Index, found.Index+1e9)
+			require.Greater(t, put(t, first.Member, "/new", "1").Event.Index, found.Index+1e8)
 
 			empty := c.config(3)
 			empty.DataDir, empty.BootstrapTimeout = filepath.Join(c.dir, "empty"), 50*time.Millisecond

@@ -9,7 +9,6 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -183,8 +182,8 @@ func TestRestoreFromAnotherLineage(t *testing.T) {
 		}
 		require.Less(t, restore(func(*kernel.Swap) {}), kernel.StoreIndex(100))
 		for _, table := range []string{"", "t"} {
-			now := kernel.StoreIndex(time.Now().UnixMicro())
-			require.Greater(t, restore(func(w *kernel.Swap) { w.Origin, w.Table = kernel.Lineage{1}, table }), now)
+			index := restore(func(w *kernel.Swap) { w.Origin, w.Table = kernel.Lineage{1}, table })
+			require.Greater(t, index, kernel.StoreIndex(1e8))
 		}
 	})
 }

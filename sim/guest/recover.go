@@ -16,6 +16,7 @@ import (
 	"strconv"
 	"time"
 
+	"holdfast/jepsen"
 	"holdfast/kernel"
 	"holdfast/node/archive"
 	"holdfast/node/cluster"
@@ -154,9 +155,11 @@ func checkSuccessor(old *kernel.State, dir string) error {
 		return fmt.Errorf("the members changed from %v to %v; expected one member, and the others marked as removed", old.Members(), s.Members())
 	case s.Lineage() == old.Lineage():
 		return errors.New("the lineage has not changed, so the old members could rejoin")
-	case s.Index() < max(old.Index()+1e9, kernel.StoreIndex(time.Now().Add(-time.Minute).UnixMicro())):
+	case s.Index() < max(old.Index()+1e8, kernel.StoreIndex(jepsen.ClockIndex(time.Now().Add(-time.Minute)))):
 		return fmt.Errorf("the store index went from %d to %d, which the old cluster may have issued", old.Index(), s.Index())
-	case s.V3().Keys.Revision() < old.V3().Keys.Revision()+1e9 || s.V3().Keys.History().Compacted != s.V3().Keys.Revision():
+	case s.Index() > jepsen.MaxIndex || s.V3().Keys.Revision() > jepsen.MaxIndex:
+		return errors.New("the store index or the v3 revision has more than 14 digits")
+	case s.V3().Keys.Revision() < old.V3().Keys.Revision()+1e8 || s.V3().Keys.History().Compacted != s.V3().Keys.Revision():
 		return errors.New("the v3 history does not restart beyond the revisions that the old cluster may have issued")
 	case s.Restoring().ID != "":
 		return errors.New("an unfinished restore of the old cluster is still staged")
