@@ -152,7 +152,7 @@ func TestChangeMembers(t *testing.T) {
 		want                 string
 	}{
 		{"POST", "/v2/members", `{"peerURLs":["http://h:1"]}`, 409, `{"message":"membership: peerURL exists"}`},
-		{"POST", "/v2/members/" + id + "/promote", "", 412, `{"message":"the member has not started yet; it is promoted automatically once it has started and caught up"}`},
+		{"POST", "/v2/members/" + id + "/promote", "", 412, `{"message":"the member has not started yet"}`},
 		{"POST", "/v2/members/652a85bcec203cb8/promote", "", 204, ""},
 		{"PUT", "/v2/members/" + id, `{"peerURLs":["http://server:2380"]}`, 409, `{"message":"membership: peerURL exists"}`},
 		{"PUT", "/v2/members/" + id, `{"peerURLs":["http://h:2"]}`, 204, ""},

@@ -40,6 +40,8 @@ const (
 	opSetHistoryEvents  opcode = 0x0207
 	opSetQuota          opcode = 0x0208
 	opRaiseFeatureLevel opcode = 0x0209
+	opAddLearner        opcode = 0x020a
+	opPromoteMember     opcode = 0x020b
 
 	opReplaceAccess opcode = 0x0301
 	opSetSecret     opcode = 0x0302
@@ -63,6 +65,8 @@ const (
 var newCommand = map[opcode]func() Command{
 	opExpire:            func() Command { return new(Expire) },
 	opAddMember:         func() Command { return new(AddMember) },
+	opAddLearner:        func() Command { return &AddMember{Member: Member{Learner: true}} },
+	opPromoteMember:     func() Command { return new(PromoteMember) },
 	opPublishMember:     func() Command { return new(PublishMember) },
 	opUpdateMember:      func() Command { return new(UpdateMember) },
 	opRemoveMember:      func() Command { return new(RemoveMember) },

@@ -17,6 +17,9 @@ type Member struct {
 	Name string
 	// PeerURLs are for other members and ClientURLs for clients. Each list is bounded by MaxURLs and MaxURLBytes.
 	PeerURLs, ClientURLs []string
+	// Learner is set if the member was added as a learner. It then does not vote until a [PromoteMember]. Any other
+	// member becomes a voter as soon as it has caught up.
+	Learner bool
 }
 
 // memberTable holds the members and their labels. Views share its slices, so they are never modified in place.
@@ -86,8 +89,8 @@ func memberResult(s *State, failure *Error) Result {
 	return s.emitInternal()
 }
 
-// MemberChange is a command that also requires a change to the Raft configuration: [*AddMember], [*UpdateMember] or
-// [*RemoveMember].
+// MemberChange is a command that also requires a change to the Raft configuration: [*AddMember], [*UpdateMember],
+// [*PromoteMember] or [*RemoveMember].
 type MemberChange interface {
 	Privileged
 	// Target returns the ID of the member, and its new peer URLs, if any.
@@ -96,8 +99,11 @@ type MemberChange interface {
 
 // ChangesMembers reports whether an encoded command is a [MemberChange]. It does not validate the command.
 func ChangesMembers(b []byte) bool {
-	op := opcodeOf(b)
-	return op == opAddMember || op == opUpdateMember || op == opRemoveMember
+	switch opcodeOf(b) {
+	case opAddMember, opAddLearner, opUpdateMember, opPromoteMember, opRemoveMember:
+		return true
+	}
+	return false
 }
 
 // AddMember adds a member. It is assigned the next UID, unless Member.UID specifies an unused one. The command fails
@@ -110,7 +116,13 @@ type AddMember struct {
 // Target implements [MemberChange].
 func (a *AddMember) Target() Member { return a.Member }
 
-func (*AddMember) opcode() opcode          { return opAddMember }
+func (a *AddMember) opcode() opcode {
+	if a.Member.Learner {
+		return opAddLearner
+	}
+	return opAddMember
+}
+
 func (a *AddMember) apply(s *State) Result { return memberResult(s, s.cluster.add(a.Member)) }
 
 func (a *AddMember) fields(c *codec) {
@@ -166,6 +178,28 @@ func (u *UpdateMember) apply(s *State) Result {
 	return memberResult(s, s.cluster.update(u.ID, func(m *Member) { m.PeerURLs = u.PeerURLs }))
 }
 
+// PromoteMember allows a learner to become a voter. It has no effect on any other member, and fails with CodeKeyNotFound
+// for an unknown ID.
+type PromoteMember struct {
+	Authorization
+	ID uint64
+}
+
+// Target implements [MemberChange].
+func (p *PromoteMember) Target() Member { return Member{ID: p.ID} }
+
+func (*PromoteMember) opcode() opcode { return opPromoteMember }
+
+func (p *PromoteMember) fields(c *codec) {
+	number(c, &p.AccessRevision)
+	c.fixed(&p.ID)
+	c.require(p.ID != 0, "member: id 0")
+}
+
+func (p *PromoteMember) apply(s *State) Result {
+	return memberResult(s, s.cluster.update(p.ID, func(m *Member) { m.Learner = false }))
+}
+
 // RemoveMember removes a member and its labels. The ID cannot be added again while it is among the last
 // MaxRemovedMembers removed IDs. The command fails with CodeKeyNotFound for an unknown ID.
 type RemoveMember struct {
@@ -185,9 +219,17 @@ func (r *RemoveMember) fields(c *codec) {
 	c.require(r.ID != 0, "member: id 0")
 }
 
+// learnerMark ends the snapshot record of a member that was added as a learner.
+const learnerMark = 1
+
 func appendMember(dst []byte, m *Member) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, m.ID)
 	dst = binary.AppendUvarint(dst, m.UID)
 	dst = appendString(dst, m.Name)
-	return appendStrings(appendStrings(dst, m.PeerURLs), m.ClientURLs)
+	dst = appendStrings(dst, m.PeerURLs)
+	dst = appendStrings(dst, m.ClientURLs)
+	if m.Learner {
+		dst = append(dst, learnerMark)
+	}
+	return dst
 }

@@ -91,3 +91,24 @@ func TestSettings(t *testing.T) {
 	}
 	assert.Equal(t, 2, l.s.Settings().HistoryEvents)
 }
+
+// A learner remains one in a snapshot, until it is promoted or becomes the only member in a recovery.
+func TestLearner(t *testing.T) {
+	l := settled(t)
+	l.must(&AddMember{Member: Member{ID: 77, Learner: true}})
+	l.must(&PublishMember{ID: 77, Name: "standby"})
+	isLearner := func(s *State) bool {
+		m, ok := restored(t, snapshotBytes(t, s)).Member(77)
+		require.True(t, ok)
+		return m.Learner
+	}
+	require.True(t, isLearner(l.s))
+
+	recovered := l.s.Copy()
+	recovered.KeepOnlyMember(Member{ID: 77, Learner: true}, Lineage{8}, l.index+1, someMicros)
+	require.False(t, isLearner(recovered))
+	require.True(t, isLearner(l.s))
+
+	l.must(&PromoteMember{ID: 77})
+	require.False(t, isLearner(l.s))
+}

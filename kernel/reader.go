@@ -124,10 +124,15 @@ func (r *reader) strings(limit, each int) []string {
 }
 
 func (r *reader) member() Member {
-	return Member{
+	m := Member{
 		ID: r.uint64(), UID: r.uvarint(), Name: r.string(MaxNameBytes, true),
 		PeerURLs: r.strings(MaxURLs, MaxURLBytes), ClientURLs: r.strings(MaxURLs, MaxURLBytes),
 	}
+	m.Learner = len(r.b) > 0
+	if m.Learner && r.byte() != learnerMark {
+		r.fail("the role of a member")
+	}
+	return m
 }
 
 // end returns the first error. Bytes that are left over are an error too.

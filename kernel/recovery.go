@@ -62,7 +62,7 @@ func (s *State) Copy() *State {
 }
 
 // KeepOnlyMember turns the state into that of a new single-member cluster, for disaster recovery. It removes all
-// members but self, adding self if necessary, and sets a new lineage so that the logs of the lost members are rejected.
+// members but self, adding or promoting self if necessary, and sets a new lineage so that the logs of the lost members are rejected.
 // Keys and leases are kept. The store index and the v3 revision continue at their [SuccessorIndex] for now (Unix
 // microseconds), and both histories are cleared.
 //
@@ -76,6 +76,7 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 	if len(s.cluster.members) == 0 {
 		s.cluster.add(self)
 	}
+	s.cluster.update(self.ID, func(m *Member) { m.Learner = false })
 	s.level, s.lineage, s.staging = BuildFeatureLevel, lineage, nil
 	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
 	s.eventHistory = newEventHistory(s.settings, s.index+1)

@@ -13,8 +13,9 @@ import (
 var (
 	ErrNoMember   = errors.New("no such member")
 	ErrRemoved    = errors.New("the member was permanently removed")
-	ErrNotStarted = errors.New("the member has not started yet; it is promoted automatically once it has started and caught up")
-	ErrLagging    = errors.New("the member has not caught up with the leader yet; it is promoted automatically once it catches up")
+	ErrNotStarted = errors.New("the member has not started yet")
+	ErrLagging    = errors.New("the member has not caught up with the leader yet")
+	ErrNotLearner = errors.New("the member was not added as a learner, or was already promoted")
 )
 
 // Members returns the member table, sorted by ID, and the cluster's API version. Until this member has caught up, both
@@ -27,6 +28,18 @@ func (m *Member) Servers() (all, voters []Server) { return m.replica.Servers(), 
 // Votes reports whether this member is a voter.
 func (m *Member) Votes() bool { return m.replica.Roster().IsVoter() }
 
+// IsLearner reports whether this member was added as a learner and has not been promoted. Until it has received the
+// member table, it reports whether this member cannot vote.
+func (m *Member) IsLearner() bool {
+	members, _ := m.Members()
+	for _, listed := range members {
+		if listed.ID == m.ID() {
+			return listed.Learner
+		}
+	}
+	return !m.Votes()
+}
+
 // Contact returns the leader's last contact with the given member. It is meaningful only on the leader.
 func (m *Member) Contact(id uint64) Contact { return m.replica.Roster().Contact(id) }
 
@@ -34,12 +47,13 @@ func (m *Member) Contact(id uint64) Contact { return m.replica.Roster().Contact(
 // automatically.
 func (m *Member) TransferLeadership(id uint64) error { return m.replica.TransferLeadership(id) }
 
-// AddMember adds a learner with a new ID. The leader promotes it once it has started and caught up.
-func (m *Member) AddMember(ctx context.Context, c Caller, peerURLs []string) (kernel.Member, error) {
+// AddMember adds a member with a new ID. The leader makes it a voter once it has started and caught up. If learner is
+// set, the member does not vote until PromoteMember is called.
+func (m *Member) AddMember(ctx context.Context, c Caller, peerURLs []string, learner bool) (kernel.Member, error) {
 	if _, err := m.Linearizable(ctx); err != nil { // without a quorum, fail early instead of returning ErrUnknown
 		return kernel.Member{}, err
 	}
-	added := kernel.Member{ID: cluster.NewMemberID(), PeerURLs: peerURLs}
+	added := kernel.Member{ID: cluster.NewMemberID(), PeerURLs: peerURLs, Learner: learner}
 	return added, m.propose(ctx, c, &kernel.AddMember{Member: added})
 }
 
@@ -67,6 +81,25 @@ func (m *Member) changeMember(ctx context.Context, c Caller, id uint64, command 
 	err := m.propose(ctx, c, command)
 	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeKeyNotFound {
 		return ErrRemoved // removed by a concurrent request
+	}
+	return err
+}
+
+// PromoteMember makes a learner a voter. The error may be ErrNotLearner, ErrNotStarted, ErrLagging, ErrNoMember or
+// ErrRemoved.
+func (m *Member) PromoteMember(ctx context.Context, c Caller, id uint64) error {
+	found, err := m.findMember(ctx, id)
+	switch {
+	case err != nil:
+		return err
+	case !found.Learner:
+		return ErrNotLearner
+	case len(found.ClientURLs) == 0:
+		return ErrNotStarted
+	}
+	err = m.changeMember(ctx, c, id, &kernel.PromoteMember{ID: id})
+	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeUnsafeChange {
+		return ErrLagging
 	}
 	return err
 }

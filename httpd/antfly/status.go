@@ -34,6 +34,7 @@ type member struct {
 	State   health.MemberState `json:"state"`
 	Leader  bool               `json:"leader"`
 	Voter   bool               `json:"voter"`
+	Learner bool               `json:"learner,omitempty"`
 }
 
 // serveStatus serves GET /status. It responds with 200 in every state, because clients could not read "unhealthy" or
@@ -67,7 +68,7 @@ func newStatus(health health.Report, v *kernel.View) status {
 		}
 	}
 	for _, m := range health.Members {
-		s.Members = append(s.Members, member{Name: m.Name, UID: m.UID, Address: m.Addr, State: m.State, Leader: m.Leader, Voter: m.Voter})
+		s.Members = append(s.Members, member{Name: m.Name, UID: m.UID, Address: m.Addr, State: m.State, Leader: m.Leader, Voter: m.Voter, Learner: m.Learner})
 	}
 	return s
 }

@@ -14,6 +14,7 @@ type Member struct {
 	Name       string   `json:"name"` // empty until the member's first start
 	PeerURLs   []string `json:"peerURLs"`
 	ClientURLs []string `json:"clientURLs"`
+	IsLearner  bool     `json:"isLearner,omitempty"` // added as a learner, and not promoted yet
 }
 
 // Members returns the members and, in raw, the server's response.
@@ -31,9 +32,13 @@ func (c *Client) Members(ctx context.Context) (members []Member, raw []byte, err
 	return *list.Members, resp.Body, nil
 }
 
-// AddMember adds a member with the given peer URLs.
-func (c *Client) AddMember(ctx context.Context, peerURLs []string) (added Member, raw []byte, err error) {
-	resp, err := c.writeJSON(ctx, http.MethodPost, "/v2/members", map[string][]string{"peerURLs": peerURLs})
+// AddMember adds a member with the given peer URLs. A learner does not vote until PromoteMember is called.
+func (c *Client) AddMember(ctx context.Context, peerURLs []string, learner bool) (added Member, raw []byte, err error) {
+	request := map[string]any{"peerURLs": peerURLs}
+	if learner {
+		request["isLearner"] = true
+	}
+	resp, err := c.writeJSON(ctx, http.MethodPost, "/v2/members", request)
 	if err != nil {
 		return added, nil, err
 	}
@@ -55,7 +60,7 @@ func (c *Client) RemoveMember(ctx context.Context, id string) error {
 	return err
 }
 
-// PromoteMember requests the promotion of a learner. It returns an error if the member is not a voter yet.
+// PromoteMember makes a learner a voter. It returns nil if the member is a voter afterward.
 func (c *Client) PromoteMember(ctx context.Context, id string) error {
 	_, err := c.writeJSON(ctx, http.MethodPost, "/v2/members/"+id+"/promote", nil)
 	return err

@@ -31,15 +31,18 @@ func changeMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, rest string) {
 		sendMessage(ctx, fasthttp.StatusNotFound, "No such member: "+name)
 		return
 	case promote:
-		err = r.Member.CheckPromoted(context.Background(), id)
+		err = r.Member.PromoteMember(context.Background(), r.Caller(), id)
+		if errors.Is(err, node.ErrNotLearner) { // lets a script wait for an automatic promotion
+			err = r.Member.CheckPromoted(context.Background(), id)
+		}
 	case ctx.IsDelete():
 		err = r.Member.RemoveMember(context.Background(), r.Caller(), id)
 	default:
-		urls, ok := readPeerURLs(ctx)
+		request, ok := readMemberRequest(ctx)
 		if !ok {
 			return
 		}
-		err = r.Member.UpdateMember(context.Background(), r.Caller(), id, urls)
+		err = r.Member.UpdateMember(context.Background(), r.Caller(), id, request.PeerURLs)
 	}
 	switch name = strconv.FormatUint(id, 16); {
 	case errors.Is(err, node.ErrNoMember):
@@ -56,32 +59,36 @@ func changeMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, rest string) {
 }
 
 func addMember(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	urls, ok := readPeerURLs(ctx)
+	request, ok := readMemberRequest(ctx)
 	if !ok {
 		return
 	}
-	if added, err := r.Member.AddMember(context.Background(), r.Caller(), urls); succeeded(ctx, r, err) {
+	added, err := r.Member.AddMember(context.Background(), r.Caller(), request.PeerURLs, request.IsLearner)
+	if succeeded(ctx, r, err) {
 		httpd.SendJSON(ctx, fasthttp.StatusCreated, newMember(&added))
 	}
 }
 
-// readPeerURLs parses the body of a request to the members API. If it is invalid, readPeerURLs
+// memberRequest is the body of a request that adds or updates a member.
+type memberRequest struct {
+	PeerURLs  []string `json:"peerURLs"`
+	IsLearner bool     `json:"isLearner"` // only for a new member; not in etcd
+}
+
+// readMemberRequest parses the body of a request to the members API. If it is invalid, readMemberRequest
 // sends the error response and returns false.
-func readPeerURLs(ctx *fasthttp.RequestCtx) (urls []string, ok bool) {
+func readMemberRequest(ctx *fasthttp.RequestCtx) (request memberRequest, ok bool) {
 	if media := trimFold(string(ctx.Request.Header.ContentType())); media != httpd.TypeJSON {
 		sendMessage(ctx, fasthttp.StatusUnsupportedMediaType, "Bad Content-Type "+media+", accept application/json")
-		return nil, false
+		return request, false
 	}
-	request := struct {
-		PeerURLs []string `json:"peerURLs"`
-	}{}
 	err := json.Unmarshal(ctx.Request.Body(), &request)
 	if err == nil {
-		urls, err = httpd.CheckPeerURLs(request.PeerURLs)
+		request.PeerURLs, err = httpd.CheckPeerURLs(request.PeerURLs)
 	}
 	if err != nil {
 		sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
-		return nil, false
+		return request, false
 	}
-	return urls, true
+	return request, true
 }

@@ -18,12 +18,13 @@ type member struct {
 	Name       string   `json:"name"`
 	PeerURLs   []string `json:"peerURLs"`
 	ClientURLs []string `json:"clientURLs"`
+	IsLearner  bool     `json:"isLearner,omitempty"` // not in etcd
 }
 
 func newMember(m *kernel.Member) member {
 	// Copy into empty slices, so that the lists are never encoded as null.
 	return member{
-		ID: strconv.FormatUint(m.ID, 16), Name: m.Name,
+		ID: strconv.FormatUint(m.ID, 16), Name: m.Name, IsLearner: m.Learner,
 		PeerURLs: append([]string{}, m.PeerURLs...), ClientURLs: append([]string{}, m.ClientURLs...),
 	}
 }

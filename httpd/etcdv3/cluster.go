@@ -21,7 +21,7 @@ func (c *call) isVoter(id uint64) bool {
 func (c *call) members() (list []*pb.Member) {
 	members, _ := c.member.Members()
 	for _, m := range members {
-		list = append(list, &pb.Member{ID: m.ID, Name: validUTF8(m.Name), PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: !c.isVoter(m.ID)})
+		list = append(list, &pb.Member{ID: m.ID, Name: validUTF8(m.Name), PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.Learner})
 	}
 	return list
 }
@@ -38,14 +38,14 @@ func serveMemberList(c *call, r *pb.MemberListRequest) error {
 	return c.sendProto(&pb.MemberListResponse{Header: c.header(0), Members: c.members()})
 }
 
-// serveMemberAdd always adds a learner, which the leader promotes once it has caught up. A client that requested a
-// learner can still call MemberPromote to wait for that.
+// serveMemberAdd adds a member. Unlike in etcd, one that is not a learner counts toward the quorum only once it has
+// caught up.
 func serveMemberAdd(c *call, r *pb.MemberAddRequest) error {
 	urls, err := httpd.CheckPeerURLs(r.PeerURLs)
 	if err != nil {
 		return rpctypes.ErrGRPCMemberBadURLs
 	}
-	added, err := c.member.AddMember(c.ctx, c.caller, urls)
+	added, err := c.member.AddMember(c.ctx, c.caller, urls, r.IsLearner)
 	if err != nil {
 		return err
 	}
@@ -71,9 +71,8 @@ func serveMemberUpdate(c *call, r *pb.MemberUpdateRequest) error {
 	return c.sendProto(&pb.MemberUpdateResponse{Header: c.header(0), Members: c.members()})
 }
 
-// serveMemberPromote succeeds once the leader has promoted the member.
 func serveMemberPromote(c *call, r *pb.MemberPromoteRequest) error {
-	if err := c.member.CheckPromoted(c.ctx, r.ID); err != nil {
+	if err := c.member.PromoteMember(c.ctx, c.caller, r.ID); err != nil {
 		return err
 	}
 	return c.sendProto(&pb.MemberPromoteResponse{Header: c.header(0), Members: c.members()})

@@ -31,7 +31,7 @@ func serveStatus(c *call, _ *pb.StatusRequest) error {
 	_, clusterVersion := c.member.Members()
 	response := &pb.StatusResponse{
 		Header: c.currentHeader(), Version: node.EtcdVersion, StorageVersion: clusterVersion,
-		Leader: s.LeaderID, RaftTerm: s.Term, RaftIndex: uint64(s.Commit), RaftAppliedIndex: uint64(s.Applied), IsLearner: !c.isVoter(s.ID),
+		Leader: s.LeaderID, RaftTerm: s.Term, RaftIndex: uint64(s.Commit), RaftAppliedIndex: uint64(s.Applied), IsLearner: c.member.IsLearner(),
 		DbSize: usage.Size, DbSizeInUse: usage.Size, DbSizeQuota: usage.Quota, DowngradeInfo: new(pb.DowngradeInfo),
 	}
 	if s.LeaderID == 0 {

@@ -71,6 +71,8 @@ func TestClusterMaintenance(t *testing.T) {
 	assert.ErrorIs(t, errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"n9"}})), rpctypes.ErrGRPCMemberBadURLs)
 	assert.ErrorIs(t, errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: id, PeerURLs: []string{"http://n1:2380"}})), rpctypes.ErrGRPCPeerURLExist)
 	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: id})), rpctypes.ErrGRPCLearnerNotReady)
+	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: follower.node.Member().ID()})), rpctypes.ErrGRPCMemberNotLearner)
+	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: 1})), rpctypes.ErrGRPCMemberNotFound)
 	assert.ErrorIs(t, errorOf(leader.MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: id})), rpctypes.ErrGRPCBadLeaderTransferee)
 	removed, err := leader.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: id})
 	require.NoError(t, err)

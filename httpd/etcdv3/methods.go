@@ -71,7 +71,7 @@ func Methods() []Method {
 		{"/etcdserverpb.Cluster/MemberAdd", "/cluster/member/add", root, unary(serveMemberAdd), single, writes},
 		{"/etcdserverpb.Cluster/MemberRemove", "/cluster/member/remove", root, unary(serveMemberRemove), single, writes},
 		{"/etcdserverpb.Cluster/MemberUpdate", "/cluster/member/update", root, unary(serveMemberUpdate), single, writes},
-		{"/etcdserverpb.Cluster/MemberPromote", "/cluster/member/promote", root, unary(serveMemberPromote), single, reads},
+		{"/etcdserverpb.Cluster/MemberPromote", "/cluster/member/promote", root, unary(serveMemberPromote), single, writes},
 
 		{"/etcdserverpb.Maintenance/Status", "/maintenance/status", anyUser, unary(serveStatus), single, reads},
 		{"/etcdserverpb.Maintenance/Alarm", "/maintenance/alarm", anyUser, unary(serveAlarm), single, reads},

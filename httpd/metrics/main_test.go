@@ -224,7 +224,7 @@ func moved(before, after figures, want map[string]float64, prefixes ...string) (
 
 // withFollower adds a member that never starts, because some metrics exist only for followers.
 func (f *fixture) withFollower() *fixture {
-	_, err := f.member.AddMember(f.t.Context(), node.Caller{}, []string{"http://n2:2380"})
+	_, err := f.member.AddMember(f.t.Context(), node.Caller{}, []string{"http://n2:2380"}, false)
 	require.NoError(f.t, err)
 	return f
 }

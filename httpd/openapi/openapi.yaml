@@ -330,12 +330,12 @@ paths:
       operationId: addMember
       tags: [Members]
       summary: Add a member
-      description: The member becomes a voter once it has started and caught up.
+      description: Unless it is added as a learner, the member becomes a voter once it has started and caught up.
       x-permission: root
       requestBody:
         required: true
         content:
-          application/json: {schema: {$ref: "#/components/schemas/PeerURLs"}}
+          application/json: {schema: {$ref: "#/components/schemas/NewMember"}}
       responses:
         "201":
           description: The new member.
@@ -410,15 +410,15 @@ paths:
     parameters:
       - {$ref: "#/components/parameters/MemberID"}
     post:
-      operationId: checkPromoted
+      operationId: promoteMember
       tags: [Members]
-      summary: Check whether a member has become a voter
-      description: Learners are promoted automatically.
+      summary: Make a learner a voter
+      description: For a member that was not added as a learner, this only checks whether it has become a voter.
       x-permission: root
       responses:
         "204": {description: The member is a voter.}
         "412":
-          description: The member is still a learner.
+          description: The member has not started or has not caught up.
           content:
             application/json: {schema: {$ref: "#/components/schemas/Message"}}
         default: {$ref: "#/components/responses/V2Error"}
@@ -1957,6 +1957,13 @@ components:
         name: {type: string, description: Empty until the member has started.}
         peerURLs: {type: array, items: {type: string}}
         clientURLs: {type: array, items: {type: string}}
+        isLearner: {type: boolean, description: Present if the member was added as a learner and has not been promoted.}
+    NewMember:
+      type: object
+      required: [peerURLs]
+      properties:
+        peerURLs: {type: array, minItems: 1, items: {type: string, example: "http://10.0.0.4:2380"}}
+        isLearner: {type: boolean, description: Keep the member a learner until it is promoted.}
     PeerURLs:
       type: object
       required: [peerURLs]
@@ -2035,10 +2042,11 @@ components:
               state: {type: string, enum: [alive, lagging, failed]}
               leader: {type: boolean}
               voter: {type: boolean}
+              learner: {type: boolean, description: Present if the member was added as a learner and has not been promoted.}
         auth_enabled: {type: boolean}
         guest_access: {$ref: "#/components/schemas/GuestAccess"}
         swarm_mode: {type: boolean, description: Whether the cluster has exactly one voter.}
-        confirmed: {type: boolean, description: "Whether all members are voters, are reachable and have caught up."}
+        confirmed: {type: boolean, description: "Whether all members have joined, are reachable and have caught up."}
         restore: {$ref: "#/components/schemas/RestoreProgress"}
     SelfStats:
       type: object

@@ -79,8 +79,12 @@ func (m *Member) admit(ctx context.Context, p *prober, addr string, id uint64) (
 	if m.lists(id) || m.replica.MemberRemoved(id) { // an initial member that has moved or was removed before its first start
 		id = NewMemberID()
 	}
+	// A learner must not become a voter by leaving or by losing its data.
+	learner := n.WasLearner || slices.ContainsFunc(table, func(k kernel.Member) bool {
+		return k.Learner && (hasPeerURL(&k, url) || k.UID == n.Replaces || k.ID == n.Former)
+	})
 	if err = m.removeReplaced(ctx, table, n); err == nil {
-		err = m.changeMembers(ctx, &kernel.AddMember{Member: kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}}})
+		err = m.changeMembers(ctx, &kernel.AddMember{Member: kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}, Learner: learner}})
 	}
 	if err == nil {
 		m.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)

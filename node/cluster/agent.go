@@ -34,6 +34,8 @@ type Agent struct {
 	// addresses.
 	hasData     bool
 	formerPeers []string
+	// wasLearner is set if an idle server left its former cluster as a learner.
+	wasLearner bool
 	// former is the ID from an unfinished join at a previous address, or 0.
 	former    uint64
 	contacted atomic.Bool // a node has responded at an address that the operator specified
@@ -165,6 +167,7 @@ func (a *Agent) openServer(ctx context.Context) error {
 		return errors.Join(err, locked.Close())
 	}
 	a.hasData = restart || len(kept) > 0
+	a.wasLearner = id.LeftAsLearner
 	if a.cfg.Bootstrap && !a.hasData {
 		if a.cfg.Bootstrap, err = a.founder.mayBootstrap(ctx); err != nil {
 			return errors.Join(err, locked.Close())

@@ -50,7 +50,7 @@ func (a *Agent) Enter(ctx context.Context, e Entry) (*Member, error) {
 	id, err := a.prepareEntry(&e)
 	if err == nil && e.Through == "" {
 		a.admitted <- id // Wait receives id in another goroutine and calls become
-		return a.awaitVote(ctx, e.Timeout)
+		return a.awaitJoin(ctx, e.Timeout)
 	}
 	a.found.Store(false) // release the claim; requestAdmission claims again once a member admits this server
 	if err != nil {
@@ -58,7 +58,7 @@ func (a *Agent) Enter(ctx context.Context, e Entry) (*Member, error) {
 	}
 	if err = a.Join(ctx, e.Through, e.Credential); err == nil || errors.Is(err, errNotAdded) { // reconcile keeps retrying
 		var m *Member
-		if m, err = a.awaitVote(ctx, e.Timeout); err == nil {
+		if m, err = a.awaitJoin(ctx, e.Timeout); err == nil {
 			return m, nil
 		}
 	}
@@ -100,13 +100,13 @@ func (e *Entry) close() error {
 	return e.Data.Close()
 }
 
-func (a *Agent) awaitVote(ctx context.Context, limit time.Duration) (*Member, error) {
+func (a *Agent) awaitJoin(ctx context.Context, limit time.Duration) (*Member, error) {
 	for began := time.Now(); ctx.Err() == nil; wait.Sleep(ctx, retryPause) {
 		m := a.Member()
 		switch {
 		case m == nil && limit > 0 && time.Since(began) > limit:
 			return nil, fmt.Errorf("the cluster did not add this server within %v; check this server's log for the cause", limit)
-		case m != nil && m.isVoter(m.id):
+		case m != nil && m.hasJoined(m.id):
 			return m, nil
 		}
 	}

@@ -32,6 +32,8 @@ type memberIdentity struct {
 	LogCreated bool
 	// Removed is set once the cluster has removed this member.
 	Removed bool
+	// LeftAsLearner is set if this member left its cluster as a learner. It then rejoins as a learner.
+	LeftAsLearner bool
 	// Recovering is set while a [Recovery] is in progress. Lineage may then differ from the lineage in the log.
 	Recovering bool
 	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the cluster's
@@ -44,18 +46,19 @@ type memberIdentity struct {
 
 // identityJSON is the JSON form of raft/id. IDs are hexadecimal.
 type identityJSON struct {
-	Version    int         `json:"version"`
-	Member     string      `json:"member_id"`
-	Cluster    string      `json:"cluster_id"`
-	Lineage    string      `json:"lineage_id,omitempty"`
-	HadLog     []string    `json:"had_log,omitempty"`
-	Voters     []voterJSON `json:"voters,omitempty"`
-	LogCreated bool        `json:"started"`
-	Removed    bool        `json:"removed,omitempty"`
-	Recovering bool        `json:"recovering,omitempty"`
-	JoinAddr   string      `json:"join_addr,omitempty"`
-	Labels     []labelJSON `json:"labels,omitempty"`
-	UID        uint64      `json:"uid,omitempty"`
+	Version       int         `json:"version"`
+	Member        string      `json:"member_id"`
+	Cluster       string      `json:"cluster_id"`
+	Lineage       string      `json:"lineage_id,omitempty"`
+	HadLog        []string    `json:"had_log,omitempty"`
+	Voters        []voterJSON `json:"voters,omitempty"`
+	LogCreated    bool        `json:"started"`
+	Removed       bool        `json:"removed,omitempty"`
+	LeftAsLearner bool        `json:"left_as_learner,omitempty"`
+	Recovering    bool        `json:"recovering,omitempty"`
+	JoinAddr      string      `json:"join_addr,omitempty"`
+	Labels        []labelJSON `json:"labels,omitempty"`
+	UID           uint64      `json:"uid,omitempty"`
 }
 
 // labelJSON is the JSON form of a member or cluster label.
@@ -141,6 +144,7 @@ func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
 		return id, damaged(path, err.Error())
 	}
 	id.LogCreated, id.Removed, id.Recovering = file.LogCreated, file.Removed, file.Recovering
+	id.LeftAsLearner = file.LeftAsLearner
 	if id.Member, err = parseID(file.Member); err != nil {
 		return id, damaged(path, "member_id: "+err.Error())
 	}
@@ -193,7 +197,7 @@ func damaged(path, cause string) error {
 func saveIdentity(dir string, id memberIdentity) error {
 	file := identityJSON{
 		Version: identityVersion, Member: formatID(id.Member), Cluster: formatID(id.Cluster),
-		LogCreated: id.LogCreated, Removed: id.Removed, Recovering: id.Recovering,
+		LogCreated: id.LogCreated, Removed: id.Removed, Recovering: id.Recovering, LeftAsLearner: id.LeftAsLearner,
 	}
 	if id.Lineage != (kernel.Lineage{}) {
 		file.Lineage = id.Lineage.String()

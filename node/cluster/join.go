@@ -199,14 +199,14 @@ func (a *Agent) settle(ctx context.Context, addr string, peer *status, credentia
 		}
 		return false, err
 	case !peer.idle():
-		return m.isVoter(m.id), m.checkRemoved(ctx, peer.dialed)
+		return m.hasJoined(m.id), m.checkRemoved(ctx, peer.dialed)
 	}
 	now, err := a.prober.statusOf(ctx, peer.dialed)
 	switch {
 	case err != nil:
 		return false, err
 	case now.Cluster != 0:
-		return m.isVoter(now.Member), checkMerge([]Node{a.describe()}, []Node{now.Node})
+		return m.hasJoined(now.Member), checkMerge([]Node{a.describe()}, []Node{now.Node})
 	case now.Starting:
 		return false, nil
 	}
@@ -221,6 +221,14 @@ func (a *Agent) settle(ctx context.Context, addr string, peer *status, credentia
 
 func (m *Member) isVoter(id uint64) bool {
 	return slices.ContainsFunc(m.replica.Voters(), func(v replica.Server) bool { return v.ID == id })
+}
+
+// hasJoined reports whether a member is a voter, or was added as a learner and has started.
+func (m *Member) hasJoined(id uint64) bool { return m.isVoter(id) || m.isStartedLearner(id) }
+
+func (m *Member) isStartedLearner(id uint64) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id && k.Learner && len(k.ClientURLs) > 0 })
 }
 
 // checkRemoved queries the member at addr, and stops this member with an error if it has been removed. It covers a

@@ -73,7 +73,13 @@ func (m *Member) leave(ctx context.Context) error {
 	m.leaving.Store(true)
 	m.replica.WaitReady(readyTimeout) // after a timeout, changeMembers reports the error
 	m.replica.StopServing()           // a removed member cannot learn the outcome of writes
+	learner := m.isStartedLearner(m.id)
 	err := m.changeMembers(ctx, &kernel.RemoveMember{ID: m.id})
+	if learner && (err == nil || errors.Is(err, replica.ErrUnknown)) {
+		if err := m.identity.update(func(id *memberIdentity) { id.LeftAsLearner = true }); err != nil {
+			m.warnf("%v; to rejoin as a learner, run 'holdfast member add --learner' first", err)
+		}
+	}
 	if err == nil || errors.Is(err, replica.ErrUnknown) {
 		if m.awaitRemoval(ctx) {
 			return nil

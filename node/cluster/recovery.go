@@ -230,6 +230,7 @@ func (r *Recovery) queryServers(ctx context.Context, network transport.Network, 
 func (r *Recovery) Run() error {
 	// Set Recovering so that the member cannot start while raft/id and the log have different lineages.
 	r.id.Lineage, r.id.HadLog, r.id.Recovering, r.id.Removed = newLineage(), nil, true, false
+	r.id.LeftAsLearner = false
 	if err := saveIdentity(r.dir, r.id); err != nil {
 		return err
 	}

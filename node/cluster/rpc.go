@@ -65,6 +65,7 @@ type status struct {
 	Replaces, Former uint64
 	Waits, Starting  bool
 	HasData          bool     // an idle server holds data from a cluster
+	WasLearner       bool     // an idle server left its cluster as a learner
 	Acceptor         acceptor `json:",omitzero"`
 	// The remaining fields are set only by members. If Ready is false, Auth may be false even though authentication is
 	// enabled.
@@ -241,6 +242,7 @@ func (a *Agent) status() *status {
 	if s.Found, s.FoundLineage = s.Cluster, s.Lineage; s.Cluster == 0 {
 		v := a.view.Load()
 		s.HasData = a.hasData
+		s.WasLearner = a.wasLearner
 		s.Found, s.FoundLineage, s.Members, s.Acceptor = v.cluster, v.lineage, v.members, a.founder.ownAcceptor()
 	}
 	a.mu.Lock()

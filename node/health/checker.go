@@ -171,7 +171,7 @@ func (c *Checker) Members() []Member {
 	servers, voters := c.roster.Servers(), c.roster.Voters()
 	var list []Member
 	for i := range table {
-		m := Member{ID: table[i].ID, UID: table[i].UID, Name: table[i].Name, State: MemberAlive}
+		m := Member{ID: table[i].ID, UID: table[i].UID, Name: table[i].Name, Learner: table[i].Learner, State: MemberAlive}
 		if len(table[i].PeerURLs) > 0 {
 			m.Addr = string(members.PeerAddr(table[i].PeerURLs[0]))
 		}

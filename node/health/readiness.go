@@ -31,7 +31,7 @@ func (c *Checker) CheckVoter(h *Report) error {
 	return nil
 }
 
-// confirmMembers runs on the leader. It waits until all members are voters, have published their names and addresses,
+// confirmMembers runs on the leader. It waits until all members have joined, have published their names and addresses,
 // have responded to a new heartbeat, and have reached the current commit index. After an election timeout it returns
 // the unmet conditions.
 func (c *Checker) confirmMembers() (missing []string) {
@@ -49,7 +49,7 @@ func (c *Checker) confirmMembers() (missing []string) {
 			switch p := c.roster.Progress(m.ID); {
 			case c.roster.Applied().MemberRemoved(m.ID):
 				missing = append(missing, m.Label()+" is being removed")
-			case !m.Voter || !current.IsVoter(m.ID):
+			case !m.Learner && (!m.Voter || !current.IsVoter(m.ID)):
 				missing = append(missing, m.Label()+" is not a voter yet")
 			case m.Name == "" && !slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.ID && len(k.ClientURLs) > 0 }):
 				missing = append(missing, m.Label()+" has not published its name yet")

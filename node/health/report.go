@@ -42,8 +42,8 @@ type Report struct {
 	Causes []string `json:"causes"`
 	// Members lists all members, sorted by UID.
 	Members []Member `json:"members,omitempty"`
-	// Confirmed is set only by FreshReport. It means that every member is a voter, has responded to the leader since
-	// the call, and has replicated all previously committed entries.
+	// Confirmed is set only by FreshReport. It means that every member is a voter or a Learner, has responded to the
+	// leader since the call, and has replicated all previously committed entries.
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Replicated is the log index that all responding voters have reached. It is 0 if the leader has not reported it.
 	Replicated uint64 `json:"replicated,omitempty"`
@@ -68,6 +68,9 @@ type Member struct {
 	State  MemberState `json:"state"`
 	Leader bool        `json:"leader"`
 	Voter  bool        `json:"voter"`
+	// Learner is set if the member was added as a learner and has not been promoted. Any other member that is not a
+	// voter is still joining.
+	Learner bool `json:"learner,omitempty"`
 	// Replication is nil unless the report comes from the leader and the member has responded to it.
 	Replication *Replication `json:"replication,omitempty"`
 }

@@ -99,6 +99,7 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 				return configurationStep{stepDemote, s}
 			}
 			waiting = configurationStep{stepWait, s}
+		case table[i].Learner: // waits for a PromoteMember
 		// Promote only members that have published their client URLs. The table then records that the member has run,
 		// which prevents it from returning under the same ID with an empty disk.
 		case s.Suffrage != raft.Voter && len(table[i].ClientURLs) > 0 && caughtUp(&s):
@@ -131,7 +132,7 @@ func (s configurationStep) String() string {
 		stepRemove:   "removing %s at %s",
 		stepDemote:   "demoting %s (previously at %s) to learner until it catches up at its new address",
 		stepAddress:  "changing the address of %s to %s",
-		stepAdd:      "adding %s at %s as a learner until it catches up",
+		stepAdd:      "adding %s at %s as a learner",
 		stepPromote:  "promoting %s at %s to voter",
 	}[s.kind]
 	return fmt.Sprintf(format, s.server.ID, s.server.Address)

@@ -55,6 +55,8 @@ func (r *Reconciler) Interval(settled bool) time.Duration {
 func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 	member := c.Target()
 	deadline, responded := time.Now().Add(2*r.roster.ElectionTimeout), r.roster.Poll()
+	commit := r.roster.Raft().CommitIndex()
+	_, promotes := c.(*kernel.PromoteMember)
 	for {
 		reason := "a previous membership change is still in progress; try again when the affected member is reachable"
 		if possible, _ := r.Reconcile(); possible {
@@ -68,7 +70,11 @@ func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 			if url := urlInUse(&member, table); url != "" && PeerAddr(url) != seen {
 				return &kernel.Error{Code: kernel.CodeMemberExists, Cause: url}
 			}
-			if reason = unsafeChange(c, current.Servers, r.addresses.current, responded); reason == "" {
+			reason = unsafeChange(c, current.Servers, r.addresses.current, responded)
+			if promotes && (!responded(ServerID(member.ID)) || r.roster.Progress(member.ID).Match < commit) {
+				reason = "the learner has not caught up with the leader"
+			}
+			if reason == "" {
 				return nil
 			}
 		}
@@ -85,7 +91,19 @@ func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 
 // AwaitMove reconciles until m is no longer a voter at its old address. It returns false after two election timeouts.
 func (r *Reconciler) AwaitMove(m *kernel.Member) bool {
-	for deadline := time.Now().Add(2 * r.roster.ElectionTimeout); r.votesAtOldAddress(m); r.Reconcile() {
+	return r.reconcileUntil(func() bool { return !r.votesAtOldAddress(m) })
+}
+
+// AwaitPromotion reconciles until a member is a voter. It returns false after two election timeouts.
+func (r *Reconciler) AwaitPromotion(id uint64) bool {
+	return r.reconcileUntil(func() bool {
+		current, err := r.roster.Committed()
+		return err == nil && current.IsVoter(id)
+	})
+}
+
+func (r *Reconciler) reconcileUntil(done func() bool) bool {
+	for deadline := time.Now().Add(2 * r.roster.ElectionTimeout); !done(); r.Reconcile() {
 		if time.Now().After(deadline) || !wait.Sleep(r.ctx, pollInterval) {
 			return false
 		}

@@ -99,9 +99,11 @@ func (c *changeQueue) execute(p proposal) {
 		p.done(ProposeResult{}, errors.Join(ErrUnreadable, err))
 		return
 	}
-	// Delay the response to an update until the configuration has changed: the operator will move the member next, and
-	// until then its vote may be needed.
+	// Delay the response to an update or a promotion until the configuration has changed: the operator may stop a voter
+	// next, and until then its vote may be needed.
 	_, moves := change.(*kernel.UpdateMember)
+	_, promotes := change.(*kernel.PromoteMember)
+	delayed := moves || promotes
 	applied := make(chan proposalOutcome, 1)
 	var rejection *kernel.Error
 	switch err = c.reconciler.Check(change, c.batcher.isLeading); {
@@ -114,7 +116,7 @@ func (c *changeQueue) execute(p proposal) {
 		err = ErrStopped
 	default:
 		err = c.batcher.submit(proposal{command: p.command, done: func(result ProposeResult, err error) {
-			if !moves {
+			if !delayed {
 				p.done(result, err)
 			}
 			applied <- proposalOutcome{result, err}
@@ -126,11 +128,15 @@ func (c *changeQueue) execute(p proposal) {
 	}
 	o := <-applied
 	c.reconciler.Reconcile()
-	if !moves {
+	if !delayed {
 		return
 	}
-	if o.err == nil && o.result.Err == nil && !c.reconciler.AwaitMove(new(change.Target())) {
+	switch target := change.Target(); {
+	case o.err != nil || o.result.Err != nil:
+	case moves && !c.reconciler.AwaitMove(&target):
 		o = proposalOutcome{err: fmt.Errorf("%w: the member may still be needed at its old address", ErrUnknown)}
+	case promotes && !c.reconciler.AwaitPromotion(target.ID):
+		o = proposalOutcome{err: fmt.Errorf("%w: the member becomes a voter once it has caught up", ErrUnknown)}
 	}
 	p.done(o.result, o.err)
 }

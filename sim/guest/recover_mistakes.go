@@ -93,7 +93,7 @@ func (d *drill) addUnreachable(s *server) {
 	cfg.Existing, cfg.BootstrapTimeout, cfg.ListenPeer, cfg.Fatal = true, time.Second, []string{secondIP + ":2381"}, nil
 	cfg.Initial = []cluster.InitialMember{{Name: cfg.Name, PeerURL: cfg.PeerURL}, {Name: firstName, PeerURL: "http://" + s.ip + ":2380"}}
 	mustFail("start before being added", node.New(*cfg).Start(ctx), cluster.ErrNotMember)
-	_, err := s.Member().AddMember(ctx, node.Embedder(), []string{cfg.PeerURL})
+	_, err := s.Member().AddMember(ctx, node.Embedder(), []string{cfg.PeerURL}, false)
 	must("add a member", err)
 	n := node.New(*cfg)
 	must("start the added member", n.Start(ctx))

@@ -390,7 +390,7 @@ func (c apiClient) members(a, b *consulNode) {
 	number, err := strconv.ParseUint(own, 16, 64)
 	require.NoError(c.t, err)
 	c.call(204, "POST /v2/members/{id="+own+"}/promote")
-	c.call(200, fmt.Sprintf(`POST /v3/cluster/member/promote {"ID":"%d"}`, number))
+	c.call(400, fmt.Sprintf(`POST /v3/cluster/member/promote {"ID":"%d"}`, number))
 	c.call(200, fmt.Sprintf(`POST /v3/maintenance/transfer-leadership {"targetID":"%d"}`, number))
 	c.call(200, "PUT /v1/agent/join/{address="+b.peer+"}")
 	c.call(500, "PUT /v1/agent/force-leave/{node=none}")

@@ -158,7 +158,7 @@ func (s *service) describe() (ready bool, status string) {
 		return true, "member states have diverged; see docs/troubleshooting.md"
 	case !state.Ready:
 		return false, "waiting to catch up with a leader"
-	case !m.Votes():
+	case !m.Votes() && !m.IsLearner():
 		return false, "waiting to become a voter"
 	case state.LeaderID == 0:
 		return true, "no leader; serving reads only"

@@ -27,9 +27,10 @@ func memberChangeCommands() []*cli.Command {
 	peerURLs := &cmdline.ListFlag{Name: "peer-urls", Config: cmdline.ParseList, Usage: "peer `URLS` of the member (alternative to the URL argument)", Local: true}
 	return []*cli.Command{{
 		Name: "add", Usage: "add a member and print its startup settings",
-		ArgsUsage: "NAME URL", Flags: []cli.Flag{peerURLs}, Action: memberAdd,
-		Description: "The new member joins as a learner, which does not count toward quorum. It becomes a voter\n" +
-			"automatically once it has caught up.",
+		ArgsUsage: "NAME URL", Action: memberAdd,
+		Flags: []cli.Flag{peerURLs, &cli.BoolFlag{Name: "learner", Usage: `keep the member a learner until "member promote"`, Local: true}},
+		Description: "The new member joins as a learner, which does not count toward quorum. Without --learner, it becomes\n" +
+			"a voter automatically once it has caught up.",
 	}, {
 		Name: "remove", Usage: "permanently remove a member and stop it",
 		ArgsUsage: "MEMBER", Action: changeMember("Removed member %s from cluster\n", (*client.Client).RemoveMember), Description: aboutMember,
@@ -37,7 +38,7 @@ func memberChangeCommands() []*cli.Command {
 		Name: "update", Usage: "change a member's peer URL",
 		ArgsUsage: "MEMBER URL", Flags: []cli.Flag{peerURLs}, Action: memberUpdate, Description: aboutMember,
 	}, {
-		Name: "promote", Usage: "confirm that a learner was promoted (promotion is automatic)",
+		Name: "promote", Usage: "make a learner a voter",
 		ArgsUsage: "MEMBER", Action: changeMember("Member %s promoted in cluster\n", (*client.Client).PromoteMember), Description: aboutMember,
 	}, {
 		Name: "transfer-leader", Usage: "transfer leadership (default: to the most up-to-date voter)",
@@ -74,13 +75,16 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer c.Close()
-	added, raw, err := c.AddMember(ctx, urls)
+	added, raw, err := c.AddMember(ctx, urls, cmd.Bool("learner"))
 	if rejection := (*client.StoreError)(nil); errors.As(err, &rejection) && strings.Contains(rejection.Message, "peerURL exists") {
 		return fail("member add", rejection.Endpoint, err,
 			`a member already uses this address; if its data is lost, remove it first with "holdfast member remove"`)
 	}
 	if err != nil {
 		return failChange(cmd, c, err)
+	}
+	if cmd.Bool("learner") && !added.IsLearner {
+		return fail("member add", added.ID, errors.New("the server ignored --learner and added a voter"), `remove it with "holdfast member remove", and use etcdctl to add learners to etcd`)
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printRaw(cmd.Root().Writer, raw)

@@ -42,12 +42,16 @@ func memberList(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	var text bytes.Buffer
 	for _, m := range members {
 		peers := strings.Join(m.PeerURLs, ",")
+		learner := ""
+		if m.IsLearner {
+			learner = " isLearner=true"
+		}
 		if m.Name == "" {
-			fmt.Fprintf(&text, "%s[unstarted]: peerURLs=%s\n", m.ID, peers)
+			fmt.Fprintf(&text, "%s[unstarted]: peerURLs=%s%s\n", m.ID, peers, learner)
 			continue
 		}
-		fmt.Fprintf(&text, "%s: name=%s peerURLs=%s clientURLs=%s isLeader=%v\n",
-			m.ID, m.Name, peers, strings.Join(m.ClientURLs, ","), m.ID == leader.ID)
+		fmt.Fprintf(&text, "%s: name=%s peerURLs=%s clientURLs=%s isLeader=%v%s\n",
+			m.ID, m.Name, peers, strings.Join(m.ClientURLs, ","), m.ID == leader.ID, learner)
 	}
 	return write(cmd.Root().Writer, text.Bytes())
 }

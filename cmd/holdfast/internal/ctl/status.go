@@ -33,9 +33,9 @@ func statusCommand() *cli.Command {
 			"  unknown    the node is not part of a cluster\n\n" +
 			"The exit code is 0 for healthy and degraded, 1 for the other states, and 5 if no node responds.\n\n" +
 			"The result can be up to a second old. Use --wait before restarting or replacing the next member:\n" +
-			"it succeeds only when every member is a voter, has caught up, and has responded since the command started.",
+			"it succeeds only when every member has joined, has caught up, and has responded since the command started.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "wait", Usage: "wait until every member is a voter, is reachable and has caught up"},
+			&cli.BoolFlag{Name: "wait", Usage: "wait until every member has joined, is reachable and has caught up"},
 		},
 	}
 }
@@ -60,6 +60,7 @@ type clusterStatus struct {
 		State   string `json:"state"`
 		Leader  bool   `json:"leader"`
 		Voter   bool   `json:"voter"`
+		Learner bool   `json:"learner"`
 	} `json:"members"`
 }
 
@@ -95,7 +96,7 @@ const statusPath = "/api/v1/status"
 
 func (s *clusterStatus) serves() bool { return s.Health == "healthy" || s.Health == "degraded" }
 
-// awaitConfirmed polls the status until every member is a reachable, caught-up voter. On timeout, it returns the last
+// awaitConfirmed polls the status until every member has joined, is reachable and has caught up. On timeout, it returns the last
 // result.
 func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Response, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -136,6 +137,8 @@ func describeStatus(s *clusterStatus) string {
 				role = "leader"
 			case m.Voter:
 				role = "voter"
+			case m.Learner:
+				role = "learner"
 			}
 			fmt.Fprintf(table, "%d\t%s\t%s\t%s\t%s\n", m.UID, m.Name, m.Address, m.State, role)
 		}

@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"os"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
+)
+
+// promotionTime is much longer than an automatic promotion takes. It passes instantly in a bubble.
+const promotionTime = 10 * time.Second
+
+func TestLearnerVotesOnlyAfterPromotion(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		published(t, first, "n1")
+		second := c.join(first, 2)
+		require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}, Learner: true}}))
+		learner := start(t, c.config(3))
+		remainsLearner := func(when string) {
+			time.Sleep(promotionTime)
+			require.True(t, first.isStartedLearner(3), when)
+			require.False(t, first.isVoter(3), when)
+			require.True(t, first.replica.Health().FreshReport().Confirmed, when)
+		}
+		remainsLearner("after its first start")
+
+		require.NoError(t, first.replica.TransferLeadership(second.ID()))
+		remainsLearner("after a leader change")
+
+		learner.end(t)
+		rejection := change(t, first, &kernel.PromoteMember{ID: 3})
+		require.NotNil(t, rejection)
+		require.Equal(t, "the learner has not caught up with the leader", rejection.Cause)
+
+		first.end(t)
+		second.end(t)
+		first = start(t, c.config(1))
+		second = start(t, c.config(2))
+		start(t, c.config(3))
+		remainsLearner("after a restart of all members")
+
+		require.Nil(t, change(t, first, &kernel.PromoteMember{ID: 3}))
+		require.True(t, first.isVoter(3))
+		require.True(t, second.isVoter(3))
+	})
+}
+
+func TestLearnerRejoinsAsLearner(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		a.votes(1)
+		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}
+		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), added) == nil })
+		var ids []uint64
+		join := func(when string) *runningServer {
+			b := c.start("b", nil)
+			b.joins("a")
+			time.Sleep(promotionTime)
+			id := b.Member().ID()
+			require.False(t, slices.Contains(ids, id), when)
+			ids = append(ids, id)
+			require.True(t, a.Member().isStartedLearner(id), when)
+			require.Len(t, a.Member().replica.Servers(), 2, when)
+			require.Len(t, a.Member().replica.Voters(), 1, when)
+			return b
+		}
+		b := join("at first")
+
+		require.NoError(t, b.Leave(t.Context()))
+		b.end()
+		b = join("after leaving")
+
+		b.end()
+		require.NoError(t, os.RemoveAll(c.config("b").DataDir))
+		join("after losing its data")
+	})
+}
