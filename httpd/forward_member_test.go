@@ -51,7 +51,7 @@ func newTrio(t *testing.T, options ...func(*trio)) *trio {
 		option(c)
 	}
 	for i := 1; i <= 3; i++ {
-		c.initial = append(c.initial, cluster.InitialMember{Name: fmt.Sprintf("n%d", i), PeerURL: fmt.Sprintf("http://n%d:2380", i)})
+		c.initial = append(c.initial, cluster.InitialMember{Name: fmt.Sprintf("n%d", i), PeerURLs: []string{fmt.Sprintf("http://n%d:2380", i)}})
 	}
 	t.Cleanup(func() {
 		for i := 1; i <= 3; i++ {
@@ -85,7 +85,7 @@ func (c *trio) start(i int) {
 	addr := fmt.Sprintf("h%d:2379", i)
 	cfg := cluster.Config{
 		Name: name, DataDir: filepath.Join(c.dir, name), Network: c.network.Host(name), ListenPeer: []string{name + ":2380"},
-		PeerURL: "http://" + name + ":2380", ClientURLs: []string{"http://" + addr}, Initial: c.initial, Token: "t",
+		PeerURLs: []string{"http://" + name + ":2380"}, ClientURLs: []string{"http://" + addr}, Initial: c.initial, Token: "t",
 		Fatal: func(err error) { panic(err) },
 	}
 	if c.tlsServer != nil {

@@ -78,7 +78,7 @@ func (c *trio) clientAgent(servers ...int) *directory {
 	host := c.network.Host("h4")
 	d := &directory{Network: host, t: c.t}
 	a := node.New(node.Config{Config: cluster.Config{
-		Name: "agent", Mode: cluster.Client, Network: d, ListenPeer: []string{"h4:2380"}, PeerURL: "http://h4:2380",
+		Name: "agent", Mode: cluster.Client, Network: d, ListenPeer: []string{"h4:2380"}, PeerURLs: []string{"http://h4:2380"},
 		StartGossip: func(cfg cluster.GossipConfig) (cluster.Gossip, error) {
 			d.changed = cfg.Changed
 			return d, nil

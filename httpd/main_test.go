@@ -76,7 +76,7 @@ func newFixtureOver(t testing.TB, limits Limits, over func(testing.TB, *transpor
 	log := logs.New(logs.Options{Output: f.logged})
 	f.dir = t.TempDir()
 	f.node = node.New(node.Config{Config: cluster.Config{
-		Name: "one", DataDir: f.dir, Network: f.network.Host("server"), ListenPeer: []string{"server:2380"}, PeerURL: "http://server:2380",
+		Name: "one", DataDir: f.dir, Network: f.network.Host("server"), ListenPeer: []string{"server:2380"}, PeerURLs: []string{"http://server:2380"},
 		ClientURLs: []string{"http://" + clientAddr}, Build: "0.0.0-test", Fatal: func(err error) { panic(err) },
 		Replica: replica.Config{ElectionTimeout: 50 * time.Millisecond, Tick: 100 * time.Millisecond},
 	}})

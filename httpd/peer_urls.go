@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"slices"
 	"strings"
 )
 
-// CheckPeerURLs validates peer URLs as etcd does, with its error messages, and sorts them.
+// CheckPeerURLs validates peer URLs as etcd does, with its error messages.
 func CheckPeerURLs(list []string) ([]string, error) {
 	if len(list) == 0 {
 		return nil, errors.New("no valid URLs given")
@@ -34,6 +33,5 @@ func CheckPeerURLs(list []string) ([]string, error) {
 		}
 		urls[i] = u.String()
 	}
-	slices.Sort(urls)
 	return urls, nil
 }

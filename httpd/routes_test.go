@@ -50,7 +50,7 @@ func (c *trio) node(configure func(*cluster.Config)) *Server {
 	host := c.network.Host("h4")
 	cfg := cluster.Config{
 		Name: "n4", DataDir: filepath.Join(c.dir, "n4"), Network: c.network.Host("n4"), ListenPeer: []string{"n4:2380"},
-		PeerURL: "http://n4:2380", ClientURLs: []string{"http://h4:2379"}, Fatal: func(err error) { panic(err) },
+		PeerURLs: []string{"http://n4:2380"}, ClientURLs: []string{"http://h4:2379"}, Fatal: func(err error) { panic(err) },
 	}
 	if configure != nil {
 		configure(&cfg)
@@ -100,7 +100,7 @@ var nodeStates = []struct {
 		resp, body := c.ask(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, as("root"), "Content-Type: "+TypeJSON)
 		require.Equal(c.t, 201, resp.StatusCode, body)
 		return c.node(func(cfg *cluster.Config) { // the leader cannot reach it, so its state stays empty
-			cfg.PeerURL, cfg.Initial, cfg.Existing = "http://unreachable:2380", c.initial, true
+			cfg.PeerURLs, cfg.Initial, cfg.Existing = []string{"http://unreachable:2380"}, c.initial, true
 		}), 4
 	}},
 	{"catching up", false, func(c *trio) (*Server, int) {

@@ -26,7 +26,7 @@ func TestClientRestoresTables(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	n := node.New(node.Config{Backups: backup.Locations{Dirs: []string{dir}}, Config: cluster.Config{
-		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380",
+		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURLs: []string{"http://m1:2380"},
 		ClientURLs: []string{"http://m1:2379"}, Token: "t", Fatal: func(err error) { t.Errorf("fatal: %v", err) },
 	}})
 	go func() {

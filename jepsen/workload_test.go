@@ -118,7 +118,7 @@ func member(t *testing.T) (network *transport.Memory, endpoint string) {
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
 	m := node.New(node.Config{Config: cluster.Config{
-		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380",
+		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURLs: []string{"http://m1:2380"},
 		ClientURLs: []string{"http://m1:2379"}, Token: "t", HistoryEvents: ring,
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
 	}})

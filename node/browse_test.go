@@ -21,7 +21,7 @@ import (
 // The pages of Browse, joined together, equal a naive grouping of all keys.
 func TestBrowse(t *testing.T) {
 	n := node.New(node.Config{Config: cluster.Config{
-		Name: "one", DataDir: t.TempDir(), ListenPeer: []string{"one:2380"}, PeerURL: "http://one:2380", Network: transport.NewMemory().Host("one"),
+		Name: "one", DataDir: t.TempDir(), ListenPeer: []string{"one:2380"}, PeerURLs: []string{"http://one:2380"}, Network: transport.NewMemory().Host("one"),
 	}})
 	ctx, root := context.Background(), node.Embedder()
 	require.NoError(t, n.Start(ctx))

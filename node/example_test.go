@@ -20,7 +20,7 @@ func Example() {
 	defer os.RemoveAll(dir)
 
 	n := node.New(node.Config{Config: cluster.Config{
-		Name: "one", DataDir: dir, ListenPeer: []string{"one:2380"}, PeerURL: "http://one:2380", ClientURLs: []string{"http://one:2379"},
+		Name: "one", DataDir: dir, ListenPeer: []string{"one:2380"}, PeerURLs: []string{"http://one:2380"}, ClientURLs: []string{"http://one:2379"},
 		Network: transport.NewMemory().Host("one"), // use transport.TCP() for real sockets
 	}})
 	ctx := context.Background()

@@ -54,7 +54,7 @@ func (m *machine) start() error {
 		return err
 	}
 	member := node.New(node.Config{Config: cluster.Config{
-		Name: m.name, DataDir: m.dir, Network: network, ListenPeer: []string{m.name + ":2380"}, PeerURL: "http://" + m.name + ":2380",
+		Name: m.name, DataDir: m.dir, Network: network, ListenPeer: []string{m.name + ":2380"}, PeerURLs: []string{"http://" + m.name + ":2380"},
 		ClientURLs: []string{m.url()}, Initial: m.w.initial, Token: "t",
 		Replica: replica.Config{
 			ElectionTimeout: 200 * time.Millisecond, Tick: 100 * time.Millisecond, SnapshotEntries: 200,

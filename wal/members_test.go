@@ -130,7 +130,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		name := fmt.Sprintf("n%d", i+1)
 		m := &machine{w: w, name: name, dir: filepath.Join(dir, name), disk: newDisk()}
 		w.machines = append(w.machines, m)
-		w.initial = append(w.initial, cluster.InitialMember{Name: name, PeerURL: "http://" + name + ":2380"})
+		w.initial = append(w.initial, cluster.InitialMember{Name: name, PeerURLs: []string{"http://" + name + ":2380"}})
 	}
 	wal.SetDisk(t, func(op, path string, do func() error) error {
 		for _, m := range w.machines {

@@ -62,7 +62,7 @@ func TestDeployCompose(t *testing.T) {
 			t.Setenv(variable, value)
 		}
 		options := parseAgent(t, service.Command)
-		assert.Equal(t, "http://"+name+":2380", options.InitialAdvertisePeerURL)
+		assert.Equal(t, []string{"http://" + name + ":2380"}, options.AdvertisePeerURLs)
 		assert.Contains(t, options.RetryJoin, name+":2380")
 		assert.Equal(t, len(file.Services), options.BootstrapExpect)
 	}
@@ -94,7 +94,7 @@ func TestDeployKubernetes(t *testing.T) {
 		}
 	}
 	options := parseAgent(t, container.Args)
-	assert.Equal(t, "http://holdfast-0."+set.ServiceName+".default.svc:2380", options.InitialAdvertisePeerURL)
+	assert.Equal(t, []string{"http://holdfast-0." + set.ServiceName + ".default.svc:2380"}, options.AdvertisePeerURLs)
 	assert.Equal(t, []string{set.ServiceName + ".default.svc:2380"}, options.RetryJoin)
 	assert.Equal(t, set.Replicas, options.BootstrapExpect)
 }

@@ -23,7 +23,7 @@ import (
 // startMember returns a client of a member that serves the API at m1:2379.
 func startMember(t *testing.T) *http.Client {
 	host := transport.NewMemory().Host("m1")
-	n := node.New(node.Config{Config: cluster.Config{Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380", ClientURLs: []string{"http://m1:2379"}}})
+	n := node.New(node.Config{Config: cluster.Config{Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURLs: []string{"http://m1:2380"}, ClientURLs: []string{"http://m1:2379"}}})
 	require.NoError(t, n.Start(t.Context()))
 	require.True(t, n.Member().WaitReady(20*time.Second))
 	server := httpd.New(n, httpd.Config{})

@@ -34,7 +34,7 @@ func TestMain(m *testing.M) {
 func config(t *testing.T, memory *transport.Memory, dir string, mode cluster.Mode) Config {
 	host := memory.Host("n1")
 	n := node.New(node.Config{Config: cluster.Config{
-		Name: "n1", DataDir: dir, Mode: mode, Network: host, ListenPeer: []string{"n1:2380"}, PeerURL: "http://n1:2380",
+		Name: "n1", DataDir: dir, Mode: mode, Network: host, ListenPeer: []string{"n1:2380"}, PeerURLs: []string{"http://n1:2380"},
 		ClientURLs: []string{"http://n1:2379"}, Token: "t",
 		Replica: replica.Config{ElectionTimeout: 100 * time.Millisecond},
 		Fatal:   func(err error) { t.Errorf("fatal: %v", err) },

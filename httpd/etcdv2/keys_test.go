@@ -86,7 +86,7 @@ func BenchmarkEventEncode(b *testing.B) {
 // viewOf returns a store with some keys, whose values value computes.
 func viewOf(t *testing.T, keys []string, value func(key string) string) node.View {
 	n := node.New(node.Config{Config: cluster.Config{
-		Name: "m", DataDir: t.TempDir(), Network: transport.NewMemory().Host("m"), ListenPeer: []string{"m:2380"}, PeerURL: "http://m:2380", ClientURLs: []string{"http://m:2379"},
+		Name: "m", DataDir: t.TempDir(), Network: transport.NewMemory().Host("m"), ListenPeer: []string{"m:2380"}, PeerURLs: []string{"http://m:2380"}, ClientURLs: []string{"http://m:2379"},
 		Replica: replica.Config{ElectionTimeout: 50 * time.Millisecond},
 	}})
 	require.NoError(t, n.Start(t.Context()))

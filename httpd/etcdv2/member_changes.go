@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -90,5 +91,6 @@ func readMemberRequest(ctx *fasthttp.RequestCtx) (request memberRequest, ok bool
 		sendMessage(ctx, fasthttp.StatusBadRequest, err.Error())
 		return request, false
 	}
+	slices.Sort(request.PeerURLs) // as in etcd
 	return request, true
 }

@@ -45,6 +45,7 @@ func serveMemberAdd(c *call, r *pb.MemberAddRequest) error {
 	if err != nil {
 		return rpctypes.ErrGRPCMemberBadURLs
 	}
+	slices.Sort(urls) // as in etcd, which does not sort the URLs of an update
 	added, err := c.member.AddMember(c.ctx, c.caller, urls, r.IsLearner)
 	if err != nil {
 		return err

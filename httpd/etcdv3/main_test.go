@@ -85,13 +85,13 @@ func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func
 	var initial []cluster.InitialMember
 	for i := range members {
 		members[i] = &member{t: t, name: fmt.Sprint("n", i), network: network}
-		initial = append(initial, cluster.InitialMember{Name: members[i].name, PeerURL: "http://" + members[i].name + ":2380"})
+		initial = append(initial, cluster.InitialMember{Name: members[i].name, PeerURLs: []string{"http://" + members[i].name + ":2380"}})
 	}
 	for i, m := range members {
 		host := network.Host(m.name)
 		cfg := node.Config{Config: cluster.Config{
 			Name: m.name, DataDir: t.TempDir(), Network: host, Initial: initial, Token: "t",
-			ListenPeer: []string{m.name + ":2380"}, PeerURL: initial[i].PeerURL, ClientURLs: []string{"http://" + m.name + ":2379"},
+			ListenPeer: []string{m.name + ":2380"}, PeerURLs: initial[i].PeerURLs, ClientURLs: []string{"http://" + m.name + ":2379"},
 			Replica: replica.Config{ElectionTimeout: time.Second},
 		}}
 		api := Config{ProgressInterval: MinProgressInterval}

@@ -61,7 +61,7 @@ func newFixture(t *testing.T, limits httpd.Limits) *fixture {
 	host := f.network.Host("n1")
 	m := node.New(node.Config{Revision: "abc", Config: cluster.Config{
 		Name: "one", Build: "0.0.0-test", DataDir: filepath.Join(t.TempDir(), "data"), Network: host, Token: "test",
-		ListenPeer: []string{"n1:2380"}, PeerURL: "http://n1:2380", ClientURLs: []string{"http://" + clientAddr},
+		ListenPeer: []string{"n1:2380"}, PeerURLs: []string{"http://n1:2380"}, ClientURLs: []string{"http://" + clientAddr},
 		Replica: replica.Config{ElectionTimeout: 50 * time.Millisecond},
 		Fatal:   func(err error) { panic(err) },
 	}})

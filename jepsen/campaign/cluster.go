@@ -54,7 +54,7 @@ type node struct {
 // endpoint returns the node's URL as recorded in the history. Its scheme is always http; dial adds TLS if needed.
 func (n *node) endpoint() string { return "http://" + n.clientAddr }
 
-// peerURL returns the node's peer URL. As in the member list, the scheme is http even with TLS.
+// peerURL returns the node's peer URL. The scheme is http even with TLS, which the certificate flags enable.
 func (n *node) peerURL() string { return "http://" + n.peerAddr }
 
 // kill sends SIGKILL and waits for the exit. It fails if the process had already exited on its own.

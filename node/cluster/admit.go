@@ -54,7 +54,7 @@ func (m *Member) expects(id uint64, addr string) bool {
 // admit returns replica.ErrForbidden if authentication is enabled and the caller is not root.
 func (m *Member) admit(ctx context.Context, p *prober, addr string, id uint64) (uint64, error) {
 	table, _, _ := m.replica.Cluster()
-	url := "http://" + addr
+	url := m.cfg.likelyPeerURL(addr)
 	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
 	added := slices.IndexFunc(table, func(k kernel.Member) bool { return hasPeerURL(&k, url) && len(k.ClientURLs) == 0 && !m.isVoter(k.ID) })
 	switch {

@@ -9,10 +9,12 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/logs"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/peer"
@@ -43,9 +45,12 @@ var (
 
 // InitialMember is one member of --initial-cluster.
 type InitialMember struct {
-	Name    string
-	PeerURL string
+	Name     string
+	PeerURLs []string
 }
+
+// peerURL returns the URL at which the member is contacted.
+func (m InitialMember) peerURL() string { return members.MainURL(m.PeerURLs) }
 
 // Mode determines how a node finds its cluster.
 type Mode int
@@ -66,8 +71,9 @@ type Config struct {
 	Network transport.Network
 	// ListenPeer lists the host:port addresses on which to listen for peers.
 	ListenPeer []string
-	// PeerURL and ClientURLs are the URLs advertised to peers and to clients.
-	PeerURL    string
+	// PeerURLs and ClientURLs are the URLs advertised to peers and to clients. Peers connect to the [members.MainURL].
+	// Its scheme is only listed: Network determines whether connections use TLS.
+	PeerURLs   []string
 	ClientURLs []string
 	// Initial lists the members of a new static cluster, including this member. Default: only this member.
 	Initial []InitialMember
@@ -138,8 +144,10 @@ const DefaultBootstrapTimeout = 10 * time.Second
 // queryTimeout limits a single query to a peer.
 const queryTimeout = 2 * time.Second
 
-// memberID derives the ID of a static member. All members compute the same IDs from the same flags.
+// memberID derives the ID of a static member. All members compute the same IDs from the same flags. The scheme is
+// ignored, so that the IDs do not change when TLS is enabled.
 func memberID(peerURL, token string) uint64 {
+	peerURL = strings.Replace(peerURL, "https://", "http://", 1)
 	sum := sha1.Sum([]byte(peerURL + "\n" + token)) //nolint:gosec // see above
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
@@ -170,11 +178,23 @@ func peerURLOf(addr string) string { return (&url.URL{Scheme: "http", Host: addr
 
 // hasPeerURL reports whether one of m's peer URLs matches url, ignoring the scheme.
 func hasPeerURL(m *kernel.Member, url string) bool {
-	wanted, err := hostPort(url)
-	return err == nil && slices.ContainsFunc(m.PeerURLs, func(u string) bool {
-		addr, err := hostPort(u)
-		return err == nil && addr == wanted
-	})
+	addr, err := hostPort(url)
+	return err == nil && hasAddr(m.PeerURLs, addr)
+}
+
+// hasAddr reports whether one of the URLs has the given host:port.
+func hasAddr(urls []string, addr string) bool {
+	return slices.ContainsFunc(urls, func(u string) bool { return string(members.PeerAddr(u)) == addr })
+}
+
+// peerURL returns the URL at which this node is contacted.
+func (c *Config) peerURL() string { return members.MainURL(c.PeerURLs) }
+
+// likelyPeerURL returns the URL to register for another member of which only the address is known. It has the scheme of
+// this node's URL. That member registers its actual URLs when it starts.
+func (c *Config) likelyPeerURL(addr string) string {
+	scheme, _, _ := strings.Cut(c.peerURL(), "://")
+	return (&url.URL{Scheme: scheme, Host: addr}).String()
 }
 
 // joinList returns all configured join addresses.
@@ -184,7 +204,7 @@ func (c *Config) datacenter() string { return cmp.Or(c.Datacenter, DefaultDatace
 
 // peerAddr returns this node's advertised peer address.
 func (c *Config) peerAddr() string {
-	addr, _ := hostPort(c.PeerURL) // validated at startup
+	addr, _ := hostPort(c.peerURL()) // validated at startup
 	return addr
 }
 

@@ -180,7 +180,7 @@ func TestExisting(t *testing.T) {
 	put(t, first.Member, "/a", "1")
 	cfg := config(t, memory.Host("n2"), t.TempDir(), "n2:2380")
 	cfg.Name, cfg.Existing = "n2", true
-	cfg.Initial = []InitialMember{{"default", "http://n1:2380"}, {"n2", "http://n2:2380"}}
+	cfg.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}, {Name: "n2", PeerURLs: []string{"http://n2:2380"}}}
 	err := startError(t, cfg)
 	require.ErrorIs(t, err, ErrNotMember)
 	require.ErrorContains(t, err, "n1:2380 has no member with peer URL http://n2:2380; add this member first")
@@ -285,13 +285,13 @@ func TestBadConfig(t *testing.T) {
 	nw, dir := transport.NewMemory().Host("n1"), filepath.Join(t.TempDir(), "data")
 	long := string(make([]byte, kernel.MaxURLBytes+1))
 	for message, change := range map[string]func(*Config){
-		"missing host or port; use the form http://host:2380":    func(c *Config) { c.PeerURL = "n1" },
-		"does not include this member's peer URL http://n1:2380": func(c *Config) { c.Initial = []InitialMember{{"n2", "http://n2:2380"}} },
-		`peer URL: "n2": missing host or port`:                   func(c *Config) { c.Initial = append(c.Initial, InitialMember{"n2", "n2"}) },
+		"missing host or port; use the form http://host:2380":    func(c *Config) { c.PeerURLs = []string{"n1"} },
+		"does not include this member's peer URL http://n1:2380": func(c *Config) { c.Initial = []InitialMember{{Name: "n2", PeerURLs: []string{"http://n2:2380"}}} },
+		`peer URL: "n2": missing host or port`:                   func(c *Config) { c.Initial = append(c.Initial, InitialMember{Name: "n2", PeerURLs: []string{"n2"}}) },
 		"shorten the name or the URLs":                           func(c *Config) { c.ClientURLs = []string{long} },
 	} {
 		cfg := config(t, nw, dir, "n1:2380")
-		cfg.Initial = []InitialMember{{"default", "http://n1:2380"}}
+		cfg.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}}
 		change(&cfg)
 		require.ErrorContains(t, startError(t, cfg), message)
 		require.NoFileExists(t, filepath.Join(dir, raftDir, idFile))

@@ -18,32 +18,33 @@ const DefaultToken = "holdfast-cluster"
 // specified, and startup fails.
 func (m *Member) compareFlags(id memberIdentity) error {
 	var members []string
-	own := "" // this member's registered peer URL
+	addr := "" // this member's registered address
 	for _, v := range m.replica.Servers() {
-		url := peerURLOf(v.Addr)
-		members = append(members, url)
+		members = append(members, m.cfg.likelyPeerURL(v.Addr))
 		if v.ID == id.Member {
-			own = url
+			addr = v.Addr
 		}
 	}
-	if own == "" {
+	if addr == "" {
 		return nil // no leader has replicated the configuration yet
 	}
-	if m.cfg.PeerURL != own {
+	own := m.cfg.likelyPeerURL(addr)
+	if !hasAddr(m.cfg.PeerURLs, addr) {
 		// Check the name too, because the address may have been reassigned.
 		table, _ := m.replica.Members()
 		if slices.ContainsFunc(table, func(k kernel.Member) bool {
-			return k.ID != id.Member && hasPeerURL(&k, m.cfg.PeerURL) && (k.Name == m.cfg.Name || k.Name == "")
+			return k.ID != id.Member && hasPeerURL(&k, m.cfg.peerURL()) && (k.Name == m.cfg.Name || k.Name == "")
 		}) {
 			return fmt.Errorf("start: %s: %w: that member's peer URL is %s, not %s; set --data-dir to this member's directory, or correct --initial-advertise-peer-urls",
-				m.cfg.DataDir, ErrOtherMember, own, m.cfg.PeerURL)
+				m.cfg.DataDir, ErrOtherMember, own, m.cfg.peerURL())
 		}
 		m.moved = m.hasMoved(own)
 	}
 	var given []string
 	var ids []uint64
 	for _, i := range m.cfg.Initial {
-		given, ids = append(given, i.PeerURL), append(ids, memberID(i.PeerURL, m.cfg.Token))
+		given = append(given, i.peerURL())
+		ids = append(ids, memberID(i.peerURL(), m.cfg.Token))
 	}
 	slices.Sort(members)
 	slices.Sort(given)

@@ -23,16 +23,18 @@ func TestRestartFlags(t *testing.T) {
 	}{
 		{name: "first start", change: func(*Config) {}},
 		{name: "the same", change: func(*Config) {}},
-		{name: "given as a list", change: func(c *Config) { c.Initial = []InitialMember{{"default", "http://n1:2380"}} }},
+		{name: "given as a list", change: func(c *Config) { c.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}} }},
 		{name: "no token", change: func(c *Config) { c.Token = DefaultToken }},
 		{name: "another token", change: func(c *Config) { c.Token = "u" }, logs: []string{
 			"settings: --initial-cluster-token u is ignored: this member's ID is " + formatID(memberID("http://n1:2380", "t")) +
 				", not " + formatID(memberID("http://n1:2380", "u")) + "; the flag applies only when a member starts for the first time\n",
 		}},
-		{name: "a list", change: func(c *Config) { c.Initial = []InitialMember{{"n2", "http://n2:2380"}, {"default", "http://n1:2380"}} }, logs: []string{
+		{name: "a list", change: func(c *Config) {
+			c.Initial = []InitialMember{{Name: "n2", PeerURLs: []string{"http://n2:2380"}}, {Name: "default", PeerURLs: []string{"http://n1:2380"}}}
+		}, logs: []string{
 			"settings: --initial-cluster with http://n1:2380,http://n2:2380 is ignored: the current members are http://n1:2380; ",
 		}},
-		{name: "a loopback URL", change: func(c *Config) { c.PeerURL = "http://127.0.0.1:2380" }, logs: []string{
+		{name: "a loopback URL", change: func(c *Config) { c.PeerURLs = []string{"http://127.0.0.1:2380"} }, logs: []string{
 			"peer URL: keeping this member's registered URL http://n1:2380, because other hosts cannot reach http://127.0.0.1:2380; ",
 		}},
 		{name: "another name", change: func(c *Config) { c.Name = "b" }, logs: []string{

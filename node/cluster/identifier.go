@@ -49,19 +49,19 @@ func (d identifier) identify(ctx context.Context, found *memberIdentity) (id mem
 // identifyInitial returns the identity and initial configuration of a new member of a static cluster. It fails if a
 // peer reports that the member has run before.
 func (d identifier) identifyInitial(ctx context.Context) (id memberIdentity, err error) {
-	id.Member = memberID(d.cfg.PeerURL, d.cfg.Token)
+	id.Member = memberID(d.cfg.peerURL(), d.cfg.Token)
 	var ids []uint64
 	for _, i := range d.cfg.Initial {
-		addr, err := hostPort(i.PeerURL)
+		addr, err := hostPort(i.peerURL())
 		if err != nil {
 			return id, err
 		}
-		voter := memberID(i.PeerURL, d.cfg.Token)
+		voter := memberID(i.peerURL(), d.cfg.Token)
 		ids = append(ids, voter)
 		id.Voters = append(id.Voters, replica.Server{ID: voter, Addr: addr})
 	}
 	if !slices.Contains(ids, id.Member) {
-		return id, fmt.Errorf("start: --initial-cluster does not include this member's peer URL %s; list every member", d.cfg.PeerURL)
+		return id, fmt.Errorf("start: --initial-cluster does not include this member's peer URL %s; list every member", d.cfg.peerURL())
 	}
 	id.Cluster = clusterID(ids)
 	return id, d.checkNotBootstrapped(ctx, id.Member, id.Cluster, id.Voters)
@@ -166,11 +166,11 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 	var failures []string
 	stale, unlisted := false, false
 	for _, i := range d.cfg.Initial {
-		addr, err := hostPort(i.PeerURL)
+		addr, err := hostPort(i.peerURL())
 		if err != nil {
 			return id, err
 		}
-		if i.PeerURL == d.cfg.PeerURL {
+		if hasAddr(d.cfg.PeerURLs, addr) {
 			continue
 		}
 		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -180,7 +180,7 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 			failures = append(failures, err.Error())
 			continue
 		}
-		own := slices.IndexFunc(t.Members, func(k kernel.Member) bool { return hasPeerURL(&k, d.cfg.PeerURL) })
+		own := slices.IndexFunc(t.Members, func(k kernel.Member) bool { return hasPeerURL(&k, d.cfg.peerURL()) })
 		switch {
 		case own >= 0 && len(t.Members[own].ClientURLs) > 0:
 			return id, d.errBootstrapped(t.Members[own].ID, addr)
@@ -191,7 +191,7 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 			return memberIdentity{Member: t.Members[own].ID, Cluster: t.ClusterID, Lineage: t.Lineage}, nil
 		default:
 			unlisted = true
-			failures = append(failures, fmt.Sprintf("%s has no member with peer URL %s", addr, d.cfg.PeerURL))
+			failures = append(failures, fmt.Sprintf("%s has no member with peer URL %s", addr, d.cfg.peerURL()))
 		}
 	}
 	cause, advice := ErrUnverified, "start the other members first, or correct their peer URLs in --initial-cluster"
@@ -212,7 +212,7 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 // disk. To distinguish the two cases, raft/id is written before registration. begun is the member ID in
 // that file, or 0.
 func (d identifier) discover(ctx context.Context, begun uint64) error {
-	id := memberID(d.cfg.PeerURL, d.cfg.Token)
+	id := memberID(d.cfg.peerURL(), d.cfg.Token)
 	if begun != id {
 		registered, err := d.cfg.Discovery.Registered(ctx, id)
 		if err != nil {

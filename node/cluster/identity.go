@@ -39,6 +39,9 @@ type memberIdentity struct {
 	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the cluster's
 	// state, which is before it can become a voter.
 	JoinAddr string
+	// PeerURLs is the value of Config.PeerURLs when this member last finished starting. It distinguishes a changed
+	// flag, which must be registered, from a member update, which a restart must not undo.
+	PeerURLs []string
 	// Labels and UID hold values that the member has yet to publish; see Entry.
 	Labels []kernel.Label
 	UID    uint64
@@ -57,6 +60,7 @@ type identityJSON struct {
 	LeftAsLearner bool        `json:"left_as_learner,omitempty"`
 	Recovering    bool        `json:"recovering,omitempty"`
 	JoinAddr      string      `json:"join_addr,omitempty"`
+	PeerURLs      []string    `json:"peer_urls,omitempty"`
 	Labels        []labelJSON `json:"labels,omitempty"`
 	UID           uint64      `json:"uid,omitempty"`
 }
@@ -164,6 +168,7 @@ func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
 		id.HadLog = append(id.HadLog, member)
 	}
 	id.UID, id.JoinAddr = file.UID, file.JoinAddr
+	id.PeerURLs = file.PeerURLs
 	for _, l := range file.Labels {
 		label := kernel.Label{Member: id.Member, Name: l.Name, Value: l.Value}
 		if l.OfCluster {
@@ -206,6 +211,7 @@ func saveIdentity(dir string, id memberIdentity) error {
 		file.HadLog = append(file.HadLog, formatID(member))
 	}
 	file.UID, file.JoinAddr = id.UID, id.JoinAddr
+	file.PeerURLs = id.PeerURLs
 	for _, l := range id.Labels {
 		file.Labels = append(file.Labels, labelJSON{l.Member == 0, l.Name, l.Value})
 	}

@@ -29,7 +29,7 @@ func NewMemberID() uint64 {
 
 // firstIdentity returns the identity for creating a single-member cluster.
 func (a *Agent) firstIdentity() (memberIdentity, error) {
-	addr, err := hostPort(a.cfg.PeerURL)
+	addr, err := hostPort(a.cfg.peerURL())
 	id := a.memberID()
 	return memberIdentity{Member: id, Cluster: clusterID([]uint64{id}), Voters: []replica.Server{{ID: id, Addr: addr}}}, err
 }

@@ -27,6 +27,8 @@ type initializer struct {
 	id       uint64
 	identity *identityFile
 	replica  *replica.Replica
+	// peerURLsRejected is set if the cluster did not accept this member's peer URLs. They are tried again at the next start.
+	peerURLsRejected bool
 }
 
 // setUp runs in the background after a member starts. It proposes the commands that the log must
@@ -34,7 +36,7 @@ type initializer struct {
 //
 //  1. The leader raises the feature level to 1, which assigns the lineage, and adds the members
 //     of the initial configuration.
-//  2. Every member publishes its own labels, name and client URLs.
+//  2. Every member publishes its own labels, peer URLs, name and client URLs.
 //  3. The leader sets the quota and the cluster version.
 //
 // In a new single-member cluster, three of these commands increment the store index, so the
@@ -50,7 +52,7 @@ func (in *initializer) setUp(ctx context.Context) {
 		}
 		if next == nil {
 			switch {
-			case !in.isSetUp() || !in.clearPendingLabels():
+			case !in.isSetUp() || !in.recordPublished():
 				wait.Sleep(ctx, retryPause)
 			case in.replica.FeatureLevel() < kernel.BuildFeatureLevel:
 				wait.Sleep(ctx, featureLevelInterval)
@@ -67,6 +69,10 @@ func (in *initializer) setUp(ctx context.Context) {
 
 func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
 	result, err := in.replica.Propose(replica.Internal(ctx), c)
+	if _, update := c.(*kernel.UpdateMember); update && err == nil && result.Err != nil && result.Err.Code == kernel.CodeMemberExists {
+		in.cfg.Log.Warnf("peer URL: cannot register this member's URLs, because another member has the URL %s; correct --initial-advertise-peer-urls", result.Err.Cause)
+		in.peerURLsRejected = true
+	}
 	if err == nil && result.Err != nil && result.Err.Code != kernel.CodeMemberExists {
 		in.cfg.Log.Warnf("initialize cluster: %v", result.Err)
 		return result.Err
@@ -86,11 +92,16 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 		}
 	}
 	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
-	if i < 0 || !in.finishJoin() {
+	// A member is added to the table before it is added to the configuration, which hasNewPeerURLs needs.
+	configured := slices.ContainsFunc(in.replica.Servers(), func(s replica.Server) bool { return s.ID == in.id })
+	if i < 0 || !configured || !in.finishJoin() {
 		return nil
 	}
 	if c := in.labelCommand(); c != nil { // publish labels before the client URLs, which allow promotion
 		return c
+	}
+	if in.hasNewPeerURLs(&known[i]) {
+		return &kernel.UpdateMember{ID: in.id, PeerURLs: in.cfg.PeerURLs}
 	}
 	if !in.attributesPublished(&known[i]) {
 		return &kernel.PublishMember{ID: in.id, Name: in.cfg.Name, ClientURLs: in.cfg.ClientURLs}
@@ -112,7 +123,7 @@ func (in *initializer) membersCommand(ctx context.Context, level int, known []ke
 	}
 	for _, v := range in.replica.Servers() {
 		if !slices.ContainsFunc(known, func(k kernel.Member) bool { return k.ID == v.ID }) {
-			return &kernel.AddMember{Member: kernel.Member{ID: v.ID, UID: in.identity.get().UID, PeerURLs: []string{in.peerURL(v)}}}
+			return &kernel.AddMember{Member: kernel.Member{ID: v.ID, UID: in.identity.get().UID, PeerURLs: in.peerURLs(v)}}
 		}
 	}
 	return nil
@@ -135,6 +146,18 @@ func (in *initializer) attributesPublished(own *kernel.Member) bool {
 	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
 }
 
+// hasNewPeerURLs reports whether this member's flags have changed its peer URLs without changing its address, for example
+// to https. A new address needs more checks; see [Member.announceMove].
+func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
+	urls := in.cfg.PeerURLs
+	if in.peerURLsRejected || slices.Equal(urls, own.PeerURLs) || slices.Equal(urls, in.identity.get().PeerURLs) {
+		return false
+	}
+	servers := in.replica.Servers()
+	i := slices.IndexFunc(servers, func(s replica.Server) bool { return s.ID == in.id })
+	return i >= 0 && hasAddr(urls, servers[i].Addr) && hasAddr(own.PeerURLs, servers[i].Addr)
+}
+
 // nextFeatureLevel returns a feature level that all members support. Every build supports level 1, so a new cluster
 // gets its lineage without waiting for any member.
 func (in *initializer) nextFeatureLevel(ctx context.Context, level int) int {
@@ -150,11 +173,11 @@ func newLineage() (l kernel.Lineage) {
 	return l
 }
 
-// isSetUp reports whether the cluster is set up and has this member's name and client URLs.
+// isSetUp reports whether the cluster is set up and has this member's name and URLs.
 func (in *initializer) isSetUp() bool {
 	known, version, settings := in.replica.Cluster()
 	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
-	if version == "" || i < 0 || !in.attributesPublished(&known[i]) || in.labelCommand() != nil {
+	if version == "" || i < 0 || !in.attributesPublished(&known[i]) || in.hasNewPeerURLs(&known[i]) || in.labelCommand() != nil {
 		return false
 	}
 	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
@@ -166,14 +189,14 @@ func (in *initializer) isSetUp() bool {
 	return true
 }
 
-// peerURL returns the peer URL of an initial voter.
-func (in *initializer) peerURL(p replica.Server) string {
+// peerURLs returns the peer URLs of an initial voter.
+func (in *initializer) peerURLs(p replica.Server) []string {
 	for _, i := range in.cfg.Initial {
-		if memberID(i.PeerURL, in.cfg.Token) == p.ID {
-			return i.PeerURL
+		if memberID(i.peerURL(), in.cfg.Token) == p.ID {
+			return i.PeerURLs
 		}
 	}
-	return "http://" + p.Addr
+	return []string{in.cfg.likelyPeerURL(p.Addr)}
 }
 
 // labelCommand returns a command that sets the next unpublished label, or nil.
@@ -194,12 +217,22 @@ func (in *initializer) labelCommand() kernel.Command {
 	return nil
 }
 
-// clearPendingLabels removes the published labels and UID from raft/id, and reports whether it succeeded.
-func (in *initializer) clearPendingLabels() bool {
-	if id := in.identity.get(); len(id.Labels) == 0 && id.UID == 0 {
+// recordPublished records the published peer URLs in raft/id, and removes the published labels and UID from it. It
+// reports whether it succeeded.
+func (in *initializer) recordPublished() bool {
+	id := in.identity.get()
+	urls := in.cfg.PeerURLs
+	if in.peerURLsRejected {
+		urls = id.PeerURLs
+	}
+	if len(id.Labels) == 0 && id.UID == 0 && slices.Equal(id.PeerURLs, urls) {
 		return true
 	}
-	if err := in.identity.update(func(id *memberIdentity) { id.Labels, id.UID = nil, 0 }); err != nil {
+	err := in.identity.update(func(id *memberIdentity) {
+		id.Labels, id.UID = nil, 0
+		id.PeerURLs = urls
+	})
+	if err != nil {
 		in.cfg.Log.Warnf("%v; retrying", err)
 		return false
 	}
@@ -207,14 +240,12 @@ func (in *initializer) clearPendingLabels() bool {
 }
 
 // finishJoin deletes old copies of this cluster's data once this member has received a new copy, and reports whether
-// the join is complete. The applied state must already include this member.
+// the join is complete. The applied state and the configuration must already include this member, so that the new copy
+// is usable for recovery.
 func (in *initializer) finishJoin() bool {
 	id := in.identity.get()
 	if id.JoinAddr == "" {
 		return true
-	}
-	if !slices.ContainsFunc(in.replica.Servers(), func(s replica.Server) bool { return s.ID == in.id }) {
-		return false // the new copy is not usable for recovery yet
 	}
 	kept, err := keptDirs(in.cfg.DataDir, keptName(id.Lineage))
 	for _, dir := range kept {

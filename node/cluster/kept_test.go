@@ -99,7 +99,7 @@ func TestJoinWithWrongAddress(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		c.first("a").votes(1)
-		b := c.start("b", func(cfg *Config) { cfg.PeerURL = "http://typo:2380" })
+		b := c.start("b", func(cfg *Config) { cfg.PeerURLs = []string{"http://typo:2380"} })
 		require.ErrorContains(t, b.Join(t.Context(), "a", Credential{}), "--initial-advertise-peer-urls")
 	})
 }

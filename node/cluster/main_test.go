@@ -93,7 +93,7 @@ type trio struct {
 func newTrio(t *testing.T) *trio {
 	c := &trio{t: t, memory: transport.NewMemory(), dir: t.TempDir()}
 	for i := 1; i <= 3; i++ {
-		c.initial = append(c.initial, InitialMember{fmt.Sprintf("n%d", i), fmt.Sprintf("http://n%d:2380", i)})
+		c.initial = append(c.initial, InitialMember{Name: fmt.Sprintf("n%d", i), PeerURLs: []string{fmt.Sprintf("http://n%d:2380", i)}})
 	}
 	return c
 }

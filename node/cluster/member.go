@@ -67,7 +67,7 @@ func startMember(ctx context.Context, cfg Config, locked io.Closer, mux *transpo
 		cfg.BootstrapTimeout = DefaultBootstrapTimeout
 	}
 	if len(cfg.Initial) == 0 {
-		cfg.Initial = []InitialMember{{cfg.Name, cfg.PeerURL}}
+		cfg.Initial = []InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}}
 	}
 	m := &Member{cfg: cfg, lock: locked, mux: mux, removed: make(chan struct{})}
 	m.SetDeadServerAfter(cfg.DeadServerAfter)
@@ -87,13 +87,13 @@ func startMember(ctx context.Context, cfg Config, locked io.Closer, mux *transpo
 }
 
 func (m *Member) initializer() *initializer {
-	return &initializer{&m.cfg, m.id, &m.identity, m.replica}
+	return &initializer{cfg: &m.cfg, id: m.id, identity: &m.identity, replica: m.replica}
 }
 
 // checkLimits returns an error if the name or URLs are too long to be published.
 func checkLimits(cfg Config) error {
 	_, err := kernel.AppendCommand(nil, &kernel.AddMember{Member: kernel.Member{
-		ID: 1, Name: cfg.Name, PeerURLs: []string{cfg.PeerURL}, ClientURLs: cfg.ClientURLs,
+		ID: 1, Name: cfg.Name, PeerURLs: cfg.PeerURLs, ClientURLs: cfg.ClientURLs,
 	}})
 	if err != nil {
 		return fmt.Errorf("start: %w; shorten the name or the URLs", err)
@@ -108,7 +108,7 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 	rc.Name, rc.Network, rc.Log = m.cfg.Name, m.cfg.Network, m.cfg.Log.Module("replica")
 	rc.Dir = filepath.Join(m.cfg.DataDir, raftDir)
 	var err error
-	if rc.Addr, err = hostPort(m.cfg.PeerURL); err != nil {
+	if rc.Addr, err = hostPort(m.cfg.peerURL()); err != nil {
 		return err
 	}
 	id, restart, err := identifier{&m.cfg}.identify(ctx, found)
@@ -122,7 +122,7 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 	rc.Fatal = m.fatal
 	rc.ID, rc.ClusterID, rc.Voters = id.Member, id.Cluster, id.Voters
 	for _, i := range m.cfg.Initial {
-		if addr, err := hostPort(i.PeerURL); err == nil && addr != rc.Addr {
+		if addr, err := hostPort(i.peerURL()); err == nil && addr != rc.Addr {
 			rc.Peers = append(rc.Peers, addr)
 		}
 	}
@@ -230,8 +230,8 @@ func (m *Member) warnf(format string, args ...any) { m.cfg.Log.Warnf(format, arg
 // BootstrapTimeout. Otherwise, a member that was removed along with those peers would wait forever.
 func (m *Member) awaitFirstEntry(ctx context.Context) {
 	responds := func(peer InitialMember) bool {
-		addr, err := hostPort(peer.PeerURL)
-		if err != nil || peer.PeerURL == m.cfg.PeerURL {
+		addr, err := hostPort(peer.peerURL())
+		if err != nil || hasAddr(m.cfg.PeerURLs, addr) {
 			return false
 		}
 		ctx, cancel := context.WithTimeout(ctx, queryTimeout)

@@ -38,7 +38,7 @@ func (c *growing) config(i int) Config {
 	cfg := c.trio.config(i)
 	cfg.Existing = i > 1
 	if i > 1 {
-		cfg.Initial = append(slices.Clone(c.initial), InitialMember{cfg.Name, cfg.PeerURL})
+		cfg.Initial = append(slices.Clone(c.initial), InitialMember{Name: cfg.Name, PeerURLs: cfg.PeerURLs})
 	}
 	cfg.Fatal = func(err error) { c.fatal <- err }
 	return cfg
@@ -122,7 +122,7 @@ func TestGrowAndRemoveTheLeader(t *testing.T) {
 		voters(t, second, func(ids []uint64) bool { slices.Sort(ids); return slices.Equal(ids, []uint64{2, 3}) })
 		require.Equal(t, kernel.CodeMemberExists, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: first.ID()}}).Code)
 
-		c.initial = append(c.initial, InitialMember{"n2", "http://n2:2380"})
+		c.initial = append(c.initial, InitialMember{Name: "n2", PeerURLs: []string{"http://n2:2380"}})
 		cfg := c.config(1)
 		cfg.Network = c.memory.Host("nowhere") // the removal is detected without contacting a peer
 		_, err := Start(t.Context(), cfg)
@@ -254,7 +254,7 @@ func TestRemovedBeforeTheFirstEntry(t *testing.T) {
 		c.memory.Cut("n1", "n3")
 		cfg := c.config(3)
 		for i := range cfg.Initial {
-			cfg.Initial[i].PeerURL = strings.Replace(cfg.Initial[i].PeerURL, "n1", "n2", 1)
+			cfg.Initial[i].PeerURLs = []string{strings.Replace(cfg.Initial[i].PeerURLs[0], "n1", "n2", 1)}
 		}
 		start(t, cfg)
 		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
@@ -270,7 +270,7 @@ func TestRemovedWithItsOnlyPeer(t *testing.T) {
 		require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}}))
 		c.memory.Cut("n1", "n3")
 		cfg := c.config(3)
-		cfg.Initial[0] = InitialMember{"n2", "http://n2:2380"}
+		cfg.Initial[0] = InitialMember{Name: "n2", PeerURLs: []string{"http://n2:2380"}}
 		start(t, cfg).end(t)
 		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
 		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 2}))
@@ -361,7 +361,7 @@ func TestMoved(t *testing.T) {
 		second, third := c.join(first, 2), c.join(first, 3)
 		moved := func(i int) (Config, *lines) {
 			cfg, logged := c.config(i), &lines{}
-			cfg.PeerURL, cfg.ListenPeer, cfg.Log = fmt.Sprintf("http://n%d:3380", i), []string{fmt.Sprintf("n%d:3380", i)}, logs.New(logs.Options{Output: logged})
+			cfg.PeerURLs, cfg.ListenPeer, cfg.Log = []string{fmt.Sprintf("http://n%d:3380", i)}, []string{fmt.Sprintf("n%d:3380", i)}, logs.New(logs.Options{Output: logged})
 			return cfg, logged
 		}
 		at := func(m *running, id uint64, addr string) {
@@ -409,7 +409,7 @@ func TestCopyTakesThePlace(t *testing.T) {
 		}
 		cfg := c.config(3)
 		cfg.DataDir, cfg.Network = c.data(33), c.memory.Host("n4")
-		cfg.PeerURL, cfg.ListenPeer = "http://n4:2380", []string{"n4:2380"}
+		cfg.PeerURLs, cfg.ListenPeer = []string{"http://n4:2380"}, []string{"n4:2380"}
 		require.NoError(t, os.CopyFS(cfg.DataDir, runningDir{os.DirFS(c.data(3))}))
 		imposter := start(t, cfg)
 		votesAt := func(addr string) {
@@ -434,7 +434,7 @@ func TestSingleMoved(t *testing.T) {
 		put(t, m.Member, "/a", "1")
 		m.end(t)
 		cfg := c.config(1)
-		cfg.PeerURL, cfg.ListenPeer = "http://n1:3380", []string{"n1:3380"}
+		cfg.PeerURLs, cfg.ListenPeer = []string{"http://n1:3380"}, []string{"n1:3380"}
 		m = start(t, cfg)
 		eventually(t, "moved", func() bool {
 			return slices.Contains(m.Replica().Servers(), replica.Server{ID: m.ID(), Addr: "n1:3380"})

@@ -20,17 +20,14 @@ const moveRetryInterval = 500 * time.Millisecond
 // leader must first detect that the old address is unresponsive.
 const quietMoveAttempts = 5
 
-// hasMoved reports whether this member's peer URL differs from the registered URL, and logs the change. A change to a
-// loopback address is ignored, because it usually indicates a missing flag.
+// hasMoved reports whether this member has left the registered URL that it no longer advertises, and logs the change. A
+// change to a loopback address is ignored, because it usually indicates a missing flag.
 func (m *Member) hasMoved(known string) bool {
-	if m.cfg.PeerURL == known {
+	if members.BecomesLoopback(m.cfg.peerURL(), known) {
+		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls", known, m.cfg.peerURL())
 		return false
 	}
-	if members.BecomesLoopback(m.cfg.PeerURL, known) {
-		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls", known, m.cfg.PeerURL)
-		return false
-	}
-	m.logf("peer URL: changed from %s to %s; notifying the cluster", known, m.cfg.PeerURL)
+	m.logf("peer URL: changed from %s to %s; notifying the cluster", known, m.cfg.peerURL())
 	return true
 }
 
@@ -41,11 +38,11 @@ func (m *Member) announceMove(ctx context.Context) {
 	reason := ""
 	for tries := 1; !slices.Contains(m.replica.Servers(), replica.Server{ID: m.id, Addr: addr}) && ctx.Err() == nil; tries++ {
 		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
-		err := m.replica.Mover().Announce(queryCtx, []string{m.cfg.PeerURL})
+		err := m.replica.Mover().Announce(queryCtx, m.cfg.PeerURLs)
 		cancel()
 		if err != nil && ctx.Err() == nil && tries >= quietMoveAttempts && err.Error() != reason {
 			reason = err.Error()
-			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.PeerURL, err)
+			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.peerURL(), err)
 		}
 		wait.Sleep(ctx, moveRetryInterval)
 	}
@@ -76,7 +73,7 @@ func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
 	addrs = append(addrs, p.resolve(ctx, p.cfg.joinList()...)...)
 	for _, i := range p.cfg.Initial {
-		if addr, err := hostPort(i.PeerURL); err == nil {
+		if addr, err := hostPort(i.peerURL()); err == nil {
 			addrs = append(addrs, addr)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"holdfast/node/health"
+	"holdfast/node/members"
 )
 
 // Nodes returns all nodes, sorted by name. Member names, IDs and addresses come from the log; statuses and non-members
@@ -62,10 +63,7 @@ func (m *Member) nodes() (nodes []Node) {
 	table, _ := m.replica.Members() // works even without a leader
 	id := m.mux.Identity()
 	for _, k := range table {
-		if len(k.PeerURLs) == 0 {
-			continue
-		}
-		addr, err := hostPort(k.PeerURLs[0])
+		addr, err := hostPort(members.MainURL(k.PeerURLs))
 		if err != nil {
 			continue // for example, a unix:// URL added by an etcd client
 		}

@@ -117,6 +117,7 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 	known := false
 	if r.Member, known = state.Member(r.id.Member); !known {
 		r.Member = kernel.Member{ID: r.id.Member, PeerURLs: []string{peerURLOf(r.self.Addr)}}
+		r.id.PeerURLs = nil // register the actual URLs at the next start
 	}
 	for _, m := range state.Members() {
 		if m.ID != r.id.Member {

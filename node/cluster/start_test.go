@@ -21,7 +21,7 @@ import (
 
 func config(t *testing.T, nw transport.Network, dir, addr string) Config {
 	return Config{
-		Name: "default", DataDir: dir, Network: nw, ListenPeer: []string{addr}, PeerURL: "http://" + addr,
+		Name: "default", DataDir: dir, Network: nw, ListenPeer: []string{addr}, PeerURLs: []string{"http://" + addr},
 		ClientURLs: []string{"http://127.0.0.1:2379"}, Token: "t",
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) }, Log: logs.New(logs.Options{Output: os.Stderr}),
 	}
@@ -83,7 +83,7 @@ func TestRestart(t *testing.T) {
 
 	cfg := config(t, nw, dir, "n1:2380")
 	cfg.Name, cfg.Token, cfg.ClientURLs = "renamed", "another", []string{"http://127.0.0.1:9999"}
-	cfg.Initial = []InitialMember{{"renamed", "http://n1:2380"}, {"n2", "http://n2:2380"}}
+	cfg.Initial = []InitialMember{{Name: "renamed", PeerURLs: []string{"http://n1:2380"}}, {Name: "n2", PeerURLs: []string{"http://n2:2380"}}}
 	m = start(t, cfg)
 	require.Equal(t, status.ID, m.ID())
 	require.Equal(t, status.ClusterID, m.Replica().Status().ClusterID)

@@ -172,9 +172,7 @@ func (c *Checker) Members() []Member {
 	var list []Member
 	for i := range table {
 		m := Member{ID: table[i].ID, UID: table[i].UID, Name: table[i].Name, Learner: table[i].Learner, State: MemberAlive}
-		if len(table[i].PeerURLs) > 0 {
-			m.Addr = string(members.PeerAddr(table[i].PeerURLs[0]))
-		}
+		m.Addr = string(members.PeerAddr(members.MainURL(table[i].PeerURLs)))
 		list = append(list, m)
 	}
 	for _, s := range servers {

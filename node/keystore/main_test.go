@@ -23,13 +23,13 @@ func start(t *testing.T, members int) []*Keystore {
 	network, dir := transport.NewMemory(), t.TempDir()
 	var initial []cluster.InitialMember
 	for i := range members {
-		initial = append(initial, cluster.InitialMember{Name: fmt.Sprint("m", i), PeerURL: fmt.Sprintf("http://m%d:2380", i)})
+		initial = append(initial, cluster.InitialMember{Name: fmt.Sprint("m", i), PeerURLs: []string{fmt.Sprintf("http://m%d:2380", i)}})
 	}
 	list := make([]*Keystore, members)
 	for i, m := range initial {
-		addr := strings.TrimPrefix(m.PeerURL, "http://")
+		addr := strings.TrimPrefix(m.PeerURLs[0], "http://")
 		running, err := cluster.Start(context.Background(), cluster.Config{
-			Name: m.Name, DataDir: filepath.Join(dir, m.Name), Network: network.Host(m.Name), ListenPeer: []string{addr}, PeerURL: m.PeerURL,
+			Name: m.Name, DataDir: filepath.Join(dir, m.Name), Network: network.Host(m.Name), ListenPeer: []string{addr}, PeerURLs: m.PeerURLs,
 			Initial: initial, Token: "t", Fatal: func(err error) { t.Errorf("fatal: %v", err) },
 		})
 		require.NoError(t, err)

@@ -1,6 +1,7 @@
 package members
 
 import (
+	"cmp"
 	"net"
 	"net/url"
 	"slices"
@@ -87,10 +88,29 @@ func (p LogPosition) Before(q LogPosition) bool {
 	return p.Term < q.Term || p.Term == q.Term && p.Index < q.Index
 }
 
-// PeerAddrs returns the host:port of a member's peer URLs.
+// MainURL returns the peer URL at which other members contact a member, or "" if there are no URLs. The choice does not
+// depend on the order or the schemes, so all members make the same one. Loopback addresses are chosen last.
+func MainURL(peerURLs []string) string {
+	if len(peerURLs) == 0 {
+		return ""
+	}
+	return slices.MinFunc(peerURLs, comparePeerURLs)
+}
+
+func comparePeerURLs(a, b string) int {
+	switch {
+	case isLoopback(a) == isLoopback(b):
+		return cmp.Compare(PeerAddr(a), PeerAddr(b))
+	case isLoopback(a):
+		return 1
+	}
+	return -1
+}
+
+// PeerAddrs returns the host:port of a member's peer URLs, starting with its [MainURL].
 func PeerAddrs(m *kernel.Member) []raft.ServerAddress {
 	var addrs []raft.ServerAddress
-	for _, text := range m.PeerURLs {
+	for _, text := range slices.SortedFunc(slices.Values(m.PeerURLs), comparePeerURLs) {
 		if addr := PeerAddr(text); addr != "" {
 			addrs = append(addrs, addr)
 		}

@@ -96,7 +96,7 @@ func (m *Mover) reclaimAddress(ctx context.Context) {
 		if i < 0 || len(info.Members[i].PeerURLs) == 0 || slices.Contains(members.PeerAddrs(&info.Members[i]), raft.ServerAddress(m.cfg.Addr)) {
 			return
 		}
-		known, err := url.Parse(info.Members[i].PeerURLs[0])
+		known, err := url.Parse(members.MainURL(info.Members[i].PeerURLs))
 		if err != nil {
 			return
 		}

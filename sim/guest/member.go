@@ -44,7 +44,7 @@ func member(args []string) error {
 		if !ok {
 			return fmt.Errorf("guest: member: invalid initial cluster %q; expected NAME=URL", one)
 		}
-		run.Initial = append(run.Initial, cluster.InitialMember{Name: peer, PeerURL: url})
+		run.Initial = append(run.Initial, cluster.InitialMember{Name: peer, PeerURLs: []string{url}})
 	}
 	if registered, err := strconv.ParseBool(os.Getenv(note.DiscoveryEnv)); err == nil && !existing {
 		run.Discovery, run.Initial = discovery{registered, run.Initial}, nil
@@ -77,7 +77,7 @@ func configure(name, ip, knobsArg string, network transport.Network) (*node.Conf
 	log := logs.New(logs.Options{Output: os.Stderr, NoTime: true})
 	cfg := cluster.Config{
 		Name: name, DataDir: dataDir(name), Network: network,
-		ListenPeer: []string{ip + ":2380"}, PeerURL: "http://" + ip + ":2380", ClientURLs: []string{"http://" + ip + ":2379"},
+		ListenPeer: []string{ip + ":2380"}, PeerURLs: []string{"http://" + ip + ":2380"}, ClientURLs: []string{"http://" + ip + ":2379"},
 		Token: cluster.DefaultToken, Log: log, HistoryEvents: knobs.HistoryEvents, QuotaBytes: knobs.QuotaBytes,
 		Replica: replica.Config{
 			ElectionTimeout: knobs.ElectionTimeout, Tick: knobs.Tick, SnapshotEntries: knobs.SnapshotEntries,

@@ -32,7 +32,7 @@ func gossipNode(args []string) error {
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
-	cfg.Mode, cfg.PeerURL, cfg.LookupHost, cfg.DeadServerAfter = cluster.Server, "http://"+flags.Advertise+":2380", lookupHost, flags.DeadAfter
+	cfg.Mode, cfg.PeerURLs, cfg.LookupHost, cfg.DeadServerAfter = cluster.Server, []string{"http://" + flags.Advertise + ":2380"}, lookupHost, flags.DeadAfter
 	cfg.Bootstrap, cfg.BootstrapExpect, cfg.Join, cfg.RetryJoin = flags.Bootstrap, flags.Expect, flags.Join, flags.RetryJoin
 	cfg.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) {
 		return startGossip(c, flags.GossipInterval, flags.FailAfter), nil

@@ -38,7 +38,7 @@ func (d *drill) makeMistakes(name string) {
 	}
 	asServer := func(cfg *node.Config) { cfg.Mode = cluster.Server }
 
-	rejected("peer URL without a port", func(cfg *node.Config) { cfg.PeerURL = "http://" + d.IP })
+	rejected("peer URL without a port", func(cfg *node.Config) { cfg.PeerURLs = []string{"http://" + d.IP} })
 	rejected("long name", func(cfg *node.Config) { cfg.Name = strings.Repeat("n", kernel.MaxNameBytes+1) })
 	rejected("peer port in use", func(cfg *node.Config) { cfg.ListenPeer = append(cfg.ListenPeer, cfg.ListenPeer...) })
 
@@ -79,8 +79,8 @@ func (d *drill) makeMistakes(name string) {
 
 	// Flags that apply only to a new cluster are ignored, and so is a peer URL that other hosts cannot reach.
 	s := d.start("renamed", d.IP, func(cfg *node.Config) {
-		cfg.DataDir, cfg.Token, cfg.PeerURL, cfg.HistoryEvents = dir, "other", "http://127.0.0.1:2380", cfg.HistoryEvents+1
-		cfg.Initial = []cluster.InitialMember{{Name: cfg.Name, PeerURL: cfg.PeerURL}, {Name: secondName, PeerURL: "http://" + secondIP + ":2380"}}
+		cfg.DataDir, cfg.Token, cfg.PeerURLs, cfg.HistoryEvents = dir, "other", []string{"http://127.0.0.1:2380"}, cfg.HistoryEvents+1
+		cfg.Initial = []cluster.InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}, {Name: secondName, PeerURLs: []string{"http://" + secondIP + ":2380"}}}
 	})
 	s.awaitReady().request("PUT", "/v2/keys/drill?value=kept", nil)
 	d.addUnreachable(s)
@@ -91,9 +91,9 @@ func (d *drill) makeMistakes(name string) {
 func (d *drill) addUnreachable(s *server) {
 	ctx, cfg := context.Background(), d.configure(secondName, secondIP)
 	cfg.Existing, cfg.BootstrapTimeout, cfg.ListenPeer, cfg.Fatal = true, time.Second, []string{secondIP + ":2381"}, nil
-	cfg.Initial = []cluster.InitialMember{{Name: cfg.Name, PeerURL: cfg.PeerURL}, {Name: firstName, PeerURL: "http://" + s.ip + ":2380"}}
+	cfg.Initial = []cluster.InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}, {Name: firstName, PeerURLs: []string{"http://" + s.ip + ":2380"}}}
 	mustFail("start before being added", node.New(*cfg).Start(ctx), cluster.ErrNotMember)
-	_, err := s.Member().AddMember(ctx, node.Embedder(), []string{cfg.PeerURL}, false)
+	_, err := s.Member().AddMember(ctx, node.Embedder(), cfg.PeerURLs, false)
 	must("add a member", err)
 	n := node.New(*cfg)
 	must("start the added member", n.Start(ctx))

@@ -25,7 +25,7 @@ func startMember(t *testing.T) *transport.Memory {
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
 	m := node.New(node.Config{Config: cluster.Config{
-		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURL: "http://m1:2380",
+		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURLs: []string{"http://m1:2380"},
 		ClientURLs: []string{"http://m1:2379"}, Token: "t",
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
 	}})

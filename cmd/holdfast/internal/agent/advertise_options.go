@@ -42,7 +42,7 @@ func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) 
 	return list
 }
 
-// peerOptions sets the advertised peer URL and the initial cluster, and checks that they agree. An existing member needs no
+// peerOptions sets the advertised peer URLs and the initial cluster, and checks that they agree. An existing member needs no
 // such agreement, because it may have changed its name or address since the cluster was created.
 func (p *optionParser) peerOptions(o *Options) {
 	const flag = "initial-advertise-peer-urls"
@@ -54,24 +54,50 @@ func (p *optionParser) peerOptions(o *Options) {
 	if len(advertised) == 0 {
 		return
 	}
-	o.InitialAdvertisePeerURL = advertised[0]
 	o.InitialCluster = p.initialCluster(o.Name)
+	var listed []string
 	self := slices.IndexFunc(o.InitialCluster, func(m cluster.InitialMember) bool { return m.Name == o.Name })
+	if self >= 0 {
+		listed = o.InitialCluster[self].PeerURLs
+	}
+	o.AdvertisePeerURLs = withListedHosts(advertised, listed)
 	switch {
-	case self >= 0 && slices.ContainsFunc(advertised, func(u string) bool { return sameAddress(u, o.InitialCluster[self].PeerURL) }):
-		o.InitialAdvertisePeerURL = o.InitialCluster[self].PeerURL // the member's ID is derived from this form
+	case slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listed)):
 	case cluster.HasMember(o.DataDir):
 	case self >= 0:
-		p.fail("initial-cluster", fmt.Sprintf("lists %s=%s, but this member advertises %s", o.Name, o.InitialCluster[self].PeerURL, advertised[0]),
-			"use the same URL in --"+flag)
+		p.fail("initial-cluster", fmt.Sprintf("lists %s=%s, but this member advertises %s", o.Name, strings.Join(listed, ","), strings.Join(advertised, ",")),
+			"use the same URLs in --"+flag)
 	case o.InitialCluster != nil:
 		p.fail("initial-cluster", fmt.Sprintf("does not include this member (--name %s)", o.Name), "add the member or check --name")
 	case o.InitialClusterState == stateExisting:
 		p.fail("initial-cluster-state", "requires --initial-cluster", "use it to list the cluster's members")
 	}
-	if len(advertised) > 1 {
-		p.note("--%s: a member has only one peer URL, so the other members will use %s", flag, o.InitialAdvertisePeerURL)
+}
+
+// withListedHosts returns the advertised URLs, sorted. If one of them is another name for a URL that --initial-cluster lists,
+// it gets the listed host, from which the member's ID is derived.
+func withListedHosts(advertised, listed []string) (urls []string) {
+	for _, u := range advertised {
+		if !slices.Contains(addresses(listed), HostPort(u)) {
+			if i := slices.IndexFunc(listed, func(other string) bool { return sameAddress(u, other) }); i >= 0 {
+				scheme, _, _ := strings.Cut(u, "://")
+				_, host, _ := strings.Cut(listed[i], "://")
+				u = scheme + "://" + host
+			}
+		}
+		urls = append(urls, u)
 	}
+	slices.Sort(urls)
+	return slices.Compact(urls)
+}
+
+// addresses returns the distinct host:port addresses of URLs, sorted.
+func addresses(urls []string) (list []string) {
+	for _, u := range urls {
+		list = append(list, HostPort(u))
+	}
+	slices.Sort(list)
+	return slices.Compact(list)
 }
 
 // sameAddress reports whether two URLs have the same port, and hosts that are equal or resolve to a common address.

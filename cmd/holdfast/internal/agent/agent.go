@@ -129,7 +129,7 @@ func flags() []cli.Flag {
 			text("listen-client-http-urls", "", "additional `URLS` to listen on for client traffic, which are not advertised"),
 			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
 			text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
-			text("initial-advertise-peer-urls", "", "peer `URL` to advertise (default: the first of --listen-peer-urls)"),
+			text("initial-advertise-peer-urls", "", "comma-separated peer `URLS` to advertise (default: the first of --listen-peer-urls)"),
 			text("listen-ops-urls", DefaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
 			text("cors", "", "comma-separated `ORIGINS` allowed to send cross-origin requests, or * for all"),
 			text("host-whitelist", "", "comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),

@@ -38,7 +38,7 @@ func (p *optionParser) consulOptions(o *Options) {
 		p.fail("bootstrap-expect", "only a node started with --server can create a cluster", "add --server")
 	case o.Bootstrap && o.BootstrapExpect > 0:
 		p.fail("bootstrap-expect", "cannot be combined with --bootstrap", "remove one of the flags")
-	case o.Mode != cluster.Static && strings.Contains(o.InitialAdvertisePeerURL, "%"):
+	case o.Mode != cluster.Static && strings.Contains(strings.Join(o.AdvertisePeerURLs, ","), "%"):
 		p.fail("initial-advertise-peer-urls", "gossip does not support IPv6 zones", "advertise an address that is not link-local, or use --initial-cluster")
 	case o.Mode != cluster.Static && o.Discovery != nil:
 		p.fail("discovery", "cannot be combined with --server or --client", "remove one of the flags")
@@ -50,7 +50,7 @@ func (p *optionParser) consulOptions(o *Options) {
 	}
 	o.JoinAuthorization = p.joinAuthorization(o)
 	if o.Mode != cluster.Static && !p.cmd.IsSet("name") {
-		o.Name = urlHost(o.InitialAdvertisePeerURL)
+		o.Name = o.peerHost()
 	}
 }
 
@@ -98,7 +98,7 @@ func PeerAddress(text string) string {
 	if u, err := ParseAddress(text); err == nil {
 		return HostPort(u)
 	}
-	return strings.TrimPrefix(plainPeerURL(text), "http://")
+	return strings.TrimPrefix(strings.TrimPrefix(text, "https://"), "http://")
 }
 
 // joinAddrs parses a list of peer addresses. The port is optional.

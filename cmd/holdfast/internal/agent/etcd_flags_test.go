@@ -103,21 +103,22 @@ func TestTLSRestrictions(t *testing.T) {
 	assert.True(t, o.peerPortIsOpen())
 }
 
-func TestAdvertisedPeerURL(t *testing.T) {
+func TestAdvertisedPeerURLs(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--listen-peer-urls=http://0.0.0.0:1":                               "http://localhost:1",
 		"--listen-peer-urls=http://127.0.0.1:1,http://10.0.0.1:1":           "http://10.0.0.1:1",
+		"--initial-advertise-peer-urls=https://[::1]:1/ --peer-auto-tls":    "https://[::1]:1",
 		"--initial-advertise-peer-urls=http://0.0.0.0:1":                    "http://0.0.0.0:1",
 		"--initial-cluster=default=http://localhost:2380":                   "http://localhost:2380",
 		"--initial-cluster=default=http://localhost:2380 --name=other":      "http://127.0.0.1:2380",
-		"--initial-advertise-peer-urls=http://10.0.0.1:1,http://10.0.0.2:1": "http://10.0.0.1:1",
+		"--initial-advertise-peer-urls=http://10.0.0.1:1,http://10.0.0.2:1": "http://10.0.0.1:1,http://10.0.0.2:1",
 		"--initial-advertise-peer-urls=http://10.0.0.1:1,http://10.0.0.2:1 " +
-			"--initial-cluster=default=http://10.0.0.2:1,default=http://10.0.0.1:1": "http://10.0.0.2:1",
+			"--initial-cluster=default=http://10.0.0.2:1,default=http://10.0.0.1:1": "http://10.0.0.1:1,http://10.0.0.2:1",
 	} {
 		o := optionsOf(t, strings.Fields(flags)...)
-		assert.Equal(t, want, o.InitialAdvertisePeerURL, flags)
+		assert.Equal(t, strings.Split(want, ","), o.AdvertisePeerURLs, flags)
 		if o.InitialCluster != nil {
-			assert.Equal(t, []cluster.InitialMember{{Name: o.Name, PeerURL: want}}, o.InitialCluster, flags)
+			assert.Equal(t, []cluster.InitialMember{{Name: o.Name, PeerURLs: o.AdvertisePeerURLs}}, o.InitialCluster, flags)
 		}
 	}
 }

@@ -56,28 +56,28 @@ type Options struct {
 	Name    string
 	DataDir string
 
-	ListenClientURLs        []string
-	AdvertiseClientURLs     []string
-	ListenPeerURLs          []string
-	InitialAdvertisePeerURL string
-	ListenOpsURLs           []string
-	OptionalOpsPort         bool // ListenOpsURLs has its default value, so the node also starts without that port
-	Browsers                httpd.BrowserPolicy
-	ClientMetrics           bool                    // serve /metrics on the client port
-	UI                      bool                    // serve the web console
-	InitialCluster          []cluster.InitialMember // in flag order; nil for a single-member cluster
-	Discovery               *url.URL                // discovery token URL, or nil
-	InitialClusterState     string                  // stateNew or stateExisting
-	InitialClusterToken     string
-	HeartbeatInterval       time.Duration
-	ElectionTimeout         time.Duration
-	SnapshotCount           uint64 // log entries between snapshots; 0 if not set
-	HistoryEvents           int    // initial value for a new cluster; 0 if not set
-	QuotaBytes              int64  // initial value for a new cluster; 0 if not set
-	Pprof                   bool   // serve /debug/pprof/
-	LogLevel                hclog.Level
-	LogFormat               string // logText or logJSON
-	AuditLog                string // file path, "-" for standard output, or empty to disable
+	ListenClientURLs    []string
+	AdvertiseClientURLs []string
+	ListenPeerURLs      []string
+	AdvertisePeerURLs   []string // sorted, as in etcd
+	ListenOpsURLs       []string
+	OptionalOpsPort     bool // ListenOpsURLs has its default value, so the node also starts without that port
+	Browsers            httpd.BrowserPolicy
+	ClientMetrics       bool                    // serve /metrics on the client port
+	UI                  bool                    // serve the web console
+	InitialCluster      []cluster.InitialMember // in flag order; nil for a single-member cluster
+	Discovery           *url.URL                // discovery token URL, or nil
+	InitialClusterState string                  // stateNew or stateExisting
+	InitialClusterToken string
+	HeartbeatInterval   time.Duration
+	ElectionTimeout     time.Duration
+	SnapshotCount       uint64 // log entries between snapshots; 0 if not set
+	HistoryEvents       int    // initial value for a new cluster; 0 if not set
+	QuotaBytes          int64  // initial value for a new cluster; 0 if not set
+	Pprof               bool   // serve /debug/pprof/
+	LogLevel            hclog.Level
+	LogFormat           string // logText or logJSON
+	AuditLog            string // file path, "-" for standard output, or empty to disable
 
 	V3            etcdv3.Config
 	V3Limits      mvcc.Limits   // fields are 0 if not set
@@ -409,20 +409,30 @@ func (p *optionParser) discovery() *url.URL {
 	return u
 }
 
-// parseInitialCluster parses a member list in the format of --initial-cluster. On error, advice suggests a fix.
+// parseInitialCluster parses a member list in the format of --initial-cluster. As in etcd, a member with several peer URLs
+// is listed once for each. On error, advice suggests a fix.
 func parseInitialCluster(text string) (members []cluster.InitialMember, advice string, err error) {
 	for _, entry := range cmdline.SplitList(text) {
-		m, err := parseInitialMember(entry)
+		name, peerURL, err := parseInitialEntry(entry)
 		if err != nil {
 			return nil, "use the form NAME=http://HOST:PORT,NAME=http://HOST:PORT", err
 		}
-		if slices.ContainsFunc(members, func(o cluster.InitialMember) bool { return o.Name == m.Name }) {
-			continue // etcd's syntax for another URL of the same member
+		if slices.ContainsFunc(members, func(m cluster.InitialMember) bool {
+			return m.Name != name && slices.Contains(addresses(m.PeerURLs), HostPort(peerURL))
+		}) {
+			return nil, "give each member its own address", fmt.Errorf("%s has a duplicate address", entry)
 		}
-		if slices.ContainsFunc(members, func(o cluster.InitialMember) bool { return o.PeerURL == m.PeerURL }) {
-			return nil, "list each member once", fmt.Errorf("%s=%s has a duplicate address", m.Name, m.PeerURL)
+		i := slices.IndexFunc(members, func(m cluster.InitialMember) bool { return m.Name == name })
+		if i < 0 {
+			i = len(members)
+			members = append(members, cluster.InitialMember{Name: name})
 		}
-		members = append(members, m)
+		urls := append(members[i].PeerURLs, peerURL)
+		slices.Sort(urls)
+		members[i].PeerURLs = slices.Compact(urls)
+		if len(members[i].PeerURLs) > maxURLs {
+			return nil, "shorten the list", fmt.Errorf("%s has more than %d addresses", name, maxURLs)
+		}
 	}
 	if len(members) > maxInitialMembers {
 		return nil, "shorten the list", fmt.Errorf("too many members: %d (maximum %d)", len(members), maxInitialMembers)
@@ -430,20 +440,20 @@ func parseInitialCluster(text string) (members []cluster.InitialMember, advice s
 	return members, "", nil
 }
 
-func parseInitialMember(entry string) (cluster.InitialMember, error) {
+// parseInitialEntry parses one NAME=URL pair.
+func parseInitialEntry(entry string) (name, peerURL string, err error) {
 	name, address, found := strings.Cut(entry, "=")
 	if !found {
-		return cluster.InitialMember{}, fmt.Errorf("invalid member %q", entry)
+		return "", "", fmt.Errorf("invalid member %q", entry)
 	}
 	if cause := badName(name); cause != "" {
-		return cluster.InitialMember{}, fmt.Errorf("%q: %s", entry, cause)
+		return "", "", fmt.Errorf("%q: %s", entry, cause)
 	}
-	peerURL, err := ParseAddress(address)
+	peerURL, err = ParseAddress(address)
 	if err != nil {
-		return cluster.InitialMember{}, err
+		return "", "", err
 	}
-	peerURL = plainPeerURL(peerURL)
-	return cluster.InitialMember{Name: name, PeerURL: peerURL}, nil
+	return name, peerURL, nil
 }
 
 // yieldOpsPort disables the default operations port if another flag uses its port number.

@@ -35,7 +35,7 @@ func TestAgentDefaults(t *testing.T) {
 	assert.Equal(t, Options{
 		Name: "default", DataDir: "holdfast.data", Datacenter: "dc1", UI: true, ClientMetrics: true,
 		ListenClientURLs: []string{"http://127.0.0.1:2379"}, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"},
-		ListenPeerURLs: []string{"http://127.0.0.1:2380"}, InitialAdvertisePeerURL: "http://127.0.0.1:2380",
+		ListenPeerURLs: []string{"http://127.0.0.1:2380"}, AdvertisePeerURLs: []string{"http://127.0.0.1:2380"},
 		ListenOpsURLs: []string{"http://127.0.0.1:4200"}, OptionalOpsPort: true,
 		InitialClusterState: "new", InitialClusterToken: "holdfast-cluster",
 		HeartbeatInterval: 100 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, MaxClockOffset: 10 * time.Second,
@@ -50,9 +50,9 @@ func TestAgentFlags(t *testing.T) {
 		Name: "n1", DataDir: "d", Datacenter: "west",
 		ListenClientURLs:    []string{"http://0.0.0.0:1", "http://[::1]:2"},
 		AdvertiseClientURLs: []string{"http://node1.example.org:1"},
-		ListenPeerURLs:      []string{"http://10.0.0.1:3"}, InitialAdvertisePeerURL: "http://10.0.0.1:3",
+		ListenPeerURLs:      []string{"http://10.0.0.1:3"}, AdvertisePeerURLs: []string{"http://10.0.0.1:3"},
 		ListenOpsURLs:       []string{"http://localhost:4"},
-		InitialCluster:      []cluster.InitialMember{{Name: "n2", PeerURL: "http://10.0.0.2:3"}, {Name: "n1", PeerURL: "http://10.0.0.1:3"}},
+		InitialCluster:      []cluster.InitialMember{{Name: "n2", PeerURLs: []string{"http://10.0.0.2:3"}}, {Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
 		InitialClusterState: "existing", InitialClusterToken: "t",
 		HeartbeatInterval: 20 * time.Millisecond, ElectionTimeout: 200 * time.Millisecond,
 		SnapshotCount: 1000, HistoryEvents: 5, BackupDirs: []string{"/a", "/b"}, LogLevel: hclog.Warn, LogFormat: "json", AuditLog: "audit",
@@ -99,8 +99,8 @@ func TestAgentSources(t *testing.T) {
 // Every option changes the member's configuration. This catches options that are parsed but ignored.
 func TestAgentOptionsAreUsed(t *testing.T) {
 	all := Options{
-		Name: "n1", DataDir: "d", ListenPeerURLs: []string{"http://10.0.0.1:3"}, InitialAdvertisePeerURL: "http://10.0.0.1:3",
-		AdvertiseClientURLs: []string{"http://10.0.0.1:1"}, InitialCluster: []cluster.InitialMember{{Name: "n1", PeerURL: "http://10.0.0.1:3"}},
+		Name: "n1", DataDir: "d", ListenPeerURLs: []string{"http://10.0.0.1:3"}, AdvertisePeerURLs: []string{"http://10.0.0.1:3"},
+		AdvertiseClientURLs: []string{"http://10.0.0.1:1"}, InitialCluster: []cluster.InitialMember{{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
 		Discovery: &url.URL{Path: "/v2/keys/token"}, InitialClusterState: stateExisting, InitialClusterToken: "t",
 		HeartbeatInterval: time.Second, ElectionTimeout: time.Second, SnapshotCount: 1000, HistoryEvents: 5, QuotaBytes: 4096,
 		Mode: cluster.Server, Bootstrap: true, BootstrapExpect: 3, DeadServerAfter: time.Hour, Join: []string{"a:1"}, RetryJoin: []string{"b:1"}, Encrypt: [][]byte{{1}},
@@ -153,7 +153,7 @@ func TestAgentAcceptsTemplates(t *testing.T) {
 		optionsOf(t, "--cipher-suites=TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305, TLS_AES_128_GCM_SHA256,").TLS.CipherSuites)
 	for _, zone := range []string{"%eth0", "%25eth0"} {
 		o := optionsOf(t, "--listen-peer-urls=http://[fe80::1"+zone+"]:1", "--initial-cluster=default=http://[fe80::1%eth0]:1,")
-		assert.Equal(t, "http://[fe80::1%25eth0]:1", o.InitialAdvertisePeerURL)
+		assert.Equal(t, []string{"http://[fe80::1%25eth0]:1"}, o.AdvertisePeerURLs)
 		assert.Equal(t, "[fe80::1%eth0]:1", HostPort(o.ListenPeerURLs[0]))
 	}
 }

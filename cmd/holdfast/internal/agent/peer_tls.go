@@ -3,7 +3,6 @@ package agent
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v3"
 
@@ -11,6 +10,7 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
+	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 )
@@ -98,22 +98,17 @@ func (p *optionParser) peerAutoTLS(o *Options) {
 	}
 }
 
-// parsePeerAddress parses a peer URL. The scheme is normalized to http, so that member IDs do not change when TLS is
-// enabled.
+// parsePeerAddress parses a peer URL, and records whether it asks for TLS.
 func (p *optionParser) parsePeerAddress(text string) (string, error) {
 	u, err := ParseAddress(text)
 	if err == nil && IsHTTPS(u) {
 		p.securePeers = true
 	}
-	return plainPeerURL(u), err
+	return u, err
 }
 
-func plainPeerURL(u string) string {
-	if address, secure := strings.CutPrefix(u, "https://"); secure {
-		return "http://" + address
-	}
-	return u
-}
+// peerHost returns the host at which peers contact this node.
+func (o *Options) peerHost() string { return urlHost(members.MainURL(o.AdvertisePeerURLs)) }
 
 // peerNetwork loads the peer certificates and wraps network with TLS, if enabled, and shared-key authentication.
 func (c *certificates) peerNetwork(o *Options, network transport.Network, log *logs.Logger) (transport.Network, error) {
@@ -121,7 +116,7 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 		return withSecret(o.Encrypt, network, log), nil
 	}
 	options := o.PeerTLS
-	options.Hosts, options.Dials = []string{urlHost(o.InitialAdvertisePeerURL)}, true
+	options.Hosts, options.Dials = []string{o.peerHost()}, true
 	optional := o.PeerTLSUse == peerTLSPrefer
 	if optional {
 		options.Tolerate = func(cause error) {

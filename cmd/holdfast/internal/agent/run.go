@@ -238,7 +238,7 @@ func notifySignals(ctx context.Context, mode cluster.Mode) (stopped context.Cont
 func memberConfig(o Options, log *logs.Logger, network transport.Network) cluster.Config {
 	c := cluster.Config{
 		Name: o.Name, DataDir: o.DataDir, Network: network,
-		PeerURL: o.InitialAdvertisePeerURL, ClientURLs: o.AdvertiseClientURLs,
+		PeerURLs: o.AdvertisePeerURLs, ClientURLs: o.AdvertiseClientURLs,
 		Initial: o.InitialCluster, Existing: o.InitialClusterState == stateExisting, Token: o.InitialClusterToken,
 		HistoryEvents: o.HistoryEvents, QuotaBytes: o.QuotaBytes, Log: log, Build: program.Version, Datacenter: o.Datacenter,
 		Mode: o.Mode, Bootstrap: o.Bootstrap, BootstrapExpect: o.BootstrapExpect, DeadServerAfter: o.DeadServerAfter, Join: o.Join, RetryJoin: o.RetryJoin,
@@ -266,7 +266,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 	}
 	// Use only the path as the token, because members may reach the service at different addresses.
 	c.Token = o.Discovery.Path
-	c.Discovery = discovery.New(o.Discovery, cluster.InitialMember{Name: c.Name, PeerURL: c.PeerURL}, func(text string) ([]cluster.InitialMember, error) {
+	c.Discovery = discovery.New(o.Discovery, cluster.InitialMember{Name: c.Name, PeerURLs: c.PeerURLs}, func(text string) ([]cluster.InitialMember, error) {
 		members, _, err := parseInitialCluster(text)
 		return members, err
 	}, log.Module("discovery"))

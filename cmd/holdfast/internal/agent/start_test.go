@@ -34,7 +34,7 @@ func TestStartOnASlowDisk(t *testing.T) {
 	client, peer, ops := freeURL(t), freeURL(t), freeURL(t)
 	o := Options{
 		Name: "n", DataDir: data, ListenClientURLs: []string{client}, AdvertiseClientURLs: []string{client},
-		ListenPeerURLs: []string{peer}, InitialAdvertisePeerURL: peer, ListenOpsURLs: []string{ops},
+		ListenPeerURLs: []string{peer}, AdvertisePeerURLs: []string{peer}, ListenOpsURLs: []string{ops},
 		InitialClusterState: stateNew, InitialClusterToken: "t", ElectionTimeout: 500 * time.Millisecond, SnapshotCount: 1000, LogFormat: logText,
 	}
 	ctx, stop := context.WithCancel(t.Context())

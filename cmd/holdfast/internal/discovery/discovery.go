@@ -90,6 +90,9 @@ func (s *Service) decode(nodes []client.Node) ([]cluster.InitialMember, error) {
 		values[i] = n.Value
 	}
 	members, err := s.parse(strings.Join(values, ","))
+	if err == nil && len(members) != len(nodes) { // entries with the same name were merged
+		err = errors.New("a member has registered with a duplicate name")
+	}
 	if err != nil {
 		return nil, s.errorf("%w; fix that member's configuration and use a new token", err)
 	}
@@ -120,8 +123,12 @@ func (s *Service) read(ctx context.Context) (r registered, err error) {
 }
 
 func (s *Service) register(ctx context.Context, id uint64) error {
+	var entries []string
+	for _, u := range s.self.PeerURLs {
+		entries = append(entries, s.self.Name+"="+u)
+	}
 	_, err := s.retry(ctx, func(c *client.Client) (client.Response, error) {
-		return c.Write(ctx, http.MethodPut, s.path(formatID(id)), url.Values{"prevExist": {"false"}}, url.Values{"value": {s.self.Name + "=" + s.self.PeerURL}})
+		return c.Write(ctx, http.MethodPut, s.path(formatID(id)), url.Values{"prevExist": {"false"}}, url.Values{"value": {strings.Join(entries, ",")}})
 	})
 	var rejection *client.StoreError
 	if errors.As(err, &rejection) && rejection.Code == 105 {
