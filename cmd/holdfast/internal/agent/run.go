@@ -148,7 +148,8 @@ func run(ctx context.Context, o Options) error {
 		OpsPorts: func() ([]net.Listener, error) {
 			listeners, err := listenAll(network, secured, o.ListenOpsURLs, "--listen-ops-urls")
 			if err != nil && o.OptionalOpsPort { // typically because another node runs on this host
-				log.Warnf("running without an operations port for health checks and metrics: %v", err)
+				log.Warnf("running without an operations port, because %s is not available; "+
+					"set --listen-ops-urls to serve health checks and metrics", HostPort(DefaultOpsURL))
 				o.ListenOpsURLs = nil
 				return nil, nil
 			}
