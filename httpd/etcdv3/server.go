@@ -66,8 +66,8 @@ type Config struct {
 // ServerLimits returns the minimum limits with which an httpd.Server can serve every request within the given v3 limits.
 func ServerLimits(limits mvcc.Limits) httpd.Limits {
 	const elementJSONBytes = 64
-	// Twice the size allows for base64 and escape sequences.
-	body := max(2*limits.RequestBytes+elementJSONBytes*limits.TxnElements(), httpd.DefaultMaxBodyBytes)
+	// Base64 adds a third, and some clients escape its slashes.
+	body := max(limits.RequestBytes*3/2+elementJSONBytes*limits.TxnElements(), httpd.DefaultMaxBodyBytes)
 	request := body + requestMemory(limits.RequestBytes, limits.TxnElements())
 	// One connection may use half of the memory limit.
 	return httpd.Limits{MaxBodyBytes: body, MaxClientMemory: 2 * uint64(request)}

@@ -21,7 +21,7 @@ import (
 // numeric flags.
 func apiFlags(text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag) []cli.Flag {
 	return []cli.Flag{
-		text("max-request-bytes", "", "maximum `SIZE` of a v3 request, up to 10MiB (default: 1.5MiB; a client agent leaves the decision to the members)"),
+		text("max-request-bytes", "", "maximum `SIZE` of a v3 request, up to 10MiB (default: 1.5MiB, or 10MiB on a client agent with 1GiB of memory)"),
 		number("max-txn-ops", mvcc.DefaultTxnOps, fmt.Sprintf("maximum `NUMBER` of operations in a v3 transaction, up to %d", mvcc.MaxTxnOps)),
 		number("max-concurrent-streams", etcdv3.MaxStreams, "maximum `NUMBER` of concurrent calls on a gRPC connection; it can only be lowered"),
 		text("grpc-keepalive-min-time", "", "minimum `INTERVAL` between the pings of a gRPC client (default: 5s)"),
@@ -138,8 +138,11 @@ func (p *optionParser) loginTimeout() time.Duration {
 // requestLimits returns the node's limits on v3 requests, and raises the server's limits so that such requests fit.
 func (o *Options) requestLimits(server httpd.Limits) (mvcc.Limits, httpd.Limits) {
 	limits := o.V3Limits
-	if o.Mode == cluster.Client && limits.RequestBytes == 0 {
-		limits.RequestBytes = mvcc.MaxRequestBytes // the members apply their own limits
+	if o.Mode == cluster.Client && limits.RequestBytes == 0 { // leave the limit to the members if the memory allows it
+		largest := mvcc.Limits{RequestBytes: mvcc.MaxRequestBytes, TxnOps: limits.TxnOps}
+		if etcdv3.ServerLimits(largest.OrDefault()).MaxClientMemory <= server.MaxClientMemory {
+			limits = largest
+		}
 	}
 	needed := etcdv3.ServerLimits(limits.OrDefault())
 	server.MaxBodyBytes = needed.MaxBodyBytes

@@ -74,6 +74,12 @@ func TestAPIFlags(t *testing.T) {
 	assert.Equal(t, etcdv3.ServerLimits(o.V3Limits), raised)
 	_, unchanged := new(Options).requestLimits(small)
 	assert.Equal(t, httpd.Limits{MaxClientMemory: 8 << 20, MaxBodyBytes: httpd.DefaultMaxBodyBytes}, unchanged)
+
+	agent := Options{Mode: cluster.Client}
+	withLittleMemory, _ := agent.requestLimits(small)
+	assert.Zero(t, withLittleMemory)
+	withEnoughMemory, _ := agent.requestLimits(httpd.Limits{MaxClientMemory: 128 << 20})
+	assert.Equal(t, mvcc.MaxRequestBytes, withEnoughMemory.RequestBytes)
 }
 
 // Empty and zero values select the defaults, as in etcd.

@@ -79,9 +79,9 @@ func run(ctx context.Context, o Options) error {
 		limit.ClientConns /= 2 // each forwarded watch also needs a connection to a member
 	}
 	v3Limits, serverLimits := o.requestLimits(httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes})
-	if needed := serverLimits.MaxClientMemory; needed > limit.BodyBytes && needed > process.Memory/4 {
-		log.Warnf("limits: with --max-request-bytes and --max-txn-ops, requests may use %s of this node's %s of memory; add memory, or lower the flags",
-			formatSize(int64(needed)), formatSize(int64(process.Memory)))
+	if needed := limits.MemoryForBodies(serverLimits.MaxClientMemory); serverLimits.MaxClientMemory > limit.BodyBytes && needed > process.Memory {
+		log.Warnf("limits: many large requests may exhaust this node's %s of memory; give it %s, or lower --max-request-bytes and --max-txn-ops",
+			formatSize(int64(process.Memory)), formatSize(int64(needed)))
 	}
 	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
 	cfg := node.Config{
