@@ -85,7 +85,7 @@ func (s *Server) Mount(apis ...*API) {
 		s.apis = append(s.apis, api)
 		for _, r := range api.Routes {
 			if slices.ContainsFunc(s.disabledPaths, func(prefix string) bool { return strings.HasPrefix(r.Path, prefix) }) {
-				continue
+				r = Route{Path: r.Path, Subtree: r.Subtree, Read: node.Public, Write: node.Public, Local: AllStates, Serve: serveDisabled}
 			}
 			r.api = api
 			if s.clientRoutes = append(s.clientRoutes, r); r.Upload {
@@ -97,6 +97,11 @@ func (s *Server) Mount(apis ...*API) {
 			s.grpc.newServer = api.GRPC
 		}
 	}
+}
+
+// serveDisabled replaces the handler of a disabled route. Without a route, a client agent would forward the request.
+func serveDisabled(ctx *fasthttp.RequestCtx, _ *Request) {
+	Error(ctx, fasthttp.StatusNotFound, "404 this API is turned off in the node's configuration")
 }
 
 // Endpoint is a method and a path within a route. If Path ends with a slash, a non-empty argument must follow it.

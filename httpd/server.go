@@ -62,7 +62,7 @@ type Config struct {
 	CertificateUsers bool
 	// Browsers limits what web pages can do.
 	Browsers BrowserPolicy
-	// DisabledPaths lists path prefixes of the client port. Routes whose paths begin with one of them are not mounted.
+	// DisabledPaths lists path prefixes of the client port. Routes whose paths begin with one of them respond with 404.
 	DisabledPaths []string
 	// Audit receives a line of JSON for each request that manages the cluster or is denied.
 	Audit io.Writer

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -212,4 +213,15 @@ func TestWatchLosesItsPermission(t *testing.T) {
 	r := next(t, anonymous)
 	assert.Empty(t, r.Events)
 	assert.Equal(t, rpctypes.ErrGRPCUserEmpty.Error(), r.CancelReason)
+}
+
+func TestUnusedTokenExpires(t *testing.T) {
+	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, cfg *node.Config, _ *Config) { cfg.LoginTimeout = time.Second })[0]
+	m.secure()
+	unused := m.login("root", m)
+	// Polling with the token would renew it, so a lease measures the time.
+	_, _, err := m.node.Member().V3(node.Embedder()).Grant(t.Context(), 1, 2)
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return m.node.Member().Applied().V3.Leases.Len() == 0 }, time.Minute, 10*time.Millisecond)
+	unused.script("/kv/range", `{"key": 'a'}`, invalidToken)
 }

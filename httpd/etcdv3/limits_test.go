@@ -321,6 +321,28 @@ func TestMembersWithDifferentLimits(t *testing.T) {
 	}
 }
 
+// A client may send pings as often as the configuration allows. Otherwise, the third early ping ends the connection.
+func TestFrequentPings(t *testing.T) {
+	for interval, allowed := range map[time.Duration]bool{time.Nanosecond: true, time.Hour: false} {
+		m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) { api.MinPingInterval = interval })[0]
+		c := m.connectRaw()
+		const pings = 10
+		responses := 0
+		_ = c.WritePing(false, [8]byte{})
+		for responses < pings {
+			frame, err := c.ReadFrame()
+			if err != nil || frame.Header().Type == http2.FrameGoAway {
+				break
+			}
+			if frame.Header().Type == http2.FramePing {
+				responses++
+				_ = c.WritePing(false, [8]byte{})
+			}
+		}
+		assert.Equal(t, allowed, responses == pings, interval)
+	}
+}
+
 // The server announces its limit on streams, and pings a silent client and then disconnects it.
 func TestConnectionSettings(t *testing.T) {
 	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
