@@ -11,11 +11,12 @@ import (
 
 // Errors returned by membership changes.
 var (
-	ErrNoMember   = errors.New("no such member")
-	ErrRemoved    = errors.New("the member was permanently removed")
-	ErrNotStarted = errors.New("the member has not started yet")
-	ErrLagging    = errors.New("the member has not caught up with the leader yet")
-	ErrNotLearner = errors.New("the member was not added as a learner, or was already promoted")
+	ErrNoMember        = errors.New("no such member")
+	ErrRemoved         = errors.New("the member was permanently removed")
+	ErrNotStarted      = errors.New("the member has not started yet")
+	ErrLagging         = errors.New("the member has not caught up with the leader yet")
+	ErrTooManyLearners = errors.New("the cluster has as many learners as --max-learners allows")
+	ErrNotLearner      = errors.New("the member was not added as a learner, or was already promoted")
 )
 
 // Members returns the member table, sorted by ID, and the cluster's API version. Until this member has caught up, both
@@ -48,13 +49,26 @@ func (m *Member) Contact(id uint64) Contact { return m.replica.Roster().Contact(
 func (m *Member) TransferLeadership(id uint64) error { return m.replica.TransferLeadership(id) }
 
 // AddMember adds a member with a new ID. The leader makes it a voter once it has started and caught up. If learner is
-// set, the member does not vote until PromoteMember is called.
+// set, the member does not vote until PromoteMember is called, and the error may be ErrTooManyLearners.
 func (m *Member) AddMember(ctx context.Context, c Caller, peerURLs []string, learner bool) (kernel.Member, error) {
-	if _, err := m.Linearizable(ctx); err != nil { // without a quorum, fail early instead of returning ErrUnknown
+	view, err := m.Linearizable(ctx) // without a quorum, fail early instead of returning ErrUnknown
+	if err != nil {
 		return kernel.Member{}, err
+	}
+	if limit := m.node.cfg.MaxLearners; learner && limit != nil && countLearners(view.Members) >= *limit {
+		return kernel.Member{}, ErrTooManyLearners
 	}
 	added := kernel.Member{ID: cluster.NewMemberID(), PeerURLs: peerURLs, Learner: learner}
 	return added, m.propose(ctx, c, &kernel.AddMember{Member: added})
+}
+
+func countLearners(members []kernel.Member) (count int) {
+	for _, m := range members {
+		if m.Learner {
+			count++
+		}
+	}
+	return count
 }
 
 // UpdateMember replaces the peer URLs of a member. The error may be ErrNoMember or ErrRemoved.

@@ -41,6 +41,8 @@ type Config struct {
 	// LoginTimeout is how long a token from [Member.Login] stays valid after its last use on this member. The default is
 	// DefaultLoginTimeout, and the maximum MaxLoginTimeout.
 	LoginTimeout time.Duration
+	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
+	MaxLearners *int
 }
 
 // State is the stage of a node's life cycle. States are bits, so that they can be combined into a set.

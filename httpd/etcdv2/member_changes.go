@@ -65,7 +65,9 @@ func addMember(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	added, err := r.Member.AddMember(context.Background(), r.Caller(), request.PeerURLs, request.IsLearner)
-	if succeeded(ctx, r, err) {
+	if errors.Is(err, node.ErrTooManyLearners) {
+		sendMessage(ctx, fasthttp.StatusConflict, err.Error())
+	} else if succeeded(ctx, r, err) {
 		httpd.SendJSON(ctx, fasthttp.StatusCreated, newMember(&added))
 	}
 }

@@ -54,6 +54,7 @@ var statuses = []struct{ err, status error }{
 	{node.ErrNoMember, rpctypes.ErrGRPCMemberNotFound},
 	{node.ErrRemoved, rpctypes.ErrGRPCMemberNotFound},
 	{node.ErrNotLearner, rpctypes.ErrGRPCMemberNotLearner},
+	{node.ErrTooManyLearners, rpctypes.ErrGRPCTooManyLearners},
 	{node.ErrNotStarted, rpctypes.ErrGRPCLearnerNotReady},
 	{node.ErrLagging, rpctypes.ErrGRPCLearnerNotReady},
 

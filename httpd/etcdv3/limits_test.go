@@ -366,3 +366,12 @@ func TestConnectionSettings(t *testing.T) {
 	assert.EqualValues(t, 7, streams)
 	assert.True(t, pinged)
 }
+
+func TestMaxLearners(t *testing.T) {
+	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, cfg *node.Config, _ *Config) { cfg.MaxLearners = new(1) })[0]
+	add := func(url string) error {
+		return errorOf(m.MemberAdd(t.Context(), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true}))
+	}
+	require.NoError(t, add("http://first:2380"))
+	assert.ErrorIs(t, add("http://second:2380"), rpctypes.ErrGRPCTooManyLearners)
+}

@@ -145,6 +145,7 @@ func flags() []cli.Flag {
 			text("join-credential-file", "", "`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
 			flag("client", "run as a client agent, which stores no data and forwards requests to the members"),
 			text("datacenter", cluster.DefaultDatacenter, "cluster `NAME`; a node only joins nodes that use the same name"),
+			number("max-learners", maxLearners, "reject a request to add a learner if the cluster has this `NUMBER` of learners"),
 			text("dead-server-after", "", "remove members that are unreachable for this `DURATION`, such as 72h (default: never)"),
 		}),
 		cmdline.Category("Client TLS", tlsFlags(text, number, flag)),

@@ -3,6 +3,9 @@ package agent
 import (
 	"fmt"
 	"math"
+	"net"
+	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,10 +15,14 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv3"
+	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/cluster"
 )
+
+// maxLearners is the default and the maximum of --max-learners. A cluster needs one voter.
+const maxLearners = kernel.MaxMembers - 1
 
 // apiFlags returns etcd's flags for the v3 API. As in etcd, 0 selects the default. text and number construct string and
 // numeric flags.
@@ -47,6 +54,9 @@ func (p *optionParser) apiOptions(o *Options) {
 		PingTimeout:      p.optionalDuration("grpc-keepalive-timeout", 0),
 	}
 	o.LoginTimeout = p.loginTimeout()
+	if p.cmd.IsSet("max-learners") {
+		o.MaxLearners = new(int(p.atMost("max-learners", maxLearners)))
+	}
 	if !p.cmd.Bool("enable-grpc-gateway") {
 		o.DisabledPaths = append(o.DisabledPaths, "/v3")
 	}
@@ -151,4 +161,34 @@ func (o *Options) requestLimits(server httpd.Limits) (mvcc.Limits, httpd.Limits)
 		server.MaxClientMemory = max(server.MaxClientMemory, needed.MaxClientMemory)
 	}
 	return limits, server
+}
+
+// browserPolicy parses --cors and --host-whitelist. Without a whitelist, the Host header is checked only if all client
+// URLs are loopback addresses, because other nodes may be reached under any name.
+func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
+	for _, origin := range p.list("cors") {
+		origin = strings.TrimSuffix(origin, "/")
+		if u, err := url.Parse(origin); origin != "*" && (err != nil || u.Host == "" || !strings.EqualFold(origin, u.Scheme+"://"+u.Host) || strings.Contains(origin, "*")) {
+			p.fail("cors", origin+" is not an origin", "use https://HOST, https://HOST:PORT, or * for all origins")
+		}
+		policy.Origins = append(policy.Origins, origin)
+	}
+	for _, host := range p.list("host-whitelist") {
+		if name, _, err := net.SplitHostPort(host); err == nil && !strings.Contains(host, "/") {
+			host = name
+		}
+		if host != "*" && strings.ContainsAny(host, "/* ") {
+			p.fail("host-whitelist", host+" is not a host name", "list full names such as store.example.com, or * for all")
+		}
+		policy.Hosts = append(policy.Hosts, strings.TrimSuffix(host, "."))
+	}
+	if len(policy.Hosts) == 0 && isExposed(o.ListenClientURLs) {
+		policy.Hosts = []string{"*"}
+	}
+	for _, u := range o.AdvertiseClientURLs {
+		if host := urlHost(u); host != "localhost" && net.ParseIP(host) == nil && !slices.Contains(policy.Hosts, "*") {
+			policy.Hosts = append(policy.Hosts, host)
+		}
+	}
+	return policy
 }

@@ -83,6 +83,7 @@ type Options struct {
 	V3Limits      mvcc.Limits   // fields are 0 if not set
 	LoginTimeout  time.Duration // 0 if not set
 	DisabledPaths []string      // see httpd.Config
+	MaxLearners   *int          // nil if not set
 
 	Mode              cluster.Mode
 	Bootstrap         bool

@@ -88,7 +88,7 @@ func run(ctx context.Context, o Options) error {
 		Config: memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns)), Revision: program.Revision(), Secrets: secrets,
 		Backups:         backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve).Open},
 		MaxRestoreBytes: limit.RestoreBytes, Schedule: o.Schedule, Checks: bootstrapConfig(&o),
-		V3Limits: v3Limits, LoginTimeout: o.LoginTimeout,
+		V3Limits: v3Limits, LoginTimeout: o.LoginTimeout, MaxLearners: o.MaxLearners,
 	}
 	cfg.Replica.Warnings, cfg.DefaultQuotaBytes = files.warnings, usable.DefaultQuota()
 	cfg.Schedule.Log, cfg.Schedule.Open = log, func(ctx context.Context, writer string) (backup.Storage, error) {

@@ -24,9 +24,7 @@ const suite = "go.etcd.io/etcd/tests/v3/common"
 var differences = map[string]string{
 	// A full store accepts deletions and has no free pages, so its alarm neither blocks writes nor needs to be disarmed.
 	"TestAlarm": "", "TestAuthAlarm": "",
-	// --snapshot-count must be at least 100.
-	"TestAlarmlistOnMemberRestart": "",
-	// --auth-token is ignored, so a JSON Web Token that the client has signed is invalid.
+	// JSON Web Tokens that a client has signed are not supported, so the member does not start.
 	"TestAuthJWTOnly": "",
 	// The member list is public.
 	"TestAuthMemberList": "",
