@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -78,8 +79,15 @@ func (m *Member) UpdateMember(ctx context.Context, c Caller, id uint64, peerURLs
 
 // RemoveMember removes a member permanently. The error may be ErrNoMember or ErrRemoved. The leader rejects a removal that
 // would leave no quorum of reachable voters.
+//
+// Unless the outcome is unknown, the removed member's vote is no longer needed when RemoveMember returns. Callers such as
+// kubeadm delete its data immediately, also if a retry fails with ErrRemoved.
 func (m *Member) RemoveMember(ctx context.Context, c Caller, id uint64) error {
-	return m.changeMember(ctx, c, id, &kernel.RemoveMember{ID: id})
+	err := m.changeMember(ctx, c, id, &kernel.RemoveMember{ID: id})
+	if err != nil && !errors.Is(err, ErrRemoved) {
+		return err
+	}
+	return cmp.Or(m.replica.AwaitRemoval(ctx, id), err)
 }
 
 // RemoveServer removes the member with the given ID. Unlike RemoveMember, it also works while this member is not ready,

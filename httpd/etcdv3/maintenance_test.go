@@ -144,3 +144,22 @@ func TestAlarmLastsWhileStoreIsFull(t *testing.T) {
 		"/maintenance/alarm", ``, `200 {"header":{"revision":"3"}}`,
 	)
 }
+
+// A client may wipe a member as soon as its removal has succeeded, as kubeadm does.
+func TestMemberRemoveWaitsUntilTheVoteIsNotNeeded(t *testing.T) {
+	for name, c := range map[string]struct{ through, removed int }{
+		"leader removes itself":   {through: 0, removed: 0},
+		"leader removes follower": {through: 0, removed: 1},
+		"follower removes leader": {through: 1, removed: 0},
+		"follower removes itself": {through: 1, removed: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			members := startCluster(t, 2, httpd.Limits{})
+			request := &pb.MemberRemoveRequest{ID: members[c.removed].node.Member().ID()}
+			require.NoError(t, errorOf(members[c.through].MemberRemove(t.Context(), request)))
+			servers, _ := members[1-c.removed].node.Member().Servers()
+			assert.Len(t, servers, 1)
+		})
+	}
+}

@@ -184,7 +184,7 @@ func (a *Agent) reaches(ctx context.Context, peerAddr string) bool {
 	return true
 }
 
-// RemoveMember removes the member with the given ID, even if it is running.
+// RemoveMember removes the member with the given ID, even if it is running, and waits until its vote is no longer needed.
 func (a *Agent) RemoveMember(ctx context.Context, id uint64) error {
 	m := a.Member()
 	if m == nil {
@@ -193,5 +193,5 @@ func (a *Agent) RemoveMember(ctx context.Context, id uint64) error {
 	if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: id}); err != nil {
 		return reasonOf(err)
 	}
-	return nil
+	return m.replica.AwaitRemoval(ctx, id)
 }

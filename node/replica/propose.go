@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/wait"
 )
 
 // ProposeResult is the kernel's result of a proposed command, and the raft entry that contains the
@@ -145,4 +146,20 @@ func (w *waiter) wait(ctx context.Context, timeout time.Duration) (ProposeResult
 		waiters.Put(w)
 	}
 	return o.result, o.err
+}
+
+// removalPause is the delay between two checks of AwaitRemoval.
+const removalPause = 20 * time.Millisecond
+
+// AwaitRemoval waits until a member that was removed from the table has also left raft's configuration. Until then its
+// vote may be needed, so it must not be stopped or wiped. After the request timeout, the error wraps ErrUnknown.
+func (r *Replica) AwaitRemoval(ctx context.Context, id uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, r.cfg.RequestTimeout())
+	defer cancel()
+	for !r.removal.isRemoved(ctx, id) {
+		if r.ctx.Err() != nil || !wait.Sleep(ctx, removalPause) {
+			return fmt.Errorf("%w: the member is being removed, but its vote may still be needed", ErrUnknown)
+		}
+	}
+	return nil
 }

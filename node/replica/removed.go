@@ -82,11 +82,32 @@ func QueryRemoval(ctx context.Context, client peer.Client, addr string, id uint6
 }
 
 func (d *removalDetector) serveRemoval(_ context.Context, _ peer.Caller, id uint64) (Removal, error) {
+	return d.removalOf(id), nil
+}
+
+// removalOf returns the progress of a member's removal in the applied state.
+func (d *removalDetector) removalOf(id uint64) Removal {
 	if !d.roster.Applied().MemberRemoved(id) {
-		return NotRemoved, nil
+		return NotRemoved
 	}
 	if current, err := d.roster.Committed(); err == nil && current.Find(id) < 0 {
-		return Removed, nil
+		return Removed
 	}
-	return Leaving, nil
+	return Leaving
+}
+
+// isRemoved reports whether a member's removal is complete. The leader stops replicating to a member that it removes, so
+// this member must query its peers about itself.
+func (d *removalDetector) isRemoved(ctx context.Context, id uint64) bool {
+	if id != d.cfg.ID {
+		return d.removalOf(id) == Removed
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.ElectionTimeout)
+	defer cancel()
+	for reply := range removalMethod.CallAll(ctx, d.cfg.peers(), d.addresses.Others(), id) {
+		if reply.Err == nil && reply.Value == Removed {
+			return true
+		}
+	}
+	return false
 }
