@@ -35,3 +35,11 @@ func start(t *testing.T, name string, members int, flags []string) *process.Clus
 
 // TestsHoldfast reports whether the server under test is Holdfast.
 func TestsHoldfast() bool { return *server != "etcd37" }
+
+// ServerCommand returns the command that replaces "etcd" in a start script.
+func ServerCommand() []string {
+	if TestsHoldfast() {
+		return []string{Path(*server), "agent"}
+	}
+	return []string{Path(*server)}
+}
