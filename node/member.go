@@ -106,7 +106,7 @@ func (m *Member) Stopped() <-chan struct{} { return m.replica.Done() }
 func (m *Member) AwaitProgress() { m.replica.AwaitProgress() }
 
 // FreshHealth is like [Node.Health], but the leader contacts every member first.
-func (m *Member) FreshHealth() health.Report { return m.replica.Health().FreshReport() }
+func (m *Member) FreshHealth() health.Report { return m.node.agent.FreshHealth() }
 
 // CheckQuorumRead returns nil if the member can serve a linearizable read within ProbeTimeout.
 func (m *Member) CheckQuorumRead() error {

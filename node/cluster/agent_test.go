@@ -454,3 +454,30 @@ func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
 		require.NotErrorIs(t, err, ErrStillMember)
 	})
 }
+
+// A server that has lost its data is removed and then added again. The members are not confirmed in between.
+func TestReplacementIsNotConfirmedHalfway(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		b.joins("a")
+		d.joins("a")
+		a.enableAuth() // pauses the replacement
+		lost := d.Member().ID()
+		d.end()
+		require.NoError(t, os.RemoveAll(c.config("d").DataDir))
+		d = c.start("d", joining("a:2380", Credential{}))
+		d.awaitsConsent()
+		require.NoError(t, a.RemoveMember(asRoot(t), lost))
+		for _, s := range []*runningServer{a, b} {
+			eventually(t, "the removal", func() bool { return s.Member().replica.Health().FreshReport().Confirmed })
+			report := s.FreshHealth()
+			require.False(t, report.Confirmed)
+			require.Contains(t, report.Message(), "is waiting to join the cluster")
+		}
+
+		require.NoError(t, a.Join(asRoot(t), "d", Credential{}))
+		eventually(t, "the replacement", func() bool { return b.FreshHealth().Confirmed })
+		require.Len(t, b.Member().replica.Voters(), 3)
+	})
+}

@@ -2,8 +2,12 @@ package cluster
 
 import (
 	"cmp"
+	"context"
+	"maps"
 	"slices"
+	"time"
 
+	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/members"
 )
@@ -112,3 +116,36 @@ func (a *Agent) Health() health.Report {
 	}
 	return health.UnknownReport(NoCluster)
 }
+
+// FreshHealth returns the member's [health.Checker.FreshReport], which is not confirmed while another server is joining. A server
+// that has lost its data is removed and then added again, and in between the remaining members look complete.
+// The node must be a member.
+func (a *Agent) FreshHealth() health.Report {
+	m := a.Member()
+	report := m.replica.Health().FreshReport()
+	if !report.Confirmed || a.gossip == nil {
+		return report
+	}
+	var addrs []string
+	for _, n := range a.gossip.Nodes() {
+		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.Addr == n.PeerAddr })
+		// Include failed servers, because gossip may not have noticed the restart yet.
+		if n.Role == RoleServer && !listed && len(addrs) < kernel.MaxMembers {
+			addrs = append(addrs, n.PeerAddr)
+		}
+	}
+	ctx, cancel := context.WithTimeout(a.background, joiningTimeout)
+	defer cancel()
+	found := a.prober.survey(ctx, addrs)
+	for _, addr := range slices.Sorted(maps.Keys(found)) {
+		s := found[addr]
+		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.ID == s.Member })
+		if s.Found == m.mux.Identity().Cluster && !listed && !s.Waits && !m.replica.MemberRemoved(s.Member) {
+			report.AddJoining("server " + s.label())
+		}
+	}
+	return report
+}
+
+// joiningTimeout limits how long FreshHealth waits for servers that are not members. Some of them no longer exist.
+const joiningTimeout = time.Second

@@ -95,7 +95,9 @@ func (c *Checker) find(fresh bool) Report {
 	switch voters := h.Voters(); {
 	case h.State != "":
 	case voters == 1:
-		h.add(Healthy, "the only voter is healthy")
+		h.add(Healthy, "the only voter is healthy, but no failure is tolerated")
+	case voters == 2:
+		h.add(Healthy, "all 2 voters are reachable and up to date, but no failure is tolerated, because a quorum needs both; add a third")
 	default:
 		h.add(Healthy, "all %d voters are reachable and up to date", voters)
 	}

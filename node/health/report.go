@@ -210,6 +210,16 @@ func (h *Report) addSettingsError(m *Member, err error) {
 	}
 }
 
+// AddJoining records that a server is about to become a member, so the members are not confirmed.
+func (h *Report) AddJoining(server string) {
+	if h.State == Healthy {
+		h.Causes = nil
+	}
+	h.Causes = slices.Clone(h.Causes) // copies of a cached report share the slice
+	h.Confirmed = false
+	h.add(Degraded, "%s is waiting to join the cluster; check its log, or stop it", server)
+}
+
 // Warn adds the warnings of a node, which make a healthy cluster degraded.
 func (h *Report) Warn(node string, warnings ...string) {
 	for _, w := range warnings {

@@ -33,7 +33,8 @@ func statusCommand() *cli.Command {
 			"  unknown    the node is not part of a cluster\n\n" +
 			"The exit code is 0 for healthy and degraded, 1 for the other states, and 5 if no node responds.\n\n" +
 			"The result can be up to a second old. Use --wait before restarting or replacing the next member:\n" +
-			"it succeeds only when every member has joined, has caught up, and has responded since the command started.",
+			"it succeeds only when every member has joined, has caught up, and has responded since the command started,\n" +
+			"and no other server is waiting to join.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "wait", Usage: "wait until every member has joined, is reachable and has caught up"},
 		},
