@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -138,11 +139,15 @@ func group(_ context.Context, cmd *cli.Command) error {
 	return UnknownCommand(cmd, cmd, cmd.Args().First())
 }
 
+// destructive lists the names of commands that delete data, members or access. They are never suggested for an unknown
+// command, because a user who meant something else might follow the suggestion.
+var destructive = []string{"leave", "force-leave", "remove", "delete", "del", "rm", "rmdir", "revoke", "disable", "restore", "recover", "import"}
+
 // UnknownCommand returns the usage error for an unknown subcommand of group.
 func UnknownCommand(cmd, group *cli.Command, name string) error {
 	var names []string
 	for _, c := range group.Commands {
-		if !c.Hidden {
+		if !c.Hidden && !slices.Contains(destructive, c.Name) {
 			names = append(names, c.Name)
 		}
 	}

@@ -33,13 +33,13 @@ func memberChangeCommands() []*cli.Command {
 			"a voter automatically once it has caught up.",
 	}, {
 		Name: "remove", Usage: "permanently remove a member and stop it",
-		ArgsUsage: "MEMBER", Action: changeMember("Removed member %s from cluster\n", (*client.Client).RemoveMember), Description: aboutMember,
+		ArgsUsage: "MEMBER", Flags: []cli.Flag{removalFlag()}, Action: memberRemove, Description: aboutMember,
 	}, {
 		Name: "update", Usage: "change a member's peer URL",
 		ArgsUsage: "MEMBER URL", Flags: []cli.Flag{peerURLs}, Action: memberUpdate, Description: aboutMember,
 	}, {
 		Name: "promote", Usage: "make a learner a voter",
-		ArgsUsage: "MEMBER", Action: changeMember("Member %s promoted in cluster\n", (*client.Client).PromoteMember), Description: aboutMember,
+		ArgsUsage: "MEMBER", Action: memberPromote, Description: aboutMember,
 	}, {
 		Name: "transfer-leader", Usage: "transfer leadership (default: to the most up-to-date voter)",
 		ArgsUsage: "[MEMBER]", Action: transferLeader, Description: aboutMember,
@@ -125,14 +125,23 @@ func memberUpdate(ctx context.Context, cmd *cli.Command) error {
 	})
 }
 
-func changeMember(done string, change func(*client.Client, context.Context, string) error) cli.ActionFunc {
-	return func(ctx context.Context, cmd *cli.Command) error {
-		args, err := program.Arguments(cmd, 1, 1, "MEMBER")
-		if err != nil {
-			return err
-		}
-		return sendChange(ctx, cmd, args[0], done, change)
+func memberRemove(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "MEMBER")
+	if err != nil {
+		return err
 	}
+	if err := confirmRemoval(ctx, cmd, "member "+args[0]); err != nil {
+		return err
+	}
+	return sendChange(ctx, cmd, args[0], "Removed member %s from cluster\n", (*client.Client).RemoveMember)
+}
+
+func memberPromote(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "MEMBER")
+	if err != nil {
+		return err
+	}
+	return sendChange(ctx, cmd, args[0], "Member %s promoted in cluster\n", (*client.Client).PromoteMember)
 }
 
 // sendChange applies a membership change. On success, it prints the member's ID using the format string done.

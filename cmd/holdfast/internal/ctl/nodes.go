@@ -44,10 +44,11 @@ func nodeCommands() []*cli.Command {
 	}, {
 		Name: "leave", Category: cmdline.CategoryCompatibility, Action: leave,
 		Usage: `Consul-style removal of this node; prefer "member remove"`,
+		Flags: []cli.Flag{removalFlag()},
 	}, {
 		Name: "force-leave", Category: cmdline.CategoryCompatibility, ArgsUsage: "NODE", Action: forceLeave,
 		Usage: `Consul-style removal of a failed node; prefer "member remove"`,
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "prune", Usage: `also remove the node from the "members" list`, Local: true}},
+		Flags: []cli.Flag{&cli.BoolFlag{Name: "prune", Usage: `also remove the node from the "members" list`, Local: true}, removalFlag()},
 	}, {
 		Name: "keygen", Category: cmdline.CategoryLocal, Action: keygen,
 		Usage: `generate a key for "agent --encrypt"`,
@@ -212,6 +213,9 @@ func leave(ctx context.Context, cmd *cli.Command) error {
 	if err := requireOneEndpoint(cmd); err != nil {
 		return err
 	}
+	if err := confirmRemoval(ctx, cmd, "the node at "+strings.Join(cmd.StringSlice("endpoints"), ",")); err != nil {
+		return err
+	}
 	if _, err := consulRequest(ctx, cmd, "Error leaving", http.MethodPut, "/v1/agent/leave", nil); err != nil {
 		return err
 	}
@@ -222,6 +226,9 @@ func forceLeave(ctx context.Context, cmd *cli.Command) error {
 	args := cmd.Args().Slice()
 	if len(args) != 1 {
 		return &program.PlainError{Text: "A single node name must be specified to force leave.\n\nUsage: holdfast force-leave [--prune] NODE", Code: program.ExitFailed}
+	}
+	if err := confirmRemoval(ctx, cmd, args[0]); err != nil {
+		return err
 	}
 	query := url.Values{}
 	if cmd.Bool("prune") {

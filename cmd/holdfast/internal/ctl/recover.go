@@ -1,11 +1,9 @@
 package ctl
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"fmt"
-	"io"
 	"os"
 	"os/signal"
 	"strings"
@@ -16,7 +14,6 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/cluster"
 
-	"github.com/mattn/go-isatty"
 	"github.com/urfave/cli/v3"
 )
 
@@ -94,33 +91,4 @@ func describeRecovery(r *cluster.Recovery, dir string) []byte {
 
 func describeMember(m kernel.Member) string {
 	return fmt.Sprintf("%016x %q at %s", m.ID, m.Name, strings.Join(m.PeerURLs, ","))
-}
-
-// confirm prompts the user and returns nil if the answer is yes. It fails if standard input is not a terminal. command
-// is the command line that skips the prompt.
-func confirm(ctx context.Context, cmd *cli.Command, question, command string) error {
-	in, isFile := cmd.Root().Reader.(*os.File)
-	if !isFile || !isatty.IsTerminal(in.Fd()) {
-		return fmt.Errorf("nothing was changed: confirmation requires a terminal; to proceed, run: %s", command)
-	}
-	if err := write(cmd.Root().ErrWriter, []byte(question+" [y/N] ")); err != nil {
-		return err
-	}
-	answered := make(chan string, 1)
-	go func() { // may block until the process exits
-		line, err := bufio.NewReader(io.LimitReader(in, 64)).ReadString('\n')
-		if err != nil {
-			line = ""
-		}
-		answered <- strings.ToLower(strings.TrimSpace(line))
-	}()
-	answer := ""
-	select {
-	case answer = <-answered:
-	case <-ctx.Done():
-	}
-	if answer != "y" && answer != "yes" {
-		return fmt.Errorf("nothing was changed: the operation was not confirmed; to skip the prompt, run: %s", command)
-	}
-	return nil
 }
