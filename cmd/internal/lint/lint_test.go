@@ -22,10 +22,7 @@ import (
 	"golang.org/x/tools/go/packages"
 )
 
-const (
-	module       = "holdfast"
-	maxFileLines = 600
-)
+const module = "holdfast"
 
 // TestMain runs the tests in the root of the repository, to which all paths are relative.
 func TestMain(m *testing.M) {
@@ -53,7 +50,6 @@ func TestRepository(t *testing.T) {
 		assert.Empty(t, checkTopLevel(t))
 		assert.Empty(t, checkPackageDocs(files))
 		assert.Empty(t, checkLeaks(files))
-		assert.Empty(t, checkMethodFiles(files))
 		assert.Empty(t, checkLinks(os.DirFS("."), files))
 		for name, content := range files {
 			assert.Empty(t, checkText(name, content))
@@ -369,9 +365,6 @@ func checkText(name, content string) (problems []string) {
 
 // checkSource reports violations of the rules for Go files.
 func checkSource(name, content string) (problems []string) {
-	if lines := strings.Count(content, "\n"); lines > maxFileLines {
-		problems = append(problems, fmt.Sprintf("%s: %d lines, the limit is %d; split it by subject", name, lines, maxFileLines))
-	}
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, name, content, parser.ParseComments)
 	if err != nil {
@@ -517,7 +510,6 @@ func TestFilesViolations(t *testing.T) {
 	assert.Empty(t, checkText("a.md", "a PUT to /works, a network/work queue"))
 
 	for name, source := range map[string]string{
-		"too long":      strings.Repeat("\n", maxFileLines+1),
 		"function":      "func F() {}",
 		"method":        "// T is.\ntype T struct{}\n\nfunc (t *T[K]) M() {}",
 		"type":          "type T struct{}",

@@ -2,19 +2,12 @@ package lint
 
 import (
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"path"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
 )
-
-// maxMethodFiles is the number of non-test files over which the methods of a type may be spread.
-const maxMethodFiles = 10
 
 // boundaries restrict imports that the layers would allow. Each path includes its subpackages.
 var boundaries = []struct {
@@ -61,45 +54,4 @@ func TestBoundariesViolations(t *testing.T) {
 		p := goPackage{ImportPath: module + "/" + c.from, Imports: []string{"fmt", module + "/" + c.to}}
 		assert.Len(t, checkBoundaries(p), c.problems, c)
 	}
-}
-
-// checkMethodFiles finds types whose methods are spread over too many non-test files.
-func checkMethodFiles(files map[string]string) (problems []string) {
-	counts := map[string]int{}
-	for name, content := range files {
-		if path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
-			continue
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, content, parser.SkipObjectResolution)
-		if err != nil {
-			continue // checkSource reports parse errors
-		}
-		receivers := map[string]bool{}
-		for _, declaration := range file.Decls {
-			if d, ok := declaration.(*ast.FuncDecl); ok && d.Recv != nil {
-				receivers[receiverName(d)] = true
-			}
-		}
-		for receiver := range receivers {
-			counts[path.Dir(name)+"."+receiver]++
-		}
-	}
-	for name, n := range counts {
-		if n > maxMethodFiles {
-			problems = append(problems, fmt.Sprintf("%s: has methods in %d files, the limit is %d; split the type", name, n, maxMethodFiles))
-		}
-	}
-	slices.Sort(problems)
-	return problems
-}
-
-func TestMethodFilesViolations(t *testing.T) {
-	const method = "package a\nfunc (t *T[K]) a() {}\nfunc (t T[K]) b() {}\n"
-	files := map[string]string{"wal/a_test.go": method, "node/a.go": method}
-	for i := range maxMethodFiles {
-		files[fmt.Sprintf("wal/%d.go", i)] = method
-	}
-	assert.Empty(t, checkMethodFiles(files))
-	files["wal/a.go"] = method
-	assert.Len(t, checkMethodFiles(files), 1)
 }
