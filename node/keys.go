@@ -4,18 +4,13 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/watch"
 )
 
-const (
-	// maxAccessAttempts bounds how often an operation is authorized again because users or roles changed concurrently.
-	maxAccessAttempts = 16
-	// accessTimeout limits how long to wait for the leader to confirm the permissions before a request is denied.
-	accessTimeout = time.Second
-)
+// maxAccessAttempts bounds how often an operation is authorized again because users or roles changed concurrently.
+const maxAccessAttempts = 16
 
 // Query selects a key or directory of the v2 key space.
 type Query struct {
@@ -104,7 +99,7 @@ func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
 // accessChanged catches up with the leader and reports whether the users and roles are newer than a. This keeps a
 // lagging member from denying a permission that was just granted.
 func (m *Member) accessChanged(a *kernel.Access) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), accessTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
 	defer cancel()
 	_, err := m.replica.Linearizable(ctx)
 	return err == nil && m.replica.Access().Revision != a.Revision

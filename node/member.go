@@ -110,7 +110,7 @@ func (m *Member) FreshHealth() health.Report { return m.node.agent.FreshHealth()
 
 // CheckQuorumRead returns nil if the member can serve a linearizable read within ProbeTimeout.
 func (m *Member) CheckQuorumRead() error {
-	ctx, cancel := context.WithTimeout(context.Background(), ProbeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
 	defer cancel()
 	_, err := m.replica.Linearizable(ctx)
 	if errors.Is(err, ErrNotReady) && m.replica.WaitReady(ProbeTimeout) {
@@ -177,5 +177,5 @@ func (m *Member) Vouchers() *replica.Vouchers { return m.replica.Vouchers() }
 // Leader returns the ID of the leader, or 0 if it is unknown, and the current Raft term.
 func (m *Member) Leader() (id, term uint64) { return m.replica.Leader() }
 
-// ElectionTimeout returns the time without contact after which a follower starts an election.
-func (m *Member) ElectionTimeout() time.Duration { return m.replica.Roster().ElectionTimeout }
+// ElectionTimeout returns the current election timeout, which grows while members are slow.
+func (m *Member) ElectionTimeout() time.Duration { return m.replica.Roster().ElectionTimeout() }

@@ -35,8 +35,12 @@ const SlowThreshold = replica.SlowThreshold
 // EtcdVersion is the etcd release that the APIs report. Clients use it to decide which v3 features are available.
 const EtcdVersion = "3.7.4"
 
-// ProbeTimeout limits the quorum read of a health or readiness check. It is the same as in etcd.
+// ProbeTimeout limits the quorum read of a health or readiness check. It is the same as in etcd. A member allows two
+// election timeouts if that is longer.
 const ProbeTimeout = time.Second
+
+// quorumReadTimeout limits a quorum read that must not wait for an election.
+func (m *Member) quorumReadTimeout() time.Duration { return max(ProbeTimeout, 2*m.ElectionTimeout()) }
 
 // Health returns the health of the cluster as this node sees it. It may be called in any state.
 func (n *Node) Health() health.Report {
@@ -69,7 +73,7 @@ func (n *Node) CheckReady() error {
 	case m == nil:
 		return ErrNotReady
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), ProbeTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
 	defer cancel()
 	if _, err := m.replica.Linearizable(ctx); err != nil { // reads can fail on this member even if the cluster is healthy
 		return err

@@ -258,7 +258,7 @@ func (n *nemesis) voteKill(f *Fault) (string, func()) {
 	if voter == nil {
 		return "", nil
 	}
-	a := &trigger{path: stableFiles, op: disk.OpRename, skip: 1, calls: f.N / 2, down: f.For / 4, fault: f}
+	a := &trigger{path: stableFiles, op: disk.OpSync, skip: 1, calls: f.N / 2, down: f.For / 4, fault: f}
 	if f.N%2 == 1 {
 		chance := n.chance(f)
 		a.die = func() { voter.powerCut(chance) }
@@ -372,7 +372,7 @@ func (n *nemesis) slowDisk(f *Fault) (string, func()) {
 	return fmt.Sprintf("fsync takes %d times longer", f.N), func() { m.cond.syncFactor = 0 }
 }
 
-// hungDisk blocks fsync for the duration of the fault. A member exits if an fsync exceeds its timeout.
+// hungDisk blocks fsync for the duration of the fault. The member must not exit because of it.
 func (n *nemesis) hungDisk(f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {

@@ -12,6 +12,7 @@
 //   - [Mux] and [DialProto]: multiplex several protocols on one port.
 //   - Package raftrpc: the raft transport on top of a Network.
 //   - Package peer: RPCs between nodes.
+//   - Package latency: estimates the duration of operations, for timeouts.
 //   - Package fair: divides a limited resource among clients.
 //
 // # The preamble

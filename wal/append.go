@@ -61,10 +61,10 @@ func (l *Log) store(entries []*raft.Log) error {
 		tailFirst = first
 	}
 	var written []segment
-	err := l.failOnError("store entries", l.worker.run(func() (err error) {
+	err := l.writeOrFail("store entries", func() (err error) {
 		written, err = l.append(entries, tailFirst, size)
 		return err
-	}))
+	})
 	if err != nil {
 		return err
 	}

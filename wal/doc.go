@@ -3,14 +3,15 @@
 //
 // # Guarantees
 //
-//   - Once StoreLogs, Set or a sink's Close returns nil, the data survives a power failure. StoreLogs costs one sync, plus
-//     two when it fills a segment.
+//   - Once StoreLogs, Set or a sink's Close returns nil, the data survives a power failure. Set and StoreLogs cost one
+//     sync each, and StoreLogs two more when it fills a segment.
 //   - A torn write never prevents a member from starting. Corruption of synced data always does, and the error reports
 //     the file and offset. There is one exception: if the watermark file is also lost, corruption of the last batch or
-//     the loss of the newest segment looks like a torn write, and those entries are discarded.
+//     the loss of the newest segment looks like a torn write, and those entries are discarded. The term and vote are
+//     stored twice, and corruption of one copy is repaired.
 //   - Opening corrupt files never panics, and uses at most one segment of memory. Every length that is read from disk is
 //     checked against limits.go.
-//   - After a write fails or times out, its outcome is unknown, and all later calls fail.
+//   - After a write fails, its outcome is unknown, and all later calls fail. A slow write is not a failure.
 //   - If the log and the snapshots are inconsistent, [Reconcile] repairs them or returns an error before Raft starts.
 //
 // # Design

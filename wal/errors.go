@@ -8,11 +8,9 @@ import (
 var (
 	// ErrCorrupt indicates that synced data is damaged. It is always wrapped in a [CorruptionError].
 	ErrCorrupt = errors.New("data on disk is corrupt")
-	// ErrFailed is returned by a write, sync or truncation that failed or timed out, and by every later call. The
+	// ErrFailed is returned by a write, sync or truncation that failed, and by every later call. The
 	// outcome of that operation is unknown. The directory may only be reopened by a new process.
 	ErrFailed = errors.New("log cannot be used after a failed write")
-	// ErrWriteTimeout is wrapped by the error of a write that exceeded its timeout. The write may still complete.
-	ErrWriteTimeout = errors.New("disk operation did not complete")
 	// ErrClosed is returned by reads and writes after Close.
 	ErrClosed = errors.New("log is closed")
 	// ErrGap is returned by StoreLogs for entries that do not follow the last one. Nothing was

@@ -3,10 +3,9 @@ package wal
 import (
 	"errors"
 	"path/filepath"
-	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -24,7 +23,6 @@ type faultyAppender struct {
 	block               chan struct{} // if not nil, a sync waits until it is closed
 	syncing             chan struct{} // receives when a sync begins
 	syncs               atomic.Int32
-	watermarks          atomic.Int32 // completed writes of the watermark file
 }
 
 func (a *faultyAppender) WriteBatch(b *tidwall.Batch) error {
@@ -55,9 +53,6 @@ func openFaulty(t *testing.T, dir string, change ...func(*Options)) (*Log, *faul
 	durable.Do = func(op, path string, do func() error) error {
 		if op == "sync" && len(filepath.Base(path)) == segmentNameLen {
 			return a.sync(do)
-		}
-		if filepath.Base(path) == watermarkFileName {
-			defer a.watermarks.Add(1)
 		}
 		return old(op, path, do)
 	}
@@ -151,67 +146,17 @@ func requireFailed(t *testing.T, l *Log) {
 	}
 }
 
-// After a write that hangs beyond the deadline the log cannot be used, although the operation never
-// returns. Close does not wait for it either. Nothing changes if the operation returns later.
-func TestHangingWriteEndsTheLog(t *testing.T) {
-	var fatal atomic.Int32
-	l, a := openFaulty(t, t.TempDir(), func(o *Options) {
-		o.SyncDeadline = time.Second // much longer than a working disk needs
-		o.Fatal = func(error) { fatal.Add(1) }
-	})
-	store(t, l, entries(1, 3, 1)...)
-	inner, watermarks := a.appender, a.watermarks.Load()
-	a.block, a.syncing = make(chan struct{}), make(chan struct{}, 1)
-	l.OnSync(func(uint64) { t.Error("called before the sync has returned") })
-	require.ErrorIs(t, l.StoreLogs(entries(4, 4, 1)), ErrFailed)
-	requireFailed(t, l)
-	require.ErrorIs(t, l.Close(), ErrFailed)
-	close(a.block)
-	requireFailed(t, l)
-	require.EqualValues(t, 1, fatal.Load())
-	require.Eventually(t, func() bool { return a.watermarks.Load() > watermarks }, 5*time.Second, time.Millisecond, "the last that the call does")
-	require.NoError(t, inner.Close())
-}
-
-// If the disk hangs during a start or while a vote is stored, an error is returned after the
-// deadline. Otherwise nobody would notice.
-func TestHangIsAnError(t *testing.T) {
-	block, hanging, released := make(chan struct{}), new(atomic.Bool), new(atomic.Bool)
-	var running sync.WaitGroup
-	old := durable.Do
-	durable.Do = func(op, path string, do func() error) error {
-		if op == "sync" && hanging.Load() {
-			defer running.Done()
-			<-block
-			if strings.HasSuffix(path, durable.TempSuffix) {
-				running.Add(1) // ReplaceFile still has to remove the file, which uses durable.Do
-			}
-			return errIO // the operation is not executed
-		}
-		if op == "remove" && released.Load() {
-			defer running.Done()
-		}
-		return do()
-	}
-	t.Cleanup(func() { durable.Do = old })
-	t.Cleanup(func() { released.Store(true); close(block); running.Wait() })
+// A write that takes an hour succeeds, and the log remains usable.
+func TestStalledWriteCompletes(t *testing.T) {
 	dir := t.TempDir()
-	const deadline = time.Second // much longer than a working disk needs
-	short := func(o *Options) { o.SyncDeadline = deadline }
-	store(t, open(t, filepath.Join(dir, "log")), entries(1, 3, 1)...)
-	s, err := loadStable(filepath.Join(dir, "stable"), deadline)
-	require.NoError(t, err)
-
-	running.Add(3) // the number of calls that will hang
-	hanging.Store(true)
-	_, err = tryOpen(t, filepath.Join(dir, "log"), short)
-	require.ErrorIs(t, err, ErrWriteTimeout)
-	require.ErrorIs(t, s.SetUint64(curTerm, 4), ErrWriteTimeout)
-	require.ErrorIs(t, s.SetUint64(curTerm, 5), ErrFailed)
-	_, err = s.GetUint64(curTerm)
-	require.ErrorIs(t, err, ErrFailed)
-	_, err = loadStable(filepath.Join(dir, "stable"), deadline)
-	require.ErrorIs(t, err, ErrWriteTimeout)
+	synctest.Test(t, func(t *testing.T) {
+		l, a := openFaulty(t, dir, func(o *Options) { o.Fatal = func(err error) { t.Error(err) } })
+		a.block = make(chan struct{})
+		a.syncing = make(chan struct{}, 2)
+		time.AfterFunc(time.Hour, func() { close(a.block) })
+		store(t, l, entries(1, 1, 1)...)
+		store(t, l, entries(2, 2, 1)...)
+	})
 }
 
 // StoreLogs needs one sync for any number of entries, and calls OnSync after it.

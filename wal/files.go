@@ -9,14 +9,24 @@ import (
 	"holdfast/wal/durable"
 )
 
-// removeTmp removes the temporary file left by an interrupted durable.ReplaceFile, and reports whether it existed. The
-// removal need not be durable, because the next start would repeat it.
-func removeTmp(path string) (found bool, err error) {
-	err = durable.Remove(path + durable.TempSuffix)
+// removeTmp removes the temporary file left by an interrupted durable.ReplaceFile. The removal need not be durable,
+// because the next start would repeat it.
+func removeTmp(path string) error {
+	err := durable.Remove(path + durable.TempSuffix)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, fmt.Errorf("remove temporary file: %w", err)
+		return fmt.Errorf("remove temporary file: %w", err)
 	}
-	return err == nil, nil
+	return nil
+}
+
+// writeWithoutSync overwrites a file. After a power failure, its contents are undefined.
+func writeWithoutSync(path string, data []byte) error {
+	f, err := durable.Create(path, os.O_TRUNC)
+	if err != nil {
+		return err
+	}
+	_, err = durable.Writer{File: f}.Write(data)
+	return errors.Join(err, f.Close())
 }
 
 // readBounded reads a whole file, but returns an error if it is larger than limit.

@@ -41,6 +41,8 @@ func Verify(dir string) (Report, error) {
 	return r, nil
 }
 
+const stableCopyNote = "one copy of the term and vote is invalid, and will be rewritten from the other"
+
 func verify(root string) (r Report, err error) {
 	logDir := filepath.Join(root, "log")
 	scan, err := scanLog(logDir)
@@ -50,8 +52,8 @@ func verify(root string) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	path := filepath.Join(root, "stable", stableFile)
-	rec, err := readStable(path)
+	path := filepath.Join(root, "stable")
+	rec, damage, err := readStable(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil // the first start was interrupted
 		if r.LastIndex > 0 {
@@ -60,6 +62,9 @@ func verify(root string) (r Report, err error) {
 	}
 	if err != nil {
 		return r, err
+	}
+	if damage != nil {
+		r.Notes = append(r.Notes, stableCopyNote)
 	}
 	if v := rec.values["CurrentTerm"]; len(v) == 8 {
 		r.Term = be64(v)
@@ -173,11 +178,14 @@ func (p *printer) log(root string) error {
 }
 
 func (p *printer) stable(root string) error {
-	path := filepath.Join(root, "stable", stableFile)
+	path := filepath.Join(root, "stable")
 	p.printf("stable %s\n", path)
-	rec, err := readStable(path)
+	rec, damage, err := readStable(path)
 	if err != nil {
 		return err
+	}
+	if damage != nil {
+		p.printf("  %s\n", stableCopyNote)
 	}
 	p.printf("  record %d\n", rec.number)
 	for _, k := range slices.Sorted(maps.Keys(rec.values)) {

@@ -59,8 +59,12 @@ func TestVerifyNamesTheFault(t *testing.T) {
 		}, "", nil},
 		"snapshot to set aside": {func(d *dataDir, id string) { d.damage(t, id) }, "state", nil},
 		"old snapshot rotten":   {func(d *dataDir, id string) { d.damage(t, "6-10-1") }, "state", nil},
-		"stable rotten":         {func(d *dataDir, id string) { edit(t, filepath.Join(d.root, "raft", "stable", stableFile), flip(30)) }, stableFile, nil},
-		"header rotten":         {func(d *dataDir, id string) { edit(t, filepath.Join(d.l.dir, logHeaderFile), flip(30)) }, logHeaderFile, nil},
+		"stable rotten": {func(d *dataDir, id string) {
+			for _, name := range stableFiles {
+				edit(t, filepath.Join(d.root, "raft", "stable", name), flip(30))
+			}
+		}, stableFiles[0], nil},
+		"header rotten": {func(d *dataDir, id string) { edit(t, filepath.Join(d.l.dir, logHeaderFile), flip(30)) }, logHeaderFile, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d, id := newMember(t)
@@ -119,8 +123,8 @@ func (badWriter) Write([]byte) (int, error) { return 0, errBadWriter }
 // cannot be opened.
 func TestVerifyNamesWhatIsMissing(t *testing.T) {
 	for name, words := range map[string]string{
-		"log/header":    "log/header: offset 0: the file is missing, but other log files exist",
-		"stable/stable": "stable/stable: offset 0: term and vote are missing, but the log has entries up to 3",
+		"log/header": "log/header: offset 0: the file is missing, but other log files exist",
+		"stable":     "stable: offset 0: term and vote are missing, but the log has entries up to 3",
 	} {
 		root := t.TempDir()
 		l := open(t, filepath.Join(root, "log"))
@@ -129,7 +133,7 @@ func TestVerifyNamesWhatIsMissing(t *testing.T) {
 		require.NoError(t, openStable(t, filepath.Join(root, "stable")).SetUint64(curTerm, 1))
 		_, err := Verify(root)
 		require.NoError(t, err, "no snapshots directory is no damage")
-		require.NoError(t, os.Remove(filepath.Join(root, name)))
+		require.NoError(t, os.RemoveAll(filepath.Join(root, name)))
 		_, err = Verify(root)
 		require.ErrorIs(t, err, ErrCorrupt)
 		require.ErrorContains(t, err, words)

@@ -1,7 +1,5 @@
 package wal
 
-import "time"
-
 // Limits of this package. Each is checked before data is written, and again when it is read.
 const (
 	// MaxEntryDataBytes limits the combined size of an entry's Data and Extensions.
@@ -14,8 +12,6 @@ const (
 	MaxSegmentBytes = 1 << 30
 	// DefaultCacheBytes is the default of Options.CacheBytes.
 	DefaultCacheBytes = 16 << 20
-	// DefaultSyncDeadline is the default of Options.SyncDeadline.
-	DefaultSyncDeadline = 10 * time.Second
 
 	// MaxStableKeys, MaxStableKeyBytes and MaxStableValueBytes are the limits of the stable store.
 	// Raft uses three keys.

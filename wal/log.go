@@ -28,13 +28,9 @@ type Options struct {
 	// SegmentBytes is the size at which a segment file is full: 1 to MaxSegmentBytes, or 0 for DefaultSegmentBytes. It
 	// can be changed for an existing log.
 	SegmentBytes int
-	// SyncDeadline is the timeout of a write, sync or truncation; 0 means DefaultSyncDeadline. It has no effect under
-	// wasip1, where a blocked system call blocks the whole program.
-	SyncDeadline time.Duration
-	// Fatal, if not nil, is called once, when a write first fails or times out. It should exit the process: a hung
-	// write may still complete, and a member without a usable log would keep responding to heartbeats. It is called
-	// with the log locked, so it must not close the log. If the process keeps running, all later calls return the
-	// error.
+	// Fatal, if not nil, is called once, when a write first fails. It should exit the process, because a member without
+	// a usable log would keep responding to heartbeats. It is called with the log locked, so it must not close the log.
+	// If the process keeps running, all later calls return the error.
 	Fatal func(error)
 	// CacheBytes limits the cache of decoded entries; 0 means DefaultCacheBytes.
 	CacheBytes int
@@ -52,15 +48,12 @@ func (o *Options) setDefaults() error {
 	if o.CacheBytes == 0 {
 		o.CacheBytes = DefaultCacheBytes
 	}
-	if o.SyncDeadline == 0 {
-		o.SyncDeadline = DefaultSyncDeadline
-	}
 	if o.Logf == nil {
 		o.Logf = func(string, ...any) {}
 	}
-	if o.SegmentBytes < 1 || o.SegmentBytes > MaxSegmentBytes || o.CacheBytes < 0 || o.SyncDeadline < 0 {
-		return fmt.Errorf("open log: options out of range: segment bytes %d, cache bytes %d, sync deadline %v; segment bytes must be 1 to %d, and the other values must not be negative",
-			o.SegmentBytes, o.CacheBytes, o.SyncDeadline, MaxSegmentBytes)
+	if o.SegmentBytes < 1 || o.SegmentBytes > MaxSegmentBytes || o.CacheBytes < 0 {
+		return fmt.Errorf("open log: options out of range: segment bytes %d, cache bytes %d; segment bytes must be 1 to %d, and cache bytes must not be negative",
+			o.SegmentBytes, o.CacheBytes, MaxSegmentBytes)
 	}
 	return nil
 }
@@ -79,7 +72,8 @@ var openAppender = openTidwallLog
 
 // Log is a raft.LogStore on disk. It is safe for concurrent use, and reads never wait for a sync.
 //
-// After a write fails or times out, its outcome is unknown, and all later calls return ErrFailed.
+// After a write fails, its outcome is unknown, and all later calls return ErrFailed. Writes have no timeout: they return
+// when the disk does.
 type Log struct {
 	dir          string
 	opts         Options
@@ -94,9 +88,7 @@ type Log struct {
 	writeMu    sync.Mutex
 	mu         sync.RWMutex
 
-	// Guarded by writeMu. The lock holder runs each write on another goroutine (see writeOrFail), which owns these
-	// fields, except worker, until the write returns. If the write times out, failure is set before writeMu is
-	// released, so the fields are never used again.
+	// Guarded by writeMu.
 	appender      appender
 	tailFile      *tailFile
 	watermarkFile *watermarkFile
@@ -104,7 +96,6 @@ type Log struct {
 	durable       watermark // how far the log was synced
 	tidwallBatch  *tidwall.Batch
 	scratch       []byte
-	worker        writeWorker // runs the writes of StoreLogs
 
 	// Guarded by mu.
 	segs        []*segment // never empty; only the last segment may have no entries
@@ -115,8 +106,7 @@ type Log struct {
 	written  counters
 	onSync   func(uint64)
 	failOnce sync.Once
-	failure  atomic.Pointer[error] // set when a write has failed or hung: returned by all later calls
-	hung     atomic.Bool
+	failure  atomic.Pointer[error] // set when a write has failed: returned by all later calls
 	closed   atomic.Bool
 }
 
@@ -129,7 +119,7 @@ func Open(dir string, o Options) (*Log, error) {
 	if err := durable.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
-	l := &Log{dir: dir, opts: o, cache: newCache(o.CacheBytes), tidwallBatch: new(tidwall.Batch), worker: writeWorker{timeout: o.SyncDeadline}}
+	l := &Log{dir: dir, opts: o, cache: newCache(o.CacheBytes), tidwallBatch: new(tidwall.Batch)}
 	scan, err := l.load()
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
@@ -150,7 +140,7 @@ func (l *Log) HadWatermark() bool { return l.hadWatermark }
 // load reads the log's files, and repairs them if needed.
 func (l *Log) load() (*logScan, error) {
 	for _, name := range []string{logHeaderFile, watermarkFileName} {
-		if _, err := removeTmp(filepath.Join(l.dir, name)); err != nil {
+		if err := removeTmp(filepath.Join(l.dir, name)); err != nil {
 			return nil, err
 		}
 	}
@@ -161,16 +151,14 @@ func (l *Log) load() (*logScan, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The scan above has no timeout, because its duration depends on the log size. The writes below are small, so they
-	// can time out instead of blocking startup on a hung disk.
 	if scan.header.resetTo != 0 {
-		if err := runWithTimeout(l.opts.SyncDeadline, func() error { return finishReset(l.dir, scan.header) }); err != nil {
+		if err := finishReset(l.dir, scan.header); err != nil {
 			return nil, fmt.Errorf("finish reset: %w", err)
 		}
 		scan.header.resetTo = 0
 		return scan, nil
 	}
-	if err := runWithTimeout(l.opts.SyncDeadline, func() error { return scan.repair(l.dir, l.opts.Logf) }); err != nil {
+	if err := scan.repair(l.dir, l.opts.Logf); err != nil {
 		return nil, fmt.Errorf("sync existing files: %w", err)
 	}
 	return scan, nil
@@ -254,7 +242,7 @@ func (l *Log) closeFiles() error {
 	return errors.Join(l.appender.Close(), l.tailFile.close(), l.watermarkFile.close())
 }
 
-// Close closes the files. It does not wait for a hung write.
+// Close waits for a write in progress, and closes the files.
 func (l *Log) Close() error {
 	l.truncateMu.Lock()
 	defer l.truncateMu.Unlock()
@@ -262,10 +250,6 @@ func (l *Log) Close() error {
 	defer l.writeMu.Unlock()
 	if l.closed.Swap(true) {
 		return ErrClosed
-	}
-	l.worker.close()
-	if l.hung.Load() {
-		return *l.failure.Load() // the hung write may still be using the files
 	}
 	var err error
 	if l.failure.Load() == nil {
@@ -299,17 +283,9 @@ func (l *Log) check() error {
 	return nil
 }
 
-// writeOrFail runs a write operation with a timeout of SyncDeadline. A failure or timeout makes the log unusable.
+// writeOrFail runs a write operation. If it fails, all later calls fail too.
 func (l *Log) writeOrFail(what string, op func() error) error {
-	return l.failOnError(what, runWithTimeout(l.opts.SyncDeadline, op))
-}
-
-// failOnError makes all later calls fail if err, the result of a write operation, is not nil.
-func (l *Log) failOnError(what string, err error) error {
-	if errors.Is(err, ErrWriteTimeout) {
-		l.hung.Store(true)
-	}
-	if err != nil {
+	if err := op(); err != nil {
 		return l.fail(fmt.Errorf("%s: %w", what, err))
 	}
 	return nil

@@ -164,7 +164,7 @@ func TestDirectoriesAreDurable(t *testing.T) {
 	requireOrder(t, *ops, "mkdir root", "syncdir "+filepath.Base(filepath.Dir(root)), "mkdir raft", "syncdir root", "mkdir log", "syncdir raft", "create header.tmp")
 	*ops = nil
 	openStable(t, filepath.Join(root, "raft", "log"))
-	requireOrder(t, *ops, "syncdir raft", "create stable.tmp")
+	requireOrder(t, *ops, "syncdir raft", "create stable.0.tmp")
 }
 
 func TestOptionsOutOfRange(t *testing.T) {

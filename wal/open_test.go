@@ -7,24 +7,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/wal/durable"
 )
-
-// Interrupted reports whether OpenStable has found a temporary file.
-func TestInterruptedStableWrite(t *testing.T) {
-	dir := filepath.Join(t.TempDir(), "stable")
-	s, err := OpenStable(dir)
-	require.NoError(t, err)
-	assert.False(t, s.Interrupted())
-	require.NoError(t, os.WriteFile(filepath.Join(dir, stableFile+durable.TempSuffix), []byte("HF"), 0o600))
-	s, err = OpenStable(dir)
-	require.NoError(t, err)
-	assert.True(t, s.Interrupted())
-	s, err = OpenStable(dir)
-	require.NoError(t, err)
-	assert.False(t, s.Interrupted(), "they are gone")
-}
 
 // HadWatermark reports whether Open has found a watermark file. An empty log needs none.
 func TestMissingWatermarkFileIsReported(t *testing.T) {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"path/filepath"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -17,8 +16,8 @@ import (
 
 var _ raft.StableStore = (*Stable)(nil)
 
-// stableFile is the only file of a Stable.
-const stableFile = "stable"
+// stableFiles are the names of the two copies of the record.
+var stableFiles = [2]string{"stable.0", "stable.1"}
 
 // Raft stores a vote under these two keys.
 const (
@@ -26,19 +25,22 @@ const (
 	keyLastVoteCand = "LastVoteCand"
 )
 
-// Stable is a raft.StableStore for the term and vote. All keys are stored in one checksummed record, in a file that is
-// replaced atomically.
+// Stable is a raft.StableStore for the term and vote. All keys are stored in one checksummed record.
 //
-// There is deliberately no fallback to an older record: a member that forgets its vote could vote twice in one term. An
-// unreadable record is an error.
+// Every write delays an election, so it costs only one sync. The record is kept in two files. A write overwrites and
+// syncs one of them, while the other still holds the previous record durably. It then copies the new record to the other
+// file, without a sync, and the next write starts with that file.
+//
+// Without that copy, corruption of the newest record would look like a torn write. The member would fall back to the
+// previous record, and could vote twice in one term. With it, this also takes a power failure that loses the copy.
 type Stable struct {
-	path        string
-	deadline    time.Duration // write timeout
-	interrupted bool          // see Interrupted
+	dir         string
+	interrupted bool // see Interrupted
 
-	mu     sync.Mutex
-	number uint64            // sequence number of the record, incremented by each write
-	values map[string][]byte // the durable values
+	mu       sync.Mutex
+	unsynced int               // index of the file that the next write overwrites first
+	number   uint64            // sequence number of the record, incremented by each write
+	values   map[string][]byte // the durable values
 	// pendingVoteTerm is a LastVoteTerm that is not written yet. Raft sets LastVoteTerm and then LastVoteCand. If each
 	// were persisted separately, a crash in between would pair the new term with the previous candidate, and Raft would
 	// grant that candidate its vote without comparing logs. So both are written together.
@@ -46,36 +48,38 @@ type Stable struct {
 	failure         error
 }
 
-// OpenStable opens the store in dir, creating the directory and the store if necessary. A corrupt record results in a
-// *CorruptionError. Every write, including the one in OpenStable, times out after DefaultSyncDeadline, so that a hung
-// disk does not block Raft silently.
-func OpenStable(dir string) (*Stable, error) { return loadStable(dir, DefaultSyncDeadline) }
-
-func loadStable(dir string, deadline time.Duration) (*Stable, error) {
-	if err := durable.MkdirAll(dir); err != nil {
-		return nil, fmt.Errorf("open stable store: %w", err)
-	}
-	s := &Stable{path: filepath.Join(dir, stableFile), deadline: deadline}
-	left, err := removeTmp(s.path)
-	if err != nil {
-		return nil, fmt.Errorf("open stable store: %w", err)
-	}
-	s.interrupted = left
-	rec, err := readStable(s.path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("open stable store: %w", err)
-	}
-	s.number, s.values = rec.number, rec.values
-	// The process that wrote this record may have been killed before the last sync. Raft will rely
-	// on the record, so it is written again to make it durable.
-	if err := s.put(maps.Clone(s.values)); err != nil {
+// OpenStable opens the store in dir, creating the directory and the store if necessary. If neither copy of the record is
+// valid, the error is a *CorruptionError.
+func OpenStable(dir string) (*Stable, error) {
+	s := &Stable{dir: dir}
+	if err := s.load(); err != nil {
 		return nil, fmt.Errorf("open stable store: %w", err)
 	}
 	return s, nil
 }
 
-// Interrupted reports whether OpenStable found the temporary file of an interrupted write. The previous record is still
-// valid.
+func (s *Stable) load() error {
+	if err := durable.MkdirAll(s.dir); err != nil {
+		return err
+	}
+	rec, damage, err := readStable(s.dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	s.interrupted = damage != nil
+	s.number = rec.number
+	s.values = rec.values
+	// The process that wrote this record may have been killed before the sync. Raft will rely on the record, so it is
+	// written again. The files are replaced atomically, because it is not known which of them is durable.
+	for _, name := range stableFiles {
+		if err := durable.ReplaceFile(filepath.Join(s.dir, name), rec.encode()); err != nil {
+			return fmt.Errorf("write stable record: %w", err)
+		}
+	}
+	return nil
+}
+
+// Interrupted reports whether OpenStable repaired an invalid copy of the record, which an interrupted write leaves behind.
 func (s *Stable) Interrupted() bool { return s.interrupted }
 
 // Set stores a value durably, except that LastVoteTerm is deferred until LastVoteCand is set. After any error other
@@ -108,7 +112,7 @@ func (s *Stable) Set(key, val []byte) error {
 	if sameValues(values, s.values) {
 		return nil // already durable; Raft sets its term again on every start
 	}
-	if err := s.put(values); err != nil {
+	if err := s.write(values); err != nil {
 		s.failure = fmt.Errorf("%w: %w; the write may not have been persisted; restart the process", ErrFailed, err)
 	}
 	return s.failure
@@ -145,21 +149,19 @@ func (s *Stable) GetUint64(key []byte) (uint64, error) {
 	return be64(val), nil
 }
 
-// put writes the values with a timeout. After an error the store is unusable, because a hung write may still complete.
-func (s *Stable) put(values map[string][]byte) error {
-	err := runWithTimeout(s.deadline, func() error { return s.write(values) })
-	if errors.Is(err, ErrWriteTimeout) {
-		err = fmt.Errorf("write stable record: %s: %w", s.path, err)
-	}
-	return err
-}
-
+// write stores a new record as described on [Stable].
 func (s *Stable) write(values map[string][]byte) error {
 	rec := stableRecord{number: s.number + 1, values: values}
-	if err := durable.ReplaceFile(s.path, rec.encode()); err != nil {
+	data := rec.encode()
+	if err := durable.WriteFile(filepath.Join(s.dir, stableFiles[s.unsynced]), data); err != nil {
 		return fmt.Errorf("write stable record: %w", err)
 	}
-	s.number, s.values = rec.number, values
+	s.number = rec.number
+	s.values = values
+	s.unsynced = 1 - s.unsynced
+	if err := writeWithoutSync(filepath.Join(s.dir, stableFiles[s.unsynced]), data); err != nil {
+		return fmt.Errorf("copy stable record: %w", err)
+	}
 	return nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -93,7 +94,7 @@ func TestVoteIsOneRecord(t *testing.T) {
 	requireStable(t, openStable(t, copyDir(t, dir)), 5, 6, "c")
 }
 
-// If a write stops at any step, the file has the old record or the new one. The store then cannot
+// If a write stops at any step, the store has the old record or the new one. The store then cannot
 // be used, because the outcome is unknown.
 func TestStableStoppedAtEachStep(t *testing.T) {
 	for stop := 0; ; stop++ {
@@ -126,37 +127,62 @@ func TestStableStoppedAtEachStep(t *testing.T) {
 	}
 }
 
-// A write consists of these steps: write and sync a temporary file, rename it, sync the directory.
-// A value that is durable already is not written again. A start writes the record that it has read.
+// A write costs one sync, and first overwrites the copy that may not be durable. A value that is durable already is not
+// written again. A start rewrites both copies atomically.
 func TestStableWriteOrder(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "stable")
 	s := openStable(t, dir)
 	ops := record(t)
-	write := []string{"create stable.tmp", "write stable.tmp", "sync stable.tmp", "rename stable", "syncdir stable"}
 	require.NoError(t, s.SetUint64(curTerm, 4))
-	require.Equal(t, write, *ops)
 	require.NoError(t, s.SetUint64(curTerm, 4))
-	require.Equal(t, write, *ops)
+	vote(t, s, 4, "b")
+	require.Equal(t, []string{
+		"create stable.0", "write stable.0", "sync stable.0", "create stable.1", "write stable.1",
+		"create stable.1", "write stable.1", "sync stable.1", "create stable.0", "write stable.0",
+	}, *ops)
 	*ops = nil
 	openStable(t, dir)
-	requireOrder(t, *ops, write...)
+	requireOrder(t, *ops, "sync stable.0.tmp", "rename stable.0", "syncdir stable", "sync stable.1.tmp", "rename stable.1", "syncdir stable")
 }
 
-// Damage to any byte of the record is an error. No older record is used, because it would contain
-// an older vote.
-func TestDamagedStableIsRefused(t *testing.T) {
-	dir := t.TempDir()
+// Damage to any byte of one copy loses nothing. Damage to both is an error.
+func TestDamagedStable(t *testing.T) {
+	dir := fastDir(t)
 	s := openStable(t, dir)
 	require.NoError(t, s.SetUint64(curTerm, 4))
 	vote(t, s, 4, "b")
-	whole, err := os.ReadFile(s.path)
+	first := filepath.Join(dir, stableFiles[0])
+	second := filepath.Join(dir, stableFiles[1])
+	whole, err := os.ReadFile(first)
 	require.NoError(t, err)
 	for i := range whole {
-		for _, b := range [][]byte{flip(i)(append([]byte{}, whole...)), whole[:i], append(append([]byte{}, whole...), make([]byte, i+1)...)} {
-			require.NoError(t, os.WriteFile(s.path, b, 0o600))
+		for _, damaged := range [][]byte{flip(i)(slices.Clone(whole)), whole[:i], slices.Concat(whole, make([]byte, i+1))} {
+			require.NoError(t, os.WriteFile(first, damaged, 0o600))
+			require.NoError(t, os.WriteFile(second, damaged, 0o600))
 			_, err := OpenStable(dir)
-			requireFault(t, err, s.path, 0)
+			requireFault(t, err, first, 0)
+
+			require.NoError(t, os.WriteFile(filepath.Join(dir, stableFiles[i%2]), whole, 0o600))
+			s = openStable(t, dir)
+			requireStable(t, s, 4, 4, "b")
+			require.True(t, s.Interrupted())
 		}
+	}
+	require.False(t, openStable(t, dir).Interrupted(), "the damaged copy was repaired")
+}
+
+// A power failure can revert the copy that was not synced.
+func TestStableUsesNewerCopy(t *testing.T) {
+	dir := t.TempDir()
+	s := openStable(t, dir)
+	require.NoError(t, s.SetUint64(curTerm, 9))
+	for term := range uint64(4) {
+		older, err := os.ReadFile(filepath.Join(dir, stableFiles[0]))
+		require.NoError(t, err)
+		vote(t, s, term, "b")
+		afterFailure := copyDir(t, dir)
+		require.NoError(t, os.WriteFile(filepath.Join(afterFailure, stableFiles[s.unsynced]), older, 0o600))
+		requireStable(t, openStable(t, afterFailure), 9, term, "b")
 	}
 }
 

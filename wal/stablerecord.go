@@ -1,12 +1,14 @@
 package wal
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"io/fs"
 	"maps"
+	"path/filepath"
 	"slices"
 )
 
@@ -16,7 +18,7 @@ const (
 	maxStableBytes  = stableHeadBytes + MaxStableKeys*(2+4+MaxStableKeyBytes+MaxStableValueBytes)
 )
 
-// stableRecord is the content of the stable file.
+// stableRecord is the content of a stable file.
 type stableRecord struct {
 	number uint64
 	values map[string][]byte
@@ -76,19 +78,37 @@ func decodeStable(b []byte) (r stableRecord, cause string) {
 	return r, ""
 }
 
-// readStable reads the stable file. If the file does not exist, it returns an empty record and fs.ErrNotExist.
-func readStable(path string) (stableRecord, error) {
-	empty := stableRecord{values: map[string][]byte{}}
+// readStable returns the newest valid record in dir. damage describes a copy that exists but is invalid. If no copy is
+// valid, the record is empty, and err is a *CorruptionError, or fs.ErrNotExist if there is no copy at all.
+func readStable(dir string) (newest stableRecord, damage, err error) {
+	found := false
+	for _, name := range stableFiles {
+		rec, err := readStableFile(filepath.Join(dir, name))
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+		case errors.Is(err, ErrCorrupt):
+			damage = cmp.Or(damage, err)
+		case err != nil:
+			return stableRecord{}, nil, fmt.Errorf("read stable record: %w", err)
+		case !found || rec.number > newest.number:
+			newest = rec
+			found = true
+		}
+	}
+	if !found {
+		return stableRecord{values: map[string][]byte{}}, damage, cmp.Or(damage, fs.ErrNotExist)
+	}
+	return newest, damage, nil
+}
+
+func readStableFile(path string) (stableRecord, error) {
 	b, err := readBounded(path, maxStableBytes)
 	if err != nil {
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, ErrCorrupt) {
-			return empty, err
-		}
-		return empty, fmt.Errorf("read stable record: %w", err)
+		return stableRecord{}, err
 	}
 	r, cause := decodeStable(b)
 	if cause != "" {
-		return empty, &CorruptionError{File: path, Cause: cause}
+		return stableRecord{}, &CorruptionError{File: path, Cause: cause}
 	}
 	return r, nil
 }

@@ -141,8 +141,9 @@ const DefaultDatacenter = "dc1"
 // DefaultBootstrapTimeout is the default of Config.BootstrapTimeout.
 const DefaultBootstrapTimeout = 10 * time.Second
 
-// queryTimeout limits a single query to a peer.
-const queryTimeout = 2 * time.Second
+// queryTimeout limits a single query to a peer. A query opens a connection, and the peer may have to contact its leader,
+// so it can take six round trips.
+const queryTimeout = 4 * time.Second
 
 // memberID derives the ID of a static member. All members compute the same IDs from the same flags. The scheme is
 // ignored, so that the IDs do not change when TLS is enabled.

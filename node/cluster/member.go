@@ -194,11 +194,11 @@ func (m *Member) fatal(err error) {
 	m.cfg.Fatal(err)
 }
 
-// adviseDisk adds advice to an error from a failed, full or hung disk. Corruption errors already include advice.
+// adviseDisk adds advice to an error from a failed or full disk. Corruption errors already include advice.
 func adviseDisk(err error) error {
 	var path *fs.PathError
 	var link *os.LinkError
-	failed := errors.As(err, &path) || errors.As(err, &link) || errors.Is(err, wal.ErrWriteTimeout)
+	failed := errors.As(err, &path) || errors.As(err, &link)
 	if !failed || errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrEntriesLost) {
 		return err
 	}

@@ -72,7 +72,7 @@ func (a *Auditor) Run(ctx context.Context) error {
 			continue
 		}
 		last = mine.Index
-		if !wait.Sleep(ctx, a.roster.ElectionTimeout) { // give the other members time to apply the entry
+		if !wait.Sleep(ctx, a.roster.ElectionTimeout()) { // give the other members time to apply the entry
 			break
 		}
 		if err := a.Compare(mine); err != nil {
@@ -86,7 +86,7 @@ func (a *Auditor) Run(ctx context.Context) error {
 // hash. If the hashes differ and none has a majority, the correct state is unknown, and [Auditor.Diverged] returns
 // true.
 func (a *Auditor) Compare(mine HistoryHash) error {
-	ctx, cancel := context.WithTimeout(context.Background(), a.roster.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), a.roster.ElectionTimeout())
 	defer cancel()
 	voters := a.roster.Voters()
 	have := map[uint64]int{mine.Hash: 0} // number of voters per hash

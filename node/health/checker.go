@@ -16,7 +16,7 @@ import (
 	"holdfast/transport/peer"
 )
 
-// Env holds the dependencies of a [Checker]. All fields except Warnings are required.
+// Env holds the dependencies of a [Checker]. All fields are required.
 type Env struct {
 	Name    string
 	Started time.Time
@@ -50,7 +50,7 @@ func NewChecker(ctx context.Context, roster *members.Roster, env Env) *Checker {
 	return &Checker{ctx: ctx, roster: roster, env: env}
 }
 
-// request is a follower's query to the leader. It also delivers the follower's warnings.
+// request is a query to the leader. It also delivers the sender's warnings, which any member accepts.
 type request struct {
 	Member   uint64   `json:"member"`
 	Warnings []string `json:"warnings"`
@@ -62,10 +62,10 @@ var healthMethod = peer.Method[request, Report]{Service: members.Service, Name: 
 // Register registers the health RPC with s. Only the leader responds, so queries never form a cycle.
 func (c *Checker) Register(s *peer.Server) {
 	healthMethod.Handle(s, func(_ context.Context, _ peer.Caller, q request) (Report, error) {
+		c.recordWarnings(q.Member, q.Warnings)
 		if c.roster.Leader() != c.roster.Self.ID {
 			return Report{}, members.ErrNotLeader
 		}
-		c.recordWarnings(q.Member, q.Warnings)
 		return c.asLeader(q.Fresh), nil
 	})
 }
@@ -82,10 +82,14 @@ func (c *Checker) FreshReport() Report {
 func (c *Checker) find(fresh bool) Report {
 	var h Report
 	leader, ready := c.roster.Leader(), c.env.Ready()
-	switch leader {
-	case 0:
+	switch {
+	case c.roster.Raft().Disk.Stalled():
+		h = Report{Members: c.Members()}
+		h.add(Unhealthy, "this member (%s) is waiting for its disk", c.env.Name)
+		c.addWarnings(&h)
+	case leader == 0:
 		h = c.withoutLeader()
-	case c.roster.Self.ID:
+	case leader == c.roster.Self.ID:
 		h = c.asLeader(fresh)
 	default:
 		h = c.fromLeader(leader, fresh)
@@ -155,7 +159,7 @@ func (c *Checker) asLeader(fresh bool) Report {
 		if !p.Heard.IsZero() {
 			m.Replication = &Replication{Term: p.Term, Lag: committed - min(committed, p.Match), LastContact: time.Since(p.Heard)}
 		}
-		if cause := m.check(time.Since(wait.Later(p.Heard, since)), time.Since(wait.Later(p.CaughtUp, since)), c.roster.ElectionTimeout); cause != "" && m.Voter {
+		if cause := m.check(time.Since(wait.Later(p.Heard, since)), time.Since(wait.Later(p.CaughtUp, since)), c.roster.ElectionTimeout()); cause != "" && m.Voter {
 			h.add(Degraded, "%s", cause)
 		}
 		if m.Voter && m.State != MemberFailed {
@@ -196,13 +200,13 @@ func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
 		h.add(Degraded, "this member (%s) has not received the leader's address yet", c.env.Name)
 		return h
 	}
-	timeout := c.roster.ElectionTimeout
+	timeout := c.roster.ElectionTimeout()
 	if fresh {
 		timeout *= 2 // allow for the leader's own wait
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
-	report, err := healthMethod.Call(ctx, c.env.Peers(), h.Members[i].Addr, request{c.roster.Self.ID, c.ownWarnings(), fresh})
+	report, err := healthMethod.Call(ctx, c.env.Peers(), h.Members[i].Addr, request{c.roster.Self.ID, c.env.Warnings(), fresh})
 	var failed *peer.Error
 	switch {
 	case err == nil && (report.State == "" || severity(report.State) >= 0):
@@ -222,7 +226,7 @@ func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
 // withoutLeader builds a report by probing the other members directly.
 func (c *Checker) withoutLeader() Report {
 	h := Report{Members: c.Members()}
-	ctx, cancel := context.WithTimeout(c.ctx, c.roster.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, c.roster.ElectionTimeout())
 	defer cancel()
 	var others []*Member
 	var addrs []string

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -8,34 +9,28 @@ import (
 	"time"
 
 	"holdfast/node/internal/wait"
+	"holdfast/node/members"
 )
 
 const (
-	// warningInterval is how often a follower that has warnings sends them to the leader.
+	// warningInterval is how often a member that has warnings sends them to the others.
 	warningInterval = 3 * time.Second
-	// warningTTL is how long the leader keeps warnings that are not repeated.
+	// warningTTL is how long a member keeps warnings that are not repeated.
 	warningTTL = 5 * warningInterval
-	// maxWarningBytes limits the warnings that the leader keeps for one member.
+	// maxWarningBytes limits the warnings that are kept for one member.
 	maxWarningBytes = 64 << 10
 )
 
-// warningReport is the last list of warnings that a follower has sent.
+// warningReport is the last list of warnings that a member has sent.
 type warningReport struct {
 	Warnings []string
 	received time.Time
 }
 
-// warningReports holds the last report of each follower, so that every node shows the warnings of all members.
+// warningReports holds the last report of each other member, so that every node shows the warnings of all members.
 type warningReports struct {
 	mu       sync.Mutex
 	byMember map[uint64]warningReport
-}
-
-func (c *Checker) ownWarnings() []string {
-	if c.env.Warnings == nil {
-		return nil
-	}
-	return c.env.Warnings()
 }
 
 func (c *Checker) recordWarnings(from uint64, warnings []string) {
@@ -43,10 +38,10 @@ func (c *Checker) recordWarnings(from uint64, warnings []string) {
 		return
 	}
 	current := map[uint64]warningReport{}
-	members := c.Members()
+	all := c.Members()
 	c.warnings.mu.Lock()
 	defer c.warnings.mu.Unlock()
-	for _, m := range members {
+	for _, m := range all {
 		if current[m.ID] = c.warnings.byMember[m.ID]; m.ID == from {
 			current[m.ID] = warningReport{warnings, time.Now()}
 		}
@@ -54,13 +49,13 @@ func (c *Checker) recordWarnings(from uint64, warnings []string) {
 	c.warnings.byMember = current
 }
 
-// addWarnings adds this member's warnings and, on the leader, those that the followers have reported. A warning that
+// addWarnings adds this member's warnings and those that the others have reported. A warning that
 // several members share is added once.
 func (c *Checker) addWarnings(h *Report) {
-	own := c.ownWarnings()
+	own := c.env.Warnings()
 	c.warnings.mu.Lock()
 	defer c.warnings.mu.Unlock()
-	members := map[string][]string{} // member labels, keyed by warning
+	labels := map[string][]string{} // member labels, keyed by warning
 	for i := range h.Members {
 		m := &h.Members[i]
 		report := c.warnings.byMember[m.ID]
@@ -70,22 +65,32 @@ func (c *Checker) addWarnings(h *Report) {
 			continue
 		}
 		for _, w := range report.Warnings {
-			members[w] = append(members[w], m.Label())
+			labels[w] = append(labels[w], m.Label())
 		}
 	}
-	for _, w := range slices.Sorted(maps.Keys(members)) {
-		h.Warn(strings.Join(members[w], ", "), w)
+	for _, w := range slices.Sorted(maps.Keys(labels)) {
+		h.Warn(strings.Join(labels[w], ", "), w)
 	}
 }
 
-// SendWarnings periodically sends this member's warnings to the leader, and once more after they clear. It returns when
-// the member stops.
+// SendWarnings periodically sends this member's warnings to the other members, and once more after they clear. Sending
+// them only to the leader would hide the problems that keep a member from having one. It returns when the member stops.
 func (c *Checker) SendWarnings() {
 	for had := false; wait.Sleep(c.ctx, warningInterval); {
-		has := len(c.ownWarnings()) > 0
-		if leader := c.roster.Leader(); (has || had) && leader != 0 && leader != c.roster.Self.ID {
-			c.fromLeader(leader, false)
+		warnings := c.env.Warnings()
+		if len(warnings) > 0 || had {
+			c.sendToOthers(warnings)
 		}
-		had = has
+		had = len(warnings) > 0
+	}
+}
+
+func (c *Checker) sendToOthers(warnings []string) {
+	ctx, cancel := context.WithTimeout(c.ctx, c.roster.ElectionTimeout())
+	defer cancel()
+	self := c.roster.Self.ID
+	others := members.Addrs(c.roster.Servers(), self)
+	for range healthMethod.CallAll(ctx, c.env.Peers(), others, request{Member: self, Warnings: warnings}) {
+		// Failures need no handling, because warnings are repeated and expire.
 	}
 }

@@ -26,14 +26,23 @@ type Reconciler struct {
 	roster    *Roster
 	addresses *AddressBook
 	timeout   time.Duration
+	interval  time.Duration
 	log       *logs.Logger
 	rounds    map[raft.ServerID]catchUpRound // catch-up progress of each learner
 }
 
 // NewReconciler returns a reconciler that stops waiting when ctx is done. timeout limits how long raft may take to
-// accept a configuration change.
-func NewReconciler(ctx context.Context, roster *Roster, addresses *AddressBook, timeout time.Duration, log *logs.Logger) *Reconciler {
-	return &Reconciler{ctx, roster, addresses, timeout, log, map[raft.ServerID]catchUpRound{}}
+// accept a configuration change. interval is the unit of [Reconciler.Interval].
+func NewReconciler(ctx context.Context, roster *Roster, addresses *AddressBook, timeout, interval time.Duration, log *logs.Logger) *Reconciler {
+	return &Reconciler{
+		ctx:       ctx,
+		roster:    roster,
+		addresses: addresses,
+		timeout:   timeout,
+		interval:  interval,
+		log:       log,
+		rounds:    map[raft.ServerID]catchUpRound{},
+	}
 }
 
 // Interval returns the delay before the next call to Reconcile. settled is the result of the previous call.
@@ -42,9 +51,9 @@ func (r *Reconciler) Interval(settled bool) time.Duration {
 	case len(r.rounds) > 0 && r.roster.Raft().State() == raft.Leader:
 		return pollInterval // promote learners promptly to restore fault tolerance
 	case settled:
-		return 2 * r.roster.ElectionTimeout
+		return 2 * r.interval
 	}
-	return r.roster.ElectionTimeout / 2
+	return r.interval / 2
 }
 
 // Check decides whether a membership change may be proposed now. Every change passes through it, whichever API or
@@ -54,7 +63,7 @@ func (r *Reconciler) Interval(settled bool) time.Duration {
 // It returns nil, a *kernel.Error that rejects the change, ErrNotLeader, or the error of the reconciler's context.
 func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 	member := c.Target()
-	deadline, responded := time.Now().Add(2*r.roster.ElectionTimeout), r.roster.Poll()
+	deadline, responded := time.Now().Add(2*r.roster.ElectionTimeout()), r.roster.Poll()
 	commit := r.roster.Raft().CommitIndex()
 	_, promotes := c.(*kernel.PromoteMember)
 	for {
@@ -103,7 +112,7 @@ func (r *Reconciler) AwaitPromotion(id uint64) bool {
 }
 
 func (r *Reconciler) reconcileUntil(done func() bool) bool {
-	for deadline := time.Now().Add(2 * r.roster.ElectionTimeout); !done(); r.Reconcile() {
+	for deadline := time.Now().Add(2 * r.roster.ElectionTimeout()); !done(); r.Reconcile() {
 		if time.Now().After(deadline) || !wait.Sleep(r.ctx, pollInterval) {
 			return false
 		}
@@ -204,7 +213,7 @@ type catchUpRound struct {
 func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
 	id := s.ID
 	round, known := r.rounds[id]
-	if !known || time.Since(round.began) > r.roster.ElectionTimeout {
+	if !known || time.Since(round.began) > r.roster.ElectionTimeout() {
 		round = catchUpRound{r.roster.Raft().CommitIndex(), time.Now()}
 		r.rounds[id] = round
 	}

@@ -28,13 +28,22 @@ type Raft struct {
 	*raft.Raft
 	// Await waits until a future completes or the instance stops.
 	Await func(raft.Future) error
+	// Disk is the disk that the instance writes to.
+	Disk Disk
+}
+
+// Disk reports the condition of a member's disk.
+type Disk interface {
+	// Stalled reports whether the disk has stopped responding.
+	Stalled() bool
 }
 
 // LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft may
 // report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without becoming a
-// follower, and does not clear it for as long as it campaigns.
+// follower, and does not clear it for as long as it campaigns. A member with a stalled disk has no leader either, because
+// raft handles no messages and no timeouts while it waits for the disk.
 func (r Raft) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
-	if r.State() == raft.Candidate {
+	if r.State() == raft.Candidate || r.Disk.Stalled() {
 		return "", ""
 	}
 	return r.Raft.LeaderWithID()
@@ -43,8 +52,9 @@ func (r Raft) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 // Roster is one member's view of the cluster: the member table, the raft configuration and, on the leader, follower
 // progress. All fields are required. Its methods are safe for concurrent use once raft has started.
 type Roster struct {
-	Self            Server
-	ElectionTimeout time.Duration
+	Self Server
+	// ElectionTimeout returns the current election timeout, which grows while members are slow.
+	ElectionTimeout func() time.Duration
 	// Raft returns the current instance, which is replaced when raft restarts.
 	Raft      func() Raft
 	Transport *raftrpc.Transport
@@ -80,7 +90,7 @@ func (r *Roster) Progress(id uint64) raftrpc.Progress { return r.Transport.Progr
 
 // Responsive reports whether a member has responded to this leader within two election timeouts.
 func (r *Roster) Responsive(id uint64) bool {
-	return id == r.Self.ID || time.Since(r.Progress(id).Responded) < 2*r.ElectionTimeout
+	return id == r.Self.ID || time.Since(r.Progress(id).Responded) < 2*r.ElectionTimeout()
 }
 
 func (r *Roster) responsive(id raft.ServerID) bool { return r.Responsive(MemberID(id)) }
@@ -114,7 +124,7 @@ func (r *Roster) Poll() (responded func(raft.ServerID) bool) {
 
 // Await waits up to an election timeout for a condition, and reports whether it holds.
 func (r *Roster) Await(ctx context.Context, holds func() bool) bool {
-	for deadline := time.Now().Add(r.ElectionTimeout); !holds(); {
+	for deadline := time.Now().Add(r.ElectionTimeout()); !holds(); {
 		if time.Now().After(deadline) || !wait.Sleep(ctx, pollInterval/4) {
 			return false
 		}

@@ -71,7 +71,7 @@ func (c *campaignGuard) exchange(ctx context.Context) {
 	if c.cfg.Mux.Identity().Lineage == (kernel.Lineage{}) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, c.cfg.RequestTimeout())
 	defer cancel()
 	others := members.Addrs(members.ServersOf(members.Latest(c.raft.Load())), c.cfg.ID)
 	for reply := range lastCommittedMethod.CallAll(ctx, c.cfg.peers(), others, c.report()) {

@@ -51,7 +51,7 @@ func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (Clus
 // within an election timeout. Without this wait, a lagging follower could give a removed member's ID to a new member at
 // the same address.
 func (r *Replica) appliedAll() bool {
-	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(r.ctx, r.timing.electionTimeout())
 	defer cancel()
 	index, err := r.readIndex(ctx)
 	return err == nil && r.state.waitApplied(ctx, index) == nil
@@ -75,7 +75,7 @@ func QueryClusterInfo(ctx context.Context, nw transport.Network, addr string) (C
 // SupportedFeatureLevel returns the highest feature level that the builds of all members support, or 0 if a member does
 // not respond within an election timeout.
 func (r *Replica) SupportedFeatureLevel(ctx context.Context) int {
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.timing.electionTimeout())
 	defer cancel()
 	level := kernel.BuildFeatureLevel
 	for reply := range peer.Gather(ctx, members.Addrs(r.Servers(), r.cfg.ID), r.cfg.peers().Handshake) {

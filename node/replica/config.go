@@ -56,7 +56,7 @@ type Config struct {
 	Peers []string
 
 	// ElectionTimeout, HeartbeatInterval and Tick default to the constants above. The interval must be at most a fifth
-	// of the timeout.
+	// of the timeout. ElectionTimeout is a minimum, which grows while the disk, the CPU or the network is slow.
 	ElectionTimeout, HeartbeatInterval, Tick time.Duration
 	// SnapshotBytes, TrailingBytes, SnapshotEntries and SnapshotCheck default to the constants above.
 	SnapshotBytes, TrailingBytes uint64
@@ -114,7 +114,8 @@ func (c Config) complete() (Config, error) {
 
 const baseRequestTimeout = 5 * time.Second
 
-// RequestTimeout returns how long a request may take: as in etcd, five seconds plus two election timeouts.
+// RequestTimeout returns how long a request may take: as in etcd, five seconds plus two election timeouts. It is a
+// minimum; see [Replica.RequestTimeout].
 func (c *Config) RequestTimeout() time.Duration {
 	return baseRequestTimeout + 2*cmp.Or(c.ElectionTimeout, DefaultElectionTimeout)
 }

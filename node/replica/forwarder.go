@@ -18,7 +18,7 @@ type forwarderEnv struct {
 	leader func() (addr string)
 	// dial opens a forwarding connection to a member's peer port.
 	dial        func(ctx context.Context, addr string) (net.Conn, error)
-	dialTimeout time.Duration
+	dialTimeout func() time.Duration
 	// onCommitted is called for entries that the leader has committed.
 	onCommitted   func(index kernel.LogIndex, term uint64)
 	state         *state
@@ -136,7 +136,7 @@ func (f *forwarder) connection(addr string) (*peerConn, *pendingDial, error) {
 // open dials addr and completes d.
 func (f *forwarder) open(addr string, d *pendingDial) {
 	defer f.wg.Done()
-	ctx, cancel := context.WithTimeout(context.Background(), f.dialTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), f.dialTimeout())
 	defer cancel()
 	nc, err := f.dial(ctx, addr)
 	f.mu.Lock()

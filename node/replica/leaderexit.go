@@ -23,6 +23,7 @@ type exitDetector struct {
 	ctx      context.Context //nolint:containedctx // done when the replica stops
 	cfg      *Config
 	raft     *raftHandle
+	timing   *timing
 	roster   *members.Roster
 	stores   *stores
 	wg       *sync.WaitGroup
@@ -31,7 +32,9 @@ type exitDetector struct {
 
 // candidateDelay is how long each voter waits after the previous voter's turn to campaign. It is long enough for an
 // election to complete.
-func (d *exitDetector) candidateDelay() time.Duration { return d.cfg.ElectionTimeout / 4 }
+func (d *exitDetector) candidateDelay() time.Duration {
+	return max(d.cfg.ElectionTimeout/4, followerLatencies*d.timing.latency())
+}
 
 // onPeerDisconnect is called when either side closes a connection on which peer sent AppendEntries
 // requests. If the leader's process has exited, the voters need not wait for the election timeout.

@@ -31,7 +31,7 @@ type logStore struct {
 	commitIndex        func() uint64
 	conflict           func(error)
 	unreadable         func(error)
-	pending            *pendingStore
+	disk               *diskMonitor
 	observer           Observer          // may be nil
 	raft               func() *raft.Raft // returns nil while raft is being created
 	used               *[]raft.Server    // last configuration reported to the observer
@@ -67,9 +67,7 @@ func (s logStore) StoreLogs(logs []*raft.Log) error {
 		return fmt.Errorf("stage commit index: %w", err)
 	}
 	s.report(logs)
-	s.pending.begin()
-	defer s.pending.end()
-	err := s.Log.StoreLogs(logs)
+	err := s.disk.measure(func() error { return s.Log.StoreLogs(logs) })
 	if err == nil {
 		s.conflict(nil)
 	}
@@ -132,7 +130,12 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 		s.conflict(err)
 		return err
 	}
-	err = s.Log.DeleteRange(lo, hi)
+	deleteRange := func() error { return s.Log.DeleteRange(lo, hi) }
+	if lo > snapshotEnd && lo > committed {
+		err = s.disk.measure(deleteRange) // a conflicting suffix, which raft's main goroutine waits for
+	} else {
+		err = deleteRange()
+	}
 	if last, lastErr := s.LastIndex(); err == nil && lastErr == nil && last == 0 {
 		s.emptied()
 	}

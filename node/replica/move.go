@@ -86,7 +86,7 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) 
 // change while the copy is running.
 func (m *Mover) reclaimAddress(ctx context.Context) {
 	for _, addr := range m.addresses.Others() {
-		ctx, cancel := context.WithTimeout(ctx, m.cfg.ElectionTimeout)
+		ctx, cancel := context.WithTimeout(ctx, m.roster.ElectionTimeout())
 		defer cancel()
 		info, err := QueryClusterInfo(ctx, m.cfg.Network, addr)
 		if err != nil || info.Freshness != UpToDate || info.Lineage != m.cfg.Mux.Identity().Lineage {

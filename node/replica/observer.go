@@ -110,14 +110,16 @@ func observeRole(rf *raft.Raft, o Observer) {
 // term.
 type stableStore struct {
 	*wal.Stable
+	disk     *diskMonitor
 	fatal    func(error)
 	observer Observer
 	torn     bool              // a torn record was found at startup
 	raft     func() *raft.Raft // returns nil while raft is being created
 }
 
-// stopOnFailure stops the member if err is a write failure. It returns err unchanged.
-func (s stableStore) stopOnFailure(err error) error {
+// write runs and measures a write, and stops the member if it fails.
+func (s stableStore) write(set func() error) error {
+	err := s.disk.measure(set)
 	if errors.Is(err, wal.ErrFailed) {
 		s.fatal(fmt.Errorf("term and vote: %w", err))
 	}
@@ -133,7 +135,7 @@ var (
 // SetUint64 implements raft.StableStore. It reports new terms to the observer, because raft emits no observation when a
 // candidate increments its term.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
-	err := s.stopOnFailure(s.Stable.SetUint64(key, value))
+	err := s.write(func() error { return s.Stable.SetUint64(key, value) })
 	if err != nil || s.observer == nil || string(key) != string(keyTerm) {
 		return err
 	}
@@ -146,7 +148,7 @@ func (s stableStore) SetUint64(key []byte, value uint64) error {
 // Set implements raft.StableStore. raft writes a vote's term before its candidate, so this write makes the vote
 // durable.
 func (s stableStore) Set(key, value []byte) error {
-	err := s.stopOnFailure(s.Stable.Set(key, value))
+	err := s.write(func() error { return s.Stable.Set(key, value) })
 	if err != nil || s.observer == nil || string(key) != string(keyVoteCand) {
 		return err
 	}

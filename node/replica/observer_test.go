@@ -38,13 +38,17 @@ func (w *witness) Voted(term uint64, candidate string, readBack bool) {
 	w.said = append(w.said, candidate)
 }
 
+func observedStore(stable *wal.Stable, seen Observer, fatal func(error)) stableStore {
+	return stableStore{Stable: stable, disk: &diskMonitor{}, fatal: fatal, observer: seen, raft: func() *raft.Raft { return nil }}
+}
+
 // A vote is reported when it is durable, and again when it is read at a start.
 func TestVotesAreObserved(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "stable")
 	stable, err := wal.OpenStable(dir)
 	require.NoError(t, err)
 	seen := &witness{}
-	s := stableStore{stable, func(err error) { t.Error(err) }, seen, false, func() *raft.Raft { return nil }}
+	s := observedStore(stable, seen, func(err error) { t.Error(err) })
 	require.NoError(t, s.readBack())
 	require.NoError(t, s.SetUint64(keyTerm, 2))
 	require.NoError(t, s.SetUint64(keyVoteTerm, 2))
@@ -66,7 +70,7 @@ func TestFailedVoteIsFatal(t *testing.T) {
 	require.NoError(t, err)
 	var fatal error
 	seen := &witness{}
-	s := stableStore{stable, func(err error) { fatal = err }, seen, false, func() *raft.Raft { return nil }}
+	s := observedStore(stable, seen, func(err error) { fatal = err })
 	require.NoError(t, os.RemoveAll(dir))
 	require.ErrorIs(t, s.SetUint64(keyTerm, 2), wal.ErrFailed)
 	require.ErrorIs(t, fatal, wal.ErrFailed)

@@ -85,12 +85,14 @@ func TestBatcherWithoutAReplica(t *testing.T) {
 	}
 }
 
+func longTimeout() time.Duration { return limit }
+
 // A response to a request started after the read confirms the round, unless the term has changed.
 func TestReadIndexerWithoutAReplica(t *testing.T) {
 	stop := make(chan struct{})
 	fake := &fakeRaft{term: 5, commit: 42, servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}}}
 	ri := newReadIndexer(readIndexerEnv{
-		self: "a", electionTimeout: limit, requestTimeout: limit, stop: stop,
+		self: "a", electionTimeout: longTimeout, requestTimeout: longTimeout, stop: stop,
 		raft: func() leaderRaft { return fake }, lastCommandTerm: func() uint64 { return 5 },
 		lastAppend: func() uint64 { return 7 }, heartbeatAfter: func(uint64) {},
 		counters: newCounters(), notifyReached: func(Probe) {},
@@ -133,7 +135,7 @@ func TestForwarderWithoutAReplica(t *testing.T) {
 	f := newForwarder(forwarderEnv{
 		leader:      func() string { return "n1:2380" },
 		dial:        func(ctx context.Context, addr string) (net.Conn, error) { return network.Host("n0").Dial(ctx, addr) },
-		dialTimeout: limit, state: s, counters: newCounters(), notifyReached: func(Probe) {},
+		dialTimeout: longTimeout, state: s, counters: newCounters(), notifyReached: func(Probe) {},
 		onCommitted: func(index kernel.LogIndex, _ uint64) { // simulate applying the entry immediately
 			s.appliedIndex.Store(uint64(index))
 			s.waiters.wake(index)

@@ -16,7 +16,7 @@ type peerServerEnv struct {
 	submit          func(proposal) error
 	readIndex       func(context.Context) (kernel.LogIndex, error)
 	lastCommandTerm func() uint64
-	requestTimeout  time.Duration
+	requestTimeout  func() time.Duration
 	// isMember reports whether a peer has identified itself as a member of this cluster.
 	isMember func(net.Conn) bool
 	counters *counters
@@ -179,7 +179,7 @@ func errorFrame(id uint64, err error) frame {
 
 func (s *peerServer) handleReadIndex(w *frameWriter, id uint64) {
 	defer s.wg.Done()
-	ctx, cancel := context.WithTimeout(context.Background(), s.requestTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), s.requestTimeout())
 	defer cancel()
 	index, err := s.readIndex(ctx)
 	if err != nil {

@@ -21,11 +21,11 @@ const maxAccessRetries = 16
 func (r *Replica) CurrentAccess() *kernel.Access {
 	hasLeader := func() bool { return r.Status().LeaderID != 0 }
 	// Shortly after startup, allow time for a leader to make contact.
-	if wait := 2*r.cfg.ElectionTimeout - time.Since(r.opened); !r.Ready() && (wait > 0 || hasLeader()) {
-		r.WaitReady(max(wait, r.cfg.ElectionTimeout))
+	if wait := 2*r.timing.electionTimeout() - time.Since(r.opened); !r.Ready() && (wait > 0 || hasLeader()) {
+		r.WaitReady(max(wait, r.timing.electionTimeout()))
 	}
 	if hasLeader() {
-		ctx, cancel := context.WithTimeout(r.ctx, r.cfg.ElectionTimeout)
+		ctx, cancel := context.WithTimeout(r.ctx, r.timing.electionTimeout())
 		defer cancel()
 		if view, err := r.Linearizable(ctx); err == nil {
 			return view.Access

@@ -73,7 +73,7 @@ func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult,
 // propose submits a command to the local batcher or, on a follower, forwards it to the leader. It retries until the
 // request timeout, but only if the command was definitely not proposed.
 func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, error) {
-	began, timeout := time.Now(), r.cfg.RequestTimeout()
+	began, timeout := time.Now(), r.RequestTimeout()
 	result, err := r.changes.propose(ctx, command, timeout)
 	if !errors.Is(err, ErrNoLeader) {
 		return result, err // fast path: avoids allocating a context on the leader

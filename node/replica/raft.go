@@ -43,9 +43,10 @@ func (r *Replica) bootstrap() error {
 func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = members.ServerID(r.cfg.ID)
+	// These timeouts apply only until the first call of timing.configure.
 	c.HeartbeatTimeout = r.cfg.ElectionTimeout
 	c.ElectionTimeout = r.cfg.ElectionTimeout
-	c.LeaderLeaseTimeout = r.cfg.ElectionTimeout * 9 / 10
+	c.LeaderLeaseTimeout = r.cfg.ElectionTimeout
 	// An idle follower receives an AppendEntries request every one to two commit timeouts. These act as heartbeats,
 	// because package raftrpc suppresses raft's own (sent every 10 to 20% of HeartbeatTimeout).
 	c.CommitTimeout = r.cfg.HeartbeatInterval / 2
@@ -69,7 +70,14 @@ func (r *Replica) startRaft() error {
 	// raft's main loop blocks on sends to notify, so the session manager must receive promptly.
 	notify := make(chan bool, 8)
 	var started atomic.Pointer[raft.Raft] // nil while NewRaft runs, which also writes the term
-	stable := stableStore{r.stable, r.fatal, r.cfg.Observer, r.stable.Interrupted(), started.Load}
+	stable := stableStore{
+		Stable:   r.stable,
+		disk:     &r.timing.disk,
+		fatal:    r.fatal,
+		observer: r.cfg.Observer,
+		torn:     r.stable.Interrupted(),
+		raft:     started.Load,
+	}
 	if err := stable.readBack(); err != nil {
 		return err
 	}
@@ -80,13 +88,19 @@ func (r *Replica) startRaft() error {
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	rf := &raftInstance{Raft: created, stopping: make(chan struct{}), stopped: make(chan struct{})}
+	rf, err := newRaftInstance(created, r.timing)
+	if err != nil {
+		return errors.Join(fmt.Errorf("start raft: %w", err), created.Shutdown().Error())
+	}
 	seen := make(chan raft.Observation, 16)
 	rf.RegisterObserver(raft.NewObserver(seen, false, func(o *raft.Observation) bool {
 		switch seen := o.Data.(type) {
 		case raft.LeaderObservation:
 			return true
-		case raft.RaftState, raft.PeerObservation:
+		case raft.RaftState:
+			r.timing.configure(rf)
+			r.transport.Recheck()
+		case raft.PeerObservation:
 			r.transport.Recheck() // called on raft's goroutine, so that no change is missed
 		case raft.ResumedHeartbeatObservation:
 			r.raftLog.peerRecovered(o.Raft, seen.PeerID)
@@ -96,12 +110,13 @@ func (r *Replica) startRaft() error {
 	started.Store(rf.Raft)
 	observeRole(rf.Raft, r.cfg.Observer)
 	r.raft.Store(rf)
+	r.timing.configure(rf)
 	r.raftTasks.Go(func() { r.sessions.run(rf, notify) })
 	r.raftTasks.Go(func() { r.leader.track(rf, seen, r.forwarder) })
 	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers with a lineage reject a member that has none
 		r.transport.AnnounceStart(r.knownPeers(rf))
 	}
-	if err := r.electSoleVoter(rf.Raft); err != nil {
+	if err := r.electSoleVoter(rf); err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), rf.shutDown())
 	}
 	return nil
@@ -119,16 +134,13 @@ func (r *Replica) knownPeers(rf *raftInstance) []raft.Server {
 	return servers
 }
 
-// electSoleVoter makes a sole voter campaign immediately, since there can be no other leader. Lowering the heartbeat
-// timeout causes raft to check its timer.
-func (r *Replica) electSoleVoter(rf *raft.Raft) error {
+// electSoleVoter makes a sole voter campaign immediately, since there can be no other leader.
+func (r *Replica) electSoleVoter(rf *raftInstance) error {
 	voters := members.Voters(members.Latest(rf))
 	if len(voters) != 1 || voters[0].ID != members.ServerID(r.cfg.ID) {
 		return nil
 	}
-	rc := rf.ReloadableConfig()
-	rc.HeartbeatTimeout = r.cfg.ElectionTimeout * 19 / 20
-	return rf.ReloadConfig(rc)
+	return r.transport.StartElection(func() bool { return rf.State() == raft.Follower })
 }
 
 func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
@@ -145,7 +157,7 @@ func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
 func (r *Replica) logStore(rf func() *raft.Raft) logStore {
 	return logStore{
 		Log: r.log, emptied: func() { wait.Signal(r.logEmptied) }, appliedSnapshotEnd: r.appliedSnapshotEnd, appliedIndex: r.state.appliedIndex.Load,
-		commitIndex: r.raft.commitIndex, conflict: r.noteConflict, unreadable: r.fatal, pending: &r.pendingStore, observer: r.cfg.Observer,
+		commitIndex: r.raft.commitIndex, conflict: r.noteConflict, unreadable: r.fatal, disk: &r.timing.disk, observer: r.cfg.Observer,
 		raft: rf, used: new([]raft.Server),
 	}
 }
@@ -206,7 +218,8 @@ const installCheckInterval = time.Second
 // handles a request. If either hangs, it blocks until the member stops.
 //
 // raft handles no requests during a snapshot install, which can take minutes, so an install counts as
-// progress. Package raftrpc aborts a stalled install.
+// progress. Package raftrpc aborts a stalled install. Waiting for the disk also counts, because a restart
+// would not help.
 func (r *Replica) AwaitProgress() {
 	r.StoreStats() // acquires the state lock
 	done := make(chan struct{})
@@ -222,7 +235,7 @@ func (r *Replica) AwaitProgress() {
 		case <-done:
 			return
 		case <-tick.C:
-			if r.transport.Installing() {
+			if r.transport.Installing() || r.timing.disk.waiting() > 0 {
 				return
 			}
 		}

@@ -1,7 +1,10 @@
 package replica
 
 import (
+	"errors"
+	"reflect"
 	"slices"
+	"sync"
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
@@ -12,13 +15,44 @@ import (
 // raftInstance is a running raft instance. restartRaftIfStuck may replace it with a new instance on the same stores.
 type raftInstance struct {
 	*raft.Raft
+	timing   *timing
 	stopping chan struct{} // closed before raft is shut down
 	stopped  chan struct{} // closed when shutdown is complete
+
+	configMu sync.Mutex    // serializes changes to config
+	config   *atomic.Value // holds the raft.Config that raft reads; see reconfigure
+}
+
+func newRaftInstance(rf *raft.Raft, t *timing) (*raftInstance, error) {
+	config := reflect.ValueOf(rf).Elem().FieldByName("conf")
+	if !config.IsValid() || config.Type() != reflect.TypeFor[atomic.Value]() {
+		return nil, errors.New("this version of hashicorp/raft is not supported: its configuration cannot be changed")
+	}
+	return &raftInstance{
+		Raft:     rf,
+		timing:   t,
+		stopping: make(chan struct{}),
+		stopped:  make(chan struct{}),
+		config:   (*atomic.Value)(config.Addr().UnsafePointer()),
+	}, nil
 }
 
 // LeaderWithID returns the current leader. It overrides raft's method; see [members.Raft.LeaderWithID].
 func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
-	return members.Raft{Raft: rf.Raft}.LeaderWithID()
+	return members.Raft{Raft: rf.Raft, Disk: rf.timing}.LeaderWithID()
+}
+
+// reconfigure changes the configuration of the running instance. It may be called on raft's goroutine.
+//
+// It stores the configuration as raft's ReloadConfig does, which cannot be used because it omits LeaderLeaseTimeout. With
+// a fixed lease, a slow network or a starved CPU would depose every leader, and raft offers no other way to prevent that.
+// The lease only decides when a leader steps down. No read relies on it (see readIndexer).
+func (rf *raftInstance) reconfigure(change func(*raft.Config)) {
+	rf.configMu.Lock()
+	defer rf.configMu.Unlock()
+	c := rf.config.Load().(raft.Config)
+	change(&c)
+	rf.config.Store(c)
 }
 
 // shutDown stops raft. await then returns ErrRaftShutdown for futures that raft never completes.
@@ -77,7 +111,7 @@ func (h *raftHandle) commitIndex() uint64 {
 // forRoster returns the current instance for [members.Roster].
 func (h *raftHandle) forRoster() members.Raft {
 	rf := h.Load()
-	return members.Raft{Raft: rf.Raft, Await: rf.await}
+	return members.Raft{Raft: rf.Raft, Await: rf.await, Disk: rf.timing}
 }
 
 // replicates reports whether this member is the leader of term and the peer at addr is in its configuration.

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -17,9 +18,12 @@ import (
 type raftLog struct {
 	hclog.Logger // receives debug messages
 	log          *logs.Logger
+	timing       *timing
 }
 
-func newRaftLog(log *logs.Logger) raftLog { return raftLog{log.Raw(), log} }
+func newRaftLog(log *logs.Logger, t *timing) raftLog {
+	return raftLog{Logger: log.Raw(), log: log, timing: t}
+}
 
 // Info implements hclog.Logger.
 func (l raftLog) Info(text string, args ...any) { l.Debug(text, args...) }
@@ -28,12 +32,17 @@ func (l raftLog) Info(text string, args ...any) { l.Debug(text, args...) }
 func (l raftLog) Warn(text string, args ...any) {
 	switch text {
 	case "Election timeout reached, restarting election":
-		l.log.InfoRecurring("cannot elect a leader", "a majority of voters is unreachable or not up to date")
+		l.log.InfoRecurring("cannot elect a leader", l.explain("a majority of voters is unreachable, slow or not up to date"))
 	case "failed to contact quorum of nodes, stepping down":
-		l.log.Warnf("stepping down as leader because a majority of voters is unreachable")
+		l.log.Warnf("stepping down as leader: %s", l.explain("a majority of voters is unreachable or slow"))
 	default:
 		l.Debug(text, args...)
 	}
+}
+
+// explain returns the likely cause of a lost quorum: this member's own problems if it has any, and otherwise fallback.
+func (l raftLog) explain(fallback string) string {
+	return cmp.Or(strings.Join(l.timing.warnings(), "; "), fallback)
 }
 
 // Error implements hclog.Logger. Repeated failures to reach a peer are logged as a single recurring problem.
@@ -46,8 +55,8 @@ func (l raftLog) Error(text string, args ...any) {
 		}
 		fmt.Fprintf(&detail, " %v=%v", args[i], args[i+1])
 	}
-	if err, ok := cause.(error); ok && (errors.Is(err, errMissingCommitted) || errors.Is(err, raft.ErrNotLeader)) {
-		return // the request was never sent: checkCampaign logged the reason, or the leader was deposed
+	if err, ok := cause.(error); ok && (errors.Is(err, errMissingCommitted) || errors.Is(err, errStalled) || errors.Is(err, raft.ErrNotLeader)) {
+		return // the request was never sent: the reason is logged elsewhere, or the leader was deposed
 	}
 	if addr, found := unreachablePeer(text, args); found {
 		l.log.InfoRecurring(unreachableText(addr), cause)

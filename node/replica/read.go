@@ -59,7 +59,7 @@ func (r *Replica) Linearizable(ctx context.Context) (View, error) {
 	if ok && r.state.appliedIndex.Load() >= uint64(index) {
 		return r.viewAt(index)
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.RequestTimeout()-time.Since(began))
+	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout()-time.Since(began))
 	defer cancel()
 	if ok && r.state.waitApplied(ctx, index) == nil {
 		return r.viewAt(index)
@@ -107,7 +107,7 @@ func (r *Replica) firstReadIndex(ctx context.Context) (kernel.LogIndex, bool) {
 		return 0, false
 	}
 	// The timeout covers two rounds: the round in progress and the round that this read joins.
-	index, err := r.readIndexer.joinRound(ctx, 2*r.cfg.ElectionTimeout)
+	index, err := r.readIndexer.joinRound(ctx, 2*r.timing.electionTimeout())
 	return index, err == nil
 }
 

@@ -16,7 +16,7 @@ import (
 // readIndexerEnv holds the dependencies of a readIndexer.
 type readIndexerEnv struct {
 	self                            raft.ServerID
-	electionTimeout, requestTimeout time.Duration
+	electionTimeout, requestTimeout func() time.Duration
 	stop                            <-chan struct{} // closed when the replica stops
 	raft                            func() leaderRaft
 	// lastCommandTerm returns the term of the last applied entry with commands.
@@ -90,7 +90,7 @@ func (ri *readIndexer) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	if index, ok := ri.soleVoterIndex(); ok {
 		return index, nil
 	}
-	return ri.joinRound(ctx, ri.requestTimeout)
+	return ri.joinRound(ctx, ri.requestTimeout())
 }
 
 // timers pools stopped timers to avoid an allocation per read.
@@ -257,7 +257,7 @@ func (round *readRound) setQuorum(c raft.Configuration, self raft.ServerID) {
 }
 
 func (ri *readIndexer) awaitQuorum(round *readRound) error {
-	t := time.NewTimer(ri.electionTimeout)
+	t := time.NewTimer(ri.electionTimeout())
 	defer t.Stop()
 	select {
 	case <-round.confirmed:

@@ -48,7 +48,7 @@ func (d *removalDetector) stopIfRemoved(ctx context.Context, leaderless int) boo
 	if !missing && leaderless%leaderlessTicks != 2 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.roster.ElectionTimeout())
 	defer cancel()
 	for _, addr := range addrs {
 		if removed, err := QueryRemoval(ctx, d.cfg.peers(), addr, d.cfg.ID); err == nil && removed == Removed {

@@ -33,8 +33,7 @@ type Replica struct {
 	raft      raftHandle
 	raftLog   raftLog
 	transport *raftrpc.Transport
-	// pendingStore detects a hung disk on the leader.
-	pendingStore pendingStore
+	timing    *timing
 
 	// Write, read and watch paths.
 	changes     *changeQueue
@@ -84,11 +83,15 @@ func Open(cfg Config) (*Replica, error) {
 		return nil, err
 	}
 	r := &Replica{
-		cfg: cfg, counters: newCounters(), started: time.Now(), pendingStore: pendingStore{base: time.Now()},
-		raftLog: newRaftLog(cfg.Log.Module("raft")), logEmptied: make(chan struct{}, 1), raftRestartsDone: make(chan struct{}),
+		cfg: cfg, counters: newCounters(), started: time.Now(),
+		logEmptied: make(chan struct{}, 1), raftRestartsDone: make(chan struct{}),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.state = newState(r.ctx.Done())
+	r.timing = &timing{cfg: &r.cfg, raft: &r.raft}
+	r.raftLog = newRaftLog(cfg.Log.Module("raft"), r.timing)
+	r.wg.Go(func() { r.timing.run(r.ctx) }) // first, so that it reports a disk that hangs at startup
+	r.timing.probeAtStart()
 	if r.stores, err = openStores(&r.cfg, r.state, wal.Options{Fatal: r.fatal, ObserveSync: r.observeSync}); err != nil {
 		r.cancel()
 		return nil, err
@@ -118,11 +121,13 @@ func (r *Replica) start() error {
 	r.opened = time.Now()
 	r.peerServer = newPeerServer(peerServerEnv{
 		submit: r.changes.submit, readIndex: r.readIndexer.readIndex, lastCommandTerm: r.state.lastCommandTerm.Load,
-		requestTimeout: r.cfg.RequestTimeout(), isMember: r.isMember, counters: r.counters, logf: r.warnf,
+		requestTimeout: r.timing.requestTimeout, isMember: r.isMember, counters: r.counters, logf: r.warnf,
 	}, r.cfg.Mux.Listener(transport.ProtoMember))
 	rpc := r.newRPCServer()
 	for _, run := range []func(){
 		r.batcher.run, r.readIndexer.run, r.snapshotter.run, r.notices.run, r.restartRaftAfterInstalls, r.catchUpAtStart,
+		r.health.SendWarnings,
+		func() { r.timing.probeWhileSlow(r.ctx) },
 		func() { rpc.Serve(r.ctx) },
 		func() { r.v3Hub.Run(r.stop) },
 		func() { r.campaigns.exchange(r.ctx) },
@@ -134,9 +139,6 @@ func (r *Replica) start() error {
 		},
 	} {
 		r.wg.Go(run)
-	}
-	if r.cfg.Warnings != nil {
-		r.wg.Go(r.health.SendWarnings)
 	}
 	return nil
 }
@@ -171,7 +173,7 @@ func (r *Replica) connectMembership() {
 	cfg := &r.cfg
 	r.servingGate = newServingGate(r.state, &r.raft, r.endAtOpen, cfg.Log)
 	r.roster = &members.Roster{
-		Self: Server{ID: cfg.ID, Addr: cfg.Addr}, ElectionTimeout: cfg.ElectionTimeout, Raft: r.raft.forRoster,
+		Self: Server{ID: cfg.ID, Addr: cfg.Addr}, ElectionTimeout: r.timing.electionTimeout, Raft: r.raft.forRoster,
 		Table: r.state.table, Applied: r.state.view, Committed: r.committedConfiguration, LastCommandTerm: r.state.lastCommandTerm.Load,
 	}
 	r.addresses = members.NewAddressBook(r.roster, cfg.Log)
@@ -193,12 +195,12 @@ func (r *Replica) connectBackgroundWork() {
 	r.auditor = health.NewAuditor(r.roster, cfg.peers, r.HistoryHashAt, cfg.Log)
 	r.health = health.NewChecker(r.ctx, r.roster, health.Env{
 		Name: cfg.Name, Started: r.started, Peers: cfg.peers, Auditor: r.auditor, Ready: func() bool { return r.checkServing() == nil },
-		Conflict: r.currentConflict, LeaderChanged: r.leader.lastChange, Usage: r.Usage, Warnings: cfg.Warnings,
+		Conflict: r.currentConflict, LeaderChanged: r.leader.lastChange, Usage: r.Usage, Warnings: r.warnings,
 	})
 }
 
 func (r *Replica) startTransport() (err error) {
-	r.exits = &exitDetector{ctx: r.ctx, cfg: &r.cfg, raft: &r.raft, roster: r.roster, stores: r.stores, wg: &r.wg}
+	r.exits = &exitDetector{ctx: r.ctx, cfg: &r.cfg, raft: &r.raft, timing: r.timing, roster: r.roster, stores: r.stores, wg: &r.wg}
 	r.transport, err = raftrpc.New(raftrpc.Config{
 		LocalID: members.ServerID(r.cfg.ID), LocalAddr: raft.ServerAddress(r.cfg.Addr),
 		Listener: r.cfg.Mux.Listener(transport.ProtoRaft),
@@ -208,7 +210,9 @@ func (r *Replica) startTransport() (err error) {
 		Locate:           r.addresses.Locate,
 		Admit:            r.admit,
 		CheckCampaign:    r.campaigns.checkCampaign,
-		CheckAppend:      func() error { return r.pendingStore.check(r.cfg.ElectionTimeout) },
+		CheckAppend:      r.timing.checkAppend,
+		LocalLatency:     r.timing.localLatency,
+		Latency:          r.timing.latency,
 		CurrentTerm:      r.raft.term,
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
@@ -226,6 +230,7 @@ func (r *Replica) startTransport() (err error) {
 		return fmt.Errorf("start peer transport: %w", err)
 	}
 	r.roster.Transport = r.transport
+	r.timing.transport.Store(r.transport)
 	return nil
 }
 
@@ -235,7 +240,7 @@ func (r *Replica) connectRequestPaths() {
 	r.vouchers = &Vouchers{ctx: r.ctx, cfg: &r.cfg, roster: r.roster, users: map[string]string{}}
 	r.preview, r.fullPreview = &logPreview{stores: r.stores, logger: r.cfg.Log}, &logPreview{stores: r.stores, logger: r.cfg.Log}
 	r.readIndexer = newReadIndexer(readIndexerEnv{
-		self: members.ServerID(r.cfg.ID), electionTimeout: r.cfg.ElectionTimeout, requestTimeout: r.cfg.RequestTimeout(), stop: r.stop,
+		self: members.ServerID(r.cfg.ID), electionTimeout: r.timing.electionTimeout, requestTimeout: r.timing.requestTimeout, stop: r.stop,
 		raft: func() leaderRaft { return r.currentRaft() }, lastCommandTerm: r.state.lastCommandTerm.Load,
 		lastAppend: r.transport.LastRequestNumber, heartbeatAfter: r.transport.ForceHeartbeats,
 		counters: r.counters, notifyReached: r.cfg.notifyReached,
@@ -247,15 +252,15 @@ func (r *Replica) connectRequestPaths() {
 		notifyReached:   r.cfg.notifyReached,
 	})
 	r.changes = &changeQueue{
-		state: r.state, raft: &r.raft, batcher: r.batcher, waiting: make(chan proposal, maxMemberChanges),
-		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, r.cfg.RequestTimeout(), r.cfg.Log),
+		state: r.state, raft: &r.raft, timing: r.timing, batcher: r.batcher, waiting: make(chan proposal, maxMemberChanges),
+		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, r.cfg.RequestTimeout(), r.cfg.ElectionTimeout, r.cfg.Log),
 	}
 	r.forwarder = newForwarder(forwarderEnv{
 		leader: r.leader.otherLeader,
 		dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			return r.dial(ctx, addr, transport.ProtoMember)
 		},
-		dialTimeout: r.cfg.ElectionTimeout, // by then a new leader may have been elected
+		dialTimeout: r.timing.electionTimeout, // by then a new leader may have been elected
 		onCommitted: r.notices.add, state: r.state, counters: r.counters, notifyReached: r.cfg.notifyReached,
 	})
 	r.transport.OnConfirmed(r.readIndexer.onAppendResponse)
@@ -264,6 +269,15 @@ func (r *Replica) connectRequestPaths() {
 		r.batcher.onSynced()
 		r.notices.onSynced(last)
 	})
+}
+
+// warnings returns the problems of this node that need an operator's attention.
+func (r *Replica) warnings() []string {
+	list := r.timing.warnings()
+	if r.cfg.Warnings != nil {
+		list = append(list, r.cfg.Warnings()...)
+	}
+	return list
 }
 
 // Health returns the cluster health checker.

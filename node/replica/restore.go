@@ -48,7 +48,7 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	var rejection *kernel.Error
 	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &rejection) {
 		// Abort the restore now. Otherwise it would block other restores until the leader times it out.
-		ending, cancel := context.WithTimeout(Internal(context.Background()), r.cfg.RequestTimeout())
+		ending, cancel := context.WithTimeout(Internal(context.Background()), r.RequestTimeout())
 		defer cancel()
 		if failed := r.endRestore(ending, id); failed != nil && failed.Error() != err.Error() {
 			err = errors.Join(err, failed)

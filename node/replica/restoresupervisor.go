@@ -37,7 +37,7 @@ func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 		return
 	}
 	heard := wait.Later(s.roster.Progress(job.Member).Heard, s.leader.lastChange())
-	if silent := time.Since(heard) >= takeOverTimeouts*s.cfg.ElectionTimeout; isMember && !(silent && job.Anywhere) {
+	if silent := time.Since(heard) >= takeOverTimeouts*s.roster.ElectionTimeout(); isMember && !(silent && job.Anywhere) {
 		return
 	}
 	step := job.Next(kernel.RestoreStep{Member: s.cfg.ID, Anywhere: job.Anywhere})

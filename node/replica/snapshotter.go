@@ -63,12 +63,7 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 	}
 	rf := s.raft.Load()
 	keep := end - min(end, s.stores.log.OldestWithin(s.cfg.TrailingBytes)-1)
-	rc := rf.ReloadableConfig()
-	rc.TrailingLogs = keep
-	if err := rf.ReloadConfig(rc); err != nil {
-		s.cfg.Log.Warnf("snapshot: set trailing logs to %d: %v", keep, err)
-		return
-	}
+	rf.reconfigure(func(c *raft.Config) { c.TrailingLogs = keep })
 	const failed = "snapshot failed and will be retried"
 	switch err := rf.Snapshot().Error(); {
 	case err == nil:

@@ -24,6 +24,8 @@ type Status struct {
 	Started, LeaderSince time.Time
 	// Ready reports whether this member serves reads and writes.
 	Ready bool
+	// Stalled reports whether this member is waiting for a disk that does not respond.
+	Stalled bool
 	// Diverged reports whether members have different states at the same log index, with no majority.
 	Diverged bool
 }
@@ -37,6 +39,11 @@ func (r *Replica) Status() Status {
 		State: strings.ToLower(rf.State().String()), Term: rf.CurrentTerm(),
 		Applied: kernel.LogIndex(r.state.appliedIndex.Load()), Commit: kernel.LogIndex(rf.CommitIndex()),
 		Started: r.started, Ready: r.checkServing() == nil, Diverged: r.auditor.Diverged(),
+	}
+	if r.timing.Stalled() {
+		s.State = "follower" // raft cannot step down until the disk responds
+		s.Ready = false
+		s.Stalled = true
 	}
 	if leader != "" {
 		s.LeaderSince = r.leader.lastChange()
@@ -72,7 +79,7 @@ func (r *Replica) NeedsProxy() bool {
 func (r *Replica) Identity() transport.ClusterIdentity { return r.cfg.Mux.Identity() }
 
 // RequestTimeout returns the maximum time that a request waits for the cluster.
-func (r *Replica) RequestTimeout() time.Duration { return r.cfg.RequestTimeout() }
+func (r *Replica) RequestTimeout() time.Duration { return r.timing.requestTimeout() }
 
 // Members returns the member table and the cluster version, even if this member is not ready. Until it has caught up
 // they are read from the snapshot and log on disk, because raft applies nothing without a leader. Both results are

@@ -55,7 +55,7 @@ func (v *Vouchers) Verify(voucher string) (string, error) {
 	if err != nil || i < 0 || id == v.cfg.ID {
 		return "", errNoVoucher
 	}
-	ctx, cancel := context.WithTimeout(v.ctx, v.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(v.ctx, v.roster.ElectionTimeout())
 	defer cancel()
 	user, err := voucherMethod.Call(ctx, v.cfg.peers(), servers[i].Addr, voucher)
 	if err != nil {

@@ -21,8 +21,8 @@ var members = []Mutant{
 			},
 			{
 				File: "node/members/reconciler.go",
-				Old:  "\n		current, err := r.roster.Committed()\n",
-				New:  "\n		current, err := &Configuration{Servers: Latest(rf)}, error(nil)\n",
+				Old:  "\n		current, err := r.roster.Committed()\n		if err != nil {\n",
+				New:  "\n		current, err := &Configuration{Servers: Latest(rf)}, error(nil)\n		if err != nil {\n",
 			},
 			{
 				File: "node/members/reconciler.go",

@@ -102,9 +102,9 @@ var unseen = []Mutant{
 		Fault: "a leader with a hung disk keeps its followers from starting an election, so the cluster accepts no writes",
 		Known: "hashicorp/raft#503; Holdfast, until a simulated fsync no longer blocked the whole process",
 		Edits: []patch.Edit{{
-			File: "node/replica/replica.go",
-			Old:  "return r.pendingStore.check(r.cfg.ElectionTimeout) }",
-			New:  "return nil }",
+			File: "node/replica/timing.go",
+			Old:  "		return errStalled\n",
+			New:  "		return nil\n",
 		}},
 	},
 	{

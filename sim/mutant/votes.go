@@ -7,26 +7,12 @@ import (
 var votes = []Mutant{
 	{
 		ID:    "M05",
-		Fault: "the rename of the file that holds the term and vote is not synced, so a vote is acknowledged before it is durable",
+		Fault: "the term and vote are not synced, so a vote is acknowledged before it is durable",
 		Known: "seaweedfs/raft#9, ClickHouse#111454",
 		Edits: []patch.Edit{{
 			File: "wal/stable.go",
-			Old: `	if err := durable.ReplaceFile(s.path, rec.encode()); err != nil {
-		return fmt.Errorf("write stable record: %w", err)
-	}
-`,
-			// Sync the first records. A member with none fails to start, which would mask the bug.
-			New: `	err := durable.WriteFile(s.path+durable.TempSuffix, rec.encode())
-	if err == nil {
-		err = durable.Rename(s.path+durable.TempSuffix, s.path)
-	}
-	if err == nil && rec.number <= 2 {
-		err = durable.SyncDir(filepath.Dir(s.path))
-	}
-	if err != nil {
-		return fmt.Errorf("write stable record: %w", err)
-	}
-`,
+			Old:  "	if err := durable.WriteFile(filepath.Join(s.dir, stableFiles[s.unsynced]), data); err != nil {\n",
+			New:  "	if err := writeWithoutSync(filepath.Join(s.dir, stableFiles[s.unsynced]), data); err != nil {\n",
 		}},
 	},
 	{
@@ -49,12 +35,11 @@ var votes = []Mutant{
 		Known: "RedisLabs/raft 46a6ad0, where rewriting the log lost the term and vote",
 		Edits: []patch.Edit{{
 			File: "wal/stable.go",
-			Old: `	if err := s.put(maps.Clone(s.values)); err != nil {
+			Old: `	s.values = rec.values
 `,
-			New: `	kept := maps.Clone(s.values)
-	delete(kept, keyLastVoteTerm)
-	delete(kept, keyLastVoteCand)
-	if err := s.put(kept); err != nil {
+			New: `	delete(rec.values, keyLastVoteTerm)
+	delete(rec.values, keyLastVoteCand)
+	s.values = rec.values
 `,
 		}},
 	},
@@ -105,6 +90,16 @@ var votes = []Mutant{
 			New: `leaderAddr != "" {
 		r.logger.Warn("rejecting pre-vote request since we have a leader",
 `,
+		}},
+	},
+	{
+		ID:    "M169",
+		Fault: "timeouts do not grow with the latency, so members on slow disks or a slow network never elect a leader",
+		Known: "Holdfast, until some runs stayed slow through the quiet period",
+		Edits: []patch.Edit{{
+			File: "transport/latency/estimator.go",
+			Old:  "	return second\n",
+			New:  "	return 0 * second\n",
 		}},
 	},
 }

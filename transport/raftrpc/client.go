@@ -14,13 +14,17 @@ import (
 
 // outboundRequest is a request to a peer. The request and its response are one frame each.
 type outboundRequest struct {
-	class   Class
-	kind    kind
-	target  raft.ServerID
-	addr    raft.ServerAddress
+	class  Class
+	kind   kind
+	target raft.ServerID
+	addr   raft.ServerAddress
+	// timeout bounds the request. It grows with Config.Latency.
 	timeout time.Duration
-	encode  func([]byte, envelope) []byte
-	decode  func([]byte) error
+	// overtime is how long to keep waiting for a response after the timeout.
+	overtime   time.Duration
+	hasEntries bool
+	encode     func([]byte, envelope) []byte
+	decode     func([]byte) error
 }
 
 // bufferPool holds buffers for outbound frames.
@@ -44,11 +48,13 @@ func (it *instanceTransport) call(req outboundRequest) (time.Duration, error) {
 }
 
 func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error) {
-	p := bufferPool.Get().(*[]byte)
-	b := req.encode(startFrame((*p)[:0], req.kind, 0), envelope{target: req.target, timeout: req.timeout})
-	defer func() { releaseBuffer(p, b) }()
 	begin := time.Now()
-	deadline := begin.Add(req.timeout + time.Duration(len(b))*time.Second/bytesPerSecond)
+	timeout := it.t.extend(req.timeout)
+	p := bufferPool.Get().(*[]byte)
+	b := req.encode(startFrame((*p)[:0], req.kind, 0), envelope{target: req.target, timeout: timeout})
+	defer func() { releaseBuffer(p, b) }()
+	setLatency(b, it.t.reportedLatency(req.target, begin))
+	deadline := begin.Add(timeout + time.Duration(len(b))*time.Second/bytesPerSecond)
 
 	rc, err := it.connect(req.class, req.target, req.addr, begin, deadline)
 	if err != nil {
@@ -63,12 +69,13 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	rc.peer = req.target
 	it.addInflight(rc)
 	it.t.onRequest(rc, begin)
-	payload, err := it.t.roundTrip(rc, req, b, begin, deadline)
+	response, err := it.t.roundTrip(rc, req, b, begin, deadline.Add(req.overtime))
 	end := time.Now()
 	took := end.Sub(begin)
 	reusable := it.t.onRequestDone(rc, end, err)
 	if err == nil {
-		err = req.decode(payload)
+		it.t.recordResponse(req, begin, end, response.latency)
+		err = req.decode(response.payload)
 	}
 	active := it.removeInflight(rc)
 	// The peer closes the connection after some errors. Reusing a closed connection costs an append only a retry, but
@@ -85,16 +92,16 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	return took, it.closeCause(err)
 }
 
-func (t *Transport) roundTrip(rc *rpcConn, req outboundRequest, b []byte, now, deadline time.Time) ([]byte, error) {
+func (t *Transport) roundTrip(rc *rpcConn, req outboundRequest, b []byte, now, deadline time.Time) (frame, error) {
 	if err := rc.finishRequest(b); err != nil {
-		return nil, err
+		return frame{}, err
 	}
 	if err := rc.conn.SetDeadline(deadline); err != nil {
-		return nil, err
+		return frame{}, err
 	}
 	t.counters.sent(req.class, len(b), now)
 	if _, err := rc.conn.Write(b); err != nil {
-		return nil, fmt.Errorf("send: %w", err)
+		return frame{}, fmt.Errorf("send: %w", err)
 	}
 	return rc.readResponse(req.kind)
 }
@@ -178,7 +185,8 @@ func (it *instanceTransport) dial(class Class, peer raft.ServerID, addr raft.Ser
 //
 // It first closes connections that are nearing the peer's idle timeout, and vote connections from earlier elections.
 func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time) *rpcConn {
-	fresh, freshVote := now.Add(-t.cfg.IdleTimeout/2), now.Add(-voteIdleTimeouts*t.cfg.VoteTimeout)
+	fresh := now.Add(-t.cfg.IdleTimeout / 2)
+	freshVote := now.Add(-voteIdleTimeouts * t.extend(t.cfg.VoteTimeout))
 	t.dropIdleIf(func(rc *rpcConn) bool {
 		return rc.idleSince.Before(fresh) || rc.class == ClassVote && rc.idleSince.Before(freshVote)
 	})

@@ -13,7 +13,7 @@ import (
 const (
 	// DefaultHeartbeatTimeout is twice the daemon's 500 ms raft heartbeat timeout.
 	DefaultHeartbeatTimeout = time.Second
-	// DefaultVoteTimeout is twice the daemon's election timeout. A later response would be useless.
+	// DefaultVoteTimeout is twice the daemon's election timeout.
 	DefaultVoteTimeout = time.Second
 	// DefaultAppendTimeout leaves a follower enough time for a slow fsync.
 	DefaultAppendTimeout = 10 * time.Second
@@ -59,6 +59,12 @@ type Config struct {
 	// CheckAppend, if not nil, is called before each AppendEntries, including heartbeats. If it returns an error,
 	// nothing is sent. It must be safe for concurrent use and must not block.
 	CheckAppend func() error
+	// LocalLatency, if not nil, returns how long this server's disk or CPU currently delays an operation. It is reported
+	// to peers. It must be safe for concurrent use and must not block.
+	LocalLatency func() time.Duration
+	// Latency, if not nil, returns the highest latency of this server and its peers, which the timeouts of requests allow
+	// for. It must be safe for concurrent use and must not block.
+	Latency func() time.Duration
 	// CurrentTerm, if not nil, returns raft's current term. Entries and snapshots are not sent for earlier terms. It
 	// must be safe for concurrent use and must not block.
 	CurrentTerm func() uint64
@@ -78,9 +84,12 @@ type Config struct {
 	// OnConnError, if not nil, is called when an inbound connection is closed because of an error. It must not block.
 	OnConnError func(peer net.Addr, cause error)
 
+	// The next three timeouts are minimums, which grow with Latency.
+
 	// HeartbeatTimeout bounds a heartbeat, including dialing. Default: [DefaultHeartbeatTimeout].
 	HeartbeatTimeout time.Duration
-	// VoteTimeout bounds vote, pre-vote and TimeoutNow requests. Default: [DefaultVoteTimeout].
+	// VoteTimeout bounds TimeoutNow requests, and the delivery of vote and pre-vote requests. Their responses can take
+	// another AppendTimeout. Default: [DefaultVoteTimeout].
 	VoteTimeout time.Duration
 	// AppendTimeout bounds a non-heartbeat AppendEntries, plus one second per MiB. Default: [DefaultAppendTimeout].
 	AppendTimeout time.Duration
@@ -122,6 +131,12 @@ func (c Config) complete() (Config, error) {
 	}
 	if c.CheckAppend == nil {
 		c.CheckAppend = func() error { return nil }
+	}
+	if c.LocalLatency == nil {
+		c.LocalLatency = func() time.Duration { return 0 }
+	}
+	if c.Latency == nil {
+		c.Latency = func() time.Duration { return 0 }
 	}
 	if c.CurrentTerm == nil {
 		c.CurrentTerm = func() uint64 { return 0 }

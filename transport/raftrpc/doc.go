@@ -17,6 +17,8 @@
 //     peer is delayed until the peer recovers and is then resent without entries
 //     ([delayedRequest]). Every response that raft sees comes from the peer; a suppressed
 //     heartbeat is backed by a recent response to another request.
+//   - The latency of each peer is measured and reported in both directions, so that timeouts can
+//     follow it ([latencyTable]).
 //   - Every AppendEntries is numbered before it is sent. Successful responses are reported with that
 //     number to support linearizable reads.
 //   - All inbound data is size-limited, validated and copied before it reaches raft. No input
@@ -32,7 +34,7 @@
 //	offset  size  field
 //	0       1     version, 1
 //	1       1     kind
-//	2       2     reserved, zero
+//	2       2     the sender's latency in milliseconds; see [Config.LocalLatency]
 //	4       4     request number; repeated in the response and in snapshot chunks
 //	8       4     length of the payload, at most the kind's limit
 //	12      4     CRC-32C of bytes 0..11 and the payload

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
+	"time"
 )
 
 // A frame consists of a header and a payload; see doc.go for the layout. A checksum covers both, because TCP's 16-bit
@@ -52,9 +54,10 @@ func (k kind) maxPayload() (int, bool) {
 // header is a decoded frame header.
 type header struct {
 	kind    kind
-	request uint32 // request number, echoed in the response
-	length  int    // payload length, at most the kind's limit
-	sum     uint32 // CRC-32C of the header's first 12 bytes and the payload
+	latency time.Duration // reported by the sender
+	request uint32        // request number, echoed in the response
+	length  int           // payload length, at most the kind's limit
+	sum     uint32        // CRC-32C of the header's first 12 bytes and the payload
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -65,6 +68,11 @@ func startFrame(b []byte, k kind, request uint32) []byte {
 	b = append(b, frameVersion, byte(k), 0, 0)
 	b = binary.LittleEndian.AppendUint32(b, request)
 	return append(b, 0, 0, 0, 0, 0, 0, 0, 0)
+}
+
+// setLatency writes the sender's latency into the header at the start of b. Call it before finishFrame.
+func setLatency(b []byte, d time.Duration) {
+	binary.LittleEndian.PutUint16(b[2:], uint16(min(d.Milliseconds(), math.MaxUint16)))
 }
 
 func finishFrame(b []byte, start int) error {
@@ -90,12 +98,11 @@ func parseHeader(b *[headerBytes]byte) (header, error) {
 		return h, fmt.Errorf("header: unsupported version %d: %w; this build supports version %d", b[0], ErrFrame, frameVersion)
 	case !known:
 		return h, fmt.Errorf("header: kind %d: %w", b[1], ErrFrame)
-	case b[2] != 0 || b[3] != 0:
-		return h, fmt.Errorf("header: reserved bytes are not zero: %w", ErrFrame)
 	case uint64(length) > uint64(limit):
 		return h, fmt.Errorf("header: payload is too large (kind %d, %d bytes, limit %d): %w", b[1], length, limit, ErrFrame)
 	}
 	h.length = int(length)
+	h.latency = time.Duration(binary.LittleEndian.Uint16(b[2:])) * time.Millisecond
 	return h, nil
 }
 

@@ -52,11 +52,11 @@ func (it *instanceTransport) sendInstall(id raft.ServerID, target raft.ServerAdd
 	if err := rc.conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
-	payload, err := rc.readResponse(kindInstall)
+	response, err := rc.readResponse(kindInstall)
 	if err != nil {
 		return err
 	}
-	return decodeInstallResponse(payload, resp)
+	return decodeInstallResponse(response.payload, resp)
 }
 
 // sendInstallFrame writes one frame of an install, within InstallProgressTimeout.

@@ -148,6 +148,7 @@ func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.S
 	req := outboundRequest{class: class, kind: kindAppend, target: id, addr: target, timeout: t.cfg.HeartbeatTimeout}
 	if class == ClassAppend {
 		req.timeout = t.cfg.AppendTimeout
+		req.hasEntries = len(args.Entries) > 0
 		args.Entries = args.Entries[:fitEntries(args.Entries)]
 		for _, e := range args.Entries {
 			if e.Type == TermOnly {
@@ -162,6 +163,7 @@ func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.S
 		t.heartbeatSuppressor.forget(id)
 		return fmt.Errorf("raftrpc: append to %s at %s: %w", id, target, err)
 	}
+	t.setSenderLatency(0) // a leader measures its peers itself
 	took, err := it.call(req)
 	if req.class == ClassAppend {
 		t.peerStats.record(id, took, err == nil)
@@ -188,13 +190,14 @@ func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.S
 	return nil
 }
 
-// RequestVote implements raft.Transport.
+// RequestVote implements raft.Transport. Like RequestPreVote, it waits for a response even after the election has
+// failed, because a late response shows how long the next election must be.
 func (it *instanceTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
 	if err := it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm); err != nil {
 		return err
 	}
 	_, err := it.call(outboundRequest{
-		class: ClassVote, kind: kindVote, target: id, addr: target, timeout: it.t.cfg.VoteTimeout,
+		class: ClassVote, kind: kindVote, target: id, addr: target, timeout: it.t.cfg.VoteTimeout, overtime: it.t.cfg.AppendTimeout,
 		encode: func(b []byte, e envelope) []byte { return appendVoteRequest(b, e, args) },
 		decode: func(payload []byte) error { return decodeVoteResponse(payload, resp) },
 	})
@@ -209,7 +212,7 @@ func (it *instanceTransport) RequestPreVote(id raft.ServerID, target raft.Server
 		}
 	}
 	_, err := it.call(outboundRequest{
-		class: ClassVote, kind: kindPreVote, target: id, addr: target, timeout: it.t.cfg.VoteTimeout,
+		class: ClassVote, kind: kindPreVote, target: id, addr: target, timeout: it.t.cfg.VoteTimeout, overtime: it.t.cfg.AppendTimeout,
 		encode: func(b []byte, e envelope) []byte { return appendPreVoteRequest(b, e, args) },
 		decode: func(payload []byte) error { return decodePreVoteResponse(payload, resp) },
 	})

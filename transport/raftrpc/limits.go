@@ -53,7 +53,7 @@ const (
 	// responseTimeout bounds writing a response.
 	responseTimeout = 10 * time.Second
 	// dialTimeout bounds dialing, including the TLS handshake. A dial can outlive the RPC that started it.
-	dialTimeout = 3 * time.Second
+	dialTimeout = 5 * time.Second
 	// voteIdleTimeouts is how long an idle vote connection is kept, in units of Config.VoteTimeout. It covers the next
 	// election round. An older connection may be dead, and a lost vote can cost an election.
 	voteIdleTimeouts = 2

@@ -61,26 +61,26 @@ func (rc *rpcConn) readRest(raw *[headerBytes]byte, h header, reserve func(int) 
 	return frame{h, payload}, checkSum(raw, h, payload)
 }
 
-// readResponse reads the response to the last request, which was of kind k, and returns its payload. The caller sets
-// the deadline. After any error but ErrRemote the connection must be closed.
-func (rc *rpcConn) readResponse(k kind) ([]byte, error) {
+// readResponse reads the response to the last request, which was of kind k. The caller sets the deadline. After any
+// error but ErrRemote the connection must be closed.
+func (rc *rpcConn) readResponse(k kind) (frame, error) {
 	var raw [headerBytes]byte
 	h, err := rc.readHeader(&raw)
 	if err != nil {
-		return nil, fmt.Errorf("wait for response: %w", unexpected(err))
+		return frame{}, fmt.Errorf("wait for response: %w", unexpected(err))
 	}
 	if h.request != rc.lastRequest || h.kind != k|responseBit && h.kind != kindError {
-		return nil, fmt.Errorf("unexpected response (kind %d, request %d), expected request %d with kind %d: %w", h.kind, h.request, rc.lastRequest, k, ErrFrame)
+		return frame{}, fmt.Errorf("unexpected response (kind %d, request %d), expected request %d with kind %d: %w", h.kind, h.request, rc.lastRequest, k, ErrFrame)
 	}
 	// Responses are small, so no memory needs to be reserved.
 	f, err := rc.readRest(&raw, h, func(int) error { return nil })
 	if err != nil {
-		return nil, fmt.Errorf("read response: %w", err)
+		return frame{}, fmt.Errorf("read response: %w", err)
 	}
 	if f.kind == kindError {
-		return nil, fmt.Errorf("%w: %q", ErrRemote, f.payload)
+		return frame{}, fmt.Errorf("%w: %q", ErrRemote, f.payload)
 	}
-	return f.payload, nil
+	return f, nil
 }
 
 // finishRequest writes the next request number into a frame, and then its length and checksum.

@@ -101,6 +101,7 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 		t.onPeerStarted(peer)
 		return t.respond(rc, f, &raft.RequestPreVoteResponse{RPCHeader: t.header()}, nil)
 	}
+	t.setSenderLatency(f.latency)
 	it := t.current.Load()
 	if it == nil {
 		return t.respondError(rc, f, ErrNoRaft)
@@ -288,6 +289,7 @@ func (t *Transport) respondError(rc *rpcConn, f frame, err error) error {
 }
 
 func (t *Transport) send(rc *rpcConn, b []byte) error {
+	setLatency(b, t.cfg.LocalLatency())
 	if err := finishFrame(b, 0); err != nil {
 		return err
 	}

@@ -44,7 +44,6 @@ func TestHostileBytes(t *testing.T) {
 		{"version", with(0, 2), Faults{ClosedBadFrame: 1}},
 		{"kind 0", with(1, 0), Faults{ClosedBadFrame: 1}},
 		{"unknown kind", with(1, 99), Faults{ClosedBadFrame: 1}},
-		{"reserved", with(2, 1), Faults{ClosedBadFrame: 1}},
 		{"an answer", rawFrame(kindAppend|responseBit, 1, beat), Faults{ClosedBadFrame: 1}},
 		{"an error", rawFrame(kindError, 1, nil), Faults{ClosedBadFrame: 1}},
 		{"a chunk of no snapshot", rawFrame(kindChunk, 1, beat), Faults{ClosedBadFrame: 1}},

@@ -15,6 +15,7 @@ import (
 type Transport struct {
 	heartbeatSuppressor
 	progressTable
+	latencyTable
 
 	cfg    Config
 	ctx    context.Context // canceled when the transport is closed

@@ -168,7 +168,7 @@ func flags() []cli.Flag {
 		}),
 		cmdline.Category("Raft timing", []cli.Flag{
 			millis("heartbeat-interval", defaultHeartbeatMillis, "maximum interval between leader heartbeats, in `MILLISECONDS`"),
-			millis("election-timeout", defaultElectionMillis, "`MILLISECONDS` to wait for a heartbeat before starting an election"),
+			millis("election-timeout", defaultElectionMillis, "minimum `MILLISECONDS` to wait for a heartbeat before starting an election; it grows while the disk, CPU or network is slow"),
 		}),
 		cmdline.Category("etcd-style cluster formation", []cli.Flag{
 			text("initial-cluster", "", "all `MEMBERS` of a static cluster, as comma-separated name=peer-url pairs"),

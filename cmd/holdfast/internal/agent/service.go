@@ -156,6 +156,8 @@ func (s *service) describe() (ready bool, status string) {
 	switch {
 	case state.Diverged:
 		return true, "member states have diverged; see docs/troubleshooting.md"
+	case state.Stalled:
+		return false, "waiting for the disk to respond"
 	case !state.Ready:
 		return false, "waiting to catch up with a leader"
 	case !m.Votes() && !m.IsLearner():

@@ -1,0 +1,180 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/node/health"
+	"holdfast/node/internal/bubble"
+	"holdfast/wal/durable"
+)
+
+// slowDisks delays every sync in the directories of a cluster.
+type slowDisks struct {
+	dir   atomic.Value // only paths that contain this string are delayed
+	delay atomic.Int64
+}
+
+// newSlowDisks must be called before the cluster starts. The disks are fast until set is called.
+func newSlowDisks(t *testing.T) *slowDisks {
+	d := &slowDisks{}
+	d.set("", 0)
+	original := durable.Do
+	durable.Do = func(op, path string, do func() error) error {
+		if strings.HasPrefix(op, "sync") && strings.Contains(path, d.dir.Load().(string)) {
+			time.Sleep(time.Duration(d.delay.Load()))
+		}
+		return original(op, path, do)
+	}
+	t.Cleanup(func() { durable.Do = original })
+	return d
+}
+
+func (d *slowDisks) set(dir string, delay time.Duration) {
+	d.dir.Store(dir)
+	d.delay.Store(int64(delay))
+}
+
+func defaultTiming(cfg *Config) {
+	cfg.ElectionTimeout = 0
+	cfg.Tick = 0
+}
+
+// reports returns a condition that holds when a member's health report contains text.
+func reports(r *Replica, text string) func() bool {
+	return func() bool {
+		h := r.Health().Report()
+		return strings.Contains(h.Message(), text)
+	}
+}
+
+// requireMinimumTimeouts waits until all members have returned to the configured timeouts.
+func (c *trio) requireMinimumTimeouts() {
+	c.t.Helper()
+	for _, r := range c.live {
+		c.eventually("minimum timeouts", func() bool {
+			rc := r.currentRaft().ReloadableConfig()
+			return rc.ElectionTimeout == DefaultElectionTimeout && rc.HeartbeatTimeout == DefaultElectionTimeout
+		})
+	}
+}
+
+// Members that restart on slow disks elect a leader and keep it, both idle and busy. Their timeouts return to normal
+// with the disks, even without writes.
+func TestRestartOnSlowDisks(t *testing.T) {
+	for _, size := range []int{3, 5} {
+		for _, delay := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond, time.Second} {
+			t.Run(fmt.Sprintf("%d members/%v", size, delay), func(t *testing.T) {
+				bubble.Test(t, func(t *testing.T) { testRestartOnSlowDisks(t, size, delay) })
+			})
+		}
+	}
+}
+
+func testRestartOnSlowDisks(t *testing.T, size int, delay time.Duration) {
+	disks := newSlowDisks(t)
+	c := newCluster(t, size, defaultTiming)
+	for i := range size {
+		c.stop(i)
+	}
+	disks.set("", delay)
+	for i := range size {
+		c.start(i)
+	}
+	for _, r := range c.live {
+		c.put(r, "/k", "first")
+	}
+	term := c.live[c.leader()].Status().Term
+	time.Sleep(time.Minute)
+	for _, r := range c.live {
+		_, err := r.Propose(context.Background(), set("/k", "second"))
+		require.NoError(t, err)
+		v, err := r.Linearizable(context.Background())
+		require.NoError(t, err)
+		assert.Equal(t, "second", value(v, "/k"))
+		assert.Equal(t, term, r.Status().Term)
+		c.eventually("a warning", reports(r, "the disk is slow"))
+		assert.True(t, r.Health().FreshReport().Confirmed)
+	}
+
+	disks.set("", 0)
+	c.requireMinimumTimeouts()
+	c.eventually("healthy", func() bool { return c.live[0].Health().Report().State == health.Healthy })
+}
+
+// A stall of all disks makes the members step down and report it. They continue afterward, and one stall does not
+// change their timeouts.
+func TestAllDisksStall(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		const stall = 20 * time.Second
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming) // fails the test on a fatal error
+		leader := c.live[c.leader()]
+		disks.set("", stall)
+		_, err := leader.Propose(context.Background(), set("/k", "1"))
+		require.ErrorIs(t, err, ErrUnknown)
+
+		status := leader.Status()
+		assert.Equal(t, "follower", status.State)
+		assert.Zero(t, status.LeaderID)
+		assert.False(t, status.Ready)
+		report := leader.Health().Report()
+		assert.Equal(t, health.Unhealthy, report.State)
+		assert.Contains(t, report.Message(), "the disk is not responding")
+		leader.AwaitProgress() // the service manager must not restart the member
+		_, err = leader.Propose(context.Background(), set("/k", "2"))
+		require.ErrorIs(t, err, ErrNoLeader, "the write is rejected, so a client can retry it elsewhere")
+
+		disks.set("", 0)
+		time.Sleep(stall)
+		for _, r := range c.live {
+			c.put(r, "/k", "3")
+		}
+		c.requireMinimumTimeouts()
+	})
+}
+
+// The other members replace a leader whose disk stalls, and report the cause.
+func TestLeaderDiskStalls(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		disks := newSlowDisks(t)
+		c := newCluster(t, 3, defaultTiming)
+		i := c.leader()
+		stalled := c.live[i]
+		other := c.live[(i+1)%3]
+		disks.set(stalled.cfg.Dir, 25*time.Second)
+		_, err := stalled.Propose(context.Background(), set("/k", "1"))
+		require.ErrorIs(t, err, ErrUnknown)
+		c.put(other, "/k", "2")
+		c.eventually("a warning", reports(other, "the disk is not responding"))
+		require.True(t, stalled.Status().Stalled)
+
+		disks.set("", 0)
+		c.eventually("ready", func() bool { return stalled.Status().Ready })
+		c.put(stalled, "/k", "3")
+	})
+}
+
+// Elections that fail for lack of a quorum do not delay the one that follows.
+func TestPartitionKeepsMinimumTimeouts(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, defaultTiming)
+		c.memory.Cut("n0", "n1")
+		c.memory.Cut("n0", "n2")
+		c.memory.Cut("n1", "n2")
+		time.Sleep(time.Minute)
+		for _, r := range c.live {
+			assert.Equal(t, DefaultElectionTimeout, r.timing.electionTimeout())
+		}
+		c.memory.HealAll()
+		c.put(c.live[0], "/k", "1")
+		c.requireMinimumTimeouts()
+	})
+}

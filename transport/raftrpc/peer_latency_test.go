@@ -1,0 +1,54 @@
+package raftrpc
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// A follower sends no requests, so the leader reports the round-trip time to it. Requests with entries do not count.
+func TestFollowerLearnsRoundTripTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 600 * time.Millisecond
+		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
+			time.Sleep(roundTrip)
+			return agree(rpc)
+		})
+		for range 4 {
+			_, err := p.append(entries(1, 0, "a"))
+			require.NoError(t, err)
+		}
+		assert.Zero(t, p.called.SenderLatency())
+		for range 4 {
+			_, err := p.realHeartbeat(1)
+			require.NoError(t, err)
+		}
+		assert.Equal(t, roundTrip, p.called.SenderLatency())
+		assert.Equal(t, roundTrip, p.caller.NetworkLatency("s2"))
+	})
+}
+
+// A vote that arrives after its timeout still shows that the peer is slow. The peer also reports its own latency.
+func TestLateVoteRaisesLatency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const late = DefaultVoteTimeout * 3 / 2
+		const reported = 100 * time.Millisecond
+		p := newPair(t, func(c *Config) { c.LocalLatency = func() time.Duration { return reported } }, func(rpc raft.RPC) (any, error) {
+			time.Sleep(late)
+			return agree(rpc)
+		})
+		vote := func() {
+			require.NoError(t, p.h.RequestVote("s2", "s2:2380", &raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 1}, &raft.RequestVoteResponse{}))
+		}
+		vote()
+		assert.Equal(t, reported, p.caller.SlowestLatency(), "one slow response is not enough")
+		vote()
+		assert.Equal(t, late, p.caller.SlowestLatency())
+		time.Sleep(time.Minute)
+		assert.Zero(t, p.caller.SlowestLatency(), "a silent peer is forgotten")
+	})
+}
