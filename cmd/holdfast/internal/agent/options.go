@@ -153,6 +153,9 @@ func (p *optionParser) agentOptions() Options {
 	o.Schedule = p.scheduleOptions(&o)
 	p.tlsOptions(&o)
 	p.peerTLSOptions(&o)
+	if !cmd.IsSet("election-timeout") { // etcd's default is longer, so it accepts a longer interval on its own
+		o.ElectionTimeout = max(o.ElectionTimeout, min(minElectionHeartbeats*o.HeartbeatInterval, maxElection))
+	}
 	p.checkTimes(o.HeartbeatInterval, o.ElectionTimeout)
 	p.yieldOpsPort(&o)
 	p.checkSharedPorts(o)

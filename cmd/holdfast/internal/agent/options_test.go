@@ -96,6 +96,11 @@ func TestAgentSources(t *testing.T) {
 	assert.Equal(t, 500*time.Millisecond, options.ElectionTimeout)
 }
 
+// etcd accepts this interval with its default election timeout, which is longer.
+func TestDefaultElectionTimeoutFollowsHeartbeatInterval(t *testing.T) {
+	assert.Equal(t, time.Second, optionsOf(t, "--heartbeat-interval", "200").ElectionTimeout)
+}
+
 // Every option changes the member's configuration. This catches options that are parsed but ignored.
 func TestAgentOptionsAreUsed(t *testing.T) {
 	all := Options{
