@@ -210,6 +210,9 @@ func (s *serviceCheck) check() {
 			// request, an idle connection may have been closed, or the request was pipelined behind another.
 			continue
 		}
+		if o.GaveUp && o.Return-o.Call < int64(s.run.CommitLatency) {
+			continue // the client's timeout is too short for such slow members
+		}
 		if s.rejectedAsBusy(o) {
 			continue
 		}

@@ -214,7 +214,7 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 			return
 		}
 	}
-	due := set.At + int64(ttl/(1-min(t.run.Rho, 0.9))) + int64(t.run.Tick) + t.stalled(set.At, at) + int64(lateness)
+	due := set.At + int64(ttl/(1-min(t.run.Rho, 0.9))) + int64(t.run.Tick) + t.stalled(set.At, at) + int64(lateness+t.run.CommitLatency)
 	if at <= due {
 		return
 	}

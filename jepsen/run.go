@@ -46,6 +46,9 @@ type Run struct {
 	Tick time.Duration
 	// Election is the members' election timeout, or 0 if unknown.
 	Election time.Duration
+	// CommitLatency is the additional time that a write may take because all members are slow. It extends the limits on
+	// late expiry and late events, and excuses requests with a shorter timeout.
+	CommitLatency time.Duration
 	// ShortRequests reports whether the leader sends only a few entries per request, so that a lagging member needs
 	// many round trips.
 	ShortRequests bool

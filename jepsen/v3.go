@@ -72,7 +72,7 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 	if len(r.V3) == 0 || !r.Whole {
 		return nil
 	}
-	h := etcdv3.History{Restores: v3Restores(r.History), AutoCompaction: r.AutoCompaction, Rho: r.Rho, QuietAt: r.QuietAt, SearchTimeout: lim.orDefaults().Total}
+	h := etcdv3.History{Restores: v3Restores(r.History), AutoCompaction: r.AutoCompaction, Rho: r.Rho, QuietAt: r.QuietAt, CommitLatency: int64(r.CommitLatency), SearchTimeout: lim.orDefaults().Total}
 	if len(r.Commits) > 0 {
 		h.Scopes = v3Scopes(r)
 	}

@@ -22,6 +22,9 @@ const (
 	forMembers   purpose = "members"    // when a new member starts; entity: machine
 	forV3        purpose = "v3"         // use of the v3 API; entity: parameter
 
+	forSlowdown  purpose = "slowdown"   // the slow environment; entity: parameter
+	forTimeSlice purpose = "time-slice" // how long a throttled machine runs; entity: machine
+
 	forFormation  purpose = "formation"  // cluster formation; entity: parameter
 	forInterrupts purpose = "interrupts" // goroutine interrupt points; entity: machine and incarnation
 )

@@ -70,9 +70,8 @@ func (p *process) SyncNanos(took int64) int64 {
 	if c.hungUntil > p.Now() && p.Now()-p.storing < int64(time.Millisecond) {
 		p.watchHang()
 	}
-	took *= max(c.syncFactor, 1)
+	took = took*max(c.syncFactor, 1) + p.m.slowSyncNanos
 	if hung := c.hungUntil - p.Now(); hung > took {
-		p.m.excuseFor("a hung disk", c.hungUntil)
 		return hung
 	}
 	return took
@@ -136,14 +135,14 @@ type target struct {
 // multi-file updates. A power cut mainly targets log writes, which it can tear.
 var (
 	killTriggers = []target{
-		{stableFiles, anyOp, 0, 48, false}, {stableFiles, disk.OpRename, 1, 12, false}, {stableFiles, disk.OpRename, 1, 12, false},
+		{stableFiles, anyOp, 0, 32, false}, {stableFiles, disk.OpSync, 1, 12, false}, {stableFiles, disk.OpSync, 1, 12, false},
 		{logFiles, disk.OpWrite, 0, 6, false}, {snapshotFiles, anyOp, 0, 24, false},
-		{stableFiles, disk.OpWrite, 0, 4, false}, {stableFiles, disk.OpWrite, 1, 4, false},
+		{stableFiles, disk.OpWrite, 0, 4, false}, {stableFiles, disk.OpWrite, 2, 4, false},
 	}
 	cutTriggers = []target{
 		{logFiles, disk.OpWrite, 0, 2, true}, {logFiles, disk.OpWrite, 0, 2, true}, {logFiles, disk.OpWrite, 0, 2, true},
 		{logFiles, disk.OpWrite, 0, 2, true}, {logFiles, disk.OpWrite, 0, 6, false},
-		{stableFiles, anyOp, 0, 48, false}, {snapshotFiles, anyOp, 0, 24, false}, {hintFile, disk.OpWrite, 0, 3, false}, {hintFile, disk.OpWrite, 0, 3, false},
+		{stableFiles, anyOp, 0, 32, false}, {snapshotFiles, anyOp, 0, 24, false}, {hintFile, disk.OpWrite, 0, 3, false}, {hintFile, disk.OpWrite, 0, 3, false},
 	}
 )
 
@@ -182,11 +181,11 @@ func (m *machine) checkTrigger(op disk.Op, path string) {
 const replacedWithin = 3 * time.Second
 
 // watchHang schedules a check that a leader with a hung disk is replaced. The check is skipped if other faults could
-// have prevented an election.
+// have prevented an election, or a slowdown has raised the timeouts.
 func (p *process) watchHang() {
 	m, w, since, storing := p.m, p.m.w, p.m.w.Now(), p.storing
 	w.At(since+int64(replacedWithin), func() {
-		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.Now() && w.onlyHung(m, since) {
+		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.Now() && !w.slowed() && w.onlyHung(m, since) {
 			w.violate("%s: still the leader although its disk has been unresponsive for %v", m.Name, replacedWithin)
 		}
 	})

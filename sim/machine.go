@@ -30,9 +30,10 @@ type machine struct {
 	// earlierLives is the number of incarnations that ran the earlier version.
 	earlierLives int
 	// earlierOver, if set, ends the outage that is recorded while the earlier version runs.
-	earlierOver func()
-	basePPM     int64 // clock drift in the absence of faults
-	cond        health
+	earlierOver   func()
+	basePPM       int64 // clock drift in the absence of faults
+	slowSyncNanos int64 // added to every fsync by the run's slowdown
+	cond          health
 }
 
 // process is a simulated process and its reported state. It implements engine.Hooks.

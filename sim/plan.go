@@ -45,6 +45,9 @@ type Plan struct {
 	WallOffsetNanos int64 `json:"wall_offset"`
 	RatePPM         int64 `json:"rate_ppm"`
 
+	// Slowdown, if set, makes all members slow until the end of the run.
+	Slowdown Slowdown `json:"slowdown,omitzero"`
+
 	Knobs     note.Knobs `json:"knobs"`
 	Workloads []Work     `json:"workloads"`
 	// OpsPerSecond is the target rate across all clients.
@@ -107,9 +110,9 @@ type Skip = client.Skip
 func (p *Plan) silent() bool { return p.EndNanos == p.QuietAtNanos }
 
 // quickReturns reports whether a returning member must catch up within a few election timeouts. There is no such bound
-// if WorkTakesTime is set, all disks are slow, or if the leader tracks too few peers to notice that the member is reachable again.
+// if WorkTakesTime is set, all members are slow, or if the leader tracks too few peers to notice that the member is reachable again.
 func (p *Plan) quickReturns() bool {
-	return !p.WorkTakesTime && p.SyncMinNanos < int64(time.Millisecond) && !slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
+	return !p.WorkTakesTime && p.Slowdown.step() == 0 && p.SyncMinNanos < int64(time.Millisecond) && !slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
 		return v.Limit == trackedPeers && v.Value < int64(p.machines()-1)
 	})
 }
@@ -212,6 +215,7 @@ var daemonKnobs = note.Knobs{
 // Derive generates the plan for a run. The plan is a deterministic function of the seed and the other options that
 // determine the run (see Options).
 func Derive(o Options) Plan {
+	unconstrained := !o.constrained()
 	theme := o.applyTheme()
 	d := draws(o.Seed)
 	pick := func(which uint64, lo, hi int64) int64 { return d.between(forOptions, which, 0, lo, hi) }
@@ -339,6 +343,9 @@ func Derive(o Options) Plan {
 	if theme.tune != nil {
 		theme.tune(&p)
 	}
+	if unconstrained && !p.Forms() {
+		p.drawSlowdown(d)
+	}
 	if o.OpsPerSecond > 0 {
 		p.OpsPerSecond = o.OpsPerSecond
 	}
@@ -419,6 +426,9 @@ func (p *Plan) Lines() []string {
 	}
 	if p.Theme != "" {
 		lines = append(lines, "theme="+p.Theme)
+	}
+	if p.Slowdown.step() > 0 {
+		lines = append(lines, fmt.Sprintf("from %v on, %v", milliseconds(p.Slowdown.AtNanos), p.Slowdown))
 	}
 	if p.Mutant != "" {
 		lines = append(lines, "mutant="+p.Mutant)

@@ -50,6 +50,7 @@ const (
 	probeHeldUpload          = "upload denied after its last byte"
 	probeV3Overtaken         = "v3 watch overtaken by a compaction"
 	probeV3Install           = "v3 watch continued across a snapshot install"
+	probeSlowdown            = "all members slow until the end"
 	probeV3Expiry            = "v3 lease ended in a later term"
 )
 
@@ -65,7 +66,7 @@ func Probes() []string {
 		probeBusyStop, probeSaveDuringChange, probeFullWindow, probeReadOn, probeOtherLeader, probePipeline, probeCutRequest,
 		probeUndone, probeLeaderRemoved, probeCompletedByNext, probeRejectedChange, probeRejectedOfTwo, probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
 		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableGoesOn, probeBackupKept,
-		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken, probeV3Install, probeV3Expiry)
+		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken, probeV3Install, probeV3Expiry, probeSlowdown)
 }
 
 // probeCounts counts how often each probe was reached.

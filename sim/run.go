@@ -68,6 +68,9 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if d.Plan.Forms() {
 		limit += 3 * formWithin // the read-back starts later and waits for each unavailable node
 	}
+	if d.Plan.Slowdown.step() > 0 {
+		limit += 3 * finishWithin // each read of the read-back is slow
+	}
 	if len(d.Plan.Workloads) == 0 {
 		limit = d.Plan.EndNanos // no clients to wait for
 	}

@@ -78,7 +78,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	}
 	work := client.Config{
 		Endpoints: urls, Seed: w.draws.at(forWorkload, uint64(s.client.Index), 0), FinalRead: true,
-		PatientUntil: time.Unix(0, engine.EpochNanos+w.plan.QuietAtNanos+patience), RecordCluster: w.plan.Forms(),
+		PatientUntil: time.Unix(0, engine.EpochNanos+w.plan.recoveredAt()+patience), RecordCluster: w.plan.Forms(),
 		Ring: w.plan.Knobs.HistoryEvents, Timeout: time.Duration(w.plan.TimeoutNanos), Bulk: int(w.plan.BulkBytes), Round: time.Duration(w.plan.RoundNanos), Longest: w.plan.LongestValues, Restores: w.plan.Restores, RestoreBoost: w.plan.RestoreBoost, Skips: w.plan.Skips,
 		Epoch: time.Unix(0, engine.EpochNanos), End: time.Unix(0, engine.EpochNanos+w.plan.EndNanos),
 	}
@@ -99,7 +99,10 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	w.onlyHung = s.nemesis.onlyHung
 	planUpgrades(s.nemesis)
 	w.At(w.plan.QuietAtNanos, s.endFaults)
-	w.At(w.plan.QuietAtNanos+stopWithin, s.checkStopped)
+	if w.plan.Slowdown.step() > 0 {
+		w.At(w.plan.Slowdown.AtNanos, s.slowDown)
+	}
+	w.At(w.plan.recoveredAt()+stopWithin, s.checkStopped)
 	w.At(w.plan.QuietAtNanos+readBackAfter/2, s.watchCatchUp)
 	return s
 }

@@ -271,11 +271,16 @@ func slowCommits(p *Plan) {
 
 const requestTimeout = "node/replica.baseRequestTimeout"
 
+// constrained reports whether the options specify what the run should contain.
+func (o *Options) constrained() bool {
+	return o.Faults != nil || o.Workloads != nil || o.Formation != "" || o.Pace != 0 || len(o.Before) > 0 || len(o.memberArgs) > 0
+}
+
 // applyTheme sets the faults and the formation for the seed's theme, and returns the theme. It returns the zero theme if the
 // options already constrain the run.
 func (o *Options) applyTheme() theme {
 	t := themes[o.Seed%uint64(len(themes))]
-	if t.name == "" || o.Faults != nil || o.Workloads != nil || o.Formation != "" || o.Pace != 0 || len(o.Before) > 0 || len(o.memberArgs) > 0 {
+	if t.name == "" || o.constrained() {
 		return theme{}
 	}
 	var faults []string

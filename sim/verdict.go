@@ -55,8 +55,8 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 		}
 	}
 	rep.CheckTimeouts = len(late)
-	keys, _, _ := history.Split()
-	stuck := w.progress(keys, finished)
+	keys, _, v3 := history.Split()
+	stuck := w.progress(keys, v3, finished)
 	switch {
 	case len(w.violations) > 0:
 		rep.Verdict, rep.Fired, rep.Detail = VerdictSafety, "host", strings.Join(w.violations, "\n")
@@ -112,7 +112,8 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	run := &jepsen.Run{
 		History: keys, Management: management, V3: v3, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
 		Ring: w.plan.Knobs.HistoryEvents, Rho: float64(engine.MaxDriftPPM) / 1e6, Tick: w.plan.Knobs.Tick,
-		QuietAt: w.plan.QuietAtNanos, End: w.Now(), Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
+		CommitLatency: stepsPerWrite * w.plan.Slowdown.step(),
+		QuietAt:       w.plan.recoveredAt(), End: w.Now(), Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
 		MinRingBytes: w.plan.limit(minHistoryBytes), PasswordKiB: uint32(w.plan.limit(passwordMemory)),
 		SmallLimits: len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(), AutoCompaction: w.plan.autoCompaction(),
 	}
@@ -189,7 +190,7 @@ func checked(list []jepsen.Result) string {
 
 // progress describes a liveness failure after the last fault, or returns "" if there is none. A write must be
 // acknowledged in time, if any was sent, and the final read-back must succeed on every surviving member.
-func (w *world) progress(history jepsen.History, finished bool) string {
+func (w *world) progress(history, v3 jepsen.History, finished bool) string {
 	if !finished && len(w.crashes) == 0 {
 		return fmt.Sprintf("clients did not finish within %v after the end of the run", time.Duration(finishWithin))
 	}
@@ -197,7 +198,7 @@ func (w *world) progress(history jepsen.History, finished bool) string {
 		return ""
 	}
 	if w.plan.EndNanos > w.plan.QuietAtNanos && w.formation == nil { // procedures can extend into the quiet period
-		if lack := w.missingWrites(history); lack != "" {
+		if lack := w.missingWrites(slices.Concat(history, v3)); lack != "" {
 			return lack
 		}
 	}
@@ -217,7 +218,7 @@ func (w *world) missingWrites(history jepsen.History) string {
 	if wrote < 0 {
 		return fmt.Sprintf("no write was acknowledged after all faults were healed at %v", quietAt)
 	}
-	within := progressWithin
+	within := progressWithin + time.Duration(w.plan.recoveredAt()) - quietAt
 	for _, m := range w.machines {
 		if m.absent() {
 			within += absentTimeout

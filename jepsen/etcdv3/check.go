@@ -43,6 +43,8 @@ type History struct {
 	Stalls []Interval
 	// QuietAt is the time after which no faults were injected.
 	QuietAt int64
+	// CommitLatency is the additional time that a write may take because all members are slow, in nanoseconds.
+	CommitLatency int64
 	// Scopes, if not nil, returns the scopes that the user of o may have had between two times. If local is set, they include
 	// those that the member may still have used because it was behind.
 	Scopes func(o *Op, local bool, from, to int64) []Scope

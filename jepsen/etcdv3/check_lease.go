@@ -145,7 +145,7 @@ func (c *checker) checkLeases() Result {
 			if o.Request.Kind == TimeToLive {
 				left = max(0, o.Response.TTL-1) * 1e9 // the TTL is rounded
 			}
-			if passed := c.clusterTime(renewed, o); passed+left > ttl*1e9+lateness {
+			if passed := c.clusterTime(renewed, o); passed+left > ttl*1e9+lateness+c.CommitLatency {
 				res.add(o.Return, "%s found lease %d with at least %s left, but its TTL is %d s, and the cluster had a leader for %s since the last renewal at %s",
 					o, id, sec(left), ttl, sec(passed), sec(renewed))
 				break

@@ -48,7 +48,7 @@ func (c *checker) checkWatches() (res, service Result) {
 			w := &watcher{Watch: spec, stream: o, late: o.Slow}
 			for _, m := range o.Messages {
 				// Any message proves that the connection still works.
-				if since := m.At - maxDelay; w.created && !w.canceled && !w.late && since > max(w.createdAt, c.QuietAt+maxDelay/2) {
+				if since := m.At - maxDelay - c.CommitLatency; w.created && !w.canceled && !w.late && since > max(w.createdAt, c.QuietAt+maxDelay/2) {
 					service.Checked++
 					if skipped := c.skipped(w, applied[o.Member].before(since).revision); skipped != "" {
 						service.add(m.At, "watch %s on %s: %s was still not delivered %s after the member had applied it", text(spec), o, skipped, sec(maxDelay))

@@ -14,6 +14,7 @@ type Network struct {
 type linkState struct {
 	condition Condition
 	base      int64  // latency without jitter
+	distance  int64  // see SetDistance
 	drawn     uint64 // number of latency samples drawn so far
 	chances   uint64 // number of fault samples drawn so far
 }
@@ -93,8 +94,11 @@ func (n *Network) latency(from, to, size int) int64 {
 	if c := &n.links[from][to].condition; c.slow() {
 		nanos = c.slowed(nanos, d.Uint64(forHeavyTail, l, count))
 	}
-	return nanos + int64(size)*nanosPerByte
+	return nanos + n.links[from][to].distance + int64(size)*nanosPerByte
 }
+
+// SetDistance adds a fixed latency to one direction between two machines, in addition to that of its [Condition].
+func (n *Network) SetDistance(from, to int, nanos int64) { n.links[from][to].distance = nanos }
 
 // transmit sends a segment to an endpoint at the given time, which must not be in the past.
 func (n *Network) transmit(to *socket, seg segment, at int64) {

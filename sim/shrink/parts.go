@@ -41,6 +41,7 @@ func withLimits(d *sim.Decisions, keep []int) *sim.Decisions {
 func plainer(d *sim.Decisions) []*sim.Decisions {
 	var out []*sim.Decisions
 	for _, change := range []func(*sim.Plan){
+		func(p *sim.Plan) { p.Slowdown = sim.Slowdown{} },
 		func(p *sim.Plan) { p.WorkTakesTime = false },
 		func(p *sim.Plan) { p.LongestValues = false },
 		func(p *sim.Plan) { p.Restores = false },
