@@ -99,6 +99,9 @@ func acceptedConn(c net.Conn) net.Conn {
 }
 
 func isSameHost(c net.Conn) bool {
+	if _, isSocket := c.LocalAddr().(*net.UnixAddr); isSocket {
+		return true
+	}
 	from, isTCP := c.RemoteAddr().(*net.TCPAddr)
 	to, _ := c.LocalAddr().(*net.TCPAddr)
 	return isTCP && (from.IP.IsLoopback() || to != nil && !from.IP.IsUnspecified() && from.IP.Equal(to.IP))

@@ -23,6 +23,8 @@ func (n Networks) Dial(ctx context.Context, member string) (net.Conn, error) {
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("client URL: %w", err)
+	case u.Scheme == "unix" || u.Scheme == "unixs": // on this host, the path could belong to another program
+		return nil, fmt.Errorf("cannot connect to %s: requests are not proxied to sockets; advertise an http or https URL as well", member)
 	case u.Scheme != "https":
 		return n.HTTP.Dial(ctx, u.Host)
 	case n.HTTPS == nil:

@@ -21,7 +21,10 @@ const lookupTimeout = 10 * time.Second
 // advertisedURLs parses the URLs to advertise to clients or peers. They default to the listen URLs. Other machines cannot
 // reach a wildcard address such as 0.0.0.0, so it is accepted only where etcd accepts it.
 func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) []string {
-	list := slices.Clone(listen)
+	list := slices.DeleteFunc(slices.Clone(listen), isSocket) // clients on other machines cannot use a socket
+	if len(list) == 0 {
+		list = slices.Clone(listen)
+	}
 	if p.optional(flag) != "" {
 		list = p.urls(flag)
 	}

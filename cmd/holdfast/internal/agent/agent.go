@@ -83,6 +83,7 @@ func readSettings(cmd *cli.Command) (o Options, ignored []string, err error) {
 	}
 	parser := &optionParser{cmd: cmd, etcdFile: reader.etcdFile}
 	o = parser.agentOptions()
+	o.EtcdReadiness = reader.etcdMetricsURLs
 	o.settings = settingsOf(cmd)
 	return o, append(ignored, parser.notes...), parser.err
 }
@@ -125,7 +126,7 @@ func flags() []cli.Flag {
 			enabled("ui", "serve the web console at /ui on the client port"),
 		}),
 		cmdline.Category("Networking", []cli.Flag{
-			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic"),
+			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic; the scheme is http, https, unix or unixs"),
 			text("listen-client-http-urls", "", "additional `URLS` to listen on for client traffic, which are not advertised"),
 			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
 			text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),

@@ -48,8 +48,9 @@ func checkStart(cmd *cli.Command, o Options) error {
 
 // checkPorts verifies that the node can listen on each URL. If running is set, ports that are in use are not an error.
 func checkPorts(urls []string, flag string, running bool) (errs error) {
+	network := clientNetwork{transport.TCP()}
 	for _, u := range urls {
-		list, err := listenAll(transport.TCP(), transport.TCP(), []string{u}, flag)
+		list, err := listenAll(network, network, []string{u}, flag)
 		if err = errors.Join(err, closeAll(list)); err != nil && !(running && errors.Is(err, syscall.EADDRINUSE)) {
 			errs = errors.Join(errs, err)
 		}

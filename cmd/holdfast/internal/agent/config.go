@@ -54,6 +54,7 @@ func (s setting) label() string {
 type settingsReader struct {
 	cmd                    *cli.Command
 	etcdFile               bool     // the file was specified with etcd's --config-file
+	etcdMetricsURLs        bool     // the operations port was specified with etcd's --listen-metrics-urls
 	problems, notes        []string // error and warning messages
 	ignored, etcdVariables []string // names of the ignored settings and of the ETCD_* variables in use
 }
@@ -142,6 +143,7 @@ func (r *settingsReader) set(s setting, flag, where string) {
 		r.problem("%s: invalid value %q: %v", where, s.value, err)
 	}
 	r.etcdFile = r.etcdFile || s.name == "config-file"
+	r.etcdMetricsURLs = r.etcdMetricsURLs || s.name == "listen-metrics-urls" && s.value != ""
 	if s.from == fromEtcdVariable {
 		r.etcdVariables = append(r.etcdVariables, s.where)
 	}

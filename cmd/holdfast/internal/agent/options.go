@@ -51,7 +51,7 @@ const (
 )
 
 // Options holds the agent's validated settings. URLs have the form http://host:port; client and operations URLs may
-// also use https.
+// also use https, or specify a socket (see socketPath).
 type Options struct {
 	Name    string
 	DataDir string
@@ -63,6 +63,7 @@ type Options struct {
 	ListenOpsURLs       []string
 	OptionalOpsPort     bool // ListenOpsURLs has its default value, so the node also starts without that port
 	Browsers            httpd.BrowserPolicy
+	EtcdReadiness       bool                    // the operations port was specified with etcd's flag, so /readyz has etcd's format
 	ClientMetrics       bool                    // serve /metrics on the client port
 	UI                  bool                    // serve the web console
 	InitialCluster      []cluster.InitialMember // in flag order; nil for a single-member cluster
@@ -364,7 +365,7 @@ func (p *optionParser) historyEvents() int {
 func (p *optionParser) urls(flag string) []string {
 	var list []string
 	for _, text := range p.list(flag) {
-		parse := ParseAddress
+		parse := parseClientAddress
 		if strings.Contains(flag, "peer") {
 			parse = p.parsePeerAddress
 		}
@@ -476,7 +477,7 @@ func (p *optionParser) checkSharedPorts(o Options) {
 	owners := map[string]string{}
 	claim := func(flag string, urls []string) {
 		for _, u := range urls {
-			address := HostPort(u)
+			address := listenAddress(u)
 			if other, ok := owners[address]; ok && !strings.HasSuffix(address, ":0") {
 				p.fail(flag, fmt.Sprintf("%s is also used by --%s", address, other), "use different ports")
 			}
@@ -520,8 +521,11 @@ func checkPort(u *url.URL) error {
 	return nil
 }
 
-// urlHost returns the host of a URL, without the port and the IPv6 zone.
+// urlHost returns the host of a URL, without the port and the IPv6 zone. The host of a socket is localhost.
 func urlHost(text string) string {
+	if isSocket(text) {
+		return "localhost"
+	}
 	u, err := url.Parse(text)
 	if err != nil {
 		return "" // unreachable: the URL has already been validated

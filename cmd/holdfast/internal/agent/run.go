@@ -57,14 +57,14 @@ func run(ctx context.Context, o Options) error {
 	files := &certificates{warning: o.ExpiryWarning}
 	process := limits.ReadProcess()
 	usable := limits.LimitHeap(process)
-	network := transport.TCP()
+	network := clientNetwork{transport.TCP()}
 	secured, err := files.clientTLS(&o, network, log)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
 	warnPlain(&o, log)
 	limit := limits.For(process)
-	peers, err := files.peerNetwork(&o, network, log)
+	peers, err := files.peerNetwork(&o, transport.TCP(), log)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -103,7 +103,7 @@ func run(ctx context.Context, o Options) error {
 	})
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
-	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics}
+	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics, EtcdReadiness: o.EtcdReadiness}
 	if opsConfig.Metrics, err = metrics.Handler(n, server, metrics.Sources{Certificates: files.expiries}); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -117,7 +117,7 @@ func run(ctx context.Context, o Options) error {
 	started := func(m *node.Member) {
 		svc.listening.Store(true)
 		log.Infof("holdfast %s: member %016x %q: %s, data %s", program.Version, m.ID(), o.Name, o.describePorts(), o.DataDir)
-		if o.UI {
+		if o.UI && !isSocket(o.AdvertiseClientURLs[0]) {
 			log.Infof("web console: %s/ui/", o.AdvertiseClientURLs[0])
 		}
 		go memory.ReleaseWhenIdle(background)
@@ -274,7 +274,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 	return c
 }
 
-// listenAll listens on each URL, using secured for https URLs and network for the rest.
+// listenAll listens on each URL, using secured for URLs with TLS and network for the rest.
 func listenAll(network, secured transport.Network, urls []string, flag string) ([]net.Listener, error) {
 	var list []net.Listener
 	for _, u := range urls {
@@ -282,7 +282,7 @@ func listenAll(network, secured transport.Network, urls []string, flag string) (
 		if IsHTTPS(u) {
 			at = secured
 		}
-		l, err := at.Listen(HostPort(u))
+		l, err := at.Listen(listenAddress(u))
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s %s: %w; stop the process that is using the port, or choose another port", flag, u, err), closeAll(list))
 		}

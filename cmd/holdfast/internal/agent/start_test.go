@@ -4,8 +4,10 @@ package agent
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -77,4 +79,41 @@ func TestStartOnASlowDisk(t *testing.T) {
 	eventually(client+"/v2/machines", 200, client)
 	stop()
 	require.NoError(t, <-ended)
+}
+
+// A node serves on sockets, replaces the file that a crash has left behind, and does not touch one that is in use.
+func TestUnixSockets(t *testing.T) {
+	t.Chdir(t.TempDir())
+	crashed, err := net.ListenUnix("unix", &net.UnixAddr{Name: "localhost:2379"})
+	require.NoError(t, err)
+	crashed.SetUnlinkOnClose(false)
+	require.NoError(t, crashed.Close())
+	peer, err := process.FreeURL()
+	require.NoError(t, err)
+	o := optionsOf(t, "--listen-client-urls", "unix://localhost:2379,unixs://./tls.sock", "--auto-tls",
+		"--listen-metrics-urls", "unix://ops.sock", "--listen-peer-urls", peer)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- run(ctx, o) }()
+
+	for socket, scheme := range map[string]string{"localhost:2379": "http", "tls.sock": "https", "ops.sock": "http"} {
+		client := http.Client{Transport: &http.Transport{
+			DialContext:       func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", socket) },
+			TLSClientConfig:   &tls.Config{InsecureSkipVerify: true},
+			DisableKeepAlives: true,
+		}}
+		require.EventuallyWithT(t, func(t *assert.CollectT) {
+			response, err := client.Get(scheme + "://localhost/readyz")
+			require.NoError(t, err)
+			defer response.Body.Close()
+			body, err := io.ReadAll(response.Body)
+			require.NoError(t, err)
+			assert.Equal(t, "ok\n", string(body))
+		}, time.Minute, 10*time.Millisecond, socket)
+	}
+	assert.ErrorContains(t, run(t.Context(), o), "address already in use")
+	stop()
+	require.NoError(t, <-ended)
+	assert.NoFileExists(t, "tls.sock")
 }

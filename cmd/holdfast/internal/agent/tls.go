@@ -70,7 +70,7 @@ func (p *optionParser) tlsOptions(o *Options) {
 	o.ExpiryWarning = p.duration("cert-expiry-warning", 0)
 	t.Dials = t.VerifyClients && o.Mode == cluster.Client
 	for _, u := range o.AdvertiseClientURLs {
-		if IsHTTPS(u) {
+		if IsHTTPS(u) && !isSocket(u) {
 			t.Hosts = append(t.Hosts, urlHost(u))
 		}
 	}
@@ -103,7 +103,9 @@ func (p *optionParser) duration(flag string, minimum time.Duration) time.Duratio
 }
 
 // IsHTTPS reports whether a URL uses TLS.
-func IsHTTPS(url string) bool { return strings.HasPrefix(url, "https://") }
+func IsHTTPS(url string) bool {
+	return strings.HasPrefix(url, "https://") || strings.HasPrefix(url, "unixs://")
+}
 
 // tlsVersion returns 0 if the flag is empty.
 func (p *optionParser) tlsVersion(flag string) uint16 {
