@@ -83,7 +83,7 @@ func (m *model) run(op Op, next map[string]KeyValue) (o outcome, err error) {
 			return o, err
 		}
 	case *Put:
-		prev, exists := before[op.Key]
+		prev, exists := next[op.Key]
 		kv := KeyValue{op.Key, op.Value, m.revision() + 1, m.revision() + 1, prev.Version + 1, op.Lease}
 		switch {
 		case op.Lease == missingLease:

@@ -42,6 +42,10 @@ func TestValidate(t *testing.T) {
 		"delete and nested put":  {&Txn{Else: []Op{del("b", ""), then(put("b"))}}, ErrDuplicateKey},
 		"put or delete":          {then(&Txn{Then: []Op{put("a")}, Else: []Op{del("a", "c")}}, put("c")), nil},
 		"put or delete, and put": {then(&Txn{Then: []Op{put("a")}, Else: []Op{del("a", "c")}}, put("b")), ErrDuplicateKey},
+		"replace all keys":       {then(del("a", Unbounded), put("b")), nil},
+		"put or delete all":      {&Txn{Then: []Op{put("b")}, Else: []Op{del("a", Unbounded)}}, nil},
+		"put and delete all":     {then(then(put("b")), del("a", Unbounded)), ErrDuplicateKey},
+		"keep a deleted value":   {then(del("a", Unbounded), &Put{Key: "b", IgnoreValue: true}), ErrDuplicateKey},
 		"put after a span":       {then(del("a", "c"), put("c")), nil},
 		"delete twice":           {then(del("a", "c"), del("b", "")), nil},
 	} {

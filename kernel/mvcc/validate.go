@@ -78,6 +78,8 @@ func (l Limits) Validate(op Op) error {
 		if _, err := writesOfTxn(t); err != nil {
 			return err
 		}
+		var order writeOrder
+		return order.check(t)
 	}
 	return nil
 }
@@ -181,7 +183,7 @@ func writesOfTxn(t *Txn) (all writes, _ error) {
 }
 
 // writesOfBranch returns the writes of ops, or ErrDuplicateKey if one operation may put a key that another may put or
-// delete. This ensures that a key changes at most once per revision.
+// delete. It omits deletions without an upper bound; see writeOrder.
 func writesOfBranch(ops []Op) (all writes, _ error) {
 	var nested []writes
 	for _, op := range ops {
@@ -189,7 +191,9 @@ func writesOfBranch(ops []Op) (all writes, _ error) {
 		case *Put:
 			all.puts = append(all.puts, op.Key)
 		case *Delete:
-			all.deletes = append(all.deletes, op.Span)
+			if op.End != Unbounded {
+				all.deletes = append(all.deletes, op.Span)
+			}
 		case *Txn:
 			w, err := writesOfTxn(op)
 			if err != nil {
@@ -226,4 +230,49 @@ func (w *writes) putsIn(s Span) int {
 	first, _ := slices.BinarySearch(w.puts, s.Key)
 	rest := w.puts[first:]
 	return sort.Search(len(rest), func(i int) bool { return !s.Contains(rest[i]) })
+}
+
+// writeOrder checks the deletions that have no upper bound. As in etcd, a Put may follow such a deletion, which lets a client
+// replace all keys atomically. Only then can a key change twice in one revision.
+type writeOrder struct {
+	highestPut  string // the highest key that may have been put so far, or ""
+	deletedFrom string // the lowest key from which all keys may have been deleted so far, or ""
+}
+
+// check returns ErrDuplicateKey if op may delete a key that was put, or keep the value or lease of a key that was deleted.
+func (o *writeOrder) check(op Op) error {
+	switch op := op.(type) {
+	case *Put:
+		if (op.IgnoreValue || op.IgnoreLease) && o.deletedFrom != "" && op.Key >= o.deletedFrom {
+			return ErrDuplicateKey
+		}
+		o.add(writeOrder{highestPut: op.Key})
+	case *Delete:
+		if op.End != Unbounded {
+			return nil
+		}
+		if op.Key <= o.highestPut {
+			return ErrDuplicateKey
+		}
+		o.add(writeOrder{deletedFrom: op.Key})
+	case *Txn:
+		before := *o
+		for _, branch := range [...][]Op{op.Then, op.Else} {
+			inBranch := before
+			for _, inner := range branch {
+				if err := inBranch.check(inner); err != nil {
+					return err
+				}
+			}
+			o.add(inBranch)
+		}
+	}
+	return nil
+}
+
+func (o *writeOrder) add(other writeOrder) {
+	o.highestPut = max(o.highestPut, other.highestPut)
+	if o.deletedFrom == "" || other.deletedFrom != "" && other.deletedFrom < o.deletedFrom {
+		o.deletedFrom = other.deletedFrom
+	}
 }

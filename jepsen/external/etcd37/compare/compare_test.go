@@ -217,6 +217,9 @@ func (p *pair) call(name string, do func(*server, proto.Message) (proto.Message,
 		return nil
 	}
 	want, wantErr := do(p.etcd, forReference(request))
+	if p.repeatsEmptyCompaction(request, wantErr) {
+		return nil
+	}
 	if wantErr == nil && gotErr == nil {
 		normalize(want)
 		normalize(got)

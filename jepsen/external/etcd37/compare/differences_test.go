@@ -114,14 +114,18 @@ func rangeStreamFor(r *pb.RangeRequest) func(*server, proto.Message) (proto.Mess
 	}
 }
 
+// repeatsEmptyCompaction reports whether etcd has rejected a compaction at revision 0 only because it was not the first.
+//
+// Difference: Holdfast accepts such a compaction, which has no effect, any number of times.
+func (p *pair) repeatsEmptyCompaction(request proto.Message, etcdErr error) bool {
+	r, ok := request.(*pb.CompactionRequest)
+	return ok && r.Revision == 0 && p.compacted == 0 && errors.Is(etcdErr, rpctypes.ErrGRPCCompacted)
+}
+
 // mayReject reports whether Holdfast may reject a request with err even if etcd would not. etcd does not receive such a
 // request.
 func (p *pair) mayReject(request proto.Message, err error) bool {
 	switch status.Code(err) {
-	case codes.OutOfRange:
-		// Difference: etcd accepts one compaction at revision 0 in a new store. It has no effect.
-		r, ok := request.(*pb.CompactionRequest)
-		return ok && r.Revision == 0 && p.compacted == 0
 	case codes.InvalidArgument:
 		// Difference: above 2 MiB, etcd's gateway reports the error of its internal gRPC connection.
 		if p.useGateway && proto.Size(request) > 2<<20 {
@@ -140,15 +144,19 @@ func (p *pair) mayReject(request proto.Message, err error) bool {
 
 // hasOverlookedConflict reports whether a Txn puts a key that it also deletes in a way that etcd may overlook.
 //
-// Difference: both servers reject a Txn that may put and delete the same key. etcd misses a deletion without an upper
-// bound, and one in a later nested Txn. It then changes the key twice in one revision, or crashes if the Put has
-// ignore_value.
+// Difference: both servers reject a Txn that may put and delete the same key, unless the Put follows a deletion without an
+// upper bound. etcd also misses such a deletion after the Put, and any deletion in a later nested Txn. It then reports
+// events for a version that never existed, or crashes if the Put has ignore_value.
 func hasOverlookedConflict(request proto.Message) bool {
-	conflicts := func(deleting, putting *pb.RequestOp) bool {
+	conflicts := func(deleting, putting *pb.RequestOp, deletesFirst bool) bool {
+		puts := find[*pb.PutRequest](putting)
+		if deletesFirst {
+			puts = slices.DeleteFunc(puts, func(p *pb.PutRequest) bool { return !p.IgnoreValue && !p.IgnoreLease })
+		}
 		for _, d := range find[*pb.DeleteRangeRequest](deleting) {
 			span := mvcc.Span{Key: string(d.Key), End: string(d.RangeEnd)}
 			overlooked := span.End == mvcc.Unbounded || deleting.GetRequestTxn() != nil && putting.GetRequestTxn() != nil
-			if overlooked && slices.ContainsFunc(find[*pb.PutRequest](putting), func(p *pb.PutRequest) bool { return span.Contains(string(p.Key)) }) {
+			if overlooked && slices.ContainsFunc(puts, func(p *pb.PutRequest) bool { return span.Contains(string(p.Key)) }) {
 				return true
 			}
 		}
@@ -156,9 +164,11 @@ func hasOverlookedConflict(request proto.Message) bool {
 	}
 	for _, txn := range find[*pb.TxnRequest](request) {
 		for _, branch := range [][]*pb.RequestOp{txn.Success, txn.Failure} {
-			for _, a := range branch {
-				if slices.ContainsFunc(branch, func(b *pb.RequestOp) bool { return a != b && conflicts(a, b) }) {
-					return true
+			for i, a := range branch {
+				for j, b := range branch {
+					if i != j && conflicts(a, b, i < j) {
+						return true
+					}
 				}
 			}
 		}
@@ -173,16 +183,6 @@ func (p *pair) align(request, want, got proto.Message) {
 	for _, e := range find[*mvccpb.Event](got) {
 		if e.Kv.GetModRevision() == p.compacted {
 			e.PrevKv = nil
-		}
-	}
-	// Difference: keys_only omits the lease, except that etcd returns it when it sorts by value.
-	if slices.ContainsFunc(find[*pb.RangeRequest](request), func(r *pb.RangeRequest) bool { return r.KeysOnly && r.SortTarget == pb.RangeRequest_VALUE }) {
-		for _, r := range slices.Concat(find[*pb.RangeResponse](want), find[*pb.RangeResponse](got)) {
-			for _, kv := range r.Kvs {
-				if len(kv.Value) == 0 {
-					kv.Lease = 0
-				}
-			}
 		}
 	}
 	// Difference: a lease lasts for at most 95 years, so that its deadline cannot overflow. etcd allows 285.
