@@ -3,7 +3,6 @@ package node
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"holdfast/node/health"
@@ -81,18 +80,13 @@ func (n *Node) CheckReady() error {
 	return m.replica.Health().CheckVoter(&health)
 }
 
-// CheckReadable is like CheckReady, but also accepts a learner.
+// CheckReadable is like CheckReady, but also accepts a member that was added as a learner.
 func (n *Node) CheckReadable() error {
 	err := n.CheckReady()
-	if errors.Is(err, health.ErrLearner) && !n.Member().IsListedVoter() {
+	if errors.Is(err, health.ErrLearner) && n.Member().IsLearner() {
 		return nil
 	}
 	return err
-}
-
-// IsListedVoter reports whether this member is a voter in its latest Raft configuration, which may not be applied yet.
-func (m *Member) IsListedVoter() bool {
-	return slices.ContainsFunc(m.replica.Voters(), func(s Server) bool { return s.ID == m.ID() })
 }
 
 // UnavailableReason explains why a node without a member cannot serve a request. It may be called in any state.

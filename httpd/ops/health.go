@@ -48,7 +48,7 @@ func isLive(r *httpd.Request) bool {
 
 func isConsistent(r *httpd.Request) bool { return r.Member == nil || !r.Member.Status().Diverged }
 
-func isNotLearner(r *httpd.Request) bool { return r.Member == nil || r.Member.IsListedVoter() }
+func isNotLearner(r *httpd.Request) bool { return r.Member == nil || !r.Member.IsLearner() }
 
 func (h handler) readsLinearizable(r *httpd.Request) bool {
 	if r.Member == nil {
