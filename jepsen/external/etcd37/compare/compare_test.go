@@ -75,6 +75,7 @@ type pair struct {
 	etcd, tested *server
 	useGateway   bool
 	outcomes     map[string]int // the number of compared responses, by call and error
+	replacements []int64        // the revisions of the requests for which mayReplaceKeys is true
 
 	// The following fields belong to the current sequence.
 	seed    uint64
@@ -128,7 +129,11 @@ func (p *pair) step() {
 	case n < 47:
 		p.send(g.deleteRange())
 	case n < 75:
-		p.send(g.txn(2))
+		txn := g.txn(2)
+		p.send(txn)
+		if mayReplaceKeys(txn) {
+			p.replacements = append(p.replacements, p.revision)
+		}
 	case n < 78:
 		p.compact(&pb.CompactionRequest{Revision: g.recentRevision(), Physical: g.oneIn(8)})
 	case n < 81:
@@ -154,6 +159,9 @@ func (p *pair) step() {
 }
 
 func (p *pair) compact(r *pb.CompactionRequest) {
+	if slices.Contains(p.replacements, r.Revision) {
+		return
+	}
 	p.compareEvents()       // otherwise, timing decides whether a watch is canceled
 	clear(p.tested.mirrors) // a mirror without events may still be behind
 	if p.send(r) != nil {

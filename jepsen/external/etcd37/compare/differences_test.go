@@ -122,6 +122,15 @@ func (p *pair) repeatsEmptyCompaction(request proto.Message, etcdErr error) bool
 	return ok && r.Revision == 0 && p.compacted == 0 && errors.Is(etcdErr, rpctypes.ErrGRPCCompacted)
 }
 
+// mayReplaceKeys reports whether a Txn may put a key after a deletion without an upper bound.
+//
+// Difference: if the revision of such a Txn is compacted, etcd loses the key, and crashes when it is read. The test therefore
+// does not compact at that revision.
+func mayReplaceKeys(txn *pb.TxnRequest) bool {
+	isUnbounded := func(d *pb.DeleteRangeRequest) bool { return string(d.RangeEnd) == mvcc.Unbounded }
+	return len(find[*pb.PutRequest](txn)) > 0 && slices.ContainsFunc(find[*pb.DeleteRangeRequest](txn), isUnbounded)
+}
+
 // mayReject reports whether Holdfast may reject a request with err even if etcd would not. etcd does not receive such a
 // request.
 func (p *pair) mayReject(request proto.Message, err error) bool {
