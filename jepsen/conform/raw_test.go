@@ -185,6 +185,8 @@ func answersTo(t *testing.T, endpoint, text string) []string {
 var (
 	// reason matches the reason that etcd adds to "400 Bad Request".
 	reason = regexp.MustCompile(`^(400 Bad Request): .*`)
+	// storageVersion matches the field that etcd 3.6 added to /version.
+	storageVersion = regexp.MustCompile(`,"storage":"[^"]*"`)
 )
 
 // readAnswer reads one response and returns the parts that matter to a client.
@@ -197,6 +199,7 @@ func readAnswer(r *bufio.Reader, method string) (answer string, again bool, err 
 	if err != nil {
 		return "", false, fmt.Errorf("body: %w", err)
 	}
+	body = storageVersion.ReplaceAll(body, nil)
 	text := digits.ReplaceAllString(reason.ReplaceAllString(string(body), "$1"), "N")
 	h := resp.Header
 	return fmt.Sprintf("%d close=%t type=%q allow=%q location=%q cors=%t %s", resp.StatusCode, resp.Close,
