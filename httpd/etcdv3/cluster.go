@@ -1,12 +1,14 @@
 package etcdv3
 
 import (
+	"errors"
 	"slices"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"holdfast/httpd"
+	"holdfast/kernel"
 	"holdfast/node"
 )
 
@@ -16,6 +18,11 @@ import (
 func (c *call) isVoter(id uint64) bool {
 	_, voters := c.member.Servers()
 	return slices.ContainsFunc(voters, func(s node.Server) bool { return s.ID == id })
+}
+
+func (c *call) isOnlyVoter(id uint64) bool {
+	_, voters := c.member.Servers()
+	return len(voters) == 1 && voters[0].ID == id
 }
 
 func (c *call) members() (list []*pb.Member) {
@@ -54,7 +61,11 @@ func serveMemberAdd(c *call, r *pb.MemberAddRequest) error {
 }
 
 func serveMemberRemove(c *call, r *pb.MemberRemoveRequest) error {
-	if err := c.member.RemoveMember(c.ctx, c.caller, r.ID); err != nil {
+	err := c.member.RemoveMember(c.ctx, c.caller, r.ID)
+	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeUnsafeChange && c.isOnlyVoter(r.ID) {
+		return rpctypes.ErrGRPCMemberNotEnoughStarted
+	}
+	if err != nil {
 		return err
 	}
 	// A member that removes itself may not apply the change.

@@ -96,8 +96,8 @@ func (c *call) statusOf(err error) error {
 		return rpctypes.ErrGRPCNoSpace
 	case rejected.Code == kernel.CodeMemberExists:
 		return rpctypes.ErrGRPCPeerURLExist
-	case rejected.Code == kernel.CodeUnsafeChange: // with etcd's status Unavailable, clients would not show the reason
-		return status.Errorf(codes.FailedPrecondition, "%v: %s", rpctypes.ErrUnhealthy, rejected.Cause)
+	case rejected.Code == kernel.CodeUnsafeChange: // without the cause, because clients retry only after this exact message
+		return rpctypes.ErrGRPCUnhealthy
 	}
 	return status.Error(codes.FailedPrecondition, err.Error())
 }

@@ -163,3 +163,15 @@ func TestMemberRemoveWaitsUntilTheVoteIsNotNeeded(t *testing.T) {
 		})
 	}
 }
+
+// Clients compare the errors for unsafe membership changes with etcd's to decide whether to retry.
+func TestUnsafeRemovalHasEtcdsErrors(t *testing.T) {
+	remove := func(m *member) error {
+		return errorOf(m.MemberRemove(t.Context(), &pb.MemberRemoveRequest{ID: m.node.Member().ID()}))
+	}
+	assert.ErrorIs(t, remove(startMember(t, httpd.Limits{})), rpctypes.ErrGRPCMemberNotEnoughStarted)
+
+	members := startCluster(t, 3, httpd.Limits{})
+	require.NoError(t, members[2].node.Close())
+	assert.ErrorIs(t, remove(members[0]), rpctypes.ErrGRPCUnhealthy)
+}

@@ -28,10 +28,9 @@ var differences = map[string]string{
 	"TestAuthJWTOnly": "",
 	// The member list is public.
 	"TestAuthMemberList": "",
-	// etcd rejects membership changes until all members have been connected for 5 seconds. Holdfast does not wait, and
-	// has a different message for the removal of the last member.
+	// etcd rejects membership changes until all members have been connected for 5 seconds. Holdfast does not wait.
 	"TestMemberAdd":    "/StrictReconfigCheck/NoWaitForQuorum/PeerTLS",
-	"TestMemberRemove": "/StrictReconfigCheck/(NoWaitForQuorum/|WaitForQuorum/NoTLS)",
+	"TestMemberRemove": "/StrictReconfigCheck/NoWaitForQuorum/",
 }
 
 // failedSubtest matches the indented line that reports a failure.
