@@ -29,10 +29,11 @@ const fullPercent = 99
 func serveStatus(c *call, _ *pb.StatusRequest) error {
 	s, usage := c.member.Status(), c.member.Usage()
 	_, clusterVersion := c.member.Members()
+	size := max(usage.Size, 1) // etcdctl divides by it
 	response := &pb.StatusResponse{
 		Header: c.currentHeader(), Version: node.EtcdVersion, StorageVersion: clusterVersion,
 		Leader: s.LeaderID, RaftTerm: s.Term, RaftIndex: uint64(s.Commit), RaftAppliedIndex: uint64(s.Applied), IsLearner: c.member.IsLearner(),
-		DbSize: usage.Size, DbSizeInUse: usage.Size, DbSizeQuota: usage.Quota, DowngradeInfo: new(pb.DowngradeInfo),
+		DbSize: size, DbSizeInUse: size, DbSizeQuota: usage.Quota, DowngradeInfo: new(pb.DowngradeInfo),
 	}
 	if s.LeaderID == 0 {
 		response.Errors = []string{rpctypes.ErrNoLeader.Error()}

@@ -175,3 +175,10 @@ func TestUnsafeRemovalHasEtcdsErrors(t *testing.T) {
 	require.NoError(t, members[2].node.Close())
 	assert.ErrorIs(t, remove(members[0]), rpctypes.ErrGRPCUnhealthy)
 }
+
+// "etcdctl endpoint status" divides by the size.
+func TestEmptyStoreHasPositiveSize(t *testing.T) {
+	r, err := startMember(t, httpd.Limits{}).Status(t.Context(), new(pb.StatusRequest))
+	require.NoError(t, err)
+	assert.Positive(t, r.DbSize)
+}
