@@ -108,7 +108,7 @@ func (m *Member) AwaitProgress() { m.replica.AwaitProgress() }
 // FreshHealth is like [Node.Health], but the leader contacts every member first.
 func (m *Member) FreshHealth() health.Report { return m.node.agent.FreshHealth() }
 
-// CheckQuorumRead returns nil if the member can serve a linearizable read within ProbeTimeout.
+// CheckQuorumRead returns nil if the member can serve a linearizable read promptly; see ProbeTimeout.
 func (m *Member) CheckQuorumRead() error {
 	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
 	defer cancel()

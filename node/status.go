@@ -61,7 +61,7 @@ func (n *Node) Warnings() (list []string) {
 }
 
 // CheckReady returns nil if this node is a voter that can serve a linearizable read, or a client agent of a cluster
-// that serves requests. It may be called in any state. The read is limited to ProbeTimeout.
+// that serves requests. It may be called in any state. See ProbeTimeout for the limit on the read.
 func (n *Node) CheckReady() error {
 	health, m := n.Health(), n.Member()
 	switch {

@@ -68,7 +68,7 @@ func (a *Agent) leave(ctx context.Context) error {
 // leave removes this member from the member table, which makes a leader transfer leadership. It then waits for the
 // removal from raft's configuration, because the member's vote may be needed until then.
 func (m *Member) leave(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, max(leaveTimeout, 4*m.cfg.Replica.ElectionTimeout))
+	ctx, cancel := context.WithTimeout(ctx, max(leaveTimeout, 4*m.replica.Roster().ElectionTimeout()))
 	defer cancel()
 	m.leaving.Store(true)
 	m.replica.WaitReady(readyTimeout) // after a timeout, changeMembers reports the error
@@ -96,7 +96,7 @@ func (m *Member) leave(ctx context.Context) error {
 // awaitRemoval waits until this member is removed from raft's configuration. It returns false if ctx is done, or if
 // there has been no leader or no other voter for some time, as when all members leave concurrently.
 func (m *Member) awaitRemoval(ctx context.Context) bool {
-	tick := time.NewTicker(max(aloneTimeout, 2*m.cfg.Replica.ElectionTimeout) / 4)
+	tick := time.NewTicker(max(aloneTimeout, 2*m.replica.Roster().ElectionTimeout()) / 4)
 	defer tick.Stop()
 	for alone := 0; alone < 4; {
 		select {

@@ -17,7 +17,6 @@ import (
 type changeQueue struct {
 	state      *state
 	raft       *raftHandle
-	timing     *timing
 	batcher    *batcher
 	reconciler *members.Reconciler
 
@@ -31,9 +30,6 @@ const maxMemberChanges = 16
 
 // submit passes a proposal to the batcher. Once the cluster is set up, a membership change is queued instead.
 func (c *changeQueue) submit(p proposal) error {
-	if c.timing.Stalled() {
-		return ErrNoLeader // raft cannot step down until the disk responds
-	}
 	if !kernel.ChangesMembers(p.command) || c.state.view().ClusterVersion == "" {
 		return c.batcher.submit(p)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/wait"
+	"holdfast/transport/raftrpc"
 )
 
 // leadership represents this member's tenure as the leader of one term, and its clock session.
@@ -28,12 +29,13 @@ type logAppender interface {
 
 // sessionManager performs the leader's background work: clock sessions, key expiry and restore supervision.
 type sessionManager struct {
-	cfg      *Config
-	state    *state
-	batcher  *batcher
-	restores *restoreSupervisor
-	ended    chan struct{}  // signals that another clock session must be opened
-	opening  sync.WaitGroup // goroutines waiting for a session's opening entry
+	cfg       *Config
+	state     *state
+	batcher   *batcher
+	restores  *restoreSupervisor
+	transport *raftrpc.Transport
+	ended     chan struct{}  // signals that another clock session must be opened
+	opening   sync.WaitGroup // goroutines waiting for a session's opening entry
 }
 
 // reopen makes a leader open a new clock session. It has no effect on a follower.
@@ -44,10 +46,12 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 	defer m.opening.Wait()
 	tick := time.NewTicker(m.cfg.Tick)
 	defer tick.Stop()
-	tick.Stop() // only a leader expires keys
+	tick.Stop()       // only a leader expires keys
+	resigned := false // set if the disk has stalled in the current term
 	for {
 		select {
 		case isLeader := <-notify:
+			resigned = false
 			if isLeader {
 				tick.Reset(m.cfg.Tick)
 				m.openSession(rf)
@@ -58,10 +62,15 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 		case <-m.ended:
 			// Reopen only if the session would change, because reopening delays cluster time. Compare with the
 			// batcher's session: after a restore, the state may still have an earlier leader's session.
-			if rf.State() == raft.Leader && m.batcher.session() != m.nextSession(rf) {
+			if rf.State() == raft.Leader && !resigned && m.batcher.session() != m.nextSession(rf) {
 				m.openSession(rf)
 			}
 		case <-tick.C:
+			resigned = resigned || rf.timing.Stalled()
+			if resigned {
+				m.resign(rf)
+				continue
+			}
 			if rf.State() == raft.Leader && !m.batcher.isLeading() {
 				// The opening entry failed, although this member is still the leader.
 				m.openSession(rf)
@@ -74,6 +83,19 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 			m.batcher.setLeadership(nil)
 			return
 		}
+	}
+}
+
+// resign ends the term of a leader whose disk has stalled. It rejects new commands immediately, and starts an election
+// once raft can continue. Clients cannot renew their leases during a stall, and a new clock session keeps that time from
+// counting against them. Otherwise a sole voter, which never loses its quorum, would expire them all.
+func (m *sessionManager) resign(rf *raftInstance) {
+	m.batcher.setLeadership(nil)
+	if rf.timing.Stalled() {
+		return
+	}
+	if err := m.transport.StartElection(func() bool { return rf.State() == raft.Leader }); err != nil {
+		m.cfg.Log.WarnRecurring("cannot step down after a disk stall", err) // the next tick tries again
 	}
 }
 

@@ -154,7 +154,7 @@ const removalPause = 20 * time.Millisecond
 // AwaitRemoval waits until a member that was removed from the table has also left raft's configuration. Until then its
 // vote may be needed, so it must not be stopped or wiped. After the request timeout, the error wraps ErrUnknown.
 func (r *Replica) AwaitRemoval(ctx context.Context, id uint64) error {
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.RequestTimeout())
+	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
 	defer cancel()
 	for !r.removal.isRemoved(ctx, id) {
 		if r.ctx.Err() != nil || !wait.Sleep(ctx, removalPause) {

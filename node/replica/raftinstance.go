@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -53,6 +54,19 @@ func (rf *raftInstance) reconfigure(change func(*raft.Config)) {
 	c := rf.config.Load().(raft.Config)
 	change(&c)
 	rf.config.Store(c)
+}
+
+// shortenFollowerTimer lowers HeartbeatTimeout on a follower. Unlike reconfigure, it also restarts the timer that is
+// running, which could otherwise delay a failover by its previous length.
+func (rf *raftInstance) shortenFollowerTimer(timeout time.Duration) error {
+	rf.configMu.Lock()
+	defer rf.configMu.Unlock()
+	rc := rf.ReloadableConfig()
+	if rf.State() != raft.Follower || rc.HeartbeatTimeout <= timeout {
+		return nil
+	}
+	rc.HeartbeatTimeout = timeout
+	return rf.ReloadConfig(rc)
 }
 
 // shutDown stops raft. await then returns ErrRaftShutdown for futures that raft never completes.

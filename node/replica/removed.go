@@ -102,7 +102,7 @@ func (d *removalDetector) isRemoved(ctx context.Context, id uint64) bool {
 	if id != d.cfg.ID {
 		return d.removalOf(id) == Removed
 	}
-	ctx, cancel := context.WithTimeout(ctx, d.cfg.ElectionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, d.roster.ElectionTimeout())
 	defer cancel()
 	for reply := range removalMethod.CallAll(ctx, d.cfg.peers(), d.addresses.Others(), id) {
 		if reply.Err == nil && reply.Value == Removed {

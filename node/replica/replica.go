@@ -189,7 +189,9 @@ func (r *Replica) connectBackgroundWork() {
 	cfg := &r.cfg
 	r.mover = &Mover{cfg, r.state, r.roster, r.addresses, r.changes, r.Propose}
 	r.restores = &restoreSupervisor{cfg, r.state, r.batcher, r.roster, r.leader, make(chan struct{}, 1)}
-	r.sessions = &sessionManager{cfg: cfg, state: r.state, batcher: r.batcher, restores: r.restores, ended: make(chan struct{}, 1)}
+	r.sessions = &sessionManager{
+		cfg: cfg, state: r.state, batcher: r.batcher, restores: r.restores, transport: r.transport, ended: make(chan struct{}, 1),
+	}
 	r.snapshotter = &snapshotter{cfg: cfg, stores: r.stores, raft: &r.raft, batcher: r.batcher, counters: r.counters}
 	r.snapshotter.entries.Store(cfg.SnapshotEntries)
 	r.auditor = health.NewAuditor(r.roster, cfg.peers, r.HistoryHashAt, cfg.Log)
@@ -252,7 +254,7 @@ func (r *Replica) connectRequestPaths() {
 		notifyReached:   r.cfg.notifyReached,
 	})
 	r.changes = &changeQueue{
-		state: r.state, raft: &r.raft, timing: r.timing, batcher: r.batcher, waiting: make(chan proposal, maxMemberChanges),
+		state: r.state, raft: &r.raft, batcher: r.batcher, waiting: make(chan proposal, maxMemberChanges),
 		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, r.cfg.RequestTimeout(), r.cfg.ElectionTimeout, r.cfg.Log),
 	}
 	r.forwarder = newForwarder(forwarderEnv{
@@ -302,6 +304,9 @@ func (r *Replica) Done() <-chan struct{} { return r.stop }
 // log and the peer port. The member remains in the cluster.
 func (r *Replica) Close() error {
 	r.stopOnce.Do(func() {
+		if r.timing.Stalled() {
+			r.warnf("the disk is not responding, so the shutdown cannot finish until it does; it is safe to kill the process")
+		}
 		r.cancel()
 		// Close the listener before any connection. The other voters then detect the exit immediately, instead of
 		// waiting until the files are closed.

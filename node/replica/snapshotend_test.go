@@ -23,9 +23,7 @@ func TestTailBehindASnapshotIsReplaced(t *testing.T) {
 		require.NoError(t, err)
 		for _, r := range c.live {
 			c.eventually("applied", func() bool { return r.state.appliedIndex.Load() == last })
-			rc := r.currentRaft().ReloadableConfig()
-			rc.TrailingLogs = 0
-			require.NoError(t, r.currentRaft().ReloadConfig(rc))
+			r.currentRaft().reconfigure(func(c *raft.Config) { c.TrailingLogs = 0 })
 			require.NoError(t, r.currentRaft().Snapshot().Error())
 			end, err := r.log.LastIndex()
 			require.NoError(t, err)

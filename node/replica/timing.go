@@ -134,14 +134,19 @@ func (t *timing) update() {
 // configure passes the current timeouts to raft. Call it also whenever raft's role changes.
 func (t *timing) configure(rf *raftInstance) {
 	t.update()
+	follower := t.followerTimeout()
+	if err := rf.shortenFollowerTimer(follower); err != nil {
+		t.cfg.Log.WarnRecurring("cannot lower the election timeout", err)
+	}
 	rf.reconfigure(func(c *raft.Config) {
-		c.ElectionTimeout = t.electionTimeout()
-		// A leader is more patient than its followers, so that it survives the first writes on a disk that has just
-		// become slow.
-		c.LeaderLeaseTimeout = max(2*t.cfg.ElectionTimeout, c.ElectionTimeout)
-		c.HeartbeatTimeout = t.followerTimeout()
+		c.ElectionTimeout = max(t.electionTimeout(), follower)
+		c.HeartbeatTimeout = follower
+		c.LeaderLeaseTimeout = t.cfg.ElectionTimeout // unused, but ReloadConfig rejects a lease above HeartbeatTimeout
 		if rf.State() == raft.Leader {
 			c.HeartbeatTimeout = t.cfg.ElectionTimeout // raft derives the interval between heartbeats from it
+			// A leader is more patient than its followers, so that it survives the first writes on disks that have just
+			// become slow.
+			c.LeaderLeaseTimeout = max(2*t.cfg.ElectionTimeout, c.ElectionTimeout)
 		}
 	})
 }

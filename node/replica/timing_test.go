@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -11,8 +12,11 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/wait"
+	"holdfast/transport"
 	"holdfast/wal/durable"
 )
 
@@ -109,8 +113,7 @@ func testRestartOnSlowDisks(t *testing.T, size int, delay time.Duration) {
 	c.eventually("healthy", func() bool { return c.live[0].Health().Report().State == health.Healthy })
 }
 
-// A stall of all disks makes the members step down and report it. They continue afterward, and one stall does not
-// change their timeouts.
+// A stall of all disks makes the members step down and report it. They continue afterward.
 func TestAllDisksStall(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const stall = 20 * time.Second
@@ -141,25 +144,115 @@ func TestAllDisksStall(t *testing.T) {
 	})
 }
 
-// The other members replace a leader whose disk stalls, and report the cause.
-func TestLeaderDiskStalls(t *testing.T) {
+// Clients cannot refresh their keys while the disk stalls, so that time does not count against a TTL. A single stall does
+// not raise the election timeout.
+func TestStallDoesNotExpireKeys(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
+		const stall = 20 * time.Second
 		disks := newSlowDisks(t)
-		c := newCluster(t, 3, defaultTiming)
-		i := c.leader()
-		stalled := c.live[i]
-		other := c.live[(i+1)%3]
-		disks.set(stalled.cfg.Dir, 25*time.Second)
-		_, err := stalled.Propose(context.Background(), set("/k", "1"))
-		require.ErrorIs(t, err, ErrUnknown)
-		c.put(other, "/k", "2")
-		c.eventually("a warning", reports(other, "the disk is not responding"))
-		require.True(t, stalled.Status().Stalled)
-
+		c := newCluster(t, 1, defaultTiming)
+		r := c.live[0]
+		c.propose(r, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/lock", Value: "held", HasTTL: true, TTLSeconds: 10})
+		disks.set("", stall)
+		c.eventually("a stall", func() bool { return r.Status().Stalled })
 		disks.set("", 0)
-		c.eventually("ready", func() bool { return stalled.Status().Ready })
-		c.put(stalled, "/k", "3")
+		time.Sleep(stall)
+		c.put(r, "/k", "1")
+		assert.Equal(t, DefaultElectionTimeout, r.timing.electionTimeout())
+		assert.Equal(t, "held", value(r.localView(), "/lock"))
+		c.eventually("expiry", func() bool { return value(r.localView(), "/lock") != "held" })
 	})
+}
+
+// A member whose disk stalls is not ready. The others continue without it, and report the cause.
+func TestOneDiskStalls(t *testing.T) {
+	for offset, role := range []string{"leader", "follower"} {
+		t.Run(role, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				disks := newSlowDisks(t)
+				c := newCluster(t, 3, defaultTiming)
+				i := c.leader() + offset
+				stalled := c.live[i%3]
+				other := c.live[(i+1)%3]
+				disks.set(stalled.cfg.Dir, 25*time.Second)
+				_, err := stalled.Propose(context.Background(), set("/k", "1"))
+				require.ErrorIs(t, err, ErrUnknown)
+				c.put(other, "/k", "2")
+				c.eventually("a warning", reports(other, "the disk is not responding"))
+				require.False(t, stalled.Status().Ready)
+
+				disks.set("", 0)
+				c.eventually("ready", func() bool { return stalled.Status().Ready })
+				c.put(stalled, "/k", "3")
+			})
+		})
+	}
+}
+
+// distantNetwork adds a round trip to every dial and to every request.
+type distantNetwork struct {
+	transport.Network
+	roundTrip time.Duration
+}
+
+func (n distantNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	if !wait.Sleep(ctx, n.roundTrip) {
+		return nil, ctx.Err()
+	}
+	c, err := n.Network.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	return distantConn{Conn: c, roundTrip: n.roundTrip}, nil
+}
+
+type distantConn struct {
+	net.Conn
+	roundTrip time.Duration
+}
+
+func (c distantConn) Write(b []byte) (int, error) {
+	time.Sleep(c.roundTrip)
+	return c.Conn.Write(b)
+}
+
+// Members that are far apart elect a leader, keep it, and replace it when it fails.
+func TestSlowNetwork(t *testing.T) {
+	for _, size := range []int{3, 5} {
+		t.Run(fmt.Sprintf("%d members", size), func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := newCluster(t, size, func(cfg *Config) {
+					defaultTiming(cfg)
+					cfg.Network = distantNetwork{Network: cfg.Network, roundTrip: 600 * time.Millisecond}
+				})
+				leader := c.leader()
+				term := c.live[leader].Status().Term
+				time.Sleep(time.Minute)
+				for _, r := range c.live {
+					_, err := r.Propose(context.Background(), set("/k", "1"))
+					require.NoError(t, err)
+					_, err = r.Linearizable(context.Background())
+					require.NoError(t, err)
+					assert.Equal(t, term, r.Status().Term)
+					assert.True(t, reports(r, "the network is slow")())
+				}
+				c.stop(leader)
+				c.put(c.live[(leader+1)%size], "/k", "2")
+			})
+		})
+	}
+}
+
+func TestRepeatedPausesAreReported(t *testing.T) {
+	const pause = 700 * time.Millisecond
+	timing := &timing{cfg: &Config{ElectionTimeout: DefaultElectionTimeout}, raft: &raftHandle{}}
+	for i := 4; i > 0; i-- {
+		end := time.Now().Add(-time.Duration(i) * time.Second)
+		timing.cpu.Observe(end.Add(-pause), end)
+	}
+	timing.update()
+	require.Len(t, timing.warnings(), 1)
+	assert.Contains(t, timing.warnings()[0], "short of CPU time: it is repeatedly paused for 700ms, so the election timeout has grown to 3.5s")
 }
 
 // Elections that fail for lack of a quorum do not delay the one that follows.

@@ -51,6 +51,14 @@ func (l *latencyTable) recordResponse(req outboundRequest, begin, end time.Time,
 	}
 }
 
+// forgetPeers discards the measurements of a server that has become a follower, because it takes no new ones that could
+// replace them.
+func (l *latencyTable) forgetPeers() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.peers = nil
+}
+
 // setSenderLatency sets the result of SenderLatency.
 func (l *latencyTable) setSenderLatency(reported time.Duration) {
 	l.mu.Lock()

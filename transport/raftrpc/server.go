@@ -112,6 +112,7 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 		r.Addr = []byte(Qualify(raft.ServerAddress(r.Addr), raft.ServerID(r.ID)))
 	}
 	if r, ok := rpc.command.(*raft.AppendEntriesRequest); ok {
+		t.forgetPeers()
 		if string(r.ID) != string(rc.leader) {
 			rc.leader = raft.ServerID(r.ID)
 		}

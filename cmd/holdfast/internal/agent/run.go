@@ -248,8 +248,8 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 			ElectionTimeout: o.ElectionTimeout, HeartbeatInterval: o.HeartbeatInterval, SnapshotEntries: o.SnapshotCount,
 		},
 		Fatal: func(err error) {
-			// The Raft log cannot be written or read. A hung write may still reach the disk later, so the member must
-			// stop responding to its peers immediately, without draining.
+			// The Raft log cannot be written or read. The member must stop responding to its peers immediately,
+			// without draining.
 			log.Errorf("fatal: %v; exiting (see docs/troubleshooting.md)", err)
 			os.Exit(1)
 		},
