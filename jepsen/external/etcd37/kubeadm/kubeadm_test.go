@@ -113,6 +113,7 @@ apiVersion: kubeadm.k8s.io/v1beta4
 kind: ClusterConfiguration
 kubernetesVersion: %[4]s
 controlPlaneEndpoint: 10.0.0.1:6443
+etcd: {local: {peerCertSANs: [10.0.0.1, 10.0.0.2]}} # etcd checks source addresses, which the nodes share
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: JoinConfiguration
@@ -199,7 +200,11 @@ func (n *node) etcdctl(args ...string) *exec.Cmd {
 
 // members returns the lines of "etcdctl member list", without the IDs.
 func (n *node) members() (list []string) {
-	for line := range strings.Lines(run(n.t, n.etcdctl("member", "list"))) {
+	command := n.etcdctl("member", "list")
+	command.Stderr = n.t.Output() // warnings about retries
+	output, err := command.Output()
+	require.NoError(n.t, err)
+	for line := range strings.Lines(string(output)) {
 		_, member, _ := strings.Cut(strings.TrimSpace(line), ", ")
 		list = append(list, member)
 	}
