@@ -203,12 +203,12 @@ func TestTriggerSkips(t *testing.T) {
 	m := n.s.members[0]
 	n.strike(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 12<<8 | 1, For: 100}) // the second record of a vote
 	armed := m.cond.trigger
-	m.checkTrigger(disk.OpWrite, "/m1.data/raft/stable/stable.tmp")
-	m.checkTrigger(disk.OpRename, "/m1.data/raft/stable/stable.tmp\x00/m1.data/raft/stable/stable")
+	m.checkTrigger(disk.OpWrite, "/m1.data/raft/stable/stable.0")
+	m.checkTrigger(disk.OpSync, "/m1.data/raft/stable/stable.0")
 	assert.False(t, m.proc.KillPending())
-	m.checkTrigger(disk.OpRename, "/m1.data/raft/snapshots/x.tmp\x00/m1.data/raft/snapshots/x")
+	m.checkTrigger(disk.OpSync, "/m1.data/raft/snapshots/x.tmp/state")
 	assert.False(t, m.proc.KillPending())
-	m.checkTrigger(disk.OpRename, "/m1.data/raft/stable/stable.tmp\x00/m1.data/raft/stable/stable")
+	m.checkTrigger(disk.OpSync, "/m1.data/raft/stable/stable.1")
 	assert.True(t, m.proc.KillPending())
 	assert.Zero(t, armed.calls)
 }

@@ -2,12 +2,10 @@ package sim
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"holdfast/sim/engine"
-	"holdfast/sim/limits"
 )
 
 // Slowdown makes the environment of all members slow, from some time among the faults until the end of the run. Unlike a
@@ -78,7 +76,10 @@ func (p *Plan) drawSlowdown(d draws) {
 	p.Knobs.TrailingBytes = daemonKnobs.TrailingBytes
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, longestSnapshotEntries)
 	p.LongestValues = false
-	p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit != passwordMemory })
+	p.Limits = nil
+	if p.hasUsers() {
+		p.setLimit(passwordMemory, minPasswordMemory)
+	}
 }
 
 // step returns the duration of the slowest step, or 0 if there is no slowdown.

@@ -46,7 +46,8 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 	defer m.opening.Wait()
 	tick := time.NewTicker(m.cfg.Tick)
 	defer tick.Stop()
-	tick.Stop()       // only a leader expires keys
+	tick.Stop() // only a leader expires keys
+
 	resigned := false // set if the disk has stalled in the current term
 	for {
 		select {
