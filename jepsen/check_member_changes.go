@@ -8,9 +8,12 @@ import (
 
 // MemberRequest is a request to the members API, and its response.
 type MemberRequest struct {
-	// Method is POST to add a member, PUT to update its peer URL, or DELETE to remove it.
+	// Method is POST to add or promote a member, PUT to update its peer URL, or DELETE to remove it.
 	Method string `json:"method"`
-	// ID is the member ID; for a POST, it comes from the response. Addr is the peer address, such as "10.0.0.4:2380".
+	// Learner marks a POST that adds a learner, and Promotes one that promotes a learner.
+	Learner  bool `json:"learner,omitempty"`
+	Promotes bool `json:"promotes,omitempty"`
+	// ID is the member ID; for an addition, it comes from the response. Addr is the peer address, such as "10.0.0.4:2380".
 	ID   string `json:"id,omitempty"`
 	Addr string `json:"addr"`
 	// Call and Return are the times of the request and the response, in nanoseconds on the history's clock.
@@ -30,6 +33,7 @@ type Silence struct {
 type memberHistory struct {
 	Server
 	added, removed *Table // first tables after the addition and the removal; removed may be nil
+	mayVote        *Table // first table that allows the member to vote; may be nil
 }
 
 // memberModel is the sequence of member tables that the cluster has committed.
@@ -56,6 +60,21 @@ func checkMemberChanges(r *Run, c *collector) {
 	for _, h := range m.members {
 		m.checkRequested(h, http.MethodPost, h.added)
 		m.checkRequested(h, http.MethodDelete, h.removed)
+		m.checkPromotionRequested(h)
+	}
+}
+
+// checkPromotionRequested checks that a member that was added as a learner may vote only after a request to promote it.
+func (m *memberModel) checkPromotionRequested(h *memberHistory) {
+	addedAsLearner := slices.ContainsFunc(m.MemberRequests, func(q MemberRequest) bool {
+		return q.Learner && q.Status == http.StatusCreated && q.ID == h.ID
+	})
+	if !addedAsLearner || h.mayVote == nil {
+		return
+	}
+	m.c.operations++
+	if !slices.ContainsFunc(m.MemberRequests, func(q MemberRequest) bool { return q.Promotes && q.ID == h.ID && q.Call <= h.mayVote.At }) {
+		m.c.add("", h.mayVote.At, "member %s was added as a learner, but may vote from log index %d, although its promotion was not requested", h.ID, h.mayVote.LogIndex)
 	}
 }
 
@@ -105,6 +124,9 @@ func (m *memberModel) addTable(t *Table) {
 			m.c.add("", t.At, "member %s returned after its removal, or lost its client URLs, at log index %d", s.ID, t.LogIndex)
 		default:
 			h.Server = s
+			if s.Votes && h.mayVote == nil {
+				h.mayVote = t
+			}
 		}
 	}
 }
@@ -127,6 +149,8 @@ func (m *memberModel) checkResponse(q *MemberRequest) {
 	switch {
 	case q.Status == http.StatusCreated:
 		valid = h != nil && h.Addr == q.Addr && q.Call <= h.added.At && h.added.At <= q.Return
+	case q.Status == http.StatusNoContent && q.Promotes:
+		valid = h != nil && h.mayVote != nil && h.mayVote.At <= q.Return
 	case q.Status == http.StatusNoContent:
 		valid = h != nil && !h.removedBy(q.Call) && (q.Method == http.MethodPut || h.removedBy(q.Return))
 	case q.Status == http.StatusGone, q.Status == http.StatusNotFound && q.Method == http.MethodPut:
@@ -160,7 +184,7 @@ func (m *memberModel) checkRequested(h *memberHistory, method string, t *Table) 
 	since := t.At + 1
 	for _, q := range m.MemberRequests {
 		rejected := q.Status >= http.StatusBadRequest && q.Status != http.StatusInternalServerError
-		if q.Method == method && q.Addr == h.Addr && (q.ID == h.ID || q.ID == "") && !rejected {
+		if q.Method == method && !q.Promotes && q.Addr == h.Addr && (q.ID == h.ID || q.ID == "") && !rejected {
 			since = min(since, q.Call)
 		}
 	}
@@ -221,7 +245,7 @@ func (m *memberModel) checkConfigurations() {
 			case !existed && (s.Votes || !isListed):
 				report(s, "a new member must be in the member table, and must start as a learner")
 			case s.Votes && !old.Votes && (!listed.Votes || !m.caughtUp(s, earlier, k.At)):
-				report(s, "it was promoted before it had published its client URLs and caught up")
+				report(s, "it was promoted before the member table allowed it, or before it had caught up")
 			}
 		}
 		for _, s := range before.Servers {

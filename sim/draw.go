@@ -20,6 +20,7 @@ const (
 	forLimits    purpose = "limit"      // reduced store limits; the limit's name is appended
 	forUpgrades  purpose = "upgrades"   // when a member is upgraded; entity: machine
 	forMembers   purpose = "members"    // when a new member starts; entity: machine
+	forLearner   purpose = "learner"    // whether a new member is a learner; entity: fault ID
 	forV3        purpose = "v3"         // use of the v3 API; entity: parameter
 
 	forSlowdown  purpose = "slowdown"   // the slow environment; entity: parameter

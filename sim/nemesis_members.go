@@ -56,12 +56,27 @@ func (n *nemesis) begin(f *Fault, m *machine, text string) (string, func()) {
 	}
 }
 
+// addMember adds a voter or, in half of the cases, a learner. Half of the learners are then promoted.
 func (n *nemesis) addMember(f *Fault) (string, func()) {
 	m := n.from(f, isOutside)
-	if m == nil || !n.s.operate(f, toAdd(m)) {
+	if m == nil {
 		return "", nil
 	}
-	return n.begin(f, m, "an operator adds the member")
+	changes := []operator.Change{toAdd(m)}
+	text := "an operator adds the member"
+	switch n.s.w.draws.at(forLearner, uint64(f.ID), 0) % 4 {
+	case 0:
+		changes[0].Learner = true
+		text += " as a learner"
+	case 1:
+		changes[0].Learner = true
+		changes = append(changes, operator.Change{Op: operator.Promote, Addr: peerAddr(m)})
+		text += " as a learner, and promotes it"
+	}
+	if !n.s.operate(f, changes...) {
+		return "", nil
+	}
+	return n.begin(f, m, text)
 }
 
 // strayMember adds a member whose machine first runs a member of another cluster.

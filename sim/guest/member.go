@@ -163,7 +163,7 @@ func (o *observer) Applied(a replica.AppliedState) {
 		t := jepsen.Table{LogIndex: uint64(a.Index)}
 		for i := range a.Members {
 			m := &a.Members[i]
-			t.Servers = append(t.Servers, jepsen.Server{ID: strconv.FormatUint(m.ID, 16), Addr: strings.TrimPrefix(m.PeerURLs[0], "http://"), Votes: len(m.ClientURLs) > 0})
+			t.Servers = append(t.Servers, jepsen.Server{ID: strconv.FormatUint(m.ID, 16), Addr: strings.TrimPrefix(m.PeerURLs[0], "http://"), Votes: len(m.ClientURLs) > 0 && !m.Learner})
 		}
 		sendJSON(note.Table, t)
 	}

@@ -93,6 +93,16 @@ var votes = []Mutant{
 		}},
 	},
 	{
+		ID:    "M170",
+		Fault: "a member that was added as a learner becomes a voter without being promoted",
+		Known: "Holdfast, until it was tested with standby members",
+		Edits: []patch.Edit{{
+			File: "kernel/members.go",
+			Old:  "	if a.Member.Learner {\n		return opAddLearner\n	}\n",
+			New:  "",
+		}},
+	},
+	{
 		ID:    "M169",
 		Fault: "timeouts do not grow with the latency, so members on slow disks or a slow network never elect a leader",
 		Known: "Holdfast, until some runs stayed slow through the quiet period",

@@ -97,6 +97,9 @@ func (o *operator) try(endpoint string) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
+	if o.report.Op == Promote {
+		return o.promote(endpoint, id)
+	}
 	if id == "" {
 		return o.requested, fmt.Errorf("%s knows no member at %s", endpoint, o.report.Addr)
 	}
@@ -131,6 +134,21 @@ func (o *operator) add(endpoint string) (done bool, err error) {
 	return true, nil
 }
 
+// promote promotes a learner. id is empty if the endpoint does not list the member yet.
+func (o *operator) promote(endpoint, id string) (done bool, err error) {
+	if id == "" {
+		return false, fmt.Errorf("%s does not list a member at %s", endpoint, o.report.Addr)
+	}
+	status, body, err := o.change(endpoint, "POST", id)
+	if err != nil {
+		return false, err
+	}
+	if status != fasthttp.StatusNoContent {
+		return false, o.rejection(status, body)
+	}
+	return true, nil
+}
+
 // verify repeats a completed change at another member, and updates the member's peer URL to its current value. Neither request
 // should change anything. The checkers evaluate the responses and errors.
 func (o *operator) verify(endpoint string) {
@@ -148,16 +166,25 @@ func (o *operator) verify(endpoint string) {
 	o.report = completed
 }
 
-// change sends a request to the members API and records it.
+// change sends a request to the members API and records it. A POST with an ID promotes that member.
 func (o *operator) change(endpoint, method, id string) (status int, response string, err error) {
 	body, call := "", time.Now().UnixNano()
-	if method != "DELETE" {
+	target := path.Join("/v2/members", id)
+	promotes := method == "POST" && id != ""
+	addsLearner := method == "POST" && o.report.Learner
+	switch {
+	case promotes:
+		target += "/promote"
+	case addsLearner:
+		body = fmt.Sprintf(`{"peerURLs":["http://%s"],"isLearner":true}`, o.report.Addr)
+	case method != "DELETE":
 		body = fmt.Sprintf(`{"peerURLs":["http://%s"]}`, o.report.Addr)
 	}
-	status, response, err = o.request(endpoint, method, path.Join("/v2/members", id), body)
+	status, response, err = o.request(endpoint, method, target, body)
 	if !errors.Is(err, errNotSent) {
 		o.report.Requests = append(o.report.Requests, jepsen.MemberRequest{
 			Method: method, ID: id, Addr: o.report.Addr, Call: call, Return: time.Now().UnixNano(), Status: status, Body: strings.TrimSpace(response),
+			Learner: addsLearner, Promotes: promotes,
 		})
 	}
 	return status, response, err

@@ -22,8 +22,10 @@ type Task struct {
 
 // Change is a membership change or another administrative request.
 type Change struct {
-	Op   string `json:"op"`   // Add, Remove or Request
+	Op   string `json:"op"`   // Add, Promote, Remove or Request
 	Addr string `json:"addr"` // the member's peer address, such as "10.0.0.4:2380"
+	// Learner makes an Add request a member that does not vote until it is promoted.
+	Learner bool `json:"learner,omitempty"`
 	// Once disables retries after a rejection, and lets the task continue even if the change fails.
 	Once bool `json:"once,omitempty"`
 	// Method, Path and Body describe a Request. It succeeds if the status is below 300 or the response contains Also.
@@ -38,6 +40,7 @@ type Change struct {
 // Values of Change.Op.
 const (
 	Add     = "add"
+	Promote = "promote"
 	Remove  = "remove"
 	Request = "request"
 )
@@ -60,7 +63,7 @@ type Report struct {
 	// Refusals is the number of 409 Conflict responses. Detail is the last error message.
 	Refusals int    `json:"refusals,omitempty"`
 	Detail   string `json:"detail,omitempty"`
-	// Requests records the mutating requests sent for an Add or Remove. Times are in Unix nanoseconds.
+	// Requests records the mutating requests sent for an Add, Promote or Remove. Times are in Unix nanoseconds.
 	Requests []jepsen.MemberRequest `json:"requests,omitempty"`
 }
 
