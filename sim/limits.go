@@ -31,7 +31,7 @@ func drawLimits(d draws, longestValues bool) []limits.Value {
 	var out []limits.Value
 	for _, l := range limits.All() {
 		purpose := forLimits + purpose(l.Name())
-		if l.Drawn() && l.Large == longestValues && d.between(purpose, 0, 0, 0, share) == 0 {
+		if l.Large == longestValues && d.between(purpose, 0, 0, 0, share) == 0 {
 			out = append(out, limits.Value{Limit: l.Name(), Value: d.scaled(purpose, l.Low, l.High)})
 		}
 	}
@@ -57,7 +57,7 @@ func (p *Plan) checkLimits() error {
 		if at < 0 {
 			return fmt.Errorf("%w: plan: limits: unknown limit %q", ErrDecisions, v.Limit)
 		}
-		if l := limits.All()[at]; v.Value < l.Low || v.Value > l.High || !l.Drawn() {
+		if l := limits.All()[at]; v.Value < l.Low || v.Value > l.High {
 			return fmt.Errorf("%w: plan: limits: %s: %d is out of range; expected %d to %d", ErrDecisions, v.Limit, v.Value, l.Low, l.High)
 		}
 		for _, other := range p.Limits[:i] {

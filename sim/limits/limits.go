@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Limit describes a constant that a package of the store uses in comparisons.
+// Limit describes a constant of the store that runs vary.
 type Limit struct {
 	// Package is the package's directory, relative to the module root. Const is the constant as written in that
 	// package, such as "maxInflight" or "kernel.MaxValueBytes".
@@ -19,7 +19,7 @@ type Limit struct {
 	// type".
 	Type       string
 	OtherTypes []string
-	// Low and High bound the value that a run may choose. If both are 0, the limit is never changed.
+	// Low and High bound the value that a run may choose. Low is at least 1.
 	Low, High int64
 	// Large restricts the limit to runs with maximum-size values. In such runs, only Large limits are randomized.
 	Large bool
@@ -33,9 +33,6 @@ func (l *Limit) Name() string { return l.Package + "." + l.Const }
 
 // Probe returns the name of the probe that fires when a member reaches the limit.
 func (l *Limit) Probe() string { return "limit " + l.Name() }
-
-// Drawn reports whether runs randomize the limit.
-func (l *Limit) Drawn() bool { return l.High != 0 }
 
 // Value is the value that a run has chosen for a limit.
 type Value struct {

@@ -53,8 +53,7 @@ func TestReached(t *testing.T) {
 func TestTable(t *testing.T) {
 	for _, l := range All() {
 		assert.LessOrEqual(t, l.Low, l.High, l.Name())
-		assert.Equal(t, l.Low > 0, l.Drawn(), l.Name())
-		assert.True(t, l.Drawn() || l.Unreached != "" || l.Low == 0, l.Name())
+		assert.Positive(t, l.Low, l.Name())
 		assert.False(t, strings.ContainsAny(l.Name(), ",="), l.Name())
 	}
 }

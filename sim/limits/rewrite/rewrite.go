@@ -59,7 +59,7 @@ func (w *rewriter) reports(f *ast.FuncDecl) bool {
 func ofPackage(folder string) map[string]int {
 	known := map[string]int{}
 	for i, l := range limits.All() {
-		if l.Package != folder || l.Unreached != "" && !l.Drawn() {
+		if l.Package != folder {
 			continue
 		}
 		for _, text := range append(l.Compared, l.Const) {
@@ -145,7 +145,7 @@ func (w *rewriter) limitIn(n ast.Expr) (position int, ok bool) {
 // use replaces a constant with a lookup of its override.
 func (w *rewriter) use(n ast.Expr) {
 	i, ok := w.limit(n)
-	if l := limits.All(); ok && l[i].Drawn() && l[i].Const == w.text(n) {
+	if l := limits.All(); ok && l[i].Const == w.text(n) {
 		w.around(n, w.of(i), ")")
 	}
 }

@@ -1,12 +1,9 @@
 package rewrite
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
-	"os/exec"
+	"fmt"
+	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -17,121 +14,27 @@ import (
 	"holdfast/sim/limits"
 )
 
-// The table lists exactly the constants that the guest's packages use in comparisons. A new constant needs an entry
-// with either a range of values or the reason that runs need not reach it.
-func TestEveryLimitIsInTheTable(t *testing.T) {
-	found := map[string]bool{}
-	for _, folder := range packagesOfTheGuest(t) {
-		for _, name := range comparedIn(t, folder) {
-			found[folder+"."+name] = true
-		}
-	}
-	known := map[string]bool{}
-	for _, l := range limits.All() {
-		assert.False(t, known[l.Name()], "twice: %s", l.Name())
-		known[l.Name()] = true
-		if !l.Drawn() {
-			assert.True(t, found[l.Name()], "nothing is compared with %s any more; take it out", l.Name())
-		}
-	}
-	for name := range found {
-		assert.True(t, known[name], "sim/limits/table.go lacks %s", name)
-	}
-	assert.Greater(t, len(found), 100)
-}
-
-// packagesOfTheGuest returns the directories of the production packages linked into the guest.
-func packagesOfTheGuest(t *testing.T) []string {
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "holdfast/httpd/daemon")
-	cmd.Env = append(cmd.Environ(), "GOOS=wasip1", "GOARCH=wasm")
-	out, err := cmd.Output()
-	require.NoError(t, err)
-	var list []string
-	for path := range strings.Lines(string(out)) {
-		if folder, ok := strings.CutPrefix(strings.TrimSpace(path), "holdfast/"); ok {
-			list = append(list, folder)
-		}
-	}
-	return list
-}
-
-// comparedIn returns the constants of the package and of package kernel that appear in ordered comparisons or in min
-// and max calls.
-func comparedIn(t *testing.T, folder string) (list []string) {
-	constants := map[string]bool{}
-	for _, f := range parse(t, "kernel") {
-		addConstants(constants, f, "kernel.")
-	}
-	files := parse(t, folder)
-	for _, f := range files {
-		addConstants(constants, f, "")
-	}
-	for _, f := range files {
-		ast.Inspect(f, func(n ast.Node) bool {
-			switch n := n.(type) {
-			case *ast.BinaryExpr:
-				if slices.Contains([]token.Token{token.LSS, token.GTR, token.LEQ, token.GEQ}, n.Op) {
-					list = append(list, constantsIn(constants, n.X, n.Y)...)
-				}
-			case *ast.CallExpr:
-				if isCut(n) {
-					list = append(list, constantsIn(constants, n.Args...)...)
-				}
+// A limit that was renamed or deleted would otherwise be varied without any effect.
+func TestEveryLimitIsUsed(t *testing.T) {
+	rewritten := map[string]string{} // keyed by package
+	for _, folder := range Folders() {
+		paths, err := filepath.Glob(filepath.Join("../../..", folder, "*.go"))
+		require.NoError(t, err)
+		for _, path := range paths {
+			if strings.HasSuffix(path, "_test.go") {
+				continue
 			}
-			return true
-		})
-	}
-	return list
-}
-
-func parse(t *testing.T, folder string) (list []*ast.File) {
-	paths, err := filepath.Glob(filepath.Join("../../..", folder, "*.go"))
-	require.NoError(t, err)
-	for _, path := range paths {
-		if !strings.HasSuffix(path, "_test.go") {
-			f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			source, err := os.ReadFile(path)
 			require.NoError(t, err)
-			list = append(list, f)
+			text, err := File(folder, string(source))
+			require.NoError(t, err)
+			rewritten[folder] += text
 		}
 	}
-	return list
-}
-
-func addConstants(to map[string]bool, f *ast.File, prefix string) {
-	for _, d := range f.Decls {
-		if g, ok := d.(*ast.GenDecl); ok && g.Tok == token.CONST {
-			for _, s := range g.Specs {
-				for _, name := range s.(*ast.ValueSpec).Names {
-					to[prefix+name.Name] = true
-				}
-			}
-		}
+	for i, l := range limits.All() {
+		lookup := fmt.Sprintf("](%d, %s)", i, l.Const)
+		assert.True(t, strings.Contains(rewritten[l.Package], lookup), "%s is not used; update sim/limits/table.go", l.Name())
 	}
-}
-
-// constantsIn returns the constants in the expressions, excluding min and max calls, which are handled separately.
-func constantsIn(constants map[string]bool, of ...ast.Expr) (list []string) {
-	for _, e := range of {
-		ast.Inspect(e, func(n ast.Node) bool {
-			name := ""
-			switch n := n.(type) {
-			case *ast.CallExpr:
-				return !isCut(n)
-			case *ast.Ident:
-				name = n.Name
-			case *ast.SelectorExpr:
-				if p, ok := n.X.(*ast.Ident); ok {
-					name = p.Name + "." + n.Sel.Name
-				}
-			}
-			if constants[name] {
-				list = append(list, name)
-			}
-			_, selector := n.(*ast.SelectorExpr)
-			return !selector
-		})
-	}
-	return list
 }
 
 // File replaces constants with overrides and instruments comparisons, preserving all other code and line numbers.
