@@ -83,6 +83,7 @@ func TestBadUsage(t *testing.T) {
 		"time: invalid value -1s":                 {"sweep", "--time=-1s", "--module", wasm},
 		"missing.wasm: no such":                   {"determinism", "--module", filepath.Join(dir, "missing.wasm")},
 		"budget: invalid value 0s":                {"mutants", "--budget", "0s", "--module", wasm},
+		`patch: main.go: no changes found`:        {"mutants", "--patch", "main.go"},
 		`only: unknown mutant "M00"`:              {"mutants", "--only", "M01,M00", "--module", wasm},
 		`from: "-1"`:                              {"mutants", "--from=-1", "--module", wasm},
 		"jobs: invalid value 300":                 {"mutants", "--jobs", "300", "--module", wasm},

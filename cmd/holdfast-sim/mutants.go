@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"holdfast/cmd/internal/program"
@@ -21,9 +22,10 @@ func mutantFlags() []cli.Flag {
 		&cli.DurationFlag{Name: "budget", Value: mutant.DefaultBudget, Usage: "CPU time after which a campaign stops starting new seeds"},
 		&cli.IntFlag{Name: "campaigns", Value: 1, Usage: "`NUMBER` of campaigns per mutant, each with different seeds; at least half must catch the mutant"},
 		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to test, such as M01,M05 (default: all)"},
+		&cli.StringSliceFlag{Name: "patch", Usage: "test the bug in this patch `FILE`, such as the output of git diff, instead of the built-in mutants"},
 		&cli.StringFlag{Name: "from", Value: mutantsFrom, Usage: "`NUMBER` of the first seed; use a value that has not been used before"},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of mutants to test in parallel"},
-		&cli.StringFlag{Name: "out", Value: "bin/mutants.md", Usage: "write the results table to `FILE`; with --only, the default is standard output"},
+		&cli.StringFlag{Name: "out", Value: "bin/mutants.md", Usage: "write the results table to `FILE`; with --only or --patch, the default is standard output"},
 		&cli.StringFlag{Name: "keep", Usage: "save the decision logs of failed runs in `DIRECTORY` (default: discard them)"},
 	}
 }
@@ -33,7 +35,7 @@ func mutantModuleFlags() []cli.Flag { return moduleFlagsFor("bin/mutants.wasm", 
 const maxCampaigns = 100
 
 // maxMissed is the number of mutants that may survive a full run, because some bugs require states that are too rare to
-// reach within the budget. Mutants selected with --only must all be caught.
+// reach within the budget. Mutants selected with --only or --patch must all be caught.
 const maxMissed = 2
 
 func readMutantOptions(c *cli.Command) (*sweep.MutantOptions, []mutant.Mutant, error) {
@@ -57,18 +59,43 @@ func readMutantOptions(c *cli.Command) (*sweep.MutantOptions, []mutant.Mutant, e
 	if s.Mutant != "" {
 		return nil, nil, sweep.Usagef("mutant: not supported by this command; use --only")
 	}
-	list := mutant.All()
-	if c.IsSet("only") {
-		list, h.MaxMissed = nil, 0
-		for _, id := range c.StringSlice("only") {
-			m, known := mutant.ByID(id)
-			if !known {
-				return nil, nil, sweep.Usagef("only: unknown mutant %q; valid IDs: %s", id, strings.Join(ids(mutant.All()), " "))
-			}
-			list = append(list, m)
-		}
+	if isPartial(c) {
+		h.MaxMissed = 0
 	}
-	return h, list, nil
+	h.Standalone = c.IsSet("patch")
+	if h.Standalone && !c.IsSet("module") {
+		h.Scenario.Module = sweep.DefaultModule // it contains no mutants
+	}
+	list, err := selectMutants(c)
+	return h, list, err
+}
+
+// isPartial reports whether the command tests something other than all built-in mutants.
+func isPartial(c *cli.Command) bool { return c.IsSet("only") || c.IsSet("patch") }
+
+func selectMutants(c *cli.Command) ([]mutant.Mutant, error) {
+	if !isPartial(c) {
+		return mutant.All(), nil
+	}
+	var list []mutant.Mutant
+	for _, id := range c.StringSlice("only") {
+		m, known := mutant.ByID(id)
+		if !known {
+			return nil, sweep.Usagef("only: unknown mutant %q; valid IDs: %s", id, strings.Join(ids(mutant.All()), " "))
+		}
+		list = append(list, m)
+	}
+	for _, path := range c.StringSlice("patch") {
+		m, err := mutant.Load(path)
+		if err != nil {
+			return nil, sweep.Usagef("patch: %w", err)
+		}
+		if slices.Contains(ids(list), m.ID) {
+			return nil, sweep.Usagef("patch: %s: another mutant is also named %s; rename the file", path, m.ID)
+		}
+		list = append(list, m)
+	}
+	return list, nil
 }
 
 func ids(list []mutant.Mutant) []string {
@@ -79,10 +106,10 @@ func ids(list []mutant.Mutant) []string {
 	return out
 }
 
-// writeTable writes the results table. With --only, it writes to standard output by default, so that partial results do
+// writeTable writes the results table. With --only or --patch, it writes to standard output by default, so that partial results do
 // not overwrite the full table.
 func writeTable(c *cli.Command, page *mutant.Report, stdout io.Writer) error {
-	if c.IsSet("only") && !c.IsSet("out") {
+	if isPartial(c) && !c.IsSet("out") {
 		return mutant.WriteTable(stdout, page)
 	}
 	return writeTo(c.String("out"), stdout, func(w io.Writer) error { return mutant.WriteTable(w, page) })
@@ -100,6 +127,9 @@ func testMutants(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) 
 	}
 	if c.IsSet("only") {
 		page.Command += " --only " + strings.Join(c.StringSlice("only"), ",")
+	}
+	for _, path := range c.StringSlice("patch") {
+		page.Command += " --patch " + path
 	}
 	ok, err := sweep.Mutants(ctx, *h, list, page, stdout, stderr)
 	if err != nil && len(page.Rows) > 0 { // partial results must not replace a complete file

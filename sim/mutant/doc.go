@@ -1,8 +1,8 @@
 // Package mutant tests the simulator by injecting known bugs into the guest, one at a time. A passing simulation is
 // meaningful only if the simulator detects these bugs.
 //
-// Most mutants in [All] reproduce a bug of a similar store or, from M50 on, violate a guarantee that few checkers
-// cover. Mutants patch the current production source, and a patch that no longer applies fails the build. A [Campaign]
+// A mutant is a patch file. Those in [All] reproduce a bug of Holdfast or a similar store, or are the only test of a
+// checker. [Load] reads any other. A patch that no longer applies to the production source fails the build. A [Campaign]
 // runs seeds against one mutant until a run fails or the budget is exhausted. [WriteTable] reports the results,
 // including mutants that survived.
 //

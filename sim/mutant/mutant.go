@@ -3,19 +3,25 @@ package mutant
 import (
 	"cmp"
 	"context"
+	"embed"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"holdfast/sim/build"
 	"holdfast/sim/patch"
 )
 
-// moduleRaft is the path of the dependency that some mutants change.
-const moduleRaft = "github.com/hashicorp/raft"
+//go:embed patches/*.patch
+var patches embed.FS
 
 // Mutant is a bug to inject into a build.
 type Mutant struct {
-	// ID is "M" and two or three digits.
+	// ID is "M" and two or three digits for the mutants in [All], and otherwise the name of the patch file.
 	ID string
 	// Fault describes the bug in one sentence.
 	Fault string
@@ -27,11 +33,66 @@ type Mutant struct {
 	Edits []patch.Edit
 }
 
-// All returns the mutants ordered by ID.
-func All() []Mutant {
-	all := slices.Concat(reads, votes, replication, snapshots, expiry, disk, watches, foreign, work, stops, clients, limits, members, restores, tables, rights, formation, unseen, accessAndRestore, fresh, v3)
-	slices.SortFunc(all, Compare)
+// Load reads a mutant from a patch file; see [patch.ParseDiff]. Lines before the diff that start with "Bug:", "Origin:"
+// or "Hard:" describe it.
+func Load(path string) (Mutant, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return Mutant{}, err
+	}
+	m, err := parse(text)
+	if err != nil {
+		return Mutant{}, fmt.Errorf("%s: %w", path, err)
+	}
+	m.ID = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
+	return m, nil
+}
+
+func parse(text []byte) (Mutant, error) {
+	preamble, edits, err := patch.ParseDiff(text)
+	if err != nil {
+		return Mutant{}, err
+	}
+	fields := map[string]string{}
+	for line := range strings.Lines(preamble) {
+		name, value, _ := strings.Cut(line, ":")
+		fields[name] = strings.TrimSpace(value)
+	}
+	return Mutant{Fault: fields["Bug"], Known: fields["Origin"], Hard: fields["Hard"], Edits: edits}, nil
+}
+
+// All returns the mutants in the directory patches, ordered by ID.
+func All() []Mutant { return slices.Clone(embedded()) }
+
+// embedded panics if a patch is malformed, which this package's tests rule out.
+var embedded = sync.OnceValue(func() []Mutant {
+	all, err := loadEmbedded()
+	if err != nil {
+		panic(err)
+	}
 	return all
+})
+
+func loadEmbedded() ([]Mutant, error) {
+	files, err := fs.ReadDir(patches, "patches")
+	if err != nil {
+		return nil, err
+	}
+	var all []Mutant
+	for _, f := range files {
+		text, err := patches.ReadFile("patches/" + f.Name())
+		if err != nil {
+			return nil, err
+		}
+		m, err := parse(text)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Name(), err)
+		}
+		m.ID, _, _ = strings.Cut(f.Name(), "-")
+		all = append(all, m)
+	}
+	slices.SortFunc(all, Compare)
+	return all, nil
 }
 
 // Compare orders mutants by the numbers in their IDs.

@@ -1,6 +1,6 @@
 // Package patch modifies source files for a single build without touching the working tree.
 //
-// An [Edit] must match exactly once, or the build fails. The resulting binary does not depend on where the patched
+// An [Edit] is written in Go or read from a diff ([ParseDiff]). If it does not match, the build fails. The resulting binary does not depend on where the patched
 // sources are stored.
 //
 // Patched files reach the go command through an overlay, which cannot replace files in the module cache. A patched

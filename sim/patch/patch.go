@@ -153,7 +153,8 @@ func (p *patched) target(e Edit, modules map[string]module) (string, error) {
 		return "", fmt.Errorf("edit %s: the overlay replaces this file with %s: %w; remove the file from either the edits or the overlay", e.name(), by, ErrConflict)
 	}
 	var err error
-	if p.changed[path], err = p.content(path); err != nil {
+	p.changed[path], err = p.content(path)
+	if err != nil && !(e.Creates && errors.Is(err, fs.ErrNotExist)) {
 		return "", fmt.Errorf("edit %s: %w", e.name(), err)
 	}
 	if m.version != "" && !slices.Contains(p.moved, m) {

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"holdfast/sim"
+	"holdfast/sim/build"
 	"holdfast/sim/mutant"
 )
 
@@ -21,8 +22,11 @@ type MutantOptions struct {
 	Campaign  mutant.Campaign // the first seed and the CPU budget
 	Campaigns int             // number of campaigns per mutant
 	MaxMissed int             // number of mutants that may survive
-	Jobs      int             // number of worker processes
-	Dir       string          // directory for decision logs; if empty, they are discarded
+	// Standalone builds a module for each mutant, next to Scenario.Module. Its patch can then change anything, and not
+	// only function bodies.
+	Standalone bool
+	Jobs       int    // number of worker processes
+	Dir        string // directory for decision logs; if empty, they are discarded
 }
 
 // mutantTest holds the state of a mutation test.
@@ -49,8 +53,7 @@ func Mutants(ctx context.Context, o MutantOptions, list []mutant.Mutant, page *m
 			return false, Usagef("keep: %w; specify a directory that can be created", err)
 		}
 	}
-	// Build all mutants into the module, so that the selection affects neither the runs nor the compilation cache.
-	if err := mutant.Build(ctx, mutant.All(), o.Scenario.Module); err != nil {
+	if err := o.build(ctx, list); err != nil {
 		return false, err
 	}
 	ws := &workerPool{}
@@ -58,6 +61,32 @@ func Mutants(ctx context.Context, o MutantOptions, list []mutant.Mutant, page *m
 	h := &mutantTest{MutantOptions: o, play: ws.run, stdout: stdout, bar: newProgress(stderr)}
 	defer h.bar.clear()
 	return h.run(ctx, list, page)
+}
+
+// build writes the modules that the runs need.
+func (o *MutantOptions) build(ctx context.Context, list []mutant.Mutant) error {
+	if !o.Standalone {
+		// Build all mutants into the module, so that the selection affects neither the runs nor the compilation cache.
+		return mutant.Build(ctx, mutant.All(), o.Scenario.Module)
+	}
+	for _, m := range list {
+		options := build.Options{Package: build.GuestPackage, Out: o.scenarioOf(m).Module, Edits: m.Edits}
+		if err := build.Guest(ctx, options); err != nil {
+			return fmt.Errorf("%s: %w", m.ID, err)
+		}
+	}
+	return build.Guest(ctx, build.Options{Package: build.GuestPackage, Out: o.Scenario.Module})
+}
+
+// scenarioOf returns the template for the runs with a mutant.
+func (o *MutantOptions) scenarioOf(m mutant.Mutant) Scenario {
+	s := o.Scenario
+	if o.Standalone {
+		s.Module = strings.TrimSuffix(s.Module, ".wasm") + "-" + m.ID + ".wasm"
+	} else {
+		s.Mutant = m.ID
+	}
+	return s
 }
 
 // first returns the first seed of a campaign.
@@ -68,13 +97,12 @@ func (h *mutantTest) first(campaign int) uint64 {
 // run tests every mutant and then reruns the same seeds without a mutant. It stores the results in page and reports
 // whether enough mutants were caught and the clean runs passed.
 func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant.Report) (bool, error) {
-	s := h.Scenario
-	if err := warm(ctx, h.play, s); err != nil {
+	if err := warm(ctx, h.play, h.Scenario); err != nil {
 		return false, err
 	}
 	var failed error
 	each(ctx, h.Jobs, iterate(list),
-		func(m mutant.Mutant) mutantResult { return h.testMutant(ctx, s, m) },
+		func(m mutant.Mutant) mutantResult { return h.testMutant(ctx, m) },
 		func(q mutantResult) {
 			if q.err != nil {
 				failed = errors.Join(failed, q.err)
@@ -111,9 +139,15 @@ func (h *mutantTest) spent(page *mutant.Report) (seeds []uint64) {
 }
 
 // testMutant runs all campaigns against one mutant. Each stops when the mutant is caught or the budget is exhausted.
-func (h *mutantTest) testMutant(ctx context.Context, s Scenario, m mutant.Mutant) mutantResult {
+func (h *mutantTest) testMutant(ctx context.Context, m mutant.Mutant) mutantResult {
 	q := mutantResult{row: mutant.Row{Mutant: m}}
-	s.Mutant = m.ID
+	s := h.scenarioOf(m)
+	if h.Standalone { // compiling the module must not count against the budget
+		q.err = warm(ctx, h.play, s)
+		if q.err != nil {
+			return q
+		}
+	}
 	var last outcome
 	campaign := h.Campaign
 	campaign.Play = func(ctx context.Context, _ string, seed uint64) (mutant.Outcome, error) {
