@@ -42,7 +42,7 @@ func someCommands() []Command {
 		&SetQuota{Authorization{7}, 1 << 30, true},
 		&SetLabel{Name: "name", Value: "v"},
 		&StageChunk{Authorization{7}, "r", 1, "\x0bN\x00\x04/new\x01v\x02\x02"},
-		&CommitRestore{Authorization{7}, "other", Swap{Table: "t", Overwrite: true, Index: 1, MinIndex: 2, Now: 3, HistoryEvents: 4, Chunks: 5, Sum: [32]byte{6}}},
+		&CommitRestore{Authorization{7}, "other", Swap{Table: "t", Overwrite: true, Index: 1, MinIndex: 2, MinRevision: 8, Now: 3, HistoryEvents: 4, Chunks: 5, Sum: [32]byte{6}}},
 		&AbortRestore{"r"},
 		&AdvanceJob{Authorization{7}, "j", 1, RestoreStep{Member: 2, Anywhere: true, Ended: true, AnyRevision: true, Text: "t"}},
 		someAccess().Replace(),

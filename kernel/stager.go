@@ -51,7 +51,14 @@ func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 	if err := l.read(r); err != nil {
 		return Swap{}, fmt.Errorf("restore: %w", err)
 	}
-	return Swap{Index: l.s.index, Now: l.s.clock.now, Origin: l.s.lineage, SavedAt: l.s.clock.unixMicro(), HistoryEvents: l.s.settings.HistoryEvents}, nil
+	return Swap{
+		Index:         l.s.index,
+		Now:           l.s.clock.now,
+		Origin:        l.s.lineage,
+		SavedAt:       l.s.clock.unixMicro(),
+		Revision:      l.v3.Keys.Revision(),
+		HistoryEvents: l.s.settings.HistoryEvents,
+	}, nil
 }
 
 // Swap flushes the last chunk and commits the restore. It sets w.Chunks and w.Sum.

@@ -22,12 +22,15 @@ type Swap struct {
 	// Index and Now are the store index and the cluster time of the source.
 	Index StoreIndex
 	Now   Time
-	// Origin is the lineage of the source, or zero if unknown, and SavedAt is its wall time in Unix microseconds. They
-	// are not encoded: the proposer derives MinIndex from them.
-	Origin  Lineage
-	SavedAt int64
-	// MinIndex is a lower bound for the store index and the v3 revision after the swap: see SuccessorIndex.
-	MinIndex StoreIndex
+	// Origin is the lineage of the source, or zero if unknown, SavedAt is its wall time in Unix microseconds, and
+	// Revision is its v3 revision. They are not encoded: the proposer derives MinIndex and MinRevision from them.
+	Origin   Lineage
+	SavedAt  int64
+	Revision int64
+	// MinIndex and MinRevision are lower bounds for the store index and the v3 revision after the swap: see
+	// SuccessorIndex. MinRevision is ignored for a table.
+	MinIndex    StoreIndex
+	MinRevision StoreIndex
 	// HistoryEvents is the source's Settings.HistoryEvents. It is ignored for a table.
 	HistoryEvents int
 	// Chunks and Sum are the number of chunks and their checksum. A Stager computes them.
@@ -56,6 +59,7 @@ func (r *CommitRestore) fields(c *codec) {
 	c.text("table", &w.Table, MaxPathBytes)
 	number(c, &w.Index)
 	number(c, &w.MinIndex)
+	number(c, &w.MinRevision)
 	number(c, &w.Now)
 	number(c, &w.HistoryEvents)
 	number(c, &w.Chunks)
@@ -121,7 +125,7 @@ func (st *staging) replaceStore(s *State, w *Swap) {
 	// Skip every revision that a client may have seen, and the next one, at which a watch would resume.
 	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
 	s.v3 = st.v3
-	s.v3.Keys.ResetHistory(max(revision, int64(min(w.MinIndex, maxRevision))))
+	s.v3.Keys.ResetHistory(max(revision, int64(min(w.MinRevision, maxRevision))))
 	s.tree, s.deadlines, s.secrets = st.tree, st.deadlines, st.secrets
 	if st.access != nil {
 		s.access = s.access.succeededBy(*st.access)

@@ -23,7 +23,7 @@ const (
 // Restore replaces the whole store, or one table, on all members. id identifies the restore. stage passes the new nodes
 // to the Stager, and returns a Swap that describes what they replace. The change becomes visible atomically after stage
 // returns. Watches are terminated, and their clients must reread the store. If the nodes come from another lineage, the
-// store index advances to their [kernel.SuccessorIndex].
+// store index and the v3 revision each advance to their [kernel.SuccessorIndex].
 //
 // Cluster membership is unchanged, and the restore continues across leader changes. Restore returns once this member
 // has applied the new state.
@@ -41,7 +41,9 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	w, err := stage(s)
 	if err == nil {
 		if w.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
-			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, time.Now().UnixMicro())
+			now := time.Now().UnixMicro()
+			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, now)
+			w.MinRevision = kernel.SuccessorIndex(kernel.StoreIndex(w.Revision), w.SavedAt, now)
 		}
 		err = s.Swap(w)
 	}

@@ -9,6 +9,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -82,6 +83,46 @@ func TestRestoreWhileTheLeaderStops(t *testing.T) {
 		c.start(lead)
 		hash, _ := follower.StateHash()
 		c.sameState(hash)
+	})
+}
+
+// Clusters that restore the same archive at different times share no revisions, even if earlier restores have put the
+// archive's revision ahead of both its store index and the clock.
+func TestRestoresOfOneArchiveShareNoRevisions(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) // the clock counts only from 2026
+		newMember := func() *Replica {
+			c := newCluster(t, 3, nil)
+			c.raiseLevel()
+			return c.live[0]
+		}
+		restore := func(r *Replica, archive []byte, foreign bool) {
+			require.NoError(t, r.Restore(t.Context(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
+				w, err := s.Snapshot(bytes.NewReader(archive))
+				if foreign {
+					w.Origin = kernel.Lineage{}
+				}
+				return w, err
+			}))
+		}
+		revisionOf := func(r *Replica) int64 {
+			discard := func(kernel.Command) error { return nil }
+			w, err := kernel.NewStager("inspect", discard).Snapshot(bytes.NewReader(archiveOf(t, r)))
+			require.NoError(t, err)
+			return w.Revision
+		}
+		source := newMember()
+		restore(source, archiveOf(t, source), true)
+		restore(source, archiveOf(t, source), false)
+		saved := archiveOf(t, source)
+
+		first := newMember()
+		restore(first, saved, true)
+		time.Sleep(time.Second)
+		second := newMember()
+		restore(second, saved, true)
+		require.Greater(t, revisionOf(first), revisionOf(source))
+		require.GreaterOrEqual(t, revisionOf(second), revisionOf(first)+50_000)
 	})
 }
 
