@@ -112,6 +112,9 @@ func (c *memberConn) Close() error {
 // Stopping returns a channel that is closed when the server begins to shut down. Streams must then end.
 func (c *CallConn) Stopping() <-chan struct{} { return c.server.stopped }
 
+// BodyTimeout returns how long the client may take to send a request message.
+func (c *CallConn) BodyTimeout() time.Duration { return c.server.limits.BodyTimeout }
+
 // BeginCall records a new call, which must be finished with EndCall. There must be few distinct methods, because each has
 // its own metrics.
 //

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -14,13 +15,19 @@ import (
 
 	"github.com/gorilla/websocket"
 	"github.com/valyala/fasthttp"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"holdfast/httpd"
+	"holdfast/node"
 )
 
 // bearerProtocol is the subprotocol with which browsers, which cannot set headers, pass a token: "Bearer, TOKEN". etcd also
 // reads a token from a cookie, but browsers would attach that to the requests of other sites.
 const bearerProtocol = "Bearer"
+
+// errMessageTimeout ends a call whose client takes too long to send its first message, or to complete a later one.
+var errMessageTimeout = status.Error(codes.DeadlineExceeded, "timed out waiting for a complete request message")
 
 var upgrader = websocket.Upgrader{
 	Subprotocols: []string{bearerProtocol},
@@ -33,6 +40,10 @@ type socketCall struct {
 	call
 	socket   *websocket.Conn
 	requests chan []byte
+	// received is signaled when a request has arrived completely.
+	received chan struct{}
+	// timeout ends the call. It runs until the first request has arrived, and while a later one is incomplete.
+	timeout *time.Timer
 }
 
 // serveWebSocket serves a gateway call over a WebSocket. Unlike the body of a POST, it can carry further requests after the first
@@ -42,7 +53,11 @@ func (s *server) serveWebSocket(ctx *fasthttp.RequestCtx, r *httpd.Request, meth
 	for name, value := range r.Header.All() {
 		request.Header.Add(string(name), string(value))
 	}
-	c := &socketCall{call: call{server: s, method: method, conn: r.CallConn(), caller: r.Caller()}, requests: make(chan []byte)}
+	c := &socketCall{
+		call:     call{server: s, method: method, conn: r.CallConn(), caller: r.Caller()},
+		requests: make(chan []byte),
+		received: make(chan struct{}, 1),
+	}
 	c.stream = c
 	if token, ok := strings.CutPrefix(request.Header.Get("Sec-WebSocket-Protocol"), bearerProtocol+","); ok {
 		c.caller.Authorization = []byte(strings.TrimSpace(token))
@@ -60,22 +75,41 @@ func (s *server) serveWebSocket(ctx *fasthttp.RequestCtx, r *httpd.Request, meth
 
 // serve runs the call until it ends or the client disconnects. Write errors are ignored, because the connection closes next.
 func (c *socketCall) serve(conn net.Conn) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancelCause(context.Background())
 	c.ctx = ctx
+	c.timeout = time.AfterFunc(c.conn.BodyTimeout(), func() { cancel(errMessageTimeout) })
+	defer c.timeout.Stop()
 	var reading sync.WaitGroup
 	reading.Go(func() {
-		defer cancel()
+		defer cancel(nil)
 		c.readRequests()
 	})
-	if err := c.run(); err != nil {
+	err := c.runAfterFirstRequest()
+	if err != nil && errors.Is(context.Cause(ctx), errMessageTimeout) {
+		err = errMessageTimeout
+	}
+	if err != nil {
 		_ = c.socket.WriteJSON(errorBody(err, c.method.shape))
 	}
 	_ = c.socket.WriteMessage(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""))
-	cancel()
+	cancel(nil)
 	if conn.SetReadDeadline(time.Now()) != nil {
 		_ = conn.Close()
 	}
 	reading.Wait()
+}
+
+// runAfterFirstRequest delays the call until it has a request, so that waiting for the client does not count as a slow
+// request. It returns a gRPC status.
+func (c *socketCall) runAfterFirstRequest() error {
+	select {
+	case <-c.received:
+		return c.run()
+	case <-c.conn.Stopping():
+		return c.statusOf(node.ErrStopped)
+	case <-c.ctx.Done():
+		return status.FromContextError(c.ctx.Err()).Err()
+	}
 }
 
 // readRequests passes the client's messages to RecvMsg until the connection ends. If the method has a single request, later
@@ -84,10 +118,16 @@ func (c *socketCall) readRequests() {
 	c.socket.SetReadLimit(int64(ServerLimits(c.server.limits).MaxBodyBytes))
 	for count := 0; ; count++ {
 		_, message, err := c.socket.NextReader()
-		if err == nil && (count == 0 || c.method.shape == bidiStream) {
-			err = c.readRequest(message)
-		}
 		if err != nil {
+			return
+		}
+		if count > 0 {
+			if c.method.shape != bidiStream {
+				continue
+			}
+			c.timeout.Reset(c.conn.BodyTimeout())
+		}
+		if c.readRequest(message) != nil {
 			return
 		}
 	}
@@ -98,6 +138,11 @@ func (c *socketCall) readRequest(message io.Reader) error {
 	defer text.release()
 	if _, err := io.Copy(&text, message); err != nil {
 		return err
+	}
+	c.timeout.Stop()
+	select {
+	case c.received <- struct{}{}:
+	default:
 	}
 	select {
 	case c.requests <- text.bytes:
