@@ -18,7 +18,8 @@ type deadServers struct {
 func (m *Member) SetDeadServerAfter(limit time.Duration) { m.deadServerAfter.Store(int64(limit)) }
 
 // remove removes the members that have not responded for Config.DeadServerAfter, except members that have never
-// started. It does nothing on a follower. The replica rejects any removal that would lose quorum.
+// started and those added as learners. Removing a learner would not help the quorum, and it could rejoin as a voter.
+// remove does nothing on a follower. The replica rejects any removal that would lose quorum.
 func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
 	limit := time.Duration(m.deadServerAfter.Load())
 	if limit <= 0 {
@@ -33,7 +34,7 @@ func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
 	}
 	table, _, _ := m.replica.Cluster()
 	for _, k := range table {
-		if k.ID == m.id || len(k.ClientURLs) == 0 || m.replica.Roster().Responsive(k.ID) {
+		if k.ID == m.id || k.Learner || len(k.ClientURLs) == 0 || m.replica.Roster().Responsive(k.ID) {
 			delete(d.unresponsiveSince, k.ID)
 			delete(d.rejected, k.ID)
 			continue

@@ -81,3 +81,22 @@ func TestLearnerRejoinsAsLearner(t *testing.T) {
 		join("after losing its data")
 	})
 }
+
+// A learner that was removed while it was down would rejoin as a voter.
+func TestDeadLearnerIsNotRemoved(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		a.votes(1)
+		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}
+		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), added) == nil })
+		b := c.start("b", nil)
+		b.joins("a")
+		eventually(t, "started", func() bool { return a.Member().isStartedLearner(2) })
+
+		a.Member().SetDeadServerAfter(300 * time.Millisecond)
+		b.end()
+		time.Sleep(time.Minute)
+		require.True(t, a.Member().isStartedLearner(2))
+	})
+}
