@@ -119,6 +119,7 @@ func TestMembersRequests(t *testing.T) {
 		{"POST", "/v2/members", `{`, 400, "unexpected end of JSON input"},
 		{"POST", "/v2/members", `{}`, 400, "no valid URLs given"},
 		{"POST", "/v2/members", `{"peerURLs":["foo"]}`, 400, "URL scheme must be http, https, unix, or unixs: foo"},
+		{"POST", "/v2/members", `{"peerURLs":["unix://h:1"]}`, 400, "peers cannot use Unix domain sockets; use an http or https URL: unix://h:1"},
 		{"POST", "/v2/members", `{"peerURLs":["http://h"]}`, 400, `URL address does not have the form "host:port": http://h`},
 		{"POST", "/v2/members", `{"peerURLs":["http://h:1/x"]}`, 400, "URL must not contain a path: http://h:1/x"},
 		{"POST", "/v2/members", `{"peerURLs":["http://h:1","http://server:2380"]}`, 409, "membership: peerURL exists"},

@@ -8,7 +8,11 @@ import (
 	"strings"
 )
 
-// CheckPeerURLs validates peer URLs as etcd does, with its error messages.
+// ErrUnixPeerURL is returned by [CheckPeerURLs] for a URL that is valid only in etcd.
+var ErrUnixPeerURL = errors.New("peers cannot use Unix domain sockets; use an http or https URL")
+
+// CheckPeerURLs validates peer URLs as etcd does, with its error messages. Unlike etcd, it rejects Unix domain
+// sockets, on which a member cannot listen for peers.
 func CheckPeerURLs(list []string) ([]string, error) {
 	if len(list) == 0 {
 		return nil, errors.New("no valid URLs given")
@@ -21,7 +25,9 @@ func CheckPeerURLs(list []string) ([]string, error) {
 			return nil, err
 		}
 		switch u.Scheme {
-		case "http", "https", "unix", "unixs":
+		case "http", "https":
+		case "unix", "unixs":
+			return nil, fmt.Errorf("%w: %s", ErrUnixPeerURL, text)
 		default:
 			return nil, fmt.Errorf("URL scheme must be http, https, unix, or unixs: %s", text)
 		}

@@ -6,6 +6,8 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"holdfast/httpd"
 	"holdfast/kernel"
@@ -45,12 +47,24 @@ func serveMemberList(c *call, r *pb.MemberListRequest) error {
 	return c.sendProto(&pb.MemberListResponse{Header: c.header(0), Members: c.members()})
 }
 
+// checkPeerURLs is like [httpd.CheckPeerURLs], but returns etcd's v3 error for the URLs that etcd rejects too.
+func checkPeerURLs(list []string) ([]string, error) {
+	urls, err := httpd.CheckPeerURLs(list)
+	switch {
+	case errors.Is(err, httpd.ErrUnixPeerURL):
+		return nil, status.Error(codes.InvalidArgument, httpd.ErrUnixPeerURL.Error())
+	case err != nil:
+		return nil, rpctypes.ErrGRPCMemberBadURLs
+	}
+	return urls, nil
+}
+
 // serveMemberAdd adds a member. Unlike in etcd, one that is not a learner counts toward the quorum only once it has
 // caught up.
 func serveMemberAdd(c *call, r *pb.MemberAddRequest) error {
-	urls, err := httpd.CheckPeerURLs(r.PeerURLs)
+	urls, err := checkPeerURLs(r.PeerURLs)
 	if err != nil {
-		return rpctypes.ErrGRPCMemberBadURLs
+		return err
 	}
 	slices.Sort(urls) // as in etcd, which does not sort the URLs of an update
 	added, err := c.member.AddMember(c.ctx, c.caller, urls, r.IsLearner)
@@ -73,9 +87,9 @@ func serveMemberRemove(c *call, r *pb.MemberRemoveRequest) error {
 }
 
 func serveMemberUpdate(c *call, r *pb.MemberUpdateRequest) error {
-	urls, err := httpd.CheckPeerURLs(r.PeerURLs)
+	urls, err := checkPeerURLs(r.PeerURLs)
 	if err != nil {
-		return rpctypes.ErrGRPCMemberBadURLs
+		return err
 	}
 	if err := c.member.UpdateMember(c.ctx, c.caller, r.ID, urls); err != nil {
 		return err

@@ -69,6 +69,8 @@ func TestClusterMaintenance(t *testing.T) {
 	id := added.Member.ID
 	assert.Len(t, added.Members, 4)
 	assert.ErrorIs(t, errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"n9"}})), rpctypes.ErrGRPCMemberBadURLs)
+	assert.ErrorContains(t, errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"unix://n9:2380"}, IsLearner: true})), "Unix domain sockets")
+	assert.ErrorContains(t, errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{PeerURLs: []string{"unixs://n9:2380"}})), "Unix domain sockets")
 	assert.ErrorIs(t, errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: id, PeerURLs: []string{"http://n1:2380"}})), rpctypes.ErrGRPCPeerURLExist)
 	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: id})), rpctypes.ErrGRPCLearnerNotReady)
 	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: follower.node.Member().ID()})), rpctypes.ErrGRPCMemberNotLearner)

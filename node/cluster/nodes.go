@@ -69,7 +69,7 @@ func (m *Member) nodes() (nodes []Node) {
 	for _, k := range table {
 		addr, err := hostPort(members.MainURL(k.PeerURLs))
 		if err != nil {
-			continue // for example, a unix:// URL added by an etcd client
+			continue // the member has no address to report
 		}
 		nodes = append(nodes, Node{
 			Name: cmp.Or(k.Name, formatID(k.ID)), Role: RoleServer, PeerAddr: addr, Status: Failed, Member: k.ID, ClientURLs: k.ClientURLs,
