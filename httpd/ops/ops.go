@@ -43,8 +43,8 @@ func API(n *node.Node, cfg Config) *httpd.API {
 	health := public("/health", h.serveHealth)
 	livez := publicSubtree("/livez", serveChecks(liveness))
 	readyz := publicSubtree("/readyz", serveChecks(h.readiness()))
-	metrics := public("/metrics", queued(cfg.Metrics))
-	profiles := queued(cfg.Pprof)
+	metrics := public("/metrics", queued(cfg.Metrics, "GET", "HEAD"))
+	profiles := queued(cfg.Pprof, "GET", "HEAD", "POST") // "go tool pprof" posts addresses to /debug/pprof/symbol
 	api := &httpd.API{
 		Routes: []httpd.Route{
 			health, livez, readyz,
@@ -62,18 +62,18 @@ func API(n *node.Node, cfg Config) *httpd.API {
 		},
 	}
 	if cfg.ClientMetrics {
-		api.Routes = append(api.Routes, metrics, public("/debug/vars", queued(serveVariables)))
+		api.Routes = append(api.Routes, metrics, public("/debug/vars", queued(serveVariables, "GET", "HEAD")))
 	}
 	return api
 }
 
-// queued runs an expensive handler, which may be nil, for one request at a time.
-func queued(serve fasthttp.RequestHandler) httpd.Handler {
+// queued runs an expensive handler, which may be nil, for one request at a time. It allows only the given methods.
+func queued(serve fasthttp.RequestHandler, methods ...string) httpd.Handler {
 	queue := httpd.NewQueue()
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		if serve == nil {
 			httpd.NotFound(ctx)
-		} else if httpd.Allows(ctx, "GET", "HEAD") && r.AwaitTurn(ctx, queue) {
+		} else if httpd.Allows(ctx, methods...) && r.AwaitTurn(ctx, queue) {
 			defer queue.Release()
 			serve(ctx)
 		}
