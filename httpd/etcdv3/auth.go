@@ -142,11 +142,19 @@ func serveUserGet(c *call, r *pb.AuthUserGetRequest) error {
 	return c.sendProto(&pb.AuthUserGetResponse{Header: c.currentHeader(), Roles: names(roles, func(role string) string { return role })})
 }
 
+// withRootRole adds the root role while authentication is enabled, since the v2 API enables it without storing that role.
+func withRootRole(a *kernel.Access) *kernel.Access {
+	if !a.Enabled {
+		return a
+	}
+	return a.WithRole(auth.RootRole)
+}
+
 func serveRoleGet(c *call, r *pb.AuthRoleGetRequest) error {
 	if err := c.requireRootUnless(func(u *kernel.User) bool { return slices.Contains(u.Roles, r.Role) }); err != nil {
 		return err
 	}
-	role := c.access.Role(r.Role)
+	role := withRootRole(c.access).Role(r.Role)
 	if role == nil {
 		return auth.ErrNoRole
 	}
@@ -171,7 +179,7 @@ func serveUserList(c *call, _ *pb.AuthUserListRequest) error {
 }
 
 func serveRoleList(c *call, _ *pb.AuthRoleListRequest) error {
-	return c.sendProto(&pb.AuthRoleListResponse{Header: c.currentHeader(), Roles: names(c.access.Roles, func(r kernel.Role) string { return r.Name })})
+	return c.sendProto(&pb.AuthRoleListResponse{Header: c.currentHeader(), Roles: names(withRootRole(c.access).Roles, func(r kernel.Role) string { return r.Name })})
 }
 
 // names returns the sorted names of the elements of list. It converts them to valid UTF-8, which protobuf requires but

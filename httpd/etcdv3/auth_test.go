@@ -14,6 +14,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/node"
+	"holdfast/node/auth"
 )
 
 const ok = "200 ..."
@@ -161,7 +162,7 @@ func TestUsersAndRoles(t *testing.T) {
 	ann.script("/kv/put", `{"key": 'z'}`, ok)
 }
 
-// As in etcd, the root role is listed only after it has been added, and is protected only while authentication is enabled.
+// As in etcd, while authentication is disabled, the root role is listed only after it has been added, and is not protected.
 func TestRootRole(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	const empty = `200 {"header":{"revision":"1"}}`
@@ -188,6 +189,18 @@ func TestRootRole(t *testing.T) {
 		"/auth/role/delete", `{"role": "root"}`, ok,
 		"/auth/role/list", ``, empty,
 		"/auth/user/get", `{"name": "root"}`, empty,
+	)
+}
+
+func TestRootRoleAfterEnablingThroughV2(t *testing.T) {
+	m := startMember(t, httpd.Limits{})
+	m.connectJSON().script("/auth/user/add", `{"name": "root", "password": "root"}`, ok)
+	_, _, err := m.node.Member().ChangeAccess(t.Context(), node.Embedder(), auth.SetEnabled(true))
+	require.NoError(t, err)
+	m.login("root", m).script(
+		"/auth/user/get", `{"name": "root"}`, `200 {"header":{"revision":"1"},"roles":["root"]}`,
+		"/auth/role/get", `{"role": "root"}`, `200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
+		"/auth/role/list", ``, `200 {"header":{"revision":"1"},"roles":["guest","root"]}`,
 	)
 }
 

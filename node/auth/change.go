@@ -46,7 +46,7 @@ func causedBy(cause error, reason Reason, format string, args ...any) error {
 }
 
 // RootRole describes the permissions of the root role. It can be granted even if it is not stored. The v2 API always lists
-// it, and the v3 API only after [AddRole].
+// it, and the v3 API only after [AddRole] or while authentication is enabled.
 var RootRole = kernel.Role{
 	Name: kernel.RootName, Read: []string{"/*"}, Write: []string{"/*"},
 	Ranges: []kernel.RangePermission{{Span: mvcc.Span{End: mvcc.Unbounded}, Read: true, Write: true}},
