@@ -20,6 +20,9 @@ const (
 	ForwardTimeout = 7 * time.Second
 	// authorizeTimeout limits how long a client agent waits for a member to authorize a request.
 	authorizeTimeout = 4 * time.Second
+	// upstreamCheckTimeout limits a client agent's readiness check. It covers the round trips to a member and that
+	// member's quorum read, which may take two election timeouts.
+	upstreamCheckTimeout = 5 * time.Second
 	// proxyRetryPause is the pause before a request that no member has accepted is retried.
 	proxyRetryPause = 20 * time.Millisecond
 	// MaxProxied limits the requests that a member proxies concurrently. Further requests wait.
@@ -149,7 +152,7 @@ func (f *forwarder) probe(out *proxy.Request, timeout time.Duration) (int, error
 func (r *Request) CheckUpstream() error {
 	out := r.agentRequest(new(fasthttp.RequestHeader), []byte(healthProbe))
 	out.OverTLS, out.Origin = false, "" // the probe contains no client data
-	status, err := r.server.forwarder.probe(out, node.ProbeTimeout)
+	status, err := r.server.forwarder.probe(out, upstreamCheckTimeout)
 	if err == nil && status != fasthttp.StatusOK {
 		return fmt.Errorf("member health check failed with status %d", status)
 	}

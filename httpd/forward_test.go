@@ -213,6 +213,28 @@ func TestClientAgentHealth(t *testing.T) {
 	shows("unknown", none)
 }
 
+// A member may need longer than node.ProbeTimeout to respond, for example if it is far from the leader.
+func TestClientAgentIsReadyThroughSlowServer(t *testing.T) {
+	t.Parallel()
+	c := newTrio(t, withServers(func(s *Server) {
+		handle := s.http.Handler
+		s.http.Handler = func(ctx *fasthttp.RequestCtx) {
+			if string(ctx.Path()) == healthProbe {
+				time.Sleep(node.ProbeTimeout * 3 / 2)
+			}
+			handle(ctx)
+		}
+	}))
+	c.clientAgent(1)
+	require.Eventually(t, func() bool {
+		var probe fasthttp.RequestCtx
+		probe.Init2(pair{}, nil, false)
+		probe.Request.SetRequestURI("/readyz")
+		c.agent.handleOps(&probe)
+		return probe.Response.StatusCode() == fasthttp.StatusOK
+	}, answerTimeout, time.Millisecond)
+}
+
 // A watch through a client agent goes on at another server when its own is gone, and ends with the client.
 func TestClientAgentWatches(t *testing.T) {
 	c := newTrio(t)
