@@ -16,7 +16,7 @@ FROM scratch
 COPY --from=build /image/ /
 ENV PATH=/usr/bin
 USER 65532:65532
-# The default data directory, holdfast.data, is relative to the working directory.
+# The default data directory, holdfast.data or NAME.holdfast, is relative to the working directory.
 WORKDIR /data
 VOLUME /data
 EXPOSE 2379 2380 2380/udp 4200

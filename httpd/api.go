@@ -79,12 +79,17 @@ func (r *Route) need(h *fasthttp.RequestHeader) node.Permission {
 	return r.Write
 }
 
+// hasPrefix reports whether the route's path begins with one of the prefixes.
+func (r *Route) hasPrefix(prefixes []string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(r.Path, prefix) })
+}
+
 // Mount registers the routes of the given APIs. It must be called before Serve or ServeOps.
 func (s *Server) Mount(apis ...*API) {
 	for _, api := range apis {
 		s.apis = append(s.apis, api)
 		for _, r := range api.Routes {
-			if slices.ContainsFunc(s.disabledPaths, func(prefix string) bool { return strings.HasPrefix(r.Path, prefix) }) {
+			if r.hasPrefix(s.disabledPaths) {
 				r = Route{Path: r.Path, Subtree: r.Subtree, Read: node.Public, Write: node.Public, Local: AllStates, Serve: serveDisabled}
 			}
 			r.api = api

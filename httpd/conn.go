@@ -24,6 +24,8 @@ type serverConn struct {
 	number uint64 // sequence number assigned on accept
 	port   *port
 	share  *fair.Share[*serverConn] // in port.conns, guarded by connections.mu
+	// httpOnly is set if [Server.ServeHTTPOnly] accepted the connection.
+	httpOnly bool
 	// client identifies the sender of the most recent request. Only the connection's reading goroutine changes it.
 	client fair.Client
 	// displaced is the client whose watch or running request was evicted for this connection, or nil.
@@ -309,8 +311,9 @@ func (c *fasthttpConn) Close() error {
 // listener accepts connections for fasthttp, up to a limit per port.
 type listener struct {
 	net.Listener
-	server *connections
-	port   *port
+	server   *connections
+	port     *port
+	httpOnly bool // see [Server.ServeHTTPOnly]
 }
 
 // Accept implements net.Listener. It retries after temporary errors, such as running out of file descriptors, and
@@ -330,9 +333,9 @@ func (ln *listener) Accept() (net.Conn, error) {
 			continue
 		}
 		pause = acceptPauseMin
-		conn := &serverConn{Conn: c, server: ln.server, port: ln.port, client: fair.ClientAt(c.RemoteAddr())}
+		conn := &serverConn{Conn: c, server: ln.server, port: ln.port, httpOnly: ln.httpOnly, client: fair.ClientAt(c.RemoteAddr())}
 		if ln.server.addConn(conn) {
-			return &fasthttpConn{serverConn: conn, mayBeHTTP2: ln.port == &ln.server.clientPort}, nil
+			return &fasthttpConn{serverConn: conn, mayBeHTTP2: ln.port == &ln.server.clientPort && !ln.httpOnly}, nil
 		}
 		ln.server.refusedConns.add(c)
 	}

@@ -87,6 +87,15 @@ func (r *Request) Caller() node.Caller {
 
 func (r *Request) overTLS() bool { return transport.IsTLS(acceptedConn(r.conn)) }
 
+// isHTTPOnly reports whether [Server.ServeHTTPOnly] accepted the connection.
+func isHTTPOnly(c net.Conn) bool {
+	if f, ok := c.(*fasthttpConn); ok {
+		c = f.serverConn
+	}
+	conn, ok := c.(*serverConn)
+	return ok && conn.httpOnly
+}
+
 // acceptedConn returns the listener's connection without this package's wrappers.
 func acceptedConn(c net.Conn) net.Conn {
 	if f, ok := c.(*fasthttpConn); ok {

@@ -34,6 +34,7 @@ const (
 	forgedWrite               // see BrowserPolicy.Origins
 	foreignSender             // proxied by a node that checkSender rejects
 	pathNotClean              // the client is redirected to the clean path
+	notServed                 // see Config.HTTPOnlyPaths
 	routed                    // r.Route is the route, or nil if the path has none
 )
 
@@ -70,7 +71,11 @@ func (s *Server) route(r *Request) routeResult {
 	if !isClean(r.Path) && !h.IsConnect() {
 		return pathNotClean
 	}
-	r.Route = findRoute(s.clientRoutes, r.Path)
+	route := findRoute(s.clientRoutes, r.Path)
+	if isHTTPOnly(r.conn) && (route == nil || !route.hasPrefix(s.httpOnlyPaths)) {
+		return notServed
+	}
+	r.Route = route
 	return routed
 }
 
@@ -113,6 +118,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		Error(ctx, fasthttp.StatusForbidden, "cross-origin request denied; to allow this web page, add its origin to --cors")
 	case foreignSender:
 		proxy.Reject(ctx, r.rejection.Error())
+	case notServed:
+		NotFound(ctx)
 	case pathNotClean:
 		redirect(ctx, location(cleanPath(string(r.Path)), r.Query))
 	}

@@ -64,6 +64,8 @@ type Config struct {
 	Browsers BrowserPolicy
 	// DisabledPaths lists path prefixes of the client port. Routes whose paths begin with one of them respond with 404.
 	DisabledPaths []string
+	// HTTPOnlyPaths lists the path prefixes of the routes that [Server.ServeHTTPOnly] serves.
+	HTTPOnlyPaths []string
 	// Audit receives a line of JSON for each request that manages the cluster or is denied.
 	Audit io.Writer
 	// Log receives messages for the operator.
@@ -79,6 +81,7 @@ type Server struct {
 	apis                       []*API
 	clientRoutes, opsRoutes    []Route
 	uploadPaths, disabledPaths []string
+	httpOnlyPaths              []string
 	browsers                   BrowserPolicy
 
 	requests, opsRequests requestCounts
@@ -88,7 +91,10 @@ type Server struct {
 
 // New returns a server for n, which need not have started yet. Call Mount to add routes, and then Serve.
 func New(n *node.Node, cfg Config) *Server {
-	s := &Server{connections: newConnections(n, &cfg), browsers: cfg.Browsers, disabledPaths: cfg.DisabledPaths, started: time.Now()}
+	s := &Server{
+		connections: newConnections(n, &cfg), browsers: cfg.Browsers, started: time.Now(),
+		disabledPaths: cfg.DisabledPaths, httpOnlyPaths: cfg.HTTPOnlyPaths,
+	}
 	s.forwarder = newForwarder(n, s.connections, s.networks)
 	if cfg.Audit != nil {
 		s.audit = &audit{to: cfg.Audit, log: cfg.Log}
@@ -165,12 +171,17 @@ func (discardLogger) Printf(string, ...any) {}
 // Serve accepts client connections on ln until Shutdown is called or ln fails. It closes ln, and returns nil after a
 // shutdown. It may be called for several listeners.
 func (s *Server) Serve(ln net.Listener) error {
-	return s.serve(s.http, &listener{s.withReserve(ln, &s.clientPort.refused), s.connections, &s.clientPort})
+	return s.serve(s.http, &listener{Listener: s.withReserve(ln, &s.clientPort.refused), server: s.connections, port: &s.clientPort})
+}
+
+// ServeHTTPOnly is like Serve, but serves neither gRPC nor the routes outside of Config.HTTPOnlyPaths.
+func (s *Server) ServeHTTPOnly(ln net.Listener) error {
+	return s.serve(s.http, &listener{Listener: s.withReserve(ln, &s.clientPort.refused), server: s.connections, port: &s.clientPort, httpOnly: true})
 }
 
 // ServeOps is like Serve, but for the operations port.
 func (s *Server) ServeOps(ln net.Listener) error {
-	return s.serve(s.ops, &listener{s.withReserve(ln, &s.opsPort.refused), s.connections, &s.opsPort})
+	return s.serve(s.ops, &listener{Listener: s.withReserve(ln, &s.opsPort.refused), server: s.connections, port: &s.opsPort})
 }
 
 func (s *Server) serve(server *fasthttp.Server, ln net.Listener) error {

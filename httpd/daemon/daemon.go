@@ -36,6 +36,8 @@ type Config struct {
 	// ClientPorts and OpsPorts open the listeners. ClientPorts is called twice: first to detect a port that is in use, and
 	// again when the node can serve requests.
 	ClientPorts, OpsPorts func() ([]net.Listener, error)
+	// HTTPOnlyPorts, if not nil, is like ClientPorts, but opens the listeners for [httpd.Server.ServeHTTPOnly].
+	HTTPOnlyPorts func() ([]net.Listener, error)
 	// Leave is closed to make the node leave its cluster and stop. It has no effect once Run's context is done.
 	Leave <-chan struct{}
 	// Waiting is called once an idle server or a client agent is serving all its ports. Started is called once the node
@@ -74,9 +76,9 @@ func Run(ctx context.Context, cfg Config) error {
 // start checks that the client ports are free, opens the operations ports, starts the node and then opens the client
 // ports.
 func start(ctx context.Context, cfg *Config, p *ports) error {
-	probes, err := cfg.ClientPorts()
-	if err == nil {
-		err = closeAll(probes)
+	err := probe(cfg.ClientPorts)
+	if err == nil && cfg.HTTPOnlyPorts != nil {
+		err = probe(cfg.HTTPOnlyPorts)
 	}
 	if err == nil && cfg.OpsPorts != nil {
 		err = p.open(cfg.OpsPorts, cfg.Server.ServeOps)
@@ -87,7 +89,19 @@ func start(ctx context.Context, cfg *Config, p *ports) error {
 	if err == nil {
 		err = p.open(cfg.ClientPorts, cfg.Server.Serve)
 	}
+	if err == nil && cfg.HTTPOnlyPorts != nil {
+		err = p.open(cfg.HTTPOnlyPorts, cfg.Server.ServeHTTPOnly)
+	}
 	return err
+}
+
+// probe returns an error if the listeners cannot be opened.
+func probe(listen func() ([]net.Listener, error)) error {
+	listeners, err := listen()
+	if err != nil {
+		return err
+	}
+	return closeAll(listeners)
 }
 
 // run blocks until the node should stop. It returns the failure that caused the stop, if any.

@@ -110,6 +110,12 @@ var httpFamilies = slices.Concat([]family{
 	boundedWithRejections("holdfast_http_passwords", "", "Number of requests waiting for a password check.", func(s *scrape) node.Gauge { return s.http.Passwords }),
 	bounded("holdfast_http_proxied", "requests", "Number of in-flight requests that this node is proxying to other members.",
 		func(s *scrape) node.Gauge { return s.http.Proxied }),
+	[]family{
+		gauge("holdfast_v3_request_limit_bytes", "Maximum size of a v3 request on this node.",
+			func(s *scrape) uint64 { return uint64(s.v3Limits.RequestBytes) }),
+		gauge("holdfast_v3_txn_limit_operations", "Maximum number of operations in a v3 transaction on this node.",
+			func(s *scrape) uint64 { return uint64(s.v3Limits.TxnOps) }),
+	},
 )
 
 var watchFamilies = slices.Concat(

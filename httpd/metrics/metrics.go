@@ -11,6 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd"
+	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/health"
 	"holdfast/transport/certs"
@@ -26,7 +27,7 @@ type Sources struct {
 // node has joined a cluster. If gathering fails, the handler responds with status 500 and the error.
 func Handler(n *node.Node, server *httpd.Server, sources Sources) (fasthttp.RequestHandler, error) {
 	registry, err := register(func() scrape {
-		s := scrape{http: server.Stats(), health: n.Health(), sources: sources}
+		s := scrape{http: server.Stats(), health: n.Health(), v3Limits: n.V3Limits(), sources: sources}
 		s.version, s.revision = n.Build()
 		if r := n.Member(); r != nil {
 			member := r.Metrics()
@@ -55,6 +56,7 @@ type scrape struct {
 	health            health.Report
 	member            *node.Metrics // nil if the node is not a member
 	version, revision string
+	v3Limits          mvcc.Limits
 	sources           Sources
 }
 

@@ -69,14 +69,16 @@ func TestEachLimitHasItsValue(t *testing.T) {
 			bounded += "{" + labels
 		}
 		switch base {
-		case "holdfast_watch_backlog_limit_events", "holdfast_peer_accept_queue_limit":
-			continue // limits of each watcher or protocol: there is no single value
+		case "holdfast_watch_backlog_limit_events", "holdfast_peer_accept_queue_limit", "holdfast_v3_request_limit_bytes", "holdfast_v3_txn_limit_operations":
+			continue // limits of each watcher, protocol or request: there is no single value
 		}
 		now, ok := shown[bounded]
 		assert.True(t, ok, "%s: nothing of that name is bounded", bounded)
 		assert.LessOrEqual(t, now, limit, bounded)
 	}
 	require.Greater(t, limits, 15)
+	assert.EqualValues(t, 1536<<10, shown["holdfast_v3_request_limit_bytes"])
+	assert.EqualValues(t, 128, shown["holdfast_v3_txn_limit_operations"])
 }
 
 // counted are the prefixes of figures that change only because of clients' requests.

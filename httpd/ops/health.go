@@ -162,7 +162,7 @@ func serveLiveness(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 
 // serveReadiness serves /readyz on the operations port. Antfly's format reports the cause of a failure, but has no parameters.
 func (h handler) serveReadiness(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	if h.cfg.EtcdReadiness || ctx.QueryArgs().Len() > 0 {
+	if h.cfg.EtcdMetricsPort || ctx.QueryArgs().Len() > 0 {
 		serveChecks(h.readiness())(ctx, r)
 		return
 	}

@@ -19,8 +19,9 @@ type Config struct {
 	Metrics, Pprof fasthttp.RequestHandler
 	// ClientMetrics serves /metrics and /debug/vars on the client port as well.
 	ClientMetrics bool
-	// EtcdReadiness selects etcd's response format for /readyz on the operations port, instead of Antfly's.
-	EtcdReadiness bool
+	// EtcdMetricsPort makes the operations port like etcd's metrics port, which operators expose to the network: it serves
+	// nothing under /debug, and /readyz has etcd's response format instead of Antfly's.
+	EtcdMetricsPort bool
 }
 
 type handler struct {
@@ -54,12 +55,13 @@ func API(n *node.Node, cfg Config) *httpd.API {
 			public("/healthz", serveLiveness),
 			public("/readyz", h.serveReadiness),
 			health, livez, readyz, metrics,
-			public("/debug/kernel", h.serveHashes),
-			publicSubtree("/debug/pprof", profiles),
 		},
 		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
 			httpd.Error(ctx, status, "profiles require the root role")
 		},
+	}
+	if !cfg.EtcdMetricsPort {
+		api.OpsRoutes = append(api.OpsRoutes, public("/debug/kernel", h.serveHashes), publicSubtree("/debug/pprof", profiles))
 	}
 	if cfg.ClientMetrics {
 		api.Routes = append(api.Routes, metrics, public("/debug/vars", queued(serveVariables, "GET", "HEAD")))

@@ -13,7 +13,10 @@ import (
 
 // etcdDefaultCluster is etcd's default for --initial-cluster, which its sample files repeat. It stands for a single member of
 // any name.
-const etcdDefaultCluster = "default=http://localhost:2380"
+const etcdDefaultCluster = defaultName + "=" + etcdDefaultPeerURL
+
+// etcdDefaultPeerURL is the URL that etcd advertises by default, whatever it listens on.
+const etcdDefaultPeerURL = "http://localhost:2380"
 
 // lookupTimeout bounds the DNS queries that compare two peer URLs.
 const lookupTimeout = 10 * time.Second
@@ -33,7 +36,7 @@ func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) 
 		ip := net.ParseIP(urlHost(text))
 		switch {
 		case ip == nil || !ip.IsUnspecified():
-		case p.isStatic() && p.cmd.IsSet(flag):
+		case p.isStatic() && p.optional(flag) != "":
 			p.note("--%s %s works only on this host; %s", flag, text, advice)
 		case p.isStatic() && (p.etcdFile || listenFlag == "listen-peer-urls"):
 			scheme, _, _ := strings.Cut(text, "://")
@@ -67,6 +70,10 @@ func (p *optionParser) peerOptions(o *Options) {
 	switch {
 	case slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listed)):
 	case cluster.HasMember(o.DataDir):
+	case len(o.InitialCluster) == 1 && slices.Equal(listed, []string{etcdDefaultPeerURL}) && p.optional(flag) == "":
+		// No other member relies on the listed URL, and members that are added later need one that works.
+		o.InitialCluster[self].PeerURLs = o.AdvertisePeerURLs
+		p.note("--initial-cluster lists %s, but this member does not listen there; it advertises %s instead", etcdDefaultPeerURL, o.AdvertisePeerURLs[0])
 	case self >= 0:
 		p.fail("initial-cluster", fmt.Sprintf("lists %s=%s, but this member advertises %s", o.Name, strings.Join(listed, ","), strings.Join(advertised, ",")),
 			"use the same URLs in --"+flag)

@@ -83,7 +83,7 @@ func readSettings(cmd *cli.Command) (o Options, ignored []string, err error) {
 	}
 	parser := &optionParser{cmd: cmd, etcdFile: reader.etcdFile}
 	o = parser.agentOptions()
-	o.EtcdReadiness = reader.etcdMetricsURLs
+	o.EtcdMetricsPort = reader.etcdMetricsURLs
 	o.settings = settingsOf(cmd)
 	return o, append(ignored, parser.notes...), parser.err
 }
@@ -120,14 +120,14 @@ func flags() []cli.Flag {
 			&cli.BoolFlag{Name: checkConfig, Usage: "validate the configuration and exit", Local: true},
 			&cli.BoolFlag{Name: printVersion, Usage: "print the supported etcd version and Holdfast's version, and exit", Local: true},
 			text("name", defaultName, "unique `NAME` of this node; with --server or --client, defaults to the host in the peer URL"),
-			text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`; with --name, and without --server, defaults to NAME.holdfast"),
+			text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`; with --name, defaults to NAME.holdfast"),
 		}),
 		cmdline.Category("Web console", []cli.Flag{
 			enabled("ui", "serve the web console at /ui on the client port"),
 		}),
 		cmdline.Category("Networking", []cli.Flag{
 			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic; the scheme is http, https, unix or unixs"),
-			text("listen-client-http-urls", "", "additional `URLS` to listen on for client traffic, which are not advertised"),
+			text("listen-client-http-urls", "", "additional `URLS` that serve only health checks, metrics and the v3 JSON gateway, and are not advertised"),
 			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
 			text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
 			text("initial-advertise-peer-urls", "", "comma-separated peer `URLS` to advertise (default: the first of --listen-peer-urls)"),

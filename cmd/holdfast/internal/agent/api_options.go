@@ -63,6 +63,19 @@ func (p *optionParser) apiOptions(o *Options) {
 	if !p.cmd.Bool("enable-v2") {
 		o.DisabledPaths = append(o.DisabledPaths, "/v2/keys") // the other paths manage the cluster
 	}
+	if o.HTTPOnlyURLs != nil {
+		o.HTTPOnlyPaths = p.httpOnlyPaths()
+	}
+}
+
+// httpOnlyPaths returns the path prefixes that --listen-client-http-urls serves. These URLs often lack the TLS of the other
+// client URLs, so they must not serve anything that etcd would not. DisabledPaths also applies to them.
+func (p *optionParser) httpOnlyPaths() []string {
+	paths := []string{"/health", "/livez", "/readyz", "/version", "/metrics", "/debug/vars", "/debug/pprof", "/v3"}
+	if p.cmd.IsSet("enable-v2") { // etcd's default is false
+		paths = append(paths, "/v2/keys")
+	}
+	return paths
 }
 
 // atMost returns the value of a numeric flag, or 0 if the flag is not set.
@@ -102,9 +115,14 @@ func (p *optionParser) maxStreams() uint32 {
 	return uint32(p.atMost(flag, etcdv3.MaxStreams))
 }
 
-// optionalDuration returns 0 if the flag is not set or is zero. As in etcd, other values are raised to minimum.
+// optionalDuration returns 0 if the flag is not set or is not positive. As in etcd, other values are raised to minimum.
 func (p *optionParser) optionalDuration(flag string, minimum time.Duration) time.Duration {
-	if p.optional(flag) == "" {
+	text := p.optional(flag)
+	if text == "" {
+		return 0
+	}
+	if d, err := time.ParseDuration(text); err == nil && d < 0 {
+		p.note("--%s is negative, so its default is used", flag)
 		return 0
 	}
 	d := p.duration(flag, 0)
@@ -142,6 +160,7 @@ func (p *optionParser) loginTimeout() time.Duration {
 	if err != nil || timeout <= 0 || timeout > node.MaxLoginTimeout {
 		p.fail(flag, "invalid ttl", "use a value such as ttl=10m")
 	}
+	p.note("--auth-token: ttl=%v counts from a token's last use, so unlike a JWT, a token that stays in use never expires", timeout)
 	return timeout
 }
 

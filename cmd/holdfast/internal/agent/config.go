@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -50,13 +51,22 @@ func (s setting) label() string {
 	return s.where
 }
 
+// location returns the prefix of an error about the setting.
+func (s setting) location() string {
+	if s.from == fromFile {
+		return s.where + ": " + s.name
+	}
+	return s.label()
+}
+
 // settingsReader applies settings to the agent's flags and collects errors and warnings.
 type settingsReader struct {
 	cmd                    *cli.Command
-	etcdFile               bool     // the file was specified with etcd's --config-file
-	etcdMetricsURLs        bool     // the operations port was specified with etcd's --listen-metrics-urls
-	problems, notes        []string // error and warning messages
-	ignored, etcdVariables []string // names of the ignored settings and of the ETCD_* variables in use
+	etcdFile               bool      // the file was specified with etcd's --config-file
+	etcdMetricsURLs        bool      // the operations port was specified with etcd's --listen-metrics-urls
+	peerClientFiles        []setting // checked once all sources have been applied
+	problems, notes        []string  // error and warning messages
+	ignored, etcdVariables []string  // names of the ignored settings and of the ETCD_* variables in use
 }
 
 // applySettings sets flags from etcd's flags, the configuration file and etcd's environment variables, in that order of
@@ -80,6 +90,7 @@ func (r *settingsReader) applySettings() error {
 	} else {
 		r.apply(etcdSettings)
 	}
+	r.checkPeerClientFiles()
 	if len(r.etcdVariables) > 0 {
 		r.notes = append(r.notes, "using etcd environment variables: "+strings.Join(r.etcdVariables, ", "))
 	}
@@ -87,7 +98,7 @@ func (r *settingsReader) applySettings() error {
 		r.notes = append(r.notes, "ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd.md")
 	}
 	if len(r.problems) > 0 {
-		text := strings.ReplaceAll(strings.Join(r.problems, "\n"+cmd.FullName()+": "), "--data-dir DATA_DIR", "--data-dir "+cmd.String("data-dir"))
+		text := strings.ReplaceAll(strings.Join(r.problems, "\n"+cmd.FullName()+": "), "--data-dir DATA_DIR", "--data-dir "+dataDir(cmd))
 		return &program.UsageError{Text: cmdline.AgentCommand + ": " + text}
 	}
 	return nil
@@ -100,10 +111,7 @@ func (r *settingsReader) problem(format string, args ...any) {
 func (r *settingsReader) apply(settings []setting) {
 	own := program.FlagNames(r.cmd.Flags)
 	for _, s := range settings {
-		where, flag := cmp.Or(s.where, s.label()), cmp.Or(cmdline.EtcdAliases[s.name], s.name)
-		if s.from == fromFile {
-			where += ": " + s.name
-		}
+		where, flag := s.location(), cmp.Or(cmdline.EtcdAliases[s.name], s.name)
 		on, notBool := cmdline.ParseBool(s.value, false)
 		if s.name == "debug" && on {
 			flag, s.value = "log-level", "debug"
@@ -112,6 +120,8 @@ func (r *settingsReader) apply(settings []setting) {
 		switch {
 		case slices.Contains(own, flag) && (s.from != fromFile || !slices.Contains(commandLineOnly, flag)):
 			r.set(s, flag, where)
+		case rejected && s.value != "" && strings.HasPrefix(s.name, "peer-client-"):
+			r.peerClientFiles = append(r.peerClientFiles, s)
 		case rejected && s.value != "" && (on || notBool != nil):
 			r.problem("%s: %s", where, reason)
 		case rejected:
@@ -125,6 +135,17 @@ func (r *settingsReader) apply(settings []setting) {
 			r.problem(`command line: flag provided but not defined: -%s%s; see "holdfast agent --help"`, s.name, program.DidYouMean("--", s.name, append(own, cmdline.EtcdOnlyFlags()...)))
 		default:
 			r.problem(`%s: unknown setting %q%s; see "holdfast agent --help"`, s.where, s.name, program.DidYouMean("", s.name, own))
+		}
+	}
+}
+
+// checkPeerClientFiles rejects --peer-client-cert-file and --peer-client-key-file, unless they repeat the peer certificate
+// and its key.
+func (r *settingsReader) checkPeerClientFiles() {
+	for _, s := range r.peerClientFiles {
+		used := r.cmd.String(strings.Replace(s.name, "-client", "", 1))
+		if filepath.Clean(s.value) != filepath.Clean(used) {
+			r.problem("%s: %s", s.location(), cmdline.EtcdRejected[s.name])
 		}
 	}
 }
@@ -186,6 +207,9 @@ func (r *settingsReader) file(path string) []setting {
 		return nil
 	}
 	top, err := readConfigFile(path)
+	if err == nil && !r.etcdFile && top.Kind == yaml.MappingNode {
+		err = top.Decode(&map[string]any{}) // detects duplicate keys, which only etcd's format allows
+	}
 	if err != nil {
 		r.problem("--config %s: %v; fix the file or omit the flag", path, err)
 		return nil
@@ -195,10 +219,18 @@ func (r *settingsReader) file(path string) []setting {
 
 // section returns the settings in a YAML mapping, with prefix prepended to their names.
 func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string, isTop bool) (settings []setting) {
+	last := map[string]*yaml.Node{}
+	for pair := range slices.Chunk(mapping.Content, 2) {
+		last[pair[0].Value] = pair[0]
+	}
 	for pair := range slices.Chunk(mapping.Content, 2) {
 		name, value := prefix+pair[0].Value, cmp.Or(pair[1].Alias, pair[1])
 		name = cmp.Or(cmdline.EtcdSectionKeys[name], name)
 		where := fmt.Sprintf("--config %s, line %d", path, pair[0].Line)
+		if last[pair[0].Value] != pair[0] {
+			r.notes = append(r.notes, fmt.Sprintf("%s: ignoring %s, because it is set again later", where, name))
+			continue
+		}
 		if inner, ok := cmdline.EtcdSections[name]; ok && isTop && (value.Kind == yaml.MappingNode || value.Tag == "!!null") {
 			settings = append(settings, r.section(path, value, inner, false)...)
 			continue
@@ -266,10 +298,6 @@ func readConfigFile(path string) (*yaml.Node, error) {
 	top := document.Content[0]
 	if top.Kind != yaml.MappingNode {
 		return nil, errors.New(`expected a YAML mapping of "name: value" lines`)
-	}
-	// Decoding into a map detects additional errors, such as duplicate keys.
-	if err := document.Decode(&map[string]any{}); err != nil {
-		return nil, err
 	}
 	return top, nil
 }

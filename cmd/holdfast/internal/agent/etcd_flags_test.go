@@ -95,6 +95,22 @@ func TestEmptyEtcdFlags(t *testing.T) {
 	assert.Equal(t, optionsOf(t, "--listen-metrics-urls="), optionsOf(t, args...))
 }
 
+// etcd starts with these values, so they are adjusted rather than rejected.
+func TestAdjustedEtcdFlags(t *testing.T) {
+	for given, equivalent := range map[string]string{
+		"--quota-backend-bytes=-2":                    "--quota-backend-bytes=-1",
+		"--grpc-keepalive-interval=-1s":               "",
+		"--heartbeat-interval=5":                      "--heartbeat-interval=10",
+		"--heartbeat-interval=1 --election-timeout=5": "--heartbeat-interval=10 --election-timeout=50",
+		"--peer-cert-file=c --peer-key-file=k":        "",
+		"--peer-auto-tls --peer-trusted-ca-file=ca":   "--peer-auto-tls",
+		"--peer-client-cert-file=./c --peer-client-key-file=k --peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=ca": "--peer-cert-file=c --peer-key-file=k --peer-trusted-ca-file=ca",
+		"--listen-peer-urls=http://127.0.0.1:1 --name=a --initial-cluster=a=http://localhost:2380":                            "--listen-peer-urls=http://127.0.0.1:1 --name=a --initial-cluster=a=http://127.0.0.1:1",
+	} {
+		assert.Equal(t, optionsOf(t, strings.Fields(equivalent)...), optionsOf(t, strings.Fields(given)...), given)
+	}
+}
+
 func TestTLSRestrictions(t *testing.T) {
 	o := optionsOf(t, "--listen-client-urls=https://127.0.0.1:1", "--auto-tls", "--self-signed-cert-validity=10",
 		"--trusted-ca-file=ca", "--client-cert-allowed-hostname=a,b", "--tls-max-version=TLS1.2",
@@ -133,7 +149,7 @@ func TestAdvertisedPeerURLs(t *testing.T) {
 // etcd's file has durations in nanoseconds, and takes the place of the ETCD_* variables.
 func TestEtcdConfigFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "etcd.yml")
-	text := "experimental-watch-progress-notify-interval: 7000000000\nlisten-client-urls: http://0.0.0.0:1\n"
+	text := "listen-client-urls: http://0.0.0.0:2\nexperimental-watch-progress-notify-interval: 7000000000\nlisten-client-urls: http://0.0.0.0:1\n"
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 	t.Setenv("ETCD_NAME", "host")
 	o := optionsOf(t, "--config-file", file)
@@ -147,5 +163,5 @@ func TestDefaultsYield(t *testing.T) {
 	assert.Empty(t, optionsOf(t, "--listen-client-urls=http://127.0.0.2:4200").ListenOpsURLs)
 	assert.False(t, optionsOf(t, "--listen-metrics-urls="+DefaultOpsURL).OptionalOpsPort)
 	assert.Equal(t, "n1.holdfast", optionsOf(t, "--name=n1").DataDir)
-	assert.Equal(t, DefaultDataDir, optionsOf(t, "--name=n1", "--server").DataDir)
+	assert.Equal(t, "n1.holdfast", optionsOf(t, "--name=n1", "--server").DataDir)
 }

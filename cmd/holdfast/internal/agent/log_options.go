@@ -42,7 +42,7 @@ func (p *optionParser) logLevel() hclog.Level {
 func (p *optionParser) logFormat() string {
 	const flag = "log-format"
 	format := p.cmd.String(flag)
-	if format == "console" { // etcd's name for the text format
+	if format == "" || format == "console" { // "console" is etcd's name for the text format
 		return logText
 	}
 	if format != logText && format != logJSON {

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"crypto/x509"
 	"encoding/pem"
@@ -57,13 +58,14 @@ type Options struct {
 	DataDir string
 
 	ListenClientURLs    []string
+	HTTPOnlyURLs        []string // those of ListenClientURLs that come from --listen-client-http-urls
 	AdvertiseClientURLs []string
 	ListenPeerURLs      []string
 	AdvertisePeerURLs   []string // sorted, as in etcd
 	ListenOpsURLs       []string
 	OptionalOpsPort     bool // ListenOpsURLs has its default value, so the node also starts without that port
 	Browsers            httpd.BrowserPolicy
-	EtcdReadiness       bool                    // the operations port was specified with etcd's flag, so /readyz has etcd's format
+	EtcdMetricsPort     bool                    // the operations port was specified with etcd's flag; see ops.Config
 	ClientMetrics       bool                    // serve /metrics on the client port
 	UI                  bool                    // serve the web console
 	InitialCluster      []cluster.InitialMember // in flag order; nil for a single-member cluster
@@ -84,6 +86,7 @@ type Options struct {
 	V3Limits      mvcc.Limits   // fields are 0 if not set
 	LoginTimeout  time.Duration // 0 if not set
 	DisabledPaths []string      // see httpd.Config
+	HTTPOnlyPaths []string      // see httpd.Config
 	MaxLearners   *int          // nil if not set
 
 	Mode              cluster.Mode
@@ -122,7 +125,7 @@ func (p *optionParser) agentOptions() Options {
 	cmd := p.cmd
 	o := Options{
 		Name:                p.name(), // consulOptions may override the default
-		DataDir:             p.dataDir(),
+		DataDir:             dataDir(cmd),
 		ListenClientURLs:    p.listenURLs("listen-client-urls"),
 		ListenPeerURLs:      p.listenURLs("listen-peer-urls"),
 		ListenOpsURLs:       p.listenURLs("listen-ops-urls"),
@@ -142,7 +145,8 @@ func (p *optionParser) agentOptions() Options {
 		AuditLog:            p.optional("audit-log"),
 	}
 	o.AdvertiseClientURLs = p.advertisedURLs("advertise-client-urls", "listen-client-urls", o.ListenClientURLs)
-	o.ListenClientURLs = slices.Concat(o.ListenClientURLs, p.listenURLs("listen-client-http-urls"))
+	o.HTTPOnlyURLs = p.listenURLs("listen-client-http-urls")
+	o.ListenClientURLs = slices.Concat(o.ListenClientURLs, o.HTTPOnlyURLs)
 	p.peerOptions(&o)
 	o.Discovery = p.discovery()
 	o.DeadServerAfter, o.MaxClockOffset = p.deadServerAfter(), p.maxClockOffset()
@@ -157,7 +161,8 @@ func (p *optionParser) agentOptions() Options {
 	if !cmd.IsSet("election-timeout") { // etcd's default is longer, so it accepts a longer interval on its own
 		o.ElectionTimeout = max(o.ElectionTimeout, min(minElectionHeartbeats*o.HeartbeatInterval, maxElection))
 	}
-	p.checkTimes(o.HeartbeatInterval, o.ElectionTimeout)
+	p.checkTimes(&o)
+	p.checkDefaultDataDir(&o)
 	p.yieldOpsPort(&o)
 	p.checkSharedPorts(o)
 	return o
@@ -225,16 +230,6 @@ func (p *optionParser) name() string {
 	return name
 }
 
-// dataDir returns the data directory. As in etcd, the default depends on --name, so that the members of a static cluster can
-// be started in one directory.
-func (p *optionParser) dataDir() string {
-	name := p.cmd.String("name")
-	if !p.cmd.IsSet("data-dir") && name != defaultName && p.isStatic() {
-		return name + ".holdfast"
-	}
-	return p.required("data-dir")
-}
-
 // isStatic reports whether the node is started like etcd, without --server or --client.
 func (p *optionParser) isStatic() bool { return !p.cmd.Bool("server") && !p.cmd.Bool("client") }
 
@@ -251,7 +246,7 @@ func badName(name string) string {
 }
 
 func (p *optionParser) token() string {
-	token := p.required("initial-cluster-token")
+	token := cmp.Or(p.cmd.String("initial-cluster-token"), cluster.DefaultToken)
 	if len(token) > maxTokenBytes {
 		p.fail("initial-cluster-token", fmt.Sprintf("exceeds %d bytes", maxTokenBytes), "use a shorter token")
 	}
@@ -275,14 +270,21 @@ func (p *optionParser) millis(flag string) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-func (p *optionParser) checkTimes(heartbeat, election time.Duration) {
-	if heartbeat < minHeartbeat {
-		p.fail("heartbeat-interval", fmt.Sprintf("must be at least %d milliseconds", minHeartbeat/time.Millisecond), "use a larger value")
+// checkTimes applies etcd's rules to the Raft timing, and then raises it to Holdfast's minimum.
+func (p *optionParser) checkTimes(o *Options) {
+	heartbeat, election := o.HeartbeatInterval, o.ElectionTimeout
+	if heartbeat == 0 {
+		p.fail("heartbeat-interval", "must be positive", "use a larger value")
 	}
 	if election < minElectionHeartbeats*heartbeat {
 		p.fail("election-timeout",
 			fmt.Sprintf("must be at least %d heartbeat intervals (%d ms each)", minElectionHeartbeats, heartbeat/time.Millisecond),
 			fmt.Sprintf("set it to at least %d", minElectionHeartbeats*heartbeat/time.Millisecond))
+	}
+	if heartbeat > 0 && heartbeat < minHeartbeat {
+		o.HeartbeatInterval = minHeartbeat
+		o.ElectionTimeout = max(election, minElectionHeartbeats*minHeartbeat)
+		p.note("--heartbeat-interval is raised to its minimum, %v, with an election timeout of %v", o.HeartbeatInterval, o.ElectionTimeout)
 	}
 }
 

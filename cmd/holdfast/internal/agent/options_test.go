@@ -117,7 +117,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {
-		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "EtcdReadiness", "UI", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "MaxLearners", "DisabledPaths", "settings"}, field.Name) {
+		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "EtcdMetricsPort", "HTTPOnlyURLs", "HTTPOnlyPaths", "UI", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "MaxLearners", "DisabledPaths", "settings"}, field.Name) {
 			continue // used directly by run
 		}
 		require.False(t, value.IsZero(), "give %s a value above", field.Name)

@@ -48,6 +48,11 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	t.VerifyClients, t.Members, t.CipherSuites, t.MinVersion = true, true, o.TLS.CipherSuites, o.TLS.MinVersion
 	o.PeerTLSUse = p.optional("peer-tls")
 	auto := p.cmd.Bool("peer-auto-tls") && t.CertFile == ""
+	onlyHTTP := len(o.ListenPeerURLs) > 0 && !p.securePeers
+	if o.PeerTLSUse == "" && o.Mode == cluster.Static && onlyHTTP && t.CertFile != "" && t.KeyFile != "" && t.CAFile == "" {
+		o.PeerTLSUse = peerTLSOff // as in etcd
+		p.note("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
+	}
 	if o.PeerTLSUse == "" {
 		o.PeerTLSUse = peerTLSOff
 		if t.CertFile != "" || auto || p.securePeers {
@@ -77,10 +82,13 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 // in etcd, a static member may run without it. Other nodes may not, because they send credentials to their peers.
 func (p *optionParser) peerAutoTLS(o *Options) {
 	const flag = "peer-auto-tls"
-	for _, other := range []string{"peer-key-file", "peer-trusted-ca-file", "peer-crl-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"} {
+	for _, other := range []string{"peer-key-file", "peer-crl-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"} {
 		if p.optional(other) != "" {
 			p.fail(other, "cannot be combined with --peer-auto-tls", "omit the flag, or specify a certificate with --peer-cert-file")
 		}
+	}
+	if p.optional("peer-trusted-ca-file") != "" { // etcd also ignores it
+		p.note("--peer-trusted-ca-file has no effect, because --peer-auto-tls does not verify certificates; to verify them, set --peer-cert-file")
 	}
 	without := func(key []byte) bool { return key == nil }
 	switch {

@@ -99,11 +99,11 @@ func run(ctx context.Context, o Options) error {
 	startService(ctx, svc)
 	server := httpd.New(n, httpd.Config{
 		Audit: audit.writer(), CertificateUsers: o.CertificateUsers, Browsers: o.Browsers, Network: network, TLSNetwork: secured, Log: log.Module("httpd"),
-		Limits: serverLimits, DisabledPaths: o.DisabledPaths,
+		Limits: serverLimits, DisabledPaths: o.DisabledPaths, HTTPOnlyPaths: o.HTTPOnlyPaths,
 	})
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
-	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics, EtcdReadiness: o.EtcdReadiness}
+	opsConfig := ops.Config{ClientMetrics: o.ClientMetrics, EtcdMetricsPort: o.EtcdMetricsPort}
 	if opsConfig.Metrics, err = metrics.Handler(n, server, metrics.Sources{Certificates: files.expiries}); err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -143,7 +143,11 @@ func run(ctx context.Context, o Options) error {
 		Node: n, Server: server, Ops: opsConfig, V3: o.V3,
 		Console: ui, Waiting: waiting, Started: started, Leave: leave, Log: log,
 		ClientPorts: func() ([]net.Listener, error) {
-			return listenAll(network, secured, o.ListenClientURLs, "--listen-client-urls")
+			urls := slices.DeleteFunc(slices.Clone(o.ListenClientURLs), func(u string) bool { return slices.Contains(o.HTTPOnlyURLs, u) })
+			return listenAll(network, secured, urls, "--listen-client-urls")
+		},
+		HTTPOnlyPorts: func() ([]net.Listener, error) {
+			return listenAll(network, secured, o.HTTPOnlyURLs, "--listen-client-http-urls")
 		},
 		OpsPorts: func() ([]net.Listener, error) {
 			listeners, err := listenAll(network, secured, o.ListenOpsURLs, "--listen-ops-urls")

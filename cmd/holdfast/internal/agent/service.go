@@ -129,7 +129,8 @@ func (s *service) logUsage(u kernel.Usage) {
 		s.quota = u.Quota
 		s.log.Infof("quota: the store uses %s of %s", formatSize(u.Size), formatSize(u.Quota))
 		if u.Quota > s.memory.MaxQuota() {
-			s.log.Warnf("quota: %s is too large for this node's %s of memory, so the node may run out of memory; add memory, or run: holdfast quota set %dMiB",
+			s.log.Warnf("quota: %s is too large for this node's %s of memory, so the node may run out of memory; "+
+				"add memory, or lower --quota-backend-bytes on every member that sets it and run: holdfast quota set %dMiB",
 				formatSize(u.Quota), formatSize(int64(s.memory)), s.memory.DefaultQuota()>>20)
 		}
 	}

@@ -117,3 +117,59 @@ func TestUnixSockets(t *testing.T) {
 	require.NoError(t, <-ended)
 	assert.NoFileExists(t, "tls.sock")
 }
+
+// The ports of --listen-client-http-urls and --listen-metrics-urls serve no more than they do in etcd.
+func TestRestrictedPorts(t *testing.T) {
+	for flag, want := range map[string]struct{ v2, v3 int }{
+		"--enable-grpc-gateway=true":  {v2: 404, v3: 200},
+		"--enable-grpc-gateway=false": {v2: 404, v3: 404},
+		"--enable-v2=true":            {v2: 200, v3: 200},
+		"--enable-v2=false":           {v2: 404, v3: 200},
+	} {
+		t.Run(flag, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			peer, err := process.FreeURL()
+			require.NoError(t, err)
+			o := optionsOf(t, flag, "--enable-pprof", "--listen-peer-urls", peer, "--listen-client-urls", "unix://client.sock",
+				"--listen-client-http-urls", "unix://http.sock", "--listen-metrics-urls", "unix://metrics.sock")
+			ctx, stop := context.WithCancel(t.Context())
+			defer stop()
+			ended := make(chan error, 1)
+			go func() { ended <- run(ctx, o) }()
+
+			// status returns 0 if there is no response.
+			status := func(socket, method, path string, http2 bool) int {
+				transport := &http.Transport{
+					DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", socket) },
+					Protocols:   new(http.Protocols),
+				}
+				transport.Protocols.SetUnencryptedHTTP2(http2)
+				transport.Protocols.SetHTTP1(!http2)
+				defer transport.CloseIdleConnections()
+				request, err := http.NewRequestWithContext(t.Context(), method, "http://localhost"+path, nil)
+				assert.NoError(t, err)
+				response, err := transport.RoundTrip(request)
+				if err != nil {
+					return 0
+				}
+				defer response.Body.Close()
+				return response.StatusCode
+			}
+			require.Eventually(t, func() bool { return status("http.sock", "GET", "/readyz", false) == 200 }, time.Minute, 10*time.Millisecond)
+			for path, want := range map[string]int{
+				"/health": 200, "/version": 200, "/metrics": 200, "/v2/keys/": want.v2,
+				"/v2/members": 404, "/v2/auth/users": 404, "/ui/": 404, "/v1/agent/self": 404, "/v1/snapshot": 404, "/api/v1/status": 404,
+			} {
+				assert.Equal(t, want, status("http.sock", "GET", path, false), path)
+			}
+			assert.Equal(t, want.v3, status("http.sock", "POST", "/v3/maintenance/status", false))
+			assert.NotZero(t, status("client.sock", "POST", "/etcdserverpb.KV/Put", true))
+			assert.Zero(t, status("http.sock", "POST", "/etcdserverpb.KV/Put", true))
+			for path, want := range map[string]int{"/health": 200, "/metrics": 200, "/debug/pprof/": 404, "/debug/kernel": 404} {
+				assert.Equal(t, want, status("metrics.sock", "GET", path, false), path)
+			}
+			stop()
+			require.NoError(t, <-ended)
+		})
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"path/filepath"
+	"strconv"
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/bucket"
@@ -38,13 +39,13 @@ func ParseQuota(text string) (int64, error) {
 // QuotaAdvice is the suggestion to append to an error from [ParseQuota].
 const QuotaAdvice = "use a value such as 2GiB, or a number of bytes"
 
-// quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default, and -1 the maximum.
+// quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default, and a negative number the maximum.
 func (p *optionParser) quota() int64 {
 	text := p.optional(kernel.SettingQuota)
 	if text == "" || text == "0" {
 		return 0
 	}
-	if text == "-1" {
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n < 0 {
 		return kernel.MaxQuotaBytes
 	}
 	bytes, err := ParseQuota(text)

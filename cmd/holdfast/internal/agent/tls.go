@@ -67,6 +67,9 @@ func (p *optionParser) tlsOptions(o *Options) {
 		years := max(p.atMost("self-signed-cert-validity", maxAutoTLSYears), 1)
 		o.AutoTLSLife = time.Duration(years) * 365 * 24 * time.Hour
 	}
+	if o.CertificateUsers && !usesTLS {
+		p.note("--client-cert-auth has no effect, and clients connect without a certificate, because no listener uses TLS; use https:// in --listen-client-urls")
+	}
 	o.ExpiryWarning = p.duration("cert-expiry-warning", 0)
 	t.Dials = t.VerifyClients && o.Mode == cluster.Client
 	for _, u := range o.AdvertiseClientURLs {
@@ -79,7 +82,7 @@ func (p *optionParser) tlsOptions(o *Options) {
 		p.fail("cert-file", "--key-file is missing", "specify the certificate's private key")
 	case t.KeyFile != "" && t.CertFile == "":
 		p.fail("key-file", "--cert-file is missing", "specify the matching certificate")
-	case p.cmd.Bool("client-cert-auth") && t.CAFile == "":
+	case o.CertificateUsers && usesTLS && t.CAFile == "":
 		p.fail("client-cert-auth", "requires a trusted CA", "set --trusted-ca-file")
 	case t.CRLFile != "" && t.CAFile == "":
 		p.fail("client-crl-file", "has no effect unless client certificates are required", "set --trusted-ca-file")

@@ -24,6 +24,7 @@ var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-cli
 
 // EtcdOptional lists the agent flags for which etcd treats an empty value like an absent flag.
 var EtcdOptional = strings.Fields(`listen-client-http-urls listen-ops-urls discovery cors host-whitelist
+	data-dir advertise-client-urls initial-advertise-peer-urls initial-cluster-token log-format
 	cert-file key-file trusted-ca-file client-crl-file client-cert-allowed-hostname cipher-suites
 	peer-cert-file peer-key-file peer-trusted-ca-file peer-crl-file peer-cert-allowed-cn peer-cert-allowed-hostname`)
 

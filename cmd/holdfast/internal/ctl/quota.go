@@ -31,7 +31,9 @@ func quotaCommand() *cli.Command {
 			{
 				Name: "set", Usage: "change the quota", ArgsUsage: "SIZE", Action: quotaSet,
 				Description: "SIZE is a number of bytes with an optional unit, such as 512MiB or 4GB. Each member needs\n" +
-					"at least four times the quota in memory. Lowering the quota never deletes data.",
+					"at least four times the quota in memory. Lowering the quota never deletes data.\n\n" +
+					"When you lower the quota, also lower --quota-backend-bytes on every member that sets it.\n" +
+					"Otherwise, the next restart of such a member raises the quota again.",
 			},
 		},
 	}

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node/cluster"
 
@@ -50,6 +51,9 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	dir := cmd.String("data-dir")
+	if named := agent.NamedDataDirs(); !cmd.IsSet("data-dir") && len(named) > 0 {
+		return program.Usage(cmd, "--data-dir is required, because the working directory contains %s", strings.Join(named, ", "))
+	}
 	r, err := cluster.OpenRecovery(ctx, dir, network, cmd.Root().ErrWriter)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)

@@ -145,10 +145,11 @@ func (f *File) Write(ctx context.Context, c *client.Client) error {
 		}
 	}
 	granted := map[int64]bool{0: true}
+	maxOps := mvcc.DefaultTxnOps
 	for rest := f.V3; len(rest) > 0; {
 		var txn pb.TxnRequest
-		for size := 0; len(rest) > 0 && len(txn.Success) < mvcc.DefaultTxnOps; rest = rest[1:] {
-			kv := rest[0]
+		size := 0
+		for _, kv := range rest[:min(len(rest), maxOps)] {
 			if size += len(kv.Key) + len(kv.Value); size > batchBytes && len(txn.Success) > 0 {
 				break
 			}
@@ -162,7 +163,13 @@ func (f *File) Write(ctx context.Context, c *client.Client) error {
 			put := &pb.PutRequest{Key: []byte(kv.Key), Value: []byte(kv.Value), Lease: kv.Lease}
 			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 		}
-		if err := c.WriteV3(ctx, "kv/txn", &txn, new(pb.TxnResponse)); err != nil {
+		err := c.WriteV3(ctx, "kv/txn", &txn, new(pb.TxnResponse))
+		switch {
+		case err == nil:
+			rest = rest[len(txn.Success):]
+		case len(txn.Success) > 1 && (errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)):
+			maxOps = len(txn.Success) / 2 // the member's limits are below the defaults
+		default:
 			return fmt.Errorf("v3 keys from %.200q: %w", txn.Success[0].GetRequestPut().Key, err)
 		}
 	}
