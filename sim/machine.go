@@ -3,7 +3,6 @@ package sim
 import (
 	"bytes"
 	"fmt"
-	"strconv"
 
 	"holdfast/sim/build"
 	"holdfast/sim/disk"
@@ -70,7 +69,6 @@ func (m *machine) environment() (env []string) {
 	set(member && plan.Priorities != Priorities{}, build.PrioritiesEnv, plan.Priorities.variable())
 	set(member && !plan.Punctual, build.DelayEnv, d.lateness(who))
 	set(member && !plan.Punctual && plan.Preempts, build.InterruptsEnv, d.interrupts(who, plan.PreemptsOften))
-	set(member && plan.Discovery, note.DiscoveryEnv, strconv.FormatBool(m.membership.ran && !m.isForeign()))
 	set(true, patch.VariantVariable, plan.Mutant)
 	set(member, limits.Variable, limits.Encode(plan.Limits))
 	// The recovery drill needs the members' password hashing limit to verify the passwords on the recovered disk.

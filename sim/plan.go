@@ -29,8 +29,6 @@ type Plan struct {
 	Spares int `json:"spares,omitempty"`
 	// Formation specifies how the nodes discover their cluster. The zero value is a static cluster.
 	Formation Formation `json:"formation,omitzero"`
-	// Discovery makes the members of a static cluster obtain the initial cluster from a discovery service.
-	Discovery bool `json:"discovery,omitempty"`
 	// Segment latency is uniform between Min and Max, scaled by a per-link factor. TailPerMille of the segments are
 	// delayed by up to an additional TailMax.
 	LatencyMinNanos int64 `json:"latency_min"`
@@ -169,7 +167,6 @@ const (
 	drawQuota
 	drawTheme
 	drawThemeWorkloads
-	drawDiscovery
 	drawClients  = 100 // base; one per workload
 	drawFaultMix = 200 // base; two per kind of fault
 )
@@ -303,7 +300,6 @@ func Derive(o Options) Plan {
 	p.Spares = drawSpareMachines(d, &o)
 	p.Workloads = theme.drawWork(d, o.Workloads)
 	p.Priorities, p.Preempts = drawPriorities(d, o.Schedule), d.at(forInterrupts, 0, 0)%2 == 1
-	p.Discovery = o.Formation == "" && d.at(forOptions, drawDiscovery, 0)%4 == 0
 	if p.WorkTakesTime = d.at(forOptions, drawPaidWork, 0)%3 == 0; p.WorkTakesTime {
 		// A member that takes seconds to install a snapshot never catches up unless enough log is retained.
 		p.Knobs.TrailingBytes = max(p.Knobs.TrailingBytes, paidTrailingBytes)
@@ -435,9 +431,6 @@ func (p *Plan) Lines() []string {
 	}
 	if p.Forms() {
 		lines = append(lines, p.Formation.String())
-	}
-	if p.Discovery {
-		lines = append(lines, "members use a discovery service")
 	}
 	if p.RoundNanos > 0 {
 		lines = append(lines, fmt.Sprintf("clients start operations in bursts, every %v", d(p.RoundNanos)))

@@ -77,8 +77,6 @@ type Config struct {
 	ClientURLs []string
 	// Initial lists the members of a new static cluster, including this member. Default: only this member.
 	Initial []InitialMember
-	// Discovery, if not nil, supplies the initial members instead of Initial. Token is then the discovery token.
-	Discovery Discovery
 	// Existing indicates that this member has been added to an existing cluster. The member then never bootstraps, and
 	// waits for the leader to replicate to it.
 	Existing bool
@@ -121,15 +119,6 @@ type Config struct {
 	// Fatal and Log are as in replica.Config.
 	Fatal func(error)
 	Log   *logs.Logger
-}
-
-// Discovery is a service through which the members of a new cluster find each other. Its errors include advice for the
-// operator.
-type Discovery interface {
-	// Registered reports whether a member with the given ID has registered.
-	Registered(ctx context.Context, id uint64) (bool, error)
-	// Join registers this member, waits until all members have registered, and returns them.
-	Join(ctx context.Context, id uint64) ([]InitialMember, error)
 }
 
 // apiVersion is the cluster version: the version of etcd's API that all members support.

@@ -52,11 +52,7 @@ func (m *Member) compareFlags(id memberIdentity) error {
 		m.logIgnoredFlag("--initial-cluster with "+strings.Join(given, ","), "the current members are "+strings.Join(members, ","))
 	}
 	if computed := memberID(own, m.cfg.Token); computed != id.Member && m.cfg.Token != DefaultToken && !m.cfg.Existing {
-		flag := "--initial-cluster-token "
-		if m.cfg.Discovery != nil {
-			flag = "--discovery with "
-		}
-		m.logIgnoredFlag(flag+m.cfg.Token, fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, computed))
+		m.logIgnoredFlag("--initial-cluster-token "+m.cfg.Token, fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, computed))
 	}
 	return nil
 }

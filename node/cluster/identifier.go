@@ -13,7 +13,7 @@ import (
 	"holdfast/node/replica"
 )
 
-// identifier determines the IDs of a member before its replica starts. Discovery sets cfg.Initial.
+// identifier determines the IDs of a member before its replica starts.
 type identifier struct{ cfg *Config }
 
 // identify returns this member's identity. found is the identity assigned to a formerly idle server. If found is nil or
@@ -36,11 +36,6 @@ func (d identifier) identify(ctx context.Context, found *memberIdentity) (id mem
 	if d.cfg.Existing {
 		id, err = d.identifyExisting(ctx)
 		return id, false, err
-	}
-	if d.cfg.Discovery != nil {
-		if err := d.discover(ctx, id.Member); err != nil {
-			return id, false, err
-		}
 	}
 	id, err = d.identifyInitial(ctx)
 	return id, false, err
@@ -204,32 +199,6 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 		cause, advice = ErrNotMember, "add this member first with 'holdfast member add', using its advertised peer URL"
 	}
 	return id, fmt.Errorf("start: --initial-cluster-state existing: %w: %s; %s", cause, strings.Join(failures, ", "), advice)
-}
-
-// discover obtains the initial members from the discovery service.
-//
-// A registered member without a log was either interrupted while waiting for its peers, or has lost its
-// disk. To distinguish the two cases, raft/id is written before registration. begun is the member ID in
-// that file, or 0.
-func (d identifier) discover(ctx context.Context, begun uint64) error {
-	id := memberID(d.cfg.peerURL(), d.cfg.Token)
-	if begun != id {
-		registered, err := d.cfg.Discovery.Registered(ctx, id)
-		if err != nil {
-			return err
-		}
-		if registered {
-			return fmt.Errorf("start: %s: member %016x is registered with the discovery service but has no log in this directory: %w; if its disk was lost, run 'holdfast member remove %016x', then add it again; if the cluster never formed, use a new discovery token",
-				d.cfg.DataDir, id, ErrBootstrapped, id)
-		}
-		// Use a provisional cluster ID until all members are known.
-		if err := saveIdentity(d.cfg.DataDir, memberIdentity{Member: id, Cluster: clusterID([]uint64{id})}); err != nil {
-			return err
-		}
-	}
-	var err error
-	d.cfg.Initial, err = d.cfg.Discovery.Join(ctx, id)
-	return err
 }
 
 // errRemoved returns the error for a member that was removed from its cluster.

@@ -46,24 +46,7 @@ func member(args []string) error {
 		}
 		run.Initial = append(run.Initial, cluster.InitialMember{Name: peer, PeerURLs: []string{url}})
 	}
-	if registered, err := strconv.ParseBool(os.Getenv(note.DiscoveryEnv)); err == nil && !existing {
-		run.Discovery, run.Initial = discovery{registered, run.Initial}, nil
-	}
 	return serve(args[1], *run, daemon.Config{})
-}
-
-// discovery implements cluster.Discovery for a service with which all other initial members have registered.
-type discovery struct {
-	registered bool
-	members    []cluster.InitialMember
-}
-
-// Registered implements cluster.Discovery.
-func (d discovery) Registered(context.Context, uint64) (bool, error) { return d.registered, nil }
-
-// Join implements cluster.Discovery.
-func (d discovery) Join(context.Context, uint64) ([]cluster.InitialMember, error) {
-	return d.members, nil
 }
 
 func dataDir(name string) string { return "/" + name + ".data" }

@@ -34,10 +34,6 @@ func ParseKnobs(arg string) (k Knobs, err error) {
 	return k, nil
 }
 
-// DiscoveryEnv is the environment variable that makes a member obtain the initial cluster from a discovery service. Its
-// value is "true" if the member has already registered with the service, and "false" otherwise.
-const DiscoveryEnv = "HOLDFAST_DISCOVERY"
-
 // Drill describes a recovery drill, which runs on a copy of a member's disk.
 type Drill struct {
 	Name string `json:"name"`

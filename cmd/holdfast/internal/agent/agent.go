@@ -175,7 +175,6 @@ func flags() []cli.Flag {
 			text("initial-cluster", "", "all `MEMBERS` of a static cluster, as comma-separated name=peer-url pairs"),
 			text("initial-cluster-state", stateNew, "initial cluster `STATE`: new, or existing for a member added with \"holdfast member add\""),
 			text("initial-cluster-token", cluster.DefaultToken, "`TOKEN` that distinguishes clusters that use the same addresses"),
-			text("discovery", "", "etcd v2 discovery `URL` used to form a new cluster"),
 		}),
 		cmdline.Category("Consul-style cluster formation", []cli.Flag{
 			flag("bootstrap", "create a single-member cluster; use on the first node only"),

@@ -40,8 +40,6 @@ func (p *optionParser) consulOptions(o *Options) {
 		p.fail("bootstrap-expect", "cannot be combined with --bootstrap", "remove one of the flags")
 	case o.Mode != cluster.Static && strings.Contains(strings.Join(o.AdvertisePeerURLs, ","), "%"):
 		p.fail("initial-advertise-peer-urls", "gossip does not support IPv6 zones", "advertise an address that is not link-local, or use --initial-cluster")
-	case o.Mode != cluster.Static && o.Discovery != nil:
-		p.fail("discovery", "cannot be combined with --server or --client", "remove one of the flags")
 	case o.Mode != cluster.Static && o.InitialCluster != nil:
 		p.fail("initial-cluster", "cannot be combined with --server or --client", "remove one of the flags")
 	}

@@ -69,7 +69,6 @@ type Options struct {
 	ClientMetrics       bool                    // serve /metrics on the client port
 	UI                  bool                    // serve the web console
 	InitialCluster      []cluster.InitialMember // in flag order; nil for a single-member cluster
-	Discovery           *url.URL                // discovery token URL, or nil
 	InitialClusterState string                  // stateNew or stateExisting
 	InitialClusterToken string
 	HeartbeatInterval   time.Duration
@@ -148,7 +147,6 @@ func (p *optionParser) agentOptions() Options {
 	o.HTTPOnlyURLs = p.listenURLs("listen-client-http-urls")
 	o.ListenClientURLs = slices.Concat(o.ListenClientURLs, o.HTTPOnlyURLs)
 	p.peerOptions(&o)
-	o.Discovery = p.discovery()
 	o.DeadServerAfter, o.MaxClockOffset = p.deadServerAfter(), p.maxClockOffset()
 	o.SocketDir, o.LicenseKey = p.optional("socket-dir"), p.licenseKey()
 	o.BackupDirs, o.Browsers = p.backupDirs(), p.browserPolicy(&o)
@@ -397,23 +395,6 @@ func (p *optionParser) listenURLs(flag string) []string {
 		}
 	}
 	return list
-}
-
-func (p *optionParser) discovery() *url.URL {
-	const flag = "discovery"
-	text := p.optional(flag)
-	if text == "" {
-		return nil
-	}
-	u, err := client.ParseURL(strings.TrimRight(text, "/"))
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" || u.Path == "" || u.RawQuery != "" {
-		p.fail(flag, "invalid discovery URL", "use the form http://HOST:PORT/v2/keys/discovery/TOKEN")
-		return nil
-	}
-	if p.cmd.IsSet("initial-cluster") {
-		p.fail(flag, "cannot be combined with --initial-cluster", "remove one of the flags")
-	}
-	return u
 }
 
 // parseInitialCluster parses a member list in the format of --initial-cluster. As in etcd, a member with several peer URLs

@@ -2,7 +2,6 @@ package agent
 
 import (
 	"crypto/tls"
-	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -106,7 +105,7 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 	all := Options{
 		Name: "n1", DataDir: "d", ListenPeerURLs: []string{"http://10.0.0.1:3"}, AdvertisePeerURLs: []string{"http://10.0.0.1:3"},
 		AdvertiseClientURLs: []string{"http://10.0.0.1:1"}, InitialCluster: []cluster.InitialMember{{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
-		Discovery: &url.URL{Path: "/v2/keys/token"}, InitialClusterState: stateExisting, InitialClusterToken: "t",
+		InitialClusterState: stateExisting, InitialClusterToken: "t",
 		HeartbeatInterval: time.Second, ElectionTimeout: time.Second, SnapshotCount: 1000, HistoryEvents: 5, QuotaBytes: 4096,
 		Mode: cluster.Server, Bootstrap: true, BootstrapExpect: 3, DeadServerAfter: time.Hour, Join: []string{"a:1"}, RetryJoin: []string{"b:1"}, Encrypt: [][]byte{{1}},
 		BackupDirs: []string{"/srv/backup"}, JoinAuthorization: "Bearer t", Datacenter: "west",

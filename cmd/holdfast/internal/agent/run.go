@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/bucket"
-	"holdfast/cmd/holdfast/internal/discovery"
 	"holdfast/cmd/holdfast/internal/gossip"
 	"holdfast/cmd/holdfast/internal/host"
 	"holdfast/cmd/holdfast/internal/limits"
@@ -266,15 +265,6 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 		c.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) { return gossip.Start(c, options) }
 	}
 	tune(&c.Replica)
-	if o.Discovery == nil {
-		return c
-	}
-	// Use only the path as the token, because members may reach the service at different addresses.
-	c.Token = o.Discovery.Path
-	c.Discovery = discovery.New(o.Discovery, cluster.InitialMember{Name: c.Name, PeerURLs: c.PeerURLs}, func(text string) ([]cluster.InitialMember, error) {
-		members, _, err := parseInitialCluster(text)
-		return members, err
-	}, log.Module("discovery"))
 	return c
 }
 

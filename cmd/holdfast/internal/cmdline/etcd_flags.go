@@ -13,7 +13,7 @@ import (
 
 // SharedWithEtcd lists the agent flags that have the same name and meaning in etcd.
 var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-client-http-urls advertise-client-urls
-	listen-peer-urls initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token discovery
+	listen-peer-urls initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token
 	heartbeat-interval election-timeout snapshot-count quota-backend-bytes enable-pprof cors host-whitelist log-level log-format
 	max-request-bytes max-txn-ops max-concurrent-streams grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout
 	watch-progress-notify-interval auth-token auth-token-ttl enable-grpc-gateway enable-v2 max-learners
@@ -23,7 +23,7 @@ var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-cli
 	peer-cert-allowed-cn peer-cert-allowed-hostname`)
 
 // EtcdOptional lists the agent flags for which etcd treats an empty value like an absent flag.
-var EtcdOptional = strings.Fields(`listen-client-http-urls listen-ops-urls discovery cors host-whitelist
+var EtcdOptional = strings.Fields(`listen-client-http-urls listen-ops-urls cors host-whitelist
 	data-dir advertise-client-urls initial-advertise-peer-urls initial-cluster-token log-format
 	cert-file key-file trusted-ca-file client-crl-file client-cert-allowed-hostname cipher-suites
 	peer-cert-file peer-key-file peer-trusted-ca-file peer-crl-file peer-cert-allowed-cn peer-cert-allowed-hostname`)
@@ -97,10 +97,11 @@ func CheckFeatureGates(text string) error {
 var EtcdRejected = map[string]string{
 	"force-new-cluster":        "forcing a new cluster at startup is not supported; if quorum is permanently lost, run: holdfast recover --data-dir DATA_DIR",
 	"proxy":                    "proxy mode is not supported; start a client agent with --client and --retry-join",
+	"discovery":                "v2 discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",
 	"discovery-srv":            "DNS SRV discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",
-	"discovery-proxy":          "discovery through a proxy is not supported; allow direct access to the service, or use --initial-cluster",
-	"discovery-token":          "v3 discovery is not supported; use --discovery or --initial-cluster",
-	"discovery-endpoints":      "v3 discovery is not supported; use --discovery or --initial-cluster",
+	"discovery-proxy":          "v2 discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",
+	"discovery-token":          "v3 discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",
+	"discovery-endpoints":      "v3 discovery is not supported; use --initial-cluster, or --server with --retry-join HOST",
 	"peer-client-cert-file":    "separate peer client certificates are not supported; use --peer-cert-file with a certificate for both server and client authentication",
 	"peer-client-key-file":     "separate peer client keys are not supported; use --peer-key-file",
 	"client-cert-allowed-cn":   "client certificates cannot be restricted by common name; use --client-cert-allowed-hostname, or enable authentication and set --client-cert-auth",

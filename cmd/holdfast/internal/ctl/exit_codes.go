@@ -92,7 +92,7 @@ func deniedV3(err error) bool {
 // report prints the failure of a command, and returns the exit code.
 func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) int {
 	code := failure.Code
-	if code == program.ExitFailed && line.Command.Name != cmdline.AgentCommand { // the agent's errors may wrap client errors from discovery
+	if code == program.ExitFailed && line.Command.Name != cmdline.AgentCommand { // the exit codes describe the failures of clients
 		code = exitCode(failure)
 	}
 	switch {
