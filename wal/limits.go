@@ -5,8 +5,8 @@ const (
 	// MaxEntryDataBytes limits the combined size of an entry's Data and Extensions.
 	MaxEntryDataBytes = 16 << 20
 	// DefaultSegmentBytes is the default of Options.SegmentBytes, the size at which a segment is
-	// full. The entry that fills a segment may exceed it. The last segment is also kept in memory
-	// (see tidwallLog).
+	// full. The entry that fills a segment may exceed it. tidwall/wal also keeps the last segment
+	// in memory.
 	DefaultSegmentBytes = 4 << 20
 	// MaxSegmentBytes limits Options.SegmentBytes, because offsets within a segment are 32 bits.
 	MaxSegmentBytes = 1 << 30
@@ -24,9 +24,6 @@ const (
 
 	// readAheadBytes is the minimum size of a read from a segment. Lagging followers read sequentially.
 	readAheadBytes = 64 << 10
-	// maxReservedBytes limits the buffer that is preallocated for the last segment. The buffer can still grow beyond
-	// it.
-	maxReservedBytes = 8 << 20
 	// scratchBytes is the largest encoding buffer that is kept for the next StoreLogs call.
 	scratchBytes = 4 << 20
 )

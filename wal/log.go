@@ -68,7 +68,7 @@ type appender interface {
 }
 
 // openAppender opens tidwall/wal. Tests replace it to make writes fail or hang.
-var openAppender = openTidwallLog
+var openAppender = func(dir string, o *tidwall.Options) (appender, error) { return tidwall.Open(dir, o) }
 
 // Log is a raft.LogStore on disk. It is safe for concurrent use, and reads never wait for a sync.
 //

@@ -94,7 +94,6 @@ var ofV3 = []Limit{
 
 var ofLog = []Limit{
 	{Package: "wal", Const: "readAheadBytes", Type: "int64", Low: 64, High: 4 << 10},
-	{Package: "wal", Const: "maxReservedBytes", Low: 64, High: 4 << 10},
 	{Package: "wal", Const: "scratchBytes", Low: 64, High: 4 << 10},
 	{Package: "wal", Const: "minPreallocatedBytes", Type: "int64", Low: 64, High: 4 << 10},
 	{Package: "wal", Const: "maxPreallocatedBytes", Type: "int64", Low: 4 << 10, High: 64 << 10},
