@@ -318,7 +318,7 @@ func Derive(o Options) Plan {
 		}
 		if p.WorkTakesTime {
 			// Without its cache, a leader rereads entries for every request and cannot keep up with the clients.
-			p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "wal.DefaultCacheBytes" })
+			p.dropLimit("wal.DefaultCacheBytes")
 		}
 		if p.RoundNanos > 0 {
 			p.useBursts(p.RoundNanos)
@@ -352,7 +352,7 @@ func Derive(o Options) Plan {
 func (p *Plan) useBursts(interval int64) {
 	p.RoundNanos = interval
 	// A leader disconnects a member whose unsent responses exceed this limit, so a small value would break every burst.
-	p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == "node/replica.maxUnsentBytes" })
+	p.dropLimit("node/replica.maxUnsentBytes")
 }
 
 // drawSpareMachines chooses the number of spare machines. Membership faults require at least one.

@@ -32,6 +32,14 @@ func (p *Plan) limit(name string) int64 {
 
 // setLimit overrides the named limit, replacing any previous override.
 func (p *Plan) setLimit(name string, value int64) {
-	p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == name })
+	p.dropLimit(name)
 	p.Limits = append(p.Limits, limits.Value{Limit: name, Value: value})
+}
+
+// dropLimit restores a limit to its production value.
+func (p *Plan) dropLimit(name string) {
+	p.Limits = slices.DeleteFunc(p.Limits, func(v limits.Value) bool { return v.Limit == name })
+	if len(p.Limits) == 0 {
+		p.Limits = nil // as after a decision log is read
+	}
 }
