@@ -144,8 +144,8 @@ func (t *timing) configure(rf *raftInstance) {
 		c.LeaderLeaseTimeout = t.cfg.ElectionTimeout // unused, but ReloadConfig rejects a lease above HeartbeatTimeout
 		if rf.State() == raft.Leader {
 			c.HeartbeatTimeout = t.cfg.ElectionTimeout // raft derives the interval between heartbeats from it
-			// A leader is more patient than its followers, so that it survives the first writes on disks that have just
-			// become slow.
+			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks that
+			// have just become slow.
 			c.LeaderLeaseTimeout = max(2*t.cfg.ElectionTimeout, c.ElectionTimeout)
 		}
 	})

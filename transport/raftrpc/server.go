@@ -112,7 +112,9 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 		r.Addr = []byte(Qualify(raft.ServerAddress(r.Addr), raft.ServerID(r.ID)))
 	}
 	if r, ok := rpc.command.(*raft.AppendEntriesRequest); ok {
-		t.forgetPeers()
+		if r.Term >= t.cfg.CurrentTerm() { // otherwise the sender has been deposed
+			t.forgetPeers()
+		}
 		if string(r.ID) != string(rc.leader) {
 			rc.leader = raft.ServerID(r.ID)
 		}
