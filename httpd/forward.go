@@ -21,7 +21,7 @@ const (
 	// authorizeTimeout limits how long a client agent waits for a member to authorize a request.
 	authorizeTimeout = 4 * time.Second
 	// upstreamCheckTimeout limits a client agent's readiness check. It covers the round trips to a member and that
-	// member's quorum read, which may take two election timeouts.
+	// member's quorum read. A member on a very slow disk allows itself longer.
 	upstreamCheckTimeout = 5 * time.Second
 	// proxyRetryPause is the pause before a request that no member has accepted is retried.
 	proxyRetryPause = 20 * time.Millisecond

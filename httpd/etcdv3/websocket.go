@@ -122,12 +122,15 @@ func (c *socketCall) readRequests() {
 			return
 		}
 		if count > 0 {
-			if c.method.shape != bidiStream {
-				continue
-			}
 			c.timeout.Reset(c.conn.BodyTimeout())
 		}
-		if c.readRequest(message) != nil {
+		if count == 0 || c.method.shape == bidiStream {
+			err = c.readRequest(message)
+		} else {
+			_, err = io.Copy(io.Discard, message)
+			c.timeout.Stop()
+		}
+		if err != nil {
 			return
 		}
 	}
