@@ -127,7 +127,7 @@ func flags() []cli.Flag {
 		}),
 		cmdline.Category("Networking", []cli.Flag{
 			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic; the scheme is http, https, unix or unixs"),
-			text("listen-client-http-urls", "", "additional `URLS` that serve only health checks, metrics and the v3 JSON gateway, and are not advertised"),
+			text("listen-client-http-urls", "", "additional `URLS` for health checks, metrics, debugging and the v3 JSON gateway, and for v2 keys if --enable-v2 is set explicitly; they are not advertised"),
 			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
 			text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
 			text("initial-advertise-peer-urls", "", "comma-separated peer `URLS` to advertise (default: the first of --listen-peer-urls)"),

@@ -31,7 +31,8 @@ func checkStart(cmd *cli.Command, o Options) error {
 	_, peerErr := files.peerNetwork(&o, transport.TCP(), nil)
 	err := errors.Join(
 		clientErr, peerErr, files.check(),
-		checkPorts(o.ListenClientURLs, "--listen-client-urls", running),
+		checkPorts(o.fullClientURLs(), "--listen-client-urls", running),
+		checkPorts(o.HTTPOnlyURLs, "--listen-client-http-urls", running),
 		checkPorts(o.ListenPeerURLs, "--listen-peer-urls", running))
 	if !o.OptionalOpsPort {
 		err = errors.Join(err, checkPorts(o.ListenOpsURLs, "--listen-ops-urls", running))

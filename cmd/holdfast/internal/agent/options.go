@@ -58,7 +58,7 @@ type Options struct {
 	DataDir string
 
 	ListenClientURLs    []string
-	HTTPOnlyURLs        []string // those of ListenClientURLs that come from --listen-client-http-urls
+	HTTPOnlyURLs        []string // the end of ListenClientURLs, which comes from --listen-client-http-urls
 	AdvertiseClientURLs []string
 	ListenPeerURLs      []string
 	AdvertisePeerURLs   []string // sorted, as in etcd
@@ -467,9 +467,15 @@ func (p *optionParser) checkSharedPorts(o Options) {
 			owners[address] = flag
 		}
 	}
-	claim("listen-client-urls", o.ListenClientURLs)
+	claim("listen-client-urls", o.fullClientURLs())
+	claim("listen-client-http-urls", o.HTTPOnlyURLs)
 	claim("listen-peer-urls", o.ListenPeerURLs)
 	claim("listen-ops-urls", o.ListenOpsURLs)
+}
+
+// fullClientURLs returns the client URLs that serve every API, which are those of --listen-client-urls.
+func (o *Options) fullClientURLs() []string {
+	return o.ListenClientURLs[:len(o.ListenClientURLs)-len(o.HTTPOnlyURLs)]
 }
 
 // ParseAddress validates a URL of the form http://host:port or https://host:port, and returns it without a trailing

@@ -142,8 +142,7 @@ func run(ctx context.Context, o Options) error {
 		Node: n, Server: server, Ops: opsConfig, V3: o.V3,
 		Console: ui, Waiting: waiting, Started: started, Leave: leave, Log: log,
 		ClientPorts: func() ([]net.Listener, error) {
-			urls := slices.DeleteFunc(slices.Clone(o.ListenClientURLs), func(u string) bool { return slices.Contains(o.HTTPOnlyURLs, u) })
-			return listenAll(network, secured, urls, "--listen-client-urls")
+			return listenAll(network, secured, o.fullClientURLs(), "--listen-client-urls")
 		},
 		HTTPOnlyPorts: func() ([]net.Listener, error) {
 			return listenAll(network, secured, o.HTTPOnlyURLs, "--listen-client-http-urls")
