@@ -28,11 +28,18 @@ func (w *world) outageAtEnd(m *machine, e engine.Exit) {
 	case m.membership.outside && e.Exited && !m.cond.excuses(e, w.Now()):
 		from = cmp.Or(m.membership.closed, w.Now()) + int64(httpd.ShutdownTimeout)*9/10
 	case m.cond.stopRequested > 0 && e.Exited && e.Code == 0:
-		from = m.cond.stopRequested + int64(httpd.ShutdownTimeout)*1_000_000/(1_000_000+engine.MaxDriftPPM)
+		from = m.shutdownDeadline()
+	case m.cond.stopRequested > 0: // a fault ended the shutdown, possibly after its deadline
+		from = min(from, m.shutdownDeadline())
 	}
 	if from <= w.Now() {
 		w.outage(m, from)()
 	}
+}
+
+// shutdownDeadline returns the earliest time at which a requested shutdown may close connections forcibly.
+func (m *machine) shutdownDeadline() int64 {
+	return m.cond.stopRequested + int64(httpd.ShutdownTimeout)*1_000_000/(1_000_000+engine.MaxDriftPPM)
 }
 
 // countStopProbes counts the writes that were in flight when their member began a graceful shutdown.

@@ -32,6 +32,17 @@ const (
 	finishWithin = 40_000_000_000
 )
 
+// finishNanos returns finishWithin, extended for the runs that need more time.
+func (p *Plan) finishNanos() int64 {
+	switch {
+	case p.Forms():
+		return finishWithin + 3*formWithin // the read-back starts later and waits for each unavailable node
+	case p.Slowdown.step() > 0:
+		return 2 * finishWithin * int64(p.machines()) // each read from each member takes two slow steps
+	}
+	return finishWithin
+}
+
 // Run simulates a cluster and its clients, first with faults and then without. It returns an error only for problems
 // with the options, the module or the host. Failures of the cluster are described in the report.
 func Run(ctx context.Context, o Options) (_ *Report, err error) {
@@ -64,13 +75,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	w.toys = len(o.memberArgs) > 0
 	w.timeline.head()
 	s := newScenario(w, d.Faults, o.memberArgs)
-	limit := d.Plan.EndNanos + finishWithin
-	if d.Plan.Forms() {
-		limit += 3 * formWithin // the read-back starts later and waits for each unavailable node
-	}
-	if d.Plan.Slowdown.step() > 0 {
-		limit += 3 * finishWithin // each read of the read-back is slow
-	}
+	limit := d.Plan.EndNanos + d.Plan.finishNanos()
 	if len(d.Plan.Workloads) == 0 {
 		limit = d.Plan.EndNanos // no clients to wait for
 	}

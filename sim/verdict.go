@@ -192,7 +192,7 @@ func checked(list []jepsen.Result) string {
 // acknowledged in time, if any was sent, and the final read-back must succeed on every surviving member.
 func (w *world) progress(history, v3 jepsen.History, finished bool) string {
 	if !finished && len(w.crashes) == 0 {
-		return fmt.Sprintf("clients did not finish within %v after the end of the run", time.Duration(finishWithin))
+		return fmt.Sprintf("clients did not finish within %v after the end of the run", time.Duration(w.plan.finishNanos()))
 	}
 	if len(w.plan.Workloads) == 0 {
 		return ""
