@@ -86,9 +86,9 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) 
 // change while the copy is running.
 func (m *Mover) reclaimAddress(ctx context.Context) {
 	for _, addr := range m.addresses.Others() {
-		ctx, cancel := context.WithTimeout(ctx, m.roster.ElectionTimeout())
-		defer cancel()
-		info, err := QueryClusterInfo(ctx, m.cfg.Network, addr)
+		queryCtx, cancel := context.WithTimeout(ctx, 2*m.roster.ElectionTimeout()) // the peer may query its leader
+		info, err := QueryClusterInfo(queryCtx, m.cfg.Network, addr)
+		cancel()
 		if err != nil || info.Freshness != UpToDate || info.Lineage != m.cfg.Mux.Identity().Lineage {
 			continue
 		}
@@ -105,7 +105,10 @@ func (m *Mover) reclaimAddress(ctx context.Context) {
 		if members.BecomesLoopback(own.String(), known.String()) {
 			return
 		}
-		if err := m.Announce(ctx, []string{own.String()}); err != nil {
+		announceCtx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout())
+		err = m.Announce(announceCtx, []string{own.String()})
+		cancel()
+		if err != nil {
 			m.cfg.Log.WarnRecurring(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own), err)
 			return
 		}

@@ -73,8 +73,12 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	end := time.Now()
 	took := end.Sub(begin)
 	reusable := it.t.onRequestDone(rc, end, err)
-	if err == nil {
+	// Rejections count too, because they are all that a removed or displaced member receives. A peer that waited for
+	// raft until the timeout, however, has stalled.
+	if err == nil || errors.Is(err, ErrRemote) && took < timeout {
 		it.t.recordResponse(req, begin, end, response.latency)
+	}
+	if err == nil {
 		err = req.decode(response.payload)
 	}
 	active := it.removeInflight(rc)

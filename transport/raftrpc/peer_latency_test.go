@@ -1,6 +1,8 @@
 package raftrpc
 
 import (
+	"errors"
+	"net"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -50,5 +52,23 @@ func TestLateVoteRaisesLatency(t *testing.T) {
 		assert.Equal(t, late, p.caller.SlowestLatency())
 		time.Sleep(time.Minute)
 		assert.Zero(t, p.caller.SlowestLatency(), "a silent peer is forgotten")
+	})
+}
+
+// A server that its peers reject still learns that the network is slow. Otherwise its attempts to rejoin would time out.
+func TestRejectionsRaiseLatency(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const roundTrip = 600 * time.Millisecond
+		p := newPair(t, func(c *Config) {
+			c.Admit = func(net.Conn, Class, raft.RPCHeader) error {
+				time.Sleep(roundTrip)
+				return errors.New("not a member")
+			}
+		}, agree)
+		for range 2 {
+			err := p.h.RequestPreVote("s2", "s2:2380", &raft.RequestPreVoteRequest{RPCHeader: headerOf("s1"), Term: 1}, &raft.RequestPreVoteResponse{})
+			require.ErrorIs(t, err, ErrRemote)
+		}
+		assert.Equal(t, roundTrip, p.caller.SlowestLatency())
 	})
 }

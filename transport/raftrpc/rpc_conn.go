@@ -61,8 +61,8 @@ func (rc *rpcConn) readRest(raw *[headerBytes]byte, h header, reserve func(int) 
 	return frame{h, payload}, checkSum(raw, h, payload)
 }
 
-// readResponse reads the response to the last request, which was of kind k. The caller sets the deadline. After any
-// error but ErrRemote the connection must be closed.
+// readResponse reads the response to the last request, which was of kind k. The caller sets the deadline. With
+// ErrRemote, the frame is still valid. After any other error the connection must be closed.
 func (rc *rpcConn) readResponse(k kind) (frame, error) {
 	var raw [headerBytes]byte
 	h, err := rc.readHeader(&raw)
@@ -78,7 +78,7 @@ func (rc *rpcConn) readResponse(k kind) (frame, error) {
 		return frame{}, fmt.Errorf("read response: %w", err)
 	}
 	if f.kind == kindError {
-		return frame{}, fmt.Errorf("%w: %q", ErrRemote, f.payload)
+		return f, fmt.Errorf("%w: %q", ErrRemote, f.payload)
 	}
 	return f, nil
 }
