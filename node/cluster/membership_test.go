@@ -287,12 +287,16 @@ func TestRemovedWithItsOnlyPeer(t *testing.T) {
 // A new member announces its start even before it has a configuration, so that it need not wait for the leader's
 // pending connection attempt to time out.
 func TestNewMemberAnnouncesItsStart(t *testing.T) {
-	c, first := newGrowing(t)
-	c.join(first, 2)
-	eventually(t, "the announcement", func() bool {
-		return first.Replica().TransportStats().Traffic[raftrpc.ClassVote].ReceivedRequests > 0
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		// A member that joins before the cluster has a lineage does not announce its start.
+		eventually(t, "the lineage", func() bool { return first.Replica().Identity().Lineage != kernel.Lineage{} })
+		c.join(first, 2)
+		eventually(t, "the announcement", func() bool {
+			return first.Replica().TransportStats().Traffic[raftrpc.ClassVote].ReceivedRequests > 0
+		})
+		require.Zero(t, first.Replica().TransportStats().RejectedWrongServer)
 	})
-	require.Zero(t, first.Replica().TransportStats().RejectedWrongServer)
 }
 
 // Changes that would lose quorum are rejected with a reason.
