@@ -174,3 +174,19 @@ func TestOrderDetectsAMissingIndex(t *testing.T) {
 		{"a read has no modifiedIndex", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 0 }, "from index 0 "},
 	})
 }
+
+func TestTTLAllowsOnlyForStarvationDuringTheKeysLife(t *testing.T) {
+	late := func(from, to int64) []Finding {
+		s := newRunBuilder(t)
+		s.r.Starvations = []Stall{{From: s.now + from, To: s.now + to}}
+		s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
+		for range 12 {
+			s.now += 500 * ms
+			s.entry()
+		}
+		s.pass(time.Second)
+		return findings(t, s.end(), "ttl")
+	}
+	require.Empty(t, late(0, 6000*ms))
+	require.NotEmpty(t, late(-6000*ms, 100*ms))
+}

@@ -16,11 +16,11 @@ const lateness = 1500 * time.Millisecond
 // plus one tick, the commit latency, and the time spent changing clock sessions. Wall clocks are
 // irrelevant.
 //
-// The deadline is extended by every clock stall and by every interval of more than two ticks without a
-// commit. Such an interval can also be caused by a leader that fails to expire keys, however. During the quiet period,
-// a quorum read therefore ends the interval, because a leader that can confirm a read can also commit. After the
-// settling time, intervals without commits no longer extend the deadline, unless the cluster never recovers,
-// which checkService reports.
+// The deadline is extended by every clock stall, by the time for which a member was starved, and by every interval of
+// more than two ticks without a commit. Such an interval can also be caused by a leader that fails to expire keys,
+// however. During the quiet period, a quorum read therefore ends the interval, because a leader that can confirm a read
+// can also commit. After the settling time, intervals without commits no longer extend the deadline, unless the cluster
+// never recovers, which checkService reports.
 func checkTTL(r *Run, _ Limits) Result {
 	c := &collector{checker: "ttl"}
 	if len(r.Commits) == 0 {
@@ -125,6 +125,14 @@ func (t *ttlCheck) stalled(from, to int64) (sum int64) {
 	return sum
 }
 
+// starved returns the total time between from and to for which members were short of CPU time.
+func (t *ttlCheck) starved(from, to int64) (sum int64) {
+	for _, s := range t.run.Starvations {
+		sum += max(0, min(s.To, to)-max(s.From, from))
+	}
+	return sum
+}
+
 // checkClock checks that cluster time does not run faster than true time, allowing for drift. Cluster time starts at 0,
 // or at the time of a restored archive, and advances only by the leader's monotonic clock.
 func (t *ttlCheck) checkClock() {
@@ -215,6 +223,7 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 		}
 	}
 	due := set.At + int64(ttl/(1-min(t.run.Rho, 0.9))) + int64(t.run.Tick) + t.stalled(set.At, at) + int64(lateness+t.run.CommitLatency)
+	due += t.starved(set.At, at)
 	if at <= due {
 		return
 	}

@@ -54,6 +54,9 @@ type Run struct {
 	ShortRequests bool
 	// Stalls holds the intervals in which a member's monotonic clock was stopped. They may extend the lifetime of keys.
 	Stalls []Stall
+	// Starvations holds the intervals in which a member was short of CPU time. If it was the leader, commits may have
+	// continued, but too slowly to expire keys on time.
+	Starvations []Stall
 	// Outages holds the intervals in which an external cause may have closed a member's client connections.
 	Outages []Outage
 	// Epoch is the true Unix time, in nanoseconds, at time 0. It is 0 if unknown or if any wall clock is badly skewed.
@@ -78,7 +81,8 @@ type Run struct {
 	base []Node
 }
 
-// Stall is an interval, on the history's clock, in which a member's monotonic clock was stopped.
+// Stall is an interval, on the history's clock, in which a member's monotonic clock was stopped or its process was
+// starved.
 type Stall struct{ From, To int64 }
 
 // member returns the name of the member at addr, or addr itself if it is unknown.

@@ -305,6 +305,7 @@ func (n *nemesis) slowProcess(f *Fault) (string, func()) {
 		return "", nil
 	}
 	m.LagNanos = f.N * 1000
+	n.s.w.starvations = append(n.s.w.starvations, jepsen.Stall{From: n.s.w.Now(), To: n.s.w.Now() + f.For})
 	return fmt.Sprintf("each turn delayed by %v", time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
 }
 

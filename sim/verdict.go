@@ -117,6 +117,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		MinRingBytes: w.plan.limit(minHistoryBytes), PasswordKiB: uint32(w.plan.limit(passwordMemory)),
 		SmallLimits: len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(), AutoCompaction: w.plan.autoCompaction(),
 	}
+	run.Starvations = w.starvations
 	run.Configurations, run.Tables, run.MemberRequests, run.Silences = w.reported, w.tables, w.memberRequests, w.silences
 	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.ClockStepped() }) {
 		run.Epoch = engine.EpochNanos

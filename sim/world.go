@@ -55,6 +55,7 @@ type world struct {
 	crashes      []string                    // unexpected process exits
 	violations   []string                    // invariant violations detected by the host
 	stalls       []jepsen.Stall              // periods in which a clock was stopped
+	starvations  []jepsen.Stall              // periods in which a process was slowed down
 	outages      []jepsen.Outage             // periods in which dropped client connections are expected
 	stopRequests []stopRequested
 	stopped      bool // the run was stopped by Options.UntilStep
