@@ -118,7 +118,7 @@ func (in *injection) addMember(ctx context.Context, n *node, current []*node) er
 		if started = in.launch(n, nil); started == nil {
 			started = in.awaitResponse(ctx, n, "/health")
 		}
-		if started != nil && strings.Contains(lastLine(started.Error()), "start the other members first") {
+		if started != nil && strings.Contains(lastLine(started.Error()), "other members first") {
 			return started
 		}
 		return nil

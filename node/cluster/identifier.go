@@ -156,7 +156,8 @@ func (d identifier) identifyExisting(ctx context.Context) (memberIdentity, error
 }
 
 // queryExisting queries an existing cluster for the ID under which this member was added. It trusts only up-to-date
-// peers, because a stale peer may not know that this member has already run and voted.
+// peers. A stale peer may not have learned that this member has already run and voted, or may still list a removed
+// member with the same peer URL.
 func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err error) {
 	var failures []string
 	stale, unlisted := false, false
@@ -177,11 +178,11 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 		}
 		own := slices.IndexFunc(t.Members, func(k kernel.Member) bool { return hasPeerURL(&k, d.cfg.peerURL()) })
 		switch {
-		case own >= 0 && len(t.Members[own].ClientURLs) > 0:
-			return id, d.errBootstrapped(t.Members[own].ID, addr)
 		case t.Freshness != replica.UpToDate:
 			stale = true
 			failures = append(failures, addr+" has no leader")
+		case own >= 0 && len(t.Members[own].ClientURLs) > 0:
+			return id, d.errBootstrapped(t.Members[own].ID, addr)
 		case own >= 0:
 			return memberIdentity{Member: t.Members[own].ID, Cluster: t.ClusterID, Lineage: t.Lineage}, nil
 		default:

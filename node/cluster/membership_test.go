@@ -165,6 +165,32 @@ func TestReplaceAFollower(t *testing.T) {
 	})
 }
 
+// A partitioned follower still lists a removed member. That must not keep a new member with the same peer URL from
+// starting.
+func TestReplacementIgnoresStalePeer(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c, first := newGrowing(t)
+		stale := c.join(first, 2)
+		c.join(first, 3)
+		c.join(first, 4)
+		replaced := c.join(first, 5)
+		eventually(t, "n2 lists the client URLs of n5", func() bool {
+			members, _, _ := stale.Replica().Cluster()
+			return slices.ContainsFunc(members, func(m kernel.Member) bool { return m.ID == 5 && len(m.ClientURLs) > 0 })
+		})
+		for _, peer := range []string{"n1", "n3", "n4"} {
+			c.memory.Cut("n2", peer)
+		}
+		replaced.end(t)
+		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 5}))
+		voters(t, first, func(ids []uint64) bool { return !slices.Contains(ids, 5) })
+		require.NoError(t, os.RemoveAll(c.data(5)))
+
+		c.initial = slices.Insert(c.initial, 0, InitialMember{Name: "n2", PeerURLs: []string{"http://n2:2380"}})
+		c.joinAs(first, 5, 55)
+	})
+}
+
 // A removed follower acknowledges the writes that it forwarded, although it never receives their entries. It therefore
 // stops serving reads.
 func TestRemovedMemberAnswers(t *testing.T) {
