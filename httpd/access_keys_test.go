@@ -13,9 +13,16 @@ import (
 // scopeSetup creates users whose permissions end at /app, begin below it, or include both.
 func scopeSetup() [][2]string {
 	changes := [][2]string{{"users/root", `{"user":"root","password":"root"}`}, {"roles/guest", `{"role":"guest"}`}}
-	for name, patterns := range map[string]string{"self": `"/app","/app/open"`, "below": `"/app/*"`, "both": `"/app","/app/*"`} {
+	for name, patterns := range map[string]string{
+		"self":  `"/app","/app/open"`,
+		"below": `"/app/*"`,
+		"both":  `"/app","/app/*"`,
+	} {
 		changes = append(changes,
-			[2]string{"roles/" + name, fmt.Sprintf(`{"role":%q,"permissions":{"kv":{"read":[%s],"write":[%[2]s]}}}`, name, patterns)},
+			[2]string{
+				"roles/" + name,
+				fmt.Sprintf(`{"role":%q,"permissions":{"kv":{"read":[%s],"write":[%[2]s]}}}`, name, patterns),
+			},
 			[2]string{"users/" + name, fmt.Sprintf(`{"user":%q,"password":%[1]q,"roles":[%[1]q]}`, name)})
 	}
 	return append(changes, [2]string{"enable", ""})
@@ -46,37 +53,37 @@ func TestPermissionScopes(t *testing.T) {
 		state, request    string
 		self, below, both int
 	}{
-		{dir, "PUT /app?dir=true&prevExist=true&ttl=999", 401, 401, 200},
-		{dir, "PUT /app/?prevExist=true&ttl=999", 401, 401, 200},
-		{dir, "PUT /app?prevExist=true&refresh=true&ttl=999", 401, 401, 200},
-		{dir, "PUT /app?prevExist=true&recursive=true&ttl=999", 401, 401, 200},
-		{dir, "PUT /app?refresh=true&ttl=999", 403, 401, 403},
-		{dir, "PUT /app?prevIndex=1&ttl=999", 403, 401, 403},
-		{expiring, "PUT /app?prevExist=true", 401, 401, 200},
-		{none, "PUT /app?dir=true&ttl=999", 401, 401, 201},
-		{none, "PUT /app?dir=true&prevExist=false&ttl=999", 401, 401, 201},
-		{key, "PUT /app?dir=true&refresh=true&ttl=999", 401, 401, 200},
-		{none, "PUT /app?dir=true", 201, 401, 201},
-		{dir, "DELETE /app?dir=true", 403, 401, 403},
-		{dir, "DELETE /app/?recursive=true", 401, 401, 200},
-		{key, "DELETE /app/?recursive=true", 401, 401, 200},
-		{dir, "POST /app", 401, 401, 201},
-		{dir, "POST /app/", 401, 201, 201},
-		{none, "POST /app/?dir=true", 401, 201, 201},
+		{state: dir, request: "PUT /app?dir=true&prevExist=true&ttl=999", self: 401, below: 401, both: 200},
+		{state: dir, request: "PUT /app/?prevExist=true&ttl=999", self: 401, below: 401, both: 200},
+		{state: dir, request: "PUT /app?prevExist=true&refresh=true&ttl=999", self: 401, below: 401, both: 200},
+		{state: dir, request: "PUT /app?prevExist=true&recursive=true&ttl=999", self: 401, below: 401, both: 200},
+		{state: dir, request: "PUT /app?refresh=true&ttl=999", self: 403, below: 401, both: 403},
+		{state: dir, request: "PUT /app?prevIndex=1&ttl=999", self: 403, below: 401, both: 403},
+		{state: expiring, request: "PUT /app?prevExist=true", self: 401, below: 401, both: 200},
+		{state: none, request: "PUT /app?dir=true&ttl=999", self: 401, below: 401, both: 201},
+		{state: none, request: "PUT /app?dir=true&prevExist=false&ttl=999", self: 401, below: 401, both: 201},
+		{state: key, request: "PUT /app?dir=true&refresh=true&ttl=999", self: 401, below: 401, both: 200},
+		{state: none, request: "PUT /app?dir=true", self: 201, below: 401, both: 201},
+		{state: dir, request: "DELETE /app?dir=true", self: 403, below: 401, both: 403},
+		{state: dir, request: "DELETE /app/?recursive=true", self: 401, below: 401, both: 200},
+		{state: key, request: "DELETE /app/?recursive=true", self: 401, below: 401, both: 200},
+		{state: dir, request: "POST /app", self: 401, below: 401, both: 201},
+		{state: dir, request: "POST /app/", self: 401, below: 201, both: 201},
+		{state: none, request: "POST /app/?dir=true", self: 401, below: 201, both: 201},
 
-		{none, "PUT /app?prevExist=false&ttl=999", 201, 401, 201},
-		{key, "PUT /app?prevExist=true&ttl=999", 200, 401, 200},
-		{key, "PUT /app?prevExist=true&refresh=true&ttl=999", 200, 401, 200},
-		{key, "PUT /app?prevValue=secret&refresh=true&ttl=999", 200, 401, 200},
-		{key, "PUT /app/?value=x", 200, 401, 200},
+		{state: none, request: "PUT /app?prevExist=false&ttl=999", self: 201, below: 401, both: 201},
+		{state: key, request: "PUT /app?prevExist=true&ttl=999", self: 200, below: 401, both: 200},
+		{state: key, request: "PUT /app?prevExist=true&refresh=true&ttl=999", self: 200, below: 401, both: 200},
+		{state: key, request: "PUT /app?prevValue=secret&refresh=true&ttl=999", self: 200, below: 401, both: 200},
+		{state: key, request: "PUT /app/?value=x", self: 200, below: 401, both: 200},
 
-		{dir, "GET /app", 200, 401, 200},
-		{dir, "GET /app/", 200, 200, 200},
-		{dir, "GET /app/?recursive=true&quorum=true", 401, 200, 200},
-		{none, "GET /app/", 404, 404, 404},
-		{key, "GET /app/", 200, 401, 200},
-		{key, "HEAD /app/", 200, 401, 200},
-		{key, "GET /app/?recursive=true", 401, 401, 200},
+		{state: dir, request: "GET /app", self: 200, below: 401, both: 200},
+		{state: dir, request: "GET /app/", self: 200, below: 200, both: 200},
+		{state: dir, request: "GET /app/?recursive=true&quorum=true", self: 401, below: 200, both: 200},
+		{state: none, request: "GET /app/", self: 404, below: 404, both: 404},
+		{state: key, request: "GET /app/", self: 200, below: 401, both: 200},
+		{state: key, request: "HEAD /app/", self: 200, below: 401, both: 200},
+		{state: key, request: "GET /app/?recursive=true", self: 401, below: 401, both: 200},
 	} {
 		for user, want := range map[string]int{"self": r.self, "below": r.below, "both": r.both} {
 			f.keysAs("root", "DELETE /app?recursive=true")
@@ -137,7 +144,13 @@ func TestDirectoryWatchSkipsKey(t *testing.T) {
 	}
 	watch(1, "")
 	watch(3, "")
-	for _, r := range [][2]string{{"PUT", "?value=secret"}, {"DELETE", ""}, {"PUT", "?value=secret"}, {"PUT", "?dir=true"}, {"PUT", "/k?value=x"}} {
+	for _, r := range [][2]string{
+		{"PUT", "?value=secret"},
+		{"DELETE", ""},
+		{"PUT", "?value=secret"},
+		{"PUT", "?dir=true"},
+		{"PUT", "/k?value=x"},
+	} {
 		resp, body := c.ask(1, r[0], "/v2/keys/app"+r[1], "", as("root"))
 		require.Less(t, resp.StatusCode, 300, body)
 	}

@@ -30,7 +30,10 @@ func TestNewRoleRevivesNothing(t *testing.T) {
 			f.setAuth("DELETE", "roles/ann", "")
 			assert.Empty(t, f.member.Access().Tokens)
 			assert.Empty(t, f.member.Access().User("ann").Roles)
-			for user, body := range map[string]string{"ann": `{"user":"ann","grant":["ann"]}`, "bob": `{"user":"bob","password":"p","roles":["ann"]}`} {
+			for user, body := range map[string]string{
+				"ann": `{"user":"ann","grant":["ann"]}`,
+				"bob": `{"user":"bob","password":"p","roles":["ann"]}`,
+			} {
 				resp, text := f.dial().ask("PUT", "/v2/auth/users/"+user, body, as("root"))
 				assert.Equal(t, 404, resp.StatusCode)
 				assert.Contains(t, text, "Role ann does not exist")

@@ -61,14 +61,32 @@ func TestRightsOnKeys(t *testing.T) {
 		user, method, target string
 		status               int
 	}{
-		{"ann", "GET", "/ann/k", 200}, {"ann", "HEAD", "/ann/k", 200}, {"ann", "GET", "/ann/k?quorum=true", 200}, {"ann", "GET", "/ann/none", 404},
-		{"ann", "GET", "/ann/%6b", 200}, {"ann", "PUT", "/ann/k?value=x", 200}, {"ann", "DELETE", "/ann/k", 200},
-		{"ann", "GET", "/annex/k", 401}, {"ann", "GET", "/none", 401}, {"ann", "GET", "/Ann/k", 401}, {"ann", "GET", "/", 401},
-		{"ann", "GET", "/ann/..%2fannex/k", 301}, {"ann", "GET", "/ann/%2e%2e/annex/k", 301}, {"ann", "GET", "//ann/k", 301}, {"ann", "GET", "/annex/k/", 401},
-		{"ann", "GET", "/ann", 401}, {"ann", "GET", "/ann/", 200}, {"ann", "GET", "/?recursive=true", 401}, {"ann", "GET", "/?wait=true&recursive=true", 401},
-		{"ann", "GET", "/annex/k?wait=true&waitIndex=1", 401}, {"ann", "DELETE", "/?recursive=true", 401}, {"ann", "POST", "/annex", 401},
-		{"", "GET", "/ann/k", 401}, {"", "PUT", "/ann/k?value=x", 401}, {"bob", "GET", "/ann/k", 401},
-		{"root", "GET", "/?recursive=true", 200},
+		{user: "ann", method: "GET", target: "/ann/k", status: 200},
+		{user: "ann", method: "HEAD", target: "/ann/k", status: 200},
+		{user: "ann", method: "GET", target: "/ann/k?quorum=true", status: 200},
+		{user: "ann", method: "GET", target: "/ann/none", status: 404},
+		{user: "ann", method: "GET", target: "/ann/%6b", status: 200},
+		{user: "ann", method: "PUT", target: "/ann/k?value=x", status: 200},
+		{user: "ann", method: "DELETE", target: "/ann/k", status: 200},
+		{user: "ann", method: "GET", target: "/annex/k", status: 401},
+		{user: "ann", method: "GET", target: "/none", status: 401},
+		{user: "ann", method: "GET", target: "/Ann/k", status: 401},
+		{user: "ann", method: "GET", target: "/", status: 401},
+		{user: "ann", method: "GET", target: "/ann/..%2fannex/k", status: 301},
+		{user: "ann", method: "GET", target: "/ann/%2e%2e/annex/k", status: 301},
+		{user: "ann", method: "GET", target: "//ann/k", status: 301},
+		{user: "ann", method: "GET", target: "/annex/k/", status: 401},
+		{user: "ann", method: "GET", target: "/ann", status: 401},
+		{user: "ann", method: "GET", target: "/ann/", status: 200},
+		{user: "ann", method: "GET", target: "/?recursive=true", status: 401},
+		{user: "ann", method: "GET", target: "/?wait=true&recursive=true", status: 401},
+		{user: "ann", method: "GET", target: "/annex/k?wait=true&waitIndex=1", status: 401},
+		{user: "ann", method: "DELETE", target: "/?recursive=true", status: 401},
+		{user: "ann", method: "POST", target: "/annex", status: 401},
+		{user: "", method: "GET", target: "/ann/k", status: 401},
+		{user: "", method: "PUT", target: "/ann/k?value=x", status: 401},
+		{user: "bob", method: "GET", target: "/ann/k", status: 401},
+		{user: "root", method: "GET", target: "/?recursive=true", status: 200},
 	} {
 		resp, body := f.dial().ask(r.method, "/v2/keys"+r.target, "", as(r.user))
 		assert.Equal(t, r.status, resp.StatusCode, "%+v: %s", r, body)
@@ -120,7 +138,8 @@ func TestWatchLosesRight(t *testing.T) {
 		for _, user := range []string{"ann", "root"} {
 			watches[user].send(request("GET", "/v2/keys/k?wait=true&stream=true", "", as(user)))
 		}
-		resp, kept := watches["ann"].head("GET"), watches["root"].head("GET")
+		resp := watches["ann"].head("GET")
+		kept := watches["root"].head("GET")
 		require.Equal(t, 200, resp.StatusCode)
 		f.setAuth(change.method, change.target, change.body)
 		resp2, _ := f.dial().ask("PUT", "/v2/keys/k?value=late", "", as("root"))
@@ -153,15 +172,15 @@ func TestManagementNeedsRoot(t *testing.T) {
 		guest, ann, root int
 		says             string
 	}{
-		{"GET", "/v2/auth/users", 401, 401, 200, `{"message":"Insufficient credentials"}`},
-		{"DELETE", "/v2/members/1", 401, 401, 404, `{"message":"Insufficient credentials"}`},
-		{"GET", "/v1/agent/self", 403, 403, 200, "Permission denied"},
-		{"GET", "/v1/operator/raft/configuration", 403, 403, 200, "Permission denied"},
-		{"GET", "/v1/snapshot", 403, 403, 200, "Permission denied"},
-		{"GET", "/api/v1/secrets", 401, 403, 200, `{"error":`},
-		{"POST", "/db/v1/backup", 401, 403, 400, `{"error":`},
-		{"GET", "/v2/members", 200, 200, 200, ""},
-		{"GET", "/version", 200, 200, 200, ""},
+		{method: "GET", target: "/v2/auth/users", guest: 401, ann: 401, root: 200, says: `{"message":"Insufficient credentials"}`},
+		{method: "DELETE", target: "/v2/members/1", guest: 401, ann: 401, root: 404, says: `{"message":"Insufficient credentials"}`},
+		{method: "GET", target: "/v1/agent/self", guest: 403, ann: 403, root: 200, says: "Permission denied"},
+		{method: "GET", target: "/v1/operator/raft/configuration", guest: 403, ann: 403, root: 200, says: "Permission denied"},
+		{method: "GET", target: "/v1/snapshot", guest: 403, ann: 403, root: 200, says: "Permission denied"},
+		{method: "GET", target: "/api/v1/secrets", guest: 401, ann: 403, root: 200, says: `{"error":`},
+		{method: "POST", target: "/db/v1/backup", guest: 401, ann: 403, root: 400, says: `{"error":`},
+		{method: "GET", target: "/v2/members", guest: 200, ann: 200, root: 200},
+		{method: "GET", target: "/version", guest: 200, ann: 200, root: 200},
 	} {
 		for user, want := range map[string]int{"": r.guest, "ann": r.ann, "root": r.root} {
 			resp, body := f.dial().ask(r.method, r.target, "", as(user))
@@ -191,7 +210,8 @@ func TestOwnerOfTheData(t *testing.T) {
 	assert.Equal(t, 401, change())
 	resp, _ = f.dial().ask("GET", "/v2/auth/users", "", as("root"))
 	assert.Equal(t, 401, resp.StatusCode, "the old password")
-	assert.Contains(t, log.String(), `"user":"owner of the data directory","method":"PUT","path":"/v2/auth/users/root","allowed":true}`)
+	assert.Contains(t, log.String(),
+		`"user":"owner of the data directory","method":"PUT","path":"/v2/auth/users/root","allowed":true}`)
 	assert.NotContains(t, log.String(), strings.Fields(header)[1])
 }
 
@@ -204,16 +224,40 @@ func TestRootKeepsItsRole(t *testing.T) {
 		status               int
 		says                 string
 	}{
-		{"PUT", "users/root", `{"user":"root","revoke":["root"]}`, 200, `{"user":"root","roles":[]}`},
-		{"GET", "users/root", "", 200, described},
-		{"GET", "users", "", 200, described},
-		{"PUT", "users/root", `{"user":"root","revoke":["root"]}`, 200, `{"user":"root","roles":[]}`},
-		{"PUT", "users/root", `{"user":"root","grant":["root"]}`, 409, `{"message":"auth: Granting duplicate role root for user root"}`},
-		{"PUT", "users/root", `{"user":"root"}`, 400, `{"message":"auth: User not updated. Use grant/revoke/password to update the user."}`},
-		{"PUT", "users/root", `{"user":"root","grant":["ann"]}`, 200, `{"user":"root","roles":["ann","root"]}`},
-		{"PUT", "users/root", `{"user":"root","revoke":["ann","root"]}`, 200, `{"user":"root","roles":[]}`},
-		{"PUT", "users/ann", `{"user":"ann","revoke":["ann"]}`, 200, `{"user":"ann","roles":[]}`},
-		{"GET", "users/ann", "", 200, `{"user":"ann"}`},
+		{method: "PUT", target: "users/root", body: `{"user":"root","revoke":["root"]}`, status: 200, says: `{"user":"root","roles":[]}`},
+		{method: "GET", target: "users/root", status: 200, says: described},
+		{method: "GET", target: "users", status: 200, says: described},
+		{method: "PUT", target: "users/root", body: `{"user":"root","revoke":["root"]}`, status: 200, says: `{"user":"root","roles":[]}`},
+		{
+			method: "PUT",
+			target: "users/root",
+			body:   `{"user":"root","grant":["root"]}`,
+			status: 409,
+			says:   `{"message":"auth: Granting duplicate role root for user root"}`,
+		},
+		{
+			method: "PUT",
+			target: "users/root",
+			body:   `{"user":"root"}`,
+			status: 400,
+			says:   `{"message":"auth: User not updated. Use grant/revoke/password to update the user."}`,
+		},
+		{
+			method: "PUT",
+			target: "users/root",
+			body:   `{"user":"root","grant":["ann"]}`,
+			status: 200,
+			says:   `{"user":"root","roles":["ann","root"]}`,
+		},
+		{
+			method: "PUT",
+			target: "users/root",
+			body:   `{"user":"root","revoke":["ann","root"]}`,
+			status: 200,
+			says:   `{"user":"root","roles":[]}`,
+		},
+		{method: "PUT", target: "users/ann", body: `{"user":"ann","revoke":["ann"]}`, status: 200, says: `{"user":"ann","roles":[]}`},
+		{method: "GET", target: "users/ann", status: 200, says: `{"user":"ann"}`},
 	} {
 		resp, body := f.dial().ask(r.method, "/v2/auth/"+r.target, r.body, as("root"))
 		assert.Equal(t, r.status, resp.StatusCode, "%+v", r)
@@ -308,10 +352,16 @@ func TestTokens(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(text), &created))
 		return created
 	}
-	ann, root := create(`{"role":"ann","ttl":3600}`), create(`{"role":"root"}`)
+	ann := create(`{"role":"ann","ttl":3600}`)
+	root := create(`{"role":"root"}`)
 	assert.WithinDuration(t, time.Now().Add(time.Hour), *ann.Expires, time.Minute)
 	forms := func(text string) map[string]string {
-		return map[string]string{"Authorization: Bearer " + text: "", "Authorization: ApiKey " + text: "", "X-Consul-Token: " + text: "", "X-None: 1": "token=" + text}
+		return map[string]string{
+			"Authorization: Bearer " + text: "",
+			"Authorization: ApiKey " + text: "",
+			"X-Consul-Token: " + text:       "",
+			"X-None: 1":                     "token=" + text,
+		}
 	}
 	for header, query := range forms(ann.Token) {
 		resp, body := f.dial().ask("PUT", "/v2/keys/ann/k?value=x&"+query, "", header)
@@ -333,7 +383,11 @@ func TestTokens(t *testing.T) {
 		assert.Equal(t, 401, resp.StatusCode, header)
 	}
 	for body, want := range map[string]int{
-		`{"role":"none"}`: 404, `{"role":"ann","ttl":-1}`: 400, `{"role":"ann","ttl":3153600001}`: 400, `x`: 400, "{\"role\":\"\xff\"}": 400,
+		`{"role":"none"}`:                 404,
+		`{"role":"ann","ttl":-1}`:         400,
+		`{"role":"ann","ttl":3153600001}`: 400,
+		`x`:                               400,
+		"{\"role\":\"\xff\"}":             400,
 	} {
 		resp, _ := f.dial().ask("POST", "/v2/auth/tokens", body, as("root"))
 		assert.Equal(t, want, resp.StatusCode, body)

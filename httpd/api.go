@@ -26,8 +26,8 @@ type API struct {
 	// Unimplemented, if not nil, is called for paths without a route, and reports whether it wrote a response. It
 	// exists because a client of the original API could mistake a 404 for an empty result.
 	Unimplemented func(ctx *fasthttp.RequestCtx, path string) bool
-	// GRPC, if not nil, creates the server for the HTTP/2 connections of the client port. It is called when the first one
-	// arrives. Only one API may set it.
+	// GRPC, if not nil, creates the server for the HTTP/2 connections of the client port. It is called when the first
+	// one arrives. Only one API may set it.
 	GRPC func(Limits) GRPCServer
 }
 
@@ -44,8 +44,8 @@ type Route struct {
 	// Read is the permission for GET and HEAD, and Write the permission for all other methods.
 	Read, Write node.Permission
 	Serve       Handler
-	// Local lists the states in which a node serves the route without a member. In other states a client agent forwards the
-	// request to a member, and a server responds with 503.
+	// Local lists the states in which a node serves the route without a member. In other states a client agent forwards
+	// the request to a member, and a server responds with 503.
 	Local node.State
 	// Error sends an error in the route's format. The default is [SendText].
 	Error func(ctx *fasthttp.RequestCtx, status int, message string)
@@ -62,8 +62,8 @@ type Route struct {
 	Upload bool
 	// Polled keeps the route's requests out of the latency metrics, which a polling client would distort.
 	Polled bool
-	// NextWatch starts a watch that follows another one on the same connection, which avoids a round trip through fasthttp.
-	// If it returns false, the request goes to Serve. It is used only if Read is node.PerKey.
+	// NextWatch starts a watch that follows another one on the same connection, which avoids a round trip through
+	// fasthttp. If it returns false, the request goes to Serve. It is used only if Read is node.PerKey.
 	NextWatch func(*Request) (Watch, bool)
 	// Redact returns the path of a failed request for the audit log, without names that could be mistyped secrets.
 	Redact func(*Request) string
@@ -90,10 +90,18 @@ func (s *Server) Mount(apis ...*API) {
 		s.apis = append(s.apis, api)
 		for _, r := range api.Routes {
 			if r.hasPrefix(s.disabledPaths) {
-				r = Route{Path: r.Path, Subtree: r.Subtree, Read: node.Public, Write: node.Public, Local: AllStates, Serve: serveDisabled}
+				r = Route{
+					Path:    r.Path,
+					Subtree: r.Subtree,
+					Read:    node.Public,
+					Write:   node.Public,
+					Local:   AllStates,
+					Serve:   serveDisabled,
+				}
 			}
 			r.api = api
-			if s.clientRoutes = append(s.clientRoutes, r); r.Upload {
+			s.clientRoutes = append(s.clientRoutes, r)
+			if r.Upload {
 				s.uploadPaths = append(s.uploadPaths, r.Path)
 			}
 		}

@@ -59,7 +59,8 @@ func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
 	}
 	status := ctx.Response.StatusCode()
 	manages := r.Route != nil && r.Route.need(r.Header) >= node.Root
-	r.denied = r.denied || status == fasthttp.StatusUnauthorized || manages && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
+	r.denied = r.denied || status == fasthttp.StatusUnauthorized ||
+		manages && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
 	// If this node did not authorize the request, a failure does not show whether the caller was permitted.
 	authorized := r.access != nil || status < fasthttp.StatusMultipleChoices && !(r.forwarded && ctx.Hijacked())
 	if r.denied || manages && authorized {
@@ -70,21 +71,31 @@ func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
 // newAuditLine builds the entry for a request. It resolves names against the users as of before the request, because
 // the request may have deleted its own user.
 func newAuditLine(ctx *fasthttp.RequestCtx, r *Request) auditLine {
-	line := auditLine{Time: time.Now(), From: ctx.RemoteAddr().String(), For: shorten(r.client.Origin), Method: string(ctx.Method()), Path: string(r.Path), Allowed: !r.denied}
+	line := auditLine{
+		Time:    time.Now(),
+		From:    ctx.RemoteAddr().String(),
+		For:     shorten(r.client.Origin),
+		Method:  string(ctx.Method()),
+		Path:    string(r.Path),
+		Allowed: !r.denied,
+	}
 	// A request that was rejected before routing has no route yet.
-	if route := findRoute(r.server.clientRoutes, r.Path); route != nil && route.Redact != nil && (r.denied || ctx.Response.StatusCode() >= fasthttp.StatusBadRequest) {
+	if route := findRoute(r.server.clientRoutes, r.Path); route != nil && route.Redact != nil &&
+		(r.denied || ctx.Response.StatusCode() >= fasthttp.StatusBadRequest) {
 		r.Route = route
 		line.Path = route.Redact(r)
 	}
-	c, upstream := r.KeyCaller(), r.server.node.Upstream()
-	if line.User = auditedUser(r.server.node, r.Access(), c); line.User == "" && line.Allowed && upstream != nil && upstream.ClusterRequiresAuth() {
+	c := r.KeyCaller()
+	upstream := r.server.node.Upstream()
+	line.User = auditedUser(r.server.node, r.Access(), c)
+	if line.User == "" && line.Allowed && upstream != nil && upstream.ClusterRequiresAuth() {
 		line.User = auth.NameIn(nil, c.Authorization)
 	}
 	return line
 }
 
-// auditedUser returns the name of a caller. Credentials count only while authentication is enabled, because they are not
-// checked otherwise.
+// auditedUser returns the name of a caller. Credentials count only while authentication is enabled, because they are
+// not checked otherwise.
 func auditedUser(n *node.Node, a *kernel.Access, c node.Caller) string {
 	switch {
 	case n.IsOwner(c):
@@ -109,7 +120,9 @@ func (a *audit) write(line *auditLine) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if now := line.Time.Unix(); now != a.second {
-		a.second, a.denials, a.byHost = now, 0, map[string]int{}
+		a.second = now
+		a.denials = 0
+		a.byHost = map[string]int{}
 	}
 	if !line.Allowed {
 		host, _, _ := net.SplitHostPort(line.From) // "" for an address without a port
@@ -120,7 +133,9 @@ func (a *audit) write(line *auditLine) error {
 		a.denials++
 		a.byHost[host]++
 	}
-	line.Method, line.Path, line.Missing = shorten(line.Method), shorten(line.Path), a.missing
+	line.Method = shorten(line.Method)
+	line.Path = shorten(line.Path)
+	line.Missing = a.missing
 	text, err := json.Marshal(line)
 	if err == nil {
 		_, err = a.to.Write(append(text, '\n'))
@@ -134,7 +149,8 @@ func (a *audit) write(line *auditLine) error {
 // shorten percent-encodes untrusted text, so that JSON escapes cannot enlarge it, and truncates it.
 func shorten(text string) string {
 	text = strings.ReplaceAll((&url.URL{Path: text[:min(len(text), maxAuditedFieldBytes+1)]}).EscapedPath(), "%3F", "?")
-	if text = strings.ReplaceAll(text, "&", "%26"); len(text) > maxAuditedFieldBytes {
+	text = strings.ReplaceAll(text, "&", "%26")
+	if len(text) > maxAuditedFieldBytes {
 		return text[:maxAuditedFieldBytes] + "..."
 	}
 	return text

@@ -33,25 +33,53 @@ func TestAuditLog(t *testing.T) {
 		user, method, target, body string
 		want                       auditLine
 	}{
-		{"root", "PUT", "/v2/auth/users/bob", `{"user":"bob","password":"secret"}`, auditLine{User: "root", Path: "/v2/auth/users/bob", Allowed: true}},
-		{"ann", "GET", "/v2/auth/users", "", auditLine{User: "ann", Path: "/v2/auth/users"}},
-		{"", "PUT", "/v2/keys/k?value=secret", "", auditLine{Path: "/v2/keys/k"}},
-		{"secret", "GET", "/v2/keys/k", "", auditLine{Path: "/v2/keys/k"}},
-		{"ann", "GET", "/v1/snapshot", "", auditLine{User: "ann", Path: "/v1/snapshot"}},
-		{"root", "DELETE", "/v2/auth/users/root", "", auditLine{User: "root", Path: "/v2/auth/users/root", Allowed: true}},
-		{"root", "GET", "/v2/auth/users/bob:secret", "", auditLine{User: "root", Path: "/v2/auth/users/?", Allowed: true}},
-		{"root", "GET", "/v2/auth/users/bob/secret", "", auditLine{User: "root", Path: "/v2/auth/users/?", Allowed: true}},
-		{"ann", "DELETE", "/v2/auth/tokens/secret", "", auditLine{User: "ann", Path: "/v2/auth/tokens/?"}},
-		{"ann", "PUT", "/v2/auth/roles/secret", "", auditLine{User: "ann", Path: "/v2/auth/roles/?"}},
-		{"ann", "PUT", "/api/v1/secrets/key=secret", "", auditLine{User: "ann", Path: "/api/v1/secrets/?"}},
-		{"root", "DELETE", "/v2/auth/users/bob", "", auditLine{User: "root", Path: "/v2/auth/users/bob", Allowed: true}},
+		{
+			user:   "root",
+			method: "PUT",
+			target: "/v2/auth/users/bob",
+			body:   `{"user":"bob","password":"secret"}`,
+			want:   auditLine{User: "root", Path: "/v2/auth/users/bob", Allowed: true},
+		},
+		{user: "ann", method: "GET", target: "/v2/auth/users", want: auditLine{User: "ann", Path: "/v2/auth/users"}},
+		{user: "", method: "PUT", target: "/v2/keys/k?value=secret", want: auditLine{Path: "/v2/keys/k"}},
+		{user: "secret", method: "GET", target: "/v2/keys/k", want: auditLine{Path: "/v2/keys/k"}},
+		{user: "ann", method: "GET", target: "/v1/snapshot", want: auditLine{User: "ann", Path: "/v1/snapshot"}},
+		{
+			user:   "root",
+			method: "DELETE",
+			target: "/v2/auth/users/root",
+			want:   auditLine{User: "root", Path: "/v2/auth/users/root", Allowed: true},
+		},
+		{
+			user:   "root",
+			method: "GET",
+			target: "/v2/auth/users/bob:secret",
+			want:   auditLine{User: "root", Path: "/v2/auth/users/?", Allowed: true},
+		},
+		{
+			user:   "root",
+			method: "GET",
+			target: "/v2/auth/users/bob/secret",
+			want:   auditLine{User: "root", Path: "/v2/auth/users/?", Allowed: true},
+		},
+		{user: "ann", method: "DELETE", target: "/v2/auth/tokens/secret", want: auditLine{User: "ann", Path: "/v2/auth/tokens/?"}},
+		{user: "ann", method: "PUT", target: "/v2/auth/roles/secret", want: auditLine{User: "ann", Path: "/v2/auth/roles/?"}},
+		{user: "ann", method: "PUT", target: "/api/v1/secrets/key=secret", want: auditLine{User: "ann", Path: "/api/v1/secrets/?"}},
+		{
+			user:   "root",
+			method: "DELETE",
+			target: "/v2/auth/users/bob",
+			want:   auditLine{User: "root", Path: "/v2/auth/users/bob", Allowed: true},
+		},
 	} {
 		f.dial().ask("PUT", "/v2/keys/ann/k?value=x", "", as("ann")) // is not logged
 		f.dial().ask(r.method, r.target, r.body, as(r.user))
 		got := <-log
 		assert.WithinDuration(t, time.Now(), got.Time, time.Minute)
 		assert.NotEmpty(t, got.From)
-		r.want.Method, r.want.Time, r.want.From = r.method, got.Time, got.From
+		r.want.Method = r.method
+		r.want.Time = got.Time
+		r.want.From = got.From
 		assert.Equal(t, r.want, got)
 	}
 	assert.Empty(t, log)
@@ -96,7 +124,8 @@ func TestAuditAttribution(t *testing.T) {
 	assert.Equal(t, ("/v2/keys/" + strings.Repeat("%3C", 100))[:maxAuditedFieldBytes]+"...", (<-log).Path)
 }
 
-// Denials beyond the limits are only counted, and one host cannot use up the limit. Allowed requests are always written.
+// Denials beyond the limits are only counted, and one host cannot use up the limit. Allowed requests are always
+// written.
 func TestAuditLimit(t *testing.T) {
 	log := make(lines, 1000)
 	a := &audit{to: log}

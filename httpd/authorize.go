@@ -10,8 +10,8 @@ import (
 	"holdfast/node/auth"
 )
 
-// authorize checks the permission for a route that is not public. Key operations are authorized by package node instead,
-// against the state that serves them.
+// authorize checks the permission for a route that is not public. Key operations are authorized by package node
+// instead, against the state that serves them.
 func (r *Request) authorize(need node.Permission) (err error) {
 	if upstream := r.server.node.Upstream(); upstream != nil {
 		return r.server.forwarder.authorize(r, need, upstream)

@@ -26,7 +26,8 @@ func BenchmarkGet(b *testing.B) {
 
 // Checking a request's head that needs no change.
 func BenchmarkHeadLines(b *testing.B) {
-	head := []byte(request("GET", "/v2/keys/some/key", "", "User-Agent: etcd/3.4", "Accept: */*", "Accept-Encoding: gzip", "Connection: keep-alive"))
+	head := []byte(request("GET", "/v2/keys/some/key", "", "User-Agent: etcd/3.4", "Accept: */*",
+		"Accept-Encoding: gzip", "Connection: keep-alive"))
 	b.ReportAllocs()
 	for b.Loop() {
 		h := headNormalizer{inHead: true}

@@ -31,7 +31,8 @@ func (p *BrowserPolicy) acceptsHost(h *fasthttp.RequestHeader) bool {
 	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
 		host = host[:i]
 	}
-	if host == "" || host == "-" || len(p.Hosts) == 0 && !strings.Contains(host, ".") { // headNormalizer replaces an empty Host with "-"
+	if host == "" || host == "-" || len(p.Hosts) == 0 && !strings.Contains(host, ".") {
+		// headNormalizer replaces an empty Host with "-".
 		return true
 	}
 	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {

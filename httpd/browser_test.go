@@ -9,7 +9,8 @@ import (
 
 func TestBrowserPolicy(t *testing.T) {
 	const app, evil = "https://app.example", "Origin: http://evil.example"
-	cors, hosts := BrowserPolicy{Origins: []string{app}}, BrowserPolicy{Hosts: []string{"store.example"}}
+	cors := BrowserPolicy{Origins: []string{app}}
+	hosts := BrowserPolicy{Hosts: []string{"store.example"}}
 	f := newFixture(t, Limits{})
 	f.put("/k", "v")
 	for _, c := range []struct {

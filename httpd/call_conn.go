@@ -15,9 +15,9 @@ import (
 // callBytes is the memory that a call is assumed to occupy without its messages.
 const callBytes = 16 << 10
 
-// CallConn is a connection that carries gRPC calls, either over HTTP/2 or as a JSON request. It applies the server's limits
-// on connections and memory to them. If the memory limit is exceeded, the connection may be closed at any time. Its methods
-// are safe for concurrent use.
+// CallConn is a connection that carries gRPC calls, either over HTTP/2 or as a JSON request. It applies the server's
+// limits on connections and memory to them. If the memory limit is exceeded, the connection may be closed at any time.
+// Its methods are safe for concurrent use.
 type CallConn struct {
 	*serverConn
 	done chan struct{}
@@ -58,7 +58,9 @@ func (r *Request) CallConn() *CallConn {
 	calls.mu.Lock()
 	defer calls.mu.Unlock()
 	calls.reported = c.allocated
-	r.isCall, c.received, c.allocated = true, 0, 0
+	r.isCall = true
+	c.received = 0
+	c.allocated = 0
 	return calls
 }
 
@@ -78,7 +80,7 @@ func (c *CallConn) DialMember(ctx context.Context, url string) (net.Conn, error)
 	if err != nil {
 		return nil, err
 	}
-	return &memberConn{conn, c, newPartialResponses()}, nil
+	return &memberConn{Conn: conn, client: c, partial: newPartialResponses()}, nil
 }
 
 // memberConn is the result of DialMember.
@@ -115,11 +117,12 @@ func (c *CallConn) Stopping() <-chan struct{} { return c.server.stopped }
 // BodyTimeout returns how long the client may take to send a request message.
 func (c *CallConn) BodyTimeout() time.Duration { return c.server.limits.BodyTimeout }
 
-// BeginCall records a new call, which must be finished with EndCall. There must be few distinct methods, because each has
-// its own metrics.
+// BeginCall records a new call, which must be finished with EndCall. There must be few distinct methods, because each
+// has its own metrics.
 //
-// If ok is false, the call must be rejected. Either the connection is closed, or the call is a stream and the server has too
-// many calls in progress. Calls on closed connections no longer count against the memory limit, but take time to finish.
+// If ok is false, the call must be rejected. Either the connection is closed, or the call is a stream and the server
+// has too many calls in progress. Calls on closed connections no longer count against the memory limit, but take time
+// to finish.
 func (c *CallConn) BeginCall(method GRPCMethod, stream bool) (_ *GRPCCounters, ok bool) {
 	ok = c.update(func() {
 		c.open++
@@ -133,8 +136,8 @@ func (c *CallConn) BeginCall(method GRPCMethod, stream bool) (_ *GRPCCounters, o
 // BeginRequest is called when a call has received its only request, which occupies the given number of bytes until
 // EndRequest. The connection is not evicted while it carries a write.
 //
-// If the result is false, the request must not be executed: either the connection has been evicted, or it uses half of the
-// memory limit. A burst of requests is thus rejected before it can cause the connection to be closed.
+// If the result is false, the request must not be executed: either the connection has been evicted, or it uses half of
+// the memory limit. A burst of requests is thus rejected before it can cause the connection to be closed.
 func (c *CallConn) BeginRequest(bytes int, write bool) (ok bool) {
 	open := c.update(func() {
 		if ok = c.held == 0 || uint64(c.size()+bytes) <= c.server.limits.MaxClientMemory/2; ok {
@@ -154,7 +157,8 @@ func (c *CallConn) EndRequest(bytes int, write bool) {
 }
 
 func (c *CallConn) countRequest(bytes int, write bool, change int) {
-	if c.held += change * bytes; write {
+	c.held += change * bytes
+	if write {
 		c.writes += change
 		c.writesKey.Store(c.writes > 0)
 	}
@@ -164,14 +168,16 @@ func (c *CallConn) countRequest(bytes int, write bool, change int) {
 // the duration, or 0 for a call that may run indefinitely.
 func (c *CallConn) EndCall(counters *GRPCCounters, code string, took time.Duration) {
 	c.update(func() {
-		if c.open--; c.open == 0 {
+		c.open--
+		if c.open == 0 {
 			c.setIdle()
 		}
 	})
 	c.server.grpc.end(counters, code, took)
 	if took >= node.SlowThreshold {
-		c.server.log.InfoRecurring("slow request", fmt.Sprintf("%s from %v took %v (status %s); look for slow fsyncs and slow peers in the leader's log",
-			counters.Name, c.client.Host, took.Round(time.Millisecond), code))
+		c.server.log.InfoRecurring("slow request",
+			fmt.Sprintf("%s from %v took %v (status %s); look for slow fsyncs and slow peers in the leader's log",
+				counters.Name, c.client.Host, took.Round(time.Millisecond), code))
 	}
 }
 
@@ -194,12 +200,17 @@ func (c *CallConn) update(change func()) (open bool) {
 	return c.server.clientMemory.set(c.serverConn, size, nil, time.Time{})
 }
 
-// Audit writes a call that was denied, or that manages the cluster, to the audit log. a holds the users and roles from before
-// the call.
+// Audit writes a call that was denied, or that manages the cluster, to the audit log. a holds the users and roles from
+// before the call.
 func (c *CallConn) Audit(method string, a *kernel.Access, caller node.Caller, allowed bool) {
 	c.server.audit.add(auditLine{
-		Time: time.Now(), From: c.RemoteAddr().String(), For: shorten(caller.Client.Origin), User: auditedUser(c.server.node, a, caller),
-		Method: "gRPC", Path: method, Allowed: allowed,
+		Time:    time.Now(),
+		From:    c.RemoteAddr().String(),
+		For:     shorten(caller.Client.Origin),
+		User:    auditedUser(c.server.node, a, caller),
+		Method:  "gRPC",
+		Path:    method,
+		Allowed: allowed,
 	})
 }
 
@@ -224,7 +235,9 @@ type grpcAddr struct {
 }
 
 // LocalAddr implements net.Conn. See [CallConnAt].
-func (c *grpcConn) LocalAddr() net.Addr { return grpcAddr{c.serverConn.LocalAddr(), c.CallConn} }
+func (c *grpcConn) LocalAddr() net.Addr {
+	return grpcAddr{Addr: c.serverConn.LocalAddr(), conn: c.CallConn}
+}
 
 // CallConnAt returns the HTTP/2 connection whose LocalAddr is local.
 func CallConnAt(local net.Addr) *CallConn { return local.(grpcAddr).conn }
@@ -256,14 +269,17 @@ func (c *grpcConn) Write(p []byte) (n int, err error) {
 	c.track(c.partial, func() {
 		c.partial.sent(p)
 		d := &c.writeDeadline
-		if d.wanted = time.Now().Add(c.server.limits.WriteTimeout); d.needsSyscall(c.server.deadlineSlack) {
-			d.current, err = d.wanted, c.serverConn.SetWriteDeadline(d.wanted)
+		d.wanted = time.Now().Add(c.server.limits.WriteTimeout)
+		if d.needsSyscall(c.server.deadlineSlack) {
+			d.current = d.wanted
+			err = c.serverConn.SetWriteDeadline(d.wanted)
 		}
 	})
 	if err == nil {
 		n, err = c.serverConn.Write(p)
 	}
-	if c.server.grpc.sent.Add(uint64(n)); err != nil {
+	c.server.grpc.sent.Add(uint64(n))
+	if err != nil {
 		_ = c.Close() // grpc-go would wait for a read to fail
 	}
 	return n, err

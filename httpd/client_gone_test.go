@@ -27,7 +27,7 @@ func longRequests(paths ...string) (mount func(*Server), began <-chan longReques
 		work, stop := whileConnected(ctx)
 		defer stop()
 		end := make(chan struct{})
-		running <- longRequest{work, end}
+		running <- longRequest{Context: work, end: end}
 		select {
 		case <-end:
 		case <-work.Done():
@@ -35,7 +35,12 @@ func longRequests(paths ...string) (mount func(*Server), began <-chan longReques
 	}
 	return func(s *Server) {
 		for _, path := range paths {
-			s.clientRoutes = slices.Insert(s.clientRoutes, 0, Route{Path: path, Read: node.Public, Write: node.Public, Serve: serve})
+			s.clientRoutes = slices.Insert(s.clientRoutes, 0, Route{
+				Path:  path,
+				Read:  node.Public,
+				Write: node.Public,
+				Serve: serve,
+			})
 		}
 	}, running
 }

@@ -100,7 +100,8 @@ func (m *clientMemory) add(use *memoryUse, shared *byte) {
 		m.total += use.bytes
 		return
 	}
-	if use.shared = m.shared[shared]; use.shared == nil {
+	use.shared = m.shared[shared]
+	if use.shared == nil {
 		use.shared = &sharedMemory{last: shared, bytes: use.bytes}
 		m.shared[shared] = use.shared
 		m.total += use.bytes

@@ -30,7 +30,8 @@ func TestClientMemoryLimit(t *testing.T) {
 	for i := range conns {
 		conns[i] = &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server}
 	}
-	h, event := server.clientMemory, make([]byte, size)
+	h := server.clientMemory
+	event := make([]byte, size)
 	for _, c := range conns[:4] {
 		h.set(c, size, &event[size-1], time.Time{})
 	}
@@ -83,7 +84,8 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 	for i := range 10 {
 		c := f.dial()
 		if i%2 == 0 {
-			_, _ = io.WriteString(c, fmt.Sprintf("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(value)+1, value))
+			_, _ = io.WriteString(c,
+				fmt.Sprintf("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: %d\r\n\r\n%s", len(value)+1, value))
 		} else {
 			c.send(request("GET", "/v2/keys/large", ""))
 		}
@@ -139,7 +141,8 @@ func TestLargeBuffersAreReleased(t *testing.T) {
 		before := liveHeap()
 		use()
 		require.Eventually(t, func() bool {
-			return liveHeap()-before < conns<<20*3/4 && c.agent.Stats().ClientMemory.Now+c.members[1].server.Stats().ClientMemory.Now == 0
+			return liveHeap()-before < conns<<20*3/4 &&
+				c.agent.Stats().ClientMemory.Now+c.members[1].server.Stats().ClientMemory.Now == 0
 		}, answerTimeout, 10*time.Millisecond, name)
 	}
 	released("requests", func() {
@@ -174,10 +177,12 @@ func TestOpsPortReadsNoBody(t *testing.T) {
 	ln, err := f.network.Host("server").Listen("server:9")
 	require.NoError(t, err)
 	go func() { _ = f.server.ServeOps(ln) }()
-	for _, framing := range []string{"Content-Length: 4000000", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue"} {
+	for _, framing := range []string{
+		"Content-Length: 4000000", "Transfer-Encoding: chunked", "Content-Length: 1\r\nExpect: 100-continue",
+	} {
 		raw, err := f.clients.Dial(t.Context(), "server:9")
 		require.NoError(t, err)
-		c := &conn{raw, t, bufio.NewReader(raw)}
+		c := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
 		resp, _ := c.ask("POST", "/metrics", "", framing)
 		require.Equal(t, 405, resp.StatusCode, framing)
 		require.True(t, resp.Close, framing)

@@ -145,13 +145,15 @@ func (c *fasthttpConn) Read(p []byte) (int, error) {
 		} else {
 			n, err = c.readRaw(p)
 		}
-		if c.readErr = err; n == 0 {
+		c.readErr = err
+		if n == 0 {
 			return n, err
 		}
 		if !c.active.Load() {
 			c.head = headNormalizer{inHead: true}
 		}
-		if c.normalized = c.head.normalize(p[:n]); c.normalized == nil {
+		c.normalized = c.head.normalize(p[:n])
+		if c.normalized == nil {
 			return n, err
 		}
 	}
@@ -190,7 +192,8 @@ func (c *fasthttpConn) readRaw(p []byte) (int, error) {
 	if n == 0 {
 		err = cmp.Or(c.shutdownError(), err)
 	}
-	if c.received += n; c.received > c.allocated {
+	c.received += n
+	if c.received > c.allocated {
 		c.allocated = 1 << bits.Len(uint(c.received)) // small chunks are copied into a buffer that doubles
 	}
 	return n, err
@@ -238,7 +241,8 @@ func onConnState(c net.Conn, state fasthttp.ConnState) {
 // a new deadline. The previous one may have passed while the connection was idle; Write renews it.
 func (c *fasthttpConn) Write(p []byte) (int, error) {
 	if c.writeDeadlineStale {
-		c.writeDeadlineStale, c.writeDeadline.wanted = false, time.Now().Add(c.server.limits.WriteTimeout)
+		c.writeDeadlineStale = false
+		c.writeDeadline.wanted = time.Now().Add(c.server.limits.WriteTimeout)
 	}
 	if c.writeDeadline.needsSyscall(c.server.deadlineSlack) {
 		if err := c.serverConn.SetWriteDeadline(c.writeDeadline.wanted); err != nil {
@@ -254,7 +258,8 @@ func (c *fasthttpConn) Write(p []byte) (int, error) {
 		c.server.clientMemory.set(c.serverConn, counted, nil, c.respondBy)
 		defer c.server.clientMemory.set(c.serverConn, 0, nil, time.Time{})
 	}
-	c.received, c.allocated = 0, 0
+	c.received = 0
+	c.allocated = 0
 	if c.idleSince.Load() != notIdle {
 		c.setIdle() // reading a long response counts as activity
 	}
@@ -269,13 +274,16 @@ func (c *fasthttpConn) SetReadDeadline(t time.Time) error {
 
 // SetWriteDeadline takes effect with the next Write.
 func (c *fasthttpConn) SetWriteDeadline(t time.Time) error {
-	c.writeDeadlineStale, c.writeDeadline.wanted = false, t
+	c.writeDeadlineStale = false
+	c.writeDeadline.wanted = t
 	return nil
 }
 
 // SetDeadline takes effect immediately. fasthttp calls it before running a hijack handler.
 func (c *fasthttpConn) SetDeadline(t time.Time) error {
-	c.readDeadline, c.writeDeadline, c.writeDeadlineStale = deadline{t, t}, deadline{t, t}, false
+	c.readDeadline = deadline{wanted: t, current: t}
+	c.writeDeadline = deadline{wanted: t, current: t}
+	c.writeDeadlineStale = false
 	return c.serverConn.SetDeadline(t)
 }
 
@@ -333,7 +341,13 @@ func (ln *listener) Accept() (net.Conn, error) {
 			continue
 		}
 		pause = acceptPauseMin
-		conn := &serverConn{Conn: c, server: ln.server, port: ln.port, httpOnly: ln.httpOnly, client: fair.ClientAt(c.RemoteAddr())}
+		conn := &serverConn{
+			Conn:     c,
+			server:   ln.server,
+			port:     ln.port,
+			httpOnly: ln.httpOnly,
+			client:   fair.ClientAt(c.RemoteAddr()),
+		}
 		if ln.server.addConn(conn) {
 			return &fasthttpConn{serverConn: conn, mayBeHTTP2: ln.port == &ln.server.clientPort && !ln.httpOnly}, nil
 		}

@@ -59,15 +59,18 @@ func (s *Server) Stats() Stats {
 	out.GRPC = s.grpc.stats()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	out.Client.Conns, out.Client.ConnsRefused = s.clientPort.conns.Total(), s.clientPort.refused
-	out.Ops.Conns, out.Ops.ConnsRefused = s.opsPort.conns.Total(), s.opsPort.refused
-	out.LongPolls, out.Streams = int(s.longPolls.Load()), int(s.streams.Load())
+	out.Client.Conns = s.clientPort.conns.Total()
+	out.Client.ConnsRefused = s.clientPort.refused
+	out.Ops.Conns = s.opsPort.conns.Total()
+	out.Ops.ConnsRefused = s.opsPort.refused
+	out.LongPolls = int(s.longPolls.Load())
+	out.Streams = int(s.streams.Load())
 	return out
 }
 
-// observeLatency records how long a request took to handle, and logs slow key requests. Other requests, such as backups,
-// are expected to take long. Watches and uploads continue after the handler has returned, and are not recorded.
-// JSON gateway calls are recorded in the gRPC metrics instead.
+// observeLatency records how long a request took to handle, and logs slow key requests. Other requests, such as
+// backups, are expected to take long. Watches and uploads continue after the handler has returned, and are not
+// recorded. JSON gateway calls are recorded in the gRPC metrics instead.
 func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.Duration) {
 	if ctx.Hijacked() || r.isCall || r.Route != nil && r.Route.Polled {
 		return
@@ -75,8 +78,9 @@ func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.
 	method := methodNumber(ctx.Method())
 	s.latency[method].Observe(took)
 	if took >= node.SlowThreshold && r.Route != nil && r.Route.Read == node.PerKey {
-		s.log.InfoRecurring("slow request", fmt.Sprintf("%s %s from %v took %v (status %d); look for slow fsyncs and slow peers in the leader's log",
-			Methods[method], r.Route.Path, ctx.RemoteIP(), took.Round(time.Millisecond), ctx.Response.StatusCode()))
+		s.log.InfoRecurring("slow request",
+			fmt.Sprintf("%s %s from %v took %v (status %d); look for slow fsyncs and slow peers in the leader's log",
+				Methods[method], r.Route.Path, ctx.RemoteIP(), took.Round(time.Millisecond), ctx.Response.StatusCode()))
 	}
 }
 

@@ -18,13 +18,13 @@ func TestDeadlineMustSet(t *testing.T) {
 		wanted, set time.Time
 		want        bool
 	}{
-		{"none, and none is set", time.Time{}, time.Time{}, false},
-		{"none, but one is set", time.Time{}, at(0), true},
-		{"the first", at(0), time.Time{}, true},
-		{"the same", at(0), at(0), false},
-		{"later by the slack", at(2), at(0), false},
-		{"later by more", at(3), at(0), true},
-		{"earlier", at(-1), at(0), true},
+		{name: "none, and none is set", wanted: time.Time{}, set: time.Time{}, want: false},
+		{name: "none, but one is set", wanted: time.Time{}, set: at(0), want: true},
+		{name: "the first", wanted: at(0), set: time.Time{}, want: true},
+		{name: "the same", wanted: at(0), set: at(0), want: false},
+		{name: "later by the slack", wanted: at(2), set: at(0), want: false},
+		{name: "later by more", wanted: at(3), set: at(0), want: true},
+		{name: "earlier", wanted: at(-1), set: at(0), want: true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			d := deadline{wanted: row.wanted, current: row.set}

@@ -1,10 +1,11 @@
-// Package httpd is a node's HTTP server. It manages connections and their limits, and has the router that authorizes and
-// audits every HTTP/1 request and, if necessary, proxies it to another member. It has no API of its own. gRPC calls
+// Package httpd is a node's HTTP server. It manages connections and their limits, and has the router that authorizes
+// and audits every HTTP/1 request and, if necessary, proxies it to another member. It has no API of its own. gRPC calls
 // bypass the router: package httpd/etcdv3 dispatches them, with the same authorization in package node and the limits
 // and audit log of a [CallConn].
 //
-// Each API is a subpackage that returns an [API]: a table of routes whose handlers parse a request, call package node and
-// encode the result. Package httpd/daemon mounts them. To add an API, write such a package and add it to daemon.Mount.
+// Each API is a subpackage that returns an [API]: a table of routes whose handlers parse a request, call package node
+// and encode the result. Package httpd/daemon mounts them. To add an API, write such a package and add it to
+// daemon.Mount.
 //
 // The server guarantees that:
 //

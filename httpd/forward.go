@@ -50,13 +50,20 @@ type forwarder struct {
 }
 
 func newForwarder(n *node.Node, conns *connections, networks proxy.Networks) *forwarder {
-	f := &forwarder{node: n, conns: conns, networks: networks, vouchers: &fair.Queue{Running: maxVoucherChecks, Waiting: maxQueued, WaitingPerClient: MaxProxied}}
+	f := &forwarder{
+		node:     n,
+		conns:    conns,
+		networks: networks,
+		vouchers: &fair.Queue{Running: maxVoucherChecks, Waiting: maxQueued, WaitingPerClient: MaxProxied},
+	}
 	f.client = sync.OnceValue(func() *proxy.Client {
 		cfg := proxy.Config{Networks: networks, MaxRequests: f.limit(), PieceTimeout: conns.limits.WriteTimeout}
 		// Allow for the other member's full request timeout, plus time to deliver the response.
-		cfg.MaxPerOrigin, cfg.ResponseHeaderTimeout = (f.limit()+1)/2, n.RequestTimeout()+time.Second
+		cfg.MaxPerOrigin = (f.limit() + 1) / 2
+		cfg.ResponseHeaderTimeout = n.RequestTimeout() + time.Second
 		if n.State() == node.ClientAgent {
-			cfg.MaxPerOrigin, cfg.ResponseHeaderTimeout = f.limit(), ForwardTimeout+time.Second
+			cfg.MaxPerOrigin = f.limit()
+			cfg.ResponseHeaderTimeout = ForwardTimeout + time.Second
 		}
 		return proxy.New(cfg)
 	})
@@ -103,7 +110,9 @@ func (r *Request) Forward(ctx *fasthttp.RequestCtx) {
 		r.forwardUpload(ctx)
 		return
 	}
-	f, upstream, out := r.server.forwarder, r.server.node.Upstream(), r.agentRequest(r.Header, r.Header.RequestURI())
+	f := r.server.forwarder
+	upstream := r.server.node.Upstream()
+	out := r.agentRequest(r.Header, r.Header.RequestURI())
 	out.Body = ctx.Request.Body()
 	work, stop := r.Context(ctx)
 	defer stop()
@@ -129,7 +138,8 @@ func (r *Request) Forward(ctx *fasthttp.RequestCtx) {
 		case limited.Err() != nil || f.conns.stopping():
 			r.unavailable(ctx, node.ErrNoLeader.Error())
 		default:
-			time.Sleep(max(proxyRetryPause, time.Since(began)/16)) // back off so that waiting requests do not flood starting members
+			// Back off so that waiting requests do not flood starting members.
+			time.Sleep(max(proxyRetryPause, time.Since(began)/16))
 			continue
 		}
 		return
@@ -151,7 +161,9 @@ func (f *forwarder) probe(out *proxy.Request, timeout time.Duration) (int, error
 // CheckUpstream returns nil if a client agent reaches a member that can serve a linearizable read.
 func (r *Request) CheckUpstream() error {
 	out := r.agentRequest(new(fasthttp.RequestHeader), []byte(healthProbe))
-	out.OverTLS, out.Origin = false, "" // the probe contains no client data
+	// The probe contains no client data.
+	out.OverTLS = false
+	out.Origin = ""
 	status, err := r.server.forwarder.probe(out, upstreamCheckTimeout)
 	if err == nil && status != fasthttp.StatusOK {
 		return fmt.Errorf("member health check failed with status %d", status)

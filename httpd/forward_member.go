@@ -66,8 +66,8 @@ func (r *Request) Proxy(ctx *fasthttp.RequestCtx, uri []byte) (responded bool) {
 	return true
 }
 
-// SendToOthers sends the request to other members until one responds, the request times out, or this member has caught up.
-// After proxy.ErrNoMember the request has had no effect.
+// SendToOthers sends the request to other members until one responds, the request times out, or this member has caught
+// up. After proxy.ErrNoMember the request has had no effect.
 func (r *Request) SendToOthers(ctx *fasthttp.RequestCtx, uri []byte) (*http.Response, error) {
 	f, m := r.server.forwarder, r.Member
 	if f.networks.HTTP == nil {
@@ -75,7 +75,14 @@ func (r *Request) SendToOthers(ctx *fasthttp.RequestCtx, uri []byte) (*http.Resp
 	}
 	limited, cancel := context.WithTimeout(context.Background(), f.node.RequestTimeout())
 	defer cancel()
-	out := &proxy.Request{Header: r.Header, URI: uri, Body: ctx.Request.Body(), Sender: FormatIdentity(m.Identity()), OverTLS: r.overTLS(), Origin: r.client.Host}
+	out := &proxy.Request{
+		Header:  r.Header,
+		URI:     uri,
+		Body:    ctx.Request.Body(),
+		Sender:  FormatIdentity(m.Identity()),
+		OverTLS: r.overTLS(),
+		Origin:  r.client.Host,
+	}
 	if r.certified != "" && len(r.authorization()) == 0 {
 		var done func()
 		out.Voucher, done = m.Vouchers().Issue(r.certified)
@@ -90,7 +97,8 @@ func (r *Request) SendToOthers(ctx *fasthttp.RequestCtx, uri []byte) (*http.Resp
 			_ = resp.Body.Close()
 			return nil, noResponse(ctx, err)
 		}
-		if !errors.Is(err, proxy.ErrNoMember) || m.WaitReady(proxyRetryPause) || limited.Err() != nil || f.conns.stopping() {
+		if !errors.Is(err, proxy.ErrNoMember) || m.WaitReady(proxyRetryPause) || limited.Err() != nil ||
+			f.conns.stopping() {
 			return nil, err
 		}
 	}
@@ -139,7 +147,8 @@ func FormatIdentity(id transport.ClusterIdentity) string {
 func parseIdentity(text string) (id transport.ClusterIdentity, ok bool) {
 	cluster, lineage, _ := strings.Cut(text, "/")
 	var err error
-	if id.Cluster, err = strconv.ParseUint(cluster, 16, 64); err != nil || len(lineage) != hex.EncodedLen(len(id.Lineage)) {
+	id.Cluster, err = strconv.ParseUint(cluster, 16, 64)
+	if err != nil || len(lineage) != hex.EncodedLen(len(id.Lineage)) {
 		return id, false
 	}
 	_, err = hex.Decode(id.Lineage[:], []byte(lineage))
@@ -164,7 +173,8 @@ func (r *Request) CopyResponse(ctx *fasthttp.RequestCtx, resp *http.Response) er
 	if small && !ctx.IsHead() {
 		var err error
 		content, err = io.ReadAll(resp.Body)
-		if _ = resp.Body.Close(); err != nil {
+		_ = resp.Body.Close()
+		if err != nil {
 			return noResponse(ctx, err)
 		}
 	}
@@ -178,7 +188,7 @@ func (r *Request) CopyResponse(ctx *fasthttp.RequestCtx, resp *http.Response) er
 		ctx.Response.SetBody(content)
 	default:
 		r.Stream(ctx, Body{Closer: resp.Body, Write: func(to io.Writer) error {
-			_, err := io.CopyBuffer(to, struct{ io.Reader }{resp.Body}, make([]byte, ChunkBytes))
+			_, err := io.CopyBuffer(to, struct{ io.Reader }{Reader: resp.Body}, make([]byte, ChunkBytes))
 			return err
 		}})
 	}

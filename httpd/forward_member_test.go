@@ -32,7 +32,8 @@ type trio struct {
 	members       [4]*one // the first is members[1]
 	snapshotBytes uint64  // replica.Config.SnapshotBytes of members that start later
 	agent         *Server // a client agent, if there is one
-	// prepare modifies the server of each member, and prepareAgent that of the client agent, before it accepts connections.
+	// prepare modifies the server of each member, and prepareAgent that of the client agent, before it accepts
+	// connections.
 	prepare, prepareAgent []func(*Server)
 	// With these networks member i also serves TLS, at server:i.
 	tlsServer, tlsClients transport.Network
@@ -51,7 +52,10 @@ func newTrio(t *testing.T, options ...func(*trio)) *trio {
 		option(c)
 	}
 	for i := 1; i <= 3; i++ {
-		c.initial = append(c.initial, cluster.InitialMember{Name: fmt.Sprintf("n%d", i), PeerURLs: []string{fmt.Sprintf("http://n%d:2380", i)}})
+		c.initial = append(c.initial, cluster.InitialMember{
+			Name:     fmt.Sprintf("n%d", i),
+			PeerURLs: []string{fmt.Sprintf("http://n%d:2380", i)},
+		})
 	}
 	t.Cleanup(func() {
 		for i := 1; i <= 3; i++ {
@@ -69,7 +73,8 @@ func newTrio(t *testing.T, options ...func(*trio)) *trio {
 	for i := 1; i <= 3; i++ {
 		require.Eventually(t, func() bool {
 			members, _ := c.members[i].Members()
-			return len(members) == 3 && !slices.ContainsFunc(members, func(m kernel.Member) bool { return len(m.ClientURLs) == 0 })
+			return len(members) == 3 &&
+				!slices.ContainsFunc(members, func(m kernel.Member) bool { return len(m.ClientURLs) == 0 })
 		}, 20*time.Second, time.Millisecond)
 	}
 	return c
@@ -84,21 +89,33 @@ func (c *trio) start(i int) {
 	name := fmt.Sprintf("n%d", i)
 	addr := fmt.Sprintf("h%d:2379", i)
 	cfg := cluster.Config{
-		Name: name, DataDir: filepath.Join(c.dir, name), Network: c.network.Host(name), ListenPeer: []string{name + ":2380"},
-		PeerURLs: []string{"http://" + name + ":2380"}, ClientURLs: []string{"http://" + addr}, Initial: c.initial, Token: "t",
-		Fatal: func(err error) { panic(err) },
+		Name:       name,
+		DataDir:    filepath.Join(c.dir, name),
+		Network:    c.network.Host(name),
+		ListenPeer: []string{name + ":2380"},
+		PeerURLs:   []string{"http://" + name + ":2380"},
+		ClientURLs: []string{"http://" + addr},
+		Initial:    c.initial,
+		Token:      "t",
+		Fatal:      func(err error) { panic(err) },
 	}
 	if c.tlsServer != nil {
 		cfg.ClientURLs = append(cfg.ClientURLs, fmt.Sprintf("https://server:%d", i))
 	}
-	cfg.Replica.ElectionTimeout, cfg.Replica.SnapshotBytes = 250*time.Millisecond, c.snapshotBytes
+	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
+	cfg.Replica.SnapshotBytes = c.snapshotBytes
 	a := node.New(node.Config{Config: cfg})
 	require.NoError(c.t, a.Start(context.Background()))
 	m := a.Member()
 	http := c.network.Host(fmt.Sprintf("h%d", i))
 	ln, err := http.Listen(addr)
 	require.NoError(c.t, err)
-	o := &one{Member: m, node: a, server: newServer(a, Config{Network: http, TLSNetwork: c.tlsClients}, c.prepare...), served: make(chan error, 1)}
+	o := &one{
+		Member: m,
+		node:   a,
+		server: newServer(a, Config{Network: http, TLSNetwork: c.tlsClients}, c.prepare...),
+		served: make(chan error, 1),
+	}
 	go func() { o.served <- o.server.Serve(ln) }()
 	if c.tlsServer != nil {
 		c.serveTLS(o.server, i)
@@ -108,7 +125,8 @@ func (c *trio) start(i int) {
 
 func (c *trio) stop(i int) {
 	o := c.members[i]
-	if c.members[i] = nil; o == nil {
+	c.members[i] = nil
+	if o == nil {
 		return
 	}
 	_ = o.server.Shutdown(context.Background()) // a test may have left a request hanging
@@ -143,7 +161,7 @@ func (c *trio) dial(i int) *conn {
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = nc.Close() })
 	require.NoError(c.t, nc.SetDeadline(time.Now().Add(answerTimeout)))
-	return &conn{nc, c.t, bufio.NewReader(nc)}
+	return &conn{Conn: nc, t: c.t, br: bufio.NewReader(nc)}
 }
 
 func (c *trio) ask(i int, method, target, body string, headers ...string) (*http.Response, string) {
@@ -164,7 +182,10 @@ func TestProxiedRequests(t *testing.T) {
 	want, same := c.ask(1, "GET", "/v2/keys/a", "")
 	require.Equal(t, 200, got.StatusCode, body)
 	assert.Equal(t, same, body)
-	for _, name := range []string{"X-Etcd-Cluster-Id", "X-Etcd-Index", "X-Raft-Index", "X-Raft-Term", "Content-Type", "Content-Length", "Access-Control-Allow-Origin"} {
+	for _, name := range []string{
+		"X-Etcd-Cluster-Id", "X-Etcd-Index", "X-Raft-Index", "X-Raft-Term", "Content-Type", "Content-Length",
+		"Access-Control-Allow-Origin",
+	} {
 		assert.Equal(t, want.Header[name], got.Header[name], name)
 	}
 	got, body = c.ask(3, "HEAD", "/v2/keys/a", "")
@@ -177,14 +198,14 @@ func TestProxiedRequests(t *testing.T) {
 		status               int
 		shows                string
 	}{
-		{"PUT", "/v2/keys/b", "value=" + strings.Repeat("x", 5000), 201, `"action":"set"`},
-		{"POST", "/v2/keys/q", "value=1", 201, `"action":"create"`},
-		{"PUT", "/v2/keys/a", "value=3&prevValue=1", 412, `"errorCode":101`},
-		{"GET", "/v2/keys/none", "", 404, `"errorCode":100`},
-		{"GET", "/v2/keys/?recursive=true", "", 200, strings.Repeat("x", 5000)},
-		{"DELETE", "/v2/keys/b", "", 200, `"action":"delete"`},
-		{"GET", "/v2/members/leader", "", 200, `"peerURLs"`},
-		{"GET", "/v1/snapshot", "", 200, ""},
+		{method: "PUT", target: "/v2/keys/b", body: "value=" + strings.Repeat("x", 5000), status: 201, shows: `"action":"set"`},
+		{method: "POST", target: "/v2/keys/q", body: "value=1", status: 201, shows: `"action":"create"`},
+		{method: "PUT", target: "/v2/keys/a", body: "value=3&prevValue=1", status: 412, shows: `"errorCode":101`},
+		{method: "GET", target: "/v2/keys/none", status: 404, shows: `"errorCode":100`},
+		{method: "GET", target: "/v2/keys/?recursive=true", status: 200, shows: strings.Repeat("x", 5000)},
+		{method: "DELETE", target: "/v2/keys/b", status: 200, shows: `"action":"delete"`},
+		{method: "GET", target: "/v2/members/leader", status: 200, shows: `"peerURLs"`},
+		{method: "GET", target: "/v1/snapshot", status: 200},
 	} {
 		got, body := c.ask(3, row.method, row.target, row.body)
 		assert.Equal(t, row.status, got.StatusCode, row.target)
@@ -203,7 +224,9 @@ func TestMembersBeforeCatchUp(t *testing.T) {
 	c.stop(1)
 	c.stop(2)
 	for target, want := range map[string]string{
-		"/v2/machines": machines, "/v2/members": members, "/version": `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`,
+		"/v2/machines": machines,
+		"/v2/members":  members,
+		"/version":     `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`,
 	} {
 		got, body := c.ask(3, "GET", target, "")
 		assert.Equal(t, 200, got.StatusCode, target)
@@ -225,7 +248,8 @@ func TestWatchesBeforeCatchUp(t *testing.T) {
 	assert.Equal(t, 200, got.StatusCode)
 	assert.Contains(t, body, `"value":"1"`)
 
-	poll, stream := c.dial(3), c.dial(3)
+	poll := c.dial(3)
+	stream := c.dial(3)
 	poll.send(request("GET", "/v2/keys/w?wait=true", ""))
 	stream.send(request("GET", "/v2/keys/?wait=true&recursive=true&stream=true", ""))
 	assert.Equal(t, first.Header.Get("X-Etcd-Index"), poll.head("GET").Header.Get("X-Etcd-Index"))
@@ -294,7 +318,8 @@ func TestProxiedByForeignMember(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			id := own
 			row.change(&id)
-			got, body := c.ask(1, "POST", "/v2/keys/q", "value=1", "Content-Type: "+formType, "X-Holdfast-Forwarded: "+FormatIdentity(id))
+			got, body := c.ask(1, "POST", "/v2/keys/q", "value=1", "Content-Type: "+formType,
+				"X-Holdfast-Forwarded: "+FormatIdentity(id))
 			assert.Equal(t, row.status, got.StatusCode, body)
 			assert.Equal(t, row.status == 503, got.Header.Get("X-Holdfast-Forwarded") == "refused")
 		})
@@ -318,7 +343,8 @@ func TestProxiedToMemberWithoutLineage(t *testing.T) {
 	}
 }
 
-// A member without a leader uses its own permissions for its own clients only: those of a member that forwards may be newer.
+// A member without a leader uses its own permissions for its own clients only: those of a member that forwards may be
+// newer.
 func TestProxiedManagementNeedsLeader(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)

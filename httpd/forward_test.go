@@ -42,7 +42,12 @@ func (d *directory) Nodes() (nodes []cluster.Node) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, i := range d.servers {
-		nodes = append(nodes, cluster.Node{Role: cluster.RoleServer, Status: cluster.Alive, Cluster: 1, PeerAddr: fmt.Sprintf("n%d:2380", i)})
+		nodes = append(nodes, cluster.Node{
+			Role:     cluster.RoleServer,
+			Status:   cluster.Alive,
+			Cluster:  1,
+			PeerAddr: fmt.Sprintf("n%d:2380", i),
+		})
 	}
 	return nodes
 }
@@ -65,7 +70,9 @@ func (d *directory) set(servers ...int) {
 		want = append(want, fmt.Sprintf("http://h%d:2379", i))
 	}
 	require.Eventually(d.t, func() bool {
-		return slices.Equal(want, slices.DeleteFunc(d.agent.ServerURLs(), func(u string) bool { return strings.HasPrefix(u, "https:") }))
+		return slices.Equal(want, slices.DeleteFunc(d.agent.ServerURLs(), func(u string) bool {
+			return strings.HasPrefix(u, "https:")
+		}))
 	}, answerTimeout, time.Millisecond)
 }
 
@@ -78,7 +85,11 @@ func (c *trio) clientAgent(servers ...int) *directory {
 	host := c.network.Host("h4")
 	d := &directory{Network: host, t: c.t}
 	a := node.New(node.Config{Config: cluster.Config{
-		Name: "agent", Mode: cluster.Client, Network: d, ListenPeer: []string{"h4:2380"}, PeerURLs: []string{"http://h4:2380"},
+		Name:       "agent",
+		Mode:       cluster.Client,
+		Network:    d,
+		ListenPeer: []string{"h4:2380"},
+		PeerURLs:   []string{"http://h4:2380"},
 		StartGossip: func(cfg cluster.GossipConfig) (cluster.Gossip, error) {
 			d.changed = cfg.Changed
 			return d, nil
@@ -90,7 +101,8 @@ func (c *trio) clientAgent(servers ...int) *directory {
 	d.set(servers...)
 	ln, err := host.Listen("h4:2379")
 	require.NoError(c.t, err)
-	s, served := newServer(a, Config{Network: host}, c.prepareAgent...), make(chan error, 1)
+	s := newServer(a, Config{Network: host}, c.prepareAgent...)
+	served := make(chan error, 1)
 	c.agent = s
 	go func() { served <- s.Serve(ln) }()
 	c.t.Cleanup(func() {
@@ -106,13 +118,20 @@ func TestClientAgentPassesOn(t *testing.T) {
 	c := newTrio(t)
 	d := c.clientAgent()
 	for target, status := range map[string]int{
-		"/v2/keys/a": 503, "/v2/keys/a?wait=true": 503, "/v2/members": 503, "/version": 503, "/v1/agent/self": 503, "/api/v1/backups": 503, "/db/v1/secrets": 503,
+		"/v2/keys/a":           503,
+		"/v2/keys/a?wait=true": 503,
+		"/v2/members":          503,
+		"/version":             503,
+		"/v1/agent/self":       503,
+		"/api/v1/backups":      503,
+		"/db/v1/secrets":       503,
 	} {
 		resp, body := c.ask(4, "GET", target, "")
 		assert.Equal(t, status, resp.StatusCode, target)
 		if status != 200 {
 			assert.Contains(t, body, "no known servers", target)
-			assert.Equal(t, strings.Contains(target, "b/v1/") || strings.HasPrefix(target, "/api/"), strings.HasPrefix(body, `{"error":`), target)
+			assert.Equal(t, strings.Contains(target, "b/v1/") || strings.HasPrefix(target, "/api/"),
+				strings.HasPrefix(body, `{"error":`), target)
 		}
 	}
 	d.set(1, 2, 3)
@@ -120,10 +139,20 @@ func TestClientAgentPassesOn(t *testing.T) {
 		method, target, body string
 		status               int
 	}{
-		{"PUT", "/v2/keys/a", "value=1", 201}, {"PUT", "/v2/keys/a", "value=2&prevValue=3", 412}, {"GET", "/v2/keys/a", "", 200},
-		{"GET", "/v2/keys/a?wait=true&waitIndex=x", "", 400}, {"GET", "/v1/snapshot", "", 200}, {"DELETE", "/v2/keys/a", "", 200},
-		{"GET", "/v2/members", "", 200}, {"GET", "/v1/agent/none", "", 501}, {"GET", "/v1/kv/?recurse", "", 501}, {"PUT", "/v1/session/create", "", 501},
-		{"GET", "/v1/catalog/nodes", "", 501}, {"GET", "/v1/status/peers?filter=x", "", 501}, {"POST", "/v3/kv/range", "", 400}, {"GET", "/v1/keys", "", 404},
+		{method: "PUT", target: "/v2/keys/a", body: "value=1", status: 201},
+		{method: "PUT", target: "/v2/keys/a", body: "value=2&prevValue=3", status: 412},
+		{method: "GET", target: "/v2/keys/a", status: 200},
+		{method: "GET", target: "/v2/keys/a?wait=true&waitIndex=x", status: 400},
+		{method: "GET", target: "/v1/snapshot", status: 200},
+		{method: "DELETE", target: "/v2/keys/a", status: 200},
+		{method: "GET", target: "/v2/members", status: 200},
+		{method: "GET", target: "/v1/agent/none", status: 501},
+		{method: "GET", target: "/v1/kv/?recurse", status: 501},
+		{method: "PUT", target: "/v1/session/create", status: 501},
+		{method: "GET", target: "/v1/catalog/nodes", status: 501},
+		{method: "GET", target: "/v1/status/peers?filter=x", status: 501},
+		{method: "POST", target: "/v3/kv/range", status: 400},
+		{method: "GET", target: "/v1/keys", status: 404},
 	} {
 		resp, _ := c.ask(4, row.method, row.target, row.body)
 		assert.Equal(t, row.status, resp.StatusCode, row.method+" "+row.target)
@@ -136,12 +165,16 @@ func TestClientAgentPassesOn(t *testing.T) {
 	assert.Equal(t, 201, resp.StatusCode, "another server is asked")
 }
 
-// While a client agent knows a server, it tells about itself only who may ask that server for the same, and a server removes
-// the node of force-leave.
+// While a client agent knows a server, it tells about itself only who may ask that server for the same, and a server
+// removes the node of force-leave.
 func TestClientAgentAsksForRights(t *testing.T) {
 	c := newTrio(t)
 	c.clientAgent(1, 2)
-	for _, change := range [][]string{{"users/root", `{"user":"root","password":"root"}`}, {"users/ann", `{"user":"ann","password":"ann"}`}, {"enable", ""}} {
+	for _, change := range [][]string{
+		{"users/root", `{"user":"root","password":"root"}`},
+		{"users/ann", `{"user":"ann","password":"ann"}`},
+		{"enable", ""},
+	} {
 		resp, body := c.ask(4, "PUT", "/v2/auth/"+change[0], change[1], as("root"))
 		require.Less(t, resp.StatusCode, 300, body)
 	}
@@ -179,8 +212,11 @@ func (p pair) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(p.remo
 // Without a server a client agent tells about itself only who asks from its own host.
 func TestSameHost(t *testing.T) {
 	for p, same := range map[pair]bool{
-		{local: "127.0.0.1", remote: "127.0.0.1"}: true, {local: "10.0.0.1", remote: "10.0.0.1"}: true, {local: "::1", remote: "::1"}: true,
-		{local: "10.0.0.1", remote: "10.0.0.2"}: false, {local: "0.0.0.0", remote: "0.0.0.0"}: false,
+		{local: "127.0.0.1", remote: "127.0.0.1"}: true,
+		{local: "10.0.0.1", remote: "10.0.0.1"}:   true,
+		{local: "::1", remote: "::1"}:             true,
+		{local: "10.0.0.1", remote: "10.0.0.2"}:   false,
+		{local: "0.0.0.0", remote: "0.0.0.0"}:     false,
 	} {
 		assert.Equal(t, same, isSameHost(p), "%+v", p)
 	}
@@ -199,7 +235,8 @@ func TestClientAgentHealth(t *testing.T) {
 			probe.Init2(pair{}, nil, false)
 			probe.Request.SetRequestURI("/readyz")
 			c.agent.handleOps(&probe)
-			reason := strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(string(probe.Response.Body())), "ready"), "not ready: ")
+			reason := strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(string(probe.Response.Body())), "ready"),
+				"not ready: ")
 			return strings.HasPrefix(body, `{"health":"`+status+`"`) && reason == ready
 		}, answerTimeout, time.Millisecond)
 	}
@@ -239,7 +276,9 @@ func TestClientAgentIsReadyThroughSlowServer(t *testing.T) {
 func TestClientAgentWatches(t *testing.T) {
 	c := newTrio(t)
 	d := c.clientAgent(1)
-	stream, poll, left := c.dial(4), c.dial(4), c.dial(4)
+	stream := c.dial(4)
+	poll := c.dial(4)
+	left := c.dial(4)
 	body := stream.watch("/v2/keys/s?wait=true&stream=true&recursive=true")
 	once := poll.watch("/v2/keys/p?wait=true")
 	left.watch("/v2/keys/p?wait=true")
@@ -251,7 +290,8 @@ func TestClientAgentWatches(t *testing.T) {
 	streams := func() int64 { return c.members[1].server.longPolls.Load() }
 	require.Eventually(t, func() bool { return streams() == 2 }, answerTimeout, time.Millisecond)
 	require.NoError(t, left.Close())
-	require.Eventually(t, func() bool { return streams() == 1 }, answerTimeout, time.Millisecond, "the client's hang-up ends its watch on the server")
+	require.Eventually(t, func() bool { return streams() == 1 }, answerTimeout, time.Millisecond,
+		"the client's hang-up ends its watch on the server")
 
 	d.set(2, 3)
 	c.stop(1)
@@ -268,13 +308,19 @@ func TestClientAgentWatches(t *testing.T) {
 	require.Contains(t, string(rest), `"key":"/p"`)
 }
 
-// A server answers requests for backups only when they are made. A client agent waits for that, whatever time it gives to
-// other requests, and ends it when its client leaves.
+// A server answers requests for backups only when they are made. A client agent waits for that, whatever time it gives
+// to other requests, and ends it when its client leaves.
 func TestClientAgentWaitsForBackups(t *testing.T) {
 	mount, began := longRequests("/api/v1/backup", "/db/v1/restore", "/api/v1/backups")
 	c := newTrio(t, withServers(mount))
 	c.prepareAgent = append(c.prepareAgent, func(s *Server) {
-		impatient := proxy.New(proxy.Config{Networks: s.forwarder.networks, MaxRequests: 1, MaxPerOrigin: 1, PieceTimeout: answerTimeout, ResponseHeaderTimeout: -time.Second})
+		impatient := proxy.New(proxy.Config{
+			Networks:              s.forwarder.networks,
+			MaxRequests:           1,
+			MaxPerOrigin:          1,
+			PieceTimeout:          answerTimeout,
+			ResponseHeaderTimeout: -time.Second,
+		})
 		s.forwarder.client = func() *proxy.Client { return impatient }
 	})
 	c.clientAgent(1)
@@ -315,7 +361,8 @@ func (c *conn) watch(target string) *bufio.Reader {
 	return bufio.NewReader(resp.Body)
 }
 
-// A server of another cluster at a known address rejects whatever a client agent forwards, before the agent has noticed it.
+// A server of another cluster at a known address rejects whatever a client agent forwards, before the agent has noticed
+// it.
 func TestClientAgentSkipsForeignServer(t *testing.T) {
 	for name, alone := range map[string]bool{"another ID": true, "another lineage": false} {
 		t.Run(name, func(t *testing.T) {
@@ -327,13 +374,15 @@ func TestClientAgentSkipsForeignServer(t *testing.T) {
 				require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "n1")))
 				c.initial = c.initial[:1]
 			} else {
-				r, err := cluster.OpenRecovery(t.Context(), filepath.Join(c.dir, "n1"), transport.NewMemory().Host("shell"), io.Discard)
+				r, err := cluster.OpenRecovery(t.Context(), filepath.Join(c.dir, "n1"),
+					transport.NewMemory().Host("shell"), io.Discard)
 				require.NoError(t, err)
 				require.NoError(t, errors.Join(r.Run(), r.Close()))
 			}
 			c.start(1)
 			c.ready(1)
-			resp, _ := c.ask(1, "GET", "/version", "", proxy.MarkHeader+": "+proxy.AgentSender, "X-Holdfast-Cluster: "+FormatIdentity(d.agent.FoundCluster()))
+			resp, _ := c.ask(1, "GET", "/version", "", proxy.MarkHeader+": "+proxy.AgentSender,
+				"X-Holdfast-Cluster: "+FormatIdentity(d.agent.FoundCluster()))
 			require.Equal(t, "refused", resp.Header.Get(proxy.MarkHeader))
 
 			require.Eventually(t, func() bool {

@@ -26,8 +26,8 @@ const aliveInterval = 5 * time.Second
 type Cursor interface {
 	// Start receives the headers of the first response.
 	Start(http.Header) error
-	// Advance receives each event, which is one line, before the client does. It reports whether the watch continues after
-	// that event. After an error the event is dropped, and the watch resumes.
+	// Advance receives each event, which is one line, before the client does. It reports whether the watch continues
+	// after that event. After an error the event is dropped, and the watch resumes.
 	Advance(event []byte) (more bool, err error)
 	// Resume returns the URI that continues the watch after the last event.
 	Resume(original []byte) []byte
@@ -114,7 +114,8 @@ func (w *forwardedWatch) use(conn net.Conn, member string) bool {
 	if w.conn != nil {
 		_ = w.conn.Close() // connection to the previous member
 	}
-	w.conn, w.member = conn, member
+	w.conn = conn
+	w.member = member
 	return true
 }
 

@@ -87,7 +87,8 @@ func (p *grpcPort) serve(c *grpcConn) {
 func (p *grpcPort) beginStop() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.newServer = nil; p.server != nil {
+	p.newServer = nil
+	if p.server != nil {
 		p.running.Go(p.server.GracefulStop)
 	}
 }
@@ -146,17 +147,23 @@ func (p *grpcPort) stats() GRPCStats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.methods {
-		s.Methods = append(s.Methods, GRPCCounters{c.GRPCMethod, c.Started, maps.Clone(c.Handled), c.Latency})
+		s.Methods = append(s.Methods, GRPCCounters{
+			GRPCMethod: c.GRPCMethod,
+			Started:    c.Started,
+			Handled:    maps.Clone(c.Handled),
+			Latency:    c.Latency,
+		})
 	}
 	slices.SortFunc(s.Methods, func(a, b GRPCCounters) int { return strings.Compare(a.Name, b.Name) })
 	return s
 }
 
-// http2Start is enough of HTTP/2's connection preface (RFC 9113, section 3.4) to distinguish it from any HTTP/1 request.
+// http2Start is enough of HTTP/2's connection preface (RFC 9113, section 3.4) to distinguish it from any HTTP/1
+// request.
 const http2Start = "PRI * "
 
-// detectHTTP2 reads the first bytes of a new connection into p, and passes the connection to the gRPC server if they begin
-// with HTTP/2's preface. fasthttp then sees a connection that ended without a request.
+// detectHTTP2 reads the first bytes of a new connection into p, and passes the connection to the gRPC server if they
+// begin with HTTP/2's preface. fasthttp then sees a connection that ended without a request.
 func (c *fasthttpConn) detectHTTP2(p []byte) (n int, err error) {
 	for err == nil && n < len(http2Start) && strings.HasPrefix(http2Start, string(p[:n])) {
 		var more int

@@ -36,7 +36,11 @@ func newPartialRequests() *partialMessages {
 }
 
 func newPartialResponses() *partialMessages {
-	return &partialMessages{out: frameScanner{skip: http2PrefaceBytes}, streams: map[uint32]partialMessage{}, isClient: true}
+	return &partialMessages{
+		out:      frameScanner{skip: http2PrefaceBytes},
+		streams:  map[uint32]partialMessage{},
+		isClient: true,
+	}
 }
 
 // received consumes the next bytes from the peer.
@@ -82,12 +86,15 @@ func (m *partialMessage) add(data []byte) {
 	for m.bytes += frameBytes; len(data) > 0; {
 		n := 1
 		if m.prefix < messagePrefixBytes { // the first byte, a flag, is shifted out
-			m.prefix, m.missing = m.prefix+1, m.missing<<8|uint32(data[0])
+			m.prefix = m.prefix + 1
+			m.missing = m.missing<<8 | uint32(data[0])
 		} else {
 			n = int(min(uint32(len(data)), m.missing))
 			m.missing -= uint32(n)
 		}
-		if m.bytes, data = m.bytes+n, data[n:]; m.prefix == messagePrefixBytes && m.missing == 0 {
+		m.bytes = m.bytes + n
+		data = data[n:]
+		if m.prefix == messagePrefixBytes && m.missing == 0 {
 			*m = partialMessage{}
 		}
 	}
@@ -96,7 +103,8 @@ func (m *partialMessage) add(data []byte) {
 // frameScanner splits one direction of a connection into frames.
 type frameScanner struct {
 	header []byte // the part of the next frame's header that has arrived, including the padding length of a DATA frame
-	// These fields describe the current frame. data and skip count the bytes of DATA payload and the other bytes that remain.
+	// These fields describe the current frame. data and skip count the bytes of DATA payload and the other bytes that
+	// remain.
 	kind, flags byte
 	stream      uint32
 	data, skip  int
@@ -115,7 +123,8 @@ func (f *frameScanner) scan(p []byte, visit func(f *frameScanner, data []byte)) 
 			f.skip -= n
 		default:
 			n = min(max(frameHeaderBytes-len(f.header), 1), len(p))
-			if f.header = append(f.header, p[:n]...); f.parseHeader() {
+			f.header = append(f.header, p[:n]...)
+			if f.parseHeader() {
 				visit(f, nil)
 			}
 		}
@@ -129,9 +138,13 @@ func (f *frameScanner) parseHeader() bool {
 		return false
 	}
 	f.skip = int(binary.BigEndian.Uint32(h)>>8) - len(h[frameHeaderBytes:])
-	f.kind, f.flags, f.stream, f.header = h[3], h[4], binary.BigEndian.Uint32(h[5:])&^(1<<31), h[:0]
+	f.kind = h[3]
+	f.flags = h[4]
+	f.stream = binary.BigEndian.Uint32(h[5:]) &^ (1 << 31)
+	f.header = h[:0]
 	if f.kind == frameData {
-		f.data, f.skip = f.skip, 0
+		f.data = f.skip
+		f.skip = 0
 	}
 	if len(h) > frameHeaderBytes {
 		f.skip = int(h[frameHeaderBytes])

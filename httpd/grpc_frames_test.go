@@ -15,7 +15,9 @@ import (
 func TestPartialRequests(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var wire bytes.Buffer
-		framer, r, last := http2.NewFramer(&wire, nil), newPartialRequests(), uint32(0)
+		framer := http2.NewFramer(&wire, nil)
+		r := newPartialRequests()
+		last := uint32(0)
 		deliver := func(to func([]byte), err error) {
 			require.NoError(t, err)
 			for wire.Len() > 0 {
@@ -24,45 +26,59 @@ func TestPartialRequests(t *testing.T) {
 		}
 		wire.WriteString(http2.ClientPreface)
 		deliver(r.received, framer.WriteSettings(http2.Setting{ID: http2.SettingEnablePush}))
-		unsent, partial := map[uint32][]byte{}, map[uint32]int{} // the rest and the received size of each stream's message
+		// The rest and the received size of each stream's message.
+		unsent := map[uint32][]byte{}
+		partial := map[uint32]int{}
 		stream := func() uint32 { return rapid.Uint32Range(1, last+1).Draw(t, "stream") }
 		t.Repeat(map[string]func(*rapid.T){
 			"open": func(*rapid.T) {
 				last++
 				partial[last] = 0
-				deliver(r.received, framer.WriteHeaders(http2.HeadersFrameParam{StreamID: last, BlockFragment: []byte{0x83}, PadLength: 2}))
+				deliver(r.received, framer.WriteHeaders(http2.HeadersFrameParam{
+					StreamID:      last,
+					BlockFragment: []byte{0x83},
+					PadLength:     2,
+				}))
 			},
 			"send": func(t *rapid.T) {
-				id, end := stream(), rapid.IntRange(0, 5).Draw(t, "end") == 5
+				id := stream()
+				end := rapid.IntRange(0, 5).Draw(t, "end") == 5
 				var data []byte
 				received, open := partial[id]
 				for range rapid.IntRange(0, 20).Draw(t, "length") {
 					if len(unsent[id]) == 0 {
 						size := rapid.IntRange(0, 30).Draw(t, "size")
-						unsent[id] = append(binary.BigEndian.AppendUint32([]byte{1}, uint32(size)), bytes.Repeat([]byte{7}, size)...)
+						unsent[id] = append(binary.BigEndian.AppendUint32([]byte{1}, uint32(size)),
+							bytes.Repeat([]byte{7}, size)...)
 					}
-					data, unsent[id], received = append(data, unsent[id][0]), unsent[id][1:], received+1
+					data = append(data, unsent[id][0])
+					unsent[id] = unsent[id][1:]
+					received = received + 1
 					if len(unsent[id]) == 0 {
 						received = 0
 					}
 				}
-				if partial[id] = received; end || !open {
+				partial[id] = received
+				if end || !open {
 					delete(partial, id)
 					delete(unsent, id)
 				}
-				deliver(r.received, framer.WriteDataPadded(id, end, data, rapid.SampledFrom([][]byte{nil, {}, {0, 0, 0}}).Draw(t, "padding")))
+				deliver(r.received, framer.WriteDataPadded(id, end, data,
+					rapid.SampledFrom([][]byte{nil, {}, {0, 0, 0}}).Draw(t, "padding")))
 			},
 			"reset": func(t *rapid.T) {
 				id := stream()
 				delete(partial, id)
-				deliver(rapid.SampledFrom([]func([]byte){r.received, r.sent}).Draw(t, "by"), framer.WriteRSTStream(id, http2.ErrCodeNo))
+				deliver(rapid.SampledFrom([]func([]byte){r.received, r.sent}).Draw(t, "by"),
+					framer.WriteRSTStream(id, http2.ErrCodeNo))
 			},
 			"": func(t *rapid.T) {
 				require.Len(t, r.streams, len(partial))
 				total := 0
 				for id, received := range partial {
 					counted := r.streams[id].bytes
-					require.True(t, counted >= received && counted <= received*(1+frameBytes), "%d for %d bytes", counted, received)
+					require.True(t, counted >= received && counted <= received*(1+frameBytes), "%d for %d bytes",
+						counted, received)
 					total += counted
 				}
 				require.Equal(t, total, r.bytes)

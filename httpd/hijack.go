@@ -102,7 +102,8 @@ func (s *Server) runHijacked(c *hijackedConn, run func(*hijackedConn) bool) (aga
 // writeUntil writes p with the given deadline. If mayWait is false, it writes only as much as the socket accepts
 // without blocking.
 func (c *hijackedConn) writeUntil(p []byte, until time.Time, mayWait bool) (n int, err error) {
-	if c.writeDeadline.wanted = until; c.writeDeadline.needsSyscall(c.server.deadlineSlack) {
+	c.writeDeadline.wanted = until
+	if c.writeDeadline.needsSyscall(c.server.deadlineSlack) {
 		c.writeDeadline.current = until
 		if err := c.serverConn.SetWriteDeadline(until); err != nil {
 			return 0, err
@@ -120,7 +121,8 @@ func (c *hijackedConn) writeUntil(p []byte, until time.Time, mayWait bool) (n in
 
 // readUntil sets the read deadline for later calls to readMore.
 func (c *hijackedConn) readUntil(until time.Time) error {
-	if c.readDeadline.wanted = until; !c.readDeadline.needsSyscall(c.server.deadlineSlack) {
+	c.readDeadline.wanted = until
+	if !c.readDeadline.needsSyscall(c.server.deadlineSlack) {
 		return nil
 	}
 	c.readDeadline.current = until

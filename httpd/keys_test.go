@@ -69,37 +69,92 @@ func TestRequestsOnOneConnection(t *testing.T) {
 		status               int
 		want                 string
 	}{
-		{"PUT", "/v2/keys/k", "value=<1>", 201, `{"action":"set","node":{"key":"/k","value":"\u003c1\u003e","modifiedIndex":4,"createdIndex":4}}` + "\n"},
-		{"PUT", "/v2/keys/k?noValueOnSuccess=true", "value=2", 200, `{"action":"set"}` + "\n"},
-		{"DELETE", "/v2/keys/k?noValueOnSuccess=true&prevValue=2", "", 200, `{"action":"compareAndDelete","node":{"key":"/k","modifiedIndex":6,"createdIndex":5},"prevNode":{"key":"/k","value":"2","modifiedIndex":5,"createdIndex":5}}` + "\n"},
-		{"POST", "/v2/keys/q/", "value=j", 201, `{"action":"create","node":{"key":"/q/00000000000000000007","value":"j","modifiedIndex":7,"createdIndex":7}}` + "\n"},
-		{"PUT", "/v2/keys/", "value=x", 400, `{"errorCode":107,"message":"Root is read only","cause":"/","index":7}` + "\n"},
-		{"DELETE", "/v2/keys/?prevValue=x", "", 403, `{"errorCode":102,"message":"Not a file","index":7}` + "\n"},
-		{"GET", "/v2/keys", "", 200, `{"action":"get","node":{"dir":true,"nodes":[{"key":"/q","dir":true,"modifiedIndex":7,"createdIndex":7}]}}` + "\n"},
-		{"HEAD", "/v2/keys/q", "", 200, ""},
-		{"GET", "/v2/keys/q//x", "", 301, `<a href="/v2/keys/q/x">Moved Permanently</a>.` + "\n\n"},
-		{"POST", "/v2/keys/q/../%3C", "value=x", 301, ""},
-		{"OPTIONS", "/anything", "", 200, ""},
-		{"PATCH", "/v2/keys/k", "", 405, "Method Not Allowed\n"},
-		{"GET", "/v2/keysfoo", "", 404, "404 page not found\n"},
-		{"GET", "/v2/stats/none", "", 404, "404 page not found\n"},
-		{"GET", "/version", "", 200, `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`},
-		{"POST", "/version", "", 405, "Method Not Allowed\n"},
-		{"GET", "/health", "", 200, `{"health":"true","reason":""}`},
-		{"HEAD", "/health", "", 405, ""},
-		{"GET", "/v2/machines", "", 200, "http://server:2379"},
-		{"DELETE", "/v2/machines", "", 405, "Method Not Allowed\n"},
-		{"GET", "/v2/members/leader", "", 200, `{"id":"652a85bcec203cb8","name":"one","peerURLs":["http://server:2380"],"clientURLs":["http://server:2379"]}` + "\n"},
-		{"GET", "/v2/members/", "", 200, `{"members":[{"id":"652a85bcec203cb8","name":"one","peerURLs":["http://server:2380"],"clientURLs":["http://server:2379"]}]}` + "\n"},
-		{"GET", "/v2/members/652a85bcec203cb8", "", 404, `{"message":"Not found"}`},
-		{"DELETE", "/v2/members", "", 405, "Method Not Allowed\n"},
-		{"DELETE", "/v2/members/XYZ", "", 404, `{"message":"No such member: XYZ"}`},
-		{"DELETE", "/v2/members/ABC", "", 404, `{"message":"No such member: abc"}`},
-		{"DELETE", "/v2/members/652a85bcec203cb8", "", 409, `{"message":"unsafe membership change: it is the only voter in the cluster; to shut down the cluster, stop the member instead"}`},
-		{"PUT", "/v2/members/652a85bcec203cb8", "x=1", 415, `{"message":"Bad Content-Type application/x-www-form-urlencoded, accept application/json"}`},
-		{"GET", "/v2/stats/leader", "", 200, `{"leader":"652a85bcec203cb8","followers":{}}`},
-		{"GET", "/v2/stats/store", "", 200, `{"getsSuccess":2,"getsFail":0,"setsSuccess":2,"setsFail":1,"deleteSuccess":0,"deleteFail":0,"updateSuccess":0,"updateFail":0,` +
-			`"createSuccess":1,"createFail":0,"compareAndSwapSuccess":0,"compareAndSwapFail":0,"compareAndDeleteSuccess":2,"compareAndDeleteFail":0,"expireCount":0,"watchers":0}`},
+		{
+			method: "PUT",
+			target: "/v2/keys/k",
+			form:   "value=<1>",
+			status: 201,
+			want: `{"action":"set","node":{"key":"/k","value":"\u003c1\u003e","modifiedIndex":4,"createdIndex":4}}` +
+				"\n",
+		},
+		{method: "PUT", target: "/v2/keys/k?noValueOnSuccess=true", form: "value=2", status: 200, want: `{"action":"set"}` + "\n"},
+		{
+			method: "DELETE",
+			target: "/v2/keys/k?noValueOnSuccess=true&prevValue=2",
+			status: 200,
+			want:   `{"action":"compareAndDelete","node":{"key":"/k","modifiedIndex":6,"createdIndex":5},"prevNode":{"key":"/k","value":"2","modifiedIndex":5,"createdIndex":5}}` + "\n",
+		},
+		{
+			method: "POST",
+			target: "/v2/keys/q/",
+			form:   "value=j",
+			status: 201,
+			want:   `{"action":"create","node":{"key":"/q/00000000000000000007","value":"j","modifiedIndex":7,"createdIndex":7}}` + "\n",
+		},
+		{
+			method: "PUT",
+			target: "/v2/keys/",
+			form:   "value=x",
+			status: 400,
+			want:   `{"errorCode":107,"message":"Root is read only","cause":"/","index":7}` + "\n",
+		},
+		{method: "DELETE", target: "/v2/keys/?prevValue=x", status: 403, want: `{"errorCode":102,"message":"Not a file","index":7}` + "\n"},
+		{
+			method: "GET",
+			target: "/v2/keys",
+			status: 200,
+			want:   `{"action":"get","node":{"dir":true,"nodes":[{"key":"/q","dir":true,"modifiedIndex":7,"createdIndex":7}]}}` + "\n",
+		},
+		{method: "HEAD", target: "/v2/keys/q", status: 200, want: ""},
+		{method: "GET", target: "/v2/keys/q//x", status: 301, want: `<a href="/v2/keys/q/x">Moved Permanently</a>.` + "\n\n"},
+		{method: "POST", target: "/v2/keys/q/../%3C", form: "value=x", status: 301, want: ""},
+		{method: "OPTIONS", target: "/anything", status: 200, want: ""},
+		{method: "PATCH", target: "/v2/keys/k", status: 405, want: "Method Not Allowed\n"},
+		{method: "GET", target: "/v2/keysfoo", status: 404, want: "404 page not found\n"},
+		{method: "GET", target: "/v2/stats/none", status: 404, want: "404 page not found\n"},
+		{method: "GET", target: "/version", status: 200, want: `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`},
+		{method: "POST", target: "/version", status: 405, want: "Method Not Allowed\n"},
+		{method: "GET", target: "/health", status: 200, want: `{"health":"true","reason":""}`},
+		{method: "HEAD", target: "/health", status: 405, want: ""},
+		{method: "GET", target: "/v2/machines", status: 200, want: "http://server:2379"},
+		{method: "DELETE", target: "/v2/machines", status: 405, want: "Method Not Allowed\n"},
+		{
+			method: "GET",
+			target: "/v2/members/leader",
+			status: 200,
+			want:   `{"id":"652a85bcec203cb8","name":"one","peerURLs":["http://server:2380"],"clientURLs":["http://server:2379"]}` + "\n",
+		},
+		{
+			method: "GET",
+			target: "/v2/members/",
+			status: 200,
+			want:   `{"members":[{"id":"652a85bcec203cb8","name":"one","peerURLs":["http://server:2380"],"clientURLs":["http://server:2379"]}]}` + "\n",
+		},
+		{method: "GET", target: "/v2/members/652a85bcec203cb8", status: 404, want: `{"message":"Not found"}`},
+		{method: "DELETE", target: "/v2/members", status: 405, want: "Method Not Allowed\n"},
+		{method: "DELETE", target: "/v2/members/XYZ", status: 404, want: `{"message":"No such member: XYZ"}`},
+		{method: "DELETE", target: "/v2/members/ABC", status: 404, want: `{"message":"No such member: abc"}`},
+		{
+			method: "DELETE",
+			target: "/v2/members/652a85bcec203cb8",
+			status: 409,
+			want:   `{"message":"unsafe membership change: it is the only voter in the cluster; to shut down the cluster, stop the member instead"}`,
+		},
+		{
+			method: "PUT",
+			target: "/v2/members/652a85bcec203cb8",
+			form:   "x=1",
+			status: 415,
+			want:   `{"message":"Bad Content-Type application/x-www-form-urlencoded, accept application/json"}`,
+		},
+		{method: "GET", target: "/v2/stats/leader", status: 200, want: `{"leader":"652a85bcec203cb8","followers":{}}`},
+		{
+			method: "GET",
+			target: "/v2/stats/store",
+			status: 200,
+			want: `{"getsSuccess":2,"getsFail":0,"setsSuccess":2,"setsFail":1,"deleteSuccess":0,"deleteFail":0,"updateSuccess":0,"updateFail":0,` +
+				`"createSuccess":1,"createFail":0,"compareAndSwapSuccess":0,"compareAndSwapFail":0,"compareAndDeleteSuccess":2,"compareAndDeleteFail":0,"expireCount":0,"watchers":0}`,
+		},
 	} {
 		resp, body := c.ask(q.method, q.target, q.form)
 		require.Equal(t, q.status, resp.StatusCode, "%s %s", q.method, q.target)
@@ -116,15 +171,45 @@ func TestMembersRequests(t *testing.T) {
 		status               int
 		want                 string
 	}{
-		{"POST", "/v2/members", `{`, 400, "unexpected end of JSON input"},
-		{"POST", "/v2/members", `{}`, 400, "no valid URLs given"},
-		{"POST", "/v2/members", `{"peerURLs":["foo"]}`, 400, "URL scheme must be http, https, unix, or unixs: foo"},
-		{"POST", "/v2/members", `{"peerURLs":["unix://h:1"]}`, 400, "peers cannot use Unix domain sockets; use an http or https URL: unix://h:1"},
-		{"POST", "/v2/members", `{"peerURLs":["http://h"]}`, 400, `URL address does not have the form "host:port": http://h`},
-		{"POST", "/v2/members", `{"peerURLs":["http://h:1/x"]}`, 400, "URL must not contain a path: http://h:1/x"},
-		{"POST", "/v2/members", `{"peerURLs":["http://h:1","http://server:2380"]}`, 409, "membership: peerURL exists"},
-		{"PUT", "/v2/members/1", `{"peerURLs":["http://h:1"]}`, 404, "No such member: 1"},
-		{"PUT", "/v2/members/652a85bcec203cb8", `{"peerURLs":[" http://server:2380"]}`, 204, ""},
+		{method: "POST", target: "/v2/members", body: `{`, status: 400, want: "unexpected end of JSON input"},
+		{method: "POST", target: "/v2/members", body: `{}`, status: 400, want: "no valid URLs given"},
+		{
+			method: "POST",
+			target: "/v2/members",
+			body:   `{"peerURLs":["foo"]}`,
+			status: 400,
+			want:   "URL scheme must be http, https, unix, or unixs: foo",
+		},
+		{
+			method: "POST",
+			target: "/v2/members",
+			body:   `{"peerURLs":["unix://h:1"]}`,
+			status: 400,
+			want:   "peers cannot use Unix domain sockets; use an http or https URL: unix://h:1",
+		},
+		{
+			method: "POST",
+			target: "/v2/members",
+			body:   `{"peerURLs":["http://h"]}`,
+			status: 400,
+			want:   `URL address does not have the form "host:port": http://h`,
+		},
+		{
+			method: "POST",
+			target: "/v2/members",
+			body:   `{"peerURLs":["http://h:1/x"]}`,
+			status: 400,
+			want:   "URL must not contain a path: http://h:1/x",
+		},
+		{
+			method: "POST",
+			target: "/v2/members",
+			body:   `{"peerURLs":["http://h:1","http://server:2380"]}`,
+			status: 409,
+			want:   "membership: peerURL exists",
+		},
+		{method: "PUT", target: "/v2/members/1", body: `{"peerURLs":["http://h:1"]}`, status: 404, want: "No such member: 1"},
+		{method: "PUT", target: "/v2/members/652a85bcec203cb8", body: `{"peerURLs":[" http://server:2380"]}`, status: 204, want: ""},
 	} {
 		resp, body := c.ask(q.method, q.target, q.body, "Content-Type: application/json")
 		require.Equal(t, q.status, resp.StatusCode, q.body)
@@ -152,14 +237,32 @@ func TestChangeMembers(t *testing.T) {
 		status               int
 		want                 string
 	}{
-		{"POST", "/v2/members", `{"peerURLs":["http://h:1"]}`, 409, `{"message":"membership: peerURL exists"}`},
-		{"POST", "/v2/members/" + id + "/promote", "", 412, `{"message":"the member has not started yet"}`},
-		{"POST", "/v2/members/652a85bcec203cb8/promote", "", 204, ""},
-		{"PUT", "/v2/members/" + id, `{"peerURLs":["http://server:2380"]}`, 409, `{"message":"membership: peerURL exists"}`},
-		{"PUT", "/v2/members/" + id, `{"peerURLs":["http://h:2"]}`, 204, ""},
-		{"DELETE", "/v2/members/" + id, "", 204, ""},
-		{"DELETE", "/v2/members/" + id, "", 410, `{"message":"Member permanently removed: ` + id + `"}`},
-		{"PUT", "/v2/members/" + id, `{"peerURLs":["http://h:2"]}`, 404, `{"message":"Member permanently removed: ` + id + `"}`},
+		{
+			method: "POST",
+			target: "/v2/members",
+			body:   `{"peerURLs":["http://h:1"]}`,
+			status: 409,
+			want:   `{"message":"membership: peerURL exists"}`,
+		},
+		{method: "POST", target: "/v2/members/" + id + "/promote", status: 412, want: `{"message":"the member has not started yet"}`},
+		{method: "POST", target: "/v2/members/652a85bcec203cb8/promote", status: 204, want: ""},
+		{
+			method: "PUT",
+			target: "/v2/members/" + id,
+			body:   `{"peerURLs":["http://server:2380"]}`,
+			status: 409,
+			want:   `{"message":"membership: peerURL exists"}`,
+		},
+		{method: "PUT", target: "/v2/members/" + id, body: `{"peerURLs":["http://h:2"]}`, status: 204, want: ""},
+		{method: "DELETE", target: "/v2/members/" + id, status: 204, want: ""},
+		{method: "DELETE", target: "/v2/members/" + id, status: 410, want: `{"message":"Member permanently removed: ` + id + `"}`},
+		{
+			method: "PUT",
+			target: "/v2/members/" + id,
+			body:   `{"peerURLs":["http://h:2"]}`,
+			status: 404,
+			want:   `{"message":"Member permanently removed: ` + id + `"}`,
+		},
 	} {
 		resp, body := c.ask(q.method, q.target, q.body, json)
 		require.Equal(t, q.status, resp.StatusCode, "%s %s %s", q.method, q.target, body)
@@ -206,7 +309,8 @@ func TestExpectContinue(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	form := url.Values{"value": {"x"}}.Encode()
-	c.send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Type: " + formType + "\r\nContent-Length: 7\r\n\r\n")
+	c.send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nExpect: 100-continue\r\nContent-Type: " + formType +
+		"\r\nContent-Length: 7\r\n\r\n")
 	line, err := c.br.ReadString('\n')
 	require.NoError(t, err)
 	require.Equal(t, "HTTP/1.1 100 Continue\r\n", line)

@@ -9,8 +9,8 @@ const (
 	MaxHeadBytes = 16 << 10
 	// MaxURIBytes limits the request URI, including the query. Longer URIs get status 414.
 	MaxURIBytes = 12 << 10
-	// DefaultMaxBodyBytes limits a request body. Larger bodies get status 413. It fits one maximum-size v2 value that is
-	// fully percent-encoded, plus one that is not encoded.
+	// DefaultMaxBodyBytes limits a request body. Larger bodies get status 413. It fits one maximum-size v2 value that
+	// is fully percent-encoded, plus one that is not encoded.
 	DefaultMaxBodyBytes = 4 << 20
 
 	// DefaultMaxConns limits open client connections, including watches. At the limit, a new connection either evicts

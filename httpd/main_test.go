@@ -71,14 +71,25 @@ func plain(_ testing.TB, m *transport.Memory) (server, clients transport.Network
 	return m.Host("server"), m.Host("client")
 }
 
-func newFixtureOver(t testing.TB, limits Limits, over func(testing.TB, *transport.Memory) (server, clients transport.Network), prepare ...func(*Server)) *fixture {
+func newFixtureOver(
+	t testing.TB,
+	limits Limits,
+	over func(testing.TB, *transport.Memory) (server, clients transport.Network),
+	prepare ...func(*Server),
+) *fixture {
 	f := &fixture{t: t, network: transport.NewMemory(), served: make(chan error, 1), logged: make(logged, 100)}
 	log := logs.New(logs.Options{Output: f.logged})
 	f.dir = t.TempDir()
 	f.node = node.New(node.Config{Config: cluster.Config{
-		Name: "one", DataDir: f.dir, Network: f.network.Host("server"), ListenPeer: []string{"server:2380"}, PeerURLs: []string{"http://server:2380"},
-		ClientURLs: []string{"http://" + clientAddr}, Build: "0.0.0-test", Fatal: func(err error) { panic(err) },
-		Replica: replica.Config{ElectionTimeout: 50 * time.Millisecond, Tick: 100 * time.Millisecond},
+		Name:       "one",
+		DataDir:    f.dir,
+		Network:    f.network.Host("server"),
+		ListenPeer: []string{"server:2380"},
+		PeerURLs:   []string{"http://server:2380"},
+		ClientURLs: []string{"http://" + clientAddr},
+		Build:      "0.0.0-test",
+		Fatal:      func(err error) { panic(err) },
+		Replica:    replica.Config{ElectionTimeout: 50 * time.Millisecond, Tick: 100 * time.Millisecond},
 	}})
 	require.NoError(t, f.node.Start(t.Context()))
 	t.Cleanup(func() { require.NoError(t, f.node.Close()) })
@@ -87,7 +98,8 @@ func newFixtureOver(t testing.TB, limits Limits, over func(testing.TB, *transpor
 		members, _ := f.member.Members()
 		return f.member.Status().Ready && len(members) == 1 && len(members[0].ClientURLs) > 0 && f.member.Usage().Quota > 0
 	})
-	f.server = newServer(f.node, Config{Limits: limits, Browsers: BrowserPolicy{Origins: []string{"*"}}, Log: log}, prepare...)
+	f.server = newServer(f.node, Config{Limits: limits, Browsers: BrowserPolicy{Origins: []string{"*"}}, Log: log},
+		prepare...)
 	server, clients := over(t, f.network)
 	f.clients = clients
 	ln, err := server.Listen(clientAddr)
@@ -136,7 +148,7 @@ func (f *fixture) dial() *conn {
 	require.NoError(f.t, err)
 	f.t.Cleanup(func() { _ = c.Close() })
 	require.NoError(f.t, c.SetDeadline(time.Now().Add(answerTimeout)))
-	return &conn{c, f.t, bufio.NewReader(c)}
+	return &conn{Conn: c, t: f.t, br: bufio.NewReader(c)}
 }
 
 func (c *conn) send(text string) {
@@ -193,7 +205,8 @@ func request(method, target, body string, headers ...string) string {
 
 // put sets a key directly in the replica, without HTTP.
 func (f *fixture) put(key, value string) kernel.StoreIndex {
-	a, err := f.member.Write(context.Background(), node.Embedder(), &kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value}, false)
+	a, err := f.member.Write(context.Background(), node.Embedder(),
+		&kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value}, false)
 	require.NoError(f.t, err)
 	return a.Event.Index
 }

@@ -15,7 +15,8 @@ import (
 	"holdfast/transport/fair"
 )
 
-// connections tracks a server's open connections and watches, enforces the limits on them, and closes them at a shutdown.
+// connections tracks a server's open connections and watches, enforces the limits on them, and closes them at a
+// shutdown.
 type connections struct {
 	node             *node.Node
 	networks         proxy.Networks
@@ -45,10 +46,19 @@ type connections struct {
 func newConnections(n *node.Node, cfg *Config) *connections {
 	limits := cfg.Limits.withDefaults()
 	return &connections{
-		node: n, networks: proxy.Networks{HTTP: cfg.Network, HTTPS: cfg.TLSNetwork}, certificateUsers: cfg.CertificateUsers,
-		limits: limits, deadlineSlack: limits.deadlineSlack(), log: cfg.Log, clientMemory: newClientMemory(limits.MaxClientMemory),
-		conns: map[*serverConn]struct{}{}, changed: make(chan struct{}, 1), clientPort: port{limit: limits.MaxConns}, opsPort: port{limit: MaxOpsConns},
-		grpc: newGRPCPort(), stopped: make(chan struct{}),
+		node:             n,
+		networks:         proxy.Networks{HTTP: cfg.Network, HTTPS: cfg.TLSNetwork},
+		certificateUsers: cfg.CertificateUsers,
+		limits:           limits,
+		deadlineSlack:    limits.deadlineSlack(),
+		log:              cfg.Log,
+		clientMemory:     newClientMemory(limits.MaxClientMemory),
+		conns:            map[*serverConn]struct{}{},
+		changed:          make(chan struct{}, 1),
+		clientPort:       port{limit: limits.MaxConns},
+		opsPort:          port{limit: MaxOpsConns},
+		grpc:             newGRPCPort(),
+		stopped:          make(chan struct{}),
 	}
 }
 
@@ -66,7 +76,8 @@ func (s *connections) addConn(c *serverConn) bool {
 	s.mu.Lock()
 	if p.conns.Total() >= p.limit {
 		p.refused++
-		if evicted = p.victim(c.client); evicted == nil {
+		evicted = p.victim(c.client)
+		if evicted == nil {
 			s.mu.Unlock()
 			return false
 		}
@@ -94,7 +105,8 @@ func (p *port) victim(client fair.Client) (victim *serverConn) {
 	conns, lead := p.conns.Largest(client)
 	longest := uint64(notIdle)
 	for c := range conns {
-		if since := c.idleSince.Load(); since < longest || lead > 1 && since == longest && longest == notIdle && !c.writesKey.Load() {
+		if since := c.idleSince.Load(); since < longest ||
+			lead > 1 && since == longest && longest == notIdle && !c.writesKey.Load() {
 			victim, longest = c, since
 		}
 		if longest <= c.number { // the remaining connections were accepted later
@@ -119,8 +131,10 @@ func (c *serverConn) setOrigin(origin []byte) bool {
 	}
 	c.server.mu.Lock()
 	defer c.server.mu.Unlock()
-	conns, displaced := &c.port.conns, c.displaced
-	c.client.Origin, c.displaced = string(origin), nil
+	conns := &c.port.conns
+	displaced := c.displaced
+	c.client.Origin = string(origin)
+	c.displaced = nil
 	if !conns.Remove(c.share) {
 		return false // evicted in the meantime
 	}

@@ -34,8 +34,15 @@ func TestOpenAPIMatchesRoutes(t *testing.T) {
 	require.NoError(t, yaml.Unmarshal(content, &document))
 
 	s := newServer(node.New(node.Config{}), Config{})
-	names := map[node.Permission]string{node.Public: "public", node.PerKey: "per-key", node.AnyUser: "user", node.Root: "root", node.Joining: "root"}
-	parameter, documented := regexp.MustCompile(`\{\w+\}`), map[*Route]bool{}
+	names := map[node.Permission]string{
+		node.Public:  "public",
+		node.PerKey:  "per-key",
+		node.AnyUser: "user",
+		node.Root:    "root",
+		node.Joining: "root",
+	}
+	parameter := regexp.MustCompile(`\{\w+\}`)
+	documented := map[*Route]bool{}
 	check := func(routes []Route, path, method string, o operation) {
 		route := findRoute(routes, parameter.ReplaceAll([]byte(path), []byte("x")))
 		if !assert.NotNil(t, route, "%s has no route", path) {
@@ -46,18 +53,22 @@ func TestOpenAPIMatchesRoutes(t *testing.T) {
 		if method == "get" {
 			need = route.Read
 		}
-		if i := slices.IndexFunc(V3Methods, func(m V3Method) bool { return route.Path+m.Path == path && m.Path != "" }); i >= 0 {
+		if i := slices.IndexFunc(V3Methods, func(m V3Method) bool {
+			return route.Path+m.Path == path && m.Path != ""
+		}); i >= 0 {
 			need = V3Methods[i].Need
 		}
 		assert.Equal(t, names[need], o.Permission, "%s %s", method, path)
-		assert.Equal(t, need == node.Public, o.Security != nil && len(*o.Security) == 0, "%s %s: exactly the public operations have an empty security list", method, path)
+		assert.Equal(t, need == node.Public, o.Security != nil && len(*o.Security) == 0,
+			"%s %s: exactly the public operations have an empty security list", method, path)
 	}
 	for path, item := range document.Paths {
 		for method, o := range item.Operations {
 			if slices.ContainsFunc(item.Servers, func(s server) bool { return s.URL != "/" }) {
-				check(s.opsRoutes, path, method, operation{Permission: "public", Security: &[]any{}}) // the port has no authentication
+				// The port has no authentication.
+				check(s.opsRoutes, path, method, operation{Permission: "public", Security: &[]any{}})
 			}
-			if item.Servers == nil || slices.Contains(item.Servers, server{"/"}) {
+			if item.Servers == nil || slices.Contains(item.Servers, server{URL: "/"}) {
 				check(s.clientRoutes, path, method, o)
 			}
 			for alias, prefix := range document.Aliases {

@@ -29,7 +29,11 @@ func TestEtcdProbes(t *testing.T) {
 		{target: "/readyz/serializable_read", body: "ok\n"},
 		{target: "/readyz/non_learner?verbose", body: "[+]non_learner ok\nok\n"},
 		{target: "/readyz/linearizable_read", body: "ok\n", failure: readFailed + "\n"},
-		{target: "/readyz?exclude=non_learner", body: "ok\n", failure: "[+]data_corruption ok\n" + readFailed + "[+]serializable_read ok\n\n"},
+		{
+			target:  "/readyz?exclude=non_learner",
+			body:    "ok\n",
+			failure: "[+]data_corruption ok\n" + readFailed + "[+]serializable_read ok\n\n",
+		},
 		{target: "/health", body: healthy, failure: `{"health":"false","reason":"RAFT NO LEADER"}` + "\n"},
 		{target: "/health?exclude=NOSPACE&serializable=true", body: healthy},
 	}

@@ -31,7 +31,8 @@ type refusedConns struct {
 	next  int
 }
 
-// add rejects a connection. It is closed after drainTimeout, or sooner if maxRefusedConns more connections are rejected.
+// add rejects a connection. It is closed after drainTimeout, or sooner if maxRefusedConns more connections are
+// rejected.
 func (r *refusedConns) add(c net.Conn) {
 	refuseConn(c)
 	r.mu.Lock()

@@ -40,7 +40,11 @@ var requests = sync.Pool{New: func() any { return new(Request) }}
 
 func (s *Server) newRequest(h *fasthttp.RequestHeader, c net.Conn, client fair.Client) *Request {
 	r := requests.Get().(*Request)
-	r.Header, r.Member, r.server, r.conn, r.client = h, s.node.Member(), s, c, client
+	r.Header = h
+	r.Member = s.node.Member()
+	r.server = s
+	r.conn = c
+	r.client = client
 	return r
 }
 
@@ -81,7 +85,9 @@ func (r *Request) KeyCaller() node.Caller {
 // Caller returns the caller for a management operation.
 func (r *Request) Caller() node.Caller {
 	c := r.KeyCaller()
-	c.OverTLS, c.SameHost, c.Proxied = r.overTLS(), isSameHost(r.conn), proxy.FromMember(r.Header)
+	c.OverTLS = r.overTLS()
+	c.SameHost = isSameHost(r.conn)
+	c.Proxied = proxy.FromMember(r.Header)
 	return c
 }
 
@@ -141,11 +147,11 @@ func (r *Request) isSlow(ctx *fasthttp.RequestCtx) bool {
 	return r.Route != nil && r.Route.Slow != nil && r.Route.Slow(ctx)
 }
 
-// Upgrade passes the connection to serve once the handler has returned, and closes it afterward. serve must write the response
-// to the request. Each write times out after Limits.WriteTimeout, and reads fail when the server shuts down.
+// Upgrade passes the connection to serve once the handler has returned, and closes it afterward. serve must write the
+// response to the request. Each write times out after Limits.WriteTimeout, and reads fail when the server shuts down.
 func (r *Request) Upgrade(ctx *fasthttp.RequestCtx, serve func(net.Conn)) {
 	r.server.hijack(ctx, func(c *hijackedConn) (again bool) {
-		serve(upgradedConn{c})
+		serve(upgradedConn{hijackedConn: c})
 		return false
 	}, func() {})
 }
@@ -168,7 +174,8 @@ func NewQueue() *fair.Queue {
 	return &fair.Queue{Running: 1, Waiting: maxQueued, WaitingPerClient: maxQueuedPerClient}
 }
 
-// AwaitTurn acquires a turn in q, which the caller must release. If the queue is full, it responds with 503 and returns false.
+// AwaitTurn acquires a turn in q, which the caller must release. If the queue is full, it responds with 503 and returns
+// false.
 func (r *Request) AwaitTurn(ctx *fasthttp.RequestCtx, q *fair.Queue) bool {
 	ok := q.Acquire(r.client)
 	if !ok {

@@ -27,7 +27,8 @@ func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
 	for at := 0; h.inHead; {
 		n := bytes.IndexByte(p[at:], '\n')
 		if n < 0 {
-			if h.length += len(p) - at; at < len(p) {
+			h.length += len(p) - at
+			if at < len(p) {
 				h.last = p[len(p)-1]
 			}
 			break
@@ -52,7 +53,8 @@ func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
 		} else {
 			h.lines++
 		}
-		h.length, at = 0, end+1
+		h.length = 0
+		at = end + 1
 	}
 	if normalized == nil {
 		return nil

@@ -25,12 +25,14 @@ func TestNormalizeHead(t *testing.T) {
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			for _, body := range []string{"", "a\nb\n\nHost:\n"} {
-				text, want := row.head+body, row.want+body
+				text := row.head + body
+				want := row.want + body
 				if row.want == "" {
 					want = text
 				}
 				for size := 1; size <= len(text); size++ {
-					h, got := headNormalizer{inHead: true}, ""
+					h := headNormalizer{inHead: true}
+					got := ""
 					for rest := text; rest != ""; {
 						piece := rest[:min(size, len(rest))]
 						rest = rest[len(piece):]
@@ -49,7 +51,8 @@ func TestNormalizeHead(t *testing.T) {
 	}
 	for _, host := range []string{"Host:", "host: ", "HOST:\t "} {
 		h := headNormalizer{inHead: true}
-		require.Equal(t, "GET / HTTP/1.1\r\nHost: -\r\n\r\n", string(h.normalize([]byte("GET / HTTP/1.1\r\n"+host+"\r\n\r\n"))))
+		require.Equal(t, "GET / HTTP/1.1\r\nHost: -\r\n\r\n",
+			string(h.normalize([]byte("GET / HTTP/1.1\r\n"+host+"\r\n\r\n"))))
 	}
 }
 
@@ -84,7 +87,11 @@ func TestExpect(t *testing.T) {
 		{"no body", "PUT /v2/keys/k HTTP/1.1" + form + "Expect: 100-continue\r\nContent-Length: 0\r\n\r\n", []int{200}},
 		{"a read", "GET /v2/keys/k HTTP/1.1" + form + "Expect: 100-continue\r\n\r\n", []int{200}},
 		{"something else", "PUT /v2/keys/other HTTP/1.1" + form + "Expect: 200-ok\r\nContent-Length: 7\r\n\r\n", []int{417}},
-		{"something else with chunks", "PUT /v2/keys/other HTTP/1.1" + form + "Expect: 200-ok\r\nTransfer-Encoding: chunked\r\n\r\n", []int{417}},
+		{
+			"something else with chunks",
+			"PUT /v2/keys/other HTTP/1.1" + form + "Expect: 200-ok\r\nTransfer-Encoding: chunked\r\n\r\n",
+			[]int{417},
+		},
 		{"something else over HTTP/1.0", "PUT /v2/keys/other HTTP/1.0" + form + "Expect: 200-ok\r\nContent-Length: 7\r\n\r\n", []int{417}},
 	} {
 		t.Run(row.name, func(t *testing.T) {

@@ -38,7 +38,8 @@ func (ln *reserveListener) Accept() (net.Conn, error) {
 		}
 		ln.closeReserve()
 		c, err = ln.Listener.Accept()
-		if ln.openReserve(); err != nil || ln.reserve != nil {
+		ln.openReserve()
+		if err != nil || ln.reserve != nil {
 			return c, err // descriptors are available again
 		}
 		ln.onRefused() // count first, so that the metric is updated before the client sees the response

@@ -108,10 +108,12 @@ func (r *Request) Stream(ctx *fasthttp.RequestCtx, body Body) {
 		return
 	}
 	// HTTP/1.0 has no chunked encoding, so the response is delimited by closing the connection.
-	head, headOnly := appendHead(nil, ctx), ctx.IsHead()
+	head := appendHead(nil, ctx)
+	headOnly := ctx.IsHead()
 	r.server.hijack(ctx, func(c *hijackedConn) bool {
 		defer b.Close()
-		b.conn, b.to = c.serverConn, c.serverConn
+		b.conn = c.serverConn
+		b.to = c.serverConn
 		if _, err := b.Write(head); err == nil && !headOnly {
 			_ = body.Write(b) // a slow client receives a truncated response
 		}

@@ -38,8 +38,8 @@ const (
 	routed                    // r.Route is the route, or nil if the path has none
 )
 
-// route parses the head of a request and finds its route. Every request on the client port passes through it in every node
-// state. A request that follows a watch may pass twice: see Server.nextWatch.
+// route parses the head of a request and finds its route. Every request on the client port passes through it in every
+// node state. A request that follows a watch may pass twice: see Server.nextWatch.
 func (s *Server) route(r *Request) routeResult {
 	h := r.Header
 	if s.certificateUsers {
@@ -56,7 +56,8 @@ func (s *Server) route(r *Request) routeResult {
 	if !ok {
 		return uriInvalid
 	}
-	r.Path, r.Query = AppendUnescaped(r.Path, escaped, false), query
+	r.Path = AppendUnescaped(r.Path, escaped, false)
+	r.Query = query
 	switch {
 	case !s.browsers.acceptsHost(h) && !r.overTLS():
 		return hostRejected
@@ -65,7 +66,8 @@ func (s *Server) route(r *Request) routeResult {
 	case s.browsers.isForgedWrite(h):
 		return forgedWrite
 	}
-	if r.rejection = s.forwarder.checkSender(r); r.rejection != nil {
+	r.rejection = s.forwarder.checkSender(r)
+	if r.rejection != nil {
 		return foreignSender
 	}
 	if !isClean(r.Path) && !h.IsConnect() {
@@ -115,7 +117,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		Error(ctx, fasthttp.StatusMisdirectedRequest, hostRejectedText)
 	case forgedWrite:
 		r.denied = true
-		Error(ctx, fasthttp.StatusForbidden, "cross-origin request denied; to allow this web page, add its origin to --cors")
+		Error(ctx, fasthttp.StatusForbidden,
+			"cross-origin request denied; to allow this web page, add its origin to --cors")
 	case foreignSender:
 		proxy.Reject(ctx, r.rejection.Error())
 	case notServed:
@@ -145,7 +148,9 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		}
 	}
 	if route == nil {
-		if !slices.ContainsFunc(s.apis, func(a *API) bool { return a.Unimplemented != nil && a.Unimplemented(ctx, string(r.Path)) }) {
+		if !slices.ContainsFunc(s.apis, func(a *API) bool {
+			return a.Unimplemented != nil && a.Unimplemented(ctx, string(r.Path))
+		}) {
 			NotFound(ctx)
 		}
 		return
@@ -155,12 +160,14 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		route.Serve(ctx, r)
 		return
 	}
-	if !route.api.Etcd && !bytes.Equal(ctx.Path(), r.Path) { // other APIs may use fasthttp's parser, which truncates the path at "#"
+	if !route.api.Etcd && !bytes.Equal(ctx.Path(), r.Path) {
+		// Other APIs may use fasthttp's parser, which truncates the path at "#".
 		malformed(ctx)
 		return
 	}
 	// Only this member can verify that a caller owns its data directory.
-	if route.Delegate != nil && r.MustProxy() && route.Delegate(ctx) && !s.node.IsOwner(r.KeyCaller()) && r.Proxy(ctx, r.Header.RequestURI()) {
+	if route.Delegate != nil && r.MustProxy() && route.Delegate(ctx) && !s.node.IsOwner(r.KeyCaller()) &&
+		r.Proxy(ctx, r.Header.RequestURI()) {
 		return
 	}
 	if err := r.authorize(need); err != nil {
@@ -184,7 +191,8 @@ func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {
 	if c, ok := ctx.Conn().(*fasthttpConn); ok {
 		c.writesKey.Store(false) // the request may be evicted, whatever its method
 	}
-	switch r.Route = findRoute(s.opsRoutes, ctx.Path()); {
+	r.Route = findRoute(s.opsRoutes, ctx.Path())
+	switch {
 	case !Allows(ctx, "GET", "HEAD"):
 	case !s.browsers.acceptsHost(r.Header) && !r.overTLS():
 		Error(ctx, fasthttp.StatusMisdirectedRequest, hostRejectedText)

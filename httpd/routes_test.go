@@ -32,7 +32,10 @@ var update = flag.Bool("update", false, "rewrite the table in docs/security.md")
 // secure enables authentication. Guests get no permissions; the password of root and ann is their name.
 func (c *trio) secure() {
 	for _, change := range [][2]string{
-		{"users/root", `{"user":"root","password":"root"}`}, {"users/ann", `{"user":"ann","password":"ann"}`}, {"roles/guest", `{"role":"guest"}`}, {"enable", ""},
+		{"users/root", `{"user":"root","password":"root"}`},
+		{"users/ann", `{"user":"ann","password":"ann"}`},
+		{"roles/guest", `{"role":"guest"}`},
+		{"enable", ""},
 	} {
 		resp, body := c.ask(1, "PUT", "/v2/auth/"+change[0], change[1], as("root"))
 		require.Less(c.t, resp.StatusCode, 300, body)
@@ -90,17 +93,21 @@ var nodeStates = []struct {
 	{"awaiting consent", false, func(c *trio) (*Server, int) {
 		c.secure()
 		s := c.node(func(cfg *cluster.Config) {
-			cfg.Mode, cfg.Join = cluster.Server, []string{"n1:2380"}
+			cfg.Mode = cluster.Server
+			cfg.Join = []string{"n1:2380"}
 			cfg.StartGossip = func(cluster.GossipConfig) (cluster.Gossip, error) { return &directory{}, nil }
 		})
 		return s, 4
 	}},
 	{"joining", false, func(c *trio) (*Server, int) {
 		c.secure()
-		resp, body := c.ask(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, as("root"), "Content-Type: "+TypeJSON)
+		resp, body := c.ask(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, as("root"),
+			"Content-Type: "+TypeJSON)
 		require.Equal(c.t, 201, resp.StatusCode, body)
 		return c.node(func(cfg *cluster.Config) { // the leader cannot reach it, so its state stays empty
-			cfg.PeerURLs, cfg.Initial, cfg.Existing = []string{"http://unreachable:2380"}, c.initial, true
+			cfg.PeerURLs = []string{"http://unreachable:2380"}
+			cfg.Initial = c.initial
+			cfg.Existing = true
 		}), 4
 	}},
 	{"catching up", false, func(c *trio) (*Server, int) {
@@ -121,7 +128,10 @@ var nodeStates = []struct {
 		c.secure()
 		require.NoError(c.t, c.members[3].node.Leave(context.Background(), node.Embedder()))
 		c.stop(3)
-		return c.node(func(cfg *cluster.Config) { cfg.Mode, cfg.DataDir = cluster.Server, filepath.Join(c.dir, "n3") }), 4
+		return c.node(func(cfg *cluster.Config) {
+			cfg.Mode = cluster.Server
+			cfg.DataDir = filepath.Join(c.dir, "n3")
+		}), 4
 	}},
 	{"client agent", false, func(c *trio) (*Server, int) {
 		c.secure()
@@ -163,9 +173,13 @@ func (c *trio) statusWithoutCredentials(at int, method string, r *Route) int {
 // the request must be denied. The results are the table in docs/security.md, so a route that becomes public shows up
 // there, too.
 func TestRoutesWithoutCredentials(t *testing.T) {
-	routes := slices.DeleteFunc(newServer(node.New(node.Config{}), Config{}).clientRoutes, func(r Route) bool { return strings.HasPrefix(r.Path, "/v3") })
+	routes := slices.DeleteFunc(newServer(node.New(node.Config{}), Config{}).clientRoutes, func(r Route) bool {
+		return strings.HasPrefix(r.Path, "/v3")
+	})
 	for _, m := range V3Methods { // one row per service and permission
-		if row := m.row(); !slices.ContainsFunc(routes, func(r Route) bool { return r.Path == row.Path && r.Read == row.Read }) {
+		if row := m.row(); !slices.ContainsFunc(routes, func(r Route) bool {
+			return r.Path == row.Path && r.Read == row.Read
+		}) {
 			routes = append(routes, row)
 		}
 	}
@@ -198,9 +212,16 @@ func TestRoutesWithoutCredentials(t *testing.T) {
 		table += " " + state.name + " |"
 	}
 	table += "\n|" + strings.Repeat(" --- |", len(nodeStates)+2) + "\n"
-	names := map[node.Permission]string{node.Public: "public", node.PerKey: "per key", node.AnyUser: "any user", node.Root: "root", node.Joining: "root"}
+	names := map[node.Permission]string{
+		node.Public:  "public",
+		node.PerKey:  "per key",
+		node.AnyUser: "any user",
+		node.Root:    "root",
+		node.Joining: "root",
+	}
 	for j, r := range routes {
-		table += fmt.Sprintf("| `%s` | %s |", r.Path, strings.Join(slices.Compact([]string{names[r.Read], names[r.Write]}), ", "))
+		table += fmt.Sprintf("| `%s` | %s |",
+			r.Path, strings.Join(slices.Compact([]string{names[r.Read], names[r.Write]}), ", "))
 		for i := range nodeStates {
 			table += " " + cells[i][j] + " |"
 		}
@@ -268,7 +289,13 @@ func TestUndeclaredRouteIsDenied(t *testing.T) {
 	for _, c := range []struct {
 		method, path string
 		served       bool
-	}{{"GET", "/none", false}, {"PUT", "/none", false}, {"GET", "/read", true}, {"HEAD", "/read", true}, {"PUT", "/read", false}} {
+	}{
+		{"GET", "/none", false},
+		{"PUT", "/none", false},
+		{"GET", "/read", true},
+		{"HEAD", "/read", true},
+		{"PUT", "/read", false},
+	} {
 		for port, handle := range map[string]fasthttp.RequestHandler{"client": f.server.handle, "ops": f.server.handleOps} {
 			var ctx fasthttp.RequestCtx
 			ctx.Init2(pair{}, nil, false)
@@ -293,7 +320,12 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 			for _, r := range []struct {
 				user, target string
 				status       int
-			}{{"root", "/v1/agent/self", 200}, {"ann", "/v1/agent/self", 403}, {"ann", "/api/v1/status", 200}, {"eve", "/api/v1/status", 401}} {
+			}{
+				{"root", "/v1/agent/self", 200},
+				{"ann", "/v1/agent/self", 403},
+				{"ann", "/api/v1/status", 200},
+				{"eve", "/api/v1/status", 401},
+			} {
 				resp, body := c.ask(at, "GET", r.target, "", as(r.user))
 				assert.Equal(t, r.status, resp.StatusCode, "%s as %s: %s", r.target, r.user, body)
 			}
@@ -304,13 +336,19 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 // A server that was told to join cannot be bootstrapped as another cluster while its own is unreachable.
 func TestJoiningServerRejectsBootstrap(t *testing.T) {
 	c := newTrio(t)
-	s := c.node(func(cfg *cluster.Config) { cfg.Mode, cfg.RetryJoin = cluster.Server, []string{"down:2380"} })
+	s := c.node(func(cfg *cluster.Config) {
+		cfg.Mode = cluster.Server
+		cfg.RetryJoin = []string{"down:2380"}
+	})
 	for _, r := range []struct {
 		from, method, path string
 		status             int
 	}{
-		{"10.0.0.2", "PUT", "/v1/agent/leave", 503}, {"10.0.0.2", "POST", "/v1/bootstrap/join_cluster", 503}, {"127.0.0.1", "GET", "/v1/agent/members", 200},
-		{"127.0.0.1", "POST", "/v1/bootstrap/create_cluster", 409}, {"127.0.0.1", "POST", "/v1/bootstrap/validate/recover_cluster", 409},
+		{from: "10.0.0.2", method: "PUT", path: "/v1/agent/leave", status: 503},
+		{from: "10.0.0.2", method: "POST", path: "/v1/bootstrap/join_cluster", status: 503},
+		{from: "127.0.0.1", method: "GET", path: "/v1/agent/members", status: 200},
+		{from: "127.0.0.1", method: "POST", path: "/v1/bootstrap/create_cluster", status: 409},
+		{from: "127.0.0.1", method: "POST", path: "/v1/bootstrap/validate/recover_cluster", status: 409},
 	} {
 		var ctx fasthttp.RequestCtx
 		ctx.Init2(pair{local: "10.0.0.1", remote: r.from}, nil, false)
@@ -326,11 +364,14 @@ func TestJoiningServerRejectsBootstrap(t *testing.T) {
 func TestResponseIsAuthorized(t *testing.T) {
 	f := secured(t)
 	f.setAuth("DELETE", "enable", "")
-	f.server.Mount(&API{Deny: f.server.apis[0].Deny, Routes: []Route{{Path: "/slow", Read: node.Root, Serve: func(ctx *fasthttp.RequestCtx, r *Request) {
-		_, _, err := r.Member.ChangeAccess(context.Background(), node.Embedder(), auth.SetEnabled(true))
-		assert.NoError(t, err)
-		ctx.Response.SetBodyString("secret")
-	}}}})
+	f.server.Mount(&API{
+		Deny: f.server.apis[0].Deny,
+		Routes: []Route{{Path: "/slow", Read: node.Root, Serve: func(ctx *fasthttp.RequestCtx, r *Request) {
+			_, _, err := r.Member.ChangeAccess(context.Background(), node.Embedder(), auth.SetEnabled(true))
+			assert.NoError(t, err)
+			ctx.Response.SetBodyString("secret")
+		}}},
+	})
 	resp, body := f.dial().ask("GET", "/slow", "")
 	assert.Equal(t, 401, resp.StatusCode)
 	assert.NotContains(t, body, "secret")
@@ -377,9 +418,13 @@ func TestHeldUpload(t *testing.T) {
 			f := secured(t)
 			_, archive := f.dial().ask("GET", snapshotPath, "", as("root"))
 			header, interrupt := c.begin(f)
-			upload, conn := request("PUT", snapshotPath, archive, header), f.dial()
+			upload := request("PUT", snapshotPath, archive, header)
+			conn := f.dial()
 			conn.send(upload[:len(upload)-1])
-			f.eventually("the upload has begun", func() bool { _, err := os.Stat(filepath.Join(f.dir, "tmp", "restore")); return err == nil })
+			f.eventually("the upload has begun", func() bool {
+				_, err := os.Stat(filepath.Join(f.dir, "tmp", "restore"))
+				return err == nil
+			})
 			interrupt()
 			conn.send(upload[len(upload)-1:])
 			resp, body := conn.answer("PUT")

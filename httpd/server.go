@@ -36,8 +36,8 @@ func (l Limits) withDefaults() Limits {
 		value    *time.Duration
 		standard time.Duration
 	}{
-		{&l.HeadTimeout, DefaultHeadTimeout}, {&l.BodyTimeout, DefaultBodyTimeout},
-		{&l.IdleTimeout, DefaultIdleTimeout}, {&l.WriteTimeout, DefaultWriteTimeout},
+		{value: &l.HeadTimeout, standard: DefaultHeadTimeout}, {value: &l.BodyTimeout, standard: DefaultBodyTimeout},
+		{value: &l.IdleTimeout, standard: DefaultIdleTimeout}, {value: &l.WriteTimeout, standard: DefaultWriteTimeout},
 	} {
 		if *d.value <= 0 {
 			*d.value = d.standard
@@ -54,8 +54,8 @@ func (l Limits) deadlineSlack() time.Duration {
 
 // Config configures a server. All fields are optional.
 type Config struct {
-	// Network connects to the client URLs of members, and TLSNetwork to those that begin with https. A client agent needs
-	// them. A member uses them to proxy requests until it has caught up after its start.
+	// Network connects to the client URLs of members, and TLSNetwork to those that begin with https. A client agent
+	// needs them. A member uses them to proxy requests until it has caught up after its start.
 	Network, TLSNetwork transport.Network
 	Limits              Limits
 	// CertificateUsers treats the common name in a client's certificate as a user name.
@@ -151,7 +151,8 @@ func (s *Server) headReceived(h *fasthttp.RequestHeader) (c fasthttp.RequestConf
 	return c
 }
 
-// ignoreBody is headReceived for the ops port, which reads no bodies. The connection closes after a request that has one.
+// ignoreBody is headReceived for the ops port, which reads no bodies. The connection closes after a request that has
+// one.
 func ignoreBody(h *fasthttp.RequestHeader) (c fasthttp.RequestConfig) {
 	const chunked = -1
 	if n := h.ContentLength(); n > 0 || n == chunked {
@@ -171,17 +172,30 @@ func (discardLogger) Printf(string, ...any) {}
 // Serve accepts client connections on ln until Shutdown is called or ln fails. It closes ln, and returns nil after a
 // shutdown. It may be called for several listeners.
 func (s *Server) Serve(ln net.Listener) error {
-	return s.serve(s.http, &listener{Listener: s.withReserve(ln, &s.clientPort.refused), server: s.connections, port: &s.clientPort})
+	return s.serve(s.http, &listener{
+		Listener: s.withReserve(ln, &s.clientPort.refused),
+		server:   s.connections,
+		port:     &s.clientPort,
+	})
 }
 
 // ServeHTTPOnly is like Serve, but serves neither gRPC nor the routes outside of Config.HTTPOnlyPaths.
 func (s *Server) ServeHTTPOnly(ln net.Listener) error {
-	return s.serve(s.http, &listener{Listener: s.withReserve(ln, &s.clientPort.refused), server: s.connections, port: &s.clientPort, httpOnly: true})
+	return s.serve(s.http, &listener{
+		Listener: s.withReserve(ln, &s.clientPort.refused),
+		server:   s.connections,
+		port:     &s.clientPort,
+		httpOnly: true,
+	})
 }
 
 // ServeOps is like Serve, but for the operations port.
 func (s *Server) ServeOps(ln net.Listener) error {
-	return s.serve(s.ops, &listener{Listener: s.withReserve(ln, &s.opsPort.refused), server: s.connections, port: &s.opsPort})
+	return s.serve(s.ops, &listener{
+		Listener: s.withReserve(ln, &s.opsPort.refused),
+		server:   s.connections,
+		port:     &s.opsPort,
+	})
 }
 
 func (s *Server) serve(server *fasthttp.Server, ln net.Listener) error {
@@ -272,11 +286,13 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 		ctx.Response.SetBodyString("Unsupported transfer encoding")
 	case errors.Is(err, fasthttp.ErrTimeout) || errors.As(err, &slow) && slow.Timeout():
 		if s.stage.Load() >= stageRejectPartial {
-			Error(ctx, fasthttp.StatusServiceUnavailable, "503 this member is shutting down: the request was not processed; try another member")
+			Error(ctx, fasthttp.StatusServiceUnavailable,
+				"503 this member is shutting down: the request was not processed; try another member")
 			return
 		}
 		Error(ctx, fasthttp.StatusRequestTimeout,
-			fmt.Sprintf("408 request timed out: the limit is %v for the headers, plus %v for a large body", s.limits.HeadTimeout, s.limits.BodyTimeout))
+			fmt.Sprintf("408 request timed out: the limit is %v for the headers, plus %v for a large body",
+				s.limits.HeadTimeout, s.limits.BodyTimeout))
 	default:
 		malformed(ctx)
 	}

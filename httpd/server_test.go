@@ -27,17 +27,55 @@ func TestLimits(t *testing.T) {
 		status                     int
 		want                       string
 	}{
-		{"long URI", "GET", "/v2/keys/" + strings.Repeat("k", MaxURIBytes), "", nil, 414, "414 URI too long"},
-		{"long head", "GET", "/v2/keys/k", "", []string{"X-A: " + strings.Repeat("a", MaxHeadBytes)}, 431, "431 the request line and headers exceed 16384 bytes"},
-		{"long line", "GET", "/v2/keys/" + strings.Repeat("k", MaxHeadBytes), "", nil, 431, "431 the request line"},
-		{"large body", "PUT", "/v2/keys/k", "value=" + strings.Repeat("v", DefaultMaxBodyBytes), nil, 413,
-			`{"errorCode":210,"message":"Invalid POST form","cause":"the request body is longer than 4194304 bytes","index":0}`},
-		{"large value", "PUT", "/v2/keys/k", "value=" + strings.Repeat("v", kernel.MaxValueBytes+1), nil, 413,
-			`{"errorCode":209,"message":"Invalid field","cause":"\"value\" is longer than 1048576 bytes","index":0}`},
-		{"large prevValue", "PUT", "/v2/keys/k", "prevValue=" + strings.Repeat("v", kernel.MaxValueBytes+1), nil, 413, `\"prevValue\" is longer than`},
-		{"deep key", "PUT", "/v2/keys" + strings.Repeat("/k", kernel.MaxDepth+1), "", nil, 413, "the key is longer than 16384 bytes or more than 512 levels deep"},
-		{"long ttl", "PUT", "/v2/keys/k", "ttl=3153600001", nil, 400,
-			`{"errorCode":202,"message":"The given TTL in POST form is not a number","cause":"\"ttl\" exceeds the maximum of 3153600000 seconds","index":0}`},
+		{name: "long URI", method: "GET", target: "/v2/keys/" + strings.Repeat("k", MaxURIBytes), status: 414, want: "414 URI too long"},
+		{
+			name:    "long head",
+			method:  "GET",
+			target:  "/v2/keys/k",
+			headers: []string{"X-A: " + strings.Repeat("a", MaxHeadBytes)},
+			status:  431,
+			want:    "431 the request line and headers exceed 16384 bytes",
+		},
+		{
+			name:   "long line",
+			method: "GET",
+			target: "/v2/keys/" + strings.Repeat("k", MaxHeadBytes),
+			status: 431,
+			want:   "431 the request line",
+		},
+		{
+			name:   "large body",
+			method: "PUT",
+			target: "/v2/keys/k",
+			body:   "value=" + strings.Repeat("v", DefaultMaxBodyBytes),
+			status: 413,
+			want:   `{"errorCode":210,"message":"Invalid POST form","cause":"the request body is longer than 4194304 bytes","index":0}`,
+		},
+		{
+			name:   "large value",
+			method: "PUT",
+			target: "/v2/keys/k",
+			body:   "value=" + strings.Repeat("v", kernel.MaxValueBytes+1),
+			status: 413,
+			want:   `{"errorCode":209,"message":"Invalid field","cause":"\"value\" is longer than 1048576 bytes","index":0}`,
+		},
+		{
+			name:   "large prevValue",
+			method: "PUT",
+			target: "/v2/keys/k",
+			body:   "prevValue=" + strings.Repeat("v", kernel.MaxValueBytes+1),
+			status: 413,
+			want:   `\"prevValue\" is longer than`,
+		},
+		{
+			name:   "deep key",
+			method: "PUT",
+			target: "/v2/keys" + strings.Repeat("/k", kernel.MaxDepth+1),
+			status: 413,
+			want:   "the key is longer than 16384 bytes or more than 512 levels deep",
+		},
+		{name: "long ttl", method: "PUT", target: "/v2/keys/k", body: "ttl=3153600001", status: 400,
+			want: `{"errorCode":202,"message":"The given TTL in POST form is not a number","cause":"\"ttl\" exceeds the maximum of 3153600000 seconds","index":0}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			conn := f.dial()
@@ -56,8 +94,12 @@ func TestLimits(t *testing.T) {
 
 func TestSlowRequests(t *testing.T) {
 	f := newFixture(t, Limits{HeadTimeout: 50 * time.Millisecond, BodyTimeout: 50 * time.Millisecond})
-	for _, start := range []string{"GET /v2/ke", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nval",
-		"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\nval", "PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nva"} {
+	for _, start := range []string{
+		"GET /v2/ke",
+		"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nval",
+		"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 100000\r\n\r\nval",
+		"PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nva",
+	} {
 		c := f.dial()
 		c.send(start)
 		resp, body := c.answer("GET")
@@ -104,7 +146,7 @@ func TestErrorsAfterIdleTime(t *testing.T) {
 			raw, err := net.Dial("tcp", ln.Addr().String())
 			require.NoError(t, err)
 			defer raw.Close()
-			conn := &conn{raw, t, bufio.NewReader(raw)}
+			conn := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
 			resp, _ := conn.ask("GET", "/v2/keys/k", "")
 			require.Equal(t, 200, resp.StatusCode)
 			time.Sleep(2 * patience) // until the deadline of that response has passed
@@ -118,7 +160,7 @@ func TestErrorsAfterIdleTime(t *testing.T) {
 			raw, err := net.Dial("tcp", ln.Addr().String())
 			require.NoError(t, err)
 			defer raw.Close()
-			conn := &conn{raw, t, bufio.NewReader(raw)}
+			conn := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
 			resp, _ := conn.ask("GET", "/v2/keys/k?wait=true&waitIndex=1", "")
 			require.Equal(t, 200, resp.StatusCode)
 			time.Sleep(2 * patience)
@@ -187,7 +229,8 @@ type flakyListener struct {
 }
 
 func (l *flakyListener) Accept() (net.Conn, error) {
-	if l.fails--; l.fails >= 0 {
+	l.fails--
+	if l.fails >= 0 {
 		return nil, fmt.Errorf("accept: too many open files")
 	}
 	return l.Listener.Accept()
@@ -198,7 +241,7 @@ func TestAcceptErrorsPass(t *testing.T) {
 	ln, err := f.network.Host("server").Listen("server:1")
 	require.NoError(t, err)
 	served := make(chan error, 1)
-	go func() { served <- f.server.Serve(&flakyListener{ln, 3}) }()
+	go func() { served <- f.server.Serve(&flakyListener{Listener: ln, fails: 3}) }()
 	raw, err := f.network.Host("client").Dial(context.Background(), "server:1")
 	require.NoError(t, err)
 	_, err = io.WriteString(raw, request("GET", "/version", "", "Connection: close"))

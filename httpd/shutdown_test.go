@@ -34,7 +34,7 @@ func (f *fixture) overTCP() (dial func() *conn) {
 		require.NoError(f.t, err)
 		f.t.Cleanup(func() { _ = c.Close() })
 		require.NoError(f.t, c.SetDeadline(time.Now().Add(20*time.Second)))
-		return &conn{c, f.t, bufio.NewReader(c)}
+		return &conn{Conn: c, t: f.t, br: bufio.NewReader(c)}
 	}
 }
 
@@ -67,10 +67,22 @@ func TestStopDuringRequest(t *testing.T) {
 		{name: "half a head for ever", before: put("a")[:20], want: []int{503}, notStored: []string{"/a"}},
 		{name: "half a body", before: put("a")[:half], early: put("a")[half:], want: []int{201}, stored: []string{"/a"}},
 		{name: "half a body for ever", before: put("a")[:half], want: []int{503}, notStored: []string{"/a"}},
-		{name: "requests after one", early: put("a") + put("b") + put("c"), want: []int{201}, stored: []string{"/a"}, notStored: []string{"/b", "/c"}},
+		{
+			name:      "requests after one",
+			early:     put("a") + put("b") + put("c"),
+			want:      []int{201},
+			stored:    []string{"/a"},
+			notStored: []string{"/b", "/c"},
+		},
 		{name: "a watch", before: watch, want: []int{200}},
 		{name: "a request after a watch", before: watch + put("a"), want: []int{200, 201}, stored: []string{"/a"}},
-		{name: "half a request after a watch", before: watch + put("a")[:half], early: put("a")[half:], want: []int{200, 201}, stored: []string{"/a"}},
+		{
+			name:   "half a request after a watch",
+			before: watch + put("a")[:half],
+			early:  put("a")[half:],
+			want:   []int{200, 201},
+			stored: []string{"/a"},
+		},
 		{name: "a watch after a watch", before: watch + watch, want: []int{200, 200}},
 		{name: "a watch that comes", early: watch, want: []int{200}},
 	} {
@@ -286,7 +298,8 @@ func TestStopUnderLoad(t *testing.T) {
 // Connections that do not end in time are closed, and the error says so.
 func TestShutdownTimeout(t *testing.T) {
 	f := newFixture(t, Limits{})
-	entered, leave := make(chan struct{}), make(chan struct{})
+	entered := make(chan struct{})
+	leave := make(chan struct{})
 	slow := newServer(f.node, Config{})
 	slow.http.Handler = func(*fasthttp.RequestCtx) {
 		close(entered)

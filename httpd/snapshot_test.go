@@ -56,7 +56,8 @@ func TestSnapshot(t *testing.T) {
 		require.Equal(t, "true", resp.Header.Get("X-Consul-KnownLeader"))
 		require.Equal(t, "0", resp.Header.Get("X-Consul-LastContact"))
 		require.Equal(t, []string{"10", "0", "0"}, []string{
-			resp.Header.Get("X-Holdfast-Nodes"), resp.Header.Get("X-Holdfast-Secrets"), resp.Header.Get("X-Holdfast-Access"),
+			resp.Header.Get("X-Holdfast-Nodes"), resp.Header.Get("X-Holdfast-Secrets"),
+			resp.Header.Get("X-Holdfast-Access"),
 		}, "/k, /large and what is in it")
 		about, state := restore(t, bytes.NewReader([]byte(body)))
 		require.Equal(t, strconv.FormatUint(uint64(about.Index), 10), resp.Header.Get("X-Consul-Index"))
@@ -81,14 +82,19 @@ func TestSnapshotRefusals(t *testing.T) {
 		status         int
 		want           string
 	}{
-		{"PUT", "/v1/snapshot?stale", 400, "stale not allowed for restore\n"},
-		{"POST", "/v1/snapshot", 405, "Method Not Allowed\n"},
-		{"HEAD", "/v1/snapshot", 405, ""},
-		{"GET", "/v1/snapshot?stale&consistent", 400, "Cannot specify ?stale with ?consistent, conflicting semantics.\n"},
-		{"GET", "/v1/snapshot?dc=east", 500, "No path to datacenter\n"},
-		{"PUT", "/v1/snapshot?dc=east", 500, "No path to datacenter\n"},
-		{"GET", "/v1/snapshots", 404, "404 page not found\n"},
-		{"GET", "/v1", 404, "404 page not found\n"},
+		{method: "PUT", target: "/v1/snapshot?stale", status: 400, want: "stale not allowed for restore\n"},
+		{method: "POST", target: "/v1/snapshot", status: 405, want: "Method Not Allowed\n"},
+		{method: "HEAD", target: "/v1/snapshot", status: 405, want: ""},
+		{
+			method: "GET",
+			target: "/v1/snapshot?stale&consistent",
+			status: 400,
+			want:   "Cannot specify ?stale with ?consistent, conflicting semantics.\n",
+		},
+		{method: "GET", target: "/v1/snapshot?dc=east", status: 500, want: "No path to datacenter\n"},
+		{method: "PUT", target: "/v1/snapshot?dc=east", status: 500, want: "No path to datacenter\n"},
+		{method: "GET", target: "/v1/snapshots", status: 404, want: "404 page not found\n"},
+		{method: "GET", target: "/v1", status: 404, want: "404 page not found\n"},
 	} {
 		resp, body := f.dial().ask(c.method, c.target, "")
 		require.Equal(t, c.status, resp.StatusCode, "%s %s", c.method, c.target)

@@ -25,7 +25,7 @@ func dialFrom(t testing.TB, network *transport.Memory, host, addr string) *conn 
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	require.NoError(t, c.SetDeadline(time.Now().Add(answerTimeout)))
-	return &conn{c, t, bufio.NewReader(c)}
+	return &conn{Conn: c, t: t, br: bufio.NewReader(c)}
 }
 
 // watchStatus begins a watch and returns the status of the response.
@@ -91,7 +91,8 @@ func TestRunningWritesKeepTheirConnections(t *testing.T) {
 	const addr, limit = "server:2479", 3
 	f := newFixture(t, Limits{})
 	s := newServer(f.node, Config{Limits: Limits{MaxConns: limit}, Log: logs.New(logs.Options{Output: t.Output()})})
-	running, keys := make(chan struct{}, limit), findRoute(s.clientRoutes, []byte(keysPrefix))
+	running := make(chan struct{}, limit)
+	keys := findRoute(s.clientRoutes, []byte(keysPrefix))
 	paused, resume := context.WithCancel(t.Context())
 	serve := keys.Serve
 	keys.Serve = func(ctx *fasthttp.RequestCtx, r *Request) {
@@ -203,7 +204,11 @@ func TestScrapesLeaveRoomForHealthChecks(t *testing.T) {
 func TestClientMemoryIsShared(t *testing.T) {
 	server := &connections{clientMemory: newClientMemory(4 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
 	open := func(host string, keep time.Time) *serverConn {
-		c := &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server, client: fair.Client{Host: host}}
+		c := &serverConn{
+			Conn:   &stoppingConn{countingConn: new(countingConn)},
+			server: server,
+			client: fair.Client{Host: host},
+		}
 		server.clientMemory.set(c, minTrackedBytes, nil, keep)
 		return c
 	}

@@ -18,7 +18,12 @@ import (
 // withTLS is plain with TLS. Both ends have the same certificate, and ask for it.
 func withTLS(t testing.TB, m *transport.Memory) (server, clients transport.Network) {
 	dir := t.TempDir()
-	o := certs.Options{CertFile: filepath.Join(dir, "cert"), KeyFile: filepath.Join(dir, "key"), CAFile: filepath.Join(dir, "cert"), VerifyClients: true}
+	o := certs.Options{
+		CertFile:      filepath.Join(dir, "cert"),
+		KeyFile:       filepath.Join(dir, "key"),
+		CAFile:        filepath.Join(dir, "cert"),
+		VerifyClients: true,
+	}
 	issued, err := certs.SelfSigned([]string{"server"}, certs.CertificateLife)
 	require.NoError(t, err)
 	require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
@@ -28,8 +33,8 @@ func withTLS(t testing.TB, m *transport.Memory) (server, clients transport.Netwo
 	return transport.TLS(m.Host("server"), cfg), transport.TLS(m.Host("client"), cfg)
 }
 
-// The common name of a client's certificate is a user, unless the request has other credentials, or another node has passed
-// it on. Without --client-cert-auth, and for a name that no user has, the client is a guest.
+// The common name of a client's certificate is a user, unless the request has other credentials, or another node has
+// passed it on. Without --client-cert-auth, and for a name that no user has, the client is a guest.
 func TestCertificateUsers(t *testing.T) {
 	f := newFixtureOver(t, Limits{}, withTLS)
 	f.server.certificateUsers = true
@@ -50,18 +55,25 @@ func TestCertificateUsers(t *testing.T) {
 		name, method, target, header string
 		status                       int
 	}{
-		{"his key", "PUT", "/v2/keys/dev?value=1", "X-None: 1", 201},
-		{"another key", "GET", "/v2/keys/other", "X-None: 1", 401},
-		{"management", "GET", "/v2/auth/users", "X-None: 1", 401},
-		{"another user's password", "GET", "/v2/auth/users", as("root"), 200},
-		{"a wrong password", "GET", "/v2/keys/dev", as("holdfast"), 401},
-		{"a wrong token", "GET", "/v2/keys/dev", "X-Consul-Token: x", 401},
-		{"passed on by a client agent", "GET", "/v2/keys/dev", "X-Holdfast-Forwarded: agent", 401},
-		{"a voucher without a request that is passed on", "GET", "/v2/keys/other", "X-Holdfast-Voucher: beef/x", 401},
+		{name: "his key", method: "PUT", target: "/v2/keys/dev?value=1", header: "X-None: 1", status: 201},
+		{name: "another key", method: "GET", target: "/v2/keys/other", header: "X-None: 1", status: 401},
+		{name: "management", method: "GET", target: "/v2/auth/users", header: "X-None: 1", status: 401},
+		{name: "another user's password", method: "GET", target: "/v2/auth/users", header: as("root"), status: 200},
+		{name: "a wrong password", method: "GET", target: "/v2/keys/dev", header: as("holdfast"), status: 401},
+		{name: "a wrong token", method: "GET", target: "/v2/keys/dev", header: "X-Consul-Token: x", status: 401},
+		{name: "passed on by a client agent", method: "GET", target: "/v2/keys/dev", header: "X-Holdfast-Forwarded: agent", status: 401},
+		{
+			name:   "a voucher without a request that is passed on",
+			method: "GET",
+			target: "/v2/keys/other",
+			header: "X-Holdfast-Voucher: beef/x",
+			status: 401,
+		},
 	} {
 		assert.Equal(t, r.status, status(r.method, r.target, r.header), r.name)
 	}
-	assert.Equal(t, 503, status("GET", "/v2/keys/dev", "X-Holdfast-Forwarded: agent", "X-Holdfast-Voucher: beef/x"), "a voucher of his own")
+	assert.Equal(t, 503, status("GET", "/v2/keys/dev", "X-Holdfast-Forwarded: agent", "X-Holdfast-Voucher: beef/x"),
+		"a voucher of his own")
 
 	// A watch needs no password, and the next one on its connection is his, too.
 	c := f.dial()
@@ -122,7 +134,7 @@ func (c *trio) dialTLS(port int) *conn {
 	nc, err := c.tlsClients.Dial(c.t.Context(), fmt.Sprintf("server:%d", port))
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = nc.Close() })
-	return &conn{nc, c.t, bufio.NewReader(nc)}
+	return &conn{Conn: nc, t: c.t, br: bufio.NewReader(nc)}
 }
 
 // A client agent whose servers have only http:// URLs forwards nothing that arrived over TLS.

@@ -74,8 +74,15 @@ type uploadReader struct {
 }
 
 func newUploadReader(c *hijackedConn, permitted func() bool) *uploadReader {
-	now, timeout := time.Now(), c.server.limits.BodyTimeout
-	return &uploadReader{c, permitted, timeout, now.Add(timeout), now.Add(StreamedResponseTimeout)}
+	now := time.Now()
+	timeout := c.server.limits.BodyTimeout
+	return &uploadReader{
+		c:         c,
+		permitted: permitted,
+		timeout:   timeout,
+		deadline:  now.Add(timeout),
+		end:       now.Add(StreamedResponseTimeout),
+	}
 }
 
 // Read implements io.Reader.
@@ -124,20 +131,24 @@ func (r *Request) Receive(ctx *fasthttp.RequestCtx, upload Upload, read func(io.
 		SendText(ctx, status, text)
 		return
 	}
-	framing, line := string(r.Header.Peek(headerUpload)), newAuditLine(ctx, r)
+	framing := string(r.Header.Peek(headerUpload))
+	line := newAuditLine(ctx, r)
 	s.hijack(ctx, func(c *hijackedConn) (again bool) {
 		status, text := func() (int, string) {
 			defer upload.Close() // before the response, which allows the client to start another upload
 			return read(uploadBody(framing, newUploadReader(c, upload.Permitted)))
 		}()
 		if status == fasthttp.StatusForbidden { // the request is already logged as allowed
-			line.Time, line.Allowed = time.Now(), false
+			line.Time = time.Now()
+			line.Allowed = false
 			s.audit.add(line)
 		}
 		response := fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nDate: ", status, fasthttp.StatusMessage(status))
 		response = fasthttp.AppendHTTPDate(response, time.Now())
-		response = fmt.Appendf(response, "\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s", typeText, len(text), text)
-		_, _ = c.writeUntil(response, time.Now().Add(s.limits.WriteTimeout), true) // fails only if the client has disconnected
+		response = fmt.Appendf(response, "\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
+			typeText, len(text), text)
+		// Fails only if the client has disconnected.
+		_, _ = c.writeUntil(response, time.Now().Add(s.limits.WriteTimeout), true)
 		return false
 	}, upload.Close)
 }

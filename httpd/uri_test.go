@@ -20,8 +20,10 @@ func muxClean(p string) string {
 
 func TestSplitURI(t *testing.T) {
 	for _, uri := range []string{
-		"/", "/v2/keys", "/v2/keys?", "/v2/keys?a=b?c", "/v2/keys/a%2Fb", "/%zz", "/a%", "/a%4", "/a\x01", "/a\x7f", "/\xff", "//v2/keys", "v2/keys",
-		"*", "/a#b", "/a?b#c", "http://h/v2/keys?x", "http://h", "http://h?x=1", "/a b", "", "?a=b", "/a//b", "/./a", "/a/..", "/a/.", "/...", "/.a", "/a/", "/a//",
+		"/", "/v2/keys", "/v2/keys?", "/v2/keys?a=b?c", "/v2/keys/a%2Fb", "/%zz", "/a%", "/a%4", "/a\x01", "/a\x7f",
+		"/\xff", "//v2/keys", "v2/keys",
+		"*", "/a#b", "/a?b#c", "http://h/v2/keys?x", "http://h", "http://h?x=1", "/a b", "", "?a=b", "/a//b", "/./a",
+		"/a/..", "/a/.", "/...", "/.a", "/a/", "/a//",
 	} {
 		checkURI(t, uri)
 	}
@@ -65,7 +67,10 @@ func checkURI(t *testing.T, uri string) {
 
 func TestAbsoluteURI(t *testing.T) {
 	for _, c := range []struct{ uri, path, query string }{
-		{"http://h/v2/keys?x=1", "/v2/keys", "x=1"}, {"http://h:1/a", "/a", ""}, {"http://h", "/", ""}, {"http://h?x", "/", "x"},
+		{"http://h/v2/keys?x=1", "/v2/keys", "x=1"},
+		{"http://h:1/a", "/a", ""},
+		{"http://h", "/", ""},
+		{"http://h?x", "/", "x"},
 	} {
 		escaped, query, ok := splitURI([]byte(c.uri))
 		require.True(t, ok, c.uri)

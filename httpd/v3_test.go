@@ -51,7 +51,8 @@ func (c *trio) dialPatiently(ctx context.Context, addr string) (nc net.Conn, err
 }
 
 func (c *trio) dialGRPC(at int) *grpc.ClientConn {
-	conn, err := grpc.NewClient(fmt.Sprintf("passthrough:///h%d:2379", at), grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.dialPatiently))
+	conn, err := grpc.NewClient(fmt.Sprintf("passthrough:///h%d:2379", at),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.dialPatiently))
 	assert.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = conn.Close() })
 	return conn
@@ -59,9 +60,14 @@ func (c *trio) dialGRPC(at int) *grpc.ClientConn {
 
 // postJSON starts a call of the gateway.
 func (c *trio) postJSON(at int, path, body string) (*http.Response, error) {
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-		return c.dialPatiently(ctx, addr)
-	}}}
+	client := http.Client{
+		Transport: &http.Transport{
+			DisableKeepAlives: true,
+			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
+				return c.dialPatiently(ctx, addr)
+			},
+		},
+	}
 	return client.Post(fmt.Sprintf("http://h%d:2379/v3%s", at, path), TypeJSON, strings.NewReader(body))
 }
 
@@ -102,7 +108,8 @@ func (c *trio) tryV3(at int, row *Route) string {
 			if assert.NoError(c.t, err) {
 				_ = stream.SendMsg(&request) // RecvMsg returns the status
 				err = stream.RecvMsg(&response)
-				record(m, status.Code(err) == codes.Unavailable, fmt.Sprint(err, string(response.ProtoReflect().GetUnknown())))
+				record(m, status.Code(err) == codes.Unavailable,
+					fmt.Sprint(err, string(response.ProtoReflect().GetUnknown())))
 			}
 		})
 		wg.Go(func() {
@@ -119,11 +126,13 @@ func (c *trio) tryV3(at int, row *Route) string {
 	}
 	wg.Wait()
 	// An election can make any single call unavailable, so a row in which other calls are denied counts as denied.
-	return strings.Replace(strings.Join(slices.Compact(slices.Sorted(slices.Values(results))), ", "), "-, denied", "denied", 1)
+	return strings.Replace(strings.Join(slices.Compact(slices.Sorted(slices.Values(results))), ", "), "-, denied",
+		"denied", 1)
 }
 
 func TestClientAgentProxiesV3(t *testing.T) {
-	c, ctx := newTrio(t), t.Context()
+	c := newTrio(t)
+	ctx := t.Context()
 	d := c.clientAgent(1)
 	conn := c.dialGRPC(4)
 	kv := pb.NewKVClient(conn)
@@ -133,7 +142,11 @@ func TestClientAgentProxiesV3(t *testing.T) {
 	}
 	watch, err := pb.NewWatchClient(conn).Watch(ctx)
 	require.NoError(t, err)
-	require.NoError(t, watch.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 2}}}))
+	require.NoError(t, watch.Send(&pb.WatchRequest{
+		RequestUnion: &pb.WatchRequest_CreateRequest{
+			CreateRequest: &pb.WatchCreateRequest{Key: []byte("a"), StartRevision: 2},
+		},
+	}))
 	require.NoError(t, watch.CloseSend())
 	large := strings.Repeat("v", 1<<20)
 	require.NoError(t, put(ctx, large))
@@ -168,5 +181,6 @@ func TestClientAgentProxiesV3(t *testing.T) {
 
 	// A member does not serve the agent of another cluster.
 	kv = pb.NewKVClient(c.dialGRPC(2))
-	assert.ErrorContains(t, put(metadata.AppendToOutgoingContext(ctx, "x-holdfast-cluster", "1/2"), "y"), "different cluster")
+	assert.ErrorContains(t, put(metadata.AppendToOutgoingContext(ctx, "x-holdfast-cluster", "1/2"), "y"),
+		"different cluster")
 }

@@ -15,8 +15,8 @@ import (
 	"holdfast/node/watch"
 )
 
-// EventFormat is an API's encoding of watches. An event is encoded once and shared by all watches, so all watches of a key
-// space must use the same format.
+// EventFormat is an API's encoding of watches. An event is encoded once and shared by all watches, so all watches of a
+// key space must use the same format.
 type EventFormat interface {
 	// AppendEvent appends an event and a newline.
 	AppendEvent(dst []byte, e *kernel.Event) []byte
@@ -41,7 +41,12 @@ func (r *Request) ServeWatch(ctx *fasthttp.RequestCtx, w Watch) {
 func (r *Request) newClientWatch(w Watch) *clientWatch {
 	s, h := r.server, r.Header
 	return &clientWatch{
-		server: s, watcher: w.Watcher, format: w.Format, origin: s.browsers.allowedOrigin(h), stream: w.Stream, chunked: h.IsHTTP11(),
+		server:   s,
+		watcher:  w.Watcher,
+		format:   w.Format,
+		origin:   s.browsers.allowedOrigin(h),
+		stream:   w.Stream,
+		chunked:  h.IsHTTP11(),
 		keepConn: h.IsHTTP11() && !h.ConnectionClose() && !s.stopping(),
 	}
 }
@@ -179,7 +184,8 @@ func (w *clientWatch) send(events []*watch.SharedEvent, ended, mayWait bool) (do
 	}
 	if w.isOneShared(events) {
 		e := chunkedOf(events[0], w.format) // encoded once for all watches
-		if w.unwritten = e.chunk(); ended {
+		w.unwritten = e.chunk()
+		if ended {
 			w.endBody()
 			w.unwritten = e.withEnd()
 		}
@@ -218,7 +224,8 @@ func (w *clientWatch) needsSeveralWrites(events []*watch.SharedEvent) bool {
 		size = len(w.out.bytes)
 	}
 	for _, e := range events {
-		if size += len(w.encoded(e)); size > MaxPooled {
+		size += len(w.encoded(e))
+		if size > MaxPooled {
 			return true
 		}
 	}
@@ -377,7 +384,8 @@ var buffers = sync.Pool{New: func() any { return new(buffer) }}
 func newBuffer() *buffer { return buffers.Get().(*buffer) }
 
 func (b *buffer) release() {
-	if b.bytes = b.bytes[:0]; cap(b.bytes) > MaxPooled {
+	b.bytes = b.bytes[:0]
+	if cap(b.bytes) > MaxPooled {
 		b.bytes = nil
 	}
 	buffers.Put(b)

@@ -11,8 +11,8 @@ import (
 )
 
 // goesOnSending reads a connection to its end, and then sends more than any buffer holds. That works only if the server
-// still reads. A socket that it has closed would be reset instead, and a client that had not read its answers would lose them
-// (RFC 9112, section 9.6).
+// still reads. A socket that it has closed would be reset instead, and a client that had not read its answers would
+// lose them (RFC 9112, section 9.6).
 func (c *conn) goesOnSending() {
 	rest, err := io.ReadAll(c.br)
 	require.NoError(c.t, err)
@@ -34,7 +34,8 @@ func TestLastWatchDoesNotReset(t *testing.T) {
 		waits.goesOnSending()
 
 		past := c.dial(node)
-		past.send(request("GET", "/v2/keys/k?wait=true&waitIndex="+written.Header.Get("X-Etcd-Index"), "", "Connection: close"))
+		past.send(request("GET", "/v2/keys/k?wait=true&waitIndex="+written.Header.Get("X-Etcd-Index"), "",
+			"Connection: close"))
 		past.goesOnSending()
 	}
 }

@@ -50,10 +50,12 @@ func (w *clientWatch) endHalfClosed() (again bool) {
 func (w *clientWatch) checkRead() (done, again bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	c, now := w.conn, time.Now()
+	c := w.conn
+	now := time.Now()
 	idleSince := now
 	if w.woken {
-		w.woken, c.readDeadline.current = false, longAgo
+		w.woken = false
+		c.readDeadline.current = longAgo
 	}
 	switch {
 	case w.state == watchClosed:
@@ -63,7 +65,8 @@ func (w *clientWatch) checkRead() (done, again bool) {
 	case w.state == watchDone && w.server.stopping():
 		return true, false
 	case w.state == watchDone:
-		if idleSince = w.endedAt; now.Sub(idleSince) >= w.server.limits.IdleTimeout-w.server.deadlineSlack {
+		idleSince = w.endedAt
+		if now.Sub(idleSince) >= w.server.limits.IdleTimeout-w.server.deadlineSlack {
 			return true, false
 		}
 	case len(c.buffered) > maxPipelined:
@@ -95,7 +98,8 @@ func (s *Server) nextWatch(c *hijackedConn) *clientWatch {
 	}
 	r := s.newRequest(&head.header, c.serverConn, c.client)
 	defer r.release()
-	if s.route(r) != routed || r.Route == nil || r.Route.Read != node.PerKey || r.Route.NextWatch == nil || r.Member == nil {
+	if s.route(r) != routed || r.Route == nil || r.Route.Read != node.PerKey || r.Route.NextWatch == nil ||
+		r.Member == nil {
 		return nil
 	}
 	w, ok := r.Route.NextWatch(r)

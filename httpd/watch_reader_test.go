@@ -44,7 +44,8 @@ func TestNextRequestAroundEvent(t *testing.T) {
 	const clients, rounds = 8, 100
 	var group sync.WaitGroup
 	for n := range clients {
-		key, c := fmt.Sprintf("/k%d", n), f.dial()
+		key := fmt.Sprintf("/k%d", n)
+		c := f.dial()
 		index := f.put(key, "before")
 		puts := make(chan int, rounds)
 		group.Go(func() {
@@ -143,9 +144,12 @@ func TestSlowStreamsDoNotDelayOthers(t *testing.T) {
 		bytes, events int
 		tls           bool
 	}{
-		{"1.1", 1000, 3 * watch.MaxQueuedEvents / 2, false}, {"1.0", 1000, 3 * watch.MaxQueuedEvents / 2, false},
-		{"1.1", 300_000, 20, false}, {"1.0", 300_000, 20, false},
-		{"1.1", 1000, 3 * watch.MaxQueuedEvents / 2, true}, {"1.1", 300_000, 20, true},
+		{version: "1.1", bytes: 1000, events: 3 * watch.MaxQueuedEvents / 2},
+		{version: "1.0", bytes: 1000, events: 3 * watch.MaxQueuedEvents / 2},
+		{version: "1.1", bytes: 300_000, events: 20},
+		{version: "1.0", bytes: 300_000, events: 20},
+		{version: "1.1", bytes: 1000, events: 3 * watch.MaxQueuedEvents / 2, tls: true},
+		{version: "1.1", bytes: 300_000, events: 20, tls: true},
 	} {
 		t.Run(fmt.Sprint(row.version, " ", row.bytes, " ", row.tls), func(t *testing.T) {
 			over := plain
@@ -188,7 +192,8 @@ func TestShutdownDuringDelivery(t *testing.T) {
 	f := newFixture(t, Limits{})
 	var clients, writer sync.WaitGroup
 	for i := range 50 {
-		c, query := f.dial(), []string{"wait=true", "wait=true&stream=true"}[i%2]
+		c := f.dial()
+		query := []string{"wait=true", "wait=true&stream=true"}[i%2]
 		c.send(request("GET", "/v2/keys/k?"+query, ""))
 		resp := c.head("GET")
 		clients.Go(func() {
@@ -202,7 +207,8 @@ func TestShutdownDuringDelivery(t *testing.T) {
 			assert.True(t, c.closed())
 		})
 	}
-	began, stop := make(chan struct{}), make(chan struct{})
+	began := make(chan struct{})
+	stop := make(chan struct{})
 	writer.Go(func() {
 		for i := 0; ; i++ {
 			f.put("/k", fmt.Sprint(i))
@@ -250,7 +256,10 @@ func TestShutdownDuringEndOfWatch(t *testing.T) {
 	w := watchOn(bare)
 	watcher, _, err := f.member.Watch(node.Caller{}, node.WatchQuery{Query: node.Query{Path: "/k"}})
 	require.NoError(t, err)
-	w.server, w.watcher, w.conn.serverConn.server, w.conn.serverConn.port = f.server, watcher, f.server.connections, &f.server.clientPort
+	w.server = f.server
+	w.watcher = watcher
+	w.conn.serverConn.server = f.server.connections
+	w.conn.serverConn.port = &f.server.clientPort
 	require.True(t, f.server.addConn(w.conn.serverConn))
 	require.True(t, w.Receive(nil, true, true))
 	require.False(t, bare.torn)
@@ -272,23 +281,33 @@ func TestRequestsAfterWatch(t *testing.T) {
 		name, method, text string
 		again              bool // the connection serves further requests
 	}{
-		{"a read", "GET", request("GET", "/v2/keys/old", ""), true},
-		{"a read with wait and quorum", "GET", request("GET", "/v2/keys/old?wait=true&quorum=true", ""), true},
-		{"a write", "PUT", request("PUT", "/v2/keys/new", "value=x"), true},
-		{"a watch of the past", "GET", watchFrom("/old", 1000), true},
-		{"a watch of the past with escapes", "GET", request("GET", "/v2/keys/%6fld?wait=%74rue&waitIndex=1000", ""), true},
-		{"a watch with a long head", "GET", watchFrom("/old", 1000, long), true},
-		{"a watch with a head longer than is tried", "GET", watchFrom("/old", 1000, long, long), true},
-		{"a watch, the last", "GET", watchFrom("/old", 1000, "Connection: close"), false},
-		{"a watch over HTTP/1.0", "GET", strings.Replace(watchFrom("/old", 1000), "HTTP/1.1", "HTTP/1.0", 1), false},
-		{"a watch with a body", "GET", strings.Replace(watchFrom("/old", 1000, "Content-Length: 3"), "\r\n\r\n", "\r\n\r\nabc", 1), true},
-		{"a watch that expects", "GET", watchFrom("/old", 1000, "Expect: nothing"), false},
-		{"a watch of what is outdated", "GET", watchFrom("/old", 5), true},
-		{"a faulty watch", "GET", request("GET", "/v2/keys/old?wait=maybe", ""), true},
-		{"a watch with a faulty index", "GET", request("GET", "/v2/keys/old?wait=true&waitIndex=x", ""), true},
-		{"a watch of a path that is not clean", "GET", request("GET", "/v2/keys//old?wait=true", ""), true},
-		{"another path", "GET", request("GET", "/v2/keysold?wait=true", ""), true},
-		{"no request", "GET", "GET /v2/keys/old?wait=true\r\n\r\n", false},
+		{name: "a read", method: "GET", text: request("GET", "/v2/keys/old", ""), again: true},
+		{name: "a read with wait and quorum", method: "GET", text: request("GET", "/v2/keys/old?wait=true&quorum=true", ""), again: true},
+		{name: "a write", method: "PUT", text: request("PUT", "/v2/keys/new", "value=x"), again: true},
+		{name: "a watch of the past", method: "GET", text: watchFrom("/old", 1000), again: true},
+		{
+			name:   "a watch of the past with escapes",
+			method: "GET",
+			text:   request("GET", "/v2/keys/%6fld?wait=%74rue&waitIndex=1000", ""),
+			again:  true,
+		},
+		{name: "a watch with a long head", method: "GET", text: watchFrom("/old", 1000, long), again: true},
+		{name: "a watch with a head longer than is tried", method: "GET", text: watchFrom("/old", 1000, long, long), again: true},
+		{name: "a watch, the last", method: "GET", text: watchFrom("/old", 1000, "Connection: close")},
+		{name: "a watch over HTTP/1.0", method: "GET", text: strings.Replace(watchFrom("/old", 1000), "HTTP/1.1", "HTTP/1.0", 1)},
+		{
+			name:   "a watch with a body",
+			method: "GET",
+			text:   strings.Replace(watchFrom("/old", 1000, "Content-Length: 3"), "\r\n\r\n", "\r\n\r\nabc", 1),
+			again:  true,
+		},
+		{name: "a watch that expects", method: "GET", text: watchFrom("/old", 1000, "Expect: nothing")},
+		{name: "a watch of what is outdated", method: "GET", text: watchFrom("/old", 5), again: true},
+		{name: "a faulty watch", method: "GET", text: request("GET", "/v2/keys/old?wait=maybe", ""), again: true},
+		{name: "a watch with a faulty index", method: "GET", text: request("GET", "/v2/keys/old?wait=true&waitIndex=x", ""), again: true},
+		{name: "a watch of a path that is not clean", method: "GET", text: request("GET", "/v2/keys//old?wait=true", ""), again: true},
+		{name: "another path", method: "GET", text: request("GET", "/v2/keysold?wait=true", ""), again: true},
+		{name: "no request", method: "GET", text: "GET /v2/keys/old?wait=true\r\n\r\n"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			fresh := f.dial()
@@ -354,7 +373,8 @@ func TestIdleTimeoutAfterWatch(t *testing.T) {
 	const idle = time.Minute
 	bare := new(countingConn)
 	w := watchOn(bare)
-	w.server.limits.IdleTimeout, w.server.deadlineSlack = idle, time.Second
+	w.server.limits.IdleTimeout = idle
+	w.server.deadlineSlack = time.Second
 	mustRead := func() bool {
 		done, again := w.checkRead()
 		require.False(t, again)
@@ -370,7 +390,8 @@ func TestIdleTimeoutAfterWatch(t *testing.T) {
 	require.True(t, mustRead())
 	require.Equal(t, 3, bare.reads)
 
-	w.state, w.endedAt = watchDone, time.Now().Add(-idle/2)
+	w.state = watchDone
+	w.endedAt = time.Now().Add(-idle / 2)
 	require.True(t, mustRead())
 	require.Equal(t, 4, bare.reads, "earlier than the one that was set")
 	require.WithinDuration(t, w.endedAt.Add(idle), w.conn.readDeadline.current, 0)
@@ -381,7 +402,8 @@ func TestIdleTimeoutAfterWatch(t *testing.T) {
 // After a panic while an event is written only that connection is closed.
 func TestPanicDuringDelivery(t *testing.T) {
 	f := newFixture(t, Limits{})
-	c, other := f.dial(), f.dial()
+	c := f.dial()
+	other := f.dial()
 	for _, c := range []*conn{c, other} {
 		c.send(request("GET", "/v2/keys/k?wait=true", ""))
 		c.head("GET")

@@ -196,7 +196,14 @@ func TestClientThatStopsReading(t *testing.T) {
 // watchOn returns a stream on a fake connection.
 func watchOn(bare net.Conn) *clientWatch {
 	server := &Server{connections: newConnections(nil, new(Config))}
-	return &clientWatch{server: server, format: plainFormat{}, stream: true, chunked: true, keepConn: true, conn: &hijackedConn{serverConn: &serverConn{Conn: bare, server: server.connections}}}
+	return &clientWatch{
+		server:   server,
+		format:   plainFormat{},
+		stream:   true,
+		chunked:  true,
+		keepConn: true,
+		conn:     &hijackedConn{serverConn: &serverConn{Conn: bare, server: server.connections}},
+	}
 }
 
 func largeEvents(n int) []*watch.SharedEvent {
@@ -212,7 +219,8 @@ func largeEvents(n int) []*watch.SharedEvent {
 // A stream that has many large events to send does not copy all of them.
 func TestStreamUsesLittleMemory(t *testing.T) {
 	bare := &writeSizes{countingConn: new(countingConn)}
-	w, events := watchOn(bare), largeEvents(1000)
+	w := watchOn(bare)
+	events := largeEvents(1000)
 	require.NoError(t, w.encode(events, false))
 	_, err := w.flush(true)
 	require.NoError(t, err)
@@ -228,7 +236,8 @@ func TestStreamUsesLittleMemory(t *testing.T) {
 // applies to all of them together, not to each write.
 func TestStreamStopsBetweenWrites(t *testing.T) {
 	bare := &writeSizes{countingConn: new(countingConn)}
-	w, events := watchOn(bare), largeEvents(100)
+	w := watchOn(bare)
+	events := largeEvents(100)
 	w.stopping.Store(true)
 	done, err := w.send(events, false, true)
 	require.NoError(t, err)
@@ -236,7 +245,7 @@ func TestStreamStopsBetweenWrites(t *testing.T) {
 	require.Less(t, bare.total, MaxPooled+20_000)
 	require.NotNil(t, events[99])
 
-	more := func() { w.out = &buffer{[]byte("more")} }
+	more := func() { w.out = &buffer{bytes: []byte("more")} }
 	until := time.Now().Add(time.Second)
 	more()
 	require.NoError(t, w.flushUntil(until))
@@ -301,8 +310,10 @@ func TestResponsesBeforeClose(t *testing.T) {
 			f.put("/large", value)
 			c := f.overTCP()()
 			tcp := c.Conn.(*net.TCPConn)
-			require.NoError(t, tcp.SetReadBuffer(16<<10))                          // so that the server's socket keeps most of the response
-			_, _ = io.WriteString(c, request("GET", "/v2/keys/large", "")+tt.sent) // the server may have closed before the end
+			// So that the server's socket keeps most of the response.
+			require.NoError(t, tcp.SetReadBuffer(16<<10))
+			// The server may have closed before the end.
+			_, _ = io.WriteString(c, request("GET", "/v2/keys/large", "")+tt.sent)
 			if tt.halfClosed {
 				require.NoError(t, tcp.CloseWrite())
 			}
@@ -327,7 +338,9 @@ func TestShutdownEndsWatches(t *testing.T) {
 			conns = append(conns, c)
 		}
 	}
-	silent, idle, idleAfterPoll := f.dial(), f.dial(), f.dial()
+	silent := f.dial()
+	idle := f.dial()
+	idleAfterPoll := f.dial()
 	idle.ask("GET", "/v2/keys/", "")
 	idleAfterPoll.send(request("GET", "/v2/keys/other?wait=true", ""))
 	resp := idleAfterPoll.head("GET")
@@ -363,7 +376,8 @@ func TestReplicaStopsEndsWatches(t *testing.T) {
 	require.Empty(t, body)
 	resp, text := c.ask("GET", "/v2/keys/k", "")
 	require.Equal(t, 500, resp.StatusCode)
-	require.Equal(t, `{"errorCode":300,"message":"Raft Internal Error","cause":"member is stopping: the request was not processed","index":0}`+"\n", text)
+	require.Equal(t,
+		`{"errorCode":300,"message":"Raft Internal Error","cause":"member is stopping: the request was not processed","index":0}`+"\n", text)
 	resp, text = c.ask("PUT", "/v2/keys/k", "value=x")
 	require.Equal(t, 500, resp.StatusCode)
 	require.Contains(t, text, `"errorCode":300`)
@@ -379,7 +393,8 @@ func TestCanceledHijack(t *testing.T) {
 		watcher.Close()
 		f.server.endHijack()
 	}
-	near, far := f.dial(), f.dial()
+	near := f.dial()
+	far := f.dial()
 	c := &fasthttpConn{serverConn: &serverConn{Conn: near, server: f.server.connections}}
 	c.cancelHijack.Store(&cancel)
 	require.Equal(t, 1, f.watchers())

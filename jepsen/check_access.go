@@ -10,7 +10,8 @@ import (
 // checkAccess checks that every change to users and roles was requested by an authorized client, that every
 // acknowledged change was applied, and that a restore installs the users and roles of its archive.
 func (k *permissionCheck) checkAccess() {
-	effect, unclear := make([]int, len(k.run.Management)), []accessState(nil)
+	effect := make([]int, len(k.run.Management))
+	unclear := []accessState(nil)
 	for i := 1; i < len(k.rights); i++ {
 		before, s := k.rights[i-1], k.rights[i]
 		if s.Is.Revision != before.Is.Revision+1 { // the entry contains several changes
@@ -24,13 +25,15 @@ func (k *permissionCheck) checkAccess() {
 			continue
 		}
 		if !k.assign(i, effect, map[int]bool{}) && k.run.Whole {
-			k.c.add("", s.at, "users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no authorized client requested this change",
+			k.c.add("", s.at,
+				"users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no authorized client requested this change",
 				s.from, s.Member, sec(s.at), before.Summary(), s.Summary())
 		}
 	}
 	for i := range k.run.Management {
 		o := &k.run.Management[i]
-		if o.Op != Manage && o.Outcome == OK && effect[i] == 0 && !slices.ContainsFunc(unclear, func(s accessState) bool { return o.Call <= s.at && s.at <= o.Return }) {
+		if o.Op != Manage && o.Outcome == OK && effect[i] == 0 &&
+			!slices.ContainsFunc(unclear, func(s accessState) bool { return o.Call <= s.at && s.at <= o.Return }) {
 			k.c.add("", o.Return, "%s was acknowledged, but no member applied it during the request", k.run.describe(o))
 		}
 	}
@@ -71,18 +74,24 @@ func (s accessState) comesFrom(archive accessState) bool {
 // the acknowledged candidate that returned first, because the others may have been applied later. If a candidate has an
 // effect already, it looks for another cause of that effect (an augmenting path in a bipartite matching).
 func (k *permissionCheck) assign(i int, effect []int, tried map[int]bool) bool {
-	before, s, ops, candidates := k.rights[i-1], k.rights[i], k.run.Management, []int(nil)
+	before := k.rights[i-1]
+	s := k.rights[i]
+	ops := k.run.Management
+	candidates := []int(nil)
 	for j := range ops {
-		if o := &ops[j]; !tried[j] && o.Op != Manage && o.Call <= s.at && (o.Outcome == Unknown || o.Outcome == OK && o.Return >= s.at) &&
+		if o := &ops[j]; !tried[j] && o.Op != Manage && o.Call <= s.at &&
+			(o.Outcome == Unknown || o.Outcome == OK && o.Return >= s.at) &&
 			before.allows(o) && s.explains(o, before) {
 			candidates = append(candidates, j)
 		}
 	}
 	slices.SortFunc(candidates, func(a, b int) int { // "ok" sorts before "unknown"
-		return cmp.Or(cmp.Compare(ops[a].Outcome, ops[b].Outcome), cmp.Compare(effect[a], effect[b]), cmp.Compare(ops[a].Return, ops[b].Return))
+		return cmp.Or(cmp.Compare(ops[a].Outcome, ops[b].Outcome), cmp.Compare(effect[a], effect[b]),
+			cmp.Compare(ops[a].Return, ops[b].Return))
 	})
 	for _, j := range candidates {
-		if tried[j] = true; effect[j] == 0 || k.assign(effect[j], effect, tried) {
+		tried[j] = true
+		if effect[j] == 0 || k.assign(effect[j], effect, tried) {
 			effect[j] = i
 			return true
 		}
@@ -92,10 +101,14 @@ func (k *permissionCheck) assign(i int, effect []int, tried map[int]bool) bool {
 
 // checkRestored checks that the users and roles after a restore match the archive.
 func (k *permissionCheck) checkRestored(g *logged) {
-	now, archives := k.rights.between(g.LogIndex, g.LogIndex)[0], k.restoredAt(g.LogIndex)
+	now := k.rights.between(g.LogIndex, g.LogIndex)[0]
+	archives := k.restoredAt(g.LogIndex)
 	before := k.rights.between(g.LogIndex-1, g.LogIndex-1)[0]
-	kept := slices.ContainsFunc(archives, accessState.empty) && now.Is.Revision <= before.Is.Revision+1 // checkAccess verifies any change
+	// checkAccess verifies any change.
+	kept := slices.ContainsFunc(archives, accessState.empty) && now.Is.Revision <= before.Is.Revision+1
 	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.comesFrom) {
-		k.c.add("", g.At, "event %d (%s), first applied by %s at %s, results in %s, which differs from the users and roles in its archive", g.Index, g.Event, g.Member, sec(g.At), now.Summary())
+		k.c.add("", g.At,
+			"event %d (%s), first applied by %s at %s, results in %s, which differs from the users and roles in its archive",
+			g.Index, g.Event, g.Member, sec(g.At), now.Summary())
 	}
 }

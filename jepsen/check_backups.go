@@ -26,18 +26,26 @@ func checkBackups(r *Run, _ Limits) Result {
 			continue
 		}
 		c.operations++
-		b := lastWhere(r.History, func(b *Operation) bool { return b.Op == Backup && b.BackupID == o.BackupID && b.Return <= o.Call })
-		if b == nil || o.Status == 0 && o.Outcome != OK || r.identity(r.member(b.Member), b.Call) != r.identity(r.member(o.Member), o.Return) {
+		b := lastWhere(r.History, func(b *Operation) bool {
+			return b.Op == Backup && b.BackupID == o.BackupID && b.Return <= o.Call
+		})
+		if b == nil || o.Status == 0 && o.Outcome != OK ||
+			r.identity(r.member(b.Member), b.Call) != r.identity(r.member(o.Member), o.Return) {
 			continue
 		}
 		refused := o.Status == http.StatusBadRequest
 		switch {
-		case o.Op == Backup && refused && strings.Contains(o.Error, fileExists) && b.Outcome == Fail && !strings.Contains(b.Error, cannotRemove):
-			c.add(o.Key, o.Return, "%s of backup %s was rejected: %s; %s had failed and should have left no files: %s", r.describe(o), o.BackupID, o.Error, r.describe(b), b.Error)
-		case o.Op == RestoreTable && refused && b.Outcome == OK && !strings.Contains(o.Error, overQuota) && !(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
-			c.add(o.Key, o.Return, "%s from backup %s was rejected: %s; %s had been acknowledged", r.describe(o), o.BackupID, o.Error, r.describe(b))
+		case o.Op == Backup && refused && strings.Contains(o.Error, fileExists) && b.Outcome == Fail &&
+			!strings.Contains(b.Error, cannotRemove):
+			c.add(o.Key, o.Return, "%s of backup %s was rejected: %s; %s had failed and should have left no files: %s",
+				r.describe(o), o.BackupID, o.Error, r.describe(b), b.Error)
+		case o.Op == RestoreTable && refused && b.Outcome == OK && !strings.Contains(o.Error, overQuota) &&
+			!(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
+			c.add(o.Key, o.Return, "%s from backup %s was rejected: %s; %s had been acknowledged",
+				r.describe(o), o.BackupID, o.Error, r.describe(b))
 		case o.Op == RestoreTable && o.Outcome == OK && b.Outcome == Fail:
-			c.add(o.Key, o.Return, "%s restored backup %s, although %s had failed: %s", r.describe(o), o.BackupID, r.describe(b), b.Error)
+			c.add(o.Key, o.Return, "%s restored backup %s, although %s had failed: %s",
+				r.describe(o), o.BackupID, r.describe(b), b.Error)
 		}
 	}
 	return c.result()

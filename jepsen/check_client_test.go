@@ -19,13 +19,26 @@ func posts(s *runBuilder) {
 
 func TestInOrderTellsApart(t *testing.T) {
 	tellsApart(t, "in-order", posts, []bend{
-		{"a name is given twice", func(s *runBuilder) { s.r.History[1].Node = s.r.History[0].Node }, "was assigned to two"},
-		{"a name is not the index", func(s *runBuilder) { s.r.History[1].Node = "/q/7" }, "expected the name"},
-		{"a later post gets an earlier name", func(s *runBuilder) {
+		{
+			name:     "a name is given twice",
+			describe: func(s *runBuilder) { s.r.History[1].Node = s.r.History[0].Node },
+			want:     "was assigned to two",
+		},
+		{
+			name:     "a name is not the index",
+			describe: func(s *runBuilder) { s.r.History[1].Node = "/q/7" },
+			want:     "expected the name",
+		},
+		{name: "a later post gets an earlier name", describe: func(s *runBuilder) {
 			h := s.r.History
-			h[0].Node, h[1].Node, h[0].ModifiedIndex, h[1].ModifiedIndex = h[1].Node, h[0].Node, h[1].ModifiedIndex, h[0].ModifiedIndex
-		}, "does not sort after"},
-		{"a value is there twice", func(s *runBuilder) { s.r.History[3].Nodes[1].Value = "v0" }, `"v0" twice`},
+			h[0].Node, h[1].Node = h[1].Node, h[0].Node
+			h[0].ModifiedIndex, h[1].ModifiedIndex = h[1].ModifiedIndex, h[0].ModifiedIndex
+		}, want: "does not sort after"},
+		{
+			name:     "a value is there twice",
+			describe: func(s *runBuilder) { s.r.History[3].Nodes[1].Value = "v0" },
+			want:     `"v0" twice`,
+		},
 	})
 }
 
@@ -40,16 +53,16 @@ func locking(s *runBuilder) {
 
 func TestOrderDetectsBrokenLocks(t *testing.T) {
 	tellsApart(t, "order", locking, []bend{
-		{"two hold it at once", func(s *runBuilder) {
+		{name: "two hold it at once", describe: func(s *runBuilder) {
 			eachEvent(s, action(actionCAD), func(e *Event) { e.Action = actionUpdate })
-		}, "its action is update"},
-		{"a token is lower than an earlier one", func(s *runBuilder) {
+		}, want: "its action is update"},
+		{name: "a token is lower than an earlier one", describe: func(s *runBuilder) {
 			s.r.History[0].ModifiedIndex += 20
-		}, "had already returned index 23"},
-		{"a fenced write goes through too late", func(s *runBuilder) {
+		}, want: "had already returned index 23"},
+		{name: "a fenced write goes through too late", describe: func(s *runBuilder) {
 			o := &s.r.History[4]
 			o.PrevIndex = s.r.History[0].ModifiedIndex
-		}, "should have been rejected"},
+		}, want: "should have been rejected"},
 	})
 }
 
@@ -71,16 +84,41 @@ func localReads(s *runBuilder) {
 
 func TestLocalReadsTellsApart(t *testing.T) {
 	tellsApart(t, "local-reads", localReads, []bend{
-		{"a read goes back", func(s *runBuilder) { s.r.History[3].EtcdIndex = s.r.History[1].EtcdIndex - 1 }, "went back"},
-		{"a read goes back over a restart", func(s *runBuilder) { s.r.History[6].EtcdIndex = s.r.History[3].EtcdIndex }, "went back"},
-		{"a read lags behind a write through the same member", func(s *runBuilder) { s.r.History[9].EtcdIndex-- }, "p1's write of /r"},
-		{"a read lags behind a refusal by the same member", func(s *runBuilder) { s.r.History[7].EtcdIndex += 2 }, "p1's create of /r"},
-		{"a read lags behind an event that the same member told", func(s *runBuilder) { s.r.History[12].EtcdIndex-- }, "'s watch of /r"},
-		{"a watch begins in the past", func(s *runBuilder) { s.r.History[11].EtcdIndex-- }, "'s watch of /r via n2 from"},
+		{
+			name:     "a read goes back",
+			describe: func(s *runBuilder) { s.r.History[3].EtcdIndex = s.r.History[1].EtcdIndex - 1 },
+			want:     "went back",
+		},
+		{
+			name:     "a read goes back over a restart",
+			describe: func(s *runBuilder) { s.r.History[6].EtcdIndex = s.r.History[3].EtcdIndex },
+			want:     "went back",
+		},
+		{
+			name:     "a read lags behind a write through the same member",
+			describe: func(s *runBuilder) { s.r.History[9].EtcdIndex-- },
+			want:     "p1's write of /r",
+		},
+		{
+			name:     "a read lags behind a refusal by the same member",
+			describe: func(s *runBuilder) { s.r.History[7].EtcdIndex += 2 },
+			want:     "p1's create of /r",
+		},
+		{
+			name:     "a read lags behind an event that the same member told",
+			describe: func(s *runBuilder) { s.r.History[12].EtcdIndex-- },
+			want:     "'s watch of /r",
+		},
+		{
+			name:     "a watch begins in the past",
+			describe: func(s *runBuilder) { s.r.History[11].EtcdIndex-- },
+			want:     "'s watch of /r via n2 from",
+		},
 	})
 	s := newRunBuilder(t)
 	localReads(s)
-	s.r.History[3].EtcdIndex, s.r.History[3].Member = s.r.History[1].EtcdIndex, at3
+	s.r.History[3].EtcdIndex = s.r.History[1].EtcdIndex
+	s.r.History[3].Member = at3
 	require.Empty(t, findings(t, s.end(), "local-reads"), "another member may lag behind")
 }
 
@@ -94,18 +132,24 @@ func confirmed(s *runBuilder) {
 
 func TestOrderDetectsLostWrites(t *testing.T) {
 	tellsApart(t, "order", confirmed, []bend{
-		{"a write is in no log", func(s *runBuilder) {
+		{name: "a write is in no log", describe: func(s *runBuilder) {
 			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Value = "z" })
-		}, "the event at that index is"},
-		{"a write is not found at the end", func(s *runBuilder) {
+		}, want: "the event at that index is"},
+		{name: "a write is not found at the end", describe: func(s *runBuilder) {
 			o := &s.r.History[4]
-			o.Missing, o.Result, o.ModifiedIndex = true, "", 0
-		}, "expected success"},
-		{"a listing at the end lacks a write", func(s *runBuilder) {
+			o.Missing = true
+			o.Result = ""
+			o.ModifiedIndex = 0
+		}, want: "expected success"},
+		{name: "a listing at the end lacks a write", describe: func(s *runBuilder) {
 			s.r.History = s.r.History[:4]
 			s.r.History[3].Nodes = nil
-		}, "omitted /d/a"},
-		{"an older write is found at the end", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 1 }, "from index 1 "},
+		}, want: "omitted /d/a"},
+		{
+			name:     "an older write is found at the end",
+			describe: func(s *runBuilder) { s.r.History[4].ModifiedIndex = 1 },
+			want:     "from index 1 ",
+		},
 	})
 }
 
@@ -123,20 +167,35 @@ func registers(s *runBuilder) {
 
 func TestLinearizableTellsApart(t *testing.T) {
 	tellsApart(t, "linearizable", registers, []bend{
-		{"a create finds nothing there", func(s *runBuilder) {
+		{name: "a create finds nothing there", describe: func(s *runBuilder) {
 			o := &s.r.History[4]
-			*o = Operation{Process: 1, Call: o.Call, Return: o.Return, Op: Create, Key: "/r", Arg: "d", Outcome: OK, ModifiedIndex: 7}
-		}, "the operations on /r are not linearizable"},
-		{"an unknown update is lost", func(s *runBuilder) { s.r.History[3].Result, s.r.History[3].ModifiedIndex = "b", 0 }, "the operations on /r are not linearizable"},
-		{"a compare met what it expected", func(s *runBuilder) {
-			s.r.History[1].Outcome, s.r.History[1].ErrorCode = Fail, 101
-		}, "not linearizable"},
+			*o = Operation{
+				Process:       1,
+				Call:          o.Call,
+				Return:        o.Return,
+				Op:            Create,
+				Key:           "/r",
+				Arg:           "d",
+				Outcome:       OK,
+				ModifiedIndex: 7,
+			}
+		}, want: "the operations on /r are not linearizable"},
+		{name: "an unknown update is lost", describe: func(s *runBuilder) {
+			s.r.History[3].Result = "b"
+			s.r.History[3].ModifiedIndex = 0
+		}, want: "the operations on /r are not linearizable"},
+		{name: "a compare met what it expected", describe: func(s *runBuilder) {
+			s.r.History[1].Outcome = Fail
+			s.r.History[1].ErrorCode = 101
+		}, want: "not linearizable"},
 	})
 }
 
 // Directories are not registers, so only the order checker covers them.
 func TestOrderChecksListings(t *testing.T) {
-	tellsApart(t, "order", registers, []bend{{"a listing lacks a key", func(s *runBuilder) { s.r.History[8].Nodes = nil }, "omitted /q"}})
+	tellsApart(t, "order", registers, []bend{
+		{name: "a listing lacks a key", describe: func(s *runBuilder) { s.r.History[8].Nodes = nil }, want: "omitted /q"},
+	})
 }
 
 // The committed log resolves register operations that received no response.
@@ -148,7 +207,16 @@ func TestLinearizableResolvesUnknown(t *testing.T) {
 			s.forgetAnswer(len(s.r.History) - 1)
 		}
 		s.forgetAnswer(s.do(Operation{Op: Delete, Key: "/r"}))
-		s.r.History = append(s.r.History, Operation{Process: 1000 + i, Call: 5, Return: 6, Op: CAS, Key: "/r", Prev: "never", Arg: fmt.Sprint("w", i), Outcome: Unknown})
+		s.r.History = append(s.r.History, Operation{
+			Process: 1000 + i,
+			Call:    5,
+			Return:  6,
+			Op:      CAS,
+			Key:     "/r",
+			Prev:    "never",
+			Arg:     fmt.Sprint("w", i),
+			Outcome: Unknown,
+		})
 		s.do(Operation{Op: Read, Key: "/r"})
 	}
 	res := checkLinearizable(s.end(), Limits{})

@@ -17,19 +17,28 @@ const maxSegmentEvents = 20_000
 // Outages and End. proxies lists the endpoints that have no local state.
 //
 // The committed log is reconstructed from the event histories in the snapshots that clients saved. A restore clears the
-// event history, so the log consists of segments, each of which is checked on its own. An operation between two segments
-// is only compared with other operations. Raft indexes and terms, late expiry, and watches that stay silent are not checked.
+// event history, so the log consists of segments, each of which is checked on its own. An operation between two
+// segments is only compared with other operations. Raft indexes and terms, late expiry, and watches that stay silent
+// are not checked.
 func CheckExternal(r *Run, proxies []string, lim Limits) []Result {
 	direct := *r
-	direct.History = slices.DeleteFunc(slices.Clone(r.History), func(o Operation) bool { return slices.Contains(proxies, o.Member) })
-	results := []Result{checkOrder(r, lim), checkInOrder(r, lim), checkLocalReads(&direct, lim), checkResponses(r, lim), checkRestoredWatches(r)}
+	direct.History = slices.DeleteFunc(slices.Clone(r.History), func(o Operation) bool {
+		return slices.Contains(proxies, o.Member)
+	})
+	results := []Result{
+		checkOrder(r, lim), checkInOrder(r, lim), checkLocalReads(&direct, lim), checkResponses(r, lim),
+		checkRestoredWatches(r),
+	}
 
 	lim.KeyOperations = math.MaxInt
 	seen := observationsOf(r.History)
 	for _, s := range segmentsOf(r.History) {
 		run := s.run(r, seen)
-		timed, searched := *run, *run
-		timed.Tick, timed.Stalls = time.Second, []Stall{{0, r.End}} // a stall spanning the run disables the late-expiry check
+		timed := *run
+		searched := *run
+		// A stall spanning the run disables the late-expiry check.
+		timed.Tick = time.Second
+		timed.Stalls = []Stall{{From: 0, To: r.End}}
 		searched.History = append(s.initialWrites(), run.History...)
 		for _, next := range []Result{
 			checkOrder(run, lim), checkWatch(run, lim), checkTTL(&timed, lim),
@@ -38,7 +47,8 @@ func CheckExternal(r *Run, proxies []string, lim Limits) []Result {
 			results = mergeResult(results, next)
 		}
 	}
-	direct.History, direct.V3 = r.History, slices.Clone(r.V3)
+	direct.History = r.History
+	direct.V3 = slices.Clone(r.V3)
 	for i := range direct.V3 {
 		if o := &direct.V3[i]; slices.Contains(proxies, o.Member) { // each request may go to another member
 			o.Member += fmt.Sprintf(" (request %d)", i)
@@ -56,7 +66,8 @@ func mergeResult(results []Result, next Result) []Result {
 	sum := &results[i]
 	sum.Operations += next.Operations
 	if sum.Verdict != Illegal && next.Verdict != Legal {
-		sum.Verdict, sum.Findings = next.Verdict, next.Findings
+		sum.Verdict = next.Verdict
+		sum.Findings = next.Findings
 	}
 	return results
 }
@@ -85,7 +96,8 @@ func savedSnapshots(h History) (list []*Operation) {
 func segmentsOf(h History) []*segment {
 	list := []*segment{{}}
 	for _, save := range savedSnapshots(h) {
-		s, first := list[len(list)-1], historyStart(save)
+		s := list[len(list)-1]
+		first := historyStart(save)
 		contiguous := first <= s.end()+1
 		if contiguous {
 			s.events = append(s.events, save.Events[s.end()+1-first:]...)
@@ -109,10 +121,10 @@ func observationsOf(h History) (list []observation) {
 	for i := range h {
 		o := &h[i]
 		if o.answered() {
-			list = append(list, observation{o.EtcdIndex, o.Return})
+			list = append(list, observation{index: o.EtcdIndex, at: o.Return})
 		}
 		for j := 0; j < len(o.Events) && watches(o.Op); j++ {
-			list = append(list, observation{o.Events[j].Index, o.eventAt(j)})
+			list = append(list, observation{index: o.Events[j].Index, at: o.eventAt(j)})
 		}
 	}
 	slices.SortFunc(list, func(a, b observation) int { return cmp.Compare(a.index, b.index) })
@@ -143,17 +155,28 @@ func (s *segment) run(r *Run, seen []observation) *Run {
 		} else if e.Deadline != 0 {
 			now = max(now, e.Deadline-e.TTLLeft*int64(time.Second))
 		}
-		first, _ := slices.BinarySearchFunc(seen, e.Index, func(o observation, index uint64) int { return cmp.Compare(o.index, index) })
+		first, _ := slices.BinarySearchFunc(seen, e.Index, func(o observation, index uint64) int {
+			return cmp.Compare(o.index, index)
+		})
 		run.Commits = append(run.Commits, Commit{
-			Member: member, At: seen[min(first, len(seen)-1)].at, LogIndex: e.Index, Term: 1, StoreIndex: e.Index, Now: now, Events: s.events[i : i+1],
+			Member:     member,
+			At:         seen[min(first, len(seen)-1)].at,
+			LogIndex:   e.Index,
+			Term:       1,
+			StoreIndex: e.Index,
+			Now:        now,
+			Events:     s.events[i : i+1],
 		})
 	}
 	for _, o := range r.History {
 		if !s.contains(&o) {
 			continue
 		}
-		o.RaftIndex, o.RaftTerm = o.EtcdIndex, 1
-		o.Events = slices.DeleteFunc(slices.Clone(o.Events), func(e Event) bool { return e.Index > s.end() || saves(o.Op) && e.Index <= start })
+		o.RaftIndex = o.EtcdIndex
+		o.RaftTerm = 1
+		o.Events = slices.DeleteFunc(slices.Clone(o.Events), func(e Event) bool {
+			return e.Index > s.end() || saves(o.Op) && e.Index <= start
+		})
 		run.History = append(run.History, o)
 	}
 	return run
@@ -179,7 +202,17 @@ func (s *segment) contains(o *Operation) bool {
 // initialWrites returns synthetic writes that initialize each key to its value at the start of the segment.
 func (s *segment) initialWrites() (h History) {
 	for _, n := range s.base.Nodes {
-		h = append(h, Operation{Process: -1, Call: -2, Return: -1, Op: Write, Key: n.Key, Arg: n.Value, Dir: n.Dir, ModifiedIndex: n.ModifiedIndex, Outcome: OK})
+		h = append(h, Operation{
+			Process:       -1,
+			Call:          -2,
+			Return:        -1,
+			Op:            Write,
+			Key:           n.Key,
+			Arg:           n.Value,
+			Dir:           n.Dir,
+			ModifiedIndex: n.ModifiedIndex,
+			Outcome:       OK,
+		})
 	}
 	return h
 }
@@ -214,8 +247,10 @@ func checkRestoredWatches(r *Run) Result {
 		if len(o.Events) > 0 {
 			reached = max(reached, o.Events[len(o.Events)-1].Index)
 		}
-		if next, _ := slices.BinarySearch(restored, cmp.Or(o.WaitIndex, o.EtcdIndex+1)); next < len(restored) && restored[next] <= reached {
-			c.add(o.Key, o.Return, "%s (waitIndex %d, started at index %d) reached index %d despite the restore at index %d",
+		if next, _ := slices.BinarySearch(restored, cmp.Or(o.WaitIndex, o.EtcdIndex+1)); next < len(restored) &&
+			restored[next] <= reached {
+			c.add(o.Key, o.Return,
+				"%s (waitIndex %d, started at index %d) reached index %d despite the restore at index %d",
 				r.describe(o), o.WaitIndex, o.EtcdIndex, reached, restored[next])
 		}
 	}
@@ -224,7 +259,8 @@ func checkRestoredWatches(r *Run) Result {
 
 // CreateUsers creates the users required by Env.Users and enables authentication. It retries until ctx is done.
 func CreateUsers(ctx context.Context, env Env) error {
-	env.Clients, env.Users = 1, true
+	env.Clients = 1
+	env.Users = true
 	if err := env.complete(); err != nil {
 		return err
 	}

@@ -11,15 +11,36 @@ import (
 
 // unchecked maps each Operation field that does not come from the response to its source.
 var unchecked = map[string]string{
-	"Process": "the client", "Call": "the client", "Return": "the client", "Op": "the request", "User": "the request", "Key": "the request",
-	"Arg": "the request", "Prev": "the request", "PrevIndex": "the request", "TTL": "the request", "WaitIndex": "the request",
-	"Recursive": "the request", "Ways": "the request", "BackupID": "the request", "Tables": "the request", "Table": "the request", "Mode": "the request",
-	"Archive": "the request", "ArchiveEntry": "the request", "Member": "the client", "Conduct": "the client", "GaveUp": "the client",
-	"KeptConn": "the client", "EventsAt": "the client", "Error": "a text for people; what it must say is in Odd",
-	"SavedAccess": "for snapshots, see TestManagementTellsApart",
-	"V3":          "for the v3 API, see package etcdv3",
-	"Cluster":     "for runs with a formation, see TestFormationCheckers",
-	"Saved":       "for backups of tables, see TestBackupsTellsApart", "Outcome": "what the client makes of the answer",
+	"Process":      "the client",
+	"Call":         "the client",
+	"Return":       "the client",
+	"Op":           "the request",
+	"User":         "the request",
+	"Key":          "the request",
+	"Arg":          "the request",
+	"Prev":         "the request",
+	"PrevIndex":    "the request",
+	"TTL":          "the request",
+	"WaitIndex":    "the request",
+	"Recursive":    "the request",
+	"Ways":         "the request",
+	"BackupID":     "the request",
+	"Tables":       "the request",
+	"Table":        "the request",
+	"Mode":         "the request",
+	"Archive":      "the request",
+	"ArchiveEntry": "the request",
+	"Member":       "the client",
+	"Conduct":      "the client",
+	"GaveUp":       "the client",
+	"KeptConn":     "the client",
+	"EventsAt":     "the client",
+	"Error":        "a text for people; what it must say is in Odd",
+	"SavedAccess":  "for snapshots, see TestManagementTellsApart",
+	"V3":           "for the v3 API, see package etcdv3",
+	"Cluster":      "for runs with a formation, see TestFormationCheckers",
+	"Saved":        "for backups of tables, see TestBackupsTellsApart",
+	"Outcome":      "what the client makes of the answer",
 }
 
 // everyField builds a run whose responses populate every field.
@@ -88,15 +109,23 @@ func TestEveryFieldIsChecked(t *testing.T) {
 	s := newRunBuilder(t)
 	everyField(s)
 	r := s.end()
-	r.Configurations = []Configuration{{Member: "n9", Life: 1, At: 1, Stage: Used}} // enable the checks that need configurations
+	// Enable the checks that need configurations.
+	r.Configurations = []Configuration{{Member: "n9", Life: 1, At: 1, Stage: Used}}
 	requireGood(t, r)
 	// These fields are redundant, or absent from this kind of response.
 	same := map[string]string{
-		".Nodes.Deadline": "in saved snapshots only", ".Events.Deadline": "in the log only", ".Events.Offset": "in the log only",
-		".Events.Refresh": "in the log only", ".Events.Now": "in the log only", ".Events.Archive": "in the log only",
-		".Events.ArchiveNow": "in the log only", ".Events.Table": "in the log only", ".Events.Overwrite": "in the log only",
+		".Nodes.Deadline":    "in saved snapshots only",
+		".Events.Deadline":   "in the log only",
+		".Events.Offset":     "in the log only",
+		".Events.Refresh":    "in the log only",
+		".Events.Now":        "in the log only",
+		".Events.Archive":    "in the log only",
+		".Events.ArchiveNow": "in the log only",
+		".Events.Table":      "in the log only",
+		".Events.Overwrite":  "in the log only",
 	}
-	fired, tried := map[string]bool{}, 0
+	fired := map[string]bool{}
+	tried := 0
 	for i := range r.History {
 		whole := reflect.ValueOf(&r.History[i]).Elem()
 		for n := range whole.NumField() {
@@ -116,7 +145,8 @@ func TestEveryFieldIsChecked(t *testing.T) {
 					found = found || len(c.Check(r, Limits{}).Findings) > 0
 				}
 				if !before.IsZero() {
-					assert.True(t, found, "%s of %s is %v and not %v, and no checker minds", path, r.describe(&r.History[i]), v, before)
+					assert.True(t, found, "%s of %s is %v and not %v, and no checker minds",
+						path, r.describe(&r.History[i]), v, before)
 				}
 				fired[path] = fired[path] || found
 				v.Set(before)

@@ -15,7 +15,8 @@ type Formation struct {
 // NodeLife describes one process of a server or client agent, from start to exit.
 type NodeLife struct {
 	Name string
-	// Meant identifies the cluster for which the operator has configured the node. It is empty for the clients' cluster.
+	// Meant identifies the cluster for which the operator has configured the node. It is empty for the clients'
+	// cluster.
 	Meant string
 	Agent bool
 	// From and To are the start and exit times. To is 0 if the process was still running when the run ended.
@@ -28,7 +29,11 @@ type NodeLife struct {
 
 // FormationCheckers returns the checkers for a run with a Formation. They need Operation.Cluster.
 func FormationCheckers() []Checker {
-	return []Checker{{"one-cluster", checkOneCluster}, {"agent-cluster", checkAgentCluster}, {"formed", checkFormed}}
+	return []Checker{
+		{Name: "one-cluster", Check: checkOneCluster},
+		{Name: "agent-cluster", Check: checkAgentCluster},
+		{Name: "formed", Check: checkFormed},
+	}
 }
 
 // NodeOf returns the last process that started at the endpoint of o before o returned, or nil.
@@ -42,7 +47,8 @@ func (r *Run) NodeOf(o *Operation) *NodeLife {
 	return nil
 }
 
-// FirstWrite returns the first write that a node of the clients' cluster acknowledged, or nil. It defines the ID of that cluster.
+// FirstWrite returns the first write that a node of the clients' cluster acknowledged, or nil. It defines the ID of
+// that cluster.
 func (r *Run) FirstWrite() (first *Operation) {
 	for i := range r.History {
 		if o := &r.History[i]; o.acknowledged() && (first == nil || o.Return < first.Return) {
@@ -59,7 +65,8 @@ func (r *Run) FirstWrite() (first *Operation) {
 // never join the same cluster.
 func checkOneCluster(r *Run, _ Limits) Result {
 	c := &collector{checker: "one-cluster"}
-	first, started := r.FirstWrite(), map[string]bool{}
+	first := r.FirstWrite()
+	started := map[string]bool{}
 	members := map[string]NodeLife{} // first member of each cluster
 	for _, n := range r.Formation.Nodes {
 		if first != nil && !n.Agent && n.Meant == "" && n.From <= first.Return {
@@ -70,11 +77,13 @@ func checkOneCluster(r *Run, _ Limits) Result {
 		case !known:
 			members[n.Cluster] = n
 		case other.Meant != n.Meant:
-			c.add("", n.From, "%s and %s were configured for different clusters, and both became members of cluster %s", other.Name, n.Name, n.Cluster)
+			c.add("", n.From, "%s and %s were configured for different clusters, and both became members of cluster %s",
+				other.Name, n.Name, n.Cluster)
 		}
 	}
 	if first != nil && len(started) < r.Formation.Expect {
-		c.add(first.Key, first.Return, "%s was acknowledged when only %d of %d expected servers had started", r.describe(first), len(started), r.Formation.Expect)
+		c.add(first.Key, first.Return, "%s was acknowledged when only %d of %d expected servers had started",
+			r.describe(first), len(started), r.Formation.Expect)
 	}
 	return checkCluster(r, c, func(o *Operation, n *NodeLife) bool { return o.Outcome == OK && !n.Agent && n.Meant == "" })
 }
@@ -92,8 +101,10 @@ func checkCluster(r *Run, c *collector, selected func(*Operation, *NodeLife) boo
 		if n := r.NodeOf(o); first == nil || o.Cluster == "" || n == nil || !selected(o, n) {
 			continue
 		}
-		if c.operations++; o.Cluster != first.Cluster {
-			c.add(o.Key, o.Return, "cluster %s served %s, but cluster %s acknowledged %s", o.Cluster, r.describe(o), first.Cluster, r.describe(first))
+		c.operations++
+		if o.Cluster != first.Cluster {
+			c.add(o.Key, o.Return, "cluster %s served %s, but cluster %s acknowledged %s",
+				o.Cluster, r.describe(o), first.Cluster, r.describe(first))
 		}
 	}
 	return c.result()
@@ -106,7 +117,9 @@ func checkFormed(r *Run, _ Limits) Result {
 	if !r.Whole {
 		return c.result()
 	}
-	serves, seen, clusters := map[string]bool{}, map[string]bool{}, map[string]NodeLife{}
+	serves := map[string]bool{}
+	seen := map[string]bool{}
+	clusters := map[string]NodeLife{}
 	for i := range r.History {
 		if o := &r.History[i]; o.Call >= r.Formation.Due && o.Outcome == OK && o.Op == List {
 			serves[r.member(o.Member)] = true
@@ -121,13 +134,16 @@ func checkFormed(r *Run, _ Limits) Result {
 		other, known := clusters[n.Meant]
 		switch {
 		case n.To != 0:
-			c.add("", r.End, "%s exited at %s and is not running at the end; the last fault ended at %s", n.Name, sec(n.To), sec(r.QuietAt))
+			c.add("", r.End, "%s exited at %s and is not running at the end; the last fault ended at %s",
+				n.Name, sec(n.To), sec(r.QuietAt))
 		case !n.Agent && !n.Votes:
 			c.add("", r.End, "server %s is not a voter at the end; the last fault ended at %s", n.Name, sec(r.QuietAt))
 		case !n.Agent && known && other.Cluster != n.Cluster:
-			c.add("", r.End, "at the end, server %s is in cluster %s, but %s is in cluster %s", n.Name, n.Cluster, other.Name, other.Cluster)
+			c.add("", r.End, "at the end, server %s is in cluster %s, but %s is in cluster %s",
+				n.Name, n.Cluster, other.Name, other.Cluster)
 		case n.Meant == "" && !serves[n.Name]:
-			c.add("", r.End, "%s served no quorum read after %s; the last fault ended at %s", n.Name, sec(r.Formation.Due), sec(r.QuietAt))
+			c.add("", r.End, "%s served no quorum read after %s; the last fault ended at %s",
+				n.Name, sec(r.Formation.Due), sec(r.QuietAt))
 		case !n.Agent:
 			clusters[n.Meant] = n
 		}

@@ -9,10 +9,15 @@ import (
 
 // formedRun has two servers and a client agent that serve cluster a, and a neighbor with cluster b.
 func formedRun() *Run {
-	r := &Run{Whole: true, End: 200, Absent: map[string]bool{}, Formation: &Formation{Expect: 2, Due: 100, Nodes: []NodeLife{
-		{Name: "m1", Cluster: "a", Votes: true}, {Name: "m2", Cluster: "a", Votes: true}, {Name: "m3", Agent: true},
-		{Name: "m4", Meant: "neighbor", Cluster: "b", Votes: true},
-	}}}
+	r := &Run{
+		Whole:  true,
+		End:    200,
+		Absent: map[string]bool{},
+		Formation: &Formation{Expect: 2, Due: 100, Nodes: []NodeLife{
+			{Name: "m1", Cluster: "a", Votes: true}, {Name: "m2", Cluster: "a", Votes: true}, {Name: "m3", Agent: true},
+			{Name: "m4", Meant: "neighbor", Cluster: "b", Votes: true},
+		}},
+	}
 	for i, name := range []string{"m1", "m2", "m3"} {
 		at := int64(10 * (i + 1))
 		r.History = append(r.History,
@@ -28,17 +33,60 @@ func TestFormationCheckers(t *testing.T) {
 		change        func(r *Run, nodes []NodeLife)
 		checker, says string
 	}{
-		{"healthy", func(*Run, []NodeLife) {}, "", ""},
-		{"writes in two clusters", func(r *Run, _ []NodeLife) { r.History[2].Cluster = "c" }, "one-cluster", "cluster c served"},
-		{"reads in a second cluster", func(r *Run, _ []NodeLife) { r.History[3].Cluster = "c" }, "one-cluster", "cluster c served"},
-		{"write before the expected servers", func(_ *Run, n []NodeLife) { n[1].From = 15 }, "one-cluster", "only 1 of 2"},
-		{"absorbed neighbor", func(_ *Run, n []NodeLife) { n[3].Cluster = "a" }, "one-cluster", "different clusters"},
-		{"agent uses the neighbor", func(r *Run, _ []NodeLife) { r.History[4].Cluster = "b" }, "agent-cluster", "cluster b served"},
-		{"learner", func(_ *Run, n []NodeLife) { n[1].Votes = false }, "formed", "m2 is not a voter"},
-		{"lost learner", func(r *Run, n []NodeLife) { n[1].Votes, r.Absent["m2"] = false, true }, "", ""},
-		{"silent second cluster", func(_ *Run, n []NodeLife) { n[1].Cluster = "c" }, "formed", "in cluster c"},
-		{"exited", func(_ *Run, n []NodeLife) { n[0].To = 150 }, "formed", "m1 exited"},
-		{"stuck agent", func(r *Run, _ []NodeLife) { r.History[5].Outcome = Fail }, "formed", "m3 served no quorum read"},
+		{name: "healthy", change: func(*Run, []NodeLife) {}},
+		{
+			name:    "writes in two clusters",
+			change:  func(r *Run, _ []NodeLife) { r.History[2].Cluster = "c" },
+			checker: "one-cluster",
+			says:    "cluster c served",
+		},
+		{
+			name:    "reads in a second cluster",
+			change:  func(r *Run, _ []NodeLife) { r.History[3].Cluster = "c" },
+			checker: "one-cluster",
+			says:    "cluster c served",
+		},
+		{
+			name:    "write before the expected servers",
+			change:  func(_ *Run, n []NodeLife) { n[1].From = 15 },
+			checker: "one-cluster",
+			says:    "only 1 of 2",
+		},
+		{
+			name:    "absorbed neighbor",
+			change:  func(_ *Run, n []NodeLife) { n[3].Cluster = "a" },
+			checker: "one-cluster",
+			says:    "different clusters",
+		},
+		{
+			name:    "agent uses the neighbor",
+			change:  func(r *Run, _ []NodeLife) { r.History[4].Cluster = "b" },
+			checker: "agent-cluster",
+			says:    "cluster b served",
+		},
+		{
+			name:    "learner",
+			change:  func(_ *Run, n []NodeLife) { n[1].Votes = false },
+			checker: "formed",
+			says:    "m2 is not a voter",
+		},
+		{name: "lost learner", change: func(r *Run, n []NodeLife) {
+			n[1].Votes = false
+			r.Absent["m2"] = true
+		}},
+		{
+			name:    "silent second cluster",
+			change:  func(_ *Run, n []NodeLife) { n[1].Cluster = "c" },
+			checker: "formed",
+			says:    "in cluster c",
+		},
+		{name: "exited", change: func(_ *Run, n []NodeLife) { n[0].To = 150 }, checker: "formed", says: "m1 exited"},
+		{
+			name:    "stuck agent",
+			change:  func(r *Run, _ []NodeLife) { r.History[5].Outcome = Fail },
+			checker: "formed",
+			says:    "m3 served no quorum read",
+		},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			r := formedRun()

@@ -18,16 +18,19 @@ func checkInOrder(r *Run, _ Limits) Result {
 		}
 		c.operations++
 		if path.Base(o.Node) != inOrderName(o.ModifiedIndex) || parent(o.Node) != o.Key {
-			c.add(o.Node, o.Return, "%s created %q at index %d; expected the name %s", r.describe(o), o.Node, o.ModifiedIndex, inOrderName(o.ModifiedIndex))
+			c.add(o.Node, o.Return, "%s created %q at index %d; expected the name %s",
+				r.describe(o), o.Node, o.ModifiedIndex, inOrderName(o.ModifiedIndex))
 		}
 		if other := named[o.Node]; other != nil {
 			c.add(o.Node, o.Return, "%s was assigned to two requests: %s and %s", o.Node, r.describe(other), r.describe(o))
 		}
-		named[o.Node], posts = o, append(posts, told{o, o.ModifiedIndex, o.Return})
+		named[o.Node] = o
+		posts = append(posts, told{o: o, index: o.ModifiedIndex, at: o.Return})
 	}
 	for next, last := range highestBefore(posts, posts) {
 		if o := next.o; last.o != nil && next.index <= last.index {
-			c.add(o.Node, o.Return, "%s created %s, which does not sort after %s, created earlier by %s", r.describe(o), o.Node, last.o.Node, r.describe(last.o))
+			c.add(o.Node, o.Return, "%s created %s, which does not sort after %s, created earlier by %s",
+				r.describe(o), o.Node, last.o.Node, r.describe(last.o))
 		}
 	}
 	return c.result()

@@ -36,11 +36,13 @@ func checkLog(entries []*Commit, c *collector) {
 		want := k.StoreIndex
 		for j, e := range slices.Backward(k.Events) {
 			if e.Index != want {
-				c.add(e.Key, k.At, "log index %d, applied by %s at %s, ends at store index %d with %d events; event %d should have index %d but has %d",
+				c.add(e.Key, k.At,
+					"log index %d, applied by %s at %s, ends at store index %d with %d events; event %d should have index %d but has %d",
 					k.LogIndex, k.Member, sec(k.At), k.StoreIndex, len(k.Events), j+1, want, e.Index)
 				break
 			}
-			if want--; e.Action == actionRestore && j > 0 { // the index may have jumped; see indexFits
+			want--
+			if e.Action == actionRestore && j > 0 { // the index may have jumped; see indexFits
 				want = min(want, k.Events[j-1].Index)
 			}
 		}
@@ -54,10 +56,10 @@ func checkLog(entries []*Commit, c *collector) {
 			was, then uint64
 			may       bool // whether a restore may decrease the value
 		}{
-			{"X-Etcd-Index", before.StoreIndex, k.StoreIndex, false},
-			{"cluster time (ns)", uint64(before.Now), uint64(k.Now), true},
-			{"the term", before.Term, k.Term, false},
-			{"the clock session", before.Session, k.Session, true},
+			{what: "X-Etcd-Index", was: before.StoreIndex, then: k.StoreIndex},
+			{what: "cluster time (ns)", was: uint64(before.Now), then: uint64(k.Now), may: true},
+			{what: "the term", was: before.Term, then: k.Term},
+			{what: "the clock session", was: before.Session, then: k.Session, may: true},
 		} {
 			if v.then < v.was && !(v.may && k.swapsTime()) {
 				c.add("", k.At, "%s decreases along the log: %d at log index %d (%s, %s), %d at log index %d (%s, %s)",
@@ -71,7 +73,9 @@ func checkLog(entries []*Commit, c *collector) {
 func checkAgreement(r *Run, entries []*Commit, c *collector) {
 	for i := range r.Commits {
 		k := &r.Commits[i]
-		at, ok := slices.BinarySearchFunc(entries, k.LogIndex, func(e *Commit, index uint64) int { return cmp.Compare(e.LogIndex, index) })
+		at, ok := slices.BinarySearchFunc(entries, k.LogIndex, func(e *Commit, index uint64) int {
+			return cmp.Compare(e.LogIndex, index)
+		})
 		if !ok {
 			if at == 0 {
 				continue // the snapshot is older than all known entries
@@ -90,14 +94,16 @@ func checkAgreement(r *Run, entries []*Commit, c *collector) {
 		if k.Restored {
 			how = "restored"
 		}
-		c.add("", k.At, "%s differs at log index %d: %s (incarnation %d) %s it at %s with hash %016x, term %d, index %d, cluster time %s, %d events; %s (incarnation %d) applied %d at %s with hash %016x, term %d, index %d, cluster time %s, %d events%s",
+		c.add("", k.At,
+			"%s differs at log index %d: %s (incarnation %d) %s it at %s with hash %016x, term %d, index %d, cluster time %s, %d events; %s (incarnation %d) applied %d at %s with hash %016x, term %d, index %d, cluster time %s, %d events%s",
 			what, k.LogIndex, k.Member, k.Life, how, sec(k.At), k.Hash, k.Term, k.StoreIndex, sec(k.Now), len(k.Events),
-			e.Member, e.Life, e.LogIndex, sec(e.At), e.Hash, e.Term, e.StoreIndex, sec(e.Now), len(e.Events), firstDifferentCommand(k, e))
+			e.Member, e.Life, e.LogIndex, sec(e.At), e.Hash, e.Term, e.StoreIndex, sec(e.Now), len(e.Events),
+			firstDifferentCommand(k, e))
 	}
 }
 
-// firstDifferentCommand describes the first command of an entry that differs between two members in its content, result or
-// event. It returns "" if the entries are unknown.
+// firstDifferentCommand describes the first command of an entry that differs between two members in its content, result
+// or event. It returns "" if the entries are unknown.
 func firstDifferentCommand(a, b *Commit) string {
 	ours, errA := kernel.EntryCommands(a.Entry)
 	theirs, errB := kernel.EntryCommands(b.Entry)
@@ -106,19 +112,21 @@ func firstDifferentCommand(a, b *Commit) string {
 	}
 	for i := range max(len(ours), len(theirs)) {
 		if x, y := a.describeCommand(ours, i), b.describeCommand(theirs, i); x != y {
-			return fmt.Sprintf("; the first difference is in command %d: %.400s on %s, but %.400s on %s", i+1, x, a.Member, y, b.Member)
+			return fmt.Sprintf("; the first difference is in command %d: %.400s on %s, but %.400s on %s",
+				i+1, x, a.Member, y, b.Member)
 		}
 	}
 	return ""
 }
 
-// describeCommand describes command i of the entry, and its effect. Events that are not the result of a command, such as
-// expirations, are attributed to the next command that has an event, or to the last command.
+// describeCommand describes command i of the entry, and its effect. Events that are not the result of a command, such
+// as expirations, are attributed to the next command that has an event, or to the last command.
 func (k *Commit) describeCommand(commands []kernel.Command, i int) string {
 	if i >= len(commands) || i >= len(k.Results) {
 		return "no command"
 	}
-	result, previous := k.Results[i], uint64(0)
+	result := k.Results[i]
+	previous := uint64(0)
 	for _, r := range k.Results[:i] {
 		previous = max(previous, r.EventIndex)
 	}
@@ -155,15 +163,17 @@ func checkProgress(r *Run, c *collector) {
 	last := map[process]*Commit{}
 	for i := range r.Commits {
 		k := &r.Commits[i]
-		p := process{k.Member, k.Life}
+		p := process{member: k.Member, life: k.Life}
 		before := last[p]
 		last[p] = k
 		switch {
 		case before == nil:
 		case !k.Restored && k.LogIndex <= before.LogIndex:
-			c.add("", k.At, "%s (incarnation %d) applied log index %d at %s after it had reached %d at %s", k.Member, k.Life, k.LogIndex, sec(k.At), before.LogIndex, sec(before.At))
+			c.add("", k.At, "%s (incarnation %d) applied log index %d at %s after it had reached %d at %s",
+				k.Member, k.Life, k.LogIndex, sec(k.At), before.LogIndex, sec(before.At))
 		case k.Restored && k.LogIndex < before.LogIndex && !rebuilt(r, k, before.At):
-			c.add("", k.At, "%s (incarnation %d) installed a snapshot of log index %d at %s after it had reached %d at %s, so its state regressed",
+			c.add("", k.At,
+				"%s (incarnation %d) installed a snapshot of log index %d at %s after it had reached %d at %s, so its state regressed",
 				k.Member, k.Life, k.LogIndex, sec(k.At), before.LogIndex, sec(before.At))
 		}
 	}
@@ -179,12 +189,14 @@ func rebuilt(r *Run, k *Commit, since int64) bool {
 
 // checkTerms checks that each term has at most one leader and that a member's term never decreases.
 func checkTerms(r *Run, c *collector) {
-	leaders, last := map[uint64]*Role{}, map[identity]*Role{}
+	leaders := map[uint64]*Role{}
+	last := map[identity]*Role{}
 	for i := range r.Roles {
 		o := &r.Roles[i]
 		id := r.identity(o.Member, o.At)
 		if before := last[id]; before != nil && o.Term < before.Term {
-			c.add("", o.At, "%s (incarnation %d) was %s in term %d at %s, but had already reached term %d (incarnation %d) at %s",
+			c.add("", o.At,
+				"%s (incarnation %d) was %s in term %d at %s, but had already reached term %d (incarnation %d) at %s",
 				o.Member, o.Life, o.State, o.Term, sec(o.At), before.Term, before.Life, sec(before.At))
 		}
 		last[id] = o
@@ -207,35 +219,40 @@ func checkVotes(r *Run, c *collector) {
 		identity
 		term uint64
 	}
-	given, last := map[ballot]*Vote{}, map[identity]*Vote{}
+	given := map[ballot]*Vote{}
+	last := map[identity]*Vote{}
 	stood := newCandidacies(r)
 	for i := range r.Votes {
 		v := &r.Votes[i]
-		b := ballot{r.identity(v.Member, v.At), v.Term}
+		b := ballot{identity: r.identity(v.Member, v.At), term: v.Term}
 		how := "voted"
 		if v.ReadBack {
 			how = "recovered a vote"
 		}
 		if before := given[b]; before != nil && before.Candidate != v.Candidate {
-			c.add("", v.At, "%s (incarnation %d) %s for %s in term %d at %s, but in incarnation %d it voted for %s in the same term at %s",
-				v.Member, v.Life, how, r.member(v.Candidate), v.Term, sec(v.At), before.Life, r.member(before.Candidate), sec(before.At))
+			c.add("", v.At,
+				"%s (incarnation %d) %s for %s in term %d at %s, but in incarnation %d it voted for %s in the same term at %s",
+				v.Member, v.Life, how, r.member(v.Candidate), v.Term, sec(v.At), before.Life,
+				r.member(before.Candidate), sec(before.At))
 		} else if before == nil {
 			given[b] = v
 		}
 		if before := last[b.identity]; before != nil && v.Term < before.Term {
-			c.add("", v.At, "%s (incarnation %d) %s for %s in term %d at %s, but it had voted for %s in term %d at %s (incarnation %d)",
-				v.Member, v.Life, how, r.member(v.Candidate), v.Term, sec(v.At), r.member(before.Candidate), before.Term, sec(before.At), before.Life)
+			c.add("", v.At,
+				"%s (incarnation %d) %s for %s in term %d at %s, but it had voted for %s in term %d at %s (incarnation %d)",
+				v.Member, v.Life, how, r.member(v.Candidate), v.Term, sec(v.At), r.member(before.Candidate),
+				before.Term, sec(before.At), before.Life)
 		}
 		last[b.identity] = v
-		if len(r.Roles) > 0 && !stood[process{r.member(v.Candidate), int(v.Term)}] {
+		if len(r.Roles) > 0 && !stood[process{member: r.member(v.Candidate), life: int(v.Term)}] {
 			c.add("", v.At, "%s (incarnation %d) %s for %s in term %d at %s, but %s was never a candidate in that term",
 				v.Member, v.Life, how, r.member(v.Candidate), v.Term, sec(v.At), r.member(v.Candidate))
 		}
 	}
 }
 
-// checkVotesKept checks that a member that has voted recovers a vote in every later incarnation. A forgotten vote rarely causes a
-// second vote in the same term, because an election must still be in progress after the restart.
+// checkVotesKept checks that a member that has voted recovers a vote in every later incarnation. A forgotten vote
+// rarely causes a second vote in the same term, because an election must still be in progress after the restart.
 func checkVotesKept(r *Run, c *collector) {
 	for _, o := range r.Roles {
 		v := lastWhere(r.Votes, func(v *Vote) bool { return v.Member == o.Member && v.At <= o.At })
@@ -254,12 +271,12 @@ func newCandidacies(r *Run) candidacies {
 	s := candidacies{}
 	for i := range r.Votes {
 		if v := &r.Votes[i]; !v.ReadBack && r.member(v.Candidate) == v.Member {
-			s[process{v.Member, int(v.Term)}] = true
+			s[process{member: v.Member, life: int(v.Term)}] = true
 		}
 	}
 	for i := range r.Roles {
 		if o := &r.Roles[i]; o.State != "follower" {
-			s[process{o.Member, int(o.Term)}] = true
+			s[process{member: o.Member, life: int(o.Term)}] = true
 		}
 	}
 	return s

@@ -41,62 +41,199 @@ func last(s *runBuilder, k Kind, key string) *Operation {
 func TestOrderMissesWhatIsLeftOut(t *testing.T) {
 	shows := func(o *Operation, v string) { o.Shown = &v }
 	tellsApart(t, "order", omitsFields, []bend{
-		{"a write has no createdIndex", func(s *runBuilder) { find(s, Write, OK).CreatedIndex = 0 }, "createdIndex 0"},
-		{"an in-order create has no createdIndex", func(s *runBuilder) { find(s, InOrder, OK).CreatedIndex = 0 }, "createdIndex 0"},
-		{"a delete has no createdIndex", func(s *runBuilder) { last(s, Delete, "/o/k").CreatedIndex = 0 }, "createdIndex 0"},
-		{"a write over a key has no prevNode", func(s *runBuilder) {
+		{
+			name:     "a write has no createdIndex",
+			describe: func(s *runBuilder) { find(s, Write, OK).CreatedIndex = 0 },
+			want:     "createdIndex 0",
+		},
+		{
+			name:     "an in-order create has no createdIndex",
+			describe: func(s *runBuilder) { find(s, InOrder, OK).CreatedIndex = 0 },
+			want:     "createdIndex 0",
+		},
+		{
+			name:     "a delete has no createdIndex",
+			describe: func(s *runBuilder) { last(s, Delete, "/o/k").CreatedIndex = 0 },
+			want:     "createdIndex 0",
+		},
+		{name: "a write over a key has no prevNode", describe: func(s *runBuilder) {
 			o := last(s, Write, "/o/k")
-			o.PrevModified, o.Result = 0, ""
-		}, "replacing index 0"},
-		{"its prevNode has no value", func(s *runBuilder) { last(s, Write, "/o/k").Result = "" }, `reports replacing ""`},
-		{"its prevNode has another value", func(s *runBuilder) { last(s, Write, "/o/k").Result = "o-0" }, `reports replacing "o-0"`},
-		{"an update has no prevNode", func(s *runBuilder) { find(s, Update, OK).PrevModified = 0 }, "replacing index 0"},
-		{"a swap has no prevNode", func(s *runBuilder) { find(s, CAS, OK).PrevModified = 0 }, "replacing index 0"},
-		{"a delete has no prevNode", func(s *runBuilder) { last(s, Delete, "/o/k").PrevModified = 0 }, "replacing index 0"},
-		{"a compare-and-delete has no prevNode", func(s *runBuilder) { find(s, CAD, OK).PrevModified = 0 }, "replacing index 0"},
-		{"a refresh has no prevNode", func(s *runBuilder) { find(s, Refresh, OK).PrevModified = 0 }, "replacing index 0"},
-		{"the removal of a directory has no prevNode", func(s *runBuilder) { find(s, RemoveAll, OK).PrevModified = 0 }, "replacing index 0"},
-		{"a write shows another value", func(s *runBuilder) { shows(last(s, Write, "/o/k"), "o-1") }, `has the value "o-1"`},
-		{"a write shows no value", func(s *runBuilder) { shows(find(s, Write, OK), "") }, `has the value ""`},
-		{"a refresh shows another value", func(s *runBuilder) { shows(last(s, Refresh, "/o/d/x"), "") }, `has the value ""`},
-		{"a delete shows a value", func(s *runBuilder) { shows(last(s, Delete, "/o/k"), "o-2") }, `has the value "o-2"`},
-		{"a directory is not called one", func(s *runBuilder) { find(s, MakeDir, OK).Dir = false }, "the response has dir=false"},
-		{"a change has no action", func(s *runBuilder) { find(s, Write, OK).Action = "" }, `has action ""`},
-		{"a change has no key", func(s *runBuilder) { find(s, Write, OK).Node = "/" }, "has key /"},
-		{"an in-order create shows the directory", func(s *runBuilder) { find(s, InOrder, OK).Node = "" }, "has key /q"},
-		{"a change has no X-Etcd-Index", func(s *runBuilder) { find(s, Write, OK).EtcdIndex = 0 }, "has X-Etcd-Index 0"},
-		{"a change has no modifiedIndex", func(s *runBuilder) { find(s, Write, OK).ModifiedIndex = 0 }, "acknowledged without an index"},
-		{"a read has no X-Etcd-Index", func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 0 }, "a response without an index"},
-		{"a refusal has no index", func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 0 }, "a response without an index"},
-		{"a read has no modifiedIndex", func(s *runBuilder) { find(s, Read, OK).ModifiedIndex = 0 }, "from index 0 (created"},
-		{"a read has no createdIndex", func(s *runBuilder) { find(s, LocalRead, OK).CreatedIndex = 0 }, "(created at 0)"},
-		{"a read shows another key", func(s *runBuilder) { find(s, Read, OK).Node = "/o" }, "a different node"},
-		{"a listing is not called a directory", func(s *runBuilder) { last(s, List, "/o/d").Dir = false }, "returned dir=false"},
-		{"a failed swap does not say what it met", func(s *runBuilder) { find(s, CAS, Fail).Result = "" }, "reported the current value as"},
-		{"a failed delete does not say what it met", func(s *runBuilder) { last(s, CAD, "/o/d/x").PrevModified = 0 }, "reported the current value as"},
-		{"a directory shows a ttl that it has not", func(s *runBuilder) { last(s, List, "/o/d").TTLLeft = 3 }, "the key had no TTL"},
-		{"a listing a TTL of a directory that has none", func(s *runBuilder) {
+			o.PrevModified = 0
+			o.Result = ""
+		}, want: "replacing index 0"},
+		{
+			name:     "its prevNode has no value",
+			describe: func(s *runBuilder) { last(s, Write, "/o/k").Result = "" },
+			want:     `reports replacing ""`,
+		},
+		{
+			name:     "its prevNode has another value",
+			describe: func(s *runBuilder) { last(s, Write, "/o/k").Result = "o-0" },
+			want:     `reports replacing "o-0"`,
+		},
+		{
+			name:     "an update has no prevNode",
+			describe: func(s *runBuilder) { find(s, Update, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a swap has no prevNode",
+			describe: func(s *runBuilder) { find(s, CAS, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a delete has no prevNode",
+			describe: func(s *runBuilder) { last(s, Delete, "/o/k").PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a compare-and-delete has no prevNode",
+			describe: func(s *runBuilder) { find(s, CAD, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a refresh has no prevNode",
+			describe: func(s *runBuilder) { find(s, Refresh, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "the removal of a directory has no prevNode",
+			describe: func(s *runBuilder) { find(s, RemoveAll, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a write shows another value",
+			describe: func(s *runBuilder) { shows(last(s, Write, "/o/k"), "o-1") },
+			want:     `has the value "o-1"`,
+		},
+		{
+			name:     "a write shows no value",
+			describe: func(s *runBuilder) { shows(find(s, Write, OK), "") },
+			want:     `has the value ""`,
+		},
+		{
+			name:     "a refresh shows another value",
+			describe: func(s *runBuilder) { shows(last(s, Refresh, "/o/d/x"), "") },
+			want:     `has the value ""`,
+		},
+		{
+			name:     "a delete shows a value",
+			describe: func(s *runBuilder) { shows(last(s, Delete, "/o/k"), "o-2") },
+			want:     `has the value "o-2"`,
+		},
+		{
+			name:     "a directory is not called one",
+			describe: func(s *runBuilder) { find(s, MakeDir, OK).Dir = false },
+			want:     "the response has dir=false",
+		},
+		{
+			name:     "a change has no action",
+			describe: func(s *runBuilder) { find(s, Write, OK).Action = "" },
+			want:     `has action ""`,
+		},
+		{name: "a change has no key", describe: func(s *runBuilder) { find(s, Write, OK).Node = "/" }, want: "has key /"},
+		{
+			name:     "an in-order create shows the directory",
+			describe: func(s *runBuilder) { find(s, InOrder, OK).Node = "" },
+			want:     "has key /q",
+		},
+		{
+			name:     "a change has no X-Etcd-Index",
+			describe: func(s *runBuilder) { find(s, Write, OK).EtcdIndex = 0 },
+			want:     "has X-Etcd-Index 0",
+		},
+		{
+			name:     "a change has no modifiedIndex",
+			describe: func(s *runBuilder) { find(s, Write, OK).ModifiedIndex = 0 },
+			want:     "acknowledged without an index",
+		},
+		{
+			name:     "a read has no X-Etcd-Index",
+			describe: func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 0 },
+			want:     "a response without an index",
+		},
+		{
+			name:     "a refusal has no index",
+			describe: func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 0 },
+			want:     "a response without an index",
+		},
+		{
+			name:     "a read has no modifiedIndex",
+			describe: func(s *runBuilder) { find(s, Read, OK).ModifiedIndex = 0 },
+			want:     "from index 0 (created",
+		},
+		{
+			name:     "a read has no createdIndex",
+			describe: func(s *runBuilder) { find(s, LocalRead, OK).CreatedIndex = 0 },
+			want:     "(created at 0)",
+		},
+		{
+			name:     "a read shows another key",
+			describe: func(s *runBuilder) { find(s, Read, OK).Node = "/o" },
+			want:     "a different node",
+		},
+		{
+			name:     "a listing is not called a directory",
+			describe: func(s *runBuilder) { last(s, List, "/o/d").Dir = false },
+			want:     "returned dir=false",
+		},
+		{
+			name:     "a failed swap does not say what it met",
+			describe: func(s *runBuilder) { find(s, CAS, Fail).Result = "" },
+			want:     "reported the current value as",
+		},
+		{
+			name:     "a failed delete does not say what it met",
+			describe: func(s *runBuilder) { last(s, CAD, "/o/d/x").PrevModified = 0 },
+			want:     "reported the current value as",
+		},
+		{
+			name:     "a directory shows a ttl that it has not",
+			describe: func(s *runBuilder) { last(s, List, "/o/d").TTLLeft = 3 },
+			want:     "the key had no TTL",
+		},
+		{name: "a listing a TTL of a directory that has none", describe: func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: List, Key: "/"})]
 			for i := range o.Nodes {
 				o.Nodes[i].TTLLeft = 3
 			}
-		}, "the key had no TTL"},
+		}, want: "the key had no TTL"},
 	})
 }
 
 func TestTTLMissesWhatIsLeftOut(t *testing.T) {
 	tellsApart(t, "ttl", omitsFields, []bend{
-		{"a write shows no ttl", func(s *runBuilder) { last(s, Write, "/a/t").TTLLeft = 0 }, "(0 if none)"},
-		{"a refresh shows no ttl", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 0 }, "(0 if none)"},
-		{"a refresh shows less than it was given", func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 89 }, "a TTL of 89 s"},
-		{"a read shows no ttl", func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 0 }, "of which at least"},
-		{"a read shows too little", func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 80 }, "of which at least"},
-		{"a listing shows no ttl", func(s *runBuilder) {
+		{
+			name:     "a write shows no ttl",
+			describe: func(s *runBuilder) { last(s, Write, "/a/t").TTLLeft = 0 },
+			want:     "(0 if none)",
+		},
+		{
+			name:     "a refresh shows no ttl",
+			describe: func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 0 },
+			want:     "(0 if none)",
+		},
+		{
+			name:     "a refresh shows less than it was given",
+			describe: func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 89 },
+			want:     "a TTL of 89 s",
+		},
+		{
+			name:     "a read shows no ttl",
+			describe: func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 0 },
+			want:     "of which at least",
+		},
+		{
+			name:     "a read shows too little",
+			describe: func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 80 },
+			want:     "of which at least",
+		},
+		{name: "a listing shows no ttl", describe: func(s *runBuilder) {
 			o := last(s, List, "/o")
 			for i := range o.Nodes {
 				o.Nodes[i].TTLLeft = 0
 			}
-		}, "of which at least"},
+		}, want: "of which at least"},
 	})
 	s := newRunBuilder(t) // a key that may have expired can be omitted
 	s.do(Operation{Op: Write, Key: "/t", Arg: "x", TTL: 1})
@@ -120,13 +257,15 @@ func TestTTLGrantsStalls(t *testing.T) {
 		return findings(t, s.end(), "ttl")
 	}
 	sec := 1000 * ms
-	require.Empty(t, late(func(set int64) []Stall { return []Stall{{set + sec/2, set + 5*sec}} }))
-	require.Empty(t, late(func(set int64) []Stall { return []Stall{{set - 3*sec, set + sec/2}, {set + sec, set + 2*sec}} }), "two that touch it")
+	require.Empty(t, late(func(set int64) []Stall { return []Stall{{From: set + sec/2, To: set + 5*sec}} }))
+	require.Empty(t, late(func(set int64) []Stall {
+		return []Stall{{From: set - 3*sec, To: set + sec/2}, {From: set + sec, To: set + 2*sec}}
+	}), "two that touch it")
 	for name, stalls := range map[string]func(set int64) []Stall{
 		"none":        func(int64) []Stall { return nil },
-		"before":      func(set int64) []Stall { return []Stall{{set - 6*sec, set}} },
-		"after":       func(set int64) []Stall { return []Stall{{set + 10*sec, set + 20*sec}} },
-		"not so long": func(set int64) []Stall { return []Stall{{set + sec, set + 2*sec}} },
+		"before":      func(set int64) []Stall { return []Stall{{From: set - 6*sec, To: set}} },
+		"after":       func(set int64) []Stall { return []Stall{{From: set + 10*sec, To: set + 20*sec}} },
+		"not so long": func(set int64) []Stall { return []Stall{{From: set + sec, To: set + 2*sec}} },
 	} {
 		found := late(stalls)
 		require.NotEmpty(t, found, name)
@@ -136,13 +275,21 @@ func TestTTLGrantsStalls(t *testing.T) {
 
 func TestWatchMissesWhatIsLeftOut(t *testing.T) {
 	tellsApart(t, "watch", watches1, []bend{
-		{"an event has no createdIndex", func(s *runBuilder) { watchAt(s, 0).Events[0].CreatedIndex = 0 }, "the log contains"},
-		{"an event has no prevNode", func(s *runBuilder) { watchAt(s, 5).Events[0].PrevIndex = 0 }, "the log contains"},
-		{"the prevNode of an event has no value", func(s *runBuilder) {
+		{
+			name:     "an event has no createdIndex",
+			describe: func(s *runBuilder) { watchAt(s, 0).Events[0].CreatedIndex = 0 },
+			want:     "the log contains",
+		},
+		{
+			name:     "an event has no prevNode",
+			describe: func(s *runBuilder) { watchAt(s, 5).Events[0].PrevIndex = 0 },
+			want:     "the log contains",
+		},
+		{name: "the prevNode of an event has no value", describe: func(s *runBuilder) {
 			for i := range watchAt(s, 6).Events {
 				watchAt(s, 6).Events[i].PrevValue = ""
 			}
-		}, "the log contains"},
+		}, want: "the log contains"},
 	})
 }
 
@@ -157,21 +304,49 @@ func TestLinearizableReadsPrevNodes(t *testing.T) {
 		s.do(Operation{Op: RemoveAll, Key: "/d"})
 	}
 	tellsApart(t, "linearizable", good, []bend{
-		{"a write replaced another value", func(s *runBuilder) { s.r.History[1].Result = "z" }, "on /r"},
-		{"an update replaced another value", func(s *runBuilder) { s.r.History[2].Result = "a" }, "on /r"},
-		{"a first write replaced something", func(s *runBuilder) { s.r.History[0].Result = "z" }, "on /r"},
+		{
+			name:     "a write replaced another value",
+			describe: func(s *runBuilder) { s.r.History[1].Result = "z" },
+			want:     "on /r",
+		},
+		{
+			name:     "an update replaced another value",
+			describe: func(s *runBuilder) { s.r.History[2].Result = "a" },
+			want:     "on /r",
+		},
+		{
+			name:     "a first write replaced something",
+			describe: func(s *runBuilder) { s.r.History[0].Result = "z" },
+			want:     "on /r",
+		},
 	})
 	tellsApart(t, "order", good, []bend{
-		{"below a directory that is removed", func(s *runBuilder) { s.r.History[4].Result = "z" }, `reports replacing "z"`},
-		{"another index", func(s *runBuilder) { s.r.History[1].PrevModified++ }, "reports replacing index"},
-		{"an index of nothing", func(s *runBuilder) { s.r.History[3].PrevModified = 1 }, "reports replacing index 1"},
+		{
+			name:     "below a directory that is removed",
+			describe: func(s *runBuilder) { s.r.History[4].Result = "z" },
+			want:     `reports replacing "z"`,
+		},
+		{
+			name:     "another index",
+			describe: func(s *runBuilder) { s.r.History[1].PrevModified++ },
+			want:     "reports replacing index",
+		},
+		{
+			name:     "an index of nothing",
+			describe: func(s *runBuilder) { s.r.History[3].PrevModified = 1 },
+			want:     "reports replacing index 1",
+		},
 	})
 }
 
 // A final read without an index does not prove that the acknowledged write survived.
 func TestOrderDetectsAMissingIndex(t *testing.T) {
 	tellsApart(t, "order", confirmed, []bend{
-		{"a read has no modifiedIndex", func(s *runBuilder) { s.r.History[4].ModifiedIndex = 0 }, "from index 0 "},
+		{
+			name:     "a read has no modifiedIndex",
+			describe: func(s *runBuilder) { s.r.History[4].ModifiedIndex = 0 },
+			want:     "from index 0 ",
+		},
 	})
 }
 

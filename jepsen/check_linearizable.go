@@ -7,12 +7,14 @@ import (
 	"time"
 )
 
-// checkLinearizable searches for a linearization of the operations on each independent key (no TTL, no removed ancestor directory).
-// Histories that exceed the limits are skipped and not counted. If a search runs out of time, the verdict is Timeout.
+// checkLinearizable searches for a linearization of the operations on each independent key (no TTL, no removed ancestor
+// directory). Histories that exceed the limits are skipped and not counted. If a search runs out of time, the verdict
+// is Timeout.
 //
-// The linearization must be consistent with the indexes in the responses, so wrong indexes alone can fail the check. The
-// modifiedIndex of a key's acknowledged writes must increase, a read must return the index of the write that it observed, and an
-// index comparison must have the correct result. A missing index matches any order. createdIndex and X-Etcd-Index are ignored.
+// The linearization must be consistent with the indexes in the responses, so wrong indexes alone can fail the check.
+// The modifiedIndex of a key's acknowledged writes must increase, a read must return the index of the write that it
+// observed, and an index comparison must have the correct result. A missing index matches any order. createdIndex and
+// X-Etcd-Index are ignored.
 //
 // A complete committed log resolves all unknown outcomes: a write that is in the log took effect no
 // later than when a member first applied it, and any other write never took effect. The same upper
@@ -40,17 +42,21 @@ func checkLinearizable(r *Run, lim Limits) Result {
 		}
 		verdict, e := linearize(key, ops, max(min(time.Until(until), lim.PerKey), 1)) // 0 would mean no limit
 		if verdict == Timeout {
-			detail := fmt.Sprintf("%s: timed out checking %d operations; use shorter histories, more keys, or a longer timeout", key, len(ops))
+			detail := fmt.Sprintf(
+				"%s: timed out checking %d operations; use shorter histories, more keys, or a longer timeout",
+				key, len(ops))
 			timedOut = append(timedOut, Finding{Checker: c.checker, Detail: detail})
 			continue
 		}
-		if c.operations += len(ops); verdict == Illegal {
+		c.operations += len(ops)
+		if verdict == Illegal {
 			c.addUnordered(r, e)
 		}
 	}
 	res := c.result()
 	if timedOut != nil && res.Verdict == Legal {
-		res.Verdict, res.Findings = Timeout, timedOut[:1]
+		res.Verdict = Timeout
+		res.Findings = timedOut[:1]
 	}
 	return res
 }
@@ -58,12 +64,15 @@ func checkLinearizable(r *Run, lim Limits) Result {
 // addUnordered reports the operations that cannot extend the longest partial linearization.
 func (c *collector) addUnordered(r *Run, e *Explanation) {
 	const shown = 5
-	text, at := "", int64(0)
+	text := ""
+	at := int64(0)
 	for _, next := range e.Next[:min(len(e.Next), shown)] {
 		o := &e.Ops[next.Op]
-		text, at = text+"\n  "+r.describe(o)+": "+next.Why, max(at, o.Return)
+		text = text + "\n  " + r.describe(o) + ": " + next.Why
+		at = max(at, o.Return)
 	}
-	c.add(e.Key, at, "the operations on %s are not linearizable: the longest valid ordering covers %d of %d operations; no remaining operation can come next:%s",
+	c.add(e.Key, at,
+		"the operations on %s are not linearizable: the longest valid ordering covers %d of %d operations; no remaining operation can come next:%s",
 		e.Key, len(e.Order), len(e.Ops), text)
 }
 
@@ -87,7 +96,9 @@ func resolve(r *Run, l *eventLog) History {
 				continue
 			}
 			if g != nil {
-				o.Outcome, o.ModifiedIndex, o.Return = OK, g.Index, max(o.Call, g.At)
+				o.Outcome = OK
+				o.ModifiedIndex = g.Index
+				o.Return = max(o.Call, g.At)
 				if o.Op == InOrder {
 					o.Node = g.Key
 				}
@@ -96,7 +107,8 @@ func resolve(r *Run, l *eventLog) History {
 		h = append(h, o)
 	}
 	for i, g := range l.events {
-		if m.cause(r, g.Index) != nil || g.Action == actionExpire || g.Action == actionInternal || g.Action == actionRestore {
+		if m.cause(r, g.Index) != nil || g.Action == actionExpire || g.Action == actionInternal ||
+			g.Action == actionRestore {
 			continue
 		}
 		o := Operation{
@@ -124,7 +136,7 @@ var kindOf = map[string]Kind{
 type apart struct{ dirs, timed, above, posted map[string]bool }
 
 func newApart(h History, l *eventLog) *apart {
-	a := &apart{map[string]bool{}, map[string]bool{}, map[string]bool{}, map[string]bool{}}
+	a := &apart{dirs: map[string]bool{}, timed: map[string]bool{}, above: map[string]bool{}, posted: map[string]bool{}}
 	for i := range h {
 		o := &h[i]
 		if !o.Op.Reads() {

@@ -29,7 +29,8 @@ func checkLocalReads(r *Run, _ Limits) Result {
 	})
 	for _, m := range members {
 		for next, most := range highestBefore(byMember[m].asked, byMember[m].told) {
-			if c.operations++; next.index < most.index {
+			c.operations++
+			if next.index < most.index {
 				c.add(next.o.Key, next.at, "%s went back to index %d; the same member had returned index %d at %s to %s",
 					r.describe(next.o), next.index, most.index, sec(most.at), r.describe(most.o))
 			}
@@ -46,11 +47,11 @@ func (v *views) add(o *Operation) {
 	if o.EtcdIndex == 0 || !watch && !revealsState(o) && (o.Op.Reads() || o.Outcome != OK) {
 		return
 	}
-	v.told = append(v.told, told{o, o.EtcdIndex, o.Return})
+	v.told = append(v.told, told{o: o, index: o.EtcdIndex, at: o.Return})
 	if watch || o.Op == LocalRead || o.Op == LocalList {
-		v.asked = append(v.asked, told{o, o.EtcdIndex, o.Return})
+		v.asked = append(v.asked, told{o: o, index: o.EtcdIndex, at: o.Return})
 	}
 	for i := range o.Events {
-		v.told = append(v.told, told{o, o.Events[i].Index, o.eventAt(i)})
+		v.told = append(v.told, told{o: o, index: o.Events[i].Index, at: o.eventAt(i)})
 	}
 }

@@ -20,16 +20,21 @@ func (k *permissionCheck) managed(o *Operation) {
 	case o.Denied():
 		enabled := slices.ContainsFunc(k.rights, func(s accessState) bool { return s.Is.Enabled })
 		if o.User == Root || enabled && !slices.ContainsFunc(k.rights, func(s accessState) bool { return s.denies(o) }) {
-			k.c.add("", o.Return, "%s as %s was denied with status %d, although it was permitted throughout the run", k.run.describe(o), whoIs(o.User), o.Status)
+			k.c.add("", o.Return, "%s as %s was denied with status %d, although it was permitted throughout the run",
+				k.run.describe(o), whoIs(o.User), o.Status)
 		}
 	case o.SavedAccess != nil && !newAccessState(k.run, &Access{Is: *o.SavedAccess}).allows(o):
-		k.c.add("", o.Return, "%s as %s returned a snapshot whose own users and roles (revision %d) do not permit the request",
+		k.c.add("", o.Return,
+			"%s as %s returned a snapshot whose own users and roles (revision %d) do not permit the request",
 			k.run.describe(o), whoIs(o.User), o.SavedAccess.Revision)
 	case o.served() && o.User != Root:
-		from, to := k.applied.oldestUsable(k.run, o), lastUntil(k.applied.highest, o.Return).LogIndex
+		from := k.applied.oldestUsable(k.run, o)
+		to := lastUntil(k.applied.highest, o.Return).LogIndex
 		if !k.allow(o, from, to) && !k.pending(o) {
-			k.c.add("", o.Return, "%s as %s was served (status %d), although the member must have seen log index %d and no permissions between that index and %d allow the request: %s",
-				k.run.describe(o), whoIs(o.User), max(o.Status, http.StatusOK), from, to, k.rights.between(from, from)[0].Summary())
+			k.c.add("", o.Return,
+				"%s as %s was served (status %d), although the member must have seen log index %d and no permissions between that index and %d allow the request: %s",
+				k.run.describe(o), whoIs(o.User), max(o.Status, http.StatusOK), from, to,
+				k.rights.between(from, from)[0].Summary())
 		}
 	}
 }
@@ -62,7 +67,8 @@ func (k *permissionCheck) pending(o *Operation) bool {
 		}
 		archive := k.rights.between(c.ArchiveEntry, c.ArchiveEntry)[0]
 		name, _ := access.SplitUser(o.User)
-		return c.Op == DeleteAccess && c.Key == "/enable" || c.Op == PutAccess && c.Key == "/users/"+name && name == manager ||
+		return c.Op == DeleteAccess && c.Key == "/enable" ||
+			c.Op == PutAccess && c.Key == "/users/"+name && name == manager ||
 			c.Op == Restore && !archive.empty() && archive.allows(o)
 	}
 	return slices.ContainsFunc(k.run.Management, func(c Operation) bool { return changesAccess(c.Op) && opens(c) }) ||
@@ -83,7 +89,8 @@ func (k *permissionCheck) checkRestorer(g *logged) {
 	var denied *Operation
 	for i := range k.run.History {
 		switch o := &k.run.History[i]; {
-		case o.Op != Restore || !o.caused(g.Event) || o.Outcome == Fail || o.Call > g.At || o.Outcome == OK && o.Return < g.At:
+		case o.Op != Restore || !o.caused(g.Event) || o.Outcome == Fail || o.Call > g.At ||
+			o.Outcome == OK && o.Return < g.At:
 		case before.allows(o):
 			return
 		default:
@@ -91,7 +98,8 @@ func (k *permissionCheck) checkRestorer(g *logged) {
 		}
 	}
 	if denied != nil && k.run.Whole {
-		k.c.add("", g.At, "%s as %s took effect as event %d at log index %d, but the permissions in effect do not allow it: %s",
+		k.c.add("", g.At,
+			"%s as %s took effect as event %d at log index %d, but the permissions in effect do not allow it: %s",
 			k.run.describe(denied), whoIs(denied.User), g.Index, g.LogIndex, before.Summary())
 	}
 }

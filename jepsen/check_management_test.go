@@ -14,10 +14,21 @@ const selfRequest = "GET /v1/agent/self"
 
 // manage adds a management request to n1 that returned the given status.
 func (s *runBuilder) manage(request, user string, status int) {
-	o := Operation{Process: 4, Op: Manage, Key: request, User: user, Member: at1, Call: s.now, Return: s.now + ms, Outcome: Fail, Status: status}
+	o := Operation{
+		Process: 4,
+		Op:      Manage,
+		Key:     request,
+		User:    user,
+		Member:  at1,
+		Call:    s.now,
+		Return:  s.now + ms,
+		Outcome: Fail,
+		Status:  status,
+	}
 	switch status {
 	case http.StatusOK:
-		o.Outcome, o.Status = OK, 0
+		o.Outcome = OK
+		o.Status = 0
 	case http.StatusUnauthorized, http.StatusForbidden:
 		o.ErrorCode = codeUnauthorized
 	}
@@ -35,7 +46,8 @@ func (s *runBuilder) forgetCommits(from uint64) {
 func manages(s *runBuilder) {
 	s.manage(selfRequest, "", http.StatusOK)
 	s.prepare()
-	s.ask(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"root"}`}, s.k.Access().WithToken(kernel.Token{ID: "t", Hash: "h", Role: Root}, 0))
+	s.ask(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"root"}`},
+		s.k.Access().WithToken(kernel.Token{ID: "t", Hash: "h", Role: Root}, 0))
 	s.manage(selfRequest, "token t", http.StatusOK)
 	s.r.History[s.restore(s.archive())].User = "token t"
 	s.ask(Operation{Op: DeleteAccess, Key: "/tokens/t"}, s.k.Access().WithoutToken("t"))
@@ -53,36 +65,49 @@ func TestManagementTellsApart(t *testing.T) {
 		return func(s *runBuilder) { s.manage(request, user, status) }
 	}
 	tellsApart(t, "rights", manages, []bend{
-		{"a guest", request(selfRequest, "", http.StatusOK), "was served"},
-		{"a wrong password", request(selfRequest, impostor, http.StatusOK), "was served"},
-		{"a user without the role root", request(selfRequest, worker, http.StatusOK), "was served"},
-		{"a revoked token", request(selfRequest, "token t", http.StatusOK), "was served"},
-		{"an invalid request reaches its handler", request("DELETE /v2/members/1", "", http.StatusNotFound), "was served"},
-		{"the status without credentials", request(statusRequest, "", http.StatusOK), "was served"},
-		{"root is denied", request(selfRequest, Root, http.StatusForbidden), "was denied"},
-		{"a user is denied the status", request(statusRequest, worker, http.StatusForbidden), "was denied"},
-		{"the health check is denied", request(healthRequest, "", http.StatusUnauthorized), "was denied"},
-		{"a joining member", func(s *runBuilder) {
+		{name: "a guest", describe: request(selfRequest, "", http.StatusOK), want: "was served"},
+		{name: "a wrong password", describe: request(selfRequest, impostor, http.StatusOK), want: "was served"},
+		{name: "a user without the role root", describe: request(selfRequest, worker, http.StatusOK), want: "was served"},
+		{name: "a revoked token", describe: request(selfRequest, "token t", http.StatusOK), want: "was served"},
+		{
+			name:     "an invalid request reaches its handler",
+			describe: request("DELETE /v2/members/1", "", http.StatusNotFound),
+			want:     "was served",
+		},
+		{name: "the status without credentials", describe: request(statusRequest, "", http.StatusOK), want: "was served"},
+		{name: "root is denied", describe: request(selfRequest, Root, http.StatusForbidden), want: "was denied"},
+		{name: "a user is denied the status", describe: request(statusRequest, worker, http.StatusForbidden), want: "was denied"},
+		{name: "the health check is denied", describe: request(healthRequest, "", http.StatusUnauthorized), want: "was denied"},
+		{name: "a joining member", describe: func(s *runBuilder) {
 			s.forgetCommits(0)
-			s.r.Joined = append(s.r.Joined, Joined{"n1", s.now})
+			s.r.Joined = append(s.r.Joined, Joined{Member: "n1", At: s.now})
 			s.manage(selfRequest, "", http.StatusOK)
-		}, "was served"},
-		{"a member that restarts from an old snapshot", func(s *runBuilder) {
+		}, want: "was served"},
+		{name: "a member that restarts from an old snapshot", describe: func(s *runBuilder) {
 			s.r.Commits = append(s.r.Commits, Commit{Member: "n1", Life: 2, At: s.now, LogIndex: 1, Restored: true})
 			s.manage(selfRequest, "", http.StatusOK)
-		}, "was served"},
-		{"a snapshot that its own permissions forbid", func(s *runBuilder) {
-			s.r.History = append(s.r.History, Operation{Op: StaleSave, Key: "/", Member: at1, Outcome: Fail, SavedAccess: s.k.Access()})
-		}, "whose own users"},
-		{"a restore with a revoked token", func(s *runBuilder) {
+		}, want: "was served"},
+		{name: "a snapshot that its own permissions forbid", describe: func(s *runBuilder) {
+			s.r.History = append(s.r.History, Operation{
+				Op:          StaleSave,
+				Key:         "/",
+				Member:      at1,
+				Outcome:     Fail,
+				SavedAccess: s.k.Access(),
+			})
+		}, want: "whose own users"},
+		{name: "a restore with a revoked token", describe: func(s *runBuilder) {
 			o := &s.r.History[s.restore(s.archive())]
-			o.User, o.Call, o.Outcome = "token t", 0, Unknown
-		}, "took effect"},
-		{"a change of roles by a guest", func(s *runBuilder) {
+			o.User = "token t"
+			o.Call = 0
+			o.Outcome = Unknown
+		}, want: "took effect"},
+		{name: "a change of roles by a guest", describe: func(s *runBuilder) {
 			s.allow(true)
 			o := &s.r.Management[len(s.r.Management)-1]
-			o.User, o.Outcome = "", Unknown
-		}, "no authorized client requested this change"},
+			o.User = ""
+			o.Outcome = Unknown
+		}, want: "no authorized client requested this change"},
 	})
 }
 
@@ -99,7 +124,15 @@ func TestManagementWithoutLeader(t *testing.T) {
 		t.Run("its log may have a change by "+user, func(t *testing.T) {
 			s := newRunBuilder(t)
 			manages(s)
-			s.r.Management = append(s.r.Management, Operation{Op: DeleteAccess, Key: "/enable", User: user, Member: at1, Call: s.now, Return: s.now, Outcome: Unknown})
+			s.r.Management = append(s.r.Management, Operation{
+				Op:      DeleteAccess,
+				Key:     "/enable",
+				User:    user,
+				Member:  at1,
+				Call:    s.now,
+				Return:  s.now,
+				Outcome: Unknown,
+			})
 			s.manage(selfRequest, "", http.StatusOK)
 			assert.Len(t, findings(t, s.end(), "rights"), want)
 		})

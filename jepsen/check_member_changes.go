@@ -13,7 +13,8 @@ type MemberRequest struct {
 	// Learner marks a POST that adds a learner, and Promotes one that promotes a learner.
 	Learner  bool `json:"learner,omitempty"`
 	Promotes bool `json:"promotes,omitempty"`
-	// ID is the member ID; for an addition, it comes from the response. Addr is the peer address, such as "10.0.0.4:2380".
+	// ID is the member ID; for an addition, it comes from the response. Addr is the peer address, such as
+	// "10.0.0.4:2380".
 	ID   string `json:"id,omitempty"`
 	Addr string `json:"addr"`
 	// Call and Return are the times of the request and the response, in nanoseconds on the history's clock.
@@ -44,7 +45,8 @@ type memberModel struct {
 	members []*memberHistory
 }
 
-// checkMemberChanges compares the member tables, the changes of the Raft configuration, and the responses of the members API.
+// checkMemberChanges compares the member tables, the changes of the Raft configuration, and the responses of the
+// members API.
 func checkMemberChanges(r *Run, c *collector) {
 	m := &memberModel{Run: r, c: c}
 	for i := range r.Tables {
@@ -73,8 +75,12 @@ func (m *memberModel) checkPromotionRequested(h *memberHistory) {
 		return
 	}
 	m.c.operations++
-	if !slices.ContainsFunc(m.MemberRequests, func(q MemberRequest) bool { return q.Promotes && q.ID == h.ID && q.Call <= h.mayVote.At }) {
-		m.c.add("", h.mayVote.At, "member %s was added as a learner, but may vote from log index %d, although its promotion was not requested", h.ID, h.mayVote.LogIndex)
+	if !slices.ContainsFunc(m.MemberRequests, func(q MemberRequest) bool {
+		return q.Promotes && q.ID == h.ID && q.Call <= h.mayVote.At
+	}) {
+		m.c.add("", h.mayVote.At,
+			"member %s was added as a learner, but may vote from log index %d, although its promotion was not requested",
+			h.ID, h.mayVote.LogIndex)
 	}
 }
 
@@ -116,12 +122,14 @@ func (m *memberModel) addTable(t *Table) {
 	}
 	for i, s := range t.Servers {
 		switch h := m.history(s.ID); {
-		case slices.ContainsFunc(t.Servers[:i], func(other Server) bool { return other.Addr == s.Addr }) && len(m.MemberRequests) > 0:
+		case slices.ContainsFunc(t.Servers[:i], func(other Server) bool { return other.Addr == s.Addr }) &&
+			len(m.MemberRequests) > 0:
 			m.c.add("", t.At, "two members have the address %s at log index %d", s.Addr, t.LogIndex)
 		case h == nil:
 			m.members = append(m.members, &memberHistory{Server: s, added: t})
 		case h.removed != nil || h.Votes && !s.Votes:
-			m.c.add("", t.At, "member %s returned after its removal, or lost its client URLs, at log index %d", s.ID, t.LogIndex)
+			m.c.add("", t.At, "member %s returned after its removal, or lost its client URLs, at log index %d",
+				s.ID, t.LogIndex)
 		default:
 			h.Server = s
 			if s.Votes && h.mayVote == nil {
@@ -145,7 +153,8 @@ func (h *memberHistory) removedBy(at int64) bool {
 // checkResponse checks that a response was consistent with the member table at some point between the call and the
 // return.
 func (m *memberModel) checkResponse(q *MemberRequest) {
-	h, valid := m.history(q.ID), true
+	h := m.history(q.ID)
+	valid := true
 	switch {
 	case q.Status == http.StatusCreated:
 		valid = h != nil && h.Addr == q.Addr && q.Call <= h.added.At && h.added.At <= q.Return
@@ -162,8 +171,10 @@ func (m *memberModel) checkResponse(q *MemberRequest) {
 			return other != h && other.Addr == q.Addr && other.added.At <= q.Return && !other.removedBy(q.Call)
 		})
 	}
-	if m.c.operations++; !valid {
-		m.c.add("", q.Return, "the response to %s of member %s at %s, sent at %s, contradicts the member table: status %d %s",
+	m.c.operations++
+	if !valid {
+		m.c.add("", q.Return,
+			"the response to %s of member %s at %s, sent at %s, contradicts the member table: status %d %s",
 			q.Method, q.ID, q.Addr, sec(q.Call), q.Status, q.Body)
 	}
 }
@@ -174,7 +185,9 @@ func (m *memberModel) checkRequested(h *memberHistory, method string, t *Table) 
 	if t == nil {
 		return
 	}
-	before := lastWhere(m.Configurations, func(k *Configuration) bool { return k.Stage == Applied && k.Member == t.Member && k.At <= t.At })
+	before := lastWhere(m.Configurations, func(k *Configuration) bool {
+		return k.Stage == Applied && k.Member == t.Member && k.At <= t.At
+	})
 	if before == nil {
 		return
 	}
@@ -189,7 +202,9 @@ func (m *memberModel) checkRequested(h *memberHistory, method string, t *Table) 
 		}
 	}
 	if since > t.At {
-		m.c.add("", t.At, "log index %d applies a %s of member %s at %s, but every such request was reported as not applied", t.LogIndex, method, h.ID, h.Addr)
+		m.c.add("", t.At,
+			"log index %d applies a %s of member %s at %s, but every such request was reported as not applied",
+			t.LogIndex, method, h.ID, h.Addr)
 		return
 	}
 	entry := lastWhere(m.Commits, func(k *Commit) bool { return k.LogIndex == t.LogIndex && !k.Restored })
@@ -217,7 +232,8 @@ func (m *memberModel) checkQuorum(change string, term uint64, voters []Server, s
 			return s.Member == m.member(v.Addr) && (s.Peer == "" || s.Peer == leader.Member) && s.From <= from && to <= s.To
 		})
 	})
-	if m.c.operations++; len(reachable) <= size/2 {
+	m.c.operations++
+	if len(reachable) <= size/2 {
 		m.c.add("", to, "%s %s, although only %d of the %d resulting voters could respond since %s: %s",
 			leader.Member, change, len(reachable), size, sec(from), namesOf(m.Run, reachable))
 	}
@@ -226,8 +242,10 @@ func (m *memberModel) checkQuorum(change string, term uint64, voters []Server, s
 // checkConfigurations checks each configuration that a leader creates against that leader's member table.
 func (m *memberModel) checkConfigurations() {
 	for i := range m.Configurations {
-		k, earlier := &m.Configurations[i], m.Configurations[:i]
-		if k.Stage != Stored || slices.ContainsFunc(earlier, func(e Configuration) bool { return e.Index == k.Index && e.Term == k.Term }) {
+		k := &m.Configurations[i]
+		earlier := m.Configurations[:i]
+		if k.Stage != Stored ||
+			slices.ContainsFunc(earlier, func(e Configuration) bool { return e.Index == k.Index && e.Term == k.Term }) {
 			continue
 		}
 		before := usedBy(k.Member, earlier)
@@ -268,5 +286,7 @@ func (m *memberModel) caughtUp(s Server, earlier []Configuration, at int64) bool
 	added := slices.IndexFunc(earlier, func(k Configuration) bool { return k.Stage == Applied && hasIt(k) })
 	return name == s.Addr || added < 0 || // a clone of a member does not report its stored entries
 		slices.ContainsFunc(earlier, func(k Configuration) bool { return k.Member == name && hasIt(k) }) ||
-		slices.ContainsFunc(m.Commits, func(k Commit) bool { return k.Member == name && k.At <= at && k.LogIndex >= earlier[added].Index })
+		slices.ContainsFunc(m.Commits, func(k Commit) bool {
+			return k.Member == name && k.At <= at && k.LogIndex >= earlier[added].Index
+		})
 }

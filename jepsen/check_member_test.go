@@ -31,26 +31,42 @@ func lastOf(s *runBuilder, member string) *Commit {
 
 func TestInvariantsTellsApart(t *testing.T) {
 	tellsApart(t, "invariants", leaderships, []bend{
-		{"two leaders in a term", func(s *runBuilder) { s.role("n1", "leader", 3) }, "two leaders in term 3"},
-		{"a term goes back", func(s *runBuilder) { s.role("n1", "follower", 1) }, "had already reached term 2"},
-		{"two votes in a term", func(s *runBuilder) { s.vote("n1", "n3", 3, false) }, "in incarnation 1 it voted for n2"},
-		{"two votes in a term over a restart", func(s *runBuilder) {
+		{
+			name:     "two leaders in a term",
+			describe: func(s *runBuilder) { s.role("n1", "leader", 3) },
+			want:     "two leaders in term 3",
+		},
+		{
+			name:     "a term goes back",
+			describe: func(s *runBuilder) { s.role("n1", "follower", 1) },
+			want:     "had already reached term 2",
+		},
+		{
+			name:     "two votes in a term",
+			describe: func(s *runBuilder) { s.vote("n1", "n3", 3, false) },
+			want:     "in incarnation 1 it voted for n2",
+		},
+		{name: "two votes in a term over a restart", describe: func(s *runBuilder) {
 			s.life["n1"]++
 			s.vote("n1", "n1", 3, false)
-		}, "in incarnation 1 it voted for n2"},
-		{"a vote is forgotten", func(s *runBuilder) {
+		}, want: "in incarnation 1 it voted for n2"},
+		{name: "a vote is forgotten", describe: func(s *runBuilder) {
 			s.life["n1"]++
 			s.vote("n1", "n1", 2, true)
-		}, "it had voted for n2 in term 3"},
-		{"a vote for who did not stand", func(s *runBuilder) {
+		}, want: "it had voted for n2 in term 3"},
+		{name: "a vote for who did not stand", describe: func(s *runBuilder) {
 			s.life["n1"]++
 			s.vote("n1", "n2", 4, true)
 			s.role("n2", "leader", 3)
-		}, "was never a candidate"},
-		{"hashes differ", func(s *runBuilder) { lastOf(s, "n2").Hash++ }, "the history hash differs"},
-		{"clocks differ", func(s *runBuilder) { lastOf(s, "n2").Now++ }, "the clock differs"},
-		{"terms of an entry differ", func(s *runBuilder) { lastOf(s, "n2").Term++ }, "the term of the entry"},
-		{"a command's result differs", func(s *runBuilder) {
+		}, want: "was never a candidate"},
+		{name: "hashes differ", describe: func(s *runBuilder) { lastOf(s, "n2").Hash++ }, want: "the history hash differs"},
+		{name: "clocks differ", describe: func(s *runBuilder) { lastOf(s, "n2").Now++ }, want: "the clock differs"},
+		{
+			name:     "terms of an entry differ",
+			describe: func(s *runBuilder) { lastOf(s, "n2").Term++ },
+			want:     "the term of the entry",
+		},
+		{name: "a command's result differs", describe: func(s *runBuilder) {
 			var commands [][]byte
 			for _, path := range []string{"/a", "/b", "/c"} {
 				command, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpDelete, Path: path})
@@ -58,46 +74,50 @@ func TestInvariantsTellsApart(t *testing.T) {
 				commands = append(commands, command)
 			}
 			for _, m := range memberNames {
-				lastOf(s, m).Entry, lastOf(s, m).Results = kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, commands), make([]CommandResult, 3)
+				lastOf(s, m).Entry = kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, commands)
+				lastOf(s, m).Results = make([]CommandResult, 3)
 			}
 			lastOf(s, "n2").Hash++
 			lastOf(s, "n2").Results[1].Code = 100
-		}, "the first difference is in command 2: *kernel.KeyCommand with error code 100"},
-		{"events differ", func(s *runBuilder) { lastOf(s, "n2").Events = nil }, "the list of events"},
-		{"a restored state has another hash", func(s *runBuilder) {
+		}, want: "the first difference is in command 2: *kernel.KeyCommand with error code 100"},
+		{name: "events differ", describe: func(s *runBuilder) { lastOf(s, "n2").Events = nil }, want: "the list of events"},
+		{name: "a restored state has another hash", describe: func(s *runBuilder) {
 			s.restart("n1")
 			lastOf(s, "n1").Hash++
-		}, ") restored it at"},
-		{"an entry is applied twice", func(s *runBuilder) {
+		}, want: ") restored it at"},
+		{name: "an entry is applied twice", describe: func(s *runBuilder) {
 			k := *lastOf(s, "n1")
 			k.At = s.now
 			s.r.Commits = append(s.r.Commits, k)
-		}, "after it had reached"},
-		{"a state goes back", func(s *runBuilder) {
+		}, want: "after it had reached"},
+		{name: "a state goes back", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 			k := *lastOf(s, "n1")
 			s.do(Operation{Op: Write, Key: "/a", Arg: "v"})
-			k.At, k.Restored, k.Events, k.Life = s.now, true, nil, s.life["n1"]
+			k.At = s.now
+			k.Restored = true
+			k.Events = nil
+			k.Life = s.life["n1"]
 			s.r.Commits = append(s.r.Commits, k)
-		}, "its state regressed"},
-		{"cluster time goes back", func(s *runBuilder) {
+		}, want: "its state regressed"},
+		{name: "cluster time goes back", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 			for i := range 3 {
 				s.r.Commits[len(s.r.Commits)-1-i].Now = 0
 			}
-		}, "cluster time (ns) decreases"},
-		{"the store index goes back", func(s *runBuilder) {
+		}, want: "cluster time (ns) decreases"},
+		{name: "the store index goes back", describe: func(s *runBuilder) {
 			s.pass(time.Second)
 			for i := range 3 {
 				s.r.Commits[len(s.r.Commits)-1-i].StoreIndex = 1
 			}
-		}, "X-Etcd-Index decreases"},
-		{"events do not end at the store index", func(s *runBuilder) {
+		}, want: "X-Etcd-Index decreases"},
+		{name: "events do not end at the store index", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 			for i := range 3 {
 				s.r.Commits[len(s.r.Commits)-1-i].Events[0].Index = 2
 			}
-		}, "should have index"},
+		}, want: "should have index"},
 	})
 }
 
@@ -109,7 +129,9 @@ func TestInvariantsAllowARebuild(t *testing.T) {
 	s.do(Operation{Op: Write, Key: "/a", Arg: "v"})
 	again := *lastOf(s, "n2")
 	s.vote("n2", "n1", 2, true)
-	old.At, old.Restored, old.Events = s.now, true, nil
+	old.At = s.now
+	old.Restored = true
+	old.Events = nil
 	again.At = s.now + ms
 	s.r.Commits = append(s.r.Commits, old, again)
 	require.Empty(t, findings(t, s.end(), "invariants"))
@@ -149,7 +171,9 @@ func watches1(s *runBuilder) {
 	}), from)
 	old := s.poll(Operation{Key: "/w", WaitIndex: uint64(s.k.Index()) - ringFor}, func() {})
 	refused := &s.r.History[old]
-	refused.Outcome, refused.ErrorCode, refused.PrevModified = Fail, codeEventCleared, uint64(s.k.Index())-ringFor+1
+	refused.Outcome = Fail
+	refused.ErrorCode = codeEventCleared
+	refused.PrevModified = uint64(s.k.Index()) - ringFor + 1
 }
 
 // watchAt returns the n-th watch of a run.
@@ -186,45 +210,92 @@ func TestWatchTellsApart(t *testing.T) {
 		})
 	}
 	tellsApart(t, "watch", watches1, []bend{
-		{"an event is passed over", func(s *runBuilder) {
+		{name: "an event is passed over", describe: func(s *runBuilder) {
 			o := watchAt(s, 6)
 			o.Events = append(o.Events[:1:1], o.Events[2:]...)
-		}, "the first matching event at or after index"},
-		{"an event comes twice", func(s *runBuilder) {
+		}, want: "the first matching event at or after index"},
+		{name: "an event comes twice", describe: func(s *runBuilder) {
 			o := watchAt(s, 6)
 			o.Events = append(o.Events[:1:1], o.Events...)
-		}, "the first matching event at or after index"},
-		{"a poll skips the first", func(s *runBuilder) { watchAt(s, 0).Events = watchAt(s, 2).Events }, "the first matching event"},
-		{"an event is not the log's", func(s *runBuilder) { watchAt(s, 0).Events[0].Value = "other" }, "the log contains"},
-		{"a hidden event is shown", func(s *runBuilder) {
+		}, want: "the first matching event at or after index"},
+		{
+			name:     "a poll skips the first",
+			describe: func(s *runBuilder) { watchAt(s, 0).Events = watchAt(s, 2).Events },
+			want:     "the first matching event",
+		},
+		{
+			name:     "an event is not the log's",
+			describe: func(s *runBuilder) { watchAt(s, 0).Events[0].Value = "other" },
+			want:     "the log contains",
+		},
+		{name: "a hidden event is shown", describe: func(s *runBuilder) {
 			o := watchAt(s, 3)
-			eachEvent(s, func(e *Event) bool { return e.Key == "/d/_x" }, func(e *Event) { o.Events = []Event{e.visible()} })
-		}, "received event"},
-		{"it is broken off without a cause", func(s *runBuilder) {
+			eachEvent(s, func(e *Event) bool { return e.Key == "/d/_x" }, func(e *Event) {
+				o.Events = []Event{e.visible()}
+			})
+		}, want: "received event"},
+		{name: "it is broken off without a cause", describe: func(s *runBuilder) {
 			o := watchAt(s, 0)
-			o.Outcome, o.Error, o.Events = Fail, "read events: unexpected EOF", nil
-		}, "was terminated without a reason"},
-		{"an event is shown before it happened", func(s *runBuilder) { watchAt(s, 6).EventsAt = []int64{1} }, "before any member had applied it"},
-		{"the removal of a directory above is kept quiet", func(s *runBuilder) {
+			o.Outcome = Fail
+			o.Error = "read events: unexpected EOF"
+			o.Events = nil
+		}, want: "was terminated without a reason"},
+		{
+			name:     "an event is shown before it happened",
+			describe: func(s *runBuilder) { watchAt(s, 6).EventsAt = []int64{1} },
+			want:     "before any member had applied it",
+		},
+		{name: "the removal of a directory above is kept quiet", describe: func(s *runBuilder) {
 			s.chat("", 3*time.Second) // watch 6 caused a gap in responses
 			o := watchAt(s, 5)
-			o.Events, o.Return = nil, s.now
-		}, "ended without event"},
-		{"a member keeps quiet", func(s *runBuilder) { silence(s, Operation{Key: "/w"}) }, "ended without event"},
-		{"a stream stops too soon", func(s *runBuilder) { silence(s, Operation{Op: Stream, Key: "/w", Recursive: true}) }, "ended without event"},
-		{"a member keeps quiet when its client reads on", func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Conduct = Pauses }, "ended without event"},
-		{"a member keeps quiet for long after a cut", func(s *runBuilder) { afterCut(s, 2500*time.Millisecond) }, "ended without event"},
-		{"401 for what the ring holds", func(s *runBuilder) { watchAt(s, 7).WaitIndex++ }, "rejected with code 401: true"},
-		{"401 names another beginning of the ring", func(s *runBuilder) { watchAt(s, 7).PrevModified-- }, "was told that the history starts"},
-		{"401 by a member that was not so far", func(s *runBuilder) {
+			o.Events = nil
+			o.Return = s.now
+		}, want: "ended without event"},
+		{
+			name:     "a member keeps quiet",
+			describe: func(s *runBuilder) { silence(s, Operation{Key: "/w"}) },
+			want:     "ended without event",
+		},
+		{
+			name:     "a stream stops too soon",
+			describe: func(s *runBuilder) { silence(s, Operation{Op: Stream, Key: "/w", Recursive: true}) },
+			want:     "ended without event",
+		},
+		{
+			name:     "a member keeps quiet when its client reads on",
+			describe: func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Conduct = Pauses },
+			want:     "ended without event",
+		},
+		{
+			name:     "a member keeps quiet for long after a cut",
+			describe: func(s *runBuilder) { afterCut(s, 2500*time.Millisecond) },
+			want:     "ended without event",
+		},
+		{
+			name:     "401 for what the ring holds",
+			describe: func(s *runBuilder) { watchAt(s, 7).WaitIndex++ },
+			want:     "rejected with code 401: true",
+		},
+		{
+			name:     "401 names another beginning of the ring",
+			describe: func(s *runBuilder) { watchAt(s, 7).PrevModified-- },
+			want:     "was told that the history starts",
+		},
+		{name: "401 by a member that was not so far", describe: func(s *runBuilder) {
 			o := watchAt(s, 7)
-			o.WaitIndex, o.EtcdIndex = o.WaitIndex+1, 0
-		}, "no member had passed index"},
-		{"no 401 for what the ring lost", func(s *runBuilder) {
+			o.WaitIndex = o.WaitIndex + 1
+			o.EtcdIndex = 0
+		}, want: "no member had passed index"},
+		{name: "no 401 for what the ring lost", describe: func(s *runBuilder) {
 			o := watchAt(s, 7)
-			o.Outcome, o.ErrorCode = OK, 0
-		}, "rejected with code 401: false"},
-		{"401 for who asked for nothing old", func(s *runBuilder) { watchAt(s, 7).WaitIndex = 0 }, "did not request past events"},
+			o.Outcome = OK
+			o.ErrorCode = 0
+		}, want: "rejected with code 401: false"},
+		{
+			name:     "401 for who asked for nothing old",
+			describe: func(s *runBuilder) { watchAt(s, 7).WaitIndex = 0 },
+			want:     "did not request past events",
+		},
 	})
 	for name, describe := range map[string]func(s *runBuilder){
 		"its client paused until the ring had no more of it": func(s *runBuilder) {
@@ -238,10 +309,13 @@ func TestWatchTellsApart(t *testing.T) {
 		"its client gave up before it had read code 401": func(s *runBuilder) {
 			watches1(s)
 			o := watchAt(s, 7)
-			o.ErrorCode, o.GaveUp = 0, true
+			o.ErrorCode = 0
+			o.GaveUp = true
 		},
-		"on another member that lags": func(s *runBuilder) { silence(s, Operation{Key: "/w", Member: at2}).Member = "elsewhere" },
-		"a connection that broke":     func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Outcome = Fail },
+		"on another member that lags": func(s *runBuilder) {
+			silence(s, Operation{Key: "/w", Member: at2}).Member = "elsewhere"
+		},
+		"a connection that broke": func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Outcome = Fail },
 		"a member that was started anew": func(s *runBuilder) {
 			silence(s, Operation{Key: "/w", Member: at2})
 			s.now -= 300 * ms
@@ -285,53 +359,62 @@ func lives(s *runBuilder) {
 
 func TestTTLTellsApart(t *testing.T) {
 	tellsApart(t, "ttl", lives, []bend{
-		{"a key expires early", func(s *runBuilder) {
+		{name: "a key expires early", describe: func(s *runBuilder) {
 			o := find(s, MakeDir, OK)
-			o.Call, o.Return = o.Call+2000*ms, o.Return+2000*ms
-		}, "expired early"},
-		{"a clock jumps and takes all keys along", func(s *runBuilder) {
+			o.Call = o.Call + 2000*ms
+			o.Return = o.Return + 2000*ms
+		}, want: "expired early"},
+		{name: "a clock jumps and takes all keys along", describe: func(s *runBuilder) {
 			for i := range s.r.Commits {
 				if k := &s.r.Commits[i]; k.At > 1000*ms {
 					k.Now += int64(time.Hour)
 				}
 			}
-		}, "cluster time was"},
-		{"a key never expires", func(s *runBuilder) {
+		}, want: "cluster time was"},
+		{name: "a key never expires", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			for range 12 {
 				s.now += 500 * ms
 				s.entry()
 			}
-		}, "still existed when the run ended"},
-		{"a key expires late", func(s *runBuilder) {
+		}, want: "still existed when the run ended"},
+		{name: "a key expires late", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			for range 12 {
 				s.now += 500 * ms
 				s.entry()
 			}
 			s.pass(time.Second)
-		}, "the key expired at"},
-		{"a key is refreshed long after its time", func(s *runBuilder) {
+		}, want: "the key expired at"},
+		{name: "a key is refreshed long after its time", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			for range 12 {
 				s.now += 500 * ms
 				s.entry()
 			}
 			s.do(Operation{Op: Refresh, Key: "/t/c", TTL: 1})
-		}, "existed until event"},
-		{"nothing is committed, but quorum reads are confirmed", func(s *runBuilder) {
+		}, want: "existed until event"},
+		{name: "nothing is committed, but quorum reads are confirmed", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			s.r.QuietAt = s.now
 			s.chat(at1, 6*time.Second)
-		}, "still existed when the run ended"},
-		{"nothing is committed, although the cluster must have settled", func(s *runBuilder) {
+		}, want: "still existed when the run ended"},
+		{name: "nothing is committed, although the cluster must have settled", describe: func(s *runBuilder) {
 			s.r.QuietAt = s.now
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			s.now += int64(settle) + 5000*ms
 			s.do(Operation{Op: Read, Key: "/w"})
-		}, "still existed when the run ended"},
-		{"a deadline is not what was asked for", func(s *runBuilder) { find(s, Refresh, OK).TTL = 7 }, "requested a TTL of 7 s"},
-		{"a ttl is shown longer than asked for", func(s *runBuilder) { find(s, Read, OK).TTLLeft = 3 }, "a TTL of 3 s"},
+		}, want: "still existed when the run ended"},
+		{
+			name:     "a deadline is not what was asked for",
+			describe: func(s *runBuilder) { find(s, Refresh, OK).TTL = 7 },
+			want:     "requested a TTL of 7 s",
+		},
+		{
+			name:     "a ttl is shown longer than asked for",
+			describe: func(s *runBuilder) { find(s, Read, OK).TTLLeft = 3 },
+			want:     "a TTL of 3 s",
+		},
 	})
 }
 
@@ -342,13 +425,18 @@ func BenchmarkCheckers(b *testing.B) {
 		o := Operation{Op: Write, Key: fmt.Sprintf("/d%d/k%d", i%5, i%50), Arg: fmt.Sprint("v", i), Process: i % 8}
 		switch i % 5 {
 		case 1:
-			o.Op, o.Arg = Read, ""
+			o.Op = Read
+			o.Arg = ""
 		case 2:
-			o.Op, o.Arg, o.Key = List, "", fmt.Sprintf("/d%d", i%3)
+			o.Op = List
+			o.Arg = ""
+			o.Key = fmt.Sprintf("/d%d", i%3)
 		case 3:
-			o.Op, o.Key = InOrder, "/q"
+			o.Op = InOrder
+			o.Key = "/q"
 		case 4:
-			o.Op, o.Arg = LocalRead, ""
+			o.Op = LocalRead
+			o.Arg = ""
 		}
 		s.do(o)
 		s.entry()

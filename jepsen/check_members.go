@@ -29,12 +29,15 @@ func checkElections(r *Run, c *collector) {
 	given := map[ballot]bool{}
 	for i := range r.Votes {
 		v := &r.Votes[i]
-		given[ballot{v.Member, r.member(v.Candidate), v.Term}] = true
+		given[ballot{voter: v.Member, candidate: r.member(v.Candidate), term: v.Term}] = true
 	}
 	for i := range r.Roles {
 		o := &r.Roles[i]
-		earlier := r.Configurations[:sort.Search(len(r.Configurations), func(i int) bool { return r.Configurations[i].At > o.At })]
-		k, committed := usedBy(o.Member, earlier), lastCommitted(earlier)
+		earlier := r.Configurations[:sort.Search(len(r.Configurations), func(i int) bool {
+			return r.Configurations[i].At > o.At
+		})]
+		k := usedBy(o.Member, earlier)
+		committed := lastCommitted(earlier)
 		if o.State != "leader" || k == nil {
 			continue
 		}
@@ -45,17 +48,19 @@ func checkElections(r *Run, c *collector) {
 			if name := r.member(s.Addr); s.Votes {
 				unreported = unreported || name == s.Addr
 				voters = append(voters, name)
-				if given[ballot{name, o.Member, o.Term}] {
+				if given[ballot{voter: name, candidate: o.Member, term: o.Term}] {
 					votes = append(votes, name)
 				}
 			}
 		}
 		if len(votes) <= len(voters)/2 && !unreported {
-			c.add("", o.At, "%s (incarnation %d) became leader of term %d at %s with votes from %q, but the voters in its configuration are %q",
+			c.add("", o.At,
+				"%s (incarnation %d) became leader of term %d at %s with votes from %q, but the voters in its configuration are %q",
 				o.Member, o.Life, o.Term, sec(o.At), votes, voters)
 		}
 		if committed != nil && committed.Term < o.Term && !r.mayLead(o.Member, committed, earlier) {
-			c.add("", o.At, "%s (incarnation %d) became leader of term %d at %s, but has not been a voter since the configuration in entry %d, committed by %s: %s",
+			c.add("", o.At,
+				"%s (incarnation %d) became leader of term %d at %s, but has not been a voter since the configuration in entry %d, committed by %s: %s",
 				o.Member, o.Life, o.Term, sec(o.At), committed.Index, sec(committed.At), namesOf(r, committed.Servers))
 		}
 	}
@@ -91,20 +96,24 @@ func (r *Run) tableAt(at int64) (last *Table) {
 func (r *Run) mayLead(member string, committed *Configuration, reported []Configuration) bool {
 	votes := func(s Server) bool { return s.Votes && r.member(s.Addr) == member }
 	return slices.ContainsFunc(committed.Servers, votes) || slices.ContainsFunc(reported, func(k Configuration) bool {
-		return k.Member == member && k.Index > committed.Index && k.Term >= committed.Term && slices.ContainsFunc(k.Servers, votes)
+		return k.Member == member && k.Index > committed.Index && k.Term >= committed.Term &&
+			slices.ContainsFunc(k.Servers, votes)
 	})
 }
 
 // checkSettled checks that the final member table, the committed Raft configuration and each member's configuration
 // agree. It does nothing if the run ended too soon after the last change.
 func checkSettled(r *Run, c *collector) {
-	table, committed := r.tableAt(math.MaxInt64), lastCommitted(r.Configurations)
+	table := r.tableAt(math.MaxInt64)
+	committed := lastCommitted(r.Configurations)
 	if !r.Whole || table == nil || committed == nil || r.End < max(r.QuietAt, table.At)+int64(settle) {
 		return
 	}
 	c.operations++
-	if want, have := namesOf(r, settledServers(r, table.Servers)), namesOf(r, settledServers(r, committed.Servers)); want != have {
-		c.add("", r.End, "the member table has contained %s since log index %d, applied at %s, but the Raft configuration in entry %d, committed by %s, is still %s at the end",
+	if want, have := namesOf(r, settledServers(r, table.Servers)), namesOf(r,
+		settledServers(r, committed.Servers)); want != have {
+		c.add("", r.End,
+			"the member table has contained %s since log index %d, applied at %s, but the Raft configuration in entry %d, committed by %s, is still %s at the end",
 			want, table.LogIndex, sec(table.At), committed.Index, sec(committed.At), have)
 	}
 	for _, s := range table.Servers {
@@ -115,7 +124,9 @@ func checkSettled(r *Run, c *collector) {
 		}
 		c.operations++
 		if want, have := namesOf(r, committed.Servers), namesOf(r, k.Servers); want != have {
-			c.add("", r.End, "%s uses the configuration %s at the end, but the committed configuration in entry %d is %s", name, have, committed.Index, want)
+			c.add("", r.End,
+				"%s uses the configuration %s at the end, but the committed configuration in entry %d is %s",
+				name, have, committed.Index, want)
 		}
 	}
 }

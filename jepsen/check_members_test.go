@@ -18,7 +18,14 @@ func servers(names ...string) (list []Server) {
 func threeVote(s *runBuilder) {
 	all := servers(memberNames...)
 	s.r.Tables = append(s.r.Tables, Table{Member: "n1", At: s.now, LogIndex: 4, Servers: all})
-	s.r.Configurations = append(s.r.Configurations, Configuration{Member: "n1", At: s.now, Stage: Applied, Index: 1, Term: 1, Servers: all})
+	s.r.Configurations = append(s.r.Configurations, Configuration{
+		Member:  "n1",
+		At:      s.now,
+		Stage:   Applied,
+		Index:   1,
+		Term:    1,
+		Servers: all,
+	})
 	for _, m := range memberNames {
 		s.r.Configurations = append(s.r.Configurations, Configuration{Member: m, At: s.now, Stage: Used, Servers: all})
 	}
@@ -29,26 +36,26 @@ func threeVote(s *runBuilder) {
 
 func TestMembersTellsApart(t *testing.T) {
 	tellsApart(t, "members", threeVote, []bend{
-		{"a leader without a majority", func(s *runBuilder) {
+		{name: "a leader without a majority", describe: func(s *runBuilder) {
 			s.r.Votes = slices.DeleteFunc(s.r.Votes, func(v Vote) bool { return v.Term == 3 && v.Member != "n2" })
-		}, `n2 (incarnation 1) became leader of term 3`},
-		{"the vote of a member that has none", func(s *runBuilder) {
+		}, want: `n2 (incarnation 1) became leader of term 3`},
+		{name: "the vote of a member that has none", describe: func(s *runBuilder) {
 			s.r.Votes = slices.DeleteFunc(s.r.Votes, func(v Vote) bool { return v.Term == 3 && v.Member == "n1" })
 			for i := range s.r.Configurations {
 				list := servers(memberNames...)
 				list[2].Votes = false
 				s.r.Configurations[i].Servers = list
 			}
-		}, `with votes from ["n2"], but the voters in its configuration are ["n1" "n2"]`},
-		{"a removed member leads", func(s *runBuilder) {
+		}, want: `with votes from ["n2"], but the voters in its configuration are ["n1" "n2"]`},
+		{name: "a removed member leads", describe: func(s *runBuilder) {
 			s.r.Configurations[0].Servers = servers("n1", "n3")
-		}, "has not been a voter since the configuration in entry 1"},
-		{"the configuration does not follow the table", func(s *runBuilder) {
+		}, want: "has not been a voter since the configuration in entry 1"},
+		{name: "the configuration does not follow the table", describe: func(s *runBuilder) {
 			s.r.Tables[0].Servers = servers("n1", "n2")
-		}, "the member table has contained n1=id of n1, n2=id of n2 since log index 4"},
-		{"a member uses another configuration", func(s *runBuilder) {
+		}, want: "the member table has contained n1=id of n1, n2=id of n2 since log index 4"},
+		{name: "a member uses another configuration", describe: func(s *runBuilder) {
 			s.r.Configurations[3].Servers = servers("n1", "n2")
-		}, "n3 uses the configuration n1=id of n1, n2=id of n2 at the end"},
+		}, want: "n3 uses the configuration n1=id of n1, n2=id of n2 at the end"},
 	})
 }
 
@@ -58,7 +65,7 @@ func TestJoinedMemberIsAnother(t *testing.T) {
 	s.do(Operation{Op: Write, Key: "/a", Arg: "x"})
 	s.do(Operation{Op: LocalRead, Key: "/a", Member: "http://10.0.0.3:2379"})
 	s.now += ms
-	s.r.Joined = append(s.r.Joined, Joined{"n3", s.now})
+	s.r.Joined = append(s.r.Joined, Joined{Member: "n3", At: s.now})
 	s.life["n3"]++
 	s.now += ms
 	s.role("n3", "follower", 0)
@@ -93,9 +100,13 @@ func TestPromotedMemberMayLead(t *testing.T) {
 	for term, allowed := range map[uint64]bool{1: false, 2: true} {
 		s := newRunBuilder(t)
 		threeVote(s)
-		committed, own := &s.r.Configurations[0], &s.r.Configurations[2]
-		committed.Servers, committed.Term = servers("n1", "n3"), 2
-		own.Stage, own.Index, own.Term = Stored, 2, term
+		committed := &s.r.Configurations[0]
+		own := &s.r.Configurations[2]
+		committed.Servers = servers("n1", "n3")
+		committed.Term = 2
+		own.Stage = Stored
+		own.Index = 2
+		own.Term = term
 		c := &collector{}
 		checkElections(s.end(), c)
 		if found := c.result().Findings; (len(found) == 0) != allowed {
@@ -107,11 +118,13 @@ func TestPromotedMemberMayLead(t *testing.T) {
 // replaceMember adds n4, promotes it, and removes it again, with requests and responses.
 func replaceMember(s *runBuilder) {
 	threeVote(s)
-	three, four := servers(memberNames...), servers("n1", "n2", "n3", "n4")
+	three := servers(memberNames...)
+	four := servers("n1", "n2", "n3", "n4")
 	learner := slices.Clone(four)
 	learner[3].Votes = false
 	s.r.Addrs[four[3].Addr] = "n4"
-	s.r.Tables[0].Member, s.r.Configurations[0].Member = "n2", "n2"
+	s.r.Tables[0].Member = "n2"
+	s.r.Configurations[0].Member = "n2"
 	table := func(list []Server) {
 		s.do(Operation{Op: Write, Key: "/a", Arg: fmt.Sprint(s.now)}) // stands for the entry that changes the table
 		s.r.Tables = append(s.r.Tables, Table{Member: "n2", At: s.now, LogIndex: lastOf(s, "n2").LogIndex, Servers: list})
@@ -120,9 +133,23 @@ func replaceMember(s *runBuilder) {
 		index := uint64(100 + len(s.r.Configurations))
 		s.now += ms
 		for _, m := range []string{"n2", "n1", "n3", "n4"} {
-			s.r.Configurations = append(s.r.Configurations, Configuration{Member: m, At: s.now, Stage: Stored, Index: index, Term: 3, Servers: list})
+			s.r.Configurations = append(s.r.Configurations, Configuration{
+				Member:  m,
+				At:      s.now,
+				Stage:   Stored,
+				Index:   index,
+				Term:    3,
+				Servers: list,
+			})
 		}
-		s.r.Configurations = append(s.r.Configurations, Configuration{Member: "n2", At: s.now, Stage: Applied, Index: index, Term: 3, Servers: list})
+		s.r.Configurations = append(s.r.Configurations, Configuration{
+			Member:  "n2",
+			At:      s.now,
+			Stage:   Applied,
+			Index:   index,
+			Term:    3,
+			Servers: list,
+		})
 	}
 	request := func(method string, status int, list []Server) {
 		q := MemberRequest{Method: method, ID: four[3].ID, Addr: four[3].Addr, Call: s.now, Status: status}
@@ -143,21 +170,42 @@ func TestMemberChangesTellApart(t *testing.T) {
 		return func(s *runBuilder) { s.r.Silences = append(s.r.Silences, Silence{Member: member, To: s.now}) }
 	}
 	respond := func(i, status int, body string) func(*runBuilder) {
-		return func(s *runBuilder) { s.r.MemberRequests[i].Status, s.r.MemberRequests[i].Body = status, body }
+		return func(s *runBuilder) {
+			s.r.MemberRequests[i].Status = status
+			s.r.MemberRequests[i].Body = body
+		}
 	}
 	tellsApart(t, "members", replaceMember, []bend{
-		{"an addition without a quorum", silent("n3"), "n2 accepted a POST of member id of n4, although only 2 of the 4"},
-		{"a removal without a quorum", func(s *runBuilder) { silent("n1")(s); silent("n3")(s) }, "n2 removed voter id of n4, although only 1 of the 3"},
-		{"a rejected change is applied", respond(1, 503, ""), "every such request was reported as not applied"},
-		{"a member is not found", respond(1, 404, ""), "contradicts the member table: status 404"},
-		{"a free address is in use", respond(0, 409, "peerURL exists"), "contradicts the member table: status 409"},
-		{"an early acknowledgment", func(s *runBuilder) { s.r.MemberRequests[1].Return = s.r.MemberRequests[1].Call }, "status 204"},
-		{"tables differ", func(s *runBuilder) {
+		{
+			name:     "an addition without a quorum",
+			describe: silent("n3"),
+			want:     "n2 accepted a POST of member id of n4, although only 2 of the 4",
+		},
+		{
+			name:     "a removal without a quorum",
+			describe: func(s *runBuilder) { silent("n1")(s); silent("n3")(s) },
+			want:     "n2 removed voter id of n4, although only 1 of the 3",
+		},
+		{name: "a rejected change is applied", describe: respond(1, 503, ""), want: "every such request was reported as not applied"},
+		{name: "a member is not found", describe: respond(1, 404, ""), want: "contradicts the member table: status 404"},
+		{name: "a free address is in use", describe: respond(0, 409, "peerURL exists"), want: "contradicts the member table: status 409"},
+		{
+			name:     "an early acknowledgment",
+			describe: func(s *runBuilder) { s.r.MemberRequests[1].Return = s.r.MemberRequests[1].Call },
+			want:     "status 204",
+		},
+		{name: "tables differ", describe: func(s *runBuilder) {
 			s.r.Tables = append(s.r.Tables, Table{Member: "n3", LogIndex: s.r.Tables[1].LogIndex, Servers: servers("n1")})
-		}, "the member table of n3"},
-		{"a promotion of an empty learner", func(s *runBuilder) {
-			s.r.Configurations = slices.DeleteFunc(s.r.Configurations, func(k Configuration) bool { return k.Member == "n4" })
-		}, "it was promoted before"},
-		{"a removal from the configuration only", func(s *runBuilder) { s.r.Tables = s.r.Tables[:3] }, "is still in the member table"},
+		}, want: "the member table of n3"},
+		{name: "a promotion of an empty learner", describe: func(s *runBuilder) {
+			s.r.Configurations = slices.DeleteFunc(s.r.Configurations, func(k Configuration) bool {
+				return k.Member == "n4"
+			})
+		}, want: "it was promoted before"},
+		{
+			name:     "a removal from the configuration only",
+			describe: func(s *runBuilder) { s.r.Tables = s.r.Tables[:3] },
+			want:     "is still in the member table",
+		},
 	})
 }

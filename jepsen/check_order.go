@@ -44,7 +44,8 @@ func (l *eventLog) findHole(r *Run, c *collector) {
 	}
 	for i := range r.Commits {
 		if k := &r.Commits[i]; k.StoreIndex >= hole {
-			c.add("", k.At, "store index %d is missing: %s was at index %d at %s (log index %d), but no member reported the event",
+			c.add("", k.At,
+				"store index %d is missing: %s was at index %d at %s (log index %d), but no member reported the event",
 				hole, k.Member, k.StoreIndex, sec(k.At), k.LogIndex)
 			return
 		}
@@ -81,7 +82,8 @@ func newReplay(r *Run, l *eventLog, m *causes, c *collector) *replay {
 			if !o.Op.Reads() && o.Outcome == OK && o.ModifiedIndex == 0 && !restoring(o.Op) {
 				c.add(o.Key, o.Return, "%s was acknowledged without an index", r.describe(o))
 			}
-		case o.EtcdIndex == 0 && o.Op == StaleSave && len(o.Nodes)+len(o.Events) == 0: // the member has not applied any entry yet
+		case o.EtcdIndex == 0 && o.Op == StaleSave && len(o.Nodes)+len(o.Events) == 0:
+			// The member has not applied any entry yet.
 		case o.EtcdIndex == 0:
 			c.add(o.Key, o.Return, "%s received a response without an index", r.describe(o))
 		default:
@@ -97,11 +99,14 @@ func newReplay(r *Run, l *eventLog, m *causes, c *collector) *replay {
 // rejection does.
 func revealsState(o *Operation) bool {
 	read := o.Op.Reads() && o.Op != Manage && o.Op != V3Read
-	return !watches(o.Op) && (read && o.Outcome == OK || o.Outcome == Fail && (rejectedByState(o.ErrorCode) || o.OverQuota()))
+	return !watches(o.Op) &&
+		(read && o.Outcome == OK || o.Outcome == Fail && (rejectedByState(o.ErrorCode) || o.OverQuota()))
 }
 
 func rejectedByState(code int) bool {
-	return slices.Contains([]int{codeKeyNotFound, codeTestFailed, codeNotFile, codeNotDir, codeNodeExist, codeRootReadOnly, codeDirNotEmpty}, code)
+	return slices.Contains([]int{
+		codeKeyNotFound, codeTestFailed, codeNotFile, codeNotDir, codeNodeExist, codeRootReadOnly, codeDirNotEmpty,
+	}, code)
 }
 
 func (p *replay) answers(index uint64) {
@@ -126,14 +131,16 @@ func (p *replay) run() {
 		return // the state after the missing event is unknown
 	}
 	for _, o := range p.queries {
-		p.c.add(o.Key, o.Return, "%s was served at index %d, which no member reached; the last event is %d", p.r.describe(o), o.EtcdIndex, p.log.last())
+		p.c.add(o.Key, o.Return, "%s was served at index %d, which no member reached; the last event is %d",
+			p.r.describe(o), o.EtcdIndex, p.log.last())
 	}
 }
 
 // follow checks that an event is valid in the current state of the model.
 func (p *replay) follow(g *logged) {
 	if why := p.tree.fault(g.Event, g.nowAt()); why != "" {
-		p.c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s (log index %d), is not valid in the preceding state: %s",
+		p.c.add(g.Key, g.At,
+			"event %d (%s), first applied by %s at %s (log index %d), is not valid in the preceding state: %s",
 			g.Index, g.Event, g.Member, sec(g.At), g.LogIndex, why)
 		return
 	}
@@ -145,14 +152,17 @@ func (p *replay) follow(g *logged) {
 		p.c.add(g.Key, g.At, "%s created %s at index %d; expected the name %s", p.r.describe(o), g.Key, g.Index, want)
 	}
 	if code := p.tree.answer(o); code != 0 && o.Outcome == OK {
-		p.c.add(g.Key, o.Return, "%s was acknowledged at index %d, but at index %d it should have been rejected with code %d", p.r.describe(o), g.Index, g.Index-1, code)
+		p.c.add(g.Key, o.Return,
+			"%s was acknowledged at index %d, but at index %d it should have been rejected with code %d",
+			p.r.describe(o), g.Index, g.Index-1, code)
 	}
 }
 
 // ask compares a response with the model at the response's index.
 func (p *replay) ask(o *Operation) {
 	if g := p.log.at(o.EtcdIndex); g != nil && g.At > o.Return {
-		p.c.add(o.Key, o.Return, "%s returned index %d before any member had applied it; %s applied it first, at %s", p.r.describe(o), o.EtcdIndex, g.Member, sec(g.At))
+		p.c.add(o.Key, o.Return, "%s returned index %d before any member had applied it; %s applied it first, at %s",
+			p.r.describe(o), o.EtcdIndex, g.Member, sec(g.At))
 		return
 	}
 	switch {
@@ -175,7 +185,8 @@ func (p *replay) ask(o *Operation) {
 		}
 	}
 	if got != want {
-		p.c.add(o.Key, o.Return, "%s returned %s at index %d; expected %s%s", p.r.describe(o), codeName(got), o.EtcdIndex, codeName(want), p.lately(o))
+		p.c.add(o.Key, o.Return, "%s returned %s at index %d; expected %s%s",
+			p.r.describe(o), codeName(got), o.EtcdIndex, codeName(want), p.lately(o))
 		return
 	}
 	if o.Outcome == OK && !o.Missing {
@@ -188,11 +199,13 @@ func (p *replay) ask(o *Operation) {
 		}
 	}
 	if at := cmp.Or(o.Node, o.Key); got != 0 && got != codeTestFailed && o.Op != Head && at != p.tree.stop(o.Key) {
-		p.c.add(o.Key, o.Return, "%s returned %s for %s; at index %d, that result applies to %s", p.r.describe(o), codeName(got), at, o.EtcdIndex, p.tree.stop(o.Key))
+		p.c.add(o.Key, o.Return, "%s returned %s for %s; at index %d, that result applies to %s",
+			p.r.describe(o), codeName(got), at, o.EtcdIndex, p.tree.stop(o.Key))
 		return
 	}
 	if n := p.tree.get(o.Key); got == codeTestFailed && !reportsMismatch(o, n) {
-		p.c.add(o.Key, o.Return, "%s reported the current value as %q at index %d; at index %d, the key held %q from index %d%s",
+		p.c.add(o.Key, o.Return,
+			"%s reported the current value as %q at index %d; at index %d, the key held %q from index %d%s",
 			p.r.describe(o), o.Result, o.PrevModified, o.EtcdIndex, n.value, n.modified, p.lately(o))
 	}
 }
@@ -201,14 +214,17 @@ func (p *replay) ask(o *Operation) {
 func (p *replay) checkEntry(o *Operation) {
 	k := p.log.upTo(o.RaftIndex)
 	if k == nil || k.StoreIndex != o.EtcdIndex {
-		p.c.add(o.Key, o.Return, "%s returned X-Raft-Index %d (0 if missing) with X-Etcd-Index %d, but the store had a different index at that entry", p.r.describe(o), o.RaftIndex, o.EtcdIndex)
+		p.c.add(o.Key, o.Return,
+			"%s returned X-Raft-Index %d (0 if missing) with X-Etcd-Index %d, but the store had a different index at that entry",
+			p.r.describe(o), o.RaftIndex, o.EtcdIndex)
 		return
 	}
 	if saves(o.Op) {
 		return // see checkSaved
 	}
 	if k.LogIndex != o.RaftIndex && !p.r.configuredAt(o.RaftIndex) {
-		p.c.add(o.Key, o.Return, "%s returned X-Raft-Index %d, but no member applied that entry", p.r.describe(o), o.RaftIndex)
+		p.c.add(o.Key, o.Return, "%s returned X-Raft-Index %d, but no member applied that entry",
+			p.r.describe(o), o.RaftIndex)
 	}
 	if why := p.termFault(o, k); why != "" {
 		p.c.add(o.Key, o.Return, "%s returned X-Raft-Term %d, but %s", p.r.describe(o), o.RaftTerm, why)
@@ -236,11 +252,14 @@ func (p *replay) checkContent(o *Operation) {
 		p.c.add(o.Key, o.Return, "%s returned a different node: %s", p.r.describe(o), o.Node)
 		return
 	case n.dir != o.Dir:
-		p.c.add(o.Key, o.Return, "%s returned dir=%v; at index %d, the node had dir=%v", p.r.describe(o), o.Dir, o.EtcdIndex, n.dir)
+		p.c.add(o.Key, o.Return, "%s returned dir=%v; at index %d, the node had dir=%v",
+			p.r.describe(o), o.Dir, o.EtcdIndex, n.dir)
 		return
 	case o.Result != n.value, o.ModifiedIndex != n.modified, o.CreatedIndex != n.created:
-		p.c.add(o.Key, o.Return, "%s returned %q from index %d (created at %d); at index %d, the key held %q from index %d (created at %d)%s",
-			p.r.describe(o), o.Result, o.ModifiedIndex, o.CreatedIndex, o.EtcdIndex, n.value, n.modified, n.created, p.lately(o))
+		p.c.add(o.Key, o.Return,
+			"%s returned %q from index %d (created at %d); at index %d, the key held %q from index %d (created at %d)%s",
+			p.r.describe(o), o.Result, o.ModifiedIndex, o.CreatedIndex, o.EtcdIndex, n.value, n.modified, n.created,
+			p.lately(o))
 		return
 	}
 	k := p.log.upTo(o.RaftIndex)
@@ -249,7 +268,8 @@ func (p *replay) checkContent(o *Operation) {
 		return
 	}
 	if why := p.ttlFault(o, n, o.TTLLeft); why != "" {
-		p.c.add(o.Key, o.Return, "%s returned a TTL of %d s (0 if none); %s%s", p.r.describe(o), o.TTLLeft, why, p.lately(o))
+		p.c.add(o.Key, o.Return, "%s returned a TTL of %d s (0 if none); %s%s",
+			p.r.describe(o), o.TTLLeft, why, p.lately(o))
 		return
 	}
 	if n.dir {
@@ -258,7 +278,9 @@ func (p *replay) checkContent(o *Operation) {
 }
 
 func (p *replay) checkNodes(o *Operation, dir *leaf) {
-	last, all, k := "", saves(o.Op), p.log.upTo(o.RaftIndex)
+	last := ""
+	all := saves(o.Op)
+	k := p.log.upTo(o.RaftIndex)
 	deep := o.Op != Read && o.Op != LocalRead
 	for i := range o.Nodes {
 		shown := &o.Nodes[i]
@@ -269,8 +291,10 @@ func (p *replay) checkNodes(o *Operation, dir *leaf) {
 				p.r.describe(o), shown.Key, shown.Value, shown.ModifiedIndex, o.EtcdIndex, p.lastEvent(shown.Key, o))
 			return
 		case shown.Value != n.value, shown.Dir != n.dir, shown.ModifiedIndex != n.modified, shown.CreatedIndex != n.created:
-			p.c.add(shown.Key, o.Return, "%s returned %s = %q from index %d (created at %d, dir=%v); at index %d, the key held %q from index %d (created at %d, dir=%v)",
-				p.r.describe(o), shown.Key, shown.Value, shown.ModifiedIndex, shown.CreatedIndex, shown.Dir, o.EtcdIndex, n.value, n.modified, n.created, n.dir)
+			p.c.add(shown.Key, o.Return,
+				"%s returned %s = %q from index %d (created at %d, dir=%v); at index %d, the key held %q from index %d (created at %d, dir=%v)",
+				p.r.describe(o), shown.Key, shown.Value, shown.ModifiedIndex, shown.CreatedIndex, shown.Dir,
+				o.EtcdIndex, n.value, n.modified, n.created, n.dir)
 			return
 		case all && shown.Deadline != n.deadline:
 			p.c.add(shown.Key, o.Return, "%s returned %s with deadline %s (0 if none); at index %d, the deadline was %s",
@@ -281,7 +305,8 @@ func (p *replay) checkNodes(o *Operation, dir *leaf) {
 				p.r.describe(o), shown.TTLLeft, shown.Key, p.ttlFault(o, n, shown.TTLLeft), p.lastEvent(shown.Key, o))
 			return
 		case !all && p.wall.fault(k, n, shown.Expires) != "":
-			p.c.add(shown.Key, o.Return, "%s returned %s with %s", p.r.describe(o), shown.Key, p.wall.fault(k, n, shown.Expires))
+			p.c.add(shown.Key, o.Return, "%s returned %s with %s",
+				p.r.describe(o), shown.Key, p.wall.fault(k, n, shown.Expires))
 			return
 		case shown.Key == last:
 			p.c.add(shown.Key, o.Return, "%s returned %s twice", p.r.describe(o), shown.Key)
@@ -295,11 +320,13 @@ func (p *replay) checkNodes(o *Operation, dir *leaf) {
 	}
 	for _, path := range paths {
 		if !slices.ContainsFunc(o.Nodes, func(n Node) bool { return n.Key == path }) {
-			p.c.add(path, o.Return, "%s returned %d nodes and omitted %s, which exists at index %d%s", p.r.describe(o), len(o.Nodes), path, o.EtcdIndex, p.lastEvent(path, o))
+			p.c.add(path, o.Return, "%s returned %d nodes and omitted %s, which exists at index %d%s",
+				p.r.describe(o), len(o.Nodes), path, o.EtcdIndex, p.lastEvent(path, o))
 			return
 		}
 	}
-	p.c.add(o.Key, o.Return, "%s returned %d nodes, including duplicates; at index %d, there are %d", p.r.describe(o), len(o.Nodes), o.EtcdIndex, len(paths))
+	p.c.add(o.Key, o.Return, "%s returned %d nodes, including duplicates; at index %d, there are %d",
+		p.r.describe(o), len(o.Nodes), o.EtcdIndex, len(paths))
 }
 
 // ttlFault returns the reason why left is not a valid remaining TTL, in seconds, for n, or "" if it is valid. A member
@@ -314,7 +341,8 @@ func (p *replay) ttlFault(o *Operation, n *leaf, left int64) string {
 	case k == nil:
 		return ""
 	}
-	most, least := secondsUp(n.deadline-k.Now), int64(0)
+	most := secondsUp(n.deadline - k.Now)
+	least := int64(0)
 	if p.r.Tick > 0 {
 		least = secondsUp(n.deadline - k.Now - int64(p.r.Tick))
 	}
@@ -336,7 +364,8 @@ func (p *replay) lastEvent(key string, o *Operation) string {
 	n, _ := p.log.position(o.EtcdIndex + 1)
 	for _, g := range slices.Backward(p.log.events[:n]) {
 		if g.Action != actionInternal && (g.Key == key || removes(g.Action) && below(key, g.Key)) {
-			return "; the key's most recent event was " + g.Event.String() + ", at index " + uintString(g.Index) + ", first applied by " + g.Member + " at " + sec(g.At)
+			return "; the key's most recent event was " + g.Event.String() + ", at index " + uintString(g.Index) +
+				", first applied by " + g.Member + " at " + sec(g.At)
 		}
 	}
 	return ""
@@ -353,12 +382,12 @@ func checkRealTime(r *Run, m *causes, c *collector) {
 		case o.Op == Watch || o.Op == Stream || o.Outcome == Unknown:
 		case restoring(o.Op) && o.Outcome == OK:
 			if m != nil && m.event[i] != 0 {
-				claims = append(claims, told{o, m.event[i], o.Return})
+				claims = append(claims, told{o: o, index: m.event[i], at: o.Return})
 			}
 		case !o.Op.Reads() && o.Outcome == OK:
-			claims = append(claims, told{o, o.ModifiedIndex, o.Return})
+			claims = append(claims, told{o: o, index: o.ModifiedIndex, at: o.Return})
 		case o.EtcdIndex != 0 && revealsState(o):
-			claims = append(claims, told{o, o.EtcdIndex, o.Return})
+			claims = append(claims, told{o: o, index: o.EtcdIndex, at: o.Return})
 		}
 	}
 	for b, most := range highestBefore(claims, claims) {
@@ -366,7 +395,8 @@ func checkRealTime(r *Run, m *causes, c *collector) {
 			continue // local reads may be stale
 		}
 		if b.index < most.index || b.o.Outcome == OK && !b.o.Op.Reads() && b.index == most.index {
-			c.add(b.o.Key, b.o.Return, "%s got index %d, although %s had already returned index %d", r.describe(b.o), b.index, r.describe(most.o), most.index)
+			c.add(b.o.Key, b.o.Return, "%s got index %d, although %s had already returned index %d",
+				r.describe(b.o), b.index, r.describe(most.o), most.index)
 		}
 	}
 }
@@ -378,12 +408,15 @@ type told struct {
 	at    int64
 }
 
-// highestBefore yields the requests in the order of their calls, each with the highest index that had been received before the call.
+// highestBefore yields the requests in the order of their calls, each with the highest index that had been received
+// before the call.
 func highestBefore(requests, received []told) iter.Seq2[told, told] {
 	return func(yield func(request, highest told) bool) {
 		left := slices.SortedStableFunc(slices.Values(received), func(a, b told) int { return cmp.Compare(a.at, b.at) })
 		var most told
-		for _, next := range slices.SortedStableFunc(slices.Values(requests), func(a, b told) int { return cmp.Compare(a.o.Call, b.o.Call) }) {
+		for _, next := range slices.SortedStableFunc(slices.Values(requests), func(a, b told) int {
+			return cmp.Compare(a.o.Call, b.o.Call)
+		}) {
 			for ; len(left) > 0 && left[0].at < next.o.Call; left = left[1:] {
 				if left[0].index > most.index {
 					most = left[0]

@@ -41,7 +41,15 @@ func everything(s *runBuilder) {
 	s.forgetAnswer(s.do(Operation{Op: Write, Key: "/a/k", Arg: "p1-12"}))
 	s.forgetAnswer(s.do(Operation{Op: Delete, Key: "/a/k"}))
 	s.do(Operation{Op: Read, Key: "/a/k"})
-	s.r.History = append(s.r.History, Operation{Process: 9, Call: s.now, Return: s.now + 1, Op: Write, Key: "/a/k", Arg: "p9-1", Outcome: Unknown})
+	s.r.History = append(s.r.History, Operation{
+		Process: 9,
+		Call:    s.now,
+		Return:  s.now + 1,
+		Op:      Write,
+		Key:     "/a/k",
+		Arg:     "p9-1",
+		Outcome: Unknown,
+	})
 	s.do(Operation{Op: Write, Key: "/a/t", Arg: "p1-13", TTL: 2})
 	s.do(Operation{Op: Refresh, Key: "/a/t", TTL: 3})
 	s.pass(4 * time.Second)
@@ -81,18 +89,26 @@ func action(name string) func(*Event) bool { return func(e *Event) bool { return
 
 func TestOrderTellsApart(t *testing.T) {
 	tellsApart(t, "order", everything, []bend{
-		{"a member has another event", func(s *runBuilder) {
+		{name: "a member has another event", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.Commits[len(s.r.Commits)-1].Events[0].Key = "/elsewhere"
-		}, "members disagree"},
-		{"an acknowledged write was never applied", func(s *runBuilder) {
+		}, want: "members disagree"},
+		{name: "an acknowledged write was never applied", describe: func(s *runBuilder) {
 			i := s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.Commits = s.r.Commits[:len(s.r.Commits)-3]
 			s.r.History[i].Return++
-		}, "no member applied"},
-		{"the answer names another event", func(s *runBuilder) { find(s, CAS, OK).ModifiedIndex = 1 }, "its action is"},
-		{"the answer shows another key", func(s *runBuilder) { find(s, InOrder, OK).Node = "/q/1" }, "the response has key /q/1"},
-		{"an in-order create is another event, without a key", func(s *runBuilder) {
+		}, want: "no member applied"},
+		{
+			name:     "the answer names another event",
+			describe: func(s *runBuilder) { find(s, CAS, OK).ModifiedIndex = 1 },
+			want:     "its action is",
+		},
+		{
+			name:     "the answer shows another key",
+			describe: func(s *runBuilder) { find(s, InOrder, OK).Node = "/q/1" },
+			want:     "the response has key /q/1",
+		},
+		{name: "an in-order create is another event, without a key", describe: func(s *runBuilder) {
 			index := find(s, InOrder, OK).ModifiedIndex
 			for _, k := range s.r.Commits {
 				for i := range k.Events {
@@ -101,150 +117,222 @@ func TestOrderTellsApart(t *testing.T) {
 					}
 				}
 			}
-		}, "its action is"},
-		{"two are given one index", func(s *runBuilder) {
+		}, want: "its action is"},
+		{name: "two are given one index", describe: func(s *runBuilder) {
 			s.r.History = append(s.r.History, *find(s, CAD, OK))
-		}, "and so was"},
-		{"an event without a cause", func(s *runBuilder) {
+		}, want: "and so was"},
+		{name: "an event without a cause", describe: func(s *runBuilder) {
 			find(s, Write, OK).Arg = "requested a different change"
-		}, "its value is"},
-		{"a client's operation is not known", func(s *runBuilder) {
+		}, want: "its value is"},
+		{name: "a client's operation is not known", describe: func(s *runBuilder) {
 			*find(s, Create, OK) = *find(s, Read, OK)
-		}, "has no cause"},
-		{"a refused write took effect", func(s *runBuilder) {
-			*find(s, Update, OK) = Operation{Process: 1, Op: Update, Key: "/a/k", Arg: "p1-4", Outcome: Fail, ErrorCode: 100, EtcdIndex: 4}
-		}, "was definitely rejected"},
-		{"a write is applied twice", func(s *runBuilder) {
+		}, want: "has no cause"},
+		{name: "a refused write took effect", describe: func(s *runBuilder) {
+			*find(s, Update, OK) = Operation{
+				Process:   1,
+				Op:        Update,
+				Key:       "/a/k",
+				Arg:       "p1-4",
+				Outcome:   Fail,
+				ErrorCode: 100,
+				EtcdIndex: 4,
+			}
+		}, want: "was definitely rejected"},
+		{name: "a write is applied twice", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.History = s.r.History[:len(s.r.History)-1]
-		}, "applied twice"},
-		{"an unknown write is applied twice", func(s *runBuilder) {
+		}, want: "applied twice"},
+		{name: "an unknown write is applied twice", describe: func(s *runBuilder) {
 			s.forgetAnswer(s.do(Operation{Op: Write, Key: "/w", Arg: "x"}))
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.History = s.r.History[:len(s.r.History)-1]
-		}, "applied twice"},
-		{"an unknown delete happens twice", func(s *runBuilder) {
+		}, want: "applied twice"},
+		{name: "an unknown delete happens twice", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.forgetAnswer(s.do(Operation{Op: Delete, Key: "/w"}))
 			s.do(Operation{Op: Write, Key: "/w", Arg: "y"})
 			s.do(Operation{Op: Delete, Key: "/w"})
 			s.r.History = s.r.History[:len(s.r.History)-1]
-		}, "has no cause"},
-		{"an unknown write happens before its call", func(s *runBuilder) {
+		}, want: "has no cause"},
+		{name: "an unknown write happens before its call", describe: func(s *runBuilder) {
 			o := s.forgetAnswer(s.do(Operation{Op: Write, Key: "/w", Arg: "x"}))
-			o.Call, o.Return = s.now, s.now+1
-		}, "before"},
-		{"a confirmed write happens before its call", func(s *runBuilder) {
+			o.Call = s.now
+			o.Return = s.now + 1
+		}, want: "before"},
+		{name: "a confirmed write happens before its call", describe: func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: Write, Key: "/w", Arg: "x"})]
-			o.Call, o.Return = s.now, s.now+1
-		}, "before the call"},
-		{"a write is confirmed before anybody applied it", func(s *runBuilder) {
+			o.Call = s.now
+			o.Return = s.now + 1
+		}, want: "before the call"},
+		{name: "a write is confirmed before anybody applied it", describe: func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: Write, Key: "/w", Arg: "x"})]
 			o.Return = o.Call + 1
-		}, "before any member had applied it"},
-		{"a compare with a value and an index was told of one only", func(s *runBuilder) {
+		}, want: "before any member had applied it"},
+		{name: "a compare with a value and an index was told of one only", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.History[s.do(Operation{Op: CAS, Key: "/w", Prev: "y", PrevIndex: 1, Arg: "z"})].PrevModified = 0
-		}, "reported the current value as"},
-		{"a value alone was compared", func(s *runBuilder) {
+		}, want: "reported the current value as"},
+		{name: "a value alone was compared", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			o := &s.r.History[s.do(Operation{Op: CAS, Key: "/w", Prev: "x", Arg: "z"})]
 			o.PrevIndex = 1
-		}, "it replaces index"},
-		{"a swap of what was not there", func(s *runBuilder) {
+		}, want: "it replaces index"},
+		{name: "a swap of what was not there", describe: func(s *runBuilder) {
 			eachEvent(s, action(actionCAS), func(e *Event) { e.PrevValue = "p1-1" })
-			find(s, CAS, OK).Prev, find(s, CAS, OK).Result = "p1-1", "p1-1"
-		}, "is not valid in the preceding state"},
-		{"a create over what was there", func(s *runBuilder) {
+			find(s, CAS, OK).Prev = "p1-1"
+			find(s, CAS, OK).Result = "p1-1"
+		}, want: "is not valid in the preceding state"},
+		{name: "a create over what was there", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			o := &s.r.History[s.do(Operation{Op: Write, Key: "/w", Arg: "y"})]
 			eachEvent(s, func(e *Event) bool { return e.Value == "y" }, func(e *Event) { e.Action = actionCreate })
-			o.Op, o.Action = Create, actionCreate
-		}, "it creates a key that has existed"},
-		{"expiry of what had no ttl", func(s *runBuilder) {
-			eachEvent(s, func(e *Event) bool { return e.Key == "/a/t" && e.Action != actionExpire }, func(e *Event) { e.Deadline = 0 })
-		}, "had no TTL"},
-		{"expiry before the deadline", func(s *runBuilder) {
-			eachEvent(s, func(e *Event) bool { return e.Key == "/a/t" && e.Action != actionExpire }, func(e *Event) { e.Deadline *= 2 })
-		}, "deadline was cluster time"},
-		{"a read is stale", func(s *runBuilder) {
+			o.Op = Create
+			o.Action = actionCreate
+		}, want: "it creates a key that has existed"},
+		{name: "expiry of what had no ttl", describe: func(s *runBuilder) {
+			eachEvent(s, func(e *Event) bool { return e.Key == "/a/t" && e.Action != actionExpire },
+				func(e *Event) { e.Deadline = 0 })
+		}, want: "had no TTL"},
+		{name: "expiry before the deadline", describe: func(s *runBuilder) {
+			eachEvent(s, func(e *Event) bool { return e.Key == "/a/t" && e.Action != actionExpire },
+				func(e *Event) { e.Deadline *= 2 })
+		}, want: "deadline was cluster time"},
+		{name: "a read is stale", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			i := s.do(Operation{Op: Read, Key: "/w"})
 			s.do(Operation{Op: Write, Key: "/w", Arg: "y"})
 			o := s.r.History[i]
-			o.Call, o.Return = s.now, s.now+5
+			o.Call = s.now
+			o.Return = s.now + 5
 			s.r.History = append(s.r.History, o)
-		}, "had already returned index"},
-		{"a ttl that is shown stands still", func(s *runBuilder) {
+		}, want: "had already returned index"},
+		{name: "a ttl that is shown stands still", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x", TTL: 4})
 			s.pass(2 * time.Second)
 			s.r.History[s.do(Operation{Op: LocalRead, Key: "/w"})].TTLLeft = 4
-		}, "the remaining TTL was 2 s"},
-		{"the ttl of a directory is shown too short", func(s *runBuilder) {
+		}, want: "the remaining TTL was 2 s"},
+		{name: "the ttl of a directory is shown too short", describe: func(s *runBuilder) {
 			s.do(Operation{Op: MakeDir, Key: "/w", TTL: 4})
 			o := &s.r.History[s.do(Operation{Op: List, Key: "/"})]
 			o.Nodes[len(o.Nodes)-1].TTLLeft = 3
-		}, "returned a TTL of 3 s (0 if none) for /w"},
-		{"a change names another entry", func(s *runBuilder) { find(s, Write, OK).RaftIndex++ }, "the response has X-Raft-Index"},
-		{"a change names another term", func(s *runBuilder) { find(s, Write, OK).RaftTerm = 0 }, "the response has X-Raft-Term 0"},
-		{"a read names an entry of another state", func(s *runBuilder) { find(s, Read, OK).RaftIndex-- }, "the store had a different index"},
-		{"a listing names no entry", func(s *runBuilder) { find(s, LocalList, OK).RaftIndex = 0 }, "X-Raft-Index 0 (0 if missing)"},
-		{"a read shows what its index has not", func(s *runBuilder) { find(s, Read, OK).Result = "p1-4" }, "the key held"},
-		{"a read finds what is gone", func(s *runBuilder) {
+		}, want: "returned a TTL of 3 s (0 if none) for /w"},
+		{
+			name:     "a change names another entry",
+			describe: func(s *runBuilder) { find(s, Write, OK).RaftIndex++ },
+			want:     "the response has X-Raft-Index",
+		},
+		{
+			name:     "a change names another term",
+			describe: func(s *runBuilder) { find(s, Write, OK).RaftTerm = 0 },
+			want:     "the response has X-Raft-Term 0",
+		},
+		{
+			name:     "a read names an entry of another state",
+			describe: func(s *runBuilder) { find(s, Read, OK).RaftIndex-- },
+			want:     "the store had a different index",
+		},
+		{
+			name:     "a listing names no entry",
+			describe: func(s *runBuilder) { find(s, LocalList, OK).RaftIndex = 0 },
+			want:     "X-Raft-Index 0 (0 if missing)",
+		},
+		{
+			name:     "a read shows what its index has not",
+			describe: func(s *runBuilder) { find(s, Read, OK).Result = "p1-4" },
+			want:     "the key held",
+		},
+		{name: "a read finds what is gone", describe: func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: Read, Key: "/a/k"})]
-			o.Missing, o.ErrorCode, o.Result = false, 0, "p1-14"
-		}, "returned success"},
-		{"a read misses what is there", func(s *runBuilder) {
+			o.Missing = false
+			o.ErrorCode = 0
+			o.Result = "p1-14"
+		}, want: "returned success"},
+		{name: "a read misses what is there", describe: func(s *runBuilder) {
 			o := find(s, Read, OK)
-			o.Missing, o.Result, o.ModifiedIndex = true, "", 0
-		}, "expected success"},
-		{"a local read shows what its index has not", func(s *runBuilder) { find(s, LocalRead, OK).Result = "p1-1" }, "the key held"},
-		{"a local read is from the future", func(s *runBuilder) {
+			o.Missing = true
+			o.Result = ""
+			o.ModifiedIndex = 0
+		}, want: "expected success"},
+		{
+			name:     "a local read shows what its index has not",
+			describe: func(s *runBuilder) { find(s, LocalRead, OK).Result = "p1-1" },
+			want:     "the key held",
+		},
+		{name: "a local read is from the future", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			i := s.do(Operation{Op: LocalRead, Key: "/w"})
-			s.r.History[i].Call, s.r.History[i].Return = 200*ms, 201*ms
-		}, "before any member had applied it"},
-		{"a listing leaves something out", func(s *runBuilder) {
+			s.r.History[i].Call = 200 * ms
+			s.r.History[i].Return = 201 * ms
+		}, want: "before any member had applied it"},
+		{name: "a listing leaves something out", describe: func(s *runBuilder) {
 			o := find(s, List, OK)
 			o.Nodes = o.Nodes[1:]
-		}, "omitted /q/"},
-		{"a listing shows what is hidden", func(s *runBuilder) {
+		}, want: "omitted /q/"},
+		{name: "a listing shows what is hidden", describe: func(s *runBuilder) {
 			o := find(s, LocalList, OK)
 			o.Nodes = append(o.Nodes, Node{Key: "/a/_hidden", Dir: true, ModifiedIndex: 4, CreatedIndex: 4})
-		}, "not visible"},
-		{"a listing shows an old value", func(s *runBuilder) { find(s, List, OK).Nodes[0].Value = "old" }, "the key held"},
-		{"a listing shows something twice", func(s *runBuilder) {
+		}, want: "not visible"},
+		{
+			name:     "a listing shows an old value",
+			describe: func(s *runBuilder) { find(s, List, OK).Nodes[0].Value = "old" },
+			want:     "the key held",
+		},
+		{name: "a listing shows something twice", describe: func(s *runBuilder) {
 			o := find(s, List, OK)
 			o.Nodes[1] = o.Nodes[0]
-		}, "twice"},
-		{"a refusal that the state does not ask for", func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 2 }, "expected success"},
-		{"a compare that met something else", func(s *runBuilder) { find(s, CAS, Fail).Result = "p1-1" }, "reported the current value as"},
-		{"a refusal of another kind", func(s *runBuilder) { find(s, RemoveDir, Fail).ErrorCode = 100 }, "Directory not empty"},
-		{"expirations are those of another wall clock", func(s *runBuilder) {
+		}, want: "twice"},
+		{
+			name:     "a refusal that the state does not ask for",
+			describe: func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 2 },
+			want:     "expected success",
+		},
+		{
+			name:     "a compare that met something else",
+			describe: func(s *runBuilder) { find(s, CAS, Fail).Result = "p1-1" },
+			want:     "reported the current value as",
+		},
+		{
+			name:     "a refusal of another kind",
+			describe: func(s *runBuilder) { find(s, RemoveDir, Fail).ErrorCode = 100 },
+			want:     "Directory not empty",
+		},
+		{name: "expirations are those of another wall clock", describe: func(s *runBuilder) {
 			s.pass(5 * time.Second)
 			s.elect("n2", 3)
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x", TTL: 9})
 			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Offset += 4e9 })
-		}, "has a wall clock that implies a session start of"},
-		{"a refusal names another key", func(s *runBuilder) { find(s, Create, Fail).Node = "/a" }, "for /a; at index"},
-		{"a missing key is said to be another", func(s *runBuilder) {
+		}, want: "has a wall clock that implies a session start of"},
+		{
+			name:     "a refusal names another key",
+			describe: func(s *runBuilder) { find(s, Create, Fail).Node = "/a" },
+			want:     "for /a; at index",
+		},
+		{name: "a missing key is said to be another", describe: func(s *runBuilder) {
 			s.r.History[s.do(Operation{Op: Read, Key: "/none/below"})].Node = ""
-		}, "that result applies to /none"},
-		{"a watch names an entry of another state", func(s *runBuilder) { s.r.History[s.poll(Operation{Key: "/w"}, func() {})].RaftIndex = 1 }, "the store had a different index"},
-		{"an answer at an index that nobody reached", func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 1000 }, "which no member reached"},
-		{"an in-order key with a wrong name", func(s *runBuilder) {
+		}, want: "that result applies to /none"},
+		{
+			name:     "a watch names an entry of another state",
+			describe: func(s *runBuilder) { s.r.History[s.poll(Operation{Key: "/w"}, func() {})].RaftIndex = 1 },
+			want:     "the store had a different index",
+		},
+		{
+			name:     "an answer at an index that nobody reached",
+			describe: func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 1000 },
+			want:     "which no member reached",
+		},
+		{name: "an in-order key with a wrong name", describe: func(s *runBuilder) {
 			o := find(s, InOrder, OK)
 			eachEvent(s, func(e *Event) bool { return e.Index == o.ModifiedIndex }, func(e *Event) { e.Key = "/q/1" })
 			o.Node = "/q/1"
-		}, "expected the name"},
-		{"an index that nobody saw", func(s *runBuilder) {
+		}, want: "expected the name"},
+		{name: "an index that nobody saw", describe: func(s *runBuilder) {
 			last := s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.do(Operation{Op: Write, Key: "/w", Arg: "y"})
 			s.r.History = append(s.r.History[:last], s.r.History[last+1:]...)
 			n := len(s.r.Commits)
 			s.r.Commits = append(s.r.Commits[:n-6], s.r.Commits[n-3:]...)
-		}, "is missing"},
+		}, want: "is missing"},
 	})
 }
 
@@ -253,7 +341,8 @@ func TestOrderOfACutOffHistory(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 	s.do(Operation{Op: Write, Key: "/w", Arg: "y"})
-	s.r.History, s.r.Whole = s.r.History[:1], false
+	s.r.History = s.r.History[:1]
+	s.r.Whole = false
 	requireGood(t, s.end())
 }
 
@@ -284,7 +373,11 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 		case 1:
 			s.restore(old)
 		}
-		o := Operation{Op: rapid.SampledFrom(kinds).Draw(t, "kind"), Key: rapid.SampledFrom(keys).Draw(t, "key"), Member: at1}
+		o := Operation{
+			Op:     rapid.SampledFrom(kinds).Draw(t, "kind"),
+			Key:    rapid.SampledFrom(keys).Draw(t, "key"),
+			Member: at1,
+		}
 		switch o.Op {
 		case Write, Create, Update, CAS, InOrder:
 			o.Arg = fmt.Sprintf("p-%d", i)
@@ -296,7 +389,8 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 			case 0:
 				o.PrevIndex = uint64(s.k.Index())
 			case 1:
-				o.Prev, o.PrevIndex = "", uint64(s.k.Index())
+				o.Prev = ""
+				o.PrevIndex = uint64(s.k.Index())
 			}
 		}
 		if o.Op == Refresh && !o.compares() && rapid.Bool().Draw(t, "anew") {
@@ -311,7 +405,11 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 		after := s.now + int64(rapid.IntRange(1, 200).Draw(t, "after"))*ms
 		switch {
 		case o.Op == Watch:
-			o.Outcome, o.EtcdIndex, o.RaftIndex, o.RaftTerm, o.Recursive = OK, uint64(s.k.Index()), uint64(s.log), s.session.Term, true
+			o.Outcome = OK
+			o.EtcdIndex = uint64(s.k.Index())
+			o.RaftIndex = uint64(s.log)
+			o.RaftTerm = s.session.Term
+			o.Recursive = true
 			after = s.now + ms
 		case o.Op.Reads():
 			s.look(&o)
@@ -345,12 +443,17 @@ func TestOrderNoticesAnyShiftedRead(t *testing.T) {
 			s.do(Operation{Op: Write, Key: "/r", Arg: fmt.Sprint("v", i)})
 			s.do(Operation{Op: Read, Key: "/r"})
 		}
-		i, j := rapid.IntRange(0, n-1).Draw(rt, "i"), rapid.IntRange(0, n-1).Draw(rt, "j")
+		i := rapid.IntRange(0, n-1).Draw(rt, "i")
+		j := rapid.IntRange(0, n-1).Draw(rt, "j")
 		if i == j {
 			return
 		}
-		a, b := &s.r.History[2*i+1], &s.r.History[2*j+1]
-		a.Result, a.ModifiedIndex, a.CreatedIndex, a.EtcdIndex = b.Result, b.ModifiedIndex, b.CreatedIndex, b.EtcdIndex
+		a := &s.r.History[2*i+1]
+		b := &s.r.History[2*j+1]
+		a.Result = b.Result
+		a.ModifiedIndex = b.ModifiedIndex
+		a.CreatedIndex = b.CreatedIndex
+		a.EtcdIndex = b.EtcdIndex
 		require.NotEmpty(rt, findings(t, s.end(), "order"))
 	})
 }

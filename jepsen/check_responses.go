@@ -64,7 +64,9 @@ func invalidResponse(o *Operation) string {
 	case o.Op.Reads() && !watches(o.Op) && o.Action != "" && o.Action != actionGet:
 		return fmt.Sprintf("returned action %q, which is not valid for a read", o.Action)
 	case o.tooLongForURI():
-		if o.answered() || o.Status != 0 && o.Status != http.StatusRequestURITooLong && o.Status != http.StatusRequestHeaderFieldsTooLarge {
+		if o.answered() ||
+			o.Status != 0 && o.Status != http.StatusRequestURITooLong &&
+				o.Status != http.StatusRequestHeaderFieldsTooLarge {
 			return fmt.Sprintf("has a URI that is too long, but returned status %d and code %d", o.Status, o.ErrorCode)
 		}
 		return ""
@@ -78,7 +80,8 @@ func invalidResponse(o *Operation) string {
 	case o.Unsorted:
 		return "returned unsorted nodes"
 	case o.Status != 0:
-		return fmt.Sprintf("returned status %d, which does not match the response body (code %d): %s", o.Status, o.ErrorCode, o.Error)
+		return fmt.Sprintf("returned status %d, which does not match the response body (code %d): %s",
+			o.Status, o.ErrorCode, o.Error)
 	case o.ErrorCode == 0, o.ErrorCode == code, internal(o.ErrorCode), slices.Contains(codesOf[o.Op], o.ErrorCode),
 		o.OverQuota() && o.mayGrow(), o.ErrorCode == codeRootReadOnly && o.Key == "/" && !o.Op.Reads():
 		return ""

@@ -19,10 +19,12 @@ func (s *serviceCheck) checkReturns() {
 		switch idle := s.run.withoutProgress(back); {
 		case limit == 0:
 		case idle > limit:
-			s.c.add("", back.At+int64(back.Useless), "%s returned at %s, after all faults were healed, and applied nothing for %v although it was behind; the limit is %v with an election timeout of %v",
+			s.c.add("", back.At+int64(back.Useless),
+				"%s returned at %s, after all faults were healed, and applied nothing for %v although it was behind; the limit is %v with an election timeout of %v",
 				back.Member, sec(back.At), idle, limit, s.run.Election)
 		case back.Useless > limit && !s.run.ShortRequests:
-			s.c.add("", back.At+int64(back.Useless), "%s returned at %s, after all faults were healed, and after %v had not caught up with the entries applied before its return; the limit is %v with an election timeout of %v",
+			s.c.add("", back.At+int64(back.Useless),
+				"%s returned at %s, after all faults were healed, and after %v had not caught up with the entries applied before its return; the limit is %v with an election timeout of %v",
 				back.Member, sec(back.At), back.Useless, limit, s.run.Election)
 		}
 	}
@@ -30,10 +32,13 @@ func (s *serviceCheck) checkReturns() {
 
 // withoutProgress returns the longest interval in which a member applied no entries while catching up.
 func (r *Run) withoutProgress(back Return) time.Duration {
-	longest, last, until := int64(0), back.At, back.At+int64(back.Useless)
+	longest := int64(0)
+	last := back.At
+	until := back.At + int64(back.Useless)
 	for i := range r.Commits {
 		if c := &r.Commits[i]; c.Member == back.Member && last < c.At && c.At < until {
-			longest, last = max(longest, c.At-last), c.At
+			longest = max(longest, c.At-last)
+			last = c.At
 		}
 	}
 	return time.Duration(max(longest, until-last))
@@ -57,13 +62,15 @@ type Return struct {
 // Returns lists the members that restarted after the last fault and were not destroyed, in restart order.
 func (r *Run) Returns() []Return {
 	var out []Return
-	newest, seen := map[string]int{}, map[process]bool{}
+	newest := map[string]int{}
+	seen := map[process]bool{}
 	for _, role := range r.Roles {
 		newest[role.Member] = role.Life
 	}
 	for _, role := range r.Roles {
-		at := process{role.Member, role.Life}
-		if !seen[at] && r.QuietAt > 0 && role.At >= r.QuietAt && role.Life == newest[role.Member] && !r.Absent[role.Member] && !r.atOtherAddress(role.Member, role.At) {
+		at := process{member: role.Member, life: role.Life}
+		if !seen[at] && r.QuietAt > 0 && role.At >= r.QuietAt && role.Life == newest[role.Member] &&
+			!r.Absent[role.Member] && !r.atOtherAddress(role.Member, role.At) {
 			out = append(out, r.returned(role))
 		}
 		seen[at] = true
@@ -80,7 +87,9 @@ func (r *Run) atOtherAddress(member string, at int64) bool {
 
 // returned computes a member's Return from the first role that it reported after the restart.
 func (r *Run) returned(first Role) Return {
-	lacks, at, until := uint64(0), first.At, r.End
+	lacks := uint64(0)
+	at := first.At
+	until := r.End
 	for _, c := range r.Commits {
 		if c.At <= first.At {
 			lacks = max(lacks, c.LogIndex)

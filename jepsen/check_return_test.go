@@ -13,11 +13,18 @@ func TestReturns(t *testing.T) {
 	run := func(bend func(*Run)) *Run {
 		r := &Run{
 			QuietAt: 100, End: 1000, Election: 100,
-			Roles: []Role{{"n1", 1, 1, "leader", 2}, {"n3", 1, 1, "follower", 2}, {"n3", 2, 200, "follower", 2}},
+			Roles: []Role{
+				{Member: "n1", Life: 1, At: 1, State: "leader", Term: 2},
+				{Member: "n3", Life: 1, At: 1, State: "follower", Term: 2},
+				{Member: "n3", Life: 2, At: 200, State: "follower", Term: 2},
+			},
 			Commits: []Commit{
-				{Member: "n3", Life: 1, At: 10, LogIndex: 4}, {Member: "n1", Life: 1, At: 20, LogIndex: 9},
-				{Member: "n3", Life: 2, At: 190, LogIndex: 3, Restored: true}, {Member: "n3", Life: 2, At: 210, LogIndex: 8},
-				{Member: "n1", Life: 1, At: 300, LogIndex: 10}, {Member: "n3", Life: 2, At: 450, LogIndex: 9},
+				{Member: "n3", Life: 1, At: 10, LogIndex: 4},
+				{Member: "n1", Life: 1, At: 20, LogIndex: 9},
+				{Member: "n3", Life: 2, At: 190, LogIndex: 3, Restored: true},
+				{Member: "n3", Life: 2, At: 210, LogIndex: 8},
+				{Member: "n1", Life: 1, At: 300, LogIndex: 10},
+				{Member: "n3", Life: 2, At: 450, LogIndex: 9},
 			},
 		}
 		bend(r)
@@ -29,20 +36,52 @@ func TestReturns(t *testing.T) {
 		want []Return
 		red  bool
 	}{
-		{"catches up late", func(*Run) {}, []Return{{"n3", 200, 250}}, true},
-		{"in time", func(r *Run) { r.Election = 125 }, []Return{{"n3", 200, 250}}, false},
-		{"nobody knows what is in time", func(r *Run) { r.Election = 0 }, []Return{{"n3", 200, 250}}, false},
-		{"slowly", func(r *Run) { r.Commits[3].At = 300 }, []Return{{"n3", 200, 250}}, true},
-		{"slowly, with short requests", func(r *Run) { r.Commits[3].At, r.ShortRequests = 300, true }, []Return{{"n3", 200, 250}}, false},
-		{"short requests do not excuse a pause", func(r *Run) { r.ShortRequests = true }, []Return{{"n3", 200, 250}}, true},
-		{"never", func(r *Run) { r.Commits = r.Commits[:5] }, []Return{{"n3", 200, 800}}, true},
-		{"has all of it from its disk", func(r *Run) { r.Commits[2].LogIndex = 9 }, []Return{{"n3", 200, 0}}, false},
-		{"the leader was elected later", func(r *Run) { r.Roles = append(r.Roles, Role{"n1", 1, 400, "leader", 3}) }, []Return{{"n3", 400, 50}}, false},
-		{"an election behind it", func(r *Run) { r.Roles = append(r.Roles, Role{"n1", 1, 460, "leader", 3}) }, []Return{{"n3", 200, 250}}, true},
-		{"among faults", func(r *Run) { r.QuietAt = 201 }, nil, false},
-		{"there was no calm", func(r *Run) { r.QuietAt = 0 }, nil, false},
-		{"was destroyed", func(r *Run) { r.Absent = map[string]bool{"n3": true} }, nil, false},
-		{"died once more", func(r *Run) { r.Roles = append(r.Roles, Role{"n3", 3, 990, "follower", 2}) }, []Return{{"n3", 990, 10}}, false},
+		{name: "catches up late", bend: func(*Run) {}, want: []Return{{Member: "n3", At: 200, Useless: 250}}, red: true},
+		{name: "in time", bend: func(r *Run) { r.Election = 125 }, want: []Return{{Member: "n3", At: 200, Useless: 250}}},
+		{
+			name: "nobody knows what is in time",
+			bend: func(r *Run) { r.Election = 0 },
+			want: []Return{{Member: "n3", At: 200, Useless: 250}},
+		},
+		{
+			name: "slowly",
+			bend: func(r *Run) { r.Commits[3].At = 300 },
+			want: []Return{{Member: "n3", At: 200, Useless: 250}},
+			red:  true,
+		},
+		{name: "slowly, with short requests", bend: func(r *Run) {
+			r.Commits[3].At = 300
+			r.ShortRequests = true
+		}, want: []Return{{Member: "n3", At: 200, Useless: 250}}},
+		{
+			name: "short requests do not excuse a pause",
+			bend: func(r *Run) { r.ShortRequests = true },
+			want: []Return{{Member: "n3", At: 200, Useless: 250}},
+			red:  true,
+		},
+		{
+			name: "never",
+			bend: func(r *Run) { r.Commits = r.Commits[:5] },
+			want: []Return{{Member: "n3", At: 200, Useless: 800}},
+			red:  true,
+		},
+		{
+			name: "has all of it from its disk",
+			bend: func(r *Run) { r.Commits[2].LogIndex = 9 },
+			want: []Return{{Member: "n3", At: 200, Useless: 0}},
+		},
+		{name: "the leader was elected later", bend: func(r *Run) {
+			r.Roles = append(r.Roles, Role{Member: "n1", Life: 1, At: 400, State: "leader", Term: 3})
+		}, want: []Return{{Member: "n3", At: 400, Useless: 50}}},
+		{name: "an election behind it", bend: func(r *Run) {
+			r.Roles = append(r.Roles, Role{Member: "n1", Life: 1, At: 460, State: "leader", Term: 3})
+		}, want: []Return{{Member: "n3", At: 200, Useless: 250}}, red: true},
+		{name: "among faults", bend: func(r *Run) { r.QuietAt = 201 }, want: nil},
+		{name: "there was no calm", bend: func(r *Run) { r.QuietAt = 0 }, want: nil},
+		{name: "was destroyed", bend: func(r *Run) { r.Absent = map[string]bool{"n3": true} }, want: nil},
+		{name: "died once more", bend: func(r *Run) {
+			r.Roles = append(r.Roles, Role{Member: "n3", Life: 3, At: 990, State: "follower", Term: 2})
+		}, want: []Return{{Member: "n3", At: 990, Useless: 10}}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r := run(c.bend)

@@ -32,7 +32,8 @@ func checkPermissions(r *Run, _ Limits) Result {
 		k.managed(&r.Management[i])
 	}
 	if len(r.Access) > 0 {
-		k.log, k.done = newEventLog(r, nil), firstWith(r.Commits)
+		k.log = newEventLog(r, nil)
+		k.done = firstWith(r.Commits)
 		k.checkAccess()
 	}
 	for i := range r.History {
@@ -78,7 +79,8 @@ func (k *permissionCheck) answered(o *Operation) {
 		from--
 	}
 	if !k.allow(o, from, to) {
-		k.c.add(o.Key, o.Return, "%s as %s was served at index %d, log index %d (0 if not reported), but the permissions in effect do not allow it: %s",
+		k.c.add(o.Key, o.Return,
+			"%s as %s was served at index %d, log index %d (0 if not reported), but the permissions in effect do not allow it: %s",
 			k.run.describe(o), whoIs(o.User), o.EtcdIndex, o.RaftIndex, k.rights.between(to, to)[0].Summary())
 	}
 }
@@ -102,7 +104,8 @@ func (k *permissionCheck) checkUnknown(o *Operation) {
 	}
 	k.c.operations++
 	if !k.allow(o, g.LogIndex-1, g.LogIndex) {
-		k.c.add(o.Key, g.At, "%s as %s took effect as event %d at log index %d, but the permissions in effect do not allow it: %s",
+		k.c.add(o.Key, g.At,
+			"%s as %s took effect as event %d at log index %d, but the permissions in effect do not allow it: %s",
 			k.run.describe(o), whoIs(o.User), g.Index, g.LogIndex, k.rights.between(g.LogIndex, g.LogIndex)[0].Summary())
 	}
 }
@@ -135,7 +138,8 @@ func (k *permissionCheck) watched(o *Operation) {
 		}
 		for _, s := range k.rights.between(o.RaftIndex, g.LogIndex-1) {
 			if !s.allows(&later) {
-				k.c.add(o.Key, o.Return, "%s as %s received event %d (%s) from log index %d, but has not had permission since log index %d: %s",
+				k.c.add(o.Key, o.Return,
+					"%s as %s received event %d (%s) from log index %d, but has not had permission since log index %d: %s",
 					k.run.describe(o), whoIs(o.User), g.Index, g.Event, g.LogIndex, s.from, s.Summary())
 				return
 			}
@@ -148,7 +152,8 @@ func (k *permissionCheck) refused(o *Operation) {
 	from, to := k.applied.span(k.run, o)
 	list := k.rights.between(from, to)
 	if !slices.ContainsFunc(list, func(s accessState) bool { return s.denies(o) }) {
-		k.c.add(o.Key, o.Return, "%s as %s was denied, although all permissions in effect from log index %d to %d allow it: %s",
+		k.c.add(o.Key, o.Return,
+			"%s as %s was denied, although all permissions in effect from log index %d to %d allow it: %s",
 			k.run.describe(o), whoIs(o.User), from, to, list[0].Summary())
 	}
 }

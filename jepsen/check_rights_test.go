@@ -16,7 +16,11 @@ import (
 
 // ask applies a change to users and roles, and returns the operation.
 func (s *runBuilder) ask(o Operation, next *kernel.Access) *Operation {
-	o.Process, o.User, o.Member, o.Call, o.Outcome = 2, Root, at1, s.now, OK
+	o.Process = 2
+	o.User = Root
+	o.Member = at1
+	o.Call = s.now
+	o.Outcome = OK
 	s.now += 10 * ms
 	require.Nil(s.t, s.entry(next.Replace())[0].Err)
 	s.now += 10 * ms
@@ -50,21 +54,30 @@ func (s *runBuilder) prepare() {
 
 // hashOf returns a cheap argon2id hash.
 func hashOf(password string) string {
-	return "$argon2id$v=19$m=8,t=1,p=1$c2FsdA$" + base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), []byte("salt"), 1, 8, 1, 32))
+	return "$argon2id$v=19$m=8,t=1,p=1$c2FsdA$" +
+		base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), []byte("salt"), 1, 8, 1, 32))
 }
 
 // allow grants or revokes the visitor's read and write permission on /rights/a.
 func (s *runBuilder) allow(grant bool) {
-	role, both := kernel.Role{Name: visitor}, access.Keys(visitKeys[:1], visitKeys[:1])
+	role := kernel.Role{Name: visitor}
+	both := access.Keys(visitKeys[:1], visitKeys[:1])
 	request := access.RoleRequest{Role: visitor, Revoke: both}
 	if grant {
-		role.Read, role.Write, request = both.KV.Read, both.KV.Write, access.RoleRequest{Role: visitor, Grant: both}
+		role.Read = both.KV.Read
+		role.Write = both.KV.Write
+		request = access.RoleRequest{Role: visitor, Grant: both}
 	}
 	s.ask(putRole(request), s.k.Access().WithRole(role))
 }
 
 func (s *runBuilder) refuse(o Operation) {
-	o.Process, o.Member, o.Call, o.Return, o.Outcome, o.ErrorCode = 3, at1, s.now, s.now+10*ms, Fail, codeUnauthorized
+	o.Process = 3
+	o.Member = at1
+	o.Call = s.now
+	o.Return = s.now + 10*ms
+	o.Outcome = Fail
+	o.ErrorCode = codeUnauthorized
 	s.now += 20 * ms
 	s.r.History = append(s.r.History, o)
 }
@@ -85,7 +98,8 @@ func changesRights(s *runBuilder) {
 		s.watched = []Event{s.last[0].visible()}
 	})
 	s.r.History[len(s.r.History)-1].Events = s.watched
-	s.ask(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"visitor"}`, Result: "t"}, s.k.Access().WithToken(kernel.Token{ID: "t", Hash: "h", Role: visitor}, 0))
+	s.ask(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"visitor"}`, Result: "t"},
+		s.k.Access().WithToken(kernel.Token{ID: "t", Hash: "h", Role: visitor}, 0))
 	s.do(Operation{Op: Read, Key: "/rights/a", User: "token t"})
 	s.ask(Operation{Op: DeleteAccess, Key: "/tokens/t"}, s.k.Access().WithoutToken("t"))
 	s.refuse(Operation{Op: Read, Key: "/rights/a", User: "token t"})
@@ -110,29 +124,63 @@ func TestRightsTellsApart(t *testing.T) {
 		return nil
 	}
 	tellsApart(t, "rights", changesRights, []bend{
-		{"a write without the right", func(s *runBuilder) { s.do(Operation{Op: Write, Key: "/rights/b", Arg: "9", User: visitor}) }, "do not allow it"},
-		{"a write without the right and without an answer", func(s *runBuilder) {
+		{
+			name:     "a write without the right",
+			describe: func(s *runBuilder) { s.do(Operation{Op: Write, Key: "/rights/b", Arg: "9", User: visitor}) },
+			want:     "do not allow it",
+		},
+		{name: "a write without the right and without an answer", describe: func(s *runBuilder) {
 			s.forgetAnswer(s.do(Operation{Op: Write, Key: "/rights/b", Arg: "9", User: visitor})).User = visitor
-		}, "took effect"},
-		{"a read of a user that there is not", func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/a", User: absent}) }, "do not allow it"},
-		{"a read with a revoked token", func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/a", User: "token t"}) }, "do not allow it"},
-		{"who does not exist learns that there is no key", func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/x", User: absent}) }, "do not allow it"},
-		{"a listing of more than may be seen", func(s *runBuilder) { s.do(Operation{Op: List, Key: "/rights", User: visitor}) }, "do not allow it"},
-		{"a read with an old password", func(s *runBuilder) {
-			s.ask(putUser(access.UserRequest{User: visitor, Password: otherPassword}), s.k.Access().WithUser(kernel.User{Name: visitor, Password: hashOf(otherPassword), Roles: []string{visitor}}))
+		}, want: "took effect"},
+		{
+			name:     "a read of a user that there is not",
+			describe: func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/a", User: absent}) },
+			want:     "do not allow it",
+		},
+		{
+			name:     "a read with a revoked token",
+			describe: func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/a", User: "token t"}) },
+			want:     "do not allow it",
+		},
+		{
+			name:     "who does not exist learns that there is no key",
+			describe: func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/rights/x", User: absent}) },
+			want:     "do not allow it",
+		},
+		{
+			name:     "a listing of more than may be seen",
+			describe: func(s *runBuilder) { s.do(Operation{Op: List, Key: "/rights", User: visitor}) },
+			want:     "do not allow it",
+		},
+		{name: "a read with an old password", describe: func(s *runBuilder) {
+			s.ask(putUser(access.UserRequest{User: visitor, Password: otherPassword}),
+				s.k.Access().WithUser(kernel.User{
+					Name:     visitor,
+					Password: hashOf(otherPassword),
+					Roles:    []string{visitor},
+				}))
 			s.do(Operation{Op: Read, Key: "/rights/a", User: visitor})
-		}, "do not allow it"},
-		{"a change that sets another password", func(s *runBuilder) {
-			s.ask(putUser(access.UserRequest{User: visitor, Password: otherPassword}), s.k.Access().WithUser(kernel.User{Name: visitor, Password: hashOf("x"), Roles: []string{visitor}}))
-		}, "no authorized client"},
-		{"a deleted role that its user keeps", func(s *runBuilder) {
+		}, want: "do not allow it"},
+		{name: "a change that sets another password", describe: func(s *runBuilder) {
+			s.ask(putUser(access.UserRequest{User: visitor, Password: otherPassword}),
+				s.k.Access().WithUser(kernel.User{Name: visitor, Password: hashOf("x"), Roles: []string{visitor}}))
+		}, want: "no authorized client"},
+		{name: "a deleted role that its user keeps", describe: func(s *runBuilder) {
 			next := s.k.Access().WithoutRole(visitor)
 			next.Users = s.k.Access().Users
 			s.ask(Operation{Op: DeleteAccess, Key: "/roles/" + visitor}, next)
-		}, "no authorized client"},
-		{"a write with permission to read", func(s *runBuilder) { s.do(Operation{Op: Write, Key: "/rights/a", Arg: "9"}) }, "do not allow it"},
-		{"a watch without the right", func(s *runBuilder) { at(s, Watch, visitor).User = absent }, "started at"},
-		{"an event after the right was taken away", func(s *runBuilder) {
+		}, want: "no authorized client"},
+		{
+			name:     "a write with permission to read",
+			describe: func(s *runBuilder) { s.do(Operation{Op: Write, Key: "/rights/a", Arg: "9"}) },
+			want:     "do not allow it",
+		},
+		{
+			name:     "a watch without the right",
+			describe: func(s *runBuilder) { at(s, Watch, visitor).User = absent },
+			want:     "started at",
+		},
+		{name: "an event after the right was taken away", describe: func(s *runBuilder) {
 			log := uint64(s.log)
 			s.poll(Operation{Key: "/rights/a", User: visitor, RaftIndex: log}, func() {
 				s.allow(false)
@@ -141,16 +189,33 @@ func TestRightsTellsApart(t *testing.T) {
 				s.watched = []Event{s.last[0].visible()}
 			})
 			s.r.History[len(s.r.History)-1].Events = s.watched
-		}, "received event"},
-		{"a refusal in spite of the right", func(s *runBuilder) { s.refuse(Operation{Op: Read, Key: "/rights/a", User: visitor}) }, "was denied"},
-		{"a change that nobody asked for", func(s *runBuilder) { s.r.Management = s.r.Management[:len(s.r.Management)-1] }, "no authorized client"},
-		{"a change that did not take place", func(s *runBuilder) {
+		}, want: "received event"},
+		{
+			name:     "a refusal in spite of the right",
+			describe: func(s *runBuilder) { s.refuse(Operation{Op: Read, Key: "/rights/a", User: visitor}) },
+			want:     "was denied",
+		},
+		{
+			name:     "a change that nobody asked for",
+			describe: func(s *runBuilder) { s.r.Management = s.r.Management[:len(s.r.Management)-1] },
+			want:     "no authorized client",
+		},
+		{name: "a change that did not take place", describe: func(s *runBuilder) {
 			o := s.r.Management[3]
-			o.Call, o.Return = s.now, s.now+ms
+			o.Call = s.now
+			o.Return = s.now + ms
 			s.r.Management = append(s.r.Management, o)
-		}, "no member applied"},
-		{"a restore that keeps the users", func(s *runBuilder) { s.r.Access = s.r.Access[:len(s.r.Access)-len(memberNames)] }, "differs from the users and roles in its archive"},
-		{"members that disagree", func(s *runBuilder) { s.r.Access[len(s.r.Access)-1].Is.Enabled = false }, "members disagree"},
+		}, want: "no member applied"},
+		{
+			name:     "a restore that keeps the users",
+			describe: func(s *runBuilder) { s.r.Access = s.r.Access[:len(s.r.Access)-len(memberNames)] },
+			want:     "differs from the users and roles in its archive",
+		},
+		{
+			name:     "members that disagree",
+			describe: func(s *runBuilder) { s.r.Access[len(s.r.Access)-1].Is.Enabled = false },
+			want:     "members disagree",
+		},
 	})
 }
 
@@ -162,7 +227,8 @@ func TestChangeInTheEntryOfARestore(t *testing.T) {
 	old := s.archive()
 	s.prepare()
 	s.restore(old)
-	swap, reported := uint64(s.log)-1, len(s.r.Access)
+	swap := uint64(s.log) - 1
+	reported := len(s.r.Access)
 	s.allow(true)
 	for i := reported; i < len(s.r.Access); i++ {
 		s.r.Access[i].LogIndex = swap
@@ -191,7 +257,8 @@ func TestSpan(t *testing.T) {
 	s.do(Operation{Op: Write, Key: "/a", Arg: "0"})
 	s.do(Operation{Op: Write, Key: "/a", Arg: "1"})
 	r := s.end()
-	p, o := newProgress(r), &Operation{Member: at1, Call: s.now, Return: s.now}
+	p := newProgress(r)
+	o := &Operation{Member: at1, Call: s.now, Return: s.now}
 	from, to := p.span(r, o)
 	assert.Equal(t, []uint64{uint64(s.log), uint64(s.log)}, []uint64{from, to})
 	p.members["n3"] = p.members["n3"][:1]
@@ -227,11 +294,20 @@ func TestAmbiguousCause(t *testing.T) {
 	s.allow(true)
 	first := len(s.r.Management)
 	s.allow(true) // changes nothing, as would setting the visitor's current password
-	rehashed := "$argon2id$v=19$m=8,t=1,p=1$cGVwcGVy$" + base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(visitor), []byte("pepper"), 1, 8, 1, 32))
-	s.ask(putUser(access.UserRequest{User: visitor, Password: visitor}), s.k.Access().WithUser(kernel.User{Name: visitor, Password: rehashed, Roles: []string{visitor}}))
+	rehashed := "$argon2id$v=19$m=8,t=1,p=1$cGVwcGVy$" +
+		base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(visitor), []byte("pepper"), 1, 8, 1, 32))
+	s.ask(putUser(access.UserRequest{User: visitor, Password: visitor}), s.k.Access().WithUser(kernel.User{
+		Name:     visitor,
+		Password: rehashed,
+		Roles:    []string{visitor},
+	}))
 	r := s.end()
-	grant, password := &r.Management[first], &r.Management[first+1]
-	grant.Outcome, password.Outcome, password.Call, password.Return = Unknown, Unknown, grant.Call, grant.Return-1
+	grant := &r.Management[first]
+	password := &r.Management[first+1]
+	grant.Outcome = Unknown
+	password.Outcome = Unknown
+	password.Call = grant.Call
+	password.Return = grant.Return - 1
 	*grant, *password = *password, *grant
 	assert.Empty(t, findings(t, r, "rights"))
 	r.Management = r.Management[:first+1]

@@ -20,7 +20,8 @@ func (s *runBuilder) answerSave() *fasthttp.Response {
 	var answer fasthttp.Response
 	state := s.k.Snapshot()
 	answer.Header.Set("X-Consul-Index", uintString(uint64(s.log)))
-	require.NoError(s.t, archive.Write(answer.BodyWriter(), state, archive.NewMeta(state, s.session.Term, 1, time.Unix(0, 0)), nil))
+	require.NoError(s.t,
+		archive.Write(answer.BodyWriter(), state, archive.NewMeta(state, s.session.Term, 1, time.Unix(0, 0)), nil))
 	return &answer
 }
 
@@ -45,21 +46,41 @@ func TestSavedTellsApart(t *testing.T) {
 		return func(s *runBuilder) { change(&s.r.History[3]) }
 	}
 	tellsApart(t, "order", savesStates, []bend{
-		{"without a hidden key", second(func(o *Operation) { o.Nodes = o.Nodes[:len(o.Nodes)-1] }), "and omitted"},
-		{"a key twice", second(func(o *Operation) { o.Nodes = append(o.Nodes, o.Nodes[0]) }), "including duplicates"},
-		{"the value before", second(func(o *Operation) { o.Nodes[len(o.Nodes)-1].Value = "p1-0" }), `= "p1-0"`},
-		{"without a deadline", second(func(o *Operation) {
+		{
+			name:     "without a hidden key",
+			describe: second(func(o *Operation) { o.Nodes = o.Nodes[:len(o.Nodes)-1] }),
+			want:     "and omitted",
+		},
+		{
+			name:     "a key twice",
+			describe: second(func(o *Operation) { o.Nodes = append(o.Nodes, o.Nodes[0]) }),
+			want:     "including duplicates",
+		},
+		{
+			name:     "the value before",
+			describe: second(func(o *Operation) { o.Nodes[len(o.Nodes)-1].Value = "p1-0" }),
+			want:     `= "p1-0"`,
+		},
+		{name: "without a deadline", describe: second(func(o *Operation) {
 			for i := range o.Nodes {
 				o.Nodes[i].Deadline = 0
 			}
-		}), "with deadline"},
-		{"without events", second(func(o *Operation) { o.Events = nil }), "contains 0 events"},
-		{"another event", second(func(o *Operation) { o.Events[0].Value = "p1-0" }), "in its history, but event 1 is"},
-		{"another term", second(func(o *Operation) { o.RaftTerm++ }), "no member applied that entry"},
-		{"an old state", func(s *runBuilder) {
-			o, old := &s.r.History[len(s.r.History)-1], s.r.History[3]
-			o.EtcdIndex, o.RaftIndex, o.Nodes, o.Events = old.EtcdIndex, old.RaftIndex, old.Nodes, old.Events
-		}, "had already returned index"},
+		}), want: "with deadline"},
+		{name: "without events", describe: second(func(o *Operation) { o.Events = nil }), want: "contains 0 events"},
+		{
+			name:     "another event",
+			describe: second(func(o *Operation) { o.Events[0].Value = "p1-0" }),
+			want:     "in its history, but event 1 is",
+		},
+		{name: "another term", describe: second(func(o *Operation) { o.RaftTerm++ }), want: "no member applied that entry"},
+		{name: "an old state", describe: func(s *runBuilder) {
+			o := &s.r.History[len(s.r.History)-1]
+			old := s.r.History[3]
+			o.EtcdIndex = old.EtcdIndex
+			o.RaftIndex = old.RaftIndex
+			o.Nodes = old.Nodes
+			o.Events = old.Events
+		}, want: "had already returned index"},
 	})
 }
 

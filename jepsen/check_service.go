@@ -76,7 +76,7 @@ func (s *serviceCheck) findResponses() {
 	for i := range s.run.History {
 		if o := &s.run.History[i]; o.answered() {
 			for _, member := range []string{s.run.member(o.Member), ""} {
-				at := answering{member, serviceOf(o.Op)}
+				at := answering{member: member, service: serviceOf(o.Op)}
 				s.answers[at] = append(s.answers[at], o.Return)
 			}
 		}
@@ -95,7 +95,8 @@ func (s *serviceCheck) rejectedAsBusy(o *Operation) bool {
 	if !strings.Contains(o.Error, overloaded) {
 		return false
 	}
-	member, service := s.run.member(o.Member), serviceOf(o.Op)
+	member := s.run.member(o.Member)
+	service := serviceOf(o.Op)
 	if s.answeredBy(member, o, time.Second) {
 		return true
 	}
@@ -111,7 +112,7 @@ const admissionTimeout = 5 * time.Second
 // answeredBy reports whether member (or any member, if empty) served a request of the same kind as o between o.Call and
 // o.Return+after.
 func (s *serviceCheck) answeredBy(member string, o *Operation, after time.Duration) bool {
-	list := s.answers[answering{member, serviceOf(o.Op)}]
+	list := s.answers[answering{member: member, service: serviceOf(o.Op)}]
 	i, _ := slices.BinarySearch(list, o.Call)
 	return i < len(list) && list[i] <= o.Return+int64(after)
 }
@@ -205,7 +206,9 @@ func (s *serviceCheck) check() {
 		if !s.run.Whole && last[o.Client()] == o.Call {
 			continue // the operation may have been in progress when the run was stopped
 		}
-		if !o.answered() && (restoring(o.Op) || o.Op == Backup || o.Conduct.GivesUp() || o.KeptConn || o.Process >= Places || o.tooLongForURI()) {
+		if !o.answered() &&
+			(restoring(o.Op) || o.Op == Backup || o.Conduct.GivesUp() || o.KeptConn || o.Process >= Places ||
+				o.tooLongForURI()) {
 			// Skip expected failures: backups and restores wait for each other, the client may have abandoned the
 			// request, an idle connection may have been closed, or the request was pipelined behind another.
 			continue
@@ -217,7 +220,8 @@ func (s *serviceCheck) check() {
 			continue
 		}
 		s.c.operations++
-		at, all := row{o.Process, member, serviceOf(o.Op)}, row{o.Process, member, ""}
+		at := row{process: o.Process, member: member, service: serviceOf(o.Op)}
+		all := row{process: o.Process, member: member, service: ""}
 		if o.answered() {
 			delete(failed, at)
 			delete(told, at)
@@ -225,8 +229,8 @@ func (s *serviceCheck) check() {
 		}
 		if o.Call-silent[all] > int64(unasked) {
 			for _, service := range services {
-				delete(failed, row{o.Process, member, service})
-				delete(told, row{o.Process, member, service})
+				delete(failed, row{process: o.Process, member: member, service: service})
+				delete(told, row{process: o.Process, member: member, service: service})
 			}
 		}
 		silent[all] = o.Return
@@ -267,6 +271,8 @@ func countWithoutHeaders(list []*Operation) (n int) {
 
 func (s *serviceCheck) describe(at row, list []*Operation, why string) {
 	first, last := list[0], list[len(list)-1]
-	s.c.add(last.Key, last.Return, "p%d got no response to %d consecutive requests for %s on %s between %s and %s, although all faults were healed at %s; %s. Last request: %s: %s",
-		at.process, len(list), at.service, at.member, sec(first.Call), sec(last.Return), sec(s.run.QuietAt), why, s.run.describe(last), last.Error)
+	s.c.add(last.Key, last.Return,
+		"p%d got no response to %d consecutive requests for %s on %s between %s and %s, although all faults were healed at %s; %s. Last request: %s: %s",
+		at.process, len(list), at.service, at.member, sec(first.Call), sec(last.Return), sec(s.run.QuietAt), why,
+		s.run.describe(last), last.Error)
 }

@@ -103,7 +103,15 @@ func served(s *runBuilder) {
 	for range 4 {
 		s.fail(Operation{Op: Watch, Key: "/s"}, time.Second, 300).Error = tooManyWatchers
 	}
-	s.r.History = append(s.r.History, Operation{Op: Stream, Key: "/s", Process: 2, Member: at1, Call: began, Return: s.now, Outcome: OK})
+	s.r.History = append(s.r.History, Operation{
+		Op:      Stream,
+		Key:     "/s",
+		Process: 2,
+		Member:  at1,
+		Call:    began,
+		Return:  s.now,
+		Outcome: OK,
+	})
 	// The connection of a client that never reads stays open.
 	s.fail(Operation{Op: Stream, Key: "/s", Member: at3, Process: 2, Conduct: NeverReads}, 0, 0)
 	for range 4 {
@@ -130,7 +138,10 @@ func (s *runBuilder) fail(o Operation, took time.Duration, code int) *Operation 
 	if o.Member == "" {
 		o.Member = at1
 	}
-	o.Outcome, o.Call, o.ErrorCode, o.Error = Unknown, s.now, code, "no answer"
+	o.Outcome = Unknown
+	o.Call = s.now
+	o.ErrorCode = code
+	o.Error = "no answer"
 	if o.Op.Reads() {
 		o.Outcome = Fail
 	}
@@ -158,79 +169,103 @@ func TestServiceTellsApart(t *testing.T) {
 		}
 	}
 	tellsApart(t, "service", served, []bend{
-		{"a member that does not take writes", row(Operation{Op: Write, Key: "/s", Arg: "x"}, 4, 600*time.Millisecond), "3 consecutive requests for writes"},
-		{"a queue that is always full", func(s *runBuilder) {
+		{
+			name:     "a member that does not take writes",
+			describe: row(Operation{Op: Write, Key: "/s", Arg: "x"}, 4, 600*time.Millisecond),
+			want:     "3 consecutive requests for writes",
+		},
+		{name: "a queue that is always full", describe: func(s *runBuilder) {
 			for range 4 {
 				s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, time.Second, 300).Error = overloaded
 			}
-		}, "for writes"},
-		{"a member that never gets a place at its leader", func(s *runBuilder) {
+		}, want: "for writes"},
+		{name: "a member that never gets a place at its leader", describe: func(s *runBuilder) {
 			for range 12 {
 				s.fail(Operation{Op: Read, Key: "/s", Member: at2}, 600*time.Millisecond, 300).Error = overloaded
 				s.do(Operation{Op: Read, Key: "/s", Process: 2})
 			}
-		}, "for quorum reads on n2"},
-		{"a member that counts watches that have ended", func(s *runBuilder) {
+		}, want: "for quorum reads on n2"},
+		{name: "a member that counts watches that have ended", describe: func(s *runBuilder) {
 			for range 4 {
 				s.fail(Operation{Op: Watch, Key: "/s"}, time.Second, 300).Error = tooManyWatchers
 			}
-		}, "for watches"},
-		{"a member that counts snapshots that were sent", func(s *runBuilder) {
+		}, want: "for watches"},
+		{name: "a member that counts snapshots that were sent", describe: func(s *runBuilder) {
 			for range 4 {
 				s.fail(Operation{Op: Save, Key: "/"}, time.Second, 0).Error = tooManySaves
 			}
-		}, "for quorum reads"},
-		{"a member that does not read", row(Operation{Op: List, Key: "/s", Member: at2}, 3, 700*time.Millisecond), "for quorum reads on n2"},
-		{"a member that never shows its own view", row(Operation{Op: LocalRead, Key: "/s", Member: at2}, 3, 700*time.Millisecond), "local reads on n2"},
-		{"a member that is never ready for watches", row(Operation{Op: Watch, Key: "/s", Member: at2}, 20, 100*time.Millisecond), "for watches on n2"},
-		{"long impatience", row(Operation{Op: Read, Key: "/s"}, 20, 100*time.Millisecond), "consecutive requests"},
-		{"elections without end", func(s *runBuilder) {
+		}, want: "for quorum reads"},
+		{
+			name:     "a member that does not read",
+			describe: row(Operation{Op: List, Key: "/s", Member: at2}, 3, 700*time.Millisecond),
+			want:     "for quorum reads on n2",
+		},
+		{
+			name:     "a member that never shows its own view",
+			describe: row(Operation{Op: LocalRead, Key: "/s", Member: at2}, 3, 700*time.Millisecond),
+			want:     "local reads on n2",
+		},
+		{
+			name:     "a member that is never ready for watches",
+			describe: row(Operation{Op: Watch, Key: "/s", Member: at2}, 20, 100*time.Millisecond),
+			want:     "for watches on n2",
+		},
+		{name: "long impatience", describe: row(Operation{Op: Read, Key: "/s"}, 20, 100*time.Millisecond), want: "consecutive requests"},
+		{name: "elections without end", describe: func(s *runBuilder) {
 			for range 8 {
 				s.fail(Operation{Op: Read, Key: "/s", Member: at2}, 700*time.Millisecond, 300)
 				s.role("n2", "candidate", 3)
 			}
-		}, "may last at most 5s"},
-		{"pauses that are not long", func(s *runBuilder) {
+		}, want: "may last at most 5s"},
+		{name: "pauses that are not long", describe: func(s *runBuilder) {
 			for range 4 {
 				s.fail(Operation{Op: Read, Key: "/s"}, 400*time.Millisecond, 300)
 				s.now += 1900 * ms
 			}
-		}, "to 3 consecutive requests for quorum reads"},
-		{"a member that is silent to one thing after another", func(s *runBuilder) {
+		}, want: "to 3 consecutive requests for quorum reads"},
+		{name: "a member that is silent to one thing after another", describe: func(s *runBuilder) {
 			for range 3 { // long gaps between requests of the same kind
 				s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, 1200*time.Millisecond, 0)
 				s.fail(Operation{Op: Read, Key: "/s"}, 1200*time.Millisecond, 0)
 				s.fail(Operation{Op: LocalRead, Key: "/s"}, 1200*time.Millisecond, 0)
 			}
-		}, "to 3 consecutive requests for writes"},
-		{"silence goes on after a pause", func(s *runBuilder) {
+		}, want: "to 3 consecutive requests for writes"},
+		{name: "silence goes on after a pause", describe: func(s *runBuilder) {
 			write := row(Operation{Op: Write, Key: "/s", Arg: "x"}, 2, time.Second)
 			write(s)
 			s.pass(3 * time.Second)
 			write(s)
 			write(s)
-		}, "to 3 consecutive requests for writes"},
-		{"watches without a head", headlessOf(Watch, Watch), "to 2 consecutive requests for watches"},
-		{"streams without a head", headlessOf(Stream, Stream), "starting index immediately"},
-		{"a watch and a stream without a head", headlessOf(Watch, Stream), "starting index immediately"},
-		{"a watch without a head, one broken off, one without a head", func(s *runBuilder) {
+		}, want: "to 3 consecutive requests for writes"},
+		{name: "watches without a head", describe: headlessOf(Watch, Watch), want: "to 2 consecutive requests for watches"},
+		{name: "streams without a head", describe: headlessOf(Stream, Stream), want: "starting index immediately"},
+		{name: "a watch and a stream without a head", describe: headlessOf(Watch, Stream), want: "starting index immediately"},
+		{name: "a watch without a head, one broken off, one without a head", describe: func(s *runBuilder) {
 			s.fail(Operation{Op: Watch, Key: "/s"}, 2*time.Second, 0)
 			s.fail(Operation{Op: Watch, Key: "/s"}, 0, 0)
 			s.fail(Operation{Op: Watch, Key: "/s"}, 2*time.Second, 0)
-		}, "starting index immediately"},
-		{"polls without X-Etcd-Index", func(s *runBuilder) {
+		}, want: "starting index immediately"},
+		{name: "polls without X-Etcd-Index", describe: func(s *runBuilder) {
 			for range 2 {
 				s.fail(Operation{Op: Watch, Key: "/s"}, 3*time.Second, 0).Outcome = OK
 			}
-		}, "starting index immediately"},
-		{"a client that pauses, but waits for the answer", row(Operation{Op: Read, Key: "/s", Conduct: Pauses}, 4, 600*time.Millisecond), "for quorum reads"},
-		{"others are not served while a client does not read", func(s *runBuilder) {
+		}, want: "starting index immediately"},
+		{
+			name:     "a client that pauses, but waits for the answer",
+			describe: row(Operation{Op: Read, Key: "/s", Conduct: Pauses}, 4, 600*time.Millisecond),
+			want:     "for quorum reads",
+		},
+		{name: "others are not served while a client does not read", describe: func(s *runBuilder) {
 			for range 3 {
 				s.fail(Operation{Op: Read, Key: "/s", Process: 2, Conduct: NeverReads}, 0, 0)
 				s.fail(Operation{Op: Read, Key: "/s"}, time.Second, 0)
 			}
-		}, "p1 got no response to 3 consecutive requests for quorum reads"},
-		{"who was destroyed is asked for after all", func(s *runBuilder) { s.r.Absent = nil }, "on n3"},
+		}, want: "p1 got no response to 3 consecutive requests for quorum reads"},
+		{
+			name:     "who was destroyed is asked for after all",
+			describe: func(s *runBuilder) { s.r.Absent = nil },
+			want:     "on n3",
+		},
 	})
 }
 
@@ -239,60 +274,115 @@ func TestAnswersTellsApart(t *testing.T) {
 	refused := func(k Kind, code int) func(*runBuilder) {
 		return func(s *runBuilder) {
 			o := &s.r.History[0]
-			*o = Operation{Process: 1, Call: o.Call, Return: o.Return, Op: k, Key: "/a/k", Outcome: Fail, ErrorCode: code, EtcdIndex: 3, Member: at1}
+			*o = Operation{
+				Process:   1,
+				Call:      o.Call,
+				Return:    o.Return,
+				Op:        k,
+				Key:       "/a/k",
+				Outcome:   Fail,
+				ErrorCode: code,
+				EtcdIndex: 3,
+				Member:    at1,
+			}
 		}
 	}
 	tellsApart(t, "answers", served, []bend{
-		{"a write finds nothing", refused(Write, 100), "code 100, which is not defined"},
-		{"a write compares", refused(Write, 101), "code 101, which is not defined"},
-		{"a write finds something", refused(Write, 105), "code 105, which is not defined"},
-		{"a write to the root", refused(Write, 107), "code 107, which is not defined"},
-		{"a create finds nothing", refused(Create, 100), "code 100, which is not defined"},
-		{"a post finds something", refused(InOrder, 105), "code 105, which is not defined"},
-		{"a delete finds a directory that is not empty", refused(Delete, 108), "code 108, which is not defined"},
-		{"a read of a directory", refused(Read, 102), "code 102, which is not defined"},
-		{"a read of cleared events", refused(Read, 401), "code 401, which is not defined"},
-		{"a refresh without a ttl", refused(Refresh, 212), "code 212, which is not defined"},
-		{"an invalid field", refused(CAS, 209), "code 209, which is not defined"},
-		{"an invalid parameter is ignored", func(s *runBuilder) { find(s, Write, OK).Ways = "close,ttl=1s" }, "invalid parameter ttl=1s, but returned code 0"},
-		{"another parameter is blamed", func(s *runBuilder) {
+		{name: "a write finds nothing", describe: refused(Write, 100), want: "code 100, which is not defined"},
+		{name: "a write compares", describe: refused(Write, 101), want: "code 101, which is not defined"},
+		{name: "a write finds something", describe: refused(Write, 105), want: "code 105, which is not defined"},
+		{name: "a write to the root", describe: refused(Write, 107), want: "code 107, which is not defined"},
+		{name: "a create finds nothing", describe: refused(Create, 100), want: "code 100, which is not defined"},
+		{name: "a post finds something", describe: refused(InOrder, 105), want: "code 105, which is not defined"},
+		{name: "a delete finds a directory that is not empty", describe: refused(Delete, 108), want: "code 108, which is not defined"},
+		{name: "a read of a directory", describe: refused(Read, 102), want: "code 102, which is not defined"},
+		{name: "a read of cleared events", describe: refused(Read, 401), want: "code 401, which is not defined"},
+		{name: "a refresh without a ttl", describe: refused(Refresh, 212), want: "code 212, which is not defined"},
+		{name: "an invalid field", describe: refused(CAS, 209), want: "code 209, which is not defined"},
+		{
+			name:     "an invalid parameter is ignored",
+			describe: func(s *runBuilder) { find(s, Write, OK).Ways = "close,ttl=1s" },
+			want:     "invalid parameter ttl=1s, but returned code 0",
+		},
+		{name: "another parameter is blamed", describe: func(s *runBuilder) {
 			refused(Read, 202)(s)
 			s.r.History[0].Ways = "prevIndex=-1"
-		}, "invalid parameter prevIndex=-1, but returned code 202"},
-		{"a value that is too long is accepted", func(s *runBuilder) { s.r.History[0].Arg = values.Long("a", values.MaxBytes) }, "has a value that is too long, but returned status 0 and code 0"},
-		{"a value that is too long is refused for its key", func(s *runBuilder) {
+		}, want: "invalid parameter prevIndex=-1, but returned code 202"},
+		{
+			name:     "a value that is too long is accepted",
+			describe: func(s *runBuilder) { s.r.History[0].Arg = values.Long("a", values.MaxBytes) },
+			want:     "has a value that is too long, but returned status 0 and code 0",
+		},
+		{name: "a value that is too long is refused for its key", describe: func(s *runBuilder) {
 			refused(Write, 102)(s)
 			s.r.History[0].Arg = values.Long("a", values.MaxBytes)
-		}, "status 0 and code 102"},
-		{"a URI that is too long is accepted", func(s *runBuilder) {
-			s.r.History[0].Op, s.r.History[0].Prev = CAD, values.Long("a", 20_000)
-		}, "has a URI that is too long"},
-		{"a watch of what is missing", refused(Watch, 100), "code 100, which is not defined"},
-		{"a refusal with the status of a member in trouble", func(s *runBuilder) {
+		}, want: "status 0 and code 102"},
+		{name: "a URI that is too long is accepted", describe: func(s *runBuilder) {
+			s.r.History[0].Op = CAD
+			s.r.History[0].Prev = values.Long("a", 20_000)
+		}, want: "has a URI that is too long"},
+		{name: "a watch of what is missing", describe: refused(Watch, 100), want: "code 100, which is not defined"},
+		{name: "a refusal with the status of a member in trouble", describe: func(s *runBuilder) {
 			refused(Write, 102)(s)
 			s.r.History[0].Status = 500
-		}, "status 500, which does not match the response body (code 102)"},
-		{"nothing found, and too slow", func(s *runBuilder) {
+		}, want: "status 500, which does not match the response body (code 102)"},
+		{name: "nothing found, and too slow", describe: func(s *runBuilder) {
 			refused(Delete, 100)(s)
 			s.r.History[0].Status = 408
-		}, "status 408, which does not match the response body (code 100)"},
-		{"an unknown change that was refused", func(s *runBuilder) {
+		}, want: "status 408, which does not match the response body (code 100)"},
+		{name: "an unknown change that was refused", describe: func(s *runBuilder) {
 			s.fail(Operation{Op: CAS, Key: "/s", Prev: "a", Arg: "b"}, 0, 101).Status = 503
-		}, "status 503"},
-		{"a read that sets", func(s *runBuilder) { find(s, Read, OK).Action = "set" }, `action "set"`},
-		{"a local read that expires", func(s *runBuilder) { find(s, LocalRead, OK).Action = "expire" }, `action "expire"`},
-		{"a listing with another word", func(s *runBuilder) { find(s, List, OK).Action = "list" }, `action "list"`},
-		{"a local listing that creates", func(s *runBuilder) { find(s, LocalList, OK).Action = "create" }, `action "create"`},
-		{"a listing that is not sorted", func(s *runBuilder) { find(s, List, OK).Unsorted = true }, "unsorted nodes"},
-		{"a status that does not fit", func(s *runBuilder) { find(s, Write, OK).Status = 201 }, "status 201"},
-		{"no answer of the API", func(s *runBuilder) { s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, 0, 0).Status = 404 }, "status 404"},
+		}, want: "status 503"},
+		{
+			name:     "a read that sets",
+			describe: func(s *runBuilder) { find(s, Read, OK).Action = "set" },
+			want:     `action "set"`,
+		},
+		{
+			name:     "a local read that expires",
+			describe: func(s *runBuilder) { find(s, LocalRead, OK).Action = "expire" },
+			want:     `action "expire"`,
+		},
+		{
+			name:     "a listing with another word",
+			describe: func(s *runBuilder) { find(s, List, OK).Action = "list" },
+			want:     `action "list"`,
+		},
+		{
+			name:     "a local listing that creates",
+			describe: func(s *runBuilder) { find(s, LocalList, OK).Action = "create" },
+			want:     `action "create"`,
+		},
+		{
+			name:     "a listing that is not sorted",
+			describe: func(s *runBuilder) { find(s, List, OK).Unsorted = true },
+			want:     "unsorted nodes",
+		},
+		{
+			name:     "a status that does not fit",
+			describe: func(s *runBuilder) { find(s, Write, OK).Status = 201 },
+			want:     "status 201",
+		},
+		{
+			name:     "no answer of the API",
+			describe: func(s *runBuilder) { s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, 0, 0).Status = 404 },
+			want:     "status 404",
+		},
 	})
 }
 
 // Internal errors, request timeouts, and reads without a recorded action are accepted.
 func TestAnswersGrants(t *testing.T) {
 	s := newRunBuilder(t)
-	for _, a := range []struct{ status, code int }{{500, 0}, {503, 0}, {503, 300}, {500, 301}, {408, 0}, {0, 300}, {0, 301}} {
+	for _, a := range []struct{ status, code int }{
+		{500, 0},
+		{503, 0},
+		{503, 300},
+		{500, 301},
+		{408, 0},
+		{0, 300},
+		{0, 301},
+	} {
 		s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, 0, a.code).Status = a.status
 		s.fail(Operation{Op: Watch, Key: "/s"}, 0, a.code).Status = a.status
 	}
@@ -348,12 +438,12 @@ func TestServiceFindsLastingSilence(t *testing.T) {
 		took time.Duration // client timeout
 		wait int64         // pause between requests
 	}{
-		{"read back", []Kind{List}, finalTimeout, int64(finalPause)},
-		{"read back, refused at once", []Kind{List}, 0, int64(finalPause)},
-		{"read back, the watch", []Kind{Watch}, finalWatch, int64(finalPause)},
-		{"a slow client", []Kind{Write, LocalRead}, 3 * time.Second, 800 * ms},
-		{"an impatient one", []Kind{Write, Read, LocalRead, Delete}, 100 * time.Millisecond, 800 * ms},
-		{"a watcher", []Kind{LocalRead, Watch}, 3 * time.Second, 1500 * ms},
+		{name: "read back", kind: []Kind{List}, took: finalTimeout, wait: int64(finalPause)},
+		{name: "read back, refused at once", kind: []Kind{List}, wait: int64(finalPause)},
+		{name: "read back, the watch", kind: []Kind{Watch}, took: finalWatch, wait: int64(finalPause)},
+		{name: "a slow client", kind: []Kind{Write, LocalRead}, took: 3 * time.Second, wait: 800 * ms},
+		{name: "an impatient one", kind: []Kind{Write, Read, LocalRead, Delete}, took: 100 * time.Millisecond, wait: 800 * ms},
+		{name: "a watcher", kind: []Kind{LocalRead, Watch}, took: 3 * time.Second, wait: 1500 * ms},
 	} {
 		s := newRunBuilder(t)
 		s.r.QuietAt = 1

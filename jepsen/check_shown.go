@@ -20,10 +20,11 @@ func (w *wallClock) follow(g *logged, c *collector) {
 		*w = wallClock{} // the archive's cluster time resumes with a new offset
 		return
 	case w.session != 0 && w.session == g.Session && w.offset != g.Offset && g.Event.Now == 0:
-		c.add(g.Key, g.At, "event %d (%s) has a wall clock that is %s ahead of the previous event's, within the same clock session of term %d",
+		c.add(g.Key, g.At,
+			"event %d (%s) has a wall clock that is %s ahead of the previous event's, within the same clock session of term %d",
 			g.Index, g.Event, sec(g.Offset-w.offset), g.Session)
 	}
-	*w = wallClock{g.Session, g.Offset}
+	*w = wallClock{session: g.Session, offset: g.Offset}
 }
 
 // wallError is the maximum error of a leader's wall clock, excluding drift and stalls.
@@ -36,7 +37,8 @@ func (p *replay) checkOpening(g *logged) {
 	if p.r.Epoch == 0 || i < 0 || len(p.log.restores) > 0 { // a restore opens another session in the same term
 		return
 	}
-	from, to := int64(0), p.log.entries[i].At
+	from := int64(0)
+	to := p.log.entries[i].At
 	for i := range p.r.Roles {
 		if o := &p.r.Roles[i]; o.State == "leader" && o.Term == g.Session {
 			from = o.At
@@ -47,7 +49,8 @@ func (p *replay) checkOpening(g *logged) {
 		off += s.To - s.From
 	}
 	if opened := g.Offset + p.log.entries[i].Now - p.r.Epoch; opened < from-off || opened > to+off {
-		p.c.add(g.Key, g.At, "event %d (%s) has a wall clock that implies a session start of %s, but the session started between %s and %s, in term %d",
+		p.c.add(g.Key, g.At,
+			"event %d (%s) has a wall clock that implies a session start of %s, but the session started between %s and %s, in term %d",
 			g.Index, g.Event, sec(opened), sec(from), sec(to), g.Session)
 	}
 }

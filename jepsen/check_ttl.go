@@ -59,7 +59,7 @@ func (t *ttlCheck) stalls() {
 		a, b := entries[i-1], entries[i]
 		switch {
 		case a.Session != b.Session:
-			t.grants = append(t.grants, grant{a.At, b.At, b.At - a.At + tick})
+			t.grants = append(t.grants, grant{from: a.At, to: b.At, worth: b.At - a.At + tick})
 		default:
 			t.silence(a.At, b.At)
 		}
@@ -87,7 +87,7 @@ func (t *ttlCheck) silence(from, to int64) {
 			next = min(to, t.reads[i])
 		}
 		if next-from > 2*tick {
-			t.grants = append(t.grants, grant{from, next, next - from})
+			t.grants = append(t.grants, grant{from: from, to: next, worth: next - from})
 		}
 		from = next
 	}
@@ -98,7 +98,8 @@ func (t *ttlCheck) silence(from, to int64) {
 func (t *ttlCheck) findReads() {
 	for i := range t.run.History {
 		o := &t.run.History[i]
-		if (o.Op == Read || o.Op == List || o.Op == Save) && o.Outcome == OK && t.run.QuietAt > 0 && o.Call >= t.run.QuietAt && o.Return-o.Call <= int64(t.run.Tick) {
+		if (o.Op == Read || o.Op == List || o.Op == Save) && o.Outcome == OK && t.run.QuietAt > 0 &&
+			o.Call >= t.run.QuietAt && o.Return-o.Call <= int64(t.run.Tick) {
 			t.reads = append(t.reads, o.Return)
 		}
 	}
@@ -136,13 +137,15 @@ func (t *ttlCheck) starved(from, to int64) (sum int64) {
 // checkClock checks that cluster time does not run faster than true time, allowing for drift. Cluster time starts at 0,
 // or at the time of a restored archive, and advances only by the leader's monotonic clock.
 func (t *ttlCheck) checkClock() {
-	from, at := int64(0), int64(0)
+	from := int64(0)
+	at := int64(0)
 	for _, k := range t.log.entries {
 		if k.swapsTime() {
 			from, at = k.Now, k.At
 		}
 		if bound := from + int64(float64(k.At-at)*(1+t.run.Rho)) + int64(time.Millisecond); k.Now > bound {
-			t.c.add("", k.At, "cluster time was %s when only %s had elapsed since %s (the start or the last restore), which exceeds the allowed clock drift (%g): %s, log index %d, session of term %d",
+			t.c.add("", k.At,
+				"cluster time was %s when only %s had elapsed since %s (the start or the last restore), which exceeds the allowed clock drift (%g): %s, log index %d, session of term %d",
 				sec(k.Now), sec(k.At-at), sec(from), t.run.Rho, k.Member, k.LogIndex, k.Session)
 			return
 		}
@@ -185,7 +188,8 @@ func (t *ttlCheck) follow(v *lifetimes, g *logged) {
 	if removes(g.Action) {
 		return
 	}
-	if t.checkDeadline(g); g.Deadline != 0 {
+	t.checkDeadline(g)
+	if g.Deadline != 0 {
 		v.open[g.Key] = g
 	}
 }
@@ -204,7 +208,8 @@ func (t *ttlCheck) checkDeadline(g *logged) {
 		t.c.operations++
 	}
 	if want := g.deadlineFor(o.TTL); g.Deadline != want {
-		t.c.add(g.Key, g.At, "%s requested a TTL of %d s, but event %d, applied by %s at %s and cluster time %s, set its deadline to cluster time %s",
+		t.c.add(g.Key, g.At,
+			"%s requested a TTL of %d s, but event %d, applied by %s at %s and cluster time %s, set its deadline to cluster time %s",
 			t.run.describe(o), o.TTL, g.Index, g.Member, sec(g.At), sec(g.nowAt()), sec(g.Deadline))
 	}
 }
@@ -217,12 +222,15 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 	if end != nil && end.Action == actionExpire && o != nil {
 		t.c.operations++
 		if least := int64(ttl / (1 + t.run.Rho)); end.At-o.Call < least {
-			t.c.add(set.Key, end.At, "expired early: %s requested a TTL of %s (event %d), and event %d expired the key at %s (%s, log index %d), %s after the call; expected at least %s",
-				t.run.describe(o), sec(int64(ttl)), set.Index, end.Index, sec(end.At), end.Member, end.LogIndex, sec(end.At-o.Call), sec(least))
+			t.c.add(set.Key, end.At,
+				"expired early: %s requested a TTL of %s (event %d), and event %d expired the key at %s (%s, log index %d), %s after the call; expected at least %s",
+				t.run.describe(o), sec(int64(ttl)), set.Index, end.Index, sec(end.At), end.Member, end.LogIndex,
+				sec(end.At-o.Call), sec(least))
 			return
 		}
 	}
-	due := set.At + int64(ttl/(1-min(t.run.Rho, 0.9))) + int64(t.run.Tick) + t.stalled(set.At, at) + int64(lateness+t.run.CommitLatency)
+	due := set.At + int64(ttl/(1-min(t.run.Rho, 0.9))) + int64(t.run.Tick) + t.stalled(set.At, at) +
+		int64(lateness+t.run.CommitLatency)
 	due += t.starved(set.At, at)
 	if at <= due {
 		return
@@ -237,7 +245,8 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 		case at != t.end:
 			how = "existed until its directory was removed"
 		}
-		t.c.add(set.Key, at, "expired late: event %d (%s), first applied by %s at %s, set a TTL of %s; the key %s at %s, but should have expired by %s (including %s allowed for stalls and leader changes)",
+		t.c.add(set.Key, at,
+			"expired late: event %d (%s), first applied by %s at %s, set a TTL of %s; the key %s at %s, but should have expired by %s (including %s allowed for stalls and leader changes)",
 			set.Index, set.Event, set.Member, sec(set.At), sec(int64(ttl)), how, sec(at), sec(due+granted), sec(granted))
 	}
 }
@@ -246,7 +255,8 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 func (t *ttlCheck) checkShown() {
 	for i := range t.run.History {
 		o := &t.run.History[i]
-		if o.Outcome != OK || saves(o.Op) || o.Op == Head || o.in(hidesNode) { // the order checker verifies the deadlines in saved snapshots
+		if o.Outcome != OK || saves(o.Op) || o.Op == Head || o.in(hidesNode) {
+			// The order checker verifies the deadlines in saved snapshots.
 			continue
 		}
 		if !o.Dir && o.Op != MakeDir && o.Op != SetDir {
@@ -270,10 +280,12 @@ func (t *ttlCheck) shown(o *Operation, key string, index uint64, left int64) {
 		asked = secondsUp(g.Deadline - g.nowAt())
 	}
 	if left > asked {
-		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s, but the last write (event %d) set %d s", t.run.describe(o), left, key, index, asked)
+		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s, but the last write (event %d) set %d s",
+			t.run.describe(o), left, key, index, asked)
 	}
 	if least := t.minRemaining(o, g); left*int64(time.Second) < least {
-		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s (0 if none), but the last write (event %d) set %d s, of which at least %s remain",
+		t.c.add(key, o.Return,
+			"%s returned a TTL of %d s for %s (0 if none), but the last write (event %d) set %d s, of which at least %s remain",
 			t.run.describe(o), left, key, index, asked, sec(least))
 	}
 }

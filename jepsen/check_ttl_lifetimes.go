@@ -39,7 +39,9 @@ func (t *ttlCheck) restore(v *lifetimes, g *logged) {
 		if !g.replaces(key, set.Dir) {
 			continue
 		}
-		set.Index, set.Now, set.Deadline = g.Index, g.Event.Now, g.deadlineFrom(set.Deadline, g.nowAt())
-		v.open[key] = &logged{&set, g.Commit}
+		set.Index = g.Index
+		set.Now = g.Event.Now
+		set.Deadline = g.deadlineFrom(set.Deadline, g.nowAt())
+		v.open[key] = &logged{Event: &set, Commit: g.Commit}
 	}
 }

@@ -27,7 +27,8 @@ type Outage struct {
 // Result.Operations counts the operations that received no response and are not exempt.
 func checkUnanswered(r *Run, _ Limits) Result {
 	c := &collector{checker: "unanswered"}
-	done, repeated := firstWith(r.Commits), map[string]bool{}
+	done := firstWith(r.Commits)
+	repeated := map[string]bool{}
 	for i := range r.History { // the final write of a run is retried with the same value, so exempt acknowledged values
 		if o := &r.History[i]; o.Arg != "" && o.Outcome == OK {
 			repeated[o.Arg] = true
@@ -91,7 +92,7 @@ func firstWith(commits []Commit) map[string]logged {
 		for j := range k.Events {
 			e := &k.Events[j]
 			if known, ok := first[e.Value]; e.Value != "" && (!ok || k.At < known.At) {
-				first[e.Value] = logged{e, k}
+				first[e.Value] = logged{Event: e, Commit: k}
 			}
 		}
 	}

@@ -12,33 +12,53 @@ import (
 func brokenOff(s *runBuilder) {
 	write := func(value string) *Operation {
 		o := s.forgetAnswer(s.do(Operation{Op: Write, Key: "/a", Arg: value}))
-		o.Error, o.GaveUp = "read answer: EOF", false
+		o.Error = "read answer: EOF"
+		o.GaveUp = false
 		return o
 	}
 	write("a").GaveUp = true
 	killed := write("b")
-	s.r.Outages = append(s.r.Outages, Outage{"n1", killed.Call + ms, killed.Call + ms})
+	s.r.Outages = append(s.r.Outages, Outage{Member: "n1", From: killed.Call + ms, To: killed.Call + ms})
 	told := write("c")
-	told.ErrorCode, told.Error = 300, "request timed out, outcome unknown"
+	told.ErrorCode = 300
+	told.Error = "request timed out, outcome unknown"
 	s.r.History = append(s.r.History, Operation{
-		Process: 1, Call: s.now, Return: s.now + ms, Op: Write, Key: "/a", Arg: "d", Outcome: Unknown, Error: "read answer: EOF", Member: killed.Member,
+		Process: 1,
+		Call:    s.now,
+		Return:  s.now + ms,
+		Op:      Write,
+		Key:     "/a",
+		Arg:     "d",
+		Outcome: Unknown,
+		Error:   "read answer: EOF",
+		Member:  killed.Member,
 	})
 }
 
 func TestUnansweredTellsApart(t *testing.T) {
 	tellsApart(t, "unanswered", brokenOff, []bend{
-		{"a patient client gets no answer", func(s *runBuilder) { s.r.History[0].GaveUp = false }, `"a" via n1 from 0.`},
-		{"the member died before the request", func(s *runBuilder) {
+		{
+			name:     "a patient client gets no answer",
+			describe: func(s *runBuilder) { s.r.History[0].GaveUp = false },
+			want:     `"a" via n1 from 0.`,
+		},
+		{name: "the member died before the request", describe: func(s *runBuilder) {
 			at := s.r.History[1].Call - ms
-			s.r.Outages[0] = Outage{"n1", at, at}
-		}, "got no response (read answer: EOF), but was applied as event 4"},
-		{"the leader does not know what became of its entry", func(s *runBuilder) {
+			s.r.Outages[0] = Outage{Member: "n1", From: at, To: at}
+		}, want: "got no response (read answer: EOF), but was applied as event 4"},
+		{name: "the leader does not know what became of its entry", describe: func(s *runBuilder) {
 			s.pass(2 * time.Second)
 			o := s.forgetAnswer(s.do(Operation{Op: Write, Key: "/a", Arg: "e"}))
-			o.GaveUp, o.ErrorCode, o.Error = false, 300, "request timed out, outcome unknown"
+			o.GaveUp = false
+			o.ErrorCode = 300
+			o.Error = "request timed out, outcome unknown"
 			s.pass(2 * time.Second)
-		}, "outcome unknown), but was applied"},
-		{"another member died", func(s *runBuilder) { s.r.Outages[0].Member = "n2" }, "got no response"},
+		}, want: "outcome unknown), but was applied"},
+		{
+			name:     "another member died",
+			describe: func(s *runBuilder) { s.r.Outages[0].Member = "n2" },
+			want:     "got no response",
+		},
 	})
 }
 

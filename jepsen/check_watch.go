@@ -44,15 +44,16 @@ func hiddenBelow(path, dir string) bool {
 	return strings.Contains(path[len(strings.TrimSuffix(dir, "/")):], "/_")
 }
 
-// first returns the first event at or after index from that matches the watch, or nil. A restore terminates all earlier watches, so
-// its event is treated as matching every watch, although clients never receive it.
+// first returns the first event at or after index from that matches the watch, or nil. A restore terminates all earlier
+// watches, so its event is treated as matching every watch, although clients never receive it.
 func (w *watchCheck) first(o *Operation, from uint64) *logged {
 	for i, _ := w.log.position(from); i < len(w.log.events); i++ {
 		switch g := &w.log.events[i]; {
 		case g.Action == actionRestore:
 			return g
 		case g.Action == actionInternal || g.Refresh || g.Key == "" || g.Key == "/":
-		case g.Key == o.Key, o.Recursive && below(g.Key, o.Key) && !hiddenBelow(g.Key, o.Key), g.Dir && removes(g.Action) && below(o.Key, g.Key):
+		case g.Key == o.Key, o.Recursive && below(g.Key, o.Key) && !hiddenBelow(g.Key, o.Key),
+			g.Dir && removes(g.Action) && below(o.Key, g.Key):
 			return g
 		}
 	}
@@ -69,7 +70,8 @@ func (w *watchCheck) check(o *Operation) {
 		return // the start index is unknown
 	}
 	if g := w.log.at(o.EtcdIndex); g != nil && g.At > o.Return {
-		w.c.add(o.Key, o.Return, "%s started at index %d before any member had applied it; %s applied it first, at %s", w.run.describe(o), o.EtcdIndex, g.Member, sec(g.At))
+		w.c.add(o.Key, o.Return, "%s started at index %d before any member had applied it; %s applied it first, at %s",
+			w.run.describe(o), o.EtcdIndex, g.Member, sec(g.At))
 	}
 	from := o.WaitIndex
 	if from == 0 {
@@ -98,7 +100,8 @@ func (w *watchCheck) check(o *Operation) {
 // fault. Clients retry, but a member that aborts every watch is unusable. The check is skipped with small limits, where
 // even a prompt reader can fall behind.
 func (w *watchCheck) checkBreak(o *Operation) {
-	if !w.run.SmallLimits && o.Error != "" && o.EtcdIndex != 0 && o.ErrorCode == 0 && !o.GaveUp && !o.KeptConn && o.Conduct == "" && !w.run.outageDuring(o) {
+	if !w.run.SmallLimits && o.Error != "" && o.EtcdIndex != 0 && o.ErrorCode == 0 && !o.GaveUp && !o.KeptConn &&
+		o.Conduct == "" && !w.run.outageDuring(o) {
 		w.c.add(o.Key, o.Return, "%s was terminated without a reason: %s", w.run.describe(o), o.Error)
 	}
 }
@@ -106,20 +109,27 @@ func (w *watchCheck) checkBreak(o *Operation) {
 // checkEvent reports whether event i of the watch is the first matching event at or after index from, and records a
 // finding if not.
 func (w *watchCheck) checkEvent(o *Operation, i int, from uint64) bool {
-	shown, when := &o.Events[i], o.eventAt(i)
+	shown := &o.Events[i]
+	when := o.eventAt(i)
 	want := w.first(o, from)
 	switch {
 	case want == nil:
-		w.c.add(o.Key, when, "%s (recursive: %v, waitIndex %d, started at index %d) received event %d (%s) at %s, but the log has no matching event at or after index %d",
+		w.c.add(o.Key, when,
+			"%s (recursive: %v, waitIndex %d, started at index %d) received event %d (%s) at %s, but the log has no matching event at or after index %d",
 			w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, shown.Index, shown, sec(when), from)
 	case shown.Index != want.Index:
-		w.c.add(o.Key, when, "%s (recursive: %v, waitIndex %d, started at index %d) received event %d (%s) at %s, but the first matching event at or after index %d is %d (%s), first applied by %s at %s",
-			w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, shown.Index, shown, sec(when), from, want.Index, want.Event, want.Member, sec(want.At))
+		w.c.add(o.Key, when,
+			"%s (recursive: %v, waitIndex %d, started at index %d) received event %d (%s) at %s, but the first matching event at or after index %d is %d (%s), first applied by %s at %s",
+			w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, shown.Index, shown, sec(when), from, want.Index,
+			want.Event, want.Member, sec(want.At))
 	case *shown != want.visible():
-		w.c.add(o.Key, when, "%s received event %d as: %s (created at %d, TTL %d s, %+v); the log contains: %s (created at %d, TTL %d s, %+v)",
-			w.run.describe(o), shown.Index, shown, shown.CreatedIndex, shown.TTLLeft, shown.Rest, want.Event, want.CreatedIndex, want.TTLLeft, want.Rest)
+		w.c.add(o.Key, when,
+			"%s received event %d as: %s (created at %d, TTL %d s, %+v); the log contains: %s (created at %d, TTL %d s, %+v)",
+			w.run.describe(o), shown.Index, shown, shown.CreatedIndex, shown.TTLLeft, shown.Rest, want.Event,
+			want.CreatedIndex, want.TTLLeft, want.Rest)
 	case want.At > when:
-		w.c.add(o.Key, when, "%s received event %d (%s) at %s, before any member had applied it; %s applied it first, at %s",
+		w.c.add(o.Key, when,
+			"%s received event %d (%s) at %s, before any member had applied it; %s applied it first, at %s",
 			w.run.describe(o), shown.Index, shown, sec(when), want.Member, sec(want.At))
 	default:
 		return true
@@ -139,12 +149,14 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	}
 	start := func(index uint64) uint64 { return w.log.ringStart(w.run, index) }
 	if o.EtcdIndex != 0 && cleared != (o.WaitIndex < start(o.EtcdIndex)) {
-		w.c.add(o.Key, o.Return, "%s requested index %d at index %d, where the history of %d events starts at %d; rejected with code 401: %v",
+		w.c.add(o.Key, o.Return,
+			"%s requested index %d at index %d, where the history of %d events starts at %d; rejected with code 401: %v",
 			w.run.describe(o), o.WaitIndex, o.EtcdIndex, w.run.Ring, start(o.EtcdIndex), cleared)
 		return
 	}
 	if cleared && o.EtcdIndex != 0 && o.PrevModified != start(o.EtcdIndex) {
-		w.c.add(o.Key, o.Return, "%s was told that the history starts at index %d; at index %d, it starts at %d", w.run.describe(o), o.PrevModified, o.EtcdIndex, start(o.EtcdIndex))
+		w.c.add(o.Key, o.Return, "%s was told that the history starts at index %d; at index %d, it starts at %d",
+			w.run.describe(o), o.PrevModified, o.EtcdIndex, start(o.EtcdIndex))
 		return
 	}
 	if t == nil {
@@ -159,10 +171,12 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 	}
 	switch {
 	case cleared && o.WaitIndex >= start(most):
-		w.c.add(o.Key, o.Return, "%s requested index %d and was rejected with code 401, but no member had passed index %d, where the history of %d events starts at %d",
+		w.c.add(o.Key, o.Return,
+			"%s requested index %d and was rejected with code 401, but no member had passed index %d, where the history of %d events starts at %d",
 			w.run.describe(o), o.WaitIndex, most, w.run.Ring, start(most))
 	case known && !cleared && o.WaitIndex < start(least):
-		w.c.add(o.Key, o.Return, "%s requested index %d and was not rejected, although %s had already reached index %d, where the history of %d events starts at %d",
+		w.c.add(o.Key, o.Return,
+			"%s requested index %d and was not rejected, although %s had already reached index %d, where the history of %d events starts at %d",
 			w.run.describe(o), o.WaitIndex, w.run.member(o.Member), least, w.run.Ring, start(least))
 	}
 }
@@ -176,7 +190,8 @@ func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 		return
 	}
 	applied, ok := t.reached(want.Index, o.Call, o.Return)
-	if !ok || w.fellBehind(o, t, from) || (o.readsLate() || o.Conduct == InPieces) && (want.Action == actionRestore || w.lostPermission(o, want)) {
+	if !ok || w.fellBehind(o, t, from) ||
+		(o.readsLate() || o.Conduct == InPieces) && (want.Action == actionRestore || w.lostPermission(o, want)) {
 		return // a slow client may not yet have noticed that its watch was terminated
 	}
 	due := applied
@@ -187,8 +202,10 @@ func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 	if witness == nil || !t.reachable(due, witness.Return+watchSlack, o.Return) {
 		return
 	}
-	w.c.add(o.Key, o.Return, "%s (recursive: %v, waitIndex %d, started at index %d) ended without event %d (%s), which the same member had applied at %s; the member kept running and served %s in the meantime",
-		w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, want.Index, want.Event, sec(applied), w.run.describe(witness))
+	w.c.add(o.Key, o.Return,
+		"%s (recursive: %v, waitIndex %d, started at index %d) ended without event %d (%s), which the same member had applied at %s; the member kept running and served %s in the meantime",
+		w.run.describe(o), o.Recursive, o.WaitIndex, o.EtcdIndex, want.Index, want.Event, sec(applied),
+		w.run.describe(witness))
 }
 
 // lostPermission reports whether a permission change may have terminated a watch before an event. Enabling
@@ -197,7 +214,10 @@ func (w *watchCheck) lostPermission(o *Operation, before *logged) bool {
 	list := newPermissionLog(w.run, nil).between(o.RaftIndex, before.LogIndex)
 	return slices.ContainsFunc(list, func(s accessState) bool {
 		// A watch with a trailing slash is also terminated if it retains access only to the directory's contents.
-		return s.denies(o) || s.Is.Enabled && (!list[0].Is.Enabled || s.model.PasswordOf(o.User) != list[0].model.PasswordOf(o.User) || o.in(trailingSlash) && len(list) > 1)
+		return s.denies(o) ||
+			s.Is.Enabled &&
+				(!list[0].Is.Enabled || s.model.PasswordOf(o.User) != list[0].model.PasswordOf(o.User) ||
+					o.in(trailingSlash) && len(list) > 1)
 	})
 }
 
@@ -228,21 +248,23 @@ func newMemberTimes(r *Run) map[string]*memberTimes {
 	begun := map[process]bool{}
 	note := func(p process, at int64, restored bool) {
 		if t := get(p.member); !begun[p] || restored {
-			begun[p], t.breaks = true, append(t.breaks, at)
+			begun[p] = true
+			t.breaks = append(t.breaks, at)
 		}
 	}
 	for _, o := range r.Roles {
-		note(process{o.Member, o.Life}, o.At, false)
+		note(process{member: o.Member, life: o.Life}, o.At, false)
 	}
 	for i := range r.Commits {
 		k := &r.Commits[i]
 		get(k.Member).commits = append(get(k.Member).commits, k)
-		note(process{k.Member, k.Life}, k.At, k.Restored)
+		note(process{member: k.Member, life: k.Life}, k.At, k.Restored)
 	}
 	for i := range r.History {
 		if o := &r.History[i]; o.Outcome == OK && o.Op != Watch && o.Op != Stream {
 			t := get(r.member(o.Member))
-			t.served, t.responses = append(t.served, o), append(t.responses, o.Return)
+			t.served = append(t.served, o)
+			t.responses = append(t.responses, o.Return)
 		}
 	}
 	for _, t := range all {
@@ -284,7 +306,8 @@ func (t *memberTimes) reachable(sent, due, end int64) bool {
 		if next-last > watchLull {
 			due = max(due, next+next-last+watchSlack)
 		}
-		if last = next; next == end {
+		last = next
+		if next == end {
 			break
 		}
 	}
@@ -302,10 +325,13 @@ func (t *memberTimes) undisturbed(from, to int64) bool {
 func (t *memberTimes) indices(from, to int64) (least, most uint64, known bool) {
 	i := sort.Search(len(t.commits), func(i int) bool { return t.commits[i].At >= from })
 	if i > 0 {
-		least, most, known = t.commits[i-1].StoreIndex, t.commits[i-1].StoreIndex, true
+		least = t.commits[i-1].StoreIndex
+		most = t.commits[i-1].StoreIndex
+		known = true
 	}
 	for ; i < len(t.commits) && t.commits[i].At <= to; i++ {
-		least, most = min(least, t.commits[i].StoreIndex), max(most, t.commits[i].StoreIndex)
+		least = min(least, t.commits[i].StoreIndex)
+		most = max(most, t.commits[i].StoreIndex)
 	}
 	return least, most, known
 }

@@ -3,18 +3,18 @@ package jepsen
 // Checkers returns all checkers. A violation reported by one checker may cause findings in later checkers.
 func Checkers() []Checker {
 	return []Checker{
-		{"invariants", checkInvariants},
-		{"members", checkMembers},
-		{"rights", checkPermissions},
-		{"order", checkOrder},
-		{"backups", checkBackups},
-		{"in-order", checkInOrder},
-		{"watch", checkWatch},
-		{"ttl", checkTTL},
-		{"local-reads", checkLocalReads},
-		{"linearizable", checkLinearizable},
-		{"answers", checkResponses},
-		{"unanswered", checkUnanswered},
-		{"service", checkService},
+		{Name: "invariants", Check: checkInvariants},
+		{Name: "members", Check: checkMembers},
+		{Name: "rights", Check: checkPermissions},
+		{Name: "order", Check: checkOrder},
+		{Name: "backups", Check: checkBackups},
+		{Name: "in-order", Check: checkInOrder},
+		{Name: "watch", Check: checkWatch},
+		{Name: "ttl", Check: checkTTL},
+		{Name: "local-reads", Check: checkLocalReads},
+		{Name: "linearizable", Check: checkLinearizable},
+		{Name: "answers", Check: checkResponses},
+		{Name: "unanswered", Check: checkUnanswered},
+		{Name: "service", Check: checkService},
 	}
 }

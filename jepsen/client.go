@@ -100,12 +100,17 @@ func (c *Client) Pipeline(ctx context.Context, ops []Operation) {
 	now := c.Now()
 	for i := range ops {
 		o := &ops[i]
-		o.Process, o.Member, o.Conduct, o.Call = c.Process+i*Places, c.Endpoint, ops[0].Conduct, now
+		o.Process = c.Process + i*Places
+		o.Member = c.Endpoint
+		o.Conduct = ops[0].Conduct
+		o.Call = now
 	}
 	if err := c.perform(ctx, ops); err != nil { // nothing was sent
 		now = c.Now()
 		for i := range ops {
-			ops[i].Outcome, ops[i].Error, ops[i].Return = Fail, err.Error(), now
+			ops[i].Outcome = Fail
+			ops[i].Error = err.Error()
+			ops[i].Return = now
 		}
 	}
 }
@@ -122,7 +127,8 @@ func (c *Client) Close() {
 func (c *Client) perform(ctx context.Context, ops []Operation) error {
 	until := c.until(ctx, ops)
 	c.unreached = false
-	c.out, c.ends = c.out[:0], c.ends[:0]
+	c.out = c.out[:0]
+	c.ends = c.ends[:0]
 	for i := range ops {
 		if err := c.build(&ops[i]); err != nil {
 			return err
@@ -148,7 +154,8 @@ func (c *Client) perform(ctx context.Context, ops []Operation) error {
 
 // until returns the deadline for operations that start now, or the zero time if there is none.
 func (c *Client) until(ctx context.Context, ops []Operation) time.Time {
-	limit, end := c.Timeout, time.Time{}
+	limit := c.Timeout
+	end := time.Time{}
 	among := func(is func(Kind) bool) bool {
 		return slices.ContainsFunc(ops, func(o Operation) bool { return is(o.Op) })
 	}
@@ -192,7 +199,10 @@ var errNoTurn = errors.New("the answer to an earlier request did not end")
 // exchange sends the requests and reads the responses. It reports whether the connection can be reused.
 func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 	k := ops[0].Conduct
-	l.rng, l.reading, l.closes, l.keptWaiting = c.Rand, k.reading(c.Rand), false, false
+	l.rng = c.Rand
+	l.reading = k.reading(c.Rand)
+	l.closes = false
+	l.keptWaiting = false
 	sent, err := l.send(c.out, k, c.Rand, c.beforeLastByte)
 	if err == nil && k == NeverReads {
 		err = errNeverReads
@@ -213,7 +223,8 @@ func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 		}
 		if err != nil {
 			o.Error, o.Outcome = err.Error(), unconfirmed(o, err)
-			o.GaveUp = l.expired || l.keptWaiting || k.GivesUp() || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, errNoTurn) || errors.Is(err, errHungUp) || l.hungUp || sending && i < len(ops)-1
+			o.GaveUp = l.expired || l.keptWaiting || k.GivesUp() || errors.Is(err, os.ErrDeadlineExceeded) ||
+				errors.Is(err, errNoTurn) || errors.Is(err, errHungUp) || l.hungUp || sending && i < len(ops)-1
 			o.KeptConn = l.used && !l.heard && !o.GaveUp
 		}
 		if (k == CutsRequest || k == HoldsLastByte) && sent < c.ends[i] || errors.Is(err, errNotExecuted) {
@@ -228,7 +239,8 @@ func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 // receive reads one response and reports whether the connection can be reused. An error means that the operation was
 // not acknowledged.
 func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
-	c.resp.StreamBody, c.resp.SkipBody = watches(o.Op), o.Op == Head
+	c.resp.StreamBody = watches(o.Op)
+	c.resp.SkipBody = o.Op == Head
 	err = c.resp.ReadLimitBody(l.reader, maxResponseBytes)
 	for err == nil && c.resp.StatusCode() == fasthttp.StatusContinue && o.in(expects) {
 		err = c.resp.ReadLimitBody(l.reader, maxResponseBytes)
@@ -247,7 +259,8 @@ func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
 	if !c.resp.StreamBody {
 		l.closes = c.resp.ConnectionClose()
 		isV2 := changesAccess(o.Op) || strings.Contains(o.Key, " /v2/") // 403 has other meanings in the v2 API
-		if status := c.resp.StatusCode(); o.Op.Manages() && (status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden && !isV2) {
+		if status := c.resp.StatusCode(); o.Op.Manages() &&
+			(status == fasthttp.StatusUnauthorized || status == fasthttp.StatusForbidden && !isV2) {
 			o.ErrorCode = codeUnauthorized // each API uses a different error format
 		}
 		switch {

@@ -98,7 +98,8 @@ func (c *Client) managed(o *Operation) error {
 			}
 			o.Result = c.Made.ID
 		}
-	case o.changesRange() && status > http.StatusTooManyRequests: // the v3 API does not say whether such a request had an effect
+	case o.changesRange() && status > http.StatusTooManyRequests:
+		// The v3 API does not say whether such a request had an effect.
 		return fmt.Errorf("status %d: %s", status, answer.Body())
 	default:
 		o.Status = status

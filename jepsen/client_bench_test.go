@@ -35,14 +35,20 @@ func BenchmarkClient(b *testing.B) {
 	now := int64(0)
 	c := &jepsen.Client{Endpoint: "http://10.0.0.1:2379", Timeout: time.Second, Now: func() int64 { now++; return now },
 		Dial: func(context.Context, string) (net.Conn, error) {
-			return &canned{answer: "HTTP/1.1 200 OK\r\nDate: Mon, 01 Jan 2024 00:00:00 GMT\r\nContent-Type: application/json\r\nContent-Length: 83\r\n" +
-				"Access-Control-Allow-Headers: accept, content-type, authorization\r\nAccess-Control-Allow-Methods: POST, GET, OPTIONS, PUT, DELETE\r\n" +
-				"Access-Control-Allow-Origin: *\r\nX-Etcd-Cluster-Id: 7e27652122e8b2ae\r\nX-Etcd-Index: 9\r\nX-Raft-Index: 30\r\nX-Raft-Term: 2\r\n\r\n" + found}, nil
+			return &canned{
+				answer: "HTTP/1.1 200 OK\r\nDate: Mon, 01 Jan 2024 00:00:00 GMT\r\nContent-Type: application/json\r\nContent-Length: 83\r\n" +
+					"Access-Control-Allow-Headers: accept, content-type, authorization\r\nAccess-Control-Allow-Methods: POST, GET, OPTIONS, PUT, DELETE\r\n" +
+					"Access-Control-Allow-Origin: *\r\nX-Etcd-Cluster-Id: 7e27652122e8b2ae\r\nX-Etcd-Index: 9\r\nX-Raft-Index: 30\r\nX-Raft-Term: 2\r\n\r\n" + found,
+			}, nil
 		}}
 	defer c.Close()
 	b.ReportAllocs()
 	for b.Loop() {
-		if o := c.Do(context.Background(), jepsen.Operation{Op: jepsen.Write, Key: "/register/1", Arg: "p1-1"}); o.Outcome != jepsen.OK {
+		if o := c.Do(context.Background(), jepsen.Operation{
+			Op:  jepsen.Write,
+			Key: "/register/1",
+			Arg: "p1-1",
+		}); o.Outcome != jepsen.OK {
 			b.Fatal(o.Error)
 		}
 	}

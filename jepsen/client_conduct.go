@@ -116,7 +116,8 @@ func someBytes(rng *rand.Rand) int { return rng.IntN(16 << rng.IntN(9)) }
 func (l *link) send(requests []byte, k Conduct, rng *rand.Rand, beforeLastByte func() bool) (sent int, err error) {
 	switch k {
 	case HoldsLastByte:
-		if sent, err = l.conn.Write(requests[:len(requests)-1]); err != nil || !beforeLastByte() || l.pause(0) != nil {
+		sent, err = l.conn.Write(requests[:len(requests)-1])
+		if err != nil || !beforeLastByte() || l.pause(0) != nil {
 			return sent, cmp.Or(err, errHungUp)
 		}
 		n, err := l.conn.Write(requests[sent:])
@@ -129,7 +130,8 @@ func (l *link) send(requests []byte, k Conduct, rng *rand.Rand, beforeLastByte f
 		defer func() { l.keptWaiting = time.Since(began) >= keptSending }()
 		for sent < len(requests) {
 			n, err := l.conn.Write(requests[sent : sent+1+rng.IntN(len(requests)-sent)])
-			if sent += n; err != nil {
+			sent += n
+			if err != nil {
 				return sent, err
 			}
 			if err := l.pauseInRequest(rng); err != nil && sent < len(requests) {
@@ -171,7 +173,8 @@ func (l *link) pause(d time.Duration) error {
 	if l.until.IsZero() {
 		return nil
 	}
-	if l.until = l.until.Add(d); l.until.Sub(l.resumed) < afterPause {
+	l.until = l.until.Add(d)
+	if l.until.Sub(l.resumed) < afterPause {
 		l.until = l.resumed.Add(afterPause)
 	}
 	err := l.conn.SetDeadline(l.until)

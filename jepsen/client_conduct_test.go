@@ -43,7 +43,8 @@ func (s *answering) serve(c net.Conn) {
 			return
 		}
 		text := s.answer(int(s.requests.Add(1)) - 1)
-		if say(c, text); text == "" {
+		say(c, text)
+		if text == "" {
 			return
 		}
 	}
@@ -54,8 +55,13 @@ func (s *answering) serve(c net.Conn) {
 func newCareless(t *testing.T, s *answering, seed uint64) *jepsen.Client {
 	start := time.Now()
 	cl := &jepsen.Client{
-		Process: 3, Endpoint: "http://m:1", Timeout: 50 * time.Millisecond, Now: func() int64 { return int64(time.Since(start)) },
-		Dial: s.listen(t), Rand: rand.New(rand.NewPCG(seed, 0)), Unread: new(jepsen.Unread),
+		Process:  3,
+		Endpoint: "http://m:1",
+		Timeout:  50 * time.Millisecond,
+		Now:      func() int64 { return int64(time.Since(start)) },
+		Dial:     s.listen(t),
+		Rand:     rand.New(rand.NewPCG(seed, 0)),
+		Unread:   new(jepsen.Unread),
 	}
 	t.Cleanup(func() {
 		cl.Close()
@@ -104,7 +110,12 @@ func TestConduct(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					s := &answering{answer: func(int) string { return whole }}
 					cl := newCareless(t, s, seed)
-					o := cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Write, Key: "/k", Arg: strings.Repeat("v", 100), Conduct: c.conduct})
+					o := cl.Do(t.Context(), jepsen.Operation{
+						Op:      jepsen.Write,
+						Key:     "/k",
+						Arg:     strings.Repeat("v", 100),
+						Conduct: c.conduct,
+					})
 					synctest.Wait()
 					require.Contains(t, c.want, o.Outcome, o.Error)
 					require.Equal(t, c.carried, s.requests.Load())
@@ -159,7 +170,9 @@ func TestSlowStreams(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var all strings.Builder
 				for i := range events {
-					all.WriteString(chunk(fmt.Sprintf(`{"action":"set","node":{"key":"/k","value":"v","modifiedIndex":%d,"createdIndex":%d}}`, i, i)))
+					all.WriteString(chunk(fmt.Sprintf(
+						`{"action":"set","node":{"key":"/k","value":"v","modifiedIndex":%d,"createdIndex":%d}}`,
+						i, i)))
 				}
 				cl := newCareless(t, &answering{answer: func(int) string { return head + all.String() }}, seed)
 				o := cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Stream, Key: "/k", Conduct: how})
@@ -189,7 +202,11 @@ func TestPipeline(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				cl := newCareless(t, &answering{answer: func(n int) string { return c.answers[n] }}, 1)
-				ops := []jepsen.Operation{{Op: jepsen.Delete, Key: "/k"}, {Op: jepsen.Watch, Key: "/k"}, {Op: jepsen.Delete, Key: "/k"}}
+				ops := []jepsen.Operation{
+					{Op: jepsen.Delete, Key: "/k"},
+					{Op: jepsen.Watch, Key: "/k"},
+					{Op: jepsen.Delete, Key: "/k"},
+				}
 				cl.Pipeline(t.Context(), ops)
 				for i := range ops {
 					assert.Equal(t, c.want[i], ops[i].Outcome, ops[i].Error)
@@ -230,14 +247,22 @@ func TestConductsAreDrawn(t *testing.T) {
 		var out bytes.Buffer
 		start := time.Now()
 		env := jepsen.Env{
-			Clients: 6, Operations: 300, Endpoints: []string{"http://m:1"}, Seed: 1, Careless: new(jepsen.Unread), Recorder: jepsen.NewRecorder(&out),
-			Now: func() int64 { return int64(time.Since(start)) }, Dial: (&answering{answer: func(int) string { return whole }}).listen(t),
+			Clients:    6,
+			Operations: 300,
+			Endpoints:  []string{"http://m:1"},
+			Seed:       1,
+			Careless:   new(jepsen.Unread),
+			Recorder:   jepsen.NewRecorder(&out),
+			Now:        func() int64 { return int64(time.Since(start)) },
+			Dial:       (&answering{answer: func(int) string { return whole }}).listen(t),
 		}
 		t.Cleanup(env.Careless.Close)
 		require.NoError(t, jepsen.RunWorkload(t.Context(), "register", env))
 		h, err := jepsen.ReadHistory(&out)
 		require.NoError(t, err)
-		seen, rude, pipelined := map[jepsen.Conduct]bool{}, map[int]bool{}, 0
+		seen := map[jepsen.Conduct]bool{}
+		rude := map[int]bool{}
+		pipelined := 0
 		for i := range h {
 			seen[h[i].Conduct] = true
 			if h[i].Conduct != "" {

@@ -33,7 +33,7 @@ type link struct {
 	// Read throttling for the current operation, which is bounded by ctx and until.
 	reading reading
 	rng     *rand.Rand
-	ctx     context.Context //nolint:containedctx // a pause can be within any Read
+	ctx     context.Context // a pause can be within any Read
 	until   time.Time
 	resumed time.Time // when the last pause ended
 }
@@ -42,7 +42,8 @@ type link struct {
 func (l *link) Read(p []byte) (int, error) {
 	if r := &l.reading; r.limited() && r.free == 0 {
 		if err := l.nextPiece(); err != nil {
-			l.failed, l.hungUp = true, true
+			l.failed = true
+			l.hungUp = true
 			return 0, err
 		}
 	}
@@ -65,8 +66,14 @@ func (l *link) Read(p []byte) (int, error) {
 // setDeadline applies ctx and until to the connection until release is called. release reports whether the connection
 // can be reused.
 func (l *link) setDeadline(ctx context.Context, until time.Time) (release func() bool) {
-	l.expired, l.ended, l.failed, l.hungUp, l.heard = false, false, false, false, false
-	l.ctx, l.until, l.resumed = ctx, until, time.Time{}
+	l.expired = false
+	l.ended = false
+	l.failed = false
+	l.hungUp = false
+	l.heard = false
+	l.ctx = ctx
+	l.until = until
+	l.resumed = time.Time{}
 	fit := l.conn.SetDeadline(until) == nil
 	stop := func() bool { return true }
 	if ctx.Done() != nil {

@@ -39,7 +39,8 @@ func (c *Client) build(o *Operation) error {
 		path = accessPath + o.Key
 	}
 	if o.changesRange() {
-		method, path = "POST", "/v3/auth"+o.Key
+		method = "POST"
+		path = "/v3/auth" + o.Key
 	}
 	if o.Op == Manage {
 		var uri, query string
@@ -49,7 +50,9 @@ func (c *Client) build(o *Operation) error {
 	}
 	c.out = append(append(append(c.out, method...), ' '), path...)
 	// The server accepts parameters in the URL for every method, but in the body only for PUT and POST.
-	hasBody, body, query := method == "PUT" || method == "POST", c.form, []byte(nil)
+	hasBody := method == "PUT" || method == "POST"
+	body := c.form
+	query := []byte(nil)
 	if !hasBody || o.in(inQuery) || o.Op == Manage {
 		body, query = nil, c.form
 	}
@@ -68,7 +71,8 @@ func (c *Client) build(o *Operation) error {
 	if len(query) > 0 {
 		c.out = append(append(c.out, '?'), query...)
 	}
-	c.out = append(append(c.out, " HTTP/1.1\r\nHost: "...), strings.TrimPrefix(strings.TrimRight(c.Endpoint, "/"), "http://")...)
+	c.out = append(append(c.out, " HTTP/1.1\r\nHost: "...),
+		strings.TrimPrefix(strings.TrimRight(c.Endpoint, "/"), "http://")...)
 	switch {
 	case o.in(tokenAsKey):
 		c.out = append(append(c.out, "\r\nX-Consul-Token: "...), c.Token.Text...)
@@ -93,7 +97,8 @@ func (c *Client) build(o *Operation) error {
 // parameters fills c.form and returns the method.
 func (c *Client) parameters(o *Operation) (method string, err error) {
 	if o.Op.Reads() {
-		if c.readParameters(o); o.Op == Head {
+		c.readParameters(o)
+		if o.Op == Head {
 			return "HEAD", nil
 		}
 		return "GET", nil
@@ -110,7 +115,9 @@ func (c *Client) parameters(o *Operation) (method string, err error) {
 	case MakeDir, SetDir:
 		c.set("dir", "true")
 	case Restore:
-		if o.Archive, o.ArchiveEntry = c.archive.index, c.archive.entry; len(c.archive.body) == 0 {
+		o.Archive = c.archive.index
+		o.ArchiveEntry = c.archive.entry
+		if len(c.archive.body) == 0 {
 			return "", errNothingSaved
 		}
 	case PutAccess:
@@ -135,7 +142,8 @@ func (c *Client) parameters(o *Operation) (method string, err error) {
 			err = c.compare(o)
 		}
 	case CAS, CAD:
-		if err = c.compare(o); o.in(mustExist) {
+		err = c.compare(o)
+		if o.in(mustExist) {
 			c.set("prevExist", "true")
 		}
 	case RemoveDir:

@@ -29,7 +29,8 @@ var errDenied = errors.New("nothing done")
 // effect, and [ErrAnswer] if the outcome is unknown, as after a panic in the handler.
 func denied(status, code int, text string) error {
 	kind := errDenied
-	if strings.Contains(text, outcomeUnknown) || code == 0 && (status < 400 || status == fasthttp.StatusInternalServerError) {
+	if strings.Contains(text, outcomeUnknown) ||
+		code == 0 && (status < 400 || status == fasthttp.StatusInternalServerError) {
 		kind = ErrAnswer
 	}
 	return fmt.Errorf("%w: status %d, code %d, %s", kind, status, code, text)
@@ -89,7 +90,11 @@ func (o *Operation) indices(h *fasthttp.ResponseHeader) {
 	for _, x := range [...]struct {
 		name string
 		to   *uint64
-	}{{"X-Etcd-Index", &o.EtcdIndex}, {"X-Raft-Index", &o.RaftIndex}, {"X-Raft-Term", &o.RaftTerm}} {
+	}{
+		{name: "X-Etcd-Index", to: &o.EtcdIndex},
+		{name: "X-Raft-Index", to: &o.RaftIndex},
+		{name: "X-Raft-Term", to: &o.RaftTerm},
+	} {
 		*x.to, _ = strconv.ParseUint(string(h.Peek(x.name)), 10, 64)
 	}
 	switch kind := h.ContentType(); {
@@ -111,7 +116,8 @@ func (o *Operation) answer(status int, body []byte) error {
 	r.shorten()
 	o.ErrorCode = r.ErrorCode
 	if o.hides() && r.ErrorCode == 0 && status < 300 {
-		if o.hidden(&r, status); r.Node != nil || r.PrevNode != nil {
+		o.hidden(&r, status)
+		if r.Node != nil || r.PrevNode != nil {
 			o.Odd = "the response contains an unexpected node"
 		}
 		return nil
@@ -143,8 +149,12 @@ func (o *Operation) success(r *reply) {
 	if n.Key == "" {
 		n.Key = "/" // responses omit the key of the root
 	}
-	o.Outcome, o.Action, o.Dir = OK, r.Action, n.Dir
-	o.ModifiedIndex, o.CreatedIndex, o.TTLLeft = n.ModifiedIndex, n.CreatedIndex, n.TTL
+	o.Outcome = OK
+	o.Action = r.Action
+	o.Dir = n.Dir
+	o.ModifiedIndex = n.ModifiedIndex
+	o.CreatedIndex = n.CreatedIndex
+	o.TTLLeft = n.TTL
 	o.Rest = r.rest()
 	if n.Key != o.Key {
 		o.Node = n.Key
@@ -154,10 +164,13 @@ func (o *Operation) success(r *reply) {
 	}
 	switch {
 	case o.Op == List || o.Op == LocalList:
-		o.Result, o.Nodes, o.Unsorted = n.Value, n.flatten(nil), !o.in(unsortedList) && !n.sorted()
+		o.Result = n.Value
+		o.Nodes = n.flatten(nil)
+		o.Unsorted = !o.in(unsortedList) && !n.sorted()
 		slices.SortFunc(o.Nodes, func(a, b Node) int { return strings.Compare(a.Key, b.Key) })
 	case o.Op.Reads():
-		o.Result, o.Nodes = n.Value, n.flatten(nil)
+		o.Result = n.Value
+		o.Nodes = n.flatten(nil)
 	default:
 		if r.PrevNode != nil {
 			o.Result = r.PrevNode.Value
@@ -187,7 +200,8 @@ func (n *replyNode) shorten() (saved int) {
 		return 0
 	}
 	short := values.Shorten(n.Value)
-	saved, n.Value = len(n.Value)-len(short), short
+	saved = len(n.Value) - len(short)
+	n.Value = short
 	for i := range n.Nodes {
 		saved += n.Nodes[i].shorten()
 	}
@@ -199,7 +213,13 @@ func (n *replyNode) flatten(to []Node) []Node {
 	for i := range n.Nodes {
 		m := &n.Nodes[i]
 		to = append(to, Node{
-			Key: m.Key, Value: m.Value, Dir: m.Dir, ModifiedIndex: m.ModifiedIndex, CreatedIndex: m.CreatedIndex, TTLLeft: m.TTL, Expires: m.expires(),
+			Key:           m.Key,
+			Value:         m.Value,
+			Dir:           m.Dir,
+			ModifiedIndex: m.ModifiedIndex,
+			CreatedIndex:  m.CreatedIndex,
+			TTLLeft:       m.TTL,
+			Expires:       m.expires(),
 		})
 		to = m.flatten(to)
 	}
@@ -214,14 +234,16 @@ func (n *replyNode) sorted() bool {
 
 // refusal fills in o from an API error. A read of a nonexistent key counts as a success.
 func (o *Operation) refusal(r *reply) {
-	o.Outcome, o.Error = Fail, r.Message
+	o.Outcome = Fail
+	o.Error = r.Message
 	if o.EtcdIndex == 0 {
 		o.EtcdIndex = r.Index
 	}
 	if r.ErrorCode == codeKeyNotFound {
 		o.Missing = true
 		if o.Op.Reads() && !watches(o.Op) {
-			o.Outcome, o.Error = OK, ""
+			o.Outcome = OK
+			o.Error = ""
 		}
 	}
 	switch {
@@ -246,7 +268,8 @@ func (o *Operation) met(cause string) {
 		if i := strings.LastIndex(rest, "] ["+expected+" != "); i >= 0 && o.PrevIndex != 0 {
 			at = i + 1
 		}
-		o.Result, cause = values.Shorten(strings.TrimSuffix(rest[:at], "]")), strings.TrimPrefix(rest[at:], " ")
+		o.Result = values.Shorten(strings.TrimSuffix(rest[:at], "]"))
+		cause = strings.TrimPrefix(rest[at:], " ")
 	}
 	if actual, index := strings.CutPrefix(cause, "["+expected+" != "); index && o.PrevIndex != 0 {
 		o.PrevModified, _ = strconv.ParseUint(strings.TrimSuffix(actual, "]"), 10, 64) // treat a malformed index as missing
@@ -281,7 +304,8 @@ func (c *Client) watch(l *link, o *Operation) (complete bool, err error) {
 			o.Status = c.resp.StatusCode()
 			return false, fmt.Errorf("%w: an event without a node", ErrAnswer)
 		case err == nil:
-			if saved += r.shorten(); o.Odd == "" {
+			saved += r.shorten()
+			if o.Odd == "" {
 				o.Odd = r.odd(o, 0)
 			}
 			o.Events = append(o.Events, r.event())
@@ -322,7 +346,10 @@ func garbled(err error) bool {
 func (r *reply) rest() Rest {
 	out := Rest{Expires: r.Node.expires()}
 	if n := r.PrevNode; n != nil {
-		out.PrevExpires, out.PrevTTL, out.PrevDir, out.PrevCreated = n.expires(), n.TTL, n.Dir, n.CreatedIndex
+		out.PrevExpires = n.expires()
+		out.PrevTTL = n.TTL
+		out.PrevDir = n.Dir
+		out.PrevCreated = n.CreatedIndex
 	}
 	return out
 }
@@ -340,7 +367,8 @@ func (r *reply) event() Event {
 		CreatedIndex: r.Node.CreatedIndex, TTLLeft: r.Node.TTL, Rest: r.rest(),
 	}
 	if r.PrevNode != nil {
-		e.PrevIndex, e.PrevValue = r.PrevNode.ModifiedIndex, r.PrevNode.Value
+		e.PrevIndex = r.PrevNode.ModifiedIndex
+		e.PrevValue = r.PrevNode.Value
 	}
 	return e
 }
@@ -376,14 +404,19 @@ func (o *Operation) saved(answer *fasthttp.Response) error {
 	}); err != nil {
 		return fmt.Errorf("%w: %w", ErrAnswer, err)
 	}
-	if o.Status = 0; o.User != Root {
+	o.Status = 0
+	if o.User != Root {
 		o.SavedAccess = state.Access()
 	}
 	if string(answer.Header.Peek("X-Consul-KnownLeader")) == "false" {
 		return errNoLeader
 	}
-	o.Outcome, o.Action, o.Dir = OK, actionGet, true
-	o.EtcdIndex, o.RaftIndex, o.RaftTerm = uint64(about.StoreIndex), uint64(about.Index), about.Term
+	o.Outcome = OK
+	o.Action = actionGet
+	o.Dir = true
+	o.EtcdIndex = uint64(about.StoreIndex)
+	o.RaftIndex = uint64(about.Index)
+	o.RaftTerm = about.Term
 	o.Nodes = allNodes(state.View(), "/", nil)
 	first := about.StoreIndex + 1 - kernel.StoreIndex(found.Events.Count)
 	if refused := state.Replay(first, func(e *kernel.Event) bool {

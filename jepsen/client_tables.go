@@ -32,15 +32,27 @@ type tablesRequest struct {
 
 // backUp backs up the given tables, or all tables if none are given. Without a response, the outcome is unknown.
 func (c *Client) backUp(id string, tables []string, limit time.Duration) Operation {
-	o := Operation{Process: c.Process, Member: c.Endpoint, User: c.Manager, Op: Backup, Key: "/", BackupID: id, Tables: tables, Outcome: Unknown, Call: c.Now()}
+	o := Operation{
+		Process:  c.Process,
+		Member:   c.Endpoint,
+		User:     c.Manager,
+		Op:       Backup,
+		Key:      "/",
+		BackupID: id,
+		Tables:   tables,
+		Outcome:  Unknown,
+		Call:     c.Now(),
+	}
 	var answer struct {
 		Index  uint64 `json:"index"`
 		Tables []struct {
 			Name, Status string
 		} `json:"tables"`
 	}
-	request := c.ask("POST", "/backup", &tablesRequest{BackupID: id, Location: c.Backups, Tables: tables}, time.Now().Add(limit), &answer)
-	if o.asked(c, &request); o.Outcome == OK {
+	request := c.ask("POST", "/backup", &tablesRequest{BackupID: id, Location: c.Backups, Tables: tables},
+		time.Now().Add(limit), &answer)
+	o.asked(c, &request)
+	if o.Outcome == OK {
 		o.EtcdIndex = answer.Index
 		for _, t := range answer.Tables {
 			if t.Status == "completed" {
@@ -57,15 +69,25 @@ func (c *Client) restoreTables(from *savedTables, tables []string, mode string, 
 	ops := make([]Operation, len(tables))
 	for i, table := range tables {
 		ops[i] = Operation{
-			Process: c.Process + i*Places, Member: c.Endpoint, Op: RestoreTable, Key: "/", BackupID: from.id, Table: table, Mode: mode,
-			User: c.Manager, Archive: from.index, Outcome: Unknown, Call: c.Now(),
+			Process:  c.Process + i*Places,
+			Member:   c.Endpoint,
+			Op:       RestoreTable,
+			Key:      "/",
+			BackupID: from.id,
+			Table:    table,
+			Mode:     mode,
+			User:     c.Manager,
+			Archive:  from.index,
+			Outcome:  Unknown,
+			Call:     c.Now(),
 		}
 	}
 	until := time.Now().Add(limit)
 	var begun struct {
 		JobID string `json:"job_id"`
 	}
-	request := c.ask("POST", "/restore", &tablesRequest{from.id, c.Backups, tables, mode}, until, &begun)
+	request := c.ask("POST", "/restore",
+		&tablesRequest{BackupID: from.id, Location: c.Backups, Tables: tables, Mode: mode}, until, &begun)
 	for i := range ops {
 		ops[i].asked(c, &request)
 	}
@@ -85,7 +107,8 @@ const outcomeUnknown = "outcome unknown"
 // first, the outcomes remain unknown.
 func (c *Client) awaitRestore(job string, ops []Operation, until time.Time) {
 	for i := range ops {
-		ops[i].Outcome, ops[i].Error = Unknown, "the restore did not end in time"
+		ops[i].Outcome = Unknown
+		ops[i].Error = "the restore did not end in time"
 	}
 	for time.Now().Before(until) {
 		var now *struct {
@@ -93,7 +116,8 @@ func (c *Client) awaitRestore(job string, ops []Operation, until time.Time) {
 			Status string `json:"status"`
 			Tables []struct{ Name, State, Error string }
 		}
-		if c.ask("GET", "/restore", nil, until, &now).Outcome != OK || now == nil || now.JobID != job || now.Status == "running" {
+		if c.ask("GET", "/restore", nil, until, &now).Outcome != OK || now == nil || now.JobID != job ||
+			now.Status == "running" {
 			time.Sleep(restorePause)
 			continue
 		}
@@ -104,9 +128,11 @@ func (c *Client) awaitRestore(job string, ops []Operation, until time.Time) {
 			}
 			switch o := &ops[i]; t.State {
 			case "completed":
-				o.Outcome, o.Error = OK, ""
+				o.Outcome = OK
+				o.Error = ""
 			case "skipped":
-				o.Outcome, o.Error = Fail, t.State
+				o.Outcome = Fail
+				o.Error = t.State
 			default:
 				o.Error = t.Error
 			}
@@ -121,19 +147,22 @@ func (c *Client) ask(method, path string, body *tablesRequest, until time.Time, 
 	c.Timeout = max(time.Until(until), 1)
 	o := c.Do(context.Background(), accessRequest(Manage, method+" "+tablesPath+path, body))
 	if o.Outcome == OK && json.Unmarshal(c.resp.Body(), result) != nil {
-		o.Outcome, o.Error = Unknown, ErrAnswer.Error()
+		o.Outcome = Unknown
+		o.Error = ErrAnswer.Error()
 	}
 	return o
 }
 
-// asked sets the outcome of a backup or restore from the request that started it. An error status means failure unless the
-// response reports an unknown outcome.
+// asked sets the outcome of a backup or restore from the request that started it. An error status means failure unless
+// the response reports an unknown outcome.
 func (o *Operation) asked(c *Client, request *Operation) {
-	switch o.Error = request.Error; {
+	o.Error = request.Error
+	switch {
 	case request.Outcome == OK:
 		o.Outcome = OK
 	case request.Status != 0 && !strings.Contains(request.Error, outcomeUnknown), c.unreached:
-		o.Outcome, o.Status = Fail, request.Status
+		o.Outcome = Fail
+		o.Status = request.Status
 	default:
 		o.GaveUp = true
 	}

@@ -20,14 +20,21 @@ import (
 
 // The client records the tables in a backup and the outcome of each table restore.
 func TestClientRestoresTables(t *testing.T) {
-	network, dir := transport.NewMemory(), t.TempDir()
+	network := transport.NewMemory()
+	dir := t.TempDir()
 	host := network.Host("m1")
 	log := logs.New(logs.Options{Output: t.Output()})
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	n := node.New(node.Config{Backups: backup.Locations{Dirs: []string{dir}}, Config: cluster.Config{
-		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURLs: []string{"http://m1:2380"},
-		ClientURLs: []string{"http://m1:2379"}, Token: "t", Fatal: func(err error) { t.Errorf("fatal: %v", err) },
+		Name:       "m1",
+		DataDir:    t.TempDir(),
+		Network:    host,
+		ListenPeer: []string{"m1:2380"},
+		PeerURLs:   []string{"http://m1:2380"},
+		ClientURLs: []string{"http://m1:2379"},
+		Token:      "t",
+		Fatal:      func(err error) { t.Errorf("fatal: %v", err) },
 	}})
 	go func() {
 		ended <- daemon.Run(ctx, daemon.Config{
@@ -42,12 +49,17 @@ func TestClientRestoresTables(t *testing.T) {
 
 	start := time.Now()
 	c := &Client{
-		Endpoint: "http://m1:2379", Timeout: 10 * time.Second, Dial: network.Host("c").Dial, Backups: "file://" + dir + "/c",
-		Now: func() int64 { return int64(time.Since(start)) },
+		Endpoint: "http://m1:2379",
+		Timeout:  10 * time.Second,
+		Dial:     network.Host("c").Dial,
+		Backups:  "file://" + dir + "/c",
+		Now:      func() int64 { return int64(time.Since(start)) },
 	}
 	defer c.Close()
 	write := func(key, value string) {
-		require.Eventually(t, func() bool { return c.Do(ctx, Operation{Op: Write, Key: key, Arg: value}).Outcome == OK }, 20*time.Second, 10*time.Millisecond)
+		require.Eventually(t,
+			func() bool { return c.Do(ctx, Operation{Op: Write, Key: key, Arg: value}).Outcome == OK }, 20*time.Second,
+			10*time.Millisecond)
 	}
 	write("/a/k", "saved")
 	write("/b/k", "saved")

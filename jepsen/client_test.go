@@ -62,7 +62,9 @@ func TestRequests(t *testing.T) {
 		var line, body, host string
 		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			b, _ := io.ReadAll(r.Body)
-			line, body, host = r.Method+" "+r.RequestURI, string(b), r.Host
+			line = r.Method + " " + r.RequestURI
+			body = string(b)
+			host = r.Host
 			_, _ = io.WriteString(w, `{"action":"x","node":{"key":"/k"}}`)
 		}))
 		if c.o.Key == "" {
@@ -113,7 +115,8 @@ func TestAnswers(t *testing.T) {
 	type op = jepsen.Operation
 	const node = `"node":{"key":"/k","value":"v","modifiedIndex":7,"createdIndex":5,"ttl":3,"expiration":"1970-01-01T00:00:01.000000002Z"}`
 	const prev = `,"prevNode":{"key":"/k","value":"u","modifiedIndex":6,"createdIndex":4,"ttl":1,"expiration":"1970-01-01T00:00:00.5Z"}`
-	alone, both := jepsen.Rest{Expires: 1e9 + 2}, jepsen.Rest{Expires: 1e9 + 2, PrevCreated: 4, PrevTTL: 1, PrevExpires: 5e8}
+	alone := jepsen.Rest{Expires: 1e9 + 2}
+	both := jepsen.Rest{Expires: 1e9 + 2, PrevCreated: 4, PrevTTL: 1, PrevExpires: 5e8}
 	for _, c := range []struct {
 		name   string
 		status int
@@ -121,71 +124,320 @@ func TestAnswers(t *testing.T) {
 		ask    op
 		want   op
 	}{
-		{"read", 200, `{"action":"get",` + node + `}`, op{Op: jepsen.Read},
-			op{Outcome: jepsen.OK, Action: "get", Result: "v", ModifiedIndex: 7, CreatedIndex: 5, TTLLeft: 3, EtcdIndex: 9, Rest: alone}},
-		{"read of a directory", 200, `{"action":"get","node":{"key":"/k","dir":true,"nodes":[{"key":"/k/a"}],"modifiedIndex":7,"createdIndex":7}}`,
-			op{Op: jepsen.Read}, op{Outcome: jepsen.OK, Action: "get", Dir: true, ModifiedIndex: 7, CreatedIndex: 7, EtcdIndex: 9, Nodes: []jepsen.Node{{Key: "/k/a"}}}},
-		{"absent", 404, `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`, op{Op: jepsen.LocalRead},
-			op{Outcome: jepsen.OK, Missing: true, ErrorCode: 100, EtcdIndex: 9}},
-		{"list", 200, `{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","dir":true,"nodes":[{"key":"/a/z","value":"1","modifiedIndex":8,"createdIndex":4,"ttl":2}],` +
-			`"modifiedIndex":4,"createdIndex":4},{"key":"/a!","value":"2","modifiedIndex":6,"createdIndex":6}]}}`, op{Op: jepsen.List, Key: "/"},
-			op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Nodes: []jepsen.Node{
-				{Key: "/a", Dir: true, ModifiedIndex: 4, CreatedIndex: 4}, {Key: "/a!", Value: "2", ModifiedIndex: 6, CreatedIndex: 6},
-				{Key: "/a/z", Value: "1", ModifiedIndex: 8, CreatedIndex: 4, TTLLeft: 2}}}},
-		{"list that is not sorted", 200, `{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","dir":true,"nodes":[{"key":"/a/z"},{"key":"/a/y"}]},{"key":"/b"}]}}`,
-			op{Op: jepsen.List, Key: "/"}, op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Unsorted: true, Nodes: []jepsen.Node{
-				{Key: "/a", Dir: true}, {Key: "/a/y"}, {Key: "/a/z"}, {Key: "/b"}}}},
-		{"list of a key", 200, `{"action":"get",` + node + `}`, op{Op: jepsen.LocalList},
-			op{Outcome: jepsen.OK, Action: "get", Result: "v", ModifiedIndex: 7, CreatedIndex: 5, TTLLeft: 3, EtcdIndex: 9, Rest: alone}},
-		{"write", 200, `{"action":"set",` + node + prev + `}`, op{Op: jepsen.Write, Arg: "v"},
-			op{Outcome: jepsen.OK, Action: "set", Result: "u", ModifiedIndex: 7, CreatedIndex: 5, PrevModified: 6, TTLLeft: 3, EtcdIndex: 9, Rest: both}},
-		{"swap", 200, `{"action":"compareAndSwap",` + node + prev + `}`, op{Op: jepsen.CAS, Arg: "v", Prev: "u"},
-			op{Outcome: jepsen.OK, Action: "compareAndSwap", Result: "u", ModifiedIndex: 7, CreatedIndex: 5, PrevModified: 6, TTLLeft: 3, EtcdIndex: 9, Rest: both}},
-		{"refresh", 200, `{"action":"update","node":{"key":"/k","value":"u","modifiedIndex":7,"createdIndex":5,"ttl":3}` + prev + `}`, op{Op: jepsen.Refresh, TTL: 3},
-			op{Outcome: jepsen.OK, Action: "update", Result: "u", ModifiedIndex: 7, CreatedIndex: 5, PrevModified: 6, TTLLeft: 3, EtcdIndex: 9, Rest: jepsen.Rest{PrevCreated: 4, PrevTTL: 1, PrevExpires: 5e8}}},
-		{"a refresh changes the value", 200, `{"action":"update",` + node + prev + `}`, op{Op: jepsen.Refresh, TTL: 3},
-			op{Outcome: jepsen.OK, Action: "update", Result: "u", Shown: text("v"), ModifiedIndex: 7, CreatedIndex: 5, PrevModified: 6, TTLLeft: 3, EtcdIndex: 9, Rest: both}},
-		{"another value", 200, `{"action":"compareAndSwap",` + node + prev + `}`, op{Op: jepsen.CAS, Arg: "w", Prev: "u"},
-			op{Outcome: jepsen.OK, Action: "compareAndSwap", Result: "u", Shown: text("v"), ModifiedIndex: 7, CreatedIndex: 5, PrevModified: 6, TTLLeft: 3, EtcdIndex: 9, Rest: both}},
-		{"no value, no key", 201, `{"action":"create","node":{"modifiedIndex":7}}`, op{Op: jepsen.Create, Arg: "w"},
-			op{Outcome: jepsen.OK, Action: "create", Shown: text(""), Node: "/", ModifiedIndex: 7, EtcdIndex: 9}},
-		{"what is gone has a value", 200, `{"action":"delete",` + node + prev + `}`, op{Op: jepsen.Delete},
-			op{Outcome: jepsen.OK, Action: "delete", Result: "u", Shown: text("v"), ModifiedIndex: 7, CreatedIndex: 5, PrevModified: 6, TTLLeft: 3, EtcdIndex: 9, Rest: both}},
-		{"created, and says that it was there", 200, `{"action":"create","node":{"key":"/k","value":"w","modifiedIndex":7}}`, op{Op: jepsen.Create, Arg: "w"},
-			op{Outcome: jepsen.OK, Status: 200, Action: "create", ModifiedIndex: 7, EtcdIndex: 9}},
-		{"replaced, and says that it was not there", 201, `{"action":"set",` + node + prev + `}`, op{Op: jepsen.Write, Arg: "v"},
-			op{Outcome: jepsen.OK, Status: 201, Action: "set", Result: "u", ModifiedIndex: 7, CreatedIndex: 5, PrevModified: 6, TTLLeft: 3, EtcdIndex: 9, Rest: both}},
-		{"absent, and forbidden", 403, `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`, op{Op: jepsen.Read},
-			op{Outcome: jepsen.OK, Status: 403, Missing: true, ErrorCode: 100, EtcdIndex: 9}},
-		{"in order", 201, `{"action":"create","node":{"key":"/k/00007","value":"v","modifiedIndex":7,"createdIndex":7}}`, op{Op: jepsen.InOrder, Arg: "v"},
-			op{Outcome: jepsen.OK, Action: "create", Node: "/k/00007", ModifiedIndex: 7, CreatedIndex: 7, EtcdIndex: 9}},
-		{"delete", 200, `{"action":"delete","node":{"key":"/k","dir":true,"modifiedIndex":7,"createdIndex":5},"prevNode":{"key":"/k","dir":true,"modifiedIndex":5,"createdIndex":5}}`,
-			op{Op: jepsen.RemoveAll}, op{Outcome: jepsen.OK, Action: "delete", Dir: true, ModifiedIndex: 7, CreatedIndex: 5, PrevModified: 5, EtcdIndex: 9, Rest: jepsen.Rest{PrevDir: true, PrevCreated: 5}}},
-		{"met a value", 412, `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`, op{Op: jepsen.CAD, Prev: "u"},
-			op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9}},
-		{"met an index", 412, `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`, op{Op: jepsen.CAS, PrevIndex: 4, Arg: "v"},
-			op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", PrevModified: 6, EtcdIndex: 9}},
-		{"met a value and an index", 412, `{"errorCode":101,"message":"Compare failed","cause":"[u != w] [4 != 6]","index":9}`, op{Op: jepsen.CAS, Prev: "u", PrevIndex: 4, Arg: "v"},
-			op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", PrevModified: 6, EtcdIndex: 9}},
-		{"met of both a value", 412, `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`, op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
-			op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9}},
-		{"met of both an index", 412, `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`, op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
-			op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", PrevModified: 6, EtcdIndex: 9}},
-		{"exists", 412, `{"errorCode":105,"message":"Key already exists","cause":"/k","index":9}`, op{Op: jepsen.Create, Arg: "v"},
-			op{Outcome: jepsen.Fail, ErrorCode: 105, Error: "Key already exists", EtcdIndex: 9}},
-		{"missing", 404, `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`, op{Op: jepsen.Refresh, TTL: 1},
-			op{Outcome: jepsen.Fail, Missing: true, ErrorCode: 100, Error: "Key not found", EtcdIndex: 9}},
-		{"history cleared", 400, `{"errorCode":401,"message":"The event in requested index is outdated and cleared","cause":"the requested history has been cleared [5/2]","index":9}`, op{Op: jepsen.Watch, WaitIndex: 2},
-			op{Outcome: jepsen.Fail, ErrorCode: 401, Error: "The event in requested index is outdated and cleared", EtcdIndex: 9, PrevModified: 5}},
-		{"a directory is missing", 404, `{"errorCode":100,"message":"Key not found","cause":"/a","index":9}`, op{Op: jepsen.Read, Key: "/a/b"},
-			op{Outcome: jepsen.OK, Missing: true, ErrorCode: 100, Node: "/a", EtcdIndex: 9}},
-		{"polled", 200, `{"action":"set",` + node + prev + `}`, op{Op: jepsen.Watch, WaitIndex: 2},
-			op{Outcome: jepsen.OK, EtcdIndex: 9, Events: []jepsen.Event{
+		{name: "read", status: 200, body: `{"action":"get",` + node + `}`, ask: op{Op: jepsen.Read},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "get",
+				Result:        "v",
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				TTLLeft:       3,
+				EtcdIndex:     9,
+				Rest:          alone,
+			}},
+		{
+			name:   "read of a directory",
+			status: 200,
+			body:   `{"action":"get","node":{"key":"/k","dir":true,"nodes":[{"key":"/k/a"}],"modifiedIndex":7,"createdIndex":7}}`,
+			ask:    op{Op: jepsen.Read},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "get",
+				Dir:           true,
+				ModifiedIndex: 7,
+				CreatedIndex:  7,
+				EtcdIndex:     9,
+				Nodes:         []jepsen.Node{{Key: "/k/a"}},
+			},
+		},
+		{
+			name:   "absent",
+			status: 404,
+			body:   `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`,
+			ask:    op{Op: jepsen.LocalRead},
+			want:   op{Outcome: jepsen.OK, Missing: true, ErrorCode: 100, EtcdIndex: 9},
+		},
+		{
+			name:   "list",
+			status: 200,
+			body: `{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","dir":true,"nodes":[{"key":"/a/z","value":"1","modifiedIndex":8,"createdIndex":4,"ttl":2}],` +
+				`"modifiedIndex":4,"createdIndex":4},{"key":"/a!","value":"2","modifiedIndex":6,"createdIndex":6}]}}`,
+			ask: op{Op: jepsen.List, Key: "/"},
+			want: op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Nodes: []jepsen.Node{
+				{Key: "/a", Dir: true, ModifiedIndex: 4, CreatedIndex: 4},
+				{Key: "/a!", Value: "2", ModifiedIndex: 6, CreatedIndex: 6},
+				{Key: "/a/z", Value: "1", ModifiedIndex: 8, CreatedIndex: 4, TTLLeft: 2},
+			}},
+		},
+		{
+			name:   "list that is not sorted",
+			status: 200,
+			body:   `{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","dir":true,"nodes":[{"key":"/a/z"},{"key":"/a/y"}]},{"key":"/b"}]}}`,
+			ask:    op{Op: jepsen.List, Key: "/"},
+			want: op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Unsorted: true, Nodes: []jepsen.Node{
+				{Key: "/a", Dir: true}, {Key: "/a/y"}, {Key: "/a/z"}, {Key: "/b"}}},
+		},
+		{name: "list of a key", status: 200, body: `{"action":"get",` + node + `}`, ask: op{Op: jepsen.LocalList},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "get",
+				Result:        "v",
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				TTLLeft:       3,
+				EtcdIndex:     9,
+				Rest:          alone,
+			}},
+		{name: "write", status: 200, body: `{"action":"set",` + node + prev + `}`, ask: op{Op: jepsen.Write, Arg: "v"},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "set",
+				Result:        "u",
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				PrevModified:  6,
+				TTLLeft:       3,
+				EtcdIndex:     9,
+				Rest:          both,
+			}},
+		{name: "swap", status: 200, body: `{"action":"compareAndSwap",` + node + prev + `}`, ask: op{Op: jepsen.CAS, Arg: "v", Prev: "u"},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "compareAndSwap",
+				Result:        "u",
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				PrevModified:  6,
+				TTLLeft:       3,
+				EtcdIndex:     9,
+				Rest:          both,
+			}},
+		{
+			name:   "refresh",
+			status: 200,
+			body: `{"action":"update","node":{"key":"/k","value":"u","modifiedIndex":7,"createdIndex":5,"ttl":3}` +
+				prev + `}`,
+			ask: op{Op: jepsen.Refresh, TTL: 3},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "update",
+				Result:        "u",
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				PrevModified:  6,
+				TTLLeft:       3,
+				EtcdIndex:     9,
+				Rest:          jepsen.Rest{PrevCreated: 4, PrevTTL: 1, PrevExpires: 5e8},
+			},
+		},
+		{
+			name:   "a refresh changes the value",
+			status: 200,
+			body:   `{"action":"update",` + node + prev + `}`,
+			ask:    op{Op: jepsen.Refresh, TTL: 3},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "update",
+				Result:        "u",
+				Shown:         text("v"),
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				PrevModified:  6,
+				TTLLeft:       3,
+				EtcdIndex:     9,
+				Rest:          both,
+			},
+		},
+		{
+			name:   "another value",
+			status: 200,
+			body:   `{"action":"compareAndSwap",` + node + prev + `}`,
+			ask:    op{Op: jepsen.CAS, Arg: "w", Prev: "u"},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "compareAndSwap",
+				Result:        "u",
+				Shown:         text("v"),
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				PrevModified:  6,
+				TTLLeft:       3,
+				EtcdIndex:     9,
+				Rest:          both,
+			},
+		},
+		{
+			name:   "no value, no key",
+			status: 201,
+			body:   `{"action":"create","node":{"modifiedIndex":7}}`,
+			ask:    op{Op: jepsen.Create, Arg: "w"},
+			want:   op{Outcome: jepsen.OK, Action: "create", Shown: text(""), Node: "/", ModifiedIndex: 7, EtcdIndex: 9},
+		},
+		{name: "what is gone has a value", status: 200, body: `{"action":"delete",` + node + prev + `}`, ask: op{Op: jepsen.Delete},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "delete",
+				Result:        "u",
+				Shown:         text("v"),
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				PrevModified:  6,
+				TTLLeft:       3,
+				EtcdIndex:     9,
+				Rest:          both,
+			}},
+		{
+			name:   "created, and says that it was there",
+			status: 200,
+			body:   `{"action":"create","node":{"key":"/k","value":"w","modifiedIndex":7}}`,
+			ask:    op{Op: jepsen.Create, Arg: "w"},
+			want:   op{Outcome: jepsen.OK, Status: 200, Action: "create", ModifiedIndex: 7, EtcdIndex: 9},
+		},
+		{
+			name:   "replaced, and says that it was not there",
+			status: 201,
+			body:   `{"action":"set",` + node + prev + `}`,
+			ask:    op{Op: jepsen.Write, Arg: "v"},
+			want: op{
+				Outcome:       jepsen.OK,
+				Status:        201,
+				Action:        "set",
+				Result:        "u",
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				PrevModified:  6,
+				TTLLeft:       3,
+				EtcdIndex:     9,
+				Rest:          both,
+			},
+		},
+		{
+			name:   "absent, and forbidden",
+			status: 403,
+			body:   `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`,
+			ask:    op{Op: jepsen.Read},
+			want:   op{Outcome: jepsen.OK, Status: 403, Missing: true, ErrorCode: 100, EtcdIndex: 9},
+		},
+		{
+			name:   "in order",
+			status: 201,
+			body:   `{"action":"create","node":{"key":"/k/00007","value":"v","modifiedIndex":7,"createdIndex":7}}`,
+			ask:    op{Op: jepsen.InOrder, Arg: "v"},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "create",
+				Node:          "/k/00007",
+				ModifiedIndex: 7,
+				CreatedIndex:  7,
+				EtcdIndex:     9,
+			},
+		},
+		{
+			name:   "delete",
+			status: 200,
+			body:   `{"action":"delete","node":{"key":"/k","dir":true,"modifiedIndex":7,"createdIndex":5},"prevNode":{"key":"/k","dir":true,"modifiedIndex":5,"createdIndex":5}}`,
+			ask:    op{Op: jepsen.RemoveAll},
+			want: op{
+				Outcome:       jepsen.OK,
+				Action:        "delete",
+				Dir:           true,
+				ModifiedIndex: 7,
+				CreatedIndex:  5,
+				PrevModified:  5,
+				EtcdIndex:     9,
+				Rest:          jepsen.Rest{PrevDir: true, PrevCreated: 5},
+			},
+		},
+		{
+			name:   "met a value",
+			status: 412,
+			body:   `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`,
+			ask:    op{Op: jepsen.CAD, Prev: "u"},
+			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9},
+		},
+		{
+			name:   "met an index",
+			status: 412,
+			body:   `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`,
+			ask:    op{Op: jepsen.CAS, PrevIndex: 4, Arg: "v"},
+			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", PrevModified: 6, EtcdIndex: 9},
+		},
+		{
+			name:   "met a value and an index",
+			status: 412,
+			body:   `{"errorCode":101,"message":"Compare failed","cause":"[u != w] [4 != 6]","index":9}`,
+			ask:    op{Op: jepsen.CAS, Prev: "u", PrevIndex: 4, Arg: "v"},
+			want: op{
+				Outcome:      jepsen.Fail,
+				ErrorCode:    101,
+				Error:        "Compare failed",
+				Result:       "w",
+				PrevModified: 6,
+				EtcdIndex:    9,
+			},
+		},
+		{
+			name:   "met of both a value",
+			status: 412,
+			body:   `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`,
+			ask:    op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
+			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9},
+		},
+		{
+			name:   "met of both an index",
+			status: 412,
+			body:   `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`,
+			ask:    op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
+			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", PrevModified: 6, EtcdIndex: 9},
+		},
+		{
+			name:   "exists",
+			status: 412,
+			body:   `{"errorCode":105,"message":"Key already exists","cause":"/k","index":9}`,
+			ask:    op{Op: jepsen.Create, Arg: "v"},
+			want:   op{Outcome: jepsen.Fail, ErrorCode: 105, Error: "Key already exists", EtcdIndex: 9},
+		},
+		{
+			name:   "missing",
+			status: 404,
+			body:   `{"errorCode":100,"message":"Key not found","cause":"/k","index":9}`,
+			ask:    op{Op: jepsen.Refresh, TTL: 1},
+			want:   op{Outcome: jepsen.Fail, Missing: true, ErrorCode: 100, Error: "Key not found", EtcdIndex: 9},
+		},
+		{
+			name:   "history cleared",
+			status: 400,
+			body:   `{"errorCode":401,"message":"The event in requested index is outdated and cleared","cause":"the requested history has been cleared [5/2]","index":9}`,
+			ask:    op{Op: jepsen.Watch, WaitIndex: 2},
+			want: op{
+				Outcome:      jepsen.Fail,
+				ErrorCode:    401,
+				Error:        "The event in requested index is outdated and cleared",
+				EtcdIndex:    9,
+				PrevModified: 5,
+			},
+		},
+		{
+			name:   "a directory is missing",
+			status: 404,
+			body:   `{"errorCode":100,"message":"Key not found","cause":"/a","index":9}`,
+			ask:    op{Op: jepsen.Read, Key: "/a/b"},
+			want:   op{Outcome: jepsen.OK, Missing: true, ErrorCode: 100, Node: "/a", EtcdIndex: 9},
+		},
+		{name: "polled", status: 200, body: `{"action":"set",` + node + prev + `}`, ask: op{Op: jepsen.Watch, WaitIndex: 2},
+			want: op{Outcome: jepsen.OK, EtcdIndex: 9, Events: []jepsen.Event{
 				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, PrevIndex: 6, PrevValue: "u", TTLLeft: 3, Rest: both}}}},
-		{"poll ended", 200, ``, op{Op: jepsen.Watch, WaitIndex: 2}, op{Outcome: jepsen.OK, EtcdIndex: 9}},
-		{"polled too much", 200, `{"action":"set",` + node + `}{"action":"expire","node":{"key":"/k","dir":true,"modifiedIndex":8}}`, op{Op: jepsen.Watch},
-			op{Outcome: jepsen.OK, EtcdIndex: 9, Events: []jepsen.Event{
-				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, TTLLeft: 3, Rest: alone}, {Index: 8, Action: "expire", Key: "/k", Dir: true}}}},
+		{name: "poll ended", status: 200, body: ``, ask: op{Op: jepsen.Watch, WaitIndex: 2}, want: op{Outcome: jepsen.OK, EtcdIndex: 9}},
+		{
+			name:   "polled too much",
+			status: 200,
+			body:   `{"action":"set",` + node + `}{"action":"expire","node":{"key":"/k","dir":true,"modifiedIndex":8}}`,
+			ask:    op{Op: jepsen.Watch},
+			want: op{Outcome: jepsen.OK, EtcdIndex: 9, Events: []jepsen.Event{
+				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, TTLLeft: 3, Rest: alone},
+				{Index: 8, Action: "expire", Key: "/k", Dir: true},
+			}},
+		},
 	} {
 		for _, header := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%s %t", c.name, header), func(t *testing.T) {
@@ -210,13 +462,22 @@ func TestAnswers(t *testing.T) {
 				if !header && c.status >= 400 {
 					want.Odd = "the index in the body is 9, but X-Etcd-Index is 0"
 				}
-				want.Process, want.Call, want.Return, want.Member = 3, 1, 2, srv.URL
-				want.RaftIndex, want.RaftTerm = 30, 2
+				want.Process = 3
+				want.Call = 1
+				want.Return = 2
+				want.Member = srv.URL
+				want.RaftIndex = 30
+				want.RaftTerm = 2
 				if !header && c.status < 400 {
 					want.EtcdIndex = 0
 				}
-				want.Op, want.Key, want.Arg, want.Prev, want.PrevIndex = c.ask.Op, c.ask.Key, c.ask.Arg, c.ask.Prev, c.ask.PrevIndex
-				want.TTL, want.WaitIndex = c.ask.TTL, c.ask.WaitIndex
+				want.Op = c.ask.Op
+				want.Key = c.ask.Key
+				want.Arg = c.ask.Arg
+				want.Prev = c.ask.Prev
+				want.PrevIndex = c.ask.PrevIndex
+				want.TTL = c.ask.TTL
+				want.WaitIndex = c.ask.WaitIndex
 				assert.Equal(t, want, got)
 			})
 		}
@@ -254,23 +515,71 @@ func TestOutcomes(t *testing.T) {
 		write, read, watch jepsen.Outcome
 		code, status       int
 	}{
-		{"nobody listens", nil, jepsen.Fail, jepsen.Fail, jepsen.Fail, 0, 0},
-		{"done", answer(200, ok), jepsen.OK, jepsen.OK, jepsen.OK, 0, 0},
-		{"cut off", hangUpAfter(ok[:20]), jepsen.Unknown, jepsen.Fail, jepsen.Fail, 0, 0},
-		{"half an answer", answer(200, ok[:20]), jepsen.Unknown, jepsen.Fail, jepsen.Fail, 0, 200},
-		{"in time", answer(500, `{"errorCode":300,"cause":"request timed out, outcome unknown"}`), jepsen.Unknown, jepsen.Fail, jepsen.Fail, 300, 0},
-		{"a panic", answer(500, "internal error\n"), jepsen.Unknown, jepsen.Fail, jepsen.Fail, 0, 500},
-		{"no leader", answer(500, `{"errorCode":300,"message":"Raft Internal Error"}`), jepsen.Fail, jepsen.Fail, jepsen.Fail, 300, 0},
-		{"no place", answer(503, "too many connections; try again later\n"), jepsen.Fail, jepsen.Fail, jepsen.Fail, 0, 503},
-		{"not the API", answer(404, "404 page not found\n"), jepsen.Fail, jepsen.Fail, jepsen.Fail, 0, 404},
-		{"nothing", answer(204, ""), jepsen.Unknown, jepsen.Fail, jepsen.Fail, 0, 204},
-		{"no node", answer(200, `{}`), jepsen.Unknown, jepsen.Fail, jepsen.Fail, 0, 200},
-		{"no JSON", answer(200, `set`), jepsen.Unknown, jepsen.Fail, jepsen.Fail, 0, 200},
-		{"too long", answer(200, `{"action":"`+strings.Repeat("x", 33<<20)), jepsen.Unknown, jepsen.Fail, jepsen.OK, 0, 0},
-		{"absent", answer(404, `{"errorCode":100,"message":"Key not found"}`), jepsen.Fail, jepsen.OK, jepsen.Fail, 100, 0},
-		{"refused", answer(403, `{"errorCode":102,"message":"Not a file"}`), jepsen.Fail, jepsen.Fail, jepsen.Fail, 102, 0},
-		{"hung up", hangUp, jepsen.Unknown, jepsen.Fail, jepsen.Fail, 0, 0},
-		{"no answer", silence, jepsen.Unknown, jepsen.Fail, jepsen.Fail, 0, 0},
+		{name: "nobody listens", write: jepsen.Fail, read: jepsen.Fail, watch: jepsen.Fail},
+		{name: "done", h: answer(200, ok), write: jepsen.OK, read: jepsen.OK, watch: jepsen.OK},
+		{name: "cut off", h: hangUpAfter(ok[:20]), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail},
+		{name: "half an answer", h: answer(200, ok[:20]), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
+		{
+			name:  "in time",
+			h:     answer(500, `{"errorCode":300,"cause":"request timed out, outcome unknown"}`),
+			write: jepsen.Unknown,
+			read:  jepsen.Fail,
+			watch: jepsen.Fail,
+			code:  300,
+		},
+		{name: "a panic", h: answer(500, "internal error\n"), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 500},
+		{
+			name:  "no leader",
+			h:     answer(500, `{"errorCode":300,"message":"Raft Internal Error"}`),
+			write: jepsen.Fail,
+			read:  jepsen.Fail,
+			watch: jepsen.Fail,
+			code:  300,
+		},
+		{
+			name:   "no place",
+			h:      answer(503, "too many connections; try again later\n"),
+			write:  jepsen.Fail,
+			read:   jepsen.Fail,
+			watch:  jepsen.Fail,
+			status: 503,
+		},
+		{
+			name:   "not the API",
+			h:      answer(404, "404 page not found\n"),
+			write:  jepsen.Fail,
+			read:   jepsen.Fail,
+			watch:  jepsen.Fail,
+			status: 404,
+		},
+		{name: "nothing", h: answer(204, ""), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 204},
+		{name: "no node", h: answer(200, `{}`), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
+		{name: "no JSON", h: answer(200, `set`), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
+		{
+			name:  "too long",
+			h:     answer(200, `{"action":"`+strings.Repeat("x", 33<<20)),
+			write: jepsen.Unknown,
+			read:  jepsen.Fail,
+			watch: jepsen.OK,
+		},
+		{
+			name:  "absent",
+			h:     answer(404, `{"errorCode":100,"message":"Key not found"}`),
+			write: jepsen.Fail,
+			read:  jepsen.OK,
+			watch: jepsen.Fail,
+			code:  100,
+		},
+		{
+			name:  "refused",
+			h:     answer(403, `{"errorCode":102,"message":"Not a file"}`),
+			write: jepsen.Fail,
+			read:  jepsen.Fail,
+			watch: jepsen.Fail,
+			code:  102,
+		},
+		{name: "hung up", h: hangUp, write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail},
+		{name: "no answer", h: silence, write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			endpoint := nobody
@@ -280,7 +589,8 @@ func TestOutcomes(t *testing.T) {
 				endpoint = srv.URL
 			}
 			cl := newClient(t, endpoint)
-			if cl.Timeout = time.Minute; c.name == "no answer" {
+			cl.Timeout = time.Minute
+			if c.name == "no answer" {
 				cl.Timeout = 300 * time.Millisecond
 			}
 			var h jepsen.History
@@ -289,7 +599,8 @@ func TestOutcomes(t *testing.T) {
 				jepsen.InOrder, jepsen.MakeDir, jepsen.RemoveDir, jepsen.RemoveAll,
 				jepsen.Read, jepsen.LocalRead, jepsen.List, jepsen.LocalList, jepsen.Watch, jepsen.Stream,
 			} {
-				if slow := c.name == "no answer" || c.name == "too long"; slow && k != jepsen.Write && k != jepsen.Read && k != jepsen.Watch {
+				if slow := c.name == "no answer" || c.name == "too long"; slow && k != jepsen.Write &&
+					k != jepsen.Read && k != jepsen.Watch {
 					continue
 				}
 				o := cl.Do(context.Background(), jepsen.Operation{Op: k, Key: "/k", Prev: "u", Arg: "v"})
@@ -302,7 +613,8 @@ func TestOutcomes(t *testing.T) {
 				assert.Equal(t, want, o.Outcome, "%s: %s", k, o.Error)
 				assert.Equal(t, c.code, o.ErrorCode)
 				assert.Equal(t, c.name == "no answer", o.GaveUp)
-				if k != jepsen.Watch && k != jepsen.Stream || c.name != "half an answer" { // a watch may end this way normally
+				if k != jepsen.Watch && k != jepsen.Stream || c.name != "half an answer" {
+					// A watch may end this way normally.
 					assert.Equal(t, c.status, o.Status, k)
 				}
 				h = append(h, o)
@@ -369,7 +681,8 @@ func TestKeepsConnections(t *testing.T) {
 			say(c, whole)
 		}
 	}
-	a, b := newScript(t, serve), newScript(t, serve)
+	a := newScript(t, serve)
+	b := newScript(t, serve)
 	cl := newClient(t, a.url)
 	for range 3 {
 		for _, s := range []*script{a, b} {
@@ -442,7 +755,8 @@ func chunk(body string) string { return fmt.Sprintf("%x\r\n%s\r\n", len(body), b
 // regardless of how it ended.
 func TestWatchEnds(t *testing.T) {
 	event := func(i int) string {
-		return fmt.Sprintf(`{"action":"set","node":{"key":"/k","value":"v","modifiedIndex":%d,"createdIndex":%d}}`+"\n", i, i)
+		return fmt.Sprintf(`{"action":"set","node":{"key":"/k","value":"v","modifiedIndex":%d,"createdIndex":%d}}`+"\n",
+			i, i)
 	}
 	wait := func(c net.Conn) { _, _ = c.Read(make([]byte, 1)) } // wait until the client disconnects
 	for _, c := range []struct {
@@ -453,30 +767,68 @@ func TestWatchEnds(t *testing.T) {
 		index  uint64
 		broken bool
 	}{
-		{"time is up", func(c net.Conn) { say(c, head); wait(c) }, jepsen.OK, 0, 9, false},
-		{"time is up before the head", wait, jepsen.Fail, 0, 0, true},
-		{"time is up in between", func(c net.Conn) { say(c, head+chunk(event(7))); say(c, chunk(event(8))); wait(c) }, jepsen.OK, 2, 9, false},
-		{"time is up within an event", func(c net.Conn) { say(c, head+chunk(event(7)+event(8)[:20])); wait(c) }, jepsen.OK, 1, 9, false},
-		{"ended", func(c net.Conn) { say(c, head+"0\r\n\r\n") }, jepsen.OK, 0, 9, false},
-		{"ended later", func(c net.Conn) { say(c, head+chunk(event(7)+event(8))+"0\r\n\r\n") }, jepsen.OK, 2, 9, false},
-		{"broken", func(c net.Conn) { say(c, head) }, jepsen.Fail, 0, 9, true},
-		{"broken later", func(c net.Conn) { say(c, head+chunk(event(7))) }, jepsen.OK, 1, 9, true},
-		{"broken within an event", func(c net.Conn) { say(c, head+chunk(event(7))+chunk(event(8)[:20])) }, jepsen.OK, 1, 9, true},
-		{"a refusal cut short", func(c net.Conn) {
+		{name: "time is up", serve: func(c net.Conn) { say(c, head); wait(c) }, want: jepsen.OK, index: 9},
+		{name: "time is up before the head", serve: wait, want: jepsen.Fail, broken: true},
+		{
+			name:   "time is up in between",
+			serve:  func(c net.Conn) { say(c, head+chunk(event(7))); say(c, chunk(event(8))); wait(c) },
+			want:   jepsen.OK,
+			events: 2,
+			index:  9,
+		},
+		{
+			name:   "time is up within an event",
+			serve:  func(c net.Conn) { say(c, head+chunk(event(7)+event(8)[:20])); wait(c) },
+			want:   jepsen.OK,
+			events: 1,
+			index:  9,
+		},
+		{name: "ended", serve: func(c net.Conn) { say(c, head+"0\r\n\r\n") }, want: jepsen.OK, index: 9},
+		{
+			name:   "ended later",
+			serve:  func(c net.Conn) { say(c, head+chunk(event(7)+event(8))+"0\r\n\r\n") },
+			want:   jepsen.OK,
+			events: 2,
+			index:  9,
+		},
+		{name: "broken", serve: func(c net.Conn) { say(c, head) }, want: jepsen.Fail, index: 9, broken: true},
+		{
+			name:   "broken later",
+			serve:  func(c net.Conn) { say(c, head+chunk(event(7))) },
+			want:   jepsen.OK,
+			events: 1,
+			index:  9,
+			broken: true,
+		},
+		{
+			name:   "broken within an event",
+			serve:  func(c net.Conn) { say(c, head+chunk(event(7))+chunk(event(8)[:20])) },
+			want:   jepsen.OK,
+			events: 1,
+			index:  9,
+			broken: true,
+		},
+		{name: "a refusal cut short", serve: func(c net.Conn) {
 			say(c, "HTTP/1.1 400 Bad Request\r\nX-Etcd-Index: 9\r\nX-Etcd-Cluster-Id: 1\r\nContent-Type: application/json\r\nContent-Length: 90\r\n\r\n{")
-		}, jepsen.Fail, 0, 0, true},
-		{"not an event", func(c net.Conn) { say(c, head+chunk("{}")) }, jepsen.Fail, 0, 9, true},
-		{"not chunked", func(c net.Conn) {
+		}, want: jepsen.Fail, broken: true},
+		{
+			name:   "not an event",
+			serve:  func(c net.Conn) { say(c, head+chunk("{}")) },
+			want:   jepsen.Fail,
+			index:  9,
+			broken: true,
+		},
+		{name: "not chunked", serve: func(c net.Conn) {
 			say(c, "HTTP/1.1 200 OK\r\nX-Etcd-Index: 9\r\nX-Etcd-Cluster-Id: 1\r\nContent-Type: application/json\r\nConnection: close\r\n\r\n"+event(7))
-		}, jepsen.OK, 1, 9, false},
-		{"without end", func(c net.Conn) {
+		}, want: jepsen.OK, events: 1, index: 9},
+		{name: "without end", serve: func(c net.Conn) {
 			say(c, head)
 			for i := 0; ; i++ {
 				if _, err := io.WriteString(c, chunk(event(i+10))); err != nil {
 					return
 				}
 			}
-		}, jepsen.OK, -1, 9, false},
+		}, want: jepsen.OK, events: -1, index: 9},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -485,7 +837,8 @@ func TestWatchEnds(t *testing.T) {
 				c.serve(conn)
 			})
 			cl := newClient(t, s.url)
-			if cl.WatchTimeout = time.Minute; strings.HasPrefix(c.name, "time is up") {
+			cl.WatchTimeout = time.Minute
+			if strings.HasPrefix(c.name, "time is up") {
 				cl.WatchTimeout = time.Second
 			}
 			o := cl.Do(context.Background(), jepsen.Operation{Op: jepsen.Stream, Key: "/k"})
@@ -518,9 +871,11 @@ func TestBrokenOff(t *testing.T) {
 	timer := time.AfterFunc(50*time.Millisecond, cancel)
 	defer timer.Stop()
 	assert.Equal(t, jepsen.Unknown, cl.Do(ctx, jepsen.Operation{Op: jepsen.Delete, Key: "/k"}).Outcome)
-	assert.Equal(t, jepsen.Fail, cl.Do(ctx, jepsen.Operation{Op: jepsen.Delete, Key: "/k"}).Outcome, "does not even connect")
+	assert.Equal(t, jepsen.Fail, cl.Do(ctx, jepsen.Operation{Op: jepsen.Delete, Key: "/k"}).Outcome,
+		"does not even connect")
 
-	cl.Timeout, cl.Endpoint = 50*time.Millisecond, "http://127.0.0.1:9"
+	cl.Timeout = 50 * time.Millisecond
+	cl.Endpoint = "http://127.0.0.1:9"
 	cl.Dial = func(ctx context.Context, _ string) (net.Conn, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()

@@ -37,20 +37,20 @@ var ways = []struct {
 	name string
 	fits func(o *Operation, token bool) bool
 }{
-	{inQuery, func(o *Operation, _ bool) bool {
+	{name: inQuery, fits: func(o *Operation, _ bool) bool {
 		return hasForm(o.Op) && len(values.Expand(o.Arg))+len(values.Expand(o.Prev)) < shortForm
 	}},
-	{expects, func(o *Operation, _ bool) bool { return hasForm(o.Op) }},
-	{closesAfter, func(o *Operation, _ bool) bool { return !restoring(o.Op) }},
-	{hidesNode, func(o *Operation, _ bool) bool { return writes(o.Op) && o.Op != InOrder || deletes(o.Op) }},
-	{sorts, func(o *Operation, _ bool) bool { return o.Op == Read || o.Op == LocalRead || o.Op == Head }},
-	{unsortedList, func(o *Operation, _ bool) bool { return o.Op == List || o.Op == LocalList }},
-	{refreshBySet, func(o *Operation, _ bool) bool { return o.Op == Refresh && !o.compares() }},
-	{ignoredWait, func(o *Operation, _ bool) bool { return o.Op == Read || o.Op == List }},
-	{mustExist, func(o *Operation, _ bool) bool { return o.Op == CAS }},
-	{ignoredPrevValue, func(o *Operation, _ bool) bool { return o.Op == Create }},
-	{tokenAsKey, func(_ *Operation, token bool) bool { return token }},
-	{tokenInQuery, func(_ *Operation, token bool) bool { return token }},
+	{name: expects, fits: func(o *Operation, _ bool) bool { return hasForm(o.Op) }},
+	{name: closesAfter, fits: func(o *Operation, _ bool) bool { return !restoring(o.Op) }},
+	{name: hidesNode, fits: func(o *Operation, _ bool) bool { return writes(o.Op) && o.Op != InOrder || deletes(o.Op) }},
+	{name: sorts, fits: func(o *Operation, _ bool) bool { return o.Op == Read || o.Op == LocalRead || o.Op == Head }},
+	{name: unsortedList, fits: func(o *Operation, _ bool) bool { return o.Op == List || o.Op == LocalList }},
+	{name: refreshBySet, fits: func(o *Operation, _ bool) bool { return o.Op == Refresh && !o.compares() }},
+	{name: ignoredWait, fits: func(o *Operation, _ bool) bool { return o.Op == Read || o.Op == List }},
+	{name: mustExist, fits: func(o *Operation, _ bool) bool { return o.Op == CAS }},
+	{name: ignoredPrevValue, fits: func(o *Operation, _ bool) bool { return o.Op == Create }},
+	{name: tokenAsKey, fits: func(_ *Operation, token bool) bool { return token }},
+	{name: tokenInQuery, fits: func(_ *Operation, token bool) bool { return token }},
 }
 
 const shortForm = 1000
@@ -61,8 +61,15 @@ var invalid = []struct {
 	parameter string
 	code      int
 }{
-	{"prevValue=", 201}, {"ttl=1s", 202}, {"prevIndex=-1", 203}, {"waitIndex=x", 203}, {"recursive=yes", codeInvalidField}, {"sorted=2", codeInvalidField},
-	{"prevExist=2", codeInvalidField}, {"refresh=no", codeInvalidField}, {"noValueOnSuccess=2", codeInvalidField},
+	{parameter: "prevValue=", code: 201},
+	{parameter: "ttl=1s", code: 202},
+	{parameter: "prevIndex=-1", code: 203},
+	{parameter: "waitIndex=x", code: 203},
+	{parameter: "recursive=yes", code: codeInvalidField},
+	{parameter: "sorted=2", code: codeInvalidField},
+	{parameter: "prevExist=2", code: codeInvalidField},
+	{parameter: "refresh=no", code: codeInvalidField},
+	{parameter: "noValueOnSuccess=2", code: codeInvalidField},
 }
 
 // invalidOneIn is the inverse probability that a request has an invalid parameter.
@@ -103,7 +110,8 @@ const variantOneIn = 12
 
 // drawVariants picks random variants for an operation, in addition to those chosen by its workload.
 func drawVariants(o *Operation, token bool, rng *rand.Rand) string {
-	list := slices.DeleteFunc([]string{trailingSlash, foreignArchive, truncatedArchive}, func(way string) bool { return !o.in(way) })
+	list := slices.DeleteFunc([]string{trailingSlash, foreignArchive, truncatedArchive},
+		func(way string) bool { return !o.in(way) })
 	for _, w := range ways {
 		if rng.IntN(variantOneIn) == 0 && w.fits(o, token) {
 			list = append(list, w.name)
@@ -130,8 +138,11 @@ func (o *Operation) hides() bool { return o.in(hidesNode) && writes(o.Op) }
 
 // hidden fills in o from a noValueOnSuccess response. The status still indicates whether the key existed.
 func (o *Operation) hidden(r *reply, status int) {
-	o.Outcome, o.Action, o.ModifiedIndex = OK, r.Action, o.EtcdIndex
-	if o.Missing = status == fasthttp.StatusCreated; r.Action != actionSet && o.Missing != (r.Action == actionCreate) {
+	o.Outcome = OK
+	o.Action = r.Action
+	o.ModifiedIndex = o.EtcdIndex
+	o.Missing = status == fasthttp.StatusCreated
+	if r.Action != actionSet && o.Missing != (r.Action == actionCreate) {
 		o.Status = status
 	}
 }
@@ -140,18 +151,24 @@ func (o *Operation) hidden(r *reply, status int) {
 func (o *Operation) head(status int) error {
 	switch status {
 	case fasthttp.StatusOK:
-		o.Outcome, o.Action = OK, actionGet
+		o.Outcome = OK
+		o.Action = actionGet
 	case fasthttp.StatusNotFound:
-		o.Outcome, o.ErrorCode, o.Missing = OK, codeKeyNotFound, true
+		o.Outcome = OK
+		o.ErrorCode = codeKeyNotFound
+		o.Missing = true
 	case fasthttp.StatusBadRequest:
-		o.Outcome, o.ErrorCode = Fail, codeNotDir
+		o.Outcome = Fail
+		o.ErrorCode = codeNotDir
 		if _, code := o.invalidParameter(); code != 0 { // infer the code, since the response has no body
 			o.ErrorCode = code
 		}
 	case fasthttp.StatusUnauthorized:
-		o.Outcome, o.ErrorCode = Fail, codeUnauthorized
+		o.Outcome = Fail
+		o.ErrorCode = codeUnauthorized
 	default:
-		if o.ErrorCode = codeRaftInternal; status < fasthttp.StatusInternalServerError {
+		o.ErrorCode = codeRaftInternal
+		if status < fasthttp.StatusInternalServerError {
 			o.Status = status
 		}
 		return denied(status, codeRaftInternal, "")

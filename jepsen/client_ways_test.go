@@ -21,16 +21,30 @@ import (
 
 // sent returns the names of all parameters and headers that clients can send.
 func sent(t *testing.T) (parameters, headers map[string]bool) {
-	parameters, headers = map[string]bool{}, map[string]bool{}
+	parameters = map[string]bool{}
+	headers = map[string]bool{}
 	c := &Client{Endpoint: "http://h", User: "u", Token: Token{Text: "t", ID: "i"}}
 	c.archive.body = []byte("x")
 	all := []string{""}
 	for _, w := range ways {
 		all = append(all, w.name)
 	}
-	for _, k := range []Kind{Read, LocalRead, Head, List, LocalList, Write, Create, Update, CAS, Refresh, Delete, CAD, InOrder, MakeDir, SetDir, RemoveDir, RemoveAll, Watch, Stream, Save, StaleSave, Restore} {
+	for _, k := range []Kind{
+		Read, LocalRead, Head, List, LocalList, Write, Create, Update, CAS, Refresh, Delete, CAD, InOrder, MakeDir,
+		SetDir, RemoveDir, RemoveAll, Watch, Stream, Save, StaleSave, Restore,
+	} {
 		for _, way := range all {
-			o := Operation{Op: k, Key: "/k", Arg: "v", Prev: "p", PrevIndex: 3, TTL: 1, WaitIndex: 4, Recursive: true, Ways: way}
+			o := Operation{
+				Op:        k,
+				Key:       "/k",
+				Arg:       "v",
+				Prev:      "p",
+				PrevIndex: 3,
+				TTL:       1,
+				WaitIndex: 4,
+				Recursive: true,
+				Ways:      way,
+			}
 			c.out = c.out[:0]
 			require.NoError(t, c.build(&o))
 			head, body, _ := strings.Cut(string(c.out), "\r\n\r\n")
@@ -113,6 +127,7 @@ func TestEveryHeaderIsSent(t *testing.T) {
 	names := slices.Sorted(maps.Keys(read))
 	require.Greater(t, len(names), 2, names)
 	for _, name := range names {
-		assert.True(t, headers[name] || notSent[name] != "", "no client sends the header %s: give it a way, or a reason in notSent", name)
+		assert.True(t, headers[name] || notSent[name] != "",
+			"no client sends the header %s: give it a way, or a reason in notSent", name)
 	}
 }

@@ -39,8 +39,8 @@ func Explain(r *Run, key string, limit time.Duration) *Explanation {
 	return e
 }
 
-// linearize searches for a linearization of the operations on a key, which must be ordered by call time. It returns an explanation
-// if the verdict is Illegal.
+// linearize searches for a linearization of the operations on a key, which must be ordered by call time. It returns an
+// explanation if the verdict is Illegal.
 func linearize(key string, ops []porcupine.Operation, limit time.Duration) (Verdict, *Explanation) {
 	res, info := porcupine.CheckOperationsVerbose(registerModel, ops, limit)
 	switch res {
@@ -51,7 +51,8 @@ func linearize(key string, ops []porcupine.Operation, limit time.Duration) (Verd
 	}
 	e := &Explanation{Key: key}
 	for i := range ops {
-		e.Ops, e.Open = append(e.Ops, ops[i].Input.(Operation)), append(e.Open, ops[i].Return == openEnd)
+		e.Ops = append(e.Ops, ops[i].Input.(Operation))
+		e.Open = append(e.Open, ops[i].Return == openEnd)
 	}
 	for _, partition := range info.PartialLinearizations() {
 		for _, order := range partition {
@@ -60,10 +61,12 @@ func linearize(key string, ops []porcupine.Operation, limit time.Duration) (Verd
 			}
 		}
 	}
-	state, placed := register{}, make([]bool, len(ops))
+	state := register{}
+	placed := make([]bool, len(ops))
 	for _, i := range e.Order {
 		_, state = state.step(e.Ops[i])
-		e.States, placed[i] = append(e.States, state.String()), true
+		e.States = append(e.States, state.String())
+		placed[i] = true
 	}
 	first := int64(openEnd) // earliest return time among the remaining operations
 	for i := range ops {
@@ -73,7 +76,7 @@ func linearize(key string, ops []porcupine.Operation, limit time.Duration) (Verd
 	}
 	for i := range ops {
 		if ok, _ := state.step(e.Ops[i]); !ok && !placed[i] && ops[i].Call <= first {
-			e.Next = append(e.Next, Rejection{i, state.rejection(&e.Ops[i])})
+			e.Next = append(e.Next, Rejection{Op: i, Why: state.rejection(&e.Ops[i])})
 		}
 	}
 	slices.SortStableFunc(e.Next, func(a, b Rejection) int { return cmp.Compare(ops[a.Op].Return, ops[b.Op].Return) })
@@ -112,7 +115,9 @@ func (r register) explainFailure(o *Operation) string {
 	case !r.exists || o.Result != "" && r.value != o.Result:
 		return fmt.Sprintf("it was rejected because the value was %q, but the key is %s", o.Result, r)
 	}
-	return fmt.Sprintf("it was rejected with a condition that requires %s, but the key is %s, so it should have succeeded", condition(o), r)
+	return fmt.Sprintf(
+		"it was rejected with a condition that requires %s, but the key is %s, so it should have succeeded",
+		condition(o), r)
 }
 
 // condition describes the precondition of a write.
@@ -132,7 +137,7 @@ func (r *Run) Mentioned(f *Finding) []int {
 	var found []mention
 	for i := range r.History {
 		if at := strings.Index(f.Detail, r.describe(&r.History[i])); at >= 0 {
-			found = append(found, mention{i, at})
+			found = append(found, mention{op: i, at: at})
 		}
 	}
 	slices.SortStableFunc(found, func(a, b mention) int { return cmp.Compare(a.at, b.at) })

@@ -32,11 +32,14 @@ func TestExplain(t *testing.T) {
 		`it was rejected because the value was "c", but the key is "a" (index = 5)`:                                       {Op: CAS, Prev: "z", Arg: "x", Result: "c", Outcome: Fail, ErrorCode: 101},
 		`it was rejected with a condition that requires "a", but the key is "a" (index = 5), so it should have succeeded`: {Op: CAS, Prev: "a", Arg: "x", Outcome: Fail, ErrorCode: 101},
 	} {
-		o.Process, o.Call, o.Return, o.Key = 2, 30, 40, "/k"
+		o.Process = 2
+		o.Call = 30
+		o.Return = 40
+		o.Key = "/k"
 		e := explained(t, "/k", History{o, wrote})
 		assert.Equal(t, []int{0}, e.Order)
 		assert.Equal(t, []string{`"a" (index = 5)`}, e.States)
-		assert.Equal(t, []Rejection{{1, why}}, e.Next, why)
+		assert.Equal(t, []Rejection{{Op: 1, Why: why}}, e.Next, why)
 	}
 }
 

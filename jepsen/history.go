@@ -53,7 +53,8 @@ const (
 	Backup       Kind = "backup"        // POST /api/v1/backup for Tables, or for all tables; Key is "/"
 	RestoreTable Kind = "restore-table" // POST /api/v1/restore for Table; Key is "/"
 
-	// These kinds modify users, roles and tokens. Key is the path below /v2/auth, or /v3/auth for ranges, and Arg is the request body.
+	// These kinds modify users, roles and tokens. Key is the path below /v2/auth, or /v3/auth for ranges, and Arg is
+	// the request body.
 	PutAccess    Kind = "put-access"    // creates or updates a user or role, or enables authentication
 	PostAccess   Kind = "post-access"   // creates a token; Result is the token ID
 	DeleteAccess Kind = "delete-access" // deletes a user, role or token, or disables authentication
@@ -83,7 +84,8 @@ func (k Kind) Reads() bool {
 
 func (k Kind) known() bool {
 	switch k {
-	case Write, Create, Update, CAS, Refresh, Delete, CAD, InOrder, MakeDir, RemoveDir, RemoveAll, SetDir, Restore, RestoreTable, PutAccess, PostAccess, DeleteAccess, V3Write:
+	case Write, Create, Update, CAS, Refresh, Delete, CAD, InOrder, MakeDir, RemoveDir, RemoveAll, SetDir, Restore,
+		RestoreTable, PutAccess, PostAccess, DeleteAccess, V3Write:
 		return true
 	}
 	return k.Reads()
@@ -272,7 +274,14 @@ type Event struct {
 
 // visible returns the event without the fields that watchers cannot see.
 func (e Event) visible() Event {
-	e.Refresh, e.Deadline, e.Offset, e.Now, e.Archive, e.ArchiveNow, e.Table, e.Overwrite = false, 0, 0, 0, 0, 0, "", false
+	e.Refresh = false
+	e.Deadline = 0
+	e.Offset = 0
+	e.Now = 0
+	e.Archive = 0
+	e.ArchiveNow = 0
+	e.Table = ""
+	e.Overwrite = false
 	return e
 }
 
@@ -402,7 +411,10 @@ func (o *Operation) acknowledged() bool { return o.Outcome == OK && !o.Op.Reads(
 // handlers run only after authorization.
 func (o *Operation) served() bool {
 	return o.Outcome == OK || o.SavedAccess != nil ||
-		slices.Contains([]int{http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusConflict, http.StatusGone}, o.Status)
+		slices.Contains([]int{
+			http.StatusBadRequest, http.StatusForbidden, http.StatusNotFound, http.StatusMethodNotAllowed,
+			http.StatusConflict, http.StatusGone,
+		}, o.Status)
 }
 
 // answered reports whether the member handled the request, either successfully or by rejecting it.

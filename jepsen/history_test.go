@@ -43,7 +43,8 @@ func TestProcessGoesOnAfterUnknown(t *testing.T) {
 type brokenWriter struct{ left int }
 
 func (w *brokenWriter) Write(b []byte) (int, error) {
-	if w.left--; w.left == 0 {
+	w.left--
+	if w.left == 0 {
 		return 0, errors.New("disk full")
 	}
 	return len(b), nil

@@ -121,7 +121,8 @@ func (t *tree) put(path string, n *leaf, index uint64) {
 		var name string
 		name, rest = cut(rest)
 		if !at.dir { // only after an invalid event
-			at.dir, at.children = true, map[string]*leaf{}
+			at.dir = true
+			at.children = map[string]*leaf{}
 		}
 		if rest == "" {
 			at.children[name] = n
@@ -142,14 +143,15 @@ func (t *tree) remove(path string) {
 	}
 }
 
-// paths returns the paths of the children of n, or of all descendants if deep is set, in lexical order. Hidden nodes (names
-// beginning with "_") and their descendants are included only if all is set.
+// paths returns the paths of the children of n, or of all descendants if deep is set, in lexical order. Hidden nodes
+// (names beginning with "_") and their descendants are included only if all is set.
 func (n *leaf) paths(at string, all, deep bool) []string {
 	var list []string
 	for name, child := range n.children {
 		if all || !strings.HasPrefix(name, "_") {
 			path := strings.TrimSuffix(at, "/") + "/" + name
-			if list = append(list, path); deep {
+			list = append(list, path)
+			if deep {
 				list = append(list, child.paths(path, all, deep)...)
 			}
 		}
@@ -259,7 +261,8 @@ func (t *tree) fault(e *Event, now int64) string {
 		return fmt.Sprintf("it replaces index %d, but the key was absent", e.PrevIndex)
 	}
 	if old != nil && (e.PrevIndex != old.modified || e.PrevValue != old.value) {
-		return fmt.Sprintf("it replaces %q from index %d, but the key held %q from index %d", e.PrevValue, e.PrevIndex, old.value, old.modified)
+		return fmt.Sprintf("it replaces %q from index %d, but the key held %q from index %d",
+			e.PrevValue, e.PrevIndex, old.value, old.modified)
 	}
 	switch e.Action {
 	case actionSet:
@@ -340,7 +343,8 @@ func (t *tree) change(e *Event, now int64) {
 	}
 	if old := t.get(e.Key); old != nil && e.Action == actionUpdate && old.dir {
 		// Updating a directory does not change its stored modifiedIndex, although the response reports the new index.
-		n.modified, n.children = old.modified, old.children
+		n.modified = old.modified
+		n.children = old.children
 	}
 	t.put(e.Key, n, e.Index)
 }

@@ -49,12 +49,14 @@ func (a accessState) permits(o *Operation, now int64, strict bool) bool {
 	}
 	self, below := a.model.Grants(roles, o.Key, true)
 	switch {
-	case !readsKey && (o.Prev != "" || o.Op == Refresh || o.Outcome == OK && o.PrevModified != 0): // these requests reveal the previous value
+	case !readsKey && (o.Prev != "" || o.Op == Refresh || o.Outcome == OK && o.PrevModified != 0):
+		// These requests reveal the previous value.
 		return false
 	case o.Op == InOrder:
 		return below && (self || o.in(trailingSlash))
 	case recursive, (o.Op == MakeDir || o.Op == SetDir) && o.TTL != 0, // an expiring directory removes its children
-		(o.Op == Update || o.Op == Refresh) && !o.in(refreshBySet) && (strict && slices.Contains(visitDirs, o.Key) || o.Dir):
+		(o.Op == Update || o.Op == Refresh) && !o.in(refreshBySet) &&
+			(strict && slices.Contains(visitDirs, o.Key) || o.Dir):
 		return self && below
 	}
 	return self
@@ -62,12 +64,24 @@ func (a accessState) permits(o *Operation, now int64, strict bool) bool {
 
 // explains reports whether o is valid in the state before and transforms it into a.
 func (a accessState) explains(o *Operation, before accessState) bool {
-	c := access.Change{Method: strings.ToUpper(strings.TrimSuffix(string(o.Op), "-access")), Path: o.Key, Body: o.Arg, User: o.User, TokenID: o.Result}
+	c := access.Change{
+		Method:  strings.ToUpper(strings.TrimSuffix(string(o.Op), "-access")),
+		Path:    o.Key,
+		Body:    o.Arg,
+		User:    o.User,
+		TokenID: o.Result,
+	}
 	c.Earliest, _ = a.run.wallTimes(o.Call)
 	_, c.Latest = a.run.wallTimes(a.at)
 	return a.model.Explains(&c, &before.Is)
 }
 
 func newAccessState(r *Run, a *Access) accessState {
-	return accessState{a.LogIndex, a.At, r, &access.State{Access: &a.Is, PasswordKiB: r.PasswordKiB}, a}
+	return accessState{
+		from:   a.LogIndex,
+		at:     a.At,
+		run:    r,
+		model:  &access.State{Access: &a.Is, PasswordKiB: r.PasswordKiB},
+		Access: a,
+	}
 }

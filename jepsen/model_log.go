@@ -105,23 +105,27 @@ func (l *eventLog) add(e *Event, k *Commit, c *collector) {
 		c.add(e.Key, k.At, "%s applied an event with store index 0 at %s (log index %d)", k.Member, sec(k.At), k.LogIndex)
 		return
 	case !found:
-		l.events = slices.Insert(l.events, i, logged{e, k})
+		l.events = slices.Insert(l.events, i, logged{Event: e, Commit: k})
 		return
 	}
 	known := &l.events[i]
 	if *known.Event != *e {
-		c.add(e.Key, k.At, "members disagree on store index %d: %s applied %s at %s (log index %d), %s applied %s at %s (log index %d)", e.Index,
+		c.add(e.Key, k.At,
+			"members disagree on store index %d: %s applied %s at %s (log index %d), %s applied %s at %s (log index %d)",
+			e.Index,
 			known.Member, known.Event, sec(known.At), known.LogIndex, k.Member, e, sec(k.At), k.LogIndex)
 	}
 	if k.At < known.At {
-		*known = logged{e, k}
+		*known = logged{Event: e, Commit: k}
 	}
 }
 
 // upTo returns the last command entry at or before logIndex, or nil. Members do not report other entries, such as a new
 // leader's no-op.
 func (l *eventLog) upTo(logIndex uint64) *Commit {
-	i, found := slices.BinarySearchFunc(l.entries, logIndex, func(k *Commit, index uint64) int { return cmp.Compare(k.LogIndex, index) })
+	i, found := slices.BinarySearchFunc(l.entries, logIndex, func(k *Commit, index uint64) int {
+		return cmp.Compare(k.LogIndex, index)
+	})
 	if found {
 		return l.entries[i]
 	}

@@ -33,8 +33,18 @@ func (e *Event) String() string {
 }
 
 var actionOf = map[Kind]string{
-	Write: actionSet, Create: actionCreate, Update: actionUpdate, CAS: actionCAS, Refresh: actionUpdate, Delete: actionDelete,
-	CAD: actionCAD, InOrder: actionCreate, MakeDir: actionCreate, SetDir: actionSet, RemoveDir: actionDelete, RemoveAll: actionDelete,
+	Write:     actionSet,
+	Create:    actionCreate,
+	Update:    actionUpdate,
+	CAS:       actionCAS,
+	Refresh:   actionUpdate,
+	Delete:    actionDelete,
+	CAD:       actionCAD,
+	InOrder:   actionCreate,
+	MakeDir:   actionCreate,
+	SetDir:    actionSet,
+	RemoveDir: actionDelete,
+	RemoveAll: actionDelete,
 }
 
 // compares reports whether the operation is conditional on a value or an index.
@@ -96,11 +106,14 @@ func mismatch(o *Operation, e *Event) string {
 // responseMismatch describes how the response to an acknowledged write differs from its event or log entry, or returns
 // "" if they match.
 func responseMismatch(o *Operation, g *logged) string {
-	key, e := cmp.Or(o.Node, o.Key), g.Event
+	key := cmp.Or(o.Node, o.Key)
+	e := g.Event
 	shows := !o.hides()
 	if shows && o.restricted() && o.PrevModified == 0 {
 		hidden := *e
-		hidden.PrevIndex, hidden.PrevValue, hidden.Rest = 0, "", Rest{Expires: e.Expires}
+		hidden.PrevIndex = 0
+		hidden.PrevValue = ""
+		hidden.Rest = Rest{Expires: e.Expires}
 		e = &hidden
 	}
 	switch {
@@ -114,7 +127,8 @@ func responseMismatch(o *Operation, g *logged) string {
 	case o.Dir != e.Dir:
 		return fmt.Sprintf("the response has dir=%v", o.Dir)
 	case o.CreatedIndex != e.CreatedIndex:
-		return fmt.Sprintf("the response has createdIndex %d (0 if missing), but the event has %d", o.CreatedIndex, e.CreatedIndex)
+		return fmt.Sprintf("the response has createdIndex %d (0 if missing), but the event has %d",
+			o.CreatedIndex, e.CreatedIndex)
 	case o.PrevModified != e.PrevIndex:
 		return fmt.Sprintf("the response reports replacing index %d (0 if none)", o.PrevModified)
 	case o.Result != e.PrevValue:
@@ -122,7 +136,8 @@ func responseMismatch(o *Operation, g *logged) string {
 	case o.Shown != nil:
 		return fmt.Sprintf("the response has the value %q", *o.Shown)
 	case o.TTLLeft != e.TTLLeft || o.Rest != e.Rest:
-		return fmt.Sprintf("the response has a TTL of %d s and %+v, but the event has %d s and %+v", o.TTLLeft, o.Rest, e.TTLLeft, e.Rest)
+		return fmt.Sprintf("the response has a TTL of %d s and %+v, but the event has %d s and %+v",
+			o.TTLLeft, o.Rest, e.TTLLeft, e.Rest)
 	}
 	switch {
 	case o.EtcdIndex != e.Index:
@@ -149,7 +164,10 @@ func (m *causes) cause(r *Run, index uint64) *Operation {
 	return nil
 }
 
-func (m *causes) pair(op int, index uint64) { m.of[index], m.event[op] = op, index }
+func (m *causes) pair(op int, index uint64) {
+	m.of[index] = op
+	m.event[op] = index
+}
 
 // findCauses matches each event in the log to the operation that caused it, and reports contradictions to c.
 // Acknowledged operations are matched by index; unknown operations by value or, lacking a value, by key, kind and time.
@@ -195,12 +213,15 @@ func (m *causes) claim(r *Run, l *eventLog, c *collector, i int) {
 	g := l.at(o.ModifiedIndex)
 	if g == nil {
 		if len(r.Commits) > 0 {
-			c.add(o.Key, o.Return, "%s was acknowledged at index %d, but no member applied that event; the last event is %d", r.describe(o), o.ModifiedIndex, l.last())
+			c.add(o.Key, o.Return,
+				"%s was acknowledged at index %d, but no member applied that event; the last event is %d",
+				r.describe(o), o.ModifiedIndex, l.last())
 		}
 		return
 	}
 	if other, taken := m.of[o.ModifiedIndex]; taken {
-		c.add(o.Key, o.Return, "%s was acknowledged at index %d, and so was %s", r.describe(o), o.ModifiedIndex, r.describe(&r.History[other]))
+		c.add(o.Key, o.Return, "%s was acknowledged at index %d, and so was %s",
+			r.describe(o), o.ModifiedIndex, r.describe(&r.History[other]))
 		return
 	}
 	m.pair(i, o.ModifiedIndex)
@@ -210,18 +231,23 @@ func (m *causes) claim(r *Run, l *eventLog, c *collector, i int) {
 	}
 	switch {
 	case why != "":
-		c.add(o.Key, o.Return, "%s was acknowledged at index %d, but the event at that index is: %s; %s", r.describe(o), o.ModifiedIndex, g.Event, why)
+		c.add(o.Key, o.Return, "%s was acknowledged at index %d, but the event at that index is: %s; %s",
+			r.describe(o), o.ModifiedIndex, g.Event, why)
 	case g.At < o.Call:
-		c.add(o.Key, o.Call, "%s was acknowledged at index %d, which %s had applied before the call, at %s", r.describe(o), o.ModifiedIndex, g.Member, sec(g.At))
+		c.add(o.Key, o.Call, "%s was acknowledged at index %d, which %s had applied before the call, at %s",
+			r.describe(o), o.ModifiedIndex, g.Member, sec(g.At))
 	case g.At > o.Return:
-		c.add(o.Key, o.Return, "%s was acknowledged at index %d before any member had applied it; %s applied it first, at %s", r.describe(o), o.ModifiedIndex, g.Member, sec(g.At))
+		c.add(o.Key, o.Return,
+			"%s was acknowledged at index %d before any member had applied it; %s applied it first, at %s",
+			r.describe(o), o.ModifiedIndex, g.Member, sec(g.At))
 	}
 }
 
 // candidates returns the history indexes of the writes in h. byValue groups writes by their value. byKey groups the
 // writes that have neither a value nor a known store index.
 func candidates(h History) (byValue, byKey map[string][]int) {
-	byValue, byKey = map[string][]int{}, map[string][]int{}
+	byValue = map[string][]int{}
+	byKey = map[string][]int{}
 	for i := range h {
 		o := &h[i]
 		switch {
@@ -233,8 +259,8 @@ func candidates(h History) (byValue, byKey map[string][]int) {
 		}
 	}
 	for _, list := range byKey {
-		// Sort the most specific kinds first, so that an event that matches a plain delete does not consume a recursive delete
-		// that another event needs.
+		// Sort the most specific kinds first, so that an event that matches a plain delete does not consume a recursive
+		// delete that another event needs.
 		slices.SortStableFunc(list, func(a, b int) int {
 			return cmp.Or(generality[h[a].Op]-generality[h[b].Op], cmp.Compare(h[a].Call, h[b].Call))
 		})
@@ -262,7 +288,8 @@ func (m *causes) matchValue(r *Run, g *logged, ops []int, earlier uint64, c *col
 			why = r.describe(o) + " requested a different change: " + fault
 		case g.At < o.Call:
 			m.pair(i, g.Index)
-			c.add(g.Key, g.At, "event %d (%s) was applied by %s at %s, before %s was called", g.Index, g.Event, g.Member, sec(g.At), r.describe(o))
+			c.add(g.Key, g.At, "event %d (%s) was applied by %s at %s, before %s was called",
+				g.Index, g.Event, g.Member, sec(g.At), r.describe(o))
 			return
 		default:
 			m.pair(i, g.Index)
@@ -276,7 +303,8 @@ func (m *causes) matchValue(r *Run, g *logged, ops []int, earlier uint64, c *col
 	case why != "":
 		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s: %s", g.Index, g.Event, g.Member, sec(g.At), why)
 	case r.Whole:
-		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s, has no cause: no client requested it", g.Index, g.Event, g.Member, sec(g.At))
+		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s, has no cause: no client requested it",
+			g.Index, g.Event, g.Member, sec(g.At))
 	}
 }
 
@@ -296,10 +324,12 @@ func (m *causes) matchSilent(r *Run, g *logged, ops []int, c *collector) {
 	}
 	switch {
 	case late >= 0 && r.Whole:
-		c.add(g.Key, g.At, "event %d (%s) was applied by %s at %s, before %s was called, and no other request can have caused it",
+		c.add(g.Key, g.At,
+			"event %d (%s) was applied by %s at %s, before %s was called, and no other request can have caused it",
 			g.Index, g.Event, g.Member, sec(g.At), r.describe(&r.History[late]))
 	case r.Whole:
-		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s, has no cause: every matching request produced another event or was rejected",
+		c.add(g.Key, g.At,
+			"event %d (%s), first applied by %s at %s, has no cause: every matching request produced another event or was rejected",
 			g.Index, g.Event, g.Member, sec(g.At))
 	}
 }

@@ -43,7 +43,8 @@ func (p *replay) applyWithinQuota(g *logged) {
 	before := p.tree.root.bytes("")
 	p.tree.apply(g.Event, g.nowAt())
 	if after := p.tree.root.bytes(""); after > before && after > previous.Quota {
-		p.c.add(g.Key, g.At, "event %d (%s) grew the store from %d to %d bytes, beyond its quota of %d", g.Index, g.Event, before, after, previous.Quota)
+		p.c.add(g.Key, g.At, "event %d (%s) grew the store from %d to %d bytes, beyond its quota of %d",
+			g.Index, g.Event, before, after, previous.Quota)
 	}
 }
 
@@ -58,7 +59,8 @@ func (p *replay) exceedsQuota(o *Operation) bool {
 	next := &tree{root: *p.tree.root.clone()}
 	next.change(&e, 0)
 	after := next.root.bytes("")
-	return quota != 0 && (after > quota || len(p.r.V3) > 0) && after > p.tree.root.bytes("") // the size of v3 keys is unknown
+	// The size of v3 keys is unknown.
+	return quota != 0 && (after > quota || len(p.r.V3) > 0) && after > p.tree.root.bytes("")
 }
 
 // ringStart returns the index of the oldest event in the ring of a member that has applied all events up to index.
@@ -76,7 +78,8 @@ func (l *eventLog) ringStartBySize(r *Run, index uint64) uint64 {
 	limit := max(last.Quota/4, cmp.Or(r.MinRingBytes, kernel.MinHistoryBytes))
 	i, _ := l.position(index)
 	for size := l.events[i].Event.size(); i > 0; i-- {
-		if size += l.events[i-1].Event.size(); size > limit {
+		size += l.events[i-1].Event.size()
+		if size > limit {
 			break
 		}
 	}

@@ -14,8 +14,13 @@ func TestQuotaModel(t *testing.T) {
 	for reported, want := range map[int64]string{2000: "", 1000: "beyond its quota of 1000", 9000: "returned code 1005"} {
 		s := newRunBuilder(t)
 		s.entry(&kernel.SetQuota{Bytes: 2000})
-		for _, o := range []Operation{{Op: Write, Key: "/d/a", Arg: "a~1400"}, {Op: InOrder, Key: "/d", Arg: "b"}, {Op: Update, Key: "/d/a", Arg: "c~1700"}} {
-			o.Call, o.Member = s.now, "n1"
+		for _, o := range []Operation{
+			{Op: Write, Key: "/d/a", Arg: "a~1400"},
+			{Op: InOrder, Key: "/d", Arg: "b"},
+			{Op: Update, Key: "/d/a", Arg: "c~1700"},
+		} {
+			o.Call = s.now
+			o.Member = "n1"
 			s.effect(&o)
 			s.now += 10 * ms
 			o.Return = s.now

@@ -38,18 +38,22 @@ const (
 // connections are handed over to env.Careless.
 func Neglect(ctx context.Context, env Env) error {
 	unread := env.Careless
-	env.Clients, env.Careless = 3, nil
+	env.Clients = 3
+	env.Careless = nil
 	if err := env.complete(); err != nil {
 		return err
 	}
 	streaming, stop := context.WithCancel(ctx)
 	defer stop()
 	final := &workload{name: "final"}
-	s, other, second := newSession(ctx, final, &env, 0), newSession(streaming, final, &env, 1), newSession(ctx, final, &env, 2)
+	s := newSession(ctx, final, &env, 0)
+	other := newSession(streaming, final, &env, 1)
+	second := newSession(ctx, final, &env, 2)
 	defer s.client.Close()
 	defer other.client.Close()
 	defer second.client.Close()
-	s.client.Timeout, s.client.Unread = max(s.client.Timeout, finalTimeout), unread
+	s.client.Timeout = max(s.client.Timeout, finalTimeout)
+	s.client.Unread = unread
 	other.client.Endpoint, second.client.Endpoint = s.client.Endpoint, s.client.Endpoint
 	second.client.Timeout = s.client.Timeout
 	stream := Operation{Op: Stream, Key: final.root(), Recursive: true}
@@ -63,11 +67,13 @@ func Neglect(ctx context.Context, env Env) error {
 	}
 	neglect(0)
 	var wg sync.WaitGroup
-	failures, changed := 0, uint64(0)
+	failures := 0
+	changed := uint64(0)
 	for i := 0; i < neglectWrites+neglectReads && failures < neglectMaxFailures && !s.client.unreached; i++ {
 		o := Operation{Op: LocalRead, Key: final.root() + "/1"}
 		if i < neglectWrites {
-			o.Op, o.Arg = Write, s.fresh()+strings.Repeat(".", neglectValueBytes)
+			o.Op = Write
+			o.Arg = s.fresh() + strings.Repeat(".", neglectValueBytes)
 		} else {
 			s.sleep(neglectPause)
 		}
@@ -75,9 +81,11 @@ func Neglect(ctx context.Context, env Env) error {
 			neglect(changed - neglectPastEvents)
 		}
 		if i > neglectWrites && i%4 == 0 && changed > 0 { // the event already exists, so the watch returns immediately
-			o.Op, o.WaitIndex = Watch, changed
+			o.Op = Watch
+			o.WaitIndex = changed
 		}
-		if o = s.perform(o); !o.answered() {
+		o = s.perform(o)
+		if !o.answered() {
 			failures++
 		}
 		changed = max(changed, o.ModifiedIndex)

@@ -17,11 +17,21 @@ import (
 // history.
 func withMember(t *testing.T) (env jepsen.Env, history func() jepsen.History) {
 	network, endpoint := member(t)
-	start, out := time.Now(), new(bytes.Buffer)
+	start := time.Now()
+	out := new(bytes.Buffer)
 	env = jepsen.Env{
-		Clients: 6, Process: 10, Ring: ring, Endpoints: []string{endpoint}, Seed: 1, Careless: new(jepsen.Unread),
-		Pause: 5 * time.Millisecond, WatchTimeout: 200 * time.Millisecond, Timeout: 10 * time.Second,
-		Dial: network.Host("c").Dial, Now: func() int64 { return int64(time.Since(start)) }, Recorder: jepsen.NewRecorder(out),
+		Clients:      6,
+		Process:      10,
+		Ring:         ring,
+		Endpoints:    []string{endpoint},
+		Seed:         1,
+		Careless:     new(jepsen.Unread),
+		Pause:        5 * time.Millisecond,
+		WatchTimeout: 200 * time.Millisecond,
+		Timeout:      10 * time.Second,
+		Dial:         network.Host("c").Dial,
+		Now:          func() int64 { return int64(time.Since(start)) },
+		Recorder:     jepsen.NewRecorder(out),
 	}
 	t.Cleanup(env.Careless.Close)
 	return env, func() jepsen.History {
@@ -51,7 +61,8 @@ func TestCarelessClients(t *testing.T) {
 func TestNeglect(t *testing.T) {
 	t.Parallel()
 	env, history := withMember(t)
-	env.WatchTimeout, env.Longest = time.Minute, true
+	env.WatchTimeout = time.Minute
+	env.Longest = true
 	require.NoError(t, jepsen.Neglect(t.Context(), env))
 	h := history()
 	changes := 0

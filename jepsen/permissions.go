@@ -29,7 +29,8 @@ func newPermissionLog(r *Run, c *collector) permissionLog {
 		a := &r.Access[i]
 		known := first[a.Is.Revision]
 		if known != nil && !reflect.DeepEqual(known.Is, a.Is) {
-			c.add("", a.At, "members disagree on users and roles: %s had %s at %s (log index %d), %s had %s at %s (log index %d)",
+			c.add("", a.At,
+				"members disagree on users and roles: %s had %s at %s (log index %d), %s had %s at %s (log index %d)",
 				known.Member, known.Summary(), sec(known.At), known.LogIndex, a.Member, a.Summary(), sec(a.At), a.LogIndex)
 		}
 		// Prefer the lowest log index, because a report from a snapshot has a higher index than the original entry.
@@ -103,11 +104,14 @@ func (p *progress) span(r *Run, o *Operation) (from, to uint64) {
 	to = lastUntil(p.highest, o.Return).LogIndex
 	name := r.member(o.Member)
 	list := p.members[name]
-	before, after := lastUntil(list, o.Call), lastUntil(list, o.Return)
+	before := lastUntil(list, o.Call)
+	after := lastUntil(list, o.Return)
 	from = before.LogIndex
 	catchesUp := before.Life != after.Life || slices.ContainsFunc(list, func(k *Commit) bool {
 		return k.At <= o.Call && k.LogIndex > from
-	}) || slices.ContainsFunc(r.Roles, func(b Role) bool { return b.Member == name && b.Life > before.Life && b.At <= o.Return })
+	}) || slices.ContainsFunc(r.Roles, func(b Role) bool {
+		return b.Member == name && b.Life > before.Life && b.At <= o.Return
+	})
 	if catchesUp {
 		for other, list := range p.members { // computes a minimum, so iteration order does not matter
 			if other != name {

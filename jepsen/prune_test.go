@@ -43,7 +43,9 @@ func TestDropUnobservedKeepsTheVerdict(t *testing.T) {
 				o.ErrorCode = codeKeyNotFound
 				o.Missing = true
 				if o.Op == CAS && rapid.Bool().Draw(t, "mismatch") {
-					o.ErrorCode, o.Missing, o.Result = codeTestFailed, false, value("met")
+					o.ErrorCode = codeTestFailed
+					o.Missing = false
+					o.Result = value("met")
 				}
 			}
 			h = append(h, o)

@@ -39,10 +39,12 @@ func TestReadBackIsPatient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		now := func() time.Duration { return time.Since(start) }
-		listener, polls := make(pipes), 0
+		listener := make(pipes)
+		polls := 0
 		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Query().Get("wait") != "" {
-				if polls++; polls > 2 { // the first two polls receive no headers
+				polls++
+				if polls > 2 { // the first two polls receive no headers
 					w.Header().Set("Content-Type", "application/json")
 					w.Header().Set("X-Etcd-Cluster-Id", "1")
 					w.Header().Set("X-Etcd-Index", "9")
@@ -63,16 +65,24 @@ func TestReadBackIsPatient(t *testing.T) {
 				_ = archive.Write(w, state.Snapshot(), archive.NewMeta(state.Snapshot(), 1, 0, start), nil)
 				return
 			}
-			_, _ = io.WriteString(w, `{"action":"get","node":{"key":"`+strings.TrimPrefix(r.URL.Path, "/v2/keys")+`","dir":true}}`)
+			_, _ = io.WriteString(w,
+				`{"action":"get","node":{"key":"`+strings.TrimPrefix(r.URL.Path, "/v2/keys")+`","dir":true}}`)
 		})}
 		served := make(chan error)
 		go func() { served <- server.Serve(listener) }()
 
 		var out bytes.Buffer
-		gone, asked := now(), map[string]time.Duration{} // time of the first attempt of each request
+		// Time of the first attempt of each request.
+		gone := now()
+		asked := map[string]time.Duration{}
 		env := jepsen.Env{
-			Process: 7, Clients: 7, Endpoints: []string{"http://slow:1", "http://gone:1", "http://late:1", "http://busy:1"}, Timeout: 100 * time.Millisecond,
-			Now: func() int64 { return int64(now()) }, Recorder: jepsen.NewRecorder(&out), PatientUntil: int64(30 * time.Second),
+			Process:      7,
+			Clients:      7,
+			Endpoints:    []string{"http://slow:1", "http://gone:1", "http://late:1", "http://busy:1"},
+			Timeout:      100 * time.Millisecond,
+			Now:          func() int64 { return int64(now()) },
+			Recorder:     jepsen.NewRecorder(&out),
+			PatientUntil: int64(30 * time.Second),
 			Dial: func(_ context.Context, addr string) (net.Conn, error) {
 				if _, ok := asked[addr]; !ok {
 					asked[addr] = now()
@@ -104,7 +114,8 @@ func TestReadBackIsPatient(t *testing.T) {
 			}
 		}
 		all := []string{
-			"list /register", "head /register", "read /register/0", "read /register/1", "read /register/2", "read /register/3", "list /dirs", "head /dirs",
+			"list /register", "head /register", "read /register/0", "read /register/1", "read /register/2",
+			"read /register/3", "list /dirs", "head /dirs",
 			"list /lock", "head /lock", "read /lock/0", "save /", "watch /",
 		}
 		first := append([]string{"write /final/0"}, all...) // only once, through the first member that responds

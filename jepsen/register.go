@@ -117,8 +117,8 @@ type register struct {
 	exact bool
 }
 
-// registerModel is the sequential specification of one key. Its inputs are Operation values. It also checks modifiedIndex, which
-// detects a write that was applied twice although the value is unchanged.
+// registerModel is the sequential specification of one key. Its inputs are Operation values. It also checks
+// modifiedIndex, which detects a write that was applied twice although the value is unchanged.
 var registerModel = porcupine.Model{
 	Init: func() any { return register{} },
 	Step: func(state, input, _ any) (bool, any) { return state.(register).step(input.(Operation)) },
@@ -145,7 +145,7 @@ func (r register) step(o Operation) (bool, register) {
 	case Read:
 		return r.read(o)
 	case Restore: // a restore may decrease the index
-		return true, register{!o.Missing, o.Arg, o.ModifiedIndex, true}
+		return true, register{exists: !o.Missing, value: o.Arg, index: o.ModifiedIndex, exact: true}
 	case Write:
 		return r.change(o, true)
 	case Create:
@@ -174,7 +174,8 @@ func (r register) step(o Operation) (bool, register) {
 // mayEqual and mayDiffer report whether the operation's comparison can succeed or fail, respectively. Both can be true
 // if the index is not exact.
 func (r register) mayEqual(o *Operation) bool {
-	return !o.otherValue(r.value) && (o.PrevIndex == 0 || r.exact && r.index == o.PrevIndex || !r.exact && r.index < o.PrevIndex)
+	return !o.otherValue(r.value) &&
+		(o.PrevIndex == 0 || r.exact && r.index == o.PrevIndex || !r.exact && r.index < o.PrevIndex)
 }
 
 func (r register) mayDiffer(o *Operation) bool {
@@ -197,7 +198,8 @@ func (r register) read(o Operation) (bool, register) {
 	if o.ModifiedIndex <= r.index {
 		return false, r
 	}
-	r.index, r.exact = o.ModifiedIndex, true
+	r.index = o.ModifiedIndex
+	r.exact = true
 	return true, r
 }
 
@@ -211,7 +213,8 @@ func (r register) change(o Operation, exists bool) (bool, register) {
 		if o.ModifiedIndex <= r.index {
 			return false, r
 		}
-		next.index, next.exact = o.ModifiedIndex, true
+		next.index = o.ModifiedIndex
+		next.exact = true
 	}
 	return true, next
 }

@@ -87,7 +87,7 @@ func drawHistory(t *rapid.T) jepsen.History {
 			at += int64(rapid.IntRange(0, 200).Draw(t, "late"))
 		}
 		free[p] = o.Return + 1
-		todo = append(todo, pending{o, at})
+		todo = append(todo, pending{op: o, at: at})
 	}
 	// Operations take effect in the order of these times; ties are decided at random.
 	for i := range todo {
@@ -95,7 +95,9 @@ func drawHistory(t *rapid.T) jepsen.History {
 			todo[j], todo[j-1] = todo[j-1], todo[j]
 		}
 	}
-	value, exists, index := "", false, uint64(3)
+	value := ""
+	exists := false
+	index := uint64(3)
 	var h jepsen.History
 	for _, p := range todo {
 		o := p.op
@@ -107,24 +109,38 @@ func drawHistory(t *rapid.T) jepsen.History {
 		o.Outcome = jepsen.OK
 		switch {
 		case o.Op == jepsen.Read:
-			o.Missing, o.Result = !exists, value
+			o.Missing = !exists
+			o.Result = value
 			if exists {
 				o.ModifiedIndex = index
 			}
 		case o.Op == jepsen.Write, o.Op == jepsen.CAS && exists && value == o.Prev:
 			index += uint64(rapid.IntRange(1, 3).Draw(t, "other keys' changes"))
-			o.ModifiedIndex, value, exists = index, o.Arg, true
+			o.ModifiedIndex = index
+			value = o.Arg
+			exists = true
 		case o.Op == jepsen.Delete && exists:
 			index++
-			o.ModifiedIndex, o.Result, value, exists = index, value, "", false
+			o.ModifiedIndex = index
+			o.Result = value
+			value = ""
+			exists = false
 		default:
-			o.Outcome, o.Result, o.ErrorCode, o.Missing = jepsen.Fail, value, 101, false
+			o.Outcome = jepsen.Fail
+			o.Result = value
+			o.ErrorCode = 101
+			o.Missing = false
 			if !exists {
-				o.ErrorCode, o.Missing = 100, true
+				o.ErrorCode = 100
+				o.Missing = true
 			}
 		}
 		if lost {
-			o.Outcome, o.Result, o.ErrorCode, o.Missing, o.ModifiedIndex = jepsen.Unknown, "", 0, false, 0
+			o.Outcome = jepsen.Unknown
+			o.Result = ""
+			o.ErrorCode = 0
+			o.Missing = false
+			o.ModifiedIndex = 0
 		}
 		h = append(h, o)
 	}

@@ -25,7 +25,7 @@ type archived struct {
 // keep retains the archive of a successful Save if KeepArchive is set.
 func (c *Client) keep(o *Operation) {
 	if c.KeepArchive && o.Outcome == OK {
-		c.archive = archived{bytes.Clone(c.resp.Body()), o.EtcdIndex, o.RaftIndex}
+		c.archive = archived{body: bytes.Clone(c.resp.Body()), index: o.EtcdIndex, entry: o.RaftIndex}
 	}
 }
 
@@ -92,7 +92,8 @@ func (l restores) ringStart(ring int, index uint64) uint64 {
 // wrong event. If no candidate is free, pairRestore therefore tries to rematch another event. tried records the
 // operations already visited.
 func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool) bool {
-	best, until := -1, int64(math.MaxInt64)
+	best := -1
+	until := int64(math.MaxInt64)
 	var taken []int
 	for i := range r.History {
 		o := &r.History[i]
@@ -116,7 +117,8 @@ func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool)
 	}
 	for _, i := range taken {
 		if best < 0 && !tried[i] {
-			if tried[i] = true; m.pairRestore(r, l, l.at(m.event[i]), tried) {
+			tried[i] = true
+			if m.pairRestore(r, l, l.at(m.event[i]), tried) {
 				best = i
 			}
 		}
@@ -131,8 +133,8 @@ func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool)
 // See docs/guarantees.md.
 const foreignStep = 100_000_000
 
-// ClockIndex returns the lowest store index that is allowed after a recovery or a restore from another cluster at the given
-// time: 50,000 for each second since the start of 2026.
+// ClockIndex returns the lowest store index that is allowed after a recovery or a restore from another cluster at the
+// given time: 50,000 for each second since the start of 2026.
 func ClockIndex(now time.Time) uint64 {
 	elapsed := now.Sub(time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC))
 	return uint64(max(elapsed, 0) / (time.Second / 50_000))
@@ -154,11 +156,13 @@ func (l *eventLog) indexFits(r *Run, o *Operation, g *logged) bool {
 // matchRestore checks that a restore event has a cause and that a restored backup is a consistent point-in-time copy.
 func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 	if !m.pairRestore(r, l, g, map[int]bool{}) && r.Whole {
-		c.add("", g.At, "event %d (%s), first applied by %s at %s, at cluster time %s, has no cause: every matching request, if any, produced another event, was rejected, or requires another index",
+		c.add("", g.At,
+			"event %d (%s), first applied by %s at %s, at cluster time %s, has no cause: every matching request, if any, produced another event, was rejected, or requires another index",
 			g.Index, g.Event, g.Member, sec(g.At), sec(g.Commit.Now))
 	}
 	if why := l.inconsistentBackup(g.Event, r.Tick); g.Table != "" && why != "" {
-		c.add("", g.At, "event %d (%s), first applied by %s at %s, restores a backup from cluster time %s, but %s", g.Index, g.Event, g.Member, sec(g.At), sec(g.ArchiveNow), why)
+		c.add("", g.At, "event %d (%s), first applied by %s at %s, restores a backup from cluster time %s, but %s",
+			g.Index, g.Event, g.Member, sec(g.At), sec(g.ArchiveNow), why)
 	}
 }
 
@@ -166,7 +170,9 @@ func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 func (m *causes) missRestores(r *Run, c *collector) {
 	for i := range r.History {
 		if o := &r.History[i]; restoring(o.Op) && o.Outcome == OK && m.event[i] == 0 {
-			c.add(o.Key, o.Return, "%s of the archive from index %d was acknowledged, but no member applied it during the request", r.describe(o), o.Archive)
+			c.add(o.Key, o.Return,
+				"%s of the archive from index %d was acknowledged, but no member applied it during the request",
+				r.describe(o), o.Archive)
 		}
 	}
 }
@@ -188,9 +194,20 @@ func (l *eventLog) addRestores(byKey map[string]History) {
 			if !g.replaces(key, false) {
 				continue
 			}
-			o := Operation{Process: -1 - int(g.Index), Call: g.At, Return: g.At, Op: Restore, Key: key, Outcome: OK, ModifiedIndex: g.Index, Missing: true}
+			o := Operation{
+				Process:       -1 - int(g.Index),
+				Call:          g.At,
+				Return:        g.At,
+				Op:            Restore,
+				Key:           key,
+				Outcome:       OK,
+				ModifiedIndex: g.Index,
+				Missing:       true,
+			}
 			if n := t.get(key); n != nil {
-				o.Arg, o.ModifiedIndex, o.Missing = n.value, n.modified, false
+				o.Arg = n.value
+				o.ModifiedIndex = n.modified
+				o.Missing = false
 			}
 			byKey[key] = append(h, o)
 		}

@@ -17,13 +17,21 @@ func (s *runBuilder) archive() archived {
 	var b bytes.Buffer
 	_, err := s.k.Snapshot().WriteTo(&b)
 	require.NoError(s.t, err)
-	return archived{b.Bytes(), uint64(s.k.Index()), uint64(s.log)}
+	return archived{body: b.Bytes(), index: uint64(s.k.Index()), entry: uint64(s.log)}
 }
 
 // restore applies a snapshot restore and returns the index of the operation.
 func (s *runBuilder) restore(from archived) int {
 	o := Operation{
-		Process: 1000 + len(s.r.History), Op: Restore, User: Root, Key: "/", Outcome: OK, Member: at1, Call: s.now, Archive: from.index, ArchiveEntry: from.entry,
+		Process:      1000 + len(s.r.History),
+		Op:           Restore,
+		User:         Root,
+		Key:          "/",
+		Outcome:      OK,
+		Member:       at1,
+		Call:         s.now,
+		Archive:      from.index,
+		ArchiveEntry: from.entry,
 	}
 	stager := kernel.NewStager(fmt.Sprint("restore ", s.log), func(c kernel.Command) error {
 		s.now += 10 * ms
@@ -75,59 +83,80 @@ func TestRestoresTellApart(t *testing.T) {
 	good := func(s *runBuilder) { restores1(s) }
 	for checker, bends := range map[string][]bend{
 		"order": {
-			{"a lock is given away", func(s *runBuilder) {
+			{name: "a lock is given away", describe: func(s *runBuilder) {
 				s.do(Operation{Op: Create, Key: "/lock", Arg: "2"})
 				o := s.r.History[len(s.r.History)-1]
-				o.Call, o.Return, o.ModifiedIndex = s.now, s.now+ms, o.ModifiedIndex+1
+				o.Call = s.now
+				o.Return = s.now + ms
+				o.ModifiedIndex = o.ModifiedIndex + 1
 				s.r.History = append(s.r.History, o)
-			}, "no member applied that event"},
-			{"one that was refused", func(s *runBuilder) { o, _ := restoreAt(s); o.Outcome = Fail }, "has no cause: every matching request"},
-			{"another archive", func(s *runBuilder) { o, _ := restoreAt(s); o.Archive++ }, "no member applied it"},
-			{"one that was not carried out", func(s *runBuilder) {
+			}, want: "no member applied that event"},
+			{
+				name:     "one that was refused",
+				describe: func(s *runBuilder) { o, _ := restoreAt(s); o.Outcome = Fail },
+				want:     "has no cause: every matching request",
+			},
+			{
+				name:     "another archive",
+				describe: func(s *runBuilder) { o, _ := restoreAt(s); o.Archive++ },
+				want:     "no member applied it",
+			},
+			{name: "one that was not carried out", describe: func(s *runBuilder) {
 				o, _ := restoreAt(s)
 				again := *o
-				again.Call, again.Return = s.now, s.now+ms
+				again.Call = s.now
+				again.Return = s.now + ms
 				s.r.History = append(s.r.History, again)
-			}, "no member applied it"},
-			{"twice", func(s *runBuilder) {
+			}, want: "no member applied it"},
+			{name: "twice", describe: func(s *runBuilder) {
 				at := s.restore(s.archive())
 				s.r.History = slices.Delete(s.r.History, at, at+1)
-			}, "has no cause: every matching request"},
-			{"a key keeps its value", func(s *runBuilder) { _, after := restoreAt(s); after[0].Result = "undone" }, `returned "undone"`},
-			{"an old index in an answer", func(s *runBuilder) { _, after := restoreAt(s); after[0].EtcdIndex = 7 }, "had already returned index"},
+			}, want: "has no cause: every matching request"},
+			{
+				name:     "a key keeps its value",
+				describe: func(s *runBuilder) { _, after := restoreAt(s); after[0].Result = "undone" },
+				want:     `returned "undone"`,
+			},
+			{
+				name:     "an old index in an answer",
+				describe: func(s *runBuilder) { _, after := restoreAt(s); after[0].EtcdIndex = 7 },
+				want:     "had already returned index",
+			},
 		},
 		"watch": {
-			{"a watch from before goes on", func(s *runBuilder) {
+			{name: "a watch from before goes on", describe: func(s *runBuilder) {
 				s.chat("", 50*time.Millisecond)
 				s.poll(Operation{Key: "/k"}, func() {
 					s.restore(s.archive())
 					s.chat("", 3*time.Second)
 				})
-			}, "restore of the store from index"},
-			{"events from before", func(s *runBuilder) {
+			}, want: "restore of the store from index"},
+			{name: "events from before", describe: func(s *runBuilder) {
 				s.poll(Operation{Key: "/k", WaitIndex: uint64(s.k.Index()) - 1}, func() {})
 				o := &s.r.History[len(s.r.History)-1]
 				s.restore(s.archive())
-				o.Call, o.Return, o.EtcdIndex = s.now, s.now+ms, uint64(s.k.Index())
-			}, "rejected with code 401: false"},
+				o.Call = s.now
+				o.Return = s.now + ms
+				o.EtcdIndex = uint64(s.k.Index())
+			}, want: "rejected with code 401: false"},
 		},
 		"ttl": {
-			{"a leader keeps its clock", func(s *runBuilder) {
+			{name: "a leader keeps its clock", describe: func(s *runBuilder) {
 				o, _ := restoreAt(s)
 				for i := range s.r.Commits {
 					if k := &s.r.Commits[i]; k.At > o.Return {
 						k.Now += 6000 * ms
 					}
 				}
-			}, "the last restore"},
-			{"a key never expires", func(s *runBuilder) {
+			}, want: "the last restore"},
+			{name: "a key never expires", describe: func(s *runBuilder) {
 				s.do(Operation{Op: Write, Key: "/u", Arg: "u", TTL: 1})
 				s.restore(s.archive())
 				for range 12 {
 					s.now += 500 * ms
 					s.entry()
 				}
-			}, "still existed when the run ended"},
+			}, want: "still existed when the run ended"},
 		},
 	} {
 		t.Run(checker, func(t *testing.T) { tellsApart(t, checker, good, bends) })
@@ -137,11 +166,13 @@ func TestRestoresTellApart(t *testing.T) {
 // A restore changes the cluster time, but earlier events in the same entry keep their original time.
 func TestTimeBeforeARestore(t *testing.T) {
 	events := EventsOf([]*kernel.Event{
-		{Index: 5, Clock: kernel.Clock{Now: 100}}, {Index: 6, Clock: kernel.Clock{Now: 7}}, {Index: 7, Clock: kernel.Clock{Now: 7}},
+		{Index: 5, Clock: kernel.Clock{Now: 100}},
+		{Index: 6, Clock: kernel.Clock{Now: 7}},
+		{Index: 7, Clock: kernel.Clock{Now: 7}},
 	}, &kernel.Swapped{Index: 6})
 	var times []int64
 	for i := range events {
-		times = append(times, (&logged{&events[i], &Commit{Now: 7}}).nowAt())
+		times = append(times, (&logged{Event: &events[i], Commit: &Commit{Now: 7}}).nowAt())
 	}
 	require.Equal(t, []int64{100, 7, 7}, times)
 }

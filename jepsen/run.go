@@ -29,8 +29,8 @@ type Run struct {
 	// operations, which are not in History.
 	Access     []Access
 	Management History
-	// V3 holds the operations of the v3 API, which are not in History either. AutoCompaction reports whether the members
-	// may have compacted the v3 history on their own.
+	// V3 holds the operations of the v3 API, which are not in History either. AutoCompaction reports whether the
+	// members may have compacted the v3 history on their own.
 	V3             History
 	AutoCompaction bool
 	// Formation describes the nodes of a cluster formed through discovery. It is nil for a static cluster.
@@ -115,12 +115,15 @@ func (r *Run) identity(member string, at int64) identity {
 
 // configuredBy reports whether any member applied a configuration entry with the given index and term.
 func (r *Run) configuredBy(index, term uint64) bool {
-	return slices.ContainsFunc(r.Configurations, func(c Configuration) bool { return c.Stage == Applied && c.Index == index && c.Term == term })
+	return slices.ContainsFunc(r.Configurations, func(c Configuration) bool {
+		return c.Stage == Applied && c.Index == index && c.Term == term
+	})
 }
 
 // configuredAt is like configuredBy but accepts any term. It returns true if no configurations were reported.
 func (r *Run) configuredAt(index uint64) bool {
-	return len(r.Configurations) == 0 || slices.ContainsFunc(r.Configurations, func(c Configuration) bool { return c.Stage == Applied && c.Index == index })
+	return len(r.Configurations) == 0 ||
+		slices.ContainsFunc(r.Configurations, func(c Configuration) bool { return c.Stage == Applied && c.Index == index })
 }
 
 // Finding describes a violation found by a checker.
@@ -158,7 +161,11 @@ type Limits struct {
 }
 
 func (l Limits) orDefaults() Limits {
-	return Limits{cmp.Or(l.PerKey, 500*time.Millisecond), cmp.Or(l.Total, 2*time.Second), cmp.Or(l.KeyOperations, 400)}
+	return Limits{
+		PerKey:        cmp.Or(l.PerKey, 500*time.Millisecond),
+		Total:         cmp.Or(l.Total, 2*time.Second),
+		KeyOperations: cmp.Or(l.KeyOperations, 400),
+	}
 }
 
 const maxFindings = 10

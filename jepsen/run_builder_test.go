@@ -42,7 +42,8 @@ func newRunBuilder(t testing.TB) *runBuilder {
 	}}
 	for i, m := range memberNames {
 		ip := "10.0.0." + string(rune('1'+i))
-		s.r.Addrs[ip+":2380"], s.r.Addrs["http://"+ip+":2379"] = m, m
+		s.r.Addrs[ip+":2380"] = m
+		s.r.Addrs["http://"+ip+":2379"] = m
 		s.role(m, "follower", 1)
 	}
 	s.elect("n1", 2)
@@ -53,13 +54,20 @@ func newRunBuilder(t testing.TB) *runBuilder {
 }
 
 func (s *runBuilder) role(member, state string, term uint64) {
-	s.r.Roles = append(s.r.Roles, Role{member, s.life[member], s.now, state, term})
+	s.r.Roles = append(s.r.Roles, Role{Member: member, Life: s.life[member], At: s.now, State: state, Term: term})
 	s.now += ms
 }
 
 func (s *runBuilder) vote(member, candidate string, term uint64, readBack bool) {
 	addr := "10.0.0." + strings.TrimPrefix(candidate, "n") + ":2380"
-	s.r.Votes = append(s.r.Votes, Vote{member, s.life[member], s.now, term, addr, readBack})
+	s.r.Votes = append(s.r.Votes, Vote{
+		Member:    member,
+		Life:      s.life[member],
+		At:        s.now,
+		Term:      term,
+		Candidate: addr,
+		ReadBack:  readBack,
+	})
 	s.now += ms
 }
 
@@ -73,7 +81,8 @@ func (s *runBuilder) elect(leader string, term uint64) {
 		s.vote(m, leader, term, false)
 	}
 	s.role(leader, "leader", term)
-	s.session.Term, s.opened = term, s.now
+	s.session.Term = term
+	s.opened = s.now
 	s.commit(kernel.AppendOpening(nil, s.session, epoch+s.now))
 	s.now += 10 * ms
 }
@@ -86,11 +95,25 @@ func (s *runBuilder) commit(entry []byte) kernel.EntryResult {
 	s.last = EventsOf(done.Events, done.Swapped)
 	for i, m := range memberNames {
 		if a := s.k.Access(); a.Revision > 0 && a != s.access {
-			s.r.Access = append(s.r.Access, Access{Member: m, Life: s.life[m], At: s.now + int64(i)*2*ms, LogIndex: uint64(s.log), Is: *a})
+			s.r.Access = append(s.r.Access, Access{
+				Member:   m,
+				Life:     s.life[m],
+				At:       s.now + int64(i)*2*ms,
+				LogIndex: uint64(s.log),
+				Is:       *a,
+			})
 		}
 		s.r.Commits = append(s.r.Commits, Commit{
-			Member: m, Life: s.life[m], At: s.now + int64(i)*2*ms, LogIndex: uint64(s.log), Term: s.session.Term, Hash: s.k.HistoryHash(),
-			StoreIndex: uint64(s.k.Index()), Now: int64(s.k.Now()), Session: s.k.ClockSession().Term, Events: append([]Event(nil), s.last...),
+			Member:     m,
+			Life:       s.life[m],
+			At:         s.now + int64(i)*2*ms,
+			LogIndex:   uint64(s.log),
+			Term:       s.session.Term,
+			Hash:       s.k.HistoryHash(),
+			StoreIndex: uint64(s.k.Index()),
+			Now:        int64(s.k.Now()),
+			Session:    s.k.ClockSession().Term,
+			Events:     append([]Event(nil), s.last...),
 		})
 	}
 	s.access = s.k.Access()
@@ -118,21 +141,30 @@ func (s *runBuilder) pass(d time.Duration) {
 
 // command returns the kernel command that the HTTP server builds for an operation.
 func command(o *Operation) *kernel.KeyCommand {
-	c := &kernel.KeyCommand{Path: o.Key, Value: values.Expand(o.Arg), PrevValue: values.Expand(o.Prev), PrevIndex: kernel.StoreIndex(o.PrevIndex)}
-	c.TTLSeconds, c.HasTTL = uint64(o.TTL), o.TTL != 0
+	c := &kernel.KeyCommand{
+		Path:      o.Key,
+		Value:     values.Expand(o.Arg),
+		PrevValue: values.Expand(o.Prev),
+		PrevIndex: kernel.StoreIndex(o.PrevIndex),
+	}
+	c.TTLSeconds = uint64(o.TTL)
+	c.HasTTL = o.TTL != 0
 	switch o.Op {
 	case Write:
 		c.Op = kernel.OpSet
 	case Create:
 		c.Op = kernel.OpCreate
 	case MakeDir:
-		c.Op, c.Dir = kernel.OpCreate, true
+		c.Op = kernel.OpCreate
+		c.Dir = true
 	case Update:
 		c.Op = kernel.OpUpdate
 	case SetDir:
-		c.Op, c.Dir = kernel.OpSet, true
+		c.Op = kernel.OpSet
+		c.Dir = true
 	case Refresh:
-		c.Op, c.Refresh = kernel.OpUpdate, true
+		c.Op = kernel.OpUpdate
+		c.Refresh = true
 		switch {
 		case o.compares():
 			c.Op = kernel.OpCompareAndSwap
@@ -146,7 +178,9 @@ func command(o *Operation) *kernel.KeyCommand {
 	case CAD:
 		c.Op = kernel.OpCompareAndDelete
 	default:
-		c.Op, c.Dir, c.Recursive = kernel.OpDelete, o.Op == RemoveDir, o.Op == RemoveAll
+		c.Op = kernel.OpDelete
+		c.Dir = o.Op == RemoveDir
+		c.Recursive = o.Op == RemoveAll
 	}
 	return c
 }
@@ -158,14 +192,24 @@ func (s *runBuilder) effect(o *Operation) {
 	res := s.entry(c)[0]
 	o.Outcome = OK
 	if res.Err != nil {
-		o.Outcome, o.ErrorCode, o.EtcdIndex = Fail, int(res.Err.Code), uint64(res.Err.Index)
+		o.Outcome = Fail
+		o.ErrorCode = int(res.Err.Code)
+		o.EtcdIndex = uint64(res.Err.Index)
 		o.refusal(&reply{ErrorCode: o.ErrorCode, Cause: res.Err.Cause})
 		return
 	}
 	e := s.last[0]
-	o.Action, o.ModifiedIndex, o.EtcdIndex, o.CreatedIndex, o.PrevModified = e.Action, e.Index, e.Index, e.CreatedIndex, e.PrevIndex
-	o.RaftIndex, o.RaftTerm = uint64(s.log), s.session.Term
-	o.Dir, o.TTLLeft, o.Rest, o.Result = e.Dir, e.TTLLeft, e.Rest, e.PrevValue
+	o.Action = e.Action
+	o.ModifiedIndex = e.Index
+	o.EtcdIndex = e.Index
+	o.CreatedIndex = e.CreatedIndex
+	o.PrevModified = e.PrevIndex
+	o.RaftIndex = uint64(s.log)
+	o.RaftTerm = s.session.Term
+	o.Dir = e.Dir
+	o.TTLLeft = e.TTLLeft
+	o.Rest = e.Rest
+	o.Result = e.PrevValue
 	if o.Op == InOrder {
 		o.Node = e.Key
 	}
@@ -178,10 +222,15 @@ func (s *runBuilder) look(o *Operation) {
 		return
 	}
 	v := s.k.View()
-	o.Outcome, o.EtcdIndex, o.RaftIndex, o.RaftTerm = OK, uint64(v.Index), uint64(v.AppliedIndex), s.session.Term
+	o.Outcome = OK
+	o.EtcdIndex = uint64(v.Index)
+	o.RaftIndex = uint64(v.AppliedIndex)
+	o.RaftTerm = s.session.Term
 	n, refused := v.Get(o.Key)
 	if refused != nil {
-		o.RaftIndex, o.RaftTerm = 0, 0 // error responses omit the Raft headers
+		// Error responses omit the Raft headers.
+		o.RaftIndex = 0
+		o.RaftTerm = 0
 		o.ErrorCode = int(refused.Code)
 		o.refusal(&reply{ErrorCode: o.ErrorCode, Cause: refused.Cause})
 		return
@@ -189,7 +238,10 @@ func (s *runBuilder) look(o *Operation) {
 	if o.Op == Head {
 		return
 	}
-	o.Result, o.Dir, o.ModifiedIndex, o.CreatedIndex = values.Shorten(n.Value), n.Dir, uint64(n.Modified), uint64(n.Created)
+	o.Result = values.Shorten(n.Value)
+	o.Dir = n.Dir
+	o.ModifiedIndex = uint64(n.Modified)
+	o.CreatedIndex = uint64(n.Created)
 	left := func(n *kernel.Node) int64 {
 		if n.Deadline == 0 {
 			return 0
@@ -203,7 +255,8 @@ func (s *runBuilder) look(o *Operation) {
 		return v.Clock.UnixNano(n.Deadline)
 	}
 	o.Expires = expires(n)
-	if o.TTLLeft = left(n); !n.Dir {
+	o.TTLLeft = left(n)
+	if !n.Dir {
 		return
 	}
 	deep := o.Op != Read && o.Op != LocalRead
@@ -211,7 +264,16 @@ func (s *runBuilder) look(o *Operation) {
 	gather = func(dir string) {
 		v.Children(dir, func(n *kernel.Node) bool {
 			if !n.Hidden() {
-				o.Nodes = append(o.Nodes, Node{n.Path, values.Shorten(n.Value), n.Dir, uint64(n.Modified), uint64(n.Created), left(n), expires(n), 0})
+				o.Nodes = append(o.Nodes, Node{
+					Key:           n.Path,
+					Value:         values.Shorten(n.Value),
+					Dir:           n.Dir,
+					ModifiedIndex: uint64(n.Modified),
+					CreatedIndex:  uint64(n.Created),
+					TTLLeft:       left(n),
+					Expires:       expires(n),
+					Deadline:      0,
+				})
 				if deep {
 					gather(n.Path)
 				}
@@ -251,8 +313,19 @@ func (s *runBuilder) forgetAnswer(i int) *Operation { return forget(&s.r.History
 
 func forget(o *Operation) *Operation {
 	*o = Operation{
-		Process: o.Process, Call: o.Call, Return: o.Return, Op: o.Op, Key: o.Key, Arg: o.Arg, Prev: o.Prev, PrevIndex: o.PrevIndex,
-		TTL: o.TTL, Ways: o.Ways, Outcome: Unknown, GaveUp: true, Member: o.Member,
+		Process:   o.Process,
+		Call:      o.Call,
+		Return:    o.Return,
+		Op:        o.Op,
+		Key:       o.Key,
+		Arg:       o.Arg,
+		Prev:      o.Prev,
+		PrevIndex: o.PrevIndex,
+		TTL:       o.TTL,
+		Ways:      o.Ways,
+		Outcome:   Unknown,
+		GaveUp:    true,
+		Member:    o.Member,
 	}
 	return o
 }
@@ -271,8 +344,16 @@ func (s *runBuilder) restart(member string) {
 	s.life[member]++
 	s.vote(member, s.leaderOf(), s.session.Term, true)
 	s.r.Commits = append(s.r.Commits, Commit{
-		Member: member, Life: s.life[member], At: s.now, LogIndex: uint64(s.log), Term: s.k.ClockSession().Term, Hash: s.k.HistoryHash(),
-		StoreIndex: uint64(s.k.Index()), Now: int64(s.k.Now()), Session: s.k.ClockSession().Term, Restored: true,
+		Member:     member,
+		Life:       s.life[member],
+		At:         s.now,
+		LogIndex:   uint64(s.log),
+		Term:       s.k.ClockSession().Term,
+		Hash:       s.k.HistoryHash(),
+		StoreIndex: uint64(s.k.Index()),
+		Now:        int64(s.k.Now()),
+		Session:    s.k.ClockSession().Term,
+		Restored:   true,
 	})
 	s.role(member, "follower", s.session.Term)
 	s.now += 20 * ms
@@ -299,7 +380,11 @@ func (s *runBuilder) poll(o Operation, while func()) int {
 	if o.Member == "" {
 		o.Member = "http://10.0.0.1:2379"
 	}
-	o.Outcome, o.Call, o.EtcdIndex, o.RaftIndex, o.RaftTerm = OK, s.now, uint64(s.k.Index()), uint64(s.log), s.session.Term
+	o.Outcome = OK
+	o.Call = s.now
+	o.EtcdIndex = uint64(s.k.Index())
+	o.RaftIndex = uint64(s.log)
+	o.RaftTerm = s.session.Term
 	s.now += 10 * ms
 	while()
 	o.Return = s.now

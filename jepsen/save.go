@@ -37,7 +37,12 @@ var errNoLeader = errors.New("the member knew no leader, so the snapshot may hav
 func allNodes(v *kernel.View, dir string, to []Node) []Node {
 	v.Children(dir, func(n *kernel.Node) bool {
 		to = append(to, Node{
-			Key: n.Path, Value: values.Shorten(n.Value), Dir: n.Dir, ModifiedIndex: uint64(n.Modified), CreatedIndex: uint64(n.Created), Deadline: int64(n.Deadline),
+			Key:           n.Path,
+			Value:         values.Shorten(n.Value),
+			Dir:           n.Dir,
+			ModifiedIndex: uint64(n.Modified),
+			CreatedIndex:  uint64(n.Created),
+			Deadline:      int64(n.Deadline),
 		})
 		if n.Dir {
 			to = allNodes(v, n.Path, to)
@@ -57,13 +62,18 @@ func EventOf(e *kernel.Event) Event {
 		return secondsUp(int64(deadline - e.Clock.Now)), int64(deadline) + e.Clock.WallOffset
 	}
 	if n := e.Node; n != nil {
-		out.Key, out.Dir, out.Value = strings.Clone(n.Path), n.Dir, strings.Clone(values.Shorten(n.Value))
-		out.CreatedIndex, out.Deadline = uint64(n.Created), int64(n.Deadline)
+		out.Key = strings.Clone(n.Path)
+		out.Dir = n.Dir
+		out.Value = strings.Clone(values.Shorten(n.Value))
+		out.CreatedIndex = uint64(n.Created)
+		out.Deadline = int64(n.Deadline)
 		out.TTLLeft, out.Expires = lifetime(n.Deadline)
 	}
 	if n := e.Prev; n != nil {
-		out.PrevIndex, out.PrevValue = uint64(n.Modified), strings.Clone(values.Shorten(n.Value))
-		out.PrevDir, out.PrevCreated = n.Dir, uint64(n.Created)
+		out.PrevIndex = uint64(n.Modified)
+		out.PrevValue = strings.Clone(values.Shorten(n.Value))
+		out.PrevDir = n.Dir
+		out.PrevCreated = uint64(n.Created)
 		out.PrevTTL, out.PrevExpires = lifetime(n.Deadline)
 	}
 	return out

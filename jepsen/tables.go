@@ -103,7 +103,8 @@ func (t *tree) hasTable(table string) bool {
 // inconsistentBackup returns the reason why the index and time of a restored backup contradict the log, or "" if they
 // do not. A backup is taken between two entries, at most one tick after the cluster time of the first.
 func (l *eventLog) inconsistentBackup(e *Event, tick time.Duration) string {
-	at, next := l.at(e.Archive), l.after(e.Archive)
+	at := l.at(e.Archive)
+	next := l.after(e.Archive)
 	switch {
 	case at == nil:
 		return ""
@@ -124,7 +125,8 @@ func (p *replay) checkTables(o *Operation) {
 		return len(o.Tables) > 0 && !slices.Contains(o.Tables, table)
 	})
 	if got := slices.Sorted(slices.Values(o.Saved)); !slices.Equal(got, want) {
-		p.c.add(o.Key, o.Return, "%s contains the tables %s; at index %d, the tables are %s", p.r.describe(o), strings.Join(got, ", "), o.EtcdIndex, strings.Join(want, ", "))
+		p.c.add(o.Key, o.Return, "%s contains the tables %s; at index %d, the tables are %s",
+			p.r.describe(o), strings.Join(got, ", "), o.EtcdIndex, strings.Join(want, ", "))
 	}
 }
 
@@ -138,5 +140,9 @@ func (o *Operation) caused(e *Event) bool {
 
 // describeSwap turns e into the restore event described by s.
 func (e *Event) describeSwap(s *kernel.Swapped) {
-	e.Action, e.Archive, e.Table, e.Overwrite, e.ArchiveNow = actionRestore, uint64(s.From), s.Table, s.Overwrite, int64(s.FromTime)
+	e.Action = actionRestore
+	e.Archive = uint64(s.From)
+	e.Table = s.Table
+	e.Overwrite = s.Overwrite
+	e.ArchiveNow = int64(s.FromTime)
 }

@@ -14,14 +14,23 @@ import (
 
 // backUp adds a backup of all tables and returns the saved state.
 func (s *runBuilder) backUp() *kernel.View {
-	v, t := s.k.View(), newTree()
+	v := s.k.View()
+	t := newTree()
 	v.Children("/", func(n *kernel.Node) bool {
 		t.put(n.Path, &leaf{dir: n.Dir, children: map[string]*leaf{}}, 1)
 		return true
 	})
 	s.r.History = append(s.r.History, Operation{
-		Process: 900 + len(s.r.History), Op: Backup, Key: "/", BackupID: fmt.Sprint("at ", v.Index), Saved: t.tables(), Outcome: OK, Member: at1,
-		Call: s.now, Return: s.now + ms, EtcdIndex: uint64(v.Index),
+		Process:   900 + len(s.r.History),
+		Op:        Backup,
+		Key:       "/",
+		BackupID:  fmt.Sprint("at ", v.Index),
+		Saved:     t.tables(),
+		Outcome:   OK,
+		Member:    at1,
+		Call:      s.now,
+		Return:    s.now + ms,
+		EtcdIndex: uint64(v.Index),
 	})
 	s.now += 2 * ms
 	return v
@@ -30,8 +39,16 @@ func (s *runBuilder) backUp() *kernel.View {
 // restoreTable applies the restore of one table.
 func (s *runBuilder) restoreTable(from *kernel.View, table string) {
 	o := Operation{
-		Process: 1000 + len(s.r.History), Op: RestoreTable, Key: "/", BackupID: fmt.Sprint("at ", from.Index), Table: table, Mode: overwrite, Outcome: OK,
-		Member: at1, Call: s.now, Archive: uint64(from.Index),
+		Process:  1000 + len(s.r.History),
+		Op:       RestoreTable,
+		Key:      "/",
+		BackupID: fmt.Sprint("at ", from.Index),
+		Table:    table,
+		Mode:     overwrite,
+		Outcome:  OK,
+		Member:   at1,
+		Call:     s.now,
+		Archive:  uint64(from.Index),
 	}
 	stager := kernel.NewStager(fmt.Sprint("restore ", s.log), func(c kernel.Command) error {
 		s.now += 10 * ms
@@ -98,39 +115,91 @@ func TestTableRestoresTellApart(t *testing.T) {
 	refusal := `status 400: {"error":"backup \"x\" not found in file:///backup"}`
 	for checker, bends := range map[string][]bend{
 		"order": {
-			{"a change from before the backup came between", func(s *runBuilder) {
+			{name: "a change from before the backup came between", describe: func(s *runBuilder) {
 				s.eachSwap(func(e *Event) { e.Table = "b" })
-			}, "has no cause"},
-			{"one that was refused", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Outcome = Fail }, "has no cause: every matching request"},
-			{"another table", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Table = "b" }, "no member applied it"},
-			{"one that must not replace", func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Mode = skipIfExists }, "has no cause: every matching request"},
-			{"a table that was there", func(s *runBuilder) { s.eachSwap(func(e *Event) { e.Overwrite = false }) }, "overwriting was not requested"},
-			{"a key keeps its value", func(s *runBuilder) { _, after := s.first(RestoreTable); after[1].Result = "undone" }, `returned "undone"`},
-			{"a newer key stays", func(s *runBuilder) {
+			}, want: "has no cause"},
+			{
+				name:     "one that was refused",
+				describe: func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Outcome = Fail },
+				want:     "has no cause: every matching request",
+			},
+			{
+				name:     "another table",
+				describe: func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Table = "b" },
+				want:     "no member applied it",
+			},
+			{
+				name:     "one that must not replace",
+				describe: func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Mode = skipIfExists },
+				want:     "has no cause: every matching request",
+			},
+			{
+				name:     "a table that was there",
+				describe: func(s *runBuilder) { s.eachSwap(func(e *Event) { e.Overwrite = false }) },
+				want:     "overwriting was not requested",
+			},
+			{
+				name:     "a key keeps its value",
+				describe: func(s *runBuilder) { _, after := s.first(RestoreTable); after[1].Result = "undone" },
+				want:     `returned "undone"`,
+			},
+			{name: "a newer key stays", describe: func(s *runBuilder) {
 				_, after := s.first(RestoreTable)
-				after[2].Missing, after[2].ErrorCode, after[2].Result = false, 0, "undone, too"
-			}, "returned success"},
-			{"another table goes back", func(s *runBuilder) { _, after := s.first(RestoreTable); after[3].Result = "b1" }, `returned "b1"`},
-			{"a table is missing in the backup", func(s *runBuilder) { o, _ := s.first(Backup); o.Saved = o.Saved[1:] }, "contains the tables a, b"},
-			{"an old backup", func(s *runBuilder) { o, _ := s.first(Backup); o.EtcdIndex -= 2 }, "had already returned index"},
-			{"a backup of no moment", func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow += int64(time.Minute) }) }, "had already changed"},
+				after[2].Missing = false
+				after[2].ErrorCode = 0
+				after[2].Result = "undone, too"
+			}, want: "returned success"},
+			{
+				name:     "another table goes back",
+				describe: func(s *runBuilder) { _, after := s.first(RestoreTable); after[3].Result = "b1" },
+				want:     `returned "b1"`,
+			},
+			{
+				name:     "a table is missing in the backup",
+				describe: func(s *runBuilder) { o, _ := s.first(Backup); o.Saved = o.Saved[1:] },
+				want:     "contains the tables a, b",
+			},
+			{
+				name:     "an old backup",
+				describe: func(s *runBuilder) { o, _ := s.first(Backup); o.EtcdIndex -= 2 },
+				want:     "had already returned index",
+			},
+			{
+				name:     "a backup of no moment",
+				describe: func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow += int64(time.Minute) }) },
+				want:     "had already changed",
+			},
 		},
 		"ttl": {
-			{"a key lives as if it were new", func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow -= int64(3 * time.Second) }) }, "expired early"},
+			{
+				name:     "a key lives as if it were new",
+				describe: func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow -= int64(3 * time.Second) }) },
+				want:     "expired early",
+			},
 		},
 		"backups": {
-			{"a confirmed one is gone", func(s *runBuilder) {
+			{name: "a confirmed one is gone", describe: func(s *runBuilder) {
 				o, _ := s.first(RestoreTable)
-				o.Outcome, o.Status, o.Error = Fail, 400, refusal
-			}, "had been acknowledged"},
-			{"one that failed is there", func(s *runBuilder) { o, _ := s.first(Backup); o.Outcome, o.Status = Fail, 500 }, "had failed"},
-			{"one that failed leaves files", func(s *runBuilder) {
+				o.Outcome = Fail
+				o.Status = 400
+				o.Error = refusal
+			}, want: "had been acknowledged"},
+			{name: "one that failed is there", describe: func(s *runBuilder) {
 				o, _ := s.first(Backup)
-				o.Outcome, o.Status = Fail, 500
+				o.Outcome = Fail
+				o.Status = 500
+			}, want: "had failed"},
+			{name: "one that failed leaves files", describe: func(s *runBuilder) {
+				o, _ := s.first(Backup)
+				o.Outcome = Fail
+				o.Status = 500
 				again := *o
-				again.Call, again.Return, again.Status, again.Error = o.Return+1, o.Return+2, 400, strings.Replace(refusal, "not found", "already exists", 1)
+				again.Call = o.Return + 1
+				again.Return = o.Return + 2
+				again.Status = 400
+				again.Error = strings.Replace(refusal, "not found", "already exists", 1)
 				s.r.History = append(s.r.History, again)
-			}, "should have left no files"},
+			}, want: "should have left no files"},
 		},
 	} {
 		t.Run(checker, func(t *testing.T) { tellsApart(t, checker, restoresTables, bends) })
@@ -159,9 +228,13 @@ func TestRestoreOfAnUnknownBackupGivesWay(t *testing.T) {
 		{Op: RestoreTable, Table: "t", Archive: 25, Outcome: Unknown},
 		{Op: RestoreTable, Table: "t", Outcome: OK, Return: 9},
 	}}
-	l, m := &eventLog{}, &causes{of: map[uint64]int{}, event: make([]uint64, 2)}
+	l := &eventLog{}
+	m := &causes{of: map[uint64]int{}, event: make([]uint64, 2)}
 	for i, archive := range []uint64{25, 10, 25} {
-		l.events = append(l.events, logged{Event: &Event{Index: uint64(i + 1), Table: "t", Archive: archive}, Commit: &Commit{At: 5}})
+		l.events = append(l.events, logged{
+			Event:  &Event{Index: uint64(i + 1), Table: "t", Archive: archive},
+			Commit: &Commit{At: 5},
+		})
 		require.Equal(t, i < 2, m.pairRestore(r, l, &l.events[i], map[int]bool{}), "two requests explain two events")
 	}
 	require.Equal(t, map[uint64]int{1: 0, 2: 1}, m.of)

@@ -26,11 +26,31 @@ func IsV3(name string) bool { return slices.Contains(V3Workloads(), name) }
 // restores snapshots. With Env.Users, every second client is the visitor, and the others change its ranges.
 func v3Env(s *session) etcdv3.Env {
 	env := etcdv3.Env{
-		Index: s.index, Process: s.client.Process, Stride: v3Stride, Endpoints: s.env.Endpoints, Dial: s.client.dial, Now: s.env.Now,
-		Seed: s.env.Seed, Bulk: s.env.Bulk, Timeout: s.client.Timeout, Shared: s.env.v3, Skip: s.skipsNext,
-		Next: s.next,
+		Index:     s.index,
+		Process:   s.client.Process,
+		Stride:    v3Stride,
+		Endpoints: s.env.Endpoints,
+		Dial:      s.client.dial,
+		Now:       s.env.Now,
+		Seed:      s.env.Seed,
+		Bulk:      s.env.Bulk,
+		Timeout:   s.client.Timeout,
+		Shared:    s.env.v3,
+		Skip:      s.skipsNext,
+		Next:      s.next,
 		Record: func(v *etcdv3.Op) {
-			o := Operation{Process: v.Process, Call: v.Call, Return: v.Return, Op: V3Write, Key: "/", User: v.User, Member: v.Member, Outcome: Outcome(v.Outcome), Error: v.Error, V3: v}
+			o := Operation{
+				Process: v.Process,
+				Call:    v.Call,
+				Return:  v.Return,
+				Op:      V3Write,
+				Key:     "/",
+				User:    v.User,
+				Member:  v.Member,
+				Outcome: Outcome(v.Outcome),
+				Error:   v.Error,
+				V3:      v,
+			}
 			if v.Reads() {
 				o.Op = V3Read
 			}
@@ -40,11 +60,14 @@ func v3Env(s *session) etcdv3.Env {
 	if !s.env.Users {
 		return env
 	}
-	if env.User, env.Authorization = Root, Authorization(Root); s.index%2 == 1 {
+	env.User = Root
+	env.Authorization = Authorization(Root)
+	if s.index%2 == 1 {
 		env.Logins = []string{visitor, visitor + ":" + otherPassword}
 		return env
 	}
-	env.Trespasser, env.Permit = worker, func(permission string) {
+	env.Trespasser = worker
+	env.Permit = func(permission string) {
 		path, body := access.ChangeRange(worker, "a", "z", permission)
 		s.change(accessRequest(PutAccess, path, body))
 	}
@@ -72,7 +95,14 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 	if len(r.V3) == 0 || !r.Whole {
 		return nil
 	}
-	h := etcdv3.History{Restores: v3Restores(r.History), AutoCompaction: r.AutoCompaction, Rho: r.Rho, QuietAt: r.QuietAt, CommitLatency: int64(r.CommitLatency), SearchTimeout: lim.orDefaults().Total}
+	h := etcdv3.History{
+		Restores:       v3Restores(r.History),
+		AutoCompaction: r.AutoCompaction,
+		Rho:            r.Rho,
+		QuietAt:        r.QuietAt,
+		CommitLatency:  int64(r.CommitLatency),
+		SearchTimeout:  lim.orDefaults().Total,
+	}
 	if len(r.Commits) > 0 {
 		h.Scopes = v3Scopes(r)
 	}
@@ -82,7 +112,13 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 	for i := range r.V3 {
 		o := &r.V3[i]
 		v := *o.V3
-		v.Process, v.Call, v.Return, v.User, v.Member, v.Outcome, v.Error = o.Process, o.Call, o.Return, o.User, r.member(o.Member), string(o.Outcome), o.Error
+		v.Process = o.Process
+		v.Call = o.Call
+		v.Return = o.Return
+		v.User = o.User
+		v.Member = r.member(o.Member)
+		v.Outcome = string(o.Outcome)
+		v.Error = o.Error
 		if joined := r.identity(v.Member, o.Return).joined; joined > 0 {
 			v.Member += fmt.Sprintf(" (join %d)", joined)
 		}
@@ -93,7 +129,8 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 		for _, f := range res.Findings {
 			c.add("", f.At, "%s", f.Detail)
 		}
-		if results = append(results, c.result()); res.TimedOut && len(res.Findings) == 0 {
+		results = append(results, c.result())
+		if res.TimedOut && len(res.Findings) == 0 {
 			results[len(results)-1].Verdict = Timeout
 		}
 	}
@@ -102,7 +139,8 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 
 // v3Scopes returns the value of etcdv3.History.Scopes.
 func v3Scopes(r *Run) func(o *etcdv3.Op, local bool, from, to int64) []etcdv3.Scope {
-	rights, applied := newPermissionLog(r, nil), newProgress(r)
+	rights := newPermissionLog(r, nil)
+	applied := newProgress(r)
 	return func(o *etcdv3.Op, local bool, from, to int64) (list []etcdv3.Scope) {
 		member, _, _ := strings.Cut(o.Member, " ")
 		first, last := applied.span(r, &Operation{Member: member, Call: from, Return: to})
@@ -112,7 +150,9 @@ func v3Scopes(r *Run) func(o *etcdv3.Op, local bool, from, to int64) []etcdv3.Sc
 		for _, s := range rights.between(first, last) {
 			roles, authenticated := s.model.RolesOf(o.User, 0)
 			list = append(list, func(span etcdv3.Span, write bool) bool {
-				return !s.Is.Enabled || authenticated && (span.Key == "" || s.model.Covers(roles, span.Key, cmp.Or(span.End, span.Key+"\x00"), write))
+				return !s.Is.Enabled ||
+					authenticated &&
+						(span.Key == "" || s.model.Covers(roles, span.Key, cmp.Or(span.End, span.Key+"\x00"), write))
 			})
 		}
 		return list
@@ -129,7 +169,11 @@ func v3Restores(h History) (list []etcdv3.Restore) {
 		case o.Op == StaleSave && o.Outcome == OK:
 			saved[o.RaftIndex] = etcdv3.Interval{To: o.Return}
 		case o.Op == Restore && o.Outcome != Fail:
-			list = append(list, etcdv3.Restore{Interval: etcdv3.Interval{From: o.Call, To: o.Return}, Saved: saved[o.ArchiveEntry], Acknowledged: o.Outcome == OK})
+			list = append(list, etcdv3.Restore{
+				Interval:     etcdv3.Interval{From: o.Call, To: o.Return},
+				Saved:        saved[o.ArchiveEntry],
+				Acknowledged: o.Outcome == OK,
+			})
 		}
 	}
 	return list

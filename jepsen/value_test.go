@@ -19,8 +19,11 @@ func TestShortFormIsExact(t *testing.T) {
 		assert.Len(t, value, length)
 		assert.Equal(t, short, values.Shorten(value))
 		for name, damaged := range map[string]string{
-			"cut to its name": short, "one byte less": value[:length-1], "one byte more": value + "p",
-			"a bit": value[:length/2] + "#" + value[length/2+1:], "another's": values.Expand(values.Long("p3-18", length))[:length-1] + value[length-1:],
+			"cut to its name": short,
+			"one byte less":   value[:length-1],
+			"one byte more":   value + "p",
+			"a bit":           value[:length/2] + "#" + value[length/2+1:],
+			"another's":       values.Expand(values.Long("p3-18", length))[:length-1] + value[length-1:],
 		} {
 			got := values.Shorten(damaged)
 			assert.NotEqual(t, short, got, name)

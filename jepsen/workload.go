@@ -109,14 +109,14 @@ func (w *workload) names(keys int) []string {
 // keyWorkloads returns the workloads that modify only keys.
 func keyWorkloads() []workload {
 	return []workload{
-		{"register", workRegister, 4},
-		{"cas", workCAS, 3},
-		{"queue", workQueue, 0},
-		{"dirs", workDirs, 0},
-		{"ttl", workTTL, 4},
-		{"lock", workLock, 1},
-		{"watch", workWatch, 0},
-		{"mixed", workMixed, 0},
+		{name: "register", work: workRegister, keys: 4},
+		{name: "cas", work: workCAS, keys: 3},
+		{name: "queue", work: workQueue, keys: 0},
+		{name: "dirs", work: workDirs, keys: 0},
+		{name: "ttl", work: workTTL, keys: 4},
+		{name: "lock", work: workLock, keys: 1},
+		{name: "watch", work: workWatch, keys: 0},
+		{name: "mixed", work: workMixed, keys: 0},
 	}
 }
 
@@ -137,7 +137,9 @@ func KeyWorkloads() []string {
 }
 
 func findWorkload(name string) (workload, error) {
-	for _, w := range slices.Concat(keyWorkloads(), []workload{{RightsWorkload, workRights, 0}, {"poll", workPoll, 0}}, v3Workloads()) {
+	for _, w := range slices.Concat(keyWorkloads(),
+		[]workload{{name: RightsWorkload, work: workRights, keys: 0}, {name: "poll", work: workPoll, keys: 0}},
+		v3Workloads()) {
 		if w.name == name {
 			return w, nil
 		}
@@ -162,7 +164,9 @@ func RunWorkload(ctx context.Context, name string, env Env) error {
 	if err := env.complete(); err != nil {
 		return fmt.Errorf("workload %s: %w", name, err)
 	}
-	env.Users, env.tokens, env.v3 = env.Users || name == RightsWorkload, new(access.Pool), new(etcdv3.Shared)
+	env.Users = env.Users || name == RightsWorkload
+	env.tokens = new(access.Pool)
+	env.v3 = new(etcdv3.Shared)
 	var wg sync.WaitGroup
 	for i := range env.Clients {
 		wg.Go(func() {
@@ -186,7 +190,8 @@ func (env *Env) complete() error {
 		return errors.New("missing clock or recorder; set Now and Recorder")
 	}
 	env.Ring = cmp.Or(env.Ring, kernel.DefaultHistoryEvents)
-	env.Timeout, env.WatchTimeout = cmp.Or(env.Timeout, DefaultTimeout), cmp.Or(env.WatchTimeout, DefaultWatchTimeout)
+	env.Timeout = cmp.Or(env.Timeout, DefaultTimeout)
+	env.WatchTimeout = cmp.Or(env.WatchTimeout, DefaultWatchTimeout)
 	return nil
 }
 
@@ -213,7 +218,8 @@ const (
 // is unresponsive for 6 seconds is skipped. If unread snapshot downloads exhaust a member's limit for
 // that long, only the snapshot is skipped.
 func ReadBack(ctx context.Context, workloads []string, env Env) error {
-	env.Clients, env.Longest = 1, false
+	env.Clients = 1
+	env.Longest = false
 	if err := env.complete(); err != nil {
 		return fmt.Errorf("read back: %w", err)
 	}
@@ -232,7 +238,8 @@ func ReadBack(ctx context.Context, workloads []string, env Env) error {
 	final := &workload{name: "final"}
 	s := newSession(ctx, final, &env, 0)
 	defer s.client.Close()
-	s.client.Timeout, s.client.WatchTimeout = max(s.client.Timeout, finalTimeout), finalWatch
+	s.client.Timeout = max(s.client.Timeout, finalTimeout)
+	s.client.WatchTimeout = finalWatch
 	s.sleep(time.Duration(env.PatientUntil - env.Now()))
 	if env.Users {
 		s.prepareFor(finalPatience)
@@ -243,7 +250,8 @@ func ReadBack(ctx context.Context, workloads []string, env Env) error {
 		if !s.readBack(ask) {
 			continue
 		}
-		if ask = reads; slices.ContainsFunc(workloads, IsV3) {
+		ask = reads
+		if slices.ContainsFunc(workloads, IsV3) {
 			v3 := v3Env(s)
 			v3.Endpoints = []string{endpoint}
 			etcdv3.ReadBack(ctx, v3, finalPatience)
@@ -259,7 +267,8 @@ func (s *session) readBack(reads []Operation) bool {
 	for i := 0; i < len(reads) && s.env.Recorder.failure() == nil; {
 		o := s.perform(reads[i])
 		if o.Outcome == OK && (o.Op != Watch || o.EtcdIndex != 0) || o.OverQuota() {
-			i, answered = i+1, o.Return
+			i = i + 1
+			answered = o.Return
 			continue
 		}
 		if o.ErrorCode == codeUnauthorized { // a late restore removed the users
@@ -272,7 +281,8 @@ func (s *session) readBack(reads []Operation) bool {
 		if !strings.Contains(o.Error, tooManySaves) || s.ctx.Err() != nil {
 			return i > 0
 		}
-		i, answered = i+1, o.Return
+		i = i + 1
+		answered = o.Return
 	}
 	return true
 }

@@ -45,8 +45,12 @@ func workPoll(s *session) {
 func (s *session) repeat(o Operation, times int, pause time.Duration) {
 	c := s.client
 	timeout, watchTimeout := c.Timeout, c.WatchTimeout
-	defer func() { c.Timeout, c.WatchTimeout = timeout, watchTimeout }()
-	c.Timeout, c.WatchTimeout = min(timeout, burstTimeout), burstTimeout
+	defer func() {
+		c.Timeout = timeout
+		c.WatchTimeout = watchTimeout
+	}()
+	c.Timeout = min(timeout, burstTimeout)
+	c.WatchTimeout = burstTimeout
 	for failures := 0; times > 0 && failures < burstFailures; times-- {
 		failures++
 		if done := s.perform(o); done.answered() {

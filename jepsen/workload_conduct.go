@@ -55,7 +55,8 @@ func (c *careless) oneIn(n int) bool { return c.rng.IntN(n) == 0 }
 // Conducts for ordinary operations and for neglected streams. Repeating an entry increases its weight.
 var (
 	rude = []Conduct{
-		InPieces, InPieces, InPieces, ReadsSlowly, ReadsSlowly, ReadsSlowly, Pauses, CutsRequest, CutsRequest, CutsAnswer, CutsAnswer, NeverReads,
+		InPieces, InPieces, InPieces, ReadsSlowly, ReadsSlowly, ReadsSlowly, Pauses, CutsRequest, CutsRequest,
+		CutsAnswer, CutsAnswer, NeverReads,
 	}
 	neglects = []Conduct{ReadsSlowly, Pauses, Pauses, Pauses, CutsAnswer, NeverReads, NeverReads, NeverReads}
 )
@@ -105,7 +106,8 @@ func (s *session) together(o Operation) (ops []Operation, at int) {
 		switch {
 		case s.skipsNext():
 		case s.careless.oneIn(2):
-			ops, at = slices.Insert(ops, 0, other), at+1
+			ops = slices.Insert(ops, 0, other)
+			at = at + 1
 		default:
 			ops = append(ops, other)
 		}

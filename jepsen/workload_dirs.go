@@ -1,8 +1,20 @@
 package jepsen
 
 var dirKinds = []chosen{
-	{MakeDir, 16}, {Write, 22}, {Create, 6}, {Update, 4}, {Delete, 8}, {RemoveDir, 10}, {RemoveAll, 7},
-	{List, 12}, {LocalList, 5}, {Read, 7}, {LocalRead, 2}, {Head, 2}, {InOrder, 4}, {SetDir, 4},
+	{kind: MakeDir, weight: 16},
+	{kind: Write, weight: 22},
+	{kind: Create, weight: 6},
+	{kind: Update, weight: 4},
+	{kind: Delete, weight: 8},
+	{kind: RemoveDir, weight: 10},
+	{kind: RemoveAll, weight: 7},
+	{kind: List, weight: 12},
+	{kind: LocalList, weight: 5},
+	{kind: Read, weight: 7},
+	{kind: LocalRead, weight: 2},
+	{kind: Head, weight: 2},
+	{kind: InOrder, weight: 4},
+	{kind: SetDir, weight: 4},
 }
 
 // dirNames is kept small so that keys and directories collide. It includes a hidden name.
@@ -34,9 +46,27 @@ func workDirs(s *session) {
 }
 
 var mixedKinds = []chosen{
-	{Read, 12}, {LocalRead, 8}, {List, 6}, {LocalList, 4}, {Write, 18}, {Create, 6}, {Update, 6}, {CAS, 10}, {Refresh, 4},
-	{Delete, 6}, {CAD, 6}, {InOrder, 4}, {MakeDir, 3}, {SetDir, 2}, {Head, 2}, {RemoveDir, 2}, {RemoveAll, 3}, {Watch, 4}, {Stream, 1},
-	{Save, 2}, {StaleSave, 1},
+	{kind: Read, weight: 12},
+	{kind: LocalRead, weight: 8},
+	{kind: List, weight: 6},
+	{kind: LocalList, weight: 4},
+	{kind: Write, weight: 18},
+	{kind: Create, weight: 6},
+	{kind: Update, weight: 6},
+	{kind: CAS, weight: 10},
+	{kind: Refresh, weight: 4},
+	{kind: Delete, weight: 6},
+	{kind: CAD, weight: 6},
+	{kind: InOrder, weight: 4},
+	{kind: MakeDir, weight: 3},
+	{kind: SetDir, weight: 2},
+	{kind: Head, weight: 2},
+	{kind: RemoveDir, weight: 2},
+	{kind: RemoveAll, weight: 3},
+	{kind: Watch, weight: 4},
+	{kind: Stream, weight: 1},
+	{kind: Save, weight: 2},
+	{kind: StaleSave, weight: 1},
 }
 
 var mixedPaths = []string{"/a", "/b", "/d", "/d/a", "/d/b", "/d/_x"}
@@ -66,7 +96,8 @@ func mixedDetails(s *session, o *Operation, last seen) {
 			o.Op = Write
 		}
 	case Refresh:
-		if o.TTL = 1 + s.rng.Int64N(6); s.oneIn(2) {
+		o.TTL = 1 + s.rng.Int64N(6)
+		if s.oneIn(2) {
 			s.condition(o, last)
 		}
 	case InOrder, MakeDir, RemoveDir, RemoveAll:
@@ -76,7 +107,9 @@ func mixedDetails(s *session, o *Operation, last seen) {
 	case Save, StaleSave:
 		o.Key = "/"
 	case Watch, Stream: // start at a recent index to limit the number of events
-		o.Key, o.Recursive, o.WaitIndex = s.root, true, s.latest+1-min(s.latest, s.rng.Uint64N(12))
+		o.Key = s.root
+		o.Recursive = true
+		o.WaitIndex = s.latest + 1 - min(s.latest, s.rng.Uint64N(12))
 	}
 	if writes(o.Op) {
 		o.Arg = s.fresh()

@@ -30,7 +30,12 @@ type lockHolder struct {
 func workLock(s *session) {
 	for s.next() {
 		name := pick(s, s.names)
-		l := &lockHolder{session: s, holder: name + "/holder", data: name + "/data", ttl: minLockTTL + s.rng.Int64N(maxLockTTL-minLockTTL+1)}
+		l := &lockHolder{
+			session: s,
+			holder:  name + "/holder",
+			data:    name + "/data",
+			ttl:     minLockTTL + s.rng.Int64N(maxLockTTL-minLockTTL+1),
+		}
 		if l.acquire() {
 			l.useLock()
 		} else {
@@ -40,7 +45,8 @@ func workLock(s *session) {
 }
 
 func (l *lockHolder) acquire() bool {
-	l.mine, l.renewed = l.fresh(), l.env.Now()
+	l.mine = l.fresh()
+	l.renewed = l.env.Now()
 	o := l.do(Operation{Op: Create, Key: l.holder, Arg: l.mine, TTL: l.ttl})
 	switch {
 	case o.Outcome == OK:
@@ -48,7 +54,8 @@ func (l *lockHolder) acquire() bool {
 	case o.ErrorCode == codeNodeExist:
 		l.held = o.EtcdIndex
 	case o.Outcome == Unknown || l.oneIn(3): // the create may have succeeded
-		if o = l.do(Operation{Op: Read, Key: l.holder}); o.Outcome == OK && o.Result == l.mine {
+		o = l.do(Operation{Op: Read, Key: l.holder})
+		if o.Outcome == OK && o.Result == l.mine {
 			l.token = o.CreatedIndex
 		}
 	}
@@ -92,7 +99,8 @@ func (l *lockHolder) step() bool {
 // renew refreshes the lock's TTL. An unconditional refresh could extend another client's lock, so it is used only when
 // the lock cannot have expired.
 func (l *lockHolder) renew() bool {
-	now, mine := l.env.Now(), l.mine
+	now := l.env.Now()
+	mine := l.mine
 	if l.oneIn(2) {
 		mine = ""
 	}

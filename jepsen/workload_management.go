@@ -45,7 +45,8 @@ var manageRequests = slices.Concat(access.PublicRequests, access.UserRequests, a
 
 // monitorRequests lists the requests that monitoring systems typically send.
 var monitorRequests = []string{
-	healthRequest, statusRequest + "?fresh=true", statusRequest, "GET /v1/agent/metrics", "GET /v2/stats/leader", "GET /v1/operator/autopilot/health",
+	healthRequest, statusRequest + "?fresh=true", statusRequest, "GET /v1/agent/metrics", "GET /v2/stats/leader",
+	"GET /v1/operator/autopilot/health",
 }
 
 // monitorOneIn is the inverse probability that a client sends a monitoring request before a step.
@@ -59,14 +60,22 @@ func (s *session) monitor() {
 
 // intrusions lists the requests that intruders send in addition to manageRequests.
 var intrusions = []Operation{
-	{Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: StaleSave, Key: "/"}, {Op: Save, Key: "/"},
-	{Op: DeleteAccess, Key: "/enable"}, putRole(access.RoleRequest{Role: visitor, Grant: access.Keys(visitKeys[:1], nil)}),
+	{Op: StaleSave, Key: "/"},
+	{Op: StaleSave, Key: "/"},
+	{Op: StaleSave, Key: "/"},
+	{Op: StaleSave, Key: "/"},
+	{Op: Save, Key: "/"},
+	{Op: DeleteAccess, Key: "/enable"},
+	putRole(access.RoleRequest{Role: visitor, Grant: access.Keys(visitKeys[:1], nil)}),
 }
 
 // intruderUsers lists the intruders' credentials, repeated by weight. tokenPrefix stands for any recent token.
-var intruderUsers = []string{"", "", "", "", tokenPrefix, impostor, absent, worker, worker, worker, manager, manager + ":" + otherPassword, Root}
+var intruderUsers = []string{
+	"", "", "", "", tokenPrefix, impostor, absent, worker, worker, worker, manager, manager + ":" + otherPassword, Root,
+}
 
-// intruders are the clients that send management requests, mostly without permission, while admin changes users and roles.
+// intruders are the clients that send management requests, mostly without permission, while admin changes users and
+// roles.
 type intruders struct {
 	admin, uploader *session
 	token           Token // the next root token to be revoked
@@ -87,7 +96,9 @@ func (s *session) startIntruders() *intruders {
 		group := make([]*session, intrudersPerMember)
 		for i := range group {
 			group[i] = s.visitor(ctx, intruderPlace+member*intrudersPerMember+i)
-			group[i].client.Endpoint, group[i].client.Timeout, group[i].client.KeepArchive = endpoint, intruderTimeout, false
+			group[i].client.Endpoint = endpoint
+			group[i].client.Timeout = intruderTimeout
+			group[i].client.KeepArchive = false
 		}
 		in.running.Go(func() { in.besiege(group) })
 	}
@@ -130,17 +141,20 @@ func (c *Client) portIsOpen() bool {
 
 // intrude sends a random management request, with revoked or random credentials.
 func (in *intruders) intrude(v *session, useRevoked bool) {
-	c, o := v.client, Operation{Op: Manage, Key: pick(v, manageRequests)}
+	c := v.client
+	o := Operation{Op: Manage, Key: pick(v, manageRequests)}
 	defer c.Close()
 	if v.oneIn(4) {
 		o = pick(v, intrusions)
 	}
 	v.manageAs(pick(v, intruderUsers))
 	if revoked := in.revoked[v.rng.IntN(len(in.revoked))].Load(); revoked != nil && (useRevoked || v.oneIn(5)) {
-		c.Manager, c.Token = revoked.Manager, revoked.Token
+		c.Manager = revoked.Manager
+		c.Token = revoked.Token
 	}
 	if a := in.archive.Load(); a != nil && v.env.Restores && v.oneIn(intruderRestoreOneIn) {
-		c.archive, o = *a, Operation{Op: Restore, Key: "/"}
+		c.archive = *a
+		o = Operation{Op: Restore, Key: "/"}
 	}
 	if c.Manager == Root && changesAccess(o.Op) { // only admin changes users and roles as root
 		o = Operation{Op: Manage, Key: statusRequest}
@@ -152,8 +166,10 @@ func (in *intruders) intrude(v *session, useRevoked bool) {
 // upload by a guest.
 func (in *intruders) reopen() {
 	s := in.admin
-	if s.perform(Operation{Op: DeleteAccess, Key: "/enable"}).Outcome == OK && s.sleep(time.Duration(s.rng.Int64N(int64(2*s.env.Pause)+1))) {
-		for _, path := range []string{"/roles/" + kernel.GuestRole, "/users/" + Root} { // enabling authentication requires root and may create the guest role
+	if s.perform(Operation{Op: DeleteAccess, Key: "/enable"}).Outcome == OK &&
+		s.sleep(time.Duration(s.rng.Int64N(int64(2*s.env.Pause)+1))) {
+		for _, path := range []string{"/roles/" + kernel.GuestRole, "/users/" + Root} {
+			// Enabling authentication requires root and may create the guest role.
 			if s.oneIn(4) {
 				s.perform(Operation{Op: DeleteAccess, Key: path})
 			}
@@ -169,11 +185,13 @@ func (in *intruders) revoke() {
 		s.change(putUser(access.UserRequest{User: manager, Password: manager}))
 		s.change(putUser(access.UserRequest{User: manager, Grant: []string{Root}}))
 		s.client.Manager = manager
-		if s.client.Token = s.createToken(access.TokenRequest{Role: Root}); s.client.Token.Text != "" { // create tokens that derive from the manager's permissions
+		s.client.Token = s.createToken(access.TokenRequest{Role: Root})
+		if s.client.Token.Text != "" { // create tokens that derive from the manager's permissions
 			s.client.Manager = s.client.Token.User()
 			s.createToken(access.TokenRequest{Role: worker})
 		}
-		s.client.Manager, s.client.Token = Root, Token{}
+		s.client.Manager = Root
+		s.client.Token = Token{}
 		in.uploadDuring(pick(s, withdrawals(manager, Root, manager)), manager)
 		return
 	}
@@ -205,7 +223,8 @@ func (in *intruders) uploadDuring(withdrawal Operation, user string) {
 	saved := c.archive
 	in.archive.Store(&saved)
 	c.beforeLastByte = func() bool {
-		if v.sleep(uploadDelay); !v.env.Restores || v.oneIn(2) {
+		v.sleep(uploadDelay)
+		if !v.env.Restores || v.oneIn(2) {
 			return withdraw()
 		}
 		go withdraw() // the deferred call waits for completion

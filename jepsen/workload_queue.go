@@ -6,7 +6,8 @@ const backlog = 8
 // workQueue appends in-order keys to a directory, lists the directory, and deletes the first key by value, by index, or
 // unconditionally. Even-numbered clients mostly append, and odd-numbered clients mostly delete.
 func workQueue(s *session) {
-	length, appends := 0, 70-50*(s.index%2)
+	length := 0
+	appends := 70 - 50*(s.index%2)
 	for s.next() {
 		if length < backlog && s.rng.IntN(100) < appends {
 			s.do(Operation{Op: InOrder, Key: s.root, Arg: s.fresh()})

@@ -2,7 +2,13 @@ package jepsen
 
 import "time"
 
-var registerKinds = []chosen{{Read, 32}, {LocalRead, 15}, {Write, 28}, {CAS, 20}, {Delete, 5}}
+var registerKinds = []chosen{
+	{kind: Read, weight: 32},
+	{kind: LocalRead, weight: 15},
+	{kind: Write, weight: 28},
+	{kind: CAS, weight: 20},
+	{kind: Delete, weight: 5},
+}
 
 // workRegister reads, writes, swaps and deletes a few registers. It occasionally reads a register from every member.
 func workRegister(s *session) {
@@ -18,7 +24,8 @@ func workRegister(s *session) {
 		}
 		o := Operation{Op: s.choose(registerKinds), Key: s.names[k]}
 		if o.Op == CAS {
-			if o.Prev = last[k].value; o.Prev == "" {
+			o.Prev = last[k].value
+			if o.Prev == "" {
 				o.Op = Read
 			}
 		}
@@ -30,9 +37,15 @@ func workRegister(s *session) {
 	}
 }
 
-var casKinds = []chosen{{CAS, 60}, {CAD, 12}, {Create, 14}, {Update, 11}, {Delete, 3}}
+var casKinds = []chosen{
+	{kind: CAS, weight: 60},
+	{kind: CAD, weight: 12},
+	{kind: Create, weight: 14},
+	{kind: Update, weight: 11},
+	{kind: Delete, weight: 3},
+}
 
-var readKinds = []chosen{{LocalRead, 1}, {Read, 4}}
+var readKinds = []chosen{{kind: LocalRead, weight: 1}, {kind: Read, weight: 4}}
 
 // workCAS reads a key and conditionally updates it, usually immediately but sometimes after a delay that lets other
 // clients interfere. Some reads are local, so the condition may be stale.

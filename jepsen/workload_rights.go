@@ -66,7 +66,8 @@ func accessRequest(k Kind, path string, body any) Operation {
 // prepare sends the requests in preparations. It returns false if a member did not respond.
 func (s *session) prepare() bool {
 	for _, o := range preparations {
-		if o = s.perform(o); o.Outcome != OK && (o.Status < 400 || o.Status >= 500) {
+		o = s.perform(o)
+		if o.Outcome != OK && (o.Status < 400 || o.Status >= 500) {
 			s.moveAway()
 			return false
 		}
@@ -83,7 +84,8 @@ func (s *session) prepareFor(patience time.Duration) {
 // change sends a request to the auth API. If the request creates a token, change shares the token with the other
 // clients.
 func (s *session) change(o Operation) Operation {
-	switch o = s.perform(o); {
+	o = s.perform(o)
+	switch {
 	case o.Outcome == OK && o.Op == PostAccess:
 		s.env.tokens.Add(s.client.Made)
 	case o.Outcome != OK && o.Status == 0:
@@ -119,17 +121,27 @@ func workRights(s *session) {
 		return
 	}
 	s.careless = careless{} // abandoned requests would make permission changes too rare
-	a := &administrator{session: s, rival: s.visitor(s.ctx, rivalPlace), deputy: s.visitor(s.ctx, deputyPlace), readable: visitKeys[0]}
+	a := &administrator{
+		session:  s,
+		rival:    s.visitor(s.ctx, rivalPlace),
+		deputy:   s.visitor(s.ctx, deputyPlace),
+		readable: visitKeys[0],
+	}
 	defer a.rival.client.Close()
 	defer a.deputy.client.Close()
 	intruders := s.startIntruders()
 	defer intruders.stop()
-	outlive := !s.env.Restores && s.env.Operations == 0 // a restore would remove the token, and visitors would use up their steps
+	// A restore would remove the token, and visitors would use up their steps.
+	outlive := !s.env.Restores && s.env.Operations == 0
 	for ready := false; s.next(); {
 		switch {
 		case !ready || s.oneIn(prepareOneIn):
-			if ready = s.prepare(); ready { // random changes alone would leave the visitor without permissions most of the time
-				s.change(putRole(access.RoleRequest{Role: visitor, Grant: access.Keys([]string{"/rights/a*"}, visitKeys[:1])}))
+			if ready = s.prepare(); ready {
+				// Random changes alone would leave the visitor without permissions most of the time.
+				s.change(putRole(access.RoleRequest{
+					Role:  visitor,
+					Grant: access.Keys([]string{"/rights/a*"}, visitKeys[:1]),
+				}))
 			}
 		case outlive: // first, because it takes several seconds, and a fault would end the stream
 			outlive = false
@@ -153,18 +165,26 @@ func workRights(s *session) {
 // visitor returns a new session with the visitor's credentials.
 func (s *session) visitor(ctx context.Context, place int) *session {
 	v := newSession(ctx, &workload{name: RightsWorkload}, s.env, s.index+place*Places)
-	v.client.User, v.careless = visitor, careless{}
+	v.client.User = visitor
+	v.careless = careless{}
 	return v
 }
 
 // drawChange returns a random, possibly invalid, auth API request. It never affects the worker user or root's password.
 func (s *session) drawChange() Operation {
-	role, user, userRole := pick(s, visitRoles), visitor, []string{pick(s, visitRoles)}
+	role := pick(s, visitRoles)
+	user := visitor
+	userRole := []string{pick(s, visitRoles)}
 	if s.oneIn(2) {
-		user, userRole = manager, []string{pick(s, []string{Root, Root, Root, extraRole})}
+		user = manager
+		userRole = []string{pick(s, []string{Root, Root, Root, extraRole})}
 	}
 	method, path, body := access.Draw(s.rng, access.Subjects{
-		Role: role, User: user, UserRoles: userRole, Password: pick(s, []string{user, otherPassword}), TokenID: s.env.tokens.Pick(s.rng).ID,
+		Role:      role,
+		User:      user,
+		UserRoles: userRole,
+		Password:  pick(s, []string{user, otherPassword}),
+		TokenID:   s.env.tokens.Pick(s.rng).ID,
 	})
 	if method == "DELETE" {
 		return Operation{Op: DeleteAccess, Key: path}
@@ -209,7 +229,9 @@ func (a *administrator) probe() {
 func (a *administrator) listen(k Kind, key, user string, token Token, during func()) {
 	ctx, stop := context.WithCancel(a.ctx)
 	l := a.visitor(ctx, listenerPlace)
-	l.client.User, l.client.Token, l.client.WatchTimeout = user, token, 2*a.env.WatchTimeout
+	l.client.User = user
+	l.client.Token = token
+	l.client.WatchTimeout = 2 * a.env.WatchTimeout
 	var wg sync.WaitGroup
 	wg.Go(func() { l.perform(Operation{Op: k, Key: key}) })
 	a.sleep(overhearFor)
@@ -223,14 +245,19 @@ func (a *administrator) listen(k Kind, key, user string, token Token, during fun
 
 // overhear revokes a permission of the rival during a watch, which must not receive the next event.
 func (a *administrator) overhear() {
-	c, role := a.rival.client, pick(a.session, visitRoles)
-	ways := []Operation{putRole(access.RoleRequest{Role: role, Revoke: access.Keys(access.Patterns, nil)}), {Op: DeleteAccess, Key: "/roles/" + role}}
+	c := a.rival.client
+	role := pick(a.session, visitRoles)
+	ways := []Operation{
+		putRole(access.RoleRequest{Role: role, Revoke: access.Keys(access.Patterns, nil)}),
+		{Op: DeleteAccess, Key: "/roles/" + role},
+	}
 	if c.Token.Text != "" {
 		ways = append(ways, Operation{Op: DeleteAccess, Key: "/tokens/" + c.Token.ID})
 	} else {
 		ways = append(ways, withdrawals(visitor, role, c.User)...)
 	}
-	a.listen(pick(a.session, []Kind{Watch, Stream}), a.readable, c.User, c.Token, func() { a.change(pick(a.session, ways)) })
+	a.listen(pick(a.session, []Kind{Watch, Stream}), a.readable, c.User, c.Token,
+		func() { a.change(pick(a.session, ways)) })
 }
 
 // withdrawals returns alternative requests that each deprive user's credentials of role: changing the password,
@@ -241,14 +268,17 @@ func withdrawals(user, role, credentials string) []Operation {
 		password = user
 	}
 	return []Operation{
-		putUser(access.UserRequest{User: user, Password: password}), putUser(access.UserRequest{User: user, Revoke: []string{role}}), {Op: DeleteAccess, Key: "/users/" + user},
+		putUser(access.UserRequest{User: user, Password: password}),
+		putUser(access.UserRequest{User: user, Revoke: []string{role}}),
+		{Op: DeleteAccess, Key: "/users/" + user},
 	}
 }
 
 // outliveToken streams and reads with a token until well after its expiration. It changes no permissions in the
 // meantime, because every change makes members reauthorize their watches.
 func (a *administrator) outliveToken() {
-	token, key := a.createToken(access.TokenRequest{Role: worker, TTL: 1}), visitKeys[0]
+	token := a.createToken(access.TokenRequest{Role: worker, TTL: 1})
+	key := visitKeys[0]
 	if token.Text == "" {
 		return
 	}
@@ -263,23 +293,42 @@ func (a *administrator) outliveToken() {
 
 var (
 	probeKinds = []chosen{
-		{Write, 20}, {Create, 3}, {Update, 3}, {CAS, 5}, {InOrder, 4}, {Delete, 3}, {RemoveAll, 3}, {MakeDir, 5}, {Refresh, 5}, {Read, 10}, {LocalRead, 20}, {List, 4}, {LocalList, 6},
+		{kind: Write, weight: 20},
+		{kind: Create, weight: 3},
+		{kind: Update, weight: 3},
+		{kind: CAS, weight: 5},
+		{kind: InOrder, weight: 4},
+		{kind: Delete, weight: 3},
+		{kind: RemoveAll, weight: 3},
+		{kind: MakeDir, weight: 5},
+		{kind: Refresh, weight: 5},
+		{kind: Read, weight: 10},
+		{kind: LocalRead, weight: 20},
+		{kind: List, weight: 4},
+		{kind: LocalList, weight: 6},
 	}
-	visitKinds = append([]chosen{{Watch, 6}, {Stream, 6}, {Head, 2}}, probeKinds...)
+	visitKinds = append([]chosen{{kind: Watch, weight: 6}, {kind: Stream, weight: 6}, {kind: Head, weight: 2}},
+		probeKinds...)
 	// visitors lists the visitors' credentials, repeated by weight. tokenPrefix stands for a recent token.
-	visitors = []string{visitor, visitor, visitor, visitor + ":" + otherPassword, visitor + ":" + otherPassword, tokenPrefix, tokenPrefix, tokenPrefix, worker, "", "", absent}
+	visitors = []string{
+		visitor, visitor, visitor, visitor + ":" + otherPassword, visitor + ":" + otherPassword, tokenPrefix,
+		tokenPrefix, tokenPrefix, worker, "", "", absent,
+	}
 )
 
 // switchUser picks random credentials for key requests.
 func (s *session) switchUser() {
-	if s.client.User, s.client.Token = pick(s, visitors), (Token{}); s.client.User == tokenPrefix {
+	s.client.User = pick(s, visitors)
+	s.client.Token = (Token{})
+	if s.client.User == tokenPrefix {
 		s.client.Token = s.env.tokens.Pick(s.rng)
 	}
 }
 
 // manageAs sets the credentials for management requests. tokenPrefix stands for a recent token.
 func (s *session) manageAs(user string) {
-	if s.client.Manager = user; user == tokenPrefix {
+	s.client.Manager = user
+	if user == tokenPrefix {
 		s.client.Token = s.env.tokens.Pick(s.rng)
 		s.client.Manager = s.client.Token.User()
 	}
@@ -288,7 +337,8 @@ func (s *session) manageAs(user string) {
 // visit performs one random operation. last holds the last observed state of each key.
 func (s *session) visit(kinds []chosen, last map[string]*seen) Operation {
 	o := Operation{Op: s.choose(kinds), Key: pick(s, visitKeys)}
-	onDir := slices.Contains([]Kind{InOrder, RemoveAll, MakeDir, List, LocalList}, o.Op) || (o.Op.Reads() || o.Op == Refresh) && s.oneIn(2)
+	onDir := slices.Contains([]Kind{InOrder, RemoveAll, MakeDir, List, LocalList}, o.Op) ||
+		(o.Op.Reads() || o.Op == Refresh) && s.oneIn(2)
 	if onDir {
 		o.Key = pick(s, visitDirs)
 	}
@@ -300,7 +350,8 @@ func (s *session) visit(kinds []chosen, last map[string]*seen) Operation {
 	}
 	switch {
 	case watches(o.Op):
-		if o.Recursive = onDir; s.latest > 0 && s.oneIn(4) {
+		o.Recursive = onDir
+		if s.latest > 0 && s.oneIn(4) {
 			o.WaitIndex = s.latest - min(s.rng.Uint64N(20), s.latest-1)
 		}
 	case o.Op == Refresh, o.Op == MakeDir && s.oneIn(2):

@@ -28,12 +28,24 @@ func runRightsWorkload(t *testing.T, seed uint64) map[string]int {
 	start := time.Now()
 	var out bytes.Buffer
 	env := jepsen.Env{
-		Clients: 3, Operations: 60, Endpoints: []string{endpoint}, Seed: seed, Users: true, Ring: ring,
-		Pause: 2 * time.Millisecond, WatchTimeout: 50 * time.Millisecond, Timeout: 10 * time.Second,
-		Dial: network.Host("c").Dial, Now: func() int64 { return int64(time.Since(start)) }, Recorder: jepsen.NewRecorder(&out),
+		Clients:      3,
+		Operations:   60,
+		Endpoints:    []string{endpoint},
+		Seed:         seed,
+		Users:        true,
+		Ring:         ring,
+		Pause:        2 * time.Millisecond,
+		WatchTimeout: 50 * time.Millisecond,
+		Timeout:      10 * time.Second,
+		Dial:         network.Host("c").Dial,
+		Now:          func() int64 { return int64(time.Since(start)) },
+		Recorder:     jepsen.NewRecorder(&out),
 	}
 	first := env
-	first.Clients, first.Process, first.Operations = 1, 7, 1 // create the users before the other clients start
+	// Create the users before the other clients start.
+	first.Clients = 1
+	first.Process = 7
+	first.Operations = 1
 	require.NoError(t, jepsen.RunWorkload(t.Context(), jepsen.RightsWorkload, first))
 	other := env
 	other.Process = 3
@@ -47,7 +59,8 @@ func runRightsWorkload(t *testing.T, seed uint64) map[string]int {
 	h, err := jepsen.ReadHistory(&out)
 	require.NoError(t, err)
 	keys, changes, _ := h.Split()
-	refused, allowed := map[string]int{}, map[string]int{}
+	refused := map[string]int{}
+	allowed := map[string]int{}
 	for i := range keys {
 		switch o := &keys[i]; {
 		case o.Op.Manages(): // intruders request snapshots with all credentials

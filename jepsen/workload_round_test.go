@@ -19,8 +19,14 @@ func TestWorkloadRounds(t *testing.T) {
 		var out bytes.Buffer
 		start := time.Now()
 		require.NoError(t, jepsen.RunWorkload(t.Context(), "register", jepsen.Env{
-			Clients: 3, Operations: 20, Endpoints: []string{"http://a:1"}, Pause: 300 * time.Millisecond, Round: 100 * time.Millisecond,
-			Dial: transport.NewMemory().Host("c").Dial, Now: func() int64 { return int64(time.Since(start)) }, Recorder: jepsen.NewRecorder(&out),
+			Clients:    3,
+			Operations: 20,
+			Endpoints:  []string{"http://a:1"},
+			Pause:      300 * time.Millisecond,
+			Round:      100 * time.Millisecond,
+			Dial:       transport.NewMemory().Host("c").Dial,
+			Now:        func() int64 { return int64(time.Since(start)) },
+			Recorder:   jepsen.NewRecorder(&out),
 		}))
 		h, err := jepsen.ReadHistory(&out)
 		require.NoError(t, err)

@@ -35,7 +35,7 @@ const gone = 20 * time.Millisecond
 
 // session is the state of one workload client.
 type session struct {
-	ctx      context.Context //nolint:containedctx // a session is one run
+	ctx      context.Context // a session is one run
 	env      *Env
 	root     string // the workload's directory
 	names    []string
@@ -59,14 +59,22 @@ func newSession(ctx context.Context, w *workload, env *Env, index int) *session 
 		rng: rand.New(rand.NewPCG(env.Seed, uint64(process))), looks: rand.New(rand.NewPCG(env.Seed, ^uint64(process))),
 		careless: newCareless(env, process),
 		client: &Client{
-			Process: process, Dial: env.Dial, Now: env.Now, Timeout: env.Timeout, WatchTimeout: env.WatchTimeout, RecordCluster: env.RecordCluster,
+			Process:       process,
+			Dial:          env.Dial,
+			Now:           env.Now,
+			Timeout:       env.Timeout,
+			WatchTimeout:  env.WatchTimeout,
+			RecordCluster: env.RecordCluster,
 		},
 	}
-	s.client.KeepArchive, s.client.Backups = env.Restores, fmt.Sprintf("%s/p%d", env.Backups, process)
+	s.client.KeepArchive = env.Restores
+	s.client.Backups = fmt.Sprintf("%s/p%d", env.Backups, process)
 	if env.Users {
-		s.client.User, s.client.Manager = worker, Root
+		s.client.User = worker
+		s.client.Manager = Root
 	}
-	s.client.Rand, s.client.Unread = s.careless.rng, env.Careless
+	s.client.Rand = s.careless.rng
+	s.client.Unread = env.Careless
 	if s.careless.patient {
 		s.client.Timeout = patience
 	}
@@ -160,7 +168,8 @@ func (s *session) do(o Operation) Operation {
 	if !o.Op.Reads() && o.Outcome == OK {
 		s.look(o.Key)
 	}
-	if o.Outcome == OK || o.Outcome == Fail && o.ErrorCode != 0 && !internal(o.ErrorCode) || o.Conduct.GivesUp() && !s.client.unreached {
+	if o.Outcome == OK || o.Outcome == Fail && o.ErrorCode != 0 && !internal(o.ErrorCode) ||
+		o.Conduct.GivesUp() && !s.client.unreached {
 		return o
 	}
 	switch away := s.client.unreached || o.Outcome == Fail && o.ErrorCode == 0 && o.Return-o.Call < int64(gone); {
@@ -190,7 +199,11 @@ func (s *session) restore() {
 			s.perform(Operation{Op: Save, Key: "/"})
 		}
 	case s.looks.IntN(restoreOneIn) < max(s.env.RestoreBoost, 1):
-		s.perform(Operation{Op: Restore, Key: "/", Ways: pick(s, []string{"", "", "", "", "", foreignArchive, foreignArchive, truncatedArchive})})
+		s.perform(Operation{
+			Op:   Restore,
+			Key:  "/",
+			Ways: pick(s, []string{"", "", "", "", "", foreignArchive, foreignArchive, truncatedArchive}),
+		})
 	}
 }
 
@@ -236,7 +249,8 @@ func (s *session) choose(among []chosen) Kind {
 	}
 	at := s.rng.IntN(sum)
 	for _, c := range among {
-		if at -= c.weight; at < 0 {
+		at -= c.weight
+		if at < 0 {
 			return c.kind
 		}
 	}
@@ -255,14 +269,14 @@ func (k *seen) learn(o *Operation) {
 	case o.Missing && (o.Op.Reads() || o.Outcome != OK):
 		*k = seen{}
 	case o.Outcome == Fail && o.ErrorCode == codeTestFailed:
-		*k = seen{o.Result, o.PrevModified}
+		*k = seen{value: o.Result, index: o.PrevModified}
 	case o.Outcome != OK:
 	case o.Op == Read || o.Op == LocalRead:
-		*k = seen{o.Result, o.ModifiedIndex}
+		*k = seen{value: o.Result, index: o.ModifiedIndex}
 	case o.Op == Refresh:
-		*k = seen{o.Result, o.ModifiedIndex}
+		*k = seen{value: o.Result, index: o.ModifiedIndex}
 	case o.Op == Write || o.Op == Create || o.Op == Update || o.Op == CAS:
-		*k = seen{o.Arg, o.ModifiedIndex}
+		*k = seen{value: o.Arg, index: o.ModifiedIndex}
 	case o.Op == Delete || o.Op == CAD || o.Op == RemoveAll || o.Op == SetDir:
 		*k = seen{}
 	}
@@ -274,7 +288,8 @@ func (s *session) condition(o *Operation, k seen) bool {
 	by := s.rng.IntN(5)
 	switch {
 	case k.index != 0 && k.value != "" && by == 0:
-		o.Prev, o.PrevIndex = k.value, k.index
+		o.Prev = k.value
+		o.PrevIndex = k.index
 		if k.index > 1 && s.oneIn(3) {
 			o.PrevIndex--
 		}

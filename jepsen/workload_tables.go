@@ -71,14 +71,20 @@ func (s *session) backUp() {
 	}
 	o := s.client.backUp(id, tables, s.tablesPatience())
 	s.record([]Operation{o})
-	if b.failed = ""; o.Outcome == Fail {
+	b.failed = ""
+	if o.Outcome == Fail {
 		b.failed = id
 	}
 	if s.client.unreached {
 		s.moveAway()
 		return
 	}
-	b.made = append(slices.DeleteFunc(b.made, func(old savedTables) bool { return old.id == id }), savedTables{id, o.Member, o.EtcdIndex, o.Saved})
+	b.made = append(slices.DeleteFunc(b.made, func(old savedTables) bool { return old.id == id }), savedTables{
+		id:       id,
+		endpoint: o.Member,
+		index:    o.EtcdIndex,
+		tables:   o.Saved,
+	})
 	b.made = b.made[max(0, len(b.made)-backupsKept):]
 }
 

@@ -55,14 +55,17 @@ func (s *fakeStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("X-Etcd-Index", fmt.Sprint(s.index))
 	}
 	switch {
-	case r.FormValue("prevValue") == "" && r.Form.Has("prevValue"): // otherwise a compare-and-swap would be treated as a write
+	case r.FormValue("prevValue") == "" && r.Form.Has("prevValue"):
+		// Otherwise a compare-and-swap would be treated as a write.
 		refuse(400, 201, "prevValue")
 	case r.Method == "GET" && exists:
 		fmt.Fprintf(w, `{"action":"get","node":{"value":%q,"modifiedIndex":%d}}`, value, s.at[key])
 	case r.Method == "PUT" && r.FormValue("prevValue") == "":
 		change()
-		if s.writes++; s.forget == 0 || s.writes%s.forget != 0 {
-			s.values[key], s.at[key] = r.FormValue("value"), s.index
+		s.writes++
+		if s.forget == 0 || s.writes%s.forget != 0 {
+			s.values[key] = r.FormValue("value")
+			s.at[key] = s.index
 		}
 		fmt.Fprintf(w, `{"action":"set","node":{"value":%q,"modifiedIndex":%d}}`, r.FormValue("value"), s.index)
 	case !exists:
@@ -71,8 +74,10 @@ func (s *fakeStore) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		refuse(412, 101, "["+r.FormValue("prevValue")+" != "+value+"]")
 	case r.Method == "PUT":
 		change()
-		s.values[key], s.at[key] = r.FormValue("value"), s.index
-		fmt.Fprintf(w, `{"action":"compareAndSwap","node":{"value":%q,"modifiedIndex":%d},"prevNode":{"value":%q}}`, r.FormValue("value"), s.index, value)
+		s.values[key] = r.FormValue("value")
+		s.at[key] = s.index
+		fmt.Fprintf(w, `{"action":"compareAndSwap","node":{"value":%q,"modifiedIndex":%d},"prevNode":{"value":%q}}`,
+			r.FormValue("value"), s.index, value)
 	case r.Method == "DELETE":
 		change()
 		delete(s.values, key)
@@ -118,9 +123,15 @@ func member(t *testing.T) (network *transport.Memory, endpoint string) {
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
 	m := node.New(node.Config{Config: cluster.Config{
-		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURLs: []string{"http://m1:2380"},
-		ClientURLs: []string{"http://m1:2379"}, Token: "t", HistoryEvents: ring,
-		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
+		Name:          "m1",
+		DataDir:       t.TempDir(),
+		Network:       host,
+		ListenPeer:    []string{"m1:2380"},
+		PeerURLs:      []string{"http://m1:2380"},
+		ClientURLs:    []string{"http://m1:2379"},
+		Token:         "t",
+		HistoryEvents: ring,
+		Fatal:         func(err error) { t.Errorf("fatal: %v", err) },
 	}})
 	err = m.Start(context.Background())
 	require.NoError(t, err)
@@ -160,7 +171,8 @@ func (r *recording) Write(line []byte) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	if r.seen[h[0].ErrorCode] = true; h[0].Outcome == jepsen.OK {
+	r.seen[h[0].ErrorCode] = true
+	if h[0].Outcome == jepsen.OK {
 		r.seen[h[0].Op] = true
 	}
 	isMissing := func(what any) bool { return !r.seen[what] }
@@ -175,16 +187,54 @@ func (r *recording) Write(line []byte) (int, error) {
 // checkers, and its final state can be read back.
 func TestWorkloads(t *testing.T) {
 	for _, want := range []ends{
-		{"register", []jepsen.Kind{jepsen.Read, jepsen.LocalRead, jepsen.Write, jepsen.CAS, jepsen.Delete}, []int{100, 101, 209}, 150},
-		{"cas", []jepsen.Kind{jepsen.Read, jepsen.LocalRead, jepsen.CAS, jepsen.CAD, jepsen.Create, jepsen.Update, jepsen.Delete}, []int{100, 101, 105}, 150},
-		{"queue", []jepsen.Kind{jepsen.InOrder, jepsen.List, jepsen.LocalList, jepsen.CAD, jepsen.Delete}, []int{100}, 150},
-		{"dirs", []jepsen.Kind{jepsen.MakeDir, jepsen.Write, jepsen.Create, jepsen.Update, jepsen.Delete, jepsen.RemoveDir,
-			jepsen.RemoveAll, jepsen.List, jepsen.LocalList, jepsen.Read, jepsen.LocalRead, jepsen.InOrder}, []int{100, 102, 104, 105, 108}, 250},
-		{"ttl", []jepsen.Kind{jepsen.Write, jepsen.Create, jepsen.Refresh, jepsen.Update, jepsen.Read, jepsen.List, jepsen.MakeDir}, []int{100, 105}, 0},
-		{"lock", []jepsen.Kind{jepsen.Create, jepsen.Read, jepsen.CAS, jepsen.CAD}, []int{105}, 0},
-		{"watch", []jepsen.Kind{jepsen.Watch, jepsen.Stream, jepsen.LocalRead, jepsen.Write, jepsen.Delete}, []int{401}, 0},
-		{"mixed", []jepsen.Kind{jepsen.Read, jepsen.LocalRead, jepsen.List, jepsen.LocalList, jepsen.Write, jepsen.Create,
-			jepsen.Update, jepsen.CAS, jepsen.Delete, jepsen.InOrder, jepsen.Watch, jepsen.Save, jepsen.StaleSave}, []int{100, 101, 105}, 0},
+		{
+			workload: "register",
+			kinds:    []jepsen.Kind{jepsen.Read, jepsen.LocalRead, jepsen.Write, jepsen.CAS, jepsen.Delete},
+			codes:    []int{100, 101, 209},
+			steps:    150,
+		},
+		{
+			workload: "cas",
+			kinds: []jepsen.Kind{
+				jepsen.Read, jepsen.LocalRead, jepsen.CAS, jepsen.CAD, jepsen.Create, jepsen.Update, jepsen.Delete,
+			},
+			codes: []int{100, 101, 105},
+			steps: 150,
+		},
+		{
+			workload: "queue",
+			kinds:    []jepsen.Kind{jepsen.InOrder, jepsen.List, jepsen.LocalList, jepsen.CAD, jepsen.Delete},
+			codes:    []int{100},
+			steps:    150,
+		},
+		{
+			workload: "dirs",
+			kinds: []jepsen.Kind{
+				jepsen.MakeDir, jepsen.Write, jepsen.Create, jepsen.Update, jepsen.Delete, jepsen.RemoveDir,
+				jepsen.RemoveAll, jepsen.List, jepsen.LocalList, jepsen.Read, jepsen.LocalRead, jepsen.InOrder,
+			},
+			codes: []int{100, 102, 104, 105, 108},
+			steps: 250,
+		},
+		{
+			workload: "ttl",
+			kinds: []jepsen.Kind{
+				jepsen.Write, jepsen.Create, jepsen.Refresh, jepsen.Update, jepsen.Read, jepsen.List, jepsen.MakeDir,
+			},
+			codes: []int{100, 105},
+		},
+		{workload: "lock", kinds: []jepsen.Kind{jepsen.Create, jepsen.Read, jepsen.CAS, jepsen.CAD}, codes: []int{105}},
+		{
+			workload: "watch",
+			kinds:    []jepsen.Kind{jepsen.Watch, jepsen.Stream, jepsen.LocalRead, jepsen.Write, jepsen.Delete},
+			codes:    []int{401},
+		},
+		{
+			workload: "mixed",
+			kinds: []jepsen.Kind{jepsen.Read, jepsen.LocalRead, jepsen.List, jepsen.LocalList, jepsen.Write, jepsen.Create,
+				jepsen.Update, jepsen.CAS, jepsen.Delete, jepsen.InOrder, jepsen.Watch, jepsen.Save, jepsen.StaleSave},
+			codes: []int{100, 101, 105},
+		},
 	} {
 		t.Run(want.workload, func(t *testing.T) {
 			t.Parallel()
@@ -194,9 +244,19 @@ func TestWorkloads(t *testing.T) {
 			defer cancel()
 			out := &recording{want: &want, seen: map[any]bool{}, until: start.Add(6 * time.Second), enough: cancel}
 			env := jepsen.Env{
-				Clients: 4, Process: 10, Ring: ring, Operations: want.steps, Endpoints: []string{endpoint, endpoint}, Seed: 1,
-				Longest: want.workload == "register", Pause: 5 * time.Millisecond, WatchTimeout: 200 * time.Millisecond, Timeout: 10 * time.Second,
-				Dial: network.Host("c").Dial, Now: func() int64 { return int64(time.Since(start)) }, Recorder: jepsen.NewRecorder(out),
+				Clients:      4,
+				Process:      10,
+				Ring:         ring,
+				Operations:   want.steps,
+				Endpoints:    []string{endpoint, endpoint},
+				Seed:         1,
+				Longest:      want.workload == "register",
+				Pause:        5 * time.Millisecond,
+				WatchTimeout: 200 * time.Millisecond,
+				Timeout:      10 * time.Second,
+				Dial:         network.Host("c").Dial,
+				Now:          func() int64 { return int64(time.Since(start)) },
+				Recorder:     jepsen.NewRecorder(out),
 			}
 			require.NoError(t, jepsen.RunWorkload(ctx, want.workload, env))
 			env.Process = 14
@@ -213,12 +273,16 @@ func TestWorkloads(t *testing.T) {
 }
 
 func requireEnds(t *testing.T, want *ends, h jepsen.History) {
-	kinds, codes, processes, values := map[jepsen.Kind]int{}, map[int]int{}, map[int]int{}, map[string]bool{}
+	kinds := map[jepsen.Kind]int{}
+	codes := map[int]int{}
+	processes := map[int]int{}
+	values := map[string]bool{}
 	for i := range h {
 		o := &h[i]
 		assert.True(t, o.Outcome != jepsen.Unknown || o.GaveUp, "%+v", o)
 		// A watch may end before its response headers arrive, and a request may time out or exceed a limit.
-		if o.Outcome == jepsen.Fail && o.Op != jepsen.Watch && o.Op != jepsen.Stream && !o.GaveUp && o.Status != http.StatusServiceUnavailable {
+		if o.Outcome == jepsen.Fail && o.Op != jepsen.Watch && o.Op != jepsen.Stream && !o.GaveUp &&
+			o.Status != http.StatusServiceUnavailable {
 			assert.NotZero(t, o.ErrorCode, "%+v: %s", o, o.Error)
 		}
 		if o.Outcome == jepsen.OK {
@@ -307,8 +371,13 @@ func TestWorkloadLeavesWhoIsNotThere(t *testing.T) {
 	var out bytes.Buffer
 	now := int64(0)
 	require.NoError(t, jepsen.RunWorkload(context.Background(), "register", jepsen.Env{
-		Clients: 1, Operations: 100, Endpoints: []string{"http://a:1", "http://b:1", "http://c:1"}, Seed: 5,
-		Dial: transport.NewMemory().Host("c").Dial, Now: func() int64 { now++; return now }, Recorder: jepsen.NewRecorder(&out),
+		Clients:    1,
+		Operations: 100,
+		Endpoints:  []string{"http://a:1", "http://b:1", "http://c:1"},
+		Seed:       5,
+		Dial:       transport.NewMemory().Host("c").Dial,
+		Now:        func() int64 { now++; return now },
+		Recorder:   jepsen.NewRecorder(&out),
 	}))
 	h, err := jepsen.ReadHistory(&out)
 	require.NoError(t, err)
@@ -331,7 +400,11 @@ func TestWorkloadKeepsItsMember(t *testing.T) {
 	defer srv.Close()
 	now := int64(0)
 	require.NoError(t, jepsen.RunWorkload(context.Background(), "dirs", jepsen.Env{
-		Clients: 1, Operations: 1000, Endpoints: []string{"http://a:1", "http://b:1", "http://c:1"}, Seed: 5, Recorder: jepsen.NewRecorder(&out),
+		Clients:    1,
+		Operations: 1000,
+		Endpoints:  []string{"http://a:1", "http://b:1", "http://c:1"},
+		Seed:       5,
+		Recorder:   jepsen.NewRecorder(&out),
 		Dial: func(ctx context.Context, _ string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, "tcp", strings.TrimPrefix(srv.URL, "http://"))
 		},
@@ -339,7 +412,8 @@ func TestWorkloadKeepsItsMember(t *testing.T) {
 	}))
 	h, err := jepsen.ReadHistory(&out)
 	require.NoError(t, err)
-	moves, members := 0, map[string]int{}
+	moves := 0
+	members := map[string]int{}
 	for i := range h {
 		members[h[i].Member]++
 		if i > 0 && h[i].Member != h[i-1].Member {
@@ -353,12 +427,16 @@ func TestWorkloadKeepsItsMember(t *testing.T) {
 // Invalid settings are rejected, and a recorder error stops the workload.
 func TestWorkloadErrors(t *testing.T) {
 	good := jepsen.Env{
-		Clients: 1, Endpoints: []string{"http://a:1"}, Now: func() int64 { return 0 }, Recorder: jepsen.NewRecorder(io.Discard),
-		Dial: transport.NewMemory().Host("c").Dial,
+		Clients:   1,
+		Endpoints: []string{"http://a:1"},
+		Now:       func() int64 { return 0 },
+		Recorder:  jepsen.NewRecorder(io.Discard),
+		Dial:      transport.NewMemory().Host("c").Dial,
 	}
 	require.ErrorContains(t, jepsen.RunWorkload(context.Background(), "leisure", good), "leisure")
 	for _, spoil := range []func(*jepsen.Env){
-		func(e *jepsen.Env) { e.Endpoints = nil }, func(e *jepsen.Env) { e.Clients = 0 }, func(e *jepsen.Env) { e.Keys = -1 },
+		func(e *jepsen.Env) { e.Endpoints = nil }, func(e *jepsen.Env) { e.Clients = 0 },
+		func(e *jepsen.Env) { e.Keys = -1 },
 		func(e *jepsen.Env) { e.Now = nil }, func(e *jepsen.Env) { e.Recorder = nil },
 	} {
 		env := good

@@ -6,8 +6,17 @@ import (
 )
 
 var ttlKinds = []chosen{
-	{Write, 24}, {Create, 12}, {Refresh, 18}, {Update, 6}, {Delete, 4}, {MakeDir, 4}, {SetDir, 2}, {RemoveAll, 2},
-	{Read, 16}, {LocalRead, 6}, {List, 6},
+	{kind: Write, weight: 24},
+	{kind: Create, weight: 12},
+	{kind: Refresh, weight: 18},
+	{kind: Update, weight: 6},
+	{kind: Delete, weight: 4},
+	{kind: MakeDir, weight: 4},
+	{kind: SetDir, weight: 2},
+	{kind: RemoveAll, weight: 2},
+	{kind: Read, weight: 16},
+	{kind: LocalRead, weight: 6},
+	{kind: List, weight: 6},
 }
 
 // Bounds of the window around a key's expiry in which a client reads the key.
@@ -38,7 +47,8 @@ func workTTL(s *session) {
 			}
 			o.TTL = s.lifetime()
 		case MakeDir, SetDir:
-			o.Key, o.TTL = s.root+"/d", s.lifetime()
+			o.Key = s.root + "/d"
+			o.TTL = s.lifetime()
 		case RemoveAll:
 			o.Key = s.root + "/d"
 		case Update: // an update without a TTL clears the existing TTL

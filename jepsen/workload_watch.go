@@ -1,6 +1,15 @@
 package jepsen
 
-var stirKinds = []chosen{{Write, 45}, {Create, 8}, {Update, 8}, {Delete, 12}, {MakeDir, 5}, {RemoveAll, 8}, {InOrder, 8}, {Refresh, 6}}
+var stirKinds = []chosen{
+	{kind: Write, weight: 45},
+	{kind: Create, weight: 8},
+	{kind: Update, weight: 8},
+	{kind: Delete, weight: 12},
+	{kind: MakeDir, weight: 5},
+	{kind: RemoveAll, weight: 8},
+	{kind: InOrder, weight: 8},
+	{kind: Refresh, weight: 6},
+}
 
 var stirPaths = []string{"/a", "/b", "/d/a", "/d/b", "/d/_x", "/d/e/a"}
 
@@ -59,7 +68,8 @@ type watcher struct {
 
 func (w *watcher) target() {
 	of := pick(w.session, keyWorkloads())
-	w.key, w.recursive = "/"+of.name, true
+	w.key = "/" + of.name
+	w.recursive = true
 	if w.oneIn(2) {
 		w.key = w.root
 	}

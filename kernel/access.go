@@ -108,21 +108,23 @@ func (a *Access) WithoutRole(name string) *Access {
 	return next
 }
 
-// ReplaceAccess replaces all users, roles and tokens. It fails with CodeAccessChanged unless Access.Revision is still the
-// current revision, which it then increments.
+// ReplaceAccess replaces all users, roles and tokens. It fails with CodeAccessChanged unless Access.Revision is still
+// the current revision, which it then increments.
 type ReplaceAccess struct{ Access Access }
 
 // Replace returns the command that installs a, a modified copy of the current Access.
-func (a *Access) Replace() *ReplaceAccess { return &ReplaceAccess{*a} }
+func (a *Access) Replace() *ReplaceAccess { return &ReplaceAccess{Access: *a} }
 
 func (*ReplaceAccess) opcode() opcode { return opReplaceAccess }
 
 func (r *ReplaceAccess) fields(c *codec) {
-	revision, encoded := r.Access.Revision, string(r.Access.append(nil))
+	revision := r.Access.Revision
+	encoded := string(r.Access.append(nil))
 	number(c, &revision)
 	c.text("value", &encoded, MaxAccessBytes)
 	a, err := decodeAccess(encoded) // also validates what is being encoded
-	if c.check(err); c.decoding && err == nil {
+	c.check(err)
+	if c.decoding && err == nil {
 		r.Access, r.Access.Revision = *a, revision
 	}
 }
@@ -152,8 +154,8 @@ type Privileged interface {
 
 // Authorization is embedded in every [Privileged] command.
 type Authorization struct {
-	// AccessRevision is the Access.Revision that authorized the command, or InternalRevision. While authentication is on,
-	// the command is rejected with CodeAccessChanged if that revision is no longer current.
+	// AccessRevision is the Access.Revision that authorized the command, or InternalRevision. While authentication is
+	// on, the command is rejected with CodeAccessChanged if that revision is no longer current.
 	AccessRevision uint64
 }
 
@@ -207,7 +209,7 @@ func (a *Access) MayWrite(roles []string, path string) Scope {
 func (a *Access) scope(roles []string, path string, patterns func(*Role) []string) (s Scope) {
 	for _, name := range roles {
 		if name == RootName {
-			return Scope{true, true}
+			return Scope{Self: true, Below: true}
 		}
 		r := a.Role(name)
 		if r == nil {
@@ -216,7 +218,7 @@ func (a *Access) scope(roles []string, path string, patterns func(*Role) []strin
 		for _, pattern := range patterns(r) {
 			prefix, wildcard := strings.CutSuffix(pattern, "*")
 			if wildcard && strings.HasPrefix(path, prefix) {
-				return Scope{true, true}
+				return Scope{Self: true, Below: true}
 			}
 			s.Self = s.Self || pattern == path
 			s.Below = s.Below || wildcard && path != "/" && prefix == path+"/"

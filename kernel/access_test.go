@@ -12,9 +12,12 @@ import (
 func someAccess() *Access {
 	return &Access{
 		Enabled: true,
-		Users:   []User{{Name: "ann", Password: "hash", Roles: []string{"dev", "gone"}}, {Name: RootName, Password: "hash of root"}},
-		Roles:   []Role{{Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev/*"}}, {Name: GuestRole}},
-		Tokens:  []Token{{ID: "a", Hash: "hash", Role: "dev", Expires: 300}, {ID: "b", Role: RootName}},
+		Users: []User{
+			{Name: "ann", Password: "hash", Roles: []string{"dev", "gone"}},
+			{Name: RootName, Password: "hash of root"},
+		},
+		Roles:  []Role{{Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev/*"}}, {Name: GuestRole}},
+		Tokens: []Token{{ID: "a", Hash: "hash", Role: "dev", Expires: 300}, {ID: "b", Role: RootName}},
 	}
 }
 
@@ -25,7 +28,8 @@ func TestAccess(t *testing.T) {
 	off := l.s.Snapshot().StateHash()
 	first := someAccess()
 	l.must(first.Replace())
-	before, hash := l.s.View(), l.s.Snapshot().StateHash()
+	before := l.s.View()
+	hash := l.s.Snapshot().StateHash()
 	assert.NotEqual(t, off, hash)
 
 	refused := l.do(first.Replace())
@@ -35,7 +39,13 @@ func TestAccess(t *testing.T) {
 	assert.NotNil(t, before.Access.User("ann"), "earlier views keep what they had")
 	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s)), l.s.Copy()} {
 		a := s.View().Access
-		assert.Equal(t, &Access{Revision: 2, Enabled: true, Users: first.Users[1:], Roles: first.Roles[1:], Tokens: first.Tokens[1:]}, a)
+		assert.Equal(t, &Access{
+			Revision: 2,
+			Enabled:  true,
+			Users:    first.Users[1:],
+			Roles:    first.Roles[1:],
+			Tokens:   first.Tokens[1:],
+		}, a)
 		assert.Nil(t, a.User("ann"))
 		assert.Nil(t, a.Role("dev"))
 		assert.Equal(t, StoreIndex(0), s.Index())
@@ -50,7 +60,12 @@ func TestAccessRevisionOfCommands(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/a", "v"))
 	l.must(someAccess().Replace())
-	for _, c := range []*KeyCommand{set("/a", "w"), create("/b", ""), &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "w", PrevValue: "v"}, remove("/a")} {
+	for _, c := range []*KeyCommand{
+		set("/a", "w"),
+		create("/b", ""),
+		&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "w", PrevValue: "v"},
+		remove("/a"),
+	} {
 		for revision, want := range []Code{CodeAccessChanged, 0, CodeAccessChanged} {
 			s := l.s.Copy()
 			c.AccessRevision = uint64(revision)
@@ -77,7 +92,12 @@ func TestAccessRevisionOfCommands(t *testing.T) {
 }
 
 func TestRights(t *testing.T) {
-	a := &Access{Roles: []Role{{Name: "all", Read: []string{"/*"}}, {Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev*", "", "//*"}}}}
+	a := &Access{
+		Roles: []Role{
+			{Name: "all", Read: []string{"/*"}},
+			{Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev*", "", "//*"}},
+		},
+	}
 	for _, c := range []struct {
 		role, path        string
 		read, readBelow   bool
@@ -96,7 +116,8 @@ func TestRights(t *testing.T) {
 	} {
 		roles := []string{"none", c.role}
 		assert.Equal(t, []bool{c.read, c.readBelow, c.write, c.writeBelow}, []bool{
-			a.MayRead(roles, c.path).Self, a.MayRead(roles, c.path).Below, a.MayWrite(roles, c.path).Self, a.MayWrite(roles, c.path).Below,
+			a.MayRead(roles, c.path).Self, a.MayRead(roles, c.path).Below, a.MayWrite(roles, c.path).Self,
+			a.MayWrite(roles, c.path).Below,
 		}, "%s on %s", c.role, c.path)
 	}
 	assert.Zero(t, a.MayRead(nil, "/a"))
@@ -171,8 +192,15 @@ func TestTokens(t *testing.T) {
 func TestAccessRevisionOfPrivilegedCommands(t *testing.T) {
 	member := Member{ID: 9, PeerURLs: []string{"http://n9:2380"}}
 	for _, c := range []Privileged{
-		&SetQuota{}, &SetHistoryEvents{}, &AddMember{Member: member}, &UpdateMember{ID: member.ID, PeerURLs: member.PeerURLs}, &RemoveMember{ID: member.ID},
-		&StageChunk{RestoreID: "r", Number: 1}, &CommitRestore{RestoreID: "r"}, &SetSecret{Name: "s", Sealed: "v"}, &DeleteSecret{Name: "s"},
+		&SetQuota{},
+		&SetHistoryEvents{},
+		&AddMember{Member: member},
+		&UpdateMember{ID: member.ID, PeerURLs: member.PeerURLs},
+		&RemoveMember{ID: member.ID},
+		&StageChunk{RestoreID: "r", Number: 1},
+		&CommitRestore{RestoreID: "r"},
+		&SetSecret{Name: "s", Sealed: "v"},
+		&DeleteSecret{Name: "s"},
 		(&RestoreJob{ID: "j"}).Next(RestoreStep{}),
 	} {
 		for _, row := range []struct {
@@ -200,14 +228,16 @@ func TestUpdateOfDirectoryNeedsSubtree(t *testing.T) {
 	assert.Equal(t, CodeUnauthorized, l.do(c).Err.Code)
 	c.Recursive = true
 	l.must(c)
-	c.Path, c.Recursive = "/dir/k", false
+	c.Path = "/dir/k"
+	c.Recursive = false
 	l.must(c)
 }
 
 func TestLaterAccessFieldsSurviveSnapshots(t *testing.T) {
 	l := newLeader(t)
 	a := someAccess()
-	a.WasEnabled, a.Tokens[0].Creator = true, "ann"
+	a.WasEnabled = true
+	a.Tokens[0].Creator = "ann"
 	l.must(a.Replace())
 	a.Revision = 1
 	assert.Equal(t, a, restored(t, snapshotBytes(t, l.s)).Access())

@@ -17,7 +17,8 @@ const (
 
 // append appends the encoding of everything but the revision.
 func (a *Access) append(b []byte) []byte {
-	flags := flagIf(a.Enabled, accessEnabled) | flagIf(a.WasEnabled, accessWasEnabled) | flagIf(a.hasRanges(), accessHasRanges)
+	flags := flagIf(a.Enabled, accessEnabled) | flagIf(a.WasEnabled, accessWasEnabled) | flagIf(a.hasRanges(),
+		accessHasRanges)
 	b = binary.AppendUvarint(append(b, flags), uint64(len(a.Users)))
 	for i := range a.Users {
 		u := &a.Users[i]
@@ -59,12 +60,13 @@ func appendRanges(b []byte, list []RangePermission) []byte {
 
 func (r *reader) ranges() (list []RangePermission) {
 	for range r.count(MaxAccessBytes) {
-		span, flags := mvcc.Span{Key: r.string(MaxAccessBytes, true), End: r.string(MaxAccessBytes, true)}, r.byte()
+		span := mvcc.Span{Key: r.string(MaxAccessBytes, true), End: r.string(MaxAccessBytes, true)}
+		flags := r.byte()
 		if span.Key == "" || !span.Contains(span.Key) || flags == 0 || flags&^(rangeRead|rangeWrite) != 0 {
 			r.fail("a range permission")
 			return nil
 		}
-		list = append(list, RangePermission{span, flags&rangeRead != 0, flags&rangeWrite != 0})
+		list = append(list, RangePermission{Span: span, Read: flags&rangeRead != 0, Write: flags&rangeWrite != 0})
 	}
 	return list
 }
@@ -101,12 +103,17 @@ func decodeAccess(value string) (*Access, error) {
 func (r *reader) access() *Access {
 	a := new(Access)
 	flags := r.byte()
-	if a.Enabled = flags&accessEnabled != 0; flags >= accessFlagsEnd {
+	a.Enabled = flags&accessEnabled != 0
+	if flags >= accessFlagsEnd {
 		r.fail("flags of users and roles")
 	}
 	last := ""
 	for range r.count(MaxAccessBytes) {
-		u := User{r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.optional(MaxNameBytes)}
+		u := User{
+			Name:     r.string(MaxNameBytes, true),
+			Password: r.string(MaxNameBytes, true),
+			Roles:    r.optional(MaxNameBytes),
+		}
 		if u.Name <= last {
 			r.fail("order of users")
 			return a
@@ -116,7 +123,12 @@ func (r *reader) access() *Access {
 	}
 	last = ""
 	for range r.count(MaxAccessBytes) {
-		role := Role{r.string(MaxNameBytes, true), r.optional(MaxPathBytes), r.optional(MaxPathBytes), nil}
+		role := Role{
+			Name:   r.string(MaxNameBytes, true),
+			Read:   r.optional(MaxPathBytes),
+			Write:  r.optional(MaxPathBytes),
+			Ranges: nil,
+		}
 		if flags&accessHasRanges != 0 {
 			role.Ranges = r.ranges()
 		}
@@ -130,7 +142,8 @@ func (r *reader) access() *Access {
 	if a.hasRanges() != (flags&accessHasRanges != 0) {
 		r.fail("flags of users and roles")
 	}
-	a.WasEnabled, a.Tokens = flags&accessWasEnabled != 0, r.tokens()
+	a.WasEnabled = flags&accessWasEnabled != 0
+	a.Tokens = r.tokens()
 	if err := a.check(); err != nil && r.err == nil {
 		r.err = err
 	}
@@ -158,7 +171,13 @@ func (r *reader) accessRecord() *Access {
 
 func (r *reader) tokens() (list []Token) {
 	for range r.count(MaxAccessBytes) {
-		t := Token{r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.uvarint(), r.string(MaxNameBytes, true)}
+		t := Token{
+			ID:      r.string(MaxNameBytes, true),
+			Hash:    r.string(MaxNameBytes, true),
+			Role:    r.string(MaxNameBytes, true),
+			Expires: r.uvarint(),
+			Creator: r.string(MaxNameBytes, true),
+		}
 		if t.ID == "" || len(list) > 0 && t.ID <= list[len(list)-1].ID {
 			r.fail("order of tokens")
 			return nil

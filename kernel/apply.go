@@ -47,7 +47,8 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 	if err != nil {
 		return EntryResult{}, fmt.Errorf("apply: log index %d: %w", index, err)
 	}
-	out, swapped := EntryResult{}, s.swapped
+	out := EntryResult{}
+	swapped := s.swapped
 	if e.kind == kindSession {
 		s.clock.open(e.session, e.wall)
 	} else {
@@ -59,8 +60,10 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 		}
 		s.expireLeases()
 		s.logins.expire(s.clock.now)
-		out.Events, s.events = s.events, nil
-		out.Changes, s.changes = s.changes, nil
+		out.Events = s.events
+		s.events = nil
+		out.Changes = s.changes
+		s.changes = nil
 	}
 	if s.swapped != swapped {
 		done := s.swapped.Swapped

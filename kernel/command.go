@@ -6,10 +6,12 @@ import (
 )
 
 // Command is one request to the state machine. The interface is sealed: it is implemented by a pointer to one struct
-// per operation, such as [*AddMember]. The operations on v2 keys share [*KeyCommand], because they take the same options.
+// per operation, such as [*AddMember]. The operations on v2 keys share [*KeyCommand], because they take the same
+// options.
 type Command interface {
 	opcode() opcode
-	// fields passes every field to c in wire order and checks its constraints. It is used for both encoding and decoding.
+	// fields passes every field to c in wire order and checks its constraints. It is used for both encoding and
+	// decoding.
 	fields(c *codec)
 	// apply executes a valid command. The caller sets the index of the result's error.
 	apply(s *State) Result
@@ -115,7 +117,8 @@ func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 	op := cmd.opcode()
 	var c codec
 	if k, ok := cmd.(*KeyCommand); ok { // a direct call keeps the codec off the heap
-		if c.out = dst; dst == nil {
+		c.out = dst
+		if dst == nil {
 			c.out = make([]byte, 0, len(k.Path)+len(k.Value)+len(k.PrevValue)+keyCommandOverhead)
 		}
 		c.out = append(c.out, byte(op>>8), byte(op))
@@ -123,7 +126,8 @@ func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 	} else {
 		c = codec{out: append(dst, byte(op>>8), byte(op))}.run(cmd)
 	}
-	if c.limit("command", len(c.out)-len(dst), MaxCommandBytes); c.err != nil {
+	c.limit("command", len(c.out)-len(dst), MaxCommandBytes)
+	if c.err != nil {
 		return dst, fmt.Errorf("command: %w", c.err)
 	}
 	return c.out, nil

@@ -35,16 +35,40 @@ func someCommands() []Command {
 		&SetHistoryEvents{Events: 10},
 		&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{1, 0xab}},
 		&SetSecret{Name: "aws.access_key_id", Sealed: "\x01sealed"},
-		&PutLogin{"token", "ann", "password", Second},
+		&PutLogin{TokenHash: "token", User: "ann", Password: "password", TTL: Second},
 		&SetSecret{Name: "s", Sealed: "\xff"},
 		&DeleteSecret{Name: "s"},
 		&KeyCommand{Op: OpSet, Path: "/a", AccessRevision: 300},
-		&SetQuota{Authorization{7}, 1 << 30, true},
+		&SetQuota{Authorization: Authorization{AccessRevision: 7}, Bytes: 1 << 30, IfUnset: true},
 		&SetLabel{Name: "name", Value: "v"},
-		&StageChunk{Authorization{7}, "r", 1, "\x0bN\x00\x04/new\x01v\x02\x02"},
-		&CommitRestore{Authorization{7}, "other", Swap{Table: "t", Overwrite: true, Index: 1, MinIndex: 2, MinRevision: 8, Now: 3, HistoryEvents: 4, Chunks: 5, Sum: [32]byte{6}}},
-		&AbortRestore{"r"},
-		&AdvanceJob{Authorization{7}, "j", 1, RestoreStep{Member: 2, Anywhere: true, Ended: true, AnyRevision: true, Text: "t"}},
+		&StageChunk{
+			Authorization: Authorization{AccessRevision: 7},
+			RestoreID:     "r",
+			Number:        1,
+			Records:       "\x0bN\x00\x04/new\x01v\x02\x02",
+		},
+		&CommitRestore{
+			Authorization: Authorization{AccessRevision: 7},
+			RestoreID:     "other",
+			Swap: Swap{
+				Table:         "t",
+				Overwrite:     true,
+				Index:         1,
+				MinIndex:      2,
+				MinRevision:   8,
+				Now:           3,
+				HistoryEvents: 4,
+				Chunks:        5,
+				Sum:           [32]byte{6},
+			},
+		},
+		&AbortRestore{RestoreID: "r"},
+		&AdvanceJob{
+			Authorization: Authorization{AccessRevision: 7},
+			JobID:         "j",
+			Revision:      1,
+			Step:          RestoreStep{Member: 2, Anywhere: true, Ended: true, AnyRevision: true, Text: "t"},
+		},
 		someAccess().Replace(),
 	)
 }
@@ -52,7 +76,8 @@ func someCommands() []Command {
 func TestCommandRoundTrip(t *testing.T) {
 	for op, create := range newCommand {
 		assert.Equal(t, op, create().opcode())
-		assert.True(t, slices.ContainsFunc(someCommands(), func(c Command) bool { return c.opcode() == op }), "someCommands lacks %T", create())
+		assert.True(t, slices.ContainsFunc(someCommands(), func(c Command) bool { return c.opcode() == op }),
+			"someCommands lacks %T", create())
 	}
 	for _, c := range someCommands() {
 		b, err := AppendCommand([]byte("before"), c)
@@ -96,7 +121,11 @@ func TestLimits(t *testing.T) {
 		{"path", set(path(MaxPathBytes), ""), set(path(MaxPathBytes+1), "")},
 		{"depth", set(deep(MaxDepth), ""), set(deep(MaxDepth+1), "")},
 		{"value", set("/a", value(MaxValueBytes)), set("/a", value(MaxValueBytes+1))},
-		{"previous value", &KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes)}, &KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes + 1)}},
+		{
+			"previous value",
+			&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes)},
+			&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes + 1)},
+		},
 		{"time to live", withTTL(set("/a", ""), MaxTTLSeconds), withTTL(set("/a", ""), MaxTTLSeconds+1)},
 		{"cluster version", &SetClusterVersion{Version: value(MaxNameBytes)}, &SetClusterVersion{Version: value(MaxNameBytes + 1)}},
 		{"secret's name", sealed(value(MaxNameBytes), "v"), sealed(value(MaxNameBytes+1), "v")},
@@ -132,7 +161,13 @@ func TestLimits(t *testing.T) {
 
 func TestTheLongestCommandFits(t *testing.T) {
 	big := strings.Repeat("v", MaxValueBytes)
-	c := withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/" + big[:MaxPathBytes-1], Value: big, PrevValue: big, PrevIndex: 1<<64 - 1}, MaxTTLSeconds)
+	c := withTTL(&KeyCommand{
+		Op:        OpCompareAndSwap,
+		Path:      "/" + big[:MaxPathBytes-1],
+		Value:     big,
+		PrevValue: big,
+		PrevIndex: 1<<64 - 1,
+	}, MaxTTLSeconds)
 	b, err := AppendCommand(nil, c)
 	require.NoError(t, err)
 	assert.LessOrEqual(t, len(b), MaxCommandBytes)
@@ -260,9 +295,18 @@ func TestValidPath(t *testing.T) {
 // TestMessages: the texts are those of etcd.
 func TestMessages(t *testing.T) {
 	for code, want := range map[Code]string{
-		100: "Key not found", 101: "Compare failed", 102: "Not a file", 103: "Reached the max number of peers in the cluster",
-		104: "Not a directory", 105: "Key already exists", 107: "Root is read only", 108: "Directory not empty",
-		109: "Peer address has existed", 209: "Invalid field", 401: "The event in requested index is outdated and cleared", 1: "Unknown error",
+		100: "Key not found",
+		101: "Compare failed",
+		102: "Not a file",
+		103: "Reached the max number of peers in the cluster",
+		104: "Not a directory",
+		105: "Key already exists",
+		107: "Root is read only",
+		108: "Directory not empty",
+		109: "Peer address has existed",
+		209: "Invalid field",
+		401: "The event in requested index is outdated and cleared",
+		1:   "Unknown error",
 	} {
 		assert.Equal(t, want, code.Message())
 	}

@@ -1,5 +1,5 @@
-// Package kernel is Holdfast's replicated state machine, the FSM in hashicorp/raft's terms. Raft commits entries, each a
-// batch of commands, and [State.Apply] applies them in order.
+// Package kernel is Holdfast's replicated state machine, the FSM in hashicorp/raft's terms. Raft commits entries, each
+// a batch of commands, and [State.Apply] applies them in order.
 //
 // The state consists of the keys and directories of etcd's v2 API, the recent events that watches replay, the keys and
 // leases of the v3 API (packages mvcc and lease), the members and their labels, users and roles, encrypted secrets,
@@ -13,8 +13,8 @@
 //
 // # Concurrency
 //
-// Package node/replica owns the state and serializes access to it. Readers use [State.View], an immutable O(1) copy that
-// is safe to use while the state changes.
+// Package node/replica owns the state and serializes access to it. Readers use [State.View], an immutable O(1) copy
+// that is safe to use while the state changes.
 //
 // # Adding an operation
 //

@@ -64,7 +64,8 @@ func EntryCommands(b []byte) ([]Command, error) {
 	}
 	commands := make([]Command, len(e.commands))
 	for i := range e.commands {
-		if commands[i] = e.commands[i].other; commands[i] == nil {
+		commands[i] = e.commands[i].other
+		if commands[i] == nil {
 			commands[i] = &e.commands[i].key
 		}
 	}
@@ -87,7 +88,8 @@ func decodeEntry(b []byte, buffer []decodedCommand) (entry, error) {
 	}
 	e.session = ClockSession{Term: r.uvarint(), ArchiveRestores: r.uvarint()}
 	if e.kind == kindSession {
-		if e.wall = r.varint(); e.session.Term == 0 {
+		e.wall = r.varint()
+		if e.session.Term == 0 {
 			r.fail("a clock session of term 0")
 		}
 	} else {
@@ -106,7 +108,8 @@ func (r *reader) commands(buffer []decodedCommand) []decodedCommand {
 		buffer = make([]decodedCommand, n)
 	}
 	for i := 0; i < n && r.err == nil; i++ {
-		family, payload := r.byte(), r.bytes(MaxCommandBytes)
+		family := r.byte()
+		payload := r.bytes(MaxCommandBytes)
 		if r.err != nil {
 			break
 		}

@@ -19,7 +19,9 @@ const (
 	actionEnd
 )
 
-var actionNames = [actionEnd]string{"internal", "set", "create", "update", "delete", "compareAndSwap", "compareAndDelete", "expire"}
+var actionNames = [actionEnd]string{
+	"internal", "set", "create", "update", "delete", "compareAndSwap", "compareAndDelete", "expire",
+}
 
 // String returns the action's name in etcd's responses.
 func (a Action) String() string {
@@ -76,8 +78,8 @@ func Below(path, dir string) bool {
 	return len(path) > len(dir) && path[len(dir)] == '/' && path[:len(dir)] == dir
 }
 
-// HiddenBelow reports whether a component of path below dir starts with "_", which hides the path from a listing or watch
-// of dir. path must be a descendant of dir.
+// HiddenBelow reports whether a component of path below dir starts with "_", which hides the path from a listing or
+// watch of dir. path must be a descendant of dir.
 func HiddenBelow(path, dir string) bool {
 	return strings.Contains(path[len(strings.TrimSuffix(dir, "/")):], "/_")
 }

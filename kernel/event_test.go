@@ -18,48 +18,89 @@ func TestMatches(t *testing.T) {
 		recursive bool
 		want      bool
 	}{
-		{"the key itself", ActionSet, "/a", no, "/a", no, yes},
-		{"the key itself, recursively", ActionSet, "/a", no, "/a", yes, yes},
-		{"another key", ActionSet, "/b", no, "/a", yes, no},
-		{"a child", ActionSet, "/a/b", no, "/a", no, no},
-		{"a child, recursively", ActionSet, "/a/b", no, "/a", yes, yes},
-		{"far below, recursively", ActionCreate, "/a/b/c/d", no, "/a", yes, yes},
-		{"a neighbour that begins alike", ActionSet, "/ab", no, "/a", yes, no},
-		{"below such a neighbour", ActionSet, "/ab/c", no, "/a", yes, no},
-		{"a neighbour that sorts between", ActionSet, "/a-/c", no, "/a", yes, no},
-		{"the parent", ActionSet, "/a", yes, "/a/b", yes, no},
-		{"anything below the root", ActionSet, "/a", no, "/", yes, yes},
-		{"anything far below the root", ActionSet, "/a/b/c", no, "/", yes, yes},
-		{"the root alone", ActionSet, "/a", no, "/", no, no},
-		{"a hidden key from above", ActionSet, "/a/_h", no, "/a", yes, no},
-		{"below a hidden directory from above", ActionSet, "/a/_h/b", no, "/a", yes, no},
-		{"a hidden name further down", ActionSet, "/a/b/_h", no, "/a", yes, no},
-		{"a hidden key from the root", ActionSet, "/_h", no, "/", yes, no},
-		{"below a hidden directory from the root", ActionSet, "/_h/b", no, "/", yes, no},
-		{"a hidden key itself", ActionSet, "/a/_h", no, "/a/_h", no, yes},
-		{"from within a hidden directory", ActionSet, "/a/_h/b", no, "/a/_h", yes, yes},
-		{"hidden within hidden", ActionSet, "/a/_h/_i", no, "/a/_h", yes, no},
-		{"an underscore inside a name hides nothing", ActionSet, "/a/b_c", no, "/a", yes, yes},
-		{"a removed key", ActionDelete, "/a", no, "/a", no, yes},
-		{"a removed key from above", ActionDelete, "/a/b", no, "/a", yes, yes},
-		{"a removed directory from below", ActionDelete, "/a", yes, "/a/b", no, yes},
-		{"a removed directory from far below", ActionDelete, "/a", yes, "/a/b/c/d", yes, yes},
-		{"a removed directory from a hidden place below", ActionDelete, "/a", yes, "/a/_h/b", no, yes},
-		{"an expired directory from below", ActionExpire, "/a", yes, "/a/b", no, yes},
-		{"a removed directory from a neighbour below", ActionDelete, "/a", yes, "/ab/c", yes, no},
-		{"a removed key from below", ActionDelete, "/a", no, "/a/b", yes, no},
-		{"a compared and deleted key", ActionCompareAndDelete, "/a", no, "/a", no, yes},
-		{"a directory made above", ActionCreate, "/a", yes, "/a/b", yes, no},
-		{"a removed directory from above", ActionDelete, "/a/b", yes, "/a", yes, yes},
-		{"a removed directory from above alone", ActionDelete, "/a/b", yes, "/a", no, no},
-		{"a removed hidden directory from above", ActionDelete, "/a/_h", yes, "/a", yes, no},
+		{name: "the key itself", action: ActionSet, at: "/a", dir: no, watched: "/a", recursive: no, want: yes},
+		{name: "the key itself, recursively", action: ActionSet, at: "/a", dir: no, watched: "/a", recursive: yes, want: yes},
+		{name: "another key", action: ActionSet, at: "/b", dir: no, watched: "/a", recursive: yes, want: no},
+		{name: "a child", action: ActionSet, at: "/a/b", dir: no, watched: "/a", recursive: no, want: no},
+		{name: "a child, recursively", action: ActionSet, at: "/a/b", dir: no, watched: "/a", recursive: yes, want: yes},
+		{name: "far below, recursively", action: ActionCreate, at: "/a/b/c/d", dir: no, watched: "/a", recursive: yes, want: yes},
+		{name: "a neighbour that begins alike", action: ActionSet, at: "/ab", dir: no, watched: "/a", recursive: yes, want: no},
+		{name: "below such a neighbour", action: ActionSet, at: "/ab/c", dir: no, watched: "/a", recursive: yes, want: no},
+		{name: "a neighbour that sorts between", action: ActionSet, at: "/a-/c", dir: no, watched: "/a", recursive: yes, want: no},
+		{name: "the parent", action: ActionSet, at: "/a", dir: yes, watched: "/a/b", recursive: yes, want: no},
+		{name: "anything below the root", action: ActionSet, at: "/a", dir: no, watched: "/", recursive: yes, want: yes},
+		{name: "anything far below the root", action: ActionSet, at: "/a/b/c", dir: no, watched: "/", recursive: yes, want: yes},
+		{name: "the root alone", action: ActionSet, at: "/a", dir: no, watched: "/", recursive: no, want: no},
+		{name: "a hidden key from above", action: ActionSet, at: "/a/_h", dir: no, watched: "/a", recursive: yes, want: no},
+		{name: "below a hidden directory from above", action: ActionSet, at: "/a/_h/b", dir: no, watched: "/a", recursive: yes, want: no},
+		{name: "a hidden name further down", action: ActionSet, at: "/a/b/_h", dir: no, watched: "/a", recursive: yes, want: no},
+		{name: "a hidden key from the root", action: ActionSet, at: "/_h", dir: no, watched: "/", recursive: yes, want: no},
+		{name: "below a hidden directory from the root", action: ActionSet, at: "/_h/b", dir: no, watched: "/", recursive: yes, want: no},
+		{name: "a hidden key itself", action: ActionSet, at: "/a/_h", dir: no, watched: "/a/_h", recursive: no, want: yes},
+		{name: "from within a hidden directory", action: ActionSet, at: "/a/_h/b", dir: no, watched: "/a/_h", recursive: yes, want: yes},
+		{name: "hidden within hidden", action: ActionSet, at: "/a/_h/_i", dir: no, watched: "/a/_h", recursive: yes, want: no},
+		{
+			name:      "an underscore inside a name hides nothing",
+			action:    ActionSet,
+			at:        "/a/b_c",
+			dir:       no,
+			watched:   "/a",
+			recursive: yes,
+			want:      yes,
+		},
+		{name: "a removed key", action: ActionDelete, at: "/a", dir: no, watched: "/a", recursive: no, want: yes},
+		{name: "a removed key from above", action: ActionDelete, at: "/a/b", dir: no, watched: "/a", recursive: yes, want: yes},
+		{name: "a removed directory from below", action: ActionDelete, at: "/a", dir: yes, watched: "/a/b", recursive: no, want: yes},
+		{
+			name:      "a removed directory from far below",
+			action:    ActionDelete,
+			at:        "/a",
+			dir:       yes,
+			watched:   "/a/b/c/d",
+			recursive: yes,
+			want:      yes,
+		},
+		{
+			name:      "a removed directory from a hidden place below",
+			action:    ActionDelete,
+			at:        "/a",
+			dir:       yes,
+			watched:   "/a/_h/b",
+			recursive: no,
+			want:      yes,
+		},
+		{name: "an expired directory from below", action: ActionExpire, at: "/a", dir: yes, watched: "/a/b", recursive: no, want: yes},
+		{
+			name:      "a removed directory from a neighbour below",
+			action:    ActionDelete,
+			at:        "/a",
+			dir:       yes,
+			watched:   "/ab/c",
+			recursive: yes,
+			want:      no,
+		},
+		{name: "a removed key from below", action: ActionDelete, at: "/a", dir: no, watched: "/a/b", recursive: yes, want: no},
+		{name: "a compared and deleted key", action: ActionCompareAndDelete, at: "/a", dir: no, watched: "/a", recursive: no, want: yes},
+		{name: "a directory made above", action: ActionCreate, at: "/a", dir: yes, watched: "/a/b", recursive: yes, want: no},
+		{name: "a removed directory from above", action: ActionDelete, at: "/a/b", dir: yes, watched: "/a", recursive: yes, want: yes},
+		{name: "a removed directory from above alone", action: ActionDelete, at: "/a/b", dir: yes, watched: "/a", recursive: no, want: no},
+		{
+			name:      "a removed hidden directory from above",
+			action:    ActionDelete,
+			at:        "/a/_h",
+			dir:       yes,
+			watched:   "/a",
+			recursive: yes,
+			want:      no,
+		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			e := &Event{Action: test.action, Index: 1, Node: &Node{Path: test.at, Dir: test.dir}}
 			assert.Equal(t, test.want, e.Matches(test.watched, test.recursive))
 			e.Refresh = true
 			assert.False(t, e.Matches(test.watched, test.recursive), "a refresh wakes nobody")
-			e.Node, e.Refresh = nil, false
+			e.Node = nil
+			e.Refresh = false
 			assert.False(t, e.Matches(test.watched, test.recursive), "an internal event wakes nobody")
 		})
 	}
@@ -70,7 +111,9 @@ func TestActionNames(t *testing.T) {
 	for a := ActionInternal; a <= actionEnd; a++ {
 		names = append(names, a.String())
 	}
-	assert.Equal(t, []string{"internal", "set", "create", "update", "delete", "compareAndSwap", "compareAndDelete", "expire", "unknown"}, names)
+	assert.Equal(t, []string{
+		"internal", "set", "create", "update", "delete", "compareAndSwap", "compareAndDelete", "expire", "unknown",
+	}, names)
 }
 
 func TestBelow(t *testing.T) {
@@ -90,7 +133,12 @@ func TestNodeNames(t *testing.T) {
 		path, name, parent string
 		hidden             bool
 	}{
-		{"/a", "a", "/", false}, {"/a/b", "b", "/a", false}, {"/_a", "_a", "/", true}, {"/_a/b", "b", "/_a", false}, {"/a/_", "_", "/a", true}, {"/", "", "/", false},
+		{path: "/a", name: "a", parent: "/"},
+		{path: "/a/b", name: "b", parent: "/a"},
+		{path: "/_a", name: "_a", parent: "/", hidden: true},
+		{path: "/_a/b", name: "b", parent: "/_a"},
+		{path: "/a/_", name: "_", parent: "/a", hidden: true},
+		{path: "/", parent: "/"},
 	} {
 		n := &Node{Path: test.path}
 		assert.Equal(t, test.name, n.Name())

@@ -43,14 +43,19 @@ func (h *eventHistory) list() []*Event { return slices.Clone(h.events) }
 
 // resize changes the limits and keeps the newest events that fit.
 func (h *eventHistory) resize(s Settings) {
-	h.size, h.maxBytes = s.HistoryEvents, s.historyBytes()
+	h.size = s.HistoryEvents
+	h.maxBytes = s.historyBytes()
 	h.trim()
 }
 
 func (h *eventHistory) replay(since StoreIndex, f func(*Event) bool) *Error {
 	first := h.first()
 	if since < first {
-		return &Error{CodeEventCleared, fmt.Sprintf("the requested history has been cleared [%d/%d]", first, since), h.next - 1}
+		return &Error{
+			Code:  CodeEventCleared,
+			Cause: fmt.Sprintf("the requested history has been cleared [%d/%d]", first, since),
+			Index: h.next - 1,
+		}
 	}
 	for _, e := range h.events[min(since-first, StoreIndex(len(h.events))):] {
 		if !f(e) {

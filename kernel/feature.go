@@ -10,8 +10,8 @@ import (
 // includes every command so far. A cluster is at level 0 until its first leader has proposed a [RaiseFeatureLevel].
 //
 // A member stops at an entry that it cannot decode. So to add an operation, or to change how one is encoded or applied,
-// increment this constant, and use the change only once [State.ClusterFeatureLevel] has reached it. The leader raises the
-// cluster's level when all members report a build that supports it.
+// increment this constant, and use the change only once [State.ClusterFeatureLevel] has reached it. The leader raises
+// the cluster's level when all members report a build that supports it.
 const BuildFeatureLevel = 1
 
 // Lineage is a random ID that a cluster receives when it is created. A disaster recovery starts a new lineage.
@@ -23,7 +23,8 @@ type Lineage [16]byte
 // String returns the lineage as 32 hexadecimal digits.
 func (l Lineage) String() string { return hex.EncodeToString(l[:]) }
 
-// RaiseFeatureLevel raises the cluster's feature level; it never lowers it. The first such command also sets the lineage.
+// RaiseFeatureLevel raises the cluster's feature level; it never lowers it. The first such command also sets the
+// lineage.
 type RaiseFeatureLevel struct {
 	// Level ranges from 1 to BuildFeatureLevel. A higher level results in ErrNewerVersion.
 	Level int
@@ -43,7 +44,8 @@ func (f *RaiseFeatureLevel) fields(c *codec) {
 }
 
 func (f *RaiseFeatureLevel) apply(s *State) Result {
-	s.level, s.lineage = max(s.level, f.Level), cmp.Or(s.lineage, f.Lineage)
+	s.level = max(s.level, f.Level)
+	s.lineage = cmp.Or(s.lineage, f.Lineage)
 	return Result{}
 }
 
@@ -53,7 +55,8 @@ func ParseLineage(text string) (l Lineage, err error) {
 		_, err = hex.Decode(l[:], []byte(text))
 	}
 	if err != nil || l == (Lineage{}) || l.String() != text {
-		return Lineage{}, fmt.Errorf("lineage ID %.64q: %w; expected %d hexadecimal digits, not all zero", text, ErrMalformed, hex.EncodedLen(len(l)))
+		return Lineage{}, fmt.Errorf("lineage ID %.64q: %w; expected %d hexadecimal digits, not all zero",
+			text, ErrMalformed, hex.EncodedLen(len(l)))
 	}
 	return l, nil
 }

@@ -26,9 +26,9 @@ func TestFeatureLevel(t *testing.T) {
 
 func TestInvalidFeatureLevel(t *testing.T) {
 	for c, want := range map[RaiseFeatureLevel]error{
-		{BuildFeatureLevel + 1, Lineage{1}}: ErrNewerVersion,
-		{0, Lineage{1}}:                     ErrMalformed,
-		{1, Lineage{}}:                      ErrMalformed,
+		{Level: BuildFeatureLevel + 1, Lineage: Lineage{1}}: ErrNewerVersion,
+		{Level: 0, Lineage: Lineage{1}}:                     ErrMalformed,
+		{Level: 1, Lineage: Lineage{}}:                      ErrMalformed,
 	} {
 		_, err := DecodeCommand(unchecked(&c))
 		require.ErrorIs(t, err, want, "%+v", c)

@@ -27,8 +27,12 @@ type Foreign struct {
 // describes the first item that is invalid or exceeds a limit.
 func (f *Foreign) Replace(s *State) (*State, error) {
 	out := New()
-	out.appliedIndex, out.clock, out.settings, out.secrets = s.appliedIndex, s.clock, s.settings, s.secrets
-	out.index, out.eventHistory = f.Index, newEventHistory(s.settings, f.Index+1)
+	out.appliedIndex = s.appliedIndex
+	out.clock = s.clock
+	out.settings = s.settings
+	out.secrets = s.secrets
+	out.index = f.Index
+	out.eventHistory = newEventHistory(s.settings, f.Index+1)
 	if f.Access != nil {
 		if _, err := AppendCommand(nil, f.Access.Replace()); err != nil { // checks the size and every field
 			return nil, fmt.Errorf("users and roles: %w", err)
@@ -42,15 +46,17 @@ func (f *Foreign) Replace(s *State) (*State, error) {
 			shifted.Deadline = s.clock.now + min(max(n.Deadline, 1), MaxTTLSeconds*Second)
 		}
 		if !ValidPath(n.Path) || len(n.Value) > MaxValueBytes {
-			return nil, fmt.Errorf("v2 key %.200q: the path is invalid, or the value exceeds %d bytes: %w", n.Path, MaxValueBytes, ErrLimit)
+			return nil, fmt.Errorf("v2 key %.200q: the path is invalid, or the value exceeds %d bytes: %w",
+				n.Path, MaxValueBytes, ErrLimit)
 		}
 		if problem := nodes.add(&shifted); problem != "" {
 			return nil, fmt.Errorf("v2 key %.200q: %s: %w", n.Path, problem, ErrMalformed)
 		}
 	}
-	v3 := v3Loader{V3: V3{mvcc.NewAt(max(f.Revision, 1), 0), lease.New()}}
+	v3 := v3Loader{V3: V3{Keys: mvcc.NewAt(max(f.Revision, 1), 0), Leases: lease.New()}}
 	for _, l := range f.Leases {
-		l.TTL, l.Deadline = max(l.TTL, lease.MinTTL), int64(s.clock.now+min(Time(l.Deadline), MaxTTLSeconds*Second))
+		l.TTL = max(l.TTL, lease.MinTTL)
+		l.Deadline = int64(s.clock.now + min(Time(l.Deadline), MaxTTLSeconds*Second))
 		if err := v3.Leases.Load(l); err != nil {
 			return nil, fmt.Errorf("lease %x: %w", l.ID, err)
 		}
@@ -60,7 +66,9 @@ func (f *Foreign) Replace(s *State) (*State, error) {
 			return nil, fmt.Errorf("v3 key %.200q: %w", kv.Key, err)
 		}
 	}
-	out.tree, out.deadlines, out.v3 = nodes.tree, nodes.deadlines, v3.V3
+	out.tree = nodes.tree
+	out.deadlines = nodes.deadlines
+	out.v3 = v3.V3
 	out.updateOtherSize()
 	return out, nil
 }

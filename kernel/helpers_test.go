@@ -32,7 +32,8 @@ func newLeader(t testing.TB) *leader {
 
 func (l *leader) open(session ClockSession) {
 	l.t.Helper()
-	l.session, l.elapsed = session, 0
+	l.session = session
+	l.elapsed = 0
 	l.entry(AppendOpening(nil, session, wall+int64(l.s.Now())))
 }
 
@@ -126,6 +127,7 @@ func create(path, value string) *KeyCommand {
 func remove(path string) *KeyCommand { return &KeyCommand{Op: OpDelete, Path: path} }
 
 func withTTL(c *KeyCommand, seconds uint64) *KeyCommand {
-	c.HasTTL, c.TTLSeconds = true, seconds
+	c.HasTTL = true
+	c.TTLSeconds = seconds
 	return c
 }

@@ -59,7 +59,8 @@ func (h *historyHasher) numbers(list ...uint64) {
 	n := 0
 	for _, v := range list {
 		binary.BigEndian.PutUint64(b[n:], v)
-		if n += 8; n == len(b) {
+		n += 8
+		if n == len(b) {
 			_, _ = h.digest.Write(b[:]) // never fails
 			n = 0
 		}

@@ -10,7 +10,8 @@ import (
 // TestSameEntriesSameBytes: two states that apply the same entries have the same results,
 // hashes and snapshots after every entry.
 func TestSameEntriesSameBytes(t *testing.T) {
-	a, b := newLeader(t), newLeader(t)
+	a := newLeader(t)
+	b := newLeader(t)
 	for _, c := range someCommands() {
 		a.advance(Second)
 		b.advance(Second)
@@ -46,15 +47,28 @@ func TestHistoryHash(t *testing.T) {
 			l.s.index++
 			l.s.eventHistory = newEventHistory(Settings{HistoryEvents: 9}, l.s.index+1)
 		},
-		"another clock":        func(l *leader) { l.s.clock.now++ },
-		"another wall clock":   func(l *leader) { l.s.clock.wall++ },
-		"another error":        func(l *leader) { l.s.tree.nodes.Set("/nothing", &Node{Path: "/nothing", Dir: true}) },
-		"another success":      func(l *leader) { l.s.tree.nodes.Set("/nothing", &Node{Path: "/nothing"}) },
-		"another old value":    func(l *leader) { l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Value = "x" })) },
-		"another creation":     func(l *leader) { l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Created = 9 })) },
-		"another old index":    func(l *leader) { l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Modified = 9 })) },
-		"another old deadline": func(l *leader) { l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Deadline = 9 })) },
-		"another kind":         func(l *leader) { l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Dir, n.Value = true, "" })) },
+		"another clock":      func(l *leader) { l.s.clock.now++ },
+		"another wall clock": func(l *leader) { l.s.clock.wall++ },
+		"another error":      func(l *leader) { l.s.tree.nodes.Set("/nothing", &Node{Path: "/nothing", Dir: true}) },
+		"another success":    func(l *leader) { l.s.tree.nodes.Set("/nothing", &Node{Path: "/nothing"}) },
+		"another old value": func(l *leader) {
+			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Value = "x" }))
+		},
+		"another creation": func(l *leader) {
+			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Created = 9 }))
+		},
+		"another old index": func(l *leader) {
+			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Modified = 9 }))
+		},
+		"another old deadline": func(l *leader) {
+			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Deadline = 9 }))
+		},
+		"another kind": func(l *leader) {
+			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) {
+				n.Dir = true
+				n.Value = ""
+			}))
+		},
 	} {
 		l := base()
 		change(l)
@@ -80,7 +94,9 @@ func TestHistoryHashCoversCauses(t *testing.T) {
 	hashWithCause := func(cause string) uint64 {
 		s := New()
 		s.appliedIndex = 1
-		s.historyHash = new(historyHasher).next(s, nil, &EntryResult{Results: []Result{{Err: &Error{Code: 100, Cause: cause}}}})
+		s.historyHash = new(historyHasher).next(s, nil, &EntryResult{
+			Results: []Result{{Err: &Error{Code: 100, Cause: cause}}},
+		})
 		return s.HistoryHash()
 	}
 	assert.Equal(t, hashWithCause("/a"), hashWithCause("/a"))
@@ -90,7 +106,8 @@ func TestHistoryHashCoversCauses(t *testing.T) {
 // TestStateHash: the hash covers what clients see. It does not depend on the order of writes,
 // the log, the event history or the members.
 func TestStateHash(t *testing.T) {
-	a, b := newLeader(t), newLeader(t)
+	a := newLeader(t)
+	b := newLeader(t)
 	a.must(set("/x", "1"))
 	a.must(set("/y", "2"))
 	b.must(set("/x", "1"))

@@ -36,7 +36,8 @@ func InspectSnapshot(r io.Reader) (*SnapshotInfo, error) {
 	if err := l.read(r); err != nil {
 		return nil, fmt.Errorf("read snapshot: %w", err)
 	}
-	l.info.AppliedIndex, l.info.Index = l.s.appliedIndex, l.s.index
+	l.info.AppliedIndex = l.s.appliedIndex
+	l.info.Index = l.s.index
 	l.info.Access.Count = uint64(len(l.s.access.Users) + len(l.s.access.Roles) + len(l.s.access.Tokens))
 	return l.info, nil
 }

@@ -25,7 +25,8 @@ func (o Op) conditional() bool {
 	return o == OpCreate || o == OpCompareAndSwap || o == OpCompareAndDelete
 }
 
-// KeyCommand writes or deletes a key or directory of the v2 store. An operation ignores the fields that it does not need.
+// KeyCommand writes or deletes a key or directory of the v2 store. An operation ignores the fields that it does not
+// need.
 type KeyCommand struct {
 	Op Op
 	// Path is the canonical path of the key or directory; see [ValidPath].
@@ -34,8 +35,8 @@ type KeyCommand struct {
 	Value string
 	// Dir declares that Path is a directory: a set or create makes one, and a delete accepts an empty one.
 	Dir bool
-	// Recursive allows the command to affect the descendants of a directory. Deleting a non-empty directory requires it.
-	// So does updating a directory while authentication is on, because its TTL applies to everything below it.
+	// Recursive allows the command to affect the descendants of a directory. Deleting a non-empty directory requires
+	// it. So does updating a directory while authentication is on, because its TTL applies to everything below it.
 	Recursive bool
 	// Refresh renews only the TTL: the value is kept, and watchers are not notified.
 	Refresh bool
@@ -64,19 +65,27 @@ const (
 	keyFlagsEnd
 )
 
-// fields encodes or decodes k. It runs on every write, so it bypasses the codec's helpers, which would add about 50 ns in
-// each direction. Decoded strings point into the input.
+// fields encodes or decodes k. It runs on every write, so it bypasses the codec's helpers, which would add about 50 ns
+// in each direction. Decoded strings point into the input.
 func (k *KeyCommand) fields(c *codec) {
 	if c.decoding {
 		k.AccessRevision = c.uvarint()
 		flags := c.byte()
 		c.require(flags < keyFlagsEnd, "unknown flags")
-		k.Dir, k.Recursive, k.Refresh, k.HasTTL = flags&keyDir != 0, flags&keyRecursive != 0, flags&keyRefresh != 0, flags&keyHasTTL != 0
-		k.Path, k.Value, k.TTLSeconds = c.string(MaxCommandBytes, false), c.string(MaxCommandBytes, false), c.uvarint()
-		k.PrevValue, k.PrevIndex = c.string(MaxCommandBytes, false), StoreIndex(c.uvarint())
+		k.Dir = flags&keyDir != 0
+		k.Recursive = flags&keyRecursive != 0
+		k.Refresh = flags&keyRefresh != 0
+		k.HasTTL = flags&keyHasTTL != 0
+		k.Path = c.string(MaxCommandBytes, false)
+		k.Value = c.string(MaxCommandBytes, false)
+		k.TTLSeconds = c.uvarint()
+		k.PrevValue = c.string(MaxCommandBytes, false)
+		k.PrevIndex = StoreIndex(c.uvarint())
 	} else {
 		b := binary.AppendUvarint(c.out, k.AccessRevision)
-		b = append(b, flagIf(k.Dir, keyDir)|flagIf(k.Recursive, keyRecursive)|flagIf(k.Refresh, keyRefresh)|flagIf(k.HasTTL, keyHasTTL))
+		b = append(b,
+			flagIf(k.Dir, keyDir)|flagIf(k.Recursive, keyRecursive)|flagIf(k.Refresh, keyRefresh)|flagIf(k.HasTTL,
+				keyHasTTL))
 		b = binary.AppendUvarint(appendString(appendString(b, k.Path), k.Value), k.TTLSeconds)
 		c.out = binary.AppendUvarint(appendString(b, k.PrevValue), uint64(k.PrevIndex))
 	}

@@ -190,7 +190,8 @@ func (s *State) compare(c *KeyCommand) (*Node, *Error) {
 		causes = append(causes, "["+c.PrevValue+" != "+n.Value+"]")
 	}
 	if c.PrevIndex != 0 && c.PrevIndex != n.Modified {
-		causes = append(causes, "["+strconv.FormatUint(uint64(c.PrevIndex), 10)+" != "+strconv.FormatUint(uint64(n.Modified), 10)+"]")
+		causes = append(causes,
+			"["+strconv.FormatUint(uint64(c.PrevIndex), 10)+" != "+strconv.FormatUint(uint64(n.Modified), 10)+"]")
 	}
 	return nil, s.newError(CodeTestFailed, strings.Join(causes, " "))
 }
@@ -240,7 +241,7 @@ func (s *State) remove(a Action, old *Node) *Event {
 func (s *State) drop(n *Node) {
 	s.tree.delete(n.Path)
 	if n.Deadline != 0 {
-		s.deadlines.Delete(deadline{n.Deadline, n.Path})
+		s.deadlines.Delete(deadline{at: n.Deadline, path: n.Path})
 	}
 }
 
@@ -254,11 +255,11 @@ func (s *State) put(n, old *Node) {
 			s.tree.set(&Node{Path: p, Created: n.Created, Modified: n.Created, Dir: true})
 		}
 	} else if old.Deadline != 0 {
-		s.deadlines.Delete(deadline{old.Deadline, old.Path})
+		s.deadlines.Delete(deadline{at: old.Deadline, path: old.Path})
 	}
 	s.tree.set(n)
 	if n.Deadline != 0 {
-		s.deadlines.Set(deadline{n.Deadline, n.Path})
+		s.deadlines.Set(deadline{at: n.Deadline, path: n.Path})
 	}
 }
 

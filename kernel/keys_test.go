@@ -38,44 +38,220 @@ func TestOperations(t *testing.T) {
 		prev    *Node
 		refresh bool
 	}{
-		{"set makes a key", set("/n", "v"), ActionSet, Node{Path: "/n", Value: "v", Created: 6, Modified: 6}, nil, false},
-		{"set makes the directories above", set("/n/m/k", "v"), ActionSet, Node{Path: "/n/m/k", Value: "v", Created: 6, Modified: 6}, nil, false},
-		{"set replaces a key, which is created anew", set("/a", "z"), ActionSet, Node{Path: "/a", Value: "z", Created: 6, Modified: 6}, a, false},
-		{"set makes a directory; its value is ignored", &KeyCommand{Op: OpSet, Path: "/n", Dir: true, Value: "v"}, ActionSet, Node{Path: "/n", Dir: true, Created: 6, Modified: 6}, nil, false},
-		{"set replaces a key with a directory", mkdir("/a"), ActionSet, Node{Path: "/a", Dir: true, Created: 6, Modified: 6}, a, false},
-		{"set takes the time to live away", set("/ttl", "z"), ActionSet, Node{Path: "/ttl", Value: "z", Created: 6, Modified: 6}, ttl, false},
-		{"set with a time to live", withTTL(set("/a", "z"), 7), ActionSet, Node{Path: "/a", Value: "z", Created: 6, Modified: 6, Deadline: at(7)}, a, false},
-		{"set refreshes and keeps the value", withTTL(&KeyCommand{Op: OpSet, Path: "/ttl", Refresh: true}, 7), ActionSet, Node{Path: "/ttl", Value: "t", Created: 6, Modified: 6, Deadline: at(7)}, ttl, true},
-		{"create a key", create("/n", "v"), ActionCreate, Node{Path: "/n", Value: "v", Created: 6, Modified: 6}, nil, false},
-		{"create a directory with a time to live", withTTL(&KeyCommand{Op: OpCreate, Path: "/n", Dir: true}, 7), ActionCreate, Node{Path: "/n", Dir: true, Created: 6, Modified: 6, Deadline: at(7)}, nil, false},
-		{"create below a directory", create("/empty/k", ""), ActionCreate, Node{Path: "/empty/k", Created: 6, Modified: 6}, nil, false},
-		{"create in order", &KeyCommand{Op: OpCreateInOrder, Path: "/d", Value: "v"}, ActionCreate, Node{Path: "/d/00000000000000000006", Value: "v", Created: 6, Modified: 6}, nil, false},
-		{"create in order at the root", &KeyCommand{Op: OpCreateInOrder, Path: "/", Value: "v"}, ActionCreate, Node{Path: "/00000000000000000006", Value: "v", Created: 6, Modified: 6}, nil, false},
-		{"create in order makes the queue", &KeyCommand{Op: OpCreateInOrder, Path: "/q", Dir: true}, ActionCreate, Node{Path: "/q/00000000000000000006", Dir: true, Created: 6, Modified: 6}, nil, false},
-		{"update a key, which keeps its creation", &KeyCommand{Op: OpUpdate, Path: "/a", Value: "z"}, ActionUpdate, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
-		{"update takes the time to live away", &KeyCommand{Op: OpUpdate, Path: "/ttl", Value: "z"}, ActionUpdate, Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6}, ttl, false},
-		{"update refreshes and keeps the value", withTTL(&KeyCommand{Op: OpUpdate, Path: "/ttl", Refresh: true}, 7), ActionUpdate, Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)}, ttl, true},
-		{"update a directory's time to live", withTTL(&KeyCommand{Op: OpUpdate, Path: "/d", Dir: true}, 7), ActionUpdate, Node{Path: "/d", Dir: true, Created: 2, Modified: 6, Deadline: at(7)}, dir, false},
-		{"update takes a directory's time to live away", &KeyCommand{Op: OpUpdate, Path: "/td", Dir: true}, ActionUpdate, Node{Path: "/td", Dir: true, Created: 5, Modified: 6}, td, false},
-		{"compare and swap by value", &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x"}, ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
-		{"compare and swap by index", &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevIndex: 1}, ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
-		{"compare and swap by both", withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x", PrevIndex: 1}, 7), ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6, Deadline: at(7)}, a, false},
-		{"compare and swap takes the time to live away", &KeyCommand{Op: OpCompareAndSwap, Path: "/ttl", Value: "z", PrevIndex: 4}, ActionCompareAndSwap, Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6}, ttl, false},
-		{"compare and swap refreshes", withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/ttl", Refresh: true, PrevValue: "t"}, 7), ActionCompareAndSwap, Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)}, ttl, true},
-		{"compare nothing", &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z"}, ActionCompareAndSwap, Node{Path: "/a", Value: "z", Created: 1, Modified: 6}, a, false},
-		{"delete a key", remove("/a"), ActionDelete, Node{Path: "/a", Created: 1, Modified: 6}, a, false},
-		{"delete a key as if a directory", &KeyCommand{Op: OpDelete, Path: "/a", Dir: true, Recursive: true}, ActionDelete, Node{Path: "/a", Created: 1, Modified: 6}, a, false},
-		{"delete an empty directory", &KeyCommand{Op: OpDelete, Path: "/td", Dir: true}, ActionDelete, Node{Path: "/td", Dir: true, Created: 5, Modified: 6}, td, false},
-		{"delete a directory with all in it", &KeyCommand{Op: OpDelete, Path: "/d", Recursive: true}, ActionDelete, Node{Path: "/d", Dir: true, Created: 2, Modified: 6}, dir, false},
-		{"compare and delete by value", &KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevValue: "x"}, ActionCompareAndDelete, Node{Path: "/a", Created: 1, Modified: 6}, a, false},
-		{"compare and delete by index", &KeyCommand{Op: OpCompareAndDelete, Path: "/ttl", PrevIndex: 4}, ActionCompareAndDelete, Node{Path: "/ttl", Created: 4, Modified: 6}, ttl, false},
+		{name: "set makes a key", command: set("/n", "v"), action: ActionSet, node: Node{Path: "/n", Value: "v", Created: 6, Modified: 6}},
+		{
+			name:    "set makes the directories above",
+			command: set("/n/m/k", "v"),
+			action:  ActionSet,
+			node:    Node{Path: "/n/m/k", Value: "v", Created: 6, Modified: 6},
+		},
+		{
+			name:    "set replaces a key, which is created anew",
+			command: set("/a", "z"),
+			action:  ActionSet,
+			node:    Node{Path: "/a", Value: "z", Created: 6, Modified: 6},
+			prev:    a,
+		},
+		{
+			name:    "set makes a directory; its value is ignored",
+			command: &KeyCommand{Op: OpSet, Path: "/n", Dir: true, Value: "v"},
+			action:  ActionSet,
+			node:    Node{Path: "/n", Dir: true, Created: 6, Modified: 6},
+		},
+		{
+			name:    "set replaces a key with a directory",
+			command: mkdir("/a"),
+			action:  ActionSet,
+			node:    Node{Path: "/a", Dir: true, Created: 6, Modified: 6},
+			prev:    a,
+		},
+		{
+			name:    "set takes the time to live away",
+			command: set("/ttl", "z"),
+			action:  ActionSet,
+			node:    Node{Path: "/ttl", Value: "z", Created: 6, Modified: 6},
+			prev:    ttl,
+		},
+		{
+			name:    "set with a time to live",
+			command: withTTL(set("/a", "z"), 7),
+			action:  ActionSet,
+			node:    Node{Path: "/a", Value: "z", Created: 6, Modified: 6, Deadline: at(7)},
+			prev:    a,
+		},
+		{
+			name:    "set refreshes and keeps the value",
+			command: withTTL(&KeyCommand{Op: OpSet, Path: "/ttl", Refresh: true}, 7),
+			action:  ActionSet,
+			node:    Node{Path: "/ttl", Value: "t", Created: 6, Modified: 6, Deadline: at(7)},
+			prev:    ttl,
+			refresh: true,
+		},
+		{
+			name:    "create a key",
+			command: create("/n", "v"),
+			action:  ActionCreate,
+			node:    Node{Path: "/n", Value: "v", Created: 6, Modified: 6},
+		},
+		{
+			name:    "create a directory with a time to live",
+			command: withTTL(&KeyCommand{Op: OpCreate, Path: "/n", Dir: true}, 7),
+			action:  ActionCreate,
+			node:    Node{Path: "/n", Dir: true, Created: 6, Modified: 6, Deadline: at(7)},
+		},
+		{
+			name:    "create below a directory",
+			command: create("/empty/k", ""),
+			action:  ActionCreate,
+			node:    Node{Path: "/empty/k", Created: 6, Modified: 6},
+		},
+		{
+			name:    "create in order",
+			command: &KeyCommand{Op: OpCreateInOrder, Path: "/d", Value: "v"},
+			action:  ActionCreate,
+			node:    Node{Path: "/d/00000000000000000006", Value: "v", Created: 6, Modified: 6},
+		},
+		{
+			name:    "create in order at the root",
+			command: &KeyCommand{Op: OpCreateInOrder, Path: "/", Value: "v"},
+			action:  ActionCreate,
+			node:    Node{Path: "/00000000000000000006", Value: "v", Created: 6, Modified: 6},
+		},
+		{
+			name:    "create in order makes the queue",
+			command: &KeyCommand{Op: OpCreateInOrder, Path: "/q", Dir: true},
+			action:  ActionCreate,
+			node:    Node{Path: "/q/00000000000000000006", Dir: true, Created: 6, Modified: 6},
+		},
+		{
+			name:    "update a key, which keeps its creation",
+			command: &KeyCommand{Op: OpUpdate, Path: "/a", Value: "z"},
+			action:  ActionUpdate,
+			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
+			prev:    a,
+		},
+		{
+			name:    "update takes the time to live away",
+			command: &KeyCommand{Op: OpUpdate, Path: "/ttl", Value: "z"},
+			action:  ActionUpdate,
+			node:    Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6},
+			prev:    ttl,
+		},
+		{
+			name:    "update refreshes and keeps the value",
+			command: withTTL(&KeyCommand{Op: OpUpdate, Path: "/ttl", Refresh: true}, 7),
+			action:  ActionUpdate,
+			node:    Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)},
+			prev:    ttl,
+			refresh: true,
+		},
+		{
+			name:    "update a directory's time to live",
+			command: withTTL(&KeyCommand{Op: OpUpdate, Path: "/d", Dir: true}, 7),
+			action:  ActionUpdate,
+			node:    Node{Path: "/d", Dir: true, Created: 2, Modified: 6, Deadline: at(7)},
+			prev:    dir,
+		},
+		{
+			name:    "update takes a directory's time to live away",
+			command: &KeyCommand{Op: OpUpdate, Path: "/td", Dir: true},
+			action:  ActionUpdate,
+			node:    Node{Path: "/td", Dir: true, Created: 5, Modified: 6},
+			prev:    td,
+		},
+		{
+			name:    "compare and swap by value",
+			command: &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x"},
+			action:  ActionCompareAndSwap,
+			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
+			prev:    a,
+		},
+		{
+			name:    "compare and swap by index",
+			command: &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevIndex: 1},
+			action:  ActionCompareAndSwap,
+			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
+			prev:    a,
+		},
+		{
+			name:    "compare and swap by both",
+			command: withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x", PrevIndex: 1}, 7),
+			action:  ActionCompareAndSwap,
+			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6, Deadline: at(7)},
+			prev:    a,
+		},
+		{
+			name:    "compare and swap takes the time to live away",
+			command: &KeyCommand{Op: OpCompareAndSwap, Path: "/ttl", Value: "z", PrevIndex: 4},
+			action:  ActionCompareAndSwap,
+			node:    Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6},
+			prev:    ttl,
+		},
+		{
+			name:    "compare and swap refreshes",
+			command: withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/ttl", Refresh: true, PrevValue: "t"}, 7),
+			action:  ActionCompareAndSwap,
+			node:    Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)},
+			prev:    ttl,
+			refresh: true,
+		},
+		{
+			name:    "compare nothing",
+			command: &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z"},
+			action:  ActionCompareAndSwap,
+			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
+			prev:    a,
+		},
+		{name: "delete a key", command: remove("/a"), action: ActionDelete, node: Node{Path: "/a", Created: 1, Modified: 6}, prev: a},
+		{
+			name:    "delete a key as if a directory",
+			command: &KeyCommand{Op: OpDelete, Path: "/a", Dir: true, Recursive: true},
+			action:  ActionDelete,
+			node:    Node{Path: "/a", Created: 1, Modified: 6},
+			prev:    a,
+		},
+		{
+			name:    "delete an empty directory",
+			command: &KeyCommand{Op: OpDelete, Path: "/td", Dir: true},
+			action:  ActionDelete,
+			node:    Node{Path: "/td", Dir: true, Created: 5, Modified: 6},
+			prev:    td,
+		},
+		{
+			name:    "delete a directory with all in it",
+			command: &KeyCommand{Op: OpDelete, Path: "/d", Recursive: true},
+			action:  ActionDelete,
+			node:    Node{Path: "/d", Dir: true, Created: 2, Modified: 6},
+			prev:    dir,
+		},
+		{
+			name:    "compare and delete by value",
+			command: &KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevValue: "x"},
+			action:  ActionCompareAndDelete,
+			node:    Node{Path: "/a", Created: 1, Modified: 6},
+			prev:    a,
+		},
+		{
+			name:    "compare and delete by index",
+			command: &KeyCommand{Op: OpCompareAndDelete, Path: "/ttl", PrevIndex: 4},
+			action:  ActionCompareAndDelete,
+			node:    Node{Path: "/ttl", Created: 4, Modified: 6},
+			prev:    ttl,
+		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			l := furnished(t)
 			out := l.batch(test.command)
 			require.Nil(t, out.Results[0].Err)
 			clock := Clock{WallOffset: wall}
-			want := &Event{Action: test.action, Index: 6, Node: &test.node, Prev: test.prev, Refresh: test.refresh, Clock: clock}
+			want := &Event{
+				Action:  test.action,
+				Index:   6,
+				Node:    &test.node,
+				Prev:    test.prev,
+				Refresh: test.refresh,
+				Clock:   clock,
+			}
 			assert.Equal(t, want, out.Results[0].Event)
 			assert.Equal(t, []*Event{want}, out.Events)
 			assert.Equal(t, StoreIndex(6), l.s.Index())
@@ -99,7 +275,10 @@ func TestOperations(t *testing.T) {
 // A write cannot create parent directories that are much larger than itself.
 func TestParentLimit(t *testing.T) {
 	long := "/" + strings.Repeat("x", 11000)
-	for _, half := range []struct{ first, second string }{{long + "/a/a/a", "/a/a/a"}, {strings.Repeat("/a", 50), strings.Repeat("/a", 50)}} {
+	for _, half := range []struct{ first, second string }{
+		{long + "/a/a/a", "/a/a/a"},
+		{strings.Repeat("/a", 50), strings.Repeat("/a", 50)},
+	} {
 		for _, op := range []Op{OpSet, OpCreate, OpCreateInOrder} {
 			c := &KeyCommand{Op: op, Path: half.first + half.second}
 
@@ -130,48 +309,84 @@ func TestErrors(t *testing.T) {
 		code    Code
 		cause   string
 	}{
-		{"set the root", mkdir("/"), CodeRootReadOnly, "/"},
-		{"set a directory", set("/d", "v"), CodeNotFile, "/d"},
-		{"set a directory as a directory", mkdir("/d"), CodeNotFile, "/d"},
-		{"set below a key", set("/a/b", "v"), CodeNotDir, "/a"},
-		{"set far below a key", set("/d/k/m/n", "v"), CodeNotDir, "/d/k"},
-		{"refresh what is not there", withTTL(&KeyCommand{Op: OpSet, Path: "/n/m", Refresh: true}, 7), CodeKeyNotFound, "/n"},
-		{"refresh below a key", withTTL(&KeyCommand{Op: OpSet, Path: "/a/m", Refresh: true}, 7), CodeNotDir, "/a"},
-		{"refresh a directory by set", withTTL(&KeyCommand{Op: OpSet, Path: "/td", Refresh: true}, 7), CodeNotFile, "/td"},
-		{"create the root", &KeyCommand{Op: OpCreate, Path: "/", Dir: true}, CodeRootReadOnly, "/"},
-		{"create what is there", create("/a", "v"), CodeNodeExist, "/a"},
-		{"create a directory that is there", &KeyCommand{Op: OpCreate, Path: "/d", Dir: true}, CodeNodeExist, "/d"},
-		{"create below a key", create("/a/b/c", "v"), CodeNotDir, "/a"},
-		{"create in order below a key", &KeyCommand{Op: OpCreateInOrder, Path: "/a"}, CodeNotDir, "/a"},
-		{"create in order too deep", &KeyCommand{Op: OpCreateInOrder, Path: deep}, CodeInvalidField, "path too long"},
-		{"update the root", &KeyCommand{Op: OpUpdate, Path: "/", Value: "v"}, CodeRootReadOnly, "/"},
-		{"update what is not there", &KeyCommand{Op: OpUpdate, Path: "/d/n/m", Value: "v"}, CodeKeyNotFound, "/d/n"},
-		{"update below a key", &KeyCommand{Op: OpUpdate, Path: "/a/n", Value: "v"}, CodeNotDir, "/a"},
-		{"update a directory with a value", &KeyCommand{Op: OpUpdate, Path: "/d", Value: "v"}, CodeNotFile, "/d"},
-		{"swap the root", cas("/", "x", 0), CodeRootReadOnly, "/"},
-		{"swap what is not there", cas("/n", "x", 0), CodeKeyNotFound, "/n"},
-		{"swap below a key", cas("/a/n", "x", 0), CodeNotDir, "/a"},
-		{"swap a directory", cas("/d", "", 2), CodeNotFile, "/d"},
-		{"swap with another value", cas("/a", "w", 0), CodeTestFailed, "[w != x]"},
-		{"swap with another index", cas("/a", "", 9), CodeTestFailed, "[9 != 1]"},
-		{"swap with the value only", cas("/a", "x", 9), CodeTestFailed, "[9 != 1]"},
-		{"swap with the index only", cas("/a", "w", 1), CodeTestFailed, "[w != x]"},
-		{"swap with neither", cas("/a", "w", 9), CodeTestFailed, "[w != x] [9 != 1]"},
-		{"delete the root", &KeyCommand{Op: OpDelete, Path: "/", Recursive: true}, CodeRootReadOnly, "/"},
-		{"delete what is not there", remove("/n/m"), CodeKeyNotFound, "/n"},
-		{"delete below a key", remove("/a/m"), CodeNotDir, "/a"},
-		{"delete a directory as a key", remove("/empty"), CodeNotFile, "/empty"},
-		{"delete a full directory as a key", remove("/d"), CodeNotFile, "/d"},
-		{"delete a full directory", &KeyCommand{Op: OpDelete, Path: "/d", Dir: true}, CodeDirNotEmpty, "/d"},
-		{"compare and delete the root", cad("/", "x", 0), CodeNotFile, "/"},
-		{"compare and delete what is not there", cad("/n", "x", 0), CodeKeyNotFound, "/n"},
-		{"compare and delete a directory", cad("/empty", "", 3), CodeNotFile, "/empty"},
-		{"compare and delete another value", cad("/a", "w", 0), CodeTestFailed, "[w != x]"},
-		{"compare and delete another index", cad("/a", "", 2), CodeTestFailed, "[2 != 1]"},
+		{name: "set the root", command: mkdir("/"), code: CodeRootReadOnly, cause: "/"},
+		{name: "set a directory", command: set("/d", "v"), code: CodeNotFile, cause: "/d"},
+		{name: "set a directory as a directory", command: mkdir("/d"), code: CodeNotFile, cause: "/d"},
+		{name: "set below a key", command: set("/a/b", "v"), code: CodeNotDir, cause: "/a"},
+		{name: "set far below a key", command: set("/d/k/m/n", "v"), code: CodeNotDir, cause: "/d/k"},
+		{
+			name:    "refresh what is not there",
+			command: withTTL(&KeyCommand{Op: OpSet, Path: "/n/m", Refresh: true}, 7),
+			code:    CodeKeyNotFound,
+			cause:   "/n",
+		},
+		{
+			name:    "refresh below a key",
+			command: withTTL(&KeyCommand{Op: OpSet, Path: "/a/m", Refresh: true}, 7),
+			code:    CodeNotDir,
+			cause:   "/a",
+		},
+		{
+			name:    "refresh a directory by set",
+			command: withTTL(&KeyCommand{Op: OpSet, Path: "/td", Refresh: true}, 7),
+			code:    CodeNotFile,
+			cause:   "/td",
+		},
+		{name: "create the root", command: &KeyCommand{Op: OpCreate, Path: "/", Dir: true}, code: CodeRootReadOnly, cause: "/"},
+		{name: "create what is there", command: create("/a", "v"), code: CodeNodeExist, cause: "/a"},
+		{
+			name:    "create a directory that is there",
+			command: &KeyCommand{Op: OpCreate, Path: "/d", Dir: true},
+			code:    CodeNodeExist,
+			cause:   "/d",
+		},
+		{name: "create below a key", command: create("/a/b/c", "v"), code: CodeNotDir, cause: "/a"},
+		{name: "create in order below a key", command: &KeyCommand{Op: OpCreateInOrder, Path: "/a"}, code: CodeNotDir, cause: "/a"},
+		{
+			name:    "create in order too deep",
+			command: &KeyCommand{Op: OpCreateInOrder, Path: deep},
+			code:    CodeInvalidField,
+			cause:   "path too long",
+		},
+		{name: "update the root", command: &KeyCommand{Op: OpUpdate, Path: "/", Value: "v"}, code: CodeRootReadOnly, cause: "/"},
+		{
+			name:    "update what is not there",
+			command: &KeyCommand{Op: OpUpdate, Path: "/d/n/m", Value: "v"},
+			code:    CodeKeyNotFound,
+			cause:   "/d/n",
+		},
+		{name: "update below a key", command: &KeyCommand{Op: OpUpdate, Path: "/a/n", Value: "v"}, code: CodeNotDir, cause: "/a"},
+		{
+			name:    "update a directory with a value",
+			command: &KeyCommand{Op: OpUpdate, Path: "/d", Value: "v"},
+			code:    CodeNotFile,
+			cause:   "/d",
+		},
+		{name: "swap the root", command: cas("/", "x", 0), code: CodeRootReadOnly, cause: "/"},
+		{name: "swap what is not there", command: cas("/n", "x", 0), code: CodeKeyNotFound, cause: "/n"},
+		{name: "swap below a key", command: cas("/a/n", "x", 0), code: CodeNotDir, cause: "/a"},
+		{name: "swap a directory", command: cas("/d", "", 2), code: CodeNotFile, cause: "/d"},
+		{name: "swap with another value", command: cas("/a", "w", 0), code: CodeTestFailed, cause: "[w != x]"},
+		{name: "swap with another index", command: cas("/a", "", 9), code: CodeTestFailed, cause: "[9 != 1]"},
+		{name: "swap with the value only", command: cas("/a", "x", 9), code: CodeTestFailed, cause: "[9 != 1]"},
+		{name: "swap with the index only", command: cas("/a", "w", 1), code: CodeTestFailed, cause: "[w != x]"},
+		{name: "swap with neither", command: cas("/a", "w", 9), code: CodeTestFailed, cause: "[w != x] [9 != 1]"},
+		{name: "delete the root", command: &KeyCommand{Op: OpDelete, Path: "/", Recursive: true}, code: CodeRootReadOnly, cause: "/"},
+		{name: "delete what is not there", command: remove("/n/m"), code: CodeKeyNotFound, cause: "/n"},
+		{name: "delete below a key", command: remove("/a/m"), code: CodeNotDir, cause: "/a"},
+		{name: "delete a directory as a key", command: remove("/empty"), code: CodeNotFile, cause: "/empty"},
+		{name: "delete a full directory as a key", command: remove("/d"), code: CodeNotFile, cause: "/d"},
+		{name: "delete a full directory", command: &KeyCommand{Op: OpDelete, Path: "/d", Dir: true}, code: CodeDirNotEmpty, cause: "/d"},
+		{name: "compare and delete the root", command: cad("/", "x", 0), code: CodeNotFile, cause: "/"},
+		{name: "compare and delete what is not there", command: cad("/n", "x", 0), code: CodeKeyNotFound, cause: "/n"},
+		{name: "compare and delete a directory", command: cad("/empty", "", 3), code: CodeNotFile, cause: "/empty"},
+		{name: "compare and delete another value", command: cad("/a", "w", 0), code: CodeTestFailed, cause: "[w != x]"},
+		{name: "compare and delete another index", command: cad("/a", "", 2), code: CodeTestFailed, cause: "[2 != 1]"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			l := furnished(t)
-			before, history := l.s.Snapshot().StateHash(), l.s.HistoryHash()
+			before := l.s.Snapshot().StateHash()
+			history := l.s.HistoryHash()
 			out := l.batch(test.command)
 			assert.Equal(t, []Result{{Err: &Error{Code: test.code, Cause: test.cause, Index: 5}}}, out.Results)
 			assert.Empty(t, out.Events)
@@ -200,7 +415,8 @@ func TestRemoveDirectory(t *testing.T) {
 		l.must(withTTL(set(p, ""), 10))
 	}
 	l.must(&KeyCommand{Op: OpDelete, Path: "/a/b", Recursive: true})
-	assert.Equal(t, []string{"/a", "/a/b!", "/a/b!/x", "/a/b-", "/a/b.x", "/a/b.x/y", "/a/b0", "/a/bb", "/a/bb/c"}, paths(l.s.View()))
+	assert.Equal(t, []string{"/a", "/a/b!", "/a/b!/x", "/a/b-", "/a/b.x", "/a/b.x/y", "/a/b0", "/a/bb", "/a/bb/c"},
+		paths(l.s.View()))
 	checkState(t, l.s)
 	assert.Len(t, l.expire(11*Second), 5)
 }
@@ -220,7 +436,8 @@ func TestDirectoryPathIsCopied(t *testing.T) {
 // TestBatchIsInOrder: each command of an entry sees the effects of those before it.
 func TestBatchIsInOrder(t *testing.T) {
 	l := newLeader(t)
-	out := l.batch(create("/a", "1"), create("/a", "2"), &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "3", PrevValue: "1"}, remove("/a"), remove("/a"))
+	out := l.batch(create("/a", "1"), create("/a", "2"),
+		&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "3", PrevValue: "1"}, remove("/a"), remove("/a"))
 	codes := []Code{}
 	for _, r := range out.Results {
 		if r.Err != nil {
@@ -239,15 +456,33 @@ func TestBatchIsInOrder(t *testing.T) {
 func TestStats(t *testing.T) {
 	l := furnished(t)
 	for _, c := range []Command{
-		set("/a", "y"), set("/d", "y"), create("/n", ""), create("/n", ""), &KeyCommand{Op: OpCreateInOrder, Path: "/q"},
-		&KeyCommand{Op: OpUpdate, Path: "/a"}, &KeyCommand{Op: OpUpdate, Path: "/m"}, &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "1"},
-		&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: "2"}, &KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevValue: "2"},
-		&KeyCommand{Op: OpCompareAndDelete, Path: "/a"}, remove("/n"), remove("/n"), &AddMember{Member: Member{ID: 1}},
+		set("/a", "y"),
+		set("/d", "y"),
+		create("/n", ""),
+		create("/n", ""),
+		&KeyCommand{Op: OpCreateInOrder, Path: "/q"},
+		&KeyCommand{Op: OpUpdate, Path: "/a"},
+		&KeyCommand{Op: OpUpdate, Path: "/m"},
+		&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "1"},
+		&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: "2"},
+		&KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevValue: "2"},
+		&KeyCommand{Op: OpCompareAndDelete, Path: "/a"},
+		remove("/n"),
+		remove("/n"),
+		&AddMember{Member: Member{ID: 1}},
 	} {
 		l.do(c)
 	}
 	l.expire(101 * Second)
-	want := Stats{Sets: Count{6, 1}, Creates: Count{2, 1}, Updates: Count{1, 1}, Deletes: Count{1, 1}, Swaps: Count{1, 1}, CompareDeletes: Count{2, 0}, Expired: 2}
+	want := Stats{
+		Sets:           Count{Success: 6, Fail: 1},
+		Creates:        Count{Success: 2, Fail: 1},
+		Updates:        Count{Success: 1, Fail: 1},
+		Deletes:        Count{Success: 1, Fail: 1},
+		Swaps:          Count{Success: 1, Fail: 1},
+		CompareDeletes: Count{Success: 2, Fail: 0},
+		Expired:        2,
+	}
 	assert.Equal(t, want, l.s.Stats())
 	assert.Zero(t, restored(t, snapshotBytes(t, l.s)).Stats(), "counters are a member's own")
 }
@@ -301,7 +536,7 @@ func checkState(t require.TestingT, s *State) {
 			require.True(t, p.Dir, "above %s", path)
 		}
 		if n.Deadline != 0 {
-			_, ok := s.deadlines.Get(deadline{n.Deadline, path})
+			_, ok := s.deadlines.Get(deadline{at: n.Deadline, path: path})
 			require.True(t, ok, "deadline of %s", path)
 			deadlines++
 		}

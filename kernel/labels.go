@@ -68,7 +68,8 @@ func appendLabel(b []byte, l *Label) []byte {
 }
 
 func (l *loader) label(r *reader) {
-	next, list := Label{r.uint64(), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true)}, l.s.cluster.labels
+	next := Label{Member: r.uint64(), Name: r.string(MaxNameBytes, true), Value: r.string(MaxNameBytes, true)}
+	list := l.s.cluster.labels
 	_, isMember := l.s.cluster.find(next.Member)
 	if next.Name == "" || next.Value == "" || next.Member != 0 && !isMember || len(list) >= MaxLabels {
 		r.fail("a label")

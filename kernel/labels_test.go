@@ -24,11 +24,21 @@ func newest(t *testing.T) *leader {
 func TestLabels(t *testing.T) {
 	l := newest(t)
 	index := l.s.Index()
-	for _, c := range []Command{&SetLabel{Member: 2, Name: "rack", Value: "b"}, &SetLabel{Member: 0, Name: "name", Value: "hold"}, &SetLabel{Member: 1, Name: "rack", Value: "a"}, &SetLabel{Member: 1, Name: "rack", Value: "c"}, &SetLabel{Member: 0, Name: "gone", Value: ""}} {
+	for _, c := range []Command{
+		&SetLabel{Member: 2, Name: "rack", Value: "b"},
+		&SetLabel{Member: 0, Name: "name", Value: "hold"},
+		&SetLabel{Member: 1, Name: "rack", Value: "a"},
+		&SetLabel{Member: 1, Name: "rack", Value: "c"},
+		&SetLabel{Member: 0, Name: "gone", Value: ""},
+	} {
 		assert.Equal(t, Result{}, l.do(c))
 	}
 	assert.Equal(t, index, l.s.Index(), "clients see no change")
-	want := []Label{{0, "name", "hold"}, {1, "rack", "c"}, {2, "rack", "b"}}
+	want := []Label{
+		{Member: 0, Name: "name", Value: "hold"},
+		{Member: 1, Name: "rack", Value: "c"},
+		{Member: 2, Name: "rack", Value: "b"},
+	}
 	before := l.s.View()
 	assert.Equal(t, want, before.Labels)
 	assert.Equal(t, "c", before.Label(1, "rack"))

@@ -10,15 +10,16 @@ const (
 	// MaxDepth is the maximum number of components in a path.
 	MaxDepth = 512
 	// The paths of the directories that one command creates implicitly may total parentBytes plus parentFactor times
-	// the length of its own path. Each directory stores its full path, so without a limit a short request could occupy megabytes.
+	// the length of its own path. Each directory stores its full path, so without a limit a short request could occupy
+	// megabytes.
 	parentBytes  = 8 << 10
 	parentFactor = 4
 	// MaxValueBytes limits KeyCommand.Value and KeyCommand.PrevValue.
 	MaxValueBytes = 1 << 20
 	// MaxTTLSeconds is 100 years, which keeps deadlines within int64 nanoseconds; see maxDeadline.
 	MaxTTLSeconds = 100 * 365 * 24 * 3600
-	// MaxCommandBytes is the maximum size of an encoded command, which is reached by a v3 transaction. The margin is for
-	// the caller's roles, and for operations whose encoding is a few bytes longer than in the request.
+	// MaxCommandBytes is the maximum size of an encoded command, which is reached by a v3 transaction. The margin is
+	// for the caller's roles, and for operations whose encoding is a few bytes longer than in the request.
 	MaxCommandBytes = mvcc.MaxRequestBytes + 2<<20
 	// MaxCommandsPerEntry is the maximum number of commands in a batch.
 	MaxCommandsPerEntry = 4096

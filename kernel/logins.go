@@ -8,18 +8,18 @@ import (
 	"holdfast/kernel/sorted"
 )
 
-// MaxLogins is the maximum number of logins. At the limit, a new login evicts the oldest login of the user with the most
-// logins.
+// MaxLogins is the maximum number of logins. At the limit, a new login evicts the oldest login of the user with the
+// most logins.
 const MaxLogins = 16384
 
-// Login records a successful password authentication, after which the user can authenticate with a token. Logins are separate
-// from [Access], because a change of Access.Revision fails the commands that are in flight. They do not count against
-// the quota, so that users can log in to a full store, and a restore leaves them unchanged.
+// Login records a successful password authentication, after which the user can authenticate with a token. Logins are
+// separate from [Access], because a change of Access.Revision fails the commands that are in flight. They do not count
+// against the quota, so that users can log in to a full store, and a restore leaves them unchanged.
 type Login struct {
 	// TokenHash is the hash of the token, opaque to the state machine.
 	TokenHash string
-	// User is the user's name, and Password the value of [User.Password] that was verified. The login is valid only while
-	// the user has this password.
+	// User is the user's name, and Password the value of [User.Password] that was verified. The login is valid only
+	// while the user has this password.
 	User, Password string
 	// Deadline is the cluster time at which the login expires.
 	Deadline Time
@@ -48,8 +48,10 @@ func newLoginTable() loginTable {
 	}
 	return loginTable{
 		byToken: sorted.NewMap[string, *Login](), counts: sorted.NewMap[string, int](),
-		queue:  sorted.NewSet(func(a, b *Login) bool { return byDeadline(a, b) < 0 }),
-		byUser: sorted.NewSet(func(a, b *Login) bool { return cmp.Or(strings.Compare(a.User, b.User), byDeadline(a, b)) < 0 }),
+		queue: sorted.NewSet(func(a, b *Login) bool { return byDeadline(a, b) < 0 }),
+		byUser: sorted.NewSet(func(a, b *Login) bool {
+			return cmp.Or(strings.Compare(a.User, b.User), byDeadline(a, b)) < 0
+		}),
 	}
 }
 
@@ -59,7 +61,7 @@ func (t *loginTable) copy() loginTable {
 
 func (t *loginTable) view() *Logins {
 	if t.cached == nil {
-		t.cached = &Logins{t.byToken.Copy()}
+		t.cached = &Logins{byToken: t.byToken.Copy()}
 	}
 	return t.cached
 }
@@ -98,7 +100,8 @@ func (t *loginTable) victim() (victim *Login) {
 	most := 0
 	t.counts.Scan(func(user string, n int) bool {
 		if n > most {
-			first.User, most = user, n
+			first.User = user
+			most = n
 		}
 		return true
 	})
@@ -115,7 +118,7 @@ func (t *loginTable) expire(now Time) {
 // shift moves every deadline by the same amount, to compensate for a jump in cluster time.
 func (t *loginTable) shift(by Time) {
 	for _, l := range t.byToken.Values() {
-		t.put(&Login{l.TokenHash, l.User, l.Password, max(l.Deadline+by, 0)})
+		t.put(&Login{TokenHash: l.TokenHash, User: l.User, Password: l.Password, Deadline: max(l.Deadline+by, 0)})
 	}
 }
 
@@ -138,17 +141,23 @@ func (p *PutLogin) fields(c *codec) {
 }
 
 func (p *PutLogin) apply(s *State) Result {
-	s.logins.put(&Login{p.TokenHash, p.User, p.Password, s.clock.now + p.TTL})
+	s.logins.put(&Login{TokenHash: p.TokenHash, User: p.User, Password: p.Password, Deadline: s.clock.now + p.TTL})
 	return Result{}
 }
 
 func appendLogin(b []byte, l *Login) []byte {
-	return binary.AppendUvarint(appendString(appendString(appendString(b, l.TokenHash), l.User), l.Password), uint64(l.Deadline))
+	return binary.AppendUvarint(appendString(appendString(appendString(b, l.TokenHash), l.User), l.Password),
+		uint64(l.Deadline))
 }
 
 // load adds the next login of a snapshot.
 func (t *loginTable) load(r *reader) {
-	l := &Login{r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.string(MaxNameBytes, true), r.time(maxDeadline)}
+	l := &Login{
+		TokenHash: r.string(MaxNameBytes, true),
+		User:      r.string(MaxNameBytes, true),
+		Password:  r.string(MaxNameBytes, true),
+		Deadline:  r.time(maxDeadline),
+	}
 	if last, _, ok := t.byToken.Max(); ok && l.TokenHash <= last {
 		r.fail("order of logins")
 	}

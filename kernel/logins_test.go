@@ -14,11 +14,16 @@ const loginTTL = 600 * Second
 
 func TestLoginsExpireUnlessRenewed(t *testing.T) {
 	l := newLeader(t)
-	l.batch(&PutLogin{"a", "ann", "hash", loginTTL}, &PutLogin{"b", "bob", "hash", loginTTL})
+	l.batch(&PutLogin{TokenHash: "a", User: "ann", Password: "hash", TTL: loginTTL}, &PutLogin{
+		TokenHash: "b",
+		User:      "bob",
+		Password:  "hash",
+		TTL:       loginTTL,
+	})
 	l.advance(loginTTL - 1)
-	l.batch(&PutLogin{"b", "bob", "hash", loginTTL})
+	l.batch(&PutLogin{TokenHash: "b", User: "bob", Password: "hash", TTL: loginTTL})
 	l.s = restored(t, snapshotBytes(t, l.s))
-	assert.Equal(t, &Login{"a", "ann", "hash", loginTTL}, l.s.Logins().Get("a"))
+	assert.Equal(t, &Login{TokenHash: "a", User: "ann", Password: "hash", Deadline: loginTTL}, l.s.Logins().Get("a"))
 	next, _ := l.s.NextDeadline()
 	assert.Equal(t, loginTTL, next)
 	l.expire(1)
@@ -32,11 +37,11 @@ func TestLoginsExpireUnlessRenewed(t *testing.T) {
 
 func TestOneUserCannotEvictTheLoginsOfOthers(t *testing.T) {
 	l := newLeader(t)
-	l.s.logins.put(&Login{"", "ann", "", loginTTL})
+	l.s.logins.put(&Login{TokenHash: "", User: "ann", Password: "", Deadline: loginTTL})
 	for i := range MaxLogins - 1 {
-		l.s.logins.put(&Login{fmt.Sprint(i), "eve", "", 2*loginTTL - Time(i)})
+		l.s.logins.put(&Login{TokenHash: fmt.Sprint(i), User: "eve", Password: "", Deadline: 2*loginTTL - Time(i)})
 	}
-	l.batch(&PutLogin{"new", "eve", "", loginTTL})
+	l.batch(&PutLogin{TokenHash: "new", User: "eve", Password: "", TTL: loginTTL})
 	assert.Equal(t, MaxLogins, l.s.logins.byToken.Len())
 	assert.NotNil(t, l.s.Logins().Get(""))
 	assert.Nil(t, l.s.Logins().Get(fmt.Sprint(MaxLogins-2)))
@@ -46,17 +51,21 @@ func TestOneUserCannotEvictTheLoginsOfOthers(t *testing.T) {
 func TestLeaseKeysAreCheckedWhenApplied(t *testing.T) {
 	l := newLeader(t)
 	l.v3(&GrantLease{ID: 1, TTL: 60}, put("app/a", "", 1))
-	a := (&Access{Enabled: true}).WithUser(User{Name: RootName}).WithRole(Role{Name: "app", Ranges: []RangePermission{{Span: mvcc.Prefix("app/"), Write: true}}})
+	a := (&Access{Enabled: true}).WithUser(User{Name: RootName}).WithRole(Role{
+		Name:   "app",
+		Ranges: []RangePermission{{Span: mvcc.Prefix("app/"), Write: true}},
+	})
 	require.Nil(t, l.do(a.Replace()).Err)
 	l.s = restored(t, snapshotBytes(t, l.s))
-	root, app := V3Header{AccessRevision: 1}, V3Header{AccessRevision: 1, Restricted: true, Roles: []string{"app"}}
+	root := V3Header{AccessRevision: 1}
+	app := V3Header{AccessRevision: 1, Restricted: true, Roles: []string{"app"}}
 	results := l.batch(
-		&RenewLeases{app, []int64{1}},
-		&RevokeLease{V3Header{AccessRevision: 1, Restricted: true}, 1},
-		&V3Write{root, &mvcc.Put{Key: "other", Lease: 1}},
-		&RenewLeases{app, []int64{1}},
-		&V3Write{app, &mvcc.Put{Key: "app/b", Lease: 1}},
-		&RevokeLease{app, 1},
+		&RenewLeases{V3Header: app, IDs: []int64{1}},
+		&RevokeLease{V3Header: V3Header{AccessRevision: 1, Restricted: true}, ID: 1},
+		&V3Write{V3Header: root, Op: &mvcc.Put{Key: "other", Lease: 1}},
+		&RenewLeases{V3Header: app, IDs: []int64{1}},
+		&V3Write{V3Header: app, Op: &mvcc.Put{Key: "app/b", Lease: 1}},
+		&RevokeLease{V3Header: app, ID: 1},
 	).Results
 	for i, want := range []error{nil, ErrLeaseDenied, nil, ErrLeaseDenied, ErrLeaseDenied, ErrLeaseDenied} {
 		assert.Equal(t, want, results[i].V3.Err, i)

@@ -11,7 +11,8 @@ import (
 type Member struct {
 	// ID is the member ID, never 0.
 	ID uint64
-	// UID numbers the members from 1 in the order in which they were added. A replacement may reuse one; see [AddMember].
+	// UID numbers the members from 1 in the order in which they were added. A replacement may reuse one; see
+	// [AddMember].
 	UID uint64
 	// Name is chosen by the operator, at most MaxNameBytes.
 	Name string
@@ -152,7 +153,10 @@ func (p *PublishMember) fields(c *codec) {
 }
 
 func (p *PublishMember) apply(s *State) Result {
-	return memberResult(s, s.cluster.update(p.ID, func(m *Member) { m.Name, m.ClientURLs = p.Name, p.ClientURLs }))
+	return memberResult(s, s.cluster.update(p.ID, func(m *Member) {
+		m.Name = p.Name
+		m.ClientURLs = p.ClientURLs
+	}))
 }
 
 // UpdateMember sets the peer URLs of a member. It fails with CodeKeyNotFound for an unknown ID.
@@ -178,8 +182,8 @@ func (u *UpdateMember) apply(s *State) Result {
 	return memberResult(s, s.cluster.update(u.ID, func(m *Member) { m.PeerURLs = u.PeerURLs }))
 }
 
-// PromoteMember allows a learner to become a voter. It has no effect on any other member, and fails with CodeKeyNotFound
-// for an unknown ID.
+// PromoteMember allows a learner to become a voter. It has no effect on any other member, and fails with
+// CodeKeyNotFound for an unknown ID.
 type PromoteMember struct {
 	Authorization
 	ID uint64

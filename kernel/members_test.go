@@ -17,7 +17,7 @@ func TestMembers(t *testing.T) {
 	require.Nil(t, r.Err)
 	assert.Equal(t, &Event{Action: ActionInternal, Index: 1, Clock: Clock{WallOffset: wall}}, r.Event)
 	add(3)
-	assert.Equal(t, Error{CodeMemberExists, "7", 2}, *add(7).Err)
+	assert.Equal(t, Error{Code: CodeMemberExists, Cause: "7", Index: 2}, *add(7).Err)
 
 	l.must(&PublishMember{ID: 7, Name: "n", ClientURLs: []string{"http://a:2379"}})
 	l.must(&UpdateMember{ID: 3, PeerURLs: []string{"http://b:1", "http://b:2"}})
@@ -26,10 +26,11 @@ func TestMembers(t *testing.T) {
 		{ID: 7, UID: 1, Name: "n", PeerURLs: []string{"http://a:2380"}, ClientURLs: []string{"http://a:2379"}},
 	}, l.s.Members(), "by id; UIDs in the order of addition")
 
-	view, seen := l.s.View(), slices.Clone(l.s.Members())
+	view := l.s.View()
+	seen := slices.Clone(l.s.Members())
 	l.must(&RemoveMember{ID: 3})
 	for _, c := range []Command{&RemoveMember{ID: 3}, &UpdateMember{ID: 3}, &PublishMember{ID: 3}} {
-		assert.Equal(t, Error{CodeKeyNotFound, "member 3", 5}, *l.do(c).Err)
+		assert.Equal(t, Error{Code: CodeKeyNotFound, Cause: "member 3", Index: 5}, *l.do(c).Err)
 	}
 	_, ok := l.s.Member(3)
 	assert.False(t, ok)
@@ -43,7 +44,7 @@ func TestMembers(t *testing.T) {
 	l.s = restored(t, snapshotBytes(t, l.s))
 	assert.True(t, l.s.MemberRemoved(3))
 	assert.True(t, l.s.View().MemberRemoved(3))
-	assert.Equal(t, Error{CodeMemberExists, "3", 5}, *add(3).Err)
+	assert.Equal(t, Error{Code: CodeMemberExists, Cause: "3", Index: 5}, *add(3).Err)
 	add(4)
 	four, _ := l.s.Member(4)
 	assert.EqualValues(t, 3, four.UID, "UIDs are never reused")
@@ -87,7 +88,8 @@ func TestSettings(t *testing.T) {
 	assert.Equal(t, Settings{HistoryEvents: 2}, l.s.Settings())
 	assert.Equal(t, StoreIndex(1), l.s.Index())
 	for _, n := range []int{-1, 0, MaxHistoryEvents + 1} {
-		assert.Equal(t, Result{Err: &Error{CodeInvalidField, "history-events: 1 to 1048576", 1}}, l.do(&SetHistoryEvents{Events: n}))
+		assert.Equal(t, Result{Err: &Error{Code: CodeInvalidField, Cause: "history-events: 1 to 1048576", Index: 1}},
+			l.do(&SetHistoryEvents{Events: n}))
 	}
 	assert.Equal(t, 2, l.s.Settings().HistoryEvents)
 }

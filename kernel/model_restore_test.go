@@ -26,7 +26,13 @@ func (x *machine) Archive(t *rapid.T) {
 	var b bytes.Buffer
 	_, err := sn.WriteTo(&b)
 	require.NoError(t, err)
-	x.archives = append(x.archives, archived{b.Bytes(), maps.Clone(x.m.nodes), x.m.index, x.m.now, x.m.historyEvents})
+	x.archives = append(x.archives, archived{
+		snapshot:      b.Bytes(),
+		nodes:         maps.Clone(x.m.nodes),
+		index:         x.m.index,
+		now:           x.m.now,
+		historyEvents: x.m.historyEvents,
+	})
 }
 
 // RestoreArchive puts an archive, or a table of it, in place of the current one.
@@ -36,7 +42,8 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 	}
 	a := rapid.SampledFrom(x.archives).Draw(t, "archive")
 	table := rapid.SampledFrom([]string{"", "", "a", "b", "a!", "_h", RootTable}).Draw(t, "table")
-	overwrite, interrupted := rapid.Bool().Draw(t, "overwrite"), rapid.Bool().Draw(t, "interrupted")
+	overwrite := rapid.Bool().Draw(t, "overwrite")
+	interrupted := rapid.Bool().Draw(t, "interrupted")
 	x.restores++
 	var swap Command
 	s := NewStager(fmt.Sprint("restore-", x.restores), func(c Command) error {
@@ -53,7 +60,8 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 		}
 		return nil
 	})
-	nodes, w := map[string]Node{}, Swap{}
+	nodes := map[string]Node{}
+	w := Swap{}
 	if table == "" {
 		var err error
 		w, err = s.Snapshot(bytes.NewReader(a.snapshot))
@@ -100,9 +108,13 @@ func tableOf(n Node) string {
 
 func (m *naive) restoreAll(a archived) {
 	m.wall += int64(m.now - m.base)
-	m.nodes, m.now, m.base, m.historyEvents = maps.Clone(a.nodes), a.now, a.now, a.historyEvents
+	m.nodes = maps.Clone(a.nodes)
+	m.now = a.now
+	m.base = a.now
+	m.historyEvents = a.historyEvents
 	m.session = ClockSession{ArchiveRestores: m.session.ArchiveRestores + 1}
-	m.index, m.recent = max(m.index, a.index)+1, nil
+	m.index = max(m.index, a.index) + 1
+	m.recent = nil
 }
 
 // restoreTable reports whether the table may be replaced, and does it.
@@ -122,6 +134,7 @@ func (m *naive) restoreTable(table string, overwrite bool, nodes map[string]Node
 		}
 		m.nodes[path] = n
 	}
-	m.index, m.recent = highest+1, nil
+	m.index = highest + 1
+	m.recent = nil
 	return true
 }

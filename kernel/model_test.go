@@ -41,7 +41,8 @@ var (
 		return "/" + strings.Join(rapid.SliceOfN(someName, 0, 3).Draw(t, "names"), "/")
 	})
 	someOp = rapid.SampledFrom([]opcode{
-		keyOpcode(OpSet), keyOpcode(OpSet), keyOpcode(OpSet), keyOpcode(OpCreate), keyOpcode(OpCreate), keyOpcode(OpCreateInOrder),
+		keyOpcode(OpSet), keyOpcode(OpSet), keyOpcode(OpSet), keyOpcode(OpCreate), keyOpcode(OpCreate),
+		keyOpcode(OpCreateInOrder),
 		keyOpcode(OpUpdate), keyOpcode(OpUpdate), keyOpcode(OpCompareAndSwap), keyOpcode(OpDelete), keyOpcode(OpDelete),
 		keyOpcode(OpCompareAndDelete), opExpire, opAddMember, opPublishMember, opUpdateMember, opRemoveMember,
 	})
@@ -52,8 +53,10 @@ func keyOpcode(op Op) opcode { return familyKeys | opcode(op) }
 // memberCommand returns the member operation op, with the fields of m that it has.
 func memberCommand(op opcode, m Member) Command {
 	return map[opcode]Command{
-		opAddMember: &AddMember{Member: m}, opPublishMember: &PublishMember{m.ID, m.Name, m.ClientURLs},
-		opUpdateMember: &UpdateMember{ID: m.ID, PeerURLs: m.PeerURLs}, opRemoveMember: &RemoveMember{ID: m.ID},
+		opAddMember:     &AddMember{Member: m},
+		opPublishMember: &PublishMember{ID: m.ID, Name: m.Name, ClientURLs: m.ClientURLs},
+		opUpdateMember:  &UpdateMember{ID: m.ID, PeerURLs: m.PeerURLs},
+		opRemoveMember:  &RemoveMember{ID: m.ID},
 	}[op]
 }
 
@@ -65,11 +68,18 @@ func (x *machine) command(t *rapid.T) Command {
 		return &Expire{}
 	case c.Op == 0:
 		url := "http://" + someName.Draw(t, "url")
-		return memberCommand(op, Member{ID: rapid.Uint64Range(1, 30).Draw(t, "id"), Name: url, PeerURLs: []string{url}, ClientURLs: []string{url, url}})
+		return memberCommand(op, Member{
+			ID:         rapid.Uint64Range(1, 30).Draw(t, "id"),
+			Name:       url,
+			PeerURLs:   []string{url},
+			ClientURLs: []string{url, url},
+		})
 	default:
 		c.Path = somePath.Draw(t, "path")
 		bits := rapid.Uint8().Draw(t, "bits")
-		c.Dir, c.Recursive, c.Refresh = bits&7 == 0, bits&8 != 0, bits&0x70 == 0
+		c.Dir = bits&7 == 0
+		c.Recursive = bits&8 != 0
+		c.Refresh = bits&0x70 == 0
 		if c.HasTTL = bits&0x80 != 0; c.HasTTL {
 			c.TTLSeconds = rapid.Uint64Range(0, 9).Draw(t, "ttl")
 		}
@@ -103,7 +113,8 @@ func (x *machine) Apply(t *rapid.T) {
 			require.Equal(t, r.Err, x.l.s.ConditionError(k), "%+v", list[i])
 			require.Equal(t, r.Err != nil, x.l.s.ConditionFails(k), "%+v", list[i])
 		}
-		results, events = append(results, r), append(events, e...)
+		results = append(results, r)
+		events = append(events, e...)
 	}
 	out := x.l.entry(batch(t, session, x.l.elapsed, list...))
 	for i := range results {
@@ -162,7 +173,11 @@ func (x *machine) Restore(t *rapid.T) {
 
 // View makes a view, and checks that the oldest of the last few has not changed.
 func (x *machine) View(t *rapid.T) {
-	x.copies = append(x.copies, viewed{x.l.s.View(), maps.Clone(x.m.nodes), slices.Clone(x.l.s.Members())})
+	x.copies = append(x.copies, viewed{
+		view:    x.l.s.View(),
+		nodes:   maps.Clone(x.m.nodes),
+		members: slices.Clone(x.l.s.Members()),
+	})
 	if len(x.copies) > 5 {
 		compareNodes(t, x.copies[0].view, x.copies[0].nodes)
 		require.Equal(t, x.copies[0].members, x.copies[0].view.Members)
@@ -172,12 +187,13 @@ func (x *machine) View(t *rapid.T) {
 
 // Read reads a path and lists a directory.
 func (x *machine) Read(t *rapid.T) {
-	path, v := somePath.Draw(t, "path"), x.l.s.View()
+	path := somePath.Draw(t, "path")
+	v := x.l.s.View()
 	n, failure := v.Get(path)
 	if path == "/" {
 		require.Equal(t, &Node{Path: "/", Dir: true}, n)
 	} else if want, code, cause := x.m.walk(path); code != 0 {
-		require.Equal(t, &Error{code, cause, x.m.index}, failure)
+		require.Equal(t, &Error{Code: code, Cause: cause, Index: x.m.index}, failure)
 	} else {
 		require.Equal(t, &want, n)
 	}
@@ -192,7 +208,8 @@ func (x *machine) Read(t *rapid.T) {
 func (x *machine) Replay(t *rapid.T) {
 	back := rapid.Uint64Range(0, 25).Draw(t, "back")
 	since := x.m.index + 2 - min(x.m.index+2, StoreIndex(back))
-	path, recursive := somePath.Draw(t, "path"), rapid.Bool().Draw(t, "recursive")
+	path := somePath.Draw(t, "path")
+	recursive := rapid.Bool().Draw(t, "recursive")
 	seen := []StoreIndex{}
 	failure := x.l.s.Replay(since, func(e *Event) bool {
 		if e.Matches(path, recursive) {
@@ -214,7 +231,8 @@ func (x *machine) Replay(t *rapid.T) {
 func (x *machine) check(t *rapid.T) {
 	s := x.l.s
 	if s.Index() != x.m.index || s.Now() != x.m.now || s.AppliedIndex() != x.l.index {
-		t.Fatalf("index %d, time %d, applied %d; want %d, %d, %d", s.Index(), s.Now(), s.AppliedIndex(), x.m.index, x.m.now, x.l.index)
+		t.Fatalf("index %d, time %d, applied %d; want %d, %d, %d",
+			s.Index(), s.Now(), s.AppliedIndex(), x.m.index, x.m.now, x.l.index)
 	}
 	if !x.changed {
 		return

@@ -31,7 +31,9 @@ func newNaive() *naive {
 // open begins a session, unless it was named before a restore.
 func (m *naive) open(s ClockSession, wall int64) {
 	if s.ArchiveRestores >= m.session.ArchiveRestores {
-		m.session, m.base, m.wall = s, m.now, wall
+		m.session = s
+		m.base = m.now
+		m.wall = wall
 	}
 }
 
@@ -42,7 +44,9 @@ func (m *naive) pass(s ClockSession, elapsed Time) {
 }
 
 func (m *naive) apply(c Command) (Result, []*Event) {
-	e, code, cause := &Event{Action: ActionInternal}, Code(0), ""
+	e := &Event{Action: ActionInternal}
+	code := Code(0)
+	cause := ""
 	switch c := c.(type) {
 	case *Expire:
 		return Result{}, m.expire()
@@ -55,7 +59,10 @@ func (m *naive) apply(c Command) (Result, []*Event) {
 	case *AddMember:
 		code, cause = m.addMember(c.Member)
 	case *PublishMember:
-		code, cause = m.changeMember(c.ID, func(old *Member) { old.Name, old.ClientURLs = c.Name, c.ClientURLs })
+		code, cause = m.changeMember(c.ID, func(old *Member) {
+			old.Name = c.Name
+			old.ClientURLs = c.ClientURLs
+		})
 	case *UpdateMember:
 		code, cause = m.changeMember(c.ID, func(old *Member) { old.PeerURLs = c.PeerURLs })
 	case *RemoveMember:
@@ -154,7 +161,14 @@ func (m *naive) applyKey(c KeyCommand, e **Event) (Code, string) {
 		case exists && old.Dir:
 			return 102, c.Path
 		}
-		n := Node{Path: c.Path, Value: c.Value, Dir: c.Dir, Deadline: m.deadline(c), Created: m.index + 1, Modified: m.index + 1}
+		n := Node{
+			Path:     c.Path,
+			Value:    c.Value,
+			Dir:      c.Dir,
+			Deadline: m.deadline(c),
+			Created:  m.index + 1,
+			Modified: m.index + 1,
+		}
 		if c.Refresh && c.Op == OpSet {
 			n.Value = old.Value
 		}
@@ -210,7 +224,12 @@ func (m *naive) applyToExisting(c KeyCommand, old Node, e **Event) (Code, string
 			return 101, strings.TrimSpace(cause)
 		}
 	}
-	action := map[Op]Action{OpUpdate: ActionUpdate, OpCompareAndSwap: ActionCompareAndSwap, OpDelete: ActionDelete, OpCompareAndDelete: ActionCompareAndDelete}[c.Op]
+	action := map[Op]Action{
+		OpUpdate:           ActionUpdate,
+		OpCompareAndSwap:   ActionCompareAndSwap,
+		OpDelete:           ActionDelete,
+		OpCompareAndDelete: ActionCompareAndDelete,
+	}[c.Op]
 	if c.Op == OpDelete || c.Op == OpCompareAndDelete {
 		*e = m.takeAway(action, old)
 		return 0, ""
@@ -234,7 +253,11 @@ func (m *naive) takeAway(a Action, old Node) *Event {
 			delete(m.nodes, p)
 		}
 	}
-	return &Event{Action: a, Prev: &old, Node: &Node{Path: old.Path, Dir: old.Dir, Created: old.Created, Modified: m.index + 1}}
+	return &Event{
+		Action: a,
+		Prev:   &old,
+		Node:   &Node{Path: old.Path, Dir: old.Dir, Created: old.Created, Modified: m.index + 1},
+	}
 }
 
 func (m *naive) makeParents(path string) {
@@ -307,7 +330,8 @@ func watched(e *Event, path string, recursive bool) bool {
 		return false
 	}
 	names := func(p string) []string { return strings.FieldsFunc(p, func(r rune) bool { return r == '/' }) }
-	at, w := names(e.Node.Path), names(path)
+	at := names(e.Node.Path)
+	w := names(path)
 	within := func(a, b []string) bool { return len(a) <= len(b) && slices.Equal(a, b[:len(a)]) }
 	switch {
 	case slices.Equal(at, w):

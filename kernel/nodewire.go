@@ -69,9 +69,11 @@ func (r *reader) node() *Node {
 		r.fail("flags of a node")
 	}
 	n := &Node{Dir: flags&nodeDir != 0, Path: r.string(MaxPathBytes, true), Value: r.string(MaxValueBytes, true)}
-	n.Created, n.Modified = StoreIndex(r.uvarint()), StoreIndex(r.uvarint())
+	n.Created = StoreIndex(r.uvarint())
+	n.Modified = StoreIndex(r.uvarint())
 	if flags&nodeDeadline != 0 {
-		if n.Deadline = r.time(maxDeadline); n.Deadline == 0 {
+		n.Deadline = r.time(maxDeadline)
+		if n.Deadline == 0 {
 			r.fail("deadline of a node")
 		}
 	}

@@ -16,7 +16,8 @@ func TestNodes(t *testing.T) {
 	var want []Node
 	var b []byte
 	l.s.View().Descendants("/", func(n *Node) bool {
-		want, b = append(want, *n), AppendNode(b, n)
+		want = append(want, *n)
+		b = AppendNode(b, n)
 		return true
 	})
 	var got []Node

@@ -12,9 +12,17 @@ type LogPreview struct {
 
 // LogPreview returns a preview that starts from the current state.
 func (s *State) LogPreview() *LogPreview {
-	p := &LogPreview{s: State{cluster: s.cluster, version: s.version, access: s.access, eventHistory: newEventHistory(Settings{HistoryEvents: 1}, 1)}}
+	p := &LogPreview{
+		s: State{
+			cluster:      s.cluster,
+			version:      s.version,
+			access:       s.access,
+			eventHistory: newEventHistory(Settings{HistoryEvents: 1}, 1),
+		},
+	}
 	if s.staging != nil {
-		p.restore, p.staged = s.staging.id, s.staging.access
+		p.restore = s.staging.id
+		p.staged = s.staging.access
 	}
 	return p
 }
@@ -38,7 +46,8 @@ func (p *LogPreview) Read(entry []byte) error {
 			// Assume that the restore succeeds. If it fails, the preview may require credentials until the entry is
 			// applied.
 			if c.Swap.Table == "" && p.staged != nil && c.RestoreID == p.restore {
-				p.s.access, p.staged = p.s.access.succeededBy(*p.staged), nil
+				p.s.access = p.s.access.succeededBy(*p.staged)
+				p.staged = nil
 			}
 		}
 	}
@@ -51,7 +60,8 @@ func (p *LogPreview) stage(c *StageChunk) {
 	if c.Number != 1 {
 		return
 	}
-	p.restore, p.staged = c.RestoreID, nil
+	p.restore = c.RestoreID
+	p.staged = nil
 	chunk := reader{b: []byte(c.Records)}
 	record := reader{b: chunk.bytes(MaxChunkBytes)}
 	if record.byte() != recordAccess {

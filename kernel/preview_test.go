@@ -29,15 +29,28 @@ func restoredAccess(t *testing.T) []Command {
 func TestLogPreview(t *testing.T) {
 	l := newLeader(t)
 	member := func(id uint64, name string) Member {
-		return Member{ID: id, Name: name, PeerURLs: []string{"http://" + name + ":2380"}, ClientURLs: []string{"http://" + name + ":2379"}}
+		return Member{
+			ID:         id,
+			Name:       name,
+			PeerURLs:   []string{"http://" + name + ":2380"},
+			ClientURLs: []string{"http://" + name + ":2379"},
+		}
 	}
 	l.must(&AddMember{Member: member(1, "a")})
 	l.must(&AddMember{Member: member(2, "b")})
 	l.must(&RemoveMember{ID: member(2, "b").ID})
-	before, preview := l.s.Members(), l.s.LogPreview()
+	before := l.s.Members()
+	preview := l.s.LogPreview()
 	for _, list := range [][]Command{
 		{&AddMember{Member: member(3, "c")}, &KeyCommand{Op: OpSet, Path: "/k", Value: "v"}, &AddMember{Member: member(2, "b")}},
-		{&PublishMember{ID: member(1, "renamed").ID, Name: member(1, "renamed").Name, ClientURLs: member(1, "renamed").ClientURLs}, &SetClusterVersion{Version: "3.4.0"}},
+		{
+			&PublishMember{
+				ID:         member(1, "renamed").ID,
+				Name:       member(1, "renamed").Name,
+				ClientURLs: member(1, "renamed").ClientURLs,
+			},
+			&SetClusterVersion{Version: "3.4.0"},
+		},
 		{&SetHistoryEvents{Events: 7}, &UpdateMember{ID: member(3, "moved").ID, PeerURLs: member(3, "moved").PeerURLs}, &Expire{}},
 		{someAccess().Replace()},
 		restoredAccess(t),

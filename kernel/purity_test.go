@@ -27,7 +27,8 @@ import (
 var allowedImports = []string{
 	"cmp", "crypto/sha256", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/crc32", "io", "iter", "math/bits",
 	"slices", "sort", "strconv", "strings", "unsafe",
-	"github.com/cespare/xxhash/v2", "github.com/tidwall/btree", "holdfast/kernel/lease", "holdfast/kernel/mvcc", "holdfast/kernel/sorted",
+	"github.com/cespare/xxhash/v2", "github.com/tidwall/btree", "holdfast/kernel/lease", "holdfast/kernel/mvcc",
+	"holdfast/kernel/sorted",
 }
 
 // TestPurity checks the sources of the kernel and its subpackages.
@@ -75,7 +76,11 @@ func TestImpuritiesFindsPlanted(t *testing.T) {
 		{"a select", `func f() { select {} }`, "select"},
 		{"a range over a map", `func f(m map[int]int) { for range m {} }`, "range over a map"},
 		{"a range over a map's copy", `func f() { m := map[string]bool{}; for k := range m { _ = k } }`, "range over a map"},
-		{"a range over a named map", `type set map[int]bool; type other = set; func f(m other) { for k, v := range m { _, _ = k, v } }`, "range over a map"},
+		{
+			"a range over a named map",
+			`type set map[int]bool; type other = set; func f(m other) { for k, v := range m { _, _ = k, v } }`,
+			"range over a map",
+		},
 		{"a range over a field", `type s struct { m map[int]int }; func f(x *s) { for range x.m {} }`, "range over a map"},
 		{"a range over a generic map", `func f[M ~map[int]int](m M) { for range m {} }`, "range over a map"},
 		{"a map's keys", `import "maps"; var x = maps.Keys(map[int]int{})`, "imports maps"},
@@ -168,7 +173,10 @@ func overMap(t types.Type) bool {
 // newImports returns an importer for the packages that the kernel and the planted faults
 // import. It reads the compiler's export data.
 func newImports(t *testing.T) types.ImporterFrom {
-	args := []string{"list", "-export", "-f", "{{.ImportPath}}={{.Export}}", "--", "maps", "time", "os", "net", "math/rand", "crypto/rand", "sync", "sync/atomic", "log", "runtime"}
+	args := []string{
+		"list", "-export", "-f", "{{.ImportPath}}={{.Export}}", "--", "maps", "time", "os", "net", "math/rand",
+		"crypto/rand", "sync", "sync/atomic", "log", "runtime",
+	}
 	var stderr bytes.Buffer
 	cmd := exec.Command("go", append(args, allowedImports...)...)
 	cmd.Stderr = &stderr

@@ -5,9 +5,9 @@ import (
 )
 
 // The quota limits the size of the store. The size estimates memory use, but depends only on the replicated state, so
-// that all members reject the same commands. It covers keys, directories, leases, secrets, users, roles and tokens. The nodes
-// that a restore stages are limited to the quota separately, because they replace others. Members, labels and restore
-// jobs have small limits of their own and do not count, so that a full cluster can still be operated.
+// that all members reject the same commands. It covers keys, directories, leases, secrets, users, roles and tokens. The
+// nodes that a restore stages are limited to the quota separately, because they replace others. Members, labels and
+// restore jobs have small limits of their own and do not count, so that a full cluster can still be operated.
 const (
 	// DefaultQuotaBytes is the default quota, as in etcd.
 	DefaultQuotaBytes = 2 << 30
@@ -35,7 +35,10 @@ func (u Usage) Check(growth int64) *Error {
 	if growth <= 0 || u.Quota == 0 || u.Size+growth <= u.Quota {
 		return nil
 	}
-	return &Error{Code: CodeQuotaExceeded, Cause: fmt.Sprintf("the store would grow to %d bytes, and its quota is %d bytes", u.Size+growth, u.Quota)}
+	return &Error{
+		Code:  CodeQuotaExceeded,
+		Cause: fmt.Sprintf("the store would grow to %d bytes, and its quota is %d bytes", u.Size+growth, u.Quota),
+	}
 }
 
 func itemSize(name, value string) int64 { return int64(ItemOverheadBytes + len(name) + len(value)) }

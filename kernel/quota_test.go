@@ -46,7 +46,13 @@ func TestQuotaRejectsOnlyGrowth(t *testing.T) {
 		assert.Equal(t, full.s.Snapshot().StateHash(), l.s.Snapshot().StateHash())
 	}
 	for _, c := range []Command{
-		withTTL(set("/d/k", "equal"), 9), set("/d/k", ""), mkdir("/d/k"), remove("/d/k"), sealed("s", "equal"), &SetQuota{Bytes: 1 << 20}, &SetLabel{Member: 1, Name: "rack", Value: "a"},
+		withTTL(set("/d/k", "equal"), 9),
+		set("/d/k", ""),
+		mkdir("/d/k"),
+		remove("/d/k"),
+		sealed("s", "equal"),
+		&SetQuota{Bytes: 1 << 20},
+		&SetLabel{Member: 1, Name: "rack", Value: "a"},
 		withTTL(&KeyCommand{Op: OpSet, Path: "/d/k", Refresh: true}, 9),
 		withTTL(&KeyCommand{Op: OpUpdate, Path: "/d", Dir: true}, 9),
 		withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/d/k", Refresh: true, PrevValue: "value"}, 9),
@@ -68,7 +74,7 @@ func TestQuotaBoundary(t *testing.T) {
 	l := leaderWithQuota(t, nodes+1000)
 	assert.NotNil(t, l.do(set("/a/b/c", strings.Repeat("v", 1001))).Err)
 	l.must(withTTL(set("/a/b/c", strings.Repeat("v", 1000)), 1))
-	assert.Equal(t, Usage{nodes + 1000, nodes + 1000}, l.s.View().Usage)
+	assert.Equal(t, Usage{Size: nodes + 1000, Quota: nodes + 1000}, l.s.View().Usage)
 	assert.NotNil(t, l.do(set("/x", "")).Err)
 	l.expire(2 * Second)
 	l.must(set("/x", ""))
@@ -130,5 +136,5 @@ func TestRestoreRespectsQuota(t *testing.T) {
 
 	require.NoError(t, restoreTable(l, "a"), "what is replaced does not count")
 	require.NoError(t, restoreStore(l, 2))
-	assert.Equal(t, Usage{int64(2 * (ItemOverheadBytes + len("/k0") + len(value))), 2500}, l.s.Usage())
+	assert.Equal(t, Usage{Size: int64(2 * (ItemOverheadBytes + len("/k0") + len(value))), Quota: 2500}, l.s.Usage())
 }

@@ -34,9 +34,9 @@ func clockIndex(unixMicro int64) StoreIndex {
 // issued any number of indices after index, and clients hold them as watch positions and fencing tokens.
 //
 // savedAt is the wall time of the state and now the current one, in Unix microseconds. The result is at least
-// index + 10^8, and at least 50,000 times the seconds since the start of 2026. If index is ahead of the clock, the result
-// still grows at that rate, for about two days. Clusters that continue from the same state at different times then share
-// no indices, unless they apply more than 50,000 writes a second on average.
+// index + 10^8, and at least 50,000 times the seconds since the start of 2026. If index is ahead of the clock, the
+// result still grows at that rate, for about two days. Clusters that continue from the same state at different times
+// then share no indices, unless they apply more than 50,000 writes a second on average.
 func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
 	current := clockIndex(now)
 	age := current - min(clockIndex(savedAt), current)
@@ -46,14 +46,18 @@ func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
 // Copy returns an independent copy of the state, with Stats reset. Nodes are shared copy-on-write.
 func (s *State) Copy() *State {
 	c := *s
-	c.tree, c.deadlines, c.v3 = s.tree.copy(), s.deadlines.Copy(), s.v3.copy()
+	c.tree = s.tree.copy()
+	c.deadlines = s.deadlines.Copy()
+	c.v3 = s.v3.copy()
 	c.logins = s.logins.copy()
 	history := *s.eventHistory
 	history.events = slices.Clone(history.events)
 	c.eventHistory = &history
 	if s.staging != nil {
 		st := *s.staging
-		st.tree, st.deadlines, st.v3 = st.tree.copy(), st.deadlines.Copy(), st.v3.copy()
+		st.tree = st.tree.copy()
+		st.deadlines = st.deadlines.Copy()
+		st.v3 = st.v3.copy()
 		st.secrets = slices.Clip(st.secrets)
 		c.staging = &st
 	}
@@ -62,9 +66,9 @@ func (s *State) Copy() *State {
 }
 
 // KeepOnlyMember turns the state into that of a new single-member cluster, for disaster recovery. It removes all
-// members but self, adding or promoting self if necessary, and sets a new lineage so that the logs of the lost members are rejected.
-// Keys and leases are kept. The store index and the v3 revision continue at their [SuccessorIndex] for now (Unix
-// microseconds), and both histories are cleared.
+// members but self, adding or promoting self if necessary, and sets a new lineage so that the logs of the lost members
+// are rejected. Keys and leases are kept. The store index and the v3 revision continue at their [SuccessorIndex] for
+// now (Unix microseconds), and both histories are cleared.
 //
 // self must not be a removed member. The result is the start of a new log, which continues after index.
 func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now int64) {
@@ -77,7 +81,9 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 		s.cluster.add(self)
 	}
 	s.cluster.update(self.ID, func(m *Member) { m.Learner = false })
-	s.level, s.lineage, s.staging = BuildFeatureLevel, lineage, nil
+	s.level = BuildFeatureLevel
+	s.lineage = lineage
+	s.staging = nil
 	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
 	s.eventHistory = newEventHistory(s.settings, s.index+1)
 	s.v3.Keys.ResetHistory(int64(SuccessorIndex(StoreIndex(s.v3.Keys.Revision()), s.clock.unixMicro(), now)))

@@ -25,7 +25,13 @@ func TestCopy(t *testing.T) {
 	l.must(&RemoveMember{ID: 2})
 	require.Equal(t, after, snapshotBytes(t, other.s))
 
-	again := &leader{t: t, s: restored(t, before), index: other.index - LogIndex(len(commands)), session: l.session, elapsed: 0}
+	again := &leader{
+		t:       t,
+		s:       restored(t, before),
+		index:   other.index - LogIndex(len(commands)),
+		session: l.session,
+		elapsed: 0,
+	}
 	again.elapsed = other.elapsed - Time(len(commands))*4*Second
 	apply(again)
 	require.Equal(t, after, snapshotBytes(t, again.s))
@@ -35,7 +41,8 @@ func TestCopy(t *testing.T) {
 // clients had stored is there. The result can be saved and restored.
 func TestKeepOnlyMember(t *testing.T) {
 	l := settled(t)
-	nodes, index := l.s.Snapshot().StateHash(), l.s.Index()
+	nodes := l.s.Snapshot().StateHash()
+	index := l.s.Index()
 	l.s.KeepOnlyMember(Member{ID: 9}, Lineage{8}, l.index+1, someMicros)
 	s := restored(t, snapshotBytes(t, l.s))
 	require.Equal(t, nodes, s.Snapshot().StateHash())
@@ -73,7 +80,8 @@ func TestSuccessorIndex(t *testing.T) {
 		require.GreaterOrEqual(t, next, clockIndex(c.now), name)
 		require.Less(t, next, StoreIndex(1e14), name)
 		if c.now == someMicros && c.savedAt > 0 {
-			require.Equal(t, next+60*50_000, SuccessorIndex(c.index, c.savedAt, c.now+minute), "%s, restored again later", name)
+			require.Equal(t, next+60*50_000, SuccessorIndex(c.index, c.savedAt, c.now+minute),
+				"%s, restored again later", name)
 		}
 	}
 }

@@ -14,7 +14,8 @@ func Restore(r io.Reader) (*State, error) {
 	if err := l.read(r); err != nil {
 		return nil, fmt.Errorf("restore snapshot: %w", err)
 	}
-	l.s.tree, l.s.v3 = l.tree.tree, l.v3.finish()
+	l.s.tree = l.tree.tree
+	l.s.v3 = l.v3.finish()
 	l.s.updateOtherSize()
 	return l.s, nil
 }
@@ -61,7 +62,8 @@ func (l *loader) read(r io.Reader) error {
 func (l *loader) load(rec []byte) error {
 	r := &reader{b: rec}
 	kind := r.byte()
-	position, last := strings.IndexByte(recordOrder, kind), strings.IndexByte(recordOrder, l.last)
+	position := strings.IndexByte(recordOrder, kind)
+	last := strings.IndexByte(recordOrder, l.last)
 	repeated := kind == l.last && strings.IndexByte(singleRecords, kind) >= 0
 	if position < 0 || position < last || repeated || l.last == 0 && kind != recordState {
 		return fmt.Errorf("record %q out of place: %w", kind, ErrMalformed)
@@ -110,7 +112,8 @@ func (l *loader) load(rec []byte) error {
 	if l.info != nil {
 		l.info.add(kind, rec)
 	}
-	if l.visit != nil && (kind == recordAccess || kind == recordSecret || kind == recordNode || kind == recordV3 && !isV3Change(rec)) {
+	if l.visit != nil &&
+		(kind == recordAccess || kind == recordSecret || kind == recordNode || kind == recordV3 && !isV3Change(rec)) {
 		return l.visit(rec)
 	}
 	return nil
@@ -127,7 +130,8 @@ func (l *loader) state(r *reader) {
 	s.clock.wall = r.varint()
 	size := r.uvarint()
 	s.cluster.lastUID = r.uvarint()
-	quota, level := r.uvarint(), r.uvarint()
+	quota := r.uvarint()
+	level := r.uvarint()
 	r.read(s.lineage[:])
 	s.version = r.string(MaxNameBytes, true)
 	switch {
@@ -140,7 +144,8 @@ func (l *loader) state(r *reader) {
 	case size < MinHistoryEvents || size > MaxHistoryEvents:
 		r.fail("capacity of the event history")
 	}
-	s.level, s.settings = int(level), Settings{HistoryEvents: int(size), QuotaBytes: int64(quota)}
+	s.level = int(level)
+	s.settings = Settings{HistoryEvents: int(size), QuotaBytes: int64(quota)}
 	s.eventHistory = newEventHistory(s.settings, s.index+1)
 }
 
@@ -209,7 +214,8 @@ func (l *loader) event(r *reader) {
 
 func (l *loader) end(r *reader) {
 	s := l.s
-	want := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets), len(s.cluster.labels), l.v3Records, s.access.Revision)
+	want := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets),
+		len(s.cluster.labels), l.v3Records, s.access.Revision)
 	if !slices.Equal(r.b, want[1:]) {
 		r.fail("counts differ")
 	}

@@ -87,17 +87,19 @@ func (c *codec) job(id *string, revision *uint64, step *RestoreStep, textLimit i
 
 func (a *AdvanceJob) apply(s *State) Result {
 	j, step := s.job, a.Step
-	next := RestoreJob{a.JobID, a.Revision + 1, step}
+	next := RestoreJob{ID: a.JobID, Revision: a.Revision + 1, RestoreStep: step}
 	next.AnyRevision = false
 	switch {
 	case j != nil && j.ID == a.JobID:
-		if (j.Revision == next.Revision || step.AnyRevision) && j.Member == step.Member && j.Ended == step.Ended && strings.HasSuffix(j.Text, step.Text) {
+		if (j.Revision == next.Revision || step.AnyRevision) && j.Member == step.Member && j.Ended == step.Ended &&
+			strings.HasSuffix(j.Text, step.Text) {
 			return Result{} // a retry
 		}
 		if j.Ended || j.Revision != a.Revision && !step.AnyRevision {
 			return reject(CodeRestoreEnded, a.JobID)
 		}
-		next.Revision, next.Text = j.Revision+1, j.Text+step.Text
+		next.Revision = j.Revision + 1
+		next.Text = j.Text + step.Text
 	case j.Running():
 		return reject(CodeRestoreRunning, j.ID)
 	case s.staging != nil:
@@ -108,7 +110,8 @@ func (a *AdvanceJob) apply(s *State) Result {
 	if len(next.Text) > MaxRestoreJobBytes {
 		return reject(CodeInvalidField, "the text of a restore is longer than "+strconv.Itoa(MaxRestoreJobBytes)+" bytes")
 	}
-	s.job, s.staging = &next, nil
+	s.job = &next
+	s.staging = nil
 	return Result{}
 }
 
@@ -123,9 +126,11 @@ func (j *RestoreJob) appendJob(b []byte) []byte {
 }
 
 func (l *loader) job(r *reader) {
-	c, j := codec{reader: *r, decoding: true}, new(RestoreJob)
+	c := codec{reader: *r, decoding: true}
+	j := new(RestoreJob)
 	c.job(&j.ID, &j.Revision, &j.RestoreStep, len(r.b))
-	*r, l.s.job = c.reader, j
+	*r = c.reader
+	l.s.job = j
 	if j.Revision == 0 || len(j.Text) > MaxRestoreJobBytes {
 		r.fail("a job")
 	}

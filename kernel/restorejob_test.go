@@ -26,7 +26,9 @@ func TestRestoreJob(t *testing.T) {
 	first := &RestoreJob{ID: "j"}
 	for range 2 { // its outcome may be unknown
 		require.Nil(t, step(first, RestoreStep{Member: 1, Anywhere: true, Text: "a"}))
-		assert.Equal(t, &RestoreJob{"j", 1, RestoreStep{Member: 1, Anywhere: true, Text: "a"}}, l.s.View().Job)
+		assert.Equal(t,
+			&RestoreJob{ID: "j", Revision: 1, RestoreStep: RestoreStep{Member: 1, Anywhere: true, Text: "a"}},
+			l.s.View().Job)
 	}
 	refused(CodeRestoreRunning, "j", step(&RestoreJob{ID: "other"}, RestoreStep{}))
 	refused(CodeRestoreRunning, "j", stage("a snapshot"))
@@ -45,10 +47,15 @@ func TestRestoreJob(t *testing.T) {
 	whole := snapshotBytes(t, l.s)
 	l.s = restored(t, whole)
 	assert.Equal(t, whole, snapshotBytes(t, l.s))
-	require.Nil(t, l.do(&CommitRestore{RestoreID: now.RestoreID(0), Swap: Swap{Table: RootTable, Chunks: 1, Sum: nextSum([32]byte{}, []byte(node))}}).Err)
+	require.Nil(t,
+		l.do(&CommitRestore{
+			RestoreID: now.RestoreID(0),
+			Swap:      Swap{Table: RootTable, Chunks: 1, Sum: nextSum([32]byte{}, []byte(node))},
+		}).Err)
 	assert.True(t, now.IsTable(l.s.View().Restored, 0))
 	assert.False(t, now.IsTable(l.s.View().Restored, 1))
-	full, long := &leader{t: t, s: l.s.Copy(), index: l.index}, RestoreStep{Text: strings.Repeat("x", maxRestoreStepBytes)}
+	full := &leader{t: t, s: l.s.Copy(), index: l.index}
+	long := RestoreStep{Text: strings.Repeat("x", maxRestoreStepBytes)}
 	full.must(now.Next(long))
 	refused(CodeInvalidField, "longer than", full.do(full.s.Job().Next(long)).Err)
 	require.Nil(t, step(now, RestoreStep{Member: 2, Ended: true, Text: "b"}))

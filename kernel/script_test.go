@@ -15,7 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var rewrite = flag.Bool("rewrite", false, "regenerate the expected output in testdata/scripts and testdata/format.txt; commit only changes that you can explain")
+var rewrite = flag.Bool("rewrite", false,
+	"regenerate the expected output in testdata/scripts and testdata/format.txt; commit only changes that you can explain")
 
 // TestScripts runs testdata/scripts/*.txt. A line is a command, a comment (#), empty, or, if
 // indented, the expected output of the command above it. Blanks separate the words of a
@@ -146,7 +147,8 @@ func (p *player) run(verb string, w *words) {
 		p.replay(w)
 	case "members":
 		for _, m := range s.Members() {
-			p.print("%x uid=%d name=%s peers=%s clients=%s", m.ID, m.UID, m.Name, strings.Join(m.PeerURLs, ","), strings.Join(m.ClientURLs, ","))
+			p.print("%x uid=%d name=%s peers=%s clients=%s",
+				m.ID, m.UID, m.Name, strings.Join(m.PeerURLs, ","), strings.Join(m.ClientURLs, ","))
 		}
 	case "snapshot":
 		p.snapshot = snapshotBytes(p.t, s)
@@ -154,9 +156,11 @@ func (p *player) run(verb string, w *words) {
 	case "restore":
 		p.l.s = restored(p.t, p.snapshot)
 		p.l.index = p.l.s.AppliedIndex()
-		p.print("log index %d, store index %d, same bytes: %t", p.l.index, p.l.s.Index(), bytes.Equal(p.snapshot, snapshotBytes(p.t, p.l.s)))
+		p.print("log index %d, store index %d, same bytes: %t",
+			p.l.index, p.l.s.Index(), bytes.Equal(p.snapshot, snapshotBytes(p.t, p.l.s)))
 	case "hash":
-		p.print("log index %d, store index %d, history %016x, state %.16s", s.AppliedIndex(), s.Index(), s.HistoryHash(), s.Snapshot().StateHash())
+		p.print("log index %d, store index %d, history %016x, state %.16s",
+			s.AppliedIndex(), s.Index(), s.HistoryHash(), s.Snapshot().StateHash())
 	default:
 		p.fail("no such verb")
 	}
@@ -169,10 +173,16 @@ func (p *player) command(verb string, w *words) (Command, bool) {
 		"delete": OpDelete, "cad": OpCompareAndDelete,
 	}
 	op, ok := ops[verb]
-	c := &KeyCommand{Op: op, Dir: w.flags["dir"], Recursive: w.flags["recursive"], Refresh: w.flags["refresh"], PrevValue: w.named["prev"]}
+	c := &KeyCommand{
+		Op:        op,
+		Dir:       w.flags["dir"],
+		Recursive: w.flags["recursive"],
+		Refresh:   w.flags["refresh"],
+		PrevValue: w.named["prev"],
+	}
 	switch verb {
 	case "version":
-		return &SetClusterVersion{p.arg(w, 0)}, true
+		return &SetClusterVersion{Version: p.arg(w, 0)}, true
 	case "expire":
 		return &Expire{}, true
 	case "history-events":
@@ -187,7 +197,8 @@ func (p *player) command(verb string, w *words) (Command, bool) {
 		}
 	}
 	if ttl, ok := w.named["ttl"]; ok {
-		c.HasTTL, c.TTLSeconds = true, p.number(ttl)
+		c.HasTTL = true
+		c.TTLSeconds = p.number(ttl)
 	}
 	if index, ok := w.named["index"]; ok {
 		c.PrevIndex = StoreIndex(p.number(index))
@@ -196,12 +207,22 @@ func (p *player) command(verb string, w *words) (Command, bool) {
 }
 
 func (p *player) member(w *words) Command {
-	ops := map[string]opcode{"add": opAddMember, "attributes": opPublishMember, "update": opUpdateMember, "remove": opRemoveMember}
+	ops := map[string]opcode{
+		"add":        opAddMember,
+		"attributes": opPublishMember,
+		"update":     opUpdateMember,
+		"remove":     opRemoveMember,
+	}
 	urls := func(name string) []string {
 		return strings.FieldsFunc(w.named[name], func(r rune) bool { return r == ',' })
 	}
 	id := p.number("0x" + p.arg(w, 1))
-	return memberCommand(ops[p.arg(w, 0)], Member{ID: id, Name: w.named["name"], PeerURLs: urls("peers"), ClientURLs: urls("clients")})
+	return memberCommand(ops[p.arg(w, 0)], Member{
+		ID:         id,
+		Name:       w.named["name"],
+		PeerURLs:   urls("peers"),
+		ClientURLs: urls("clients"),
+	})
 }
 
 func (p *player) apply(c Command) {

@@ -44,7 +44,7 @@ func (w *SetSecret) fields(c *codec) {
 }
 
 func (w *SetSecret) apply(s *State) Result {
-	next := upsert(s.secrets, Secret{w.Name, w.Sealed}, w.Name, compareSecret)
+	next := upsert(s.secrets, Secret{Name: w.Name, Sealed: w.Sealed}, w.Name, compareSecret)
 	if failure := s.Usage().Check(secretsSize(next) - secretsSize(s.secrets)); failure != nil {
 		return Result{Err: failure}
 	}
@@ -96,7 +96,7 @@ func appendSecret(b []byte, s *Secret) []byte {
 
 // nextSecret reads a secret and appends it to list, which must remain sorted by name.
 func (r *reader) nextSecret(list []Secret) []Secret {
-	s := Secret{r.string(MaxNameBytes, true), r.string(MaxSecretBytes, true)}
+	s := Secret{Name: r.string(MaxNameBytes, true), Sealed: r.string(MaxSecretBytes, true)}
 	if !ValidSecretName(s.Name) || s.Sealed == "" || len(list) >= MaxSecrets {
 		r.fail("a secret")
 		return list

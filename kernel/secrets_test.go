@@ -23,17 +23,19 @@ func TestSecrets(t *testing.T) {
 	for _, name := range []string{"b", "a", "c", "a"} {
 		assert.Equal(t, Result{}, l.do(sealed(name, name+"1")))
 	}
-	before, hash := l.s.View(), l.s.Snapshot().StateHash()
+	before := l.s.View()
+	hash := l.s.Snapshot().StateHash()
 	l.must(sealed("b", "b2"))
 	l.must(&DeleteSecret{Name: "a"})
-	assert.Equal(t, []Secret{{"a", "a1"}, {"b", "b1"}, {"c", "c1"}}, before.Secrets)
+	assert.Equal(t, []Secret{{Name: "a", Sealed: "a1"}, {Name: "b", Sealed: "b1"}, {Name: "c", Sealed: "c1"}},
+		before.Secrets)
 	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s)), l.s.Copy()} {
 		v := s.View()
-		assert.Equal(t, []Secret{{"b", "b2"}, {"c", "c1"}}, v.Secrets)
+		assert.Equal(t, []Secret{{Name: "b", Sealed: "b2"}, {Name: "c", Sealed: "c1"}}, v.Secrets)
 		_, exists := v.Secret("a")
 		assert.False(t, exists)
 		b, _ := v.Secret("b")
-		assert.Equal(t, Secret{"b", "b2"}, b)
+		assert.Equal(t, Secret{Name: "b", Sealed: "b2"}, b)
 		assert.Equal(t, StoreIndex(1), v.Index)
 	}
 	assert.NotEqual(t, hash, l.s.Snapshot().StateHash())

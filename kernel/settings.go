@@ -49,7 +49,8 @@ func (h *SetHistoryEvents) fields(c *codec) {
 
 func (h *SetHistoryEvents) apply(s *State) Result {
 	if h.Events < MinHistoryEvents || h.Events > MaxHistoryEvents {
-		return reject(CodeInvalidField, fmt.Sprintf("%s: %d to %d", SettingHistoryEvents, MinHistoryEvents, MaxHistoryEvents))
+		return reject(CodeInvalidField,
+			fmt.Sprintf("%s: %d to %d", SettingHistoryEvents, MinHistoryEvents, MaxHistoryEvents))
 	}
 	s.settings.HistoryEvents = h.Events
 	s.eventHistory.resize(s.settings)

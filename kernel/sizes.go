@@ -27,10 +27,22 @@ type Sizes struct {
 func (s *State) Sizes() Sizes {
 	history := s.v3.Keys.History()
 	return Sizes{
-		V3Keys: s.v3.Keys.Len(), Leases: s.v3.Leases.Len(), Revision: history.Revision, Compacted: history.Compacted,
-		V3HistoryBytes: history.Size(), V3HistoryBytesLimit: s.settings.v3HistoryBytes(),
-		Nodes: s.tree.nodes.Len(), Deadlines: s.deadlines.Len(), Index: s.index,
-		Events: len(s.eventHistory.events), EventsLimit: s.eventHistory.size, Members: len(s.cluster.members), Secrets: len(s.secrets),
-		AccessBytes: len(s.access.append(nil)), HistoryBytes: s.eventHistory.bytes, HistoryBytesLimit: s.eventHistory.maxBytes, Usage: s.Usage(),
+		V3Keys:              s.v3.Keys.Len(),
+		Leases:              s.v3.Leases.Len(),
+		Revision:            history.Revision,
+		Compacted:           history.Compacted,
+		V3HistoryBytes:      history.Size(),
+		V3HistoryBytesLimit: s.settings.v3HistoryBytes(),
+		Nodes:               s.tree.nodes.Len(),
+		Deadlines:           s.deadlines.Len(),
+		Index:               s.index,
+		Events:              len(s.eventHistory.events),
+		EventsLimit:         s.eventHistory.size,
+		Members:             len(s.cluster.members),
+		Secrets:             len(s.secrets),
+		AccessBytes:         len(s.access.append(nil)),
+		HistoryBytes:        s.eventHistory.bytes,
+		HistoryBytesLimit:   s.eventHistory.maxBytes,
+		Usage:               s.Usage(),
 	}
 }

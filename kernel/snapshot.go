@@ -83,12 +83,26 @@ type Snapshot struct {
 // event history.
 func (s *State) Snapshot() *Snapshot {
 	sn := &Snapshot{
-		tree: s.tree.copy(), events: s.eventHistory.list(), members: s.cluster.members, removed: s.cluster.removed, labels: s.cluster.labels, secrets: s.secrets, access: s.access,
-		head: s.appendStateRecord(nil), appliedIndex: s.appliedIndex, index: s.index, settings: s.settings,
-		job: s.job.appendJob(nil), restore: appendRestore(nil, &s.swapped, s.staging), v3: s.v3.view(), logins: s.Logins(),
+		tree:         s.tree.copy(),
+		events:       s.eventHistory.list(),
+		members:      s.cluster.members,
+		removed:      s.cluster.removed,
+		labels:       s.cluster.labels,
+		secrets:      s.secrets,
+		access:       s.access,
+		head:         s.appendStateRecord(nil),
+		appliedIndex: s.appliedIndex,
+		index:        s.index,
+		settings:     s.settings,
+		job:          s.job.appendJob(nil),
+		restore:      appendRestore(nil, &s.swapped, s.staging),
+		v3:           s.v3.view(),
+		logins:       s.Logins(),
 	}
 	if s.staging != nil {
-		sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = s.staging.tree.copy(), s.staging.secrets, s.staging.access
+		sn.stagedNodes = s.staging.tree.copy()
+		sn.stagedSecrets = s.staging.secrets
+		sn.stagedAccess = s.staging.access
 		sn.stagedV3 = s.staging.v3.view()
 	}
 	return sn
@@ -96,8 +110,13 @@ func (s *State) Snapshot() *Snapshot {
 
 // WithoutRestore drops the restore job, any staged data and the logins, which are meaningless outside this cluster.
 func (sn *Snapshot) WithoutRestore() {
-	sn.job, sn.restore, sn.stagedNodes, sn.stagedSecrets, sn.stagedAccess = nil, nil, tree{}, nil, nil
-	sn.stagedV3, sn.logins = V3{}, &Logins{sorted.NewMap[string, *Login]()}
+	sn.job = nil
+	sn.restore = nil
+	sn.stagedNodes = tree{}
+	sn.stagedSecrets = nil
+	sn.stagedAccess = nil
+	sn.stagedV3 = V3{}
+	sn.logins = &Logins{byToken: sorted.NewMap[string, *Login]()}
 }
 
 // AppliedIndex returns the log index of the last entry that the snapshot includes.
@@ -220,7 +239,8 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 		b = appendLabel(append(b[:0], recordLabel), &sn.labels[i])
 		record(b)
 	}
-	if b = appendAccess(b[:0], recordAccess, sn.access); len(b) > 0 {
+	b = appendAccess(b[:0], recordAccess, sn.access)
+	if len(b) > 0 {
 		record(b)
 	}
 	for _, l := range sn.logins.byToken.Values() {
@@ -268,7 +288,8 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 			v3++
 		}
 	}
-	record(appendEnd(b[:0], len(sn.members), len(sn.removed), nodes, len(sn.events), len(sn.secrets), len(sn.labels), v3, sn.access.Revision))
+	record(appendEnd(b[:0], len(sn.members), len(sn.removed), nodes, len(sn.events), len(sn.secrets), len(sn.labels),
+		v3, sn.access.Revision))
 }
 
 // appendEnd appends the end record, whose counts let a reader detect missing blocks.
@@ -277,7 +298,8 @@ func appendEnd(b []byte, members, removed, nodes, events, secrets, labels, v3 in
 	for _, n := range []int{members, removed, nodes, events, secrets, labels} {
 		b = binary.AppendUvarint(b, uint64(n))
 	}
-	if b = binary.AppendUvarint(b, accessRevision); v3 > 0 {
+	b = binary.AppendUvarint(b, accessRevision)
+	if v3 > 0 {
 		b = binary.AppendUvarint(b, uint64(v3))
 	}
 	return b

@@ -63,7 +63,8 @@ func TestRestoreThenApply(t *testing.T) {
 		for _, x := range []*leader{l, other} {
 			x.advance(4 * Second)
 		}
-		a, b := l.batch(c), other.batch(c)
+		a := l.batch(c)
+		b := other.batch(c)
 		require.Equal(t, a, b, "step %d", step)
 		require.Equal(t, l.s.HistoryHash(), other.s.HistoryHash(), "step %d", step)
 		require.Equal(t, l.s.View().Clock, other.s.View().Clock)
@@ -125,7 +126,8 @@ func TestConcurrentReaders(t *testing.T) {
 			l.do(set(fmt.Sprintf("/d%d/k%d", k%7, k+i), "v"))
 		}
 		l.do(remove(fmt.Sprintf("/d%d/k%d", i%7, i)))
-		view, snapshot := l.s.View(), l.s.Snapshot()
+		view := l.s.View()
+		snapshot := l.s.Snapshot()
 		go func() {
 			if len(paths(view)) != view.Len() {
 				done <- errors.New("a view that lists another number than it has")
@@ -153,7 +155,8 @@ func TestRestoreFindsDamage(t *testing.T) {
 			surveyed, again := InspectSnapshot(bytes.NewReader(bad))
 			require.Error(t, again, "byte %d of %d", i, len(good))
 			require.Nil(t, surveyed)
-			require.True(t, errors.Is(err, ErrMalformed) || i == len(snapshotMagic) && errors.Is(err, ErrNewerVersion), "byte %d: %v", i, err)
+			require.True(t, errors.Is(err, ErrMalformed) || i == len(snapshotMagic) && errors.Is(err, ErrNewerVersion),
+				"byte %d: %v", i, err)
 		}
 		_, err := Restore(bytes.NewReader(good[:i]))
 		require.ErrorIs(t, err, ErrMalformed, "cut at %d", i)
@@ -211,7 +214,8 @@ func splitBlocks(t require.TestingT, snapshot []byte) (head []byte, blocks [][]b
 	for len(rest) > 0 {
 		require.Greater(t, len(rest), blockHeaderBytes)
 		n := blockHeaderBytes + int(binary.BigEndian.Uint32(rest))
-		blocks, rest = append(blocks, rest[:n]), rest[n:]
+		blocks = append(blocks, rest[:n])
+		rest = rest[n:]
 	}
 	return head, blocks
 }
@@ -265,7 +269,9 @@ func TestRestoreInvalidRecords(t *testing.T) {
 	event := func(index StoreIndex) []byte {
 		return AppendEvent([]byte{recordEvent}, &Event{Action: ActionInternal, Index: index})
 	}
-	secret := func(name, value string) []byte { return appendSecret([]byte{recordSecret}, &Secret{name, value}) }
+	secret := func(name, value string) []byte {
+		return appendSecret([]byte{recordSecret}, &Secret{Name: name, Sealed: value})
+	}
 	endWith := func(secrets byte) []byte { return []byte{recordEnd, 0, 0, 0, 0, secrets, 0, 0} }
 	end := func(members, removed, nodes, events byte) []byte {
 		return []byte{recordEnd, members, removed, nodes, events, 0, 0, 0}
@@ -277,7 +283,11 @@ func TestRestoreInvalidRecords(t *testing.T) {
 	}
 	for _, test := range (tests{
 		{"nothing but a state", records(state, end(0, 0, 0, 0))},
-		{"one of each", records(state, member(1, 2), member(2, 1), removed(3), removed(1<<63), key("/a"), key("/b"), event(4), event(5), end(2, 2, 2, 2))},
+		{
+			"one of each",
+			records(state, member(1, 2), member(2, 1), removed(3), removed(1<<63), key("/a"), key("/b"), event(4),
+				event(5), end(2, 2, 2, 2)),
+		},
 		{"secrets", records(state, secret("a", "v"), secret("b", "v"), endWith(2))},
 		{"a full event history", records(state, event(3), event(4), event(5), end(0, 0, 0, 3))},
 	}) {
@@ -297,10 +307,16 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{"a member after a node", records(state, key("/a"), member(1, 1), end(1, 0, 1, 0))},
 		{"a node after an event", records(state, event(5), key("/a"), end(0, 0, 1, 1))},
 		{"a history for 0 events", records(stateOf(func(s *State) { s.settings.HistoryEvents = 0 }), end(0, 0, 0, 0))},
-		{"a history for too many events", records(stateOf(func(s *State) { s.settings.HistoryEvents = MaxHistoryEvents + 1 }), end(0, 0, 0, 0))},
+		{
+			"a history for too many events",
+			records(stateOf(func(s *State) { s.settings.HistoryEvents = MaxHistoryEvents + 1 }), end(0, 0, 0, 0)),
+		},
 		{"a session opened in the future", records(stateOf(func(s *State) { s.clock.base = 1 }), end(0, 0, 0, 0))},
 		{"a time out of range", records(stateOf(func(s *State) { s.clock.now = maxTime + 1 }), end(0, 0, 0, 0))},
-		{"a version too long", records(stateOf(func(s *State) { s.version = strings.Repeat("v", MaxNameBytes+1) }), end(0, 0, 0, 0))},
+		{
+			"a version too long",
+			records(stateOf(func(s *State) { s.version = strings.Repeat("v", MaxNameBytes+1) }), end(0, 0, 0, 0)),
+		},
 		{"member 0", records(state, member(0, 1), end(1, 0, 0, 0))},
 		{"a member without a UID", records(state, member(1, 0), end(1, 0, 0, 0))},
 		{"a UID never given", records(state, member(1, 3), end(1, 0, 0, 0))},
@@ -329,11 +345,17 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{"a node below a key", records(state, key("/a"), key("/a/b"), end(0, 0, 2, 0))},
 		{"nodes out of order", records(state, key("/b"), key("/a"), end(0, 0, 2, 0))},
 		{"a node twice", records(state, key("/a"), key("/a"), end(0, 0, 2, 0))},
-		{"a directory with a value", records(state, node(Node{Path: "/a", Dir: true, Value: "v", Created: 1, Modified: 1}), end(0, 0, 1, 0))},
+		{
+			"a directory with a value",
+			records(state, node(Node{Path: "/a", Dir: true, Value: "v", Created: 1, Modified: 1}), end(0, 0, 1, 0)),
+		},
 		{"a node without indices", records(state, node(Node{Path: "/a"}), end(0, 0, 1, 0))},
 		{"a node changed before it was made", records(state, node(Node{Path: "/a", Created: 2, Modified: 1}), end(0, 0, 1, 0))},
 		{"a node from the future", records(state, node(Node{Path: "/a", Created: 1, Modified: 6}), end(0, 0, 1, 0))},
-		{"a deadline out of range", records(state, node(Node{Path: "/a", Created: 1, Modified: 1, Deadline: maxDeadline + 1}), end(0, 0, 1, 0))},
+		{
+			"a deadline out of range",
+			records(state, node(Node{Path: "/a", Created: 1, Modified: 1, Deadline: maxDeadline + 1}), end(0, 0, 1, 0)),
+		},
 		{"a deadline of none", records(state, []byte{recordNode, nodeDeadline, 2, '/', 'a', 0, 1, 1, 0}, end(0, 0, 1, 0))},
 		{"a node with unknown flags", records(state, []byte{recordNode, nodeFlagsEnd, 2, '/', 'a', 0, 1, 1}, end(0, 0, 1, 0))},
 		{"more events than the capacity", records(state, event(2), event(3), event(4), event(5), end(0, 0, 0, 4))},
@@ -341,7 +363,12 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{"the last event missing", records(state, event(3), event(4), end(0, 0, 0, 2))},
 		{"an event from the future", records(state, event(6), end(0, 0, 0, 1))},
 		{"an event without an index", records(stateOf(func(s *State) { s.index = 0 }), event(0), end(0, 0, 0, 1))},
-		{"an internal event with a node", records(state, AppendEvent([]byte{recordEvent}, &Event{Index: 5, Node: &Node{Path: "/a", Created: 1, Modified: 1}}), end(0, 0, 0, 1))},
+		{
+			"an internal event with a node",
+			records(state,
+				AppendEvent([]byte{recordEvent}, &Event{Index: 5, Node: &Node{Path: "/a", Created: 1, Modified: 1}}),
+				end(0, 0, 0, 1)),
+		},
 		{"a set without a node", records(state, AppendEvent([]byte{recordEvent}, &Event{Action: ActionSet, Index: 5}), end(0, 0, 0, 1))},
 		{"an unknown action", records(state, AppendEvent([]byte{recordEvent}, &Event{Action: actionEnd, Index: 5}), end(0, 0, 0, 1))},
 		{"members counted wrong", records(state, member(1, 1), end(0, 0, 0, 0))},
@@ -461,9 +488,12 @@ func TestEncodedSize(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		l := newLeader(t)
 		for range rapid.IntRange(1, 8).Draw(rt, "keys") {
-			size := rapid.SampledFrom([]int{0, 127, 5000, 16383, snapshotBlockBytes - 40, snapshotBlockBytes, MaxValueBytes}).Draw(rt, "size")
+			size := rapid.SampledFrom([]int{
+				0, 127, 5000, 16383, snapshotBlockBytes - 40, snapshotBlockBytes, MaxValueBytes,
+			}).Draw(rt, "size")
 			size = max(0, min(size+rapid.IntRange(-40, 40).Draw(rt, "off"), MaxValueBytes))
-			c := set(fmt.Sprintf("/d%d/k%d", rapid.IntRange(0, 2).Draw(rt, "dir"), rapid.IntRange(0, 9).Draw(rt, "key")), strings.Repeat("v", size))
+			c := set(fmt.Sprintf("/d%d/k%d",
+				rapid.IntRange(0, 2).Draw(rt, "dir"), rapid.IntRange(0, 9).Draw(rt, "key")), strings.Repeat("v", size))
 			if rapid.Bool().Draw(rt, "ttl") {
 				c = withTTL(c, 1000)
 			}
@@ -492,7 +522,8 @@ func TestInspectSnapshot(t *testing.T) {
 	snapshot := snapshotBytes(t, l.s)
 	found, err := InspectSnapshot(iotest.OneByteReader(bytes.NewReader(snapshot)))
 	require.NoError(t, err)
-	sizes, dirs := l.s.Sizes(), uint64(0)
+	sizes := l.s.Sizes()
+	dirs := uint64(0)
 	l.s.tree.nodes.Scan(func(_ string, n *Node) bool {
 		if n.Dir {
 			dirs++
@@ -526,7 +557,7 @@ func TestInspectSnapshotMemory(t *testing.T) {
 	require.Greater(t, len(snapshot), 40<<20)
 	most := uint64(0)
 	base := heap()
-	_, err := InspectSnapshot(peeked{bytes.NewReader(snapshot), func() { most = max(most, heap()) }})
+	_, err := InspectSnapshot(peeked{Reader: bytes.NewReader(snapshot), seen: func() { most = max(most, heap()) }})
 	require.NoError(t, err)
 	assert.Less(t, most, base+8<<20, "a block of the largest record, and what a string of it holds")
 }

@@ -43,11 +43,12 @@ func (s *Stager) flush() error {
 	return err
 }
 
-// Snapshot stages the nodes, v3 keys, leases, secrets, users and roles of a snapshot, and returns the Swap that replaces
-// the whole store with them. It fails like [InspectSnapshot], or with an error from propose.
+// Snapshot stages the nodes, v3 keys, leases, secrets, users and roles of a snapshot, and returns the Swap that
+// replaces the whole store with them. It fails like [InspectSnapshot], or with an error from propose.
 func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
 	l := newLoader()
-	l.info, l.visit = new(SnapshotInfo), s.add
+	l.info = new(SnapshotInfo)
+	l.visit = s.add
 	if err := l.read(r); err != nil {
 		return Swap{}, fmt.Errorf("restore: %w", err)
 	}
@@ -68,6 +69,7 @@ func (s *Stager) Swap(w Swap) error {
 			return err
 		}
 	}
-	w.Chunks, w.Sum = s.chunks, s.sum
+	w.Chunks = s.chunks
+	w.Sum = s.sum
 	return s.propose(&CommitRestore{RestoreID: s.id, Swap: w})
 }

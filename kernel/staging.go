@@ -89,7 +89,7 @@ func (l *nodeLoader) add(n *Node) (problem string) {
 	l.tree.nodes.Load(n.Path, n)
 	l.tree.size += n.Size()
 	if n.Deadline != 0 {
-		l.deadlines.Set(deadline{n.Deadline, n.Path})
+		l.deadlines.Set(deadline{at: n.Deadline, path: n.Path})
 	}
 	return ""
 }
@@ -116,7 +116,9 @@ func (k *StageChunk) fields(c *codec) {
 }
 
 func (k *StageChunk) apply(s *State) Result {
-	st, id, first := s.staging, k.RestoreID, k.Number == 1
+	st := s.staging
+	id := k.RestoreID
+	first := k.Number == 1
 	switch {
 	case st != nil && st.id == id && k.Number == st.chunks:
 		return Result{} // a retry
@@ -139,7 +141,8 @@ func (k *StageChunk) apply(s *State) Result {
 	if size, quota := st.tree.size+st.v3.size()+secretsSize(st.secrets)+st.access.Size(), s.settings.QuotaBytes; quota != 0 && size > quota {
 		return reject(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
 	}
-	st.chunks, st.touched = st.chunks+1, s.clock.now
+	st.chunks = st.chunks + 1
+	st.touched = s.clock.now
 	s.staging = st
 	return Result{}
 }
@@ -178,7 +181,8 @@ func (st *staging) load(chunk []byte) error {
 	return nil
 }
 
-// AbortRestore discards the staging area of a restore. It fails with CodeRestoreEnded if that restore is not in progress.
+// AbortRestore discards the staging area of a restore. It fails with CodeRestoreEnded if that restore is not in
+// progress.
 type AbortRestore struct{ RestoreID string }
 
 func (*AbortRestore) opcode() opcode    { return opAbortRestore }
@@ -226,7 +230,7 @@ func appendRestore(b []byte, last *swapped, st *staging) []byte {
 // restore decodes the output of appendRestore. The staged data follows in separate records.
 func (l *loader) restore(r *reader) {
 	s := l.s
-	s.swapped = swapped{r.string(MaxNameBytes, true), Swapped{Index: StoreIndex(r.uvarint())}}
+	s.swapped = swapped{id: r.string(MaxNameBytes, true), Swapped: Swapped{Index: StoreIndex(r.uvarint())}}
 	if (s.swapped.id == "") != (s.swapped.Index == 0) || s.swapped.Index > s.index {
 		r.fail("a restore")
 	}
@@ -237,7 +241,9 @@ func (l *loader) restore(r *reader) {
 	s.staging = &staging{id: id, chunks: r.uvarint(), v3: newV3(), nodeLoader: newNodeLoader()}
 	r.read(s.staging.sum[:])
 	s.staging.touched = r.time(s.clock.now)
-	if l.pendingRecords, l.pendingNodes = r.uvarint(), r.uvarint(); s.staging.chunks == 0 {
+	l.pendingRecords = r.uvarint()
+	l.pendingNodes = r.uvarint()
+	if s.staging.chunks == 0 {
 		r.fail("a restore without chunks")
 	}
 }
@@ -279,7 +285,8 @@ func (l *loader) stagedNode(r *reader) {
 }
 
 func (l *loader) stagedV3(r *reader) {
-	switch l.v3Records++; {
+	l.v3Records++
+	switch {
 	case l.s.staging == nil:
 		r.fail("staged v3 data without a restore")
 	case l.info != nil:

@@ -25,7 +25,8 @@ func stageInto(t *testing.T, l *leader, id string) (*Stager, *Command) {
 // A store that was restored in another cluster has the same state hash. Its members are those of that
 // cluster, its index is above both, and watches from earlier indices are told to read anew.
 func TestRestoreIntoAnotherCluster(t *testing.T) {
-	from, to := newLeader(t), newLeader(t)
+	from := newLeader(t)
+	to := newLeader(t)
 	large := strings.Repeat("v", MaxValueBytes)
 	for i := range 5 {
 		from.must(set(fmt.Sprintf("/large/%d", i), large))
@@ -47,7 +48,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	w, err := s.Snapshot(bytes.NewReader(snapshotBytes(t, from.s)))
 	require.NoError(t, err)
 	assert.Equal(t, before, to.s.Snapshot().StateHash(), "staged nodes are hidden")
-	assert.Equal(t, Restoring{"r1", 6, 6}, to.s.View().Restoring, "the rest is in the stager")
+	assert.Equal(t, Restoring{ID: "r1", Chunks: 6, Nodes: 6}, to.s.View().Restoring, "the rest is in the stager")
 	halfway := snapshotBytes(t, to.s)
 	to.s = restored(t, halfway)
 	assert.Equal(t, halfway, snapshotBytes(t, to.s), "what is staged is in a snapshot")
@@ -88,22 +89,42 @@ func TestRestoreRefused(t *testing.T) {
 		code  Code
 		cause string
 	}{
-		{"another restore", stage("other", 1, good), CodeRestoreRunning, "r"},
-		{"a later chunk of another restore", stage("other", 2, good), CodeRestoreEnded, "other"},
-		{"a chunk is missing", stage("r", 3, good), CodeRestoreEnded, "r"},
-		{"the same node again", stage("r", 2, good), CodeInvalidField, "order of nodes"},
-		{"a node without its directory", stage("r", 2, string(appendRecord(nil, Node{Path: "/b/c", Created: 1, Modified: 1}))), CodeInvalidField, "without its directory"},
-		{"no record", stage("r", 2, "\x01E"), CodeInvalidField, "record 'E'"},
-		{"bytes that mean nothing", stage("r", 2, "\xff\xff"), CodeInvalidField, "bad"},
-		{"a swap of other chunks", swap(Swap{Chunks: 1}), CodeInvalidField, "do not match"},
-		{"a swap of fewer chunks", swap(Swap{Chunks: 2, Sum: sum}), CodeInvalidField, "do not match"},
-		{"a node newer than its store", swap(Swap{Chunks: 1, Sum: sum}), CodeInvalidField, "newer than the store"},
-		{"no table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "a/b"}), CodeInvalidField, "invalid table name"},
-		{"nodes of another table", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "b"}), CodeNodeExist, "/a is not in table b"},
-		{"a negative time", swap(Swap{Chunks: 1, Sum: sum, Index: 1, Now: -1}), CodeInvalidField, "cluster time"},
-		{"no history capacity", &CommitRestore{RestoreID: "r", Swap: Swap{Chunks: 1, Sum: sum, Index: 1}}, CodeInvalidField, "capacity"},
-		{"a swap without chunks", &CommitRestore{RestoreID: "other"}, CodeRestoreEnded, "other"},
-		{"another restore is given up", &AbortRestore{RestoreID: "other"}, CodeRestoreEnded, "other"},
+		{name: "another restore", last: stage("other", 1, good), code: CodeRestoreRunning, cause: "r"},
+		{name: "a later chunk of another restore", last: stage("other", 2, good), code: CodeRestoreEnded, cause: "other"},
+		{name: "a chunk is missing", last: stage("r", 3, good), code: CodeRestoreEnded, cause: "r"},
+		{name: "the same node again", last: stage("r", 2, good), code: CodeInvalidField, cause: "order of nodes"},
+		{
+			name:  "a node without its directory",
+			last:  stage("r", 2, string(appendRecord(nil, Node{Path: "/b/c", Created: 1, Modified: 1}))),
+			code:  CodeInvalidField,
+			cause: "without its directory",
+		},
+		{name: "no record", last: stage("r", 2, "\x01E"), code: CodeInvalidField, cause: "record 'E'"},
+		{name: "bytes that mean nothing", last: stage("r", 2, "\xff\xff"), code: CodeInvalidField, cause: "bad"},
+		{name: "a swap of other chunks", last: swap(Swap{Chunks: 1}), code: CodeInvalidField, cause: "do not match"},
+		{name: "a swap of fewer chunks", last: swap(Swap{Chunks: 2, Sum: sum}), code: CodeInvalidField, cause: "do not match"},
+		{name: "a node newer than its store", last: swap(Swap{Chunks: 1, Sum: sum}), code: CodeInvalidField, cause: "newer than the store"},
+		{
+			name:  "no table",
+			last:  swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "a/b"}),
+			code:  CodeInvalidField,
+			cause: "invalid table name",
+		},
+		{
+			name:  "nodes of another table",
+			last:  swap(Swap{Chunks: 1, Sum: sum, Index: 1, Table: "b"}),
+			code:  CodeNodeExist,
+			cause: "/a is not in table b",
+		},
+		{name: "a negative time", last: swap(Swap{Chunks: 1, Sum: sum, Index: 1, Now: -1}), code: CodeInvalidField, cause: "cluster time"},
+		{
+			name:  "no history capacity",
+			last:  &CommitRestore{RestoreID: "r", Swap: Swap{Chunks: 1, Sum: sum, Index: 1}},
+			code:  CodeInvalidField,
+			cause: "capacity",
+		},
+		{name: "a swap without chunks", last: &CommitRestore{RestoreID: "other"}, code: CodeRestoreEnded, cause: "other"},
+		{name: "another restore is given up", last: &AbortRestore{RestoreID: "other"}, code: CodeRestoreEnded, cause: "other"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			l := newLeader(t)

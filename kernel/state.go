@@ -83,7 +83,8 @@ func (s *State) ClusterVersion() string { return s.version }
 func (s *State) NextDeadline() (Time, bool) {
 	d, ok := s.deadlines.Min()
 	if l, leased := s.v3.Leases.Next(); leased && (!ok || Time(l.Deadline) < d.at) {
-		d.at, ok = Time(l.Deadline), true
+		d.at = Time(l.Deadline)
+		ok = true
 	}
 	if l, found := s.logins.queue.Min(); found && (!ok || l.Deadline < d.at) {
 		return l.Deadline, true
@@ -137,7 +138,7 @@ func (s *State) Stats() Stats { return s.stats }
 
 // Usage returns the size of the store and its quota in O(1).
 func (s *State) Usage() Usage {
-	return Usage{s.tree.size + s.v3.size() + s.otherSize, s.settings.QuotaBytes}
+	return Usage{Size: s.tree.size + s.v3.size() + s.otherSize, Quota: s.settings.QuotaBytes}
 }
 
 // updateOtherSize recomputes otherSize. It must be called after secrets, users, roles or tokens have changed.
@@ -148,7 +149,7 @@ func (s *State) Restoring() Restoring {
 	if s.staging == nil {
 		return Restoring{}
 	}
-	return Restoring{s.staging.id, s.staging.chunks, s.staging.tree.nodes.Len()}
+	return Restoring{ID: s.staging.id, Chunks: s.staging.chunks, Nodes: s.staging.tree.nodes.Len()}
 }
 
 // StagingIdle returns the cluster time since the restore in progress last staged a chunk, or 0 if there is none.

@@ -96,7 +96,8 @@ func (r *CommitRestore) apply(s *State) Result {
 	if s.swapped.id == r.RestoreID {
 		return Result{} // a retry
 	}
-	st, w := s.staging, &r.Swap
+	st := s.staging
+	w := &r.Swap
 	if st == nil || st.id != r.RestoreID {
 		return reject(CodeRestoreEnded, r.RestoreID)
 	}
@@ -113,7 +114,10 @@ func (r *CommitRestore) apply(s *State) Result {
 		highest = st.modified
 	}
 	s.index = max(s.index, highest, w.MinIndex) + 1
-	s.swapped = swapped{st.id, Swapped{s.index, w.Index, w.Table, w.Overwrite, w.Now}}
+	s.swapped = swapped{
+		id:      st.id,
+		Swapped: Swapped{Index: s.index, From: w.Index, Table: w.Table, Overwrite: w.Overwrite, FromTime: w.Now},
+	}
 	result := s.emit(s.event(ActionInternal, s.index, nil, nil))
 	s.eventHistory = newEventHistory(s.settings, s.index+1)
 	return result
@@ -126,7 +130,9 @@ func (st *staging) replaceStore(s *State, w *Swap) {
 	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
 	s.v3 = st.v3
 	s.v3.Keys.ResetHistory(max(revision, int64(min(w.MinRevision, maxRevision))))
-	s.tree, s.deadlines, s.secrets = st.tree, st.deadlines, st.secrets
+	s.tree = st.tree
+	s.deadlines = st.deadlines
+	s.secrets = st.secrets
 	if st.access != nil {
 		s.access = s.access.succeededBy(*st.access)
 	}
@@ -138,7 +144,8 @@ func (st *staging) replaceStore(s *State, w *Swap) {
 
 // replaceTable replaces one table. TTLs resume as if no time had passed since the backup.
 func (st *staging) replaceTable(s *State, w *Swap) *Error {
-	old, problem := s.tree.tableNodes(w.Table), ""
+	old := s.tree.tableNodes(w.Table)
+	problem := ""
 	if len(old) > 0 && !w.Overwrite {
 		return s.newError(CodeNodeExist, w.Table)
 	}

@@ -66,14 +66,17 @@ func (c *clock) open(s ClockSession, wallUnixNano int64) {
 	if s == c.session || s.ArchiveRestores < c.session.ArchiveRestores {
 		return
 	}
-	c.session, c.base, c.wall = s, c.now, wallUnixNano
+	c.session = s
+	c.base = c.now
+	c.wall = wallUnixNano
 }
 
 // restart sets cluster time to now, the time of a restored store. It ends the session, whose elapsed times are relative
 // to the old cluster time.
 func (c *clock) restart(now Time) {
 	c.wall += int64(c.now - c.base)
-	c.now, c.base = now, now
+	c.now = now
+	c.base = now
 	c.session = ClockSession{ArchiveRestores: c.session.ArchiveRestores + 1}
 }
 

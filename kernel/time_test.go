@@ -19,7 +19,9 @@ func TestClusterTime(t *testing.T) {
 		require.NoError(t, err)
 	}
 	tick := func(session ClockSession, elapsed Time) { apply(AppendBatch(nil, session, elapsed, nil)) }
-	first, second, third := ClockSession{Term: 2}, ClockSession{Term: 5}, ClockSession{Term: 5, ArchiveRestores: 1}
+	first := ClockSession{Term: 2}
+	second := ClockSession{Term: 5}
+	third := ClockSession{Term: 5, ArchiveRestores: 1}
 
 	tick(ClockSession{}, 5)
 	assert.EqualValues(t, 0, s.Now(), "before any opening time stands still")
@@ -153,7 +155,7 @@ func TestRefreshAgainstExpiry(t *testing.T) {
 	l.must(withTTL(set("/k", "v"), 1))
 	l.advance(Second)
 	out := l.batch(expire, refresh)
-	assert.Equal(t, &Error{CodeKeyNotFound, "/k", 2}, out.Results[1].Err)
+	assert.Equal(t, &Error{Code: CodeKeyNotFound, Cause: "/k", Index: 2}, out.Results[1].Err)
 
 	l = newLeader(t)
 	l.must(withTTL(set("/k", "v"), 1))

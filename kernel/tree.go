@@ -59,13 +59,13 @@ func (t tree) resolve(path string, index StoreIndex) (*Node, *Error) {
 		}
 		n := t.get(path[:i])
 		if n == nil {
-			return nil, &Error{CodeKeyNotFound, path[:i], index}
+			return nil, &Error{Code: CodeKeyNotFound, Cause: path[:i], Index: index}
 		}
 		if !n.Dir {
-			return nil, &Error{CodeNotDir, path[:i], index}
+			return nil, &Error{Code: CodeNotDir, Cause: path[:i], Index: index}
 		}
 	}
-	return nil, &Error{CodeKeyNotFound, path, index}
+	return nil, &Error{Code: CodeKeyNotFound, Cause: path, Index: index}
 }
 
 // nearestAncestor returns the deepest existing ancestor of path (nil for the root), and the number and total length of

@@ -12,10 +12,10 @@ type V3 struct {
 	Leases *lease.Table
 }
 
-func newV3() V3 { return V3{mvcc.New(), lease.New()} }
+func newV3() V3 { return V3{Keys: mvcc.New(), Leases: lease.New()} }
 
-func (v V3) view() V3 { return V3{v.Keys.View(), v.Leases.View()} }
-func (v V3) copy() V3 { return V3{v.Keys.Copy(), v.Leases.Copy()} }
+func (v V3) view() V3 { return V3{Keys: v.Keys.View(), Leases: v.Leases.View()} }
+func (v V3) copy() V3 { return V3{Keys: v.Keys.Copy(), Leases: v.Leases.Copy()} }
 
 // size returns how many bytes the keys and leases count against the quota. The history has its own limit.
 func (v V3) size() int64 { return v.Keys.Size() + int64(v.Leases.Len())*lease.SizeBytes }
@@ -74,8 +74,8 @@ func (s *State) revokeLease(id int64) bool {
 	return true
 }
 
-// expireLeases revokes leases whose deadline has passed. It runs after all commands of an entry, so that renewals delayed
-// by a stall take effect first.
+// expireLeases revokes leases whose deadline has passed. It runs after all commands of an entry, so that renewals
+// delayed by a stall take effect first.
 func (s *State) expireLeases() {
 	for range MaxExpirePerCommand {
 		next, ok := s.v3.Leases.Next()

@@ -33,17 +33,29 @@ func (l *leader) v3(list ...Command) (last *V3Result) {
 func someV3Commands() []Command {
 	span := mvcc.Span{Key: "a", End: "z"}
 	return []Command{
-		&GrantLease{V3Header{RequestID: 1 << 63}, -7, 3},
+		&GrantLease{V3Header: V3Header{RequestID: 1 << 63}, ID: -7, TTL: 3},
 		put("a", "1", -7), put("b", "2", 0),
-		&V3Write{V3Header{2, 9, true, []string{"app", "web"}}, &mvcc.Txn{
-			If: []mvcc.Compare{{Span: span, Field: mvcc.FieldValue, Relation: mvcc.NotEqual, Value: "x", Number: -1}},
-			Then: []mvcc.Op{&mvcc.Put{Key: "a", IgnoreValue: true, IgnoreLease: true}, &mvcc.Txn{Then: []mvcc.Op{
-				&mvcc.Delete{Span: mvcc.Span{Key: "b"}},
-			}}},
-			Else: []mvcc.Op{&mvcc.Range{
-				Span: span, Revision: 1, Limit: 2, CountOnly: true, SortBy: mvcc.FieldMod, Descending: true, MinMod: 3, MaxMod: 4, MinCreate: 5, MaxCreate: 6,
-			}},
-		}},
+		&V3Write{
+			V3Header: V3Header{RequestID: 2, AccessRevision: 9, Restricted: true, Roles: []string{"app", "web"}},
+			Op: &mvcc.Txn{
+				If: []mvcc.Compare{{Span: span, Field: mvcc.FieldValue, Relation: mvcc.NotEqual, Value: "x", Number: -1}},
+				Then: []mvcc.Op{&mvcc.Put{Key: "a", IgnoreValue: true, IgnoreLease: true}, &mvcc.Txn{Then: []mvcc.Op{
+					&mvcc.Delete{Span: mvcc.Span{Key: "b"}},
+				}}},
+				Else: []mvcc.Op{&mvcc.Range{
+					Span:       span,
+					Revision:   1,
+					Limit:      2,
+					CountOnly:  true,
+					SortBy:     mvcc.FieldMod,
+					Descending: true,
+					MinMod:     3,
+					MaxMod:     4,
+					MinCreate:  5,
+					MaxCreate:  6,
+				}},
+			},
+		},
 		&Compact{Revision: 3},
 		&RenewLeases{IDs: []int64{-7, 8}},
 		&RevokeLease{ID: -7},
@@ -118,7 +130,8 @@ func TestV3IsDeniedWithAuthentication(t *testing.T) {
 
 // A restore and a recovery keep keys and leases, and continue at a compacted revision that no client has seen.
 func TestV3RevisionNeverGoesBackward(t *testing.T) {
-	from, to := newLeader(t), newLeader(t)
+	from := newLeader(t)
+	to := newLeader(t)
 	from.v3(&GrantLease{ID: 1, TTL: 10}, put("leased", "", 1))
 	for i := range 6 {
 		from.v3(put(fmt.Sprint(i%3), strings.Repeat("v", mvcc.DefaultRequestBytes), 0))
@@ -147,7 +160,9 @@ func TestV3RevisionNeverGoesBackward(t *testing.T) {
 	recovered := to.s.Copy()
 	recovered.KeepOnlyMember(Member{ID: 1}, Lineage{1}, to.index, 0)
 	assert.Equal(t, from.s.Snapshot().StateHash(), recovered.Snapshot().StateHash())
-	assert.Equal(t, []int64{21 + 2*indexStep, 21 + 2*indexStep}, []int64{recovered.Sizes().Revision, recovered.Sizes().Compacted})
+	assert.Equal(t, []int64{21 + 2*indexStep, 21 + 2*indexStep}, []int64{
+		recovered.Sizes().Revision, recovered.Sizes().Compacted,
+	})
 
 	to.open(ClockSession{Term: 1, ArchiveRestores: 1})
 	to.advance(10 * Second)
@@ -170,7 +185,8 @@ func TestV3CommandSizeIsLimited(t *testing.T) {
 
 // A key of the maximum size fits into a command, a snapshot with its history, and the chunk of a restore.
 func TestLargestV3Key(t *testing.T) {
-	from, to := newLeader(t), newLeader(t)
+	from := newLeader(t)
+	to := newLeader(t)
 	value := strings.Repeat("v", mvcc.MaxRequestBytes-1)
 	from.v3(put("a", value, 0))
 	from.v3(put("a", value, 0))

@@ -6,8 +6,8 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// ErrLeaseDenied is the V3Result.Err of a command that would attach a key to a lease, renew it or revoke it without write
-// permission for all of the lease's keys.
+// ErrLeaseDenied is the V3Result.Err of a command that would attach a key to a lease, renew it or revoke it without
+// write permission for all of the lease's keys.
 var ErrLeaseDenied = errors.New("the lease has keys that the caller may not write")
 
 // RangePermission grants access to v3 keys. Span selects at least one key, and at least one of Read and Write is set.
@@ -20,7 +20,7 @@ type RangePermission struct {
 type V3Scope struct{ Read, Write mvcc.SpanSet }
 
 // FullV3Scope is the scope of the root role.
-var FullV3Scope = V3Scope{mvcc.Union(mvcc.All), mvcc.Union(mvcc.All)}
+var FullV3Scope = V3Scope{Read: mvcc.Union(mvcc.All), Write: mvcc.Union(mvcc.All)}
 
 // V3Scope returns the union of the roles' permissions for v3 keys.
 func (a *Access) V3Scope(roles []string) V3Scope {
@@ -39,7 +39,7 @@ func (a *Access) V3Scope(roles []string) V3Scope {
 			}
 		}
 	}
-	return V3Scope{mvcc.Union(read...), mvcc.Union(write...)}
+	return V3Scope{Read: mvcc.Union(read...), Write: mvcc.Union(write...)}
 }
 
 // Allows reports whether the scope covers an operation. As in etcd, a comparison is a read, and a transaction needs the
@@ -81,8 +81,8 @@ func leasesOf(c V3Command) (ids []int64) {
 	return ids
 }
 
-// mayUseLeases reports whether the proposer of a command may write the keys of every lease that it uses. Otherwise a client
-// could delete other clients' keys, or keep them alive.
+// mayUseLeases reports whether the proposer of a command may write the keys of every lease that it uses. Otherwise a
+// client could delete other clients' keys, or keep them alive.
 func (a *Access) mayUseLeases(c V3Command, keys *mvcc.Store) bool {
 	h := c.Header()
 	if !h.Restricted || !a.Enabled {

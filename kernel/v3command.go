@@ -21,8 +21,8 @@ type V3Header struct {
 	RequestID uint64
 	// AccessRevision is as in [KeyCommand].
 	AccessRevision uint64
-	// Restricted is set if the proposer lacks the root role. The command then fails with ErrLeaseDenied unless Roles may
-	// write the keys of its leases. The proposer checks all other permissions, which do not depend on the keys.
+	// Restricted is set if the proposer lacks the root role. The command then fails with ErrLeaseDenied unless Roles
+	// may write the keys of its leases. The proposer checks all other permissions, which do not depend on the keys.
 	Restricted bool
 	Roles      []string
 }
@@ -32,7 +32,8 @@ func (h *V3Header) Header() *V3Header { return h }
 
 func (h *V3Header) fields(c *codec) {
 	c.fixed(&h.RequestID)
-	if number(c, &h.AccessRevision); h.AccessRevision != 0 { // at revision 0, the command fails anyway if authentication is on
+	number(c, &h.AccessRevision)
+	if h.AccessRevision != 0 { // at revision 0, the command fails anyway if authentication is on
 		c.flags(&h.Restricted)
 		list(c, &h.Roles, MaxAccessBytes, func(name *string) { c.text("role", name, MaxNameBytes) })
 	}

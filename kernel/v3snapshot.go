@@ -35,12 +35,14 @@ func (v V3) records(kind byte) iter.Seq[[]byte] {
 			return
 		}
 		for l := range v.Leases.All() {
-			if b = appendNumbers(append(b[:0], kind, v3Lease), l.ID, l.TTL, l.Deadline); !yield(b) {
+			b = appendNumbers(append(b[:0], kind, v3Lease), l.ID, l.TTL, l.Deadline)
+			if !yield(b) {
 				return
 			}
 		}
 		for kv := range v.Keys.All() {
-			if b = appendVersion(appendString(append(b[:0], kind, v3Key), kv.Key), kv); !yield(b) {
+			b = appendVersion(appendString(append(b[:0], kind, v3Key), kv.Key), kv)
+			if !yield(b) {
 				return
 			}
 		}
@@ -73,7 +75,12 @@ func (r *reader) int64() int64 { return int64(r.uvarint()) }
 
 func (r *reader) version(key string) *mvcc.KeyValue {
 	return &mvcc.KeyValue{
-		Key: key, Value: r.string(mvcc.MaxRequestBytes-len(key), true), Create: r.int64(), Mod: r.int64(), Version: r.int64(), Lease: r.int64(),
+		Key:     key,
+		Value:   r.string(mvcc.MaxRequestBytes-len(key), true),
+		Create:  r.int64(),
+		Mod:     r.int64(),
+		Version: r.int64(),
+		Lease:   r.int64(),
 	}
 }
 
@@ -98,7 +105,8 @@ func (l *v3Loader) load(r *reader, keep bool) {
 	var add func() error
 	switch kind {
 	case v3Revisions:
-		revision, compacted := r.int64(), r.int64()
+		revision := r.int64()
+		compacted := r.int64()
 		if revision < 1 || revision > 2*maxRevision || compacted < 0 || compacted > revision {
 			r.fail("v3 revisions")
 		}
@@ -111,7 +119,9 @@ func (l *v3Loader) load(r *reader, keep bool) {
 		kv := r.version(r.string(mvcc.MaxRequestBytes, true))
 		add = func() error { return l.addKey(kv) }
 	case v3Change:
-		key, revision, prev := r.string(mvcc.MaxRequestBytes, true), r.int64(), (*mvcc.KeyValue)(nil)
+		key := r.string(mvcc.MaxRequestBytes, true)
+		revision := r.int64()
+		prev := (*mvcc.KeyValue)(nil)
 		if len(r.b) > 0 {
 			prev = r.version(key)
 		}

@@ -44,10 +44,24 @@ type View struct {
 // state writes to them.
 func (s *State) View() *View {
 	return &View{
-		tree: s.tree.copy(), Index: s.index, AppliedIndex: s.appliedIndex, ClockSession: s.clock.session,
-		Clock: s.clock.export(), Members: s.cluster.members, ClusterVersion: s.version, FeatureLevel: s.level, Lineage: s.lineage,
-		Restoring: s.Restoring(), Restored: s.swapped.id, Job: s.job, removed: s.cluster.removed, Secrets: s.secrets, Access: s.access, Labels: s.cluster.labels,
-		Usage: s.Usage(), V3: s.v3.view(),
+		tree:           s.tree.copy(),
+		Index:          s.index,
+		AppliedIndex:   s.appliedIndex,
+		ClockSession:   s.clock.session,
+		Clock:          s.clock.export(),
+		Members:        s.cluster.members,
+		ClusterVersion: s.version,
+		FeatureLevel:   s.level,
+		Lineage:        s.lineage,
+		Restoring:      s.Restoring(),
+		Restored:       s.swapped.id,
+		Job:            s.job,
+		removed:        s.cluster.removed,
+		Secrets:        s.secrets,
+		Access:         s.access,
+		Labels:         s.cluster.labels,
+		Usage:          s.Usage(),
+		V3:             s.v3.view(),
 	}
 }
 

@@ -16,8 +16,8 @@ import (
 
 // Caller is the origin of an operation. The zero value is a guest.
 type Caller struct {
-	// Authorization holds the credentials in the form of an HTTP Authorization header, or nil. It must not change until the
-	// operation has returned.
+	// Authorization holds the credentials in the form of an HTTP Authorization header, or nil. It must not change until
+	// the operation has returned.
 	Authorization []byte
 	// Certified is the common name in the caller's verified certificate. As in etcd, it is ignored if Authorization is
 	// set.
@@ -49,9 +49,13 @@ const (
 
 var (
 	// ErrNotCaughtUp is the most common cause of ErrAccessUnknown.
-	ErrNotCaughtUp   = fmt.Errorf("%w: this node has not caught up with its cluster; try again later, or use another member", ErrAccessUnknown)
-	errSeeksCluster  = fmt.Errorf("%w: this server has not joined its cluster yet; until then, management requests are accepted only from the local host", ErrAccessUnknown)
-	errAwaitsConsent = fmt.Errorf("%w: this server is waiting for approval to join a cluster that has authentication enabled; run 'holdfast --username root join'", ErrAccessUnknown)
+	ErrNotCaughtUp = fmt.Errorf(
+		"%w: this node has not caught up with its cluster; try again later, or use another member",
+		ErrAccessUnknown)
+	errSeeksCluster = fmt.Errorf("%w: this server has not joined its cluster yet; until then, management requests are accepted only from the local host",
+		ErrAccessUnknown)
+	errAwaitsConsent = fmt.Errorf("%w: this server is waiting for approval to join a cluster that has authentication enabled; run 'holdfast --username root join'",
+		ErrAccessUnknown)
 )
 
 // Authorize checks that a caller has the permission AnyUser, Root or Joining. It returns the users and roles used for
@@ -138,8 +142,8 @@ func (n *Node) identify(a *kernel.Access, c Caller) (auth.Identity, error) {
 	return who, err
 }
 
-// UserOf authenticates a caller and returns its user in a. It returns nil if authentication is disabled or the caller is
-// not an authenticated user.
+// UserOf authenticates a caller and returns its user in a. It returns nil if authentication is disabled or the caller
+// is not an authenticated user.
 func (n *Node) UserOf(a *kernel.Access, c Caller) *kernel.User {
 	if !a.Enabled {
 		return nil
@@ -148,7 +152,8 @@ func (n *Node) UserOf(a *kernel.Access, c Caller) *kernel.User {
 	return who.User(a)
 }
 
-// Roles authenticates a caller, and returns its roles in a. They are empty for a guest, and while authentication is disabled.
+// Roles authenticates a caller, and returns its roles in a. They are empty for a guest, and while authentication is
+// disabled.
 func (n *Node) Roles(a *kernel.Access, c Caller) []string {
 	if !a.Enabled {
 		return nil
@@ -159,8 +164,8 @@ func (n *Node) Roles(a *kernel.Access, c Caller) []string {
 	return nil
 }
 
-// NameOf returns the name of the user or token in a caller's credentials, for the audit log. It does not verify a password,
-// and returns "" for a name that does not exist in a, which could be a mistyped password.
+// NameOf returns the name of the user or token in a caller's credentials, for the audit log. It does not verify a
+// password, and returns "" for a name that does not exist in a, which could be a mistyped password.
 func (n *Node) NameOf(a *kernel.Access, c Caller) string {
 	if len(c.Authorization) == 0 {
 		return auth.Certified(a, c.Certified).Name()

@@ -31,8 +31,8 @@ type Entry struct {
 type BrowseQuery struct {
 	// V3 selects the v3 key space instead of the v2 key space.
 	V3 bool
-	// Prefix selects the keys that begin with it. Keys with a slash after the prefix are grouped into one directory. The
-	// leading slash of a v2 prefix is optional.
+	// Prefix selects the keys that begin with it. Keys with a slash after the prefix are grouped into one directory.
+	// The leading slash of a v2 prefix is optional.
 	Prefix string
 	// Exact selects only the key that equals Prefix, even if it is hidden.
 	Exact bool
@@ -43,8 +43,8 @@ type BrowseQuery struct {
 }
 
 // Browse returns one page of entries from this member's state, which may be stale, and whether more entries follow. It
-// seeks to the page instead of scanning the keys before it. It requires the permissions of the equivalent [Member.Get] or
-// v3 Range. If nothing matches, the page is empty.
+// seeks to the page instead of scanning the keys before it. It requires the permissions of the equivalent [Member.Get]
+// or v3 Range. If nothing matches, the page is empty.
 func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (page []Entry, more bool, err error) {
 	add := func(e Entry) bool {
 		if more = len(page) == q.Limit; !more {
@@ -79,7 +79,14 @@ func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err er
 		return err
 	}
 	entry := func(n *kernel.Node) Entry {
-		e := Entry{Key: n.Path, Value: n.Value, Dir: n.Dir, Created: int64(n.Created), Modified: int64(n.Modified), Expires: n.Deadline != 0}
+		e := Entry{
+			Key:      n.Path,
+			Value:    n.Value,
+			Dir:      n.Dir,
+			Created:  int64(n.Created),
+			Modified: int64(n.Modified),
+			Expires:  n.Deadline != 0,
+		}
 		if n.Dir {
 			e.Key = strings.TrimSuffix(n.Path, "/") + "/"
 		}
@@ -113,7 +120,8 @@ func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) er
 	if err != nil {
 		return err
 	}
-	keys, longest := view.V3.Keys, max(MaxListedKeyBytes, len(q.Prefix)+1)
+	keys := view.V3.Keys
+	longest := max(MaxListedKeyBytes, len(q.Prefix)+1)
 	// next returns the first key that follows the entry and all keys that it represents, or nil.
 	next := func(key string) *mvcc.KeyValue {
 		if len(key) < longest && (len(key) <= len(q.Prefix) || !strings.HasSuffix(key, "/")) {
@@ -130,9 +138,11 @@ func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) er
 		} else if len(kv.Key) >= longest {
 			e = Entry{Key: kv.Key[:longest], Truncated: true}
 		} else if l, ok := view.V3.Leases.Get(kv.Lease); ok {
-			e.Expires, e.TTL = true, max(time.Duration(l.Deadline-int64(view.Clock.Now)), 0)
+			e.Expires = true
+			e.TTL = max(time.Duration(l.Deadline-int64(view.Clock.Now)), 0)
 		}
-		if kv = next(e.Key); !add(e) {
+		kv = next(e.Key)
+		if !add(e) {
 			break
 		}
 	}

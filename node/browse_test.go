@@ -21,9 +21,14 @@ import (
 // The pages of Browse, joined together, equal a naive grouping of all keys.
 func TestBrowse(t *testing.T) {
 	n := node.New(node.Config{Config: cluster.Config{
-		Name: "one", DataDir: t.TempDir(), ListenPeer: []string{"one:2380"}, PeerURLs: []string{"http://one:2380"}, Network: transport.NewMemory().Host("one"),
+		Name:       "one",
+		DataDir:    t.TempDir(),
+		ListenPeer: []string{"one:2380"},
+		PeerURLs:   []string{"http://one:2380"},
+		Network:    transport.NewMemory().Host("one"),
 	}})
-	ctx, root := context.Background(), node.Embedder()
+	ctx := context.Background()
+	root := node.Embedder()
 	require.NoError(t, n.Start(ctx))
 	defer n.Close()
 	m := n.Member()
@@ -32,7 +37,10 @@ func TestBrowse(t *testing.T) {
 	// "." sorts just before the slash, and "0" just after it.
 	stored := map[bool][]string{
 		false: {"/a/a", "/a/a.", "/a/b/a", "/a/b/b", "/a/b0", "/a.", "/a0/a", "/a\xff", "/b", "/a/_a", "/_b/a"},
-		true:  {"a", "a/", "a//", "a/a", "a/a/", "a/a/b", "a/a.", "a.", "a0/a", "/", "/a/b", "\x00", "\xff", "\xff/a", "\xff\xff", "_b"},
+		true: {
+			"a", "a/", "a//", "a/a", "a/a/", "a/a/b", "a/a.", "a.", "a0/a", "/", "/a/b", "\x00", "\xff", "\xff/a",
+			"\xff\xff", "_b",
+		},
 	}
 	long := strings.Repeat("\xff", node.MaxListedKeyBytes)
 	stored[true] = append(stored[true], long[1:], long, long+"a", long+"b/c", "a"+long, "a"+long+"/")
@@ -47,7 +55,8 @@ func TestBrowse(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		q := node.BrowseQuery{V3: rapid.Bool().Draw(t, "v3"), Limit: rapid.IntRange(1, 3).Draw(t, "limit")}
 		key := rapid.SampledFrom(stored[q.V3]).Draw(t, "key")
-		if q.Prefix = key[:rapid.IntRange(0, len(key)).Draw(t, "length")]; !q.V3 && q.Prefix == "" {
+		q.Prefix = key[:rapid.IntRange(0, len(key)).Draw(t, "length")]
+		if !q.V3 && q.Prefix == "" {
 			q.Prefix = "/"
 		}
 		want := map[string]bool{}
@@ -55,7 +64,8 @@ func TestBrowse(t *testing.T) {
 			if rest, ok := strings.CutPrefix(key, q.Prefix); ok {
 				name := q.Prefix + strings.SplitAfter(rest, "/")[0]
 				name = name[:min(len(name), max(node.MaxListedKeyBytes, len(q.Prefix)+1))]
-				if base := name[strings.LastIndex(strings.TrimSuffix(name, "/"), "/")+1:]; q.V3 || !strings.HasPrefix(base, "_") {
+				if base := name[strings.LastIndex(strings.TrimSuffix(name, "/"), "/")+1:]; q.V3 ||
+					!strings.HasPrefix(base, "_") {
 					want[name] = true
 				}
 			}
@@ -69,7 +79,8 @@ func TestBrowse(t *testing.T) {
 			require.True(t, len(page) == q.Limit || !more)
 			for _, e := range page {
 				require.Equal(t, e.Dir || e.Truncated, e.Value == "")
-				got, q.After = append(got, e.Key), e.Key
+				got = append(got, e.Key)
+				q.After = e.Key
 			}
 		}
 		require.ElementsMatch(t, slices.Collect(maps.Keys(want)), got)

@@ -20,8 +20,12 @@ func Example() {
 	defer os.RemoveAll(dir)
 
 	n := node.New(node.Config{Config: cluster.Config{
-		Name: "one", DataDir: dir, ListenPeer: []string{"one:2380"}, PeerURLs: []string{"http://one:2380"}, ClientURLs: []string{"http://one:2379"},
-		Network: transport.NewMemory().Host("one"), // use transport.TCP() for real sockets
+		Name:       "one",
+		DataDir:    dir,
+		ListenPeer: []string{"one:2380"},
+		PeerURLs:   []string{"http://one:2380"},
+		ClientURLs: []string{"http://one:2379"},
+		Network:    transport.NewMemory().Host("one"), // use transport.TCP() for real sockets
 	}})
 	ctx := context.Background()
 	check(n.Start(ctx))
@@ -31,7 +35,8 @@ func Example() {
 
 	_, err = m.Write(ctx, node.Embedder(), &kernel.KeyCommand{Op: kernel.OpSet, Path: "/greeting", Value: "hello"}, false)
 	fmt.Println(node.OutcomeOf(err))
-	_, err = m.Write(ctx, node.Embedder(), &kernel.KeyCommand{Op: kernel.OpCreate, Path: "/greeting", Value: "again"}, false)
+	_, err = m.Write(ctx, node.Embedder(), &kernel.KeyCommand{Op: kernel.OpCreate, Path: "/greeting", Value: "again"},
+		false)
 	fmt.Println(node.OutcomeOf(err))
 	found, err := m.Get(ctx, node.Embedder(), node.Query{Path: "/greeting"}, true)
 	check(err)

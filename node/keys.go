@@ -16,8 +16,8 @@ const maxAccessAttempts = 16
 type Query struct {
 	// Path is a clean absolute path, such as "/app/config". It has no trailing slash unless it is the root.
 	Path string
-	// AsDir addresses the contents of a directory rather than the directory itself, like a trailing slash in a URL. As in
-	// etcd, a permission for "/app/*" covers "/app" only with AsDir.
+	// AsDir addresses the contents of a directory rather than the directory itself, like a trailing slash in a URL. As
+	// in etcd, a permission for "/app/*" covers "/app" only with AsDir.
 	AsDir bool
 	// Recursive includes all descendants.
 	Recursive bool
@@ -36,8 +36,8 @@ type Listing struct {
 	Visible func(*kernel.Node) bool
 }
 
-// Get reads a key or directory. With quorum the read is linearizable. Otherwise it may be stale, but is never older than an
-// earlier read from this member. A missing key is a *kernel.Error with kernel.CodeKeyNotFound.
+// Get reads a key or directory. With quorum the read is linearizable. Otherwise it may be stale, but is never older
+// than an earlier read from this member. A missing key is a *kernel.Error with kernel.CodeKeyNotFound.
 func (m *Member) Get(ctx context.Context, c Caller, q Query, quorum bool) (l Listing, err error) {
 	if quorum {
 		l.View, err = m.replica.Linearizable(ctx)
@@ -49,7 +49,8 @@ func (m *Member) Get(ctx context.Context, c Caller, q Query, quorum bool) (l Lis
 		return Listing{}, err
 	}
 	if l.View.Access.Enabled {
-		if err = m.authorizeRead(&l, c, q); err != nil && m.accessChanged(l.View.Access) {
+		err = m.authorizeRead(&l, c, q)
+		if err != nil && m.accessChanged(l.View.Access) {
 			if newer, stale := m.replica.Local(); stale == nil {
 				l.View = newer
 				err = m.authorizeRead(&l, c, q)
@@ -60,7 +61,8 @@ func (m *Member) Get(ctx context.Context, c Caller, q Query, quorum bool) (l Lis
 		}
 	}
 	var missing *kernel.Error
-	if l.Node, missing = l.View.Get(q.Path); missing != nil {
+	l.Node, missing = l.View.Get(q.Path)
+	if missing != nil {
 		m.readsFail.Add(1)
 		return Listing{}, missing
 	}
@@ -115,16 +117,17 @@ type Result struct {
 	Term     uint64
 }
 
-// Write applies a key operation, and returns when this member has applied it. It sets the command's AccessRevision, and does
-// not retain the command. asDir is as in [Query].
+// Write applies a key operation, and returns when this member has applied it. It sets the command's AccessRevision, and
+// does not retain the command. asDir is as in [Query].
 //
-// A command that exceeds a limit of package kernel fails with kernel.ErrLimit. A caller that may write a key but not read it
-// cannot use conditions on its value, and does not receive the previous node.
+// A command that exceeds a limit of package kernel fails with kernel.ErrLimit. A caller that may write a key but not
+// read it cannot use conditions on its value, and does not receive the previous node.
 func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand, asDir bool) (Result, error) {
 	recursive := command.Recursive
 	for range maxAccessAttempts {
 		a := m.replica.Access()
-		command.AccessRevision, command.Recursive = 0, recursive
+		command.AccessRevision = 0
+		command.Recursive = recursive
 		mayRead, err := m.authorizeWrite(a, c, command, asDir)
 		switch {
 		case err == nil:
@@ -144,7 +147,12 @@ func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand
 		case result.Err != nil:
 			return Result{}, result.Err
 		}
-		applied := Result{result.Event, result.Event.Prev != nil, result.LogIndex, result.Term}
+		applied := Result{
+			Event:    result.Event,
+			Replaced: result.Event.Prev != nil,
+			LogIndex: result.LogIndex,
+			Term:     result.Term,
+		}
 		if applied.Replaced && !mayRead {
 			shown := *result.Event
 			shown.Prev, applied.Event = nil, &shown
@@ -155,7 +163,9 @@ func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand
 }
 
 // authorizeWrite checks a write against a, and records a's revision in the command.
-func (m *Member) authorizeWrite(a *kernel.Access, c Caller, command *kernel.KeyCommand, asDir bool) (mayRead bool, err error) {
+func (m *Member) authorizeWrite(
+	a *kernel.Access, c Caller, command *kernel.KeyCommand, asDir bool,
+) (mayRead bool, err error) {
 	if !a.Enabled {
 		return true, nil
 	}
@@ -220,7 +230,9 @@ func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, dirOnly bool, 
 
 // authorizeWatch returns the check that a watch must pass now and after each change of users and roles. The check is
 // nil while authentication is disabled, because the caller has not been identified.
-func (m *Member) authorizeWatch(a *kernel.Access, c Caller, query Query) (_ func(*kernel.Access) bool, dirOnly bool, _ error) {
+func (m *Member) authorizeWatch(
+	a *kernel.Access, c Caller, query Query,
+) (_ func(*kernel.Access) bool, dirOnly bool, _ error) {
 	if !a.Enabled {
 		return nil, false, nil
 	}
@@ -228,7 +240,7 @@ func (m *Member) authorizeWatch(a *kernel.Access, c Caller, query Query) (_ func
 	if err != nil {
 		return nil, false, err
 	}
-	q := Query{strings.Clone(query.Path), query.AsDir, query.Recursive}
+	q := Query{Path: strings.Clone(query.Path), AsDir: query.AsDir, Recursive: query.Recursive}
 	hidesKey := !a.MayRead(who.Roles(a), q.Path).Self
 	return func(a *kernel.Access) bool {
 		may := a.MayRead(who.Roles(a), q.Path)

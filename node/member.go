@@ -38,8 +38,12 @@ func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 	cfg := &n.cfg
 	m := &Member{
 		node: n, member: joined, replica: joined.Replica(),
-		backups:  &backup.Backups{Locations: cfg.Backups, Version: cfg.Build, Logf: cfg.Log.Module("backup").Warnf},
-		restores: &backup.Restores{Locations: cfg.Backups, MaxBytes: cfg.MaxRestoreBytes, Logf: cfg.Log.Module("backup").Warnf},
+		backups: &backup.Backups{Locations: cfg.Backups, Version: cfg.Build, Logf: cfg.Log.Module("backup").Warnf},
+		restores: &backup.Restores{
+			Locations: cfg.Backups,
+			MaxBytes:  cfg.MaxRestoreBytes,
+			Logf:      cfg.Log.Module("backup").Warnf,
+		},
 	}
 	m.upload.open(tempDir)
 	if cfg.Schedule.Location != "" {
@@ -60,8 +64,9 @@ func (m *Member) propose(ctx context.Context, c Caller, command kernel.Command) 
 // Linearizable returns a state that includes every write that completed before the call. It checks no permissions.
 func (m *Member) Linearizable(ctx context.Context) (View, error) { return m.replica.Linearizable(ctx) }
 
-// Sync tries for two election timeouts to apply every write that completed before the call. It returns the applied index, or
-// 0 if it did not reach a quorum. It is meant for reads that should be current, but must also work without a quorum.
+// Sync tries for two election timeouts to apply every write that completed before the call. It returns the applied
+// index, or 0 if it did not reach a quorum. It is meant for reads that should be current, but must also work without a
+// quorum.
 func (m *Member) Sync(ctx context.Context) kernel.LogIndex {
 	ctx, cancel := context.WithTimeout(ctx, 2*m.ElectionTimeout())
 	defer cancel()
@@ -72,8 +77,8 @@ func (m *Member) Sync(ctx context.Context) kernel.LogIndex {
 	return view.AppliedIndex
 }
 
-// Applied returns the state that this member has applied. It checks no permissions. Until the member is ready, the state
-// may be older than one that it served before a restart.
+// Applied returns the state that this member has applied. It checks no permissions. Until the member is ready, the
+// state may be older than one that it served before a restart.
 func (m *Member) Applied() *kernel.View { return m.replica.Applied() }
 
 // Access returns the users and roles in the applied state. The result must not be modified.
@@ -128,7 +133,8 @@ func (m *Member) CheckLocalRead() error {
 // Metrics returns the counters of the member's log, queues and peers.
 func (m *Member) Metrics() Metrics { return m.replica.Metrics() }
 
-// Events returns the latest elections and membership changes that this member has observed since it started, oldest first.
+// Events returns the latest elections and membership changes that this member has observed since it started, oldest
+// first.
 func (m *Member) Events() []ClusterEvent { return m.replica.Events() }
 
 // StoreStats returns the counts of key operations applied since startup, and the number of open watches.
@@ -144,7 +150,8 @@ func (m *Member) TransportStats() (raftrpc.Stats, []raftrpc.PeerStats) {
 // RaftStats returns the statistics of hashicorp/raft, keyed as in Consul.
 func (m *Member) RaftStats() map[string]string { return m.replica.RaftStats() }
 
-// StateHash hashes the stored data, and returns the history hash of that state. Its cost grows with the size of the store.
+// StateHash hashes the stored data, and returns the history hash of that state. Its cost grows with the size of the
+// store.
 func (m *Member) StateHash() (string, health.HistoryHash) { return m.replica.StateHash() }
 
 // HistoryHash returns the history hash at a recent command entry, or the latest hash if index is 0. It returns false if
@@ -163,8 +170,8 @@ func (m *Member) SetDeadServerAfter(limit time.Duration) { m.member.SetDeadServe
 type CatchUp interface {
 	// NeedsProxy reports whether requests should be proxied because the member is still catching up.
 	NeedsProxy() bool
-	// AllowProxiedResponse must succeed before a client receives another member's response. It ensures that later local reads
-	// are not older than that response.
+	// AllowProxiedResponse must succeed before a client receives another member's response. It ensures that later local
+	// reads are not older than that response.
 	AllowProxiedResponse(ctx context.Context) error
 }
 

@@ -77,11 +77,11 @@ func (m *Member) UpdateMember(ctx context.Context, c Caller, id uint64, peerURLs
 	return m.changeMember(ctx, c, id, &kernel.UpdateMember{ID: id, PeerURLs: peerURLs})
 }
 
-// RemoveMember removes a member permanently. The error may be ErrNoMember or ErrRemoved. The leader rejects a removal that
-// would leave no quorum of reachable voters.
+// RemoveMember removes a member permanently. The error may be ErrNoMember or ErrRemoved. The leader rejects a removal
+// that would leave no quorum of reachable voters.
 //
-// Unless the outcome is unknown, the removed member's vote is no longer needed when RemoveMember returns. Callers such as
-// kubeadm delete its data immediately, also if a retry fails with ErrRemoved.
+// Unless the outcome is unknown, the removed member's vote is no longer needed when RemoveMember returns. Callers such
+// as kubeadm delete its data immediately, also if a retry fails with ErrRemoved.
 func (m *Member) RemoveMember(ctx context.Context, c Caller, id uint64) error {
 	err := m.changeMember(ctx, c, id, &kernel.RemoveMember{ID: id})
 	if err != nil && !errors.Is(err, ErrRemoved) {

@@ -38,8 +38,8 @@ type Config struct {
 	Checks bootstrap.Config
 	// V3Limits limits the v3 requests that this node accepts. Zero fields select the defaults.
 	V3Limits mvcc.Limits
-	// LoginTimeout is how long a token from [Member.Login] stays valid after its last use on this member. The default is
-	// DefaultLoginTimeout, and the maximum MaxLoginTimeout.
+	// LoginTimeout is how long a token from [Member.Login] stays valid after its last use on this member. The default
+	// is DefaultLoginTimeout, and the maximum MaxLoginTimeout.
 	LoginTimeout time.Duration
 	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
 	MaxLearners *int
@@ -66,9 +66,9 @@ type Node struct {
 	member    atomic.Pointer[Member]
 	joined    chan struct{}
 
-	done    context.Context //nolint:containedctx // its cause is the result of Err
+	done    context.Context // its cause is the result of Err
 	finish  context.CancelCauseFunc
-	ctx     context.Context //nolint:containedctx // used by the workers; canceled by Close
+	ctx     context.Context // used by the workers; canceled by Close
 	cancel  context.CancelFunc
 	workers sync.WaitGroup
 	closed  atomic.Bool
@@ -91,7 +91,8 @@ func New(cfg Config) *Node {
 // ctx applies only to startup. After an error the node cannot be used, and need not be closed.
 func (n *Node) Start(ctx context.Context) (err error) {
 	cfg := n.cfg.Config
-	cfg.Log, cfg.Replica.Warnings = n.cfg.Log.Module("cluster"), n.Warnings
+	cfg.Log = n.cfg.Log.Module("cluster")
+	cfg.Replica.Warnings = n.Warnings
 	cfg.Fatal = func(err error) {
 		if n.cfg.Fatal == nil || errors.Is(err, replica.ErrRemoved) { // a removal is not fatal: shut down gracefully
 			n.finish(err)
@@ -106,7 +107,8 @@ func (n *Node) Start(ctx context.Context) (err error) {
 		return cmp.Or(n.agent.Close(), ctx.Err())
 	}
 	if cfg.Mode != cluster.Client {
-		n.bootstrap = bootstrap.New(n.cfg.Checks, n.agent, n.passwords, bootstrapTarget{n}, n.cfg.Log.Module("bootstrap"))
+		n.bootstrap = bootstrap.New(n.cfg.Checks, n.agent, n.passwords, bootstrapTarget{Node: n},
+			n.cfg.Log.Module("bootstrap"))
 	}
 	if m := n.agent.Member(); m != nil {
 		n.setMember(m)
@@ -166,7 +168,7 @@ func (n *Node) Done() <-chan struct{} { return n.done.Done() }
 
 // Err returns the error that closed Done. It returns nil if the node left its cluster or is still running.
 func (n *Node) Err() error {
-	if err := context.Cause(n.done); err != context.Canceled { //nolint:errorlint // a failure may wrap it
+	if err := context.Cause(n.done); err != context.Canceled { // a failure may wrap it
 		return err
 	}
 	return nil

@@ -14,8 +14,8 @@ import (
 type Outcome uint8
 
 const (
-	// Unknown means that the operation may have been applied, or may be applied later. Retrying it is safe only if it is
-	// idempotent.
+	// Unknown means that the operation may have been applied, or may be applied later. Retrying it is safe only if it
+	// is idempotent.
 	Unknown Outcome = iota
 	// Applied means that the operation is committed, and that this member has applied it.
 	Applied
@@ -56,7 +56,8 @@ var temporary = []error{ErrNoLeader, ErrBusy, ErrStopped, ErrNotReady, ErrTooMan
 // Temporary returns the temporary sentinel error that err wraps. It returns nil if there is none, or if the outcome is
 // unknown.
 func Temporary(err error) error {
-	if i := slices.IndexFunc(temporary, func(e error) bool { return errors.Is(err, e) }); i >= 0 && OutcomeOf(err) == Rejected {
+	if i := slices.IndexFunc(temporary, func(e error) bool { return errors.Is(err, e) }); i >= 0 &&
+		OutcomeOf(err) == Rejected {
 		return temporary[i]
 	}
 	return nil

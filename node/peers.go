@@ -17,9 +17,9 @@ func (n *Node) Nodes() []cluster.Node { return n.agent.Nodes() }
 // Datacenter returns the name that all nodes of the cluster share. It may be called in any state.
 func (n *Node) Datacenter() string { return cmp.Or(n.cfg.Datacenter, cluster.DefaultDatacenter) }
 
-// Join connects this node to the node at the peer address addr, whose port defaults to 2380. If one of them is a member and
-// the other an idle server, that server is added to the cluster. An idle server presents the caller's credentials to the
-// cluster, and the error wraps [cluster.ErrNoConsent] if they are rejected.
+// Join connects this node to the node at the peer address addr, whose port defaults to 2380. If one of them is a member
+// and the other an idle server, that server is added to the cluster. An idle server presents the caller's credentials
+// to the cluster, and the error wraps [cluster.ErrNoConsent] if they are rejected.
 func (n *Node) Join(ctx context.Context, c Caller, addr string) error {
 	return n.agent.Join(n.as(ctx, c), addr, cluster.Credential{Authorization: string(c.Authorization), NeedsTLS: c.OverTLS})
 }
@@ -28,8 +28,8 @@ func (n *Node) Join(ctx context.Context, c Caller, addr string) error {
 // closed even then, so the caller must be authorized beforehand.
 func (n *Node) Leave(ctx context.Context, c Caller) error { return n.agent.Leave(n.as(ctx, c)) }
 
-// ForceLeave removes an unreachable node, given its name, member ID or address. With prune the node also disappears from
-// Nodes. The error is [cluster.ErrNoNode] if there is no such node. A client agent only updates its own list.
+// ForceLeave removes an unreachable node, given its name, member ID or address. With prune the node also disappears
+// from Nodes. The error is [cluster.ErrNoNode] if there is no such node. A client agent only updates its own list.
 func (n *Node) ForceLeave(ctx context.Context, c Caller, name string, prune bool) error {
 	return n.agent.ForceLeave(n.as(ctx, c), name, prune)
 }

@@ -56,7 +56,12 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 		release()
 		return nil, err
 	}
-	s := &Snapshot{state, archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()), m.Stopped(), release}
+	s := &Snapshot{
+		Backup:  state,
+		meta:    archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()),
+		stopped: m.Stopped(),
+		release: release,
+	}
 	s.meta.Committed = state.Committed
 	return s, nil
 }
@@ -112,7 +117,7 @@ func (m *Member) BeginRestore(c Caller) (*Restore, error) {
 		return nil, ErrRestoring
 	}
 	c.Authorization = bytes.Clone(c.Authorization)
-	return &Restore{m, c}, nil
+	return &Restore{member: m, caller: c}, nil
 }
 
 // Close releases the reservation.
@@ -126,7 +131,9 @@ func (r *Restore) Permitted() bool {
 // Run replaces the contents of the store with an archive. It saves and verifies the whole archive before it changes
 // anything. The error may wrap ErrNoSpace, ErrTooLarge, [archive.ErrDamaged], kernel.ErrNewerVersion or a read error.
 func (r *Restore) Run(ctx context.Context, from io.Reader) error {
-	m, began, log := r.member, time.Now(), r.member.node.cfg.Log
+	m := r.member
+	began := time.Now()
+	log := r.member.node.cfg.Log
 	file, err := m.upload.receive(from)
 	if err != nil {
 		return err
@@ -137,7 +144,8 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 		log.Warnf("restore: %v", err)
 		return err
 	}
-	log.Infof("restore: restored the store from archive %s (%d bytes) in %v", meta.ID, meta.Size, time.Since(began).Round(time.Millisecond))
+	log.Infof("restore: restored the store from archive %s (%d bytes) in %v",
+		meta.ID, meta.Size, time.Since(began).Round(time.Millisecond))
 	return nil
 }
 
@@ -147,7 +155,8 @@ func (m *Member) restoreFile(ctx context.Context, file *os.File) (archive.Meta, 
 		return meta, err
 	}
 	if limit := m.node.cfg.MaxRestoreBytes; limit > 0 && uint64(meta.Size) > limit {
-		return meta, fmt.Errorf("%w: it contains %d MiB of data, and the limit is %d MiB", ErrTooLarge, meta.Size>>20, limit>>20)
+		return meta, fmt.Errorf("%w: it contains %d MiB of data, and the limit is %d MiB",
+			ErrTooLarge, meta.Size>>20, limit>>20)
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return meta, err
@@ -195,10 +204,12 @@ func (u *uploadFile) receive(from io.Reader) (file *os.File, err error) {
 	const each = 16 << 20
 	for n := int64(each); err == nil && n == each; {
 		if free, known := freeBytes(filepath.Dir(u.path)); known && free < minFreeBytes+each {
-			err = fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free", ErrNoSpace, free>>20, minFreeBytes>>20)
+			err = fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free",
+				ErrNoSpace, free>>20, minFreeBytes>>20)
 			break
 		}
-		if n, err = io.CopyN(file, from, each); errors.Is(err, io.EOF) {
+		n, err = io.CopyN(file, from, each)
+		if errors.Is(err, io.EOF) {
 			err = nil
 		}
 	}

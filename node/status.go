@@ -63,7 +63,8 @@ func (n *Node) Warnings() (list []string) {
 // CheckReady returns nil if this node is a voter that can serve a linearizable read, or a client agent of a cluster
 // that serves requests. It may be called in any state. See ProbeTimeout for the limit on the read.
 func (n *Node) CheckReady() error {
-	health, m := n.Health(), n.Member()
+	health := n.Health()
+	m := n.Member()
 	switch {
 	case !health.Serves():
 		return errors.New(health.Message())
@@ -113,8 +114,11 @@ type Stats struct {
 func (n *Node) Stats() Stats {
 	s := Stats{Passwords: n.passwords.Waiting(), Snapshots: Gauge{Limit: MaxSnapshots}}
 	if m := n.Member(); m != nil {
-		s.ReadsSuccess, s.ReadsFail, s.Snapshots = m.readsSuccess.Load(), m.readsFail.Load(), m.downloads.load()
-		s.LastBackup, s.LastSnapshot = m.replica.LastSuccess(replica.TableBackup), m.replica.LastSuccess(replica.ScheduledSnapshot)
+		s.ReadsSuccess = m.readsSuccess.Load()
+		s.ReadsFail = m.readsFail.Load()
+		s.Snapshots = m.downloads.load()
+		s.LastBackup = m.replica.LastSuccess(replica.TableBackup)
+		s.LastSnapshot = m.replica.LastSuccess(replica.ScheduledSnapshot)
 		if m.schedule != nil {
 			s.SnapshotInterval = n.cfg.Schedule.Interval
 		}

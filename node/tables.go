@@ -20,7 +20,7 @@ func (m *Member) BackupTables(ctx context.Context, c Caller, request backup.Requ
 	if m.Identity().Lineage == [16]byte{} {
 		writer = ""
 	}
-	result, err := m.backups.Create(ctx, writer, request, tableStore{m.replica}.View)
+	result, err := m.backups.Create(ctx, writer, request, tableStore{Replica: m.replica}.View)
 	if err == nil && result.Status == backup.Completed {
 		if err := m.replica.RecordSuccess(ctx, replica.TableBackup, time.Now()); err != nil {
 			m.backups.Logf("backup %q completed, but updating the last-success metric failed: %v", request.BackupID, err)
@@ -39,13 +39,15 @@ func (m *Member) ListBackups(ctx context.Context, location string) (*backup.List
 
 // RestoreTables verifies a backup and starts to restore its tables in the background. [backup.LastRestore] reports the
 // progress. See [backup.Restores.Start].
-func (m *Member) RestoreTables(ctx context.Context, c Caller, request backup.RestoreRequest) (*backup.RestoreResult, error) {
-	return m.restores.Start(m.node.as(ctx, c), request, tableStore{m.replica})
+func (m *Member) RestoreTables(
+	ctx context.Context, c Caller, request backup.RestoreRequest,
+) (*backup.RestoreResult, error) {
+	return m.restores.Start(m.node.as(ctx, c), request, tableStore{Replica: m.replica})
 }
 
 // CancelRestore cancels the cluster's table restore and returns its final state, or nil if none is running.
 func (m *Member) CancelRestore(ctx context.Context, c Caller) (*backup.RestoreProgress, error) {
-	return backup.Cancel(m.node.as(ctx, c), tableStore{m.replica})
+	return backup.Cancel(m.node.as(ctx, c), tableStore{Replica: m.replica})
 }
 
 // runRestoreJobs runs the table restores that are assigned to this member, until ctx is canceled.
@@ -63,7 +65,7 @@ func (m *Member) runRestoreJobs(ctx context.Context) {
 		case <-m.replica.OwnRestoreJob():
 		case <-retry:
 		}
-		switch err := m.restores.Resume(ctx, tableStore{m.replica}); {
+		switch err := m.restores.Resume(ctx, tableStore{Replica: m.replica}); {
 		case err == nil:
 			failure = ""
 		case err.Error() != failure && ctx.Err() == nil:

@@ -18,8 +18,8 @@ func (m *Member) CurrentAccess() (*kernel.Access, error) {
 	return nil, ErrNotCaughtUp
 }
 
-// ChangeAccess applies a change of users, roles or tokens, and returns the state before and after it. The caller must have
-// the root role before the change. If the change is invalid in that state, the error is an *auth.Error.
+// ChangeAccess applies a change of users, roles or tokens, and returns the state before and after it. The caller must
+// have the root role before the change. If the change is invalid in that state, the error is an *auth.Error.
 func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change) (before, after *kernel.Access, err error) {
 	for range maxAccessAttempts {
 		view, err := m.Linearizable(ctx)
@@ -53,9 +53,11 @@ func (m *Member) HashPassword(c Caller, password string) (string, error) {
 	return m.node.passwords.Hash(password, c.Client)
 }
 
-// CreateToken creates a token with a role. It expires after ttl, or never if ttl is 0. text is the plaintext token, which
-// is not stored.
-func (m *Member) CreateToken(ctx context.Context, c Caller, role string, ttl time.Duration) (t kernel.Token, text string, err error) {
+// CreateToken creates a token with a role. It expires after ttl, or never if ttl is 0. text is the plaintext token,
+// which is not stored.
+func (m *Member) CreateToken(
+	ctx context.Context, c Caller, role string, ttl time.Duration,
+) (t kernel.Token, text string, err error) {
 	var expires time.Time
 	if ttl > 0 {
 		expires = time.Now().Add(ttl)
@@ -84,7 +86,8 @@ const (
 	MaxLoginTimeout     = 80 * 365 * 24 * time.Hour
 )
 
-// loginTTL returns the TTL of a new or renewed login. It exceeds the timeout, so that most uses of a token need no renewal.
+// loginTTL returns the TTL of a new or renewed login. It exceeds the timeout, so that most uses of a token need no
+// renewal.
 func (n *Node) loginTTL() kernel.Time { return kernel.Time(n.cfg.LoginTimeout + n.cfg.LoginTimeout/5) }
 
 // ErrAuthDisabled is returned by [Member.Login] while authentication is disabled.
@@ -112,7 +115,8 @@ func (m *Member) Login(ctx context.Context, c Caller, name, password string) (to
 	return token, nil
 }
 
-// identifyLogin authenticates a login token, and renews the login if it would expire within Config.LoginTimeout. m may be nil.
+// identifyLogin authenticates a login token, and renews the login if it would expire within Config.LoginTimeout. m may
+// be nil.
 func (m *Member) identifyLogin(a *kernel.Access, tokenHash string) (auth.Identity, error) {
 	if m == nil {
 		return auth.Identity{}, ErrUnauthenticated
@@ -128,7 +132,12 @@ func (m *Member) identifyLogin(a *kernel.Access, tokenHash string) (auth.Identit
 	if remaining < kernel.Time(m.node.cfg.LoginTimeout) && !m.renewingLogin.Swap(true) {
 		go func() { // if this renewal fails or is skipped, the next use of the token retries it
 			defer m.renewingLogin.Store(false)
-			renewal := &kernel.PutLogin{TokenHash: login.TokenHash, User: login.User, Password: login.Password, TTL: m.node.loginTTL()}
+			renewal := &kernel.PutLogin{
+				TokenHash: login.TokenHash,
+				User:      login.User,
+				Password:  login.Password,
+				TTL:       m.node.loginTTL(),
+			}
 			_, _ = m.replica.Propose(m.node.ctx, renewal)
 		}()
 	}

@@ -15,13 +15,13 @@ import (
 
 // V3 provides the operations of the v3 key space to one caller. It is not safe for concurrent use.
 //
-// While authentication is enabled, an operation fails with ErrUnauthenticated unless the caller is a user or has a token,
-// and with ErrForbidden unless the range permissions of its roles allow the operation. The rules are the same as in etcd.
-// Credentials are verified once, so a V3 keeps working after the caller's login has expired.
+// While authentication is enabled, an operation fails with ErrUnauthenticated unless the caller is a user or has a
+// token, and with ErrForbidden unless the range permissions of its roles allow the operation. The rules are the same as
+// in etcd. Credentials are verified once, so a V3 keeps working after the caller's login has expired.
 //
-// While the member is catching up after startup, operations wait for up to [Node.RequestTimeout], because clients do not
-// retry writes. If the store rejects an operation, the error comes from package mvcc or lease. All other errors are as for
-// [Member].
+// While the member is catching up after startup, operations wait for up to [Node.RequestTimeout], because clients do
+// not retry writes. If the store rejects an operation, the error comes from package mvcc or lease. All other errors are
+// as for [Member].
 type V3 struct {
 	m      *Member
 	caller Caller
@@ -64,7 +64,12 @@ func (v *V3) authorize(a *kernel.Access, allowed func(*grant) bool) error {
 	}
 	if v.last.access != a {
 		roles := v.who.Roles(a)
-		v.last = grant{a.V3Scope(roles), a, roles, !slices.Contains(roles, kernel.RootName)}
+		v.last = grant{
+			V3Scope:    a.V3Scope(roles),
+			access:     a,
+			roles:      roles,
+			restricted: !slices.Contains(roles, kernel.RootName),
+		}
 	}
 	if v.last.restricted && !allowed(&v.last) {
 		return ErrForbidden
@@ -104,8 +109,8 @@ func (v *V3) Compact(ctx context.Context, revision int64) (current int64, _ erro
 	return result.Revision, err
 }
 
-// Grant creates a lease with a TTL in seconds, and returns its ID and actual TTL. If id is 0, the ID is a random positive
-// number, so that it is not reused even after a restore.
+// Grant creates a lease with a TTL in seconds, and returns its ID and actual TTL. If id is 0, the ID is a random
+// positive number, so that it is not reused even after a restore.
 func (v *V3) Grant(ctx context.Context, id, ttl int64) (_ lease.Lease, revision int64, _ error) {
 	if id == 0 {
 		id = 1 + rand.Int64N(math.MaxInt64)
@@ -117,9 +122,9 @@ func (v *V3) Grant(ctx context.Context, id, ttl int64) (_ lease.Lease, revision 
 	return lease.Lease{ID: id, TTL: result.TTLs[0]}, result.Revision, nil
 }
 
-// Renew restarts the TTLs of up to kernel.MaxRenewals leases. It returns the TTL of each in seconds, or 0 for a lease that
-// does not exist. A renewal is replicated like a write, so it survives a leader change. It requires write permission for
-// all keys attached to the leases.
+// Renew restarts the TTLs of up to kernel.MaxRenewals leases. It returns the TTL of each in seconds, or 0 for a lease
+// that does not exist. A renewal is replicated like a write, so it survives a leader change. It requires write
+// permission for all keys attached to the leases.
 func (v *V3) Renew(ctx context.Context, ids []int64) (ttls []int64, revision int64, _ error) {
 	result, err := v.propose(ctx, &kernel.RenewLeases{IDs: ids}, anyUser)
 	return result.TTLs, result.Revision, err
@@ -131,12 +136,14 @@ func (v *V3) Revoke(ctx context.Context, id int64) (revision int64, _ error) {
 	return result.Revision, err
 }
 
-// Leases returns a view for reading leases, which is linearizable unless serializable is set. It requires read permission for
-// all keys attached to the leases whose IDs shown returns.
+// Leases returns a view for reading leases, which is linearizable unless serializable is set. It requires read
+// permission for all keys attached to the leases whose IDs shown returns.
 func (v *V3) Leases(ctx context.Context, serializable bool, shown func(*lease.Table) []int64) (View, error) {
 	view, err := v.read(ctx, serializable, anyUser)
 	if err == nil && v.last.restricted &&
-		slices.ContainsFunc(shown(view.V3.Leases), func(id int64) bool { return !v.last.Read.CoversLease(view.V3.Keys, id) }) {
+		slices.ContainsFunc(shown(view.V3.Leases), func(id int64) bool {
+			return !v.last.Read.CoversLease(view.V3.Keys, id)
+		}) {
 		return View{}, ErrForbidden
 	}
 	return view, err
@@ -177,7 +184,8 @@ func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func
 			return kernel.V3Result{}, err
 		}
 		h := command.Header()
-		if *h = (kernel.V3Header{Restricted: v.last.restricted, Roles: v.last.roles}); v.last.access.Enabled {
+		*h = (kernel.V3Header{Restricted: v.last.restricted, Roles: v.last.roles})
+		if v.last.access.Enabled {
 			h.AccessRevision = v.last.access.Revision
 		}
 		switch result, err := v.m.replica.Propose(ctx, command); {
@@ -195,8 +203,8 @@ func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func
 	return kernel.V3Result{}, ErrBusy
 }
 
-// AwaitReady waits up to [Node.RequestTimeout] for the member to catch up after startup. If it does not, operations return
-// ErrNotReady.
+// AwaitReady waits up to [Node.RequestTimeout] for the member to catch up after startup. If it does not, operations
+// return ErrNotReady.
 func (m *Member) AwaitReady(ctx context.Context) {
 	const steps = 50 // WaitReady cannot be canceled
 	for i := 0; i < steps && !m.replica.Ready() && ctx.Err() == nil; i++ {

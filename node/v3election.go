@@ -35,35 +35,45 @@ func (c Candidate) exists() mvcc.Compare {
 }
 
 // Campaign adds a candidate with a value to an election, and blocks until it is the leader. It returns the revision at
-// which leadership was confirmed. If lease is 0, a lease of 60 seconds is granted. A second call with the same lease keeps
-// the candidate's position.
+// which leadership was confirmed. If lease is 0, a lease of 60 seconds is granted. A second call with the same lease
+// keeps the candidate's position.
 //
-// If the call fails or ctx is canceled while it waits, the candidate is withdrawn if possible; otherwise it remains until
-// its lease expires. The error may be ErrCandidateGone or context.Cause(ctx).
-func (v *V3) Campaign(ctx context.Context, name string, lease int64, value string) (c Candidate, revision int64, err error) {
+// If the call fails or ctx is canceled while it waits, the candidate is withdrawn if possible; otherwise it remains
+// until its lease expires. The error may be ErrCandidateGone or context.Cause(ctx).
+func (v *V3) Campaign(
+	ctx context.Context, name string, lease int64, value string,
+) (c Candidate, revision int64, err error) {
 	if lease == 0 {
 		granted, _, err := v.Grant(ctx, 0, defaultCandidateTTL)
-		if lease = granted.ID; err != nil {
+		lease = granted.ID
+		if err != nil {
 			return c, 0, err
 		}
 	}
-	candidates, own := mvcc.Prefix(name+"/"), mvcc.Span{Key: fmt.Sprintf("%s/%x", name, lease)}
+	candidates := mvcc.Prefix(name + "/")
+	own := mvcc.Span{Key: fmt.Sprintf("%s/%x", name, lease)}
 	result, err := v.Do(ctx, &mvcc.Put{Key: own.Key, Value: value, Lease: lease}, false, candidates)
 	if err != nil {
 		return c, 0, err
 	}
 	put := result.Events[0].KV
-	c, waiting := Candidate{put.Key, put.Create, lease}, put.Version == 1 // an existing candidate may be the leader already
+	// An existing candidate may be the leader already.
+	c = Candidate{Key: put.Key, Create: put.Create, Lease: lease}
+	waiting := put.Version == 1
 	query := &mvcc.Txn{
-		If:   []mvcc.Compare{c.exists()},
-		Then: []mvcc.Op{&mvcc.Range{Span: candidates, MaxCreate: c.Create - 1, SortBy: mvcc.FieldCreate, Descending: true, Limit: 1}, &mvcc.Range{Span: own}},
+		If: []mvcc.Compare{c.exists()},
+		Then: []mvcc.Op{
+			&mvcc.Range{Span: candidates, MaxCreate: c.Create - 1, SortBy: mvcc.FieldCreate, Descending: true, Limit: 1},
+			&mvcc.Range{Span: own},
+		},
 	}
 	for err == nil {
 		result, err = v.Do(ctx, query, false)
 		switch cause := Temporary(err); {
 		case ctx.Err() != nil:
 			err = context.Cause(ctx)
-		case errors.Is(cause, ErrNoLeader) || errors.Is(cause, ErrTimeout): // retry immediately: both errors follow a full request timeout
+		case errors.Is(cause, ErrNoLeader) || errors.Is(cause, ErrTimeout):
+			// Retry immediately: both errors follow a full request timeout.
 			err = nil
 		case err != nil:
 		case !result.Succeeded:
@@ -78,17 +88,20 @@ func (v *V3) Campaign(ctx context.Context, name string, lease int64, value strin
 		}
 	}
 	if waiting {
-		// Delete the key only if it is unmodified. The client may have retried the call on another member, and may even be
-		// the leader by now; see confirm.
+		// Delete the key only if it is unmodified. The client may have retried the call on another member, and may even
+		// be the leader by now; see confirm.
 		unchanged := mvcc.Compare{Span: own, Field: mvcc.FieldMod, Number: put.Mod}
-		_, _ = v.Do(context.WithoutCancel(ctx), &mvcc.Txn{If: []mvcc.Compare{unchanged}, Then: []mvcc.Op{&mvcc.Delete{Span: own}}}, false)
+		_, _ = v.Do(context.WithoutCancel(ctx),
+			&mvcc.Txn{If: []mvcc.Compare{unchanged}, Then: []mvcc.Op{&mvcc.Delete{Span: own}}}, false)
 	}
 	return Candidate{}, 0, err
 }
 
-// confirm completes the Campaign of a candidate that is first in line. If a concurrent Campaign has written the key since
-// put, confirm rewrites the key so that the other call cannot withdraw the candidate.
-func (v *V3) confirm(ctx context.Context, c Candidate, put *mvcc.KeyValue, query *mvcc.Result) (_ Candidate, revision int64, err error) {
+// confirm completes the Campaign of a candidate that is first in line. If a concurrent Campaign has written the key
+// since put, confirm rewrites the key so that the other call cannot withdraw the candidate.
+func (v *V3) confirm(
+	ctx context.Context, c Candidate, put *mvcc.KeyValue, query *mvcc.Result,
+) (_ Candidate, revision int64, err error) {
 	if current := query.Results[1].Page().KVs[0]; current.Mod != put.Mod {
 		revision, err = v.Proclaim(ctx, c, current.Value)
 		return c, revision, err
@@ -98,7 +111,9 @@ func (v *V3) confirm(ctx context.Context, c Candidate, put *mvcc.KeyValue, query
 
 // Proclaim replaces a candidate's value. The error may be ErrCandidateGone.
 func (v *V3) Proclaim(ctx context.Context, c Candidate, value string) (revision int64, _ error) {
-	result, err := v.Do(ctx, &mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{&mvcc.Put{Key: c.Key, Value: value, Lease: c.Lease}}}, false)
+	result, err := v.Do(ctx,
+		&mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{&mvcc.Put{Key: c.Key, Value: value, Lease: c.Lease}}},
+		false)
 	if err == nil && !result.Succeeded {
 		err = ErrCandidateGone
 	}
@@ -107,14 +122,16 @@ func (v *V3) Proclaim(ctx context.Context, c Candidate, value string) (revision 
 
 // Resign withdraws a candidate. It succeeds if the candidate no longer exists.
 func (v *V3) Resign(ctx context.Context, c Candidate) (revision int64, _ error) {
-	result, err := v.Do(ctx, &mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{&mvcc.Delete{Span: mvcc.Span{Key: c.Key}}}}, false)
+	result, err := v.Do(ctx,
+		&mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{&mvcc.Delete{Span: mvcc.Span{Key: c.Key}}}}, false)
 	return result.Revision, err
 }
 
 // Leader returns the key of an election's leader as of a revision, and the current revision. If at is 0, it returns the
 // current leader. The error may be ErrNoCandidate.
 func (v *V3) Leader(ctx context.Context, name string, at int64) (_ *mvcc.KeyValue, revision int64, _ error) {
-	result, err := v.Do(ctx, &mvcc.Range{Span: mvcc.Prefix(name + "/"), Revision: at, SortBy: mvcc.FieldCreate, Limit: 1}, false)
+	result, err := v.Do(ctx,
+		&mvcc.Range{Span: mvcc.Prefix(name + "/"), Revision: at, SortBy: mvcc.FieldCreate, Limit: 1}, false)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -125,8 +142,8 @@ func (v *V3) Leader(ctx context.Context, name string, at int64) (_ *mvcc.KeyValu
 }
 
 // Observe calls send for the current leader of an election, and then for each new leader or value, with the revision of
-// the change. It runs until send or a read fails, or until ctx is done. A caller that falls behind a compaction continues
-// with the current leader.
+// the change. It runs until send or a read fails, or until ctx is done. A caller that falls behind a compaction
+// continues with the current leader.
 func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.KeyValue, revision int64) error) error {
 	var at, sent int64
 	for {
@@ -152,8 +169,8 @@ func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.Ke
 	}
 }
 
-// awaitChange blocks until a key in one of the spans has changed after a revision. It returns the revision of the first change
-// in that span, or 0 if it has been compacted.
+// awaitChange blocks until a key in one of the spans has changed after a revision. It returns the revision of the first
+// change in that span, or 0 if it has been compacted.
 func (v *V3) awaitChange(ctx context.Context, after int64, spans ...mvcc.Span) (int64, error) {
 	stream, err := v.Watch(ctx)
 	if err != nil {

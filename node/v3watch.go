@@ -25,7 +25,8 @@ func (v *V3) Watch(ctx context.Context) (*WatchStream, error) {
 		return nil, err
 	}
 	if a := v.m.Access(); a.Enabled {
-		_ = v.authorize(a, anyUser) // verify the token now, because it may have expired when a watch is added; Add reports errors
+		// Verify the token now, because it may have expired when a watch is added; Add reports errors.
+		_ = v.authorize(a, anyUser)
 	}
 	return &WatchStream{Stream: v.m.replica.V3Hub().NewStream(v.caller.Client.Host), v3: v}, nil
 }
@@ -38,7 +39,8 @@ func (s *WatchStream) check(span mvcc.Span) error {
 // Add is like [watchv3.Stream.Add], but first checks that the caller may read the span.
 func (s *WatchStream) Add(r watchv3.Request) (id, revision, compacted int64, err error) {
 	a := s.v3.m.Access()
-	if err = s.check(r.Span); errors.Is(err, ErrForbidden) && s.v3.m.accessChanged(a) {
+	err = s.check(r.Span)
+	if errors.Is(err, ErrForbidden) && s.v3.m.accessChanged(a) {
 		err = s.check(r.Span)
 	}
 	if err != nil {
@@ -48,8 +50,8 @@ func (s *WatchStream) Add(r watchv3.Request) (id, revision, compacted int64, err
 }
 
 // Poll is like [watchv3.Stream.Poll], but cancels watches for which the caller has lost read permission; see
-// [watchv3.Response.Denied]. A member publishes users and roles before the events that follow them, so no event from after
-// a revocation is delivered.
+// [watchv3.Response.Denied]. A member publishes users and roles before the events that follow them, so no event from
+// after a revocation is delivered.
 func (s *WatchStream) Poll(send func(watchv3.Response) error) error {
 	deny := func(w *watchv3.Request, reason error) error {
 		s.Cancel(w.ID)

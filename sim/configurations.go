@@ -38,9 +38,12 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 	if err := json.Unmarshal(b, &c); err != nil {
 		return err
 	}
-	c.Member, c.Life, c.At = p.m.Name, p.m.Incarnation, p.Now()
+	c.Member = p.m.Name
+	c.Life = p.m.Incarnation
+	c.At = p.Now()
 	lc.reported = append(lc.reported, c)
-	own, all := &p.m.configurations, &lc.configurations
+	own := &p.m.configurations
+	all := &lc.configurations
 	switch c.Stage {
 	case jepsen.Used:
 		own.uses(&c)
@@ -50,7 +53,10 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 	case jepsen.Stored:
 		lc.checkSingleChange(p, &c)
 		own.stored = append(own.stored, c)
-		if c.Index > all.last && !slices.ContainsFunc(all.candidates, func(k jepsen.Configuration) bool { return k.Index == c.Index && k.Term == c.Term }) {
+		if c.Index > all.last &&
+			!slices.ContainsFunc(all.candidates, func(k jepsen.Configuration) bool {
+				return k.Index == c.Index && k.Term == c.Term
+			}) {
 			all.candidates = append(all.candidates, c)
 		}
 		if own.leads == c.Term {
@@ -58,12 +64,15 @@ func (lc *logChecker) notedConfiguration(p *process, b []byte) error {
 		}
 	case jepsen.Applied:
 		own.identify(&c)
-		if e := (logEntry{c.Index, c.Term}); !all.applied[e] {
+		if e := (logEntry{index: c.Index, term: c.Term}); !all.applied[e] {
 			if all.applied == nil {
 				all.applied = map[logEntry]bool{}
 			}
-			all.applied[e], all.last = true, c.Index
-			all.candidates = slices.DeleteFunc(all.candidates, func(k jepsen.Configuration) bool { return k.Index <= c.Index })
+			all.applied[e] = true
+			all.last = c.Index
+			all.candidates = slices.DeleteFunc(all.candidates, func(k jepsen.Configuration) bool {
+				return k.Index <= c.Index
+			})
 			all.candidates = append(all.candidates, c)
 			lc.w.membersStep(stepApplied, &c)
 		}
@@ -93,7 +102,8 @@ func (o *ownConfigurations) uses(c *jepsen.Configuration) {
 // identify fills in the index and term of the first known configuration when the member applies it.
 func (o *ownConfigurations) identify(c *jepsen.Configuration) {
 	if len(o.stored) > 0 && o.stored[0].Index == 0 && slices.Equal(o.stored[0].Servers, c.Servers) {
-		o.stored[0].Index, o.stored[0].Term = c.Index, c.Term
+		o.stored[0].Index = c.Index
+		o.stored[0].Term = c.Term
 	}
 }
 
@@ -113,10 +123,13 @@ func (lc *logChecker) checkSingleChange(p *process, c *jepsen.Configuration) {
 		return
 	}
 	if !lc.configurations.terms[c.Term] {
-		lc.w.violate("%s: the leader of term %d changed the configuration in entry %d before committing an entry of its own term", p.m.Name, c.Term, c.Index)
+		lc.w.violate("%s: the leader of term %d changed the configuration in entry %d before committing an entry of its own term",
+			p.m.Name, c.Term, c.Index)
 	}
-	if n := len(own.stored); n > 0 && own.stored[n-1].Term > 0 && !lc.configurations.applied[logEntry{own.stored[n-1].Index, own.stored[n-1].Term}] {
-		lc.w.violate("%s: the leader of term %d changed the configuration in entry %d while the change in entry %d was uncommitted", p.m.Name, c.Term, c.Index, own.stored[n-1].Index)
+	if n := len(own.stored); n > 0 && own.stored[n-1].Term > 0 &&
+		!lc.configurations.applied[logEntry{index: own.stored[n-1].Index, term: own.stored[n-1].Term}] {
+		lc.w.violate("%s: the leader of term %d changed the configuration in entry %d while the change in entry %d was uncommitted",
+			p.m.Name, c.Term, c.Index, own.stored[n-1].Index)
 	}
 }
 
@@ -136,7 +149,8 @@ func (lc *logChecker) checkUndone(p *process, first uint64) {
 	lc.w.reached(probeUndone)
 	if kept > 0 && own.stored[kept-1].Index > 0 && !slices.Equal(own.used, own.stored[kept-1].Servers) {
 		lc.w.violate("%s: deleted configuration entry %d but still uses %s; the previous configuration, in entry %d, is %s",
-			p.m.Name, deleted[0].Index, serversText(own.used), own.stored[kept-1].Index, serversText(own.stored[kept-1].Servers))
+			p.m.Name, deleted[0].Index, serversText(own.used), own.stored[kept-1].Index,
+			serversText(own.stored[kept-1].Servers))
 	}
 }
 

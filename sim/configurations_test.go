@@ -23,7 +23,9 @@ type reporting struct {
 func newReporting(t *testing.T, n int) *reporting {
 	r := &reporting{world: testWorld(t, Plan{Nodes: n}), t: t}
 	for i := range n {
-		r.members = append(r.members, reporter(r.add(&machine{Machine: engine.Machine{Name: memberName(i), IP: memberIP(i)}})))
+		r.members = append(r.members, reporter(r.add(&machine{
+			Machine: engine.Machine{Name: memberName(i), IP: memberIP(i)},
+		})))
 	}
 	return r
 }
@@ -56,19 +58,19 @@ func TestMajorityOfVoters(t *testing.T) {
 		}
 	}
 	store("2 9 2", 0, 1)
-	r.checkMajority(r.members[0], logEntry{2, 2})
+	r.checkMajority(r.members[0], logEntry{index: 2, term: 2})
 	assert.Empty(t, r.violations)
 	store("20 29 2", 0, 3, 4)
-	r.checkMajority(r.members[0], logEntry{20, 2})
+	r.checkMajority(r.members[0], logEntry{index: 20, term: 2})
 	require.Len(t, r.violations, 1, "two of the three do not vote")
 	assert.Contains(t, r.violations[0], "1 of 3 voters")
 	r.leads(0, 2)
 	r.configured(0, jepsen.Stored, 30, 2, 0, 1, 2, 3)
-	r.checkMajority(r.members[0], logEntry{21, 2})
+	r.checkMajority(r.members[0], logEntry{index: 21, term: 2})
 	assert.Len(t, r.violations, 2, "two of four are no majority either")
 	r.configured(0, jepsen.Applied, 30, 2, 0, 1, 2, 3)
 	r.configured(0, jepsen.Stored, 31, 2, 0, 1, 2, 3, 4)
-	r.checkMajority(r.members[0], logEntry{22, 2})
+	r.checkMajority(r.members[0], logEntry{index: 22, term: 2})
 	assert.Len(t, r.violations, 2, "three of five are")
 }
 

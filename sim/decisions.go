@@ -66,14 +66,23 @@ func (e *decisionEnd) sum(before *xxhash.Digest) string {
 // there is no verdict yet, in which case ReadDecisions treats the log as edited.
 func (d *Decisions) Write(w io.Writer) error {
 	var b bytes.Buffer
-	enc, sum := json.NewEncoder(&b), xxhash.New()
-	err := enc.Encode(decisionHead{Format: decisionsFormat, Seed: fmt.Sprintf("0x%x", d.Seed), Module: d.Module, Before: d.Before, Commit: d.Commit, Plan: d.Plan})
+	enc := json.NewEncoder(&b)
+	sum := xxhash.New()
+	err := enc.Encode(decisionHead{
+		Format: decisionsFormat,
+		Seed:   fmt.Sprintf("0x%x", d.Seed),
+		Module: d.Module,
+		Before: d.Before,
+		Commit: d.Commit,
+		Plan:   d.Plan,
+	})
 	for i := range d.Faults {
 		err = errors.Join(err, enc.Encode(&d.Faults[i]))
 	}
 	if d.Verdict != "" {
 		var end decisionEnd
-		end.End.Hash, end.End.Verdict = fmt.Sprintf("0x%016x", d.Hash), d.Verdict
+		end.End.Hash = fmt.Sprintf("0x%016x", d.Hash)
+		end.End.Verdict = d.Verdict
 		_, _ = sum.Write(b.Bytes()) // never fails
 		end.End.Sum = end.sum(sum)
 		err = errors.Join(err, enc.Encode(end))
@@ -92,7 +101,10 @@ func (d *Decisions) Write(w io.Writer) error {
 func ReadDecisions(r io.Reader) (*Decisions, error) {
 	sc := bufio.NewScanner(r)
 	sc.Buffer(make([]byte, 0, 64<<10), maxDecisionLine)
-	d, sum, line, ended := &Decisions{}, xxhash.New(), 0, false
+	d := &Decisions{}
+	sum := xxhash.New()
+	line := 0
+	ended := false
 	fail := func(err error, do string) error {
 		return fmt.Errorf("%w: line %d: %w; %s", ErrDecisions, line, err, do)
 	}
@@ -154,7 +166,11 @@ func (d *Decisions) readHead(text []byte) error {
 	if err != nil {
 		return fmt.Errorf("seed %q: %w", head.Seed, err)
 	}
-	d.Seed, d.Module, d.Before, d.Commit, d.Plan = seed, head.Module, head.Before, head.Commit, head.Plan
+	d.Seed = seed
+	d.Module = head.Module
+	d.Before = head.Before
+	d.Commit = head.Commit
+	d.Plan = head.Plan
 	return nil
 }
 
@@ -167,7 +183,9 @@ func (d *Decisions) readEnd(text []byte, before *xxhash.Digest) error {
 	if err != nil {
 		return fmt.Errorf("hash %q: %w", end.End.Hash, err)
 	}
-	d.Hash, d.Verdict, d.Untouched = hash, end.End.Verdict, end.End.Sum == end.sum(before)
+	d.Hash = hash
+	d.Verdict = end.End.Verdict
+	d.Untouched = end.End.Sum == end.sum(before)
 	return nil
 }
 
@@ -200,13 +218,17 @@ func (f *Fault) check(p *Plan) error {
 	last := max(k.lo, k.hi-1) // matches the range of draws.between
 	switch {
 	case f.At < 0 || f.At >= p.QuietAtNanos || f.For < 0 || f.For > p.QuietAtNanos-f.At:
-		return fmt.Errorf("%w: fault %d: starts at %d ns and lasts %d ns, but must end by %d ns", ErrDecisions, f.ID, f.At, f.For, p.QuietAtNanos)
+		return fmt.Errorf("%w: fault %d: starts at %d ns and lasts %d ns, but must end by %d ns",
+			ErrDecisions, f.ID, f.At, f.For, p.QuietAtNanos)
 	case !knownMember(f.Member, p.machines()) || f.Other != "" && !knownMember(f.Other, p.machines()):
-		return fmt.Errorf("%w: fault %d: invalid member %q or %q; expected m1 to m%d", ErrDecisions, f.ID, f.Member, f.Other, p.machines())
+		return fmt.Errorf("%w: fault %d: invalid member %q or %q; expected m1 to m%d",
+			ErrDecisions, f.ID, f.Member, f.Other, p.machines())
 	case !k.fits(p.Forms()):
-		return fmt.Errorf("%w: fault %d: %s is not compatible with the plan's formation; remove the fault", ErrDecisions, f.ID, f.Kind)
+		return fmt.Errorf("%w: fault %d: %s is not compatible with the plan's formation; remove the fault",
+			ErrDecisions, f.ID, f.Kind)
 	case f.N < k.lo || f.N > last:
-		return fmt.Errorf("%w: fault %d: n=%d is out of range; expected %d to %d for %s", ErrDecisions, f.ID, f.N, k.lo, last, k.name)
+		return fmt.Errorf("%w: fault %d: n=%d is out of range; expected %d to %d for %s",
+			ErrDecisions, f.ID, f.N, k.lo, last, k.name)
 	}
 	return nil
 }

@@ -21,7 +21,9 @@ func drawn(seed uint64, nodes int) Decisions {
 func TestDecisionsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawn(rapid.Uint64().Draw(t, "seed"), rapid.SampledFrom([]int{3, 5}).Draw(t, "nodes"))
-		d.Module, d.Hash, d.Verdict = "m", rapid.Uint64().Draw(t, "hash"), VerdictSafety
+		d.Module = "m"
+		d.Hash = rapid.Uint64().Draw(t, "hash")
+		d.Verdict = VerdictSafety
 		var b bytes.Buffer
 		require.NoError(t, d.Write(&b))
 		got, err := ReadDecisions(bytes.NewReader(b.Bytes()))
@@ -55,7 +57,9 @@ func TestUnplayedDecisions(t *testing.T) {
 // The error for an invalid log identifies the line or fault, and the reason.
 func TestBadDecisions(t *testing.T) {
 	d := drawn(1, 3)
-	d.Plan.Spares, d.Faults, d.Verdict = 0, nil, VerdictOK
+	d.Plan.Spares = 0
+	d.Faults = nil
+	d.Verdict = VerdictOK
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))
 	good := b.String()
@@ -71,11 +75,15 @@ func TestBadDecisions(t *testing.T) {
 		"must end by":          head + "\n" + `{"id":1,"kind":"kill","at":99000000000,"member":"m1"}` + "\n",
 		"expected m1 to m3":    head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m4"}` + "\n",
 		"n=-1":                 head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","n":-1}` + "\n",
-		"n=300 is out of range; expected 0 to 299 for kill": head + "\n" + `{"id":1,"kind":"kill","at":3,"member":"m1","n":300}` + "\n",
-		"n=1 is out of range; expected 0 to 0 for pause":    head + "\n" + `{"id":1,"kind":"pause","at":3,"member":"m1","n":1}` + "\n",
-		"fault 7: duplicate ID":                             head + "\n" + strings.Repeat(`{"id":7,"kind":"kill","at":3,"member":"m1"}`+"\n", 2),
-		"unexpected data after the end":                     good + "{}\n",
-		"plan: nodes: 9":                                    strings.Replace(head, `"nodes":3`, `"nodes":9`, 1) + "\n" + rest,
+		"n=300 is out of range; expected 0 to 299 for kill": head + "\n" +
+			`{"id":1,"kind":"kill","at":3,"member":"m1","n":300}` + "\n",
+		"n=1 is out of range; expected 0 to 0 for pause": head + "\n" +
+			`{"id":1,"kind":"pause","at":3,"member":"m1","n":1}` + "\n",
+		"fault 7: duplicate ID": head + "\n" +
+			strings.Repeat(`{"id":7,"kind":"kill","at":3,"member":"m1"}`+"\n", 2),
+		"unexpected data after the end": good + "{}\n",
+		"plan: nodes: 9": strings.Replace(head, `"nodes":3`, `"nodes":9`, 1) +
+			"\n" + rest,
 	} {
 		_, err := ReadDecisions(strings.NewReader(text))
 		require.ErrorIs(t, err, ErrDecisions, want)
@@ -86,7 +94,8 @@ func TestBadDecisions(t *testing.T) {
 // The minimum and maximum N of every kind are accepted, and values outside them are rejected.
 func TestFaultNumbers(t *testing.T) {
 	for i := range kinds {
-		k, d := &kinds[i], drawn(1, 3)
+		k := &kinds[i]
+		d := drawn(1, 3)
 		if !k.fits(false) {
 			d.Plan = Derive(Options{Seed: 1, Nodes: 3, Duration: time.Minute, Formation: formExpect})
 		}
@@ -100,7 +109,10 @@ func TestFaultNumbers(t *testing.T) {
 // Any edit to a log is detected, even in its last line.
 func TestTouchedDecisionsShow(t *testing.T) {
 	d := drawn(1, 3)
-	d.Module, d.Commit, d.Hash, d.Verdict = "m", "c", 0x1234, VerdictOK
+	d.Module = "m"
+	d.Commit = "c"
+	d.Hash = 0x1234
+	d.Verdict = VerdictOK
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))
 	for from, to := range map[string]string{

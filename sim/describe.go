@@ -20,17 +20,20 @@ func (w *world) logState() {
 			continue // not a member
 		}
 		if r := w.lastRole(m.Name); r != nil {
-			w.log(m.Name, "role", fmt.Sprintf("%s in term %d since %s%s", r.State, r.Term, moment(r.At), m.incarnationSuffix(r.Life)))
+			w.log(m.Name, "role",
+				fmt.Sprintf("%s in term %d since %s%s", r.State, r.Term, moment(r.At), m.incarnationSuffix(r.Life)))
 		}
 		if c := w.lastCommit(m.Name); c != nil {
 			w.log(m.Name, "applied", fmt.Sprintf("log index %d in term %d, X-Etcd-Index %d, history hash %016x, at %s%s",
 				c.LogIndex, c.Term, c.StoreIndex, c.Hash, moment(c.At), m.incarnationSuffix(c.Life)))
 		}
 		if h := w.recording.logStatusOf(m.Index); h.At > 0 {
-			w.log(m.Name, "log", fmt.Sprintf("commit index %d, last index %d, term %d, according to messages up to %s", h.Commit, h.LastLog, h.Term, moment(h.At)))
+			w.log(m.Name, "log", fmt.Sprintf("commit index %d, last index %d, term %d, according to messages up to %s",
+				h.Commit, h.LastLog, h.Term, moment(h.At)))
 		}
 		if v := w.lastVote(m.Name); v != nil {
-			w.log(m.Name, "vote", fmt.Sprintf("for %s in term %d, at %s%s", w.nameOf(v.Candidate), v.Term, moment(v.At), m.incarnationSuffix(v.Life)))
+			w.log(m.Name, "vote", fmt.Sprintf("for %s in term %d, at %s%s",
+				w.nameOf(v.Candidate), v.Term, moment(v.At), m.incarnationSuffix(v.Life)))
 		}
 		for _, to := range w.machines {
 			if text := w.net.Condition(m.Index, to.Index).String(); text != "" {
@@ -64,7 +67,8 @@ func (m *machine) incarnationSuffix(life int) string {
 
 // problems describes the machine's active faults. It returns "" if there are none.
 func (m *machine) problems() string {
-	c, now := &m.cond, m.w.Now()
+	c := &m.cond
+	now := m.w.Now()
 	var parts []string
 	add := func(applies bool, format string, args ...any) {
 		if applies {

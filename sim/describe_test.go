@@ -18,21 +18,31 @@ func TestDescribe(t *testing.T) {
 	var out bytes.Buffer
 	rec := &Recording{}
 	w := testWorld(t, Plan{})
-	w.timeline.w, w.recording = &out, rec
-	m1, m2 := w.add(&machine{Machine: engine.Machine{Name: "m1", IP: "10.0.0.1"}}), w.add(&machine{Machine: engine.Machine{Name: "m2", IP: "10.0.0.2"}})
+	w.timeline.w = &out
+	w.recording = rec
+	m1 := w.add(&machine{Machine: engine.Machine{Name: "m1", IP: "10.0.0.1"}})
+	m2 := w.add(&machine{Machine: engine.Machine{Name: "m2", IP: "10.0.0.2"}})
 	rec.begin(w.machines)
 	client := w.add(&machine{Machine: engine.Machine{Name: "c1", IP: "10.0.1.1"}, mayExit: true})
 	advance(t, w, 1_999_999_000)
-	m1.Incarnation, m2.Incarnation, client.Incarnation = 1, 1, 1
+	m1.Incarnation = 1
+	m2.Incarnation = 1
+	client.Incarnation = 1
 	m1.start()
 	m1.StepClock(5_000_000)
 	advance(t, w, 2e9)
-	m1.PausedUntil, m1.cond = 3e9, health{syncFactor: 7, trigger: &trigger{path: stableFiles, calls: 4}}
+	m1.PausedUntil = 3e9
+	m1.cond = health{syncFactor: 7, trigger: &trigger{path: stableFiles, calls: 4}}
 	w.net.SetCondition(0, 1, engine.Condition{Cut: true, ExtraNanos: 5})
 	m2.cond = health{destroyed: wiped, poweredOff: true, downUntil: 4e9}
 
-	w.roles = []jepsen.Role{{Member: "m1", Life: 2, At: 1_500_000_000, State: "leader", Term: 3}, {Member: "m2", Life: 1, At: 1e9, State: "follower", Term: 2}}
-	w.commits = []jepsen.Commit{{Member: "m1", Life: 1, At: 1_200_000_000, LogIndex: 41, Term: 2, StoreIndex: 30, Hash: 0xbeef}}
+	w.roles = []jepsen.Role{
+		{Member: "m1", Life: 2, At: 1_500_000_000, State: "leader", Term: 3},
+		{Member: "m2", Life: 1, At: 1e9, State: "follower", Term: 2},
+	}
+	w.commits = []jepsen.Commit{
+		{Member: "m1", Life: 1, At: 1_200_000_000, LogIndex: 41, Term: 2, StoreIndex: 30, Hash: 0xbeef},
+	}
 	w.votes = []jepsen.Vote{{Member: "m1", Life: 2, At: 1_400_000_000, Term: 3, Candidate: "10.0.0.1:2380"}}
 	rec.logStatus[0].sent(&Frame{Kind: FrameAppend, Term: 3, Index: 41, Entries: 2, Commit: 40}, 1_900_000_000)
 	rec.logStatus[1].received(&Frame{Kind: FrameAppend, Term: 3, Index: 41, Entries: 2, Commit: 40}, 1_950_000_000)

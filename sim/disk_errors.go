@@ -35,17 +35,22 @@ func diskError(n *nemesis, f *Fault) (string, func()) {
 	return failOne(n, f, anyOp, "", "disk operation", f.N)
 }
 
-// logOnly is the lowest Fault.N with which writeError targets the log. Frequent snapshots would otherwise absorb most errors.
+// logOnly is the lowest Fault.N with which writeError targets the log. Frequent snapshots would otherwise absorb most
+// errors.
 const logOnly = 8
 
 // writeError is like diskError, but targets writes and syncs, which are a small fraction of all disk operations.
 func writeError(n *nemesis, f *Fault) (string, func()) {
-	op, path, name := disk.OpSync, "", ""
+	op := disk.OpSync
+	path := ""
+	name := ""
 	if f.N%2 == 1 {
 		op = disk.OpWrite
 	}
 	if f.N >= logOnly {
-		path, name = logFiles+"0", "log " // the names of segments have leading zeros
+		// The names of segments have leading zeros.
+		path = logFiles + "0"
+		name = "log "
 	}
 	return failOne(n, f, op, path, name+op.String(), f.N%logOnly/2)
 }
@@ -55,7 +60,12 @@ func failOne(n *nemesis, f *Fault, op disk.Op, path, name string, after int64) (
 	if m == nil {
 		return "", nil
 	}
-	m.cond.failing, m.cond.failOp, m.cond.failPath, m.cond.failAfter, m.cond.chance, m.cond.failure = true, op, path, after, n.chance(f), f
+	m.cond.failing = true
+	m.cond.failOp = op
+	m.cond.failPath = path
+	m.cond.failAfter = after
+	m.cond.chance = n.chance(f)
+	m.cond.failure = f
 	return fmt.Sprintf("%s number %d from now fails", name, after), func() {
 		if m.cond.failure == f { // unless a later fault has replaced this one
 			m.cond.failing = false

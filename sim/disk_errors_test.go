@@ -24,12 +24,36 @@ func TestLogFailureIsFatal(t *testing.T) {
 		first, second call
 		violations    int
 	}{
-		"a sync is repeated":        {call{disk.OpSync, segment, sys.EIO}, call{disk.OpSync, segment, 0}, 1},
-		"a write after a full disk": {call{disk.OpWrite, segment, disk.NoSpace}, call{disk.OpWrite, segment, 0}, 1},
-		"no failure":                {call{disk.OpWrite, segment, 0}, call{disk.OpSync, segment, 0}, 0},
-		"a read afterwards":         {call{disk.OpSync, segment, sys.EIO}, call{disk.OpRead, segment, 0}, 0},
-		"another file afterwards":   {call{disk.OpSync, segment, sys.EIO}, call{disk.OpWrite, other, 0}, 0},
-		"another file has failed":   {call{disk.OpSync, other, sys.EIO}, call{disk.OpWrite, segment, 0}, 0},
+		"a sync is repeated": {
+			call{op: disk.OpSync, file: segment, errno: sys.EIO},
+			call{op: disk.OpSync, file: segment, errno: 0},
+			1,
+		},
+		"a write after a full disk": {
+			call{op: disk.OpWrite, file: segment, errno: disk.NoSpace},
+			call{op: disk.OpWrite, file: segment, errno: 0},
+			1,
+		},
+		"no failure": {
+			call{op: disk.OpWrite, file: segment, errno: 0},
+			call{op: disk.OpSync, file: segment, errno: 0},
+			0,
+		},
+		"a read afterwards": {
+			call{op: disk.OpSync, file: segment, errno: sys.EIO},
+			call{op: disk.OpRead, file: segment, errno: 0},
+			0,
+		},
+		"another file afterwards": {
+			call{op: disk.OpSync, file: segment, errno: sys.EIO},
+			call{op: disk.OpWrite, file: other, errno: 0},
+			0,
+		},
+		"another file has failed": {
+			call{op: disk.OpSync, file: other, errno: sys.EIO},
+			call{op: disk.OpWrite, file: segment, errno: 0},
+			0,
+		},
 	} {
 		w := testWorld(t, Plan{})
 		p := reporter(w.add(&machine{Machine: engine.Machine{Name: "m1"}}))

@@ -80,7 +80,8 @@ func TestScheduleIsAPrefix(t *testing.T) {
 	p = Derive(o)
 	long := Schedule(o, &p)
 	lost := func(f Fault) bool { return f.ID >= destructionID } // destructions are timed separately
-	short, long = slices.DeleteFunc(short, lost), slices.DeleteFunc(long, lost)
+	short = slices.DeleteFunc(short, lost)
+	long = slices.DeleteFunc(long, lost)
 	require.Greater(t, len(long), len(short))
 	for i := range short {
 		long[i].For = short[i].For // shortened by the quiet period

@@ -64,26 +64,34 @@ const (
 )
 
 func newFormation(s *scenario) *formation {
-	w, plan := s.w, &s.w.plan.Formation
+	w := s.w
+	plan := &s.w.plan.Formation
 	f := &formation{s: s, w: w, secured: plan.Mode == formHTTP}
 	for i, m := range s.members {
 		pick := func(which uint64, lo, hi int64) int64 {
 			return w.draws.between(forFormation, 100+uint64(i), which, lo, hi)
 		}
 		n := &node{joins: true, flags: note.NodeFlags{
-			Name: m.Name, Expect: plan.Expect, GossipInterval: time.Duration(plan.GossipNanos), FailAfter: time.Duration(plan.FailAfterNanos),
-			DeadAfter: time.Duration(plan.DeadAfterNanos),
+			Name:           m.Name,
+			Expect:         plan.Expect,
+			GossipInterval: time.Duration(plan.GossipNanos),
+			FailAfter:      time.Duration(plan.FailAfterNanos),
+			DeadAfter:      time.Duration(plan.DeadAfterNanos),
 		}}
 		m.node, m.cond.downUntil = n, pick(0, 0, 600e6)
 		switch {
 		case i >= plan.Servers+plan.Agents:
-			n.held, n.meant = true, "neighbor"
+			n.held = true
+			n.meant = "neighbor"
 		case i >= plan.Servers:
-			n.flags.Client, n.flags.Expect = true, 0
+			n.flags.Client = true
+			n.flags.Expect = 0
 		case plan.Mode == formBootstrap && i == 0:
-			n.flags.Bootstrap, n.joins = true, false
+			n.flags.Bootstrap = true
+			n.joins = false
 		case plan.Mode == formBootstrap && pick(1, 0, 2) == 0:
-			n.flags.Join, n.joins = []string{peerAddr(s.members[0])}, false
+			n.flags.Join = []string{peerAddr(s.members[0])}
+			n.joins = false
 		case plan.Mode == formJoin, plan.Mode == formHTTP:
 			n.joins = false
 		case plan.Mode == formShortfall && i == plan.Servers-1:
@@ -101,14 +109,18 @@ func newFormation(s *scenario) *formation {
 
 // servers returns the servers of the main cluster, which the clients use.
 func (f *formation) servers() []*machine {
-	return slices.DeleteFunc(slices.Clone(f.s.members), func(m *machine) bool { return m.node.flags.Client || m.node.meant != "" })
+	return slices.DeleteFunc(slices.Clone(f.s.members), func(m *machine) bool {
+		return m.node.flags.Client || m.node.meant != ""
+	})
 }
 
 // starting sets the arguments of the process that is about to start.
 func (f *formation) starting(m *machine) {
-	n, plan := m.node, &f.w.plan.Formation
+	n := m.node
+	plan := &f.w.plan.Formation
 	flags := n.flags
-	flags.IP, flags.Advertise = m.IP, m.IP
+	flags.IP = m.IP
+	flags.Advertise = m.IP
 	switch {
 	case n.flags.Advertise != "":
 		flags.Advertise = n.flags.Advertise
@@ -147,11 +159,13 @@ func (f *formation) ended(m *machine, e engine.Exit) bool {
 	if n := len(m.Output()); n > 0 {
 		last = m.Output()[n-1]
 	}
-	if m.Panicked() || !e.Exited || e.Code != 1 || !strings.Contains(last, replica.ErrRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
+	if m.Panicked() || !e.Exited || e.Code != 1 ||
+		!strings.Contains(last, replica.ErrRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
 		return false
 	}
 	if n := m.node; n.flags.DeadAfter > 0 && n.meant == "" { // the leader may have removed a server without a join list
-		n.flags.Join, n.joins = nil, true
+		n.flags.Join = nil
+		n.joins = true
 	}
 	m.cond.downUntil = f.w.Now() + restartPause
 	f.w.At(m.cond.downUntil, func() { f.s.startIfDown(m) })
@@ -165,7 +179,8 @@ func (f *formation) lookupHost(name string) (ips []string) {
 	}
 	for _, m := range f.s.members {
 		n := m.node
-		if n.listedAt != 0 && n.listedAt <= f.w.Now() && (name == m.Name+domain || name == serviceName && !n.flags.Client && n.meant == "") {
+		if n.listedAt != 0 && n.listedAt <= f.w.Now() &&
+			(name == m.Name+domain || name == serviceName && !n.flags.Client && n.meant == "") {
 			f.lookups++
 			ips = slices.Insert(ips, int(f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(ips)+1)), m.IP)
 		}
@@ -187,7 +202,8 @@ func (f *formation) request(who int, to []*machine, c operator.Change, patience 
 	}
 	o := f.s.operators[who]
 	f.await(func() bool { return o.proc == nil }, func() {
-		f.then[who], o.Args = then, []string{"operator", task.Arg()}
+		f.then[who] = then
+		o.Args = []string{"operator", task.Arg()}
 		f.s.start(o)
 	})
 }
@@ -206,25 +222,35 @@ func (f *formation) after(d time.Duration, do func()) { f.w.At(f.w.Now()+int64(d
 // introduce joins servers that have no join list by sending them operator requests. It repeats until all servers are
 // voters.
 func (f *formation) introduce() {
-	servers, again := f.servers(), func(bool) { f.after(300*time.Millisecond, f.introduce) }
-	first, viaHTTP := servers[0], f.w.plan.Formation.Mode == formHTTP
-	idle := slices.DeleteFunc(slices.Clone(servers), func(m *machine) bool { return m.node.life != nil && m.node.life.Cluster != "" })
+	servers := f.servers()
+	again := func(bool) { f.after(300*time.Millisecond, f.introduce) }
+	first := servers[0]
+	viaHTTP := f.w.plan.Formation.Mode == formHTTP
+	idle := slices.DeleteFunc(slices.Clone(servers), func(m *machine) bool {
+		return m.node.life != nil && m.node.life.Cluster != ""
+	})
 	switch {
 	case len(idle) == 0 && f.secured && f.allVote():
-		f.request(1, servers, operator.Change{Method: "DELETE", Path: "/v2/auth/enable", Also: "already disabled"}, time.Second, func(done bool) {
-			f.secured = !done
-			again(done)
-		})
+		f.request(1, servers, operator.Change{Method: "DELETE", Path: "/v2/auth/enable", Also: "already disabled"},
+			time.Second, func(done bool) {
+				f.secured = !done
+				again(done)
+			})
 	case len(idle) == 0 && f.allVote():
 	case len(idle) == 0:
 		again(false)
 	case viaHTTP && idle[0] == first:
-		f.request(1, idle[:1], operator.Change{Method: "POST", Path: "/v1/bootstrap/create_cluster", Body: f.bootstrapBody(first, `"name":"sim"`)}, 0, again)
+		f.request(1, idle[:1], operator.Change{
+			Method: "POST",
+			Path:   "/v1/bootstrap/create_cluster",
+			Body:   f.bootstrapBody(first, `"name":"sim"`),
+		}, 0, again)
 	case viaHTTP:
 		f.lookups++
 		m := idle[f.lookups%uint64(len(idle))]
 		body := f.bootstrapBody(m, fmt.Sprintf(`"nodes":[%q]`, first.IP))
-		f.request(1, []*machine{m}, operator.Change{Method: "POST", Path: "/v1/bootstrap/join_cluster", Body: body}, 0, again)
+		f.request(1, []*machine{m}, operator.Change{Method: "POST", Path: "/v1/bootstrap/join_cluster", Body: body}, 0,
+			again)
 	default:
 		f.lookups++
 		m := idle[f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(idle))]
@@ -240,7 +266,8 @@ func (f *formation) bootstrapBody(m *machine, cluster string) string {
 	if f.w.draws.at(forFormation, 100+uint64(m.Index), 4)%3 != 0 {
 		node = fmt.Sprintf(`"identity":{"rack_id":%q},"paths":{"persistent_path":"/","ephemeral_path":"/"}`, m.Name)
 	}
-	return fmt.Sprintf(`{"cluster":{%s},"node":{%s},"credentials":{"username":%q,"password":%[3]q}}`, cluster, node, jepsen.Root)
+	return fmt.Sprintf(`{"cluster":{%s},"node":{%s},"credentials":{"username":%q,"password":%[3]q}}`,
+		cluster, node, jepsen.Root)
 }
 
 // allVote reports whether all servers are running and use a configuration in which they are the only members and all
@@ -252,7 +279,8 @@ func (f *formation) allVote() bool {
 			return true
 		}
 		l := m.node.life
-		return !l.Votes || len(l.used) != len(servers) || slices.ContainsFunc(l.used, func(s jepsen.Server) bool { return !s.Votes })
+		return !l.Votes || len(l.used) != len(servers) ||
+			slices.ContainsFunc(l.used, func(s jepsen.Server) bool { return !s.Votes })
 	})
 }
 
@@ -261,8 +289,12 @@ func (f *formation) allVote() bool {
 func (f *formation) settled() bool {
 	moving := func(m *machine) bool {
 		l := m.node.life
-		return !slices.ContainsFunc(l.used, func(s jepsen.Server) bool { return s.Addr == l.addr && strings.TrimLeft(s.ID, "0") == l.member })
+		return !slices.ContainsFunc(l.used, func(s jepsen.Server) bool {
+			return s.Addr == l.addr && strings.TrimLeft(s.ID, "0") == l.member
+		})
 	}
 	return !f.busy && !f.secured && f.allVote() && !slices.ContainsFunc(f.servers(), moving) &&
-		!slices.ContainsFunc(f.s.members, func(m *machine) bool { return m.node.flags.Client && (m.proc == nil || !m.node.life.connected) })
+		!slices.ContainsFunc(f.s.members, func(m *machine) bool {
+			return m.node.flags.Client && (m.proc == nil || !m.node.life.connected)
+		})
 }

@@ -35,8 +35,11 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, e
 		n.life.connected = true
 	case note.Configuration:
 		var c jepsen.Configuration
-		if err = json.Unmarshal(b, &c); c.Stage == jepsen.Applied { // a response may refer to this entry's index
-			c.Member, c.Life, c.At = p.m.Name, p.m.Incarnation, p.Now()
+		err = json.Unmarshal(b, &c)
+		if c.Stage == jepsen.Applied { // a response may refer to this entry's index
+			c.Member = p.m.Name
+			c.Life = p.m.Incarnation
+			c.At = p.Now()
 			f.w.reported = append(f.w.reported, c)
 		} else if err == nil {
 			n.life.used = c.Servers
@@ -59,13 +62,16 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, e
 }
 
 func (l *nodeLife) updateVotes() {
-	l.Votes = slices.ContainsFunc(l.used, func(s jepsen.Server) bool { return s.Votes && strings.TrimLeft(s.ID, "0") == l.member })
+	l.Votes = slices.ContainsFunc(l.used, func(s jepsen.Server) bool {
+		return s.Votes && strings.TrimLeft(s.ID, "0") == l.member
+	})
 }
 
 // rememberData saves the largest data file of a server that has just left its cluster.
 func (f *formation) rememberData(m *machine) {
 	n := m.node
-	n.old, n.applied = nil, f.w.lastApplied(m)
+	n.old = nil
+	n.applied = f.w.lastApplied(m)
 	for _, path := range m.Disk.Files(m.Name + ".data/raft") {
 		if content, _ := m.Disk.ReadFile(path); len(content) > len(n.old) {
 			n.old = bytes.Clone(content)
@@ -87,19 +93,23 @@ func (w *world) lastApplied(m *machine) uint64 {
 func (f *formation) checkOldData(m *machine) {
 	n := m.node
 	old := n.old
-	if n.old = nil; len(old) == 0 || f.w.lastApplied(m) >= n.applied {
+	n.old = nil
+	if len(old) == 0 || f.w.lastApplied(m) >= n.applied {
 		return
 	}
 	if !slices.ContainsFunc(m.Disk.Files(""), func(path string) bool {
 		content, _ := m.Disk.ReadFile(path)
 		return bytes.HasPrefix(content, old)
 	}) {
-		f.w.violate("%s: deleted its data up to log index %d in order to rejoin before receiving a new copy", m.Name, n.applied)
+		f.w.violate("%s: deleted its data up to log index %d in order to rejoin before receiving a new copy",
+			m.Name, n.applied)
 	}
 }
 
 // formationCheckers lists the standard checkers that also apply to the main cluster in a run with a formation.
-var formationCheckers = []string{"invariants", "order", "in-order", "watch", "ttl", "local-reads", "linearizable", "answers"}
+var formationCheckers = []string{
+	"invariants", "order", "in-order", "watch", "ttl", "local-reads", "linearizable", "answers",
+}
 
 // check runs the formation checkers on the whole run, and the standard checkers on the main cluster only.
 func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
@@ -118,11 +128,17 @@ func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
 		return out
 	}
 	outside := func(member string, life int) bool {
-		return !slices.ContainsFunc(f.lives, func(l *nodeLife) bool { return l.Name == member && l.number == life && l.Cluster == first.Cluster })
+		return !slices.ContainsFunc(f.lives, func(l *nodeLife) bool {
+			return l.Name == member && l.number == life && l.Cluster == first.Cluster
+		})
 	}
 	own := *run
-	own.Commits = slices.DeleteFunc(slices.Clone(run.Commits), func(c jepsen.Commit) bool { return outside(c.Member, c.Life) })
-	own.Configurations = slices.DeleteFunc(slices.Clone(run.Configurations), func(c jepsen.Configuration) bool { return outside(c.Member, c.Life) })
+	own.Commits = slices.DeleteFunc(slices.Clone(run.Commits), func(c jepsen.Commit) bool {
+		return outside(c.Member, c.Life)
+	})
+	own.Configurations = slices.DeleteFunc(slices.Clone(run.Configurations), func(c jepsen.Configuration) bool {
+		return outside(c.Member, c.Life)
+	})
 	own.Roles = slices.DeleteFunc(slices.Clone(run.Roles), func(r jepsen.Role) bool { return outside(r.Member, r.Life) })
 	own.History = slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool {
 		n := run.NodeOf(&o)

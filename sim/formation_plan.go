@@ -55,8 +55,14 @@ const formWithin = 22_000_000_000
 func (p *Plan) drawFormation(d draws, o *Options) {
 	pick := func(which uint64, lo, hi int64) int64 { return d.between(forFormation, 0, which, lo, hi) }
 	f := Formation{
-		Mode: o.Formation, Servers: 3, Expect: 3, Agents: 1, JoinByName: pick(0, 0, 2) == 0, AdvertiseNames: pick(1, 0, 4) == 0,
-		GossipNanos: pick(2, 300e6, 700e6), FailAfterNanos: pick(3, 3e9, 6e9),
+		Mode:           o.Formation,
+		Servers:        3,
+		Expect:         3,
+		Agents:         1,
+		JoinByName:     pick(0, 0, 2) == 0,
+		AdvertiseNames: pick(1, 0, 4) == 0,
+		GossipNanos:    pick(2, 300e6, 700e6),
+		FailAfterNanos: pick(3, 3e9, 6e9),
 	}
 	switch f.Mode {
 	case formBootstrap, formHTTP:
@@ -75,11 +81,19 @@ func (p *Plan) drawFormation(d draws, o *Options) {
 	if f.Servers == 3 {
 		f.Agents = int(pick(5, 1, 3))
 	}
-	p.Formation, p.Nodes = f, min(f.Servers+f.Agents+2, MaxNodes)
-	p.Spares, p.Restores, p.Backups, p.WorkTakesTime, p.LongestValues, p.ClientWindow, p.Limits = 0, false, false, false, false, 0, nil
+	p.Formation = f
+	p.Nodes = min(f.Servers+f.Agents+2, MaxNodes)
+	p.Spares = 0
+	p.Restores = false
+	p.Backups = false
+	p.WorkTakesTime = false
+	p.LongestValues = false
+	p.ClientWindow = 0
+	p.Limits = nil
 	p.OpsPerSecond /= 2
 	p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, 20)
-	p.QuietAtNanos, p.EndNanos = max(int64(o.Duration)*7/10, int64(o.Duration)-longestQuiet), int64(o.Duration)
+	p.QuietAtNanos = max(int64(o.Duration)*7/10, int64(o.Duration)-longestQuiet)
+	p.EndNanos = int64(o.Duration)
 	if f.Mode == formHTTP {
 		p.Limits = []limits.Value{{Limit: passwordMemory, Value: minPasswordMemory}}
 	}
@@ -92,23 +106,26 @@ func (p *Plan) Forms() bool { return p.Formation.Mode != "" }
 func (p *Plan) formationBounds() []bound {
 	f := &p.Formation
 	list := []bound{
-		{"formation.servers", int64(f.Servers), MinNodes, int64(p.Nodes)},
-		{"formation.agents", int64(f.Agents), 0, int64(p.Nodes - f.Servers)},
-		{"formation.expect", int64(f.Expect), 0, int64(f.Servers)},
-		{"formation.gossip", f.GossipNanos, minPlanTick, maxPlanTick},
-		{"formation.fail_after", f.FailAfterNanos, f.GossipNanos, maxPlanTick},
-		{"formation.dead_after", f.DeadAfterNanos, 0, maxPlanTick},
+		{name: "formation.servers", is: int64(f.Servers), lo: MinNodes, hi: int64(p.Nodes)},
+		{name: "formation.agents", is: int64(f.Agents), hi: int64(p.Nodes - f.Servers)},
+		{name: "formation.expect", is: int64(f.Expect), hi: int64(f.Servers)},
+		{name: "formation.gossip", is: f.GossipNanos, lo: minPlanTick, hi: maxPlanTick},
+		{name: "formation.fail_after", is: f.FailAfterNanos, lo: f.GossipNanos, hi: maxPlanTick},
+		{name: "formation.dead_after", is: f.DeadAfterNanos, hi: maxPlanTick},
 	}
 	if !p.Forms() {
 		for i := range list {
-			list[i].lo, list[i].hi = 0, 0
+			list[i].lo = 0
+			list[i].hi = 0
 		}
 	}
 	return list
 }
 
 func (p *Plan) checkFormation() error {
-	if p.Forms() && (!slices.Contains(FormationModes(), p.Formation.Mode) || p.Spares > 0 || len(p.Upgrades) > 0 || len(p.Workloads) == 0) {
+	if p.Forms() &&
+		(!slices.Contains(FormationModes(), p.Formation.Mode) || p.Spares > 0 || len(p.Upgrades) > 0 ||
+			len(p.Workloads) == 0) {
 		return fmt.Errorf("%w: plan: formation: %v; use the values written by run --formation", ErrDecisions, &p.Formation)
 	}
 	return nil
@@ -117,13 +134,16 @@ func (p *Plan) checkFormation() error {
 // String describes the formation in one line.
 func (f *Formation) String() string {
 	return fmt.Sprintf("formation=%s servers=%d expect=%d agents=%d join-by-name=%t advertise-names=%t gossip=%v fail-after=%v dead-after=%v",
-		f.Mode, f.Servers, f.Expect, f.Agents, f.JoinByName, f.AdvertiseNames, time.Duration(f.GossipNanos), time.Duration(f.FailAfterNanos), time.Duration(f.DeadAfterNanos))
+		f.Mode, f.Servers, f.Expect, f.Agents, f.JoinByName, f.AdvertiseNames, time.Duration(f.GossipNanos),
+		time.Duration(f.FailAfterNanos), time.Duration(f.DeadAfterNanos))
 }
 
 // formationFaults lists the general kinds of faults that also apply to runs with a formation.
 var formationFaults = []string{
-	"isolate", "one-way", "split", "clog", "slow-link", "flaky", "lossy", "reset", "kill", "power-cut", "blackout", "pause", "slow-process",
-	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover", "hung-followers", "disk-error", "start-error", "commit-reset",
+	"isolate", "one-way", "split", "clog", "slow-link", "flaky", "lossy", "reset", "kill", "power-cut", "blackout",
+	"pause", "slow-process",
+	"slow-disk", "aimed-kill", "aimed-cut", "stop", "recover", "hung-followers", "disk-error", "start-error",
+	"commit-reset",
 }
 
 // fits reports whether the kind can be used in a run. The argument specifies whether the run has a formation.
@@ -142,7 +162,8 @@ func scheduleFormation(o *Options, p *Plan, t *theme) (out []Fault) {
 		t.vary(d, &f)
 		nodes := int64(p.Formation.Servers + p.Formation.Agents)
 		first := d.between(forFaults, n, 5, 0, nodes)
-		f.Member, f.Other = memberName(int(first)), memberName(int((first+d.between(forFaults, n, 6, 1, nodes))%nodes))
+		f.Member = memberName(int(first))
+		f.Other = memberName(int((first + d.between(forFaults, n, 6, 1, nodes)) % nodes))
 		out = append(out, f)
 	}
 	for i := range kinds {
@@ -166,7 +187,8 @@ func scheduleFormation(o *Options, p *Plan, t *theme) (out []Fault) {
 		add(faultKind(t.closing), max(last/2, firstFault))
 	}
 	for n := range uint64(min(len(procedures), 2)) {
-		add(procedures[d.at(forFormation, 2, n)%uint64(len(procedures))], d.between(forFormation, 3, n, firstFault, max(last/2, firstFault)))
+		add(procedures[d.at(forFormation, 2, n)%uint64(len(procedures))],
+			d.between(forFormation, 3, n, firstFault, max(last/2, firstFault)))
 	}
 	pace := cmp.Or(int64(o.Pace), d.between(forFormation, 4, 0, 700e6, 4e9))
 	for at, n := d.between(forFormation, 4, 1, 0, 1e9), uint64(0); at < last && len(faults) > 0; n++ {

@@ -46,8 +46,16 @@ type health struct {
 // heal clears all reversible faults.
 func (m *machine) heal() {
 	c := &m.cond
-	m.PausedUntil, m.LagNanos = 0, 0
-	*c = health{excuse: c.excuse, excuseUntil: c.excuseUntil, destroyed: c.destroyed, poweredOff: c.poweredOff, stopRequested: c.stopRequested, downUntil: c.downUntil}
+	m.PausedUntil = 0
+	m.LagNanos = 0
+	*c = health{
+		excuse:        c.excuse,
+		excuseUntil:   c.excuseUntil,
+		destroyed:     c.destroyed,
+		poweredOff:    c.poweredOff,
+		stopRequested: c.stopRequested,
+		downUntil:     c.downUntil,
+	}
 }
 
 // excuseNanos is how long after a disk fault an exit is attributed to that fault. A process that survives longer has
@@ -56,7 +64,8 @@ const excuseNanos = 10_000_000_000
 
 // excuseFor allows the process to exit because of a fault that occurred at the given time.
 func (m *machine) excuseFor(why string, at int64) {
-	m.cond.excuse, m.cond.excuseUntil = why, max(at, m.PausedUntil)+excuseNanos
+	m.cond.excuse = why
+	m.cond.excuseUntil = max(at, m.PausedUntil) + excuseNanos
 }
 
 // excuses reports whether an injected fault explains the exit.
@@ -80,13 +89,15 @@ func (p *process) SyncNanos(took int64) int64 {
 // diskFault decides whether a disk operation fails.
 func (m *machine) diskFault(op disk.Op, path string) disk.Fault {
 	c := &m.cond
-	if !c.failing || op == disk.OpStat || op == disk.OpSeek || op == disk.OpReadlink || op == disk.OpOpen && path == rootPath {
+	if !c.failing || op == disk.OpStat || op == disk.OpSeek || op == disk.OpReadlink ||
+		op == disk.OpOpen && path == rootPath {
 		return disk.Fault{}
 	}
 	if c.failOp != anyOp && op != c.failOp || !strings.Contains(path, c.failPath) {
 		return disk.Fault{}
 	}
-	if c.failAfter--; c.failAfter >= 0 {
+	c.failAfter--
+	if c.failAfter >= 0 {
 		return disk.Fault{}
 	}
 	c.failing = false
@@ -135,14 +146,24 @@ type target struct {
 // multi-file updates. A power cut mainly targets log writes, which it can tear.
 var (
 	killTriggers = []target{
-		{stableFiles, anyOp, 0, 32, false}, {stableFiles, disk.OpSync, 1, 12, false}, {stableFiles, disk.OpSync, 1, 12, false},
-		{logFiles, disk.OpWrite, 0, 6, false}, {snapshotFiles, anyOp, 0, 24, false},
-		{stableFiles, disk.OpWrite, 0, 4, false}, {stableFiles, disk.OpWrite, 2, 4, false},
+		{path: stableFiles, op: anyOp, calls: 32},
+		{path: stableFiles, op: disk.OpSync, skip: 1, calls: 12},
+		{path: stableFiles, op: disk.OpSync, skip: 1, calls: 12},
+		{path: logFiles, op: disk.OpWrite, calls: 6},
+		{path: snapshotFiles, op: anyOp, calls: 24},
+		{path: stableFiles, op: disk.OpWrite, calls: 4},
+		{path: stableFiles, op: disk.OpWrite, skip: 2, calls: 4},
 	}
 	cutTriggers = []target{
-		{logFiles, disk.OpWrite, 0, 2, true}, {logFiles, disk.OpWrite, 0, 2, true}, {logFiles, disk.OpWrite, 0, 2, true},
-		{logFiles, disk.OpWrite, 0, 2, true}, {logFiles, disk.OpWrite, 0, 6, false},
-		{stableFiles, anyOp, 0, 32, false}, {snapshotFiles, anyOp, 0, 24, false}, {hintFile, disk.OpWrite, 0, 3, false}, {hintFile, disk.OpWrite, 0, 3, false},
+		{path: logFiles, op: disk.OpWrite, calls: 2, tears: true},
+		{path: logFiles, op: disk.OpWrite, calls: 2, tears: true},
+		{path: logFiles, op: disk.OpWrite, calls: 2, tears: true},
+		{path: logFiles, op: disk.OpWrite, calls: 2, tears: true},
+		{path: logFiles, op: disk.OpWrite, calls: 6},
+		{path: stableFiles, op: anyOp, calls: 32},
+		{path: snapshotFiles, op: anyOp, calls: 24},
+		{path: hintFile, op: disk.OpWrite, calls: 3},
+		{path: hintFile, op: disk.OpWrite, calls: 3},
 	}
 )
 
@@ -161,7 +182,8 @@ func (m *machine) checkTrigger(op disk.Op, path string) {
 	if a == nil || !strings.Contains(path, a.path) || a.op != anyOp && op != a.op || a.tears && !m.Disk.Tears() {
 		return
 	}
-	if a.skip--; a.skip >= 0 {
+	a.skip--
+	if a.skip >= 0 {
 		return
 	}
 	m.cond.trigger = nil
@@ -183,9 +205,13 @@ const replacedWithin = 3 * time.Second
 // watchHang schedules a check that a leader with a hung disk is replaced. The check is skipped if other faults could
 // have prevented an election, or a slowdown has raised the timeouts.
 func (p *process) watchHang() {
-	m, w, since, storing := p.m, p.m.w, p.m.w.Now(), p.storing
+	m := p.m
+	w := p.m.w
+	since := p.m.w.Now()
+	storing := p.storing
 	w.At(since+int64(replacedWithin), func() {
-		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.Now() && !w.slowed() && w.onlyHung(m, since) {
+		if w.leader == m && m.proc == p && p.storing == storing && m.cond.hungUntil > w.Now() && !w.slowed() &&
+			w.onlyHung(m, since) {
 			w.violate("%s: still the leader although its disk has been unresponsive for %v", m.Name, replacedWithin)
 		}
 	})

@@ -12,7 +12,8 @@ import (
 
 // A process is allowed to exit with status 1 soon after a fault. Any other exit is a crash.
 func TestExcuse(t *testing.T) {
-	gaveUp, at := engine.Exit{Exited: true, Code: 1}, int64(5e9)
+	gaveUp := engine.Exit{Exited: true, Code: 1}
+	at := int64(5e9)
 	m := &machine{}
 	c := &m.cond
 	assert.False(t, c.excuses(gaveUp, at), "for no reason")

@@ -46,7 +46,8 @@ func (d draws) scaled(p purpose, lo, hi int64) int64 {
 	}
 	most := int64(bits.Len64(uint64(hi))) + 1
 	size := d.between(p, 0, 1, int64(bits.Len64(uint64(lo))), most)
-	from, to := max(lo, int64(1)<<(size-1)), min(hi, int64(1)<<size-1)
+	from := max(lo, int64(1)<<(size-1))
+	to := min(hi, int64(1)<<size-1)
 	return d.between(p, 0, 2, from, to+1)
 }
 
@@ -58,7 +59,8 @@ func (p *Plan) checkLimits() error {
 			return fmt.Errorf("%w: plan: limits: unknown limit %q", ErrDecisions, v.Limit)
 		}
 		if l := limits.All()[at]; v.Value < l.Low || v.Value > l.High {
-			return fmt.Errorf("%w: plan: limits: %s: %d is out of range; expected %d to %d", ErrDecisions, v.Limit, v.Value, l.Low, l.High)
+			return fmt.Errorf("%w: plan: limits: %s: %d is out of range; expected %d to %d",
+				ErrDecisions, v.Limit, v.Value, l.Low, l.High)
 		}
 		for _, other := range p.Limits[:i] {
 			if other.Limit == v.Limit {

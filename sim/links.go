@@ -10,15 +10,18 @@ type links struct {
 
 // cut cuts or restores one direction of a link. The link stays cut while any other fault holds it.
 func (l *links) cut(from, to *machine, on bool) {
-	key, net := [2]int{from.Index, to.Index}, l.s.w.net
+	key := [2]int{from.Index, to.Index}
+	net := l.s.w.net
 	if on {
-		if l.cuts[key]++; l.cuts[key] == 1 {
+		l.cuts[key]++
+		if l.cuts[key] == 1 {
 			l.s.w.silence(from.Name, to.Name)
 			net.SetCut(from.Index, to.Index, true)
 		}
 		return
 	}
-	if l.cuts[key]--; l.cuts[key] == 0 {
+	l.cuts[key]--
+	if l.cuts[key] == 0 {
 		l.s.w.endSilence(from.Name, to.Name)
 		net.SetCut(from.Index, to.Index, false)
 	}

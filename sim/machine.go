@@ -59,7 +59,9 @@ func (m *machine) start() {
 
 // environment returns the environment variables that configure package build's instrumentation for the next process.
 func (m *machine) environment() (env []string) {
-	plan, d, who := &m.w.plan, m.w.draws, life(m.Index, m.Incarnation+1)
+	plan := &m.w.plan
+	d := m.w.draws
+	who := life(m.Index, m.Incarnation+1)
 	set := func(applies bool, key, value string) {
 		if applies && value != "" {
 			env = append(env, key+"="+value)
@@ -72,7 +74,9 @@ func (m *machine) environment() (env []string) {
 	set(true, patch.VariantVariable, plan.Mutant)
 	set(member, limits.Variable, limits.Encode(plan.Limits))
 	// The recovery drill needs the members' password hashing limit to verify the passwords on the recovered disk.
-	set(m.Name == drillName, limits.Variable, limits.Encode([]limits.Value{{Limit: passwordMemory, Value: minPasswordMemory}}))
+	set(m.Name == drillName, limits.Variable, limits.Encode([]limits.Value{
+		{Limit: passwordMemory, Value: minPasswordMemory},
+	}))
 	set(member && plan.WorkTakesTime, build.WorkEnv, d.workPrices(who))
 	return env
 }
@@ -85,7 +89,8 @@ func (m *machine) powerCut(chance disk.Chance) {
 	if loss.Sectors+loss.Zeroed+loss.Names > 0 {
 		m.w.counts.LossyPowerCuts++
 	}
-	text := fmt.Sprintf("%s: %d sectors lost, %d zeroed, %d directory changes lost", loss.Mode, loss.Sectors, loss.Zeroed, loss.Names)
+	text := fmt.Sprintf("%s: %d sectors lost, %d zeroed, %d directory changes lost",
+		loss.Mode, loss.Sectors, loss.Zeroed, loss.Names)
 	if loss.Torn {
 		text += ", one torn write"
 		m.w.reached(probeTornWrite)
@@ -95,7 +100,8 @@ func (m *machine) powerCut(chance disk.Chance) {
 
 func (p *process) Exited(e engine.Exit) {
 	m, what := p.m, "exit"
-	if m.proc = nil; m.w.leader == m {
+	m.proc = nil
+	if m.w.leader == m {
 		m.w.leader = nil
 	}
 	if e.Killed {

@@ -44,7 +44,7 @@ func (lc *logChecker) notedStoring(p *process, text string) error {
 		lc.holders = map[logEntry]uint64{}
 	}
 	for index := first; index <= last; index++ {
-		lc.holders[logEntry{index, term}] |= 1 << p.m.Index
+		lc.holders[logEntry{index: index, term: term}] |= 1 << p.m.Index
 	}
 	if p.term <= term {
 		at, found := slices.BinarySearchFunc(lc.matches, term, termMatch.compare)
@@ -65,7 +65,8 @@ func (lc *logChecker) checkMajority(p *process, e logEntry) {
 	case !ok:
 		lc.w.violate("%s: applied entry %d of term %d when only %s had stored it", p.m.Name, e.index, e.term, had)
 	case !lc.committedInSomeTerm(e):
-		lc.w.violate("%s: applied entry %d of term %d, which reached a majority only in a later term, before any entry of that term had reached a majority", p.m.Name, e.index, e.term)
+		lc.w.violate("%s: applied entry %d of term %d, which reached a majority only in a later term, before any entry of that term had reached a majority",
+			p.m.Name, e.index, e.term)
 	}
 	delete(lc.holders, e)
 }

@@ -22,14 +22,14 @@ func TestMajority(t *testing.T) {
 	for i, text := range []string{"1 9 2", "1 9 2", "1 3 2", "4 9 3"} {
 		require.NoError(t, w.notedStoring(members[i], text))
 	}
-	w.checkMajority(members[0], logEntry{3, 2})
+	w.checkMajority(members[0], logEntry{index: 3, term: 2})
 	assert.Empty(t, w.violations)
-	w.checkMajority(members[0], logEntry{4, 2})
+	w.checkMajority(members[0], logEntry{index: 4, term: 2})
 	require.Len(t, w.violations, 1)
 	assert.Contains(t, w.violations[0], "entry 4 of term 2 when only 2 of 5 members")
 	assert.Error(t, w.notedStoring(members[0], "1 x"))
 	w.plan.Upgrades = []int64{0}
-	w.checkMajority(members[0], logEntry{5, 2})
+	w.checkMajority(members[0], logEntry{index: 5, term: 2})
 	assert.Len(t, w.violations, 2, "the rule also applies with mixed versions")
 }
 
@@ -44,12 +44,12 @@ func TestMajorityInALaterTerm(t *testing.T) {
 	store(1, 2, "2 2 2")
 	store(0, 4, "5 5 4")
 	store(1, 4, "3 4 2")
-	r.checkMajority(r.members[0], logEntry{2, 2})
+	r.checkMajority(r.members[0], logEntry{index: 2, term: 2})
 	require.Empty(t, r.violations, "it was committed in its own term")
-	r.checkMajority(r.members[0], logEntry{3, 2})
+	r.checkMajority(r.members[0], logEntry{index: 3, term: 2})
 	require.Len(t, r.violations, 1)
 	assert.Contains(t, r.violations[0], "entry 3 of term 2, which reached a majority only in a later term")
 	store(1, 4, "5 5 4")
-	r.checkMajority(r.members[0], logEntry{4, 2})
+	r.checkMajority(r.members[0], logEntry{index: 4, term: 2})
 	assert.Len(t, r.violations, 1, "entry 5 has committed it")
 }

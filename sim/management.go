@@ -18,7 +18,8 @@ const (
 // revokeKill kills a member right after it applies the next entry that revokes a client's management access. The member
 // restarts without a leader, with the entry in its log but not in its snapshot.
 func revokeKill(n *nemesis, f *Fault) (string, func()) {
-	m, w := n.member(f), n.s.w
+	m := n.member(f)
+	w := n.s.w
 	if m == nil || m.cond.onRevoke != nil {
 		return "", nil
 	}
@@ -38,8 +39,8 @@ func revokeKill(n *nemesis, f *Fault) (string, func()) {
 	return "after it enables authentication or revokes the root role", func() { undo() }
 }
 
-// revokes reports whether an access change enables authentication, deletes a token with the root role, or takes that role
-// from a user. Setting a password does not count, because the workload often sets the same one again.
+// revokes reports whether an access change enables authentication, deletes a token with the root role, or takes that
+// role from a user. Setting a password does not count, because the workload often sets the same one again.
 func revokes(before, after *kernel.Access) bool {
 	return after.Enabled && (!before.Enabled || slices.ContainsFunc(before.Tokens, func(t kernel.Token) bool {
 		return t.Role == kernel.RootName && after.Token(t.ID) == nil
@@ -52,7 +53,9 @@ func revokes(before, after *kernel.Access) bool {
 // countManagementProbes counts management requests by non-root users that reached a joining or restarting member or
 // overlapped a restore, and delayed uploads that were denied.
 func (pc probeCounts) countManagementProbes(run *jepsen.Run) {
-	restores := slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool { return o.Op != jepsen.Restore || o.Outcome != jepsen.OK })
+	restores := slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool {
+		return o.Op != jepsen.Restore || o.Outcome != jepsen.OK
+	})
 	for _, o := range slices.Concat(run.History, run.Management) {
 		if !o.Op.Manages() || o.User == jepsen.Root || o.Status == 0 && o.Outcome != jepsen.OK {
 			continue
@@ -86,7 +89,9 @@ func authEnabledAt(run *jepsen.Run, at int64) bool {
 
 // startingProbe returns the probe reached by a request to a process that had not yet applied any entry, or "".
 func startingProbe(run *jepsen.Run, o *jepsen.Operation) string {
-	member, life, joined := run.Addrs[o.Member], 0, int64(-1)
+	member := run.Addrs[o.Member]
+	life := 0
+	joined := int64(-1)
 	for _, r := range run.Roles {
 		if r.Member == member && r.At <= o.Call {
 			life = r.Life
@@ -98,7 +103,9 @@ func startingProbe(run *jepsen.Run, o *jepsen.Operation) string {
 		}
 	}
 	applied := func(until int64, is func(*jepsen.Commit) bool) bool {
-		return slices.ContainsFunc(run.Commits, func(k jepsen.Commit) bool { return k.Member == member && k.At <= until && is(&k) })
+		return slices.ContainsFunc(run.Commits, func(k jepsen.Commit) bool {
+			return k.Member == member && k.At <= until && is(&k)
+		})
 	}
 	switch {
 	case joined >= 0 && !applied(o.Call, func(k *jepsen.Commit) bool { return k.At > joined }):

@@ -45,7 +45,9 @@ func (w *world) notedTable(p *process, b []byte) error {
 	if err := json.Unmarshal(b, &t); err != nil {
 		return err
 	}
-	t.Member, t.Life, t.At = p.m.Name, p.m.Incarnation, p.Now()
+	t.Member = p.m.Name
+	t.Life = p.m.Incarnation
+	t.At = p.Now()
 	w.tables = append(w.tables, t)
 	if t.LogIndex > w.table.LogIndex {
 		w.table = t
@@ -59,7 +61,9 @@ func (w *world) notedTable(p *process, b []byte) error {
 // empty disk. A removed member exits on its own.
 func (s *scenario) followTable() {
 	for _, m := range s.members {
-		i := slices.IndexFunc(s.w.table.Servers, func(one jepsen.Server) bool { return one.Addr == fmt.Sprintf("%s:%d", memberIP(m.Index), peerPort) })
+		i := slices.IndexFunc(s.w.table.Servers, func(one jepsen.Server) bool {
+			return one.Addr == fmt.Sprintf("%s:%d", memberIP(m.Index), peerPort)
+		})
 		own := &m.membership
 		switch {
 		case i < 0 && slices.ContainsFunc(s.w.table.Servers, func(one jepsen.Server) bool { return one.ID == own.id }):
@@ -91,14 +95,19 @@ func (s *scenario) removed(m *machine) {
 		s.w.reached(probeLeaderRemoved)
 	}
 	own := &m.membership
-	own.formerID, own.id, own.outside, own.left = own.id, "", true, s.w.Now()
+	own.formerID = own.id
+	own.id = ""
+	own.outside = true
+	own.left = s.w.Now()
 }
 
 // checkRemovedExit reports a violation if a member exited because of its removal while it was still a voter in the
 // committed configuration.
 func (s *scenario) checkRemovedExit(m *machine) {
 	if m.printed(replica.ErrRemoved) && s.w.participated(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
-		s.w.violate("%s: exited after its removal from the member table, but is still a voter in the committed configuration", m.Name)
+		s.w.violate(
+			"%s: exited after its removal from the member table, but is still a voter in the committed configuration",
+			m.Name)
 	}
 }
 
@@ -114,7 +123,9 @@ func (w *world) silence(member, peer string) {
 
 // endSilence ends the period started by silence.
 func (w *world) endSilence(member, peer string) {
-	if i := slices.IndexFunc(w.silences, func(s jepsen.Silence) bool { return s.Member == member && s.Peer == peer && s.To == math.MaxInt64 }); i >= 0 {
+	if i := slices.IndexFunc(w.silences, func(s jepsen.Silence) bool {
+		return s.Member == member && s.Peer == peer && s.To == math.MaxInt64
+	}); i >= 0 {
 		w.silences[i].To = w.Now()
 	}
 }
@@ -127,11 +138,15 @@ const (
 
 func (s *scenario) added(m *machine, id string) {
 	own := &m.membership
-	own.id, own.outside, own.waits = id, false, true
+	own.id = id
+	own.outside = false
+	own.waits = true
 	own.joins++
 	after := s.w.draws.between(forMembers, uint64(m.Index), uint64(own.joins), joinShortest, joinLongest)
-	s.w.log(m.Name, "added", fmt.Sprintf("to the member table, ID %s; starts in %v", id, time.Duration(after).Round(time.Microsecond)))
-	at, waited := s.w.Now(), m.blank()
+	s.w.log(m.Name, "added",
+		fmt.Sprintf("to the member table, ID %s; starts in %v", id, time.Duration(after).Round(time.Microsecond)))
+	at := s.w.Now()
+	waited := m.blank()
 	s.w.At(at+after, func() {
 		switch {
 		case own.id != id:
@@ -153,7 +168,8 @@ func (m *machine) blank() bool {
 
 // join starts the process of a new member of the running cluster with an empty disk.
 func (s *scenario) join(m *machine) {
-	m.membership.waits, m.membership.ran = false, false
+	m.membership.waits = false
+	m.membership.ran = false
 	if end := m.membership.endStray; end != nil {
 		end()
 	}
@@ -163,7 +179,9 @@ func (s *scenario) join(m *machine) {
 	if m.cond.destroyed != "" {
 		s.w.reached(probeReplaced)
 	}
-	m.Disk, m.cond, m.configurations = disk.New(), health{poweredOff: m.cond.poweredOff}, ownConfigurations{}
+	m.Disk = disk.New()
+	m.cond = health{poweredOff: m.cond.poweredOff}
+	m.configurations = ownConfigurations{}
 	m.LagNanos = 0
 	for e := range s.w.holders { // iteration order does not matter
 		s.w.holders[e] &^= 1 << m.Index
@@ -204,7 +222,9 @@ func (s *scenario) stray(m *machine, wait int64) {
 
 // clusterWith returns m and the machines of all members in the table.
 func (s *scenario) clusterWith(m *machine) []*machine {
-	return slices.DeleteFunc(slices.Clone(s.members), func(one *machine) bool { return one != m && one.membership.id == "" })
+	return slices.DeleteFunc(slices.Clone(s.members), func(one *machine) bool {
+		return one != m && one.membership.id == ""
+	})
 }
 
 // absent reports whether the machine is not expected to serve requests.
@@ -220,7 +240,8 @@ func (w *world) notedOperator(p *process, b []byte) error {
 	}
 	w.timeline.line(p.Now(), p.m.Name, "operator", fmt.Sprintf("%s %s: %s %s %s", r.Op, r.Addr, r.Outcome, r.ID, r.Detail))
 	for _, q := range r.Requests {
-		q.Call, q.Return = q.Call-engine.EpochNanos, q.Return-engine.EpochNanos
+		q.Call = q.Call - engine.EpochNanos
+		q.Return = q.Return - engine.EpochNanos
 		w.memberRequests = append(w.memberRequests, q)
 	}
 	if r.Refusals > 0 {
@@ -236,18 +257,22 @@ func (w *world) notedOperator(p *process, b []byte) error {
 	switch {
 	case r.Outcome != operator.Done || r.ID == "":
 	case r.Op == operator.Remove && known:
-		w.violate("%s: the cluster acknowledged removing member %s at %s, but the member is still in its table", p.m.Name, r.ID, r.Addr)
+		w.violate("%s: the cluster acknowledged removing member %s at %s, but the member is still in its table",
+			p.m.Name, r.ID, r.Addr)
 	case r.Op == operator.Add && !ever:
-		w.violate("%s: the cluster acknowledged adding %s as member %s, but the member never appeared in its table", p.m.Name, r.Addr, r.ID)
+		w.violate("%s: the cluster acknowledged adding %s as member %s, but the member never appeared in its table",
+			p.m.Name, r.Addr, r.ID)
 	}
 	return nil
 }
 
-// knowsMember reports whether a process has the address of a current member, from which it can learn that it was removed.
+// knowsMember reports whether a process has the address of a current member, from which it can learn that it was
+// removed.
 func (s *scenario) knowsMember(m *machine) bool {
 	return slices.ContainsFunc(s.members, func(peer *machine) bool {
 		if used := m.configurations.used; len(used) > 0 {
-			return !peer.absent() && slices.ContainsFunc(used, func(one jepsen.Server) bool { return one.Addr == peerAddr(peer) })
+			return !peer.absent() &&
+				slices.ContainsFunc(used, func(one jepsen.Server) bool { return one.Addr == peerAddr(peer) })
 		}
 		return !peer.absent() && strings.Contains(strings.Join(m.Args, " "), peerAddr(peer))
 	})

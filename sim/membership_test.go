@@ -19,7 +19,8 @@ func changing(t *testing.T) *nemesis {
 	n := foreignNemesis(t)
 	w := n.s.w
 	w.plan.Spares = 1
-	w.membersStep, w.onTable = n.membersStep, n.s.followTable
+	w.membersStep = n.membersStep
+	w.onTable = n.s.followTable
 	n.s.members[2].membership.outside = true
 	n.s.members[2].proc.Kill()
 	n.s.members[2].Incarnation = 0
@@ -99,7 +100,8 @@ func TestSpareMachines(t *testing.T) {
 		}
 		for _, f := range Schedule(o, &p) {
 			k := faultKind(f.Kind)
-			assert.False(t, p.Spares > 0 && k.fixedMembers || p.Spares == 0 && k.changesMembers, "seed %d: %s", seed, f.Kind)
+			assert.False(t, p.Spares > 0 && k.fixedMembers || p.Spares == 0 && k.changesMembers, "seed %d: %s",
+				seed, f.Kind)
 			require.NoError(t, f.check(&p))
 		}
 	}

@@ -66,7 +66,8 @@ func (p *Plan) checkUpgrades() error {
 	}
 	for i, at := range p.Upgrades {
 		if at < Never || at > int64(MaxDuration) {
-			return fmt.Errorf("%w: plan: upgrades: %d is out of range for %s; expected %d to %d", ErrDecisions, at, memberName(i), Never, int64(MaxDuration))
+			return fmt.Errorf("%w: plan: upgrades: %d is out of range for %s; expected %d to %d",
+				ErrDecisions, at, memberName(i), Never, int64(MaxDuration))
 		}
 	}
 	return nil
@@ -144,7 +145,8 @@ func upgradeMember(n *nemesis, m *machine) {
 		down = min(down, w.plan.QuietAtNanos-w.Now())
 		m.cond.downUntil = w.Now() + down
 		m.KillAfter(0, nil)
-		w.log(m.Name, "upgrade", fmt.Sprintf("the earlier version stops, and the current version starts %v later", time.Duration(down).Round(time.Microsecond)))
+		w.log(m.Name, "upgrade", fmt.Sprintf("the earlier version stops, and the current version starts %v later",
+			time.Duration(down).Round(time.Microsecond)))
 	}
 }
 
@@ -165,7 +167,8 @@ const (
 // [Probes].
 func MixedProbes() []string {
 	return []string{
-		probeEarlierStart, probeUpgrade, probeVoteAcross, probeSnapshotAcross, probeUpgradedLeader, probeEarlierLeads, probePresentLeads,
+		probeEarlierStart, probeUpgrade, probeVoteAcross, probeSnapshotAcross, probeUpgradedLeader, probeEarlierLeads,
+		probePresentLeads,
 		probeInstallForward, probeInstallBackward, string(replica.ProbeFeatureLevel),
 	}
 }
@@ -178,7 +181,8 @@ func (w *world) mixedRole(p *process, state string) {
 	if !p.tookRole && p.upgraded() {
 		w.reached(probeUpgrade)
 	}
-	if p.tookRole = true; state != "leader" {
+	p.tookRole = true
+	if state != "leader" {
 		return
 	}
 	if !p.earlier && p.m.earlierLives > 0 {

@@ -36,7 +36,11 @@ func mixedOptions(before []byte) Options {
 func TestUpgradesOfManySeeds(t *testing.T) {
 	kept, fresh := 0, 0
 	for seed := range uint64(400) {
-		o := Options{Seed: seed, Nodes: MinNodes + int(seed)%(MaxNodes-MinNodes+1), Duration: []time.Duration{MinDuration, time.Minute}[seed%2]}
+		o := Options{
+			Seed:     seed,
+			Nodes:    MinNodes + int(seed)%(MaxNodes-MinNodes+1),
+			Duration: []time.Duration{MinDuration, time.Minute}[seed%2],
+		}
 		o.Pace = time.Second // disables themes, as an earlier version does
 		plain := Derive(o)
 		assert.Empty(t, plain.Upgrades)
@@ -46,7 +50,8 @@ func TestUpgradesOfManySeeds(t *testing.T) {
 		require.Len(t, p.Upgrades, o.Nodes)
 		assert.True(t, slices.ContainsFunc(p.Upgrades, func(at int64) bool { return at > 0 }), "seed %d", seed)
 		for _, at := range p.Upgrades {
-			assert.True(t, at <= 0 || at >= firstFault && at < max(p.QuietAtNanos-closingLongest, firstFault+1), "seed %d: %d", seed, at)
+			assert.True(t, at <= 0 || at >= firstFault && at < max(p.QuietAtNanos-closingLongest, firstFault+1),
+				"seed %d: %d", seed, at)
 		}
 		if slices.Contains(p.Upgrades, Never) {
 			kept++
@@ -55,9 +60,15 @@ func TestUpgradesOfManySeeds(t *testing.T) {
 			fresh++
 		}
 		// Mixed-version runs have no reduced limits, quota, membership changes, restores, users or v3 workloads.
-		p.Upgrades, plain.Limits, plain.Spares, plain.Restores, plain.Backups = nil, nil, 0, false, false
+		p.Upgrades = nil
+		plain.Limits = nil
+		plain.Spares = 0
+		plain.Restores = false
+		plain.Backups = false
 		plain.Knobs.QuotaBytes = 0
-		plain.Workloads = slices.DeleteFunc(plain.Workloads, func(w Work) bool { return w.Name == "rights" || jepsen.IsV3(w.Name) })
+		plain.Workloads = slices.DeleteFunc(plain.Workloads, func(w Work) bool {
+			return w.Name == "rights" || jepsen.IsV3(w.Name)
+		})
 		assert.Equal(t, plain, p, "all else is drawn as without it")
 	}
 	assert.InDelta(t, 200, kept, 40)
@@ -68,14 +79,19 @@ func TestUpgradesOfManySeeds(t *testing.T) {
 func TestMixedRun(t *testing.T) {
 	var timeline, log bytes.Buffer
 	o := mixedOptions(toyBefore())
-	o.Timeline, o.Log = &timeline, &log
+	o.Timeline = &timeline
+	o.Log = &log
 	first, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictOK, first.Verdict, first.Detail)
 	for _, line := range []string{
-		"0.000000  m1    start       incarnation 1, earlier version\n", "0.030000  m2    start       incarnation 1, earlier version\n",
-		"0.060000  m3    start       incarnation 1, current version\n", "1.000000  c1    start       incarnation 1\n", "5.000000  m1    upgrade     ",
-		"m1    restart     incarnation 2, upgraded\n", "m1    restart     incarnation 3, current version\n",
+		"0.000000  m1    start       incarnation 1, earlier version\n",
+		"0.030000  m2    start       incarnation 1, earlier version\n",
+		"0.060000  m3    start       incarnation 1, current version\n",
+		"1.000000  c1    start       incarnation 1\n",
+		"5.000000  m1    upgrade     ",
+		"m1    restart     incarnation 2, upgraded\n",
+		"m1    restart     incarnation 3, current version\n",
 	} {
 		assert.Contains(t, timeline.String(), line)
 	}
@@ -88,7 +104,9 @@ func TestMixedRun(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, engine.ModuleHash(o.Before), d.Before)
 	assert.True(t, d.Untouched)
-	o.Timeline, o.Log, o.Decisions = nil, nil, d
+	o.Timeline = nil
+	o.Log = nil
+	o.Decisions = d
 	o.Runtime, err = engine.NewRuntime(t.Context(), o.CacheDir, o.Modules()...)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, o.Runtime.Close(t.Context())) }()
@@ -131,7 +149,9 @@ func TestBadUpgrades(t *testing.T) {
 	require.NoError(t, o.Runtime.Close(t.Context()))
 	require.ErrorIs(t, err, ErrOptions)
 	for want, upgrades := range map[string][]int64{
-		"got 2 upgrades; expected none or one per member (3)": {0, 0}, "upgrades: -2 is out of range for m2": {0, -2, 0}, "upgrades: 86400000000001 is out of range for m3": {0, 0, int64(MaxDuration) + 1},
+		"got 2 upgrades; expected none or one per member (3)": {0, 0},
+		"upgrades: -2 is out of range for m2":                 {0, -2, 0},
+		"upgrades: 86400000000001 is out of range for m3":     {0, 0, int64(MaxDuration) + 1},
 	} {
 		p := drawn(1, 3).Plan
 		p.Upgrades = upgrades
@@ -179,8 +199,11 @@ func TestMixedProbes(t *testing.T) {
 	n := testNemesis(t)
 	w, m := n.s.w, n.s.members
 	w.plan.Upgrades = []int64{10, Never, 0}
-	m[0].Incarnation, m[1].Incarnation = 0, 0
-	old, kept, fresh := begin(m[0], 0), begin(m[1], 0), begin(m[2], 0)
+	m[0].Incarnation = 0
+	m[1].Incarnation = 0
+	old := begin(m[0], 0)
+	kept := begin(m[1], 0)
+	fresh := begin(m[2], 0)
 	w.mixedCommit(old, true) // local snapshot from the same version
 	w.mixedVote(old, true)
 	for _, p := range []*process{old, kept, fresh} {
@@ -206,7 +229,12 @@ func TestMixedProbes(t *testing.T) {
 	w.mixedCommit(kept, true)
 	w.mixedCommit(fresh, true)
 	assert.Equal(t, probeCounts{
-		probeUpgrade: 1, probeVoteAcross: 1, probeSnapshotAcross: 1, probeUpgradedLeader: 1, probePresentLeads: 1, probeInstallBackward: 1,
+		probeUpgrade:         1,
+		probeVoteAcross:      1,
+		probeSnapshotAcross:  1,
+		probeUpgradedLeader:  1,
+		probePresentLeads:    1,
+		probeInstallBackward: 1,
 	}, w.probeCounts)
 	again := begin(m[0], 20)
 	w.mixedVote(again, true)
@@ -218,5 +246,6 @@ func TestMixedProbes(t *testing.T) {
 		assert.Contains(t, MixedProbes(), name)
 	}
 	assert.Len(t, MixedProbes(), 10)
-	assert.Equal(t, []jepsen.Outage{{Member: "m1", To: 10}, {Member: "m2", To: math.MaxInt64}}, w.outages, "of the earlier version")
+	assert.Equal(t, []jepsen.Outage{{Member: "m1", To: 10}, {Member: "m2", To: math.MaxInt64}}, w.outages,
+		"of the earlier version")
 }

@@ -41,7 +41,12 @@ type nemesis struct {
 // newNemesis schedules the faults. Simultaneous faults are injected in ID order, so that a replay does not depend on
 // their order in the decision log.
 func newNemesis(s *scenario, faults []Fault) *nemesis {
-	n := &nemesis{s: s, undo: map[int]func(){}, links: links{s, map[[2]int]int{}, map[[2]int]int{}}, lastSetter: map[setting]int{}}
+	n := &nemesis{
+		s:          s,
+		undo:       map[int]func(){},
+		links:      links{s: s, cuts: map[[2]int]int{}, clogs: map[[2]int]int{}},
+		lastSetter: map[setting]int{},
+	}
 	for _, f := range slices.SortedFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.ID, b.ID) }) {
 		s.w.At(f.At, func() { n.strike(f) })
 	}
@@ -55,7 +60,9 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 		if c.Member != m.Name {
 			continue
 		}
-		if voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s jepsen.Server) bool { return !s.Votes }); len(voters) < MinNodes {
+		if voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s jepsen.Server) bool {
+			return !s.Votes
+		}); len(voters) < MinNodes {
 			return false // no election is possible without this member
 		}
 		break
@@ -65,7 +72,8 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 		!slices.ContainsFunc(n.struck, func(f Fault) bool {
 			hangs := strings.HasPrefix(f.Kind, "hung-") // a blocked fsync outlasts its fault
 			switch {
-			case f.At+f.For < since, f.Kind == "hung-disk" && f.Member == m.Name, f.Kind == "hung-leader" && f.At == n.healedAt:
+			case f.At+f.For < since, f.Kind == "hung-disk" && f.Member == m.Name,
+				f.Kind == "hung-leader" && f.At == n.healedAt:
 				return false
 			default:
 				return hangs || f.At > n.healedAt || since < n.healedAt
@@ -95,7 +103,8 @@ func (n *nemesis) attempt(f Fault, first int64) {
 		if w.plan.QuietAtNanos-f.At < destroyLast {
 			n.s.heal() // heal the cluster, or the fault could not be injected before the quiet period
 		}
-		if f.At += destroyRetry; f.At+f.For < w.plan.QuietAtNanos {
+		f.At += destroyRetry
+		if f.At+f.For < w.plan.QuietAtNanos {
 			w.At(f.At, func() { n.attempt(f, first) }) // retry until the cluster can tolerate losing a member
 		} else {
 			n.record(f, first) // abandoned, but recorded because it may have healed other faults
@@ -138,7 +147,8 @@ func (n *nemesis) end(f *Fault) {
 
 // record adds a fault to the decision log with its original start time.
 func (n *nemesis) record(f Fault, first int64) {
-	f.At, f.Leader = first, false
+	f.At = first
+	f.Leader = false
 	n.struck = append(n.struck, f)
 }
 
@@ -190,7 +200,8 @@ func (n *nemesis) machine(name string) *machine {
 
 // chance returns a source of 64-bit random numbers for a fault.
 func (n *nemesis) chance(f *Fault) disk.Chance {
-	d, id := n.s.w.draws, uint64(f.ID)
+	d := n.s.w.draws
+	id := uint64(f.ID)
 	return func(n uint64) uint64 { return d.at(forFault, id, n) }
 }
 
@@ -241,10 +252,19 @@ func (n *nemesis) aimed(f *Fault, triggers []target, and func(*machine)) (string
 	if at.path == logFiles && m == n.s.w.leader {
 		// Prefer a follower: the other members can still commit its torn entries, which exercises log repair.
 		if other := n.machine(f.Other); other.proc != nil && !other.proc.KillPending() && other.cond.destroyed == "" {
-			m, f.Member, f.Other = other, f.Other, f.Member
+			m = other
+			f.Member, f.Other = f.Other, f.Member
 		}
 	}
-	a := &trigger{path: at.path, op: at.op, tears: at.tears, calls: (f.N >> 8) % at.calls, skip: (f.N >> 8) / at.calls % (at.skip + 1), down: f.For, fault: f}
+	a := &trigger{
+		path:  at.path,
+		op:    at.op,
+		tears: at.tears,
+		calls: (f.N >> 8) % at.calls,
+		skip:  (f.N >> 8) / at.calls % (at.skip + 1),
+		down:  f.For,
+		fault: f,
+	}
 	if and != nil {
 		a.die = func() { and(m) }
 	}
@@ -317,9 +337,11 @@ func (n *nemesis) slowStart(f *Fault) (string, func()) {
 	if m == nil {
 		return "", nil
 	}
-	m.cond.downUntil, m.LagNanos = n.s.w.Now()+slowStartDown, f.N*1000
+	m.cond.downUntil = n.s.w.Now() + slowStartDown
+	m.LagNanos = f.N * 1000
 	m.KillAfter(0, nil)
-	return fmt.Sprintf("killed and restarted immediately, then each turn delayed by %v", time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
+	return fmt.Sprintf("killed and restarted immediately, then each turn delayed by %v",
+		time.Duration(m.LagNanos)), func() { m.LagNanos = 0 }
 }
 
 // slowReplay is like slowStart, but slows the follower down only once it replays its log. Requests are held back until
@@ -331,23 +353,28 @@ func (n *nemesis) slowReplay(f *Fault) (string, func()) {
 	}
 	m.cond.downUntil = n.s.w.Now() + slowStartDown
 	m.KillAfter(0, nil)
-	crashed, release := m.proc, n.until(f.At+f.For, n.clogged(n.s.client, m))
+	crashed := m.proc
+	release := n.until(f.At+f.For, n.clogged(n.s.client, m))
 	m.cond.onApply = func() {
 		if m.proc != crashed {
-			m.cond.onApply, m.LagNanos = nil, f.N*1000
+			m.cond.onApply = nil
+			m.LagNanos = f.N * 1000
 			n.s.w.At(n.s.w.Now(), release)
 		}
 	}
-	return fmt.Sprintf("killed and restarted immediately, then each turn of its log replay delayed by %v", time.Duration(f.N)*time.Microsecond), func() {
-		m.cond.onApply, m.LagNanos = nil, 0
-		release()
-	}
+	return fmt.Sprintf("killed and restarted immediately, then each turn of its log replay delayed by %v",
+			time.Duration(f.N)*time.Microsecond), func() {
+			m.cond.onApply = nil
+			m.LagNanos = 0
+			release()
+		}
 }
 
 // follower is like member, but first redirects a fault that targets the leader to another member.
 func (n *nemesis) follower(f *Fault) *machine {
 	if m := n.member(f); m != nil && m == n.s.w.leader {
-		f.Member, f.Other, f.Leader = f.Other, f.Member, false
+		f.Member, f.Other = f.Other, f.Member
+		f.Leader = false
 	}
 	return n.member(f)
 }
@@ -383,8 +410,8 @@ func (n *nemesis) hungDisk(f *Fault) (string, func()) {
 	return "fsync blocks", nil
 }
 
-// hungFollowers blocks fsync on one follower or on all of them. Forwarded writes then stay in flight, until they time out or the
-// leader steps down, and most of them are committed afterwards.
+// hungFollowers blocks fsync on one follower or on all of them. Forwarded writes then stay in flight, until they time
+// out or the leader steps down, and most of them are committed afterwards.
 func hungFollowers(n *nemesis, f *Fault) (string, func()) {
 	detail := ""
 	for _, m := range n.s.members {
@@ -402,7 +429,8 @@ func (n *nemesis) hungLeader(f *Fault) (string, func()) {
 	w := n.s.w
 	n.s.heal()
 	n.healedAt = w.Now()
-	ends, over := w.Now()+f.For, false
+	ends := w.Now() + f.For
+	over := false
 	w.At(w.Now()+healedBefore, func() {
 		if w.leader != nil && !over {
 			w.leader.cond.hungUntil = ends

@@ -73,7 +73,9 @@ func (pc probeCounts) countBackupProbes(run *jepsen.Run) {
 			continue
 		}
 		member := run.Addrs[o.Member]
-		if slices.ContainsFunc(run.Roles, func(r jepsen.Role) bool { return r.State == "leader" && r.At > o.Call && r.At < o.Return }) {
+		if slices.ContainsFunc(run.Roles, func(r jepsen.Role) bool {
+			return r.State == "leader" && r.At > o.Call && r.At < o.Return
+		}) {
 			pc.reached(probeTableAcross)
 		}
 		if lifeAt(run, member, o.Call) < lifeAt(run, member, o.Return) {

@@ -15,7 +15,8 @@ const (
 // mayDestroy reports whether the cluster can lose another disk. A quorum of intact members must remain and be running,
 // so that a wiped member can learn that it used to be a member.
 func (n *nemesis) mayDestroy() bool {
-	return n.s.w.plan.Spares == 0 && n.destroyed < (len(n.s.members)-1)/2 && n.s.up() == len(n.s.members)-n.destroyed && len(n.undo) == 0 &&
+	return n.s.w.plan.Spares == 0 && n.destroyed < (len(n.s.members)-1)/2 && n.s.up() == len(n.s.members)-n.destroyed &&
+		len(n.undo) == 0 &&
 		!n.strayed && n.clocksRun()
 }
 
@@ -69,7 +70,8 @@ func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 	m := n.machine(f.Member)
 	if m == leader {
 		_, m = n.link(f)
-		f.Member, f.Other = m.Name, leader.Name
+		f.Member = m.Name
+		f.Other = leader.Name
 	}
 	down, struck := f.For, false
 	behind := map[int]bool{} // keyed by member index
@@ -79,12 +81,14 @@ func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 		}
 	}
 	at := w.Now() + lastGathers
-	heal, free := n.until(at, n.cutAll(func(from, to int) bool { return behind[from] != behind[to] })), func() {}
+	heal := n.until(at, n.cutAll(func(from, to int) bool { return behind[from] != behind[to] }))
+	free := func() {}
 	w.At(at, func() {
 		if struck {
 			return
 		}
-		if struck = true; m.proc == nil || m.proc.KillPending() {
+		struck = true
+		if m.proc == nil || m.proc.KillPending() {
 			n.destroyed-- // another fault has already stopped it
 			return
 		}
@@ -128,9 +132,11 @@ func (n *nemesis) wipe(f *Fault) (string, func()) {
 	case 2:
 		lost, detail = "/raft/id", "its ID file is deleted"
 	case 3:
-		m.Args, detail = n.s.joinArgs(m), detail+", and it restarts as a new member of an existing cluster"
+		m.Args = n.s.joinArgs(m)
+		detail = detail + ", and it restarts as a new member of an existing cluster"
 	case 4:
-		m.Args, detail = n.s.memberArgs(m, n.s.members[1:]), detail+", and it restarts with an incomplete initial cluster"
+		m.Args = n.s.memberArgs(m, n.s.members[1:])
+		detail = detail + ", and it restarts with an incomplete initial cluster"
 	}
 	m.cond.downUntil = n.s.w.Now() + f.For
 	m.KillAfter(0, func() {

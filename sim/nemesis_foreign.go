@@ -27,7 +27,8 @@ type foreignProcess struct {
 // If f.N is odd, the other machines cannot reach each other for a while after the restart. The member then meets them
 // before they have a log.
 func (n *nemesis) foreign(f *Fault) (string, func()) {
-	m, w := n.member(f), n.s.w
+	m := n.member(f)
+	w := n.s.w
 	if m == nil || !n.mayMeetForeign(m) {
 		return "", nil
 	}
@@ -37,19 +38,24 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 	for _, one := range others {
 		one.runForeign(disk.New(), one.Args)
 	}
-	clients, over, latest := n.cutClients((*machine).isForeign), false, w.Now()+f.N*int64(time.Millisecond)
+	clients := n.cutClients((*machine).isForeign)
+	over := false
+	latest := w.Now() + f.N*int64(time.Millisecond)
 	apart := func() {}
 	var look func()
 	look = func() {
 		switch {
 		case over:
-		case w.Now() < latest && slices.ContainsFunc(others, func(one *machine) bool { return !one.foreignProcess.applied }):
+		case w.Now() < latest &&
+			slices.ContainsFunc(others, func(one *machine) bool { return !one.foreignProcess.applied }):
 			w.At(w.Now()+pollInterval, look)
 		default:
 			w.hit(f)
 			w.reached(probeForeign)
 			if f.N%2 == 1 {
-				apart = n.until(w.Now()+foreignApart, n.cutAll(func(from, to int) bool { return from != m.Index && to != m.Index }))
+				apart = n.until(w.Now()+foreignApart, n.cutAll(func(from, to int) bool {
+					return from != m.Index && to != m.Index
+				}))
 			}
 			m.cond.downUntil = w.Now()
 			n.s.startIfDown(m)
@@ -87,7 +93,8 @@ func (n *nemesis) clone(f *Fault) (string, func()) {
 		return "", nil
 	}
 	args := slices.Clone(place.Args)
-	args[1], args[2] = m.Name, f.cloneIP()
+	args[1] = m.Name
+	args[2] = f.cloneIP()
 	place.runForeign(m.Disk.Copy(), args)
 	clients := n.cutClients((*machine).isForeign)
 	members := n.cutAll(func(from, to int) bool { return from == m.Index || to == m.Index })
@@ -104,7 +111,9 @@ func (n *nemesis) endAcceptedClone(c *jepsen.Configuration) {
 	if c == nil {
 		return
 	}
-	n.strayed = slices.ContainsFunc(c.Servers, func(s jepsen.Server) bool { return strings.HasPrefix(s.Addr, cloneNetwork) })
+	n.strayed = slices.ContainsFunc(c.Servers, func(s jepsen.Server) bool {
+		return strings.HasPrefix(s.Addr, cloneNetwork)
+	})
 	for _, f := range n.struck {
 		believed := func(s jepsen.Server) bool { return strings.HasPrefix(s.Addr, f.cloneIP()+":") }
 		if f.Kind == "clone" && n.undo[f.ID] != nil && slices.ContainsFunc(c.Servers, believed) {
@@ -128,7 +137,8 @@ const (
 // foreign process may be running.
 func (n *nemesis) mayMeetForeign(m *machine) bool {
 	w := n.s.w
-	return w.plan.Spares == 0 && n.destroyed == 0 && len(w.plan.Upgrades) == 0 && !slices.ContainsFunc(n.s.members, (*machine).isForeign) &&
+	return w.plan.Spares == 0 && n.destroyed == 0 && len(w.plan.Upgrades) == 0 &&
+		!slices.ContainsFunc(n.s.members, (*machine).isForeign) &&
 		slices.ContainsFunc(w.commits, func(c jepsen.Commit) bool { return c.Member == m.Name })
 }
 
@@ -141,7 +151,9 @@ func (m *machine) runForeign(on *disk.Disk, args []string) {
 		m.proc.Kill()
 	}
 	m.foreignProcess = &foreignProcess{disk: m.Disk, args: m.Args}
-	m.Disk, m.Args, m.IP = on, args, args[2]
+	m.Disk = on
+	m.Args = args
+	m.IP = args[2]
 }
 
 // endForeign kills the foreign process and restores the machine's own disk and arguments.
@@ -149,7 +161,10 @@ func (m *machine) endForeign() {
 	if m.proc != nil {
 		m.proc.Kill()
 	}
-	m.Disk, m.Args, m.IP, m.foreignProcess = m.foreignProcess.disk, m.foreignProcess.args, m.foreignProcess.args[2], nil
+	m.Disk = m.foreignProcess.disk
+	m.Args = m.foreignProcess.args
+	m.IP = m.foreignProcess.args[2]
+	m.foreignProcess = nil
 }
 
 // notedByForeign handles a report from a foreign process without exposing it to the checkers.

@@ -110,7 +110,8 @@ func TestMayMeetForeign(t *testing.T) {
 	assert.True(t, n.mayMeetForeign(m))
 	n.destroyed = 1
 	assert.False(t, n.mayMeetForeign(m))
-	n.destroyed, n.s.w.plan.Upgrades = 0, []int64{1, 1, 1}
+	n.destroyed = 0
+	n.s.w.plan.Upgrades = []int64{1, 1, 1}
 	assert.False(t, n.mayMeetForeign(m))
 	n.s.w.plan.Upgrades, n.s.w.commits = nil, n.s.w.commits[1:]
 	assert.False(t, n.mayMeetForeign(m))

@@ -27,7 +27,9 @@ const (
 
 // asProcedure returns a kind.strike function that runs a procedure. steps receives the target server and calls done
 // when the next procedure can start.
-func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine, done func())) func(*nemesis, *Fault) (string, func()) {
+func asProcedure(
+	what string, steps func(f *formation, fault *Fault, m *machine, done func()),
+) func(*nemesis, *Fault) (string, func()) {
 	return func(n *nemesis, fault *Fault) (string, func()) {
 		f, w := n.s.w.formation, n.s.w
 		f.await(func() bool { return f.settled() || w.Now() >= w.plan.QuietAtNanos }, func() {
@@ -36,7 +38,9 @@ func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine,
 			}
 			servers := f.servers()
 			for _, m := range servers { // the initial flags would bootstrap a new cluster on an empty disk
-				m.node.flags.Bootstrap, m.node.flags.Join, m.node.joins = false, nil, true
+				m.node.flags.Bootstrap = false
+				m.node.flags.Join = nil
+				m.node.joins = true
 			}
 			m := servers[n.machine(fault.Member).Index%len(servers)]
 			f.busy = true
@@ -50,25 +54,30 @@ func asProcedure(what string, steps func(f *formation, fault *Fault, m *machine,
 
 // halt kills a machine's process and keeps it down until resume is called.
 func (f *formation) halt(m *machine) {
-	if m.node.held = true; m.proc != nil {
+	m.node.held = true
+	if m.proc != nil {
 		m.proc.Kill()
 	}
 }
 
 func (f *formation) resume(m *machine) {
-	m.node.held, m.cond.downUntil = false, 0
+	m.node.held = false
+	m.cond.downUntil = 0
 	f.s.startIfDown(m)
 }
 
 // wipe gives a machine an empty disk and clears --bootstrap-expect, since the cluster already exists.
 func (f *formation) wipe(m *machine) {
-	m.Disk, m.node.old, m.node.flags.Expect = disk.New(), nil, 0
+	m.Disk = disk.New()
+	m.node.old = nil
+	m.node.flags.Expect = 0
 }
 
 // readdress gives a machine a new address, which appears in DNS after a delay.
 func (f *formation) readdress(m *machine) {
 	f.addresses++
-	m.IP, m.node.listedAt = fmt.Sprintf("10.0.%d.%d", 3+f.addresses/250, 1+f.addresses%250), 0
+	m.IP = fmt.Sprintf("10.0.%d.%d", 3+f.addresses/250, 1+f.addresses%250)
+	m.node.listedAt = 0
 	f.w.log(m.Name, "address", m.IP)
 }
 
@@ -80,14 +89,18 @@ func (f *formation) othersThan(m *machine) []*machine {
 // exits.
 func (f *formation) interrupt(m *machine, byRequest bool, then func()) {
 	p := m.proc
-	if m.node.held = true; p == nil {
+	m.node.held = true
+	if p == nil {
 		then()
 		return
 	}
 	m.cond.stopRequested = f.w.Now()
 	wait := func() {
 		f.await(func() bool { return m.proc != p }, func() {
-			if !p.Killed() && slices.ContainsFunc(m.Output(), func(line string) bool { return strings.Contains(line, "has left its cluster") }) {
+			if !p.Killed() &&
+				slices.ContainsFunc(m.Output(), func(line string) bool {
+					return strings.Contains(line, "has left its cluster")
+				}) {
 				f.rememberData(m)
 			}
 			then()
@@ -115,7 +128,8 @@ const (
 
 // leave makes some nodes leave the cluster and rejoin.
 func (f *formation) leave(fault *Fault, m *machine, done func()) {
-	list, down := []*machine{m}, []*machine(nil)
+	list := []*machine{m}
+	down := []*machine(nil)
 	switch fault.N / 2 {
 	case twoServers:
 		list = f.othersThan(m)[:2]
@@ -157,11 +171,14 @@ func (f *formation) leave(fault *Fault, m *machine, done func()) {
 // operator's requests.
 func (f *formation) evict(fault *Fault, m *machine, then func(removed bool)) {
 	f.halt(m)
-	to, change := f.othersThan(m), operator.Change{Method: "PUT", Path: "/v1/agent/force-leave/" + m.node.member}
+	to := f.othersThan(m)
+	change := operator.Change{Method: "PUT", Path: "/v1/agent/force-leave/" + m.node.member}
 	if m.node.flags.DeadAfter > 0 {
 		id := m.node.member
 		lists := func(one *machine) bool {
-			return slices.ContainsFunc(one.node.life.used, func(s jepsen.Server) bool { return strings.TrimLeft(s.ID, "0") == id })
+			return slices.ContainsFunc(one.node.life.used, func(s jepsen.Server) bool {
+				return strings.TrimLeft(s.ID, "0") == id
+			})
 		}
 		f.await(func() bool { return !slices.ContainsFunc(to, lists) }, func() { then(true) })
 		return
@@ -169,7 +186,8 @@ func (f *formation) evict(fault *Fault, m *machine, then func(removed bool)) {
 	switch f.s.nemesis.chance(fault)(0) % 3 {
 	case 1:
 		agent := f.s.members[f.w.plan.Formation.Servers]
-		to, change.Path = append([]*machine{agent}, to...), "/v1/agent/force-leave/"+m.Name+"?prune"
+		to = append([]*machine{agent}, to...)
+		change.Path = "/v1/agent/force-leave/" + m.Name + "?prune"
 	case 2:
 		change = operator.Change{Method: "DELETE", Path: "/v1/operator/raft/peer?id=" + m.node.member}
 	}
@@ -185,7 +203,8 @@ func (f *formation) forceLeave(fault *Fault, m *machine, done func()) {
 		}
 		restart := func() {
 			f.halt(m)
-			if m.node.flags.Advertise = ""; fault.N == 3 {
+			m.node.flags.Advertise = ""
+			if fault.N == 3 {
 				f.readdress(m)
 			}
 			f.resume(m)
@@ -232,13 +251,16 @@ func (f *formation) updateMember(fault *Fault, m *machine, _ func()) {
 	f.after(time.Duration(fault.For), func() {
 		const ip = "10.0.8.1"
 		body := fmt.Sprintf(`{"peerURLs":["http://%s:%d"]}`, ip, peerPort)
-		f.request(0, f.othersThan(nil), operator.Change{Method: "PUT", Path: "/v2/members/" + m.node.member, Body: body}, time.Second, func(accepted bool) {
-			if accepted {
-				f.halt(m)
-				m.IP, m.node.flags.Advertise = ip, ip
-				f.resume(m)
-			}
-		})
+		f.request(0, f.othersThan(nil),
+			operator.Change{Method: "PUT", Path: "/v2/members/" + m.node.member, Body: body}, time.Second,
+			func(accepted bool) {
+				if accepted {
+					f.halt(m)
+					m.IP = ip
+					m.node.flags.Advertise = ip
+					f.resume(m)
+				}
+			})
 	})
 }
 
@@ -253,7 +275,8 @@ func (f *formation) newAddresses(fault *Fault, m *machine, done func()) {
 		f.readdress(one)
 	}
 	for i, one := range list {
-		f.after(time.Duration(f.w.draws.between(forFault, uint64(fault.ID), uint64(i), 0, fault.For)), func() { f.resume(one) })
+		f.after(time.Duration(f.w.draws.between(forFault, uint64(fault.ID), uint64(i), 0, fault.For)),
+			func() { f.resume(one) })
 	}
 	done()
 }
@@ -262,7 +285,9 @@ func (f *formation) newAddresses(fault *Fault, m *machine, done func()) {
 func (f *formation) usurp(_ *Fault, m *machine, _ func()) {
 	f.halt(m)
 	f.wipe(m)
-	m.node.meant, m.node.joins, m.node.flags.Bootstrap = "usurper", false, true
+	m.node.meant = "usurper"
+	m.node.joins = false
+	m.node.flags.Bootstrap = true
 	f.resume(m)
 }
 
@@ -292,7 +317,10 @@ func (f *formation) neighbor(fault *Fault, m *machine, done func()) {
 		m.node.lost = true // cleared when the node starts
 		for i, one := range list {
 			n := one.node
-			n.meant, n.joins, n.flags.Expect, n.flags.RetryJoin = "neighbor", false, len(list), addrs
+			n.meant = "neighbor"
+			n.joins = false
+			n.flags.Expect = len(list)
+			n.flags.RetryJoin = addrs
 			wait := time.Duration(fault.N)*time.Second + time.Duration(min(i, 1))*6*time.Second
 			f.after(wait, func() {
 				n.lost = false
@@ -329,7 +357,9 @@ func slowCluster(n *nemesis, f *Fault) (string, func()) {
 	w := n.s.w
 	if plan := &w.plan.Formation; plan.Mode == formGrow {
 		servers := w.formation.servers()
-		first := slices.MinFunc(servers[plan.Expect:], func(a, b *machine) int { return cmp.Compare(a.cond.downUntil, b.cond.downUntil) })
+		first := slices.MinFunc(servers[plan.Expect:], func(a, b *machine) int {
+			return cmp.Compare(a.cond.downUntil, b.cond.downUntil)
+		})
 		w.At(max(first.cond.downUntil, w.Now()), func() {
 			w.hit(f)
 			until := min(w.Now()+f.For, w.plan.QuietAtNanos)

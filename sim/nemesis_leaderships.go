@@ -32,7 +32,8 @@ func shortLeaderships(n *nemesis, f *Fault) (string, func()) {
 	}
 	var leaderships uint64
 	var seen, fallsAtCommit *machine
-	over, heal := false, func() {}
+	over := false
+	heal := func() {}
 	depose := func(m *machine) {
 		if over || w.leader != m {
 			return
@@ -71,17 +72,19 @@ func shortLeaderships(n *nemesis, f *Fault) (string, func()) {
 		}
 	})
 	look()
-	return fmt.Sprintf("this leader and every later leader are isolated within %v of their election, or at their first commit", time.Duration(f.N)*time.Microsecond), func() {
-		over = true
-		stopWatching()
-		heal()
-	}
+	return fmt.Sprintf(
+			"this leader and every later leader are isolated within %v of their election, or at their first commit",
+			time.Duration(f.N)*time.Microsecond), func() {
+			over = true
+			stopWatching()
+			heal()
+		}
 }
 
 // onApply calls notify whenever an entry is first applied, until stop is called.
 func (n *nemesis) onApply(f *Fault, notify func()) (stop func()) {
 	w := n.s.w
-	w.applying = append(w.applying, applyWatch{f.ID, notify})
+	w.applying = append(w.applying, applyWatch{fault: f.ID, notify: notify})
 	return func() {
 		w.applying = slices.DeleteFunc(w.applying, func(one applyWatch) bool { return one.fault == f.ID })
 	}

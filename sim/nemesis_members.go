@@ -150,13 +150,15 @@ func (n *nemesis) loseDisk(f *Fault, begin func(*machine) bool) (*machine, strin
 			inside++
 		}
 	}
-	if m == nil || inside < MinNodes || len(n.voters) != inside || !n.mayRemove(1) || !n.s.idle(operators) || n.s.up() < inside || len(n.undo) > 0 || !n.clocksRun() {
+	if m == nil || inside < MinNodes || len(n.voters) != inside || !n.mayRemove(1) || !n.s.idle(operators) ||
+		n.s.up() < inside || len(n.undo) > 0 || !n.clocksRun() {
 		return nil, ""
 	}
 	if n.member(&Fault{Member: m.Name}) == nil || !begin(m) {
 		return nil, ""
 	}
-	m.cond.destroyed, m.cond.downUntil = wiped, 1<<62
+	m.cond.destroyed = wiped
+	m.cond.downUntil = 1 << 62
 	m.KillAfter(0, nil)
 	return m, "the disk is lost; an operator removes the member and adds it back with an empty disk"
 }
@@ -173,7 +175,8 @@ const (
 
 // twoChanges makes two operators change the membership concurrently.
 func (n *nemesis) twoChanges(f *Fault) (string, func()) {
-	added, removed := n.from(f, isOutside), n.from(f, isMember)
+	added := n.from(f, isOutside)
+	removed := n.from(f, isMember)
 	if added == nil || removed == nil || !n.s.idle(2) {
 		return "", nil
 	}
@@ -181,23 +184,31 @@ func (n *nemesis) twoChanges(f *Fault) (string, func()) {
 	removals := 1
 	switch f.N {
 	case addAndRemove:
-		a, b = toAdd(added), toRemove(removed)
+		a = toAdd(added)
+		b = toRemove(removed)
 	case addTwice:
-		a, b, removals = toAdd(added), toAdd(added), 0
+		a = toAdd(added)
+		b = toAdd(added)
+		removals = 0
 	case removeTwice:
-		a, b = toRemove(removed), toRemove(removed)
+		a = toRemove(removed)
+		b = toRemove(removed)
 	case removeTwo:
 		other := n.from(f, isMember, removed)
 		if other == nil {
 			return "", nil
 		}
-		a, b, removals = toRemove(removed), toRemove(other), 2
+		a = toRemove(removed)
+		b = toRemove(other)
+		removals = 2
 	case addTwo:
 		other := n.from(f, isOutside, added)
 		if other == nil {
 			return "", nil
 		}
-		a, b, removals = toAdd(added), toAdd(other), 0
+		a = toAdd(added)
+		b = toAdd(other)
+		removals = 0
 	}
 	if removals > 0 && !n.mayRemove(removals) || !n.s.operate(f, a) || !n.s.operate(f, b) {
 		return "", nil

@@ -25,9 +25,12 @@ func (n *nemesis) blink(f *Fault) (string, func()) {
 		return n.isolate(f)
 	}
 	f.Member = m.Name
-	stop, heal, over := func() {}, func() {}, false
+	stop := func() {}
+	heal := func() {}
+	over := false
 	m.cond.onChange = func() {
-		if m.cond.onChange = nil; over {
+		m.cond.onChange = nil
+		if over {
 			return
 		}
 		stop = n.onApply(f, func() {
@@ -51,7 +54,8 @@ func (n *nemesis) oneWay(f *Fault) (string, func()) {
 // split partitions the members into two groups according to the bits of f.N.
 func (n *nemesis) split(f *Fault) (string, func()) {
 	side := func(i int) bool { return f.N>>i&1 == 1 }
-	text, sides := "", [2]int{}
+	text := ""
+	sides := [2]int{}
 	for i := range n.s.members {
 		if side(i) {
 			sides[1]++
@@ -80,14 +84,18 @@ func (n *nemesis) ring(f *Fault) (string, func()) {
 
 // bridge divides the members into two halves with one member in common.
 func (n *nemesis) bridge(f *Fault) (string, func()) {
-	v, nodes := n.machine(f.Member).Index, len(n.s.members)
+	v := n.machine(f.Member).Index
+	nodes := len(n.s.members)
 	side := func(i int) int { return 2 * ((i - v + nodes) % nodes) / (nodes + 1) }
-	return "only this member can reach both halves", n.cutAll(func(from, to int) bool { return from != v && to != v && side(from) != side(to) })
+	return "only this member can reach both halves", n.cutAll(func(from, to int) bool {
+		return from != v && to != v && side(from) != side(to)
+	})
 }
 
 // link returns the endpoints of the link that a fault targets.
 func (n *nemesis) link(f *Fault) (from, to *machine) {
-	from, to = n.machine(f.Member), n.machine(f.Other)
+	from = n.machine(f.Member)
+	to = n.machine(f.Other)
 	if from == to || to == nil {
 		to = n.s.members[(from.Index+1)%len(n.s.members)]
 		f.Other = to.Name
@@ -106,20 +114,29 @@ func (n *nemesis) clog(f *Fault) (string, func()) {
 func (n *nemesis) slowLink(f *Fault) (string, func()) {
 	from, to := n.link(f)
 	return fmt.Sprintf("to %s by %v", to.Name, time.Duration(f.N)*time.Microsecond),
-		n.change(from, to, func(c *engine.Condition) { c.ExtraNanos, c.TailNanos = f.N*1000, f.N*10_000 },
-			func(c *engine.Condition) { c.ExtraNanos, c.TailNanos = 0, 0 })
+		n.change(from, to, func(c *engine.Condition) {
+			c.ExtraNanos = f.N * 1000
+			c.TailNanos = f.N * 10_000
+		},
+			func(c *engine.Condition) {
+				c.ExtraNanos = 0
+				c.TailNanos = 0
+			})
 }
 
 func (n *nemesis) flaky(f *Fault) (string, func()) {
 	from, to := n.link(f)
 	return fmt.Sprintf("to %s: %d of 1000 segments reset their connection", to.Name, f.N),
-		n.change(from, to, func(c *engine.Condition) { c.BreakPerMillion = int(f.N) * 1000 }, func(c *engine.Condition) { c.BreakPerMillion = 0 })
+		n.change(from, to, func(c *engine.Condition) { c.BreakPerMillion = int(f.N) * 1000 },
+			func(c *engine.Condition) { c.BreakPerMillion = 0 })
 }
 
 func (n *nemesis) lossy(f *Fault) (string, func()) {
 	from, to := n.link(f)
 	return fmt.Sprintf("to %s: %d of 1000 segments are retransmitted", to.Name, f.N),
-		n.change(from, to, func(c *engine.Condition) { c.LossPerMille = int(f.N) }, func(c *engine.Condition) { c.LossPerMille = 0 })
+		n.change(from, to, func(c *engine.Condition) { c.LossPerMille = int(f.N) }, func(c *engine.Condition) {
+			c.LossPerMille = 0
+		})
 }
 
 func (n *nemesis) reset(f *Fault) (string, func()) {
@@ -128,10 +145,11 @@ func (n *nemesis) reset(f *Fault) (string, func()) {
 	return fmt.Sprintf("%d connections with %s", broken, to.Name), nil
 }
 
-// commitReset resets connections just as an entry is committed, so that the responses to forwarded writes are lost. It targets the
-// client agents if there are any.
+// commitReset resets connections just as an entry is committed, so that the responses to forwarded writes are lost. It
+// targets the client agents if there are any.
 func (n *nemesis) commitReset(f *Fault) (string, func()) {
-	w, targets := n.s.w, []*machine{n.machine(f.Member)}
+	w := n.s.w
+	targets := []*machine{n.machine(f.Member)}
 	if form := &w.plan.Formation; form.Agents > 0 {
 		targets = n.s.members[form.Servers:][:form.Agents]
 		f.Member = targets[0].Name

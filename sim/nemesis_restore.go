@@ -25,8 +25,8 @@ const (
 // ignoreRestore is the default world.onRestore hook.
 func ignoreRestore(restoreStep, *machine) {}
 
-// awaitRestore calls strike at each step of a restore until strike returns true or the returned function is called. Only
-// one fault can wait at a time; for any other, the result is nil.
+// awaitRestore calls strike at each step of a restore until strike returns true or the returned function is called.
+// Only one fault can wait at a time; for any other, the result is nil.
 func (n *nemesis) awaitRestore(f *Fault, strike func(restoreStep, *machine) bool) (cancel func()) {
 	w := n.s.w
 	if n.restoreFault != 0 {
@@ -35,7 +35,8 @@ func (n *nemesis) awaitRestore(f *Fault, strike func(restoreStep, *machine) bool
 	n.restoreFault = f.ID
 	done := func() {
 		if n.restoreFault == f.ID {
-			n.restoreFault, w.onRestore = 0, ignoreRestore
+			n.restoreFault = 0
+			w.onRestore = ignoreRestore
 		}
 	}
 	w.onRestore = func(step restoreStep, m *machine) {
@@ -51,13 +52,16 @@ func (n *nemesis) awaitRestore(f *Fault, strike func(restoreStep, *machine) bool
 // restoreKill kills the leader during the next restore, either shortly after the request arrives or just after the
 // leader applies it.
 func restoreKill(n *nemesis, f *Fault) (string, func()) {
-	w, at := n.s.w, restoreStep(f.N%2)
+	w := n.s.w
+	at := restoreStep(f.N % 2)
 	cancel := n.awaitRestore(f, func(step restoreStep, m *machine) bool {
 		leader := w.leader
-		if step != at || leader == nil || step == restoreApplied && m != leader || n.member(&Fault{Member: leader.Name}) == nil || leader.isForeign() {
+		if step != at || leader == nil || step == restoreApplied && m != leader ||
+			n.member(&Fault{Member: leader.Name}) == nil || leader.isForeign() {
 			return false
 		}
-		f.Member, leader.cond.downUntil = leader.Name, w.Now()+f.For/8
+		f.Member = leader.Name
+		leader.cond.downUntil = w.Now() + f.For/8
 		calls := f.N / 2
 		if step == restoreApplied {
 			calls %= 8
@@ -71,8 +75,8 @@ func restoreKill(n *nemesis, f *Fault) (string, func()) {
 	return [...]string{"when a member receives a restore request", "after it applies a restore"}[at], cancel
 }
 
-// restoreAlone is how long restoreCut isolates a member, in nanoseconds. It exceeds a short request timeout, and is less
-// than the time for which a client waits for a restore.
+// restoreAlone is how long restoreCut isolates a member, in nanoseconds. It exceeds a short request timeout, and is
+// less than the time for which a client waits for a restore.
 const restoreAlone = 2_000_000_000
 
 // restoreCut isolates the follower that is serving a restore when the leader applies that restore. The follower retries

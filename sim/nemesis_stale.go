@@ -3,14 +3,16 @@ package sim
 // staleLeader isolates a leader and stops its clock, so that it does not step down when the others elect a successor.
 // It must not serve clients from its stale state. In some variants, traffic resumes partway through the fault.
 func (n *nemesis) staleLeader(f *Fault) (string, func()) {
-	m, w := n.member(f), n.s.w
+	m := n.member(f)
+	w := n.s.w
 	if m == nil {
 		return "", nil
 	}
 	halfway := w.Now() + f.For*6/10
 	switch f.N {
 	case 1, 4:
-		return "clock stopped; it receives delayed responses, and its outgoing traffic is dropped", n.delayResponses(m, halfway, f.For)
+		return "clock stopped; it receives delayed responses, and its outgoing traffic is dropped", n.delayResponses(m,
+			halfway, f.For)
 	case lateClients, lateClients + 1:
 		return "clock stopped; it receives requests from its successor's clients and then delayed responses, and its outgoing traffic is dropped",
 			n.delayRequests(m, f)
@@ -23,7 +25,8 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 	case 2:
 		return "clock stopped; briefly isolated", n.until(halfway, n.cutAll(both))
 	case metFresh, 10, 11:
-		heal, clients := n.cutAll(both), n.withoutClients(m, w.Now()+f.For)
+		heal := n.cutAll(both)
+		clients := n.withoutClients(m, w.Now()+f.For)
 		members := n.until(w.Now()+f.For*7/10, func() {
 			heal()
 			n.delayConns(m, oldConns)
@@ -38,10 +41,12 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 		})
 		return "clock stopped; briefly isolated from both members and clients", func() { members(); clients() }
 	}
-	members, clients := n.cutAll(both), n.cutClients(func(other *machine) bool { return other != m })
+	members := n.cutAll(both)
+	clients := n.cutClients(func(other *machine) bool { return other != m })
 	text := "clock stopped; isolated, and clients can reach only this member"
 	if f.N == 5 {
-		members, text = n.until(halfway, members), "clock stopped; briefly isolated, and clients can reach only this member"
+		members = n.until(halfway, members)
+		text = "clock stopped; briefly isolated, and clients can reach only this member"
 	}
 	return text, func() { members(); clients() }
 }
@@ -50,14 +55,16 @@ func (n *nemesis) staleLeader(f *Fault) (string, func()) {
 // stays connected to its learners and, half of the time, to the largest possible minority of voters. A leader that
 // miscounts its quorum then serves stale reads.
 func (n *nemesis) minorityPartition(f *Fault, leader *machine) func(from, to int) bool {
-	side, spare := map[int]bool{leader.Index: true}, int(n.chance(f)(0)%2)*((len(n.voters)-1)/2-1)
+	side := map[int]bool{leader.Index: true}
+	spare := int(n.chance(f)(0)%2) * ((len(n.voters)-1)/2 - 1)
 	for _, m := range n.s.members {
 		switch {
 		case m == leader || !isMember(m) || len(n.voters) == 0:
 		case !n.isVoter(m):
 			side[m.Index] = true
 		case spare > 0:
-			side[m.Index], spare = true, spare-1
+			side[m.Index] = true
+			spare = spare - 1
 		}
 	}
 	return func(from, to int) bool { return side[from] != side[to] }
@@ -99,10 +106,12 @@ func (n *nemesis) delayResponses(m *machine, at, lasts int64) func() {
 			f()
 		}
 	})
-	heal, over := func() {}, false
+	heal := func() {}
+	over := false
 	w.At(w.Now()+responseWindow, func() {
 		if !over {
-			stallClock(n, m, lasts-responseWindow) // stall only now, because the member needs its clock to send the requests
+			// Stall only now, because the member needs its clock to send the requests.
+			stallClock(n, m, lasts-responseWindow)
 			heal = n.cutAll(func(from, _ int) bool { return from == m.Index })
 		}
 	})

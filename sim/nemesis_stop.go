@@ -11,8 +11,10 @@ import (
 // gracefulStop shuts a member down as SIGTERM would, and restarts it after f.For or as soon as it has exited, whichever
 // is later. It first waits briefly for a write, so that a request is in flight during the shutdown.
 func gracefulStop(n *nemesis, f *Fault) (string, func()) {
-	m, w := n.member(f), n.s.w
-	if m == nil || m.foreignProcess != nil || m.cond.stopRequested > 0 || m.cond.onChange != nil || !m.Listens(note.SignalPort) {
+	m := n.member(f)
+	w := n.s.w
+	if m == nil || m.foreignProcess != nil || m.cond.stopRequested > 0 || m.cond.onChange != nil ||
+		!m.Listens(note.SignalPort) {
 		return "", nil
 	}
 	p := m.proc
@@ -22,15 +24,17 @@ func gracefulStop(n *nemesis, f *Fault) (string, func()) {
 		if !waits || m.proc != p || !m.signal() {
 			return
 		}
-		m.cond.stopRequested, m.cond.downUntil = w.Now(), w.Now()+f.For
-		w.stopRequests = append(w.stopRequests, stopRequested{m.Name, w.Now()})
+		m.cond.stopRequested = w.Now()
+		m.cond.downUntil = w.Now() + f.For
+		w.stopRequests = append(w.stopRequests, stopRequested{member: m.Name, at: w.Now()})
 		if m == w.leader {
 			w.reached(probeLeaderStops)
 		}
 	}
 	m.cond.onChange = ask
 	w.At(w.Now()+maxWriteWait, ask)
-	return fmt.Sprintf("told to shut down during its next write, and restarted after %v", time.Duration(f.For).Round(time.Millisecond)), nil
+	return fmt.Sprintf("told to shut down during its next write, and restarted after %v",
+		time.Duration(f.For).Round(time.Millisecond)), nil
 }
 
 // maxWriteWait is how long gracefulStop waits for a write.
@@ -57,7 +61,8 @@ const stopWithin = 8_000_000_000
 // the quiet period. It runs stopWithin after the quiet period starts.
 func (s *scenario) checkStopped() {
 	for _, m := range s.members {
-		if m.proc != nil && m.cond.stopRequested > 0 && (m.node == nil || !m.node.held) { // a node that is leaving the cluster is allowed more time
+		if m.proc != nil && m.cond.stopRequested > 0 && (m.node == nil || !m.node.held) {
+			// A node that is leaving the cluster is allowed more time.
 			s.w.violate("%s: did not exit after being told to shut down", m.Name)
 		}
 		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos && s.knowsMember(m) {

@@ -148,7 +148,8 @@ func TestShortLeaderships(t *testing.T) {
 		assert.Zero(t, events, "it looks no further")
 		assert.Empty(t, w.applying)
 	}
-	assert.Equal(t, map[bool]int{false: 40, true: 20}, atCommit, "the third reign in a row is the one that ends at a commit")
+	assert.Equal(t, map[bool]int{false: 40, true: 20}, atCommit,
+		"the third reign in a row is the one that ends at a commit")
 }
 
 // The process is killed, restarts within an election timeout, and runs slowly until the fault ends.

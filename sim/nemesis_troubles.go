@@ -22,7 +22,8 @@ const (
 	stepApplied
 	// stepPublished occurs when the new member has published its client URLs but is still a learner.
 	stepPublished
-	// stepProposed occurs when a leader stores any entry after the request, which may be the change of the member table.
+	// stepProposed occurs when a leader stores any entry after the request, which may be the change of the member
+	// table.
 	stepProposed
 )
 
@@ -61,16 +62,32 @@ const (
 
 // allTroubles is indexed by Fault.N for most membership faults.
 var allTroubles = [...]trouble{
-	{}, {}, {},
-	{stepTable, theLeader, killed}, {stepTable, theLeader, cutOff},
-	{stepStored, theLeader, killed}, {stepStored, theLeader, withoutPower}, {stepStored, theLeader, cutOff}, {stepStored, theLeader, cutOff},
-	{stepStored, changedMember, killed}, {stepStored, changedMember, cutOff},
-	{stepApplied, theLeader, killed}, {stepApplied, changedMember, killed}, {stepApplied, changedMember, cutOff},
-	{stepRequested, theLeader, cutOff}, {stepRequested, theLeader, cutOff}, {stepRequested, theLeader, cutOff},
-	{stepRequested, otherVoter, cutOff}, {stepRequested, otherVoter, cutOff}, {stepRequested, otherVoter, cutOff},
-	{stepTable, otherVoter, cutOff}, {stepTable, otherVoter, cutOff},
-	{stepPublished, theLeader, turnsStale}, {stepPublished, theLeader, turnsStale}, {stepPublished, changedMember, cutOff},
-	{stepProposed, theLeader, cutOff},
+	{},
+	{},
+	{},
+	{at: stepTable, victim: theLeader, way: killed},
+	{at: stepTable, victim: theLeader, way: cutOff},
+	{at: stepStored, victim: theLeader, way: killed},
+	{at: stepStored, victim: theLeader, way: withoutPower},
+	{at: stepStored, victim: theLeader, way: cutOff},
+	{at: stepStored, victim: theLeader, way: cutOff},
+	{at: stepStored, victim: changedMember, way: killed},
+	{at: stepStored, victim: changedMember, way: cutOff},
+	{at: stepApplied, victim: theLeader, way: killed},
+	{at: stepApplied, victim: changedMember, way: killed},
+	{at: stepApplied, victim: changedMember, way: cutOff},
+	{at: stepRequested, victim: theLeader, way: cutOff},
+	{at: stepRequested, victim: theLeader, way: cutOff},
+	{at: stepRequested, victim: theLeader, way: cutOff},
+	{at: stepRequested, victim: otherVoter, way: cutOff},
+	{at: stepRequested, victim: otherVoter, way: cutOff},
+	{at: stepRequested, victim: otherVoter, way: cutOff},
+	{at: stepTable, victim: otherVoter, way: cutOff},
+	{at: stepTable, victim: otherVoter, way: cutOff},
+	{at: stepPublished, victim: theLeader, way: turnsStale},
+	{at: stepPublished, victim: theLeader, way: turnsStale},
+	{at: stepPublished, victim: changedMember, way: cutOff},
+	{at: stepProposed, victim: theLeader, way: cutOff},
 }
 
 const troubles = int64(len(allTroubles))
@@ -80,7 +97,12 @@ func (t trouble) String() string {
 	if t.at == 0 {
 		return ""
 	}
-	how := map[way]string{killed: "is killed", withoutPower: "loses power", cutOff: "is isolated", turnsStale: "is isolated with a stopped clock"}[t.way]
+	how := map[way]string{
+		killed:       "is killed",
+		withoutPower: "loses power",
+		cutOff:       "is isolated",
+		turnsStale:   "is isolated with a stopped clock",
+	}[t.way]
 	when := map[memberStep]string{
 		stepRequested: "when the operator sends the request", stepTable: "when the member table changes",
 		stepStored: "when the leader stores a configuration", stepApplied: "when a configuration is committed",
@@ -116,7 +138,8 @@ func (n *nemesis) membersStep(step memberStep, c *jepsen.Configuration) {
 func (n *nemesis) isVoter(m *machine) bool { return slices.Contains(n.voters, m.membership.id) }
 
 func (n *nemesis) isPublishedLearner(m *machine) bool {
-	return !n.isVoter(m) && slices.ContainsFunc(n.s.w.table.Servers, func(s jepsen.Server) bool { return s.ID == m.membership.id && s.Votes })
+	return !n.isVoter(m) &&
+		slices.ContainsFunc(n.s.w.table.Servers, func(s jepsen.Server) bool { return s.ID == m.membership.id && s.Votes })
 }
 
 func (n *nemesis) injectTrouble(c *memberChange, m *machine) {
@@ -130,7 +153,8 @@ func (n *nemesis) injectTrouble(c *memberChange, m *machine) {
 		return
 	}
 	m.cond.downUntil = n.s.w.Now() + c.fault.For/2
-	chance, calls := n.chance(c.fault), int64(0)
+	chance := n.chance(c.fault)
+	calls := int64(0)
 	if c.at == stepStored {
 		calls = int64(chance(1) % 8) // kill either before or after the entry is written
 	}
@@ -147,7 +171,8 @@ func (n *nemesis) countSteps(step memberStep, c *jepsen.Configuration) {
 	switch {
 	case step == stepTable:
 		if ids := idsOf(w.table.Servers); !slices.Equal(ids, n.inTable) {
-			n.inTable, n.tableTerm = ids, w.highestTerm()
+			n.inTable = ids
+			n.tableTerm = w.highestTerm()
 		}
 	case step == stepStored:
 		if n.tableTerm > 0 && c.Term > n.tableTerm {

@@ -22,7 +22,8 @@ func (w *world) noted(p *process, kind note.Kind, b []byte) {
 	var err error
 	if w.formation != nil {
 		handled := false
-		if handled, err = w.formation.noted(p, kind, b); handled {
+		handled, err = w.formation.noted(p, kind, b)
+		if handled {
 			kind = 0
 		}
 	}
@@ -61,7 +62,8 @@ func (w *world) notedRole(p *process, text string) error {
 		return err
 	}
 	w.roles = append(w.roles, r)
-	p.term, p.m.membership.ran = r.Term, true
+	p.term = r.Term
+	p.m.membership.ran = true
 	p.m.configurations.leads = 0
 	if r.State == "leader" {
 		p.m.configurations.leads = r.Term
@@ -128,7 +130,7 @@ func (w *world) notedCommit(p *process, b []byte) error {
 	}
 	if c.LogIndex > w.applied {
 		if !c.Restored && w.formation == nil {
-			w.checkMajority(p, logEntry{c.LogIndex, c.Term})
+			w.checkMajority(p, logEntry{index: c.LogIndex, term: c.Term})
 		}
 		w.applied = c.LogIndex
 		for _, one := range w.applying {
@@ -136,9 +138,11 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		}
 	}
 	if c.Restored {
-		w.timeline.line(p.Now(), p.m.Name, "restored", fmt.Sprintf("log index %d, X-Etcd-Index %d", c.LogIndex, c.StoreIndex))
+		w.timeline.line(p.Now(), p.m.Name, "restored",
+			fmt.Sprintf("log index %d, X-Etcd-Index %d", c.LogIndex, c.StoreIndex))
 	}
-	c.Events, c.Entry = jepsen.EventsOf(a.Events, a.Swapped), a.Entry
+	c.Events = jepsen.EventsOf(a.Events, a.Swapped)
+	c.Entry = a.Entry
 	for _, r := range a.Results {
 		c.Results = append(c.Results, jepsen.CommandResult(r))
 	}
@@ -148,7 +152,8 @@ func (w *world) notedCommit(p *process, b []byte) error {
 		if a.Swapped.Table != "" {
 			what = "restored table " + a.Swapped.Table + " from"
 		}
-		w.timeline.line(p.Now(), p.m.Name, "archive", fmt.Sprintf("%s X-Etcd-Index %d, at index %d", what, a.Swapped.From, a.Swapped.Index))
+		w.timeline.line(p.Now(), p.m.Name, "archive",
+			fmt.Sprintf("%s X-Etcd-Index %d, at index %d", what, a.Swapped.From, a.Swapped.Index))
 		w.onRestore(restoreApplied, p.m)
 	}
 	w.mixedCommit(p, c.Restored)
@@ -160,7 +165,9 @@ func (w *world) notedAccess(p *process, b []byte) error {
 	if err := json.Unmarshal(b, &a); err != nil {
 		return err
 	}
-	a.Member, a.Life, a.At = p.m.Name, p.m.Incarnation, p.Now()
+	a.Member = p.m.Name
+	a.Life = p.m.Incarnation
+	a.At = p.Now()
 	if !slices.ContainsFunc(w.access, func(known jepsen.Access) bool { return known.Is.Revision >= a.Is.Revision }) {
 		w.timeline.line(p.Now(), p.m.Name, "auth", a.Summary())
 	}
@@ -187,9 +194,10 @@ func (w *world) notedState(p *process, text string) error {
 	switch first := &w.states[index/note.StateInterval%uint64(len(w.states))]; {
 	case err != nil || w.formation != nil || len(w.plan.Upgrades) > 0: // states can differ across clusters or versions
 	case index > first.index:
-		*first = reportedState{index, p.m.Name, text}
+		*first = reportedState{index: index, member: p.m.Name, text: text}
 	case index == first.index && text != first.text:
-		w.violate("%s and %s have different states at log index %d:\n%s\n%s", first.member, p.m.Name, index, first.text, text)
+		w.violate("%s and %s have different states at log index %d:\n%s\n%s",
+			first.member, p.m.Name, index, first.text, text)
 	}
 	return err
 }

@@ -31,7 +31,10 @@ func (s *scenario) addOperators(faults []Fault) {
 		return
 	}
 	for i := range operators {
-		s.operators = append(s.operators, s.w.add(&machine{Machine: engine.Machine{Name: fmt.Sprintf("o%d", i+1), IP: fmt.Sprintf("10.0.1.%d", i+2)}, mayExit: true}))
+		s.operators = append(s.operators, s.w.add(&machine{
+			Machine: engine.Machine{Name: fmt.Sprintf("o%d", i+1), IP: fmt.Sprintf("10.0.1.%d", i+2)},
+			mayExit: true,
+		}))
 	}
 }
 
@@ -60,11 +63,15 @@ func (s *scenario) operateLater(f *Fault, wait time.Duration, changes ...operato
 	free.membership.together = false
 	for _, other := range s.operators {
 		if other.proc != nil {
-			free.membership.together, other.membership.together = true, true
+			free.membership.together = true
+			other.membership.together = true
 		}
 	}
 	patience := min(operatorPatience, time.Duration(w.plan.QuietAtNanos-w.Now())+lastOperations)
-	free.Args = []string{"operator", operator.Task{Endpoints: endpoints, Changes: changes, Patience: patience, Wait: wait}.Arg()}
+	free.Args = []string{
+		"operator",
+		operator.Task{Endpoints: endpoints, Changes: changes, Patience: patience, Wait: wait}.Arg(),
+	}
 	s.start(free)
 	return true
 }

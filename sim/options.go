@@ -94,13 +94,19 @@ func (o *Options) check() error {
 	case len(o.Module) == 0 || len(o.Module) > MaxModuleBytes:
 		return fmt.Errorf("%w: the size is %d bytes; expected 1 to %d", ErrModule, len(o.Module), MaxModuleBytes)
 	case len(o.Before) > MaxModuleBytes:
-		return fmt.Errorf("%w: the earlier version is %d bytes; expected at most %d", ErrModule, len(o.Before), MaxModuleBytes)
+		return fmt.Errorf("%w: the earlier version is %d bytes; expected at most %d",
+			ErrModule, len(o.Before), MaxModuleBytes)
 	case o.Decisions != nil && o.Decisions.Mixed() && len(o.Before) == 0:
-		return fmt.Errorf("%w: before: the log includes members of an earlier version; provide module %s", ErrOptions, o.Decisions.Before)
+		return fmt.Errorf("%w: before: the log includes members of an earlier version; provide module %s",
+			ErrOptions, o.Decisions.Before)
 	case o.UntilStep > 0 && o.Log != nil:
-		return fmt.Errorf("%w: decision log: a log covers a complete run, but this run stops at step %d; omit one of the two options", ErrOptions, o.UntilStep)
+		return fmt.Errorf(
+			"%w: decision log: a log covers a complete run, but this run stops at step %d; omit one of the two options",
+			ErrOptions, o.UntilStep)
 	case o.Runtime != nil && !o.Runtime.Has(o.Modules()...):
-		return fmt.Errorf("%w: runtime: it has other modules or is no longer usable; create a runtime for the modules of this run", ErrOptions)
+		return fmt.Errorf(
+			"%w: runtime: it has other modules or is no longer usable; create a runtime for the modules of this run",
+			ErrOptions)
 	case o.Decisions != nil:
 		return o.Decisions.check()
 	case o.Nodes < MinNodes || o.Nodes > MaxNodes:
@@ -130,15 +136,19 @@ func (o *Options) check() error {
 			return fmt.Errorf("%w: fault: %q; valid values: %s", ErrOptions, name, strings.Join(FaultKinds(), " "))
 		}
 		if !faultKind(name).fits(o.Formation != "") {
-			return fmt.Errorf("%w: fault: %q is not compatible with formation %q; see docs/simulator.md", ErrOptions, name, o.Formation)
+			return fmt.Errorf("%w: fault: %q is not compatible with formation %q; see docs/simulator.md",
+				ErrOptions, name, o.Formation)
 		}
 	}
 	switch {
 	case o.Formation == "":
 	case !slices.Contains(FormationModes(), o.Formation):
-		return fmt.Errorf("%w: formation: %q; valid values: %s", ErrOptions, o.Formation, strings.Join(FormationModes(), " "))
-	case len(o.Before) > 0 || o.Workloads != nil && len(o.Workloads) == 0 || slices.Contains(o.Workloads, jepsen.RightsWorkload) || slices.ContainsFunc(o.Workloads, jepsen.IsV3):
-		return fmt.Errorf("%w: formation: not supported with authenticated clients, v3 clients or mixed versions; change the workloads, or omit the earlier version", ErrOptions)
+		return fmt.Errorf("%w: formation: %q; valid values: %s",
+			ErrOptions, o.Formation, strings.Join(FormationModes(), " "))
+	case len(o.Before) > 0 || o.Workloads != nil && len(o.Workloads) == 0 ||
+		slices.Contains(o.Workloads, jepsen.RightsWorkload) || slices.ContainsFunc(o.Workloads, jepsen.IsV3):
+		return fmt.Errorf("%w: formation: not supported with authenticated clients, v3 clients or mixed versions; change the workloads, or omit the earlier version",
+			ErrOptions)
 	}
 	return nil
 }

@@ -23,11 +23,29 @@ func TestOutageAtEnd(t *testing.T) {
 		e     engine.Exit
 		want  []jepsen.Outage
 	}{
-		{"killed", 0, 10, engine.Exit{Killed: true}, []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
-		{"killed while it stops", asked, 10, engine.Exit{Killed: true}, []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
-		{"exits because of its disk", asked, 10, engine.Exit{Exited: true, Code: 1}, []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
-		{"stops in time", asked, 1_900_000_000, engine.Exit{Exited: true}, nil},
-		{"stops late", asked, 2_500_000_000, engine.Exit{Exited: true}, []jepsen.Outage{{Member: "m1", From: asked + 1_980_198_019, To: asked + 2_500_000_000}}},
+		{name: "killed", took: 10, e: engine.Exit{Killed: true}, want: []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}}},
+		{
+			name:  "killed while it stops",
+			asked: asked,
+			took:  10,
+			e:     engine.Exit{Killed: true},
+			want:  []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}},
+		},
+		{
+			name:  "exits because of its disk",
+			asked: asked,
+			took:  10,
+			e:     engine.Exit{Exited: true, Code: 1},
+			want:  []jepsen.Outage{{Member: "m1", From: asked + 10, To: asked + 10}},
+		},
+		{name: "stops in time", asked: asked, took: 1_900_000_000, e: engine.Exit{Exited: true}, want: nil},
+		{
+			name:  "stops late",
+			asked: asked,
+			took:  2_500_000_000,
+			e:     engine.Exit{Exited: true},
+			want:  []jepsen.Outage{{Member: "m1", From: asked + 1_980_198_019, To: asked + 2_500_000_000}},
+		},
 	} {
 		w := testWorld(t, Plan{})
 		advance(t, w, asked+c.took)
@@ -72,7 +90,7 @@ func TestOutageOfClients(t *testing.T) {
 
 // A write is in flight during a shutdown if it spans the shutdown request on the same member.
 func TestBusyStop(t *testing.T) {
-	w := &world{probeCounts: probeCounts{}, stopRequests: []stopRequested{{"m1", 100}}}
+	w := &world{probeCounts: probeCounts{}, stopRequests: []stopRequested{{member: "m1", at: 100}}}
 	at := func(member string, call, end int64, op jepsen.Kind) jepsen.Operation {
 		return jepsen.Operation{Member: member, Call: call, Return: end, Op: op}
 	}

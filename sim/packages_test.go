@@ -19,7 +19,8 @@ import (
 // imported returns the packages of this module that a program depends on.
 func imported(t *testing.T, program string, env ...string) []string {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f", "{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}", program)
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-f",
+		"{{if and .Module .Module.Main}}{{.ImportPath}}{{end}}", program)
 	cmd.Env = append(os.Environ(), env...)
 	out, err := cmd.Output()
 	require.NoError(t, err)
@@ -29,7 +30,9 @@ func imported(t *testing.T, program string, env ...string) []string {
 // The guide lists exactly the packages of the daemon that the guest does not import.
 func TestGuideListsUnsimulatedPackages(t *testing.T) {
 	guest := imported(t, build.GuestPackage, "GOOS=wasip1", "GOARCH=wasm")
-	missing := slices.DeleteFunc(imported(t, "holdfast/cmd/holdfast"), func(p string) bool { return slices.Contains(guest, p) })
+	missing := slices.DeleteFunc(imported(t, "holdfast/cmd/holdfast"), func(p string) bool {
+		return slices.Contains(guest, p)
+	})
 	guide, err := os.ReadFile("../docs/simulator.md")
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(guide), "## What it cannot show")

@@ -108,17 +108,21 @@ type Skip = client.Skip
 func (p *Plan) silent() bool { return p.EndNanos == p.QuietAtNanos }
 
 // quickReturns reports whether a returning member must catch up within a few election timeouts. There is no such bound
-// if WorkTakesTime is set, all members are slow, or if the leader tracks too few peers to notice that the member is reachable again.
+// if WorkTakesTime is set, all members are slow, or if the leader tracks too few peers to notice that the member is
+// reachable again.
 func (p *Plan) quickReturns() bool {
-	return !p.WorkTakesTime && p.Slowdown.step() == 0 && p.SyncMinNanos < int64(time.Millisecond) && !slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
-		return v.Limit == trackedPeers && v.Value < int64(p.machines()-1)
-	})
+	return !p.WorkTakesTime && p.Slowdown.step() == 0 && p.SyncMinNanos < int64(time.Millisecond) &&
+		!slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
+			return v.Limit == trackedPeers && v.Value < int64(p.machines()-1)
+		})
 }
 
 // shortRequests reports whether AppendEntries requests are limited so tightly that a lagging member needs a round trip
 // for every few entries.
 func (p *Plan) shortRequests() bool {
-	return slices.ContainsFunc(p.Limits, func(v limits.Value) bool { return v.Limit == appendBytes || v.Limit == appendEntries })
+	return slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
+		return v.Limit == appendBytes || v.Limit == appendEntries
+	})
 }
 
 // Names of the limits on the number of peers whose health is tracked and on the size of an AppendEntries request.
@@ -204,9 +208,14 @@ const longestQuiet = 60_000_000_000
 
 // daemonKnobs holds the daemon's default timings and sizes.
 var daemonKnobs = note.Knobs{
-	HistoryEvents: kernel.DefaultHistoryEvents, ElectionTimeout: replica.DefaultElectionTimeout, Tick: replica.DefaultTick,
-	SnapshotEntries: replica.DefaultSnapshotEntries, SnapshotBytes: replica.DefaultSnapshotBytes, TrailingBytes: replica.DefaultTrailingBytes,
-	SnapshotCheck: replica.DefaultSnapshotCheck, SegmentBytes: wal.DefaultSegmentBytes,
+	HistoryEvents:   kernel.DefaultHistoryEvents,
+	ElectionTimeout: replica.DefaultElectionTimeout,
+	Tick:            replica.DefaultTick,
+	SnapshotEntries: replica.DefaultSnapshotEntries,
+	SnapshotBytes:   replica.DefaultSnapshotBytes,
+	TrailingBytes:   replica.DefaultTrailingBytes,
+	SnapshotCheck:   replica.DefaultSnapshotCheck,
+	SegmentBytes:    wal.DefaultSegmentBytes,
 }
 
 // Derive generates the plan for a run. The plan is a deterministic function of the seed and the other options that
@@ -243,7 +252,8 @@ func Derive(o Options) Plan {
 		EndNanos:     whole,
 	}
 	// In half of the runs, the event history is small enough to overflow during one poll.
-	if p.Knobs.HistoryEvents = int(pick(drawRing, 8, 64)); d.at(forOptions, drawRing, 1)%2 == 0 {
+	p.Knobs.HistoryEvents = int(pick(drawRing, 8, 64))
+	if d.at(forOptions, drawRing, 1)%2 == 0 {
 		p.Knobs.HistoryEvents = int(d.between(forOptions, drawRing, 2, 64, 1001))
 	}
 	// In two of five runs, the clients stop with the last fault. A lagging member must then catch up without the help
@@ -263,7 +273,8 @@ func Derive(o Options) Plan {
 		case d.at(forOptions, drawSnapshotEntries, 3)%2 == 0:
 			p.Knobs.SnapshotEntries = 1
 		}
-		p.Knobs.SnapshotCheck, p.Knobs.TrailingBytes = 100*time.Millisecond, 1
+		p.Knobs.SnapshotCheck = 100 * time.Millisecond
+		p.Knobs.TrailingBytes = 1
 		p.Knobs.SegmentBytes = int(d.between(forOptions, drawSegment, 1, 256, 1024))
 	}
 	// In a quarter of the runs, log size triggers snapshots, typically just after a batch of large values. This
@@ -271,7 +282,8 @@ func Derive(o Options) Plan {
 	if d.at(forOptions, drawSnapshotBytes, 0)%4 == 0 {
 		p.Knobs.SnapshotBytes = uint64(d.between(forOptions, drawSnapshotBytes, 1, 2<<10, 24<<10))
 		if !silent {
-			p.Knobs.SnapshotEntries, p.Knobs.SnapshotCheck = 1000, 100*time.Millisecond
+			p.Knobs.SnapshotEntries = 1000
+			p.Knobs.SnapshotCheck = 100 * time.Millisecond
 		}
 	}
 	// One run in twenty uses the daemon's defaults, and therefore takes no snapshots.
@@ -299,13 +311,15 @@ func Derive(o Options) Plan {
 	}
 	p.Spares = drawSpareMachines(d, &o)
 	p.Workloads = theme.drawWork(d, o.Workloads)
-	p.Priorities, p.Preempts = drawPriorities(d, o.Schedule), d.at(forInterrupts, 0, 0)%2 == 1
+	p.Priorities = drawPriorities(d, o.Schedule)
+	p.Preempts = d.at(forInterrupts, 0, 0)%2 == 1
 	if p.WorkTakesTime = d.at(forOptions, drawPaidWork, 0)%3 == 0; p.WorkTakesTime {
 		// A member that takes seconds to install a snapshot never catches up unless enough log is retained.
 		p.Knobs.TrailingBytes = max(p.Knobs.TrailingBytes, paidTrailingBytes)
 	}
 	// Maximum-size values are expensive, so use them in about one run in ninety, and only if they transfer quickly.
-	if p.LongestValues = !p.WorkTakesTime && p.ClientWindow == 0 && d.at(forOptions, drawLongest, 0)%30 == 0; p.LongestValues {
+	if p.LongestValues = !p.WorkTakesTime && p.ClientWindow == 0 &&
+		d.at(forOptions, drawLongest, 0)%30 == 0; p.LongestValues {
 		p.TimeoutNanos = max(p.TimeoutNanos, longestTimeout)
 		p.Knobs.SnapshotEntries = max(p.Knobs.SnapshotEntries, longestSnapshotEntries)
 		p.Knobs.HistoryEvents = min(p.Knobs.HistoryEvents, longestRing)
@@ -313,7 +327,8 @@ func Derive(o Options) Plan {
 	if len(o.Before) > 0 {
 		p.Upgrades = drawUpgrades(d, &p)
 	} else {
-		if idle := o.Workloads != nil && len(o.Workloads) == 0; !idle { // without clients, small limits only slow down the run
+		if idle := o.Workloads != nil && len(o.Workloads) == 0; !idle {
+			// Without clients, small limits only slow down the run.
 			p.Limits = drawLimits(d, p.LongestValues)
 		}
 		if p.WorkTakesTime {
@@ -362,7 +377,8 @@ func drawSpareMachines(d draws, o *Options) int {
 		most = min(most, 1) // the final read-back waits for each machine without a member
 	}
 	asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).changesMembers })
-	if most < 1 || len(o.Before) > 0 || len(o.memberArgs) > 0 || !asked && (o.Faults != nil || d.at(forOptions, drawSpares, 0)%costlyOneIn != 0) {
+	if most < 1 || len(o.Before) > 0 || len(o.memberArgs) > 0 ||
+		!asked && (o.Faults != nil || d.at(forOptions, drawSpares, 0)%costlyOneIn != 0) {
 		return 0
 	}
 	return int(d.between(forOptions, drawSpares, 1, 1, int64(most)+1))
@@ -412,8 +428,10 @@ func (p *Plan) Lines() []string {
 	}
 	k := p.Knobs
 	lines := []string{
-		fmt.Sprintf("latency=%v..%v tail=%d/1000 +%v", d(p.LatencyMinNanos), d(p.LatencyMaxNanos), p.TailPerMille, d(p.TailMaxNanos)),
-		fmt.Sprintf("fsync=%v..%v wall-offset=±%v rate=±%dppm", d(p.SyncMinNanos), d(p.SyncMaxNanos), d(p.WallOffsetNanos), p.RatePPM),
+		fmt.Sprintf("latency=%v..%v tail=%d/1000 +%v",
+			d(p.LatencyMinNanos), d(p.LatencyMaxNanos), p.TailPerMille, d(p.TailMaxNanos)),
+		fmt.Sprintf("fsync=%v..%v wall-offset=±%v rate=±%dppm",
+			d(p.SyncMinNanos), d(p.SyncMaxNanos), d(p.WallOffsetNanos), p.RatePPM),
 		fmt.Sprintf("election=%v tick=%v ring=%d snapshot=%d entries trailing=%d bytes segment=%d bytes",
 			k.ElectionTimeout, k.Tick, k.HistoryEvents, k.SnapshotEntries, k.TrailingBytes, k.SegmentBytes),
 		fmt.Sprintf("workloads=%s at %d operations per second, timeout=%v bulk=%d bytes",

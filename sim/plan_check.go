@@ -54,7 +54,8 @@ func (p *Plan) check() error {
 	}
 	for _, w := range p.Workloads {
 		if !slices.Contains(workloadNames(), w.Name) || w.Clients < 1 || w.Clients > maxClients {
-			return fmt.Errorf("%w: plan: workload %q with %d clients; expected a known workload with 1 to %d clients", ErrDecisions, w.Name, w.Clients, maxClients)
+			return fmt.Errorf("%w: plan: workload %q with %d clients; expected a known workload with 1 to %d clients",
+				ErrDecisions, w.Name, w.Clients, maxClients)
 		}
 	}
 	if err := errors.Join(p.checkUpgrades(), p.checkLimits(), p.checkFormation()); err != nil {
@@ -77,39 +78,39 @@ func (p *Plan) bounds() []bound {
 	k := &p.Knobs
 	mostPoints := min(p.Priorities.Steps, maxPoints) // 0 if priorities are disabled
 	return []bound{
-		{"nodes", int64(p.Nodes), MinNodes, MaxNodes},
-		{"spares", int64(p.Spares), 0, int64(MaxNodes - p.Nodes)},
-		{"end_at", p.EndNanos, shortestEnd, int64(MaxDuration)},
-		{"calm_at", p.QuietAtNanos, 0, p.EndNanos},
-		{"latency_min", p.LatencyMinNanos, minPlanNanos, maxPlanNanos},
-		{"latency_max", p.LatencyMaxNanos, p.LatencyMinNanos, maxPlanNanos},
-		{"tail_per_mille", p.TailPerMille, 0, 1000},
-		{"tail_max", p.TailMaxNanos, 0, maxPlanNanos},
-		{"sync_min", p.SyncMinNanos, minPlanNanos, maxPlanNanos},
-		{"sync_max", p.SyncMaxNanos, p.SyncMinNanos, maxPlanNanos},
-		{"slowdown.at", p.Slowdown.AtNanos, 0, int64(MaxDuration)},
-		{"slowdown.sync", p.Slowdown.SyncNanos, 0, maxPlanNanos},
-		{"slowdown.round_trip", p.Slowdown.RoundTripNanos, 0, maxPlanNanos},
-		{"slowdown.pause", p.Slowdown.PauseNanos, 0, maxPlanNanos},
-		{"wall_offset", p.WallOffsetNanos, 0, maxWallOffset},
-		{"rate_ppm", p.RatePPM, 0, engine.MaxDriftPPM},
-		{"ops_per_second", p.OpsPerSecond, 1, maxOpsPerSecond},
-		{"timeout", p.TimeoutNanos, minPlanTick, maxPlanNanos},
-		{"round", p.RoundNanos, 0, maxPlanNanos},
-		{"restore_boost", int64(p.RestoreBoost), 0, maxBoost},
-		{"bulk", p.BulkBytes, 0, maxBulkBytes},
-		{"client_window", p.ClientWindow, 0, engine.DefaultWindow},
-		{"knobs.history_events", int64(k.HistoryEvents), kernel.MinHistoryEvents, kernel.MaxHistoryEvents},
-		{"knobs.quota_bytes", cmp.Or(k.QuotaBytes, kernel.DefaultQuotaBytes), kernel.MinQuotaBytes, kernel.MaxQuotaBytes},
-		{"knobs.election_timeout", int64(k.ElectionTimeout), minElectionTimeout, maxElectionTimeout},
-		{"knobs.tick", int64(k.Tick), minPlanTick, maxPlanTick},
-		{"knobs.snapshot_entries", signed(k.SnapshotEntries), 1, maxSnapshotEntries},
-		{"knobs.snapshot_bytes", signed(k.SnapshotBytes), 1, disk.MaxBytes},
-		{"knobs.trailing_bytes", signed(k.TrailingBytes), 1, disk.MaxBytes},
-		{"knobs.snapshot_check", int64(k.SnapshotCheck), minPlanTick, maxPlanTick},
-		{"knobs.segment_bytes", int64(k.SegmentBytes), 1, disk.MaxBytes},
-		{"priorities.steps", p.Priorities.Steps, 0, maxSteps},
-		{"priorities.points", p.Priorities.Points, 0, mostPoints},
+		{name: "nodes", is: int64(p.Nodes), lo: MinNodes, hi: MaxNodes},
+		{name: "spares", is: int64(p.Spares), hi: int64(MaxNodes - p.Nodes)},
+		{name: "end_at", is: p.EndNanos, lo: shortestEnd, hi: int64(MaxDuration)},
+		{name: "calm_at", is: p.QuietAtNanos, hi: p.EndNanos},
+		{name: "latency_min", is: p.LatencyMinNanos, lo: minPlanNanos, hi: maxPlanNanos},
+		{name: "latency_max", is: p.LatencyMaxNanos, lo: p.LatencyMinNanos, hi: maxPlanNanos},
+		{name: "tail_per_mille", is: p.TailPerMille, hi: 1000},
+		{name: "tail_max", is: p.TailMaxNanos, hi: maxPlanNanos},
+		{name: "sync_min", is: p.SyncMinNanos, lo: minPlanNanos, hi: maxPlanNanos},
+		{name: "sync_max", is: p.SyncMaxNanos, lo: p.SyncMinNanos, hi: maxPlanNanos},
+		{name: "slowdown.at", is: p.Slowdown.AtNanos, hi: int64(MaxDuration)},
+		{name: "slowdown.sync", is: p.Slowdown.SyncNanos, hi: maxPlanNanos},
+		{name: "slowdown.round_trip", is: p.Slowdown.RoundTripNanos, hi: maxPlanNanos},
+		{name: "slowdown.pause", is: p.Slowdown.PauseNanos, hi: maxPlanNanos},
+		{name: "wall_offset", is: p.WallOffsetNanos, hi: maxWallOffset},
+		{name: "rate_ppm", is: p.RatePPM, hi: engine.MaxDriftPPM},
+		{name: "ops_per_second", is: p.OpsPerSecond, lo: 1, hi: maxOpsPerSecond},
+		{name: "timeout", is: p.TimeoutNanos, lo: minPlanTick, hi: maxPlanNanos},
+		{name: "round", is: p.RoundNanos, hi: maxPlanNanos},
+		{name: "restore_boost", is: int64(p.RestoreBoost), hi: maxBoost},
+		{name: "bulk", is: p.BulkBytes, hi: maxBulkBytes},
+		{name: "client_window", is: p.ClientWindow, hi: engine.DefaultWindow},
+		{name: "knobs.history_events", is: int64(k.HistoryEvents), lo: kernel.MinHistoryEvents, hi: kernel.MaxHistoryEvents},
+		{name: "knobs.quota_bytes", is: cmp.Or(k.QuotaBytes, kernel.DefaultQuotaBytes), lo: kernel.MinQuotaBytes, hi: kernel.MaxQuotaBytes},
+		{name: "knobs.election_timeout", is: int64(k.ElectionTimeout), lo: minElectionTimeout, hi: maxElectionTimeout},
+		{name: "knobs.tick", is: int64(k.Tick), lo: minPlanTick, hi: maxPlanTick},
+		{name: "knobs.snapshot_entries", is: signed(k.SnapshotEntries), lo: 1, hi: maxSnapshotEntries},
+		{name: "knobs.snapshot_bytes", is: signed(k.SnapshotBytes), lo: 1, hi: disk.MaxBytes},
+		{name: "knobs.trailing_bytes", is: signed(k.TrailingBytes), lo: 1, hi: disk.MaxBytes},
+		{name: "knobs.snapshot_check", is: int64(k.SnapshotCheck), lo: minPlanTick, hi: maxPlanTick},
+		{name: "knobs.segment_bytes", is: int64(k.SegmentBytes), lo: 1, hi: disk.MaxBytes},
+		{name: "priorities.steps", is: p.Priorities.Steps, hi: maxSteps},
+		{name: "priorities.points", is: p.Priorities.Points, hi: mostPoints},
 	}
 }
 

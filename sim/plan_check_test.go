@@ -76,14 +76,22 @@ func TestPlanNumbersAreBounded(t *testing.T) {
 // Values that a member or client would reject or ignore are invalid. Merely unusual values are accepted.
 func TestPlanCheck(t *testing.T) {
 	for want, spoil := range map[string]func(*Plan){
-		"nodes: 9 is out of range; expected 3 to 7":             func(p *Plan) { p.Nodes = 9 },
-		"latency_max: 1000 is out of range; expected 2000 to":   func(p *Plan) { p.LatencyMinNanos, p.LatencyMaxNanos = 2000, 1000 },
-		"sync_max: 1000 is out of range; expected 2000 to":      func(p *Plan) { p.SyncMinNanos, p.SyncMaxNanos = 2000, 1000 },
-		"tail_per_mille: 1001":                                  func(p *Plan) { p.TailPerMille = 1001 },
-		"ops_per_second: 0 is out of range;":                    func(p *Plan) { p.OpsPerSecond = 0 },
-		"ops_per_second: 1000000000 is out of range;":           func(p *Plan) { p.OpsPerSecond = 1e9 },
-		"timeout: 0 is out of range;":                           func(p *Plan) { p.TimeoutNanos = 0 },
-		"client_window: 262145 is out of range;":                func(p *Plan) { p.ClientWindow = engine.DefaultWindow + 1 },
+		"nodes: 9 is out of range; expected 3 to 7": func(p *Plan) { p.Nodes = 9 },
+		"latency_max: 1000 is out of range; expected 2000 to": func(p *Plan) {
+			p.LatencyMinNanos = 2000
+			p.LatencyMaxNanos = 1000
+		},
+		"sync_max: 1000 is out of range; expected 2000 to": func(p *Plan) {
+			p.SyncMinNanos = 2000
+			p.SyncMaxNanos = 1000
+		},
+		"tail_per_mille: 1001":                        func(p *Plan) { p.TailPerMille = 1001 },
+		"ops_per_second: 0 is out of range;":          func(p *Plan) { p.OpsPerSecond = 0 },
+		"ops_per_second: 1000000000 is out of range;": func(p *Plan) { p.OpsPerSecond = 1e9 },
+		"timeout: 0 is out of range;":                 func(p *Plan) { p.TimeoutNanos = 0 },
+		"client_window: 262145 is out of range;": func(p *Plan) {
+			p.ClientWindow = engine.DefaultWindow + 1
+		},
 		"bulk: 1048576 is out of range;":                        func(p *Plan) { p.BulkBytes = 1 << 20 },
 		"rate_ppm: 10001 is out of range;":                      func(p *Plan) { p.RatePPM = 10_001 },
 		"knobs.history_events: 0 is out of range;":              func(p *Plan) { p.Knobs.HistoryEvents = 0 },
@@ -97,12 +105,18 @@ func TestPlanCheck(t *testing.T) {
 		"with 0 clients":                                        func(p *Plan) { p.Workloads[0].Clients = 0 },
 		"with 65 clients":                                       func(p *Plan) { p.Workloads[0].Clients = 65 },
 		"priorities.points: 1 is out of range; expected 0 to 0": func(p *Plan) { p.Priorities = Priorities{Points: 1} },
-		"priorities.points: 6 is out of range; expected 0 to 5": func(p *Plan) { p.Priorities = Priorities{Points: 6, Steps: 100} },
-		"got 17 workloads":                                      func(p *Plan) { p.Workloads = make([]Work, 17) },
-		"":                                                      func(p *Plan) { p.QuietAtNanos, p.EndNanos = 5_600_000_000, 5_600_000_000 },
+		"priorities.points: 6 is out of range; expected 0 to 5": func(p *Plan) {
+			p.Priorities = Priorities{Points: 6, Steps: 100}
+		},
+		"got 17 workloads": func(p *Plan) { p.Workloads = make([]Work, 17) },
+		"": func(p *Plan) {
+			p.QuietAtNanos = 5_600_000_000
+			p.EndNanos = 5_600_000_000
+		},
 	} {
 		p := drawn(1, 3).Plan
-		p.QuietAtNanos, p.EndNanos = 42e9, 60e9
+		p.QuietAtNanos = 42e9
+		p.EndNanos = 60e9
 		spoil(&p)
 		err := p.check()
 		if want == "" {

@@ -16,7 +16,10 @@ import (
 // One seed in three uses priorities, covering all round lengths and point counts. The rest of the plan is unaffected.
 func TestSchedulesAreDrawn(t *testing.T) {
 	const seeds = 600
-	ranked, points, short, long := 0, map[int64]bool{}, false, false
+	ranked := 0
+	points := map[int64]bool{}
+	short := false
+	long := false
 	for seed := range uint64(seeds) {
 		o := Options{Seed: seed, Nodes: 3, Duration: MinDuration}
 		p := Derive(o)
@@ -24,7 +27,8 @@ func TestSchedulesAreDrawn(t *testing.T) {
 		if p.Priorities != (Priorities{}) {
 			ranked++
 			points[p.Priorities.Points] = true
-			short, long = short || p.Priorities.Steps < 256, long || p.Priorities.Steps >= 1<<16
+			short = short || p.Priorities.Steps < 256
+			long = long || p.Priorities.Steps >= 1<<16
 		}
 		o.Schedule = SchedulePriority
 		asked := Derive(o)
@@ -34,7 +38,8 @@ func TestSchedulesAreDrawn(t *testing.T) {
 		plain := Derive(o)
 		assert.Zero(t, plain.Priorities)
 		assert.Contains(t, strings.Join(plain.Lines(), "\n"), "schedule=uniform")
-		p.Priorities, asked.Priorities = Priorities{}, Priorities{}
+		p.Priorities = Priorities{}
+		asked.Priorities = Priorities{}
 		assert.Equal(t, plain, p)
 		assert.Equal(t, plain, asked)
 	}
@@ -48,7 +53,8 @@ func TestReplayByPriority(t *testing.T) {
 	play := func(p Priorities) (*Report, *Decisions) {
 		var log bytes.Buffer
 		o := toyOptions(6, "good")
-		o.Decisions.Plan.Priorities, o.Log = p, &log
+		o.Decisions.Plan.Priorities = p
+		o.Log = &log
 		rep, err := Run(t.Context(), o)
 		require.NoError(t, err)
 		require.Equal(t, VerdictOK, rep.Verdict, rep.Detail)

@@ -61,12 +61,17 @@ func Probes() []string {
 	for _, p := range replica.Probes() {
 		out = append(out, string(p))
 	}
-	return append(out, probeInstallDuringExpiry, probeWrappedWatch, probeLateExpiry, probeTornWrite, probeTwoLeaders, probeQuickElections,
-		probeRotFound, probeWipedStart, probeHalfOpen, probeSecondInstall, probeRestartFromSnapshot, probeForeign, probeClone, probeLeaderStops,
-		probeBusyStop, probeSaveDuringChange, probeFullWindow, probeReadOn, probeOtherLeader, probePipeline, probeCutRequest,
-		probeUndone, probeLeaderRemoved, probeCompletedByNext, probeRejectedChange, probeRejectedOfTwo, probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
+	return append(out, probeInstallDuringExpiry, probeWrappedWatch, probeLateExpiry, probeTornWrite, probeTwoLeaders,
+		probeQuickElections,
+		probeRotFound, probeWipedStart, probeHalfOpen, probeSecondInstall, probeRestartFromSnapshot, probeForeign,
+		probeClone, probeLeaderStops,
+		probeBusyStop, probeSaveDuringChange, probeFullWindow, probeReadOn, probeOtherLeader, probePipeline,
+		probeCutRequest,
+		probeUndone, probeLeaderRemoved, probeCompletedByNext, probeRejectedChange, probeRejectedOfTwo,
+		probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
 		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableGoesOn, probeBackupKept,
-		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken, probeV3Install, probeV3Expiry, probeSlowdown)
+		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken,
+		probeV3Install, probeV3Expiry, probeSlowdown)
 }
 
 // probeCounts counts how often each probe was reached.
@@ -134,9 +139,12 @@ func (pc probeCounts) countCommitProbes(run *jepsen.Run) {
 		member string
 		n      int
 	}
-	begun, installs, seen := map[life]int64{}, map[life]int{}, map[life]bool{} // never iterated
+	// Never iterated.
+	begun := map[life]int64{}
+	installs := map[life]int{}
+	seen := map[life]bool{}
 	for _, r := range run.Roles {
-		if at := (life{r.Member, r.Life}); begun[at] == 0 {
+		if at := (life{member: r.Member, n: r.Life}); begun[at] == 0 {
 			begun[at] = r.At
 		}
 	}
@@ -151,7 +159,7 @@ func (pc probeCounts) countCommitProbes(run *jepsen.Run) {
 	}
 	next := 0
 	for _, c := range run.Commits {
-		at := life{c.Member, c.Life}
+		at := life{member: c.Member, n: c.Life}
 		first := !seen[at]
 		seen[at] = true
 		if !c.Restored {
@@ -161,7 +169,8 @@ func (pc probeCounts) countCommitProbes(run *jepsen.Run) {
 			pc.reached(probeRestartFromSnapshot)
 			continue
 		}
-		if installs[at]++; installs[at] == 2 {
+		installs[at]++
+		if installs[at] == 2 {
 			pc.reached(probeSecondInstall)
 		}
 		near := int64(run.Tick)

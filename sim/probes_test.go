@@ -26,11 +26,15 @@ func TestLookBack(t *testing.T) {
 		{Member: "m2", Life: 2, At: 900, Term: 4, Restored: true}, // a second install, much later
 	}
 	roles := []jepsen.Role{
-		{Member: "m1", Life: 1, At: 5, State: "leader", Term: 2}, {Member: "m2", Life: 2, At: 20, State: "follower", Term: 2},
-		{Member: "m3", Life: 1, At: 30, State: "leader", Term: 3}, {Member: "m3", Life: 1, At: 31, State: "follower", Term: 4},
-		{Member: "m1", Life: 1, At: 40, State: "follower", Term: 4}, {Member: "m3", Life: 1, At: 50, State: "leader", Term: 4},
+		{Member: "m1", Life: 1, At: 5, State: "leader", Term: 2},
+		{Member: "m2", Life: 2, At: 20, State: "follower", Term: 2},
+		{Member: "m3", Life: 1, At: 30, State: "leader", Term: 3},
+		{Member: "m3", Life: 1, At: 31, State: "follower", Term: 4},
+		{Member: "m1", Life: 1, At: 40, State: "follower", Term: 4},
+		{Member: "m3", Life: 1, At: 50, State: "leader", Term: 4},
 	}
-	w.countProbes(&jepsen.Run{Commits: w.commits, Roles: roles, Tick: 100 * time.Nanosecond}, &Stats{WrappedWatches: 2, LateExpiries: 1}, nil)
+	w.countProbes(&jepsen.Run{Commits: w.commits, Roles: roles, Tick: 100 * time.Nanosecond},
+		&Stats{WrappedWatches: 2, LateExpiries: 1}, nil)
 	assert.Equal(t, probeCounts{
 		probeWrappedWatch: 2, probeLateExpiry: 1, probeQuickElections: 1,
 		probeRestartFromSnapshot: 1, probeInstallDuringExpiry: 1, probeSecondInstall: 1,
@@ -76,11 +80,21 @@ func TestTwoLeaders(t *testing.T) {
 func TestSaveDuringChange(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	save := jepsen.Operation{Op: jepsen.Save, Outcome: jepsen.OK, Member: "u1", Call: 100, Return: 200, EtcdIndex: 7}
-	failed, short, list := save, save, save
-	failed.Outcome, short.Return, list.Op = jepsen.Fail, 140, jepsen.List
-	w.countSaveProbes(&jepsen.Run{Addrs: map[string]string{"u1": "m1"}, History: jepsen.History{save, failed, short, list}, Commits: []jepsen.Commit{
-		{Member: "m1", At: 120, StoreIndex: 7}, {Member: "m2", At: 130, StoreIndex: 8}, {Member: "m1", At: 150, StoreIndex: 8},
-	}})
+	failed := save
+	short := save
+	list := save
+	failed.Outcome = jepsen.Fail
+	short.Return = 140
+	list.Op = jepsen.List
+	w.countSaveProbes(&jepsen.Run{
+		Addrs:   map[string]string{"u1": "m1"},
+		History: jepsen.History{save, failed, short, list},
+		Commits: []jepsen.Commit{
+			{Member: "m1", At: 120, StoreIndex: 7},
+			{Member: "m2", At: 130, StoreIndex: 8},
+			{Member: "m1", At: 150, StoreIndex: 8},
+		},
+	})
 	assert.Equal(t, probeCounts{probeSaveDuringChange: 1}, w.probeCounts)
 }
 

@@ -17,7 +17,8 @@ const (
 // two large values. It keeps the default in runs with explicit workloads, maximum-size values, a formation (procedures
 // must be able to write) or users (the checkers do not model their size).
 func (p *Plan) drawQuota(d draws, o *Options) {
-	if o.Workloads == nil && o.Formation == "" && !p.hasUsers() && !p.LongestValues && d.at(forOptions, drawQuota, 0)%quotaOneIn == 0 {
+	if o.Workloads == nil && o.Formation == "" && !p.hasUsers() && !p.LongestValues &&
+		d.at(forOptions, drawQuota, 0)%quotaOneIn == 0 {
 		p.Knobs.QuotaBytes = d.between(forOptions, drawQuota, 1, 2<<10, 6<<10+p.BulkBytes)
 	}
 }

@@ -79,7 +79,7 @@ func (r *Recording) begin(members []*machine) {
 
 func (r *Recording) act(at int64, who, what, detail string) {
 	if r != nil {
-		r.Acts = append(r.Acts, Act{at, who, what, detail})
+		r.Acts = append(r.Acts, Act{At: at, Who: who, What: what, Detail: detail})
 	}
 }
 
@@ -156,18 +156,21 @@ func (r *Recording) arrived(number int, at int64) {
 func (h *logStatus) sent(f *Frame, at int64) {
 	switch f.Kind {
 	case FrameAppend: // a leader's log contains every entry that it sends
-		h.LastLog, h.Commit = max(h.LastLog, f.Index+f.Entries), max(h.Commit, f.Commit)
+		h.LastLog = max(h.LastLog, f.Index+f.Entries)
+		h.Commit = max(h.Commit, f.Commit)
 	case FrameAppended, FrameVote, FramePreVote:
 		h.LastLog = f.Index
 	default:
 		return
 	}
-	h.Term, h.At = max(h.Term, f.Term), at
+	h.Term = max(h.Term, f.Term)
+	h.At = at
 }
 
 // received updates the status from a message that the member received.
 func (h *logStatus) received(f *Frame, at int64) {
 	if f.Kind == FrameAppend {
-		h.Commit, h.At = max(h.Commit, f.Commit), at
+		h.Commit = max(h.Commit, f.Commit)
+		h.At = at
 	}
 }

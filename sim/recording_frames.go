@@ -74,7 +74,9 @@ func (s *frameReader) read(back *frameReader, data []byte) (first Frame) {
 	s.head = nil
 	for len(b) > 0 && !s.lost {
 		n := min(s.skip, len(b))
-		if s.skip, b = s.skip-n, b[n:]; len(b) == 0 {
+		s.skip = s.skip - n
+		b = b[n:]
+		if len(b) == 0 {
 			break
 		}
 		f, size, ok := s.frame(b)
@@ -82,7 +84,8 @@ func (s *frameReader) read(back *frameReader, data []byte) (first Frame) {
 			s.head = slices.Clone(b)
 			break
 		}
-		if s.skip = size; first.Kind == "" || first.Kind == FrameHello {
+		s.skip = size
+		if first.Kind == "" || first.Kind == FrameHello {
 			first = f
 		} else {
 			first.More++
@@ -146,14 +149,24 @@ func forwardKind(k byte) FrameKind {
 }
 
 var raftKinds = map[byte]FrameKind{ // never iterated
-	1: FrameAppend, 2: FrameVote, 3: FramePreVote, 4: FrameInstall, 5: FrameTimeoutNow, 6: FrameChunk, responseBit: FrameRefused,
-	responseBit | 1: FrameAppended, responseBit | 2: FrameVoted, responseBit | 3: FramePreVoted, responseBit | 4: FrameInstalled,
+	1:               FrameAppend,
+	2:               FrameVote,
+	3:               FramePreVote,
+	4:               FrameInstall,
+	5:               FrameTimeoutNow,
+	6:               FrameChunk,
+	responseBit:     FrameRefused,
+	responseBit | 1: FrameAppended,
+	responseBit | 2: FrameVoted,
+	responseBit | 3: FramePreVoted,
+	responseBit | 4: FrameInstalled,
 	responseBit | 5: FrameTimeoutSeen,
 }
 
 // raftFrame decodes the fields of a possibly truncated Raft payload.
 func raftFrame(k byte, payload []byte) Frame {
-	f, p := Frame{Kind: raftKinds[k]}, payloadReader{payload}
+	f := Frame{Kind: raftKinds[k]}
+	p := payloadReader{b: payload}
 	switch {
 	case f.Kind == "":
 		return Frame{Kind: FrameUnknown}
@@ -177,9 +190,11 @@ func raftFrame(k byte, payload []byte) Frame {
 		p.text()
 		f.Index = p.number()
 		p.number()
-		f.Commit, f.Entries = p.number(), p.number()
+		f.Commit = p.number()
+		f.Entries = p.number()
 	case FrameAppended:
-		f.Term, f.Index = p.number(), p.number()
+		f.Term = p.number()
+		f.Index = p.number()
 		f.OK = p.flag()
 	case FrameVote:
 		f.Term = p.number()
@@ -190,7 +205,8 @@ func raftFrame(k byte, payload []byte) Frame {
 		p.text()
 		f.OK = p.flag()
 	case FramePreVote:
-		f.Term, f.Index = p.number(), p.number()
+		f.Term = p.number()
+		f.Index = p.number()
 	case FramePreVoted, FrameInstalled:
 		f.Term = p.number()
 		f.OK = p.flag()

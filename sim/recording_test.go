@@ -28,7 +28,9 @@ func TestRecordingOnlyLooksOn(t *testing.T) {
 	blind, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	rec := &Recording{}
-	o.Record, o.Against, o.Recording = false, blind.Trace, rec
+	o.Record = false
+	o.Against = blind.Trace
+	o.Recording = rec
 	seen, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, blind.Line(), seen.Line())
@@ -114,7 +116,8 @@ func asked(t *testing.T, call func(raft.Transport) error) []byte {
 // preambles returns the preambles of both ends of a peer connection.
 func preambles(t *testing.T, proto transport.Proto) (dialled, answered []byte) {
 	t.Helper()
-	self, memory := transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}, FeatureLevel: 3}, transport.NewMemory()
+	self := transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}, FeatureLevel: 3}
+	memory := transport.NewMemory()
 	l, err := memory.Host("b").Listen("b:1")
 	require.NoError(t, err)
 	heard := make(chan []byte)
@@ -157,7 +160,8 @@ func readAll(b []byte, size int) (frames []Frame, s *frameReader) {
 	for len(b) > 0 {
 		n := min(size, len(b))
 		f := s.read(&frameReader{}, b[:n])
-		if b = b[n:]; f.Kind != "" && f.Kind != FrameHello {
+		b = b[n:]
+		if f.Kind != "" && f.Kind != FrameHello {
 			frames = append(frames, f)
 		}
 	}
@@ -175,10 +179,14 @@ func TestFramesOfRaft(t *testing.T) {
 			}, &raft.AppendEntriesResponse{})
 		},
 		{Kind: FrameVote, Term: 9, Index: 12}: func(r raft.Transport) error {
-			return r.RequestVote("s2", "b:1", &raft.RequestVoteRequest{RPCHeader: head, Term: 9, LastLogIndex: 12, LastLogTerm: 8}, &raft.RequestVoteResponse{})
+			return r.RequestVote("s2", "b:1",
+				&raft.RequestVoteRequest{RPCHeader: head, Term: 9, LastLogIndex: 12, LastLogTerm: 8},
+				&raft.RequestVoteResponse{})
 		},
 		{Kind: FramePreVote, Term: 9, Index: 12}: func(r raft.Transport) error {
-			return r.(raft.WithPreVote).RequestPreVote("s2", "b:1", &raft.RequestPreVoteRequest{RPCHeader: head, Term: 9, LastLogIndex: 12, LastLogTerm: 8}, &raft.RequestPreVoteResponse{})
+			return r.(raft.WithPreVote).RequestPreVote("s2", "b:1",
+				&raft.RequestPreVoteRequest{RPCHeader: head, Term: 9, LastLogIndex: 12, LastLogTerm: 8},
+				&raft.RequestPreVoteResponse{})
 		},
 		{Kind: FrameTimeoutNow}: func(r raft.Transport) error {
 			return r.TimeoutNow("s2", "b:1", &raft.TimeoutNowRequest{RPCHeader: head}, &raft.TimeoutNowResponse{})
@@ -204,7 +212,8 @@ func TestFramesOfRaft(t *testing.T) {
 // Responses are decoded with their connection's protocol. Forwarded requests are classified and counted. Unknown
 // protocols are not decoded.
 func TestFramesOfOthers(t *testing.T) {
-	dialled, back := &frameReader{}, &frameReader{}
+	dialled := &frameReader{}
+	back := &frameReader{}
 	hello, answer := preambles(t, transport.ProtoMember)
 	assert.Equal(t, FrameHello, dialled.read(back, hello).Kind)
 	assert.Equal(t, FrameHello, back.read(dialled, answer).Kind)
@@ -222,7 +231,8 @@ func TestFramesOfOthers(t *testing.T) {
 
 // Decoding arbitrary fragments terminates and buffers at most one frame header.
 func FuzzFrames(f *testing.F) {
-	f.Add([]byte("HFST\x01\x04\x01\x00012345670123456789abcdef\x01\x01\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00abcdefghi"), 3)
+	f.Add([]byte(
+		"HFST\x01\x04\x01\x00012345670123456789abcdef\x01\x01\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00abcdefghi"), 3)
 	f.Add([]byte("HFST\x01\x04\x00\x03012345670123456789abcdef\x01\x01"), 9)
 	f.Add([]byte("HFST\x02\x04\x01\x00012345670123456789abcdef\x00\x00\x00\x09\x01abcdefgh"), 1)
 	f.Add([]byte("HFST\x01\x04\x01\x00012345670123456789abcdef\x01\x84\x00\x00\x00\x00\x00\x00\xff\xff\xff\xff"), 100)

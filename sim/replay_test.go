@@ -17,8 +17,13 @@ func TestReplayOfAnotherCommit(t *testing.T) {
 	play := func(recorded, now string) *Report {
 		o := toyOptions(6, "good")
 		d := *o.Decisions
-		d.Module, d.Commit, d.Hash, d.Untouched = engine.ModuleHash(o.Module), recorded, 1, true // no run has this hash
-		o.Decisions, o.Commit = &d, now
+		// No run has this hash.
+		d.Module = engine.ModuleHash(o.Module)
+		d.Commit = recorded
+		d.Hash = 1
+		d.Untouched = true
+		o.Decisions = &d
+		o.Commit = now
 		rep, err := Run(t.Context(), o)
 		require.NoError(t, err)
 		return rep
@@ -46,9 +51,12 @@ func TestReplayOfAnotherCommit(t *testing.T) {
 func TestNoLogOfPartOfARun(t *testing.T) {
 	var log bytes.Buffer
 	o := toyOptions(6, "good")
-	o.UntilStep, o.Log = 100, &log
+	o.UntilStep = 100
+	o.Log = &log
 	for _, d := range []*Decisions{o.Decisions, nil} {
-		o.Nodes, o.Duration, o.Decisions = 3, MinDuration, d
+		o.Nodes = 3
+		o.Duration = MinDuration
+		o.Decisions = d
 		_, err := Run(t.Context(), o)
 		require.ErrorIs(t, err, ErrOptions)
 		assert.ErrorContains(t, err, "stops at step 100")
@@ -70,14 +78,21 @@ func TestReplayOfADestructionPutOff(t *testing.T) {
 			var log bytes.Buffer
 			o := toyOptions(6, "good")
 			o.Log = &log
-			o.Decisions.Faults = append(wipes, Fault{ID: 1, Kind: "isolate", At: 6_500_000_000, For: 1_800_000_000, Member: "m1"})
+			o.Decisions.Faults = append(wipes, Fault{
+				ID:     1,
+				Kind:   "isolate",
+				At:     6_500_000_000,
+				For:    1_800_000_000,
+				Member: "m1",
+			})
 			first, err := Run(t.Context(), o)
 			require.NoError(t, err)
 			d, err := ReadDecisions(&log)
 			require.NoError(t, err)
 			require.Len(t, d.Faults, 1+len(wipes))
 			assert.Equal(t, int64(7_000_000_000), d.Faults[1].At, "when it came up first")
-			o.Log, o.Decisions = nil, d
+			o.Log = nil
+			o.Decisions = d
 			again, err := Run(t.Context(), o)
 			require.NoError(t, err)
 			assert.Equal(t, first.Line(), again.Line())

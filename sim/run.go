@@ -93,12 +93,18 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	w.Close()
 	err = errors.Join(err, t.Close())
 	stats := w.Stats()
-	w.counts.Turns, w.counts.HeldUp = stats.Turns, stats.HeldUp
+	w.counts.Turns = stats.Turns
+	w.counts.HeldUp = stats.HeldUp
 	w.probeCounts.add(probeHalfOpen, stats.HalfOpen)
-	rep.Hash, rep.Diverged, rep.Counts, rep.VirtualNanos = t.Hash(), t.Diverged(), w.counts, w.Now()
-	rep.Counts.Steps, rep.Covered = t.Steps(), w.covered
+	rep.Hash = t.Hash()
+	rep.Diverged = t.Diverged()
+	rep.Counts = w.counts
+	rep.VirtualNanos = w.Now()
+	rep.Counts.Steps = t.Steps()
+	rep.Covered = w.covered
 	if errors.Is(err, ErrWallTime) {
-		rep.Verdict, rep.Detail = VerdictTimeout, fmt.Sprintf("virtual time had reached %v", time.Duration(w.Now()))
+		rep.Verdict = VerdictTimeout
+		rep.Detail = fmt.Sprintf("virtual time had reached %v", time.Duration(w.Now()))
 		return rep, nil
 	}
 	if err = errors.Join(err, w.timeline.err); err != nil {
@@ -112,11 +118,16 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if err := w.evaluate(rep, finished); err != nil {
 		return nil, err
 	}
-	if d := o.Decisions; d != nil && d.Untouched && o.UntilStep == 0 && d.Module == rep.Module && d.Before == rep.Before && d.Hash != rep.Hash {
+	if d := o.Decisions; d != nil && d.Untouched && o.UntilStep == 0 && d.Module == rep.Module &&
+		d.Before == rep.Before && d.Hash != rep.Hash {
 		rep.checkReplay(d, o.Commit)
 	}
 	if o.Log != nil {
-		d.Faults, d.Module, d.Before, d.Hash, d.Verdict = s.nemesis.struck, rep.Module, rep.Before, rep.Hash, rep.Verdict
+		d.Faults = s.nemesis.struck
+		d.Module = rep.Module
+		d.Before = rep.Before
+		d.Hash = rep.Hash
+		d.Verdict = rep.Verdict
 		d.Commit = o.Commit
 		return rep, d.Write(o.Log)
 	}
@@ -127,11 +138,13 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 // the same simulator build wrote the log.
 func (rep *Report) checkReplay(d *Decisions, commit string) {
 	if d.fromOtherSources(commit) {
-		note := fmt.Sprintf("the recorded run had hash 0x%016x; it was recorded at commit %s, and the simulator at commit %s may behave differently", d.Hash, d.Commit, commit)
+		note := fmt.Sprintf("the recorded run had hash 0x%016x; it was recorded at commit %s, and the simulator at commit %s may behave differently",
+			d.Hash, d.Commit, commit)
 		rep.Detail = strings.TrimPrefix(rep.Detail+"\n"+note, "\n")
 		return
 	}
-	rep.Verdict, rep.Fired = VerdictNondeterminism, "replay"
+	rep.Verdict = VerdictNondeterminism
+	rep.Fired = "replay"
 	rep.Detail = fmt.Sprintf("the recorded run had hash 0x%016x, and the log has not been edited", d.Hash)
 }
 

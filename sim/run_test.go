@@ -19,7 +19,9 @@ func toyOptions(seed uint64, mode string) Options {
 	d := decide(&Options{
 		Seed: seed, Nodes: 3, Duration: 12 * time.Second, Workloads: []string{"register"}, Faults: []string{},
 	})
-	d.Plan.Restores, d.Plan.Backups = false, false // the toy store supports neither
+	// The toy store supports neither.
+	d.Plan.Restores = false
+	d.Plan.Backups = false
 	d.Faults = []Fault{
 		{ID: 1, Kind: "isolate", At: 3e9, For: 1_500_000_000, Member: "m1"},
 		{ID: 2, Kind: "kill", At: 6e9, For: 1e9, Member: "m1", N: 20},
@@ -31,12 +33,17 @@ func toyOptions(seed uint64, mode string) Options {
 func TestVerdicts(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	for mode, want := range map[string]Verdict{
-		"good": VerdictOK, "split": VerdictSafety, "forgetful": VerdictSafety, "stuck": VerdictLiveness, "crash": VerdictCrash,
+		"good":      VerdictOK,
+		"split":     VerdictSafety,
+		"forgetful": VerdictSafety,
+		"stuck":     VerdictLiveness,
+		"crash":     VerdictCrash,
 	} {
 		t.Run(mode, func(t *testing.T) {
 			var timeline, logs bytes.Buffer
 			o := toyOptions(5, mode)
-			o.Timeline, o.Logs = &timeline, &logs
+			o.Timeline = &timeline
+			o.Logs = &logs
 			rep, err := Run(t.Context(), o)
 			require.NoError(t, err)
 			assert.Equal(t, want, rep.Verdict, "%s\n%s\n%s", rep.Detail, &timeline, &logs)
@@ -58,7 +65,8 @@ func TestRunAgainst(t *testing.T) {
 	o.Record = true
 	first, err := Run(t.Context(), o)
 	require.NoError(t, err)
-	o.Record, o.Against = false, first.Trace
+	o.Record = false
+	o.Against = first.Trace
 	second, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, first.Line(), second.Line())
@@ -83,13 +91,15 @@ func TestReplay(t *testing.T) {
 	d, err := ReadDecisions(&log)
 	require.NoError(t, err)
 	require.NotEmpty(t, d.Faults)
-	o.Log, o.Decisions = nil, d
+	o.Log = nil
+	o.Decisions = d
 	again, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, first.Line(), again.Line())
 
 	edited := *d
-	edited.Faults, edited.Untouched = d.Faults[1:], false
+	edited.Faults = d.Faults[1:]
+	edited.Untouched = false
 	o.Decisions = &edited
 	other, err := Run(t.Context(), o)
 	require.NoError(t, err)
@@ -106,7 +116,8 @@ func TestReplay(t *testing.T) {
 func TestUntilStep(t *testing.T) {
 	var timeline bytes.Buffer
 	o := toyOptions(6, "good")
-	o.UntilStep, o.Timeline = 20_000, &timeline
+	o.UntilStep = 20_000
+	o.Timeline = &timeline
 	rep, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.GreaterOrEqual(t, rep.Counts.Steps, uint64(20_000))
@@ -160,7 +171,9 @@ func TestBadOptions(t *testing.T) {
 // Each verdict has a distinct exit status, which also differs from the statuses for failures and usage errors.
 func TestExitCodes(t *testing.T) {
 	seen := map[int]bool{1: true, 2: true}
-	for _, v := range []Verdict{VerdictOK, VerdictSafety, VerdictLiveness, VerdictCrash, VerdictNondeterminism, VerdictTimeout} {
+	for _, v := range []Verdict{
+		VerdictOK, VerdictSafety, VerdictLiveness, VerdictCrash, VerdictNondeterminism, VerdictTimeout,
+	} {
 		assert.False(t, seen[v.ExitCode()], "%s", v)
 		seen[v.ExitCode()] = true
 	}

@@ -54,12 +54,16 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 		}))
 	}
 	w.recording.begin(s.members)
-	s.client = w.add(&machine{Machine: engine.Machine{Name: "c1", IP: "10.0.1.1", ReceiveWindow: int(w.plan.ClientWindow)}, mayExit: true})
+	s.client = w.add(&machine{
+		Machine: engine.Machine{Name: "c1", IP: "10.0.1.1", ReceiveWindow: int(w.plan.ClientWindow)},
+		mayExit: true,
+	})
 	s.addOperators(faults)
 
 	patience := int64(readBackAfter)
 	if w.plan.Forms() {
-		w.formation, patience = newFormation(s), formWithin
+		w.formation = newFormation(s)
+		patience = formWithin
 	}
 	var urls []string
 	for i, m := range s.members {
@@ -77,10 +81,21 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 		w.At(int64(i)*memberStagger, func() { s.startIfDown(m) })
 	}
 	work := client.Config{
-		Endpoints: urls, Seed: w.draws.at(forWorkload, uint64(s.client.Index), 0), FinalRead: true,
-		PatientUntil: time.Unix(0, engine.EpochNanos+w.plan.recoveredAt()+patience), RecordCluster: w.plan.Forms(),
-		Ring: w.plan.Knobs.HistoryEvents, Timeout: time.Duration(w.plan.TimeoutNanos), Bulk: int(w.plan.BulkBytes), Round: time.Duration(w.plan.RoundNanos), Longest: w.plan.LongestValues, Restores: w.plan.Restores, RestoreBoost: w.plan.RestoreBoost, Skips: w.plan.Skips,
-		Epoch: time.Unix(0, engine.EpochNanos), End: time.Unix(0, engine.EpochNanos+w.plan.EndNanos),
+		Endpoints:     urls,
+		Seed:          w.draws.at(forWorkload, uint64(s.client.Index), 0),
+		FinalRead:     true,
+		PatientUntil:  time.Unix(0, engine.EpochNanos+w.plan.recoveredAt()+patience),
+		RecordCluster: w.plan.Forms(),
+		Ring:          w.plan.Knobs.HistoryEvents,
+		Timeout:       time.Duration(w.plan.TimeoutNanos),
+		Bulk:          int(w.plan.BulkBytes),
+		Round:         time.Duration(w.plan.RoundNanos),
+		Longest:       w.plan.LongestValues,
+		Restores:      w.plan.Restores,
+		RestoreBoost:  w.plan.RestoreBoost,
+		Skips:         w.plan.Skips,
+		Epoch:         time.Unix(0, engine.EpochNanos),
+		End:           time.Unix(0, engine.EpochNanos+w.plan.EndNanos),
 	}
 	if w.plan.Backups {
 		work.Backups = "file:///" + strings.TrimSuffix(backupFiles, "/")
@@ -133,7 +148,8 @@ func (s *scenario) start(m *machine) {
 
 // startIfDown starts a member that is down, unless it is meant to stay down.
 func (s *scenario) startIfDown(m *machine) {
-	if m.proc != nil || s.w.Now() < m.cond.downUntil || m.membership.outside && m.Incarnation == 0 || m.node != nil && m.node.held {
+	if m.proc != nil || s.w.Now() < m.cond.downUntil || m.membership.outside && m.Incarnation == 0 ||
+		m.node != nil && m.node.held {
 		return
 	}
 	if m.membership.outside {
@@ -159,7 +175,8 @@ const restartPause = 500_000_000
 
 // ended classifies a process exit as expected or as a crash, and schedules a restart if appropriate.
 func (s *scenario) ended(m *machine, e engine.Exit) {
-	w, stopped := s.w, m.cond.stopRequested > 0
+	w := s.w
+	stopped := m.cond.stopRequested > 0
 	w.outageAtEnd(m, e)
 	w.silence(m.Name, "")
 	m.cond.stopRequested = 0
@@ -194,7 +211,8 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		s.checkRemovedExit(m)
 		m.cond.downUntil = 1 << 62
 		return
-	case m.membership.joins > 0 && (!w.participated(m) || m.printed(cluster.ErrUnverified)) && e.Exited && e.Code == 1: // joining timed out
+	case m.membership.joins > 0 && (!w.participated(m) || m.printed(cluster.ErrUnverified)) && e.Exited && e.Code == 1:
+		// Joining timed out.
 		fallthrough
 	case m.isForeign() && e.Exited && e.Code == 1: // a peer reported that its log is missing
 		m.cond.downUntil = w.Now() + restartPause
@@ -204,7 +222,9 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		w.crash(m, e.Text)
 		return
 	case m.cond.destroyed == rotten && w.participated(m):
-		w.violate("%s: participated in the cluster with corrupted data on its disk, and later crashed because of it: %s", m.Name, strings.Join(m.Output(), " | "))
+		w.violate(
+			"%s: participated in the cluster with corrupted data on its disk, and later crashed because of it: %s",
+			m.Name, strings.Join(m.Output(), " | "))
 		return
 	}
 	w.counts.Refusals++
@@ -239,14 +259,17 @@ func (s *scenario) endFaults() {
 // watchCatchUp checks, when the read-back starts, that every member has applied the entries that are committed now. The
 // read-back itself may miss a member that is stuck, because its write can trigger a snapshot that unblocks the member.
 func (s *scenario) watchCatchUp() {
-	w, committed, since := s.w, s.w.applied, time.Duration(s.w.Now())
+	w := s.w
+	committed := s.w.applied
+	since := time.Duration(s.w.Now())
 	if p := &w.plan; p.Forms() || p.Spares > 0 || len(p.Upgrades) > 0 || !p.quickReturns() {
 		return
 	}
 	w.At(w.plan.QuietAtNanos+readBackAfter, func() {
 		for _, m := range s.members {
 			if applied := w.lastApplied(m); m.proc != nil && !m.absent() && applied < committed {
-				w.violate("%s: has applied the log only up to index %d, although index %d was committed by %v", m.Name, applied, committed, since)
+				w.violate("%s: has applied the log only up to index %d, although index %d was committed by %v",
+					m.Name, applied, committed, since)
 			}
 		}
 	})
@@ -269,7 +292,8 @@ func (s *scenario) heal() {
 func (s *scenario) up() int {
 	n := 0
 	for _, m := range s.members {
-		if m.proc != nil && !m.proc.KillPending() && m.cond.destroyed == "" && m.PausedUntil <= s.w.Now() && m.cond.hungUntil <= s.w.Now() {
+		if m.proc != nil && !m.proc.KillPending() && m.cond.destroyed == "" && m.PausedUntil <= s.w.Now() &&
+			m.cond.hungUntil <= s.w.Now() {
 			n++
 		}
 	}

@@ -12,17 +12,20 @@ const (
 	maxRateShift  = 9
 )
 
-// sleepBoost is limited by goroutines that pass many points, such as raft's main loop, which must keep up with the clients.
+// sleepBoost is limited by goroutines that pass many points, such as raft's main loop, which must keep up with the
+// clients.
 const sleepBoost = 5
 
-// interrupts returns the value of build.InterruptsEnv for a process. If often is set, all points are enabled, and goroutines
-// sleep at them sleepBoost times as often.
+// interrupts returns the value of build.InterruptsEnv for a process. If often is set, all points are enabled, and
+// goroutines sleep at them sleepBoost times as often.
 func (d draws) interrupts(life uint64, often bool) string {
 	salt := d.between(forInterrupts, life, 1, 1, 1<<31-1)
 	if often {
-		return fmt.Sprintf("%d/1/%d/%d", salt, 1<<maxRateShift, sleepBoost) // a yield rarely lets a whole operation overtake
+		// A yield rarely lets a whole operation overtake.
+		return fmt.Sprintf("%d/1/%d/%d", salt, 1<<maxRateShift, sleepBoost)
 	}
-	return fmt.Sprintf("%d/%d/%d", salt, 1<<d.between(forInterrupts, life, 2, 0, maxPointShift), 1<<d.between(forInterrupts, life, 3, 0, maxRateShift))
+	return fmt.Sprintf("%d/%d/%d",
+		salt, 1<<d.between(forInterrupts, life, 2, 0, maxPointShift), 1<<d.between(forInterrupts, life, 3, 0, maxRateShift))
 }
 
 // Each process delays one in 2^n goroutine wake-ups, where n is in [minDelayShift, maxDelayShift). Most processes are
@@ -48,5 +51,7 @@ const (
 
 // workPrices returns the value of build.WorkEnv, which sets a process's per-byte and per-item costs.
 func (d draws) workPrices(life uint64) string {
-	return fmt.Sprintf("%d/%d", int64(1)<<d.between(forWork, life, 0, 0, maxByteCost), int64(1)<<d.between(forWork, life, 1, minItemCost, maxItemCost))
+	return fmt.Sprintf("%d/%d",
+		int64(1)<<d.between(forWork, life, 0, 0, maxByteCost),
+		int64(1)<<d.between(forWork, life, 1, minItemCost, maxItemCost))
 }

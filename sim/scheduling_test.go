@@ -14,7 +14,8 @@ import (
 
 // Half of the runs have interrupts, which differ for each process.
 func TestInterruptsAreDrawn(t *testing.T) {
-	off, drawn := 0, map[string]bool{}
+	off := 0
+	drawn := map[string]bool{}
 	for seed := range 100 {
 		if !Derive(Options{Seed: uint64(seed), Nodes: MinNodes, Duration: MinDuration, Faults: []string{}}).Preempts {
 			off++
@@ -44,7 +45,8 @@ func TestReplayPunctual(t *testing.T) {
 	play := func(punctual bool) (*Report, *Decisions, string) {
 		var log bytes.Buffer
 		o := toyOptions(6, "good")
-		o.Decisions.Plan.Punctual, o.Log = punctual, &log
+		o.Decisions.Plan.Punctual = punctual
+		o.Log = &log
 		head := strings.Join(o.Decisions.Plan.Lines(), "\n")
 		rep, err := Run(t.Context(), o)
 		require.NoError(t, err)

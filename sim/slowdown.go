@@ -8,8 +8,8 @@ import (
 	"holdfast/sim/engine"
 )
 
-// Slowdown makes the environment of all members slow, from some time among the faults until the end of the run. Unlike a
-// fault, it is never healed, and the cluster must make progress in spite of it. The zero value is no slowdown.
+// Slowdown makes the environment of all members slow, from some time among the faults until the end of the run. Unlike
+// a fault, it is never healed, and the cluster must make progress in spite of it. The zero value is no slowdown.
 type Slowdown struct {
 	// AtNanos is the time at which the slowdown begins.
 	AtNanos int64 `json:"at"`
@@ -35,8 +35,8 @@ const (
 	slowClientTimeout = 8 * time.Second
 	// slowOpsPerSecond keeps the longer run about as expensive as others.
 	slowOpsPerSecond = 15
-	// stepsPerWrite bounds the slow steps of a write: on the leader and on a follower, it can wait for the previous fsync
-	// and then for its own, or it takes as many round trips.
+	// stepsPerWrite bounds the slow steps of a write: on the leader and on a follower, it can wait for the previous
+	// fsync and then for its own, or it takes as many round trips.
 	stepsPerWrite = 4
 	// timeSlice is the longest time for which a member runs between two pauses.
 	timeSlice = 200 * time.Millisecond

@@ -2,8 +2,8 @@ package sim
 
 import "holdfast/sim/engine"
 
-// stream observes one direction of a connection, for the recording, the probes, and faults that wait for a request. It implements
-// engine.Tap.
+// stream observes one direction of a connection, for the recording, the probes, and faults that wait for a request. It
+// implements engine.Tap.
 type stream struct {
 	from, to *machine
 	back     *stream // the other direction
@@ -27,8 +27,17 @@ func (w *world) tap(dialer, listener *engine.Machine) (engine.Tap, engine.Tap) {
 
 func (s *stream) Sent(data []byte, at, due int64, lost bool) int {
 	w := s.to.w
-	s.back.leaders, s.back.waiting, s.back.resumed = w.counts.Leaders, true, false
-	return w.recording.sent(s, data, Message{From: s.from.Index, To: s.to.Index, Sent: at, Due: due, Bytes: len(data), Again: lost})
+	s.back.leaders = w.counts.Leaders
+	s.back.waiting = true
+	s.back.resumed = false
+	return w.recording.sent(s, data, Message{
+		From:  s.from.Index,
+		To:    s.to.Index,
+		Sent:  at,
+		Due:   due,
+		Bytes: len(data),
+		Again: lost,
+	})
 }
 
 func (s *stream) Arrived(tag int, data []byte, unread bool) {
@@ -40,7 +49,9 @@ func (s *stream) Arrived(tag int, data []byte, unread bool) {
 	if s.responses && s.resumed {
 		w.reached(probeReadOn)
 	}
-	if s.waiting, s.resumed = false, false; !unread {
+	s.waiting = false
+	s.resumed = false
+	if !unread {
 		s.since = w.Now()
 	}
 	s.to.changeArrives(data)

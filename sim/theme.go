@@ -24,10 +24,11 @@ type theme struct {
 	serial bool
 	// opening is a space-separated list of the first faults or procedures, for kinds that require a healthy cluster.
 	opening string
-	// closing is the kind of the last fault (see drawClosing) or procedure. If it is empty, a third of the runs without a
-	// formation get a random closing fault.
+	// closing is the kind of the last fault (see drawClosing) or procedure. If it is empty, a third of the runs without
+	// a formation get a random closing fault.
 	closing string
-	// delay postpones the faults, for workloads that begin with a long operation. It leaves no time for a random closing fault.
+	// delay postpones the faults, for workloads that begin with a long operation. It leaves no time for a random
+	// closing fault.
 	delay time.Duration
 	// workloads is a space-separated list. A run uses the first and one or two of the others. If it is empty, the seed
 	// chooses from all workloads.
@@ -52,58 +53,109 @@ const (
 	strictWorkloads = "register cas queue"
 )
 
-// themes is indexed by the seed, so that any range of consecutive seeds covers all themes. The zero theme restricts nothing.
+// themes is indexed by the seed, so that any range of consecutive seeds covers all themes. The zero theme restricts
+// nothing.
 var themes = [29]theme{
 	1: {
-		name: "concurrent changes", always: "two-changes add-member remove-member replace-member", some: leaderChanges, opening: "two-changes",
+		name:    "concurrent changes",
+		always:  "two-changes add-member remove-member replace-member",
+		some:    leaderChanges,
+		opening: "two-changes",
 		variants: map[string][]int64{
-			"two-changes": {addAndRemove, addTwo}, "remove-member": {ofFollower}, "add-member": leaderLost, "replace-member": leaderLost,
+			"two-changes":    {addAndRemove, addTwo},
+			"remove-member":  {ofFollower},
+			"add-member":     leaderLost,
+			"replace-member": leaderLost,
 		},
 		workloads: strictWorkloads,
-		closing:   "remove-member", tune: slowCommits,
+		closing:   "remove-member",
+		tune:      slowCommits,
 	},
-	2: {name: "restores", always: "restore-kill recover", some: leaderChanges + " clock-step", workloads: "ttl watch mixed dirs", tune: boostRestores},
+	2: {
+		name:      "restores",
+		always:    "restore-kill recover",
+		some:      leaderChanges + " clock-step",
+		workloads: "ttl watch mixed dirs",
+		tune:      boostRestores,
+	},
 	3: {
-		name: "access", always: "revoke-kill revoke-kill", some: leaderChanges + " slow-start", opening: "revoke-kill revoke-kill revoke-kill", workloads: "register watch",
-		delay: 2 * time.Second, // the administrator first waits for a token to expire
+		name:      "access",
+		always:    "revoke-kill revoke-kill",
+		some:      leaderChanges + " slow-start",
+		opening:   "revoke-kill revoke-kill revoke-kill",
+		workloads: "register watch",
+		delay:     2 * time.Second, // the administrator first waits for a token to expire
 		tune: func(p *Plan) {
 			boostPermissions(p)
-			p.Restores, p.RoundNanos = false, 0
+			p.Restores = false
+			p.RoundNanos = 0
 			// A member's snapshot then holds the permissions from just before a revocation.
-			p.Knobs.SnapshotEntries, p.Knobs.SnapshotCheck = 3, 20*time.Millisecond
+			p.Knobs.SnapshotEntries = 3
+			p.Knobs.SnapshotCheck = 20 * time.Millisecond
 		},
 	},
 	4: {
-		name: "forwarding", always: "hung-followers hung-followers slow-start commit-reset stop", some: networkFaults + " kill reset",
-		opening: "stop stop hung-followers", workloads: strictWorkloads + " watch",
-		variants: map[string][]int64{"hung-followers": {0, 0, 1}},
+		name:      "forwarding",
+		always:    "hung-followers hung-followers slow-start commit-reset stop",
+		some:      networkFaults + " kill reset",
+		opening:   "stop stop hung-followers",
+		workloads: strictWorkloads + " watch",
+		variants:  map[string][]int64{"hung-followers": {0, 0, 1}},
 		tune: func(p *Plan) {
 			shortenRequestTimeout(p)
 			// A hung follower forwards writes only until it loses its leader, and each read blocks a client meanwhile.
 			doubleClients(p)
-			p.OpsPerSecond, p.RoundNanos = 2*p.OpsPerSecond, 0
+			p.OpsPerSecond = 2 * p.OpsPerSecond
+			p.RoundNanos = 0
 		},
 	},
 	5: {
-		name: "disks", always: "aimed-cut write-error rot", some: diskFaults, opening: "write-error", workloads: strictWorkloads,
-		variants: map[string][]int64{"write-error": {logOnly, logOnly + 1, logOnly + 2}},
+		name:      "disks",
+		always:    "aimed-cut write-error rot",
+		some:      diskFaults,
+		opening:   "write-error",
+		workloads: strictWorkloads,
+		variants:  map[string][]int64{"write-error": {logOnly, logOnly + 1, logOnly + 2}},
 	},
-	6: {name: "elections", always: "short-leaderships vote-kill", some: leaderChanges + " clock-step", workloads: "ttl register lock"},
-	7: {name: "v3 leases", always: "kill transfer-leader", some: leaderChanges + " revoke-kill pause clock-step clock-rate clock-stall", workloads: "v3-lease v3-lease v3-watch"},
+	6: {
+		name:      "elections",
+		always:    "short-leaderships vote-kill",
+		some:      leaderChanges + " clock-step",
+		workloads: "ttl register lock",
+	},
+	7: {
+		name:      "v3 leases",
+		always:    "kill transfer-leader",
+		some:      leaderChanges + " revoke-kill pause clock-step clock-rate clock-stall",
+		workloads: "v3-lease v3-lease v3-watch",
+	},
 	8: {
-		name: "agents", always: "commit-reset kill hung-followers", some: "stop isolate flaky reset", workloads: "watch queue register", formation: formBootstrap,
-		closing: "usurp", tune: func(p *Plan) { p.Formation.PreferAgents = true },
+		name:      "agents",
+		always:    "commit-reset kill hung-followers",
+		some:      "stop isolate flaky reset",
+		workloads: "watch queue register",
+		formation: formBootstrap,
+		closing:   "usurp",
+		tune:      func(p *Plan) { p.Formation.PreferAgents = true },
 	},
 	9: {
-		name: "stale leaders", always: "stale-leader", some: "hiccup blink slow-process slow-link", closing: "stale-leader", silent: true, serial: true,
+		name:      "stale leaders",
+		always:    "stale-leader",
+		some:      "hiccup blink slow-process slow-link",
+		closing:   "stale-leader",
+		silent:    true,
+		serial:    true,
 		workloads: strictWorkloads,
 		tune: func(p *Plan) {
 			divergeLogs(p)
 			runWithoutClock(p)
-			// The stale leader's log grows by one entry per write. Short queues would limit that, and restores, backups and
-			// changes of users would keep the clients from writing.
+			// The stale leader's log grows by one entry per write. Short queues would limit that, and restores, backups
+			// and changes of users would keep the clients from writing.
 			p.Workloads = slices.DeleteFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload })
-			p.OpsPerSecond, p.Limits, p.Restores, p.Backups = 4*p.OpsPerSecond, nil, false, false
+			p.OpsPerSecond = 4 * p.OpsPerSecond
+			p.Limits = nil
+			p.Restores = false
+			p.Backups = false
 			p.TimeoutNanos = int64(100 * time.Millisecond) // most attempts go to unreachable members and time out
 			doubleClients(p)
 			doubleClients(p)
@@ -111,26 +163,66 @@ var themes = [29]theme{
 	},
 	10: {name: "backups", always: "backup-trouble restore-kill recover power-cut", some: leaderChanges + " blackout"},
 	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
-	12: {name: "restarts", always: "slow-start write-error", some: "kill stop vote-kill aimed-kill start-error wipe", closing: "absence", workloads: "register watch mixed"},
-	13: {name: "membership", always: "add-member replace-member remove-member", some: memberChanges, opening: "unsafe-removal", workloads: strictWorkloads},
+	12: {
+		name:      "restarts",
+		always:    "slow-start write-error",
+		some:      "kill stop vote-kill aimed-kill start-error wipe",
+		closing:   "absence",
+		workloads: "register watch mixed",
+	},
+	13: {
+		name:      "membership",
+		always:    "add-member replace-member remove-member",
+		some:      memberChanges,
+		opening:   "unsafe-removal",
+		workloads: strictWorkloads,
+	},
 	14: {
-		name: "v3 watches", always: "isolate pause", some: leaderChanges + " " + networkFaults, workloads: "v3-watch v3-kv v3-watch",
-		opening: "isolate", extra: Work{Name: "watch", Clients: 8},
-		tune: func(p *Plan) { divergeLogs(p); p.OpsPerSecond *= 2 }, // members install snapshots while their streams are open
+		name:      "v3 watches",
+		always:    "isolate pause",
+		some:      leaderChanges + " " + networkFaults,
+		workloads: "v3-watch v3-kv v3-watch",
+		opening:   "isolate",
+		extra:     Work{Name: "watch", Clients: 8},
+		// Members install snapshots while their streams are open.
+		tune: func(p *Plan) { divergeLogs(p); p.OpsPerSecond *= 2 },
 	},
 	15: {
-		name: "identities", always: "foreign clone", some: leaderChanges, opening: "foreign clone", serial: true, workloads: "ttl register mixed",
-		variants: map[string][]int64{"foreign": {101}, "clone": {1}}, // the member returns early, and the leader is copied
+		name:      "identities",
+		always:    "foreign clone",
+		some:      leaderChanges,
+		opening:   "foreign clone",
+		serial:    true,
+		workloads: "ttl register mixed",
+		variants:  map[string][]int64{"foreign": {101}, "clone": {1}}, // the member returns early, and the leader is copied
 	},
 	16: {
-		name: "access", always: "revoke-kill restore-kill", some: leaderChanges + " replace-member", workloads: "v3-watch v3-kv v3-lease",
-		tune: func(p *Plan) { boostRestores(p); boostPermissions(p) },
+		name:      "access",
+		always:    "revoke-kill restore-kill",
+		some:      leaderChanges + " replace-member",
+		workloads: "v3-watch v3-kv v3-lease",
+		tune:      func(p *Plan) { boostRestores(p); boostPermissions(p) },
 	},
-	17: {name: "growth", always: "slow-cluster", some: "creator-kill dns-outage slow-link slow-disk leave start-error", formation: formGrow},
-	18: {name: "v3 restores", always: "restore-kill power-cut", some: leaderChanges + " recover replace-member", workloads: "v3-kv v3-watch v3-lease register"},
+	17: {
+		name:      "growth",
+		always:    "slow-cluster",
+		some:      "creator-kill dns-outage slow-link slow-disk leave start-error",
+		formation: formGrow,
+	},
+	18: {
+		name:      "v3 restores",
+		always:    "restore-kill power-cut",
+		some:      leaderChanges + " recover replace-member",
+		workloads: "v3-kv v3-watch v3-lease register",
+	},
 	19: {
-		name: "clocks and handovers", always: "clock-step blink blink", some: "clock-rate clock-stall kill stop transfer-leader", workloads: "ttl lock watch",
-		extra: Work{Name: "register", Clients: 8, Boost: 2}, opening: "clock-step stale-leader clock-step", serial: true,
+		name:      "clocks and handovers",
+		always:    "clock-step blink blink",
+		some:      "clock-rate clock-stall kill stop transfer-leader",
+		workloads: "ttl lock watch",
+		extra:     Work{Name: "register", Clients: 8, Boost: 2},
+		opening:   "clock-step stale-leader clock-step",
+		serial:    true,
 		variants: map[string][]int64{
 			"blink": {atCommit}, "stale-leader": {lateClients}, "clock-step": {int64(time.Hour / 2), int64(time.Minute)},
 		},
@@ -143,12 +235,19 @@ var themes = [29]theme{
 		},
 	},
 	20: {
-		name: "races", always: "lossy", some: "slow-disk slow-link slow-process transfer-leader", workloads: "register watch",
-		extra: Work{Name: "poll", Clients: 2, Boost: themeBoost},
+		name:      "races",
+		always:    "lossy",
+		some:      "slow-disk slow-link slow-process transfer-leader",
+		workloads: "register watch",
+		extra:     Work{Name: "poll", Clients: 2, Boost: themeBoost},
 		tune: func(p *Plan) {
 			crowd(p)
-			p.PreemptsOften, p.WorkTakesTime = true, false
-			p.Workloads[0].Boost, p.TailPerMille, p.ClientWindow = themeBoost, 10, 0 // many fast writes overtake a preempted goroutine
+			p.PreemptsOften = true
+			p.WorkTakesTime = false
+			// Many fast writes overtake a preempted goroutine.
+			p.Workloads[0].Boost = themeBoost
+			p.TailPerMille = 10
+			p.ClientWindow = 0
 		},
 	},
 	21: {
@@ -156,49 +255,86 @@ var themes = [29]theme{
 		variants: map[string][]int64{"stale-leader": {metFresh, metFresh, metFresh, lateClients}},
 		tune:     func(p *Plan) { crowd(p); keepWaiting(p); runWithoutClock(p) },
 	},
-	22: {name: "hung disks", always: "write-error", some: "slow-disk start-error recover", closing: "hung-leader", workloads: strictWorkloads},
+	22: {
+		name:      "hung disks",
+		always:    "write-error",
+		some:      "slow-disk start-error recover",
+		closing:   "hung-leader",
+		workloads: strictWorkloads,
+	},
 	23: {
-		name: "addresses", always: "usurp force-leave", some: "neighbor strand update-member new-addresses kill isolate", opening: "new-addresses",
-		formation: formBootstrap + " " + formExpect, variants: map[string][]int64{"new-addresses": {1}},
-		tune: func(p *Plan) { p.Formation.AdvertiseNames = false }, // a name would follow its node to the new address
+		name:      "addresses",
+		always:    "usurp force-leave",
+		some:      "neighbor strand update-member new-addresses kill isolate",
+		opening:   "new-addresses",
+		formation: formBootstrap + " " + formExpect,
+		variants:  map[string][]int64{"new-addresses": {1}},
+		tune:      func(p *Plan) { p.Formation.AdvertiseNames = false }, // a name would follow its node to the new address
 	},
 	24: {
-		name: "departures", always: "leave force-leave recover", some: "rolling-replace power-cut kill start-error", opening: "leave",
+		name:      "departures",
+		always:    "leave force-leave recover",
+		some:      "rolling-replace power-cut kill start-error",
+		opening:   "leave",
 		formation: formHTTP + " " + formBootstrap,
 	},
 	25: {
-		name: "interrupted changes", always: "remove-member replace-member", some: "add-member", serial: true, workloads: strictWorkloads,
-		variants: map[string][]int64{"remove-member": leaderCutOff, "replace-member": leaderCutOff, "add-member": leaderCutOff},
-		tune:     func(p *Plan) { keepLog(p); p.OpsPerSecond /= themeBoost }, // the next entry after a request is usually its own
+		name:      "interrupted changes",
+		always:    "remove-member replace-member",
+		some:      "add-member",
+		serial:    true,
+		workloads: strictWorkloads,
+		variants: map[string][]int64{
+			"remove-member":  leaderCutOff,
+			"replace-member": leaderCutOff,
+			"add-member":     leaderCutOff,
+		},
+		// The next entry after a request is usually its own.
+		tune: func(p *Plan) { keepLog(p); p.OpsPerSecond /= themeBoost },
 	},
 	26: {
-		name: "restore timeouts", always: "restore-cut recover", some: "hung-followers reset flaky", workloads: "register watch",
-		tune: func(p *Plan) { boostRestores(p); shortenRequestTimeout(p) },
+		name:      "restore timeouts",
+		always:    "restore-cut recover",
+		some:      "hung-followers reset flaky",
+		workloads: "register watch",
+		tune:      func(p *Plan) { boostRestores(p); shortenRequestTimeout(p) },
 	},
 	27: {
-		name: "log replay", always: "slow-replay slow-replay", some: "slow-start start-error recover", serial: true, workloads: "register watch",
+		name:      "log replay",
+		always:    "slow-replay slow-replay",
+		some:      "slow-start start-error recover",
+		serial:    true,
+		workloads: "register watch",
 		tune: func(p *Plan) {
 			crowd(p)
 			keepWaiting(p)
-			p.WorkTakesTime, p.Knobs.SegmentBytes = true, 1<<10 // each segment is a separate read, which takes time
+			// Each segment is a separate read, which takes time.
+			p.WorkTakesTime = true
+			p.Knobs.SegmentBytes = 1 << 10
 		},
 	},
 	28: {
-		name: "torn writes", always: "aimed-cut", workloads: strictWorkloads, variants: map[string][]int64{"aimed-cut": tearingCuts},
+		name:      "torn writes",
+		always:    "aimed-cut",
+		workloads: strictWorkloads,
+		variants:  map[string][]int64{"aimed-cut": tearingCuts},
 		tune: func(p *Plan) {
-			p.BulkBytes, p.OpsPerSecond, p.RoundNanos, p.ClientWindow = 3000, 2*p.OpsPerSecond, 0, 0
+			p.BulkBytes = 3000
+			p.OpsPerSecond = 2 * p.OpsPerSecond
+			p.RoundNanos = 0
+			p.ClientWindow = 0
 		},
 	},
 }
 
 // leaderCutOff selects the troubles that isolate the leader before it can commit a membership change.
 var leaderCutOff = []int64{
-	int64(slices.Index(allTroubles[:], trouble{stepStored, theLeader, cutOff})),
-	int64(slices.Index(allTroubles[:], trouble{stepProposed, theLeader, cutOff})),
+	int64(slices.Index(allTroubles[:], trouble{at: stepStored, victim: theLeader, way: cutOff})),
+	int64(slices.Index(allTroubles[:], trouble{at: stepProposed, victim: theLeader, way: cutOff})),
 }
 
 // leaderLost selects the trouble that kills the leader once the member table has changed, before it can respond.
-var leaderLost = []int64{int64(slices.Index(allTroubles[:], trouble{stepTable, theLeader, killed}))}
+var leaderLost = []int64{int64(slices.Index(allTroubles[:], trouble{at: stepTable, victim: theLeader, way: killed}))}
 
 // tearingCuts selects power cuts during a write to the log, and just after a write to its hint file; see cutTriggers.
 var tearingCuts = []int64{0, 1<<8 + 7, 1 << 8, 2<<8 + 7}
@@ -214,15 +350,22 @@ func boostPermissions(p *Plan) {
 
 // divergeLogs makes a stale leader's log grow with abandoned requests, while its successor truncates its own log.
 func divergeLogs(p *Plan) {
-	p.WorkTakesTime, p.LongestValues, p.RoundNanos, p.TimeoutNanos = false, false, 0, min(p.TimeoutNanos, int64(300*time.Millisecond))
-	p.Knobs.SnapshotEntries, p.Knobs.SnapshotCheck, p.Knobs.TrailingBytes = 2, 100*time.Millisecond, 1
+	p.WorkTakesTime = false
+	p.LongestValues = false
+	p.RoundNanos = 0
+	p.TimeoutNanos = min(p.TimeoutNanos, int64(300*time.Millisecond))
+	p.Knobs.SnapshotEntries = 2
+	p.Knobs.SnapshotCheck = 100 * time.Millisecond
+	p.Knobs.TrailingBytes = 1
 }
 
 // crowd makes many requests overlap, in members that are preempted and that lag behind each other.
 func crowd(p *Plan) {
 	keepLog(p)
-	p.OpsPerSecond, p.BulkBytes = themeBoost*p.OpsPerSecond, 0
-	p.LatencyMaxNanos, p.TailPerMille = 2*p.LatencyMaxNanos, 100
+	p.OpsPerSecond = themeBoost * p.OpsPerSecond
+	p.BulkBytes = 0
+	p.LatencyMaxNanos = 2 * p.LatencyMaxNanos
+	p.TailPerMille = 100
 	doubleClients(p)
 }
 
@@ -234,8 +377,12 @@ func doubleClients(p *Plan) {
 
 // keepLog disables snapshots, so that a restarted member replays a long log while it is being preempted.
 func keepLog(p *Plan) {
-	p.Knobs.SnapshotEntries, p.Knobs.SnapshotBytes, p.Knobs.SegmentBytes = daemonKnobs.SnapshotEntries, daemonKnobs.SnapshotBytes, 64<<10
-	p.Preempts, p.LongestValues, p.RoundNanos = true, false, 0
+	p.Knobs.SnapshotEntries = daemonKnobs.SnapshotEntries
+	p.Knobs.SnapshotBytes = daemonKnobs.SnapshotBytes
+	p.Knobs.SegmentBytes = 64 << 10
+	p.Preempts = true
+	p.LongestValues = false
+	p.RoundNanos = 0
 }
 
 // shortenRequestTimeout makes requests time out in the members while their clients still wait.
@@ -246,7 +393,10 @@ func shortenRequestTimeout(p *Plan) {
 }
 
 // runWithoutClock lets a member keep working while its clock is stopped. A delayed goroutine would wait for the clock.
-func runWithoutClock(p *Plan) { p.Punctual, p.WorkTakesTime = true, false }
+func runWithoutClock(p *Plan) {
+	p.Punctual = true
+	p.WorkTakesTime = false
+}
 
 // keepWaiting makes clients wait for a response for as long as most faults last.
 func keepWaiting(p *Plan) { p.TimeoutNanos = max(p.TimeoutNanos, int64(3*time.Second)) }
@@ -254,7 +404,8 @@ func keepWaiting(p *Plan) { p.TimeoutNanos = max(p.TimeoutNanos, int64(3*time.Se
 // keepInFlight slows down all disks, so that requests arrive while earlier entries are being committed.
 func keepInFlight(p *Plan) {
 	keepWaiting(p)
-	p.SyncMinNanos, p.SyncMaxNanos = int64(10*time.Millisecond), int64(25*time.Millisecond)
+	p.SyncMinNanos = int64(10 * time.Millisecond)
+	p.SyncMaxNanos = int64(25 * time.Millisecond)
 }
 
 // slowCommits makes the steps of different membership changes overlap. A removed member keeps receiving writes until
@@ -263,7 +414,8 @@ func slowCommits(p *Plan) {
 	keepLog(p)
 	keepInFlight(p)
 	doubleClients(p)
-	p.OpsPerSecond, p.Knobs.Tick = 2*p.OpsPerSecond, 500*time.Millisecond
+	p.OpsPerSecond = 2 * p.OpsPerSecond
+	p.Knobs.Tick = 500 * time.Millisecond
 	if p.Nodes == MinNodes {
 		p.Spares = maxSpares
 	}
@@ -273,11 +425,12 @@ const requestTimeout = "node/replica.baseRequestTimeout"
 
 // constrained reports whether the options specify what the run should contain.
 func (o *Options) constrained() bool {
-	return o.Faults != nil || o.Workloads != nil || o.Formation != "" || o.Pace != 0 || len(o.Before) > 0 || len(o.memberArgs) > 0
+	return o.Faults != nil || o.Workloads != nil || o.Formation != "" || o.Pace != 0 || len(o.Before) > 0 ||
+		len(o.memberArgs) > 0
 }
 
-// applyTheme sets the faults and the formation for the seed's theme, and returns the theme. It returns the zero theme if the
-// options already constrain the run.
+// applyTheme sets the faults and the formation for the seed's theme, and returns the theme. It returns the zero theme
+// if the options already constrain the run.
 func (o *Options) applyTheme() theme {
 	t := themes[o.Seed%uint64(len(themes))]
 	if t.name == "" || o.constrained() {
@@ -287,7 +440,8 @@ func (o *Options) applyTheme() theme {
 	if t.always != "" {
 		faults = draws(o.Seed).subset(drawTheme, slices.Repeat(strings.Fields(t.always), 2), strings.Fields(t.some), 3)
 	}
-	if o.Nodes == MaxNodes && slices.ContainsFunc(faults, func(name string) bool { return faultKind(name).changesMembers }) {
+	if o.Nodes == MaxNodes &&
+		slices.ContainsFunc(faults, func(name string) bool { return faultKind(name).changesMembers }) {
 		return theme{} // there is no spare machine
 	}
 	o.Faults = faults
@@ -309,8 +463,8 @@ func (t *theme) drawWork(d draws, given []string) []Work {
 	return work
 }
 
-// vary replaces f.N with one of the theme's variants for the kind, if there are any. They are used in turn, because a run
-// has few faults.
+// vary replaces f.N with one of the theme's variants for the kind, if there are any. They are used in turn, because a
+// run has few faults.
 func (t *theme) vary(d draws, f *Fault) {
 	if list := t.variants[f.Kind]; list != nil {
 		f.N = list[(d.at(forFaults, 0, 8)+uint64(f.ID))%uint64(len(list))]

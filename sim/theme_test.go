@@ -13,7 +13,8 @@ import (
 func TestThemes(t *testing.T) {
 	for seed := range uint64(20 * len(themes)) {
 		o := Options{Seed: seed, Nodes: MinNodes + int(seed)/len(themes)%(MaxNodes-MinNodes+1), Duration: 20 * time.Second}
-		d, want := decide(&o), themes[seed%uint64(len(themes))]
+		d := decide(&o)
+		want := themes[seed%uint64(len(themes))]
 		require.NoError(t, d.check(), "seed %d", seed)
 		if d.Plan.Theme == "" {
 			assert.True(t, want.name == "" || o.Nodes == MaxNodes, "seed %d", seed)
@@ -23,7 +24,8 @@ func TestThemes(t *testing.T) {
 		assert.Equal(t, want.formation != "", d.Plan.Forms(), "seed %d", seed)
 		for _, f := range d.Faults {
 			if want.always != "" && f.ID != closingID {
-				assert.Contains(t, strings.Fields(want.always+" "+want.some+" "+want.opening+" "+want.closing), f.Kind, "seed %d", seed)
+				assert.Contains(t, strings.Fields(want.always+" "+want.some+" "+want.opening+" "+want.closing), f.Kind,
+					"seed %d", seed)
 			}
 		}
 		for _, w := range d.Plan.Workloads {
@@ -42,8 +44,16 @@ func TestThemeBoostsOperations(t *testing.T) {
 }
 
 func TestOptionsOverrideTheme(t *testing.T) {
-	for _, o := range []Options{{Faults: []string{}}, {Workloads: []string{"ttl"}}, {Formation: formJoin}, {Pace: time.Second}, {Before: []byte{0}}} {
-		o.Seed, o.Nodes, o.Duration = 1, 3, 20*time.Second
+	for _, o := range []Options{
+		{Faults: []string{}},
+		{Workloads: []string{"ttl"}},
+		{Formation: formJoin},
+		{Pace: time.Second},
+		{Before: []byte{0}},
+	} {
+		o.Seed = 1
+		o.Nodes = 3
+		o.Duration = 20 * time.Second
 		assert.Empty(t, Derive(o).Theme, "%+v", o)
 	}
 }

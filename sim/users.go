@@ -22,7 +22,10 @@ func (p *Plan) drawUsers(d draws, o *Options) {
 	}
 	asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsUsers })
 	if o.Workloads == nil && (asked || d.at(forOptions, drawRights, 0)%oneIn == 0) {
-		p.Workloads = append(p.Workloads, Work{Name: jepsen.RightsWorkload, Clients: int(d.between(forOptions, drawRights, 1, 3, 5))})
+		p.Workloads = append(p.Workloads, Work{
+			Name:    jepsen.RightsWorkload,
+			Clients: int(d.between(forOptions, drawRights, 1, 3, 5)),
+		})
 	}
 	if p.hasUsers() {
 		p.setLimit(passwordMemory, minPasswordMemory)

@@ -21,8 +21,8 @@ func (p *Plan) hasV3() bool {
 	return slices.ContainsFunc(p.Workloads, func(w Work) bool { return jepsen.IsV3(w.Name) })
 }
 
-// drawV3 sometimes adds a v3 workload to a run without a theme. In a run with a v3 theme, it sometimes makes the members
-// compact their history automatically.
+// drawV3 sometimes adds a v3 workload to a run without a theme. In a run with a v3 theme, it sometimes makes the
+// members compact their history automatically.
 func (p *Plan) drawV3(d draws, o *Options) {
 	switch all := jepsen.V3Workloads(); {
 	case o.Workloads != nil || len(o.memberArgs) > 0 || p.LongestValues || d.at(forV3, 0, 0)%v3OneIn != 0:
@@ -60,7 +60,8 @@ func (pc probeCounts) countV3Probes(run *jepsen.Run) {
 			if len(m.Events) == 0 {
 				continue
 			}
-			if delivered[m.ID] = m.At; before != 0 && m.At-before > int64(run.Tick) && slices.ContainsFunc(run.Commits, func(c jepsen.Commit) bool {
+			delivered[m.ID] = m.At
+			if before != 0 && m.At-before > int64(run.Tick) && slices.ContainsFunc(run.Commits, func(c jepsen.Commit) bool {
 				return c.Restored && c.Member == run.Addrs[o.Member] && before < c.At && c.At < m.At
 			}) {
 				pc.reached(probeV3Install)

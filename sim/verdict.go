@@ -32,7 +32,8 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	rep.count(history)
 	w.recording.history(history)
 	if rep.Diverged != nil {
-		rep.Verdict, rep.Detail = VerdictNondeterminism, "first difference: "+rep.Diverged.String()
+		rep.Verdict = VerdictNondeterminism
+		rep.Detail = "first difference: " + rep.Diverged.String()
 		return nil
 	}
 	run := w.evidence(history, finished)
@@ -45,7 +46,8 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	} else {
 		rep.Checks = check(run)
 	}
-	red, late := jepsen.Result{}, []string(nil)
+	red := jepsen.Result{}
+	late := []string(nil)
 	for _, c := range rep.Checks {
 		switch {
 		case c.Verdict == jepsen.Illegal && (red.Checker == "" || red.Checker == formedChecker):
@@ -59,24 +61,38 @@ func (w *world) evaluate(rep *Report, finished bool) error {
 	stuck := w.progress(keys, v3, finished)
 	switch {
 	case len(w.violations) > 0:
-		rep.Verdict, rep.Fired, rep.Detail = VerdictSafety, "host", strings.Join(w.violations, "\n")
-	case red.Checker != "" && red.Checker != serviceChecker && red.Checker != etcdv3.ServiceChecker && red.Checker != formedChecker:
-		rep.Verdict, rep.Fired, rep.Detail = VerdictSafety, red.Checker, findings(red)
+		rep.Verdict = VerdictSafety
+		rep.Fired = "host"
+		rep.Detail = strings.Join(w.violations, "\n")
+	case red.Checker != "" && red.Checker != serviceChecker && red.Checker != etcdv3.ServiceChecker &&
+		red.Checker != formedChecker:
+		rep.Verdict = VerdictSafety
+		rep.Fired = red.Checker
+		rep.Detail = findings(red)
 	case len(w.crashes) > 0:
-		rep.Verdict, rep.Fired, rep.Detail = VerdictCrash, "crash", strings.Join(w.crashes, "\n")
+		rep.Verdict = VerdictCrash
+		rep.Fired = "crash"
+		rep.Detail = strings.Join(w.crashes, "\n")
 	case red.Checker != "":
-		rep.Verdict, rep.Fired, rep.Detail = VerdictLiveness, red.Checker, findings(red)
+		rep.Verdict = VerdictLiveness
+		rep.Fired = red.Checker
+		rep.Detail = findings(red)
 	case w.stopped:
-		rep.Verdict, rep.Detail = VerdictOK, fmt.Sprintf("stopped at step %d; no violations so far", rep.Counts.Steps)
+		rep.Verdict = VerdictOK
+		rep.Detail = fmt.Sprintf("stopped at step %d; no violations so far", rep.Counts.Steps)
 	case stuck != "":
-		rep.Verdict, rep.Fired, rep.Detail = VerdictLiveness, "progress", stuck
+		rep.Verdict = VerdictLiveness
+		rep.Fired = "progress"
+		rep.Detail = stuck
 	case len(late) > 0:
-		rep.Verdict, rep.Fired = VerdictTimeout, FiredLimit
+		rep.Verdict = VerdictTimeout
+		rep.Fired = FiredLimit
 		rep.Detail = fmt.Sprintf("checkers timed out: %s; use a shorter duration", strings.Join(late, ", "))
 	case len(w.commits) == 0 && !w.toys:
 		return fmt.Errorf("%w: no member applied any entry; check that the module is a Holdfast guest", ErrUntested)
 	default:
-		rep.Verdict, rep.Detail = VerdictOK, checked(rep.Checks)
+		rep.Verdict = VerdictOK
+		rep.Detail = checked(rep.Checks)
 	}
 	return nil
 }
@@ -110,15 +126,36 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	}
 	keys, management, v3 := accountable(history, finished).Split()
 	run := &jepsen.Run{
-		History: keys, Management: management, V3: v3, Access: w.access, Commits: w.commits, Roles: w.roles, Votes: w.votes, Joined: w.joined,
-		Ring: w.plan.Knobs.HistoryEvents, Rho: float64(engine.MaxDriftPPM) / 1e6, Tick: w.plan.Knobs.Tick,
-		CommitLatency: stepsPerWrite * w.plan.Slowdown.step(),
-		QuietAt:       w.plan.recoveredAt(), End: w.Now(), Stalls: w.stalls, Outages: w.outages, Absent: absent, Addrs: map[string]string{}, Whole: finished,
-		MinRingBytes: w.plan.limit(minHistoryBytes), PasswordKiB: uint32(w.plan.limit(passwordMemory)),
-		SmallLimits: len(w.plan.Limits) > 0, ShortRequests: w.plan.shortRequests(), AutoCompaction: w.plan.autoCompaction(),
+		History:        keys,
+		Management:     management,
+		V3:             v3,
+		Access:         w.access,
+		Commits:        w.commits,
+		Roles:          w.roles,
+		Votes:          w.votes,
+		Joined:         w.joined,
+		Ring:           w.plan.Knobs.HistoryEvents,
+		Rho:            float64(engine.MaxDriftPPM) / 1e6,
+		Tick:           w.plan.Knobs.Tick,
+		CommitLatency:  stepsPerWrite * w.plan.Slowdown.step(),
+		QuietAt:        w.plan.recoveredAt(),
+		End:            w.Now(),
+		Stalls:         w.stalls,
+		Outages:        w.outages,
+		Absent:         absent,
+		Addrs:          map[string]string{},
+		Whole:          finished,
+		MinRingBytes:   w.plan.limit(minHistoryBytes),
+		PasswordKiB:    uint32(w.plan.limit(passwordMemory)),
+		SmallLimits:    len(w.plan.Limits) > 0,
+		ShortRequests:  w.plan.shortRequests(),
+		AutoCompaction: w.plan.autoCompaction(),
 	}
 	run.Starvations = w.starvations
-	run.Configurations, run.Tables, run.MemberRequests, run.Silences = w.reported, w.tables, w.memberRequests, w.silences
+	run.Configurations = w.reported
+	run.Tables = w.tables
+	run.MemberRequests = w.memberRequests
+	run.Silences = w.silences
 	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.ClockStepped() }) {
 		run.Epoch = engine.EpochNanos
 	}
@@ -126,7 +163,8 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		run.Election = w.plan.Knobs.ElectionTimeout
 	}
 	for _, m := range w.machines {
-		run.Addrs[clientURL(m)], run.Addrs[peerAddr(m)] = m.Name, m.Name
+		run.Addrs[clientURL(m)] = m.Name
+		run.Addrs[peerAddr(m)] = m.Name
 	}
 	return run
 }
@@ -154,8 +192,20 @@ func accountable(history jepsen.History, finished bool) jepsen.History {
 			out = append(out, o)
 		case o.Call <= until && !o.Op.Reads() && o.Outcome != jepsen.Fail:
 			out = append(out, jepsen.Operation{
-				Process: o.Process, Call: o.Call, Return: o.Return, Op: o.Op, User: o.User, Key: o.Key, Arg: o.Arg, Prev: o.Prev,
-				PrevIndex: o.PrevIndex, TTL: o.TTL, Ways: o.Ways, Outcome: jepsen.Unknown, GaveUp: true, Member: o.Member,
+				Process:   o.Process,
+				Call:      o.Call,
+				Return:    o.Return,
+				Op:        o.Op,
+				User:      o.User,
+				Key:       o.Key,
+				Arg:       o.Arg,
+				Prev:      o.Prev,
+				PrevIndex: o.PrevIndex,
+				TTL:       o.TTL,
+				Ways:      o.Ways,
+				Outcome:   jepsen.Unknown,
+				GaveUp:    true,
+				Member:    o.Member,
 			})
 		}
 	}
@@ -211,7 +261,8 @@ func (w *world) missingWrites(history jepsen.History) string {
 	wrote := int64(-1)
 	for i := range history {
 		o := &history[i]
-		if (o.Outcome == jepsen.OK || o.OverQuota()) && o.Call >= w.plan.QuietAtNanos && !o.Op.Reads() && (wrote < 0 || o.Return < wrote) {
+		if (o.Outcome == jepsen.OK || o.OverQuota()) && o.Call >= w.plan.QuietAtNanos && !o.Op.Reads() &&
+			(wrote < 0 || o.Return < wrote) {
 			wrote = o.Return
 		}
 	}
@@ -226,7 +277,9 @@ func (w *world) missingWrites(history jepsen.History) string {
 		}
 	}
 	if took := time.Duration(wrote) - quietAt; took > within {
-		return fmt.Sprintf("all faults were healed at %v, but the first write was acknowledged %v later; expected at most %v", quietAt, took, within)
+		return fmt.Sprintf(
+			"all faults were healed at %v, but the first write was acknowledged %v later; expected at most %v",
+			quietAt, took, within)
 	}
 	return ""
 }
@@ -239,14 +292,16 @@ func (w *world) missingReads(history jepsen.History) string {
 		op          jepsen.Kind
 		key, member string
 	}
-	reader, confirmed := 0, map[read]bool{} // never iterated
+	// Never iterated.
+	reader := 0
+	confirmed := map[read]bool{}
 	tried, wrote := "", false
 	for _, work := range w.plan.Workloads {
 		reader += work.Clients
 	}
-	asked := []read{{jepsen.Watch, "/", ""}}
+	asked := []read{{op: jepsen.Watch, key: "/", member: ""}}
 	for _, work := range w.plan.Workloads {
-		asked = append(asked, read{jepsen.List, "/" + work.Name, ""})
+		asked = append(asked, read{op: jepsen.List, key: "/" + work.Name, member: ""})
 	}
 	for i := range history {
 		o := &history[i]
@@ -254,10 +309,11 @@ func (w *world) missingReads(history jepsen.History) string {
 			continue
 		}
 		if !o.Op.Reads() {
-			tried, wrote = o.Key, wrote || o.Outcome == jepsen.OK || o.OverQuota()
+			tried = o.Key
+			wrote = wrote || o.Outcome == jepsen.OK || o.OverQuota()
 			continue
 		}
-		if r := (read{o.Op, o.Key, ""}); !slices.Contains(asked, r) {
+		if r := (read{op: o.Op, key: o.Key, member: ""}); !slices.Contains(asked, r) {
 			asked = append(asked, r)
 		}
 		ok := o.Outcome == jepsen.OK
@@ -265,20 +321,24 @@ func (w *world) missingReads(history jepsen.History) string {
 			ok = o.EtcdIndex != 0
 		}
 		if ok || history.OthersHavePlaces(o) {
-			confirmed[read{o.Op, o.Key, o.Member}] = true
+			confirmed[read{op: o.Op, key: o.Key, member: o.Member}] = true
 		}
 	}
 	quietAt := time.Duration(w.plan.QuietAtNanos)
 	if tried != "" && !wrote {
-		return fmt.Sprintf("the final write of %s was not acknowledged by any member, long after all faults were healed at %v", tried, quietAt)
+		return fmt.Sprintf(
+			"the final write of %s was not acknowledged by any member, long after all faults were healed at %v",
+			tried, quietAt)
 	}
 	for _, m := range w.machines {
 		if m.mayExit || m.absent() {
 			continue
 		}
 		for _, r := range asked {
-			if r.member = clientURL(m); !confirmed[r] {
-				return fmt.Sprintf("the %s of %s was not acknowledged by %s after all faults were healed at %v", r.op, r.key, m.Name, quietAt)
+			r.member = clientURL(m)
+			if !confirmed[r] {
+				return fmt.Sprintf("the %s of %s was not acknowledged by %s after all faults were healed at %v",
+					r.op, r.key, m.Name, quietAt)
 			}
 		}
 	}
@@ -324,8 +384,9 @@ type Stats struct {
 	LeaderChanges  int `json:"leader_changes"`   // terms with a leader, excluding the first
 	Installs       int `json:"installs"`         // snapshots that a member installed from its leader
 	LossyPowerCuts int `json:"lossy_power_cuts"` // power cuts that lost unsynced data or directory entries
-	WrappedWatches int `json:"wrapped_watches"`  // watches during which the event history overflowed, or that failed with etcd error code 401
-	LateExpiries   int `json:"late_expiries"`    // keys that were set and expired in different clock sessions
+	// Watches during which the event history overflowed, or that failed with etcd error code 401.
+	WrappedWatches int `json:"wrapped_watches"`
+	LateExpiries   int `json:"late_expiries"` // keys that were set and expired in different clock sessions
 	Expiries       int `json:"expiries"`
 	// Returns is the number of members that returned after the last fault. Useless is the longest time that any of them
 	// took to catch up.
@@ -345,7 +406,8 @@ func (w *world) stats(run *jepsen.Run) Stats {
 	s.countCommits(run)
 	s.countWatches(run)
 	for _, r := range run.Returns() {
-		s.Returns, s.Useless = s.Returns+1, max(s.Useless, r.Useless)
+		s.Returns = s.Returns + 1
+		s.Useless = max(s.Useless, r.Useless)
 	}
 	return s
 }
@@ -359,14 +421,14 @@ func (s *Stats) countCommits(run *jepsen.Run) {
 	}
 	begun := map[life]int64{} // never iterated
 	for _, r := range run.Roles {
-		if at := (life{r.Member, r.Life}); begun[at] == 0 {
+		if at := (life{member: r.Member, n: r.Life}); begun[at] == 0 {
 			begun[at] = r.At
 		}
 	}
 	set := map[string]uint64{} // clock session in which each key was last set
 	seen := uint64(0)
 	for _, c := range run.Commits {
-		if c.Restored && c.At > begun[life{c.Member, c.Life}] && begun[life{c.Member, c.Life}] > 0 {
+		if c.Restored && c.At > begun[life{member: c.Member, n: c.Life}] && begun[life{member: c.Member, n: c.Life}] > 0 {
 			s.Installs++
 		}
 		for i := range c.Events {

@@ -19,7 +19,8 @@ func evaluated(t *testing.T, h jepsen.History, finished bool, tweak func(*world)
 	var text bytes.Buffer
 	require.NoError(t, h.Encode(&text))
 	w := testWorld(t, Plan{QuietAtNanos: 100, EndNanos: 200, Workloads: []Work{{Name: "register", Clients: 2}}})
-	w.history, w.toys = text.Bytes(), true
+	w.history = text.Bytes()
+	w.toys = true
 	w.add(&machine{Machine: engine.Machine{Name: "m1", IP: "10.0.0.1"}})
 	if tweak != nil {
 		tweak(w)
@@ -29,7 +30,9 @@ func evaluated(t *testing.T, h jepsen.History, finished bool, tweak func(*world)
 }
 
 // op returns an operation on the only key through the only member.
-func op(process int, call, end int64, kind jepsen.Kind, outcome jepsen.Outcome, value string, index uint64) jepsen.Operation {
+func op(
+	process int, call, end int64, kind jepsen.Kind, outcome jepsen.Outcome, value string, index uint64,
+) jepsen.Operation {
 	o := jepsen.Operation{
 		Process: process, Call: call, Return: end, Op: kind, Key: "/k", Outcome: outcome, ModifiedIndex: index,
 		Member: "http://10.0.0.1:2379",
@@ -53,8 +56,13 @@ func whole() jepsen.History {
 // readBack returns a directory listing or watch from the final read-back.
 func readBack(kind jepsen.Kind, key string) jepsen.Operation {
 	o := op(2, 150, 160, kind, jepsen.OK, "", 0)
-	if o.Key, o.EtcdIndex, o.Missing = key, 6, true; kind == jepsen.Watch {
-		o.Call, o.Return, o.Missing = 170, 180, false
+	o.Key = key
+	o.EtcdIndex = 6
+	o.Missing = true
+	if kind == jepsen.Watch {
+		o.Call = 170
+		o.Return = 180
+		o.Missing = false
 	}
 	return o
 }
@@ -82,7 +90,9 @@ func TestVerdictNeedsProgress(t *testing.T) {
 		require.NoError(t, err, name)
 		assert.Equal(t, VerdictLiveness, rep.Verdict, name)
 	}
-	rep, err = evaluated(t, append(late[:3:3], whole()[3:]...), true, func(w *world) { w.add(&machine{Machine: engine.Machine{Name: "m2"}}).cond.destroyed = rotten })
+	rep, err = evaluated(t, append(late[:3:3], whole()[3:]...), true, func(w *world) {
+		w.add(&machine{Machine: engine.Machine{Name: "m2"}}).cond.destroyed = rotten
+	})
 	require.NoError(t, err)
 	assert.Equal(t, VerdictOK, rep.Verdict, "the last client tried a member that is gone")
 	rep, err = evaluated(t, whole(), false, nil)
@@ -123,7 +133,8 @@ func TestVerdictNeedsEveryReadBack(t *testing.T) {
 	assert.Contains(t, rep.Detail, "/other")
 
 	last := op(2, 186, 187, jepsen.Write, jepsen.Unknown, "z", 0)
-	last.Key, last.Arg = "/final/0", "z"
+	last.Key = "/final/0"
+	last.Arg = "z"
 	rep, err = evaluated(t, append(whole(), last), true, nil)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictLiveness, rep.Verdict)
@@ -131,12 +142,16 @@ func TestVerdictNeedsEveryReadBack(t *testing.T) {
 
 	// A rejection is acceptable only while clients that never read occupy all of the member's slots.
 	full := whole()
-	full[len(full)-1].EtcdIndex, full[len(full)-1].Outcome, full[len(full)-1].Error = 0, jepsen.Fail, "too many watchers"
+	full[len(full)-1].EtcdIndex = 0
+	full[len(full)-1].Outcome = jepsen.Fail
+	full[len(full)-1].Error = "too many watchers"
 	rep, err = evaluated(t, full, true, nil)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictLiveness, rep.Verdict)
 	unread := op(0, 40, 40, jepsen.Stream, jepsen.Fail, "", 0)
-	unread.Key, unread.Conduct, unread.GaveUp = "/", jepsen.NeverReads, true
+	unread.Key = "/"
+	unread.Conduct = jepsen.NeverReads
+	unread.GaveUp = true
 	rep, err = evaluated(t, append(full, unread), true, nil)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictOK, rep.Verdict, rep.Detail)
@@ -210,7 +225,11 @@ func TestWatchesUnderWhichTheRingWrapped(t *testing.T) {
 	run := &jepsen.Run{Ring: 3, Addrs: map[string]string{"a": "m1", "b": "m2"}}
 	for i, at := range []int64{10, 20, 30} {
 		run.Commits = append(run.Commits,
-			jepsen.Commit{Member: "m1", At: at, StoreIndex: uint64(2 * i)}, jepsen.Commit{Member: "m2", At: at + 1, StoreIndex: uint64(i)})
+			jepsen.Commit{Member: "m1", At: at, StoreIndex: uint64(2 * i)}, jepsen.Commit{
+				Member:     "m2",
+				At:         at + 1,
+				StoreIndex: uint64(i),
+			})
 	}
 	for _, c := range []struct {
 		op      jepsen.Operation

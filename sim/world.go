@@ -92,13 +92,29 @@ func (c *Counts) fault(kind string) {
 // newWorld creates a world without machines.
 func newWorld(ctx context.Context, o *Options, plan Plan, t *engine.Tracer) *world {
 	w := &world{
-		draws: draws(o.Seed), plan: plan, logs: o.Logs, timeline: &timeline{w: o.Timeline, rec: o.Recording}, recording: o.Recording, covered: build.Coverage{}, probeCounts: probeCounts{},
-		onRestore: ignoreRestore, membersStep: func(memberStep, *jepsen.Configuration) {}, onTable: func() {}, onEnd: func(*machine, engine.Exit) {},
+		draws:       draws(o.Seed),
+		plan:        plan,
+		logs:        o.Logs,
+		timeline:    &timeline{w: o.Timeline, rec: o.Recording},
+		recording:   o.Recording,
+		covered:     build.Coverage{},
+		probeCounts: probeCounts{},
+		onRestore:   ignoreRestore,
+		membersStep: func(memberStep, *jepsen.Configuration) {},
+		onTable:     func() {},
+		onEnd:       func(*machine, engine.Exit) {},
 	}
 	w.World = engine.NewWorld(ctx, engine.Config{
-		Runtime: o.Runtime, Seed: engine.Seed(o.Seed), Tracer: t, Tap: w.tap,
-		LatencyMinNanos: plan.LatencyMinNanos, LatencyMaxNanos: plan.LatencyMaxNanos, TailPerMille: int64(plan.TailPerMille), TailMaxNanos: plan.TailMaxNanos,
-		SyncMinNanos: plan.SyncMinNanos, SyncMaxNanos: plan.SyncMaxNanos,
+		Runtime:         o.Runtime,
+		Seed:            engine.Seed(o.Seed),
+		Tracer:          t,
+		Tap:             w.tap,
+		LatencyMinNanos: plan.LatencyMinNanos,
+		LatencyMaxNanos: plan.LatencyMaxNanos,
+		TailPerMille:    int64(plan.TailPerMille),
+		TailMaxNanos:    plan.TailMaxNanos,
+		SyncMinNanos:    plan.SyncMinNanos,
+		SyncMaxNanos:    plan.SyncMaxNanos,
 	})
 	w.net, w.logChecker.w = w.Network(), w
 	return w

@@ -21,17 +21,21 @@ var (
 	// ErrNeedsTLS means that the peer accepts only TLS connections.
 	ErrNeedsTLS = errors.New("the peer requires TLS; start this node with --peer-cert-file, --peer-key-file and --peer-trusted-ca-file, or with --peer-auto-tls if the other members use it")
 	// ErrWithoutTLS means that the peer accepts only plaintext connections.
-	ErrWithoutTLS = errors.New("this node uses TLS, but the peer does not; enable or disable peer TLS on both; see docs/tls.md")
+	ErrWithoutTLS = errors.New(
+		"this node uses TLS, but the peer does not; enable or disable peer TLS on both; see docs/tls.md")
 	// ErrNeedsSecret means that the peer has a secret and this node has none. See [Secret].
-	ErrNeedsSecret = errors.New("the peer requires an --encrypt key, but this node has none; start this node with the same --encrypt KEY")
+	ErrNeedsSecret = errors.New(
+		"the peer requires an --encrypt key, but this node has none; start this node with the same --encrypt KEY")
 	// ErrWithoutSecret means that the peer has no secret and this node has one.
-	ErrWithoutSecret = errors.New("this node has an --encrypt key, but the peer has none; start the peer with the same --encrypt KEY")
+	ErrWithoutSecret = errors.New(
+		"this node has an --encrypt key, but the peer has none; start the peer with the same --encrypt KEY")
 	// ErrOtherSecret means that the two ends of a connection have different secrets.
 	ErrOtherSecret = errors.New("the peer uses a different --encrypt key; start both nodes with the same --encrypt KEY")
 	// ErrRelayed means that both ends have the secret, but the connection passes through an intermediary.
 	ErrRelayed = errors.New("the connection between the two nodes is being relayed or intercepted; if the network uses NAT, start all nodes with --peer-auto-tls")
 	// ErrAgentCertificate means that a client agent's certificate was used for a member-only operation.
-	ErrAgentCertificate = errors.New("a client agent certificate cannot be used by a member; issue server certificates without --agent")
+	ErrAgentCertificate = errors.New(
+		"a client agent certificate cannot be used by a member; issue server certificates without --agent")
 	// ErrNoLineage is wrapped together with ErrForeign if the cluster IDs match but one member has no lineage yet. The
 	// condition is usually temporary.
 	ErrNoLineage = errors.New("one of the members has not been assigned a lineage ID yet")

@@ -11,7 +11,8 @@ import (
 // Two protocols share one port; each server only sees its own connections.
 func Example() {
 	network := transport.NewMemory() // transport.TCP() in a daemon
-	n1, n2 := network.Host("n1"), network.Host("n2")
+	n1 := network.Host("n1")
+	n2 := network.Host("n2")
 
 	l, err := n1.Listen(":2380")
 	if err != nil {
@@ -23,7 +24,8 @@ func Example() {
 	forward := mux.Listener(transport.ProtoMember)
 
 	go func() {
-		c, _, err := transport.DialProto(context.Background(), n2, "n1:2380", transport.ProtoMember, transport.ClusterIdentity{Cluster: 1})
+		c, _, err := transport.DialProto(context.Background(), n2, "n1:2380", transport.ProtoMember,
+			transport.ClusterIdentity{Cluster: 1})
 		if err != nil {
 			fmt.Println(err)
 			return

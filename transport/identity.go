@@ -54,7 +54,8 @@ func (id ClusterIdentity) foreignError(peer ClusterIdentity) error {
 	var none [16]byte
 	if peer.Cluster == id.Cluster && (peer.Lineage == none || id.Lineage == none) {
 		// The text of ErrForeign is omitted (%.0w), because the members probably belong to the same cluster.
-		return fmt.Errorf("%.0w%w (expected during initialization): the peer has %v, this member has %v", ErrForeign, ErrNoLineage, peer, id)
+		return fmt.Errorf("%.0w%w (expected during initialization): the peer has %v, this member has %v",
+			ErrForeign, ErrNoLineage, peer, id)
 	}
 	return fmt.Errorf("%w: the peer has %v, this member has %v", ErrForeign, peer, id)
 }

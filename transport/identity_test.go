@@ -22,15 +22,51 @@ func TestIdentityCheck(t *testing.T) {
 		self, peer       ClusterIdentity
 		raft, notForRaft bool // whether the peer is accepted
 	}{
-		{"new members", ClusterIdentity{Cluster: c1}, ClusterIdentity{Cluster: c1}, true, true},
-		{"new members of two clusters", ClusterIdentity{Cluster: c1}, ClusterIdentity{Cluster: c2}, false, false},
-		{"one lineage", ClusterIdentity{c1, lineageA, 0}, ClusterIdentity{c1, lineageA, 0}, true, true},
-		{"two lineages", ClusterIdentity{c1, lineageA, 0}, ClusterIdentity{c1, lineageB, 0}, false, false},
-		{"a new member to an old one", ClusterIdentity{c1, lineageA, 0}, ClusterIdentity{Cluster: c1}, false, true},
-		{"an old member to a new one", ClusterIdentity{Cluster: c1}, ClusterIdentity{c1, lineageA, 0}, true, true},
-		{"one lineage, two cluster ids", ClusterIdentity{c1, lineageA, 0}, ClusterIdentity{c2, lineageA, 0}, false, false},
-		{"an unidentified peer to a new member", ClusterIdentity{Cluster: c1}, ClusterIdentity{}, true, true},
-		{"an unidentified peer to an old member", ClusterIdentity{c1, lineageA, 0}, ClusterIdentity{}, false, true},
+		{name: "new members", self: ClusterIdentity{Cluster: c1}, peer: ClusterIdentity{Cluster: c1}, raft: true, notForRaft: true},
+		{name: "new members of two clusters", self: ClusterIdentity{Cluster: c1}, peer: ClusterIdentity{Cluster: c2}},
+		{
+			name:       "one lineage",
+			self:       ClusterIdentity{Cluster: c1, Lineage: lineageA, FeatureLevel: 0},
+			peer:       ClusterIdentity{Cluster: c1, Lineage: lineageA, FeatureLevel: 0},
+			raft:       true,
+			notForRaft: true,
+		},
+		{
+			name: "two lineages",
+			self: ClusterIdentity{Cluster: c1, Lineage: lineageA, FeatureLevel: 0},
+			peer: ClusterIdentity{Cluster: c1, Lineage: lineageB, FeatureLevel: 0},
+		},
+		{
+			name:       "a new member to an old one",
+			self:       ClusterIdentity{Cluster: c1, Lineage: lineageA, FeatureLevel: 0},
+			peer:       ClusterIdentity{Cluster: c1},
+			notForRaft: true,
+		},
+		{
+			name:       "an old member to a new one",
+			self:       ClusterIdentity{Cluster: c1},
+			peer:       ClusterIdentity{Cluster: c1, Lineage: lineageA, FeatureLevel: 0},
+			raft:       true,
+			notForRaft: true,
+		},
+		{
+			name: "one lineage, two cluster ids",
+			self: ClusterIdentity{Cluster: c1, Lineage: lineageA, FeatureLevel: 0},
+			peer: ClusterIdentity{Cluster: c2, Lineage: lineageA, FeatureLevel: 0},
+		},
+		{
+			name:       "an unidentified peer to a new member",
+			self:       ClusterIdentity{Cluster: c1},
+			peer:       ClusterIdentity{},
+			raft:       true,
+			notForRaft: true,
+		},
+		{
+			name:       "an unidentified peer to an old member",
+			self:       ClusterIdentity{Cluster: c1, Lineage: lineageA, FeatureLevel: 0},
+			peer:       ClusterIdentity{},
+			notForRaft: true,
+		},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			for proto, served := range map[Proto]bool{ProtoRaft: tt.raft, ProtoMember: tt.notForRaft} {
@@ -52,7 +88,7 @@ func TestDialProtoReturnsThePeersIdentity(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
 		raft := mux.Listener(ProtoRaft)
-		self := ClusterIdentity{7, lineageA, 3}
+		self := ClusterIdentity{Cluster: 7, Lineage: lineageA, FeatureLevel: 3}
 		mux.SetIdentity(self)
 		var rejections []error
 		mux.OnReject(func(_ net.Addr, cause error) {
@@ -60,7 +96,11 @@ func TestDialProtoReturnsThePeersIdentity(t *testing.T) {
 			mux.Identity() // must not deadlock
 		})
 
-		c, peer, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoRaft, ClusterIdentity{7, lineageA, 2})
+		c, peer, err := DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoRaft, ClusterIdentity{
+			Cluster:      7,
+			Lineage:      lineageA,
+			FeatureLevel: 2,
+		})
 		require.NoError(t, err)
 		defer c.Close()
 		require.Equal(t, self, peer)
@@ -68,12 +108,16 @@ func TestDialProtoReturnsThePeersIdentity(t *testing.T) {
 		require.NoError(t, err)
 		defer got.Close()
 		require.NoError(t, mux.Check(got))
-		mux.SetIdentity(ClusterIdentity{7, lineageB, 3})
+		mux.SetIdentity(ClusterIdentity{Cluster: 7, Lineage: lineageB, FeatureLevel: 3})
 		require.ErrorIs(t, mux.Check(got), ErrForeign, "who was served may be a stranger later")
 
-		_, peer, err = DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoRaft, ClusterIdentity{7, lineageA, 2})
+		_, peer, err = DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoRaft, ClusterIdentity{
+			Cluster:      7,
+			Lineage:      lineageA,
+			FeatureLevel: 2,
+		})
 		require.ErrorIs(t, err, ErrForeign)
-		require.Equal(t, ClusterIdentity{7, lineageB, 3}, peer)
+		require.Equal(t, ClusterIdentity{Cluster: 7, Lineage: lineageB, FeatureLevel: 3}, peer)
 		synctest.Wait()
 		require.Equal(t, MuxStats{Accepted: 2, ClosedForeign: 1}, mux.Stats())
 		require.Len(t, rejections, 1)

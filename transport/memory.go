@@ -41,14 +41,14 @@ func NewMemory() *Memory {
 func (m *Memory) Host(name string) Network { return memHost{m: m, name: name} }
 
 // Cut blocks traffic between a and b in both directions. Connections stay open and buffer the data sent.
-func (m *Memory) Cut(a, b string) { m.setCut(true, memLink{a, b}, memLink{b, a}) }
+func (m *Memory) Cut(a, b string) { m.setCut(true, memLink{from: a, to: b}, memLink{from: b, to: a}) }
 
 // CutOneWay blocks traffic in one direction only. It also blocks new connections between the two hosts, whichever one
 // dials.
-func (m *Memory) CutOneWay(from, to string) { m.setCut(true, memLink{from, to}) }
+func (m *Memory) CutOneWay(from, to string) { m.setCut(true, memLink{from: from, to: to}) }
 
 // Heal restores both directions between a and b, and delivers any buffered data.
-func (m *Memory) Heal(a, b string) { m.setCut(false, memLink{a, b}, memLink{b, a}) }
+func (m *Memory) Heal(a, b string) { m.setCut(false, memLink{from: a, to: b}, memLink{from: b, to: a}) }
 
 // HealAll restores all links.
 func (m *Memory) HealAll() {
@@ -158,7 +158,7 @@ func (h memHost) tryDial(host, addr string) (net.Conn, <-chan struct{}, error) {
 	m := h.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.cut[memLink{h.name, host}] || m.cut[memLink{host, h.name}] {
+	if m.cut[memLink{from: h.name, to: host}] || m.cut[memLink{from: host, to: h.name}] {
 		return nil, m.changed, nil
 	}
 	l := m.listeners[addr]

@@ -32,7 +32,7 @@ type memPipe struct {
 }
 
 func newMemPipe(m *Memory, from, to string) *memPipe {
-	p := &memPipe{m: m, link: memLink{from, to}}
+	p := &memPipe{m: m, link: memLink{from: from, to: to}}
 	p.cond.L = &m.mu
 	return p
 }

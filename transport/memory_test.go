@@ -48,14 +48,20 @@ func TestMemoryCut(t *testing.T) {
 		from, to bool // directions that are up: n1 to n2, n2 to n1
 		dial     bool
 	}{
-		{"whole", func(*Memory) {}, true, true, true},
-		{"cut", func(m *Memory) { m.Cut("n1", "n2") }, false, false, false},
-		{"cut the other way round", func(m *Memory) { m.Cut("n2", "n1") }, false, false, false},
-		{"one way", func(m *Memory) { m.CutOneWay("n1", "n2") }, false, true, false},
-		{"another link", func(m *Memory) { m.Cut("n1", "n3") }, true, true, true},
-		{"healed", func(m *Memory) { m.Cut("n1", "n2"); m.Heal("n2", "n1") }, true, true, true},
-		{"another healed", func(m *Memory) { m.Cut("n1", "n2"); m.Heal("n1", "n3") }, false, false, false},
-		{"all healed", func(m *Memory) { m.Cut("n1", "n2"); m.CutOneWay("n2", "n1"); m.HealAll() }, true, true, true},
+		{name: "whole", cut: func(*Memory) {}, from: true, to: true, dial: true},
+		{name: "cut", cut: func(m *Memory) { m.Cut("n1", "n2") }},
+		{name: "cut the other way round", cut: func(m *Memory) { m.Cut("n2", "n1") }},
+		{name: "one way", cut: func(m *Memory) { m.CutOneWay("n1", "n2") }, to: true},
+		{name: "another link", cut: func(m *Memory) { m.Cut("n1", "n3") }, from: true, to: true, dial: true},
+		{name: "healed", cut: func(m *Memory) { m.Cut("n1", "n2"); m.Heal("n2", "n1") }, from: true, to: true, dial: true},
+		{name: "another healed", cut: func(m *Memory) { m.Cut("n1", "n2"); m.Heal("n1", "n3") }},
+		{
+			name: "all healed",
+			cut:  func(m *Memory) { m.Cut("n1", "n2"); m.CutOneWay("n2", "n1"); m.HealAll() },
+			from: true,
+			to:   true,
+			dial: true,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

@@ -40,7 +40,10 @@ type MuxStats struct {
 // NewMux starts a mux that takes ownership of the given listeners. It sends the identity self to peers.
 func NewMux(l net.Listener, self ClusterIdentity, more ...net.Listener) *Mux {
 	m := &Mux{
-		ls: append([]net.Listener{l}, more...), done: make(chan struct{}), identity: self, rejection: func(net.Addr, error) {},
+		ls:        append([]net.Listener{l}, more...),
+		done:      make(chan struct{}),
+		identity:  self,
+		rejection: func(net.Addr, error) {},
 	}
 	for _, l := range m.ls {
 		m.wg.Go(func() { m.acceptLoop(l) })
@@ -199,7 +202,8 @@ func (m *Mux) awaitPreamble(c net.Conn) {
 		c.Close()
 		return
 	}
-	from, e := fair.ClientAt(c.RemoteAddr()), &pendingConn{Conn: c}
+	from := fair.ClientAt(c.RemoteAddr())
+	e := &pendingConn{Conn: c}
 	if m.pending.Total() >= MaxPending {
 		conns, _ := m.pending.Largest(from)
 		for oldest := range conns {
@@ -240,7 +244,7 @@ func (m *Mux) route(c net.Conn, e *pendingConn) {
 		}
 	case p.proto == 0 || p.proto >= protoEnd || m.listeners[p.proto] == nil || m.listeners[p.proto].isClosed():
 		m.stats.ClosedNoListener++
-	case m.listeners[p.proto].offer(peerConn{c, p.proto, p.peer}):
+	case m.listeners[p.proto].offer(peerConn{Conn: c, proto: p.proto, peer: p.peer}):
 		passed = true
 	default:
 		m.stats.ClosedQueueFull++

@@ -176,7 +176,8 @@ func TestMuxEvictsTheOldestSilentConnection(t *testing.T) {
 		got, err := raft.Accept()
 		require.NoError(t, err)
 		got.Close()
-		require.Equal(t, MuxStats{Accepted: MaxPending + surplus + 1, ClosedEvicted: surplus + 1, Pending: MaxPending - 1}, mux.Stats())
+		require.Equal(t,
+			MuxStats{Accepted: MaxPending + surplus + 1, ClosedEvicted: surplus + 1, Pending: MaxPending - 1}, mux.Stats())
 		for i, c := range silent {
 			require.NoError(t, c.SetReadDeadline(time.Now().Add(time.Millisecond)))
 			_, err := c.Read(make([]byte, 1))
@@ -208,7 +209,8 @@ func TestMuxQueueIsBounded(t *testing.T) {
 func TestMuxClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
-		raft, reserved := mux.Listener(ProtoRaft), mux.Listener(ProtoControl)
+		raft := mux.Listener(ProtoRaft)
+		reserved := mux.Listener(ProtoControl)
 		silent := dialRaw(t, m)
 		defer silent.Close()
 		queued := dialRaw(t, m, appendPreamble(nil, ProtoRaft, ClusterIdentity{})...)
@@ -283,7 +285,7 @@ func TestDialProtoFails(t *testing.T) {
 		require.ErrorIs(t, err, ErrRefused)
 
 		ctx, cancel := context.WithCancel(t.Context())
-		nw := stuckNetwork{m.Host("n2")}
+		nw := stuckNetwork{Network: m.Host("n2")}
 		time.AfterFunc(time.Second, cancel)
 		_, _, err = DialProto(ctx, nw, "n1:2380", ProtoRaft, ClusterIdentity{})
 		require.ErrorContains(t, err, "dial n1:2380 for raft")
@@ -322,7 +324,8 @@ func FuzzReadPreamble(f *testing.F) {
 		r := bytes.NewReader(b)
 		p, err := readPreamble(r)
 		if err != nil {
-			require.True(t, errors.Is(err, ErrPreamble) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF), "%v", err)
+			require.True(t,
+				errors.Is(err, ErrPreamble) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF), "%v", err)
 			return
 		}
 		require.Equal(t, b[:len(b)-r.Len()], appendPreamble(nil, p.proto, p.peer))

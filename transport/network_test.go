@@ -41,7 +41,7 @@ func connect(t *testing.T, nw Network, l net.Listener) (dialled, accepted net.Co
 	got := make(chan result, 1)
 	go func() {
 		c, err := l.Accept()
-		got <- result{c, err}
+		got <- result{c: c, err: err}
 	}()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
@@ -251,11 +251,13 @@ func TestNetworkTryWrite(t *testing.T) {
 		n, err := try.TryWrite([]byte("first"))
 		require.NoError(t, err)
 		require.Equal(t, 5, n)
-		sent, block := 5, bytes.Repeat([]byte("x"), 64<<10)
+		sent := 5
+		block := bytes.Repeat([]byte("x"), 64<<10)
 		for full := 0; full < 10; { // the kernel may accept more after a while
 			n, err := try.TryWrite(block)
 			require.NoError(t, err)
-			if sent += n; n < len(block) {
+			sent += n
+			if n < len(block) {
 				full++
 			}
 		}

@@ -62,7 +62,8 @@ const (
 	onlyMembers   = 8
 )
 
-// rejections maps status codes to errors. It covers the rejections that are sent before the cluster identity is checked.
+// rejections maps status codes to errors. It covers the rejections that are sent before the cluster identity is
+// checked.
 var rejections = map[Proto]error{
 	needsTLS: ErrNeedsTLS, withoutTLS: ErrWithoutTLS,
 	needsSecret: ErrNeedsSecret, withoutSecret: ErrWithoutSecret, otherSecret: ErrOtherSecret, relayed: ErrRelayed,
@@ -103,7 +104,8 @@ func readPreamble(r io.Reader) (preamble, error) {
 	p := preamble{proto: Proto(b[4])}
 	switch {
 	case string(head[:4]) != preambleMagic:
-		return p, fmt.Errorf("preamble: invalid magic number % x: %w; check that the address is a peer port", head[:4], ErrPreamble)
+		return p, fmt.Errorf("preamble: invalid magic number % x: %w; check that the address is a peer port",
+			head[:4], ErrPreamble)
 	case b[5] != preambleVersion:
 		return p, fmt.Errorf("%w: %w: the peer uses protocol version %d, and this build uses %d; run the same release of holdfast on both nodes",
 			ErrPreamble, errPeerVersion, b[5], preambleVersion)
@@ -119,7 +121,9 @@ func readPreamble(r io.Reader) (preamble, error) {
 // as belonging to another cluster, the error wraps [ErrForeign]. If the peer does not serve proto, it closes the
 // connection and the first read returns io.EOF. A peer with an agent certificate can serve only gossip; for other
 // protocols the error wraps [ErrAgentCertificate].
-func DialProto(ctx context.Context, nw Network, addr string, proto Proto, self ClusterIdentity) (c net.Conn, peer ClusterIdentity, err error) {
+func DialProto(
+	ctx context.Context, nw Network, addr string, proto Proto, self ClusterIdentity,
+) (c net.Conn, peer ClusterIdentity, err error) {
 	c, err = dialAndHandshake(ctx, nw, addr, func(c net.Conn) (err error) {
 		if proto != ProtoGossip && IsAgent(c) {
 			return ErrAgentCertificate

@@ -35,7 +35,7 @@ func Secret(nw Network, cfg SecretConfig) Network {
 	if len(cfg.Keys) == 0 {
 		cfg.Keys = [][]byte{nil}
 	}
-	return &secretNetwork{nw, cfg}
+	return &secretNetwork{under: nw, cfg: cfg}
 }
 
 type secretNetwork struct {

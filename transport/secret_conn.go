@@ -14,7 +14,7 @@ func (n *secretNetwork) Listen(addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &secretListener{l, &n.cfg}, nil
+	return &secretListener{Listener: l, cfg: &n.cfg}, nil
 }
 
 type secretListener struct {
@@ -96,7 +96,8 @@ func (c *secretConn) admit() error {
 	return nil
 }
 
-// verify exchanges proofs with the peer, whose first message begins with head. It returns the index of the matching key.
+// verify exchanges proofs with the peer, whose first message begins with head. It returns the index of the matching
+// key.
 func (c *secretConn) verify(head []byte) (key int, err error) {
 	hello := append(head, make([]byte, 2*secretBytes)...)
 	if _, err := io.ReadFull(c.Conn, hello[headBytes:]); err != nil {
@@ -110,7 +111,9 @@ func (c *secretConn) verify(head []byte) (key int, err error) {
 	if _, err := io.ReadFull(c.Conn, claim); err != nil {
 		return 0, err
 	}
-	key = slices.IndexFunc(c.cfg.Keys, func(k []byte) bool { return !isNone(k) && hmac.Equal(claim, proof(k, byDialer, hello, nonce)) })
+	key = slices.IndexFunc(c.cfg.Keys, func(k []byte) bool {
+		return !isNone(k) && hmac.Equal(claim, proof(k, byDialer, hello, nonce))
+	})
 	if key < 0 {
 		return 0, c.reject(otherSecret, ErrOtherSecret)
 	}

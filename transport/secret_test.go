@@ -21,8 +21,12 @@ var (
 )
 
 func init() {
-	networks["secret"] = func() (Network, string) { return shaking{withKeys(NewMemory().Host("n1"), keyA)}, "n1:0" }
-	networks["secret over tls"] = func() (Network, string) { return shaking{withKeys(secured(NewMemory().Host("n1")), keyA)}, "n1:0" }
+	networks["secret"] = func() (Network, string) {
+		return shaking{Network: withKeys(NewMemory().Host("n1"), keyA)}, "n1:0"
+	}
+	networks["secret over tls"] = func() (Network, string) {
+		return shaking{Network: withKeys(secured(NewMemory().Host("n1")), keyA)}, "n1:0"
+	}
 }
 
 func withKeys(nw Network, keys ...[]byte) Network { return Secret(nw, SecretConfig{Keys: keys}) }
@@ -38,7 +42,9 @@ func listenWithKeys(t *testing.T, nw Network, keys ...[]byte) keyedPort {
 	t.Helper()
 	p := keyedPort{refused: make(chan error, 1), behind: make(chan net.Addr, 1)}
 	l, err := Secret(nw, SecretConfig{
-		Keys: keys, Refused: func(_ net.Addr, cause error) { p.refused <- cause }, OtherKey: func(a net.Addr) { p.behind <- a },
+		Keys:     keys,
+		Refused:  func(_ net.Addr, cause error) { p.refused <- cause },
+		OtherKey: func(a net.Addr) { p.behind <- a },
 	}).Listen("n1:2380")
 	require.NoError(t, err)
 	p.Mux = NewMux(l, ClusterIdentity{Cluster: 1})
@@ -64,12 +70,19 @@ func TestSecrets(t *testing.T) {
 		{name: "the second key", listener: [][]byte{keyA, keyB}, dialer: [][]byte{keyB, keyA}, behind: true},
 		{name: "no key yet", listener: [][]byte{keyA, nil}, dialer: [][]byte{nil, keyA}, behind: true},
 		{name: "none is first", listener: [][]byte{nil, keyA}, dialer: [][]byte{nil}},
-		{name: "not accepted any more", listener: [][]byte{keyA}, dialer: [][]byte{nil, keyA}, dialled: ErrNeedsSecret, accepted: ErrWithoutSecret},
+		{
+			name:     "not accepted any more",
+			listener: [][]byte{keyA},
+			dialer:   [][]byte{nil, keyA},
+			dialled:  ErrNeedsSecret,
+			accepted: ErrWithoutSecret,
+		},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			m := NewMemory()
 			port := listenWithKeys(t, m.Host("n1"), row.listener...)
-			c, _, err := DialProto(t.Context(), withKeys(m.Host("n2"), row.dialer...), "n1:2380", ProtoRaft, ClusterIdentity{Cluster: 1})
+			c, _, err := DialProto(t.Context(), withKeys(m.Host("n2"), row.dialer...), "n1:2380", ProtoRaft,
+				ClusterIdentity{Cluster: 1})
 			require.ErrorIs(t, err, row.dialled)
 			require.Equal(t, row.dialled != nil, IsSettingsError(err))
 			if row.accepted != nil {
@@ -140,7 +153,7 @@ type recordingConn struct {
 
 func (n *recordingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := n.Network.Dial(ctx, addr)
-	return recordingConn{c, &n.sent}, err
+	return recordingConn{Conn: c, sent: &n.sent}, err
 }
 
 func (c recordingConn) Write(p []byte) (int, error) {
@@ -157,13 +170,14 @@ func TestSecretPassedOn(t *testing.T) {
 		over    func(Network) Network
 		want    error
 	}{
-		{"another address", "n3:2380", func(nw Network) Network { return nw }, ErrRelayed},
-		{"another address, TLS", "n3:2380", selfSigned, ErrRelayed},
-		{"the same address, TLS", "n1:2380", selfSigned, ErrRelayed},
-		{"the same address", "n1:2380", func(nw Network) Network { return nw }, nil},
+		{name: "another address", address: "n3:2380", over: func(nw Network) Network { return nw }, want: ErrRelayed},
+		{name: "another address, TLS", address: "n3:2380", over: selfSigned, want: ErrRelayed},
+		{name: "the same address, TLS", address: "n1:2380", over: selfSigned, want: ErrRelayed},
+		{name: "the same address", address: "n1:2380", over: func(nw Network) Network { return nw }, want: nil},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			theirs, ours := NewMemory(), NewMemory()
+			theirs := NewMemory()
+			ours := NewMemory()
 			port := listenWithKeys(t, row.over(theirs.Host("n1")), keyA)
 			host, _, err := net.SplitHostPort(row.address)
 			require.NoError(t, err)
@@ -238,7 +252,8 @@ func FuzzForeignPeer(f *testing.F) {
 		_, err := c.Read(make([]byte, 1))
 		require.Error(t, err)
 		require.LessOrEqual(t, len(b)-peer.in.Len(), headBytes+3*secretBytes)
-		require.True(t, IsSettingsError(err) || errors.Is(err, ErrPreamble) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF), "%v", err)
+		require.True(t, IsSettingsError(err) || errors.Is(err, ErrPreamble) || errors.Is(err, io.EOF) ||
+			errors.Is(err, io.ErrUnexpectedEOF), "%v", err)
 		require.Error(t, proveAsDialer(&scripted{in: bytes.NewReader(b)}, keyA))
 	})
 }

@@ -34,7 +34,7 @@ type TLSConfig struct {
 //
 // Dial returns after the handshake. An accepted connection performs its handshake during the first Read, so that a
 // stalled client does not block others. Write fails until then.
-func TLS(nw Network, cfg TLSConfig) Network { return &tlsNetwork{nw, cfg} }
+func TLS(nw Network, cfg TLSConfig) Network { return &tlsNetwork{under: nw, cfg: cfg} }
 
 // WithServerName returns a copy of ctx that makes a [TLS] network verify the server's certificate against name instead
 // of the dialed host. Use it when dialing an IP address that was resolved from name.
@@ -57,7 +57,7 @@ func (n *tlsNetwork) Listen(addr string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &tlsListener{l, n.cfg}, nil
+	return &tlsListener{Listener: l, cfg: n.cfg}, nil
 }
 
 func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
@@ -106,7 +106,9 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Server(raw, l.cfg.Server()) })
-	secured.optional, secured.refused, secured.peerPort = l.cfg.Optional, l.cfg.Refused, l.cfg.PeerPort
+	secured.optional = l.cfg.Optional
+	secured.refused = l.cfg.Refused
+	secured.peerPort = l.cfg.PeerPort
 	return secured, nil
 }
 

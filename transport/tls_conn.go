@@ -77,7 +77,7 @@ type agentAddr struct{ net.Addr }
 // RemoteAddr implements net.Conn.
 func (c *tlsConn) RemoteAddr() net.Addr {
 	if c.state.Load() == tlsEstablished && c.agent {
-		return agentAddr{c.Conn.RemoteAddr()}
+		return agentAddr{Addr: c.Conn.RemoteAddr()}
 	}
 	return c.Conn.RemoteAddr()
 }
@@ -154,9 +154,11 @@ func (c *tlsConn) reject(cause error) {
 	if errors.As(cause, &header) {
 		switch first := string(header.RecordHeader[:]); {
 		case slices.Contains(httpStarts, first):
-			cause, response = errPlainHTTP, []byte(plainHTTP)
+			cause = errPlainHTTP
+			response = []byte(plainHTTP)
 		case strings.HasPrefix(first, preambleMagic):
-			cause, response = errPlainMember, appendPreamble(nil, needsTLS, ClusterIdentity{})
+			cause = errPlainMember
+			response = appendPreamble(nil, needsTLS, ClusterIdentity{})
 		}
 	}
 	ended := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // typical of TCP health checks
@@ -327,7 +329,8 @@ func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
 	}
 	for len(o.waiting) > 0 {
 		piece := o.waiting
-		o.waiting, o.flushing = nil, true
+		o.waiting = nil
+		o.flushing = true
 		o.mu.Unlock()
 		n, err := o.Conn.Write(piece)
 		o.mu.Lock()
@@ -342,7 +345,8 @@ func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
 
 // sent removes the first n bytes from the buffer.
 func (o *tlsOut) sent(n int) {
-	if o.waiting = o.waiting[n:]; len(o.waiting) == 0 {
+	o.waiting = o.waiting[n:]
+	if len(o.waiting) == 0 {
 		o.waiting = nil
 	}
 }

@@ -19,7 +19,7 @@ import (
 )
 
 func init() {
-	networks["tls"] = func() (Network, string) { return shaking{secured(NewMemory().Host("n1"))}, "n1:0" }
+	networks["tls"] = func() (Network, string) { return shaking{Network: secured(NewMemory().Host("n1"))}, "n1:0" }
 }
 
 // secured adds TLS to a network. One certificate serves both ends.
@@ -29,7 +29,8 @@ func secured(nw Network) Network {
 		panic(err)
 	}
 	defer os.RemoveAll(dir)
-	cert, key := filepath.Join(dir, "cert"), filepath.Join(dir, "key")
+	cert := filepath.Join(dir, "cert")
+	key := filepath.Join(dir, "key")
 	issued, err := certs.SelfSigned([]string{"n1", "127.0.0.1"}, certs.CertificateLife)
 	if err == nil {
 		err = issued.Save(cert, key)
@@ -41,7 +42,8 @@ func secured(nw Network) Network {
 	if err != nil {
 		panic(err)
 	}
-	server, client := store.Server(), store.Client()
+	server := store.Server()
+	client := store.Client()
 	return TLS(nw, TLSConfig{Server: func() *tls.Config { return server }, Client: func() *tls.Config { return client }})
 }
 
@@ -50,7 +52,7 @@ type shaking struct{ Network }
 
 func (s shaking) Listen(addr string) (net.Listener, error) {
 	l, err := s.Network.Listen(addr)
-	return shakingListener{l}, err
+	return shakingListener{Listener: l}, err
 }
 
 type shakingListener struct{ net.Listener }
@@ -65,7 +67,7 @@ func (l shakingListener) Accept() (net.Conn, error) {
 
 // TryWrite to a stalled peer writes what fits without blocking, and the next write continues from there.
 func TestTLSSlowReader(t *testing.T) {
-	nw := shaking{secured(NewMemory().Host("n1"))}
+	nw := shaking{Network: secured(NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
 	defer l.Close()
@@ -114,7 +116,7 @@ func TestTLSAnswersDoNotWait(t *testing.T) {
 
 // PeerName returns the verified certificate's name after the handshake, and "" without TLS.
 func TestPeerName(t *testing.T) {
-	nw := shaking{secured(NewMemory().Host("n1"))}
+	nw := shaking{Network: secured(NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
 	defer l.Close()
@@ -138,7 +140,12 @@ func TestCertificateKinds(t *testing.T) {
 	require.NoError(t, err)
 	for kind, user := range map[certs.Kind]string{certs.User: "root", certs.Member: "", certs.Agent: ""} {
 		own := t.TempDir()
-		o := certs.Options{CertFile: path(own, "crt"), KeyFile: path(own, "key"), CAFile: path(dir, "ca.crt"), VerifyClients: true}
+		o := certs.Options{
+			CertFile:      path(own, "crt"),
+			KeyFile:       path(own, "key"),
+			CAFile:        path(dir, "ca.crt"),
+			VerifyClients: true,
+		}
 		issued, err := authority.Issue(kind, "root", []string{"n1"}, certs.CertificateLife)
 		require.NoError(t, err)
 		require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
@@ -147,16 +154,24 @@ func TestCertificateKinds(t *testing.T) {
 		o.NoAgentServers = true
 		forwarder, err := certs.Open(o)
 		require.NoError(t, err)
-		err = forwarder.Client().VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{store.Server().Certificates[0].Leaf}})
+		err = forwarder.Client().VerifyConnection(tls.ConnectionState{
+			PeerCertificates: []*x509.Certificate{store.Server().Certificates[0].Leaf},
+		})
 		require.Equal(t, kind == certs.Agent, err != nil, "%s as the target of a forwarded request", kind)
 		for _, peerPort := range []bool{false, true} {
-			nw := shaking{TLS(NewMemory().Host("n1"), TLSConfig{Server: store.Server, Client: store.Client, PeerPort: peerPort})}
+			nw := shaking{
+				Network: TLS(NewMemory().Host("n1"), TLSConfig{
+					Server:   store.Server,
+					Client:   store.Client,
+					PeerPort: peerPort,
+				}),
+			}
 			l, err := nw.Listen("n1:0")
 			require.NoError(t, err)
 			a, b := connect(t, nw, l)
 			for _, c := range []net.Conn{a, b} {
 				require.Equal(t, user, PeerName(c), kind)
-				require.Equal(t, peerPort && kind == certs.Agent, IsAgent(struct{ net.Conn }{c}), kind)
+				require.Equal(t, peerPort && kind == certs.Agent, IsAgent(struct{ net.Conn }{Conn: c}), kind)
 			}
 			require.NoError(t, l.Close())
 		}
@@ -215,7 +230,8 @@ func TestOptionalTLS(t *testing.T) {
 		m := NewMemory()
 		var plain []error
 		cfg := secured(m.Host("n1")).(*tlsNetwork).cfg
-		cfg.Optional, cfg.Plain = true, func(_ string, cause error) { plain = append(plain, cause) }
+		cfg.Optional = true
+		cfg.Plain = func(_ string, cause error) { plain = append(plain, cause) }
 		over := func(host string, use bool) Network {
 			if use {
 				return TLS(m.Host(host), cfg)
@@ -226,7 +242,10 @@ func TestOptionalTLS(t *testing.T) {
 		require.NoError(t, err)
 		mux := NewMux(l, ClusterIdentity{Cluster: 1, Lineage: [16]byte{1}})
 		raft := mux.Listener(ProtoRaft)
-		c, _, err := DialProto(t.Context(), over("n2", row.dialer), "n1:2380", ProtoRaft, ClusterIdentity{Cluster: 1, Lineage: [16]byte{1}})
+		c, _, err := DialProto(t.Context(), over("n2", row.dialer), "n1:2380", ProtoRaft, ClusterIdentity{
+			Cluster: 1,
+			Lineage: [16]byte{1},
+		})
 		require.NoError(t, err)
 		require.Equal(t, row.name, PeerName(c))
 		accepted, err := raft.Accept()

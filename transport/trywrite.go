@@ -45,7 +45,9 @@ func (w *TryWriter) TryWrite(p []byte) (n int, err error) {
 	case w.raw == nil:
 		return 0, nil
 	}
-	w.p, w.n, w.err = p, 0, nil
+	w.p = p
+	w.n = 0
+	w.err = nil
 	err = w.raw.Write(w.try)
 	w.p = nil
 	if err == nil {

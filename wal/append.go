@@ -40,15 +40,19 @@ func (l *Log) store(entries []*raft.Log) error {
 	}
 	for i, e := range entries {
 		if n := len(e.Data) + len(e.Extensions); n > MaxEntryDataBytes {
-			return fmt.Errorf("store entry %d (%d bytes): %w; the limit is %d bytes", e.Index, n, ErrTooLarge, MaxEntryDataBytes)
+			return fmt.Errorf("store entry %d (%d bytes): %w; the limit is %d bytes",
+				e.Index, n, ErrTooLarge, MaxEntryDataBytes)
 		}
 		if want := entries[0].Index + uint64(i); e.Index != want || e.Index == 0 {
 			return fmt.Errorf("store entry %d: previous index is %d: %w", e.Index, want-1, ErrGap)
 		}
 	}
 	l.mu.RLock()
-	tail, empty := l.segs[len(l.segs)-1], l.empty()
-	next, tailFirst, size := tail.next(), tail.first, tail.size
+	tail := l.segs[len(l.segs)-1]
+	empty := l.empty()
+	next := tail.next()
+	tailFirst := tail.first
+	size := tail.size
 	l.mu.RUnlock()
 	first := entries[0].Index
 	if first < next || first > next && !empty {
@@ -84,7 +88,8 @@ func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, 
 	writtenBytes := 0
 	for _, e := range entries {
 		n := frameHeaderBytes + len(e.Data) + len(e.Extensions)
-		l.scratch = appendFrame(l.scratch[:0], l.key, first, size+int64(prefixLen(n)), e, l.storeCall, l.durable, commitLag(e.Index, l.commit.Load()))
+		l.scratch = appendFrame(l.scratch[:0], l.key, first, size+int64(prefixLen(n)), e, l.storeCall, l.durable,
+			commitLag(e.Index, l.commit.Load()))
 		l.tidwallBatch.Write(e.Index, l.scratch)
 		part.offs = append(part.offs, uint32(size))
 		size += int64(prefixLen(n) + n)
@@ -98,7 +103,8 @@ func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, 
 		l.durable = watermark{index: e.Index, segment: first, offset: size}
 		part.size = size
 		written = append(written, part)
-		first, size = e.Index+1, 0
+		first = e.Index + 1
+		size = 0
 		part = segment{first: first}
 	}
 	if len(part.offs) > 0 {
@@ -117,7 +123,8 @@ func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, 
 	}
 	part.size = size
 	if writtenBytes > scratchBytes {
-		l.scratch, l.tidwallBatch = nil, new(tidwall.Batch)
+		l.scratch = nil
+		l.tidwallBatch = new(tidwall.Batch)
 	}
 	return append(written, part), l.watermarkFile.put(l.durable, l.storeCall)
 }

@@ -56,7 +56,9 @@ func (c *cache) clear() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	clear(c.entries)
-	c.order, c.head, c.bytes = nil, 0, 0
+	c.order = nil
+	c.head = 0
+	c.bytes = 0
 }
 
 // normalized returns an entry exactly as it would be read from disk, so that the cache is transparent: a UTC time

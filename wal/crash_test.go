@@ -39,7 +39,13 @@ type powerDisk struct {
 const sector = 512
 
 func newPowerDisk(t testing.TB, root string, ops int) *powerDisk {
-	d := &powerDisk{root: root, left: ops, files: map[uint64]*os.File{}, contents: map[uint64][]byte{}, dirs: map[uint64]map[string]uint64{}}
+	d := &powerDisk{
+		root:     root,
+		left:     ops,
+		files:    map[uint64]*os.File{},
+		contents: map[uint64][]byte{},
+		dirs:     map[uint64]map[string]uint64{},
+	}
 	d.look(root)
 	for ino, f := range d.files { // what exists at the start is durable
 		if fi, _ := f.Stat(); fi.IsDir() {
@@ -108,7 +114,8 @@ func content(f *os.File) []byte {
 // op replaces durable.Do.
 func (d *powerDisk) op(op, path string) error {
 	d.look(d.root)
-	if d.left--; d.left < 0 {
+	d.left--
+	if d.left < 0 {
 		d.off = true
 	}
 	if d.off {
@@ -140,14 +147,16 @@ func (d *powerDisk) build(t *rapid.T, ino uint64, path, to string) {
 		return
 	}
 	require.NoError(t, os.MkdirAll(to, 0o700))
-	old, now := d.dirs[ino], map[string]uint64{}
+	old := d.dirs[ino]
+	now := map[string]uint64{}
 	if path != "" {
 		now = d.names(path)
 	}
 	all := maps.Clone(now)
 	maps.Copy(all, old)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
-		child, sub := now[name], filepath.Join(path, name)
+		child := now[name]
+		sub := filepath.Join(path, name)
 		if old[name] != child && rapid.Bool().Draw(t, "old entry "+name) {
 			child, sub = old[name], ""
 		}
@@ -160,7 +169,8 @@ func (d *powerDisk) build(t *rapid.T, ino uint64, path, to string) {
 // partlySynced returns the content of a file after a power failure, in which any part of what was not synced
 // has survived.
 func (d *powerDisk) partlySynced(t *rapid.T, ino uint64) []byte {
-	old, now := d.contents[ino], content(d.files[ino])
+	old := d.contents[ino]
+	now := content(d.files[ino])
 	n := rapid.SampledFrom([]int{len(old), len(now), (len(old) + len(now)) / 2}).Draw(t, "length")
 	b := make([]byte, n)
 	copy(b, old)
@@ -287,13 +297,18 @@ func (m *crashModel) open(dir string) bool {
 		}
 		require.Equal(m.t, normalized(entries(i, i, m.terms[i])[0]), e)
 	}
-	m.first, m.next, m.inflight, m.alt = first, next, nil, nil
+	m.first = first
+	m.next = next
+	m.inflight = nil
+	m.alt = nil
 	return true
 }
 
 // operate executes one operation and reports whether it was completed.
 func (m *crashModel) operate() bool {
-	l, first, next := m.l, m.first, m.next
+	l := m.l
+	first := m.first
+	next := m.next
 	switch what := rapid.IntRange(0, 9).Draw(m.t, "what"); {
 	case what <= 5:
 		from := next
@@ -307,7 +322,8 @@ func (m *crashModel) operate() bool {
 			m.alt[i] = term
 		}
 		m.inflight = func(f, n uint64) bool {
-			return f == first && n >= next && n <= to+1 && (from == next || n == next) || f == from && n >= from && n <= to+1
+			return f == first && n >= next && n <= to+1 && (from == next || n == next) ||
+				f == from && n >= from && n <= to+1
 		}
 		if !m.done(l.StoreLogs(entries(from, to, term))) {
 			return false
@@ -342,7 +358,8 @@ func (m *crashModel) operate() bool {
 		if !m.done(l.Reset(to)) {
 			return false
 		}
-		m.first, m.next = to, to
+		m.first = to
+		m.next = to
 	}
 	m.inflight = nil
 	return true

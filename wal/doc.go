@@ -26,8 +26,9 @@
 //
 // # Limitations
 //
-// This is not a general-purpose log: entries are Raft's, and their indices must be contiguous. Only one process may open
-// a directory, and the caller is responsible for locking it. [Inspect] and [Verify] are safe to use on a running member.
+// This is not a general-purpose log: entries are Raft's, and their indices must be contiguous. Only one process may
+// open a directory, and the caller is responsible for locking it. [Inspect] and [Verify] are safe to use on a running
+// member.
 //
 // # Compatibility
 //

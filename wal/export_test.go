@@ -18,7 +18,10 @@ func SetDisk(t testing.TB, disk func(op, path string, do func() error) error) {
 		a, err := oldOpen(dir, o)
 		return &diskAppender{appender: a, dir: dir, disk: disk}, err
 	}
-	t.Cleanup(func() { durable.Do, openAppender = oldOp, oldOpen })
+	t.Cleanup(func() {
+		durable.Do = oldOp
+		openAppender = oldOpen
+	})
 }
 
 type diskAppender struct {

@@ -141,7 +141,10 @@ func failOn(t *testing.T, op, name string) {
 func requireFailed(t *testing.T, l *Log) {
 	_, err1 := l.FirstIndex()
 	_, err2 := l.LastIndex()
-	for _, err := range []error{err1, err2, l.GetLog(1, new(raft.Log)), l.StoreLogs(entries(31, 31, 1)), l.StoreLogs(nil), l.DeleteRange(1, 2), l.Reset(1)} {
+	for _, err := range []error{
+		err1, err2, l.GetLog(1, new(raft.Log)), l.StoreLogs(entries(31, 31, 1)), l.StoreLogs(nil), l.DeleteRange(1, 2),
+		l.Reset(1),
+	} {
 		require.ErrorIs(t, err, ErrFailed)
 	}
 }
@@ -198,7 +201,8 @@ func TestNewSegmentsAreSynced(t *testing.T) {
 func TestReadsDoNotWaitForSync(t *testing.T) {
 	l, a := openFaulty(t, t.TempDir(), bigSegments)
 	store(t, l, entries(1, 100, 1)...)
-	a.block, a.syncing = make(chan struct{}), make(chan struct{})
+	a.block = make(chan struct{})
+	a.syncing = make(chan struct{})
 	done := make(chan error)
 	go func() { done <- l.StoreLogs(entries(101, 102, 1)) }()
 	<-a.syncing

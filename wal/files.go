@@ -36,7 +36,10 @@ func readBounded(path string, limit int64) ([]byte, error) {
 		return nil, err
 	}
 	if fi.Size() > limit {
-		return nil, &CorruptionError{File: path, Cause: fmt.Sprintf("file size %d exceeds the limit of %d bytes", fi.Size(), limit)}
+		return nil, &CorruptionError{
+			File:  path,
+			Cause: fmt.Sprintf("file size %d exceeds the limit of %d bytes", fi.Size(), limit),
+		}
 	}
 	return os.ReadFile(path)
 }

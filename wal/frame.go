@@ -82,7 +82,16 @@ func (h frameHeader) entry(frame []byte) raft.Log {
 }
 
 // appendFrame appends the frame of e to dst. pos is the offset that the frame will have in its segment.
-func appendFrame(dst []byte, k frameKey, segment uint64, pos int64, e *raft.Log, storeCall uint64, durable watermark, commitLag uint32) []byte {
+func appendFrame(
+	dst []byte,
+	k frameKey,
+	segment uint64,
+	pos int64,
+	e *raft.Log,
+	storeCall uint64,
+	durable watermark,
+	commitLag uint32,
+) []byte {
 	start := len(dst)
 	le := binary.LittleEndian
 	dst = append(dst, frameMagic...)
@@ -157,7 +166,8 @@ func decodeFrame(frame []byte, k frameKey, segment uint64, pos int64, index uint
 		return frameHeader{}, fmt.Sprintf("record is %d bytes long, but its header specifies %d", len(frame), h.frameLen())
 	case h.index != index:
 		return frameHeader{}, fmt.Sprintf("record has index %d, expected %d", h.index, index)
-	case k.bodySum(frame[frameHeaderBytes:frameHeaderBytes+int(h.dataLen)], frame[frameHeaderBytes+int(h.dataLen):]) != h.bodySum:
+	case k.bodySum(frame[frameHeaderBytes:frameHeaderBytes+int(h.dataLen)],
+		frame[frameHeaderBytes+int(h.dataLen):]) != h.bodySum:
 		return frameHeader{}, "record data checksum mismatch"
 	}
 	return h, ""

@@ -14,8 +14,16 @@ import (
 // No decoder panics, whatever bytes it gets. What it accepts is what its encoder would return.
 
 func FuzzFrame(f *testing.F) {
-	e := &raft.Log{Index: 9, Term: 3, Type: raft.LogCommand, Data: []byte("data"), Extensions: []byte("ext"), AppendedAt: time.Unix(5, 6)}
-	f.Add(appendFrame(nil, 77, 5, 200, e, 4, watermark{index: 8, segment: 5, offset: 190}, 3), uint32(77), uint64(5), int64(200), uint64(9))
+	e := &raft.Log{
+		Index:      9,
+		Term:       3,
+		Type:       raft.LogCommand,
+		Data:       []byte("data"),
+		Extensions: []byte("ext"),
+		AppendedAt: time.Unix(5, 6),
+	}
+	f.Add(appendFrame(nil, 77, 5, 200, e, 4, watermark{index: 8, segment: 5, offset: 190}, 3), uint32(77), uint64(5),
+		int64(200), uint64(9))
 	f.Add([]byte(frameMagic), uint32(0), uint64(0), int64(0), uint64(0))
 	f.Fuzz(func(t *testing.T, b []byte, key uint32, segment uint64, pos int64, index uint64) {
 		n, width, cause := decodePrefix(b)
@@ -71,7 +79,10 @@ func FuzzStableRecord(f *testing.F) {
 }
 
 func FuzzSnapshotMeta(f *testing.F) {
-	m := snapMeta{SnapshotMeta: raft.SnapshotMeta{Version: 1, ID: "1-2-3", Index: 2, Term: 1, Configuration: someServers, Size: 9}, StateCRC64: 1 << 63}
+	m := snapMeta{
+		SnapshotMeta: raft.SnapshotMeta{Version: 1, ID: "1-2-3", Index: 2, Term: 1, Configuration: someServers, Size: 9},
+		StateCRC64:   1 << 63,
+	}
 	b, err := m.encode()
 	require.NoError(f, err)
 	f.Add(b)
@@ -123,7 +134,11 @@ func FuzzDirectory(f *testing.F) {
 	f.Add(read(logHeaderFile), read(watermarkFileName), read(segmentName(1)), uint64(1))
 	f.Fuzz(func(t *testing.T, header, hint, segment []byte, first uint64) {
 		dir := t.TempDir()
-		for name, b := range map[string][]byte{logHeaderFile: header, watermarkFileName: hint, segmentName(first): segment} {
+		for name, b := range map[string][]byte{
+			logHeaderFile:      header,
+			watermarkFileName:  hint,
+			segmentName(first): segment,
+		} {
 			require.NoError(t, os.WriteFile(filepath.Join(dir, name), b, 0o600))
 		}
 		if l, err := Open(dir, Options{}); err == nil {

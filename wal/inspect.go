@@ -57,7 +57,10 @@ func verify(root string) (r Report, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil // the first start was interrupted
 		if r.LastIndex > 0 {
-			err = &CorruptionError{File: path, Cause: fmt.Sprintf("term and vote are missing, but the log has entries up to %d", r.LastIndex)}
+			err = &CorruptionError{
+				File:  path,
+				Cause: fmt.Sprintf("term and vote are missing, but the log has entries up to %d", r.LastIndex),
+			}
 		}
 	}
 	if err != nil {
@@ -101,9 +104,11 @@ func (r *Report) addLog(scan *logScan) {
 		r.Bytes += s.size
 	}
 	if n := len(scan.segs); n > 0 && scan.segs[n-1].next() > scan.segs[0].first {
-		r.FirstIndex, r.LastIndex = scan.segs[0].first, scan.segs[n-1].next()-1
+		r.FirstIndex = scan.segs[0].first
+		r.LastIndex = scan.segs[n-1].next() - 1
 	}
-	r.InterruptedWrite, r.Reset = scan.tailCause, scan.header.resetTo
+	r.InterruptedWrite = scan.tailCause
+	r.Reset = scan.header.resetTo
 }
 
 // Inspect prints the contents and problems of each file under dir, which is a data directory or its raft subdirectory,
@@ -148,7 +153,8 @@ func (p *printer) log(root string) error {
 		return err
 	}
 	if scan.header.resetTo != 0 {
-		p.printf("  reset in progress: the log will restart at entry %d, and existing entries will be discarded\n", scan.header.resetTo)
+		p.printf("  reset in progress: the log will restart at entry %d, and existing entries will be discarded\n",
+			scan.header.resetTo)
 		return err
 	}
 	for i, s := range scan.segs {
@@ -172,7 +178,8 @@ func (p *printer) log(root string) error {
 	if scan.watermarkCause != "" {
 		p.printf("  hint: unusable: %s\n", scan.watermarkCause)
 	} else {
-		p.printf("  hint: synced up to entry %d, offset %d of %s\n", scan.watermark.index, scan.watermark.offset, segmentName(scan.watermark.segment))
+		p.printf("  hint: synced up to entry %d, offset %d of %s\n",
+			scan.watermark.index, scan.watermark.offset, segmentName(scan.watermark.segment))
 	}
 	return err
 }
@@ -214,7 +221,8 @@ func (p *printer) snapshots(root string) error {
 			}
 			continue
 		}
-		p.printf("  %s: index %d, term %d, %d bytes, %d servers\n", f.id, f.meta.Index, f.meta.Term, f.meta.Size, len(f.meta.Configuration.Servers))
+		p.printf("  %s: index %d, term %d, %d bytes, %d servers\n",
+			f.id, f.meta.Index, f.meta.Term, f.meta.Size, len(f.meta.Configuration.Servers))
 	}
 	return errors.Join(err, first)
 }

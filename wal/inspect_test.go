@@ -26,11 +26,15 @@ func TestVerifyReportsWhatThereIs(t *testing.T) {
 	for _, dir := range []string{d.root, filepath.Join(d.root, "raft")} {
 		r, err := Verify(dir)
 		require.NoError(t, err)
-		require.Equal(t, Report{FirstIndex: 11, LastIndex: 60, Segments: len(d.l.segs), Bytes: int64(d.l.BytesSince(0)), Term: 7,
-			Snapshots: []string{"7-30-2", "6-10-1"}}, r)
+		require.Equal(t,
+			Report{FirstIndex: 11, LastIndex: 60, Segments: len(d.l.segs), Bytes: int64(d.l.BytesSince(0)), Term: 7,
+				Snapshots: []string{"7-30-2", "6-10-1"}}, r)
 		var out bytes.Buffer
 		require.NoError(t, Inspect(&out, dir))
-		for _, want := range []string{segmentName(11), "11 to ", " to 60, last term 7", "synced up to entry 60", "CurrentTerm: 7", "LastVoteCand: \"me\"", "7-30-2: index 30, term 7"} {
+		for _, want := range []string{
+			segmentName(11), "11 to ", " to 60, last term 7", "synced up to entry 60", "CurrentTerm: 7",
+			"LastVoteCand: \"me\"", "7-30-2: index 30, term 7",
+		} {
 			require.Contains(t, out.String(), want)
 		}
 	}
@@ -50,7 +54,11 @@ func TestVerifyNamesTheFault(t *testing.T) {
 		"torn tail": {func(d *dataDir, id string) {
 			edit(t, lastOf(segmentFiles(t, d.l.dir)), appendTo(append(make([]byte, 99), 1)))
 		}, "", nil},
-		"rotten log": {func(d *dataDir, id string) { edit(t, segmentFiles(t, d.l.dir)[1], flip(int(d.l.segs[1].offs[2]))) }, "segment", func(d *dataDir) int64 { return int64(d.l.segs[1].offs[2]) }},
+		"rotten log": {
+			func(d *dataDir, id string) { edit(t, segmentFiles(t, d.l.dir)[1], flip(int(d.l.segs[1].offs[2]))) },
+			"segment",
+			func(d *dataDir) int64 { return int64(d.l.segs[1].offs[2]) },
+		},
 		"reset under way": {func(d *dataDir, id string) {
 			h, err := readLogHeader(d.l.dir)
 			require.NoError(t, err)
@@ -64,12 +72,17 @@ func TestVerifyNamesTheFault(t *testing.T) {
 				edit(t, filepath.Join(d.root, "raft", "stable", name), flip(30))
 			}
 		}, stableFiles[0], nil},
-		"header rotten": {func(d *dataDir, id string) { edit(t, filepath.Join(d.l.dir, logHeaderFile), flip(30)) }, logHeaderFile, nil},
+		"header rotten": {
+			func(d *dataDir, id string) { edit(t, filepath.Join(d.l.dir, logHeaderFile), flip(30)) },
+			logHeaderFile,
+			nil,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d, id := newMember(t)
 			c.plant(d, id)
-			file, offset := c.file, int64(0)
+			file := c.file
+			offset := int64(0)
 			if file == "segment" {
 				file = segmentFiles(t, d.l.dir)[1]
 			}

@@ -72,8 +72,8 @@ var openAppender = func(dir string, o *tidwall.Options) (appender, error) { retu
 
 // Log is a raft.LogStore on disk. It is safe for concurrent use, and reads never wait for a sync.
 //
-// After a write fails, its outcome is unknown, and all later calls return ErrFailed. Writes have no timeout: they return
-// when the disk does.
+// After a write fails, its outcome is unknown, and all later calls return ErrFailed. Writes have no timeout: they
+// return when the disk does.
 type Log struct {
 	dir          string
 	opts         Options
@@ -124,7 +124,10 @@ func Open(dir string, o Options) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
-	l.hdr, l.key, l.segs, l.storeCall = scan.header, scan.key, scan.segs, scan.storeCall
+	l.hdr = scan.header
+	l.key = scan.key
+	l.segs = scan.segs
+	l.storeCall = scan.storeCall
 	l.commit.Store(scan.commit)
 	l.hadWatermark = scan.watermarkCause == "" || l.segs[0].first == l.segs[len(l.segs)-1].next()
 	if err := l.openFiles(); err != nil {
@@ -189,7 +192,10 @@ func checkMissingHeader(dir string) error {
 	}
 	_, err = os.Stat(filepath.Join(dir, watermarkFileName))
 	if len(firsts) > 0 || err == nil {
-		return &CorruptionError{File: filepath.Join(dir, logHeaderFile), Cause: "the file is missing, but other log files exist"}
+		return &CorruptionError{
+			File:  filepath.Join(dir, logHeaderFile),
+			Cause: "the file is missing, but other log files exist",
+		}
 	}
 	return nil
 }
@@ -220,7 +226,8 @@ func (l *Log) openFiles() error {
 		return fmt.Errorf("open segments: %w", err)
 	}
 	if last, err := t.LastIndex(); err != nil || last != tail.next()-1 {
-		return errors.Join(fmt.Errorf("open segments: last index %d does not match the last verified index %d: %v", last, tail.next()-1, err), t.Close())
+		return errors.Join(fmt.Errorf("open segments: last index %d does not match the last verified index %d: %v",
+			last, tail.next()-1, err), t.Close())
 	}
 	r, err := openTailFile(l.dir, tail.first, tail.size)
 	if err != nil {
@@ -230,7 +237,9 @@ func (l *Log) openFiles() error {
 	if err != nil {
 		return errors.Join(err, r.close(), t.Close())
 	}
-	l.appender, l.tailFile, l.watermarkFile = t, r, h
+	l.appender = t
+	l.tailFile = r
+	l.watermarkFile = h
 	l.durable = watermark{index: tail.next() - 1, segment: tail.first, offset: tail.size}
 	if err := l.watermarkFile.put(l.durable, l.storeCall); err != nil {
 		return errors.Join(err, l.closeFiles())

@@ -20,7 +20,14 @@ func TestEntryFieldsSurvive(t *testing.T) {
 		{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: []byte("conf"), AppendedAt: time.Unix(1, 2)},
 		{Index: 2, Term: 1, Type: raft.LogNoop},
 		{Index: 3, Term: 9, Type: raft.LogCommand, Data: []byte{}, Extensions: []byte("ext")},
-		{Index: 4, Term: 1 << 63, Type: raft.LogBarrier, Data: []byte{0}, Extensions: []byte{0}, AppendedAt: time.Now().Add(1e6 * time.Hour)},
+		{
+			Index:      4,
+			Term:       1 << 63,
+			Type:       raft.LogBarrier,
+			Data:       []byte{0},
+			Extensions: []byte{0},
+			AppendedAt: time.Now().Add(1e6 * time.Hour),
+		},
 		{Index: 5, Term: 1 << 63, Type: 255, Data: bytes.Repeat([]byte("x"), 5000), AppendedAt: time.Unix(-5, 999999999)},
 	}
 	dir := t.TempDir()
@@ -161,7 +168,8 @@ func TestDirectoriesAreDurable(t *testing.T) {
 	dir := filepath.Join(root, "raft", "log")
 	ops := record(t)
 	open(t, dir)
-	requireOrder(t, *ops, "mkdir root", "syncdir "+filepath.Base(filepath.Dir(root)), "mkdir raft", "syncdir root", "mkdir log", "syncdir raft", "create header.tmp")
+	requireOrder(t, *ops, "mkdir root", "syncdir "+filepath.Base(filepath.Dir(root)), "mkdir raft", "syncdir root",
+		"mkdir log", "syncdir raft", "create header.tmp")
 	*ops = nil
 	openStable(t, filepath.Join(root, "raft", "log"))
 	requireOrder(t, *ops, "syncdir raft", "create stable.0.tmp")
@@ -175,7 +183,10 @@ func TestOptionsOutOfRange(t *testing.T) {
 func TestClosedLog(t *testing.T) {
 	l := open(t, t.TempDir())
 	require.NoError(t, l.Close())
-	for _, err := range []error{l.StoreLogs(nil), l.StoreLogs(entries(1, 1, 1)), l.DeleteRange(1, 1), l.Reset(1), l.GetLog(1, new(raft.Log)), l.Close()} {
+	for _, err := range []error{
+		l.StoreLogs(nil), l.StoreLogs(entries(1, 1, 1)), l.DeleteRange(1, 1), l.Reset(1), l.GetLog(1, new(raft.Log)),
+		l.Close(),
+	} {
 		require.ErrorIs(t, err, ErrClosed)
 	}
 }

@@ -48,18 +48,24 @@ func (m *machine) url() string { return "http://" + m.name + ":2379" }
 func (m *machine) start() error {
 	m.life++
 	failed := make(chan struct{})
-	network := slowNetwork{m.w.memory.Host(m.name), &m.w.delay}
+	network := slowNetwork{Network: m.w.memory.Host(m.name), delay: &m.w.delay}
 	listener, err := network.Listen(m.name + ":2379")
 	if err != nil {
 		return err
 	}
 	member := node.New(node.Config{Config: cluster.Config{
-		Name: m.name, DataDir: m.dir, Network: network, ListenPeer: []string{m.name + ":2380"}, PeerURLs: []string{"http://" + m.name + ":2380"},
-		ClientURLs: []string{m.url()}, Initial: m.w.initial, Token: "t",
+		Name:       m.name,
+		DataDir:    m.dir,
+		Network:    network,
+		ListenPeer: []string{m.name + ":2380"},
+		PeerURLs:   []string{"http://" + m.name + ":2380"},
+		ClientURLs: []string{m.url()},
+		Initial:    m.w.initial,
+		Token:      "t",
 		Replica: replica.Config{
 			ElectionTimeout: 200 * time.Millisecond, Tick: 100 * time.Millisecond, SnapshotEntries: 200,
 			SnapshotCheck: 100 * time.Millisecond, TrailingBytes: 4 << 10, SegmentBytes: 16 << 10,
-			Observer: historyObserver{m.w, m.name, m.life},
+			Observer: historyObserver{w: m.w, name: m.name, life: m.life},
 		},
 		// In production Fatal ends the process. In this test at least Raft's main goroutine must
 		// end, because it is the only one that appends to the log. It panics when its log fails.
@@ -75,7 +81,9 @@ func (m *machine) start() error {
 	if err != nil {
 		return errors.Join(err, listener.Close())
 	}
-	m.member, m.failed, m.served = member, failed, make(chan error, 1)
+	m.member = member
+	m.failed = failed
+	m.served = make(chan error, 1)
 	m.server = httpd.New(member, httpd.Config{})
 	daemon.Mount(m.server, member, ops.Config{}, etcdv3.Config{})
 	go func(s *httpd.Server, served chan error) { served <- s.Serve(listener) }(m.server, m.served)
@@ -104,8 +112,15 @@ type historyObserver struct {
 // Applied implements replica.Observer.
 func (o historyObserver) Applied(a replica.AppliedState) {
 	c := jepsen.Commit{
-		Member: o.name, Life: o.life, LogIndex: uint64(a.Index), Term: a.Term, Hash: a.Hash, StoreIndex: uint64(a.StoreIndex),
-		Now: int64(a.Now), Session: a.Session.Term, Restored: a.Restored,
+		Member:     o.name,
+		Life:       o.life,
+		LogIndex:   uint64(a.Index),
+		Term:       a.Term,
+		Hash:       a.Hash,
+		StoreIndex: uint64(a.StoreIndex),
+		Now:        int64(a.Now),
+		Session:    a.Session.Term,
+		Restored:   a.Restored,
 	}
 	for _, e := range a.Events {
 		c.Events = append(c.Events, jepsen.EventOf(e))
@@ -120,7 +135,13 @@ func (o historyObserver) Applied(a replica.AppliedState) {
 func (o historyObserver) Role(state string, term uint64) {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
-	o.w.run.Roles = append(o.w.run.Roles, jepsen.Role{Member: o.name, Life: o.life, At: o.w.now(), State: state, Term: term})
+	o.w.run.Roles = append(o.w.run.Roles, jepsen.Role{
+		Member: o.name,
+		Life:   o.life,
+		At:     o.w.now(),
+		State:  state,
+		Term:   term,
+	})
 }
 
 // Storing implements replica.Observer.
@@ -150,7 +171,7 @@ type slowNetwork struct {
 // Listen implements transport.Network.
 func (n slowNetwork) Listen(addr string) (net.Listener, error) {
 	l, err := n.Network.Listen(addr)
-	return slowListener{l, n.delay}, err
+	return slowListener{Listener: l, delay: n.delay}, err
 }
 
 // Dial implements transport.Network.
@@ -159,7 +180,7 @@ func (n slowNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slowConn{c, n.delay}, nil
+	return slowConn{Conn: c, delay: n.delay}, nil
 }
 
 type slowListener struct {
@@ -172,7 +193,7 @@ func (l slowListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slowConn{c, l.delay}, nil
+	return slowConn{Conn: c, delay: l.delay}, nil
 }
 
 type slowConn struct {

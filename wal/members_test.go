@@ -69,7 +69,9 @@ func TestHungLeaderIsReplaced(t *testing.T) {
 	defer w.end()
 	w.work(func() {
 		w.progress()
-		hung := w.machines[slices.IndexFunc(w.machines, func(m *machine) bool { return m.member.Member().Status().State == "leader" })].disk
+		hung := w.machines[slices.IndexFunc(w.machines, func(m *machine) bool {
+			return m.member.Member().Status().State == "leader"
+		})].disk
 		hung.slow.Store(int64(8 * time.Second))
 		for !hung.hanging.Load() {
 			time.Sleep(time.Millisecond)
@@ -148,7 +150,8 @@ func newWorld(t *testing.T, seed uint64) *world {
 	for _, m := range w.machines {
 		require.NoError(t, m.start())
 		w.env.Endpoints = append(w.env.Endpoints, m.url())
-		w.run.Addrs[m.url()], w.run.Addrs[m.name+":2380"] = m.name, m.name
+		w.run.Addrs[m.url()] = m.name
+		w.run.Addrs[m.name+":2380"] = m.name
 	}
 	return w
 }
@@ -190,7 +193,8 @@ func (w *world) work(faults func()) {
 		w.env.Process = len(workloads) * w.env.Clients
 		require.NoError(w.t, jepsen.ReadBack(w.t.Context(), workloads, w.env))
 	}
-	w.run.End, w.run.Whole = w.now(), true
+	w.run.End = w.now()
+	w.run.Whole = true
 }
 
 // check runs all checkers and adds their findings to wrong.
@@ -228,7 +232,8 @@ func (w *world) progress() {
 		}
 		return highest
 	}
-	from, deadline := index(), time.Now().Add(patience)
+	from := index()
+	deadline := time.Now().Add(patience)
 	for index() < from+writes {
 		if time.Now().After(deadline) {
 			w.fail("no %d writes were confirmed within %v", writes, patience)

@@ -160,7 +160,9 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 			break // cut off by the end of buf, or corrupt; a read of that entry will report it
 		}
 		entries = append(entries, h.entry(buf[width:width+n]))
-		buf, off, index = buf[width+n:], off+int64(width+n), index+1
+		buf = buf[width+n:]
+		off = off + int64(width+n)
+		index = index + 1
 	}
 	return entries, nil
 }

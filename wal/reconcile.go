@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Reconcile makes the log consistent with the snapshots. Call it before every raft.NewRaft, including when a Raft instance
-// is replaced within a process. It reads the newest snapshot in full.
+// Reconcile makes the log consistent with the snapshots. Call it before every raft.NewRaft, including when a Raft
+// instance is replaced within a process. It reads the newest snapshot in full.
 //
 // A power failure can occur between persisting a snapshot and updating the log, and Raft detects the inconsistency too
 // late or not at all. There are three cases:
@@ -85,7 +85,9 @@ func planReconcile(snapDir string, l logReader) (p reconcileSteps, err error) {
 			return p, err
 		}
 		if !inLog || p.resetTo != 0 {
-			return p, p.entriesLost(fmt.Sprintf("snapshot %s is damaged, and neither an older snapshot nor the log contains its entries", d.id))
+			return p, p.entriesLost(fmt.Sprintf(
+				"snapshot %s is damaged, and neither an older snapshot nor the log contains its entries",
+				d.id))
 		}
 	}
 	return p, nil
@@ -101,7 +103,9 @@ func (p *reconcileSteps) checkStart(l logReader) error {
 	if base+1 >= first {
 		return nil
 	}
-	return p.entriesLost(fmt.Sprintf("the log starts at entry %d, but no intact snapshot covers entry %d (the newest ends at %d)", first, first-1, base))
+	return p.entriesLost(fmt.Sprintf(
+		"the log starts at entry %d, but no intact snapshot covers entry %d (the newest ends at %d)",
+		first, first-1, base))
 }
 
 func (p *reconcileSteps) decideReset(l logReader) error {
@@ -112,7 +116,8 @@ func (p *reconcileSteps) decideReset(l logReader) error {
 	first, next := l.bounds()
 	if id.index >= next {
 		p.resetTo = id.index + 1
-		p.why = fmt.Sprintf("snapshot %s is ahead of the last log entry %d; resetting the log to start at entry %d", id, next-1, p.resetTo)
+		p.why = fmt.Sprintf("snapshot %s is ahead of the last log entry %d; resetting the log to start at entry %d",
+			id, next-1, p.resetTo)
 		return nil
 	}
 	if id.index < first {
@@ -121,7 +126,8 @@ func (p *reconcileSteps) decideReset(l logReader) error {
 	same, err := sameTerm(l, id)
 	if err == nil && !same {
 		p.resetTo = id.index + 1
-		p.why = fmt.Sprintf("the term of snapshot %s does not match the log; resetting the log to start at entry %d", id, p.resetTo)
+		p.why = fmt.Sprintf("the term of snapshot %s does not match the log; resetting the log to start at entry %d",
+			id, p.resetTo)
 	}
 	return err
 }
@@ -141,5 +147,6 @@ func (p *reconcileSteps) entriesLost(why string) error {
 	for _, d := range p.damaged {
 		fmt.Fprintf(&b, "; snapshot %s: %v", d.id, d.fault)
 	}
-	return fmt.Errorf("%w: %s; starting this member could lose committed entries or votes; %s%s", ErrEntriesLost, why, corruptionRemedy, b.String())
+	return fmt.Errorf("%w: %s; starting this member could lose committed entries or votes; %s%s",
+		ErrEntriesLost, why, corruptionRemedy, b.String())
 }

@@ -195,13 +195,19 @@ func TestRaftRunsOnIt(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, Reconcile(l, sn))
 		conf := raft.DefaultConfig()
-		conf.LocalID, conf.LogLevel, conf.TrailingLogs = "1", "ERROR", 10
-		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 50*time.Millisecond, 50*time.Millisecond, 50*time.Millisecond
+		conf.LocalID = "1"
+		conf.LogLevel = "ERROR"
+		conf.TrailingLogs = 10
+		conf.HeartbeatTimeout = 50 * time.Millisecond
+		conf.ElectionTimeout = 50 * time.Millisecond
+		conf.LeaderLeaseTimeout = 50 * time.Millisecond
 		addr, tr := raft.NewInmemTransport("1")
 		has, err := raft.HasExistingState(l, st, sn)
 		require.NoError(t, err)
 		if !has {
-			require.NoError(t, raft.BootstrapCluster(conf, l, st, sn, tr, raft.Configuration{Servers: []raft.Server{{ID: "1", Address: addr}}}))
+			require.NoError(t, raft.BootstrapCluster(conf, l, st, sn, tr, raft.Configuration{
+				Servers: []raft.Server{{ID: "1", Address: addr}},
+			}))
 		}
 		r, err := raft.NewRaft(conf, fsm, l, st, sn, tr)
 		require.NoError(t, err)

@@ -53,7 +53,8 @@ func scanLog(dir string) (*logScan, error) {
 	}
 	if h.resetTo != 0 {
 		// During a reset, all other files are obsolete.
-		scan.watermark, scan.watermarkCause = watermark{}, "a reset is in progress"
+		scan.watermark = watermark{}
+		scan.watermarkCause = "a reset is in progress"
 		scan.segs = []*segment{{first: h.resetTo}}
 		return scan, nil
 	}
@@ -80,7 +81,8 @@ func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 	if n := len(scan.segs); n > 0 && scan.segs[n-1].next() != first {
 		prev := scan.segs[n-1]
 		return &CorruptionError{File: segmentPath(dir, prev.first), Offset: prev.size,
-			Cause: fmt.Sprintf("the file ends at entry %d, but the next file, %s, starts at entry %d", prev.next()-1, segmentName(first), first)}
+			Cause: fmt.Sprintf("the file ends at entry %d, but the next file, %s, starts at entry %d",
+				prev.next()-1, segmentName(first), first)}
 	}
 	s, err := scanSegment(dir, scan.key, first)
 	if err != nil {
@@ -132,7 +134,8 @@ func (s *segmentScan) checkTail(dir string, k frameKey) error {
 // corruption if a watermark, from the watermark file or a later record, covers them. A valid later record alone proves
 // nothing, because the sectors of an unsynced write can reach the disk in any order.
 func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
-	path, o := segmentPath(dir, s.first), s.size
+	path := segmentPath(dir, s.first)
+	o := s.size
 	scan.fileSize = s.fileSize
 	if s.zeroTail {
 		scan.zeroBytes = s.fileSize - o
@@ -140,7 +143,10 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 		scan.tailCause = s.stopCause
 	}
 	if scan.watermark.segment > s.first {
-		return &CorruptionError{File: segmentPath(dir, scan.watermark.segment), Cause: fmt.Sprintf("the file is missing; entries up to %d had been synced", scan.watermark.index)}
+		return &CorruptionError{
+			File:  segmentPath(dir, scan.watermark.segment),
+			Cause: fmt.Sprintf("the file is missing; entries up to %d had been synced", scan.watermark.index),
+		}
 	}
 	if scan.watermark.covers(s.first, o) {
 		what := s.stopCause
@@ -150,10 +156,20 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 		case s.zeroTail:
 			what = "the rest of the file is zeros"
 		}
-		return &CorruptionError{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the log was already synced through entry %d (offset %d)", what, scan.watermark.index, scan.watermark.offset)}
+		return &CorruptionError{
+			File:   path,
+			Offset: o,
+			Cause: fmt.Sprintf("%s, but the log was already synced through entry %d (offset %d)",
+				what, scan.watermark.index, scan.watermark.offset),
+		}
 	}
 	if s.proof > 0 {
-		return &CorruptionError{File: path, Offset: o, Cause: fmt.Sprintf("%s, but the record at offset %d indicates that the data was already synced", s.stopCause, s.proof)}
+		return &CorruptionError{
+			File:   path,
+			Offset: o,
+			Cause: fmt.Sprintf("%s, but the record at offset %d indicates that the data was already synced",
+				s.stopCause, s.proof),
+		}
 	}
 	scan.durable = watermark{segment: s.first}
 	for _, w := range []watermark{scan.watermark, s.last.durable} {
@@ -193,8 +209,8 @@ func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 	return durable.SyncDir(dir)
 }
 
-// rewrite overwrites a part of a file with the same bytes. After a failed sync, the kernel may mark pages clean although
-// they never reached the disk, so another sync alone would not write them.
+// rewrite overwrites a part of a file with the same bytes. After a failed sync, the kernel may mark pages clean
+// although they never reached the disk, so another sync alone would not write them.
 func rewrite(f *os.File, from, to int64) error {
 	buf := make([]byte, min(to-from, 1<<20))
 	for from < to {

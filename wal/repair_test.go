@@ -140,7 +140,8 @@ func TestBitRotIsRefused(t *testing.T) {
 	for i := uint64(1); i < 30; i += 3 {
 		store(t, l, entries(i, i+2, 1)...)
 	}
-	files, segs := segmentFiles(t, dir), l.segs
+	files := segmentFiles(t, dir)
+	segs := l.segs
 	require.Greater(t, len(files), 3)
 	require.NoError(t, l.Close())
 	lastWrite := l.segs[len(segs)-1].offs[len(lastOf(segs).offs)-3]
@@ -221,7 +222,11 @@ func TestFilesThatDoNotFit(t *testing.T) {
 		file   string
 		offset int64
 	}{
-		"a middle segment is missing": {func(d string) { os.Remove(filepath.Join(d, filepath.Base(files[1]))) }, files[0], segs[0].size},
+		"a middle segment is missing": {
+			func(d string) { os.Remove(filepath.Join(d, filepath.Base(files[1]))) },
+			files[0],
+			segs[0].size,
+		},
 		"the last segment is missing": {func(d string) { os.Remove(filepath.Join(d, filepath.Base(last))) }, last, 0},
 		"all segments are missing": {func(d string) {
 			for _, f := range files {
@@ -237,11 +242,27 @@ func TestFilesThatDoNotFit(t *testing.T) {
 		"the last segment lost its end": {func(d string) {
 			os.Truncate(filepath.Join(d, filepath.Base(last)), int64(lastOf(segs).offs[1]))
 		}, last, int64(lastOf(segs).offs[1])},
-		"the header is missing":      {func(d string) { os.Remove(filepath.Join(d, logHeaderFile)) }, logHeaderFile, 0},
-		"the header is damaged":      {func(d string) { edit(t, filepath.Join(d, logHeaderFile), flip(9)) }, logHeaderFile, 0},
-		"the header is too long":     {func(d string) { edit(t, filepath.Join(d, logHeaderFile), appendTo([]byte{0})) }, logHeaderFile, 0},
-		"a half-done truncation":     {func(d string) { os.WriteFile(filepath.Join(d, segmentName(5)+".START"), nil, 0o600) }, segmentName(5) + ".START", 0},
-		"a directory like a segment": {func(d string) { os.Mkdir(filepath.Join(d, segmentName(500)), 0o700) }, segmentName(500), 0},
+		"the header is missing": {func(d string) { os.Remove(filepath.Join(d, logHeaderFile)) }, logHeaderFile, 0},
+		"the header is damaged": {
+			func(d string) { edit(t, filepath.Join(d, logHeaderFile), flip(9)) },
+			logHeaderFile,
+			0,
+		},
+		"the header is too long": {
+			func(d string) { edit(t, filepath.Join(d, logHeaderFile), appendTo([]byte{0})) },
+			logHeaderFile,
+			0,
+		},
+		"a half-done truncation": {
+			func(d string) { os.WriteFile(filepath.Join(d, segmentName(5)+".START"), nil, 0o600) },
+			segmentName(5) + ".START",
+			0,
+		},
+		"a directory like a segment": {
+			func(d string) { os.Mkdir(filepath.Join(d, segmentName(500)), 0o700) },
+			segmentName(500),
+			0,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := copyDir(t, base)

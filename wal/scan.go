@@ -51,7 +51,8 @@ func listSegments(dir string) ([]uint64, error) {
 			continue
 		}
 		first, err := strconv.ParseUint(name[:segmentNameLen], 10, 64)
-		if suffix := name[segmentNameLen:]; len(firsts) > 0 && firsts[len(firsts)-1] == first && !strings.HasSuffix(suffix, ".START") && !strings.HasSuffix(suffix, ".END") {
+		if suffix := name[segmentNameLen:]; len(firsts) > 0 && firsts[len(firsts)-1] == first &&
+			!strings.HasSuffix(suffix, ".START") && !strings.HasSuffix(suffix, ".END") {
 			continue
 		}
 		if err != nil || first == 0 || len(name) > segmentNameLen || f.IsDir() {
@@ -91,7 +92,9 @@ func (s *segmentScan) scanRest(dir string, k frameKey) error {
 	if err != nil {
 		return fmt.Errorf("read segment: %w", err)
 	}
-	s.fileSize, s.stopCause, s.zeroTail = fi.Size(), "", false
+	s.fileSize = fi.Size()
+	s.stopCause = ""
+	s.zeroTail = false
 	r := bufio.NewReaderSize(io.NewSectionReader(f, s.size, s.fileSize-s.size), 128<<10)
 	var buf []byte
 	for s.stopCause == "" && s.size < s.fileSize {

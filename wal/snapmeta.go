@@ -40,7 +40,8 @@ func (m *snapMeta) encode() ([]byte, error) {
 		return nil, err
 	}
 	if len(body) > MaxSnapshotMetaBytes {
-		return nil, fmt.Errorf("snapshot metadata is %d bytes: %w; the limit is %d", len(body), ErrTooLarge, MaxSnapshotMetaBytes)
+		return nil, fmt.Errorf("snapshot metadata is %d bytes: %w; the limit is %d",
+			len(body), ErrTooLarge, MaxSnapshotMetaBytes)
 	}
 	b := append([]byte(snapMagic), 0, 0, 0, 0)
 	b = binary.LittleEndian.AppendUint32(b, uint32(len(body)))
@@ -130,7 +131,8 @@ func (k *metaCache) decode(id snapID, b []byte) (snapMeta, string) {
 	m, cause := decodeSnapMeta(b)
 	if cause == "" {
 		known := cachedMeta{text: b, meta: m}
-		known.meta.Configuration, known.meta.Peers = m.Configuration.Clone(), bytes.Clone(m.Peers)
+		known.meta.Configuration = m.Configuration.Clone()
+		known.meta.Peers = bytes.Clone(m.Peers)
 		k.of[id] = known
 	}
 	return m, cause
@@ -175,7 +177,11 @@ func (k *metaCache) read(dir string, id snapID) (snapMeta, error) {
 	case err != nil:
 		return m, err
 	case fi.Size() != m.Size:
-		return m, &CorruptionError{File: state, Offset: min(fi.Size(), m.Size), Cause: fmt.Sprintf("file size is %d bytes, expected %d", fi.Size(), m.Size)}
+		return m, &CorruptionError{
+			File:   state,
+			Offset: min(fi.Size(), m.Size),
+			Cause:  fmt.Sprintf("file size is %d bytes, expected %d", fi.Size(), m.Size),
+		}
 	}
 	return m, nil
 }

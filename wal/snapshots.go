@@ -42,7 +42,13 @@ func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 	if err := durable.MkdirAll(dir); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
-	s := &Snapshots{dir: dir, keep: keep, logf: func(string, ...any) {}, reported: map[string]bool{}, metas: metaCache{of: map[snapID]cachedMeta{}}}
+	s := &Snapshots{
+		dir:      dir,
+		keep:     keep,
+		logf:     func(string, ...any) {},
+		reported: map[string]bool{},
+		metas:    metaCache{of: map[snapID]cachedMeta{}},
+	}
 	files, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
@@ -216,7 +222,10 @@ func (r *stateReader) Read(p []byte) (int, error) {
 	case r.left == 0 && r.sum != r.want:
 		return 0, &CorruptionError{File: r.f.Name(), Cause: "snapshot state checksum mismatch"}
 	case err == io.EOF && r.left > 0:
-		return n, &CorruptionError{File: r.f.Name(), Cause: fmt.Sprintf("snapshot state is truncated: %d bytes are missing", r.left)}
+		return n, &CorruptionError{
+			File:  r.f.Name(),
+			Cause: fmt.Sprintf("snapshot state is truncated: %d bytes are missing", r.left),
+		}
 	case err == io.EOF:
 		err = nil // the next call returns io.EOF
 	}

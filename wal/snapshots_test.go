@@ -65,7 +65,15 @@ func TestSnapshotsSurvive(t *testing.T) {
 	require.NoError(t, err)
 	defer r.Close()
 	require.Equal(t, metas[0], meta)
-	require.Equal(t, &raft.SnapshotMeta{Version: 1, ID: id, Index: 100, Term: 7, Configuration: someServers, ConfigurationIndex: 2, Size: int64(len(stateOf(100, 7)))}, meta)
+	require.Equal(t, &raft.SnapshotMeta{
+		Version:            1,
+		ID:                 id,
+		Index:              100,
+		Term:               7,
+		Configuration:      someServers,
+		ConfigurationIndex: 2,
+		Size:               int64(len(stateOf(100, 7))),
+	}, meta)
 	require.NoError(t, iotest.TestReader(r, stateOf(100, 7)))
 }
 
@@ -127,7 +135,8 @@ func TestSnapshotWriteOrder(t *testing.T) {
 	ops := record(t)
 	snap(t, s, 9, 1)
 	require.Equal(t, []string{
-		"mkdir 1-9-2.tmp", "create state", "write state", "write state", "sync state", "create meta", "write meta", "sync meta", "syncdir 1-9-2.tmp",
+		"mkdir 1-9-2.tmp", "create state", "write state", "write state", "sync state", "create meta", "write meta",
+		"sync meta", "syncdir 1-9-2.tmp",
 		"rename 1-9-2", "syncdir snapshots",
 		"rename 1-1-1.tmp", "syncdir snapshots", "remove 1-1-1.tmp",
 	}, *ops)
@@ -144,7 +153,8 @@ func TestSnapshotStoppedAtEachStep(t *testing.T) {
 		snap(t, s, 1, 1)
 		left := stop
 		setDiskOp(t, func(string, string) error {
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return errIO
 			}
 			return nil
@@ -193,16 +203,43 @@ func TestDamagedSnapshots(t *testing.T) {
 		where  string
 		offset int64
 	}{
-		"flip in the state":          {func(d string) { edit(t, filepath.Join(d, "state"), flip(70000)) }, true, "state", 0},
-		"flip in the last byte":      {func(d string) { edit(t, filepath.Join(d, "state"), flip(len(stateOf(9, 1))-1)) }, true, "state", 0},
-		"state cut off":              {func(d string) { os.Truncate(filepath.Join(d, "state"), 5000) }, false, "state", 5000},
-		"state longer":               {func(d string) { edit(t, filepath.Join(d, "state"), appendTo([]byte{1})) }, false, "state", int64(len(stateOf(9, 1)))},
-		"state missing":              {func(d string) { os.Remove(filepath.Join(d, "state")) }, false, "state", 0},
-		"flip in the description":    {func(d string) { edit(t, filepath.Join(d, "meta"), flip(40)) }, false, "meta", 0},
-		"description empty":          {func(d string) { os.Truncate(filepath.Join(d, "meta"), 0) }, false, "meta", 0},
-		"description missing":        {func(d string) { os.Remove(filepath.Join(d, "meta")) }, false, "meta", 0},
-		"description too long":       {func(d string) { os.Truncate(filepath.Join(d, "meta"), 2<<20) }, false, "meta", 0},
-		"description of another one": {func(d string) { copyFile(t, filepath.Join(filepath.Dir(d), "1-5-1", "meta"), filepath.Join(d, "meta")) }, false, "meta", 0},
+		"flip in the state": {
+			plant:  func(d string) { edit(t, filepath.Join(d, "state"), flip(70000)) },
+			listed: true,
+			where:  "state",
+		},
+		"flip in the last byte": {
+			plant:  func(d string) { edit(t, filepath.Join(d, "state"), flip(len(stateOf(9, 1))-1)) },
+			listed: true,
+			where:  "state",
+		},
+		"state cut off": {
+			plant:  func(d string) { os.Truncate(filepath.Join(d, "state"), 5000) },
+			where:  "state",
+			offset: 5000,
+		},
+		"state longer": {
+			plant:  func(d string) { edit(t, filepath.Join(d, "state"), appendTo([]byte{1})) },
+			where:  "state",
+			offset: int64(len(stateOf(9, 1))),
+		},
+		"state missing": {plant: func(d string) { os.Remove(filepath.Join(d, "state")) }, where: "state"},
+		"flip in the description": {
+			plant: func(d string) { edit(t, filepath.Join(d, "meta"), flip(40)) },
+			where: "meta",
+		},
+		"description empty":   {plant: func(d string) { os.Truncate(filepath.Join(d, "meta"), 0) }, where: "meta"},
+		"description missing": {plant: func(d string) { os.Remove(filepath.Join(d, "meta")) }, where: "meta"},
+		"description too long": {
+			plant: func(d string) { os.Truncate(filepath.Join(d, "meta"), 2<<20) },
+			where: "meta",
+		},
+		"description of another one": {
+			plant: func(d string) {
+				copyFile(t, filepath.Join(filepath.Dir(d), "1-5-1", "meta"), filepath.Join(d, "meta"))
+			},
+			where: "meta",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := openSnaps(t, t.TempDir(), 2)
@@ -221,7 +258,8 @@ func TestDamagedSnapshots(t *testing.T) {
 				_, r, err := s.Open(id)
 				require.NoError(t, err)
 				defer r.Close()
-				got, err := io.ReadAll(io.LimitReader(r, int64(len(stateOf(9, 1))))) // a reader that does not read up to io.EOF
+				// A reader that does not read up to io.EOF.
+				got, err := io.ReadAll(io.LimitReader(r, int64(len(stateOf(9, 1)))))
 				require.ErrorIs(t, err, ErrCorrupt)
 				require.Less(t, len(got), len(stateOf(9, 1)))
 				return
@@ -250,7 +288,8 @@ func copyFile(t testing.TB, from, to string) {
 
 func TestSnapshotMetaLimit(t *testing.T) {
 	s := openSnaps(t, t.TempDir(), 1)
-	k, err := s.Create(1, 5, 1, raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(strings.Repeat("x", MaxSnapshotMetaBytes))}}}, 1, nil)
+	k, err := s.Create(1, 5, 1,
+		raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(strings.Repeat("x", MaxSnapshotMetaBytes))}}}, 1, nil)
 	require.NoError(t, err)
 	require.ErrorIs(t, k.Close(), ErrTooLarge)
 	require.Empty(t, ids(t, s))
@@ -280,7 +319,8 @@ func TestSnapshotChanges(t *testing.T) {
 func TestListReadsTheDisk(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "snapshots")
 	s := openSnaps(t, dir, 2)
-	older, newer := snap(t, s, 100, 7), snap(t, s, 200, 7)
+	older := snap(t, s, 100, 7)
+	newer := snap(t, s, 200, 7)
 	require.Equal(t, []string{newer, older}, ids(t, s))
 	metas, err := s.List()
 	require.NoError(t, err)

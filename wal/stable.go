@@ -28,8 +28,8 @@ const (
 // Stable is a raft.StableStore for the term and vote. All keys are stored in one checksummed record.
 //
 // Every write delays an election, so it costs only one sync. The record is kept in two files. A write overwrites and
-// syncs one of them, while the other still holds the previous record durably. It then copies the new record to the other
-// file, without a sync, and the next write starts with that file.
+// syncs one of them, while the other still holds the previous record durably. It then copies the new record to the
+// other file, without a sync, and the next write starts with that file.
 //
 // Without that copy, corruption of the newest record would look like a torn write. The member would fall back to the
 // previous record, and could vote twice in one term. With it, this also takes a power failure that loses the copy.
@@ -48,8 +48,8 @@ type Stable struct {
 	failure         error
 }
 
-// OpenStable opens the store in dir, creating the directory and the store if necessary. If neither copy of the record is
-// valid, the error is a *CorruptionError.
+// OpenStable opens the store in dir, creating the directory and the store if necessary. If neither copy of the record
+// is valid, the error is a *CorruptionError.
 func OpenStable(dir string) (*Stable, error) {
 	s := &Stable{dir: dir}
 	if err := s.load(); err != nil {
@@ -79,7 +79,8 @@ func (s *Stable) load() error {
 	return nil
 }
 
-// Interrupted reports whether OpenStable repaired an invalid copy of the record, which an interrupted write leaves behind.
+// Interrupted reports whether OpenStable repaired an invalid copy of the record, which an interrupted write leaves
+// behind.
 func (s *Stable) Interrupted() bool { return s.interrupted }
 
 // Set stores a value durably, except that LastVoteTerm is deferred until LastVoteCand is set. After any error other
@@ -91,7 +92,8 @@ func (s *Stable) Set(key, val []byte) error {
 		return s.failure
 	}
 	if len(key) > MaxStableKeyBytes || len(val) > MaxStableValueBytes {
-		return fmt.Errorf("set %.32q: %w; the limit is %d bytes for a key and %d for a value", key, ErrTooLarge, MaxStableKeyBytes, MaxStableValueBytes)
+		return fmt.Errorf("set %.32q: %w; the limit is %d bytes for a key and %d for a value",
+			key, ErrTooLarge, MaxStableKeyBytes, MaxStableValueBytes)
 	}
 	name := string(key)
 	if name == keyLastVoteTerm {

@@ -104,7 +104,8 @@ func TestStableStoppedAtEachStep(t *testing.T) {
 		vote(t, s, 4, "b")
 		left := stop
 		setDiskOp(t, func(string, string) error {
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return errIO
 			}
 			return nil
@@ -142,7 +143,8 @@ func TestStableWriteOrder(t *testing.T) {
 	}, *ops)
 	*ops = nil
 	openStable(t, dir)
-	requireOrder(t, *ops, "sync stable.0.tmp", "rename stable.0", "syncdir stable", "sync stable.1.tmp", "rename stable.1", "syncdir stable")
+	requireOrder(t, *ops, "sync stable.0.tmp", "rename stable.0", "syncdir stable", "sync stable.1.tmp",
+		"rename stable.1", "syncdir stable")
 }
 
 // Damage to any byte of one copy loses nothing. Damage to both is an error.

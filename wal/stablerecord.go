@@ -61,7 +61,8 @@ func decodeStable(b []byte) (r stableRecord, cause string) {
 		if len(b) < 6 {
 			return r, "a key is truncated"
 		}
-		kl, vl := int(le.Uint16(b)), int(le.Uint32(b[2:]))
+		kl := int(le.Uint16(b))
+		vl := int(le.Uint32(b[2:]))
 		if kl > MaxStableKeyBytes || vl > MaxStableValueBytes || len(b) < 6+kl+vl {
 			return r, "a key is truncated or too long"
 		}
@@ -69,7 +70,8 @@ func decodeStable(b []byte) (r stableRecord, cause string) {
 		if i > 0 && key <= last {
 			return r, "keys are not in order"
 		}
-		r.values[key], last = b[6+kl:6+kl+vl:6+kl+vl], key
+		r.values[key] = b[6+kl : 6+kl+vl : 6+kl+vl]
+		last = key
 		b = b[6+kl+vl:]
 	}
 	if len(b) > 0 {

@@ -36,7 +36,8 @@ func (l *Log) Stats() Stats {
 		s.Bytes += uint64(one.size)
 	}
 	if first, next := l.segs[0].first, l.segs[len(l.segs)-1].next(); first != next {
-		s.FirstIndex, s.LastIndex = first, next-1
+		s.FirstIndex = first
+		s.LastIndex = next - 1
 	}
 	return s
 }

@@ -37,7 +37,8 @@ func TestStats(t *testing.T) {
 	require.Equal(t, onDisk(), cut.Bytes)
 	require.Equal(t, s.BytesWritten, cut.BytesWritten)
 	require.NoError(t, l.Reset(100))
-	require.Equal(t, Stats{Segments: 1, CacheLimitBytes: DefaultCacheBytes, EntriesWritten: 41, BytesWritten: s.BytesWritten}, l.Stats())
+	require.Equal(t,
+		Stats{Segments: 1, CacheLimitBytes: DefaultCacheBytes, EntriesWritten: 41, BytesWritten: s.BytesWritten}, l.Stats())
 	store(t, l, entries(100, 101, 2)...)
 	require.EqualValues(t, 43, l.Stats().EntriesWritten)
 	require.Equal(t, s.BytesWritten+onDisk(), l.Stats().BytesWritten)
@@ -53,7 +54,9 @@ func TestStats(t *testing.T) {
 // ObserveSync is called once for each successful sync of the last segment, with its duration.
 func TestSyncedIsCalledForEachSync(t *testing.T) {
 	var took []time.Duration
-	l, a := openFaulty(t, t.TempDir(), bigSegments, func(o *Options) { o.ObserveSync = func(d time.Duration) { took = append(took, d) } })
+	l, a := openFaulty(t, t.TempDir(), bigSegments, func(o *Options) {
+		o.ObserveSync = func(d time.Duration) { took = append(took, d) }
+	})
 	store(t, l, entries(1, 200, 1)...)
 	require.Len(t, took, 1, "one batch, one sync")
 	require.Positive(t, took[0])

@@ -16,7 +16,8 @@ func syncData(f *os.File) error {
 	var failed error
 	err = c.Control(func(fd uintptr) {
 		for {
-			if failed = fdatasync(f, fd); !errors.Is(failed, syscall.EINTR) {
+			failed = fdatasync(f, fd)
+			if !errors.Is(failed, syscall.EINTR) {
 				return
 			}
 		}

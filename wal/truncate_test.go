@@ -36,7 +36,9 @@ func TestTruncationOrder(t *testing.T) {
 		l, names := fill(t)
 		ops := record(t)
 		require.NoError(t, l.DeleteRange(1, l.segs[3].first))
-		require.Equal(t, []string{"remove " + names[0], "syncdir log", "remove " + names[1], "syncdir log", "remove " + names[2], "syncdir log"}, *ops)
+		require.Equal(t, []string{
+			"remove " + names[0], "syncdir log", "remove " + names[1], "syncdir log", "remove " + names[2], "syncdir log",
+		}, *ops)
 		require.EqualValues(t, l.segs[0].first, mustFirst(t, l))
 	})
 	t.Run("reset", func(t *testing.T) {
@@ -61,10 +63,19 @@ func TestTruncationStoppedAtEachStep(t *testing.T) {
 		do    func(*Log) error
 		valid func(first, next uint64) bool
 	}{
-		"suffix": {func(l *Log) error { return l.DeleteRange(7, 40) }, func(f, n uint64) bool { return f == 1 && n >= 7 && n <= 41 }},
-		"all":    {func(l *Log) error { return l.DeleteRange(1, 40) }, func(f, n uint64) bool { return f == 1 && n <= 41 }},
-		"prefix": {func(l *Log) error { return l.DeleteRange(1, 30) }, func(f, n uint64) bool { return f <= 31 && n == 41 }},
-		"reset":  {func(l *Log) error { return l.Reset(9) }, func(f, n uint64) bool { return f == 1 && n == 41 || f == 9 && n == 9 }},
+		"suffix": {
+			func(l *Log) error { return l.DeleteRange(7, 40) },
+			func(f, n uint64) bool { return f == 1 && n >= 7 && n <= 41 },
+		},
+		"all": {func(l *Log) error { return l.DeleteRange(1, 40) }, func(f, n uint64) bool { return f == 1 && n <= 41 }},
+		"prefix": {
+			func(l *Log) error { return l.DeleteRange(1, 30) },
+			func(f, n uint64) bool { return f <= 31 && n == 41 },
+		},
+		"reset": {
+			func(l *Log) error { return l.Reset(9) },
+			func(f, n uint64) bool { return f == 1 && n == 41 || f == 9 && n == 9 },
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for stop := 0; ; stop++ {
@@ -72,7 +83,8 @@ func TestTruncationStoppedAtEachStep(t *testing.T) {
 				store(t, l, entries(1, 40, 1)...)
 				left := stop
 				setDiskOp(t, func(string, string) error {
-					if left--; left < 0 {
+					left--
+					if left < 0 {
 						return errIO
 					}
 					return nil

@@ -108,8 +108,8 @@ func (h *watermarkFile) put(w watermark, storeCall uint64) error {
 func (h *watermarkFile) close() error { return h.f.Close() }
 
 // moveWatermarkBack durably replaces the watermark with an earlier one. It is called before a suffix of the log is
-// deleted. It replaces the file instead of overwriting it, because the system may not have written earlier changes of the
-// old file to disk yet.
+// deleted. It replaces the file instead of overwriting it, because the system may not have written earlier changes of
+// the old file to disk yet.
 func moveWatermarkBack(dir string, k frameKey, w watermark, storeCall uint64) error {
 	if err := durable.ReplaceFile(filepath.Join(dir, watermarkFileName), encodeWatermark(k, w, storeCall)); err != nil {
 		return fmt.Errorf("rewind hint: %w", err)

@@ -17,8 +17,11 @@ import (
 func TestLoad(t *testing.T) {
 	store := process.TestCluster(t, process.TestProgram(t), 1).Members[0].ClientURL
 	report := filepath.Join(t.TempDir(), "report.json")
-	short := []string{"--keys", "100", "--slices", "2", "--slice", "50ms", "--warmup", "0s", "--timeout", "1m", "--target", "a=" + store}
-	code, stdout, stderr := call(t, append(short, "--workload", "put,get", "--connections", "1,2", "--rate", "400", "--json", report)...)
+	short := []string{
+		"--keys", "100", "--slices", "2", "--slice", "50ms", "--warmup", "0s", "--timeout", "1m", "--target", "a=" + store,
+	}
+	code, stdout, stderr := call(t,
+		append(short, "--workload", "put,get", "--connections", "1,2", "--rate", "400", "--json", report)...)
 	require.Equal(t, program.ExitSuccess, code, stderr)
 	assert.Contains(t, stdout, "put/1-client/400-per-second")
 	text, err := os.ReadFile(report)

@@ -46,9 +46,14 @@ func loadFlags() []cli.Flag {
 	return append(commonFlags(l.Slices, l.Slice),
 		program.Text("target", "http://127.0.0.1:2379", "`[NAME=]URL[,URL...]` of the store to measure"),
 		program.Text("against", "", "`[NAME=]URL[,URL...]` of a store to compare with"),
-		&cli.StringSliceFlag{Name: "pid", Usage: "local processes of a store, as `NAME=PID[,PID...]`; may be repeated", Local: true},
+		&cli.StringSliceFlag{
+			Name:  "pid",
+			Usage: "local processes of a store, as `NAME=PID[,PID...]`; may be repeated",
+			Local: true,
+		},
 		program.Text("workload", string(l.Workload), "comma-separated `WORKLOADS`, measured in order"),
-		program.Text("connections", strconv.Itoa(l.Clients), "comma-separated `COUNTS` of client connections, measured in order"),
+		program.Text("connections", strconv.Itoa(l.Clients),
+			"comma-separated `COUNTS` of client connections, measured in order"),
 		program.Duration("warmup", l.Warmup, 0, 10*time.Minute, "`DURATION` of the warm-up before the first slice"),
 		program.Int("rate", 0, 0, 1_000_000, "total `NUMBER` of requests per second across all clients; 0 means unlimited"),
 		program.Duration("timeout", l.Timeout, time.Millisecond, 10*time.Minute, "`DURATION` to wait for a response"),
@@ -60,7 +65,8 @@ func loadFlags() []cli.Flag {
 		program.Int("ttl-seconds", l.TTLSeconds, 1, 24*60*60, "TTL of the keys in the ttl workload, in `SECONDS`"),
 		program.Text("cert-file", "", "PEM `FILE` with the client certificate, for servers that require one"),
 		program.Text("key-file", "", "PEM `FILE` with the client's private key"),
-		program.Text("ca-file", "", "PEM `FILE` with the CA certificates used to verify servers (default: the system's CAs)"),
+		program.Text("ca-file", "",
+			"PEM `FILE` with the CA certificates used to verify servers (default: the system's CAs)"),
 	)
 }
 
@@ -81,28 +87,43 @@ func measure(ctx context.Context, cmd *cli.Command) error {
 // parseLoads returns a load for each combination of --workload and --connections.
 func parseLoads(cmd *cli.Command) (loads []bench.Load, err error) {
 	l := bench.Load{
-		Rate: cmd.Int("rate"), Slices: cmd.Int("slices"), Slice: cmd.Duration("slice"), Warmup: cmd.Duration("warmup"), Timeout: cmd.Duration("timeout"),
-		Keys: cmd.Int("keys"), ValueBytes: cmd.Int("value-bytes"), HotKeys: cmd.Int("hot-keys"),
-		Watchers: cmd.Int("watchers"), TTLSeconds: cmd.Int("ttl-seconds"), ReadPercent: cmd.Int("read-percent"),
+		Rate:        cmd.Int("rate"),
+		Slices:      cmd.Int("slices"),
+		Slice:       cmd.Duration("slice"),
+		Warmup:      cmd.Duration("warmup"),
+		Timeout:     cmd.Duration("timeout"),
+		Keys:        cmd.Int("keys"),
+		ValueBytes:  cmd.Int("value-bytes"),
+		HotKeys:     cmd.Int("hot-keys"),
+		Watchers:    cmd.Int("watchers"),
+		TTLSeconds:  cmd.Int("ttl-seconds"),
+		ReadPercent: cmd.Int("read-percent"),
 	}
 	counts, err := parseNumbers(cmd.String("connections"), 4096)
 	if err != nil {
 		return nil, fmt.Errorf("--connections: %w", err)
 	}
 	for name := range strings.SplitSeq(cmd.String("workload"), ",") {
-		if l.Workload = bench.Workload(name); !slices.Contains(bench.Workloads, l.Workload) {
+		l.Workload = bench.Workload(name)
+		if !slices.Contains(bench.Workloads, l.Workload) {
 			return nil, fmt.Errorf("--workload: unknown workload %q; use one of %v", name, bench.Workloads)
 		}
 		if err := l.Validate(); err != nil {
 			return nil, err
 		}
 		for _, l.Clients = range counts {
-			if loads = append(loads, l); l.Workload.Watches() {
+			loads = append(loads, l)
+			if l.Workload.Watches() {
 				break
 			}
 		}
 	}
-	for flag, workload := range map[string]bench.Workload{"read-percent": bench.Mixed, "hot-keys": bench.CAS, "watchers": bench.Watch, "ttl-seconds": bench.TTL} {
+	for flag, workload := range map[string]bench.Workload{
+		"read-percent": bench.Mixed,
+		"hot-keys":     bench.CAS,
+		"watchers":     bench.Watch,
+		"ttl-seconds":  bench.TTL,
+	} {
 		if cmd.IsSet(flag) && !strings.Contains(cmd.String("workload"), string(workload)) {
 			return nil, fmt.Errorf("--%s requires --workload %s; add the workload or omit the flag", flag, workload)
 		}
@@ -131,7 +152,9 @@ func parseTargets(cmd *cli.Command) (targets []bench.Target, err error) {
 		name, list, _ := strings.Cut(text, "=")
 		at := slices.IndexFunc(targets, func(t bench.Target) bool { return t.Name == name })
 		if at < 0 {
-			return nil, fmt.Errorf(`--pid: %q does not start with a store name followed by "="; set the name with --target NAME=URL`, text)
+			return nil, fmt.Errorf(
+				`--pid: %q does not start with a store name followed by "="; set the name with --target NAME=URL`,
+				text)
 		}
 		pids, err := parseNumbers(list, math.MaxInt32)
 		if err != nil {

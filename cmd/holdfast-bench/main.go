@@ -62,7 +62,8 @@ apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
 
   ` + strings.Join(bench.Names(), "\n  "),
 		Flags: append(commonFlags(9, 2*time.Second),
-			program.Text("against", "etcd", "executable `FILE` to compare with: etcd, etcd35, etcd37, consul, or another holdfast; empty for none"),
+			program.Text("against", "etcd",
+				"executable `FILE` to compare with: etcd, etcd35, etcd37, consul, or another holdfast; empty for none"),
 			program.Text("only", "^load/", "run the benchmarks whose names match `REGEXP`"),
 			&cli.BoolFlag{Name: "tls", Usage: "use TLS for the client connections of the load benchmarks"},
 			&cli.BoolFlag{Name: "auth", Usage: "authenticate Holdfast's clients in the load benchmarks with a password"},
@@ -79,11 +80,21 @@ apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
 			if err != nil {
 				return err
 			}
-			sizes.Rounds, sizes.LargeKeys = r.Int("rounds"), r.Int("keys")
+			sizes.Rounds = r.Int("rounds")
+			sizes.LargeKeys = r.Int("keys")
 			config := bench.Config{
-				Program: r.Program, Against: r.Others["against"], Dir: r.Dir, Only: only,
-				MinRatio: r.Float("min-ratio"), TLS: r.Bool("tls"), Auth: r.Bool("auth"),
-				Slices: r.Int("slices"), Slice: r.Duration("slice"), Sizes: sizes, Helper: []string{self, "helper"}, Progress: r.Progress,
+				Program:  r.Program,
+				Against:  r.Others["against"],
+				Dir:      r.Dir,
+				Only:     only,
+				MinRatio: r.Float("min-ratio"),
+				TLS:      r.Bool("tls"),
+				Auth:     r.Bool("auth"),
+				Slices:   r.Int("slices"),
+				Slice:    r.Duration("slice"),
+				Sizes:    sizes,
+				Helper:   []string{self, "helper"},
+				Progress: r.Progress,
 			}
 			if err := config.Validate(); err != nil {
 				return program.Usage(r.Command, "%v", err)
@@ -96,7 +107,8 @@ apply to etcd; to compare two Holdfast builds, use --min-ratio. Benchmarks:
 
 // writeReport prints the table and writes the file that --json specifies.
 func writeReport(cmd *cli.Command, report *bench.Report) error {
-	out, name := cmd.Root().Writer, cmd.String("json")
+	out := cmd.Root().Writer
+	name := cmd.String("json")
 	if name != "-" {
 		if err := report.WriteText(out); err != nil || name == "" {
 			return err
@@ -106,7 +118,8 @@ func writeReport(cmd *cli.Command, report *bench.Report) error {
 	if err != nil {
 		return fmt.Errorf("--json: %w", err)
 	}
-	if text = append(text, '\n'); name == "-" {
+	text = append(text, '\n')
+	if name == "-" {
 		_, err = out.Write(text)
 	} else if err = os.WriteFile(name, text, 0o644); err != nil {
 		err = fmt.Errorf("--json: %w; specify a writable file", err)

@@ -45,9 +45,11 @@ func TestCalledWrongly(t *testing.T) {
 		`must be between 0 and 1000`:                              {"--min-ratio", "NaN"},
 		`--min-ratio: there is no store to compare with`:          {"--min-ratio", "1"},
 		`--cert-file and --key-file must be specified together`:   {"--target", "https://h:1", "--cert-file", "c"},
-		`no benchmark matches "halt"`:                             {"run", "--bin", "sh", "--against", "", "--only", "halt"},
-		`--only: error parsing regexp`:                            {"run", "--bin", "sh", "--against", "", "--only", "("},
-		`run: command line: unexpected argument "all"`:            {"run", "all"},
+		`no benchmark matches "halt"`: {
+			"run", "--bin", "sh", "--against", "", "--only", "halt",
+		},
+		`--only: error parsing regexp`:                 {"run", "--bin", "sh", "--against", "", "--only", "("},
+		`run: command line: unexpected argument "all"`: {"run", "all"},
 	} {
 		code, stdout, stderr := call(t, args...)
 		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)
@@ -60,7 +62,9 @@ func TestCalledWrongly(t *testing.T) {
 // A measurement that cannot run exits with status 1 and suggests a fix.
 func TestNothingToMeasure(t *testing.T) {
 	for want, args := range map[string][]string{
-		"a: dial tcp 127.0.0.1:1: connect: connection refused; check that the store is running": {"--target", "a=127.0.0.1:1"},
+		"a: dial tcp 127.0.0.1:1: connect: connection refused; check that the store is running": {
+			"--target", "a=127.0.0.1:1",
+		},
 		"find daemon":       {"run", "--bin", "no/such/file"},
 		"invalid arguments": {"helper", "watch", "127.0.0.1:1", "0"},
 		"watch: dial tcp":   {"helper", "watch", "127.0.0.1:1", "0", "1"},

@@ -37,11 +37,20 @@ goroutines, file descriptors, and memory still in use five seconds later.`,
 		},
 		Do: func(ctx context.Context, r *experiment.Run) error {
 			text := r.String("only")
-			cases := slices.DeleteFunc(hostile.Cases(), func(c hostile.Case) bool { return !strings.Contains(c.Name, text) })
+			cases := slices.DeleteFunc(hostile.Cases(), func(c hostile.Case) bool {
+				return !strings.Contains(c.Name, text)
+			})
 			if len(cases) == 0 {
-				return program.Usage(r.Command, "--only %q does not match the name of any case; run without --only to list them", text)
+				return program.Usage(r.Command,
+					"--only %q does not match the name of any case; run without --only to list them", text)
 			}
-			results, err := hostile.Run(ctx, hostile.Config{Program: r.Program, Dir: r.Dir, Cases: cases, Parallel: r.Int("parallel"), Progress: r.Progress})
+			results, err := hostile.Run(ctx, hostile.Config{
+				Program:  r.Program,
+				Dir:      r.Dir,
+				Cases:    cases,
+				Parallel: r.Int("parallel"),
+				Progress: r.Progress,
+			})
 			return errors.Join(err, hostile.WriteTable(r.Out, results))
 		},
 	}.Command()

@@ -31,7 +31,8 @@ import (
 )
 
 func runCommand() *cli.Command {
-	mixed, workloads := campaign.Presets()["mixed"], append(jepsen.KeyWorkloads(), jepsen.V3Workloads()...)
+	mixed := campaign.Presets()["mixed"]
+	workloads := append(jepsen.KeyWorkloads(), jepsen.V3Workloads()...)
 	option := func(name, usage string) cli.Flag { return &cli.BoolFlag{Name: name, Usage: usage, Local: true} }
 	return experiment.Experiment{
 		Name:  "run",
@@ -50,8 +51,10 @@ Presets:   ` + strings.Join(slices.Sorted(maps.Keys(campaign.Presets())), ", "),
 			program.Int("agents", 0, 0, process.MaxMembers, "`NUMBER` of client agents"),
 			program.Names("workload", workloads, "comma-separated `NAMES` of workloads"),
 			program.Text("nemesis", "", "comma-separated `NAMES` of nemeses, or none (default: all)"),
-			program.Duration("time", mixed.Time, time.Second, 24*time.Hour, "minimum `DURATION` of the workloads; each nemesis runs at least once"),
-			program.Duration("interval", mixed.Interval, time.Millisecond, time.Hour, "mean `DURATION` of the pause before each fault"),
+			program.Duration("time", mixed.Time, time.Second, 24*time.Hour,
+				"minimum `DURATION` of the workloads; each nemesis runs at least once"),
+			program.Duration("interval", mixed.Interval, time.Millisecond, time.Hour,
+				"mean `DURATION` of the pause before each fault"),
 			program.Int("overlap", mixed.Overlap, 1, len(campaign.Nemeses()), "maximum `NUMBER` of concurrent faults"),
 			program.Int("rate", mixed.Rate, 1, 100_000, "`NUMBER` of client steps per second"),
 			&cli.Uint64Flag{Name: "seed", Usage: "`SEED` for all random choices (default: random)", Local: true},
@@ -61,8 +64,10 @@ Presets:   ` + strings.Join(slices.Sorted(maps.Keys(campaign.Presets())), ", "),
 			option("loopback", "use loopback ports instead of network namespaces"),
 			option("strict-reads", "check local reads as linearizable, which should fail"),
 			program.Text("member-flags", "", "additional `FLAGS` for each member, separated by spaces"),
-			program.Text("faults", experiment.Faults, "executable `FILE` built by \"make faults\", for power cuts and disk faults"),
-			program.Text("mutant", "", "build and test a daemon with the simulator's mutant `ID` instead of --bin; requires the source tree"),
+			program.Text("faults", experiment.Faults,
+				"executable `FILE` built by \"make faults\", for power cuts and disk faults"),
+			program.Text("mutant", "",
+				"build and test a daemon with the simulator's mutant `ID` instead of --bin; requires the source tree"),
 		},
 		Do: runCampaign,
 	}.Command()
@@ -74,7 +79,12 @@ func campaignConfig(r *experiment.Run) (campaign.Config, error) {
 	if !ok {
 		return cfg, program.Usage(r.Command, "unknown preset %q", r.String("preset"))
 	}
-	for name, field := range map[string]*int{"nodes": &cfg.Nodes, "agents": &cfg.Agents, "overlap": &cfg.Overlap, "rate": &cfg.Rate} {
+	for name, field := range map[string]*int{
+		"nodes":   &cfg.Nodes,
+		"agents":  &cfg.Agents,
+		"overlap": &cfg.Overlap,
+		"rate":    &cfg.Rate,
+	} {
 		if r.IsSet(name) {
 			*field = r.Int(name)
 		}
@@ -93,11 +103,19 @@ func campaignConfig(r *experiment.Run) (campaign.Config, error) {
 	if r.String("nemesis") == "none" {
 		cfg.Nemeses = nil
 	}
-	if cfg.Seed = rand.Uint64(); r.IsSet("seed") {
+	cfg.Seed = rand.Uint64()
+	if r.IsSet("seed") {
 		cfg.Seed = r.Uint64("seed")
 	}
-	cfg.TLS, cfg.Auth, cfg.Gossip, cfg.Loopback, cfg.StrictReads = r.Bool("tls"), r.Bool("auth"), r.Bool("gossip"), r.Bool("loopback"), r.Bool("strict-reads")
-	cfg.Program, cfg.FaultsPath, cfg.Dir, cfg.Progress = r.Program, r.String("faults"), r.Dir, r.Progress
+	cfg.TLS = r.Bool("tls")
+	cfg.Auth = r.Bool("auth")
+	cfg.Gossip = r.Bool("gossip")
+	cfg.Loopback = r.Bool("loopback")
+	cfg.StrictReads = r.Bool("strict-reads")
+	cfg.Program = r.Program
+	cfg.FaultsPath = r.String("faults")
+	cfg.Dir = r.Dir
+	cfg.Progress = r.Progress
 	if !r.IsSet("workload") && cfg.SupportsV3() {
 		cfg.Workloads = append(cfg.Workloads, jepsen.V3Workloads()...)
 	}
@@ -167,15 +185,20 @@ func printResult(w io.Writer, result *campaign.Result, rep *sim.Report) {
 	for _, c := range result.Checks {
 		fmt.Fprintf(w, "checker %-13s %-8s %d checked\n", c.Checker, c.Verdict, c.Operations)
 	}
-	fmt.Fprintf(w, "seed=%d nodes=%s time=%.0fs faults=%d ok=%d failed=%d unknown=%d verdict=%s\n", rep.Seed, strings.Join(result.Nodes, ","),
-		time.Duration(result.Run.QuietAt).Seconds(), len(result.Faults), rep.OK, rep.Failed, rep.Unknown, strings.TrimSpace(string(rep.Verdict)+" "+rep.Fired))
+	fmt.Fprintf(w, "seed=%d nodes=%s time=%.0fs faults=%d ok=%d failed=%d unknown=%d verdict=%s\n",
+		rep.Seed, strings.Join(result.Nodes, ","),
+		time.Duration(result.Run.QuietAt).Seconds(), len(result.Faults), rep.OK, rep.Failed, rep.Unknown,
+		strings.TrimSpace(string(rep.Verdict)+" "+rep.Fired))
 }
 
 // reportSource converts a result to the input of the simulator's report.
 func reportSource(cfg *campaign.Config, result *campaign.Result) *report.Source {
 	run := &result.Run
 	rep := &sim.Report{Seed: cfg.Seed, Verdict: sim.VerdictOK, Checks: result.Checks}
-	rep.VirtualNanos, rep.Plan.Nodes, rep.Plan.QuietAtNanos, rep.Plan.EndNanos = run.End, cfg.Nodes, run.QuietAt, run.QuietAt
+	rep.VirtualNanos = run.End
+	rep.Plan.Nodes = cfg.Nodes
+	rep.Plan.QuietAtNanos = run.QuietAt
+	rep.Plan.EndNanos = run.QuietAt
 	for _, name := range cfg.Workloads {
 		rep.Plan.Workloads = append(rep.Plan.Workloads, sim.Work{Name: name, Clients: campaign.ClientsPerWorkload})
 	}
@@ -184,13 +207,22 @@ func reportSource(cfg *campaign.Config, result *campaign.Result) *report.Source 
 	for i := range history {
 		outcomes[history[i].Outcome]++
 	}
-	rep.OK, rep.Failed, rep.Unknown = outcomes[jepsen.OK], outcomes[jepsen.Fail], outcomes[jepsen.Unknown]
+	rep.OK = outcomes[jepsen.OK]
+	rep.Failed = outcomes[jepsen.Fail]
+	rep.Unknown = outcomes[jepsen.Unknown]
 	if failed := result.Failed(); failed != nil {
 		verdicts := map[string]sim.Verdict{
-			"exits": sim.VerdictCrash, "recovery": sim.VerdictLiveness, "progress": sim.VerdictLiveness, "availability": sim.VerdictLiveness,
-			etcdv3.ServiceChecker: sim.VerdictLiveness, "nemesis": "failed", "growth": "failed",
+			"exits":               sim.VerdictCrash,
+			"recovery":            sim.VerdictLiveness,
+			"progress":            sim.VerdictLiveness,
+			"availability":        sim.VerdictLiveness,
+			etcdv3.ServiceChecker: sim.VerdictLiveness,
+			"nemesis":             "failed",
+			"growth":              "failed",
 		}
-		if rep.Fired, rep.Verdict = failed.Checker, cmp.Or(verdicts[failed.Checker], sim.VerdictSafety); failed.Verdict == jepsen.Timeout {
+		rep.Fired = failed.Checker
+		rep.Verdict = cmp.Or(verdicts[failed.Checker], sim.VerdictSafety)
+		if failed.Verdict == jepsen.Timeout {
 			rep.Verdict = sim.VerdictTimeout
 		}
 	}
@@ -200,15 +232,19 @@ func reportSource(cfg *campaign.Config, result *campaign.Result) *report.Source 
 	}
 	for i, f := range result.Faults {
 		struck := sim.Struck{Detail: f.Detail, Hits: []int64{f.Start}, End: f.End}
-		struck.ID, struck.Kind, struck.At = i+1, "nemesis "+f.Nemesis, f.Start
+		struck.ID = i + 1
+		struck.Kind = "nemesis " + f.Nemesis
+		struck.At = f.Start
 		if len(f.Nodes) == 1 {
 			struck.Member = f.Nodes[0]
 		}
 		recording.Faults = append(recording.Faults, struck)
 	}
 	return &report.Source{Report: rep, Recording: recording, Settings: []string{
-		fmt.Sprintf("%s processes, seed %d, tls=%t auth=%t gossip=%t agents=%d", cfg.Program.Title, cfg.Seed, cfg.TLS, cfg.Auth, cfg.Gossip, cfg.Agents),
-		fmt.Sprintf("nemeses=%s overlap=%d interval=%v rate=%d", strings.Join(cfg.Nemeses, ","), cfg.Overlap, cfg.Interval, cfg.Rate),
+		fmt.Sprintf("%s processes, seed %d, tls=%t auth=%t gossip=%t agents=%d",
+			cfg.Program.Title, cfg.Seed, cfg.TLS, cfg.Auth, cfg.Gossip, cfg.Agents),
+		fmt.Sprintf("nemeses=%s overlap=%d interval=%v rate=%d",
+			strings.Join(cfg.Nemeses, ","), cfg.Overlap, cfg.Interval, cfg.Rate),
 		fmt.Sprintf("operations: %d ok, %d failed, %d unknown", rep.OK, rep.Failed, rep.Unknown),
 	}}
 }

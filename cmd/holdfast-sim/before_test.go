@@ -23,7 +23,8 @@ func hashOf(t *testing.T, module string) string {
 // Replaying a mixed-version log requires both recorded modules, unless --other-module is set. A single-version log
 // ignores --before.
 func TestReplayOfMixedVersions(t *testing.T) {
-	module, before := noGuest(t), otherGuest(t)
+	module := noGuest(t)
+	before := otherGuest(t)
 	one := writeLog(t, module, func(s string) string { return strings.Replace(s, `"id":1`, `"id":2`, 1) })
 	mixed := writeLog(t, module, func(s string) string {
 		s = strings.Replace(s, `,"plan":`, `,"before":"`+hashOf(t, before)+`","plan":`, 1)
@@ -55,6 +56,7 @@ func TestReplayOfMixedVersions(t *testing.T) {
 		assert.Equal(t, log == mixed, strings.Contains(lastLine(stdout), " before="+hashOf(t, before)+" "), stdout)
 		assert.Equal(t, log == mixed, strings.Contains(stdout, "upgrades=m1 at 4s, m2 never, m3 before"), stdout)
 	}
-	code, _, stderr := call(t, "replay", "--module", module, "--before", module, "--other-module", "--cache", cache, "--quiet", mixed)
+	code, _, stderr := call(t, "replay", "--module", module, "--before", module, "--other-module", "--cache", cache,
+		"--quiet", mixed)
 	assert.Equal(t, 12, code, stderr)
 }

@@ -12,9 +12,18 @@ import (
 
 func benchFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "against", Usage: "`DIRECTORY` with the holdfast-sim and guest.wasm of a baseline build; alternate between the builds and print their speed ratio"},
-		&cli.Float64Flag{Name: "min-ratio", Usage: "with --against, the minimum speed `RATIO` under load (default: no minimum)"},
-		&cli.Float64Flag{Name: "idle-min-ratio", Usage: "with --against, the minimum speed `RATIO` for an idle cluster (default: the value of --min-ratio)"},
+		&cli.StringFlag{
+			Name:  "against",
+			Usage: "`DIRECTORY` with the holdfast-sim and guest.wasm of a baseline build; alternate between the builds and print their speed ratio",
+		},
+		&cli.Float64Flag{
+			Name:  "min-ratio",
+			Usage: "with --against, the minimum speed `RATIO` under load (default: no minimum)",
+		},
+		&cli.Float64Flag{
+			Name:  "idle-min-ratio",
+			Usage: "with --against, the minimum speed `RATIO` for an idle cluster (default: the value of --min-ratio)",
+		},
 	}
 }
 

@@ -21,15 +21,20 @@ import (
 )
 
 func TestAgainstBadUsage(t *testing.T) {
-	wasm, empty := noGuest(t), t.TempDir()
+	wasm := noGuest(t)
+	empty := t.TempDir()
 	half := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(half, "holdfast-sim"), nil, 0o600))
 	for want, args := range map[string][]string{
 		"add --against": {"bench", "--module", wasm, "--min-ratio", "2"},
 		"against: " + filepath.Join(empty, "holdfast-sim") + ": no such": {"bench", "--module", wasm, "--against", empty},
 		"against: " + filepath.Join(half, "guest.wasm") + ": no such":    {"bench", "--module", wasm, "--against", half},
-		"idle-min-ratio: invalid ratio -1":                               {"bench", "--module", wasm, "--against", half, "--idle-min-ratio=-1"},
-		"min-ratio: invalid ratio -1":                                    {"bench", "--module", wasm, "--against", half, "--min-ratio=-1"},
+		"idle-min-ratio: invalid ratio -1": {
+			"bench", "--module", wasm, "--against", half, "--idle-min-ratio=-1",
+		},
+		"min-ratio: invalid ratio -1": {
+			"bench", "--module", wasm, "--against", half, "--min-ratio=-1",
+		},
 	} {
 		code, _, stderr := call(t, args...)
 		assert.Equal(t, program.ExitUsage, code, "%v: %s", args, stderr)
@@ -49,7 +54,8 @@ func TestReportOfAFailedRun(t *testing.T) {
 	assert.EqualValues(t, "failed", got.Verdict)
 	assert.Equal(t, sim.ErrUntested.Error(), got.Detail)
 
-	require.ErrorContains(t, writeReport(filepath.Join(name, "below"), sweep.Scenario{}, sim.Options{}, &sim.Report{}, nil), "write report")
+	require.ErrorContains(t,
+		writeReport(filepath.Join(name, "below"), sweep.Scenario{}, sim.Options{}, &sim.Report{}, nil), "write report")
 	require.NoError(t, writeReport("", sweep.Scenario{}, sim.Options{}, nil, nil))
 }
 
@@ -57,13 +63,23 @@ func TestReportOfAFailedRun(t *testing.T) {
 func TestArgsRoundTrip(t *testing.T) {
 	for _, want := range []sweep.Scenario{
 		{Seed: 1, Nodes: 3, Duration: time.Minute, Module: sweep.DefaultModule},
-		{Seed: 1 << 63, Nodes: 7, Duration: 8 * time.Second, Module: "m.wasm", Workloads: []string{"register", "ttl"}, Faults: []string{}, OpsPerSecond: 50},
+		{
+			Seed:         1 << 63,
+			Nodes:        7,
+			Duration:     8 * time.Second,
+			Module:       "m.wasm",
+			Workloads:    []string{"register", "ttl"},
+			Faults:       []string{},
+			OpsPerSecond: 50,
+		},
 		{Seed: 2, Nodes: 3, Duration: time.Minute, Module: sweep.DefaultModule, Before: "before.wasm"},
 		{Seed: 0, Nodes: 5, Duration: 90 * time.Second, Module: "a b.wasm", Workloads: []string{}, Faults: []string{"kill"}},
 	} {
 		var got sweep.Scenario
 		c := &cli.Command{
-			Name: "run", Flags: append(append(seedFlags(), scenarioFlags(3, defaultDuration)...), append(moduleFlags(), beforeFlags()...)...),
+			Name: "run",
+			Flags: append(append(seedFlags(), scenarioFlags(3, defaultDuration)...),
+				append(moduleFlags(), beforeFlags()...)...),
 			Action: func(_ context.Context, c *cli.Command) (err error) {
 				if got, err = readScenario(c); err == nil {
 					got.Seed, err = readSeed(c, "seed")
@@ -72,7 +88,8 @@ func TestArgsRoundTrip(t *testing.T) {
 			},
 		}
 		require.NoError(t, c.Run(t.Context(), append([]string{"run"}, want.Args()...)))
-		want.Timeout, want.Commit = 10*time.Minute, program.Revision()
+		want.Timeout = 10 * time.Minute
+		want.Commit = program.Revision()
 		assert.Equal(t, want, got)
 	}
 }
@@ -129,7 +146,12 @@ func TestShrinkBadUsage(t *testing.T) {
 func TestShrunkBadUsage(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
-	for want, args := range map[string][]string{"budget: invalid value 0s": {"--budget", "0s"}, "jobs: invalid value 0": {"--jobs", "0"}, "wall: invalid value 0s": {"--wall", "0s"}, "module: open": {"--module", "nowhere.wasm"}} {
+	for want, args := range map[string][]string{
+		"budget: invalid value 0s": {"--budget", "0s"},
+		"jobs: invalid value 0":    {"--jobs", "0"},
+		"wall: invalid value 0s":   {"--wall", "0s"},
+		"module: open":             {"--module", "nowhere.wasm"},
+	} {
 		code, _, stderr := call(t, append([]string{"shrunk"}, append(args, filepath.Dir(log))...)...)
 		assert.Equal(t, program.ExitUsage, code, stderr)
 		assert.Contains(t, stderr, want)
@@ -140,7 +162,8 @@ func TestShrunkBadUsage(t *testing.T) {
 func TestSweepInProcesses(t *testing.T) {
 	t.Setenv(asCommand, "1")
 	keep := t.TempDir()
-	code, stdout, stderr := call(t, "sweep", "--from", "0x10", "--seeds", "2", "--nodes", "4", "--duration", "8s", "--module", noGuest(t), "--cache", t.TempDir(), "--keep", keep)
+	code, stdout, stderr := call(t, "sweep", "--from", "0x10", "--seeds", "2", "--nodes", "4", "--duration", "8s",
+		"--module", noGuest(t), "--cache", t.TempDir(), "--keep", keep)
 	assert.Equal(t, 12, code, stderr)
 	assert.Contains(t, stdout, "seed=0x10 verdict=crash fired=crash\n")
 	assert.Contains(t, stdout, "seed=0x11 verdict=crash fired=crash\n")
@@ -196,12 +219,14 @@ func TestWriteCorpus(t *testing.T) {
 	assert.NoFileExists(t, out)
 
 	for want, args := range map[string][]string{
-		"ledger: missing argument":                  {},
-		"ledger: open":                              {filepath.Join(dir, "none")},
-		"override choices that the seeds must make": {ledgerOf("led", "--nodes 3 --duration 30s --faults kill", sim.Probes())},
-		"line 1: flags \"hello\"":                   {ledgerOf("odd", "hello", sim.Probes())},
-		"line 1: invalid character":                 {noLedger(t)},
-		"but the other ledgers with cafe":           {whole, otherModule(t)},
+		"ledger: missing argument": {},
+		"ledger: open":             {filepath.Join(dir, "none")},
+		"override choices that the seeds must make": {
+			ledgerOf("led", "--nodes 3 --duration 30s --faults kill", sim.Probes()),
+		},
+		"line 1: flags \"hello\"":         {ledgerOf("odd", "hello", sim.Probes())},
+		"line 1: invalid character":       {noLedger(t)},
+		"but the other ledgers with cafe": {whole, otherModule(t)},
 	} {
 		code, _, stderr := call(t, append([]string{"corpus"}, args...)...)
 		assert.Equal(t, program.ExitUsage, code, stderr)

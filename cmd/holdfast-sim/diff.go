@@ -12,9 +12,15 @@ import (
 
 func diffFlags() []cli.Flag {
 	flags := moduleFlags()
-	flags[0] = &cli.StringFlag{Name: "module", Usage: "replay both logs with the guest module in `FILE` and show where the runs diverge (default: compare only the logs)"}
+	flags[0] = &cli.StringFlag{
+		Name:  "module",
+		Usage: "replay both logs with the guest module in `FILE` and show where the runs diverge (default: compare only the logs)",
+	}
 	return append(append(flags, beforeFlags()...),
-		&cli.StringFlag{Name: "other", Usage: "replay the second log with the guest module in `FILE`; a single log is replayed with both modules (default: the value of --module)"},
+		&cli.StringFlag{
+			Name:  "other",
+			Usage: "replay the second log with the guest module in `FILE`; a single log is replayed with both modules (default: the value of --module)",
+		},
 		&cli.BoolFlag{Name: "other-module", Usage: "replay logs even if they were recorded with a different module"},
 	)
 }
@@ -30,7 +36,9 @@ func diffLogs(ctx context.Context, c *cli.Command, stdout, _ io.Writer) (int, er
 	case len(files) == 1 && c.IsSet("other"):
 		files = append(files, files[0])
 	case len(files) != 2:
-		return 0, sweep.Usagef("log: got %d files; specify two files written by run --log, or one file with both --module and --other", len(files))
+		return 0, sweep.Usagef(
+			"log: got %d files; specify two files written by run --log, or one file with both --module and --other",
+			len(files))
 	}
 	var sides [2]sweep.Replay
 	for i, file := range files {

@@ -32,7 +32,9 @@ const (
 )
 
 func seedFlags() []cli.Flag {
-	return []cli.Flag{&cli.StringFlag{Name: "seed", Value: "0x1", Usage: "`NUMBER` that determines every random choice in the run"}}
+	return []cli.Flag{
+		&cli.StringFlag{Name: "seed", Value: "0x1", Usage: "`NUMBER` that determines every random choice in the run"},
+	}
 }
 
 func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
@@ -45,7 +47,8 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 		&cli.DurationFlag{Name: "duration", Value: duration, Usage: "how long clients run, in virtual time"},
 		&cli.StringSliceFlag{
 			Name: "workload", DefaultText: "chosen by the seed",
-			Usage: "`NAMES` of the client workloads to run: " + strings.Join(jepsen.Workloads(), " ") + ", or " + sweep.None,
+			Usage: "`NAMES` of the client workloads to run: " + strings.Join(jepsen.Workloads(), " ") + ", or " +
+				sweep.None,
 		},
 		&cli.StringSliceFlag{
 			Name: "faults", DefaultText: "chosen by the seed",
@@ -60,7 +63,11 @@ func scenarioFlags(nodes int, duration time.Duration) []cli.Flag {
 			Usage: "`KIND` of goroutine scheduling in members: " + sim.ScheduleUniform + " " + sim.SchedulePriority,
 		},
 		&cli.StringFlag{Name: "mutant", Usage: "`ID` of the mutant to enable in a module built with guest --mutants"},
-		&cli.Int64Flag{Name: "ops", DefaultText: "chosen by the seed", Usage: "total target rate of all clients, in operations per virtual second"},
+		&cli.Int64Flag{
+			Name:        "ops",
+			DefaultText: "chosen by the seed",
+			Usage:       "total target rate of all clients, in operations per virtual second",
+		},
 		&cli.DurationFlag{Name: "pace", DefaultText: "chosen by the seed", Usage: "mean virtual time between faults"},
 	}
 }
@@ -72,7 +79,10 @@ func moduleFlags() []cli.Flag { return moduleFlagsFor(sweep.DefaultModule, "make
 func moduleFlagsFor(module, builder string) []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "module", Value: module, Usage: "guest module `FILE`, built by " + builder},
-		&cli.StringFlag{Name: "cache", Usage: "cache `DIRECTORY` for compiled modules (default: the user's cache directory)"},
+		&cli.StringFlag{
+			Name:  "cache",
+			Usage: "cache `DIRECTORY` for compiled modules (default: the user's cache directory)",
+		},
 		&cli.DurationFlag{Name: "wall", Value: 10 * time.Minute, Usage: "real-time limit for each run"},
 	}
 }
@@ -88,7 +98,13 @@ func manyFlags() []cli.Flag {
 
 // readModules reads the moduleFlags and beforeFlags of a command.
 func readModules(c *cli.Command) (sweep.Scenario, error) {
-	s := sweep.Scenario{Module: c.String("module"), Before: c.String("before"), CacheDir: c.String("cache"), Timeout: c.Duration("wall"), Commit: program.Revision()}
+	s := sweep.Scenario{
+		Module:   c.String("module"),
+		Before:   c.String("before"),
+		CacheDir: c.String("cache"),
+		Timeout:  c.Duration("wall"),
+		Commit:   program.Revision(),
+	}
 	if s.Timeout <= 0 {
 		return s, sweep.Usagef("wall: invalid value %v; must be greater than zero", s.Timeout)
 	}
@@ -104,31 +120,40 @@ func readScenario(c *cli.Command) (sweep.Scenario, error) {
 	if _, err := program.Arguments(c, 0, 0); err != nil {
 		return s, err
 	}
-	s.Nodes, s.Duration, s.OpsPerSecond, s.Pace = c.Int("nodes"), c.Duration("duration"), c.Int64("ops"), c.Duration("pace")
+	s.Nodes = c.Int("nodes")
+	s.Duration = c.Duration("duration")
+	s.OpsPerSecond = c.Int64("ops")
+	s.Pace = c.Duration("pace")
 	if s.Nodes != 0 || c.Name == "run" || c.Name == "smoke" {
 		if s.Nodes < sim.MinNodes || s.Nodes > sim.MaxNodes {
-			return s, sweep.Usagef("nodes: invalid value %d; must be between %d and %d", s.Nodes, sim.MinNodes, sim.MaxNodes)
+			return s, sweep.Usagef("nodes: invalid value %d; must be between %d and %d",
+				s.Nodes, sim.MinNodes, sim.MaxNodes)
 		}
 	}
 	if s.Duration < sim.MinDuration || s.Duration > sim.MaxDuration {
-		return s, sweep.Usagef("duration: invalid value %v; must be between %v and %v", s.Duration, sim.MinDuration, sim.MaxDuration)
+		return s, sweep.Usagef("duration: invalid value %v; must be between %v and %v",
+			s.Duration, sim.MinDuration, sim.MaxDuration)
 	}
 	if s.OpsPerSecond < 0 || s.OpsPerSecond > maxOps {
-		return s, sweep.Usagef("ops: invalid value %d; must be between 1 and %d, or 0 to let the seed choose", s.OpsPerSecond, maxOps)
+		return s, sweep.Usagef("ops: invalid value %d; must be between 1 and %d, or 0 to let the seed choose",
+			s.OpsPerSecond, maxOps)
 	}
 	if s.Pace < 0 || s.Pace > sim.MaxPace {
-		return s, sweep.Usagef("pace: invalid value %v; must be at most %v, or 0 to let the seed choose", s.Pace, sim.MaxPace)
+		return s, sweep.Usagef("pace: invalid value %v; must be at most %v, or 0 to let the seed choose",
+			s.Pace, sim.MaxPace)
 	}
 	s.Schedule = c.String("schedule")
 	if c.IsSet("schedule") && s.Schedule != sim.ScheduleUniform && s.Schedule != sim.SchedulePriority {
-		return s, sweep.Usagef("schedule: unknown value %q; use %s or %s", s.Schedule, sim.ScheduleUniform, sim.SchedulePriority)
+		return s, sweep.Usagef("schedule: unknown value %q; use %s or %s",
+			s.Schedule, sim.ScheduleUniform, sim.SchedulePriority)
 	}
 	s.Mutant = c.String("mutant")
 	if _, known := mutant.ByID(s.Mutant); c.IsSet("mutant") && !known {
 		return s, sweep.Usagef("mutant: unknown ID %q; valid IDs: %s", s.Mutant, strings.Join(ids(mutant.All()), " "))
 	}
 	s.Formation = c.String("formation")
-	if known := append(sim.FormationModes(), sweep.AnyFormation); c.IsSet("formation") && !slices.Contains(known, s.Formation) {
+	if known := append(sim.FormationModes(), sweep.AnyFormation); c.IsSet("formation") &&
+		!slices.Contains(known, s.Formation) {
 		return s, sweep.Usagef("formation: unknown value %q; valid values: %s", s.Formation, strings.Join(known, " "))
 	}
 	if s.Workloads, err = names(c, "workload", jepsen.Workloads()); err != nil {
@@ -149,7 +174,8 @@ func names(c *cli.Command, flag string, known []string) ([]string, error) {
 	}
 	for _, name := range list {
 		if !slices.Contains(known, name) {
-			return nil, sweep.Usagef("%s: unknown value %q; valid values: %s, or %s by itself", flag, name, strings.Join(known, " "), sweep.None)
+			return nil, sweep.Usagef("%s: unknown value %q; valid values: %s, or %s by itself",
+				flag, name, strings.Join(known, " "), sweep.None)
 		}
 	}
 	return list, nil
@@ -172,5 +198,10 @@ func readJobs(c *cli.Command) (int, error) {
 
 // beforeFlags returns the flags of the commands that support mixed-version runs.
 func beforeFlags() []cli.Flag {
-	return []cli.Flag{&cli.StringFlag{Name: "before", Usage: "guest module `FILE` of an earlier version; members start on it and are upgraded during the run (default: no upgrades)"}}
+	return []cli.Flag{
+		&cli.StringFlag{
+			Name:  "before",
+			Usage: "guest module `FILE` of an earlier version; members start on it and are upgraded during the run (default: no upgrades)",
+		},
+	}
 }

@@ -21,8 +21,14 @@ func guestFlags() []cli.Flag {
 		&cli.StringFlag{Name: "overlay", Usage: "overlay `FILE` for go build, to inject a bug into Holdfast's source"},
 		&cli.StringFlag{Name: "modfile", Usage: "alternate go.mod `FILE`, to inject a bug into a dependency"},
 		&cli.BoolFlag{Name: "mutants", Usage: "include all mutants, so that a run can select one with --mutant"},
-		&cli.StringFlag{Name: "cover", Usage: "instrument the module, and write an empty coverage profile to `FILE`, for sweep --cover"},
-		&cli.BoolFlag{Name: "plain-scheduler", Usage: "use Go's unmodified scheduler, so that the seed does not affect goroutine order"},
+		&cli.StringFlag{
+			Name:  "cover",
+			Usage: "instrument the module, and write an empty coverage profile to `FILE`, for sweep --cover",
+		},
+		&cli.BoolFlag{
+			Name:  "plain-scheduler",
+			Usage: "use Go's unmodified scheduler, so that the seed does not affect goroutine order",
+		},
 	}
 }
 

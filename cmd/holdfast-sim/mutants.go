@@ -19,14 +19,36 @@ const mutantsFrom = "0xca7c4000"
 
 func mutantFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{Name: "budget", Value: mutant.DefaultBudget, Usage: "CPU time after which a campaign stops starting new seeds"},
-		&cli.IntFlag{Name: "campaigns", Value: 1, Usage: "`NUMBER` of campaigns per mutant, each with different seeds; at least half must catch the mutant"},
+		&cli.DurationFlag{
+			Name:  "budget",
+			Value: mutant.DefaultBudget,
+			Usage: "CPU time after which a campaign stops starting new seeds",
+		},
+		&cli.IntFlag{
+			Name:  "campaigns",
+			Value: 1,
+			Usage: "`NUMBER` of campaigns per mutant, each with different seeds; at least half must catch the mutant",
+		},
 		&cli.StringSliceFlag{Name: "only", Usage: "`IDS` of the mutants to test, such as M01,M05 (default: all)"},
-		&cli.StringSliceFlag{Name: "patch", Usage: "test the bug in this patch `FILE`, such as the output of git diff, instead of the built-in mutants"},
-		&cli.StringFlag{Name: "from", Value: mutantsFrom, Usage: "`NUMBER` of the first seed; use a value that has not been used before"},
+		&cli.StringSliceFlag{
+			Name:  "patch",
+			Usage: "test the bug in this patch `FILE`, such as the output of git diff, instead of the built-in mutants",
+		},
+		&cli.StringFlag{
+			Name:  "from",
+			Value: mutantsFrom,
+			Usage: "`NUMBER` of the first seed; use a value that has not been used before",
+		},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of mutants to test in parallel"},
-		&cli.StringFlag{Name: "out", Value: "bin/mutants.md", Usage: "write the results table to `FILE`; with --only or --patch, the default is standard output"},
-		&cli.StringFlag{Name: "keep", Usage: "save the decision logs of failed runs in `DIRECTORY` (default: discard them)"},
+		&cli.StringFlag{
+			Name:  "out",
+			Value: "bin/mutants.md",
+			Usage: "write the results table to `FILE`; with --only or --patch, the default is standard output",
+		},
+		&cli.StringFlag{
+			Name:  "keep",
+			Usage: "save the decision logs of failed runs in `DIRECTORY` (default: discard them)",
+		},
 	}
 }
 
@@ -47,7 +69,8 @@ func readMutantOptions(c *cli.Command) (*sweep.MutantOptions, []mutant.Mutant, e
 	if h.Campaigns < 1 || h.Campaigns > maxCampaigns {
 		return nil, nil, sweep.Usagef("campaigns: invalid value %d; must be between 1 and %d", h.Campaigns, maxCampaigns)
 	}
-	if h.Campaign.Budget = c.Duration("budget"); h.Campaign.Budget <= 0 {
+	h.Campaign.Budget = c.Duration("budget")
+	if h.Campaign.Budget <= 0 {
 		return nil, nil, sweep.Usagef("budget: invalid value %v; must be greater than zero", h.Campaign.Budget)
 	}
 	if h.Campaign.First, err = readSeed(c, "from"); err != nil {
@@ -106,8 +129,8 @@ func ids(list []mutant.Mutant) []string {
 	return out
 }
 
-// writeTable writes the results table. With --only or --patch, it writes to standard output by default, so that partial results do
-// not overwrite the full table.
+// writeTable writes the results table. With --only or --patch, it writes to standard output by default, so that partial
+// results do not overwrite the full table.
 func writeTable(c *cli.Command, page *mutant.Report, stdout io.Writer) error {
 	if isPartial(c) && !c.IsSet("out") {
 		return mutant.WriteTable(stdout, page)
@@ -121,7 +144,8 @@ func testMutants(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) 
 		return 0, err
 	}
 	page := &mutant.Report{Budget: h.Campaign.Budget, Campaigns: h.Campaigns}
-	page.Command = fmt.Sprintf("holdfast-sim mutants --from 0x%x --budget %v %s", h.Campaign.First, h.Campaign.Budget, strings.Join(h.Scenario.Flags(), " "))
+	page.Command = fmt.Sprintf("holdfast-sim mutants --from 0x%x --budget %v %s",
+		h.Campaign.First, h.Campaign.Budget, strings.Join(h.Scenario.Flags(), " "))
 	if h.Campaigns > 1 {
 		page.Command += fmt.Sprintf(" --campaigns %d", h.Campaigns)
 	}

@@ -16,17 +16,29 @@ type preset struct {
 }
 
 var presets = []preset{
-	{"quick", "the corpus and 60 seeds of 20 virtual seconds each", map[string]string{"corpus": "true", "seeds": "60", "duration": "20s"}},
-	{"release", "the corpus and 2,000 seeds of one virtual minute each, which must reach every probe", map[string]string{
-		"corpus": "true", "seeds": "2000", "duration": "1m", "every-probe": "true",
-	}},
-	{"day", "two seeds of one virtual day each, with infrequent faults", map[string]string{
+	{
+		name:  "quick",
+		usage: "the corpus and 60 seeds of 20 virtual seconds each",
+		flags: map[string]string{"corpus": "true", "seeds": "60", "duration": "20s"},
+	},
+	{
+		name:  "release",
+		usage: "the corpus and 2,000 seeds of one virtual minute each, which must reach every probe",
+		flags: map[string]string{
+			"corpus": "true", "seeds": "2000", "duration": "1m", "every-probe": "true",
+		},
+	},
+	{name: "day", usage: "two seeds of one virtual day each, with infrequent faults", flags: map[string]string{
 		"from": "0xda9", "seeds": "2", "duration": "24h", "ops": "1", "pace": "6m", "wall": "4h",
 	}},
-	{"mixed", "20 seeds that upgrade members from an earlier version, built by .ci/guest-before", map[string]string{
-		"seeds": "20", "duration": "20s", "before": "bin/guest-before.wasm",
-	}},
-	{"corpus", "600 candidate seeds for the corpus command", map[string]string{
+	{
+		name:  "mixed",
+		usage: "20 seeds that upgrade members from an earlier version, built by .ci/guest-before",
+		flags: map[string]string{
+			"seeds": "20", "duration": "20s", "before": "bin/guest-before.wasm",
+		},
+	},
+	{name: "corpus", usage: "600 candidate seeds for the corpus command", flags: map[string]string{
 		"from": "0x12632000", "seeds": "600", "duration": "20s", "resume": "bin/corpus.ledger",
 	}},
 }
@@ -36,7 +48,10 @@ func presetFlag() cli.Flag {
 	for _, p := range presets {
 		names = append(names, p.name+": "+p.usage)
 	}
-	return &cli.StringFlag{Name: "preset", Usage: "`NAME` of a predefined sweep, whose settings other flags can override; " + strings.Join(names, "; ")}
+	return &cli.StringFlag{
+		Name:  "preset",
+		Usage: "`NAME` of a predefined sweep, whose settings other flags can override; " + strings.Join(names, "; "),
+	}
 }
 
 // applyPreset sets the flags of the preset selected by --preset, if any.

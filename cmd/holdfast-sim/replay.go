@@ -14,7 +14,9 @@ import (
 )
 
 func replayFlags() []cli.Flag {
-	return []cli.Flag{&cli.BoolFlag{Name: "other-module", Usage: "replay the log even if it was recorded with a different module"}}
+	return []cli.Flag{
+		&cli.BoolFlag{Name: "other-module", Usage: "replay the log even if it was recorded with a different module"},
+	}
 }
 
 func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
@@ -25,7 +27,8 @@ func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 	d := o.Decisions
 	same := engine.ModuleHash(o.Module) == d.Module && (!d.Mixed() || engine.ModuleHash(o.Before) == d.Before)
 	if d.Untouched {
-		fmt.Fprintf(stdout, "log unmodified: recorded with commit=%s hash=0x%016x verdict=%s\n", cmp.Or(d.Commit, "unknown"), d.Hash, d.Verdict)
+		fmt.Fprintf(stdout, "log unmodified: recorded with commit=%s hash=0x%016x verdict=%s\n",
+			cmp.Or(d.Commit, "unknown"), d.Hash, d.Verdict)
 	} else {
 		fmt.Fprintln(stdout, "log edited since it was recorded: this run may differ from the original")
 	}
@@ -59,7 +62,8 @@ func loadReplay(s *sweep.Scenario, file string, anyModule bool) (sim.Options, er
 	if err != nil {
 		return sim.Options{}, err
 	}
-	s.Seed, s.Nodes = d.Seed, d.Plan.Nodes
+	s.Seed = d.Seed
+	s.Nodes = d.Plan.Nodes
 	o, err := s.Options()
 	o.Decisions = d
 	switch {
@@ -69,7 +73,9 @@ func loadReplay(s *sweep.Scenario, file string, anyModule bool) (sim.Options, er
 			s.Module, engine.ModuleHash(o.Module), file, d.Module)
 	case !d.Mixed():
 	case o.Before == nil:
-		err = sweep.Usagef("before: the log includes members of an earlier version (module %s); specify that module with --before", cmp.Or(d.Before, "unknown"))
+		err = sweep.Usagef(
+			"before: the log includes members of an earlier version (module %s); specify that module with --before",
+			cmp.Or(d.Before, "unknown"))
 	case !anyModule && engine.ModuleHash(o.Before) != d.Before:
 		err = sweep.Usagef("before: %s has hash %s, but the log was recorded with %s; specify the matching module, or use --other-module to replay anyway",
 			s.Before, engine.ModuleHash(o.Before), cmp.Or(d.Before, "unknown"))

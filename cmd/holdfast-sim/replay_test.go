@@ -35,17 +35,23 @@ func writeLog(t *testing.T, module string, change func(text string) string) stri
 func TestReplayRefusesCorruptLogs(t *testing.T) {
 	module := noGuest(t)
 	for want, change := range map[string]func(string) string{
-		"the file is empty":             func(string) string { return "" },
-		"line 1":                        func(s string) string { return "\x00\x01\x02" + s },
-		"format":                        func(s string) string { return strings.Replace(s, "decisions 2", "decisions 9", 1) },
+		"the file is empty": func(string) string { return "" },
+		"line 1":            func(s string) string { return "\x00\x01\x02" + s },
+		"format": func(s string) string {
+			return strings.Replace(s, "decisions 2", "decisions 9", 1)
+		},
 		"line 2":                        func(s string) string { return strings.Replace(s, "\n{", "\n{{", 1) },
 		"unknown field":                 func(s string) string { return strings.Replace(s, `"kind"`, `"sort"`, 1) },
 		"unknown kind":                  func(s string) string { return strings.Replace(s, `"kind":"`, `"kind":"un`, 1) },
 		"unexpected data after the end": func(s string) string { return s + "{}\n" },
 		"plan: nodes: 9":                func(s string) string { return strings.Replace(s, `"nodes":3`, `"nodes":9`, 1) },
 		"token too long":                func(s string) string { return s + strings.Repeat("x", 2<<20) },
-		"has hash":                      func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) },
-		"use --other-module":            func(s string) string { return strings.Replace(s, `"module":"`, `"module":"1`, 1) },
+		"has hash": func(s string) string {
+			return strings.Replace(s, `"module":"`, `"module":"0`, 1)
+		},
+		"use --other-module": func(s string) string {
+			return strings.Replace(s, `"module":"`, `"module":"1`, 1)
+		},
 	} {
 		code, _, stderr := call(t, "replay", "--module", module, writeLog(t, module, change))
 		assert.Equal(t, program.ExitUsage, code, "%s: %s", want, stderr)
@@ -69,12 +75,16 @@ func TestNoLogOfPartOfARun(t *testing.T) {
 
 // Flags may follow the file name. The output describes the log and reports whether the replay matches the recording.
 func TestReplayTellsWhatTheLogIs(t *testing.T) {
-	module, cache := noGuest(t), t.TempDir()
+	module := noGuest(t)
+	cache := t.TempDir()
 	for want, change := range map[string]func(string) string{
 		"log unmodified: recorded with ": func(s string) string { return s },
-		"log edited":                     func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) },
+		"log edited": func(s string) string {
+			return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1)
+		},
 	} {
-		code, stdout, stderr := call(t, "replay", writeLog(t, module, change), "--module", module, "--cache", cache, "--quiet")
+		code, stdout, stderr := call(t, "replay", writeLog(t, module, change), "--module", module, "--cache", cache,
+			"--quiet")
 		assert.NotEqual(t, 0, code)
 		assert.NotEqual(t, program.ExitUsage, code, stderr)
 		assert.Contains(t, stdout, want)

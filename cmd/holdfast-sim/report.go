@@ -20,8 +20,16 @@ const onStdout = "-"
 
 func reportFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "out", DefaultText: "the log's name with the extension .html", Usage: "write the HTML report to `FILE`; an empty value disables it"},
-		&cli.StringFlag{Name: "text", Value: onStdout, Usage: "write the text summary to `FILE`, or - for standard output; an empty value disables it"},
+		&cli.StringFlag{
+			Name:        "out",
+			DefaultText: "the log's name with the extension .html",
+			Usage:       "write the HTML report to `FILE`; an empty value disables it",
+		},
+		&cli.StringFlag{
+			Name:  "text",
+			Value: onStdout,
+			Usage: "write the text summary to `FILE`, or - for standard output; an empty value disables it",
+		},
 		&cli.StringFlag{Name: "history", Usage: "write the client history to `FILE` as JSON lines"},
 		&cli.StringFlag{Name: "report", Usage: "write the result to `FILE` as JSON"},
 	}

@@ -17,7 +17,8 @@ func same(s string) string { return s }
 // The report command writes an HTML page next to the log and a summary to standard output. As with replay, the exit
 // status reflects the verdict.
 func TestReport(t *testing.T) {
-	module, cache := noGuest(t), t.TempDir()
+	module := noGuest(t)
+	cache := t.TempDir()
 	log := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
 	code, stdout, stderr := call(t, "report", log, "--module", module, "--cache", cache)
 	assert.Equal(t, 12, code, stderr)
@@ -33,10 +34,13 @@ func TestReport(t *testing.T) {
 
 // The HTML page and the summary can each be redirected to a file or disabled.
 func TestReportOutputs(t *testing.T) {
-	module, cache, dir := noGuest(t), t.TempDir(), t.TempDir()
+	module := noGuest(t)
+	cache := t.TempDir()
+	dir := t.TempDir()
 	log := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
 	at := func(name string) string { return filepath.Join(dir, name) }
-	_, stdout, _ := call(t, "report", "--module", module, "--cache", cache, "--out", at("a.html"), "--text", at("a.txt"), "--history", at("a.hist"), "--report", at("a.json"), log)
+	_, stdout, _ := call(t, "report", "--module", module, "--cache", cache, "--out", at("a.html"), "--text",
+		at("a.txt"), "--history", at("a.hist"), "--report", at("a.json"), log)
 	assert.Equal(t, 2, strings.Count(stdout, "\n"), stdout)
 	for _, name := range []string{"a.html", "a.txt", "a.json"} {
 		info, err := os.Stat(at(name))
@@ -50,7 +54,8 @@ func TestReportOutputs(t *testing.T) {
 // Usage errors in report and diff are reported before anything is replayed.
 func TestReportAndDiffBadUsage(t *testing.T) {
 	module := noGuest(t)
-	log, other := writeLog(t, module, same), writeLog(t, module, func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) })
+	log := writeLog(t, module, same)
+	other := writeLog(t, module, func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) })
 	for want, args := range map[string][]string{
 		"log: missing argument":             {"report", "--module", module},
 		"report takes a single FILE":        {"report", "--module", module, log, log},
@@ -85,7 +90,8 @@ func TestDiff(t *testing.T) {
 		s = strings.Replace(s, `"tick":`, `"tick":1`, 1)
 		s = strings.Replace(s, `"ops_per_second":`, `"ops_per_second":1`, 1)
 		s = strings.Replace(s, `"n":5`, `"n":7`, 1)
-		return strings.Replace(s, `{"end"`, `{"id":9,"kind":"clog","at":4000000000,"for":1000000000,"member":"m2","other":"m3"}`+"\n"+`{"end"`, 1)
+		return strings.Replace(s, `{"end"`,
+			`{"id":9,"kind":"clog","at":4000000000,"for":1000000000,"member":"m2","other":"m3"}`+"\n"+`{"end"`, 1)
 	})
 	code, stdout, stderr := call(t, "diff", a, b)
 	require.Equal(t, 0, code, stderr)
@@ -102,7 +108,8 @@ func TestDiff(t *testing.T) {
 
 // With modules, both logs are replayed and the first step that differs is shown for each run.
 func TestDiffPlays(t *testing.T) {
-	module, cache := noGuest(t), t.TempDir()
+	module := noGuest(t)
+	cache := t.TempDir()
 	a := writeLog(t, module, same)
 	code, stdout, stderr := call(t, "diff", "--module", module, "--cache", cache, a, a)
 	require.Equal(t, 0, code, stderr)
@@ -110,7 +117,8 @@ func TestDiffPlays(t *testing.T) {
 
 	b := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
 	again := filepath.Join(t.TempDir(), "trap.wasm") // a module whose start function traps
-	require.NoError(t, os.WriteFile(again, []byte("\x00asm\x01\x00\x00\x00\x01\x04\x01\x60\x00\x00\x03\x02\x01\x00\x08\x01\x00\x0a\x05\x01\x03\x00\x00\x0b"), 0o600))
+	require.NoError(t, os.WriteFile(again, []byte(
+		"\x00asm\x01\x00\x00\x00\x01\x04\x01\x60\x00\x00\x03\x02\x01\x00\x08\x01\x00\x0a\x05\x01\x03\x00\x00\x0b"), 0o600))
 	code, stdout, stderr = call(t, "diff", "--module", module, "--other", again, "--cache", cache, b)
 	require.Equal(t, 0, code, stderr)
 	assert.Contains(t, stdout, "the decisions are identical\n")

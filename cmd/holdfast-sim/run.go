@@ -27,7 +27,10 @@ func outputFlags() []cli.Flag {
 		&cli.StringFlag{Name: "hash-log", Usage: "write one line per step to `FILE`"},
 		&cli.StringFlag{Name: "history", Usage: "write the client history to `FILE` as JSON lines"},
 		&cli.StringFlag{Name: "log", Usage: "write the decision log to `FILE`, for use with replay"},
-		&cli.Uint64Flag{Name: "until-step", Usage: "stop after step `N` and print the state of every machine; cannot be used with --log"},
+		&cli.Uint64Flag{
+			Name:  "until-step",
+			Usage: "stop after step `N` and print the state of every machine; cannot be used with --log",
+		},
 		&cli.BoolFlag{Name: "logs", Usage: "copy the output of the simulated processes to standard error"},
 	)
 }
@@ -66,7 +69,8 @@ func play(ctx context.Context, c *cli.Command, o sim.Options, stdout, stderr io.
 	open := func(flag string, to *io.Writer) error {
 		w, closeFile, err := create(c.String(flag))
 		if err == nil {
-			*to, closers = w, append(closers, closeFile)
+			*to = w
+			closers = append(closers, closeFile)
 		}
 		return err
 	}

@@ -17,10 +17,20 @@ const defaultShrinkBudget = 10 * time.Minute
 
 func shrinkFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{Name: "budget", Value: defaultShrinkBudget, Usage: "CPU time after which shrinking stops, apart from a final check that each fault is required"},
+		&cli.DurationFlag{
+			Name:  "budget",
+			Value: defaultShrinkBudget,
+			Usage: "CPU time after which shrinking stops, apart from a final check that each fault is required",
+		},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of parallel runs; does not affect the result"},
-		&cli.StringFlag{Name: "out", Usage: "write the shrunk log to `FILE` (default: the log's name with the suffix " + sweep.ShrunkSuffix + ")"},
-		&cli.StringFlag{Name: "passes", Usage: "accept only logs that pass with the guest module in `FILE`, to isolate a bug that only one of two builds has"},
+		&cli.StringFlag{
+			Name:  "out",
+			Usage: "write the shrunk log to `FILE` (default: the log's name with the suffix " + sweep.ShrunkSuffix + ")",
+		},
+		&cli.StringFlag{
+			Name:  "passes",
+			Usage: "accept only logs that pass with the guest module in `FILE`, to isolate a bug that only one of two builds has",
+		},
 	}
 }
 
@@ -42,7 +52,11 @@ func writable(name string) error {
 
 func shrunkFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{Name: "budget", Value: defaultShrinkBudget, Usage: "CPU time per log after which shrinking stops, apart from a final check that each fault is required"},
+		&cli.DurationFlag{
+			Name:  "budget",
+			Value: defaultShrinkBudget,
+			Usage: "CPU time per log after which shrinking stops, apart from a final check that each fault is required",
+		},
 		&cli.IntFlag{Name: "jobs", Value: 2, Usage: "number of parallel runs"},
 		&cli.IntFlag{Name: "least", Value: 8, Usage: "number of logs that must shrink to the target size"},
 	}
@@ -77,7 +91,8 @@ func shrinkLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 
 func verifyShrinking(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (int, error) {
 	if c.Args().Len() != 1 {
-		return 0, sweep.Usagef("directory: got %d arguments; specify the directory written by mutants --keep", c.Args().Len())
+		return 0, sweep.Usagef("directory: got %d arguments; specify the directory written by mutants --keep",
+			c.Args().Len())
 	}
 	o, err := readShrinkOptions(c)
 	if err != nil {

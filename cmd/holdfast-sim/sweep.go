@@ -14,11 +14,18 @@ func sweepFlags() []cli.Flag {
 	return []cli.Flag{
 		presetFlag(),
 		&cli.DurationFlag{Name: "time", Usage: "real time after which no new seeds are started (default: no limit)"},
-		&cli.StringFlag{Name: "keep", Value: "bin/sim-failures", Usage: "`DIRECTORY` for the decision logs and final output of failing seeds"},
+		&cli.StringFlag{
+			Name:  "keep",
+			Value: "bin/sim-failures",
+			Usage: "`DIRECTORY` for the decision logs and final output of failing seeds",
+		},
 		&cli.BoolFlag{Name: "stop-at-first", Usage: "stop starting new seeds after the first failure"},
 		&cli.StringFlag{Name: "resume", Usage: "record passing seeds in `FILE`, and skip seeds that are already recorded"},
 		&cli.BoolFlag{Name: "corpus", Usage: "start with the corpus, a set of seeds known to reach rare states"},
-		&cli.StringFlag{Name: "cover", Usage: "add the statements that run to the coverage profile in `FILE`, which guest --cover wrote"},
+		&cli.StringFlag{
+			Name:  "cover",
+			Usage: "add the statements that run to the coverage profile in `FILE`, which guest --cover wrote",
+		},
 		&cli.BoolFlag{Name: "every-probe", Usage: "fail unless every probe (a rare state) is reached by at least one seed"},
 	}
 }
@@ -52,11 +59,18 @@ func sweepSeeds(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (
 		return 0, err
 	}
 	if c.Duration("time") < 0 {
-		return 0, sweep.Usagef("time: invalid value %v; use a duration greater than zero, or omit the flag", c.Duration("time"))
+		return 0, sweep.Usagef("time: invalid value %v; use a duration greater than zero, or omit the flag",
+			c.Duration("time"))
 	}
 	return sweep.Run(ctx, sweep.Options{
-		Range: r, TimeLimit: c.Duration("time"), FailureDir: c.String("keep"), StopAtFirst: c.Bool("stop-at-first"), EveryProbe: c.Bool("every-probe"),
-		Corpus: c.Bool("corpus"), Ledger: c.String("resume"), Profile: c.String("cover"),
+		Range:       r,
+		TimeLimit:   c.Duration("time"),
+		FailureDir:  c.String("keep"),
+		StopAtFirst: c.Bool("stop-at-first"),
+		EveryProbe:  c.Bool("every-probe"),
+		Corpus:      c.Bool("corpus"),
+		Ledger:      c.String("resume"),
+		Profile:     c.String("cover"),
 	}, stdout, stderr)
 }
 

@@ -24,7 +24,8 @@ func TestLive(t *testing.T) {
 		text, err := os.ReadFile(name)
 		require.NoError(t, err)
 		for _, call := range regexp.MustCompile(`(?m)^(?:! )?(?:exec|retry|exits \d+) (\S+)`).FindAllStringSubmatch(string(text), -1) {
-			require.Contains(t, []string{"holdfast", "sh", "truncate"}, call[1], "%s: move this to testdata/other_clients", name)
+			require.Contains(t, []string{"holdfast", "sh", "truncate"}, call[1],
+				"%s: move this to testdata/other_clients", name)
 		}
 	}
 	runLive(t, "testdata/live")
@@ -47,13 +48,15 @@ func TestManifests(t *testing.T) { runWithPorts(t, "testdata/manifests") }
 
 // runLive is like runWithPorts, but makes the agent listen on $CLIENT, $PEER and $OPS by default.
 func runLive(t *testing.T, dir string, variables ...string) {
-	listen := []string{"HOLDFAST_LISTEN_CLIENT_URLS=$CLIENT", "HOLDFAST_LISTEN_PEER_URLS=$PEER", "HOLDFAST_LISTEN_OPS_URLS=$OPS"}
+	listen := []string{
+		"HOLDFAST_LISTEN_CLIENT_URLS=$CLIENT", "HOLDFAST_LISTEN_PEER_URLS=$PEER", "HOLDFAST_LISTEN_OPS_URLS=$OPS",
+	}
 	runWithPorts(t, dir, append(listen, variables...)...)
 }
 
-// runWithPorts runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports, $CLIENT_TLS and so on
-// are their https variants, and $CLIENT2 and so on are for additional agents. variables have the form NAME=VALUE, and may
-// refer to these.
+// runWithPorts runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports, $CLIENT_TLS and so
+// on are their https variants, and $CLIENT2 and so on are for additional agents. variables have the form NAME=VALUE,
+// and may refer to these.
 func runWithPorts(t *testing.T, dir string, variables ...string) {
 	testscript.Run(t, script.WithVerbs(testscript.Params{
 		Dir: dir,

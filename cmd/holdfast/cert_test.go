@@ -14,8 +14,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-// certificateCommand is "certificate NAME FROM UNTIL server|client|both|ca". It writes NAME.crt and NAME.key for 127.0.0.1, signed
-// by ca.crt, or self-signed for "ca". FROM and UNTIL are durations from now.
+// certificateCommand is "certificate NAME FROM UNTIL server|client|both|ca". It writes NAME.crt and NAME.key for
+// 127.0.0.1, signed by ca.crt, or self-signed for "ca". FROM and UNTIL are durations from now.
 func certificateCommand(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 4 {
 		ts.Fatalf("usage: certificate NAME FROM UNTIL server|client|both|ca")
@@ -28,9 +28,16 @@ func certificateCommand(ts *testscript.TestScript, neg bool, args []string) {
 	public, private, err := ed25519.GenerateKey(nil)
 	ts.Check(err)
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: args[0]}, NotBefore: at(args[1]), NotAfter: at(args[2]), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
-		IsCA: args[3] == "ca", BasicConstraintsValid: true,
-		ExtKeyUsage: map[string][]x509.ExtKeyUsage{"server": {x509.ExtKeyUsageServerAuth}, "client": {x509.ExtKeyUsageClientAuth}}[args[3]],
+		Subject:               pkix.Name{CommonName: args[0]},
+		NotBefore:             at(args[1]),
+		NotAfter:              at(args[2]),
+		IPAddresses:           []net.IP{net.IPv4(127, 0, 0, 1)},
+		IsCA:                  args[3] == "ca",
+		BasicConstraintsValid: true,
+		ExtKeyUsage: map[string][]x509.ExtKeyUsage{
+			"server": {x509.ExtKeyUsageServerAuth},
+			"client": {x509.ExtKeyUsageClientAuth},
+		}[args[3]],
 	}
 	ca := tls.Certificate{Leaf: template, PrivateKey: private}
 	if !template.IsCA {
@@ -42,5 +49,6 @@ func certificateCommand(ts *testscript.TestScript, neg bool, args []string) {
 	key, err := x509.MarshalPKCS8PrivateKey(private)
 	ts.Check(err)
 	ts.Check(os.WriteFile(ts.MkAbs(args[0]+".key"), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}), 0o600))
-	ts.Check(os.WriteFile(ts.MkAbs(args[0]+".crt"), pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o600))
+	ts.Check(os.WriteFile(ts.MkAbs(args[0]+".crt"),
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate}), 0o600))
 }

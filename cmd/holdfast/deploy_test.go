@@ -81,7 +81,8 @@ func TestDeployKubernetes(t *testing.T) {
 			}
 		}
 	}
-	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "deploy/kubernetes/holdfast.yaml", `(?s)^kind: StatefulSet$.*?^spec:(.*)`)), &set))
+	require.NoError(t,
+		yaml.Unmarshal([]byte(matchIn(t, "deploy/kubernetes/holdfast.yaml", `(?s)^kind: StatefulSet$.*?^spec:(.*)`)), &set))
 	container := set.Template.Spec.Containers[0]
 	values := map[string]string{
 		"POD_NAME": "holdfast-0", "POD_NAMESPACE": "default",

@@ -161,7 +161,8 @@ func (p *fakeServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // sendFile sends a file, or its beginning, in chunks.
 func (p *fakeServer) sendFile(w http.ResponseWriter, words []string) {
-	content, size := p.file(words[0]), 0
+	content := p.file(words[0])
+	size := 0
 	if len(words) < 2 {
 		fmt.Fprint(w, content)
 		return

@@ -68,7 +68,8 @@ func helpText(cmd *cli.Command) string {
 		}
 		section(cmp.Or(category, "Commands"), lines...)
 	}
-	isRoot, heading := cmd == cmd.Root(), "Options"
+	isRoot := cmd == cmd.Root()
+	heading := "Options"
 	if isRoot {
 		heading = "Global options"
 	}
@@ -85,7 +86,8 @@ func helpText(cmd *cli.Command) string {
 	}
 	if len(cmd.VisibleCommands()) > 0 {
 		fmt.Fprintf(&text, "\nRun \"%s COMMAND --help\" for details about a command.\n", cmd.FullName())
-	} else if lineage := cmd.Lineage(); !slices.Contains([]string{cmdline.CategoryServer, cmdline.CategoryLocal}, lineage[len(lineage)-2].Category) {
+	} else if lineage := cmd.Lineage(); !slices.Contains([]string{cmdline.CategoryServer, cmdline.CategoryLocal},
+		lineage[len(lineage)-2].Category) {
 		text.WriteString("\nRun \"holdfast --help\" for the global options.\n")
 	}
 	return text.String()

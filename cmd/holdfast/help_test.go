@@ -54,7 +54,8 @@ func TestExamplesParse(t *testing.T) {
 	require.NoError(t, os.WriteFile("holdfast.yaml", nil, 0o600))
 	for name, list := range examples {
 		for _, example := range list {
-			args := strings.Fields("holdfast " + name + " " + strings.NewReplacer(`\`, "", `'`, "", `"`, "").Replace(example))
+			args := strings.Fields("holdfast " + name + " " +
+				strings.NewReplacer(`\`, "", `'`, "", `"`, "").Replace(example))
 			if name == cmdline.AgentCommand {
 				_, err := agent.ParseOptions(args)
 				assert.NoError(t, err, args)

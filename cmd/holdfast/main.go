@@ -25,7 +25,9 @@ func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {
 		EnableShellCompletion: true,
 		Flags:                 cmdline.GlobalFlags(),
 		ConfigureShellCompletionCommand: func(cmd *cli.Command) {
-			cmd.Hidden, cmd.Category, cmd.Usage = false, cmdline.CategoryLocal, "print a completion script for bash, zsh, fish or pwsh"
+			cmd.Hidden = false
+			cmd.Category = cmdline.CategoryLocal
+			cmd.Usage = "print a completion script for bash, zsh, fish or pwsh"
 		},
 		Commands: slices.Concat([]*cli.Command{agent.Command()}, ctl.Commands(), []*cli.Command{helpCommand()}),
 	}

@@ -13,7 +13,7 @@ import (
 
 // TestMain lets scripts run this test binary as the program "holdfast".
 func TestMain(m *testing.M) {
-	testscript.Main(withoutLeaks{m}, map[string]func(){"holdfast": main})
+	testscript.Main(withoutLeaks{tests: m}, map[string]func(){"holdfast": main})
 }
 
 // withoutLeaks runs the tests and fails if goroutines are left. It does not apply when the test
@@ -45,7 +45,12 @@ func TestScripts(t *testing.T) {
 			env.Setenv("HOLDFAST_TIMEOUT", "30s")
 			return nil
 		},
-		Cmds:               script.Cmds{"certificate": certificateCommand, "serve": serveCommand, "served": servedCommand, "archive": archiveCommand},
+		Cmds: script.Cmds{
+			"certificate": certificateCommand,
+			"serve":       serveCommand,
+			"served":      servedCommand,
+			"archive":     archiveCommand,
+		},
 		RequireUniqueNames: true,
 	}))
 }

@@ -27,7 +27,8 @@ func createBackup(c call) {
 		return
 	}
 	if !slices.Contains(formats, request.Format) {
-		fail(c.RequestCtx, fasthttp.StatusBadRequest, fmt.Sprintf("unsupported format %.100q; omit the format field", request.Format))
+		fail(c.RequestCtx, fasthttp.StatusBadRequest,
+			fmt.Sprintf("unsupported format %.100q; omit the format field", request.Format))
 		return
 	}
 	result, err := c.member.BackupTables(c.work, c.caller, request.Request)
@@ -41,14 +42,16 @@ func backupProgress(c call) {
 func listBackups(c call) {
 	location := string(c.QueryArgs().Peek("location"))
 	if location == "" {
-		fail(c.RequestCtx, fasthttp.StatusBadRequest, "location is required; add ?location=file:///srv/backup or ?location=s3://bucket/path")
+		fail(c.RequestCtx, fasthttp.StatusBadRequest,
+			"location is required; add ?location=file:///srv/backup or ?location=s3://bucket/path")
 		return
 	}
 	found, err := c.member.ListBackups(c.work, location)
 	c.respond(fasthttp.StatusOK, found, err, backupAdvice)
 }
 
-// startRestore starts a restore and responds once the backup has been verified. The restore continues in the background.
+// startRestore starts a restore and responds once the backup has been verified. The restore continues in the
+// background.
 func startRestore(c call) {
 	var request backup.RestoreRequest
 	if decode(c.RequestCtx, &request) {
@@ -84,7 +87,8 @@ func decode(ctx *fasthttp.RequestCtx, v any) bool {
 		err = fmt.Errorf("field %s has the wrong type (%s)", field, wrong.Value)
 	}
 	if err != nil {
-		fail(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("invalid request body: %v; send a JSON object as described in docs/antfly.md", err))
+		fail(ctx, fasthttp.StatusBadRequest,
+			fmt.Sprintf("invalid request body: %v; send a JSON object as described in docs/antfly.md", err))
 		return false
 	}
 	return true

@@ -37,9 +37,13 @@ func TestUnknownOutcome(t *testing.T) {
 		return ctx.Response.StatusCode()
 	}
 	for _, advice := range []advice{backupAdvice, secretAdvice} {
-		for _, cause := range []error{backup.ErrBusy, backup.ErrRestoring, node.ErrNoLeader, node.ErrNotReady, node.ErrStopped, node.ErrTimeout, node.ErrBusy} {
+		for _, cause := range []error{
+			backup.ErrBusy, backup.ErrRestoring, node.ErrNoLeader, node.ErrNotReady, node.ErrStopped, node.ErrTimeout,
+			node.ErrBusy,
+		} {
 			assert.Equal(t, fasthttp.StatusServiceUnavailable, status(advice, cause), cause)
-			assert.Equal(t, fasthttp.StatusInternalServerError, status(advice, fmt.Errorf("%w (%w)", node.ErrUnknown, cause)), cause)
+			assert.Equal(t, fasthttp.StatusInternalServerError,
+				status(advice, fmt.Errorf("%w (%w)", node.ErrUnknown, cause)), cause)
 		}
 	}
 	assert.Equal(t, fasthttp.StatusInternalServerError, status(backupAdvice, backup.ErrNoResult))

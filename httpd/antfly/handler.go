@@ -24,7 +24,7 @@ const permissionDenied = "this operation requires a user or token with the root 
 // call is one request to a member.
 type call struct {
 	*fasthttp.RequestCtx
-	work     context.Context //nolint:containedctx // lasts as long as the request
+	work     context.Context // lasts as long as the request
 	member   *node.Member
 	caller   node.Caller
 	argument string // the rest of the path
@@ -51,7 +51,14 @@ func API(n *node.Node) *httpd.API {
 			Path: prefix + "/status", Read: node.AnyUser, Write: node.AnyUser, Local: httpd.AllStates, Error: fail,
 			Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) { serveStatus(ctx, r, n) },
 		}, httpd.Route{
-			Path: prefix, Subtree: true, Read: node.Root, Write: node.Root, Serve: serve, Error: fail, Slow: usesBackups, Redact: redact,
+			Path:    prefix,
+			Subtree: true,
+			Read:    node.Root,
+			Write:   node.Root,
+			Serve:   serve,
+			Error:   fail,
+			Slow:    usesBackups,
+			Redact:  redact,
 		})
 	}
 	return api
@@ -63,7 +70,7 @@ func serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	case serve != nil:
 		work, stop := r.Context(ctx)
 		defer stop()
-		serve(call{ctx, work, r.Member, r.Caller(), argument})
+		serve(call{RequestCtx: ctx, work: work, member: r.Member, caller: r.Caller(), argument: argument})
 	case allowed != nil:
 		methodNotAllowed(ctx, allowed...)
 	default:
@@ -73,7 +80,8 @@ func serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 
 // usesBackups reports whether a request accesses a backup location, and so has no timeout.
 func usesBackups(ctx *fasthttp.RequestCtx) bool {
-	return ctx.IsPost() || bytes.HasSuffix(ctx.Path(), []byte("/backups")) || ctx.IsDelete() && bytes.HasSuffix(ctx.Path(), []byte("/restore"))
+	return ctx.IsPost() || bytes.HasSuffix(ctx.Path(), []byte("/backups")) ||
+		ctx.IsDelete() && bytes.HasSuffix(ctx.Path(), []byte("/restore"))
 }
 
 // redact hides the name of a secret that does not exist, because it could be a mistyped value.
@@ -81,7 +89,8 @@ func redact(r *httpd.Request) string {
 	prefix := r.Route.Path + "/secrets/"
 	name, isSecret := strings.CutPrefix(string(r.Path), prefix)
 	if !isSecret || name == "rotate" ||
-		r.Member != nil && slices.ContainsFunc(r.Member.Applied().Secrets, func(s kernel.Secret) bool { return s.Name == name }) {
+		r.Member != nil &&
+			slices.ContainsFunc(r.Member.Applied().Secrets, func(s kernel.Secret) bool { return s.Name == name }) {
 		return string(r.Path)
 	}
 	return prefix + "?"
@@ -100,7 +109,8 @@ func deny(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
 
 func methodNotAllowed(ctx *fasthttp.RequestCtx, allowed ...string) {
 	ctx.Response.Header.Set(fasthttp.HeaderAllow, strings.Join(allowed, ","))
-	fail(ctx, fasthttp.StatusMethodNotAllowed, "method "+string(ctx.Method())+" not allowed; use "+strings.Join(allowed, " or "))
+	fail(ctx, fasthttp.StatusMethodNotAllowed,
+		"method "+string(ctx.Method())+" not allowed; use "+strings.Join(allowed, " or "))
 }
 
 func fail(ctx *fasthttp.RequestCtx, status int, message string) {
@@ -115,10 +125,19 @@ type advice struct {
 }
 
 var (
-	secretAdvice = advice{"retry the request", "retry the request", "retry the request", fasthttp.StatusServiceUnavailable, ""}
+	secretAdvice = advice{
+		unknown:     "retry the request",
+		temporary:   "retry the request",
+		other:       "retry the request",
+		otherStatus: fasthttp.StatusServiceUnavailable,
+		retryAfter:  "",
+	}
 	backupAdvice = advice{
-		"check GET /api/v1/restore before retrying", "try again later", "check that the backup location is accessible, then try again",
-		fasthttp.StatusInternalServerError, "10",
+		unknown:     "check GET /api/v1/restore before retrying",
+		temporary:   "try again later",
+		other:       "check that the backup location is accessible, then try again",
+		otherStatus: fasthttp.StatusInternalServerError,
+		retryAfter:  "10",
 	}
 )
 
@@ -135,7 +154,9 @@ func (c call) respond(status int, result any, err error, advice advice) {
 		fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; "+advice.unknown)
 	case isSecret:
 		fail(ctx, map[keystore.Cause]int{
-			keystore.Invalid: fasthttp.StatusBadRequest, keystore.NotFound: fasthttp.StatusNotFound, keystore.Unavailable: fasthttp.StatusServiceUnavailable,
+			keystore.Invalid:     fasthttp.StatusBadRequest,
+			keystore.NotFound:    fasthttp.StatusNotFound,
+			keystore.Unavailable: fasthttp.StatusServiceUnavailable,
 		}[secret.Cause], err.Error())
 	case errors.As(err, new(*backup.RequestError)):
 		fail(ctx, fasthttp.StatusBadRequest, err.Error())

@@ -50,9 +50,11 @@ func setSecret(c call) {
 	}
 	switch {
 	case !utf8.Valid(c.PostBody()): // the decoder would silently replace invalid bytes in the value
-		fail(c.RequestCtx, fasthttp.StatusBadRequest, "the request body is not valid UTF-8; encode binary values, for example as base64")
+		fail(c.RequestCtx, fasthttp.StatusBadRequest,
+			"the request body is not valid UTF-8; encode binary values, for example as base64")
 	case json.Unmarshal(c.PostBody(), &body) != nil: // the decoder's error could reveal part of the value
-		fail(c.RequestCtx, fasthttp.StatusBadRequest, `invalid request body; send a JSON object of the form {"value":"..."}`)
+		fail(c.RequestCtx, fasthttp.StatusBadRequest,
+			`invalid request body; send a JSON object of the form {"value":"..."}`)
 	default:
 		e, err := c.member.SetSecret(c.work, c.caller, c.argument, body.Value)
 		c.respond(fasthttp.StatusOK, describeSecret(&e), err, secretAdvice)

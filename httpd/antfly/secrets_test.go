@@ -23,7 +23,16 @@ import (
 // startMember returns a client of a member that serves the API at m1:2379.
 func startMember(t *testing.T) *http.Client {
 	host := transport.NewMemory().Host("m1")
-	n := node.New(node.Config{Config: cluster.Config{Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURLs: []string{"http://m1:2380"}, ClientURLs: []string{"http://m1:2379"}}})
+	n := node.New(node.Config{
+		Config: cluster.Config{
+			Name:       "m1",
+			DataDir:    t.TempDir(),
+			Network:    host,
+			ListenPeer: []string{"m1:2380"},
+			PeerURLs:   []string{"http://m1:2380"},
+			ClientURLs: []string{"http://m1:2379"},
+		},
+	})
 	require.NoError(t, n.Start(t.Context()))
 	require.True(t, n.Member().WaitReady(20*time.Second))
 	server := httpd.New(n, httpd.Config{})
@@ -57,21 +66,32 @@ func TestSecrets(t *testing.T) {
 		status             int
 		answer             string
 	}{
-		{"GET", "/api/v1/secrets", "", 200, `{"secrets":[{"key":"aws.session_token","status":"configured_env","env_var":"AWS_SESSION_TOKEN"}]}`},
-		{"PUT", "/api/v1/secrets/openai.api_key", `{"value":"v1"}`, 200, `"key":"openai.api_key","status":"configured_keystore","env_var":"OPENAI_API_KEY","created_at":"2`},
-		{"PUT", "/db/v1/secrets/openai.api_key", `{"value":"v2"}`, 200, `"updated_at":"2`},
-		{"PUT", "/api/v1/secrets/aws.session_token", `{"value":"v"}`, 200, `"configured_both"`},
-		{"GET", "/db/v1/secrets", "", 200, `{"key":"openai.api_key","status":"configured_keystore"`},
-		{"PUT", "/api/v1/secrets/a b", `{"value":"v"}`, 400, "letters, digits"},
-		{"PUT", "/api/v1/secrets/a", `{"value":""}`, 400, "empty"},
-		{"PUT", "/api/v1/secrets/a", `v3`, 400, "send a JSON object"},
-		{"PUT", "/api/v1/secrets/a", `{"value":3}`, 400, "send a JSON object"},
-		{"PUT", "/api/v1/secrets/a", "{\"value\":\"\xff\"}", 400, "not valid UTF-8"},
-		{"PUT", "/api/v1/secrets/rotate", `{"value":"v"}`, 200, `"rotate"`},
-		{"POST", "/api/v1/secrets/rotate", "", 200, `{"secrets":3}`},
-		{"POST", "/api/v1/secrets/a", "", 405, "use PUT or DELETE"},
-		{"DELETE", "/api/v1/secrets/openai.api_key", "", 204, ""},
-		{"DELETE", "/api/v1/secrets/openai.api_key", "", 404, "secret openai.api_key not found"},
+		{
+			method: "GET",
+			path:   "/api/v1/secrets",
+			status: 200,
+			answer: `{"secrets":[{"key":"aws.session_token","status":"configured_env","env_var":"AWS_SESSION_TOKEN"}]}`,
+		},
+		{
+			method: "PUT",
+			path:   "/api/v1/secrets/openai.api_key",
+			body:   `{"value":"v1"}`,
+			status: 200,
+			answer: `"key":"openai.api_key","status":"configured_keystore","env_var":"OPENAI_API_KEY","created_at":"2`,
+		},
+		{method: "PUT", path: "/db/v1/secrets/openai.api_key", body: `{"value":"v2"}`, status: 200, answer: `"updated_at":"2`},
+		{method: "PUT", path: "/api/v1/secrets/aws.session_token", body: `{"value":"v"}`, status: 200, answer: `"configured_both"`},
+		{method: "GET", path: "/db/v1/secrets", status: 200, answer: `{"key":"openai.api_key","status":"configured_keystore"`},
+		{method: "PUT", path: "/api/v1/secrets/a b", body: `{"value":"v"}`, status: 400, answer: "letters, digits"},
+		{method: "PUT", path: "/api/v1/secrets/a", body: `{"value":""}`, status: 400, answer: "empty"},
+		{method: "PUT", path: "/api/v1/secrets/a", body: `v3`, status: 400, answer: "send a JSON object"},
+		{method: "PUT", path: "/api/v1/secrets/a", body: `{"value":3}`, status: 400, answer: "send a JSON object"},
+		{method: "PUT", path: "/api/v1/secrets/a", body: "{\"value\":\"\xff\"}", status: 400, answer: "not valid UTF-8"},
+		{method: "PUT", path: "/api/v1/secrets/rotate", body: `{"value":"v"}`, status: 200, answer: `"rotate"`},
+		{method: "POST", path: "/api/v1/secrets/rotate", status: 200, answer: `{"secrets":3}`},
+		{method: "POST", path: "/api/v1/secrets/a", status: 405, answer: "use PUT or DELETE"},
+		{method: "DELETE", path: "/api/v1/secrets/openai.api_key", status: 204},
+		{method: "DELETE", path: "/api/v1/secrets/openai.api_key", status: 404, answer: "secret openai.api_key not found"},
 	} {
 		status, answer := send(t, client, row.method, row.path, row.body)
 		assert.Equal(t, row.status, status, "%s %s %s: %s", row.method, row.path, row.body, answer)

@@ -57,7 +57,11 @@ func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
 // newStatus builds the response to GET /status. v is the member's applied state, or nil.
 func newStatus(health health.Report, v *kernel.View) status {
 	s := status{
-		Health: health.State, Message: health.Message(), SwarmMode: health.Voters() == 1, Causes: health.Causes, Members: []member{},
+		Health:    health.State,
+		Message:   health.Message(),
+		SwarmMode: health.Voters() == 1,
+		Causes:    health.Causes,
+		Members:   []member{},
 		Confirmed: health.Confirmed,
 	}
 	if v != nil {
@@ -68,7 +72,15 @@ func newStatus(health health.Report, v *kernel.View) status {
 		}
 	}
 	for _, m := range health.Members {
-		s.Members = append(s.Members, member{Name: m.Name, UID: m.UID, Address: m.Addr, State: m.State, Leader: m.Leader, Voter: m.Voter, Learner: m.Learner})
+		s.Members = append(s.Members, member{
+			Name:    m.Name,
+			UID:     m.UID,
+			Address: m.Addr,
+			State:   m.State,
+			Leader:  m.Leader,
+			Voter:   m.Voter,
+			Learner: m.Learner,
+		})
 	}
 	return s
 }

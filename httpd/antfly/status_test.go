@@ -14,8 +14,15 @@ import (
 // Everybody may ask for the status. With users it does not tell the names of tables.
 func TestStatusHidesTables(t *testing.T) {
 	for _, enabled := range []bool{false, true} {
-		job := &kernel.RestoreJob{ID: "j", Revision: 1, RestoreStep: kernel.RestoreStep{Text: `{"begun":{"tables":[{"name":"accounts"}]}}`}}
-		body, err := json.Marshal(newStatus(health.UnknownReport(""), &kernel.View{Job: job, Access: &kernel.Access{Enabled: enabled}}))
+		job := &kernel.RestoreJob{
+			ID:          "j",
+			Revision:    1,
+			RestoreStep: kernel.RestoreStep{Text: `{"begun":{"tables":[{"name":"accounts"}]}}`},
+		}
+		body, err := json.Marshal(newStatus(health.UnknownReport(""), &kernel.View{
+			Job:    job,
+			Access: &kernel.Access{Enabled: enabled},
+		}))
 		assert.NoError(t, err)
 		assert.Equal(t, !enabled, strings.Contains(string(body), "accounts"), string(body))
 	}

@@ -159,7 +159,11 @@ func (r Response) err() error {
 
 // unexpected returns the error for a response that is not from the etcd v2 API.
 func (r Response) unexpected() error {
-	return &ProtocolError{Endpoint: r.Endpoint, Status: r.Status, Body: strings.TrimSpace(string(r.Body[:min(len(r.Body), snippetBytes)]))}
+	return &ProtocolError{
+		Endpoint: r.Endpoint,
+		Status:   r.Status,
+		Body:     strings.TrimSpace(string(r.Body[:min(len(r.Body), snippetBytes)])),
+	}
 }
 
 // Get reads a path from the first endpoint that responds. It fails over after a lost connection, a timeout or a 5xx
@@ -185,7 +189,7 @@ func first[T any](ctx context.Context, c *Client, try func(endpoint string, time
 		if _, ok := errors.AsType[*StoreError](err); ok {
 			storeErr = err
 		}
-		failed = append(failed, Attempt{endpoint, err})
+		failed = append(failed, Attempt{Endpoint: endpoint, Err: err})
 		if ctx.Err() != nil {
 			break
 		}
@@ -197,7 +201,9 @@ func first[T any](ctx context.Context, c *Client, try func(endpoint string, time
 	return none, &UnreachableError{Attempts: failed}
 }
 
-func (c *Client) getOne(ctx context.Context, endpoint, path string, query url.Values, timeout time.Duration) (Response, error) {
+func (c *Client) getOne(
+	ctx context.Context, endpoint, path string, query url.Values, timeout time.Duration,
+) (Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	r, err := c.roundTrip(ctx, http.MethodGet, endpoint, target(path, query), body{})
@@ -218,7 +224,8 @@ func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Response, 
 	return c.getOne(ctx, endpoint, path, nil, c.timeout)
 }
 
-var errClearText = errors.New("skipped because --endpoints uses TLS and this URL does not; add it to --endpoints to allow a plaintext connection")
+var errClearText = errors.New(
+	"skipped because --endpoints uses TLS and this URL does not; add it to --endpoints to allow a plaintext connection")
 
 // Write sends a request that modifies the store. It fails over only if it could not connect or the store responds with
 // 503. Once the request has been sent, a lost response or any other 5xx status results in an *UnknownOutcomeError.
@@ -237,7 +244,7 @@ type body struct {
 }
 
 func textBody(mediaType, text string) body {
-	return body{mediaType, int64(len(text)), func() io.Reader { return strings.NewReader(text) }}
+	return body{mediaType: mediaType, size: int64(len(text)), open: func() io.Reader { return strings.NewReader(text) }}
 }
 
 // jsonBody encodes a request; nil is an empty body.
@@ -262,13 +269,15 @@ func (c *Client) write(ctx context.Context, method, path string, query url.Value
 	// except for the timeouts of the v3 API.
 	unapplied := func(r Response) bool {
 		e, fromStore := errors.AsType[*StoreError](r.err())
-		return fromStore && r.Status == http.StatusServiceUnavailable && !strings.HasPrefix(e.Message, rpctypes.ErrTimeout.Error())
+		return fromStore && r.Status == http.StatusServiceUnavailable &&
+			!strings.HasPrefix(e.Message, rpctypes.ErrTimeout.Error())
 	}
 	r, err := c.failover(ctx, method, target(path, query), content, unapplied)
 	if err != nil {
 		return r, err
 	}
-	if err = r.err(); r.Status/100 == 5 && !unapplied(r) {
+	err = r.err()
+	if r.Status/100 == 5 && !unapplied(r) {
 		err = &UnknownOutcomeError{Endpoint: r.Endpoint, Err: err}
 	}
 	return r, err
@@ -286,10 +295,13 @@ func (c *Client) writeJSON(ctx context.Context, method, path string, request any
 // failover tries the endpoints in turn and returns the last response, whatever its status. It moves on after a
 // connection failure, a failed read request, or a 503 response for which retry returns true. Reads divide the remaining
 // time among the endpoints.
-func (c *Client) failover(ctx context.Context, method, target string, content body, retry func(Response) bool) (last Response, _ error) {
+func (c *Client) failover(
+	ctx context.Context, method, target string, content body, retry func(Response) bool,
+) (last Response, _ error) {
 	var failed []Attempt
 	for i, endpoint := range c.endpoints {
-		attempt, cancel := ctx, func() {}
+		attempt := ctx
+		cancel := func() {}
 		if deadline, ok := ctx.Deadline(); ok && method == http.MethodGet {
 			attempt, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(c.endpoints)-i))
 		}
@@ -299,8 +311,11 @@ func (c *Client) failover(ctx context.Context, method, target string, content bo
 			return r, err
 		}
 		if err != nil {
-			failed = append(failed, Attempt{endpoint, err})
-		} else if last = r; r.Status != http.StatusServiceUnavailable || !retry(r) {
+			failed = append(failed, Attempt{Endpoint: endpoint, Err: err})
+			continue
+		}
+		last = r
+		if r.Status != http.StatusServiceUnavailable || !retry(r) {
 			break
 		}
 		if ctx.Err() != nil {
@@ -317,7 +332,9 @@ func (c *Client) failover(ctx context.Context, method, target string, content bo
 // established, the error is an *UnknownOutcomeError.
 func (c *Client) roundTrip(ctx context.Context, method, endpoint, target string, content body) (r Response, err error) {
 	var connected atomic.Bool
-	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+	})
 	response, err := c.start(ctx, method, endpoint+target, content)
 	if err == nil {
 		defer response.Body.Close()
@@ -344,7 +361,8 @@ func (c *Client) start(ctx context.Context, method, url string, content body) (*
 	if err != nil {
 		return nil, fmt.Errorf("create request: %w", err)
 	}
-	if request.ContentLength = content.size; content.mediaType != "" {
+	request.ContentLength = content.size
+	if content.mediaType != "" {
 		request.Header.Set("Content-Type", content.mediaType)
 	}
 	if c.authorization != "" {
@@ -361,9 +379,18 @@ func readResponse(response *http.Response, endpoint string) (Response, error) {
 		return Response{}, fmt.Errorf("truncated response: %w", plain(err))
 	}
 	if len(body) > MaxResponseBytes {
-		return Response{}, &ProtocolError{Endpoint: endpoint, Status: response.StatusCode, Body: fmt.Sprintf("more than %d bytes", MaxResponseBytes)}
+		return Response{}, &ProtocolError{
+			Endpoint: endpoint,
+			Status:   response.StatusCode,
+			Body:     fmt.Sprintf("more than %d bytes", MaxResponseBytes),
+		}
 	}
-	return Response{Status: response.StatusCode, Body: body, Endpoint: endpoint, Index: parseIndex(response.Header.Get("X-Etcd-Index"))}, nil
+	return Response{
+		Status:   response.StatusCode,
+		Body:     body,
+		Endpoint: endpoint,
+		Index:    parseIndex(response.Header.Get("X-Etcd-Index")),
+	}, nil
 }
 
 // canTryNext reports whether the request might succeed on another endpoint. Other errors would recur on every member.

@@ -24,7 +24,9 @@ func TestEndpoints(t *testing.T) {
 	c, err := New([]string{"http://a:1/", " b:2", "https://[::1]:3"}, time.Second)
 	require.NoError(t, err)
 	assert.Equal(t, []string{"http://a:1", "http://b:2", "https://[::1]:3"}, c.Endpoints())
-	for _, bad := range []string{"", " ", "ftp://a:1", "http://", "http://:1", "http://a:1/v2", "http://a?b", "http://u@a", "http://a:b"} {
+	for _, bad := range []string{
+		"", " ", "ftp://a:1", "http://", "http://:1", "http://a:1/v2", "http://a?b", "http://u@a", "http://a:b",
+	} {
 		_, err := New([]string{bad}, time.Second)
 		var refused *EndpointError
 		assert.ErrorAs(t, err, &refused, bad)
@@ -63,7 +65,8 @@ func inMemory(t *testing.T, timeout time.Duration, handlers ...http.HandlerFunc)
 	var endpoints []string
 	for i, handler := range handlers {
 		addr := "h:" + strconv.Itoa(i+1)
-		if endpoints = append(endpoints, addr); handler == nil {
+		endpoints = append(endpoints, addr)
+		if handler == nil {
 			continue
 		}
 		ln, err := host.Listen(addr)
@@ -75,7 +78,9 @@ func inMemory(t *testing.T, timeout time.Duration, handlers ...http.HandlerFunc)
 	c, err := New(endpoints, timeout)
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
-	c.http.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) { return host.Dial(ctx, addr) }
+	c.http.Transport.(*http.Transport).DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return host.Dial(ctx, addr)
+	}
 	return c
 }
 
@@ -127,7 +132,8 @@ func TestWatchSurvivesFailover(t *testing.T) {
 		if err != nil {
 			index = 1
 		}
-		switch w.Header().Set("X-Etcd-Index", "0"); polls.Add(1) % 3 {
+		w.Header().Set("X-Etcd-Index", "0")
+		switch polls.Add(1) % 3 {
 		case 0:
 			panic(http.ErrAbortHandler)
 		case 1:
@@ -135,7 +141,8 @@ func TestWatchSurvivesFailover(t *testing.T) {
 		}
 		answerWith(`{"action":"set","node":{"key":"/a","value":"v","modifiedIndex":`+strconv.Itoa(index)+`}}`)(w, r)
 	}
-	one, two := httptest.NewServer(http.HandlerFunc(handler)), httptest.NewServer(http.HandlerFunc(handler))
+	one := httptest.NewServer(http.HandlerFunc(handler))
+	two := httptest.NewServer(http.HandlerFunc(handler))
 	defer one.Close()
 	defer two.Close()
 	c, err := New([]string{one.URL, two.URL}, 5*time.Second)

@@ -79,7 +79,8 @@ func decodeResult(resp Response) (Result, error) {
 	if json.Unmarshal(resp.Body, &result) != nil || result.Action == "" {
 		return Result{}, resp.unexpected()
 	}
-	result.Index, result.Raw = resp.Index, resp.Body
+	result.Index = resp.Index
+	result.Raw = resp.Body
 	return result, nil
 }
 

@@ -36,7 +36,10 @@ func (c *Client) Consul(ctx context.Context, method, path string, query url.Valu
 	defer cancel()
 	r, err := c.Do(ctx, method, path+target("", query), nil)
 	if err == nil && r.Status != http.StatusOK {
-		return nil, &APIError{r.Status, fmt.Sprintf("Unexpected response code: %d (%s)", r.Status, strings.TrimSpace(string(r.Body)))}
+		return nil, &APIError{
+			Status: r.Status,
+			Text:   fmt.Sprintf("Unexpected response code: %d (%s)", r.Status, strings.TrimSpace(string(r.Body))),
+		}
 	}
 	return r.Body, err
 }
@@ -68,5 +71,8 @@ func (c *Client) Do(ctx context.Context, method, target string, request any) (Re
 
 // apiError returns an *APIError with the server's message, or with the start of the body if message is empty.
 func (r Response) apiError(message string) error {
-	return &APIError{r.Status, cmp.Or(message, fmt.Sprintf("unexpected response with status %d: %.*q", r.Status, snippetBytes, r.Body))}
+	return &APIError{
+		Status: r.Status,
+		Text:   cmp.Or(message, fmt.Sprintf("unexpected response with status %d: %.*q", r.Status, snippetBytes, r.Body)),
+	}
 }

@@ -14,7 +14,11 @@ import (
 // There is no timeout, because the duration depends on the size of the store. After an *UnknownOutcomeError the store
 // may have been replaced; after any other error it is unchanged.
 func (c *Client) Restore(ctx context.Context, file io.ReaderAt, size int64, sent func(int64)) error {
-	content := body{"application/octet-stream", size, func() io.Reader { return &counted{r: io.NewSectionReader(file, 0, size), sent: sent} }}
+	content := body{
+		mediaType: "application/octet-stream",
+		size:      size,
+		open:      func() io.Reader { return &counted{r: io.NewSectionReader(file, 0, size), sent: sent} },
+	}
 	r, err := c.failover(ctx, http.MethodPut, "/v1/snapshot", content, func(Response) bool { return false })
 	message := strings.TrimSpace(string(r.Body[:min(len(r.Body), maxErrorBytes)]))
 	switch {
@@ -38,7 +42,8 @@ type counted struct {
 // Read implements io.Reader.
 func (c *counted) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
-	if c.n += int64(n); c.sent != nil {
+	c.n += int64(n)
+	if c.sent != nil {
 		c.sent(c.n)
 	}
 	return n, err

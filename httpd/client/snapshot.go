@@ -60,7 +60,9 @@ func (c *Client) Snapshot(ctx context.Context, stale bool) (*Snapshot, error) {
 	})
 }
 
-func (c *Client) snapshotFrom(ctx context.Context, endpoint string, query url.Values, timeout time.Duration) (*Snapshot, error) {
+func (c *Client) snapshotFrom(
+	ctx context.Context, endpoint string, query url.Values, timeout time.Duration,
+) (*Snapshot, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	late := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
 	response, err := c.start(ctx, http.MethodGet, endpoint+target("/v1/snapshot", query), body{})
@@ -68,7 +70,7 @@ func (c *Client) snapshotFrom(ctx context.Context, endpoint string, query url.Va
 	if err == nil && inTime && response.StatusCode == http.StatusOK {
 		s := &Snapshot{Endpoint: endpoint, Contents: contentsOf(response.Header), body: response.Body, cancel: cancel}
 		s.stall = time.AfterFunc(c.stall, func() { cancel(ErrStalled) })
-		s.Reader = progress{ctx, response.Body, func() { s.stall.Reset(c.stall) }}
+		s.Reader = progress{ctx: ctx, r: response.Body, made: func() { s.stall.Reset(c.stall) }}
 		return s, nil
 	}
 	defer cancel(nil)
@@ -95,7 +97,11 @@ func (c *Client) snapshotFrom(ctx context.Context, endpoint string, query url.Va
 // contentsOf returns the object counts in a snapshot's response headers, or nil if any is missing.
 func contentsOf(h http.Header) *kernel.Contents {
 	var c kernel.Contents
-	for name, count := range map[string]*uint64{"X-Holdfast-Nodes": &c.Nodes, "X-Holdfast-Secrets": &c.Secrets, "X-Holdfast-Access": &c.Access} {
+	for name, count := range map[string]*uint64{
+		"X-Holdfast-Nodes":   &c.Nodes,
+		"X-Holdfast-Secrets": &c.Secrets,
+		"X-Holdfast-Access":  &c.Access,
+	} {
 		var err error
 		if *count, err = strconv.ParseUint(h.Get(name), 10, 64); err != nil {
 			return nil

@@ -83,7 +83,11 @@ func (r Response) decodeV3(response proto.Message) error {
 		}
 	}
 	if json.Unmarshal(r.Body, &stream) == nil && stream.Error != nil {
-		return &StoreError{Message: stream.Error.Message, Status: cmp.Or(stream.Error.Status, http.StatusServiceUnavailable), Endpoint: r.Endpoint}
+		return &StoreError{
+			Message:  stream.Error.Message,
+			Status:   cmp.Or(stream.Error.Status, http.StatusServiceUnavailable),
+			Endpoint: r.Endpoint,
+		}
 	}
 	if err := r.err(); err != nil {
 		return err
@@ -110,10 +114,12 @@ func PrefixRange(prefix string) (key, end []byte) {
 }
 
 // WatchV3 calls handle with each response that has events, until it returns false. It delivers each event once and in
-// order, even across a failover, and advances watch.StartRevision accordingly. It returns the error of ctx, a *StoreError
-// if the watch is rejected or its revision has been compacted, or an *UnreachableError if no endpoint accepts the watch
-// within the client's timeout.
-func (c *Client) WatchV3(ctx context.Context, watch *pb.WatchCreateRequest, handle func(*pb.WatchResponse) (more bool)) error {
+// order, even across a failover, and advances watch.StartRevision accordingly. It returns the error of ctx, a
+// *StoreError if the watch is rejected or its revision has been compacted, or an *UnreachableError if no endpoint
+// accepts the watch within the client's timeout.
+func (c *Client) WatchV3(
+	ctx context.Context, watch *pb.WatchCreateRequest, handle func(*pb.WatchResponse) (more bool),
+) error {
 	lastContact := time.Now()
 	var failed []Attempt
 	for i := 0; ; i++ {
@@ -123,9 +129,10 @@ func (c *Client) WatchV3(ctx context.Context, watch *pb.WatchCreateRequest, hand
 			return cmp.Or(ctx.Err(), err)
 		}
 		if created {
-			lastContact, failed = time.Now(), nil
+			lastContact = time.Now()
+			failed = nil
 		}
-		failed = append(failed, Attempt{endpoint, err})
+		failed = append(failed, Attempt{Endpoint: endpoint, Err: err})
 		if len(failed) >= len(c.endpoints) && time.Since(lastContact) > c.timeout {
 			return &UnreachableError{Attempts: failed[len(failed)-len(c.endpoints):]}
 		}
@@ -138,7 +145,9 @@ func (c *Client) WatchV3(ctx context.Context, watch *pb.WatchCreateRequest, hand
 }
 
 // streamV3 runs a watch on one endpoint. created reports whether the endpoint accepted it.
-func (c *Client) streamV3(ctx context.Context, endpoint string, watch *pb.WatchCreateRequest, handle func(*pb.WatchResponse) bool) (created bool, _ error) {
+func (c *Client) streamV3(
+	ctx context.Context, endpoint string, watch *pb.WatchCreateRequest, handle func(*pb.WatchResponse) bool,
+) (created bool, _ error) {
 	content, err := protoBody(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: watch}})
 	if err != nil {
 		return false, err
@@ -157,7 +166,8 @@ func (c *Client) streamV3(ctx context.Context, endpoint string, watch *pb.WatchC
 		return false, cmp.Or(err, r.decodeV3(new(pb.WatchResponse)), r.unexpected())
 	}
 	for decoder := json.NewDecoder(response.Body); ; created = true {
-		r, message := Response{Status: http.StatusOK, Endpoint: endpoint}, new(pb.WatchResponse)
+		r := Response{Status: http.StatusOK, Endpoint: endpoint}
+		message := new(pb.WatchResponse)
 		if err := decoder.Decode((*json.RawMessage)(&r.Body)); err != nil {
 			return created, fmt.Errorf("the watch ended: %w", plain(err))
 		}
@@ -166,15 +176,25 @@ func (c *Client) streamV3(ctx context.Context, endpoint string, watch *pb.WatchC
 		case err != nil:
 			return created, err
 		case message.CompactRevision != 0:
-			return true, &StoreError{Status: http.StatusBadRequest, Endpoint: endpoint, Message: rpctypes.ErrCompacted.Error()}
+			return true, &StoreError{
+				Status:   http.StatusBadRequest,
+				Endpoint: endpoint,
+				Message:  rpctypes.ErrCompacted.Error(),
+			}
 		case message.Canceled:
 			_, reason, _ := strings.Cut(message.CancelReason, " desc = ") // etcd sends a formatted gRPC status
-			return true, &StoreError{Status: http.StatusBadRequest, Endpoint: endpoint, Message: cmp.Or(reason, message.CancelReason)}
+			return true, &StoreError{
+				Status:   http.StatusBadRequest,
+				Endpoint: endpoint,
+				Message:  cmp.Or(reason, message.CancelReason),
+			}
 		case len(message.Events) > 0:
-			if watch.StartRevision = message.Events[len(message.Events)-1].GetKv().GetModRevision() + 1; !handle(message) {
+			watch.StartRevision = message.Events[len(message.Events)-1].GetKv().GetModRevision() + 1
+			if !handle(message) {
 				return true, nil
 			}
-		case watch.StartRevision == 0 || !message.Created: // a progress notification keeps an idle watch ahead of compactions
+		case watch.StartRevision == 0 || !message.Created:
+			// A progress notification keeps an idle watch ahead of compactions.
 			watch.StartRevision = max(watch.StartRevision, message.GetHeader().GetRevision()+1)
 		}
 	}

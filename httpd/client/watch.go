@@ -63,9 +63,10 @@ func (w *Watcher) Next(ctx context.Context) (Result, error) {
 			return Result{}, err
 		}
 		if connected {
-			lastContact, failed = time.Now(), nil
+			lastContact = time.Now()
+			failed = nil
 		}
-		failed = append(failed, Attempt{endpoint, err})
+		failed = append(failed, Attempt{Endpoint: endpoint, Err: err})
 		if len(failed) >= len(w.client.endpoints) && time.Since(lastContact) > w.client.timeout {
 			return Result{}, &UnreachableError{Attempts: failed[len(failed)-len(w.client.endpoints):]}
 		}
@@ -102,7 +103,8 @@ func (w *Watcher) poll(ctx context.Context, endpoint string) (resp Response, con
 	defer response.Body.Close()
 	timer.Stop()
 	// Save the starting index in case the connection fails before the first event.
-	if index := parseIndex(response.Header.Get("X-Etcd-Index")); w.waitIndex == 0 && index > 0 && response.StatusCode == http.StatusOK {
+	if index := parseIndex(response.Header.Get("X-Etcd-Index")); w.waitIndex == 0 && index > 0 &&
+		response.StatusCode == http.StatusOK {
 		defer func() {
 			if err != nil {
 				w.waitIndex = index + 1

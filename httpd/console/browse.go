@@ -18,8 +18,8 @@ const (
 	maxEntries     = 250
 )
 
-// entry is the JSON form of a [node.Entry]. Keys and values are encoded in base64, because they need not be valid UTF-8.
-// Integers that can exceed 2^53 are strings, as in the v3 API.
+// entry is the JSON form of a [node.Entry]. Keys and values are encoded in base64, because they need not be valid
+// UTF-8. Integers that can exceed 2^53 are strings, as in the v3 API.
 type entry struct {
 	Key       []byte `json:"key"`
 	Dir       bool   `json:"dir,omitempty"`
@@ -50,7 +50,16 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	entries := make([]entry, len(page))
 	for i, e := range page {
-		entries[i] = entry{Key: []byte(e.Key), Dir: e.Dir, Truncated: e.Truncated, Size: len(e.Value), Created: e.Created, Modified: e.Modified, Version: e.Version, Lease: e.Lease}
+		entries[i] = entry{
+			Key:       []byte(e.Key),
+			Dir:       e.Dir,
+			Truncated: e.Truncated,
+			Size:      len(e.Value),
+			Created:   e.Created,
+			Modified:  e.Modified,
+			Version:   e.Version,
+			Lease:     e.Lease,
+		}
 		if q.Exact {
 			entries[i].Value = []byte(e.Value)
 		}
@@ -63,7 +72,12 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 
 func parseBrowse(args *fasthttp.Args) (node.BrowseQuery, error) {
 	space := cmp.Or(string(args.Peek("space")), "v2")
-	q := node.BrowseQuery{V3: space == "v3", Prefix: string(args.Peek("prefix")), After: string(args.Peek("after")), Limit: defaultEntries}
+	q := node.BrowseQuery{
+		V3:     space == "v3",
+		Prefix: string(args.Peek("prefix")),
+		After:  string(args.Peek("after")),
+		Limit:  defaultEntries,
+	}
 	if q.Exact = args.Has("key"); q.Exact {
 		q.Prefix = string(args.Peek("key"))
 	}

@@ -33,12 +33,20 @@ type handler struct {
 func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
 	h := &handler{cfg: cfg, node: n, server: server}
 	data := func(path string, need node.Permission, local node.State, serve httpd.Handler) httpd.Route {
-		return httpd.Route{Path: path, Read: need, Write: max(need, node.AnyUser), Local: local, Polled: true, Error: fail, Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-			if httpd.Allows(ctx, "GET", "HEAD") {
-				ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
-				serve(ctx, r)
-			}
-		}}
+		return httpd.Route{
+			Path:   path,
+			Read:   need,
+			Write:  max(need, node.AnyUser),
+			Local:  local,
+			Polled: true,
+			Error:  fail,
+			Serve: func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+				if httpd.Allows(ctx, "GET", "HEAD") {
+					ctx.Response.Header.Set(fasthttp.HeaderCacheControl, "no-store")
+					serve(ctx, r)
+				}
+			},
+		}
 	}
 	return &httpd.API{
 		Routes: []httpd.Route{
@@ -48,7 +56,8 @@ func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
 			data("/v1/overview/nodes", node.AnyUser, node.Idle, h.serveNodes),
 			data("/v1/browse", node.PerKey, 0, serveBrowse),
 		},
-		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) { // WWW-Authenticate would open the browser's own prompt
+		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, status int) {
+			// WWW-Authenticate would open the browser's own prompt.
 			if status == fasthttp.StatusUnauthorized {
 				fail(ctx, status, "invalid or missing credentials")
 			} else {
@@ -79,7 +88,8 @@ func (h *handler) serveRoot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 // isNavigation reports whether a request comes from a browser's address bar. Java's HTTP client also asks for HTML by
 // default, but must receive the same response as from etcd.
 func isNavigation(h *fasthttp.RequestHeader) bool {
-	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) && !bytes.HasPrefix(h.UserAgent(), []byte("Java/"))
+	return bytes.Contains(h.Peek(fasthttp.HeaderAccept), []byte("text/html")) &&
+		!bytes.HasPrefix(h.UserAgent(), []byte("Java/"))
 }
 
 // redirect responds with a redirect to a relative URL, which also works behind a reverse proxy that adds a path prefix.
@@ -113,7 +123,11 @@ var files = sync.OnceValue(func() map[string]file {
 	for _, entry := range entries {
 		content, _ := dist.ReadFile("dist/" + entry.Name())
 		sum := sha256.Sum256(content)
-		index[entry.Name()] = file{content, fasthttp.AppendGzipBytesLevel(nil, content, fasthttp.CompressBestCompression), fmt.Sprintf(`W/"%x"`, sum[:12])}
+		index[entry.Name()] = file{
+			plain:   content,
+			gzipped: fasthttp.AppendGzipBytesLevel(nil, content, fasthttp.CompressBestCompression),
+			etag:    fmt.Sprintf(`W/"%x"`, sum[:12]),
+		}
 	}
 	index[""] = index["index.html"]
 	return index

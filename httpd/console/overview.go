@@ -109,7 +109,8 @@ type histogram struct {
 
 func (h *histogram) add(other node.Histogram) {
 	if h.Counts == nil {
-		h.Bounds, h.Counts = other.Bounds, make([]uint64, len(other.Counts))
+		h.Bounds = other.Bounds
+		h.Counts = make([]uint64, len(other.Counts))
 	}
 	for i, count := range other.Counts {
 		h.Counts[i] += count
@@ -127,7 +128,7 @@ func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	if h.cfg.Certificates != nil {
 		for _, e := range h.cfg.Certificates() {
-			o.Certificates = append(o.Certificates, certificate{e.Name, e.NotAfter})
+			o.Certificates = append(o.Certificates, certificate{Name: e.Name, Expires: e.NotAfter})
 		}
 	}
 	if m := r.Member; m != nil {
@@ -136,7 +137,14 @@ func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 			o.Members = append(o.Members, describeMember(seen, table))
 		}
 		for _, e := range m.Events() {
-			o.Events = append(o.Events, event{e.Time, string(e.Kind), formatID(e.Member.ID), e.Member.Name, e.Member.PeerURLs, e.Term})
+			o.Events = append(o.Events, event{
+				Time:     e.Time,
+				Kind:     string(e.Kind),
+				ID:       formatID(e.Member.ID),
+				Name:     e.Member.Name,
+				PeerURLs: e.Member.PeerURLs,
+				Term:     e.Term,
+			})
 		}
 		o.Store, o.Counters = measure(new(m.Metrics()), new(h.server.Stats()))
 	}
@@ -145,9 +153,11 @@ func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 }
 
 func (h *handler) describeCaller(r *httpd.Request) caller {
-	a, who := r.Access(), r.Caller()
+	a := r.Access()
+	who := r.Caller()
 	c := caller{AuthEnabled: a.Enabled, GuestAccess: auth.GuestAccessOf(a), V2: []permission{}, V3: []permission{}}
-	if c.Root = h.node.Check(a, who, node.Root) == nil; a.Enabled {
+	c.Root = h.node.Check(a, who, node.Root) == nil
+	if a.Enabled {
 		c.Name = h.node.NameOf(a, who)
 	}
 	for _, name := range h.node.Roles(a, who) {
@@ -162,19 +172,28 @@ func (h *handler) describeCaller(r *httpd.Request) caller {
 			c.V2 = append(c.V2, permission{Key: []byte(pattern), Write: true})
 		}
 		for _, p := range role.Ranges {
-			c.V3 = append(c.V3, permission{[]byte(p.Key), []byte(p.End), p.Read, p.Write})
+			c.V3 = append(c.V3, permission{Key: []byte(p.Key), End: []byte(p.End), Read: p.Read, Write: p.Write})
 		}
 	}
 	return c
 }
 
 func describeMember(seen health.Member, table []kernel.Member) member {
-	m := member{ID: formatID(seen.ID), Name: seen.Name, State: seen.State, Leader: seen.Leader, Voter: seen.Voter, PeerURLs: []string{}, ClientURLs: []string{}}
+	m := member{
+		ID:         formatID(seen.ID),
+		Name:       seen.Name,
+		State:      seen.State,
+		Leader:     seen.Leader,
+		Voter:      seen.Voter,
+		PeerURLs:   []string{},
+		ClientURLs: []string{},
+	}
 	if i := slices.IndexFunc(table, func(k kernel.Member) bool { return k.ID == seen.ID }); i >= 0 {
-		m.PeerURLs, m.ClientURLs = append(m.PeerURLs, table[i].PeerURLs...), append(m.ClientURLs, table[i].ClientURLs...)
+		m.PeerURLs = append(m.PeerURLs, table[i].PeerURLs...)
+		m.ClientURLs = append(m.ClientURLs, table[i].ClientURLs...)
 	}
 	if r := seen.Replication; r != nil {
-		m.Replication = &replication{r.Term, r.Lag, r.LastContact.Milliseconds()}
+		m.Replication = &replication{Term: r.Term, Lag: r.Lag, LastContact: r.LastContact.Milliseconds()}
 	}
 	return m
 }
@@ -190,16 +209,23 @@ func measure(m *node.Metrics, http *httpd.Stats) (*store, *counters) {
 	}
 	s := &m.Store
 	return &store{
-		Size: s.Usage.Size, Quota: s.Usage.Quota, V2Keys: s.Nodes, V3Keys: s.V3Keys, Leases: s.Leases, Index: uint64(s.Index), Revision: s.Revision,
-		LastBackup: http.LastBackup, LastSnapshot: http.LastSnapshot,
+		Size:         s.Usage.Size,
+		Quota:        s.Usage.Quota,
+		V2Keys:       s.Nodes,
+		V3Keys:       s.V3Keys,
+		Leases:       s.Leases,
+		Index:        uint64(s.Index),
+		Revision:     s.Revision,
+		LastBackup:   http.LastBackup,
+		LastSnapshot: http.LastSnapshot,
 	}, c
 }
 
 // nodeListTTL is how long a nodeList is cached, because computing it may query every member.
 const nodeListTTL = 2 * time.Second
 
-// nodeList caches the response of /v1/overview/nodes. It is separate from the overview, which must not wait for a member
-// that does not respond.
+// nodeList caches the response of /v1/overview/nodes. It is separate from the overview, which must not wait for a
+// member that does not respond.
 type nodeList struct {
 	mu      sync.Mutex
 	updated time.Time
@@ -222,11 +248,19 @@ func (h *handler) serveNodes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if time.Since(list.updated) >= nodeListTTL {
 		list.nodes = nil
 		for _, n := range h.node.Nodes() {
-			list.nodes = append(list.nodes, knownNode{formatID(n.Member), n.Name, string(n.Role), n.Status.String(), n.Build})
+			list.nodes = append(list.nodes, knownNode{
+				ID:      formatID(n.Member),
+				Name:    n.Name,
+				Role:    string(n.Role),
+				Status:  n.Status.String(),
+				Version: n.Build,
+			})
 		}
 		list.updated = time.Now()
 	}
 	// As in Consul's API, only the root role may list client agents.
-	nodes := slices.DeleteFunc(slices.Clone(list.nodes), func(n knownNode) bool { return !root && n.Role != string(cluster.RoleServer) })
+	nodes := slices.DeleteFunc(slices.Clone(list.nodes), func(n knownNode) bool {
+		return !root && n.Role != string(cluster.RoleServer)
+	})
 	httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"nodes": nodes})
 }

@@ -41,7 +41,9 @@ func (h handler) newMember(n *cluster.Node) member {
 		Tags: map[string]string{"build": n.Build + ":", "dc": h.node.Datacenter(), "role": "node", "vsn": "2"},
 	}
 	if n.Role == cluster.RoleServer {
-		m.Tags["role"], m.Tags["id"], m.Tags["port"] = "consul", formatID(n.Member), portText
+		m.Tags["role"] = "consul"
+		m.Tags["id"] = formatID(n.Member)
+		m.Tags["port"] = portText
 	}
 	if n.Bootstrap {
 		m.Tags["bootstrap"] = "1"
@@ -67,8 +69,13 @@ func (h handler) self(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	version, revision := h.node.Build()
 	send(ctx, map[string]any{
 		"Config": map[string]any{
-			"Datacenter": h.node.Datacenter(), "PrimaryDatacenter": h.node.Datacenter(), "NodeName": self.Name, "NodeID": formatID(self.Member),
-			"Revision": revision, "Server": self.Role == cluster.RoleServer, "Version": version,
+			"Datacenter":        h.node.Datacenter(),
+			"PrimaryDatacenter": h.node.Datacenter(),
+			"NodeName":          self.Name,
+			"NodeID":            formatID(self.Member),
+			"Revision":          revision,
+			"Server":            self.Role == cluster.RoleServer,
+			"Version":           version,
 		},
 		"Member": h.newMember(&self),
 		"Meta":   map[string]string{},
@@ -93,8 +100,12 @@ func (h handler) stats(self *cluster.Node) map[string]map[string]string {
 	stats := map[string]map[string]string{
 		"build": {"version": version, "prerelease": prerelease, "revision": revision, "version_metadata": ""},
 		"runtime": {
-			"arch": runtime.GOARCH, "os": runtime.GOOS, "version": runtime.Version(), "cpu_count": strconv.Itoa(runtime.NumCPU()),
-			"max_procs": strconv.Itoa(runtime.GOMAXPROCS(0)), "goroutines": strconv.Itoa(runtime.NumGoroutine()),
+			"arch":       runtime.GOARCH,
+			"os":         runtime.GOOS,
+			"version":    runtime.Version(),
+			"cpu_count":  strconv.Itoa(runtime.NumCPU()),
+			"max_procs":  strconv.Itoa(runtime.GOMAXPROCS(0)),
+			"goroutines": strconv.Itoa(runtime.NumGoroutine()),
 		},
 		"serf_lan": {
 			"members": strconv.Itoa(len(nodes)),
@@ -103,13 +114,24 @@ func (h handler) stats(self *cluster.Node) map[string]map[string]string {
 		},
 	}
 	if self.Role == cluster.RoleClient {
-		stats["consul"] = map[string]string{"acl": "disabled", "server": "false", "known_servers": count(func(n *cluster.Node) bool {
-			return n.Role == cluster.RoleServer && n.Status == cluster.Alive
-		})}
+		stats["consul"] = map[string]string{
+			"acl":    "disabled",
+			"server": "false",
+			"known_servers": count(func(n *cluster.Node) bool {
+				return n.Role == cluster.RoleServer && n.Status == cluster.Alive
+			}),
+		}
 		return stats
 	}
-	consul := map[string]string{"acl": "disabled", "server": "true", "bootstrap": strconv.FormatBool(self.Bootstrap), "leader": "false", "leader_addr": ""}
-	stats["consul"], stats["raft"] = consul, idleRaft()
+	consul := map[string]string{
+		"acl":         "disabled",
+		"server":      "true",
+		"bootstrap":   strconv.FormatBool(self.Bootstrap),
+		"leader":      "false",
+		"leader_addr": "",
+	}
+	stats["consul"] = consul
+	stats["raft"] = idleRaft()
 	if m := h.node.Member(); m != nil {
 		consul["leader"] = strconv.FormatBool(m.Status().LeaderID == m.ID())
 		consul["leader_addr"] = leaderAddr(m)
@@ -122,7 +144,8 @@ func (h handler) stats(self *cluster.Node) map[string]map[string]string {
 func idleRaft() map[string]string {
 	stats := map[string]string{"state": "Follower", "last_contact": "never", "latest_configuration": "[]"}
 	for _, name := range []string{
-		"applied_index", "commit_index", "fsm_pending", "last_log_index", "last_log_term", "last_snapshot_index", "last_snapshot_term",
+		"applied_index", "commit_index", "fsm_pending", "last_log_index", "last_log_term", "last_snapshot_index",
+		"last_snapshot_term",
 		"latest_configuration_index", "num_peers", "term",
 	} {
 		stats[name] = "0"
@@ -141,15 +164,19 @@ func (h handler) leave(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 // forceLeave removes a node. A client agent forwards the request to a member and, with prune, then updates its own node
 // list.
 func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
-	prune, isAgent := ctx.QueryArgs().Has("prune"), h.node.State() == node.ClientAgent
+	prune := ctx.QueryArgs().Has("prune")
+	isAgent := h.node.State() == node.ClientAgent
 	if isAgent {
-		if r.Forward(ctx); ctx.Response.StatusCode() != fasthttp.StatusOK || !prune {
+		r.Forward(ctx)
+		if ctx.Response.StatusCode() != fasthttp.StatusOK || !prune {
 			return
 		}
 	}
 	switch err := h.node.ForceLeave(context.Background(), r.Caller(), name, prune); {
 	case isAgent && err != nil && !errors.Is(err, cluster.ErrNoNode):
-		fail(ctx, fasthttp.StatusInternalServerError, "the node was removed from the cluster, but this client agent failed to update its local member list: "+err.Error())
+		fail(ctx, fasthttp.StatusInternalServerError,
+			"the node was removed from the cluster, but this client agent failed to update its local member list: "+
+				err.Error())
 	case isAgent:
 	case errors.Is(err, cluster.ErrNoNode):
 		fail(ctx, fasthttp.StatusInternalServerError, fmt.Sprintf("agent: No node found with name '%s'", name))
@@ -166,14 +193,21 @@ type gauge struct {
 }
 
 func (h handler) metrics(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
-	gauges := []gauge{{"consul.runtime.num_goroutines", float64(runtime.NumGoroutine()), map[string]string{}}}
+	gauges := []gauge{
+		{Name: "consul.runtime.num_goroutines", Value: float64(runtime.NumGoroutine()), Labels: map[string]string{}},
+	}
 	if m := h.node.Member(); m != nil {
 		s := m.Status()
-		gauges = append(gauges, gauge{"consul.raft.applied_index", float64(s.Applied), map[string]string{}},
-			gauge{"consul.raft.commit_index", float64(s.Commit), map[string]string{}})
+		gauges = append(gauges,
+			gauge{Name: "consul.raft.applied_index", Value: float64(s.Applied), Labels: map[string]string{}},
+			gauge{Name: "consul.raft.commit_index", Value: float64(s.Commit), Labels: map[string]string{}})
 	}
 	none := []string{}
 	send(ctx, map[string]any{
-		"Timestamp": time.Now().UTC().Truncate(time.Second).String(), "Gauges": gauges, "Points": none, "Counters": none, "Samples": none,
+		"Timestamp": time.Now().UTC().Truncate(time.Second).String(),
+		"Gauges":    gauges,
+		"Points":    none,
+		"Counters":  none,
+		"Samples":   none,
 	})
 }

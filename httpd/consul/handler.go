@@ -44,7 +44,8 @@ var endpoints = []httpd.Endpoint[endpoint]{
 
 // API returns the routes of the API for a node.
 func API(n *node.Node) *httpd.API {
-	h, agents := handler{n}, node.Idle|node.ClientAgent
+	h := handler{node: n}
+	agents := node.Idle | node.ClientAgent
 	return &httpd.API{
 		Routes: []httpd.Route{
 			{Path: "/v1/snapshot", Read: node.Root, Write: node.Root, Serve: h.serveSnapshot, Upload: true, Delegate: isConsistentRead},
@@ -75,7 +76,8 @@ func (h handler) serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		ctx.Response.Header.Set(fasthttp.HeaderAllow, "OPTIONS,"+allowed[0])
 		fail(ctx, fasthttp.StatusMethodNotAllowed, "method "+string(ctx.Method())+" not allowed")
 	case len(ctx.QueryArgs().Peek("filter")) > 0:
-		fail(ctx, fasthttp.StatusNotImplemented, "Holdfast does not implement Consul's filter parameter; filter the result in the client")
+		fail(ctx, fasthttp.StatusNotImplemented,
+			"Holdfast does not implement Consul's filter parameter; filter the result in the client")
 	default:
 		serve(h, ctx, r, argument)
 	}
@@ -106,7 +108,8 @@ func isPath(path string) bool {
 
 // notImplemented responds with 501, because Consul's clients would interpret a 404 as an empty result.
 func notImplemented(ctx *fasthttp.RequestCtx) {
-	fail(ctx, fasthttp.StatusNotImplemented, "Holdfast implements only the membership, Raft and snapshot endpoints of Consul's API; for keys, use etcd's v2 API at /v2/keys (see docs/http-api.md)")
+	fail(ctx, fasthttp.StatusNotImplemented,
+		"Holdfast implements only the membership, Raft and snapshot endpoints of Consul's API; for keys, use etcd's v2 API at /v2/keys (see docs/http-api.md)")
 }
 
 const noDatacenter = "No path to datacenter"

@@ -57,7 +57,8 @@ type server struct {
 func (h handler) configuration(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	m := r.Member
 	servers, voters := m.Servers()
-	leader, nodes := m.Status().LeaderID, h.node.Nodes()
+	leader := m.Status().LeaderID
+	nodes := h.node.Nodes()
 	list := []server{}
 	for _, s := range servers {
 		list = append(list, server{
@@ -103,17 +104,21 @@ func (h handler) transfer(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) 
 func (h handler) removePeer(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	m := r.Member
 	servers, _ := m.Servers()
-	id, addr := string(ctx.QueryArgs().Peek("id")), string(ctx.QueryArgs().Peek("address"))
+	id := string(ctx.QueryArgs().Peek("id"))
+	addr := string(ctx.QueryArgs().Peek("address"))
 	switch {
 	case id == "" && addr == "":
-		fail(ctx, fasthttp.StatusBadRequest, "Must specify either ?id with the server's ID or ?address with IP:port of peer to remove")
+		fail(ctx, fasthttp.StatusBadRequest,
+			"Must specify either ?id with the server's ID or ?address with IP:port of peer to remove")
 		return
 	case id != "" && addr != "":
 		fail(ctx, fasthttp.StatusBadRequest, "Must specify only one of ?id or ?address")
 		return
 	}
 	number, err := strconv.ParseUint(id, 16, 64)
-	i := slices.IndexFunc(servers, func(s node.Server) bool { return addr != "" && s.Addr == addr || err == nil && s.ID == number })
+	i := slices.IndexFunc(servers, func(s node.Server) bool {
+		return addr != "" && s.Addr == addr || err == nil && s.ID == number
+	})
 	switch {
 	case i < 0 && id != "":
 		fail(ctx, fasthttp.StatusInternalServerError, `id "`+id+`" was not found in the Raft configuration`)
@@ -144,17 +149,32 @@ type serverHealth struct {
 func (h handler) health(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	m := r.Member
 	servers, voters := m.Servers()
-	status, nodes := m.Status(), h.node.Nodes()
-	list, healthy, answering := []serverHealth{}, true, 0
+	status := m.Status()
+	nodes := h.node.Nodes()
+	list := []serverHealth{}
+	healthy := true
+	answering := 0
 	for _, s := range servers {
-		n, c, voter := find(nodes, s.ID), m.Contact(s.ID), slices.Contains(voters, s)
+		n := find(nodes, s.ID)
+		c := m.Contact(s.ID)
+		voter := slices.Contains(voters, s)
 		healthy = healthy && c.Responsive
 		if c.Responsive && voter {
 			answering++
 		}
 		list = append(list, serverHealth{
-			ID: formatID(s.ID), Name: n.Name, Address: s.Addr, SerfStatus: n.Status.String(), Version: n.Build, Leader: s.ID == status.LeaderID,
-			LastContact: c.Since.String(), LastTerm: c.Term, LastIndex: c.Index, Healthy: c.Responsive, Voter: voter, StableSince: status.LeaderSince.UTC(),
+			ID:          formatID(s.ID),
+			Name:        n.Name,
+			Address:     s.Addr,
+			SerfStatus:  n.Status.String(),
+			Version:     n.Build,
+			Leader:      s.ID == status.LeaderID,
+			LastContact: c.Since.String(),
+			LastTerm:    c.Term,
+			LastIndex:   c.Index,
+			Healthy:     c.Responsive,
+			Voter:       voter,
+			StableSince: status.LeaderSince.UTC(),
 		})
 	}
 	send(ctx, map[string]any{"Healthy": healthy, "FailureTolerance": max(answering-len(voters)/2-1, 0), "Servers": list})

@@ -23,7 +23,8 @@ func (h handler) serveSnapshot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	case ctx.IsPut() && stale:
 		httpd.Error(ctx, fasthttp.StatusBadRequest, "stale not allowed for restore")
 	case ctx.IsGet() && !ctx.Request.Header.IsHTTP11(): // without chunks, a truncated archive looks complete
-		httpd.Error(ctx, fasthttp.StatusHTTPVersionNotSupported, "505 snapshot downloads require chunked encoding; use HTTP/1.1")
+		httpd.Error(ctx, fasthttp.StatusHTTPVersionNotSupported,
+			"505 snapshot downloads require chunked encoding; use HTTP/1.1")
 	case stale && ctx.QueryArgs().Has("consistent"):
 		httpd.Error(ctx, fasthttp.StatusBadRequest, "Cannot specify ?stale with ?consistent, conflicting semantics.")
 	case h.otherDatacenter(ctx):
@@ -43,7 +44,8 @@ func isConsistentRead(ctx *fasthttp.RequestCtx) bool {
 
 func save(ctx *fasthttp.RequestCtx, r *httpd.Request, stale bool) {
 	unavailable := func(err error, advice string) {
-		httpd.Error(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %v; %s", cmp.Or(node.Temporary(err), err), advice))
+		httpd.Error(ctx, fasthttp.StatusServiceUnavailable,
+			fmt.Sprintf("503 %v; %s", cmp.Or(node.Temporary(err), err), advice))
 	}
 	var since kernel.LogIndex
 	if !stale { // wait before Snapshot, so that requests blocked on a leader do not hold download slots
@@ -63,7 +65,8 @@ func save(ctx *fasthttp.RequestCtx, r *httpd.Request, stale bool) {
 	case err != nil:
 		unavailable(err, "try again, or use another member")
 	default:
-		contents, h := s.Contents(), &ctx.Response.Header
+		contents := s.Contents()
+		h := &ctx.Response.Header
 		h.SetContentType("application/x-gzip")
 		httpd.SetUint(h, []byte("X-Consul-Index"), uint64(s.AppliedIndex()))
 		h.Set("X-Consul-Knownleader", strconv.FormatBool(s.KnownLeader))
@@ -84,7 +87,9 @@ func restore(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		httpd.Error(ctx, fasthttp.StatusServiceUnavailable, fmt.Sprintf("503 %v; try again later", err))
 		return
 	}
-	r.Receive(ctx, upload, func(body io.Reader) (int, string) { return restoreStatus(upload.Run(context.Background(), body)) })
+	r.Receive(ctx, upload, func(body io.Reader) (int, string) {
+		return restoreStatus(upload.Run(context.Background(), body))
+	})
 }
 
 // restoreStatus maps the result of a restore to a status and a body.
@@ -101,13 +106,15 @@ func restoreStatus(err error) (status int, text string) {
 	case errors.Is(err, httpd.ErrSlowUpload):
 		return fasthttp.StatusRequestTimeout, fmt.Sprintf("%v; %s", err, unchanged)
 	case errors.Is(err, node.ErrNoLeader) || errors.Is(err, node.ErrTimeout):
-		return fasthttp.StatusServiceUnavailable, "the cluster has no leader or has lost quorum; " + unchanged + "; try again when 'holdfast status' shows a leader"
+		return fasthttp.StatusServiceUnavailable, "the cluster has no leader or has lost quorum; " + unchanged +
+			"; try again when 'holdfast status' shows a leader"
 	case errors.Is(err, archive.ErrDamaged) || errors.Is(err, kernel.ErrNewerVersion):
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%v; %s", err, unchanged)
 	case errors.Is(err, node.ErrTooLarge) || errors.Is(err, node.ErrNoSpace):
 		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%v; %s", err, unchanged)
 	case isRejected && rejected.Code == kernel.CodeQuotaExceeded:
-		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; raise the quota with: holdfast quota set SIZE", rejected.Cause, unchanged)
+		return fasthttp.StatusInsufficientStorage, fmt.Sprintf("%s; %s; raise the quota with: holdfast quota set SIZE",
+			rejected.Cause, unchanged)
 	case isRejected && rejected.Code == kernel.CodeInvalidField:
 		return fasthttp.StatusBadRequest, fmt.Sprintf("%s: %s; %s", archive.ErrDamaged, rejected.Cause, unchanged)
 	case isRejected:

@@ -14,6 +14,7 @@ func TestRestoreRefusedWithoutQuorum(t *testing.T) {
 	for _, err := range []error{node.ErrNoLeader, fmt.Errorf("restore: %w (%w)", node.ErrTimeout, node.ErrNoLeader)} {
 		status, text := restoreStatus(err)
 		assert.Equal(t, 503, status)
-		assert.Equal(t, "the cluster has no leader or has lost quorum; nothing was changed; try again when 'holdfast status' shows a leader", text)
+		assert.Equal(t,
+			"the cluster has no leader or has lost quorum; nothing was changed; try again when 'holdfast status' shows a leader", text)
 	}
 }

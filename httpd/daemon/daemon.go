@@ -33,8 +33,8 @@ type Config struct {
 	V3     etcdv3.Config
 	// Console, if not nil, is mounted after the other APIs. It is the result of console.API.
 	Console *httpd.API
-	// ClientPorts and OpsPorts open the listeners. ClientPorts is called twice: first to detect a port that is in use, and
-	// again when the node can serve requests.
+	// ClientPorts and OpsPorts open the listeners. ClientPorts is called twice: first to detect a port that is in use,
+	// and again when the node can serve requests.
 	ClientPorts, OpsPorts func() ([]net.Listener, error)
 	// HTTPOnlyPorts, if not nil, is like ClientPorts, but opens the listeners for [httpd.Server.ServeHTTPOnly].
 	HTTPOnlyPorts func() ([]net.Listener, error)
@@ -47,11 +47,12 @@ type Config struct {
 	Log     *logs.Logger
 }
 
-// Run runs a node until ctx is done, the node has left its cluster or was removed from it, or a port fails. It then lets
-// running requests finish, for up to [httpd.ShutdownTimeout], and closes the node. If ctx is done, a member stays in its cluster.
+// Run runs a node until ctx is done, the node has left its cluster or was removed from it, or a port fails. It then
+// lets running requests finish, for up to [httpd.ShutdownTimeout], and closes the node. If ctx is done, a member stays
+// in its cluster.
 //
-// The operations ports open immediately. The client ports open only after the node has read its disk, which may take seconds.
-// Until then connections are refused, so that clients and load balancers try another member without delay.
+// The operations ports open immediately. The client ports open only after the node has read its disk, which may take
+// seconds. Until then connections are refused, so that clients and load balancers try another member without delay.
 func Run(ctx context.Context, cfg Config) error {
 	Mount(cfg.Server, cfg.Node, cfg.Ops, cfg.V3)
 	if cfg.Console != nil {
@@ -122,14 +123,16 @@ func run(ctx context.Context, cfg *Config, p *ports) error {
 			err = n.Err()
 		case err = <-p.failed:
 		case <-joined:
-			if joined = nil; cfg.Started != nil {
+			joined = nil
+			if cfg.Started != nil {
 				cfg.Started(n.Member())
 			}
 			continue
 		case <-leave:
 			if ctx.Err() == nil { // canceling ctx may also close Leave, but the node must then stay in its cluster
 				leave = nil
-				leaving.Go(func() { _ = n.Leave(background, node.Embedder()) }) // Leave logs its error and always closes Done
+				// Leave logs its error and always closes Done.
+				leaving.Go(func() { _ = n.Leave(background, node.Embedder()) })
 				continue
 			}
 		}

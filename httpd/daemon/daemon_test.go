@@ -34,10 +34,16 @@ func TestMain(m *testing.M) {
 func config(t *testing.T, memory *transport.Memory, dir string, mode cluster.Mode) Config {
 	host := memory.Host("n1")
 	n := node.New(node.Config{Config: cluster.Config{
-		Name: "n1", DataDir: dir, Mode: mode, Network: host, ListenPeer: []string{"n1:2380"}, PeerURLs: []string{"http://n1:2380"},
-		ClientURLs: []string{"http://n1:2379"}, Token: "t",
-		Replica: replica.Config{ElectionTimeout: 100 * time.Millisecond},
-		Fatal:   func(err error) { t.Errorf("fatal: %v", err) },
+		Name:       "n1",
+		DataDir:    dir,
+		Mode:       mode,
+		Network:    host,
+		ListenPeer: []string{"n1:2380"},
+		PeerURLs:   []string{"http://n1:2380"},
+		ClientURLs: []string{"http://n1:2379"},
+		Token:      "t",
+		Replica:    replica.Config{ElectionTimeout: 100 * time.Millisecond},
+		Fatal:      func(err error) { t.Errorf("fatal: %v", err) },
 	}})
 	return Config{
 		Node: n, Server: httpd.New(n, httpd.Config{Network: host}),
@@ -54,7 +60,8 @@ func config(t *testing.T, memory *transport.Memory, dir string, mode cluster.Mod
 // A member answers clients when it has started. It ends without an error when it is asked to stop,
 // and a second one on the same directory has what the first was told.
 func TestRunAndStop(t *testing.T) {
-	memory, dir := transport.NewMemory(), t.TempDir()
+	memory := transport.NewMemory()
+	dir := t.TempDir()
 	client := &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -64,7 +71,8 @@ func TestRunAndStop(t *testing.T) {
 	for i := range 2 {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		started, ended := make(chan struct{}), make(chan error, 1)
+		started := make(chan struct{})
+		ended := make(chan error, 1)
 		cfg := config(t, memory, dir, cluster.Static)
 		cfg.Started = func(m *node.Member) {
 			assert.True(t, m.WaitReady(10*time.Second))
@@ -72,7 +80,8 @@ func TestRunAndStop(t *testing.T) {
 		}
 		go func() { ended <- Run(ctx, cfg) }()
 		<-started
-		request, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://n1:2379/v2/keys/k", strings.NewReader(fmt.Sprintf("value=%d", i)))
+		request, err := http.NewRequestWithContext(t.Context(), http.MethodPut, "http://n1:2379/v2/keys/k",
+			strings.NewReader(fmt.Sprintf("value=%d", i)))
 		require.NoError(t, err)
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 		answer, err := client.Do(request)
@@ -87,10 +96,11 @@ func TestRunAndStop(t *testing.T) {
 	}
 }
 
-// A node that is stopped while it starts serves nobody. It does not leave its cluster either, although the signal also closes
-// Leave.
+// A node that is stopped while it starts serves nobody. It does not leave its cluster either, although the signal also
+// closes Leave.
 func TestStopDuringStart(t *testing.T) {
-	memory, dir := transport.NewMemory(), t.TempDir()
+	memory := transport.NewMemory()
+	dir := t.TempDir()
 	cfg := config(t, memory, dir, cluster.Static)
 	ctx, stop := context.WithCancel(t.Context())
 	leave := make(chan struct{})
@@ -103,7 +113,8 @@ func TestStopDuringStart(t *testing.T) {
 	cfg.Started = func(*node.Member) { assert.Fail(t, "it serves") }
 	require.NoError(t, Run(ctx, cfg))
 
-	cfg.Node, cfg.Started = config(t, memory, dir, cluster.Static).Node, nil
+	cfg.Node = config(t, memory, dir, cluster.Static).Node
+	cfg.Started = nil
 	require.NoError(t, cfg.Node.Start(t.Context()))
 	for range 50 { // each time, a select could take either
 		require.NoError(t, run(ctx, &cfg, &ports{}))
@@ -118,7 +129,8 @@ func TestStopDuringStart(t *testing.T) {
 
 // A port that is in use is reported before anything is written.
 func TestPortInUse(t *testing.T) {
-	memory, dir := transport.NewMemory(), t.TempDir()
+	memory := transport.NewMemory()
+	dir := t.TempDir()
 	cfg := config(t, memory, dir, cluster.Static)
 	l, err := memory.Host("n1").Listen("n1:2379")
 	require.NoError(t, err)
@@ -132,8 +144,11 @@ func TestPortInUse(t *testing.T) {
 func TestIdleServer(t *testing.T) {
 	memory := transport.NewMemory()
 	cfg := config(t, memory, t.TempDir(), cluster.Server)
-	leave, waiting, ended := make(chan struct{}), make(chan struct{}), make(chan error, 1)
-	cfg.Leave, cfg.Waiting = leave, func() { close(waiting) }
+	leave := make(chan struct{})
+	waiting := make(chan struct{})
+	ended := make(chan error, 1)
+	cfg.Leave = leave
+	cfg.Waiting = func() { close(waiting) }
 	cfg.OpsPorts = func() ([]net.Listener, error) {
 		l, err := memory.Host("n1").Listen("n1:4200")
 		return []net.Listener{l}, err

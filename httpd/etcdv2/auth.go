@@ -68,7 +68,8 @@ func decodeBody(ctx *fasthttp.RequestCtx, into any) (ok bool) {
 		return false
 	}
 	if json.NewDecoder(bytes.NewReader(ctx.PostBody())).Decode(into) != nil {
-		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid JSON in request body.") // omit the cause, which could reveal a password
+		// Omit the cause, which could reveal a password.
+		sendMessage(ctx, fasthttp.StatusBadRequest, "Invalid JSON in request body.")
 		return false
 	}
 	return true

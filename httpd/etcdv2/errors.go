@@ -52,7 +52,8 @@ func statusOf(c kernel.Code) int {
 		return fasthttp.StatusUnauthorized
 	case kernel.CodeKeyNotFound:
 		return fasthttp.StatusNotFound
-	case kernel.CodeNotFile, kernel.CodeDirNotEmpty, kernel.CodeQuotaExceeded: // etcd's clients would hide the message of a 507, and retry
+	case kernel.CodeNotFile, kernel.CodeDirNotEmpty, kernel.CodeQuotaExceeded:
+		// etcd's clients would hide the message of a 507, and retry.
 		return fasthttp.StatusForbidden
 	case kernel.CodeTestFailed, kernel.CodeNodeExist:
 		return fasthttp.StatusPreconditionFailed
@@ -86,7 +87,10 @@ func errorOf(err error) *kernel.Error {
 
 // authStatus maps the reason for a rejected user or role change to an HTTP status.
 var authStatus = map[auth.Reason]int{
-	auth.Invalid: fasthttp.StatusBadRequest, auth.NotFound: fasthttp.StatusNotFound, auth.Conflict: fasthttp.StatusConflict, auth.Protected: fasthttp.StatusForbidden,
+	auth.Invalid:   fasthttp.StatusBadRequest,
+	auth.NotFound:  fasthttp.StatusNotFound,
+	auth.Conflict:  fasthttp.StatusConflict,
+	auth.Protected: fasthttp.StatusForbidden,
 }
 
 // succeeded reports whether a management operation succeeded. If not, it sends the error response. Status 500 means
@@ -151,7 +155,8 @@ func tooLarge(c *kernel.KeyCommand) *kernel.Error {
 	case len(c.PrevValue) > kernel.MaxValueBytes:
 		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"prevValue" is longer than %d bytes`, kernel.MaxValueBytes))
 	case c.HasTTL && c.TTLSeconds > kernel.MaxTTLSeconds:
-		return newError(codeTTLNotNumber, fmt.Sprintf(`"ttl" exceeds the maximum of %d seconds`, int64(kernel.MaxTTLSeconds)))
+		return newError(codeTTLNotNumber,
+			fmt.Sprintf(`"ttl" exceeds the maximum of %d seconds`, int64(kernel.MaxTTLSeconds)))
 	}
 	return newError(kernel.CodeInvalidField, fmt.Sprintf(
 		"the key is longer than %d bytes or more than %d levels deep", kernel.MaxPathBytes, kernel.MaxDepth))

@@ -44,7 +44,8 @@ func appendString(dst []byte, s string) []byte {
 	dst = append(dst, '"')
 	from := 0
 	for i := 0; ; {
-		if i = plainEnd(s, i); i == len(s) {
+		i = plainEnd(s, i)
+		if i == len(s) {
 			return append(append(dst, s[from:]...), '"')
 		}
 		size, escape := 1, ""

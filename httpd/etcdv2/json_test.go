@@ -44,7 +44,10 @@ func TestStringsAreEncodingJSONs(t *testing.T) {
 		s := "a" + string([]byte{byte(c)}) + "b"
 		require.Equal(t, oldJSON(t, s), string(appendString(nil, s)))
 	}
-	for _, s := range []string{"", "<>&", "\u2028\u2029\u202a", "žluťoučký 日本 🙂", "\xf0\x9f\x99", "\xed\xa0\x80", "\ufffd", "a\x00b\x1f\x7f", `"\` + "\n\r\t\b\f"} {
+	for _, s := range []string{
+		"", "<>&", "\u2028\u2029\u202a", "žluťoučký 日本 🙂", "\xf0\x9f\x99", "\xed\xa0\x80", "\ufffd", "a\x00b\x1f\x7f",
+		`"\` + "\n\r\t\b\f",
+	} {
 		require.Equal(t, oldJSON(t, s), string(appendString(nil, s)))
 	}
 }
@@ -76,9 +79,17 @@ func TestEvents(t *testing.T) {
 		{kernel.Event{Action: kernel.ActionDelete, Node: gone, Prev: timed, Clock: clock}, false,
 			`{"action":"delete","node":{"key":"/k","modifiedIndex":7,"createdIndex":4},` +
 				`"prevNode":{"key":"/k","value":"","expiration":"2026-01-02T03:04:16.0000005Z","ttl":2,"modifiedIndex":6,"createdIndex":4}}`},
-		{kernel.Event{Action: kernel.ActionExpire, Node: &kernel.Node{Path: "/d", Dir: true, Created: 4, Modified: 8}, Prev: late, Clock: clock}, false,
+		{
+			kernel.Event{
+				Action: kernel.ActionExpire,
+				Node:   &kernel.Node{Path: "/d", Dir: true, Created: 4, Modified: 8},
+				Prev:   late,
+				Clock:  clock,
+			},
+			false,
 			`{"action":"expire","node":{"key":"/d","dir":true,"modifiedIndex":8,"createdIndex":4},` +
-				`"prevNode":{"key":"/d","dir":true,"expiration":"2026-01-02T03:04:14Z","modifiedIndex":4,"createdIndex":4}}`},
+				`"prevNode":{"key":"/d","dir":true,"expiration":"2026-01-02T03:04:14Z","modifiedIndex":4,"createdIndex":4}}`,
+		},
 	} {
 		require.Equal(t, c.want+"\n", string(appendEvent(nil, &c.event, c.bare)))
 	}
@@ -134,7 +145,11 @@ func TestListings(t *testing.T) {
 			require.Equal(t, string(want)+"\n", string(w.out), path)
 			for _, limit := range []int{0, 40, 100} {
 				var pieces bytes.Buffer
-				w := lister{view: view.View, recursive: recursive, emit: func(p []byte) error { pieces.Write(p); return nil }}
+				w := lister{
+					view:      view.View,
+					recursive: recursive,
+					emit:      func(p []byte) error { pieces.Write(p); return nil },
+				}
 				w.list(node, limit)
 				require.Equal(t, string(want)+"\n", pieces.String()+string(w.out), path)
 			}
@@ -156,7 +171,8 @@ func TestLongListingsUseLittleMemory(t *testing.T) {
 	require.Less(t, len(w.out), 12_000)
 	largest, total := 0, 0
 	w = lister{view: view.View, recursive: true, emit: func(p []byte) error {
-		largest, total = max(largest, len(p)), total+len(p)
+		largest = max(largest, len(p))
+		total = total + len(p)
 		return nil
 	}}
 	w.list(root, 10_000)
@@ -176,8 +192,16 @@ func TestRefusals(t *testing.T) {
 		status int
 		want   string
 	}{
-		{&kernel.Error{Code: 100, Cause: "/<k>", Index: 7}, 404, `{"errorCode":100,"message":"Key not found","cause":"/\u003ck\u003e","index":7}`},
-		{&kernel.Error{Code: 101, Cause: "[a != b]", Index: 7}, 412, `{"errorCode":101,"message":"Compare failed","cause":"[a != b]","index":7}`},
+		{
+			&kernel.Error{Code: 100, Cause: "/<k>", Index: 7},
+			404,
+			`{"errorCode":100,"message":"Key not found","cause":"/\u003ck\u003e","index":7}`,
+		},
+		{
+			&kernel.Error{Code: 101, Cause: "[a != b]", Index: 7},
+			412,
+			`{"errorCode":101,"message":"Compare failed","cause":"[a != b]","index":7}`,
+		},
 		{&kernel.Error{Code: 102}, 403, `{"errorCode":102,"message":"Not a file","index":0}`},
 		{&kernel.Error{Code: 104}, 400, `{"errorCode":104,"message":"Not a directory","index":0}`},
 		{&kernel.Error{Code: 105}, 412, `{"errorCode":105,"message":"Key already exists","index":0}`},
@@ -185,10 +209,18 @@ func TestRefusals(t *testing.T) {
 		{&kernel.Error{Code: 108}, 403, `{"errorCode":108,"message":"Directory not empty","index":0}`},
 		{&kernel.Error{Code: 401}, 400, `{"errorCode":401,"message":"The event in requested index is outdated and cleared","index":0}`},
 		{wrapped, 500, `{"errorCode":300,"message":"Raft Internal Error","cause":"request timed out, outcome unknown","index":0}`},
-		{fmt.Errorf("x: %w", node.ErrNoLeader), 500, `{"errorCode":300,"message":"Raft Internal Error","cause":"no leader: the request was not processed","index":0}`},
+		{
+			fmt.Errorf("x: %w", node.ErrNoLeader),
+			500,
+			`{"errorCode":300,"message":"Raft Internal Error","cause":"no leader: the request was not processed","index":0}`,
+		},
 		// A write that may be committed, although this member stopped before it applied it: "nothing
 		// was done" could be wrong.
-		{fmt.Errorf("%w (%w)", node.ErrUnknown, node.ErrStopped), 500, `{"errorCode":300,"message":"Raft Internal Error","cause":"request timed out, outcome unknown","index":0}`},
+		{
+			fmt.Errorf("%w (%w)", node.ErrUnknown, node.ErrStopped),
+			500,
+			`{"errorCode":300,"message":"Raft Internal Error","cause":"request timed out, outcome unknown","index":0}`,
+		},
 		{errors.New("odd"), 500, `{"errorCode":300,"message":"Raft Internal Error","cause":"odd","index":0}`},
 	} {
 		refused := errorOf(c.err)

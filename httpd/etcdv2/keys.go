@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxBuffered is the longest listing that is sent in one piece. A longer one is streamed, so that listing the whole store
-	// needs no more memory than listing a small directory.
+	// maxBuffered is the longest listing that is sent in one piece. A longer one is streamed, so that listing the whole
+	// store needs no more memory than listing a small directory.
 	maxBuffered = 256 << 10
 	// lengthBytes is the longest body that is sent with a Content-Length. Longer bodies are chunked, as in etcd.
 	lengthBytes = 2048
@@ -115,7 +115,8 @@ func (x *exchange) write(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		x.sendEvent(ctx, &result)
 	case errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed):
 		e := tooLarge(&q.command)
-		if sendError(ctx, e); e.Code == kernel.CodeInvalidField {
+		sendError(ctx, e)
+		if e.Code == kernel.CodeInvalidField {
 			ctx.SetStatusCode(fasthttp.StatusRequestEntityTooLarge)
 		}
 	default:
@@ -130,7 +131,8 @@ func (x *exchange) sendEvent(ctx *fasthttp.RequestCtx, result *node.Result) {
 	}
 	actionOnly := x.request.noValueOnSuccess && !e.Action.Removes()
 	setIndices(&ctx.Response.Header, e.Index, result.LogIndex, result.Term)
-	if x.out = x.out[:0]; !actionOnly {
+	x.out = x.out[:0]
+	if !actionOnly {
 		x.out = slices.Grow(x.out, eventBytes(e))
 	}
 	x.out = appendEvent(x.out, e, actionOnly)
@@ -151,7 +153,8 @@ func (x *exchange) read(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		sendKeysError(ctx, r, err)
 		return
 	}
-	n, view := found.Node, &found.View
+	n := found.Node
+	view := &found.View
 	setIndices(&ctx.Response.Header, view.Index, view.AppliedIndex, view.Term)
 	w := lister{view: view.View, recursive: x.request.recursive, visible: found.Visible, out: x.out[:0]}
 	limit := maxBuffered
@@ -160,7 +163,8 @@ func (x *exchange) read(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		w.out = slices.Grow(w.out, nodeBytes+len(n.Path)+len(n.Value))
 	}
 	w.list(n, limit)
-	if x.out = w.out; w.tooLong {
+	x.out = w.out
+	if w.tooLong {
 		streamListing(ctx, r, n, lister{view: w.view, recursive: w.recursive, visible: w.visible})
 		return
 	}
@@ -173,14 +177,14 @@ func (x *exchange) send(ctx *fasthttp.RequestCtx) {
 		ctx.Response.SetBody(x.out)
 		return
 	}
-	ctx.Response.SetBodyStream(&chunkedBody{x.out}, -1)
+	ctx.Response.SetBodyStream(&chunkedBody{content: x.out}, -1)
 	x.out = nil
 }
 
 // send responds with a copy of body.
 func send(ctx *fasthttp.RequestCtx, body []byte) {
 	if isChunked(ctx, body) {
-		ctx.Response.SetBodyStream(&chunkedBody{bytes.Clone(body)}, -1)
+		ctx.Response.SetBodyStream(&chunkedBody{content: bytes.Clone(body)}, -1)
 	} else {
 		ctx.Response.SetBody(body)
 	}

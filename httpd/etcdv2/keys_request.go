@@ -134,12 +134,12 @@ func (q *keysRequest) parseSwitches(p *params) *kernel.Error {
 		into  *bool
 		cause string
 	}{
-		{paramRecursive, &q.recursive, `invalid value for "recursive"`},
-		{paramSorted, &q.sorted, `invalid value for "sorted"`},
-		{paramWait, &q.wait, `invalid value for "wait"`},
-		{paramDir, &q.command.Dir, `invalid value for "dir"`},
-		{paramQuorum, &q.quorum, `invalid value for "quorum"`},
-		{paramStream, &q.stream, `invalid value for "stream"`},
+		{which: paramRecursive, into: &q.recursive, cause: `invalid value for "recursive"`},
+		{which: paramSorted, into: &q.sorted, cause: `invalid value for "sorted"`},
+		{which: paramWait, into: &q.wait, cause: `invalid value for "wait"`},
+		{which: paramDir, into: &q.command.Dir, cause: `invalid value for "dir"`},
+		{which: paramQuorum, into: &q.quorum, cause: `invalid value for "quorum"`},
+		{which: paramStream, into: &q.stream, cause: `invalid value for "stream"`},
 	} {
 		var ok bool
 		if *s.into, ok = p.bool(s.which); !ok {
@@ -173,7 +173,10 @@ func (q *keysRequest) choosePut() {
 	compares := c.PrevIndex > 0 || c.PrevValue != ""
 	switch {
 	case q.hasPrevExist && !q.prevExist:
-		c.Op, c.PrevIndex, c.PrevValue, c.Refresh = kernel.OpCreate, 0, "", false
+		c.Op = kernel.OpCreate
+		c.PrevIndex = 0
+		c.PrevValue = ""
+		c.Refresh = false
 	case compares:
 		c.Op = kernel.OpCompareAndSwap
 	case q.hasPrevExist:
@@ -185,7 +188,10 @@ func (q *keysRequest) choosePut() {
 
 func (q *keysRequest) choosePost() {
 	c := &q.command
-	c.Op, c.PrevIndex, c.PrevValue, c.Refresh = kernel.OpCreateInOrder, 0, "", false
+	c.Op = kernel.OpCreateInOrder
+	c.PrevIndex = 0
+	c.PrevValue = ""
+	c.Refresh = false
 }
 
 func (q *keysRequest) chooseDelete() {
@@ -195,5 +201,8 @@ func (q *keysRequest) chooseDelete() {
 		c.Op = kernel.OpCompareAndDelete
 	}
 	// A delete stores nothing, even if the request has a value or a time to live.
-	c.Value, c.TTLSeconds, c.HasTTL, c.Refresh = "", 0, false, false
+	c.Value = ""
+	c.TTLSeconds = 0
+	c.HasTTL = false
+	c.Refresh = false
 }

@@ -30,10 +30,18 @@ func TestOperations(t *testing.T) {
 		{"PUT", "prevExist=false&value=v&prevIndex=3&prevValue=x", &kernel.KeyCommand{Op: kernel.OpCreate, Value: "v"}},
 		{"PUT", "prevExist=true&prevIndex=3", &kernel.KeyCommand{Op: kernel.OpCompareAndSwap, PrevIndex: 3}},
 		{"PUT", "prevValue=x&value=y", &kernel.KeyCommand{Op: kernel.OpCompareAndSwap, PrevValue: "x", Value: "y"}},
-		{"POST", "value=v&prevExist=true&prevIndex=3&ttl=5", &kernel.KeyCommand{Op: kernel.OpCreateInOrder, Value: "v", HasTTL: true, TTLSeconds: 5}},
+		{
+			"POST",
+			"value=v&prevExist=true&prevIndex=3&ttl=5",
+			&kernel.KeyCommand{Op: kernel.OpCreateInOrder, Value: "v", HasTTL: true, TTLSeconds: 5},
+		},
 		{"DELETE", "value=v&ttl=5", &kernel.KeyCommand{Op: kernel.OpDelete}},
 		{"DELETE", "recursive=true&prevIndex=0", &kernel.KeyCommand{Op: kernel.OpDelete, Recursive: true}},
-		{"DELETE", "dir=true&prevIndex=9&prevValue=x", &kernel.KeyCommand{Op: kernel.OpCompareAndDelete, Dir: true, PrevIndex: 9, PrevValue: "x"}},
+		{
+			"DELETE",
+			"dir=true&prevIndex=9&prevValue=x",
+			&kernel.KeyCommand{Op: kernel.OpCompareAndDelete, Dir: true, PrevIndex: 9, PrevValue: "x"},
+		},
 	} {
 		var p params
 		p.reset(len(c.query))
@@ -60,7 +68,12 @@ func TestOperations(t *testing.T) {
 
 // An event without escapes fits into the space that eventBytes returns.
 func TestEventBytes(t *testing.T) {
-	node := &kernel.Node{Path: "/some/key", Value: strings.Repeat("v", 5000), Created: math.MaxUint64, Modified: math.MaxUint64}
+	node := &kernel.Node{
+		Path:     "/some/key",
+		Value:    strings.Repeat("v", 5000),
+		Created:  math.MaxUint64,
+		Modified: math.MaxUint64,
+	}
 	for _, e := range []*kernel.Event{
 		{Action: kernel.ActionCompareAndSwap, Node: node, Prev: node},
 		{Action: kernel.ActionSet, Node: node},
@@ -86,14 +99,20 @@ func BenchmarkEventEncode(b *testing.B) {
 // viewOf returns a store with some keys, whose values value computes.
 func viewOf(t *testing.T, keys []string, value func(key string) string) node.View {
 	n := node.New(node.Config{Config: cluster.Config{
-		Name: "m", DataDir: t.TempDir(), Network: transport.NewMemory().Host("m"), ListenPeer: []string{"m:2380"}, PeerURLs: []string{"http://m:2380"}, ClientURLs: []string{"http://m:2379"},
-		Replica: replica.Config{ElectionTimeout: 50 * time.Millisecond},
+		Name:       "m",
+		DataDir:    t.TempDir(),
+		Network:    transport.NewMemory().Host("m"),
+		ListenPeer: []string{"m:2380"},
+		PeerURLs:   []string{"http://m:2380"},
+		ClientURLs: []string{"http://m:2379"},
+		Replica:    replica.Config{ElectionTimeout: 50 * time.Millisecond},
 	}})
 	require.NoError(t, n.Start(t.Context()))
 	defer func() { require.NoError(t, n.Close()) }()
 	require.True(t, n.Member().WaitReady(time.Minute))
 	for _, key := range keys {
-		_, err := n.Member().Write(t.Context(), node.Caller{}, &kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value(key)}, false)
+		_, err := n.Member().Write(t.Context(), node.Caller{},
+			&kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value(key)}, false)
 		require.NoError(t, err)
 	}
 	view, err := n.Member().Linearizable(t.Context())

@@ -84,7 +84,8 @@ func streamListing(ctx *fasthttp.RequestCtx, r *httpd.Request, n *kernel.Node, w
 			_, err := to.Write(piece)
 			return err
 		}
-		if w.list(n, httpd.ChunkBytes); w.err != nil {
+		w.list(n, httpd.ChunkBytes)
+		if w.err != nil {
 			return w.err
 		}
 		return w.emit(w.out)

@@ -45,10 +45,12 @@ func changeMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, rest string) {
 		}
 		err = r.Member.UpdateMember(context.Background(), r.Caller(), id, request.PeerURLs)
 	}
-	switch name = strconv.FormatUint(id, 16); {
+	name = strconv.FormatUint(id, 16)
+	switch {
 	case errors.Is(err, node.ErrNoMember):
 		sendMessage(ctx, fasthttp.StatusNotFound, "No such member: "+name)
-	case errors.Is(err, node.ErrRemoved) && ctx.IsPut(): // etcd responds with 500, but its clients show the message only for a 404
+	case errors.Is(err, node.ErrRemoved) && ctx.IsPut():
+		// etcd responds with 500, but its clients show the message only for a 404.
 		sendMessage(ctx, fasthttp.StatusNotFound, "Member permanently removed: "+name)
 	case errors.Is(err, node.ErrRemoved):
 		sendMessage(ctx, fasthttp.StatusGone, "Member permanently removed: "+name)

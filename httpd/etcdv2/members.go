@@ -62,7 +62,7 @@ func getMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, members []kernel.Mem
 		}
 		sendJSON(ctx, struct {
 			Members []member `json:"members"`
-		}{list})
+		}{Members: list})
 	case "leader":
 		if r.MustProxy() && r.Proxy(ctx, ctx.RequestURI()) {
 			return

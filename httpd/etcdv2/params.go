@@ -108,11 +108,13 @@ func (p *params) scan(query []byte) (fault string) {
 }
 
 func (p *params) pair(pair []byte) (fault string) {
-	name, value := pair, []byte(nil)
+	name := pair
+	value := []byte(nil)
 	if i := bytes.IndexByte(pair, '='); i >= 0 {
 		name, value = pair[:i], pair[i+1:]
 	}
-	if fault = httpd.BadEscape(name); fault == "" {
+	fault = httpd.BadEscape(name)
+	if fault == "" {
 		fault = httpd.BadEscape(value)
 	}
 	if fault != "" {

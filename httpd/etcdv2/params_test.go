@@ -30,8 +30,10 @@ func requireSameParams(t *testing.T, want url.Values, p *params) {
 
 func TestScanIsParseQuery(t *testing.T) {
 	for _, query := range []string{
-		"", "value=1", "value", "value=", "=x", "&&", "value=1&value=2", "value=a+b%2Bc", "v%61lue=%e6%97%a5", "recursive=true&sorted",
-		"value=%zz", "value=%", "value=%4", "%zz=1&value=2", "a;b&value=1", "value=%zz&a;b", "a;b&value=%zz", "value=a=b&ttl=5",
+		"", "value=1", "value", "value=", "=x", "&&", "value=1&value=2", "value=a+b%2Bc", "v%61lue=%e6%97%a5",
+		"recursive=true&sorted",
+		"value=%zz", "value=%", "value=%4", "%zz=1&value=2", "a;b&value=1", "value=%zz&a;b", "a;b&value=%zz",
+		"value=a=b&ttl=5",
 		"prevValue=%00&value=\xff\xfe", "value=%zz&value=%yy&dir=1", "Value=1&VALUE=2", " value=1", "value =1", "value=1 ",
 	} {
 		checkScan(t, query)
@@ -102,8 +104,10 @@ func FuzzForm(f *testing.F) {
 
 func TestNumbersAndBooleansAreStrconvs(t *testing.T) {
 	for _, text := range []string{
-		"", "0", "1", "t", "T", "true", "TRUE", "True", "tRUE", "f", "F", "false", "FALSE", "False", "yes", "on", "2", "10", "-1", "+1",
-		" 1", "1 ", "1_0", "0x10", "007", "18446744073709551615", "18446744073709551616", "99999999999999999999", "184467440737095516150", "1.5", "1e3",
+		"", "0", "1", "t", "T", "true", "TRUE", "True", "tRUE", "f", "F", "false", "FALSE", "False", "yes", "on", "2",
+		"10", "-1", "+1",
+		" 1", "1 ", "1_0", "0x10", "007", "18446744073709551615", "18446744073709551616", "99999999999999999999",
+		"184467440737095516150", "1.5", "1e3",
 	} {
 		checkLiteral(t, text)
 	}
@@ -118,7 +122,8 @@ func FuzzLiteral(f *testing.F) {
 func checkLiteral(t *testing.T, text string) {
 	var p params
 	p.reset(0)
-	p.given[paramTTL], p.values[paramTTL] = true, []byte(text)
+	p.given[paramTTL] = true
+	p.values[paramTTL] = []byte(text)
 	number, ok := p.uint(paramTTL)
 	wantNumber, err := strconv.ParseUint(text, 10, 64)
 	require.Equal(t, err == nil, ok, "%q", text)

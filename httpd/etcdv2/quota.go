@@ -38,7 +38,10 @@ type UsageEntry struct {
 	Nodes int64  `json:"nodes"`
 }
 
-func (e *UsageEntry) add(bytes, nodes int64) { e.Bytes, e.Nodes = e.Bytes+bytes, e.Nodes+nodes }
+func (e *UsageEntry) add(bytes, nodes int64) {
+	e.Bytes = e.Bytes + bytes
+	e.Nodes = e.Nodes + nodes
+}
 
 // Usage is the response of /v2/usage.
 type Usage struct {
@@ -61,10 +64,11 @@ func serveQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	view, err := r.Member.Linearizable(context.Background())
 	if err != nil && ctx.IsPut() { // the quota has changed, so the response must not be an error
-		view.View, err = r.Member.Applied(), nil
+		view.View = r.Member.Applied()
+		err = nil
 	}
 	if succeeded(ctx, r, err) {
-		sendJSON(ctx, Quota{view.Usage.Size, view.Usage.Quota})
+		sendJSON(ctx, Quota{SizeBytes: view.Usage.Size, QuotaBytes: view.Usage.Quota})
 	}
 }
 
@@ -76,7 +80,8 @@ func setQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) bool {
 	}
 	bytes, err := strconv.ParseInt(string(text), 10, 64)
 	if err != nil || bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
-		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf(`"bytes" must be a number from %d to %d`, kernel.MinQuotaBytes, int64(kernel.MaxQuotaBytes)))
+		sendMessage(ctx, fasthttp.StatusBadRequest,
+			fmt.Sprintf(`"bytes" must be a number from %d to %d`, kernel.MinQuotaBytes, int64(kernel.MaxQuotaBytes)))
 		return false
 	}
 	return succeeded(ctx, r, r.Member.SetQuota(context.Background(), r.Caller(), bytes))
@@ -91,8 +96,10 @@ func serveUsage(scans *fair.Queue) httpd.Handler {
 		}
 		limit := DefaultUsageEntries
 		if args := ctx.QueryArgs(); args.Has("limit") {
-			if limit = args.GetUintOrZero("limit"); limit < 1 || limit > MaxUsageEntries {
-				sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf(`"limit" must be a number from 1 to %d`, MaxUsageEntries))
+			limit = args.GetUintOrZero("limit")
+			if limit < 1 || limit > MaxUsageEntries {
+				sendMessage(ctx, fasthttp.StatusBadRequest,
+					fmt.Sprintf(`"limit" must be a number from 1 to %d`, MaxUsageEntries))
 				return
 			}
 		}
@@ -117,7 +124,8 @@ func serveUsage(scans *fair.Queue) httpd.Handler {
 // add adds a child to the total. It keeps at most 2*limit children in memory.
 func (u *Usage) add(child UsageEntry, limit int) {
 	u.Total.add(child.Bytes, child.Nodes)
-	if u.Children = append(u.Children, child); len(u.Children) == 2*limit {
+	u.Children = append(u.Children, child)
+	if len(u.Children) == 2*limit {
 		u.keepLargest(limit)
 	}
 }
@@ -134,7 +142,12 @@ func (u *Usage) keepLargest(limit int) {
 
 func newUsage(v *kernel.View, total UsageEntry) *Usage {
 	v3 := UsageEntry{Bytes: v.V3.Keys.Size() + int64(v.V3.Leases.Len())*lease.SizeBytes, Nodes: int64(v.V3.Keys.Len())}
-	return &Usage{Quota: Quota{v.Usage.Size, v.Usage.Quota}, Total: total, Children: []UsageEntry{}, V3: v3}
+	return &Usage{
+		Quota:    Quota{SizeBytes: v.Usage.Size, QuotaBytes: v.Usage.Quota},
+		Total:    total,
+		Children: []UsageEntry{},
+		V3:       v3,
+	}
 }
 
 // usageOf returns the space usage of a node and of its largest children. It visits each descendant once.
@@ -144,7 +157,7 @@ func usageOf(v *kernel.View, node *kernel.Node, limit int) *Usage {
 		u.Total.add(node.Size(), 1)
 	}
 	v.Children(node.Path, func(child *kernel.Node) bool {
-		e := UsageEntry{child.Path, child.Dir, child.Size(), 1}
+		e := UsageEntry{Key: child.Path, Dir: child.Dir, Bytes: child.Size(), Nodes: 1}
 		if child.Dir {
 			v.Descendants(child.Path, func(n *kernel.Node) bool { e.add(n.Size(), 1); return true })
 		}
@@ -158,7 +171,8 @@ func usageOf(v *kernel.View, node *kernel.Node, limit int) *Usage {
 // usageOfV3 returns the space usage of the v3 keys with a prefix. Keys that are equal up to the next slash count as one
 // directory. A slash that directly follows the prefix is skipped.
 func usageOfV3(v *kernel.View, prefix string, limit int) *Usage {
-	u, group := newUsage(v, UsageEntry{Key: prefix}), UsageEntry{}
+	u := newUsage(v, UsageEntry{Key: prefix})
+	group := UsageEntry{}
 	for kv := range v.V3.Keys.All() {
 		rest, ok := strings.CutPrefix(kv.Key, prefix)
 		if !ok {

@@ -30,7 +30,7 @@ func (p *permissions) patterns() *auth.Patterns {
 }
 
 func describeRole(r *kernel.Role) role {
-	return role{Role: r.Name, Permissions: permissions{auth.Patterns{Read: r.Read, Write: r.Write}}}
+	return role{Role: r.Name, Permissions: permissions{KV: auth.Patterns{Read: r.Read, Write: r.Write}}}
 }
 
 // serveRoles serves /v2/auth/roles.
@@ -66,13 +66,18 @@ func putRole(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 	case in.Role != name:
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Role JSON name does not match the name in the URL")
 	case in.Grant.isEmpty() && in.Revoke.isEmpty():
-		if _, after := changeAccess(ctx, r, auth.CreateRole(kernel.Role{Name: name, Read: in.Permissions.KV.Read, Write: in.Permissions.KV.Write})); after != nil {
+		if _, after := changeAccess(ctx, r, auth.CreateRole(kernel.Role{
+			Name:  name,
+			Read:  in.Permissions.KV.Read,
+			Write: in.Permissions.KV.Write,
+		})); after != nil {
 			httpd.SendJSON(ctx, fasthttp.StatusCreated, in)
 		}
 	case !in.Permissions.isEmpty():
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Role JSON contains both permissions and grant/revoke")
 	default:
-		if _, after := changeAccess(ctx, r, auth.UpdateRole(name, in.Grant.patterns(), in.Revoke.patterns())); after != nil {
+		if _, after := changeAccess(ctx, r,
+			auth.UpdateRole(name, in.Grant.patterns(), in.Revoke.patterns())); after != nil {
 			sendJSON(ctx, describeRole(after.Role(name)))
 		}
 	}

@@ -27,27 +27,63 @@ type handler struct {
 
 // API returns the routes of the API for a node.
 func API(n *node.Node) *httpd.API {
-	h := &handler{n, sync.OnceValue(func() []byte { return strconv.AppendUint(nil, n.Member().Status().ClusterID, 16) })}
+	h := &handler{
+		node:      n,
+		clusterID: sync.OnceValue(func() []byte { return strconv.AppendUint(nil, n.Member().Status().ClusterID, 16) }),
+	}
 	always := func(*fasthttp.RequestCtx) bool { return true }
 	public := func(path string, serve httpd.Handler) httpd.Route {
 		return httpd.Route{Path: path, Read: node.Public, Write: node.Public, Serve: serve}
 	}
 	access := func(path string, serve httpd.Handler, exists func(*kernel.Access, string) bool) httpd.Route {
 		return httpd.Route{
-			Path: authPrefix + path, Subtree: true, Read: node.Root, Write: node.Root, Serve: serve, Error: sendMessage, Delegate: always, Redact: redact(exists),
+			Path:     authPrefix + path,
+			Subtree:  true,
+			Read:     node.Root,
+			Write:    node.Root,
+			Serve:    serve,
+			Error:    sendMessage,
+			Delegate: always,
+			Redact:   redact(exists),
 		}
 	}
 	return &httpd.API{
 		Routes: []httpd.Route{
-			{Path: keysPrefix, Subtree: true, Read: node.PerKey, Write: node.PerKey, Serve: h.serveKeys, Error: sendKeysFailure, Forward: forwardKeys, NextWatch: h.nextWatch},
-			{Path: membersPrefix, Subtree: true, Read: node.Public, Write: node.Root, Serve: h.serveMembers, Error: sendMessage, Delegate: always},
+			{
+				Path:      keysPrefix,
+				Subtree:   true,
+				Read:      node.PerKey,
+				Write:     node.PerKey,
+				Serve:     h.serveKeys,
+				Error:     sendKeysFailure,
+				Forward:   forwardKeys,
+				NextWatch: h.nextWatch,
+			},
+			{
+				Path:     membersPrefix,
+				Subtree:  true,
+				Read:     node.Public,
+				Write:    node.Root,
+				Serve:    h.serveMembers,
+				Error:    sendMessage,
+				Delegate: always,
+			},
 			public("/v2/machines", h.serveMachines),
 			public("/v2/stats/store", serveStats(h.storeStats)),
 			public("/v2/stats/self", serveStats(selfStats)),
 			public("/v2/stats/leader", serveStats(leaderStats)),
-			{Path: authPrefix + "/enable", Read: node.Public, Write: node.Root, Serve: h.serveAuthSwitch, Error: sendMessage, Delegate: always},
+			{
+				Path:     authPrefix + "/enable",
+				Read:     node.Public,
+				Write:    node.Root,
+				Serve:    h.serveAuthSwitch,
+				Error:    sendMessage,
+				Delegate: always,
+			},
 			access("/users", h.serveUsers, func(a *kernel.Access, name string) bool { return a.User(name) != nil }),
-			access("/roles", h.serveRoles, func(a *kernel.Access, name string) bool { return name == kernel.RootName || a.Role(name) != nil }),
+			access("/roles", h.serveRoles, func(a *kernel.Access, name string) bool {
+				return name == kernel.RootName || a.Role(name) != nil
+			}),
 			access("/tokens", h.serveTokens, func(a *kernel.Access, id string) bool { return a.Token(id) != nil }),
 			{Path: "/v2/quota", Read: node.AnyUser, Write: node.Root, Serve: serveQuota, Delegate: always},
 			{Path: usagePrefix, Subtree: true, Read: node.Root, Write: node.Root, Serve: serveUsage(httpd.NewQueue()), Delegate: always},

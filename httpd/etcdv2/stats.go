@@ -57,11 +57,22 @@ func (h *handler) storeStats(m *node.Member) (any, bool) {
 		ExpireCount             uint64 `json:"expireCount"`
 		Watchers                int    `json:"watchers"`
 	}{
-		reads.ReadsSuccess, reads.ReadsFail,
-		k.Sets.Success, k.Sets.Fail, k.Deletes.Success, k.Deletes.Fail,
-		k.Updates.Success, k.Updates.Fail, k.Creates.Success, k.Creates.Fail,
-		k.Swaps.Success, k.Swaps.Fail, k.CompareDeletes.Success, k.CompareDeletes.Fail,
-		k.Expired, watchers,
+		GetsSuccess:             reads.ReadsSuccess,
+		GetsFail:                reads.ReadsFail,
+		SetsSuccess:             k.Sets.Success,
+		SetsFail:                k.Sets.Fail,
+		DeleteSuccess:           k.Deletes.Success,
+		DeleteFail:              k.Deletes.Fail,
+		UpdateSuccess:           k.Updates.Success,
+		UpdateFail:              k.Updates.Fail,
+		CreateSuccess:           k.Creates.Success,
+		CreateFail:              k.Creates.Fail,
+		CompareAndSwapSuccess:   k.Swaps.Success,
+		CompareAndSwapFail:      k.Swaps.Fail,
+		CompareAndDeleteSuccess: k.CompareDeletes.Success,
+		CompareAndDeleteFail:    k.CompareDeletes.Fail,
+		ExpireCount:             k.Expired,
+		Watchers:                watchers,
 	}, true
 }
 
@@ -93,9 +104,17 @@ func selfStats(m *node.Member) (any, bool) {
 		SendPkgRate       float64    `json:"sendPkgRate,omitempty"`
 		SendBandwidthRate float64    `json:"sendBandwidthRate,omitempty"`
 	}{
-		status.Name, strconv.FormatUint(status.ID, 16), stateName(status.State), status.Started.UTC(), leader,
-		appends.ReceivedRequests, net.RecvAppend.RequestsPerSecond, net.RecvAppend.BytesPerSecond,
-		appends.SentRequests, net.SendAppend.RequestsPerSecond, net.SendAppend.BytesPerSecond,
+		Name:              status.Name,
+		ID:                strconv.FormatUint(status.ID, 16),
+		State:             stateName(status.State),
+		StartTime:         status.Started.UTC(),
+		LeaderInfo:        leader,
+		RecvAppendCount:   appends.ReceivedRequests,
+		RecvPkgRate:       net.RecvAppend.RequestsPerSecond,
+		RecvBandwidthRate: net.RecvAppend.BytesPerSecond,
+		SendAppendCount:   appends.SentRequests,
+		SendPkgRate:       net.SendAppend.RequestsPerSecond,
+		SendBandwidthRate: net.SendAppend.BytesPerSecond,
 	}, true
 }
 
@@ -133,14 +152,17 @@ func leaderStats(m *node.Member) (any, bool) {
 	for _, p := range peers {
 		var f followerStats
 		const ms = 1000
-		f.Latency.Current, f.Latency.Average = p.Latency.Current*ms, p.Latency.Average*ms
+		f.Latency.Current = p.Latency.Current * ms
+		f.Latency.Average = p.Latency.Average * ms
 		f.Latency.StandardDeviation = p.Latency.StandardDeviation * ms
-		f.Latency.Minimum, f.Latency.Maximum = p.Latency.Minimum*ms, p.Latency.Maximum*ms
-		f.Counts.Fail, f.Counts.Success = p.Fail, p.Success
+		f.Latency.Minimum = p.Latency.Minimum * ms
+		f.Latency.Maximum = p.Latency.Maximum * ms
+		f.Counts.Fail = p.Fail
+		f.Counts.Success = p.Success
 		followers[string(p.ID)] = f
 	}
 	return struct {
 		Leader    string                   `json:"leader"`
 		Followers map[string]followerStats `json:"followers"`
-	}{strconv.FormatUint(status.ID, 16), followers}, true
+	}{Leader: strconv.FormatUint(status.ID, 16), Followers: followers}, true
 }

@@ -66,7 +66,9 @@ func createToken(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		return
 	}
 	if in.TTL < 0 || in.TTL > maxTokenTTL {
-		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("ttl must be between 1 and %d seconds (100 years); omit it for a token that does not expire", int64(maxTokenTTL)))
+		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf(
+			"ttl must be between 1 and %d seconds (100 years); omit it for a token that does not expire",
+			int64(maxTokenTTL)))
 		return
 	}
 	created, text, err := r.Member.CreateToken(context.Background(), r.Caller(), in.Role, time.Duration(in.TTL)*time.Second)

@@ -78,7 +78,9 @@ func putUser(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 		return
 	case in.Password == "":
 	case len(name)+len(in.Password) > auth.MaxBytes:
-		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf("auth: The user name and password exceed %d bytes combined; choose a shorter password", auth.MaxBytes))
+		sendMessage(ctx, fasthttp.StatusBadRequest, fmt.Sprintf(
+			"auth: The user name and password exceed %d bytes combined; choose a shorter password",
+			auth.MaxBytes))
 		return
 	default:
 		update.PasswordHash, err = r.Member.HashPassword(r.Caller(), in.Password)

@@ -96,7 +96,9 @@ func (h *handler) proxyWatch(ctx *fasthttp.RequestCtx, r *httpd.Request, q node.
 	if err != nil {
 		return false
 	}
-	w.Index, w.LogIndex, w.Term = kernel.StoreIndex(at[0]), kernel.LogIndex(at[1]), at[2]
+	w.Index = kernel.StoreIndex(at[0])
+	w.LogIndex = kernel.LogIndex(at[1])
+	w.Term = at[2]
 	r.ServeWatch(ctx, httpd.Watch{Watcher: w, Stream: q.Stream, Format: h})
 	return true
 }

@@ -38,7 +38,9 @@ func assertResponse[R any, P interface {
 	t.Helper()
 	h := got.GetHeader()
 	require.True(t, h.ClusterId != 0 && h.MemberId != 0 && h.RaftTerm != 0)
-	h.ClusterId, h.MemberId, h.RaftTerm = 0, 0, 0
+	h.ClusterId = 0
+	h.MemberId = 0
+	h.RaftTerm = 0
 	assert.True(t, proto.Equal(parse[R, P](t, want), got), "got %v", got)
 }
 
@@ -68,21 +70,34 @@ func TestRangeStreamSortsByTarget(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.put("b", nil)
 	m.put("a", nil)
-	stream, err := m.RangeStream(t.Context(), &pb.RangeRequest{Key: everything, RangeEnd: everything, SortTarget: pb.RangeRequest_CREATE, Limit: 1})
+	stream, err := m.RangeStream(t.Context(), &pb.RangeRequest{
+		Key:        everything,
+		RangeEnd:   everything,
+		SortTarget: pb.RangeRequest_CREATE,
+		Limit:      1,
+	})
 	require.NoError(t, err)
-	assertResponse(t, `header {revision: 3} kvs {key: "b" create_revision: 2 mod_revision: 2 version: 1} more: true count: 2`, next(t, stream).RangeResponse)
+	assertResponse(t,
+		`header {revision: 3} kvs {key: "b" create_revision: 2 mod_revision: 2 version: 1} more: true count: 2`,
+		next(t, stream).RangeResponse)
 }
 
 func TestInvalidRequestsChangeNothing(t *testing.T) {
-	m, ctx := startMember(t, httpd.Limits{}), t.Context()
+	m := startMember(t, httpd.Limits{})
+	ctx := t.Context()
 	txn := func(text string) error {
 		return errorOf(m.Txn(ctx, parse[pb.TxnRequest](t, `success {request_put {key: "first"}} `+text)))
 	}
-	nested := "{request_txn {" + strings.Repeat("compare {key: 'a'} success {request_range {key: 'a'}} failure {request_range {key: 'a'}} ", 48) + "}} "
+	nested := "{request_txn {" +
+		strings.Repeat("compare {key: 'a'} success {request_range {key: 'a'}} failure {request_range {key: 'a'}} ",
+			48) + "}} "
 	for _, c := range [][2]error{
 		{rpctypes.ErrGRPCEmptyKey, errorOf(m.Range(ctx, &pb.RangeRequest{}))},
 		{rpctypes.ErrGRPCInvalidSortOption, errorOf(m.Range(ctx, &pb.RangeRequest{Key: everything, SortOrder: 3}))},
-		{rpctypes.ErrGRPCRequestTooLarge, errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, mvcc.DefaultRequestBytes)}))},
+		{
+			rpctypes.ErrGRPCRequestTooLarge,
+			errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, mvcc.DefaultRequestBytes)})),
+		},
 		{rpctypes.ErrGRPCTooManyOps, txn(strings.Repeat("success "+nested+"failure "+nested, 60))}, // too many in total
 		{rpctypes.ErrGRPCFutureRev, errorOf(m.Compact(ctx, &pb.CompactionRequest{Revision: 2}))},
 		{rpctypes.ErrGRPCLeaseTTLTooLarge, errorOf(m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 1 << 40}))},
@@ -94,10 +109,14 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 	} {
 		assert.ErrorIs(t, c[1], c[0])
 	}
-	assert.Equal(t, codes.ResourceExhausted, status.Code(errorOf(m.Put(ctx, &pb.PutRequest{Key: everything, Value: make([]byte, mvcc.DefaultRequestBytes+messageSlackBytes)}))))
+	assert.Equal(t, codes.ResourceExhausted, status.Code(errorOf(m.Put(ctx, &pb.PutRequest{
+		Key:   everything,
+		Value: make([]byte, mvcc.DefaultRequestBytes+messageSlackBytes),
+	}))))
 	assert.Equal(t, codes.Unimplemented, status.Code(errorOf(m.Downgrade(ctx, &pb.DowngradeRequest{}))))
 	// The value of a Put is not a valid operation of a Txn.
-	assert.Equal(t, codes.Internal, status.Code(m.conn.Invoke(ctx, pb.KV_Txn_FullMethodName, &pb.PutRequest{Value: []byte{0xff}}, new(pb.TxnResponse))))
+	assert.Equal(t, codes.Internal,
+		status.Code(m.conn.Invoke(ctx, pb.KV_Txn_FullMethodName, &pb.PutRequest{Value: []byte{0xff}}, new(pb.TxnResponse))))
 	assert.EqualValues(t, 2, m.put("a", nil))
 }
 
@@ -105,7 +124,8 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 func TestLargeResultsOnAFollower(t *testing.T) {
 	const keys = 100
 	members := startCluster(t, 3, httpd.Limits{})
-	m, value := members[1], bytes.Repeat([]byte("v"), 60<<10)
+	m := members[1]
+	value := bytes.Repeat([]byte("v"), 60<<10)
 	for i := range keys {
 		m.put(fmt.Sprintf("%03d", i), value)
 	}
@@ -116,7 +136,10 @@ func TestLargeResultsOnAFollower(t *testing.T) {
 		}
 	}
 	watch := members[2].watch(t.Context(), &pb.WatchCreateRequest{
-		RangeEnd: everything, PrevKv: true, Fragment: true, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
+		RangeEnd: everything,
+		PrevKv:   true,
+		Fragment: true,
+		Filters:  []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
 	})
 
 	stream, err := m.RangeStream(t.Context(), &pb.RangeRequest{Key: everything, RangeEnd: everything})
@@ -124,7 +147,8 @@ func TestLargeResultsOnAFollower(t *testing.T) {
 	var kvs []*mvccpb.KeyValue
 	for last := false; !last; {
 		r := next(t, stream).RangeResponse
-		kvs, last = append(kvs, r.Kvs...), r.Header != nil
+		kvs = append(kvs, r.Kvs...)
+		last = r.Header != nil
 		assert.Equal(t, last, r.Count == keys)
 	}
 	check(kvs)
@@ -161,8 +185,15 @@ func TestWatchStream(t *testing.T) {
 			`create_request {key: "a" start_revision: 3 prev_kv: true}`, `header {revision: 3} created: true`,
 			`header {revision: 3} events {type: DELETE kv {key: "a" mod_revision: 3} prev_kv {key: "a" create_revision: 2 mod_revision: 2 version: 1 value: "1"}}`,
 		},
-		{`create_request {key: "a" start_revision: 2}`, `header {revision: 3} watch_id: 1 created: true`, `header {} watch_id: 1 canceled: true compact_revision: 3`},
-		{`create_request {key: "b" range_end: "a"}`, `header {revision: 3} watch_id: -1 created: true canceled: true cancel_reason: "mvcc: watcher range is empty"`},
+		{
+			`create_request {key: "a" start_revision: 2}`,
+			`header {revision: 3} watch_id: 1 created: true`,
+			`header {} watch_id: 1 canceled: true compact_revision: 3`,
+		},
+		{
+			`create_request {key: "b" range_end: "a"}`,
+			`header {revision: 3} watch_id: -1 created: true canceled: true cancel_reason: "mvcc: watcher range is empty"`,
+		},
 		{`progress_request {}`, `header {revision: 3} watch_id: -1`},
 		{`cancel_request {}`, `header {revision: 3} canceled: true`},
 		{`create_request {key: "b" watch_id: 9 progress_notify: true}`, `header {revision: 3} watch_id: 9 created: true`},
@@ -177,7 +208,8 @@ func TestWatchStream(t *testing.T) {
 }
 
 func TestLeases(t *testing.T) {
-	m, ctx := startMember(t, httpd.Limits{}), t.Context()
+	m := startMember(t, httpd.Limits{})
+	ctx := t.Context()
 	long, err := m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 600})
 	require.NoError(t, err)
 	require.Positive(t, long.ID)
@@ -215,9 +247,11 @@ func TestLeases(t *testing.T) {
 
 func TestRequireLeader(t *testing.T) {
 	members := startCluster(t, 3, httpd.Limits{})
-	m, ctx := members[1], metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
+	m := members[1]
+	ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)
 	key := &pb.WatchCreateRequest{Key: []byte("a")}
-	strict, patient := m.watch(ctx, key), m.watch(t.Context(), key)
+	strict := m.watch(ctx, key)
+	patient := m.watch(t.Context(), key)
 	m.network.Cut(m.name, members[0].name)
 	m.network.Cut(m.name, members[2].name)
 	assert.ErrorIs(t, errorOf(strict.Recv()), rpctypes.ErrGRPCNoLeader)

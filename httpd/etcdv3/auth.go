@@ -18,7 +18,9 @@ func serveAuthenticate(c *call, r *pb.AuthenticateRequest) error {
 	c.member.AwaitReady(c.ctx)
 	token, err := c.member.Login(c.ctx, c.caller, r.Name, r.Password)
 	if err != nil {
-		c.caller.Authorization, c.caller.Certified = nil, r.Name // the audit log shows this name if the user exists
+		// The audit log shows this name if the user exists.
+		c.caller.Authorization = nil
+		c.caller.Certified = r.Name
 		return err
 	}
 	return c.sendProto(&pb.AuthenticateResponse{Header: c.currentHeader(), Token: token})
@@ -29,7 +31,8 @@ func serveAuthStatus(c *call, _ *pb.AuthStatusRequest) error {
 	if err != nil {
 		return err
 	}
-	return c.sendProto(&pb.AuthStatusResponse{Header: c.currentHeader(), Enabled: a.Enabled, AuthRevision: a.Revision + 1}) // etcd counts from 1
+	// etcd counts from 1.
+	return c.sendProto(&pb.AuthStatusResponse{Header: c.currentHeader(), Enabled: a.Enabled, AuthRevision: a.Revision + 1})
 }
 
 // changesAccess adapts a method that changes users or roles. The response contains only a header.
@@ -51,7 +54,8 @@ func authDisable(*call, *pb.AuthDisableRequest) (auth.Change, error) { return au
 
 func userAdd(c *call, r *pb.AuthUserAddRequest) (auth.Change, error) {
 	if r.Options.GetNoPassword() {
-		r.Password, r.HashedPassword = "", ""
+		r.Password = ""
+		r.HashedPassword = ""
 	}
 	hash, err := c.hashPassword(r.Name, r.Password, r.HashedPassword)
 	return auth.AddUser(r.Name, hash), err
@@ -62,7 +66,8 @@ func userChangePassword(c *call, r *pb.AuthUserChangePasswordRequest) (auth.Chan
 	return auth.SetPassword(r.Name, hash), err
 }
 
-// hashPassword validates and hashes a password. It returns "" for an empty password, which disables password login, as in etcd.
+// hashPassword validates and hashes a password. It returns "" for an empty password, which disables password login, as
+// in etcd.
 func (c *call) hashPassword(name, password, bcryptHash string) (string, error) {
 	switch {
 	case name == "":
@@ -70,7 +75,8 @@ func (c *call) hashPassword(name, password, bcryptHash string) (string, error) {
 	case bcryptHash != "":
 		return "", status.Error(codes.Unimplemented, "holdfast does not accept bcrypt hashes; send the password instead")
 	case len(name)+len(password) > auth.MaxBytes:
-		return "", status.Errorf(codes.InvalidArgument, "the user name and password exceed %d bytes combined; choose a shorter password", auth.MaxBytes)
+		return "", status.Errorf(codes.InvalidArgument,
+			"the user name and password exceed %d bytes combined; choose a shorter password", auth.MaxBytes)
 	case password == "":
 		return "", nil
 	}
@@ -106,8 +112,9 @@ func roleGrantPermission(_ *call, r *pb.AuthRoleGrantPermissionRequest) (auth.Ch
 	}
 	kind := r.Perm.PermType
 	p := kernel.RangePermission{
-		Span: spanOf(r.Perm.Key, r.Perm.RangeEnd),
-		Read: kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE, Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
+		Span:  spanOf(r.Perm.Key, r.Perm.RangeEnd),
+		Read:  kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE,
+		Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
 	}
 	if p.Key == "" || !p.Contains(p.Key) || !p.Read && !p.Write {
 		return nil, rpctypes.ErrGRPCInvalidAuthMgmt
@@ -139,10 +146,14 @@ func serveUserGet(c *call, r *pb.AuthUserGetRequest) error {
 	if c.access.Enabled { // the v2 API can enable authentication without granting the root role first
 		roles = u.AllRoles()
 	}
-	return c.sendProto(&pb.AuthUserGetResponse{Header: c.currentHeader(), Roles: names(roles, func(role string) string { return role })})
+	return c.sendProto(&pb.AuthUserGetResponse{
+		Header: c.currentHeader(),
+		Roles:  names(roles, func(role string) string { return role }),
+	})
 }
 
-// withRootRole adds the root role while authentication is enabled, since the v2 API enables it without storing that role.
+// withRootRole adds the root role while authentication is enabled, since the v2 API enables it without storing that
+// role.
 func withRootRole(a *kernel.Access) *kernel.Access {
 	if !a.Enabled {
 		return a
@@ -169,17 +180,27 @@ func serveRoleGet(c *call, r *pb.AuthRoleGetRequest) error {
 		} else if !p.Read {
 			kind = authpb.Permission_WRITE
 		}
-		response.Perm = append(response.Perm, &authpb.Permission{PermType: kind, Key: []byte(p.Key), RangeEnd: []byte(p.End)})
+		response.Perm = append(response.Perm, &authpb.Permission{
+			PermType: kind,
+			Key:      []byte(p.Key),
+			RangeEnd: []byte(p.End),
+		})
 	}
 	return c.sendProto(response)
 }
 
 func serveUserList(c *call, _ *pb.AuthUserListRequest) error {
-	return c.sendProto(&pb.AuthUserListResponse{Header: c.currentHeader(), Users: names(c.access.Users, func(u kernel.User) string { return u.Name })})
+	return c.sendProto(&pb.AuthUserListResponse{
+		Header: c.currentHeader(),
+		Users:  names(c.access.Users, func(u kernel.User) string { return u.Name }),
+	})
 }
 
 func serveRoleList(c *call, _ *pb.AuthRoleListRequest) error {
-	return c.sendProto(&pb.AuthRoleListResponse{Header: c.currentHeader(), Roles: names(withRootRole(c.access).Roles, func(r kernel.Role) string { return r.Name })})
+	return c.sendProto(&pb.AuthRoleListResponse{
+		Header: c.currentHeader(),
+		Roles:  names(withRootRole(c.access).Roles, func(r kernel.Role) string { return r.Name }),
+	})
 }
 
 // names returns the sorted names of the elements of list. It converts them to valid UTF-8, which protobuf requires but

@@ -57,7 +57,8 @@ func TestPermissions(t *testing.T) {
 	members := startCluster(t, 3, httpd.Limits{})
 	members[0].secure()
 	members[0].connectJSON().script("/cluster/member/list", ``, ok)
-	root, ann := members[0].login("root", members[0]), members[0].login("ann", members[1])
+	root := members[0].login("root", members[0])
+	ann := members[0].login("ann", members[1])
 	root.script(
 		"/lease/grant", `{"TTL": 600, "ID": 1}`, ok,
 		"/kv/put", `{"key": 'c', "lease": 1}`, ok,
@@ -106,15 +107,21 @@ func TestPermissions(t *testing.T) {
 			ann.script(m.Path, ``, denied)
 		}
 	}
-	assert.Contains(t, members[1].audit.String(), `"user":"ann","method":"gRPC","path":"/etcdserverpb.KV/Put","allowed":false`)
+	assert.Contains(t, members[1].audit.String(),
+		`"user":"ann","method":"gRPC","path":"/etcdserverpb.KV/Put","allowed":false`)
 	assert.Contains(t, members[0].audit.String(), `"method":"gRPC","path":"/etcdserverpb.Auth/AuthEnable","allowed":true`)
 }
 
-// The v2 API has the same users and accepts their tokens, but range permissions and the missing guest role grant nothing there.
+// The v2 API has the same users and accepts their tokens, but range permissions and the missing guest role grant
+// nothing there.
 func TestOneSetOfUsers(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.secure()
-	for token, want := range map[string]int{"": 401, "Bearer " + m.login("ann", m).token: 401, "Bearer " + m.login("root", m).token: 200} {
+	for token, want := range map[string]int{
+		"":                                   401,
+		"Bearer " + m.login("ann", m).token:  401,
+		"Bearer " + m.login("root", m).token: 200,
+	} {
 		conn := m.dial("client")
 		fmt.Fprintf(conn, "GET /v2/keys/ HTTP/1.1\r\nHost: h\r\nAuthorization: %s\r\n\r\n", token)
 		resp, err := http.ReadResponse(bufio.NewReader(conn), nil)
@@ -130,8 +137,10 @@ func TestOneSetOfUsers(t *testing.T) {
 func TestUsersAndRoles(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.secure()
-	root, ann := m.login("root", m), m.login("ann", m)
-	invalid, failed := failure(400, 3, "etcdserver: invalid auth management"), failure(400, 3, "etcdserver: authentication failed, invalid user ID or password")
+	root := m.login("root", m)
+	ann := m.login("ann", m)
+	invalid := failure(400, 3, "etcdserver: invalid auth management")
+	failed := failure(400, 3, "etcdserver: authentication failed, invalid user ID or password")
 	root.script(
 		"/auth/enable", ``, ok,
 		"/auth/user/add", `{"name": "ann", "password": "x"}`, precondition("user name already exists"),
@@ -151,7 +160,8 @@ func TestUsersAndRoles(t *testing.T) {
 		"/auth/role/grant", `{"name": "app", "perm": {"key": 'c', "range_end": 'e'}}`, ok,
 		"/auth/role/revoke", `{"role": "app", "key": 'a'}`, precondition("permission is not granted to the role"),
 		"/auth/role/revoke", `{"role": "app", "key": 'a', "range_end": 'c'}`, ok,
-		"/auth/role/get", `{"role": "app"}`, `200 {"header":{"revision":"1"},"perm":[{"key":'c',"range_end":'e'},{"permType":"WRITE","key":'e',"range_end":'g'}]}`,
+		"/auth/role/get", `{"role": "app"}`,
+		`200 {"header":{"revision":"1"},"perm":[{"key":'c',"range_end":'e'},{"permType":"WRITE","key":'e',"range_end":'g'}]}`,
 	)
 	ann.script("/kv/range", `{"key": 'c'}`, ok)
 	root.script("/auth/user/changepw", `{"name": "ann", "password": "ann"}`, ok)
@@ -162,7 +172,8 @@ func TestUsersAndRoles(t *testing.T) {
 	ann.script("/kv/put", `{"key": 'z'}`, ok)
 }
 
-// As in etcd, while authentication is disabled, the root role is listed only after it has been added, and is not protected.
+// As in etcd, while authentication is disabled, the root role is listed only after it has been added, and is not
+// protected.
 func TestRootRole(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	const empty = `200 {"header":{"revision":"1"}}`
@@ -178,7 +189,8 @@ func TestRootRole(t *testing.T) {
 		"/auth/user/revoke", `{"name": "root", "role": "root"}`, ok,
 		"/auth/role/add", `{"name": "root"}`, ok,
 		"/auth/role/add", `{"name": "root"}`, precondition("role name already exists"),
-		"/auth/role/get", `{"role": "root"}`, `200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
+		"/auth/role/get", `{"role": "root"}`,
+		`200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
 		"/auth/user/grant", `{"user": "root", "role": "root"}`, ok,
 		"/auth/enable", ``, ok,
 	)
@@ -199,7 +211,8 @@ func TestRootRoleAfterEnablingThroughV2(t *testing.T) {
 	require.NoError(t, err)
 	m.login("root", m).script(
 		"/auth/user/get", `{"name": "root"}`, `200 {"header":{"revision":"1"},"roles":["root"]}`,
-		"/auth/role/get", `{"role": "root"}`, `200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
+		"/auth/role/get", `{"role": "root"}`,
+		`200 {"header":{"revision":"1"},"perm":[{"permType":"READWRITE","range_end":"AA=="}]}`,
 		"/auth/role/list", ``, `200 {"header":{"revision":"1"},"roles":["guest","root"]}`,
 	)
 }
@@ -209,8 +222,10 @@ func TestWatchLosesItsPermission(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	anonymous := m.watch(t.Context(), &pb.WatchCreateRequest{RangeEnd: everything})
 	m.secure()
-	root, ann := m.login("root", m), m.login("ann", m)
-	ann.send("/v3/watch", `{"create_request": {"key": 'a'}} {"create_request": {"key": 'c'}} {"create_request": {"key": 'z'}}`)
+	root := m.login("root", m)
+	ann := m.login("ann", m)
+	ann.send("/v3/watch",
+		`{"create_request": {"key": 'a'}} {"create_request": {"key": 'c'}} {"create_request": {"key": 'z'}}`)
 	_, events := ann.receive()
 	reason := fmt.Sprintf(`"canceled":true,"cancel_reason":%q}}`, rpctypes.ErrGRPCPermissionDenied)
 	ann.expectLine(events, `{"result":{"header":{"revision":"1"},"created":true}}`)
@@ -222,19 +237,23 @@ func TestWatchLosesItsPermission(t *testing.T) {
 	)
 	ann.expectLine(events, `{"result":{"header":{},`+reason)
 	root.script("/kv/put", `{"key": 'c'}`, ok)
-	ann.expectLine(events, `{"result":{"header":{"revision":"3"},"watch_id":"1","events":[{"kv":{"key":'c',"create_revision":"3","mod_revision":"3","version":"1"}}]}}`)
+	ann.expectLine(events,
+		`{"result":{"header":{"revision":"3"},"watch_id":"1","events":[{"kv":{"key":'c',"create_revision":"3","mod_revision":"3","version":"1"}}]}}`)
 	r := next(t, anonymous)
 	assert.Empty(t, r.Events)
 	assert.Equal(t, rpctypes.ErrGRPCUserEmpty.Error(), r.CancelReason)
 }
 
 func TestUnusedTokenExpires(t *testing.T) {
-	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, cfg *node.Config, _ *Config) { cfg.LoginTimeout = time.Second })[0]
+	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, cfg *node.Config, _ *Config) {
+		cfg.LoginTimeout = time.Second
+	})[0]
 	m.secure()
 	unused := m.login("root", m)
 	// Polling with the token would renew it, so a lease measures the time.
 	_, _, err := m.node.Member().V3(node.Embedder()).Grant(t.Context(), 1, 2)
 	require.NoError(t, err)
-	require.Eventually(t, func() bool { return m.node.Member().Applied().V3.Leases.Len() == 0 }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return m.node.Member().Applied().V3.Leases.Len() == 0 }, time.Minute,
+		10*time.Millisecond)
 	unused.script("/kv/range", `{"key": 'a'}`, invalidToken)
 }

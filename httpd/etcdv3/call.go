@@ -30,7 +30,7 @@ type call struct {
 	server *server
 	method *Method
 	stream stream
-	ctx    context.Context //nolint:containedctx // canceled when the call ends
+	ctx    context.Context // canceled when the call ends
 	conn   *httpd.CallConn
 	caller node.Caller
 	// needsLeader is set if the client has sent the require-leader metadata.
@@ -63,7 +63,8 @@ func (c *call) readMetadata(get func(key string) string) {
 		credentials = "Bearer " + credentials
 	}
 	c.caller.Authorization = []byte(credentials)
-	if c.cluster = get(clusterKey); c.cluster != "" { // the certificate is the agent's, not its client's
+	c.cluster = get(clusterKey)
+	if c.cluster != "" { // the certificate is the agent's, not its client's
 		c.caller.Certified, c.caller.Client.Origin = "", get(originKey)
 	}
 }
@@ -71,7 +72,8 @@ func (c *call) readMetadata(get func(key string) string) {
 // run serves a call of either transport, and returns its gRPC status.
 func (c *call) run() (err error) {
 	began := time.Now()
-	counters, admitted := c.conn.BeginCall(httpd.GRPCMethod{Name: c.method.Name, Type: c.method.shape.grpcType()}, c.method.shape != single)
+	counters, admitted := c.conn.BeginCall(httpd.GRPCMethod{Name: c.method.Name, Type: c.method.shape.grpcType()},
+		c.method.shape != single)
 	defer func() {
 		if recovered := recover(); recovered != nil {
 			c.conn.LogPanic(recovered)
@@ -89,7 +91,8 @@ func (c *call) run() (err error) {
 		c.conn.EndCall(counters, status.Code(err).String(), took)
 	}()
 	n := c.server.node
-	switch c.member = n.Member(); {
+	c.member = n.Member()
+	switch {
 	case !admitted:
 		return node.ErrBusy
 	case n.State() == node.ClientAgent && c.cluster == "" && methodsByName()[c.method.Name] != nil:
@@ -103,7 +106,8 @@ func (c *call) run() (err error) {
 	case c.needsLeader && !c.hasLeader():
 		return node.ErrNoLeader
 	}
-	if c.keys = c.member.V3(c.caller); c.method.write {
+	c.keys = c.member.V3(c.caller)
+	if c.method.write {
 		c.member.AwaitReady(c.ctx)
 	}
 	if need := c.method.Need; need != public && need != perKey { // unlike a read, this succeeds without a quorum
@@ -156,7 +160,7 @@ func receive[R any, P request[R]](c *call) (_ P, bytes int, _ error) {
 func unary[R any, P request[R]](serve func(*call, P) error) func(*call) error {
 	return func(c *call) error {
 		r, size, err := receive[R, P](c)
-		if err == io.EOF { //nolint:errorlint // gRPC never wraps it
+		if err == io.EOF { // gRPC never wraps it
 			return status.Error(codes.InvalidArgument, "the request message is missing")
 		} else if err != nil {
 			return err
@@ -182,7 +186,7 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 		defer func() { context.AfterFunc(ctx, func() { c.conn.Hold(-previous) }) }()
 		for ctx.Err() == nil {
 			r, size, err := receive[R, P](c)
-			if err == io.EOF { //nolint:errorlint // gRPC never wraps it
+			if err == io.EOF { // gRPC never wraps it
 				close(requests)
 				return
 			} else if err != nil {
@@ -201,16 +205,17 @@ func receiveAll[R any, P request[R], T any](c *call, capacity int, convert func(
 	return requests, ctx
 }
 
-// lifetime returns the context for a call that may run indefinitely. It is done when the call must end, and its cause is the
-// error to return: the client is gone, the server is stopping, or the client requires a leader and there is none.
+// lifetime returns the context for a call that may run indefinitely. It is done when the call must end, and its cause
+// is the error to return: the client is gone, the server is stopping, or the client requires a leader and there is
+// none.
 func (c *call) lifetime() (context.Context, context.CancelCauseFunc) {
 	ctx, end := context.WithCancelCause(c.ctx)
 	go func() { end(c.awaitEnd(ctx)) }()
 	return ctx, end
 }
 
-// awaitEnd blocks until ctx is done or the member can no longer serve the stream, and returns the reason. Clients reopen
-// a stream only after the status Unavailable.
+// awaitEnd blocks until ctx is done or the member can no longer serve the stream, and returns the reason. Clients
+// reopen a stream only after the status Unavailable.
 func (c *call) awaitEnd(ctx context.Context) error {
 	var ticks <-chan time.Time
 	var stopped <-chan struct{}
@@ -225,7 +230,8 @@ func (c *call) awaitEnd(ctx context.Context) error {
 	for leaderless := 0; leaderless < leaderlessTimeouts; {
 		select {
 		case <-ticks:
-			if leaderless++; c.hasLeader() {
+			leaderless++
+			if c.hasLeader() {
 				leaderless = 0
 			}
 		case <-ctx.Done():

@@ -30,7 +30,13 @@ func (c *call) isOnlyVoter(id uint64) bool {
 func (c *call) members() (list []*pb.Member) {
 	members, _ := c.member.Members()
 	for _, m := range members {
-		list = append(list, &pb.Member{ID: m.ID, Name: validUTF8(m.Name), PeerURLs: m.PeerURLs, ClientURLs: m.ClientURLs, IsLearner: m.Learner})
+		list = append(list, &pb.Member{
+			ID:         m.ID,
+			Name:       validUTF8(m.Name),
+			PeerURLs:   m.PeerURLs,
+			ClientURLs: m.ClientURLs,
+			IsLearner:  m.Learner,
+		})
 	}
 	return list
 }
@@ -71,19 +77,27 @@ func serveMemberAdd(c *call, r *pb.MemberAddRequest) error {
 	if err != nil {
 		return err
 	}
-	return c.sendProto(&pb.MemberAddResponse{Header: c.header(0), Member: &pb.Member{ID: added.ID, PeerURLs: urls, IsLearner: r.IsLearner}, Members: c.members()})
+	return c.sendProto(&pb.MemberAddResponse{
+		Header:  c.header(0),
+		Member:  &pb.Member{ID: added.ID, PeerURLs: urls, IsLearner: r.IsLearner},
+		Members: c.members(),
+	})
 }
 
 func serveMemberRemove(c *call, r *pb.MemberRemoveRequest) error {
 	err := c.member.RemoveMember(c.ctx, c.caller, r.ID)
-	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeUnsafeChange && c.isOnlyVoter(r.ID) {
+	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeUnsafeChange &&
+		c.isOnlyVoter(r.ID) {
 		return rpctypes.ErrGRPCMemberNotEnoughStarted
 	}
 	if err != nil {
 		return err
 	}
 	// A member that removes itself may not apply the change.
-	return c.sendProto(&pb.MemberRemoveResponse{Header: c.header(0), Members: slices.DeleteFunc(c.members(), func(m *pb.Member) bool { return m.ID == r.ID })})
+	return c.sendProto(&pb.MemberRemoveResponse{
+		Header:  c.header(0),
+		Members: slices.DeleteFunc(c.members(), func(m *pb.Member) bool { return m.ID == r.ID }),
+	})
 }
 
 func serveMemberUpdate(c *call, r *pb.MemberUpdateRequest) error {

@@ -14,14 +14,15 @@ import (
 )
 
 const (
-	// requestCopies is the number of copies of a write's data that exist until it is applied: the message, the operation
-	// and the command.
+	// requestCopies is the number of copies of a write's data that exist until it is applied: the message, the
+	// operation and the command.
 	requestCopies = 3
 	// elementBytes is the memory of a decoded comparison or operation, whose encoding may be as short as two bytes.
 	elementBytes = 512
 )
 
-// requestMemory estimates the memory needed to serve a request with the given size and number of comparisons and operations.
+// requestMemory estimates the memory needed to serve a request with the given size and number of comparisons and
+// operations.
 func requestMemory(bytes, elements int) int { return requestCopies*bytes + elementBytes*elements }
 
 // codec is gRPC's protobuf codec for [*incoming] requests and for responses that are already encoded.
@@ -54,8 +55,8 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	})
 }
 
-// limited calls decode. A large request first waits for its share of the maxDecodes slots, and is rejected if the connection
-// closes in the meantime.
+// limited calls decode. A large request first waits for its share of the maxDecodes slots, and is rejected if the
+// connection closes in the meantime.
 func (in *incoming) limited(size int, decode func() error) error {
 	if size < largeRequestBytes {
 		return decode()
@@ -119,7 +120,8 @@ func countElements(txn []byte, depth, limit int, count *int) {
 	}
 }
 
-// nestedFields returns the length-delimited fields of an encoded message. It stops at a syntax error, as decoding would.
+// nestedFields returns the length-delimited fields of an encoded message. It stops at a syntax error, as decoding
+// would.
 func nestedFields(b []byte) iter.Seq2[protowire.Number, []byte] {
 	return func(yield func(protowire.Number, []byte) bool) {
 		for {

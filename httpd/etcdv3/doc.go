@@ -1,10 +1,11 @@
-// Package etcdv3 serves etcd's v3 API over gRPC and through its JSON gateway. Responses and errors are those of etcd 3.7;
-// docs/etcd-v3.md lists the differences.
+// Package etcdv3 serves etcd's v3 API over gRPC and through its JSON gateway. Responses and errors are those of etcd
+// 3.7; docs/etcd-v3.md lists the differences.
 //
-// Each method is a row in methods.go, with its permission, its gateway path and its handler. Both transports pass a call
-// to the same function, which authorizes it and runs the handler. On a client agent it proxies the call to a member instead.
+// Each method is a row in methods.go, with its permission, its gateway path and its handler. Both transports pass a
+// call to the same function, which authorizes it and runs the handler. On a client agent it proxies the call to a
+// member instead.
 //
-// Requests are decoded into the types of go.etcd.io/etcd/api/v3. Responses that contain keys are encoded directly from the
-// store's immutable versions while they are sent, so a large response needs little memory. The gateway converts that encoding
-// to JSON as a stream.
+// Requests are decoded into the types of go.etcd.io/etcd/api/v3. Responses that contain keys are encoded directly from
+// the store's immutable versions while they are sent, so a large response needs little memory. The gateway converts
+// that encoding to JSON as a stream.
 package etcdv3

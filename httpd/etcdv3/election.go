@@ -10,7 +10,8 @@ import (
 	"holdfast/node"
 )
 
-// This file serves the Lock and Election services. The literal numbers are the field numbers of the messages in schema.go.
+// This file serves the Lock and Election services. The literal numbers are the field numbers of the messages in
+// schema.go.
 
 // These errors use the same messages as etcd's clientv3/concurrency package.
 var (
@@ -56,7 +57,7 @@ func serveCampaign(c *call, r fields) error {
 
 // candidateOf returns the candidate in a request's "leader" field, or false if it is missing.
 func candidateOf(r fields) (node.Candidate, bool) {
-	key := fields{r.get("leader").Message()}
+	key := fields{Message: r.get("leader").Message()}
 	return node.Candidate{Key: key.text("key"), Create: key.number("rev"), Lease: key.number("lease")}, key.IsValid()
 }
 

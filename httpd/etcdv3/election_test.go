@@ -48,7 +48,9 @@ func TestLock(t *testing.T) {
 
 func TestElection(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
-	first, second, observer := m.connectJSON(), m.connectJSON(), m.connectJSON()
+	first := m.connectJSON()
+	second := m.connectJSON()
+	observer := m.connectJSON()
 	const leader = `"leader":{"name":'e',"key":'e/1',"rev":"2","lease":"1"}`
 	first.script(
 		"/election/leader", `{"name": 'e'}`, failure(500, 2, "election: no leader"),
@@ -77,12 +79,15 @@ func TestElection(t *testing.T) {
 	}
 }
 
-// Two calls wait with the same lease, as after a retry. The later one could withdraw the key that it wrote, so the earlier one
-// must write it again before it reports that it holds the lock.
+// Two calls wait with the same lease, as after a retry. The later one could withdraw the key that it wrote, so the
+// earlier one must write it again before it reports that it holds the lock.
 func TestRepeatedLockCallCannotReleaseTheLock(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
-	holder, first, second := m.connectJSON(), m.connectJSON(), m.connectJSON()
-	holder.script("/lease/grant", `{"TTL": 600, "ID": 1}`, ok, "/lease/grant", `{"TTL": 600, "ID": 2}`, ok, "/lock/lock", `{"name": 'l', "lease": 1}`, ok)
+	holder := m.connectJSON()
+	first := m.connectJSON()
+	second := m.connectJSON()
+	holder.script("/lease/grant", `{"TTL": 600, "ID": 1}`, ok, "/lease/grant", `{"TTL": 600, "ID": 2}`, ok,
+		"/lock/lock", `{"name": 'l', "lease": 1}`, ok)
 	version := func() int64 { return m.node.Member().Applied().V3.Keys.Get("l/2").Version }
 	first.send("/v3/lock/lock", `{"name": 'l', "lease": 2}`)
 	m.awaitKeys(2)

@@ -27,8 +27,9 @@ import (
 const (
 	// maxDepth limits the nesting of a JSON request. It allows every valid transaction.
 	maxDepth = 2*mvcc.MaxTxnDepth + 4
-	// chunkRequests is the size up to which a message of a stream is sent as one HTTP chunk, as a multiple of the request
-	// limit. Several clients parse each chunk as a complete message, and an event has up to two values in base64.
+	// chunkRequests is the size up to which a message of a stream is sent as one HTTP chunk, as a multiple of the
+	// request limit. Several clients parse each chunk as a complete message, and an event has up to two values in
+	// base64.
 	chunkRequests = 3
 )
 
@@ -84,7 +85,8 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 	switch {
 	case !ok:
-		if _ = j.Close(); j.err != nil {
+		_ = j.Close()
+		if j.err != nil {
 			sendError(ctx, j.err, method.shape)
 		}
 	case method.shape < serverStream && first.len() < pieceBytes:
@@ -92,7 +94,8 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		var w jsonWriter
 		err := w.convert(first, response)
 		ctx.Response.SetBodyRaw(w.out)
-		if j.next(); cmp.Or(err, j.Close()) != nil {
+		j.next()
+		if cmp.Or(err, j.Close()) != nil {
 			sendError(ctx, j.statusOf(node.ErrUnknown), single)
 		}
 	default:
@@ -122,7 +125,10 @@ func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method 
 	connected, disconnect := r.Context(ctx)
 	work, cancel := context.WithCancel(context.Background())
 	context.AfterFunc(connected, cancel) // unlike a child context, work does not inherit a cause that has no status
-	j := &jsonCall{call: call{server: s, method: method, ctx: work, conn: r.CallConn(), caller: r.Caller()}, body: ctx.Request.Body()}
+	j := &jsonCall{
+		call: call{server: s, method: method, ctx: work, conn: r.CallConn(), caller: r.Caller()},
+		body: ctx.Request.Body(),
+	}
 	j.stream = j
 	j.readMetadata(func(key string) string { return string(r.Header.Peek("Grpc-Metadata-" + key)) })
 	if method.shape == bidiStream { // the body is read after the handler has returned
@@ -155,7 +161,7 @@ var errorPosition = regexp.MustCompile(`\(line \d+:\d+\)`)
 func (j *jsonCall) RecvMsg(v any) error {
 	var text json.RawMessage
 	if j.requests != nil {
-		if err := j.requests.Decode(&text); err == io.EOF { //nolint:errorlint // never wrapped
+		if err := j.requests.Decode(&text); err == io.EOF { // never wrapped
 			return err
 		} else if err != nil {
 			return status.Errorf(codes.InvalidArgument, "invalid JSON: %v", err)
@@ -166,8 +172,8 @@ func (j *jsonCall) RecvMsg(v any) error {
 	return v.(*incoming).decodeJSON(text)
 }
 
-// decodeJSON converts a request to protobuf, so that all transports decode and limit it in the same way. An empty text is an
-// empty request.
+// decodeJSON converts a request to protobuf, so that all transports decode and limit it in the same way. An empty text
+// is an empty request.
 func (in *incoming) decodeJSON(text []byte) error {
 	return in.limited(len(text), func() error {
 		encoded, err := in.convertRequest(text)
@@ -186,10 +192,13 @@ func (in *incoming) convertRequest(text []byte) ([]byte, error) {
 		return nil, mvcc.ErrTooManyOps
 	}
 	request, _ := in.call.method.schema()
-	if err := (protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: maxDepth}).Unmarshal(text, request); err != nil {
-		where := errorPosition.FindString(err.Error()) // the rest of the error quotes the request, which may contain a password
+	if err := (protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: maxDepth}).Unmarshal(text,
+		request); err != nil {
+		// The rest of the error quotes the request, which may contain a password.
+		where := errorPosition.FindString(err.Error())
 		what := strings.TrimSpace(string(request.ProtoReflect().Descriptor().Name()) + " " + where)
-		return nil, status.Errorf(codes.InvalidArgument, "the body is not a valid %s; keys and values must be encoded in base64", what)
+		return nil, status.Errorf(codes.InvalidArgument,
+			"the body is not a valid %s; keys and values must be encoded in base64", what)
 	}
 	return proto.Marshal(request)
 }
@@ -218,7 +227,8 @@ func (j *jsonCall) writeBody(to io.Writer) error {
 	return err
 }
 
-// writeJSON writes a response of c as JSON, and frees it. The response of a stream is wrapped in a result, and followed by separator.
+// writeJSON writes a response of c as JSON, and frees it. The response of a stream is wrapped in a result, and followed
+// by separator.
 func writeJSON(to io.Writer, c *call, m *message, separator string) error {
 	write := func(p []byte) error {
 		defer c.conn.Hold(-cap(p))
@@ -229,7 +239,8 @@ func writeJSON(to io.Writer, c *call, m *message, separator string) error {
 	var before, after string
 	flushBytes := httpd.ChunkBytes
 	if c.method.shape >= serverStream {
-		before, after = `{"result":`, "}"+separator
+		before = `{"result":`
+		after = "}" + separator
 		flushBytes = chunkRequests * max(c.server.limits.RequestBytes, mvcc.DefaultRequestBytes)
 	}
 	size := int(min(m.len()*3/2+responseBytes, int64(flushBytes+httpd.ChunkBytes))) // base64 adds a third
@@ -254,12 +265,17 @@ func sendError(ctx *fasthttp.RequestCtx, err error, s shape) {
 // errorBody returns the JSON body for an error. etcd 3.6 changed the format, so the body includes both the old and the
 // new fields.
 func errorBody(err error, s shape) map[string]any {
-	code, text := status.Code(err), status.Convert(err).Message()
+	code := status.Code(err)
+	text := status.Convert(err).Message()
 	if s < serverStream {
 		return map[string]any{"error": text, "code": code, "message": text}
 	}
 	return map[string]any{"error": map[string]any{
-		"code": code, "grpc_code": code, "http_code": httpStatus(code), "http_status": http.StatusText(httpStatus(code)), "message": text,
+		"code":        code,
+		"grpc_code":   code,
+		"http_code":   httpStatus(code),
+		"http_status": http.StatusText(httpStatus(code)),
+		"message":     text,
 	}}
 }
 
@@ -267,9 +283,16 @@ func errorBody(err error, s shape) map[string]any {
 func httpStatus(code codes.Code) int {
 	const clientClosedRequest = 499
 	return cmp.Or(map[codes.Code]int{
-		codes.Canceled: clientClosedRequest, codes.InvalidArgument: http.StatusBadRequest, codes.FailedPrecondition: http.StatusBadRequest,
-		codes.OutOfRange: http.StatusBadRequest, codes.Unauthenticated: http.StatusUnauthorized, codes.PermissionDenied: http.StatusForbidden,
-		codes.NotFound: http.StatusNotFound, codes.ResourceExhausted: http.StatusTooManyRequests, codes.Unimplemented: http.StatusNotImplemented,
-		codes.Unavailable: http.StatusServiceUnavailable, codes.DeadlineExceeded: http.StatusGatewayTimeout,
+		codes.Canceled:           clientClosedRequest,
+		codes.InvalidArgument:    http.StatusBadRequest,
+		codes.FailedPrecondition: http.StatusBadRequest,
+		codes.OutOfRange:         http.StatusBadRequest,
+		codes.Unauthenticated:    http.StatusUnauthorized,
+		codes.PermissionDenied:   http.StatusForbidden,
+		codes.NotFound:           http.StatusNotFound,
+		codes.ResourceExhausted:  http.StatusTooManyRequests,
+		codes.Unimplemented:      http.StatusNotImplemented,
+		codes.Unavailable:        http.StatusServiceUnavailable,
+		codes.DeadlineExceeded:   http.StatusGatewayTimeout,
 	}[code], http.StatusInternalServerError)
 }

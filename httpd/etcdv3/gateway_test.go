@@ -40,17 +40,20 @@ var quotedText = regexp.MustCompile(`'[^']*'`)
 
 // encodeQuoted replaces each 'text' with a JSON string of its base64.
 func encodeQuoted(text string) string {
-	return quotedText.ReplaceAllStringFunc(text, func(s string) string { return `"` + base64.StdEncoding.EncodeToString([]byte(s[1:len(s)-1])) + `"` })
+	return quotedText.ReplaceAllStringFunc(text, func(s string) string {
+		return `"` + base64.StdEncoding.EncodeToString([]byte(s[1:len(s)-1])) + `"`
+	})
 }
 
 func (c *jsonClient) send(path, body string) {
 	body = encodeQuoted(body)
-	_, err := fmt.Fprintf(c.conn, "POST %s HTTP/1.1\r\nHost: h\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s", path, c.token, len(body), body)
+	_, err := fmt.Fprintf(c.conn, "POST %s HTTP/1.1\r\nHost: h\r\nAuthorization: %s\r\nContent-Length: %d\r\n\r\n%s",
+		path, c.token, len(body), body)
 	require.NoError(c.t, err)
 }
 
 func (c *jsonClient) receive() (status int, body *bufio.Reader) {
-	resp, err := http.ReadResponse(c.in, nil) //nolint:bodyclose // the connection is closed
+	resp, err := http.ReadResponse(c.in, nil)
 	require.NoError(c.t, err)
 	require.Equal(c.t, httpd.TypeJSON, resp.Header.Get("Content-Type"))
 	return resp.StatusCode, bufio.NewReader(resp.Body)
@@ -97,27 +100,36 @@ func TestGateway(t *testing.T) {
 		"/lease/grant", `{"ID": -7, "TTL": "600"}`, `200 {"header":{"revision":"1"},"ID":"-7","TTL":"600"}`,
 		"/kv/put", `{"key": 'a', "value": '1', "lease": "-7", "unknown": [{}]}`, `200 {"header":{"revision":"2"}}`,
 		"/kv/put", `{"key": 'b'}`, `200 {"header":{"revision":"3"}}`,
-		"/kv/range", `{"key": 'a', "rangeEnd": 'z', "sort_order": "DESCEND", "sortTarget": 2}`, `200 {"header":{"revision":"3"},"kvs":[`+
+		"/kv/range", `{"key": 'a', "rangeEnd": 'z', "sort_order": "DESCEND", "sortTarget": 2}`,
+		`200 {"header":{"revision":"3"},"kvs":[`+
 			`{"key":'b',"create_revision":"3","mod_revision":"3","version":"1"},`+
 			`{"key":'a',"create_revision":"2","mod_revision":"2","version":"1","value":'1',"lease":"-7"}],"count":"2"}`,
-		"/kv/txn", `{"compare": [{"key": 'a', "target": "VALUE", "value": '2'}], "failure": [{"request_txn": {}}, {"requestDeleteRange": {"key": 'b'}}]}`,
+		"/kv/txn",
+		`{"compare": [{"key": 'a', "target": "VALUE", "value": '2'}], "failure": [{"request_txn": {}}, {"requestDeleteRange": {"key": 'b'}}]}`,
 		`200 {"header":{"revision":"4"},"responses":[{"response_txn":{"header":{},"succeeded":true}},{"response_delete_range":{"header":{"revision":"4"},"deleted":"1"}}]}`,
-		"/lease/keepalive", `{"ID": -7} {"ID": 8}`, `200 {"result":{"header":{"revision":"4"},"ID":"-7","TTL":"600"}}`+"\n"+`{"result":{"header":{"revision":"4"},"ID":"8"}}`,
+		"/lease/keepalive", `{"ID": -7} {"ID": 8}`, `200 {"result":{"header":{"revision":"4"},"ID":"-7","TTL":"600"}}`+
+			"\n"+`{"result":{"header":{"revision":"4"},"ID":"8"}}`,
 		"/kv/lease/leases", ``, `200 {"header":{"revision":"4"},"leases":[{"ID":"-7"}]}`,
-		"/maintenance/hashkv", `{"revision": 1}`, `200 {"header":{"revision":"4"},"compact_revision":"-1","hash_revision":"1"}`,
+		"/maintenance/hashkv", `{"revision": 1}`,
+		`200 {"header":{"revision":"4"},"compact_revision":"-1","hash_revision":"1"}`,
 		"/maintenance/defragment", `{}`, `200 {}`,
 
 		"/kv/put", `{}`, failure(400, 3, "etcdserver: key is not provided"),
 		"/lease/revoke", `{"ID": 8}`, failure(404, 5, "etcdserver: requested lease not found"),
 		"/kv/put", `{"key": 'a'} {"key": 'b'}`, `400 {"code":3,...`,
-		"/kv/put", `{"key": "not base64!"}`, failure(400, 3, "the body is not a valid PutRequest (line 1:9); keys and values must be encoded in base64"),
-		"/kv/put", `{"key": 'a', "value": '`+strings.Repeat("v", 1600<<10)+`'}`, failure(400, 3, "etcdserver: request is too large"),
-		"/kv/txn", `{"success": [`+strings.Repeat("{},", 500_000)+`{}]}`, failure(400, 3, "etcdserver: too many operations in txn request"),
-		"/lease/keepalive", `{"ID"`, `400 {"error":{"code":3,"grpc_code":3,"http_code":400,"http_status":"Bad Request","message":"invalid JSON: unexpected EOF"}}`,
+		"/kv/put", `{"key": "not base64!"}`,
+		failure(400, 3, "the body is not a valid PutRequest (line 1:9); keys and values must be encoded in base64"),
+		"/kv/put", `{"key": 'a', "value": '`+strings.Repeat("v", 1600<<10)+`'}`,
+		failure(400, 3, "etcdserver: request is too large"),
+		"/kv/txn", `{"success": [`+strings.Repeat("{},", 500_000)+`{}]}`,
+		failure(400, 3, "etcdserver: too many operations in txn request"),
+		"/lease/keepalive", `{"ID"`,
+		`400 {"error":{"code":3,"grpc_code":3,"http_code":400,"http_status":"Bad Request","message":"invalid JSON: unexpected EOF"}}`,
 		"/kv/none", `{}`, failure(404, 5, "Not Found"),
 		"/maintenance/downgrade", `{}`, `501 {"code":12,...`,
 	)
-	assert.Equal(t, `200 {"header":{"revision":"4"},"count":"1"}`, c.post("/v3beta/kv/range", `{"key": 'a', "count_only": true}`))
+	assert.Equal(t, `200 {"header":{"revision":"4"},"count":"1"}`,
+		c.post("/v3beta/kv/range", `{"key": 'a', "count_only": true}`))
 }
 
 func TestGatewayWatch(t *testing.T) {
@@ -132,7 +144,8 @@ func TestGatewayWatch(t *testing.T) {
 	const version = `{"key":'a',"create_revision":"2","mod_revision":"2","version":"1"}`
 	c.expectLine(events, `{"result":{"header":{"revision":"2"},"events":[{"kv":`+version+`}]}}`)
 	require.NoError(t, errorOf(m.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("a")})))
-	c.expectLine(events, `{"result":{"header":{"revision":"3"},"events":[{"type":"DELETE","kv":{"key":'a',"mod_revision":"3"},"prev_kv":`+version+`}]}}`)
+	c.expectLine(events,
+		`{"result":{"header":{"revision":"3"},"events":[{"type":"DELETE","kv":{"key":'a',"mod_revision":"3"},"prev_kv":`+version+`}]}}`)
 
 	// A client that disconnects leaves nothing behind.
 	gone := m.connectJSON()
@@ -143,7 +156,8 @@ func TestGatewayWatch(t *testing.T) {
 
 	require.NoError(t, m.conn.Close())
 	require.NoError(t, m.server.Shutdown(context.Background()))
-	c.expectLine(events, `{"error":{"code":14,"grpc_code":14,"http_code":503,"http_status":"Service Unavailable","message":"etcdserver: server stopped"}}`)
+	c.expectLine(events,
+		`{"error":{"code":14,"grpc_code":14,"http_code":503,"http_status":"Service Unavailable","message":"etcdserver: server stopped"}}`)
 	assert.ErrorIs(t, errorOf(events.ReadByte()), io.EOF)
 }
 
@@ -153,7 +167,9 @@ func TestGatewayStreamsLargeResponses(t *testing.T) {
 	for i := range 40 {
 		m.put(fmt.Sprint(i), bytes.Repeat([]byte{byte(i)}, i*i*100))
 	}
-	all := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: everything, RangeEnd: everything}}}
+	all := &pb.RequestOp{
+		Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: everything, RangeEnd: everything}},
+	}
 	request := &pb.TxnRequest{Success: []*pb.RequestOp{all, all}}
 	want, err := m.Txn(t.Context(), request)
 	require.NoError(t, err)
@@ -172,7 +188,10 @@ func TestGatewayStreamsLargeResponses(t *testing.T) {
 
 // Whatever a member sends to a client agent, the conversion to JSON does not panic, and its result means the same.
 func FuzzJSONWriter(f *testing.F) {
-	seed, err := proto.Marshal(&pb.MemberListResponse{Header: &pb.ResponseHeader{Revision: -1}, Members: []*pb.Member{{ID: 1 << 63, Name: "<é\"", PeerURLs: []string{"a", "b"}}, {}}})
+	seed, err := proto.Marshal(&pb.MemberListResponse{
+		Header:  &pb.ResponseHeader{Revision: -1},
+		Members: []*pb.Member{{ID: 1 << 63, Name: "<é\"", PeerURLs: []string{"a", "b"}}, {}},
+	})
 	require.NoError(f, err)
 	f.Add(seed)
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -182,13 +201,15 @@ func FuzzJSONWriter(f *testing.F) {
 			}
 			_, d := method.schema()
 			convert := func(b []byte) ([]byte, error) {
-				m, w := message{tail: b}, jsonWriter{}
+				m := message{tail: b}
+				w := jsonWriter{}
 				m.endPiece()
 				err := w.convert(&m, d)
 				return w.out, err
 			}
 			_, _ = convert(data)
-			want, got := dynamicpb.NewMessage(d), dynamicpb.NewMessage(d)
+			want := dynamicpb.NewMessage(d)
+			got := dynamicpb.NewMessage(d)
 			if (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(data, want) != nil {
 				continue
 			}

@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// This file implements gRPC's standard health service. As in etcd, the only service name is "", which stands for the whole
-// server, and a running member is serving even without a quorum.
+// This file implements gRPC's standard health service. As in etcd, the only service name is "", which stands for the
+// whole server, and a running member is serving even without a quorum.
 
 var serving = &healthpb.HealthCheckResponse{Status: healthpb.HealthCheckResponse_SERVING}
 

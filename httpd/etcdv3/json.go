@@ -16,9 +16,10 @@ import (
 
 var errEncoding = errors.New("cannot convert the response to JSON")
 
-// jsonWriter converts an encoded response to the JSON of etcd's gateway: fields have the names of the .proto file, 64-bit
-// numbers are strings, bytes are base64, and zero values are omitted. Unlike protojson, it does not need the whole message in
-// memory. It supports only what etcd's responses contain, and requires the elements of a list to be adjacent.
+// jsonWriter converts an encoded response to the JSON of etcd's gateway: fields have the names of the .proto file,
+// 64-bit numbers are strings, bytes are base64, and zero values are omitted. Unlike protojson, it does not need the
+// whole message in memory. It supports only what etcd's responses contain, and requires the elements of a list to be
+// adjacent.
 type jsonWriter struct {
 	in    *mem.Reader
 	out   []byte
@@ -45,11 +46,13 @@ func (w *jsonWriter) object(d protoreflect.MessageDescriptor, size int) error {
 		n, err := binary.ReadUvarint(w.in) // the value, or its length
 		number, kind := protowire.DecodeTag(tag)
 		f := d.Fields().ByNumber(number)
-		if tagErr != nil || err != nil || f == nil || kind != wireType(f) || kind == protowire.BytesType && n > uint64(max(w.in.Remaining()-end, 0)) {
+		if tagErr != nil || err != nil || f == nil || kind != wireType(f) ||
+			kind == protowire.BytesType && n > uint64(max(w.in.Remaining()-end, 0)) {
 			return errEncoding
 		}
 		w.beginValue(previous, f)
-		if previous = f; f.Kind() == protoreflect.MessageKind {
+		previous = f
+		if f.Kind() == protoreflect.MessageKind {
 			err = w.object(f.Message(), int(n))
 		} else {
 			err = w.scalar(f, n)
@@ -67,7 +70,8 @@ func (w *jsonWriter) object(d protoreflect.MessageDescriptor, size int) error {
 
 func (w *jsonWriter) flushIfFull() (err error) {
 	if w.flush != nil && len(w.out) >= w.flushBytes {
-		err, w.out = w.flush(w.out), w.out[:0]
+		err = w.flush(w.out)
+		w.out = w.out[:0]
 	}
 	return err
 }
@@ -103,7 +107,8 @@ func (w *jsonWriter) beginValue(previous, f protoreflect.FieldDescriptor) {
 		w.out = append(w.out, ',')
 	}
 	if previous != f {
-		if w.out = append(append(append(w.out, '"'), f.Name()...), `":`...); f.IsList() {
+		w.out = append(append(append(w.out, '"'), f.Name()...), `":`...)
+		if f.IsList() {
 			w.out = append(w.out, '[')
 		}
 	}

@@ -45,7 +45,8 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 	switch err := c.server.limits.Validate(op); {
 	case err != nil:
 		return err
-	case r.SortOrder != pb.RangeRequest_NONE && (op.SortBy != mvcc.FieldKey || op.Descending): // etcd accepts a target without an order
+	case r.SortOrder != pb.RangeRequest_NONE && (op.SortBy != mvcc.FieldKey || op.Descending):
+		// etcd accepts a target without an order.
 		return status.Error(codes.Unimplemented, "RangeStream does not support custom sort orders")
 	case op.MinMod|op.MaxMod|op.MinCreate|op.MaxCreate != 0:
 		return status.Error(codes.Unimplemented, "RangeStream does not support revision filters")
@@ -58,12 +59,14 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 		return node.ErrBusy
 	}
 	for last := false; !last; {
-		part, inner := page, new(message)
+		part := page
+		inner := new(message)
 		n := prefixWithin(page.KVs, c.server.limits.RequestBytes, rangeKeyValues(r))
 		if last = n == len(page.KVs); last {
 			inner = c.newResponse(revision)
 		} else {
-			part, page.KVs = mvcc.Page{KVs: page.KVs[:n]}, page.KVs[n:]
+			part = mvcc.Page{KVs: page.KVs[:n]}
+			page.KVs = page.KVs[n:]
 		}
 		var m message
 		inner.page(part, r)
@@ -100,7 +103,8 @@ func serveTxn(c *call, r *pb.TxnRequest) error {
 	if err != nil {
 		return err
 	}
-	m, before := c.newResponse(result.Revision), c.held
+	m := c.newResponse(result.Revision)
+	before := c.held
 	if !c.encodeTxn(m, r, &result) {
 		return node.ErrUnknown // the transaction is applied, but the client is gone
 	}
@@ -128,7 +132,8 @@ func shownByTxn(r *pb.TxnRequest) (spans []mvcc.Span) {
 			case *pb.RequestOp_RequestPut:
 				spans = append(spans, shownBy(op.RequestPut.PrevKv, op.RequestPut.Key, nil)...)
 			case *pb.RequestOp_RequestDeleteRange:
-				spans = append(spans, shownBy(op.RequestDeleteRange.PrevKv, op.RequestDeleteRange.Key, op.RequestDeleteRange.RangeEnd)...)
+				spans = append(spans,
+					shownBy(op.RequestDeleteRange.PrevKv, op.RequestDeleteRange.Key, op.RequestDeleteRange.RangeEnd)...)
 			case *pb.RequestOp_RequestTxn:
 				spans = append(spans, shownByTxn(op.RequestTxn)...)
 			}
@@ -180,7 +185,13 @@ func rangeOf(r *pb.RangeRequest) *mvcc.Range {
 }
 
 func putOf(r *pb.PutRequest) *mvcc.Put {
-	return &mvcc.Put{Key: string(r.Key), Value: string(r.Value), Lease: r.Lease, IgnoreValue: r.IgnoreValue, IgnoreLease: r.IgnoreLease}
+	return &mvcc.Put{
+		Key:         string(r.Key),
+		Value:       string(r.Value),
+		Lease:       r.Lease,
+		IgnoreValue: r.IgnoreValue,
+		IgnoreLease: r.IgnoreLease,
+	}
 }
 
 func deleteOf(r *pb.DeleteRangeRequest) *mvcc.Delete {
@@ -190,7 +201,11 @@ func deleteOf(r *pb.DeleteRangeRequest) *mvcc.Delete {
 func txnOf(r *pb.TxnRequest) *mvcc.Txn {
 	t := &mvcc.Txn{If: make([]mvcc.Compare, len(r.Compare)), Then: opsOf(r.Success), Else: opsOf(r.Failure)}
 	for i, c := range r.Compare {
-		test := mvcc.Compare{Span: spanOf(c.Key, c.RangeEnd), Field: fieldOf(compareFields, c.Target), Relation: mvcc.Relation(c.Result)}
+		test := mvcc.Compare{
+			Span:     spanOf(c.Key, c.RangeEnd),
+			Field:    fieldOf(compareFields, c.Target),
+			Relation: mvcc.Relation(c.Result),
+		}
 		switch test.Field { // as in etcd, an operand of another type counts as zero
 		case mvcc.FieldVersion:
 			test.Number = c.GetVersion()

@@ -62,7 +62,8 @@ func serveTimeToLive(c *call, r *pb.LeaseTimeToLiveRequest) error {
 	}
 	response := &pb.LeaseTimeToLiveResponse{Header: c.header(view.V3.Keys.Revision()), ID: r.ID, TTL: -1}
 	if l, ok := view.V3.Leases.Get(r.ID); ok {
-		response.TTL, response.GrantedTTL = l.Remaining(int64(view.Clock.Now)), l.TTL
+		response.TTL = l.Remaining(int64(view.Clock.Now))
+		response.GrantedTTL = l.TTL
 	}
 	if r.Keys {
 		for kv := range view.V3.Keys.Leased(r.ID) {

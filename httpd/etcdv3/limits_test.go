@@ -51,7 +51,13 @@ func (m *member) connectRaw() *rawClient {
 func (c *rawClient) call(method string, size int, sent []byte) {
 	var block bytes.Buffer
 	e := hpack.NewEncoder(&block)
-	for _, f := range [][2]string{{":method", "POST"}, {":scheme", "http"}, {":path", method}, {":authority", "h"}, {"content-type", "application/grpc"}} {
+	for _, f := range [][2]string{
+		{":method", "POST"},
+		{":scheme", "http"},
+		{":path", method},
+		{":authority", "h"},
+		{"content-type", "application/grpc"},
+	} {
 		_ = e.WriteField(hpack.HeaderField{Name: f[0], Value: f[1], Sensitive: true})
 	}
 	_ = c.WriteHeaders(http2.HeadersFrameParam{StreamID: c.stream, BlockFragment: block.Bytes(), EndHeaders: true})
@@ -80,7 +86,9 @@ func encoded(t *testing.T, m proto.Message) []byte {
 func TestMemoryLimit(t *testing.T) {
 	m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
 	bystander := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
-	watch := encoded(t, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 60<<10)}}})
+	watch := encoded(t, &pb.WatchRequest{
+		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 60<<10)}},
+	})
 	for name, attack := range map[string]struct {
 		calls int
 		call  func(*rawClient)
@@ -96,7 +104,8 @@ func TestMemoryLimit(t *testing.T) {
 		"large watches": {40, func(c *rawClient) { c.call(pb.Watch_Watch_FullMethodName, len(watch), watch) }},
 	} {
 		t.Log(name)
-		c, closed := m.connectRaw(), make(chan struct{})
+		c := m.connectRaw()
+		closed := make(chan struct{})
 		go func() { c.discard(); close(closed) }()
 		for range attack.calls {
 			attack.call(c)
@@ -112,7 +121,8 @@ func TestMemoryLimit(t *testing.T) {
 func TestBusyConnection(t *testing.T) {
 	m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
 	m.put("large", make([]byte, 200<<10))
-	c, get := m.connectRaw(), encoded(t, &pb.RangeRequest{Key: []byte("large")})
+	c := m.connectRaw()
+	get := encoded(t, &pb.RangeRequest{Key: []byte("large")})
 	go c.discard()
 	for calls, busy := uint64(1), false; !busy; calls++ {
 		c.call(pb.KV_Range_FullMethodName, len(get), get)
@@ -124,7 +134,8 @@ func TestBusyConnection(t *testing.T) {
 
 	watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
 	for range 100 {
-		require.Error(t, m.conn.Invoke(t.Context(), "/unknown/method", &pb.PutRequest{Value: make([]byte, 100<<10)}, new(pb.PutResponse)))
+		require.Error(t, m.conn.Invoke(t.Context(), "/unknown/method", &pb.PutRequest{Value: make([]byte, 100<<10)},
+			new(pb.PutResponse)))
 	}
 	m.put("a", nil)
 	assert.Len(t, next(t, watch).Events, 1)
@@ -165,7 +176,8 @@ func TestListsAreNotCopied(t *testing.T) {
 		runtime.ReadMemStats(&stats)
 		return stats.TotalAlloc
 	}
-	c, before := m.connectRaw(), allocated()
+	c := m.connectRaw()
+	before := allocated()
 	go c.discard()
 	list := encoded(t, &pb.RangeRequest{Key: everything, RangeEnd: everything})
 	for range lists {
@@ -228,7 +240,8 @@ func TestDeepTransactionsAreNotDecoded(t *testing.T) {
 	assert.Zero(t, proto.Size(in.message))
 	m.connectJSON().script(
 		"/kv/txn", protojson.Format(nested(mvcc.MaxTxnDepth)), ok,
-		"/kv/txn", protojson.Format(nested(2*mvcc.MaxTxnDepth)), `400 {"code":3,"error":"the body is not a valid TxnRequest...`,
+		"/kv/txn", protojson.Format(nested(2*mvcc.MaxTxnDepth)),
+		`400 {"code":3,"error":"the body is not a valid TxnRequest...`,
 	)
 }
 
@@ -237,11 +250,13 @@ func TestLargeValuesAreNotCopied(t *testing.T) {
 	kv := &mvcc.KeyValue{Key: "a", Value: strings.Repeat("v", 1<<20)}
 	var m message
 	m.page(mvcc.Page{KVs: []*mvcc.KeyValue{kv}}, new(pb.RangeRequest))
-	assert.True(t, slices.ContainsFunc(m.pieces, func(b mem.Buffer) bool { return &b.ReadOnlyData()[0] == unsafe.StringData(kv.Value) }))
+	assert.True(t, slices.ContainsFunc(m.pieces, func(b mem.Buffer) bool {
+		return &b.ReadOnlyData()[0] == unsafe.StringData(kv.Value)
+	}))
 }
 
-// The server stops reading from a client that sends too much during a stream, so it must end the stream instead of waiting
-// for a disconnect.
+// The server stops reading from a client that sends too much during a stream, so it must end the stream instead of
+// waiting for a disconnect.
 func TestGatewayStreamEndsAfterTooMuchInput(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	c := m.connectJSON()
@@ -258,7 +273,9 @@ func TestRapidResets(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	c := m.connectRaw()
 	go c.discard()
-	watch := encoded(t, &pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 8<<10)}}})
+	watch := encoded(t, &pb.WatchRequest{
+		RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: &pb.WatchCreateRequest{Key: make([]byte, 8<<10)}},
+	})
 	const streams = 500
 	for range streams {
 		c.call(pb.Watch_Watch_FullMethodName, len(watch), watch)
@@ -275,7 +292,8 @@ func TestRapidResets(t *testing.T) {
 	})
 }
 
-// Each member applies its own limits to its clients, and applies the commands of other members whatever their limits are.
+// Each member applies its own limits to its clients, and applies the commands of other members whatever their limits
+// are.
 func TestMembersWithDifferentLimits(t *testing.T) {
 	highest := mvcc.Limits{RequestBytes: mvcc.MaxRequestBytes, TxnOps: mvcc.MaxTxnOps}
 	limits := []mvcc.Limits{{RequestBytes: 1 << 10, TxnOps: 2}, highest, highest}
@@ -324,7 +342,9 @@ func TestMembersWithDifferentLimits(t *testing.T) {
 // A client may send pings as often as the configuration allows. Otherwise, the third early ping ends the connection.
 func TestFrequentPings(t *testing.T) {
 	for interval, allowed := range map[time.Duration]bool{time.Nanosecond: true, time.Hour: false} {
-		m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) { api.MinPingInterval = interval })[0]
+		m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
+			api.MinPingInterval = interval
+		})[0]
 		c := m.connectRaw()
 		const pings = 10
 		responses := 0

@@ -81,18 +81,28 @@ func startCluster(t *testing.T, size int, limits httpd.Limits) []*member {
 
 // startConfigured is like startCluster, but calls configure with the number and the configuration of each member.
 func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func(int, *node.Config, *Config)) []*member {
-	network, members := transport.NewMemory(), make([]*member, size)
+	network := transport.NewMemory()
+	members := make([]*member, size)
 	var initial []cluster.InitialMember
 	for i := range members {
 		members[i] = &member{t: t, name: fmt.Sprint("n", i), network: network}
-		initial = append(initial, cluster.InitialMember{Name: members[i].name, PeerURLs: []string{"http://" + members[i].name + ":2380"}})
+		initial = append(initial, cluster.InitialMember{
+			Name:     members[i].name,
+			PeerURLs: []string{"http://" + members[i].name + ":2380"},
+		})
 	}
 	for i, m := range members {
 		host := network.Host(m.name)
 		cfg := node.Config{Config: cluster.Config{
-			Name: m.name, DataDir: t.TempDir(), Network: host, Initial: initial, Token: "t",
-			ListenPeer: []string{m.name + ":2380"}, PeerURLs: initial[i].PeerURLs, ClientURLs: []string{"http://" + m.name + ":2379"},
-			Replica: replica.Config{ElectionTimeout: time.Second},
+			Name:       m.name,
+			DataDir:    t.TempDir(),
+			Network:    host,
+			Initial:    initial,
+			Token:      "t",
+			ListenPeer: []string{m.name + ":2380"},
+			PeerURLs:   initial[i].PeerURLs,
+			ClientURLs: []string{"http://" + m.name + ":2379"},
+			Replica:    replica.Config{ElectionTimeout: time.Second},
 		}}
 		api := Config{ProgressInterval: MinProgressInterval}
 		configure(i, &cfg, &api)
@@ -111,9 +121,12 @@ func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func
 	for i, m := range members {
 		require.True(t, m.node.Member().WaitReady(time.Minute))
 		require.Eventually(t, func() bool { // until then, a member without a leader cannot check permissions
-			return !slices.ContainsFunc(m.node.Member().Applied().Members, func(k kernel.Member) bool { return len(k.ClientURLs) == 0 })
+			return !slices.ContainsFunc(m.node.Member().Applied().Members, func(k kernel.Member) bool {
+				return len(k.ClientURLs) == 0
+			})
 		}, time.Minute, time.Millisecond)
-		if m.client = m.connect("client"); m.node.Member().Status().State == "leader" {
+		m.client = m.connect("client")
+		if m.node.Member().Status().State == "leader" {
 			members[0], members[i] = m, members[0]
 		}
 	}
@@ -136,7 +149,15 @@ func (m *member) connect(from string) client {
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(1<<30), grpc.MaxCallSendMsgSize(1<<30)))
 	require.NoError(m.t, err)
 	m.t.Cleanup(func() { _ = conn.Close() })
-	return client{pb.NewKVClient(conn), pb.NewWatchClient(conn), pb.NewLeaseClient(conn), pb.NewClusterClient(conn), pb.NewMaintenanceClient(conn), pb.NewAuthClient(conn), conn}
+	return client{
+		KVClient:          pb.NewKVClient(conn),
+		WatchClient:       pb.NewWatchClient(conn),
+		LeaseClient:       pb.NewLeaseClient(conn),
+		ClusterClient:     pb.NewClusterClient(conn),
+		MaintenanceClient: pb.NewMaintenanceClient(conn),
+		AuthClient:        pb.NewAuthClient(conn),
+		conn:              conn,
+	}
 }
 
 func (m *member) put(key string, value []byte) int64 {

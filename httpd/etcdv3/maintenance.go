@@ -20,20 +20,30 @@ import (
 	"holdfast/node/archive"
 )
 
-// fullPercent is the share of the quota at which the NOSPACE alarm begins. A store rarely reaches its quota exactly, because
-// the write that would exceed it is rejected.
+// fullPercent is the share of the quota at which the NOSPACE alarm begins. A store rarely reaches its quota exactly,
+// because the write that would exceed it is rejected.
 const fullPercent = 99
 
 // serveStatus reports the member's status. There is no fragmentation, so DbSize and DbSizeInUse are both the size that
 // counts against the quota.
 func serveStatus(c *call, _ *pb.StatusRequest) error {
-	s, usage := c.member.Status(), c.member.Usage()
+	s := c.member.Status()
+	usage := c.member.Usage()
 	_, clusterVersion := c.member.Members()
 	size := max(usage.Size, 1) // etcdctl divides by it
 	response := &pb.StatusResponse{
-		Header: c.currentHeader(), Version: node.EtcdVersion, StorageVersion: clusterVersion,
-		Leader: s.LeaderID, RaftTerm: s.Term, RaftIndex: uint64(s.Commit), RaftAppliedIndex: uint64(s.Applied), IsLearner: c.member.IsLearner(),
-		DbSize: size, DbSizeInUse: size, DbSizeQuota: usage.Quota, DowngradeInfo: new(pb.DowngradeInfo),
+		Header:           c.currentHeader(),
+		Version:          node.EtcdVersion,
+		StorageVersion:   clusterVersion,
+		Leader:           s.LeaderID,
+		RaftTerm:         s.Term,
+		RaftIndex:        uint64(s.Commit),
+		RaftAppliedIndex: uint64(s.Applied),
+		IsLearner:        c.member.IsLearner(),
+		DbSize:           size,
+		DbSizeInUse:      size,
+		DbSizeQuota:      usage.Quota,
+		DowngradeInfo:    new(pb.DowngradeInfo),
 	}
 	if s.LeaderID == 0 {
 		response.Errors = []string{rpctypes.ErrNoLeader.Error()}
@@ -58,14 +68,17 @@ func (c *call) alarms() (list []*pb.AlarmMember) {
 // serveAlarm lists the alarms. They block nothing, so disarming them has no effect.
 func serveAlarm(c *call, r *pb.AlarmRequest) error {
 	if r.Action == pb.AlarmRequest_GET {
-		alarms := slices.DeleteFunc(c.alarms(), func(a *pb.AlarmMember) bool { return r.Alarm != pb.AlarmType_NONE && a.Alarm != r.Alarm })
+		alarms := slices.DeleteFunc(c.alarms(), func(a *pb.AlarmMember) bool {
+			return r.Alarm != pb.AlarmType_NONE && a.Alarm != r.Alarm
+		})
 		return c.sendProto(&pb.AlarmResponse{Header: c.currentHeader(), Alarms: alarms})
 	}
 	if err := c.server.node.Check(c.access, c.caller, root); err != nil {
 		return err
 	}
 	if r.Action == pb.AlarmRequest_ACTIVATE {
-		return status.Error(codes.Unimplemented, "holdfast derives alarms from the state of the store, so they cannot be raised; see docs/etcd-v3.md")
+		return status.Error(codes.Unimplemented,
+			"holdfast derives alarms from the state of the store, so they cannot be raised; see docs/etcd-v3.md")
 	}
 	return c.send(c.newResponse(c.member.Revision()))
 }
@@ -74,7 +87,8 @@ func serveAlarm(c *call, r *pb.AlarmRequest) error {
 func serveDefragment(c *call, _ *pb.DefragmentRequest) error { return c.send(new(message)) }
 
 func serveDowngrade(*call, *pb.DowngradeRequest) error {
-	return status.Error(codes.Unimplemented, "holdfast cannot be downgraded to an earlier version of etcd's API; see docs/etcd-v3.md")
+	return status.Error(codes.Unimplemented,
+		"holdfast cannot be downgraded to an earlier version of etcd's API; see docs/etcd-v3.md")
 }
 
 func serveHash(c *call, _ *pb.HashRequest) error {
@@ -91,11 +105,16 @@ func serveHashKV(c *call, r *pb.HashKVRequest) error {
 		return err
 	}
 	compacted := cmp.Or(c.member.Applied().V3.Keys.History().Compacted, -1) // -1 in etcd before the first compaction
-	return c.sendProto(&pb.HashKVResponse{Header: c.header(revision), Hash: hash, CompactRevision: compacted, HashRevision: cmp.Or(max(r.Revision, 0), revision)})
+	return c.sendProto(&pb.HashKVResponse{
+		Header:          c.header(revision),
+		Hash:            hash,
+		CompactRevision: compacted,
+		HashRevision:    cmp.Or(max(r.Revision, 0), revision),
+	})
 }
 
-// hashKeys returns a checksum of this member's keys as of a revision, and its current revision. Checksums are equal among
-// members, but differ from etcd's.
+// hashKeys returns a checksum of this member's keys as of a revision, and its current revision. Checksums are equal
+// among members, but differ from etcd's.
 func (c *call) hashKeys(at int64) (sum uint32, revision int64, _ error) {
 	revision, page, err := c.read(&mvcc.Range{Span: mvcc.All, Revision: at}, true)
 	if err != nil {
@@ -104,10 +123,12 @@ func (c *call) hashKeys(at int64) (sum uint32, revision int64, _ error) {
 	if !c.hold(len(page.KVs) * pointerBytes) {
 		return 0, 0, node.ErrBusy
 	}
-	table, m := crc32.MakeTable(crc32.Castagnoli), new(message)
+	table := crc32.MakeTable(crc32.Castagnoli)
+	m := new(message)
 	for _, kv := range page.KVs {
 		currentField.add(m, kv)
-		sum, m.tail = crc32.Update(sum, table, m.tail), m.tail[:0]
+		sum = crc32.Update(sum, table, m.tail)
+		m.tail = m.tail[:0]
 	}
 	return sum, revision, nil
 }
@@ -126,9 +147,9 @@ func serveMoveLeader(c *call, r *pb.MoveLeaderRequest) error {
 	return c.send(new(message))
 }
 
-// serveSnapshot sends an archive with the trailer that etcdctl requires. Its compressed size is not known in advance, so
-// the responses do not report the remaining bytes. It needs no quorum, because etcd's recovery procedure begins with a snapshot
-// of a surviving member.
+// serveSnapshot sends an archive with the trailer that etcdctl requires. Its compressed size is not known in advance,
+// so the responses do not report the remaining bytes. It needs no quorum, because etcd's recovery procedure begins with
+// a snapshot of a surviving member.
 func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
 	snapshot, err := c.member.Snapshot(c.caller, c.member.Sync(c.ctx))
 	if err != nil {
@@ -137,7 +158,8 @@ func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
 	defer snapshot.Close()
 	defer time.AfterFunc(httpd.StreamedResponseTimeout, func() { _ = c.conn.Close() }).Stop()
 	_, clusterVersion := c.member.Members()
-	blobs, hash := &blobWriter{call: c, version: clusterVersion}, sha256.New()
+	blobs := &blobWriter{call: c, version: clusterVersion}
+	hash := sha256.New()
 	out := bufio.NewWriterSize(io.MultiWriter(blobs, hash), pieceBytes)
 	if err := cmp.Or(snapshot.WriteArchive(out), out.Flush()); err != nil {
 		return cmp.Or(blobs.err, err)

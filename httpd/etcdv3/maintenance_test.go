@@ -49,7 +49,8 @@ func TestSnapshotCanBeRestored(t *testing.T) {
 }
 
 func TestClusterMaintenance(t *testing.T) {
-	members, ctx := startCluster(t, 3, httpd.Limits{}), t.Context()
+	members := startCluster(t, 3, httpd.Limits{})
+	ctx := t.Context()
 	leader, follower := members[0], members[1]
 	leader.put("a", []byte("1"))
 	leader.put("a", []byte("2"))
@@ -68,14 +69,23 @@ func TestClusterMaintenance(t *testing.T) {
 	require.NoError(t, err)
 	id := added.Member.ID
 	assert.Len(t, added.Members, 4)
-	assert.ErrorIs(t, errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"n9"}})), rpctypes.ErrGRPCMemberBadURLs)
-	assert.ErrorContains(t, errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"unix://n9:2380"}, IsLearner: true})), "Unix domain sockets")
-	assert.ErrorContains(t, errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{PeerURLs: []string{"unixs://n9:2380"}})), "Unix domain sockets")
-	assert.ErrorIs(t, errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: id, PeerURLs: []string{"http://n1:2380"}})), rpctypes.ErrGRPCPeerURLExist)
+	assert.ErrorIs(t, errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"n9"}})),
+		rpctypes.ErrGRPCMemberBadURLs)
+	assert.ErrorContains(t,
+		errorOf(leader.MemberAdd(ctx, &pb.MemberAddRequest{PeerURLs: []string{"unix://n9:2380"}, IsLearner: true})),
+		"Unix domain sockets")
+	assert.ErrorContains(t,
+		errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{PeerURLs: []string{"unixs://n9:2380"}})),
+		"Unix domain sockets")
+	assert.ErrorIs(t,
+		errorOf(leader.MemberUpdate(ctx, &pb.MemberUpdateRequest{ID: id, PeerURLs: []string{"http://n1:2380"}})),
+		rpctypes.ErrGRPCPeerURLExist)
 	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: id})), rpctypes.ErrGRPCLearnerNotReady)
-	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: follower.node.Member().ID()})), rpctypes.ErrGRPCMemberNotLearner)
+	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: follower.node.Member().ID()})),
+		rpctypes.ErrGRPCMemberNotLearner)
 	assert.ErrorIs(t, errorOf(leader.MemberPromote(ctx, &pb.MemberPromoteRequest{ID: 1})), rpctypes.ErrGRPCMemberNotFound)
-	assert.ErrorIs(t, errorOf(leader.MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: id})), rpctypes.ErrGRPCBadLeaderTransferee)
+	assert.ErrorIs(t, errorOf(leader.MoveLeader(ctx, &pb.MoveLeaderRequest{TargetID: id})),
+		rpctypes.ErrGRPCBadLeaderTransferee)
 	removed, err := leader.MemberRemove(ctx, &pb.MemberRemoveRequest{ID: id})
 	require.NoError(t, err)
 	assert.Len(t, removed.Members, 3)
@@ -87,7 +97,8 @@ func TestClusterMaintenance(t *testing.T) {
 	follower.await(func(httpd.Stats) bool { return follower.node.Member().Status().State == "leader" })
 }
 
-// The last member of a cluster serves everything that etcd serves without a quorum, to a client that has logged in before.
+// The last member of a cluster serves everything that etcd serves without a quorum, to a client that has logged in
+// before.
 func TestMethodsWithoutQuorum(t *testing.T) {
 	members := startCluster(t, 3, httpd.Limits{})
 	last := members[2]

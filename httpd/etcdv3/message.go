@@ -45,12 +45,14 @@ func (m *message) text(field protowire.Number, v string) {
 	if v == "" {
 		return
 	}
-	if m.nested(field, len(v)); !m.sharing || len(v) < pieceBytes/32 {
+	m.nested(field, len(v))
+	if !m.sharing || len(v) < pieceBytes/32 {
 		m.tail = append(m.tail, v...)
 		return
 	}
 	m.endPiece()
-	m.pieces, m.size = append(m.pieces, mem.SliceBuffer(unsafe.Slice(unsafe.StringData(v), len(v)))), m.size+int64(len(v))
+	m.pieces = append(m.pieces, mem.SliceBuffer(unsafe.Slice(unsafe.StringData(v), len(v))))
+	m.size = m.size + int64(len(v))
 }
 
 // nested begins a field that contains size bytes.
@@ -68,7 +70,9 @@ func (m *message) embed(field protowire.Number, inner *message) {
 	m.tail = protowire.AppendVarint(protowire.AppendTag(m.tail, field, protowire.BytesType), uint64(inner.len()))
 	if len(inner.pieces) > 0 {
 		m.endPiece()
-		m.pieces, m.size, m.memory = append(m.pieces, inner.pieces...), m.size+inner.size, m.memory+inner.memory
+		m.pieces = append(m.pieces, inner.pieces...)
+		m.size = m.size + inner.size
+		m.memory = m.memory + inner.memory
 	}
 	m.tail = append(m.tail, inner.tail...)
 }
@@ -76,7 +80,9 @@ func (m *message) embed(field protowire.Number, inner *message) {
 // endPiece moves the tail to the pieces.
 func (m *message) endPiece() {
 	if len(m.tail) > 0 {
-		m.pieces, m.size, m.memory = append(m.pieces, mem.SliceBuffer(m.tail)), m.size+int64(len(m.tail)), m.memory+cap(m.tail)
+		m.pieces = append(m.pieces, mem.SliceBuffer(m.tail))
+		m.size = m.size + int64(len(m.tail))
+		m.memory = m.memory + cap(m.tail)
 		m.tail = nil
 	}
 }
@@ -88,8 +94,8 @@ type element[T any] interface {
 	add(*message, T)
 }
 
-// repeated adds a repeated field. Unless the message is small, the elements are encoded only when gRPC sends them, so they
-// must not change. The keys and values of a large element are not copied at all. itemBytes is the size of a T.
+// repeated adds a repeated field. Unless the message is small, the elements are encoded only when gRPC sends them, so
+// they must not change. The keys and values of a large element are not copied at all. itemBytes is the size of a T.
 func repeated[T any, E element[T]](m *message, list []T, itemBytes int, e E) {
 	for len(list) > 0 {
 		n, size := 0, 0
@@ -103,19 +109,26 @@ func repeated[T any, E element[T]](m *message, list []T, itemBytes int, e E) {
 		if n == 0 {
 			m.sharing = true
 			e.add(m, list[0])
-			m.sharing, list = false, list[1:]
+			m.sharing = false
+			list = list[1:]
 			continue
 		}
 		part := list[:n]
-		if list = list[n:]; len(m.pieces) == 0 && len(m.tail)+size < pieceBytes {
+		list = list[n:]
+		if len(m.pieces) == 0 && len(m.tail)+size < pieceBytes {
 			m.tail = slices.Grow(m.tail, size)
 			addAll(m, part, e)
 			continue
 		}
 		m.endPiece()
-		p := &piece{size: size, encode: func() []byte { return addAll(&message{tail: make([]byte, 0, size)}, part, e).tail }}
+		p := &piece{
+			size:   size,
+			encode: func() []byte { return addAll(&message{tail: make([]byte, 0, size)}, part, e).tail },
+		}
 		p.refs.Store(1)
-		m.pieces, m.size, m.memory = append(m.pieces, p), m.size+int64(size), m.memory+n*itemBytes
+		m.pieces = append(m.pieces, p)
+		m.size = m.size + int64(size)
+		m.memory = m.memory + n*itemBytes
 	}
 }
 
@@ -141,7 +154,8 @@ func (p *piece) Len() int { return p.size }
 // ReadOnlyData implements mem.Buffer. Only one goroutine reads a response.
 func (p *piece) ReadOnlyData() []byte {
 	if p.encode != nil {
-		p.SliceBuffer, p.encode = p.encode(), nil
+		p.SliceBuffer = p.encode()
+		p.encode = nil
 	}
 	return p.SliceBuffer
 }
@@ -152,7 +166,8 @@ func (p *piece) Ref() { p.refs.Add(1) }
 // Free implements mem.Buffer.
 func (p *piece) Free() {
 	if p.refs.Add(-1) == 0 {
-		p.SliceBuffer, p.encode = nil, nil
+		p.SliceBuffer = nil
+		p.encode = nil
 	}
 }
 
@@ -180,19 +195,21 @@ func (p *lastPiece) release() {
 	if p.released.Swap(true) {
 		return
 	}
-	if p.conn.Hold(-p.memory); p.timeout != nil {
+	p.conn.Hold(-p.memory)
+	if p.timeout != nil {
 		p.timeout.Stop()
 	}
 }
 
-// send sends a response. gRPC queues it, so it counts against the memory limit until the client has accepted it. A large
-// response keeps old versions of its keys in memory, so the connection is closed if that takes too long.
+// send sends a response. gRPC queues it, so it counts against the memory limit until the client has accepted it. A
+// large response keeps old versions of its keys in memory, so the connection is closed if that takes too long.
 func (c *call) send(m *message) error {
 	if m.len() > math.MaxInt32 {
 		if c.method.write {
 			return node.ErrUnknown // any other error would mean that the write was not applied
 		}
-		return status.Errorf(codes.ResourceExhausted, "the response of %d bytes exceeds gRPC's limit; request fewer keys", m.len())
+		return status.Errorf(codes.ResourceExhausted,
+			"the response of %d bytes exceeds gRPC's limit; request fewer keys", m.len())
 	}
 	last := &lastPiece{SliceBuffer: m.tail, conn: c.conn, memory: m.memory + cap(m.tail) + responseBytes}
 	last.refs.Store(1)
@@ -229,8 +246,8 @@ func (c *call) sendProto(response proto.Message) error {
 	return c.send(&message{tail: b})
 }
 
-// The functions below encode fields whose numbers are below 16, so that a tag is one byte. As in proto3, zero values are
-// omitted.
+// The functions below encode fields whose numbers are below 16, so that a tag is one byte. As in proto3, zero values
+// are omitted.
 
 func numberSize(v int64) int {
 	if v == 0 {

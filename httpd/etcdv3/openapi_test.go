@@ -60,7 +60,12 @@ func (s openAPISchemas) path(m *Method) string {
       requestBody: {content: {application/json: {schema: %s}}},
       responses: {"200": {description: OK, content: {application/json: {schema: %s}}}, default: {$ref: "#/components/responses/V3Error"}}}
 `, m.Path, name[strings.Index(name, "/")+1:], name,
-		map[node.Permission]string{public: "public, security: []", perKey: "per-key", anyUser: "user", root: "root"}[m.Need],
+		map[node.Permission]string{
+			public:  "public, security: []",
+			perKey:  "per-key",
+			anyUser: "user",
+			root:    "root",
+		}[m.Need],
 		s.message(request.ProtoReflect().Descriptor()), result)
 }
 
@@ -77,7 +82,8 @@ func (s openAPISchemas) message(d protoreflect.MessageDescriptor) string {
 			}
 			properties = append(properties, fmt.Sprintf("%s: %s", f.Name(), schema))
 		}
-		s[d.FullName()] = fmt.Sprintf("    V3%s: {type: object, properties: {%s}}\n", d.Name(), strings.Join(properties, ", "))
+		s[d.FullName()] = fmt.Sprintf("    V3%s: {type: object, properties: {%s}}\n",
+			d.Name(), strings.Join(properties, ", "))
 	}
 	return fmt.Sprintf(`{$ref: "#/components/schemas/V3%s"}`, d.Name())
 }

@@ -35,7 +35,8 @@ const (
 )
 
 const (
-	// connectTimeout limits how long an unreachable member delays a call, and redialPause is the pause before the next attempt.
+	// connectTimeout limits how long an unreachable member delays a call, and redialPause is the pause before the next
+	// attempt.
 	connectTimeout = 2 * time.Second
 	redialPause    = 500 * time.Millisecond
 	// retryPause is the pause before a call that no member has accepted is tried again.
@@ -65,9 +66,14 @@ func (u *upstreams) get(key upstream, members node.Upstream) (*grpc.ClientConn, 
 		return conn, nil
 	}
 	conn, err := grpc.NewClient("passthrough:///member",
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return key.client.DialMember(ctx, key.url) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+			return key.client.DialMember(ctx, key.url)
+		}),
 		grpc.WithTransportCredentials(insecure.NewCredentials()), // the network provides TLS
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: redialPause, MaxDelay: redialPause}, MinConnectTimeout: connectTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			Backoff:           backoff.Config{BaseDelay: redialPause, MaxDelay: redialPause},
+			MinConnectTimeout: connectTimeout,
+		}),
 		grpc.WithStaticStreamWindowSize(streamWindowBytes), grpc.WithStaticConnWindowSize(connWindowBytes),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32))) // DialMember applies the memory limit
 	if err != nil {
@@ -87,8 +93,8 @@ func (u *upstreams) get(key upstream, members node.Upstream) (*grpc.ClientConn, 
 	return conn, nil
 }
 
-// awaitEnd blocks until the client has disconnected, or the member is no longer alive. A connection to a frozen member would
-// otherwise stay open.
+// awaitEnd blocks until the client has disconnected, or the member is no longer alive. A connection to a frozen member
+// would otherwise stay open.
 func (u upstream) awaitEnd(members node.Upstream) {
 	ticker := time.NewTicker(aliveInterval)
 	defer ticker.Stop()
@@ -114,7 +120,10 @@ func (c *call) proxy() error {
 		if c.method.shape != single {
 			ctx, _ = c.lifetime()
 		}
-		return c.proxyTo(ctx, func(to grpc.ClientStream) { _, _ = to.SendMsg(r), to.CloseSend() }) // RecvMsg reports their errors
+		return c.proxyTo(ctx, func(to grpc.ClientStream) {
+			_ = to.SendMsg(r)
+			_ = to.CloseSend()
+		}) // RecvMsg reports their errors
 	})(c)
 }
 
@@ -139,7 +148,9 @@ func forwardAll(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
 func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error {
 	members := c.server.node.Upstream()
 	md := metadata.Pairs(clusterKey, httpd.FormatIdentity(members.FoundCluster()), originKey, c.caller.Client.Host)
-	if credentials := string(c.caller.Authorization); strings.ContainsFunc(credentials, func(r rune) bool { return r < ' ' || r > '~' }) {
+	if credentials := string(c.caller.Authorization); strings.ContainsFunc(credentials, func(r rune) bool {
+		return r < ' ' || r > '~'
+	}) {
 		return rpctypes.ErrGRPCInvalidAuthToken // not valid in metadata
 	} else if credentials != "" {
 		md.Set(rpctypes.TokenFieldNameGRPC, credentials)
@@ -169,7 +180,7 @@ func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error 
 
 // proxyOnce proxies the call to the member at url. done is false if the call may be retried on another member.
 func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientStream)) (done bool, _ error) {
-	conn, err := c.server.upstreams.get(upstream{c.conn, url}, c.server.node.Upstream())
+	conn, err := c.server.upstreams.get(upstream{client: c.conn, url: url}, c.server.node.Upstream())
 	if err != nil {
 		return true, err
 	}
@@ -184,7 +195,8 @@ func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientS
 		var response emptypb.Empty
 		err := to.RecvMsg(&response)
 		if err == nil {
-			if err := c.send(&message{tail: response.ProtoReflect().GetUnknown()}); err != nil || c.method.shape < serverStream {
+			if err := c.send(&message{tail: response.ProtoReflect().GetUnknown()}); err != nil ||
+				c.method.shape < serverStream {
 				return true, err
 			}
 			continue

@@ -8,8 +8,8 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// This file encodes the messages of etcd's rpc.proto and kv.proto that contain keys. The literal numbers are their field
-// numbers.
+// This file encodes the messages of etcd's rpc.proto and kv.proto that contain keys. The literal numbers are their
+// field numbers.
 
 // Sizes of list elements in memory.
 const (
@@ -28,7 +28,9 @@ func (c *call) header(revision int64) *pb.ResponseHeader {
 func (c *call) currentHeader() *pb.ResponseHeader { return c.header(c.member.Revision()) }
 
 func (c *call) fillHeader(h *pb.ResponseHeader, revision int64) {
-	h.ClusterId, h.MemberId, h.Revision = c.member.Identity().Cluster, c.member.ID(), revision
+	h.ClusterId = c.member.Identity().Cluster
+	h.MemberId = c.member.ID()
+	h.Revision = revision
 	_, h.RaftTerm = c.member.Leader()
 }
 
@@ -58,8 +60,8 @@ type keyValues struct {
 	omitValue, omitLease bool
 }
 
-// rangeKeyValues returns the encoding of the keys in the response to r. With keys_only, etcd omits the lease as well, unless
-// it sorts by value.
+// rangeKeyValues returns the encoding of the keys in the response to r. With keys_only, etcd omits the lease as well,
+// unless it sorts by value.
 func rangeKeyValues(r *pb.RangeRequest) keyValues {
 	return keyValues{field: 2, omitValue: r.KeysOnly, omitLease: r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE}
 }
@@ -116,14 +118,15 @@ func (m *message) put(r *pb.PutRequest, result *mvcc.Result) {
 
 // deleteRange adds the fields of a DeleteRangeResponse.
 func (m *message) deleteRange(r *pb.DeleteRangeRequest, result *mvcc.Result) {
-	if m.number(2, int64(len(result.Events))); r.PrevKv {
+	m.number(2, int64(len(result.Events)))
+	if r.PrevKv {
 		m.previous(3, result.Events)
 	}
 }
 
-// encodeTxn adds the fields of a TxnResponse to m. As in etcd, inner headers contain only a revision, and those of nested
-// transactions are empty. A transaction can read all keys many times, so each range counts against the memory limit.
-// The result is false if the call was canceled or its connection closed.
+// encodeTxn adds the fields of a TxnResponse to m. As in etcd, inner headers contain only a revision, and those of
+// nested transactions are empty. A transaction can read all keys many times, so each range counts against the memory
+// limit. The result is false if the call was canceled or its connection closed.
 func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool {
 	m.flag(2, result.Succeeded)
 	branch := r.Failure
@@ -133,7 +136,8 @@ func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool
 	for i, op := range branch {
 		var inner, wrapper message
 		var kind protowire.Number
-		result, header := &result.Results[i], new(pb.ResponseHeader)
+		result := &result.Results[i]
+		header := new(pb.ResponseHeader)
 		if op.GetRequestTxn() == nil {
 			header.Revision = result.Revision
 		}
@@ -142,7 +146,8 @@ func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool
 		case *pb.RequestOp_RequestRange:
 			page, err := c.page(result, len(op.RequestRange.RangeEnd) == 0)
 			inner.page(page, op.RequestRange)
-			if kind = 1; err != nil || !c.hold(inner.memory+len(inner.tail)) {
+			kind = 1
+			if err != nil || !c.hold(inner.memory+len(inner.tail)) {
 				return false
 			}
 		case *pb.RequestOp_RequestPut:
@@ -152,7 +157,8 @@ func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool
 			kind = 3
 			inner.deleteRange(op.RequestDeleteRange, result)
 		case *pb.RequestOp_RequestTxn:
-			if kind = 4; !c.encodeTxn(&inner, op.RequestTxn, result) {
+			kind = 4
+			if !c.encodeTxn(&inner, op.RequestTxn, result) {
 				return false
 			}
 		}
@@ -187,7 +193,8 @@ func (f events) size(e mvcc.Event) int { return nestedSize(f.contentSize(e)) }
 func (f events) add(m *message, e mvcc.Event) {
 	m.nested(11, f.contentSize(e))
 	m.number(1, eventType(e))
-	if currentField.add(m, e.KV); f.prevKV && e.Prev != nil {
+	currentField.add(m, e.KV)
+	if f.prevKV && e.Prev != nil {
 		previousField.add(m, e.Prev)
 	}
 }
@@ -202,7 +209,8 @@ func (m *message) watchEvents(id int64, list []mvcc.Event, encoding events, frag
 // prefixWithin returns the number of leading elements that fit into size bytes, but at least one if there are any.
 func prefixWithin[T any](list []T, size int, e element[T]) int {
 	for i, v := range list {
-		if size -= e.size(v); size < 0 {
+		size -= e.size(v)
+		if size < 0 {
 			return max(i, 1)
 		}
 	}

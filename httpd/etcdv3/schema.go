@@ -17,8 +17,8 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// electionMessages describes the messages of the Lock and Election services. etcd generates their Go types into its server
-// module, which is too large to depend on. Each row is a name and its fields, which are numbered from 1.
+// electionMessages describes the messages of the Lock and Election services. etcd generates their Go types into its
+// server module, which is too large to depend on. Each row is a name and its fields, which are numbered from 1.
 var electionMessages = [][]string{
 	{"LockRequest", "bytes name", "int64 lease"},
 	{"LockResponse", headerField, "bytes key"},
@@ -42,15 +42,23 @@ const headerField = ".etcdserverpb.ResponseHeader header"
 var electionSchema = sync.OnceValue(func() protoreflect.MessageDescriptors {
 	pathOf := func(m proto.Message) string { return m.ProtoReflect().Descriptor().ParentFile().Path() }
 	file := &descriptorpb.FileDescriptorProto{
-		Name: new("election.proto"), Syntax: new("proto3"), Dependency: []string{pathOf(new(pb.ResponseHeader)), pathOf(new(mvccpb.KeyValue))},
+		Name:       new("election.proto"),
+		Syntax:     new("proto3"),
+		Dependency: []string{pathOf(new(pb.ResponseHeader)), pathOf(new(mvccpb.KeyValue))},
 	}
 	for _, row := range electionMessages {
 		m := &descriptorpb.DescriptorProto{Name: &row[0]}
 		for i, declaration := range row[1:] {
 			kind, name, _ := strings.Cut(declaration, " ")
-			f := &descriptorpb.FieldDescriptorProto{Name: &name, Number: new(int32(i + 1)), Type: descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum(), TypeName: &kind}
+			f := &descriptorpb.FieldDescriptorProto{
+				Name:     &name,
+				Number:   new(int32(i + 1)),
+				Type:     descriptorpb.FieldDescriptorProto_TYPE_MESSAGE.Enum(),
+				TypeName: &kind,
+			}
 			if scalar, ok := descriptorpb.FieldDescriptorProto_Type_value["TYPE_"+strings.ToUpper(kind)]; ok {
-				f.Type, f.TypeName = descriptorpb.FieldDescriptorProto_Type(scalar).Enum(), nil
+				f.Type = descriptorpb.FieldDescriptorProto_Type(scalar).Enum()
+				f.TypeName = nil
 			}
 			m.Field = append(m.Field, f)
 		}
@@ -92,6 +100,6 @@ func dynamic(serve func(*call, fields) error) func(*call) error {
 		if err := proto.Unmarshal(raw.ProtoReflect().GetUnknown(), r); err != nil {
 			return status.Errorf(codes.InvalidArgument, "invalid request: %v", err)
 		}
-		return serve(c, fields{r.ProtoReflect()})
+		return serve(c, fields{Message: r.ProtoReflect()})
 	})
 }

@@ -29,8 +29,8 @@ const MaxStreams = 16384
 const DefaultMinPingInterval = 5 * time.Second
 
 const (
-	// messageSlackBytes is the amount by which a request must exceed the limit for gRPC to reject it without reading it. It
-	// is the same as in etcd.
+	// messageSlackBytes is the amount by which a request must exceed the limit for gRPC to reject it without reading
+	// it. It is the same as in etcd.
 	messageSlackBytes = 512 << 10
 	// streamWindowBytes and connWindowBytes are HTTP/2's flow control windows. Fixed sizes avoid the pings that gRPC
 	// sends to size them dynamically.
@@ -38,15 +38,17 @@ const (
 	connWindowBytes   = 4 << 20
 	// workers is the number of goroutines that are reused for calls, which saves growing a new stack for each.
 	workers = 128
-	// maxScans limits the ranges that are read concurrently. Their memory counts against the limit only once they are read.
+	// maxScans limits the ranges that are read concurrently. Their memory counts against the limit only once they are
+	// read.
 	maxScans = 16
-	// maxDecodes limits the requests of at least largeRequestBytes that are decoded concurrently. Decoding can take many
-	// times the memory of the request, and happens before it is authorized. A request counts once more for every
+	// maxDecodes limits the requests of at least largeRequestBytes that are decoded concurrently. Decoding can take
+	// many times the memory of the request, and happens before it is authorized. A request counts once more for every
 	// decodeSlotBytes that it may need.
 	maxDecodes        = 4
 	decodeSlotBytes   = 16 << 20
 	largeRequestBytes = 4 << 10
-	// leaderlessTimeouts is the number of election timeouts after which a stream that requires a leader ends, as in etcd.
+	// leaderlessTimeouts is the number of election timeouts after which a stream that requires a leader ends, as in
+	// etcd.
 	leaderlessTimeouts = 3
 )
 
@@ -56,14 +58,16 @@ type Config struct {
 	ProgressInterval time.Duration
 	// MaxStreams limits the concurrent calls of a gRPC connection.
 	MaxStreams uint32
-	// MinPingInterval is how often a client may send keepalive pings. A client that sends them more often is disconnected.
+	// MinPingInterval is how often a client may send keepalive pings. A client that sends them more often is
+	// disconnected.
 	MinPingInterval time.Duration
-	// PingInterval is the time after which the server pings a silent client, and PingTimeout is how long it waits for the
-	// response before it closes the connection. The defaults are 2 hours and 20 seconds.
+	// PingInterval is the time after which the server pings a silent client, and PingTimeout is how long it waits for
+	// the response before it closes the connection. The defaults are 2 hours and 20 seconds.
 	PingInterval, PingTimeout time.Duration
 }
 
-// ServerLimits returns the minimum limits with which an httpd.Server can serve every request within the given v3 limits.
+// ServerLimits returns the minimum limits with which an httpd.Server can serve every request within the given v3
+// limits.
 func ServerLimits(limits mvcc.Limits) httpd.Limits {
 	const elementJSONBytes = 64
 	// Base64 adds a third, and some clients escape its slashes.
@@ -78,7 +82,13 @@ func API(n *node.Node, cfg Config) *httpd.API {
 	cfg.ProgressInterval = cmp.Or(cfg.ProgressInterval, DefaultProgressInterval)
 	cfg.MaxStreams = cmp.Or(cfg.MaxStreams, MaxStreams)
 	cfg.MinPingInterval = cmp.Or(cfg.MinPingInterval, DefaultMinPingInterval)
-	s := &server{node: n, cfg: cfg, limits: n.V3Limits(), scans: semaphore.NewWeighted(maxScans), decodes: semaphore.NewWeighted(maxDecodes)}
+	s := &server{
+		node:    n,
+		cfg:     cfg,
+		limits:  n.V3Limits(),
+		scans:   semaphore.NewWeighted(maxScans),
+		decodes: semaphore.NewWeighted(maxDecodes),
+	}
 	return &httpd.API{Routes: s.gatewayRoutes(), Etcd: true, GRPC: s.newGRPCServer}
 }
 
@@ -108,8 +118,15 @@ func (s *server) newGRPCServer(limits httpd.Limits) httpd.GRPCServer {
 		grpc.MaxConcurrentStreams(s.cfg.MaxStreams),
 		grpc.StaticStreamWindowSize(streamWindowBytes), grpc.StaticConnWindowSize(connWindowBytes),
 		grpc.ConnectionTimeout(limits.HeadTimeout),
-		grpc.KeepaliveParams(keepalive.ServerParameters{MaxConnectionIdle: limits.IdleTimeout, Time: s.cfg.PingInterval, Timeout: s.cfg.PingTimeout}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: s.cfg.MinPingInterval, PermitWithoutStream: true}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{
+			MaxConnectionIdle: limits.IdleTimeout,
+			Time:              s.cfg.PingInterval,
+			Timeout:           s.cfg.PingTimeout,
+		}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{
+			MinTime:             s.cfg.MinPingInterval,
+			PermitWithoutStream: true,
+		}),
 	)
 }
 

@@ -35,7 +35,7 @@ func serveWatch(c *call) error {
 		return err
 	}
 	defer watches.Close()
-	w := &watchCall{c, watches, map[int64]int{}}
+	w := &watchCall{call: c, watches: watches, memory: map[int64]int{}}
 	requests, ctx := receiveAll(c, 0, func(r *pb.WatchRequest) *pb.WatchRequest { return r })
 	progress := time.NewTicker(c.server.cfg.ProgressInterval)
 	defer progress.Stop()
@@ -91,18 +91,26 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 	span := spanOf(r.Key, r.RangeEnd)
 	span.Key = cmp.Or(span.Key, "\x00") // the smallest key
 	id, revision, compacted, err := w.watches.Add(watchv3.Request{
-		Span: span, ID: r.WatchId, Start: r.StartRevision, Progress: r.ProgressNotify, PrevKV: r.PrevKv, Fragment: r.Fragment,
-		NoPut: slices.Contains(r.Filters, pb.WatchCreateRequest_NOPUT), NoDelete: slices.Contains(r.Filters, pb.WatchCreateRequest_NODELETE),
+		Span:     span,
+		ID:       r.WatchId,
+		Start:    r.StartRevision,
+		Progress: r.ProgressNotify,
+		PrevKV:   r.PrevKv,
+		Fragment: r.Fragment,
+		NoPut:    slices.Contains(r.Filters, pb.WatchCreateRequest_NOPUT),
+		NoDelete: slices.Contains(r.Filters, pb.WatchCreateRequest_NODELETE),
 	})
 	if httpd.IsDenial(err) {
 		return reject(w.denial(err))
 	} else if err != nil {
 		return reject(cmp.Or(rejections[err], err.Error()))
 	}
-	if w.memory[id] = watchBytes + len(span.Key) + len(span.End); !w.hold(w.memory[id]) {
+	w.memory[id] = watchBytes + len(span.Key) + len(span.End)
+	if !w.hold(w.memory[id]) {
 		return node.ErrBusy
 	}
-	if err := w.sendProto(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true}); err != nil || compacted == 0 {
+	if err := w.sendProto(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true}); err != nil ||
+		compacted == 0 {
 		return err
 	}
 	return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: id, CompactRevision: compacted})
@@ -130,7 +138,7 @@ func (w *watchCall) deliver(r watchv3.Response) error {
 	if r.Compacted != 0 {
 		return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CompactRevision: r.Compacted})
 	}
-	encoding := events{r.Watch.PrevKV}
+	encoding := events{prevKV: r.Watch.PrevKV}
 	for rest := r.Events; ; {
 		n := len(rest)
 		if r.Watch.Fragment {

@@ -22,8 +22,8 @@ import (
 	"holdfast/node"
 )
 
-// bearerProtocol is the subprotocol with which browsers, which cannot set headers, pass a token: "Bearer, TOKEN". etcd also
-// reads a token from a cookie, but browsers would attach that to the requests of other sites.
+// bearerProtocol is the subprotocol with which browsers, which cannot set headers, pass a token: "Bearer, TOKEN". etcd
+// also reads a token from a cookie, but browsers would attach that to the requests of other sites.
 const bearerProtocol = "Bearer"
 
 // errMessageTimeout ends a call whose client takes too long to send its first message, or to complete a later one.
@@ -34,8 +34,8 @@ var upgrader = websocket.Upgrader{
 	CheckOrigin:  func(*http.Request) bool { return true }, // httpd has applied its BrowserPolicy
 }
 
-// socketCall is a gateway call over a WebSocket, in which each message is one request or one response. It also implements the
-// call's stream.
+// socketCall is a gateway call over a WebSocket, in which each message is one request or one response. It also
+// implements the call's stream.
 type socketCall struct {
 	call
 	socket   *websocket.Conn
@@ -46,8 +46,8 @@ type socketCall struct {
 	timeout *time.Timer
 }
 
-// serveWebSocket serves a gateway call over a WebSocket. Unlike the body of a POST, it can carry further requests after the first
-// response.
+// serveWebSocket serves a gateway call over a WebSocket. Unlike the body of a POST, it can carry further requests after
+// the first response.
 func (s *server) serveWebSocket(ctx *fasthttp.RequestCtx, r *httpd.Request, method *Method) {
 	request := &http.Request{Method: http.MethodGet, Header: http.Header{}}
 	for name, value := range r.Header.All() {
@@ -64,7 +64,7 @@ func (s *server) serveWebSocket(ctx *fasthttp.RequestCtx, r *httpd.Request, meth
 	}
 	c.readMetadata(func(key string) string { return request.Header.Get("Grpc-Metadata-" + key) })
 	r.Upgrade(ctx, func(conn net.Conn) {
-		socket, err := upgrader.Upgrade(handshake{conn}, request, nil)
+		socket, err := upgrader.Upgrade(handshake{Conn: conn}, request, nil)
 		if err != nil {
 			return // Upgrade has responded
 		}
@@ -73,7 +73,8 @@ func (s *server) serveWebSocket(ctx *fasthttp.RequestCtx, r *httpd.Request, meth
 	})
 }
 
-// serve runs the call until it ends or the client disconnects. Write errors are ignored, because the connection closes next.
+// serve runs the call until it ends or the client disconnects. Write errors are ignored, because the connection closes
+// next.
 func (c *socketCall) serve(conn net.Conn) {
 	ctx, cancel := context.WithCancelCause(context.Background())
 	c.ctx = ctx
@@ -112,8 +113,8 @@ func (c *socketCall) runAfterFirstRequest() error {
 	}
 }
 
-// readRequests passes the client's messages to RecvMsg until the connection ends. If the method has a single request, later
-// messages are discarded.
+// readRequests passes the client's messages to RecvMsg until the connection ends. If the method has a single request,
+// later messages are discarded.
 func (c *socketCall) readRequests() {
 	c.socket.SetReadLimit(int64(ServerLimits(c.server.limits).MaxBodyBytes))
 	for count := 0; ; count++ {

@@ -44,7 +44,8 @@ func exchange(t *testing.T, socket *websocket.Conn, request string) string {
 func TestWebSocketCarriesRequestsBetweenResponses(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	watch, _ := m.openSocket("/watch", nil)
-	assert.Equal(t, `{"result":{"header":{"revision":"1"},"created":true}}`, exchange(t, watch, `{"create_request": {"key": 'a'}}`))
+	assert.Equal(t, `{"result":{"header":{"revision":"1"},"created":true}}`,
+		exchange(t, watch, `{"create_request": {"key": 'a'}}`))
 
 	put, _ := m.openSocket("/kv/put", nil)
 	value := strings.Repeat("v", 300_000)

@@ -24,15 +24,30 @@ type family struct {
 type emit func(value float64, labels ...string)
 
 func counter(name, help string, read func(s *scrape) uint64) family {
-	return family{name: name, help: help, kind: prometheus.CounterValue, collect: func(s *scrape, emit emit) { emit(float64(read(s))) }}
+	return family{
+		name:    name,
+		help:    help,
+		kind:    prometheus.CounterValue,
+		collect: func(s *scrape, emit emit) { emit(float64(read(s))) },
+	}
 }
 
 func gauge(name, help string, read func(s *scrape) uint64) family {
-	return family{name: name, help: help, kind: prometheus.GaugeValue, collect: func(s *scrape, emit emit) { emit(float64(read(s))) }}
+	return family{
+		name:    name,
+		help:    help,
+		kind:    prometheus.GaugeValue,
+		collect: func(s *scrape, emit emit) { emit(float64(read(s))) },
+	}
 }
 
 func histogram(name, help string, unit float64, read func(s *scrape) node.Histogram) family {
-	return family{name: name, help: help, unit: unit, histogram: func(s *scrape, emit func(node.Histogram, ...string)) { emit(read(s)) }}
+	return family{
+		name:      name,
+		help:      help,
+		unit:      unit,
+		histogram: func(s *scrape, emit func(node.Histogram, ...string)) { emit(read(s)) },
+	}
 }
 
 // bounded returns two gauges for a queue or table: its current size and its limit. If unit is not empty, it is appended
@@ -61,7 +76,8 @@ func families() []family { return slices.Concat(nodeFamilies, memberFamilies) }
 // Every node exports nodeFamilies. Only members export memberFamilies.
 var (
 	nodeFamilies   = slices.Concat(infoFamilies, httpFamilies, grpcFamilies)
-	memberFamilies = slices.Concat(memberInfoFamilies, watchFamilies, replicaFamilies, raftFamilies, storeFamilies, peerFamilies, etcdFamilies)
+	memberFamilies = slices.Concat(memberInfoFamilies, watchFamilies, replicaFamilies, raftFamilies, storeFamilies,
+		peerFamilies, etcdFamilies)
 )
 
 type collector struct {
@@ -93,7 +109,9 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 			return
 		}
 		if f.histogram != nil {
-			f.histogram(&s, func(h node.Histogram, labels ...string) { out <- constHistogram(c.descs[i], h, f.unit, labels...) })
+			f.histogram(&s, func(h node.Histogram, labels ...string) {
+				out <- constHistogram(c.descs[i], h, f.unit, labels...)
+			})
 			continue
 		}
 		f.collect(&s, func(value float64, labels ...string) {
@@ -117,7 +135,8 @@ func constMetric(desc *prometheus.Desc, kind prometheus.ValueType, value float64
 }
 
 func constHistogram(desc *prometheus.Desc, h node.Histogram, unit float64, labels ...string) prometheus.Metric {
-	buckets, count := make(map[float64]uint64, len(h.Bounds)), uint64(0)
+	buckets := make(map[float64]uint64, len(h.Bounds))
+	count := uint64(0)
 	for i, n := range h.Counts {
 		count += n
 		if i < len(h.Bounds) {

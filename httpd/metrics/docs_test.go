@@ -48,7 +48,9 @@ func TestDocs(t *testing.T) {
 
 	mentioned := namePattern.FindAllString(page, -1)
 	if runtime.GOOS != "linux" { // other systems export only some of the process metrics
-		mentioned = slices.DeleteFunc(mentioned, func(name string) bool { return strings.HasPrefix(name, "process_") && exported[name] == nil })
+		mentioned = slices.DeleteFunc(mentioned, func(name string) bool {
+			return strings.HasPrefix(name, "process_") && exported[name] == nil
+		})
 	}
 	slices.Sort(mentioned)
 	assert.Equal(t, slices.Sorted(maps.Keys(exported)), slices.Compact(mentioned))

@@ -29,8 +29,10 @@ var infoFamilies = []family{
 		},
 	},
 	{
-		name: "holdfast_certificate_expiry_timestamp_seconds", help: "Unix time at which a loaded certificate or CA certificate expires.",
-		kind: prometheus.GaugeValue, labels: []string{"file"},
+		name:   "holdfast_certificate_expiry_timestamp_seconds",
+		help:   "Unix time at which a loaded certificate or CA certificate expires.",
+		kind:   prometheus.GaugeValue,
+		labels: []string{"file"},
 		collect: func(s *scrape, emit emit) {
 			if s.sources.Certificates == nil {
 				return
@@ -85,7 +87,8 @@ var httpFamilies = slices.Concat([]family{
 		func(p *httpd.PortStats) uint64 { return uint64(p.Conns) }),
 	byPort("holdfast_http_connections_limit", "Limit for holdfast_http_connections.", prometheus.GaugeValue,
 		func(p *httpd.PortStats) uint64 { return uint64(p.ConnsLimit) }),
-	byPort("holdfast_http_connections_refused_total", "Number of connections rejected or evicted at the connection limit.", prometheus.CounterValue,
+	byPort("holdfast_http_connections_refused_total",
+		"Number of connections rejected or evicted at the connection limit.", prometheus.CounterValue,
 		func(p *httpd.PortStats) uint64 { return p.ConnsRefused }),
 	{
 		name: "holdfast_http_reads_total", help: "Number of key reads, excluding watches.",
@@ -104,11 +107,14 @@ var httpFamilies = slices.Concat([]family{
 		},
 	},
 },
-	boundedWithRejections("holdfast_http_snapshots", "", "Number of snapshot downloads in progress.", func(s *scrape) node.Gauge { return s.http.Snapshots }),
+	boundedWithRejections("holdfast_http_snapshots", "", "Number of snapshot downloads in progress.",
+		func(s *scrape) node.Gauge { return s.http.Snapshots }),
 	boundedWithRejections("holdfast_http_client_memory", "bytes", "Memory used to buffer large requests and responses.",
 		func(s *scrape) node.Gauge { return s.http.ClientMemory }),
-	boundedWithRejections("holdfast_http_passwords", "", "Number of requests waiting for a password check.", func(s *scrape) node.Gauge { return s.http.Passwords }),
-	bounded("holdfast_http_proxied", "requests", "Number of in-flight requests that this node is proxying to other members.",
+	boundedWithRejections("holdfast_http_passwords", "", "Number of requests waiting for a password check.",
+		func(s *scrape) node.Gauge { return s.http.Passwords }),
+	bounded("holdfast_http_proxied", "requests",
+		"Number of in-flight requests that this node is proxying to other members.",
 		func(s *scrape) node.Gauge { return s.http.Proxied }),
 	[]family{
 		gauge("holdfast_v3_request_limit_bytes", "Maximum size of a v3 request on this node.",
@@ -119,14 +125,18 @@ var httpFamilies = slices.Concat([]family{
 )
 
 var watchFamilies = slices.Concat(
-	boundedWithRejections("holdfast_watchers", "", "Number of watchers registered on this member.", func(s *scrape) node.Gauge { return s.member.Watchers }),
-	boundedWithRejections("holdfast_v3_watches", "", "Number of v3 watches on this member.", func(s *scrape) node.Gauge { return s.member.V3Watches }),
+	boundedWithRejections("holdfast_watchers", "", "Number of watchers registered on this member.",
+		func(s *scrape) node.Gauge { return s.member.Watchers }),
+	boundedWithRejections("holdfast_v3_watches", "", "Number of v3 watches on this member.",
+		func(s *scrape) node.Gauge { return s.member.V3Watches }),
 	[]family{
 		timestamp("holdfast_backup_last_success_timestamp_seconds", "Unix time of the last successful table backup, or 0.",
 			func(s *scrape) time.Time { return s.http.LastBackup }),
-		timestamp("holdfast_snapshot_last_success_timestamp_seconds", "Unix time of the last successful scheduled snapshot, or 0.",
+		timestamp("holdfast_snapshot_last_success_timestamp_seconds",
+			"Unix time of the last successful scheduled snapshot, or 0.",
 			func(s *scrape) time.Time { return s.http.LastSnapshot }),
-		gauge("holdfast_snapshot_interval_seconds", "Time between scheduled snapshots, or 0 if this member has no schedule.",
+		gauge("holdfast_snapshot_interval_seconds",
+			"Time between scheduled snapshots, or 0 if this member has no schedule.",
 			func(s *scrape) uint64 { return uint64(s.http.SnapshotInterval / time.Second) }),
 		counter("holdfast_watchers_lagged_total", "Number of times a slow watcher fell back to the event history.",
 			func(s *scrape) uint64 { return s.member.WatchersLagged }),
@@ -141,7 +151,12 @@ var watchFamilies = slices.Concat(
 
 // timestamp returns a gauge that reports a time in Unix seconds, or 0 for the zero time.
 func timestamp(name, help string, read func(s *scrape) time.Time) family {
-	return family{name: name, help: help, kind: prometheus.GaugeValue, collect: func(s *scrape, emit emit) { emit(float64(max(read(s).UnixMilli(), 0)) / 1000) }}
+	return family{
+		name:    name,
+		help:    help,
+		kind:    prometheus.GaugeValue,
+		collect: func(s *scrape, emit emit) { emit(float64(max(read(s).UnixMilli(), 0)) / 1000) },
+	}
 }
 
 func emitRequests(emit emit, port string, counts *httpd.RequestCounts) {

@@ -27,22 +27,29 @@ func byFollower(name, help string, kind prometheus.ValueType, read func(f *node.
 
 var peerFamilies = slices.Concat([]family{
 	{
-		name: "holdfast_raft_peer_state", help: "Health of each follower: 1 for the current state, otherwise 0. Leader only.",
-		kind: prometheus.GaugeValue, labels: []string{"peer", "peer_id", "state"},
+		name:   "holdfast_raft_peer_state",
+		help:   "Health of each follower: 1 for the current state, otherwise 0. Leader only.",
+		kind:   prometheus.GaugeValue,
+		labels: []string{"peer", "peer_id", "state"},
 		collect: func(s *scrape, emit emit) {
 			for _, f := range s.member.Followers {
 				for _, state := range []health.MemberState{health.MemberAlive, health.MemberLagging, health.MemberFailed} {
-					current := slices.ContainsFunc(s.health.Members, func(m health.Member) bool { return m.ID == f.ID && m.State == state })
+					current := slices.ContainsFunc(s.health.Members, func(m health.Member) bool {
+						return m.ID == f.ID && m.State == state
+					})
 					emit(boolValue(current), f.Name, strconv.FormatUint(f.ID, 16), string(state))
 				}
 			}
 		},
 	},
-	byFollower("holdfast_raft_peer_appends_total", "Number of AppendEntries responses from each follower. Leader only.", prometheus.CounterValue,
+	byFollower("holdfast_raft_peer_appends_total", "Number of AppendEntries responses from each follower. Leader only.",
+		prometheus.CounterValue,
 		func(f *node.FollowerMetrics) float64 { return float64(f.Appends) }),
-	byFollower("holdfast_raft_peer_append_seconds_total", "Total AppendEntries round-trip time, including the follower's fsync. Leader only.", prometheus.CounterValue,
+	byFollower("holdfast_raft_peer_append_seconds_total",
+		"Total AppendEntries round-trip time, including the follower's fsync. Leader only.", prometheus.CounterValue,
 		func(f *node.FollowerMetrics) float64 { return f.AppendSeconds }),
-	byFollower("holdfast_raft_peer_lag_entries", "Number of log entries that each follower has not acknowledged. Leader only.", prometheus.GaugeValue,
+	byFollower("holdfast_raft_peer_lag_entries",
+		"Number of log entries that each follower has not acknowledged. Leader only.", prometheus.GaugeValue,
 		func(f *node.FollowerMetrics) float64 { return float64(f.LagEntries) }),
 	{
 		name: "holdfast_raft_rpc_requests_total", help: "Number of Raft requests sent and received.",
@@ -78,10 +85,11 @@ var peerFamilies = slices.Concat([]family{
 		},
 	},
 },
-	boundedWithRejections("holdfast_raft_rpc_connections", "", "Number of incoming Raft connections.", func(s *scrape) node.Gauge {
-		t := &s.member.Transport
-		return node.Gauge{Now: uint64(t.Connections), Limit: t.ConnectionsLimit, Rejected: t.ClosedTooMany}
-	}),
+	boundedWithRejections("holdfast_raft_rpc_connections", "", "Number of incoming Raft connections.",
+		func(s *scrape) node.Gauge {
+			t := &s.member.Transport
+			return node.Gauge{Now: uint64(t.Connections), Limit: t.ConnectionsLimit, Rejected: t.ClosedTooMany}
+		}),
 	bounded("holdfast_raft_rpc_inbound", "bytes", "Memory used to receive Raft requests.", func(s *scrape) node.Gauge {
 		return node.Gauge{Now: s.member.Transport.InboundBytes, Limit: s.member.Transport.InboundBytesLimit}
 	}),

@@ -8,19 +8,32 @@ import (
 )
 
 var storeFamilies = slices.Concat([]family{
-	gauge("holdfast_kernel_keys", "Number of keys and directories.", func(s *scrape) uint64 { return uint64(s.member.Store.Nodes) }),
-	gauge("holdfast_kernel_keys_with_ttl", "Number of keys and directories with a TTL.", func(s *scrape) uint64 { return uint64(s.member.Store.Deadlines) }),
-	gauge("holdfast_kernel_store_index", "Current store index (X-Etcd-Index).", func(s *scrape) uint64 { return uint64(s.member.Store.Index) }),
-	gauge("holdfast_kernel_size_bytes", "Size of the store, as counted against the quota.", func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Size) }),
-	gauge("holdfast_kernel_quota_bytes", "Storage quota, or 0 until all members support quotas.", func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Quota) }),
+	gauge("holdfast_kernel_keys", "Number of keys and directories.", func(s *scrape) uint64 {
+		return uint64(s.member.Store.Nodes)
+	}),
+	gauge("holdfast_kernel_keys_with_ttl", "Number of keys and directories with a TTL.", func(s *scrape) uint64 {
+		return uint64(s.member.Store.Deadlines)
+	}),
+	gauge("holdfast_kernel_store_index", "Current store index (X-Etcd-Index).", func(s *scrape) uint64 {
+		return uint64(s.member.Store.Index)
+	}),
+	gauge("holdfast_kernel_size_bytes", "Size of the store, as counted against the quota.", func(s *scrape) uint64 {
+		return uint64(s.member.Store.Usage.Size)
+	}),
+	gauge("holdfast_kernel_quota_bytes", "Storage quota, or 0 until all members support quotas.",
+		func(s *scrape) uint64 { return uint64(s.member.Store.Usage.Quota) }),
 	gauge("holdfast_v3_keys", "Number of v3 keys.", func(s *scrape) uint64 { return uint64(s.member.Store.V3Keys) }),
 	gauge("holdfast_v3_leases", "Number of leases.", func(s *scrape) uint64 { return uint64(s.member.Store.Leases) }),
-	gauge("holdfast_v3_revision", "Current v3 revision.", func(s *scrape) uint64 { return uint64(s.member.Store.Revision) }),
-	gauge("holdfast_v3_compacted_revision", "Oldest v3 revision that can be read, or 0 before the first compaction.", func(s *scrape) uint64 { return uint64(s.member.Store.Compacted) }),
-},
-	bounded("holdfast_v3_history", "bytes", "Size of the v3 history. The oldest revisions are compacted at the limit.", func(s *scrape) node.Gauge {
-		return node.Gauge{Now: uint64(s.member.Store.V3HistoryBytes), Limit: uint64(s.member.Store.V3HistoryBytesLimit)}
+	gauge("holdfast_v3_revision", "Current v3 revision.", func(s *scrape) uint64 {
+		return uint64(s.member.Store.Revision)
 	}),
+	gauge("holdfast_v3_compacted_revision", "Oldest v3 revision that can be read, or 0 before the first compaction.",
+		func(s *scrape) uint64 { return uint64(s.member.Store.Compacted) }),
+},
+	bounded("holdfast_v3_history", "bytes", "Size of the v3 history. The oldest revisions are compacted at the limit.",
+		func(s *scrape) node.Gauge {
+			return node.Gauge{Now: uint64(s.member.Store.V3HistoryBytes), Limit: uint64(s.member.Store.V3HistoryBytesLimit)}
+		}),
 	bounded("holdfast_kernel_ring", "bytes", "Size of the event history.", func(s *scrape) node.Gauge {
 		return node.Gauge{Now: uint64(s.member.Store.HistoryBytes), Limit: uint64(s.member.Store.HistoryBytesLimit)}
 	}),
@@ -37,16 +50,23 @@ var storeFamilies = slices.Concat([]family{
 		return node.Gauge{Now: uint64(s.member.Store.AccessBytes), Limit: kernel.MaxAccessBytes}
 	}),
 	[]family{
-		histogram("holdfast_wal_fsync_seconds", "Duration of write-ahead log (WAL) syncs, including segment rotation.", perNanosecond,
+		histogram("holdfast_wal_fsync_seconds", "Duration of write-ahead log (WAL) syncs, including segment rotation.",
+			perNanosecond,
 			func(s *scrape) node.Histogram { return s.member.SyncTime }),
-		counter("holdfast_wal_written_entries_total", "Number of entries written to the WAL.", func(s *scrape) uint64 { return s.member.Log.EntriesWritten }),
-		counter("holdfast_wal_written_bytes_total", "Total size of the entries written to the WAL.", func(s *scrape) uint64 { return s.member.Log.BytesWritten }),
-		gauge("holdfast_wal_segments", "Number of WAL segment files.", func(s *scrape) uint64 { return uint64(s.member.Log.Segments) }),
+		counter("holdfast_wal_written_entries_total", "Number of entries written to the WAL.", func(s *scrape) uint64 {
+			return s.member.Log.EntriesWritten
+		}),
+		counter("holdfast_wal_written_bytes_total", "Total size of the entries written to the WAL.",
+			func(s *scrape) uint64 { return s.member.Log.BytesWritten }),
+		gauge("holdfast_wal_segments", "Number of WAL segment files.", func(s *scrape) uint64 {
+			return uint64(s.member.Log.Segments)
+		}),
 		gauge("holdfast_wal_bytes", "Size of the WAL segment files.", func(s *scrape) uint64 { return s.member.Log.Bytes }),
 	},
 	bounded("holdfast_wal_cache", "bytes", "Size of the in-memory cache of log entries.", func(s *scrape) node.Gauge {
 		return node.Gauge{Now: uint64(s.member.Log.CacheBytes), Limit: uint64(s.member.Log.CacheLimitBytes)}
 	}),
-	bounded("holdfast_wal_behind_snapshot", "bytes", "Size of the log since the latest snapshot. Reaching the limit triggers a snapshot.",
+	bounded("holdfast_wal_behind_snapshot", "bytes",
+		"Size of the log since the latest snapshot. Reaching the limit triggers a snapshot.",
 		func(s *scrape) node.Gauge { return s.member.LogSinceSnapshot }),
 )

@@ -46,7 +46,9 @@ const (
 	opsAddr    = "n1:4200"
 )
 
-var sources = Sources{Certificates: func() []certs.Expiry { return []certs.Expiry{{File: "n1.crt", NotAfter: time.Unix(1, 0)}} }}
+var sources = Sources{
+	Certificates: func() []certs.Expiry { return []certs.Expiry{{File: "n1.crt", NotAfter: time.Unix(1, 0)}} },
+}
 
 // fixture is a single member with its two ports, on an in-memory network.
 type fixture struct {
@@ -77,7 +79,8 @@ func newFixture(t *testing.T, limits httpd.Limits) *fixture {
 	f.eventually("set up", func() bool {
 		members, _ := f.member.Members()
 		m := f.member.Metrics() // an entry is applied before it is counted
-		return f.member.Status().Ready && len(members) == 1 && members[0].Name == "one" && observed(m.CommitTime) == observed(m.BatchCommands)
+		return f.member.Status().Ready && len(members) == 1 && members[0].Name == "one" &&
+			observed(m.CommitTime) == observed(m.BatchCommands)
 	})
 	// A member counts its first leader, and reads once, in goroutines of its own.
 	f.eventually("started", func() bool {

@@ -40,7 +40,8 @@ func TestPage(t *testing.T) {
 		assert.NotEmpty(t, one.GetHelp(), name)
 		assert.Contains(t, body, "\n# TYPE "+name+" "+strings.ToLower(one.GetType().String())+"\n")
 		assert.NotEqual(t, dto.MetricType_UNTYPED, one.GetType(), name)
-		assert.Equal(t, strings.HasSuffix(name, "_total"), one.GetType() == dto.MetricType_COUNTER, "%s: counters end so, and nothing else", name)
+		assert.Equal(t, strings.HasSuffix(name, "_total"), one.GetType() == dto.MetricType_COUNTER,
+			"%s: counters end so, and nothing else", name)
 	}
 	problems, err := promlint.New(strings.NewReader(body)).Lint()
 	require.NoError(t, err)
@@ -69,7 +70,8 @@ func TestEachLimitHasItsValue(t *testing.T) {
 			bounded += "{" + labels
 		}
 		switch base {
-		case "holdfast_watch_backlog_limit_events", "holdfast_peer_accept_queue_limit", "holdfast_v3_request_limit_bytes", "holdfast_v3_txn_limit_operations":
+		case "holdfast_watch_backlog_limit_events", "holdfast_peer_accept_queue_limit",
+			"holdfast_v3_request_limit_bytes", "holdfast_v3_txn_limit_operations":
 			continue // limits of each watcher, protocol or request: there is no single value
 		}
 		now, ok := shown[bounded]
@@ -85,8 +87,10 @@ func TestEachLimitHasItsValue(t *testing.T) {
 var counted = []string{
 	"holdfast_http_requests_total", "holdfast_http_reads_total", "holdfast_http_watches", "holdfast_watchers",
 	"holdfast_proposals_total", "holdfast_replica_batch_commands", "holdfast_read_rounds_total", "holdfast_read_waiters",
-	"holdfast_kernel", "holdfast_wal_written_entries_total", "holdfast_forward", "holdfast_raft_term", "holdfast_raft_commit_index",
-	"holdfast_raft_applied_index", "holdfast_raft_last_log_index", "holdfast_raft_leader_changes_total", "holdfast_raft_state",
+	"holdfast_kernel", "holdfast_wal_written_entries_total", "holdfast_forward", "holdfast_raft_term",
+	"holdfast_raft_commit_index",
+	"holdfast_raft_applied_index", "holdfast_raft_last_log_index", "holdfast_raft_leader_changes_total",
+	"holdfast_raft_state",
 }
 
 // Counters and gauges change by exactly what was done.
@@ -118,25 +122,48 @@ func TestCounters(t *testing.T) {
 
 	after := f.figures()
 	want := map[string]float64{
-		request("client", "PUT", "2xx"): 3, request("client", "PUT", "4xx"): 1, request("client", "GET", "2xx"): 3,
-		request("client", "GET", "3xx"): 1, request("client", "GET", "4xx"): 1, request("client", "HEAD", "2xx"): 1,
-		request("client", "other", "4xx"): 2, request("ops", "GET", "2xx"): 1,
-		`holdfast_http_reads_total{result="success"}`: 2, `holdfast_http_reads_total{result="fail"}`: 1,
-		`holdfast_http_watches{kind="long_poll"}`: 1, `holdfast_http_watches{kind="stream"}`: 1, "holdfast_watchers": 2,
-		`holdfast_proposals_total{outcome="answered"}`: 4,
-		"holdfast_replica_batch_commands_count":        3, "holdfast_replica_batch_commands_sum": 3,
-		`holdfast_read_rounds_total{result="confirmed"}`: 2, "holdfast_replica_failed_conditions_total": 1,
-		"holdfast_kernel_keys": 3, "holdfast_kernel_store_index": 3, "holdfast_kernel_ring_events": 3,
-		"holdfast_kernel_size_bytes": 3 * 195, "holdfast_kernel_ring_bytes": 3 * 195, `holdfast_http_request_seconds_count{method="PUT"}`: 4,
-		"holdfast_wal_written_entries_total": 3, "holdfast_raft_commit_index": 3, "holdfast_raft_applied_index": 3,
-		"holdfast_raft_last_log_index": 3, "holdfast_replica_propose_seconds_count": 3, "holdfast_replica_apply_seconds_count": 3,
-		"holdfast_wal_fsync_seconds_count": 3, "holdfast_replica_batch_bytes_count": 3,
+		request("client", "PUT", "2xx"):                     3,
+		request("client", "PUT", "4xx"):                     1,
+		request("client", "GET", "2xx"):                     3,
+		request("client", "GET", "3xx"):                     1,
+		request("client", "GET", "4xx"):                     1,
+		request("client", "HEAD", "2xx"):                    1,
+		request("client", "other", "4xx"):                   2,
+		request("ops", "GET", "2xx"):                        1,
+		`holdfast_http_reads_total{result="success"}`:       2,
+		`holdfast_http_reads_total{result="fail"}`:          1,
+		`holdfast_http_watches{kind="long_poll"}`:           1,
+		`holdfast_http_watches{kind="stream"}`:              1,
+		"holdfast_watchers":                                 2,
+		`holdfast_proposals_total{outcome="answered"}`:      4,
+		"holdfast_replica_batch_commands_count":             3,
+		"holdfast_replica_batch_commands_sum":               3,
+		`holdfast_read_rounds_total{result="confirmed"}`:    2,
+		"holdfast_replica_failed_conditions_total":          1,
+		"holdfast_kernel_keys":                              3,
+		"holdfast_kernel_store_index":                       3,
+		"holdfast_kernel_ring_events":                       3,
+		"holdfast_kernel_size_bytes":                        3 * 195,
+		"holdfast_kernel_ring_bytes":                        3 * 195,
+		`holdfast_http_request_seconds_count{method="PUT"}`: 4,
+		"holdfast_wal_written_entries_total":                3,
+		"holdfast_raft_commit_index":                        3,
+		"holdfast_raft_applied_index":                       3,
+		"holdfast_raft_last_log_index":                      3,
+		"holdfast_replica_propose_seconds_count":            3,
+		"holdfast_replica_apply_seconds_count":              3,
+		"holdfast_wal_fsync_seconds_count":                  3,
+		"holdfast_replica_batch_bytes_count":                3,
 	}
 	require.Empty(t, moved(before, after, want, counted...))
 	require.Greater(t, after["holdfast_wal_fsync_seconds_sum"], before["holdfast_wal_fsync_seconds_sum"])
 
 	// A count that is too high, one that is too low and an unexpected one are found.
-	for name, by := range map[string]float64{`holdfast_proposals_total{outcome="answered"}`: 1, "holdfast_watchers": -1, "holdfast_kernel_keys_with_ttl": 1} {
+	for name, by := range map[string]float64{
+		`holdfast_proposals_total{outcome="answered"}`: 1,
+		"holdfast_watchers":                            -1,
+		"holdfast_kernel_keys_with_ttl":                1,
+	} {
 		after[name] += by
 		require.Len(t, moved(before, after, want, counted...), 1, name)
 		after[name] -= by
@@ -234,7 +261,10 @@ func FuzzLabels(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, name string) {
-		parsed := parse(t, pageOf(t, scrape{member: &node.Metrics{Status: node.Status{Name: name}, Followers: []replica.FollowerMetrics{{Name: name}}}, sources: sources}))
+		parsed := parse(t, pageOf(t, scrape{
+			member:  &node.Metrics{Status: node.Status{Name: name}, Followers: []replica.FollowerMetrics{{Name: name}}},
+			sources: sources,
+		}))
 		require.Equal(t, strings.ToValidUTF8(name, "\uFFFD"), labelOf(parsed["holdfast_member_info"], "name"))
 		require.Len(t, parsed, len(families()))
 	})
@@ -263,8 +293,11 @@ func TestHistogram(t *testing.T) {
 	h := node.Histogram{Bounds: []uint64{1e6, 2e9}, Counts: []uint64{3, 0, 2}, Sum: 10e9}
 	page := string(pageOf(t, scrape{member: &node.Metrics{SyncTime: h}}))
 	for _, line := range []string{
-		`holdfast_wal_fsync_seconds_bucket{le="0.001"} 3`, `holdfast_wal_fsync_seconds_bucket{le="2"} 3`,
-		`holdfast_wal_fsync_seconds_bucket{le="+Inf"} 5`, `holdfast_wal_fsync_seconds_sum 10`, `holdfast_wal_fsync_seconds_count 5`,
+		`holdfast_wal_fsync_seconds_bucket{le="0.001"} 3`,
+		`holdfast_wal_fsync_seconds_bucket{le="2"} 3`,
+		`holdfast_wal_fsync_seconds_bucket{le="+Inf"} 5`,
+		`holdfast_wal_fsync_seconds_sum 10`,
+		`holdfast_wal_fsync_seconds_count 5`,
 	} {
 		assert.Contains(t, page, "\n"+line+"\n")
 	}

@@ -73,8 +73,10 @@ func TestAlertsHaveRunbooksAndTests(t *testing.T) {
 	for _, group := range file.Groups {
 		for _, rule := range group.Rules {
 			assert.Equal(t, "docs/troubleshooting.md#"+strings.ToLower(rule.Alert), rule.Annotations.Runbook)
-			assert.True(t, strings.Contains(string(guide), "\n### "+rule.Alert+"\n"), "docs/troubleshooting.md has no section for %s", rule.Alert)
-			assert.True(t, strings.Contains(tests, "runbook: "+rule.Annotations.Runbook+"\n"), "%s never fires in alerts_test.yaml", rule.Alert)
+			assert.True(t, strings.Contains(string(guide), "\n### "+rule.Alert+"\n"),
+				"docs/troubleshooting.md has no section for %s", rule.Alert)
+			assert.True(t, strings.Contains(tests, "runbook: "+rule.Annotations.Runbook+"\n"),
+				"%s never fires in alerts_test.yaml", rule.Alert)
 		}
 	}
 }

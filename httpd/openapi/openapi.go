@@ -17,7 +17,11 @@ var Document []byte
 // API returns the route of the document. The route is public because the document is part of the binary and reveals
 // nothing about the node or its cluster.
 func API() *httpd.API {
-	return &httpd.API{Routes: []httpd.Route{{Path: "/openapi.yaml", Read: node.Public, Write: node.Public, Serve: serve, Local: httpd.AllStates}}}
+	return &httpd.API{
+		Routes: []httpd.Route{
+			{Path: "/openapi.yaml", Read: node.Public, Write: node.Public, Serve: serve, Local: httpd.AllStates},
+		},
+	}
 }
 
 func serve(ctx *fasthttp.RequestCtx, _ *httpd.Request) {

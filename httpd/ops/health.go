@@ -15,22 +15,26 @@ import (
 type check struct {
 	name   string
 	passes func(*httpd.Request) bool
-	// failure is a fixed text, because the client port serves it without credentials. The actual cause can name members, files
-	// and sizes.
+	// failure is a fixed text, because the client port serves it without credentials. The actual cause can name
+	// members, files and sizes.
 	failure string
 }
 
 // liveness holds the checks of /livez. A member that is catching up passes, because a restart would not help it.
 var liveness = []check{{name: "serializable_read", passes: isLive, failure: "the member is stopping"}}
 
-// readiness returns the checks of /readyz. They run in this order, so that the promotion of a learner cannot slip between
-// non_learner and linearizable_read, which also verifies that the other voters have received the promotion.
+// readiness returns the checks of /readyz. They run in this order, so that the promotion of a learner cannot slip
+// between non_learner and linearizable_read, which also verifies that the other voters have received the promotion.
 func (h handler) readiness() []check {
 	return []check{
 		{name: "data_corruption", passes: isConsistent, failure: "alarm activated: CORRUPT"},
 		{name: "non_learner", passes: isNotLearner, failure: "not supported for learner"},
 		{name: "linearizable_read", passes: h.readsLinearizable, failure: `the node cannot serve a quorum read; run "holdfast status"`},
-		{name: "serializable_read", passes: h.readsSerializable, failure: `the node has not caught up with a cluster; run "holdfast status"`},
+		{
+			name:    "serializable_read",
+			passes:  h.readsSerializable,
+			failure: `the node has not caught up with a cluster; run "holdfast status"`,
+		},
 	}
 }
 
@@ -72,8 +76,8 @@ func (h handler) checkReady(r *httpd.Request) error {
 	return r.CheckUpstream()
 }
 
-// serveChecks returns the handler for a list of checks. The route's own path runs all checks that the query does not exclude,
-// and a path below it runs the check of that name.
+// serveChecks returns the handler for a list of checks. The route's own path runs all checks that the query does not
+// exclude, and a path below it runs the check of that name.
 func serveChecks(checks []check) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		name, single := strings.CutPrefix(string(ctx.Path()), r.Route.Path+"/")
@@ -119,7 +123,9 @@ func runChecks(checks []check, r *httpd.Request) (report string, passed bool) {
 
 // isExcluded reports whether the query has the parameter exclude with this value.
 func isExcluded(ctx *fasthttp.RequestCtx, name string) bool {
-	return slices.ContainsFunc(ctx.QueryArgs().PeekMulti("exclude"), func(value []byte) bool { return string(value) == name })
+	return slices.ContainsFunc(ctx.QueryArgs().PeekMulti("exclude"), func(value []byte) bool {
+		return string(value) == name
+	})
 }
 
 // serveHealth serves etcd's /health. With serializable=true, which liveness probes send, it needs no quorum.
@@ -160,7 +166,8 @@ func serveLiveness(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	httpd.SendText(ctx, fasthttp.StatusOK, "ok\n")
 }
 
-// serveReadiness serves /readyz on the operations port. Antfly's format reports the cause of a failure, but has no parameters.
+// serveReadiness serves /readyz on the operations port. Antfly's format reports the cause of a failure, but has no
+// parameters.
 func (h handler) serveReadiness(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if h.cfg.EtcdMetricsPort || ctx.QueryArgs().Len() > 0 {
 		serveChecks(h.readiness())(ctx, r)

@@ -19,8 +19,8 @@ type Config struct {
 	Metrics, Pprof fasthttp.RequestHandler
 	// ClientMetrics serves /metrics and /debug/vars on the client port as well.
 	ClientMetrics bool
-	// EtcdMetricsPort makes the operations port like etcd's metrics port, which operators expose to the network: it serves
-	// nothing under /debug, and /readyz has etcd's response format instead of Antfly's.
+	// EtcdMetricsPort makes the operations port like etcd's metrics port, which operators expose to the network: it
+	// serves nothing under /debug, and /readyz has etcd's response format instead of Antfly's.
 	EtcdMetricsPort bool
 }
 
@@ -61,7 +61,8 @@ func API(n *node.Node, cfg Config) *httpd.API {
 		},
 	}
 	if !cfg.EtcdMetricsPort {
-		api.OpsRoutes = append(api.OpsRoutes, public("/debug/kernel", h.serveHashes), publicSubtree("/debug/pprof", profiles))
+		api.OpsRoutes = append(api.OpsRoutes, public("/debug/kernel", h.serveHashes),
+			publicSubtree("/debug/pprof", profiles))
 	}
 	if cfg.ClientMetrics {
 		api.Routes = append(api.Routes, metrics, public("/debug/vars", queued(serveVariables, "GET", "HEAD")))
@@ -89,8 +90,8 @@ func serveVariables(ctx *fasthttp.RequestCtx) {
 	httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"memstats": &stats})
 }
 
-// serveHashes returns the hashes of the state at a log index, or of the current state. At the same index, all members must
-// have the same history hash.
+// serveHashes returns the hashes of the state at a log index, or of the current state. At the same index, all members
+// must have the same history hash.
 func (h handler) serveHashes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if r.Member == nil {
 		health := h.node.Health()
@@ -111,11 +112,13 @@ func (h handler) serveHashes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	hashes, ok := r.Member.HistoryHash(kernel.LogIndex(index))
 	if !ok {
 		sendMessage(ctx, fasthttp.StatusNotFound, fmt.Sprintf(
-			"no hash for index %d: the applied index is %d, and hashes are retained only for the last 4096 command entries", index, applied))
+			"no hash for index %d: the applied index is %d, and hashes are retained only for the last 4096 command entries",
+			index, applied))
 		return
 	}
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
-	ctx.Response.SetBodyString(fmt.Sprintf(`{"index":%d,"history_hash":"%016x","applied":%d}`+"\n", hashes.Index, hashes.Hash, applied))
+	ctx.Response.SetBodyString(fmt.Sprintf(`{"index":%d,"history_hash":"%016x","applied":%d}`+"\n", hashes.Index,
+		hashes.Hash, applied))
 }
 
 func (h handler) sendCurrentHashes(ctx *fasthttp.RequestCtx, r *httpd.Request, applied kernel.LogIndex) {

@@ -21,7 +21,8 @@ var (
 	// sent again.
 	ErrNoMember = errors.New("no member is available: the request was not processed")
 	// ErrClearText wraps ErrNoMember. It is returned for a request that arrived over TLS if no member serves TLS.
-	ErrClearText = fmt.Errorf("%w: a request received over TLS cannot be forwarded unencrypted; add an https:// URL to the members' --advertise-client-urls", ErrNoMember)
+	ErrClearText = fmt.Errorf("%w: a request received over TLS cannot be forwarded unencrypted; add an https:// URL to the members' --advertise-client-urls",
+		ErrNoMember)
 	// ErrNoResponse means that a member has received the request, but its response is not known. Only
 	// a read may be sent again.
 	ErrNoResponse = errors.New("no response from the member that received the request")
@@ -169,7 +170,8 @@ func (p *Client) inOrder(members []string) []string {
 func (p *Client) mayDial(member string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	again, now := p.failed[member], time.Now()
+	again := p.failed[member]
+	now := time.Now()
 	if now.Before(again) {
 		return false
 	}

@@ -65,7 +65,8 @@ func (m *member) serve(c net.Conn, does string) {
 		if err != nil {
 			return
 		}
-		m.asked <- r.Method + " " + r.RequestURI + " " + string(body) + " " + r.Header.Get("X-Mine") + r.Header.Get("Te") + " " + r.Header.Get(MarkHeader)
+		m.asked <- r.Method + " " + r.RequestURI + " " + string(body) + " " + r.Header.Get("X-Mine") +
+			r.Header.Get("Te") + " " + r.Header.Get(MarkHeader)
 		if does == breaks {
 			return
 		}
@@ -76,7 +77,13 @@ func (m *member) serve(c net.Conn, does string) {
 }
 
 func newClient(t *testing.T, network *transport.Memory) *Client {
-	client := New(Config{Networks: Networks{HTTP: network.Host("sender")}, MaxRequests: 2, MaxPerOrigin: 3, ResponseHeaderTimeout: 10 * time.Second, PieceTimeout: 10 * time.Second})
+	client := New(Config{
+		Networks:              Networks{HTTP: network.Host("sender")},
+		MaxRequests:           2,
+		MaxPerOrigin:          3,
+		ResponseHeaderTimeout: 10 * time.Second,
+		PieceTimeout:          10 * time.Second,
+	})
 	t.Cleanup(client.Close)
 	return client
 }
@@ -98,16 +105,18 @@ func TestSentOnce(t *testing.T) {
 		asked        []int // of the first and the second member
 		err          error
 	}{
-		{"write, refused", "PUT", refuses, []int{1, 1}, nil},
-		{"write, broken off", "PUT", breaks, []int{1, 0}, ErrNoResponse},
-		{"delete, broken off", "DELETE", breaks, []int{1, 0}, ErrNoResponse},
-		{"read, broken off", "GET", breaks, []int{1, 1}, nil},
-		{"write, answered", "PUT", answers, []int{1, 0}, nil},
+		{name: "write, refused", method: "PUT", first: refuses, asked: []int{1, 1}},
+		{name: "write, broken off", method: "PUT", first: breaks, asked: []int{1, 0}, err: ErrNoResponse},
+		{name: "delete, broken off", method: "DELETE", first: breaks, asked: []int{1, 0}, err: ErrNoResponse},
+		{name: "read, broken off", method: "GET", first: breaks, asked: []int{1, 1}},
+		{name: "write, answered", method: "PUT", first: answers, asked: []int{1, 0}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			network := transport.NewMemory()
-			a, b := newMember(t, network, "a", row.first), newMember(t, network, "b", answers)
-			resp, err := newClient(t, network).Do(t.Context(), []string{"http://gone:1", a.url, b.url}, newRequest(row.method, ""))
+			a := newMember(t, network, "a", row.first)
+			b := newMember(t, network, "b", answers)
+			resp, err := newClient(t, network).Do(t.Context(), []string{"http://gone:1", a.url, b.url},
+				newRequest(row.method, ""))
 			assert.Equal(t, row.asked, []int{len(a.asked), len(b.asked)})
 			if row.err != nil {
 				require.ErrorIs(t, err, row.err)
@@ -151,12 +160,16 @@ func TestFailedRequestDoesNotAffectOthers(t *testing.T) {
 		ctx        context.Context
 		first      string
 	}{
-		{"canceled", breaks, canceled, "a"}, {"expired", breaks, expired, "a"}, {"refused", refuses, t.Context(), "a"},
-		{"closed", breaks, t.Context(), "a"}, {"timed out", silent, t.Context(), "b"},
+		{name: "canceled", does: breaks, ctx: canceled, first: "a"},
+		{name: "expired", does: breaks, ctx: expired, first: "a"},
+		{name: "refused", does: refuses, ctx: t.Context(), first: "a"},
+		{name: "closed", does: breaks, ctx: t.Context(), first: "a"},
+		{name: "timed out", does: silent, ctx: t.Context(), first: "b"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			network := transport.NewMemory()
-			a, client := newMember(t, network, "a", row.does), newClient(t, network)
+			a := newMember(t, network, "a", row.does)
+			client := newClient(t, network)
 			if row.does == silent {
 				client.cfg.ResponseHeaderTimeout = time.Millisecond
 			}
@@ -170,7 +183,8 @@ func TestFailedRequestDoesNotAffectOthers(t *testing.T) {
 
 // An unreachable member is tried last, and not dialed for a moment.
 func TestUnreachableMember(t *testing.T) {
-	client, members := newClient(t, transport.NewMemory()), []string{"http://gone:1", "http://b:1"}
+	client := newClient(t, transport.NewMemory())
+	members := []string{"http://gone:1", "http://b:1"}
 	_, err := client.Do(t.Context(), members[:1], newRequest("GET", ""))
 	require.ErrorIs(t, err, ErrNoMember)
 	assert.NotZero(t, client.failed[members[0]])
@@ -252,7 +266,8 @@ func TestMaxPerOrigin(t *testing.T) {
 // Members whose client URLs begin with https are asked with TLS. Without certificates they are passed over.
 func TestMemberWithTLS(t *testing.T) {
 	network := transport.NewMemory()
-	a, b := newMember(t, network, "a", answers), newMember(t, network, "b", answers)
+	a := newMember(t, network, "a", answers)
+	b := newMember(t, network, "b", answers)
 	secured := "https" + strings.TrimPrefix(a.url, "http")
 	client := newClient(t, network)
 	_, err := client.Do(t.Context(), []string{secured}, newRequest("GET", ""))
@@ -269,7 +284,8 @@ func TestMemberWithTLS(t *testing.T) {
 // A request that arrived over TLS skips http:// members, even one that responded last and has an idle connection.
 func TestNoDowngrade(t *testing.T) {
 	network := transport.NewMemory()
-	plain, secure := newMember(t, network, "a", answers), newMember(t, network, "b", answers)
+	plain := newMember(t, network, "a", answers)
+	secure := newMember(t, network, "b", answers)
 	members := []string{plain.url, "https://b:1"}
 	client := newClient(t, network)
 	client.cfg.Networks.HTTPS = network.Host("other")

@@ -41,7 +41,8 @@ type Request struct {
 	// Sender is the value of MarkHeader: the cluster identity of the proxying member, or AgentSender. It must not be
 	// empty.
 	Sender string
-	// Cluster identifies the cluster of a client agent, and is empty for members. Servers of other clusters reject the request.
+	// Cluster identifies the cluster of a client agent, and is empty for members. Servers of other clusters reject the
+	// request.
 	Cluster string
 	// Origin is the address of the client, or empty.
 	Origin string
@@ -142,7 +143,8 @@ var hopByHopHeaders = []string{
 	fasthttp.HeaderContentLength, MarkHeader, clusterHeader, voucherHeader, originHeader,
 	// Only the node that a browser connects to checks the host and the origin.
 	fasthttp.HeaderHost, fasthttp.HeaderOrigin, "Sec-Fetch-Site", fasthttp.HeaderVary,
-	fasthttp.HeaderAccessControlAllowOrigin, fasthttp.HeaderAccessControlAllowHeaders, fasthttp.HeaderAccessControlAllowMethods,
+	fasthttp.HeaderAccessControlAllowOrigin, fasthttp.HeaderAccessControlAllowHeaders,
+	fasthttp.HeaderAccessControlAllowMethods,
 }
 
 // CopyHeader copies the status and the headers of another member's response. It omits those that

@@ -21,10 +21,17 @@ type handler struct{ node *node.Node }
 
 // API returns the routes of the API for a node.
 func API(n *node.Node) *httpd.API {
-	h := handler{n}
+	h := handler{node: n}
 	api := &httpd.API{Deny: h.deny, DeniesUnknown: true}
 	add := func(path string, subtree bool, serve httpd.Handler) {
-		api.Routes = append(api.Routes, httpd.Route{Path: path, Subtree: subtree, Read: node.Root, Write: node.Root, Serve: serve, Local: node.Idle})
+		api.Routes = append(api.Routes, httpd.Route{
+			Path:    path,
+			Subtree: subtree,
+			Read:    node.Root,
+			Write:   node.Root,
+			Serve:   serve,
+			Local:   node.Idle,
+		})
 	}
 	for _, path := range StatusPaths {
 		add(path, true, h.serveBootstrap)
@@ -43,10 +50,11 @@ func (h handler) serveBootstrap(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 			httpd.SendJSON(ctx, fasthttp.StatusOK, struct {
 				Status bootstrap.Status `json:"bootstrap_status"`
 				Node   localNode        `json:"local_node_info"`
-			}{h.node.Bootstrap().Status(), h.localNode()})
+			}{Status: h.node.Bootstrap().Status(), Node: h.localNode()})
 		}
 	case !bootstrap.IsAction(action):
-		fail(ctx, fasthttp.StatusNotFound, "not_found", "unknown action; use create_cluster, join_cluster or recover_cluster")
+		fail(ctx, fasthttp.StatusNotFound, "not_found",
+			"unknown action; use create_cluster, join_cluster or recover_cluster")
 	case allows(ctx, "POST"):
 		h.act(ctx, r, action, validate)
 	}
@@ -56,7 +64,8 @@ func (h handler) serveBootstrap(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 // from web pages: forms cannot send JSON, and scripts send an Origin header.
 func (h handler) act(ctx *fasthttp.RequestCtx, r *httpd.Request, action string, validate bool) {
 	if kind, _, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType())); err != nil || kind != httpd.TypeJSON {
-		fail(ctx, fasthttp.StatusBadRequest, "invalid_schema", "the request body must be JSON; set Content-Type: application/json")
+		fail(ctx, fasthttp.StatusBadRequest, "invalid_schema",
+			"the request body must be JSON; set Content-Type: application/json")
 		return
 	}
 	if len(ctx.Request.Header.Peek(fasthttp.HeaderOrigin)) > 0 {
@@ -102,7 +111,8 @@ func read(describe func(*kernel.View) any) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		switch {
 		case r.Member == nil:
-			fail(ctx, fasthttp.StatusServiceUnavailable, "no_cluster", "this node is not part of a cluster yet; see docs/redis-enterprise.md")
+			fail(ctx, fasthttp.StatusServiceUnavailable, "no_cluster",
+				"this node is not part of a cluster yet; see docs/redis-enterprise.md")
 		case allows(ctx, "GET", "HEAD"):
 			httpd.SendJSON(ctx, fasthttp.StatusOK, describe(r.Member.Applied()))
 		}
@@ -143,7 +153,8 @@ func allows(ctx *fasthttp.RequestCtx, methods ...string) bool {
 		return true
 	}
 	ctx.Response.Header.Set(fasthttp.HeaderAllow, strings.Join(methods, ", "))
-	fail(ctx, fasthttp.StatusMethodNotAllowed, "method_not_allowed", "method not allowed; use "+strings.Join(methods, " or "))
+	fail(ctx, fasthttp.StatusMethodNotAllowed, "method_not_allowed",
+		"method not allowed; use "+strings.Join(methods, " or "))
 	return false
 }
 

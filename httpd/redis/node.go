@@ -64,11 +64,19 @@ type clusterNode struct {
 
 // nodes builds the response for /v1/nodes.
 func (h handler) nodes(state *kernel.View) any {
-	list, own := []clusterNode{}, h.node.Member().ID()
+	list := []clusterNode{}
+	own := h.node.Member().ID()
 	known := h.node.Nodes()
 	for _, m := range h.node.Health().Members {
 		addr, _, _ := net.SplitHostPort(m.Addr) // stored addresses always have a port
-		n := clusterNode{UID: m.UID, Name: m.Name, Addr: addr, ExternalAddr: []string{}, Status: statusOf(&m), RackID: state.Label(m.ID, kernel.LabelRack)}
+		n := clusterNode{
+			UID:          m.UID,
+			Name:         m.Name,
+			Addr:         addr,
+			ExternalAddr: []string{},
+			Status:       statusOf(&m),
+			RackID:       state.Label(m.ID, kernel.LabelRack),
+		}
 		if text := state.Label(m.ID, bootstrap.LabelExternal); text != "" {
 			n.ExternalAddr = strings.Split(text, ",")
 		}
@@ -79,7 +87,8 @@ func (h handler) nodes(state *kernel.View) any {
 		}
 		if m.ID == own {
 			local := h.localNode()
-			n.HostInfo, n.SoftwareVersion = &local.HostInfo, local.SoftwareVersion
+			n.HostInfo = &local.HostInfo
+			n.SoftwareVersion = local.SoftwareVersion
 		}
 		list = append(list, n)
 	}
@@ -103,7 +112,11 @@ func (h handler) cluster(state *kernel.View) any {
 		Name      string `json:"name"`
 		Created   string `json:"created_time,omitempty"`
 		RackAware bool   `json:"rack_aware"`
-	}{state.Label(0, bootstrap.LabelName), state.Label(0, bootstrap.LabelCreated), state.Label(0, bootstrap.LabelRackAware) != ""}
+	}{
+		Name:      state.Label(0, bootstrap.LabelName),
+		Created:   state.Label(0, bootstrap.LabelCreated),
+		RackAware: state.Label(0, bootstrap.LabelRackAware) != "",
+	}
 }
 
 // check builds the response for /v1/cluster/check.
@@ -114,7 +127,8 @@ func (h handler) check(_ *kernel.View) any {
 		Error  string `json:"error,omitempty"`
 	}
 	report := h.node.Health()
-	all, list := report.State == health.Healthy, []result{}
+	all := report.State == health.Healthy
+	list := []result{}
 	for _, m := range report.Members {
 		r := result{UID: m.UID, Result: m.State == health.MemberAlive}
 		if !r.Result {
@@ -125,5 +139,5 @@ func (h handler) check(_ *kernel.View) any {
 	return struct {
 		Result bool     `json:"cluster_test_result"`
 		Nodes  []result `json:"nodes"`
-	}{all, list}
+	}{Result: all, Nodes: list}
 }

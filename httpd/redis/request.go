@@ -14,8 +14,10 @@ import (
 // ignored maps each documented field that Holdfast ignores to an explanation. Any other unrecognized field is reported
 // as unknown.
 var ignored = map[string]string{
-	"cluster.wait_command": "Holdfast does not wait for a separate start command", "cluster.dns_suffixes": "Holdfast does not serve DNS",
-	"credentials.client_cert": "member certificates are configured with --peer-cert-file", "credentials.client_key": "member keys are configured with --peer-key-file",
+	"cluster.wait_command":            "Holdfast does not wait for a separate start command",
+	"cluster.dns_suffixes":            "Holdfast does not serve DNS",
+	"credentials.client_cert":         "member certificates are configured with --peer-cert-file",
+	"credentials.client_key":          "member keys are configured with --peer-key-file",
 	"credentials.trusted_ca":          "the CA for member certificates is configured with --peer-trusted-ca-file",
 	"node.identity.second_rack_id":    "Holdfast supports only one rack ID per node",
 	"node.identity.name":              "the member name is configured with --name",
@@ -23,8 +25,10 @@ var ignored = map[string]string{
 	"node.identity.use_internal_ipv6": "a member always uses its advertised peer address",
 	"node.paths.bigstore_path":        "backup locations are configured with --backup-dirs",
 	"node.paths.ccs_persistent_path":  "snapshots are stored in persistent_path",
-	"node.bigstore_enabled":           "Holdfast has only one storage engine", "node.limits": "Holdfast does not run database servers",
-	"policy": "Holdfast has no databases", "cnm_https_port": "nodes join through the peer port",
+	"node.bigstore_enabled":           "Holdfast has only one storage engine",
+	"node.limits":                     "Holdfast does not run database servers",
+	"policy":                          "Holdfast has no databases",
+	"cnm_https_port":                  "nodes join through the peer port",
 }
 
 // refused lists the unsupported fields, which must be empty.
@@ -36,13 +40,15 @@ func parseRequest(action string, body []byte) (*bootstrap.Request, []bootstrap.W
 	if err := json.Unmarshal(body, r); err != nil {
 		var wrong *json.UnmarshalTypeError
 		if errors.As(err, &wrong) && wrong.Field != "" {
-			return nil, nil, bootstrap.FieldProblem(wrong.Field, "unexpected JSON %s; see docs/redis-enterprise.md for the request format", wrong.Value)
+			return nil, nil, bootstrap.FieldProblem(wrong.Field,
+				"unexpected JSON %s; see docs/redis-enterprise.md for the request format", wrong.Value)
 		}
 		return nil, nil, bootstrap.NewProblem(bootstrap.ConfigError, nil, "the request body is not a JSON object: %v", err)
 	}
 	var all map[string]any
 	if err := json.Unmarshal(body, &all); err != nil || all == nil {
-		return nil, nil, bootstrap.NewProblem(bootstrap.ConfigError, nil, "the request body is not a JSON object; see docs/redis-enterprise.md for an example")
+		return nil, nil, bootstrap.NewProblem(bootstrap.ConfigError, nil,
+			"the request body is not a JSON object; see docs/redis-enterprise.md for an example")
 	}
 	for _, field := range refused {
 		if value := all[field]; !isEmpty(value) {
@@ -84,7 +90,8 @@ func warningsFor(r *bootstrap.Request, all map[string]any) (list []bootstrap.War
 	var visit func(prefix string, got, known map[string]any)
 	visit = func(prefix string, got, known map[string]any) {
 		for _, name := range slices.Sorted(maps.Keys(got)) {
-			field, value := prefix+name, got[name]
+			field := prefix + name
+			value := got[name]
 			reason, isIgnored := ignored[field]
 			inside, isObject := value.(map[string]any)
 			counterpart, isKnown := known[name]
@@ -96,11 +103,16 @@ func warningsFor(r *bootstrap.Request, all map[string]any) (list []bootstrap.War
 				continue
 			}
 			if !isIgnored {
-				if reason = ignored[strings.TrimSuffix(prefix, ".")]; reason == "" {
+				reason = ignored[strings.TrimSuffix(prefix, ".")]
+				if reason == "" {
 					reason = "unknown field"
 				}
 			}
-			list = append(list, bootstrap.Warning{Type: "ignored_field", Message: field + " has no effect: " + reason, Details: map[string]any{"field": field}})
+			list = append(list, bootstrap.Warning{
+				Type:    "ignored_field",
+				Message: field + " has no effect: " + reason,
+				Details: map[string]any{"field": field},
+			})
 		}
 	}
 	visit("", all, known)

@@ -30,14 +30,19 @@ func TestExamplesOfTheDocument(t *testing.T) {
 	assert.EqualValues(t, []string{"10.0.0.11", "10.0.0.12"}, r.Cluster.Nodes)
 	assert.Equal(t, "/path/to/persistent/storage", r.Node.Paths.Persistent)
 	require.Len(t, warnings, 1)
-	assert.Equal(t, bootstrap.Warning{Type: "ignored_field", Message: "node.paths.bigstore_path has no effect: backup locations are configured with --backup-dirs", Details: map[string]any{"field": "node.paths.bigstore_path"}}, warnings[0])
+	assert.Equal(t, bootstrap.Warning{
+		Type:    "ignored_field",
+		Message: "node.paths.bigstore_path has no effect: backup locations are configured with --backup-dirs",
+		Details: map[string]any{"field": "node.paths.bigstore_path"},
+	}, warnings[0])
 	_, _, problem = parseRequest(bootstrap.CreateCluster, []byte(exampleCreate))
 	require.Nil(t, problem)
 }
 
 // What scripts send beside the documented fields is named in a warning, and does no harm.
 func TestFieldsWithoutEffect(t *testing.T) {
-	_, warnings, problem := parseRequest(bootstrap.CreateCluster, []byte(`{"cluster": {"name": "a", "clobber": true, "nodes": null}, "flash_enabled": true, "cnm_https_port": 9443,
+	_, warnings, problem := parseRequest(bootstrap.CreateCluster,
+		[]byte(`{"cluster": {"name": "a", "clobber": true, "nodes": null}, "flash_enabled": true, "cnm_https_port": 9443,
 		"node": {"limits": {"max_listeners": 100}, "identity": {"accept_servers": true, "rack_id": "a"}}, "policy": {"rack_aware": true, "default_sharded_proxy_policy": "single"},
 		"credentials": {"username": "a", "password": "b"}, "witness_disk": ""}`))
 	require.Nil(t, problem)
@@ -45,7 +50,10 @@ func TestFieldsWithoutEffect(t *testing.T) {
 	for _, w := range warnings {
 		fields = append(fields, w.Details["field"].(string))
 	}
-	assert.Equal(t, []string{"cluster.clobber", "cnm_https_port", "flash_enabled", "node.identity.accept_servers", "node.limits", "policy.default_sharded_proxy_policy"}, fields)
+	assert.Equal(t, []string{
+		"cluster.clobber", "cnm_https_port", "flash_enabled", "node.identity.accept_servers", "node.limits",
+		"policy.default_sharded_proxy_policy",
+	}, fields)
 }
 
 func TestWrongRequests(t *testing.T) {
@@ -65,14 +73,38 @@ func TestWrongRequests(t *testing.T) {
 		{bootstrap.CreateCluster, `{"cluster": {"name": "` + long + `"}, ` + users + `}`, "cluster.name"},
 		{bootstrap.CreateCluster, `{"cluster": {"name": "a", "nodes": "10.0.0.1"}, ` + users + `}`, "cluster.nodes"},
 		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}}`, "credentials"},
-		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "a&b", "password": "c"}}`, "credentials.username"},
-		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "ops/admin", "password": "c"}}`, "credentials.username"},
+		{
+			bootstrap.CreateCluster,
+			`{"cluster": {"name": "a"}, "credentials": {"username": "a&b", "password": "c"}}`,
+			"credentials.username",
+		},
+		{
+			bootstrap.CreateCluster,
+			`{"cluster": {"name": "a"}, "credentials": {"username": "ops/admin", "password": "c"}}`,
+			"credentials.username",
+		},
 		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "..", "password": "c"}}`, "credentials.username"},
-		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "credentials": {"username": "` + long + `", "password": "c"}}`, "credentials"},
+		{
+			bootstrap.CreateCluster,
+			`{"cluster": {"name": "a"}, "credentials": {"username": "` + long + `", "password": "c"}}`,
+			"credentials",
+		},
 		{bootstrap.CreateCluster, `{"cluster": {"name": "a", "rack_aware": true}, ` + users + `}`, "node.identity.rack_id"},
-		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"rack_id": "1a"}}, ` + users + `}`, "node.identity.rack_id"},
-		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"rack_id": "a-"}}, ` + users + `}`, "node.identity.rack_id"},
-		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "node": {"identity": {"external_addr": ["host"]}}, ` + users + `}`, "node.identity.external_addr"},
+		{
+			bootstrap.CreateCluster,
+			`{"cluster": {"name": "a"}, "node": {"identity": {"rack_id": "1a"}}, ` + users + `}`,
+			"node.identity.rack_id",
+		},
+		{
+			bootstrap.CreateCluster,
+			`{"cluster": {"name": "a"}, "node": {"identity": {"rack_id": "a-"}}, ` + users + `}`,
+			"node.identity.rack_id",
+		},
+		{
+			bootstrap.CreateCluster,
+			`{"cluster": {"name": "a"}, "node": {"identity": {"external_addr": ["host"]}}, ` + users + `}`,
+			"node.identity.external_addr",
+		},
 		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "user_defined_modules": [{}], ` + users + `}`, "user_defined_modules"},
 		{bootstrap.CreateCluster, `{"cluster": {"name": "a"}, "witness_disk": "/dev/sda", ` + users + `}`, "witness_disk"},
 		{bootstrap.JoinCluster, `{` + users + `}`, "cluster.nodes"},
@@ -96,7 +128,9 @@ func TestWrongRequests(t *testing.T) {
 
 // No body makes the node panic, and what is accepted can be encoded again.
 func FuzzParseRequest(f *testing.F) {
-	for _, body := range []string{exampleJoin, exampleCreate, `{"cluster":{"nodes":"a"}}`, `{"node":{"paths":[]}}`, `{"policy":{"a":{"b":{}}}}`} {
+	for _, body := range []string{
+		exampleJoin, exampleCreate, `{"cluster":{"nodes":"a"}}`, `{"node":{"paths":[]}}`, `{"policy":{"a":{"b":{}}}}`,
+	} {
 		f.Add(body)
 	}
 	f.Fuzz(func(t *testing.T, body string) {

@@ -55,31 +55,39 @@ var benchmarks = slices.Concat(
 		{v3: true, members: 1, workload: WatchStream, minPerCPU: 1.0},
 	}),
 	[]benchmark{
-		{"v3/large-range", v3Only, overV3(largeRange(largeRangeLimits{count: 0.04, page: 0.12, peak: 0.45}))},
+		{name: "v3/large-range", against: v3Only, run: overV3(largeRange(largeRangeLimits{count: 0.04, page: 0.12, peak: 0.45}))},
 
-		{"load/bare-http", nil, bareHTTP(Threshold{MinRatio: 0.5})},
+		{name: "load/bare-http", against: nil, run: bareHTTP(Threshold{MinRatio: 0.5})},
 
-		{"recovery/failover", anyEtcd, failover(Threshold{MaxRatio: 0.1})},
-		{"recovery/start", anyEtcd, emptyStart(Threshold{MaxRatio: 0.2})},
-		{"recovery/rejoin", v2Only, rejoin(Threshold{MaxExcess: 0.5}, Threshold{Max: 0.5})},
-		{"recovery/catch-up", v2Only, catchUp(Threshold{MaxExcess: 0.5}, Threshold{Max: 0.5})},
+		{name: "recovery/failover", against: anyEtcd, run: failover(Threshold{MaxRatio: 0.1})},
+		{name: "recovery/start", against: anyEtcd, run: emptyStart(Threshold{MaxRatio: 0.2})},
+		{name: "recovery/rejoin", against: v2Only, run: rejoin(Threshold{MaxExcess: 0.5}, Threshold{Max: 0.5})},
+		{name: "recovery/catch-up", against: v2Only, run: catchUp(Threshold{MaxExcess: 0.5}, Threshold{Max: 0.5})},
 
-		{"cluster/replication-lag", v2Only, replicationLag(Threshold{MaxRatio: 2})},
-		{"cluster/idle", anyEtcd, idleCost},
-		{"cluster/stable-leader", nil, stableLeader},
+		{name: "cluster/replication-lag", against: v2Only, run: replicationLag(Threshold{MaxRatio: 2})},
+		{name: "cluster/idle", against: anyEtcd, run: idleCost},
+		{name: "cluster/stable-leader", against: nil, run: stableLeader},
 
-		{"large-store", v3Only, largeStore(largeStoreLimits{loaded: 1.3, restarted: 0.85, restart: 0.9, snapshot: 0.45})},
+		{
+			name:    "large-store",
+			against: v3Only,
+			run:     largeStore(largeStoreLimits{loaded: 1.3, restarted: 0.85, restart: 0.9, snapshot: 0.45}),
+		},
 
 		// A put copies one page per level of the tree. Starts and snapshots have a fixed cost, which
 		// dominates in small stores.
-		{"scaling/keys", nil, scaleKeys(growth{max: 2}, growth{from: 100_000, max: 1.5, perUnit: true})},
+		{name: "scaling/keys", against: nil, run: scaleKeys(growth{max: 2}, growth{from: 100_000, max: 1.5, perUnit: true})},
 		// With fewer than 64 clients, the cost of batches and wake-ups is not yet amortized.
-		{"scaling/clients", nil, scaleClients(growth{from: 64, max: 1.5})},
+		{name: "scaling/clients", against: nil, run: scaleClients(growth{from: 64, max: 1.5})},
 		// For small values, the cost of the request outweighs the cost of the bytes.
-		{"scaling/values", nil, scaleValues(growth{from: 64 << 10, max: 1.5, perUnit: true})},
-		{"scaling/idle-watches", nil, scaleIdleWatches(growth{max: 1.3}, growth{from: 10_000, max: 1.3, perUnit: true})},
+		{name: "scaling/values", against: nil, run: scaleValues(growth{from: 64 << 10, max: 1.5, perUnit: true})},
+		{
+			name:    "scaling/idle-watches",
+			against: nil,
+			run:     scaleIdleWatches(growth{max: 1.3}, growth{from: 10_000, max: 1.3, perUnit: true}),
+		},
 		// With few watchers, the cost of the write outweighs the cost of the events.
-		{"scaling/watchers", nil, scaleWatchers(growth{from: 100, max: 1.5})},
+		{name: "scaling/watchers", against: nil, run: scaleWatchers(growth{from: 100, max: 1.5})},
 	},
 )
 
@@ -105,9 +113,17 @@ type Sizes struct {
 // FullSizes returns the sizes at which the thresholds were calibrated.
 func FullSizes() Sizes {
 	return Sizes{
-		Rounds: 20, Rejoins: 3, Downtimes: []time.Duration{30 * time.Second, 75 * time.Second, 130 * time.Second},
-		MissedKeys: 100_000, SingleWrites: 100, StableFor: 5 * time.Minute, LargeKeys: 1_000_000, Restarts: 5, Settle: 20 * time.Second,
-		RangeKeys: 200_000, Lists: 3,
+		Rounds:       20,
+		Rejoins:      3,
+		Downtimes:    []time.Duration{30 * time.Second, 75 * time.Second, 130 * time.Second},
+		MissedKeys:   100_000,
+		SingleWrites: 100,
+		StableFor:    5 * time.Minute,
+		LargeKeys:    1_000_000,
+		Restarts:     5,
+		Settle:       20 * time.Second,
+		RangeKeys:    200_000,
+		Lists:        3,
 
 		Keys:           []int{10_000, 30_000, 100_000, 300_000, 1_000_000, 3_000_000},
 		Clients:        []int{1, 8, 64, 256, 1000, 2000},
@@ -136,9 +152,9 @@ func loadBenchmarks(cases []loadCase) (list []benchmark) {
 		if c.follower {
 			name += "/follower"
 		}
-		b := benchmark{"load/" + name, v2Only, c.run}
+		b := benchmark{name: "load/" + name, against: v2Only, run: c.run}
 		if c.v3 {
-			b = benchmark{"v3/" + name, v3Only, overV3(c.run)}
+			b = benchmark{name: "v3/" + name, against: v3Only, run: overV3(c.run)}
 		} else if c.rate == 0 && slices.Contains([]Workload{Put, Get, QuorumGet}, c.workload) {
 			b.against = []Protocol{EtcdV2, Consul}
 		}
@@ -150,13 +166,17 @@ func loadBenchmarks(cases []loadCase) (list []benchmark) {
 // overV3 makes the clients of a benchmark use the v3 API on both sides, without TLS or authentication.
 func overV3(run func(context.Context, *runner) error) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
-		r.v3, r.TLS, r.Auth = true, false, false
+		r.v3 = true
+		r.TLS = false
+		r.Auth = false
 		return run(ctx, r)
 	}
 }
 
 func (c loadCase) apply(l Load) Load {
-	l.Workload, l.Clients, l.Rate = c.workload, c.clients, c.rate
+	l.Workload = c.workload
+	l.Clients = c.clients
+	l.Rate = c.rate
 	return l
 }
 
@@ -164,14 +184,18 @@ func (c loadCase) run(ctx context.Context, r *runner) error {
 	rows := loadRows(c.workload)
 	switch {
 	case r.MinRatio > 0:
-		if rows.perCPU.MinRatio = r.MinRatio; c.rate == 0 {
+		rows.perCPU.MinRatio = r.MinRatio
+		if c.rate == 0 {
 			rows.rate.MinRatio = r.MinRatio
 		}
 	case !r.againstEtcd():
 	case r.TLS: // encryption costs both stores the same, which moves the ratios toward 1
-		rows.rate.MinRatio, rows.perCPU.MinRatio = min(c.minRate, 1), 1
+		rows.rate.MinRatio = min(c.minRate, 1)
+		rows.perCPU.MinRatio = 1
 	default:
-		rows.rate.MinRatio, rows.perCPU.MinRatio, rows.p99.MaxRatio = c.minRate, c.minPerCPU, c.maxP99
+		rows.rate.MinRatio = c.minRate
+		rows.perCPU.MinRatio = c.minPerCPU
+		rows.p99.MaxRatio = c.maxP99
 	}
 	r.addRows(rows.rate, rows.perCPU, rows.p99)
 	stores, err := r.startAll(ctx, c.members)
@@ -195,10 +219,13 @@ func (c loadCase) run(ctx context.Context, r *runner) error {
 // HTTP library.
 func bareHTTP(perCPU Threshold) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
-		l, rows := r.load(), loadRows(Get)
-		l.Workload, rows.perCPU.Threshold = Get, perCPU
+		l := r.load()
+		rows := loadRows(Get)
+		l.Workload = Get
+		rows.perCPU.Threshold = perCPU
 		r.addRows(rows.rate, rows.perCPU)
-		rows.rate.Against, rows.perCPU.Against = "bare HTTP", "bare HTTP"
+		rows.rate.Against = "bare HTTP"
+		rows.perCPU.Against = "bare HTTP"
 		s, err := r.start(ctx, ours, 1)
 		if err != nil {
 			return err

@@ -22,7 +22,8 @@ const (
 // another follower returns the write to a read and to a watch.
 func replicationLag(limit Threshold) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
-		read, event := r.row("write to read on a follower", "ms", limit), r.row("write to event on a follower", "ms", limit)
+		read := r.row("write to read on a follower", "ms", limit)
+		event := r.row("write to event on a follower", "ms", limit)
 		staleRow := r.row("stale first reads after a write", "%", Threshold{})
 		stores, err := r.startAll(ctx, 3)
 		if err != nil {
@@ -60,7 +61,9 @@ func (s *store) timeWrite(ctx context.Context, round int, read, event *Row) (rea
 	}
 	writeAndRead := func() error {
 		start := time.Now()
-		if err := s.target(writer).call(ctx, 0, attemptTimeout, func(c session) error { return c.put(key, []byte("x"), 0) }); err != nil {
+		if err := s.target(writer).call(ctx, 0, attemptTimeout, func(c session) error {
+			return c.put(key, []byte("x"), 0)
+		}); err != nil {
 			return err
 		}
 		return others.call(ctx, 1, attemptTimeout, func(c session) error {
@@ -81,7 +84,8 @@ func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Mi
 
 // idleCost measures the CPU time and Raft traffic of an idle three-member cluster.
 func idleCost(ctx context.Context, r *runner) error {
-	cpu, requests := r.row("CPU time", "ms/s", Threshold{}), r.row("Raft requests", "1/s", Threshold{})
+	cpu := r.row("CPU time", "ms/s", Threshold{})
+	requests := r.row("Raft requests", "1/s", Threshold{})
 	stores, err := r.startAll(ctx, 3)
 	if err != nil {
 		return err
@@ -91,7 +95,8 @@ func idleCost(ctx context.Context, r *runner) error {
 		u, err := s.target().usage()
 		if err == nil && isHoldfast(s.Program) {
 			requests, err = s.clusterMetric(ctx,
-				`holdfast_raft_rpc_requests_total{class="append",direction="sent"`, `holdfast_raft_rpc_requests_total{class="heartbeat",direction="sent"`)
+				`holdfast_raft_rpc_requests_total{class="append",direction="sent"`,
+				`holdfast_raft_rpc_requests_total{class="heartbeat",direction="sent"`)
 		}
 		return milliseconds(u.CPU), requests, err
 	}
@@ -104,7 +109,8 @@ func idleCost(ctx context.Context, r *runner) error {
 			return err
 		}
 		cpuAfter, requestsAfter, err := counters(s)
-		if cpu.add(s.side, (cpuAfter-cpuBefore)/r.Sizes.Settle.Seconds()); isHoldfast(s.Program) {
+		cpu.add(s.side, (cpuAfter-cpuBefore)/r.Sizes.Settle.Seconds())
+		if isHoldfast(s.Program) {
 			requests.add(s.side, (requestsAfter-requestsBefore)/r.Sizes.Settle.Seconds())
 		}
 		return err
@@ -130,7 +136,8 @@ func stableLeader(ctx context.Context, r *runner) error {
 		return err
 	}
 	l := r.load()
-	l.Clients, l.Slices = 256, max(1, int(r.Sizes.StableFor/l.Slice))
+	l.Clients = 256
+	l.Slices = max(1, int(r.Sizes.StableFor/l.Slice))
 	results, err := measure(ctx, l, newGenerator(s.target(leader)))
 	rows.record(results)
 	for _, m := range s.Members {

@@ -35,8 +35,8 @@ const (
 	sampleBytes = 160
 )
 
-// httpSession is a session with etcd's v2 API or with Consul. It reuses its buffers, because the generator usually shares its CPUs
-// with the servers that it measures.
+// httpSession is a session with etcd's v2 API or with Consul. It reuses its buffers, because the generator usually
+// shares its CPUs with the servers that it measures.
 type httpSession struct {
 	*socket
 	*dialect
@@ -51,7 +51,12 @@ func newHTTPSession(s *socket, t Target) *httpSession {
 	if t.Authorization != "" {
 		headers += "\r\nAuthorization: " + t.Authorization
 	}
-	return &httpSession{socket: s, in: bufio.NewReaderSize(nil, bufferBytes), dialect: dialects[t.Protocol], headers: headers}
+	return &httpSession{
+		socket:  s,
+		in:      bufio.NewReaderSize(nil, bufferBytes),
+		dialect: dialects[t.Protocol],
+		headers: headers,
+	}
 }
 
 // begin starts a request. A nonzero number is appended to the query.
@@ -92,7 +97,8 @@ func (s *httpSession) send(request []byte, stream bool) error {
 	if err == nil {
 		_, err = s.raw.Write(request)
 	}
-	if s.response.StreamBody = stream; err == nil {
+	s.response.StreamBody = stream
+	if err == nil {
 		err = s.response.Read(s.in)
 	}
 	if err != nil || !stream && s.response.ConnectionClose() {
@@ -104,7 +110,8 @@ func (s *httpSession) send(request []byte, stream bool) error {
 	return err
 }
 
-// exchange sends a request and returns the response body, which is valid until the next request. An unsuccessful status is an error.
+// exchange sends a request and returns the response body, which is valid until the next request. An unsuccessful status
+// is an error.
 func (s *httpSession) exchange(request []byte) ([]byte, error) {
 	if err := s.send(request, false); err != nil {
 		return nil, err
@@ -174,7 +181,8 @@ func (s *httpSession) swap(key, value []byte, index uint64) (uint64, bool, error
 	if err := s.send(s.endWithValue(value), false); err != nil {
 		return 0, false, err
 	}
-	status, body := s.response.StatusCode(), s.response.Body()
+	status := s.response.StatusCode()
+	body := s.response.Body()
 	if status == http.StatusPreconditionFailed { // the cause is "[sent index != current index]"
 		return numberAfter(body, " != "), false, nil
 	}
@@ -186,7 +194,8 @@ func (s *httpSession) watch(key []byte, after uint64, stream bool, registered, e
 	if stream {
 		query += "&stream=true"
 	}
-	indexed, buffer := query+"&waitIndex=", make([]byte, 4<<10)
+	indexed := query + "&waitIndex="
+	buffer := make([]byte, 4<<10)
 	for first := true; ; first = false {
 		if after > 0 {
 			s.begin(http.MethodGet, key, indexed, after+1)

@@ -14,7 +14,14 @@ import (
 )
 
 func testClient(t *testing.T, target Target, w Workload) *client {
-	c := (&generator{Target: target, dir: "dir"}).clients(1, Load{Workload: w, Timeout: time.Minute, ValueBytes: 12, Keys: 1, HotKeys: 1, TTLSeconds: 7})[0]
+	c := (&generator{Target: target, dir: "dir"}).clients(1, Load{
+		Workload:   w,
+		Timeout:    time.Minute,
+		ValueBytes: 12,
+		Keys:       1,
+		HotKeys:    1,
+		TTLSeconds: 7,
+	})[0]
 	t.Cleanup(c.close)
 	return c
 }
@@ -31,7 +38,14 @@ func TestRequests(t *testing.T) {
 		{EtcdV2, QuorumGet, []string{"GET /v2/keys/dir/d000000/k00000000?quorum=true\n"}},
 		{EtcdV2, TTL, []string{"PUT /v2/keys/dir/ttl/k00000000?ttl=7\nvalue=12 bytes\n"}},
 		{EtcdV2, List, []string{"GET /v2/keys/dir/d000000?recursive=true\n"}},
-		{EtcdV2, CAS, []string{"GET /v2/keys/dir/d000000/k00000000?quorum=true\n", "PUT /v2/keys/dir/d000000/k00000000?prevIndex=412\nvalue=12 bytes\n"}},
+		{
+			EtcdV2,
+			CAS,
+			[]string{
+				"GET /v2/keys/dir/d000000/k00000000?quorum=true\n",
+				"PUT /v2/keys/dir/d000000/k00000000?prevIndex=412\nvalue=12 bytes\n",
+			},
+		},
 		{Consul, Put, []string{"PUT /v1/kv/dir/d000000/k00000000\n"}},
 		{Consul, Get, []string{"GET /v1/kv/dir/d000000/k00000000?stale=true\n"}},
 		{Consul, QuorumGet, []string{"GET /v1/kv/dir/d000000/k00000000?consistent=true\n"}},
@@ -73,10 +87,10 @@ func TestSwapKeepsIndex(t *testing.T) {
 		known    uint64
 		fails    string
 	}{
-		{"200 OK\r\nContent-Length: 20\r\n\r\n\"modifiedIndex\":77,..", true, 77, ""},
-		{"412 No\r\nContent-Length: 22\r\n\r\n{\"cause\":\"[5 != 81]\"} ", false, 81, ""},
-		{"412 No\r\nContent-Length: 0\r\n\r\n", false, 0, ""},
-		{"404 No\r\nContent-Length: 4\r\n\r\ngone", false, 0, "status 404: gone"},
+		{response: "200 OK\r\nContent-Length: 20\r\n\r\n\"modifiedIndex\":77,..", swapped: true, known: 77},
+		{response: "412 No\r\nContent-Length: 22\r\n\r\n{\"cause\":\"[5 != 81]\"} ", known: 81},
+		{response: "412 No\r\nContent-Length: 0\r\n\r\n"},
+		{response: "404 No\r\nContent-Length: 4\r\n\r\ngone", fails: "status 404: gone"},
 	} {
 		target, requests := serveText(t, "HTTP/1.1 "+step.response)
 		c := testClient(t, target, CAS)
@@ -96,7 +110,8 @@ func TestSwapKeepsIndex(t *testing.T) {
 
 // After a response with "Connection: close" the client connects again.
 func TestConnectionClose(t *testing.T) {
-	c := testClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }), Get)
+	c := testClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }),
+		Get)
 	for range 3 {
 		_, err := c.request()
 		require.NoError(t, err)

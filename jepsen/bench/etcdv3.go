@@ -102,7 +102,9 @@ func (s *grpcSession) removeAll(dir []byte) error {
 // swap sends the transaction with which Kubernetes updates an object.
 func (s *grpcSession) swap(key, value []byte, index uint64) (current uint64, swapped bool, err error) {
 	r, err := s.kv.Txn(context.Background(), &pb.TxnRequest{
-		Compare: []*pb.Compare{{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: int64(index)}}},
+		Compare: []*pb.Compare{
+			{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: int64(index)}},
+		},
 		Success: []*pb.RequestOp{{Request: &pb.RequestOp_RequestPut{RequestPut: &pb.PutRequest{Key: key, Value: value}}}},
 		Failure: []*pb.RequestOp{{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key}}}},
 	})
@@ -113,8 +115,8 @@ func (s *grpcSession) swap(key, value []byte, index uint64) (current uint64, swa
 	return current, false, err
 }
 
-// watch watches all keys that start with prefix. Without ownStream, it shares a stream with the session's other watches,
-// as in etcd's client library.
+// watch watches all keys that start with prefix. Without ownStream, it shares a stream with the session's other
+// watches, as in etcd's client library.
 func (s *grpcSession) watch(prefix []byte, after uint64, ownStream bool, registered, event func()) error {
 	open := s.sharedStream
 	if ownStream {
@@ -129,7 +131,7 @@ func (s *grpcSession) watch(prefix []byte, after uint64, ownStream bool, registe
 		create.StartRevision = int64(after) + 1
 	}
 	w.mu.Lock()
-	w.watches = append(w.watches, watchCallbacks{registered, event})
+	w.watches = append(w.watches, watchCallbacks{registered: registered, event: event})
 	// If this fails, receive reports the reason.
 	_ = w.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
 	w.mu.Unlock()
@@ -180,7 +182,8 @@ func (s *grpcSession) snapshot(w io.Writer) error {
 	stream, err := pb.NewMaintenanceClient(s.channel).Snapshot(ctx, &pb.SnapshotRequest{})
 	for err == nil {
 		var r *pb.SnapshotResponse
-		if r, err = stream.Recv(); errors.Is(err, io.EOF) {
+		r, err = stream.Recv()
+		if errors.Is(err, io.EOF) {
 			return nil
 		} else if err == nil {
 			_, err = w.Write(r.Blob)

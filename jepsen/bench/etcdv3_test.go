@@ -28,13 +28,20 @@ func TestEtcdV3(t *testing.T) {
 			}
 			require.NoError(t, g.fill(t.Context(), smallLoad(Get)))
 			for _, w := range []Workload{Put, Get, QuorumGet, List, CAS, Update, Watch, WatchStream} {
-				l, before := smallLoad(w), revision()
+				l := smallLoad(w)
+				before := revision()
 				l.Clients = 2 * grpcConnections
 				_, sum, err := measureOne(t, l, g)
 				require.NoError(t, err, w)
 				assert.Positive(t, sum.count, w)
 				watched := sum.count/int64(l.Watchers) + 1 // the first write creates the key
-				want := map[Workload]int64{Put: sum.count, CAS: sum.count, Update: sum.requests, Watch: watched, WatchStream: watched}
+				want := map[Workload]int64{
+					Put:         sum.count,
+					CAS:         sum.count,
+					Update:      sum.requests,
+					Watch:       watched,
+					WatchStream: watched,
+				}
 				assert.Equal(t, want[w], revision()-before-1, w)
 			}
 			assert.ErrorContains(t, checkRange(t.Context(), c.session, rangeBelow(probeKey), 1, 1), "returned 0 of 0 keys")

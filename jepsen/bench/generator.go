@@ -74,7 +74,9 @@ func (g *generator) removeKeys() error {
 	if !g.dirty {
 		return nil
 	}
-	if err := g.call(context.Background(), 0, recoveryTimeout, func(s session) error { return s.removeAll([]byte(g.dir)) }); err != nil {
+	if err := g.call(context.Background(), 0, recoveryTimeout, func(s session) error {
+		return s.removeAll([]byte(g.dir))
+	}); err != nil {
 		return fmt.Errorf("%s: remove /%s: %w", g.Name, g.dir, err)
 	}
 	return nil
@@ -262,7 +264,8 @@ func (p *pool) close() {
 	for _, c := range p.clients {
 		c.close()
 	}
-	p.clients, p.latencies = nil, nil
+	p.clients = nil
+	p.latencies = nil
 }
 
 func (p *pool) setDeadline(at time.Time) {
@@ -287,19 +290,24 @@ func (p *pool) run(ctx context.Context, length time.Duration) (s slice, err erro
 	} else {
 		s.tally = p.runClients(ctx, length)
 	}
-	p.lastUsed, s.elapsed = time.Now(), time.Since(start)
+	p.lastUsed = time.Now()
+	s.elapsed = time.Since(start)
 	after, err := p.usage()
 	if err != nil {
 		return slice{}, err
 	}
-	s.cpu, s.resident = after.CPU-before.CPU, after.Resident
+	s.cpu = after.CPU - before.CPU
+	s.resident = after.Resident
 	all := newHistogram()
 	for _, h := range p.latencies {
 		all.Merge(h)
 		h.Reset()
 	}
 	at := func(percentile float64) float64 { return float64(all.ValueAtPercentile(percentile)) / 1000 }
-	s.p50, s.p99, s.p999, s.slowest = at(50), at(99), at(99.9), at(100)
+	s.p50 = at(50)
+	s.p99 = at(99)
+	s.p999 = at(99.9)
+	s.slowest = at(100)
 	return s, ctx.Err()
 }
 
@@ -309,7 +317,8 @@ func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally)
 	var schedule chan time.Time
 	limit := length
 	if p.load.Rate > 0 {
-		schedule, limit = make(chan time.Time, len(p.clients)), length+p.load.Timeout
+		schedule = make(chan time.Time, len(p.clients))
+		limit = length + p.load.Timeout
 	}
 	p.setDeadline(time.Time{})
 	running, cancel := context.WithTimeout(ctx, limit)
@@ -326,7 +335,10 @@ func (p *pool) runClients(ctx context.Context, length time.Duration) (sum tally)
 	}
 	if schedule != nil {
 		if unsent := pace(running, schedule, p.load.Rate, length); unsent > 0 && ctx.Err() == nil {
-			sum = tally{failures: unsent, lastError: fmt.Errorf("the store cannot sustain %d requests per second", p.load.Rate)}
+			sum = tally{
+				failures:  unsent,
+				lastError: fmt.Errorf("the store cannot sustain %d requests per second", p.load.Rate),
+			}
 		}
 	}
 	group.Wait()
@@ -364,7 +376,8 @@ func (c *client) run(ctx context.Context, schedule <-chan time.Time, latency *hd
 // the slice. It returns the number of requests that were left when ctx was done.
 func pace(ctx context.Context, schedule chan<- time.Time, rate int, length time.Duration) (unsent int64) {
 	defer close(schedule)
-	start, total := time.Now(), int64(float64(rate)*length.Seconds())
+	start := time.Now()
+	total := int64(float64(rate) * length.Seconds())
 	for i := range total {
 		due := start.Add(time.Duration(float64(i) / float64(rate) * float64(time.Second)))
 		// The runtime's timers can fire a millisecond late, which would count as latency.

@@ -53,7 +53,12 @@ func serveBare(address, url string) error {
 	if err != nil {
 		return err
 	}
-	server := fasthttp.Server{Handler: handler, NoDefaultServerHeader: true, NoDefaultContentType: true, LazyRequestTime: true}
+	server := fasthttp.Server{
+		Handler:               handler,
+		NoDefaultServerHeader: true,
+		NoDefaultContentType:  true,
+		LazyRequestTime:       true,
+	}
 	return server.ListenAndServe(address)
 }
 
@@ -110,7 +115,8 @@ func (r *runner) startBareServer(ctx context.Context, url string) (t Target, err
 // startIdleWatches starts processes that watch count keys, numbered from first. It does not wait for them.
 func (r *runner) startIdleWatches(t Target, first, count int) error {
 	for i := 0; i < count; i += watchesPerHelper {
-		if _, err := r.startHelper("watch", t.Addresses[0], strconv.Itoa(first+i), strconv.Itoa(min(count-i, watchesPerHelper))); err != nil {
+		if _, err := r.startHelper("watch", t.Addresses[0], strconv.Itoa(first+i),
+			strconv.Itoa(min(count-i, watchesPerHelper))); err != nil {
 			return err
 		}
 	}

@@ -132,7 +132,8 @@ func Measure(ctx context.Context, loads []Load, minRatio float64, targets ...Tar
 		}
 		rows.record(results)
 		for _, row := range []*Row{rows.rate, rows.perCPU, rows.p50, rows.p99, rows.p999, rows.slowest, rows.memory} {
-			if row.Benchmark = l.name(); len(targets) > 1 {
+			row.Benchmark = l.name()
+			if len(targets) > 1 {
 				row.Against = targets[1].Name
 			}
 			if len(row.Samples[ours]) > 0 || row.MinRatio > 0 {
@@ -201,14 +202,16 @@ func measure(ctx context.Context, l Load, generators ...*generator) (results [][
 		side := i % len(pools)
 		var s slice
 		// An interrupted slice still counts if it has completed any request.
-		if s, err = pools[side].run(ctx, l.Slice); err == nil || s.requests > 0 {
+		s, err = pools[side].run(ctx, l.Slice)
+		if err == nil || s.requests > 0 {
 			results[side] = append(results[side], s)
 			totals[side].add(s.tally)
 		}
 	}
 	for side, t := range totals {
 		if t.failures > 0 {
-			err = errors.Join(err, fmt.Errorf("%s: %d requests failed, for example: %w", pools[side].Name, t.failures, t.lastError))
+			err = errors.Join(err,
+				fmt.Errorf("%s: %d requests failed, for example: %w", pools[side].Name, t.failures, t.lastError))
 		}
 	}
 	return results, err

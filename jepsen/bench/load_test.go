@@ -29,7 +29,9 @@ func TestCounts(t *testing.T) {
 	target, index := startMember(t)
 	for _, w := range Workloads {
 		t.Run(string(w), func(t *testing.T) {
-			l, g, before := smallLoad(w), newGenerator(target), index()
+			l := smallLoad(w)
+			g := newGenerator(target)
+			before := index()
 			slices, sum, err := measureOne(t, l, g)
 			require.NoError(t, err)
 			require.Len(t, slices, l.Slices)
@@ -57,14 +59,17 @@ func TestCounts(t *testing.T) {
 				assert.Zero(t, changes)
 			}
 			require.NoError(t, g.removeKeys())
-			assert.ErrorIs(t, target.call(t.Context(), 0, time.Minute, func(s session) error { return s.list([]byte(g.dir)) }), errNotFound)
+			assert.ErrorIs(t,
+				target.call(t.Context(), 0, time.Minute, func(s session) error { return s.list([]byte(g.dir)) }),
+				errNotFound)
 		})
 	}
 }
 
 func TestFillCreatesOnlyMissingKeys(t *testing.T) {
 	target, index := startMember(t)
-	g, l := newGenerator(target), smallLoad(Get)
+	g := newGenerator(target)
+	l := smallLoad(Get)
 	for _, step := range []struct{ keys, changes int }{{150, 150}, {150, 0}, {400, 250}, {100, 0}, {400, 0}} {
 		before := index()
 		l.Keys = step.keys
@@ -76,8 +81,10 @@ func TestFillCreatesOnlyMissingKeys(t *testing.T) {
 func TestMeasureComparesTwoStores(t *testing.T) {
 	first, index := startMember(t)
 	second, _ := startMember(t)
-	first.PIDs, second.Name = []int{os.Getpid()}, "b"
-	get, before := smallLoad(Get), index()
+	first.PIDs = []int{os.Getpid()}
+	second.Name = "b"
+	get := smallLoad(Get)
+	before := index()
 	get.Warmup = 10 * time.Millisecond
 	report, err := Measure(t.Context(), []Load{get, smallLoad(List)}, 1e6, first, second)
 	require.NoError(t, err)
@@ -132,7 +139,8 @@ func TestUnusableStore(t *testing.T) {
 // Failed requests are counted, and the client backs off after each.
 func TestFailuresAreCounted(t *testing.T) {
 	l := smallLoad(TTL)
-	l.Clients, l.Slices = 1, 1
+	l.Clients = 1
+	l.Slices = 1
 	slices, sum, err := measureOne(t, l, newGenerator(serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPut {
 			http.Error(w, "busy", http.StatusInternalServerError)
@@ -149,7 +157,8 @@ func TestFailuresAreCounted(t *testing.T) {
 func TestWatchersReconnect(t *testing.T) {
 	l := smallLoad(Watch)
 	l.Slices = 3
-	_, sum, err := measureOne(t, l, newGenerator(serve(t, newFlaky(3).ServeHTTP))) // 1 creates the key, 2 is the first round
+	// 1 creates the key, 2 is the first round.
+	_, sum, err := measureOne(t, l, newGenerator(serve(t, newFlaky(3).ServeHTTP)))
 	assert.ErrorContains(t, err, "the server closed the connection")
 	assert.EqualValues(t, 1, sum.failures)
 	assert.Greater(t, sum.requests, int64(1))
@@ -158,7 +167,9 @@ func TestWatchersReconnect(t *testing.T) {
 
 func TestWatchTimeout(t *testing.T) {
 	l := smallLoad(Watch)
-	l.Slices, l.Timeout = 1, 2*time.Second // it also limits the requests that must succeed
+	// It also limits the requests that must succeed.
+	l.Slices = 1
+	l.Timeout = 2 * time.Second
 	_, sum, err := measureOne(t, l, newGenerator(serve(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Has("wait") {
 			_ = http.NewResponseController(w).Flush()
@@ -172,8 +183,10 @@ func TestWatchTimeout(t *testing.T) {
 // At a fixed rate, each request is sent once, and latency includes the time that it was overdue.
 func TestRate(t *testing.T) {
 	target, index := startMember(t)
-	l, before := smallLoad(TTL), index()
-	l.Rate, l.Slice = 1000, 100*time.Millisecond
+	l := smallLoad(TTL)
+	before := index()
+	l.Rate = 1000
+	l.Slice = 100 * time.Millisecond
 	_, sum, err := measureOne(t, l, newGenerator(target))
 	require.NoError(t, err)
 	assert.EqualValues(t, 200, sum.requests)
@@ -181,13 +194,17 @@ func TestRate(t *testing.T) {
 
 	const delay = 20 * time.Millisecond
 	slow := newGenerator(serve(t, func(http.ResponseWriter, *http.Request) { time.Sleep(delay) }))
-	l.Clients, l.Slices, l.Rate = 1, 1, 200
+	l.Clients = 1
+	l.Slices = 1
+	l.Rate = 200
 	slices, sum, err := measureOne(t, l, slow)
 	require.NoError(t, err)
 	assert.EqualValues(t, 20, sum.requests)
 	assert.GreaterOrEqual(t, slices[0].slowest, 19*milliseconds(delay)-95, "the last request was due after 95 ms")
 
-	l.Timeout, l.Rate = 100*delay, 2000 // there is time for half of the requests
+	// There is time for half of the requests.
+	l.Timeout = 100 * delay
+	l.Rate = 2000
 	_, sum, err = measureOne(t, l, slow)
 	assert.ErrorContains(t, err, "cannot sustain 2000 requests per second")
 	assert.Less(t, sum.requests, int64(200))
@@ -198,7 +215,9 @@ func TestTLSAndCredentials(t *testing.T) {
 		assert.Equal(t, "Basic YTpiPQ==", r.Header.Get("Authorization"))
 	}))
 	defer server.Close()
-	target, err := ParseTarget("https://a:b=@"+server.Listener.Addr().String(), func() (*tls.Config, error) { return &tls.Config{InsecureSkipVerify: true}, nil })
+	target, err := ParseTarget("https://a:b=@"+server.Listener.Addr().String(), func() (*tls.Config, error) {
+		return &tls.Config{InsecureSkipVerify: true}, nil
+	})
 	require.NoError(t, err)
 	assert.NoError(t, target.probe(t.Context(), 0))
 }

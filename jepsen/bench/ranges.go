@@ -37,10 +37,14 @@ func largeRange(limits largeRangeLimits) func(context.Context, *runner) error {
 		if err != nil {
 			return err
 		}
-		l, dir := r.load(), randomDir()
+		l := r.load()
+		dir := randomDir()
 		l.Keys = r.Sizes.RangeKeys
-		countOnly, firstPage, all := rangeBelow([]byte(dir)), rangeBelow([]byte(dir)), rangeBelow([]byte(dir))
-		countOnly.CountOnly, firstPage.Limit = true, pageKeys
+		countOnly := rangeBelow([]byte(dir))
+		firstPage := rangeBelow([]byte(dir))
+		all := rangeBelow([]byte(dir))
+		countOnly.CountOnly = true
+		firstPage.Limit = pageKeys
 		err = alternate(stores, 1, func(s *store, _ int) error {
 			return (&generator{Target: s.target(s.Members...), dir: dir}).fill(ctx, l)
 		})
@@ -48,7 +52,8 @@ func largeRange(limits largeRangeLimits) func(context.Context, *runner) error {
 			return err
 		}
 		err = alternate(stores, r.Slices, func(s *store, _ int) error {
-			return errors.Join(s.timeRange(ctx, count, countOnly, l.Keys, 0), s.timeRange(ctx, page, firstPage, l.Keys, min(pageKeys, l.Keys)))
+			return errors.Join(s.timeRange(ctx, count, countOnly, l.Keys, 0),
+				s.timeRange(ctx, page, firstPage, l.Keys, min(pageKeys, l.Keys)))
 		})
 		if err != nil {
 			return err
@@ -66,7 +71,9 @@ func largeRange(limits largeRangeLimits) func(context.Context, *runner) error {
 			start := time.Now()
 			for range concurrentLists {
 				group.Go(func() error {
-					return s.target(m).call(ctx, 0, recoveryTimeout, func(c session) error { return checkRange(ctx, c, all, l.Keys, l.Keys) })
+					return s.target(m).call(ctx, 0, recoveryTimeout, func(c session) error {
+						return checkRange(ctx, c, all, l.Keys, l.Keys)
+					})
 				})
 			}
 			if err := group.Wait(); err != nil {

@@ -85,7 +85,8 @@ func failover(limit Threshold) func(context.Context, *runner) error {
 
 // timeStart starts a single member and adds the time until its first successful write to row.
 func (s *store) timeStart(ctx context.Context, row *Row) error {
-	m, start := s.Members[0], time.Now()
+	m := s.Members[0]
+	start := time.Now()
 	if err := m.Start(); err != nil {
 		return err
 	}
@@ -146,7 +147,9 @@ func rejoin(delay, stall Threshold) func(context.Context, *runner) error {
 				s, err := r.start(ctx, n%2, 3)
 				for i := 0; i < len(rows) && err == nil; i++ {
 					at := (i + n/2) % len(rows)
-					err = s.rejoin(ctx, rows[at], &measuring, func(*process.Member) error { return sleep(ctx, r.Sizes.Downtimes[at]) })
+					err = s.rejoin(ctx, rows[at], &measuring, func(*process.Member) error {
+						return sleep(ctx, r.Sizes.Downtimes[at])
+					})
 				}
 				return err
 			})
@@ -158,7 +161,8 @@ func rejoin(delay, stall Threshold) func(context.Context, *runner) error {
 // catchUp restarts followers that have missed many writes.
 func catchUp(delay, stall Threshold) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
-		l, dir := r.load(), randomDir()
+		l := r.load()
+		dir := randomDir()
 		l.Keys = r.Sizes.MissedKeys
 		rows := newRejoinRows(r, fmt.Sprintf("%d keys behind", l.Keys), delay, stall)
 		stores, err := r.startAll(ctx, 3)
@@ -176,7 +180,9 @@ func catchUp(delay, stall Threshold) func(context.Context, *runner) error {
 // rejoin kills a follower, calls meanwhile, and restarts the follower at the worst moment: just after the leader has
 // failed to reach it. The other follower is killed first, so that every commit depends on the restarted member.
 // measuring is held during the measurement.
-func (s *store) rejoin(ctx context.Context, rows rejoinRows, measuring *sync.Mutex, meanwhile func(leader *process.Member) error) error {
+func (s *store) rejoin(
+	ctx context.Context, rows rejoinRows, measuring *sync.Mutex, meanwhile func(leader *process.Member) error,
+) error {
 	leader, followers, err := s.roles(ctx)
 	if err != nil {
 		return err
@@ -222,7 +228,10 @@ func (s *store) timeRejoin(ctx context.Context, rows rejoinRows, m, leader *proc
 	read := func(ctx context.Context, n int) error {
 		return follower.call(ctx, n, attemptTimeout, func(s session) error { return s.get(probeKey, false) })
 	}
-	for row, attempt := range map[*Row]func(context.Context, int) error{rows.read: read, rows.commit: s.target(leader, m).probe} {
+	for row, attempt := range map[*Row]func(context.Context, int) error{
+		rows.read:   read,
+		rows.commit: s.target(leader, m).probe,
+	} {
 		group.Go(func() error {
 			at, err := firstSuccess(ctx, failoverInterval, attempt)
 			if err == nil {
@@ -239,7 +248,8 @@ func (s *store) timeRejoin(ctx context.Context, rows rejoinRows, m, leader *proc
 func stallTime(ctx context.Context, m *process.Member) (stalled time.Duration) {
 	var before float64
 	for last := time.Now(); sleep(ctx, pollInterval) == nil; last = time.Now() {
-		progress, err := metric(ctx, m, "holdfast_raft_last_log_index", "holdfast_raft_applied_index", `holdfast_raft_rpc_bytes_total{class="install"`)
+		progress, err := metric(ctx, m, "holdfast_raft_last_log_index", "holdfast_raft_applied_index",
+			`holdfast_raft_rpc_bytes_total{class="install"`)
 		if err == nil && progress == before && progress > 0 {
 			stalled += time.Since(last)
 		}

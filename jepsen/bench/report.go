@@ -108,7 +108,9 @@ var ErrThreshold = errors.New("threshold missed")
 
 // Err returns an error if the row misses its threshold, or lacks the samples to check it.
 func (r *Row) Err() error {
-	own, base, ratio := SpreadOf(r.Samples[ours]), SpreadOf(r.Samples[theirs]), r.Ratio()
+	own := SpreadOf(r.Samples[ours])
+	base := SpreadOf(r.Samples[theirs])
+	ratio := r.Ratio()
 	var got string
 	switch {
 	case r.Threshold == Threshold{}:
@@ -150,7 +152,9 @@ func (r *Report) WriteText(w io.Writer) error {
 	if len(r.Rows) == 0 {
 		return nil
 	}
-	t := Table{Heads: []string{"benchmark", "quantity", "unit", "median (range)", "against", "baseline", "ratio", "threshold", ""}}
+	t := Table{
+		Heads: []string{"benchmark", "quantity", "unit", "median (range)", "against", "baseline", "ratio", "threshold", ""},
+	}
 	for _, row := range r.Rows {
 		verdict := ""
 		if row.Err() != nil {
@@ -162,7 +166,8 @@ func (r *Report) WriteText(w io.Writer) error {
 		if s := SpreadOf(row.Samples[theirs]); s != nil {
 			baseline = formatNumber(s.Median)
 		}
-		t.Add(row.Benchmark, row.Name, row.Unit, SpreadOf(row.Samples[ours]), row.Against, baseline, row.Ratio(), row.Threshold, verdict)
+		t.Add(row.Benchmark, row.Name, row.Unit, SpreadOf(row.Samples[ours]), row.Against, baseline, row.Ratio(),
+			row.Threshold, verdict)
 	}
 	return t.WriteText(w)
 }

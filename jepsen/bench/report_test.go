@@ -21,20 +21,55 @@ func TestRowThresholds(t *testing.T) {
 		threshold    Threshold
 		want         string // empty if the row passes
 	}{
-		"no threshold":           {nil, nil, Threshold{}, ""},
-		"at the minimum":         {values{1, 4, 18}, values{2, 2, 2}, Threshold{MinRatio: 2}, ""},
-		"below the minimum":      {values{1, 3.98, 18}, values{2, 2, 2}, Threshold{MinRatio: 2}, "the ratio is 1.990; want ratio >= 2"},
-		"ratios of pairs":        {values{1, 10, 100}, values{1, 10, 1}, Threshold{MaxRatio: 1}, ""},
-		"above the maximum":      {values{3}, values{2}, Threshold{MaxRatio: 1}, "the ratio is 1.500; want ratio <= 1"},
-		"sample without partner": {values{2, 900}, values{2}, Threshold{MaxRatio: 1}, ""},
-		"small excess":           {values{1.5}, values{1}, Threshold{MaxExcess: 0.5}, ""},
-		"large excess":           {values{1.6}, values{1}, Threshold{MaxExcess: 0.5}, "the excess is 0.600 s"},
-		"within the limit":       {values{0, 0.5}, nil, Threshold{Max: 0.5}, ""},
-		"one sample over":        {values{0, 0, 0.6}, nil, Threshold{Max: 0.5}, "the maximum is 0.600 s"},
-		"no samples":             {nil, nil, Threshold{Max: 1}, "not measured"},
-		"no baseline":            {values{1}, nil, Threshold{MaxExcess: 1}, "not measured"},
-		"zero baseline":          {values{1}, values{0}, Threshold{MinRatio: 1}, "not measured"},
-		"zero cost":              {values{0}, values{1}, Threshold{MaxRatio: 1}, "not measured"},
+		"no threshold": {ours: nil, threshold: Threshold{}, want: ""},
+		"at the minimum": {
+			ours:      values{1, 4, 18},
+			theirs:    values{2, 2, 2},
+			threshold: Threshold{MinRatio: 2},
+			want:      "",
+		},
+		"below the minimum": {
+			ours:      values{1, 3.98, 18},
+			theirs:    values{2, 2, 2},
+			threshold: Threshold{MinRatio: 2},
+			want:      "the ratio is 1.990; want ratio >= 2",
+		},
+		"ratios of pairs": {
+			ours:      values{1, 10, 100},
+			theirs:    values{1, 10, 1},
+			threshold: Threshold{MaxRatio: 1},
+			want:      "",
+		},
+		"above the maximum": {
+			ours:      values{3},
+			theirs:    values{2},
+			threshold: Threshold{MaxRatio: 1},
+			want:      "the ratio is 1.500; want ratio <= 1",
+		},
+		"sample without partner": {ours: values{2, 900}, theirs: values{2}, threshold: Threshold{MaxRatio: 1}, want: ""},
+		"small excess":           {ours: values{1.5}, theirs: values{1}, threshold: Threshold{MaxExcess: 0.5}, want: ""},
+		"large excess": {
+			ours:      values{1.6},
+			theirs:    values{1},
+			threshold: Threshold{MaxExcess: 0.5},
+			want:      "the excess is 0.600 s",
+		},
+		"within the limit": {ours: values{0, 0.5}, threshold: Threshold{Max: 0.5}, want: ""},
+		"one sample over":  {ours: values{0, 0, 0.6}, threshold: Threshold{Max: 0.5}, want: "the maximum is 0.600 s"},
+		"no samples":       {ours: nil, threshold: Threshold{Max: 1}, want: "not measured"},
+		"no baseline":      {ours: values{1}, threshold: Threshold{MaxExcess: 1}, want: "not measured"},
+		"zero baseline": {
+			ours:      values{1},
+			theirs:    values{0},
+			threshold: Threshold{MinRatio: 1},
+			want:      "not measured",
+		},
+		"zero cost": {
+			ours:      values{0},
+			theirs:    values{1},
+			threshold: Threshold{MaxRatio: 1},
+			want:      "not measured",
+		},
 	} {
 		report := Report{Rows: []*Row{{Unit: "s", Samples: [2]values{c.ours, c.theirs}, Threshold: c.threshold}}}
 		var text strings.Builder

@@ -62,7 +62,8 @@ func (c Config) againstEtcd() bool { return !isHoldfast(c.Against) && !c.Against
 
 func (c Config) selected() []benchmark {
 	return slices.DeleteFunc(slices.Clone(benchmarks), func(b benchmark) bool {
-		supported := b.against == nil || isHoldfast(c.Against) || c.Against.Path != "" && slices.Contains(b.against, protocolOf(c.Against))
+		supported := b.against == nil || isHoldfast(c.Against) ||
+			c.Against.Path != "" && slices.Contains(b.against, protocolOf(c.Against))
 		return !supported || !c.Only.MatchString(b.name)
 	})
 }
@@ -126,7 +127,8 @@ type runner struct {
 // its threshold.
 func (r *runner) addRows(rows ...*Row) {
 	for _, row := range rows {
-		if row.Benchmark = r.name; len(r.programs) > 1 {
+		row.Benchmark = r.name
+		if len(r.programs) > 1 {
 			row.Against = r.Against.Title
 		}
 	}
@@ -146,7 +148,10 @@ func (r *runner) row(name, unit string, t Threshold) *Row {
 // load returns the default load with the configured slices.
 func (r *runner) load() Load {
 	l := DefaultLoad()
-	l.Slices, l.Slice, l.Warmup, l.Timeout = r.Slices, r.Slice, min(r.Slice, l.Warmup), time.Minute
+	l.Slices = r.Slices
+	l.Slice = r.Slice
+	l.Warmup = min(r.Slice, l.Warmup)
+	l.Timeout = time.Minute
 	return l
 }
 
@@ -247,7 +252,9 @@ func (s *store) roles(ctx context.Context) (leader *process.Member, followers []
 	if leader, err = s.Leader(ctx); err != nil {
 		return nil, nil, err
 	}
-	followers = slices.DeleteFunc(slices.Clone(s.Members), func(m *process.Member) bool { return m == leader || !m.Running() })
+	followers = slices.DeleteFunc(slices.Clone(s.Members), func(m *process.Member) bool {
+		return m == leader || !m.Running()
+	})
 	if len(s.Members) > 1 && len(followers) == 0 {
 		return nil, nil, errors.New("no follower is running")
 	}
@@ -267,7 +274,8 @@ func (r *runner) clientTarget(ctx context.Context, s *store, follower bool) (t T
 		if err := errors.Join(command("cert", "init"), command("cert", "issue", "server", "127.0.0.1")); err != nil {
 			return t, err
 		}
-		httpsURLs, err = s.ServeTLS(ctx, "--cert-file", filepath.Join(s.dir, "server.crt"), "--key-file", filepath.Join(s.dir, "server.key"))
+		httpsURLs, err = s.ServeTLS(ctx, "--cert-file", filepath.Join(s.dir, "server.crt"), "--key-file",
+			filepath.Join(s.dir, "server.key"))
 		if err != nil {
 			return t, err
 		}
@@ -279,7 +287,8 @@ func (r *runner) clientTarget(ctx context.Context, s *store, follower bool) (t T
 	if follower {
 		m = followers[0]
 	}
-	if t = s.target(m); r.TLS {
+	t = s.target(m)
+	if r.TLS {
 		ca, err := os.ReadFile(filepath.Join(s.dir, "ca.crt"))
 		if err != nil {
 			return t, err

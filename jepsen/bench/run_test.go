@@ -31,7 +31,8 @@ func smallConfig(t *testing.T, program, against process.Program, only string) Co
 // Every kind of benchmark fills its rows and removes its data. Thresholds are not checked, because
 // the sizes are tiny and the machine may be busy.
 func TestBenchmarks(t *testing.T) {
-	holdfast, etcd := holdfast(t), process.TestEtcd(t)
+	holdfast := holdfast(t)
+	etcd := process.TestEtcd(t)
 	etcdV3, patient := etcd, holdfast
 	etcdV3.V3 = true
 	patient.Env = []string{"HOLDFAST_HEARTBEAT_INTERVAL=500", "HOLDFAST_ELECTION_TIMEOUT=5000"}
@@ -40,29 +41,30 @@ func TestBenchmarks(t *testing.T) {
 		secure           bool
 		rows             int
 	}{
-		"load/cas":                {holdfast, etcd, false, 3},
-		"load/get":                {holdfast, holdfast, true, 3},
-		"load/bare":               {holdfast, etcd, false, 2},
-		"recovery/failover":       {holdfast, holdfast, false, 1},
-		"recovery/start":          {holdfast, holdfast, false, 1},
-		"recovery/rejoin":         {holdfast, holdfast, false, 3},
-		"recovery/catch-up":       {holdfast, holdfast, false, 3},
-		"cluster/replication-lag": {holdfast, holdfast, false, 3},
-		"cluster/idle":            {holdfast, holdfast, false, 2},
-		"cluster/stable-leader":   {patient, etcd, false, 2},
-		"large-store":             {holdfast, etcdV3, false, 6},
-		"v3/update/1-member":      {holdfast, holdfast, true, 3},
-		"v3/large-range":          {holdfast, etcdV3, false, 5},
-		"scaling/keys":            {holdfast, etcd, false, 16},
-		"scaling/clients":         {holdfast, etcd, false, 8},
-		"scaling/values":          {holdfast, etcd, false, 8},
-		"scaling/idle-watches":    {holdfast, etcd, false, 10},
-		"scaling/watchers":        {holdfast, etcd, false, 8},
+		"load/cas":                {program: holdfast, against: etcd, rows: 3},
+		"load/get":                {program: holdfast, against: holdfast, secure: true, rows: 3},
+		"load/bare":               {program: holdfast, against: etcd, rows: 2},
+		"recovery/failover":       {program: holdfast, against: holdfast, rows: 1},
+		"recovery/start":          {program: holdfast, against: holdfast, rows: 1},
+		"recovery/rejoin":         {program: holdfast, against: holdfast, rows: 3},
+		"recovery/catch-up":       {program: holdfast, against: holdfast, rows: 3},
+		"cluster/replication-lag": {program: holdfast, against: holdfast, rows: 3},
+		"cluster/idle":            {program: holdfast, against: holdfast, rows: 2},
+		"cluster/stable-leader":   {program: patient, against: etcd, rows: 2},
+		"large-store":             {program: holdfast, against: etcdV3, rows: 6},
+		"v3/update/1-member":      {program: holdfast, against: holdfast, secure: true, rows: 3},
+		"v3/large-range":          {program: holdfast, against: etcdV3, rows: 5},
+		"scaling/keys":            {program: holdfast, against: etcd, rows: 16},
+		"scaling/clients":         {program: holdfast, against: etcd, rows: 8},
+		"scaling/values":          {program: holdfast, against: etcd, rows: 8},
+		"scaling/idle-watches":    {program: holdfast, against: etcd, rows: 10},
+		"scaling/watchers":        {program: holdfast, against: etcd, rows: 8},
 	} {
 		t.Run(only, func(t *testing.T) {
 			t.Parallel()
 			config := smallConfig(t, c.program, c.against, only)
-			config.TLS, config.Auth = c.secure, c.secure
+			config.TLS = c.secure
+			config.Auth = c.secure
 			report, err := Run(t.Context(), config)
 			require.NoError(t, err)
 			require.NoError(t, report.WriteText(t.Output()))
@@ -88,7 +90,9 @@ func TestDaemonExits(t *testing.T) {
 	p, err := process.FromPath(script)
 	require.NoError(t, err)
 	report, err := Run(t.Context(), smallConfig(t, p, p, "failover|start|load/cas"))
-	for _, want := range []string{"recovery/failover: ", "recovery/start: ", "load/cas/1-member/16-clients: ", "disk failure"} {
+	for _, want := range []string{
+		"recovery/failover: ", "recovery/start: ", "load/cas/1-member/16-clients: ", "disk failure",
+	} {
 		assert.ErrorContains(t, err, want)
 	}
 	assert.ErrorContains(t, report.Err(), "throughput: threshold missed: not measured")
@@ -111,12 +115,18 @@ func TestMinRatio(t *testing.T) {
 }
 
 func TestValidate(t *testing.T) {
-	v3, consul := process.Program{Path: "etcd37", V3: true}, process.Program{Path: "consul", Consul: true}
+	v3 := process.Program{Path: "etcd37", V3: true}
+	consul := process.Program{Path: "consul", Consul: true}
 	only := regexp.MustCompile
 	assert.NoError(t, Config{Against: consul, Only: only("load/put")}.Validate())
 	assert.NoError(t, Config{Only: only("scaling")}.Validate())
 	assert.ErrorContains(t, Config{Against: consul, Only: only("load/put"), TLS: true}.Validate(), "TLS is not supported")
-	for _, c := range []Config{{Against: v3, Only: only("rejoin")}, {Against: consul, Only: only("cas")}, {Only: only("put")}, {Against: v3, Only: only("delete")}} {
+	for _, c := range []Config{
+		{Against: v3, Only: only("rejoin")},
+		{Against: consul, Only: only("cas")},
+		{Only: only("put")},
+		{Against: v3, Only: only("delete")},
+	} {
 		assert.ErrorContains(t, c.Validate(), "no benchmark matches")
 	}
 }

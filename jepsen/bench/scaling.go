@@ -36,17 +36,20 @@ func (s *series) add(x int, costs ...float64) {
 	row := &Row{Name: s.name + ", " + s.label(x), Unit: s.unit}
 	divisor := 1.0
 	if s.perUnit {
-		row.Unit, divisor = s.unit+"/"+s.parameter, float64(x)
+		row.Unit = s.unit + "/" + s.parameter
+		divisor = float64(x)
 	}
 	for _, cost := range costs {
 		row.add(ours, cost/divisor)
 	}
 	switch {
 	case s.baseline != nil:
-		row.Against, row.MaxRatio = s.label(s.baselineAt), s.max
+		row.Against = s.label(s.baselineAt)
+		row.MaxRatio = s.max
 		row.add(theirs, s.baseline.Samples[ours]...)
 	case x >= s.from:
-		s.baseline, s.baselineAt = row, x
+		s.baseline = row
+		s.baselineAt = x
 	}
 	s.runner.addRows(row)
 }
@@ -60,7 +63,8 @@ func (s *series) measure(ctx context.Context, x int, l Load, g *generator) (resi
 	}
 	var costs, rates []float64
 	for _, result := range results[ours] {
-		costs, rates = append(costs, microseconds(result.cpu)/float64(result.count)), append(rates, result.rate())
+		costs = append(costs, microseconds(result.cpu)/float64(result.count))
+		rates = append(rates, result.rate())
 		resident = max(resident, float64(result.resident))
 	}
 	s.add(x, costs...)
@@ -79,7 +83,15 @@ func (r *runner) memorySeries(parameter string, g growth) *series {
 }
 
 // scaleLoad measures workloads on one member, calling vary to adjust the load for each point.
-func (r *runner) scaleLoad(ctx context.Context, workloads []Workload, parameter string, points []int, limit growth, vary func(*Load, int), flags ...string) error {
+func (r *runner) scaleLoad(
+	ctx context.Context,
+	workloads []Workload,
+	parameter string,
+	points []int,
+	limit growth,
+	vary func(*Load, int),
+	flags ...string,
+) error {
 	s, err := r.start(ctx, ours, 1, flags...)
 	if err != nil {
 		return err
@@ -87,7 +99,8 @@ func (r *runner) scaleLoad(ctx context.Context, workloads []Workload, parameter 
 	for _, w := range workloads {
 		costs := r.cpuSeries(string(w), parameter, limit)
 		for _, x := range points {
-			l, g := r.load(), newGenerator(s.target(s.Members...))
+			l := r.load()
+			g := newGenerator(s.target(s.Members...))
 			l.Workload = w
 			vary(&l, x)
 			if _, err := costs.measure(ctx, x, l, g); err != nil {
@@ -103,7 +116,8 @@ func (r *runner) scaleLoad(ctx context.Context, workloads []Workload, parameter 
 
 func scaleClients(limit growth) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
-		return r.scaleLoad(ctx, []Workload{Put, Get}, "client", r.Sizes.Clients, limit, func(l *Load, x int) { l.Clients = x })
+		return r.scaleLoad(ctx, []Workload{Put, Get}, "client", r.Sizes.Clients, limit,
+			func(l *Load, x int) { l.Clients = x })
 	}
 }
 
@@ -111,13 +125,18 @@ func scaleValues(limit growth) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
 		// With the default history, the store would still be growing while the largest values are measured.
 		return r.scaleLoad(ctx, []Workload{Put, Get}, "byte", r.Sizes.ValueBytes, limit,
-			func(l *Load, x int) { l.Clients, l.Keys, l.ValueBytes = 8, 16, x }, "--history-events", "100")
+			func(l *Load, x int) {
+				l.Clients = 8
+				l.Keys = 16
+				l.ValueBytes = x
+			}, "--history-events", "100")
 	}
 }
 
 func scaleWatchers(limit growth) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
-		return r.scaleLoad(ctx, []Workload{Watch, WatchStream}, "watcher", r.Sizes.Watchers, limit, func(l *Load, x int) { l.Watchers = x })
+		return r.scaleLoad(ctx, []Workload{Watch, WatchStream}, "watcher", r.Sizes.Watchers, limit,
+			func(l *Load, x int) { l.Watchers = x })
 	}
 }
 
@@ -125,13 +144,19 @@ func scaleWatchers(limit growth) func(context.Context, *runner) error {
 // snapshots, starts and memory by perKey.
 func scaleKeys(perRequest, perKey growth) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
-		create, put, get := r.cpuSeries("create", "key", perRequest), r.cpuSeries("put", "key", perRequest), r.cpuSeries("get", "key", perRequest)
-		snapshot, start, memory := r.cpuSeries("snapshot", "key", perKey), r.cpuSeries("start", "key", perKey), r.memorySeries("key", perKey)
+		create := r.cpuSeries("create", "key", perRequest)
+		put := r.cpuSeries("put", "key", perRequest)
+		get := r.cpuSeries("get", "key", perRequest)
+		snapshot := r.cpuSeries("snapshot", "key", perKey)
+		start := r.cpuSeries("start", "key", perKey)
+		memory := r.memorySeries("key", perKey)
 		s, err := r.start(ctx, ours, 1)
 		if err != nil {
 			return err
 		}
-		m, g, l := s.Members[0], newGenerator(Target{}), r.load()
+		m := s.Members[0]
+		g := newGenerator(Target{})
+		l := r.load()
 		l.ValueBytes = 32
 		for _, l.Keys = range r.Sizes.Keys {
 			g.Target = s.target(m) // each restart changes the process ID
@@ -229,7 +254,8 @@ func (s *store) snapshotCPU(ctx context.Context) (time.Duration, error) {
 // scaleIdleWatches measures puts while other keys are watched, on one member and on a cluster.
 func scaleIdleWatches(perPut, perWatch growth) func(context.Context, *runner) error {
 	return func(ctx context.Context, r *runner) error {
-		err := r.measureIdleWatches(ctx, 1, r.Sizes.MemberWatches, r.cpuSeries("put on 1 member", "idle watcher", perPut), nil)
+		err := r.measureIdleWatches(ctx, 1, r.Sizes.MemberWatches,
+			r.cpuSeries("put on 1 member", "idle watcher", perPut), nil)
 		if err := errors.Join(err, r.stop()); err != nil {
 			return err
 		}
@@ -239,7 +265,9 @@ func scaleIdleWatches(perPut, perWatch growth) func(context.Context, *runner) er
 	}
 }
 
-func (r *runner) measureIdleWatches(ctx context.Context, members int, points []int, puts, memory *series, flags ...string) error {
+func (r *runner) measureIdleWatches(
+	ctx context.Context, members int, points []int, puts, memory *series, flags ...string,
+) error {
 	s, err := r.start(ctx, ours, members, flags...)
 	if err != nil {
 		return err
@@ -248,7 +276,8 @@ func (r *runner) measureIdleWatches(ctx context.Context, members int, points []i
 	if err != nil {
 		return err
 	}
-	g, open := newGenerator(s.target(leader)), 0
+	g := newGenerator(s.target(leader))
+	open := 0
 	for _, n := range points {
 		more := n - open
 		for i, m := range s.Members {

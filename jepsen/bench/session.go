@@ -77,7 +77,8 @@ func (t Target) session(n int, timeout time.Duration) session {
 // sessions returns a session for each of count callers that send one request at a time. Callers of the v3 API share
 // sessions, so none may be closed while another is in use.
 func (t Target) sessions(count int, timeout time.Duration) []session {
-	list, shared := make([]session, count), grpcConnections*len(t.Addresses)
+	list := make([]session, count)
+	shared := grpcConnections * len(t.Addresses)
 	for i := range list {
 		if t.Protocol == EtcdV3 && i >= shared {
 			list[i] = list[i-shared]
@@ -109,7 +110,9 @@ const (
 // firstSuccess starts attempts, numbered from 0, at a fixed interval and returns the time of the
 // first success. It does not wait for earlier attempts, because that would measure their timeout: a
 // write that was forwarded to a dead leader can hang for seconds while the next one succeeds.
-func firstSuccess(ctx context.Context, interval time.Duration, attempt func(ctx context.Context, n int) error) (time.Time, error) {
+func firstSuccess(
+	ctx context.Context, interval time.Duration, attempt func(ctx context.Context, n int) error,
+) (time.Time, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	var group sync.WaitGroup
 	defer group.Wait()
@@ -125,10 +128,11 @@ func firstSuccess(ctx context.Context, interval time.Duration, attempt func(ctx 
 	started, running := 0, 0
 	start := func() {
 		n := started
-		started, running = started+1, running+1
+		started = started + 1
+		running = running + 1
 		group.Go(func() {
 			err := attempt(ctx, n)
-			results <- result{time.Now(), err}
+			results <- result{at: time.Now(), err: err}
 		})
 	}
 	for start(); ; {
@@ -137,7 +141,8 @@ func firstSuccess(ctx context.Context, interval time.Duration, attempt func(ctx 
 			if r.err == nil {
 				return r.at, nil
 			}
-			running, last = running-1, r.err
+			running = running - 1
+			last = r.err
 		case <-ticker.C:
 			if running < maxAttempts {
 				start()
@@ -175,7 +180,8 @@ const pollInterval = 20 * time.Millisecond
 // loadTLS is called if the scheme is https.
 func ParseTarget(text string, loadTLS func() (*tls.Config, error)) (t Target, err error) {
 	if name, urls, ok := strings.Cut(text, "="); ok && !strings.Contains(name, "://") {
-		t.Name, text = name, urls
+		t.Name = name
+		text = urls
 	}
 	scheme := ""
 	for i, address := range strings.Split(text, ",") {
@@ -183,16 +189,19 @@ func ParseTarget(text string, loadTLS func() (*tls.Config, error)) (t Target, er
 			address = "http://" + address
 		}
 		u, err := url.Parse(address)
-		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Port() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
+		if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Port() == "" ||
+			strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
 			return t, fmt.Errorf("address %d is not valid; use the form http://HOST:PORT", i+1)
 		}
-		if scheme = cmp.Or(scheme, u.Scheme); scheme != u.Scheme {
+		scheme = cmp.Or(scheme, u.Scheme)
+		if scheme != u.Scheme {
 			return t, errors.New("the addresses have different schemes; use the same scheme for all of them")
 		}
 		if password, _ := u.User.Password(); i == 0 && u.User != nil {
 			t.Authorization = basicAuth(u.User.Username() + ":" + password)
 		}
-		t.Name, t.Addresses = cmp.Or(t.Name, u.Host), append(t.Addresses, u.Host)
+		t.Name = cmp.Or(t.Name, u.Host)
+		t.Addresses = append(t.Addresses, u.Host)
 	}
 	if scheme == "https" {
 		t.TLS, err = loadTLS()

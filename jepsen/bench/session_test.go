@@ -37,7 +37,8 @@ func TestFirstSuccess(t *testing.T) {
 func TestNoSuccess(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
-	rejected, gone := errors.New("rejected"), errors.New("the process exited")
+	rejected := errors.New("rejected")
+	gone := errors.New("the process exited")
 	_, err := firstSuccess(ctx, time.Millisecond, func(_ context.Context, n int) error {
 		if n == 3 {
 			cancel(gone)

@@ -58,7 +58,8 @@ func (t *Table) WriteText(w io.Writer) error {
 func (t *Table) WriteMarkdown(w io.Writer) error {
 	rule := make([]string, len(t.Heads))
 	for i, right := range t.numbers() {
-		if rule[i] = "---"; right {
+		rule[i] = "---"
+		if right {
 			rule[i] = "---:"
 		}
 	}

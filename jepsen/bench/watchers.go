@@ -22,8 +22,15 @@ type watchers struct {
 
 // startWatchers starts n watches, the i-th on key(i), and waits until the store has registered them. The caller must
 // stop the returned watchers even on error.
-func startWatchers(ctx context.Context, t Target, n int, key func(i int) []byte, after uint64, stream bool, timeout time.Duration) (*watchers, error) {
-	w := &watchers{base: time.Now(), received: make([]atomic.Int64, n), done: make(chan struct{}, 1), failed: make(chan error, 1)}
+func startWatchers(
+	ctx context.Context, t Target, n int, key func(i int) []byte, after uint64, stream bool, timeout time.Duration,
+) (*watchers, error) {
+	w := &watchers{
+		base:     time.Now(),
+		received: make([]atomic.Int64, n),
+		done:     make(chan struct{}, 1),
+		failed:   make(chan error, 1),
+	}
 	// Connecting in batches avoids overflowing the server's accept queue.
 	const batch = 64
 	w.sessions = t.sessions(n, timeout)
@@ -75,7 +82,9 @@ func (w *watchers) wait(ctx context.Context, timeout time.Duration) error {
 }
 
 // deliver calls write, waits for the event, and passes each watcher's latency to observe.
-func (w *watchers) deliver(ctx context.Context, timeout time.Duration, write func() error, observe func(time.Duration)) error {
+func (w *watchers) deliver(
+	ctx context.Context, timeout time.Duration, write func() error, observe func(time.Duration),
+) error {
 	w.pending.Store(int64(len(w.received)))
 	start := time.Since(w.base)
 	if err := write(); err != nil {
@@ -133,7 +142,8 @@ func (p *pool) watchRound(ctx context.Context, t *tally) error {
 		if err != nil {
 			return err
 		}
-		p.watchers, err = startWatchers(ctx, p.Target, l.Watchers, func(int) []byte { return key }, index, l.Workload == WatchStream, l.Timeout)
+		p.watchers, err = startWatchers(ctx, p.Target, l.Watchers, func(int) []byte { return key }, index,
+			l.Workload == WatchStream, l.Timeout)
 		if err != nil {
 			return err
 		}

@@ -36,7 +36,8 @@ func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
 		r.abort("exits", exits)
 		return nil
 	}
-	if r.report("recovery", len(r.nodes), recovered); recovered != nil {
+	r.report("recovery", len(r.nodes), recovered)
+	if recovered != nil {
 		return nil
 	}
 	if r.cfg.holdfast() {
@@ -69,10 +70,12 @@ func (r *runner) probe(ctx context.Context, n *node) error {
 			return nil
 		})
 	}
-	if expect(jepsen.Watch, written.ModifiedIndex+1, 1); r.cfg.holdfast() { // an etcd stream that starts in the past is unreliable
+	expect(jepsen.Watch, written.ModifiedIndex+1, 1)
+	if r.cfg.holdfast() { // an etcd stream that starts in the past is unreliable
 		expect(jepsen.Stream, written.ModifiedIndex, 2)
 	}
-	read, rewritten := r.do(ctx, n, jepsen.Operation{Op: jepsen.Read, Key: key}), r.do(ctx, n, r.write(key))
+	read := r.do(ctx, n, jepsen.Operation{Op: jepsen.Read, Key: key})
+	rewritten := r.do(ctx, n, r.write(key))
 	return errors.Join(failure(&read), failure(&rewritten), watches.Wait())
 }
 
@@ -86,10 +89,14 @@ func (r *runner) compareHashes(ctx context.Context) error {
 	all := make([]hashes, r.cfg.Nodes)
 	err := retry(ctx, func(ctx context.Context) error { // expiring keys may still advance the index
 		err := each(r.members(), func(n *node) error {
-			_, err := r.request(ctx, requestTimeout, http.MethodGet, "http://"+n.opsAddr+"/debug/kernel", nil, &all[slices.Index(r.nodes, n)])
+			_, err := r.request(ctx, requestTimeout, http.MethodGet, "http://"+n.opsAddr+"/debug/kernel", nil,
+				&all[slices.Index(r.nodes, n)])
 			return err
 		})
-		if err == nil && slices.ContainsFunc(all, func(h hashes) bool { return h.Index != all[0].Index || h.History == "" || h.State == "" }) {
+		if err == nil &&
+			slices.ContainsFunc(all, func(h hashes) bool {
+				return h.Index != all[0].Index || h.History == "" || h.State == ""
+			}) {
 			err = fmt.Errorf("the members report no hashes at a common index: %+v", all)
 		}
 		return err
@@ -113,10 +120,15 @@ func (r *runner) checkHistory() error {
 	}
 	run := &r.result.Run
 	run.History, run.Management, run.V3 = history.Split()
-	run.Ring, run.End, run.Whole, run.Rho, run.Addrs = historyEvents, r.now(), true, 0.01, map[string]string{}
+	run.Ring = historyEvents
+	run.End = r.now()
+	run.Whole = true
+	run.Rho = 0.01
+	run.Addrs = map[string]string{}
 	var agents []string
 	for _, n := range r.nodes {
-		if run.Addrs[n.endpoint()] = n.name; n.agent {
+		run.Addrs[n.endpoint()] = n.name
+		if n.agent {
 			agents = append(agents, n.endpoint())
 		}
 	}
@@ -149,7 +161,9 @@ func checkProgress(result *Result) (writes int, err error) {
 		}
 	}
 	checked := func(checker string) bool {
-		return slices.ContainsFunc(result.Checks, func(c jepsen.Result) bool { return c.Checker == checker && c.Operations > 0 })
+		return slices.ContainsFunc(result.Checks, func(c jepsen.Result) bool {
+			return c.Checker == checker && c.Operations > 0
+		})
 	}
 	switch {
 	case writes == 0:

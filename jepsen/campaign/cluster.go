@@ -118,7 +118,8 @@ func (c *cluster) form(ctx context.Context) error {
 	for i := range c.cfg.Nodes + c.cfg.Agents {
 		n := &node{name: fmt.Sprint("n", i+1)}
 		if i >= c.cfg.Nodes {
-			n.name, n.agent = fmt.Sprint("a", i+1-c.cfg.Nodes), true
+			n.name = fmt.Sprint("a", i+1-c.cfg.Nodes)
+			n.agent = true
 		}
 		n.dataDir = c.file(n.name + ".data")
 		if err := c.network.attach(ctx, n); err != nil {
@@ -175,7 +176,8 @@ func (c *cluster) issueCertificates(ctx context.Context) error {
 func (c *cluster) formationFlags(n *node, members []*node, state string) []string {
 	var addrs, pairs []string
 	for _, m := range members {
-		addrs, pairs = append(addrs, m.peerAddr), append(pairs, m.name+"="+m.peerURL())
+		addrs = append(addrs, m.peerAddr)
+		pairs = append(pairs, m.name+"="+m.peerURL())
 	}
 	join := []string{"--retry-join", strings.Join(addrs, ",")}
 	switch {
@@ -200,7 +202,8 @@ func (c *cluster) flags(n *node) []string {
 	}
 	if c.cfg.TLS {
 		for _, prefix := range []string{"--", "--peer-"} {
-			flags = append(flags, prefix+"cert-file", c.file(n.name+".crt"), prefix+"key-file", c.file(n.name+".key"), prefix+"trusted-ca-file", c.file("ca.crt"))
+			flags = append(flags, prefix+"cert-file", c.file(n.name+".crt"), prefix+"key-file", c.file(n.name+".key"),
+				prefix+"trusted-ca-file", c.file("ca.crt"))
 		}
 		flags = append(flags, "--encrypt", base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%032d", c.cfg.Seed)))
 	}
@@ -208,7 +211,8 @@ func (c *cluster) flags(n *node) []string {
 		return flags
 	}
 	if c.cfg.holdfast() {
-		flags = append(flags, "--history-events", strconv.Itoa(historyEvents), "--snapshot-count", "500", "--backup-dirs", c.file("backups"))
+		flags = append(flags, "--history-events", strconv.Itoa(historyEvents), "--snapshot-count", "500",
+			"--backup-dirs", c.file("backups"))
 	}
 	return append(flags, c.cfg.Flags...)
 }
@@ -221,7 +225,8 @@ func (c *cluster) launch(n *node, plan *faults.Plan) error {
 		if err != nil {
 			return err
 		}
-		path, env = c.cfg.FaultsPath, append(slices.Clone(env), faults.Environment+"="+string(text))
+		path = c.cfg.FaultsPath
+		env = append(slices.Clone(env), faults.Environment+"="+string(text))
 	}
 	args := n.namespace.Command(append([]string{path}, c.flags(n)...)...)
 	p := process.Other(c.cfg.Dir, n.name, args[0], args[1:]...)
@@ -270,8 +275,11 @@ func (c *cluster) dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // request sends a request as the root user on a new connection and returns the response body. body is nil, bytes, or a
-// value to encode as JSON. The response is also decoded into result unless that is nil. A status of 300 or above is an error.
-func (c *cluster) request(ctx context.Context, timeout time.Duration, method, url string, body, result any) (content []byte, err error) {
+// value to encode as JSON. The response is also decoded into result unless that is nil. A status of 300 or above is an
+// error.
+func (c *cluster) request(
+	ctx context.Context, timeout time.Duration, method, url string, body, result any,
+) (content []byte, err error) {
 	content, raw := body.([]byte)
 	if !raw && body != nil {
 		if content, err = json.Marshal(body); err != nil {
@@ -291,7 +299,10 @@ func (c *cluster) request(ctx context.Context, timeout time.Duration, method, ur
 		defer cancel()
 		return c.dial(ctx, addr)
 	}
-	resp, err := (&http.Client{Timeout: timeout, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}).Do(req)
+	resp, err := (&http.Client{
+		Timeout:   timeout,
+		Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true},
+	}).Do(req)
 	if err != nil {
 		return nil, err
 	}

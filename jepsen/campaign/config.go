@@ -18,7 +18,8 @@ import (
 type Config struct {
 	// Program is the daemon under test: Holdfast, or etcd 3.4 as a control.
 	Program process.Program
-	// FaultsPath is a Holdfast executable built with the tag "faults". A member runs it during a power cut or disk fault.
+	// FaultsPath is a Holdfast executable built with the tag "faults". A member runs it during a power cut or disk
+	// fault.
 	FaultsPath string
 	// Flags are appended to each member's command line.
 	Flags []string
@@ -33,8 +34,8 @@ type Config struct {
 	// Loopback disables network namespaces even if they are available.
 	Loopback bool
 
-	// Workloads lists names from jepsen.KeyWorkloads and jepsen.V3Workloads. Rate is the total number of steps per second
-	// across all clients.
+	// Workloads lists names from jepsen.KeyWorkloads and jepsen.V3Workloads. Rate is the total number of steps per
+	// second across all clients.
 	Workloads []string
 	Rate      int
 	// Nemeses lists names from [Nemeses]. Overlap is the maximum number of concurrent faults, and must be at least 1.
@@ -64,14 +65,24 @@ type Config struct {
 // Presets returns named configurations. The caller must set Program, FaultsPath, Dir and Progress.
 func Presets() map[string]Config {
 	preset := func(nodes int, duration, interval time.Duration, nemeses ...string) Config {
-		return Config{Nodes: nodes, Workloads: jepsen.KeyWorkloads(), Rate: 60, Nemeses: nemeses, Overlap: 1, Interval: interval, Time: duration}
+		return Config{
+			Nodes:     nodes,
+			Workloads: jepsen.KeyWorkloads(),
+			Rate:      60,
+			Nemeses:   nemeses,
+			Overlap:   1,
+			Interval:  interval,
+			Time:      duration,
+		}
 	}
 	mixed := preset(5, time.Minute, 2*time.Second, Nemeses()...)
 	mixed.Overlap = 2
 	powerCut := preset(1, 5*time.Minute, 200*time.Millisecond, "power-cut")
-	powerCut.Rate, powerCut.Flags = 300, []string{"--heartbeat-interval", "10", "--election-timeout", "50"}
+	powerCut.Rate = 300
+	powerCut.Flags = []string{"--heartbeat-interval", "10", "--election-timeout", "50"}
 	soak := preset(3, time.Hour, time.Minute, "kill", "stop", "pause")
-	soak.Rate, soak.Soak = 200, true
+	soak.Rate = 200
+	soak.Soak = true
 	return map[string]Config{
 		"mixed":    mixed,
 		"members":  preset(5, 2*time.Minute, time.Second, "membership", "rolling-restart"),
@@ -93,7 +104,8 @@ func (cfg *Config) SupportsV3() bool { return cfg.holdfast() && !cfg.Soak }
 func (cfg *Config) Validate() error {
 	switch {
 	case cfg.Nodes < 1 || cfg.Nodes > process.MaxMembers || cfg.Agents < 0 || cfg.Agents > process.MaxMembers:
-		return fmt.Errorf("%d members and %d client agents; use at least 1 member and at most %d of each", cfg.Nodes, cfg.Agents, process.MaxMembers)
+		return fmt.Errorf("%d members and %d client agents; use at least 1 member and at most %d of each",
+			cfg.Nodes, cfg.Agents, process.MaxMembers)
 	case len(cfg.Workloads) == 0 || cfg.Rate < 1 || cfg.Overlap < 1 || cfg.Interval <= 0 || cfg.Time <= 0:
 		return errors.New("a workload and a positive rate, overlap, interval and time are required")
 	case !cfg.SupportsV3() && slices.ContainsFunc(cfg.Workloads, jepsen.IsV3):
@@ -101,7 +113,8 @@ func (cfg *Config) Validate() error {
 	case cfg.Soak && cfg.Nodes < 3:
 		return errors.New("a soak test requires at least 3 members")
 	case !cfg.holdfast() && (cfg.TLS || cfg.Auth || cfg.Gossip || cfg.Soak || cfg.Agents > 0):
-		return fmt.Errorf("TLS, authentication, gossip, client agents and soak tests are not supported with %s; specify a holdfast executable", cfg.Program.Title)
+		return fmt.Errorf("TLS, authentication, gossip, client agents and soak tests are not supported with %s; specify a holdfast executable",
+			cfg.Program.Title)
 	}
 	for _, name := range cfg.Nemeses {
 		if !slices.Contains(Nemeses(), name) {

@@ -41,11 +41,16 @@ func (in *injection) createDataset(ctx context.Context) error {
 		for _, table := range datasetTables {
 			for key := range datasetKeys {
 				path := fmt.Sprintf("/%s/%d", table, key)
-				o, err := in.mustDo(ctx, in.nodes[0], jepsen.Operation{Op: jepsen.Write, Key: path, Arg: fmt.Sprint(version, path)})
+				o, err := in.mustDo(ctx, in.nodes[0], jepsen.Operation{
+					Op:  jepsen.Write,
+					Key: path,
+					Arg: fmt.Sprint(version, path),
+				})
 				if err != nil {
 					return err
 				}
-				in.dataset.version, in.dataset.index = version, o.ModifiedIndex
+				in.dataset.version = version
+				in.dataset.index = o.ModifiedIndex
 			}
 		}
 		err := retry(ctx, func(ctx context.Context) error {
@@ -83,11 +88,13 @@ func (in *injection) switchDataset(ctx context.Context, save, restore func(ctx c
 	defer d.mu.Unlock()
 	in.describe("save version %d of the dataset and restore version %d", d.version, 1-d.version)
 	var victim *node
-	if leader := in.leader(ctx); in.rng.IntN(2) == 0 && slices.Contains(in.restartable(in.members()), leader) && in.tryClaim(leader) {
+	if leader := in.leader(ctx); in.rng.IntN(2) == 0 && slices.Contains(in.restartable(in.members()), leader) &&
+		in.tryClaim(leader) {
 		victim = leader
 		in.describe("SIGKILL to the leader %s", victim.name)
 	}
-	killSave, delay := in.rng.IntN(4) == 0, time.Duration(in.rng.Int64N(int64(30*time.Millisecond)))
+	killSave := in.rng.IntN(4) == 0
+	delay := time.Duration(in.rng.Int64N(int64(30 * time.Millisecond)))
 	// step retries f until it succeeds. If kill is set, the victim is killed and restarted concurrently.
 	step := func(f func(context.Context, int) error, version int, kill bool, limit time.Duration) error {
 		var killer errgroup.Group
@@ -147,7 +154,8 @@ func (in *injection) verifyDataset(ctx context.Context) error {
 			return err
 		}
 		if version != in.dataset.version {
-			return fmt.Errorf("%s returned version %d of %s after version %d was restored", o.Member, version, o.Key, in.dataset.version)
+			return fmt.Errorf("%s returned version %d of %s after version %d was restored",
+				o.Member, version, o.Key, in.dataset.version)
 		}
 	}
 	return nil

@@ -1,4 +1,5 @@
-// Package campaign runs the workloads and checkers of package jepsen against real processes while nemeses inject faults.
+// Package campaign runs the workloads and checkers of package jepsen against real processes while nemeses inject
+// faults.
 //
 // [Run] starts a cluster, runs the workloads and the nemeses for the configured time, waits for the cluster to recover,
 // reads everything back, and checks the history with [jepsen.CheckExternal]. A run also fails if a node exits

@@ -134,7 +134,8 @@ func (in *injection) tryClaim(n *node) bool {
 	if in.owned[n] {
 		return false
 	}
-	in.owned[n], in.claimed = true, append(in.claimed, n)
+	in.owned[n] = true
+	in.claimed = append(in.claimed, n)
 	return true
 }
 
@@ -189,7 +190,8 @@ func (in *injection) run(ctx context.Context, n nemesis) {
 	if err := n.inject(ctx, in); err != nil && ctx.Err() == nil {
 		in.abort("nemesis", fmt.Errorf("%s: %w", n.name, err))
 	}
-	in.End, in.Nodes = in.now(), names(in.claimed)
+	in.End = in.now()
+	in.Nodes = names(in.claimed)
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	in.result.Faults = append(in.result.Faults, in.Fault)

@@ -21,7 +21,8 @@ func clockJump(ctx context.Context, in *injection) error {
 	if err != nil {
 		return err
 	}
-	seconds, duration := []int32{1, -1}[in.rng.IntN(2)]<<in.rng.IntN(19), in.duration()
+	seconds := []int32{1, -1}[in.rng.IntN(2)] << in.rng.IntN(19)
+	duration := in.duration()
 	in.describe("the wall clock of %v jumps by %v", names(victims), time.Duration(seconds)*time.Second)
 	return each(victims, func(n *node) error {
 		undo, err := in.clockHook.Shift(n.process.Load().PID(), seconds)

@@ -47,7 +47,8 @@ func (in *injection) changeMember(ctx context.Context, n *node, current []*node,
 	return retry(ctx, func(ctx context.Context) error {
 		via := current[in.rng.IntN(len(current))]
 		// The member list is served locally. A quorum read first ensures that it includes all earlier changes.
-		if _, err := in.request(ctx, 2*time.Second, http.MethodGet, via.endpoint()+"/v2/keys/?quorum=true", nil, nil); err != nil {
+		if _, err := in.request(ctx, 2*time.Second, http.MethodGet, via.endpoint()+"/v2/keys/?quorum=true", nil,
+			nil); err != nil {
 			return err
 		}
 		var list struct {
@@ -56,7 +57,8 @@ func (in *injection) changeMember(ctx context.Context, n *node, current []*node,
 				PeerURLs []string
 			}
 		}
-		url, id := via.endpoint()+"/v2/members", ""
+		url := via.endpoint() + "/v2/members"
+		id := ""
 		if _, err := in.request(ctx, 2*time.Second, http.MethodGet, url, nil, &list); err != nil {
 			return err
 		}
@@ -83,7 +85,8 @@ func (in *injection) removeMember(ctx context.Context, n *node, current []*node)
 	rest := slices.DeleteFunc(slices.Clone(current), func(m *node) bool { return m == n })
 	err = in.changeMember(ctx, n, rest, func(url, _ string) error {
 		var peers []string
-		_, err := in.request(ctx, 2*time.Second, http.MethodGet, strings.TrimSuffix(url, "/v2/members")+"/v1/status/peers", nil, &peers)
+		_, err := in.request(ctx, 2*time.Second, http.MethodGet,
+			strings.TrimSuffix(url, "/v2/members")+"/v1/status/peers", nil, &peers)
 		if err == nil && slices.Contains(peers, n.peerAddr) {
 			return fmt.Errorf("%s is still in the Raft configuration", n.name)
 		}
@@ -101,7 +104,8 @@ func (in *injection) removeMember(ctx context.Context, n *node, current []*node)
 func (in *injection) addMember(ctx context.Context, n *node, current []*node) error {
 	err := in.changeMember(ctx, n, current, func(url, id string) (err error) {
 		if id == "" && !in.cfg.Gossip { // with gossip, the node adds itself
-			_, err = in.request(ctx, requestTimeout, http.MethodPost, url, map[string][]string{"peerURLs": {n.peerURL()}}, nil)
+			_, err = in.request(ctx, requestTimeout, http.MethodPost, url,
+				map[string][]string{"peerURLs": {n.peerURL()}}, nil)
 		}
 		return err
 	})
@@ -115,7 +119,8 @@ func (in *injection) addMember(ctx context.Context, n *node, current []*node) er
 	// A new member exits if another fault makes the others unreachable. Restart it, as an operator would.
 	var started error
 	err = retry(ctx, func(ctx context.Context) error {
-		if started = in.launch(n, nil); started == nil {
+		started = in.launch(n, nil)
+		if started == nil {
 			started = in.awaitResponse(ctx, n, "/health")
 		}
 		if started != nil && strings.Contains(lastLine(started.Error()), "other members first") {

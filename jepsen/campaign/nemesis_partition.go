@@ -12,7 +12,8 @@ import (
 // partition drops packets between members. Clients can still reach every node.
 func partition(ctx context.Context, in *injection) error {
 	order := in.shuffled(ctx, in.members())
-	size, half := len(order), len(order)/2
+	size := len(order)
+	half := len(order) / 2
 	var drops func(from, to int) bool // from and to are indexes into order
 	switch in.rng.IntN(6) {
 	case 0:

@@ -35,7 +35,14 @@ var cutPoints = slices.Concat(
 
 // faultPlan returns a plan with small limits, so that segments fill up and snapshots are taken within seconds.
 func faultPlan(n *node, rules ...faults.Rule) *faults.Plan {
-	return &faults.Plan{Root: n.dataDir, Rules: rules, SegmentBytes: 4 << 10, SnapshotEntries: 30, SnapshotCheckMillis: 20, TrailingBytes: 6 << 10}
+	return &faults.Plan{
+		Root:                n.dataDir,
+		Rules:               rules,
+		SegmentBytes:        4 << 10,
+		SnapshotEntries:     30,
+		SnapshotCheckMillis: 20,
+		TrailingBytes:       6 << 10,
+	}
 }
 
 // powerCut restarts some members with an executable that records their syncs and kills them at a random disk operation.
@@ -90,13 +97,15 @@ func (in *injection) cutPower(ctx context.Context, n *node, rng *rand.Rand) erro
 	if err := disk.build(n.dataDir); err != nil {
 		return fmt.Errorf("reconstruct the disk of %s: %w", n.name, err)
 	}
-	in.logf("power-cut: unsynced data of %s: %s; directory changes lost with probability %g", n.name, cmp.Or(disk.damageMode, "mixed"), disk.entries)
+	in.logf("power-cut: unsynced data of %s: %s; directory changes lost with probability %g",
+		n.name, cmp.Or(disk.damageMode, "mixed"), disk.entries)
 	return in.verifyLog(ctx, n)
 }
 
 // verifyLog checks that "holdfast wal verify" accepts a stopped member's files, and that its term has not decreased.
 func (in *injection) verifyLog(ctx context.Context, n *node) error {
-	out, err := exec.CommandContext(ctx, in.cfg.Program.Path, "--output", "json", "wal", "verify", n.dataDir).CombinedOutput()
+	out, err := exec.CommandContext(ctx, in.cfg.Program.Path, "--output", "json", "wal", "verify",
+		n.dataDir).CombinedOutput()
 	var found struct{ Term uint64 }
 	if err := cmp.Or(err, json.Unmarshal(out, &found)); err != nil {
 		return fmt.Errorf("wal verify of %s: %w: %s", n.name, err, out)

@@ -7,11 +7,12 @@ import (
 	"net/http"
 )
 
-// restore saves a snapshot, and restores an older one with the other version of the dataset. This also reverts the keys of
-// the workloads.
+// restore saves a snapshot, and restores an older one with the other version of the dataset. This also reverts the keys
+// of the workloads.
 func restore(ctx context.Context, in *injection) error {
 	return in.switchDataset(ctx, in.saveSnapshot, func(ctx context.Context, version int) error {
-		_, err := in.request(ctx, recoveryTimeout, http.MethodPut, in.anyMember().endpoint()+"/v1/snapshot", in.dataset.snapshots[version], nil)
+		_, err := in.request(ctx, recoveryTimeout, http.MethodPut, in.anyMember().endpoint()+"/v1/snapshot",
+			in.dataset.snapshots[version], nil)
 		return err
 	})
 }

@@ -24,7 +24,8 @@ func (w *network) isolate(ctx context.Context) error {
 		return err
 	}
 	w.namespaces = append(w.namespaces, hub)
-	if err := hub.Run(ctx, "link add br0 type bridge\naddr add 10.0.0.254/24 dev br0\nlink set br0 up", "ip", "-batch", "-"); err != nil {
+	if err := hub.Run(ctx, "link add br0 type bridge\naddr add 10.0.0.254/24 dev br0\nlink set br0 up", "ip", "-batch",
+		"-"); err != nil {
 		return err
 	}
 	if err := hub.Run(ctx, "add table ip probe", "nft", "-f", "-"); err != nil {
@@ -48,12 +49,15 @@ func (w *network) attach(ctx context.Context, n *node) (err error) {
 		return nil
 	}
 	n.host = fmt.Sprint("10.0.0.", len(w.namespaces))
-	n.clientAddr, n.peerAddr, n.opsAddr = n.host+":2379", n.host+":2380", n.host+":4200"
+	n.clientAddr = n.host + ":2379"
+	n.peerAddr = n.host + ":2380"
+	n.opsAddr = n.host + ":4200"
 	if n.namespace, err = process.NewNamespace(); err != nil {
 		return err
 	}
 	w.namespaces = append(w.namespaces, n.namespace)
-	link := fmt.Sprintf("link add name %[1]s type veth peer name eth0 netns %[2]s\nlink set dev %[1]s master br0 up", "to-"+n.name, n.namespace.Path())
+	link := fmt.Sprintf("link add name %[1]s type veth peer name eth0 netns %[2]s\nlink set dev %[1]s master br0 up",
+		"to-"+n.name, n.namespace.Path())
 	if err := w.hub.Run(ctx, link, "ip", "-batch", "-"); err != nil {
 		return err
 	}

@@ -86,7 +86,13 @@ func Run(ctx context.Context, cfg Config) (result *Result, err error) {
 	defer func() { err = errors.Join(err, history.Close()) }()
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
-	r := &runner{cluster: cluster{cfg: &cfg}, began: time.Now(), recorder: jepsen.NewRecorder(history), cancel: cancel, owned: map[*node]bool{}}
+	r := &runner{
+		cluster:  cluster{cfg: &cfg},
+		began:    time.Now(),
+		recorder: jepsen.NewRecorder(history),
+		cancel:   cancel,
+		owned:    map[*node]bool{},
+	}
 	err = r.run(running, history)
 	if err := errors.Join(cmp.Or(ctx.Err(), err), r.close()); err != nil {
 		return nil, err
@@ -111,7 +117,8 @@ func (r *runner) logf(format string, args ...any) {
 func (r *runner) report(checker string, count int, err error) {
 	check := jepsen.Result{Checker: checker, Verdict: jepsen.Legal, Operations: count}
 	if err != nil {
-		check.Verdict, check.Findings = jepsen.Illegal, []jepsen.Finding{{Checker: checker, At: r.now(), Detail: err.Error()}}
+		check.Verdict = jepsen.Illegal
+		check.Findings = []jepsen.Finding{{Checker: checker, At: r.now(), Detail: err.Error()}}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -138,7 +145,8 @@ func (r *runner) run(ctx context.Context, history io.Writer) error {
 	background.Go(func() error { r.monitor(working); return nil })
 	env := r.env()
 	if r.cfg.Soak {
-		env.Timeout, env.Recorder = requestTimeout, jepsen.NewRecorder(&snapshotThinner{w: history})
+		env.Timeout = requestTimeout
+		env.Recorder = jepsen.NewRecorder(&snapshotThinner{w: history})
 		background.Go(func() error { r.checkGrowth(working); return nil })
 	}
 	for _, name := range r.cfg.Workloads {
@@ -162,8 +170,10 @@ func (r *runner) run(ctx context.Context, history io.Writer) error {
 
 // setUp starts the cluster and returns the nemeses that can be used.
 func (r *runner) setUp(ctx context.Context) (enabled []nemesis, err error) {
-	if r.noNamespaces = errors.New("network namespaces are disabled"); !r.cfg.Loopback {
-		if r.noNamespaces = r.network.isolate(ctx); r.noNamespaces != nil {
+	r.noNamespaces = errors.New("network namespaces are disabled")
+	if !r.cfg.Loopback {
+		r.noNamespaces = r.network.isolate(ctx)
+		if r.noNamespaces != nil {
 			r.noNamespaces = fmt.Errorf("it requires root privileges, nsenter, ip and nft (%w)", r.noNamespaces)
 		}
 	}
@@ -230,12 +240,20 @@ func (r *runner) enableAuth(ctx context.Context) error {
 // env returns the settings shared by all workloads. Process numbers start at 0.
 func (r *runner) env() jepsen.Env {
 	env := jepsen.Env{
-		Clients: ClientsPerWorkload, Dial: r.dial, Now: r.now, Recorder: r.recorder, Seed: r.cfg.Seed, Ring: historyEvents, Users: r.cfg.Auth,
-		Bulk:  1000, // pad values so that log records span disk sectors
-		Pause: jepsen.PauseFor(ClientsPerWorkload*len(r.cfg.Workloads), float64(r.cfg.Rate)),
+		Clients:  ClientsPerWorkload,
+		Dial:     r.dial,
+		Now:      r.now,
+		Recorder: r.recorder,
+		Seed:     r.cfg.Seed,
+		Ring:     historyEvents,
+		Users:    r.cfg.Auth,
+		Bulk:     1000, // pad values so that log records span disk sectors
+		Pause:    jepsen.PauseFor(ClientsPerWorkload*len(r.cfg.Workloads), float64(r.cfg.Rate)),
 	}
-	if !r.cfg.holdfast() { // without access to the log, writes with an unknown outcome make the linearizability search expensive
-		env.Keys, env.Timeout = 12, 3*time.Second
+	if !r.cfg.holdfast() {
+		// Without access to the log, writes with an unknown outcome make the linearizability search expensive.
+		env.Keys = 12
+		env.Timeout = 3 * time.Second
 	}
 	for _, n := range r.nodes {
 		env.Endpoints = append(env.Endpoints, n.endpoint())

@@ -24,12 +24,19 @@ func TestRunner(t *testing.T) {
 	program := process.TestProgram(t, "faults")
 	config := func(t *testing.T, preset string) Config {
 		cfg := Presets()[preset]
-		cfg.Program, cfg.FaultsPath, cfg.Dir, cfg.Progress, cfg.Loopback = program, program.Path, t.TempDir(), t.Output(), true
+		cfg.Program = program
+		cfg.FaultsPath = program.Path
+		cfg.Dir = t.TempDir()
+		cfg.Progress = t.Output()
+		cfg.Loopback = true
 		cfg.Time = 2 * time.Second
 		return cfg
 	}
 	for name, test := range map[string]func(*testing.T, func(*testing.T, string) Config){
-		"tampered history": testTamperedHistory, "skipped syncs": testSkippedSyncs, "failed start": testFailedStart, "broken cluster": testBrokenCluster,
+		"tampered history": testTamperedHistory,
+		"skipped syncs":    testSkippedSyncs,
+		"failed start":     testFailedStart,
+		"broken cluster":   testBrokenCluster,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -53,8 +60,14 @@ func testTamperedHistory(t *testing.T, config func(*testing.T, string) Config) {
 		tamper  func(*jepsen.Operation)
 	}{
 		{"order", jepsen.Write, func(o *jepsen.Operation) { o.Arg = "lost" }},
-		{"unanswered", jepsen.Write, func(o *jepsen.Operation) { o.Outcome, o.ModifiedIndex = jepsen.Unknown, 0 }},
-		{"order", jepsen.Write, func(o *jepsen.Operation) { o.Outcome, o.ModifiedIndex = jepsen.Fail, 0 }},
+		{"unanswered", jepsen.Write, func(o *jepsen.Operation) {
+			o.Outcome = jepsen.Unknown
+			o.ModifiedIndex = 0
+		}},
+		{"order", jepsen.Write, func(o *jepsen.Operation) {
+			o.Outcome = jepsen.Fail
+			o.ModifiedIndex = 0
+		}},
 		{"linearizable", jepsen.Read, func(o *jepsen.Operation) { o.Missing = true }},
 		{"watch", jepsen.Watch, func(o *jepsen.Operation) { o.WaitIndex = 1 }},
 	} {
@@ -87,11 +100,13 @@ func testSkippedSyncs(t *testing.T, config func(*testing.T, string) Config) {
 			t.Parallel()
 			for seed := range uint64(30) { // unsynced data may survive a power cut
 				cfg := config(t, "powercut")
-				cfg.Seed, cfg.skippedSyncs = seed, []faults.Rule{rule}
+				cfg.Seed = seed
+				cfg.skippedSyncs = []faults.Rule{rule}
 				result, err := Run(t.Context(), cfg)
 				require.NoError(t, err)
 				// Without the sync of the log, writes must be lost. It is not enough that the member fails to start.
-				if failed := result.Failed(); failed != nil && failed.Checker != "progress" && (name != "log" || failed.Checker != "nemesis") {
+				if failed := result.Failed(); failed != nil && failed.Checker != "progress" &&
+					(name != "log" || failed.Checker != "nemesis") {
 					t.Logf("%s: %.300s", failed.Checker, failed.Findings[0].Detail)
 					return
 				}
@@ -118,7 +133,8 @@ func testBrokenCluster(t *testing.T, config func(*testing.T, string) Config) {
 		require.NoError(t, r.form(t.Context()))
 		return r
 	}
-	r, other := start(), start()
+	r := start()
+	other := start()
 	n := r.nodes[0]
 
 	// Leak connections until the samples show it.
@@ -137,7 +153,8 @@ func testBrokenCluster(t *testing.T, config func(*testing.T, string) Config) {
 			values, err = r.sample(ctx, n)
 			return err
 		}))
-		goroutines, descriptors = append(goroutines, point{time.Duration(i), values[0]}), append(descriptors, point{time.Duration(i), values[1]})
+		goroutines = append(goroutines, point{at: time.Duration(i), value: values[0]})
+		descriptors = append(descriptors, point{at: time.Duration(i), value: values[1]})
 	}
 	for i, series := range [][]point{goroutines, descriptors} {
 		_, err := resources[i].evaluate(series)
@@ -147,7 +164,8 @@ func testBrokenCluster(t *testing.T, config func(*testing.T, string) Config) {
 	// Write until both logs have the same length.
 	pair := &runner{cluster: cluster{cfg: &Config{Nodes: 2}, nodes: []*node{n, other.nodes[0]}}}
 	require.NoError(t, retry(t.Context(), func(ctx context.Context) error {
-		a, b := r.do(ctx, n, r.write("/a")), other.do(ctx, other.nodes[0], other.write("/b"))
+		a := r.do(ctx, n, r.write("/a"))
+		b := other.do(ctx, other.nodes[0], other.write("/b"))
 		if a.RaftIndex > b.RaftIndex {
 			other.do(ctx, other.nodes[0], other.write("/b"))
 		} else if a.RaftIndex < b.RaftIndex {

@@ -25,9 +25,19 @@ type session struct {
 
 // session returns a client for n with the lowest unused process number.
 func (r *runner) session(n *node) *session {
-	s := &session{r, jepsen.Client{Process: firstSessionProcess, Endpoint: n.endpoint(), Dial: r.dial, Now: r.now, Timeout: requestTimeout}}
+	s := &session{
+		runner: r,
+		client: jepsen.Client{
+			Process:  firstSessionProcess,
+			Endpoint: n.endpoint(),
+			Dial:     r.dial,
+			Now:      r.now,
+			Timeout:  requestTimeout,
+		},
+	}
 	if r.cfg.Auth {
-		s.client.User, s.client.Manager = jepsen.Root, jepsen.Root
+		s.client.User = jepsen.Root
+		s.client.Manager = jepsen.Root
 	}
 	for ; ; s.client.Process++ {
 		if _, taken := r.sessions.LoadOrStore(s.client.Process, true); !taken {

@@ -29,11 +29,11 @@ type resource struct {
 // resources lists the quantities in the order that sample returns them. Goroutines and descriptors vary with the number
 // of connections, memory with garbage collection, and disk usage with segments and snapshots.
 var resources = []resource{
-	{"goroutines", 0.10, 20},
-	{"file descriptors", 0.10, 15},
-	{"resident memory (MiB)", 0.15, 12},
-	{"live heap (MiB)", 0.15, 8},
-	{"disk usage (MiB)", 0.15, 8},
+	{name: "goroutines", share: 0.10, margin: 20},
+	{name: "file descriptors", share: 0.10, margin: 15},
+	{name: "resident memory (MiB)", share: 0.15, margin: 12},
+	{name: "live heap (MiB)", share: 0.15, margin: 8},
+	{name: "disk usage (MiB)", share: 0.15, margin: 8},
 }
 
 const (
@@ -59,12 +59,13 @@ func (r *runner) checkGrowth(ctx context.Context) {
 		for process.Sleep(ctx, r.cfg.Time/300) {
 			values, _ := r.sample(ctx, n) // a member that is down or paused has no values
 			for i, v := range values {
-				series[i] = append(series[i], point{time.Since(r.began), v})
+				series[i] = append(series[i], point{at: time.Since(r.began), value: v})
 			}
 		}
 		for i, res := range resources {
 			summary, err := res.evaluate(series[i])
-			if r.logf("%s of %s: %s", res.name, n.name, summary); err != nil {
+			r.logf("%s of %s: %s", res.name, n.name, summary)
+			if err != nil {
 				all = errors.Join(all, fmt.Errorf("%s of %s: %w: %s", res.name, n.name, err, summary))
 			}
 		}
@@ -93,7 +94,10 @@ func (r *runner) sample(ctx context.Context, n *node) ([]float64, error) {
 	if err := errors.Join(errMetrics, errGoroutines, errHeap, errDescriptors, errUsage, errDisk); err != nil {
 		return nil, err
 	}
-	return []float64{goroutines, float64(descriptors), float64(usage.Resident) / mebibyte, heap / mebibyte, max(disk/mebibyte, retainedLogMiB)}, nil
+	return []float64{
+		goroutines, float64(descriptors), float64(usage.Resident) / mebibyte, heap / mebibyte,
+		max(disk/mebibyte, retainedLogMiB),
+	}, nil
 }
 
 var (
@@ -119,7 +123,9 @@ func (res resource) evaluate(points []point) (summary string, err error) {
 	if len(first) < minSamples || len(last) < minSamples {
 		return fmt.Sprintf("%d samples", len(points)), errTooFewSamples
 	}
-	from, to, trend := bench.SpreadOf(first).Median, bench.SpreadOf(last).Median, bench.SpreadOf(slopes).Median
+	from := bench.SpreadOf(first).Median
+	to := bench.SpreadOf(last).Median
+	trend := bench.SpreadOf(slopes).Median
 	allowed := res.share*from + res.margin
 	if max(to-from, trend) > allowed {
 		err = errGrowing
@@ -127,7 +133,8 @@ func (res resource) evaluate(points []point) (summary string, err error) {
 	return fmt.Sprintf("from %.1f to %.1f, trend %+.1f, allowed %+.1f", from, to, trend, allowed), err
 }
 
-// checkAvailability returns an error if a request before end failed while no fault was active and the machine was responsive.
+// checkAvailability returns an error if a request before end failed while no fault was active and the machine was
+// responsive.
 func checkAvailability(h jepsen.History, faults []Fault, stalls []jepsen.Stall, end int64) error {
 	excused := slices.Clone(stalls)
 	for _, f := range faults {
@@ -136,11 +143,14 @@ func checkAvailability(h jepsen.History, faults []Fault, stalls []jepsen.Stall, 
 	const firstInternalCode, lastInternalCode = 300, 399
 	for _, o := range h {
 		rejected := o.ErrorCode != 0 && (o.ErrorCode < firstInternalCode || o.ErrorCode > lastInternalCode)
-		impatient := o.GaveUp && time.Duration(o.Return-o.Call) < jepsen.DefaultWatchTimeout // some clients use very short timeouts
+		// Some clients use very short timeouts.
+		impatient := o.GaveUp && time.Duration(o.Return-o.Call) < jepsen.DefaultWatchTimeout
 		if o.Outcome == jepsen.OK || rejected || impatient || o.KeptConn || o.Op.Manages() || o.Return >= end {
 			continue
 		}
-		if !slices.ContainsFunc(excused, func(s jepsen.Stall) bool { return o.Call <= s.To+int64(settleTime) && o.Return >= s.From }) {
+		if !slices.ContainsFunc(excused, func(s jepsen.Stall) bool {
+			return o.Call <= s.To+int64(settleTime) && o.Return >= s.From
+		}) {
 			return fmt.Errorf("at %v, while no fault was active: %w", time.Duration(o.Call), failure(&o))
 		}
 	}

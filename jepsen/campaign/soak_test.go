@@ -16,7 +16,7 @@ import (
 // series returns an hour of samples.
 func series(value func(second float64) float64) (points []point) {
 	for s := 0.0; s < 3600; s += 6 {
-		points = append(points, point{time.Duration(s) * time.Second, value(s)})
+		points = append(points, point{at: time.Duration(s) * time.Second, value: value(s)})
 	}
 	return points
 }
@@ -24,7 +24,7 @@ func series(value func(second float64) float64) (points []point) {
 // A flat series is accepted despite noise, spikes and cycles. Growth is detected.
 func TestEvaluate(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	q := resource{"live heap", 0.15, 8}
+	q := resource{name: "live heap", share: 0.15, margin: 8}
 	noise := func() float64 { return 3 * rng.NormFloat64() }
 	restarts := func(s, peak float64) float64 { // usage starts low after each restart and quickly levels off
 		if age := math.Mod(s, 180); age < 20 {
@@ -54,7 +54,11 @@ func TestEvaluate(t *testing.T) {
 
 		{"slow leak", func(s float64) float64 { return 100 + 40*s/3600 }, false},
 		{"slow leak in noise", func(s float64) float64 { return 100 + 45*s/3600 + 3*noise() }, false},
-		{"leak under restarts that does not end with them", func(s float64) float64 { return restarts(s, 100) + 45*s/3600 + noise() }, false},
+		{
+			"leak under restarts that does not end with them",
+			func(s float64) float64 { return restarts(s, 100) + 45*s/3600 + noise() },
+			false,
+		},
 		{"leak under a sawtooth", func(s float64) float64 { return 40 + math.Mod(s, 90)/3 + 30*s/3600 }, false},
 		{"leak that begins late", func(s float64) float64 { return 100 + max(0, s-1800)/15 }, false},
 		{"step", func(s float64) float64 {

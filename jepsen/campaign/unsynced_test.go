@@ -60,16 +60,19 @@ func TestDamageModes(t *testing.T) {
 			seen[s]["nothing"] = seen[s]["nothing"] || string(got) == string(old)
 			seen[s]["short"] = seen[s]["short"] || len(got) > len(old) && len(got) < len(now)
 			if len(got) == len(now) {
-				late, early := got[len(got)-1] == 'n', got[len(old)] == 'n'
+				late := got[len(got)-1] == 'n'
+				early := got[len(old)] == 'n'
 				seen[s]["late without early"] = seen[s]["late without early"] || late && !early
 			}
 		}
 	}
 	assert.Equal(t, map[string]bool{"whole": false, "nothing": true, "short": false}, seen[lost])
-	assert.Equal(t, map[string]bool{"whole": true, "nothing": false, "short": false, "late without early": false}, seen[kept])
+	assert.Equal(t, map[string]bool{"whole": true, "nothing": false, "short": false, "late without early": false},
+		seen[kept])
 	assert.True(t, seen[cut]["short"])
 	assert.False(t, seen[cut]["late without early"])
-	assert.Equal(t, map[string]bool{"whole": false, "nothing": false, "short": false, "late without early": false}, seen[zeros])
+	assert.Equal(t, map[string]bool{"whole": false, "nothing": false, "short": false, "late without early": false},
+		seen[zeros])
 	for _, s := range []damageMode{scattered, garbage} {
 		assert.True(t, seen[s]["late without early"], s)
 		assert.False(t, seen[s]["short"], s)
@@ -80,7 +83,8 @@ func TestDamageModes(t *testing.T) {
 // seed produces the same damage.
 func TestBuild(t *testing.T) {
 	base := t.TempDir()
-	root, record := filepath.Join(base, "d"), filepath.Join(base, "r")
+	root := filepath.Join(base, "d")
+	record := filepath.Join(base, "r")
 	require.NoError(t, os.Mkdir(root, 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(root, "gone"), []byte("gone"), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(root, "replaced"), []byte("before"), 0o600))
@@ -110,7 +114,13 @@ func TestBuild(t *testing.T) {
 		seen["replaced entry reappeared"] = seen["replaced entry reappeared"] || left["replaced"] == "before"
 		seen["replaced"] = seen["replaced"] || left["replaced"] != "before"
 	}
-	assert.Equal(t, map[string]bool{"removed entry reappeared": true, "entry lost": true, "entry kept": true, "replaced entry reappeared": true, "replaced": true}, seen)
+	assert.Equal(t, map[string]bool{
+		"removed entry reappeared":  true,
+		"entry lost":                true,
+		"entry kept":                true,
+		"replaced entry reappeared": true,
+		"replaced":                  true,
+	}, seen)
 }
 
 func contents(t *testing.T, dir string) map[string]string {

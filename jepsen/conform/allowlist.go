@@ -38,9 +38,12 @@ func Unexpected(failures map[string][]string, allowed []Difference) (problems []
 	for _, d := range allowed {
 		for _, part := range slices.Concat(d.Where, d.Maybe) {
 			before := failures[d.Scenario]
-			failures[d.Scenario] = slices.DeleteFunc(slices.Clone(before), func(f string) bool { return strings.Contains(f, part) })
+			failures[d.Scenario] = slices.DeleteFunc(slices.Clone(before), func(f string) bool {
+				return strings.Contains(f, part)
+			})
 			if len(failures[d.Scenario]) == len(before) && slices.Contains(d.Where, part) {
-				problems = append(problems, fmt.Sprintf("%s: allowed to differ at %q, but does not; remove it from the list", d.Scenario, part))
+				problems = append(problems,
+					fmt.Sprintf("%s: allowed to differ at %q, but does not; remove it from the list", d.Scenario, part))
 			}
 		}
 	}

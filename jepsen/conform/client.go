@@ -38,7 +38,11 @@ func NewServer(base string) (*Server, error) {
 	if err != nil || u.Scheme != "http" || u.Host == "" {
 		return nil, fmt.Errorf("invalid client URL %q; use the form http://HOST:PORT", base)
 	}
-	return &Server{base: u, transport: &http.Transport{DisableCompression: true}, prefix: "c" + strconv.FormatInt(time.Now().UnixNano()%1e9, 36)}, nil
+	return &Server{
+		base:      u,
+		transport: &http.Transport{DisableCompression: true},
+		prefix:    "c" + strconv.FormatInt(time.Now().UnixNano()%1e9, 36),
+	}, nil
 }
 
 // Close closes idle connections.
@@ -95,7 +99,8 @@ func (s *Server) start(ctx context.Context, r request, headerTimeout time.Durati
 		err := s.receive(ctx, r, e)
 		e.update(func(r *response) {
 			// An exchange canceled by the client is incomplete, but has not failed.
-			if r.ended = err == nil; ctx.Err() == nil || r.status == 0 {
+			r.ended = err == nil
+			if ctx.Err() == nil || r.status == 0 {
 				r.err = err
 			}
 		})
@@ -121,7 +126,9 @@ func (s *Server) receive(ctx context.Context, r request, e *exchange) error {
 	}
 	defer resp.Body.Close()
 	e.update(func(r *response) {
-		r.status, r.header, r.transfer = resp.StatusCode, resp.Header, "close"
+		r.status = resp.StatusCode
+		r.header = resp.Header
+		r.transfer = "close"
 		if slices.Contains(resp.TransferEncoding, "chunked") {
 			r.transfer = "chunked"
 		} else if resp.ContentLength >= 0 {
@@ -132,8 +139,10 @@ func (s *Server) receive(ctx context.Context, r request, e *exchange) error {
 		var line string
 		line, err = body.ReadString('\n')
 		e.update(func(r *response) {
-			if r.at, r.body = time.Now(), append(r.body, line...); strings.TrimSpace(line) != "" {
-				r.lines = append(r.lines, timedLine{line, r.at})
+			r.at = time.Now()
+			r.body = append(r.body, line...)
+			if strings.TrimSpace(line) != "" {
+				r.lines = append(r.lines, timedLine{text: line, at: r.at})
 			}
 		})
 	}

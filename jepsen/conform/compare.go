@@ -11,7 +11,10 @@ import (
 
 var (
 	// equalHeaders lists headers that must have the same value on both servers.
-	equalHeaders = []string{"Content-Type", "Location", "Access-Control-Allow-Origin", "Access-Control-Allow-Methods", "Access-Control-Allow-Headers"}
+	equalHeaders = []string{
+		"Content-Type", "Location", "Access-Control-Allow-Origin", "Access-Control-Allow-Methods",
+		"Access-Control-Allow-Headers",
+	}
 	// presentHeaders lists headers that must exist on both servers or on neither.
 	presentHeaders = []string{"X-Raft-Index", "X-Raft-Term", "X-Etcd-Cluster-Id"}
 )
@@ -36,7 +39,8 @@ func difference(c *Call, a, b *response, firstA, firstB uint64) string {
 	}
 	bodyA, bodyB := a.body, b.body
 	if c.Watch == LiveWatch {
-		bodyA, bodyB = withoutRepeats(bodyA), withoutRepeats(bodyB)
+		bodyA = withoutRepeats(bodyA)
+		bodyB = withoutRepeats(bodyB)
 		if removedAboveOnly(bodyA, bodyB) {
 			return ""
 		}
@@ -71,7 +75,8 @@ func headerDifference(a, b *response, firstA, firstB uint64) string {
 	}
 	return cmp.Or(
 		unequal("Allow", sortedList(a.header.Get("Allow")), sortedList(b.header.Get("Allow"))),
-		unequal("X-Etcd-Index", relativeIndex(a.header.Get("X-Etcd-Index"), firstA), relativeIndex(b.header.Get("X-Etcd-Index"), firstB)))
+		unequal("X-Etcd-Index", relativeIndex(a.header.Get("X-Etcd-Index"), firstA),
+			relativeIndex(b.header.Get("X-Etcd-Index"), firstB)))
 }
 
 // ordered reports whether the call requests a sorted listing.

@@ -25,24 +25,57 @@ func TestDifference(t *testing.T) {
 		a, b  string
 		equal bool
 	}{
-		{"same", get, node, node, true},
-		{"time within tolerance", get, `{"expiration":"2030-01-01T00:00:05.5Z","ttl":5}`, `{"expiration":"2030-01-01T00:00:06Z","ttl":6}`, true},
-		{"ttl beyond tolerance", get, `{"ttl":5}`, `{"ttl":8}`, false},
-		{"expiration beyond tolerance", get, `{"expiration":"2030-01-01T00:00:05Z"}`, `{"expiration":"2030-01-01T00:00:08Z"}`, false},
-		{"expiration not in UTC", get, `{"expiration":"2030-01-01T00:00:05Z"}`, `{"expiration":"2030-01-01T01:00:05+01:00"}`, false},
-		{"no ttl", get, `{"ttl":5}`, `{}`, false},
-		{"index", get, `{"modifiedIndex":11}`, `{"modifiedIndex":12}`, false},
-		{"no index", get, `{"index":0}`, `{"index":11}`, false},
-		{"order of nodes", get, `{"nodes":[{"key":"a"},{"key":"b"}]}`, `{"nodes":[{"key":"b"},{"key":"a"}]}`, true},
-		{"order of nodes asked for", sorted, `{"nodes":[{"key":"a"},{"key":"b"}]}`, `{"nodes":[{"key":"b"},{"key":"a"}]}`, false},
-		{"order of nested nodes", get, `{"nodes":[{"key":"c","ttl":9},{"key":"d","nodes":[{"key":"a"},{"key":"b","ttl":1}]}]}`, `{"nodes":[{"key":"d","nodes":[{"key":"b","ttl":1},{"key":"a"}]},{"key":"c","ttl":9}]}`, true},
-		{"field in a value", get, `{"value":"\"ttl\":5"}`, `{"value":"\"ttl\":6"}`, false},
-		{"order of members", get, `{"a":1,"b":2}`, `{"b":2,"a":1}`, false},
-		{"spelling of a string", get, `{"value":"\u003c"}`, `{"value":"<"}`, false},
-		{"second value", get, "{\"a\":1}\n{\"a\":2}\n", "{\"a\":1}\n{\"a\":3}\n", false},
-		{"line feed", get, "{}\n", "{}", false},
-		{"text", get, "404 page not found\n", "404 not found\n", false},
-		{"broken JSON", get, `{"a":`, `{"a"`, false},
+		{name: "same", step: get, a: node, b: node, equal: true},
+		{
+			name:  "time within tolerance",
+			step:  get,
+			a:     `{"expiration":"2030-01-01T00:00:05.5Z","ttl":5}`,
+			b:     `{"expiration":"2030-01-01T00:00:06Z","ttl":6}`,
+			equal: true,
+		},
+		{name: "ttl beyond tolerance", step: get, a: `{"ttl":5}`, b: `{"ttl":8}`},
+		{
+			name: "expiration beyond tolerance",
+			step: get,
+			a:    `{"expiration":"2030-01-01T00:00:05Z"}`,
+			b:    `{"expiration":"2030-01-01T00:00:08Z"}`,
+		},
+		{
+			name: "expiration not in UTC",
+			step: get,
+			a:    `{"expiration":"2030-01-01T00:00:05Z"}`,
+			b:    `{"expiration":"2030-01-01T01:00:05+01:00"}`,
+		},
+		{name: "no ttl", step: get, a: `{"ttl":5}`, b: `{}`},
+		{name: "index", step: get, a: `{"modifiedIndex":11}`, b: `{"modifiedIndex":12}`},
+		{name: "no index", step: get, a: `{"index":0}`, b: `{"index":11}`},
+		{
+			name:  "order of nodes",
+			step:  get,
+			a:     `{"nodes":[{"key":"a"},{"key":"b"}]}`,
+			b:     `{"nodes":[{"key":"b"},{"key":"a"}]}`,
+			equal: true,
+		},
+		{
+			name: "order of nodes asked for",
+			step: sorted,
+			a:    `{"nodes":[{"key":"a"},{"key":"b"}]}`,
+			b:    `{"nodes":[{"key":"b"},{"key":"a"}]}`,
+		},
+		{
+			name:  "order of nested nodes",
+			step:  get,
+			a:     `{"nodes":[{"key":"c","ttl":9},{"key":"d","nodes":[{"key":"a"},{"key":"b","ttl":1}]}]}`,
+			b:     `{"nodes":[{"key":"d","nodes":[{"key":"b","ttl":1},{"key":"a"}]},{"key":"c","ttl":9}]}`,
+			equal: true,
+		},
+		{name: "field in a value", step: get, a: `{"value":"\"ttl\":5"}`, b: `{"value":"\"ttl\":6"}`},
+		{name: "order of members", step: get, a: `{"a":1,"b":2}`, b: `{"b":2,"a":1}`},
+		{name: "spelling of a string", step: get, a: `{"value":"\u003c"}`, b: `{"value":"<"}`},
+		{name: "second value", step: get, a: "{\"a\":1}\n{\"a\":2}\n", b: "{\"a\":1}\n{\"a\":3}\n"},
+		{name: "line feed", step: get, a: "{}\n", b: "{}"},
+		{name: "text", step: get, a: "404 page not found\n", b: "404 not found\n"},
+		{name: "broken JSON", step: get, a: `{"a":`, b: `{"a"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := difference(c.step, answered(c.a), answered(c.b), 10, 10)
@@ -65,7 +98,12 @@ func TestDifference(t *testing.T) {
 		}
 	})
 	t.Run("ends", func(t *testing.T) {
-		for _, b := range []*response{{err: errNoIndex}, {status: 200, err: io.ErrUnexpectedEOF}, {status: 201, ended: true}, {status: 200}} {
+		for _, b := range []*response{
+			{err: errNoIndex},
+			{status: 200, err: io.ErrUnexpectedEOF},
+			{status: 201, ended: true},
+			{status: 200},
+		} {
 			assert.NotEmpty(t, difference(&Call{Watch: HistoryWatch}, &response{status: 200, ended: true}, b, 10, 10))
 		}
 	})
@@ -105,13 +143,13 @@ func TestDeclined(t *testing.T) {
 		a, b  string
 		equal bool
 	}{
-		{"delete twice", set + deleted + deleted, set + deleted, true},
-		{"set twice", set + set, set, false},
-		{"delete, set, delete", deleted + set + deleted, deleted + set, false},
-		{"removal above not heard by the first", "", above, true},
-		{"removal above not heard by the second", above, "", false},
-		{"removal above heard by both", above, above + set, false},
-		{"removal of the key not heard by the first", "", deleted, false},
+		{name: "delete twice", a: set + deleted + deleted, b: set + deleted, equal: true},
+		{name: "set twice", a: set + set, b: set},
+		{name: "delete, set, delete", a: deleted + set + deleted, b: deleted + set},
+		{name: "removal above not heard by the first", b: above, equal: true},
+		{name: "removal above not heard by the second", a: above},
+		{name: "removal above heard by both", a: above, b: above + set},
+		{name: "removal of the key not heard by the first", b: deleted},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			d := difference(live, answered(c.a), answered(c.b), 10, 10)

@@ -29,7 +29,8 @@ func scenarios(t *testing.T, count int, match func(*Scenario) bool) []*Scenario 
 }
 
 func replayAll(t *testing.T, base string, scenarios []*Scenario, allowed []Difference) {
-	server, failures := connect(t, base), map[string][]string{}
+	server := connect(t, base)
+	failures := map[string][]string{}
 	defer server.Close()
 	for _, s := range scenarios {
 		failures[s.ID()] = server.Replay(t.Context(), s)
@@ -43,7 +44,8 @@ func replayAll(t *testing.T, base string, scenarios []*Scenario, allowed []Diffe
 func replayCorpus(t *testing.T, base, differences string) {
 	allowed, err := LoadDifferences(differences)
 	require.NoError(t, err)
-	replayAll(t, base, scenarios(t, corpusSize, func(s *Scenario) bool { return !s.hasTag(TagAuth, TagDestructive) }), allowed)
+	replayAll(t, base, scenarios(t, corpusSize, func(s *Scenario) bool { return !s.hasTag(TagAuth, TagDestructive) }),
+		allowed)
 }
 
 // A single member and a follower in a three-member cluster both match the recordings, except for the listed
@@ -58,7 +60,8 @@ func TestCorpus(t *testing.T) {
 	})
 	t.Run("follower of three", func(t *testing.T) {
 		t.Parallel()
-		c := process.TestCluster(t, program, 3, "--cors", "*", "--election-timeout", "2000") // avoid elections on a busy machine
+		// Avoid elections on a busy machine.
+		c := process.TestCluster(t, program, 3, "--cors", "*", "--election-timeout", "2000")
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		f, err := c.Follower(ctx)

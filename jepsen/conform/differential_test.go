@@ -26,7 +26,8 @@ var (
 
 // compare runs n scripts on both servers and returns up to shown mismatches.
 func compare(t *testing.T, a, b string, seed uint64, n, shown int) []*Mismatch {
-	serverA, serverB := connect(t, a), connect(t, b)
+	serverA := connect(t, a)
+	serverB := connect(t, b)
 	defer serverA.Close()
 	defer serverB.Close()
 	var found []*Mismatch
@@ -39,7 +40,8 @@ func compare(t *testing.T, a, b string, seed uint64, n, shown int) []*Mismatch {
 			t.Logf("seed %d: a difference did not show again", seed+uint64(i))
 		}
 		if m != nil {
-			if found = append(found, m); len(found) == shown {
+			found = append(found, m)
+			if len(found) == shown {
 				t.Logf("stopped after %d mismatches in %d scripts", shown, i+1)
 				break
 			}
@@ -150,7 +152,8 @@ func spoiling(t *testing.T, to string, spoil func(*http.Response, []byte) []byte
 				return nil // a replay without an event
 			}
 			b = spoil(r, b)
-			r.Body, r.ContentLength = io.NopCloser(bytes.NewReader(b)), int64(len(b))
+			r.Body = io.NopCloser(bytes.NewReader(b))
+			r.ContentLength = int64(len(b))
 			r.Header.Set("Content-Length", strconv.Itoa(len(b)))
 			return nil
 		},

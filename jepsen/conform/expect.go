@@ -28,7 +28,8 @@ func (s *scope) check(st *Step, a *response) (differences []string) {
 	if a == nil {
 		return nil
 	}
-	if s.at = a.at; st.Expect != nil {
+	s.at = a.at
+	if st.Expect != nil {
 		differences = s.compare(st.Expect, a)
 	}
 	if a.err == nil && a.ended {
@@ -50,7 +51,8 @@ func (s *scope) compare(x *Expect, a *response) []string {
 	pending := !a.ended && len(a.body) == 0 && x.Events == nil
 	if pending != x.Pending {
 		if x.Pending {
-			return append(c.diffs, fmt.Sprintf("response: want none yet, got status %d: %s", a.status, show(string(a.body))))
+			return append(c.diffs,
+				fmt.Sprintf("response: want none yet, got status %d: %s", a.status, show(string(a.body))))
 		}
 		return append(c.diffs, "response: timed out")
 	}
@@ -111,7 +113,8 @@ func (c *comparison) matchJSON(want any, text, at string) {
 		return
 	}
 	before := len(c.diffs)
-	if c.match(want, got, at); len(c.diffs) > before {
+	c.match(want, got, at)
+	if len(c.diffs) > before {
 		c.diffs[len(c.diffs)-1] += "; the body was " + show(got)
 	}
 }

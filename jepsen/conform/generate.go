@@ -13,16 +13,25 @@ const maxCalls = 24
 // servers tend to handle differently.
 var (
 	keyNames    = []string{"a", "a", "a", "b", "b", "c", "_h"}
-	oddKeyNames = []string{"é", "%C3%A9", "x%20y", "x+y", "%2F", "a%2Fb", ".", "..", "%2e", "%2E%2e", "...", "", "日本", "a%00", "a;b", "a:b",
-		"a=b", "a@b", "%3F", "%23", "~", "%25", "%zz", "A", "_", "__h", "%5F", "%22", "%3C%26%3E", "%FF", "%E2%80%A8", "%F0%9F%98%80", "a.", ".a", "00000000000000000001"}
+	oddKeyNames = []string{
+		"é", "%C3%A9", "x%20y", "x+y", "%2F", "a%2Fb", ".", "..", "%2e", "%2E%2e", "...", "", "日本", "a%00", "a;b", "a:b",
+		"a=b", "a@b", "%3F", "%23", "~", "%25", "%zz", "A", "_", "__h", "%5F", "%22", "%3C%26%3E", "%FF", "%E2%80%A8",
+		"%F0%9F%98%80", "a.", ".a", "00000000000000000001",
+	}
 	values    = []string{"1", "2", "1", "2", "v", ""}
-	oddValues = []string{"héllo wörld", "<a href=\"x\">&amp;</a>", "日本語", "\u2028\u2029", "\xff\xfe", "line\nbreak\ttab", "back\\slash \"quoted\"", "😀", "\x00", "\x7f\x1b",
-		strings.Repeat("long", 700), "a=b&c=d", "+ %", "{\"json\":true}", "${x}", "'", "\ufeff", "\xed\xa0\x80"}
+	oddValues = []string{
+		"héllo wörld", "<a href=\"x\">&amp;</a>", "日本語", "\u2028\u2029", "\xff\xfe", "line\nbreak\ttab",
+		"back\\slash \"quoted\"", "😀", "\x00", "\x7f\x1b",
+		strings.Repeat("long", 700), "a=b&c=d", "+ %", "{\"json\":true}", "${x}", "'", "\ufeff", "\xed\xa0\x80",
+	}
 	bools    = []string{"true", "true", "true", "false"}
-	oddBools = []string{"1", "0", "t", "T", "TRUE", "True", "f", "F", "FALSE", "False", "yes", "2", "", "tRUE", "%20true", "null", "true&dir=false"}
-	ttls     = []string{"100", "1000", "100000", "86400"}
-	oddTTLs  = []string{"-1", "x", "", "1.5", "1e3", "0x10", "+500", "00300", "%20100", "99999999999999999999", "100s"}
-	indexes  = []string{"0", "1", "99999999", "-1", "x", "", "1.0", "18446744073709551615", "18446744073709551616", "007"}
+	oddBools = []string{
+		"1", "0", "t", "T", "TRUE", "True", "f", "F", "FALSE", "False", "yes", "2", "", "tRUE", "%20true", "null",
+		"true&dir=false",
+	}
+	ttls    = []string{"100", "1000", "100000", "86400"}
+	oddTTLs = []string{"-1", "x", "", "1.5", "1e3", "0x10", "+500", "00300", "%20100", "99999999999999999999", "100s"}
+	indexes = []string{"0", "1", "99999999", "-1", "x", "", "1.0", "18446744073709551615", "18446744073709551616", "007"}
 )
 
 // A generator holds the state for generating one script.
@@ -118,7 +127,11 @@ func (g *generator) call() Call {
 	case n < 97:
 		return g.live()
 	default:
-		return Call{Method: []string{"HEAD", "HEAD", "OPTIONS", "PATCH"}[g.rng.IntN(4)], Key: g.key(), Query: g.flags("recursive", "quorum", "sorted")}
+		return Call{
+			Method: []string{"HEAD", "HEAD", "OPTIONS", "PATCH"}[g.rng.IntN(4)],
+			Key:    g.key(),
+			Query:  g.flags("recursive", "quorum", "sorted"),
+		}
 	}
 }
 
@@ -208,7 +221,10 @@ func (g *generator) earlier() Call {
 
 // stray returns a random parameter that does not apply to the request.
 func (g *generator) stray() string {
-	return []string{g.flag("wait"), g.flag("stream"), g.flag("recursive"), g.flag("sorted"), g.flag("quorum"), "waitIndex=x", "unknown=1", "value=1;x=2", "%zz=1", "="}[g.rng.IntN(10)]
+	return []string{
+		g.flag("wait"), g.flag("stream"), g.flag("recursive"), g.flag("sorted"), g.flag("quorum"), "waitIndex=x",
+		"unknown=1", "value=1;x=2", "%zz=1", "=",
+	}[g.rng.IntN(10)]
 }
 
 // place adds parameters to the form, the query, or both.
@@ -226,13 +242,17 @@ func (g *generator) place(c *Call, params []string) {
 		}
 	}
 	if g.chance(g.oddity / 2) { // send the form without its content type
-		c.Body, c.Form = strings.Join(c.Form, "&"), nil
+		c.Body = strings.Join(c.Form, "&")
+		c.Form = nil
 	}
 }
 
 func (g *generator) get() Call {
 	c := Call{Method: "GET", Key: g.key(), Query: g.flags("recursive", "sorted", "quorum")}
-	g.maybe(g.oddity/2, &c.Query, []string{"waitIndex=x", "waitIndex=1", "stream=true", "wait=false", "wait=x", "wait", "ttl=x", "prevIndex=x"}[g.rng.IntN(8)])
+	g.maybe(g.oddity/2, &c.Query,
+		[]string{
+			"waitIndex=x", "waitIndex=1", "stream=true", "wait=false", "wait=x", "wait", "ttl=x", "prevIndex=x",
+		}[g.rng.IntN(8)])
 	return c
 }
 

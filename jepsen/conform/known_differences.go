@@ -24,7 +24,8 @@ func withoutRepeats(body []byte) []byte {
 		if e, ok := parseEvent(line); ok && e.removal() && bytes.Equal(line, last) {
 			continue
 		}
-		out, last = append(out, line...), line
+		out = append(out, line...)
+		last = line
 	}
 	return out
 }
@@ -40,7 +41,8 @@ func removedAboveOnly(a, b []byte) bool {
 	}
 	for line := range bytes.Lines(b) {
 		if e, ok := parseEvent(line); ok && e.removal() && e.Node.Dir {
-			if reported[e.Node.Key]--; reported[e.Node.Key] < 0 {
+			reported[e.Node.Key]--
+			if reported[e.Node.Key] < 0 {
 				return true
 			}
 		}

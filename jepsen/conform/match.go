@@ -96,7 +96,8 @@ func (c *comparison) matchArray(want []any, got any, at string) {
 		return
 	}
 	if !c.ordered {
-		want, g = c.sortByKey(want), c.sortByKey(g)
+		want = c.sortByKey(want)
+		g = c.sortByKey(g)
 	}
 	for i := range want {
 		c.match(want[i], g[i], fmt.Sprintf("%s[%d]", at, i))

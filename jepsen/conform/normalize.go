@@ -46,7 +46,9 @@ func normalize(body []byte, first uint64, ordered bool) (text string, times []fl
 	}
 	text = string(body)
 	if strings.Contains(text, `"errorCode":101,`) { // the cause of a failed comparison
-		text = causeField.ReplaceAllStringFunc(text, func(cause string) string { return digits.ReplaceAllStringFunc(cause, ifIndex) })
+		text = causeField.ReplaceAllStringFunc(text, func(cause string) string {
+			return digits.ReplaceAllStringFunc(cause, ifIndex)
+		})
 	}
 	text = indexField.ReplaceAllStringFunc(text, func(field string) string {
 		name, value, _ := strings.Cut(field, ":")

@@ -40,21 +40,25 @@ func (m *Mismatch) String() string {
 // Because events can be delayed on a slow machine, a difference must be confirmed by a second run; transient is true if
 // it was not.
 func Compare(ctx context.Context, a, b *Server, script Script) (m *Mismatch, transient bool, err error) {
-	if m, err = compareOnce(ctx, a, b, script); m == nil {
+	m, err = compareOnce(ctx, a, b, script)
+	if m == nil {
 		return nil, false, err
 	}
-	if m, err = compareOnce(ctx, a, b, script); m == nil {
+	m, err = compareOnce(ctx, a, b, script)
+	if m == nil {
 		return nil, true, err
 	}
 	// Shrink the script: first drop what follows the mismatch, then single calls and parameters.
-	candidates := append([]Script{{script.Seed, script.Calls[:m.Call+1]}}, script.reductions()...)
+	candidates := append([]Script{{Seed: script.Seed, Calls: script.Calls[:m.Call+1]}}, script.reductions()...)
 	for runs := 0; runs < maxShrinkRuns && len(candidates) > 0; runs++ {
 		smaller, err := compareOnce(ctx, a, b, candidates[0])
 		if err != nil {
 			return nil, false, err
 		}
-		if candidates = candidates[1:]; smaller != nil {
-			m, candidates = smaller, smaller.Script.reductions()
+		candidates = candidates[1:]
+		if smaller != nil {
+			m = smaller
+			candidates = smaller.Script.reductions()
 		}
 	}
 	return m, false, nil
@@ -80,12 +84,13 @@ func compareOnce(ctx context.Context, a, b *Server, script Script) (*Mismatch, e
 		return nil, err
 	}
 	for i := range script.Calls {
-		if d := difference(&script.Calls[i], runs[0].responses[i], runs[1].responses[i], runs[0].first, runs[1].first); d != "" {
-			return &Mismatch{script, i, d}, nil
+		if d := difference(&script.Calls[i], runs[0].responses[i], runs[1].responses[i], runs[0].first,
+			runs[1].first); d != "" {
+			return &Mismatch{Script: script, Call: i, Detail: d}, nil
 		}
 	}
 	if d := counterDifference(runs[0], runs[1]); d != "" {
-		return &Mismatch{script, len(script.Calls) - 1, d}, nil
+		return &Mismatch{Script: script, Call: len(script.Calls) - 1, Detail: d}, nil
 	}
 	return nil, nil
 }
@@ -112,7 +117,8 @@ func (r *scriptRun) execute(ctx context.Context, script Script) (err error) {
 	if err != nil {
 		return err
 	}
-	r.responses, r.live = make([]*response, len(script.Calls)), map[int]*exchange{}
+	r.responses = make([]*response, len(script.Calls))
+	r.live = map[int]*exchange{}
 	indexes := map[int]uint64{} // the modifiedIndex of each change, by call ID
 	for i, call := range script.Calls {
 		req, ok := call.request(r.root, indexes)
@@ -149,7 +155,8 @@ func settle(a, b *scriptRun) {
 		return counts
 	}
 	for deadline := time.Now().Add(settleTimeout); len(a.live) > 0 && time.Now().Before(deadline); {
-		beforeA, beforeB := events(a), events(b)
+		beforeA := events(a)
+		beforeB := events(b)
 		time.Sleep(quietTime)
 		if maps.Equal(beforeA, beforeB) && maps.Equal(beforeA, events(a)) && maps.Equal(beforeB, events(b)) {
 			return
@@ -178,7 +185,8 @@ func counterDifference(a, b *scriptRun) string {
 	}
 	var differences []string
 	for _, name := range sortedKeys(a.counted) {
-		if d := unequal("increase of "+name, a.counted[name], b.counted[name]); d != "" && (name != "getsFail" || a.counted[name]-lookups != b.counted[name]) {
+		if d := unequal("increase of "+name, a.counted[name], b.counted[name]); d != "" &&
+			(name != "getsFail" || a.counted[name]-lookups != b.counted[name]) {
 			differences = append(differences, d)
 		}
 	}

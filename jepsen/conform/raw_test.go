@@ -48,10 +48,19 @@ var rawRequests = []struct{ name, text, differs string }{
 	{"bare LF between chunks", put + "Transfer-Encoding: chunked\r\n\r\n7\nvalue=x\n0\n\n", "broken body"},
 
 	{"a folded header", get + "X-A: a\r\n b\r\n\r\n", ""},
-	{"a folded Content-Type", "PUT /v2/keys/KEY HTTP/1.1\r\nHost: h\r\nContent-Type:\r\n application/x-www-form-urlencoded\r\n" + value, ""},
+	{
+		"a folded Content-Type",
+		"PUT /v2/keys/KEY HTTP/1.1\r\nHost: h\r\nContent-Type:\r\n application/x-www-form-urlencoded\r\n" + value,
+		"",
+	},
 	{"headers without blanks", "GET /v2/keys/KEY HTTP/1.1\r\nHost:h\r\nX-A:b\r\n\r\n", ""},
 	{"headers with tabs", "GET /v2/keys/KEY HTTP/1.1\r\nHost:\th\t\r\nX-A:\tb\tc\r\n\r\n", ""},
-	{"headers in small letters", strings.NewReplacer("Host", "host", "Content-Type", "content-type", "Content-Length", "content-length").Replace(put + value), ""},
+	{
+		"headers in small letters",
+		strings.NewReplacer("Host", "host", "Content-Type", "content-type", "Content-Length",
+			"content-length").Replace(put + value),
+		"",
+	},
 	{"an empty header", get + "X-A:\r\n\r\n", ""},
 	{"a header in Latin-1", get + "X-A: \xe9\r\n\r\n", ""},
 	{"a header with a control character", get + "X-A: a\x01b\r\n\r\n", ""},
@@ -140,7 +149,8 @@ func TestRawRequests(t *testing.T) {
 	for n, row := range rawRequests {
 		t.Run(row.name, func(t *testing.T) {
 			text := strings.ReplaceAll(row.text, "KEY", fmt.Sprintf("raw-%d", n))
-			want, got := answersTo(t, etcd, text), answersTo(t, ours, text)
+			want := answersTo(t, etcd, text)
+			got := answersTo(t, ours, text)
 			if row.differs == "" {
 				assert.Equal(t, want, got)
 			} else {
@@ -173,7 +183,8 @@ func answersTo(t *testing.T, endpoint, text string) []string {
 			}
 			return append(answers, err.Error())
 		}
-		if answers = append(answers, one); again && len(answers) == 1 && !half {
+		answers = append(answers, one)
+		if again && len(answers) == 1 && !half {
 			// Delay the second request, because it could complete a partial first request.
 			_, err = io.WriteString(conn, "GET /version HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
 			require.NoError(t, err)
@@ -203,5 +214,6 @@ func readAnswer(r *bufio.Reader, method string) (answer string, again bool, err 
 	text := digits.ReplaceAllString(reason.ReplaceAllString(string(body), "$1"), "N")
 	h := resp.Header
 	return fmt.Sprintf("%d close=%t type=%q allow=%q location=%q cors=%t %s", resp.StatusCode, resp.Close,
-		h.Get("Content-Type"), h.Get("Allow"), h.Get("Location"), h.Get("Access-Control-Allow-Origin") != "", text), !resp.Close, nil
+		h.Get("Content-Type"), h.Get("Allow"), h.Get("Location"), h.Get("Access-Control-Allow-Origin") != "",
+		text), !resp.Close, nil
 }

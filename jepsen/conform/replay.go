@@ -26,11 +26,15 @@ type replay struct {
 // Replay replays a scenario and returns a line for each difference from the recording.
 func (s *Server) Replay(ctx context.Context, sc *Scenario) (failures []string) {
 	root := s.newRoot()
-	r := &replay{server: s, background: map[string]*exchange{}, scope: scope{vars: map[string]any{}, names: map[string]string{
-		"rname": root, "root": "/" + root, "hroot": "/_" + root,
-		// An otherwise unused loopback address for peer URLs.
-		"loop": fmt.Sprintf("127.%d.%d.%d", 1+s.roots>>16%250, s.roots>>8&255, 1+s.roots%250),
-	}}}
+	r := &replay{
+		server:     s,
+		background: map[string]*exchange{},
+		scope: scope{vars: map[string]any{}, names: map[string]string{
+			"rname": root, "root": "/" + root, "hroot": "/_" + root,
+			// An otherwise unused loopback address for peer URLs.
+			"loop": fmt.Sprintf("127.%d.%d.%d", 1+s.roots>>16%250, s.roots>>8&255, 1+s.roots%250),
+		}},
+	}
 	defer func() {
 		for _, e := range r.background {
 			e.close()
@@ -87,7 +91,8 @@ func (r *replay) step(ctx context.Context, st *Step) (*response, error) {
 // await waits for a stream's expected events or for a complete response. If the request is expected to remain pending,
 // it waits for the quiet period.
 func await(e *exchange, st *Step) *response {
-	expect, timeout := cmp.Or(st.Expect, &Expect{}), milliseconds(cmp.Or(st.TimeoutMS, 5000))
+	expect := cmp.Or(st.Expect, &Expect{})
+	timeout := milliseconds(cmp.Or(st.TimeoutMS, 5000))
 	if st.Stream {
 		return e.waitStream(len(expect.Events), timeout, milliseconds(cmp.Or(st.QuietMS, 400)))
 	}
@@ -111,7 +116,8 @@ func (r *replay) send(ctx context.Context, st *Step) (resp *response) {
 		if err != nil {
 			return &response{err: err}
 		}
-		if resp = r.server.do(ctx, req, cmp.Or(milliseconds(st.TimeoutMS), requestTimeout)); resp.err != nil {
+		resp = r.server.do(ctx, req, cmp.Or(milliseconds(st.TimeoutMS), requestTimeout))
+		if resp.err != nil {
 			break
 		}
 	}

@@ -106,10 +106,26 @@ func TestPlantedFaultsAreCaught(t *testing.T) {
 		want  string // substring of the only failure
 	}{
 		{"status", func(a map[string]*canned) { a["set"].status = 200 }, "status: want 201, got 200"},
-		{"index header", func(a map[string]*canned) { a["set"].header["X-Etcd-Index"] = "9" }, "X-Etcd-Index: want @+1, got @+2"},
-		{"no index header", func(a map[string]*canned) { delete(a["set"].header, "X-Etcd-Index") }, "X-Etcd-Index: want @+1, got nothing"},
-		{"content type", func(a map[string]*canned) { a["set"].header["Content-Type"] = "text/plain" }, "Content-Type: want"},
-		{"header too many", func(a map[string]*canned) { a["set"].header["X-Raft-Term"] = "2" }, "X-Raft-Term: want @absent"},
+		{
+			"index header",
+			func(a map[string]*canned) { a["set"].header["X-Etcd-Index"] = "9" },
+			"X-Etcd-Index: want @+1, got @+2",
+		},
+		{
+			"no index header",
+			func(a map[string]*canned) { delete(a["set"].header, "X-Etcd-Index") },
+			"X-Etcd-Index: want @+1, got nothing",
+		},
+		{
+			"content type",
+			func(a map[string]*canned) { a["set"].header["Content-Type"] = "text/plain" },
+			"Content-Type: want",
+		},
+		{
+			"header too many",
+			func(a map[string]*canned) { a["set"].header["X-Raft-Term"] = "2" },
+			"X-Raft-Term: want @absent",
+		},
 		{"set header", func(a map[string]*canned) { a["raw"].header["Allow"] = "GET" }, "Allow: want @set(GET, PUT)"},
 		{"chunked", func(a map[string]*canned) { a["set"].flush = true }, "transfer: want length, got chunked"},
 		{"value", in("set", `"value":"1"`, `"value":"2"`), "body.node.value"},
@@ -129,8 +145,16 @@ func TestPlantedFaultsAreCaught(t *testing.T) {
 		{"event too few", in("stream", "{\"n\":2}\n", ""), "events: want 2, got 1"},
 		{"event too many", in("stream", "{\"n\":2}\n", "{\"n\":2}\n{\"n\":3}\n"), "events: want 2, got 3"},
 		{"event", in("stream", "2", "3"), "event 1.n"},
-		{"answer too early", func(a map[string]*canned) { a["silent"].body = "{}"; a["silent"].keepOpen = false }, "response: want none yet"},
-		{"late headers", func(a map[string]*canned) { a["silent"].tardily = 2300 * time.Millisecond }, "headers: they did not arrive immediately"},
+		{
+			"answer too early",
+			func(a map[string]*canned) { a["silent"].body = "{}"; a["silent"].keepOpen = false },
+			"response: want none yet",
+		},
+		{
+			"late headers",
+			func(a map[string]*canned) { a["silent"].tardily = 2300 * time.Millisecond },
+			"headers: they did not arrive immediately",
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()

@@ -49,7 +49,8 @@ type Ref struct {
 
 // target returns the path and query, with index as the value of the reference.
 func (c Call) target(root, index string) string {
-	path, query := "/v2/keys/"+root+c.Key, c.Query
+	path := "/v2/keys/" + root + c.Key
+	query := c.Query
 	if c.Top {
 		path = "/v2/keys/"
 	}
@@ -66,9 +67,14 @@ func (c Call) target(root, index string) string {
 func (c Call) request(root string, indexes map[int]uint64) (r request, ok bool) {
 	ref := cmp.Or(c.Ref, &Ref{})
 	index, ok := indexes[ref.Call]
-	r = request{method: c.Method, target: c.target(root, fmt.Sprint(int64(index)+int64(ref.Delta))), body: strings.NewReader(c.Body)}
+	r = request{
+		method: c.Method,
+		target: c.target(root, fmt.Sprint(int64(index)+int64(ref.Delta))),
+		body:   strings.NewReader(c.Body),
+	}
 	if c.Form != nil {
-		r.header, r.body = http.Header{"Content-Type": {formType}}, strings.NewReader(strings.Join(c.Form, "&"))
+		r.header = http.Header{"Content-Type": {formType}}
+		r.body = strings.NewReader(strings.Join(c.Form, "&"))
 	}
 	return r, ok || c.Ref == nil
 }
@@ -77,8 +83,10 @@ func (c Call) request(root string, indexes map[int]uint64) (r request, ok bool) 
 func (s Script) String() string {
 	var b strings.Builder
 	for _, c := range s.Calls {
-		ref, method := cmp.Or(c.Ref, &Ref{}), strings.Replace("-X "+c.Method, "-X HEAD", "-I", 1)
-		fmt.Fprintf(&b, "%3d  curl -s %s %q", c.ID, method, "$URL"+c.target("$DIR", fmt.Sprintf("<index of call %d>%+d", ref.Call, ref.Delta)))
+		ref := cmp.Or(c.Ref, &Ref{})
+		method := strings.Replace("-X "+c.Method, "-X HEAD", "-I", 1)
+		fmt.Fprintf(&b, "%3d  curl -s %s %q",
+			c.ID, method, "$URL"+c.target("$DIR", fmt.Sprintf("<index of call %d>%+d", ref.Call, ref.Delta)))
 		switch {
 		case c.Form != nil:
 			fmt.Fprintf(&b, " -d %q", strings.Join(c.Form, "&"))
@@ -95,7 +103,7 @@ func (s Script) String() string {
 // reductions returns all variants of s with one call removed, followed by all variants with one parameter removed.
 func (s Script) reductions() (all []Script) {
 	replace := func(i int, with ...Call) {
-		all = append(all, Script{s.Seed, slices.Replace(slices.Clone(s.Calls), i, i+1, with...)})
+		all = append(all, Script{Seed: s.Seed, Calls: slices.Replace(slices.Clone(s.Calls), i, i+1, with...)})
 	}
 	for i := 0; i < len(s.Calls) && len(s.Calls) > 1; i++ {
 		replace(i)

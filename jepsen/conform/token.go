@@ -36,7 +36,9 @@ func (s *scope) token(want string, got any) error {
 	if m == nil {
 		return invalidToken(want)
 	}
-	name, args, rest := m[1], m[2], m[3]
+	name := m[1]
+	args := m[2]
+	rest := m[3]
 	_, none := got.(missing)
 	switch {
 	case name == "absent":
@@ -142,7 +144,8 @@ func matchRange(want, args string, got any) error {
 	if err := errors.Join(err1, err2); err != nil {
 		return invalidToken(want)
 	}
-	n, ok := new(big.Int), true
+	n := new(big.Int)
+	ok := true
 	if _, none := got.(missing); !none {
 		n, ok = number(got)
 	}

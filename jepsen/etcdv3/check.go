@@ -38,15 +38,16 @@ type History struct {
 	Restores []Restore
 	// AutoCompaction reports whether the history may have been large enough to be compacted automatically.
 	AutoCompaction bool
-	// Rho is the maximum drift of a clock, such as 0.01. Stalls lists the intervals in which a member's clock stood still.
+	// Rho is the maximum drift of a clock, such as 0.01. Stalls lists the intervals in which a member's clock stood
+	// still.
 	Rho    float64
 	Stalls []Interval
 	// QuietAt is the time after which no faults were injected.
 	QuietAt int64
 	// CommitLatency is the additional time that a write may take because all members are slow, in nanoseconds.
 	CommitLatency int64
-	// Scopes, if not nil, returns the scopes that the user of o may have had between two times. If local is set, they include
-	// those that the member may still have used because it was behind.
+	// Scopes, if not nil, returns the scopes that the user of o may have had between two times. If local is set, they
+	// include those that the member may still have used because it was behind.
 	Scopes func(o *Op, local bool, from, to int64) []Scope
 	// SearchTimeout limits the real time of each search for a linearization. Zero means no limit.
 	SearchTimeout time.Duration
@@ -78,7 +79,7 @@ type Finding struct {
 }
 
 func (r *Result) add(at int64, format string, args ...any) {
-	r.Findings = append(r.Findings, Finding{at, fmt.Sprintf(format, args...)})
+	r.Findings = append(r.Findings, Finding{At: at, Detail: fmt.Sprintf(format, args...)})
 }
 
 // sighting is a revision in a response.
@@ -139,7 +140,8 @@ func Check(h History) []Result {
 	slices.SortStableFunc(h.Ops, func(a, b *Op) int { return cmp.Compare(a.Call, b.Call) })
 	c := &checker{History: h, revisions: reconstruct(h.Ops), writers: map[int64]*Op{}, leaseByID: map[int64]*lease{}}
 	c.index()
-	revisions, leases := c.checkRevisions(), c.checkLeases()
+	revisions := c.checkRevisions()
+	leases := c.checkLeases()
 	watches, service := c.checkWatches()
 	txns := c.checkTxns()
 	if len(revisions.Findings)+len(leases.Findings)+len(watches.Findings)+len(txns.Findings) == 0 {
@@ -151,9 +153,13 @@ func Check(h History) []Result {
 func (c *checker) index() {
 	var all []sighting
 	for _, o := range c.Ops {
-		all = append(all, sighting{o.Return, o.Revision, o})
+		all = append(all, sighting{at: o.Return, revision: o.Revision, op: o})
 		for _, m := range o.Messages {
-			all = append(all, sighting{m.At, m.Revision, o}, sighting{m.At, m.Compacted, o})
+			all = append(all, sighting{at: m.At, revision: m.Revision, op: o}, sighting{
+				at:       m.At,
+				revision: m.Compacted,
+				op:       o,
+			})
 		}
 		switch {
 		case o.Outcome == failed:
@@ -167,12 +173,14 @@ func (c *checker) index() {
 	}
 	c.seen = newSightings(all)
 	slices.SortStableFunc(all, func(a, b sighting) int { return cmp.Compare(a.revision, b.revision) })
-	previous, notBefore := int64(0), int64(0)
+	previous := int64(0)
+	notBefore := int64(0)
 	for _, s := range all {
 		if restoredBetween(previous, s.revision) {
-			c.jumps = append(c.jumps, jump{s.revision, notBefore})
+			c.jumps = append(c.jumps, jump{lowest: s.revision, notBefore: notBefore})
 		}
-		if previous = s.revision; s.op.linearizable() {
+		previous = s.revision
+		if s.op.linearizable() {
 			notBefore = max(notBefore, s.op.Call)
 		}
 	}
@@ -210,26 +218,33 @@ func (c *checker) checkRevisions() Result {
 			continue
 		}
 		res.Checked++
-		earlier, writes := c.seen.before(o.Call), wrote(&o.Request, &o.Response)
+		earlier := c.seen.before(o.Call)
+		writes := wrote(&o.Request, &o.Response)
 		if !o.linearizable() {
 			earlier = local[o.Member].before(o.Call)
 		}
 		if o.Revision < earlier.revision || writes && o.Revision == earlier.revision {
-			res.add(o.Return, "%s returned revision %d, but %s had already seen revision %d at %s", o, o.Revision, earlier.op, earlier.revision, sec(earlier.at))
+			res.add(o.Return, "%s returned revision %d, but %s had already seen revision %d at %s",
+				o, o.Revision, earlier.op, earlier.revision, sec(earlier.at))
 		} else if writes && c.writers[o.Revision] != o {
 			res.add(o.Return, "%s and %s both created revision %d", c.writers[o.Revision], o, o.Revision)
 		}
 	}
 	for _, r := range c.Restores {
-		if before, after := c.seen.before(r.From).revision, c.firstAfter(r.To); r.Acknowledged && after != nil && after.Revision < before+restoreGap {
-			res.add(after.Return, "%s returned revision %d, although a restore that began after revision %d had finished at %s", after, after.Revision, before, sec(r.To))
+		if before, after := c.seen.before(r.From).revision, c.firstAfter(r.To); r.Acknowledged && after != nil &&
+			after.Revision < before+restoreGap {
+			res.add(after.Return,
+				"%s returned revision %d, although a restore that began after revision %d had finished at %s",
+				after, after.Revision, before, sec(r.To))
 		}
 	}
 	for _, j := range c.jumps {
 		// Unless the store compacts by itself, a mirror's first list after a restore shows exactly the archive.
 		base := c.at(j.lowest)
-		if base != nil && len(c.Restores) > 0 && !c.AutoCompaction && !slices.ContainsFunc(c.Restores, func(r Restore) bool { return c.mayContain(r, base) }) {
-			res.add(c.seen.first(j.lowest), "revision %d follows a restore, but no restored archive had the keys %s", j.lowest, text(base.store))
+		if base != nil && len(c.Restores) > 0 && !c.AutoCompaction &&
+			!slices.ContainsFunc(c.Restores, func(r Restore) bool { return c.mayContain(r, base) }) {
+			res.add(c.seen.first(j.lowest), "revision %d follows a restore, but no restored archive had the keys %s",
+				j.lowest, text(base.store))
 		}
 	}
 	return res
@@ -240,7 +255,7 @@ func (c *checker) sightingsByMember(selected func(*Op) bool) map[string]sighting
 	members := map[string]sightings{}
 	for _, o := range c.Ops {
 		if selected(o) {
-			members[o.Member] = append(members[o.Member], sighting{o.Return, o.Revision, o})
+			members[o.Member] = append(members[o.Member], sighting{at: o.Return, revision: o.Revision, op: o})
 		}
 	}
 	for member, all := range members { // iteration order does not matter
@@ -265,13 +280,15 @@ func (c *checker) firstAfter(at int64) *Op {
 
 // mayContain reports whether the archive of a restore may have contained exactly the keys of base.
 func (c *checker) mayContain(r Restore, base *revision) bool {
-	first, after := max(1, c.seen.before(r.Saved.From).revision), c.firstAfter(r.Saved.To)
+	first := max(1, c.seen.before(r.Saved.From).revision)
+	after := c.firstAfter(r.Saved.To)
 	if after == nil {
 		return true
 	}
 	last := min(after.Revision, base.number-restoreGap)
 	known := c.between(first, last)
-	return int64(len(known)) <= last-first || slices.ContainsFunc(known, func(rev *revision) bool { return slices.Equal(rev.store, base.store) })
+	return int64(len(known)) <= last-first ||
+		slices.ContainsFunc(known, func(rev *revision) bool { return slices.Equal(rev.store, base.store) })
 }
 
 // checkReads checks that serializable reads and reads of old revisions return the store at that revision, and that
@@ -286,21 +303,29 @@ func (c *checker) checkReads() Result {
 		}
 		switch {
 		case o.failedWith(rpctypes.ErrCompacted):
-			if res.Checked++; r.Revision == 0 || !c.mayBeCompacted(needed, o.Return) {
+			res.Checked++
+			if r.Revision == 0 || !c.mayBeCompacted(needed, o.Return) {
 				res.add(o.Return, "%s failed with %q, but the history had not been compacted that far", o, o.Error)
 			}
 		case o.failedWith(rpctypes.ErrFutureRev):
-			if res.Checked++; !r.Serializable && r.Revision <= c.seen.before(o.Call).revision {
-				res.add(o.Return, "%s failed with %q, but the revision existed at %s", o, o.Error, sec(c.seen.first(r.Revision)))
+			res.Checked++
+			if !r.Serializable && r.Revision <= c.seen.before(o.Call).revision {
+				res.add(o.Return, "%s failed with %q, but the revision existed at %s",
+					o, o.Error, sec(c.seen.first(r.Revision)))
 			}
 		case r.Invalid && o.Outcome == ok:
 			res.add(o.Return, "%s succeeded, although it is invalid", o)
-		case strings.HasPrefix(o.Error, "etcdserver: ") && !r.Invalid && !o.failedWith(rejections...) && !o.failedWith(rpctypes.ErrTimeout, rpctypes.ErrGRPCCanceled, rpctypes.ErrGRPCDeadlineExceeded):
+		case strings.HasPrefix(o.Error, "etcdserver: ") && !r.Invalid && !o.failedWith(rejections...) &&
+			!o.failedWith(rpctypes.ErrTimeout, rpctypes.ErrGRPCCanceled, rpctypes.ErrGRPCDeadlineExceeded):
 			res.add(o.Return, "%s failed with the unexpected error %q", o, o.Error)
 		case o.Outcome != ok || r.Revision == 0 && !r.Serializable:
 		case r.Revision > o.Revision || restoredBetween(needed, o.Revision):
-			res.add(o.Return, "%s succeeded at revision %d, at which the requested revision is not available", o, o.Revision)
-		case !r.Serializable && slices.ContainsFunc(c.compactions, func(k *Op) bool { return k.Outcome == ok && k.Return < o.Call && k.Request.Revision > needed }):
+			res.add(o.Return, "%s succeeded at revision %d, at which the requested revision is not available",
+				o, o.Revision)
+		case !r.Serializable &&
+			slices.ContainsFunc(c.compactions, func(k *Op) bool {
+				return k.Outcome == ok && k.Return < o.Call && k.Request.Revision > needed
+			}):
 			res.add(o.Return, "%s succeeded, but the revision had been compacted", o)
 		case r.Kind == Range:
 			c.checkResponse(&res, o, needed)

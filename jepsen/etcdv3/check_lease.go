@@ -35,7 +35,8 @@ func (l *lease) beforeRestore(at, revision int64) bool {
 
 func (l *lease) end(at, revision int64, proof string) {
 	if at < l.ended && l.beforeRestore(at, revision) {
-		l.ended, l.proof = at, proof
+		l.ended = at
+		l.proof = proof
 	}
 }
 
@@ -62,16 +63,19 @@ func (r *Request) usedLease() int64 {
 // collectLeases fills c.leases, and checks grants and the keys of leases.
 func (c *checker) collectLeases(res *Result) {
 	for _, o := range c.Ops {
-		r, resp := &o.Request, &o.Response
+		r := &o.Request
+		resp := &o.Response
 		if r.Kind == Grant && o.Outcome == ok {
-			if c.leaseByID[resp.Lease] != nil || resp.Lease == 0 || r.Lease != 0 && r.Lease != resp.Lease || resp.TTL != r.TTL {
+			if c.leaseByID[resp.Lease] != nil || resp.Lease == 0 || r.Lease != 0 && r.Lease != resp.Lease ||
+				resp.TTL != r.TTL {
 				res.add(o.Return, "%s returned %s; expected a new ID and the requested TTL", o, text(resp))
 			}
 			l := &lease{grant: o, renewals: []*Op{o}, until: math.MaxInt64, revoked: math.MaxInt64, ended: math.MaxInt64}
 			if i := slices.IndexFunc(c.jumps, func(j jump) bool { return j.lowest > o.Revision }); i >= 0 {
 				l.until = c.jumps[i].notBefore
 			}
-			c.leases, c.leaseByID[resp.Lease] = append(c.leases, l), l
+			c.leases = append(c.leases, l)
+			c.leaseByID[resp.Lease] = l
 			continue
 		}
 		id := r.usedLease()
@@ -96,7 +100,8 @@ func (c *checker) collectLeases(res *Result) {
 		if rev := c.at(o.Revision); rev != nil && (r.Kind == TimeToLive || r.Kind == Revoke || resp.Gone) {
 			want := convert(rev.attached(id), func(kv KV) KV { return KV{Key: kv.Key} })
 			if !slices.Equal(slices.SortedFunc(slices.Values(resp.KVs), byKey), want) {
-				res.add(o.Return, "%s returned %s, but at revision %d the lease has the keys %s", o, text(resp), o.Revision, text(want))
+				res.add(o.Return, "%s returned %s, but at revision %d the lease has the keys %s",
+					o, text(resp), o.Revision, text(want))
 			}
 		}
 	}
@@ -133,20 +138,25 @@ func (c *checker) checkLeases() Result {
 		res.Checked++
 		id, ttl := l.grant.Response.Lease, l.grant.Response.TTL
 		if earliest := c.earliestEnd(id, l.grant.Revision); l.ended < earliest {
-			res.add(l.ended, "lease %d with a TTL of %d s had ended by %s, as shown by %s; expected it to last until %s", id, ttl, sec(l.ended), l.proof, sec(earliest))
+			res.add(l.ended,
+				"lease %d with a TTL of %d s had ended by %s, as shown by %s; expected it to last until %s",
+				id, ttl, sec(l.ended), l.proof, sec(earliest))
 			continue
 		}
 		for _, o := range l.alive {
 			if o.Call > l.ended {
-				res.add(o.Return, "%s found lease %d or its keys, but it had ended by %s, as shown by %s", o, id, sec(l.ended), l.proof)
+				res.add(o.Return, "%s found lease %d or its keys, but it had ended by %s, as shown by %s",
+					o, id, sec(l.ended), l.proof)
 				break
 			}
-			renewed, left := l.renewedBy(o), int64(0)
+			renewed := l.renewedBy(o)
+			left := int64(0)
 			if o.Request.Kind == TimeToLive {
 				left = max(0, o.Response.TTL-1) * 1e9 // the TTL is rounded
 			}
 			if passed := c.clusterTime(renewed, o); passed+left > ttl*1e9+lateness+c.CommitLatency {
-				res.add(o.Return, "%s found lease %d with at least %s left, but its TTL is %d s, and the cluster had a leader for %s since the last renewal at %s",
+				res.add(o.Return,
+					"%s found lease %d with at least %s left, but its TTL is %d s, and the cluster had a leader for %s since the last renewal at %s",
 					o, id, sec(left), ttl, sec(passed), sec(renewed))
 				break
 			}
@@ -186,7 +196,8 @@ func (c *checker) clusterTime(since int64, o *Op) (passed int64) {
 		if k.Term > term {
 			term, reached = k.Term, k.Return
 		} else if k.Call > reached {
-			passed, reached = passed+k.Call-reached, k.Call
+			passed = passed + k.Call - reached
+			reached = k.Call
 		}
 	}
 	for _, s := range c.Stalls {

@@ -21,21 +21,41 @@ type sample struct {
 
 // add adds an operation that is called at a time in milliseconds and takes one millisecond.
 func (s *sample) add(name string, at, revision int64, r Request, resp Response) *Op {
-	o := &Op{Call: at * milli, Return: (at + 1) * milli, Member: "m1", Outcome: ok, Request: r, Response: resp, Revision: revision, Term: 1}
-	s.Ops, s.named[name] = append(s.Ops, o), o
+	o := &Op{
+		Call:     at * milli,
+		Return:   (at + 1) * milli,
+		Member:   "m1",
+		Outcome:  ok,
+		Request:  r,
+		Response: resp,
+		Revision: revision,
+		Term:     1,
+	}
+	s.Ops = append(s.Ops, o)
+	s.named[name] = o
 	return o
 }
 
 func (o *Op) fail(outcome string, err error) {
-	o.Outcome, o.Error, o.Revision, o.Response = outcome, err.Error(), 0, Response{}
+	o.Outcome = outcome
+	o.Error = err.Error()
+	o.Revision = 0
+	o.Response = Response{}
 }
 
 func newSample() *sample {
-	s := &sample{History{QuietAt: 1000 * milli}, map[string]*Op{}}
+	s := &sample{History: History{QuietAt: 1000 * milli}, named: map[string]*Op{}}
 	s.forbid("", "")
-	a, b, c := Span{Key: "a"}, Span{Key: "b"}, Span{Key: "c"}
-	a2, a4, b3, c3 := KV{"a", "1", 2, 2, 1, 0}, KV{"a", "4", 2, 4, 2, 0}, KV{"b", "2", 3, 3, 1, 7}, KV{"c", "3", 3, 3, 1, 7}
-	deleted := func(key string, revision int64, prev KV) Event { return Event{KV{Key: key, Mod: revision}, true, prev} }
+	a := Span{Key: "a"}
+	b := Span{Key: "b"}
+	c := Span{Key: "c"}
+	a2 := KV{Key: "a", Value: "1", Create: 2, Mod: 2, Version: 1, Lease: 0}
+	a4 := KV{Key: "a", Value: "4", Create: 2, Mod: 4, Version: 2, Lease: 0}
+	b3 := KV{Key: "b", Value: "2", Create: 3, Mod: 3, Version: 1, Lease: 7}
+	c3 := KV{Key: "c", Value: "3", Create: 3, Mod: 3, Version: 1, Lease: 7}
+	deleted := func(key string, revision int64, prev KV) Event {
+		return Event{KV: KV{Key: key, Mod: revision}, Deleted: true, Prev: prev}
+	}
 
 	s.add("put", 10, 2, Request{Kind: Put, Span: a, Value: "1"}, Response{})
 	s.add("grant", 20, 2, Request{Kind: Grant, TTL: 2}, Response{Lease: 7, TTL: 2})
@@ -43,10 +63,17 @@ func newSample() *sample {
 		Kind: Txn, If: []Compare{{Span: a, Target: pb.Compare_MOD, With: KV{Mod: 2}}},
 		Then: []Request{
 			{Kind: Put, Span: b, Value: "2", Lease: 7},
-			{Kind: Txn, If: []Compare{{Span: b, Target: pb.Compare_VALUE, Result: pb.Compare_NOT_EQUAL}}, Else: []Request{{Kind: Put, Span: c, Value: "3", Lease: 7}}},
+			{
+				Kind: Txn,
+				If:   []Compare{{Span: b, Target: pb.Compare_VALUE, Result: pb.Compare_NOT_EQUAL}},
+				Else: []Request{{Kind: Put, Span: c, Value: "3", Lease: 7}},
+			},
 			{Kind: Range, Span: allKeys, Limit: 2},
 		},
-	}, Response{Succeeded: true, Responses: []Response{{}, {Responses: []Response{{}}}, {KVs: []KV{a2, b3}, Count: 3, More: true}}})
+	}, Response{
+		Succeeded: true,
+		Responses: []Response{{}, {Responses: []Response{{}}}, {KVs: []KV{a2, b3}, Count: 3, More: true}},
+	})
 	s.add("unknown put", 40, 0, Request{Kind: Put, Span: a, Value: "4"}, Response{}).fail(unknown, rpctypes.ErrTimeout)
 	s.add("lost put", 45, 0, Request{Kind: Put, Span: a, Value: "5"}, Response{}).fail(unknown, rpctypes.ErrTimeout)
 	s.add("read", 50, 4, Request{Kind: Range, Span: a}, Response{KVs: []KV{a4}, Count: 1})
@@ -54,19 +81,25 @@ func newSample() *sample {
 	s.add("local read", 70, 3, Request{Kind: Range, Span: a, Serializable: true}, Response{KVs: []KV{a2}, Count: 1})
 	s.add("next local read", 75, 3, Request{Kind: Range, Span: a, Serializable: true}, Response{KVs: []KV{a2}, Count: 1})
 	s.add("compact", 80, 4, Request{Kind: Compact, Revision: 3}, Response{})
-	s.add("compacted read", 90, 0, Request{Kind: Range, Span: a, Revision: 2}, Response{}).fail(failed, rpctypes.ErrCompacted)
+	s.add("compacted read", 90, 0, Request{Kind: Range, Span: a, Revision: 2}, Response{}).fail(failed,
+		rpctypes.ErrCompacted)
 	s.add("keepalive", 1000, 4, Request{Kind: KeepAlive, Lease: 7}, Response{TTL: 2})
 	s.add("quiet read", 2100, 4, Request{Kind: Range, Span: a}, Response{KVs: []KV{a4}, Count: 1})
 	s.add("ttl", 2900, 4, Request{Kind: TimeToLive, Lease: 7}, Response{KVs: []KV{{Key: "b"}, {Key: "c"}}})
 	s.add("gone", 6000, 5, Request{Kind: TimeToLive, Lease: 7}, Response{TTL: -1, Gone: true})
 	s.add("unknown delete", 6100, 0, Request{Kind: Delete, Span: a}, Response{}).fail(unknown, rpctypes.ErrTimeout)
 	s.add("last read", 6200, 6, Request{Kind: Range, Span: allKeys}, Response{})
-	s.Restores = []Restore{{Interval{7000 * milli, 7001 * milli}, Interval{12 * milli, 13 * milli}, true}}
-	s.add("restored", 7100, restoreGap+6, Request{Kind: Range, Span: allKeys, Revision: restoreGap + 6}, Response{KVs: []KV{a2}, Count: 1}).Mirror = true
+	s.Restores = []Restore{
+		{Interval: Interval{From: 7000 * milli, To: 7001 * milli}, Saved: Interval{From: 12 * milli, To: 13 * milli}, Acknowledged: true},
+	}
+	s.add("restored", 7100, restoreGap+6, Request{Kind: Range, Span: allKeys, Revision: restoreGap + 6},
+		Response{KVs: []KV{a2}, Count: 1}).Mirror = true
 	s.add("catch-up", 7200, 0, Request{Kind: CatchUp}, Response{})
 
 	mirror := s.add("mirror", 0, 0, Request{Kind: Stream}, Response{})
-	mirror.Mirror, mirror.Watches, mirror.Messages = true, []Watch{{Span: allKeys, Start: 2}}, []Message{
+	mirror.Mirror = true
+	mirror.Watches = []Watch{{Span: allKeys, Start: 2}}
+	mirror.Messages = []Message{
 		{At: 1, ID: 1, Revision: 1, Created: true},
 		{At: 48 * milli, ID: 1, Revision: 4, Events: []Event{{KV: a2}, {KV: b3}, {KV: c3}, {KV: a4}}},
 		{At: 5900 * milli, ID: 1, Revision: 5, Events: []Event{deleted("b", 5, KV{}), deleted("c", 5, KV{})}},
@@ -74,7 +107,11 @@ func newSample() *sample {
 		{At: 7050 * milli, ID: 1, Canceled: true, Compacted: restoreGap + 6},
 	}
 	watch := s.add("watch", 100, 0, Request{Kind: Stream}, Response{})
-	watch.Watches = []Watch{{Span: Span{"b", "d"}, Start: 3, PrevKV: true, Fragment: true}, {Span: a, Start: 2}, {Span: a, NoDelete: true}}
+	watch.Watches = []Watch{
+		{Span: Span{Key: "b", End: "d"}, Start: 3, PrevKV: true, Fragment: true},
+		{Span: a, Start: 2},
+		{Span: a, NoDelete: true},
+	}
 	watch.Messages = []Message{
 		{At: 101 * milli, ID: 1, Revision: 4, Created: true},
 		{At: 102 * milli, ID: 2, Revision: 4, Created: true},
@@ -102,7 +139,8 @@ func (s *sample) drop(stream string, i int) {
 }
 
 func (s *sample) moveTo(name string, at int64) {
-	s.named[name].Call, s.named[name].Return = at*milli, (at+1)*milli
+	s.named[name].Call = at * milli
+	s.named[name].Return = (at + 1) * milli
 }
 
 func TestCorrectHistory(t *testing.T) {
@@ -118,56 +156,260 @@ func TestViolations(t *testing.T) {
 		name, checker, finding string
 		spoil                  func(*sample)
 	}{
-		{"stale read", revisionChecker, "had already seen revision 4", func(s *sample) { s.named["next local read"].Request.Serializable = false }},
-		{"local read goes back", revisionChecker, "had already seen revision 3", func(s *sample) { s.named["next local read"].Revision = 2 }},
-		{"revision used twice", revisionChecker, "both created", func(s *sample) { s.add("", 10, 2, Request{Kind: Put, Span: Span{Key: "x"}}, Response{}) }},
-		{"restore without a jump", revisionChecker, "although a restore", func(s *sample) { s.add("", 7010, 6, Request{Kind: Range}, Response{}) }},
-		{"restore loses keys", revisionChecker, "no restored archive", func(s *sample) { s.named["restored"].Response = Response{} }},
+		{
+			name:    "stale read",
+			checker: revisionChecker,
+			finding: "had already seen revision 4",
+			spoil:   func(s *sample) { s.named["next local read"].Request.Serializable = false },
+		},
+		{
+			name:    "local read goes back",
+			checker: revisionChecker,
+			finding: "had already seen revision 3",
+			spoil:   func(s *sample) { s.named["next local read"].Revision = 2 },
+		},
+		{
+			name:    "revision used twice",
+			checker: revisionChecker,
+			finding: "both created",
+			spoil:   func(s *sample) { s.add("", 10, 2, Request{Kind: Put, Span: Span{Key: "x"}}, Response{}) },
+		},
+		{
+			name:    "restore without a jump",
+			checker: revisionChecker,
+			finding: "although a restore",
+			spoil:   func(s *sample) { s.add("", 7010, 6, Request{Kind: Range}, Response{}) },
+		},
+		{
+			name:    "restore loses keys",
+			checker: revisionChecker,
+			finding: "no restored archive",
+			spoil:   func(s *sample) { s.named["restored"].Response = Response{} },
+		},
 
-		{"wrong branch", TxnChecker, "expected {}", func(s *sample) { s.named["txn"].Request.If[0].With.Mod = 1 }},
-		{"wrong effect", TxnChecker, "whose events are", func(s *sample) { s.named["put"].Request.Value = "other" }},
-		{"failed write applied", TxnChecker, "explains revision 4", func(s *sample) { s.named["unknown put"].Outcome = failed }},
-		{"applied before its call", TxnChecker, "explains revision 6", func(s *sample) { s.moveTo("unknown delete", 6160) }},
-		{"lease keys removed separately", TxnChecker, "explains revision 5", func(s *sample) {
-			m := &s.named["mirror"].Messages[2]
-			m.Events, s.named["last read"].Outcome = m.Events[:1], failed
+		{
+			name:    "wrong branch",
+			checker: TxnChecker,
+			finding: "expected {}",
+			spoil:   func(s *sample) { s.named["txn"].Request.If[0].With.Mod = 1 },
+		},
+		{
+			name:    "wrong effect",
+			checker: TxnChecker,
+			finding: "whose events are",
+			spoil:   func(s *sample) { s.named["put"].Request.Value = "other" },
+		},
+		{
+			name:    "failed write applied",
+			checker: TxnChecker,
+			finding: "explains revision 4",
+			spoil:   func(s *sample) { s.named["unknown put"].Outcome = failed },
+		},
+		{
+			name:    "applied before its call",
+			checker: TxnChecker,
+			finding: "explains revision 6",
+			spoil:   func(s *sample) { s.moveTo("unknown delete", 6160) },
+		},
+		{
+			name:    "lease keys removed separately",
+			checker: TxnChecker,
+			finding: "explains revision 5",
+			spoil: func(s *sample) {
+				m := &s.named["mirror"].Messages[2]
+				m.Events = m.Events[:1]
+				s.named["last read"].Outcome = failed
+			},
+		},
+
+		{
+			name:    "wrong old read",
+			checker: readChecker,
+			finding: "revision 4 has",
+			spoil:   func(s *sample) { s.named["old read"].Request.Revision = 4 },
+		},
+		{
+			name:    "wrong local read",
+			checker: readChecker,
+			finding: "revision 4 has",
+			spoil:   func(s *sample) { s.named["next local read"].Revision = 4 },
+		},
+		{
+			name:    "false compaction",
+			checker: readChecker,
+			finding: "not been compacted",
+			spoil:   func(s *sample) { s.named["compacted read"].Request.Revision = 3 },
+		},
+		{
+			name:    "compaction ignored",
+			checker: readChecker,
+			finding: "had been compacted",
+			spoil:   func(s *sample) { s.moveTo("old read", 95); s.named["old read"].Request.Revision = 2 },
+		},
+		{
+			name:    "false future",
+			checker: readChecker,
+			finding: "revision existed",
+			spoil:   func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrFutureRev) },
+		},
+		{
+			name:    "invalid request accepted",
+			checker: readChecker,
+			finding: "it is invalid",
+			spoil:   func(s *sample) { s.named["txn"].Request.Invalid = true },
+		},
+		{
+			name:    "wrong sort order",
+			checker: TxnChecker,
+			finding: "expected",
+			spoil:   func(s *sample) { s.named["txn"].Request.Then[2].NewestFirst = true },
+		},
+		{
+			name:    "unexpected error",
+			checker: readChecker,
+			finding: "unexpected",
+			spoil:   func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrEmptyKey) },
+		},
+
+		{
+			name:    "not created",
+			checker: watchChecker,
+			finding: "confirm the creation",
+			spoil:   func(s *sample) { s.drop("watch", 0) },
+		},
+		{
+			name:    "event at the compacted revision lost",
+			checker: watchChecker,
+			finding: "skipped revision 3",
+			spoil:   func(s *sample) { s.drop("watch", 3); s.drop("watch", 3) },
+		},
+		{
+			name:    "gap in the mirror",
+			checker: watchChecker,
+			finding: "skipped revision 5",
+			spoil:   func(s *sample) { s.drop("mirror", 2) },
+		},
+		{
+			name:    "duplicate",
+			checker: watchChecker,
+			finding: "after reaching",
+			spoil:   func(s *sample) { *s.message(7) = *s.message(6) },
+		},
+		{
+			name:    "split revision",
+			checker: watchChecker,
+			finding: "for revision 3; expected",
+			spoil:   func(s *sample) { s.message(3).Fragment = false },
+		},
+		{
+			name:    "wrong previous value",
+			checker: watchChecker,
+			finding: "for revision 5; expected",
+			spoil:   func(s *sample) { s.message(6).Events[0].Prev.Value = "x" },
+		},
+		{
+			name:    "filter ignored",
+			checker: watchChecker,
+			finding: "expected null",
+			spoil:   func(s *sample) { *s.message(7) = s.named["mirror"].Messages[3]; s.message(7).ID = 3 },
+		},
+		{
+			name:    "progress overtakes",
+			checker: watchChecker,
+			finding: "before it delivered revision 5",
+			spoil:   func(s *sample) { s.drop("watch", 6) },
+		},
+		{
+			name:    "progress below the start",
+			checker: watchChecker,
+			finding: "below its start",
+			spoil:   func(s *sample) { s.named["watch"].Watches[2].Start = 7 },
+		},
+		{
+			name:    "false compaction of a watch",
+			checker: watchChecker,
+			finding: "compaction",
+			spoil:   func(s *sample) { s.message(2).Compacted = 4 },
+		},
+		{
+			name:    "watch survives a restore",
+			checker: watchChecker,
+			finding: "restore",
+			spoil:   func(s *sample) { s.message(7).Revision = restoreGap + 6 },
+		},
+
+		{
+			name:    "forbidden key in an inner branch",
+			checker: rightsChecker,
+			finding: "do not allow",
+			spoil:   func(s *sample) { s.forbid("txn", "c") },
+		},
+		{
+			name:    "forbidden key of a lease",
+			checker: rightsChecker,
+			finding: "do not allow",
+			spoil:   func(s *sample) { s.forbid("keepalive", "b") },
+		},
+		{
+			name:    "forbidden event",
+			checker: rightsChecker,
+			finding: "not been allowed to read",
+			spoil:   func(s *sample) { s.forbid("watch", "b") },
+		},
+		{
+			name:    "false denial",
+			checker: rightsChecker,
+			finding: "in effect allow it",
+			spoil:   func(s *sample) { s.named["read"].fail(failed, rpctypes.ErrPermissionDenied) },
+		},
+
+		{
+			name:    "early expiry",
+			checker: leaseChecker,
+			finding: "to last until 3.0",
+			spoil:   func(s *sample) { s.named["mirror"].Messages[2].At = 2950 * milli },
+		},
+		{
+			name:    "late expiry",
+			checker: leaseChecker,
+			finding: "since the last renewal",
+			spoil:   func(s *sample) { s.moveTo("ttl", 5800) },
+		},
+		{
+			name:    "renewed without a keepalive",
+			checker: leaseChecker,
+			finding: "since the last renewal",
+			spoil:   func(s *sample) { s.moveTo("ttl", 4500); s.named["ttl"].Response.TTL = 2 },
+		},
+		{
+			name:    "lease returns",
+			checker: leaseChecker,
+			finding: "had ended by",
+			spoil:   func(s *sample) { s.add("", 6400, 6, Request{Kind: TimeToLive, Lease: 7}, Response{}) },
+		},
+		{
+			name:    "keys outlive the lease",
+			checker: leaseChecker,
+			finding: "has the keys",
+			spoil:   func(s *sample) { s.named["gone"].Revision = 4 },
+		},
+		{
+			name:    "repeated ID",
+			checker: leaseChecker,
+			finding: "new ID",
+			spoil:   func(s *sample) { s.add("", 6400, 6, Request{Kind: Grant, TTL: 2}, Response{Lease: 7, TTL: 2}) },
+		},
+
+		{name: "late event", checker: ServiceChecker, finding: "still not delivered", spoil: func(s *sample) {
+			s.message(6).At = 9000 * milli
+			s.message(7).At = 9001 * milli
 		}},
-
-		{"wrong old read", readChecker, "revision 4 has", func(s *sample) { s.named["old read"].Request.Revision = 4 }},
-		{"wrong local read", readChecker, "revision 4 has", func(s *sample) { s.named["next local read"].Revision = 4 }},
-		{"false compaction", readChecker, "not been compacted", func(s *sample) { s.named["compacted read"].Request.Revision = 3 }},
-		{"compaction ignored", readChecker, "had been compacted", func(s *sample) { s.moveTo("old read", 95); s.named["old read"].Request.Revision = 2 }},
-		{"false future", readChecker, "revision existed", func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrFutureRev) }},
-		{"invalid request accepted", readChecker, "it is invalid", func(s *sample) { s.named["txn"].Request.Invalid = true }},
-		{"wrong sort order", TxnChecker, "expected", func(s *sample) { s.named["txn"].Request.Then[2].NewestFirst = true }},
-		{"unexpected error", readChecker, "unexpected", func(s *sample) { s.named["old read"].fail(failed, rpctypes.ErrEmptyKey) }},
-
-		{"not created", watchChecker, "confirm the creation", func(s *sample) { s.drop("watch", 0) }},
-		{"event at the compacted revision lost", watchChecker, "skipped revision 3", func(s *sample) { s.drop("watch", 3); s.drop("watch", 3) }},
-		{"gap in the mirror", watchChecker, "skipped revision 5", func(s *sample) { s.drop("mirror", 2) }},
-		{"duplicate", watchChecker, "after reaching", func(s *sample) { *s.message(7) = *s.message(6) }},
-		{"split revision", watchChecker, "for revision 3; expected", func(s *sample) { s.message(3).Fragment = false }},
-		{"wrong previous value", watchChecker, "for revision 5; expected", func(s *sample) { s.message(6).Events[0].Prev.Value = "x" }},
-		{"filter ignored", watchChecker, "expected null", func(s *sample) { *s.message(7) = s.named["mirror"].Messages[3]; s.message(7).ID = 3 }},
-		{"progress overtakes", watchChecker, "before it delivered revision 5", func(s *sample) { s.drop("watch", 6) }},
-		{"progress below the start", watchChecker, "below its start", func(s *sample) { s.named["watch"].Watches[2].Start = 7 }},
-		{"false compaction of a watch", watchChecker, "compaction", func(s *sample) { s.message(2).Compacted = 4 }},
-		{"watch survives a restore", watchChecker, "restore", func(s *sample) { s.message(7).Revision = restoreGap + 6 }},
-
-		{"forbidden key in an inner branch", rightsChecker, "do not allow", func(s *sample) { s.forbid("txn", "c") }},
-		{"forbidden key of a lease", rightsChecker, "do not allow", func(s *sample) { s.forbid("keepalive", "b") }},
-		{"forbidden event", rightsChecker, "not been allowed to read", func(s *sample) { s.forbid("watch", "b") }},
-		{"false denial", rightsChecker, "in effect allow it", func(s *sample) { s.named["read"].fail(failed, rpctypes.ErrPermissionDenied) }},
-
-		{"early expiry", leaseChecker, "to last until 3.0", func(s *sample) { s.named["mirror"].Messages[2].At = 2950 * milli }},
-		{"late expiry", leaseChecker, "since the last renewal", func(s *sample) { s.moveTo("ttl", 5800) }},
-		{"renewed without a keepalive", leaseChecker, "since the last renewal", func(s *sample) { s.moveTo("ttl", 4500); s.named["ttl"].Response.TTL = 2 }},
-		{"lease returns", leaseChecker, "had ended by", func(s *sample) { s.add("", 6400, 6, Request{Kind: TimeToLive, Lease: 7}, Response{}) }},
-		{"keys outlive the lease", leaseChecker, "has the keys", func(s *sample) { s.named["gone"].Revision = 4 }},
-		{"repeated ID", leaseChecker, "new ID", func(s *sample) { s.add("", 6400, 6, Request{Kind: Grant, TTL: 2}, Response{Lease: 7, TTL: 2}) }},
-
-		{"late event", ServiceChecker, "still not delivered", func(s *sample) { s.message(6).At, s.message(7).At = 9000*milli, 9001*milli }},
-		{"no catch-up", ServiceChecker, "did not serve", func(s *sample) { s.named["catch-up"].Outcome = failed }},
+		{
+			name:    "no catch-up",
+			checker: ServiceChecker,
+			finding: "did not serve",
+			spoil:   func(s *sample) { s.named["catch-up"].Outcome = failed },
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s := newSample()
@@ -188,7 +430,10 @@ func TestUnknownWriteAppliesOnce(t *testing.T) {
 	mirror.Mirror = true
 	for _, r := range []int64{2, 4} {
 		s.add("", r*10, r, Request{Kind: Put, Span: a}, Response{})
-		events := []Event{{KV: KV{"a", "", r, r, 1, 0}}, {KV: KV{Key: "a", Mod: r + 1}, Deleted: true}}
+		events := []Event{
+			{KV: KV{Key: "a", Value: "", Create: r, Mod: r, Version: 1, Lease: 0}},
+			{KV: KV{Key: "a", Mod: r + 1}, Deleted: true},
+		}
 		mirror.Messages = append(mirror.Messages, Message{At: (r*10 + 5) * milli, Revision: r + 1, Events: events})
 	}
 	findings := func() []Finding { return Check(s.History)[2].Findings }

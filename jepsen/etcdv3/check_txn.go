@@ -28,9 +28,12 @@ func (c *checker) checkResponse(res *Result, o *Op, number int64) {
 	res.Checked++
 	want, events := rev.execute(&o.Request)
 	if !reflect.DeepEqual(want, o.Response) {
-		res.add(o.Return, "%s returned %s; expected %s, because revision %d has the keys %s", o, text(o.Response), text(want), number, text(rev.store))
-	} else if next := c.at(number + 1); events != nil && next != nil && next.previous != nil && !slices.Equal(events, next.events) {
-		res.add(o.Return, "%s created revision %d, whose events are %s; expected %s", o, next.number, text(next.events), text(events))
+		res.add(o.Return, "%s returned %s; expected %s, because revision %d has the keys %s",
+			o, text(o.Response), text(want), number, text(rev.store))
+	} else if next := c.at(number + 1); events != nil && next != nil && next.previous != nil &&
+		!slices.Equal(events, next.events) {
+		res.add(o.Return, "%s created revision %d, whose events are %s; expected %s",
+			o, next.number, text(next.events), text(events))
 	}
 }
 
@@ -39,13 +42,16 @@ func (c *checker) checkResponse(res *Result, o *Op, number int64) {
 func (c *checker) checkTxns() Result {
 	res := Result{Checker: TxnChecker}
 	for _, o := range c.Ops {
-		if r := &o.Request; o.linearizable() && r.Revision == 0 && slices.Contains([]Kind{Range, Put, Delete, Txn}, r.Kind) {
+		if r := &o.Request; o.linearizable() && r.Revision == 0 &&
+			slices.Contains([]Kind{Range, Put, Delete, Txn}, r.Kind) {
 			c.checkResponse(&res, o, o.executedAt())
 		}
 	}
 	for _, rev := range c.revisions {
 		if c.unacknowledged(rev) && rev.endedLease() == 0 && c.possibleWriters(rev) == nil {
-			res.add(c.seen.first(rev.number), "neither a request nor the end of a lease explains revision %d, whose events are %s", rev.number, text(rev.events))
+			res.add(c.seen.first(rev.number),
+				"neither a request nor the end of a lease explains revision %d, whose events are %s",
+				rev.number, text(rev.events))
 		}
 	}
 	return res
@@ -96,7 +102,9 @@ func (c *checker) linearize(res *Result) {
 		}
 		switch first, last := rest[0].number, rest[n-1].number; c.search(first, last) {
 		case porcupine.Illegal:
-			res.add(c.seen.first(last), "no order of the requests explains revisions %d to %d; a request took effect twice, or before it was sent", first, last)
+			res.add(c.seen.first(last),
+				"no order of the requests explains revisions %d to %d; a request took effect twice, or before it was sent",
+				first, last)
 		case porcupine.Unknown:
 			res.TimedOut = true
 		}
@@ -116,7 +124,11 @@ func (c *checker) search(first, last int64) porcupine.CheckResult {
 		switch at := o.executedAt(); {
 		case !o.linearizable() || at < first || o.Revision > last:
 		case at < o.Revision:
-			ops = append(ops, porcupine.Operation{Input: &step{creates: []int64{o.Revision}}, Call: o.Call, Return: o.Return})
+			ops = append(ops, porcupine.Operation{
+				Input:  &step{creates: []int64{o.Revision}},
+				Call:   o.Call,
+				Return: o.Return,
+			})
 		default:
 			reads[at]++
 			ops = append(ops, porcupine.Operation{Input: &step{at: at}, Call: o.Call, Return: o.Return})
@@ -148,9 +160,11 @@ func (c *checker) search(first, last int64) porcupine.CheckResult {
 			case p.finished:
 				return s.optional, p
 			case s.creates == nil:
-				return s.at == p.revision, position{p.revision, p.reads + 1, s.last}
+				return s.at == p.revision, position{revision: p.revision, reads: p.reads + 1, finished: s.last}
 			default: // waiting for all reads avoids most backtracking
-				return p.reads == reads[p.revision] && slices.Contains(s.creates, p.revision+1), position{revision: p.revision + 1}
+				return p.reads == reads[p.revision] && slices.Contains(s.creates, p.revision+1), position{
+					revision: p.revision + 1,
+				}
 			}
 		},
 	}, ops, c.SearchTimeout)

@@ -33,25 +33,31 @@ func (w *watcher) expected(rev *revision) (list []Event) {
 	return list
 }
 
-// checkWatches checks the guarantees of watches. The second result reports watches that fall behind, and members that do
-// not serve the final reads, during the quiet period.
+// checkWatches checks the guarantees of watches. The second result reports watches that fall behind, and members that
+// do not serve the final reads, during the quiet period.
 func (c *checker) checkWatches() (res, service Result) {
-	res.Checker, service.Checker = watchChecker, ServiceChecker
+	res.Checker = watchChecker
+	service.Checker = ServiceChecker
 	applied := c.sightingsByMember(func(o *Op) bool { return o.Request.Kind == Range })
 	for _, o := range c.Ops {
 		if o.Request.Kind == CatchUp {
-			if service.Checked++; o.Outcome != ok {
-				service.add(o.Return, "%s did not serve a list and a watch long after the last fault: %s", o.Member, o.Error)
+			service.Checked++
+			if o.Outcome != ok {
+				service.add(o.Return, "%s did not serve a list and a watch long after the last fault: %s",
+					o.Member, o.Error)
 			}
 		}
 		for i, spec := range o.Watches {
 			w := &watcher{Watch: spec, stream: o, late: o.Slow}
 			for _, m := range o.Messages {
 				// Any message proves that the connection still works.
-				if since := m.At - maxDelay - c.CommitLatency; w.created && !w.canceled && !w.late && since > max(w.createdAt, c.QuietAt+maxDelay/2) {
+				if since := m.At - maxDelay - c.CommitLatency; w.created && !w.canceled && !w.late &&
+					since > max(w.createdAt, c.QuietAt+maxDelay/2) {
 					service.Checked++
 					if skipped := c.skipped(w, applied[o.Member].before(since).revision); skipped != "" {
-						service.add(m.At, "watch %s on %s: %s was still not delivered %s after the member had applied it", text(spec), o, skipped, sec(maxDelay))
+						service.add(m.At,
+							"watch %s on %s: %s was still not delivered %s after the member had applied it",
+							text(spec), o, skipped, sec(maxDelay))
 						w.late = true
 					}
 				}
@@ -95,17 +101,22 @@ func (c *checker) receive(w *watcher, m *Message) string {
 	case w.fragments != nil && len(m.Events) == 0 || m.Fragment && !w.Fragment:
 		return "a fragment was not requested or not completed"
 	case m.Created:
-		if w.created, w.createdAt, w.position = true, m.At, w.Start-1; w.Start == 0 {
+		w.created = true
+		w.createdAt = m.At
+		w.position = w.Start - 1
+		if w.Start == 0 {
 			w.position = m.Revision
 		}
 		return ""
 	case m.Compacted != 0:
-		if w.canceled = true; m.Compacted <= w.position+1 || !c.mayBeCompacted(m.Compacted-1, m.At) {
+		w.canceled = true
+		if m.Compacted <= w.position+1 || !c.mayBeCompacted(m.Compacted-1, m.At) {
 			return fmt.Sprintf("it reported a compaction that did not happen or does not affect revision %d", w.position+1)
 		}
 		return ""
 	case m.Canceled:
-		if w.canceled = true; !w.Cancel && !m.Denied {
+		w.canceled = true
+		if !w.Cancel && !m.Denied {
 			return "it was canceled without a reason"
 		}
 		return ""
@@ -128,11 +139,13 @@ func (c *checker) receive(w *watcher, m *Message) string {
 	}
 	// Clients resume after the revision in the header, whether or not the message has events.
 	if m.Revision < max(w.position, w.Start) {
-		return fmt.Sprintf("it reported progress up to revision %d, below its start or its position %d", m.Revision, w.position)
+		return fmt.Sprintf("it reported progress up to revision %d, below its start or its position %d",
+			m.Revision, w.position)
 	}
 	if skipped := c.skipped(w, m.Revision); skipped != "" {
 		return fmt.Sprintf("it reported progress up to revision %d before it delivered %s", m.Revision, skipped)
 	}
-	w.position, w.fragments = m.Revision, nil
+	w.position = m.Revision
+	w.fragments = nil
 	return ""
 }

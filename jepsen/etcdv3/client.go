@@ -30,16 +30,21 @@ const (
 
 // rejections are the expected errors that guarantee that a request had no effect.
 var rejections = append([]error{
-	rpctypes.ErrNoLeader, rpctypes.ErrTooManyRequests, rpctypes.ErrStopped, rpctypes.ErrNotCapable, rpctypes.ErrNoSpace, rpctypes.ErrRequestTooLarge,
+	rpctypes.ErrNoLeader, rpctypes.ErrTooManyRequests, rpctypes.ErrStopped, rpctypes.ErrNotCapable, rpctypes.ErrNoSpace,
+	rpctypes.ErrRequestTooLarge,
 	rpctypes.ErrAuthNotEnabled, rpctypes.ErrCompacted, rpctypes.ErrFutureRev, rpctypes.ErrLeaseNotFound,
 }, denials...)
 
 // denials are the errors for missing credentials or permissions.
-var denials = []error{rpctypes.ErrUserEmpty, rpctypes.ErrPermissionDenied, rpctypes.ErrAuthFailed, rpctypes.ErrInvalidAuthToken}
+var denials = []error{
+	rpctypes.ErrUserEmpty, rpctypes.ErrPermissionDenied, rpctypes.ErrAuthFailed, rpctypes.ErrInvalidAuthToken,
+}
 
 // failedWith reports whether the operation ended with one of the errors.
 func (o *Op) failedWith(errs ...error) bool {
-	return slices.ContainsFunc(errs, func(err error) bool { return strings.HasSuffix(o.Error, status.Convert(err).Message()) })
+	return slices.ContainsFunc(errs, func(err error) bool {
+		return strings.HasSuffix(o.Error, status.Convert(err).Message())
+	})
 }
 
 // client performs and records one operation at a time, on one connection. It never retries.
@@ -80,7 +85,10 @@ func (c *client) close() {
 
 // begin starts an operation. Some operations require the member to have a leader.
 func (c *client) begin(ctx context.Context, o *Op, timeout time.Duration) (context.Context, context.CancelFunc) {
-	o.Process, o.User, o.Member, o.Call = c.process, c.user, c.endpoint, c.env.Now()
+	o.Process = c.process
+	o.User = c.user
+	o.Member = c.endpoint
+	o.Call = c.env.Now()
 	if c.conn == nil {
 		var err error
 		c.conn, err = grpc.NewClient("passthrough:///"+strings.TrimPrefix(c.endpoint, "http://"),
@@ -100,7 +108,9 @@ func (c *client) begin(ctx context.Context, o *Op, timeout time.Duration) (conte
 // logIn obtains a token for one of Env.Logins if the client has none. Some requests are deliberately sent without.
 func (c *client) logIn() {
 	if len(c.env.Logins) > 0 && (c.user == c.env.User || c.token == "" && c.oneIn(2)) {
-		if c.user, c.token = pick(c, c.env.Logins...), ""; c.do(Op{Request: Request{Kind: Login}}).Outcome != ok {
+		c.user = pick(c, c.env.Logins...)
+		c.token = ""
+		if c.do(Op{Request: Request{Kind: Login}}).Outcome != ok {
 			c.user = ""
 		}
 	}
@@ -113,13 +123,19 @@ func (c *client) do(o Op) *Op {
 	defer cancel()
 	var reached peer.Peer
 	header, err := c.call(ctx, &o, grpc.Peer(&reached))
-	o.Return, o.Outcome, o.Revision, o.Term = c.env.Now(), ok, header.GetRevision(), header.GetRaftTerm()
+	o.Return = c.env.Now()
+	o.Outcome = ok
+	o.Revision = header.GetRevision()
+	o.Term = header.GetRaftTerm()
 	if err != nil {
-		o.Outcome, o.Error, o.Response = unknown, status.Convert(err).Message(), Response{}
+		o.Outcome = unknown
+		o.Error = status.Convert(err).Message()
+		o.Response = Response{}
 		if o.Reads() || o.Request.Invalid || reached.Addr == nil || o.failedWith(rejections...) {
 			o.Outcome = failed
 		}
-		if reached.Addr == nil || !o.failedWith(rpctypes.ErrCompacted, rpctypes.ErrFutureRev, rpctypes.ErrLeaseNotFound) && c.oneIn(3) {
+		if reached.Addr == nil ||
+			!o.failedWith(rpctypes.ErrCompacted, rpctypes.ErrFutureRev, rpctypes.ErrLeaseNotFound) && c.oneIn(3) {
 			c.move()
 		}
 	}
@@ -127,18 +143,22 @@ func (c *client) do(o Op) *Op {
 	return &o
 }
 
-// finish records an operation. The client keeps using a rejected token for a while, because every member must reject it.
+// finish records an operation. The client keeps using a rejected token for a while, because every member must reject
+// it.
 func (c *client) finish(o *Op) {
 	c.env.Record(o)
 	c.env.Shared.saw(o.Revision)
 	if o.failedWith(rpctypes.ErrInvalidAuthToken) && c.user != c.env.User && c.oneIn(2) {
-		c.user, c.token = "", ""
+		c.user = ""
+		c.token = ""
 	}
 }
 
 // call sends o.Request and sets o.Response.
 func (c *client) call(ctx context.Context, o *Op, option grpc.CallOption) (*pb.ResponseHeader, error) {
-	r, kv, leases := &o.Request, pb.NewKVClient(c.conn), pb.NewLeaseClient(c.conn)
+	r := &o.Request
+	kv := pb.NewKVClient(c.conn)
+	leases := pb.NewLeaseClient(c.conn)
 	switch op := encode(r); r.Kind {
 	case Range:
 		resp, err := kv.Range(ctx, op.GetRequestRange(), option)
@@ -161,7 +181,8 @@ func (c *client) call(ctx context.Context, o *Op, option grpc.CallOption) (*pb.R
 		return resp.GetHeader(), err
 	case Login:
 		name, password := access.SplitUser(c.user)
-		resp, err := pb.NewAuthClient(c.conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: name, Password: password}, option)
+		resp, err := pb.NewAuthClient(c.conn).Authenticate(ctx, &pb.AuthenticateRequest{Name: name, Password: password},
+			option)
 		c.token = resp.GetToken()
 		return nil, err
 	case Grant:
@@ -183,7 +204,9 @@ func (c *client) call(ctx context.Context, o *Op, option grpc.CallOption) (*pb.R
 	if err != nil {
 		return nil, err
 	}
-	_, _ = stream.Send(&pb.LeaseKeepAliveRequest{ID: r.Lease}), stream.CloseSend() // Recv returns the error
+	// Recv returns the error.
+	_ = stream.Send(&pb.LeaseKeepAliveRequest{ID: r.Lease})
+	_ = stream.CloseSend()
 	resp, err := stream.Recv()
 	if err == nil {
 		_, _ = stream.Recv() // wait for the end of the stream, which is when option is written
@@ -194,19 +217,32 @@ func (c *client) call(ctx context.Context, o *Op, option grpc.CallOption) (*pb.R
 
 // encode converts a request that can be part of a transaction. It returns nil for other kinds.
 func encode(r *Request) *pb.RequestOp {
-	key, end := []byte(r.Key), []byte(r.End)
+	key := []byte(r.Key)
+	end := []byte(r.End)
 	switch r.Kind {
 	case Range:
-		get := &pb.RangeRequest{Key: key, RangeEnd: end, Limit: r.Limit, Revision: r.Revision, Serializable: r.Serializable, CountOnly: r.CountOnly}
+		get := &pb.RangeRequest{
+			Key:          key,
+			RangeEnd:     end,
+			Limit:        r.Limit,
+			Revision:     r.Revision,
+			Serializable: r.Serializable,
+			CountOnly:    r.CountOnly,
+		}
 		if r.NewestFirst {
-			get.SortTarget, get.SortOrder = pb.RangeRequest_MOD, pb.RangeRequest_DESCEND
+			get.SortTarget = pb.RangeRequest_MOD
+			get.SortOrder = pb.RangeRequest_DESCEND
 		}
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: get}}
 	case Put:
 		put := &pb.PutRequest{Key: key, Value: []byte(values.Expand(r.Value)), Lease: r.Lease, PrevKv: r.PrevKV}
 		return &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}}
 	case Delete:
-		return &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key, RangeEnd: end, PrevKv: r.PrevKV}}}
+		return &pb.RequestOp{
+			Request: &pb.RequestOp_RequestDeleteRange{
+				RequestDeleteRange: &pb.DeleteRangeRequest{Key: key, RangeEnd: end, PrevKv: r.PrevKV},
+			},
+		}
 	case Txn:
 		txn := &pb.TxnRequest{Compare: convert(r.If, encodeCompare)}
 		for i := range r.Then {
@@ -246,7 +282,14 @@ func convert[A, B any](list []A, f func(A) B) (out []B) {
 }
 
 func decodeKV(kv *mvccpb.KeyValue) KV {
-	return KV{string(kv.GetKey()), values.Shorten(string(kv.GetValue())), kv.GetCreateRevision(), kv.GetModRevision(), kv.GetVersion(), kv.GetLease()}
+	return KV{
+		Key:     string(kv.GetKey()),
+		Value:   values.Shorten(string(kv.GetValue())),
+		Create:  kv.GetCreateRevision(),
+		Mod:     kv.GetModRevision(),
+		Version: kv.GetVersion(),
+		Lease:   kv.GetLease(),
+	}
 }
 
 func decodeRange(r *pb.RangeResponse) Response {

@@ -34,8 +34,10 @@ func byKey(a, b KV) int { return strings.Compare(a.Key, b.Key) }
 func (s store) apply(e *Event) store {
 	from, found := slices.BinarySearchFunc(s, e.KV, byKey)
 	to := from
-	if e.Prev = (KV{}); found {
-		e.Prev, to = s[from], from+1
+	e.Prev = (KV{})
+	if found {
+		e.Prev = s[from]
+		to = from + 1
 	}
 	if e.Deleted {
 		return slices.Concat(s[:from], s[to:])
@@ -53,11 +55,18 @@ func (s store) holds(c Compare) bool {
 	}
 	return !slices.ContainsFunc(kvs, func(kv KV) bool {
 		order := [...]int{
-			pb.Compare_VERSION: cmp.Compare(kv.Version, c.With.Version), pb.Compare_CREATE: cmp.Compare(kv.Create, c.With.Create),
-			pb.Compare_MOD: cmp.Compare(kv.Mod, c.With.Mod), pb.Compare_LEASE: cmp.Compare(kv.Lease, c.With.Lease),
-			pb.Compare_VALUE: cmp.Compare(kv.Value, c.With.Value), // short forms sort like the values that they stand for
+			pb.Compare_VERSION: cmp.Compare(kv.Version, c.With.Version),
+			pb.Compare_CREATE:  cmp.Compare(kv.Create, c.With.Create),
+			pb.Compare_MOD:     cmp.Compare(kv.Mod, c.With.Mod),
+			pb.Compare_LEASE:   cmp.Compare(kv.Lease, c.With.Lease),
+			pb.Compare_VALUE:   cmp.Compare(kv.Value, c.With.Value), // short forms sort like the values that they stand for
 		}[c.Target]
-		return ![...]bool{pb.Compare_EQUAL: order == 0, pb.Compare_NOT_EQUAL: order != 0, pb.Compare_LESS: order < 0, pb.Compare_GREATER: order > 0}[c.Result]
+		return ![...]bool{
+			pb.Compare_EQUAL:     order == 0,
+			pb.Compare_NOT_EQUAL: order != 0,
+			pb.Compare_LESS:      order < 0,
+			pb.Compare_GREATER:   order > 0,
+		}[c.Result]
 	})
 }
 
@@ -73,7 +82,8 @@ type revision struct {
 // execute returns the response to a request at this revision, and the events of the next revision if the request
 // creates one. It assumes that all leases exist.
 func (rev *revision) execute(r *Request) (Response, []Event) {
-	now, events := rev.store, []Event(nil)
+	now := rev.store
+	events := []Event(nil)
 	emit := func(e Event) {
 		e.Mod = rev.number + 1
 		now = now.apply(&e)
@@ -87,14 +97,16 @@ func (rev *revision) execute(r *Request) (Response, []Event) {
 			if r.NewestFirst {
 				slices.SortStableFunc(kvs, func(a, b KV) int { return cmp.Compare(b.Mod, a.Mod) })
 			}
-			if resp.Count = int64(len(kvs)); !r.CountOnly {
+			resp.Count = int64(len(kvs))
+			if !r.CountOnly {
 				resp.KVs = kvs[:min(cmp.Or(r.Limit, resp.Count), resp.Count)]
 				resp.More = len(resp.KVs) < len(kvs)
 			}
 		case Put:
 			kv := KV{Key: r.Key, Value: r.Value, Create: rev.number + 1, Version: 1, Lease: r.Lease}
 			if kvs != nil {
-				kv.Create, kv.Version = kvs[0].Create, kvs[0].Version+1
+				kv.Create = kvs[0].Create
+				kv.Version = kvs[0].Version + 1
 			}
 			emit(Event{KV: kv})
 		case Delete:
@@ -118,16 +130,18 @@ func (rev *revision) execute(r *Request) (Response, []Event) {
 // endedLease returns the lease whose end would produce exactly this revision's events, or 0.
 func (rev *revision) endedLease() int64 {
 	id := rev.events[0].Prev.Lease
-	if id == 0 || rev.attached(id) != nil || slices.ContainsFunc(rev.events, func(e Event) bool { return !e.Deleted || e.Prev.Lease != id }) {
+	if id == 0 || rev.attached(id) != nil ||
+		slices.ContainsFunc(rev.events, func(e Event) bool { return !e.Deleted || e.Prev.Lease != id }) {
 		return 0
 	}
 	return id
 }
 
-// reconstruct returns the revisions that the mirrors observed, in order. If mirrors disagree, the first one wins, and the
-// checkers report the others.
+// reconstruct returns the revisions that the mirrors observed, in order. If mirrors disagree, the first one wins, and
+// the checkers report the others.
 func reconstruct(ops []*Op) (list []*revision) {
-	lists, events := map[int64]store{1: nil}, map[int64][]Event{}
+	lists := map[int64]store{1: nil}
+	events := map[int64][]Event{}
 	for _, o := range ops {
 		if _, known := lists[o.Request.Revision]; o.Mirror && o.Request.Kind == Range && o.Outcome == ok && !known {
 			lists[o.Request.Revision] = o.Response.KVs
@@ -144,7 +158,7 @@ func reconstruct(ops []*Op) (list []*revision) {
 	slices.Sort(numbers)
 	for _, n := range slices.Compact(numbers) {
 		if last := len(list) - 1; last >= 0 && list[last].number == n-1 && events[n] != nil {
-			rev := &revision{n, list[last].store, list[last], events[n]}
+			rev := &revision{number: n, store: list[last].store, previous: list[last], events: events[n]}
 			for i := range rev.events {
 				rev.store = rev.apply(&rev.events[i])
 			}
@@ -160,7 +174,8 @@ func reconstruct(ops []*Op) (list []*revision) {
 func byRevision(events []Event) (groups [][]Event) {
 	for start, i := 0, 1; i <= len(events); i++ {
 		if i == len(events) || events[i].Mod != events[start].Mod {
-			groups, start = append(groups, events[start:i]), i
+			groups = append(groups, events[start:i])
+			start = i
 		}
 	}
 	return groups

@@ -46,12 +46,20 @@ type scheduled struct {
 // script returns the requests for a stream. Except in a mirror, they include progress requests and cancellations.
 func (c *client) script(o *Op, lifetime time.Duration) (list []scheduled) {
 	add := func(r *pb.WatchRequest) {
-		list = append(list, scheduled{pick(c, 0, c.duration(lifetime/4)), r})
+		list = append(list, scheduled{pause: pick(c, 0, c.duration(lifetime/4)), request: r})
 	}
-	progress := &pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}
+	progress := &pb.WatchRequest{
+		RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
+	}
 	for i, w := range o.Watches {
 		create := &pb.WatchCreateRequest{
-			WatchId: int64(i + 1), Key: []byte(w.Key), RangeEnd: []byte(w.End), StartRevision: w.Start, PrevKv: w.PrevKV, ProgressNotify: w.Progress, Fragment: w.Fragment,
+			WatchId:        int64(i + 1),
+			Key:            []byte(w.Key),
+			RangeEnd:       []byte(w.End),
+			StartRevision:  w.Start,
+			PrevKv:         w.PrevKV,
+			ProgressNotify: w.Progress,
+			Fragment:       w.Fragment,
 		}
 		if w.NoPut {
 			create.Filters = append(create.Filters, pb.WatchCreateRequest_NOPUT)
@@ -59,7 +67,8 @@ func (c *client) script(o *Op, lifetime time.Duration) (list []scheduled) {
 		if w.NoDelete {
 			create.Filters = append(create.Filters, pb.WatchCreateRequest_NODELETE)
 		}
-		if add(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}); !o.Mirror && c.oneIn(2) {
+		add(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
+		if !o.Mirror && c.oneIn(2) {
 			add(progress)
 		}
 	}
@@ -68,15 +77,17 @@ func (c *client) script(o *Op, lifetime time.Duration) (list []scheduled) {
 			add(progress)
 		}
 		if w.Cancel {
-			add(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: int64(i + 1)}}})
+			add(&pb.WatchRequest{
+				RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: int64(i + 1)}},
+			})
 		}
 	}
 	list[0].pause = 0
 	return list
 }
 
-// stream creates o.Watches on a new stream and records the messages, until lifetime has passed or more returns false. It
-// returns false if the stream failed earlier.
+// stream creates o.Watches on a new stream and records the messages, until lifetime has passed or more returns false.
+// It returns false if the stream failed earlier.
 func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more func(*Message) bool) bool {
 	o.Request.Kind = Stream
 	ctx, cancel := c.begin(ctx, o, lifetime)
@@ -102,8 +113,19 @@ func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more
 		}
 		o.Error = cmp.Or(r.CancelReason, o.Error)
 		denied := r.CancelReason != "" && o.failedWith(denials...)
-		m := Message{c.env.Now(), r.WatchId, r.GetHeader().GetRevision(), r.Created, r.Canceled, denied, r.CompactRevision, r.Fragment, convert(r.Events, decodeEvent)}
-		o.Messages, events = append(o.Messages, m), events+len(m.Events)
+		m := Message{
+			At:        c.env.Now(),
+			ID:        r.WatchId,
+			Revision:  r.GetHeader().GetRevision(),
+			Created:   r.Created,
+			Canceled:  r.Canceled,
+			Denied:    denied,
+			Compacted: r.CompactRevision,
+			Fragment:  r.Fragment,
+			Events:    convert(r.Events, decodeEvent),
+		}
+		o.Messages = append(o.Messages, m)
+		events = events + len(m.Events)
 		if m.Compacted != 0 {
 			c.env.Shared.compacted.Store(m.Compacted)
 		}
@@ -114,7 +136,9 @@ func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more
 	broken := err != nil && c.env.Now()-o.Call < int64(lifetime) && ctx.Err() == nil
 	cancel()
 	sender.Wait()
-	if o.Return, o.Outcome = c.env.Now(), ok; len(o.Messages) == 0 {
+	o.Return = c.env.Now()
+	o.Outcome = ok
+	if len(o.Messages) == 0 {
 		o.Outcome = failed
 	}
 	if err != nil && (broken || o.Outcome == failed) {
@@ -125,7 +149,7 @@ func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more
 }
 
 func decodeEvent(e *mvccpb.Event) Event {
-	return Event{decodeKV(e.Kv), e.Type == mvccpb.Event_DELETE, decodeKV(e.PrevKv)}
+	return Event{KV: decodeKV(e.Kv), Deleted: e.Type == mvccpb.Event_DELETE, Prev: decodeKV(e.PrevKv)}
 }
 
 // watch runs streams with random watches. If a stream fails, its watches resume on another member.
@@ -138,8 +162,14 @@ func (c *client) watch(ctx context.Context) {
 		for len(o.Watches) == 0 || len(o.Watches) < 4 && c.oneIn(2) {
 			filter := c.rng.IntN(8)
 			o.Watches = append(o.Watches, Watch{
-				Span: pick(c, c.span(), allKeys), Start: pick(c, 0, c.revision(), c.revision()), NoPut: filter == 0, NoDelete: filter == 1,
-				PrevKV: c.oneIn(2), Progress: c.oneIn(2), Fragment: c.oneIn(2), Cancel: c.oneIn(6),
+				Span:     pick(c, c.span(), allKeys),
+				Start:    pick(c, 0, c.revision(), c.revision()),
+				NoPut:    filter == 0,
+				NoDelete: filter == 1,
+				PrevKV:   c.oneIn(2),
+				Progress: c.oneIn(2),
+				Fragment: c.oneIn(2),
+				Cancel:   c.oneIn(6),
 			})
 		}
 		resumed = slices.Clone(o.Watches)
@@ -167,7 +197,8 @@ func (c *client) mirror(ctx context.Context) {
 	defer c.close()
 	for at := &c.env.Shared.mirrored; ctx.Err() == nil; {
 		before := at.Load()
-		if c.follow(ctx, 0); at.Load() == before && sleep(ctx, retryPause) {
+		c.follow(ctx, 0)
+		if at.Load() == before && sleep(ctx, retryPause) {
 			c.move()
 		}
 	}
@@ -176,17 +207,20 @@ func (c *client) mirror(ctx context.Context) {
 // follow advances the mirror with one stream, which ends early if it reaches a nonzero target. If the stream reports a
 // compaction, follow lists the keys at the compacted revision. It returns the last operation.
 func (c *client) follow(ctx context.Context, target int64) *Op {
-	at, compacted := &c.env.Shared.mirrored, int64(0)
+	at := &c.env.Shared.mirrored
+	compacted := int64(0)
 	at.CompareAndSwap(0, 1) // an empty store has revision 1
 	o := &Op{Mirror: true, Watches: []Watch{{Span: allKeys, Start: at.Load() + 1}}}
 	c.stream(ctx, o, mirrorStreamTime, func(m *Message) bool {
-		if compacted = m.Compacted; len(m.Events) > 0 {
+		compacted = m.Compacted
+		if len(m.Events) > 0 {
 			at.Store(m.Events[len(m.Events)-1].Mod)
 		}
 		return !m.Canceled && (target == 0 || at.Load() < target)
 	})
 	if compacted != 0 {
-		if o = c.do(Op{Mirror: true, Request: Request{Kind: Range, Span: allKeys, Revision: compacted}}); o.Outcome == ok {
+		o = c.do(Op{Mirror: true, Request: Request{Kind: Range, Span: allKeys, Revision: compacted}})
+		if o.Outcome == ok {
 			at.Store(compacted)
 		}
 	}
@@ -201,7 +235,9 @@ func ReadBack(ctx context.Context, env Env, patience time.Duration) {
 	defer c.close()
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	result, target, at := &Op{Process: c.process, Member: c.endpoint, Request: Request{Kind: CatchUp}, Outcome: failed}, int64(0), &env.Shared.mirrored
+	result := &Op{Process: c.process, Member: c.endpoint, Request: Request{Kind: CatchUp}, Outcome: failed}
+	target := int64(0)
+	at := &env.Shared.mirrored
 	for result.Outcome != ok && ctx.Err() == nil {
 		var o *Op
 		if target == 0 {
@@ -212,7 +248,8 @@ func ReadBack(ctx context.Context, env Env, patience time.Duration) {
 		}
 		result.Error = fmt.Sprintf("reached revision %d of %d; last error: %q", at.Load(), target, o.Error)
 		if target > 0 && max(at.Load(), 1) >= target {
-			result.Outcome, result.Error = ok, ""
+			result.Outcome = ok
+			result.Error = ""
 		} else if o.Error != "" {
 			sleep(ctx, retryPause)
 		}

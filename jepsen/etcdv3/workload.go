@@ -37,8 +37,8 @@ type Env struct {
 	Seed                   uint64
 	Bulk                   int
 	Timeout                time.Duration
-	// User and Authorization are root's credentials and their Authorization header, or empty. If Logins is not empty, the client
-	// instead logs in with one of these credentials, except in its role as a mirror.
+	// User and Authorization are root's credentials and their Authorization header, or empty. If Logins is not empty,
+	// the client instead logs in with one of these credentials, except in its role as a mirror.
 	User, Authorization string
 	Logins              []string
 	// Permit, if not nil, sets the permission that the user in Trespasser has for all keys. An empty one revokes it.
@@ -63,14 +63,14 @@ func (s *Shared) saw(revision int64) { s.latest.Store(max(s.latest.Load(), revis
 // All clients write the hot keys. Each lease also has keys of its own, which usually last until it ends.
 var (
 	hotKeys = []string{"k/0", "k/1", "k/2", "k/3", "k/4", "k/5"}
-	allKeys = Span{"a", "z"}
+	allKeys = Span{Key: "a", End: "z"}
 )
 
 // Inverse probabilities that a step switches members, and that it calls trespass.
 const moveOneIn, trespassOneIn = 60, 8
 
-// compactOneIn holds the inverse probabilities that a step compacts, of which the seed selects one. Frequent compactions
-// overtake watches. Rare ones let a watch continue after its member has installed a snapshot.
+// compactOneIn holds the inverse probabilities that a step compacts, of which the seed selects one. Frequent
+// compactions overtake watches. Rare ones let a watch continue after its member has installed a snapshot.
 var compactOneIn = [...]int{25, 250}
 
 // A client compacts often until it has generated earlyValues values, so that every run has compactions.
@@ -105,7 +105,8 @@ func Run(ctx context.Context, name string, env Env) {
 		if w.oneIn(moveOneIn) {
 			w.move()
 		}
-		switch w.logIn(); {
+		w.logIn()
+		switch {
 		case w.oneIn(compactOneIn[env.Seed%uint64(len(compactOneIn))]), w.values < earlyValues && w.oneIn(5):
 			w.compact(ctx)
 		case env.Permit != nil && w.oneIn(trespassOneIn):
@@ -156,13 +157,15 @@ func (c *client) span() Span {
 	if c.oneIn(2) {
 		return Span{Key: hotKeys[i]}
 	}
-	return Span{hotKeys[i], pick(c, hotKeys[i:]...) + "\x00"}
+	return Span{Key: hotKeys[i], End: pick(c, hotKeys[i:]...) + "\x00"}
 }
 
 // revision returns a past or future revision, often at the boundary of the last compaction.
 func (c *client) revision() int64 {
-	latest, compacted := c.env.Shared.latest.Load(), c.env.Shared.compacted.Load()
-	return max(1, pick(c, compacted, compacted, compacted-1, latest-c.rng.Int64N(20), latest-c.rng.Int64N(5), latest+c.rng.Int64N(20)))
+	latest := c.env.Shared.latest.Load()
+	compacted := c.env.Shared.compacted.Load()
+	return max(1, pick(c, compacted, compacted, compacted-1, latest-c.rng.Int64N(20), latest-c.rng.Int64N(5),
+		latest+c.rng.Int64N(20)))
 }
 
 func (w *worker) put(key string, lease int64) Request {
@@ -176,12 +179,19 @@ func (w *worker) put(key string, lease int64) Request {
 
 func (w *worker) get() Request {
 	span := pick(w.client, w.span(), w.span(), w.span(), allKeys)
-	return Request{Kind: Range, Span: span, Limit: pick[int64](w.client, 0, 0, 1, 3), CountOnly: w.oneIn(6), NewestFirst: w.oneIn(4)}
+	return Request{
+		Kind:        Range,
+		Span:        span,
+		Limit:       pick[int64](w.client, 0, 0, 1, 3),
+		CountOnly:   w.oneIn(6),
+		NewestFirst: w.oneIn(4),
+	}
 }
 
 func (w *worker) read() {
 	r := w.get()
-	if r.Serializable = w.oneIn(3); w.oneIn(2) {
+	r.Serializable = w.oneIn(3)
+	if w.oneIn(2) {
 		r.Revision = w.revision()
 	}
 	w.send(r)
@@ -193,17 +203,27 @@ func (w *worker) write() {
 	case 0, 1:
 		w.send(w.put(key.Key, 0))
 	case 8: // the valid put must have no effect either
-		bad := pick(w.client, Request{Kind: Put}, Request{Kind: Range}, Request{Kind: Delete, Span: allKeys}, Request{Kind: Txn, If: []Compare{{}}},
-			Request{Kind: Txn, Else: []Request{{Kind: Put, Span: key}, {Kind: Put, Span: key}}}, Request{Kind: Txn, If: make([]Compare, mvcc.DefaultTxnOps)})
+		bad := pick(w.client, Request{Kind: Put}, Request{Kind: Range}, Request{Kind: Delete, Span: allKeys},
+			Request{Kind: Txn, If: []Compare{{}}},
+			Request{Kind: Txn, Else: []Request{{Kind: Put, Span: key}, {Kind: Put, Span: key}}}, Request{
+				Kind: Txn,
+				If:   make([]Compare, mvcc.DefaultTxnOps),
+			})
 		w.send(Request{Kind: Txn, Then: []Request{w.put(key.Key, 0), bad}, Invalid: true})
 	case 2, 3:
 		w.send(Request{Kind: Delete, Span: w.span(), PrevKV: w.oneIn(2)})
 	case 4, 5: // how Kubernetes creates, updates and deletes an object
 		unchanged := Compare{Span: key, Target: pb.Compare_MOD, With: KV{Mod: w.known[key.Key].Mod}}
 		change := pick(w.client, w.put(key.Key, 0), w.put(key.Key, 0), Request{Kind: Delete, Span: key})
-		r := Request{Kind: Txn, If: []Compare{unchanged}, Then: []Request{change}, Else: []Request{{Kind: Range, Span: key}}}
+		r := Request{
+			Kind: Txn,
+			If:   []Compare{unchanged},
+			Then: []Request{change},
+			Else: []Request{{Kind: Range, Span: key}},
+		}
 		if o := w.send(r); o.Outcome == ok && !o.Response.Succeeded {
-			r.If, r.Then = []Compare{{Span: key, Target: pb.Compare_MOD, With: KV{Mod: w.known[key.Key].Mod}}}, []Request{w.put(key.Key, 0)}
+			r.If = []Compare{{Span: key, Target: pb.Compare_MOD, With: KV{Mod: w.known[key.Key].Mod}}}
+			r.Then = []Request{w.put(key.Key, 0)}
 			w.send(r)
 		}
 	default:
@@ -220,7 +240,8 @@ func (w *worker) txn(keys []string) Request {
 		span := w.span()
 		r.If = append(r.If, Compare{
 			Span: span, With: w.known[span.Key],
-			Target: pick(w.client, pb.Compare_VERSION, pb.Compare_CREATE, pb.Compare_MOD, pb.Compare_VALUE, pb.Compare_LEASE),
+			Target: pick(w.client, pb.Compare_VERSION, pb.Compare_CREATE, pb.Compare_MOD, pb.Compare_VALUE,
+				pb.Compare_LEASE),
 			Result: pick(w.client, pb.Compare_EQUAL, pb.Compare_NOT_EQUAL, pb.Compare_LESS, pb.Compare_GREATER),
 		})
 	}
@@ -249,7 +270,8 @@ func (w *worker) compact(ctx context.Context) {
 	at := w.env.Shared.mirrored.Load() - pick(w.client, 0, w.rng.Int64N(20))
 	if at > 0 && w.send(Request{Kind: Compact, Revision: at}).Outcome == ok {
 		w.env.Shared.compacted.Store(at)
-		w.stream(ctx, &Op{Watches: []Watch{{Span: allKeys, Start: at}}}, retryPause, func(m *Message) bool { return m.Created })
+		w.stream(ctx, &Op{Watches: []Watch{{Span: allKeys, Start: at}}}, retryPause,
+			func(m *Message) bool { return m.Created })
 	}
 }
 
@@ -262,9 +284,14 @@ func (w *worker) useLease() {
 	switch n := w.rng.IntN(24); {
 	case l.id == 0:
 		w.values++
-		grant := Request{Kind: Grant, TTL: 2 + w.rng.Int64N(3), Lease: pick(w.client, 0, int64(w.process+1)<<32+int64(w.values))}
-		if o = w.send(grant); o.Outcome == ok {
-			*l = heldLease{o.Response.Lease, o.Return + pick(w.client, 0, w.rng.Int64N(int64(6*time.Second)))}
+		grant := Request{
+			Kind:  Grant,
+			TTL:   2 + w.rng.Int64N(3),
+			Lease: pick(w.client, 0, int64(w.process+1)<<32+int64(w.values)),
+		}
+		o = w.send(grant)
+		if o.Outcome == ok {
+			*l = heldLease{id: o.Response.Lease, until: o.Return + pick(w.client, 0, w.rng.Int64N(int64(6*time.Second)))}
 			o = w.send(Request{Kind: Txn, Then: []Request{w.put(key(0), l.id), w.put(key(1), l.id)}})
 		}
 	case n == 0:
@@ -281,11 +308,16 @@ func (w *worker) useLease() {
 	}
 }
 
-// trespass lets another user attach a key to a lease and watch it. It then revokes the permission, and the user tries to go on.
+// trespass lets another user attach a key to a lease and watch it. It then revokes the permission, and the user tries
+// to go on.
 func (w *worker) trespass(ctx context.Context) {
-	t, key := &worker{client: newClient(w.env, 3), known: w.known}, Span{Key: fmt.Sprint("t/", w.process)}
+	t := &worker{client: newClient(w.env, 3), known: w.known}
+	key := Span{Key: fmt.Sprint("t/", w.process)}
 	defer t.close()
-	t.rng, t.endpoint, t.user, t.token = w.rng, pick(w.client, w.env.Endpoints...), w.env.Trespasser, ""
+	t.rng = w.rng
+	t.endpoint = pick(w.client, w.env.Endpoints...)
+	t.user = w.env.Trespasser
+	t.token = ""
 	if t.send(Request{Kind: Login}).Outcome != ok {
 		t.user = ""
 	}

@@ -25,7 +25,11 @@ type bystander struct {
 func (b *bystander) run(ctx context.Context, address string) {
 	start := time.Now()
 	// The timeout is long enough to distinguish a slow response from none.
-	c := &jepsen.Client{Endpoint: "http://" + address, Timeout: 4 * maxLatency, Now: func() int64 { return int64(time.Since(start)) }}
+	c := &jepsen.Client{
+		Endpoint: "http://" + address,
+		Timeout:  4 * maxLatency,
+		Now:      func() int64 { return int64(time.Since(start)) },
+	}
 	defer c.Close()
 	for n, last := 0, false; b.err == nil && !last; n++ {
 		if last = ctx.Err() != nil; last {

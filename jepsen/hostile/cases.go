@@ -37,5 +37,6 @@ const atLeastOne = -1
 
 // Cases returns all cases.
 func Cases() []Case {
-	return slices.Concat(watchCases(), connectionCases(), bodyCases(), requestCases(), portCases(), downloadCases(), limitCases())
+	return slices.Concat(watchCases(), connectionCases(), bodyCases(), requestCases(), portCases(), downloadCases(),
+		limitCases())
 }

@@ -21,11 +21,13 @@ const (
 const tooSlow = "408 408 request timed out: the limit is 10s for the headers, plus 30s for a large body"
 
 func bodyCases() []Case {
-	length, data := fmt.Sprintf("Content-Length: %d\r\n", hugeBytes), strings.Repeat("v", pieceBytes)
+	length := fmt.Sprintf("Content-Length: %d\r\n", hugeBytes)
+	data := strings.Repeat("v", pieceBytes)
 	return []Case{
 		hugeBody("bodies of 100 MiB", "a Content-Length", length, data),
 		hugeBody("bodies of 100 MiB after 100 Continue", "Expect: 100-continue", "Expect: 100-continue\r\n"+length, data),
-		hugeBody("bodies of 100 MiB in chunks", "chunks of 32 KiB", "Transfer-Encoding: chunked\r\n", fmt.Sprintf("%x\r\n%s\r\n", pieceBytes, data)),
+		hugeBody("bodies of 100 MiB in chunks", "chunks of 32 KiB", "Transfer-Encoding: chunked\r\n",
+			fmt.Sprintf("%x\r\n%s\r\n", pieceBytes, data)),
 		{
 			Name: "slow headers", count: 1000, want: map[string]int{tooSlow: 1000},
 			description: "%d clients send a request header at two bytes per second",
@@ -35,18 +37,20 @@ func bodyCases() []Case {
 			Name: "slow bodies", count: 300, want: map[string]int{tooSlow: 300},
 			description: "%d clients send a short, a long or a chunked body at two bytes per second",
 			attack: drip([]string{
-				slowHead + "Content-Length: 1000\r\n\r\n", slowHead + "Content-Length: 100000\r\n\r\n", slowHead + "Transfer-Encoding: chunked\r\n\r\n",
+				slowHead + "Content-Length: 1000\r\n\r\n",
+				slowHead + "Content-Length: 100000\r\n\r\n",
+				slowHead + "Transfer-Encoding: chunked\r\n\r\n",
 			}, strings.Repeat("1\r\na\r\n", 200)),
 		},
 		requests("false lengths", 8, "%d times each: a Content-Length that is wrong, malformed or repeated", []request{
-			{formHead + "Content-Length: 104857600\r\n\r\nvalue", tooLong},
-			{formHead + "Content-Length: 100\r\n\r\nvalue", tooSlow},
-			{formHead + "Content-Length: 99999999999999999999\r\n\r\nvalue", bad},
-			{formHead + "Content-Length: -5\r\n\r\nvalue", bad},
-			{formHead + "Content-Length: five\r\n\r\nvalue", bad},
-			{formHead + "Content-Length: 5\r\nContent-Length: 6\r\n\r\nvalue=", bad},
-			{formHead + "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", written},
-			{formHead + "Transfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n", "501 Unsupported transfer encoding"},
+			{text: formHead + "Content-Length: 104857600\r\n\r\nvalue", response: tooLong},
+			{text: formHead + "Content-Length: 100\r\n\r\nvalue", response: tooSlow},
+			{text: formHead + "Content-Length: 99999999999999999999\r\n\r\nvalue", response: bad},
+			{text: formHead + "Content-Length: -5\r\n\r\nvalue", response: bad},
+			{text: formHead + "Content-Length: five\r\n\r\nvalue", response: bad},
+			{text: formHead + "Content-Length: 5\r\nContent-Length: 6\r\n\r\nvalue=", response: bad},
+			{text: formHead + "Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n", response: written},
+			{text: formHead + "Transfer-Encoding: gzip, chunked\r\n\r\n0\r\n\r\n", response: "501 Unsupported transfer encoding"},
 		}),
 	}
 }
@@ -112,7 +116,15 @@ func requests(name string, count int, description string, list []request) Case {
 			want[r.response] += count
 		}
 	}
-	return Case{Name: name, count: count, description: description, want: want, attack: func(ctx context.Context, s *stage) error {
-		return s.sendAll(ctx, s.client, s.count*len(list), senders, func(i int) io.Reader { return strings.NewReader(list[i%len(list)].text) })
-	}}
+	return Case{
+		Name:        name,
+		count:       count,
+		description: description,
+		want:        want,
+		attack: func(ctx context.Context, s *stage) error {
+			return s.sendAll(ctx, s.client, s.count*len(list), senders, func(i int) io.Reader {
+				return strings.NewReader(list[i%len(list)].text)
+			})
+		},
+	}
 }

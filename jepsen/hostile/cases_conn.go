@@ -38,7 +38,10 @@ func connectionCases() []Case {
 			description: "%d clients pipeline 5,000 reads and read the responses",
 			attack: func(ctx context.Context, s *stage) error {
 				return s.clients(ctx, s.client, s.count, s.count, func(c *conn, _ int) error {
-					waitSent := background(ctx, func(context.Context) error { _, err := io.WriteString(c, pipeline); return err })
+					waitSent := background(ctx, func(context.Context) error {
+						_, err := io.WriteString(c, pipeline)
+						return err
+					})
 					outcome := responsesInOrder
 					for i := 0; i < pipelined && outcome == responsesInOrder; i++ {
 						if response := c.readResponse(); response != noKey {
@@ -54,7 +57,9 @@ func connectionCases() []Case {
 			Name: "pipelined requests, responses not read", count: 200,
 			description: "%d clients pipeline 5,000 reads of a 10,000-byte value and read nothing",
 			prepare: func(ctx context.Context, s *stage) error {
-				return s.writeValues(ctx, 1, func(int) (string, string) { return "/pipelined", strings.Repeat("v", 10_000) })
+				return s.writeValues(ctx, 1, func(int) (string, string) {
+					return "/pipelined", strings.Repeat("v", 10_000)
+				})
 			},
 			attack: func(ctx context.Context, s *stage) error {
 				defer process.Sleep(ctx, 3*observeTime)
@@ -88,7 +93,9 @@ func connectOnly(ctx context.Context, s *stage, address string) error {
 		_, err := s.dialFrom(net.IPv4(127, 0, 0, byte(2+i%2)), address)
 		return err
 	})
-	return errors.Join(err, s.observe(ctx, func(c *conn) string { return strings.Replace(c.readResponse(), timedOut, held, 1) }))
+	return errors.Join(err, s.observe(ctx, func(c *conn) string {
+		return strings.Replace(c.readResponse(), timedOut, held, 1)
+	}))
 }
 
 // observe waits briefly and then records the state of each connection.

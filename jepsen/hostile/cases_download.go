@@ -64,7 +64,9 @@ func writeManyKeys(ctx context.Context, s *stage) error {
 }
 
 func listEverything(ctx context.Context, s *stage) error {
-	stopWriters := s.startWriters(ctx, 8, func(client, i int) (string, string) { return fmt.Sprintf("/other/%d/%d", client, i%100), listedValue })
+	stopWriters := s.startWriters(ctx, 8, func(client, i int) (string, string) {
+		return fmt.Sprintf("/other/%d/%d", client, i%100), listedValue
+	})
 	err := s.clients(ctx, s.client, 2*listings, 2*listings, func(c *conn, i int) error {
 		response, err := c.send(get("/v2/keys/listed?recursive=true"))
 		if err := errors.Join(err, c.SetDeadline(time.Now().Add(listingTimeout))); err != nil {
@@ -76,13 +78,15 @@ func listEverything(ctx context.Context, s *stage) error {
 			return err
 		}
 		// Each node starts with a brace, and only keys have a value.
-		keys, body := 0, bufio.NewReaderSize(response.Body, 64<<10)
+		keys := 0
+		body := bufio.NewReaderSize(response.Body, 64<<10)
 		for err == nil {
 			var node []byte
 			node, err = body.ReadSlice('{')
 			keys += bytes.Count(node, []byte(`"value":"`))
 		}
-		if s.record(fmt.Sprintf("%d, %d keys", response.StatusCode, keys)); errors.Is(err, io.EOF) {
+		s.record(fmt.Sprintf("%d, %d keys", response.StatusCode, keys))
+		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		return fmt.Errorf("read a listing: %w", err)
@@ -92,7 +96,9 @@ func listEverything(ctx context.Context, s *stage) error {
 
 // writeRandomValues writes more data than the socket buffers hold, even after compression.
 func writeRandomValues(ctx context.Context, s *stage) error {
-	random, data := rand.NewChaCha8([32]byte{}), make([]byte, 3<<18) // 1 MiB in base64
+	// 1 MiB in base64.
+	random := rand.NewChaCha8([32]byte{})
+	data := make([]byte, 3<<18)
 	return s.writeValues(ctx, 32, func(i int) (string, string) {
 		_, _ = random.Read(data) // never fails
 		return fmt.Sprint("/random/", i), base64.RawURLEncoding.EncodeToString(data)

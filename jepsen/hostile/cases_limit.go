@@ -37,8 +37,13 @@ func limitCases() []Case {
 	for _, files := range []int{256, 1024, 4096} {
 		for _, members := range []int{1, 3} {
 			cases = append(cases, Case{
-				Name:  fmt.Sprintf("limits: %d open files, cluster of %d", files, members),
-				count: files, openFiles: files, followers: members - 1, exclusive: true, growsStore: true, attack: exhaustFiles,
+				Name:        fmt.Sprintf("limits: %d open files, cluster of %d", files, members),
+				count:       files,
+				openFiles:   files,
+				followers:   members - 1,
+				exclusive:   true,
+				growsStore:  true,
+				attack:      exhaustFiles,
 				description: "%d clients per member keep a watch open, and then 100 values of 900 kB are written",
 				want:        map[string]int{"200": atLeastOne, "503": atLeastOne},
 			})
@@ -53,13 +58,16 @@ func replayCase(history, back, writers int) Case {
 	return Case{
 		Name:  fmt.Sprintf("limits: replaying %d of %d events", back, history),
 		count: streams, exclusive: true, growsStore: true, flags: []string{"--history-events", strconv.Itoa(history)},
-		description: fmt.Sprintf("%%d streams, eight at a time, start %d events back while %d clients write", back, writers),
-		want:        map[string]int{allEvents: streams},
+		description: fmt.Sprintf("%%d streams, eight at a time, start %d events back while %d clients write",
+			back, writers),
+		want: map[string]int{allEvents: streams},
 		prepare: func(ctx context.Context, s *stage) error {
 			return s.writeValues(ctx, history, func(i int) (string, string) { return fmt.Sprint("/watched/", i%100), "0" })
 		},
 		attack: func(ctx context.Context, s *stage) error {
-			stopWriters := s.startWriters(ctx, writers, func(client, i int) (string, string) { return fmt.Sprint("/watched/", client), strconv.Itoa(i) })
+			stopWriters := s.startWriters(ctx, writers, func(client, i int) (string, string) {
+				return fmt.Sprint("/watched/", client), strconv.Itoa(i)
+			})
 			return errors.Join(each(ctx, s.count, 8, func(int) error { return s.replay(back) }), stopWriters())
 		},
 	}
@@ -81,11 +89,13 @@ func (s *stage) replay(n int) error {
 	if err != nil {
 		return fmt.Errorf("read the index: %s: %w", outcome, err)
 	}
-	switch response, err = c.send(watch(fmt.Sprint("stream=true&waitIndex=", index+1-n))); {
+	response, err = c.send(watch(fmt.Sprint("stream=true&waitIndex=", index+1-n)))
+	switch {
 	case err != nil:
 		return err
 	case response.StatusCode != http.StatusOK:
-		if outcome = describe(response); strings.HasPrefix(outcome, "400 401 ") {
+		outcome = describe(response)
+		if strings.HasPrefix(outcome, "400 401 ") {
 			return errors.Join(c.Close(), s.replay(n))
 		}
 	case countLines(bufio.NewReader(response.Body), n) == n:
@@ -108,7 +118,8 @@ func streamLargeValues(ctx context.Context, s *stage) error {
 	if err != nil {
 		return err
 	}
-	events, value := bufio.NewReader(response.Body), strings.Repeat("\x01", 1<<20)
+	events := bufio.NewReader(response.Body)
+	value := strings.Repeat("\x01", 1<<20)
 	return each(ctx, s.count, 1, func(int) error {
 		err := errors.Join(writer.put("/watched/large", value), reader.SetDeadline(time.Now().Add(responseTimeout)))
 		if err == nil && countLines(events, 1) != 1 {
@@ -127,7 +138,8 @@ func exhaustFiles(ctx context.Context, s *stage) error {
 		if err == nil {
 			err = writer.put("/before", "v")
 		}
-		if writers = append(writers, writer); err != nil {
+		writers = append(writers, writer)
+		if err != nil {
 			return err
 		}
 	}
@@ -145,5 +157,7 @@ func exhaustFiles(ctx context.Context, s *stage) error {
 		return err
 	})
 	value := strings.Repeat("v", 900_000)
-	return errors.Join(err, each(ctx, 100, 1, func(i int) error { return writers[i%len(writers)].put(fmt.Sprint("/large/", i%4), value) }))
+	return errors.Join(err, each(ctx, 100, 1, func(i int) error {
+		return writers[i%len(writers)].put(fmt.Sprint("/large/", i%4), value)
+	}))
 }

@@ -30,10 +30,14 @@ var garbage = []string{
 func portCases() []Case {
 	return []Case{
 		{
-			Name: "peer port: garbage", count: 20, want: map[string]int{closed: 20 * (len(garbage) - 1), closedAfterData: 20},
+			Name:        "peer port: garbage",
+			count:       20,
+			want:        map[string]int{closed: 20 * (len(garbage) - 1), closedAfterData: 20},
 			description: "%d times each: HTTP, TLS, zeros, ones, wrong and right preambles with garbage behind them",
 			attack: func(ctx context.Context, s *stage) error {
-				return s.clients(ctx, s.peer, s.count*len(garbage), dialers, func(c *conn, i int) error { return s.sendToPeer(c, garbage[i%len(garbage)]) })
+				return s.clients(ctx, s.peer, s.count*len(garbage), dialers, func(c *conn, i int) error {
+					return s.sendToPeer(c, garbage[i%len(garbage)])
+				})
 			},
 		},
 		{
@@ -54,7 +58,9 @@ func portCases() []Case {
 			want:        map[string]int{headTooLong: 5 * 20, tooSlow: 3 * 20, bad: 2 * 20, "404 404 page not found": 20},
 			description: "%d times each: HTTP for the other port, TLS, zeros, ones, the peer port's preambles",
 			attack: func(ctx context.Context, s *stage) error {
-				return s.sendAll(ctx, s.ops, s.count*len(garbage), senders, func(i int) io.Reader { return strings.NewReader(garbage[i%len(garbage)]) })
+				return s.sendAll(ctx, s.ops, s.count*len(garbage), senders, func(i int) io.Reader {
+					return strings.NewReader(garbage[i%len(garbage)])
+				})
 			},
 		},
 		{

@@ -29,7 +29,9 @@ func small(t *testing.T, name string, count int, want map[string]int) Case {
 			want[response] = n * count / c.count
 		}
 	}
-	c.count, c.want, c.exclusive = count, want, false
+	c.count = count
+	c.want = want
+	c.exclusive = false
 	return c
 }
 
@@ -37,7 +39,9 @@ func small(t *testing.T, name string, count int, want map[string]int) Case {
 // sizes, run holdfast-jepsen hostile.
 func TestCases(t *testing.T) {
 	replay := replayCase(500, 100, 4)
-	replay.count, replay.want, replay.exclusive = 40, map[string]int{allEvents: 40}, false
+	replay.count = 40
+	replay.want = map[string]int{allEvents: 40}
+	replay.exclusive = false
 	passing := []Case{
 		replay,
 		small(t, "watches, closed", 20, nil),
@@ -55,7 +59,13 @@ func TestCases(t *testing.T) {
 		small(t, "unread snapshots", 10, map[string]int{accepted: 10}),
 	}
 	cases := slices.Concat(passing, failing)
-	results, err := Run(t.Context(), Config{Program: process.TestProgram(t), Dir: t.TempDir(), Cases: cases, Parallel: len(cases), Progress: io.Discard})
+	results, err := Run(t.Context(), Config{
+		Program:  process.TestProgram(t),
+		Dir:      t.TempDir(),
+		Cases:    cases,
+		Parallel: len(cases),
+		Progress: io.Discard,
+	})
 	require.Error(t, err)
 	require.Len(t, results, len(cases))
 	for _, r := range results[:len(passing)] {
@@ -68,7 +78,8 @@ func TestCases(t *testing.T) {
 	}
 	var table bytes.Buffer
 	require.NoError(t, WriteTable(&table, results))
-	assert.Contains(t, table.String(), "| half-closed connections | 20 clients send a write and immediately close their side of the connection | 20 × `201` | ")
+	assert.Contains(t, table.String(),
+		"| half-closed connections | 20 clients send a write and immediately close their side of the connection | 20 × `201` | ")
 }
 
 // Each limit is inclusive, and a value above it is detected.
@@ -77,8 +88,12 @@ func TestCheck(t *testing.T) {
 		return &Result{
 			Case:      Case{want: map[string]int{"200": 2, "503": atLeastOne}},
 			responses: map[string]int{"200": 2, "503": 7},
-			before:    sample{30, 17, 20 << 20},
-			after:     sample{30 + maxExtraGoroutines, 17 + maxExtraDescriptors, 20<<20 + maxExtraResident},
+			before:    sample{goroutines: 30, descriptors: 17, resident: 20 << 20},
+			after: sample{
+				goroutines:  30 + maxExtraGoroutines,
+				descriptors: 17 + maxExtraDescriptors,
+				resident:    20<<20 + maxExtraResident,
+			},
 			bystander: bystander{requests: 1, slowest: maxLatency},
 			logBytes:  maxLogBytes,
 		}
@@ -123,7 +138,7 @@ func TestLeaksAreFound(t *testing.T) {
 		{"responses", leaks{mute: true}, `unexpected "closed without a response"`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			r := Result{Case: requests("leak", 1, "%d", []request{{get("/v2/keys/attack"), noKey}})}
+			r := Result{Case: requests("leak", 1, "%d", []request{{text: get("/v2/keys/attack"), response: noKey}})}
 			err := r.measure(t.Context(), serveLeaking(t, c.leaks), 100*time.Millisecond)
 			if c.want == "" {
 				assert.NoError(t, err)

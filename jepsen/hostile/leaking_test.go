@@ -41,7 +41,8 @@ func serveLeaking(t *testing.T, l leaks) *stage {
 			value = r.FormValue("value")
 		}
 		w.Header().Set("X-Etcd-Index", "1")
-		fmt.Fprintf(w, `{"action":"get","node":{"key":"/well-behaved","value":%q,"modifiedIndex":1,"createdIndex":1}}`, value)
+		fmt.Fprintf(w, `{"action":"get","node":{"key":"/well-behaved","value":%q,"modifiedIndex":1,"createdIndex":1}}`,
+			value)
 	})
 	mux.HandleFunc("/v2/keys/attack", func(w http.ResponseWriter, _ *http.Request) {
 		mu.Lock()

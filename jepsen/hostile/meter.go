@@ -36,7 +36,7 @@ func (m meter) sample() (sample, error) {
 	goroutines, missingErr := metrics.Sum("go_goroutines")
 	descriptors, descriptorsErr := process.Descriptors(m.pid)
 	usage, usageErr := process.UsageOf(m.pid)
-	return sample{int(goroutines), descriptors, usage.Resident}, errors.Join(metricsErr, missingErr, descriptorsErr, usageErr)
+	return sample{goroutines: int(goroutines), descriptors: descriptors, resident: usage.Resident}, errors.Join(metricsErr, missingErr, descriptorsErr, usageErr)
 }
 
 // peak samples at least once and until ctx is done, and returns the maximum of each value.
@@ -44,7 +44,11 @@ func (m meter) peak(ctx context.Context) (peak sample, err error) {
 	for more := true; more && err == nil; more = ctx.Err() == nil {
 		var s sample
 		s, err = m.sample()
-		peak = sample{max(peak.goroutines, s.goroutines), max(peak.descriptors, s.descriptors), max(peak.resident, s.resident)}
+		peak = sample{
+			goroutines:  max(peak.goroutines, s.goroutines),
+			descriptors: max(peak.descriptors, s.descriptors),
+			resident:    max(peak.resident, s.resident),
+		}
 		process.Sleep(ctx, sampleInterval)
 	}
 	return peak, err

@@ -46,14 +46,17 @@ func (r *Result) check() (err error) {
 			err = errors.Join(err, fmt.Errorf(format, args...))
 		}
 	}
-	goroutines, descriptors, resident := r.after.goroutines-r.before.goroutines, r.after.descriptors-r.before.descriptors, r.after.resident-r.before.resident
+	goroutines := r.after.goroutines - r.before.goroutines
+	descriptors := r.after.descriptors - r.before.descriptors
+	resident := r.after.resident - r.before.resident
 	failIf(goroutines > maxExtraGoroutines, "%d more goroutines than before", goroutines)
 	failIf(descriptors > maxExtraDescriptors, "%d more file descriptors than before", descriptors)
 	failIf(resident > maxExtraResident && !r.growsStore, "%d MiB more resident memory than before", resident>>20)
 	failIf(r.logBytes > maxLogBytes, "the daemon logged %d bytes", r.logBytes)
 	failIf(r.bystander.err != nil, "%w", r.bystander.err)
 	failIf(r.bystander.requests == 0, "no request of a well-behaved client succeeded")
-	failIf(r.bystander.slowest > maxLatency, "a well-behaved client waited for %v", r.bystander.slowest.Round(time.Millisecond))
+	failIf(r.bystander.slowest > maxLatency, "a well-behaved client waited for %v",
+		r.bystander.slowest.Round(time.Millisecond))
 	for _, response := range slices.Sorted(maps.Keys(r.want)) {
 		got, want := r.responses[response], r.want[response]
 		failIf(want == atLeastOne && got == 0, "never got %q", response)
@@ -69,7 +72,8 @@ func (r *Result) check() (err error) {
 // WriteTable writes the results as a Markdown table.
 func WriteTable(w io.Writer, results []Result) error {
 	t := bench.Table{Heads: []string{
-		"case", "attack", "responses", "goroutines before, peak, after", "file descriptors", "resident MiB", "well-behaved requests, slowest",
+		"case", "attack", "responses", "goroutines before, peak, after", "file descriptors", "resident MiB",
+		"well-behaved requests, slowest",
 	}}
 	for _, r := range results {
 		var responses []string

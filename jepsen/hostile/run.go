@@ -53,20 +53,24 @@ func Run(ctx context.Context, config Config) (results []Result, err error) {
 	var mu sync.Mutex
 	for _, exclusive := range []bool{true, false} {
 		var group errgroup.Group
-		if group.SetLimit(config.Parallel); exclusive {
+		group.SetLimit(config.Parallel)
+		if exclusive {
 			group.SetLimit(1)
 		}
 		for i, c := range config.Cases {
-			if results[i].Case = c; c.exclusive != exclusive || ctx.Err() != nil {
+			results[i].Case = c
+			if c.exclusive != exclusive || ctx.Err() != nil {
 				continue
 			}
 			group.Go(func() error {
-				r, verdict := &results[i], "ok"
+				r := &results[i]
+				verdict := "ok"
 				r.Err = r.run(ctx, config)
 				mu.Lock()
 				defer mu.Unlock()
 				if r.Err != nil {
-					err, verdict = errors.Join(err, fmt.Errorf("%s: %w", c.Name, r.Err)), "FAILED"
+					err = errors.Join(err, fmt.Errorf("%s: %w", c.Name, r.Err))
+					verdict = "FAILED"
 				}
 				fmt.Fprintf(config.Progress, "%s: %s\n", c.Name, verdict)
 				return nil
@@ -83,7 +87,10 @@ func raiseFileLimit(files uint64) error {
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil || limit.Cur >= files {
 		return err
 	}
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: files, Max: max(limit.Max, files)}); err != nil {
+	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{
+		Cur: files,
+		Max: max(limit.Max, files),
+	}); err != nil {
 		return fmt.Errorf("raise the limit on open files to %d: %w; check ulimit -Hn", files, err)
 	}
 	return nil
@@ -104,7 +111,11 @@ func (c Case) withDaemon(ctx context.Context, config Config, f func(*stage) erro
 	}
 	program := config.Program
 	if c.openFiles > 0 {
-		program.Lead = slices.Concat([]string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, c.openFiles), program.Path}, program.Lead)
+		program.Lead = slices.Concat([]string{
+			"-c",
+			fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, c.openFiles),
+			program.Path,
+		}, program.Lead)
 		program.Path = "/bin/sh"
 	}
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
@@ -115,7 +126,14 @@ func (c Case) withDaemon(ctx context.Context, config Config, f func(*stage) erro
 	}
 	host := func(url string) string { return strings.TrimPrefix(url, "http://") }
 	m := cluster.Members[0]
-	s := &stage{count: c.count, pid: m.PID(), logFile: m.LogFile, client: host(m.ClientURL), peer: host(m.PeerURL), ops: host(m.OpsURL)}
+	s := &stage{
+		count:   c.count,
+		pid:     m.PID(),
+		logFile: m.LogFile,
+		client:  host(m.ClientURL),
+		peer:    host(m.PeerURL),
+		ops:     host(m.OpsURL),
+	}
 	for _, url := range cluster.URLs() {
 		s.members = append(s.members, host(url))
 	}
@@ -146,7 +164,7 @@ func (r *Result) measure(ctx context.Context, s *stage, settle time.Duration) er
 		return err
 	}
 	defer ops.Close()
-	m := meter{ops, s.pid}
+	m := meter{conn: ops, pid: s.pid}
 	stopBystander := background(ctx, func(ctx context.Context) error { r.bystander.run(ctx, s.client); return nil })
 	defer stopBystander()
 	process.Sleep(ctx, warmupTime)
@@ -160,7 +178,8 @@ func (r *Result) measure(ctx context.Context, s *stage, settle time.Duration) er
 	}
 	s.closeAll()
 	process.Sleep(ctx, settle)
-	r.responses, r.logBytes = s.responses, s.logBytes()-logBytes
+	r.responses = s.responses
+	r.logBytes = s.logBytes() - logBytes
 	r.after, err = m.sample()
 	if err := errors.Join(err, stopBystander()); err != nil {
 		return err
@@ -183,7 +202,9 @@ func (r *Result) comparePeaks(ctx context.Context, config Config) error {
 			return err
 		}
 	}
-	if r.before.resident, r.peak.resident = peaks[0], peaks[1]; peaks[1]-peaks[0] > maxExtraPeak {
+	r.before.resident = peaks[0]
+	r.peak.resident = peaks[1]
+	if peaks[1]-peaks[0] > maxExtraPeak {
 		return fmt.Errorf("the peak memory is %d MiB, but only %d MiB without the attack", peaks[1]>>20, peaks[0]>>20)
 	}
 	return nil

@@ -135,7 +135,9 @@ func (s *stage) writeValues(ctx context.Context, n int, entry func(i int) (key, 
 }
 
 // startWriters starts n clients that write continuously until they are stopped.
-func (s *stage) startWriters(ctx context.Context, n int, entry func(client, i int) (key, value string)) (stop func() error) {
+func (s *stage) startWriters(
+	ctx context.Context, n int, entry func(client, i int) (key, value string),
+) (stop func() error) {
 	return background(ctx, func(writing context.Context) error {
 		return s.clients(ctx, s.client, n, n, func(c *conn, client int) (err error) {
 			for i := 0; err == nil && writing.Err() == nil; i++ {
@@ -155,14 +157,20 @@ type conn struct {
 // dial connects from a local address, or from any address if local is nil.
 func dial(local net.IP, address string) (*conn, error) {
 	// Let connect choose the port, because bind takes seconds to find one when thousands are in use.
-	dialer := net.Dialer{Timeout: responseTimeout, LocalAddr: &net.TCPAddr{IP: local}, Control: func(_, _ string, c syscall.RawConn) error {
-		return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1) })
-	}}
+	dialer := net.Dialer{
+		Timeout:   responseTimeout,
+		LocalAddr: &net.TCPAddr{IP: local},
+		Control: func(_, _ string, c syscall.RawConn) error {
+			return c.Control(func(fd uintptr) {
+				_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
+			})
+		},
+	}
 	c, err := dialer.Dial("tcp", address)
 	if err != nil {
 		return nil, err
 	}
-	return &conn{c.(*net.TCPConn), bufio.NewReaderSize(c, 512)}, c.SetDeadline(time.Now().Add(responseTimeout))
+	return &conn{TCPConn: c.(*net.TCPConn), in: bufio.NewReaderSize(c, 512)}, c.SetDeadline(time.Now().Add(responseTimeout))
 }
 
 // send sends a request and reads the response header.
@@ -192,7 +200,9 @@ func (c *conn) put(key, value string) error {
 func get(target string) string { return "GET " + target + " HTTP/1.1\r\nHost: h\r\n\r\n" }
 
 func put(target, form string) string {
-	return fmt.Sprintf("PUT %s HTTP/1.1\r\nHost: h\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s", target, len(form), form)
+	return fmt.Sprintf(
+		"PUT %s HTTP/1.1\r\nHost: h\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: %d\r\n\r\n%s",
+		target, len(form), form)
 }
 
 // Outcomes other than a complete response.

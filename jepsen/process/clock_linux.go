@@ -9,9 +9,9 @@ import (
 	"slices"
 )
 
-// ClockHook changes the wall clock of a running Go program. Linux has no per-process wall clock, and Go does not call libc,
-// so libfaketime has no effect. Instead, the hook writes a wrapper for clock_gettime into the process and points the Go
-// runtime to it.
+// ClockHook changes the wall clock of a running Go program. Linux has no per-process wall clock, and Go does not call
+// libc, so libfaketime has no effect. Instead, the hook writes a wrapper for clock_gettime into the process and points
+// the Go runtime to it.
 type ClockHook struct {
 	pointer int64 // the address of the runtime's pointer to clock_gettime
 	padding int64 // the address of unused executable memory, after the ELF headers
@@ -26,9 +26,12 @@ func FindClockHook(path string) (ClockHook, error) {
 	defer f.Close()
 	symbols, err := f.Symbols()
 	pointer := slices.IndexFunc(symbols, func(s elf.Symbol) bool { return s.Name == "runtime.vdsoClockgettimeSym" })
-	text := slices.IndexFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_LOAD && p.Off == 0 && p.Flags&elf.PF_X != 0 })
+	text := slices.IndexFunc(f.Progs, func(p *elf.Prog) bool {
+		return p.Type == elf.PT_LOAD && p.Off == 0 && p.Flags&elf.PF_X != 0
+	})
 	if err != nil || f.Machine != elf.EM_X86_64 || f.Type != elf.ET_EXEC || pointer < 0 || text < 0 {
-		return ClockHook{}, errors.New("changing the clock requires an amd64 executable with symbols, built with CGO_ENABLED=0")
+		return ClockHook{}, errors.New(
+			"changing the clock requires an amd64 executable with symbols, built with CGO_ENABLED=0")
 	}
 	return ClockHook{pointer: int64(symbols[pointer].Value), padding: int64(f.Progs[text].Vaddr) + 0x800}, nil
 }

@@ -37,7 +37,9 @@ func StartCluster(ctx context.Context, p Program, dir string, n int, extra ...st
 		initial = append(initial, m.Name+"="+m.PeerURL)
 	}
 	for _, m := range c.Members {
-		if m.Extra = append([]string{"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new"}, extra...); p.Consul {
+		m.Extra = append([]string{"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new"},
+			extra...)
+		if p.Consul {
 			m.Extra = append(c.consulPeers(), extra...)
 		}
 	}
@@ -79,7 +81,8 @@ func (c *Cluster) ServeTLS(ctx context.Context, flags ...string) (urls []string,
 		}
 		url = strings.Replace(url, "http://", "https://", 1)
 		urls = append(urls, url)
-		m.Extra = append(m.Extra, append([]string{"--listen-client-urls", m.ClientURL + "," + url, "--advertise-client-urls", url}, flags...)...)
+		m.Extra = append(m.Extra,
+			append([]string{"--listen-client-urls", m.ClientURL + "," + url, "--advertise-client-urls", url}, flags...)...)
 	}
 	return urls, c.Restart(ctx)
 }
@@ -102,8 +105,11 @@ func (c *Cluster) waitPublished(ctx context.Context, m *Member) error {
 		type listed struct{ ClientURLs []string }
 		var list struct{ Members []listed }
 		err := m.query(ctx, "/v2/members", &list)
-		if published := slices.DeleteFunc(list.Members, func(l listed) bool { return len(l.ClientURLs) == 0 }); len(published) != len(c.Members) {
-			return errors.Join(fmt.Errorf("%s lists the URLs of %d of %d members", m.Name, len(published), len(c.Members)), err)
+		if published := slices.DeleteFunc(list.Members, func(l listed) bool {
+			return len(l.ClientURLs) == 0
+		}); len(published) != len(c.Members) {
+			return errors.Join(fmt.Errorf("%s lists the URLs of %d of %d members",
+				m.Name, len(published), len(c.Members)), err)
 		}
 		return nil
 	})
@@ -175,7 +181,8 @@ func (c *Cluster) Leader(ctx context.Context) (leader *Member, err error) {
 				continue
 			}
 			leads, err := m.IsLeader(ctx)
-			if all = errors.Join(all, err); leads {
+			all = errors.Join(all, err)
+			if leads {
 				leader = m
 				return nil
 			}
@@ -207,7 +214,8 @@ const maxRetryInterval = 11 * time.Second
 // the worst case, because the delay until the next attempt is longest. AfterRetry also returns after 11 seconds without
 // a failure.
 func (c *Cluster) AfterRetry(ctx context.Context) error {
-	for before, end := uint64(math.MaxUint64), time.Now().Add(maxRetryInterval); time.Now().Before(end) && Sleep(ctx, pollInterval); {
+	for before, end := uint64(math.MaxUint64), time.Now().Add(maxRetryInterval); time.Now().Before(end) &&
+		Sleep(ctx, pollInterval); {
 		leader, err := c.Leader(ctx)
 		if err != nil {
 			return err

@@ -30,7 +30,8 @@ func port(url string) string { return url[strings.LastIndexByte(url, ':')+1:] }
 
 // consulLeader queries a Consul server for the leader's server address.
 func (m *Member) consulLeader(ctx context.Context) (address string, err error) {
-	if err = m.query(ctx, "/v1/status/leader", &address); err == nil && address == "" {
+	err = m.query(ctx, "/v1/status/leader", &address)
+	if err == nil && address == "" {
 		err = errors.New("there is no leader")
 	}
 	return address, err

@@ -38,7 +38,8 @@ func StartImport(ctx context.Context, path, from string, to ...string) (*Import,
 // Await waits until the import prints a message that contains text. It fails if the process exits first.
 func (i *Import) Await(text string) error {
 	for i.stderr.Scan() {
-		if i.log.WriteString(i.stderr.Text() + "\n"); strings.Contains(i.stderr.Text(), text) {
+		i.log.WriteString(i.stderr.Text() + "\n")
+		if strings.Contains(i.stderr.Text(), text) {
 			return nil
 		}
 	}

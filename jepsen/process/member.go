@@ -52,7 +52,13 @@ type Member struct {
 
 // New returns a member with free ports and a data directory under dir. It does not start the member.
 func New(p Program, dir, name string) (*Member, error) {
-	m := &Member{Name: name, DataDir: filepath.Join(dir, name+".data"), LogFile: filepath.Join(dir, name+".log"), Env: p.Env, program: p}
+	m := &Member{
+		Name:    name,
+		DataDir: filepath.Join(dir, name+".data"),
+		LogFile: filepath.Join(dir, name+".log"),
+		Env:     p.Env,
+		program: p,
+	}
 	urls := []*string{&m.ClientURL, &m.PeerURL}
 	if p.Ops {
 		urls = append(urls, &m.OpsURL)
@@ -100,7 +106,12 @@ func Place(p Program, dir string, extra ...string) (*Member, error) {
 // Other returns a Member for an arbitrary program, so that it can be started and stopped like a store. Its URL fields
 // are empty.
 func Other(dir, name, path string, args ...string) *Member {
-	return &Member{Name: name, LogFile: filepath.Join(dir, name+".log"), program: Program{Title: name, Path: path, Other: true}, Extra: args}
+	return &Member{
+		Name:    name,
+		LogFile: filepath.Join(dir, name+".log"),
+		program: Program{Title: name, Path: path, Other: true},
+		Extra:   args,
+	}
 }
 
 // Args returns the member's command line without the executable.
@@ -134,17 +145,21 @@ func (m *Member) Start() error {
 	}
 	defer log.Close() // the process has its own descriptor
 	cmd := exec.Command(m.program.Path, m.Args()...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.Env = append(os.Environ(), m.Env...)
 	if err := startBound(cmd); err != nil {
 		return fmt.Errorf("start %s: %w", m.Name, err)
 	}
 	done := make(chan struct{})
-	m.cmd, m.done, m.signaled = cmd, done, false
+	m.cmd = cmd
+	m.done = done
+	m.signaled = false
 	go func() {
 		err := cmd.Wait()
 		m.mu.Lock()
-		m.cmd, m.end = nil, err
+		m.cmd = nil
+		m.end = err
 		m.mu.Unlock()
 		close(done)
 	}()
@@ -218,7 +233,8 @@ func (m *Member) Stop() error {
 	switch code, signal, err := m.Wait(ctx); {
 	case err != nil:
 		_ = m.Kill() // fails only if the process has just exited
-		return fmt.Errorf("stop %s: still running %v after SIGTERM, killed; its last output:\n%s", m.Name, stopGrace, m.LogTail())
+		return fmt.Errorf("stop %s: still running %v after SIGTERM, killed; its last output:\n%s",
+			m.Name, stopGrace, m.LogTail())
 	case code != 0 && signal != syscall.SIGTERM: // etcd raises the signal again after cleaning up
 		return fmt.Errorf("stop %s: %w; its last output:\n%s", m.Name, m.end, m.LogTail())
 	}

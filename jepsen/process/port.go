@@ -46,5 +46,6 @@ func FreeURL() (string, error) {
 			return "http://" + addr, nil
 		}
 	}
-	return "", fmt.Errorf("find a free port: all ports from 127.0.0.1:%d to %d are in use; stop some daemons", firstPort, lastPort)
+	return "", fmt.Errorf("find a free port: all ports from 127.0.0.1:%d to %d are in use; stop some daemons",
+		firstPort, lastPort)
 }

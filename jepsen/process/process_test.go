@@ -22,7 +22,8 @@ import (
 
 func put(t *testing.T, m *process.Member, key, value string) {
 	t.Helper()
-	req, err := http.NewRequest(http.MethodPut, m.ClientURL+"/v2/keys"+key, strings.NewReader(url.Values{"value": {value}}.Encode()))
+	req, err := http.NewRequest(http.MethodPut, m.ClientURL+"/v2/keys"+key,
+		strings.NewReader(url.Values{"value": {value}}.Encode()))
 	require.NoError(t, err)
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	resp, err := http.DefaultClient.Do(req)

@@ -36,7 +36,8 @@ func Holdfast(path string) Program {
 // as it is in tests.
 func BuildHoldfast(dir string, tags ...string) (Program, error) {
 	path := filepath.Join(dir, "holdfast")
-	out, err := exec.Command("go", "build", "-tags", strings.Join(tags, ","), "-o", path, "holdfast/cmd/holdfast").CombinedOutput()
+	out, err := exec.Command("go", "build", "-tags", strings.Join(tags, ","), "-o", path,
+		"holdfast/cmd/holdfast").CombinedOutput()
 	if err != nil {
 		return Program{}, fmt.Errorf("build holdfast: %w; see:\n%s", err, out)
 	}
@@ -85,7 +86,8 @@ func advice(name string) string {
 // program's output.
 func Command(ctx context.Context, path, dir, input string, words ...string) error {
 	cmd := exec.CommandContext(ctx, path, words...)
-	cmd.Dir, cmd.Stdin = dir, strings.NewReader(input+"\n")
+	cmd.Dir = dir
+	cmd.Stdin = strings.NewReader(input + "\n")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%s %s: %w\n%s", path, strings.Join(words, " "), err, out)
 	}

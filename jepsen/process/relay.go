@@ -47,7 +47,8 @@ func TestRelay(t TB, url string) *Relay {
 	return r
 }
 
-// Point closes all connections, resets the budget, and forwards new connections to url. If url is empty, they are closed.
+// Point closes all connections, resets the budget, and forwards new connections to url. If url is empty, they are
+// closed.
 func (r *Relay) Point(url string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -40,7 +40,8 @@ func TestReturnsAnswering(t *testing.T) {
 				{"GET", "/v2/machines", ""}, {"GET", "/v2/members", ""}, {"GET", "/v2/keys/a", ""},
 				{"GET", "/v2/keys/a?quorum=true", ""}, {"PUT", "/v2/keys/a", url.Values{"value": {"2"}}.Encode()},
 			} {
-				request, err := http.NewRequestWithContext(ctx, ask.method, m.ClientURL+ask.path, strings.NewReader(ask.form))
+				request, err := http.NewRequestWithContext(ctx, ask.method, m.ClientURL+ask.path,
+					strings.NewReader(ask.form))
 				require.NoError(t, err)
 				request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 				request.Close = true

@@ -39,7 +39,8 @@ func exitCode(err error) (int, bool) {
 func (s *state) expect(args []string) error {
 	count := 0
 	if n, ok := strings.CutPrefix(args[0], "-count="); ok && len(args) > 2 {
-		count, args = s.number(n), args[1:]
+		count = s.number(n)
+		args = args[1:]
 	}
 	pattern := s.pattern("(?m)" + args[0])
 	if err := s.call(args[1:]); err != nil {
@@ -60,7 +61,9 @@ func (s *state) expect(args []string) error {
 			matches = nil // the value may be a credential, which must stay out of the test log
 		}
 	}
-	s.stdout, s.stderr, s.published = "", "", false
+	s.stdout = ""
+	s.stderr = ""
+	s.published = false
 	for _, m := range matches {
 		start := strings.LastIndexByte(output[:m[0]], '\n') + 1
 		rest, _, _ := strings.Cut(output[m[1]:], "\n")
@@ -102,7 +105,8 @@ func (s *state) try(args []string) error {
 	if code, ok := exitCode(err); ok {
 		exit = strconv.Itoa(code)
 	} else {
-		s.stderr, s.published = s.stderr+err.Error()+"\n", false
+		s.stderr = s.stderr + err.Error() + "\n"
+		s.published = false
 	}
 	s.ts.Setenv("EXIT", exit)
 	return nil

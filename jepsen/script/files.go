@@ -35,9 +35,11 @@ func (s *state) cat(names []string) error {
 func (s *state) damage(args []string) error {
 	paths, err := filepath.Glob(s.ts.MkAbs(args[0]))
 	s.ts.Check(err)
-	first, end := 0, len(paths)
+	first := 0
+	end := len(paths)
 	if args[1] != "all" {
-		if first = s.number(args[1]); first < 0 {
+		first = s.number(args[1])
+		if first < 0 {
 			first += len(paths)
 		}
 		end = first + 1
@@ -85,7 +87,8 @@ func (s *state) edit(b []byte, edit string) []byte {
 
 func (s *state) search(args []string) error {
 	flags := flag.NewFlagSet("search", flag.ContinueOnError)
-	except, encoded := flags.String("except", "^$", ""), flags.Bool("base64", false, "")
+	except := flags.String("except", "^$", "")
+	encoded := flags.Bool("base64", false, "")
 	s.ts.Check(flags.Parse(args))
 	var needles []needle
 	for _, arg := range flags.Args() {
@@ -97,7 +100,8 @@ func (s *state) search(args []string) error {
 		}
 		needles = append(needles, encodings(secret)...)
 	}
-	allowed, root := s.pattern(*except), os.DirFS(s.ts.MkAbs("."))
+	allowed := s.pattern(*except)
+	root := os.DirFS(s.ts.MkAbs("."))
 	var leaks error
 	s.ts.Check(fs.WalkDir(root, ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() || allowed.MatchString(path) {
@@ -126,16 +130,18 @@ func encodings(secret []byte) []needle {
 	}
 	digits := hex.EncodeToString(secret)
 	needles := []needle{
-		{"plain", string(secret)},
-		{"hexadecimal", digits}, {"hexadecimal", strings.ToUpper(digits)},
-		{"percent-encoded", percent.String()}, {"percent-encoded", strings.ToUpper(percent.String())},
+		{encoding: "plain", text: string(secret)},
+		{encoding: "hexadecimal", text: digits},
+		{encoding: "hexadecimal", text: strings.ToUpper(digits)},
+		{encoding: "percent-encoded", text: percent.String()},
+		{encoding: "percent-encoded", text: strings.ToUpper(percent.String())},
 	}
 	// Within a longer text, the secret can start at any of the three bytes of a base64 group. Its first and last
 	// characters depend on the surrounding bytes.
 	for shift := range 3 {
 		for _, encoding := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
 			text := encoding.EncodeToString(append(make([]byte, shift), secret...))
-			needles = append(needles, needle{"base64", text[(shift*8+5)/6 : (shift+len(secret))*8/6]})
+			needles = append(needles, needle{encoding: "base64", text: text[(shift*8+5)/6 : (shift+len(secret))*8/6]})
 		}
 	}
 	return needles

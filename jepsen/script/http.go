@@ -43,7 +43,8 @@ func (c *client) open(ctx context.Context, method, rawURL string) (*http.Respons
 		if err != nil {
 			return nil, err
 		}
-		request.URL, request.Header = &url.URL{Scheme: "http", Host: host, Opaque: path}, c.header.Clone()
+		request.URL = &url.URL{Scheme: "http", Host: host, Opaque: path}
+		request.Header = c.header.Clone()
 		if name, password, ok := strings.Cut(c.user, ":"); ok {
 			request.SetBasicAuth(name, strings.ReplaceAll(password, "%n", strconv.FormatInt(c.sent.Add(1), 10)))
 		}
@@ -183,7 +184,8 @@ func (s *state) request(c *httpCall, method, rawURL string) error {
 	head.WriteString(response.Status + "\n")
 	s.ts.Check(response.Header.WriteSubset(&head, map[string]bool{"Date": true}))
 	if c.output == "" {
-		s.stdout, s.stderr = s.stdout+body, s.stderr+strings.ReplaceAll(head.String(), "\r", "")
+		s.stdout = s.stdout + body
+		s.stderr = s.stderr + strings.ReplaceAll(head.String(), "\r", "")
 		return nil
 	}
 	if decompress([]byte(body)) != nil {
@@ -240,7 +242,8 @@ func (s *state) drain([]string) (all error) {
 	}
 	for _, finish := range s.pending {
 		output, err := finish()
-		s.stdout, all = s.stdout+output, errors.Join(all, err)
+		s.stdout = s.stdout + output
+		all = errors.Join(all, err)
 	}
 	s.pending = nil
 	return all

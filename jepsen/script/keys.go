@@ -36,13 +36,19 @@ func (s *state) keySet(name string) *keySet {
 
 // keyClient returns a client that the caller must close.
 func (s *state) keyClient() *jepsen.Client {
-	return &jepsen.Client{User: s.ts.Getenv("HOLDFAST_USERNAME"), Timeout: timeout, WatchTimeout: time.Second, Now: func() int64 { return 0 }}
+	return &jepsen.Client{
+		User:         s.ts.Getenv("HOLDFAST_USERNAME"),
+		Timeout:      timeout,
+		WatchTimeout: time.Second,
+		Now:          func() int64 { return 0 },
+	}
 }
 
 // send performs an operation, and returns an error unless it succeeds.
 func send(ctx context.Context, c *jepsen.Client, endpoint string, o jepsen.Operation) (jepsen.Operation, error) {
 	c.Endpoint = endpoint
-	if o = c.Do(ctx, o); o.Outcome != jepsen.OK {
+	o = c.Do(ctx, o)
+	if o.Outcome != jepsen.OK {
 		return o, fmt.Errorf("%s of %s via %s: %s", o.Op, o.Key, endpoint, o.Error)
 	}
 	return o, nil
@@ -51,7 +57,8 @@ func send(ctx context.Context, c *jepsen.Client, endpoint string, o jepsen.Opera
 // put writes a new key and records it if acknowledged. Value lengths vary, to produce log records of different sizes.
 func (k *keySet) put(ctx context.Context, c *jepsen.Client, endpoint string) (key, value string, err error) {
 	n := int(k.last.Add(1))
-	key, value = fmt.Sprintf("%s/%06d", k.dir, n), strconv.Itoa(n)+strings.Repeat("v", n%100)
+	key = fmt.Sprintf("%s/%06d", k.dir, n)
+	value = strconv.Itoa(n) + strings.Repeat("v", n%100)
 	if _, err := send(ctx, c, endpoint, jepsen.Operation{Op: jepsen.Write, Key: key, Arg: value}); err != nil {
 		return "", "", err
 	}
@@ -75,7 +82,9 @@ func (k *keySet) missing(found map[string]string) (keys []string) {
 }
 
 func (s *state) write(args []string) error {
-	k, count, names := s.keySet(args[0]), s.number(args[1]), args[2:]
+	k := s.keySet(args[0])
+	count := s.number(args[1])
+	names := args[2:]
 	i := slices.IndexFunc(names, func(name string) bool { return s.node(name).Running() })
 	if i < 0 {
 		return process.ErrNotRunning
@@ -168,7 +177,8 @@ func (w *workload) writeAndRead(ctx context.Context, c *jepsen.Client, first int
 	defer c.Close()
 	for i := first; !w.stopping.Load() && process.Sleep(ctx, loadPause); i++ {
 		if key, value, err := w.keys.put(ctx, c, w.endpoint(i)); err == nil {
-			if got, err := send(ctx, c, w.endpoint(i+1), jepsen.Operation{Op: jepsen.Read, Key: key}); err == nil && got.Result != value {
+			if got, err := send(ctx, c, w.endpoint(i+1), jepsen.Operation{Op: jepsen.Read, Key: key}); err == nil &&
+				got.Result != value {
 				w.fail("%w: stale read of %s from %s", errLost, key, w.endpoint(i+1))
 			}
 		}
@@ -180,14 +190,20 @@ func (w *workload) watch(ctx context.Context, c *jepsen.Client) {
 	defer c.Close()
 	const unavailable = 300 // the error code of a node that cannot serve requests now
 	for i, next := 0, uint64(1); process.Sleep(ctx, loadPause); i++ {
-		o, err := send(ctx, c, w.endpoint(i), jepsen.Operation{Op: jepsen.Stream, Key: w.keys.dir, Recursive: true, WaitIndex: next})
+		o, err := send(ctx, c, w.endpoint(i), jepsen.Operation{
+			Op:        jepsen.Stream,
+			Key:       w.keys.dir,
+			Recursive: true,
+			WaitIndex: next,
+		})
 		if o.ErrorCode != 0 && o.ErrorCode != unavailable {
 			w.fail("watch from index %d: %w", next, err)
 			return
 		}
 		w.mu.Lock()
 		for _, e := range o.Events {
-			w.watched[e.Key], next = e.Value, e.Index+1
+			w.watched[e.Key] = e.Value
+			next = e.Index + 1
 		}
 		w.mu.Unlock()
 	}
@@ -197,7 +213,8 @@ func (w *workload) watch(ctx context.Context, c *jepsen.Client) {
 func (w *workload) awaitWatch() error {
 	for deadline := time.Now().Add(timeout); ; time.Sleep(loadPause) {
 		w.mu.Lock()
-		missed, err := w.keys.missing(w.watched), w.err
+		missed := w.keys.missing(w.watched)
+		err := w.err
 		w.mu.Unlock()
 		if err != nil || len(missed) == 0 {
 			return err

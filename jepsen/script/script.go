@@ -30,7 +30,8 @@ func WithVerbs(p testscript.Params) testscript.Params {
 	}
 	maps.Copy(cmds, p.Cmds)
 	setup := p.Setup
-	p.Cmds, p.RequireExplicitExec = cmds, true
+	p.Cmds = cmds
+	p.RequireExplicitExec = true
 	p.Setup = func(env *testscript.Env) error {
 		s := &state{verbs: verbs(), nodes: map[string]*node{}, keySets: map[string]*keySet{}}
 		s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -53,18 +54,34 @@ type verb struct {
 
 func verbs() map[string]verb {
 	return map[string]verb{
-		"node": {1, (*state).declare}, "start": {1, (*state).start}, "cluster": {1, (*state).cluster},
-		"ready": {1, (*state).ready}, "terminate": {0, (*state).terminate}, "crash": {1, (*state).crash},
-		"signal": {2, (*state).signal}, "exited": {2, (*state).exited}, "on": {2, (*state).on},
+		"node":      {minArgs: 1, run: (*state).declare},
+		"start":     {minArgs: 1, run: (*state).start},
+		"cluster":   {minArgs: 1, run: (*state).cluster},
+		"ready":     {minArgs: 1, run: (*state).ready},
+		"terminate": {minArgs: 0, run: (*state).terminate},
+		"crash":     {minArgs: 1, run: (*state).crash},
+		"signal":    {minArgs: 2, run: (*state).signal},
+		"exited":    {minArgs: 2, run: (*state).exited},
+		"on":        {minArgs: 2, run: (*state).on},
 
-		"http": {3, (*state).http}, "drain": {0, (*state).drain},
-		"write": {3, (*state).write}, "verify": {2, (*state).verify}, "load": {2, (*state).load},
+		"http":   {minArgs: 3, run: (*state).http},
+		"drain":  {minArgs: 0, run: (*state).drain},
+		"write":  {minArgs: 3, run: (*state).write},
+		"verify": {minArgs: 2, run: (*state).verify},
+		"load":   {minArgs: 2, run: (*state).load},
 
-		"cat": {1, (*state).cat}, "damage": {3, (*state).damage}, "search": {1, (*state).search},
+		"cat":    {minArgs: 1, run: (*state).cat},
+		"damage": {minArgs: 3, run: (*state).damage},
+		"search": {minArgs: 1, run: (*state).search},
 
-		"exits": {2, (*state).exits}, "expect": {2, (*state).expect}, "retry": {1, (*state).retry},
-		"await": {2, (*state).await}, "try": {1, (*state).try},
-		"run": {1, (*state).runFile}, "repeat": {2, (*state).repeat}, "break": {1, (*state).breakIf},
+		"exits":  {minArgs: 2, run: (*state).exits},
+		"expect": {minArgs: 2, run: (*state).expect},
+		"retry":  {minArgs: 1, run: (*state).retry},
+		"await":  {minArgs: 2, run: (*state).await},
+		"try":    {minArgs: 1, run: (*state).try},
+		"run":    {minArgs: 1, run: (*state).runFile},
+		"repeat": {minArgs: 2, run: (*state).repeat},
+		"break":  {minArgs: 1, run: (*state).breakIf},
 	}
 }
 
@@ -110,11 +127,15 @@ func (s *state) dispatch(ts *testscript.TestScript, neg bool, words []string) {
 
 // call runs a verb or a program.
 func (s *state) call(words []string) error {
-	s.stdout, s.stderr, s.published = "", "", false
+	s.stdout = ""
+	s.stderr = ""
+	s.published = false
 	v, ok := s.verbs[words[0]]
 	if !ok {
 		err := s.ts.Exec(words[0], words[1:]...)
-		s.stdout, s.stderr, s.published = s.ts.ReadFile("stdout"), s.ts.ReadFile("stderr"), true
+		s.stdout = s.ts.ReadFile("stdout")
+		s.stderr = s.ts.ReadFile("stderr")
+		s.published = true
 		return err
 	}
 	if len(words) <= v.minArgs {

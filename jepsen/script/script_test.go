@@ -23,7 +23,8 @@ import (
 
 var (
 	slow   = flag.Bool("slow", false, "also run testdata/slow and every case of each matrix; requires root")
-	binDir = flag.String("bin", "", "absolute path of a `directory` with holdfast and holdfast-faults (default: build both)")
+	binDir = flag.String("bin", "",
+		"absolute path of a `directory` with holdfast and holdfast-faults (default: build both)")
 )
 
 func TestMain(m *testing.M) {
@@ -103,7 +104,8 @@ func expandMatrix(t *testing.T, file, dir string) (paths []string) {
 	for name, script := range scripts {
 		if *slow || gate == nil || slices.Contains(gate, strings.TrimPrefix(name, base+".")) {
 			path := filepath.Join(dir, name+".txtar")
-			require.NoError(t, os.WriteFile(path, txtar.Format(&txtar.Archive{Comment: []byte(script), Files: data}), 0o600))
+			require.NoError(t,
+				os.WriteFile(path, txtar.Format(&txtar.Archive{Comment: []byte(script), Files: data}), 0o600))
 			paths = append(paths, path)
 		}
 	}
@@ -130,7 +132,8 @@ func TestSecretsCoverAllPaths(t *testing.T) {
 				continue // a method of package etcdv3
 			}
 			found++
-			assert.True(t, strings.Contains(string(script), string(match[1])), "add %s from %s to testdata/secrets.txtar", match[1], path)
+			assert.True(t, strings.Contains(string(script), string(match[1])),
+				"add %s from %s to testdata/secrets.txtar", match[1], path)
 		}
 		return err
 	}))

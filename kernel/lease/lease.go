@@ -58,8 +58,8 @@ func New() *Table {
 // Copy returns an independent copy in O(1). It must not be called on a view.
 func (t *Table) Copy() *Table { return &Table{byID: t.byID.Copy(), queue: t.queue.Copy()} }
 
-// View returns a read-only copy in O(1), which is safe for concurrent use while the table changes. It must not be called
-// on a view.
+// View returns a read-only copy in O(1), which is safe for concurrent use while the table changes. It must not be
+// called on a view.
 func (t *Table) View() *Table {
 	if t.view == nil {
 		t.view = t.Copy()

@@ -15,24 +15,29 @@ func TestTableMatchesModel(t *testing.T) {
 		byID := slices.SortedFunc(maps.Values(model), func(a, b Lease) int { return cmp.Compare(a.ID, b.ID) })
 		require.Equal(t, byID, slices.Collect(table.All()))
 		next, ok := table.Next()
-		if require.Equal(t, len(model) > 0, ok); ok {
-			require.Equal(t, slices.MinFunc(byID, func(a, b Lease) int { return cmp.Compare(a.Deadline, b.Deadline) }), next)
+		require.Equal(t, len(model) > 0, ok)
+		if ok {
+			require.Equal(t, slices.MinFunc(byID, func(a, b Lease) int { return cmp.Compare(a.Deadline, b.Deadline) }),
+				next)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		table, model := New(), map[int64]Lease{}
+		table := New()
+		model := map[int64]Lease{}
 		now := rapid.SampledFrom([]int64{0, 1 << 62}).Draw(t, "start")
 		ids := rapid.SampledFrom([]int64{-1, 1, 2, 3})
 		start := func(id, ttl int64) Lease {
-			model[id] = Lease{id, ttl, now + min(ttl, maxSeconds)*1e9}
+			model[id] = Lease{ID: id, TTL: ttl, Deadline: now + min(ttl, maxSeconds)*1e9}
 			require.Greater(t, model[id].Deadline, now)
 			return model[id]
 		}
-		view, viewed := table.View(), maps.Clone(model)
+		view := table.View()
+		viewed := maps.Clone(model)
 		t.Repeat(map[string]func(*rapid.T){
 			"wait": func(t *rapid.T) { now += rapid.Int64Range(0, 3e9).Draw(t, "nanoseconds") },
 			"grant": func(t *rapid.T) {
-				id, ttl := ids.Draw(t, "id"), rapid.SampledFrom([]int64{-5, 0, 2, 3, MaxTTL, MaxTTL + 1}).Draw(t, "ttl")
+				id := ids.Draw(t, "id")
+				ttl := rapid.SampledFrom([]int64{-5, 0, 2, 3, MaxTTL, MaxTTL + 1}).Draw(t, "ttl")
 				granted, err := table.Grant(id, ttl, now)
 				if _, exists := model[id]; exists || ttl > MaxTTL {
 					require.Error(t, err)
@@ -62,7 +67,8 @@ func TestTableMatchesModel(t *testing.T) {
 			},
 			"": func(t *rapid.T) {
 				check(t, view, viewed)
-				view, viewed = table.View(), maps.Clone(model)
+				view = table.View()
+				viewed = maps.Clone(model)
 				check(t, view, model)
 			},
 		})

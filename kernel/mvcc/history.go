@@ -17,15 +17,16 @@ type Event struct {
 func (e Event) Deleted() bool { return e.KV.Version == 0 }
 
 const (
-	// eventBytes is the size charged for an event in addition to the version that it replaced. The new version is either
-	// current, or charged to a later event.
+	// eventBytes is the size charged for an event in addition to the version that it replaced. The new version is
+	// either current, or charged to a later event.
 	eventBytes = 96
-	// graceBytes is the size of the compacted events that are retained for running watches, so that a watch does not fail
-	// merely because a compaction follows a write closely.
+	// graceBytes is the size of the compacted events that are retained for running watches, so that a watch does not
+	// fail merely because a compaction follows a write closely.
 	graceBytes = 4 << 20
 )
 
-// History lists the changes of a store in revision order. A copy is an immutable view, which is safe for concurrent use.
+// History lists the changes of a store in revision order. A copy is an immutable view, which is safe for concurrent
+// use.
 type History struct {
 	// Revision is the revision of the last change. It is 1 in a new store.
 	Revision int64
@@ -40,8 +41,9 @@ type History struct {
 	end    int64 // the offset of the next event
 }
 
-// Since returns the events from a revision on, or false if some of them have been discarded. Events may remain available
-// for a short time after their compaction; how long differs between members. The caller must not modify the result.
+// Since returns the events from a revision on, or false if some of them have been discarded. Events may remain
+// available for a short time after their compaction; how long differs between members. The caller must not modify the
+// result.
 func (h *History) Since(revision int64) ([]Event, bool) {
 	if revision < h.oldest {
 		return nil, false
@@ -65,7 +67,8 @@ func (h *History) offsetAt(i int) int64 {
 }
 
 func (h *History) add(kv, prev *KeyValue) {
-	h.events, h.offsets = append(h.events, Event{kv, prev}), append(h.offsets, h.end)
+	h.events = append(h.events, Event{KV: kv, Prev: prev})
+	h.offsets = append(h.offsets, h.end)
 	h.end += eventBytes + prev.Size()
 }
 
@@ -78,14 +81,15 @@ func (h *History) oldestWithin(offset int64) int64 {
 	return h.events[i-1].KV.Mod + 1
 }
 
-// compact sets the compacted revision. Freeing events requires copying the remaining ones, so it is deferred until it frees a
-// fraction of the history. This makes the amortized cost per event constant.
+// compact sets the compacted revision. Freeing events requires copying the remaining ones, so it is deferred until it
+// frees a fraction of the history. This makes the amortized cost per event constant.
 func (h *History) compact(revision int64) {
 	h.Compacted = revision
 	start := h.offsetAt(h.find(revision))
 	if start-h.offsetAt(0) > 2*graceBytes+(h.end-start)/4 {
 		h.oldest = min(h.oldestWithin(start-graceBytes), revision)
 		i := h.find(h.oldest)
-		h.events, h.offsets = slices.Clone(h.events[i:]), slices.Clone(h.offsets[i:])
+		h.events = slices.Clone(h.events[i:])
+		h.offsets = slices.Clone(h.offsets[i:])
 	}
 }

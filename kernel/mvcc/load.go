@@ -44,8 +44,8 @@ func (s *Store) LoadHistory() *HistoryLoader {
 	return &HistoryLoader{store: s, undone: map[string]*KeyValue{}}
 }
 
-// Add adds the next older change: its key, its revision, and the version that it replaced, if any. It returns an error if
-// the change contradicts the keys or the later changes.
+// Add adds the next older change: its key, its revision, and the version that it replaced, if any. It returns an error
+// if the change contradicts the keys or the later changes.
 func (l *HistoryLoader) Add(key string, revision int64, prev *KeyValue) error {
 	kv, changed := l.undone[key]
 	if !changed {

@@ -29,8 +29,12 @@ func inSpan(state map[string]KeyValue, s Span) (list []KeyValue) {
 
 func less(f Field, a, b KeyValue) bool {
 	return map[Field]bool{
-		FieldKey: a.Key < b.Key, FieldVersion: a.Version < b.Version, FieldCreate: a.Create < b.Create, FieldMod: a.Mod < b.Mod,
-		FieldValue: a.Value < b.Value, FieldLease: a.Lease < b.Lease,
+		FieldKey:     a.Key < b.Key,
+		FieldVersion: a.Version < b.Version,
+		FieldCreate:  a.Create < b.Create,
+		FieldMod:     a.Mod < b.Mod,
+		FieldValue:   a.Value < b.Value,
+		FieldLease:   a.Lease < b.Lease,
 	}[f]
 }
 
@@ -47,7 +51,8 @@ func outcomeOf(op Op, r *Result) outcome {
 	switch op := op.(type) {
 	case *Range:
 		p := r.Page()
-		o.Count, o.More = p.Count, p.More
+		o.Count = p.Count
+		o.More = p.More
 		for _, kv := range p.KVs {
 			o.KVs = append(o.KVs, *kv)
 		}
@@ -84,12 +89,20 @@ func (m *model) run(op Op, next map[string]KeyValue) (o outcome, err error) {
 		}
 	case *Put:
 		prev, exists := next[op.Key]
-		kv := KeyValue{op.Key, op.Value, m.revision() + 1, m.revision() + 1, prev.Version + 1, op.Lease}
+		kv := KeyValue{
+			Key:     op.Key,
+			Value:   op.Value,
+			Create:  m.revision() + 1,
+			Mod:     m.revision() + 1,
+			Version: prev.Version + 1,
+			Lease:   op.Lease,
+		}
 		switch {
 		case op.Lease == missingLease:
 			return o, ErrLeaseNotFound
 		case exists:
-			kv.Create, o.Replaced = prev.Create, []KeyValue{prev}
+			kv.Create = prev.Create
+			o.Replaced = []KeyValue{prev}
 		case op.IgnoreValue || op.IgnoreLease:
 			return o, ErrKeyNotFound
 		}
@@ -115,7 +128,8 @@ func (m *model) run(op Op, next map[string]KeyValue) (o outcome, err error) {
 			o.Inner = append(o.Inner, result)
 		}
 	}
-	if o.Revision = m.revision(); !maps.Equal(before, next) {
+	o.Revision = m.revision()
+	if !maps.Equal(before, next) {
 		o.Revision++
 	}
 	return o, nil
@@ -125,9 +139,10 @@ func holds(c Compare, list []KeyValue) bool {
 	if len(list) == 0 {
 		return c.Field != FieldValue && holds(c, []KeyValue{{}})
 	}
-	operand := KeyValue{"", c.Value, c.Number, c.Number, c.Number, c.Number}
+	operand := KeyValue{Key: "", Value: c.Value, Create: c.Number, Mod: c.Number, Version: c.Number, Lease: c.Number}
 	return !slices.ContainsFunc(list, func(kv KeyValue) bool {
-		lt, gt := less(c.Field, kv, operand), less(c.Field, operand, kv)
+		lt := less(c.Field, kv, operand)
+		gt := less(c.Field, operand, kv)
 		return !map[Relation]bool{Equal: !lt && !gt, NotEqual: lt || gt, Less: lt, Greater: gt}[c.Relation]
 	})
 }
@@ -143,7 +158,8 @@ func (m *model) read(r *Range, state map[string]KeyValue) (o outcome, _ error) {
 	}
 	outside := func(v, low, high int64) bool { return low != 0 && v < low || high != 0 && v > high }
 	for _, kv := range inSpan(state, r.Span) {
-		if o.Count++; !r.CountOnly && !outside(kv.Mod, r.MinMod, r.MaxMod) && !outside(kv.Create, r.MinCreate, r.MaxCreate) {
+		o.Count++
+		if !r.CountOnly && !outside(kv.Mod, r.MinMod, r.MaxMod) && !outside(kv.Create, r.MinCreate, r.MaxCreate) {
 			o.KVs = append(o.KVs, kv)
 		}
 	}
@@ -154,7 +170,8 @@ func (m *model) read(r *Range, state map[string]KeyValue) (o outcome, _ error) {
 		return less(r.SortBy, o.KVs[i], o.KVs[j])
 	})
 	if r.Limit > 0 && len(o.KVs) > int(r.Limit) {
-		o.KVs, o.More = o.KVs[:r.Limit], true
+		o.KVs = o.KVs[:r.Limit]
+		o.More = true
 	}
 	return o, nil
 }
@@ -197,7 +214,7 @@ func (g generator) span() Span {
 	if g.chance(2) {
 		return Span{Key: g.key()}
 	}
-	return Span{g.key(), g.key()}
+	return Span{Key: g.key(), End: g.key()}
 }
 
 func (g generator) op(depth int) Op {
@@ -212,7 +229,7 @@ func (g generator) op(depth int) Op {
 		}
 		return p
 	case 3:
-		return &Delete{g.span()}
+		return &Delete{Span: g.span()}
 	case 4, 5:
 		return &Range{
 			Span: g.span(), Revision: g.maybe(), Limit: rapid.Int64Range(-1, 3).Draw(g.T, "limit"), CountOnly: g.chance(6),
@@ -222,8 +239,15 @@ func (g generator) op(depth int) Op {
 	}
 	t := new(Txn)
 	for g.chance(2) && len(t.If) < 3 {
-		field, relation := rapid.IntRange(int(FieldVersion), int(FieldLease)).Draw(g.T, "field"), rapid.IntRange(0, 3).Draw(g.T, "relation")
-		t.If = append(t.If, Compare{g.span(), Field(field), Relation(relation), g.value(), g.number()})
+		field := rapid.IntRange(int(FieldVersion), int(FieldLease)).Draw(g.T, "field")
+		relation := rapid.IntRange(0, 3).Draw(g.T, "relation")
+		t.If = append(t.If, Compare{
+			Span:     g.span(),
+			Field:    Field(field),
+			Relation: Relation(relation),
+			Value:    g.value(),
+			Number:   g.number(),
+		})
 	}
 	for _, branch := range []*[]Op{&t.Then, &t.Else} {
 		for range rapid.IntRange(0, 3).Draw(g.T, "length") {
@@ -257,7 +281,8 @@ func reload(t require.TestingT, s *Store) *Store {
 // check compares every revision that is not compacted, and the events that lead to it, with the model.
 func (m *model) check(t require.TestingT, s *Store) {
 	require.Equal(t, m.revision(), s.Revision())
-	history, all := s.History(), Span{"\x00", Unbounded}
+	history := s.History()
+	all := Span{Key: "\x00", End: Unbounded}
 	require.Equal(t, m.compacted, history.Compacted)
 	events, complete := history.Since(m.compacted)
 	require.True(t, complete)
@@ -274,7 +299,8 @@ func (m *model) check(t require.TestingT, s *Store) {
 			e := events[0]
 			prev, existed := replayed[e.KV.Key]
 			require.True(t, existed == (e.Prev != nil) && (!existed || prev == *e.Prev))
-			if replayed[e.KV.Key] = *e.KV; e.Deleted() {
+			replayed[e.KV.Key] = *e.KV
+			if e.Deleted() {
 				delete(replayed, e.KV.Key)
 			}
 		}
@@ -289,16 +315,18 @@ func (m *model) check(t require.TestingT, s *Store) {
 
 func TestStoreMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s, m := New(), &model{states: []map[string]KeyValue{{}, {}}}
+		s := New()
+		m := &model{states: []map[string]KeyValue{{}, {}}}
 		var later []func() // results and views must not change when the store does
 		do := func(t *rapid.T) {
-			op := generator{t, s.Revision()}.op(2)
+			op := generator{T: t, revision: s.Revision()}.op(2)
 			if Validate(op) != nil {
 				return
 			}
 			want, wantErr := m.do(op)
 			r, err := s.Do(op, testEnv{})
-			if require.Equal(t, wantErr, err); err == nil {
+			require.Equal(t, wantErr, err)
+			if err == nil {
 				require.Equal(t, want, outcomeOf(op, &r))
 				later = append(later, func() { require.Equal(t, want, outcomeOf(op, &r)) })
 			}
@@ -306,22 +334,26 @@ func TestStoreMatchesModel(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"do1": do, "do2": do, "do3": do, "do4": do, "do5": do, "do6": do,
 			"compact": func(t *rapid.T) {
-				revision := generator{t, s.Revision()}.number()
+				revision := generator{T: t, revision: s.Revision()}.number()
 				valid := revision > m.compacted && revision <= m.revision() || revision == 0 && m.compacted == 0
-				if require.Equal(t, valid, s.Compact(revision) == nil); valid {
+				require.Equal(t, valid, s.Compact(revision) == nil)
+				if valid {
 					m.compacted = revision
 				}
 			},
 			"revoke": func(t *rapid.T) {
-				id, next := rapid.Int64Range(1, 2).Draw(t, "lease"), maps.Clone(m.states[m.revision()])
-				if maps.DeleteFunc(next, func(_ string, kv KeyValue) bool { return kv.Lease == id }); len(next) < s.Len() {
+				id := rapid.Int64Range(1, 2).Draw(t, "lease")
+				next := maps.Clone(m.states[m.revision()])
+				maps.DeleteFunc(next, func(_ string, kv KeyValue) bool { return kv.Lease == id })
+				if len(next) < s.Len() {
 					m.states = append(m.states, next)
 				}
 				s.DeleteLeased(id)
 			},
 			"reload": func(t *rapid.T) { s = reload(t, s) },
 			"view": func(t *rapid.T) {
-				view, then := s.View(), *m
+				view := s.View()
+				then := *m
 				later = append(later, func() { then.check(t, view) })
 			},
 		})

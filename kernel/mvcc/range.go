@@ -53,7 +53,8 @@ type Range struct {
 }
 
 func (r *Range) accepts(kv *KeyValue) bool {
-	return kv.Mod >= r.MinMod && (r.MaxMod == 0 || kv.Mod <= r.MaxMod) && kv.Create >= r.MinCreate && (r.MaxCreate == 0 || kv.Create <= r.MaxCreate)
+	return kv.Mod >= r.MinMod && (r.MaxMod == 0 || kv.Mod <= r.MaxMod) && kv.Create >= r.MinCreate &&
+		(r.MaxCreate == 0 || kv.Create <= r.MaxCreate)
 }
 
 // Page is the result of a [Range].
@@ -79,8 +80,8 @@ func (s *Store) selectKeys(r *Range) selection {
 	return selection{request: r, view: s.View()}
 }
 
-// Page returns the keys that a Range selected. It is safe to call while the store changes. Counting takes O(log² n), and
-// a read at an old revision also takes time proportional to the number of later changes.
+// Page returns the keys that a Range selected. It is safe to call while the store changes. Counting takes O(log² n),
+// and a read at an old revision also takes time proportional to the number of later changes.
 func (r *Result) Page() (p Page) {
 	q := r.selection.request
 	if view := r.selection.view; view != nil {
@@ -88,7 +89,8 @@ func (r *Result) Page() (p Page) {
 		return q.page(keys, count)
 	}
 	if kv := r.selection.single; kv != nil {
-		if p.Count = 1; !q.CountOnly && q.accepts(kv) {
+		p.Count = 1
+		if !q.CountOnly && q.accepts(kv) {
 			p.KVs = []*KeyValue{kv}
 		}
 	}
@@ -100,14 +102,16 @@ func (r *Range) page(keys iter.Seq[*KeyValue], count int64) Page {
 	if r.CountOnly {
 		return p
 	}
-	needed, sorted := count, r.SortBy == FieldKey && !r.Descending
+	needed := count
+	sorted := r.SortBy == FieldKey && !r.Descending
 	if sorted && r.Limit > 0 && r.Limit < count {
 		needed = r.Limit + 1 // one more key determines More
 	}
 	p.KVs = make([]*KeyValue, 0, needed)
 	for kv := range keys {
 		if r.accepts(kv) {
-			if p.KVs = append(p.KVs, kv); int64(len(p.KVs)) == needed {
+			p.KVs = append(p.KVs, kv)
+			if int64(len(p.KVs)) == needed {
 				break
 			}
 		}

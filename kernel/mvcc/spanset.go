@@ -16,10 +16,10 @@ func Prefix(prefix string) Span {
 		end = end[:len(end)-1]
 	}
 	if len(end) == 0 {
-		return Span{max(prefix, All.Key), Unbounded}
+		return Span{Key: max(prefix, All.Key), End: Unbounded}
 	}
 	end[len(end)-1]++
-	return Span{prefix, string(end)}
+	return Span{Key: prefix, End: string(end)}
 }
 
 // end returns the exclusive upper bound of the span, or Unbounded.
@@ -40,11 +40,13 @@ type SpanSet struct {
 
 // Union returns the set of the keys that any of the spans selects. No span may have an empty Key.
 func Union(spans ...Span) (set SpanSet) {
-	for _, s := range slices.SortedFunc(slices.Values(spans), func(a, b Span) int { return strings.Compare(a.Key, b.Key) }) {
+	for _, s := range slices.SortedFunc(slices.Values(spans), func(a, b Span) int {
+		return strings.Compare(a.Key, b.Key)
+	}) {
 		switch last := len(set.spans) - 1; {
 		case !s.Contains(s.Key): // empty
 		case last < 0 || !set.spans[last].Contains(s.Key) && set.spans[last].End != s.Key:
-			set.spans = append(set.spans, Span{s.Key, s.end()})
+			set.spans = append(set.spans, Span{Key: s.Key, End: s.end()})
 		case reaches(s.end(), set.spans[last].End):
 			set.spans[last].End = s.end()
 		}
@@ -68,8 +70,8 @@ func (set SpanSet) find(key string) (Span, bool) {
 	return set.spans[i-1], true
 }
 
-// CoversLease reports whether the set contains every key that is attached to a lease in a store. It takes one lookup per
-// span, however many keys the lease has.
+// CoversLease reports whether the set contains every key that is attached to a lease in a store. It takes one lookup
+// per span, however many keys the lease has.
 func (set SpanSet) CoversLease(s *Store, lease int64) bool {
 	for from := ""; from != Unbounded; {
 		var next *KeyValue

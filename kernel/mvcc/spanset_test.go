@@ -22,19 +22,24 @@ func keysUpTo(n int) (keys []string) {
 }
 
 func TestSpanSet(t *testing.T) {
-	bounds, universe := rapid.SampledFrom(keysUpTo(2)), keysUpTo(3)
+	bounds := rapid.SampledFrom(keysUpTo(2))
+	universe := keysUpTo(3)
 	spans := rapid.Custom(func(t *rapid.T) Span {
-		return Span{bounds.Draw(t, "key"), rapid.OneOf(rapid.Just(""), bounds).Draw(t, "end")}
+		return Span{Key: bounds.Draw(t, "key"), End: rapid.OneOf(rapid.Just(""), bounds).Draw(t, "end")}
 	})
 	rapid.Check(t, func(t *rapid.T) {
-		granted, wanted := rapid.SliceOfN(spans, 0, 6).Draw(t, "granted"), spans.Draw(t, "wanted")
+		granted := rapid.SliceOfN(spans, 0, 6).Draw(t, "granted")
+		wanted := spans.Draw(t, "wanted")
 		outside := func(key string) bool {
 			return !slices.ContainsFunc(granted, func(s Span) bool { return s.Contains(key) })
 		}
 		set := Union(granted...)
-		require.Equal(t, !outside(wanted.Key) && !slices.ContainsFunc(universe, func(key string) bool { return wanted.Contains(key) && outside(key) }), set.Covers(wanted))
+		require.Equal(t, !outside(wanted.Key) &&
+			!slices.ContainsFunc(universe, func(key string) bool { return wanted.Contains(key) && outside(key) }),
+			set.Covers(wanted))
 
-		store, leased := New(), rapid.SliceOfN(rapid.SampledFrom(universe), 0, 3).Draw(t, "leased")
+		store := New()
+		leased := rapid.SliceOfN(rapid.SampledFrom(universe), 0, 3).Draw(t, "leased")
 		store.put(&Put{Key: "other", Lease: 2}, 2)
 		for _, key := range leased {
 			store.put(&Put{Key: key, Lease: 1}, 2)

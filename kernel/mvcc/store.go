@@ -33,7 +33,8 @@ func NewAt(revision, compacted int64) *Store {
 // Copy returns an independent copy in O(1). It must not be called on a view.
 func (s *Store) Copy() *Store {
 	c := &Store{keys: s.keys.Copy(), leased: s.leased.Copy(), size: s.size, history: s.history}
-	c.history.events, c.history.offsets = slices.Clip(s.history.events), slices.Clip(s.history.offsets)
+	c.history.events = slices.Clip(s.history.events)
+	c.history.offsets = slices.Clip(s.history.offsets)
 	return c
 }
 
@@ -105,8 +106,8 @@ func (s *Store) Compact(revision int64) error {
 	return nil
 }
 
-// LimitHistory compacts the oldest revisions until [History.Size] is at most the given number of bytes, or only the last
-// revision remains.
+// LimitHistory compacts the oldest revisions until [History.Size] is at most the given number of bytes, or only the
+// last revision remains.
 func (s *Store) LimitHistory(bytes int64) {
 	h := &s.history
 	if h.end-h.offsetAt(0) <= bytes {
@@ -121,7 +122,8 @@ func (s *Store) LimitHistory(bytes int64) {
 // ResetHistory discards the history and continues at a later revision, which counts as compacted. Every watch therefore
 // fails, and its client reads the keys again.
 func (s *Store) ResetHistory(revision int64) {
-	s.view, s.history = nil, History{Revision: revision, Compacted: revision, oldest: revision}
+	s.view = nil
+	s.history = History{Revision: revision, Compacted: revision, oldest: revision}
 }
 
 // DeleteLeased deletes the keys of a lease in one revision, and returns the events.
@@ -145,7 +147,9 @@ func (s *Store) put(p *Put, revision int64) {
 	kv := &KeyValue{Key: p.Key, Value: p.Value, Create: revision, Mod: revision, Version: 1, Lease: p.Lease}
 	prev, _ := s.keys.Set(kv.Key, kv)
 	if prev != nil {
-		kv.Key, kv.Create, kv.Version = prev.Key, prev.Create, prev.Version+1
+		kv.Key = prev.Key
+		kv.Create = prev.Create
+		kv.Version = prev.Version + 1
 		if p.IgnoreValue {
 			kv.Value = prev.Value
 		}
@@ -165,6 +169,7 @@ func (s *Store) record(kv, prev *KeyValue) {
 	if kv.Lease != 0 {
 		s.leased.Set(kv)
 	}
-	s.view, s.history.Revision = nil, kv.Mod
+	s.view = nil
+	s.history.Revision = kv.Mod
 	s.history.add(kv, prev)
 }

@@ -13,11 +13,12 @@ import (
 
 func put(key string) *Put     { return &Put{Key: key} }
 func then(ops ...Op) *Txn     { return &Txn{Then: ops} }
-func del(key, end string) Op  { return &Delete{Span{key, end}} }
+func del(key, end string) Op  { return &Delete{Span: Span{Key: key, End: end}} }
 func times(n int, op Op) []Op { return slices.Repeat([]Op{op}, n) }
 
 func TestValidate(t *testing.T) {
-	get, scan := &Range{Span: Span{Key: "a"}}, &Range{Span: Span{"a", "b"}}
+	get := &Range{Span: Span{Key: "a"}}
+	scan := &Range{Span: Span{Key: "a", End: "b"}}
 	for name, c := range map[string]struct {
 		op   Op
 		want error
@@ -71,7 +72,7 @@ func TestValidate(t *testing.T) {
 func TestQuota(t *testing.T) {
 	s := New()
 	do := func(op Op) error {
-		_, err := s.Do(op, testEnv{s, OverheadBytes + 3})
+		_, err := s.Do(op, testEnv{store: s, quota: OverheadBytes + 3})
 		return err
 	}
 	require.NoError(t, do(&Put{Key: "a", Value: "12"}))
@@ -86,7 +87,9 @@ func TestQuota(t *testing.T) {
 // The compacted revision depends only on the writes, not on how much memory has been freed.
 func TestLimitHistory(t *testing.T) {
 	const limit, valueBytes = 2 << 20, 64 << 10
-	s, reloaded, value := New(), New(), strings.Repeat("v", valueBytes)
+	s := New()
+	reloaded := New()
+	value := strings.Repeat("v", valueBytes)
 	for i := range 500 {
 		for _, store := range []*Store{s, reloaded} {
 			_, err := store.Do(&Put{Key: strconv.Itoa(i % 3), Value: value}, testEnv{})
@@ -111,7 +114,8 @@ func TestLoadRejectsContradictions(t *testing.T) {
 	assert.Error(t, s.Load(&KeyValue{Key: "b", Create: 2, Mod: 6, Version: 1}), "from the future")
 	require.NoError(t, s.Load(&KeyValue{Key: "b", Create: 2, Mod: 4, Version: 2}))
 	assert.Error(t, s.Load(&KeyValue{Key: "a", Create: 2, Mod: 2, Version: 1}), "out of order")
-	l, old := s.LoadHistory(), &KeyValue{Create: 2, Mod: 2, Version: 1}
+	l := s.LoadHistory()
+	old := &KeyValue{Create: 2, Mod: 2, Version: 1}
 	assert.Error(t, l.Add("b", 5, old), "not the key's revision")
 	assert.Error(t, l.Add("c", 5, nil), "created but missing")
 	require.NoError(t, l.Add("b", 4, old))
@@ -124,7 +128,7 @@ func TestComparisonsAreBounded(t *testing.T) {
 	for i := range 10_000 {
 		require.NoError(t, s.Load(&KeyValue{Key: strconv.Itoa(1e6 + i), Create: 2, Mod: 2, Version: 1}))
 	}
-	exist := []Compare{{Span: Span{"\x00", Unbounded}, Field: FieldVersion, Relation: Greater}}
+	exist := []Compare{{Span: Span{Key: "\x00", End: Unbounded}, Field: FieldVersion, Relation: Greater}}
 	_, err := s.Do(&Txn{If: slices.Repeat(exist, 100)}, nil)
 	assert.NoError(t, err)
 	_, err = s.Do(&Txn{If: slices.Repeat(exist, DefaultTxnOps)}, nil)

@@ -60,7 +60,13 @@ type Compare struct {
 }
 
 func (c *Compare) holds(kv *KeyValue) bool {
-	order := c.Field.compare(kv, &KeyValue{Value: c.Value, Create: c.Number, Mod: c.Number, Version: c.Number, Lease: c.Number})
+	order := c.Field.compare(kv, &KeyValue{
+		Value:   c.Value,
+		Create:  c.Number,
+		Mod:     c.Number,
+		Version: c.Number,
+		Lease:   c.Number,
+	})
 	return [...]bool{Equal: order == 0, Greater: order > 0, Less: order < 0, NotEqual: order != 0}[c.Relation]
 }
 
@@ -93,7 +99,8 @@ type Env interface {
 // fails with ErrTooManyOps if its comparisons would visit the keys of a large store several times.
 func (s *Store) Do(op Op, env Env) (r Result, err error) {
 	p := planner{Store: s, env: env, visits: 2*s.Len() + minVisits}
-	if err = p.plan(op, &r); err == nil && p.growth > 0 && !env.HasSpace(p.growth) {
+	err = p.plan(op, &r)
+	if err == nil && p.growth > 0 && !env.HasSpace(p.growth) {
 		err = ErrNoSpace
 	}
 	if err != nil {
@@ -137,7 +144,8 @@ func (p *planner) plan(op Op, r *Result) error {
 	case *Txn:
 		r.Succeeded = true
 		for i := 0; i < len(op.If) && r.Succeeded; i++ {
-			if r.Succeeded = p.test(&op.If[i]); p.visits < 0 {
+			r.Succeeded = p.test(&op.If[i])
+			if p.visits < 0 {
 				return ErrTooManyOps
 			}
 		}
@@ -155,7 +163,8 @@ func (p *planner) plan(op Op, r *Result) error {
 func (p *planner) test(c *Compare) bool {
 	before := p.visits
 	for kv := range p.current(c.Span) {
-		if p.visits--; !c.holds(kv) {
+		p.visits--
+		if !c.holds(kv) {
 			return false
 		}
 	}
@@ -177,7 +186,8 @@ func (s *Store) execute(op Op, revision int64, r *Result) {
 			s.execute(inner, revision, &r.Results[i])
 		}
 	}
-	r.Revision, r.Events = s.history.Revision, s.eventsFrom(start)
+	r.Revision = s.history.Revision
+	r.Events = s.eventsFrom(start)
 }
 
 // ReadOnly reports whether no branch of op contains a Put or a Delete.

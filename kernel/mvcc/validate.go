@@ -22,13 +22,13 @@ const (
 	DefaultTxnOps       = 128
 )
 
-// Limits holds the limits that a node applies to the requests of its own clients. They may differ between members, so they
-// are checked before a command is proposed, and never when it is applied.
+// Limits holds the limits that a node applies to the requests of its own clients. They may differ between members, so
+// they are checked before a command is proposed, and never when it is applied.
 type Limits struct {
 	// RequestBytes limits the size of a request. It is at most MaxRequestBytes.
 	RequestBytes int
-	// TxnOps limits the length of each list in a Txn. It is at most MaxTxnOps. As in etcd, the limit for a nested Txn is
-	// reduced by the length of its parent's longest list.
+	// TxnOps limits the length of each list in a Txn. It is at most MaxTxnOps. As in etcd, the limit for a nested Txn
+	// is reduced by the length of its parent's longest list.
 	TxnOps int
 }
 
@@ -62,8 +62,8 @@ var (
 	ErrInvalidOp     = errors.New("invalid operation or comparison")
 )
 
-// Validate checks the constraints of an operation that do not depend on the store, with the limits of the state machine. It
-// returns one of the errors above.
+// Validate checks the constraints of an operation that do not depend on the store, with the limits of the state
+// machine. It returns one of the errors above.
 func Validate(op Op) error {
 	return Limits{RequestBytes: MaxRequestBytes, TxnOps: MaxTxnOps}.Validate(op)
 }
@@ -175,7 +175,8 @@ func writesOfTxn(t *Txn) (all writes, _ error) {
 		if err != nil {
 			return all, err
 		}
-		all.puts, all.deletes = append(all.puts, w.puts...), append(all.deletes, w.deletes...)
+		all.puts = append(all.puts, w.puts...)
+		all.deletes = append(all.deletes, w.deletes...)
 	}
 	slices.Sort(all.puts)
 	all.puts = slices.Compact(all.puts)
@@ -232,14 +233,15 @@ func (w *writes) putsIn(s Span) int {
 	return sort.Search(len(rest), func(i int) bool { return !s.Contains(rest[i]) })
 }
 
-// writeOrder checks the deletions that have no upper bound. As in etcd, a Put may follow such a deletion, which lets a client
-// replace all keys atomically. Only then can a key change twice in one revision.
+// writeOrder checks the deletions that have no upper bound. As in etcd, a Put may follow such a deletion, which lets a
+// client replace all keys atomically. Only then can a key change twice in one revision.
 type writeOrder struct {
 	highestPut  string // the highest key that may have been put so far, or ""
 	deletedFrom string // the lowest key from which all keys may have been deleted so far, or ""
 }
 
-// check returns ErrDuplicateKey if op may delete a key that was put, or keep the value or lease of a key that was deleted.
+// check returns ErrDuplicateKey if op may delete a key that was put, or keep the value or lease of a key that was
+// deleted.
 func (o *writeOrder) check(op Op) error {
 	switch op := op.(type) {
 	case *Put:

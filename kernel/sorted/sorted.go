@@ -6,8 +6,8 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Map is a map that is ordered by key. Lookups and changes take O(log n) time. Methods that return a bool report whether
-// the entry exists or, for changes, existed. The map must not be modified during an iteration.
+// Map is a map that is ordered by key. Lookups and changes take O(log n) time. Methods that return a bool report
+// whether the entry exists or, for changes, existed. The map must not be modified during an iteration.
 type Map[K cmp.Ordered, V any] interface {
 	Len() int
 	Get(key K) (V, bool)
@@ -44,11 +44,11 @@ type Cursor[K cmp.Ordered, V any] interface {
 }
 
 // NewMap returns an empty map.
-func NewMap[K cmp.Ordered, V any]() Map[K, V] { return treeMap[K, V]{new(btree.Map[K, V])} }
+func NewMap[K cmp.Ordered, V any]() Map[K, V] { return treeMap[K, V]{Map: new(btree.Map[K, V])} }
 
 type treeMap[K cmp.Ordered, V any] struct{ *btree.Map[K, V] }
 
-func (m treeMap[K, V]) Copy() Map[K, V] { return treeMap[K, V]{m.Map.Copy()} }
+func (m treeMap[K, V]) Copy() Map[K, V] { return treeMap[K, V]{Map: m.Map.Copy()} }
 
 func (m treeMap[K, V]) Cursor() Cursor[K, V] { return new(m.Iter()) }
 
@@ -67,9 +67,9 @@ type Set[T any] interface {
 
 // NewSet returns an empty set that is ordered by less.
 func NewSet[T any](less func(a, b T) bool) Set[T] {
-	return treeSet[T]{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
+	return treeSet[T]{BTreeG: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
 }
 
 type treeSet[T any] struct{ *btree.BTreeG[T] }
 
-func (s treeSet[T]) Copy() Set[T] { return treeSet[T]{s.BTreeG.Copy()} }
+func (s treeSet[T]) Copy() Set[T] { return treeSet[T]{BTreeG: s.BTreeG.Copy()} }

@@ -88,8 +88,14 @@ func TestRoundTrip(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, stateBytes(t, s), stateBytes(t, back))
 	want := Meta{
-		ID: fmt.Sprintf("7-%d-1477944140022", s.AppliedIndex()), Size: int64(len(stateBytes(t, s))), Index: s.AppliedIndex(),
-		Term: 7, Version: 1, StoreIndex: s.Index(), ClusterID: "c1", Time: copiedAt.UTC(),
+		ID:         fmt.Sprintf("7-%d-1477944140022", s.AppliedIndex()),
+		Size:       int64(len(stateBytes(t, s))),
+		Index:      s.AppliedIndex(),
+		Term:       7,
+		Version:    1,
+		StoreIndex: s.Index(),
+		ClusterID:  "c1",
+		Time:       copiedAt.UTC(),
 	}
 	require.Equal(t, want, about)
 
@@ -115,7 +121,11 @@ func TestSystemTools(t *testing.T) {
 	s := someState(t)
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "archive"), write(t, s), 0o600))
-	for _, line := range []string{"tar -xzf archive", "sha256sum --check --quiet SHA256SUMS", "tar -czf again meta.json state.bin SHA256SUMS"} {
+	for _, line := range []string{
+		"tar -xzf archive",
+		"sha256sum --check --quiet SHA256SUMS",
+		"tar -czf again meta.json state.bin SHA256SUMS",
+	} {
 		words := strings.Fields(line)
 		command := exec.Command(words[0], words[1:]...)
 		command.Dir = dir
@@ -153,7 +163,8 @@ func TestVerifyFindsDamage(t *testing.T) {
 				continue
 			}
 			// A flip may change the version of the state to a newer one.
-			require.True(t, errors.Is(err, ErrDamaged) || errors.Is(err, kernel.ErrNewerVersion), "byte %d of %d: %v", i, len(good), err)
+			require.True(t, errors.Is(err, ErrDamaged) || errors.Is(err, kernel.ErrNewerVersion), "byte %d of %d: %v",
+				i, len(good), err)
 		}
 	}
 	require.Less(t, same, 3*15)
@@ -181,7 +192,7 @@ func parts(t testing.TB, archive []byte) (list []part) {
 		require.NoError(t, err)
 		content, err := io.ReadAll(in)
 		require.NoError(t, err)
-		list = append(list, part{h.Name, content})
+		list = append(list, part{name: h.Name, content: content})
 	}
 }
 
@@ -191,7 +202,12 @@ func pack(t testing.TB, list []part, behind ...byte) []byte {
 	z := gzip.NewWriter(&b)
 	out := tar.NewWriter(z)
 	for _, p := range list {
-		require.NoError(t, out.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: p.name, Size: int64(len(p.content)), Mode: 0o600}))
+		require.NoError(t, out.WriteHeader(&tar.Header{
+			Typeflag: tar.TypeReg,
+			Name:     p.name,
+			Size:     int64(len(p.content)),
+			Mode:     0o600,
+		}))
 		_, err := out.Write(p.content)
 		require.NoError(t, err)
 	}
@@ -205,7 +221,7 @@ func pack(t testing.TB, list []part, behind ...byte) []byte {
 // summed replaces SHA256SUMS with the correct checksums of the other files.
 func summed(list []part) []part {
 	sums := appendSums(nil, sha256.Sum256(list[0].content), sha256.Sum256(list[1].content))
-	return append(list[:2:2], part{sumsFile, sums})
+	return append(list[:2:2], part{name: sumsFile, content: sums})
 }
 
 // An invalid archive is rejected even if its gzip and tar encodings are valid. The error identifies the file.
@@ -242,10 +258,10 @@ func TestVerifyInvalidArchives(t *testing.T) {
 		{"one file", pack(t, whole[:1]), "state.bin"},
 		{"two files", pack(t, whole[:2]), "SHA256SUMS"},
 		{"another order", pack(t, []part{whole[1], whole[0], whole[2]}), `unexpected archive entry "state.bin"`},
-		{"a file too many", pack(t, append(whole[:3:3], part{"x", nil})), "extra file after SHA256SUMS"},
+		{"a file too many", pack(t, append(whole[:3:3], part{name: "x", content: nil})), "extra file after SHA256SUMS"},
 		{"bytes behind the tar", pack(t, whole, 0, 1), "after the last file"},
 		{"more zeros than tar adds", pack(t, whole, make([]byte, maxPaddingBytes+1)...), "after the last file"},
-		{"a name with a path", pack(t, append([]part{{"../meta.json", whole[0].content}}, whole[1:]...)), "meta.json"},
+		{"a name with a path", pack(t, append([]part{{name: "../meta.json", content: whole[0].content}}, whole[1:]...)), "meta.json"},
 		{"a long description", pack(t, with(0, strings.Repeat(" ", MaxMetaBytes+1))), "exceeds the limit of 65536"},
 		{"long sums", pack(t, with(2, strings.Repeat(" ", MaxSumsBytes+1))), "exceeds the limit of 4096"},
 		{"no JSON", pack(t, summed(with(0, "{"))), "meta.json"},
@@ -258,8 +274,16 @@ func TestVerifyInvalidArchives(t *testing.T) {
 		{"another state", pack(t, summed([]part{whole[0], other[1]})), "state.bin"},
 		{"no state", pack(t, summed(with(1, ""))), "state.bin"},
 		{"a state cut short", pack(t, summed(with(1, string(whole[1].content[:50])))), "state.bin"},
-		{"a wrong sum of meta.json", pack(t, with(2, planted(3))), "meta.json: invalid or corrupt snapshot archive: checksum does not match"},
-		{"a wrong sum of state.bin", pack(t, with(2, planted(len(sums)-20))), "state.bin: invalid or corrupt snapshot archive: checksum does not match"},
+		{
+			"a wrong sum of meta.json",
+			pack(t, with(2, planted(3))),
+			"meta.json: invalid or corrupt snapshot archive: checksum does not match",
+		},
+		{
+			"a wrong sum of state.bin",
+			pack(t, with(2, planted(len(sums)-20))),
+			"state.bin: invalid or corrupt snapshot archive: checksum does not match",
+		},
 		{"a sum too few", pack(t, with(2, sums[:len(sums)/2])), "exactly two files"},
 	} {
 		err := verify(c.bytes)
@@ -325,7 +349,8 @@ func TestWriteErrors(t *testing.T) {
 	stop = make(chan struct{})
 	pieces := 0
 	err := Write(writerFunc(func(p []byte) (int, error) {
-		if pieces++; pieces == 2 {
+		pieces++
+		if pieces == 2 {
 			close(stop)
 		}
 		return b.Write(p)
@@ -337,7 +362,8 @@ func TestWriteErrors(t *testing.T) {
 func failAfter(room int, err error) io.Writer {
 	return writerFunc(func(p []byte) (int, error) {
 		n := min(room, len(p))
-		if room -= n; n < len(p) {
+		room -= n
+		if n < len(p) {
 			return n, err
 		}
 		return n, nil
@@ -395,11 +421,13 @@ func TestMemory(t *testing.T) {
 	sn := s.Snapshot()
 	var archive bytes.Buffer
 	archive.Grow(20 << 20)
-	base, most := heap(), uint64(0)
+	base := heap()
+	most := uint64(0)
 	look := func() { most = max(most, heap()) }
 	pieces := 0
 	err := Write(writerFunc(func(p []byte) (int, error) {
-		if pieces++; pieces%20 == 0 {
+		pieces++
+		if pieces%20 == 0 {
 			look()
 		}
 		return archive.Write(p)
@@ -412,7 +440,8 @@ func TestMemory(t *testing.T) {
 	most = 0
 	pieces = 0
 	_, _, err = Verify(readerFunc(func(p []byte) (int, error) {
-		if pieces++; pieces%20 == 0 {
+		pieces++
+		if pieces%20 == 0 {
 			look()
 		}
 		return archive.Read(p)
@@ -471,7 +500,10 @@ func FuzzVerify(f *testing.F) {
 }
 
 func BenchmarkWrite(b *testing.B) {
-	for name, commands := range map[string][]kernel.Command{"incompressible": incompressible(100_000), "configuration": configuration(100_000)} {
+	for name, commands := range map[string][]kernel.Command{
+		"incompressible": incompressible(100_000),
+		"configuration":  configuration(100_000),
+	} {
 		b.Run(name, func(b *testing.B) {
 			s := stateOf(b, commands...)
 			sn := s.Snapshot()

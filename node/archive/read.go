@@ -236,7 +236,8 @@ func (t *trailerSum) Write(p []byte) (int, error) {
 func atEndOrTrailer(r io.Reader, sum *trailerSum) error {
 	rest, err := io.ReadAll(io.LimitReader(r, TrailerBlockBytes+sha256.Size))
 	padding := len(rest) - sha256.Size
-	if err == nil && len(rest) > 0 && (padding < 0 || padding >= TrailerBlockBytes || !bytes.Equal(rest, sum.Sum(make([]byte, padding)))) {
+	if err == nil && len(rest) > 0 &&
+		(padding < 0 || padding >= TrailerBlockBytes || !bytes.Equal(rest, sum.Sum(make([]byte, padding)))) {
 		return errMore
 	}
 	return err

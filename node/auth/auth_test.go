@@ -48,7 +48,11 @@ func TestUser(t *testing.T) {
 		_, err := c.Identify(a, header, client)
 		assert.ErrorIs(t, err, ErrWrong, name)
 	}
-	for _, changed := range []*kernel.Access{a.WithoutUser("ann"), a.WithUser(kernel.User{Name: "ann", Password: hashOf("new")}), a.WithUser(kernel.User{Name: "ann", Password: "damaged"})} {
+	for _, changed := range []*kernel.Access{
+		a.WithoutUser("ann"),
+		a.WithUser(kernel.User{Name: "ann", Password: hashOf("new")}),
+		a.WithUser(kernel.User{Name: "ann", Password: "damaged"}),
+	} {
 		_, err := c.Identify(changed, basic("ann", "a:b"), client)
 		assert.ErrorIs(t, err, ErrWrong)
 	}
@@ -127,7 +131,8 @@ func TestToken(t *testing.T) {
 // Only the writer of the proof file is the owner, and only until the file is removed. Reading the file reveals nothing,
 // and a planted symlink is not followed.
 func TestOwner(t *testing.T) {
-	file, victim := filepath.Join(t.TempDir(), "owner"), filepath.Join(t.TempDir(), "victim")
+	file := filepath.Join(t.TempDir(), "owner")
+	victim := filepath.Join(t.TempDir(), "victim")
 	require.NoError(t, os.WriteFile(victim, []byte("untouched"), 0o600))
 	require.NoError(t, os.Symlink(victim, file))
 	header, done, err := ProveOwner(file)
@@ -138,7 +143,9 @@ func TestOwner(t *testing.T) {
 	assert.True(t, IsOwner(file, []byte(header)))
 	content, err = os.ReadFile(file)
 	require.NoError(t, err)
-	for _, wrong := range []string{"", ownerScheme, ownerScheme + string(content), string(content), header + "x", "Basic abc"} {
+	for _, wrong := range []string{
+		"", ownerScheme, ownerScheme + string(content), string(content), header + "x", "Basic abc",
+	} {
 		assert.False(t, IsOwner(file, []byte(wrong)), wrong)
 	}
 	assert.False(t, IsOwner(filepath.Join(t.TempDir(), "owner"), []byte(header)), "another member")
@@ -161,12 +168,14 @@ func TestTokenID(t *testing.T) {
 
 // A client whose queue is full cannot test passwords against the cache.
 func TestCacheIsNoOracle(t *testing.T) {
-	c, guesser := NewChecker(), fair.Client{Host: "guesser"}
+	c := NewChecker()
+	guesser := fair.Client{Host: "guesser"}
 	a := new(kernel.Access).WithUser(kernel.User{Name: "root", Password: hashOf("right")})
 	_, err := c.Identify(a, basic("root", "right"), fair.Client{})
 	require.NoError(t, err)
 
-	c.turns.Running, c.turns.WaitingPerClient = 1, 1
+	c.turns.Running = 1
+	c.turns.WaitingPerClient = 1
 	require.True(t, c.turns.Acquire(guesser))
 	waited := make(chan bool)
 	go func() { waited <- c.turns.Acquire(guesser) }()

@@ -9,8 +9,8 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// Change returns an updated copy of the users, roles and tokens. It must not modify its argument, and is called again if
-// another change commits first. The rules and error messages match etcd's v2 auth API.
+// Change returns an updated copy of the users, roles and tokens. It must not modify its argument, and is called again
+// if another change commits first. The rules and error messages match etcd's v2 auth API.
 type Change func(*kernel.Access) (*kernel.Access, error)
 
 // Reason classifies an [Error].
@@ -42,11 +42,11 @@ func errorf(reason Reason, format string, args ...any) error {
 }
 
 func causedBy(cause error, reason Reason, format string, args ...any) error {
-	return &Error{reason, fmt.Sprintf(format, args...), cause}
+	return &Error{Reason: reason, Message: fmt.Sprintf(format, args...), cause: cause}
 }
 
-// RootRole describes the permissions of the root role. It can be granted even if it is not stored. The v2 API always lists
-// it, and the v3 API only after [AddRole] or while authentication is enabled.
+// RootRole describes the permissions of the root role. It can be granted even if it is not stored. The v2 API always
+// lists it, and the v3 API only after [AddRole] or while authentication is enabled.
 var RootRole = kernel.Role{
 	Name: kernel.RootName, Read: []string{"/*"}, Write: []string{"/*"},
 	Ranges: []kernel.RangePermission{{Span: mvcc.Span{End: mvcc.Unbounded}, Read: true, Write: true}},
@@ -89,7 +89,11 @@ func SetEnabled(enabled bool) Change {
 		case !enabled:
 			next.WasEnabled = true
 		case !a.WasEnabled && a.Role(kernel.GuestRole) == nil:
-			return next.WithoutRole(kernel.GuestRole).WithRole(kernel.Role{Name: kernel.GuestRole, Read: []string{"/*"}, Write: []string{"/*"}}), nil
+			return next.WithoutRole(kernel.GuestRole).WithRole(kernel.Role{
+				Name:  kernel.GuestRole,
+				Read:  []string{"/*"},
+				Write: []string{"/*"},
+			}), nil
 		}
 		return &next, nil
 	}
@@ -137,7 +141,11 @@ func (in *UserUpdate) update(a *kernel.Access) (kernel.User, error) {
 	if err != nil {
 		return kernel.User{}, err
 	}
-	u := kernel.User{Name: in.Name, Password: cmp.Or(in.PasswordHash, old.Password), Roles: append([]string{}, old.AllRoles()...)}
+	u := kernel.User{
+		Name:     in.Name,
+		Password: cmp.Or(in.PasswordHash, old.Password),
+		Roles:    append([]string{}, old.AllRoles()...),
+	}
 	for _, name := range in.Grant {
 		if slices.Contains(u.Roles, name) {
 			return u, errorf(Conflict, "Granting duplicate role %s for user %s", name, u.Name)
@@ -213,7 +221,8 @@ func UpdateRole(name string, grant, revoke *Patterns) Change {
 			}
 		}
 		if revoke != nil {
-			r.Read, r.Write = withoutPatterns(r.Read, revoke.Read), withoutPatterns(r.Write, revoke.Write)
+			r.Read = withoutPatterns(r.Read, revoke.Read)
+			r.Write = withoutPatterns(r.Write, revoke.Write)
 		}
 		if sameList(r.Read, old.Read) && sameList(r.Write, old.Write) {
 			return nil, errorf(Invalid, "Role not updated. Use grant/revoke to update the role.")
@@ -235,7 +244,9 @@ func withPatterns(kind string, list, added []string) ([]string, error) {
 }
 
 func withoutPatterns(list, removed []string) []string {
-	list = slices.DeleteFunc(append([]string{}, list...), func(pattern string) bool { return slices.Contains(removed, pattern) })
+	list = slices.DeleteFunc(append([]string{}, list...), func(pattern string) bool {
+		return slices.Contains(removed, pattern)
+	})
 	slices.Sort(list)
 	return list
 }

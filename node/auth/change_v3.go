@@ -25,8 +25,8 @@ var (
 	ErrProtected       = errors.New("the root user or role cannot be changed in this way")
 )
 
-// Enable is a [Change] that enables authentication. Unlike [SetEnabled], it never creates a guest role, so that a v3 user
-// does not unknowingly leave the v2 keys open to guests.
+// Enable is a [Change] that enables authentication. Unlike [SetEnabled], it never creates a guest role, so that a v3
+// user does not unknowingly leave the v2 keys open to guests.
 func Enable(a *kernel.Access) (*kernel.Access, error) {
 	root := a.User(kernel.RootName)
 	if root == nil {

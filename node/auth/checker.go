@@ -117,7 +117,8 @@ func (c *Checker) Verify(a *kernel.Access, name, password string, client fair.Cl
 
 // verify checks a user's password and, if it is correct, caches the identity under sum.
 func (c *Checker) verify(a *kernel.Access, name, password string, sum [sha256.Size]byte) (Identity, error) {
-	u, hash := a.User(name), unknownUser
+	u := a.User(name)
+	hash := unknownUser
 	if u != nil && u.Password != "" {
 		hash = u.Password
 	}

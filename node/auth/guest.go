@@ -27,5 +27,8 @@ func GuestAccessOf(a *kernel.Access) *GuestAccess {
 		}
 		return "none"
 	}
-	return &GuestAccess{extent(a.MayRead(guestRoles, "/"), guest.Read), extent(a.MayWrite(guestRoles, "/"), guest.Write)}
+	return &GuestAccess{
+		Read:  extent(a.MayRead(guestRoles, "/"), guest.Read),
+		Write: extent(a.MayWrite(guestRoles, "/"), guest.Write),
+	}
 }

@@ -29,13 +29,15 @@ var form = fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$", argon2.Version, memoryK
 
 // unknownUser is a hash that matches no password. It is checked for nonexistent users, so that response times do not
 // reveal which users exist.
-var unknownUser = form + base64.RawStdEncoding.EncodeToString(make([]byte, saltBytes)) + "$" + base64.RawStdEncoding.EncodeToString(make([]byte, hashBytes))
+var unknownUser = form + base64.RawStdEncoding.EncodeToString(make([]byte, saltBytes)) + "$" +
+	base64.RawStdEncoding.EncodeToString(make([]byte, hashBytes))
 
 // hashOf returns the hash of a password with a new salt.
 func hashOf(password string) string {
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // never fails
-	return form + base64.RawStdEncoding.EncodeToString(salt) + "$" + base64.RawStdEncoding.EncodeToString(compute(password, salt))
+	return form + base64.RawStdEncoding.EncodeToString(salt) + "$" +
+		base64.RawStdEncoding.EncodeToString(compute(password, salt))
 }
 
 func compute(password string, salt []byte) []byte {

@@ -99,7 +99,8 @@ func NewLogin(user Identity, ttl kernel.Time) (_ *kernel.PutLogin, token string)
 	return &kernel.PutLogin{TokenHash: hashSecret(token), User: user.name, Password: user.hash, TTL: ttl}, token
 }
 
-// LoginIn returns the kernel.Login.TokenHash for the login token in an Authorization header. ok is false if there is none.
+// LoginIn returns the kernel.Login.TokenHash for the login token in an Authorization header. ok is false if there is
+// none.
 func LoginIn(authorization []byte) (tokenHash string, ok bool) {
 	if token, ok := tokenIn(authorization); ok && strings.HasPrefix(token, loginPrefix) {
 		return hashSecret(token), true

@@ -55,7 +55,8 @@ func readAttempt(ctx context.Context, s Storage, id string, number int) (*attemp
 		return nil, nil
 	}
 	a := &attempt{number: number}
-	if err == nil && (json.Unmarshal(content, a) != nil || a.BackupID != id || a.Writer == "" || strings.ContainsAny(a.Writer, `/\`)) {
+	if err == nil &&
+		(json.Unmarshal(content, a) != nil || a.BackupID != id || a.Writer == "" || strings.ContainsAny(a.Writer, `/\`)) {
 		err = errDamaged
 	}
 	if err != nil {
@@ -72,7 +73,8 @@ func (w *creation) begin() error {
 		switch {
 		case err != nil:
 		case old == nil:
-			if err = w.json(attemptName(w.BackupID, w.number), &w.attempt); !errors.Is(err, fs.ErrExist) {
+			err = w.json(attemptName(w.BackupID, w.number), &w.attempt)
+			if !errors.Is(err, fs.ErrExist) {
 				return err
 			}
 		case old.Member == w.Member && w.Member != "":

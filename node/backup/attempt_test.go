@@ -27,7 +27,8 @@ type mortal struct {
 
 // Create implements Storage. The last file stays as it is.
 func (s *mortal) Create(ctx context.Context, name string, write func(io.Writer) error) error {
-	if s.left--; s.left == -1 && s.then != nil {
+	s.left--
+	if s.left == -1 && s.then != nil {
 		s.then()
 	}
 	if s.left >= 0 || s.then != nil {
@@ -60,14 +61,16 @@ func (f *fixture) createMortal(member string, v *kernel.View, files int, then fu
 		if err != nil {
 			return nil, err
 		}
-		return &mortal{s.(*directory), files, then}, nil
+		return &mortal{directory: s.(*directory), left: files, then: then}, nil
 	}
-	_, err := b.Create(f.t.Context(), member, Request{BackupID: "n", Location: "s3://x/"}, func(context.Context) (*kernel.View, error) { return v, nil })
+	_, err := b.Create(f.t.Context(), member, Request{BackupID: "n", Location: "s3://x/"},
+		func(context.Context) (*kernel.View, error) { return v, nil })
 	return err
 }
 
 func (f *fixture) createAs(member string, v *kernel.View) error {
-	_, err := f.Create(f.t.Context(), member, Request{BackupID: "n", Location: f.location}, func(context.Context) (*kernel.View, error) { return v, nil })
+	_, err := f.Create(f.t.Context(), member, Request{BackupID: "n", Location: f.location},
+		func(context.Context) (*kernel.View, error) { return v, nil })
 	return err
 }
 
@@ -103,7 +106,8 @@ func TestRepeatedAfterAKill(t *testing.T) {
 // A concurrent attempt's files are kept until the backup is complete. That attempt is then rejected and removes only
 // its own files.
 func TestTwoWriters(t *testing.T) {
-	v, later := someView(t), viewOf(t, set("/users/a", "later"))
+	v := someView(t)
+	later := viewOf(t, set("/users/a", "later"))
 	for files := 1; files <= viewFiles; files++ {
 		f := newFixture(t)
 		var complete map[string]string
@@ -135,7 +139,8 @@ func TestKilledAfterTheManifest(t *testing.T) {
 	require.NoError(t, err)
 	writer, err := writerOf(t.Context(), s, "shard-1-users-n.tar.zst")
 	require.NoError(t, errors.Join(err, s.Close()))
-	require.NoError(t, os.WriteFile(filepath.Join(f.dir, attemptName("n", 1)), []byte(`{"backup_id":"n","writer":"`+writer+`"}`), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(f.dir, attemptName("n", 1)),
+		[]byte(`{"backup_id":"n","writer":"`+writer+`"}`), 0o600))
 	assert.ErrorContains(t, f.createAs("b", someView(t)), "already exists")
 	assert.Equal(t, files, f.files())
 }
@@ -146,7 +151,8 @@ func TestTooManyAttempts(t *testing.T) {
 	for number := 1; number <= maxAttempts; number++ {
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, attemptName("n", number)), []byte("?"), 0o600))
 	}
-	assert.ErrorContains(t, f.createAs("a", someView(t)), "9 previous attempts were interrupted; delete the files in "+f.location)
+	assert.ErrorContains(t, f.createAs("a", someView(t)),
+		"9 previous attempts were interrupted; delete the files in "+f.location)
 	assert.Len(t, f.files(), maxAttempts)
 }
 
@@ -177,7 +183,8 @@ var errDeaf = errors.New("no answer")
 // Create implements Storage.
 func (s *deaf) Create(ctx context.Context, name string, write func(io.Writer) error) error {
 	err := s.directory.Create(ctx, name, write)
-	if s.left--; s.left < 0 {
+	s.left--
+	if s.left < 0 {
 		return errors.Join(errDeaf, err)
 	}
 	return err
@@ -200,9 +207,10 @@ func TestUnknownOutcome(t *testing.T) {
 			f := newFixture(t)
 			f.Locations.S3 = func(context.Context, string, string) (Storage, error) {
 				s, err := openDirectory(f.Locations.Dirs, f.dir, "w")
-				return &deaf{s.(*directory), files, gone}, err
+				return &deaf{directory: s.(*directory), left: files, gone: gone}, err
 			}
-			_, err := f.Create(t.Context(), "m", Request{BackupID: "n", Location: "s3://x/"}, func(context.Context) (*kernel.View, error) { return v, nil })
+			_, err := f.Create(t.Context(), "m", Request{BackupID: "n", Location: "s3://x/"},
+				func(context.Context) (*kernel.View, error) { return v, nil })
 			switch {
 			case files == viewFiles && !gone:
 				require.NoError(t, err)

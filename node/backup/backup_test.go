@@ -46,7 +46,8 @@ func set(path, value string) *kernel.KeyCommand {
 // someView has the tables _root, a, a-b and users.
 func someView(t testing.TB) *kernel.View {
 	short := set("/users/short", "lived")
-	short.HasTTL, short.TTLSeconds = true, 100
+	short.HasTTL = true
+	short.TTLSeconds = 100
 	return viewOf(t, set("/top", "1"), set("/users/a/b", "2"), short, set("/a/x", ""), set("/a-b/x", "3"),
 		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/users/empty", Dir: true})
 }
@@ -97,7 +98,10 @@ func (f *fixture) read(id string) (nodes []kernel.Node, err error) {
 	}
 	defer func() { require.NoError(f.t, s.Close()) }()
 	for _, t := range s.manifest.Tables {
-		if err := s.read(f.t.Context(), t, func(n *kernel.Node) error { nodes = append(nodes, *n); return nil }); err != nil {
+		if err := s.read(f.t.Context(), t, func(n *kernel.Node) error {
+			nodes = append(nodes, *n)
+			return nil
+		}); err != nil {
 			return nil, err
 		}
 	}
@@ -125,8 +129,11 @@ func TestRoundTrip(t *testing.T) {
 		{"nothing", viewOf(t), []string{"n-cluster-metadata.json", "_root-n-metadata.json", "shard-1-_root-n.tar.zst"}},
 		{"some tables", someView(t), []string{"shard-1-a-b-n.tar.zst", "a-b-n-metadata.json", "shard-1-users-n.tar.zst"}},
 		{"several shards", viewOf(t, manyShards...), []string{"shard-1-large-n.tar.zst", "shard-3-large-n.tar.zst"}},
-		{"names that need another", viewOf(t, set("/_root/a", "1"), set("/b", "2"), set("/\xff x/y", "3"), set("/"+long+"/z", "4")),
-			[]string{"shard-1-_root%2F-n.tar.zst", "shard-1-_root-n.tar.zst", "shard-1-%25FF%2520x%2F-n.tar.zst"}},
+		{
+			"names that need another",
+			viewOf(t, set("/_root/a", "1"), set("/b", "2"), set("/\xff x/y", "3"), set("/"+long+"/z", "4")),
+			[]string{"shard-1-_root%2F-n.tar.zst", "shard-1-_root-n.tar.zst", "shard-1-%25FF%2520x%2F-n.tar.zst"},
+		},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFixture(t)
@@ -169,7 +176,17 @@ func TestNamedTables(t *testing.T) {
 	f := newFixture(t)
 	result, err := f.create("n", someView(t), "users", "none", "_root", "none")
 	require.NoError(t, err)
-	assert.Equal(t, &Result{"n", someView(t).Index, []TableResult{{"_root", Completed, ""}, {"users", Completed, ""}, {"none", Failed, "table not found"}}, Partial, []string{omitted}}, result)
+	assert.Equal(t, &Result{
+		BackupID: "n",
+		Index:    someView(t).Index,
+		Tables: []TableResult{
+			{Name: "_root", Status: Completed, Error: ""},
+			{Name: "users", Status: Completed, Error: ""},
+			{Name: "none", Status: Failed, Error: "table not found"},
+		},
+		Status:   Partial,
+		Warnings: []string{omitted},
+	}, result)
 	assert.Len(t, f.files(), 5)
 
 	_, err = f.create("m", someView(t), "none")
@@ -209,7 +226,8 @@ type faulty struct {
 
 // Create implements Storage.
 func (s *faulty) Create(ctx context.Context, name string, write func(io.Writer) error) error {
-	if s.left--; s.left >= 0 {
+	s.left--
+	if s.left >= 0 {
 		return s.Storage.Create(ctx, name, write)
 	}
 	return s.Storage.Create(ctx, name, func(w io.Writer) error {
@@ -234,20 +252,23 @@ func TestFailureLeavesNothing(t *testing.T) {
 		require.NoError(t, os.Mkdir(filepath.Join(f.dir, "d"), 0o700))
 		f.Locations.S3 = func(ctx context.Context, _, _ string) (Storage, error) {
 			s, err := f.Locations.open(ctx, f.location, "")
-			return &faulty{s, n, syscall.ENOSPC}, err
+			return &faulty{Storage: s, left: n, err: syscall.ENOSPC}, err
 		}
-		_, err := f.Create(t.Context(), "", Request{BackupID: "n", Location: "s3://full/disk"}, func(context.Context) (*kernel.View, error) { return v, nil })
+		_, err := f.Create(t.Context(), "", Request{BackupID: "n", Location: "s3://full/disk"},
+			func(context.Context) (*kernel.View, error) { return v, nil })
 		require.ErrorIs(t, err, syscall.ENOSPC)
 		assert.Empty(t, f.files())
 		assert.Equal(t, Failed, f.Progress().Status)
 
-		gone, ctx := errors.New("the client is gone"), context.Background()
+		gone := errors.New("the client is gone")
+		ctx := context.Background()
 		ctx, cancel := context.WithCancelCause(ctx)
 		f.Locations.S3 = func(ctx context.Context, _, _ string) (Storage, error) {
 			s, err := f.Locations.open(ctx, f.location, "")
-			return &cancelling{s, n, func() { cancel(gone) }}, err
+			return &cancelling{Storage: s, left: n, cancel: func() { cancel(gone) }}, err
 		}
-		_, err = f.Create(ctx, "", Request{BackupID: "n", Location: "s3://slow/disk"}, func(context.Context) (*kernel.View, error) { return v, nil })
+		_, err = f.Create(ctx, "", Request{BackupID: "n", Location: "s3://slow/disk"},
+			func(context.Context) (*kernel.View, error) { return v, nil })
 		require.ErrorIs(t, err, gone)
 		assert.Empty(t, f.files())
 		_, err = f.create("n", v)
@@ -265,7 +286,8 @@ type cancelling struct {
 
 // Create implements Storage.
 func (s *cancelling) Create(ctx context.Context, name string, write func(io.Writer) error) error {
-	if s.left--; s.left < 0 {
+	s.left--
+	if s.left < 0 {
 		s.cancel()
 	}
 	return s.Storage.Create(ctx, name, write)
@@ -276,8 +298,10 @@ func TestCredentialsInLocation(t *testing.T) {
 	f := newFixture(t)
 	f.Locations.S3 = func(context.Context, string, string) (Storage, error) { return nil, errors.New("opened") }
 	for _, location := range []string{
-		"s3://KEY:SECRET@bucket/x", "s3://KEY:SEC/RET@bucket/x", "s3://KEY:1/SECRET@bucket/x", "s3://KEY:SEC%RET@bucket/x", "s3://KEY:SEC?RET@bucket/x",
-		"s3://KEY:S@RET@bucket/x", "s3://KEY@bucket/x", "KEY:SECRET@bucket/x", "s3://bucket/x?secret=SECRET", "file://KEY:SECRET@localhost/x",
+		"s3://KEY:SECRET@bucket/x", "s3://KEY:SEC/RET@bucket/x", "s3://KEY:1/SECRET@bucket/x",
+		"s3://KEY:SEC%RET@bucket/x", "s3://KEY:SEC?RET@bucket/x",
+		"s3://KEY:S@RET@bucket/x", "s3://KEY@bucket/x", "KEY:SECRET@bucket/x", "s3://bucket/x?secret=SECRET",
+		"file://KEY:SECRET@localhost/x",
 	} {
 		_, err := f.Create(t.Context(), "", Request{BackupID: "n", Location: location}, nil)
 		var rejection *RequestError
@@ -296,11 +320,12 @@ func TestCredentialsInLocation(t *testing.T) {
 // A member runs one backup at a time.
 func TestOneAtATime(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.Create(t.Context(), "", Request{BackupID: "one", Location: f.location}, func(context.Context) (*kernel.View, error) {
-		_, err := f.create("two", viewOf(t))
-		require.ErrorIs(t, err, ErrBusy)
-		return viewOf(t), nil
-	})
+	_, err := f.Create(t.Context(), "", Request{BackupID: "one", Location: f.location},
+		func(context.Context) (*kernel.View, error) {
+			_, err := f.create("two", viewOf(t))
+			require.ErrorIs(t, err, ErrBusy)
+			return viewOf(t), nil
+		})
 	require.NoError(t, err)
 	assert.Equal(t, "one", f.Progress().BackupID)
 }
@@ -327,7 +352,8 @@ func TestDamage(t *testing.T) {
 			require.Equal(t, whole, nodes, "%s", content)
 		} else {
 			var rejection *RequestError
-			assert.True(t, errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) || errors.As(err, &rejection), "%s: %v", name, err)
+			assert.True(t, errors.Is(err, errDamaged) || errors.Is(err, fs.ErrNotExist) || errors.As(err, &rejection),
+				"%s: %v", name, err)
 		}
 		require.NoError(t, os.WriteFile(path, []byte(files[name]), 0o600))
 	}
@@ -469,7 +495,12 @@ func TestList(t *testing.T) {
 		_, err := f.create("n/1", someView(t), "users")
 		require.NoError(t, err)
 	}
-	for name, content := range map[string]string{"x": "", "y": `{"backup_id":"y","format":2}`, "z": `{"backup_id":"z","format":3}`, "null": "null"} {
+	for name, content := range map[string]string{
+		"x":    "",
+		"y":    `{"backup_id":"y","format":2}`,
+		"z":    `{"backup_id":"z","format":3}`,
+		"null": "null",
+	} {
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, manifestName(name)), []byte(content), 0o600))
 	}
 	list, err := f.List(t.Context(), top)
@@ -494,7 +525,14 @@ func TestList(t *testing.T) {
 // Backup IDs must be usable in file names.
 func TestIDs(t *testing.T) {
 	f := newFixture(t)
-	for id, ok := range map[string]bool{"": false, strings.Repeat("x", 200): true, strings.Repeat("x", 201): false, strings.Repeat("ä", 34): false, "../../x": true, ".": true} {
+	for id, ok := range map[string]bool{
+		"":                       false,
+		strings.Repeat("x", 200): true,
+		strings.Repeat("x", 201): false,
+		strings.Repeat("ä", 34):  false,
+		"../../x":                true,
+		".":                      true,
+	} {
 		_, err := f.create(id, someView(t))
 		assert.Equal(t, ok, err == nil, "%s: %v", id, err)
 	}
@@ -514,13 +552,21 @@ func TestBomb(t *testing.T) {
 	sw, err := newShardWriter(f.Progress().Started, func(uint64, uint64) {})
 	require.NoError(t, err)
 	n := &kernel.Node{Path: "/bomb/a", Value: strings.Repeat("0", 32<<20), Created: 1, Modified: 1}
-	s, _, err := sw.write(&b, about{BackupID: "n", Table: "bomb", Directory: []byte("bomb"), Number: 1, Index: v.Index, ClusterTime: v.Clock.Now}, n, func() (*kernel.Node, bool) { return nil, false })
+	s, _, err := sw.write(&b, about{
+		BackupID:    "n",
+		Table:       "bomb",
+		Directory:   []byte("bomb"),
+		Number:      1,
+		Index:       v.Index,
+		ClusterTime: v.Clock.Now,
+	}, n, func() (*kernel.Node, bool) { return nil, false })
 	require.NoError(t, err)
 	s.File = "bomb"
 	require.NoError(t, os.WriteFile(filepath.Join(f.dir, "bomb"), b.Bytes(), 0o600))
 	from, err := f.Locations.openSource(t.Context(), f.location, "n")
 	require.NoError(t, err)
 	defer from.Close()
-	err = from.read(t.Context(), Table{Name: "bomb", Directory: []byte("bomb"), ShardCount: 1, Shards: []Shard{s}}, func(*kernel.Node) error { return nil })
+	err = from.read(t.Context(), Table{Name: "bomb", Directory: []byte("bomb"), ShardCount: 1, Shards: []Shard{s}},
+		func(*kernel.Node) error { return nil })
 	assert.ErrorContains(t, err, "unexpected entry")
 }

@@ -86,7 +86,8 @@ func (b *Backups) end(status string, err error) {
 		b.progress = b.before
 		return
 	}
-	b.progress.Status, b.progress.Ended = status, &now
+	b.progress.Status = status
+	b.progress.Ended = &now
 	if err != nil {
 		b.progress.Error = err.Error()
 	}

@@ -69,7 +69,8 @@ func (b *Backups) Create(ctx context.Context, member string, r Request, view Vie
 }
 
 func (b *Backups) create(ctx context.Context, member string, r Request, view View) (_ *Result, err error) {
-	now, writer := time.Now().UTC(), rand.Text()
+	now := time.Now().UTC()
+	writer := rand.Text()
 	s, err := b.Locations.open(ctx, r.Location, writer)
 	if err != nil {
 		return nil, err
@@ -86,17 +87,30 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 	if len(tables) == 0 {
 		return nil, reject("table_names: none of the specified tables exists; omit the list to back up all tables")
 	}
-	b.update(func(p *Progress) { p.Tables, p.NodesTotal = len(tables), uint64(v.Len()) })
+	b.update(func(p *Progress) {
+		p.Tables = len(tables)
+		p.NodesTotal = uint64(v.Len())
+	})
 	w := &creation{
 		Storage: s, ctx: ctx, view: v, location: r.Location, logf: b.Logf,
 		attempt: attempt{BackupID: r.BackupID, Writer: writer, Member: member, Started: now},
 		manifest: Manifest{
-			BackupID: r.BackupID, Timestamp: now.Truncate(time.Second), AntflyVersion: antflyVersion, HoldfastVersion: b.Version,
-			Format: version, Index: v.Index, ClusterTime: v.Clock.Now, AuthEnabled: v.Access.Enabled, Lineage: v.Lineage.String(),
+			BackupID:        r.BackupID,
+			Timestamp:       now.Truncate(time.Second),
+			AntflyVersion:   antflyVersion,
+			HoldfastVersion: b.Version,
+			Format:          version,
+			Index:           v.Index,
+			ClusterTime:     v.Clock.Now,
+			AuthEnabled:     v.Access.Enabled,
+			Lineage:         v.Lineage.String(),
 		},
 	}
 	w.shards, err = newShardWriter(now.Truncate(time.Second), func(keys, nodes uint64) {
-		b.update(func(p *Progress) { p.Keys, p.Nodes = p.Keys+keys, p.Nodes+nodes })
+		b.update(func(p *Progress) {
+			p.Keys = p.Keys + keys
+			p.Nodes = p.Nodes + nodes
+		})
 	})
 	if err != nil {
 		return nil, err
@@ -106,7 +120,9 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 	}
 	result := newResult(&w.manifest, tables, missing)
 	if n := v.V3.Keys.Len(); n > 0 {
-		result.Warnings = append(result.Warnings, fmt.Sprintf(`a table backup covers only v2 directories, so it omits the %d v3 keys; "holdfast snapshot save" includes them`, n))
+		result.Warnings = append(result.Warnings,
+			fmt.Sprintf(`a table backup covers only v2 directories, so it omits the %d v3 keys; "holdfast snapshot save" includes them`,
+				n))
 	}
 	return result, nil
 }
@@ -114,7 +130,8 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 func newResult(m *Manifest, tables []table, missing []string) *Result {
 	result := &Result{BackupID: m.BackupID, Index: m.Index, Status: Completed, Warnings: []string{omitted}}
 	if m.AuthEnabled {
-		result.Warnings = append(result.Warnings, "authentication is enabled on this cluster, but a new cluster restored from this backup will be open to all clients")
+		result.Warnings = append(result.Warnings,
+			"authentication is enabled on this cluster, but a new cluster restored from this backup will be open to all clients")
 	}
 	for _, t := range tables {
 		result.Tables = append(result.Tables, TableResult{Name: t.name, Status: Completed})
@@ -224,7 +241,8 @@ func (w *creation) tidy(writer string) {
 	ctx, cancel := w.cleanup()
 	defer cancel()
 	if err := tidy(ctx, w, w.BackupID, writer); err != nil {
-		w.logf("backup %q is complete, but files from earlier attempts could not be removed from %.200s: %v", w.BackupID, w.location, err)
+		w.logf("backup %q is complete, but files from earlier attempts could not be removed from %.200s: %v",
+			w.BackupID, w.location, err)
 	}
 }
 
@@ -236,7 +254,10 @@ func (w *creation) cleanup() (context.Context, context.CancelFunc) {
 
 func (w *creation) taken(name string) error {
 	return &RequestError{
-		fmt.Sprintf("%s already exists in %s, and backup files are never overwritten; choose another backup_id or location", name, w.location), fs.ErrExist,
+		Message: fmt.Sprintf(
+			"%s already exists in %s, and backup files are never overwritten; choose another backup_id or location",
+			name, w.location),
+		cause: fs.ErrExist,
 	}
 }
 
@@ -272,15 +293,27 @@ func (w *creation) table(t table) error {
 	defer stop()
 	n, _ := next()
 	metadataFile := metadataName(t.name, w.part())
-	about := about{BackupID: w.BackupID, Table: t.name, Index: w.manifest.Index, ClusterTime: w.manifest.ClusterTime, Writer: w.Writer}
+	about := about{
+		BackupID:    w.BackupID,
+		Table:       t.name,
+		Index:       w.manifest.Index,
+		ClusterTime: w.manifest.ClusterTime,
+		Writer:      w.Writer,
+	}
 	if t.dir != "" {
 		about.Directory = []byte(t.dir[1:])
 	}
-	entry := Table{Name: t.name, Directory: about.Directory, BackupLocation: below(w.location, metadataFile), Status: Completed}
+	entry := Table{
+		Name:           t.name,
+		Directory:      about.Directory,
+		BackupLocation: below(w.location, metadataFile),
+		Status:         Completed,
+	}
 	metadata := TableMetadata{Name: t.name, Indexes: map[string]any{}, Writer: w.Writer}
 	for first := true; first || n != nil; first = false {
 		about.Number++
-		name, start := shardName(about.Number, t.name, w.part()), pathOf(n)
+		name := shardName(about.Number, t.name, w.part())
+		start := pathOf(n)
 		var s Shard
 		if err := w.create(name, func(to io.Writer) (err error) {
 			s, n, err = w.shards.write(to, about, n, next)
@@ -290,7 +323,7 @@ func (w *creation) table(t table) error {
 		}
 		s.File = name
 		entry.Shards = append(entry.Shards, s)
-		metadata.Shards = append(metadata.Shards, ShardRange{name, [2][]byte{start, pathOf(n)}})
+		metadata.Shards = append(metadata.Shards, ShardRange{File: name, ByteRange: [2][]byte{start, pathOf(n)}})
 	}
 	entry.ShardCount = len(entry.Shards)
 	w.manifest.Tables = append(w.manifest.Tables, entry)

@@ -25,7 +25,9 @@ type directory struct {
 func openDirectory(allowed []string, name, writer string) (Storage, error) {
 	name = filepath.Clean(name)
 	if len(allowed) == 0 {
-		return nil, reject("location %.200s: no backup directories are configured on this member; start it with --backup-dirs %.200s", name, name)
+		return nil, reject(
+			"location %.200s: no backup directories are configured on this member; start it with --backup-dirs %.200s",
+			name, name)
 	}
 	var unknown error // errors from resolving symlinks
 	for _, dir := range allowed {
@@ -36,7 +38,9 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		}
 		root, err := os.OpenRoot(dir)
 		if err != nil {
-			return nil, fmt.Errorf("location %s: %w; check that the directory in --backup-dirs exists and is accessible", name, err)
+			return nil, fmt.Errorf(
+				"location %s: %w; check that the directory in --backup-dirs exists and is accessible",
+				name, err)
 		}
 		info, err := root.Stat(relative)
 		switch {
@@ -47,13 +51,14 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		}
 		if err != nil {
 			if isInvalidPath(err) {
-				err = reject("location %.200s: %v; specify a directory under one of the --backup-dirs: %s", name, plain(err), strings.Join(allowed, ", "))
+				err = reject("location %.200s: %v; specify a directory under one of the --backup-dirs: %s",
+					name, plain(err), strings.Join(allowed, ", "))
 			} else {
 				err = fmt.Errorf("location %s: %w", name, plain(err))
 			}
 			return nil, errors.Join(err, root.Close())
 		}
-		d := &directory{root, relative, writer}
+		d := &directory{root: root, path: relative, writer: writer}
 		if writer != "" {
 			if err := d.syncAbove(); err != nil {
 				return nil, errors.Join(fmt.Errorf("location %s: %w", name, err), root.Close())
@@ -62,7 +67,8 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		return d, nil
 	}
 	if unknown != nil {
-		return nil, fmt.Errorf("location %s: %w; check that the directories in --backup-dirs exist and are accessible", name, unknown)
+		return nil, fmt.Errorf("location %s: %w; check that the directories in --backup-dirs exist and are accessible",
+			name, unknown)
 	}
 	return nil, reject("location %.200s: outside the allowed backup directories (%s); choose a location inside them, or add it to --backup-dirs",
 		name, strings.Join(allowed, ", "))
@@ -78,7 +84,7 @@ func OpenDirectory(name, writer string) (Storage, error) {
 	if writer != "" {
 		_ = root.Remove(temporaryName(writer)) // if it remains, Create fails
 	}
-	return &directory{root, ".", writer}, nil
+	return &directory{root: root, path: ".", writer: writer}, nil
 }
 
 // plain strips the operation and path from an *fs.PathError.
@@ -94,7 +100,8 @@ func plain(err error) error {
 // or permission errors, a retry or another member may succeed.
 func isInvalidPath(err error) bool {
 	var errno syscall.Errno
-	return !errors.As(err, &errno) || errno == syscall.ENOENT || errno == syscall.ENOTDIR || errno == syscall.ENAMETOOLONG || errno == syscall.ELOOP
+	return !errors.As(err, &errno) || errno == syscall.ENOENT || errno == syscall.ENOTDIR ||
+		errno == syscall.ENAMETOOLONG || errno == syscall.ELOOP
 }
 
 // within returns the path of name relative to dir. It also tries dir with its symlinks resolved.
@@ -122,7 +129,7 @@ func (d *directory) Create(ctx context.Context, name string, write func(io.Write
 	if err != nil {
 		return err
 	}
-	if err = write(contextWriter{ctx, f}); err == nil {
+	if err = write(contextWriter{ctx: ctx, w: f}); err == nil {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
@@ -222,7 +229,8 @@ func (d *directory) Find(ctx context.Context, suffix string, recursive bool) (fo
 		if err == nil {
 			var info fs.FileInfo
 			if info, f.Err = fs.Stat(files, name); f.Err == nil {
-				f.Size, f.Modified = info.Size(), info.ModTime()
+				f.Size = info.Size()
+				f.Modified = info.ModTime()
 			}
 		}
 		found = append(found, f)

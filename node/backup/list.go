@@ -66,7 +66,8 @@ func (b *Backups) List(ctx context.Context, location string) (_ *Listing, err er
 		}
 	}
 	slices.SortFunc(l.Backups, func(a, b Listed) int {
-		return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.BackupID, b.BackupID), cmp.Compare(a.Location, b.Location))
+		return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.BackupID, b.BackupID),
+			cmp.Compare(a.Location, b.Location))
 	})
 	return l, nil
 }
@@ -90,13 +91,20 @@ func readListed(ctx context.Context, s Storage, location string, files []File) (
 			}
 			defer memory.Release(size)
 			m, err := readManifest(ctx, s, f.Name)
-			if errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion) || errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
+			if errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion) ||
+				errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
 				f.Err = err
 				return nil
 			} else if err != nil {
 				return err
 			}
-			listed[i] = Listed{m.BackupID, m.Timestamp, make([]string, 0, len(m.Tables)), parent(location, f.Name), m.AntflyVersion}
+			listed[i] = Listed{
+				BackupID:      m.BackupID,
+				Timestamp:     m.Timestamp,
+				Tables:        make([]string, 0, len(m.Tables)),
+				Location:      parent(location, f.Name),
+				AntflyVersion: m.AntflyVersion,
+			}
 			for _, t := range m.Tables {
 				listed[i].Tables = append(listed[i].Tables, t.Name)
 				if total.Add(int64(len(t.Name)+tableOverhead)) > maxListBytes {

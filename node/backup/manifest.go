@@ -125,7 +125,8 @@ func shardName(number int, table, part string) string {
 // checkID returns an error if id cannot be used in a file name.
 func checkID(id string) error {
 	if id == "" || len(url.PathEscape(id)) > MaxIDBytes {
-		return reject("backup_id %.200q: must be 1 to %d bytes long after percent-encoding; choose a shorter ID", id, MaxIDBytes)
+		return reject("backup_id %.200q: must be 1 to %d bytes long after percent-encoding; choose a shorter ID",
+			id, MaxIDBytes)
 	}
 	return nil
 }

@@ -50,7 +50,8 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		request.Mode = FailIfExists
 	case FailIfExists, SkipIfExists, Overwrite:
 	default:
-		return nil, reject("restore_mode %.100q: unknown mode; use %s, %s or %s", request.Mode, FailIfExists, SkipIfExists, Overwrite)
+		return nil, reject("restore_mode %.100q: unknown mode; use %s, %s or %s",
+			request.Mode, FailIfExists, SkipIfExists, Overwrite)
 	}
 	if !r.checking.TryLock() {
 		return nil, ErrRestoring
@@ -79,7 +80,9 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		// The step was retried after an unknown outcome, but had been applied, and the job has since advanced.
 		return result, nil
 	case errors.Is(err, kernel.ErrLimit) || rejection != nil:
-		return nil, reject("cannot restore %d tables in one operation: %v; nothing was changed; restore fewer tables at a time", len(p.Tables), err)
+		return nil, reject(
+			"cannot restore %d tables in one operation: %v; nothing was changed; restore fewer tables at a time",
+			len(p.Tables), err)
 	case err != nil:
 		return nil, err
 	}
@@ -102,7 +105,7 @@ type recorder struct {
 }
 
 func newRecorder(job kernel.RestoreJob) *recorder {
-	return &recorder{job, kernel.MaxRestoreJobBytes - len(job.Text)}
+	return &recorder{RestoreJob: job, free: kernel.MaxRestoreJobBytes - len(job.Text)}
 }
 
 // record proposes the job's next step on behalf of this member. later is the maximum number of steps that follow. The
@@ -114,7 +117,8 @@ func (j *recorder) record(ctx context.Context, store Store, next kernel.RestoreS
 		if err != nil {
 			return fmt.Errorf("restore: %w", err)
 		}
-		if next.Text = string(text); message == "" || len(text) <= min(j.free/(later+1), maxStepBytes) {
+		next.Text = string(text)
+		if message == "" || len(text) <= min(j.free/(later+1), maxStepBytes) {
 			break
 		}
 		message = strings.ToValidUTF8(message[:len(message)*3/4], "")
@@ -133,7 +137,9 @@ func (j *recorder) record(ctx context.Context, store Store, next kernel.RestoreS
 }
 
 // check verifies that a restore can complete, and prepares the first step of the job.
-func (r *Restores) check(ctx context.Context, request RestoreRequest, store Store, job *recorder) (_ *RestoreProgress, err error) {
+func (r *Restores) check(
+	ctx context.Context, request RestoreRequest, store Store, job *recorder,
+) (_ *RestoreProgress, err error) {
 	s, err := r.Locations.openSource(ctx, request.Location, request.BackupID)
 	if err != nil {
 		return nil, err
@@ -157,7 +163,8 @@ func (r *Restores) check(ctx context.Context, request RestoreRequest, store Stor
 	}
 	p.Warnings = []string{omitted}
 	if s.manifest.AuthEnabled && !view.Access.Enabled {
-		p.Warnings = append(p.Warnings, `authentication was enabled when this backup was created, but is disabled on this cluster, so all clients can access the restored keys; create users and run "holdfast auth enable"`)
+		p.Warnings = append(p.Warnings,
+			`authentication was enabled when this backup was created, but is disabled on this cluster, so all clients can access the restored keys; create users and run "holdfast auth enable"`)
 	}
 	if err := p.checkTargets(view, tables); err != nil {
 		return nil, err
@@ -204,7 +211,9 @@ func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 	for _, t := range tables {
 		exists := t.part().exists(v)
 		if exists && p.Mode == FailIfExists {
-			return reject("table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s", t.Name, SkipIfExists, Overwrite)
+			return reject(
+				"table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s",
+				t.Name, SkipIfExists, Overwrite)
 		}
 		one := TableProgress{Name: t.Name, State: Waiting}
 		if exists && p.Mode == SkipIfExists {
@@ -221,7 +230,8 @@ func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
 // checkFiles verifies the files of all tables that are not skipped, and checks that they fit within the quota and
 // MaxBytes. It also rejects top-level paths that are a key in the backup but a directory in the store, or vice versa.
 func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, tables []Table, p *RestoreProgress) error {
-	size, usage := uint64(0), v.Usage
+	size := uint64(0)
+	usage := v.Usage
 	for i, t := range tables {
 		if p.Tables[i].State == Skipped {
 			continue
@@ -250,11 +260,14 @@ func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 			return err
 		}
 		if over := usage.Check(growth); over != nil {
-			return reject("table %s: %s; nothing was changed; delete keys, or raise the quota with: holdfast quota set SIZE", t.Name, over.Cause)
+			return reject(
+				"table %s: %s; nothing was changed; delete keys, or raise the quota with: holdfast quota set SIZE",
+				t.Name, over.Cause)
 		}
 		usage.Size += growth
 		if r.MaxBytes > 0 && size > r.MaxBytes {
-			return reject("the tables exceed this member's restore memory limit of %d MiB; nothing was changed; restore fewer tables at a time", r.MaxBytes>>20)
+			return reject("the tables exceed this member's restore memory limit of %d MiB; nothing was changed; restore fewer tables at a time",
+				r.MaxBytes>>20)
 		}
 	}
 	return nil

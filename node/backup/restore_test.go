@@ -61,7 +61,8 @@ var errKilled = errors.New("killed")
 
 // do applies a command of a restore, unless the member is killed before it.
 func (s *singleStore) do(c kernel.Command) error {
-	if s.commands++; s.killed >= 0 && s.commands > s.killed {
+	s.commands++
+	if s.killed >= 0 && s.commands > s.killed {
 		return errKilled
 	}
 	return s.apply(c)
@@ -78,7 +79,8 @@ func (s *singleStore) Restore(_ context.Context, id string, stage func(*kernel.S
 	s.restores++
 	to := kernel.NewStager(id, s.do)
 	w, err := stage(to)
-	if s.swap = w; err == nil {
+	s.swap = w
+	if err == nil {
 		err = to.Swap(w)
 	}
 	var rejection *kernel.Error
@@ -92,7 +94,8 @@ func (s *singleStore) Restore(_ context.Context, id string, stage func(*kernel.S
 func (f *fixture) restore(s *singleStore, mode string, tables ...string) (*RestoreProgress, error) {
 	r := &Restores{Locations: f.Locations, Logf: f.t.Logf}
 	before := s.state.Job()
-	result, err := r.Start(f.t.Context(), RestoreRequest{Request{"n", f.location, tables}, mode}, s)
+	result, err := r.Start(f.t.Context(),
+		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: tables}, Mode: mode}, s)
 	if err != nil {
 		assert.Same(f.t, before, s.state.Job(), "a refused restore is none")
 		return nil, err
@@ -138,7 +141,12 @@ func TestRestoreModes(t *testing.T) {
 	_, err = f.restore(s, "replace")
 	assert.ErrorContains(t, err, "restore_mode")
 
-	for _, c := range []kernel.Command{set("/users/a/b", "changed"), set("/users/new", ""), set("/other/x", ""), &kernel.KeyCommand{Op: kernel.OpDelete, Path: "/a", Dir: true, Recursive: true}} {
+	for _, c := range []kernel.Command{
+		set("/users/a/b", "changed"),
+		set("/users/new", ""),
+		set("/other/x", ""),
+		&kernel.KeyCommand{Op: kernel.OpDelete, Path: "/a", Dir: true, Recursive: true},
+	} {
 		require.NoError(t, s.apply(c))
 	}
 	p, err = f.restore(s, SkipIfExists)
@@ -159,7 +167,8 @@ func TestRestoreModes(t *testing.T) {
 // restored.
 func TestRestoreOddTables(t *testing.T) {
 	commands := []kernel.Command{set("/_root/x", "1"), set("/y", "2"), set("/\xff/z", "3")}
-	f, s := newFixture(t), newStore(t)
+	f := newFixture(t)
+	s := newStore(t)
 	_, err := f.create("n", viewOf(t, commands...))
 	require.NoError(t, err)
 	p, err := f.restore(s, "")
@@ -180,19 +189,34 @@ func TestRestoreRefused(t *testing.T) {
 		table string
 		cause string
 	}{
-		{"no backup", newStore(t), "m", "", `backup "m" not found`},
-		{"no table", newStore(t), "n", "none", `table "none" not found in backup "n"`},
-		{"a key in place of a directory", newStore(t, set("/users", "")), "n", "users", "/users is a key in the store but a directory in the backup"},
-		{"a directory in place of a key", newStore(t, set("/top/x", "")), "n", "_root", "/top is a directory in the store but a key in the backup"},
-		{"another restore", newStore(t, &kernel.StageChunk{RestoreID: "r", Number: 1}), "n", "", ErrRestoring.Error()},
+		{name: "no backup", store: newStore(t), id: "m", cause: `backup "m" not found`},
+		{name: "no table", store: newStore(t), id: "n", table: "none", cause: `table "none" not found in backup "n"`},
+		{
+			name:  "a key in place of a directory",
+			store: newStore(t, set("/users", "")),
+			id:    "n",
+			table: "users",
+			cause: "/users is a key in the store but a directory in the backup",
+		},
+		{
+			name:  "a directory in place of a key",
+			store: newStore(t, set("/top/x", "")),
+			id:    "n",
+			table: "_root",
+			cause: "/top is a directory in the store but a key in the backup",
+		},
+		{name: "another restore", store: newStore(t, &kernel.StageChunk{RestoreID: "r", Number: 1}), id: "n", cause: ErrRestoring.Error()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			before := allNodes(c.store.state.View())
-			r, names := &Restores{Locations: f.Locations, Logf: t.Logf}, []string{c.table}
+			r := &Restores{Locations: f.Locations, Logf: t.Logf}
+			names := []string{c.table}
 			if c.table == "" {
 				names = nil
 			}
-			_, err := r.Start(t.Context(), RestoreRequest{Request{c.id, f.location, names}, Overwrite}, c.store)
+			_, err := r.Start(t.Context(),
+				RestoreRequest{Request: Request{BackupID: c.id, Location: f.location, Tables: names}, Mode: Overwrite},
+				c.store)
 			assert.ErrorContains(t, err, c.cause)
 			assert.Equal(t, before, allNodes(c.store.state.View()))
 			assert.Zero(t, c.store.restores)
@@ -200,7 +224,8 @@ func TestRestoreRefused(t *testing.T) {
 	}
 	s := newStore(t)
 	r := &Restores{Locations: f.Locations, MaxBytes: 5, Logf: t.Logf}
-	_, err = r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
+	_, err = r.Start(t.Context(),
+		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: ""}, s)
 	assert.ErrorContains(t, err, "exceed this member's restore memory limit")
 
 	// The last file is damaged, and not even the first table was touched.
@@ -224,9 +249,11 @@ func TestRestoreFails(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
 	require.NoError(t, err)
-	s, number := newStore(t, set("/a/old", "")), 0
+	s := newStore(t, set("/a/old", ""))
+	number := 0
 	s.before = func() error {
-		if number++; number == 2 {
+		number++
+		if number == 2 {
 			return errors.New("no quorum")
 		}
 		if number == 4 { // after the check, another client creates the table
@@ -240,7 +267,8 @@ func TestRestoreFails(t *testing.T) {
 	}
 	p, err := f.restore(s, Overwrite)
 	require.NoError(t, err)
-	assert.Equal(t, "partial: _root completed, a completed, a-b completed, users failed", states(p), "without a quorum it waits")
+	assert.Equal(t, "partial: _root completed, a completed, a-b completed, users failed", states(p),
+		"without a quorum it waits")
 	assert.Contains(t, p.Tables[3].Error, "read the backup: shard-1-users-n.tar.zst")
 	_, failure := s.state.View().Get("/users")
 	assert.NotNil(t, failure)
@@ -253,16 +281,19 @@ func TestRestoreIsCarriedOn(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
 	require.NoError(t, err)
-	r, all := &Restores{Locations: f.Locations, Logf: t.Logf}, allNodes(someView(t))
+	r := &Restores{Locations: f.Locations, Logf: t.Logf}
+	all := allNodes(someView(t))
 	for killed, ended := 1, false; !ended; killed++ {
 		s := newStore(t)
-		_, err := r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
+		_, err := r.Start(t.Context(),
+			RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: ""}, s)
 		require.NoError(t, err)
 		s.killed = killed
 		ended = r.Resume(t.Context(), s) == nil
 		s.killed = -1
 		require.NoError(t, r.Resume(t.Context(), s))
-		assert.Equal(t, "completed: _root completed, a completed, a-b completed, users completed", states(LastRestore(s.state.View())), "killed before command %d", killed)
+		assert.Equal(t, "completed: _root completed, a completed, a-b completed, users completed",
+			states(LastRestore(s.state.View())), "killed before command %d", killed)
 		assert.Len(t, allNodes(s.state.View()), len(all))
 		assert.Zero(t, s.state.Restoring())
 	}
@@ -277,7 +308,8 @@ type endingStore struct {
 
 // View implements Store.
 func (s *endingStore) View(ctx context.Context) (*kernel.View, error) {
-	if s.views++; s.views == 2 {
+	s.views++
+	if s.views == 2 {
 		s.end()
 	}
 	return s.singleStore.View(ctx)
@@ -288,18 +320,24 @@ func TestRestoreAfterRestore(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", someView(t))
 	require.NoError(t, err)
-	r, all, waited := &Restores{Locations: f.Locations, Logf: t.Logf}, len(allNodes(someView(t))), 0
-	request := RestoreRequest{Request{"n", f.location, nil}, Overwrite}
+	r := &Restores{Locations: f.Locations, Logf: t.Logf}
+	all := len(allNodes(someView(t)))
+	waited := 0
+	request := RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: Overwrite}
 	for killed := 1; ; killed++ {
 		s := newStore(t)
 		_, err := r.Start(t.Context(), request, s)
 		require.NoError(t, err)
-		if s.killed = killed; r.Resume(t.Context(), s) == nil {
+		s.killed = killed
+		if r.Resume(t.Context(), s) == nil {
 			break
 		}
 		s.killed = -1
 		inPlace := len(allNodes(s.state.View())) == all
-		_, err = r.Start(t.Context(), request, &endingStore{singleStore: s, end: func() { assert.NoError(t, r.Resume(t.Context(), s)) }})
+		_, err = r.Start(t.Context(), request, &endingStore{
+			singleStore: s,
+			end:         func() { assert.NoError(t, r.Resume(t.Context(), s)) },
+		})
 		if !inPlace {
 			require.ErrorIs(t, err, ErrRestoring)
 			continue
@@ -321,7 +359,8 @@ func TestCancel(t *testing.T) {
 	assert.Nil(t, none)
 	number := 0
 	s.before = func() error {
-		if number++; number != 2 {
+		number++
+		if number != 2 {
 			return nil
 		}
 		p, err := Cancel(t.Context(), s)
@@ -331,9 +370,11 @@ func TestCancel(t *testing.T) {
 		return nil
 	}
 	r := &Restores{Locations: f.Locations, Logf: t.Logf}
-	_, err = r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
+	_, err = r.Start(t.Context(),
+		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: ""}, s)
 	require.NoError(t, err)
-	_, err = r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
+	_, err = r.Start(t.Context(),
+		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: ""}, s)
 	require.ErrorIs(t, err, ErrRestoring)
 	var rejection *kernel.Error
 	require.ErrorAs(t, r.Resume(t.Context(), s), &rejection)
@@ -362,9 +403,10 @@ func TestCancelFastJob(t *testing.T) {
 	require.NoError(t, err)
 	s := newStore(t, &kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}})
 	r := &Restores{Locations: f.Locations, Logf: t.Logf}
-	_, err = r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, ""}, s)
+	_, err = r.Start(t.Context(),
+		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: ""}, s)
 	require.NoError(t, err)
-	p, err := Cancel(t.Context(), busyStore{s, func() {
+	p, err := Cancel(t.Context(), busyStore{singleStore: s, meanwhile: func() {
 		s.killed = s.commands + 3 // a step, a chunk and a swap
 		require.ErrorIs(t, r.Resume(t.Context(), s), errKilled)
 		s.killed = -1
@@ -394,9 +436,11 @@ func TestJobText(t *testing.T) {
 		require.NoError(t, err, c)
 		long := "cause: " + strings.Repeat("<é", 10_000)
 		for i := range c.tables {
-			require.NoError(t, job.record(t.Context(), s, kernel.RestoreStep{}, step{Table: i, State: Failed, Error: long}, c.tables-i), c)
+			require.NoError(t, job.record(t.Context(), s, kernel.RestoreStep{},
+				step{Table: i, State: Failed, Error: long}, c.tables-i), c)
 		}
-		require.NoError(t, job.record(t.Context(), s, kernel.RestoreStep{Ended: true}, step{Ended: &p.Started, Error: long}, 0), c)
+		require.NoError(t,
+			job.record(t.Context(), s, kernel.RestoreStep{Ended: true}, step{Ended: &p.Started, Error: long}, 0), c)
 		p = LastRestore(s.state.View())
 		assert.Equal(t, Failed, p.Status)
 		assert.Regexp(t, `^cause: <é.*\.\.\.$`, p.Tables[0].Error)
@@ -439,7 +483,8 @@ func TestRestoreBeginsLate(t *testing.T) {
 	r := &Restores{Locations: f.Locations, Logf: t.Logf}
 	s := &lateStore{singleStore: newStore(t)}
 	s.meanwhile = func() { require.NoError(t, r.Resume(t.Context(), s)) }
-	result, err := r.Start(t.Context(), RestoreRequest{Request{"n", f.location, nil}, Overwrite}, s)
+	result, err := r.Start(t.Context(),
+		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: Overwrite}, s)
 	require.NoError(t, err)
 	assert.Equal(t, LastRestore(s.state.View()).JobID, result.JobID)
 	assert.Equal(t, Completed, LastRestore(s.state.View()).Status)

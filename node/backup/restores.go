@@ -103,7 +103,9 @@ func LastRestore(v *kernel.View) *RestoreProgress {
 	}
 	if i := p.next(); p.Status == Running && i < len(p.Tables) && v.Job.IsTable(v.Restoring.ID, i) {
 		t := &p.Tables[i]
-		t.State, t.KeysDone = Copying, min(uint64(v.Restoring.Nodes), t.Keys) // cap the count, because Nodes includes directories
+		// Cap the count, because Nodes includes directories.
+		t.State = Copying
+		t.KeysDone = min(uint64(v.Restoring.Nodes), t.Keys)
 	}
 	return p
 }
@@ -141,7 +143,9 @@ func progressOf(v *kernel.View) (p *RestoreProgress, err error) {
 		p.noteSwap(v) // the job may have been canceled before a swap was recorded
 		p.end(*end.Ended, end.Error)
 	}
-	p.JobID, p.Revision, p.Member = job.ID, job.Revision, strconv.FormatUint(job.Member, 16)
+	p.JobID = job.ID
+	p.Revision = job.Revision
+	p.Member = strconv.FormatUint(job.Member, 16)
 	return p, nil
 }
 
@@ -167,7 +171,9 @@ func (p *RestoreProgress) next() int {
 }
 
 func (t *TableProgress) end(state, failure string) {
-	if t.State, t.Error = state, failure; state == Completed {
+	t.State = state
+	t.Error = failure
+	if state == Completed {
 		t.KeysDone = t.Keys
 	}
 }

@@ -61,7 +61,8 @@ func (r *Restores) restoreTables(ctx context.Context, store Store, job *recorder
 		}
 		p.Tables[i].end(done.State, done.Error)
 	}
-	now, why := time.Now().UTC(), ""
+	now := time.Now().UTC()
+	why := ""
 	if failure != nil {
 		why = failure.Error()
 		r.Logf("restore %q: %v", p.BackupID, failure)
@@ -97,7 +98,8 @@ func (s *source) restore(ctx context.Context, store Store, id string, t Table, m
 			unread = nil
 			return kernel.Swap{}, refused
 		}
-		origin, _ := kernel.ParseLineage(s.manifest.Lineage) // without a lineage, the backup is treated as another cluster's
+		// Without a lineage, the backup is treated as another cluster's.
+		origin, _ := kernel.ParseLineage(s.manifest.Lineage)
 		return kernel.Swap{
 			Table: t.part().swapName(), Overwrite: mode == Overwrite, Index: s.manifest.Index, Now: s.manifest.ClusterTime,
 			Origin: origin, SavedAt: s.manifest.Timestamp.UnixMicro(),
@@ -111,7 +113,8 @@ func (s *source) restore(ctx context.Context, store Store, id string, t Table, m
 		return "", "", err
 	case unread != nil:
 		return Failed, fmt.Sprintf("read the backup: %v", unread), nil
-	case !errors.As(err, &rejection) || rejection.Code == kernel.CodeRestoreEnded || rejection.Code == kernel.CodeRestoreRunning:
+	case !errors.As(err, &rejection) || rejection.Code == kernel.CodeRestoreEnded ||
+		rejection.Code == kernel.CodeRestoreRunning:
 		return "", "", err
 	case mode == SkipIfExists && rejection.Code == kernel.CodeNodeExist && rejection.Cause == t.part().swapName():
 		return Skipped, "", nil // the table was created after the restore began
@@ -132,7 +135,8 @@ func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
 			return nil, rejected
 		}
 		tried = view.Job.Revision
-		job, now := newRecorder(*view.Job), time.Now().UTC()
+		job := newRecorder(*view.Job)
+		now := time.Now().UTC()
 		end := kernel.RestoreStep{Ended: true, AnyRevision: true}
 		rejected = job.record(ctx, store, end, step{Ended: &now, Error: canceled}, 0)
 		if errors.As(rejected, new(*kernel.Error)) {

@@ -66,7 +66,9 @@ func newShardWriter(modTime time.Time, counted func(keys, nodes uint64)) (*shard
 
 // write writes a shard that begins with node n. It returns the shard's manifest entry and the first node of the next
 // shard, which is nil after the last shard.
-func (sw *shardWriter) write(w io.Writer, a about, n *kernel.Node, next func() (*kernel.Node, bool)) (s Shard, _ *kernel.Node, err error) {
+func (sw *shardWriter) write(
+	w io.Writer, a about, n *kernel.Node, next func() (*kernel.Node, bool),
+) (s Shard, _ *kernel.Node, err error) {
 	out := &countedHash{w: w, hash: sha256.New()}
 	buffered := bufio.NewWriterSize(out, chunkBytes/4)
 	sw.zstd.Reset(buffered)
@@ -76,8 +78,10 @@ func (sw *shardWriter) write(w io.Writer, a about, n *kernel.Node, next func() (
 		err = sw.file(t, aboutFile, content)
 	}
 	for size, files := 0, 1; err == nil && n != nil && size < shardBytes; files++ {
-		keys, nodes := uint64(0), uint64(0)
-		for sw.chunk = sw.chunk[:0]; n != nil && (nodes == 0 || len(sw.chunk)+len(n.Path)+len(n.Value) < chunkBytes); n, _ = next() {
+		keys := uint64(0)
+		nodes := uint64(0)
+		for sw.chunk = sw.chunk[:0]; n != nil &&
+			(nodes == 0 || len(sw.chunk)+len(n.Path)+len(n.Value) < chunkBytes); n, _ = next() {
 			sw.chunk = kernel.AppendNode(sw.chunk, n)
 			nodes++
 			if !n.Dir {
@@ -86,7 +90,8 @@ func (sw *shardWriter) write(w io.Writer, a about, n *kernel.Node, next func() (
 		}
 		err = sw.file(t, "nodes-"+strconv.Itoa(files), sw.chunk)
 		size += len(sw.chunk)
-		s.Keys, s.Nodes = s.Keys+keys, s.Nodes+nodes
+		s.Keys = s.Keys + keys
+		s.Nodes = s.Nodes + nodes
 		sw.counted(keys, nodes)
 	}
 	for _, finish := range []func() error{t.Close, sw.zstd.Close, buffered.Flush} {
@@ -94,12 +99,19 @@ func (sw *shardWriter) write(w io.Writer, a about, n *kernel.Node, next func() (
 			err = finish()
 		}
 	}
-	s.Bytes, s.SHA256 = out.n, hex.EncodeToString(out.hash.Sum(nil))
+	s.Bytes = out.n
+	s.SHA256 = hex.EncodeToString(out.hash.Sum(nil))
 	return s, n, err
 }
 
 func (sw *shardWriter) file(t *tar.Writer, name string, content []byte) error {
-	if err := t.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: 0o600, ModTime: sw.modTime}); err != nil {
+	if err := t.WriteHeader(&tar.Header{
+		Typeflag: tar.TypeReg,
+		Name:     name,
+		Size:     int64(len(content)),
+		Mode:     0o600,
+		ModTime:  sw.modTime,
+	}); err != nil {
 		return err
 	}
 	_, err := t.Write(content)
@@ -143,7 +155,8 @@ func openShard(ctx context.Context, st Storage, name string, read func(*shardRea
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
 	in := &countedHash{r: f, hash: sha256.New()}
-	z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytes), zstd.WithDecoderLowmem(true))
+	z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytes),
+		zstd.WithDecoderLowmem(true))
 	if err != nil {
 		return err
 	}
@@ -159,7 +172,10 @@ func openShard(ctx context.Context, st Storage, name string, read func(*shardRea
 // verification is complete.
 func readShard(ctx context.Context, st Storage, s Shard, of table, want about, visit func(*kernel.Node) error) error {
 	return openShard(ctx, st, s.File, func(r *shardReader, in *countedHash) error {
-		r.of, r.want, r.keys, r.nodes = of, want, s.Keys, s.Nodes
+		r.of = of
+		r.want = want
+		r.keys = s.Keys
+		r.nodes = s.Nodes
 		if err := r.read(ctx, visit); err != nil {
 			return err
 		}
@@ -200,9 +216,12 @@ func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) 
 	if err != nil {
 		return err
 	}
-	if a.BackupID != r.want.BackupID || a.Table != r.want.Table || !bytes.Equal(a.Directory, r.want.Directory) || a.Number != r.want.Number ||
+	if a.BackupID != r.want.BackupID || a.Table != r.want.Table || !bytes.Equal(a.Directory, r.want.Directory) ||
+		a.Number != r.want.Number ||
 		a.Index != r.want.Index || a.ClusterTime != r.want.ClusterTime {
-		return fmt.Errorf("%w: the shard header does not match the manifest (found shard %d of table %.100q, backup %.200q)", errDamaged, a.Number, a.Table, a.BackupID)
+		return fmt.Errorf(
+			"%w: the shard header does not match the manifest (found shard %d of table %.100q, backup %.200q)",
+			errDamaged, a.Number, a.Table, a.BackupID)
 	}
 	for files := 1; r.nodes > 0; files++ {
 		if err := context.Cause(ctx); err != nil {

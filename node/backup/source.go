@@ -31,9 +31,10 @@ func (l *Locations) openSource(ctx context.Context, location, id string) (*sourc
 	}
 	switch {
 	case err == nil:
-		return &source{s, m}, nil
+		return &source{Storage: s, manifest: m}, nil
 	case errors.Is(err, fs.ErrNotExist):
-		err = reject("backup %q not found in %s; list the available backups with: holdfast backup list --location %s", id, location, location)
+		err = reject("backup %q not found in %s; list the available backups with: holdfast backup list --location %s",
+			id, location, location)
 	case errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion):
 		err = reject("%s: %v; choose another backup", manifestName(id), err)
 	}
@@ -57,7 +58,9 @@ func (s *source) tables(names []string) (tables []Table, err error) {
 	}
 	for _, name := range names {
 		if missing[name] {
-			return nil, reject("table %.200q not found in backup %q; choose other tables, or omit the list to restore all tables", name, s.manifest.BackupID)
+			return nil, reject(
+				"table %.200q not found in backup %q; choose other tables, or omit the list to restore all tables",
+				name, s.manifest.BackupID)
 		}
 	}
 	return tables, nil
@@ -69,7 +72,8 @@ func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) err
 	if len(t.Shards) == 0 || t.ShardCount != len(t.Shards) {
 		return fmt.Errorf("table %s: %w: shards are missing from the manifest", t.Name, errDamaged)
 	}
-	of, last := t.part(), ""
+	of := t.part()
+	last := ""
 	if of.name != t.Name {
 		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", t.Name, errDamaged, of.name)
 	}
@@ -77,7 +81,14 @@ func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) err
 		if strings.ContainsAny(shard.File, `/\`) {
 			return fmt.Errorf("table %s: %w: shard %d has an invalid name", t.Name, errDamaged, i+1)
 		}
-		want := about{BackupID: s.manifest.BackupID, Table: t.Name, Directory: t.Directory, Number: i + 1, Index: s.manifest.Index, ClusterTime: s.manifest.ClusterTime}
+		want := about{
+			BackupID:    s.manifest.BackupID,
+			Table:       t.Name,
+			Directory:   t.Directory,
+			Number:      i + 1,
+			Index:       s.manifest.Index,
+			ClusterTime: s.manifest.ClusterTime,
+		}
 		err := readShard(ctx, s, shard, of, want, func(n *kernel.Node) error {
 			if n.Path <= last {
 				return fmt.Errorf("%w: the shard overlaps the previous shard", errDamaged)

@@ -67,7 +67,9 @@ func (l *Locations) open(ctx context.Context, location, writer string) (Storage,
 		}
 		return s, nil
 	}
-	return nil, reject("location %.200q: unsupported backup location; use a URL such as file:///srv/backup or s3://bucket/path", location)
+	return nil, reject(
+		"location %.200q: unsupported backup location; use a URL such as file:///srv/backup or s3://bucket/path",
+		location)
 }
 
 // parseLocation parses and validates a location. Errors omit any credentials in the URL.
@@ -78,7 +80,8 @@ func parseLocation(location string) (*url.URL, error) {
 		return nil, reject("location %.200q: the URL must not contain credentials; store the bucket's credentials with: holdfast secrets set aws.secret_access_key",
 			withoutUser(location))
 	case err != nil || u.RawQuery != "" || u.Fragment != "":
-		return nil, reject("location %.200q: invalid URL; use a URL such as file:///srv/backup or s3://bucket/path", withoutUser(location))
+		return nil, reject("location %.200q: invalid URL; use a URL such as file:///srv/backup or s3://bucket/path",
+			withoutUser(location))
 	}
 	return u, nil
 }
@@ -138,5 +141,5 @@ func (e *RequestError) Error() string { return e.Message }
 func (e *RequestError) Unwrap() error { return e.cause }
 
 func reject(format string, args ...any) error {
-	return &RequestError{fmt.Sprintf(format, args...), nil}
+	return &RequestError{Message: fmt.Sprintf(format, args...), cause: nil}
 }

@@ -29,7 +29,7 @@ func tableOf(dir string) table {
 	case !utf8.ValidString(name):
 		name = url.PathEscape(name) + "/"
 	}
-	return table{name, dir}
+	return table{name: name, dir: dir}
 }
 
 // listTables returns the named tables in v, or all tables if names is empty. missing lists the names that were not
@@ -49,7 +49,8 @@ func listTables(v *kernel.View, names []string) (tables []table, missing []strin
 	add(table{name: kernel.RootTable})
 	v.Children("/", func(n *kernel.Node) bool { return !n.Dir || add(tableOf(n.Path)) })
 	if len(tables) > MaxTables {
-		return nil, nil, reject("cannot back up more than %d tables; specify which tables to include, or save the whole store with: holdfast snapshot save FILE", MaxTables)
+		return nil, nil, reject("cannot back up more than %d tables; specify which tables to include, or save the whole store with: holdfast snapshot save FILE",
+			MaxTables)
 	}
 	for _, name := range names {
 		if wanted[name] && !slices.Contains(missing, name) {

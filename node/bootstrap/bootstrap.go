@@ -48,15 +48,15 @@ type action struct {
 }
 
 var actions = map[string]action{
-	CreateCluster: {(*Bootstrap).create, func(b *Bootstrap, _ context.Context, r *Request) error {
+	CreateCluster: {run: (*Bootstrap).create, check: func(b *Bootstrap, _ context.Context, r *Request) error {
 		_, err := b.checkLicense(r)
 		return errors.Join(err, b.checkLocal(r, 0))
 	}},
-	JoinCluster: {(*Bootstrap).join, func(b *Bootstrap, ctx context.Context, r *Request) error {
+	JoinCluster: {run: (*Bootstrap).join, check: func(b *Bootstrap, ctx context.Context, r *Request) error {
 		_, err := b.checkJoin(ctx, r)
 		return err
 	}},
-	RecoverCluster: {(*Bootstrap).recoverCluster, func(b *Bootstrap, ctx context.Context, r *Request) error {
+	RecoverCluster: {run: (*Bootstrap).recoverCluster, check: func(b *Bootstrap, ctx context.Context, r *Request) error {
 		from, err := b.openSaved(ctx, r)
 		if err != nil {
 			return err
@@ -130,7 +130,9 @@ func New(cfg Config, agent *cluster.Agent, passwords *auth.Checker, node Node, l
 }
 
 // authorizeJoin verifies a joining server's credentials, subject to the same limits as client credentials.
-func (b *Bootstrap) authorizeJoin(a *kernel.Access, authorization []byte, from net.Addr) (func(*kernel.Access) bool, error) {
+func (b *Bootstrap) authorizeJoin(
+	a *kernel.Access, authorization []byte, from net.Addr,
+) (func(*kernel.Access) bool, error) {
 	who, err := b.passwords.Identify(a, authorization, fair.ClientAt(from))
 	isRoot := func(a *kernel.Access) bool { return slices.Contains(who.Roles(a), kernel.RootName) }
 	if errors.Is(err, auth.ErrWrong) || err == nil && !isRoot(a) {
@@ -155,7 +157,8 @@ func (b *Bootstrap) InProgress() bool {
 
 // status returns the state of this node. The caller must hold b.mu.
 func (b *Bootstrap) status() Status {
-	s, m := b.last, b.agent.Member()
+	s := b.last
+	m := b.agent.Member()
 	if s.State == "" {
 		s.State = Idle
 	}
@@ -169,8 +172,11 @@ func (b *Bootstrap) status() Status {
 	case lacking == "":
 		return Status{State: Completed} // the node joined by another method or before a restart
 	case s.State == Idle:
-		p := NewProblem(InternalError, nil, "this node stopped before it finished setting up the new cluster; retry the %s request", lacking)
-		s.State, s.Code, s.Details = Failed, p.Code, p.Details
+		p := NewProblem(InternalError, nil,
+			"this node stopped before it finished setting up the new cluster; retry the %s request", lacking)
+		s.State = Failed
+		s.Code = p.Code
+		s.Details = p.Details
 	}
 	return s
 }
@@ -213,13 +219,15 @@ func (b *Bootstrap) conflict(state State) ConflictError {
 	if action, _, _ := strings.Cut(b.agent.DataDir().Unfinished(), " "); action != "" && state == Failed {
 		return ConflictError("this node has not finished setting up its cluster; the only allowed action is " + action)
 	}
-	return ConflictError("this node's bootstrap state is " + state + "; a bootstrap can start only in the idle or error state")
+	return ConflictError("this node's bootstrap state is " + state +
+		"; a bootstrap can start only in the idle or error state")
 }
 
 // checkJoinList prevents a server that was started with a join list from creating a second cluster.
 func (b *Bootstrap) checkJoinList(action string) error {
 	if action != JoinCluster && b.agent.JoinsAtStart() && b.agent.Member() == nil {
-		return ConflictError("this server is already configured to join a cluster; restart it without --join and --retry-join")
+		return ConflictError(
+			"this server is already configured to join a cluster; restart it without --join and --retry-join")
 	}
 	return nil
 }
@@ -274,8 +282,11 @@ func (b *Bootstrap) Validate(action string, parse Parser) (Status, error) {
 	if problem == nil {
 		problem = problemOf(actions[action].check(b, ctx, r))
 	}
-	if s.EndTime = timestamp(); problem != nil {
-		s.State, s.Code, s.Details = Failed, problem.Code, problem.Details
+	s.EndTime = timestamp()
+	if problem != nil {
+		s.State = Failed
+		s.Code = problem.Code
+		s.Details = problem.Details
 	}
 	return s, nil
 }
@@ -296,12 +307,15 @@ func (b *Bootstrap) proceed(s State) {
 
 // end records the final state. The caller must hold b.mu.
 func (b *Bootstrap) end(p *Problem) {
-	b.last.State, b.last.EndTime = Completed, timestamp()
+	b.last.State = Completed
+	b.last.EndTime = timestamp()
 	if p == nil {
 		b.log.Infof("bootstrap: completed")
 		return
 	}
-	b.last.State, b.last.Code, b.last.Details = Failed, p.Code, p.Details
+	b.last.State = Failed
+	b.last.Code = p.Code
+	b.last.Details = p.Details
 	b.log.Infof("bootstrap: %v", p)
 }
 
@@ -318,7 +332,10 @@ func (b *Bootstrap) create(ctx context.Context, r *Request) error {
 			return err
 		}
 		b.proceed(Creating)
-		labels := append(r.labels(), kernel.Label{Name: LabelName, Value: r.Cluster.Name}, kernel.Label{Name: LabelCreated, Value: timestamp()})
+		labels := append(r.labels(), kernel.Label{Name: LabelName, Value: r.Cluster.Name}, kernel.Label{
+			Name:  LabelCreated,
+			Value: timestamp(),
+		})
 		if license.MaxNodes > 0 {
 			labels = append(labels, kernel.Label{Name: labelMaxNodes, Value: strconv.Itoa(license.MaxNodes)})
 		}
@@ -337,7 +354,10 @@ func (b *Bootstrap) create(ctx context.Context, r *Request) error {
 
 // enter creates, joins or recovers a cluster as described by e.
 func (b *Bootstrap) enter(ctx context.Context, r *Request, e cluster.Entry) error {
-	e.Timeout, e.Persistent, e.Ephemeral, e.Replaces = actionTimeout, r.Node.Paths.Persistent, r.Node.Paths.Ephemeral, r.Node.Identity.UID
+	e.Timeout = actionTimeout
+	e.Persistent = r.Node.Paths.Persistent
+	e.Ephemeral = r.Node.Paths.Ephemeral
+	e.Replaces = r.Node.Identity.UID
 	_, err := b.agent.Enter(ctx, e)
 	return err
 }
@@ -355,7 +375,10 @@ func (b *Bootstrap) complete(ctx context.Context) error {
 func (r *Request) labels() (list []kernel.Label) {
 	id := &r.Node.Identity
 	external := slices.DeleteFunc(slices.Clone(id.ExternalAddr), func(addr string) bool { return addr == "" })
-	for _, l := range []kernel.Label{{Member: 1, Name: kernel.LabelRack, Value: id.RackID}, {Member: 1, Name: LabelExternal, Value: strings.Join(external, ",")}} {
+	for _, l := range []kernel.Label{
+		{Member: 1, Name: kernel.LabelRack, Value: id.RackID},
+		{Member: 1, Name: LabelExternal, Value: strings.Join(external, ",")},
+	} {
 		if l.Value != "" {
 			list = append(list, l)
 		}

@@ -41,11 +41,14 @@ func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 	node := b.describe(persistent, ephemeral)
 	if need := 2*stateBytes + ownMemory; node.TotalMemory > 0 && node.TotalMemory < need {
 		return NewProblem(NoMemory, map[string]any{"required_memory": need, "available_memory": node.TotalMemory},
-			"this node has %d MiB of memory but requires %d MiB; add memory or raise the cgroup memory limit", node.TotalMemory>>20, need>>20)
+			"this node has %d MiB of memory but requires %d MiB; add memory or raise the cgroup memory limit",
+			node.TotalMemory>>20, need>>20)
 	}
 	if need := diskFactor*stateBytes + logBytes; node.PersistentFree > 0 && node.PersistentFree < need {
-		return NewProblem(NoFlash, map[string]any{"required_flash": need, "available_flash": node.PersistentFree, "path": persistent},
-			"%s has %d MiB of free space but %d MiB is required; free up disk space or specify a different persistent_path", persistent, node.PersistentFree>>20, need>>20)
+		return NewProblem(NoFlash,
+			map[string]any{"required_flash": need, "available_flash": node.PersistentFree, "path": persistent},
+			"%s has %d MiB of free space but %d MiB is required; free up disk space or specify a different persistent_path",
+			persistent, node.PersistentFree>>20, need>>20)
 	}
 	return nil
 }
@@ -56,7 +59,8 @@ func (b *Bootstrap) checkAddr(addr string) error {
 	if addr == "" || addr == host || addr == net.JoinHostPort(host, port) {
 		return nil
 	}
-	return FieldProblem("node.identity.addr", "%.80q does not match this node's advertised address %s; start the agent with --initial-advertise-peer-urls http://%s",
+	return FieldProblem("node.identity.addr",
+		"%.80q does not match this node's advertised address %s; start the agent with --initial-advertise-peer-urls http://%s",
 		addr, host, net.JoinHostPort(strings.Trim(addr, "[]"), port))
 }
 
@@ -73,21 +77,25 @@ func (b *Bootstrap) checkJoin(ctx context.Context, r *Request) (through string, 
 		return "", err
 	}
 	if allowed := cmp.Or(b.MaxClockOffset, DefaultMaxClockOffset); offset.Abs() > allowed {
-		return "", NewProblem(TimeNotSync, map[string]any{"offset_seconds": offset.Seconds(), "allowed_seconds": allowed.Seconds()},
-			"this node's clock differs from the cluster's by %v (maximum %v); run a time synchronization service, such as chrony, on all nodes", offset.Round(time.Millisecond), allowed)
+		return "", NewProblem(TimeNotSync,
+			map[string]any{"offset_seconds": offset.Seconds(), "allowed_seconds": allowed.Seconds()},
+			"this node's clock differs from the cluster's by %v (maximum %v); run a time synchronization service, such as chrony, on all nodes",
+			offset.Round(time.Millisecond), allowed)
 	}
 	if err := info.checkPlace(r); err != nil {
 		return "", err
 	}
 	if here, there := b.SocketDir, info.SocketDir; here != "" && there != "" && here != there {
 		return "", NewProblem(SocketMismatch, map[string]any{"here": here, "cluster": there},
-			"--socket-dir is %s on this node but %s in the cluster; start this node with --socket-dir %s", here, there, there)
+			"--socket-dir is %s on this node but %s in the cluster; start this node with --socket-dir %s",
+			here, there, there)
 	}
 	for _, name := range slices.Sorted(maps.Keys(b.Settings)) {
 		here, there := b.Settings[name], info.Settings[name]
 		if there != "" && here != there {
 			return "", NewProblem(ConfigMismatch, map[string]any{"setting": name, "here": here, "cluster": there},
-				"--%s is %s on this node but %s in the cluster; start this node with --%s %s", name, here, there, name, there)
+				"--%s is %s on this node but %s in the cluster; start this node with --%s %s",
+				name, here, there, name, there)
 		}
 	}
 	if err := info.checkNodes(r); err != nil {
@@ -102,16 +110,20 @@ func (info *clusterInfo) checkPlace(r *Request) error {
 	if info.RackAware && id.RackID == "" {
 		racks := info.racks()
 		return NewProblem(RackIDRequired, map[string]any{"current_rack_ids": racks},
-			"node.identity.rack_id is required because the cluster is rack-aware; specify this node's rack (existing racks: %s)", strings.Join(racks, ", "))
+			"node.identity.rack_id is required because the cluster is rack-aware; specify this node's rack (existing racks: %s)",
+			strings.Join(racks, ", "))
 	}
 	lost := slices.DeleteFunc(slices.Clone(info.Members), func(m memberInfo) bool { return !m.Failed || !m.Voter })
 	i := info.find(id.UID)
 	switch {
 	case i >= 0 && !info.Members[i].Failed:
-		return FieldProblem("node.identity.uid", "node %d (%s) is still running; only a failed node can be replaced", id.UID, info.Members[i].Name)
+		return FieldProblem("node.identity.uid", "node %d (%s) is still running; only a failed node can be replaced",
+			id.UID, info.Members[i].Name)
 	case i >= 0 && info.RackAware && !id.OverrideRackID && !strings.EqualFold(info.Members[i].RackID, id.RackID):
-		return NewProblem(ConfigMismatch, map[string]any{"setting": "rack_id", "here": id.RackID, "cluster": info.Members[i].RackID},
-			"node %d was in rack %s, but this node is in rack %s; use a replacement in the same rack, or set override_rack_id", id.UID, info.Members[i].RackID, id.RackID)
+		return NewProblem(ConfigMismatch,
+			map[string]any{"setting": "rack_id", "here": id.RackID, "cluster": info.Members[i].RackID},
+			"node %d was in rack %s, but this node is in rack %s; use a replacement in the same rack, or set override_rack_id",
+			id.UID, info.Members[i].RackID, id.RackID)
 	case i < 0 && len(lost) > 0:
 		return info.repair(lost, id.RackID)
 	}
@@ -140,7 +152,9 @@ func (info *clusterInfo) racks() []string {
 // given rack.
 func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
 	candidate := lost[0]
-	if i := slices.IndexFunc(lost, func(m memberInfo) bool { return rack != "" && strings.EqualFold(m.RackID, rack) }); i >= 0 {
+	if i := slices.IndexFunc(lost, func(m memberInfo) bool {
+		return rack != "" && strings.EqualFold(m.RackID, rack)
+	}); i >= 0 {
 		candidate = lost[i]
 	}
 	var nodes []map[string]any
@@ -150,10 +164,12 @@ func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
 		if m.RackID != "" {
 			node["rack_id"] = m.RackID
 		}
-		nodes, names = append(nodes, node), append(names, fmt.Sprintf("%d (%s)", m.UID, m.Name))
+		nodes = append(nodes, node)
+		names = append(names, fmt.Sprintf("%d (%s)", m.UID, m.Name))
 	}
 	return NewProblem(RepairRequired, map[string]any{"failed_nodes": nodes, "replace_candidate": candidate.UID},
-		"the cluster has unreachable nodes: %s; restart them, or set node.identity.uid to %d to replace that node", strings.Join(names, ", "), candidate.UID)
+		"the cluster has unreachable nodes: %s; restart them, or set node.identity.uid to %d to replace that node",
+		strings.Join(names, ", "), candidate.UID)
 }
 
 // addresses returns the peer addresses to query.

@@ -11,14 +11,18 @@ import (
 
 func place(uid uint64, rack string, override bool) *Request {
 	r := &Request{}
-	r.Node.Identity.UID, r.Node.Identity.RackID, r.Node.Identity.OverrideRackID = uid, rack, override
+	r.Node.Identity.UID = uid
+	r.Node.Identity.RackID = rack
+	r.Node.Identity.OverrideRackID = override
 	return r
 }
 
 // A joining node is either accepted or told which node to replace.
 func TestPlaces(t *testing.T) {
 	info := &clusterInfo{RackAware: true, Members: []memberInfo{
-		{UID: 1, Name: "a", RackID: "r1", Voter: true}, {UID: 2, Name: "b", RackID: "r2", Voter: true, Failed: true}, {UID: 3, Name: "c", RackID: "R3", Voter: true, Failed: true},
+		{UID: 1, Name: "a", RackID: "r1", Voter: true},
+		{UID: 2, Name: "b", RackID: "r2", Voter: true, Failed: true},
+		{UID: 3, Name: "c", RackID: "R3", Voter: true, Failed: true},
 		{UID: 4, Name: "d", RackID: "r3", Failed: true},
 	}}
 	for _, row := range []struct {

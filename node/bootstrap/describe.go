@@ -58,11 +58,21 @@ func (b *Bootstrap) clusterInfo(r *replica.Replica, report *health.Report) *clus
 	state := r.Applied()
 	maxNodes, _ := strconv.Atoi(state.Label(0, labelMaxNodes)) // 0 without a license
 	info := &clusterInfo{
-		UnixNano: b.now().UnixNano(), RackAware: state.Label(0, LabelRackAware) != "", StateBytes: r.NewestSnapshotBytes(), Settings: b.Settings,
-		SocketDir: b.SocketDir, MaxNodes: maxNodes,
+		UnixNano:   b.now().UnixNano(),
+		RackAware:  state.Label(0, LabelRackAware) != "",
+		StateBytes: r.NewestSnapshotBytes(),
+		Settings:   b.Settings,
+		SocketDir:  b.SocketDir,
+		MaxNodes:   maxNodes,
 	}
 	for _, m := range report.Members {
-		info.Members = append(info.Members, memberInfo{m.UID, m.Name, state.Label(m.ID, kernel.LabelRack), m.State == health.MemberFailed, m.Voter})
+		info.Members = append(info.Members, memberInfo{
+			UID:    m.UID,
+			Name:   m.Name,
+			RackID: state.Label(m.ID, kernel.LabelRack),
+			Failed: m.State == health.MemberFailed,
+			Voter:  m.Voter,
+		})
 	}
 	return info
 }
@@ -75,14 +85,16 @@ type attempt struct {
 
 // queryCluster tries the nodes in the request until one responds, and returns that node's address. offset is how far
 // the local clock is ahead of the remote clock.
-func (b *Bootstrap) queryCluster(ctx context.Context, r *Request) (info *clusterInfo, addr string, offset time.Duration, err error) {
+func (b *Bootstrap) queryCluster(
+	ctx context.Context, r *Request,
+) (info *clusterInfo, addr string, offset time.Duration, err error) {
 	times, pause := r.retries()
 	var tried []attempt
 	for i := 0; ; i++ {
 		tried = nil
 		addrs, err := b.addresses(ctx, r)
 		if err != nil {
-			tried = []attempt{{r.Cluster.Name, err.Error()}}
+			tried = []attempt{{Address: r.Cluster.Name, Reason: err.Error()}}
 		}
 		for _, addr := range addrs {
 			info, offset, err := b.query(ctx, addr, r.credential())
@@ -90,7 +102,7 @@ func (b *Bootstrap) queryCluster(ctx context.Context, r *Request) (info *cluster
 			if err == nil || errors.As(err, &refused) {
 				return info, addr, offset, err
 			}
-			tried = append(tried, attempt{addr, cause(err)})
+			tried = append(tried, attempt{Address: addr, Reason: cause(err)})
 		}
 		if i >= times || !wait(ctx, pause) {
 			break
@@ -101,7 +113,8 @@ func (b *Bootstrap) queryCluster(ctx context.Context, r *Request) (info *cluster
 		reasons = append(reasons, a.Address+": "+a.Reason)
 	}
 	return nil, "", 0, NewProblem(ConnectError, map[string]any{"tried": tried},
-		"cannot reach any node in the cluster: %s; specify the peer address of a running node (default port 2380)", strings.Join(reasons, "; "))
+		"cannot reach any node in the cluster: %s; specify the peer address of a running node (default port 2380)",
+		strings.Join(reasons, "; "))
 }
 
 // cause returns the innermost error's message. The operation and address are omitted because the caller adds the
@@ -123,14 +136,17 @@ func cause(err error) string {
 // queryTimeout bounds one query to a node.
 const queryTimeout = 3 * time.Second
 
-func (b *Bootstrap) query(ctx context.Context, addr string, credential cluster.Credential) (info *clusterInfo, offset time.Duration, err error) {
+func (b *Bootstrap) query(
+	ctx context.Context, addr string, credential cluster.Credential,
+) (info *clusterInfo, offset time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	sent := b.now()
 	description, err := b.agent.DescribeCluster(ctx, addr, credential)
 	switch {
 	case errors.Is(err, cluster.ErrNoConsent):
-		return nil, 0, NewProblem(AccessDenied, nil, "%s: the cluster rejected the credentials; provide the name and password of a user with the root role", addr)
+		return nil, 0, NewProblem(AccessDenied, nil,
+			"%s: the cluster rejected the credentials; provide the name and password of a user with the root role", addr)
 	case errors.Is(err, cluster.ErrClearText):
 		return nil, 0, FieldProblem("credentials", "%v", err)
 	case err != nil:
@@ -142,7 +158,8 @@ func (b *Bootstrap) query(ctx context.Context, addr string, credential cluster.C
 	}
 	// The member read its clock between sent and responded, so return the smallest offset consistent with that
 	// interval.
-	there, responded := time.Unix(0, info.UnixNano), b.now()
+	there := time.Unix(0, info.UnixNano)
+	responded := b.now()
 	return info, min(max(0, sent.Sub(there)), responded.Sub(there)), nil
 }
 

@@ -39,7 +39,8 @@ func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
 		}
 	}
 	signed, err := base64.StdEncoding.DecodeString(encoded.String())
-	if err != nil || len(signed) < ed25519.SignatureSize || !ed25519.Verify(key, signed[ed25519.SignatureSize:], signed[:ed25519.SignatureSize]) {
+	if err != nil || len(signed) < ed25519.SignatureSize ||
+		!ed25519.Verify(key, signed[ed25519.SignatureSize:], signed[:ed25519.SignatureSize]) {
 		return l, violated(badSignature, "the signature does not match --license-public-key; request a new license")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(signed[ed25519.SignatureSize:]))
@@ -69,7 +70,9 @@ func (b *Bootstrap) checkLicense(r *Request) (l license, err error) {
 // checkNodes enforces the node limit of the license with which the cluster was created.
 func (info *clusterInfo) checkNodes(r *Request) error {
 	if info.MaxNodes > 0 && len(info.Members) >= info.MaxNodes && info.find(r.Node.Identity.UID) < 0 {
-		return violated(tooManyNodes, "node limit reached (%d in the cluster, %d allowed); replace a node by specifying its uid, or request a new license", len(info.Members), info.MaxNodes)
+		return violated(tooManyNodes,
+			"node limit reached (%d in the cluster, %d allowed); replace a node by specifying its uid, or request a new license",
+			len(info.Members), info.MaxNodes)
 	}
 	return nil
 }

@@ -43,7 +43,7 @@ func (p *Problem) Error() string { return fmt.Sprintf("%s: %v", p.Code, p.Detail
 func NewProblem(code Code, details map[string]any, format string, args ...any) *Problem {
 	all := map[string]any{"message": strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "; ")}
 	maps.Copy(all, details)
-	return &Problem{code, all}
+	return &Problem{Code: code, Details: all}
 }
 
 // FieldProblem returns a ConfigError problem for a request field.

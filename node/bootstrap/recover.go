@@ -37,7 +37,8 @@ func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 	path, isData, err := b.savedPath(r)
 	if m := b.agent.Member(); m != nil {
 		if _, begun := b.unfinished(m.Replica()); begun != path {
-			return FieldProblem("recovery_filename", "this node has already started recovering from %s; specify the same path again", begun)
+			return FieldProblem("recovery_filename",
+				"this node has already started recovering from %s; specify the same path again", begun)
 		}
 		if isData {
 			return b.endRecovery(ctx, r)
@@ -57,7 +58,11 @@ func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 			labels = slices.DeleteFunc(labels, func(l kernel.Label) bool { return l.Name == LabelName })
 			labels = append(labels, kernel.Label{Name: LabelName, Value: r.Cluster.Name})
 		}
-		if err := b.enter(ctx, r, cluster.Entry{Data: from.data, Labels: labels, Unfinished: RecoverCluster + " " + path}); err != nil {
+		if err := b.enter(ctx, r, cluster.Entry{
+			Data:       from.data,
+			Labels:     labels,
+			Unfinished: RecoverCluster + " " + path,
+		}); err != nil {
 			return err
 		}
 	}
@@ -100,7 +105,8 @@ func (b *Bootstrap) endRecovery(ctx context.Context, r *Request) error {
 
 // savedPath resolves the request's recovery path and reports whether it is a directory.
 func (b *Bootstrap) savedPath(r *Request) (path string, isData bool, err error) {
-	if path = r.RecoveryFilename; !filepath.IsAbs(path) {
+	path = r.RecoveryFilename
+	if !filepath.IsAbs(path) {
 		persistent, _ := b.agent.DataDir().Paths()
 		if r.Node.Paths.Persistent != "" {
 			persistent = r.Node.Paths.Persistent
@@ -130,8 +136,11 @@ func (b *Bootstrap) openSaved(ctx context.Context, r *Request) (*saved, error) {
 	if err != nil {
 		return nil, err
 	}
-	if user := &r.Credentials; user.Username != "" && s.access.Enabled && !b.isAdministrator(s.access, user.Username, user.Password) {
-		return nil, errors.Join(NewProblem(AccessDenied, nil, "%s: the credentials do not match any administrator in the backup; provide credentials that were valid at the time of the backup, or omit them", s.path), s.close())
+	if user := &r.Credentials; user.Username != "" && s.access.Enabled &&
+		!b.isAdministrator(s.access, user.Username, user.Password) {
+		return nil, errors.Join(NewProblem(AccessDenied, nil,
+			"%s: the credentials do not match any administrator in the backup; provide credentials that were valid at the time of the backup, or omit them",
+			s.path), s.close())
 	}
 	return s, nil
 }
@@ -149,7 +158,8 @@ func (b *Bootstrap) openData(ctx context.Context, s *saved, r *Request) error {
 	if err != nil {
 		return wrongFile(s.path, err)
 	}
-	s.data, s.access = data, data.Access()
+	s.data = data
+	s.access = data.Access()
 	return nil
 }
 
@@ -190,7 +200,8 @@ func wrongFile(path string, err error) error {
 		err = cause.Err
 	}
 	return NewProblem(PathFailed, map[string]any{"path": path, "reason": err.Error()},
-		"%s: %v; specify a readable archive created by \"holdfast snapshot save\", or the data directory of a stopped member", path, err)
+		"%s: %v; specify a readable archive created by \"holdfast snapshot save\", or the data directory of a stopped member",
+		path, err)
 }
 
 func (b *Bootstrap) isAdministrator(access *kernel.Access, user, password string) bool {

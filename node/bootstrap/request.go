@@ -86,10 +86,12 @@ var rackID = regexp.MustCompile(`^[A-Za-z]([A-Za-z0-9_-]{0,61}[A-Za-z0-9])?$`)
 
 // Check returns the first problem that is evident from the request alone, or nil.
 func (r *Request) Check(action string) *Problem {
-	user, id := &r.Credentials, &r.Node.Identity
+	user := &r.Credentials
+	id := &r.Node.Identity
 	switch {
 	case r.Action != "" && r.Action != action:
-		return FieldProblem("action", "%.40q does not match the action in the URL (%s); use the same action in both", r.Action, action)
+		return FieldProblem("action", "%.40q does not match the action in the URL (%s); use the same action in both",
+			r.Action, action)
 	case len(r.Cluster.Name) > maxClusterName:
 		return FieldProblem("cluster.name", "must be at most %d characters long", maxClusterName)
 	case len(r.Cluster.Nodes) > kernel.MaxMembers:
@@ -97,7 +99,8 @@ func (r *Request) Check(action string) *Problem {
 	case action == CreateCluster && r.Cluster.Name == "":
 		return FieldProblem("cluster.name", "required; specify a name for the new cluster")
 	case action == CreateCluster && len(r.Cluster.Nodes) > 0:
-		return FieldProblem("cluster.nodes", "must be empty when creating a cluster; use join_cluster to join an existing cluster")
+		return FieldProblem("cluster.nodes",
+			"must be empty when creating a cluster; use join_cluster to join an existing cluster")
 	case action == JoinCluster && r.Cluster.Name == "" && len(r.Cluster.Nodes) == 0:
 		return FieldProblem("cluster.nodes", "required; specify the address of at least one node in the cluster")
 	case action == RecoverCluster && r.RecoveryFilename == "":
@@ -109,17 +112,22 @@ func (r *Request) Check(action string) *Problem {
 	case strings.ContainsAny(user.Username, `&<>":`):
 		return FieldProblem("credentials.username", `must not contain any of these characters: & < > " :`)
 	case action == CreateCluster && !auth.IsName(user.Username):
-		return FieldProblem("credentials.username", "%.80q is not a valid user name; it must not contain a slash or be \".\" or \"..\"", user.Username)
+		return FieldProblem("credentials.username",
+			"%.80q is not a valid user name; it must not contain a slash or be \".\" or \"..\"", user.Username)
 	case len(user.Username) > kernel.MaxNameBytes || len(user.Username)+len(user.Password) > auth.MaxBytes:
 		return FieldProblem("credentials", "the username or password is too long")
 	case id.RackID != "" && !rackID.MatchString(id.RackID):
-		return FieldProblem("node.identity.rack_id", "%.80q is not a valid rack ID; use at most 63 letters, digits, hyphens or underscores, starting with a letter and ending with a letter or digit", id.RackID)
+		return FieldProblem("node.identity.rack_id",
+			"%.80q is not a valid rack ID; use at most 63 letters, digits, hyphens or underscores, starting with a letter and ending with a letter or digit",
+			id.RackID)
 	case action == CreateCluster && r.rackAware() && id.RackID == "":
 		return FieldProblem("node.identity.rack_id", "required for every node of a rack-aware cluster")
 	case !slices.Contains(Drivers, r.Node.BigstoreDriver):
-		return FieldProblem("node.bigstore_driver", "unknown driver %.40q; use rocksdb or speedb, or omit this field", r.Node.BigstoreDriver)
+		return FieldProblem("node.bigstore_driver", "unknown driver %.40q; use rocksdb or speedb, or omit this field",
+			r.Node.BigstoreDriver)
 	case len(strings.Join(id.ExternalAddr, ",")) > kernel.MaxNameBytes:
-		return FieldProblem("node.identity.external_addr", "exceeds %d bytes in total; specify fewer addresses", kernel.MaxNameBytes)
+		return FieldProblem("node.identity.external_addr", "exceeds %d bytes in total; specify fewer addresses",
+			kernel.MaxNameBytes)
 	case r.MaxRetries != nil && *r.MaxRetries > maxRetries:
 		return FieldProblem("max_retries", "must be at most %d", maxRetries)
 	case r.RetryTime != nil && (*r.RetryTime < 0 || *r.RetryTime > maxRetrySecs):
@@ -137,7 +145,8 @@ func (r *Request) rackAware() bool { return r.Cluster.RackAware || r.Policy.Rack
 
 // retries returns the number of retries for an unresponsive node and the delay between them.
 func (r *Request) retries() (int, time.Duration) {
-	times, pause := 3, 2*time.Second
+	times := 3
+	pause := 2 * time.Second
 	if r.MaxRetries != nil {
 		times = int(*r.MaxRetries)
 	}

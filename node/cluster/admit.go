@@ -56,7 +56,9 @@ func (m *Member) admit(ctx context.Context, p *prober, addr string, id uint64) (
 	table, _, _ := m.replica.Cluster()
 	url := m.cfg.likelyPeerURL(addr)
 	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
-	added := slices.IndexFunc(table, func(k kernel.Member) bool { return hasPeerURL(&k, url) && len(k.ClientURLs) == 0 && !m.isVoter(k.ID) })
+	added := slices.IndexFunc(table, func(k kernel.Member) bool {
+		return hasPeerURL(&k, url) && len(k.ClientURLs) == 0 && !m.isVoter(k.ID)
+	})
 	switch {
 	case m.expects(id, addr):
 		return id, nil
@@ -66,17 +68,22 @@ func (m *Member) admit(ctx context.Context, p *prober, addr string, id uint64) (
 	n, err := p.statusOf(ctx, addr)
 	switch {
 	case err != nil:
-		return 0, fmt.Errorf("member %s cannot reach the joining server: %w; check that server's --initial-advertise-peer-urls", m.cfg.Name, err)
+		return 0, fmt.Errorf(
+			"member %s cannot reach the joining server: %w; check that server's --initial-advertise-peer-urls",
+			m.cfg.Name, err)
 	case n.Member == id && n.Starting:
 		return 0, fmt.Errorf("%s is already joining a cluster", n.label())
 	case n.Member != id || n.PeerAddr != addr || !n.idle():
-		return 0, fmt.Errorf("a different node, %s, responded at this address; set a unique --initial-advertise-peer-urls on each server", n.label())
+		return 0, fmt.Errorf("a different node, %s, responded at this address; set a unique --initial-advertise-peer-urls on each server",
+			n.label())
 	case n.Waits:
-		return 0, fmt.Errorf("the last bootstrap request to %s failed; retry it, or run 'holdfast join' on that node", n.label())
+		return 0, fmt.Errorf("the last bootstrap request to %s failed; retry it, or run 'holdfast join' on that node",
+			n.label())
 	case added >= 0 && n.Replaces == 0:
 		return table[added].ID, nil
 	}
-	if m.lists(id) || m.replica.MemberRemoved(id) { // an initial member that has moved or was removed before its first start
+	if m.lists(id) || m.replica.MemberRemoved(id) {
+		// An initial member that has moved or was removed before its first start.
 		id = NewMemberID()
 	}
 	// A learner must not become a voter by leaving or by losing its data.
@@ -84,7 +91,9 @@ func (m *Member) admit(ctx context.Context, p *prober, addr string, id uint64) (
 		return k.Learner && (hasPeerURL(&k, url) || k.UID == n.Replaces || k.ID == n.Former)
 	})
 	if err = m.removeReplaced(ctx, table, n); err == nil {
-		err = m.changeMembers(ctx, &kernel.AddMember{Member: kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}, Learner: learner}})
+		err = m.changeMembers(ctx, &kernel.AddMember{
+			Member: kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}, Learner: learner},
+		})
 	}
 	if err == nil {
 		m.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
@@ -103,8 +112,11 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 			if n.Replaces == 0 || k.UID != n.Replaces {
 				continue
 			}
-			if slices.ContainsFunc(m.replica.Health().Report().Members, func(h health.Member) bool { return h.ID == k.ID && h.State != health.MemberFailed }) {
-				return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced", k.ID, k.UID)
+			if slices.ContainsFunc(m.replica.Health().Report().Members, func(h health.Member) bool {
+				return h.ID == k.ID && h.State != health.MemberFailed
+			}) {
+				return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced",
+					k.ID, k.UID)
 			}
 		}
 		if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: k.ID}); err != nil {
@@ -117,7 +129,8 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 // changeMembers proposes a membership change on behalf of the caller in ctx. A rejection is returned as a
 // *kernel.Error.
 func (m *Member) changeMembers(ctx context.Context, change kernel.MemberChange) error {
-	if _, version, _ := m.replica.Cluster(); version == "" { // wait for setUp, which could not re-add a removed initial member
+	if _, version, _ := m.replica.Cluster(); version == "" {
+		// Wait for setUp, which could not re-add a removed initial member.
 		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
 	}
 	result, err := m.replica.Propose(ctx, change)

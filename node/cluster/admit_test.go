@@ -40,15 +40,20 @@ func (p *presented) all() []string {
 
 // enableAuth turns authentication on. Only rootCredential is valid.
 func (r *runningServer) enableAuth() *presented {
-	t, p := r.servers.t, new(presented)
-	r.HandleJoins(JoinHandler{Authorize: func(_ *kernel.Access, authorization []byte, _ net.Addr) (func(*kernel.Access) bool, error) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.list = append(p.list, string(authorization))
-		return func(*kernel.Access) bool { return string(authorization) == rootCredential.Authorization }, nil
-	}})
+	t := r.servers.t
+	p := new(presented)
+	r.HandleJoins(JoinHandler{
+		Authorize: func(_ *kernel.Access, authorization []byte, _ net.Addr) (func(*kernel.Access) bool, error) {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.list = append(p.list, string(authorization))
+			return func(*kernel.Access) bool { return string(authorization) == rootCredential.Authorization }, nil
+		},
+	})
 	m := r.Member().replica
-	eventually(t, "the current feature level", func() bool { return m.Ready() && m.FeatureLevel() == kernel.BuildFeatureLevel })
+	eventually(t, "the current feature level", func() bool {
+		return m.Ready() && m.FeatureLevel() == kernel.BuildFeatureLevel
+	})
 	access := m.Access().WithUser(kernel.User{Name: kernel.RootName, Password: "hash", Roles: []string{kernel.RootName}})
 	access.Enabled = true
 	change := access.Replace()
@@ -60,7 +65,10 @@ func (r *runningServer) enableAuth() *presented {
 }
 
 func joining(addr string, credential Credential) func(*Config) {
-	return func(cfg *Config) { cfg.Join, cfg.JoinCredential = []string{addr}, credential }
+	return func(cfg *Config) {
+		cfg.Join = []string{addr}
+		cfg.JoinCredential = credential
+	}
 }
 
 func (r *runningServer) awaitsConsent() {
@@ -79,13 +87,16 @@ func TestAdmissionNeedsConsent(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
 		received := a.enableAuth()
-		b, d, e := c.start("b", joining("a:2380", Credential{})), c.start("d", nil), c.start("e", nil)
+		b := c.start("b", joining("a:2380", Credential{}))
+		d := c.start("d", nil)
+		e := c.start("e", nil)
 		d.joins("e")
 		b.awaitsConsent()
 		require.ErrorIs(t, a.Join(t.Context(), "d", rootCredential), ErrNoConsent, "a guest")
 		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{}), ErrNoConsent)
 		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{Authorization: "Bearer wrong"}), ErrNoConsent)
-		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{Authorization: "Bearer secret", NeedsTLS: true}), ErrClearText)
+		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{Authorization: "Bearer secret", NeedsTLS: true}),
+			ErrClearText)
 		require.ErrorIs(t, d.Join(t.Context(), "e", rootCredential), ErrNoConsent, "only gossip suggests the member")
 		require.Equal(t, []string{"Bearer wrong"}, received.all())
 		require.Len(t, tableOf(a), 1)
@@ -95,7 +106,9 @@ func TestAdmissionNeedsConsent(t *testing.T) {
 		e.awaitsConsent()
 		require.NoError(t, e.Join(t.Context(), "a", rootCredential))
 		e.votes(3)
-		require.NoError(t, a.Member().changeMembers(asRoot(t), &kernel.AddMember{Member: kernel.Member{ID: 7, PeerURLs: []string{"https://b:2380"}}}))
+		require.NoError(t, a.Member().changeMembers(asRoot(t), &kernel.AddMember{
+			Member: kernel.Member{ID: 7, PeerURLs: []string{"https://b:2380"}},
+		}))
 		b.votes(4)
 		require.Equal(t, uint64(7), b.Member().ID())
 		c.start("f", joining("a:2380", rootCredential)).votes(5)
@@ -113,20 +126,37 @@ func TestAdmissionNeedsConsent(t *testing.T) {
 func TestGossipOnlySuggests(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d, other := c.first("a"), c.start("b", nil), c.start("d", nil), c.first("other")
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
+		other := c.first("other")
 		a.joins("b")
 		a.joins("d")
 		other.votes(1)
-		web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.Join = Client, []string{"a:2380"} })
-		down, forged := d.Member().ID(), a.Self()
+		web := c.start("web", func(cfg *Config) {
+			cfg.Mode = Client
+			cfg.Join = []string{"a:2380"}
+		})
+		down := d.Member().ID()
+		forged := a.Self()
 		d.end()
-		forged.Name, forged.ClientURLs = "forged", []string{"http://attacker:2379"}
+		forged.Name = "forged"
+		forged.ClientURLs = []string{"http://attacker:2379"}
 		for addr, change := range map[string]func(*Node){
-			"phantom:2380": func(n *Node) { n.Member, n.Cluster = 66, 0 },
-			"d:2380":       func(n *Node) { n.Member, n.Cluster = 67, 0 },
-			"a:2380":       func(n *Node) { n.Status = Left },
-			"other:2380":   func(n *Node) { n.Member = other.Member().ID() },
-			"web2:2380":    func(n *Node) { n.Name, n.Member = "web2", down },
+			"phantom:2380": func(n *Node) {
+				n.Member = 66
+				n.Cluster = 0
+			},
+			"d:2380": func(n *Node) {
+				n.Member = 67
+				n.Cluster = 0
+			},
+			"a:2380":     func(n *Node) { n.Status = Left },
+			"other:2380": func(n *Node) { n.Member = other.Member().ID() },
+			"web2:2380": func(n *Node) {
+				n.Name = "web2"
+				n.Member = down
+			},
 		} {
 			claim := forged
 			claim.PeerAddr = addr
@@ -158,7 +188,13 @@ func TestExpectIgnoresForgedCandidates(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.start("a", func(cfg *Config) { cfg.BootstrapExpect = 2 })
-		c.memoryGossip.forge("a:2380", Node{Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1<<64 - 1, Expect: 2})
+		c.memoryGossip.forge("a:2380", Node{
+			Role:     RoleServer,
+			Status:   Alive,
+			PeerAddr: "x:2380",
+			Member:   1<<64 - 1,
+			Expect:   2,
+		})
 		for range 3 {
 			require.ErrorIs(t, a.requestAdmission(t.Context(), "", Credential{}), errNoMember)
 		}
@@ -171,8 +207,16 @@ func TestExpectReportsUnconfirmedCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		expect := func(cfg *Config) { cfg.BootstrapExpect = 2 }
-		a, b := c.start("a", expect), c.start("b", expect)
-		c.memoryGossip.forge("a:2380", Node{Name: "x", Role: RoleServer, Status: Alive, PeerAddr: "x:2380", Member: 1, Cluster: 1})
+		a := c.start("a", expect)
+		b := c.start("b", expect)
+		c.memoryGossip.forge("a:2380", Node{
+			Name:     "x",
+			Role:     RoleServer,
+			Status:   Alive,
+			PeerAddr: "x:2380",
+			Member:   1,
+			Cluster:  1,
+		})
 		a.joins("b")
 		eventually(t, "the warning", func() bool { return b.log.contain("gossip reports a cluster member at x:2380") })
 		require.Nil(t, a.Member())
@@ -184,14 +228,21 @@ func TestExpectReportsUnconfirmedCluster(t *testing.T) {
 func TestForceLeavePrefersMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		a.joins("b")
 		a.joins("d")
 		b.votes(3)
 		names := []string{"b", "b:2380", formatID(b.Member().ID()), "d"}
 		d.end()
 		for i, name := range names {
-			c.memoryGossip.forge("a:2380", Node{Name: name, Role: RoleClient, Status: Alive, PeerAddr: string(rune('p'+i)) + ":2380"})
+			c.memoryGossip.forge("a:2380", Node{
+				Name:     name,
+				Role:     RoleClient,
+				Status:   Alive,
+				PeerAddr: string(rune('p'+i)) + ":2380",
+			})
 		}
 		for _, name := range names[:3] {
 			require.ErrorIs(t, a.ForceLeave(t.Context(), name, false), ErrAlive)
@@ -205,12 +256,20 @@ func TestForceLeavePrefersMembers(t *testing.T) {
 func TestStaticClusterWithoutGossip(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a := c.start("a", func(cfg *Config) { cfg.Mode, cfg.StartGossip, cfg.Initial = Static, nil, nil })
+		a := c.start("a", func(cfg *Config) {
+			cfg.Mode = Static
+			cfg.StartGossip = nil
+			cfg.Initial = nil
+		})
 		a.votes(1)
 		require.ErrorContains(t, a.Join(t.Context(), "b", Credential{}), "does not use gossip")
-		b, d := c.start("b", joining("a:2380", Credential{})), c.start("d", joining("a:2380", Credential{}))
+		b := c.start("b", joining("a:2380", Credential{}))
+		d := c.start("d", joining("a:2380", Credential{}))
 		b.votes(3)
-		web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.Join = Client, []string{"a:2380"} })
+		web := c.start("web", func(cfg *Config) {
+			cfg.Mode = Client
+			cfg.Join = []string{"a:2380"}
+		})
 		require.Len(t, web.ServerURLs(), 3)
 		d.end()
 		var statuses []NodeStatus
@@ -236,17 +295,31 @@ func TestAgentCertificate(t *testing.T) {
 		require.NoError(t, err)
 		with := func(kind certs.Kind, mode Mode) func(*Config) {
 			return func(cfg *Config) {
-				o := certs.Options{CertFile: path(cfg.Name + ".crt"), KeyFile: path(cfg.Name + ".key"), CAFile: path("ca.crt"), VerifyClients: true, Members: true}
+				o := certs.Options{
+					CertFile:      path(cfg.Name + ".crt"),
+					KeyFile:       path(cfg.Name + ".key"),
+					CAFile:        path("ca.crt"),
+					VerifyClients: true,
+					Members:       true,
+				}
 				issued, err := authority.Issue(kind, cfg.Name, []string{cfg.Name}, certs.CertificateLife)
 				require.NoError(t, err)
 				require.NoError(t, issued.Save(o.CertFile, o.KeyFile))
 				store, err := certs.Open(o)
 				require.NoError(t, err)
-				secured := transport.TLS(cfg.Network, transport.TLSConfig{Server: store.Server, Client: store.Client, PeerPort: true})
-				cfg.Network, cfg.Mode, cfg.Bootstrap = transport.Secret(secured, transport.SecretConfig{}), mode, cfg.Name == "a"
+				secured := transport.TLS(cfg.Network, transport.TLSConfig{
+					Server:   store.Server,
+					Client:   store.Client,
+					PeerPort: true,
+				})
+				cfg.Network = transport.Secret(secured, transport.SecretConfig{})
+				cfg.Mode = mode
+				cfg.Bootstrap = cfg.Name == "a"
 			}
 		}
-		a, web, rogue := c.start("a", with(certs.Member, Server)), c.start("web", with(certs.Agent, Client)), c.start("rogue", with(certs.Agent, Server))
+		a := c.start("a", with(certs.Member, Server))
+		web := c.start("web", with(certs.Agent, Client))
+		rogue := c.start("rogue", with(certs.Agent, Server))
 		a.votes(1)
 		web.joins("a")
 		require.Equal(t, []string{"http://a:2379"}, web.ServerURLs())
@@ -269,7 +342,10 @@ func TestAgentCertificate(t *testing.T) {
 		// A member certificate issued by a different CA grants no role.
 		a.enableAuth()
 		b := c.start("b", with(certs.User, Server))
-		require.NoError(t, b.Join(t.Context(), "a", Credential{Authorization: rootCredential.Authorization, NeedsTLS: true}))
+		require.NoError(t, b.Join(t.Context(), "a", Credential{
+			Authorization: rootCredential.Authorization,
+			NeedsTLS:      true,
+		}))
 		b.votes(2)
 
 		// A certificate may list the name in the join list instead of the address to which that name resolves.
@@ -279,7 +355,8 @@ func TestAgentCertificate(t *testing.T) {
 			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"10.0.0.9"}, nil }
 		})
 		require.Error(t, byName.prober.query(t.Context(), []string{"other:2380"}).unknown)
-		require.Equal(t, alias.memberID(), byName.prober.query(t.Context(), []string{"alias:2380"}).found["10.0.0.9:2380"].Member)
+		require.Equal(t, alias.memberID(),
+			byName.prober.query(t.Context(), []string{"alias:2380"}).found["10.0.0.9:2380"].Member)
 	})
 }
 
@@ -287,7 +364,9 @@ func TestAgentCertificate(t *testing.T) {
 func TestOtherClusterCannotCapture(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, left, other := c.first("a"), c.start("left", nil), c.first("other")
+		a := c.first("a")
+		left := c.start("left", nil)
+		other := c.first("other")
 		a.joins("left")
 		left.votes(2)
 		a.enableAuth()
@@ -298,7 +377,10 @@ func TestOtherClusterCannotCapture(t *testing.T) {
 
 		left = c.start("left", nil)
 		early := c.start("early", func(cfg *Config) { cfg.RetryJoin = []string{"down:2380"} })
-		web := c.start("web", func(cfg *Config) { cfg.Mode, cfg.RetryJoin = Client, []string{"down:2380"} })
+		web := c.start("web", func(cfg *Config) {
+			cfg.Mode = Client
+			cfg.RetryJoin = []string{"down:2380"}
+		})
 		for _, victim := range []*runningServer{left, early, web} {
 			require.NoError(t, other.gossip.Join(t.Context(), victim.cfg.peerAddr()))
 		}

@@ -48,7 +48,7 @@ type Agent struct {
 	stop     context.CancelFunc
 	wg       sync.WaitGroup
 	// background is the context of the agent's goroutines. Close cancels it.
-	background context.Context //nolint:containedctx // for Go
+	background context.Context
 
 	joins atomic.Pointer[JoinHandler]
 
@@ -84,11 +84,20 @@ func StartAgent(ctx context.Context, cfg Config) (*Agent, error) {
 		cfg: cfg, changed: make(chan struct{}, 1), admitted: make(chan memberIdentity, 1), done: make(chan struct{}),
 	}
 	a.dir.path = cfg.DataDir
-	a.prober = &prober{cfg: &a.cfg, network: namedNetwork{Network: cfg.Network}, contacts: contacts{clusters: map[string]uint64{}}}
+	a.prober = &prober{
+		cfg:      &a.cfg,
+		network:  namedNetwork{Network: cfg.Network},
+		contacts: contacts{clusters: map[string]uint64{}},
+	}
 	a.cfg.Network = &a.prober.network
 	a.viewTracker = &viewTracker{cfg: &a.cfg, prober: a.prober, surveying: make(chan struct{}, 1)}
 	a.founder = &founder{
-		cfg: &a.cfg, prober: a.prober, found: func() uint64 { return a.view.Load().cluster }, claim: a.claim, admitted: a.admitted, wake: a.wake,
+		cfg:      &a.cfg,
+		prober:   a.prober,
+		found:    func() uint64 { return a.view.Load().cluster },
+		claim:    a.claim,
+		admitted: a.admitted,
+		wake:     a.wake,
 	}
 	a.view.Store(&clusterView{})
 	a.background, a.stop = context.WithCancel(context.Background())
@@ -147,12 +156,14 @@ func (a *Agent) openServer(ctx context.Context) error {
 		return errors.Join(err, locked.Close())
 	}
 	if restart && a.cfg.Bootstrap {
-		a.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag", a.cfg.DataDir)
+		a.warnf("settings: --bootstrap is ignored because %s already contains a member's data; remove the flag",
+			a.cfg.DataDir)
 	}
 	if restart && id.JoinAddr != "" && id.JoinAddr != a.cfg.peerAddr() {
 		// The cluster cannot reach the new address, and this server's log may list no member to notify, so the server
 		// must join again.
-		a.logf("the peer address changed from %s before this server finished joining; join it to the cluster again", id.JoinAddr)
+		a.logf("the peer address changed from %s before this server finished joining; join it to the cluster again",
+			id.JoinAddr)
 		a.former = id.Member
 	} else if restart && !id.Removed {
 		a.member, err = startMember(ctx, a.cfg, locked, nil, nil)
@@ -183,18 +194,21 @@ func (a *Agent) openServer(ctx context.Context) error {
 		return err
 	}
 	if id.Removed {
-		a.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins", a.cfg.DataDir)
+		a.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins",
+			a.cfg.DataDir)
 	}
 	if restart {
 		kept = append([]string{a.cfg.DataDir}, kept...)
 	}
 	if err := a.loadRetained(kept); err != nil {
-		a.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere", err)
+		a.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere",
+			err)
 	}
 	if a.hasData && (a.cfg.BootstrapExpect > 0 || a.cfg.Bootstrap && !restart) {
 		a.ignoreBootstrap(kept[0])
 	}
-	if a.dir.lock = locked[0]; len(locked) > 1 {
+	a.dir.lock = locked[0]
+	if len(locked) > 1 {
 		a.dir.disk = locked[1]
 	}
 	if a.mux, err = listenPeer(a.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}); err == nil {
@@ -206,7 +220,8 @@ func (a *Agent) openServer(ctx context.Context) error {
 // ignoreBootstrap prevents a server with old cluster data in dir from creating a new cluster. Otherwise, servers that
 // had all left would start over without their data.
 func (a *Agent) ignoreBootstrap(dir string) {
-	a.cfg.Bootstrap, a.cfg.BootstrapExpect = false, 0
+	a.cfg.Bootstrap = false
+	a.cfg.BootstrapExpect = 0
 	a.warnf("settings: --bootstrap and --bootstrap-expect are ignored because %s contains data from a previous cluster; start a remaining member of that cluster or, if none remains, run: holdfast recover --data-dir %s; to start without the data, move it elsewhere",
 		dir, dir)
 }
@@ -217,7 +232,11 @@ func (a *Agent) startGossip() error {
 	}
 	a.self = a.describe()
 	gossip, err := a.cfg.StartGossip(GossipConfig{
-		Self: a.self, Streams: a.mux.Listener(transport.ProtoGossip), Check: a.checkGossip, Changed: a.wake, Logf: a.cfg.Log.Module("gossip").Warnf,
+		Self:    a.self,
+		Streams: a.mux.Listener(transport.ProtoGossip),
+		Check:   a.checkGossip,
+		Changed: a.wake,
+		Logf:    a.cfg.Log.Module("gossip").Warnf,
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 			c, _, err := transport.DialProto(ctx, a.cfg.Network, addr, transport.ProtoGossip, a.mux.Identity())
 			return c, err
@@ -226,7 +245,8 @@ func (a *Agent) startGossip() error {
 	if err != nil {
 		return err
 	}
-	a.gossip, a.prober.gossip = gossip, gossip
+	a.gossip = gossip
+	a.prober.gossip = gossip
 	return nil
 }
 
@@ -267,8 +287,8 @@ func (a *Agent) DataDir() *DataDir { return &a.dir }
 // Done returns a channel that is closed when this node has left its cluster and the process should exit.
 func (a *Agent) Done() <-chan struct{} { return a.done }
 
-// reconcile runs this node's periodic tasks: a member removes dead servers, an idle server searches for its cluster, and
-// a client agent refreshes its server list.
+// reconcile runs this node's periodic tasks: a member removes dead servers, an idle server searches for its cluster,
+// and a client agent refreshes its server list.
 func (a *Agent) reconcile(ctx context.Context) {
 	tick := time.NewTicker(idleInterval)
 	defer tick.Stop()
@@ -293,11 +313,15 @@ func (a *Agent) reconcile(ctx context.Context) {
 			t.dead.remove(ctx, a, m)
 		case t.ticks < due || a.gossip == nil:
 		case a.cfg.Mode == Server:
-			if t.surveyed, due = t.ticks, t.ticks+idleSurveyTicks; t.findCluster(ctx, a) {
+			t.surveyed = t.ticks
+			due = t.ticks + idleSurveyTicks
+			if t.findCluster(ctx, a) {
 				due = t.ticks + 1
 			}
 		default:
-			if t.surveyed, due = t.ticks, t.ticks+clientSurveyTicks; a.refreshServers(ctx, nil) && len(a.ServerURLs()) == 0 {
+			t.surveyed = t.ticks
+			due = t.ticks + clientSurveyTicks
+			if a.refreshServers(ctx, nil) && len(a.ServerURLs()) == 0 {
 				due = t.ticks + 1 // the cluster is still being created
 			}
 		}
@@ -345,7 +369,9 @@ func (a *Agent) describe() Node {
 	n.Member = a.founder.ownAcceptor().ID
 	if m := a.Member(); m != nil {
 		id := m.mux.Identity()
-		n.Member, n.Cluster, n.Lineage = m.id, id.Cluster, id.Lineage
+		n.Member = m.id
+		n.Cluster = id.Cluster
+		n.Lineage = id.Lineage
 		if m.leaving.Load() {
 			n.Status = Leaving
 		}

@@ -28,7 +28,12 @@ type servers struct {
 }
 
 func newServers(t *testing.T) *servers {
-	return &servers{t, transport.NewMemory(), &memoryGossip{nodes: map[string]*gossipNode{}}, t.TempDir()}
+	return &servers{
+		t:            t,
+		memory:       transport.NewMemory(),
+		memoryGossip: &memoryGossip{nodes: map[string]*gossipNode{}},
+		dir:          t.TempDir(),
+	}
 }
 
 type runningServer struct {
@@ -42,7 +47,10 @@ type runningServer struct {
 
 func (c *servers) config(name string) Config {
 	cfg := config(c.t, c.memory.Host(name), filepath.Join(c.dir, name), name+":2380")
-	cfg.Name, cfg.Mode, cfg.StartGossip, cfg.ClientURLs = name, Server, c.memoryGossip.start, []string{"http://" + name + ":2379"}
+	cfg.Name = name
+	cfg.Mode = Server
+	cfg.StartGossip = c.memoryGossip.start
+	cfg.ClientURLs = []string{"http://" + name + ":2379"}
 	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
 	return cfg
 }
@@ -50,7 +58,8 @@ func (c *servers) config(name string) Config {
 // start starts a server, which becomes a member once a cluster adds it.
 func (c *servers) start(name string, change func(*Config)) *runningServer {
 	c.t.Helper()
-	cfg, log := c.config(name), &lines{}
+	cfg := c.config(name)
+	log := &lines{}
 	cfg.Log = logs.New(logs.Options{Output: log})
 	if change != nil {
 		change(&cfg)
@@ -108,7 +117,9 @@ func (r *runningServer) read(path string) string {
 func TestServersJoinFromEitherSide(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		require.Nil(t, b.Member())
 		eventually(t, "b says that it is alone", func() bool { return b.log.contain("no known peers") })
 		put(t, a.Member(), "/x", "1")
@@ -131,7 +142,8 @@ func TestServersJoinFromEitherSide(t *testing.T) {
 func TestIdleServersWaitTogether(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		b, d := c.start("b", nil), c.start("d", nil)
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		b.joins("d")
 		a := c.first("a")
 		d.joins("a")
@@ -146,7 +158,9 @@ func TestIdleServersWaitTogether(t *testing.T) {
 func TestLeaveAndRejoin(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		a.joins("b")
 		a.joins("d")
 		put(t, a.Member(), "/x", "1")
@@ -159,7 +173,9 @@ func TestLeaveAndRejoin(t *testing.T) {
 		require.Equal(t, Left, b.Nodes()[0].Status)
 
 		a = c.first("a") // a leftover --bootstrap flag is ignored
-		eventually(t, "a waits", func() bool { return a.log.contain("has left its cluster") && a.log.contain("--bootstrap is ignored") })
+		eventually(t, "a waits", func() bool {
+			return a.log.contain("has left its cluster") && a.log.contain("--bootstrap is ignored")
+		})
 		require.Nil(t, a.Member())
 		require.Contains(t, files(t, filepath.Join(c.dir, "a")), "raft/log")
 		a.joins("d")
@@ -177,7 +193,8 @@ func TestLeaveAndRejoin(t *testing.T) {
 func TestDataOfLeftServersIsKept(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b := c.first("a"), c.start("b", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
 		a.joins("b")
 		put(t, a.Member(), "/old", "1")
 		require.NoError(t, b.Leave(context.Background()))
@@ -220,7 +237,8 @@ func TestDataOfLeftServersIsKept(t *testing.T) {
 func TestLastVotersAreKept(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b := c.first("a"), c.start("b", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
 		a.joins("b")
 		put(t, a.Member(), "/x", "1")
 		b.end() // crash, not yet detected by the other members
@@ -231,7 +249,8 @@ func TestLastVotersAreKept(t *testing.T) {
 		require.ErrorContains(t, err, "a quorum")
 		<-a.Done()
 		a.end()
-		a, b = c.start("a", nil), c.start("b", nil)
+		a = c.start("a", nil)
+		b = c.start("b", nil)
 		a.votes(2)
 		require.NoError(t, b.Leave(context.Background()))
 		a.votes(1)
@@ -249,7 +268,9 @@ func TestLastVotersAreKept(t *testing.T) {
 func TestSecondBootstrap(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, x := c.first("a"), c.start("b", nil), c.first("x")
+		a := c.first("a")
+		b := c.start("b", nil)
+		x := c.first("x")
 		a.joins("b")
 		put(t, a.Member(), "/a", "1")
 		put(t, x.Member(), "/x", "2")
@@ -276,7 +297,9 @@ func TestSecondBootstrap(t *testing.T) {
 func TestWipedServerIsReplaced(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		a.joins("b")
 		a.joins("d")
 		old := d.Member().ID()
@@ -300,7 +323,9 @@ func tableOf(r *runningServer) []kernel.Member {
 func TestForceLeave(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		a.joins("b")
 		a.joins("d")
 		ctx := context.Background()
@@ -322,11 +347,16 @@ func TestForceLeave(t *testing.T) {
 func TestForceLeaveOfAMovedMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		a.joins("b")
 		a.joins("d")
 		b.end()
-		b = c.start("b2", func(cfg *Config) { cfg.Name, cfg.DataDir = "b", filepath.Join(c.dir, "b") })
+		b = c.start("b2", func(cfg *Config) {
+			cfg.Name = "b"
+			cfg.DataDir = filepath.Join(c.dir, "b")
+		})
 		b.joins("a")
 		for _, asked := range []*runningServer{a, d} {
 			eventually(t, "one line for b", func() bool {
@@ -344,7 +374,9 @@ func TestForceLeaveOfAMovedMember(t *testing.T) {
 func TestRemovedServerComesBack(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		a.joins("b")
 		a.joins("d")
 		id := d.Member().ID()
@@ -384,7 +416,8 @@ func TestGossipDoesNotStart(t *testing.T) {
 // Two calls to Leave perform one removal and return the same result.
 func TestLeaveTwice(t *testing.T) {
 	c := newServers(t)
-	a, b := c.first("a"), c.start("b", nil)
+	a := c.first("a")
+	b := c.start("b", nil)
 	a.joins("b")
 	var wg sync.WaitGroup
 	for range 2 {
@@ -416,7 +449,8 @@ func TestDeadServerIsRemoved(t *testing.T) {
 		c := newServers(t)
 		impatient := func(cfg *Config) { cfg.DeadServerAfter = 300 * time.Millisecond }
 		a := c.start("a", func(cfg *Config) { cfg.Bootstrap = true; impatient(cfg) })
-		b, d := c.start("b", impatient), c.start("d", impatient)
+		b := c.start("b", impatient)
+		d := c.start("d", impatient)
 		a.joins("b")
 		a.joins("d")
 		d.end()
@@ -432,7 +466,8 @@ func TestDeadServerIsRemoved(t *testing.T) {
 func TestForceLeaveWithoutLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b := c.first("a"), c.start("b", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
 		a.joins("b")
 		a.end()
 		b.end()
@@ -445,7 +480,8 @@ func TestForceLeaveWithoutLeader(t *testing.T) {
 func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b := c.first("a"), c.start("b", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
 		a.joins("b")
 		put(t, a.Member(), "/x", "1")
 		b.end() // no time has passed since its last response, so the leader proposes the removal
@@ -459,7 +495,9 @@ func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
 func TestReplacementIsNotConfirmedHalfway(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		b.joins("a")
 		d.joins("a")
 		a.enableAuth() // pauses the replacement

@@ -56,7 +56,8 @@ func (a *Agent) Enter(ctx context.Context, e Entry) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = a.Join(ctx, e.Through, e.Credential); err == nil || errors.Is(err, errNotAdded) { // reconcile keeps retrying
+	err = a.Join(ctx, e.Through, e.Credential)
+	if err == nil || errors.Is(err, errNotAdded) { // reconcile keeps retrying
 		var m *Member
 		if m, err = a.awaitJoin(ctx, e.Timeout); err == nil {
 			return m, nil
@@ -105,7 +106,9 @@ func (a *Agent) awaitJoin(ctx context.Context, limit time.Duration) (*Member, er
 		m := a.Member()
 		switch {
 		case m == nil && limit > 0 && time.Since(began) > limit:
-			return nil, fmt.Errorf("the cluster did not add this server within %v; check this server's log for the cause", limit)
+			return nil, fmt.Errorf(
+				"the cluster did not add this server within %v; check this server's log for the cause",
+				limit)
 		case m != nil && m.hasJoined(m.id):
 			return m, nil
 		}

@@ -17,7 +17,11 @@ import (
 // idleServer starts a server without a cluster.
 func idleServer(t *testing.T, memory *transport.Memory, gossip *memoryGossip, name, dir string) *Agent {
 	cfg := config(t, memory.Host(name), dir, name+":2380")
-	cfg.Name, cfg.ClientURLs, cfg.Mode, cfg.StartGossip, cfg.Initial = name, []string{"http://" + name + ":2379"}, Server, gossip.start, nil
+	cfg.Name = name
+	cfg.ClientURLs = []string{"http://" + name + ":2379"}
+	cfg.Mode = Server
+	cfg.StartGossip = gossip.start
+	cfg.Initial = nil
 	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
 	a, err := StartAgent(t.Context(), cfg)
 	require.NoError(t, err)
@@ -29,10 +33,17 @@ func idleServer(t *testing.T, memory *transport.Memory, gossip *memoryGossip, na
 // pending setup. A new server can reuse the UID of a lost member.
 func TestEnter(t *testing.T) {
 	t.Parallel()
-	memory, gossip := transport.NewMemory(), &memoryGossip{nodes: map[string]*gossipNode{}}
-	data, disk := t.TempDir(), t.TempDir()
+	memory := transport.NewMemory()
+	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
+	data := t.TempDir()
+	disk := t.TempDir()
 	a := idleServer(t, memory, gossip, "n1", data)
-	entry := Entry{Persistent: disk, Ephemeral: disk, Labels: []kernel.Label{{Name: "name", Value: "c"}, {Member: 1, Name: "rack", Value: "r"}}, Unfinished: "users"}
+	entry := Entry{
+		Persistent: disk,
+		Ephemeral:  disk,
+		Labels:     []kernel.Label{{Name: "name", Value: "c"}, {Member: 1, Name: "rack", Value: "r"}},
+		Unfinished: "users",
+	}
 	m, err := a.Enter(t.Context(), entry)
 	require.NoError(t, err)
 	eventually(t, "labels", func() bool {
@@ -61,7 +72,8 @@ func TestEnter(t *testing.T) {
 	require.ErrorContains(t, b.DataDir().CheckPaths(disk, ""), "already contains a member's data")
 	joined, err := b.Enter(t.Context(), Entry{Through: "n1:2380", Replaces: 7})
 	require.NoError(t, err)
-	self, ok := joined.Replica().Applied(), false
+	self := joined.Replica().Applied()
+	ok := false
 	for _, k := range self.Members {
 		ok = ok || k.ID == joined.ID() && k.UID == 7
 	}
@@ -81,7 +93,8 @@ func TestEnter(t *testing.T) {
 
 // A server can adopt the data of a stopped member.
 func TestAdopt(t *testing.T) {
-	memory, gossip := transport.NewMemory(), &memoryGossip{nodes: map[string]*gossipNode{}}
+	memory := transport.NewMemory()
+	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
 	old := t.TempDir()
 	a := idleServer(t, memory, gossip, "n1", old)
 	_, err := a.Enter(t.Context(), Entry{Labels: []kernel.Label{{Name: "name", Value: "c"}}})
@@ -108,15 +121,19 @@ func TestAdopt(t *testing.T) {
 }
 
 func TestPathsThatCannotBeUsed(t *testing.T) {
-	memory, gossip := transport.NewMemory(), &memoryGossip{nodes: map[string]*gossipNode{}}
-	data, dir := t.TempDir(), t.TempDir()
+	memory := transport.NewMemory()
+	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
+	data := t.TempDir()
+	dir := t.TempDir()
 	a := idleServer(t, memory, gossip, "n1", data)
 	defer func() { require.NoError(t, a.Close()) }()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "other", raftDir, "raft.db"), 0o700))
 	for path, reason := range map[string]string{
-		"relative": "not an absolute path", filepath.Join(dir, "missing"): "no such file", filepath.Join(dir, "file"): "not a directory",
-		filepath.Join(dir, "other"): "not empty",
+		"relative":                    "not an absolute path",
+		filepath.Join(dir, "missing"): "no such file",
+		filepath.Join(dir, "file"):    "not a directory",
+		filepath.Join(dir, "other"):   "not empty",
 	} {
 		_, err := a.Enter(t.Context(), Entry{Persistent: path})
 		var wrong *PathError

@@ -26,7 +26,8 @@ func CheckDataDir(dir string) (inUse bool, err error) {
 		existing = filepath.Dir(existing)
 	}
 	if err := checkWritable(existing); err != nil {
-		return false, fmt.Errorf("data directory: %s: %w; set --data-dir to a directory that is writable by this user", existing, err)
+		return false, fmt.Errorf("data directory: %s: %w; set --data-dir to a directory that is writable by this user",
+			existing, err)
 	}
 	return isLocked(dir), nil
 }

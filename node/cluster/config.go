@@ -3,7 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"crypto/sha1" //nolint:gosec // an identity, not a secret
+	"crypto/sha1" // an identity, not a secret
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -130,15 +130,15 @@ const DefaultDatacenter = "dc1"
 // DefaultBootstrapTimeout is the default of Config.BootstrapTimeout.
 const DefaultBootstrapTimeout = 10 * time.Second
 
-// queryTimeout limits a single query to a peer. A query opens a connection, and the peer may have to contact its leader,
-// so it can take six round trips.
+// queryTimeout limits a single query to a peer. A query opens a connection, and the peer may have to contact its
+// leader, so it can take six round trips.
 const queryTimeout = 4 * time.Second
 
 // memberID derives the ID of a static member. All members compute the same IDs from the same flags. The scheme is
 // ignored, so that the IDs do not change when TLS is enabled.
 func memberID(peerURL, token string) uint64 {
 	peerURL = strings.Replace(peerURL, "https://", "http://", 1)
-	sum := sha1.Sum([]byte(peerURL + "\n" + token)) //nolint:gosec // see above
+	sum := sha1.Sum([]byte(peerURL + "\n" + token))
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
@@ -150,7 +150,7 @@ func clusterID(ids []uint64) uint64 {
 	for _, id := range ids {
 		b = binary.BigEndian.AppendUint64(b, id)
 	}
-	sum := sha1.Sum(b) //nolint:gosec // see above
+	sum := sha1.Sum(b)
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 

@@ -39,7 +39,9 @@ func OwnerFile(dir string) string { return filepath.Join(dir, raftDir, ownerFile
 func checkEntries(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("data directory: %s: %w; set --data-dir to a directory that is readable and writable by this user", dir, err)
+		return fmt.Errorf(
+			"data directory: %s: %w; set --data-dir to a directory that is readable and writable by this user",
+			dir, err)
 	}
 	has := func(name string) bool {
 		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name })
@@ -48,19 +50,21 @@ func checkEntries(dir string) error {
 		return nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, "member", "snap")); err == nil {
-		return fmt.Errorf("data directory: %s: %w: it contains etcd data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client", dir, ErrNotDataDirectory)
+		return fmt.Errorf("data directory: %s: %w: it contains etcd data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client",
+			dir, ErrNotDataDirectory)
 	}
 	ours := []string{raftDir, unfinishedFile, tmpDir, lockFile, keystoreDir, TLSDir}
 	for _, e := range entries {
 		if !slices.Contains(ours, e.Name()) && !strings.HasPrefix(e.Name(), leftPrefix) && !isIncidental(e) {
-			return fmt.Errorf("data directory: %s: %w: it contains %q; set --data-dir to an empty directory or an existing holdfast data directory", dir, ErrNotDataDirectory, e.Name())
+			return fmt.Errorf("data directory: %s: %w: it contains %q; set --data-dir to an empty directory or an existing holdfast data directory",
+				dir, ErrNotDataDirectory, e.Name())
 		}
 	}
 	return nil
 }
 
-// The files that startup scripts keep in a data directory. RKE2 and Bitnami's image of etcd write those with fixed names
-// before the first start.
+// The files that startup scripts keep in a data directory. RKE2 and Bitnami's image of etcd write those with fixed
+// names before the first start.
 var (
 	incidentalNames      = strings.Fields("config name tombstone member_id new_member_envs")
 	incidentalExtensions = strings.Fields(".out .log .pid .yaml .yml .conf .env .snap .db .pem .crt .key")

@@ -30,7 +30,8 @@ func (d *deadServers) remove(ctx context.Context, a *Agent, m *Member) {
 		return
 	}
 	if d.unresponsiveSince == nil {
-		d.unresponsiveSince, d.rejected = map[uint64]time.Time{}, map[uint64]string{}
+		d.unresponsiveSince = map[uint64]time.Time{}
+		d.rejected = map[uint64]string{}
 	}
 	table, _, _ := m.replica.Cluster()
 	for _, k := range table {

@@ -46,7 +46,10 @@ func TestStrayFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, strays := range [][]string{
 		{"lost+found/", ".snapshot/", ".gitkeep", "nohup.out", "agent.log"},
-		{"letters.txt", "saved/", "member/snap/", "raft/notes", "raft/log/notes", "raft/log/00000000000000000001.bak", "raft/snapshots/notes"},
+		{
+			"letters.txt", "saved/", "member/snap/", "raft/notes", "raft/log/notes",
+			"raft/log/00000000000000000001.bak", "raft/snapshots/notes",
+		},
 	} {
 		for _, name := range strays {
 			if path := filepath.Join(dir, name); name[len(name)-1] == '/' {
@@ -72,7 +75,8 @@ func TestDataDirIsAFile(t *testing.T) {
 // Files owned by another user, for example after running as root, are not reported as a disk failure.
 func TestFilesOfAnotherUser(t *testing.T) {
 	err := adviseDisk(fmt.Errorf("open log: %w", &fs.PathError{Op: "open", Path: "d/raft/log/1", Err: fs.ErrPermission}))
-	require.EqualError(t, err, "open log: open d/raft/log/1: permission denied; make sure that all files in --data-dir are owned by the user that runs holdfast")
+	require.EqualError(t, err,
+		"open log: open d/raft/log/1: permission denied; make sure that all files in --data-dir are owned by the user that runs holdfast")
 }
 
 // Missing parents of the data directory are created.
@@ -141,7 +145,8 @@ func TestLogOrIDLost(t *testing.T) {
 		{logDir, "the log directory raft/log is missing"},
 		{idFile, "the file is missing, but a log exists"},
 	} {
-		nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+		nw := transport.NewMemory().Host("n1")
+		dir := t.TempDir()
 		start(t, config(t, nw, dir, "n1:2380")).end(t)
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, raftDir, c.lost)))
 		for range 2 {
@@ -158,7 +163,8 @@ func TestExistingWithoutPeers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		cfg := c.config(3)
-		cfg.Existing, cfg.BootstrapTimeout = true, 50*time.Millisecond
+		cfg.Existing = true
+		cfg.BootstrapTimeout = 50 * time.Millisecond
 		err := startError(t, cfg)
 		require.ErrorIs(t, err, ErrUnverified)
 		require.NotErrorIs(t, err, ErrNotMember)
@@ -179,8 +185,12 @@ func TestExisting(t *testing.T) {
 	first := start(t, config(t, memory.Host("n1"), t.TempDir(), "n1:2380"))
 	put(t, first.Member, "/a", "1")
 	cfg := config(t, memory.Host("n2"), t.TempDir(), "n2:2380")
-	cfg.Name, cfg.Existing = "n2", true
-	cfg.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}, {Name: "n2", PeerURLs: []string{"http://n2:2380"}}}
+	cfg.Name = "n2"
+	cfg.Existing = true
+	cfg.Initial = []InitialMember{
+		{Name: "default", PeerURLs: []string{"http://n1:2380"}},
+		{Name: "n2", PeerURLs: []string{"http://n2:2380"}},
+	}
 	err := startError(t, cfg)
 	require.ErrorIs(t, err, ErrNotMember)
 	require.ErrorContains(t, err, "n1:2380 has no member with peer URL http://n2:2380; add this member first")
@@ -198,7 +208,8 @@ func TestExisting(t *testing.T) {
 }
 
 func TestDamagedIdentity(t *testing.T) {
-	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+	nw := transport.NewMemory().Host("n1")
+	dir := t.TempDir()
 	m := start(t, config(t, nw, dir, "n1:2380"))
 	m.end(t)
 	path := filepath.Join(dir, raftDir, idFile)
@@ -213,13 +224,31 @@ func TestDamagedIdentity(t *testing.T) {
 		{name: "no JSON", content: "id", message: "invalid character"},
 		{name: "other JSON", content: `{"version":2,"member_id":7}`, message: "member_id"},
 		{name: "no version", content: `{}`, message: "unsupported version 0; run the version of holdfast that wrote the file", other: true},
-		{name: "pre-release", content: `{"version":1}`, message: "unsupported version 1; run the version of holdfast that wrote the file", other: true},
-		{name: "newer", content: `{"version":3,"member_id":7}`, message: "unsupported version 3; run the version of holdfast that wrote the file", other: true},
+		{
+			name:    "pre-release",
+			content: `{"version":1}`,
+			message: "unsupported version 1; run the version of holdfast that wrote the file",
+			other:   true,
+		},
+		{
+			name:    "newer",
+			content: `{"version":3,"member_id":7}`,
+			message: "unsupported version 3; run the version of holdfast that wrote the file",
+			other:   true,
+		},
 		{name: "no ids", content: `{"version":2}`, message: `member_id: invalid ID ""`},
-		{name: "zero", content: `{"version":2,"member_id":"0000000000000000","cluster_id":"1"}`, message: `member_id: invalid ID "0000000000000000"`},
+		{
+			name:    "zero",
+			content: `{"version":2,"member_id":"0000000000000000","cluster_id":"1"}`,
+			message: `member_id: invalid ID "0000000000000000"`,
+		},
 		{name: "zero cluster", content: `{"version":2,"member_id":"1","cluster_id":"0"}`, message: `cluster_id: invalid ID "0"`},
 		{name: "half an id", content: `{"version":2,"member_id":"12xyz","cluster_id":"1"}`, message: `member_id: invalid ID "12xyz"`},
-		{name: "zero voter", content: `{"version":2,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`, message: `voters: invalid ID "0"`},
+		{
+			name:    "zero voter",
+			content: `{"version":2,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`,
+			message: `voters: invalid ID "0"`,
+		},
 		{name: "large", content: string(make([]byte, maxIdentityBytes+1)), message: "file size 65537 exceeds the limit of 65536 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -242,7 +271,8 @@ func TestDamagedIdentity(t *testing.T) {
 
 // FuzzIdentity checks that any content of raft/id yields either a valid identity or an error.
 func FuzzIdentity(f *testing.F) {
-	f.Add([]byte(`{"version":2,"member_id":"1f","cluster_id":"2","voters":[{"member_id":"1f","addr":"a:1"}],"started":true}`))
+	f.Add([]byte(
+		`{"version":2,"member_id":"1f","cluster_id":"2","voters":[{"member_id":"1f","addr":"a:1"}],"started":true}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		id, err := decodeIdentity("id", b)
 		if err != nil {
@@ -262,7 +292,8 @@ func FuzzIdentity(f *testing.F) {
 // A peer port that is in use is reported. Once it is free, a start in the same directory succeeds, even with different
 // flags, and the member listens on all its ports.
 func TestPeerPortInUse(t *testing.T) {
-	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+	nw := transport.NewMemory().Host("n1")
+	dir := t.TempDir()
 	other, err := nw.Listen("n1:2381")
 	require.NoError(t, err)
 	cfg := config(t, nw, dir, "n1:2380")
@@ -282,13 +313,18 @@ func TestPeerPortInUse(t *testing.T) {
 }
 
 func TestBadConfig(t *testing.T) {
-	nw, dir := transport.NewMemory().Host("n1"), filepath.Join(t.TempDir(), "data")
+	nw := transport.NewMemory().Host("n1")
+	dir := filepath.Join(t.TempDir(), "data")
 	long := string(make([]byte, kernel.MaxURLBytes+1))
 	for message, change := range map[string]func(*Config){
-		"missing host or port; use the form http://host:2380":    func(c *Config) { c.PeerURLs = []string{"n1"} },
-		"does not include this member's peer URL http://n1:2380": func(c *Config) { c.Initial = []InitialMember{{Name: "n2", PeerURLs: []string{"http://n2:2380"}}} },
-		`peer URL: "n2": missing host or port`:                   func(c *Config) { c.Initial = append(c.Initial, InitialMember{Name: "n2", PeerURLs: []string{"n2"}}) },
-		"shorten the name or the URLs":                           func(c *Config) { c.ClientURLs = []string{long} },
+		"missing host or port; use the form http://host:2380": func(c *Config) { c.PeerURLs = []string{"n1"} },
+		"does not include this member's peer URL http://n1:2380": func(c *Config) {
+			c.Initial = []InitialMember{{Name: "n2", PeerURLs: []string{"http://n2:2380"}}}
+		},
+		`peer URL: "n2": missing host or port`: func(c *Config) {
+			c.Initial = append(c.Initial, InitialMember{Name: "n2", PeerURLs: []string{"n2"}})
+		},
+		"shorten the name or the URLs": func(c *Config) { c.ClientURLs = []string{long} },
 	} {
 		cfg := config(t, nw, dir, "n1:2380")
 		cfg.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}}

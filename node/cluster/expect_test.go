@@ -31,7 +31,8 @@ func TestOneConfigurationIsChosen(t *testing.T) {
 			if chosen && decided == nil {
 				decided = next.Voters
 			}
-			require.True(t, !chosen || len(next.Voters) >= expect && slices.Equal(decided, next.Voters), "%v and %v", decided, next.Voters)
+			require.True(t, !chosen || len(next.Voters) >= expect && slices.Equal(decided, next.Voters), "%v and %v",
+				decided, next.Voters)
 			return chosen
 		}
 		current := func(j int) acceptor { return history[j][len(history[j])-1] }
@@ -66,7 +67,10 @@ func TestOneConfigurationIsChosen(t *testing.T) {
 }
 
 func expecting(count int, join ...string) func(*Config) {
-	return func(cfg *Config) { cfg.BootstrapExpect, cfg.RetryJoin = count, join }
+	return func(cfg *Config) {
+		cfg.BootstrapExpect = count
+		cfg.RetryJoin = join
+	}
 }
 
 func (r *runningServer) logs(text string) {
@@ -77,7 +81,8 @@ func (r *runningServer) logs(text string) {
 // Twice as many servers as expected create one cluster.
 func TestExpectWithSurplusServers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c, list := newServers(t), []string{"a:2380", "b:2380", "d:2380", "e:2380"}
+		c := newServers(t)
+		list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
 		all := []*runningServer{c.start("a", expecting(2, list...)), c.start("b", expecting(2, list...))}
 		all[0].logs("2 known servers are down")
 		all = append(all, c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...)))
@@ -92,7 +97,8 @@ func TestExpectMustMatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		c.start("d", expecting(3))
-		a, b := c.start("a", expecting(2, "b:2380", "d:2380")), c.start("b", expecting(2, "a:2380"))
+		a := c.start("a", expecting(2, "b:2380", "d:2380"))
+		b := c.start("b", expecting(2, "a:2380"))
 		a.logs("use the same value on all servers")
 		require.Nil(t, a.Member())
 		require.Nil(t, b.Member())
@@ -135,7 +141,8 @@ func TestExpectContactsEveryAddress(t *testing.T) {
 			expecting(2, "servers:2380")(cfg)
 			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"a", "b", "old"}, nil }
 		}
-		a, b := c.start("a", byName), c.start("b", byName)
+		a := c.start("a", byName)
+		b := c.start("b", byName)
 		a.logs("cannot determine whether a cluster already exists")
 		b.logs("cannot determine whether a cluster already exists")
 		for _, r := range []*runningServer{a, b} { // hold both servers while the address is closed
@@ -154,7 +161,9 @@ func TestExpectContactsEveryAddress(t *testing.T) {
 func TestAddressIsNotAnIdentity(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		a.joins("b")
 		a.joins("d")
 		lost := d.Self()
@@ -180,9 +189,13 @@ func TestDatacenter(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		west := func(cfg *Config) { cfg.Datacenter = "west" }
-		a, b := c.first("a"), c.start("b", west)
+		a := c.first("a")
+		b := c.start("b", west)
 		web := c.start("web", func(cfg *Config) { west(cfg); cfg.Mode = Client })
-		for _, err := range []error{a.Join(t.Context(), "b", Credential{}), b.Join(t.Context(), "a", Credential{}), web.Join(t.Context(), "a", Credential{})} {
+		for _, err := range []error{
+			a.Join(t.Context(), "b", Credential{}), b.Join(t.Context(), "a", Credential{}),
+			web.Join(t.Context(), "a", Credential{}),
+		} {
 			require.ErrorIs(t, err, ErrTwoClusters)
 			require.ErrorContains(t, err, "--datacenter")
 		}
@@ -208,7 +221,8 @@ func TestBootstrapExpect(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		expect := func(cfg *Config) { cfg.BootstrapExpect = 3 }
-		a, b := c.start("a", expect), c.start("b", expect)
+		a := c.start("a", expect)
+		b := c.start("b", expect)
 		b.joins("a")
 		d := c.start("d", func(cfg *Config) { expect(cfg); cfg.RetryJoin = []string{"nobody:2380", "b:2380"} })
 		for _, r := range []*runningServer{a, b, d} {
@@ -234,7 +248,10 @@ func TestExpectWaitsForDNS(t *testing.T) {
 func TestBootstrapChecksJoinList(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		flags := func(cfg *Config) { cfg.Bootstrap, cfg.RetryJoin = true, []string{"a:2380", "b:2380"} }
+		flags := func(cfg *Config) {
+			cfg.Bootstrap = true
+			cfg.RetryJoin = []string{"a:2380", "b:2380"}
+		}
 		require.NotNil(t, c.start("a", flags).Member())
 		b := c.start("b", flags)
 		b.votes(2)
@@ -246,14 +263,16 @@ func TestBootstrapChecksJoinList(t *testing.T) {
 func TestExpectWaitsForLeftServer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b := c.first("a"), c.start("b", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
 		a.joins("b")
 		require.NoError(t, b.Leave(t.Context()))
 		b.end()
 		a.end()
 		list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
 		c.start("b", expecting(2, "b:2380")) // the join list is useless, so b falls back to the members in its log
-		d, e := c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...))
+		d := c.start("d", expecting(2, list...))
+		e := c.start("e", expecting(2, list...))
 		d.logs("has data from an earlier cluster")
 		e.logs("has data from an earlier cluster")
 		c.start("a", nil).votes(4)
@@ -264,7 +283,8 @@ func TestExpectWaitsForLeftServer(t *testing.T) {
 func TestListedServerKeepsItsOwnList(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		d, b := c.start("d", expecting(2, "d:2380")), c.start("b", nil)
+		d := c.start("d", expecting(2, "d:2380"))
+		b := c.start("b", nil)
 		_, err := b.contact(t.Context(), false, "d:2380")
 		require.NoError(t, err)
 		c.first("a")
@@ -281,7 +301,10 @@ func TestAgentChoosesByJoinList(t *testing.T) {
 		c.first("x")
 		c.start("idle", nil)
 		for name, list := range map[string][]string{"tie": {"a:2380", "x:2380"}, "early": {"idle:2380"}} {
-			web := c.start(name, func(cfg *Config) { cfg.Mode, cfg.RetryJoin = Client, list })
+			web := c.start(name, func(cfg *Config) {
+				cfg.Mode = Client
+				cfg.RetryJoin = list
+			})
 			web.contacted.Store(true)
 			c.memoryGossip.forge(name+":2380", a.Self())
 			require.False(t, web.refreshServers(t.Context(), nil), name)

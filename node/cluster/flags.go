@@ -49,10 +49,12 @@ func (m *Member) compareFlags(id memberIdentity) error {
 	slices.Sort(members)
 	slices.Sort(given)
 	if len(given) > 1 && clusterID(ids) != id.Cluster && !slices.Equal(given, members) {
-		m.logIgnoredFlag("--initial-cluster with "+strings.Join(given, ","), "the current members are "+strings.Join(members, ","))
+		m.logIgnoredFlag("--initial-cluster with "+strings.Join(given, ","),
+			"the current members are "+strings.Join(members, ","))
 	}
 	if computed := memberID(own, m.cfg.Token); computed != id.Member && m.cfg.Token != DefaultToken && !m.cfg.Existing {
-		m.logIgnoredFlag("--initial-cluster-token "+m.cfg.Token, fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, computed))
+		m.logIgnoredFlag("--initial-cluster-token "+m.cfg.Token,
+			fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, computed))
 	}
 	return nil
 }

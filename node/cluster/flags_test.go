@@ -15,7 +15,8 @@ import (
 // After a restart, each flag that differs from the first start is logged with both values.
 // Flags that are equal or missing are not.
 func TestRestartFlags(t *testing.T) {
-	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+	nw := transport.NewMemory().Host("n1")
+	dir := t.TempDir()
 	for _, c := range []struct {
 		name   string
 		change func(*Config)
@@ -23,14 +24,24 @@ func TestRestartFlags(t *testing.T) {
 	}{
 		{name: "first start", change: func(*Config) {}},
 		{name: "the same", change: func(*Config) {}},
-		{name: "given as a list", change: func(c *Config) { c.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}} }},
+		{
+			name: "given as a list",
+			change: func(c *Config) {
+				c.Initial = []InitialMember{{Name: "default", PeerURLs: []string{"http://n1:2380"}}}
+			},
+		},
 		{name: "no token", change: func(c *Config) { c.Token = DefaultToken }},
 		{name: "another token", change: func(c *Config) { c.Token = "u" }, logs: []string{
-			"settings: --initial-cluster-token u is ignored: this member's ID is " + formatID(memberID("http://n1:2380", "t")) +
-				", not " + formatID(memberID("http://n1:2380", "u")) + "; the flag applies only when a member starts for the first time\n",
+			"settings: --initial-cluster-token u is ignored: this member's ID is " +
+				formatID(memberID("http://n1:2380", "t")) +
+				", not " + formatID(memberID("http://n1:2380", "u")) +
+				"; the flag applies only when a member starts for the first time\n",
 		}},
 		{name: "a list", change: func(c *Config) {
-			c.Initial = []InitialMember{{Name: "n2", PeerURLs: []string{"http://n2:2380"}}, {Name: "default", PeerURLs: []string{"http://n1:2380"}}}
+			c.Initial = []InitialMember{
+				{Name: "n2", PeerURLs: []string{"http://n2:2380"}},
+				{Name: "default", PeerURLs: []string{"http://n1:2380"}},
+			}
 		}, logs: []string{
 			"settings: --initial-cluster with http://n1:2380,http://n2:2380 is ignored: the current members are http://n1:2380; ",
 		}},
@@ -75,17 +86,22 @@ func TestSwappedDirectories(t *testing.T) {
 			}
 			err := startError(t, cfg)
 			require.ErrorIs(t, err, ErrOtherMember)
-			require.ErrorContains(t, err, "start: "+c.data(1)+": the directory belongs to another member: that member's peer URL is http://n1:2380, not http://n2:2380; ")
+			require.ErrorContains(t, err, "start: "+c.data(1)+
+				": the directory belongs to another member: that member's peer URL is http://n1:2380, not http://n2:2380; ")
 		}
 		members = []*running{nil, c.start(1), c.start(2)}
 		published(t, members[1], "n1", "n2", "n3")
 
 		// With its own URL but another member's name, it serves and logs the conflict.
-		cfg, logged := c.config(3), &lines{}
-		cfg.Name, cfg.Initial, cfg.Log = "n2", nil, logs.New(logs.Options{Output: io.MultiWriter(os.Stderr, logged)})
+		cfg := c.config(3)
+		logged := &lines{}
+		cfg.Name = "n2"
+		cfg.Initial = nil
+		cfg.Log = logs.New(logs.Options{Output: io.MultiWriter(os.Stderr, logged)})
 		start(t, cfg)
 		eventually(t, "logged", func() bool {
-			return logged.contain("name: member " + formatID(members[2].ID()) + ` is also named "n2"; set a unique --name on each member`)
+			return logged.contain("name: member " + formatID(members[2].ID()) +
+				` is also named "n2"; set a unique --name on each member`)
 		})
 	})
 }

@@ -59,16 +59,19 @@ func (p acceptor) step(others []acceptor) (next acceptor, chosen bool) {
 	}
 	switch {
 	case latest.Voters != nil && latest.Accepted == p.Promised:
-		p.Accepted, p.Voters = latest.Accepted, latest.Voters
+		p.Accepted = latest.Accepted
+		p.Voters = latest.Voters
 	case p.Promised.Server == p.ID && all(func(o acceptor) bool { return o.Promised == p.Promised }):
-		if p.Accepted, p.Voters = p.Promised, latest.Voters; p.Voters == nil {
+		p.Accepted = p.Promised
+		p.Voters = latest.Voters
+		if p.Voters == nil {
 			p.Voters = []replica.Server{p.Server}
 			for _, o := range others[:min(len(others), kernel.MaxMembers-1)] {
 				p.Voters = append(p.Voters, o.Server)
 			}
 		}
 	case p.Promised.Server != p.ID && all(func(o acceptor) bool { return o.ID > p.ID }): // one proposer avoids livelock
-		p.Promised = ballot{p.Promised.Round + 1, p.ID}
+		p.Promised = ballot{Round: p.Promised.Round + 1, Server: p.ID}
 	}
 	return p, p.Voters != nil && all(func(o acceptor) bool { return o.Accepted == p.Accepted })
 }
@@ -162,18 +165,22 @@ var errTooFew = errors.New("waiting for more servers")
 func (f *founder) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 	expect := f.cfg.BootstrapExpect
 	if id := cmp.Or(f.found(), f.prober.contacts.anyCluster()); id != 0 {
-		return nil, fmt.Errorf("cluster %x exists, but none of its members is reachable; start them, or restart this server if that cluster no longer exists", id)
+		return nil, fmt.Errorf("cluster %x exists, but none of its members is reachable; start them, or restart this server if that cluster no longer exists",
+			id)
 	}
 	if err := r.checkNoData(); err != nil {
 		return nil, err
 	}
-	candidates, names := map[uint64]acceptor{}, map[string]bool{f.cfg.Name: true}
+	candidates := map[uint64]acceptor{}
+	names := map[string]bool{f.cfg.Name: true}
 	for _, s := range r.found {
 		names[s.Name] = true
 		switch {
 		case !s.idle() || s.Expect == 0:
 		case s.Expect != expect:
-			return nil, fmt.Errorf("%s has --bootstrap-expect %d, but this server has %d; use the same value on all servers", s.label(), s.Expect, expect)
+			return nil, fmt.Errorf(
+				"%s has --bootstrap-expect %d, but this server has %d; use the same value on all servers",
+				s.label(), s.Expect, expect)
 		default:
 			candidates[s.Member] = s.Acceptor
 		}
@@ -183,18 +190,21 @@ func (f *founder) quorum(r *round, gossiped []Node) ([]acceptor, error) {
 		switch {
 		case n.Status == Left || r.found[n.PeerAddr] != nil:
 		case n.Cluster != 0:
-			return nil, fmt.Errorf("gossip reports a cluster member at %s, but it is unreachable; start that server, or restart all new servers if it no longer exists", n.PeerAddr)
+			return nil, fmt.Errorf("gossip reports a cluster member at %s, but it is unreachable; start that server, or restart all new servers if it no longer exists",
+				n.PeerAddr)
 		case n.Expect != 0 && !names[n.Name]:
 			unresponsive++
 		}
 	}
-	switch unresponsive = max(unresponsive, r.down); {
+	unresponsive = max(unresponsive, r.down)
+	switch {
 	case len(candidates)+1 < expect:
 		return nil, fmt.Errorf("%w: found %d of %d", errTooFew, len(candidates)+1, expect)
 	case r.unknown != nil:
 		return nil, r.unknown
 	case unresponsive >= expect:
-		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may already have formed a cluster; start them, or remove them from the join list and run 'holdfast force-leave --prune'", unresponsive, expect)
+		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may already have formed a cluster; start them, or remove them from the join list and run 'holdfast force-leave --prune'",
+			unresponsive, expect)
 	}
 	return slices.SortedFunc(maps.Values(candidates), func(a, b acceptor) int { return cmp.Compare(a.ID, b.ID) }), nil
 }
@@ -249,7 +259,9 @@ func loadAcceptor(dir string) (p acceptor, err error) {
 		return p, fmt.Errorf("identity: %w", err)
 	}
 	if json.Unmarshal(b, &p) != nil || p.ID == 0 || len(p.Voters) > kernel.MaxMembers {
-		return p, fmt.Errorf("identity: %s: %w; delete the file, and start this server while the other servers are running", acceptorPath(dir), ErrDamaged)
+		return p, fmt.Errorf(
+			"identity: %s: %w; delete the file, and start this server while the other servers are running",
+			acceptorPath(dir), ErrDamaged)
 	}
 	return p, nil
 }

@@ -94,7 +94,10 @@ type Node struct {
 // Validate returns an error if a node received from the network contains strings that are unsafe to log or display.
 func (n *Node) Validate() error {
 	for _, text := range []string{n.Name, n.PeerAddr, n.Build, n.Datacenter} {
-		if len(text) > maxNodeTextBytes || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsSpace(r) || r == utf8.RuneError || !unicode.IsGraphic(r) }) {
+		if len(text) > maxNodeTextBytes ||
+			strings.ContainsFunc(text, func(r rune) bool {
+				return unicode.IsSpace(r) || r == utf8.RuneError || !unicode.IsGraphic(r)
+			}) {
 			return fmt.Errorf("node %.64q: %.64q is too long, or contains spaces or control characters", n.PeerAddr, text)
 		}
 	}

@@ -24,9 +24,11 @@ func (d identifier) identify(ctx context.Context, found *memberIdentity) (id mem
 		return *found, false, nil
 	}
 	// On a restart, the bootstrap flags are ignored; see compareFlags.
-	if id, restart, err = loadIdentity(d.cfg.DataDir); err != nil || restart {
+	id, restart, err = loadIdentity(d.cfg.DataDir)
+	if err != nil || restart {
 		if err == nil && id.Recovering {
-			err = fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s", d.cfg.DataDir, ErrRecovering, d.cfg.DataDir)
+			err = fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s",
+				d.cfg.DataDir, ErrRecovering, d.cfg.DataDir)
 		}
 		if found != nil { // the data was adopted from another server
 			id.Labels = found.Labels
@@ -56,7 +58,8 @@ func (d identifier) identifyInitial(ctx context.Context) (id memberIdentity, err
 		id.Voters = append(id.Voters, replica.Server{ID: voter, Addr: addr})
 	}
 	if !slices.Contains(ids, id.Member) {
-		return id, fmt.Errorf("start: --initial-cluster does not include this member's peer URL %s; list every member", d.cfg.peerURL())
+		return id, fmt.Errorf("start: --initial-cluster does not include this member's peer URL %s; list every member",
+			d.cfg.peerURL())
 	}
 	id.Cluster = clusterID(ids)
 	return id, d.checkNotBootstrapped(ctx, id.Member, id.Cluster, id.Voters)
@@ -199,13 +202,15 @@ func (d identifier) queryExisting(ctx context.Context) (id memberIdentity, err e
 	case unlisted:
 		cause, advice = ErrNotMember, "add this member first with 'holdfast member add', using its advertised peer URL"
 	}
-	return id, fmt.Errorf("start: --initial-cluster-state existing: %w: %s; %s", cause, strings.Join(failures, ", "), advice)
+	return id, fmt.Errorf("start: --initial-cluster-state existing: %w: %s; %s",
+		cause, strings.Join(failures, ", "), advice)
 }
 
 // errRemoved returns the error for a member that was removed from its cluster.
 func (c *Config) errRemoved(id uint64) error {
 	if c.Mode == Server {
-		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run 'holdfast join'", c.DataDir, id, replica.ErrRemoved)
+		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run 'holdfast join'",
+			c.DataDir, id, replica.ErrRemoved)
 	}
 	return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, run 'holdfast member add' and start this server with an empty --data-dir and --initial-cluster-state existing",
 		c.DataDir, id, replica.ErrRemoved)

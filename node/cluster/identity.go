@@ -36,8 +36,8 @@ type memberIdentity struct {
 	LeftAsLearner bool
 	// Recovering is set while a [Recovery] is in progress. Lineage may then differ from the lineage in the log.
 	Recovering bool
-	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the cluster's
-	// state, which is before it can become a voter.
+	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the
+	// cluster's state, which is before it can become a voter.
 	JoinAddr string
 	// PeerURLs is the value of Config.PeerURLs when this member last finished starting. It distinguishes a changed
 	// flag, which must be registered, from a member update, which a restart must not undo.
@@ -109,7 +109,8 @@ func loadIdentity(dir string) (id memberIdentity, restart bool, err error) {
 	case err != nil && !noLog:
 		return id, false, fmt.Errorf("identity: %w", err)
 	case noLog && !noFile && id.LogCreated:
-		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing; %s", path, ErrDamaged, filepath.Join(raftDir, logDir), remedyLog)
+		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing; %s",
+			path, ErrDamaged, filepath.Join(raftDir, logDir), remedyLog)
 	case !noLog && noFile:
 		return id, false, damaged(path, "the file is missing, but a log exists")
 	}
@@ -141,13 +142,16 @@ func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
 		return id, damaged(path, err.Error())
 	}
 	if version.Version != identityVersion {
-		return id, fmt.Errorf("identity: %s: unsupported version %d; run the version of holdfast that wrote the file", path, version.Version)
+		return id, fmt.Errorf("identity: %s: unsupported version %d; run the version of holdfast that wrote the file",
+			path, version.Version)
 	}
 	var file identityJSON
 	if err := json.Unmarshal(b, &file); err != nil {
 		return id, damaged(path, err.Error())
 	}
-	id.LogCreated, id.Removed, id.Recovering = file.LogCreated, file.Removed, file.Recovering
+	id.LogCreated = file.LogCreated
+	id.Removed = file.Removed
+	id.Recovering = file.Recovering
 	id.LeftAsLearner = file.LeftAsLearner
 	if id.Member, err = parseID(file.Member); err != nil {
 		return id, damaged(path, "member_id: "+err.Error())
@@ -167,7 +171,8 @@ func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
 		}
 		id.HadLog = append(id.HadLog, member)
 	}
-	id.UID, id.JoinAddr = file.UID, file.JoinAddr
+	id.UID = file.UID
+	id.JoinAddr = file.JoinAddr
 	id.PeerURLs = file.PeerURLs
 	for _, l := range file.Labels {
 		label := kernel.Label{Member: id.Member, Name: l.Name, Value: l.Value}
@@ -210,13 +215,14 @@ func saveIdentity(dir string, id memberIdentity) error {
 	for _, member := range id.HadLog {
 		file.HadLog = append(file.HadLog, formatID(member))
 	}
-	file.UID, file.JoinAddr = id.UID, id.JoinAddr
+	file.UID = id.UID
+	file.JoinAddr = id.JoinAddr
 	file.PeerURLs = id.PeerURLs
 	for _, l := range id.Labels {
-		file.Labels = append(file.Labels, labelJSON{l.Member == 0, l.Name, l.Value})
+		file.Labels = append(file.Labels, labelJSON{OfCluster: l.Member == 0, Name: l.Name, Value: l.Value})
 	}
 	for _, v := range id.Voters {
-		file.Voters = append(file.Voters, voterJSON{formatID(v.ID), v.Addr})
+		file.Voters = append(file.Voters, voterJSON{Member: formatID(v.ID), Addr: v.Addr})
 	}
 	b, err := json.Marshal(file)
 	if err != nil {

@@ -44,7 +44,8 @@ func (t *reconcileState) findCluster(ctx context.Context, a *Agent) (soon bool) 
 		if a.JoinsAtStart() {
 			a.logf("no known peers yet: still trying to reach %s", strings.Join(a.cfg.joinList(), ", "))
 		} else {
-			a.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member", a.cfg.peerAddr())
+			a.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member",
+				a.cfg.peerAddr())
 		}
 	}
 	a.mu.Lock()
@@ -55,9 +56,11 @@ func (t *reconcileState) findCluster(ctx context.Context, a *Agent) (soon bool) 
 		return false
 	}
 	if err.Error() != t.rejection {
-		t.rejection, t.rejections = err.Error(), 0
+		t.rejection = err.Error()
+		t.rejections = 0
 	}
-	if t.rejections++; t.rejections == quietRejections {
+	t.rejections++
+	if t.rejections == quietRejections {
 		a.warnf("this server is not a member yet: %v", err)
 	}
 	return t.rejections < quietRejections && !errors.Is(err, ErrNoConsent)
@@ -74,13 +77,16 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 		}
 		entries := []string{through}
 		if through == "" {
-			entries, credential = a.cfg.joinList(), a.cfg.JoinCredential
+			entries = a.cfg.joinList()
+			credential = a.cfg.JoinCredential
 		}
-		r, err := a.findMembers(ctx, entries, through != "" && a.AwaitsConsent()) // through may come from an unauthenticated caller
+		// Through may come from an unauthenticated caller.
+		r, err := a.findMembers(ctx, entries, through != "" && a.AwaitsConsent())
 		if err != nil || ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		}
-		if id := a.founder.ownAcceptor().cluster(); r.reports(id) && a.founder.startAsFounder() { // the cluster exists, so its configuration was chosen
+		if id := a.founder.ownAcceptor().cluster(); r.reports(id) && a.founder.startAsFounder() {
+			// The cluster exists, so its configuration was chosen.
 			return nil
 		}
 		member := r.chooseMember(credential.Authorization != "")
@@ -96,7 +102,8 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 			credential = Credential{}
 		}
 		id := memberIdentity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: a.cfg.peerAddr()}
-		id.Member, err = callAs(ctx, admitMethod, a.cfg.anonymous(), member.dialed, joinRequest{Member: a.memberID(), PeerAddr: a.cfg.peerAddr()}, credential)
+		id.Member, err = callAs(ctx, admitMethod, a.cfg.anonymous(), member.dialed,
+			joinRequest{Member: a.memberID(), PeerAddr: a.cfg.peerAddr()}, credential)
 		switch {
 		case errors.Is(err, ErrNoConsent):
 			return adviseConsent(err, a.cfg.peerAddr())
@@ -128,7 +135,8 @@ func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bo
 		return nil, err
 	}
 	trusted := func(s *status) bool {
-		return s.Found == own.cluster() || former != nil && s.Lineage == a.retainedLineage && s.Lineage != kernel.Lineage{} ||
+		return s.Found == own.cluster() ||
+			former != nil && s.Lineage == a.retainedLineage && s.Lineage != kernel.Lineage{} ||
 			!unverified && slices.Contains(r.named, s.dialed)
 	}
 	var hints []string
@@ -143,7 +151,9 @@ func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bo
 			}
 		}
 	}
-	maps.Copy(r.found, a.prober.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool { return r.found[addr] != nil || r.failed[addr] != nil })))
+	maps.Copy(r.found, a.prober.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool {
+		return r.found[addr] != nil || r.failed[addr] != nil
+	})))
 	maps.DeleteFunc(r.found, func(_ string, s *status) bool {
 		if s.Found != 0 && named != nil && s.Found != named.Found && !unverified {
 			return true
@@ -155,7 +165,8 @@ func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bo
 
 // reports returns true if any responding node belongs to the given cluster or has found it.
 func (r *round) reports(cluster uint64) bool {
-	return cluster != 0 && slices.ContainsFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Found == cluster })
+	return cluster != 0 &&
+		slices.ContainsFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Found == cluster })
 }
 
 // adviseConsent extends ErrNoConsent with instructions for admitting the server at addr.
@@ -197,20 +208,25 @@ func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) 
 			return nil, fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 		}
 		if kept != "" && !strings.HasPrefix(filepath.Base(kept), keptName(id.Lineage)) {
-			a.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md", kept)
+			a.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md",
+				kept)
 		}
 		a.logf("this server is member %016x of cluster %x", id.Member, id.Cluster)
 	}
 	a.mu.Lock()
-	id.Labels, id.UID = a.entry.Labels, a.entry.Replaces
+	id.Labels = a.entry.Labels
+	id.UID = a.entry.Replaces
 	a.mu.Unlock()
 	m, err := startMember(ctx, a.cfg, locks{a.dir.lock, a.dir.disk}, a.mux, &id)
-	a.dir.lock, a.dir.disk = nil, nil // now owned by startMember
+	// Now owned by startMember.
+	a.dir.lock = nil
+	a.dir.disk = nil
 	if err != nil {
 		return nil, err
 	}
 	a.mu.Lock()
-	a.member, a.entry.Credential = m, Credential{}
+	a.member = m
+	a.entry.Credential = Credential{}
 	a.mu.Unlock()
 	a.wake()
 	return m, nil

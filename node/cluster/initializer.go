@@ -27,7 +27,8 @@ type initializer struct {
 	id       uint64
 	identity *identityFile
 	replica  *replica.Replica
-	// peerURLsRejected is set if the cluster did not accept this member's peer URLs. They are tried again at the next start.
+	// peerURLsRejected is set if the cluster did not accept this member's peer URLs. They are tried again at the next
+	// start.
 	peerURLsRejected bool
 }
 
@@ -69,8 +70,10 @@ func (in *initializer) setUp(ctx context.Context) {
 
 func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
 	result, err := in.replica.Propose(replica.Internal(ctx), c)
-	if _, update := c.(*kernel.UpdateMember); update && err == nil && result.Err != nil && result.Err.Code == kernel.CodeMemberExists {
-		in.cfg.Log.Warnf("peer URL: cannot register this member's URLs, because another member has the URL %s; correct --initial-advertise-peer-urls", result.Err.Cause)
+	if _, update := c.(*kernel.UpdateMember); update && err == nil && result.Err != nil &&
+		result.Err.Code == kernel.CodeMemberExists {
+		in.cfg.Log.Warnf("peer URL: cannot register this member's URLs, because another member has the URL %s; correct --initial-advertise-peer-urls",
+			result.Err.Cause)
 		in.peerURLsRejected = true
 	}
 	if err == nil && result.Err != nil && result.Err.Code != kernel.CodeMemberExists {
@@ -133,7 +136,10 @@ func (in *initializer) membersCommand(ctx context.Context, level int, known []ke
 // and the cluster version.
 func (in *initializer) versionCommand(settings kernel.Settings) kernel.Command {
 	if settings.QuotaBytes == 0 {
-		return &kernel.SetQuota{Bytes: cmp.Or(in.cfg.QuotaBytes, in.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes), IfUnset: true}
+		return &kernel.SetQuota{
+			Bytes:   cmp.Or(in.cfg.QuotaBytes, in.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes),
+			IfUnset: true,
+		}
 	}
 	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
 		return &kernel.SetHistoryEvents{Events: n}
@@ -146,8 +152,8 @@ func (in *initializer) attributesPublished(own *kernel.Member) bool {
 	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
 }
 
-// hasNewPeerURLs reports whether this member's flags have changed its peer URLs without changing its address, for example
-// to https. A new address needs more checks; see [Member.announceMove].
+// hasNewPeerURLs reports whether this member's flags have changed its peer URLs without changing its address, for
+// example to https. A new address needs more checks; see [Member.announceMove].
 func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
 	urls := in.cfg.PeerURLs
 	if in.peerURLsRejected || slices.Equal(urls, own.PeerURLs) || slices.Equal(urls, in.identity.get().PeerURLs) {
@@ -177,14 +183,17 @@ func newLineage() (l kernel.Lineage) {
 func (in *initializer) isSetUp() bool {
 	known, version, settings := in.replica.Cluster()
 	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
-	if version == "" || i < 0 || !in.attributesPublished(&known[i]) || in.hasNewPeerURLs(&known[i]) || in.labelCommand() != nil {
+	if version == "" || i < 0 || !in.attributesPublished(&known[i]) || in.hasNewPeerURLs(&known[i]) ||
+		in.labelCommand() != nil {
 		return false
 	}
 	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
-		in.cfg.Log.Warnf("settings: --history-events %d is ignored: the cluster's value is %d; the flag applies only when the cluster is created", n, settings.HistoryEvents)
+		in.cfg.Log.Warnf("settings: --history-events %d is ignored: the cluster's value is %d; the flag applies only when the cluster is created",
+			n, settings.HistoryEvents)
 	}
 	if n := in.cfg.QuotaBytes; n != 0 && n < settings.QuotaBytes {
-		in.cfg.Log.Warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to lower it, run: holdfast quota set %d", n, settings.QuotaBytes, n)
+		in.cfg.Log.Warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to lower it, run: holdfast quota set %d",
+			n, settings.QuotaBytes, n)
 	}
 	return true
 }
@@ -229,7 +238,8 @@ func (in *initializer) recordPublished() bool {
 		return true
 	}
 	err := in.identity.update(func(id *memberIdentity) {
-		id.Labels, id.UID = nil, 0
+		id.Labels = nil
+		id.UID = 0
 		id.PeerURLs = urls
 	})
 	if err != nil {

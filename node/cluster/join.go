@@ -64,7 +64,8 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 			errs = cmp.Or(errs, err)
 			return done
 		})
-		if len(peers) == 0 || errors.Is(errs, ErrNoConsent) || errors.Is(errs, ErrClearText) || errors.Is(errs, replica.ErrRemoved) {
+		if len(peers) == 0 || errors.Is(errs, ErrNoConsent) || errors.Is(errs, ErrClearText) ||
+			errors.Is(errs, replica.ErrRemoved) {
 			return errs
 		}
 		// Do not let a timeout mask the rejection from an earlier attempt. Check the deadline directly, because a
@@ -83,7 +84,8 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 	if reason != nil && (auth || !errors.Is(reason, errNotReady)) {
 		return fmt.Errorf("%w: %w", errNotAdded, reasonOf(reason))
 	}
-	a.warnf("join: contacted %s, but some servers are not voters yet; they will be promoted once the cluster has a leader and they have caught up", addr)
+	a.warnf("join: contacted %s, but some servers are not voters yet; they will be promoted once the cluster has a leader and they have caught up",
+		addr)
 	return nil
 }
 
@@ -104,7 +106,8 @@ func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (pe
 		wg.Go(func() {
 			if s := r.found[addr]; s != nil {
 				errs[i] = a.connect(ctx, s, introduce, direct)
-			} else if errs[i] = a.gossip.Join(ctx, addr); errs[i] == nil && !errors.Is(r.failed[addr], transport.ErrAgentCertificate) {
+			} else if errs[i] = a.gossip.Join(ctx, addr); errs[i] == nil &&
+				!errors.Is(r.failed[addr], transport.ErrAgentCertificate) {
 				errs[i] = fmt.Errorf("join %s: %w", addr, r.failed[addr])
 			} // prefer the gossip error, which has better advice
 		})
@@ -135,7 +138,8 @@ func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error 
 	case peer == nil:
 		return err
 	case a.AwaitsConsent() && !a.follows(peer.Found, peer.FoundLineage):
-		return fmt.Errorf("%w: this server was configured to join another cluster; restart it with a different --join", ErrTwoClusters)
+		return fmt.Errorf("%w: this server was configured to join another cluster; restart it with a different --join",
+			ErrTwoClusters)
 	case a.cfg.Mode == Client:
 		if err := checkMerge(a.servers(), []Node{peer.Node}); err != nil {
 			return err
@@ -156,7 +160,8 @@ func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) 
 	self := a.status()
 	ours := self.Node
 	if a.cfg.Mode == Client || !direct {
-		ours.Cluster, ours.Lineage = self.Found, self.FoundLineage
+		ours.Cluster = self.Found
+		ours.Lineage = self.FoundLineage
 	}
 	if err := checkMerge([]Node{ours}, []Node{s.Node}); err != nil {
 		return fmt.Errorf("join %s: %w", s.dialed, err)
@@ -177,7 +182,8 @@ func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) 
 	if g := s.in(a.gossip.Nodes()); !s.Gossip || !direct && g != nil && sameNode(g, &s.Node) {
 		return nil
 	}
-	if err := a.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) { // ErrNotJoined means that the peer has just become a member
+	if err := a.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) {
+		// ErrNotJoined means that the peer has just become a member.
 		return err
 	}
 	return nil
@@ -194,7 +200,8 @@ func (a *Agent) settle(ctx context.Context, addr string, peer *status, credentia
 		}
 		return true, nil
 	case m == nil:
-		if err = a.requestAdmission(ctx, addr, credential); errors.Is(err, errNoMember) && peer.Cluster == 0 {
+		err = a.requestAdmission(ctx, addr, credential)
+		if errors.Is(err, errNoMember) && peer.Cluster == 0 {
 			return true, nil
 		}
 		return false, err
@@ -228,7 +235,9 @@ func (m *Member) hasJoined(id uint64) bool { return m.isVoter(id) || m.isStarted
 
 func (m *Member) isStartedLearner(id uint64) bool {
 	table, _, _ := m.replica.Cluster()
-	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id && k.Learner && len(k.ClientURLs) > 0 })
+	return slices.ContainsFunc(table, func(k kernel.Member) bool {
+		return k.ID == id && k.Learner && len(k.ClientURLs) > 0
+	})
 }
 
 // checkRemoved queries the member at addr, and stops this member with an error if it has been removed. It covers a
@@ -239,7 +248,8 @@ func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	if removed, err := replica.QueryRemoval(ctx, peer.Client{Network: m.cfg.Network, Identity: m.mux.Identity()}, addr, m.id); err != nil || removed != replica.Removed {
+	if removed, err := replica.QueryRemoval(ctx, peer.Client{Network: m.cfg.Network, Identity: m.mux.Identity()}, addr,
+		m.id); err != nil || removed != replica.Removed {
 		return nil // the caller retries
 	}
 	m.fatal(replica.ErrRemoved)
@@ -299,7 +309,8 @@ func (a *Agent) keepJoined(ctx context.Context) {
 // otherwise, the failed servers. member is the address of a random running member, or "". complete reports whether a
 // member sees all members, or a client agent sees at least one.
 func (a *Agent) lostNodes() (lost []Node, member string, complete bool) {
-	self, gossiped := a.status(), a.gossip.Nodes()
+	self := a.status()
+	gossiped := a.gossip.Nodes()
 	running := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool {
 		return n.Status != Alive || n.Cluster == 0 || n.Cluster != self.Found || n.PeerAddr == self.PeerAddr
 	})

@@ -108,7 +108,8 @@ func moveBack(kept, dir string) error {
 		err = errors.Join(durable.SyncDir(filepath.Dir(current)), removeAll(kept))
 	}
 	if err != nil {
-		return fmt.Errorf("move the recovered data from %s to %s: %w; start the member with --data-dir %s", kept, dir, err, kept)
+		return fmt.Errorf("move the recovered data from %s to %s: %w; start the member with --data-dir %s",
+			kept, dir, err, kept)
 	}
 	return nil
 }

@@ -34,7 +34,8 @@ func TestRejoinKeepsOldData(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		for _, clusterLost := range []bool{false, true} {
 			c := newServers(t)
-			a, b := c.first("a"), c.start("b", nil)
+			a := c.first("a")
+			b := c.start("b", nil)
 			a.joins("b")
 			put(t, a.Member(), "/x", "1")
 			require.NoError(t, b.Leave(t.Context()))
@@ -69,7 +70,10 @@ func TestNewServerMoves(t *testing.T) {
 		c := newServers(t)
 		c.interruptJoin("b", c.first("a"))
 		a := c.start("a", nil)
-		b := c.start("b2", func(cfg *Config) { cfg.DataDir, cfg.RetryJoin = filepath.Join(c.dir, "b"), []string{"a:2380"} })
+		b := c.start("b2", func(cfg *Config) {
+			cfg.DataDir = filepath.Join(c.dir, "b")
+			cfg.RetryJoin = []string{"a:2380"}
+		})
 		b.votes(2)
 		require.Len(t, tableOf(a), 2)
 	})

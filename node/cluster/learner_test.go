@@ -20,7 +20,9 @@ func TestLearnerVotesOnlyAfterPromotion(t *testing.T) {
 		c, first := newGrowing(t)
 		published(t, first, "n1")
 		second := c.join(first, 2)
-		require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}, Learner: true}}))
+		require.Nil(t, change(t, first, &kernel.AddMember{
+			Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}, Learner: true},
+		}))
 		learner := start(t, c.config(3))
 		remainsLearner := func(when string) {
 			time.Sleep(promotionTime)

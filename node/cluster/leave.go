@@ -84,7 +84,8 @@ func (m *Member) leave(ctx context.Context) error {
 		if m.awaitRemoval(ctx) {
 			return nil
 		}
-		err = fmt.Errorf("%w: the removal may still complete once the other members are running; check with 'holdfast member list' on one of them", replica.ErrUnknown)
+		err = fmt.Errorf("%w: the removal may still complete once the other members are running; check with 'holdfast member list' on one of them",
+			replica.ErrUnknown)
 	}
 	m.leaving.Store(false)
 	if h := m.replica.Health().Report(); h.State == health.Unhealthy {
@@ -105,7 +106,8 @@ func (m *Member) awaitRemoval(ctx context.Context) bool {
 		case <-ctx.Done():
 			return false
 		case <-tick.C:
-			if alone++; m.replica.Status().LeaderID != 0 && len(m.replica.Voters()) > 1 {
+			alone++
+			if m.replica.Status().LeaderID != 0 && len(m.replica.Voters()) > 1 {
 				alone = 0
 			}
 		}
@@ -135,7 +137,8 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 	}
 	nodes := a.Nodes()
 	found := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
-		return name != n.Name && name != n.PeerAddr && !strings.EqualFold(strings.TrimLeft(name, "0"), strings.TrimLeft(formatID(n.Member), "0"))
+		return name != n.Name && name != n.PeerAddr &&
+			!strings.EqualFold(strings.TrimLeft(name, "0"), strings.TrimLeft(formatID(n.Member), "0"))
 	})
 	members := slices.DeleteFunc(slices.Clone(found), func(n Node) bool {
 		if m != nil {
@@ -147,14 +150,17 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 		found = members
 	}
 	running := slices.ContainsFunc(nodes, func(n Node) bool {
-		isFound := slices.ContainsFunc(found, func(f Node) bool { return f.PeerAddr == n.PeerAddr || f.Member != 0 && f.Member == n.Member })
+		isFound := slices.ContainsFunc(found, func(f Node) bool {
+			return f.PeerAddr == n.PeerAddr || f.Member != 0 && f.Member == n.Member
+		})
 		return isFound && (n.Status != Left || m != nil && m.lists(n.Member)) && a.reaches(ctx, n.PeerAddr)
 	})
 	switch {
 	case len(found) == 0:
 		return fmt.Errorf("%w with name '%s'", ErrNoNode, name)
 	case len(found) > 1:
-		return fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s", len(found), name, found[0].PeerAddr, found[1].PeerAddr)
+		return fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s",
+			len(found), name, found[0].PeerAddr, found[1].PeerAddr)
 	case running:
 		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave' on that node", ErrAlive, found[0].label())
 	}
@@ -163,7 +169,8 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 		if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: n.Member}); err != nil {
 			return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
 		}
-	} else if stale != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) { // the node may be a member that is missing from the stale table
+	} else if stale != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) {
+		// The node may be a member that is missing from the stale table.
 		return fmt.Errorf("remove %s: %w", n.label(), stale)
 	}
 	if (prune || n.Role != RoleServer) && a.gossip != nil {
@@ -184,7 +191,8 @@ func (a *Agent) reaches(ctx context.Context, peerAddr string) bool {
 	return true
 }
 
-// RemoveMember removes the member with the given ID, even if it is running, and waits until its vote is no longer needed.
+// RemoveMember removes the member with the given ID, even if it is running, and waits until its vote is no longer
+// needed.
 func (a *Agent) RemoveMember(ctx context.Context, id uint64) error {
 	m := a.Member()
 	if m == nil {

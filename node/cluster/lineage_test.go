@@ -37,12 +37,14 @@ func TestMajorityRecreated(t *testing.T) {
 		require.NoError(t, os.Rename(c.data(2), saved))
 		require.NoError(t, os.RemoveAll(c.data(3)))
 
-		second, third := c.start(2), c.start(3)
+		second := c.start(2)
+		third := c.start(3)
 		published(t, third, "n2", "n3")
 		for range 3 { // each start has a higher term
 			second.end(t)
 			third.end(t)
-			second, third = c.start(2), c.start(3)
+			second = c.start(2)
+			third = c.start(3)
 			put(t, third.Member, "/b", "of the new cluster")
 		}
 		require.NotEqual(t, lineage, second.identity.get().Lineage)
@@ -52,7 +54,8 @@ func TestMajorityRecreated(t *testing.T) {
 		cfg.Log = logs.New(logs.Options{Output: logged})
 		first := start(t, cfg)
 		eventually(t, "the survivor refuses them", func() bool {
-			return logged.contain("different clusters") && logged.contain("see docs/troubleshooting.md") && logged.contain(lineage.String()) &&
+			return logged.contain("different clusters") && logged.contain("see docs/troubleshooting.md") &&
+				logged.contain(lineage.String()) &&
 				logged.contain(second.identity.get().Lineage.String())
 		})
 		require.False(t, first.Replica().Status().Ready)
@@ -108,7 +111,8 @@ func TestOldCopyIsNotElected(t *testing.T) {
 		}
 		for i := 2; i <= 3; i++ {
 			eventually(t, "it does not stand, and says so", func() bool {
-				return logged[i].contain("election: not campaigning") && logged[i].contain("start the members that have these entries")
+				return logged[i].contain("election: not campaigning") &&
+					logged[i].contain("start the members that have these entries")
 			})
 		}
 		first.end(t)

@@ -29,12 +29,15 @@ func lock(dir string) (io.Closer, error) {
 		n, _ := f.ReadAt(pid, 0)
 		_ = f.Close()
 		if errors.Is(err, syscall.EWOULDBLOCK) {
-			return nil, fmt.Errorf("data directory: %s: %w by the process with pid %s; stop that process, or use a different --data-dir", dir, ErrInUse, strings.TrimSpace(string(pid[:n])))
+			return nil, fmt.Errorf(
+				"data directory: %s: %w by the process with pid %s; stop that process, or use a different --data-dir",
+				dir, ErrInUse, strings.TrimSpace(string(pid[:n])))
 		}
 		return nil, fmt.Errorf("lock: %s: %w; set --data-dir to a directory on a local disk", path, err)
 	}
 	if err := errors.Join(f.Truncate(0), durable.WriteAt(f, fmt.Appendf(nil, "%d\n", os.Getpid()), 0)); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock: %s: %w; check that the disk is writable and has free space", path, err), f.Close())
+		return nil, errors.Join(fmt.Errorf("lock: %s: %w; check that the disk is writable and has free space",
+			path, err), f.Close())
 	}
 	return f, nil
 }

@@ -17,7 +17,8 @@ import (
 // A second process on the same directory fails with an error containing the PID of the first. The directory is free
 // once the first exits, even though LOCK still exists.
 func TestDirectoryInUse(t *testing.T) {
-	memory, dir := transport.NewMemory(), t.TempDir()
+	memory := transport.NewMemory()
+	dir := t.TempDir()
 	m := start(t, config(t, memory.Host("n1"), dir, "n1:2380"))
 	second := config(t, memory.Host("n1"), dir, "n1:2381")
 	err := startError(t, second)

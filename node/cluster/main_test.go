@@ -93,7 +93,10 @@ type trio struct {
 func newTrio(t *testing.T) *trio {
 	c := &trio{t: t, memory: transport.NewMemory(), dir: t.TempDir()}
 	for i := 1; i <= 3; i++ {
-		c.initial = append(c.initial, InitialMember{Name: fmt.Sprintf("n%d", i), PeerURLs: []string{fmt.Sprintf("http://n%d:2380", i)}})
+		c.initial = append(c.initial, InitialMember{
+			Name:     fmt.Sprintf("n%d", i),
+			PeerURLs: []string{fmt.Sprintf("http://n%d:2380", i)},
+		})
 	}
 	return c
 }
@@ -102,7 +105,9 @@ func newTrio(t *testing.T) *trio {
 func (c *trio) config(i int) Config {
 	name := fmt.Sprintf("n%d", i)
 	cfg := config(c.t, c.memory.Host(name), c.data(i), name+":2380")
-	cfg.Name, cfg.Initial, cfg.ClientURLs = name, c.initial, []string{"http://" + name + ":2379"}
+	cfg.Name = name
+	cfg.Initial = c.initial
+	cfg.ClientURLs = []string{"http://" + name + ":2379"}
 	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
 	return cfg
 }

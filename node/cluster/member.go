@@ -62,7 +62,9 @@ func prepare(cfg Config) (locks, error) {
 
 // startMember starts a member in a prepared directory. mux is an already open peer port and id an already assigned
 // identity; either may be nil. On failure, the lock is released.
-func startMember(ctx context.Context, cfg Config, locked io.Closer, mux *transport.Mux, id *memberIdentity) (*Member, error) {
+func startMember(
+	ctx context.Context, cfg Config, locked io.Closer, mux *transport.Mux, id *memberIdentity,
+) (*Member, error) {
 	if cfg.BootstrapTimeout <= 0 {
 		cfg.BootstrapTimeout = DefaultBootstrapTimeout
 	}
@@ -105,22 +107,28 @@ func checkLimits(cfg Config) error {
 // formerly idle server, or nil.
 func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 	rc := m.cfg.Replica
-	rc.Name, rc.Network, rc.Log = m.cfg.Name, m.cfg.Network, m.cfg.Log.Module("replica")
+	rc.Name = m.cfg.Name
+	rc.Network = m.cfg.Network
+	rc.Log = m.cfg.Log.Module("replica")
 	rc.Dir = filepath.Join(m.cfg.DataDir, raftDir)
 	var err error
 	if rc.Addr, err = hostPort(m.cfg.peerURL()); err != nil {
 		return err
 	}
-	id, restart, err := identifier{&m.cfg}.identify(ctx, found)
+	id, restart, err := identifier{cfg: &m.cfg}.identify(ctx, found)
 	if err != nil {
 		return err
 	}
 	if id.Removed {
 		return m.cfg.errRemoved(id.Member)
 	}
-	m.id, m.identity.dir, m.identity.content = id.Member, m.cfg.DataDir, id
+	m.id = id.Member
+	m.identity.dir = m.cfg.DataDir
+	m.identity.content = id
 	rc.Fatal = m.fatal
-	rc.ID, rc.ClusterID, rc.Voters = id.Member, id.Cluster, id.Voters
+	rc.ID = id.Member
+	rc.ClusterID = id.Cluster
+	rc.Voters = id.Voters
 	for _, i := range m.cfg.Initial {
 		if addr, err := hostPort(i.peerURL()); err == nil && addr != rc.Addr {
 			rc.Peers = append(rc.Peers, addr)
@@ -152,7 +160,10 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 		}
 	}
 	if !id.LogCreated {
-		if err := m.identity.update(func(id *memberIdentity) { id.LogCreated, id.Voters = true, nil }); err != nil {
+		if err := m.identity.update(func(id *memberIdentity) {
+			id.LogCreated = true
+			id.Voters = nil
+		}); err != nil {
 			return errors.Join(err, m.replica.Close())
 		}
 	}
@@ -170,7 +181,8 @@ func listenPeer(cfg Config, self transport.ClusterIdentity) (*transport.Mux, err
 	for _, addr := range cfg.ListenPeer {
 		port, err := cfg.Network.Listen(addr)
 		if err != nil {
-			err = fmt.Errorf("peer port: %w; stop the process that is using the port, or choose another port with --listen-peer-urls", err)
+			err = fmt.Errorf("peer port: %w; stop the process that is using the port, or choose another port with --listen-peer-urls",
+				err)
 			for _, opened := range ports {
 				err = errors.Join(err, opened.Close())
 			}
@@ -205,7 +217,9 @@ func adviseDisk(err error) error {
 	if errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("%w; make sure that all files in --data-dir are owned by the user that runs holdfast", err)
 	}
-	return fmt.Errorf("%w; check that the disk is writable and has free space, then restart; see docs/troubleshooting.md", err)
+	return fmt.Errorf(
+		"%w; check that the disk is writable and has free space, then restart; see docs/troubleshooting.md",
+		err)
 }
 
 // ID returns the member ID.
@@ -240,7 +254,8 @@ func (m *Member) awaitFirstEntry(ctx context.Context) {
 		return err == nil
 	}
 	for lastResponse := time.Now(); ; {
-		if wait.Sleep(ctx, m.cfg.BootstrapTimeout/8); ctx.Err() != nil || len(m.replica.Servers()) > 0 {
+		wait.Sleep(ctx, m.cfg.BootstrapTimeout/8)
+		if ctx.Err() != nil || len(m.replica.Servers()) > 0 {
 			return
 		}
 		if slices.ContainsFunc(m.cfg.Initial, responds) {

@@ -29,7 +29,7 @@ type growing struct {
 }
 
 func newGrowing(t *testing.T) (*growing, *running) {
-	c := &growing{newTrio(t), make(chan error, 8)}
+	c := &growing{trio: newTrio(t), fatal: make(chan error, 8)}
 	c.initial = c.initial[:1]
 	return c, start(t, c.config(1))
 }
@@ -56,7 +56,8 @@ func change(t *testing.T, m *running, command kernel.MemberChange) *kernel.Error
 		return err == nil
 	})
 	// A removed leader may step down before it responds. The retry then finds no such member.
-	if _, removes := command.(*kernel.RemoveMember); unknown && removes && result.Err != nil && result.Err.Code == kernel.CodeKeyNotFound {
+	if _, removes := command.(*kernel.RemoveMember); unknown && removes && result.Err != nil &&
+		result.Err.Code == kernel.CodeKeyNotFound {
 		return nil
 	}
 	return result.Err
@@ -120,7 +121,8 @@ func TestGrowAndRemoveTheLeader(t *testing.T) {
 		put(t, second.Member, "/c", "3")
 		first.end(t)
 		voters(t, second, func(ids []uint64) bool { slices.Sort(ids); return slices.Equal(ids, []uint64{2, 3}) })
-		require.Equal(t, kernel.CodeMemberExists, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: first.ID()}}).Code)
+		require.Equal(t, kernel.CodeMemberExists,
+			change(t, second, &kernel.AddMember{Member: kernel.Member{ID: first.ID()}}).Code)
 
 		c.initial = append(c.initial, InitialMember{Name: "n2", PeerURLs: []string{"http://n2:2380"}})
 		cfg := c.config(1)
@@ -129,7 +131,8 @@ func TestGrowAndRemoveTheLeader(t *testing.T) {
 		require.ErrorIs(t, err, replica.ErrRemoved)
 		require.NoError(t, os.RemoveAll(c.data(1)))
 		cfg = c.config(1)
-		cfg.Existing, cfg.Initial = true, c.initial
+		cfg.Existing = true
+		cfg.Initial = c.initial
 		require.ErrorIs(t, startError(t, cfg), ErrNotMember)
 		put(t, third.Member, "/d", "4")
 	})
@@ -140,7 +143,8 @@ func TestGrowAndRemoveTheLeader(t *testing.T) {
 func TestReplaceAFollower(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
-		second, third := c.join(first, 2), c.join(first, 3)
+		second := c.join(first, 2)
+		third := c.join(first, 3)
 		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
 		removed(t, c)
 		third.end(t)
@@ -258,7 +262,8 @@ func TestRemovedMemberWithoutLog(t *testing.T) {
 func TestRemovedWhileDown(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
-		second, third := c.join(first, 2), c.join(first, 3)
+		second := c.join(first, 2)
+		third := c.join(first, 3)
 		third.end(t)
 		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
 		voters(t, first, func(ids []uint64) bool { return len(ids) == 2 })
@@ -276,7 +281,9 @@ func TestRemovedBeforeTheFirstEntry(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		c.join(first, 2)
-		require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}}))
+		require.Nil(t, change(t, first, &kernel.AddMember{
+			Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}},
+		}))
 		c.memory.Cut("n1", "n3")
 		cfg := c.config(3)
 		for i := range cfg.Initial {
@@ -293,7 +300,9 @@ func TestRemovedWithItsOnlyPeer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
-		require.Nil(t, change(t, first, &kernel.AddMember{Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}}}))
+		require.Nil(t, change(t, first, &kernel.AddMember{
+			Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}},
+		}))
 		c.memory.Cut("n1", "n3")
 		cfg := c.config(3)
 		cfg.Initial[0] = InitialMember{Name: "n2", PeerURLs: []string{"http://n2:2380"}}
@@ -335,9 +344,13 @@ func TestUnsafeChanges(t *testing.T) {
 		require.Contains(t, rejected.Cause, "only voter")
 		require.Equal(t, kernel.CodeKeyNotFound, change(t, first, &kernel.RemoveMember{ID: 77}).Code)
 
-		second, third := c.join(first, 2), c.join(first, 3)
+		second := c.join(first, 2)
+		third := c.join(first, 3)
 		urls := []string{"http://n4:2380", "https://n2:2380"}
-		for _, command := range []kernel.MemberChange{&kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: urls}}, &kernel.UpdateMember{ID: 3, PeerURLs: urls}} {
+		for _, command := range []kernel.MemberChange{
+			&kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: urls}},
+			&kernel.UpdateMember{ID: 3, PeerURLs: urls},
+		} {
 			rejected = change(t, second, command)
 			require.Equal(t, kernel.CodeMemberExists, rejected.Code)
 			require.Equal(t, "http://n2:2380", rejected.Cause, "one address, whatever the scheme")
@@ -357,7 +370,9 @@ func TestUnsafeChanges(t *testing.T) {
 			require.Contains(t, rejected.Cause, "1 of 2 voters")
 		}
 		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
-		require.Nil(t, change(t, second, &kernel.AddMember{Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}}}))
+		require.Nil(t, change(t, second, &kernel.AddMember{
+			Member: kernel.Member{ID: 4, PeerURLs: []string{"http://n4:2380"}},
+		}))
 	})
 }
 
@@ -371,7 +386,9 @@ func TestChangesAtOnce(t *testing.T) {
 		for i, url := range []string{"http://n3:2380", "http://n3:2380", "http://n4:2380", "http://n5:2380"} {
 			wg.Go(func() {
 				m := []*running{first, second}[i%2]
-				results[i] = change(t, m, &kernel.AddMember{Member: kernel.Member{ID: uint64(10 + i), PeerURLs: []string{url}}})
+				results[i] = change(t, m, &kernel.AddMember{
+					Member: kernel.Member{ID: uint64(10 + i), PeerURLs: []string{url}},
+				})
 			})
 		}
 		wg.Wait()
@@ -388,19 +405,25 @@ func TestChangesAtOnce(t *testing.T) {
 func TestMoved(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
-		second, third := c.join(first, 2), c.join(first, 3)
+		second := c.join(first, 2)
+		third := c.join(first, 3)
 		moved := func(i int) (Config, *lines) {
-			cfg, logged := c.config(i), &lines{}
-			cfg.PeerURLs, cfg.ListenPeer, cfg.Log = []string{fmt.Sprintf("http://n%d:3380", i)}, []string{fmt.Sprintf("n%d:3380", i)}, logs.New(logs.Options{Output: logged})
+			cfg := c.config(i)
+			logged := &lines{}
+			cfg.PeerURLs = []string{fmt.Sprintf("http://n%d:3380", i)}
+			cfg.ListenPeer = []string{fmt.Sprintf("n%d:3380", i)}
+			cfg.Log = logs.New(logs.Options{Output: logged})
 			return cfg, logged
 		}
 		at := func(m *running, id uint64, addr string) {
 			t.Helper()
-			eventually(t, addr, func() bool { return slices.Contains(m.Replica().Servers(), replica.Server{ID: id, Addr: addr}) })
+			eventually(t, addr, func() bool {
+				return slices.Contains(m.Replica().Servers(), replica.Server{ID: id, Addr: addr})
+			})
 		}
 		copied, logged := moved(3)
 		copied.DataDir = c.data(33)
-		require.NoError(t, os.CopyFS(copied.DataDir, runningDir{os.DirFS(c.data(3))}))
+		require.NoError(t, os.CopyFS(copied.DataDir, runningDir{FS: os.DirFS(c.data(3))}))
 		imposter := start(t, copied)
 		eventually(t, "refused", func() bool { return logged.contain(replica.ErrOldAddressInUse.Error()) })
 		imposter.end(t)
@@ -433,18 +456,23 @@ func TestMoved(t *testing.T) {
 func TestCopyTakesThePlace(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
-		second, third := c.join(first, 2), c.join(first, 3)
+		second := c.join(first, 2)
+		third := c.join(first, 3)
 		for _, host := range []string{"n1", "n2"} {
 			c.memory.Cut("n3", host)
 		}
 		cfg := c.config(3)
-		cfg.DataDir, cfg.Network = c.data(33), c.memory.Host("n4")
-		cfg.PeerURLs, cfg.ListenPeer = []string{"http://n4:2380"}, []string{"n4:2380"}
-		require.NoError(t, os.CopyFS(cfg.DataDir, runningDir{os.DirFS(c.data(3))}))
+		cfg.DataDir = c.data(33)
+		cfg.Network = c.memory.Host("n4")
+		cfg.PeerURLs = []string{"http://n4:2380"}
+		cfg.ListenPeer = []string{"n4:2380"}
+		require.NoError(t, os.CopyFS(cfg.DataDir, runningDir{FS: os.DirFS(c.data(3))}))
 		imposter := start(t, cfg)
 		votesAt := func(addr string) {
 			t.Helper()
-			eventually(t, addr, func() bool { return slices.Contains(first.Replica().Voters(), replica.Server{ID: 3, Addr: addr}) })
+			eventually(t, addr, func() bool {
+				return slices.Contains(first.Replica().Voters(), replica.Server{ID: 3, Addr: addr})
+			})
 		}
 		votesAt("n4:2380")
 		put(t, imposter.Member, "/a", "1")
@@ -464,7 +492,8 @@ func TestSingleMoved(t *testing.T) {
 		put(t, m.Member, "/a", "1")
 		m.end(t)
 		cfg := c.config(1)
-		cfg.PeerURLs, cfg.ListenPeer = []string{"http://n1:3380"}, []string{"n1:3380"}
+		cfg.PeerURLs = []string{"http://n1:3380"}
+		cfg.ListenPeer = []string{"n1:3380"}
 		m = start(t, cfg)
 		eventually(t, "moved", func() bool {
 			return slices.Contains(m.Replica().Servers(), replica.Server{ID: m.ID(), Addr: "n1:3380"})

@@ -31,7 +31,8 @@ func (b *memoryGossip) start(cfg GossipConfig) (Gossip, error) {
 	return n, nil
 }
 
-// forge adds a claim about a node to the pool of the node at addr, or replaces the node's own. Any node of a pool can do that.
+// forge adds a claim about a node to the pool of the node at addr, or replaces the node's own. Any node of a pool can
+// do that.
 func (b *memoryGossip) forge(addr string, claim Node) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -68,7 +69,8 @@ func (n *gossipNode) Join(_ context.Context, addr string) error {
 		return fmt.Errorf("join %s: nobody there", addr)
 	}
 	notAlive := func(n Node) bool { return n.Status != Alive }
-	if err := n.cfg.Check(slices.DeleteFunc(b.poolOf(n.pool), notAlive), slices.DeleteFunc(b.poolOf(other.pool), notAlive)); err != nil {
+	if err := n.cfg.Check(slices.DeleteFunc(b.poolOf(n.pool), notAlive),
+		slices.DeleteFunc(b.poolOf(other.pool), notAlive)); err != nil {
 		return err
 	}
 	for _, o := range b.nodes {

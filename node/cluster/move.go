@@ -24,7 +24,8 @@ const quietMoveAttempts = 5
 // change to a loopback address is ignored, because it usually indicates a missing flag.
 func (m *Member) hasMoved(known string) bool {
 	if members.BecomesLoopback(m.cfg.peerURL(), known) {
-		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls", known, m.cfg.peerURL())
+		m.warnf("peer URL: keeping this member's registered URL %s, because other hosts cannot reach %s; set --initial-advertise-peer-urls",
+			known, m.cfg.peerURL())
 		return false
 	}
 	m.logf("peer URL: changed from %s to %s; notifying the cluster", known, m.cfg.peerURL())
@@ -36,13 +37,15 @@ func (m *Member) hasMoved(known string) bool {
 func (m *Member) announceMove(ctx context.Context) {
 	addr := m.cfg.peerAddr()
 	reason := ""
-	for tries := 1; !slices.Contains(m.replica.Servers(), replica.Server{ID: m.id, Addr: addr}) && ctx.Err() == nil; tries++ {
+	for tries := 1; !slices.Contains(m.replica.Servers(), replica.Server{ID: m.id, Addr: addr}) &&
+		ctx.Err() == nil; tries++ {
 		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 		err := m.replica.Mover().Announce(queryCtx, m.cfg.PeerURLs)
 		cancel()
 		if err != nil && ctx.Err() == nil && tries >= quietMoveAttempts && err.Error() != reason {
 			reason = err.Error()
-			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster", m.cfg.peerURL(), err)
+			m.warnf("peer URL: cannot register %s with the cluster yet: %v; retrying; if most members have moved, list their new addresses in --retry-join or --initial-cluster",
+				m.cfg.peerURL(), err)
 		}
 		wait.Sleep(ctx, moveRetryInterval)
 	}
@@ -57,11 +60,13 @@ func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 		if m == nil {
 			continue
 		}
-		hasLeader, announced := m.replica.Status().LeaderID != 0, m.replica.Addresses().TakeAnnounced()
+		hasLeader := m.replica.Status().LeaderID != 0
+		announced := m.replica.Addresses().TakeAnnounced()
 		if !hasLeader && !hadLeader || len(announced) > 0 {
 			seen, displaced, next, anyLeader := p.probeMembers(ctx, m, append(announced, listed...))
 			listed = next
-			m.replica.Addresses().NoteSightings(seen, displaced, !hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
+			m.replica.Addresses().NoteSightings(seen, displaced,
+				!hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
 		}
 		hadLeader = hasLeader
 	}
@@ -70,7 +75,9 @@ func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 // probeMembers queries addrs and the addresses from flags, gossip and raft's configuration. It returns the members that
 // responded, the members whose configured address another node now uses, the addresses in the responders' member lists,
 // and whether any responder has a leader.
-func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
+func (p *prober) probeMembers(
+	ctx context.Context, m *Member, addrs []string,
+) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
 	addrs = append(addrs, p.resolve(ctx, p.cfg.joinList()...)...)
 	for _, i := range p.cfg.Initial {
 		if addr, err := hostPort(i.peerURL()); err == nil {
@@ -82,14 +89,19 @@ func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (s
 	}
 	configured := map[uint64]string{}
 	for _, s := range m.replica.Servers() {
-		configured[s.ID], addrs = s.Addr, append(addrs, s.Addr)
+		configured[s.ID] = s.Addr
+		addrs = append(addrs, s.Addr)
 	}
 	// Abandoned addresses often drop packets, which delays every round by this timeout.
 	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout/2, 2*p.cfg.Replica.ElectionTimeout))
 	defer cancel()
-	at, registered, reached := map[uint64]string{}, map[uint64]members.LogPosition{}, map[string]bool{}
+	at := map[uint64]string{}
+	registered := map[uint64]members.LogPosition{}
+	reached := map[string]bool{}
 	for reply := range p.statuses(ctx, addrs) {
-		addr, s, err := reply.Addr, reply.Value, reply.Err
+		addr := reply.Addr
+		s := reply.Value
+		err := reply.Err
 		if err == nil {
 			m.learnLineage(s)
 		}
@@ -110,11 +122,16 @@ func (p *prober) probeMembers(ctx context.Context, m *Member, addrs []string) (s
 		// If two nodes report the same member ID, prefer the node at the configured address.
 		old, known := configured[s.Member]
 		if !known || at[s.Member] != old && !members.BecomesLoopback("http://"+s.PeerAddr, "http://"+old) {
-			at[s.Member], registered[s.Member] = s.PeerAddr, s.Registered
+			at[s.Member] = s.PeerAddr
+			registered[s.Member] = s.Registered
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(at)) {
-		seen = append(seen, members.Sighting{Server: replica.Server{ID: id, Addr: at[id]}, Vacated: reached[configured[id]], Registered: registered[id]})
+		seen = append(seen, members.Sighting{
+			Server:     replica.Server{ID: id, Addr: at[id]},
+			Vacated:    reached[configured[id]],
+			Registered: registered[id],
+		})
 	}
 	return seen, displaced, listed, anyLeader
 }
@@ -127,7 +144,8 @@ func (m *Member) learnLineage(from *status) {
 	if m.cfg.Mode != Server || !m.moved || self.Lineage != (kernel.Lineage{}) || from.Cluster != self.Cluster {
 		return
 	}
-	if len(from.Members) == 0 || slices.ContainsFunc(from.Members, func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) == 0 }) {
+	if len(from.Members) == 0 ||
+		slices.ContainsFunc(from.Members, func(n Node) bool { return n.Member == m.id && len(n.ClientURLs) == 0 }) {
 		if err := m.replica.AdoptLineage(from.Lineage); err != nil {
 			m.warnf("%v; retrying", err)
 		}

@@ -49,9 +49,12 @@ func TestRestartAtNewAddresses(t *testing.T) {
 					continue
 				}
 				running = append(running, c.start(host, func(cfg *Config) {
-					cfg.Name, cfg.DataDir = names[i], filepath.Join(c.dir, names[i])
-					if cfg.RetryJoin = []string{test.hosts[0] + ":2380", test.hosts[1] + ":2380"}; test.static {
-						cfg.RetryJoin, cfg.StartGossip = nil, nil
+					cfg.Name = names[i]
+					cfg.DataDir = filepath.Join(c.dir, names[i])
+					cfg.RetryJoin = []string{test.hosts[0] + ":2380", test.hosts[1] + ":2380"}
+					if test.static {
+						cfg.RetryJoin = nil
+						cfg.StartGossip = nil
 					}
 				}))
 				want = append(want, replica.Server{ID: old[i].Member().ID(), Addr: host + ":2380"})
@@ -59,7 +62,8 @@ func TestRestartAtNewAddresses(t *testing.T) {
 			for _, r := range running {
 				eventually(t, "all vote at their new addresses", func() bool {
 					voters := r.Member().replica.Voters()
-					return r.Member().replica.Ready() && !slices.ContainsFunc(want, func(s replica.Server) bool { return !slices.Contains(voters, s) })
+					return r.Member().replica.Ready() &&
+						!slices.ContainsFunc(want, func(s replica.Server) bool { return !slices.Contains(voters, s) })
 				})
 				require.Equal(t, "1", r.read("/x"))
 			}
@@ -67,11 +71,14 @@ func TestRestartAtNewAddresses(t *testing.T) {
 	}
 }
 
-// One member moves away from an address that is now silent, and another loses its disk. The remaining two elect a leader.
+// One member moves away from an address that is now silent, and another loses its disk. The remaining two elect a
+// leader.
 func TestMoveAndLostDisk(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		a.joins("b")
 		a.joins("d")
 		for _, r := range []*runningServer{a, b, d} {
@@ -83,7 +90,10 @@ func TestMoveAndLostDisk(t *testing.T) {
 		require.NoError(t, err)
 		defer unresponsive.Close()
 		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b")))
-		c.start("x", func(cfg *Config) { cfg.Name, cfg.DataDir = "a", filepath.Join(c.dir, "a") })
+		c.start("x", func(cfg *Config) {
+			cfg.Name = "a"
+			cfg.DataDir = filepath.Join(c.dir, "a")
+		})
 		c.start("b", expecting(0, "d:2380")).votes(3)
 	})
 }
@@ -138,7 +148,9 @@ func TestAgentAvoidsLeaderlessServer(t *testing.T) {
 func TestUpdateWaitsForConfiguration(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		a, b, d := c.first("a"), c.start("b", nil), c.start("d", nil)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
 		a.joins("b")
 		a.joins("d")
 		b.votes(3)
@@ -146,7 +158,10 @@ func TestUpdateWaitsForConfiguration(t *testing.T) {
 		old := replica.Server{ID: d.Member().ID(), Addr: "d:2380"}
 		d.end()
 		eventually(t, "the update", func() bool {
-			return a.Member().changeMembers(t.Context(), &kernel.UpdateMember{ID: old.ID, PeerURLs: []string{"http://x:2380"}}) == nil
+			return a.Member().changeMembers(t.Context(), &kernel.UpdateMember{
+				ID:       old.ID,
+				PeerURLs: []string{"http://x:2380"},
+			}) == nil
 		})
 		require.NotContains(t, a.Member().replica.Voters(), old)
 	})

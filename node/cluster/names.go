@@ -29,7 +29,7 @@ func (n *namedNetwork) resolved(addr, name string) {
 	if n.hosts == nil || len(n.hosts) >= maxContacts {
 		n.hosts = map[string]resolvedHost{}
 	}
-	n.hosts[addr] = resolvedHost{name, n.hosts[addr].byName}
+	n.hosts[addr] = resolvedHost{name: name, byName: n.hosts[addr].byName}
 }
 
 // Dial implements transport.Network.

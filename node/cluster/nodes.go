@@ -15,7 +15,8 @@ import (
 // Nodes returns all nodes, sorted by name. Member names, IDs and addresses come from the log; statuses and non-members
 // come from gossip. Members missing from gossip are queried directly.
 func (a *Agent) Nodes() []Node {
-	self, m := a.describe(), a.Member()
+	self := a.describe()
+	m := a.Member()
 	var others, members []Node
 	if a.gossip != nil {
 		others = slices.DeleteFunc(a.gossip.Nodes(), func(n Node) bool { return n.PeerAddr == self.PeerAddr })
@@ -72,8 +73,14 @@ func (m *Member) nodes() (nodes []Node) {
 			continue // the member has no address to report
 		}
 		nodes = append(nodes, Node{
-			Name: cmp.Or(k.Name, formatID(k.ID)), Role: RoleServer, PeerAddr: addr, Status: Failed, Member: k.ID, ClientURLs: k.ClientURLs,
-			Cluster: id.Cluster, Lineage: id.Lineage,
+			Name:       cmp.Or(k.Name, formatID(k.ID)),
+			Role:       RoleServer,
+			PeerAddr:   addr,
+			Status:     Failed,
+			Member:     k.ID,
+			ClientURLs: k.ClientURLs,
+			Cluster:    id.Cluster,
+			Lineage:    id.Lineage,
 		})
 	}
 	return nodes
@@ -89,7 +96,10 @@ func (n *Node) in(list []Node) *Node {
 
 // observe copies the fields that are not stored in the log, such as Status, from another description of the node.
 func (n *Node) observe(from *Node) {
-	n.Status, n.Bootstrap, n.Expect, n.Build = from.Status, from.Bootstrap, from.Expect, from.Build
+	n.Status = from.Status
+	n.Bootstrap = from.Bootstrap
+	n.Expect = from.Expect
+	n.Build = from.Build
 }
 
 // Self returns the metadata that this node advertises.
@@ -117,9 +127,9 @@ func (a *Agent) Health() health.Report {
 	return health.UnknownReport(NoCluster)
 }
 
-// FreshHealth returns the member's [health.Checker.FreshReport], which is not confirmed while another server is joining. A server
-// that has lost its data is removed and then added again, and in between the remaining members look complete.
-// The node must be a member.
+// FreshHealth returns the member's [health.Checker.FreshReport], which is not confirmed while another server is
+// joining. A server that has lost its data is removed and then added again, and in between the remaining members look
+// complete. The node must be a member.
 func (a *Agent) FreshHealth() health.Report {
 	m := a.Member()
 	report := m.replica.Health().FreshReport()

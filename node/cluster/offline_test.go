@@ -37,7 +37,10 @@ func TestMembersWithoutLeader(t *testing.T) {
 			return false
 		}
 		const first, second = "http://n1:2379", "http://n1:9999"
-		run(func(cfg *Config) { cfg.Replica.SnapshotBytes, cfg.Replica.SnapshotCheck = 1, 10*time.Millisecond }, 1, 2, 3)
+		run(func(cfg *Config) {
+			cfg.Replica.SnapshotBytes = 1
+			cfg.Replica.SnapshotCheck = 10 * time.Millisecond
+		}, 1, 2, 3)
 		published(t, members[1], "n1", "n2", "n3")
 		eventually(t, "a snapshot with all members", func() bool {
 			m := members[1].Replica().Metrics()

@@ -34,7 +34,7 @@ func (e *PathError) Error() string { return e.Path + ": " + e.Reason }
 // indicate an unmounted disk.
 func checkDir(path string) error {
 	if !filepath.IsAbs(path) {
-		return &PathError{path, "is not an absolute path; specify a path that starts with /"}
+		return &PathError{Path: path, Reason: "is not an absolute path; specify a path that starts with /"}
 	}
 	info, err := os.Stat(path)
 	if err == nil && !info.IsDir() {
@@ -52,7 +52,7 @@ func checkDir(path string) error {
 	if cause := (*fs.PathError)(nil); errors.As(err, &cause) {
 		err = cause.Err
 	}
-	return &PathError{path, fmt.Sprintf("%v; create the directory and make it writable by the agent", err)}
+	return &PathError{Path: path, Reason: fmt.Sprintf("%v; create the directory and make it writable by the agent", err)}
 }
 
 // CheckPaths validates the paths of an Entry as Enter does, without changing anything.
@@ -73,9 +73,12 @@ func (d *DataDir) CheckPaths(persistent, ephemeral string) error {
 	case d.isRaftDir(target):
 		return nil // any old data is set aside or replaced as usual
 	case HasMember(persistent):
-		return &PathError{target, "already contains a member's data; specify another directory, or use recover_cluster to keep the data"}
+		return &PathError{
+			Path:   target,
+			Reason: "already contains a member's data; specify another directory, or use recover_cluster to keep the data",
+		}
 	case !isUnused(target):
-		return &PathError{target, "is not empty; specify another directory"}
+		return &PathError{Path: target, Reason: "is not empty; specify another directory"}
 	}
 	return d.checkOwnRaftDir()
 }
@@ -83,7 +86,10 @@ func (d *DataDir) CheckPaths(persistent, ephemeral string) error {
 // checkOwnRaftDir returns an error if this server's raft/ directory cannot be replaced because it contains data.
 func (d *DataDir) checkOwnRaftDir() error {
 	if own := filepath.Join(d.path, raftDir); !isEmpty(own) {
-		return &PathError{own, "contains data from this server's former cluster; move the data elsewhere, or omit the path"}
+		return &PathError{
+			Path:   own,
+			Reason: "contains data from this server's former cluster; move the data elsewhere, or omit the path",
+		}
 	}
 	return nil
 }
@@ -109,7 +115,7 @@ func (d *DataDir) usePaths(persistent, ephemeral string) error {
 	if persistent != "" && !d.isRaftDir(filepath.Join(persistent, raftDir)) {
 		locked, err := lock(persistent)
 		if err != nil {
-			return &PathError{persistent, err.Error()}
+			return &PathError{Path: persistent, Reason: err.Error()}
 		}
 		if err := d.link(raftDir, filepath.Join(persistent, raftDir)); err != nil {
 			return errors.Join(err, locked.Close())

@@ -63,7 +63,11 @@ func TestPeerURLsAreListedAsGiven(t *testing.T) {
 func TestServersRegisterTheirPeerURLs(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		urls := map[string][]string{"a": {"https://a:2380"}, "b": {"http://b:2380"}, "d": {"https://d:2380", "https://other:2380"}}
+		urls := map[string][]string{
+			"a": {"https://a:2380"},
+			"b": {"http://b:2380"},
+			"d": {"https://d:2380", "https://other:2380"},
+		}
 		founder := func(cfg *Config) {
 			cfg.PeerURLs = urls[cfg.Name]
 			cfg.BootstrapExpect = 2

@@ -55,7 +55,8 @@ func (p *prober) lookup(ctx context.Context, entry string) (addrs []string, err 
 	host, port, _ := net.SplitHostPort(entry)
 	ips, err := p.cfg.LookupHost(ctx, host)
 	for _, ip := range ips {
-		if addrs = append(addrs, net.JoinHostPort(ip, port)); ip != host {
+		addrs = append(addrs, net.JoinHostPort(ip, port))
+		if ip != host {
 			p.network.resolved(net.JoinHostPort(ip, port), host)
 		}
 	}
@@ -109,8 +110,10 @@ func (p *prober) query(ctx context.Context, entries []string, more ...string) *r
 			}
 		}
 		for _, addr := range group {
-			err, v6 := r.failed[addr], strings.HasPrefix(addr, "[")
-			twice := transport.IsRefused(err) && v6 != strings.HasPrefix(slices.Min(group), "[") // count a server that is down only once
+			err := r.failed[addr]
+			v6 := strings.HasPrefix(addr, "[")
+			// Count a server that is down only once.
+			twice := transport.IsRefused(err) && v6 != strings.HasPrefix(slices.Min(group), "[")
 			if err != nil && (families[v6] || len(families) == 0 && !twice) {
 				unresponsive[addr] = err
 			}
@@ -130,7 +133,8 @@ func (p *prober) query(ctx context.Context, entries []string, more ...string) *r
 		}
 	}
 	if r.unknown != nil {
-		r.unknown = fmt.Errorf("cannot determine whether a cluster already exists at a join address: %w; make the address reachable, or remove it from the list", r.unknown)
+		r.unknown = fmt.Errorf("cannot determine whether a cluster already exists at a join address: %w; make the address reachable, or remove it from the list",
+			r.unknown)
 	}
 	return r
 }
@@ -140,7 +144,8 @@ func (p *prober) query(ctx context.Context, entries []string, more ...string) *r
 func (r *round) checkNoData() error {
 	for _, addr := range slices.Sorted(maps.Keys(r.found)) {
 		if s := r.found[addr]; s.HasData {
-			return fmt.Errorf("%s has data from an earlier cluster; start a member of that cluster, run 'holdfast recover' on that data, or delete it", s.label())
+			return fmt.Errorf("%s has data from an earlier cluster; start a member of that cluster, run 'holdfast recover' on that data, or delete it",
+				s.label())
 		}
 	}
 	return nil
@@ -149,15 +154,19 @@ func (r *round) checkNoData() error {
 // namedCluster returns a named node, preferably a member, from the cluster that most named nodes report. It returns nil
 // if none reports a cluster, and an error on a tie.
 func (r *round) namedCluster() (*status, error) {
-	count, best := map[uint64]int{}, map[uint64]*status{}
+	count := map[uint64]int{}
+	best := map[uint64]*status{}
 	for _, addr := range slices.Compact(slices.Sorted(slices.Values(r.named))) {
 		if s := r.found[addr]; s != nil && s.Found != 0 {
-			if count[s.Found]++; best[s.Found] == nil || best[s.Found].Cluster == 0 {
+			count[s.Found]++
+			if best[s.Found] == nil || best[s.Found].Cluster == 0 {
 				best[s.Found] = s
 			}
 		}
 	}
-	ids := slices.SortedFunc(maps.Keys(count), func(a, b uint64) int { return cmp.Or(count[b]-count[a], cmp.Compare(a, b)) })
+	ids := slices.SortedFunc(maps.Keys(count), func(a, b uint64) int {
+		return cmp.Or(count[b]-count[a], cmp.Compare(a, b))
+	})
 	switch {
 	case len(ids) == 0:
 		return nil, nil
@@ -170,7 +179,8 @@ func (r *round) namedCluster() (*status, error) {
 
 func (p *prober) checkDatacenter(n *Node) error {
 	if theirs, ours := cmp.Or(n.Datacenter, DefaultDatacenter), p.cfg.datacenter(); theirs != ours {
-		return fmt.Errorf("%w: %s is in datacenter %s, and %s is in %s; start all nodes of a cluster with the same --datacenter",
+		return fmt.Errorf(
+			"%w: %s is in datacenter %s, and %s is in %s; start all nodes of a cluster with the same --datacenter",
 			ErrTwoClusters, n.label(), theirs, p.cfg.Name, ours)
 	}
 	return nil

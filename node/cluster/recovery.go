@@ -57,7 +57,8 @@ type Recovery struct {
 	// alone is set before open to accept a single-member cluster. Afterward it reports whether the cluster has a single
 	// member.
 	alone bool
-	// target is the directory that the operator specified. It differs from dir if an unfinished join set the data aside.
+	// target is the directory that the operator specified. It differs from dir if an unfinished join set the data
+	// aside.
 	target string
 }
 
@@ -70,7 +71,9 @@ func OpenRecovery(ctx context.Context, dir string, network transport.Network, lo
 
 // openRecovery implements OpenRecovery. If alone is set, it also accepts a single-member cluster, which needs no
 // recovery.
-func openRecovery(ctx context.Context, dir string, network transport.Network, log io.Writer, alone bool) (*Recovery, error) {
+func openRecovery(
+	ctx context.Context, dir string, network transport.Network, log io.Writer, alone bool,
+) (*Recovery, error) {
 	if _, err := os.Stat(filepath.Join(dir, raftDir)); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = ErrNoData
@@ -112,8 +115,11 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 	} else if err := r.checkNeeded(ctx, network); err != nil {
 		return err
 	}
-	r.Last, r.Committed, r.Term = state.AppliedIndex(), r.member.Committed, r.member.LastTerm
-	r.Index, r.Keys = state.Index(), state.View().Keys()
+	r.Last = state.AppliedIndex()
+	r.Committed = r.member.Committed
+	r.Term = r.member.LastTerm
+	r.Index = state.Index()
+	r.Keys = state.View().Keys()
 	known := false
 	if r.Member, known = state.Member(r.id.Member); !known {
 		r.Member = kernel.Member{ID: r.id.Member, PeerURLs: []string{peerURLOf(r.self.Addr)}}
@@ -146,14 +152,17 @@ func (r *Recovery) findSelf() error {
 		}
 	}
 	if left {
-		r.Left, r.former, r.id.Member = true, r.id.Member, NewMemberID()
+		r.Left = true
+		r.former = r.id.Member
+		r.id.Member = NewMemberID()
 	}
 	r.self.ID = r.id.Member
 	return nil
 }
 
 func (r *Recovery) errNoData() error {
-	return fmt.Errorf("%s: %w: this member never received data from its peers; recover a different member, or start a new cluster with empty data directories", r.dir, ErrNoData)
+	return fmt.Errorf("%s: %w: this member never received data from its peers; recover a different member, or start a new cluster with empty data directories",
+		r.dir, ErrNoData)
 }
 
 // adviseDamage replaces the advice in corruption errors, because there is no cluster left from which to resynchronize.
@@ -164,7 +173,9 @@ func (r *Recovery) adviseDamage(err error) error {
 	} else if !errors.Is(err, wal.ErrEntriesLost) {
 		return adviseDisk(err)
 	}
-	return fmt.Errorf("%w; recover a different member if possible, or restore this directory from a copy; see docs/disaster.md", err)
+	return fmt.Errorf(
+		"%w; recover a different member if possible, or restore this directory from a copy; see docs/disaster.md",
+		err)
 }
 
 // checkNeeded returns an error if the cluster can elect a leader without a recovery.
@@ -173,7 +184,9 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 	isSelf := func(s replica.Server) bool { return s.ID == r.id.Member || s.ID == r.former }
 	if single := len(voters) == 1 && isSelf(voters[0]) && !r.Left; single && r.alone {
 		return nil
-	} else if r.alone = false; single {
+	}
+	r.alone = false
+	if single {
 		return fmt.Errorf("%s: %w; start it with: holdfast agent --data-dir %s", r.dir, ErrAlone, r.dir)
 	}
 	running, foreign, err := r.queryServers(ctx, network, slices.DeleteFunc(slices.Clone(voters), isSelf))
@@ -201,16 +214,20 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 
 // queryServers queries servers and returns two lists of addresses: running members of this cluster, and foreign
 // members, which have the same cluster ID but a different lineage.
-func (r *Recovery) queryServers(ctx context.Context, network transport.Network, servers []replica.Server) (running, foreign []string, err error) {
+func (r *Recovery) queryServers(
+	ctx context.Context, network transport.Network, servers []replica.Server,
+) (running, foreign []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	infos, failures := make([]replica.ClusterInfo, len(servers)), make([]error, len(servers))
+	infos := make([]replica.ClusterInfo, len(servers))
+	failures := make([]error, len(servers))
 	query := func(ctx context.Context, addr string) (replica.ClusterInfo, error) {
 		return replica.QueryClusterInfo(ctx, network, addr)
 	}
 	for reply := range peer.Gather(ctx, members.Addrs(servers, 0), query) {
 		// Any other error means that the server is down, which is expected during a recovery.
-		if infos[reply.Index] = reply.Value; transport.IsSettingsError(reply.Err) {
+		infos[reply.Index] = reply.Value
+		if transport.IsSettingsError(reply.Err) {
 			failures[reply.Index] = reply.Err
 		}
 	}
@@ -230,7 +247,10 @@ func (r *Recovery) queryServers(ctx context.Context, network transport.Network, 
 // cannot start until the recovery is repeated.
 func (r *Recovery) Run() error {
 	// Set Recovering so that the member cannot start while raft/id and the log have different lineages.
-	r.id.Lineage, r.id.HadLog, r.id.Recovering, r.id.Removed = newLineage(), nil, true, false
+	r.id.Lineage = newLineage()
+	r.id.HadLog = nil
+	r.id.Recovering = true
+	r.id.Removed = false
 	r.id.LeftAsLearner = false
 	if err := saveIdentity(r.dir, r.id); err != nil {
 		return err
@@ -238,7 +258,8 @@ func (r *Recovery) Run() error {
 	if err := r.member.KeepOnly(r.self, r.Member, r.id.Lineage); err != nil {
 		return fmt.Errorf("write snapshot: %w; check that the disk is writable and has free space", err)
 	}
-	r.id.Recovering, r.id.JoinAddr = false, ""
+	r.id.Recovering = false
+	r.id.JoinAddr = ""
 	if err := saveIdentity(r.dir, r.id); err != nil || r.dir == r.target {
 		return err
 	}

@@ -73,8 +73,11 @@ func newLost(t *testing.T, tune func(*Config)) (c *trio, keys []string) {
 // with an old or empty disk are rejected, even if they form a majority of the old cluster.
 func TestRecovery(t *testing.T) {
 	for name, tune := range map[string]func(*Config){
-		"from the log":   func(*Config) {},
-		"and a snapshot": func(cfg *Config) { cfg.Replica.SnapshotEntries, cfg.Replica.SnapshotCheck = 10, time.Millisecond },
+		"from the log": func(*Config) {},
+		"and a snapshot": func(cfg *Config) {
+			cfg.Replica.SnapshotEntries = 10
+			cfg.Replica.SnapshotCheck = time.Millisecond
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, keys := newLost(t, tune)
@@ -94,7 +97,8 @@ func TestRecovery(t *testing.T) {
 			require.Greater(t, put(t, first.Member, "/new", "1").Event.Index, found.Index+1e8)
 
 			empty := c.config(3)
-			empty.DataDir, empty.BootstrapTimeout = filepath.Join(c.dir, "empty"), 50*time.Millisecond
+			empty.DataDir = filepath.Join(c.dir, "empty")
+			empty.BootstrapTimeout = 50 * time.Millisecond
 			err = startError(t, empty)
 			require.ErrorIs(t, err, replica.ErrRemoved)
 			require.ErrorContains(t, err, "--initial-cluster-state existing")
@@ -128,7 +132,11 @@ func TestRecoveryAfterOwnRemoval(t *testing.T) {
 	require.NoError(t, err)
 	var entry raft.Log
 	require.NoError(t, log.GetLog(last, &entry))
-	require.NoError(t, log.StoreLog(&raft.Log{Index: last + 1, Term: entry.Term, Data: kernel.AppendBatch(nil, kernel.ClockSession{Term: entry.Term}, 0, [][]byte{remove})}))
+	require.NoError(t, log.StoreLog(&raft.Log{
+		Index: last + 1,
+		Term:  entry.Term,
+		Data:  kernel.AppendBatch(nil, kernel.ClockSession{Term: entry.Term}, 0, [][]byte{remove}),
+	}))
 	require.NoError(t, log.Close())
 
 	require.True(t, recoverFrom(t, c, 1).Left)
@@ -153,7 +161,8 @@ func TestRestoreInterrupted(t *testing.T) {
 	for step := 0; !HasMember(c.data(1)); step++ {
 		left := step
 		durable.Do = func(op, path string, f func() error) error {
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return injected
 			}
 			return do(op, path, f)
@@ -190,7 +199,8 @@ func TestRecoveryInterrupted(t *testing.T) {
 		require.NoError(t, err)
 		left := step
 		durable.Do = func(op, path string, f func() error) error {
-			if left--; left < 0 {
+			left--
+			if left < 0 {
 				return planted
 			}
 			return do(op, path, f)

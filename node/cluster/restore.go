@@ -14,8 +14,8 @@ import (
 // ErrHasData is returned by [Restore] for a data directory that a node has already used.
 var ErrHasData = errors.New("the directory already contains data")
 
-// Restore creates a single-member cluster from state in the data directory dir. The cluster gets new IDs and keeps all data
-// except the member list. The store index continues from [kernel.SuccessorIndex]. Restore modifies state.
+// Restore creates a single-member cluster from state in the data directory dir. The cluster gets new IDs and keeps all
+// data except the member list. The store index continues from [kernel.SuccessorIndex]. Restore modifies state.
 //
 // Rather than overwrite data, Restore returns an error that wraps ErrHasData, ErrInUse or ErrNotDataDirectory. If it is
 // interrupted, it leaves no member in dir and is safe to retry.
@@ -27,7 +27,9 @@ func Restore(dir string, state *kernel.State) (err error) {
 	defer func() { err = errors.Join(err, locked.Close()) }()
 	target := filepath.Join(dir, raftDir)
 	if info, err := os.Lstat(target); err != nil || !info.IsDir() || !isEmpty(target) {
-		return errors.Join(err, fmt.Errorf("%s: %w; nothing was changed; specify a new or empty directory with --data-dir", dir, ErrHasData))
+		return errors.Join(err, fmt.Errorf(
+			"%s: %w; nothing was changed; specify a new or empty directory with --data-dir",
+			dir, ErrHasData))
 	}
 	// Build the member in tmp/, then move it into place with an atomic rename.
 	scratch := filepath.Join(dir, tmpDir, "restore")

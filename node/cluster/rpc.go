@@ -28,8 +28,18 @@ var (
 	statusMethod    = peer.Method[struct{}, status]{Service: nodeService, Name: "status", Access: peer.Nodes}
 	healthMethod    = peer.Method[struct{}, health.Report]{Service: nodeService, Name: "health", Access: peer.Nodes}
 	introduceMethod = peer.Method[introduction, struct{}]{Service: nodeService, Name: "introduce", Access: peer.Servers}
-	admitMethod     = peer.Method[joinRequest, uint64]{Service: nodeService, Name: "admit", Access: peer.Servers, Errors: joinErrors}
-	describeMethod  = peer.Method[joinRequest, json.RawMessage]{Service: nodeService, Name: "describe", Access: peer.Servers, Errors: joinErrors}
+	admitMethod     = peer.Method[joinRequest, uint64]{
+		Service: nodeService,
+		Name:    "admit",
+		Access:  peer.Servers,
+		Errors:  joinErrors,
+	}
+	describeMethod = peer.Method[joinRequest, json.RawMessage]{
+		Service: nodeService,
+		Name:    "describe",
+		Access:  peer.Servers,
+		Errors:  joinErrors,
+	}
 )
 
 // introduction notifies an idle server that an operator has connected the caller to it; see contacts.
@@ -111,7 +121,9 @@ func (a *Agent) DescribeCluster(ctx context.Context, addr string, c Credential) 
 }
 
 // callAs sends a joining server's request without credentials, and retries with c only if the cluster requires them.
-func callAs[R any](ctx context.Context, m peer.Method[joinRequest, R], client peer.Client, addr string, q joinRequest, c Credential) (R, error) {
+func callAs[R any](
+	ctx context.Context, m peer.Method[joinRequest, R], client peer.Client, addr string, q joinRequest, c Credential,
+) (R, error) {
 	call := func() (R, error) {
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
@@ -121,8 +133,10 @@ func callAs[R any](ctx context.Context, m peer.Method[joinRequest, R], client pe
 	if !errors.Is(err, ErrNoConsent) || c.Authorization == "" {
 		return result, err
 	}
-	q.Authorization, client.RequireTLS = c.Authorization, c.NeedsTLS
-	switch result, err = call(); {
+	q.Authorization = c.Authorization
+	client.RequireTLS = c.NeedsTLS
+	result, err = call()
+	switch {
 	case errors.Is(err, peer.ErrNoTLS):
 		err = ErrClearText
 	case errors.Is(err, ErrNoConsent):
@@ -155,7 +169,8 @@ func (a *Agent) newRPCServer() *peer.Server {
 }
 
 func (a *Agent) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest) (id uint64, err error) {
-	m, h := a.Member(), a.joins.Load()
+	m := a.Member()
+	h := a.joins.Load()
 	switch {
 	case m == nil:
 		return 0, errNoCluster
@@ -171,7 +186,8 @@ func (a *Agent) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest)
 }
 
 func (a *Agent) serveDescribe(ctx context.Context, from peer.Caller, q joinRequest) (json.RawMessage, error) {
-	m, h := a.Member(), a.joins.Load()
+	m := a.Member()
+	h := a.joins.Load()
 	switch {
 	case m == nil:
 		return nil, errNoCluster
@@ -190,7 +206,9 @@ func (a *Agent) serveDescribe(ctx context.Context, from peer.Caller, q joinReque
 
 // authenticate waits until m has the current permissions, and returns a context that carries the credential's
 // permissions. h may be nil if there is no credential.
-func (h *JoinHandler) authenticate(ctx context.Context, m *Member, from peer.Caller, authorization string) (context.Context, error) {
+func (h *JoinHandler) authenticate(
+	ctx context.Context, m *Member, from peer.Caller, authorization string,
+) (context.Context, error) {
 	if err := m.catchUp(ctx); err != nil {
 		return nil, err
 	}
@@ -230,7 +248,9 @@ func (a *Agent) acceptIntroduction(q *introduction) error {
 	case !q.Direct && (a.JoinsAtStart() || a.cfg.BootstrapExpect > 0): // the caller's join list may be out of date
 		return ErrNotJoined
 	case q.Cluster != 0 && !a.follows(q.Cluster, q.Lineage):
-		return fmt.Errorf("%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server", a.cfg.Name, q.PeerAddr)
+		return fmt.Errorf(
+			"%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server",
+			a.cfg.Name, q.PeerAddr)
 	}
 	a.prober.contacts.add(q.PeerAddr, q.Cluster)
 	a.wake()
@@ -239,20 +259,29 @@ func (a *Agent) acceptIntroduction(q *introduction) error {
 
 func (a *Agent) status() *status {
 	s := &status{Starting: a.found.Load(), Node: a.describe(), Gossip: a.cfg.StartGossip != nil, Former: a.former}
-	if s.Found, s.FoundLineage = s.Cluster, s.Lineage; s.Cluster == 0 {
+	s.Found = s.Cluster
+	s.FoundLineage = s.Lineage
+	if s.Cluster == 0 {
 		v := a.view.Load()
 		s.HasData = a.hasData
 		s.WasLearner = a.wasLearner
-		s.Found, s.FoundLineage, s.Members, s.Acceptor = v.cluster, v.lineage, v.members, a.founder.ownAcceptor()
+		s.Found = v.cluster
+		s.FoundLineage = v.lineage
+		s.Members = v.members
+		s.Acceptor = a.founder.ownAcceptor()
 	}
 	a.mu.Lock()
-	s.Replaces, s.Waits = a.entry.Replaces, a.entry.failed
+	s.Replaces = a.entry.Replaces
+	s.Waits = a.entry.failed
 	a.mu.Unlock()
 	if m := a.Member(); m != nil && s.Cluster != 0 {
 		// Read these two fields first, so that the other fields are at least as new.
-		s.Ready, s.Applied = m.replica.Ready(), uint64(m.replica.Status().Applied)
-		s.Members, s.Leader = m.nodes(), m.replica.Status().LeaderID == m.id
-		s.Auth, s.NoLeader = m.replica.Access().Enabled, m.replica.Status().LeaderID == 0
+		s.Ready = m.replica.Ready()
+		s.Applied = uint64(m.replica.Status().Applied)
+		s.Members = m.nodes()
+		s.Leader = m.replica.Status().LeaderID == m.id
+		s.Auth = m.replica.Access().Enabled
+		s.NoLeader = m.replica.Status().LeaderID == 0
 		if s.NoLeader {
 			s.Registered = m.replica.Addresses().Registration()
 		}

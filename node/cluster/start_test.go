@@ -36,7 +36,8 @@ func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 		if err == nil {
 			return a
 		}
-		if !errors.Is(err, replica.ErrUnknown) && !errors.Is(err, replica.ErrNoLeader) { // retry after an election; the write is idempotent
+		if !errors.Is(err, replica.ErrUnknown) && !errors.Is(err, replica.ErrNoLeader) {
+			// Retry after an election; the write is idempotent.
 			require.ErrorIs(t, err, replica.ErrNotReady)
 		}
 		require.True(t, time.Now().Before(deadline), "not ready in time")
@@ -75,15 +76,21 @@ func TestSingleMember(t *testing.T) {
 
 // A restarted member keeps its ID regardless of its flags, and publishes its new name and addresses.
 func TestRestart(t *testing.T) {
-	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+	nw := transport.NewMemory().Host("n1")
+	dir := t.TempDir()
 	m := start(t, config(t, nw, dir, "n1:2380"))
 	put(t, m.Member, "/a", "1")
 	status := m.Replica().Status()
 	m.end(t)
 
 	cfg := config(t, nw, dir, "n1:2380")
-	cfg.Name, cfg.Token, cfg.ClientURLs = "renamed", "another", []string{"http://127.0.0.1:9999"}
-	cfg.Initial = []InitialMember{{Name: "renamed", PeerURLs: []string{"http://n1:2380"}}, {Name: "n2", PeerURLs: []string{"http://n2:2380"}}}
+	cfg.Name = "renamed"
+	cfg.Token = "another"
+	cfg.ClientURLs = []string{"http://127.0.0.1:9999"}
+	cfg.Initial = []InitialMember{
+		{Name: "renamed", PeerURLs: []string{"http://n1:2380"}},
+		{Name: "n2", PeerURLs: []string{"http://n2:2380"}},
+	}
 	m = start(t, cfg)
 	require.Equal(t, status.ID, m.ID())
 	require.Equal(t, status.ClusterID, m.Replica().Status().ClusterID)
@@ -112,7 +119,8 @@ func TestFirstQuota(t *testing.T) {
 // --history-events sets the capacity of the event history when the cluster is created. Later it
 // is ignored, and the member logs that.
 func TestHistoryEvents(t *testing.T) {
-	nw, dir := transport.NewMemory().Host("n1"), t.TempDir()
+	nw := transport.NewMemory().Host("n1")
+	dir := t.TempDir()
 	cfg, logged := single(t, nw, dir)
 	cfg.HistoryEvents = 7
 	m := start(t, cfg)

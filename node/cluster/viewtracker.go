@@ -14,7 +14,8 @@ import (
 	"holdfast/transport/peer"
 )
 
-var errForeignServer = errors.New("it belongs to a different or recovered cluster; to use that cluster, restart this client agent")
+var errForeignServer = errors.New(
+	"it belongs to a different or recovered cluster; to use that cluster, restart this client agent")
 
 // clusterView describes the cluster that a client agent or idle server has found: it has learned of the cluster from
 // another node, but is not a member. A view is replaced, never modified.
@@ -44,7 +45,8 @@ type viewTracker struct {
 // server has found. The last result is retained while no member is reachable.
 func (t *viewTracker) ClusterRequiresAuth() bool { return t.view.Load().auth }
 
-// FoundCluster returns the identity of the cluster that this client agent or idle server has found. Its ID is 0 if there is none.
+// FoundCluster returns the identity of the cluster that this client agent or idle server has found. Its ID is 0 if
+// there is none.
 func (t *viewTracker) FoundCluster() transport.ClusterIdentity {
 	v := t.view.Load()
 	return transport.ClusterIdentity{Cluster: v.cluster, Lineage: v.lineage, FeatureLevel: kernel.BuildFeatureLevel}
@@ -53,7 +55,8 @@ func (t *viewTracker) FoundCluster() transport.ClusterIdentity {
 // excludes reports whether a node is outside this cluster. A recovered cluster has the same ID but a new lineage, and
 // counts as a different cluster.
 func (v *clusterView) excludes(n *Node) bool {
-	return n.Cluster == 0 || v.cluster != 0 && (n.Cluster != v.cluster || n.Lineage != v.lineage && v.lineage != kernel.Lineage{})
+	return n.Cluster == 0 ||
+		v.cluster != 0 && (n.Cluster != v.cluster || n.Lineage != v.lineage && v.lineage != kernel.Lineage{})
 }
 
 // with returns the view updated with a member's response. Stale responses are ignored.
@@ -63,7 +66,11 @@ func (v clusterView) with(s *status) clusterView {
 		return v
 	}
 	auth := s.Auth || !s.Ready && (v.auth || !known)
-	v.cluster, v.lineage, v.applied, v.auth, v.members = s.Cluster, s.Lineage, s.Applied, auth, slices.Clone(s.Members)
+	v.cluster = s.Cluster
+	v.lineage = s.Lineage
+	v.applied = s.Applied
+	v.auth = auth
+	v.members = slices.Clone(s.Members)
 	return v
 }
 
@@ -83,24 +90,32 @@ func (t *viewTracker) exclusively(ctx context.Context, f func() error) error {
 // selects the cluster.
 func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (responded bool) {
 	_ = t.exclusively(ctx, func() error {
-		v, gossiped := *t.view.Load(), t.prober.gossip.Nodes()
+		v := *t.view.Load()
+		gossiped := t.prober.gossip.Nodes()
 		switch {
 		case joined != nil && joined.Cluster != 0:
 			v = v.with(joined)
 		case joined != nil && v.cluster == 0: // the joined node is not a member either
-			v.cluster, v.lineage, v.members, v.auth = joined.Found, joined.FoundLineage, joined.Members, true
+			v.cluster = joined.Found
+			v.lineage = joined.FoundLineage
+			v.members = joined.Members
+			v.auth = true
 		case v.cluster == 0 && len(t.cfg.joinList()) > 0 && !t.prober.contacts.hasAgent():
 			return nil // only the join addresses determine the cluster; see chooseCluster
 		}
-		running, leaderless := map[uint64]*status{}, map[uint64]bool{}
+		running := map[uint64]*status{}
+		leaderless := map[uint64]bool{}
 		query := func(addrs []string) {
 			for _, s := range t.prober.survey(ctx, addrs) {
 				if !v.excludes(&s.Node) {
-					v, running[s.Member] = v.with(s), s
-					if delete(leaderless, s.Member); s.NoLeader {
+					v = v.with(s)
+					running[s.Member] = s
+					delete(leaderless, s.Member)
+					if s.NoLeader {
 						leaderless[s.Member] = true
 					}
-				} else if s.Lineage != (kernel.Lineage{}) && slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
+				} else if s.Lineage != (kernel.Lineage{}) &&
+					slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
 					t.cfg.Log.WarnRecurring("ignoring server "+s.label(), errForeignServer)
 				}
 			}
@@ -121,7 +136,9 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 		if ctx.Err() != nil {
 			return nil // do not mark servers as failed because of cancellation
 		}
-		v.members, v.leaderless, v.surveys = slices.Clone(v.members), leaderless, v.surveys+1
+		v.members = slices.Clone(v.members)
+		v.leaderless = leaderless
+		v.surveys = v.surveys + 1
 		for i := range v.members {
 			n := &v.members[i]
 			n.Status = Failed
@@ -162,7 +179,8 @@ func (t *viewTracker) ServerURLs() []string {
 	var all, withLeader []string
 	leaderless := t.view.Load().leaderless
 	for _, n := range t.servers() {
-		if all = append(all, n.ClientURLs...); !leaderless[n.Member] {
+		all = append(all, n.ClientURLs...)
+		if !leaderless[n.Member] {
 			withLeader = append(withLeader, n.ClientURLs...)
 		}
 	}
@@ -172,7 +190,8 @@ func (t *viewTracker) ServerURLs() []string {
 	return withLeader
 }
 
-// ServerRuns reports whether url is the client URL of a running server known to this client agent, even one with no leader.
+// ServerRuns reports whether url is the client URL of a running server known to this client agent, even one with no
+// leader.
 func (t *viewTracker) ServerRuns(url string) bool {
 	return slices.ContainsFunc(t.servers(), func(n Node) bool { return slices.Contains(n.ClientURLs, url) })
 }
@@ -212,7 +231,8 @@ func (t *viewTracker) healthOfServers() health.Report {
 	defer cancel()
 	var last health.Report
 	var lastErr error
-	client := peer.Client{Network: t.cfg.Network, Identity: t.FoundCluster()} // members of other clusters reject this identity
+	// Members of other clusters reject this identity.
+	client := peer.Client{Network: t.cfg.Network, Identity: t.FoundCluster()}
 	for reply := range healthMethod.CallAll(ctx, client, addrs, struct{}{}) {
 		switch {
 		case reply.Err != nil:
@@ -224,7 +244,8 @@ func (t *viewTracker) healthOfServers() health.Report {
 		}
 	}
 	if last.State == "" {
-		return health.UnknownReport(fmt.Sprintf("none of the %d known servers is reachable from client agent %s: %v", len(addrs), t.cfg.Name, lastErr))
+		return health.UnknownReport(fmt.Sprintf("none of the %d known servers is reachable from client agent %s: %v",
+			len(addrs), t.cfg.Name, lastErr))
 	}
 	return last
 }

@@ -43,7 +43,12 @@ type Auditor struct {
 }
 
 // NewAuditor returns an auditor. hashAt returns the hash at a recent log index, or the latest hash for index 0.
-func NewAuditor(roster *members.Roster, peers func() peer.Client, hashAt func(kernel.LogIndex) (HistoryHash, bool), log *logs.Logger) *Auditor {
+func NewAuditor(
+	roster *members.Roster,
+	peers func() peer.Client,
+	hashAt func(kernel.LogIndex) (HistoryHash, bool),
+	log *logs.Logger,
+) *Auditor {
 	return &Auditor{roster: roster, peers: peers, hashAt: hashAt, log: log}
 }
 
@@ -92,7 +97,8 @@ func (a *Auditor) Compare(mine HistoryHash) error {
 	have := map[uint64]int{mine.Hash: 0} // number of voters per hash
 	var others []uint64
 	for _, p := range voters {
-		history, err := mine.Hash, error(nil)
+		history := mine.Hash
+		err := error(nil)
 		if p.ID != a.roster.Self.ID {
 			history, err = hashMethod.Call(ctx, a.peers(), p.Addr, mine.Index)
 		}
@@ -118,8 +124,9 @@ func (a *Auditor) Compare(mine HistoryHash) error {
 	if before := a.diverged.Load(); before != nil {
 		since = before.since
 	} else {
-		a.log.Warnf("audit: log index %d: state mismatch between members; a majority of members do not agree on the state; see docs/troubleshooting.md", mine.Index)
+		a.log.Warnf("audit: log index %d: state mismatch between members; a majority of members do not agree on the state; see docs/troubleshooting.md",
+			mine.Index)
 	}
-	a.diverged.Store(&divergence{since, mine.Index, others})
+	a.diverged.Store(&divergence{since: since, index: mine.Index, others: others})
 	return nil
 }

@@ -24,8 +24,8 @@ type Env struct {
 	Auditor *Auditor
 	// Ready reports whether the member serves clients.
 	Ready func() bool
-	// Conflict returns the start time and cause of a conflict between the local log and the leader's. The error is nil if
-	// there is no conflict.
+	// Conflict returns the start time and cause of a conflict between the local log and the leader's. The error is nil
+	// if there is no conflict.
 	Conflict func() (since time.Time, err error)
 	// LeaderChanged returns when the member last found or lost a leader.
 	LeaderChanged func() time.Time
@@ -36,7 +36,7 @@ type Env struct {
 
 // Checker reports the health of a member's cluster. Its methods are safe for concurrent use.
 type Checker struct {
-	ctx    context.Context //nolint:containedctx // done when the member stops
+	ctx    context.Context // done when the member stops
 	roster *members.Roster
 	env    Env
 
@@ -81,7 +81,8 @@ func (c *Checker) FreshReport() Report {
 
 func (c *Checker) find(fresh bool) Report {
 	var h Report
-	leader, ready := c.roster.Leader(), c.env.Ready()
+	leader := c.roster.Leader()
+	ready := c.env.Ready()
 	switch {
 	case c.roster.Raft().Disk.Stalled():
 		h = Report{Members: c.Members()}
@@ -101,7 +102,8 @@ func (c *Checker) find(fresh bool) Report {
 	case voters == 1:
 		h.add(Healthy, "the only voter is healthy, but no failure is tolerated")
 	case voters == 2:
-		h.add(Healthy, "all 2 voters are reachable and up to date, but no failure is tolerated, because a quorum needs both; add a third")
+		h.add(Healthy,
+			"all 2 voters are reachable and up to date, but no failure is tolerated, because a quorum needs both; add a third")
 	default:
 		h.add(Healthy, "all %d voters are reachable and up to date", voters)
 	}
@@ -117,12 +119,14 @@ func (c *Checker) addOwnConditions(h *Report, catchingUp bool) {
 				others = append(others, m.Label())
 			}
 		}
-		h.add(Inconsistent, "state mismatch between this member (%s) and %s for %s (log index %d); a majority of members do not agree on the state; see docs/troubleshooting.md",
+		h.add(Inconsistent,
+			"state mismatch between this member (%s) and %s for %s (log index %d); a majority of members do not agree on the state; see docs/troubleshooting.md",
 			c.env.Name, strings.Join(others, " and "), span(time.Since(d.since)), d.index)
 	}
 	since, conflict := c.env.Conflict()
 	if conflict != nil {
-		h.add(Inconsistent, "log conflict between this member (%s) and the leader, unresolved for %s: %v", c.env.Name, span(time.Since(since)), conflict)
+		h.add(Inconsistent, "log conflict between this member (%s) and the leader, unresolved for %s: %v",
+			c.env.Name, span(time.Since(since)), conflict)
 	}
 	if v := c.roster.Applied(); v.Restoring.ID != "" {
 		h.add(Degraded, "a restore is in progress: %d keys and directories received", v.Restoring.Nodes)
@@ -130,10 +134,13 @@ func (c *Checker) addOwnConditions(h *Report, catchingUp bool) {
 		h.add(Degraded, "%s", h.jobCause(v.Job))
 	}
 	if u := c.env.Usage(); u.Quota != 0 && 100*u.Size/u.Quota >= QuotaWarnPercent {
-		h.add(Degraded, "the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or raise the quota with holdfast quota set", 100*u.Size/u.Quota, u.Size, u.Quota)
+		h.add(Degraded,
+			"the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or raise the quota with holdfast quota set",
+			100*u.Size/u.Quota, u.Size, u.Quota)
 	}
 	if catchingUp && conflict == nil {
-		h.add(Degraded, "this member (%s) started %s ago and has not caught up yet", c.env.Name, span(time.Since(c.env.Started)))
+		h.add(Degraded, "this member (%s) started %s ago and has not caught up yet",
+			c.env.Name, span(time.Since(c.env.Started)))
 	}
 }
 
@@ -147,7 +154,8 @@ func (c *Checker) asLeader(fresh bool) Report {
 	for _, cause := range unconfirmed {
 		h.add(Degraded, "%s", cause)
 	}
-	since, committed := c.env.LeaderChanged(), h.Replicated
+	since := c.env.LeaderChanged()
+	committed := h.Replicated
 	for i := range h.Members {
 		m := &h.Members[i]
 		if m.Leader = m.ID == c.roster.Self.ID; m.Leader {
@@ -157,9 +165,14 @@ func (c *Checker) asLeader(fresh bool) Report {
 		// Measure from the last leader change, because earlier progress is unknown.
 		p := c.roster.Progress(m.ID)
 		if !p.Heard.IsZero() {
-			m.Replication = &Replication{Term: p.Term, Lag: committed - min(committed, p.Match), LastContact: time.Since(p.Heard)}
+			m.Replication = &Replication{
+				Term:        p.Term,
+				Lag:         committed - min(committed, p.Match),
+				LastContact: time.Since(p.Heard),
+			}
 		}
-		if cause := m.check(time.Since(wait.Later(p.Heard, since)), time.Since(wait.Later(p.CaughtUp, since)), c.roster.ElectionTimeout()); cause != "" && m.Voter {
+		if cause := m.check(time.Since(wait.Later(p.Heard, since)), time.Since(wait.Later(p.CaughtUp, since)),
+			c.roster.ElectionTimeout()); cause != "" && m.Voter {
 			h.add(Degraded, "%s", cause)
 		}
 		if m.Voter && m.State != MemberFailed {
@@ -174,7 +187,8 @@ func (c *Checker) asLeader(fresh bool) Report {
 // MemberAlive.
 func (c *Checker) Members() []Member {
 	table, _ := c.roster.Table()
-	servers, voters := c.roster.Servers(), c.roster.Voters()
+	servers := c.roster.Servers()
+	voters := c.roster.Voters()
 	var list []Member
 	for i := range table {
 		m := Member{ID: table[i].ID, UID: table[i].UID, Name: table[i].Name, Learner: table[i].Learner, State: MemberAlive}
@@ -184,9 +198,11 @@ func (c *Checker) Members() []Member {
 	for _, s := range servers {
 		i := slices.IndexFunc(list, func(m Member) bool { return m.ID == s.ID })
 		if i < 0 {
-			i, list = len(list), append(list, Member{ID: s.ID, State: MemberAlive})
+			i = len(list)
+			list = append(list, Member{ID: s.ID, State: MemberAlive})
 		}
-		list[i].Addr, list[i].Voter = s.Addr, slices.Contains(voters, s)
+		list[i].Addr = s.Addr
+		list[i].Voter = slices.Contains(voters, s)
 	}
 	slices.SortFunc(list, func(a, b Member) int { return cmp.Or(cmp.Compare(a.UID, b.UID), cmp.Compare(a.ID, b.ID)) })
 	return list
@@ -206,12 +222,17 @@ func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
-	report, err := healthMethod.Call(ctx, c.env.Peers(), h.Members[i].Addr, request{c.roster.Self.ID, c.env.Warnings(), fresh})
+	report, err := healthMethod.Call(ctx, c.env.Peers(), h.Members[i].Addr, request{
+		Member:   c.roster.Self.ID,
+		Warnings: c.env.Warnings(),
+		Fresh:    fresh,
+	})
 	var failed *peer.Error
 	switch {
 	case err == nil && (report.State == "" || severity(report.State) >= 0):
 		return report
-	case err == nil || errors.As(err, &failed) && failed.Peer.Cluster != 0: // the peer is running, but may no longer be the leader
+	case err == nil || errors.As(err, &failed) && failed.Peer.Cluster != 0:
+		// The peer is running, but may no longer be the leader.
 		h.Members[i].Leader = true
 		h.add(Healthy, "%s is the leader but did not report the health of the other members", h.Members[i].Label())
 	default:
@@ -232,12 +253,14 @@ func (c *Checker) withoutLeader() Report {
 	var addrs []string
 	for i := range h.Members {
 		if m := &h.Members[i]; m.ID != c.roster.Self.ID {
-			others, addrs = append(others, m), append(addrs, m.Addr)
+			others = append(others, m)
+			addrs = append(addrs, m.Addr)
 		}
 	}
 	failures := make([]error, len(others))
 	for reply := range peer.Gather(ctx, addrs, c.env.Peers().Handshake) {
-		if failures[reply.Index] = reply.Err; reply.Err != nil {
+		failures[reply.Index] = reply.Err
+		if reply.Err != nil {
 			others[reply.Index].State = MemberFailed
 		}
 	}
@@ -249,7 +272,8 @@ func (c *Checker) withoutLeader() Report {
 	}
 	cause := fmt.Sprintf("no leader for %s", span(time.Since(wait.Later(c.env.LeaderChanged(), c.env.Started))))
 	if voters := h.Voters(); len(unresponsive) > 0 {
-		cause += fmt.Sprintf(": a quorum requires %d of %d voters; no response from %s", voters/2+1, voters, strings.Join(unresponsive, " and "))
+		cause += fmt.Sprintf(": a quorum requires %d of %d voters; no response from %s",
+			voters/2+1, voters, strings.Join(unresponsive, " and "))
 	}
 	h.add(Unhealthy, "%s", cause)
 	for i, err := range failures {

@@ -36,7 +36,9 @@ func (c *Checker) CheckVoter(h *Report) error {
 // the unmet conditions.
 func (c *Checker) confirmMembers() (missing []string) {
 	rf := c.roster.Raft()
-	term, commit, responded := rf.CurrentTerm(), rf.CommitIndex(), c.roster.Poll()
+	term := rf.CurrentTerm()
+	commit := rf.CommitIndex()
+	responded := c.roster.Poll()
 	c.roster.Await(c.ctx, func() bool {
 		current, err := c.roster.Committed()
 		if err != nil || rf.State() != raft.Leader || c.roster.LastCommandTerm() != term {
@@ -51,7 +53,8 @@ func (c *Checker) confirmMembers() (missing []string) {
 				missing = append(missing, m.Label()+" is being removed")
 			case !m.Learner && (!m.Voter || !current.IsVoter(m.ID)):
 				missing = append(missing, m.Label()+" is not a voter yet")
-			case m.Name == "" && !slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.ID && len(k.ClientURLs) > 0 }):
+			case m.Name == "" &&
+				!slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.ID && len(k.ClientURLs) > 0 }):
 				missing = append(missing, m.Label()+" has not published its name yet")
 			case m.ID == c.roster.Self.ID && m.Addr == members.PlaceholderAddr && m.Addr != c.roster.Self.Addr:
 				missing = append(missing, m.Label()+" has not published its address yet")

@@ -128,7 +128,8 @@ func (h *Report) Voters() (n int) {
 func (h *Report) add(state State, format string, args ...any) {
 	cause := fmt.Sprintf(format, args...)
 	if severity(state) > severity(h.State) {
-		h.State, h.Causes = state, append([]string{cause}, h.Causes...)
+		h.State = state
+		h.Causes = append([]string{cause}, h.Causes...)
 		return
 	}
 	h.Causes = append(h.Causes, cause)
@@ -149,7 +150,8 @@ func (c *Cache) Get(find func() Report) Report {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.at) >= cacheTTL {
-		c.last, c.at = find(), time.Now()
+		c.last = find()
+		c.at = time.Now()
 	}
 	return c.last
 }
@@ -170,7 +172,8 @@ func (c *Cache) getFresh(find func() Report) Report {
 func (h *Report) jobCause(job *kernel.RestoreJob) string {
 	for i := range h.Members {
 		if m := &h.Members[i]; m.ID == job.Member && m.State == MemberFailed && !job.Anywhere {
-			return fmt.Sprintf("a table restore is waiting for %s, which has the backup; start that member, or cancel the restore with: holdfast restore --cancel", m.Label())
+			return fmt.Sprintf("a table restore is waiting for %s, which has the backup; start that member, or cancel the restore with: holdfast restore --cancel",
+				m.Label())
 		}
 	}
 	return "a table restore is in progress"

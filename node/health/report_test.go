@@ -15,13 +15,13 @@ func TestCheckMember(t *testing.T) {
 		state             MemberState
 		cause             string
 	}{
-		{0, 0, MemberAlive, ""},
-		{999 * time.Millisecond, lagThreshold - 1, MemberAlive, ""},
-		{time.Second, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 1 s"},
-		{42 * time.Second, time.Hour, MemberFailed, "member n3 (10.0.0.13) has not responded for 42 s"},
-		{17 * time.Minute, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 17 min"},
-		{50 * time.Hour, 0, MemberFailed, "member n3 (10.0.0.13) has not responded for 50 h"},
-		{0, 7 * time.Second, MemberLagging, "member n3 (10.0.0.13) is reachable but lagging by 7 s"},
+		{unresponsive: 0, state: MemberAlive},
+		{unresponsive: 999 * time.Millisecond, lag: lagThreshold - 1, state: MemberAlive},
+		{unresponsive: time.Second, state: MemberFailed, cause: "member n3 (10.0.0.13) has not responded for 1 s"},
+		{unresponsive: 42 * time.Second, lag: time.Hour, state: MemberFailed, cause: "member n3 (10.0.0.13) has not responded for 42 s"},
+		{unresponsive: 17 * time.Minute, state: MemberFailed, cause: "member n3 (10.0.0.13) has not responded for 17 min"},
+		{unresponsive: 50 * time.Hour, state: MemberFailed, cause: "member n3 (10.0.0.13) has not responded for 50 h"},
+		{unresponsive: 0, lag: 7 * time.Second, state: MemberLagging, cause: "member n3 (10.0.0.13) is reachable but lagging by 7 s"},
 	} {
 		m := Member{Name: "n3", Addr: "10.0.0.13:2380"}
 		require.Equal(t, tt.cause, m.check(tt.unresponsive, tt.lag, timeout))

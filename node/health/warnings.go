@@ -42,8 +42,9 @@ func (c *Checker) recordWarnings(from uint64, warnings []string) {
 	c.warnings.mu.Lock()
 	defer c.warnings.mu.Unlock()
 	for _, m := range all {
-		if current[m.ID] = c.warnings.byMember[m.ID]; m.ID == from {
-			current[m.ID] = warningReport{warnings, time.Now()}
+		current[m.ID] = c.warnings.byMember[m.ID]
+		if m.ID == from {
+			current[m.ID] = warningReport{Warnings: warnings, received: time.Now()}
 		}
 	}
 	c.warnings.byMember = current

@@ -17,11 +17,14 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 	variable := EnvironmentName(name)
 	switch {
 	case !kernel.ValidSecretName(name):
-		return Entry{}, reject(Invalid, `invalid secret name; use at most %d letters, digits, ".", "_" and "-"`, kernel.MaxNameBytes)
+		return Entry{}, reject(Invalid, `invalid secret name; use at most %d letters, digits, ".", "_" and "-"`,
+			kernel.MaxNameBytes)
 	case value == "":
 		return Entry{}, reject(Invalid, "secret %s: the value is empty; provide a value, or delete the secret", name)
 	case len(value) > MaxValueBytes:
-		return Entry{}, reject(Invalid, "secret %s: the value is %d bytes, which exceeds the limit of %d; use a shorter value", name, len(value), MaxValueBytes)
+		return Entry{}, reject(Invalid,
+			"secret %s: the value is %d bytes, which exceeds the limit of %d; use a shorter value",
+			name, len(value), MaxValueBytes)
 	}
 	c, err := k.begin(ctx, "set "+variable+" in each member's environment instead, and restart the members one at a time")
 	if err != nil {
@@ -30,7 +33,8 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 	defer k.changes.Unlock()
 	old, exists := c.view.Secret(name)
 	if !exists && len(c.view.Secrets) >= kernel.MaxSecrets {
-		return Entry{}, reject(Unavailable, "the limit of %d secrets has been reached; delete a secret first", kernel.MaxSecrets)
+		return Entry{}, reject(Unavailable, "the limit of %d secrets has been reached; delete a secret first",
+			kernel.MaxSecrets)
 	}
 	// Fail if existing secrets are unreadable, because generating a new key would mask the loss of the old key.
 	if err := k.readable(c); err != nil {
@@ -123,7 +127,8 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 			return reject(Unavailable, "secret %s was modified concurrently; run the command again", s.Name)
 		}
 	}
-	c.view, c.keys = v, c.keys[:1]
+	c.view = v
+	c.keys = c.keys[:1]
 	return k.write(c.keys)
 }
 
@@ -144,9 +149,11 @@ func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err er
 	voters := r.Voters()
 	switch {
 	case len(voters) > 1:
-		return nil, reject(Unavailable, "this cluster has %d voters, but the encryption key is not replicated: %s", len(voters), instead)
+		return nil, reject(Unavailable, "this cluster has %d voters, but the encryption key is not replicated: %s",
+			len(voters), instead)
 	case len(voters) == 1 && voters[0].ID != r.Status().ID:
-		return nil, reject(Unavailable, "this member is not a voter; send the request to the member with peer address %s", voters[0].Addr)
+		return nil, reject(Unavailable,
+			"this member is not a voter; send the request to the member with peer address %s", voters[0].Addr)
 	}
 	k.changes.Lock()
 	defer func() {
@@ -166,7 +173,9 @@ func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err er
 func (k *Keystore) readable(c *change) error {
 	for _, s := range c.view.Secrets {
 		if _, err := k.decrypt(s, c.keys); err != nil {
-			return reject(Unavailable, "cannot read stored secret %s: %v; nothing was changed; if the key is lost, run: holdfast secrets delete %s", s.Name, err, s.Name)
+			return reject(Unavailable,
+				"cannot read stored secret %s: %v; nothing was changed; if the key is lost, run: holdfast secrets delete %s",
+				s.Name, err, s.Name)
 		}
 	}
 	return nil

@@ -25,5 +25,5 @@ type RequestError struct {
 func (e *RequestError) Error() string { return e.text }
 
 func reject(c Cause, format string, args ...any) error {
-	return &RequestError{c, fmt.Sprintf(format, args...)}
+	return &RequestError{Cause: c, text: fmt.Sprintf(format, args...)}
 }

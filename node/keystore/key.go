@@ -86,7 +86,7 @@ func headerOf(s kernel.Secret) (h header, err error) {
 }
 
 func (k *key) seal(name, value string, created, updated time.Time) kernel.Secret {
-	head := header{k.id, created, updated}.append(nil)
+	head := header{key: k.id, created: created, updated: updated}.append(nil)
 	sealed := k.aead.Seal(head, nil, []byte(value), append(head[:headerBytes:headerBytes], name...))
 	return kernel.Secret{Name: name, Sealed: string(sealed)}
 }

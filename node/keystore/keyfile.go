@@ -49,7 +49,8 @@ func readKeys(path string) (keys, error) {
 		raw, err := base64.StdEncoding.DecodeString(line)
 		k, bad := keyOf(raw)
 		if err != nil || bad != nil {
-			return nil, fmt.Errorf("key file: %s: line %d is not a base64-encoded %d-byte key; %s", path, len(list)+1, KeyBytes, advice)
+			return nil, fmt.Errorf("key file: %s: line %d is not a base64-encoded %d-byte key; %s",
+				path, len(list)+1, KeyBytes, advice)
 		}
 		list = append(list, k)
 	}

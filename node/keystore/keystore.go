@@ -88,7 +88,8 @@ func (k *Keystore) describe(s kernel.Secret, list keys, keyErr error) Entry {
 	e := Entry{Name: s.Name, Stored: true, Variable: EnvironmentName(s.Name)}
 	e.InEnvironment = os.Getenv(e.Variable) != ""
 	if h, err := headerOf(s); err == nil {
-		e.Created, e.Updated = h.created, h.updated
+		e.Created = h.created
+		e.Updated = h.updated
 	}
 	if keyErr != nil {
 		e.Problem = keyErr
@@ -109,9 +110,13 @@ func (k *Keystore) decrypt(s kernel.Secret, list keys) (string, error) {
 	case found:
 		return used.open(s)
 	case len(list) == 0:
-		return "", fmt.Errorf("this member has no encryption key; copy the key file from the member that stored the secret to %s", k.file)
+		return "", fmt.Errorf(
+			"this member has no encryption key; copy the key file from the member that stored the secret to %s",
+			k.file)
 	}
-	return "", fmt.Errorf("the secret was encrypted with a key that is not in %s; add that key to the file on a separate line", k.file)
+	return "", fmt.Errorf(
+		"the secret was encrypted with a key that is not in %s; add that key to the file on a separate line",
+		k.file)
 }
 
 // Check returns an error if a stored secret cannot be decrypted and is not set in the environment.
@@ -120,13 +125,15 @@ func (k *Keystore) Check() error {
 	var cause error
 	for _, e := range k.List() {
 		if e.Problem != nil && !e.InEnvironment {
-			unreadable, cause = append(unreadable, e.Name), e.Problem
+			unreadable = append(unreadable, e.Name)
+			cause = e.Problem
 		}
 	}
 	if cause == nil {
 		return nil
 	}
-	return fmt.Errorf("this member cannot decrypt %d of the stored secrets (%s): %w", len(unreadable), strings.Join(unreadable[:min(3, len(unreadable))], ", "), cause)
+	return fmt.Errorf("this member cannot decrypt %d of the stored secrets (%s): %w",
+		len(unreadable), strings.Join(unreadable[:min(3, len(unreadable))], ", "), cause)
 }
 
 // CheckAtStart waits until this member has caught up and then logs any error from Check.

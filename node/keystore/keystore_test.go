@@ -57,8 +57,11 @@ func TestSecrets(t *testing.T) {
 // Secrets that are not stored come from environment variables with Antfly's names.
 func TestEnvironment(t *testing.T) {
 	for name, variable := range map[string]string{
-		"openai.api_key": "OPENAI_API_KEY", "my-db.Key": "MY_DB_KEY",
-		"google.credentials": "GOOGLE_APPLICATION_CREDENTIALS", "google.project": "GOOGLE_CLOUD_PROJECT", "google.location": "GOOGLE_CLOUD_LOCATION",
+		"openai.api_key":     "OPENAI_API_KEY",
+		"my-db.Key":          "MY_DB_KEY",
+		"google.credentials": "GOOGLE_APPLICATION_CREDENTIALS",
+		"google.project":     "GOOGLE_CLOUD_PROJECT",
+		"google.location":    "GOOGLE_CLOUD_LOCATION",
 	} {
 		assert.Equal(t, variable, EnvironmentName(name))
 	}
@@ -85,15 +88,20 @@ func TestExpand(t *testing.T) {
 	t.Setenv("B", "${secret:a.key}")
 	k := New("")
 	for text, want := range map[string]string{
-		"": "", "plain $ {secret}": "plain $ {secret}", "${secret:a.key}": "one", "<${secret:a-key}${secret:a.key}>": "<oneone>",
-		"${secret:b}": "${secret:a.key}",
+		"":                                 "",
+		"plain $ {secret}":                 "plain $ {secret}",
+		"${secret:a.key}":                  "one",
+		"<${secret:a-key}${secret:a.key}>": "<oneone>",
+		"${secret:b}":                      "${secret:a.key}",
 	} {
 		got, err := k.Expand(text)
 		require.NoError(t, err)
 		assert.Equal(t, want, got)
 	}
 	for text, want := range map[string]string{
-		"hidden ${secret:a.key": `is missing the closing "}"`, "hidden ${secret:}": "invalid secret name", "hidden ${secret:a b}": "invalid secret name",
+		"hidden ${secret:a.key": `is missing the closing "}"`,
+		"hidden ${secret:}":     "invalid secret name",
+		"hidden ${secret:a b}":  "invalid secret name",
 		"hidden ${secret:none}": "environment variable NONE is not set",
 	} {
 		got, err := k.Expand(text)

@@ -20,17 +20,27 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // start starts a cluster and returns a keystore for each member, with a key file of its own.
 func start(t *testing.T, members int) []*Keystore {
-	network, dir := transport.NewMemory(), t.TempDir()
+	network := transport.NewMemory()
+	dir := t.TempDir()
 	var initial []cluster.InitialMember
 	for i := range members {
-		initial = append(initial, cluster.InitialMember{Name: fmt.Sprint("m", i), PeerURLs: []string{fmt.Sprintf("http://m%d:2380", i)}})
+		initial = append(initial, cluster.InitialMember{
+			Name:     fmt.Sprint("m", i),
+			PeerURLs: []string{fmt.Sprintf("http://m%d:2380", i)},
+		})
 	}
 	list := make([]*Keystore, members)
 	for i, m := range initial {
 		addr := strings.TrimPrefix(m.PeerURLs[0], "http://")
 		running, err := cluster.Start(context.Background(), cluster.Config{
-			Name: m.Name, DataDir: filepath.Join(dir, m.Name), Network: network.Host(m.Name), ListenPeer: []string{addr}, PeerURLs: m.PeerURLs,
-			Initial: initial, Token: "t", Fatal: func(err error) { t.Errorf("fatal: %v", err) },
+			Name:       m.Name,
+			DataDir:    filepath.Join(dir, m.Name),
+			Network:    network.Host(m.Name),
+			ListenPeer: []string{addr},
+			PeerURLs:   m.PeerURLs,
+			Initial:    initial,
+			Token:      "t",
+			Fatal:      func(err error) { t.Errorf("fatal: %v", err) },
 		})
 		require.NoError(t, err)
 		t.Cleanup(func() { assert.NoError(t, running.Close()) })

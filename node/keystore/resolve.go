@@ -40,12 +40,16 @@ func (k *Keystore) Resolve(name string) (string, error) {
 	}
 	switch {
 	case errors.Is(problem, errNoState):
-		return "", reject(Unavailable, "secret %s: environment variable %s is not set, and stored secrets are not available during startup; set the variable and restart",
+		return "", reject(Unavailable,
+			"secret %s: environment variable %s is not set, and stored secrets are not available during startup; set the variable and restart",
 			name, variable)
 	case errors.Is(problem, errNotStored):
-		return "", reject(NotFound, "secret %s not found in the store or the environment; run 'holdfast secrets set %s', or set %s for this process", name, name, variable)
+		return "", reject(NotFound,
+			"secret %s not found in the store or the environment; run 'holdfast secrets set %s', or set %s for this process",
+			name, name, variable)
 	}
-	return "", reject(Unavailable, "secret %s: environment variable %s is not set, and the stored secret cannot be used: %v", name, variable, problem)
+	return "", reject(Unavailable,
+		"secret %s: environment variable %s is not set, and the stored secret cannot be used: %v", name, variable, problem)
 }
 
 var (

@@ -28,7 +28,11 @@ type Logger struct {
 func New(o Options) *Logger {
 	return &Logger{
 		out: hclog.New(&hclog.LoggerOptions{
-			Level: o.Level, Output: lineWriter{o.Output}, JSONFormat: o.JSON, JSONEscapeDisabled: true, DisableTime: o.NoTime,
+			Level:              o.Level,
+			Output:             lineWriter{to: o.Output},
+			JSONFormat:         o.JSON,
+			JSONEscapeDisabled: true,
+			DisableTime:        o.NoTime,
 		}),
 		problems: &problems{known: map[string]*problem{}, counts: map[source]int{}},
 	}
@@ -39,7 +43,7 @@ func (l *Logger) Module(name string) *Logger {
 	if l == nil {
 		return nil
 	}
-	return &Logger{l.out.ResetNamed(name), l.problems}
+	return &Logger{out: l.out.ResetNamed(name), problems: l.problems}
 }
 
 // Raw returns the underlying hclog.Logger. Messages written to it are not deduplicated.

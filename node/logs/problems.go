@@ -42,7 +42,7 @@ type source struct {
 func caller(format string) source {
 	var pc [1]uintptr
 	runtime.Callers(3, pc[:]) // skip runtime.Callers, this function and the Logger method
-	return source{pc[0], format}
+	return source{pc: pc[0], format: format}
 }
 
 type problem struct {
@@ -65,11 +65,21 @@ func (s *problems) report(out hclog.Logger, from source, first hclog.Level, what
 	key := out.Name() + "\n" + remembered
 	f := s.known[key]
 	if f == nil && s.counts[from] >= maxProblems {
-		key, remembered = fmt.Sprint(from), "further messages like: "+remembered
+		key = fmt.Sprint(from)
+		remembered = "further messages like: " + remembered
 		f = s.known[key]
 	}
 	if f == nil {
-		s.known[key] = &problem{out, from, first, remembered, 1, now, now, now.Add(firstRepeatAfter)}
+		s.known[key] = &problem{
+			out:    out,
+			source: from,
+			first:  first,
+			what:   remembered,
+			times:  1,
+			began:  now,
+			last:   now,
+			next:   now.Add(firstRepeatAfter),
+		}
 		s.counts[from]++
 		out.Log(first, line)
 		return

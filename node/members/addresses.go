@@ -107,9 +107,11 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 		return moved[s.ID].to != "" || slices.ContainsFunc(displaced, func(id uint64) bool { return ServerID(id) == s.ID })
 	})
 	for _, s := range seen {
-		id, recorded := ServerID(s.ID), end.Before(s.Registered)
-		if a := moved[id]; leaderless && a.from != "" && !a.votes && (s.Vacated || recorded || len(stayed) <= len(voters)/2) {
-			moved[id] = newAddress{a.from, a.to, true}
+		id := ServerID(s.ID)
+		recorded := end.Before(s.Registered)
+		if a := moved[id]; leaderless && a.from != "" && !a.votes &&
+			(s.Vacated || recorded || len(stayed) <= len(voters)/2) {
+			moved[id] = newAddress{from: a.from, to: a.to, votes: true}
 			b.log.Infof("member %s has moved from %s to %s; using the new address for leader election", id, a.from, a.to)
 		}
 	}

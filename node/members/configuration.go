@@ -35,7 +35,7 @@ func MemberID(id raft.ServerID) uint64 {
 // ServersOf converts raft servers to Servers.
 func ServersOf(servers []raft.Server) (list []Server) {
 	for _, s := range servers {
-		list = append(list, Server{MemberID(s.ID), string(raftrpc.HostPort(s.Address))})
+		list = append(list, Server{ID: MemberID(s.ID), Addr: string(raftrpc.HostPort(s.Address))})
 	}
 	return list
 }

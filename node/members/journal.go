@@ -54,12 +54,14 @@ func (j *Journal) ObserveLeader(id, term uint64) {
 	j.add(Event{Kind: Elected, Member: kernel.Member{ID: id}, Term: term})
 }
 
-// ObserveTable records the differences between the member table and its value in the previous call. If live is false, the
-// table comes from replaying the log, so the times of its changes are unknown and nothing is recorded. Calls must not overlap.
+// ObserveTable records the differences between the member table and its value in the previous call. If live is false,
+// the table comes from replaying the log, so the times of its changes are unknown and nothing is recorded. Calls must
+// not overlap.
 func (j *Journal) ObserveTable(table []kernel.Member, live bool) {
 	before := j.table
 	// Tables are immutable, so an unchanged table has the same address.
-	if j.table = table; !live || len(table) == len(before) && (len(table) == 0 || &table[0] == &before[0]) {
+	j.table = table
+	if !live || len(table) == len(before) && (len(table) == 0 || &table[0] == &before[0]) {
 		return
 	}
 	find := func(list []kernel.Member, id uint64) int {

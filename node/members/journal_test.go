@@ -11,7 +11,8 @@ import (
 
 func TestJournal(t *testing.T) {
 	var j Journal
-	one, two := kernel.Member{ID: 1, Name: "n1"}, kernel.Member{ID: 2, Name: "n2"}
+	one := kernel.Member{ID: 1, Name: "n1"}
+	two := kernel.Member{ID: 2, Name: "n2"}
 	j.ObserveTable([]kernel.Member{one}, false)
 	j.ObserveLeader(1, 7)
 	for _, table := range [][]kernel.Member{{one}, {one, {ID: 2}}, {one, two}, {two}} {

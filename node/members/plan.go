@@ -32,7 +32,8 @@ const (
 
 // rackSizes maps each member that has a rack label to the number of voters in that rack.
 func rackSizes(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]int {
-	racks, voters := map[raft.ServerID]string{}, map[string]int{}
+	racks := map[raft.ServerID]string{}
+	voters := map[string]int{}
 	for _, l := range labels {
 		if l.Name == kernel.LabelRack {
 			racks[ServerID(l.Member)] = strings.ToLower(l.Value)
@@ -68,7 +69,9 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 	if len(table) == 0 {
 		return configurationStep{}
 	}
-	removed, promoted, waiting := configurationStep{}, configurationStep{}, configurationStep{}
+	removed := configurationStep{}
+	promoted := configurationStep{}
+	waiting := configurationStep{}
 	for _, s := range servers {
 		i := slices.IndexFunc(table, func(m kernel.Member) bool { return ServerID(m.ID) == s.ID })
 		var addrs []raft.ServerAddress
@@ -79,32 +82,33 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		// address qualified with its ID.
 		wanted := s.Address
 		if len(addrs) > 0 && !slices.Contains(addrs, wanted) {
-			if wanted = addrs[0]; slices.ContainsFunc(servers, func(o raft.Server) bool { return o.Address == addrs[0] }) {
+			wanted = addrs[0]
+			if slices.ContainsFunc(servers, func(o raft.Server) bool { return o.Address == addrs[0] }) {
 				wanted = raftrpc.Qualify(wanted, s.ID)
 			}
 		}
 		switch {
 		case i < 0 && s.ID == self:
-			removed = configurationStep{stepTransfer, s}
+			removed = configurationStep{kind: stepTransfer, server: s}
 		case i < 0 && s.Suffrage == raft.Voter && !canSpare(s.ID):
-			waiting = configurationStep{stepWait, s}
+			waiting = configurationStep{kind: stepWait, server: s}
 		case i < 0:
-			return configurationStep{stepRemove, s}
+			return configurationStep{kind: stepRemove, server: s}
 		case wanted != s.Address:
 			switch {
 			case s.Suffrage != raft.Voter || s.ID == self || slices.Contains(addrs, at(s)):
 				s.Address = wanted
-				return configurationStep{stepAddress, s}
+				return configurationStep{kind: stepAddress, server: s}
 			case canSpare(s.ID):
-				return configurationStep{stepDemote, s}
+				return configurationStep{kind: stepDemote, server: s}
 			}
-			waiting = configurationStep{stepWait, s}
+			waiting = configurationStep{kind: stepWait, server: s}
 		case table[i].Learner: // waits for a PromoteMember
 		// Promote only members that have published their client URLs. The table then records that the member has run,
 		// which prevents it from returning under the same ID with an empty disk.
 		case s.Suffrage != raft.Voter && len(table[i].ClientURLs) > 0 && caughtUp(&s):
 			if promoted.kind == stepNone || inRack[s.ID] < inRack[promoted.server.ID] {
-				promoted = configurationStep{stepPromote, s}
+				promoted = configurationStep{kind: stepPromote, server: s}
 			}
 		}
 	}
@@ -116,7 +120,10 @@ func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, 
 		// raft rejects duplicate addresses, and a removed voter may still occupy the new member's address.
 		known := func(s raft.Server) bool { return s.ID == ServerID(table[i].ID) || s.Address == addrs[0] }
 		if len(addrs) > 0 && !slices.ContainsFunc(servers, known) {
-			return configurationStep{stepAdd, raft.Server{Suffrage: raft.Nonvoter, ID: ServerID(table[i].ID), Address: addrs[0]}}
+			return configurationStep{
+				kind:   stepAdd,
+				server: raft.Server{Suffrage: raft.Nonvoter, ID: ServerID(table[i].ID), Address: addrs[0]},
+			}
 		}
 	}
 	if promoted.kind != stepNone {

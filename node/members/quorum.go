@@ -29,9 +29,15 @@ func urlInUse(m *kernel.Member, table []kernel.Member) string {
 // A new server starts as a learner and does not affect the quorum. Its promotion increases the quorum, however, so as
 // in etcd the responding voters must also be a majority of the enlarged cluster. A cluster with a single voter is
 // exempt from this check.
-func unsafeChange(c kernel.MemberChange, servers []raft.Server, at func(raft.Server) raft.ServerAddress, responded func(raft.ServerID) bool) string {
+func unsafeChange(
+	c kernel.MemberChange,
+	servers []raft.Server,
+	at func(raft.Server) raft.ServerAddress,
+	responded func(raft.ServerID) bool,
+) string {
 	member := c.Target()
-	id, voters := ServerID(member.ID), Voters(servers)
+	id := ServerID(member.ID)
+	voters := Voters(servers)
 	moves := func(s raft.Server) bool { return s.ID == id && !slices.Contains(PeerAddrs(&member), at(s)) }
 	switch c.(type) {
 	case *kernel.RemoveMember:
@@ -41,7 +47,8 @@ func unsafeChange(c kernel.MemberChange, servers []raft.Server, at func(raft.Ser
 			return missingQuorum("after adding a voter,", voters, len(voters)+1, responded)
 		}
 	case *kernel.UpdateMember:
-		if reason := whyNeeded(id, servers, responded); reason != "" && len(voters) != 1 && slices.ContainsFunc(voters, moves) {
+		if reason := whyNeeded(id, servers, responded); reason != "" && len(voters) != 1 &&
+			slices.ContainsFunc(voters, moves) {
 			return "a member cannot vote while its address is changing, and " + reason
 		}
 	}

@@ -22,7 +22,7 @@ var ErrNotLeader = errors.New("this member is not the leader")
 // Reconciler checks membership changes, and updates raft's configuration to match the member table. It has no
 // effect on a follower. Only one goroutine may use it, which serializes the changes.
 type Reconciler struct {
-	ctx       context.Context //nolint:containedctx // done when the member stops
+	ctx       context.Context // done when the member stops
 	roster    *Roster
 	addresses *AddressBook
 	timeout   time.Duration
@@ -33,7 +33,9 @@ type Reconciler struct {
 
 // NewReconciler returns a reconciler that stops waiting when ctx is done. timeout limits how long raft may take to
 // accept a configuration change. interval is the unit of [Reconciler.Interval].
-func NewReconciler(ctx context.Context, roster *Roster, addresses *AddressBook, timeout, interval time.Duration, log *logs.Logger) *Reconciler {
+func NewReconciler(
+	ctx context.Context, roster *Roster, addresses *AddressBook, timeout, interval time.Duration, log *logs.Logger,
+) *Reconciler {
 	return &Reconciler{
 		ctx:       ctx,
 		roster:    roster,
@@ -63,7 +65,8 @@ func (r *Reconciler) Interval(settled bool) time.Duration {
 // It returns nil, a *kernel.Error that rejects the change, ErrNotLeader, or the error of the reconciler's context.
 func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
 	member := c.Target()
-	deadline, responded := time.Now().Add(2*r.roster.ElectionTimeout()), r.roster.Poll()
+	deadline := time.Now().Add(2 * r.roster.ElectionTimeout())
+	responded := r.roster.Poll()
 	commit := r.roster.Raft().CommitIndex()
 	_, promotes := c.(*kernel.PromoteMember)
 	for {
@@ -141,7 +144,8 @@ func (r *Reconciler) Reconcile() (possible, settled bool) {
 			return false, false
 		}
 		r.pruneRounds(current.Servers)
-		step := nextStep(current.Servers, table, ServerID(r.roster.Self.ID), rackSizes(current.Servers, r.roster.Applied().Labels), r.addresses.current,
+		step := nextStep(current.Servers, table, ServerID(r.roster.Self.ID),
+			rackSizes(current.Servers, r.roster.Applied().Labels), r.addresses.current,
 			func(s *raft.Server) bool { return r.followerCaughtUp(s, term) },
 			func(id raft.ServerID) bool { return r.canSpare(id, current.Servers) })
 		if step.kind == stepNone || step.kind == stepWait {
@@ -188,7 +192,8 @@ func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, curren
 func (r *Reconciler) votesAtOldAddress(m *kernel.Member) bool {
 	current, err := r.roster.Committed()
 	return err != nil || len(PeerAddrs(m)) > 0 && slices.ContainsFunc(current.Servers, func(s raft.Server) bool {
-		return s.ID == ServerID(m.ID) && s.Suffrage == raft.Voter && !slices.Contains(PeerAddrs(m), raftrpc.HostPort(s.Address))
+		return s.ID == ServerID(m.ID) && s.Suffrage == raft.Voter &&
+			!slices.Contains(PeerAddrs(m), raftrpc.HostPort(s.Address))
 	})
 }
 
@@ -214,7 +219,7 @@ func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
 	id := s.ID
 	round, known := r.rounds[id]
 	if !known || time.Since(round.began) > r.roster.ElectionTimeout() {
-		round = catchUpRound{r.roster.Raft().CommitIndex(), time.Now()}
+		round = catchUpRound{target: r.roster.Raft().CommitIndex(), began: time.Now()}
 		r.rounds[id] = round
 	}
 	p := r.roster.Transport.Progress(id)

@@ -38,10 +38,10 @@ type Disk interface {
 	Stalled() bool
 }
 
-// LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft may
-// report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without becoming a
-// follower, and does not clear it for as long as it campaigns. A member with a stalled disk has no leader either, because
-// raft handles no messages and no timeouts while it waits for the disk.
+// LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft
+// may report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without
+// becoming a follower, and does not clear it for as long as it campaigns. A member with a stalled disk has no leader
+// either, because raft handles no messages and no timeouts while it waits for the disk.
 func (r Raft) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 	if r.State() == raft.Candidate || r.Disk.Stalled() {
 		return "", ""
@@ -108,7 +108,7 @@ func (r *Roster) Contact(id uint64) Contact {
 		return Contact{Term: rf.CurrentTerm(), Index: rf.LastIndex(), Responsive: true}
 	}
 	p := r.Progress(id)
-	return Contact{time.Since(p.Responded), p.Term, p.Match, r.Responsive(id)}
+	return Contact{Since: time.Since(p.Responded), Term: p.Term, Index: p.Match, Responsive: r.Responsive(id)}
 }
 
 // Poll sends heartbeats immediately. The returned function reports whether a server has acknowledged a request sent
@@ -136,8 +136,11 @@ func (r *Roster) Await(ctx context.Context, holds func() bool) bool {
 func (r *Roster) Successor(servers []raft.Server) (best raft.Server, ok bool) {
 	longest := uint64(0)
 	for _, s := range Voters(servers) {
-		if match := r.Transport.Progress(s.ID).Match; s.ID != ServerID(r.Self.ID) && r.responsive(s.ID) && match >= longest {
-			best, longest, ok = s, match, true
+		if match := r.Transport.Progress(s.ID).Match; s.ID != ServerID(r.Self.ID) && r.responsive(s.ID) &&
+			match >= longest {
+			best = s
+			longest = match
+			ok = true
 		}
 	}
 	return best, ok

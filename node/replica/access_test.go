@@ -32,6 +32,7 @@ func TestWatchAfterRestart(t *testing.T) {
 		require.Eventually(t, c.live[1].Ready, limit, time.Millisecond)
 		_, err = c.live[1].Watch("/a", false, false, 0, nil)
 		require.ErrorIs(t, err, ErrForbidden)
-		require.Eventually(t, func() bool { return c.live[1].Watchers() == 0 }, limit, time.Millisecond, "the other watch ends with the change in the log")
+		require.Eventually(t, func() bool { return c.live[1].Watchers() == 0 }, limit, time.Millisecond,
+			"the other watch ends with the change in the log")
 	})
 }

@@ -19,10 +19,10 @@ func TestCompare(t *testing.T) {
 		wrong     bool
 		undecided bool
 	}{
-		{"all agree", nil, 0, false, false},
-		{"the one that asks differs", []int{0}, 0, true, false},
-		{"another one differs", []int{1}, 0, false, false},
-		{"all differ", []int{0, 1}, 2, false, true},
+		{name: "all agree"},
+		{name: "the one that asks differs", tampered: []int{0}, wrong: true},
+		{name: "another one differs", tampered: []int{1}},
+		{name: "all differ", tampered: []int{0, 1}, asks: 2, undecided: true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newCluster(t, 3, nil)

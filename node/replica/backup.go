@@ -43,7 +43,8 @@ func (r *Replica) Backup(since kernel.LogIndex) (*Backup, error) {
 	default:
 	}
 	rf := r.currentRaft()
-	heard, inTerm := rf.LastContact(), rf.CurrentTerm()
+	heard := rf.LastContact()
+	inTerm := rf.CurrentTerm()
 	hasLeader := func() bool {
 		_, leader := rf.LeaderWithID()
 		return leader != ""
@@ -60,7 +61,11 @@ func (r *Replica) Backup(since kernel.LogIndex) (*Backup, error) {
 
 // newBackup returns a Backup with only its metadata set.
 func (r *Replica) newBackup(knownLeader bool) *Backup {
-	b := &Backup{KnownLeader: knownLeader, LastContact: lastContact(r.currentRaft().Raft), Term: r.state.lastCommandTerm.Load()}
+	b := &Backup{
+		KnownLeader: knownLeader,
+		LastContact: lastContact(r.currentRaft().Raft),
+		Term:        r.state.lastCommandTerm.Load(),
+	}
 	if b.LastContact < 0 {
 		b.LastContact = time.Since(r.started)
 	}
@@ -82,7 +87,8 @@ func (r *Replica) backupApplied(since kernel.LogIndex, knownLeader bool) (*Backu
 	if s.kernel.AppliedIndex() < since {
 		return nil, ErrNotReady
 	}
-	b.Snapshot, b.Term = s.kernel.Snapshot(), s.lastCommandTerm.Load()
+	b.Snapshot = s.kernel.Snapshot()
+	b.Term = s.lastCommandTerm.Load()
 	b.WithoutRestore()
 	return b, nil
 }
@@ -92,7 +98,8 @@ func (r *Replica) backupLog() (*Backup, error) {
 	b := r.newBackup(false)
 	s := r.state
 	s.mu.Lock()
-	k, broken := s.kernel.Copy(), s.broken
+	k := s.kernel.Copy()
+	broken := s.broken
 	s.mu.Unlock()
 	if broken != nil {
 		return nil, broken
@@ -112,7 +119,8 @@ func (r *Replica) backupLog() (*Backup, error) {
 	if k.AppliedIndex() > committed {
 		b.Committed = committed
 	}
-	b.Snapshot, b.Term = k.Snapshot(), max(b.Term, term)
+	b.Snapshot = k.Snapshot()
+	b.Term = max(b.Term, term)
 	b.WithoutRestore()
 	return b, nil
 }

@@ -99,7 +99,13 @@ func TestBackupWithoutALeader(t *testing.T) {
 
 // A member that has never had a leader has nothing to back up.
 func TestBackupOfNothing(t *testing.T) {
-	c := &trio{t: t, memory: transport.NewMemory(), dir: t.TempDir(), live: make([]*Replica, 1), muxes: make([]*transport.Mux, 1)}
+	c := &trio{
+		t:      t,
+		memory: transport.NewMemory(),
+		dir:    t.TempDir(),
+		live:   make([]*Replica, 1),
+		muxes:  make([]*transport.Mux, 1),
+	}
 	c.peers = []Server{{ID: 1, Addr: "n0:2380"}, {ID: 2, Addr: "n1:2380"}}
 	c.start(0)
 	defer c.stop(0)

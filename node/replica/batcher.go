@@ -64,7 +64,10 @@ type batcher struct {
 
 func newBatcher(env batcherEnv) *batcher {
 	b := &batcher{
-		batcherEnv: env, wake: make(chan struct{}, 1), proposed: make(chan *inflightEntry, maxInflight), conditions: newConditions(),
+		batcherEnv: env,
+		wake:       make(chan struct{}, 1),
+		proposed:   make(chan *inflightEntry, maxInflight),
+		conditions: newConditions(),
 	}
 	b.notifier.timer = time.AfterFunc(time.Hour, b.notifyLate)
 	return b
@@ -75,7 +78,8 @@ func (b *batcher) submit(p proposal) error {
 	decoded, conditional := kernel.DecodeConditional(p.command)
 	b.mu.Lock()
 	err := b.checkOpen()
-	if err == nil && (b.waiting() >= maxQueuedCommands || countedBytes(b.bytes+len(p.command), len(p.command)) > maxQueuedBytes) {
+	if err == nil &&
+		(b.waiting() >= maxQueuedCommands || countedBytes(b.bytes+len(p.command), len(p.command)) > maxQueuedBytes) {
 		err = ErrBusy
 	}
 	if err != nil {
@@ -163,7 +167,8 @@ func (b *batcher) endLeadership(l *leadership) {
 }
 
 func (b *batcher) replaceLeadership(l *leadership) (rejected []proposal) {
-	b.leadership, b.syncing = l, false
+	b.leadership = l
+	b.syncing = false
 	if l == nil {
 		rejected = b.takeAll()
 	}

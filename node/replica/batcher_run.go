@@ -192,7 +192,8 @@ func (b *batcher) awaitOutcomes() {
 // and ErrUnknown otherwise.
 func outcome(err error) error {
 	switch {
-	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return fmt.Errorf("%w (%w)", ErrNoLeader, err)
 	default:
 		return fmt.Errorf("%w (%w)", ErrUnknown, err)

@@ -13,7 +13,8 @@ import (
 // A batch is sealed immediately if no entry is in flight. Otherwise a small batch waits, since every entry costs each
 // member a sync.
 func TestWhenABatchIsSealed(t *testing.T) {
-	soon, now := time.Now().Add(time.Hour), time.Now()
+	soon := time.Now().Add(time.Hour)
+	now := time.Now()
 	for _, c := range []struct {
 		name     string
 		queued   int
@@ -35,8 +36,11 @@ func TestWhenABatchIsSealed(t *testing.T) {
 		{name: "as many entries as may be", queued: minOverlapCommands, inflight: maxInflight, follow: now},
 	} {
 		b := newBatcher(batcherEnv{counters: new(counters)})
-		b.leadership, b.syncing, b.overlapAt = &leadership{}, c.syncing, c.follow
-		b.queue, b.bytes = make([]proposal, c.queued), c.bytes
+		b.leadership = &leadership{}
+		b.syncing = c.syncing
+		b.overlapAt = c.follow
+		b.queue = make([]proposal, c.queued)
+		b.bytes = c.bytes
 		for range c.inflight {
 			b.inflight = append(b.inflight, &inflightEntry{})
 		}
@@ -53,7 +57,8 @@ func TestFewWaitAsLongAsASync(t *testing.T) {
 		{took: time.Hour, minimum: maxOverlapDelay, most: maxOverlapDelay},
 	} {
 		b := newBatcher(batcherEnv{counters: new(counters)})
-		b.syncing, b.inflight = true, []*inflightEntry{{sealedAt: time.Now().Add(-c.took)}}
+		b.syncing = true
+		b.inflight = []*inflightEntry{{sealedAt: time.Now().Add(-c.took)}}
 		before := time.Now()
 		b.onSynced()
 		require.False(t, b.syncing)

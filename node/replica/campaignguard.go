@@ -62,7 +62,7 @@ func (c *campaignGuard) note(r commitReport) {
 }
 
 func (c *campaignGuard) report() commitReport {
-	return commitReport{c.cfg.Mux.Identity().Lineage, c.lastCommitted()}
+	return commitReport{Lineage: c.cfg.Mux.Identity().Lineage, Last: c.lastCommitted()}
 }
 
 // exchange sends the last committed position to all other members, and records their positions. A member without a
@@ -93,7 +93,8 @@ func (c *campaignGuard) lastCommitted() members.LogPosition {
 	staged, err := c.stores.log.GetCommitIndex()
 	index := max(staged, c.raft.commitIndex())
 	var e raft.Log
-	if err == nil && index > known.Index && c.stores.log.GetLog(index, &e) == nil { // otherwise fall back to the end of the snapshot
+	if err == nil && index > known.Index && c.stores.log.GetLog(index, &e) == nil {
+		// Otherwise fall back to the end of the snapshot.
 		known = members.LogPosition{Index: index, Term: e.Term}
 	}
 	if at := c.get(); known.Before(at) {
@@ -114,7 +115,8 @@ func (c *campaignGuard) checkCampaign(index, term uint64) error {
 	if c.guard.checkAddress(members.ServerID(c.cfg.ID), raft.ServerAddress(c.cfg.Addr)) != nil {
 		return nil // the other members will deny the vote, and both sides log the reason
 	}
-	c.cfg.Log.WarnRecurring("election: not campaigning", fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
-		errMissingCommitted, index, at.Index))
+	c.cfg.Log.WarnRecurring("election: not campaigning",
+		fmt.Errorf("%w: the last log index is %d, but the commit index is %d; start the members that have these entries; if a data directory was restored from an old copy, see docs/troubleshooting.md",
+			errMissingCommitted, index, at.Index))
 	return errMissingCommitted
 }

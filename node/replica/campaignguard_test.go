@@ -18,8 +18,8 @@ func TestCheckCampaign(t *testing.T) {
 	require.NoError(t, r.campaigns.checkCampaign(1, 1), "it was told nothing")
 	lineage := kernel.Lineage{1}
 	r.cfg.Mux.SetIdentity(transport.ClusterIdentity{Cluster: 99, Lineage: lineage})
-	r.campaigns.note(commitReport{lineage, members.LogPosition{Index: 100, Term: 5}})
-	r.campaigns.note(commitReport{lineage, members.LogPosition{Index: 900, Term: 4}})
+	r.campaigns.note(commitReport{Lineage: lineage, Last: members.LogPosition{Index: 100, Term: 5}})
+	r.campaigns.note(commitReport{Lineage: lineage, Last: members.LogPosition{Index: 900, Term: 4}})
 	for _, tt := range []struct {
 		term, index uint64
 		may         bool
@@ -54,8 +54,9 @@ func TestCommitReportsNeedSameLineage(t *testing.T) {
 		{kernel.Lineage{1}, kernel.Lineage{1}, later},
 	} {
 		r.cfg.Mux.SetIdentity(transport.ClusterIdentity{Cluster: 99, Lineage: tt.ours})
-		got, err := r.campaigns.serveLastCommitted(t.Context(), peer.Caller{}, commitReport{tt.theirs, later})
+		got, err := r.campaigns.serveLastCommitted(t.Context(), peer.Caller{},
+			commitReport{Lineage: tt.theirs, Last: later})
 		require.NoError(t, err)
-		require.Equal(t, commitReport{tt.ours, tt.want}, got)
+		require.Equal(t, commitReport{Lineage: tt.ours, Last: tt.want}, got)
 	}
 }

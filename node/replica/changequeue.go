@@ -82,7 +82,8 @@ func (c *changeQueue) run(ctx context.Context, onFollower func(leaderless int) b
 			} else {
 				leaderless++
 			}
-			if settled = leaderless == 0; !onFollower(leaderless) {
+			settled = leaderless == 0
+			if !onFollower(leaderless) {
 				return
 			}
 		case <-ctx.Done():
@@ -106,7 +107,8 @@ func (c *changeQueue) execute(p proposal) {
 	delayed := moves || promotes
 	applied := make(chan proposalOutcome, 1)
 	var rejection *kernel.Error
-	switch err = c.reconciler.Check(change, c.batcher.isLeading); {
+	err = c.reconciler.Check(change, c.batcher.isLeading)
+	switch {
 	case errors.As(err, &rejection):
 		p.done(c.state.reject(rejection))
 		return
@@ -119,7 +121,7 @@ func (c *changeQueue) execute(p proposal) {
 			if !delayed {
 				p.done(result, err)
 			}
-			applied <- proposalOutcome{result, err}
+			applied <- proposalOutcome{result: result, err: err}
 		}})
 	}
 	if err != nil {

@@ -39,7 +39,8 @@ func TestFailureAfterRemovalIsFatal(t *testing.T) {
 		removed := c.live[(leader+1)%3]
 		command := &kernel.RemoveMember{ID: removed.cfg.ID}
 		c.eventually("the removal is reported", func() bool {
-			_, _ = c.live[leader].Propose(t.Context(), command) // rejected until all members have responded, and again once it is applied
+			// Rejected until all members have responded, and again once it is applied.
+			_, _ = c.live[leader].Propose(t.Context(), command)
 			return len(reported) > 0
 		})
 		require.ErrorIs(t, <-reported, ErrRemoved)
@@ -57,14 +58,21 @@ func TestRemovedMemberVotesWhileNeeded(t *testing.T) {
 	t.Parallel()
 	c, stopped := newRemovableCluster(t, 3)
 	leader := c.leader()
-	r, removed, failed := c.live[leader], c.peers[(leader+1)%3], (leader+2)%3
+	r := c.live[leader]
+	removed := c.peers[(leader+1)%3]
+	failed := (leader + 2) % 3
 	c.stop(failed)
-	c.eventually("the leader notices that one does not answer", func() bool { return !r.roster.Responsive(c.peers[failed].ID) })
+	c.eventually("the leader notices that one does not answer", func() bool {
+		return !r.roster.Responsive(c.peers[failed].ID)
+	})
 	command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
 	require.NoError(t, err)
 	inTable := make(chan error, 1)
 	// Bypass the quorum check, which would reject the change.
-	require.NoError(t, r.batcher.submit(proposal{command: command, done: func(_ ProposeResult, err error) { inTable <- err }}))
+	require.NoError(t, r.batcher.submit(proposal{
+		command: command,
+		done:    func(_ ProposeResult, err error) { inTable <- err },
+	}))
 	require.NoError(t, <-inTable)
 	for i, began := 0, time.Now(); time.Since(began) < 3*r.cfg.ElectionTimeout; i++ { // allow several reconcile rounds
 		c.put(r, fmt.Sprintf("/k%d", i%10), "1")
@@ -92,17 +100,24 @@ func TestLeaderKilledBetweenTableAndConfiguration(t *testing.T) {
 	}
 
 	// A malformed change is rejected by the goroutine that changes the configuration.
-	held, release := make(chan struct{}), make(chan struct{})
-	require.NoError(t, r.changes.submit(proposal{command: encoded(&kernel.RemoveMember{ID: 1})[:2], done: func(_ ProposeResult, err error) {
-		assert.ErrorIs(t, err, ErrUnreadable)
-		close(held)
-		<-release
-	}}))
+	held := make(chan struct{})
+	release := make(chan struct{})
+	require.NoError(t, r.changes.submit(proposal{
+		command: encoded(&kernel.RemoveMember{ID: 1})[:2],
+		done: func(_ ProposeResult, err error) {
+			assert.ErrorIs(t, err, ErrUnreadable)
+			close(held)
+			<-release
+		},
+	}))
 	<-held
 	command, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: removed.ID})
 	require.NoError(t, err)
 	inTable := make(chan error, 1)
-	require.NoError(t, r.batcher.submit(proposal{command: command, done: func(_ ProposeResult, err error) { inTable <- err }}))
+	require.NoError(t, r.batcher.submit(proposal{
+		command: command,
+		done:    func(_ ProposeResult, err error) { inTable <- err },
+	}))
 	require.NoError(t, <-inTable)
 	require.True(t, has(r))
 	go func() {

@@ -57,7 +57,11 @@ func (r *Replica) appliedAll() bool {
 	return err == nil && r.state.waitApplied(ctx, index) == nil
 }
 
-var clusterInfoMethod = peer.Method[struct{}, ClusterInfo]{Service: members.Service, Name: "cluster-info", Access: peer.Servers}
+var clusterInfoMethod = peer.Method[struct{}, ClusterInfo]{
+	Service: members.Service,
+	Name:    "cluster-info",
+	Access:  peer.Servers,
+}
 
 // QueryClusterInfo queries the member at a peer address about its cluster. The caller need not belong to a cluster.
 func QueryClusterInfo(ctx context.Context, nw transport.Network, addr string) (ClusterInfo, error) {

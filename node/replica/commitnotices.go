@@ -36,7 +36,8 @@ type commitNotices struct {
 func (c *commitNotices) add(index kernel.LogIndex, term uint64) {
 	c.mu.Lock()
 	if index > c.index {
-		c.index, c.term = index, term
+		c.index = index
+		c.term = term
 	}
 	c.mu.Unlock()
 	wait.Signal(c.wake)
@@ -65,7 +66,9 @@ func (c *commitNotices) run() {
 			return
 		}
 		c.mu.Lock()
-		due, index, term := c.due(), c.index, c.term
+		due := c.due()
+		index := c.index
+		term := c.term
 		if due {
 			c.delivered = index
 		}

@@ -31,7 +31,8 @@ const (
 func (n *commitNotifier) noteApplied(e *inflightEntry, done *appliedEntry, more bool) (notify bool) {
 	sincePrevious := e.sealedAt.Sub(n.appliedAt)
 	n.pending = n.pending || done.changed
-	n.last, n.appliedAt = done, time.Now()
+	n.last = done
+	n.appliedAt = time.Now()
 	if !n.pending || more {
 		return false
 	}

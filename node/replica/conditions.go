@@ -52,7 +52,9 @@ func (c *conditions) takeAll() []proposal {
 		all = append(all, c.blocked[path]...)
 	}
 	clear(c.blocked)
-	c.waiting, c.blockedCount, c.unconfirmed = nil, 0, nil
+	c.waiting = nil
+	c.blockedCount = 0
+	c.unconfirmed = nil
 	return all
 }
 
@@ -73,7 +75,8 @@ func (c *conditions) removeInflight(batch []proposal) {
 		if k == nil {
 			continue
 		}
-		if c.inflight[k.Path]--; c.inflight[k.Path] > 0 {
+		c.inflight[k.Path]--
+		if c.inflight[k.Path] > 0 {
 			continue
 		}
 		delete(c.inflight, k.Path)
@@ -120,7 +123,9 @@ func (b *batcher) evaluateConditions() {
 	clear(c.ready)
 	clear(c.succeeding)
 	clear(c.failing)
-	c.ready, c.succeeding, c.failing = c.ready[:0], c.succeeding[:0], c.failing[:0]
+	c.ready = c.ready[:0]
+	c.succeeding = c.succeeding[:0]
+	c.failing = c.failing[:0]
 }
 
 // evaluate checks the conditions of the ready commands against the applied state.
@@ -207,7 +212,12 @@ func (b *batcher) rejectChunk(list []proposal, index kernel.LogIndex) {
 		if e != nil {
 			s.kernel.CountFailed(p.decoded, e)
 		}
-		results[i] = ProposeResult{kernel.Result{Err: e}, s.kernel.AppliedIndex(), s.lastEntryTerm, true}
+		results[i] = ProposeResult{
+			Result:   kernel.Result{Err: e},
+			LogIndex: s.kernel.AppliedIndex(),
+			Term:     s.lastEntryTerm,
+			Unlogged: true,
+		}
 	}
 	s.mu.Unlock()
 	var succeeding []proposal

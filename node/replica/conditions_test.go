@@ -220,7 +220,9 @@ func TestNoRefusalBehindItsReadIndex(t *testing.T) {
 	for _, replayed := range []bool{false, true} {
 		require.NoError(t, r.newFSM(new(atomic.Bool)).Restore(io.NopCloser(bytes.NewReader(snapshot.Bytes()))))
 		if replayed { // replay one of the following entries
-			r.newFSM(new(atomic.Bool)).ApplyBatch([]*raft.Log{{Index: uint64(index) - 1, Term: 2, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})}})
+			r.newFSM(new(atomic.Bool)).ApplyBatch([]*raft.Log{
+				{Index: uint64(index) - 1, Term: 2, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(raft.Configuration{})},
+			})
 		}
 		var got error
 		p := proposal{command: encoded(swap("/k", "3", second))}

@@ -90,8 +90,8 @@ func (c Config) complete() (Config, error) {
 		field string
 		is    bool
 	}{
-		{"ID", c.ID == 0}, {"Dir", c.Dir == ""}, {"Network", c.Network == nil},
-		{"Mux", c.Mux == nil}, {"Addr", c.Addr == ""}, {"Fatal", c.Fatal == nil},
+		{field: "ID", is: c.ID == 0}, {field: "Dir", is: c.Dir == ""}, {field: "Network", is: c.Network == nil},
+		{field: "Mux", is: c.Mux == nil}, {field: "Addr", is: c.Addr == ""}, {field: "Fatal", is: c.Fatal == nil},
 	} {
 		if missing.is {
 			return c, fmt.Errorf("replica: config: %s is required", missing.field)

@@ -14,7 +14,8 @@ var (
 	// served earlier.
 	ErrNotReady = errors.New("member has not caught up with the leader since startup")
 	// ErrUnreadable means that the leader cannot decode the command, possibly because it runs an older version.
-	ErrUnreadable = errors.New("the leader cannot decode the command: the request was not processed; upgrade all members to the same version")
+	ErrUnreadable = errors.New(
+		"the leader cannot decode the command: the request was not processed; upgrade all members to the same version")
 	// ErrForbidden means that the caller lacks permission for a watch or a privileged command.
 	ErrForbidden = errors.New("insufficient credentials")
 	// ErrTimeout means that a read could not be confirmed in time.

@@ -169,7 +169,8 @@ func TestLeaderWithoutASessionOpensOne(t *testing.T) {
 // If the first start was interrupted between raft's term and its first entry, the next start
 // completes it.
 func TestBootstrapCutOff(t *testing.T) {
-	r, err := openStores(&Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t}})}, newState(nil), wal.Options{Fatal: func(err error) { t.Error(err) }})
+	r, err := openStores(&Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t: t}})},
+		newState(nil), wal.Options{Fatal: func(err error) { t.Error(err) }})
 	require.NoError(t, err)
 	require.NoError(t, r.stable.SetUint64([]byte("CurrentTerm"), 1))
 	require.True(t, r.bootstrapInterrupted())

@@ -127,7 +127,8 @@ func (f *forwarder) connection(addr string) (*peerConn, *pendingDial, error) {
 		f.conn = nil
 	}
 	d := &pendingDial{done: make(chan struct{})}
-	f.addr, f.dialing = addr, d
+	f.addr = addr
+	f.dialing = d
 	f.wg.Add(1)
 	go f.open(addr, d)
 	return nil, d, nil
@@ -165,7 +166,8 @@ func (f *forwarder) propose(ctx context.Context, command []byte) (ProposeResult,
 	}
 	f.state.v3Results.await(id)
 	result, err := f.forward(ctx, command)
-	if result.V3 = f.state.v3Results.take(id); err == nil && result.Err == nil && result.V3 == nil {
+	result.V3 = f.state.v3Results.take(id)
+	if err == nil && result.Err == nil && result.V3 == nil {
 		return ProposeResult{}, fmt.Errorf("%w (this member was removed, or received the entry in a snapshot)", ErrUnknown)
 	}
 	return result, err
@@ -274,7 +276,13 @@ type peerConn struct {
 }
 
 func newPeerConn(nc net.Conn, m *counters, committed func(kernel.LogIndex, uint64)) *peerConn {
-	c := &peerConn{nc: nc, counters: m, onCommitted: committed, readerDone: make(chan struct{}), waiting: map[uint64]chan frame{}}
+	c := &peerConn{
+		nc:          nc,
+		counters:    m,
+		onCommitted: committed,
+		readerDone:  make(chan struct{}),
+		waiting:     map[uint64]chan frame{},
+	}
 	c.out = newFrameWriter(nc, c.fail)
 	go c.read()
 	return c
@@ -322,7 +330,8 @@ func (c *peerConn) request(ctx context.Context, kind byte, body []byte) (frame, 
 	id := c.lastID
 	c.waiting[id] = ch
 	c.mu.Unlock()
-	if !c.out.tryWrite(frame{kind, id, body}) { // keep the connection: closing it would fail all outstanding requests with ErrUnknown
+	if !c.out.tryWrite(frame{kind: kind, id: id, body: body}) {
+		// Keep the connection: closing it would fail all outstanding requests with ErrUnknown.
 		c.forget(id)
 		c.counters.forwardBytesRejected.Add(1)
 		return frame{}, ErrBusy

@@ -14,13 +14,13 @@ func TestFullQueueRefusesOnlyTheNewRequest(t *testing.T) {
 		ours, leader := net.Pipe()
 		defer leader.Close()
 		c := newPeerConn(ours, &counters{}, nil)
-		c.out.write(frame{framePropose, 1, nil})
+		c.out.write(frame{kind: framePropose, id: 1, body: nil})
 		synctest.Wait() // the leader does not read it yet
-		c.out.write(frame{framePropose, 2, make([]byte, maxUnsentBytes)})
+		c.out.write(frame{kind: framePropose, id: 2, body: make([]byte, maxUnsentBytes)})
 
 		_, err := c.request(t.Context(), framePropose, make([]byte, smallBytes+1))
 		require.Equal(t, ErrBusy, err)
-		require.True(t, c.out.tryWrite(frame{frameReadIndex, 3, nil}), "small requests still fit")
+		require.True(t, c.out.tryWrite(frame{kind: frameReadIndex, id: 3, body: nil}), "small requests still fit")
 		require.True(t, c.alive())
 		require.Empty(t, c.waiting)
 	})

@@ -62,15 +62,22 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	began := time.Since(s.start)
 	var events []*kernel.Event
 	var broken error
-	term, swapped := uint64(0), (*kernel.Swapped)(nil)
+	term := uint64(0)
+	swapped := (*kernel.Swapped)(nil)
 	s.mu.Lock()
-	job, access := s.kernel.Job(), s.kernel.Access()
+	job := s.kernel.Job()
+	access := s.kernel.Access()
 	for i, l := range logs {
 		if l.Type == raft.LogConfiguration {
 			c := &members.Configuration{Index: l.Index, Servers: raft.DecodeConfiguration(l.Data).Servers}
 			s.configuration.Store(c)
 			if o := f.cfg.Observer; o != nil {
-				o.Configured(ConfigurationState{ConfigurationApplied, l.Index, l.Term, c.Servers})
+				o.Configured(ConfigurationState{
+					Stage:   ConfigurationApplied,
+					Index:   l.Index,
+					Term:    l.Term,
+					Servers: c.Servers,
+				})
 			}
 		}
 		if l.Type != raft.LogCommand {
@@ -86,19 +93,28 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 			break
 		}
 		if err := f.adopt(s.kernel); err != nil {
-			broken, s.broken = err, err
+			broken = err
+			s.broken = err
 			break
 		}
 		if level < s.kernel.ClusterFeatureLevel() && s.kernel.ClusterVersion() != "" {
 			f.cfg.notifyReached(ProbeFeatureLevel)
 		}
-		term, s.lastEntryTerm = l.Term, l.Term
+		term = l.Term
+		s.lastEntryTerm = l.Term
 		s.hashes.put(health.HistoryHash{Index: kernel.LogIndex(l.Index), Hash: s.kernel.HistoryHash()})
-		out[i] = &appliedEntry{done.Results, kernel.LogIndex(l.Index), l.Term, len(done.Events)+len(done.Changes) > 0}
+		out[i] = &appliedEntry{
+			results: done.Results,
+			index:   kernel.LogIndex(l.Index),
+			term:    l.Term,
+			changed: len(done.Events)+len(done.Changes) > 0,
+		}
 		s.v3Results.applied(done.Results)
 		if o := f.cfg.Observer; o != nil {
 			seen := newAppliedState(s.kernel, l.Term, done.Events)
-			seen.Swapped, seen.Entry, seen.Results = done.Swapped, l.Data, done.Results
+			seen.Swapped = done.Swapped
+			seen.Entry = l.Data
+			seen.Results = done.Results
 			o.Applied(seen)
 		}
 		if events == nil {
@@ -106,14 +122,16 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		} else {
 			events = append(events, done.Events...)
 		}
-		if swapped = done.Swapped; swapped != nil || s.kernel.Access() != access {
+		swapped = done.Swapped
+		if swapped != nil || s.kernel.Access() != access {
 			logs = logs[:i+1]
 			break
 		}
 	}
 	ended := s.publishApplied(term)
 	f.counters.applyTime.observeDuration(ended - began)
-	deadlines, changed := hasDeadlines(s.kernel), s.kernel.Access()
+	deadlines := hasDeadlines(s.kernel)
+	changed := s.kernel.Access()
 	if now := s.kernel.Job(); now != job {
 		f.onJob(now)
 	}
@@ -165,7 +183,7 @@ func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if s.kernel.Restoring().ID != "" {
 		f.cfg.notifyReached(ProbeSnapshotDuringRestore)
 	}
-	return fsmSnapshot{s.kernel.Snapshot()}, nil
+	return fsmSnapshot{Snapshot: s.kernel.Snapshot()}, nil
 }
 
 type fsmSnapshot struct{ *kernel.Snapshot }
@@ -192,7 +210,8 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	}
 	s := f.state
 	s.mu.Lock()
-	s.kernel, s.lastEntryTerm = k, 0
+	s.kernel = k
+	s.lastEntryTerm = 0
 	s.configuration.Store(nil) // loaded lazily from the snapshot
 	// The snapshot does not record the term of its last entry. The clock session's term is a lower bound.
 	s.publishApplied(k.ClockSession().Term)

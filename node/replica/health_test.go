@@ -35,7 +35,8 @@ func TestHealth(t *testing.T) {
 			require.Equal(t, 3, h.Voters())
 		}
 		leader := c.leader()
-		first, last := (leader+1)%3, (leader+2)%3
+		first := (leader + 1) % 3
+		last := (leader + 2) % 3
 		silent := c.peers[last].Addr[:2]
 		c.stop(last)
 		for _, i := range []int{leader, first} {
@@ -45,7 +46,8 @@ func TestHealth(t *testing.T) {
 			require.True(t, h.Members[leader].Leader)
 		}
 		c.stop(leader)
-		h := c.says(c.live[first], health.Unhealthy, `no leader for \d+ s: a quorum requires 2 of 3 voters; no response from member n\d:2380 \(n\d\) and member n\d:2380 \(n\d\)`)
+		h := c.says(c.live[first], health.Unhealthy,
+			`no leader for \d+ s: a quorum requires 2 of 3 voters; no response from member n\d:2380 \(n\d\) and member n\d:2380 \(n\d\)`)
 		require.False(t, h.Serves())
 		c.start(leader)
 		c.start(last)
@@ -66,12 +68,15 @@ func TestWorstConditionDecides(t *testing.T) {
 		c.eventually("applied", func() bool { return c.live[(leader+2)%3].Status().Applied >= index })
 		mine, _ := r.HistoryHashAt(index)
 		require.NoError(t, r.auditor.Compare(health.HistoryHash{Index: index, Hash: mine.Hash + 1}))
-		h := c.says(r, health.Inconsistent, `state mismatch between this member \(.*\) and member `+other.Addr+` \(n\d\) for \d+ s \(log index `+fmt.Sprint(index)+`\); a majority of members do not agree on the state; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
+		h := c.says(r, health.Inconsistent, `state mismatch between this member \(.*\) and member `+other.Addr+
+			` \(n\d\) for \d+ s \(log index `+fmt.Sprint(index)+
+			`\); a majority of members do not agree on the state; see docs/troubleshooting.md; member .* has not responded for \d+ s`)
 		require.Len(t, h.Causes, 2)
 		require.NoError(t, r.auditor.Compare(mine))
 		c.says(r, health.Degraded, ".*")
 		r.noteConflict(errors.New("planted"))
-		c.says(r, health.Inconsistent, `log conflict between this member \(.*\) and the leader, unresolved for 0 s: planted; .*`)
+		c.says(r, health.Inconsistent,
+			`log conflict between this member \(.*\) and the leader, unresolved for 0 s: planted; .*`)
 	})
 }
 
@@ -126,7 +131,8 @@ func TestWarningsReachAllMembers(t *testing.T) {
 	})
 }
 
-// A learner that serves is not ready, and is not confirmed. A new voter is ready once the other voters have its promotion.
+// A learner that serves is not ready, and is not confirmed. A new voter is ready once the other voters have its
+// promotion.
 func TestLearnerIsNotReady(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)

@@ -32,11 +32,15 @@ const maxBounds = 16
 // to a failing disk.
 var (
 	timeBounds = durations(
-		30*time.Microsecond, 100*time.Microsecond, 300*time.Microsecond, time.Millisecond, 2*time.Millisecond, 4*time.Millisecond,
-		8*time.Millisecond, 16*time.Millisecond, 32*time.Millisecond, 64*time.Millisecond, 128*time.Millisecond, 256*time.Millisecond,
+		30*time.Microsecond, 100*time.Microsecond, 300*time.Microsecond, time.Millisecond, 2*time.Millisecond,
+		4*time.Millisecond,
+		8*time.Millisecond, 16*time.Millisecond, 32*time.Millisecond, 64*time.Millisecond, 128*time.Millisecond,
+		256*time.Millisecond,
 		512*time.Millisecond, time.Second, 3*time.Second, 10*time.Second)
 	commandBounds = []uint64{1, 2, 4, 8, 16, 32, 64, 128, 256, 512, 1024, 2048, 4096}
-	byteBounds    = []uint64{256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20, kernel.MaxBatchEntryBytes}
+	byteBounds    = []uint64{
+		256, 1 << 10, 4 << 10, 16 << 10, 64 << 10, 256 << 10, 1 << 20, 4 << 20, kernel.MaxBatchEntryBytes,
+	}
 )
 
 func durations(list ...time.Duration) (bounds []uint64) {
@@ -71,7 +75,7 @@ func (h *histogram) read() Histogram {
 type TimeHistogram struct{ h *histogram }
 
 // NewTimeHistogram returns an empty histogram with buckets from 30 µs to 10 s.
-func NewTimeHistogram() TimeHistogram { return TimeHistogram{&histogram{bounds: timeBounds}} }
+func NewTimeHistogram() TimeHistogram { return TimeHistogram{h: &histogram{bounds: timeBounds}} }
 
 // Observe records a duration. Negative durations count as 0.
 func (t TimeHistogram) Observe(d time.Duration) { t.h.observeDuration(d) }

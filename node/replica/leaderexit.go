@@ -20,7 +20,7 @@ const initialProbeDelay = 5 * time.Millisecond
 
 // exitDetector starts an election early when the leader's process has exited.
 type exitDetector struct {
-	ctx      context.Context //nolint:containedctx // done when the replica stops
+	ctx      context.Context // done when the replica stops
 	cfg      *Config
 	raft     *raftHandle
 	timing   *timing

@@ -188,7 +188,7 @@ func TestNoSuccessionWithoutARefusal(t *testing.T) {
 		var addr atomic.Pointer[string]
 		c := newCluster(t, 3, func(cfg *Config) {
 			patient(map[uint64]*said{})(cfg)
-			cfg.Network = unreachable{cfg.Network, &addr}
+			cfg.Network = unreachable{Network: cfg.Network, addr: &addr}
 		})
 		lead := c.leader()
 		term := c.live[lead].currentRaft().CurrentTerm()
@@ -221,7 +221,7 @@ func (n refusing) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return refusingConn{c, n}, nil
+	return refusingConn{Conn: c, n: n}, nil
 }
 
 func (c refusingConn) Close() error {
@@ -242,7 +242,7 @@ func TestStoppingLeaderRefusesFirst(t *testing.T) {
 		var stopping [3]atomic.Bool
 		var early atomic.Int32
 		c := newCluster(t, 3, func(cfg *Config) {
-			cfg.Network = refusing{cfg.Network, cfg.Mux, &stopping[cfg.ID-1], &early}
+			cfg.Network = refusing{Network: cfg.Network, mux: cfg.Mux, stopping: &stopping[cfg.ID-1], early: &early}
 		})
 		lead := c.leader()
 		stopping[lead].Store(true)

@@ -13,9 +13,10 @@ import (
 
 // leadership represents this member's tenure as the leader of one term, and its clock session.
 type leadership struct {
-	raft     logAppender
-	session  kernel.ClockSession
-	sealedAt time.Time // when the session's opening entry was encoded; elapsed time is measured from here with the monotonic clock
+	raft    logAppender
+	session kernel.ClockSession
+	// When the session's opening entry was encoded; elapsed time is measured from here with the monotonic clock.
+	sealedAt time.Time
 }
 
 // logAppender appends entries to the log of a leader.
@@ -88,8 +89,8 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 }
 
 // resign ends the term of a leader whose disk has stalled. It rejects new commands immediately, and starts an election
-// once raft can continue. Clients cannot renew their leases during a stall, and a new clock session keeps that time from
-// counting against them. Otherwise a sole voter, which never loses its quorum, would expire them all.
+// once raft can continue. Clients cannot renew their leases during a stall, and a new clock session keeps that time
+// from counting against them. Otherwise a sole voter, which never loses its quorum, would expire them all.
 func (m *sessionManager) resign(rf *raftInstance) {
 	m.batcher.setLeadership(nil)
 	if rf.timing.Stalled() {

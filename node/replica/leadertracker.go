@@ -80,7 +80,7 @@ func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, f 
 			f.keepConnected()
 		case o := <-seen:
 			leader := o.Data.(raft.LeaderObservation)
-			if l.isNew(leaderTerm{leader.LeaderID, rf.CurrentTerm()}) {
+			if l.isNew(leaderTerm{id: leader.LeaderID, term: rf.CurrentTerm()}) {
 				l.counters.leaderChanges.Add(1)
 				l.journal.ObserveLeader(members.MemberID(leader.LeaderID), rf.CurrentTerm())
 			}

@@ -25,13 +25,13 @@ func TestLogStoreKeepsCommittedEntries(t *testing.T) {
 		kept                          uint64 // expected last index after the deletion
 		rejected                      bool
 	}{
-		{"a suffix that nobody committed", 0, 6, 7, 10, 6, false},
-		{"a suffix with a committed entry", 0, 7, 7, 10, 10, true},
-		{"all of it, committed", 0, 10, 1, 10, 10, true},
-		{"all of it, behind a snapshot of all", 10, 10, 1, 10, 0, false},
-		{"all of it, behind a snapshot of what is committed", 8, 8, 1, 10, 0, false},
-		{"all of it, behind a snapshot of less", 5, 8, 1, 10, 10, false},
-		{"a prefix behind a snapshot", 5, 8, 1, 5, 10, false},
+		{name: "a suffix that nobody committed", committed: 6, from: 7, end: 10, kept: 6},
+		{name: "a suffix with a committed entry", committed: 7, from: 7, end: 10, kept: 10, rejected: true},
+		{name: "all of it, committed", committed: 10, from: 1, end: 10, kept: 10, rejected: true},
+		{name: "all of it, behind a snapshot of all", covered: 10, committed: 10, from: 1, end: 10},
+		{name: "all of it, behind a snapshot of what is committed", covered: 8, committed: 8, from: 1, end: 10},
+		{name: "all of it, behind a snapshot of less", covered: 5, committed: 8, from: 1, end: 10, kept: 10},
+		{name: "a prefix behind a snapshot", covered: 5, committed: 8, from: 1, end: 5, kept: 10},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := newCluster(t, 1, nil)
@@ -117,7 +117,8 @@ func TestNoPartWithoutTheLog(t *testing.T) {
 		apply(&kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}}) // simulate log replay
 		require.Len(t, saved, 2)
 
-		r, lineage := c.live[0], kernel.Lineage{1}
+		r := c.live[0]
+		lineage := kernel.Lineage{1}
 		r.cfg.Mux.SetIdentity(transport.ClusterIdentity{Lineage: lineage})
 		r.hadLog.members.Store(&saved)
 		empty := transport.ClusterIdentity{}
@@ -152,17 +153,34 @@ func TestWhenANewAddressVotes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		r := c.live[0]
-		second, third := members.Sighting{Server: Server{ID: 2, Addr: "b:1"}}, members.Sighting{Server: Server{ID: 3, Addr: "c:1"}}
+		second := members.Sighting{Server: Server{ID: 2, Addr: "b:1"}}
+		third := members.Sighting{Server: Server{ID: 3, Addr: "c:1"}}
 		for name, test := range map[string]struct {
 			seen              []members.Sighting
 			leaderless, votes bool
 		}{
-			"one, whose old address is silent":     {[]members.Sighting{second}, true, false},
-			"one, whose old address is vacant":     {[]members.Sighting{{Server: second.Server, Vacated: true}}, true, true},
-			"one, whose newer log has the address": {[]members.Sighting{{Server: second.Server, Registered: members.LogPosition{Term: 1 << 40}}}, true, true},
-			"one, whose older log has the address": {[]members.Sighting{{Server: second.Server, Registered: members.LogPosition{Index: 1 << 40}}}, true, false},
-			"a majority":                           {[]members.Sighting{second, third}, true, true},
-			"there is a leader":                    {[]members.Sighting{{Server: second.Server, Vacated: true}, third}, false, false},
+			"one, whose old address is silent": {[]members.Sighting{second}, true, false},
+			"one, whose old address is vacant": {
+				[]members.Sighting{{Server: second.Server, Vacated: true}},
+				true,
+				true,
+			},
+			"one, whose newer log has the address": {
+				[]members.Sighting{{Server: second.Server, Registered: members.LogPosition{Term: 1 << 40}}},
+				true,
+				true,
+			},
+			"one, whose older log has the address": {
+				[]members.Sighting{{Server: second.Server, Registered: members.LogPosition{Index: 1 << 40}}},
+				true,
+				false,
+			},
+			"a majority": {[]members.Sighting{second, third}, true, true},
+			"there is a leader": {
+				[]members.Sighting{{Server: second.Server, Vacated: true}, third},
+				false,
+				false,
+			},
 		} {
 			r.Addresses().NoteSightings(test.seen, nil, test.leaderless)
 			require.Equal(t, test.votes, r.checkAddress("2", "b:1") == nil, name)
@@ -185,7 +203,11 @@ func TestVoteBelongsToAnID(t *testing.T) {
 			ln, err := c.memory.Host("reused").Listen(addr)
 			require.NoError(t, err)
 			candidate, err := raftrpc.New(raftrpc.Config{
-				LocalID: members.ServerID(id), LocalAddr: addr, Listener: ln, AppliedIndex: func() uint64 { return 0 }, VoteTimeout: limit,
+				LocalID:      members.ServerID(id),
+				LocalAddr:    addr,
+				Listener:     ln,
+				AppliedIndex: func() uint64 { return 0 },
+				VoteTimeout:  limit,
 				Dial: func(ctx context.Context, addr string) (net.Conn, error) {
 					return r.dial(ctx, addr, transport.ProtoRaft)
 				},
@@ -193,10 +215,15 @@ func TestVoteBelongsToAnID(t *testing.T) {
 			require.NoError(t, err)
 			defer candidate.Close()
 			var resp raft.RequestVoteResponse
-			require.NoError(t, candidate.Raft().RequestVote("1", raft.ServerAddress(c.peers[0].Addr), &raft.RequestVoteRequest{
-				RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(members.ServerID(id)), Addr: []byte(addr)},
-				Term:      1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
-			}, &resp))
+			require.NoError(t,
+				candidate.Raft().RequestVote("1", raft.ServerAddress(c.peers[0].Addr), &raft.RequestVoteRequest{
+					RPCHeader: raft.RPCHeader{
+						ProtocolVersion: raft.ProtocolVersionMax,
+						ID:              []byte(members.ServerID(id)),
+						Addr:            []byte(addr),
+					},
+					Term: 1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
+				}, &resp))
 			return resp.Granted
 		}
 		require.True(t, granted(2))

@@ -54,7 +54,8 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 	// Failing to read an applied entry is harmless, because followers can receive a snapshot instead. An unapplied
 	// entry is fatal: a follower cannot proceed, and a leader has a faulty disk. A failed or closed log has already
 	// been reported.
-	if err != nil && index > s.appliedIndex() && !errors.Is(err, raft.ErrLogNotFound) && !errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed) {
+	if err != nil && index > s.appliedIndex() && !errors.Is(err, raft.ErrLogNotFound) &&
+		!errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed) {
 		s.unreadable(fmt.Errorf("read committed log entry: %w", err))
 	}
 	return err
@@ -96,7 +97,12 @@ func (s logStore) report(logs []*raft.Log) {
 	for _, l := range logs {
 		if l.Type == raft.LogConfiguration {
 			*s.used = raft.DecodeConfiguration(l.Data).Servers
-			s.observer.Configured(ConfigurationState{ConfigurationStored, l.Index, l.Term, *s.used})
+			s.observer.Configured(ConfigurationState{
+				Stage:   ConfigurationStored,
+				Index:   l.Index,
+				Term:    l.Term,
+				Servers: *s.used,
+			})
 		}
 	}
 }
@@ -126,7 +132,8 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 	case lo <= snapshotEnd:
 		hi = snapshotEnd
 	default:
-		err := fmt.Errorf("the leader requested deletion of entries starting at index %d: %w (commit index %d)", lo, ErrCommitted, committed)
+		err := fmt.Errorf("the leader requested deletion of entries starting at index %d: %w (commit index %d)",
+			lo, ErrCommitted, committed)
 		s.conflict(err)
 		return err
 	}

@@ -27,8 +27,10 @@ type hadLog struct {
 // noteMembers persists the IDs of the members that have had a log, as shown by their published client URLs. Only
 // removed members are dropped, because the table is incomplete during log replay.
 func (g *peerGuard) noteMembers(k *kernel.State) error {
-	h, table := &g.hadLog, k.Members()
-	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) { // unchanged, since the table is copy-on-write
+	h := &g.hadLog
+	table := k.Members()
+	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) {
+		// Unchanged, since the table is copy-on-write.
 		return nil
 	}
 	h.table = table
@@ -60,7 +62,8 @@ func (g *peerGuard) checkPeerLog(addr string, peer transport.ClusterIdentity) er
 		return errRaftStarting
 	}
 	for _, s := range members.Latest(rf) {
-		if g.addresses.Locate(s.ID, s.Address) == raft.ServerAddress(addr) && slices.ContainsFunc(*g.hadLog.members.Load(), func(id uint64) bool { return members.ServerID(id) == s.ID }) {
+		if g.addresses.Locate(s.ID, s.Address) == raft.ServerAddress(addr) &&
+			slices.ContainsFunc(*g.hadLog.members.Load(), func(id uint64) bool { return members.ServerID(id) == s.ID }) {
 			return fmt.Errorf("member %s at %s: %w", s.ID, addr, errLostLog)
 		}
 	}

@@ -156,8 +156,11 @@ type counters struct {
 
 func newCounters() *counters {
 	m := new(counters)
-	m.batchCommands.bounds, m.batchBytes.bounds = commandBounds, byteBounds
-	m.commitTime.bounds, m.applyTime.bounds, m.syncTime.bounds = timeBounds, timeBounds, timeBounds
+	m.batchCommands.bounds = commandBounds
+	m.batchBytes.bounds = byteBounds
+	m.commitTime.bounds = timeBounds
+	m.applyTime.bounds = timeBounds
+	m.syncTime.bounds = timeBounds
 	return m
 }
 
@@ -166,15 +169,25 @@ func newCounters() *counters {
 func (r *Replica) Metrics() Metrics {
 	m := r.counters
 	out := Metrics{
-		Status:        r.Status(),
-		SnapshotIndex: r.newestSnapshotIndex(),
-		LeaderChanges: m.leaderChanges.Load(), SnapshotsTaken: m.snapshotsTaken.Load(), SnapshotsFailed: m.snapshotsFailed.Load(),
-		SnapshotsInstalled: m.snapshotsInstalled.Load(), RaftRestarts: m.raftRestarts.Load(),
-		BatchCommands: m.batchCommands.read(), BatchBytes: m.batchBytes.read(), CommitTime: m.commitTime.read(),
-		ApplyTime: m.applyTime.read(), SyncTime: m.syncTime.read(),
-		ReadRounds: m.readRounds.Load(), ReadRoundsFailed: m.readRoundsFailed.Load(),
-		ForwardsSent: m.forwards.Load(), RejectedUnlogged: m.rejectedUnlogged.Load(),
-		Log: r.log.Stats(), Transport: r.TransportStats(), Peers: r.cfg.Mux.Stats(),
+		Status:             r.Status(),
+		SnapshotIndex:      r.newestSnapshotIndex(),
+		LeaderChanges:      m.leaderChanges.Load(),
+		SnapshotsTaken:     m.snapshotsTaken.Load(),
+		SnapshotsFailed:    m.snapshotsFailed.Load(),
+		SnapshotsInstalled: m.snapshotsInstalled.Load(),
+		RaftRestarts:       m.raftRestarts.Load(),
+		BatchCommands:      m.batchCommands.read(),
+		BatchBytes:         m.batchBytes.read(),
+		CommitTime:         m.commitTime.read(),
+		ApplyTime:          m.applyTime.read(),
+		SyncTime:           m.syncTime.read(),
+		ReadRounds:         m.readRounds.Load(),
+		ReadRoundsFailed:   m.readRoundsFailed.Load(),
+		ForwardsSent:       m.forwards.Load(),
+		RejectedUnlogged:   m.rejectedUnlogged.Load(),
+		Log:                r.log.Stats(),
+		Transport:          r.TransportStats(),
+		Peers:              r.cfg.Mux.Stats(),
 	}
 	for i := range out.Proposals {
 		out.Proposals[i] = m.proposals[i].Load()
@@ -200,23 +213,24 @@ func (r *Replica) Events() []members.Event { return r.leader.journal.Events() }
 func (r *Replica) queueMetrics(out *Metrics) {
 	m, b := r.counters, r.batcher
 	b.mu.Lock()
-	out.QueuedCommands = Gauge{uint64(b.waiting()), maxQueuedCommands, m.queueRejected.Load()}
+	out.QueuedCommands = Gauge{Now: uint64(b.waiting()), Limit: maxQueuedCommands, Rejected: m.queueRejected.Load()}
 	out.QueuedBytes = Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes}
 	out.InflightEntries = Gauge{Now: uint64(len(b.inflight)), Limit: maxInflight}
 	b.mu.Unlock()
-	out.WaitingReads = Gauge{r.readIndexer.waitingReads(), maxWaitingReads, m.readsRejected.Load()}
+	out.WaitingReads = Gauge{Now: r.readIndexer.waitingReads(), Limit: maxWaitingReads, Rejected: m.readsRejected.Load()}
 	out.ApplyWaiters = r.state.waiters.len()
 	waiting, unsent := r.forwarder.load()
-	out.Forwards = Gauge{waiting, maxLeaderRequests, m.forwardsRejected.Load()}
-	out.ForwardUnsent = Gauge{unsent, maxUnsentBytes, m.forwardBytesRejected.Load()}
+	out.Forwards = Gauge{Now: waiting, Limit: maxLeaderRequests, Rejected: m.forwardsRejected.Load()}
+	out.ForwardUnsent = Gauge{Now: unsent, Limit: maxUnsentBytes, Rejected: m.forwardBytesRejected.Load()}
 	conns, responses := r.peerServer.load()
-	out.ForwardConns = Gauge{conns, maxPeerConns, m.peerConnsRejected.Load()}
-	out.ResponseUnsent = Gauge{responses, maxUnsentBytes, m.responseOverflows.Load()}
+	out.ForwardConns = Gauge{Now: conns, Limit: maxPeerConns, Rejected: m.peerConnsRejected.Load()}
+	out.ResponseUnsent = Gauge{Now: responses, Limit: maxUnsentBytes, Rejected: m.responseOverflows.Load()}
 	w := r.hub.Stats()
-	out.Watchers = Gauge{w.Watchers, watch.MaxWatchers, w.Rejected}
+	out.Watchers = Gauge{Now: w.Watchers, Limit: watch.MaxWatchers, Rejected: w.Rejected}
 	v3Watches, rejected := r.v3Hub.Load()
-	out.V3Watches = Gauge{uint64(v3Watches), watchv3.MaxWatches, rejected}
-	out.WatchersLagged, out.WatchQueueLimit = w.Lagged, watch.MaxQueuedEvents
+	out.V3Watches = Gauge{Now: uint64(v3Watches), Limit: watchv3.MaxWatches, Rejected: rejected}
+	out.WatchersLagged = w.Lagged
+	out.WatchQueueLimit = watch.MaxQueuedEvents
 	out.OldestQueuedDistance = Gauge{Now: w.QueuedBytes, Limit: w.QueuedBytesLimit}
 	out.EventQueue = Gauge{Now: w.Pending, Limit: w.PendingLimit}
 }
@@ -240,7 +254,8 @@ const SlowThreshold = 100 * time.Millisecond
 func (r *Replica) observeSync(took time.Duration) {
 	r.counters.syncTime.observeDuration(took)
 	if took >= SlowThreshold {
-		r.cfg.Log.InfoRecurring("slow fsync", fmt.Sprintf("writing the log took %v; the disk may be overloaded", took.Round(time.Millisecond)))
+		r.cfg.Log.InfoRecurring("slow fsync",
+			fmt.Sprintf("writing the log took %v; the disk may be overloaded", took.Round(time.Millisecond)))
 	}
 }
 
@@ -255,7 +270,8 @@ func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, too
 			m.Name = table[i].Name
 		}
 	}
-	r.cfg.Log.InfoRecurring("slow replication to "+m.Label(), fmt.Sprintf("a round trip took %v; check that member's disk, CPU and network", took.Round(time.Millisecond)))
+	r.cfg.Log.InfoRecurring("slow replication to "+m.Label(),
+		fmt.Sprintf("a round trip took %v; check that member's disk, CPU and network", took.Round(time.Millisecond)))
 }
 
 // FollowerMetrics describes the replication from a leader to one other member.
@@ -268,8 +284,8 @@ type FollowerMetrics struct {
 	AppendSeconds float64
 	// LagEntries is the number of entries that the follower has not acknowledged.
 	LagEntries uint64
-	// RoundTrip holds the durations of successful requests in nanoseconds, and Failures counts the failed requests. Both
-	// include heartbeats.
+	// RoundTrip holds the durations of successful requests in nanoseconds, and Failures counts the failed requests.
+	// Both include heartbeats.
 	RoundTrip Histogram
 	Failures  uint64
 }
@@ -314,10 +330,12 @@ func (r *Replica) followerMetrics(lastIndex uint64) (list []FollowerMetrics) {
 		id := members.ServerID(m.ID)
 		f := FollowerMetrics{ID: m.ID, Name: m.Name, LagEntries: lastIndex - min(lastIndex, r.transport.Progress(id).Match)}
 		trips := r.counters.roundTrips.of(id)
-		f.RoundTrip, f.Failures = trips.times.read(), trips.failures.Load()
+		f.RoundTrip = trips.times.read()
+		f.Failures = trips.failures.Load()
 		for _, s := range stats {
 			if s.ID == id {
-				f.Appends, f.AppendSeconds = s.Success, s.Latency.Average*float64(s.Success)
+				f.Appends = s.Success
+				f.AppendSeconds = s.Latency.Average * float64(s.Success)
 			}
 		}
 		list = append(list, f)

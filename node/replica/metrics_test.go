@@ -33,9 +33,16 @@ func TestHistogramBuckets(t *testing.T) {
 
 func TestEndedAs(t *testing.T) {
 	for err, want := range map[error]Outcome{
-		nil: OutcomeApplied, ErrUnknown: OutcomeUnknown, ErrBusy: OutcomeBusy, ErrNoLeader: OutcomeNoLeader,
-		ErrNotReady: OutcomeNotReady, ErrStopped: OutcomeNotReady, ErrUnreadable: OutcomeUnreadable, context.Canceled: OutcomeUnreadable,
-		fmt.Errorf("%w (%w)", ErrUnknown, ErrStopped): OutcomeUnknown, fmt.Errorf("%w (%w)", ErrNoLeader, ErrBusy): OutcomeNoLeader,
+		nil:              OutcomeApplied,
+		ErrUnknown:       OutcomeUnknown,
+		ErrBusy:          OutcomeBusy,
+		ErrNoLeader:      OutcomeNoLeader,
+		ErrNotReady:      OutcomeNotReady,
+		ErrStopped:       OutcomeNotReady,
+		ErrUnreadable:    OutcomeUnreadable,
+		context.Canceled: OutcomeUnreadable,
+		fmt.Errorf("%w (%w)", ErrUnknown, ErrStopped): OutcomeUnknown,
+		fmt.Errorf("%w (%w)", ErrNoLeader, ErrBusy):   OutcomeNoLeader,
 	} {
 		assert.Equal(t, want, outcomeOf(err), "%v", err)
 	}
@@ -53,7 +60,8 @@ func TestRefusalsAreCounted(t *testing.T) {
 		require.NoError(t, b.submit(proposal{}))
 	}
 	require.ErrorIs(t, b.submit(proposal{}), ErrBusy)
-	b.queue, b.bytes = nil, maxQueuedBytes
+	b.queue = nil
+	b.bytes = maxQueuedBytes
 	require.ErrorIs(t, b.submit(proposal{command: make([]byte, smallBytes+1)}), ErrBusy)
 	require.NoError(t, b.submit(proposal{command: make([]byte, smallBytes)}), "large commands leave room for small ones")
 	require.EqualValues(t, 2, counts.queueRejected.Load())
@@ -81,14 +89,16 @@ func TestForwardsAreCounted(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		lead := c.leader()
 		follower := c.live[(lead+1)%3]
-		before, leaderBefore := follower.Metrics(), c.live[lead].Metrics()
+		before := follower.Metrics()
+		leaderBefore := c.live[lead].Metrics()
 		for range 3 {
 			_, err := follower.Propose(context.Background(), set("/k", "v"))
 			require.NoError(t, err)
 		}
 		_, err := follower.Linearizable(context.Background())
 		require.NoError(t, err)
-		m, leader := follower.Metrics(), c.live[lead].Metrics()
+		m := follower.Metrics()
+		leader := c.live[lead].Metrics()
 		require.EqualValues(t, 4, m.ForwardsSent-before.ForwardsSent)
 		require.EqualValues(t, 3, m.Proposals[OutcomeApplied]-before.Proposals[OutcomeApplied])
 		require.Equal(t, before.BatchCommands, m.BatchCommands, "a follower seals nothing")
@@ -122,7 +132,9 @@ func TestLeaderChangesAreCounted(t *testing.T) {
 		require.ErrorIs(t, err, ErrUnknown)
 		c.put(c.live[(old+1)%3], "/k", "2")
 		c.memory.HealAll()
-		c.eventually("another leader is seen", func() bool { return c.live[old].Metrics().LeaderChanges > before.LeaderChanges })
+		c.eventually("another leader is seen", func() bool {
+			return c.live[old].Metrics().LeaderChanges > before.LeaderChanges
+		})
 		require.EqualValues(t, 1, c.live[old].Metrics().Proposals[OutcomeUnknown]-before.Proposals[OutcomeUnknown])
 
 		var l leaderTracker
@@ -130,8 +142,16 @@ func TestLeaderChangesAreCounted(t *testing.T) {
 			id    raft.ServerID
 			term  uint64
 			begun bool
-		}{{"", 1, false}, {"a", 1, true}, {"", 1, false}, {"a", 1, false}, {"a", 2, true}, {"b", 3, true}, {"b", 3, false}} {
-			require.Equal(t, one.begun, l.isNew(leaderTerm{one.id, one.term}), one)
+		}{
+			{"", 1, false},
+			{"a", 1, true},
+			{"", 1, false},
+			{"a", 1, false},
+			{"a", 2, true},
+			{"b", 3, true},
+			{"b", 3, false},
+		} {
+			require.Equal(t, one.begun, l.isNew(leaderTerm{id: one.id, term: one.term}), one)
 		}
 	})
 }
@@ -145,8 +165,10 @@ func requireOnward(t *testing.T, before, after Metrics) {
 func onward(before, after Metrics) (err error) {
 	counts := func(m *Metrics) []uint64 {
 		list := append([]uint64{
-			m.LeaderChanges, m.SnapshotsTaken, m.SnapshotsInstalled, m.RaftRestarts, m.ReadRounds, m.ReadRoundsFailed, m.ForwardsSent,
-			m.QueuedCommands.Rejected, m.WaitingReads.Rejected, m.Forwards.Rejected, m.ForwardUnsent.Rejected, m.ForwardConns.Rejected,
+			m.LeaderChanges, m.SnapshotsTaken, m.SnapshotsInstalled, m.RaftRestarts, m.ReadRounds, m.ReadRoundsFailed,
+			m.ForwardsSent,
+			m.QueuedCommands.Rejected, m.WaitingReads.Rejected, m.Forwards.Rejected, m.ForwardUnsent.Rejected,
+			m.ForwardConns.Rejected,
 			m.ResponseUnsent.Rejected, m.Watchers.Rejected, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
 			m.Transport.ClosedTooMany, m.Peers.Accepted,
 		}, m.Proposals[:]...)
@@ -155,7 +177,8 @@ func onward(before, after Metrics) (err error) {
 		}
 		return list
 	}
-	was, is := counts(&before), counts(&after)
+	was := counts(&before)
+	is := counts(&after)
 	for i := range was {
 		if is[i] < was[i] {
 			err = errors.Join(err, fmt.Errorf("count %d went back from %d to %d", i, was[i], is[i]))
@@ -174,7 +197,9 @@ func TestOnwardFindsPlanted(t *testing.T) {
 // A snapshot that a member takes itself, or starts from, does not count as installed by a leader.
 func TestSnapshotsAreCounted(t *testing.T) {
 	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotEntries, cfg.SnapshotBytes, cfg.TrailingBytes = 10, 1<<20, 1
+		cfg.SnapshotEntries = 10
+		cfg.SnapshotBytes = 1 << 20
+		cfg.TrailingBytes = 1
 		cfg.SnapshotCheck = 10 * time.Millisecond
 	})
 	for i := range 12 {

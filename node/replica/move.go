@@ -33,7 +33,11 @@ type moveRequest struct {
 	PeerURLs []string `json:"peer_urls"`
 }
 
-var moveMethod = peer.Method[moveRequest, struct{}]{Service: members.Service, Name: "move", Errors: map[string]error{"no_leader": ErrNoLeader, "stopped": ErrStopped, "unknown": ErrUnknown}}
+var moveMethod = peer.Method[moveRequest, struct{}]{
+	Service: members.Service,
+	Name:    "move",
+	Errors:  map[string]error{"no_leader": ErrNoLeader, "stopped": ErrStopped, "unknown": ErrUnknown},
+}
 
 // Announce notifies the leader of this member's new peer URLs. The request goes to all members, because a member that
 // has moved receives no heartbeats and may not know the leader. On failure, Announce returns the leader's error if
@@ -43,7 +47,10 @@ func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
 		return moveOutcome(m.propose(Internal(ctx), &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}))
 	}
 	err := ErrNoLeader
-	for reply := range moveMethod.CallAll(ctx, m.cfg.peers(), m.addresses.Others(), moveRequest{m.cfg.ID, peerURLs}) {
+	for reply := range moveMethod.CallAll(ctx, m.cfg.peers(), m.addresses.Others(), moveRequest{
+		Member:   m.cfg.ID,
+		PeerURLs: peerURLs,
+	}) {
 		var failed *peer.Error
 		switch {
 		case !errors.As(reply.Err, &failed):
@@ -93,7 +100,8 @@ func (m *Mover) reclaimAddress(ctx context.Context) {
 			continue
 		}
 		i := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return k.ID == m.cfg.ID })
-		if i < 0 || len(info.Members[i].PeerURLs) == 0 || slices.Contains(members.PeerAddrs(&info.Members[i]), raft.ServerAddress(m.cfg.Addr)) {
+		if i < 0 || len(info.Members[i].PeerURLs) == 0 ||
+			slices.Contains(members.PeerAddrs(&info.Members[i]), raft.ServerAddress(m.cfg.Addr)) {
 			return
 		}
 		known, err := url.Parse(members.MainURL(info.Members[i].PeerURLs))
@@ -109,7 +117,8 @@ func (m *Mover) reclaimAddress(ctx context.Context) {
 		err = m.Announce(announceCtx, []string{own.String()})
 		cancel()
 		if err != nil {
-			m.cfg.Log.WarnRecurring(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own), err)
+			m.cfg.Log.WarnRecurring(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own),
+				err)
 			return
 		}
 		m.cfg.Log.Infof("peer URL: this member's registered URL %v is unreachable; changed it to %v", known, &own)

@@ -80,8 +80,17 @@ type AppliedState struct {
 
 func newAppliedState(k *kernel.State, term uint64, events []*kernel.Event) AppliedState {
 	return AppliedState{
-		Index: k.AppliedIndex(), Term: term, Hash: k.HistoryHash(), StoreIndex: k.Index(), Now: k.Now(), Session: k.ClockSession(),
-		Events: events, Members: k.Members(), Access: k.Access(), Quota: k.Settings().QuotaBytes, State: k,
+		Index:      k.AppliedIndex(),
+		Term:       term,
+		Hash:       k.HistoryHash(),
+		StoreIndex: k.Index(),
+		Now:        k.Now(),
+		Session:    k.ClockSession(),
+		Events:     events,
+		Members:    k.Members(),
+		Access:     k.Access(),
+		Quota:      k.Settings().QuotaBytes,
+		State:      k,
 	}
 }
 

@@ -39,7 +39,13 @@ func (w *witness) Voted(term uint64, candidate string, readBack bool) {
 }
 
 func observedStore(stable *wal.Stable, seen Observer, fatal func(error)) stableStore {
-	return stableStore{Stable: stable, disk: &diskMonitor{}, fatal: fatal, observer: seen, raft: func() *raft.Raft { return nil }}
+	return stableStore{
+		Stable:   stable,
+		disk:     &diskMonitor{},
+		fatal:    fatal,
+		observer: seen,
+		raft:     func() *raft.Raft { return nil },
+	}
 }
 
 // A vote is reported when it is durable, and again when it is read at a start.
@@ -57,7 +63,8 @@ func TestVotesAreObserved(t *testing.T) {
 	require.NoError(t, s.readBack())
 	assert.Equal(t, []string{"a:2380", "a:2380 read back"}, seen.said)
 	// A vote after a torn record fires the probe.
-	seen.said, s.torn = nil, true
+	seen.said = nil
+	s.torn = true
 	require.NoError(t, s.SetUint64(keyVoteTerm, 3))
 	require.NoError(t, s.Set(keyVoteCand, []byte("b:2380")))
 	assert.Equal(t, []string{"b:2380", "reached: " + string(ProbeVoteAfterTornRecord)}, seen.said)

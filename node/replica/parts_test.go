@@ -67,7 +67,11 @@ func TestBatcherWithoutAReplica(t *testing.T) {
 	} {
 		stop := make(chan struct{})
 		b := newBatcher(batcherEnv{
-			state: newState(stop), counters: newCounters(), requestTimeout: limit, stop: stop, notifyReached: func(Probe) {},
+			state:          newState(stop),
+			counters:       newCounters(),
+			requestTimeout: limit,
+			stop:           stop,
+			notifyReached:  func(Probe) {},
 		})
 		var wg sync.WaitGroup
 		wg.Go(b.run)

@@ -114,7 +114,11 @@ func (s *peerServer) serve(nc net.Conn, w *frameWriter) {
 			return
 		}
 		if !s.isMember(nc) {
-			w.write(frame{frameRejected, f.id, []byte("only members of this cluster may send this request")})
+			w.write(frame{
+				kind: frameRejected,
+				id:   f.id,
+				body: []byte("only members of this cluster may send this request"),
+			})
 			continue
 		}
 		switch f.kind {
@@ -124,7 +128,8 @@ func (s *peerServer) serve(nc net.Conn, w *frameWriter) {
 			s.wg.Add(1)
 			go s.handleReadIndex(w, f.id)
 		default:
-			s.logf("forward: closing connection after unknown request type %d; the peer may be running a newer version", f.kind)
+			s.logf("forward: closing connection after unknown request type %d; the peer may be running a newer version",
+				f.kind)
 			return
 		}
 	}
@@ -145,7 +150,7 @@ func (s *peerServer) notifyCommitted(index kernel.LogIndex, term uint64) {
 func (s *peerServer) handlePropose(w *frameWriter, f frame) {
 	// Validate the command first: a malformed command in the log would stop every member.
 	if _, err := kernel.DecodeCommand(f.body); err != nil {
-		w.write(frame{frameUnreadable, f.id, []byte(err.Error())})
+		w.write(frame{kind: frameUnreadable, id: f.id, body: []byte(err.Error())})
 		return
 	}
 	done := func(result ProposeResult, err error) {
@@ -157,7 +162,7 @@ func (s *peerServer) handlePropose(w *frameWriter, f frame) {
 		if result.Unlogged {
 			kind = frameUnlogged
 		}
-		w.write(frame{kind, f.id, appendResult(nil, result)})
+		w.write(frame{kind: kind, id: f.id, body: appendResult(nil, result)})
 		w.notified.Store(uint64(result.LogIndex))
 	}
 	if err := s.submit(proposal{command: f.body, done: done}); err != nil {
@@ -174,7 +179,7 @@ func errorFrame(id uint64, err error) frame {
 	case errors.Is(err, ErrBusy):
 		kind = frameBusy
 	}
-	return frame{kind, id, []byte(err.Error())}
+	return frame{kind: kind, id: id, body: []byte(err.Error())}
 }
 
 func (s *peerServer) handleReadIndex(w *frameWriter, id uint64) {
@@ -186,5 +191,5 @@ func (s *peerServer) handleReadIndex(w *frameWriter, id uint64) {
 		w.write(errorFrame(id, err))
 		return
 	}
-	w.write(frame{frameIndex, id, appendIndex(nil, index, s.lastCommandTerm())})
+	w.write(frame{kind: frameIndex, id: id, body: appendIndex(nil, index, s.lastCommandTerm())})
 }

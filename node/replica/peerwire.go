@@ -96,7 +96,8 @@ func decodeResult(b []byte) (ProposeResult, error) {
 	if err != nil || len(b) == 0 {
 		return result, fmt.Errorf("%w: truncated response", errFrame)
 	}
-	result.LogIndex, result.Term = kernel.LogIndex(fields[0]), fields[1]
+	result.LogIndex = kernel.LogIndex(fields[0])
+	result.Term = fields[1]
 	switch b[0] {
 	case 'e':
 		b, err := uvarints(b[1:], fields[:])
@@ -124,7 +125,8 @@ func uvarints(b []byte, into []uint64) ([]byte, error) {
 		if n <= 0 {
 			return nil, fmt.Errorf("%w: bad number", errFrame)
 		}
-		into[i], b = v, b[n:]
+		into[i] = v
+		b = b[n:]
 	}
 	return b, nil
 }

@@ -16,7 +16,11 @@ import (
 )
 
 func TestAnswersCrossTheWire(t *testing.T) {
-	event := &kernel.Event{Action: kernel.ActionSet, Index: 9, Node: &kernel.Node{Path: "/a", Value: "v", Created: 9, Modified: 9}}
+	event := &kernel.Event{
+		Action: kernel.ActionSet,
+		Index:  9,
+		Node:   &kernel.Node{Path: "/a", Value: "v", Created: 9, Modified: 9},
+	}
 	for _, want := range []ProposeResult{
 		{LogIndex: 3, Term: 2},
 		{LogIndex: 3, Term: 2, Result: kernel.Result{Event: event}},
@@ -41,9 +45,9 @@ func TestHostileFrames(t *testing.T) {
 }
 
 func FuzzPeerFrames(f *testing.F) {
-	f.Add(appendFrame(nil, frame{framePropose, 7, encoded(set("/a", "v"))}))
-	f.Add(appendFrame(nil, frame{frameResult, 7, appendResult(nil, ProposeResult{LogIndex: 3, Term: 2})}))
-	f.Add(appendFrame(nil, frame{frameIndex, 7, appendIndex(nil, 3, 2)}))
+	f.Add(appendFrame(nil, frame{kind: framePropose, id: 7, body: encoded(set("/a", "v"))}))
+	f.Add(appendFrame(nil, frame{kind: frameResult, id: 7, body: appendResult(nil, ProposeResult{LogIndex: 3, Term: 2})}))
+	f.Add(appendFrame(nil, frame{kind: frameIndex, id: 7, body: appendIndex(nil, 3, 2)}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		got, err := readFrame(bytes.NewReader(b))
 		if err != nil {
@@ -91,9 +95,11 @@ func TestUnidentifiedPeerCannotPropose(t *testing.T) {
 	}
 	info, err := QueryClusterInfo(t.Context(), outsider.Network, c.peers[0].Addr)
 	require.NoError(t, err)
-	require.Equal(t, ClusterInfo{99, self.Lineage, UpToDate, r.Applied().Members}, info)
+	require.Equal(t,
+		ClusterInfo{ClusterID: 99, Lineage: self.Lineage, Freshness: UpToDate, Members: r.Applied().Members}, info)
 
-	nc, _, err := transport.DialProto(t.Context(), outsider.Network, c.peers[0].Addr, transport.ProtoMember, outsider.Identity)
+	nc, _, err := transport.DialProto(t.Context(), outsider.Network, c.peers[0].Addr, transport.ProtoMember,
+		outsider.Identity)
 	require.NoError(t, err)
 	conn := newPeerConn(nc, newCounters(), func(kernel.LogIndex, uint64) {})
 	defer conn.fail(ErrStopped)

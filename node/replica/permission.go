@@ -48,7 +48,8 @@ func (r *Replica) lastKnownAccess() *kernel.Access {
 		v := r.Applied()
 		a, members = v.Access, v.Members
 	} else if p, complete := r.fullPreview.get(r.catchUpTo.Load(), math.MaxUint64); complete {
-		a, members = p.Access(), p.Members()
+		a = p.Access()
+		members = p.Members()
 	}
 	if !slices.ContainsFunc(members, func(m kernel.Member) bool { return m.ID == r.cfg.ID && len(m.ClientURLs) > 0 }) {
 		return nil

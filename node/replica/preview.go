@@ -38,7 +38,8 @@ func (p *logPreview) get(end *members.LogPosition, maxBytes uint64) (_ *kernel.L
 // exceeds maxBytes, it returns only the applied state.
 func (p *logPreview) read(end, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
 	p.stores.state.mu.Lock()
-	preview, next := p.stores.state.kernel.LogPreview(), uint64(p.stores.state.kernel.AppliedIndex())+1
+	preview := p.stores.state.kernel.LogPreview()
+	next := uint64(p.stores.state.kernel.AppliedIndex()) + 1
 	p.stores.state.mu.Unlock()
 	if preview.ClusterVersion() != "" && p.stores.log.BytesSince(next-1) > maxBytes {
 		return preview, false
@@ -53,7 +54,8 @@ func (p *logPreview) read(end, maxBytes uint64) (_ *kernel.LogPreview, complete 
 			break
 		}
 		if err != nil {
-			p.logger.Warnf("cannot read entry %d: %v; later membership and permission changes are unavailable until this member has caught up", next, err)
+			p.logger.Warnf("cannot read entry %d: %v; later membership and permission changes are unavailable until this member has caught up",
+				next, err)
 			return preview, false
 		}
 	}

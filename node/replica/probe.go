@@ -33,7 +33,8 @@ const (
 // Probes returns the probes that simulations are expected to reach.
 func Probes() []Probe {
 	return []Probe{
-		ProbeDeposedWithWrites, ProbeReadAcrossElection, ProbeRaftRestart, ProbeVoteAfterTornRecord, ProbeNoWatermark, ProbeForwardBroken,
+		ProbeDeposedWithWrites, ProbeReadAcrossElection, ProbeRaftRestart, ProbeVoteAfterTornRecord, ProbeNoWatermark,
+		ProbeForwardBroken,
 		ProbeUncommittedTail, ProbeSnapshotDuringBatch, ProbeSnapshotDuringRestore,
 	}
 }

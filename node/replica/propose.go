@@ -73,7 +73,8 @@ func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult,
 // propose submits a command to the local batcher or, on a follower, forwards it to the leader. It retries until the
 // request timeout, but only if the command was definitely not proposed.
 func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, error) {
-	began, timeout := time.Now(), r.RequestTimeout()
+	began := time.Now()
+	timeout := r.RequestTimeout()
 	result, err := r.changes.propose(ctx, command, timeout)
 	if !errors.Is(err, ErrNoLeader) {
 		return result, err // fast path: avoids allocating a context on the leader
@@ -82,7 +83,8 @@ func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, e
 	defer cancel()
 	for {
 		changed := r.leader.nextChange()
-		if result, err = r.changes.propose(ctx, command, timeout); errors.Is(err, ErrNoLeader) {
+		result, err = r.changes.propose(ctx, command, timeout)
+		if errors.Is(err, ErrNoLeader) {
 			result, err = r.forwarder.propose(ctx, command)
 		}
 		if !errors.Is(err, ErrNoLeader) {
@@ -119,7 +121,7 @@ type proposalOutcome struct {
 
 var waiters = sync.Pool{New: func() any {
 	w := &waiter{outcome: make(chan proposalOutcome, 2)}
-	w.done = func(result ProposeResult, err error) { w.outcome <- proposalOutcome{result, err} }
+	w.done = func(result ProposeResult, err error) { w.outcome <- proposalOutcome{result: result, err: err} }
 	w.timer = time.AfterFunc(time.Hour, func() {
 		w.done(ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, context.DeadlineExceeded))
 	})

@@ -32,7 +32,12 @@ func (r *Replica) bootstrap() error {
 	if !exists {
 		err = raft.BootstrapCluster(r.raftConfig(nil), r.log, r.stable, r.snapshots, r.transport.Raft(), first)
 	} else if r.bootstrapInterrupted() {
-		err = r.log.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(first)})
+		err = r.log.StoreLog(&raft.Log{
+			Index: 1,
+			Term:  1,
+			Type:  raft.LogConfiguration,
+			Data:  raft.EncodeConfiguration(first),
+		})
 	}
 	if err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
@@ -84,7 +89,8 @@ func (r *Replica) startRaft() error {
 	// NewRaft restores the newest snapshot, if there is one.
 	own := new(atomic.Bool)
 	own.Store(r.newestSnapshotIndex() > 0)
-	created, err := raft.NewRaft(r.raftConfig(notify), r.newFSM(own), r.logStore(started.Load), stable, r.snapshots, r.transport.Raft())
+	created, err := raft.NewRaft(r.raftConfig(notify), r.newFSM(own), r.logStore(started.Load), stable, r.snapshots,
+		r.transport.Raft())
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
@@ -156,9 +162,17 @@ func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
 
 func (r *Replica) logStore(rf func() *raft.Raft) logStore {
 	return logStore{
-		Log: r.log, emptied: func() { wait.Signal(r.logEmptied) }, appliedSnapshotEnd: r.appliedSnapshotEnd, appliedIndex: r.state.appliedIndex.Load,
-		commitIndex: r.raft.commitIndex, conflict: r.noteConflict, unreadable: r.fatal, disk: &r.timing.disk, observer: r.cfg.Observer,
-		raft: rf, used: new([]raft.Server),
+		Log:                r.log,
+		emptied:            func() { wait.Signal(r.logEmptied) },
+		appliedSnapshotEnd: r.appliedSnapshotEnd,
+		appliedIndex:       r.state.appliedIndex.Load,
+		commitIndex:        r.raft.commitIndex,
+		conflict:           r.noteConflict,
+		unreadable:         r.fatal,
+		disk:               &r.timing.disk,
+		observer:           r.cfg.Observer,
+		raft:               rf,
+		used:               new([]raft.Server),
 	}
 }
 
@@ -186,7 +200,8 @@ func (r *Replica) restartRaftIfStuck() error {
 	if stuck, err := r.isStuck(rf.Raft); err != nil || !stuck {
 		return err
 	}
-	r.warnf("restarting raft: installing a snapshot removed log entries up to index %d, which raft still references", rf.LastIndex())
+	r.warnf("restarting raft: installing a snapshot removed log entries up to index %d, which raft still references",
+		rf.LastIndex())
 	// The new instance restores the snapshot again. Stop serving until it has caught up, to keep local reads monotonic.
 	r.catchUpTo.Store(&members.LogPosition{Term: r.state.lastCommandTerm.Load(), Index: r.state.appliedIndex.Load()})
 	r.serving.Store(false)

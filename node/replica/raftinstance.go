@@ -46,8 +46,8 @@ func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
 // reconfigure changes the configuration of the running instance. It may be called on raft's goroutine.
 //
 // It stores the configuration as raft's ReloadConfig does, but can also change LeaderLeaseTimeout. With
-// a fixed lease, a slow network or a starved CPU would depose every leader, and raft offers no other way to prevent that.
-// The lease only decides when a leader steps down. No read relies on it (see readIndexer).
+// a fixed lease, a slow network or a starved CPU would depose every leader, and raft offers no other way to prevent
+// that. The lease only decides when a leader steps down. No read relies on it (see readIndexer).
 func (rf *raftInstance) reconfigure(change func(*raft.Config)) {
 	rf.configMu.Lock()
 	defer rf.configMu.Unlock()

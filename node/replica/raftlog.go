@@ -32,7 +32,8 @@ func (l raftLog) Info(text string, args ...any) { l.Debug(text, args...) }
 func (l raftLog) Warn(text string, args ...any) {
 	switch text {
 	case "Election timeout reached, restarting election":
-		l.log.InfoRecurring("cannot elect a leader", l.explain("a majority of voters is unreachable, slow or not up to date"))
+		l.log.InfoRecurring("cannot elect a leader",
+			l.explain("a majority of voters is unreachable, slow or not up to date"))
 	case "failed to contact quorum of nodes, stepping down":
 		l.log.Warnf("stepping down as leader: %s", l.explain("a majority of voters is unreachable or slow"))
 	default:
@@ -55,7 +56,8 @@ func (l raftLog) Error(text string, args ...any) {
 		}
 		fmt.Fprintf(&detail, " %v=%v", args[i], args[i+1])
 	}
-	if err, ok := cause.(error); ok && (errors.Is(err, errMissingCommitted) || errors.Is(err, errStalled) || errors.Is(err, raft.ErrNotLeader)) {
+	if err, ok := cause.(error); ok &&
+		(errors.Is(err, errMissingCommitted) || errors.Is(err, errStalled) || errors.Is(err, raft.ErrNotLeader)) {
 		return // the request was never sent: the reason is logged elsewhere, or the leader was deposed
 	}
 	if addr, found := unreachablePeer(text, args); found {
@@ -68,7 +70,8 @@ func (l raftLog) Error(text string, args ...any) {
 // unreachablePeer returns the peer's address if a raft log message reports an unreachable peer.
 func unreachablePeer(text string, args []any) (addr raft.ServerAddress, found bool) {
 	switch text {
-	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries", "failed to make requestVote RPC":
+	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries",
+		"failed to make requestVote RPC":
 	default:
 		return "", false
 	}

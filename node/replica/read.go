@@ -44,7 +44,8 @@ func (r *Replica) localView() View {
 	} else {
 		v.View = r.state.view()
 	}
-	v.Term = r.currentRaft().CurrentTerm() // read after the state, so that it is at least the term of the last applied entry
+	// Read after the state, so that it is at least the term of the last applied entry.
+	v.Term = r.currentRaft().CurrentTerm()
 	return v
 }
 
@@ -138,17 +139,33 @@ func (r *Replica) awaitLeader(ctx context.Context, changed <-chan struct{}) erro
 
 // Watch starts a watch: see [watch.Request] for the parameters. It returns ErrNotReady, ErrStopped, ErrForbidden,
 // watch.ErrTooManyWatchers, or a *kernel.Error with code 401 if the events are no longer in the event history.
-func (r *Replica) Watch(path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool) (*watch.Watcher, error) {
+func (r *Replica) Watch(
+	path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool,
+) (*watch.Watcher, error) {
 	if err := r.checkLocalRead(); err != nil {
 		return nil, err
 	}
-	return watchResult(r.hub.Watch(watch.Request{Path: path, Recursive: recursive, Stream: stream, Since: since, Allowed: allowed}, false))
+	return watchResult(r.hub.Watch(watch.Request{
+		Path:      path,
+		Recursive: recursive,
+		Stream:    stream,
+		Since:     since,
+		Allowed:   allowed,
+	}, false))
 }
 
 // WatchUnchecked continues a watch that another member has authorized, even if this member does not serve clients yet.
 // since must follow every event that the other member has already sent to the client.
-func (r *Replica) WatchUnchecked(path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool) (*watch.Watcher, error) {
-	return watchResult(r.hub.Watch(watch.Request{Path: path, Recursive: recursive, Stream: stream, Since: since, Allowed: allowed}, true))
+func (r *Replica) WatchUnchecked(
+	path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool,
+) (*watch.Watcher, error) {
+	return watchResult(r.hub.Watch(watch.Request{
+		Path:      path,
+		Recursive: recursive,
+		Stream:    stream,
+		Since:     since,
+		Allowed:   allowed,
+	}, true))
 }
 
 // watchResult translates the errors of package watch.

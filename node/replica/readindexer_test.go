@@ -37,11 +37,11 @@ func TestWhatConfirmsARound(t *testing.T) {
 		term, number uint64
 		want         bool
 	}{
-		{"started before the read arrived", "b", 5, 7, false},
-		{"an older term", "b", 4, 8, false},
-		{"a newer term", "b", 6, 8, false},
-		{"not a voter", "x", 5, 8, false},
-		{"started after the read arrived", "b", 5, 8, true},
+		{name: "started before the read arrived", peer: "b", term: 5, number: 7, want: false},
+		{name: "an older term", peer: "b", term: 4, number: 8, want: false},
+		{name: "a newer term", peer: "b", term: 6, number: 8, want: false},
+		{name: "not a voter", peer: "x", term: 5, number: 8, want: false},
+		{name: "started after the read arrived", peer: "b", term: 5, number: 8, want: true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			r := round(7, "b", "c")
@@ -76,7 +76,13 @@ func TestQuorum(t *testing.T) {
 		{[]raft.Server{server("a", raft.Voter), server("b", raft.Voter), server("c", raft.Voter)}, 1},
 		{[]raft.Server{server("a", raft.Voter), server("b", raft.Voter), server("c", raft.Nonvoter)}, 1},
 		{[]raft.Server{server("b", raft.Voter), server("c", raft.Voter)}, 2},
-		{[]raft.Server{server("a", raft.Voter), server("b", raft.Voter), server("c", raft.Voter), server("d", raft.Voter), server("e", raft.Voter)}, 2},
+		{
+			[]raft.Server{
+				server("a", raft.Voter), server("b", raft.Voter), server("c", raft.Voter), server("d", raft.Voter),
+				server("e", raft.Voter),
+			},
+			2,
+		},
 	} {
 		r := &readRound{}
 		r.setQuorum(raft.Configuration{Servers: row.servers}, "a")
@@ -134,7 +140,8 @@ func TestHungDeposedLeaderServesNoStaleRead(t *testing.T) {
 		old := c.leader()
 		r := c.live[old]
 		c.put(r, "/k", "1")
-		hang, hangs := make(chan struct{}), make(chan struct{})
+		hang := make(chan struct{})
+		hangs := make(chan struct{})
 		r.currentRaft().RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 			if _, ok := o.Data.(raft.PeerObservation); ok {
 				close(hangs)

@@ -43,7 +43,8 @@ func OpenStopped(dir string, log io.Writer) (*StoppedMember, error) {
 func CreateStopped(dir string, state *kernel.State) (*StoppedMember, error) {
 	return openStopped(dir, io.Discard, func(m *StoppedMember) error {
 		// Advance the term so that the next leader opens a new clock session instead of continuing the old session.
-		m.State, m.term = state, state.ClockSession().Term+1
+		m.State = state
+		m.term = state.ClockSession().Term + 1
 		return m.stores.stable.SetUint64(keyTerm, m.term)
 	})
 }
@@ -82,7 +83,8 @@ func (m *StoppedMember) read() error {
 		}
 		return nil
 	})
-	m.Servers, m.Voters = members.ServersOf(latest.Servers), members.ServersOf(members.Voters(latest.Servers))
+	m.Servers = members.ServersOf(latest.Servers)
+	m.Voters = members.ServersOf(members.Voters(latest.Servers))
 	return err
 }
 
@@ -114,7 +116,9 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 func (m *StoppedMember) KeepOnly(self Server, described kernel.Member, lineage kernel.Lineage) error {
 	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
 	end := uint64(m.State.AppliedIndex())
-	sole := raft.Configuration{Servers: []raft.Server{{ID: members.ServerID(self.ID), Address: raft.ServerAddress(self.Addr)}}}
+	sole := raft.Configuration{
+		Servers: []raft.Server{{ID: members.ServerID(self.ID), Address: raft.ServerAddress(self.Addr)}},
+	}
 	sink, err := m.stores.snapshots.Create(raft.SnapshotVersionMax, end, m.term, sole, end, nil)
 	if err != nil {
 		return err

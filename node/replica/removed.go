@@ -96,8 +96,8 @@ func (d *removalDetector) removalOf(id uint64) Removal {
 	return Leaving
 }
 
-// isRemoved reports whether a member's removal is complete. The leader stops replicating to a member that it removes, so
-// this member must query its peers about itself.
+// isRemoved reports whether a member's removal is complete. The leader stops replicating to a member that it removes,
+// so this member must query its peers about itself.
 func (d *removalDetector) isRemoved(ctx context.Context, id uint64) bool {
 	if id != d.cfg.ID {
 		return d.removalOf(id) == Removed

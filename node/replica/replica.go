@@ -68,7 +68,7 @@ type Replica struct {
 	raftTasks        sync.WaitGroup // the goroutines of the current raft instance
 
 	started, opened time.Time       // when Open was called, and when it finished loading
-	ctx             context.Context //nolint:containedctx // done when the replica stops
+	ctx             context.Context // done when the replica stops
 	cancel          context.CancelFunc
 	stopOnce        sync.Once
 	fatalOnce       sync.Once
@@ -173,8 +173,13 @@ func (r *Replica) connectMembership() {
 	cfg := &r.cfg
 	r.servingGate = newServingGate(r.state, &r.raft, r.endAtOpen, cfg.Log)
 	r.roster = &members.Roster{
-		Self: Server{ID: cfg.ID, Addr: cfg.Addr}, ElectionTimeout: r.timing.electionTimeout, Raft: r.raft.forRoster,
-		Table: r.state.table, Applied: r.state.view, Committed: r.committedConfiguration, LastCommandTerm: r.state.lastCommandTerm.Load,
+		Self:            Server{ID: cfg.ID, Addr: cfg.Addr},
+		ElectionTimeout: r.timing.electionTimeout,
+		Raft:            r.raft.forRoster,
+		Table:           r.state.table,
+		Applied:         r.state.view,
+		Committed:       r.committedConfiguration,
+		LastCommandTerm: r.state.lastCommandTerm.Load,
 	}
 	r.addresses = members.NewAddressBook(r.roster, cfg.Log)
 	r.peerGuard = &peerGuard{cfg: cfg, raft: &r.raft, roster: r.roster, addresses: r.addresses}
@@ -187,22 +192,56 @@ func (r *Replica) connectMembership() {
 // connectBackgroundWork creates the components that depend on the request paths.
 func (r *Replica) connectBackgroundWork() {
 	cfg := &r.cfg
-	r.mover = &Mover{cfg, r.state, r.roster, r.addresses, r.changes, r.Propose}
-	r.restores = &restoreSupervisor{cfg, r.state, r.batcher, r.roster, r.leader, make(chan struct{}, 1)}
+	r.mover = &Mover{
+		cfg:       cfg,
+		state:     r.state,
+		roster:    r.roster,
+		addresses: r.addresses,
+		changes:   r.changes,
+		propose:   r.Propose,
+	}
+	r.restores = &restoreSupervisor{
+		cfg:     cfg,
+		state:   r.state,
+		batcher: r.batcher,
+		roster:  r.roster,
+		leader:  r.leader,
+		ownJob:  make(chan struct{}, 1),
+	}
 	r.sessions = &sessionManager{
-		cfg: cfg, state: r.state, batcher: r.batcher, restores: r.restores, transport: r.transport, ended: make(chan struct{}, 1),
+		cfg:       cfg,
+		state:     r.state,
+		batcher:   r.batcher,
+		restores:  r.restores,
+		transport: r.transport,
+		ended:     make(chan struct{}, 1),
 	}
 	r.snapshotter = &snapshotter{cfg: cfg, stores: r.stores, raft: &r.raft, batcher: r.batcher, counters: r.counters}
 	r.snapshotter.entries.Store(cfg.SnapshotEntries)
 	r.auditor = health.NewAuditor(r.roster, cfg.peers, r.HistoryHashAt, cfg.Log)
 	r.health = health.NewChecker(r.ctx, r.roster, health.Env{
-		Name: cfg.Name, Started: r.started, Peers: cfg.peers, Auditor: r.auditor, Ready: func() bool { return r.checkServing() == nil },
-		Conflict: r.currentConflict, LeaderChanged: r.leader.lastChange, Usage: r.Usage, Warnings: r.warnings,
+		Name:          cfg.Name,
+		Started:       r.started,
+		Peers:         cfg.peers,
+		Auditor:       r.auditor,
+		Ready:         func() bool { return r.checkServing() == nil },
+		Conflict:      r.currentConflict,
+		LeaderChanged: r.leader.lastChange,
+		Usage:         r.Usage,
+		Warnings:      r.warnings,
 	})
 }
 
 func (r *Replica) startTransport() (err error) {
-	r.exits = &exitDetector{ctx: r.ctx, cfg: &r.cfg, raft: &r.raft, timing: r.timing, roster: r.roster, stores: r.stores, wg: &r.wg}
+	r.exits = &exitDetector{
+		ctx:    r.ctx,
+		cfg:    &r.cfg,
+		raft:   &r.raft,
+		timing: r.timing,
+		roster: r.roster,
+		stores: r.stores,
+		wg:     &r.wg,
+	}
 	r.transport, err = raftrpc.New(raftrpc.Config{
 		LocalID: members.ServerID(r.cfg.ID), LocalAddr: raft.ServerAddress(r.cfg.Addr),
 		Listener: r.cfg.Mux.Listener(transport.ProtoRaft),
@@ -238,14 +277,27 @@ func (r *Replica) startTransport() (err error) {
 
 // connectRequestPaths creates the components that serve writes and reads.
 func (r *Replica) connectRequestPaths() {
-	r.notices = &commitNotices{cfg: &r.cfg, state: r.state, raft: &r.raft, transport: r.transport, wake: make(chan struct{}, 1)}
+	r.notices = &commitNotices{
+		cfg:       &r.cfg,
+		state:     r.state,
+		raft:      &r.raft,
+		transport: r.transport,
+		wake:      make(chan struct{}, 1),
+	}
 	r.vouchers = &Vouchers{ctx: r.ctx, cfg: &r.cfg, roster: r.roster, users: map[string]string{}}
-	r.preview, r.fullPreview = &logPreview{stores: r.stores, logger: r.cfg.Log}, &logPreview{stores: r.stores, logger: r.cfg.Log}
+	r.preview = &logPreview{stores: r.stores, logger: r.cfg.Log}
+	r.fullPreview = &logPreview{stores: r.stores, logger: r.cfg.Log}
 	r.readIndexer = newReadIndexer(readIndexerEnv{
-		self: members.ServerID(r.cfg.ID), electionTimeout: r.timing.electionTimeout, requestTimeout: r.timing.requestTimeout, stop: r.stop,
-		raft: func() leaderRaft { return r.currentRaft() }, lastCommandTerm: r.state.lastCommandTerm.Load,
-		lastAppend: r.transport.LastRequestNumber, heartbeatAfter: r.transport.ForceHeartbeats,
-		counters: r.counters, notifyReached: r.cfg.notifyReached,
+		self:            members.ServerID(r.cfg.ID),
+		electionTimeout: r.timing.electionTimeout,
+		requestTimeout:  r.timing.requestTimeout,
+		stop:            r.stop,
+		raft:            func() leaderRaft { return r.currentRaft() },
+		lastCommandTerm: r.state.lastCommandTerm.Load,
+		lastAppend:      r.transport.LastRequestNumber,
+		heartbeatAfter:  r.transport.ForceHeartbeats,
+		counters:        r.counters,
+		notifyReached:   r.cfg.notifyReached,
 	})
 	r.batcher = newBatcher(batcherEnv{
 		state: r.state, counters: r.counters, requestTimeout: r.cfg.RequestTimeout(), stop: r.stop,
@@ -255,7 +307,8 @@ func (r *Replica) connectRequestPaths() {
 	})
 	r.changes = &changeQueue{
 		state: r.state, raft: &r.raft, batcher: r.batcher, waiting: make(chan proposal, maxMemberChanges),
-		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, r.cfg.RequestTimeout(), r.cfg.ElectionTimeout, r.cfg.Log),
+		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, r.cfg.RequestTimeout(), r.cfg.ElectionTimeout,
+			r.cfg.Log),
 	}
 	r.forwarder = newForwarder(forwarderEnv{
 		leader: r.leader.otherLeader,

@@ -110,8 +110,11 @@ func TestDeposedLeader(t *testing.T) {
 // process.
 func TestFollowerIsBroughtUpBySnapshot(t *testing.T) {
 	c := newCluster(t, 3, func(cfg *Config) {
-		cfg.SnapshotEntries, cfg.SnapshotBytes, cfg.TrailingBytes = 20, 1<<20, 1
-		cfg.SnapshotCheck, cfg.SegmentBytes = 10*time.Millisecond, 4096
+		cfg.SnapshotEntries = 20
+		cfg.SnapshotBytes = 1 << 20
+		cfg.TrailingBytes = 1
+		cfg.SnapshotCheck = 10 * time.Millisecond
+		cfg.SegmentBytes = 4096
 	})
 	lead := c.leader()
 	behind := (lead + 1) % 3
@@ -186,8 +189,10 @@ func TestExpiry(t *testing.T) {
 // log, many small ones below the limit do not.
 func TestSnapshotsByBytes(t *testing.T) {
 	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotBytes, cfg.TrailingBytes = 256<<10, 64<<10
-		cfg.SnapshotCheck, cfg.SegmentBytes = 5*time.Millisecond, 16<<10
+		cfg.SnapshotBytes = 256 << 10
+		cfg.TrailingBytes = 64 << 10
+		cfg.SnapshotCheck = 5 * time.Millisecond
+		cfg.SegmentBytes = 16 << 10
 	})
 	r := c.live[0]
 	for i := range 200 {
@@ -220,7 +225,8 @@ func TestHeartbeatInterval(t *testing.T) {
 func TestSnapshotsBySize(t *testing.T) {
 	const minimum = 16 << 10
 	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotBytes, cfg.SnapshotCheck = minimum, time.Hour
+		cfg.SnapshotBytes = minimum
+		cfg.SnapshotCheck = time.Hour
 	})
 	r := c.live[0]
 	due := func() [2]uint64 {

@@ -21,8 +21,11 @@ import (
 // (hashicorp/raft#697). The replica restarts it in process, and local reads stay monotonic.
 func TestRebuildAfterInstallBelowCachedIndex(t *testing.T) {
 	c := newCluster(t, 3, func(cfg *Config) {
-		cfg.SnapshotEntries, cfg.SnapshotBytes, cfg.TrailingBytes = 10, 1<<20, 1
-		cfg.SnapshotCheck, cfg.SegmentBytes = 10*time.Millisecond, 4096
+		cfg.SnapshotEntries = 10
+		cfg.SnapshotBytes = 1 << 20
+		cfg.TrailingBytes = 1
+		cfg.SnapshotCheck = 10 * time.Millisecond
+		cfg.SegmentBytes = 4096
 	})
 	old := c.leader()
 	c.put(c.live[old], "/k", "before")
@@ -64,7 +67,8 @@ func TestRebuildAfterInstallBelowCachedIndex(t *testing.T) {
 			first, err := c.live[i].log.FirstIndex()
 			return err == nil && first > 10
 		})
-		require.Less(t, c.live[i].currentRaft().LastIndex(), staleEnd, "the install must lie below what the old leader believes in")
+		require.Less(t, c.live[i].currentRaft().LastIndex(), staleEnd,
+			"the install must lie below what the old leader believes in")
 	}
 	term := next.currentRaft().CurrentTerm()
 	c.start(old)
@@ -88,17 +92,23 @@ func TestRebuildAfterInstallBelowCachedIndex(t *testing.T) {
 	require.LessOrEqual(t, m.SnapshotsInstalled, m.Transport.Traffic[raftrpc.ClassInstall].ReceivedRequests,
 		"what the new raft restores was not sent again")
 	require.NotZero(t, m.LeaderChanges)
-	require.LessOrEqual(t, m.LeaderChanges, 1+m.Term-term, "each term has one at most: the new raft finds the old leader again")
+	require.LessOrEqual(t, m.LeaderChanges, 1+m.Term-term,
+		"each term has one at most: the new raft finds the old leader again")
 	require.LessOrEqual(t, m.LastLogIndex, leads.LastLogIndex, "not what the old raft believed in")
-	c.eventually("the same store", func() bool { return c.live[old].Metrics().Store.Index == c.live[c.leader()].Metrics().Store.Index })
+	c.eventually("the same store", func() bool {
+		return c.live[old].Metrics().Store.Index == c.live[c.leader()].Metrics().Store.Index
+	})
 }
 
 // The same happens if its log ends with the snapshot's last index, in an older term. The simulator
 // found this with seed 0xd047002a.
 func TestRebuildAfterInstallAtCachedIndex(t *testing.T) {
 	c := newCluster(t, 3, func(cfg *Config) {
-		cfg.SnapshotEntries, cfg.SnapshotBytes, cfg.TrailingBytes = 10, 1<<20, 1
-		cfg.SnapshotCheck, cfg.SegmentBytes = 10*time.Millisecond, 4096
+		cfg.SnapshotEntries = 10
+		cfg.SnapshotBytes = 1 << 20
+		cfg.TrailingBytes = 1
+		cfg.SnapshotCheck = 10 * time.Millisecond
+		cfg.SegmentBytes = 4096
 	})
 	old := c.leader()
 	c.put(c.live[old], "/k", "before")
@@ -137,7 +147,10 @@ func TestRebuildAfterInstallAtCachedIndex(t *testing.T) {
 // empty.
 func (c *trio) extend(i int, term, behind, end uint64) {
 	c.t.Helper()
-	l, err := wal.Open(filepath.Join(c.dir, fmt.Sprint(i), "log"), wal.Options{SegmentBytes: 4096, Fatal: func(err error) { c.t.Error(err) }})
+	l, err := wal.Open(filepath.Join(c.dir, fmt.Sprint(i), "log"), wal.Options{
+		SegmentBytes: 4096,
+		Fatal:        func(err error) { c.t.Error(err) },
+	})
 	require.NoError(c.t, err)
 	last, err := l.LastIndex()
 	require.NoError(c.t, err)
@@ -154,17 +167,27 @@ func TestBelievesBeyond(t *testing.T) {
 		index, term string
 		want        bool
 	}{
-		{"0", "0", false}, {"9", "4", false}, {"10", "4", false}, {"10", "3", true}, {"11", "3", true}, {"11", "4", true}, {"", "4", true},
+		{"0", "0", false},
+		{"9", "4", false},
+		{"10", "4", false},
+		{"10", "3", true},
+		{"11", "3", true},
+		{"11", "4", true},
+		{"", "4", true},
 	} {
-		assert.Equal(t, one.want, raftIndexIsBeyond(map[string]string{"last_log_index": one.index, "last_log_term": one.term}, snapshot), one)
+		assert.Equal(t, one.want,
+			raftIndexIsBeyond(map[string]string{"last_log_index": one.index, "last_log_term": one.term}, snapshot), one)
 	}
 }
 
 // raft is not restarted when a member's own snapshot has emptied the log.
 func TestNoRebuildAfterCompaction(t *testing.T) {
 	c := newCluster(t, 1, func(cfg *Config) {
-		cfg.SnapshotEntries, cfg.SnapshotBytes, cfg.TrailingBytes = 1, 1<<20, 1
-		cfg.SnapshotCheck, cfg.SegmentBytes = 5*time.Millisecond, 256
+		cfg.SnapshotEntries = 1
+		cfg.SnapshotBytes = 1 << 20
+		cfg.TrailingBytes = 1
+		cfg.SnapshotCheck = 5 * time.Millisecond
+		cfg.SegmentBytes = 256
 	})
 	r := c.live[0]
 	before := r.currentRaft()

@@ -113,7 +113,8 @@ func stepError(c kernel.Command, rejection *kernel.Error, unknown bool) error {
 	switch {
 	case rejection == nil:
 		return nil
-	case unknown && (isCommit && rejection.Code == kernel.CodeRestoreEnded || isJobStep && rejection.Code == kernel.CodeRestoreRunning):
+	case unknown &&
+		(isCommit && rejection.Code == kernel.CodeRestoreEnded || isJobStep && rejection.Code == kernel.CodeRestoreRunning):
 		return fmt.Errorf("restore: another restore may have run concurrently: %w", ErrUnknown)
 	}
 	return rejection

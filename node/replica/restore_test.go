@@ -21,7 +21,8 @@ func (c *trio) raiseLevel() {
 	raise := &kernel.RaiseFeatureLevel{Level: kernel.BuildFeatureLevel, Lineage: kernel.Lineage{9}}
 	c.eventually("the feature level", func() bool {
 		_, err := c.live[0].Propose(context.Background(), raise)
-		return err == nil && c.live[1].FeatureLevel() == kernel.BuildFeatureLevel && c.live[2].FeatureLevel() == kernel.BuildFeatureLevel
+		return err == nil && c.live[1].FeatureLevel() == kernel.BuildFeatureLevel &&
+			c.live[2].FeatureLevel() == kernel.BuildFeatureLevel
 	})
 }
 
@@ -40,7 +41,10 @@ func (c *trio) sameState(want string) {
 	c.t.Helper()
 	for i, r := range c.live {
 		if r != nil {
-			c.eventually(fmt.Sprintf("member %d has the state", i), func() bool { hash, _ := r.StateHash(); return hash == want })
+			c.eventually(fmt.Sprintf("member %d has the state", i), func() bool {
+				hash, _ := r.StateHash()
+				return hash == want
+			})
 		}
 	}
 }
@@ -68,7 +72,9 @@ func TestRestoreWhileTheLeaderStops(t *testing.T) {
 			c.stop(lead)
 			return 0, io.EOF
 		}), bytes.NewReader(saved[len(saved)/2:]))
-		err = follower.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) { return s.Snapshot(half) })
+		err = follower.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
+			return s.Snapshot(half)
+		})
 		require.NoError(t, err)
 		require.Nil(t, c.live[lead])
 		has := func(path string) bool {
@@ -223,7 +229,10 @@ func TestRestoreFromAnotherLineage(t *testing.T) {
 		}
 		require.Less(t, restore(func(*kernel.Swap) {}), kernel.StoreIndex(100))
 		for _, table := range []string{"", "t"} {
-			index := restore(func(w *kernel.Swap) { w.Origin, w.Table = kernel.Lineage{1}, table })
+			index := restore(func(w *kernel.Swap) {
+				w.Origin = kernel.Lineage{1}
+				w.Table = table
+			})
 			require.Greater(t, index, kernel.StoreIndex(1e8))
 		}
 	})

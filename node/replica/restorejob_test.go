@@ -24,7 +24,10 @@ func TestRestoreJobIsTakenOver(t *testing.T) {
 			lead := c.leader()
 			other := (lead + 1) % 3
 			owner := func() uint64 { return c.live[lead].Applied().Job.Member }
-			propose(c.live[lead], (&kernel.RestoreJob{ID: "j"}).Next(kernel.RestoreStep{Member: c.peers[other].ID, Anywhere: anywhere}))
+			propose(c.live[lead], (&kernel.RestoreJob{ID: "j"}).Next(kernel.RestoreStep{
+				Member:   c.peers[other].ID,
+				Anywhere: anywhere,
+			}))
 			<-c.live[other].OwnRestoreJob()
 			c.stop(other)
 			if !anywhere {

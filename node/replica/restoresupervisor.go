@@ -46,7 +46,8 @@ func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 		if err != nil {
 			s.cfg.Log.Warnf("restore: %v; will retry", err)
 		} else if result.Err == nil {
-			s.cfg.Log.Warnf("restore: member %s is unreachable; resuming the restore on this member", members.ServerID(job.Member))
+			s.cfg.Log.Warnf("restore: member %s is unreachable; resuming the restore on this member",
+				members.ServerID(job.Member))
 		}
 	})
 }
@@ -56,7 +57,9 @@ func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 // replicated, so it survives leader changes.
 func (s *restoreSupervisor) supervise() {
 	s.state.mu.Lock()
-	staged, idle, job := s.state.kernel.Restoring(), s.state.kernel.StagingIdle(), s.state.kernel.Job()
+	staged := s.state.kernel.Restoring()
+	idle := s.state.kernel.StagingIdle()
+	job := s.state.kernel.Job()
 	isMember := job == nil
 	if !isMember {
 		_, isMember = s.state.kernel.Member(job.Member)

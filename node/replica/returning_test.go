@@ -18,13 +18,17 @@ func TestReturningMemberTakesPartAtOnce(t *testing.T) {
 	}{
 		{"for a moment", time.Second, nil},
 		{"for long", 75 * time.Second, nil},
-		{"needs a snapshot", 75 * time.Second, func(c *Config) { c.SnapshotEntries, c.TrailingBytes = 20, 1 }},
+		{"needs a snapshot", 75 * time.Second, func(c *Config) {
+			c.SnapshotEntries = 20
+			c.TrailingBytes = 1
+		}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
 				c := newCluster(t, 3, row.tune)
 				lead := c.leader()
-				away, other := (lead+1)%3, (lead+2)%3
+				away := (lead + 1) % 3
+				other := (lead + 2) % 3
 				c.stop(away)
 				time.Sleep(row.away / 2)
 				for range 50 {

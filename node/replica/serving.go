@@ -105,12 +105,13 @@ func (g *servingGate) noteConflict(err error) {
 		}
 		return
 	}
-	err = fmt.Errorf("%w; nothing was deleted; stop the leader, which may be running from an old copy of its data directory; see docs/troubleshooting.md", err)
+	err = fmt.Errorf("%w; nothing was deleted; stop the leader, which may be running from an old copy of its data directory; see docs/troubleshooting.md",
+		err)
 	since := time.Now()
 	if before := g.conflict.Load(); before != nil {
 		since = before.since
 	}
-	g.conflict.Store(&logConflict{err, since})
+	g.conflict.Store(&logConflict{error: err, since: since})
 	g.serving.Store(false)
 	g.logger.WarnRecurring("not ready", err)
 }

@@ -13,7 +13,11 @@ import (
 
 func TestSlowOperationsAreLoggedOnce(t *testing.T) {
 	var out strings.Builder
-	r := &Replica{cfg: Config{Log: logs.New(logs.Options{Output: &out, NoTime: true})}, counters: newCounters(), state: newState(nil)}
+	r := &Replica{
+		cfg:      Config{Log: logs.New(logs.Options{Output: &out, NoTime: true})},
+		counters: newCounters(),
+		state:    newState(nil),
+	}
 	for _, took := range []time.Duration{SlowThreshold - 1, 190 * time.Millisecond, time.Second} {
 		r.observeSync(took)
 		r.observeAppend(members.ServerID(2), "10.0.0.2:2380", took)

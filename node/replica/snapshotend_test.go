@@ -29,7 +29,8 @@ func TestTailBehindASnapshotIsReplaced(t *testing.T) {
 			require.NoError(t, err)
 			require.Zero(t, end, "all of the log is in the snapshot")
 		}
-		term, end := c.live[old].currentRaft().CurrentTerm(), c.live[old].newestSnapshotIndex()
+		term := c.live[old].currentRaft().CurrentTerm()
+		end := c.live[old].newestSnapshotIndex()
 		c.stop(old)
 		lead := c.leader()
 		require.Greater(t, c.live[lead].currentRaft().CurrentTerm(), term)
@@ -54,7 +55,12 @@ func TestLogStoreKnowsTheSnapshotsEnd(t *testing.T) {
 	r := c.live[0]
 	last, err := r.log.LastIndex()
 	require.NoError(t, err)
-	for end, want := range map[uint64]error{0: raft.ErrLogNotFound, 1: raft.ErrLogNotFound, last + 7: nil, last + 8: raft.ErrLogNotFound} {
+	for end, want := range map[uint64]error{
+		0:        raft.ErrLogNotFound,
+		1:        raft.ErrLogNotFound,
+		last + 7: nil,
+		last + 8: raft.ErrLogNotFound,
+	} {
 		s := r.logStore(nil)
 		s.appliedSnapshotEnd = func() (uint64, uint64) { return end, 4 }
 		e := raft.Log{}

@@ -42,7 +42,8 @@ const maxLogFactor = 8
 func (s *snapshotter) snapshotDue() (bytes, entries uint64) {
 	minimum := s.cfg.SnapshotBytes
 	bytes = max(minimum, min(s.stores.newestSnapshotEnd().size, maxLogFactor*minimum))
-	if entries = s.entries.Load(); entries == 0 {
+	entries = s.entries.Load()
+	if entries == 0 {
 		entries = DefaultSnapshotEntries * (bytes / minimum)
 	}
 	return bytes, entries

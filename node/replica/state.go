@@ -44,7 +44,14 @@ type state struct {
 }
 
 func newState(stop <-chan struct{}) *state {
-	s := &state{kernel: kernel.New(), stop: stop, removed: make(chan struct{}), start: time.Now(), v3Results: newV3Results(), v3Hub: watchv3.NewHub()}
+	s := &state{
+		kernel:    kernel.New(),
+		stop:      stop,
+		removed:   make(chan struct{}),
+		start:     time.Now(),
+		v3Results: newV3Results(),
+		v3Hub:     watchv3.NewHub(),
+	}
 	s.access.Store(s.kernel.Access())
 	s.logins.Store(s.kernel.Logins())
 	return s

@@ -39,11 +39,12 @@ func (s *state) HistoryHashAt(index kernel.LogIndex) (health.HistoryHash, bool) 
 	return s.hashes.get(index)
 }
 
-// StateHash returns a digest of the client-visible state, and the history hash at the same log index. It reads the whole
-// state without blocking writes.
+// StateHash returns a digest of the client-visible state, and the history hash at the same log index. It reads the
+// whole state without blocking writes.
 func (s *state) StateHash() (string, health.HistoryHash) {
 	s.mu.Lock()
-	sn, history := s.kernel.Snapshot(), s.kernel.HistoryHash()
+	sn := s.kernel.Snapshot()
+	history := s.kernel.HistoryHash()
 	s.mu.Unlock()
 	return sn.StateHash(), health.HistoryHash{Index: sn.AppliedIndex(), Hash: history}
 }
@@ -80,11 +81,16 @@ func (s *state) reject(rejection *kernel.Error) (ProposeResult, error) {
 		return ProposeResult{}, ErrNoLeader
 	}
 	rejection.Index = s.kernel.Index()
-	return ProposeResult{kernel.Result{Err: rejection}, s.kernel.AppliedIndex(), s.lastEntryTerm, true}, nil
+	return ProposeResult{
+		Result:   kernel.Result{Err: rejection},
+		LogIndex: s.kernel.AppliedIndex(),
+		Term:     s.lastEntryTerm,
+		Unlogged: true,
+	}, nil
 }
 
-// Login returns the login with the given token hash and its remaining lifetime in cluster time, or nil if there is none.
-// Unlike Applied, it does not trigger copy-on-write.
+// Login returns the login with the given token hash and its remaining lifetime in cluster time, or nil if there is
+// none. Unlike Applied, it does not trigger copy-on-write.
 func (s *state) Login(tokenHash string) (_ *kernel.Login, remaining kernel.Time) {
 	l := s.logins.Load().Get(tokenHash)
 	if l == nil {

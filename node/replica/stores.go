@@ -27,7 +27,8 @@ type stores struct {
 // openStores opens, repairs and reconciles the files in cfg.Dir. options provides the log's callbacks.
 func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err error) {
 	st := &stores{state: s}
-	options.SegmentBytes, options.Logf = cfg.SegmentBytes, cfg.Log.Module("wal").Warnf
+	options.SegmentBytes = cfg.SegmentBytes
+	options.Logf = cfg.Log.Module("wal").Warnf
 	if st.log, err = wal.Open(filepath.Join(cfg.Dir, "log"), options); err != nil {
 		return nil, err
 	}
@@ -153,9 +154,11 @@ func (st *stores) newestSnapshotEnd() snapshotEnd {
 	// Read the change counter first, so that the next call detects a snapshot that completes concurrently.
 	if now := st.snapshots.Changes(); !n.valid || now != n.changes {
 		list, err := st.snapshots.List()
-		n.valid, n.changes, n.end = err == nil, now, snapshotEnd{}
+		n.valid = err == nil
+		n.changes = now
+		n.end = snapshotEnd{}
 		if err == nil && len(list) > 0 {
-			n.end = snapshotEnd{list[0].Index, list[0].Term, uint64(list[0].Size)}
+			n.end = snapshotEnd{index: list[0].Index, term: list[0].Term, size: uint64(list[0].Size)}
 		}
 	}
 	return n.end

@@ -17,8 +17,8 @@ import (
 	"holdfast/wal/durable"
 )
 
-// Timeouts in multiples of the latency, which is the duration of the slowest kind of step: a disk write, a round trip, or
-// a wait for the CPU.
+// Timeouts in multiples of the latency, which is the duration of the slowest kind of step: a disk write, a round trip,
+// or a wait for the CPU.
 const (
 	// electionLatencies covers an election: two writes on the candidate, two on a voter, and a round trip.
 	electionLatencies = 5
@@ -30,7 +30,8 @@ const (
 const (
 	// stallDelay is how long a write can be overdue before the member reports that it is not ready.
 	stallDelay = time.Second
-	// probeIdleFactor is how long a slow disk must be idle before it is probed, in multiples of its last write's duration.
+	// probeIdleFactor is how long a slow disk must be idle before it is probed, in multiples of its last write's
+	// duration.
 	probeIdleFactor = 4
 	// probeFile is the file in Config.Dir that probes write to. It is never read.
 	probeFile = "probe"
@@ -38,10 +39,10 @@ const (
 
 // timing adapts this member's timeouts to its disk, its CPU and its peers.
 //
-// Config.ElectionTimeout is a minimum, which suits fast machines. On slow ones an election would never finish within it,
-// so the timeouts grow with the measured latency, and shrink with it. Growing them after every failed election would be
-// simpler. But then a partition would delay the election that follows it, and nothing would show when it is safe to
-// shrink them again.
+// Config.ElectionTimeout is a minimum, which suits fast machines. On slow ones an election would never finish within
+// it, so the timeouts grow with the measured latency, and shrink with it. Growing them after every failed election
+// would be simpler. But then a partition would delay the election that follows it, and nothing would show when it is
+// safe to shrink them again.
 type timing struct {
 	cfg  *Config
 	raft *raftHandle
@@ -79,8 +80,8 @@ func (t *timing) isSlow(d time.Duration) bool {
 	return t.raisesTimeout(d) && electionLatencies*d > DefaultElectionTimeout
 }
 
-// overdue returns by how much the oldest write in progress has exceeded the time that this disk needs. It is negative if
-// no write is overdue.
+// overdue returns by how much the oldest write in progress has exceeded the time that this disk needs. It is negative
+// if no write is overdue.
 func (t *timing) overdue() time.Duration {
 	return t.disk.waiting() - max(t.cfg.ElectionTimeout, followerLatencies*t.localLatency())
 }
@@ -90,8 +91,8 @@ var errStalled = errors.New("the leader's disk is not responding; a new leader m
 
 // checkAppend returns an error if a write is overdue, which makes a leader stop sending heartbeats.
 //
-// A leader stores entries on raft's main goroutine but sends heartbeats from other goroutines. With a hung disk it would
-// otherwise keep suppressing elections, and block all writes (hashicorp/raft#503).
+// A leader stores entries on raft's main goroutine but sends heartbeats from other goroutines. With a hung disk it
+// would otherwise keep suppressing elections, and block all writes (hashicorp/raft#503).
 func (t *timing) checkAppend() error {
 	if t.overdue() > 0 {
 		return errStalled
@@ -144,8 +145,8 @@ func (t *timing) configure(rf *raftInstance) {
 		c.LeaderLeaseTimeout = t.cfg.ElectionTimeout // unused, but ReloadConfig rejects a lease above HeartbeatTimeout
 		if rf.State() == raft.Leader {
 			c.HeartbeatTimeout = t.cfg.ElectionTimeout // raft derives the interval between heartbeats from it
-			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks that
-			// have just become slow.
+			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks
+			// that have just become slow.
 			c.LeaderLeaseTimeout = max(2*t.cfg.ElectionTimeout, c.ElectionTimeout)
 		}
 	})
@@ -212,7 +213,11 @@ func (t *timing) diskStall() problem {
 
 func (t *timing) slowDisk() problem {
 	now := time.Now()
-	p := problem{summary: "the disk is slow", recovery: "the disk is fast again", over: !t.isSlow(t.disk.writes.Estimate(now))}
+	p := problem{
+		summary:  "the disk is slow",
+		recovery: "the disk is fast again",
+		over:     !t.isSlow(t.disk.writes.Estimate(now)),
+	}
 	if took := t.disk.writes.Typical(now); t.isSlow(took) {
 		p.detail = t.describe("a write to "+t.cfg.Dir+" takes", took, "use a faster disk")
 	}
@@ -221,7 +226,11 @@ func (t *timing) slowDisk() problem {
 
 func (t *timing) slowCPU() problem {
 	now := time.Now()
-	p := problem{summary: "the process is short of CPU time", recovery: "the process has enough CPU time again", over: !t.isSlow(t.cpu.Estimate(now))}
+	p := problem{
+		summary:  "the process is short of CPU time",
+		recovery: "the process has enough CPU time again",
+		over:     !t.isSlow(t.cpu.Estimate(now)),
+	}
 	if late := t.cpu.Typical(now); t.isSlow(late) {
 		p.detail = t.describe("it is repeatedly paused for", late, "raise its CPU limit or reduce the machine's load")
 	}
@@ -240,7 +249,8 @@ func (t *timing) slowNetwork() problem {
 // describe formats the detail of a problem that raises the election timeout.
 func (t *timing) describe(what string, took time.Duration, advice string) string {
 	const precision = 10 * time.Millisecond
-	return fmt.Sprintf("%s %v, so the election timeout has grown to %v; %s, or raise --election-timeout if this is expected",
+	return fmt.Sprintf(
+		"%s %v, so the election timeout has grown to %v; %s, or raise --election-timeout if this is expected",
 		what, took.Round(precision), t.electionTimeout().Round(precision), advice)
 }
 

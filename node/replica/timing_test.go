@@ -144,8 +144,8 @@ func TestAllDisksStall(t *testing.T) {
 	})
 }
 
-// Clients cannot refresh their keys while the disk stalls, so that time does not count against a TTL. A single stall does
-// not raise the election timeout.
+// Clients cannot refresh their keys while the disk stalls, so that time does not count against a TTL. A single stall
+// does not raise the election timeout.
 func TestStallDoesNotExpireKeys(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const stall = 20 * time.Second
@@ -252,7 +252,8 @@ func TestRepeatedPausesAreReported(t *testing.T) {
 	}
 	timing.update()
 	require.Len(t, timing.warnings(), 1)
-	assert.Contains(t, timing.warnings()[0], "short of CPU time: it is repeatedly paused for 700ms, so the election timeout has grown to 3.5s")
+	assert.Contains(t, timing.warnings()[0],
+		"short of CPU time: it is repeatedly paused for 700ms, so the election timeout has grown to 3.5s")
 }
 
 // Elections that fail for lack of a quorum do not delay the one that follows.

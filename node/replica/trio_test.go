@@ -31,7 +31,14 @@ type trio struct {
 }
 
 func newCluster(t *testing.T, n int, tune func(*Config)) *trio {
-	c := &trio{t: t, memory: transport.NewMemory(), dir: t.TempDir(), tune: tune, live: make([]*Replica, n), muxes: make([]*transport.Mux, n)}
+	c := &trio{
+		t:      t,
+		memory: transport.NewMemory(),
+		dir:    t.TempDir(),
+		tune:   tune,
+		live:   make([]*Replica, n),
+		muxes:  make([]*transport.Mux, n),
+	}
 	for i := range n {
 		c.peers = append(c.peers, Server{ID: uint64(i + 1), Addr: fmt.Sprintf("n%d:2380", i)})
 	}

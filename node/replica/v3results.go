@@ -8,8 +8,8 @@ import (
 	"holdfast/kernel"
 )
 
-// v3Results passes the results of forwarded v3 commands from the apply loop to their proposers. These results can be too
-// large for the leader to send, and this member computes them anyway.
+// v3Results passes the results of forwarded v3 commands from the apply loop to their proposers. These results can be
+// too large for the leader to send, and this member computes them anyway.
 type v3Results struct {
 	lastID atomic.Uint64
 
@@ -17,8 +17,8 @@ type v3Results struct {
 	awaited map[uint64]*kernel.V3Result // by request ID; nil until the command is applied
 }
 
-// newV3Results returns an empty v3Results. Request IDs start at a random number to avoid collisions with other members and
-// earlier processes.
+// newV3Results returns an empty v3Results. Request IDs start at a random number to avoid collisions with other members
+// and earlier processes.
 func newV3Results() *v3Results {
 	r := &v3Results{awaited: map[uint64]*kernel.V3Result{}}
 	r.lastID.Store(rand.Uint64())

@@ -24,7 +24,7 @@ var errNoVoucher = errors.New("cannot verify the origin of the request: the requ
 
 // Vouchers identifies the users of requests that one member proxies to another.
 type Vouchers struct {
-	ctx    context.Context //nolint:containedctx // done when the replica stops
+	ctx    context.Context // done when the replica stops
 	cfg    *Config
 	roster *members.Roster
 

@@ -25,7 +25,8 @@ func (h waiterHeap) Len() int           { return len(h) }
 func (h waiterHeap) Less(i, j int) bool { return h[i].index < h[j].index }
 func (h waiterHeap) Swap(i, j int) {
 	h[i], h[j] = h[j], h[i]
-	h[i].at, h[j].at = i, j
+	h[i].at = i
+	h[j].at = j
 }
 func (h *waiterHeap) Push(x any) {
 	w := x.(*applyWaiter)

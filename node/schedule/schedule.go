@@ -150,9 +150,12 @@ func (s *Schedule) attempt(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	meta, lineage := archive.NewMeta(state.Snapshot, state.Term, r.Status().ClusterID, time.Now()), r.Identity().Lineage
+	meta := archive.NewMeta(state.Snapshot, state.Term, r.Status().ClusterID, time.Now())
+	lineage := r.Identity().Lineage
 	name := fmt.Sprintf("holdfast-%s-%x%s", meta.Time.Format(timeLayout), lineage[:4], Suffix)
-	if err := storage.Create(ctx, name, func(w io.Writer) error { return archive.Write(w, state.Snapshot, meta, ctx.Done()) }); err != nil {
+	if err := storage.Create(ctx, name, func(w io.Writer) error {
+		return archive.Write(w, state.Snapshot, meta, ctx.Done())
+	}); err != nil {
 		return err
 	}
 	if err := verify(ctx, storage, name); err != nil {

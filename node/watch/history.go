@@ -22,7 +22,8 @@ const (
 // readHistoryFrom switches a watcher to the event history, starting at index once its queue is drained. The caller must
 // hold the hub's lock and mu.
 func (w *Watcher) readHistoryFrom(index kernel.StoreIndex) {
-	w.next, w.readsHistory = index, true
+	w.next = index
+	w.readsHistory = true
 	w.hub.lagged++
 }
 
@@ -98,7 +99,8 @@ func (w *Watcher) readEvents(k *kernel.State, maxBytes int) *kernel.Error {
 	err := k.Replay(w.next, func(e *kernel.Event) bool {
 		if w.matches(e) {
 			shared := &SharedEvent{Event: e, producedBytes: &w.hub.producedBytes}
-			if size += shared.size(); size > maxBytes && len(w.queue) > 0 {
+			size += shared.size()
+			if size > maxBytes && len(w.queue) > 0 {
 				w.readsHistory = true
 				return false
 			}

@@ -85,9 +85,9 @@ func TestSlowWatcherReadsTheHistory(t *testing.T) {
 		kept, events int
 		size, want   int
 	}{
-		{5000, 3 * MaxQueuedEvents, 1, 3 * MaxQueuedEvents},
-		{1000, 3 * MaxQueuedEvents, 1, MaxQueuedEvents + 1},
-		{100, 50, 1 << 20, 50},
+		{kept: 5000, events: 3 * MaxQueuedEvents, size: 1, want: 3 * MaxQueuedEvents},
+		{kept: 1000, events: 3 * MaxQueuedEvents, size: 1, want: MaxQueuedEvents + 1},
+		{kept: 100, events: 50, size: 1 << 20, want: 50},
 	} {
 		t.Run(fmt.Sprint(row), func(t *testing.T) {
 			s, h := newStore(t, row.kept)

@@ -76,7 +76,13 @@ type Hub struct {
 
 // NewHub starts a hub for the events of a store. term returns the current raft term. Call [Hub.Close] to stop it.
 func NewHub(store Store, term func() uint64) *Hub {
-	h := &Hub{watchers: sorted.NewMap[string, []*Watcher](), store: store, term: term, wake: make(chan struct{}, 1), done: make(chan struct{})}
+	h := &Hub{
+		watchers: sorted.NewMap[string, []*Watcher](),
+		store:    store,
+		term:     term,
+		wake:     make(chan struct{}, 1),
+		done:     make(chan struct{}),
+	}
 	h.notFull.L = &h.queueMu
 	go h.run()
 	return h

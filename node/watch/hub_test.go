@@ -95,7 +95,8 @@ func (g *gate) Receive(events []*SharedEvent, _, mayWait bool) bool {
 func TestDelivery(t *testing.T) {
 	h := NewHub(nil, nil)
 	defer h.Close()
-	slow, fast := &gate{entered: make(chan int), leave: make(chan struct{})}, new(seen)
+	slow := &gate{entered: make(chan int), leave: make(chan struct{})}
+	fast := new(seen)
 	var watchers []*Watcher
 	for _, to := range []Receiver{slow, fast} {
 		w := &Watcher{path: "/k", stream: true, hub: h}
@@ -141,7 +142,8 @@ func TestDelivery(t *testing.T) {
 func TestRestoreEndsWatches(t *testing.T) {
 	h := NewHub(nil, nil)
 	defer h.Close()
-	to, w := new(seen), &Watcher{path: "/k", stream: true, hub: h}
+	to := new(seen)
+	w := &Watcher{path: "/k", stream: true, hub: h}
 	require.NoError(t, h.add(w, nil))
 	w.Deliver(to)
 	set := func(index kernel.StoreIndex) *kernel.Event {

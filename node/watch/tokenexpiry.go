@@ -20,11 +20,14 @@ type tokenExpiry struct {
 // scheduleExpiry sets the timer for the next token expiry in a. The caller must hold mu.
 func (h *Hub) scheduleExpiry(a *kernel.Access) {
 	e := &h.expiry
-	if e.access, e.next = a, 0; !a.Enabled || h.ended {
+	e.access = a
+	e.next = 0
+	if !a.Enabled || h.ended {
 		return // a pending timer fires harmlessly
 	}
 	now := time.Now()
-	if e.next = a.NextExpiry(uint64(now.Unix())); e.next == 0 {
+	e.next = a.NextExpiry(uint64(now.Unix()))
+	if e.next == 0 {
 		return
 	}
 	seconds := min(e.next-uint64(now.Unix()), maxExpirySeconds)

@@ -70,7 +70,8 @@ type Request struct {
 }
 
 // Watch starts a watch. It returns a *kernel.Error with code 401 if the requested events are no longer in the event
-// history, ErrForbidden, ErrTooManyWatchers or ErrClosed. A watch that loses its permission later ends without an error.
+// history, ErrForbidden, ErrTooManyWatchers or ErrClosed. A watch that loses its permission later ends without an
+// error.
 //
 // If authorized is set, another member has already authorized the delivery of past events.
 func (h *Hub) Watch(q Request, authorized bool) (*Watcher, error) {
@@ -202,7 +203,7 @@ func (w *Watcher) nextChunk() chunk {
 	if ended {
 		w.to = nil
 	}
-	return chunk{to, events, ended}
+	return chunk{to: to, events: events, ended: ended}
 }
 
 // takeQueued dequeues one chunk of events. ended reports whether it is the final chunk. The caller must hold mu.
@@ -212,8 +213,10 @@ func (w *Watcher) takeQueued() (events []*SharedEvent, ended bool) {
 		size += w.queue[n].size()
 		n++
 	}
-	if events = w.queue[:n:n]; n == len(w.queue) {
-		events, w.queue = w.queue, nil
+	events = w.queue[:n:n]
+	if n == len(w.queue) {
+		events = w.queue
+		w.queue = nil
 	} else {
 		w.queue = w.queue[n:]
 	}
@@ -260,7 +263,8 @@ func (w *Watcher) Take() (events []*SharedEvent, ended bool) {
 func (w *Watcher) Deliver(to Receiver) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.to, w.begun = to, true
+	w.to = to
+	w.begun = true
 	if w.hasMore() {
 		w.wake()
 	}
@@ -269,7 +273,9 @@ func (w *Watcher) Deliver(to Receiver) {
 // Close stops the watch. A call to Receive may still be in progress, but no new call is made. Close is idempotent.
 func (w *Watcher) Close() {
 	w.mu.Lock()
-	w.ended, w.to, w.queue = true, nil, nil
+	w.ended = true
+	w.to = nil
+	w.queue = nil
 	w.mu.Unlock()
 	w.hub.remove(w)
 }

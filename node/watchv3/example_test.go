@@ -15,7 +15,9 @@ func (unlimited) HasSpace(int64) bool { return true }
 
 // Example watches one key of a store.
 func Example() {
-	store, hub, stop := mvcc.New(), watchv3.NewHub(), make(chan struct{})
+	store := mvcc.New()
+	hub := watchv3.NewHub()
+	stop := make(chan struct{})
 	go hub.Run(stop)
 	defer close(stop)
 	stream := hub.NewStream("client")

@@ -36,13 +36,18 @@ type Hub struct {
 // NewHub returns a hub for a new store. The caller must start [Hub.Run].
 func NewHub() *Hub {
 	history := mvcc.New().History()
-	h := &Hub{changed: make(chan struct{}, 1), revision: history.Revision, byKey: map[string][]*watch{}, byOwner: map[string]int{}}
+	h := &Hub{
+		changed:  make(chan struct{}, 1),
+		revision: history.Revision,
+		byKey:    map[string][]*watch{},
+		byOwner:  map[string]int{},
+	}
 	h.latest.Store(&history)
 	return h
 }
 
-// Publish makes a history available to watches, without blocking. Calls must not be concurrent. A history older than the
-// latest published history is ignored, because a member reapplies some entries after a Raft restart.
+// Publish makes a history available to watches, without blocking. Calls must not be concurrent. A history older than
+// the latest published history is ignored, because a member reapplies some entries after a Raft restart.
 func (h *Hub) Publish(history mvcc.History) {
 	last := h.latest.Load()
 	if history.Revision > last.Revision || history.Revision == last.Revision && history.Compacted > last.Compacted {
@@ -79,8 +84,10 @@ func (h *Hub) Load() (watches int, rejected uint64) {
 // cost per span is logarithmic in the number of events, so a hub that falls behind becomes more efficient. The caller
 // must hold mu.
 func (h *Hub) match() *mvcc.History {
-	history, first := h.latest.Load(), h.revision+1
-	if h.revision = history.Revision; first > h.revision || h.count == 0 {
+	history := h.latest.Load()
+	first := h.revision + 1
+	h.revision = history.Revision
+	if first > h.revision || h.count == 0 {
 		return history
 	}
 	events, complete := history.Since(first)
@@ -120,7 +127,8 @@ func (h *Hub) all() []*watch {
 
 func (h *Hub) add(w *watch) {
 	h.byOwner[w.stream.owner]++
-	if h.count++; w.Single() {
+	h.count++
+	if w.Single() {
 		w.slot, h.byKey[w.Key] = len(h.byKey[w.Key]), append(h.byKey[w.Key], w)
 	} else {
 		w.slot, h.spans = len(h.spans), append(h.spans, w)
@@ -128,10 +136,12 @@ func (h *Hub) add(w *watch) {
 }
 
 func (h *Hub) remove(w *watch) {
-	if h.byOwner[w.stream.owner]--; h.byOwner[w.stream.owner] == 0 {
+	h.byOwner[w.stream.owner]--
+	if h.byOwner[w.stream.owner] == 0 {
 		delete(h.byOwner, w.stream.owner)
 	}
-	if h.count--; !w.Single() {
+	h.count--
+	if !w.Single() {
 		h.spans = without(h.spans, w)
 	} else if rest := without(h.byKey[w.Key], w); len(rest) > 0 {
 		h.byKey[w.Key] = rest
@@ -143,7 +153,8 @@ func (h *Hub) remove(w *watch) {
 // without removes w from a list in O(1), by moving the last element into its slot.
 func without(list []*watch, w *watch) []*watch {
 	last := len(list) - 1
-	list[w.slot], list[last].slot = list[last], w.slot
+	list[w.slot] = list[last]
+	list[last].slot = w.slot
 	list[last] = nil
 	return list[:last]
 }

@@ -20,8 +20,8 @@ var (
 // AllWatches is the ID of a progress notification that applies to every watch of a stream.
 const AllWatches = -1
 
-// responseBytes is a soft limit on the size of a response; a revision is never split. A backlog is sent in chunks, so that
-// a lagging watch does not delay the other watches on its stream.
+// responseBytes is a soft limit on the size of a response; a revision is never split. A backlog is sent in chunks, so
+// that a lagging watch does not delay the other watches on its stream.
 const responseBytes = 256 << 10
 
 // Request describes a watch.
@@ -39,9 +39,11 @@ type Request struct {
 	PrevKV, Fragment bool
 }
 
-// Response is the next message for a client. If it has no events and does not end its watch, it is a progress notification.
+// Response is the next message for a client. If it has no events and does not end its watch, it is a progress
+// notification.
 type Response struct {
-	// Watch is the watch's request, with its actual ID. For a response to [Stream.RequestProgress], the ID is AllWatches.
+	// Watch is the watch's request, with its actual ID. For a response to [Stream.RequestProgress], the ID is
+	// AllWatches.
 	Watch *Request
 	// Revision is the revision through which all of the watch's events have now been delivered. It is 0 if Compacted is
 	// set.
@@ -50,8 +52,8 @@ type Response struct {
 	Events []mvcc.Event
 	// Compacted is the store's compacted revision if the watch has ended because its next event was compacted.
 	Compacted int64
-	// Denied is the authorization error if the watch has ended because its client lost read permission. It is not set by
-	// this package.
+	// Denied is the authorization error if the watch has ended because its client lost read permission. It is not set
+	// by this package.
 	Denied error
 }
 
@@ -71,7 +73,8 @@ func (w *watch) markFrom(revision int64) {
 	if w.pending || w.next > w.stream.hub.revision {
 		return
 	}
-	w.next, w.pending = max(w.next, revision), true
+	w.next = max(w.next, revision)
+	w.pending = true
 	w.stream.pending = append(w.stream.pending, w)
 	wait.Signal(w.stream.ready)
 }
@@ -95,8 +98,8 @@ type read struct {
 	from int64
 }
 
-// NewStream returns an empty stream, which the caller must close. owner identifies the client, for example by address. One
-// owner may use up to 80% of the watch capacity not used by other owners.
+// NewStream returns an empty stream, which the caller must close. owner identifies the client, for example by address.
+// One owner may use up to 80% of the watch capacity not used by other owners.
 func (h *Hub) NewStream(owner string) *Stream {
 	return &Stream{hub: h, owner: owner, watches: sorted.NewMap[int64, *watch](), ready: make(chan struct{}, 1)}
 }
@@ -224,8 +227,9 @@ func (s *Stream) takePending() int64 {
 	through := s.hub.match().Revision
 	s.reads = s.reads[:0]
 	for _, w := range s.pending {
-		s.reads = append(s.reads, read{w, w.next})
-		w.next, w.pending = through+1, false
+		s.reads = append(s.reads, read{watch: w, from: w.next})
+		w.next = through + 1
+		w.pending = false
 	}
 	clear(s.pending)
 	s.pending = s.pending[:0]
@@ -240,8 +244,8 @@ func (s *Stream) resume(w *watch, revision int64) {
 	w.markFrom(revision)
 }
 
-// collect returns the watch's next events up to a revision, and the revision at which to continue. The response does not
-// refer to the history, so a blocked client does not keep compacted events in memory.
+// collect returns the watch's next events up to a revision, and the revision at which to continue. The response does
+// not refer to the history, so a blocked client does not keep compacted events in memory.
 func (r read) collect(history *mvcc.History, through int64) (_ Response, next int64) {
 	response := Response{Watch: &r.Request}
 	events, complete := history.Since(r.from)
@@ -260,10 +264,12 @@ func (r read) collect(history *mvcc.History, through int64) (_ Response, next in
 		if !r.Contains(e.KV.Key) || r.NoDelete && e.Deleted() || r.NoPut && !e.Deleted() {
 			continue
 		}
-		if size += e.KV.Size(); r.PrevKV {
+		size += e.KV.Size()
+		if r.PrevKV {
 			size += e.Prev.Size()
 		}
-		response.Events, response.Revision = append(response.Events, e), e.KV.Mod
+		response.Events = append(response.Events, e)
+		response.Revision = e.KV.Mod
 	}
 	return response, through + 1
 }
@@ -287,7 +293,8 @@ func (s *Stream) notifyProgress(revision int64, send func(Response) error) error
 		}
 		w.quiet = true
 	}
-	if s.ticked = false; !s.progressRequested || !started {
+	s.ticked = false
+	if !s.progressRequested || !started {
 		return nil
 	}
 	s.progressRequested = false

@@ -71,21 +71,27 @@ func (c *client) receive(f *fixture, r Response) {
 	require.GreaterOrEqual(f.t, r.Revision, max(c.through, c.Start))
 	var want []mvcc.Event
 	for _, e := range f.log {
-		if e.KV.Mod > c.through && e.KV.Mod <= r.Revision && c.Contains(e.KV.Key) && (e.Deleted() && !c.NoDelete || !e.Deleted() && !c.NoPut) {
+		if e.KV.Mod > c.through && e.KV.Mod <= r.Revision && c.Contains(e.KV.Key) &&
+			(e.Deleted() && !c.NoDelete || !e.Deleted() && !c.NoPut) {
 			want = append(want, e)
 		}
 	}
-	require.True(f.t, slices.Equal(want, r.Events), "watch %d after revision %d: got %d events, want %d", c.ID, c.through, len(r.Events), len(want))
+	require.True(f.t, slices.Equal(want, r.Events), "watch %d after revision %d: got %d events, want %d",
+		c.ID, c.through, len(r.Events), len(want))
 	c.through = r.Revision
 }
 
-// Every watch receives its events in order, without gaps or duplicates, however the hub, the writes and the polls interleave.
+// Every watch receives its events in order, without gaps or duplicates, however the hub, the writes and the polls
+// interleave.
 func TestWatchesMatchTheLog(t *testing.T) {
 	keys := rapid.SampledFrom([]string{"a", "b", "c", "d"})
 	rapid.Check(t, func(t *rapid.T) {
-		f, clients, progressed := newFixture(t), map[int64]*client{}, false
+		f := newFixture(t)
+		clients := map[int64]*client{}
+		progressed := false
 		write := func(t *rapid.T) {
-			key, value := keys.Draw(t, "key"), rapid.SampledFrom([]string{"", large}).Draw(t, "value")
+			key := keys.Draw(t, "key")
+			value := rapid.SampledFrom([]string{"", large}).Draw(t, "value")
 			if rapid.Bool().Draw(t, "put") {
 				f.do(&mvcc.Put{Key: key, Value: value}, &mvcc.Put{Key: key + "2", Value: value})
 			} else {
@@ -111,17 +117,23 @@ func TestWatchesMatchTheLog(t *testing.T) {
 			"write1": write, "write2": write,
 			"add": func(t *rapid.T) {
 				r := Request{
-					Span:  mvcc.Span{Key: keys.Draw(t, "key"), End: rapid.SampledFrom([]string{"", "d2", mvcc.Unbounded}).Draw(t, "end")},
-					Start: rapid.Int64Range(0, f.store.Revision()+2).Draw(t, "start"), Progress: rapid.Bool().Draw(t, "progress"),
+					Span: mvcc.Span{
+						Key: keys.Draw(t, "key"),
+						End: rapid.SampledFrom([]string{"", "d2", mvcc.Unbounded}).Draw(t, "end"),
+					},
+					Start:    rapid.Int64Range(0, f.store.Revision()+2).Draw(t, "start"),
+					Progress: rapid.Bool().Draw(t, "progress"),
 				}
 				filter := rapid.IntRange(0, 4).Draw(t, "filter")
-				r.NoPut, r.NoDelete = filter == 3, filter == 4
+				r.NoPut = filter == 3
+				r.NoDelete = filter == 4
 				id, revision, compacted, err := f.Add(r)
 				require.NoError(t, err)
 				require.Equal(t, f.store.Revision(), revision)
-				if require.Equal(t, r.Start != 0 && r.Start < f.store.History().Compacted, compacted != 0); compacted == 0 {
+				require.Equal(t, r.Start != 0 && r.Start < f.store.History().Compacted, compacted != 0)
+				if compacted == 0 {
 					r.ID = id
-					clients[id] = &client{r, cmp.Or(r.Start, revision+1) - 1}
+					clients[id] = &client{Request: r, through: cmp.Or(r.Start, revision+1) - 1}
 				}
 			},
 			"cancel": func(t *rapid.T) {

@@ -76,12 +76,14 @@ func Guest(ctx context.Context, b Options) error {
 	if err := os.MkdirAll(filepath.Dir(out), 0o755); err != nil {
 		return fmt.Errorf("%w: %w", ErrFailed, err)
 	}
-	edits, sources := b.Edits, patch.Sources{Dir: b.Dir, Overlay: b.Overlay, Modfile: b.Modfile, Variants: b.Mutants}
+	edits := b.Edits
+	sources := patch.Sources{Dir: b.Dir, Overlay: b.Overlay, Modfile: b.Modfile, Variants: b.Mutants}
 	if !b.PlainScheduler {
 		if b.Package == GuestPackage {
 			edits = slices.Concat(workingTrees, scheduler, syncing, noSpace, edits)
 			sources.Rewrite = b.rewrite
-			sources.Folders, sources.Modules = slices.Concat(rewrite.Folders(), interrupt.Folders()), []string{interrupt.Raft}
+			sources.Folders = slices.Concat(rewrite.Folders(), interrupt.Folders())
+			sources.Modules = []string{interrupt.Raft}
 			if b.Coverage != nil {
 				folders, err := storeFolders(ctx, b.Dir)
 				if err != nil {
@@ -108,7 +110,8 @@ func Guest(ctx context.Context, b Options) error {
 	cmd.Dir = b.Dir
 	cmd.Env = append(cmd.Env, "GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0", "GOFLAGS=", "GOWASM=", "GOEXPERIMENT=")
 	var output bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &output, &output
+	cmd.Stdout = &output
+	cmd.Stderr = &output
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%w: %s: %w\n%s", ErrFailed, b.Package, err, bytes.TrimSpace(output.Bytes()))
 	}

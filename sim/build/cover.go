@@ -16,8 +16,8 @@ import (
 	"strings"
 )
 
-// Coverage records which blocks of the store's source code have run. Keys have the form of a line in a Go coverage profile,
-// without the count: "holdfast/kernel/keys.go:12.3,14.5 2".
+// Coverage records which blocks of the store's source code have run. Keys have the form of a line in a Go coverage
+// profile, without the count: "holdfast/kernel/keys.go:12.3,14.5 2".
 //
 // Go's own counters are written when a program exits, and most simulated processes are killed. An instrumented guest
 // therefore reports each block to the host when it first runs.
@@ -33,7 +33,8 @@ var (
 // storeFolders lists the folders of the production packages in the guest. dir is inside the module.
 func storeFolders(ctx context.Context, dir string) (folders []string, err error) {
 	cmd := exec.CommandContext(ctx, "go", "list", "-deps", GuestPackage)
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
+	cmd.Dir = dir
+	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
 	out, err := cmd.Output()
 	if err != nil {
 		return nil, fmt.Errorf("list the packages of the guest: %w", err)
@@ -64,14 +65,16 @@ func (c Coverage) instrument(file, source string) (string, error) {
 		return "", fmt.Errorf("go tool cover: %w", err)
 	}
 	text := strings.ReplaceAll(string(out), temp.Name(), path.Base(file))
-	positions, statements := coverPosition.FindAllStringSubmatch(text, -1), coverStatements.FindAllStringSubmatch(text, -1)
+	positions := coverPosition.FindAllStringSubmatch(text, -1)
+	statements := coverStatements.FindAllStringSubmatch(text, -1)
 	if len(positions) == 0 {
 		return source, nil
 	}
 	text = coverCounter.ReplaceAllStringFunc(text, func(counter string) string {
 		i, _ := strconv.Atoi(coverCounter.FindStringSubmatch(counter)[1])
 		columns, _ := strconv.ParseUint(positions[i][3], 16, 32)
-		block := fmt.Sprintf("holdfast/%s:%s.%d,%s.%d %s", file, positions[i][1], columns&0xffff, positions[i][2], columns>>16, statements[i][1])
+		block := fmt.Sprintf("holdfast/%s:%s.%d,%s.%d %s",
+			file, positions[i][1], columns&0xffff, positions[i][2], columns>>16, statements[i][1])
 		c[block] = false
 		return fmt.Sprintf("if %[1]s.Count[%[2]d] == 0 { %[1]s.Count[%[2]d] = 1; %[1]sReport(%[3]q) };", name, i, block)
 	})
@@ -110,15 +113,18 @@ func (c Coverage) WriteFile(name string) error {
 
 // WriteSummary prints the percentage of statements that have run in each package.
 func (c Coverage) WriteSummary(w io.Writer) {
-	total, reached := map[string]int{}, map[string]int{}
+	total := map[string]int{}
+	reached := map[string]int{}
 	for block, ran := range c {
 		file, count, _ := strings.Cut(block, " ")
 		statements, _ := strconv.Atoi(count)
-		if total[path.Dir(file)] += statements; ran {
+		total[path.Dir(file)] += statements
+		if ran {
 			reached[path.Dir(file)] += statements
 		}
 	}
 	for _, pkg := range slices.Sorted(maps.Keys(total)) {
-		fmt.Fprintf(w, "coverage %-32s %5.1f%% of %d statements\n", pkg, 100*float64(reached[pkg])/float64(total[pkg]), total[pkg])
+		fmt.Fprintf(w, "coverage %-32s %5.1f%% of %d statements\n",
+			pkg, 100*float64(reached[pkg])/float64(total[pkg]), total[pkg])
 	}
 }

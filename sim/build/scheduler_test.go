@@ -89,7 +89,8 @@ func buildTurns(t *testing.T, plain bool) func(seed int64) []string {
 	return func(seed int64) []string { return run(seed, "", "") }
 }
 
-// programs are linked into one guest, because each build takes seconds. Only the first works with the unmodified runtime.
+// programs are linked into one guest, because each build takes seconds. Only the first works with the unmodified
+// runtime.
 var programs = []string{turns, updates, overtakes, collected, orders, pays}
 
 // guests caches the compiled guests for the duration of the tests, by PlainScheduler.
@@ -103,14 +104,17 @@ var testRuntime = sync.OnceValue(func() wazero.Runtime {
 
 // compileGuest builds a guest that runs the program whose index is its name.
 func compileGuest(t *testing.T, plain bool) wazero.CompiledModule {
-	dir, imports, calls := t.TempDir(), "", ""
+	dir := t.TempDir()
+	imports := ""
+	calls := ""
 	write := func(name, text string) {
 		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dir, name)), 0o700))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	for i, program := range programs {
 		if i == 0 || !plain {
-			write(fmt.Sprintf("p%d/p.go", i), strings.NewReplacer("package main", "package p", "func main()", "func Main()").Replace(program))
+			write(fmt.Sprintf("p%d/p.go", i),
+				strings.NewReplacer("package main", "package p", "func main()", "func Main()").Replace(program))
 			imports += fmt.Sprintf("import p%d \"guest/p%[1]d\"\n", i)
 			calls += fmt.Sprintf("case \"%d\": p%[1]d.Main()\n", i)
 		}
@@ -132,7 +136,8 @@ func buildSaying(t *testing.T, program string, plain bool) func(seed int64, vari
 	if guests[plain] == nil {
 		guests[plain] = compileGuest(t, plain)
 	}
-	r, compiled := testRuntime(), guests[plain]
+	r := testRuntime()
+	compiled := guests[plain]
 	return func(seed int64, variable, value string) []string {
 		var stdout bytes.Buffer
 		c := wazero.NewModuleConfig().WithName("").WithArgs(fmt.Sprint(slices.Index(programs, program))).WithStdout(&stdout).WithStderr(os.Stderr).

@@ -187,8 +187,10 @@ func aboutNow() int64 {
 		},
 	}
 	for _, name := range []string{
-		"Load", "Loadp", "LoadAcq", "LoadAcq64", "LoadAcquintptr", "Load8", "Load64", "Xadd", "Xadd64", "Xadduintptr", "Xchg",
-		"Xchg64", "Xchgint32", "Xchgint64", "Xchguintptr", "And8", "Or8", "And", "Or", "Cas64", "Store", "StoreRel", "StoreRel64",
+		"Load", "Loadp", "LoadAcq", "LoadAcq64", "LoadAcquintptr", "Load8", "Load64", "Xadd", "Xadd64", "Xadduintptr",
+		"Xchg",
+		"Xchg64", "Xchgint32", "Xchgint64", "Xchguintptr", "And8", "Or8", "And", "Or", "Cas64", "Store", "StoreRel",
+		"StoreRel64",
 		"StoreReluintptr", "Store8", "Store64", "Casint32", "Casint64", "Cas", "Casuintptr", "CasRel", "Storeint32",
 		"Storeint64", "Storeuintptr", "Loaduintptr", "Loaduint", "Loadint32", "Loadint64", "Xaddint32", "Xaddint64",
 	} {

@@ -28,16 +28,20 @@ var working = []patch.Edit{
 		Old: "	n, e := f.read(b)\n", New: "	n, e := f.read(b)\n	runtime.WorkedOnBytes(n)\n",
 	},
 	{
-		Module: patch.GOROOT, File: "os/file.go",
-		Old: "		m, e := f.pread(b, off)\n", New: "		m, e := f.pread(b, off)\n		runtime.WorkedOnBytes(m)\n",
+		Module: patch.GOROOT,
+		File:   "os/file.go",
+		Old:    "		m, e := f.pread(b, off)\n",
+		New:    "		m, e := f.pread(b, off)\n		runtime.WorkedOnBytes(m)\n",
 	},
 	{
 		Module: patch.GOROOT, File: "os/file.go",
 		Old: "	n, e := f.write(b)\n", New: "	n, e := f.write(b)\n	runtime.WorkedOnBytes(n)\n",
 	},
 	{
-		Module: patch.GOROOT, File: "os/file.go",
-		Old: "		m, e := f.pwrite(b, off)\n", New: "		m, e := f.pwrite(b, off)\n		runtime.WorkedOnBytes(m)\n",
+		Module: patch.GOROOT,
+		File:   "os/file.go",
+		Old:    "		m, e := f.pwrite(b, off)\n",
+		New:    "		m, e := f.pwrite(b, off)\n		runtime.WorkedOnBytes(m)\n",
 	},
 }
 

@@ -56,9 +56,9 @@ func TestWorkTakesTime(t *testing.T) {
 		walked, wrote int // minimum, in microseconds
 		others        string
 	}{
-		{"", 0, 0, "false"},
-		{"0/1000000", 100_000, 0, "true"},
-		{"1000000/0", 0, 1_000_000, "true"},
+		{prices: "", others: "false"},
+		{prices: "0/1000000", walked: 100_000, others: "true"},
+		{prices: "1000000/0", wrote: 1_000_000, others: "true"},
 	} {
 		said := run(1, WorkEnv, c.prices)
 		for i, least := range []int{c.walked, c.wrote} {

@@ -87,7 +87,10 @@ func (cfg *Config) Clients() int {
 
 // Args encodes the configuration as command-line arguments for [ParseArgs].
 func (cfg Config) Args() []string {
-	cfg.Epoch, cfg.End, cfg.PatientUntil = cfg.Epoch.UTC(), cfg.End.UTC(), cfg.PatientUntil.UTC() // independent of the host's time zone
+	// Independent of the host's time zone.
+	cfg.Epoch = cfg.Epoch.UTC()
+	cfg.End = cfg.End.UTC()
+	cfg.PatientUntil = cfg.PatientUntil.UTC()
 	b, err := json.Marshal(cfg)
 	if err != nil {
 		panic(fmt.Errorf("client arguments: %w", err)) // fails only for years after 9999

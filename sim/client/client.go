@@ -20,10 +20,24 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 	if cfg.Clients() < 1 {
 		return fmt.Errorf("clients: %d workloads but no clients; specify at least one client", len(cfg.Workloads))
 	}
-	rec, epoch := jepsen.NewRecorder(history), cfg.Epoch.UnixNano()
+	rec := jepsen.NewRecorder(history)
+	epoch := cfg.Epoch.UnixNano()
 	env := jepsen.Env{
-		Endpoints: cfg.Endpoints, Seed: cfg.Seed, Ring: cfg.Ring, Timeout: cfg.Timeout, Bulk: cfg.Bulk, Round: cfg.Round, Longest: cfg.Longest, Restores: cfg.Restores, Backups: cfg.Backups, Dial: network.Dial, Recorder: rec,
-		RestoreBoost: cfg.RestoreBoost, Monitors: true, RecordCluster: cfg.RecordCluster, Now: func() int64 { return time.Now().UnixNano() - epoch },
+		Endpoints:     cfg.Endpoints,
+		Seed:          cfg.Seed,
+		Ring:          cfg.Ring,
+		Timeout:       cfg.Timeout,
+		Bulk:          cfg.Bulk,
+		Round:         cfg.Round,
+		Longest:       cfg.Longest,
+		Restores:      cfg.Restores,
+		Backups:       cfg.Backups,
+		Dial:          network.Dial,
+		Recorder:      rec,
+		RestoreBoost:  cfg.RestoreBoost,
+		Monitors:      true,
+		RecordCluster: cfg.RecordCluster,
+		Now:           func() int64 { return time.Now().UnixNano() - epoch },
 	}
 	if len(cfg.Skips) > 0 {
 		env.Skip = cfg.skips
@@ -72,7 +86,9 @@ func (cfg *Config) skips(process, n int) bool {
 
 // env returns a copy of env with the client count, key count and pause of w.
 func (cfg *Config) env(env jepsen.Env, w Workload) jepsen.Env {
-	env.Clients, env.Keys, env.Pause = w.Clients, w.Keys, time.Duration(w.PauseNanos)
+	env.Clients = w.Clients
+	env.Keys = w.Keys
+	env.Pause = time.Duration(w.PauseNanos)
 	if env.Pause == 0 {
 		env.Pause = jepsen.PauseFor(cfg.Clients(), Rate)
 	}

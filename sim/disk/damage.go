@@ -29,7 +29,7 @@ func (d *Disk) Rot(chance Chance, under string) (Rotted, bool) {
 	}
 	n.files(strings.Join(split(under), "/"), inBoth, func(path string, n *inode) {
 		if b := n.file.synced(); b > 0 {
-			all = append(all, candidate{path, &n.file})
+			all = append(all, candidate{path: path, f: &n.file})
 			total += b
 		}
 	})
@@ -53,7 +53,8 @@ func (d *Disk) Rot(chance Chance, under string) (Rotted, bool) {
 func (d *Disk) durably(path string) (*inode, bool) {
 	n := d.root
 	for _, name := range split(path) {
-		if n = lookup(inBoth(&n.dir), name); n == nil {
+		n = lookup(inBoth(&n.dir), name)
+		if n == nil {
 			return nil, false
 		}
 	}

@@ -14,7 +14,8 @@ import (
 // Rot damages only synced bytes of files with synced names below the path, and reports where. It
 // does not change unsynced data or other files.
 func TestRot(t *testing.T) {
-	hit, many := map[string]int{}, 0
+	hit := map[string]int{}
+	many := 0
 	offsets := map[int64]bool{}
 	for seed := range uint64(1000) {
 		d, m := mounted()
@@ -59,7 +60,8 @@ func TestRot(t *testing.T) {
 		require.LessOrEqual(t, flipped, 8)
 		require.True(t, strings.HasPrefix(r.Path, "data/log/"))
 		if r.Path == "data/log/big" {
-			require.True(t, r.Offset < SectorBytes || r.Offset >= 2*SectorBytes && r.Offset < 3*SectorBytes, "offset %d was not synced", r.Offset)
+			require.True(t, r.Offset < SectorBytes || r.Offset >= 2*SectorBytes && r.Offset < 3*SectorBytes,
+				"offset %d was not synced", r.Offset)
 			offsets[r.Offset/SectorBytes] = true
 			if r.Bits > 1 {
 				many++

@@ -54,15 +54,17 @@ func (d *Disk) Mount(hooks Hooks) sys.FS {
 // Copy returns a new disk with the current contents of d, fully synced.
 func (d *Disk) Copy() *Disk {
 	c := New()
-	c.root, c.used = c.copied(d.root), d.used
+	c.root = c.copied(d.root)
+	c.used = d.used
 	return c
 }
 
 func (d *Disk) copied(n *inode) *inode {
 	c := d.newInode(n.mode)
-	c.nlink, c.target = 1, n.target
+	c.nlink = 1
+	c.target = n.target
 	for _, e := range n.dir.entries {
-		c.dir.entries = append(c.dir.entries, entry{e.name, d.copied(e.node)})
+		c.dir.entries = append(c.dir.entries, entry{name: e.name, node: d.copied(e.node)})
 	}
 	c.dir.synced = slices.Clone(c.dir.entries)
 	c.file.restart(slices.Clone(n.file.data))
@@ -94,9 +96,15 @@ const maxLinks = 40
 // resolve returns the elements of path after replacing up to maxLinks symbolic links with their targets.
 func (d *Disk) resolve(path string) []string {
 	names := split(path)
-	for i, n, links := 0, d.root, 0; i < len(names) && n != nil && links < maxLinks; i++ {
-		if n = n.dir.get(names[i]); n != nil && n.target != "" {
-			names, i, n, links = append(split(n.target), names[i+1:]...), -1, d.root, links+1
+	n := d.root
+	links := 0
+	for i := 0; i < len(names) && n != nil && links < maxLinks; i++ {
+		n = n.dir.get(names[i])
+		if n != nil && n.target != "" {
+			names = append(split(n.target), names[i+1:]...)
+			i = -1
+			n = d.root
+			links = links + 1
 		}
 	}
 	return names
@@ -117,7 +125,8 @@ func (d *Disk) walk(path string) (*inode, sys.Errno) {
 		if !n.isDir() {
 			return nil, sys.ENOTDIR
 		}
-		if n = n.dir.get(name); n == nil {
+		n = n.dir.get(name)
+		if n == nil {
 			return nil, sys.ENOENT
 		}
 		if n.target != "" {
@@ -170,13 +179,13 @@ func split(path string) []string {
 // link adds an entry for a new inode to a directory.
 func (d *Disk) link(dir *inode, name string, n *inode) {
 	n.nlink = 1
-	d.do(&nameOp{changes: []change{{dir, name, n}}})
+	d.do(&nameOp{changes: []change{{dir: dir, name: name, node: n}}})
 }
 
 // unlink removes an entry from a directory.
 func (d *Disk) unlink(dir *inode, name string) {
 	n := dir.dir.get(name)
-	o := &nameOp{changes: []change{{dir, name, nil}}}
+	o := &nameOp{changes: []change{{dir: dir, name: name, node: nil}}}
 	d.free(o, n)
 	d.do(o)
 }
@@ -217,7 +226,8 @@ func (d *Disk) tear(w entered, by *dice, scattered bool) (n int, torn bool) {
 	if w.node == nil || len(w.p) == 0 {
 		return 0, false
 	}
-	first, last := w.off/SectorBytes, (w.off+len(w.p)-1)/SectorBytes
+	first := w.off / SectorBytes
+	last := (w.off + len(w.p) - 1) / SectorBytes
 	prefix := by.below(last - first + 2) // in sectors
 	scattered = scattered && by.coin()
 	before := len(w.node.file.data)
@@ -225,7 +235,8 @@ func (d *Disk) tear(w entered, by *dice, scattered bool) (n int, torn bool) {
 		if scattered && !by.coin() || !scattered && s-first >= prefix {
 			continue
 		}
-		from, to := max(s*SectorBytes, w.off), min((s+1)*SectorBytes, w.off+len(w.p))
+		from := max(s*SectorBytes, w.off)
+		to := min((s+1)*SectorBytes, w.off+len(w.p))
 		w.node.file.writeAt(w.p[from-w.off:to-w.off], from)
 		n += to - from
 	}

@@ -82,7 +82,8 @@ func TestDirectoryAgainstModel(t *testing.T) {
 		d, m := mounted()
 		root, errno := m.OpenFile(".", sys.O_RDONLY, 0)
 		require.Zero(t, errno)
-		volatile, durable := map[string]uint64{}, map[string]uint64{}
+		volatile := map[string]uint64{}
+		durable := map[string]uint64{}
 		name := rapid.SampledFrom([]string{"a", "b", "c", "d", "e"})
 		t.Repeat(map[string]func(*rapid.T){
 			"create": func(t *rapid.T) {
@@ -98,7 +99,8 @@ func TestDirectoryAgainstModel(t *testing.T) {
 				delete(volatile, n)
 			},
 			"rename": func(t *rapid.T) {
-				from, to := name.Draw(t, "from"), name.Draw(t, "to")
+				from := name.Draw(t, "from")
+				to := name.Draw(t, "to")
 				ino, there := volatile[from]
 				require.Equal(t, there, m.Rename(from, to) == 0)
 				if there {
@@ -177,13 +179,16 @@ func TestErrors(t *testing.T) {
 		return errno
 	}
 	for what, c := range map[string]struct{ want, got sys.Errno }{
-		"open nothing":            {sys.ENOENT, open("n", sys.O_RDONLY)},
-		"open below a file":       {sys.ENOTDIR, open("d/f/g", sys.O_RDONLY)},
-		"open a file as a dir":    {sys.ENOTDIR, open("d/f", sys.O_DIRECTORY)},
-		"write a dir":             {sys.EISDIR, open("d", sys.O_RDWR)},
-		"create what is there":    {sys.EEXIST, open("d/f", sys.O_CREAT|sys.O_EXCL|sys.O_RDWR)},
-		"create below nothing":    {sys.ENOENT, open("n/f", sys.O_CREAT|sys.O_RDWR)},
-		"a long name":             {sys.ENAMETOOLONG, open(string(bytes.Repeat([]byte("n"), MaxNameBytes+1)), sys.O_CREAT|sys.O_RDWR)},
+		"open nothing":         {sys.ENOENT, open("n", sys.O_RDONLY)},
+		"open below a file":    {sys.ENOTDIR, open("d/f/g", sys.O_RDONLY)},
+		"open a file as a dir": {sys.ENOTDIR, open("d/f", sys.O_DIRECTORY)},
+		"write a dir":          {sys.EISDIR, open("d", sys.O_RDWR)},
+		"create what is there": {sys.EEXIST, open("d/f", sys.O_CREAT|sys.O_EXCL|sys.O_RDWR)},
+		"create below nothing": {sys.ENOENT, open("n/f", sys.O_CREAT|sys.O_RDWR)},
+		"a long name": {
+			sys.ENAMETOOLONG,
+			open(string(bytes.Repeat([]byte("n"), MaxNameBytes+1)), sys.O_CREAT|sys.O_RDWR),
+		},
 		"mkdir what is there":     {sys.EEXIST, m.Mkdir("d", 0o755)},
 		"rmdir what is not empty": {sys.ENOTEMPTY, m.Rmdir("d")},
 		"rmdir a file":            {sys.ENOTDIR, m.Rmdir("d/f")},

@@ -29,7 +29,8 @@ func (f *faulty) Before(op Op, _ string) Fault {
 }
 
 func (f *faulty) After(op Op, _ string, _, _ int64, _ []byte, errno sys.Errno) {
-	f.told, f.errno = append(f.told, op), errno
+	f.told = append(f.told, op)
+	f.errno = errno
 }
 
 // Every operation can fail. A failed operation has no effect, and its error is reported to the hooks.
@@ -56,12 +57,18 @@ func TestErrorInjection(t *testing.T) {
 		"chmod":     {OpChmod, func(m sys.FS, _ sys.File) sys.Errno { return m.Chmod("f", 0o777) }},
 		"utimens":   {OpUtimens, func(m sys.FS, _ sys.File) sys.Errno { return m.Utimens("f", 5, 5) }},
 		"futimens":  {OpUtimens, func(_ sys.FS, h sys.File) sys.Errno { return h.Utimens(5, 5) }},
-		"read":      {OpRead, func(_ sys.FS, h sys.File) sys.Errno { _, errno := h.Pread(make([]byte, 3), 0); return errno }},
-		"write":     {OpWrite, func(_ sys.FS, h sys.File) sys.Errno { _, errno := h.Pwrite([]byte("xyz"), 0); return errno }},
-		"seek":      {OpSeek, func(_ sys.FS, h sys.File) sys.Errno { _, errno := h.Seek(1, io.SeekStart); return errno }},
-		"readdir":   {OpReaddir, func(_ sys.FS, h sys.File) sys.Errno { _, errno := h.Readdir(-1); return errno }},
-		"truncate":  {OpTruncate, func(_ sys.FS, h sys.File) sys.Errno { return h.Truncate(0) }},
-		"sync":      {OpSync, func(_ sys.FS, h sys.File) sys.Errno { return h.Sync() }},
+		"read": {
+			OpRead,
+			func(_ sys.FS, h sys.File) sys.Errno { _, errno := h.Pread(make([]byte, 3), 0); return errno },
+		},
+		"write": {
+			OpWrite,
+			func(_ sys.FS, h sys.File) sys.Errno { _, errno := h.Pwrite([]byte("xyz"), 0); return errno },
+		},
+		"seek":     {OpSeek, func(_ sys.FS, h sys.File) sys.Errno { _, errno := h.Seek(1, io.SeekStart); return errno }},
+		"readdir":  {OpReaddir, func(_ sys.FS, h sys.File) sys.Errno { _, errno := h.Readdir(-1); return errno }},
+		"truncate": {OpTruncate, func(_ sys.FS, h sys.File) sys.Errno { return h.Truncate(0) }},
+		"sync":     {OpSync, func(_ sys.FS, h sys.File) sys.Errno { return h.Sync() }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := New()
@@ -71,7 +78,10 @@ func TestErrorInjection(t *testing.T) {
 			h := write(t, m, "f", "abc")
 			before := d.root.dir.get("f").stat()
 			sectors, names := d.Unsynced()
-			hooks.op, hooks.fault, hooks.asked, hooks.told = c.op, Fault{Errno: sys.EIO}, nil, nil
+			hooks.op = c.op
+			hooks.fault = Fault{Errno: sys.EIO}
+			hooks.asked = nil
+			hooks.told = nil
 			assert.Equal(t, sys.EIO, c.do(m, h))
 			assert.Equal(t, []Op{c.op}, hooks.asked)
 			assert.Equal(t, []Op{c.op}, hooks.told)
@@ -108,7 +118,9 @@ func TestFailedWriteLeavesAPrefix(t *testing.T) {
 // others, but it saves those that were written again.
 func TestFailedSync(t *testing.T) {
 	content := bytes.Repeat([]byte("c"), 3*SectorBytes)
-	part, saved, lost := 0, 0, 0
+	part := 0
+	saved := 0
+	lost := 0
 	for seed := range uint64(300) {
 		d := New()
 		hooks := &faulty{op: OpSync}

@@ -114,8 +114,10 @@ func (m *mount) Readlink(path string) (target string, _ sys.Errno) {
 	errno := m.enter(OpReadlink, path).Errno
 	if errno == 0 {
 		var n *inode
-		if n, errno = m.d.entry(path); errno == 0 {
-			if target = n.target; target == "" {
+		n, errno = m.d.entry(path)
+		if errno == 0 {
+			target = n.target
+			if target == "" {
 				errno = sys.EINVAL
 			}
 		}
@@ -167,7 +169,8 @@ func (m *mount) Chmod(path string, perm fs.FileMode) sys.Errno {
 	errno := m.enter(OpChmod, path).Errno
 	if errno == 0 {
 		var n *inode
-		if n, errno = m.d.walk(path); errno == 0 {
+		n, errno = m.d.walk(path)
+		if errno == 0 {
 			n.mode = n.mode&^fs.ModePerm | perm.Perm()
 		}
 	}
@@ -200,7 +203,7 @@ func (m *mount) rename(from, to string) sys.Errno {
 	if n.isDir() && strings.HasPrefix(strings.Trim(to, "/")+"/", strings.Trim(from, "/")+"/") && from != to {
 		return sys.EINVAL // cannot move a directory into itself
 	}
-	o := &nameOp{changes: []change{{fromDir, fromName, nil}, {toDir, toName, n}}}
+	o := &nameOp{changes: []change{{dir: fromDir, name: fromName, node: nil}, {dir: toDir, name: toName, node: n}}}
 	if old := toDir.dir.get(toName); old == n {
 		return 0
 	} else if old != nil {
@@ -264,7 +267,8 @@ func (m *mount) Utimens(path string, atim, mtim int64) sys.Errno {
 	errno := m.enter(OpUtimens, path).Errno
 	if errno == 0 {
 		var n *inode
-		if n, errno = m.d.walk(path); errno == 0 {
+		n, errno = m.d.walk(path)
+		if errno == 0 {
 			n.setTimes(atim, mtim)
 		}
 	}

@@ -96,7 +96,7 @@ func (h *handle) Write(p []byte) (int, sys.Errno) {
 func (h *handle) Pwrite(p []byte, off int64) (int, sys.Errno) {
 	fits, errno := h.writable(off, int64(len(p)))
 	if errno == 0 {
-		h.m.d.writing = entered{h.node, p[:fits], int(off)}
+		h.m.d.writing = entered{node: h.node, p: p[:fits], off: int(off)}
 		defer func() { h.m.d.writing = entered{} }()
 	}
 	fault := h.enter(OpWrite)

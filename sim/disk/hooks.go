@@ -76,9 +76,21 @@ func (quiet) After(Op, string, int64, int64, []byte, sys.Errno) {}
 func (quiet) Now() int64                                        { return 0 }
 
 var opNames = map[Op]string{
-	OpOpen: "open", OpStat: "stat", OpMkdir: "mkdir", OpRename: "rename", OpRemove: "remove", OpChmod: "chmod", OpUtimens: "utimens",
-	OpRead: "read", OpWrite: "write", OpSeek: "seek", OpReaddir: "readdir", OpTruncate: "truncate", OpSync: "sync", OpReadlink: "readlink",
-	OpSymlink: "symlink",
+	OpOpen:     "open",
+	OpStat:     "stat",
+	OpMkdir:    "mkdir",
+	OpRename:   "rename",
+	OpRemove:   "remove",
+	OpChmod:    "chmod",
+	OpUtimens:  "utimens",
+	OpRead:     "read",
+	OpWrite:    "write",
+	OpSeek:     "seek",
+	OpReaddir:  "readdir",
+	OpTruncate: "truncate",
+	OpSync:     "sync",
+	OpReadlink: "readlink",
+	OpSymlink:  "symlink",
 }
 
 // String returns the name of the operation, such as "write".

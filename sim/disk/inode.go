@@ -110,12 +110,14 @@ func (f *file) truncate(size int) {
 // sync makes the file's contents durable, except for sectors that an earlier failed sync marked clean.
 func (f *file) sync() {
 	if len(f.skipped) == 0 {
-		f.durableSize, f.lowest = len(f.data), len(f.data)
+		f.durableSize = len(f.data)
+		f.lowest = len(f.data)
 		clear(f.before)
 		return
 	}
 	// The length is always synced, so truncated bytes are discarded.
-	old, saved := f.durable()[:min(f.durableSize, f.lowest)], slices.Clone(f.data)
+	old := f.durable()[:min(f.durableSize, f.lowest)]
+	saved := slices.Clone(f.data)
 	for s := range f.skipped { // iteration order does not matter
 		part := saved[s*SectorBytes : min((s+1)*SectorBytes, len(saved))]
 		clear(part)
@@ -140,7 +142,8 @@ func (f *file) syncFailing(by *dice) {
 
 // setDurable replaces the durable contents with b.
 func (f *file) setDurable(b []byte) {
-	f.durableSize, f.lowest = len(b), min(len(b), len(f.data))
+	f.durableSize = len(b)
+	f.lowest = min(len(b), len(f.data))
 	f.before = nil
 	for s := 0; s*SectorBytes < len(b); s++ {
 		old := sector(b, s)

@@ -43,7 +43,7 @@ func set(entries []entry, name string, node *inode) []entry {
 	case node != nil && ok:
 		entries[i].node = node
 	case node != nil:
-		return slices.Insert(entries, i, entry{name, node})
+		return slices.Insert(entries, i, entry{name: name, node: node})
 	}
 	return entries
 }
@@ -148,7 +148,7 @@ func (d *Disk) unsyncedNames() int {
 	seen := map[place]struct{}{} // never iterated
 	for _, o := range d.unsynced {
 		for _, c := range o.changes {
-			seen[place{c.dir, c.name}] = struct{}{}
+			seen[place{dir: c.dir, name: c.name}] = struct{}{}
 		}
 	}
 	return len(seen)

@@ -34,7 +34,9 @@ func (d *Disk) PowerCut(chance Chance) Loss {
 	loss := Loss{Mode: []Mode{
 		KeptNothing, KeptAll, KeptZeros, KeptSome, KeptSome, KeptStart, KeptStart, KeptStart,
 	}[by.below(8)]}
-	names, sectors := by.below(5), by.below(5) // survival probabilities in quarters, for the partial modes
+	// Survival probabilities in quarters, for the partial modes.
+	names := by.below(5)
+	sectors := by.below(5)
 	_, loss.Torn = d.tear(d.writing, by, true)
 	d.writing = entered{}
 
@@ -157,7 +159,8 @@ func (f *file) survivingSize(was int, by *dice) int {
 	if is <= was {
 		return was
 	}
-	first, last := was/SectorBytes+1, (is-1)/SectorBytes
+	first := was/SectorBytes + 1
+	last := (is - 1) / SectorBytes
 	switch by.below(3) {
 	case 0:
 		return was
@@ -172,8 +175,10 @@ func (f *file) survivingSize(was int, by *dice) int {
 // add records the difference between a file's contents before and after the power cut.
 func (l *Loss) add(was, is []byte) {
 	for s := 0; s*SectorBytes < len(was); s++ {
-		before, now := sector(was, s), sector(is, s)
-		other, zeros := int64(len(before)-min(len(now), len(before))), len(now) > 0
+		before := sector(was, s)
+		now := sector(is, s)
+		other := int64(len(before) - min(len(now), len(before)))
+		zeros := len(now) > 0
 		for i := range min(len(now), len(before)) {
 			if now[i] != before[i] {
 				other++

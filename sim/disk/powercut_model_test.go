@@ -22,23 +22,28 @@ func (m *fileModel) write(p []byte, off int) {
 	if off > len(m.volatile) {
 		m.volatile = append(m.volatile, make([]byte, off-len(m.volatile))...)
 	}
-	m.volatile = append(slices.Clone(m.volatile[:off]), append(slices.Clone(p), m.volatile[min(off+len(p), len(m.volatile)):]...)...)
+	m.volatile = append(slices.Clone(m.volatile[:off]),
+		append(slices.Clone(p), m.volatile[min(off+len(p), len(m.volatile)):]...)...)
 }
 
 func (m *fileModel) truncate(size int) {
 	m.lowest = min(m.lowest, size)
-	m.volatile = append(slices.Clone(m.volatile[:min(size, len(m.volatile))]), make([]byte, max(size-len(m.volatile), 0))...)
+	m.volatile = append(slices.Clone(m.volatile[:min(size, len(m.volatile))]),
+		make([]byte, max(size-len(m.volatile), 0))...)
 }
 
 func (m *fileModel) settle(b []byte) {
-	m.durable, m.volatile, m.lowest = b, slices.Clone(b), len(b)
+	m.durable = b
+	m.volatile = slices.Clone(b)
+	m.lowest = len(b)
 }
 
 // allows returns the reason that b is not a valid result of a power cut, or "" if it is valid.
 func (m *fileModel) allows(b []byte) string {
 	why := ""
 	for _, base := range [][]byte{m.durable, m.durable[:min(m.lowest, len(m.durable))]} {
-		if why = m.allowsFrom(base, b); why == "" {
+		why = m.allowsFrom(base, b)
+		if why == "" {
 			return ""
 		}
 	}
@@ -54,7 +59,8 @@ func (m *fileModel) allowsFrom(base, b []byte) string {
 		return "shorter than what was synced"
 	}
 	padded := func(x []byte) []byte { return append(slices.Clone(x), make([]byte, max(len(b)-len(x), 0))...)[:len(b)] }
-	old, now := padded(base), padded(m.volatile)
+	old := padded(base)
+	now := padded(m.volatile)
 	copy(now[min(len(m.volatile), len(b)):], old[min(len(m.volatile), len(b)):]) // a truncation that did not persist
 	for at := 0; at < len(b); at += SectorBytes {
 		end := min(at+SectorBytes, len(b))
@@ -69,7 +75,9 @@ func (m *fileModel) allowsFrom(base, b []byte) string {
 // allows, and a synced file unchanged.
 func TestPowerCutOfAFileAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		d, hooks, failed := New(), &faulty{op: OpSync}, false
+		d := New()
+		hooks := &faulty{op: OpSync}
+		failed := false
 		m := d.Mount(hooks)
 		h := open(t, m, "f", sys.O_CREAT|sys.O_RDWR)
 		syncPath(t, m, ".")
@@ -96,15 +104,18 @@ func TestPowerCutOfAFileAgainstModel(t *testing.T) {
 				if !failed {
 					require.True(t, bytes.Equal(model.volatile, b))
 				}
-				model.durable, model.lowest = b, len(b)
+				model.durable = b
+				model.lowest = len(b)
 			},
 			"sync that fails": func(t *rapid.T) {
 				hooks.fault = Fault{Errno: sys.EIO, Chance: chance(rapid.Uint64().Draw(t, "seed"))}
 				require.Equal(t, sys.EIO, h.Sync())
-				hooks.fault, failed = Fault{}, true
+				hooks.fault = Fault{}
+				failed = true
 				b := d.root.dir.get("f").file.durable()
 				require.Empty(t, model.allows(b))
-				model.durable, model.lowest = b, min(len(b), len(model.volatile))
+				model.durable = b
+				model.lowest = min(len(b), len(model.volatile))
 			},
 			"cut": func(t *rapid.T) {
 				loss := d.PowerCut(chance(rapid.Uint64().Draw(t, "seed")))
@@ -117,7 +128,8 @@ func TestPowerCutOfAFileAgainstModel(t *testing.T) {
 				if loss.Mode == KeptAll {
 					require.True(t, bytes.Equal(model.volatile, b))
 				}
-				require.Equal(t, loss.Bytes > 0, !bytes.Equal(model.volatile, b[:min(len(b), len(model.volatile))]), "bytes lost")
+				require.Equal(t, loss.Bytes > 0, !bytes.Equal(model.volatile, b[:min(len(b), len(model.volatile))]),
+					"bytes lost")
 				requireSettled(t, d)
 				model.settle(b)
 				failed = false
@@ -144,7 +156,8 @@ func (n names) with(seen, op names) names {
 		if n[path] != seen[path] {
 			return nil
 		}
-		if out[path] = ino; ino == 0 {
+		out[path] = ino
+		if ino == 0 {
 			delete(out, path)
 		}
 	}
@@ -159,7 +172,8 @@ type nameModel struct {
 
 func (m *nameModel) do(op names) {
 	for _, n := range m.allowed {
-		if with := n.with(m.seen, op); with != nil && !slices.ContainsFunc(m.allowed, func(o names) bool { return maps.Equal(o, with) }) {
+		if with := n.with(m.seen, op); with != nil &&
+			!slices.ContainsFunc(m.allowed, func(o names) bool { return maps.Equal(o, with) }) {
 			m.allowed = append(m.allowed, with)
 		}
 	}
@@ -212,7 +226,8 @@ func TestPowerCutOfNamesAgainstModel(t *testing.T) {
 				}
 			},
 			"rename": func(t *rapid.T) {
-				from, to := path.Draw(t, "from"), path.Draw(t, "to")
+				from := path.Draw(t, "from")
+				to := path.Draw(t, "to")
 				if m.Rename(from, to) == 0 && from != to {
 					model.do(names{from: 0, to: model.seen[from]})
 				}
@@ -225,7 +240,8 @@ func TestPowerCutOfNamesAgainstModel(t *testing.T) {
 			"cut": func(t *rapid.T) {
 				loss := d.PowerCut(chance(rapid.Uint64().Draw(t, "seed")))
 				got := namesOf(t, d)
-				require.True(t, slices.ContainsFunc(model.allowed, func(n names) bool { return maps.Equal(n, got) }), "left %v, allowed %v", got, model.allowed)
+				require.True(t, slices.ContainsFunc(model.allowed, func(n names) bool { return maps.Equal(n, got) }),
+					"left %v, allowed %v", got, model.allowed)
 				if loss.Mode == KeptAll {
 					require.Equal(t, model.seen, got)
 				}

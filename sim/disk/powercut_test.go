@@ -98,14 +98,16 @@ func TestPowerCutReachesEveryOutcome(t *testing.T) {
 		_, errno := h.Pwrite([]byte(three("b")), 0)
 		require.Zero(t, errno)
 	}, letters)
-	assert.ElementsMatch(t, []string{"aaa", "aab", "aba", "abb", "baa", "bab", "bba", "bbb"}, slices.Collect(maps.Keys(rewritten)))
+	assert.ElementsMatch(t, []string{"aaa", "aab", "aba", "abb", "baa", "bab", "bba", "bbb"},
+		slices.Collect(maps.Keys(rewritten)))
 
 	replaced := outcomes(t, func(m sys.FS) {
 		require.Zero(t, write(t, m, "f", three("a")).Sync())
 		syncPath(t, m, ".")
 		write(t, m, "f", string(bytes.Repeat([]byte("b"), 2*SectorBytes)))
 	}, letters)
-	assert.ElementsMatch(t, []string{"aaa", "aba", "baa", "bba", "", "0", "b", "00", "0b", "b0", "bb"}, slices.Collect(maps.Keys(replaced)))
+	assert.ElementsMatch(t, []string{"aaa", "aba", "baa", "bba", "", "0", "b", "00", "0b", "b0", "bb"},
+		slices.Collect(maps.Keys(replaced)))
 
 	renamed := outcomes(t, func(m sys.FS) {
 		require.Zero(t, write(t, m, "old", "").Sync())
@@ -116,10 +118,13 @@ func TestPowerCutReachesEveryOutcome(t *testing.T) {
 		require.Zero(t, m.Unlink("gone"))
 	}, func(d *Disk, _ Loss) string { return fmt.Sprint(d.Files("")) })
 	assert.ElementsMatch(t, []string{
-		"[gone new old]", "[gone new renamed]", "[gone old]", "[gone renamed]", "[new old]", "[new renamed]", "[old]", "[renamed]",
+		"[gone new old]", "[gone new renamed]", "[gone old]", "[gone renamed]", "[new old]", "[new renamed]", "[old]",
+		"[renamed]",
 	}, slices.Collect(maps.Keys(renamed)))
 
-	modes := outcomes(t, func(m sys.FS) { write(t, m, "f", three("a")) }, func(_ *Disk, l Loss) string { return string(l.Mode) })
+	modes := outcomes(t, func(m sys.FS) { write(t, m, "f", three("a")) }, func(_ *Disk, l Loss) string {
+		return string(l.Mode)
+	})
 	assert.Len(t, modes, 5)
 
 	inOrder := outcomes(t, func(m sys.FS) {
@@ -134,7 +139,8 @@ func TestPowerCutReachesEveryOutcome(t *testing.T) {
 		}
 		return letters(d, l)
 	})
-	assert.ElementsMatch(t, []string{"", "aa", "aa00", "ab", "ab00", "abb", "abb0", "abbb"}, slices.Collect(maps.Keys(inOrder)))
+	assert.ElementsMatch(t, []string{"", "aa", "aa00", "ab", "ab00", "abb", "abb0", "abbb"},
+		slices.Collect(maps.Keys(inOrder)))
 	unsynced := outcomes(t, func(m sys.FS) {
 		write(t, m, "f", "x")
 		syncPath(t, m, ".")
@@ -239,7 +245,8 @@ func (c *cutter) Before(op Op, _ string) Fault {
 	if op != OpWrite {
 		return Fault{}
 	}
-	if c.left--; c.left == 0 {
+	c.left--
+	if c.left == 0 {
 		c.loss = c.d.PowerCut(chance(c.seed))
 		left := image(c.d)
 		if again := c.d.PowerCut(chance(c.seed + 1)); again.Torn || !maps.Equal(left, image(c.d)) {
@@ -292,7 +299,8 @@ func TestTears(t *testing.T) {
 // A power cut in the middle of a write leaves any subset of its sectors, and the result of the
 // write before it.
 func TestPowerCutInTheMiddleOfAWrite(t *testing.T) {
-	seen, torn := map[string]bool{}, 0
+	seen := map[string]bool{}
+	torn := 0
 	for seed := range uint64(3000) {
 		d := New()
 		c := &cutter{d: d, left: 2, seed: seed}
@@ -304,13 +312,16 @@ func TestPowerCutInTheMiddleOfAWrite(t *testing.T) {
 		require.PanicsWithValue(t, "killed", func() { h.Pwrite(bytes.Repeat([]byte("b"), 2*SectorBytes), SectorBytes/2) })
 		b, _ := d.ReadFile("f")
 		require.Len(t, b, 3*SectorBytes)
-		seen[string([]byte{b[0], b[SectorBytes/2], b[SectorBytes], b[2*SectorBytes], b[2*SectorBytes+SectorBytes/2]})] = true
+		seen[string([]byte{
+			b[0], b[SectorBytes/2], b[SectorBytes], b[2*SectorBytes], b[2*SectorBytes+SectorBytes/2],
+		})] = true
 		if c.loss.Torn {
 			torn++
 		}
 		requireSettled(t, d)
 	}
-	assert.ElementsMatch(t, []string{"aaaaa", "abaaa", "aabaa", "aaaba", "abbaa", "ababa", "aabba", "abbba"}, slices.Collect(maps.Keys(seen)))
+	assert.ElementsMatch(t, []string{"aaaaa", "abaaa", "aabaa", "aaaba", "abbaa", "ababa", "aabba", "abbba"},
+		slices.Collect(maps.Keys(seen)))
 	assert.Positive(t, torn)
 }
 

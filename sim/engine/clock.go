@@ -106,7 +106,8 @@ func (c *clock) stall(virtual, nanos int64) {
 	if c.stalled {
 		until = max(until, c.limit.from)
 	}
-	c.limit, c.stalled = line{from: until, base: c.elapsed(virtual), ppm: MaxDriftPPM}, true
+	c.limit = line{from: until, base: c.elapsed(virtual), ppm: MaxDriftPPM}
+	c.stalled = true
 }
 
 // SetClockRate sets the rate error of the machine's clocks to ppm parts per million, clamped to ±MaxDriftPPM.

@@ -19,9 +19,15 @@ func TestClockCourse(t *testing.T) {
 		fault func(*clock)
 		shows map[int64]int64 // expected count of the oscillator by virtual time
 	}{
-		"exact":   {func(*clock) {}, map[int64]int64{0: 0, 7: 7, 3600 * second: 3600 * second}},
-		"fast":    {func(c *clock) { c.setRate(second, 100) }, map[int64]int64{second: second, 11 * second: 11*second + 1e6}},
-		"slow":    {func(c *clock) { c.setRate(0, -MaxDriftPPM) }, map[int64]int64{100 * second: 99 * second, 1: 0, 101: 99}},
+		"exact": {func(*clock) {}, map[int64]int64{0: 0, 7: 7, 3600 * second: 3600 * second}},
+		"fast": {
+			func(c *clock) { c.setRate(second, 100) },
+			map[int64]int64{second: second, 11 * second: 11*second + 1e6},
+		},
+		"slow": {
+			func(c *clock) { c.setRate(0, -MaxDriftPPM) },
+			map[int64]int64{100 * second: 99 * second, 1: 0, 101: 99},
+		},
 		"clamped": {func(c *clock) { c.setRate(0, 5*MaxDriftPPM) }, map[int64]int64{100 * second: 101 * second}},
 		"there and back": {func(c *clock) { c.setRate(0, 100); c.setRate(10*second, 0) },
 			map[int64]int64{10 * second: 10*second + 1e6, 20 * second: 20*second + 1e6}},
@@ -49,9 +55,11 @@ func TestClockCourse(t *testing.T) {
 func TestClockKeepsWithinRho(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := clock{bootNanos: rapid.Int64Range(0, 1e13).Draw(t, "boot")}
-		now, stalls, changes := int64(0), int64(0), int64(0)
+		now := int64(0)
+		stalls := int64(0)
+		changes := int64(0)
 		type reading struct{ at, shown int64 }
-		readings := []reading{{0, c.monotonic(0)}}
+		readings := []reading{{at: 0, shown: c.monotonic(0)}}
 		for range rapid.IntRange(1, 30).Draw(t, "steps") {
 			switch rapid.IntRange(0, 3).Draw(t, "fault") {
 			case 0:
@@ -67,7 +75,7 @@ func TestClockKeepsWithinRho(t *testing.T) {
 			}
 			require.Equal(t, readings[len(readings)-1].shown, c.monotonic(now), "a change moved the clock")
 			now += rapid.Int64Range(0, 60*second).Draw(t, "pass")
-			readings = append(readings, reading{now, c.monotonic(now)})
+			readings = append(readings, reading{at: now, shown: c.monotonic(now)})
 
 			ask := c.monotonic(now) + rapid.Int64Range(-second, 100*second).Draw(t, "ask")
 			at := c.monotonicAt(ask)
@@ -80,7 +88,8 @@ func TestClockKeepsWithinRho(t *testing.T) {
 		}
 		for i, a := range readings {
 			for _, b := range readings[i+1:] {
-				passed, shown := b.at-a.at, b.shown-a.shown
+				passed := b.at - a.at
+				shown := b.shown - a.shown
 				require.GreaterOrEqual(t, shown, int64(0))
 				most := new(big.Int).Mul(big.NewInt(passed), big.NewInt(million+MaxDriftPPM))
 				most.Div(most, big.NewInt(million))

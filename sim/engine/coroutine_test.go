@@ -36,7 +36,8 @@ func TestCoroutine(t *testing.T) {
 func TestWallTimeInATurnThatDoesNotEnd(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	w := NewWorld(ctx, Config{Runtime: &Runtime{}})
-	stuck, entered := make(chan struct{}), make(chan struct{})
+	stuck := make(chan struct{})
+	entered := make(chan struct{})
 	w.At(1, func() {
 		close(entered)
 		<-stuck

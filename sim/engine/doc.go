@@ -1,28 +1,30 @@
-// Package engine runs WebAssembly programs on simulated machines, deterministically. It is independent of the system under test.
+// Package engine runs WebAssembly programs on simulated machines, deterministically. It is independent of the system
+// under test.
 //
-// A guest is a Go program built with GOOS=wasip1 GOARCH=wasm. It uses package time, package os and random numbers as usual, and
-// package simnet for the network. A [Runtime] compiles guests. A [World] holds machines, the network between them and a queue of
-// events in virtual time. The caller adds machines, starts processes, schedules faults with [World.At], and calls [World.Run].
-// [Hooks] report what a process does.
+// A guest is a Go program built with GOOS=wasip1 GOARCH=wasm. It uses package time, package os and random numbers as
+// usual, and package simnet for the network. A [Runtime] compiles guests. A [World] holds machines, the network between
+// them and a queue of events in virtual time. The caller adds machines, starts processes, schedules faults with
+// [World.At], and calls [World.Run]. [Hooks] report what a process does.
 //
 // # Determinism
 //
-// Processes run one at a time, each in a coroutine, and yield only in poll_oneoff and fsync. The same modules, seed and API calls
-// produce the same host calls with the same results on any computer. A [Tracer] hashes these steps and finds the first one at
-// which two runs differ. Every random decision is derived independently from a [Seed].
+// Processes run one at a time, each in a coroutine, and yield only in poll_oneoff and fsync. The same modules, seed and
+// API calls produce the same host calls with the same results on any computer. A [Tracer] hashes these steps and finds
+// the first one at which two runs differ. Every random decision is derived independently from a [Seed].
 //
 // # Model
 //
-// All times are virtual nanoseconds since the start of the run. Each clock reading advances the time of a process, so it runs
-// slightly ahead of the world until it yields. A machine's clocks have an offset and a rate error, and can be stepped or stalled.
+// All times are virtual nanoseconds since the start of the run. Each clock reading advances the time of a process, so
+// it runs slightly ahead of the world until it yields. A machine's clocks have an offset and a rate error, and can be
+// stepped or stalled.
 //
-// The network carries reliable, ordered streams with bounded buffers. See [Condition] for the faults of a link. When a process is
-// killed, peers read the data that it sent and then EOF, or get a reset if it left data unread. A machine without power sends
-// nothing.
+// The network carries reliable, ordered streams with bounded buffers. See [Condition] for the faults of a link. When a
+// process is killed, peers read the data that it sent and then EOF, or get a reset if it left data unread. A machine
+// without power sends nothing.
 //
-// A disk (package disk) outlives processes and tracks what has been synced. A kill is a panic in the current host call: memory is
-// lost and files remain as written. A power cut also loses a random part of the unsynced data.
+// A disk (package disk) outlives processes and tracks what has been synced. A kill is a panic in the current host call:
+// memory is lost and files remain as written. A power cut also loses a random part of the unsynced data.
 //
-// No type in this package is safe for concurrent use. A guest that computes without host calls cannot be interrupted; see
-// [Runtime.Lost].
+// No type in this package is safe for concurrent use. A guest that computes without host calls cannot be interrupted;
+// see [Runtime.Lost].
 package engine

@@ -26,8 +26,8 @@ func (s server) Printed(line []byte) {
 	}
 }
 
-// A counter replicated with unmodified hashicorp/raft survives a crash of its leader. The guest is testdata/guest/counter.go,
-// built with GOOS=wasip1 GOARCH=wasm go build.
+// A counter replicated with unmodified hashicorp/raft survives a crash of its leader. The guest is
+// testdata/guest/counter.go, built with GOOS=wasip1 GOARCH=wasm go build.
 func Example() {
 	ctx := context.Background()
 	guest := engine.TestGuest       // the contents of the .wasm file, as from os.ReadFile

@@ -139,7 +139,8 @@ func (r *randomSource) Read(b []byte) (int, error) {
 	r.p.enter()
 	var word [8]byte
 	for at := 0; at < len(b); at += len(word) {
-		binary.LittleEndian.PutUint64(word[:], r.p.m.w.cfg.Seed.Uint64(forRandom, link(r.p.m.Index, r.p.m.Incarnation), r.n))
+		binary.LittleEndian.PutUint64(word[:],
+			r.p.m.w.cfg.Seed.Uint64(forRandom, link(r.p.m.Index, r.p.m.Incarnation), r.n))
 		r.n++
 		copy(b[at:], word[:])
 	}

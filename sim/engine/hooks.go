@@ -6,8 +6,8 @@ import (
 	"github.com/tetratelabs/wazero/experimental/sys"
 )
 
-// Hooks observes one process and injects faults into it. Byte slices are valid only during the call. Embed [NopHooks] to
-// implement only some methods.
+// Hooks observes one process and injects faults into it. Byte slices are valid only during the call. Embed [NopHooks]
+// to implement only some methods.
 type Hooks interface {
 	// Exited is called after the process has exited and its sockets are closed.
 	Exited(Exit)

@@ -24,23 +24,25 @@ func (e *Runtime) exportHostCalls(ctx context.Context) error {
 		results int
 		call    hostCall
 	}{
-		{"net_doorbell", 1, 0, netDoorbell},
-		{"net_news", 2, 1, netEvents},
-		{"net_listen", 2, 1, netListen},
-		{"net_accept", 1, 1, netAccept},
-		{"net_dial", 2, 1, netDial},
-		{"net_connected", 1, 1, netConnected},
-		{"net_addr", 4, 1, netAddr},
-		{"net_send", 3, 1, netSend},
-		{"net_recv", 3, 1, netRecv},
-		{"net_close", 1, 1, netClose},
-		{"net_shutdown", 1, 1, netShutdown},
-		{"lookup_host", 4, 1, lookupHost},
-		{"note", 3, 0, takeNote},
-		{"sync_micros", 0, 1, syncMicros},
+		{name: "net_doorbell", args: 1, call: netDoorbell},
+		{name: "net_news", args: 2, results: 1, call: netEvents},
+		{name: "net_listen", args: 2, results: 1, call: netListen},
+		{name: "net_accept", args: 1, results: 1, call: netAccept},
+		{name: "net_dial", args: 2, results: 1, call: netDial},
+		{name: "net_connected", args: 1, results: 1, call: netConnected},
+		{name: "net_addr", args: 4, results: 1, call: netAddr},
+		{name: "net_send", args: 3, results: 1, call: netSend},
+		{name: "net_recv", args: 3, results: 1, call: netRecv},
+		{name: "net_close", args: 1, results: 1, call: netClose},
+		{name: "net_shutdown", args: 1, results: 1, call: netShutdown},
+		{name: "lookup_host", args: 4, results: 1, call: lookupHost},
+		{name: "note", args: 3, call: takeNote},
+		{name: "sync_micros", results: 1, call: syncMicros},
 	} {
 		call := f.call
-		b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(_ context.Context, mod api.Module, stack []uint64) {
+		b.NewFunctionBuilder().WithGoModuleFunction(api.GoModuleFunc(func(
+			_ context.Context, mod api.Module, stack []uint64,
+		) {
 			p := e.world.current
 			p.enter()
 			for i := range f.args {
@@ -96,7 +98,8 @@ func (p *Process) open(op opcode, mem api.Memory, a []uint64, connect func(*Proc
 	rc := int32(-errInvalid)
 	if ok {
 		s, errno := connect(p, string(addr))
-		if rc = -errno; errno == 0 {
+		rc = -errno
+		if errno == 0 {
 			rc = s.id
 		}
 	}
@@ -136,7 +139,8 @@ func netConnected(p *Process, _ api.Memory, a []uint64) int32 {
 }
 
 func netAddr(p *Process, mem api.Memory, a []uint64) int32 {
-	rc, name := int32(-errBadFD), ""
+	rc := int32(-errBadFD)
+	name := ""
 	if s := p.sockets.get(int32(a[0])); s != nil {
 		name = s.name(a[1] != 0)
 		rc = int32(len(name))
@@ -241,8 +245,8 @@ func lookupHost(p *Process, mem api.Memory, a []uint64) int32 {
 	return int32(len(text))
 }
 
-// syncMicros returns the duration of the next fsync in microseconds. A guest that calls it sleeps for that time itself, so that
-// its other goroutines can run, and the fsync then takes no time.
+// syncMicros returns the duration of the next fsync in microseconds. A guest that calls it sleeps for that time itself,
+// so that its other goroutines can run, and the fsync then takes no time.
 func syncMicros(p *Process, _ api.Memory, _ []uint64) int32 {
 	p.slept++
 	took := int64(0)

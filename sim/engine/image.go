@@ -37,7 +37,9 @@ func readImage(module []byte) (image []byte, from, to int, err error) {
 		case sectionDataCount:
 			return nil, 0, 0, errOtherForm
 		case sectionData:
-			image, from, to = section.data(minSize), at, len(module)-len(r.rest)
+			image = section.data(minSize)
+			from = at
+			to = len(module) - len(r.rest)
 		}
 		r.err = errors.Join(r.err, section.err)
 	}
@@ -64,8 +66,10 @@ func (r *wasmReader) data(minSize uint64) []byte {
 	}
 	image := make([]byte, 0, len(r.rest)) // the section size approximates the image size
 	for count := r.uint(); count > 0 && r.err == nil; count-- {
-		kind, op := r.byte(), r.byte()
-		at, end := r.int(), r.byte()
+		kind := r.byte()
+		op := r.byte()
+		at := r.int()
+		end := r.byte()
 		piece := r.take(r.uint())
 		if kind != 0 || op != opI32Const || end != opEnd || at < 0 || uint64(at)+uint64(len(piece)) > minSize {
 			r.err = errOtherForm

@@ -61,17 +61,19 @@ func TestSplitImage(t *testing.T) {
 func TestSplitImageLeavesOthers(t *testing.T) {
 	whole := slices.Concat(header, memory1, dataSection(piece("abc", 0)))
 	modules := map[string][]byte{
-		"nothing":               {},
-		"no data":               slices.Concat(header, memory1, someCode),
-		"no memory":             slices.Concat(header, dataSection(piece("abc", 0))),
-		"two memories":          slices.Concat(header, section(sectionMemory, 2, 0, 1, 0, 1), dataSection(piece("abc", 0))),
-		"counted data":          slices.Concat(header, memory1, section(sectionDataCount, 1), dataSection(piece("abc", 0))),
-		"a large memory":        slices.Concat(header, section(sectionMemory, 1, 0, 0x81, 0x08), dataSection(piece("abc", 0))),
+		"nothing":      {},
+		"no data":      slices.Concat(header, memory1, someCode),
+		"no memory":    slices.Concat(header, dataSection(piece("abc", 0))),
+		"two memories": slices.Concat(header, section(sectionMemory, 2, 0, 1, 0, 1), dataSection(piece("abc", 0))),
+		"counted data": slices.Concat(header, memory1, section(sectionDataCount, 1), dataSection(piece("abc", 0))),
+		"a large memory": slices.Concat(header, section(sectionMemory, 1, 0, 0x81, 0x08),
+			dataSection(piece("abc", 0))),
 		"passive data":          slices.Concat(header, memory1, section(sectionData, 1, 1, 1, 'a')),
 		"an offset in a global": slices.Concat(header, memory1, section(sectionData, 1, 0, 0x23, 0, opEnd, 1, 'a')),
 		"beyond the memory":     slices.Concat(header, memory1, dataSection(piece("ab", 0xff, 0xff, 0x03))),
 		"a negative offset":     slices.Concat(header, memory1, dataSection(piece("a", 0x7f))),
-		"an endless offset":     slices.Concat(header, memory1, dataSection(piece("a", 0x80, 0x80, 0x80, 0x80, 0x80, 0x00))),
+		"an endless offset": slices.Concat(header, memory1,
+			dataSection(piece("a", 0x80, 0x80, 0x80, 0x80, 0x80, 0x00))),
 	}
 	for cut := range len(whole) - 1 {
 		modules["cut "+string(rune('A'+cut))] = whole[:cut]

@@ -71,7 +71,8 @@ func (f *function) read(body []byte) bool {
 	if !r.skip(opLocalGet, 0, opBrTable) {
 		return false
 	}
-	f.table, f.code = f.table[:0], f.code[:0]
+	f.table = f.table[:0]
+	f.code = f.code[:0]
 	for n := r.uint() + 1; n > 0 && r.err == nil; n-- {
 		f.table = append(f.table, r.uint())
 	}
@@ -109,7 +110,9 @@ func (f *function) rewrite() []byte {
 // table.
 func (f *function) segments() (out []byte) {
 	segments := uint64(len(f.entered))
-	segment, depth := uint64(0), uint64(0) // depth counts the blocks that are open within the segment
+	// Depth counts the blocks that are open within the segment.
+	segment := uint64(0)
+	depth := uint64(0)
 	f.entered[0] = true
 	for i := 0; i < len(f.code); i++ {
 		in := f.code[i]
@@ -120,7 +123,8 @@ func (f *function) segments() (out []byte) {
 			label := depth + target - segment - 1
 			if i > 0 && f.code[i-1].is(opIf, noResult) && f.code[i+3].is(opEnd) {
 				out = binary.AppendUvarint(append(out[:len(out)-2], opBrIf), label-1)
-				depth, i = depth-1, i+3
+				depth = depth - 1
+				i = i + 3
 			} else {
 				out = binary.AppendUvarint(append(out, opBr), label)
 				i += 2
@@ -133,7 +137,8 @@ func (f *function) segments() (out []byte) {
 		case in[0] == opEnd && depth > 0:
 			depth--
 		case in[0] == opEnd:
-			if segment++; segment < segments && f.resumesAt(i) {
+			segment++
+			if segment < segments && f.resumesAt(i) {
 				f.entered[segment] = true
 			}
 		}
@@ -145,7 +150,8 @@ func (f *function) segments() (out []byte) {
 // jumpAt returns the target segment if a jump starts at instruction i. loop is the label of the dispatch loop.
 func (f *function) jumpAt(i int, loop uint64) (segment uint64, ok bool) {
 	c := f.code[i:]
-	if !f.loops || len(c) < 4 || c[0][0] != opI32Const || !c[1].is(opLocalSet, 0) || c[2][0] != opBr || c[2].operands().uint() != loop {
+	if !f.loops || len(c) < 4 || c[0][0] != opI32Const || !c[1].is(opLocalSet, 0) || c[2][0] != opBr ||
+		c[2].operands().uint() != loop {
 		return 0, false
 	}
 	return f.table[min(uint64(c[0].operands().int()), uint64(len(f.table)-1))], true
@@ -160,5 +166,6 @@ func (f *function) resumesAt(i int) bool {
 	for len(c) > 0 && c[0].is(opNop) {
 		c = c[1:]
 	}
-	return i > 0 && f.code[i-1][0] == opBrIf || len(c) > 2 && c[0].is(opLocalGet, 1) && c[1].is(opI32Const, 8) && c[2].is(opI32Sub)
+	return i > 0 && f.code[i-1][0] == opBrIf ||
+		len(c) > 2 && c[0].is(opLocalGet, 1) && c[1].is(opI32Const, 8) && c[2].is(opI32Sub)
 }

@@ -32,15 +32,19 @@ var (
 // Forward jumps become branches. The table keeps the entry point, backward jump targets and resume points.
 func TestDirectJumps(t *testing.T) {
 	assert.Equal(t, oneFunction(functionHead,
-		[]byte{opLocalGet, 0, opIf, noResult, opBlock, noResult, opLocalGet, 0, opBrTable, 4, 2, 3, 0, 5, 0, opEnd, opUnreachable, opEnd, opEnd},
+		[]byte{
+			opLocalGet, 0, opIf, noResult, opBlock, noResult, opLocalGet, 0, opBrTable, 4, 2, 3, 0, 5, 0, opEnd,
+			opUnreachable, opEnd, opEnd,
+		},
 		[]byte{opBr, 1, opEnd},
 		[]byte{opLocalGet, 2, opBrIf, 2, opEnd},
 		aCall, jumpBack, functionTail), directJumps(withJumps))
 	for name, module := range map[string][]byte{
-		"no table":               oneFunction(functionHead, functionTail),
-		"too few blocks":         oneFunction(functionHead, []byte{opLocalGet, 0, opBrTable, 1, 0, 9, opEnd}, functionTail),
-		"an unknown instruction": oneFunction(functionHead, []byte{opLocalGet, 0, opBrTable, 1, 0, 4, opEnd, 0xfd}, functionTail),
-		"cut off":                withJumps[:40],
+		"no table":       oneFunction(functionHead, functionTail),
+		"too few blocks": oneFunction(functionHead, []byte{opLocalGet, 0, opBrTable, 1, 0, 9, opEnd}, functionTail),
+		"an unknown instruction": oneFunction(functionHead, []byte{opLocalGet, 0, opBrTable, 1, 0, 4, opEnd, 0xfd},
+			functionTail),
+		"cut off": withJumps[:40],
 	} {
 		assert.Equal(t, module, directJumps(module), name)
 	}

@@ -5,8 +5,8 @@ import "holdfast/sim/disk"
 // EpochNanos is the Unix time at the start of every run: 2031-05-06T07:08:09Z.
 const EpochNanos = 1_935_817_689_000_000_000
 
-// Machine is a computer with an address, clocks, a disk and at most one process. It outlives its processes. Changes to Disk,
-// Module, Args and Env apply to the next process.
+// Machine is a computer with an address, clocks, a disk and at most one process. It outlives its processes. Changes to
+// Disk, Module, Args and Env apply to the next process.
 type Machine struct {
 	Name string // host name; resolves to this machine
 	IP   string
@@ -61,7 +61,9 @@ func (m *Machine) Panicked() bool { return m.output.panicked }
 // first. If onDeath is not nil, it is called at that moment, possibly in the middle of a write.
 func (m *Machine) KillAfter(calls int64, onDeath func()) {
 	p := m.proc
-	p.killPending, p.callsLeft, p.onDeath = true, calls, onDeath
+	p.killPending = true
+	p.callsLeft = calls
+	p.onDeath = onDeath
 	m.w.queue.push(m.w.now+killGraceNanos, p.Kill)
 }
 

@@ -19,7 +19,8 @@ type memories struct {
 func (ms *memories) take() (*memory, error) {
 	m := &memory{from: ms}
 	if last := len(ms.idle) - 1; last >= 0 {
-		m, ms.idle = ms.idle[last], ms.idle[:last]
+		m = ms.idle[last]
+		ms.idle = ms.idle[:last]
 	}
 	if err := m.resize(len(ms.image)); err != nil {
 		return nil, errors.Join(fmt.Errorf("allocate process memory: %w", err), m.release())
@@ -46,7 +47,8 @@ type memory struct {
 
 // within returns a context that makes wazero use m as the memory of a new instance.
 func (m *memory) within(ctx context.Context) context.Context {
-	return experimental.WithMemoryAllocator(ctx, experimental.MemoryAllocatorFunc(func(_, _ uint64) experimental.LinearMemory { return m }))
+	return experimental.WithMemoryAllocator(ctx,
+		experimental.MemoryAllocatorFunc(func(_, _ uint64) experimental.LinearMemory { return m }))
 }
 
 // Reallocate implements experimental.LinearMemory. It returns nil if the host is out of memory, which causes the guest

@@ -27,7 +27,9 @@ func TestMemoriesAreReused(t *testing.T) {
 		b := m.Reallocate(size)
 		assert.Equal(t, "inkge", string(bytes.TrimRight(b, "\x00")))
 		assert.Len(t, b, size)
-		b[0], b[9], b[size-1] = 1, 2, 3
+		b[0] = 1
+		b[9] = 2
+		b[size-1] = 3
 		m.Free()
 		require.Len(t, ms.idle, 1)
 	}

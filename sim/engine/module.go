@@ -20,7 +20,7 @@ func ModuleHash(module []byte) string {
 	}
 	sum := sha256.Sum256(module)
 	name := hex.EncodeToString(sum[:8])
-	hashed.modules[hashed.next] = hashedModule{module, name}
+	hashed.modules[hashed.next] = hashedModule{module: module, name: name}
 	hashed.next = (hashed.next + 1) % len(hashed.modules)
 	return name
 }

@@ -1,7 +1,7 @@
 package engine
 
-// Network carries segments between sockets, in order within each direction of a connection. While the sender exists, no segment is
-// lost permanently, but segments wait while their link is down. Machines are identified by [Machine.Index].
+// Network carries segments between sockets, in order within each direction of a connection. While the sender exists, no
+// segment is lost permanently, but segments wait while their link is down. Machines are identified by [Machine.Index].
 type Network struct {
 	w     *World
 	links [][]linkState // [from][to]
@@ -21,7 +21,8 @@ type linkState struct {
 
 // grow adds the links of a new machine.
 func (n *Network) grow() {
-	n.links, n.off = append(n.links, nil), append(n.off, false)
+	n.links = append(n.links, nil)
+	n.off = append(n.off, false)
 	for from := range n.links {
 		for to := len(n.links[from]); to < len(n.links); to++ {
 			n.links[from] = append(n.links[from], linkState{base: n.drawBase(from, to)})
@@ -37,7 +38,9 @@ const (
 
 // drawBase draws the base latency between two machines. It is the same in both directions.
 func (n *Network) drawBase(from, to int) int64 {
-	d, l, o := n.w.cfg.Seed, link(min(from, to), max(from, to)), &n.w.cfg
+	d := n.w.cfg.Seed
+	l := link(min(from, to), max(from, to))
+	o := &n.w.cfg
 	nanos := d.Between(forLink, l, 0, o.LatencyMinNanos, o.LatencyMaxNanos)
 	if d.Uint64(forLink, l, 1)%slowLinks == 0 {
 		nanos *= slowFactor
@@ -85,7 +88,9 @@ func (n *Network) latency(from, to, size int) int64 {
 	}
 	count := n.links[from][to].drawn
 	n.links[from][to].drawn++
-	o, d, l := &n.w.cfg, n.w.cfg.Seed, link(from, to)
+	o := &n.w.cfg
+	d := n.w.cfg.Seed
+	l := link(from, to)
 	nanos := n.links[from][to].base
 	nanos += d.Between(forLatency, l, count, 0, nanos/2)
 	if d.Uint64(forTail, l, count)%1000 < uint64(o.TailPerMille) {
@@ -102,7 +107,8 @@ func (n *Network) SetDistance(from, to int, nanos int64) { n.links[from][to].dis
 
 // transmit sends a segment to an endpoint at the given time, which must not be in the past.
 func (n *Network) transmit(to *socket, seg segment, at int64) {
-	from, in := to.peer.m.Index, &to.in
+	from := to.peer.m.Index
+	in := &to.in
 	if seg.kind == segReset {
 		n.senderGone(to) // a sender does not retransmit after a reset
 	}
@@ -142,7 +148,8 @@ func (n *Network) arrive(to *socket) {
 		return
 	}
 	seg := in.queue[0]
-	if in.queue = in.queue[1:]; len(in.queue) == 0 {
+	in.queue = in.queue[1:]
+	if len(in.queue) == 0 {
 		in.queue = nil
 	}
 	n.deliver(to, seg)
@@ -161,7 +168,8 @@ func (n *Network) track(ends ...*socket) {
 		}
 	}
 	clear(n.conns[len(kept):])
-	n.conns, n.forgetAt = kept, 2*len(kept)+minTracked
+	n.conns = kept
+	n.forgetAt = 2*len(kept) + minTracked
 }
 
 const minTracked = 64
@@ -232,7 +240,8 @@ func (n *Network) accept(s *socket) {
 		n.reset(s)
 		return
 	}
-	s.state, s.window = established, s.peer.receiveWindow()
+	s.state = established
+	s.window = s.peer.receiveWindow()
 	l.waiting = append(l.waiting, s)
 	n.transmit(s.peer, segment{kind: segSynAck}, n.w.now)
 	l.ring(n.w.now)

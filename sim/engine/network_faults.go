@@ -102,7 +102,8 @@ func (n *Network) ResetConns(a, b int, half bool) int {
 // DelayConns suspends delivery on all established connections between two machines for nanos, in both directions, and
 // returns the count.
 func (n *Network) DelayConns(a, b int, nanos int64) int {
-	until, count := n.w.now+max(nanos, 0), 0
+	until := n.w.now + max(nanos, 0)
+	count := 0
 	for _, s := range n.between(a, b) {
 		if s.state != established || s.peer.state != established {
 			continue
@@ -168,14 +169,17 @@ func (n *Network) breakConn(s *socket) {
 
 // clear drops all segments in flight.
 func (in *pipe) clear() {
-	in.queue, in.stalled, in.last = nil, false, 0
+	in.queue = nil
+	in.stalled = false
+	in.last = 0
 	in.round++
 }
 
 // blocked applies the faults of the link to the first segment of a pipe. It reports whether the
 // segment cannot arrive now.
 func (n *Network) blocked(to *socket) bool {
-	from, in := to.peer.m.Index, &to.in
+	from := to.peer.m.Index
+	in := &to.in
 	c := &n.links[from][to.m.Index].condition
 	switch {
 	case c.Cut:
@@ -204,7 +208,8 @@ func (n *Network) blocked(to *socket) bool {
 }
 
 func (in *pipe) stall(now int64) {
-	in.stalled, in.since = true, now
+	in.stalled = true
+	in.since = now
 	in.round++
 }
 
@@ -250,10 +255,12 @@ func (n *Network) senderGone(to *socket) {
 // abandon drops all but the first keep segments in flight to an endpoint.
 func (n *Network) abandon(to *socket, keep int) {
 	in := &to.in
-	queue, stalled := in.queue[:keep:keep], in.stalled && keep > 0
+	queue := in.queue[:keep:keep]
+	stalled := in.stalled && keep > 0
 	reset := in.queue[len(in.queue)-1].kind == segReset
 	in.clear()
-	in.queue, in.stalled = queue, stalled
+	in.queue = queue
+	in.stalled = stalled
 	for _, seg := range queue {
 		in.last = seg.at
 		if !stalled {
@@ -279,7 +286,9 @@ func (n *Network) missed(to *socket) {
 // release restarts a stalled pipe if it is no longer blocked. Lost segments are retransmitted after a delay; held
 // segments arrive immediately.
 func (n *Network) release(s *socket) {
-	from, to, in := s.peer.m.Index, s.m.Index, &s.in
+	from := s.peer.m.Index
+	to := s.m.Index
+	in := &s.in
 	c := &n.links[from][to].condition
 	if !in.stalled || c.Cut || n.off[to] || c.Clogged || in.delayedUntil > n.w.now {
 		return

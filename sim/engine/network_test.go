@@ -74,7 +74,8 @@ func (w *wires) connect(l *socket, from int) (near, far *socket) {
 	w.pass(time.Second)
 	require.Equal(w.t, established, near.state)
 	require.NotEmpty(w.t, l.waiting)
-	far, l.waiting = l.waiting[0], l.waiting[1:]
+	far = l.waiting[0]
+	l.waiting = l.waiting[1:]
 	far.accepted = true
 	return near, far
 }
@@ -83,7 +84,8 @@ func (w *wires) send(s *socket, text string) int32 { return s.send([]byte(text),
 
 // read returns all data that has arrived, followed by an errno or "EOF".
 func (w *wires) read(s *socket) string {
-	text, b := "", make([]byte, 100)
+	text := ""
+	b := make([]byte, 100)
 	for {
 		n := s.recv(b, s.m.proc.local)
 		switch {
@@ -224,7 +226,8 @@ func TestSlow(t *testing.T) {
 	}
 	assert.Less(t, plainly, 100*int64(time.Millisecond))
 	w.net.SetCondition(0, 1, Condition{Times: 10, ExtraNanos: 1e9, TailNanos: 50e9})
-	longest, long := int64(0), 0
+	longest := int64(0)
+	long := 0
 	for range 5000 {
 		d := w.net.latency(0, 1, 0)
 		require.Greater(t, d, int64(1e9))
@@ -282,7 +285,8 @@ func TestFlaky(t *testing.T) {
 			continue
 		}
 		b := l.waiting[0]
-		l.waiting, b.accepted = nil, true
+		l.waiting = nil
+		b.accepted = true
 		for range 5 {
 			sent++
 			w.send(a, "x")

@@ -12,7 +12,8 @@ import (
 // playFaults runs real processes with every fault of networks and clocks.
 func playFaults(t *testing.T, against *Trace) *Tracer {
 	tr := NewTracer(nil, &Trace{}, against)
-	p := newPlay(t, 11, tr, []string{"echo", ":7"}, []string{"ping", "10.0.0.1:7", "20s"}, []string{"sleepers"}, []string{"ping", "10.0.0.1:7", "20s"})
+	p := newPlay(t, 11, tr, []string{"echo", ":7"}, []string{"ping", "10.0.0.1:7", "20s"}, []string{"sleepers"},
+		[]string{"ping", "10.0.0.1:7", "20s"})
 	p.start(0, 1, 2, 3)
 	p.until(500 * time.Millisecond)
 	p.machines[2].SetClockRate(-MaxDriftPPM)

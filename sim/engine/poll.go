@@ -26,7 +26,10 @@ const (
 // poll implements poll_oneoff. It blocks until at least one subscription is ready and returns all that are ready. Apart
 // from fsync, this is the only blocking host call.
 func (p *Process) poll(mem api.Memory, a []uint64) uint32 {
-	in, out, n, result := uint32(a[0]), uint32(a[1]), uint32(a[2]), uint32(a[3])
+	in := uint32(a[0])
+	out := uint32(a[1])
+	n := uint32(a[2])
+	result := uint32(a[3])
 	if n == 0 || n > maxSubscriptions {
 		return p.rejectPoll(n, 0)
 	}

@@ -109,16 +109,30 @@ func TestPollClocks(t *testing.T) {
 	p.m.w.now = 7_000
 	door := subscription{user: 1, tag: pollRead, fd: testDoor}
 	relative := subscription{user: 2, tag: pollClock, clock: 1, timeout: 2e6}
-	absolute := subscription{user: 3, tag: pollClock, clock: 1, timeout: uint64(p.m.clock.monotonic(1e6)), flags: clockAbsolute}
-	wall := subscription{user: 4, tag: pollClock, clock: clockRealtime, timeout: uint64(p.m.clock.wall(5e5)), flags: clockAbsolute}
+	absolute := subscription{
+		user:    3,
+		tag:     pollClock,
+		clock:   1,
+		timeout: uint64(p.m.clock.monotonic(1e6)),
+		flags:   clockAbsolute,
+	}
+	wall := subscription{
+		user:    4,
+		tag:     pollClock,
+		clock:   clockRealtime,
+		timeout: uint64(p.m.clock.wall(5e5)),
+		flags:   clockAbsolute,
+	}
 	assert.Equal(t, []uint64{3}, pollOnce(t, p, door, relative, absolute))
 	assert.Equal(t, int64(1e6), p.local)
 
-	p.local, p.m.w.now = 7_000, 7_000
+	p.local = 7_000
+	p.m.w.now = 7_000
 	assert.Equal(t, []uint64{4}, pollOnce(t, p, door, relative, absolute, wall))
 	assert.Equal(t, int64(5e5), p.local)
 
-	p.local, p.m.w.now = 7_000, 7_000
+	p.local = 7_000
+	p.m.w.now = 7_000
 	assert.Equal(t, []uint64{2}, pollOnce(t, p, relative, door))
 	assert.Equal(t, int64(2_007_000), p.local)
 	now := subscription{user: 5, tag: pollClock, clock: 1}
@@ -139,7 +153,8 @@ func TestPollIsWokenByDoorbell(t *testing.T) {
 func TestPollUnknown(t *testing.T) {
 	p := singleProcess()
 	later := subscription{user: 1, tag: pollClock, clock: clockMonotonic, timeout: 1e9}
-	tag, cpu := subscription{user: 2, tag: 7, fd: 9}, subscription{user: 3, tag: pollClock, clock: 2, timeout: 5}
+	tag := subscription{user: 2, tag: 7, fd: 9}
+	cpu := subscription{user: 3, tag: pollClock, clock: 2, timeout: 5}
 	file := subscription{user: 4, tag: pollRead, fd: 9}
 	assert.Equal(t, []uint64{2, 3, 4}, pollOnce(t, p, later, tag, cpu, file))
 	mem := wazerotest.NewFixedMemory(65536)

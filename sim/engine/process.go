@@ -52,7 +52,8 @@ func (p *Process) Killed() bool { return p.killed }
 
 // String describes the clock and the sockets of the process.
 func (p *Process) String() string {
-	is, unread := [dead + 1]int{}, 0
+	is := [dead + 1]int{}
+	unread := 0
 	for _, s := range p.sockets.byID {
 		if s != nil {
 			is[s.state]++
@@ -88,7 +89,7 @@ func (p *Process) instantiate() error {
 }
 
 func (p *Process) config() wazero.ModuleConfig {
-	files := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(&rootFS{FS: p.m.Disk.Mount(diskHooks{p}), p: p}, "/")
+	files := wazero.NewFSConfig().(sysfs.FSConfig).WithSysFSMount(&rootFS{FS: p.m.Disk.Mount(diskHooks{p: p}), p: p}, "/")
 	// At the default setting, garbage collection is a tenth of the cost of a run.
 	c := wazero.NewModuleConfig().WithEnv("GOGC", "400")
 	for _, variable := range p.m.Env {
@@ -98,7 +99,7 @@ func (p *Process) config() wazero.ModuleConfig {
 	return c.WithName("").
 		WithArgs(append([]string{p.m.Name}, p.m.Args...)...).
 		WithStdin(bytes.NewReader(nil)).
-		WithStdout(stdio{p}).WithStderr(stdio{p}).
+		WithStdout(stdio{p: p}).WithStderr(stdio{p: p}).
 		WithRandSource(&randomSource{p: p}).
 		WithNanotime(p.monotonic, 1).
 		WithWalltime(p.wall, 1).
@@ -180,7 +181,8 @@ func (p *Process) wake(at int64) {
 	if p.done || p.planned && p.wakeAt <= at {
 		return
 	}
-	p.planned, p.wakeAt = true, at
+	p.planned = true
+	p.wakeAt = at
 	p.plan++
 	plan := p.plan
 	p.m.w.queue.push(at+p.m.LagNanos, func() {
@@ -226,7 +228,8 @@ func (p *Process) exit() Exit {
 }
 
 func (p *Process) syncNanos() int64 {
-	m, c := p.m, &p.m.w.cfg
+	m := p.m
+	c := &p.m.w.cfg
 	m.syncs++
 	return p.hooks.SyncNanos(c.Seed.Between(forSync, uint64(m.Index), m.syncs, c.SyncMinNanos, c.SyncMaxNanos))
 }

@@ -12,8 +12,8 @@ import (
 // ErrModule is wrapped by errors about a guest module that cannot be run.
 var ErrModule = errors.New("invalid module")
 
-// Runtime holds compiled guest modules and the host functions that they call. Creating one costs as much as a short run, so it
-// can be reused for consecutive worlds. They do not affect each other.
+// Runtime holds compiled guest modules and the host functions that they call. Creating one costs as much as a short
+// run, so it can be reused for consecutive worlds. They do not affect each other.
 type Runtime struct {
 	runtime wazero.Runtime
 	modules []*readyModule
@@ -37,7 +37,8 @@ func (r *readyModule) ready(ctx context.Context, runtime wazero.Runtime, module 
 	return err
 }
 
-// NewRuntime compiles modules, which must not be modified afterward. If cacheDir is not empty, compiled code is cached there.
+// NewRuntime compiles modules, which must not be modified afterward. If cacheDir is not empty, compiled code is cached
+// there.
 func NewRuntime(ctx context.Context, cacheDir string, modules ...[]byte) (*Runtime, error) {
 	e := &Runtime{}
 	if cacheDir != "" {
@@ -51,7 +52,8 @@ func NewRuntime(ctx context.Context, cacheDir string, modules ...[]byte) (*Runti
 	for _, module := range modules {
 		r := &readyModule{}
 		if err := r.ready(ctx, e.runtime, module); err != nil {
-			return nil, errors.Join(fmt.Errorf("%w: compile module %s: %w; rebuild it", ErrModule, r.hash, err), e.Close(ctx))
+			return nil, errors.Join(fmt.Errorf("%w: compile module %s: %w; rebuild it", ErrModule, r.hash, err),
+				e.Close(ctx))
 		}
 		e.modules = append(e.modules, r)
 	}
@@ -64,7 +66,9 @@ func NewRuntime(ctx context.Context, cacheDir string, modules ...[]byte) (*Runti
 // Has reports whether the runtime is usable and its first modules are the given ones.
 func (e *Runtime) Has(modules ...[]byte) bool {
 	return !e.lost && len(modules) <= len(e.modules) &&
-		slices.EqualFunc(e.modules[:len(modules)], modules, func(r *readyModule, module []byte) bool { return r.hash == ModuleHash(module) })
+		slices.EqualFunc(e.modules[:len(modules)], modules, func(r *readyModule, module []byte) bool {
+			return r.hash == ModuleHash(module)
+		})
 }
 
 // Lost reports whether a run was abandoned while a guest was looping without host calls. Such a guest cannot be

@@ -6,8 +6,9 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Seed is the source of all random numbers of a run. Each number is a function of the seed, a purpose of at most 40 bytes, an
-// entity such as a machine or link, and a counter. Removing one fault from a run therefore changes no other decision.
+// Seed is the source of all random numbers of a run. Each number is a function of the seed, a purpose of at most 40
+// bytes, an entity such as a machine or link, and a counter. Removing one fault from a run therefore changes no other
+// decision.
 type Seed uint64
 
 // Purposes for which the engine draws random numbers.

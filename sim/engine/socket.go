@@ -84,7 +84,10 @@ type sockets struct {
 	listeners []*socket // in the order in which they were opened
 }
 
-func (t *sockets) init() { t.byID, t.nextPort = make([]*socket, 1), firstEphemeral }
+func (t *sockets) init() {
+	t.byID = make([]*socket, 1)
+	t.nextPort = firstEphemeral
+}
 
 func (t *sockets) get(id int32) *socket {
 	if id <= 0 || int(id) >= len(t.byID) {
@@ -97,7 +100,9 @@ func (t *sockets) add(p *Process, s *socket) bool {
 	if t.open >= maxSockets {
 		return false
 	}
-	s.id, s.m, s.p = int32(len(t.byID)), p.m, p
+	s.id = int32(len(t.byID))
+	s.m = p.m
+	s.p = p
 	t.byID = append(t.byID, s)
 	t.open++
 	return true
@@ -117,7 +122,8 @@ func (t *sockets) listener(port int) *socket {
 func (t *sockets) ephemeral() int {
 	for {
 		port := t.nextPort
-		if t.nextPort++; t.nextPort > 65535 {
+		t.nextPort++
+		if t.nextPort > 65535 {
 			t.nextPort = firstEphemeral
 		}
 		if t.listener(port) == nil {
@@ -165,7 +171,11 @@ func (t *sockets) vanish() {
 	t.forget()
 }
 
-func (t *sockets) forget() { t.byID, t.listeners, t.open = t.byID[:1], nil, 0 }
+func (t *sockets) forget() {
+	t.byID = t.byID[:1]
+	t.listeners = nil
+	t.open = 0
+}
 
 // known reports whether the process holds the socket's ID, which is false for a connection not yet accepted.
 func (s *socket) known() bool { return s.state == listening || s.accepted }
@@ -192,7 +202,9 @@ func (s *socket) abort() {
 }
 
 func (s *socket) die(errno int32) {
-	s.state, s.errno, s.inbox = dead, errno, nil
+	s.state = dead
+	s.errno = errno
+	s.inbox = nil
 	if errno == 0 {
 		s.p = nil
 	}
@@ -293,11 +305,13 @@ func (s *socket) recv(b []byte, at int64) int32 {
 		s.in.tap.Read(at)
 	}
 	n := copy(b, s.inbox)
-	if s.inbox = s.inbox[n:]; len(s.inbox) == 0 {
+	s.inbox = s.inbox[n:]
+	if len(s.inbox) == 0 {
 		s.inbox = nil // free the buffer
 	}
 	// Send a window update only after half the window has been read, so that small reads do not each cost an event.
-	if s.unreported += n; s.unreported >= s.receiveWindow()/2 {
+	s.unreported += n
+	if s.unreported >= s.receiveWindow()/2 {
 		s.m.w.net.transmit(s.peer, segment{kind: segWindow, size: s.unreported}, at)
 		s.unreported = 0
 	}

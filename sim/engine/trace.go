@@ -41,11 +41,28 @@ const (
 )
 
 var opNames = map[opcode]string{ // never iterated
-	opStart: "start", opKill: "kill", opExit: "exit", opTurn: "turn", opPoll: "poll_oneoff", opMonotonic: "clock monotonic",
-	opWall: "clock wall", opRandom: "random_get", opStdio: "stdio", opNote: "note", opDoorbell: "net_doorbell",
-	opEvents: "net_news", opListen: "net_listen", opAccept: "net_accept", opDial: "net_dial",
-	opConnected: "net_connected", opAddr: "net_addr", opSend: "net_send", opRecv: "net_recv", opClose: "net_close", opShutdown: "net_shutdown",
-	opSyncTime: "sync_micros",
+	opStart:     "start",
+	opKill:      "kill",
+	opExit:      "exit",
+	opTurn:      "turn",
+	opPoll:      "poll_oneoff",
+	opMonotonic: "clock monotonic",
+	opWall:      "clock wall",
+	opRandom:    "random_get",
+	opStdio:     "stdio",
+	opNote:      "note",
+	opDoorbell:  "net_doorbell",
+	opEvents:    "net_news",
+	opListen:    "net_listen",
+	opAccept:    "net_accept",
+	opDial:      "net_dial",
+	opConnected: "net_connected",
+	opAddr:      "net_addr",
+	opSend:      "net_send",
+	opRecv:      "net_recv",
+	opClose:     "net_close",
+	opShutdown:  "net_shutdown",
+	opSyncTime:  "sync_micros",
 }
 
 func (o opcode) String() string {
@@ -83,8 +100,8 @@ type Tracer struct {
 	scratch  [72]byte
 }
 
-// NewTracer returns a tracer that writes one line per step to log, adds the steps to record, and compares them with against. Each
-// argument may be nil.
+// NewTracer returns a tracer that writes one line per step to log, adds the steps to record, and compares them with
+// against. Each argument may be nil.
 func NewTracer(log io.Writer, record, against *Trace) *Tracer {
 	t := &Tracer{record: record, against: against}
 	if log != nil {
@@ -117,7 +134,8 @@ func (t *Tracer) step(at int64, m *Machine, op opcode, a, b, c uint64, data []by
 		t.diverged = &Divergence{Step: t.count, At: at, Process: m.Name, Call: describeStep(op, a, b, c, data)}
 	}
 	if t.log != nil && t.logErr == nil {
-		_, t.logErr = fmt.Fprintf(t.log, "%d %d %s %016x %s\n", t.count, at, m.Name, t.hash, describeStep(op, a, b, c, data))
+		_, t.logErr = fmt.Fprintf(t.log, "%d %d %s %016x %s\n",
+			t.count, at, m.Name, t.hash, describeStep(op, a, b, c, data))
 	}
 }
 
@@ -137,7 +155,11 @@ func (t *Tracer) Diverged() *Divergence { return t.diverged }
 // Close flushes the log. It records a divergence if the run is shorter than the reference trace.
 func (t *Tracer) Close() error {
 	if t.against != nil && t.diverged == nil && uint64(len(t.against.steps)) != t.count {
-		t.diverged = &Divergence{Step: t.count + 1, Process: "the run", Call: "ended before the run that it was compared with"}
+		t.diverged = &Divergence{
+			Step:    t.count + 1,
+			Process: "the run",
+			Call:    "ended before the run that it was compared with",
+		}
 	}
 	if t.log == nil {
 		return nil

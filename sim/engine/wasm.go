@@ -101,8 +101,10 @@ func (in instruction) operands() *wasmReader { return &wasmReader{rest: in[1:]} 
 func (r *wasmReader) instruction() instruction {
 	from, numbers := r.rest, 0
 	switch op := r.byte(); {
-	case op <= opNop, op == 0x05, op == opEnd, op == 0x0f, op == 0x1a, op == 0x1b, op >= 0x45 && op <= 0xc4: // control, stack and arithmetic instructions without operands
-	case op <= opIf, op == opBr, op == opBrIf, op == 0x10, op >= opLocalGet && op <= 0x24, op >= 0x3f && op <= 0x42: // one operand: a block type, an index or an integer
+	case op <= opNop, op == 0x05, op == opEnd, op == 0x0f, op == 0x1a, op == 0x1b, op >= 0x45 && op <= 0xc4:
+		// Control, stack and arithmetic instructions without operands.
+	case op <= opIf, op == opBr, op == opBrIf, op == 0x10, op >= opLocalGet && op <= 0x24, op >= 0x3f && op <= 0x42:
+		// One operand: a block type, an index or an integer.
 		numbers = 1
 	case op == 0x11, op >= 0x28 && op <= 0x3e: // call_indirect, loads and stores
 		numbers = 2

@@ -88,7 +88,8 @@ func (w *World) Close() {
 
 // Add adds a machine and returns it. A machine without a disk gets an empty one.
 func (w *World) Add(m *Machine) *Machine {
-	m.w, m.Index = w, len(w.machines)
+	m.w = w
+	m.Index = len(w.machines)
 	if m.Disk == nil {
 		m.Disk = disk.New()
 	}
@@ -99,15 +100,16 @@ func (w *World) Add(m *Machine) *Machine {
 	return m
 }
 
-// At schedules a function at a virtual time. Functions with the same time run in the order in which they were scheduled.
+// At schedules a function at a virtual time. Functions with the same time run in the order in which they were
+// scheduled.
 func (w *World) At(nanos int64, do func()) { w.queue.push(nanos, do) }
 
 // lostAfter is the wall-clock time that a process has to yield after the run is canceled.
 const lostAfter = 2 * time.Second
 
-// Run handles events in order up to the virtual time limit, or until stop, which may be nil, returns true. It returns an error if
-// the host fails, or the cause of the context when that is canceled. If the current process then does not yield within two
-// seconds, its goroutine is abandoned; see [Runtime.Lost].
+// Run handles events in order up to the virtual time limit, or until stop, which may be nil, returns true. It returns
+// an error if the host fails, or the cause of the context when that is canceled. If the current process then does not
+// yield within two seconds, its goroutine is abandoned; see [Runtime.Lost].
 func (w *World) Run(limit int64, stop func() bool) error {
 	ended := make(chan error, 1)
 	go func() {

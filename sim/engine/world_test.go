@@ -32,8 +32,10 @@ func TestMain(m *testing.M) {
 		log.Fatal(err)
 	}
 	TestCacheDir = filepath.Join(dir, "cache")
-	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(dir, "guest.wasm"), "./testdata/guest")
-	cmd.Env, cmd.Stderr = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm"), os.Stderr
+	cmd := exec.Command("go", "build", "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(dir, "guest.wasm"),
+		"./testdata/guest")
+	cmd.Env = append(os.Environ(), "GOOS=wasip1", "GOARCH=wasm")
+	cmd.Stderr = os.Stderr
 	if err = cmd.Run(); err == nil {
 		TestGuest, err = os.ReadFile(filepath.Join(dir, "guest.wasm"))
 	}
@@ -46,12 +48,20 @@ func TestMain(m *testing.M) {
 	}))
 }
 
-var testConfig = Config{Seed: 5, LatencyMinNanos: 200_000, LatencyMaxNanos: 2_000_000, SyncMinNanos: 100_000, SyncMaxNanos: 1_000_000}
+var testConfig = Config{
+	Seed:            5,
+	LatencyMinNanos: 200_000,
+	LatencyMaxNanos: 2_000_000,
+	SyncMinNanos:    100_000,
+	SyncMaxNanos:    1_000_000,
+}
 
 func memberName(i int) string { return fmt.Sprint("m", i+1) }
 
 // sharedRuntime saves loading the guest for each test. It lives until the tests end.
-var sharedRuntime = sync.OnceValues(func() (*Runtime, error) { return NewRuntime(context.Background(), TestCacheDir, TestGuest) })
+var sharedRuntime = sync.OnceValues(func() (*Runtime, error) {
+	return NewRuntime(context.Background(), TestCacheDir, TestGuest)
+})
 
 // play is a world whose machines run parts of the test guest.
 type play struct {
@@ -67,7 +77,9 @@ func newPlay(t *testing.T, seed uint64, tr *Tracer, parts ...[]string) *play {
 	runtime, err := sharedRuntime()
 	require.NoError(t, err)
 	cfg := testConfig
-	cfg.Runtime, cfg.Seed, cfg.Tracer = runtime, Seed(seed), tr
+	cfg.Runtime = runtime
+	cfg.Seed = Seed(seed)
+	cfg.Tracer = tr
 	p := &play{t: t, World: NewWorld(t.Context(), cfg)}
 	for i, args := range parts {
 		p.Add(&Machine{Name: memberName(i), IP: fmt.Sprintf("10.0.0.%d", i+1), Args: args})
@@ -194,7 +206,8 @@ func playMixed(t *testing.T, seed uint64, log *bytes.Buffer, against *Trace, lea
 	} else {
 		tr = NewTracer(nil, &Trace{}, against)
 	}
-	p := newPlay(t, seed, tr, []string{"echo", ":7"}, []string{"ping", "10.0.0.1:7", "3s"}, []string{"sleepers"}, []string{"count"}, []string{"recovered"})
+	p := newPlay(t, seed, tr, []string{"echo", ":7"}, []string{"ping", "10.0.0.1:7", "3s"}, []string{"sleepers"},
+		[]string{"count"}, []string{"recovered"})
 	p.leak = leak
 	p.start(0, 1, 2, 3, 4)
 	p.until(time.Second)

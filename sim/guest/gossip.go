@@ -54,7 +54,7 @@ func startGossip(cfg cluster.GossipConfig, interval, failAfter time.Duration) *g
 		for time.Sleep(interval); ctx.Err() == nil; time.Sleep(interval) {
 			g.detectFailures()
 			if others := g.others(); len(others) > 0 {
-				go g.exchange(ctx, others[0], false) //nolint:errcheck // like a lost packet
+				go g.exchange(ctx, others[0], false) // like a lost packet
 			}
 		}
 	}()
@@ -87,7 +87,8 @@ func (g *gossip) exchange(ctx context.Context, addr string, join bool) error {
 		return err
 	}
 	defer c.Close()
-	if err := errors.Join(c.SetDeadline(time.Now().Add(exchangeTimeout)), json.NewEncoder(c).Encode(g.table(join))); err != nil {
+	if err := errors.Join(c.SetDeadline(time.Now().Add(exchangeTimeout)),
+		json.NewEncoder(c).Encode(g.table(join))); err != nil {
 		return err
 	}
 	if err := json.NewDecoder(c).Decode(&theirs); err != nil {
@@ -164,7 +165,9 @@ func (g *gossip) detectFailures() {
 }
 
 func (g *gossip) alive(except string) []cluster.Node {
-	return slices.DeleteFunc(g.Nodes(), func(n cluster.Node) bool { return n.Status != cluster.Alive || n.PeerAddr == except })
+	return slices.DeleteFunc(g.Nodes(), func(n cluster.Node) bool {
+		return n.Status != cluster.Alive || n.PeerAddr == except
+	})
 }
 
 // others returns the addresses of the other live nodes in random order.

@@ -59,9 +59,16 @@ func configure(name, ip, knobsArg string, network transport.Network) (*node.Conf
 	}
 	log := logs.New(logs.Options{Output: os.Stderr, NoTime: true})
 	cfg := cluster.Config{
-		Name: name, DataDir: dataDir(name), Network: network,
-		ListenPeer: []string{ip + ":2380"}, PeerURLs: []string{"http://" + ip + ":2380"}, ClientURLs: []string{"http://" + ip + ":2379"},
-		Token: cluster.DefaultToken, Log: log, HistoryEvents: knobs.HistoryEvents, QuotaBytes: knobs.QuotaBytes,
+		Name:          name,
+		DataDir:       dataDir(name),
+		Network:       network,
+		ListenPeer:    []string{ip + ":2380"},
+		PeerURLs:      []string{"http://" + ip + ":2380"},
+		ClientURLs:    []string{"http://" + ip + ":2379"},
+		Token:         cluster.DefaultToken,
+		Log:           log,
+		HistoryEvents: knobs.HistoryEvents,
+		QuotaBytes:    knobs.QuotaBytes,
 		Replica: replica.Config{
 			ElectionTimeout: knobs.ElectionTimeout, Tick: knobs.Tick, SnapshotEntries: knobs.SnapshotEntries,
 			SnapshotBytes: knobs.SnapshotBytes, TrailingBytes: knobs.TrailingBytes, SnapshotCheck: knobs.SnapshotCheck,
@@ -86,7 +93,8 @@ func serve(ip string, cfg node.Config, run daemon.Config) error {
 
 // serveUntil runs a node until it exits or ctx is done.
 func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.Config) error {
-	if run.Log = cfg.Log.Module("agent"); run.Node == nil {
+	run.Log = cfg.Log.Module("agent")
+	if run.Node == nil {
 		run.Node = node.New(cfg)
 	}
 	run.Server = httpd.New(run.Node, httpd.Config{Network: cfg.Network, Log: cfg.Log.Module("httpd")})
@@ -101,8 +109,8 @@ func serveUntil(ctx context.Context, ip string, cfg node.Config, run daemon.Conf
 	return daemon.Run(ctx, run)
 }
 
-// scrape periodically collects a member's metrics, as a monitoring system would. Collecting them takes the locks of most
-// of the member's components, so it can crash or deadlock a member that is changing state.
+// scrape periodically collects a member's metrics, as a monitoring system would. Collecting them takes the locks of
+// most of the member's components, so it can crash or deadlock a member that is changing state.
 func scrape(ctx context.Context, n *node.Node) {
 	for tick := time.Tick(3 * time.Second); ; {
 		select {
@@ -146,7 +154,11 @@ func (o *observer) Applied(a replica.AppliedState) {
 		t := jepsen.Table{LogIndex: uint64(a.Index)}
 		for i := range a.Members {
 			m := &a.Members[i]
-			t.Servers = append(t.Servers, jepsen.Server{ID: strconv.FormatUint(m.ID, 16), Addr: strings.TrimPrefix(m.PeerURLs[0], "http://"), Votes: len(m.ClientURLs) > 0 && !m.Learner})
+			t.Servers = append(t.Servers, jepsen.Server{
+				ID:    strconv.FormatUint(m.ID, 16),
+				Addr:  strings.TrimPrefix(m.PeerURLs[0], "http://"),
+				Votes: len(m.ClientURLs) > 0 && !m.Learner,
+			})
 		}
 		sendJSON(note.Table, t)
 	}
@@ -163,7 +175,10 @@ func (o *observer) Applied(a replica.AppliedState) {
 	if a.Index%note.StateInterval == 0 {
 		s := a.State
 		deadline, _ := s.NextDeadline()
-		text, _ := json.Marshal([]any{s.View(), s.Settings(), deadline, s.StagingIdle(), s.Snapshot().EncodedSize(func([]byte) {})}) // cannot fail
+		// Cannot fail.
+		text, _ := json.Marshal([]any{
+			s.View(), s.Settings(), deadline, s.StagingIdle(), s.Snapshot().EncodedSize(func([]byte) {}),
+		})
 		note.Send(note.State, fmt.Sprintf("%d %s", a.Index, text))
 	}
 }
@@ -182,7 +197,11 @@ func (o *observer) Storing(first, last, term uint64) {
 func (o *observer) Configured(c replica.ConfigurationState) {
 	out := jepsen.Configuration{Stage: string(c.Stage), Index: c.Index, Term: c.Term}
 	for _, s := range c.Servers {
-		out.Servers = append(out.Servers, jepsen.Server{ID: string(s.ID), Addr: string(s.Address), Votes: s.Suffrage == raft.Voter})
+		out.Servers = append(out.Servers, jepsen.Server{
+			ID:    string(s.ID),
+			Addr:  string(s.Address),
+			Votes: s.Suffrage == raft.Voter,
+		})
 	}
 	sendJSON(note.Configuration, out)
 }

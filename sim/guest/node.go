@@ -32,8 +32,14 @@ func gossipNode(args []string) error {
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
-	cfg.Mode, cfg.PeerURLs, cfg.LookupHost, cfg.DeadServerAfter = cluster.Server, []string{"http://" + flags.Advertise + ":2380"}, lookupHost, flags.DeadAfter
-	cfg.Bootstrap, cfg.BootstrapExpect, cfg.Join, cfg.RetryJoin = flags.Bootstrap, flags.Expect, flags.Join, flags.RetryJoin
+	cfg.Mode = cluster.Server
+	cfg.PeerURLs = []string{"http://" + flags.Advertise + ":2380"}
+	cfg.LookupHost = lookupHost
+	cfg.DeadServerAfter = flags.DeadAfter
+	cfg.Bootstrap = flags.Bootstrap
+	cfg.BootstrapExpect = flags.Expect
+	cfg.Join = flags.Join
+	cfg.RetryJoin = flags.RetryJoin
 	cfg.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) {
 		return startGossip(c, flags.GossipInterval, flags.FailAfter), nil
 	}

@@ -58,7 +58,8 @@ func recoverCopy(args []string) error {
 	dir := dataDir(d.Name)
 	switch err := d.checkRecovery(dir); {
 	case errors.Is(err, cluster.ErrNoData), errors.Is(err, cluster.ErrNotMember): // the member was still joining
-	case errors.Is(err, cluster.ErrAlone) && hasLearner(dir): // no recovery is needed, and the later steps require a single member
+	case errors.Is(err, cluster.ErrAlone) && hasLearner(dir):
+		// No recovery is needed, and the later steps require a single member.
 	case err != nil && !errors.Is(err, cluster.ErrAlone):
 		return fmt.Errorf("recover: %w", err)
 	case d.Adopt:
@@ -152,11 +153,13 @@ func checkSuccessor(old *kernel.State, dir string) error {
 	case s.Snapshot().StateHash() != old.Snapshot().StateHash() || s.Settings() != old.Settings() || s.Now() != old.Now():
 		return errors.New("the keys, secrets, users, settings or cluster time have changed")
 	case len(s.Members()) != 1 || slices.ContainsFunc(old.Members(), lost):
-		return fmt.Errorf("the members changed from %v to %v; expected one member, and the others marked as removed", old.Members(), s.Members())
+		return fmt.Errorf("the members changed from %v to %v; expected one member, and the others marked as removed",
+			old.Members(), s.Members())
 	case s.Lineage() == old.Lineage():
 		return errors.New("the lineage has not changed, so the old members could rejoin")
 	case s.Index() < max(old.Index()+1e8, kernel.StoreIndex(jepsen.ClockIndex(time.Now().Add(-time.Minute)))):
-		return fmt.Errorf("the store index went from %d to %d, which the old cluster may have issued", old.Index(), s.Index())
+		return fmt.Errorf("the store index went from %d to %d, which the old cluster may have issued",
+			old.Index(), s.Index())
 	case s.Index() > jepsen.MaxIndex || s.V3().Keys.Revision() > jepsen.MaxIndex:
 		return errors.New("the store index or the v3 revision has more than 14 digits")
 	case s.V3().Keys.Revision() < old.V3().Keys.Revision()+1e8 || s.V3().Keys.History().Compacted != s.V3().Keys.Revision():
@@ -186,7 +189,8 @@ func (s *server) restoreOnline() *kernel.State {
 	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(drillQuota+1), nil)
 	s.request("PUT", "/v1/snapshot", body)
 	_, now := s.save()
-	if !reflect.DeepEqual(now.View().Secrets, saved.View().Secrets) || len(saved.View().Secrets) < 2 || now.Settings().QuotaBytes != drillQuota+1 {
+	if !reflect.DeepEqual(now.View().Secrets, saved.View().Secrets) || len(saved.View().Secrets) < 2 ||
+		now.Settings().QuotaBytes != drillQuota+1 {
 		must("online restore", errors.New("a restore must replace the secrets and keep the quota"))
 	}
 	return saved

@@ -41,13 +41,15 @@ func (d *drill) adopt(dir string) {
 	s := d.startServer(firstName, d.IP, nil)
 	if !d.Interrupted && cluster.HasMember(dir) {
 		for _, path := range []string{"relative", "/missing", dir + "/raft/id", dir} {
-			body := fmt.Appendf(nil, `{"cluster":{"name":"drill"},"node":{"paths":{"persistent_path":%q}},%s}`, path, rootCredentials)
+			body := fmt.Appendf(nil, `{"cluster":{"name":"drill"},"node":{"paths":{"persistent_path":%q}},%s}`,
+				path, rootCredentials)
 			if status, response := s.send("POST", "/v1/bootstrap/validate/create_cluster", body); status != fasthttp.StatusNotAcceptable {
 				must("validate the path "+path, fmt.Errorf("status %d: %s", status, response))
 			}
 		}
 	}
-	body := fmt.Appendf(nil, `{"recovery_filename":%q,"node":{"identity":{"rack_id":"drill"},"paths":{"ephemeral_path":"/"}}}`, dir)
+	body := fmt.Appendf(nil,
+		`{"recovery_filename":%q,"node":{"identity":{"rack_id":"drill"},"paths":{"ephemeral_path":"/"}}}`, dir)
 	if s.Bootstrap().Status().State != bootstrap.Completed {
 		s.request("POST", "/v1/bootstrap/recover_cluster", body)
 	}
@@ -59,7 +61,8 @@ func (d *drill) adopt(dir string) {
 		return status.State == bootstrap.Completed
 	})
 	if v := s.awaitReady().Member().Applied(); uint64(v.AppliedIndex) < d.Applied || len(v.Members) != 1 {
-		must("recover_cluster", fmt.Errorf("%d members at log index %d; expected one member and at least index %d", len(v.Members), v.AppliedIndex, d.Applied))
+		must("recover_cluster", fmt.Errorf("%d members at log index %d; expected one member and at least index %d",
+			len(v.Members), v.AppliedIndex, d.Applied))
 	}
 	if !d.Interrupted {
 		d.regrow(s)
@@ -75,7 +78,9 @@ var (
 // server is rejoining, and recovers from the first server. Each step that could create two clusters, or that lacks
 // root's consent, must be rejected.
 func (d *drill) regrow(first *server) {
-	ctx, root, dir := context.Background(), node.Embedder(), dataDir(firstName)
+	ctx := context.Background()
+	root := node.Embedder()
+	dir := dataDir(firstName)
 	first.request("PUT", fmt.Sprint("/v2/quota?bytes=", drillQuota), nil)
 	if access := first.Member().Access(); !access.Enabled {
 		if access.User(jepsen.Root) == nil {
@@ -84,7 +89,9 @@ func (d *drill) regrow(first *server) {
 		first.request("PUT", "/v2/auth/enable", nil)
 	}
 
-	second := d.startServer(secondName, secondIP, func(cfg *node.Config) { cfg.Bootstrap, cfg.RetryJoin = true, []string{d.IP + ":2380"} })
+	second := d.startServer(secondName, secondIP, func(cfg *node.Config) {
+		cfg.Bootstrap, cfg.RetryJoin = true, []string{d.IP + ":2380"}
+	})
 	impostor := node.Caller{Authorization: []byte(jepsen.Authorization(jepsen.Root + ":wrong"))}
 	mustFail("join with a wrong password", second.Join(ctx, impostor, d.IP), cluster.ErrNoConsent)
 	mustFail("add a server as a guest", first.Join(ctx, node.Caller{}, secondIP), cluster.ErrNoConsent)
@@ -92,7 +99,9 @@ func (d *drill) regrow(first *server) {
 	second.awaitReady().request("PUT", "/v2/keys/drill?value=kept", nil)
 	mustFail("force-leave of a running server", first.ForceLeave(ctx, root, secondName, false), cluster.ErrAlive)
 	mustFail("force-leave of an unknown node", first.ForceLeave(ctx, root, "unknown", false), cluster.ErrNoNode)
-	other := d.startServer("other", "10.0.6.2", func(cfg *node.Config) { cfg.Mode, cfg.Datacenter = cluster.Client, "other" })
+	other := d.startServer("other", "10.0.6.2", func(cfg *node.Config) {
+		cfg.Mode, cfg.Datacenter = cluster.Client, "other"
+	})
 	mustFail("join from another datacenter", other.Join(ctx, root, d.IP), cluster.ErrTwoClusters)
 	other.stop()
 	other = d.startServer("other", "10.0.6.2", func(cfg *node.Config) { cfg.Mode = cluster.Client })
@@ -111,7 +120,9 @@ func (d *drill) regrow(first *server) {
 		must("restart after leaving", errors.New("the server created a cluster, or is no longer protected by its users"))
 	}
 	first.stop()
-	first = d.startServer(firstName, d.IP, func(cfg *node.Config) { cfg.Join, cfg.JoinCredential = []string{secondIP + ":2380"}, rootJoin })
+	first = d.startServer(firstName, d.IP, func(cfg *node.Config) {
+		cfg.Join, cfg.JoinCredential = []string{secondIP + ":2380"}, rootJoin
+	})
 	select {
 	case <-first.Joined():
 	case <-time.After(drillTimeout):

@@ -46,7 +46,8 @@ func (d *drill) makeMistakes(name string) {
 	for _, wrong := range []string{"/etcd/member", "/etcd", filepath.Join(dir, "raft")} {
 		_, err := cluster.CheckDataDir(wrong)
 		mustFail("check "+wrong, err, cluster.ErrNotDataDirectory)
-		mustFail("start in "+wrong, start(func(cfg *node.Config) { asServer(cfg); cfg.DataDir = wrong }), cluster.ErrNotDataDirectory)
+		mustFail("start in "+wrong, start(func(cfg *node.Config) { asServer(cfg); cfg.DataDir = wrong }),
+			cluster.ErrNotDataDirectory)
 		mustFail("recover "+wrong, d.checkRecovery(wrong), cluster.ErrNoData)
 	}
 	_, err := cluster.CheckDataDir("/new/data")
@@ -74,13 +75,21 @@ func (d *drill) makeMistakes(name string) {
 		})
 	}
 	edit("id", `"version":`, `"version":1`, func() { rejected("data of a later version", asServer) })
-	edit("id", `{`, `{"recovering":true,`, func() { mustFail("start during a recovery", start(asServer), cluster.ErrRecovering) })
+	edit("id", `{`, `{"recovering":true,`, func() {
+		mustFail("start during a recovery", start(asServer), cluster.ErrRecovering)
+	})
 	edit("log/header", "", "x", func() { mustFail("recover a damaged log", d.checkRecovery(dir), wal.ErrCorrupt) })
 
 	// Flags that apply only to a new cluster are ignored, and so is a peer URL that other hosts cannot reach.
 	s := d.start("renamed", d.IP, func(cfg *node.Config) {
-		cfg.DataDir, cfg.Token, cfg.PeerURLs, cfg.HistoryEvents = dir, "other", []string{"http://127.0.0.1:2380"}, cfg.HistoryEvents+1
-		cfg.Initial = []cluster.InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}, {Name: secondName, PeerURLs: []string{"http://" + secondIP + ":2380"}}}
+		cfg.DataDir = dir
+		cfg.Token = "other"
+		cfg.PeerURLs = []string{"http://127.0.0.1:2380"}
+		cfg.HistoryEvents = cfg.HistoryEvents + 1
+		cfg.Initial = []cluster.InitialMember{
+			{Name: cfg.Name, PeerURLs: cfg.PeerURLs},
+			{Name: secondName, PeerURLs: []string{"http://" + secondIP + ":2380"}},
+		}
 	})
 	s.awaitReady().request("PUT", "/v2/keys/drill?value=kept", nil)
 	d.addUnreachable(s)
@@ -90,8 +99,14 @@ func (d *drill) makeMistakes(name string) {
 // while s is running, and give up once s has stopped.
 func (d *drill) addUnreachable(s *server) {
 	ctx, cfg := context.Background(), d.configure(secondName, secondIP)
-	cfg.Existing, cfg.BootstrapTimeout, cfg.ListenPeer, cfg.Fatal = true, time.Second, []string{secondIP + ":2381"}, nil
-	cfg.Initial = []cluster.InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}, {Name: firstName, PeerURLs: []string{"http://" + s.ip + ":2380"}}}
+	cfg.Existing = true
+	cfg.BootstrapTimeout = time.Second
+	cfg.ListenPeer = []string{secondIP + ":2381"}
+	cfg.Fatal = nil
+	cfg.Initial = []cluster.InitialMember{
+		{Name: cfg.Name, PeerURLs: cfg.PeerURLs},
+		{Name: firstName, PeerURLs: []string{"http://" + s.ip + ":2380"}},
+	}
 	mustFail("start before being added", node.New(*cfg).Start(ctx), cluster.ErrNotMember)
 	_, err := s.Member().AddMember(ctx, node.Embedder(), cfg.PeerURLs, false)
 	must("add a member", err)

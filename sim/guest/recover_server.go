@@ -44,7 +44,11 @@ func (d *drill) start(name, ip string, adjust func(*node.Config)) *server {
 	ctx, cancel := context.WithCancel(context.Background())
 	open, stopped := make(chan struct{}, 2), make(chan struct{})
 	s := &server{Node: node.New(*cfg), ip: ip, network: cfg.Network, stop: func() { cancel(); <-stopped }}
-	run := daemon.Config{Node: s.Node, Waiting: func() { open <- struct{}{} }, Started: func(*node.Member) { open <- struct{}{} }}
+	run := daemon.Config{
+		Node:    s.Node,
+		Waiting: func() { open <- struct{}{} },
+		Started: func(*node.Member) { open <- struct{}{} },
+	}
 	go func() {
 		defer close(stopped)
 		must("run "+name, serveUntil(ctx, ip, *cfg, run))
@@ -64,7 +68,9 @@ func await(step string, holds func() bool) {
 
 // awaitReady waits until s is a voter that serves requests, and returns s.
 func (s *server) awaitReady() *server {
-	await("start the member at "+s.ip, func() bool { return s.Member() != nil && s.Member().Votes() && s.Member().WaitReady(0) })
+	await("start the member at "+s.ip, func() bool {
+		return s.Member() != nil && s.Member().Votes() && s.Member().WaitReady(0)
+	})
 	s.Member().AwaitProgress()
 	return s
 }
@@ -88,7 +94,9 @@ func (s *server) send(method, uri string, body []byte) (status int, response []b
 	req.Header.SetContentType("application/json")
 	req.SetBody(body)
 	req.SetConnectionClose()
-	client := fasthttp.Client{Dial: func(addr string) (net.Conn, error) { return s.network.Dial(context.Background(), addr) }}
+	client := fasthttp.Client{
+		Dial: func(addr string) (net.Conn, error) { return s.network.Dial(context.Background(), addr) },
+	}
 	await(method+" "+uri, func() bool {
 		must(method+" "+uri, client.DoTimeout(&req, &resp, drillTimeout))
 		return resp.StatusCode() != fasthttp.StatusServiceUnavailable

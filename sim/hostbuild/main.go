@@ -46,7 +46,8 @@ func build(ctx context.Context, args []string) error {
 		return err
 	}
 	cmd := flags.Build(ctx, args...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.Stdout = os.Stdout
+	cmd.Stderr = os.Stderr
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("go build: %w", err)
 	}

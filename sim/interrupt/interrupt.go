@@ -22,8 +22,10 @@ const Raft = "github.com/hashicorp/raft"
 // Folders returns the directories of the server packages that use locks or atomics.
 func Folders() []string {
 	return []string{
-		"node/replica", "node/logs", "node/watch", "node/watchv3", "httpd/etcdv3", "node/members", "node/health", "node/cluster", "node/backup", "node/keystore", "wal", "wal/durable",
-		"transport", "transport/certs", "transport/fair", "transport/latency", "transport/peer", "transport/raftrpc", "httpd", "httpd/proxy", "httpd/etcdv2",
+		"node/replica", "node/logs", "node/watch", "node/watchv3", "httpd/etcdv3", "node/members", "node/health",
+		"node/cluster", "node/backup", "node/keystore", "wal", "wal/durable",
+		"transport", "transport/certs", "transport/fair", "transport/latency", "transport/peer", "transport/raftrpc",
+		"httpd", "httpd/proxy", "httpd/etcdv2",
 		"node", "node/auth", "node/bootstrap", "node/schedule",
 	}
 }
@@ -40,7 +42,8 @@ func File(folder, source string) (string, error) {
 	in := &inserter{files: files}
 	for _, d := range parsed.Decls {
 		if f, ok := d.(*ast.FuncDecl); ok && f.Body != nil {
-			in.function, in.points = folder+source[in.offset(f.Pos()):in.offset(f.Body.Pos())], 0
+			in.function = folder + source[in.offset(f.Pos()):in.offset(f.Body.Pos())]
+			in.points = 0
 			ast.Inspect(f.Body, in.visit)
 		}
 	}

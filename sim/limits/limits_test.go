@@ -12,10 +12,11 @@ import (
 func TestValuesOfAProcess(t *testing.T) {
 	before := values
 	defer func() { values = before }()
-	one, other := ByName("node/replica.maxInflight"), ByName("httpd.ChunkBytes")
+	one := ByName("node/replica.maxInflight")
+	other := ByName("httpd.ChunkBytes")
 	require.NotEqual(t, -1, one)
 	require.NotEqual(t, -1, other)
-	text := Encode([]Value{{"node/replica.maxInflight", 1}, {"httpd.ChunkBytes", 99}})
+	text := Encode([]Value{{Limit: "node/replica.maxInflight", Value: 1}, {Limit: "httpd.ChunkBytes", Value: 99}})
 	assert.Equal(t, "node/replica.maxInflight=1,httpd.ChunkBytes=99", text)
 	values = decode(text + ",httpd.none=3,httpd.MaxPooled=x")
 	assert.Equal(t, 1, Of(one, 2))
@@ -35,12 +36,12 @@ func TestReached(t *testing.T) {
 		result  any
 		reaches bool
 	}{
-		{"over", func() any { return Over(0, true) }, true, true},
-		{"not over", func() any { return Over(0, false) }, false, false},
-		{"within", func() any { return Under(0, true) }, true, false},
-		{"not within", func() any { return Under(0, false) }, false, true},
-		{"cut", func() any { return Cut(0, min(5, 3), 3) }, 3, true},
-		{"not cut", func() any { return Cut(0, min(2, 3), 3) }, 2, false},
+		{name: "over", call: func() any { return Over(0, true) }, result: true, reaches: true},
+		{name: "not over", call: func() any { return Over(0, false) }, result: false},
+		{name: "within", call: func() any { return Under(0, true) }, result: true},
+		{name: "not within", call: func() any { return Under(0, false) }, result: false, reaches: true},
+		{name: "cut", call: func() any { return Cut(0, min(5, 3), 3) }, result: 3, reaches: true},
+		{name: "not cut", call: func() any { return Cut(0, min(2, 3), 3) }, result: 2},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			reached = make([]bool, len(all))

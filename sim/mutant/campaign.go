@@ -91,7 +91,8 @@ func (c Campaign) Hunt(ctx context.Context, id string) (Score, error) {
 		}
 		switch {
 		case o.Red():
-			s.Caught, s.Outcome = true, o
+			s.Caught = true
+			s.Outcome = o
 			return s, nil
 		case o.Verdict != sim.VerdictOK:
 			s.Undecided++

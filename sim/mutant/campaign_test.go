@@ -19,7 +19,9 @@ func redAt(red uint64, verdict sim.Verdict) Play {
 	return func(_ context.Context, _ string, seed uint64) (Outcome, error) {
 		o := Outcome{Verdict: sim.VerdictOK, CPU: 10 * time.Second}
 		if seed == red {
-			o.Verdict, o.Checker, o.Detail = verdict, "linearizable", "key /a: lost"
+			o.Verdict = verdict
+			o.Checker = "linearizable"
+			o.Detail = "key /a: lost"
 		}
 		return o, nil
 	}
@@ -28,7 +30,11 @@ func redAt(red uint64, verdict sim.Verdict) Play {
 func TestHuntStopsAtTheFirstRed(t *testing.T) {
 	for _, verdict := range []sim.Verdict{sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash} {
 		var told []uint64
-		c := Campaign{Play: redAt(104, verdict), First: 100, Played: func(seed uint64, _ Outcome) { told = append(told, seed) }}
+		c := Campaign{
+			Play:   redAt(104, verdict),
+			First:  100,
+			Played: func(seed uint64, _ Outcome) { told = append(told, seed) },
+		}
 		s, err := c.Hunt(t.Context(), "m.wasm")
 		require.NoError(t, err)
 		assert.True(t, s.Caught)
@@ -73,7 +79,8 @@ func TestHuntFails(t *testing.T) {
 	broken := errors.New("no such module")
 	plays := 0
 	c := Campaign{First: 16, Play: func(context.Context, string, uint64) (Outcome, error) {
-		if plays++; plays == 3 {
+		plays++
+		if plays == 3 {
 			return Outcome{}, broken
 		}
 		return Outcome{Verdict: sim.VerdictOK}, nil

@@ -56,7 +56,8 @@ func (r *Row) fired() string {
 	var names []string
 	for i := range r.Scores {
 		if s := &r.Scores[i]; s.Caught {
-			if times[s.Outcome.Checker]++; times[s.Outcome.Checker] == 1 {
+			times[s.Outcome.Checker]++
+			if times[s.Outcome.Checker] == 1 {
 				names = append(names, s.Outcome.Checker)
 			}
 		}
@@ -101,7 +102,7 @@ func median(list []measured) measured {
 		return -1
 	})
 	lo, hi := sorted[(len(sorted)-1)/2], sorted[len(sorted)/2]
-	return measured{(lo.value + hi.value) / 2, hi.open}
+	return measured{value: (lo.value + hi.value) / 2, open: hi.open}
 }
 
 // seeds and cpu return the median number of runs and CPU seconds needed to catch the mutant.
@@ -116,7 +117,7 @@ func (r *Row) cpu() measured {
 func (r *Row) median(of func(*Score) float64) measured {
 	list := make([]measured, 0, len(r.Scores))
 	for i := range r.Scores {
-		list = append(list, measured{of(&r.Scores[i]), !r.Scores[i].Caught})
+		list = append(list, measured{value: of(&r.Scores[i]), open: !r.Scores[i].Caught})
 	}
 	return median(list)
 }

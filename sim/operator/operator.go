@@ -130,7 +130,8 @@ func (o *operator) add(endpoint string) (done bool, err error) {
 	if err := json.Unmarshal([]byte(body), &added); err != nil {
 		return false, fmt.Errorf("answer of %s: %w", endpoint, err)
 	}
-	o.report.ID, o.report.Requests[len(o.report.Requests)-1].ID = added.ID, added.ID
+	o.report.ID = added.ID
+	o.report.Requests[len(o.report.Requests)-1].ID = added.ID
 	return true, nil
 }
 
@@ -149,8 +150,8 @@ func (o *operator) promote(endpoint, id string) (done bool, err error) {
 	return true, nil
 }
 
-// verify repeats a completed change at another member, and updates the member's peer URL to its current value. Neither request
-// should change anything. The checkers evaluate the responses and errors.
+// verify repeats a completed change at another member, and updates the member's peer URL to its current value. Neither
+// request should change anything. The checkers evaluate the responses and errors.
 func (o *operator) verify(endpoint string) {
 	completed := o.report
 	switch {
@@ -168,7 +169,8 @@ func (o *operator) verify(endpoint string) {
 
 // change sends a request to the members API and records it. A POST with an ID promotes that member.
 func (o *operator) change(endpoint, method, id string) (status int, response string, err error) {
-	body, call := "", time.Now().UnixNano()
+	body := ""
+	call := time.Now().UnixNano()
 	target := path.Join("/v2/members", id)
 	promotes := method == "POST" && id != ""
 	addsLearner := method == "POST" && o.report.Learner
@@ -183,8 +185,15 @@ func (o *operator) change(endpoint, method, id string) (status int, response str
 	status, response, err = o.request(endpoint, method, target, body)
 	if !errors.Is(err, errNotSent) {
 		o.report.Requests = append(o.report.Requests, jepsen.MemberRequest{
-			Method: method, ID: id, Addr: o.report.Addr, Call: call, Return: time.Now().UnixNano(), Status: status, Body: strings.TrimSpace(response),
-			Learner: addsLearner, Promotes: promotes,
+			Method:   method,
+			ID:       id,
+			Addr:     o.report.Addr,
+			Call:     call,
+			Return:   time.Now().UnixNano(),
+			Status:   status,
+			Body:     strings.TrimSpace(response),
+			Learner:  addsLearner,
+			Promotes: promotes,
 		})
 	}
 	return status, response, err

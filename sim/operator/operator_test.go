@@ -25,9 +25,14 @@ func startMember(t *testing.T) *transport.Memory {
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
 	m := node.New(node.Config{Config: cluster.Config{
-		Name: "m1", DataDir: t.TempDir(), Network: host, ListenPeer: []string{"m1:2380"}, PeerURLs: []string{"http://m1:2380"},
-		ClientURLs: []string{"http://m1:2379"}, Token: "t",
-		Fatal: func(err error) { t.Errorf("fatal: %v", err) },
+		Name:       "m1",
+		DataDir:    t.TempDir(),
+		Network:    host,
+		ListenPeer: []string{"m1:2380"},
+		PeerURLs:   []string{"http://m1:2380"},
+		ClientURLs: []string{"http://m1:2379"},
+		Token:      "t",
+		Fatal:      func(err error) { t.Errorf("fatal: %v", err) },
 	}})
 	err = m.Start(context.Background())
 	require.NoError(t, err)
@@ -55,7 +60,8 @@ func TestRun(t *testing.T) {
 		return list
 	}
 	m1 := []string{"http://m1:2379"}
-	add, remove := Change{Op: Add, Addr: "m2:2380"}, Change{Op: Remove, Addr: "m2:2380"}
+	add := Change{Op: Add, Addr: "m2:2380"}
+	remove := Change{Op: Remove, Addr: "m2:2380"}
 	last := Change{Op: Remove, Addr: "m1:2380"}
 	lastOnce := last
 	lastOnce.Once = true

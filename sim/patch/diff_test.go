@@ -18,13 +18,22 @@ func TestParseDiff(t *testing.T) {
 		want    Edit
 		problem string
 	}{
-		"git diff":   {diff: "diff --git a/wal/log.go b/wal/log.go\n--- a/wal/log.go\n+++ b/wal/log.go\n" + hunk, want: change},
-		"diff -u":    {diff: "--- a/wal/log.go\n+++ b/wal/log.go\n" + hunk, want: change},
-		"dependency": {diff: "--- a/example.com/raft@v1.8.0/wal/log.go\n+++ b/example.com/raft@v1.8.0/wal/log.go\n" + hunk, want: inDependency},
-		"new file":   {diff: "--- /dev/null\n+++ b/wal/new.go\n@@ -0,0 +1 @@\n+X\n", want: Edit{File: "wal/new.go", New: "X\n", Line: 1, Creates: true}},
-		"deletion":   {diff: "--- a/wal/log.go\n+++ /dev/null\n@@ -1 +0,0 @@\n-X\n", problem: "not supported"},
-		"outside":    {diff: "--- a/../log.go\n+++ b/../log.go\n" + hunk, problem: "must be relative"},
-		"no diff":    {diff: "package wal\n", problem: "no changes found"},
+		"git diff": {
+			diff: "diff --git a/wal/log.go b/wal/log.go\n--- a/wal/log.go\n+++ b/wal/log.go\n" + hunk,
+			want: change,
+		},
+		"diff -u": {diff: "--- a/wal/log.go\n+++ b/wal/log.go\n" + hunk, want: change},
+		"dependency": {
+			diff: "--- a/example.com/raft@v1.8.0/wal/log.go\n+++ b/example.com/raft@v1.8.0/wal/log.go\n" + hunk,
+			want: inDependency,
+		},
+		"new file": {
+			diff: "--- /dev/null\n+++ b/wal/new.go\n@@ -0,0 +1 @@\n+X\n",
+			want: Edit{File: "wal/new.go", New: "X\n", Line: 1, Creates: true},
+		},
+		"deletion": {diff: "--- a/wal/log.go\n+++ /dev/null\n@@ -1 +0,0 @@\n-X\n", problem: "not supported"},
+		"outside":  {diff: "--- a/../log.go\n+++ b/../log.go\n" + hunk, problem: "must be relative"},
+		"no diff":  {diff: "package wal\n", problem: "no changes found"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			preamble, edits, err := ParseDiff([]byte("A bug.\n" + c.diff))

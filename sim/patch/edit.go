@@ -42,7 +42,8 @@ func (e Edit) Apply(content string) (string, error) {
 	case e.Old == "":
 		return "", fmt.Errorf("edit %s: the search text is empty: %w", e.name(), ErrStale)
 	case n != 1:
-		return "", fmt.Errorf("edit %s: found %d matches instead of one: %w; searched for:\n%s", e.name(), n, ErrStale, e.Old)
+		return "", fmt.Errorf("edit %s: found %d matches instead of one: %w; searched for:\n%s",
+			e.name(), n, ErrStale, e.Old)
 	}
 	return strings.Replace(content, e.Old, e.New, 1), nil
 }
@@ -78,7 +79,8 @@ func occurrences(lines, part []string) []int {
 	return found
 }
 
-// trimContext removes the first line and the last line of a hunk if they are unchanged. It leaves at least one old line.
+// trimContext removes the first line and the last line of a hunk if they are unchanged. It leaves at least one old
+// line.
 func trimContext(old, replacement []string) ([]string, []string) {
 	if len(old) > 1 && len(replacement) > 0 && old[0] == replacement[0] {
 		old = old[1:]

@@ -52,14 +52,18 @@ type Flags struct {
 
 // Build returns a go build command with these flags, followed by args. Callers may append to its Env.
 func (f Flags) Build(ctx context.Context, args ...string) *exec.Cmd {
-	name, env := "go", append(os.Environ(), "GOWORK=off") // -modfile cannot be used in workspace mode
+	// -modfile cannot be used in workspace mode.
+	name := "go"
+	env := append(os.Environ(), "GOWORK=off")
 	if f.toolchain != "" {
 		env = append(env, f.toolchain)
 	}
 	if f.goroot != "" {
-		name, env = filepath.Join(f.goroot, "bin", "go"), append(env, "GOROOT="+f.goroot, "GOTOOLCHAIN=local")
+		name = filepath.Join(f.goroot, "bin", "go")
+		env = append(env, "GOROOT="+f.goroot, "GOTOOLCHAIN=local")
 	}
-	cmd := exec.CommandContext(ctx, name, append([]string{"build", "-overlay=" + f.Overlay, "-modfile=" + f.Modfile}, args...)...)
+	cmd := exec.CommandContext(ctx, name,
+		append([]string{"build", "-overlay=" + f.Overlay, "-modfile=" + f.Modfile}, args...)...)
 	cmd.Env = env
 	return cmd
 }
@@ -150,7 +154,9 @@ func (p *patched) target(e Edit, modules map[string]module) (string, error) {
 	m := modules[e.Module]
 	path := filepath.Join(m.dir, filepath.FromSlash(e.File))
 	if by, ok := p.replace[path]; ok {
-		return "", fmt.Errorf("edit %s: the overlay replaces this file with %s: %w; remove the file from either the edits or the overlay", e.name(), by, ErrConflict)
+		return "", fmt.Errorf(
+			"edit %s: the overlay replaces this file with %s: %w; remove the file from either the edits or the overlay",
+			e.name(), by, ErrConflict)
 	}
 	var err error
 	p.changed[path], err = p.content(path)
@@ -175,7 +181,8 @@ func (s Sources) rewrite(p *patched, modules map[string]module) error {
 			return fmt.Errorf("rewrite %s: %w", folder, err)
 		}
 		for _, path := range paths {
-			if by, given := p.replace[path]; strings.HasSuffix(path, "_test.go") || given && by == "" { // a test, or deleted by the overlay
+			if by, given := p.replace[path]; strings.HasSuffix(path, "_test.go") || given && by == "" {
+				// A test, or deleted by the overlay.
 				continue
 			}
 			before, err := p.content(path)
@@ -252,7 +259,8 @@ func (s Sources) locate(ctx context.Context, p *patched, edits []Edit) (map[stri
 	if gomod == "" || gomod == os.DevNull {
 		return nil, fmt.Errorf("%s: no go.mod in this directory or any parent", cmp.Or(s.Dir, "."))
 	}
-	p.main, p.gomod = filepath.Dir(gomod), gomod
+	p.main = filepath.Dir(gomod)
+	p.gomod = gomod
 	dirs := map[string]module{"": {dir: p.main}, GOROOT: {dir: filepath.Join(goroot, "src")}}
 	args := []string{"list", "-m", "-f", "{{.Path}}\t{{.Version}}\t{{.Dir}}"}
 	if s.Modfile != "" {
@@ -295,7 +303,8 @@ func (s Sources) run(ctx context.Context, args ...string) (string, error) {
 		cmd.Env = append(cmd.Env, s.toolchain)
 	}
 	var out, stderr bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &stderr
+	cmd.Stdout = &out
+	cmd.Stderr = &stderr
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("go %s: %w\n%s", args[0], err, bytes.TrimSpace(stderr.Bytes()))
 	}
@@ -326,7 +335,7 @@ func (p *patched) write(into string, s Sources) (Flags, error) {
 		}
 	}
 	if len(p.replace) > 0 {
-		b, err := json.MarshalIndent(overlay{p.replace}, "", "\t")
+		b, err := json.MarshalIndent(overlay{Replace: p.replace}, "", "\t")
 		if err != nil {
 			return Flags{}, err
 		}

@@ -91,17 +91,20 @@ func TestWrite(t *testing.T) {
 	assert.NotContains(t, string(first), os.TempDir())
 }
 
-// Files of GOROOT can also be changed if it is in the module cache, like a toolchain that the go command has downloaded.
+// Files of GOROOT can also be changed if it is in the module cache, like a toolchain that the go command has
+// downloaded.
 func TestWriteWithGOROOTInTheModuleCache(t *testing.T) {
 	goroot, err := Sources{}.run(t.Context(), "env", "GOROOT")
 	require.NoError(t, err)
-	cache, dir := t.TempDir(), t.TempDir()
+	cache := t.TempDir()
+	dir := t.TempDir()
 	toolchain := filepath.Join(cache, "toolchain")
 	require.NoError(t, os.Symlink(strings.TrimSpace(goroot), toolchain))
 	t.Setenv("GOMODCACHE", cache)
 	t.Setenv("GOROOT", toolchain)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module m\n"), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(`package main; import "strconv"; func main() { print(strconv.Itoa(7)) }`), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"),
+		[]byte(`package main; import "strconv"; func main() { print(strconv.Itoa(7)) }`), 0o600))
 
 	edits := slices.DeleteFunc(slices.Clone(everywhere), func(e Edit) bool { return e.Module != GOROOT })
 	said, err := exec.Command(build(t, dir, Sources{}, edits)).CombinedOutput()
@@ -113,7 +116,7 @@ func TestWriteWithGOROOTInTheModuleCache(t *testing.T) {
 func TestWriteBesideAGivenOverlay(t *testing.T) {
 	dir := tree(t)
 	given := func(replace map[string]string) string {
-		b, err := json.Marshal(overlay{replace})
+		b, err := json.Marshal(overlay{Replace: replace})
 		require.NoError(t, err)
 		name := filepath.Join(t.TempDir(), "given.json")
 		require.NoError(t, os.WriteFile(name, b, 0o600))
@@ -127,7 +130,8 @@ func TestWriteBesideAGivenOverlay(t *testing.T) {
 	require.NoError(t, err)
 	assert.True(t, strings.HasPrefix(string(said), "given\nchanged twice 8 "), string(said))
 
-	_, err = Write(t.Context(), t.TempDir(), Sources{Dir: dir, Overlay: given(map[string]string{"main.go": planted})}, everywhere)
+	_, err = Write(t.Context(), t.TempDir(), Sources{Dir: dir, Overlay: given(map[string]string{"main.go": planted})},
+		everywhere)
 	require.ErrorIs(t, err, ErrConflict)
 	assert.ErrorContains(t, err, "main.go")
 
@@ -198,7 +202,10 @@ func main() { print(sum(one, 2)) }
 	program := build(t, dir, Sources{Variants: map[string][]Edit{
 		"result":    {edit("a + b", "a - b")},
 		"no result": {edit("one, 2", "one, 3")},
-		"additions": {edit("const", "import \"strings\"\n\nvar text = strings.ToUpper(\"a\")\n\nconst"), edit("print(", "print(text, ")},
+		"additions": {
+			edit("const", "import \"strings\"\n\nvar text = strings.ToUpper(\"a\")\n\nconst"),
+			edit("print(", "print(text, "),
+		},
 	}}, nil)
 	for id, want := range map[string]string{"": "30", "result": "-10", "no result": "40", "additions": "A30"} {
 		cmd := exec.Command(program)
@@ -208,7 +215,8 @@ func main() { print(sum(one, 2)) }
 		assert.Equal(t, want, string(output), id)
 	}
 	for _, e := range []Edit{edit("one = 1", "one = 2"), edit("b int)", "b, c int)")} {
-		assert.ErrorIs(t, Check(t.Context(), Sources{Dir: dir, Variants: map[string][]Edit{"M1": {e}}}, nil), ErrNotSelectable)
+		assert.ErrorIs(t, Check(t.Context(), Sources{Dir: dir, Variants: map[string][]Edit{"M1": {e}}}, nil),
+			ErrNotSelectable)
 	}
 }
 

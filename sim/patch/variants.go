@@ -51,9 +51,9 @@ func declarations(source string) (list []declaration, afterPackage int, err erro
 	return list, offset(parsed.Name.End()), nil
 }
 
-// mergeVariants returns a source file that behaves like the variant that VariantVariable selects, and otherwise like the
-// original. Each function that a variant changes begins with a branch to the changed body. The technique is known as
-// mutant schemata (Untch, Offutt and Harrold, 1993). selector must be an identifier that is unused in the package.
+// mergeVariants returns a source file that behaves like the variant that VariantVariable selects, and otherwise like
+// the original. Each function that a variant changes begins with a branch to the changed body. The technique is known
+// as mutant schemata (Untch, Offutt and Harrold, 1993). selector must be an identifier that is unused in the package.
 func mergeVariants(original string, variants map[string]string, selector string) (string, error) {
 	before, afterPackage, err := declarations(original)
 	if err != nil {
@@ -76,13 +76,21 @@ func mergeVariants(original string, variants map[string]string, selector string)
 			switch i := slices.IndexFunc(before, func(b declaration) bool { return b.name == d.name }); {
 			case i >= 0 && d.body == before[i].body, added[d.name]:
 			case i >= 0 && strings.TrimSpace(d.results) == "":
-				insertions = append(insertions, Insertion{Offset: before[i].inside, Text: fmt.Sprintf(" if %s == %q { func() %s(); return };", selector, id, d.body)})
+				insertions = append(insertions, Insertion{
+					Offset: before[i].inside,
+					Text:   fmt.Sprintf(" if %s == %q { func() %s(); return };", selector, id, d.body),
+				})
 			case i >= 0:
-				insertions = append(insertions, Insertion{Offset: before[i].inside, Text: fmt.Sprintf(" if %s == %q { return func()%s%s() };", selector, id, d.results, d.body)})
+				insertions = append(insertions, Insertion{
+					Offset: before[i].inside,
+					Text:   fmt.Sprintf(" if %s == %q { return func()%s%s() };", selector, id, d.results, d.body),
+				})
 			case d.isImport:
-				added[d.name], insertions = true, append(insertions, Insertion{Offset: afterPackage, Text: "; import " + d.name})
+				added[d.name] = true
+				insertions = append(insertions, Insertion{Offset: afterPackage, Text: "; import " + d.name})
 			default:
-				added[d.name], tail = true, tail+"\n"+d.name+d.body+"\n"
+				added[d.name] = true
+				tail = tail + "\n" + d.name + d.body + "\n"
 			}
 		}
 	}

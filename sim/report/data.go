@@ -156,19 +156,37 @@ type placed struct {
 func (r *Report) data() *data {
 	rep, rec := r.src.Report, r.src.Recording
 	d := &data{
-		Title: r.Summary.Title, Facts: r.Summary.Facts, Log: r.src.Log, Commit: r.src.Commit, Seed: hex(rep.Seed), Module: rep.Module,
-		Hash: hex(rep.Hash), Verdict: string(rep.Verdict), Fired: rep.Fired, Plan: rep.Plan.Lines(),
-		Members: rec.Members, Until: rep.VirtualNanos, QuietAt: rep.Plan.QuietAtNanos, Finding: r.Summary.Finding, Promise: promises[rep.Fired],
+		Title:   r.Summary.Title,
+		Facts:   r.Summary.Facts,
+		Log:     r.src.Log,
+		Commit:  r.src.Commit,
+		Seed:    hex(rep.Seed),
+		Module:  rep.Module,
+		Hash:    hex(rep.Hash),
+		Verdict: string(rep.Verdict),
+		Fired:   rep.Fired,
+		Plan:    rep.Plan.Lines(),
+		Members: rec.Members,
+		Until:   rep.VirtualNanos,
+		QuietAt: rep.Plan.QuietAtNanos,
+		Finding: r.Summary.Finding,
+		Promise: promises[rep.Fired],
 		Count: counts{
-			Operations: len(rec.History), OK: rep.OK, Failed: rep.Failed, Unknown: rep.Unknown, Faults: faultsStruck(rec),
-			LeaderChanges: rep.Stats.LeaderChanges, Installs: rep.Stats.Installs, Messages: len(rec.Messages) + rec.MessagesLeftOut,
+			Operations:    len(rec.History),
+			OK:            rep.OK,
+			Failed:        rep.Failed,
+			Unknown:       rep.Unknown,
+			Faults:        faultsStruck(rec),
+			LeaderChanges: rep.Stats.LeaderChanges,
+			Installs:      rep.Stats.Installs,
+			Messages:      len(rec.Messages) + rec.MessagesLeftOut,
 		},
 	}
 	if r.src.Settings != nil {
 		d.Plan = r.src.Settings
 	}
 	for _, c := range rep.Checks {
-		d.Checks = append(d.Checks, check{c.Checker, string(c.Verdict), c.Operations})
+		d.Checks = append(d.Checks, check{Name: c.Checker, Verdict: string(c.Verdict), Of: c.Operations})
 	}
 	d.Lines = r.Summary.Lines[:min(len(r.Summary.Lines), MaxPageLines)]
 	d.LeftOut.Lines = len(r.Summary.Lines) - len(d.Lines)
@@ -176,7 +194,7 @@ func (r *Report) data() *data {
 	d.lives(rec)
 	if rec.Run != nil {
 		for _, o := range rec.Run.Roles {
-			d.Roles = append(d.Roles, role{d.member(o.Member), o.At, o.State, o.Term})
+			d.Roles = append(d.Roles, role{Member: d.member(o.Member), At: o.At, State: o.State, Term: o.Term})
 		}
 	}
 	d.steps(rec)
@@ -243,12 +261,13 @@ func (d *data) lives(rec *sim.Recording) {
 // steps collects each member's applied and commit indexes. Commit indexes are inferred from the append messages that
 // leaders send and followers receive.
 func (d *data) steps(rec *sim.Recording) {
-	d.Applied, d.Commits = make([][]step, len(d.Members)), make([][]step, len(d.Members))
+	d.Applied = make([][]step, len(d.Members))
+	d.Commits = make([][]step, len(d.Members))
 	if rec.Run != nil {
 		for i := range rec.Run.Commits {
 			c := &rec.Run.Commits[i]
 			if m := d.member(c.Member); m >= 0 {
-				d.Applied[m] = append(d.Applied[m], step{c.At, c.LogIndex, c.StoreIndex, c.Restored})
+				d.Applied[m] = append(d.Applied[m], step{At: c.At, Log: c.LogIndex, Store: c.StoreIndex, Jump: c.Restored})
 			}
 		}
 	}

@@ -17,7 +17,8 @@ func (t *summarizer) finding() []string {
 	} else {
 		if f.main >= 0 {
 			o := &t.src.Recording.History[f.main]
-			out = append(out, fmt.Sprintf("%s, called at %s; %s. This result is not allowed.", t.describeRequest(o), seconds(o.Call), t.describeResult(o)))
+			out = append(out, fmt.Sprintf("%s, called at %s; %s. This result is not allowed.",
+				t.describeRequest(o), seconds(o.Call), t.describeResult(o)))
 		}
 		out = append(out, strings.Split(squeeze(f.finding.Detail), "\n")...)
 		if f.finding.Checker == sim.FiredLimit || f.finding.Checker == "" {
@@ -28,7 +29,8 @@ func (t *summarizer) finding() []string {
 		out = append(out, p)
 	}
 	if e := f.explanation; e != nil && !f.unordered() {
-		out = append(out, fmt.Sprintf("The operations on %s are also not linearizable: only %d of %d can be ordered.", e.Key, len(e.Order), len(e.Ops)))
+		out = append(out, fmt.Sprintf("The operations on %s are also not linearizable: only %d of %d can be ordered.",
+			e.Key, len(e.Order), len(e.Ops)))
 	}
 	return out
 }
@@ -37,12 +39,17 @@ func (t *summarizer) finding() []string {
 func (t *summarizer) unexplained(e *jepsen.Explanation) []string {
 	h := t.src.Recording.History
 	o := &h[t.focus.main]
-	out := []string{fmt.Sprintf("%s, called at %s; %s. No ordering of the operations on %s allows this result.", t.describeRequest(o), seconds(o.Call), t.describeResult(o), e.Key)}
+	out := []string{
+		fmt.Sprintf("%s, called at %s; %s. No ordering of the operations on %s allows this result.",
+			t.describeRequest(o), seconds(o.Call), t.describeResult(o), e.Key),
+	}
 	state := "nothing"
 	if n := len(e.States); n > 0 {
 		state = e.States[n-1]
 	}
-	out = append(out, fmt.Sprintf("The longest valid ordering covers %d of %d operations and ends in state %s. No remaining operation can come next:", len(e.Order), len(e.Ops), state))
+	out = append(out,
+		fmt.Sprintf("The longest valid ordering covers %d of %d operations and ends in state %s. No remaining operation can come next:",
+			len(e.Order), len(e.Ops), state))
 	for _, n := range e.Next {
 		out = append(out, fmt.Sprintf("- %s at %s: %s.", t.describeRequest(&e.Ops[n.Op]), seconds(e.Ops[n.Op].Call), n.Why))
 	}

@@ -62,12 +62,14 @@ func focusOn(src *Source) *focus {
 		f.finding.At = lastAct(rec, "exit", f.finding.At)
 	}
 	f.findOps(rec)
-	f.from, f.to = f.finding.At, f.finding.At
+	f.from = f.finding.At
+	f.to = f.finding.At
 	if rep.Fired == "progress" {
 		f.from = rep.Plan.QuietAtNanos // progress is required from the start of the quiet period
 	}
 	for _, i := range f.ops {
-		f.from, f.to = min(f.from, rec.History[i].Call), max(f.to, rec.History[i].Return)
+		f.from = min(f.from, rec.History[i].Call)
+		f.to = max(f.to, rec.History[i].Return)
 	}
 	return f
 }
@@ -101,7 +103,8 @@ func (f *focus) findOps(rec *sim.Recording) {
 			}
 		}
 	}
-	if f.ops = involved; len(involved) == 0 {
+	f.ops = involved
+	if len(involved) == 0 {
 		return
 	}
 	f.main = involved[0]
@@ -128,5 +131,6 @@ func find(h jepsen.History, process int, call int64) int {
 // concerns reports whether an operation involves key, one of its ancestors or one of its descendants.
 func concerns(o *jepsen.Operation, key string) bool {
 	return key != "" && (o.Key == key || o.Node == key || strings.HasPrefix(o.Key, key+"/") ||
-		strings.HasPrefix(key, strings.TrimSuffix(o.Key, "/")+"/") && !(o.Op.Reads() && !o.Recursive && o.Op != jepsen.List))
+		strings.HasPrefix(key, strings.TrimSuffix(o.Key, "/")+"/") &&
+			!(o.Op.Reads() && !o.Recursive && o.Op != jepsen.List))
 }

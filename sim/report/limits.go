@@ -78,5 +78,6 @@ func (f *focus) messages(list []sim.Message) []int {
 
 // idle reports whether a message is routine: a handshake, a heartbeat, an append response or a continuation.
 func idle(s *sim.Frame) bool {
-	return s.Kind == "" || s.Kind == sim.FrameHello || s.Kind == sim.FrameAppended || s.Kind == sim.FrameAppend && s.Entries == 0
+	return s.Kind == "" || s.Kind == sim.FrameHello || s.Kind == sim.FrameAppended ||
+		s.Kind == sim.FrameAppend && s.Entries == 0
 }

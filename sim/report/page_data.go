@@ -33,7 +33,14 @@ func (r *Report) faults(d *data) {
 			text += "; never triggered"
 		}
 		d.Faults = append(d.Faults, fault{
-			ID: f.ID, Kind: f.Kind, At: f.At, End: max(ends(f, rec), f.At), Members: d.struckBy(f), Struck: len(f.Hits), Text: clip(text), Index: i,
+			ID:      f.ID,
+			Kind:    f.Kind,
+			At:      f.At,
+			End:     max(ends(f, rec), f.At),
+			Members: d.struckBy(f),
+			Struck:  len(f.Hits),
+			Text:    clip(text),
+			Index:   i,
 		})
 	}
 	d.LeftOut.Faults = max(len(rec.Faults)-MaxPageFaults, 0)
@@ -102,7 +109,8 @@ func (r *Report) messages(d *data) {
 			k = len(d.Kinds)
 			d.Kinds = append(d.Kinds, name)
 		}
-		latency, what := int64(-1), 0
+		latency := int64(-1)
+		what := 0
 		if m.Arrived > 0 {
 			latency = m.Arrived - m.Sent
 		}
@@ -117,7 +125,8 @@ func (r *Report) messages(d *data) {
 		}
 		s := &m.Says
 		d.Messages = append(d.Messages, [11]int64{
-			int64(m.From), int64(m.To), m.Sent, latency, int64(k), int64(what), int64(m.Bytes), int64(s.Term), int64(s.Index),
+			int64(m.From), int64(m.To), m.Sent, latency, int64(k), int64(what), int64(m.Bytes), int64(s.Term),
+			int64(s.Index),
 			int64(s.Entries), int64(s.Commit),
 		})
 	}
@@ -137,9 +146,19 @@ func (r *Report) operations(d *data) {
 	for _, i := range kept {
 		o := &h[i]
 		d.Ops = append(d.Ops, operation{
-			Index: i, Process: o.Process, Kind: string(o.Op), Reads: o.Op.Reads(), Key: clip(o.Key), Call: o.Call, Return: o.Return,
-			Outcome: string(o.Outcome), Member: d.member(t.member(o.Member)), Asks: clip(t.describeRequest(o)), Came: clip(t.describeResult(o)),
-			At: o.ModifiedIndex, Error: clip(o.Error),
+			Index:   i,
+			Process: o.Process,
+			Kind:    string(o.Op),
+			Reads:   o.Op.Reads(),
+			Key:     clip(o.Key),
+			Call:    o.Call,
+			Return:  o.Return,
+			Outcome: string(o.Outcome),
+			Member:  d.member(t.member(o.Member)),
+			Asks:    clip(t.describeRequest(o)),
+			Came:    clip(t.describeResult(o)),
+			At:      o.ModifiedIndex,
+			Error:   clip(o.Error),
 		})
 	}
 }
@@ -150,7 +169,15 @@ func (r *Report) subject(d *data) {
 	if f == nil {
 		return
 	}
-	d.Focus = &subject{Main: f.main, Ops: f.ops, From: f.from, To: f.to, At: f.finding.At, Key: f.finding.Key, Checker: f.finding.Checker}
+	d.Focus = &subject{
+		Main:    f.main,
+		Ops:     f.ops,
+		From:    f.from,
+		To:      f.to,
+		At:      f.finding.At,
+		Key:     f.finding.Key,
+		Checker: f.finding.Checker,
+	}
 	if f.explanation != nil {
 		d.Order = r.order(f.explanation)
 	}
@@ -162,8 +189,10 @@ func (r *Report) order(e *jepsen.Explanation) *order {
 	o := &order{Key: clip(e.Key), Of: len(e.Ops), Before: max(len(e.Order)-maxOrder, 0)}
 	at := int64(0)
 	words := func(i int) placed {
-		op, h := &e.Ops[i], r.src.Recording.History
-		at, log := find(h, op.Process, op.Call), ""
+		op := &e.Ops[i]
+		h := r.src.Recording.History
+		at := find(h, op.Process, op.Call)
+		log := ""
 		if at >= 0 { // prefer the client's view of the operation to the log's
 			if h[at].Outcome != op.Outcome {
 				log = fmt.Sprintf(" (the write was committed at index %d)", op.ModifiedIndex)
@@ -178,7 +207,8 @@ func (r *Report) order(e *jepsen.Explanation) *order {
 			continue
 		}
 		p := words(i)
-		p.At, p.State = at, clip(e.States[n])
+		p.At = at
+		p.State = clip(e.States[n])
 		o.Placed = append(o.Placed, p)
 	}
 	for _, n := range e.Next {

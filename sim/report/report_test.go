@@ -29,52 +29,197 @@ func scene() *Source {
 	rec := &sim.Recording{
 		Members: []string{"m1", "m2", "m3"},
 		Acts: []sim.Act{
-			{At: 0, Who: "m1", What: "start", Detail: "incarnation 1"}, {At: 30 * ms, Who: "m2", What: "start", Detail: "incarnation 1"},
-			{At: 60 * ms, Who: "m3", What: "start", Detail: "incarnation 1"}, {At: 2600 * ms, Who: "m3", What: "power-off", Detail: "torn: 2 sectors lost, 0 zeroed, 0 directory changes lost"},
-			{At: 2600 * ms, Who: "m3", What: "killed", Detail: "incarnation 1"}, {At: 2900 * ms, Who: "m3", What: "restart", Detail: "incarnation 2"},
-			{At: 3450 * ms, Who: "m2", What: "rot", Detail: "a bit in its log flips while it is down #5 for 1s"}, {At: 3451 * ms, Who: "m2", What: "rot", Detail: "{Path:log/1 Offset:7 Bits:2}"},
+			{At: 0, Who: "m1", What: "start", Detail: "incarnation 1"},
+			{At: 30 * ms, Who: "m2", What: "start", Detail: "incarnation 1"},
+			{At: 60 * ms, Who: "m3", What: "start", Detail: "incarnation 1"},
+			{At: 2600 * ms, Who: "m3", What: "power-off", Detail: "torn: 2 sectors lost, 0 zeroed, 0 directory changes lost"},
+			{At: 2600 * ms, Who: "m3", What: "killed", Detail: "incarnation 1"},
+			{At: 2900 * ms, Who: "m3", What: "restart", Detail: "incarnation 2"},
+			{At: 3450 * ms, Who: "m2", What: "rot", Detail: "a bit in its log flips while it is down #5 for 1s"},
+			{At: 3451 * ms, Who: "m2", What: "rot", Detail: "{Path:log/1 Offset:7 Bits:2}"},
 			{At: 4000 * ms, Who: "all", What: "quiet", Detail: "phase two"},
 		},
 		Faults: []sim.Struck{
-			{Fault: sim.Fault{ID: 1, Kind: "isolate", At: 1204 * ms, For: 2000 * ms, Member: "m1"}, Detail: "from all other members", Hits: []int64{1204 * ms}, End: 3204 * ms},
-			{Fault: sim.Fault{ID: 2, Kind: "power-cut", At: 2590 * ms, For: 300 * ms, Member: "m3", N: 9}, Detail: "after 9 more host calls", Hits: []int64{2590 * ms}},
-			{Fault: sim.Fault{ID: 3, Kind: "aimed-kill", At: 3300 * ms, For: 300 * ms, Member: "m2"}, Detail: "4 host calls after accessing /log/"},
+			{
+				Fault:  sim.Fault{ID: 1, Kind: "isolate", At: 1204 * ms, For: 2000 * ms, Member: "m1"},
+				Detail: "from all other members",
+				Hits:   []int64{1204 * ms},
+				End:    3204 * ms,
+			},
+			{
+				Fault:  sim.Fault{ID: 2, Kind: "power-cut", At: 2590 * ms, For: 300 * ms, Member: "m3", N: 9},
+				Detail: "after 9 more host calls",
+				Hits:   []int64{2590 * ms},
+			},
+			{
+				Fault:  sim.Fault{ID: 3, Kind: "aimed-kill", At: 3300 * ms, For: 300 * ms, Member: "m2"},
+				Detail: "4 host calls after accessing /log/",
+			},
 			{Fault: sim.Fault{ID: 4, Kind: "kill", At: 3400 * ms, Member: "m2"}},
 		},
 		Messages: []sim.Message{
-			{From: 0, To: 1, Sent: 1000 * ms, Due: 1001 * ms, Arrived: 1001 * ms, Bytes: 200, Says: sim.Frame{Kind: sim.FrameAppend, Term: 2, Index: 4, Entries: 1, Commit: 4}},
-			{From: 1, To: 0, Sent: 1002 * ms, Due: 1003 * ms, Arrived: 1003 * ms, Bytes: 60, Says: sim.Frame{Kind: sim.FrameAppended, Term: 2, Index: 5, OK: true}},
-			{From: 0, To: 2, Sent: 1300 * ms, Due: 1301 * ms, Arrived: 3250 * ms, Bytes: 100, Says: sim.Frame{Kind: sim.FrameAppend, Term: 2, Index: 5, Commit: 5}},
-			{From: 1, To: 0, Sent: 2000 * ms, Due: 2001 * ms, Bytes: 90, Again: true, Says: sim.Frame{Kind: sim.FrameVote, Term: 3, Index: 5}},
+			{
+				From:    0,
+				To:      1,
+				Sent:    1000 * ms,
+				Due:     1001 * ms,
+				Arrived: 1001 * ms,
+				Bytes:   200,
+				Says:    sim.Frame{Kind: sim.FrameAppend, Term: 2, Index: 4, Entries: 1, Commit: 4},
+			},
+			{
+				From:    1,
+				To:      0,
+				Sent:    1002 * ms,
+				Due:     1003 * ms,
+				Arrived: 1003 * ms,
+				Bytes:   60,
+				Says:    sim.Frame{Kind: sim.FrameAppended, Term: 2, Index: 5, OK: true},
+			},
+			{
+				From:    0,
+				To:      2,
+				Sent:    1300 * ms,
+				Due:     1301 * ms,
+				Arrived: 3250 * ms,
+				Bytes:   100,
+				Says:    sim.Frame{Kind: sim.FrameAppend, Term: 2, Index: 5, Commit: 5},
+			},
+			{
+				From:  1,
+				To:    0,
+				Sent:  2000 * ms,
+				Due:   2001 * ms,
+				Bytes: 90,
+				Again: true,
+				Says:  sim.Frame{Kind: sim.FrameVote, Term: 3, Index: 5},
+			},
 		},
 	}
 	url := func(n int) string { return fmt.Sprintf("http://10.0.0.%d:2379", n) }
 	rec.History = jepsen.History{
-		{Process: 0, Call: 1000 * ms, Return: 1004 * ms, Op: jepsen.Write, Key: "/a", Arg: "2", Outcome: jepsen.OK, Action: "set", ModifiedIndex: 1, CreatedIndex: 1, EtcdIndex: 1, Member: url(1)},
-		{Process: 1, Call: 2100 * ms, Return: 2110 * ms, Op: jepsen.Write, Key: "/a", Arg: "3", Outcome: jepsen.OK, Action: "set", ModifiedIndex: 2, CreatedIndex: 2, PrevModified: 1, Result: "2", EtcdIndex: 2, Member: url(2)},
-		{Process: 2, Call: 2200 * ms, Return: 2300 * ms, Op: jepsen.CAS, Key: "/a", Prev: "9", Arg: "4", Outcome: jepsen.Fail, ErrorCode: 101, Result: "3", EtcdIndex: 2, Member: url(2)},
-		{Process: 3, Call: 2400 * ms, Return: 2500 * ms, Op: jepsen.Read, Key: "/b", Outcome: jepsen.Unknown, Error: "time-out", Member: url(1)},
-		{Process: 4, Call: 2700 * ms, Return: 2704 * ms, Op: jepsen.Read, Key: "/a", Outcome: jepsen.OK, Result: "2", ModifiedIndex: 1, EtcdIndex: 1, Member: url(1)},
+		{
+			Process:       0,
+			Call:          1000 * ms,
+			Return:        1004 * ms,
+			Op:            jepsen.Write,
+			Key:           "/a",
+			Arg:           "2",
+			Outcome:       jepsen.OK,
+			Action:        "set",
+			ModifiedIndex: 1,
+			CreatedIndex:  1,
+			EtcdIndex:     1,
+			Member:        url(1),
+		},
+		{
+			Process:       1,
+			Call:          2100 * ms,
+			Return:        2110 * ms,
+			Op:            jepsen.Write,
+			Key:           "/a",
+			Arg:           "3",
+			Outcome:       jepsen.OK,
+			Action:        "set",
+			ModifiedIndex: 2,
+			CreatedIndex:  2,
+			PrevModified:  1,
+			Result:        "2",
+			EtcdIndex:     2,
+			Member:        url(2),
+		},
+		{
+			Process:   2,
+			Call:      2200 * ms,
+			Return:    2300 * ms,
+			Op:        jepsen.CAS,
+			Key:       "/a",
+			Prev:      "9",
+			Arg:       "4",
+			Outcome:   jepsen.Fail,
+			ErrorCode: 101,
+			Result:    "3",
+			EtcdIndex: 2,
+			Member:    url(2),
+		},
+		{
+			Process: 3,
+			Call:    2400 * ms,
+			Return:  2500 * ms,
+			Op:      jepsen.Read,
+			Key:     "/b",
+			Outcome: jepsen.Unknown,
+			Error:   "time-out",
+			Member:  url(1),
+		},
+		{
+			Process:       4,
+			Call:          2700 * ms,
+			Return:        2704 * ms,
+			Op:            jepsen.Read,
+			Key:           "/a",
+			Outcome:       jepsen.OK,
+			Result:        "2",
+			ModifiedIndex: 1,
+			EtcdIndex:     1,
+			Member:        url(1),
+		},
 	}
 	rec.Run = &jepsen.Run{
 		History: rec.History, Addrs: map[string]string{url(1): "m1", url(2): "m2", url(3): "m3"},
 		Roles: []jepsen.Role{
-			{Member: "m1", Life: 1, At: 500 * ms, State: "leader", Term: 2}, {Member: "m2", Life: 1, At: 40 * ms, State: "follower", Term: 0},
-			{Member: "m3", Life: 1, At: 70 * ms, State: "follower", Term: 0}, {Member: "m2", Life: 1, At: 2050 * ms, State: "leader", Term: 3},
-			{Member: "m3", Life: 2, At: 2950 * ms, State: "follower", Term: 3}, {Member: "m1", Life: 1, At: 3260 * ms, State: "follower", Term: 3},
+			{Member: "m1", Life: 1, At: 500 * ms, State: "leader", Term: 2},
+			{Member: "m2", Life: 1, At: 40 * ms, State: "follower", Term: 0},
+			{Member: "m3", Life: 1, At: 70 * ms, State: "follower", Term: 0},
+			{Member: "m2", Life: 1, At: 2050 * ms, State: "leader", Term: 3},
+			{Member: "m3", Life: 2, At: 2950 * ms, State: "follower", Term: 3},
+			{Member: "m1", Life: 1, At: 3260 * ms, State: "follower", Term: 3},
 		},
 		Commits: []jepsen.Commit{
-			{Member: "m1", Life: 1, At: 1003 * ms, LogIndex: 5, Term: 2, StoreIndex: 1, Events: []jepsen.Event{{Index: 1, Action: "set", Key: "/a", Value: "2", CreatedIndex: 1}}},
-			{Member: "m2", Life: 1, At: 2105 * ms, LogIndex: 7, Term: 3, StoreIndex: 2, Events: []jepsen.Event{{Index: 2, Action: "set", Key: "/a", Value: "3", CreatedIndex: 2, PrevIndex: 1, PrevValue: "2"}}},
+			{
+				Member:     "m1",
+				Life:       1,
+				At:         1003 * ms,
+				LogIndex:   5,
+				Term:       2,
+				StoreIndex: 1,
+				Events:     []jepsen.Event{{Index: 1, Action: "set", Key: "/a", Value: "2", CreatedIndex: 1}},
+			},
+			{
+				Member:     "m2",
+				Life:       1,
+				At:         2105 * ms,
+				LogIndex:   7,
+				Term:       3,
+				StoreIndex: 2,
+				Events: []jepsen.Event{
+					{Index: 2, Action: "set", Key: "/a", Value: "3", CreatedIndex: 2, PrevIndex: 1, PrevValue: "2"},
+				},
+			},
 			{Member: "m3", Life: 2, At: 2960 * ms, LogIndex: 7, Term: 3, StoreIndex: 2, Restored: true},
 		},
 		QuietAt: 4000 * ms, End: 5000 * ms, Whole: true,
 	}
 	rep := &sim.Report{
-		Seed: 0x1f, Module: "0123456789abcdef", Hash: 0xfeed, Verdict: sim.VerdictOK, VirtualNanos: 5000 * ms, OK: 3, Failed: 1, Unknown: 1,
-		Plan:   sim.Plan{Nodes: 3, EndNanos: 4500 * ms, QuietAtNanos: 4000 * ms, Workloads: []sim.Work{{Name: "register", Clients: 4}}},
-		Stats:  sim.Stats{LeaderChanges: 1, Installs: 1},
-		Checks: []jepsen.Result{{Checker: "order", Verdict: jepsen.Legal, Operations: 4}, {Checker: "linearizable", Verdict: jepsen.Legal, Operations: 4}},
+		Seed:         0x1f,
+		Module:       "0123456789abcdef",
+		Hash:         0xfeed,
+		Verdict:      sim.VerdictOK,
+		VirtualNanos: 5000 * ms,
+		OK:           3,
+		Failed:       1,
+		Unknown:      1,
+		Plan: sim.Plan{
+			Nodes:        3,
+			EndNanos:     4500 * ms,
+			QuietAtNanos: 4000 * ms,
+			Workloads:    []sim.Work{{Name: "register", Clients: 4}},
+		},
+		Stats: sim.Stats{LeaderChanges: 1, Installs: 1},
+		Checks: []jepsen.Result{
+			{Checker: "order", Verdict: jepsen.Legal, Operations: 4},
+			{Checker: "linearizable", Verdict: jepsen.Legal, Operations: 4},
+		},
 	}
 	return &Source{Log: "run.log", Commit: "abc", Report: rep, Recording: rec}
 }
@@ -82,8 +227,15 @@ func scene() *Source {
 // red adds a failed checker to the scene.
 func red(src *Source, checker, key, detail string, at int64) *Source {
 	rep := src.Report
-	rep.Verdict, rep.Fired, rep.Detail = sim.VerdictSafety, checker, detail
-	found := jepsen.Result{Checker: checker, Verdict: jepsen.Illegal, Operations: 4, Findings: []jepsen.Finding{{Checker: checker, Key: key, At: at, Detail: detail}}}
+	rep.Verdict = sim.VerdictSafety
+	rep.Fired = checker
+	rep.Detail = detail
+	found := jepsen.Result{
+		Checker:    checker,
+		Verdict:    jepsen.Illegal,
+		Operations: 4,
+		Findings:   []jepsen.Finding{{Checker: checker, Key: key, At: at, Detail: detail}},
+	}
 	for i := range rep.Checks {
 		if rep.Checks[i].Checker == checker {
 			rep.Checks[i] = found
@@ -115,8 +267,15 @@ func TestSummaries(t *testing.T) {
 			`p4's read of /a through m1 from 2.700000 s to 2.704000 s shows "2"; p1's write of /a = "3" through m2 from 2.100000 s to 2.110000 s came before`, 2704*ms),
 		"crash": func() *Source {
 			s := scene()
-			s.Recording.Acts = append(s.Recording.Acts, sim.Act{At: 3500 * ms, Who: "m2", What: "exit", Detail: "exit status 2"})
-			s.Report.Verdict, s.Report.Fired, s.Report.Detail = sim.VerdictCrash, "crash", "m2: exit status 2"
+			s.Recording.Acts = append(s.Recording.Acts, sim.Act{
+				At:     3500 * ms,
+				Who:    "m2",
+				What:   "exit",
+				Detail: "exit status 2",
+			})
+			s.Report.Verdict = sim.VerdictCrash
+			s.Report.Fired = "crash"
+			s.Report.Detail = "m2: exit status 2"
 			return s
 		}(),
 	} {
@@ -152,7 +311,9 @@ func TestFindingWithoutOperation(t *testing.T) {
 // A finding about missing progress covers the time from the start of the quiet period.
 func TestFindingOfProgress(t *testing.T) {
 	src := scene()
-	src.Report.Verdict, src.Report.Fired, src.Report.Detail = sim.VerdictLiveness, "progress", "no write was acknowledged after all faults were healed at 4s"
+	src.Report.Verdict = sim.VerdictLiveness
+	src.Report.Fired = "progress"
+	src.Report.Detail = "no write was acknowledged after all faults were healed at 4s"
 	f := focusOn(src)
 	assert.Equal(t, []int64{4000 * ms, 5000 * ms}, []int64{f.from, f.to})
 	assert.Equal(t, []string{src.Report.Detail, promises["progress"]}, Summarize(src).Finding)
@@ -172,7 +333,11 @@ func TestExplanationBesideAnotherFinding(t *testing.T) {
 func TestLongSummaryIsCut(t *testing.T) {
 	src := red(scene(), "order", "", "wrong", 900_000*ms)
 	for i := range 500 {
-		src.Recording.Faults = append(src.Recording.Faults, sim.Struck{Fault: sim.Fault{ID: 100 + i, Kind: "pause", At: int64(4000+i*100) * ms, Member: "m1"}, Detail: "process paused", Hits: []int64{1}})
+		src.Recording.Faults = append(src.Recording.Faults, sim.Struck{
+			Fault:  sim.Fault{ID: 100 + i, Kind: "pause", At: int64(4000+i*100) * ms, Member: "m1"},
+			Detail: "process paused",
+			Hits:   []int64{1},
+		})
 	}
 	s := Summarize(src)
 	assert.LessOrEqual(t, len(s.Lines), 2*maxChanges+2)
@@ -200,15 +365,21 @@ func pageOf(t *testing.T, src *Source) string {
 
 // Arbitrary keys and values do not affect the page's markup, and can be recovered from its data.
 func TestPageHoldsAnyValue(t *testing.T) {
-	nasty := []string{"</script><script>alert(1)</script>", "<!--<script>", "{{data}}{{script}}", "\u2028\u2029\x00\x1b[31m", "]]>\"'`${x}&lt;", "é 😀 \U0010ffff"}
+	nasty := []string{
+		"</script><script>alert(1)</script>", "<!--<script>", "{{data}}{{script}}", "\u2028\u2029\x00\x1b[31m",
+		"]]>\"'`${x}&lt;", "é 😀 \U0010ffff",
+	}
 	src := red(scene(), "order", "/a", nasty[0], 2704*ms)
 	for i, text := range nasty {
 		o := src.Recording.History[0]
-		o.Process, o.Key, o.Arg = 10+i, "/"+text, text
+		o.Process = 10 + i
+		o.Key = "/" + text
+		o.Arg = text
 		src.Recording.History = append(src.Recording.History, o)
 	}
 	src.Recording.Run.History = src.Recording.History
-	plain, page := pageOf(t, scene()), pageOf(t, src)
+	plain := pageOf(t, scene())
+	page := pageOf(t, src)
 	assert.Equal(t, strings.Count(plain, "<script"), strings.Count(page, "<script"))
 	assert.Equal(t, strings.Count(plain, "</script"), strings.Count(page, "</script"))
 	assert.NotContains(t, page, "<!--")
@@ -217,7 +388,8 @@ func TestPageHoldsAnyValue(t *testing.T) {
 		assert.Equal(t, "/"+text, d.Ops[5+i].Key)
 	}
 	assert.Contains(t, d.Finding, nasty[0])
-	assert.NotContains(t, func() string { var b bytes.Buffer; _ = Summarize(src).WriteText(&b); return b.String() }(), "\x1b")
+	assert.NotContains(t, func() string { var b bytes.Buffer; _ = Summarize(src).WriteText(&b); return b.String() }(),
+		"\x1b")
 }
 
 // A page loads no external resources. Its only URL is the SVG namespace.
@@ -236,12 +408,26 @@ func TestPageIsBounded(t *testing.T) {
 	rec := src.Recording
 	for i := range 3 * MaxPageMessages / 2 {
 		f := sim.Frame{Kind: sim.FrameAppend, Term: 1 << 40, Index: 1 << 40, Commit: 1 << 40, Entries: uint64(i % 2)}
-		rec.Messages = append(rec.Messages, sim.Message{From: i % 3, To: (i + 1) % 3, Sent: int64(i) * ms, Arrived: int64(i+1) * ms, Bytes: 1 << 20, Says: f})
+		rec.Messages = append(rec.Messages, sim.Message{
+			From:    i % 3,
+			To:      (i + 1) % 3,
+			Sent:    int64(i) * ms,
+			Arrived: int64(i+1) * ms,
+			Bytes:   1 << 20,
+			Says:    f,
+		})
 	}
 	long := strings.Repeat("/value", 500)
 	for i := range 3 * MaxPageOperations / 2 {
 		rec.History = append(rec.History, jepsen.Operation{
-			Process: 5, Call: int64(5000+2*i) * ms, Return: int64(5001+2*i) * ms, Op: jepsen.Write, Key: "/" + long, Arg: long, Outcome: jepsen.Unknown, Error: long,
+			Process: 5,
+			Call:    int64(5000+2*i) * ms,
+			Return:  int64(5001+2*i) * ms,
+			Op:      jepsen.Write,
+			Key:     "/" + long,
+			Arg:     long,
+			Outcome: jepsen.Unknown,
+			Error:   long,
 		})
 	}
 	page := pageOf(t, src)

@@ -94,7 +94,8 @@ func (t *summarizer) title() string {
 	default:
 		outcome = "failed: " + string(rep.Verdict)
 	}
-	return fmt.Sprintf("%d members, %s of load, %s — %s.", rep.Plan.Nodes, formatDuration(rep.Plan.EndNanos), count(faultsStruck(t.src.Recording), "fault"), outcome)
+	return fmt.Sprintf("%d members, %s of load, %s — %s.",
+		rep.Plan.Nodes, formatDuration(rep.Plan.EndNanos), count(faultsStruck(t.src.Recording), "fault"), outcome)
 }
 
 func (t *summarizer) facts() []string {
@@ -112,7 +113,8 @@ func (t *summarizer) facts() []string {
 			strings.Join(work, ", "), rep.OK, rep.Failed, rep.Unknown, rep.Stats.LeaderChanges, rep.Stats.Installs),
 	}
 	if rep.Before != "" {
-		facts = append(facts, fmt.Sprintf("upgraded from an earlier version, module %s: %s", rep.Before, rep.Plan.Upgraded()))
+		facts = append(facts,
+			fmt.Sprintf("upgraded from an earlier version, module %s: %s", rep.Before, rep.Plan.Upgraded()))
 	}
 	return facts
 }
@@ -156,7 +158,8 @@ func (t *summarizer) leaders() {
 			t.add(r.At, "leader", "%s becomes leader in term %d.", r.Member, r.Term)
 			leads[r.Member] = r
 		case leads[r.Member].Life == r.Life: // skip leaders that crashed, because the crash has its own line
-			t.add(r.At, "leader", "%s steps down as leader of term %d and becomes a %s in term %d.", r.Member, leads[r.Member].Term, r.State, r.Term)
+			t.add(r.At, "leader", "%s steps down as leader of term %d and becomes a %s in term %d.",
+				r.Member, leads[r.Member].Term, r.State, r.Term)
 			delete(leads, r.Member)
 		}
 	}
@@ -188,7 +191,9 @@ func (t *summarizer) acts() {
 	for i, a := range acts {
 		switch a.What {
 		case "killed":
-			dark := slices.ContainsFunc(acts[i:min(i+4, len(acts))], func(b sim.Act) bool { return b.What == "power-off" && b.Who == a.Who && b.At == a.At }) ||
+			dark := slices.ContainsFunc(acts[i:min(i+4, len(acts))], func(b sim.Act) bool {
+				return b.What == "power-off" && b.Who == a.Who && b.At == a.At
+			}) ||
 				slices.ContainsFunc(acts[max(i-4, 0):i], func(b sim.Act) bool {
 					return b.What == "power-off" && b.Who == a.Who && a.At-b.At < int64(time.Millisecond)
 				})
@@ -233,14 +238,15 @@ func (t *summarizer) snapshots() {
 	}
 	begun := map[life]int64{} // when each process first reported a role; never iterated
 	for _, r := range run.Roles {
-		if at := (life{r.Member, r.Life}); begun[at] == 0 {
+		if at := (life{member: r.Member, n: r.Life}); begun[at] == 0 {
 			begun[at] = r.At
 		}
 	}
 	for i := range run.Commits {
 		c := &run.Commits[i]
-		if at := begun[life{c.Member, c.Life}]; c.Restored && at > 0 && c.At > at {
-			t.add(c.At, "snapshot", "%s installs a snapshot: log index %d, X-Etcd-Index %d.", c.Member, c.LogIndex, c.StoreIndex)
+		if at := begun[life{member: c.Member, n: c.Life}]; c.Restored && at > 0 && c.At > at {
+			t.add(c.At, "snapshot", "%s installs a snapshot: log index %d, X-Etcd-Index %d.",
+				c.Member, c.LogIndex, c.StoreIndex)
 		}
 	}
 }
@@ -268,9 +274,16 @@ func (t *summarizer) cutToFocus() {
 		}
 	}
 	if lead >= 0 {
-		kept, n = append(kept, t.lines[lead]), n-1
+		kept = append(kept, t.lines[lead])
+		n = n - 1
 	}
-	kept = append(kept, Line{At: max(from, 0), Kind: "note", Op: -1, Fault: -1, Text: fmt.Sprintf("(%s omitted)", count(n, "line"))})
+	kept = append(kept, Line{
+		At:    max(from, 0),
+		Kind:  "note",
+		Op:    -1,
+		Fault: -1,
+		Text:  fmt.Sprintf("(%s omitted)", count(n, "line")),
+	})
 	if lead >= 0 {
 		n++
 	}
@@ -295,5 +308,6 @@ func (t *summarizer) operations() {
 
 // informative reports whether an operation reveals or may have changed the state.
 func informative(o *jepsen.Operation) bool {
-	return o.Outcome == jepsen.OK && o.Op != jepsen.Watch && o.Op != jepsen.Stream || o.Outcome == jepsen.Unknown && !o.Op.Reads()
+	return o.Outcome == jepsen.OK && o.Op != jepsen.Watch && o.Op != jepsen.Stream ||
+		o.Outcome == jepsen.Unknown && !o.Op.Reads()
 }

@@ -12,8 +12,12 @@ import (
 func clone(d *sim.Decisions) *sim.Decisions {
 	c := *d
 	c.Faults = slices.Clone(d.Faults)
-	c.Plan.Workloads, c.Plan.Skips, c.Plan.Upgrades = slices.Clone(d.Plan.Workloads), slices.Clone(d.Plan.Skips), slices.Clone(d.Plan.Upgrades)
-	c.Hash, c.Verdict, c.Untouched = 0, "", false
+	c.Plan.Workloads = slices.Clone(d.Plan.Workloads)
+	c.Plan.Skips = slices.Clone(d.Plan.Skips)
+	c.Plan.Upgrades = slices.Clone(d.Plan.Upgrades)
+	c.Hash = 0
+	c.Verdict = ""
+	c.Untouched = false
 	return &c
 }
 
@@ -50,7 +54,8 @@ func plainer(d *sim.Decisions) []*sim.Decisions {
 		func(p *sim.Plan) { p.RoundNanos = 0 },
 	} {
 		c := clone(d)
-		if change(&c.Plan); !reflect.DeepEqual(c.Plan, d.Plan) {
+		change(&c.Plan)
+		if !reflect.DeepEqual(c.Plan, d.Plan) {
 			out = append(out, c)
 		}
 	}
@@ -64,7 +69,8 @@ func fewerUpgrades(d *sim.Decisions) []*sim.Decisions {
 		return nil
 	}
 	one := clone(d)
-	one.Plan.Upgrades, one.Before = nil, ""
+	one.Plan.Upgrades = nil
+	one.Before = ""
 	out := []*sim.Decisions{one}
 	for i, at := range d.Plan.Upgrades {
 		for _, instead := range []int64{0, sim.Never} {
@@ -86,14 +92,17 @@ func simplerSchedule(d *sim.Decisions) []*sim.Decisions {
 		return nil
 	}
 	simple := clone(d)
-	simple.Plan.Priorities, simple.Plan.Punctual = sim.Priorities{}, true
+	simple.Plan.Priorities = sim.Priorities{}
+	simple.Plan.Punctual = true
 	out := []*sim.Decisions{simple}
 	for n := range uint64(redrawnSeeds) {
 		out = append(out, redrawn(simple, n+1))
 	}
 	if !d.Plan.Punctual && !uniform {
-		punctual, even := clone(d), clone(d)
-		punctual.Plan.Punctual, even.Plan.Priorities = true, sim.Priorities{}
+		punctual := clone(d)
+		even := clone(d)
+		punctual.Plan.Punctual = true
+		even.Plan.Priorities = sim.Priorities{}
 		out = append(out, punctual, even)
 	}
 	return out
@@ -127,7 +136,8 @@ func withClients(d *sim.Decisions, keep []int) *sim.Decisions {
 	if len(keep) == 0 {
 		return nil
 	}
-	all, c := clients(d), clone(d)
+	all := clients(d)
+	c := clone(d)
 	c.Plan.Skips = nil
 	for now, before := range keep { // renumber the skips of the remaining clients
 		for _, s := range d.Plan.Skips {
@@ -156,7 +166,8 @@ func fewerClientsRedrawn(d *sim.Decisions) []*sim.Decisions {
 	var some [][]int
 	add := func(keep []int) {
 		keep = keep[:min(len(keep), redrawnClients)]
-		if len(keep) > 0 && len(keep) < len(all) && !slices.ContainsFunc(some, func(k []int) bool { return slices.Equal(k, keep) }) {
+		if len(keep) > 0 && len(keep) < len(all) &&
+			!slices.ContainsFunc(some, func(k []int) bool { return slices.Equal(k, keep) }) {
 			some = append(some, keep)
 		}
 	}
@@ -230,7 +241,7 @@ func operations(d *sim.Decisions, began []int) []operation {
 	for client := range min(len(clients(d)), len(began)) {
 		for n := range min(began[client], maxOperations) {
 			if !leftOut(d, client, n) {
-				out = append(out, operation{client, n})
+				out = append(out, operation{client: client, n: n})
 			}
 		}
 	}
@@ -256,7 +267,7 @@ func withOperations(d *sim.Decisions, began []operation, keep []int) *sim.Decisi
 	most := map[int]int{}       // number of operations per client; never iterated
 	for _, s := range d.Plan.Skips {
 		for n := s.From; n < s.To; n++ {
-			out[operation{s.Client, n}] = true
+			out[operation{client: s.Client, n: n}] = true
 		}
 		most[s.Client] = max(most[s.Client], s.To)
 	}
@@ -266,10 +277,11 @@ func withOperations(d *sim.Decisions, began []operation, keep []int) *sim.Decisi
 	}
 	for client := range clients(d) {
 		for n := 0; n < most[client]; n++ {
-			if !out[operation{client, n}] {
+			if !out[operation{client: client, n: n}] {
 				continue
 			}
-			if last := len(c.Plan.Skips) - 1; last >= 0 && c.Plan.Skips[last].Client == client && c.Plan.Skips[last].To == n {
+			if last := len(c.Plan.Skips) - 1; last >= 0 && c.Plan.Skips[last].Client == client &&
+				c.Plan.Skips[last].To == n {
 				c.Plan.Skips[last].To++
 			} else {
 				c.Plan.Skips = append(c.Plan.Skips, sim.Skip{Client: client, From: n, To: n + 1})
@@ -287,14 +299,19 @@ func fewerMembers(d *sim.Decisions) []*sim.Decisions {
 	}
 	var out []*sim.Decisions
 	for spares := range d.Plan.Spares {
-		c, last := clone(d), d.Plan.Nodes+spares
+		c := clone(d)
+		last := d.Plan.Nodes + spares
 		c.Plan.Spares = spares
-		c.Faults = slices.DeleteFunc(c.Faults, func(f sim.Fault) bool { return memberNumber(f.Member) > last || memberNumber(f.Other) > last })
+		c.Faults = slices.DeleteFunc(c.Faults, func(f sim.Fault) bool {
+			return memberNumber(f.Member) > last || memberNumber(f.Other) > last
+		})
 		out = append(out, c)
 	}
 	for nodes := sim.MinNodes; nodes < d.Plan.Nodes; nodes++ {
-		gone, moved := clone(d), clone(d)
-		gone.Plan.Nodes, moved.Plan.Nodes = nodes, nodes
+		gone := clone(d)
+		moved := clone(d)
+		gone.Plan.Nodes = nodes
+		moved.Plan.Nodes = nodes
 		if len(d.Plan.Upgrades) > 0 {
 			gone.Plan.Upgrades, moved.Plan.Upgrades = gone.Plan.Upgrades[:nodes], moved.Plan.Upgrades[:nodes]
 		}
@@ -307,7 +324,8 @@ func fewerMembers(d *sim.Decisions) []*sim.Decisions {
 		}
 		for i := range moved.Faults {
 			f := &moved.Faults[i]
-			f.Member, f.Other = movedTo(f.Member, nodes), movedTo(f.Other, nodes)
+			f.Member = movedTo(f.Member, nodes)
+			f.Other = movedTo(f.Other, nodes)
 		}
 		out = append(out, moved)
 	}
@@ -348,14 +366,17 @@ func lessTime(d *sim.Decisions) []*sim.Decisions {
 	var out []*sim.Decisions
 	add := func(quietAt, end int64) {
 		end = max(end, quietAt, shortestEnd)
-		if quietAt < last || quietAt > d.Plan.QuietAtNanos || end > d.Plan.EndNanos || d.Plan.QuietAtNanos-quietAt+d.Plan.EndNanos-end < stepNanos {
+		if quietAt < last || quietAt > d.Plan.QuietAtNanos || end > d.Plan.EndNanos ||
+			d.Plan.QuietAtNanos-quietAt+d.Plan.EndNanos-end < stepNanos {
 			return
 		}
 		c := clone(d)
-		c.Plan.QuietAtNanos, c.Plan.EndNanos = quietAt, end
+		c.Plan.QuietAtNanos = quietAt
+		c.Plan.EndNanos = end
 		out = append(out, c)
 	}
-	quietAt, after := d.Plan.QuietAtNanos, d.Plan.EndNanos-d.Plan.QuietAtNanos
+	quietAt := d.Plan.QuietAtNanos
+	after := d.Plan.EndNanos - d.Plan.QuietAtNanos
 	for _, sooner := range []int64{last, (last + quietAt) / 2} {
 		add(sooner, sooner)
 		add(sooner, sooner+after/2)

@@ -79,7 +79,9 @@ func (w *work) result() (Result, error) {
 	needed := minimal
 	if w.err == nil && !minimal && len(w.best.Faults) <= maxFaults {
 		// The last removals may have made a fault unnecessary.
-		w.what, w.spent, w.Spent = "faults", false, nil
+		w.what = "faults"
+		w.spent = false
+		w.Spent = nil
 		w.minimize(len(w.best.Faults), withFaults)
 		needed = w.err == nil
 	}
@@ -106,16 +108,16 @@ var passes = []struct {
 	name   string
 	shrink func(*work)
 }{
-	{"faults", func(w *work) { w.minimize(len(w.best.Faults), withFaults) }},
-	{"upgrades", func(w *work) { w.descend(fewerUpgrades) }},
-	{"limits", func(w *work) { w.minimize(len(w.best.Plan.Limits), withLimits) }},
-	{"special conditions", func(w *work) { w.descend(plainer) }},
-	{"scheduling options", func(w *work) { w.descend(simplerSchedule) }},
-	{"clients", func(w *work) { w.minimize(len(clients(w.best)), withClients) }},
-	{"clients, using other seeds", func(w *work) { w.descend(fewerClientsRedrawn) }},
-	{"operations", func(w *work) { w.descend(fewerOperations) }},
-	{"members", func(w *work) { w.descend(fewerMembers) }},
-	{"time", func(w *work) { w.descend(lessTime) }},
+	{name: "faults", shrink: func(w *work) { w.minimize(len(w.best.Faults), withFaults) }},
+	{name: "upgrades", shrink: func(w *work) { w.descend(fewerUpgrades) }},
+	{name: "limits", shrink: func(w *work) { w.minimize(len(w.best.Plan.Limits), withLimits) }},
+	{name: "special conditions", shrink: func(w *work) { w.descend(plainer) }},
+	{name: "scheduling options", shrink: func(w *work) { w.descend(simplerSchedule) }},
+	{name: "clients", shrink: func(w *work) { w.minimize(len(clients(w.best)), withClients) }},
+	{name: "clients, using other seeds", shrink: func(w *work) { w.descend(fewerClientsRedrawn) }},
+	{name: "operations", shrink: func(w *work) { w.descend(fewerOperations) }},
+	{name: "members", shrink: func(w *work) { w.descend(fewerMembers) }},
+	{name: "time", shrink: func(w *work) { w.descend(lessTime) }},
 }
 
 func (w *work) singleOperations() {
@@ -144,7 +146,8 @@ func (w *work) minimize(n int, with func(d *sim.Decisions, keep []int) *sim.Deci
 	if n == 0 {
 		return
 	}
-	whole, keep := w.best, make([]int, n)
+	whole := w.best
+	keep := make([]int, n)
 	for i := range keep {
 		keep[i] = i
 	}
@@ -158,12 +161,14 @@ func (w *work) minimize(n int, with func(d *sim.Decisions, keep []int) *sim.Deci
 		for at := 0; at < len(keep); at += size {
 			rest := slices.Delete(slices.Clone(keep), at, min(at+size, len(keep)))
 			if d := with(whole, rest); d != nil {
-				without, candidates = append(without, rest), append(candidates, d)
+				without = append(without, rest)
+				candidates = append(candidates, d)
 			}
 		}
 		switch i := w.first(candidates); {
 		case i >= 0:
-			keep, parts = without[i], max(parts-1, min(2, len(without[i])))
+			keep = without[i]
+			parts = max(parts-1, min(2, len(without[i])))
 		case size == 1 || w.stopped():
 			return
 		default:
@@ -191,7 +196,8 @@ func (w *work) first(candidates []*sim.Decisions) int {
 				return -1
 			}
 			if o.Fails {
-				w.best, w.Operations = some[i], o.Operations
+				w.best = some[i]
+				w.Operations = o.Operations
 				if o.Faults != nil {
 					w.best = clone(some[i])
 					w.best.Faults = o.Faults
@@ -211,12 +217,14 @@ type tested struct {
 
 // test runs the candidates concurrently, reusing cached results.
 func (w *work) test(candidates []*sim.Decisions) []tested {
-	results, keys := make([]tested, len(candidates)), make([]string, len(candidates))
+	results := make([]tested, len(candidates))
+	keys := make([]string, len(candidates))
 	var wg sync.WaitGroup
 	for i, d := range candidates {
 		keys[i] = key(d)
 		known, ok := w.known[keys[i]]
-		if results[i].Outcome = known; ok {
+		results[i].Outcome = known
+		if ok {
 			continue
 		}
 		if w.spent = w.spent || w.Spent != nil && w.Spent(); w.spent {

@@ -18,7 +18,8 @@ import (
 
 // drawn returns the decisions of a seed.
 func drawn(seed uint64, nodes int) *sim.Decisions {
-	o := sim.Options{Seed: seed, Nodes: nodes, Duration: 30 * time.Second, Pace: time.Second} // without a theme, so the cluster is static
+	// Without a theme, so the cluster is static.
+	o := sim.Options{Seed: seed, Nodes: nodes, Duration: 30 * time.Second, Pace: time.Second}
 	d := &sim.Decisions{Seed: seed, Plan: sim.Derive(o), Verdict: sim.VerdictSafety, Untouched: true}
 	d.Faults = sim.Schedule(o, &d.Plan)
 	for i := range d.Faults {
@@ -60,8 +61,12 @@ func TestLeavesWhatIsNeeded(t *testing.T) {
 		work := rapid.SampledFrom(d.Plan.Workloads).Draw(t, "workload")
 		clients := rapid.IntRange(1, work.Clients).Draw(t, "clients")
 		needed := ids(d)
-		keep := rapid.SliceOfNDistinct(rapid.SampledFrom(needed), 0, min(5, len(needed)), func(i int) int { return i }).Draw(t, "faults")
-		res, err := Shrinker{Test: needs(keep, work.Name, clients), Jobs: rapid.IntRange(1, 4).Draw(t, "jobs")}.Run(t.Context(), d)
+		keep := rapid.SliceOfNDistinct(rapid.SampledFrom(needed), 0, min(5, len(needed)),
+			func(i int) int { return i }).Draw(t, "faults")
+		res, err := Shrinker{
+			Test: needs(keep, work.Name, clients),
+			Jobs: rapid.IntRange(1, 4).Draw(t, "jobs"),
+		}.Run(t.Context(), d)
 		require.NoError(t, err)
 		assert.True(t, res.Minimal)
 		small := res.Decisions
@@ -110,7 +115,8 @@ func TestEachFaultIsNeeded(t *testing.T) {
 // When the budget is exhausted, Run returns the smallest log so far. If few faults remain, each is still verified to be
 // necessary.
 func TestBudget(t *testing.T) {
-	d, tests := drawn(7, 3), 0
+	d := drawn(7, 3)
+	tests := 0
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
 	for len(d.Faults) <= maxFaults {
 		f := d.Faults[0]
@@ -128,13 +134,18 @@ func TestBudget(t *testing.T) {
 	ends := map[bool]int{} // keyed by Result.Needed
 	for limit := 1; ; limit++ {
 		tests = 0
-		res, err := Shrinker{Test: test, Operations: []int{40, 9}, Spent: func() bool { return tests >= limit }}.Run(t.Context(), d)
+		res, err := Shrinker{
+			Test:       test,
+			Operations: []int{40, 9},
+			Spent:      func() bool { return tests >= limit },
+		}.Run(t.Context(), d)
 		require.NoError(t, err)
 		assert.Equal(t, tests, res.Tests)
 		small := res.Decisions
 		came, _ := test(t.Context(), small)
 		assert.True(t, came.Fails)
-		if assert.Equal(t, res.Minimal || len(small.Faults) <= maxFaults, res.Needed); !res.Needed {
+		assert.Equal(t, res.Minimal || len(small.Faults) <= maxFaults, res.Needed)
+		if !res.Needed {
 			assert.Equal(t, limit, res.Tests)
 			ends[false]++
 			continue
@@ -163,9 +174,12 @@ func indexes(d *sim.Decisions) []int {
 
 // On error, Run returns the smallest log so far. Errors from speculative concurrent tests are ignored.
 func TestErrors(t *testing.T) {
-	d, tests, broken := drawn(7, 5), 0, errors.New("no more disk")
+	d := drawn(7, 5)
+	tests := 0
+	broken := errors.New("no more disk")
 	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
-		if tests++; tests > 6 {
+		tests++
+		if tests > 6 {
 			return Outcome{}, broken
 		}
 		return Outcome{Fails: len(c.Faults) >= 3}, nil
@@ -190,12 +204,18 @@ func TestErrors(t *testing.T) {
 // If a log with fewer clients or operations passes, it is retried with other seeds, at both the original and the
 // proportional rate, with faults retargeted at the current leader.
 func TestDrawsAnew(t *testing.T) {
-	for name, fewer := range map[string]func(*sim.Decisions) []*sim.Decisions{"clients": fewerClientsRedrawn, "operations": fewerOperations} {
+	for name, fewer := range map[string]func(*sim.Decisions) []*sim.Decisions{
+		"clients":    fewerClientsRedrawn,
+		"operations": fewerOperations,
+	} {
 		t.Run(name, func(t *testing.T) {
 			d := drawn(3, 3)
-			d.Plan.Workloads, d.Plan.OpsPerSecond, d.Plan.BulkBytes = []sim.Work{{Name: "cas", Clients: 4}}, 40, 0
+			d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 4}}
+			d.Plan.OpsPerSecond = 40
+			d.Plan.BulkBytes = 0
 			d.Faults = []sim.Fault{{ID: 1, Kind: "stale-leader", Member: "m2"}, {ID: 2, Kind: "kill", Member: "m2"}}
-			seeds, rates := map[uint64]bool{}, map[int64]bool{}
+			seeds := map[uint64]bool{}
+			rates := map[int64]bool{}
 			for _, c := range fewer(d) {
 				seeds[c.Seed] = true
 				rates[c.Plan.OpsPerSecond/int64(len(clients(c)))] = true
@@ -214,13 +234,18 @@ func TestDrawsAnew(t *testing.T) {
 func TestKeepsWhomFaultsStruck(t *testing.T) {
 	d := drawn(3, 3)
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
-	d.Faults = []sim.Fault{{ID: 1, Kind: "stale-leader", At: 3e9, For: 2e9, Member: "m2", Other: "m1"}, {ID: 2, Kind: "kill", At: 4e9, For: 1e9, Member: "m1", Other: "m2"}}
+	d.Faults = []sim.Fault{
+		{ID: 1, Kind: "stale-leader", At: 3e9, For: 2e9, Member: "m2", Other: "m1"},
+		{ID: 2, Kind: "kill", At: 4e9, For: 1e9, Member: "m1", Other: "m2"},
+	}
 	asked := false
 	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
 		o := Outcome{Fails: len(c.Faults) == 2 && c.Plan.Punctual && c.Seed != d.Seed, Faults: slices.Clone(c.Faults)}
 		for i := range o.Faults {
 			if f := &o.Faults[i]; f.Leader {
-				asked, f.Leader, f.Member = true, false, "m3"
+				asked = true
+				f.Leader = false
+				f.Member = "m3"
 			}
 		}
 		return o, nil
@@ -235,7 +260,8 @@ func TestKeepsWhomFaultsStruck(t *testing.T) {
 // Individual operations are removed, and skips follow their client when other clients are removed.
 func TestLeavesOutOperations(t *testing.T) {
 	d := drawn(3, 3)
-	d.Faults, d.Plan.Workloads = nil, []sim.Work{{Name: "cas", Clients: 2}, {Name: "watch", Clients: 1}}
+	d.Faults = nil
+	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 2}, {Name: "watch", Clients: 1}}
 	test := func(_ context.Context, c *sim.Decisions) (Outcome, error) {
 		o := Outcome{Operations: []int{40, 40, 40, 9}[4-len(clients(c))-1:]}
 		watcher := len(clients(c)) - 1
@@ -254,7 +280,9 @@ func TestLeavesOutOperations(t *testing.T) {
 	res, err := Shrinker{Test: test, Operations: []int{40, 40, 40, 9}}.Run(t.Context(), d)
 	require.NoError(t, err)
 	assert.Equal(t, []sim.Work{{Name: "watch", Clients: 1}}, res.Decisions.Plan.Workloads)
-	assert.Equal(t, []sim.Skip{{Client: 0, From: 0, To: 3}, {Client: 0, From: 4, To: 17}, {Client: 0, From: 19, To: 40}}, res.Decisions.Plan.Skips)
+	assert.Equal(t,
+		[]sim.Skip{{Client: 0, From: 0, To: 3}, {Client: 0, From: 4, To: 17}, {Client: 0, From: 19, To: 40}},
+		res.Decisions.Plan.Skips)
 	assert.NoError(t, readBack(res.Decisions))
 }
 
@@ -265,18 +293,34 @@ func TestLeavesTheSchedule(t *testing.T) {
 		fails              func(d *sim.Decisions) bool
 		late, ranked, anew bool
 	}{
-		"neither":                     {func(*sim.Decisions) bool { return true }, false, false, false},
-		"late":                        {func(d *sim.Decisions) bool { return !d.Plan.Punctual }, true, false, false},
-		"priorities":                  {func(d *sim.Decisions) bool { return d.Plan.Priorities.Steps > 0 }, false, true, false},
-		"both":                        {func(d *sim.Decisions) bool { return !d.Plan.Punctual && d.Plan.Priorities.Steps > 0 }, true, true, false},
-		"either, or neither by luck":  {func(d *sim.Decisions) bool { return !d.Plan.Punctual || d.Plan.Priorities.Steps > 0 || d.Seed%4 == 1 }, false, false, true},
-		"late, and its seed, if ever": {func(d *sim.Decisions) bool { return !d.Plan.Punctual && d.Seed == 3 }, true, false, false},
+		"neither": {fails: func(*sim.Decisions) bool { return true }},
+		"late":    {fails: func(d *sim.Decisions) bool { return !d.Plan.Punctual }, late: true},
+		"priorities": {
+			fails:  func(d *sim.Decisions) bool { return d.Plan.Priorities.Steps > 0 },
+			ranked: true,
+		},
+		"both": {
+			fails:  func(d *sim.Decisions) bool { return !d.Plan.Punctual && d.Plan.Priorities.Steps > 0 },
+			late:   true,
+			ranked: true,
+		},
+		"either, or neither by luck": {
+			fails: func(d *sim.Decisions) bool { return !d.Plan.Punctual || d.Plan.Priorities.Steps > 0 || d.Seed%4 == 1 },
+			anew:  true,
+		},
+		"late, and its seed, if ever": {
+			fails: func(d *sim.Decisions) bool { return !d.Plan.Punctual && d.Seed == 3 },
+			late:  true,
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			d := drawn(3, 3)
 			d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
 			d.Plan.Priorities = sim.Priorities{Steps: 100, Points: 3}
-			d.Faults = []sim.Fault{{ID: 1, Kind: "stale-leader", At: 3e9, For: 2e9, Member: "m2", Other: "m1"}, {ID: 2, Kind: "pause", At: 3e9, For: 1e9, Member: "m1", Other: "m2"}}
+			d.Faults = []sim.Fault{
+				{ID: 1, Kind: "stale-leader", At: 3e9, For: 2e9, Member: "m2", Other: "m1"},
+				{ID: 2, Kind: "pause", At: 3e9, For: 1e9, Member: "m1", Other: "m2"},
+			}
 			test := func(_ context.Context, d *sim.Decisions) (Outcome, error) {
 				return Outcome{Fails: len(d.Faults) == 2 && c.fails(d)}, readBack(d)
 			}
@@ -294,11 +338,16 @@ func TestLeavesTheSchedule(t *testing.T) {
 // A log keeps only the small limits and the special conditions that the failure needs.
 func TestLeavesLimits(t *testing.T) {
 	d := drawn(3, 3)
-	one, other := limits.Value{Limit: "httpd.MaxPooled", Value: 64}, limits.Value{Limit: "wal.scratchBytes", Value: 64}
-	d.Plan.Limits, d.Plan.WorkTakesTime = []limits.Value{one, {Limit: "kernel.sampledFirst", Value: 2}, other}, true
-	d.Plan.ClientWindow, d.Plan.RoundNanos = 900, 100e6
+	one := limits.Value{Limit: "httpd.MaxPooled", Value: 64}
+	other := limits.Value{Limit: "wal.scratchBytes", Value: 64}
+	d.Plan.Limits = []limits.Value{one, {Limit: "kernel.sampledFirst", Value: 2}, other}
+	d.Plan.WorkTakesTime = true
+	d.Plan.ClientWindow = 900
+	d.Plan.RoundNanos = 100e6
 	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
-		return Outcome{Fails: slices.Contains(c.Plan.Limits, one) && slices.Contains(c.Plan.Limits, other) && c.Plan.RoundNanos > 0}, readBack(c)
+		return Outcome{
+			Fails: slices.Contains(c.Plan.Limits, one) && slices.Contains(c.Plan.Limits, other) && c.Plan.RoundNanos > 0,
+		}, readBack(c)
 	}}.Run(t.Context(), d)
 	require.NoError(t, err)
 	assert.Equal(t, []limits.Value{one, other}, res.Decisions.Plan.Limits)
@@ -309,7 +358,8 @@ func TestLeavesLimits(t *testing.T) {
 // Unneeded upgrades are removed. If none is needed all members have one version.
 func TestLeavesUpgrades(t *testing.T) {
 	d := drawn(3, 5)
-	d.Before, d.Plan.Upgrades = "before", []int64{5e9, sim.Never, 6e9, 0, 7e9}
+	d.Before = "before"
+	d.Plan.Upgrades = []int64{5e9, sim.Never, 6e9, 0, 7e9}
 	need := func(fails func(c *sim.Decisions) bool) *sim.Decisions {
 		res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
 			require.NoError(t, readBack(c))
@@ -336,7 +386,11 @@ func TestTells(t *testing.T) {
 	need := needs(nil, "cas", 1)
 	d := drawn(3, 5)
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 2}}
-	d.Plan.Limits, d.Plan.WorkTakesTime, d.Plan.LongestValues, d.Plan.ClientWindow, d.Plan.RoundNanos = nil, true, false, 0, 0
+	d.Plan.Limits = nil
+	d.Plan.WorkTakesTime = true
+	d.Plan.LongestValues = false
+	d.Plan.ClientWindow = 0
+	d.Plan.RoundNanos = 0
 	_, err := Shrinker{
 		Operations: []int{4, 4, 9},
 		Test: func(ctx context.Context, c *sim.Decisions) (Outcome, error) {
@@ -350,7 +404,8 @@ func TestTells(t *testing.T) {
 			return o, err
 		},
 		OnProgress: func(p Progress) {
-			if told = append(told, p.What); p.What == "individual operations" {
+			told = append(told, p.What)
+			if p.What == "individual operations" {
 				assert.Empty(t, p.Smallest.Faults)
 			}
 		},

@@ -30,8 +30,8 @@ type comparison struct {
 }
 
 var comparisons = []comparison{
-	{"loaded: 50 operations per virtual second, faults", 6, []string{"--duration", "20s", "--ops", "50"}},
-	{"idle", 2, []string{"--duration", "10m", "--workload", "none", "--faults", "none"}},
+	{name: "loaded: 50 operations per virtual second, faults", seeds: 6, args: []string{"--duration", "20s", "--ops", "50"}},
+	{name: "idle", seeds: 2, args: []string{"--duration", "10m", "--workload", "none", "--faults", "none"}},
 }
 
 // sweepOf runs seeds with a simulator and returns its speed in virtual seconds per CPU second.
@@ -43,7 +43,10 @@ var speedLine = regexp.MustCompile(`(?m)^virtual s per CPU s +([0-9.]+)$`)
 // callSweep returns a sweepOf that executes the simulator's sweep command and ignores the verdict.
 func callSweep(cache string) sweepOf {
 	return func(ctx context.Context, s simulator, from uint64, c comparison) (float64, error) {
-		args := append([]string{"sweep", "--module", s.module, "--nodes", "3", "--from", strconv.FormatUint(from, 10), "--seeds", strconv.Itoa(c.seeds)}, c.args...)
+		args := append([]string{
+			"sweep", "--module", s.module, "--nodes", "3", "--from", strconv.FormatUint(from, 10), "--seeds",
+			strconv.Itoa(c.seeds),
+		}, c.args...)
 		if cache != "" {
 			args = append(args, "--cache", cache)
 		}
@@ -60,7 +63,9 @@ var errNoSpeed = errors.New("the output does not report a speed")
 
 // compareSpeed runs both simulators alternately. It returns exitFailed if the ratio of their mean speeds is below the
 // threshold for any comparison.
-func compareSpeed(ctx context.Context, play sweepOf, own, other simulator, thresholds []float64, stdout io.Writer) (int, error) {
+func compareSpeed(
+	ctx context.Context, play sweepOf, own, other simulator, thresholds []float64, stdout io.Writer,
+) (int, error) {
 	code := 0
 	for i, c := range comparisons {
 		threshold := thresholds[i]
@@ -74,7 +79,8 @@ func compareSpeed(ctx context.Context, play sweepOf, own, other simulator, thres
 				sum[i] += speed
 			}
 		}
-		ratio, word := sum[0]/sum[1], "ok"
+		ratio := sum[0] / sum[1]
+		word := "ok"
 		if !(ratio >= threshold) {
 			word, code = "too slow", exitFailed
 		}
@@ -84,13 +90,14 @@ func compareSpeed(ctx context.Context, play sweepOf, own, other simulator, thres
 	return code, nil
 }
 
-// BenchAgainst compares this program with the holdfast-sim and guest.wasm in dir. It returns the exit status: 1 if the ratio of
-// their speeds is below minLoaded under load, or below minIdle for an idle cluster.
+// BenchAgainst compares this program with the holdfast-sim and guest.wasm in dir. It returns the exit status: 1 if the
+// ratio of their speeds is below minLoaded under load, or below minIdle for an idle cluster.
 func BenchAgainst(ctx context.Context, s Scenario, dir string, minLoaded, minIdle float64, stdout io.Writer) (int, error) {
-	other := simulator{filepath.Join(dir, "holdfast-sim"), filepath.Join(dir, "guest.wasm")}
+	other := simulator{program: filepath.Join(dir, "holdfast-sim"), module: filepath.Join(dir, "guest.wasm")}
 	for _, file := range []string{other.program, other.module} {
 		if _, err := os.Stat(file); err != nil {
-			return 0, Usagef("against: %s: %v; run make guest in the baseline build and specify its bin directory", file, errors.Unwrap(err))
+			return 0, Usagef("against: %s: %v; run make guest in the baseline build and specify its bin directory",
+				file, errors.Unwrap(err))
 		}
 	}
 	self, err := os.Executable()
@@ -101,6 +108,9 @@ func BenchAgainst(ctx context.Context, s Scenario, dir string, minLoaded, minIdl
 	if err != nil {
 		return 0, err
 	}
-	fmt.Fprintf(stdout, "module=%s commit=%s: alternating with baseline %s, 3 members; virtual seconds per CPU second\n", module, s.Commit, other.program)
-	return compareSpeed(ctx, callSweep(s.CacheDir), simulator{self, s.Module}, other, []float64{minLoaded, minIdle}, stdout)
+	fmt.Fprintf(stdout,
+		"module=%s commit=%s: alternating with baseline %s, 3 members; virtual seconds per CPU second\n",
+		module, s.Commit, other.program)
+	return compareSpeed(ctx, callSweep(s.CacheDir), simulator{program: self, module: s.Module}, other,
+		[]float64{minLoaded, minIdle}, stdout)
 }

@@ -15,7 +15,8 @@ import (
 
 // Two builds run the same seeds alternately. A ratio below the threshold fails.
 func TestCompareSpeed(t *testing.T) {
-	own, other := simulator{program: "own"}, simulator{program: "other"}
+	own := simulator{program: "own"}
+	other := simulator{program: "other"}
 	var order []string
 	play := func(_ context.Context, s simulator, _ uint64, c comparison) (float64, error) {
 		order = append(order, s.program)
@@ -53,7 +54,7 @@ func TestCompareSpeed(t *testing.T) {
 func TestCallSweep(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "holdfast-sim")
 	script := func(text string) {
-		require.NoError(t, os.WriteFile(program, []byte("#!/bin/sh\n"+text), 0o700)) //nolint:gosec // it is to be run
+		require.NoError(t, os.WriteFile(program, []byte("#!/bin/sh\n"+text), 0o700))
 	}
 	script("echo 'virtual s per CPU s                              7.7'; exit 3\n")
 	speed, err := callSweep("")(t.Context(), simulator{program: program, module: "m"}, 5, comparisons[0])
@@ -61,8 +62,10 @@ func TestCallSweep(t *testing.T) {
 	assert.InDelta(t, 7.7, speed, 0)
 
 	script("echo broken; exit 2\n")
-	_, err = callSweep("dir")(t.Context(), simulator{program: program, module: "m"}, 5, comparison{"", 2, nil})
-	require.ErrorContains(t, err, program+" sweep --module m --nodes 3 --from 5 --seeds 2 --cache dir: exit status 2\nbroken")
+	_, err = callSweep("dir")(t.Context(), simulator{program: program, module: "m"}, 5,
+		comparison{name: "", seeds: 2, args: nil})
+	require.ErrorContains(t, err,
+		program+" sweep --module m --nodes 3 --from 5 --seeds 2 --cache dir: exit status 2\nbroken")
 	script("exit 0\n")
 	_, err = callSweep("")(t.Context(), simulator{program: program, module: "m"}, 5, comparisons[0])
 	require.ErrorIs(t, err, errNoSpeed)

@@ -34,21 +34,36 @@ func Bench(ctx context.Context, s Scenario, stdout io.Writer) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	s.Nodes, s.Duration, s.OpsPerSecond = 3, benchDuration, benchOps
+	s.Nodes = 3
+	s.Duration = benchDuration
+	s.OpsPerSecond = benchOps
 	idle := s
-	idle.OpsPerSecond, idle.Duration, idle.Workloads, idle.Faults = 0, idleDuration, []string{}, []string{}
-	fmt.Fprintf(stdout, "module=%s commit=%s: %d seeds, 3 members; virtual seconds per CPU second\n", module, s.Commit, benchSeeds)
+	idle.OpsPerSecond = 0
+	idle.Duration = idleDuration
+	idle.Workloads = []string{}
+	idle.Faults = []string{}
+	fmt.Fprintf(stdout, "module=%s commit=%s: %d seeds, 3 members; virtual seconds per CPU second\n",
+		module, s.Commit, benchSeeds)
 	ws := &workerPool{}
 	defer ws.close()
 	if err := warm(ctx, ws.run, s); err != nil {
 		return 0, err
 	}
-	return bench(ctx, ws.run, stdout, []load{{fmt.Sprintf("%d operations per virtual second, faults", benchOps), s, 8}, {"idle, no faults", idle, 60}})
+	return bench(ctx, ws.run, stdout, []load{
+		{name: fmt.Sprintf("%d operations per virtual second, faults", benchOps), scenario: s, minSpeed: 8},
+		{name: "idle, no faults", scenario: idle, minSpeed: 60},
+	})
 }
 
 // loadNanos returns the virtual duration of a run's workload, excluding the cheaper read-back phase.
 func loadNanos(s Scenario) int64 {
-	plan := sim.Derive(sim.Options{Seed: s.Seed, Nodes: s.Nodes, Duration: s.Duration, Workloads: s.Workloads, OpsPerSecond: s.OpsPerSecond})
+	plan := sim.Derive(sim.Options{
+		Seed:         s.Seed,
+		Nodes:        s.Nodes,
+		Duration:     s.Duration,
+		Workloads:    s.Workloads,
+		OpsPerSecond: s.OpsPerSecond,
+	})
 	return plan.EndNanos
 }
 
@@ -56,7 +71,8 @@ func loadNanos(s Scenario) int64 {
 func bench(ctx context.Context, play runner, stdout io.Writer, loads []load) (int, error) {
 	code := 0
 	for _, l := range loads {
-		speeds, all := make([]float64, 0, benchSeeds), totals{}
+		speeds := make([]float64, 0, benchSeeds)
+		all := totals{}
 		for i := range uint64(benchSeeds) {
 			s := l.scenario
 			s.Seed = benchFrom + i
@@ -65,7 +81,8 @@ func bench(ctx context.Context, play runner, stdout io.Writer, loads []load) (in
 				return 0, fmt.Errorf("%s: %w", l.name, o.err)
 			}
 			if o.verdict() != sim.VerdictOK { // the timing of a failed run is not representative
-				fmt.Fprintf(stdout, "%s: seed=0x%x verdict=%s: reproduce with holdfast-sim run %s\n", l.name, s.Seed, o.verdict(), strings.Join(s.Args(), " "))
+				fmt.Fprintf(stdout, "%s: seed=0x%x verdict=%s: reproduce with holdfast-sim run %s\n",
+					l.name, s.Seed, o.verdict(), strings.Join(s.Args(), " "))
 				code = exitFailed
 			}
 			o.report.VirtualNanos = min(o.report.VirtualNanos, loadNanos(s))
@@ -80,7 +97,8 @@ func bench(ctx context.Context, play runner, stdout io.Writer, loads []load) (in
 			word, code = "too slow", exitFailed
 		}
 		fmt.Fprintf(stdout, "%-44s mean %.1f, min %.1f, median %.1f, max %.1f; expected at least %g: %s\n", l.name,
-			all.speed(), speeds[0], (speeds[(benchSeeds-1)/2]+speeds[benchSeeds/2])/2, speeds[benchSeeds-1], l.minSpeed, word)
+			all.speed(), speeds[0], (speeds[(benchSeeds-1)/2]+speeds[benchSeeds/2])/2, speeds[benchSeeds-1], l.minSpeed,
+			word)
 	}
 	return code, nil
 }

@@ -40,7 +40,8 @@ func readCorpus(text string) ([]corpusSeed, error) {
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
-		k, duration := corpusSeed{}, ""
+		k := corpusSeed{}
+		duration := ""
 		head, probes, found := strings.Cut(line, ": ")
 		_, err := fmt.Sscanf(head, "seed=%v nodes=%d duration=%s", &k.seed, &k.nodes, &duration)
 		if err == nil {
@@ -50,11 +51,13 @@ func readCorpus(text string) ([]corpusSeed, error) {
 		case err != nil:
 		case !found:
 			err = errors.New("no probe is listed")
-		case k.nodes < sim.MinNodes || k.nodes > sim.MaxNodes || k.duration < sim.MinDuration || k.duration > sim.MaxDuration:
+		case k.nodes < sim.MinNodes || k.nodes > sim.MaxNodes || k.duration < sim.MinDuration ||
+			k.duration > sim.MaxDuration:
 			err = errors.New("the number of members or the duration is out of range")
 		}
 		if err != nil {
-			return nil, fmt.Errorf("corpus: line %d: %w; use the format \"seed=0x1 nodes=3 duration=20s: PROBE; PROBE\", or regenerate the file with %s", i+1, err, renewCorpus)
+			return nil, fmt.Errorf("corpus: line %d: %w; use the format \"seed=0x1 nodes=3 duration=20s: PROBE; PROBE\", or regenerate the file with %s",
+				i+1, err, renewCorpus)
 		}
 		known := sim.Probes()
 		k.probes = slices.DeleteFunc(strings.Split(probes, "; "), func(p string) bool { return !slices.Contains(known, p) })
@@ -65,7 +68,10 @@ func readCorpus(text string) ([]corpusSeed, error) {
 
 // scenario returns a copy of the template scenario with this seed's settings.
 func (k corpusSeed) scenario(of Scenario) Scenario {
-	of.Seed, of.Nodes, of.Duration, of.probes = k.seed, k.nodes, k.duration, k.probes
+	of.Seed = k.seed
+	of.Nodes = k.nodes
+	of.Duration = k.duration
+	of.probes = k.probes
 	return of
 }
 
@@ -81,7 +87,8 @@ func (o *outcome) lost() []string {
 func (sw *sweep) printLost(o *outcome) {
 	if lost := o.lost(); len(lost) > 0 {
 		sw.bar.clear()
-		fmt.Fprintf(sw.stdout, "corpus: seed=0x%x nodes=%d duration=%v no longer reaches %q; regenerate the corpus with %s\n",
+		fmt.Fprintf(sw.stdout,
+			"corpus: seed=0x%x nodes=%d duration=%v no longer reaches %q; regenerate the corpus with %s\n",
 			o.scenario.Seed, o.scenario.Nodes, o.scenario.Duration, lost, renewCorpus)
 	}
 }
@@ -94,7 +101,8 @@ const coverings = 2
 func chooseCorpus(of []entry) (chosen []corpusSeed, missing []string) {
 	need := map[string]int{} // never iterated
 	for _, p := range sim.Probes() {
-		if need[p] = min(countReaching(of, p), coverings); need[p] == 0 {
+		need[p] = min(countReaching(of, p), coverings)
+		if need[p] == 0 {
 			missing = append(missing, p)
 		}
 	}

@@ -47,7 +47,8 @@ func TestCorpusThatIsNone(t *testing.T) {
 	}
 	list, err := readCorpus("seed=0x1 nodes=3 duration=20s: a probe of old; half-open connection\n")
 	require.NoError(t, err)
-	assert.Equal(t, []corpusSeed{{1, 3, 20 * time.Second, []string{"half-open connection"}}}, list)
+	assert.Equal(t,
+		[]corpusSeed{{seed: 1, nodes: 3, duration: 20 * time.Second, probes: []string{"half-open connection"}}}, list)
 }
 
 // A sweep runs the corpus first, with the corpus's cluster sizes and durations, and reports probes that are no longer
@@ -55,7 +56,10 @@ func TestCorpusThatIsNone(t *testing.T) {
 func TestSweepPlaysCorpusFirst(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ledger")
 	names := sim.Probes()
-	corpus := []corpusSeed{{2, 5, 20 * time.Second, names[:2]}, {0x77, 3, 30 * time.Second, names[2:3]}}
+	corpus := []corpusSeed{
+		{seed: 2, nodes: 5, duration: 20 * time.Second, probes: names[:2]},
+		{seed: 0x77, nodes: 3, duration: 30 * time.Second, probes: names[2:3]},
+	}
 	reached := green(2)
 	reached.report.Probes = map[string]int{names[0]: 3}
 	sw, really, _ := playedWith(t, name, 3, map[uint64]outcome{2: reached})
@@ -66,7 +70,8 @@ func TestSweepPlaysCorpusFirst(t *testing.T) {
 	require.NoError(t, err)
 	assert.Zero(t, code, "a seed that reaches something else is no failure")
 	assert.Equal(t, []uint64{2, 0x77, 1, 2, 3}, *really)
-	assert.Contains(t, out.String(), `corpus: seed=0x2 nodes=5 duration=20s no longer reaches ["`+names[1]+`"]; regenerate the corpus with holdfast-sim corpus`+"\n")
+	assert.Contains(t, out.String(), `corpus: seed=0x2 nodes=5 duration=20s no longer reaches ["`+names[1]+
+		`"]; regenerate the corpus with holdfast-sim corpus`+"\n")
 	assert.Contains(t, out.String(), `corpus: seed=0x77 nodes=3 duration=30s no longer reaches ["`+names[2]+`"]`)
 	assert.Equal(t, "sweep from=0x1 seeds=5 green=5 red=0 undecided=0 module=cafe verdict=ok", lastLine(out.String()))
 	assert.Equal(t, 2, sw.totals.probes[names[0]].seeds)
@@ -83,7 +88,9 @@ func TestSweepPlaysCorpusFirst(t *testing.T) {
 func reaching(seed uint64, seconds int, probes ...string) entry {
 	o := green(seed)
 	e := entry{Duration: 20 * time.Second, Report: o.report}
-	e.Report.Nodes, e.Report.VirtualNanos, e.Report.Probes = 3, int64(seconds)*1e9, map[string]int{}
+	e.Report.Nodes = 3
+	e.Report.VirtualNanos = int64(seconds) * 1e9
+	e.Report.Probes = map[string]int{}
 	for _, p := range probes {
 		e.Report.Probes[p] = 1
 	}
@@ -103,16 +110,17 @@ func TestChooseCorpus(t *testing.T) {
 	})
 	assert.Equal(t, p[:1], missing)
 	assert.Equal(t, []corpusSeed{
-		{8, 3, 20 * time.Second, p[1:]},
-		{6, 3, 20 * time.Second, p[1:2]},
-		{7, 3, 20 * time.Second, p[2:]},
+		{seed: 8, nodes: 3, duration: 20 * time.Second, probes: p[1:]},
+		{seed: 6, nodes: 3, duration: 20 * time.Second, probes: p[1:2]},
+		{seed: 7, nodes: 3, duration: 20 * time.Second, probes: p[2:]},
 	}, chosen)
 	chosen, missing = chooseCorpus([]entry{reaching(4, 10, p...)})
 	assert.Empty(t, missing)
-	assert.Equal(t, []corpusSeed{{4, 3, 20 * time.Second, p}}, chosen)
+	assert.Equal(t, []corpusSeed{{seed: 4, nodes: 3, duration: 20 * time.Second, probes: p}}, chosen)
 
 	// The first of these seeds is the cheapest, but turns out to be redundant.
-	left, right := append([]string{p[0]}, p[2:9]...), p[9:]
+	left := append([]string{p[0]}, p[2:9]...)
+	right := p[9:]
 	right = append([]string{p[1]}, right...)
 	pruned, missing := chooseCorpus([]entry{
 		reaching(1, 1, p[:2]...),
@@ -120,6 +128,9 @@ func TestChooseCorpus(t *testing.T) {
 	})
 	assert.Empty(t, missing)
 	assert.Equal(t, []corpusSeed{
-		{2, 3, 20 * time.Second, left}, {3, 3, 20 * time.Second, left}, {4, 3, 20 * time.Second, right}, {5, 3, 20 * time.Second, right},
+		{seed: 2, nodes: 3, duration: 20 * time.Second, probes: left},
+		{seed: 3, nodes: 3, duration: 20 * time.Second, probes: left},
+		{seed: 4, nodes: 3, duration: 20 * time.Second, probes: right},
+		{seed: 5, nodes: 3, duration: 20 * time.Second, probes: right},
 	}, pruned)
 }

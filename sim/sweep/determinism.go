@@ -8,8 +8,8 @@ import (
 	"holdfast/sim"
 )
 
-// Determinism runs each seed twice and stops at the first mismatch. It returns the exit status. Steps are compared even if a
-// checker timed out.
+// Determinism runs each seed twice and stops at the first mismatch. It returns the exit status. Steps are compared even
+// if a checker timed out.
 func Determinism(ctx context.Context, r Range, stdout io.Writer) (int, error) {
 	module, err := r.Scenario.hashes()
 	if err != nil {
@@ -25,7 +25,10 @@ func Determinism(ctx context.Context, r Range, stdout io.Writer) (int, error) {
 }
 
 func sameTwice(ctx context.Context, r Range, module string, play runner, stdout io.Writer) (int, error) {
-	next, equal, undecided, bad := uint64(0), 0, 0, (*outcome)(nil)
+	next := uint64(0)
+	equal := 0
+	undecided := 0
+	bad := (*outcome)(nil)
 	each(ctx, r.Jobs,
 		func() (Scenario, bool) {
 			if next == r.Seeds || bad != nil {
@@ -46,10 +49,12 @@ func sameTwice(ctx context.Context, r Range, module string, play runner, stdout 
 					undecided++
 					note = fmt.Sprintf(", checkers that timed out: %d", n)
 				}
-				fmt.Fprintf(stdout, "seed=0x%x nodes=%d steps=%d hash=0x%016x twice%s\n", o.scenario.Seed, o.scenario.Nodes, o.report.Counts.Steps, uint64(o.report.Hash), note)
+				fmt.Fprintf(stdout, "seed=0x%x nodes=%d steps=%d hash=0x%016x twice%s\n",
+					o.scenario.Seed, o.scenario.Nodes, o.report.Counts.Steps, uint64(o.report.Hash), note)
 				return
 			}
-			fmt.Fprintf(stdout, "seed=0x%x nodes=%d verdict=%s\n%s\n", o.scenario.Seed, o.scenario.Nodes, o.verdict(), indent(o.detail()))
+			fmt.Fprintf(stdout, "seed=0x%x nodes=%d verdict=%s\n%s\n",
+				o.scenario.Seed, o.scenario.Nodes, o.verdict(), indent(o.detail()))
 			if bad == nil || o.scenario.Seed < bad.scenario.Seed {
 				bad = &o
 			}
@@ -61,6 +66,7 @@ func sameTwice(ctx context.Context, r Range, module string, play runner, stdout 
 	if bad != nil {
 		verdict = bad.verdict()
 	}
-	fmt.Fprintf(stdout, "determinism from=0x%x seeds=%d equal=%d undecided=%d module=%s verdict=%s\n", r.From, r.Seeds, equal, undecided, module, verdict)
+	fmt.Fprintf(stdout, "determinism from=0x%x seeds=%d equal=%d undecided=%d module=%s verdict=%s\n",
+		r.From, r.Seeds, equal, undecided, module, verdict)
 	return verdict.ExitCode(), nil
 }

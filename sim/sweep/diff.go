@@ -25,10 +25,12 @@ type Replay struct {
 // Diff prints the differences between two decision logs. If modules are given, it also replays both logs and prints the
 // first step that differs. A difference is not an error.
 func Diff(ctx context.Context, a, b *Replay, stdout io.Writer) error {
-	a.name, b.name = "A", "B"
+	a.name = "A"
+	b.name = "B"
 	for _, s := range []*Replay{a, b} {
 		d := s.Options.Decisions
-		fmt.Fprintf(stdout, "%s  %s: seed=0x%x module=%s commit=%s nodes=%d faults=%d%s\n", s.name, s.File, d.Seed, recordedModules(d), cmp.Or(d.Commit, "unknown"),
+		fmt.Fprintf(stdout, "%s  %s: seed=0x%x module=%s commit=%s nodes=%d faults=%d%s\n",
+			s.name, s.File, d.Seed, recordedModules(d), cmp.Or(d.Commit, "unknown"),
 			d.Plan.Nodes, len(d.Faults), recordedEnd(d))
 	}
 	changes := decisionChanges(a.Options.Decisions, b.Options.Decisions)
@@ -98,7 +100,8 @@ func faultLine(f *sim.Fault) string {
 
 // fieldChanges lists the fields that differ between two values of the same type, by JSON name.
 func fieldChanges(what string, a, b any) []string {
-	left, right := map[string]string{}, map[string]string{}
+	left := map[string]string{}
+	right := map[string]string{}
 	flatten("", a, left)
 	flatten("", b, right)
 	all := maps.Clone(left)
@@ -106,7 +109,8 @@ func fieldChanges(what string, a, b any) []string {
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		if left[name] != right[name] {
-			out = append(out, fmt.Sprintf("%s: %s: %s in A, %s in B", what, name, cmp.Or(left[name], "nothing"), cmp.Or(right[name], "nothing")))
+			out = append(out, fmt.Sprintf("%s: %s: %s in A, %s in B",
+				what, name, cmp.Or(left[name], "nothing"), cmp.Or(right[name], "nothing")))
 		}
 	}
 	return out

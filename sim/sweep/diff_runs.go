@@ -20,7 +20,10 @@ const (
 // Events are easier to read, and two builds can differ in irrelevant steps.
 func compareRuns(ctx context.Context, a, b *Replay, stdout io.Writer) error {
 	recs := [2]*sim.Recording{{}, {}}
-	first, err := a.play(ctx, func(o *sim.Options) { o.Record, o.Recording = true, recs[0] })
+	first, err := a.play(ctx, func(o *sim.Options) {
+		o.Record = true
+		o.Recording = recs[0]
+	})
 	if err != nil {
 		return err
 	}
@@ -51,7 +54,8 @@ func compareRuns(ctx context.Context, a, b *Replay, stdout io.Writer) error {
 
 // play replays the log with its module.
 func (s *Replay) play(ctx context.Context, want func(*sim.Options)) (*sim.Report, error) {
-	o, log := s.Options, *s.Options.Decisions
+	o := s.Options
+	log := *s.Options.Decisions
 	log.Untouched = false // the module may differ, so ignore the recorded result
 	o.Decisions = &log
 	want(&o)
@@ -68,7 +72,10 @@ func (s *Replay) play(ctx context.Context, want func(*sim.Options)) (*sim.Report
 // showSteps replays the log and prints the given step with surrounding context.
 func (s *Replay) showSteps(ctx context.Context, step uint64, stdout io.Writer) error {
 	w := &stepWindow{from: max(step, stepsBefore+1) - stepsBefore, to: step + stepsAfter}
-	_, err := s.play(ctx, func(o *sim.Options) { o.HashLog, o.UntilStep = w, w.to })
+	_, err := s.play(ctx, func(o *sim.Options) {
+		o.HashLog = w
+		o.UntilStep = w.to
+	})
 	for _, line := range w.lines {
 		mark := " "
 		if line.step == step {
@@ -103,9 +110,10 @@ func (w *stepWindow) Write(b []byte) (int, error) {
 		}
 		w.step++ // one line per step, starting at 1
 		if w.step >= w.from && w.step <= w.to {
-			w.lines = append(w.lines, stepLine{w.step, string(append(w.partial, b[:i]...))})
+			w.lines = append(w.lines, stepLine{step: w.step, text: string(append(w.partial, b[:i]...))})
 		}
-		w.partial, b = w.partial[:0], b[i+1:]
+		w.partial = w.partial[:0]
+		b = b[i+1:]
 	}
 }
 
@@ -132,7 +140,7 @@ func showEvents(a, b []sim.Act, stdout io.Writer) {
 	for _, s := range []struct {
 		name string
 		acts []sim.Act
-	}{{"A", a}, {"B", b}} {
+	}{{name: "A", acts: a}, {name: "B", acts: b}} {
 		if i == len(s.acts) {
 			fmt.Fprintf(stdout, "%s  > end of timeline\n", s.name)
 		}

@@ -29,7 +29,7 @@ type entryID struct {
 	duration time.Duration
 }
 
-func (s *Scenario) id() entryID { return entryID{s.Seed, s.Nodes, s.Duration} }
+func (s *Scenario) id() entryID { return entryID{seed: s.Seed, nodes: s.Nodes, duration: s.Duration} }
 
 // ledgerHead identifies the sweep that a ledger belongs to.
 type ledgerHead struct {
@@ -123,14 +123,17 @@ func (l *ledger) take(line []byte, first bool, head ledgerHead) error {
 
 // readEntry parses a ledger entry. Its duration defaults to usual.
 func readEntry(line []byte, usual time.Duration) (e entry, err error) {
-	if err = json.Unmarshal(line, &e); err == nil && (e.Report == nil || e.Report.Verdict != sim.VerdictOK) {
+	err = json.Unmarshal(line, &e)
+	if err == nil && (e.Report == nil || e.Report.Verdict != sim.VerdictOK) {
 		err = errors.New("not a passing seed")
 	}
 	e.Duration = cmp.Or(e.Duration, usual)
 	return e, err
 }
 
-func (e *entry) id() entryID { return entryID{uint64(e.Report.Seed), e.Report.Nodes, e.Duration} }
+func (e *entry) id() entryID {
+	return entryID{seed: uint64(e.Report.Seed), nodes: e.Report.Nodes, duration: e.Duration}
+}
 
 // outcome returns the recorded result of a scenario, if any.
 func (l *ledger) outcome(s Scenario) (outcome, bool) {

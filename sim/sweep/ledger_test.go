@@ -72,12 +72,21 @@ func TestLedgerCutOff(t *testing.T) {
 func TestLedgerOfAnotherSweep(t *testing.T) {
 	head := ledgerHead{Module: "cafe", Flags: "--nodes 3"}
 	for name, c := range map[string]struct{ text, message string }{
-		"another module": {`{"module":"beef","flags":"--nodes 3"}` + "\n", `line 1: recorded with module "beef", commit "", and flags "--nodes 3", but this sweep uses "cafe"`},
-		"other flags":    {`{"module":"cafe","flags":"--nodes 5"}` + "\n", `line 1: recorded with module "cafe", commit "", and flags "--nodes 5", but this sweep uses`},
-		"other sources":  {`{"module":"cafe","commit":"f00","flags":"--nodes 3"}` + "\n", `commit "f00"`},
-		"no ledger":      {"hello\n", "line 1: invalid character"},
-		"no line":        {"{}", "is not a ledger; specify this sweep's ledger"},
-		"a red seed":     {`{"module":"cafe","flags":"--nodes 3"}` + "\n" + `{"report":{"verdict":"safety"}}` + "\n", "line 2: not a passing seed; specify this sweep's ledger"},
+		"another module": {
+			`{"module":"beef","flags":"--nodes 3"}` + "\n",
+			`line 1: recorded with module "beef", commit "", and flags "--nodes 3", but this sweep uses "cafe"`,
+		},
+		"other flags": {
+			`{"module":"cafe","flags":"--nodes 5"}` + "\n",
+			`line 1: recorded with module "cafe", commit "", and flags "--nodes 5", but this sweep uses`,
+		},
+		"other sources": {`{"module":"cafe","commit":"f00","flags":"--nodes 3"}` + "\n", `commit "f00"`},
+		"no ledger":     {"hello\n", "line 1: invalid character"},
+		"no line":       {"{}", "is not a ledger; specify this sweep's ledger"},
+		"a red seed": {
+			`{"module":"cafe","flags":"--nodes 3"}` + "\n" + `{"report":{"verdict":"safety"}}` + "\n",
+			"line 2: not a passing seed; specify this sweep's ledger",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "ledger")

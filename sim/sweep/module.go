@@ -28,7 +28,8 @@ func readModule(name string) ([]byte, error) {
 	info, err := os.Stat(name)
 	if err == nil {
 		for _, f := range lastRead.files {
-			if f.info != nil && os.SameFile(f.info, info) && f.info.Size() == info.Size() && f.info.ModTime().Equal(info.ModTime()) {
+			if f.info != nil && os.SameFile(f.info, info) && f.info.Size() == info.Size() &&
+				f.info.ModTime().Equal(info.ModTime()) {
 				return f.module, nil
 			}
 		}
@@ -41,7 +42,7 @@ func readModule(name string) ([]byte, error) {
 		return nil, Usagef("module: %s is not a WebAssembly module; build it with make guest", name)
 	}
 	if info != nil {
-		lastRead.files[lastRead.next] = readFile{info, module}
+		lastRead.files[lastRead.next] = readFile{info: info, module: module}
 		lastRead.next = (lastRead.next + 1) % len(lastRead.files)
 	}
 	return module, nil

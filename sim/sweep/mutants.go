@@ -45,9 +45,11 @@ type mutantResult struct {
 	err error
 }
 
-// Mutants runs campaigns against each mutant and adds the results to page. It reports whether enough mutants were caught and
-// the same seeds pass without a mutant.
-func Mutants(ctx context.Context, o MutantOptions, list []mutant.Mutant, page *mutant.Report, stdout, stderr io.Writer) (bool, error) {
+// Mutants runs campaigns against each mutant and adds the results to page. It reports whether enough mutants were
+// caught and the same seeds pass without a mutant.
+func Mutants(
+	ctx context.Context, o MutantOptions, list []mutant.Mutant, page *mutant.Report, stdout, stderr io.Writer,
+) (bool, error) {
 	if o.Dir != "" {
 		if err := os.MkdirAll(o.Dir, 0o755); err != nil {
 			return false, Usagef("keep: %w; specify a directory that can be created", err)
@@ -112,7 +114,8 @@ func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant
 			failed = errors.Join(failed, h.printResult(&q))
 		},
 		func() {
-			h.bar.show(fmt.Sprintf("%d of %d mutants tested, %d caught, %d runs", len(page.Rows), len(list), page.Caught(), h.runs.Load()))
+			h.bar.show(fmt.Sprintf("%d of %d mutants tested, %d caught, %d runs",
+				len(page.Rows), len(list), page.Caught(), h.runs.Load()))
 		})
 	slices.SortFunc(page.Rows, func(a, b mutant.Row) int { return mutant.Compare(a.Mutant, b.Mutant) })
 	if err := errors.Join(failed, context.Cause(ctx)); err != nil {
@@ -121,7 +124,8 @@ func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant
 	var err error
 	page.Clean, err = h.clean(ctx, h.spent(page))
 	// As in a sweep, at most 1% of the seeds may be undecided.
-	return err == nil && page.Missed() <= h.MaxMissed && !page.Clean.Caught && 100*page.Clean.Undecided <= page.Clean.Seeds, err
+	return err == nil && page.Missed() <= h.MaxMissed && !page.Clean.Caught &&
+		100*page.Clean.Undecided <= page.Clean.Seeds, err
 }
 
 // spent returns the seeds that were run against any mutant.
@@ -180,7 +184,8 @@ func (h *mutantTest) printResult(q *mutantResult) error {
 		if s.Caught {
 			result = fmt.Sprintf("caught by seed=0x%x verdict=%s fired=%s", s.Seed, s.Outcome.Verdict, s.Outcome.Checker)
 		}
-		fmt.Fprintf(h.stdout, "%s  %d seeds, %d undecided, %.1f CPU s: %s\n", q.row.ID, s.Seeds, s.Undecided, s.CPU.Seconds(), result)
+		fmt.Fprintf(h.stdout, "%s  %d seeds, %d undecided, %.1f CPU s: %s\n",
+			q.row.ID, s.Seeds, s.Undecided, s.CPU.Seconds(), result)
 	}
 	if q.red == nil {
 		return nil
@@ -227,7 +232,9 @@ func (h *mutantTest) clean(ctx context.Context, seeds []uint64) (mutant.Score, e
 			switch {
 			case out.Red():
 				if !score.Caught || o.scenario.Seed < score.Seed {
-					score.Caught, score.Seed, score.Outcome = true, o.scenario.Seed, out
+					score.Caught = true
+					score.Seed = o.scenario.Seed
+					score.Outcome = out
 				}
 			case out.Verdict != sim.VerdictOK:
 				score.Undecided++
@@ -235,7 +242,8 @@ func (h *mutantTest) clean(ctx context.Context, seeds []uint64) (mutant.Score, e
 				return
 			}
 			h.bar.clear()
-			fmt.Fprintf(h.stdout, "clean module: seed=0x%x verdict=%s fired=%s\n%s\n  holdfast-sim run %s\n", o.scenario.Seed, out.Verdict, out.Checker,
+			fmt.Fprintf(h.stdout, "clean module: seed=0x%x verdict=%s fired=%s\n%s\n  holdfast-sim run %s\n",
+				o.scenario.Seed, out.Verdict, out.Checker,
 				indent(o.detail()), strings.Join(o.scenario.Args(), " "))
 		},
 		func() { h.bar.show(fmt.Sprintf("clean module: %d of %d seeds", score.Seeds, len(seeds))) })

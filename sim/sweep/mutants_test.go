@@ -54,8 +54,9 @@ func TestHuntCatchesAll(t *testing.T) {
 	assert.Equal(t, 3, page.Rows[1].Scores[0].Seeds)
 	assert.Equal(t, uint64(0x12), page.Rows[1].Scores[0].Seed)
 	assert.Equal(t, mutant.Score{Seeds: 3, CPU: 15 * time.Second}, page.Clean, "every seed that was spent, once")
-	assert.Contains(t, out.String(), "M02  3 seeds, 0 undecided, 15.0 CPU s: caught by seed=0x12 verdict=safety fired=order\n"+
-		"  holdfast-sim run --seed 0x12 --nodes 3 --duration 14s --mutant M02 --module clean.wasm\n")
+	assert.Contains(t, out.String(),
+		"M02  3 seeds, 0 undecided, 15.0 CPU s: caught by seed=0x12 verdict=safety fired=order\n"+
+			"  holdfast-sim run --seed 0x12 --nodes 3 --duration 14s --mutant M02 --module clean.wasm\n")
 	log, err := os.ReadFile(filepath.Join(h.Dir, "M02.log"))
 	require.NoError(t, err)
 	assert.Equal(t, "a log\n", string(log))
@@ -77,7 +78,8 @@ func TestHuntInCampaigns(t *testing.T) {
 	assert.Equal(t, []uint64{0x13, 0x10 + mutant.Apart + 2, 0x10 + 2*mutant.Apart}, seeds)
 	assert.Equal(t, []int{3, 2}, []int{page.Rows[0].Caught(), page.Rows[1].Caught()})
 	assert.Equal(t, mutant.Score{Seeds: 4 + 3 + 1, CPU: 40 * time.Second}, page.Clean)
-	assert.Contains(t, out.String(), "M02  4 seeds, 0 undecided, 20.0 CPU s: survived\nM02  3 seeds, 0 undecided, 15.0 CPU s: caught by seed=0x100012 ")
+	assert.Contains(t, out.String(),
+		"M02  4 seeds, 0 undecided, 20.0 CPU s: survived\nM02  3 seeds, 0 undecided, 15.0 CPU s: caught by seed=0x100012 ")
 	assert.FileExists(t, filepath.Join(h.Dir, "M02.log"))
 }
 

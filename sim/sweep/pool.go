@@ -11,7 +11,8 @@ const tickEvery = 500 * time.Millisecond
 // each runs up to jobs calls of do concurrently, until next is exhausted or ctx is done, and waits for them to finish.
 // It calls next, done and tick from a single goroutine.
 func each[J, R any](ctx context.Context, jobs int, next func() (J, bool), do func(J) R, done func(R), tick func()) {
-	results, running := make(chan R), 0
+	results := make(chan R)
+	running := 0
 	fill := func() {
 		for running < jobs && ctx.Err() == nil {
 			job, more := next()
@@ -40,7 +41,9 @@ func each[J, R any](ctx context.Context, jobs int, next func() (J, bool), do fun
 func iterate[J any](list []J) func() (J, bool) {
 	return func() (job J, more bool) {
 		if len(list) > 0 {
-			job, list, more = list[0], list[1:], true
+			job = list[0]
+			list = list[1:]
+			more = true
 		}
 		return job, more
 	}

@@ -22,7 +22,9 @@ func (p probes) add(seed uint64, reached map[string]int) {
 			v = &visits{first: seed}
 			p[name] = v
 		}
-		v.seeds, v.times, v.first = v.seeds+1, v.times+times, min(v.first, seed)
+		v.seeds = v.seeds + 1
+		v.times = v.times + times
+		v.first = min(v.first, seed)
 	}
 }
 
@@ -31,7 +33,9 @@ func (p probes) missing(names []string) []string {
 	var out []string
 	for _, name := range names {
 		if p[name] == nil {
-			out = append(out, fmt.Sprintf("probe %q was never reached; run more seeds, or use options that make it more likely", name))
+			out = append(out, fmt.Sprintf(
+				"probe %q was never reached; run more seeds, or use options that make it more likely",
+				name))
 		}
 	}
 	return out

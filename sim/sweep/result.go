@@ -61,7 +61,13 @@ func (h *Hex) UnmarshalText(text []byte) error {
 // NewResult returns the Result for a run's report, or for its error if failed is not nil.
 func NewResult(s Scenario, o sim.Options, rep *sim.Report, failed error) *Result {
 	if failed != nil {
-		return &Result{Seed: Hex(s.Seed), Nodes: s.Nodes, Module: engine.ModuleHash(o.Module), Verdict: verdictFailed, Detail: failed.Error()}
+		return &Result{
+			Seed:    Hex(s.Seed),
+			Nodes:   s.Nodes,
+			Module:  engine.ModuleHash(o.Module),
+			Verdict: verdictFailed,
+			Detail:  failed.Error(),
+		}
 	}
 	return &Result{
 		Seed: Hex(rep.Seed), Nodes: rep.Plan.Nodes, Module: rep.Module, Before: rep.Before, Hash: Hex(rep.Hash),
@@ -120,8 +126,13 @@ const maxKeptOutput = 64 << 10
 
 // warm fills the compilation cache, so that compile time is not charged to a measured run.
 func warm(ctx context.Context, play runner, s Scenario) error {
-	s.Seed, s.Nodes, s.Duration, s.Faults, s.Workloads = 0, sim.MinNodes, sim.MinDuration, nil, nil
-	s.UntilStep, s.Twice = 1, false
+	s.Seed = 0
+	s.Nodes = sim.MinNodes
+	s.Duration = sim.MinDuration
+	s.Faults = nil
+	s.Workloads = nil
+	s.UntilStep = 1
+	s.Twice = false
 	o := play(ctx, s)
 	if o.report == nil {
 		return fmt.Errorf("compile %s: %w", s.Module, o.err)

@@ -38,7 +38,8 @@ func TestTailKeepsTheLast(t *testing.T) {
 }
 
 func TestEachBoundsJobs(t *testing.T) {
-	running, most := make(chan struct{}, 2), 0
+	running := make(chan struct{}, 2)
+	most := 0
 	next, done := 0, 0
 	each(t.Context(), 2,
 		func() (int, bool) { next++; return next, next <= 20 },
@@ -64,14 +65,15 @@ func TestDeterminism(t *testing.T) {
 	different := outcome{report: &Result{Verdict: sim.VerdictNondeterminism, Detail: "first difference: step 77"}}
 	for bad, want := range map[uint64]int{0: 0, 3: 13} {
 		var out bytes.Buffer
-		code, err := sameTwice(t.Context(), Range{From: 1, Seeds: 5, Jobs: 1}, "cafe", func(_ context.Context, s Scenario) outcome {
-			o := green(s.Seed)
-			if s.Seed == bad {
-				o = different
-			}
-			o.scenario = s
-			return o
-		}, &out)
+		code, err := sameTwice(t.Context(), Range{From: 1, Seeds: 5, Jobs: 1}, "cafe",
+			func(_ context.Context, s Scenario) outcome {
+				o := green(s.Seed)
+				if s.Seed == bad {
+					o = different
+				}
+				o.scenario = s
+				return o
+			}, &out)
 		require.NoError(t, err)
 		assert.Equal(t, want, code)
 		assert.Equal(t, bad != 0, strings.Contains(out.String(), "step 77"))
@@ -82,14 +84,17 @@ func TestDeterminism(t *testing.T) {
 // A seed whose checker timed out is still compared and counted.
 func TestDeterminismWithoutAChecker(t *testing.T) {
 	var out bytes.Buffer
-	code, err := sameTwice(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1}, "cafe", func(_ context.Context, s Scenario) outcome {
-		o := green(s.Seed)
-		o.scenario = s
-		if s.Seed == 2 {
-			o.report.CheckTimeouts, o.report.Verdict, o.report.Fired = 1, sim.VerdictTimeout, sim.FiredLimit
-		}
-		return o
-	}, &out)
+	code, err := sameTwice(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1}, "cafe",
+		func(_ context.Context, s Scenario) outcome {
+			o := green(s.Seed)
+			o.scenario = s
+			if s.Seed == 2 {
+				o.report.CheckTimeouts = 1
+				o.report.Verdict = sim.VerdictTimeout
+				o.report.Fired = sim.FiredLimit
+			}
+			return o
+		}, &out)
 	require.NoError(t, err)
 	assert.Zero(t, code)
 	assert.Contains(t, out.String(), " twice, checkers that timed out: 1\n")
@@ -111,29 +116,31 @@ func TestSmokeWithoutAChecker(t *testing.T) {
 		want          sim.Verdict
 		timeouts      int
 	}{
-		{"green", ok, ok, 2, sim.VerdictOK, 0},
-		{"late twice", late, late, 2, sim.VerdictTimeout, 1},
-		{"late at first", late, ok, 2, sim.VerdictTimeout, 1},
-		{"late the second time", ok, late, 2, sim.VerdictTimeout, 1},
-		{"late, and different", late, different, 2, sim.VerdictNondeterminism, 1},
-		{"out of real time", given, ok, 1, sim.VerdictTimeout, 0},
-		{"out of real time later", late, given, 2, sim.VerdictTimeout, 1},
-		{"a finding", bad, ok, 1, sim.VerdictSafety, 1},
-		{"a finding later", late, bad, 2, sim.VerdictSafety, 1},
+		{name: "green", first: ok, second: ok, runs: 2, want: sim.VerdictOK},
+		{name: "late twice", first: late, second: late, runs: 2, want: sim.VerdictTimeout, timeouts: 1},
+		{name: "late at first", first: late, second: ok, runs: 2, want: sim.VerdictTimeout, timeouts: 1},
+		{name: "late the second time", first: ok, second: late, runs: 2, want: sim.VerdictTimeout, timeouts: 1},
+		{name: "late, and different", first: late, second: different, runs: 2, want: sim.VerdictNondeterminism, timeouts: 1},
+		{name: "out of real time", first: given, second: ok, runs: 1, want: sim.VerdictTimeout},
+		{name: "out of real time later", first: late, second: given, runs: 2, want: sim.VerdictTimeout, timeouts: 1},
+		{name: "a finding", first: bad, second: ok, runs: 1, want: sim.VerdictSafety, timeouts: 1},
+		{name: "a finding later", first: late, second: bad, runs: 2, want: sim.VerdictSafety, timeouts: 1},
 	} {
 		runs := 0
 		play := func(rep sim.Report) func(sim.Options) (*sim.Report, error) {
 			return func(o sim.Options) (*sim.Report, error) {
 				assert.Equal(t, runs == 0, o.Record, c.name)
 				assert.Equal(t, runs == 0, o.Decisions == nil, "%s: the second run is the log of the first", c.name)
-				if runs++; o.Log == nil {
+				runs++
+				if o.Log == nil {
 					return &rep, nil
 				}
 				return &rep, (&sim.Decisions{Plan: sim.Derive(o)}).Write(o.Log)
 			}
 		}
 		var out bytes.Buffer
-		rep, err := compareWithReplay(sim.Options{Nodes: 3, Duration: 10 * time.Second}, &out, play(c.first), play(c.second))
+		rep, err := compareWithReplay(sim.Options{Nodes: 3, Duration: 10 * time.Second}, &out, play(c.first),
+			play(c.second))
 		require.NoError(t, err)
 		assert.Equal(t, c.want, rep.Verdict, c.name)
 		assert.Equal(t, c.runs, runs, c.name)
@@ -145,31 +152,38 @@ func TestBench(t *testing.T) {
 	fast := func(_ context.Context, s Scenario) outcome { return green(s.Seed) } // 12 virtual s per CPU s
 	var out bytes.Buffer
 	long := Scenario{Nodes: 3, Duration: time.Hour} // longer than the simulated run
-	code, err := bench(t.Context(), fast, &out, []load{{"work", long, 8}})
+	code, err := bench(t.Context(), fast, &out, []load{{name: "work", scenario: long, minSpeed: 8}})
 	require.NoError(t, err)
 	assert.Zero(t, code)
 	assert.Contains(t, out.String(), "mean 12.0, min 12.0, median 12.0, max 12.0; expected at least 8: ok\n")
 
-	code, err = bench(t.Context(), fast, &out, []load{{"idle", long, 60}, {"work", long, 8}})
+	code, err = bench(t.Context(), fast, &out, []load{
+		{name: "idle", scenario: long, minSpeed: 60},
+		{name: "work", scenario: long, minSpeed: 8},
+	})
 	require.NoError(t, err)
 	assert.Equal(t, exitFailed, code)
 	assert.Contains(t, out.String(), "expected at least 60: too slow\n")
 
 	code, err = bench(t.Context(), func(_ context.Context, s Scenario) outcome { return red(s.Seed, sim.VerdictSafety) },
-		&out, []load{{"work", long, 8}})
+		&out, []load{{name: "work", scenario: long, minSpeed: 8}})
 	require.NoError(t, err)
 	assert.Equal(t, exitFailed, code, "fast, but not what was to be measured")
 
 	_, err = bench(t.Context(), func(_ context.Context, s Scenario) outcome {
 		return outcome{err: errors.New("killed")}
-	}, &out, []load{{"work", long, 8}})
+	}, &out, []load{{name: "work", scenario: long, minSpeed: 8}})
 	require.ErrorContains(t, err, "killed")
 }
 
 // Hashes are compared for all complete runs, even if a checker timed out.
 func TestWhole(t *testing.T) {
 	for want, reps := range map[bool][]sim.Report{
-		true:  {{Verdict: sim.VerdictOK}, {Verdict: sim.VerdictSafety}, {Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit}},
+		true: {
+			{Verdict: sim.VerdictOK},
+			{Verdict: sim.VerdictSafety},
+			{Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit},
+		},
 		false: {{Verdict: sim.VerdictTimeout}},
 	} {
 		for _, rep := range reps {

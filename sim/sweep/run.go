@@ -35,9 +35,13 @@ func Simulate(ctx context.Context, o sim.Options, wall time.Duration) (*sim.Repo
 
 // printHead prints the plan and fault schedule of a run.
 func printHead(w io.Writer, o *sim.Options) {
-	seed, plan, faults := o.Seed, sim.Plan{}, []sim.Fault(nil)
+	seed := o.Seed
+	plan := sim.Plan{}
+	faults := []sim.Fault(nil)
 	if d := o.Decisions; d != nil {
-		seed, plan, faults = d.Seed, d.Plan, d.Faults
+		seed = d.Seed
+		plan = d.Plan
+		faults = d.Faults
 	} else {
 		plan = sim.Derive(*o)
 		faults = sim.Schedule(*o, &plan)
@@ -70,11 +74,15 @@ func perKind(counts map[string]int) string {
 }
 
 func printEnd(w io.Writer, rep *sim.Report) {
-	n, s := &rep.Counts, &rep.Stats
-	fmt.Fprintf(w, "virtual=%.3fs steps=%d turns=%d starts=%d kills=%d stops=%d power-cuts=%d partitions=%d leaders=%d disk-errors=%d refusals=%d held-up=%d\n",
-		float64(rep.VirtualNanos)/1e9, n.Steps, n.Turns, n.Starts, n.Kills, n.Stops, n.PowerCuts, n.Partitions, n.Leaders, n.DiskErrors, n.Refusals, n.HeldUp)
+	n := &rep.Counts
+	s := &rep.Stats
+	fmt.Fprintf(w,
+		"virtual=%.3fs steps=%d turns=%d starts=%d kills=%d stops=%d power-cuts=%d partitions=%d leaders=%d disk-errors=%d refusals=%d held-up=%d\n",
+		float64(rep.VirtualNanos)/1e9, n.Steps, n.Turns, n.Starts, n.Kills, n.Stops, n.PowerCuts, n.Partitions,
+		n.Leaders, n.DiskErrors, n.Refusals, n.HeldUp)
 	fmt.Fprintf(w, "faults struck=%d%s\n", sum(n.Faults), perKind(n.Faults))
-	fmt.Fprintf(w, "leader-changes=%d installs=%d lossy-power-cuts=%d wrapped-watches=%d expiries=%d late-expiries=%d returns=%d useless=%v\n",
+	fmt.Fprintf(w,
+		"leader-changes=%d installs=%d lossy-power-cuts=%d wrapped-watches=%d expiries=%d late-expiries=%d returns=%d useless=%v\n",
 		s.LeaderChanges, s.Installs, s.LossyPowerCuts, s.WrappedWatches, s.Expiries, s.LateExpiries, s.Returns, s.Useless)
 	fmt.Fprintf(w, "operations ok=%d failed=%d unknown=%d\n", rep.OK, rep.Failed, rep.Unknown)
 	fmt.Fprintf(w, "checks=%d timeouts=%d%s\n", len(rep.Checks), rep.CheckTimeouts, perCheck(rep.Checks))
@@ -112,7 +120,9 @@ func RunTwice(ctx context.Context, o sim.Options, wall time.Duration, stdout io.
 // compareWithReplay runs a simulation, replays it from its decision log, and compares the steps, which also detects
 // decisions missing from the log. It returns the replay's report, or the first report if that run failed. A checker
 // timeout does not affect the steps, so such a run is still replayed and keeps its verdict.
-func compareWithReplay(o sim.Options, stdout io.Writer, play, replay func(sim.Options) (*sim.Report, error)) (*sim.Report, error) {
+func compareWithReplay(
+	o sim.Options, stdout io.Writer, play, replay func(sim.Options) (*sim.Report, error),
+) (*sim.Report, error) {
 	var log bytes.Buffer
 	o.Record = true
 	if o.Log != nil {
@@ -125,7 +135,9 @@ func compareWithReplay(o sim.Options, stdout io.Writer, play, replay func(sim.Op
 		return first, err
 	}
 	fmt.Fprintln(stdout, "second run, compared with the first")
-	o.Record, o.Against, o.Log = false, first.Trace, nil
+	o.Record = false
+	o.Against = first.Trace
+	o.Log = nil
 	if o.Decisions, err = sim.ReadDecisions(&log); err != nil {
 		return first, fmt.Errorf("read the log of the first run: %w", err)
 	}
@@ -134,8 +146,10 @@ func compareWithReplay(o sim.Options, stdout io.Writer, play, replay func(sim.Op
 		return again, err
 	}
 	printEnd(stdout, again)
-	if again.CheckTimeouts = max(again.CheckTimeouts, first.CheckTimeouts); again.Verdict == sim.VerdictOK {
-		again.Verdict, again.Fired = first.Verdict, first.Fired
+	again.CheckTimeouts = max(again.CheckTimeouts, first.CheckTimeouts)
+	if again.Verdict == sim.VerdictOK {
+		again.Verdict = first.Verdict
+		again.Fired = first.Fired
 	}
 	return again, nil
 }

@@ -57,7 +57,8 @@ func (s Scenario) with(seed uint64) Scenario {
 	return s
 }
 
-// clusterSizes is indexed by the seed. Its length is coprime to the number of themes, so each theme occurs with each size.
+// clusterSizes is indexed by the seed. Its length is coprime to the number of themes, so each theme occurs with each
+// size.
 var clusterSizes = [...]int{3, 3, 5, 3, 3, 4, 3, 3, 5, 3, 3, 3, 7, 3, 3, 5, 3}
 
 func formationMode(n uint64) string {
@@ -116,8 +117,19 @@ func (s Scenario) withBefore(args ...string) []string {
 // Options reads the modules and returns the simulator's options for the scenario.
 func (s Scenario) Options() (o sim.Options, err error) {
 	o = sim.Options{
-		Seed: s.Seed, Nodes: s.Nodes, Duration: s.Duration, Workloads: s.Workloads, Faults: s.Faults, OpsPerSecond: s.OpsPerSecond,
-		Formation: s.Formation, Mutant: s.Mutant, Schedule: s.Schedule, Pace: s.Pace, CacheDir: s.CacheDir, Commit: s.Commit, UntilStep: s.UntilStep,
+		Seed:         s.Seed,
+		Nodes:        s.Nodes,
+		Duration:     s.Duration,
+		Workloads:    s.Workloads,
+		Faults:       s.Faults,
+		OpsPerSecond: s.OpsPerSecond,
+		Formation:    s.Formation,
+		Mutant:       s.Mutant,
+		Schedule:     s.Schedule,
+		Pace:         s.Pace,
+		CacheDir:     s.CacheDir,
+		Commit:       s.Commit,
+		UntilStep:    s.UntilStep,
 	}
 	if s.Formation == AnyFormation {
 		o.Formation = formationMode(s.Seed)
@@ -156,7 +168,7 @@ func (s Scenario) hashes() (string, error) {
 type UsageError struct{ error }
 
 // Usagef formats a [UsageError].
-func Usagef(format string, args ...any) error { return UsageError{fmt.Errorf(format, args...)} }
+func Usagef(format string, args ...any) error { return UsageError{error: fmt.Errorf(format, args...)} }
 
 // exitFailed is the exit status for a failure that is not the verdict of a run.
 const exitFailed = 1

@@ -50,18 +50,22 @@ func Shrink(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.
 }
 
 // shrinkFile shrinks a log and writes it to the file out. It calls done with the final run before stopping the workers.
-func shrinkFile(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer, done func(*shrinking, *outcome) error) error {
+func shrinkFile(
+	ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer, done func(*shrinking, *outcome) error,
+) error {
 	d, err := ReadLog(o.Log)
 	if err != nil {
 		return err
 	}
-	o.Scenario.Seed, o.Scenario.Nodes = d.Seed, d.Plan.Nodes
+	o.Scenario.Seed = d.Seed
+	o.Scenario.Nodes = d.Plan.Nodes
 	for _, module := range []string{o.Scenario.Module, cmp.Or(o.PassingModule, o.Scenario.Module)} {
 		if _, err := readModule(module); err != nil {
 			return err
 		}
 	}
-	failing, passing := &workerPool{}, &workerPool{}
+	failing := &workerPool{}
+	passing := &workerPool{}
 	defer failing.close()
 	defer passing.close()
 	sh := &shrinking{ShrinkOptions: o, play: failing.run, clean: passing.run, bar: newProgress(stderr)}
@@ -83,9 +87,17 @@ func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer
 	}
 	fmt.Fprintf(stdout, "shrink %s: %s: verdict=%s fired=%s\n", sh.Log, sizes(d), sh.first.verdict(), sh.first.fired())
 	if !sh.red(&sh.first) {
-		return nil, fmt.Errorf("log: %s has no failure to shrink, because its verdict is %s; specify the log of a failed run", sh.Log, sh.first.verdict())
+		return nil, fmt.Errorf(
+			"log: %s has no failure to shrink, because its verdict is %s; specify the log of a failed run",
+			sh.Log, sh.first.verdict())
 	}
-	res, err := shrink.Shrinker{Test: sh.fails, Operations: sh.first.report.Operations, Jobs: sh.Jobs, Spent: func() bool { return sh.spent() >= sh.Budget }, OnProgress: sh.printResult}.Run(ctx, d)
+	res, err := shrink.Shrinker{
+		Test:       sh.fails,
+		Operations: sh.first.report.Operations,
+		Jobs:       sh.Jobs,
+		Spent:      func() bool { return sh.spent() >= sh.Budget },
+		OnProgress: sh.printResult,
+	}.Run(ctx, d)
 	sh.bar.clear()
 	if err != nil {
 		return nil, err
@@ -95,7 +107,8 @@ func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer
 	case err != nil:
 		return nil, err
 	case !sh.alike(&small) || len(small.log) == 0:
-		return nil, fmt.Errorf("log: %s: the shrunk log failed in %s, but its replay has verdict %s; check determinism with holdfast-sim smoke", sh.Log, sh.first.fired(), small.verdict())
+		return nil, fmt.Errorf("log: %s: the shrunk log failed in %s, but its replay has verdict %s; check determinism with holdfast-sim smoke",
+			sh.Log, sh.first.fired(), small.verdict())
 	}
 	end := "the log cannot be reduced further"
 	switch {
@@ -135,8 +148,12 @@ func (sh *shrinking) control(ctx context.Context, d *sim.Decisions) (outcome, er
 
 // try replays a log with a module. It returns an error if the simulator could not finish the run.
 func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (outcome, error) {
-	s, play, candidate := sh.Scenario, sh.play, *d
-	candidate.Verdict, candidate.Untouched = "", false // the recorded result does not apply to another run or module
+	s := sh.Scenario
+	play := sh.play
+	candidate := *d
+	// The recorded result does not apply to another run or module.
+	candidate.Verdict = ""
+	candidate.Untouched = false
 	if module != s.Module {
 		play = sh.clean
 	}
@@ -144,7 +161,8 @@ func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (
 	if err := candidate.Write(&text); err != nil {
 		return outcome{}, fmt.Errorf("write candidate log: %w", err)
 	}
-	s.Module, s.Decisions = module, text.Bytes()
+	s.Module = module
+	s.Decisions = text.Bytes()
 	o := play(ctx, s)
 	sh.tried.Add(1)
 	sh.cpu.Add(int64(o.cpu))
@@ -163,7 +181,8 @@ func (sh *shrinking) alike(o *outcome) bool {
 }
 
 func (sh *shrinking) printResult(p shrink.Progress) {
-	sh.bar.show(fmt.Sprintf("%d runs, %.0f of %.0f CPU s, reducing %s: %s", sh.tried.Load(), sh.spent().Seconds(), sh.Budget.Seconds(), p.What, sizes(p.Smallest)))
+	sh.bar.show(fmt.Sprintf("%d runs, %.0f of %.0f CPU s, reducing %s: %s",
+		sh.tried.Load(), sh.spent().Seconds(), sh.Budget.Seconds(), p.What, sizes(p.Smallest)))
 }
 
 // sizes summarizes the size of a decision log.
@@ -172,6 +191,7 @@ func sizes(d *sim.Decisions) string {
 	for _, w := range d.Plan.Workloads {
 		work = append(work, fmt.Sprintf("%s×%d", w.Name, w.Clients))
 	}
-	return fmt.Sprintf("%d faults, %d clients (%s), %d operations per second, %d members, %v", len(d.Faults), countClients(d), strings.Join(work, ","),
+	return fmt.Sprintf("%d faults, %d clients (%s), %d operations per second, %d members, %v",
+		len(d.Faults), countClients(d), strings.Join(work, ","),
 		d.Plan.OpsPerSecond, d.Plan.Nodes, time.Duration(d.Plan.EndNanos).Round(time.Millisecond))
 }

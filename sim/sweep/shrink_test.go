@@ -51,15 +51,24 @@ func shrinkingOf(t *testing.T, log string, fails, clean func(d *sim.Decisions) s
 				o = red(d.Seed, v)
 			}
 			var b bytes.Buffer
-			d.Verdict, d.Hash = o.report.Verdict, uint64(o.report.Hash)
+			d.Verdict = o.report.Verdict
+			d.Hash = uint64(o.report.Hash)
 			require.NoError(t, d.Write(&b))
-			o.scenario, o.log, o.cpu = s, b.Bytes(), time.Second
+			o.scenario = s
+			o.log = b.Bytes()
+			o.cpu = time.Second
 			return o
 		}
 	}
 	return &shrinking{
-		ShrinkOptions: ShrinkOptions{Log: log, Scenario: Scenario{Module: "mutant.wasm"}, PassingModule: "clean.wasm", Budget: time.Hour, Jobs: 1},
-		play:          player(fails), clean: player(clean), bar: newProgress(&bytes.Buffer{}),
+		ShrinkOptions: ShrinkOptions{
+			Log:           log,
+			Scenario:      Scenario{Module: "mutant.wasm"},
+			PassingModule: "clean.wasm",
+			Budget:        time.Hour,
+			Jobs:          1,
+		},
+		play: player(fails), clean: player(clean), bar: newProgress(&bytes.Buffer{}),
 	}
 }
 
@@ -81,8 +90,10 @@ func TestShrinkKeepsToItsFailure(t *testing.T) {
 	module := noGuest(t)
 	log, d := writeRun(t, module)
 	d.Faults = []sim.Fault{
-		{ID: 1, Kind: "kill", At: 3e9, Member: "m1"}, {ID: 2, Kind: "pause", At: 4e9, For: 2e8, Member: "m2"},
-		{ID: 3, Kind: "reset", At: 5e9, Member: "m1", Other: "m2"}, {ID: 4, Kind: "hiccup", At: 6e9, For: 2e8, Member: "m1"},
+		{ID: 1, Kind: "kill", At: 3e9, Member: "m1"},
+		{ID: 2, Kind: "pause", At: 4e9, For: 2e8, Member: "m2"},
+		{ID: 3, Kind: "reset", At: 5e9, Member: "m1", Other: "m2"},
+		{ID: 4, Kind: "hiccup", At: 6e9, For: 2e8, Member: "m1"},
 	}
 	fails := func(d *sim.Decisions) sim.Verdict {
 		switch {
@@ -111,7 +122,8 @@ func TestShrinkKeepsToItsFailure(t *testing.T) {
 
 	p := &proof{}
 	require.NoError(t, sh.prove(t.Context(), small, p))
-	assert.Equal(t, []string{"without fault 3 (reset), the verdict is liveness in order"}, p.lacking, "without the reset another checker is red")
+	assert.Equal(t, []string{"without fault 3 (reset), the verdict is liveness in order"}, p.lacking,
+		"without the reset another checker is red")
 
 	whole := red(d.Seed, sim.VerdictSafety)
 	var b bytes.Buffer
@@ -119,12 +131,18 @@ func TestShrinkKeepsToItsFailure(t *testing.T) {
 		d.Faults = append(d.Faults, sim.Fault{ID: 10 + i, Kind: "clock-step", At: 7e9, Member: "m1"})
 	}
 	require.NoError(t, d.Write(&b))
-	whole.log, whole.report.Hash = b.Bytes(), 5
+	whole.log = b.Bytes()
+	whole.report.Hash = 5
 	sh.clean = sh.play
 	p = &proof{}
 	require.NoError(t, sh.prove(t.Context(), &whole, p))
 	require.GreaterOrEqual(t, len(p.lacking), 4)
-	for i, want := range []string{"11 faults; expected at most 6", "clients; expected at most 3", "the replay has verdict safety in order with hash", "the clean build has verdict safety"} {
+	for i, want := range []string{
+		"11 faults; expected at most 6",
+		"clients; expected at most 3",
+		"the replay has verdict safety in order with hash",
+		"the clean build has verdict safety",
+	} {
 		assert.Contains(t, p.lacking[i], want)
 	}
 }
@@ -139,7 +157,8 @@ func TestShrinkNeedsAFailure(t *testing.T) {
 
 	runs := 0
 	once := func(*sim.Decisions) sim.Verdict {
-		if runs++; runs > 1 {
+		runs++
+		if runs > 1 {
 			return sim.VerdictOK
 		}
 		return sim.VerdictSafety

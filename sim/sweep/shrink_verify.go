@@ -34,7 +34,9 @@ func VerifyShrinking(ctx context.Context, o ShrinkOptions, dir string, minimum i
 	for _, o.Log = range logs {
 		var output bytes.Buffer
 		var p proof
-		err := shrinkFile(ctx, o, o.Log+ShrunkSuffix, &output, stderr, func(sh *shrinking, small *outcome) error { return sh.prove(ctx, small, &p) })
+		err := shrinkFile(ctx, o, o.Log+ShrunkSuffix, &output, stderr, func(sh *shrinking, small *outcome) error {
+			return sh.prove(ctx, small, &p)
+		})
 		if err != nil {
 			return 0, fmt.Errorf("%s: %w", o.Log, err)
 		}
@@ -44,7 +46,8 @@ func VerifyShrinking(ctx context.Context, o ShrinkOptions, dir string, minimum i
 		} else {
 			held++
 		}
-		fmt.Fprintf(stdout, "%s %s\n  %s\n", strings.TrimSuffix(filepath.Base(o.Log), ".log"), strings.TrimSpace(indent(output.String())), word)
+		fmt.Fprintf(stdout, "%s %s\n  %s\n",
+			strings.TrimSuffix(filepath.Base(o.Log), ".log"), strings.TrimSpace(indent(output.String())), word)
 	}
 	verdict, code := "ok", 0
 	if held < minimum {
@@ -89,7 +92,8 @@ func (sh *shrinking) prove(ctx context.Context, small *outcome, p *proof) error 
 			return err
 		}
 		if o.verdict() != sim.VerdictOK {
-			lacks("without fault %d (%s), the verdict is %s in %s", d.Faults[i].ID, d.Faults[i].Kind, o.verdict(), o.fired())
+			lacks("without fault %d (%s), the verdict is %s in %s",
+				d.Faults[i].ID, d.Faults[i].Kind, o.verdict(), o.fired())
 		}
 	}
 	return nil

@@ -44,7 +44,8 @@ func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, er
 		return 0, err
 	}
 	if o.Corpus {
-		if s := o.Scenario; s.Workloads != nil || s.Faults != nil || s.OpsPerSecond != 0 || s.Pace != 0 || s.Nodes != 0 || s.Schedule != "" || s.Before != "" || s.Formation != "" {
+		if s := o.Scenario; s.Workloads != nil || s.Faults != nil || s.OpsPerSecond != 0 || s.Pace != 0 ||
+			s.Nodes != 0 || s.Schedule != "" || s.Before != "" || s.Formation != "" {
 			return 0, Usagef("corpus: corpus seeds reach their probes only with the options that they choose; omit either --corpus or --workload, --faults, --ops, --pace, --nodes, --schedule, --formation, and --before")
 		}
 		if sw.corpus, err = readCorpus(corpusText); err != nil {
@@ -115,7 +116,8 @@ func (sw *sweep) take() (Scenario, bool) {
 	if sw.next == sw.all() || late || sw.err != nil || sw.StopAtFirst && sw.first != nil {
 		return Scenario{}, false
 	}
-	n, before := sw.next, uint64(len(sw.corpus))
+	n := sw.next
+	before := uint64(len(sw.corpus))
 	sw.next++
 	if n < before {
 		return sw.corpus[n].scenario(sw.Scenario), true
@@ -164,7 +166,8 @@ func (sw *sweep) fail(o *outcome) {
 
 // printResult prints the result of a seed and the command that reproduces it.
 func (sw *sweep) printResult(o *outcome) {
-	fmt.Fprintf(sw.stdout, "seed=0x%x verdict=%s fired=%s\n%s\n", o.scenario.Seed, o.verdict(), o.fired(), indent(o.detail()))
+	fmt.Fprintf(sw.stdout, "seed=0x%x verdict=%s fired=%s\n%s\n",
+		o.scenario.Seed, o.verdict(), o.fired(), indent(o.detail()))
 	fmt.Fprintf(sw.stdout, "  holdfast-sim run %s\n", strings.Join(o.scenario.Args(), " "))
 }
 
@@ -238,8 +241,10 @@ func (sw *sweep) lacking() []string {
 	case t.played() == 0:
 		return []string{where + " no run completed; increase --time and do not interrupt the sweep"}
 	case t.passed+t.failing == 0:
-		return []string{fmt.Sprintf("%s all %d runs were undecided: %s; use a shorter --duration or fewer --jobs so that the checkers can finish",
-			where, t.played(), missing(t.decided())[0])}
+		return []string{
+			fmt.Sprintf("%s all %d runs were undecided: %s; use a shorter --duration or fewer --jobs so that the checkers can finish",
+				where, t.played(), missing(t.decided())[0]),
+		}
 	}
 	lacking := append(missing(t.decided()), sw.requirements()...)
 	if sw.EveryProbe {

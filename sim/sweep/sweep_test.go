@@ -63,16 +63,59 @@ func TestSweepVerdicts(t *testing.T) {
 		code    int
 		last    string
 	}{
-		"green":             {25, nil, 0, "sweep from=0x1 seeds=25 green=25 red=0 undecided=0 module=cafe verdict=ok"},
-		"the lowest counts": {5, map[uint64]outcome{3: red(3, sim.VerdictLiveness), 4: red(4, sim.VerdictSafety)}, 11, "sweep from=0x1 seeds=5 green=3 red=2 undecided=0 module=cafe verdict=liveness"},
-		"a failed run":      {2, map[uint64]outcome{2: untested}, 1, "sweep from=0x1 seeds=2 green=1 red=1 undecided=0 module=cafe verdict=failed"},
-		"a lost run":        {2, map[uint64]outcome{1: {err: errors.New("killed")}}, 1, "sweep from=0x1 seeds=2 green=1 red=1 undecided=0 module=cafe verdict=failed"},
-		"nothing happened":  {requiredFrom, dulls, 1, "sweep from=0x1 seeds=20 green=20 red=0 undecided=0 module=cafe verdict=untested"},
-		"few seeds":         {requiredFrom - 1, dulls, 0, "sweep from=0x1 seeds=19 green=19 red=0 undecided=0 module=cafe verdict=ok"},
-		"all undecided":     {3, late, 1, "sweep from=0x1 seeds=3 green=0 red=0 undecided=3 module=cafe verdict=untested"},
-		"one undecided":     {99, map[uint64]outcome{7: undecided(7)}, 1, "sweep from=0x1 seeds=99 green=98 red=0 undecided=1 module=cafe verdict=untested"},
-		"one of few":        {9, map[uint64]outcome{7: undecided(7)}, 1, "sweep from=0x1 seeds=9 green=8 red=0 undecided=1 module=cafe verdict=untested"},
-		"one in a hundred":  {100, map[uint64]outcome{7: undecided(7)}, 0, "sweep from=0x1 seeds=100 green=99 red=0 undecided=1 module=cafe verdict=ok"},
+		"green": {seeds: 25, last: "sweep from=0x1 seeds=25 green=25 red=0 undecided=0 module=cafe verdict=ok"},
+		"the lowest counts": {
+			seeds:   5,
+			special: map[uint64]outcome{3: red(3, sim.VerdictLiveness), 4: red(4, sim.VerdictSafety)},
+			code:    11,
+			last:    "sweep from=0x1 seeds=5 green=3 red=2 undecided=0 module=cafe verdict=liveness",
+		},
+		"a failed run": {
+			seeds:   2,
+			special: map[uint64]outcome{2: untested},
+			code:    1,
+			last:    "sweep from=0x1 seeds=2 green=1 red=1 undecided=0 module=cafe verdict=failed",
+		},
+		"a lost run": {
+			seeds:   2,
+			special: map[uint64]outcome{1: {err: errors.New("killed")}},
+			code:    1,
+			last:    "sweep from=0x1 seeds=2 green=1 red=1 undecided=0 module=cafe verdict=failed",
+		},
+		"nothing happened": {
+			seeds:   requiredFrom,
+			special: dulls,
+			code:    1,
+			last:    "sweep from=0x1 seeds=20 green=20 red=0 undecided=0 module=cafe verdict=untested",
+		},
+		"few seeds": {
+			seeds:   requiredFrom - 1,
+			special: dulls,
+			last:    "sweep from=0x1 seeds=19 green=19 red=0 undecided=0 module=cafe verdict=ok",
+		},
+		"all undecided": {
+			seeds:   3,
+			special: late,
+			code:    1,
+			last:    "sweep from=0x1 seeds=3 green=0 red=0 undecided=3 module=cafe verdict=untested",
+		},
+		"one undecided": {
+			seeds:   99,
+			special: map[uint64]outcome{7: undecided(7)},
+			code:    1,
+			last:    "sweep from=0x1 seeds=99 green=98 red=0 undecided=1 module=cafe verdict=untested",
+		},
+		"one of few": {
+			seeds:   9,
+			special: map[uint64]outcome{7: undecided(7)},
+			code:    1,
+			last:    "sweep from=0x1 seeds=9 green=8 red=0 undecided=1 module=cafe verdict=untested",
+		},
+		"one in a hundred": {
+			seeds:   100,
+			special: map[uint64]outcome{7: undecided(7)},
+			last:    "sweep from=0x1 seeds=100 green=99 red=0 undecided=1 module=cafe verdict=ok",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sw, out := played(t, c.seeds, c.special)
@@ -92,8 +135,10 @@ func TestSweepWantsDecisions(t *testing.T) {
 	code, err := sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, exitFailed, code)
-	assert.Contains(t, out.String(), "missing: sweep: seeds from 0x1: all 3 runs were undecided: seeds undecided: 100.0 %; expected at most 1 %; use a shorter ")
-	assert.Contains(t, out.String(), "seed=0x2 verdict=timeout fired=limit\n  no verdict in time by: linearizable\n  holdfast-sim run --seed 0x2 ")
+	assert.Contains(t, out.String(),
+		"missing: sweep: seeds from 0x1: all 3 runs were undecided: seeds undecided: 100.0 %; expected at most 1 %; use a shorter ")
+	assert.Contains(t, out.String(),
+		"seed=0x2 verdict=timeout fired=limit\n  no verdict in time by: linearizable\n  holdfast-sim run --seed 0x2 ")
 
 	sw, out = played(t, 3, map[uint64]outcome{2: undecided(2)})
 	sw.Scenario.Workloads = []string{"register"}
@@ -141,7 +186,8 @@ func TestSweepAlternatesMembers(t *testing.T) {
 // A failing seed is printed with the commands that repeat it, and its files are kept.
 func TestSweepKeepsFailures(t *testing.T) {
 	bad := red(3, sim.VerdictSafety)
-	bad.output, bad.log = []byte("last words\n"), []byte("a log\n")
+	bad.output = []byte("last words\n")
+	bad.log = []byte("a log\n")
 	sw, out := played(t, 4, map[uint64]outcome{3: bad})
 	sw.Scenario.Faults = []string{"kill", "rot"}
 	code, err := sw.run(t.Context())
@@ -198,6 +244,7 @@ func TestSweepEndsEarly(t *testing.T) {
 func TestReplayCommandOfMixedVersions(t *testing.T) {
 	s := Scenario{Module: DefaultModule}
 	assert.Equal(t, "holdfast-sim replay a.log", replayCommand("a.log", s))
-	s.Module, s.Before = "m.wasm", "b.wasm"
+	s.Module = "m.wasm"
+	s.Before = "b.wasm"
 	assert.Equal(t, "holdfast-sim replay --module m.wasm --before b.wasm a.log", replayCommand("a.log", s))
 }

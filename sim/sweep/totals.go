@@ -42,8 +42,11 @@ func (t *totals) add(o *outcome) {
 		return
 	}
 	t.virtual += time.Duration(r.VirtualNanos)
-	t.ok, t.failed, t.unknown = t.ok+r.OK, t.failed+r.Failed, t.unknown+r.Unknown
-	t.checks, t.checkTimeouts = t.checks+r.Checks, t.checkTimeouts+r.CheckTimeouts
+	t.ok = t.ok + r.OK
+	t.failed = t.failed + r.Failed
+	t.unknown = t.unknown + r.Unknown
+	t.checks = t.checks + r.Checks
+	t.checkTimeouts = t.checkTimeouts + r.CheckTimeouts
 	if t.faults == nil {
 		t.faults = map[string]int{}
 	}
@@ -109,7 +112,8 @@ const requiredFrom = 20
 
 // facts returns the coverage requirements, which ensure that a passing sweep has exercised rare events.
 func (t *totals) facts() []fact {
-	seeds, all := len(t.leaderChanges), t.ok+t.failed+t.unknown
+	seeds := len(t.leaderChanges)
+	all := t.ok + t.failed + t.unknown
 	share := func(name string, n int) fact {
 		return fact{name: "seeds with " + name, have: percent(n, seeds), bound: 10, unit: " %"}
 	}
@@ -155,7 +159,8 @@ func (t *totals) write(w io.Writer) {
 	row("virtual time", "%v", t.virtual.Round(time.Second))
 	row("CPU time", "%v", t.cpu.Round(100*time.Millisecond))
 	row("virtual s per CPU s", "%.1f", t.speed())
-	all, changes := t.ok+t.failed+t.unknown, 0
+	all := t.ok + t.failed + t.unknown
+	changes := 0
 	row("operations", "%d: %d ok (%.1f %%), %d failed (%.1f %%), %d unknown (%.1f %%)", all,
 		t.ok, percent(t.ok, all), t.failed, percent(t.failed, all), t.unknown, percent(t.unknown, all))
 	row("checks", "%d, %d timed out (%.1f %%)", t.checks, t.checkTimeouts, percent(t.checkTimeouts, t.checks))

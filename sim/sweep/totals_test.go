@@ -28,7 +28,9 @@ func green(seed uint64) outcome {
 // undecided returns an outcome in which a checker timed out.
 func undecided(seed uint64) outcome {
 	o := green(seed)
-	o.report.Verdict, o.report.Fired, o.report.CheckTimeouts = sim.VerdictTimeout, sim.FiredLimit, 1
+	o.report.Verdict = sim.VerdictTimeout
+	o.report.Fired = sim.FiredLimit
+	o.report.CheckTimeouts = 1
 	o.report.Detail = "no verdict in time by: linearizable"
 	return o
 }
@@ -36,7 +38,9 @@ func undecided(seed uint64) outcome {
 // red returns an outcome in which a checker found a violation.
 func red(seed uint64, verdict sim.Verdict) outcome {
 	o := green(seed)
-	o.report.Verdict, o.report.Fired, o.report.Detail = verdict, "order", "checker order:\n  lost"
+	o.report.Verdict = verdict
+	o.report.Fired = "order"
+	o.report.Detail = "checker order:\n  lost"
 	return o
 }
 
@@ -60,7 +64,9 @@ func TestTotalsAddUp(t *testing.T) {
 
 	var b bytes.Buffer
 	all.write(&b)
-	for _, want := range []string{"5 run, 2 passed, 3 failed", "240 ok (80.0 %)", "9, median 3.0 per seed", "75.0 %", "  kill "} {
+	for _, want := range []string{
+		"5 run, 2 passed, 3 failed", "240 ok (80.0 %)", "9, median 3.0 per seed", "75.0 %", "  kill ",
+	} {
 		assert.Contains(t, b.String(), want)
 	}
 	b.Reset()
@@ -87,14 +93,30 @@ func TestRequirements(t *testing.T) {
 	all := enough()
 	assert.Empty(t, held(&all))
 	for want, spoil := range map[string]func(*totals){
-		"median leader changes per seed: 1.0; expected at least 2":                           func(t *totals) { t.leaderChanges[0] = 0 },
-		"seeds with a snapshot install: 5.0 %; expected at least 10 %":                       func(t *totals) { t.installs = 1 },
-		"seeds with a power cut that lost unsynced bytes: 5.0 %; expected at least 10 %":     func(t *totals) { t.lossyPowerCuts = 1 },
-		"seeds with an event history overflow during a watch: 0.0 %; expected at least 10 %": func(t *totals) { t.wrappedWatches = 0 },
-		"seeds with an expiration across a failover: 5.0 %; expected at least 10 %":          func(t *totals) { t.lateExpiries = 1 },
-		"operations ok: 59.0 %; expected at least 60 %":                                      func(t *totals) { t.ok, t.failed = 59, 21 },
-		"operations unknown: 21.0 %; expected at most 20 %":                                  func(t *totals) { t.unknown, t.failed = 21, 19 },
-		"seeds undecided: 4.8 %; expected at most 1 %":                                       func(t *totals) { t.undecided = 1 },
+		"median leader changes per seed: 1.0; expected at least 2": func(t *totals) {
+			t.leaderChanges[0] = 0
+		},
+		"seeds with a snapshot install: 5.0 %; expected at least 10 %": func(t *totals) {
+			t.installs = 1
+		},
+		"seeds with a power cut that lost unsynced bytes: 5.0 %; expected at least 10 %": func(t *totals) {
+			t.lossyPowerCuts = 1
+		},
+		"seeds with an event history overflow during a watch: 0.0 %; expected at least 10 %": func(t *totals) {
+			t.wrappedWatches = 0
+		},
+		"seeds with an expiration across a failover: 5.0 %; expected at least 10 %": func(t *totals) {
+			t.lateExpiries = 1
+		},
+		"operations ok: 59.0 %; expected at least 60 %": func(t *totals) {
+			t.ok = 59
+			t.failed = 21
+		},
+		"operations unknown: 21.0 %; expected at most 20 %": func(t *totals) {
+			t.unknown = 21
+			t.failed = 19
+		},
+		"seeds undecided: 4.8 %; expected at most 1 %": func(t *totals) { t.undecided = 1 },
 	} {
 		all := enough()
 		spoil(&all)
@@ -104,12 +126,14 @@ func TestRequirements(t *testing.T) {
 
 func TestProgressLine(t *testing.T) {
 	var all totals
-	assert.Equal(t, "[....................] 0/8 seeds 0.00/s, 0s virtual, 0.0 virtual s/CPU s, 0 faults", all.line(8, 0, nil))
+	assert.Equal(t, "[....................] 0/8 seeds 0.00/s, 0s virtual, 0.0 virtual s/CPU s, 0 faults",
+		all.line(8, 0, nil))
 	first := red(0x1f, sim.VerdictSafety)
 	for _, o := range []outcome{green(1), green(2), first} {
 		all.add(&o)
 	}
-	assert.Equal(t, "[#######.............] 3/8 seeds 0.30/s, 3m0s virtual, 12.0 virtual s/CPU s, 9 faults, 1 failed, first 0x1f safety",
+	assert.Equal(t,
+		"[#######.............] 3/8 seeds 0.30/s, 3m0s virtual, 12.0 virtual s/CPU s, 9 faults, 1 failed, first 0x1f safety",
 		all.line(8, 10*time.Second, &first))
 }
 

@@ -22,12 +22,13 @@ type response struct {
 	Last   bool   // the worker exits because a guest cannot be interrupted
 }
 
-// Serve implements the worker process: it reads scenarios as JSON lines and writes one response for each. It returns at the
-// end of the input. Programs that use this package must call it when their only argument is "worker".
+// Serve implements the worker process: it reads scenarios as JSON lines and writes one response for each. It returns at
+// the end of the input. Programs that use this package must call it when their only argument is "worker".
 func Serve(ctx context.Context, stdin io.Reader, stdout io.Writer) (err error) {
 	cache := &runtimeCache{}
 	defer func() { err = errors.Join(err, cache.clear(ctx)) }()
-	in, out := json.NewDecoder(stdin), json.NewEncoder(stdout)
+	in := json.NewDecoder(stdin)
+	out := json.NewEncoder(stdout)
 	for {
 		var s Scenario
 		if err := in.Decode(&s); errors.Is(err, io.EOF) {
@@ -64,7 +65,8 @@ func (c *runtimeCache) run(ctx context.Context, s Scenario) (response, error) {
 		return response{}, err
 	}
 	var output, log bytes.Buffer
-	if o.Runtime = c.runtime; s.UntilStep == 0 {
+	o.Runtime = c.runtime
+	if s.UntilStep == 0 {
 		o.Log = &log
 	}
 	simulate := RunOnce
@@ -77,12 +79,18 @@ func (c *runtimeCache) run(ctx context.Context, s Scenario) (response, error) {
 	} else {
 		fmt.Fprintln(&output, rep.Line())
 	}
-	return response{Report: NewResult(s, o, rep, err), Output: output.Bytes(), Log: log.Bytes(), Last: c.runtime.Lost()}, nil
+	return response{
+		Report: NewResult(s, o, rep, err),
+		Output: output.Bytes(),
+		Log:    log.Bytes(),
+		Last:   c.runtime.Lost(),
+	}, nil
 }
 
 func (c *runtimeCache) clear(ctx context.Context) error {
 	e := c.runtime
-	if c.runtime = nil; e == nil {
+	c.runtime = nil
+	if e == nil {
 		return nil
 	}
 	return e.Close(ctx)

@@ -76,12 +76,16 @@ func (ws *workerPool) do(ctx context.Context, o *outcome) error {
 			}
 			return fmt.Errorf("the run did not write a report: %w", errors.Join(ended, sent))
 		}
-		o.report, o.cpu, o.output, o.log = done.Report, done.CPU, done.Output, done.Log
+		o.report = done.Report
+		o.cpu = done.CPU
+		o.output = done.Output
+		o.log = done.Log
 		if done.Report == nil {
 			err = errors.New(done.Error)
 		}
 		w.cpu += done.CPU
-		if w.tasks++; done.Last || w.tasks >= workerTasks {
+		w.tasks++
+		if done.Last || w.tasks >= workerTasks {
 			return errors.Join(err, w.stop())
 		}
 		ws.mu.Lock()
@@ -137,7 +141,11 @@ func startWorker(ctx context.Context, modules [2]string) (*worker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("locate the current executable: %w", err)
 	}
-	w := &worker{modules: modules, cmd: exec.CommandContext(ctx, program, "worker"), stderr: &tailWriter{max: maxKeptOutput}}
+	w := &worker{
+		modules: modules,
+		cmd:     exec.CommandContext(ctx, program, "worker"),
+		stderr:  &tailWriter{max: maxKeptOutput},
+	}
 	w.cmd.Stderr = w.stderr
 	if w.stdin, err = w.cmd.StdinPipe(); err != nil {
 		return nil, fmt.Errorf("start a worker: %w", err)

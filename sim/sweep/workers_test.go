@@ -16,7 +16,14 @@ import (
 // One worker runs several scenarios, each with its own report and CPU time, until a different module is requested.
 func TestWorkersPlayOneAfterTheOther(t *testing.T) {
 	ws := &workerPool{}
-	s := Scenario{Seed: 1, Nodes: 3, Duration: 8 * time.Second, Module: noGuest(t), CacheDir: t.TempDir(), Timeout: time.Minute}
+	s := Scenario{
+		Seed:     1,
+		Nodes:    3,
+		Duration: 8 * time.Second,
+		Module:   noGuest(t),
+		CacheDir: t.TempDir(),
+		Timeout:  time.Minute,
+	}
 	var pid int
 	for seed := range uint64(3) {
 		o := ws.run(t.Context(), s.with(seed))
@@ -47,7 +54,14 @@ func TestWorkersPlayOneAfterTheOther(t *testing.T) {
 func TestWorkerThatDies(t *testing.T) {
 	ws := &workerPool{}
 	defer ws.close()
-	s := Scenario{Seed: 1, Nodes: 3, Duration: 8 * time.Second, Module: noGuest(t), CacheDir: t.TempDir(), Timeout: time.Minute}
+	s := Scenario{
+		Seed:     1,
+		Nodes:    3,
+		Duration: 8 * time.Second,
+		Module:   noGuest(t),
+		CacheDir: t.TempDir(),
+		Timeout:  time.Minute,
+	}
 	die := func() {
 		require.Len(t, ws.idle, 1)
 		require.NoError(t, ws.idle[0].cmd.Process.Kill())
@@ -90,7 +104,14 @@ func TestGuestThatNeverComesBack(t *testing.T) {
 	responseGrace = time.Second
 	ws := &workerPool{}
 	defer ws.close()
-	s := Scenario{Seed: 1, Nodes: 3, Duration: 8 * time.Second, Module: endlessGuest(t), CacheDir: t.TempDir(), Timeout: time.Second}
+	s := Scenario{
+		Seed:     1,
+		Nodes:    3,
+		Duration: 8 * time.Second,
+		Module:   endlessGuest(t),
+		CacheDir: t.TempDir(),
+		Timeout:  time.Second,
+	}
 	o := ws.run(t.Context(), s)
 	require.NoError(t, o.err)
 	assert.Equal(t, sim.VerdictTimeout, o.verdict())
@@ -102,7 +123,15 @@ func TestGuestThatNeverComesBack(t *testing.T) {
 func TestWorkersOfMixedVersions(t *testing.T) {
 	ws := &workerPool{}
 	defer ws.close()
-	s := Scenario{Seed: 1, Nodes: 3, Duration: 8 * time.Second, Module: noGuest(t), Before: otherGuest(t), CacheDir: t.TempDir(), Timeout: time.Minute}
+	s := Scenario{
+		Seed:     1,
+		Nodes:    3,
+		Duration: 8 * time.Second,
+		Module:   noGuest(t),
+		Before:   otherGuest(t),
+		CacheDir: t.TempDir(),
+		Timeout:  time.Minute,
+	}
 	var pids []int
 	for _, before := range []string{s.Before, s.Before, ""} {
 		s.Before = before

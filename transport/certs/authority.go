@@ -45,8 +45,10 @@ type Issued struct {
 func NewAuthority(name string, life time.Duration) (Issued, error) {
 	template := newTemplate(name, life)
 	template.Subject.CommonName += fmt.Sprintf(" %x", template.SerialNumber.Bytes()[:4])
-	template.IsCA, template.BasicConstraintsValid = true, true
-	template.KeyUsage, template.ExtKeyUsage = x509.KeyUsageCertSign|x509.KeyUsageCRLSign, nil
+	template.IsCA = true
+	template.BasicConstraintsValid = true
+	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
+	template.ExtKeyUsage = nil
 	return issue(template, nil, nil)
 }
 
@@ -60,7 +62,7 @@ func OpenAuthority(certFile, keyFile string) (*Authority, error) {
 	if !ok || !pair.Leaf.IsCA {
 		return nil, fmt.Errorf(`%s: not a CA certificate; create a CA with "holdfast cert init"`, certFile)
 	}
-	return &Authority{pair.Leaf, key}, nil
+	return &Authority{certificate: pair.Leaf, key: key}, nil
 }
 
 // Kind is the purpose of a certificate. It is stored as an organizational unit (OU) of the subject.
@@ -135,7 +137,7 @@ func newTemplate(name string, life time.Duration) *template {
 	_, _ = rand.Read(serial) // never fails
 	serial[0] &= 0x7f
 	now := time.Now()
-	return &template{x509.Certificate{
+	return &template{Certificate: x509.Certificate{
 		SerialNumber: new(big.Int).SetBytes(serial), Subject: pkix.Name{CommonName: name},
 		NotBefore: now.Add(-maxClockSkew), NotAfter: now.Add(life), KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
@@ -162,7 +164,8 @@ func issue(t *template, parent *x509.Certificate, signer crypto.Signer) (Issued,
 		return Issued{}, fmt.Errorf("generate key: %w", err)
 	}
 	if parent == nil {
-		parent, signer = &t.Certificate, key
+		parent = &t.Certificate
+		signer = key
 	}
 	certificate, err := x509.CreateCertificate(rand.Reader, &t.Certificate, parent, key.Public(), signer)
 	if err != nil {

@@ -33,7 +33,7 @@ func (s *Store) Expiries() (list []Expiry) {
 }
 
 func expiryOf(file string, c *x509.Certificate) Expiry {
-	return Expiry{file, c.Subject.CommonName, c.NotAfter}
+	return Expiry{File: file, Name: c.Subject.CommonName, NotAfter: c.NotAfter}
 }
 
 func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) }
@@ -41,7 +41,9 @@ func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter
 // lastToExpire selects the CA that Expiries reports.
 func lastToExpire(trusted, chain []*x509.Certificate) *x509.Certificate {
 	issuers := slices.DeleteFunc(slices.Clone(trusted), func(a *x509.Certificate) bool {
-		return !slices.ContainsFunc(chain, func(c *x509.Certificate) bool { return string(c.RawIssuer) == string(a.RawSubject) })
+		return !slices.ContainsFunc(chain, func(c *x509.Certificate) bool {
+			return string(c.RawIssuer) == string(a.RawSubject)
+		})
 	})
 	if len(issuers) == 0 {
 		issuers = trusted
@@ -51,11 +53,13 @@ func lastToExpire(trusted, chain []*x509.Certificate) *x509.Certificate {
 
 // Check returns an error if a peer with the same options would reject the certificates in use.
 func (s *Store) Check() error {
-	l, o := s.now(), &s.options
+	l := s.now()
+	o := &s.options
 	var expired error
 	for _, e := range s.Expiries() {
 		if time.Now().After(e.NotAfter) {
-			expired = errors.Join(expired, fmt.Errorf("%s: the certificate for %q expired at %s; replace it", e.File, e.Name, e.NotAfter.Format(time.RFC3339)))
+			expired = errors.Join(expired, fmt.Errorf("%s: the certificate for %q expired at %s; replace it",
+				e.File, e.Name, e.NotAfter.Format(time.RFC3339)))
 		}
 	}
 	if err := errors.Join(expired, l.checkPurpose(o)); err != nil || !o.Members || l.chain == nil {
@@ -66,7 +70,9 @@ func (s *Store) Check() error {
 		err = l.checkClient(o, tls.ConnectionState{PeerCertificates: l.chain})
 	}
 	if err != nil {
-		return fmt.Errorf("%s: certificate verification against the CA in %s failed: %w; use a valid certificate from that CA", o.CertFile, o.CAFile, err)
+		return fmt.Errorf(
+			"%s: certificate verification against the CA in %s failed: %w; use a valid certificate from that CA",
+			o.CertFile, o.CAFile, err)
 	}
 	return nil
 }
@@ -80,13 +86,18 @@ func (l *loaded) checkPurpose(o *Options) error {
 	const advice = `issue a new certificate with "holdfast cert issue NAME HOST..."`
 	switch {
 	case len(o.Hosts) > 0 && !allows(leaf, x509.ExtKeyUsageServerAuth):
-		return fmt.Errorf("%s: the certificate is not valid for server authentication (missing serverAuth extended key usage); %s", o.CertFile, advice)
+		return fmt.Errorf(
+			"%s: the certificate is not valid for server authentication (missing serverAuth extended key usage); %s",
+			o.CertFile, advice)
 	case o.Dials && !allows(leaf, x509.ExtKeyUsageClientAuth):
-		return fmt.Errorf("%s: the certificate is not valid for client authentication (missing clientAuth extended key usage), which peer connections require; %s", o.CertFile, advice)
+		return fmt.Errorf("%s: the certificate is not valid for client authentication (missing clientAuth extended key usage), which peer connections require; %s",
+			o.CertFile, advice)
 	}
 	for _, host := range o.Hosts {
-		if host, _, _ = strings.Cut(host, "%"); leaf.VerifyHostname(host) != nil {
-			return fmt.Errorf("%s: the certificate is not valid for the advertised host %s (valid for %v); %s, or advertise a host listed in the certificate", o.CertFile, host, hostsOf(leaf), advice)
+		host, _, _ = strings.Cut(host, "%")
+		if leaf.VerifyHostname(host) != nil {
+			return fmt.Errorf("%s: the certificate is not valid for the advertised host %s (valid for %v); %s, or advertise a host listed in the certificate",
+				o.CertFile, host, hostsOf(leaf), advice)
 		}
 	}
 	return nil

@@ -22,7 +22,8 @@ func decodePEM(name string, content []byte) (blocks []*pem.Block, outside []byte
 			break
 		}
 		outside = append(outside, content[:bytes.LastIndex(content[:len(content)-len(rest)], begin)]...)
-		blocks, content = append(blocks, block), rest
+		blocks = append(blocks, block)
+		content = rest
 	}
 	if bytes.Contains(outside, begin) || bytes.Contains(outside, []byte("-----END")) {
 		return nil, nil, fmt.Errorf("%s: a PEM block is damaged or truncated; replace the file", name)
@@ -30,7 +31,8 @@ func decodePEM(name string, content []byte) (blocks []*pem.Block, outside []byte
 	return blocks, outside, nil
 }
 
-// isText reports whether b has no control characters other than white space. DER data always contains control characters.
+// isText reports whether b has no control characters other than white space. DER data always contains control
+// characters.
 func isText(b []byte) bool {
 	return !slices.ContainsFunc(b, func(c byte) bool { return c < '\t' || c > '\r' && c < ' ' })
 }
@@ -87,7 +89,9 @@ func readRevocations(name string, authorities []*x509.Certificate) (revocationLi
 	}
 	for _, list := range lists {
 		if !slices.ContainsFunc(authorities, func(a *x509.Certificate) bool { return list.CheckSignatureFrom(a) == nil }) {
-			return nil, fmt.Errorf("%s: the CRL issued by %q is not signed by a trusted CA; remove it, or add its issuer to the CA file", name, list.Issuer)
+			return nil, fmt.Errorf(
+				"%s: the CRL issued by %q is not signed by a trusted CA; remove it, or add its issuer to the CA file",
+				name, list.Issuer)
 		}
 	}
 	return revokedIn(lists), nil
@@ -97,7 +101,7 @@ func revokedIn(lists []*x509.RevocationList) revocationList {
 	revoked := revocationList{}
 	for _, list := range lists {
 		for _, entry := range list.RevokedCertificateEntries {
-			revoked[certificateID{string(list.RawIssuer), entry.SerialNumber.String()}] = true
+			revoked[certificateID{issuer: string(list.RawIssuer), serial: entry.SerialNumber.String()}] = true
 		}
 	}
 	return revoked
@@ -116,7 +120,8 @@ func parseRevocations(name string) (lists []*x509.RevocationList, err error) {
 			return nil, err
 		}
 		if len(bytes.TrimSpace(outside)) > 0 {
-			return nil, fmt.Errorf("%s: found text outside the PEM blocks; specify a file that contains only certificate revocation lists (CRLs)", name)
+			return nil, fmt.Errorf("%s: found text outside the PEM blocks; specify a file that contains only certificate revocation lists (CRLs)",
+				name)
 		}
 		der = nil
 		for _, block := range blocks {
@@ -126,9 +131,11 @@ func parseRevocations(name string) (lists []*x509.RevocationList, err error) {
 	for len(der) > 0 || lists == nil {
 		list, err := x509.ParseRevocationList(der)
 		if err != nil {
-			return nil, fmt.Errorf("%s: CRL %d: %w; specify a file that contains only certificate revocation lists (CRLs), either all PEM or all DER", name, len(lists)+1, err)
+			return nil, fmt.Errorf("%s: CRL %d: %w; specify a file that contains only certificate revocation lists (CRLs), either all PEM or all DER",
+				name, len(lists)+1, err)
 		}
-		lists, der = append(lists, list), der[len(list.Raw):]
+		lists = append(lists, list)
+		der = der[len(list.Raw):]
 	}
 	return lists, nil
 }
@@ -137,7 +144,7 @@ func parseRevocations(name string) (lists []*x509.RevocationList, err error) {
 // CA file.
 func (l revocationList) check(state tls.ConnectionState) error {
 	for _, c := range slices.Concat(state.PeerCertificates, slices.Concat(state.VerifiedChains...)) {
-		if l[certificateID{string(c.RawIssuer), c.SerialNumber.String()}] {
+		if l[certificateID{issuer: string(c.RawIssuer), serial: c.SerialNumber.String()}] {
 			return fmt.Errorf("%w: %q, serial number %x", errRevoked, c.Subject.CommonName, c.SerialNumber)
 		}
 	}

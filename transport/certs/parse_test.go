@@ -29,15 +29,19 @@ func TestFilesWithSeveralItems(t *testing.T) {
 		return block.Bytes
 	}
 	damaged := func(text []byte) []byte { return bytes.Replace(text, []byte("\nMI"), []byte("\n!I"), 1) }
-	ours, theirs := authority(t, dir, "ca"), authority(t, dir, "other-ca")
+	ours := authority(t, dir, "ca")
+	theirs := authority(t, dir, "other-ca")
 	port := ours.issueFiles(t, dir, "n1")
-	port.CAFile, port.VerifyClients = write("bundle", []byte("# ours\n"), read("ca.crt"), read("other-ca.crt")), true
+	port.CAFile = write("bundle", []byte("# ours\n"), read("ca.crt"), read("other-ca.crt"))
+	port.VerifyClients = true
 	clients := map[string]Options{"valid": theirs.issueFiles(t, dir, "valid"), "later": ours.issueFiles(t, dir, "later")}
 	for name, a := range map[string]*Authority{"a": ours, "b": theirs, "c": ours} {
 		clients[name] = a.issueFiles(t, dir, name)
 		require.NoError(t, a.Revoke(filepath.Join(dir, name+".crl"), clients[name].CertFile))
 	}
-	a, b, c := read("a.crl"), read("b.crl"), read("c.crl")
+	a := read("a.crl")
+	b := read("b.crl")
+	c := read("c.crl")
 	rejects := func(names ...string) {
 		t.Helper()
 		for name, client := range clients {
@@ -59,9 +63,18 @@ func TestFilesWithSeveralItems(t *testing.T) {
 
 	garbage := []byte("garbage\n")
 	for name, parts := range map[string][][]byte{
-		"empty": {}, "text after PEM": {a, garbage}, "text between PEM": {a, garbage, b}, "text after DER": {der(a), garbage},
-		"damaged first": {damaged(a), b}, "damaged last": {a, damaged(b)}, "truncated PEM": {a, b[:len(b)/2]}, "no header": {a, b[len(b)/2:]},
-		"truncated DER": {der(a), der(b)[:50]}, "PEM and DER": {a, der(b)}, "DER and PEM": {der(a), b}, "a certificate": {a, read("ca.crt")},
+		"empty":            {},
+		"text after PEM":   {a, garbage},
+		"text between PEM": {a, garbage, b},
+		"text after DER":   {der(a), garbage},
+		"damaged first":    {damaged(a), b},
+		"damaged last":     {a, damaged(b)},
+		"truncated PEM":    {a, b[:len(b)/2]},
+		"no header":        {a, b[len(b)/2:]},
+		"truncated DER":    {der(a), der(b)[:50]},
+		"PEM and DER":      {a, der(b)},
+		"DER and PEM":      {der(a), b},
+		"a certificate":    {a, read("ca.crt")},
 	} {
 		_, err := Open(Options{CAFile: port.CAFile, CRLFile: write("crl", parts...)})
 		assert.ErrorContains(t, err, "crl: ", name)
@@ -69,8 +82,14 @@ func TestFilesWithSeveralItems(t *testing.T) {
 	_, err := Open(Options{CAFile: filepath.Join(dir, "ca.crt"), CRLFile: write("crl", a, b)})
 	assert.ErrorContains(t, err, "is not signed by a trusted CA")
 
-	leaf, ca := read("n1.crt"), read("ca.crt")
-	for name, rest := range map[string][]byte{"damaged": damaged(ca), "truncated": ca[:len(ca)/2], "DER": der(ca), "a CRL": a} {
+	leaf := read("n1.crt")
+	ca := read("ca.crt")
+	for name, rest := range map[string][]byte{
+		"damaged":   damaged(ca),
+		"truncated": ca[:len(ca)/2],
+		"DER":       der(ca),
+		"a CRL":     a,
+	} {
 		_, err := Open(Options{CAFile: write("file", leaf, rest)})
 		assert.ErrorContains(t, err, "file: ", "bundle: "+name)
 		_, err = Open(Options{CertFile: write("file", leaf, rest), KeyFile: port.KeyFile})

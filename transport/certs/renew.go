@@ -28,9 +28,13 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 	if err != nil {
 		return time.Time{}, err
 	}
-	old, t, parent := chain[0], newTemplate("", life), a.certificate
+	old := chain[0]
+	t := newTemplate("", life)
+	parent := a.certificate
 	next := *old
-	next.SerialNumber, next.NotBefore, next.NotAfter = t.SerialNumber, t.NotBefore, t.NotAfter
+	next.SerialNumber = t.SerialNumber
+	next.NotBefore = t.NotBefore
+	next.NotAfter = t.NotAfter
 	if old.Equal(a.certificate) {
 		parent = &next
 	} else if next.NotAfter, err = a.limit(next.NotAfter); err != nil {
@@ -85,7 +89,8 @@ func (a *Authority) readIssued(certFile string) ([]*x509.Certificate, error) {
 		return nil, err
 	}
 	if err := chain[0].CheckSignatureFrom(a.certificate); err != nil {
-		return nil, fmt.Errorf("%s: the certificate was not issued by this CA: %w; use the CA that issued it", certFile, err)
+		return nil, fmt.Errorf("%s: the certificate was not issued by this CA: %w; use the CA that issued it",
+			certFile, err)
 	}
 	return chain, nil
 }
@@ -97,7 +102,8 @@ func encodeCertificates(list []*x509.Certificate) (content []byte) {
 	return content
 }
 
-// replace atomically and durably replaces a world-readable file. Concurrent readers see either the old or the new content.
+// replace atomically and durably replaces a world-readable file. Concurrent readers see either the old or the new
+// content.
 func replace(name string, content []byte) error {
 	next := name + ".new"
 	if err := writeNew(next, content, 0o644); err != nil {

@@ -43,7 +43,10 @@ func (a *Authority) Revoke(listFile, certFile string) error {
 	}
 	list.Number = new(big.Int).Add(list.Number, big.NewInt(1))
 	for _, c := range revoked {
-		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: list.ThisUpdate})
+		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{
+			SerialNumber:   c.SerialNumber,
+			RevocationTime: list.ThisUpdate,
+		})
 	}
 	content, err := x509.CreateRevocationList(rand.Reader, list, a.certificate, a.key)
 	if err != nil {

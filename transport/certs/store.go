@@ -75,7 +75,8 @@ type stamps [4]os.FileInfo
 func (s stamps) equal(other stamps) bool {
 	for i, a := range s {
 		b := other[i]
-		if (a == nil) != (b == nil) || a != nil && (!os.SameFile(a, b) || a.Size() != b.Size() || !a.ModTime().Equal(b.ModTime())) {
+		if (a == nil) != (b == nil) ||
+			a != nil && (!os.SameFile(a, b) || a.Size() != b.Size() || !a.ModTime().Equal(b.ModTime())) {
 			return false
 		}
 	}
@@ -117,7 +118,8 @@ func (s *Store) Kind() Kind {
 // Reload reloads the files, even if they appear unchanged.
 func (s *Store) Reload() {
 	s.mu.Lock()
-	s.retry, s.failure = time.Now(), ""
+	s.retry = time.Now()
+	s.failure = ""
 	s.mu.Unlock()
 	s.now()
 }
@@ -139,10 +141,13 @@ func (s *Store) now() *loaded {
 		s.options.Changed(err)
 	}
 	if err != nil {
-		s.retry, s.failure = time.Now().Add(retryInterval), err.Error()
+		s.retry = time.Now().Add(retryInterval)
+		s.failure = err.Error()
 		return s.current
 	}
-	s.current, s.retry, s.failure = changed, time.Time{}, ""
+	s.current = changed
+	s.retry = time.Time{}
+	s.failure = ""
 	return changed
 }
 
@@ -174,7 +179,8 @@ func (o *Options) load() (*loaded, error) {
 		if trusted, err = readAuthorities(o.CAFile); err != nil {
 			return nil, err
 		}
-		l.authorities, l.lastAuthority = x509.NewCertPool(), lastToExpire(trusted, l.chain)
+		l.authorities = x509.NewCertPool()
+		l.lastAuthority = lastToExpire(trusted, l.chain)
 		for _, a := range trusted {
 			l.authorities.AddCert(a)
 		}
@@ -195,7 +201,8 @@ func (l *loaded) configure(o *Options) {
 		SessionTicketsDisabled:      true,
 		DynamicRecordSizingDisabled: true, // reduces the system calls per response
 	}
-	l.server, l.client = common.Clone(), common.Clone()
+	l.server = common.Clone()
+	l.client = common.Clone()
 	l.server.NextProtos = o.NextProtos
 	check := func(state tls.ConnectionState) error { return l.checkClient(o, state) }
 	l.client.VerifyConnection = func(state tls.ConnectionState) error {
@@ -218,16 +225,21 @@ func (l *loaded) configure(o *Options) {
 			return nil
 		}
 	case o.VerifyClients:
-		l.server.ClientAuth, l.server.ClientCAs, l.server.VerifyConnection = tls.RequireAndVerifyClientCert, l.authorities, check
+		l.server.ClientAuth = tls.RequireAndVerifyClientCert
+		l.server.ClientCAs = l.authorities
+		l.server.VerifyConnection = check
 	}
-	l.client.RootCAs, l.client.InsecureSkipVerify = l.authorities, o.TrustAnyServer
+	l.client.RootCAs = l.authorities
+	l.client.InsecureSkipVerify = o.TrustAnyServer
 	if l.certificate == nil {
 		return
 	}
 	l.server.Certificates = []tls.Certificate{*l.certificate}
 	// Always send the certificate. By default, crypto/tls sends none if the server lists other CAs, which obscures the
 	// server's error.
-	l.client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return l.certificate, nil }
+	l.client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		return l.certificate, nil
+	}
 }
 
 // checkClient is like checkPeer, but adds the checks that apply only to clients.
@@ -235,7 +247,8 @@ func (l *loaded) checkClient(o *Options, state tls.ConnectionState) error {
 	client := state.PeerCertificates[0]
 	isValidFor := func(host string) bool { return client.VerifyHostname(host) == nil }
 	if len(o.AllowedHosts) > 0 && !slices.ContainsFunc(o.AllowedHosts, isValidFor) {
-		return fmt.Errorf("the certificate for %q is not valid for any of the allowed hosts %v", client.Subject.CommonName, o.AllowedHosts)
+		return fmt.Errorf("the certificate for %q is not valid for any of the allowed hosts %v",
+			client.Subject.CommonName, o.AllowedHosts)
 	}
 	return l.checkPeer(o, state)
 }
@@ -245,9 +258,11 @@ func (l *loaded) checkPeer(o *Options, state tls.ConnectionState) error {
 	peer := state.PeerCertificates[0]
 	switch name := peer.Subject.CommonName; {
 	case len(o.AllowedNames) > 0 && !slices.Contains(o.AllowedNames, name):
-		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed", name, strings.Join(o.AllowedNames, ","))
+		return fmt.Errorf("the certificate was issued to %q, but only %q is allowed",
+			name, strings.Join(o.AllowedNames, ","))
 	case o.Members && !allows(peer, x509.ExtKeyUsageServerAuth):
-		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication", name)
+		return fmt.Errorf("the certificate for %q is valid only for client authentication, but members also need server authentication",
+			name)
 	}
 	return l.revoked.check(state)
 }
@@ -257,7 +272,11 @@ func (l *loaded) verifyClient(chain []*x509.Certificate) error {
 	if len(chain) == 0 {
 		return errors.New("the client did not provide a certificate")
 	}
-	o := x509.VerifyOptions{Roots: l.authorities, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+	o := x509.VerifyOptions{
+		Roots:         l.authorities,
+		Intermediates: x509.NewCertPool(),
+		KeyUsages:     []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
 	for _, c := range chain[1:] {
 		o.Intermediates.AddCert(c)
 	}
@@ -291,7 +310,8 @@ func readCertificate(certFile, keyFile string) (*tls.Certificate, []*x509.Certif
 	}
 	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s and %s: %w; specify a PEM certificate and its matching private key", certFile, keyFile, err)
+		return nil, nil, fmt.Errorf("%s and %s: %w; specify a PEM certificate and its matching private key",
+			certFile, keyFile, err)
 	}
 	return &pair, chain, nil
 }
@@ -300,9 +320,11 @@ func readCertificate(certFile, keyFile string) (*tls.Certificate, []*x509.Certif
 func checkValidity(file string, c *x509.Certificate) error {
 	switch now := time.Now(); {
 	case now.After(c.NotAfter):
-		return fmt.Errorf("%s: the certificate expired at %s; renew it with \"holdfast cert renew\", or replace it", file, c.NotAfter.Format(time.RFC3339))
+		return fmt.Errorf("%s: the certificate expired at %s; renew it with \"holdfast cert renew\", or replace it",
+			file, c.NotAfter.Format(time.RFC3339))
 	case now.Before(c.NotBefore):
-		return fmt.Errorf("%s: the certificate is not valid before %s; check this machine's clock", file, c.NotBefore.Format(time.RFC3339))
+		return fmt.Errorf("%s: the certificate is not valid before %s; check this machine's clock",
+			file, c.NotBefore.Format(time.RFC3339))
 	}
 	return nil
 }

@@ -16,7 +16,8 @@ import (
 // authority creates a CA in the files NAME.crt and NAME.key.
 func authority(t *testing.T, dir, name string) *Authority {
 	t.Helper()
-	cert, key := filepath.Join(dir, name+".crt"), filepath.Join(dir, name+".key")
+	cert := filepath.Join(dir, name+".crt")
+	key := filepath.Join(dir, name+".key")
 	issued, err := NewAuthority(name, AuthorityLife)
 	require.NoError(t, err)
 	require.NoError(t, issued.Save(cert, key))
@@ -79,7 +80,8 @@ func shake(server, client *tls.Config) (atServer, atClient error) {
 // Both servers and clients reject a peer without a valid certificate from their CA.
 func TestForeignCertificates(t *testing.T) {
 	dir := t.TempDir()
-	ours, theirs := authority(t, dir, "ca"), authority(t, dir, "other-ca")
+	ours := authority(t, dir, "ca")
+	theirs := authority(t, dir, "other-ca")
 	ca := filepath.Join(dir, "ca.crt")
 	crl := filepath.Join(dir, "crl.pem")
 	mallory := ours.issueFiles(t, dir, "mallory")
@@ -87,7 +89,9 @@ func TestForeignCertificates(t *testing.T) {
 	require.NoError(t, ours.Revoke(crl, mallory.CertFile))
 
 	port := ours.issueFiles(t, dir, "n1")
-	port.CAFile, port.CRLFile, port.VerifyClients = ca, crl, true
+	port.CAFile = ca
+	port.CRLFile = crl
+	port.VerifyClients = true
 	with := func(o Options, change func(*Options)) *tls.Config {
 		o.CAFile = ca
 		change(&o)
@@ -100,8 +104,12 @@ func TestForeignCertificates(t *testing.T) {
 	client := ours.issueFiles(t, dir, "client")
 	user := ours.issueFiles(t, dir, "user")
 	named, members := port, port
-	named.AllowedNames, members.Members = []string{"n2"}, true
-	names, host, otherHost, old := port, port, port, port
+	named.AllowedNames = []string{"n2"}
+	members.Members = true
+	names := port
+	host := port
+	otherHost := port
+	old := port
 	names.AllowedNames = []string{"n2", "client"}
 	host.AllowedHosts = []string{"elsewhere", "127.0.0.1"}
 	otherHost.AllowedHosts = []string{"elsewhere"}
@@ -112,20 +120,68 @@ func TestForeignCertificates(t *testing.T) {
 		client           *tls.Config
 		server, atClient string
 	}{
-		{"a member", port, with(client, same), "", ""},
-		{"no certificate", port, anonymous, "client didn't provide a certificate", "certificate required"},
-		{"wrong authority", port, with(foreign, same), "certificate signed by unknown authority", "unknown certificate authority"},
-		{"revoked", port, with(mallory, same), "revoked", "bad certificate"},
-		{"another name", named, with(client, same), `the certificate was issued to "client", but only "n2" is allowed`, "bad certificate"},
-		{"one of the names", names, with(client, same), "", ""},
-		{"one of the hosts", host, with(client, same), "", ""},
-		{"another host", otherHost, with(client, same), "not valid for any of the allowed hosts [elsewhere]", "bad certificate"},
-		{"a newer version", old, with(client, func(o *Options) { o.MinVersion = tls.VersionTLS13 }), "unsupported versions", "protocol version not supported"},
-		{"a user", port, with(user, same), "", ""},
-		{"a member among members", members, with(client, same), "", ""},
-		{"a user among members", members, with(user, same), `the certificate for "user" is valid only for client authentication`, "bad certificate"},
-		{"a port of another authority", port, with(client, func(o *Options) { o.CAFile = filepath.Join(dir, "other-ca.crt") }), "bad certificate", "certificate signed by unknown authority"},
-		{"a revoked port", mallory, with(client, func(o *Options) { o.CRLFile = crl }), "bad certificate", "revoked"},
+		{name: "a member", port: port, client: with(client, same)},
+		{
+			name:     "no certificate",
+			port:     port,
+			client:   anonymous,
+			server:   "client didn't provide a certificate",
+			atClient: "certificate required",
+		},
+		{
+			name:     "wrong authority",
+			port:     port,
+			client:   with(foreign, same),
+			server:   "certificate signed by unknown authority",
+			atClient: "unknown certificate authority",
+		},
+		{name: "revoked", port: port, client: with(mallory, same), server: "revoked", atClient: "bad certificate"},
+		{
+			name:     "another name",
+			port:     named,
+			client:   with(client, same),
+			server:   `the certificate was issued to "client", but only "n2" is allowed`,
+			atClient: "bad certificate",
+		},
+		{name: "one of the names", port: names, client: with(client, same)},
+		{name: "one of the hosts", port: host, client: with(client, same)},
+		{
+			name:     "another host",
+			port:     otherHost,
+			client:   with(client, same),
+			server:   "not valid for any of the allowed hosts [elsewhere]",
+			atClient: "bad certificate",
+		},
+		{
+			name:     "a newer version",
+			port:     old,
+			client:   with(client, func(o *Options) { o.MinVersion = tls.VersionTLS13 }),
+			server:   "unsupported versions",
+			atClient: "protocol version not supported",
+		},
+		{name: "a user", port: port, client: with(user, same)},
+		{name: "a member among members", port: members, client: with(client, same)},
+		{
+			name:     "a user among members",
+			port:     members,
+			client:   with(user, same),
+			server:   `the certificate for "user" is valid only for client authentication`,
+			atClient: "bad certificate",
+		},
+		{
+			name:     "a port of another authority",
+			port:     port,
+			client:   with(client, func(o *Options) { o.CAFile = filepath.Join(dir, "other-ca.crt") }),
+			server:   "bad certificate",
+			atClient: "certificate signed by unknown authority",
+		},
+		{
+			name:     "a revoked port",
+			port:     mallory,
+			client:   with(client, func(o *Options) { o.CRLFile = crl }),
+			server:   "bad certificate",
+			atClient: "revoked",
+		},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			atServer, atClient := shake(open(t, row.port).Server(), row.client)
@@ -142,8 +198,10 @@ func TestForeignCertificates(t *testing.T) {
 // Invalid files are rejected with an error that includes the file name and a suggested fix.
 func TestWrongFiles(t *testing.T) {
 	dir := t.TempDir()
-	ours, other := authority(t, dir, "ca"), authority(t, dir, "other-ca")
-	good, second := ours.issueFiles(t, dir, "n1"), ours.issueFiles(t, dir, "n2")
+	ours := authority(t, dir, "ca")
+	other := authority(t, dir, "other-ca")
+	good := ours.issueFiles(t, dir, "n1")
+	second := ours.issueFiles(t, dir, "n2")
 	path := func(name string) string { return filepath.Join(dir, name) }
 	require.NoError(t, os.WriteFile(path("text"), []byte("text\n"), 0o600))
 	require.NoError(t, other.Revoke(path("other-crl"), other.issueFiles(t, dir, "theirs").CertFile))
@@ -164,12 +222,18 @@ func TestWrongFiles(t *testing.T) {
 		{Options{CertFile: path("none"), KeyFile: good.KeyFile}, "none: no such file or directory; specify a file"},
 		{Options{CertFile: good.CertFile, KeyFile: dir}, "is a directory; specify a file"},
 		{Options{CertFile: path("text"), KeyFile: good.KeyFile}, "text: no certificate found"},
-		{Options{CertFile: good.CertFile, KeyFile: second.KeyFile}, "private key does not match public key; specify a PEM certificate and its matching private key"},
+		{
+			Options{CertFile: good.CertFile, KeyFile: second.KeyFile},
+			"private key does not match public key; specify a PEM certificate and its matching private key",
+		},
 		{Options{CertFile: path("expired.crt"), KeyFile: path("expired.key")}, "expired.crt: the certificate expired at"},
 		{Options{CertFile: path("future.crt"), KeyFile: path("future.key")}, "check this machine's clock"},
 		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("text")}, "text: no certificate found"},
 		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("ca.crt"), CRLFile: path("text")}, "text: "},
-		{Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("ca.crt"), CRLFile: path("other-crl")}, "is not signed by a trusted CA"},
+		{
+			Options{CertFile: good.CertFile, KeyFile: good.KeyFile, CAFile: path("ca.crt"), CRLFile: path("other-crl")},
+			"is not signed by a trusted CA",
+		},
 	} {
 		_, err := Open(row.o)
 		require.ErrorContains(t, err, row.want)
@@ -185,7 +249,8 @@ func TestWrongFiles(t *testing.T) {
 func TestChangedFiles(t *testing.T) {
 	dir := t.TempDir()
 	ours := authority(t, dir, "ca")
-	first, second := ours.issueFiles(t, dir, "first"), ours.issueFiles(t, dir, "second")
+	first := ours.issueFiles(t, dir, "first")
+	second := ours.issueFiles(t, dir, "second")
 	first.CAFile = filepath.Join(dir, "ca.crt")
 	var changes []error
 	first.Changed = func(err error) { changes = append(changes, err) }

@@ -15,17 +15,22 @@ func TestLargest(t *testing.T) {
 	assert.Empty(t, slices.Collect(items))
 	assert.Zero(t, lead)
 	shares := []*Share[string]{
-		s.Add(Client{"a", ""}, "a1", 2), s.Add(Client{"a", ""}, "a2", 2),
-		s.Add(Client{"proxy", "x"}, "x", 2), s.Add(Client{"proxy", "y"}, "y", 3),
-		s.Add(Client{"b", ""}, "b", 5),
+		s.Add(Client{Host: "a", Origin: ""}, "a1", 2), s.Add(Client{Host: "a", Origin: ""}, "a2", 2),
+		s.Add(Client{Host: "proxy", Origin: "x"}, "x", 2), s.Add(Client{Host: "proxy", Origin: "y"}, "y", 3),
+		s.Add(Client{Host: "b", Origin: ""}, "b", 5),
 	}
 	for _, row := range []struct {
 		client Client
 		item   string
 		lead   int
 	}{
-		{Client{"new", ""}, "y", 5}, {Client{"a", ""}, "y", 1}, {Client{"a", "forged"}, "y", 1}, {Client{"b", ""}, "b", 0},
-		{Client{"proxy", "x"}, "y", 1}, {Client{"proxy", "y"}, "y", 0}, {Client{"proxy", "new"}, "y", 3},
+		{Client{Host: "new", Origin: ""}, "y", 5},
+		{Client{Host: "a", Origin: ""}, "y", 1},
+		{Client{Host: "a", Origin: "forged"}, "y", 1},
+		{Client{Host: "b", Origin: ""}, "b", 0},
+		{Client{Host: "proxy", Origin: "x"}, "y", 1},
+		{Client{Host: "proxy", Origin: "y"}, "y", 0},
+		{Client{Host: "proxy", Origin: "new"}, "y", 3},
 	} {
 		items, lead := s.Largest(row.client)
 		assert.Equal(t, []string{row.item}, slices.Collect(items), row.client)
@@ -45,7 +50,15 @@ func TestQueue(t *testing.T) {
 		q := &Queue{Running: 1, Waiting: 5, WaitingPerClient: 2}
 		require.True(t, q.Acquire(Client{}))
 		var admitted, rejected []string
-		for _, c := range []Client{{"a", "1"}, {"a", "1"}, {"a", "1"}, {"a", "2"}, {"a", "3"}, {"a", "4"}, {"b", ""}} {
+		for _, c := range []Client{
+			{Host: "a", Origin: "1"},
+			{Host: "a", Origin: "1"},
+			{Host: "a", Origin: "1"},
+			{Host: "a", Origin: "2"},
+			{Host: "a", Origin: "3"},
+			{Host: "a", Origin: "4"},
+			{Host: "b", Origin: ""},
+		} {
 			go func() {
 				list := &rejected
 				if q.Acquire(c) {

@@ -103,7 +103,8 @@ func (n *Share[T]) total() int {
 // on the largest host, preferring c in a tie. lead is how much more that client holds than c; if their hosts differ,
 // the host totals are compared.
 func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
-	n, own := &s.root, &s.root
+	n := &s.root
+	own := &s.root
 	for _, name := range [...]string{c.Host, c.Origin} {
 		same := n == own
 		own = own.child(name)
@@ -119,7 +120,8 @@ func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
 		if largest == nil {
 			return func(func(T) bool) {}, 0
 		}
-		if n = largest; same {
+		n = largest
+		if same {
 			lead = n.weight - own.total()
 		}
 	}

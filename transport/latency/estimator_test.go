@@ -59,7 +59,9 @@ func TestOverlappingOperationsCountOnce(t *testing.T) {
 func Example() {
 	var writes latency.Estimator
 	now := time.Now()
-	for _, took := range []time.Duration{300 * time.Millisecond, 20 * time.Second, 200 * time.Millisecond, 400 * time.Millisecond} {
+	for _, took := range []time.Duration{
+		300 * time.Millisecond, 20 * time.Second, 200 * time.Millisecond, 400 * time.Millisecond,
+	} {
 		writes.Observe(now, now.Add(took))
 		now = now.Add(took)
 	}

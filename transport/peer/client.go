@@ -85,7 +85,8 @@ func (m Method[P, R]) roundTrip(conn io.ReadWriter, params P, result *R) (r resp
 	if err = json.NewEncoder(conn).Encode(q); err != nil {
 		return r, err
 	}
-	if err = decode(conn, m.Service.MaxResponseBytes, &r); err != nil || r.Error != "" {
+	err = decode(conn, m.Service.MaxResponseBytes, &r)
+	if err != nil || r.Error != "" {
 		return r, err
 	}
 	return r, json.Unmarshal(r.Result, result)
@@ -107,7 +108,9 @@ func (m Method[P, R]) CallAll(ctx context.Context, c Client, addrs []string, par
 
 // Gather runs call concurrently for all addresses, and yields the replies as they arrive. Leaving the loop cancels
 // the remaining calls, and waits for them to return.
-func Gather[R any](ctx context.Context, addrs []string, call func(ctx context.Context, addr string) (R, error)) iter.Seq[Reply[R]] {
+func Gather[R any](
+	ctx context.Context, addrs []string, call func(ctx context.Context, addr string) (R, error),
+) iter.Seq[Reply[R]] {
 	return func(yield func(Reply[R]) bool) {
 		ctx, cancel := context.WithCancel(ctx)
 		var wg sync.WaitGroup
@@ -117,7 +120,7 @@ func Gather[R any](ctx context.Context, addrs []string, call func(ctx context.Co
 		for i, addr := range addrs {
 			wg.Go(func() {
 				value, err := call(ctx, addr)
-				replies <- Reply[R]{i, addr, value, err}
+				replies <- Reply[R]{Index: i, Addr: addr, Value: value, Err: err}
 			})
 		}
 		for range addrs {

@@ -68,14 +68,48 @@ func TestErrors(t *testing.T) {
 		text   string
 		remote bool
 	}{
-		"declared error":     {triple, member, "", errEmpty, "triple: empty", true},
-		"no cluster":         {triple, Client{Network: member.Network}, "a", nil, "only members", true},
-		"other cluster":      {triple, Client{Network: member.Network, Identity: transport.ClusterIdentity{Cluster: 2}}, "a", transport.ErrForeign, "", false},
-		"no TLS":             {triple, Client{member.Network, cluster, true}, "a", ErrNoTLS, "", false},
-		"request too large":  {triple, member, strings.Repeat("a", 300), nil, "no valid response", false},
-		"response too large": {triple, member, strings.Repeat("a", 200), io.ErrUnexpectedEOF, "no valid response", false},
-		"unknown method":     {Method[string, string]{Service: service, Name: "x"}, member, "a", nil, "unknown operation", true},
-		"wrong parameters":   {Method[string, string]{Service: service, Name: "hang"}, member, "a", nil, "invalid parameters", true},
+		"declared error": {method: triple, client: member, is: errEmpty, text: "triple: empty", remote: true},
+		"no cluster": {
+			method: triple,
+			client: Client{Network: member.Network},
+			params: "a",
+			text:   "only members",
+			remote: true,
+		},
+		"other cluster": {
+			method: triple,
+			client: Client{Network: member.Network, Identity: transport.ClusterIdentity{Cluster: 2}},
+			params: "a",
+			is:     transport.ErrForeign,
+		},
+		"no TLS": {
+			method: triple,
+			client: Client{Network: member.Network, Identity: cluster, RequireTLS: true},
+			params: "a",
+			is:     ErrNoTLS,
+		},
+		"request too large": {method: triple, client: member, params: strings.Repeat("a", 300), text: "no valid response"},
+		"response too large": {
+			method: triple,
+			client: member,
+			params: strings.Repeat("a", 200),
+			is:     io.ErrUnexpectedEOF,
+			text:   "no valid response",
+		},
+		"unknown method": {
+			method: Method[string, string]{Service: service, Name: "x"},
+			client: member,
+			params: "a",
+			text:   "unknown operation",
+			remote: true,
+		},
+		"wrong parameters": {
+			method: Method[string, string]{Service: service, Name: "hang"},
+			client: member,
+			params: "a",
+			text:   "invalid parameters",
+			remote: true,
+		},
 	} {
 		_, err := tt.method.Call(t.Context(), tt.client, "n1:2380", tt.params)
 		var failed *Error
@@ -116,7 +150,10 @@ func TestCallsAreLimited(t *testing.T) {
 
 // No input panics either side, and a client agent never reaches a restricted handler.
 func FuzzMessages(f *testing.F) {
-	for _, seed := range []string{`{"method":"triple","params":"a"}`, `{"method":"hang"}`, `{"result":"a"}`, `{"error":"e","code":"empty"}`, `null`, `[[[`} {
+	for _, seed := range []string{
+		`{"method":"triple","params":"a"}`, `{"method":"hang"}`, `{"result":"a"}`, `{"error":"e","code":"empty"}`,
+		`null`, `[[[`,
+	} {
 		f.Add([]byte(seed))
 	}
 	s, _ := serve(f)
@@ -127,10 +164,13 @@ func FuzzMessages(f *testing.F) {
 			io.Reader
 			io.Writer
 		}
-		_, _ = triple.roundTrip(conn{bytes.NewReader(input), io.Discard}, "a", new(string))
+		_, _ = triple.roundTrip(conn{Reader: bytes.NewReader(input), Writer: io.Discard}, "a", new(string))
 		for _, agent := range []bool{false, true} {
 			var out bytes.Buffer
-			s.serveRequest(done, Caller{Identity: cluster, agent: agent}, conn{bytes.NewReader(input), &out})
+			s.serveRequest(done, Caller{Identity: cluster, agent: agent}, conn{
+				Reader: bytes.NewReader(input),
+				Writer: &out,
+			})
 			if out.Len() > 0 {
 				var r response
 				require.NoError(t, json.Unmarshal(out.Bytes(), &r))

@@ -18,7 +18,8 @@ import (
 )
 
 // maxCalls limits a server's concurrent calls. At the limit, the oldest call from the host with the most calls is
-// canceled. Canceled handlers may be slow to return, so new connections are closed while 2*maxCalls handlers are running.
+// canceled. Canceled handlers may be slow to return, so new connections are closed while 2*maxCalls handlers are
+// running.
 const maxCalls = 256
 
 var errNotMember = errors.New("only members of this cluster may send this request")
@@ -46,21 +47,31 @@ type method struct {
 	call   func(context.Context, Caller, json.RawMessage) (any, error)
 }
 
-// NewServer returns a server for a service on the peer port. Connections are queued until [Server.Serve] is called. The timeout
-// bounds each call, including the transfer of its messages.
+// NewServer returns a server for a service on the peer port. Connections are queued until [Server.Serve] is called. The
+// timeout bounds each call, including the transfer of its messages.
 func NewServer(service Service, mux *transport.Mux, timeout time.Duration) *Server {
-	return &Server{service, mux, mux.Listener(service.Proto), timeout, map[string]method{}}
+	return &Server{
+		service:  service,
+		mux:      mux,
+		listener: mux.Listener(service.Proto),
+		timeout:  timeout,
+		methods:  map[string]method{},
+	}
 }
 
 // Handle registers the handler of the method. It must be called before [Server.Serve].
 func (m Method[P, R]) Handle(s *Server, handler func(context.Context, Caller, P) (R, error)) {
-	s.methods[m.Name] = method{m.Access, m.Errors, func(ctx context.Context, from Caller, encoded json.RawMessage) (any, error) {
-		var params P
-		if err := json.Unmarshal(encoded, &params); err != nil {
-			return nil, fmt.Errorf("invalid parameters for %s: %w", m.Name, err)
-		}
-		return handler(ctx, from, params)
-	}}
+	s.methods[m.Name] = method{
+		access: m.Access,
+		errors: m.Errors,
+		call: func(ctx context.Context, from Caller, encoded json.RawMessage) (any, error) {
+			var params P
+			if err := json.Unmarshal(encoded, &params); err != nil {
+				return nil, fmt.Errorf("invalid parameters for %s: %w", m.Name, err)
+			}
+			return handler(ctx, from, params)
+		},
+	}
 }
 
 // call is a request that is being served.
@@ -88,7 +99,8 @@ func (s *Server) Serve(ctx context.Context) {
 		}
 		running.Add(1)
 		ctx, cancel := context.WithTimeout(ctx, s.timeout)
-		c, from := &call{cancel: cancel}, fair.ClientAt(conn.RemoteAddr())
+		c := &call{cancel: cancel}
+		from := fair.ClientAt(conn.RemoteAddr())
 		if transport.IsAgent(conn) { // all client agents count as a single host
 			from = fair.Client{Host: "agents", Origin: from.Host}
 		}
@@ -117,7 +129,7 @@ func (s *Server) Serve(ctx context.Context) {
 func (s *Server) serveConn(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	s.serveRequest(ctx, Caller{c.RemoteAddr(), s.mux.Peer(c), transport.IsAgent(c)}, c)
+	s.serveRequest(ctx, Caller{Addr: c.RemoteAddr(), Identity: s.mux.Peer(c), agent: transport.IsAgent(c)}, c)
 }
 
 func (s *Server) serveRequest(ctx context.Context, from Caller, c io.ReadWriter) {

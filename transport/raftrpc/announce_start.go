@@ -23,7 +23,8 @@ func (t *Transport) AnnounceStart(peers []raft.Server) {
 		}
 		t.run(func() {
 			// Ignore errors: an unreachable peer has no delayed requests to send.
-			_ = it.RequestPreVote(p.ID, p.Address, &raft.RequestPreVoteRequest{RPCHeader: t.header()}, new(raft.RequestPreVoteResponse))
+			_ = it.RequestPreVote(p.ID, p.Address, &raft.RequestPreVoteRequest{RPCHeader: t.header()},
+				new(raft.RequestPreVoteResponse))
 		})
 	}
 }

@@ -128,7 +128,9 @@ func (it *instanceTransport) closeCause(err error) error {
 //
 // A dial that misses the deadline continues, and its connection is kept for the next request. Otherwise a cluster whose
 // TLS handshakes take longer than an election round would restart them forever and never elect a leader.
-func (it *instanceTransport) connect(class Class, peer raft.ServerID, addr raft.ServerAddress, now, deadline time.Time) (*rpcConn, error) {
+func (it *instanceTransport) connect(
+	class Class, peer raft.ServerID, addr raft.ServerAddress, now, deadline time.Time,
+) (*rpcConn, error) {
 	if it.ctx.Err() != nil {
 		return nil, it.closeCause(it.ctx.Err())
 	}
@@ -148,7 +150,7 @@ func (it *instanceTransport) connect(class Class, peer raft.ServerID, addr raft.
 	it.t.run(func() {
 		rc, err := it.dial(class, peer, addr, now)
 		select {
-		case dialed <- result{rc, err}:
+		case dialed <- result{rc: rc, err: err}:
 		case <-waiting.Done():
 			if err == nil { // several late dials can complete together, but one connection is enough
 				it.t.dropIdleIf(func(other *rpcConn) bool { return other.class == class && other.addr == addr })
@@ -165,11 +167,13 @@ func (it *instanceTransport) connect(class Class, peer raft.ServerID, addr raft.
 }
 
 // dial opens and registers a connection. It takes at most dialTimeout.
-func (it *instanceTransport) dial(class Class, peer raft.ServerID, addr raft.ServerAddress, now time.Time) (*rpcConn, error) {
+func (it *instanceTransport) dial(
+	class Class, peer raft.ServerID, addr raft.ServerAddress, now time.Time,
+) (*rpcConn, error) {
 	ctx, cancel := context.WithDeadline(it.ctx, now.Add(dialTimeout))
 	defer cancel()
 	if class == ClassAppend || class == ClassInstall {
-		defer it.t.onDial(&dial{peer, now, cancel})()
+		defer it.t.onDial(&dial{peer: peer, began: now, cancel: cancel})()
 	}
 	c, err := it.t.cfg.Dial(ctx, string(addr))
 	if err != nil {
@@ -180,7 +184,9 @@ func (it *instanceTransport) dial(class Class, peer raft.ServerID, addr raft.Ser
 		return nil, ErrClosed
 	}
 	rc := newRPCConn(c)
-	rc.class, rc.addr, rc.peer = class, addr, peer
+	rc.class = class
+	rc.addr = addr
+	rc.peer = peer
 	return rc, nil
 }
 

@@ -127,7 +127,11 @@ func TestAnswersArePaired(t *testing.T) {
 		{"cut short", rawFrame(kindAppend|responseBit, 1, yes)[:20], io.ErrUnexpectedEOF},
 		{"nothing", nil, io.ErrUnexpectedEOF},
 		{"flipped bit", flip(rawFrame(kindAppend|responseBit, 1, yes), headerBytes+1), ErrFrame},
-		{"too long", append([]byte{frameVersion, byte(kindAppend | responseBit), 0, 0, 1, 0, 0, 0, 255, 255, 255, 255}, 0, 0, 0, 0), ErrFrame},
+		{
+			"too long",
+			append([]byte{frameVersion, byte(kindAppend | responseBit), 0, 0, 1, 0, 0, 0, 255, 255, 255, 255}, 0, 0, 0, 0),
+			ErrFrame,
+		},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -193,7 +197,8 @@ func TestCloseEndsOutboundRPCs(t *testing.T) {
 					failed <- p.h.AppendEntries("s3", "s3:2380", heartbeat(1), new(raft.AppendEntriesResponse))
 				}()
 				go func() {
-					failed <- p.h.InstallSnapshot("s2", "s2:2380", install(1, 9, 1<<40), new(raft.InstallSnapshotResponse), zeros{})
+					failed <- p.h.InstallSnapshot("s2", "s2:2380", install(1, 9, 1<<40),
+						new(raft.InstallSnapshotResponse), zeros{})
 				}()
 				synctest.Wait()
 				begin := time.Now()
@@ -221,7 +226,8 @@ func TestIdleConnectionsAreBounded(t *testing.T) {
 			defer b.Close()
 			require.True(t, p.caller.trackConn(a, false))
 			rc := newRPCConn(a)
-			rc.class, rc.addr = ClassAppend, raft.ServerAddress(rune('a'+i))
+			rc.class = ClassAppend
+			rc.addr = raft.ServerAddress(rune('a' + i))
 			p.caller.putIdle(rc, time.Now())
 		}
 		require.Len(t, p.caller.idle, maxIdleConns)

@@ -39,7 +39,7 @@ type machineState struct {
 func (m *listMachine) state() machineState {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return machineState{m.Index, slices.Clone(m.List)}
+	return machineState{Index: m.Index, List: slices.Clone(m.List)}
 }
 
 // reset forgets everything, as a restart does.
@@ -106,7 +106,12 @@ type member struct {
 // newMember prepares a member; change may alter its transport's configuration.
 func newMember(t *testing.T, network *transport.Memory, id string, change func(*Config)) *member {
 	t.Helper()
-	m := &member{id: id, machine: &listMachine{}, store: monotonicStore{raft.NewInmemStore()}, snaps: raft.NewInmemSnapshotStore()}
+	m := &member{
+		id:      id,
+		machine: &listMachine{},
+		store:   monotonicStore{InmemStore: raft.NewInmemStore()},
+		snaps:   raft.NewInmemSnapshotStore(),
+	}
 	m.t = newTransport(t, network, id, func(c *Config) {
 		c.AppliedIndex = m.machine.applied
 		c.Replicates = m.replicates
@@ -167,7 +172,10 @@ func newCluster(t *testing.T, change func(*Config)) *cluster {
 	var membership raft.Configuration
 	for i := range 3 {
 		id := fmt.Sprintf("s%d", i+1)
-		membership.Servers = append(membership.Servers, raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(id + ":2380")})
+		membership.Servers = append(membership.Servers, raft.Server{
+			ID:      raft.ServerID(id),
+			Address: raft.ServerAddress(id + ":2380"),
+		})
 		c.members = append(c.members, newMember(t, c.network, id, change))
 	}
 	for _, m := range c.members {
@@ -273,7 +281,8 @@ func TestClusterElectsAndReplicates(t *testing.T) {
 		c.agrees(t, "d")
 
 		third := c.followers(second)[0]
-		require.NoError(t, second.raft.LeadershipTransferToServer(raft.ServerID(third.id), raft.ServerAddress(third.id+":2380")).Error())
+		require.NoError(t,
+			second.raft.LeadershipTransferToServer(raft.ServerID(third.id), raft.ServerAddress(third.id+":2380")).Error())
 		eventually(t, third.id+" to lead", func() bool { return third.raft.State() == raft.Leader })
 		third.apply(t, "e")
 		c.agrees(t, "e")

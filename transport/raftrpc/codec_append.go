@@ -100,7 +100,8 @@ func (d *decoder) entries(r *raft.AppendEntriesRequest) []*raft.Log {
 			d.fail("entry %d is out of sequence (previous index %d)", l.Index, index)
 			return nil
 		case l.Term < term || l.Term > r.Term:
-			d.fail("entry %d: term %d is not between the previous entry's term %d and the leader's term %d", l.Index, l.Term, term, r.Term)
+			d.fail("entry %d: term %d is not between the previous entry's term %d and the leader's term %d",
+				l.Index, l.Term, term, r.Term)
 			return nil
 		}
 		index, term = l.Index, l.Term
@@ -114,7 +115,8 @@ func (d *decoder) entry(l *raft.Log) {
 	l.Term = d.uvarint("entry's term")
 	l.Type = raft.LogType(d.byte("entry's type"))
 	if d.bool("entry's time") {
-		sec, nsec := d.varint("entry's seconds"), d.uvarint("entry's nanoseconds")
+		sec := d.varint("entry's seconds")
+		nsec := d.uvarint("entry's nanoseconds")
 		if nsec >= uint64(time.Second) {
 			d.fail("entry's nanoseconds: %d", nsec)
 			return

@@ -59,14 +59,17 @@ func drawAppend(t *rapid.T) *raft.AppendEntriesRequest {
 		term += rapid.Uint64Max(3).Draw(t, "newer")
 		l := &raft.Log{
 			Index: r.PrevLogEntry + 1 + uint64(i), Term: term,
-			Type: rapid.SampledFrom([]raft.LogType{raft.LogCommand, raft.LogNoop, raft.LogBarrier, raft.LogConfiguration}).Draw(t, "type"),
+			Type: rapid.SampledFrom([]raft.LogType{
+				raft.LogCommand, raft.LogNoop, raft.LogBarrier, raft.LogConfiguration,
+			}).Draw(t, "type"),
 			Data: drawBytes(t, "data", 100), Extensions: drawBytes(t, "extensions", 20),
 		}
 		if l.Type == raft.LogConfiguration {
 			l.Data = configuration
 		}
 		if rapid.Bool().Draw(t, "timed") {
-			l.AppendedAt = time.Unix(rapid.Int64Range(-1<<40, 1<<40).Draw(t, "s"), rapid.Int64Range(0, 999999999).Draw(t, "ns")).UTC()
+			l.AppendedAt = time.Unix(rapid.Int64Range(-1<<40, 1<<40).Draw(t, "s"),
+				rapid.Int64Range(0, 999999999).Draw(t, "ns")).UTC()
 		}
 		r.Entries = append(r.Entries, l)
 	}
@@ -77,9 +80,13 @@ func drawAppend(t *rapid.T) *raft.AppendEntriesRequest {
 // Every message survives an encode and decode round trip.
 func TestCodecRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		e, h := drawEnvelope(t), drawHeader(t)
-		a, b, c := u64.Draw(t, "a"), u64.Draw(t, "b"), u64.Draw(t, "c")
-		yes, no := rapid.Bool().Draw(t, "yes"), rapid.Bool().Draw(t, "no")
+		e := drawEnvelope(t)
+		h := drawHeader(t)
+		a := u64.Draw(t, "a")
+		b := u64.Draw(t, "b")
+		c := u64.Draw(t, "c")
+		yes := rapid.Bool().Draw(t, "yes")
+		no := rapid.Bool().Draw(t, "no")
 		some := drawBytes(t, "some", 40)
 		same := func(wantEnvelope, gotEnvelope envelope, want, got any, err error) {
 			require.NoError(t, err)
@@ -90,7 +97,14 @@ func TestCodecRoundTrip(t *testing.T) {
 		ar := drawAppend(t)
 		ge, gar, err := decodeAppendRequest(appendAppendRequest(nil, e, ar))
 		same(e, ge, ar, gar, err)
-		vr := &raft.RequestVoteRequest{RPCHeader: h, Term: a, Candidate: some, LastLogIndex: b, LastLogTerm: c, LeadershipTransfer: yes}
+		vr := &raft.RequestVoteRequest{
+			RPCHeader:          h,
+			Term:               a,
+			Candidate:          some,
+			LastLogIndex:       b,
+			LastLogTerm:        c,
+			LeadershipTransfer: yes,
+		}
 		ge, gvr, err := decodeVoteRequest(appendVoteRequest(nil, e, vr))
 		same(e, ge, vr, gvr, err)
 		pr := &raft.RequestPreVoteRequest{RPCHeader: h, Term: a, LastLogIndex: b, LastLogTerm: c}
@@ -100,22 +114,35 @@ func TestCodecRoundTrip(t *testing.T) {
 		ge, gtr, err := decodeTimeoutNowRequest(appendTimeoutNowRequest(nil, e, tr))
 		same(e, ge, tr, gtr, err)
 		ir := &raft.InstallSnapshotRequest{
-			RPCHeader: h, SnapshotVersion: 1, Term: a, Leader: some, LastLogIndex: b, LastLogTerm: c, Peers: some,
-			Configuration: configuration, ConfigurationIndex: a, Size: rapid.Int64Range(0, MaxSnapshotBytes).Draw(t, "size"),
+			RPCHeader:          h,
+			SnapshotVersion:    1,
+			Term:               a,
+			Leader:             some,
+			LastLogIndex:       b,
+			LastLogTerm:        c,
+			Peers:              some,
+			Configuration:      configuration,
+			ConfigurationIndex: a,
+			Size:               rapid.Int64Range(0, MaxSnapshotBytes).Draw(t, "size"),
 		}
 		ge, gir, err := decodeInstallRequest(appendInstallRequest(nil, e, ir))
 		same(e, ge, ir, gir, err)
 
 		none := envelope{}
-		aa, gaa := raft.AppendEntriesResponse{RPCHeader: h, Term: a, LastLog: b, Success: yes, NoRetryBackoff: no}, raft.AppendEntriesResponse{}
+		aa := raft.AppendEntriesResponse{RPCHeader: h, Term: a, LastLog: b, Success: yes, NoRetryBackoff: no}
+		gaa := raft.AppendEntriesResponse{}
 		same(none, none, aa, decoded(&gaa, decodeAppendResponse(appendAppendResponse(nil, &aa), &gaa)), nil)
-		va, gva := raft.RequestVoteResponse{RPCHeader: h, Term: a, Peers: some, Granted: yes}, raft.RequestVoteResponse{}
+		va := raft.RequestVoteResponse{RPCHeader: h, Term: a, Peers: some, Granted: yes}
+		gva := raft.RequestVoteResponse{}
 		same(none, none, va, decoded(&gva, decodeVoteResponse(appendVoteResponse(nil, &va), &gva)), nil)
-		pa, gpa := raft.RequestPreVoteResponse{RPCHeader: h, Term: a, Granted: yes}, raft.RequestPreVoteResponse{}
+		pa := raft.RequestPreVoteResponse{RPCHeader: h, Term: a, Granted: yes}
+		gpa := raft.RequestPreVoteResponse{}
 		same(none, none, pa, decoded(&gpa, decodePreVoteResponse(appendPreVoteResponse(nil, &pa), &gpa)), nil)
-		ta, gta := raft.TimeoutNowResponse{RPCHeader: h}, raft.TimeoutNowResponse{}
+		ta := raft.TimeoutNowResponse{RPCHeader: h}
+		gta := raft.TimeoutNowResponse{}
 		same(none, none, ta, decoded(&gta, decodeTimeoutNowResponse(appendTimeoutNowResponse(nil, &ta), &gta)), nil)
-		ia, gia := raft.InstallSnapshotResponse{RPCHeader: h, Term: a, Success: yes}, raft.InstallSnapshotResponse{}
+		ia := raft.InstallSnapshotResponse{RPCHeader: h, Term: a, Success: yes}
+		gia := raft.InstallSnapshotResponse{}
 		same(none, none, ia, decoded(&gia, decodeInstallResponse(appendInstallResponse(nil, &ia), &gia)), nil)
 	})
 }
@@ -140,19 +167,56 @@ func TestAppendRequestsRefused(t *testing.T) {
 		payload []byte
 		want    string
 	}{
-		{"gap after the previous index", change(func(r *raft.AppendEntriesRequest) { r.PrevLogEntry = 9 }), "entry 11 is out of sequence (previous index 9)"},
-		{"gap between entries", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 13 }), "entry 13 is out of sequence (previous index 11)"},
-		{"same entry twice", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 11 }), "entry 11 is out of sequence (previous index 11)"},
-		{"index wraps", change(func(r *raft.AppendEntriesRequest) { r.PrevLogEntry = math.MaxUint64; r.Entries[0].Index = 0 }), "entry 0 is out of sequence"},
-		{"term falls", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 4 }), "term 4 is not between the previous entry's term 5"},
-		{"term below the previous", change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Term = 4 }), "term 4 is not between the previous entry's term 5"},
-		{"term above the leader's", change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 6 }), "and the leader's term 5"},
+		{
+			"gap after the previous index",
+			change(func(r *raft.AppendEntriesRequest) { r.PrevLogEntry = 9 }),
+			"entry 11 is out of sequence (previous index 9)",
+		},
+		{
+			"gap between entries",
+			change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 13 }),
+			"entry 13 is out of sequence (previous index 11)",
+		},
+		{
+			"same entry twice",
+			change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Index = 11 }),
+			"entry 11 is out of sequence (previous index 11)",
+		},
+		{
+			"index wraps",
+			change(func(r *raft.AppendEntriesRequest) { r.PrevLogEntry = math.MaxUint64; r.Entries[0].Index = 0 }),
+			"entry 0 is out of sequence",
+		},
+		{
+			"term falls",
+			change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 4 }),
+			"term 4 is not between the previous entry's term 5",
+		},
+		{
+			"term below the previous",
+			change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Term = 4 }),
+			"term 4 is not between the previous entry's term 5",
+		},
+		{
+			"term above the leader's",
+			change(func(r *raft.AppendEntriesRequest) { r.Entries[1].Term = 6 }),
+			"and the leader's term 5",
+		},
 		{"type unknown", change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Type = 6 }), "type 6"},
-		{"type deprecated", change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Type = raft.LogAddPeerDeprecated }), "type 2"},
+		{
+			"type deprecated",
+			change(func(r *raft.AppendEntriesRequest) { r.Entries[0].Type = raft.LogAddPeerDeprecated }),
+			"type 2",
+		},
 		{"membership raft would panic on", change(func(r *raft.AppendEntriesRequest) {
-			r.Entries[0].Type, r.Entries[0].Data = raft.LogConfiguration, []byte("\xff\xff")
+			r.Entries[0].Type = raft.LogConfiguration
+			r.Entries[0].Data = []byte("\xff\xff")
 		}), "configuration"},
-		{"leader's address too long", change(func(r *raft.AppendEntriesRequest) { r.Leader = make([]byte, maxNameBytes+1) }), "leader"},
+		{
+			"leader's address too long",
+			change(func(r *raft.AppendEntriesRequest) { r.Leader = make([]byte, maxNameBytes+1) }),
+			"leader",
+		},
 		{"trailing byte", append(change(func(*raft.AppendEntriesRequest) {}), 0), "1 trailing bytes"},
 		{"count beyond the bytes", claimEntries(1000), "invalid entry count 1000 for a payload of 0 bytes"},
 		{"count beyond the limit", append(claimEntries(1025), make([]byte, 100000)...), "invalid entry count 1025"},
@@ -184,9 +248,17 @@ func TestInstallRequestsRefused(t *testing.T) {
 	}{
 		{"size beyond the limit", func(r *raft.InstallSnapshotRequest) { r.Size = MaxSnapshotBytes + 1 }, "size"},
 		{"negative size", func(r *raft.InstallSnapshotRequest) { r.Size = -1 }, "size"},
-		{"membership raft would panic on", func(r *raft.InstallSnapshotRequest) { r.Configuration = []byte{0xc1} }, "configuration"},
+		{
+			"membership raft would panic on",
+			func(r *raft.InstallSnapshotRequest) { r.Configuration = []byte{0xc1} },
+			"configuration",
+		},
 		{"no membership", func(r *raft.InstallSnapshotRequest) { r.Configuration = nil }, "configuration"},
-		{"membership too large", func(r *raft.InstallSnapshotRequest) { r.Configuration = make([]byte, maxConfigurationBytes+1) }, "configuration"},
+		{
+			"membership too large",
+			func(r *raft.InstallSnapshotRequest) { r.Configuration = make([]byte, maxConfigurationBytes+1) },
+			"configuration",
+		},
 		{"version too large", func(r *raft.InstallSnapshotRequest) { r.SnapshotVersion = 256 }, "snapshot version"},
 	}
 	for _, tt := range tests {
@@ -210,7 +282,7 @@ func TestSmallFields(t *testing.T) {
 
 	b = binary.AppendUvarint(appendBytes(nil, []byte("s2")), math.MaxUint64)
 	e := (&decoder{b: b}).envelope()
-	require.Equal(t, envelope{"s2", maxRaftWait}, e)
+	require.Equal(t, envelope{target: "s2", timeout: maxRaftWait}, e)
 }
 
 // A response that cannot be decoded does not change the caller's value.
@@ -247,7 +319,9 @@ func TestFitEntries(t *testing.T) {
 
 // fuzzDecoder checks that a decoder never panics, and that what it decodes is the same after it is
 // encoded and decoded again.
-func fuzzDecoder[T any](f *testing.F, decode func([]byte) (envelope, *T, error), encode func([]byte, envelope, *T) []byte, seeds ...*T) {
+func fuzzDecoder[T any](
+	f *testing.F, decode func([]byte) (envelope, *T, error), encode func([]byte, envelope, *T) []byte, seeds ...*T,
+) {
 	for _, s := range seeds {
 		f.Add(encode(nil, toS2, s))
 	}
@@ -267,7 +341,8 @@ func fuzzDecoder[T any](f *testing.F, decode func([]byte) (envelope, *T, error),
 func FuzzDecodeAppendRequest(f *testing.F) {
 	timed := entries(3, 9, "x", "yy")
 	timed.Entries[0].AppendedAt = time.Unix(1, 2)
-	timed.Entries[1].Type, timed.Entries[1].Data = raft.LogConfiguration, configuration
+	timed.Entries[1].Type = raft.LogConfiguration
+	timed.Entries[1].Data = configuration
 	fuzzDecoder(f, decodeAppendRequest, appendAppendRequest, heartbeat(1), entries(1, 0, "a"), timed)
 }
 
@@ -276,7 +351,10 @@ func FuzzDecodeVoteRequest(f *testing.F) {
 }
 
 func FuzzDecodePreVoteRequest(f *testing.F) {
-	fuzzDecoder(f, decodePreVoteRequest, appendPreVoteRequest, &raft.RequestPreVoteRequest{RPCHeader: headerOf("s1"), Term: 300})
+	fuzzDecoder(f, decodePreVoteRequest, appendPreVoteRequest, &raft.RequestPreVoteRequest{
+		RPCHeader: headerOf("s1"),
+		Term:      300,
+	})
 }
 
 func FuzzDecodeTimeoutNowRequest(f *testing.F) {
@@ -285,7 +363,12 @@ func FuzzDecodeTimeoutNowRequest(f *testing.F) {
 
 func FuzzDecodeInstallRequest(f *testing.F) {
 	fuzzDecoder(f, decodeInstallRequest, appendInstallRequest,
-		&raft.InstallSnapshotRequest{RPCHeader: headerOf("s1"), SnapshotVersion: 1, Configuration: configuration, Size: 1 << 20})
+		&raft.InstallSnapshotRequest{
+			RPCHeader:       headerOf("s1"),
+			SnapshotVersion: 1,
+			Configuration:   configuration,
+			Size:            1 << 20,
+		})
 }
 
 // fuzzResponse is fuzzDecoder for responses.
@@ -300,15 +383,26 @@ func fuzzResponse[T any](f *testing.F, decode func([]byte, *T) error, encode fun
 }
 
 func FuzzDecodeAppendResponse(f *testing.F) {
-	fuzzResponse(f, decodeAppendResponse, appendAppendResponse, &raft.AppendEntriesResponse{RPCHeader: headerOf("s2"), LastLog: 1 << 40, Success: true})
+	fuzzResponse(f, decodeAppendResponse, appendAppendResponse, &raft.AppendEntriesResponse{
+		RPCHeader: headerOf("s2"),
+		LastLog:   1 << 40,
+		Success:   true,
+	})
 }
 
 func FuzzDecodeVoteResponse(f *testing.F) {
-	fuzzResponse(f, decodeVoteResponse, appendVoteResponse, &raft.RequestVoteResponse{RPCHeader: headerOf("s2"), Peers: []byte("p"), Granted: true})
+	fuzzResponse(f, decodeVoteResponse, appendVoteResponse, &raft.RequestVoteResponse{
+		RPCHeader: headerOf("s2"),
+		Peers:     []byte("p"),
+		Granted:   true,
+	})
 }
 
 func FuzzDecodePreVoteResponse(f *testing.F) {
-	fuzzResponse(f, decodePreVoteResponse, appendPreVoteResponse, &raft.RequestPreVoteResponse{RPCHeader: headerOf("s2"), Granted: true})
+	fuzzResponse(f, decodePreVoteResponse, appendPreVoteResponse, &raft.RequestPreVoteResponse{
+		RPCHeader: headerOf("s2"),
+		Granted:   true,
+	})
 }
 
 func FuzzDecodeTimeoutNowResponse(f *testing.F) {
@@ -316,7 +410,10 @@ func FuzzDecodeTimeoutNowResponse(f *testing.F) {
 }
 
 func FuzzDecodeInstallResponse(f *testing.F) {
-	fuzzResponse(f, decodeInstallResponse, appendInstallResponse, &raft.InstallSnapshotResponse{RPCHeader: headerOf("s2"), Success: true})
+	fuzzResponse(f, decodeInstallResponse, appendInstallResponse, &raft.InstallSnapshotResponse{
+		RPCHeader: headerOf("s2"),
+		Success:   true,
+	})
 }
 
 // benchmarkRequest has one entry of 64 KiB, the size of a large batch.

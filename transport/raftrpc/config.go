@@ -59,11 +59,11 @@ type Config struct {
 	// CheckAppend, if not nil, is called before each AppendEntries, including heartbeats. If it returns an error,
 	// nothing is sent. It must be safe for concurrent use and must not block.
 	CheckAppend func() error
-	// LocalLatency, if not nil, returns how long this server's disk or CPU currently delays an operation. It is reported
-	// to peers. It must be safe for concurrent use and must not block.
+	// LocalLatency, if not nil, returns how long this server's disk or CPU currently delays an operation. It is
+	// reported to peers. It must be safe for concurrent use and must not block.
 	LocalLatency func() time.Duration
-	// Latency, if not nil, returns the highest latency of this server and its peers, which the timeouts of requests allow
-	// for. It must be safe for concurrent use and must not block.
+	// Latency, if not nil, returns the highest latency of this server and its peers, which the timeouts of requests
+	// allow for. It must be safe for concurrent use and must not block.
 	Latency func() time.Duration
 	// CurrentTerm, if not nil, returns raft's current term. Entries and snapshots are not sent for earlier terms. It
 	// must be safe for concurrent use and must not block.
@@ -78,8 +78,8 @@ type Config struct {
 	// OnAppend, if not nil, is called with the round-trip time of each completed AppendEntries, except heartbeats. It
 	// must be safe for concurrent use and must not block.
 	OnAppend func(peer raft.ServerID, addr raft.ServerAddress, took time.Duration)
-	// OnRoundTrip, if not nil, is called after every AppendEntries, including heartbeats and failed requests. It must be
-	// safe for concurrent use and must not block.
+	// OnRoundTrip, if not nil, is called after every AppendEntries, including heartbeats and failed requests. It must
+	// be safe for concurrent use and must not block.
 	OnRoundTrip func(peer raft.ServerID, took time.Duration, ok bool)
 	// OnConnError, if not nil, is called when an inbound connection is closed because of an error. It must not block.
 	OnConnError func(peer net.Addr, cause error)
@@ -109,13 +109,15 @@ func (c Config) complete() (Config, error) {
 	case c.LocalID == "" || len(c.LocalID) > maxNameBytes:
 		return c, errors.New("raftrpc: config: LocalID is empty or too long; set it to the server's ID, at most 512 bytes")
 	case c.LocalAddr == "" || len(c.LocalAddr) > maxNameBytes:
-		return c, errors.New("raftrpc: config: LocalAddr is empty or too long; set it to the address that peers dial, at most 512 bytes")
+		return c, errors.New(
+			"raftrpc: config: LocalAddr is empty or too long; set it to the address that peers dial, at most 512 bytes")
 	case c.Listener == nil:
 		return c, errors.New("raftrpc: config: Listener is missing; set it to the Raft listener returned by Mux.Listener")
 	case c.Dial == nil:
 		return c, errors.New("raftrpc: config: Dial is missing; set it to a function that opens a Raft connection")
 	case c.AppliedIndex == nil:
-		return c, errors.New("raftrpc: config: AppliedIndex is missing; set it to a function that returns the applied index")
+		return c, errors.New(
+			"raftrpc: config: AppliedIndex is missing; set it to a function that returns the applied index")
 	}
 	if c.LastSnapshot == nil {
 		c.LastSnapshot = func() (index, term uint64) { return 0, 0 }
@@ -154,12 +156,12 @@ func (c Config) complete() (Config, error) {
 		field *time.Duration
 		value time.Duration
 	}{
-		{&c.HeartbeatTimeout, DefaultHeartbeatTimeout},
-		{&c.VoteTimeout, DefaultVoteTimeout},
-		{&c.AppendTimeout, DefaultAppendTimeout},
-		{&c.InstallProgressTimeout, DefaultInstallProgressTimeout},
-		{&c.InstallResponseTimeout, DefaultInstallResponseTimeout},
-		{&c.IdleTimeout, DefaultIdleTimeout},
+		{field: &c.HeartbeatTimeout, value: DefaultHeartbeatTimeout},
+		{field: &c.VoteTimeout, value: DefaultVoteTimeout},
+		{field: &c.AppendTimeout, value: DefaultAppendTimeout},
+		{field: &c.InstallProgressTimeout, value: DefaultInstallProgressTimeout},
+		{field: &c.InstallResponseTimeout, value: DefaultInstallResponseTimeout},
+		{field: &c.IdleTimeout, value: DefaultIdleTimeout},
 	} {
 		if *d.field <= 0 {
 			*d.field = d.value

@@ -34,7 +34,13 @@ type delayedRequest struct {
 
 // delayAppend handles an AppendEntries that failed with err. If the peer is unresponsive, it waits for the peer to
 // recover and resends the request without entries. It returns the error of the last attempt.
-func (it *instanceTransport) delayAppend(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse, err error) error {
+func (it *instanceTransport) delayAppend(
+	id raft.ServerID,
+	target raft.ServerAddress,
+	args *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse,
+	err error,
+) error {
 	d := it.t.delayIfUnresponsive(args.Term, id, target)
 	if d == nil {
 		return err
@@ -53,7 +59,9 @@ func (it *instanceTransport) delayAppend(id raft.ServerID, target raft.ServerAdd
 //
 // It closes the snapshot before waiting, because an open file would keep using disk space after raft replaces the
 // snapshot.
-func (it *instanceTransport) waitInsteadOfInstall(id raft.ServerID, target raft.ServerAddress, term uint64, snapshot io.Reader) bool {
+func (it *instanceTransport) waitInsteadOfInstall(
+	id raft.ServerID, target raft.ServerAddress, term uint64, snapshot io.Reader,
+) bool {
 	d := it.t.delayIfUnresponsive(term, id, target)
 	if d == nil {
 		return false

@@ -111,7 +111,8 @@ func TestDelayedRequestEndsWhenRaftDoesNotNeedIt(t *testing.T) {
 
 				began := time.Now()
 				require.Error(t, p.h.AppendEntries("s2", "s2:2380", entries(4, 7, "a"), new(raft.AppendEntriesResponse)))
-				require.LessOrEqual(t, time.Since(began), dialTimeout, "raft may try once more, and that request is not delayed")
+				require.LessOrEqual(t, time.Since(began), dialTimeout,
+					"raft may try once more, and that request is not delayed")
 			})
 		})
 	}
@@ -159,7 +160,8 @@ func TestInstallOnAnUnresponsivePeerIsDelayed(t *testing.T) {
 		p.network.HealAll()
 		p.caller.onPeerStarted("s2")
 		require.ErrorIs(t, <-result, ErrUnresponsive)
-		require.NoError(t, p.h.InstallSnapshot("s2", "s2:2380", install(4, 9, 3), new(raft.InstallSnapshotResponse), strings.NewReader("abc")))
+		require.NoError(t, p.h.InstallSnapshot("s2", "s2:2380", install(4, 9, 3), new(raft.InstallSnapshotResponse),
+			strings.NewReader("abc")))
 	})
 }
 
@@ -174,7 +176,8 @@ func TestAnnouncedStartAbandonsInflightRequests(t *testing.T) {
 		})
 		installed := make(chan error, 1)
 		go func() {
-			installed <- p.h.InstallSnapshot("s2", "s2:2380", install(4, 9, 3), new(raft.InstallSnapshotResponse), strings.NewReader("abc"))
+			installed <- p.h.InstallSnapshot("s2", "s2:2380", install(4, 9, 3), new(raft.InstallSnapshotResponse),
+				strings.NewReader("abc"))
 		}()
 		time.Sleep(time.Second)
 		p.caller.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))

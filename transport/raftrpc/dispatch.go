@@ -153,17 +153,24 @@ func (t *Transport) StartElection(condition func() bool) error {
 
 // header returns the header for requests and responses that this package creates itself.
 func (t *Transport) header() raft.RPCHeader {
-	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(t.cfg.LocalID), Addr: []byte(t.cfg.LocalAddr)}
+	return raft.RPCHeader{
+		ProtocolVersion: raft.ProtocolVersionMax,
+		ID:              []byte(t.cfg.LocalID),
+		Addr:            []byte(t.cfg.LocalAddr),
+	}
 }
 
 // copyRequest returns a deep copy of r, because raft keeps the entries that it is given.
 func copyRequest(r *raft.AppendEntriesRequest) *raft.AppendEntriesRequest {
 	c := *r
-	c.ID, c.Addr, c.Leader = bytes.Clone(r.ID), bytes.Clone(r.Addr), bytes.Clone(r.Leader)
+	c.ID = bytes.Clone(r.ID)
+	c.Addr = bytes.Clone(r.Addr)
+	c.Leader = bytes.Clone(r.Leader)
 	c.Entries = nil
 	for _, l := range r.Entries {
 		e := *l
-		e.Data, e.Extensions = bytes.Clone(l.Data), bytes.Clone(l.Extensions)
+		e.Data = bytes.Clone(l.Data)
+		e.Extensions = bytes.Clone(l.Extensions)
 		c.Entries = append(c.Entries, &e)
 	}
 	return &c

@@ -145,7 +145,9 @@ func TestHandleLocally(t *testing.T) {
 
 		// The request was copied: changing the original has no effect.
 		req.Entries[0].Data[0] = 'z'
-		req.Leader[0], req.ID[0], req.Addr[0] = 'z', 'z', 'z'
+		req.Leader[0] = 'z'
+		req.ID[0] = 'z'
+		req.Addr[0] = 'z'
 		want := entries(3, 7, "a")
 		want.LeaderCommitIndex = 8
 		require.Equal(t, want, got)

@@ -47,7 +47,9 @@ func TestDuplicateInstallDoesNotRewind(t *testing.T) {
 					resp, err := p.append(req)
 					require.NoError(t, err)
 					require.True(t, resp.Success, "101 to 103 are acknowledged")
-					eventually(t, "the commit index to be applied", func() bool { return follower.machine.applied() == commit })
+					eventually(t, "the commit index to be applied", func() bool {
+						return follower.machine.applied() == commit
+					})
 
 					send() // the same install again
 					last, err := follower.store.LastIndex()
@@ -98,7 +100,12 @@ func TestStaleTailIsNotCommitted(t *testing.T) {
 func TestRequestBelowTheSnapshotIsAccepted(t *testing.T) {
 	for _, blind := range []bool{false, true} {
 		for prev, sent := range map[uint64][]string{
-			100: {"a"}, 99: {"x", "a", "b"}, 97: {"x", "x", "x", "a"}, 98: {"x"}, 96: nil, 0: slices.Repeat([]string{"x"}, 101),
+			100: {"a"},
+			99:  {"x", "a", "b"},
+			97:  {"x", "x", "x", "a"},
+			98:  {"x"},
+			96:  nil,
+			0:   slices.Repeat([]string{"x"}, 101),
 		} {
 			if blind && prev == 0 {
 				continue // raft does not check the entry before the first one
@@ -176,7 +183,8 @@ func TestTermOnlyIsNeverAnEntry(t *testing.T) {
 		p := &pair{network: network, called: follower.t, caller: newTransport(t, network, "s1", nil)}
 		p.h = attachFake(t, p.caller, agree)
 		req := entries(2, 0, "a", "b")
-		req.Entries[1].Type, req.Entries[1].Data = TermOnly, nil
+		req.Entries[1].Type = TermOnly
+		req.Entries[1].Data = nil
 		_, err := p.append(req)
 		require.ErrorIs(t, err, ErrTermOnly)
 		last, err := follower.store.LastIndex()
@@ -190,7 +198,8 @@ func TestTermOnlyIsNeverAnEntry(t *testing.T) {
 // A deposed leader sends nothing in its old term, because its log and snapshot may already come from the next leader.
 func TestDeposedLeaderSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network, term := transport.NewMemory(), uint64(2)
+		network := transport.NewMemory()
+		term := uint64(2)
 		follower := newMember(t, network, "s2", nil)
 		follower.start(t)
 		p := &pair{network: network, called: follower.t, caller: newTransport(t, network, "s1", func(c *Config) {

@@ -95,11 +95,13 @@ func parseHeader(b *[headerBytes]byte) (header, error) {
 	limit, known := h.kind.maxPayload()
 	switch {
 	case b[0] != frameVersion:
-		return h, fmt.Errorf("header: unsupported version %d: %w; this build supports version %d", b[0], ErrFrame, frameVersion)
+		return h, fmt.Errorf("header: unsupported version %d: %w; this build supports version %d",
+			b[0], ErrFrame, frameVersion)
 	case !known:
 		return h, fmt.Errorf("header: kind %d: %w", b[1], ErrFrame)
 	case uint64(length) > uint64(limit):
-		return h, fmt.Errorf("header: payload is too large (kind %d, %d bytes, limit %d): %w", b[1], length, limit, ErrFrame)
+		return h, fmt.Errorf("header: payload is too large (kind %d, %d bytes, limit %d): %w",
+			b[1], length, limit, ErrFrame)
 	}
 	h.length = int(length)
 	h.latency = time.Duration(binary.LittleEndian.Uint16(b[2:])) * time.Millisecond

@@ -55,7 +55,9 @@ func (s *heartbeatSuppressor) recordSuccess(id raft.ServerID, heartbeat bool, te
 	case heartbeat:
 		last.heartbeatTime = begin
 	case last.number < number:
-		last.term, last.number, last.appendBegin = term, number, begin
+		last.term = term
+		last.number = number
+		last.appendBegin = begin
 	}
 	if s.contacts == nil {
 		s.contacts = map[raft.ServerID]lastContact{}
@@ -77,7 +79,8 @@ func (s *heartbeatSuppressor) redundant(id raft.ServerID, term uint64, now time.
 	defer s.mu.Unlock()
 	last, known := s.contacts[id]
 	return known && last.term == term && last.number > s.forcedAfter.Load() &&
-		now.Sub(last.appendBegin) < cfg.HeartbeatTimeout/suppressDivisor && now.Sub(last.heartbeatTime) < cfg.IdleTimeout/keepOpenDivisor
+		now.Sub(last.appendBegin) < cfg.HeartbeatTimeout/suppressDivisor &&
+		now.Sub(last.heartbeatTime) < cfg.IdleTimeout/keepOpenDivisor
 }
 
 // ForceHeartbeats disables heartbeat suppression for each peer until it has acknowledged a request numbered above n. To

@@ -20,41 +20,55 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 		term       uint64
 		suppressed bool
 	}{
-		{"only a heartbeat was answered", func(*pair) {}, 4, false},
-		{"just accepted entries", func(p *pair) { p.mustAppend(entries(4, 3, "a")) }, 4, true},
-		{"accepted a request without entries", func(p *pair) { p.mustAppend(entries(4, 3)) }, 4, true},
-		{"accepted entries just recently enough", func(p *pair) {
+		{name: "only a heartbeat was answered", before: func(*pair) {}, term: 4},
+		{
+			name:       "just accepted entries",
+			before:     func(p *pair) { p.mustAppend(entries(4, 3, "a")) },
+			term:       4,
+			suppressed: true,
+		},
+		{
+			name:       "accepted a request without entries",
+			before:     func(p *pair) { p.mustAppend(entries(4, 3)) },
+			term:       4,
+			suppressed: true,
+		},
+		{name: "accepted entries just recently enough", before: func(p *pair) {
 			p.mustAppend(entries(4, 3, "a"))
 			time.Sleep(window - 1)
-		}, 4, true},
-		{"accepted entries too long ago", func(p *pair) {
+		}, term: 4, suppressed: true},
+		{name: "accepted entries too long ago", before: func(p *pair) {
 			p.mustAppend(entries(4, 3, "a"))
 			time.Sleep(window)
-		}, 4, false},
-		{"no heartbeat since a request failed", func(p *pair) {
+		}, term: 4},
+		{name: "no heartbeat since a request failed", before: func(p *pair) {
 			p.caller.heartbeatSuppressor.forget("s2")
 			p.mustAppend(entries(4, 3, "a"))
-		}, 4, false},
-		{"no heartbeat for so long that its connection would close", func(p *pair) {
+		}, term: 4},
+		{name: "no heartbeat for so long that its connection would close", before: func(p *pair) {
 			time.Sleep(DefaultIdleTimeout / keepOpenDivisor)
 			p.mustAppend(entries(4, 3, "a"))
-		}, 4, false},
-		{"accepted entries in an earlier term", func(p *pair) { p.mustAppend(entries(3, 2, "a")) }, 4, false},
-		{"rejected the entries", func(p *pair) { p.mustAppend(entries(4, rejectedPrev, "a")) }, 4, false},
-		{"answered with a higher term", func(p *pair) { p.mustAppend(entries(4, higherTermPrev, "a")) }, 4, false},
-		{"forced since", func(p *pair) {
+		}, term: 4},
+		{name: "accepted entries in an earlier term", before: func(p *pair) { p.mustAppend(entries(3, 2, "a")) }, term: 4},
+		{name: "rejected the entries", before: func(p *pair) { p.mustAppend(entries(4, rejectedPrev, "a")) }, term: 4},
+		{
+			name:   "answered with a higher term",
+			before: func(p *pair) { p.mustAppend(entries(4, higherTermPrev, "a")) },
+			term:   4,
+		},
+		{name: "forced since", before: func(p *pair) {
 			p.mustAppend(entries(4, 3, "a"))
 			p.caller.ForceHeartbeats(p.caller.LastRequestNumber())
-		}, 4, false},
-		{"forced before, and accepted entries since", func(p *pair) {
+		}, term: 4},
+		{name: "forced before, and accepted entries since", before: func(p *pair) {
 			p.caller.ForceHeartbeats(p.caller.LastRequestNumber())
 			p.mustAppend(entries(4, 3, "a"))
-		}, 4, true},
-		{"forced for an older number since", func(p *pair) {
+		}, term: 4, suppressed: true},
+		{name: "forced for an older number since", before: func(p *pair) {
 			p.caller.ForceHeartbeats(p.caller.LastRequestNumber())
 			p.mustAppend(entries(4, 3, "a"))
 			p.caller.ForceHeartbeats(0)
-		}, 4, true},
+		}, term: 4, suppressed: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -67,14 +81,16 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 				})
 				p.mustAppend(heartbeat(4))
 				c.before(p)
-				already, started := heartbeats.Load(), p.caller.LastRequestNumber()
+				already := heartbeats.Load()
+				started := p.caller.LastRequestNumber()
 				resp, err := p.append(heartbeat(c.term))
 				require.NoError(t, err)
 				require.True(t, resp.Success)
 				require.Equal(t, c.term, resp.Term)
 				if c.suppressed {
 					require.Equal(t, already, heartbeats.Load())
-					require.Equal(t, started, p.caller.LastRequestNumber(), "no number for what was not sent: it confirms nothing")
+					require.Equal(t, started, p.caller.LastRequestNumber(),
+						"no number for what was not sent: it confirms nothing")
 				} else {
 					require.Equal(t, already+1, heartbeats.Load())
 				}

@@ -12,7 +12,13 @@ import (
 )
 
 // install sends a snapshot over a dedicated connection. It never retries, so the peer sees each install at most once.
-func (it *instanceTransport) install(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (it *instanceTransport) install(
+	id raft.ServerID,
+	target raft.ServerAddress,
+	args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	if it.waitInsteadOfInstall(id, target, args.Term, data) {
 		return fmt.Errorf("raftrpc: install snapshot %d on %s at %s: %w", args.LastLogIndex, id, target, ErrUnresponsive)
 	}
@@ -23,7 +29,13 @@ func (it *instanceTransport) install(id raft.ServerID, target raft.ServerAddress
 	return nil
 }
 
-func (it *instanceTransport) sendInstall(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (it *instanceTransport) sendInstall(
+	id raft.ServerID,
+	target raft.ServerAddress,
+	args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	if args.Size < 0 || args.Size > MaxSnapshotBytes {
 		return fmt.Errorf("snapshot size %d %w of %d bytes", args.Size, ErrTooLarge, int64(MaxSnapshotBytes))
 	}
@@ -156,7 +168,9 @@ func (t *Transport) Installing() bool { return t.installing.Load() > 0 }
 //
 // The applied index is read while raft is handling no other RPC. A leader sends its requests in order, so the install
 // is applied before any later request is handled.
-func (it *instanceTransport) receiveInstall(req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration) (any, error) {
+func (it *instanceTransport) receiveInstall(
+	req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration,
+) (any, error) {
 	timer := lazyTimer{timeout: timeout}
 	defer timer.stop()
 	if err := it.takeTurn(&timer); err != nil {
@@ -174,7 +188,9 @@ func (it *instanceTransport) receiveInstall(req *raft.InstallSnapshotRequest, bo
 
 // respondToStale handles an InstallSnapshot for a stale snapshot. It probes raft with an empty AppendEntries from the
 // same term and leader, because reporting success unconditionally could confirm a deposed leader.
-func (it *instanceTransport) respondToStale(req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration) (any, error) {
+func (it *instanceTransport) respondToStale(
+	req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration,
+) (any, error) {
 	it.t.counters.add(&it.t.counters.StaleInstalls)
 	if _, err := io.Copy(io.Discard, body); err != nil {
 		return nil, err
@@ -236,7 +252,8 @@ func (r *bodyReader) nextChunk() error {
 	}
 	want := int(min(r.left, chunkBytes))
 	if h.kind != kindChunk || h.request != r.request || h.length != want {
-		return fmt.Errorf("unexpected frame (kind %d, %d bytes, request %d), expected a snapshot chunk (%d bytes, request %d): %w",
+		return fmt.Errorf(
+			"unexpected frame (kind %d, %d bytes, request %d), expected a snapshot chunk (%d bytes, request %d): %w",
 			h.kind, h.length, h.request, want, r.request, ErrFrame)
 	}
 	if r.buf == nil {

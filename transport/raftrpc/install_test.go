@@ -73,12 +73,12 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 		answer         raft.AppendEntriesResponse
 		passes         bool
 	}{
-		{"newer", 100, 101, raft.AppendEntriesResponse{}, true},
-		{"older", 103, 100, raft.AppendEntriesResponse{Term: 5, Success: true}, false},
+		{name: "newer", applied: 100, index: 101, answer: raft.AppendEntriesResponse{}, passes: true},
+		{name: "older", applied: 103, index: 100, answer: raft.AppendEntriesResponse{Term: 5, Success: true}},
 		// With an equal index it must not be installed either: later entries may be acknowledged
 		// and not yet applied, and the install would delete them.
-		{"the same again", 100, 100, raft.AppendEntriesResponse{Term: 5, Success: true}, false},
-		{"from a leader of the past", 103, 100, raft.AppendEntriesResponse{Term: 6}, false},
+		{name: "the same again", applied: 100, index: 100, answer: raft.AppendEntriesResponse{Term: 5, Success: true}},
+		{name: "from a leader of the past", applied: 103, index: 100, answer: raft.AppendEntriesResponse{Term: 6}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -161,12 +161,17 @@ func TestInstallBodyMustMatch(t *testing.T) {
 		data io.Reader
 		want error
 	}{
-		{"short", 1000, strings.NewReader("abc"), ErrSnapshotBody},
-		{"short by a byte, in the second chunk", chunkBytes + 100, bytes.NewReader(make([]byte, chunkBytes+99)), ErrSnapshotBody},
-		{"long", 1000, zeros{}, ErrSnapshotBody},
-		{"unreadable", 1000, iotest.ErrReader(broken), broken},
-		{"negative", -1, zeros{}, ErrTooLarge},
-		{"too large", MaxSnapshotBytes + 1, zeros{}, ErrTooLarge},
+		{name: "short", size: 1000, data: strings.NewReader("abc"), want: ErrSnapshotBody},
+		{
+			name: "short by a byte, in the second chunk",
+			size: chunkBytes + 100,
+			data: bytes.NewReader(make([]byte, chunkBytes+99)),
+			want: ErrSnapshotBody,
+		},
+		{name: "long", size: 1000, data: zeros{}, want: ErrSnapshotBody},
+		{name: "unreadable", size: 1000, data: iotest.ErrReader(broken), want: broken},
+		{name: "negative", size: -1, data: zeros{}, want: ErrTooLarge},
+		{name: "too large", size: MaxSnapshotBytes + 1, data: zeros{}, want: ErrTooLarge},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {

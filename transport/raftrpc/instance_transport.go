@@ -102,7 +102,9 @@ func isHeartbeat(r *raft.AppendEntriesRequest) bool {
 //
 // Redundant heartbeats are skipped (see [heartbeatSuppressor]). Other requests to an unresponsive peer are delayed (see
 // [delayedRequest]).
-func (it *instanceTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+func (it *instanceTransport) AppendEntries(
+	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
+) error {
 	if isHeartbeat(args) {
 		if it.ctx.Err() == nil && it.t.heartbeatSuppressor.redundant(id, args.Term, time.Now(), &it.t.cfg) {
 			*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
@@ -142,8 +144,15 @@ func (it *instanceTransport) checkTerm(id raft.ServerID, term uint64) error {
 }
 
 // append sends a single AppendEntries request, without retrying, and records the result.
-func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	t, began := it.t, time.Now()
+func (it *instanceTransport) append(
+	class Class,
+	id raft.ServerID,
+	target raft.ServerAddress,
+	args *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse,
+) error {
+	t := it.t
+	began := time.Now()
 	number := t.lastNumber.Add(1) // assigned before sending, as linearizable reads require
 	req := outboundRequest{class: class, kind: kindAppend, target: id, addr: target, timeout: t.cfg.HeartbeatTimeout}
 	if class == ClassAppend {
@@ -192,35 +201,51 @@ func (it *instanceTransport) append(class Class, id raft.ServerID, target raft.S
 
 // RequestVote implements raft.Transport. Like RequestPreVote, it waits for a response even after the election has
 // failed, because a late response shows how long the next election must be.
-func (it *instanceTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+func (it *instanceTransport) RequestVote(
+	id raft.ServerID, target raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse,
+) error {
 	if err := it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm); err != nil {
 		return err
 	}
 	_, err := it.call(outboundRequest{
-		class: ClassVote, kind: kindVote, target: id, addr: target, timeout: it.t.cfg.VoteTimeout, overtime: it.t.cfg.AppendTimeout,
-		encode: func(b []byte, e envelope) []byte { return appendVoteRequest(b, e, args) },
-		decode: func(payload []byte) error { return decodeVoteResponse(payload, resp) },
+		class:    ClassVote,
+		kind:     kindVote,
+		target:   id,
+		addr:     target,
+		timeout:  it.t.cfg.VoteTimeout,
+		overtime: it.t.cfg.AppendTimeout,
+		encode:   func(b []byte, e envelope) []byte { return appendVoteRequest(b, e, args) },
+		decode:   func(payload []byte) error { return decodeVoteResponse(payload, resp) },
 	})
 	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
-func (it *instanceTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (it *instanceTransport) RequestPreVote(
+	id raft.ServerID, target raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse,
+) error {
 	if args.Term > 0 { // term 0 is a start announcement (see AnnounceStart)
 		if err := it.t.cfg.CheckCampaign(args.LastLogIndex, args.LastLogTerm); err != nil {
 			return err
 		}
 	}
 	_, err := it.call(outboundRequest{
-		class: ClassVote, kind: kindPreVote, target: id, addr: target, timeout: it.t.cfg.VoteTimeout, overtime: it.t.cfg.AppendTimeout,
-		encode: func(b []byte, e envelope) []byte { return appendPreVoteRequest(b, e, args) },
-		decode: func(payload []byte) error { return decodePreVoteResponse(payload, resp) },
+		class:    ClassVote,
+		kind:     kindPreVote,
+		target:   id,
+		addr:     target,
+		timeout:  it.t.cfg.VoteTimeout,
+		overtime: it.t.cfg.AppendTimeout,
+		encode:   func(b []byte, e envelope) []byte { return appendPreVoteRequest(b, e, args) },
+		decode:   func(payload []byte) error { return decodePreVoteResponse(payload, resp) },
 	})
 	return err
 }
 
 // TimeoutNow makes the target start an election immediately, as part of a leadership transfer.
-func (it *instanceTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+func (it *instanceTransport) TimeoutNow(
+	id raft.ServerID, target raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse,
+) error {
 	_, err := it.call(outboundRequest{
 		class: ClassVote, kind: kindTimeoutNow, target: id, addr: target, timeout: it.t.cfg.VoteTimeout,
 		encode: func(b []byte, e envelope) []byte { return appendTimeoutNowRequest(b, e, args) },
@@ -230,7 +255,13 @@ func (it *instanceTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddr
 }
 
 // InstallSnapshot sends args and then args.Size bytes of data.
-func (it *instanceTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+func (it *instanceTransport) InstallSnapshot(
+	id raft.ServerID,
+	target raft.ServerAddress,
+	args *raft.InstallSnapshotRequest,
+	resp *raft.InstallSnapshotResponse,
+	data io.Reader,
+) error {
 	if err := it.checkTerm(id, args.Term); err != nil {
 		return err
 	}

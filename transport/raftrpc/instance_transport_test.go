@@ -70,7 +70,14 @@ func TestEveryRPC(t *testing.T) {
 		require.Equal(t, want, seen)
 		require.Equal(t, raft.AppendEntriesResponse{RPCHeader: headerOf("s2"), Term: 7, LastLog: 5, Success: true}, resp)
 
-		vote := &raft.RequestVoteRequest{RPCHeader: h, Term: 8, Candidate: []byte("s1:2380"), LastLogIndex: 5, LastLogTerm: 7, LeadershipTransfer: true}
+		vote := &raft.RequestVoteRequest{
+			RPCHeader:          h,
+			Term:               8,
+			Candidate:          []byte("s1:2380"),
+			LastLogIndex:       5,
+			LastLogTerm:        7,
+			LeadershipTransfer: true,
+		}
 		var voted raft.RequestVoteResponse
 		require.NoError(t, p.h.RequestVote("s2", "s2:2380", vote, &voted))
 		vote.Addr = []byte("s1:2380/s1") // raft stores the vote under this name
@@ -116,7 +123,8 @@ func TestHeartbeatsHaveTheirOwnConnection(t *testing.T) {
 
 		appended := make(chan error, 1)
 		go func() {
-			appended <- it.AppendEntries("s2", "s2:2380", entries(1, 0, strings.Repeat("x", 1<<20)), new(raft.AppendEntriesResponse))
+			appended <- it.AppendEntries("s2", "s2:2380", entries(1, 0, strings.Repeat("x", 1<<20)),
+				new(raft.AppendEntriesResponse))
 		}()
 		synctest.Wait() // the AppendEntries is blocked in its write
 		for range 5 {
@@ -141,7 +149,9 @@ type slowConn struct {
 	free chan struct{}
 }
 
-func (s *slowConns) wrap(dial func(context.Context, string) (net.Conn, error)) func(context.Context, string) (net.Conn, error) {
+func (s *slowConns) wrap(
+	dial func(context.Context, string) (net.Conn, error),
+) func(context.Context, string) (net.Conn, error) {
 	s.free = make(chan struct{})
 	return func(ctx context.Context, addr string) (net.Conn, error) {
 		c, err := dial(ctx, addr)
@@ -150,7 +160,7 @@ func (s *slowConns) wrap(dial func(context.Context, string) (net.Conn, error)) f
 		}
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		sc := &slowConn{c, s.free}
+		sc := &slowConn{Conn: c, free: s.free}
 		s.all = append(s.all, sc)
 		return sc, nil
 	}
@@ -223,7 +233,7 @@ func TestNumbersAndConfirmations(t *testing.T) {
 			c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
 				startedAtDial = caller.LastRequestNumber()
 				conn, err := dial(ctx, addr)
-				return &writeHook{conn, func() { startedAtWrite = caller.LastRequestNumber() }}, err
+				return &writeHook{Conn: conn, hook: func() { startedAtWrite = caller.LastRequestNumber() }}, err
 			}
 		})
 		it := attachFake(t, caller, agree)
@@ -233,7 +243,7 @@ func TestNumbersAndConfirmations(t *testing.T) {
 		}
 		var got []confirmation
 		caller.OnConfirmed(func(peer raft.ServerID, term, number uint64) {
-			got = append(got, confirmation{peer, term, number})
+			got = append(got, confirmation{peer: peer, term: term, number: number})
 		})
 		send := func(r *raft.AppendEntriesRequest) error {
 			return it.AppendEntries("s2", "s2:2380", r, new(raft.AppendEntriesResponse))
@@ -246,7 +256,7 @@ func TestNumbersAndConfirmations(t *testing.T) {
 		require.EqualValues(t, 1, startedAtWrite)
 		require.NoError(t, send(entries(5, 0, "a")))
 		require.EqualValues(t, 2, startedAtWrite)
-		require.Equal(t, []confirmation{{"s2", 5, 1}, {"s2", 5, 2}}, got)
+		require.Equal(t, []confirmation{{peer: "s2", term: 5, number: 1}, {peer: "s2", term: 5, number: 2}}, got)
 
 		got = nil
 		caller.ForceHeartbeats(caller.LastRequestNumber()) // so that heartbeats are sent
@@ -344,11 +354,22 @@ func TestCheckCampaign(t *testing.T) {
 		}{{6, 3, behind}, {7, 2, behind}, {7, 3, nil}} {
 			var vote raft.RequestVoteResponse
 			var preVote raft.RequestPreVoteResponse
-			require.ErrorIs(t, p.h.RequestVote("s2", "s2:2380", &raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 4, LastLogIndex: tt.index, LastLogTerm: tt.term}, &vote), tt.want)
-			require.ErrorIs(t, p.h.RequestPreVote("s2", "s2:2380", &raft.RequestPreVoteRequest{RPCHeader: headerOf("s1"), Term: 4, LastLogIndex: tt.index, LastLogTerm: tt.term}, &preVote), tt.want)
+			require.ErrorIs(t, p.h.RequestVote("s2", "s2:2380", &raft.RequestVoteRequest{
+				RPCHeader:    headerOf("s1"),
+				Term:         4,
+				LastLogIndex: tt.index,
+				LastLogTerm:  tt.term,
+			}, &vote), tt.want)
+			require.ErrorIs(t, p.h.RequestPreVote("s2", "s2:2380", &raft.RequestPreVoteRequest{
+				RPCHeader:    headerOf("s1"),
+				Term:         4,
+				LastLogIndex: tt.index,
+				LastLogTerm:  tt.term,
+			}, &preVote), tt.want)
 			require.Equal(t, tt.want == nil, vote.Granted && preVote.Granted)
 		}
 		announcement := &raft.RequestPreVoteRequest{RPCHeader: headerOf("s1")}
-		require.NoError(t, p.h.RequestPreVote("s2", "s2:2380", announcement, new(raft.RequestPreVoteResponse)), "an announced start is no election")
+		require.NoError(t, p.h.RequestPreVote("s2", "s2:2380", announcement, new(raft.RequestPreVoteResponse)),
+			"an announced start is no election")
 	})
 }

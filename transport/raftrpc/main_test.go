@@ -125,7 +125,12 @@ func (p *pair) realHeartbeat(term uint64) (raft.AppendEntriesResponse, error) {
 func agree(rpc raft.RPC) (any, error) {
 	switch r := rpc.Command.(type) {
 	case *raft.AppendEntriesRequest:
-		return &raft.AppendEntriesResponse{RPCHeader: headerOf("s2"), Term: r.Term, LastLog: matchIndex(r), Success: true}, nil
+		return &raft.AppendEntriesResponse{
+			RPCHeader: headerOf("s2"),
+			Term:      r.Term,
+			LastLog:   matchIndex(r),
+			Success:   true,
+		}, nil
 	case *raft.RequestVoteRequest:
 		return &raft.RequestVoteResponse{RPCHeader: headerOf("s2"), Term: r.Term, Granted: true}, nil
 	case *raft.RequestPreVoteRequest:
@@ -168,7 +173,8 @@ func entries(term, prev uint64, data ...string) *raft.AppendEntriesRequest {
 // rawConn opens a connection to s2 on which a test sends any bytes.
 func (p *pair) rawConn(t *testing.T) net.Conn {
 	t.Helper()
-	c, _, err := transport.DialProto(t.Context(), p.network.Host("s1"), "s2:2380", transport.ProtoRaft, transport.ClusterIdentity{})
+	c, _, err := transport.DialProto(t.Context(), p.network.Host("s1"), "s2:2380", transport.ProtoRaft,
+		transport.ClusterIdentity{})
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c

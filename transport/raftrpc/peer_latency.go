@@ -90,7 +90,8 @@ func (l *latencyTable) SlowestLatency() time.Duration {
 }
 
 // SenderLatency returns the latency that the most recent request reported, up to [latency.Max]. It covers the sender
-// and its round trips to this server, which a follower cannot measure because it sends no requests. It is 0 on a leader.
+// and its round trips to this server, which a follower cannot measure because it sends no requests. It is 0 on a
+// leader.
 func (l *latencyTable) SenderLatency() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -114,9 +115,9 @@ func (l *latencyTable) NetworkLatency(id raft.ServerID) time.Duration {
 	return 0
 }
 
-// reportedLatency returns the latency that a request to a peer reports: that of this server or of its round trips to the
-// peer. It never includes what other servers have reported in their requests, because the figure could then circulate
-// forever.
+// reportedLatency returns the latency that a request to a peer reports: that of this server or of its round trips to
+// the peer. It never includes what other servers have reported in their requests, because the figure could then
+// circulate forever.
 func (t *Transport) reportedLatency(peer raft.ServerID, now time.Time) time.Duration {
 	return max(t.latencyOf(peer, now), t.cfg.LocalLatency())
 }

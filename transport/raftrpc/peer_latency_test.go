@@ -39,12 +39,14 @@ func TestLateVoteRaisesLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const late = DefaultVoteTimeout * 3 / 2
 		const reported = 100 * time.Millisecond
-		p := newPair(t, func(c *Config) { c.LocalLatency = func() time.Duration { return reported } }, func(rpc raft.RPC) (any, error) {
-			time.Sleep(late)
-			return agree(rpc)
-		})
+		p := newPair(t, func(c *Config) { c.LocalLatency = func() time.Duration { return reported } },
+			func(rpc raft.RPC) (any, error) {
+				time.Sleep(late)
+				return agree(rpc)
+			})
 		vote := func() {
-			require.NoError(t, p.h.RequestVote("s2", "s2:2380", &raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 1}, &raft.RequestVoteResponse{}))
+			require.NoError(t, p.h.RequestVote("s2", "s2:2380",
+				&raft.RequestVoteRequest{RPCHeader: headerOf("s1"), Term: 1}, &raft.RequestVoteResponse{}))
 		}
 		vote()
 		assert.Equal(t, reported, p.caller.SlowestLatency(), "one slow response is not enough")
@@ -55,7 +57,8 @@ func TestLateVoteRaisesLatency(t *testing.T) {
 	})
 }
 
-// A server that its peers reject still learns that the network is slow. Otherwise its attempts to rejoin would time out.
+// A server that its peers reject still learns that the network is slow. Otherwise its attempts to rejoin would time
+// out.
 func TestRejectionsRaiseLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 600 * time.Millisecond
@@ -66,7 +69,8 @@ func TestRejectionsRaiseLatency(t *testing.T) {
 			}
 		}, agree)
 		for range 2 {
-			err := p.h.RequestPreVote("s2", "s2:2380", &raft.RequestPreVoteRequest{RPCHeader: headerOf("s1"), Term: 1}, &raft.RequestPreVoteResponse{})
+			err := p.h.RequestPreVote("s2", "s2:2380", &raft.RequestPreVoteRequest{RPCHeader: headerOf("s1"), Term: 1},
+				&raft.RequestPreVoteResponse{})
 			require.ErrorIs(t, err, ErrRemote)
 		}
 		assert.Equal(t, roundTrip, p.caller.SlowestLatency())

@@ -20,7 +20,8 @@ func TestStaleRequestsAreAbortedWhenAPeerAnswersAgain(t *testing.T) {
 			local, remote := net.Pipe()
 			t.Cleanup(func() { local.Close(); remote.Close() })
 			rc := newRPCConn(local)
-			rc.class, rc.peer = ClassAppend, peer
+			rc.class = ClassAppend
+			rc.peer = peer
 			p.caller.onRequest(rc, time.Now())
 			return rc, remote
 		}

@@ -63,7 +63,8 @@ func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raf
 	if began.After(last.Heard) {
 		last.Heard = began
 	}
-	if committed := r.LeaderCommitIndex; committed > 0 && matchIndex(r) >= committed && began.After(last.CaughtUp) { // committed is 0 in a heartbeat
+	if committed := r.LeaderCommitIndex; committed > 0 && matchIndex(r) >= committed && began.After(last.CaughtUp) {
+		// Committed is 0 in a heartbeat.
 		last.CaughtUp = began
 	}
 }

@@ -33,7 +33,8 @@ func TestProgressTimes(t *testing.T) {
 	}
 	send(1, 7, 8)
 	send(2, 8, 20) // the follower has 9 of 20 entries
-	require.Equal(t, Progress{Term: 2, Addr: "f:1", Match: 9, Responded: at(2), Heard: at(2), CaughtUp: at(1)}, *table.peers["f"])
+	require.Equal(t, Progress{Term: 2, Addr: "f:1", Match: 9, Responded: at(2), Heard: at(2), CaughtUp: at(1)},
+		*table.peers["f"])
 	table.record("f", "f:1", heartbeat(2), at(3))
 	require.Equal(t, at(1), table.peers["f"].CaughtUp)
 	table.fail("f")

@@ -188,16 +188,16 @@ func decodeRequest(f frame) (inboundRequest, error) {
 			class = ClassHeartbeat
 		}
 		clampCommit(r)
-		return inboundRequest{to, class, r}, nil
+		return inboundRequest{to: to, class: class, command: r}, nil
 	case kindVote:
 		to, r, err := decodeVoteRequest(f.payload)
-		return inboundRequest{to, ClassVote, r}, wrapDecode("vote request", err)
+		return inboundRequest{to: to, class: ClassVote, command: r}, wrapDecode("vote request", err)
 	case kindPreVote:
 		to, r, err := decodePreVoteRequest(f.payload)
-		return inboundRequest{to, ClassVote, r}, wrapDecode("pre-vote request", err)
+		return inboundRequest{to: to, class: ClassVote, command: r}, wrapDecode("pre-vote request", err)
 	case kindTimeoutNow:
 		to, r, err := decodeTimeoutNowRequest(f.payload)
-		return inboundRequest{to, ClassVote, r}, wrapDecode("leadership transfer", err)
+		return inboundRequest{to: to, class: ClassVote, command: r}, wrapDecode("leadership transfer", err)
 	}
 	return inboundRequest{}, fmt.Errorf("frame kind %d is not a valid request type: %w", f.kind, ErrFrame)
 }
@@ -244,7 +244,9 @@ func skipSnapshotted(r *raft.AppendEntriesRequest, lastSnapshot func() (index, t
 	if len(rest) > 0 && rest[0].Term < term {
 		return
 	}
-	r.Entries, r.PrevLogEntry, r.PrevLogTerm = rest, index, term
+	r.Entries = rest
+	r.PrevLogEntry = index
+	r.PrevLogTerm = term
 }
 
 // reject responds with cause to a request that was not admitted, and closes the connection. The peer may be admitted on

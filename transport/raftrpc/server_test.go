@@ -56,7 +56,11 @@ func TestHostileBytes(t *testing.T) {
 		{"largest length and some bytes", append(claim(kindAppend, MaxFrameBytes), make([]byte, 1000)...), Faults{ClosedTimeout: 1}},
 		{"trailing bytes", rawFrame(kindAppend, 1, append(bytes.Clone(beat), 0)), Faults{ClosedBadFrame: 1}},
 		{"too few bytes", rawFrame(kindAppend, 1, beat[:len(beat)-1]), Faults{ClosedBadFrame: 1}},
-		{"vote with an append's payload", rawFrame(kindVote, 1, appendAppendRequest(nil, toS2, entries(1, 0, "x"))), Faults{ClosedBadFrame: 1}},
+		{
+			"vote with an append's payload",
+			rawFrame(kindVote, 1, appendAppendRequest(nil, toS2, entries(1, 0, "x"))),
+			Faults{ClosedBadFrame: 1},
+		},
 		{"empty install", rawFrame(kindInstall, 1, nil), Faults{ClosedBadFrame: 1}},
 		{"half a header", good[:9], Faults{ClosedTimeout: 1}},
 		{"half a payload", good[:len(good)-3], Faults{ClosedTimeout: 1}},
@@ -177,7 +181,12 @@ func TestOneInflightRequestPerConnection(t *testing.T) {
 		require.Equal(t, 1, handled)
 		require.EqualValues(t, 1, p.called.Stats().Traffic[ClassHeartbeat].ReceivedRequests)
 		close(free)
-		answer := make([]byte, 100*len(rawFrame(kindAppend|responseBit, 1, appendAppendResponse(nil, &raft.AppendEntriesResponse{RPCHeader: headerOf("s2"), Term: 1, Success: true}))))
+		answer := make([]byte,
+			100*len(rawFrame(kindAppend|responseBit, 1, appendAppendResponse(nil, &raft.AppendEntriesResponse{
+				RPCHeader: headerOf("s2"),
+				Term:      1,
+				Success:   true,
+			}))))
 		_, err = io.ReadFull(c, answer)
 		require.NoError(t, err)
 		require.Equal(t, 100, handled)

@@ -83,7 +83,8 @@ func (t *Transport) Stats() Stats {
 	t.mu.Lock()
 	s.Connections = t.inbound
 	s.InboundBytes = uint64(max(t.inboundBytes.Load(), 0))
-	s.ConnectionsLimit, s.InboundBytesLimit = maxInboundConns, maxInboundBytes
+	s.ConnectionsLimit = maxInboundConns
+	s.InboundBytesLimit = maxInboundBytes
 	t.mu.Unlock()
 	return s
 }
@@ -161,7 +162,8 @@ func (w *rateWindow) add(now time.Time, bytes int) {
 	} else {
 		w.count++
 	}
-	w.at[w.next], w.size[w.next] = now, bytes
+	w.at[w.next] = now
+	w.size[w.next] = bytes
 	w.bytes += bytes
 	w.next = (w.next + 1) % len(w.at)
 }

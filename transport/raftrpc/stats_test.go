@@ -23,17 +23,20 @@ func TestTraffic(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(100 * time.Millisecond)
 		}
-		require.NoError(t, p.h.RequestVote("s2", "s2:2380", &raft.RequestVoteRequest{Term: 1}, new(raft.RequestVoteResponse)))
+		require.NoError(t,
+			p.h.RequestVote("s2", "s2:2380", &raft.RequestVoteRequest{Term: 1}, new(raft.RequestVoteResponse)))
 
 		synctest.Wait() // the vote's connection is closed
-		sent, received := p.caller.Stats(), p.called.Stats()
+		sent := p.caller.Stats()
+		received := p.called.Stats()
 		for class, n := range map[Class]uint64{ClassHeartbeat: 3, ClassAppend: 3, ClassVote: 1, ClassInstall: 0} {
 			require.Equal(t, n, sent.Traffic[class].SentRequests, class)
 			require.Equal(t, n, received.Traffic[class].ReceivedRequests, class)
 			require.Equal(t, sent.Traffic[class].SentBytes, received.Traffic[class].ReceivedBytes, class)
 			require.Zero(t, sent.Traffic[class].ReceivedRequests, class)
 		}
-		frame := rawFrame(kindAppend, 1, appendAppendRequest(nil, envelope{"s2", DefaultAppendTimeout}, entries(1, 0, "0123456789")))
+		frame := rawFrame(kindAppend, 1, appendAppendRequest(nil, envelope{target: "s2", timeout: DefaultAppendTimeout},
+			entries(1, 0, "0123456789")))
 		require.InDelta(t, 3*len(frame), sent.Traffic[ClassAppend].SentBytes, 4)
 		// As etcd counts: three requests, and 200 ms from the first to the last.
 		require.InDelta(t, 15, sent.SendAppend.RequestsPerSecond, 0.001)
@@ -111,7 +114,7 @@ func TestRateAgainstAList(t *testing.T) {
 			now = now.Add(time.Duration(rapid.IntRange(0, 50).Draw(t, "ms")) * time.Millisecond)
 			bytes := rapid.IntRange(0, 1000).Draw(t, "bytes")
 			w.add(now, bytes)
-			list = append(list, request{now, bytes})
+			list = append(list, request{at: now, bytes: bytes})
 			list = list[max(0, len(list)-200):]
 		}
 		now = now.Add(time.Duration(rapid.IntRange(0, 1200).Draw(t, "later")) * time.Millisecond)
@@ -122,7 +125,7 @@ func TestRateAgainstAList(t *testing.T) {
 				for _, r := range list {
 					sum += r.bytes
 				}
-				want = Rate{float64(n) / span, float64(sum) / span}
+				want = Rate{RequestsPerSecond: float64(n) / span, BytesPerSecond: float64(sum) / span}
 			}
 		}
 		require.Equal(t, want, w.rate(now))

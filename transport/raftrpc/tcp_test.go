@@ -29,7 +29,8 @@ func tcpPair(t testing.TB, f answerFunc) (caller *instanceTransport, called *Tra
 			Listener:     mux.Listener(transport.ProtoRaft),
 			AppliedIndex: func() uint64 { return 0 },
 			Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-				c, _, err := transport.DialProto(ctx, transport.TCP(), addr, transport.ProtoRaft, transport.ClusterIdentity{})
+				c, _, err := transport.DialProto(ctx, transport.TCP(), addr, transport.ProtoRaft,
+					transport.ClusterIdentity{})
 				return c, err
 			},
 		})

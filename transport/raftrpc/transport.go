@@ -110,7 +110,8 @@ func (t *Transport) Close() error {
 	for _, c := range t.conns {
 		c.Close()
 	}
-	t.conns, t.idle = nil, nil
+	t.conns = nil
+	t.idle = nil
 	t.mu.Unlock()
 
 	t.Retire()

@@ -12,11 +12,12 @@ import (
 // TempSuffix is appended to a path to name its incomplete replacement.
 const TempSuffix = ".tmp"
 
-// ErrMounted is returned by Commit and ReplaceFile if the target is a mount point, such as a file mounted into a container.
+// ErrMounted is returned by Commit and ReplaceFile if the target is a mount point, such as a file mounted into a
+// container.
 var ErrMounted = errors.New("the file is a mount point and cannot be replaced; mount its parent directory instead")
 
-// Do runs one operation that changes or syncs path. op is its name, such as "write" or "rename". Only tests and builds with
-// fault injection replace Do, and only while no operation is running.
+// Do runs one operation that changes or syncs path. op is its name, such as "write" or "rename". Only tests and builds
+// with fault injection replace Do, and only while no operation is running.
 var Do = func(op, path string, do func() error) error { return do() }
 
 // ReplaceFile atomically creates or replaces the file at path. After an error or a power failure, the file has either
@@ -26,7 +27,7 @@ func ReplaceFile(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = (Writer{f}).Write(data); err != nil {
+	if _, err = (Writer{File: f}).Write(data); err != nil {
 		err = errors.Join(err, f.Close())
 	} else {
 		err = Commit(f, path)
@@ -57,7 +58,7 @@ func WriteFile(path string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err = (Writer{f}).Write(data); err == nil {
+	if _, err = (Writer{File: f}).Write(data); err == nil {
 		err = Sync(f)
 	}
 	return errors.Join(err, f.Close())

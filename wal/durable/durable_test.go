@@ -18,8 +18,14 @@ func TestResolveLinks(t *testing.T) {
 	require.NoError(t, os.Mkdir(at("d"), 0o700))
 	require.NoError(t, os.WriteFile(at("d/file"), nil, 0o600))
 	for name, to := range map[string]string{
-		"relative": "d/file", "absolute": at("d/file"), "d/up": "../relative", "dir": "d", "d/new": "none", "newer": "dir/new",
-		"loop": "loop", "back": "missing/../back",
+		"relative": "d/file",
+		"absolute": at("d/file"),
+		"d/up":     "../relative",
+		"dir":      "d",
+		"d/new":    "none",
+		"newer":    "dir/new",
+		"loop":     "loop",
+		"back":     "missing/../back",
 	} {
 		require.NoError(t, os.Symlink(to, at(name)))
 	}
@@ -47,12 +53,14 @@ func TestReplaceFile(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, []byte("old"), 0o600))
 		var seen []string
 		Do = func(op, _ string, do func() error) error {
-			if seen = append(seen, op); op == failing {
+			seen = append(seen, op)
+			if op == failing {
 				return syscall.EBUSY
 			}
 			return do()
 		}
-		err, want := ReplaceFile(path, []byte("new")), "old"
+		err := ReplaceFile(path, []byte("new"))
+		want := "old"
 		switch failing {
 		case "":
 			require.NoError(t, err)

@@ -11,8 +11,8 @@ import (
 // maxLinks is the maximum number of symbolic links to follow, as in Linux.
 const maxLinks = 40
 
-// ResolveLinks is like [filepath.EvalSymlinks], but the final file need not exist. Use it before replacing a file that a
-// user has specified, so that the target of a symbolic link is replaced and not the link.
+// ResolveLinks is like [filepath.EvalSymlinks], but the final file need not exist. Use it before replacing a file that
+// a user has specified, so that the target of a symbolic link is replaced and not the link.
 func ResolveLinks(name string) (string, error) {
 	for range maxLinks {
 		target, err := filepath.EvalSymlinks(name)

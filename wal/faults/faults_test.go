@@ -19,7 +19,12 @@ import (
 func TestParsePlan(t *testing.T) {
 	p, err := parsePlan(`{"root":"/d","record":"/r","rules":[{"op":"sync","path":"raft/log/0*","nth":3,"onward":true,"do":"EIO"}],"segment_bytes":4096}`)
 	require.NoError(t, err)
-	assert.Equal(t, Plan{Root: "/d", Record: "/r", Rules: []Rule{{Op: "sync", Path: "raft/log/0*", Nth: 3, Onward: true, Do: IOError}}, SegmentBytes: 4096}, p)
+	assert.Equal(t, Plan{
+		Root:         "/d",
+		Record:       "/r",
+		Rules:        []Rule{{Op: "sync", Path: "raft/log/0*", Nth: 3, Onward: true, Do: IOError}},
+		SegmentBytes: 4096,
+	}, p)
 	many := `{"root":"/d","rules":[` + strings.Repeat(`{"do":"kill"},`, MaxRules) + `{"do":"kill"}]}`
 	for _, bad := range []string{
 		``, `{}`, `{"root":"d"}`, `{"root":"/d","record":"r"}`, `{"root":"/d","rulez":[]}`, `{"root":"/d","rules":[{}]}`,
@@ -46,7 +51,13 @@ func TestRuleApplies(t *testing.T) {
 	} {
 		count := 0
 		var got []bool
-		for _, o := range [][2]string{{"sync", "log/01"}, {"write", "log/01"}, {"sync", "log/02"}, {"sync", "log/02"}, {"sync", "log/02"}} {
+		for _, o := range [][2]string{
+			{"sync", "log/01"},
+			{"write", "log/01"},
+			{"sync", "log/02"},
+			{"sync", "log/02"},
+			{"sync", "log/02"},
+		} {
 			got = append(got, c.rule.applies(o[0], o[1], &count))
 		}
 		assert.Equal(t, c.want, got, "%+v", c.rule)
@@ -56,7 +67,10 @@ func TestRuleApplies(t *testing.T) {
 // Injected errors look like those of the system, and the operation is not done.
 func TestFail(t *testing.T) {
 	root := t.TempDir()
-	i, err := New(Plan{Root: root, Rules: []Rule{{Op: "write", Nth: 1, Do: NoSpace}, {Op: "sync", Do: IOError}, {Op: "syncdir", Do: Omit}}})
+	i, err := New(Plan{
+		Root:  root,
+		Rules: []Rule{{Op: "write", Nth: 1, Do: NoSpace}, {Op: "sync", Do: IOError}, {Op: "syncdir", Do: Omit}},
+	})
 	require.NoError(t, err)
 	done := 0
 	do := func() error { done++; return nil }
@@ -72,7 +86,9 @@ func TestFail(t *testing.T) {
 // does not contain what a failed or omitted sync would have written.
 func TestRecord(t *testing.T) {
 	base := t.TempDir()
-	root, dir, file := filepath.Join(base, "d"), filepath.Join(base, "r"), filepath.Join(base, "d", "file")
+	root := filepath.Join(base, "d")
+	dir := filepath.Join(base, "r")
+	file := filepath.Join(base, "d", "file")
 	require.NoError(t, os.Mkdir(root, 0o700))
 	put := func(s string) { require.NoError(t, os.WriteFile(file, []byte(s), 0o600)) }
 	put("at the start")
@@ -167,7 +183,8 @@ func TestKill(t *testing.T) {
 		root := filepath.Join(base, "d")
 		require.NoError(t, os.Mkdir(root, 0o700))
 		command := exec.Command(os.Args[0], "-test.run", "^TestKill$")
-		plan := `{"root":"` + root + `","record":"` + filepath.Join(base, "r") + `","rules":[{"op":"` + c.rule.Op + `","do":"` + string(c.rule.Do) + `"}]}`
+		plan := `{"root":"` + root + `","record":"` + filepath.Join(base, "r") + `","rules":[{"op":"` + c.rule.Op +
+			`","do":"` + string(c.rule.Do) + `"}]}`
 		command.Env = append(os.Environ(), killedVariable+"="+root, Environment+"="+plan)
 		out, err := command.CombinedOutput()
 		var exit *exec.ExitError
@@ -189,7 +206,8 @@ func beKilled(t *testing.T, root string) {
 		return func() error { return os.WriteFile(filepath.Join(root, name), nil, 0o600) }
 	}
 	require.NoError(t, i.Do("create", filepath.Join(root, "a"), touch("a")))
-	require.NoError(t, i.Append(filepath.Join(root, "01"), func() error { return errors.Join(touch("01")(), touch("next")()) },
-		func() (bool, error) { return true, nil }, func() error { return os.Remove(filepath.Join(root, "next")) }))
+	require.NoError(t,
+		i.Append(filepath.Join(root, "01"), func() error { return errors.Join(touch("01")(), touch("next")()) },
+			func() (bool, error) { return true, nil }, func() error { return os.Remove(filepath.Join(root, "next")) }))
 	require.NoError(t, i.Do("remove", filepath.Join(root, "a"), func() error { return nil }))
 }

@@ -60,10 +60,10 @@ func (i *Injector) Do(op, path string, do func() error) error {
 	return i.do(op, path, do, i.killOutsideAppend)
 }
 
-// Append is like Do, but for a tidwall/wal append to the last segment, whose file is path. If the append fills the segment,
-// tidwall/wal also syncs it and creates the next one. filled reports whether that happened, and undo removes the new
-// segment. Kills triggered by other goroutines wait for Append to return, because that sync is recorded only at the
-// end.
+// Append is like Do, but for a tidwall/wal append to the last segment, whose file is path. If the append fills the
+// segment, tidwall/wal also syncs it and creates the next one. filled reports whether that happened, and undo removes
+// the new segment. Kills triggered by other goroutines wait for Append to return, because that sync is recorded only at
+// the end.
 func (i *Injector) Append(path string, do func() error, filled func() (bool, error), undo func() error) error {
 	i.appendMu.Lock()
 	defer i.appendMu.Unlock()

@@ -63,7 +63,9 @@ const (
 
 var (
 	actions    = []Action{Kill, KillAfter, NoSpace, IOError, Hang, Omit}
-	operations = []string{"", "create", "mkdir", "write", "append", "sync", "fill", "syncdir", "truncate", "rename", "remove"}
+	operations = []string{
+		"", "create", "mkdir", "write", "append", "sync", "fill", "syncdir", "truncate", "rename", "remove",
+	}
 )
 
 // parsePlan decodes and checks a plan.
@@ -82,7 +84,8 @@ func parsePlan(text string) (p Plan, err error) {
 	for i, r := range p.Rules {
 		_, badPattern := path.Match(r.Path, "")
 		if !slices.Contains(actions, r.Do) || !slices.Contains(operations, r.Op) || r.Nth < 0 || badPattern != nil {
-			return p, fmt.Errorf("%s: rule %d: %+v: invalid operation, action, count or pattern; see wal/faults", Environment, i, r)
+			return p, fmt.Errorf("%s: rule %d: %+v: invalid operation, action, count or pattern; see wal/faults",
+				Environment, i, r)
 		}
 	}
 	return p, nil

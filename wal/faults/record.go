@@ -23,8 +23,8 @@ const (
 	actsFile   = "acts"
 )
 
-// recorder writes a record. It replaces each file atomically, so that a kill never leaves a partial file. The files need
-// not be synced, because the page cache outlives the process.
+// recorder writes a record. It replaces each file atomically, so that a kill never leaves a partial file. The files
+// need not be synced, because the page cache outlives the process.
 type recorder struct {
 	dir string
 	// files keeps all recorded files open, so that their inode numbers are not reused after deletion.

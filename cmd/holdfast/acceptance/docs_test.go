@@ -87,7 +87,8 @@ var codeBlock = regexp.MustCompile("(?ms)^(?: *<!-- test: (\\w+) ?([^\n]*?) -->\
 
 // run executes the blocks of a page and compares their output.
 func (p docPage) run(t *testing.T, binDir, markdown string) error {
-	dir, outDir := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	outDir := t.TempDir()
 	network := unusedNetwork(t)
 	placeholders := strings.NewReplacer("{net}", network, "{dir}", dir)
 	var pairs []string
@@ -103,12 +104,16 @@ func (p docPage) run(t *testing.T, binDir, markdown string) error {
 	script := replacer.Replace(p.setup) + "\n"
 	for _, match := range codeBlock.FindAllStringSubmatchIndex(markdown, -1) {
 		group := func(n int) string { return markdown[max(match[2*n], 0):max(match[2*n+1], 0)] }
-		marker, argument, language, body := group(1), group(2), group(3), group(4)
+		marker := group(1)
+		argument := group(2)
+		language := group(3)
+		body := group(4)
 		position := fmt.Sprintf("%s:%d", p.path, 1+strings.Count(markdown[:match[0]], "\n"))
 		switch {
 		case marker == "skip" && argument != "":
 		case marker == "file" && argument != "":
-			script += fmt.Sprintf("mkdir -p '%s'\ncat >'%s' <<'END_OF_BLOCK'\n%sEND_OF_BLOCK\n", filepath.Dir(argument), argument, body)
+			script += fmt.Sprintf("mkdir -p '%s'\ncat >'%s' <<'END_OF_BLOCK'\n%sEND_OF_BLOCK\n",
+				filepath.Dir(argument), argument, body)
 		case marker == "background":
 			script += fmt.Sprintf("{\n%s} >&2 &\n", body)
 		case marker != "":
@@ -117,7 +122,7 @@ func (p docPage) run(t *testing.T, binDir, markdown string) error {
 			lastFile = filepath.Join(outDir, strconv.Itoa(match[0]))
 			script += fmt.Sprintf("echo '--- %s' >&2\n{\n%s} >'%s'\n", position, body, lastFile)
 		case language == "text":
-			outputs = append(outputs, output{position, lastFile, body})
+			outputs = append(outputs, output{position: position, file: lastFile, want: body})
 		}
 	}
 	if lastFile == "" {
@@ -135,7 +140,8 @@ func (p docPage) run(t *testing.T, binDir, markdown string) error {
 			return fmt.Errorf("%s: %w", o.position, err)
 		}
 		if !matchesOutput(o.want, string(got)) {
-			return fmt.Errorf("%s: the output differs.\nwant:\n%sgot:\n%s\nstandard error:\n%s", o.position, o.want, got, stderr)
+			return fmt.Errorf("%s: the output differs.\nwant:\n%sgot:\n%s\nstandard error:\n%s",
+				o.position, o.want, got, stderr)
 		}
 	}
 	return nil
@@ -168,7 +174,8 @@ func runShell(t *testing.T, binDir, dir, script string) (string, error) {
 	require.NoError(t, err)
 	defer reader.Close()
 	shell := exec.CommandContext(ctx, "sh", "-ec", script)
-	shell.Dir, shell.Stderr = dir, writer
+	shell.Dir = dir
+	shell.Stderr = writer
 	shell.Env = []string{"PATH=" + binDir + ":" + os.Getenv("PATH"), "HOME=" + dir, "TMPDIR=" + dir, "HOLDFAST_TIMEOUT=1m"}
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	require.NoError(t, shell.Start())

@@ -25,8 +25,10 @@ import (
 // A running three-member cluster enables a shared key and self-signed TLS, then rotates the key. No acknowledged write
 // is lost, and afterward a peer without the new key is denied access.
 func TestChangeOfSecret(t *testing.T) {
-	first, second := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
-	one, two := base64.StdEncoding.EncodeToString(first), base64.StdEncoding.EncodeToString(second)
+	first := bytes.Repeat([]byte{1}, 32)
+	second := bytes.Repeat([]byte{2}, 32)
+	one := base64.StdEncoding.EncodeToString(first)
+	two := base64.StdEncoding.EncodeToString(second)
 	c := process.TestCluster(t, process.TestProgram(t), 3)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -77,7 +79,8 @@ func TestChangeOfSecret(t *testing.T) {
 // When a member with a key rejects an unauthenticated peer, both sides log the reason. The messages are listed in
 // docs/tls.md.
 func TestForeignPeers(t *testing.T) {
-	key, other := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
+	key := bytes.Repeat([]byte{1}, 32)
+	other := bytes.Repeat([]byte{2}, 32)
 	m, err := process.New(process.TestProgram(t), t.TempDir(), "n1")
 	require.NoError(t, err)
 	m.Extra = []string{"--encrypt", base64.StdEncoding.EncodeToString(key)}
@@ -89,7 +92,8 @@ func TestForeignPeers(t *testing.T) {
 	require.NoError(t, err)
 
 	recorded := new(bytes.Buffer)
-	friend := transport.Secret(recorder{transport.TCP(), recorded}, transport.SecretConfig{Keys: [][]byte{key}})
+	friend := transport.Secret(recorder{Network: transport.TCP(), sent: recorded},
+		transport.SecretConfig{Keys: [][]byte{key}})
 	_, err = replica.QueryClusterInfo(t.Context(), friend, at)
 	require.NoError(t, err)
 	for _, row := range []struct {
@@ -97,10 +101,33 @@ func TestForeignPeers(t *testing.T) {
 		network      transport.Network
 		told, logged string
 	}{
-		{"no key", at, transport.TCP(), "the peer requires an --encrypt key, but this node has none", "this node has an --encrypt key, but the peer has none"},
-		{"another key", at, transport.Secret(transport.TCP(), transport.SecretConfig{Keys: [][]byte{other}}), "the peer uses a different --encrypt key", "the peer uses a different --encrypt key"},
-		{"TLS", at, transport.TLS(transport.TCP(), transport.TLSConfig{Client: store.Client}), "this node uses TLS, but the peer does not", ""},
-		{"somebody in the middle", relay(t, at), friend, "the connection between the two nodes is being relayed or intercepted", "the connection between the two nodes is being relayed or intercepted"},
+		{
+			who:     "no key",
+			at:      at,
+			network: transport.TCP(),
+			told:    "the peer requires an --encrypt key, but this node has none",
+			logged:  "this node has an --encrypt key, but the peer has none",
+		},
+		{
+			who:     "another key",
+			at:      at,
+			network: transport.Secret(transport.TCP(), transport.SecretConfig{Keys: [][]byte{other}}),
+			told:    "the peer uses a different --encrypt key",
+			logged:  "the peer uses a different --encrypt key",
+		},
+		{
+			who:     "TLS",
+			at:      at,
+			network: transport.TLS(transport.TCP(), transport.TLSConfig{Client: store.Client}),
+			told:    "this node uses TLS, but the peer does not",
+		},
+		{
+			who:     "somebody in the middle",
+			at:      relay(t, at),
+			network: friend,
+			told:    "the connection between the two nodes is being relayed or intercepted",
+			logged:  "the connection between the two nodes is being relayed or intercepted",
+		},
 	} {
 		_, err := replica.QueryClusterInfo(t.Context(), row.network, row.at)
 		require.ErrorContains(t, err, row.told, row.who)
@@ -125,7 +152,7 @@ type recorder struct {
 
 func (r recorder) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := r.Network.Dial(ctx, addr)
-	return recordedConn{c, r.sent}, err
+	return recordedConn{Conn: c, sent: r.sent}, err
 }
 
 type recordedConn struct {

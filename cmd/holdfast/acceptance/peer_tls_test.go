@@ -70,7 +70,10 @@ func peerCertificate(t *testing.T, dir string) []string {
 	member, err := authority.Issue(certs.Member, "member", []string{"127.0.0.1"}, certs.CertificateLife)
 	require.NoError(t, err)
 	require.NoError(t, member.Save(path("member.crt"), path("member.key")))
-	return []string{"--peer-cert-file", path("member.crt"), "--peer-key-file", path("member.key"), "--peer-trusted-ca-file", path("ca.crt")}
+	return []string{
+		"--peer-cert-file", path("member.crt"), "--peer-key-file", path("member.key"), "--peer-trusted-ca-file",
+		path("ca.crt"),
+	}
 }
 
 // writers write keys until they are stopped.
@@ -104,7 +107,9 @@ func (w *writers) acknowledge(key string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := time.Now()
-	w.acknowledged, w.longest, w.last = append(w.acknowledged, key), max(w.longest, now.Sub(w.last)), now
+	w.acknowledged = append(w.acknowledged, key)
+	w.longest = max(w.longest, now.Sub(w.last))
+	w.last = now
 }
 
 // stop stops the writers and checks that every member has all acknowledged writes.
@@ -132,7 +137,8 @@ func put(ctx context.Context, url, key string) error {
 		return err
 	}
 	_, err = io.Copy(io.Discard, response.Body)
-	if err = errors.Join(err, response.Body.Close()); err == nil && response.StatusCode != http.StatusCreated {
+	err = errors.Join(err, response.Body.Close())
+	if err == nil && response.StatusCode != http.StatusCreated {
 		err = errors.New(response.Status)
 	}
 	return err

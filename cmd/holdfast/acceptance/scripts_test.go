@@ -55,12 +55,14 @@ func TestMemberCommands(t *testing.T) {
 		var added []byte
 		require.Eventually(t, func() bool {
 			var err error
-			added, err = exec.Command(filepath.Join(binDir, "holdfast"), "--endpoints", endpoint, "member", "add", "probe", "http://probe:19999").Output()
+			added, err = exec.Command(filepath.Join(binDir, "holdfast"), "--endpoints", endpoint, "member", "add",
+				"probe", "http://probe:19999").Output()
 			return err == nil
 		}, 3*timeout, 100*time.Millisecond)
 		id := regexp.MustCompile(`with ID (\w+)`).FindStringSubmatch(string(added))
 		require.Len(t, id, 2, string(added))
-		require.NoError(t, process.Command(t.Context(), filepath.Join(binDir, "holdfast"), "", "", "--endpoints", endpoint, "member", "remove", id[1]))
+		require.NoError(t, process.Command(t.Context(), filepath.Join(binDir, "holdfast"), "", "", "--endpoints",
+			endpoint, "member", "remove", id[1]))
 		runScripts(t, "testdata/members", endpoint, binDir)
 	})
 }

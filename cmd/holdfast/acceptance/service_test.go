@@ -41,7 +41,7 @@ func manage(t *testing.T, m *process.Member, args ...string) manager {
 			require.NoError(t, m.Stop())
 		}
 	})
-	return manager{t, socket}
+	return manager{t: t, UnixConn: socket}
 }
 
 // hears returns the notifications up to the first that contains line, and fails on timeout.
@@ -128,7 +128,8 @@ func TestHangup(t *testing.T) {
 	hangup("", "reloaded "+file+" with no changes")
 	hangup("log-level: warn\nsnapshot-count: 500\ndead-server-after: 72h\nheartbeat-interval: 50\nencrypt: AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=\n",
 		`changed --snapshot-count from "100000" to "500"`, `changed --dead-server-after from "" to "72h"`,
-		`--heartbeat-interval changed from "100" to "50" in `+file+`; restart this node to apply the change`, `--encrypt changed in `)
+		`--heartbeat-interval changed from "100" to "50" in `+file+`; restart this node to apply the change`,
+		`--encrypt changed in `)
 	require.NotContains(t, m.LogTail(), "AQEB")
 	hangup("log-level: wran\n", `reload failed, keeping the current settings: agent: --log-level "wran": unknown level`)
 	hangup("log-level: [\n", "reload failed, keeping the current settings: agent: --config "+file+": yaml: ")
@@ -178,7 +179,8 @@ func TestCheckWhileTheMemberRuns(t *testing.T) {
 	check := func(dir string) (string, error) {
 		var said bytes.Buffer
 		command := exec.Command(program.Path, append(m.Args(), "--check-config", "--data-dir", dir)...)
-		command.Stdout, command.Stderr = &said, &said
+		command.Stdout = &said
+		command.Stderr = &said
 		err := command.Run()
 		return said.String(), err
 	}

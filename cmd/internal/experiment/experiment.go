@@ -49,13 +49,19 @@ func (e Experiment) Command() *cli.Command {
 		Name: e.Name, Usage: e.Usage, Description: e.Description,
 		Flags: append([]cli.Flag{
 			program.Text("bin", bin, "holdfast executable `FILE` to test"),
-			program.Text("dir", "", "empty or new `DIRECTORY` for data and logs (default: a temporary directory, kept only on failure)"),
+			program.Text("dir", "",
+				"empty or new `DIRECTORY` for data and logs (default: a temporary directory, kept only on failure)"),
 		}, e.Flags...),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
 			if _, err := program.Arguments(cmd, 0, 0); err != nil {
 				return err
 			}
-			r := &Run{Command: cmd, Others: map[string]process.Program{}, Out: cmd.Root().Writer, Progress: cmd.Root().ErrWriter}
+			r := &Run{
+				Command:  cmd,
+				Others:   map[string]process.Program{},
+				Out:      cmd.Root().Writer,
+				Progress: cmd.Root().ErrWriter,
+			}
 			for _, flag := range append([]string{"bin"}, e.Others...) {
 				if path := cmd.String(flag); path != "" || flag == "bin" {
 					p, err := process.FromPath(path)
@@ -91,7 +97,8 @@ func (r *Run) do(ctx context.Context, do func(context.Context, *Run) error) erro
 // makeDir creates the working directory. It rejects a non-empty directory, whose files could be mistaken for this run's
 // output.
 func (r *Run) makeDir() (err error) {
-	if r.Dir = r.String("dir"); r.Dir == "" {
+	r.Dir = r.String("dir")
+	if r.Dir == "" {
 		r.Dir, err = os.MkdirTemp("", r.Root().Name+"-")
 		return err
 	}

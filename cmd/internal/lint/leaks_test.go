@@ -17,13 +17,15 @@ import (
 // files, which these tests do not run.
 func checkLeaks(files map[string]string) (problems []string) {
 	watched := regexp.MustCompile(`\bgoleak\.(VerifyTestMain|Find)\(`)
-	starts, watches := map[string]string{}, map[string]bool{}
+	starts := map[string]string{}
+	watches := map[string]bool{}
 	for name, content := range files {
 		dir := filepath.ToSlash(filepath.Dir(name))
 		switch {
 		case strings.HasSuffix(name, "_test.go"):
 			watches[dir] = watches[dir] || watched.MatchString(content)
-		case strings.HasSuffix(name, ".go") && !strings.HasPrefix(content, "//go:build wasip1\n") && !strings.HasSuffix(name, "_wasip1.go"):
+		case strings.HasSuffix(name, ".go") && !strings.HasPrefix(content, "//go:build wasip1\n") &&
+			!strings.HasSuffix(name, "_wasip1.go"):
 			if at := findStart(name, content); at != "" && (starts[dir] == "" || at < starts[dir]) {
 				starts[dir] = at
 			}
@@ -31,7 +33,8 @@ func checkLeaks(files map[string]string) (problems []string) {
 	}
 	for dir, at := range starts {
 		if !watches[dir] {
-			problems = append(problems, at+": starts a goroutine, and no test looks for one left behind; give the package a TestMain with goleak.VerifyTestMain")
+			problems = append(problems, at+
+				": starts a goroutine, and no test looks for one left behind; give the package a TestMain with goleak.VerifyTestMain")
 		}
 	}
 	slices.Sort(problems)
@@ -68,9 +71,16 @@ func TestLeaksViolations(t *testing.T) {
 	for _, body := range []string{"go f()", "time.AfterFunc(1, f)", "context.AfterFunc(ctx, f)", "group.Go(f)"} {
 		source := "package a\nfunc F() { " + body + " }\n"
 		assert.Len(t, checkLeaks(map[string]string{"wal/a.go": source}), 1, body)
-		assert.Len(t, checkLeaks(map[string]string{"wal/a.go": source, "wal/b_test.go": "package a\n", "wal/sub/a_test.go": checked}), 1, body)
+		assert.Len(t, checkLeaks(map[string]string{
+			"wal/a.go":          source,
+			"wal/b_test.go":     "package a\n",
+			"wal/sub/a_test.go": checked,
+		}), 1, body)
 		assert.Empty(t, checkLeaks(map[string]string{"wal/a.go": source, "wal/main_test.go": checked}), body)
 		assert.Empty(t, checkLeaks(map[string]string{"wal/a.go": "//go:build wasip1\n\n" + source}), body)
 	}
-	assert.Empty(t, checkLeaks(map[string]string{"wal/a.go": "package a\n// go f()\nconst s = \"go f()\"\n", "wal/a_test.go": "package a\nfunc f() { go f() }\n"}))
+	assert.Empty(t, checkLeaks(map[string]string{
+		"wal/a.go":      "package a\n// go f()\nconst s = \"go f()\"\n",
+		"wal/a_test.go": "package a\nfunc f() { go f() }\n",
+	}))
 }

@@ -44,7 +44,8 @@ func checkLinks(tree fs.FS, files map[string]string) (problems []string) {
 				}
 			}
 		}
-		if path.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") || name == "Makefile" || strings.HasPrefix(name, "deploy/") {
+		if path.Ext(name) == ".go" && !strings.HasSuffix(name, "_test.go") || name == "Makefile" ||
+			strings.HasPrefix(name, "deploy/") {
 			for _, reference := range pageReference.FindAllString(content, -1) {
 				target, anchor, _ := strings.Cut(reference, "#")
 				check(name, target, anchor)
@@ -60,7 +61,8 @@ func anchorsOf(markdown string) (anchors []string) {
 	seen := map[string]int{}
 	for _, match := range heading.FindAllStringSubmatch(fencedCode.ReplaceAllString(markdown, ""), -1) {
 		anchor := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-")
-		if seen[anchor]++; seen[anchor] > 1 {
+		seen[anchor]++
+		if seen[anchor] > 1 {
 			anchor = fmt.Sprintf("%s-%d", anchor, seen[anchor]-1)
 		}
 		anchors = append(anchors, anchor)
@@ -88,6 +90,7 @@ func TestLinksViolations(t *testing.T) {
 	} {
 		assert.Len(t, check(c[0], c[1]), 1, c)
 	}
-	assert.Empty(t, check("docs/b.md", "# B\n[a](a.md#keys-v2keys) [a](../docs/a.md#limits-1) [b](#b) [c](https://example.com/c) `f[0](x)`"))
+	assert.Empty(t, check("docs/b.md",
+		"# B\n[a](a.md#keys-v2keys) [a](../docs/a.md#limits-1) [b](#b) [c](https://example.com/c) `f[0](x)`"))
 	assert.Empty(t, check("wal/a.go", "// See docs/a.md."))
 }

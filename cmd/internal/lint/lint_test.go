@@ -72,15 +72,15 @@ type layer struct {
 // layers lists the layers in docs/internals/architecture.md, lowest first. Builds with the "faults" tag, in which wal
 // imports wal/faults, are not checked.
 var layers = []layer{
-	{"kernel", []string{"kernel"}},
-	{"wal", []string{"wal"}},
-	{"wal/faults", nil},
-	{"transport", []string{"transport", "wal/durable"}},
-	{"node", []string{"kernel", "wal", "transport", "node"}},
-	{"httpd", []string{"kernel", "wal", "transport", "node", "httpd"}},
-	{"jepsen", []string{"kernel", "node", "jepsen", "wal/faults", "httpd/client"}},
-	{"sim", []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
-	{"cmd", []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
+	{path: "kernel", imports: []string{"kernel"}},
+	{path: "wal", imports: []string{"wal"}},
+	{path: "wal/faults", imports: nil},
+	{path: "transport", imports: []string{"transport", "wal/durable"}},
+	{path: "node", imports: []string{"kernel", "wal", "transport", "node"}},
+	{path: "httpd", imports: []string{"kernel", "wal", "transport", "node", "httpd"}},
+	{path: "jepsen", imports: []string{"kernel", "node", "jepsen", "wal/faults", "httpd/client"}},
+	{path: "sim", imports: []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim"}},
+	{path: "cmd", imports: []string{"kernel", "wal", "transport", "node", "httpd", "jepsen", "sim", "cmd"}},
 }
 
 // layerOf returns the most specific layer that contains a package of this module.
@@ -123,9 +123,12 @@ func checkImports(p goPackage) (problems []string) {
 	}
 	for _, imported := range p.Imports {
 		to, ours := layerOf(imported)
-		if strings.HasPrefix(imported, module+"/") && (!ours || !slices.Contains(from.imports, to.path) && !slices.Contains(from.imports, strings.TrimPrefix(imported, module+"/"))) {
-			problems = append(problems, fmt.Sprintf("%s: imports %s: %s may import %v only; move the code, or pass in a function",
-				p.ImportPath, imported, from.path, from.imports))
+		if strings.HasPrefix(imported, module+"/") &&
+			(!ours || !slices.Contains(from.imports, to.path) &&
+				!slices.Contains(from.imports, strings.TrimPrefix(imported, module+"/"))) {
+			problems = append(problems,
+				fmt.Sprintf("%s: imports %s: %s may import %v only; move the code, or pass in a function",
+					p.ImportPath, imported, from.path, from.imports))
 		}
 	}
 	return problems
@@ -140,7 +143,9 @@ func checkReach(p goPackage) (problems []string) {
 	if p.ImportPath == module+"/httpd" {
 		for _, reached := range p.Deps {
 			if strings.HasPrefix(reached, metricsLibrary) {
-				problems = append(problems, fmt.Sprintf("%s: reaches %s: only httpd/metrics may; the simulator's guest would carry it", p.ImportPath, reached))
+				problems = append(problems, fmt.Sprintf(
+					"%s: reaches %s: only httpd/metrics may; the simulator's guest would carry it",
+					p.ImportPath, reached))
 			}
 		}
 	}
@@ -149,8 +154,10 @@ func checkReach(p goPackage) (problems []string) {
 	}
 	for _, reached := range p.Deps {
 		r, ours := layerOf(reached)
-		if strings.HasPrefix(reached, module+"/") && ours && slices.Contains([]string{"sim", "jepsen", "wal/faults"}, r.path) {
-			problems = append(problems, fmt.Sprintf("%s: reaches %s: the daemon must not hold test machinery", p.ImportPath, reached))
+		if strings.HasPrefix(reached, module+"/") && ours &&
+			slices.Contains([]string{"sim", "jepsen", "wal/faults"}, r.path) {
+			problems = append(problems,
+				fmt.Sprintf("%s: reaches %s: the daemon must not hold test machinery", p.ImportPath, reached))
 		}
 	}
 	return problems
@@ -169,11 +176,23 @@ func TestImportsViolations(t *testing.T) {
 	} {
 		assert.NotEmpty(t, checkImports(p), p.ImportPath)
 	}
-	assert.Empty(t, checkImports(goPackage{ImportPath: "holdfast/transport/raftrpc", Imports: []string{"fmt", "holdfast/transport"}}))
+	assert.Empty(t, checkImports(goPackage{
+		ImportPath: "holdfast/transport/raftrpc",
+		Imports:    []string{"fmt", "holdfast/transport"},
+	}))
 	assert.NotEmpty(t, checkReach(goPackage{ImportPath: "holdfast/cmd/holdfast", Deps: []string{"fmt", "holdfast/sim"}}))
-	assert.NotEmpty(t, checkReach(goPackage{ImportPath: "holdfast/httpd", Deps: []string{"fmt", metricsLibrary + "client_golang/prometheus"}}))
-	assert.Empty(t, checkReach(goPackage{ImportPath: "holdfast/httpd/metrics", Deps: []string{metricsLibrary + "client_golang/prometheus"}}))
-	assert.NotEmpty(t, checkReach(goPackage{ImportPath: "holdfast/cmd/holdfast", Deps: []string{"holdfast/wal", "holdfast/wal/faults"}}))
+	assert.NotEmpty(t, checkReach(goPackage{
+		ImportPath: "holdfast/httpd",
+		Deps:       []string{"fmt", metricsLibrary + "client_golang/prometheus"},
+	}))
+	assert.Empty(t, checkReach(goPackage{
+		ImportPath: "holdfast/httpd/metrics",
+		Deps:       []string{metricsLibrary + "client_golang/prometheus"},
+	}))
+	assert.NotEmpty(t, checkReach(goPackage{
+		ImportPath: "holdfast/cmd/holdfast",
+		Deps:       []string{"holdfast/wal", "holdfast/wal/faults"},
+	}))
 	assert.Empty(t, checkReach(goPackage{ImportPath: "holdfast/cmd/holdfast-sim", Deps: []string{"holdfast/sim"}}))
 }
 
@@ -200,7 +219,8 @@ func checkKernel(t *testing.T, dir string) (problems []string) {
 // checkPurity reports nondeterministic code, which could make members diverge on the same log.
 func checkPurity(fset *token.FileSet, files []*ast.File, info *types.Info) (problems []string) {
 	report := func(node ast.Node, cause string) {
-		problems = append(problems, fmt.Sprintf("%s: %s: the kernel's result must follow from its log alone", fset.Position(node.Pos()), cause))
+		problems = append(problems,
+			fmt.Sprintf("%s: %s: the kernel's result must follow from its log alone", fset.Position(node.Pos()), cause))
 	}
 	for _, file := range files {
 		for _, spec := range file.Imports {
@@ -222,7 +242,8 @@ func checkPurity(fset *token.FileSet, files []*ast.File, info *types.Info) (prob
 					report(n, "ranges over a map")
 				}
 			case *ast.SelectorExpr:
-				name, pkg := n.Sel.Name, packageOf(info, n)
+				name := n.Sel.Name
+				pkg := packageOf(info, n)
 				if pkg == "time" && slices.Contains(clockFunctions, name) {
 					report(n, "reads a clock with time."+name)
 				}
@@ -285,7 +306,8 @@ func TestPurityViolations(t *testing.T) {
 			assert.Len(t, purityOf(t, body), 1)
 		})
 	}
-	assert.Empty(t, purityOf(t, `import "time"; func F(s []time.Duration, m map[int]int) int { for i := range s { _ = i }; return m[1] }`))
+	assert.Empty(t, purityOf(t,
+		`import "time"; func F(s []time.Duration, m map[int]int) int { for i := range s { _ = i }; return m[1] }`))
 }
 
 // purityOf checks a module whose only code is in a subpackage of kernel.
@@ -293,7 +315,8 @@ func purityOf(t *testing.T, body string) []string {
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "kernel", "sample"), 0o755))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module sample\n\ngo 1.26\n"), 0o644))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "kernel", "sample", "sample.go"), []byte("package sample\n\n"+body+"\n"), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "kernel", "sample", "sample.go"),
+		[]byte("package sample\n\n"+body+"\n"), 0o644))
 	return checkKernel(t, dir)
 }
 
@@ -313,7 +336,8 @@ func checkTopLevel(t *testing.T) (problems []string) {
 	entries, err := os.ReadDir(".")
 	require.NoError(t, err)
 	for _, e := range entries {
-		if !slices.Contains(topLevel, e.Name()) && !slices.Contains(ignored, e.Name()) && filepath.Ext(e.Name()) != ".test" {
+		if !slices.Contains(topLevel, e.Name()) && !slices.Contains(ignored, e.Name()) &&
+			filepath.Ext(e.Name()) != ".test" {
 			problems = append(problems, e.Name()+": does not belong to the top level; move it into a folder")
 		}
 	}
@@ -333,7 +357,8 @@ func readTree(t *testing.T) map[string]string {
 			}
 			return nil
 		}
-		if !slices.Contains([]string{".go", ".md", ".sh", ".svg", ".service", ".yaml", ""}, filepath.Ext(path)) || path == "LICENSE" {
+		if !slices.Contains([]string{".go", ".md", ".sh", ".svg", ".service", ".yaml", ""}, filepath.Ext(path)) ||
+			path == "LICENSE" {
 			return nil
 		}
 		content, err := os.ReadFile(path)
@@ -346,7 +371,8 @@ func readTree(t *testing.T) map[string]string {
 // The words are concatenated so that the rule does not match this file.
 var (
 	postponed   = regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|XX` + `X|HA` + `CK)\b`)
-	machinePath = regexp.MustCompile(`(^|[\s"'(=` + "`" + `])(/wo` + `rk|/ro` + `ot|/ho` + `me)(/|\b)|\.\./sha` + `red\b|/tmp/h` + `f\b`)
+	machinePath = regexp.MustCompile(`(^|[\s"'(=` + "`" + `])(/wo` + `rk|/ro` + `ot|/ho` + `me)(/|\b)|\.\./sha` +
+		`red\b|/tmp/h` + `f\b`)
 )
 
 // checkText reports text that is forbidden in any file.
@@ -462,7 +488,8 @@ var guestFolders = []string{"kernel/", "node/", "wal/", "transport/", "httpd/"}
 // files.
 func findSystemAccess(name, content string, file *ast.File, report func(ast.Node, string)) {
 	inGuest := slices.ContainsFunc(guestFolders, func(r string) bool { return strings.HasPrefix(name, r) })
-	tagged := strings.Contains(content, "//go:build ") || strings.HasSuffix(name, "_wasip1.go") || strings.HasSuffix(name, "_linux.go")
+	tagged := strings.Contains(content, "//go:build ") || strings.HasSuffix(name, "_wasip1.go") ||
+		strings.HasSuffix(name, "_linux.go")
 	if !inGuest || tagged {
 		return
 	}
@@ -533,5 +560,9 @@ func TestFilesViolations(t *testing.T) {
 		assert.Empty(t, checkSource("wal/a.go", source))
 	}
 	assert.Len(t, checkSource("wal/misc.go", "package a\n"), 1)
-	assert.Len(t, checkPackageDocs(map[string]string{"wal/a.go": "package wal", "kernel/doc.go": "// Package kernel is.", "kernel/a.go": ""}), 1)
+	assert.Len(t, checkPackageDocs(map[string]string{
+		"wal/a.go":      "package wal",
+		"kernel/doc.go": "// Package kernel is.",
+		"kernel/a.go":   "",
+	}), 1)
 }

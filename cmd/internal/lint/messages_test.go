@@ -32,7 +32,8 @@ func TestTroubleshootingMessages(t *testing.T) {
 	fragments := quotedMessage.FindAllStringSubmatch(files["docs/troubleshooting.md"], -1)
 	require.NotEmpty(t, fragments)
 	for _, fragment := range fragments {
-		assert.True(t, strings.Contains(all, fragment[1]), "docs/troubleshooting.md quotes %q, which is not in the source", fragment[1])
+		assert.True(t, strings.Contains(all, fragment[1]),
+			"docs/troubleshooting.md quotes %q, which is not in the source", fragment[1])
 	}
 }
 

@@ -19,7 +19,11 @@ var onePlace = []struct {
 	{"reads /proc", regexp.MustCompile(`"/proc/`), "jepsen/process/"},
 	{"reads metrics", regexp.MustCompile(`\+ *"/metrics"`), "jepsen/process/"},
 	{"is the frame of a program", regexp.MustCompile(`ExitErrHandler|signal\.NotifyContext`), "cmd/internal/program/"},
-	{"makes a directory for an experiment", regexp.MustCompile(`is not empty; specify an empty or new directory`), "cmd/internal/experiment/"},
+	{
+		"makes a directory for an experiment",
+		regexp.MustCompile(`is not empty; specify an empty or new directory`),
+		"cmd/internal/experiment/",
+	},
 }
 
 // checkPlaces reports tool code that duplicates an operation listed in onePlace.

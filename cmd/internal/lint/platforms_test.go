@@ -14,7 +14,10 @@ import (
 // The daemon has no type errors, such as constants that overflow, on a 32-bit platform. Type checking is much faster
 // than compiling.
 func TestDaemonOn32Bits(t *testing.T) {
-	config := &packages.Config{Mode: packages.LoadAllSyntax, Env: append(os.Environ(), "GOOS=linux", "GOARCH=arm", "CGO_ENABLED=0")}
+	config := &packages.Config{
+		Mode: packages.LoadAllSyntax,
+		Env:  append(os.Environ(), "GOOS=linux", "GOARCH=arm", "CGO_ENABLED=0"),
+	}
 	errorsIn := func(overlay map[string][]byte, pattern string) (all []packages.Error) {
 		config.Overlay = overlay
 		loaded, err := packages.Load(config, pattern)

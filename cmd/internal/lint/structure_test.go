@@ -15,9 +15,14 @@ var boundaries = []struct {
 	except       []string
 	advice       string
 }{
-	{"holdfast/httpd", "holdfast/node/replica", nil, "use package node"},
-	{"holdfast/sim/engine", module, []string{"holdfast/sim/engine", "holdfast/sim/disk"}, "the engine must not depend on the store"},
-	{"holdfast/sim/disk", module, []string{"holdfast/sim/disk"}, "the engine must not depend on the store"},
+	{from: "holdfast/httpd", denied: "holdfast/node/replica", advice: "use package node"},
+	{
+		from:   "holdfast/sim/engine",
+		denied: module,
+		except: []string{"holdfast/sim/engine", "holdfast/sim/disk"},
+		advice: "the engine must not depend on the store",
+	},
+	{from: "holdfast/sim/disk", denied: module, except: []string{"holdfast/sim/disk"}, advice: "the engine must not depend on the store"},
 }
 
 // checkBoundaries finds imports that cross one of the boundaries.

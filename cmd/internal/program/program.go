@@ -35,7 +35,7 @@ func Usage(cmd *cli.Command, format string, args ...any) error {
 	if name := CommandName(cmd); name != "" {
 		what = name + ": " + what
 	}
-	return &UsageError{fmt.Sprintf("%s: %s; see \"%s --help\"", what, fmt.Sprintf(format, args...), cmd.FullName())}
+	return &UsageError{Text: fmt.Sprintf("%s: %s; see \"%s --help\"", what, fmt.Sprintf(format, args...), cmd.FullName())}
 }
 
 // CommandName returns the full name of a command without the program name.
@@ -125,7 +125,7 @@ func prepare(app *cli.Command) {
 func markErrors(action cli.ActionFunc) cli.ActionFunc {
 	return func(ctx context.Context, cmd *cli.Command) error {
 		if err := action(ctx, cmd); err != nil {
-			return &actionError{err}
+			return &actionError{error: err}
 		}
 		return nil
 	}
@@ -141,7 +141,9 @@ func group(_ context.Context, cmd *cli.Command) error {
 
 // destructive lists the names of commands that delete data, members or access. They are never suggested for an unknown
 // command, because a user who meant something else might follow the suggestion.
-var destructive = []string{"leave", "force-leave", "remove", "delete", "del", "rm", "rmdir", "revoke", "disable", "restore", "recover", "import"}
+var destructive = []string{
+	"leave", "force-leave", "remove", "delete", "del", "rm", "rmdir", "revoke", "disable", "restore", "recover", "import",
+}
 
 // UnknownCommand returns the usage error for an unknown subcommand of group.
 func UnknownCommand(cmd, group *cli.Command, name string) error {

@@ -31,21 +31,38 @@ func TestRun(t *testing.T) {
 		{[]string{"get", "silent"}, 8, ""},
 		{[]string{"got"}, program.ExitUsage, "tool command line: unknown command \"got\" (did you mean get?); see \"tool --help\"\n"},
 		{nil, program.ExitUsage, "tool command line: no command specified; see \"tool --help\"\n"},
-		{[]string{"get", "--cuont", "1", "k"}, program.ExitUsage, "tool get: command line: flag provided but not defined: -cuont (did you mean --count?); see \"tool get --help\"\n"},
-		{[]string{"get", "--count", "11", "k"}, program.ExitUsage, "tool get: command line: invalid value \"11\" for flag -count: must be between 1 and 10; see \"tool get --help\"\n"},
-		{[]string{"get", "--only", "a,c", "k"}, program.ExitUsage, "tool get: command line: invalid value \"a,c\" for flag -only: \"c\" is not one of a, b; see \"tool get --help\"\n"},
+		{
+			[]string{"get", "--cuont", "1", "k"},
+			program.ExitUsage,
+			"tool get: command line: flag provided but not defined: -cuont (did you mean --count?); see \"tool get --help\"\n",
+		},
+		{
+			[]string{"get", "--count", "11", "k"},
+			program.ExitUsage,
+			"tool get: command line: invalid value \"11\" for flag -count: must be between 1 and 10; see \"tool get --help\"\n",
+		},
+		{
+			[]string{"get", "--only", "a,c", "k"},
+			program.ExitUsage,
+			"tool get: command line: invalid value \"a,c\" for flag -only: \"c\" is not one of a, b; see \"tool get --help\"\n",
+		},
 	} {
 		var out, errs bytes.Buffer
 		app := &cli.Command{Name: "tool", Writer: &out, ErrWriter: &errs, Commands: []*cli.Command{{
-			Name:  "get",
-			Flags: []cli.Flag{program.Int("count", 1, 1, 10, "a `NUMBER`"), program.Names("only", []string{"a", "b"}, "`NAMES`")},
+			Name: "get",
+			Flags: []cli.Flag{
+				program.Int("count", 1, 1, 10, "a `NUMBER`"),
+				program.Names("only", []string{"a", "b"}, "`NAMES`"),
+			},
 			Action: func(_ context.Context, cmd *cli.Command) error {
 				args, err := program.Arguments(cmd, 1, 1, "the key")
 				if err != nil {
 					return err
 				}
 				return map[string]error{
-					"broken": errors.New("it is broken"), "plain": &program.PlainError{Text: "As it is.", Code: 7}, "silent": &program.PlainError{Code: 8},
+					"broken": errors.New("it is broken"),
+					"plain":  &program.PlainError{Text: "As it is.", Code: 7},
+					"silent": &program.PlainError{Code: 8},
 				}[args[0]]
 			},
 		}}}

@@ -16,7 +16,8 @@ const APIVersion = "2, 3"
 
 // PrintVersion writes the program's version, the API version, the revision and the Go version to w.
 func PrintVersion(w io.Writer, name string) error {
-	_, err := fmt.Fprintf(w, "%s version: %s\nAPI version: %s\nrevision: %s\n%s\n", name, Version, APIVersion, Revision(), runtime.Version())
+	_, err := fmt.Fprintf(w, "%s version: %s\nAPI version: %s\nrevision: %s\n%s\n",
+		name, Version, APIVersion, Revision(), runtime.Version())
 	return err
 }
 

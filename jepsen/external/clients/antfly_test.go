@@ -15,8 +15,10 @@ import (
 
 // TestAntflyClient makes the calls of Antfly's Go client for the backups of a cluster.
 func TestAntflyClient(t *testing.T) {
-	dir, backups := t.TempDir(), t.TempDir()
-	ctx, location := t.Context(), "file://"+backups+"/2026-05-04"
+	dir := t.TempDir()
+	backups := t.TempDir()
+	ctx := t.Context()
+	location := "file://" + backups + "/2026-05-04"
 	m, err := process.StartSingle(ctx, holdfast, dir, "--backup-dirs", backups)
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, m.Stop()) })
@@ -37,9 +39,12 @@ func TestAntflyClient(t *testing.T) {
 	require.NoError(t, err)
 	made, err := c.ClusterBackup(ctx, "nightly", location, nil)
 	require.NoError(t, err)
-	assert.Equal(t, &client.ClusterBackupResult{BackupID: "nightly", Status: "completed", Tables: []client.TableBackupStatus{
-		{Name: "_root", Status: "completed"}, {Name: "products", Status: "completed"}, {Name: "users", Status: "completed"},
-	}}, made)
+	assert.Equal(t,
+		&client.ClusterBackupResult{BackupID: "nightly", Status: "completed", Tables: []client.TableBackupStatus{
+			{Name: "_root", Status: "completed"},
+			{Name: "products", Status: "completed"},
+			{Name: "users", Status: "completed"},
+		}}, made)
 	_, err = c.ClusterBackup(ctx, "nightly", location, nil)
 	var refusal *client.APIError
 	require.ErrorAs(t, err, &refusal)
@@ -50,7 +55,12 @@ func TestAntflyClient(t *testing.T) {
 	require.Len(t, list, 1)
 	_, err = time.Parse(time.RFC3339, list[0].Timestamp)
 	require.NoError(t, err)
-	assert.Equal(t, client.BackupInfo{BackupID: "nightly", Timestamp: list[0].Timestamp, AntflyVersion: "v1.0.0", Tables: []string{"_root", "products", "users"}}, list[0])
+	assert.Equal(t, client.BackupInfo{
+		BackupID:      "nightly",
+		Timestamp:     list[0].Timestamp,
+		AntflyVersion: "v1.0.0",
+		Tables:        []string{"_root", "products", "users"},
+	}, list[0])
 
 	set("/users/a", "changed")
 	_, err = c.ClusterRestore(ctx, "nightly", location, nil, "")
@@ -65,9 +75,15 @@ func TestAntflyClient(t *testing.T) {
 		key      string
 		value    string
 	}{
-		{"fail_if_exists", []string{"products"}, []string{"triggered"}, "/products/b", "2"},
-		{"skip_if_exists", []string{"users"}, []string{"skipped"}, "/users/a", "changed"},
-		{"overwrite", []string{"products", "users"}, []string{"triggered", "triggered"}, "/users/a", "1"},
+		{mode: "fail_if_exists", tables: []string{"products"}, statuses: []string{"triggered"}, key: "/products/b", value: "2"},
+		{mode: "skip_if_exists", tables: []string{"users"}, statuses: []string{"skipped"}, key: "/users/a", value: "changed"},
+		{
+			mode:     "overwrite",
+			tables:   []string{"products", "users"},
+			statuses: []string{"triggered", "triggered"},
+			key:      "/users/a",
+			value:    "1",
+		},
 	} {
 		result, err := c.ClusterRestore(ctx, "nightly", location, step.tables, step.mode)
 		require.NoError(t, err)

@@ -16,7 +16,8 @@ import (
 // TestClientAgent kills the servers one at a time. Reads and watches through a client agent continue without missing or
 // duplicate events.
 func TestClientAgent(t *testing.T) {
-	program, dir := holdfast, t.TempDir()
+	program := holdfast
+	dir := t.TempDir()
 	a := startNode(t, program, dir, "a", "--server", "--bootstrap")
 	servers := []*consulNode{a}
 	for _, name := range []string{"b", "c"} {
@@ -55,11 +56,14 @@ func TestClientAgent(t *testing.T) {
 	next()
 	for _, s := range servers {
 		require.NoError(t, s.Kill())
-		require.Eventually(t, func() bool { l, err := agent.Status().Leader(); return err == nil && l != "" && l != s.peer }, consulTime, 10*time.Millisecond)
+		require.Eventually(t,
+			func() bool { l, err := agent.Status().Leader(); return err == nil && l != "" && l != s.peer }, consulTime,
+			10*time.Millisecond)
 		write()
 		next()
 		require.NoError(t, s.Start())
-		require.Eventually(t, func() bool { l, err := s.Status().Leader(); return err == nil && l != "" }, consulTime, 10*time.Millisecond)
+		require.Eventually(t, func() bool { l, err := s.Status().Leader(); return err == nil && l != "" }, consulTime,
+			10*time.Millisecond)
 		require.NoError(t, s.WaitReady(t.Context()))
 	}
 }

@@ -28,7 +28,7 @@ func startNode(t *testing.T, program process.Program, dir, name string, flags ..
 	t.Cleanup(func() { _ = m.Kill() }) // it may have exited already
 	c, err := api.NewClient(&api.Config{Address: m.ClientURL})
 	require.NoError(t, err)
-	n := &consulNode{m, c, m.PeerURL[len("http://"):]}
+	n := &consulNode{Member: m, Client: c, peer: m.PeerURL[len("http://"):]}
 	require.Eventually(t, func() bool { _, err := c.Agent().Self(); return err == nil }, consulTime, 10*time.Millisecond)
 	return n
 }
@@ -38,9 +38,11 @@ const consulTime = 20 * time.Second
 
 // TestConsulClient makes every call of Consul's Go client that Holdfast supports.
 func TestConsulClient(t *testing.T) {
-	program, dir := holdfast, t.TempDir()
+	program := holdfast
+	dir := t.TempDir()
 	a := startNode(t, program, dir, "a", "--server", "--bootstrap")
-	b, c := startNode(t, program, dir, "b", "--server"), startNode(t, program, dir, "c", "--server")
+	b := startNode(t, program, dir, "b", "--server")
+	c := startNode(t, program, dir, "c", "--server")
 
 	leader, err := b.Status().Leader()
 	require.NoError(t, err)
@@ -84,7 +86,8 @@ func TestConsulClient(t *testing.T) {
 	moved, err := b.Operator().RaftLeaderTransfer(ids["c"], nil)
 	require.NoError(t, err)
 	assert.True(t, moved.Success)
-	require.Eventually(t, func() bool { leader, err := b.Status().Leader(); return err == nil && leader == c.peer }, consulTime, 10*time.Millisecond)
+	require.Eventually(t, func() bool { leader, err := b.Status().Leader(); return err == nil && leader == c.peer },
+		consulTime, 10*time.Millisecond)
 
 	saved, _, err := b.Snapshot().Save(nil)
 	require.NoError(t, err)

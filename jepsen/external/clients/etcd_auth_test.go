@@ -16,12 +16,19 @@ func TestClientV2Access(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
 		as := func(name, password string) client.Client {
-			c, err := client.New(client.Config{Endpoints: []string{endpoint}, HeaderTimeoutPerRequest: timeout, Username: name, Password: password})
+			c, err := client.New(client.Config{
+				Endpoints:               []string{endpoint},
+				HeaderTimeoutPerRequest: timeout,
+				Username:                name,
+				Password:                password,
+			})
 			require.NoError(t, err)
 			return c
 		}
 		c := as("root", "passw0rd")
-		auth, users, roles := client.NewAuthAPI(c), client.NewAuthUserAPI(c), client.NewAuthRoleAPI(c)
+		auth := client.NewAuthAPI(c)
+		users := client.NewAuthUserAPI(c)
+		roles := client.NewAuthRoleAPI(c)
 		require.NoError(t, users.AddUser(ctx, "root", "passw0rd"))
 		require.NoError(t, users.AddUser(ctx, "ann", "passw0rd"))
 		require.NoError(t, roles.AddRole(ctx, "dev"))

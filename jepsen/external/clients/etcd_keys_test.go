@@ -155,7 +155,11 @@ func testTTL(t *testing.T, ctx context.Context, keys client.KeysAPI, key string)
 	require.NotNil(t, lease.Node.Expiration)
 
 	watcher := keys.Watcher(key, &client.WatcherOptions{AfterIndex: lease.Node.ModifiedIndex})
-	refreshed, err := keys.Set(ctx, key, "", &client.SetOptions{TTL: time.Second, Refresh: true, PrevExist: client.PrevExist})
+	refreshed, err := keys.Set(ctx, key, "", &client.SetOptions{
+		TTL:       time.Second,
+		Refresh:   true,
+		PrevExist: client.PrevExist,
+	})
 	require.NoError(t, err)
 	assert.Equal(t, "v", refreshed.Node.Value)
 	event, err := watcher.Next(ctx)
@@ -188,13 +192,17 @@ func testWatch(t *testing.T, ctx context.Context, keys client.KeysAPI, dir strin
 	} {
 		response, err := step()
 		require.NoError(t, err, "step %d", i)
-		written = append(written, event{response.Action, response.Node.Key, response.Node.ModifiedIndex})
+		written = append(written, event{
+			action: response.Action,
+			key:    response.Node.Key,
+			index:  response.Node.ModifiedIndex,
+		})
 	}
 	var seen []event
 	for range written {
 		response, err := watcher.Next(ctx)
 		require.NoError(t, err)
-		seen = append(seen, event{response.Action, response.Node.Key, response.Node.ModifiedIndex})
+		seen = append(seen, event{action: response.Action, key: response.Node.Key, index: response.Node.ModifiedIndex})
 	}
 	assert.Equal(t, written, seen, "every event once, in order")
 

@@ -18,7 +18,8 @@ func TestMemberChanges(t *testing.T) {
 func changeWithGoClient(t *testing.T, endpoint string) {
 	c, err := client.New(client.Config{Endpoints: []string{endpoint}})
 	require.NoError(t, err)
-	api, ctx := client.NewMembersAPI(c), context.Background()
+	api := client.NewMembersAPI(c)
+	ctx := context.Background()
 	var added *client.Member
 	// etcd rejects new members until all existing members have been connected for five seconds.
 	require.Eventually(t, func() bool {

@@ -18,7 +18,8 @@ import (
 // TestLeaveUnderLoad makes each of four servers leave and rejoin while a client writes through a client agent. No write
 // fails or is lost.
 func TestLeaveUnderLoad(t *testing.T) {
-	program, dir := holdfast, t.TempDir()
+	program := holdfast
+	dir := t.TempDir()
 	first := startNode(t, program, dir, "a", "--server", "--bootstrap")
 	servers := []*consulNode{first}
 	for _, name := range []string{"b", "c", "d"} {
@@ -29,7 +30,8 @@ func TestLeaveUnderLoad(t *testing.T) {
 	allVote := func(asked *consulNode) {
 		require.Eventually(t, func() bool {
 			c, err := asked.Operator().RaftGetConfiguration(nil)
-			return err == nil && len(c.Servers) == len(servers) && !slices.ContainsFunc(c.Servers, func(s *api.RaftServer) bool { return !s.Voter }) &&
+			return err == nil && len(c.Servers) == len(servers) &&
+				!slices.ContainsFunc(c.Servers, func(s *api.RaftServer) bool { return !s.Voter }) &&
 				asked.WaitReady(t.Context()) == nil
 		}, consulTime, 10*time.Millisecond)
 	}

@@ -33,11 +33,18 @@ type apiClient struct {
 
 // TestOpenAPI calls every operation in the document that the daemon serves.
 func TestOpenAPI(t *testing.T) {
-	dir, backups := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	backups := t.TempDir()
 	const stableLeader = "--election-timeout=2000"
 	a := startNode(t, holdfast, dir, "a", "--server", stableLeader, "--backup-dirs", backups, "--enable-pprof")
 	b := startNode(t, holdfast, dir, "b", "--server", stableLeader)
-	c := apiClient{t: t, document: loadOpenAPI(t, a.ClientURL), url: a.ClientURL, user: "ops", called: map[*openapi3.Operation]bool{}}
+	c := apiClient{
+		t:        t,
+		document: loadOpenAPI(t, a.ClientURL),
+		url:      a.ClientURL,
+		user:     "ops",
+		called:   map[*openapi3.Operation]bool{},
+	}
 	openapi3filter.RegisterBodyDecoder("application/x-gzip", openapi3filter.FileBodyDecoder)
 	openapi3filter.RegisterBodyDecoder("application/x-www-form-urlencoded", decodeForm)
 
@@ -49,7 +56,9 @@ func TestOpenAPI(t *testing.T) {
 	c.backups("file://" + backups)
 	c.v3()
 	c.v3Access()
-	for _, path := range []string{"overview", "overview/nodes", "browse?space=v2", "browse?space=v3", "browse?space=v2&key=/"} {
+	for _, path := range []string{
+		"overview", "overview/nodes", "browse?space=v2", "browse?space=v3", "browse?space=v2&key=/",
+	} {
 		c.call(200, "GET /v1/"+path)
 	}
 	c.at(b.ClientURL).bootstrap("join_cluster", `{"nodes":["`+a.peer+`"]}`)
@@ -103,7 +112,9 @@ func loadOpenAPI(t *testing.T, url string) *openapi3.T {
 }
 
 // decodeForm omits the absent fields, which the library's decoder reports as null.
-func decodeForm(body io.Reader, h http.Header, schema *openapi3.SchemaRef, encoding openapi3filter.EncodingFn) (any, error) {
+func decodeForm(
+	body io.Reader, h http.Header, schema *openapi3.SchemaRef, encoding openapi3filter.EncodingFn,
+) (any, error) {
 	decoded, err := openapi3filter.UrlencodedBodyDecoder(body, h, schema, encoding)
 	fields, _ := decoded.(map[string]any)
 	maps.DeleteFunc(fields, func(_ string, value any) bool { return value == nil })
@@ -140,7 +151,11 @@ func (c apiClient) try(request string) (status int, body []byte) {
 		Request:    c.newRequest(method, pathParameter.ReplaceAllString(target, "$2"), payload),
 		PathParams: map[string]string{},
 		Route:      &routers.Route{Spec: c.document, Path: path, PathItem: item, Method: method, Operation: operation},
-		Options:    &openapi3filter.Options{IncludeResponseStatus: true, SkipSettingDefaults: true, AuthenticationFunc: openapi3filter.NoopAuthenticationFunc},
+		Options: &openapi3filter.Options{
+			IncludeResponseStatus: true,
+			SkipSettingDefaults:   true,
+			AuthenticationFunc:    openapi3filter.NoopAuthenticationFunc,
+		},
 	}
 	for _, match := range pathParameter.FindAllStringSubmatch(target, -1) {
 		input.PathParams[match[1]] = match[2]
@@ -155,21 +170,27 @@ func (c apiClient) try(request string) (status int, body []byte) {
 	require.NoError(c.t, err)
 	defer response.Body.Close()
 	if strings.HasPrefix(path, "/v3/") { // a stream may never end
-		if body, err = bufio.NewReader(response.Body).ReadBytes('\n'); err == io.EOF { //nolint:errorlint // never wrapped
+		body, err = bufio.NewReader(response.Body).ReadBytes('\n')
+		if err == io.EOF { // never wrapped
 			err = nil
 		}
 	} else {
 		body, err = io.ReadAll(response.Body)
 	}
 	require.NoError(c.t, err)
-	if status = response.StatusCode; status < 300 {
+	status = response.StatusCode
+	if status < 300 {
 		assert.NoError(c.t, invalid, "%s %s", method, target)
 		declared := operation.Responses.Status(status)
 		require.NotNil(c.t, declared, "%s %s: status %d is not documented", method, target, status)
 		assert.Equal(c.t, len(body) > 0, declared.Value.Content != nil, "%s %s: presence of a body", method, target)
 	}
 	assert.NoError(c.t, openapi3filter.ValidateResponse(c.t.Context(), &openapi3filter.ResponseValidationInput{
-		RequestValidationInput: input, Status: status, Header: response.Header, Body: io.NopCloser(bytes.NewReader(body)), Options: input.Options,
+		RequestValidationInput: input,
+		Status:                 status,
+		Header:                 response.Header,
+		Body:                   io.NopCloser(bytes.NewReader(body)),
+		Options:                input.Options,
 	}), "%s %s", method, target)
 	return status, body
 }
@@ -227,7 +248,9 @@ func (c apiClient) idleServer(ops string) {
 }
 
 func (c apiClient) bootstrap(action, cluster string) {
-	request := fmt.Sprintf(`{action=%s} {"cluster":%s,"credentials":{"username":"ops","password":"password"},"unknown":1}`, action, cluster)
+	request := fmt.Sprintf(
+		`{action=%s} {"cluster":%s,"credentials":{"username":"ops","password":"password"},"unknown":1}`,
+		action, cluster)
 	c.call(200, "POST /v1/bootstrap/validate/"+request)
 	c.call(200, "POST /v1/bootstrap/"+request)
 	c.await("GET /v1/bootstrap", `"completed"`)
@@ -302,21 +325,37 @@ func (c apiClient) backups(location string) {
 }
 
 func (c apiClient) v3() {
-	leader := `{"leader":` + c.field(c.call(200, `POST /v3/election/campaign {"name":"ZQ==","value":"MQ=="}`), "leader") + "}"
+	leader := `{"leader":` +
+		c.field(c.call(200, `POST /v3/election/campaign {"name":"ZQ==","value":"MQ=="}`), "leader") + "}"
 	lock := c.field(c.call(200, `POST /v3/lock/lock {"name":"bA=="}`), "key")
 	for _, request := range []string{
-		`lock/unlock {"key":"` + lock + `"}`, `election/leader {"name":"ZQ=="}`, `election/observe {"name":"ZQ=="}`,
-		"election/proclaim " + leader, "election/resign " + leader,
-		`lease/grant {"ID":"7","TTL":"600"}`, `kv/put {"key":"aw==","value":"MQ==","lease":"7"}`, `kv/range {"key":"aw==","sort_order":"ASCEND"}`,
-		`lease/keepalive {"ID":"7"}`, `lease/timetolive {"ID":"7","keys":true}`, "lease/leases {}",
+		`lock/unlock {"key":"` + lock + `"}`,
+		`election/leader {"name":"ZQ=="}`,
+		`election/observe {"name":"ZQ=="}`,
+		"election/proclaim " + leader,
+		"election/resign " + leader,
+		`lease/grant {"ID":"7","TTL":"600"}`,
+		`kv/put {"key":"aw==","value":"MQ==","lease":"7"}`,
+		`kv/range {"key":"aw==","sort_order":"ASCEND"}`,
+		`lease/keepalive {"ID":"7"}`,
+		`lease/timetolive {"ID":"7","keys":true}`,
+		"lease/leases {}",
 		`kv/txn {"compare":[{"key":"aw==","target":"VALUE","value":"MQ=="}],"success":[{"request_put":{"key":"aw==","prev_kv":true}}]}`,
-		`watch {"create_request":{"key":"aw=="}}`, `kv/deleterange {"key":"aw==","prev_kv":true}`, `lease/revoke {"ID":"7"}`,
-		"maintenance/status {}", "maintenance/alarm {}", "maintenance/defragment {}", "maintenance/hash {}", "maintenance/hashkv {}",
-		"maintenance/snapshot {}", "cluster/member/list {}",
+		`watch {"create_request":{"key":"aw=="}}`,
+		`kv/deleterange {"key":"aw==","prev_kv":true}`,
+		`lease/revoke {"ID":"7"}`,
+		"maintenance/status {}",
+		"maintenance/alarm {}",
+		"maintenance/defragment {}",
+		"maintenance/hash {}",
+		"maintenance/hashkv {}",
+		"maintenance/snapshot {}",
+		"cluster/member/list {}",
 	} {
 		c.call(200, "POST /v3/"+request)
 	}
-	c.call(200, `POST /v3/kv/compaction {"revision":"`+c.field(c.call(200, `POST /v3/kv/put {"key":"aw=="}`), "header", "revision")+`"}`)
+	c.call(200, `POST /v3/kv/compaction {"revision":"`+
+		c.field(c.call(200, `POST /v3/kv/put {"key":"aw=="}`), "header", "revision")+`"}`)
 	c.call(200, "GET /v2/usage/{key=app}?v3=k")
 	c.call(400, `POST /v3/kv/put {"key":"not base64"}`)
 	c.call(400, "POST /v3/watch [")
@@ -325,11 +364,23 @@ func (c apiClient) v3() {
 
 func (c apiClient) v3Access() {
 	for _, request := range []string{
-		`role/add {"name":"r"}`, `role/grant {"name":"r","perm":{"permType":"READWRITE","key":"aw=="}}`, `role/get {"role":"r"}`, "role/list {}",
-		`user/add {"name":"u","password":"p"}`, `user/changepw {"name":"u","password":"q"}`, `user/grant {"user":"u","role":"r"}`,
-		`user/get {"name":"u"}`, "user/list {}", `authenticate {"name":"u","password":"q"}`, "status {}",
-		`user/revoke {"name":"u","role":"r"}`, `role/revoke {"role":"r","key":"aw=="}`, `user/delete {"name":"u"}`, `role/delete {"role":"r"}`,
-		"disable {}", "enable {}",
+		`role/add {"name":"r"}`,
+		`role/grant {"name":"r","perm":{"permType":"READWRITE","key":"aw=="}}`,
+		`role/get {"role":"r"}`,
+		"role/list {}",
+		`user/add {"name":"u","password":"p"}`,
+		`user/changepw {"name":"u","password":"q"}`,
+		`user/grant {"user":"u","role":"r"}`,
+		`user/get {"name":"u"}`,
+		"user/list {}",
+		`authenticate {"name":"u","password":"q"}`,
+		"status {}",
+		`user/revoke {"name":"u","role":"r"}`,
+		`role/revoke {"role":"r","key":"aw=="}`,
+		`user/delete {"name":"u"}`,
+		`role/delete {"role":"r"}`,
+		"disable {}",
+		"enable {}",
 	} {
 		c.call(200, "POST /v3/auth/"+request)
 	}

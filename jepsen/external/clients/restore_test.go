@@ -19,8 +19,10 @@ import (
 // TestRestoreAcrossLeaders kills the leader while a follower restores a table. The restore continues under the next
 // leader, and readers see either the old or the new table.
 func TestRestoreAcrossLeaders(t *testing.T) {
-	ctx, dir := t.Context(), t.TempDir()
-	cluster := process.TestCluster(t, holdfast, 3, "--backup-dirs", dir, "--election-timeout", "2000") // avoid elections on a busy machine
+	ctx := t.Context()
+	dir := t.TempDir()
+	// Avoid elections on a busy machine.
+	cluster := process.TestCluster(t, holdfast, 3, "--backup-dirs", dir, "--election-timeout", "2000")
 	follower, err := cluster.Follower(ctx)
 	require.NoError(t, err)
 	transport := &http.Transport{}

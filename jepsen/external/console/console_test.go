@@ -75,7 +75,8 @@ func readFiles(t *testing.T, dir string) map[string]string {
 func startCluster(t *testing.T) string {
 	browser, err := exec.LookPath("chromium")
 	require.NoError(t, err)
-	dir, backups := t.TempDir(), t.TempDir()
+	dir := t.TempDir()
+	backups := t.TempDir()
 	holdfast, err := process.BuildHoldfast(dir)
 	require.NoError(t, err)
 	cluster, err := process.StartCluster(t.Context(), holdfast, dir, 3, "--backup-dirs", backups)
@@ -99,7 +100,12 @@ func startCluster(t *testing.T) string {
 	for _, m := range cluster.Members {
 		members = append(members, map[string]any{"name": m.Name, "url": m.ClientURL, "pid": m.PID()})
 	}
-	description, err := json.Marshal(map[string]any{"members": members, "idle": idle.ClientURL, "backups": "file://" + backups, "browserPath": browser})
+	description, err := json.Marshal(map[string]any{
+		"members":     members,
+		"idle":        idle.ClientURL,
+		"backups":     "file://" + backups,
+		"browserPath": browser,
+	})
 	require.NoError(t, err)
 	return string(description)
 }

@@ -37,10 +37,12 @@ func migrate(t *testing.T, section string) {
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(dir, 0o755))
 	t.Logf("data and logs are in %s, which is kept if the test fails", dir)
-	source, target := process.TestCluster(t, process.TestEtcd(t), 1), process.TestCluster(t, process.Holdfast(*bin), members)
+	source := process.TestCluster(t, process.TestEtcd(t), 1)
+	target := process.TestCluster(t, process.Holdfast(*bin), members)
 	r := &run{Config: Config{Progress: t.Output()}, begin: time.Now()}
 	defer func() {
-		if assert.NoError(t, r.end()); !t.Failed() {
+		assert.NoError(t, r.end())
+		if !t.Failed() {
 			assert.NoError(t, os.RemoveAll(dir))
 		}
 	}()
@@ -57,7 +59,8 @@ func migrate(t *testing.T, section string) {
 	patronictl := func(args ...string) {
 		ctx, cancel := context.WithTimeout(t.Context(), setupTimeout)
 		defer cancel()
-		require.NoError(t, process.Command(ctx, "patronictl", dir, "", append([]string{"-c", config(r.primary)}, args...)...))
+		require.NoError(t,
+			process.Command(ctx, "patronictl", dir, "", append([]string{"-c", config(r.primary)}, args...)...))
 	}
 	for i := range members {
 		n, err := newNode(p, dir, fmt.Sprintf("pg%d", i+1), section, source.URLs(), nil)

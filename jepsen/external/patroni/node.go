@@ -104,7 +104,8 @@ func newNode(p programs, dir, name, section string, stores []string, keys *crede
 	if err != nil {
 		return nil, fmt.Errorf("place %s: %w", name, err)
 	}
-	text := fmt.Sprintf(settings, name, addresses[0], strings.Join(hosts, ", "), addresses[1], n.dir, filepath.Dir(p.postgres), loopWait/time.Second, proof, section)
+	text := fmt.Sprintf(settings, name, addresses[0], strings.Join(hosts, ", "), addresses[1], n.dir,
+		filepath.Dir(p.postgres), loopWait/time.Second, proof, section)
 	file := filepath.Join(n.dir, "patroni.yml")
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		return nil, fmt.Errorf("place %s: %w", name, err)

@@ -69,7 +69,8 @@ func (r *Report) look(now nodeStatus) (wrong string) {
 		return ""
 	}
 	wrong = fmt.Sprintf("%s was %v, and is %v", r.Primary, r.now, now)
-	r.now, r.Wrong = now, append(r.Wrong, wrong)
+	r.now = now
+	r.Wrong = append(r.Wrong, wrong)
 	return wrong
 }
 
@@ -111,7 +112,8 @@ func (r *Report) read(name, log string, from int64) error {
 				s.Missed++
 			}
 		}
-		s.Renewed, before = s.Renewed+1, at
+		s.Renewed = s.Renewed + 1
+		before = at
 	}
 	r.Nodes = append(r.Nodes, s)
 	return nil
@@ -129,7 +131,8 @@ func (r *Report) Write(w io.Writer) error {
 	}
 	for _, n := range r.Nodes {
 		if n.Renewed > 0 {
-			fmt.Fprintf(&b, "%s renewed the leader's lock %d times, missed it %d times; longest pause %.1f s\n", n.Name, n.Renewed, n.Missed, n.Longest.Seconds())
+			fmt.Fprintf(&b, "%s renewed the leader's lock %d times, missed it %d times; longest pause %.1f s\n",
+				n.Name, n.Renewed, n.Missed, n.Longest.Seconds())
 		}
 	}
 	for _, wrong := range r.Wrong {

@@ -28,7 +28,11 @@ func TestSaid(t *testing.T) {
 		{"nothing", "", false},
 		{"refused", "2026-12-18 16:00:00,000 INFO: not promoting because failed to update leader lock in DCS\n", false},
 		{"demoted", "2026-12-18 16:00:00,000 INFO: demoted self because DCS is not accessible and I was a leader\n", true},
-		{"demoting", "2026-12-18 16:00:00,000 INFO: Demoting self (offline)\n2026-12-18 16:00:00,001 INFO: demoting self because DCS is not accessible\n", true},
+		{
+			"demoting",
+			"2026-12-18 16:00:00,000 INFO: Demoting self (offline)\n2026-12-18 16:00:00,001 INFO: demoting self because DCS is not accessible\n",
+			true,
+		},
 		{"promoted", "2026-12-18 16:00:00,000 INFO: promoted self to leader by acquiring session lock\n", true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -42,7 +46,8 @@ func TestSaid(t *testing.T) {
 			assert.Equal(t, 16500*time.Millisecond, r.Nodes[0].Longest)
 			var out strings.Builder
 			require.NoError(t, r.Write(&out))
-			assert.Contains(t, out.String(), "pg1 renewed the leader's lock 3 times, missed it 1 times; longest pause 16.5 s")
+			assert.Contains(t, out.String(),
+				"pg1 renewed the leader's lock 3 times, missed it 1 times; longest pause 16.5 s")
 			if c.lost {
 				require.ErrorIs(t, r.Err(), ErrLost)
 				assert.Contains(t, out.String(), "LOST  pg1 logged at 2026-12-18 16:00:00,00")

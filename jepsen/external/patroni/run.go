@@ -51,8 +51,9 @@ type run struct {
 	report  *Report
 }
 
-// Run starts the store and PostgreSQL, repeatedly kills and restarts members, and finally replaces the primary twice. It
-// stops all processes before returning. Use [Report.Err] to check whether the primary changed because of the members.
+// Run starts the store and PostgreSQL, repeatedly kills and restarts members, and finally replaces the primary twice.
+// It stops all processes before returning. Use [Report.Err] to check whether the primary changed because of the
+// members.
 func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	p, err := find()
 	if err != nil {
@@ -69,7 +70,8 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	}
 	defer func() { err = errors.Join(err, r.stores.KillAll()) }()
 	defer func() { err = errors.Join(err, r.end()) }()
-	urls, keys := r.stores.URLs(), (*credentials)(nil)
+	urls := r.stores.URLs()
+	keys := (*credentials)(nil)
 	if cfg.Secured {
 		if urls, keys, err = r.secure(starting); err != nil {
 			return nil, err
@@ -100,7 +102,8 @@ func Run(ctx context.Context, cfg Config) (report *Report, err error) {
 	for i, n := range r.nodes {
 		err = errors.Join(err, r.report.read(n.Name, n.LogFile, lengths[i]))
 	}
-	if report = r.report; err != nil || report.Err() != nil {
+	report = r.report
+	if err != nil || report.Err() != nil {
 		return report, err
 	}
 	return report, r.changePrimary(ctx)
@@ -161,7 +164,8 @@ func (r *run) settle(ctx context.Context) error {
 				running++
 			}
 			if s.primary() {
-				r.primary, r.report = n, &Report{Primary: n.Name, now: s}
+				r.primary = n
+				r.report = &Report{Primary: n.Name, now: s}
 			}
 		}
 		if r.primary != nil && running == len(r.nodes) {
@@ -169,7 +173,8 @@ func (r *run) settle(ctx context.Context) error {
 			return nil
 		}
 		if err := pause(ctx, pollInterval); err != nil {
-			return fmt.Errorf("wait for %d PostgreSQL: %d run: %w; the last output of %s:\n%s", members, running, errors.Join(err, last), r.nodes[0].Name, r.nodes[0].LogTail())
+			return fmt.Errorf("wait for %d PostgreSQL: %d run: %w; the last output of %s:\n%s",
+				members, running, errors.Join(err, last), r.nodes[0].Name, r.nodes[0].LogTail())
 		}
 	}
 }

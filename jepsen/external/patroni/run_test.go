@@ -35,7 +35,15 @@ func TestPrimarySurvives(t *testing.T) {
 	dir, err := os.MkdirTemp("", "holdfast-patroni-")
 	require.NoError(t, err)
 	t.Logf("data and logs are in %s, which is kept if the test fails", dir)
-	report, err := Run(t.Context(), Config{Program: program, Dir: dir, Returns: *returns, Away: *away, Secured: *secured, V3: *v3, Progress: t.Output()})
+	report, err := Run(t.Context(), Config{
+		Program:  program,
+		Dir:      dir,
+		Returns:  *returns,
+		Away:     *away,
+		Secured:  *secured,
+		V3:       *v3,
+		Progress: t.Output(),
+	})
 	if report != nil {
 		require.NoError(t, report.Write(t.Output()))
 	}

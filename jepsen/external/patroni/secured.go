@@ -30,7 +30,11 @@ func (c *credentials) save(dir string) (settings string, err error) {
 		return "", nil
 	}
 	settings = ", protocol: https, username: " + c.user + ", password: '" + c.password + "'"
-	for _, file := range [...]struct{ setting, name string }{{"cacert", "ca.crt"}, {"cert", "patroni.crt"}, {"key", "patroni.key"}} {
+	for _, file := range [...]struct{ setting, name string }{
+		{setting: "cacert", name: "ca.crt"},
+		{setting: "cert", name: "patroni.crt"},
+		{setting: "key", name: "patroni.key"},
+	} {
 		content, err := os.ReadFile(filepath.Join(c.dir, file.name))
 		if err != nil {
 			return "", err
@@ -64,8 +68,10 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 		return nil, nil, err
 	}
 	file := func(name string) string { return filepath.Join(dir, name) }
-	urls, err = r.stores.ServeTLS(ctx, "--cert-file", file("member.crt"), "--key-file", file("member.key"), "--trusted-ca-file", file("ca.crt"),
-		"--peer-cert-file", file("member.crt"), "--peer-key-file", file("member.key"), "--peer-trusted-ca-file", file("ca.crt"), "--peer-tls", "prefer")
+	urls, err = r.stores.ServeTLS(ctx, "--cert-file", file("member.crt"), "--key-file", file("member.key"),
+		"--trusted-ca-file", file("ca.crt"),
+		"--peer-cert-file", file("member.crt"), "--peer-key-file", file("member.key"), "--peer-trusted-ca-file",
+		file("ca.crt"), "--peer-tls", "prefer")
 	if err == nil {
 		err = r.stores.Restart(ctx, "--peer-tls", "require")
 	}
@@ -74,7 +80,10 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 	}
 	r.progress("the members use TLS")
 	client := func(name string, words ...string) []string {
-		lead := []string{"--endpoints", strings.Join(urls, ","), "--ca-file", "ca.crt", "--cert-file", "patroni.crt", "--key-file", "patroni.key"}
+		lead := []string{
+			"--endpoints", strings.Join(urls, ","), "--ca-file", "ca.crt", "--cert-file", "patroni.crt", "--key-file",
+			"patroni.key",
+		}
 		if name != "" {
 			lead = append(lead, "--username", name)
 		}
@@ -87,7 +96,8 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 	if !r.V3 {
 		line("", client("root:"+rootPassword, "role", "grant", "patroni", "--path", "/service/*", "--readwrite")...)
 	} else if err == nil {
-		err = process.Command(ctx, "etcdctl", dir, "", "--endpoints", urls[0], "--cacert", "ca.crt", "--cert", "patroni.crt", "--key", "patroni.key",
+		err = process.Command(ctx, "etcdctl", dir, "", "--endpoints", urls[0], "--cacert", "ca.crt", "--cert",
+			"patroni.crt", "--key", "patroni.key",
 			"--user", "root:"+rootPassword, "role", "grant-permission", "patroni", "--prefix", "readwrite", "/service/")
 	}
 	line(patroniPassword, client("root:"+rootPassword, "user", "add", "patroni")...)
@@ -96,5 +106,5 @@ func (r *run) secure(ctx context.Context) (urls []string, _ *credentials, err er
 		return nil, nil, err
 	}
 	r.progress("the user patroni can read and write /service/*; all other access is denied")
-	return urls, &credentials{dir, "patroni", patroniPassword}, nil
+	return urls, &credentials{dir: dir, user: "patroni", password: patroniPassword}, nil
 }

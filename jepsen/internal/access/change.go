@@ -43,8 +43,9 @@ func factsOf(a *kernel.Access) facts {
 // set adds one fact for each object if holds is true, and removes those facts otherwise.
 func (f facts) set(holds bool, kind, subject string, objects ...string) {
 	for _, object := range objects {
-		if delete(f, fact{kind, subject, object}); holds {
-			f[fact{kind, subject, object}] = true
+		delete(f, fact{kind: kind, subject: subject, object: object})
+		if holds {
+			f[fact{kind: kind, subject: subject, object: object}] = true
 		}
 	}
 }
@@ -104,7 +105,8 @@ type Permissions struct {
 
 // Keys returns Permissions with the given read and write patterns.
 func Keys(read, write []string) (p Permissions) {
-	p.KV.Read, p.KV.Write = read, write
+	p.KV.Read = read
+	p.KV.Write = write
 	return p
 }
 
@@ -123,7 +125,8 @@ type TokenRequest struct {
 	TTL  int64  `json:"ttl,omitempty"` // in seconds
 }
 
-// RangeRequest is the body of POST /v3/auth/role/grant, which has Name and Perm, or of /v3/auth/role/revoke, which has the others.
+// RangeRequest is the body of POST /v3/auth/role/grant, which has Name and Perm, or of /v3/auth/role/revoke, which has
+// the others.
 type RangeRequest struct {
 	Name string `json:"name,omitempty"`
 	Perm Range  `json:"perm,omitzero"`
@@ -140,7 +143,8 @@ type Range struct {
 
 // Explains reports whether o is a valid change to the previous state, from, and transforms that state into a.
 func (a *State) Explains(o *Change, from *kernel.Access) bool {
-	want, valid := factsOf(from), false
+	want := factsOf(from)
+	valid := false
 	switch collection, name, _ := strings.Cut(o.Path[1:], "/"); {
 	case collection == "enable":
 		valid = want.enable(from, o.Method == "PUT")
@@ -199,7 +203,7 @@ func (f facts) changeRole(from *kernel.Access, o *Change, name string) (valid bo
 func (a *State) changeUser(f facts, from *kernel.Access, o *Change, name string) (valid bool) {
 	exists := from.User(name) != nil
 	defer func() {
-		if !f[fact{"member", name, kernel.RootName}] {
+		if !f[fact{kind: "member", subject: name, object: kernel.RootName}] {
 			f.revoke(from, func(t *kernel.Token) bool { return t.Creator == name })
 		}
 	}()
@@ -221,7 +225,8 @@ func (a *State) changeUser(f facts, from *kernel.Access, o *Change, name string)
 	f.set(true, "member", name, granted...)
 	f.set(false, "member", name, in.Revoke...)
 	creates := in.Password != "" && len(in.Grant)+len(in.Revoke) == 0
-	return (exists && len(in.Roles) == 0 || !exists && creates) && !slices.ContainsFunc(granted, func(role string) bool { return !hasRole(from, role) })
+	return (exists && len(in.Roles) == 0 || !exists && creates) &&
+		!slices.ContainsFunc(granted, func(role string) bool { return !hasRole(from, role) })
 }
 
 func hasRole(a *kernel.Access, name string) bool {
@@ -237,7 +242,8 @@ func (a *State) createToken(f facts, from *kernel.Access, o *Change) (valid bool
 		return false
 	}
 	t := a.Tokens[i]
-	t.Role, t.Creator = in.Role, ""
+	t.Role = in.Role
+	t.Creator = ""
 	if parent := from.Token(strings.TrimPrefix(o.User, TokenPrefix)); from.Enabled && parent != nil {
 		t.Creator = parent.Creator
 	} else if name, _ := SplitUser(o.User); from.Enabled && name != kernel.RootName {

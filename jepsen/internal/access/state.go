@@ -107,7 +107,9 @@ func (a *State) hashes(hash, password string) bool {
 	if f := strings.Split(hash, "$"); len(f) == 6 {
 		_, err := fmt.Sscanf(f[3], "m=%d,t=%d,p=%d", &memory, &passes, &threads)
 		salt, _ := base64.RawStdEncoding.DecodeString(f[4]) // an invalid salt causes a mismatch
-		matches = err == nil && f[5] == base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), salt, passes, cmp.Or(a.PasswordKiB, memory), threads, 32))
+		matches = err == nil &&
+			f[5] == base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(password), salt, passes,
+				cmp.Or(a.PasswordKiB, memory), threads, 32))
 	}
 	if a.verified == nil {
 		a.verified = map[[2]string]bool{}

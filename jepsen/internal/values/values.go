@@ -52,7 +52,8 @@ func Shorten(value string) string {
 		return strings.Clone(short)
 	}
 	if len(value) > MaxForeignBytes {
-		return fmt.Sprintf("%q… (%d bytes with the checksum %08x)", value[:100], len(value), crc32.ChecksumIEEE([]byte(value)))
+		return fmt.Sprintf("%q… (%d bytes with the checksum %08x)",
+			value[:100], len(value), crc32.ChecksumIEEE([]byte(value)))
 	}
 	return value
 }

@@ -265,7 +265,8 @@ func (l *listener) Addr() net.Addr { return l.s.local }
 
 type conn struct {
 	*socket
-	rmu, wmu                    sync.Mutex // serialize reads and writes, so that data does not interleave and each notifier has one waiter
+	// Serialize reads and writes, so that data does not interleave and each notifier has one waiter.
+	rmu, wmu                    sync.Mutex
 	readDeadline, writeDeadline deadline
 }
 

@@ -77,7 +77,10 @@ func AppendApplied(b []byte, a *Applied) []byte {
 		if a.Swapped.Overwrite {
 			overwrite = 1
 		}
-		for _, v := range [...]uint64{uint64(a.Swapped.Index), uint64(a.Swapped.From), uint64(a.Swapped.FromTime), overwrite, uint64(len(a.Swapped.Table))} {
+		for _, v := range [...]uint64{
+			uint64(a.Swapped.Index), uint64(a.Swapped.From), uint64(a.Swapped.FromTime), overwrite,
+			uint64(len(a.Swapped.Table)),
+		} {
 			b = binary.AppendUvarint(b, v)
 		}
 		b = append(b, a.Swapped.Table...)
@@ -102,19 +105,22 @@ func DecodeApplied(b []byte) (*Applied, error) {
 	if len(b) < 9 {
 		return nil, fmt.Errorf("%w: truncated hash", ErrMalformed)
 	}
-	a.Hash, b = binary.LittleEndian.Uint64(b), b[8:]
+	a.Hash = binary.LittleEndian.Uint64(b)
+	b = b[8:]
 	if b[0] == withEntry {
 		if b, err = a.decodeEntry(b[1:]); err != nil {
 			return nil, err
 		}
 	}
 	if b[0] == limited {
-		if b, err = numbers(b[1:], &a.Quota); err != nil || len(b) == 0 {
+		b, err = numbers(b[1:], &a.Quota)
+		if err != nil || len(b) == 0 {
 			return nil, fmt.Errorf("%w: truncated quota", ErrMalformed)
 		}
 	}
 	kind := b[0]
-	a.Restored, b = kind == restored, b[1:]
+	a.Restored = kind == restored
+	b = b[1:]
 	if kind == swapped {
 		var index, from, at, overwrite, length uint64
 		if b, err = numbers(b, &index, &from, &at, &overwrite, &length); err != nil {
@@ -124,7 +130,11 @@ func DecodeApplied(b []byte) (*Applied, error) {
 			return nil, fmt.Errorf("%w: truncated table name", ErrMalformed)
 		}
 		a.Swapped = &kernel.Swapped{
-			Index: kernel.StoreIndex(index), From: kernel.StoreIndex(from), FromTime: kernel.Time(at), Overwrite: overwrite == 1, Table: string(b[:length]),
+			Index:     kernel.StoreIndex(index),
+			From:      kernel.StoreIndex(from),
+			FromTime:  kernel.Time(at),
+			Overwrite: overwrite == 1,
+			Table:     string(b[:length]),
 		}
 		b = b[length:]
 	}
@@ -137,7 +147,8 @@ func DecodeApplied(b []byte) (*Applied, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 		}
-		a.Events, b = append(a.Events, e), b[4+size:]
+		a.Events = append(a.Events, e)
+		b = b[4+size:]
 	}
 	return a, nil
 }
@@ -165,7 +176,8 @@ func numbers(b []byte, to ...*uint64) ([]byte, error) {
 		if size <= 0 {
 			return nil, fmt.Errorf("%w: truncated number", ErrMalformed)
 		}
-		*v, b = n, b[size:]
+		*v = n
+		b = b[size:]
 	}
 	return b, nil
 }

@@ -60,7 +60,9 @@ const toyFile = "/store"
 
 // member runs a toyMember. Arguments: name, ip, initial cluster, knobs (ignored), mode.
 func member(args []string) error {
-	name, ip, mode := args[0], args[1], args[4]
+	name := args[0]
+	ip := args[1]
+	mode := args[4]
 	m := &toyMember{mode: mode, start: time.Now(), Keys: map[string]toyKey{}}
 	m.http.MaxIdemponentCallAttempts = 1 // a retried write would be applied twice
 	m.http.Dial = func(addr string) (net.Conn, error) {
@@ -150,7 +152,8 @@ func (m *toyMember) serve(ctx *fasthttp.RequestCtx) {
 		req.SetHost(m.home)
 		req.Header.Del("Expect") // the body has already been received
 		if err := m.http.DoTimeout(req, &ctx.Response, 500*time.Millisecond); err != nil {
-			ctx.Error(fmt.Sprintf(`{"errorCode":300,"message":"Raft Internal Error","cause":"%v, outcome unknown"}`, err), 500)
+			ctx.Error(fmt.Sprintf(`{"errorCode":300,"message":"Raft Internal Error","cause":"%v, outcome unknown"}`,
+				err), 500)
 		}
 		return
 	}
@@ -190,7 +193,8 @@ func (m *toyMember) apply(ctx *fasthttp.RequestCtx) (int, any) {
 		return map[string]any{"errorCode": code, "message": message, "cause": cause, "index": m.Last}
 	}
 	const notFound, failed = "Key not found", "Compare failed"
-	if query := ctx.QueryArgs(); string(query.Peek("wait")) == "true" && string(query.Peek("quorum")) != "true" { // every watch immediately returns the last change
+	if query := ctx.QueryArgs(); string(query.Peek("wait")) == "true" && string(query.Peek("quorum")) != "true" {
+		// Every watch immediately returns the last change.
 		return 200, map[string]any{"action": "set", "node": map[string]any{"key": "/", "modifiedIndex": m.Last}}
 	}
 	if string(ctx.Method()) != "PUT" && !exists {

@@ -52,7 +52,9 @@ func File(folder, source string) (string, error) {
 
 // reports reports whether f collects metrics. Such functions only display limits and are not instrumented.
 func (w *rewriter) reports(f *ast.FuncDecl) bool {
-	return slices.ContainsFunc([]string{"Metrics", "Stats", "Gauge"}, func(t string) bool { return strings.Contains(w.text(f.Type), t) })
+	return slices.ContainsFunc([]string{"Metrics", "Stats", "Gauge"}, func(t string) bool {
+		return strings.Contains(w.text(f.Type), t)
+	})
 }
 
 // ofPackage maps each limit of a package to its index in limits.All. Keys are constant names or "function: expression".

@@ -33,7 +33,8 @@ func TestEveryLimitIsUsed(t *testing.T) {
 	}
 	for i, l := range limits.All() {
 		lookup := fmt.Sprintf("](%d, %s)", i, l.Const)
-		assert.True(t, strings.Contains(rewritten[l.Package], lookup), "%s is not used; update sim/limits/table.go", l.Name())
+		assert.True(t, strings.Contains(rewritten[l.Package], lookup), "%s is not used; update sim/limits/table.go",
+			l.Name())
 	}
 }
 
@@ -42,12 +43,32 @@ func TestFile(t *testing.T) {
 	i := limits.ByName("node/replica.maxInflight")
 	at := strconv.Itoa(i)
 	for _, row := range []struct{ name, before, after string }{
-		{"greater", "func f(n int) bool { return n > maxInflight }", "func f(n int) bool { return drawn.Over(#, n > drawn.Of[int](#, maxInflight)) }"},
-		{"less, the other way round", "func f(n int) bool { return maxInflight+1 < n }", "func f(n int) bool { return drawn.Over(#, drawn.Of[int](#, maxInflight)+1 < n) }"},
-		{"within", "func f(n int) bool { return n <= maxInflight }", "func f(n int) bool { return drawn.Under(#, n <= drawn.Of[int](#, maxInflight)) }"},
-		{"cut", "func f(n int) int { return min(n, maxInflight) }", "func f(n int) int { return drawn.Cut(#, min(n, drawn.Of[int](#, maxInflight)), drawn.Of[int](#, maxInflight)) }"},
+		{
+			"greater",
+			"func f(n int) bool { return n > maxInflight }",
+			"func f(n int) bool { return drawn.Over(#, n > drawn.Of[int](#, maxInflight)) }",
+		},
+		{
+			"less, the other way round",
+			"func f(n int) bool { return maxInflight+1 < n }",
+			"func f(n int) bool { return drawn.Over(#, drawn.Of[int](#, maxInflight)+1 < n) }",
+		},
+		{
+			"within",
+			"func f(n int) bool { return n <= maxInflight }",
+			"func f(n int) bool { return drawn.Under(#, n <= drawn.Of[int](#, maxInflight)) }",
+		},
+		{
+			"cut",
+			"func f(n int) int { return min(n, maxInflight) }",
+			"func f(n int) int { return drawn.Cut(#, min(n, drawn.Of[int](#, maxInflight)), drawn.Of[int](#, maxInflight)) }",
+		},
 		{"used", "func f() { use(maxInflight) }", "func f() { use(drawn.Of[int](#, maxInflight)) }"},
-		{"repeated", "func f() { for range maxInflight { g() } }", "func f() { for range drawn.Of[int](#, maxInflight) { g() }; drawn.Over(#, true) }"},
+		{
+			"repeated",
+			"func f() { for range maxInflight { g() } }",
+			"func f() { for range drawn.Of[int](#, maxInflight) { g() }; drawn.Over(#, true) }",
+		},
 		{"a length", "func f() { var a [maxInflight]int }", ""},
 		{"metrics", "func f() Stats { return Stats{maxInflight} }", ""},
 		{"nothing", "func f(n int) bool { return n > maxOther }", ""},
@@ -57,7 +78,8 @@ func TestFile(t *testing.T) {
 			require.NoError(t, err)
 			want := "package replica\n\n" + row.before + "\n"
 			if row.after != "" {
-				want = "package replica; import drawn \"holdfast/sim/limits\"\n\n" + strings.ReplaceAll(row.after, "#", at) + "\n"
+				want = "package replica; import drawn \"holdfast/sim/limits\"\n\n" +
+					strings.ReplaceAll(row.after, "#", at) + "\n"
 			}
 			assert.Equal(t, want, got)
 		})

@@ -34,7 +34,8 @@ func keyName(table, key int) string {
 // makeBackup writes a backup with all keys directly to dir. This takes seconds, whereas a million requests would take
 // minutes.
 func (r *run) makeBackup(dir string) error {
-	s, session := kernel.New(), kernel.ClockSession{Term: 1}
+	s := kernel.New()
+	session := kernel.ClockSession{Term: 1}
 	if _, err := s.Apply(1, kernel.AppendOpening(nil, session, 1)); err != nil {
 		return err
 	}
@@ -44,11 +45,16 @@ func (r *run) makeBackup(dir string) error {
 	for table := range tables {
 		for key := range r.Keys / tables {
 			_, _ = random.Read(value) // never fails
-			c, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpSet, Path: keyName(table, key), Value: hex.EncodeToString(value)})
+			c, err := kernel.AppendCommand(nil, &kernel.KeyCommand{
+				Op:    kernel.OpSet,
+				Path:  keyName(table, key),
+				Value: hex.EncodeToString(value),
+			})
 			if err != nil {
 				return err
 			}
-			if batch = append(batch, c); len(batch) < batchKeys && key < r.Keys/tables-1 {
+			batch = append(batch, c)
+			if len(batch) < batchKeys && key < r.Keys/tables-1 {
 				continue
 			}
 			if _, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, 0, batch)); err != nil {
@@ -58,7 +64,8 @@ func (r *run) makeBackup(dir string) error {
 		}
 	}
 	b := &backup.Backups{Locations: backup.Locations{Dirs: []string{dir}}, Logf: r.logf}
-	_, err := b.Create(r.ctx, "", backup.Request{BackupID: "made", Location: "file://" + dir}, func(context.Context) (*kernel.View, error) { return s.View(), nil })
+	_, err := b.Create(r.ctx, "", backup.Request{BackupID: "made", Location: "file://" + dir},
+		func(context.Context) (*kernel.View, error) { return s.View(), nil })
 	return err
 }
 
@@ -89,7 +96,8 @@ func (r *run) change(m *process.Member) error {
 
 // send writes or deletes a node.
 func (r *run) send(m *process.Member, method, key, value string) error {
-	request, err := http.NewRequestWithContext(r.ctx, method, m.ClientURL+"/v2/keys"+key, strings.NewReader(url.Values{"value": {value}}.Encode()))
+	request, err := http.NewRequestWithContext(r.ctx, method, m.ClientURL+"/v2/keys"+key,
+		strings.NewReader(url.Values{"value": {value}}.Encode()))
 	if err != nil {
 		return err
 	}

@@ -47,7 +47,8 @@ func (r *run) saveOnFullDisk() error {
 	if err == nil {
 		return errors.New("a backup completed although the disk was full")
 	}
-	if !strings.Contains(err.Error(), "shard-1-t00-full.tar.zst: write") || !strings.Contains(err.Error(), "file too large") {
+	if !strings.Contains(err.Error(), "shard-1-t00-full.tar.zst: write") ||
+		!strings.Contains(err.Error(), "file too large") {
 		return fmt.Errorf("the error does not mention the disk: %w", err)
 	}
 	r.logf("the full disk: %s", err)

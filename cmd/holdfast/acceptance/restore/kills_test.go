@@ -30,7 +30,8 @@ const tries = 20
 // untilHit retries a step while it misses its kill point.
 func (r *run) untilHit(moment string, step func() error) (err error) {
 	for range tries {
-		if err = step(); !errors.Is(err, errMissed) {
+		err = step()
+		if !errors.Is(err, errMissed) {
 			break
 		}
 		r.logf("%s: %v", moment, err)
@@ -55,16 +56,17 @@ type backupKill struct {
 }
 
 var backupKills = []backupKill{
-	{"while the last shard is written", 1, true, false, func(r *run, id string, do func()) {
+	{moment: "while the last shard is written", place: 1, leader: true, arm: func(r *run, id string, do func()) {
 		r.service.on(http.MethodPut, "shard-1-"+lastTable+"-"+id, do)
 	}},
-	{"before the manifest", 1, true, true, func(r *run, id string, do func()) {
+	{moment: "before the manifest", place: 1, leader: true, other: true, arm: func(r *run, id string, do func()) {
 		r.service.on(http.MethodPut, id+"-cluster-metadata.json", do)
 	}},
-	{"when the first table is written", 0, false, false, func(r *run, id string, do func()) {
+	{moment: "when the first table is written", arm: func(r *run, id string, do func()) {
 		go func() {
 			for r.ctx.Err() == nil {
-				if _, err := os.Stat(filepath.Join(r.places[0].(*directory).path, tableName(0)+"-"+id+"-metadata.json")); err == nil {
+				if _, err := os.Stat(filepath.Join(r.places[0].(*directory).path,
+					tableName(0)+"-"+id+"-metadata.json")); err == nil {
 					do()
 					return
 				}
@@ -109,9 +111,13 @@ func (r *run) killDuringBackup(k backupKill, id string) error {
 	if err != nil {
 		return err
 	}
-	worker, another, role := follower, leader, "a follower that makes a backup "+p.String()
+	worker := follower
+	another := leader
+	role := "a follower that makes a backup " + p.String()
 	if k.leader {
-		worker, another, role = leader, follower, "the leader, which makes a backup "+p.String()
+		worker = leader
+		another = follower
+		role = "the leader, which makes a backup " + p.String()
 	}
 	killed := make(chan error, 1)
 	k.arm(r, id, func() { killed <- r.kill(worker, role, k.moment) })
@@ -131,7 +137,8 @@ func (r *run) killDuringBackup(k backupKill, id string) error {
 		return cmp.Or(r.start(worker), r.expectBackup(worker, id, p), errMissed)
 	}
 	if err == nil && !k.other {
-		another, err = worker, r.start(worker)
+		another = worker
+		err = r.start(worker)
 	}
 	if err != nil {
 		return err
@@ -168,12 +175,19 @@ type restoreKill struct {
 }
 
 var restoreKills = []restoreKill{
-	{"while a table is copied", 0, false, true, func(t []backup.TableProgress) bool {
-		return slices.ContainsFunc(t[tables/4:], func(t backup.TableProgress) bool { return t.State == backup.Copying && t.KeysDone > 0 })
+	{moment: "while a table is copied", worker: true, reached: func(t []backup.TableProgress) bool {
+		return slices.ContainsFunc(t[tables/4:], func(t backup.TableProgress) bool {
+			return t.State == backup.Copying && t.KeysDone > 0
+		})
 	}},
-	{"at the swap of a table", 1, true, true, atSwap},
-	{"at the swap of a table", 1, false, false, atSwap},
-	{"after the swap of a table", 0, true, true, func(t []backup.TableProgress) bool { return t[tables/2].State == backup.Completed }},
+	{moment: "at the swap of a table", place: 1, leads: true, worker: true, reached: atSwap},
+	{moment: "at the swap of a table", place: 1, reached: atSwap},
+	{
+		moment:  "after the swap of a table",
+		leads:   true,
+		worker:  true,
+		reached: func(t []backup.TableProgress) bool { return t[tables/2].State == backup.Completed },
+	},
 }
 
 // atSwap reports whether all nodes of a table have been copied. With few keys, this state may be too brief to observe.
@@ -205,12 +219,18 @@ func (r *run) killDuringRestore(k restoreKill, p place) error {
 	if err != nil {
 		return err
 	}
-	worker, victim, witness, role := follower, leader, follower, "the leader"
+	worker := follower
+	victim := leader
+	witness := follower
+	role := "the leader"
 	switch {
 	case k.leads:
-		worker, role = leader, "the leader, which restores "+p.from()
+		worker = leader
+		role = "the leader, which restores " + p.from()
 	case k.worker:
-		victim, witness, role = follower, leader, "a follower that restores "+p.from()
+		victim = follower
+		witness = leader
+		role = "a follower that restores " + p.from()
 	}
 	restoring, ended := context.WithCancel(r.ctx)
 	killed := make(chan error, 1)

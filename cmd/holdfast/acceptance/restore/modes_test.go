@@ -25,10 +25,22 @@ func (r *run) restoreInEachMode() error {
 			do   func() error
 			want state
 		}{
-			{"overwrite all tables" + from, func() error { return r.restore(m, "old", p.location(), backup.Overwrite) }, r.old},
+			{
+				"overwrite all tables" + from,
+				func() error { return r.restore(m, "old", p.location(), backup.Overwrite) },
+				r.old,
+			},
 			{"fail_if_exists: all tables exist", func() error { return r.expectRejected(m, p) }, r.old},
-			{fmt.Sprintf("skip_if_exists, %d tables are missing,%s", skipped, from), func() error { return r.restoreMissing(m, p, skipped, backup.SkipIfExists) }, r.mixed()},
-			{"fail_if_exists, all tables are missing," + from, func() error { return r.restoreMissing(m, p, tables, backup.FailIfExists) }, r.changed},
+			{
+				fmt.Sprintf("skip_if_exists, %d tables are missing,%s", skipped, from),
+				func() error { return r.restoreMissing(m, p, skipped, backup.SkipIfExists) },
+				r.mixed(),
+			},
+			{
+				"fail_if_exists, all tables are missing," + from,
+				func() error { return r.restoreMissing(m, p, tables, backup.FailIfExists) },
+				r.changed,
+			},
 		} {
 			if err := r.step(s.what, s.do); err != nil {
 				return err

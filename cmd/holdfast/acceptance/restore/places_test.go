@@ -89,7 +89,8 @@ func checkFiles(p place) error {
 		for name := range left {
 			names = append(names, name)
 		}
-		return fmt.Errorf("%d files are of no backup: %s", len(left), strings.Join(slices.Sorted(slices.Values(names)), ", "))
+		return fmt.Errorf("%d files are of no backup: %s",
+			len(left), strings.Join(slices.Sorted(slices.Values(names)), ", "))
 	}
 	return nil
 }
@@ -109,7 +110,8 @@ func filesOf(p place, manifest string) (names []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if names = append(names, path.Base(location.Path)); len(t.Shards) == 0 {
+		names = append(names, path.Base(location.Path))
+		if len(t.Shards) == 0 {
 			return nil, errors.New("a table without shards")
 		}
 		for _, s := range t.Shards {

@@ -35,7 +35,8 @@ type state [tables]string
 func readTable(ctx context.Context, m *process.Member, table int) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, m.ClientURL+"/v2/keys/"+tableName(table)+"?recursive=true&sorted=true", nil)
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet,
+		m.ClientURL+"/v2/keys/"+tableName(table)+"?recursive=true&sorted=true", nil)
 	if err != nil {
 		return "", err
 	}
@@ -101,7 +102,8 @@ func (r *reader) run(ctx context.Context) {
 
 // poll performs one read. number selects the table and the member.
 func (r *reader) poll(ctx context.Context, number int) {
-	m, table := r.members[number%len(r.members)], number%tables
+	m := r.members[number%len(r.members)]
+	table := number % tables
 	hash, err := readTable(ctx, m, table)
 	if err != nil {
 		return // the member may have been killed
@@ -110,7 +112,8 @@ func (r *reader) poll(ctx context.Context, number int) {
 	defer r.mu.Unlock()
 	r.reads++
 	if !r.known[table][hash] {
-		r.wrong = append(r.wrong, fmt.Sprintf("%s showed table %s with nodes that it never had together", m.Name, tableName(table)))
+		r.wrong = append(r.wrong,
+			fmt.Sprintf("%s showed table %s with nodes that it never had together", m.Name, tableName(table)))
 	}
 }
 

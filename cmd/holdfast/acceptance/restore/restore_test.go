@@ -28,9 +28,20 @@ var full = flag.Bool("full", false, "run the scenarios at full size")
 func TestBackupsAndSnapshots(t *testing.T) {
 	program := process.TestProgram(t)
 	t.Run("mixed states are detected", func(t *testing.T) { partsOfTwoStates(t, program) })
-	cfg := Config{Program: program, Dir: t.TempDir(), Keys: 2000, Stall: 100 * time.Millisecond, SnapshotKills: 1, Corrupted: 50, Out: t.Output()}
+	cfg := Config{
+		Program:       program,
+		Dir:           t.TempDir(),
+		Keys:          2000,
+		Stall:         100 * time.Millisecond,
+		SnapshotKills: 1,
+		Corrupted:     50,
+		Out:           t.Output(),
+	}
 	if *full { // the stall exceeds the members' S3 timeout
-		cfg.Keys, cfg.Stall, cfg.SnapshotKills, cfg.Corrupted = 1_000_000, 35*time.Second, 10, 1000
+		cfg.Keys = 1_000_000
+		cfg.Stall = 35 * time.Second
+		cfg.SnapshotKills = 10
+		cfg.Corrupted = 1000
 	}
 	rep, err := Run(t.Context(), cfg)
 	require.NoError(t, err)
@@ -68,14 +79,15 @@ func partsOfTwoStates(t *testing.T, program process.Program) {
 	require.Equal(t, tables, count)
 	write("old", 1)
 	_, err = read()
-	require.ErrorContains(t, err, "20 of 40 reads were wrong; first: n1 showed table t00 with nodes that it never had together")
+	require.ErrorContains(t, err,
+		"20 of 40 reads were wrong; first: n1 showed table t00 with nodes that it never had together")
 }
 
 // Both stray and missing files are detected.
 func TestCheckFiles(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, (&run{ctx: t.Context(), Config: Config{Keys: MinKeys, Out: io.Discard}}).makeBackup(dir))
-	p := &directory{dir}
+	p := &directory{path: dir}
 	require.NoError(t, checkFiles(p))
 	stray := filepath.Join(dir, "made-attempt-1.json")
 	require.NoError(t, os.WriteFile(stray, nil, 0o600))

@@ -79,7 +79,7 @@ func (r *run) run() (err error) {
 	if err := os.MkdirAll(made, 0o700); err != nil {
 		return err
 	}
-	r.places = []place{&directory{filepath.Join(dir, "may")}, &bucketPath{r.service, "may"}}
+	r.places = []place{&directory{path: filepath.Join(dir, "may")}, &bucketPath{service: r.service, path: "may"}}
 	program := r.Program
 	program.Env = r.service.env()
 	starting, cancel := context.WithTimeout(r.ctx, readyTimeout)
@@ -100,7 +100,9 @@ func (r *run) run() (err error) {
 		defer close(ended)
 		r.reader.run(reading)
 	}()
-	for _, part := range []func() error{r.restoreInEachMode, r.killDuringBackups, r.killDuringRestores, r.fullDisks, r.snapshots} {
+	for _, part := range []func() error{
+		r.restoreInEachMode, r.killDuringBackups, r.killDuringRestores, r.fullDisks, r.snapshots,
+	} {
 		if err = part(); err != nil {
 			break
 		}
@@ -146,7 +148,7 @@ func (r *run) memory() []memory {
 	for i, m := range r.cluster.Members {
 		// A stopped member reports zero usage.
 		used, _ := m.Usage()
-		all[i] = memory{used.Resident, used.Peak}
+		all[i] = memory{now: used.Resident, peak: used.Peak}
 		_ = m.ForgetPeak()
 	}
 	return all
@@ -178,7 +180,8 @@ func (r *run) fill(made string) error {
 	}
 	for i := range r.old {
 		if r.old[i] == r.changed[i] || r.old[i] == missing {
-			return fmt.Errorf("table %s has state %s before and %s after its keys were changed", tableName(i), r.old[i], r.changed[i])
+			return fmt.Errorf("table %s has state %s before and %s after its keys were changed",
+				tableName(i), r.old[i], r.changed[i])
 		}
 	}
 	return r.saveAll("changed")
@@ -214,7 +217,8 @@ func (r *run) restore(m *process.Member, id, location, mode string) error {
 // restore's progress.
 func (r *run) holdfast(m *process.Member, args ...string) (string, error) {
 	endpoints := append([]string{m.ClientURL}, r.cluster.URLs()...)
-	out, err := exec.CommandContext(r.ctx, r.Program.Path, append(args, "--endpoints", strings.Join(endpoints, ","))...).CombinedOutput()
+	out, err := exec.CommandContext(r.ctx, r.Program.Path,
+		append(args, "--endpoints", strings.Join(endpoints, ","))...).CombinedOutput()
 	if err != nil {
 		err = fmt.Errorf("holdfast %s, via %s: %w: %s", strings.Join(args, " "), m.Name, err, out)
 	}

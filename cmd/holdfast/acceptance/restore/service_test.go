@@ -55,21 +55,25 @@ func startService(stall time.Duration) (*service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.URL, s.server = "http://"+listener.Addr().String(), &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)} // the server would log truncated responses
-	go func() { _ = s.server.Serve(listener) }()                                                                         // returns on Close
+	// The server would log truncated responses.
+	s.URL, s.server = "http://"+listener.Addr().String(), &http.Server{Handler: s, ErrorLog: log.New(io.Discard, "", 0)}
+	// Returns on Close.
+	go func() { _ = s.server.Serve(listener) }()
 	return s, nil
 }
 
 // env returns the environment for a member that uses the service.
 func (s *service) env() []string {
-	return []string{"AWS_ENDPOINT_URL=" + s.URL, "AWS_REGION=us-east-1", "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret"}
+	return []string{
+		"AWS_ENDPOINT_URL=" + s.URL, "AWS_REGION=us-east-1", "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret",
+	}
 }
 
 // on calls do once, before the next matching request. That request is not executed.
 func (s *service) on(method, path string, do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.hooks = append(s.hooks, hook{method, path, do})
+	s.hooks = append(s.hooks, hook{method: method, path: path, do: do})
 }
 
 // draw selects the fault for a request.
@@ -108,7 +112,7 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusInternalServerError)
 		_, _ = io.WriteString(w, "<Error><Code>InternalError</Code></Error>") // the client may have disconnected
 	case number%cutPeriod == 0:
-		s.next.ServeHTTP(&cutOff{w, cutAfter}, r)
+		s.next.ServeHTTP(&cutOff{ResponseWriter: w, left: cutAfter}, r)
 		panic(http.ErrAbortHandler)
 	default:
 		s.next.ServeHTTP(w, r)
@@ -123,7 +127,8 @@ type cutOff struct {
 
 // Write implements io.Writer.
 func (c *cutOff) Write(p []byte) (int, error) {
-	if c.left -= len(p); c.left < 0 {
+	c.left -= len(p)
+	if c.left < 0 {
 		panic(http.ErrAbortHandler)
 	}
 	return c.ResponseWriter.Write(p)

@@ -41,7 +41,8 @@ func (r *run) snapshotRequest(method string, m *process.Member, archive []byte) 
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s of a snapshot via %s: %w with status %d: %.200s", method, m.Name, errRejected, resp.StatusCode, body)
+		err = fmt.Errorf("%s of a snapshot via %s: %w with status %d: %.200s",
+			method, m.Name, errRejected, resp.StatusCode, body)
 	}
 	return body, err
 }
@@ -57,11 +58,14 @@ func (r *run) eventually(f func() error) error {
 
 // snapshots starts and ends with the changed state.
 func (r *run) snapshots() error {
-	first, random := r.cluster.Members[0], rand.NewChaCha8([32]byte{})
+	first := r.cluster.Members[0]
+	random := rand.NewChaCha8([32]byte{})
 	for i := range min(r.Keys/64, 400) { // so that a restore needs several log entries
 		value := make([]byte, 25_000)
 		_, _ = random.Read(value) // never fails
-		if err := r.eventually(func() error { return r.send(first, http.MethodPut, fmt.Sprint("/bulk/", i), hex.EncodeToString(value)) }); err != nil {
+		if err := r.eventually(func() error {
+			return r.send(first, http.MethodPut, fmt.Sprint("/bulk/", i), hex.EncodeToString(value))
+		}); err != nil {
 			return err
 		}
 	}
@@ -87,9 +91,10 @@ func (r *run) snapshots() error {
 	}
 	took := time.Since(began)
 	for i := range r.SnapshotKills {
-		err := r.whileLeaderIsKilled(took*time.Duration(i+1)/time.Duration(r.SnapshotKills+1), func(follower *process.Member) error {
-			return r.restoreSnapshot(follower, [][]byte{old, changed}[i%2], []state{r.old, r.changed}[i%2])
-		})
+		err := r.whileLeaderIsKilled(took*time.Duration(i+1)/time.Duration(r.SnapshotKills+1),
+			func(follower *process.Member) error {
+				return r.restoreSnapshot(follower, [][]byte{old, changed}[i%2], []state{r.old, r.changed}[i%2])
+			})
 		if err != nil {
 			return err
 		}
@@ -129,8 +134,10 @@ func (r *run) commonHash(members ...*process.Member) (hash string, err error) {
 				Hash string `json:"state_hash"`
 			}
 			body, _, err := process.Fetch(r.ctx, m.OpsURL+"/debug/kernel")
-			if err := cmp.Or(err, json.Unmarshal(body, &reported)); err != nil || reported.Hash == "" || i > 0 && reported.Hash != hash {
-				return errors.Join(err, fmt.Errorf("%s reports %s; the previous member has state hash %q", m.Name, body, hash))
+			if err := cmp.Or(err, json.Unmarshal(body, &reported)); err != nil || reported.Hash == "" ||
+				i > 0 && reported.Hash != hash {
+				return errors.Join(err,
+					fmt.Errorf("%s reports %s; the previous member has state hash %q", m.Name, body, hash))
 			}
 			hash = reported.Hash
 		}
@@ -163,7 +170,8 @@ func (r *run) restoreCorrupted(good []byte) error {
 	after, errUsage := m.Usage()
 	got, err := r.commonHash(r.cluster.Members...)
 	if growth := after.Peak - before.Peak; got != want || growth > maxCorruptedGrowth {
-		err = errors.Join(err, fmt.Errorf("the state hash went from %s to %s, and peak memory grew by %d MiB", want, got, growth>>20))
+		err = errors.Join(err,
+			fmt.Errorf("the state hash went from %s to %s, and peak memory grew by %d MiB", want, got, growth>>20))
 	}
 	return errors.Join(err, errUsage)
 }
@@ -226,7 +234,9 @@ func corrupt(good, other []byte, rng *rand.Rand) (bad []byte, how string) {
 		end := min(len(good), at+1+rng.IntN(4096))
 		return append(bytes.Clone(good[:at]), good[end:]...), fmt.Sprintf("without bytes %d to %d", at, end)
 	case 2:
-		return append(bytes.Clone(good[:at]), other[min(at, len(other)):]...), fmt.Sprintf("with the end of another archive from %d on", at)
+		return append(bytes.Clone(good[:at]), other[min(at, len(other)):]...), fmt.Sprintf(
+			"with the end of another archive from %d on",
+			at)
 	case 3:
 		return append(bytes.Clone(good), good[at:]...), fmt.Sprintf("with its end from %d on once more", at)
 	case 4:

@@ -11,8 +11,8 @@ import (
 	"holdfast/node/cluster"
 )
 
-// etcdDefaultCluster is etcd's default for --initial-cluster, which its sample files repeat. It stands for a single member of
-// any name.
+// etcdDefaultCluster is etcd's default for --initial-cluster, which its sample files repeat. It stands for a single
+// member of any name.
 const etcdDefaultCluster = defaultName + "=" + etcdDefaultPeerURL
 
 // etcdDefaultPeerURL is the URL that etcd advertises by default, whatever it listens on.
@@ -21,8 +21,8 @@ const etcdDefaultPeerURL = "http://localhost:2380"
 // lookupTimeout bounds the DNS queries that compare two peer URLs.
 const lookupTimeout = 10 * time.Second
 
-// advertisedURLs parses the URLs to advertise to clients or peers. They default to the listen URLs. Other machines cannot
-// reach a wildcard address such as 0.0.0.0, so it is accepted only where etcd accepts it.
+// advertisedURLs parses the URLs to advertise to clients or peers. They default to the listen URLs. Other machines
+// cannot reach a wildcard address such as 0.0.0.0, so it is accepted only where etcd accepts it.
 func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) []string {
 	list := slices.DeleteFunc(slices.Clone(listen), isSocket) // clients on other machines cannot use a socket
 	if len(list) == 0 {
@@ -42,14 +42,15 @@ func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) 
 			scheme, _, _ := strings.Cut(text, "://")
 			list[i] = scheme + "://localhost:" + urlPort(text)
 		default:
-			p.fail(flag, fmt.Sprintf("--%s listens on all interfaces, so its address cannot be advertised", listenFlag), advice)
+			p.fail(flag, fmt.Sprintf("--%s listens on all interfaces, so its address cannot be advertised", listenFlag),
+				advice)
 		}
 	}
 	return list
 }
 
-// peerOptions sets the advertised peer URLs and the initial cluster, and checks that they agree. An existing member needs no
-// such agreement, because it may have changed its name or address since the cluster was created.
+// peerOptions sets the advertised peer URLs and the initial cluster, and checks that they agree. An existing member
+// needs no such agreement, because it may have changed its name or address since the cluster was created.
 func (p *optionParser) peerOptions(o *Options) {
 	const flag = "initial-advertise-peer-urls"
 	if len(o.ListenPeerURLs) == 0 {
@@ -73,19 +74,22 @@ func (p *optionParser) peerOptions(o *Options) {
 	case len(o.InitialCluster) == 1 && slices.Equal(listed, []string{etcdDefaultPeerURL}) && p.optional(flag) == "":
 		// No other member relies on the listed URL, and members that are added later need one that works.
 		o.InitialCluster[self].PeerURLs = o.AdvertisePeerURLs
-		p.note("--initial-cluster lists %s, but this member does not listen there; it advertises %s instead", etcdDefaultPeerURL, o.AdvertisePeerURLs[0])
+		p.note("--initial-cluster lists %s, but this member does not listen there; it advertises %s instead",
+			etcdDefaultPeerURL, o.AdvertisePeerURLs[0])
 	case self >= 0:
-		p.fail("initial-cluster", fmt.Sprintf("lists %s=%s, but this member advertises %s", o.Name, strings.Join(listed, ","), strings.Join(advertised, ",")),
+		p.fail("initial-cluster", fmt.Sprintf("lists %s=%s, but this member advertises %s",
+			o.Name, strings.Join(listed, ","), strings.Join(advertised, ",")),
 			"use the same URLs in --"+flag)
 	case o.InitialCluster != nil:
-		p.fail("initial-cluster", fmt.Sprintf("does not include this member (--name %s)", o.Name), "add the member or check --name")
+		p.fail("initial-cluster", fmt.Sprintf("does not include this member (--name %s)", o.Name),
+			"add the member or check --name")
 	case o.InitialClusterState == stateExisting:
 		p.fail("initial-cluster-state", "requires --initial-cluster", "use it to list the cluster's members")
 	}
 }
 
-// withListedHosts returns the advertised URLs, sorted. If one of them is another name for a URL that --initial-cluster lists,
-// it gets the listed host, from which the member's ID is derived.
+// withListedHosts returns the advertised URLs, sorted. If one of them is another name for a URL that --initial-cluster
+// lists, it gets the listed host, from which the member's ID is derived.
 func withListedHosts(advertised, listed []string) (urls []string) {
 	for _, u := range advertised {
 		if !slices.Contains(addresses(listed), HostPort(u)) {

@@ -94,10 +94,24 @@ func flags() []cli.Flag {
 		return &cli.StringFlag{Name: name, Value: value, Usage: usage, Sources: sources(name), Local: true}
 	}
 	number := func(name string, value uint64, usage string) cli.Flag {
-		return &cmdline.NumberFlag{Name: name, Value: value, Usage: usage, Config: cmdline.ParseNumber, Sources: sources(name), Local: true}
+		return &cmdline.NumberFlag{
+			Name:    name,
+			Value:   value,
+			Usage:   usage,
+			Config:  cmdline.ParseNumber,
+			Sources: sources(name),
+			Local:   true,
+		}
 	}
 	millis := func(name string, value uint64, usage string) cli.Flag {
-		return &cmdline.NumberFlag{Name: name, Value: value, Usage: usage, Config: cmdline.CountOf(time.Millisecond), Sources: sources(name), Local: true}
+		return &cmdline.NumberFlag{
+			Name:    name,
+			Value:   value,
+			Usage:   usage,
+			Config:  cmdline.CountOf(time.Millisecond),
+			Sources: sources(name),
+			Local:   true,
+		}
 	}
 	// etcd's list flags are declared with text rather than list, because in etcd a repeated flag replaces the earlier
 	// value.
@@ -105,11 +119,24 @@ func flags() []cli.Flag {
 		return &cmdline.ListFlag{Name: name, Usage: usage, Config: cmdline.ParseList, Sources: sources(name), Local: true}
 	}
 	flag := func(name, usage string) cli.Flag {
-		return &cmdline.ParsedFlag[bool]{Name: name, Usage: usage, Config: cmdline.ParseBool, Sources: sources(name), Local: true}
+		return &cmdline.ParsedFlag[bool]{
+			Name:    name,
+			Usage:   usage,
+			Config:  cmdline.ParseBool,
+			Sources: sources(name),
+			Local:   true,
+		}
 	}
 	enabled := func(name, usage string) cli.Flag {
 		usage += "; turn it off with --" + name + "=false"
-		return &cmdline.ParsedFlag[bool]{Name: name, Value: true, Usage: usage, Config: cmdline.ParseBool, Sources: sources(name), Local: true}
+		return &cmdline.ParsedFlag[bool]{
+			Name:    name,
+			Value:   true,
+			Usage:   usage,
+			Config:  cmdline.ParseBool,
+			Sources: sources(name),
+			Local:   true,
+		}
 	}
 	return slices.Concat(
 		cmdline.Category("General", []cli.Flag{
@@ -118,72 +145,98 @@ func flags() []cli.Flag {
 				Sources: cli.EnvVars("HOLDFAST_CONFIG"), TakesFile: true, Local: true,
 			},
 			&cli.BoolFlag{Name: checkConfig, Usage: "validate the configuration and exit", Local: true},
-			&cli.BoolFlag{Name: printVersion, Usage: "print the supported etcd version and Holdfast's version, and exit", Local: true},
-			text("name", defaultName, "unique `NAME` of this node; with --server or --client, defaults to the host in the peer URL"),
+			&cli.BoolFlag{
+				Name:  printVersion,
+				Usage: "print the supported etcd version and Holdfast's version, and exit",
+				Local: true,
+			},
+			text("name", defaultName,
+				"unique `NAME` of this node; with --server or --client, defaults to the host in the peer URL"),
 			text("data-dir", DefaultDataDir, "path to the data `DIRECTORY`; with --name, defaults to NAME.holdfast"),
 		}),
 		cmdline.Category("Web console", []cli.Flag{
 			enabled("ui", "serve the web console at /ui on the client port"),
 		}),
 		cmdline.Category("Networking", []cli.Flag{
-			text("listen-client-urls", defaultClientURL, "comma-separated `URLS` to listen on for client traffic; the scheme is http, https, unix or unixs"),
-			text("listen-client-http-urls", "", "additional `URLS` for health checks, metrics, debugging and the v3 JSON gateway, and for v2 keys if --enable-v2 is set explicitly; they are not advertised"),
+			text("listen-client-urls", defaultClientURL,
+				"comma-separated `URLS` to listen on for client traffic; the scheme is http, https, unix or unixs"),
+			text("listen-client-http-urls", "",
+				"additional `URLS` for health checks, metrics, debugging and the v3 JSON gateway, and for v2 keys if --enable-v2 is set explicitly; they are not advertised"),
 			text("advertise-client-urls", "", "comma-separated client `URLS` to advertise (default: --listen-client-urls)"),
 			text("listen-peer-urls", defaultPeerURL, "comma-separated `URLS` to listen on for peer traffic"),
-			text("initial-advertise-peer-urls", "", "comma-separated peer `URLS` to advertise (default: the first of --listen-peer-urls)"),
-			text("listen-ops-urls", DefaultOpsURL, "comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
+			text("initial-advertise-peer-urls", "",
+				"comma-separated peer `URLS` to advertise (default: the first of --listen-peer-urls)"),
+			text("listen-ops-urls", DefaultOpsURL,
+				"comma-separated `URLS` to listen on for /healthz, /readyz, /metrics, /debug/kernel"),
 			text("cors", "", "comma-separated `ORIGINS` allowed to send cross-origin requests, or * for all"),
-			text("host-whitelist", "", "comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),
+			text("host-whitelist", "",
+				"comma-separated host `NAMES` accepted in non-TLS requests, or * for all (default: local names when listening on loopback, otherwise all)"),
 		}),
 		cmdline.Category("Client APIs", apiFlags(text, number), []cli.Flag{
-			enabled("enable-grpc-gateway", "serve the v3 API as JSON, which the web console and the holdfast command also use"),
+			enabled("enable-grpc-gateway",
+				"serve the v3 API as JSON, which the web console and the holdfast command also use"),
 			enabled("enable-v2", "serve the v2 keys"),
 		}),
 		cmdline.Category("Clustering", []cli.Flag{
 			flag("server", `run as a member that forms or joins a cluster through --retry-join or "holdfast join"`),
 			number("bootstrap-expect", 0, "`NUMBER` of servers to wait for before creating the cluster"),
-			list("retry-join", "comma-separated peer `ADDRESSES` to join, retrying until one responds; a host name may resolve to several nodes"),
-			text("join-credential-file", "", "`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
+			list("retry-join",
+				"comma-separated peer `ADDRESSES` to join, retrying until one responds; a host name may resolve to several nodes"),
+			text("join-credential-file", "",
+				"`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
 			flag("client", "run as a client agent, which stores no data and forwards requests to the members"),
 			text("datacenter", cluster.DefaultDatacenter, "cluster `NAME`; a node only joins nodes that use the same name"),
-			number("max-learners", maxLearners, "reject a request to add a learner if the cluster has this `NUMBER` of learners"),
-			text("dead-server-after", "", "remove members that are unreachable for this `DURATION`, such as 72h (default: never)"),
+			number("max-learners", maxLearners,
+				"reject a request to add a learner if the cluster has this `NUMBER` of learners"),
+			text("dead-server-after", "",
+				"remove members that are unreachable for this `DURATION`, such as 72h (default: never)"),
 		}),
 		cmdline.Category("Client TLS", tlsFlags(text, number, flag)),
 		cmdline.Category("Peer security", []cli.Flag{
 			encryptFlag(text),
 		}, peerTLSFlags(text, flag)),
 		cmdline.Category("Storage", []cli.Flag{
-			text(kernel.SettingQuota, "", "maximum `SIZE` of the store, such as 4GiB; raises the quota of an existing cluster, but does not lower it (default: the smaller of 2GiB and 1/8 of memory)"),
+			text(kernel.SettingQuota, "",
+				"maximum `SIZE` of the store, such as 4GiB; raises the quota of an existing cluster, but does not lower it (default: the smaller of 2GiB and 1/8 of memory)"),
 			number("history-events", kernel.DefaultHistoryEvents,
 				"number of `EVENTS` retained for watches; applies only to a new cluster"),
-			number("snapshot-count", defaultSnapshotCount, "number of log `ENTRIES` between Raft snapshots; if unset, large stores are snapshotted less often"),
-			text("secrets-key-file", "", "`FILE` containing the key that encrypts stored secrets; create one with \"holdfast keygen\" (default: generated in --data-dir)"),
+			number("snapshot-count", defaultSnapshotCount,
+				"number of log `ENTRIES` between Raft snapshots; if unset, large stores are snapshotted less often"),
+			text("secrets-key-file", "",
+				"`FILE` containing the key that encrypts stored secrets; create one with \"holdfast keygen\" (default: generated in --data-dir)"),
 		}),
 		cmdline.Category("Backups", scheduleFlags(text, number), []cli.Flag{
 			list("backup-dirs", "comma-separated `DIRECTORIES` allowed as table backup locations (default: S3 only)"),
 		}),
 		cmdline.Category("Logging and monitoring", logFlags(text), []cli.Flag{
 			enabled("metrics-on-client-port", "also serve /metrics on the client port, as etcd does"),
-			flag("enable-pprof", "serve Go profiles at /debug/pprof/, to anyone on the operations port and to the root role on the client port"),
+			flag("enable-pprof",
+				"serve Go profiles at /debug/pprof/, to anyone on the operations port and to the root role on the client port"),
 		}),
 		cmdline.Category("Raft timing", []cli.Flag{
-			millis("heartbeat-interval", defaultHeartbeatMillis, "maximum interval between leader heartbeats, in `MILLISECONDS`"),
-			millis("election-timeout", defaultElectionMillis, "minimum `MILLISECONDS` to wait for a heartbeat before starting an election; it grows while the disk, CPU or network is slow"),
+			millis("heartbeat-interval", defaultHeartbeatMillis,
+				"maximum interval between leader heartbeats, in `MILLISECONDS`"),
+			millis("election-timeout", defaultElectionMillis,
+				"minimum `MILLISECONDS` to wait for a heartbeat before starting an election; it grows while the disk, CPU or network is slow"),
 		}),
 		cmdline.Category("etcd-style cluster formation", []cli.Flag{
 			text("initial-cluster", "", "all `MEMBERS` of a static cluster, as comma-separated name=peer-url pairs"),
-			text("initial-cluster-state", stateNew, "initial cluster `STATE`: new, or existing for a member added with \"holdfast member add\""),
-			text("initial-cluster-token", cluster.DefaultToken, "`TOKEN` that distinguishes clusters that use the same addresses"),
+			text("initial-cluster-state", stateNew,
+				"initial cluster `STATE`: new, or existing for a member added with \"holdfast member add\""),
+			text("initial-cluster-token", cluster.DefaultToken,
+				"`TOKEN` that distinguishes clusters that use the same addresses"),
 		}),
 		cmdline.Category("Consul-style cluster formation", []cli.Flag{
 			flag("bootstrap", "create a single-member cluster; use on the first node only"),
 			list("join", "comma-separated peer `ADDRESSES` to join at startup; the agent exits if none responds"),
 		}),
 		cmdline.Category("Redis Enterprise bootstrap API", []cli.Flag{
-			text("socket-dir", "", "socket `DIRECTORY`; must match the cluster's setting when joining through the bootstrap API"),
-			text("license-public-key", "", "PEM `FILE` containing the Ed25519 key that verifies licenses sent to the bootstrap API"),
-			text("max-clock-offset", bootstrap.DefaultMaxClockOffset.String(), "maximum clock offset (a `DURATION`) allowed when joining through the bootstrap API"),
+			text("socket-dir", "",
+				"socket `DIRECTORY`; must match the cluster's setting when joining through the bootstrap API"),
+			text("license-public-key", "",
+				"PEM `FILE` containing the Ed25519 key that verifies licenses sent to the bootstrap API"),
+			text("max-clock-offset", bootstrap.DefaultMaxClockOffset.String(),
+				"maximum clock offset (a `DURATION`) allowed when joining through the bootstrap API"),
 		}),
 	)
 }

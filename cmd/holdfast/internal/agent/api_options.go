@@ -26,17 +26,26 @@ const maxLearners = kernel.MaxMembers - 1
 
 // apiFlags returns etcd's flags for the v3 API. As in etcd, 0 selects the default. text and number construct string and
 // numeric flags.
-func apiFlags(text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag) []cli.Flag {
+func apiFlags(
+	text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag,
+) []cli.Flag {
 	return []cli.Flag{
-		text("max-request-bytes", "", "maximum `SIZE` of a v3 request, up to 10MiB (default: 1.5MiB, or 10MiB on a client agent with 1GiB of memory)"),
-		number("max-txn-ops", mvcc.DefaultTxnOps, fmt.Sprintf("maximum `NUMBER` of operations in a v3 transaction, up to %d", mvcc.MaxTxnOps)),
-		number("max-concurrent-streams", etcdv3.MaxStreams, "maximum `NUMBER` of concurrent calls on a gRPC connection; it can only be lowered"),
+		text("max-request-bytes", "",
+			"maximum `SIZE` of a v3 request, up to 10MiB (default: 1.5MiB, or 10MiB on a client agent with 1GiB of memory)"),
+		number("max-txn-ops", mvcc.DefaultTxnOps,
+			fmt.Sprintf("maximum `NUMBER` of operations in a v3 transaction, up to %d", mvcc.MaxTxnOps)),
+		number("max-concurrent-streams", etcdv3.MaxStreams,
+			"maximum `NUMBER` of concurrent calls on a gRPC connection; it can only be lowered"),
 		text("grpc-keepalive-min-time", "", "minimum `INTERVAL` between the pings of a gRPC client (default: 5s)"),
 		text("grpc-keepalive-interval", "", "ping a gRPC client that has been silent for this `DURATION` (default: 2h)"),
-		text("grpc-keepalive-timeout", "", "disconnect a gRPC client that does not respond to a ping within this `DURATION` (default: 20s)"),
-		text("watch-progress-notify-interval", "", "`INTERVAL` between progress notifications for idle v3 watches, at least 100ms (default: 5s)"),
-		number("auth-token-ttl", uint64(node.DefaultLoginTimeout/time.Second), "`SECONDS` after its last use at which the token from a v3 login expires"),
-		text("auth-token", "simple", "etcd's token `TYPE` with its options; tokens are never JWTs, but the ttl option of jwt replaces --auth-token-ttl"),
+		text("grpc-keepalive-timeout", "",
+			"disconnect a gRPC client that does not respond to a ping within this `DURATION` (default: 20s)"),
+		text("watch-progress-notify-interval", "",
+			"`INTERVAL` between progress notifications for idle v3 watches, at least 100ms (default: 5s)"),
+		number("auth-token-ttl", uint64(node.DefaultLoginTimeout/time.Second),
+			"`SECONDS` after its last use at which the token from a v3 login expires"),
+		text("auth-token", "simple",
+			"etcd's token `TYPE` with its options; tokens are never JWTs, but the ttl option of jwt replaces --auth-token-ttl"),
 	}
 }
 
@@ -68,8 +77,8 @@ func (p *optionParser) apiOptions(o *Options) {
 	}
 }
 
-// httpOnlyPaths returns the path prefixes that --listen-client-http-urls serves. These URLs often lack the TLS of the other
-// client URLs, so they must not serve anything that etcd would not. DisabledPaths also applies to them.
+// httpOnlyPaths returns the path prefixes that --listen-client-http-urls serves. These URLs often lack the TLS of the
+// other client URLs, so they must not serve anything that etcd would not. DisabledPaths also applies to them.
 func (p *optionParser) httpOnlyPaths() []string {
 	paths := []string{"/health", "/livez", "/readyz", "/version", "/metrics", "/debug/vars", "/debug/pprof", "/v3"}
 	if p.cmd.IsSet("enable-v2") { // etcd's default is false
@@ -102,7 +111,8 @@ func (p *optionParser) requestBytes() int {
 	case err != nil:
 		p.fail(flag, "invalid size", "use a value such as 8MiB, or a number of bytes")
 	case bytes > mvcc.MaxRequestBytes:
-		p.fail(flag, "Holdfast supports requests of at most "+humanize.IBytes(mvcc.MaxRequestBytes), fmt.Sprintf("use %d or less", mvcc.MaxRequestBytes))
+		p.fail(flag, "Holdfast supports requests of at most "+humanize.IBytes(mvcc.MaxRequestBytes),
+			fmt.Sprintf("use %d or less", mvcc.MaxRequestBytes))
 	}
 	return int(bytes)
 }
@@ -150,7 +160,8 @@ func (p *optionParser) loginTimeout() time.Duration {
 	case kind != "jwt":
 		p.fail(flag, "unknown type", "use simple or jwt")
 	case options["priv-key"] == "": // etcd could not sign tokens, so the clients must get theirs elsewhere
-		p.fail(flag, "tokens that are signed by another program are not supported", `let clients log in with a password, or use "holdfast token create"`)
+		p.fail(flag, "tokens that are signed by another program are not supported",
+			`let clients log in with a password, or use "holdfast token create"`)
 	}
 	p.note("--auth-token: logins return opaque tokens instead of JWTs; clients that sign their own tokens are rejected")
 	if options["ttl"] == "" {
@@ -160,7 +171,9 @@ func (p *optionParser) loginTimeout() time.Duration {
 	if err != nil || timeout <= 0 || timeout > node.MaxLoginTimeout {
 		p.fail(flag, "invalid ttl", "use a value such as ttl=10m")
 	}
-	p.note("--auth-token: ttl=%v counts from a token's last use, so unlike a JWT, a token that stays in use never expires", timeout)
+	p.note(
+		"--auth-token: ttl=%v counts from a token's last use, so unlike a JWT, a token that stays in use never expires",
+		timeout)
 	return timeout
 }
 
@@ -187,7 +200,9 @@ func (o *Options) requestLimits(server httpd.Limits) (mvcc.Limits, httpd.Limits)
 func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
 	for _, origin := range p.list("cors") {
 		origin = strings.TrimSuffix(origin, "/")
-		if u, err := url.Parse(origin); origin != "*" && (err != nil || u.Host == "" || !strings.EqualFold(origin, u.Scheme+"://"+u.Host) || strings.Contains(origin, "*")) {
+		if u, err := url.Parse(origin); origin != "*" &&
+			(err != nil || u.Host == "" || !strings.EqualFold(origin, u.Scheme+"://"+u.Host) ||
+				strings.Contains(origin, "*")) {
 			p.fail("cors", origin+" is not an origin", "use https://HOST, https://HOST:PORT, or * for all origins")
 		}
 		policy.Origins = append(policy.Origins, origin)

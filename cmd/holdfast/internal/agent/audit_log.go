@@ -51,7 +51,8 @@ func (a *auditLog) reopen() error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	before := a.file
-	if a.file = file; before != nil {
+	a.file = file
+	if before != nil {
 		return before.Close()
 	}
 	return nil

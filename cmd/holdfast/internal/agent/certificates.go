@@ -68,7 +68,9 @@ func (c *certificates) expiries() (list []certs.Expiry) {
 // warnings describes the certificates that have expired or will expire soon.
 func (c *certificates) warnings() (list []string) {
 	for _, e := range c.expiries() {
-		left, verb, advice := time.Until(e.NotAfter), "expires", `renew it with "holdfast cert renew", or replace the file`
+		left := time.Until(e.NotAfter)
+		verb := "expires"
+		advice := `renew it with "holdfast cert renew", or replace the file`
 		if left >= c.warning {
 			continue
 		}
@@ -78,12 +80,14 @@ func (c *certificates) warnings() (list []string) {
 		if e.File == c.automatic {
 			advice = "restart this node to replace it"
 		}
-		list = append(list, fmt.Sprintf("certificate %s (%q) %s at %s; %s", e.File, e.Name, verb, e.NotAfter.UTC().Format(time.RFC3339), advice))
+		list = append(list, fmt.Sprintf("certificate %s (%q) %s at %s; %s",
+			e.File, e.Name, verb, e.NotAfter.UTC().Format(time.RFC3339), advice))
 	}
 	return list
 }
 
-// ExpiryWarnings returns a message for each certificate in the files that expires soon. It ignores files that cannot be read.
+// ExpiryWarnings returns a message for each certificate in the files that expires soon. It ignores files that cannot be
+// read.
 func ExpiryWarnings(o certs.Options) []string {
 	files := certificates{warning: defaultExpiryWarning}
 	_, _ = files.open(o, "", nil)

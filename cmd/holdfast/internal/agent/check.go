@@ -49,10 +49,11 @@ func checkStart(cmd *cli.Command, o Options) error {
 
 // checkPorts verifies that the node can listen on each URL. If running is set, ports that are in use are not an error.
 func checkPorts(urls []string, flag string, running bool) (errs error) {
-	network := clientNetwork{transport.TCP()}
+	network := clientNetwork{Network: transport.TCP()}
 	for _, u := range urls {
 		list, err := listenAll(network, network, []string{u}, flag)
-		if err = errors.Join(err, closeAll(list)); err != nil && !(running && errors.Is(err, syscall.EADDRINUSE)) {
+		err = errors.Join(err, closeAll(list))
+		if err != nil && !(running && errors.Is(err, syscall.EADDRINUSE)) {
 			errs = errors.Join(errs, err)
 		}
 	}

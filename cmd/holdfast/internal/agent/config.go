@@ -95,10 +95,12 @@ func (r *settingsReader) applySettings() error {
 		r.notes = append(r.notes, "using etcd environment variables: "+strings.Join(r.etcdVariables, ", "))
 	}
 	if len(r.ignored) > 0 {
-		r.notes = append(r.notes, "ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd.md")
+		r.notes = append(r.notes,
+			"ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd.md")
 	}
 	if len(r.problems) > 0 {
-		text := strings.ReplaceAll(strings.Join(r.problems, "\n"+cmd.FullName()+": "), "--data-dir DATA_DIR", "--data-dir "+dataDir(cmd))
+		text := strings.ReplaceAll(strings.Join(r.problems, "\n"+cmd.FullName()+": "), "--data-dir DATA_DIR",
+			"--data-dir "+dataDir(cmd))
 		return &program.UsageError{Text: cmdline.AgentCommand + ": " + text}
 	}
 	return nil
@@ -111,10 +113,12 @@ func (r *settingsReader) problem(format string, args ...any) {
 func (r *settingsReader) apply(settings []setting) {
 	own := program.FlagNames(r.cmd.Flags)
 	for _, s := range settings {
-		where, flag := s.location(), cmp.Or(cmdline.EtcdAliases[s.name], s.name)
+		where := s.location()
+		flag := cmp.Or(cmdline.EtcdAliases[s.name], s.name)
 		on, notBool := cmdline.ParseBool(s.value, false)
 		if s.name == "debug" && on {
-			flag, s.value = "log-level", "debug"
+			flag = "log-level"
+			s.value = "debug"
 		}
 		reason, rejected := cmdline.EtcdRejected[s.name]
 		switch {
@@ -130,17 +134,20 @@ func (r *settingsReader) apply(settings []setting) {
 		case cmdline.IsIgnoredEtcdFlag(s.name):
 			r.ignored = append(r.ignored, s.label())
 		case s.from == fromFile && r.etcdFile: // etcd ignores unknown keys
-			r.notes = append(r.notes, fmt.Sprintf("%s: ignoring unknown setting %q%s", s.where, s.name, program.DidYouMean("", s.name, own)))
+			r.notes = append(r.notes,
+				fmt.Sprintf("%s: ignoring unknown setting %q%s", s.where, s.name, program.DidYouMean("", s.name, own)))
 		case s.from == fromCommandLine:
-			r.problem(`command line: flag provided but not defined: -%s%s; see "holdfast agent --help"`, s.name, program.DidYouMean("--", s.name, append(own, cmdline.EtcdOnlyFlags()...)))
+			r.problem(`command line: flag provided but not defined: -%s%s; see "holdfast agent --help"`,
+				s.name, program.DidYouMean("--", s.name, append(own, cmdline.EtcdOnlyFlags()...)))
 		default:
-			r.problem(`%s: unknown setting %q%s; see "holdfast agent --help"`, s.where, s.name, program.DidYouMean("", s.name, own))
+			r.problem(`%s: unknown setting %q%s; see "holdfast agent --help"`,
+				s.where, s.name, program.DidYouMean("", s.name, own))
 		}
 	}
 }
 
-// checkPeerClientFiles rejects --peer-client-cert-file and --peer-client-key-file, unless they repeat the peer certificate
-// and its key.
+// checkPeerClientFiles rejects --peer-client-cert-file and --peer-client-key-file, unless they repeat the peer
+// certificate and its key.
 func (r *settingsReader) checkPeerClientFiles() {
 	for _, s := range r.peerClientFiles {
 		used := r.cmd.String(strings.Replace(s.name, "-client", "", 1))
@@ -174,26 +181,30 @@ func (r *settingsReader) set(s setting, flag, where string) {
 // ETCD_). As in etcd, empty variables are ignored.
 func (r *settingsReader) environment() (ours, etcdSettings []setting) {
 	etcdOnly := cmdline.EtcdOnlyFlags()
-	known, client := slices.Concat(cmdline.SharedWithEtcd, etcdOnly), program.FlagNames(cmdline.GlobalFlags())
+	known := slices.Concat(cmdline.SharedWithEtcd, etcdOnly)
+	client := program.FlagNames(cmdline.GlobalFlags())
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
 		variable, value, _ := strings.Cut(entry, "=")
 		prefix, rest, _ := strings.Cut(variable, "_")
 		name := cmdline.FlagName(rest)
-		switch prefix += "_"; {
+		prefix += "_"
+		switch {
 		case value == "" || cmdline.KubernetesVariables.MatchString(entry):
 		case prefix == cmdline.EnvPrefix && slices.Contains(client, name):
 			if slices.Contains(cmdline.SharedWithEtcd, name) && !r.cmd.IsSet(name) {
-				r.notes = append(r.notes, fmt.Sprintf("%s applies only to client commands; the agent reads %s", variable, agentVariable(name)))
+				r.notes = append(r.notes, fmt.Sprintf("%s applies only to client commands; the agent reads %s",
+					variable, agentVariable(name)))
 			}
 		case prefix == cmdline.EnvPrefix && slices.Contains(etcdOnly, name):
-			ours = append(ours, setting{name, value, fromEnvironment, variable})
+			ours = append(ours, setting{name: name, value: value, from: fromEnvironment, where: variable})
 		case prefix != cmdline.EtcdPrefix:
 		case slices.Contains(known, name):
-			etcdSettings = append(etcdSettings, setting{name, value, fromEtcdVariable, variable})
+			etcdSettings = append(etcdSettings, setting{name: name, value: value, from: fromEtcdVariable, where: variable})
 		case program.Nearest(name, cmdline.SharedWithEtcd) != "":
 			// Not an error, because images of etcd set variables of their own, such as ETCD_BASE_DIR.
 			meant := etcdVariable(program.Nearest(name, cmdline.SharedWithEtcd))
-			r.notes = append(r.notes, fmt.Sprintf("ignoring unknown environment variable %s (did you mean %s?)", variable, meant))
+			r.notes = append(r.notes,
+				fmt.Sprintf("ignoring unknown environment variable %s (did you mean %s?)", variable, meant))
 		default: // the variable may belong to another program
 			r.ignored = append(r.ignored, variable)
 		}
@@ -224,14 +235,16 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		last[pair[0].Value] = pair[0]
 	}
 	for pair := range slices.Chunk(mapping.Content, 2) {
-		name, value := prefix+pair[0].Value, cmp.Or(pair[1].Alias, pair[1])
+		name := prefix + pair[0].Value
+		value := cmp.Or(pair[1].Alias, pair[1])
 		name = cmp.Or(cmdline.EtcdSectionKeys[name], name)
 		where := fmt.Sprintf("--config %s, line %d", path, pair[0].Line)
 		if last[pair[0].Value] != pair[0] {
 			r.notes = append(r.notes, fmt.Sprintf("%s: ignoring %s, because it is set again later", where, name))
 			continue
 		}
-		if inner, ok := cmdline.EtcdSections[name]; ok && isTop && (value.Kind == yaml.MappingNode || value.Tag == "!!null") {
+		if inner, ok := cmdline.EtcdSections[name]; ok && isTop &&
+			(value.Kind == yaml.MappingNode || value.Tag == "!!null") {
 			settings = append(settings, r.section(path, value, inner, false)...)
 			continue
 		}
@@ -242,7 +255,8 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		case value.Kind != yaml.ScalarNode && value.Decode(&values) != nil:
 			r.problem("%s: %s must be a single value or a list of values", where, name)
 		case len(values) == 0:
-		case r.etcdFile && (value.Tag == "!!null" || values[0] == "" && len(values) == 1): // etcd's sample configuration lists unset keys with empty values
+		case r.etcdFile && (value.Tag == "!!null" || values[0] == "" && len(values) == 1):
+			// etcd's sample configuration lists unset keys with empty values.
 		case value.Tag == "!!null":
 			r.problem("%s: %s has no value; set a value or remove the line", where, name)
 		default:
@@ -251,7 +265,7 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 			if r.etcdFile && err == nil && slices.Contains(cmdline.EtcdDurations, cmp.Or(cmdline.EtcdAliases[name], name)) {
 				text = time.Duration(nanoseconds).String()
 			}
-			settings = append(settings, setting{name, text, fromFile, where})
+			settings = append(settings, setting{name: name, value: text, from: fromFile, where: where})
 		}
 	}
 	return settings

@@ -15,9 +15,13 @@ import (
 const defaultPeerPort = "2380"
 
 func (p *optionParser) consulOptions(o *Options) {
-	server, client := p.cmd.Bool("server"), p.cmd.Bool("client")
-	o.Bootstrap, o.BootstrapExpect = p.cmd.Bool("bootstrap"), p.bootstrapExpect()
-	o.Join, o.RetryJoin, o.Encrypt = p.joinAddrs("join"), p.joinAddrs("retry-join"), p.encryptKeys()
+	server := p.cmd.Bool("server")
+	client := p.cmd.Bool("client")
+	o.Bootstrap = p.cmd.Bool("bootstrap")
+	o.BootstrapExpect = p.bootstrapExpect()
+	o.Join = p.joinAddrs("join")
+	o.RetryJoin = p.joinAddrs("retry-join")
+	o.Encrypt = p.encryptKeys()
 	switch {
 	case server && client:
 		p.fail("client", "cannot be combined with --server", "remove one of the flags")
@@ -39,12 +43,15 @@ func (p *optionParser) consulOptions(o *Options) {
 	case o.Bootstrap && o.BootstrapExpect > 0:
 		p.fail("bootstrap-expect", "cannot be combined with --bootstrap", "remove one of the flags")
 	case o.Mode != cluster.Static && strings.Contains(strings.Join(o.AdvertisePeerURLs, ","), "%"):
-		p.fail("initial-advertise-peer-urls", "gossip does not support IPv6 zones", "advertise an address that is not link-local, or use --initial-cluster")
+		p.fail("initial-advertise-peer-urls", "gossip does not support IPv6 zones",
+			"advertise an address that is not link-local, or use --initial-cluster")
 	case o.Mode != cluster.Static && o.InitialCluster != nil:
 		p.fail("initial-cluster", "cannot be combined with --server or --client", "remove one of the flags")
 	}
-	if o.Datacenter = strings.ToLower(p.cmd.String("datacenter")); !datacenterPattern.MatchString(o.Datacenter) {
-		p.fail("datacenter", fmt.Sprintf("%q is not a valid name", o.Datacenter), "use 1 to 64 letters, digits, hyphens and underscores")
+	o.Datacenter = strings.ToLower(p.cmd.String("datacenter"))
+	if !datacenterPattern.MatchString(o.Datacenter) {
+		p.fail("datacenter", fmt.Sprintf("%q is not a valid name", o.Datacenter),
+			"use 1 to 64 letters, digits, hyphens and underscores")
 	}
 	o.JoinAuthorization = p.joinAuthorization(o)
 	if o.Mode != cluster.Static && !p.cmd.IsSet("name") {
@@ -67,7 +74,8 @@ func (p *optionParser) joinAuthorization(o *Options) string {
 	line = strings.TrimSuffix(line, "\r")
 	switch {
 	case o.Mode != cluster.Server || o.Join == nil && o.RetryJoin == nil:
-		p.fail(flag, "only applies to a node that joins a cluster as a member", "use --server with either --join or --retry-join")
+		p.fail(flag, "only applies to a node that joins a cluster as a member",
+			"use --server with either --join or --retry-join")
 	case err != nil && cluster.HasMember(o.DataDir):
 		return ""
 	case err != nil:

@@ -43,8 +43,8 @@ func NamedDataDirs() []string {
 	return slices.DeleteFunc(dirs, func(dir string) bool { return !cluster.HasMember(dir) })
 }
 
-// checkDefaultDataDir keeps a member from silently starting empty next to its data, as it would after a change of --name or a
-// switch from etcd. The directories of the other members in --initial-cluster are expected.
+// checkDefaultDataDir keeps a member from silently starting empty next to its data, as it would after a change of
+// --name or a switch from etcd. The directories of the other members in --initial-cluster are expected.
 func (p *optionParser) checkDefaultDataDir(o *Options) {
 	if !usesDefaultDataDir(p.cmd) || o.Mode == cluster.Client || cluster.HasMember(o.DataDir) {
 		return
@@ -56,14 +56,18 @@ func (p *optionParser) checkDefaultDataDir(o *Options) {
 	startEmpty := fmt.Sprintf("to start without that data, set --data-dir %s", o.DataDir)
 	etcdDir := name + ".etcd"
 	if _, err := os.Stat(filepath.Join(etcdDir, "member")); err == nil {
-		p.fail("name", etcdDir+" contains this member's etcd data, which holdfast cannot read (see docs/migration.md)", startEmpty)
+		p.fail("name", etcdDir+" contains this member's etcd data, which holdfast cannot read (see docs/migration.md)",
+			startEmpty)
 	}
 	for _, dir := range append(NamedDataDirs(), DefaultDataDir) {
-		isListed := slices.ContainsFunc(o.InitialCluster, func(m cluster.InitialMember) bool { return defaultDataDir(m.Name) == dir })
+		isListed := slices.ContainsFunc(o.InitialCluster, func(m cluster.InitialMember) bool {
+			return defaultDataDir(m.Name) == dir
+		})
 		switch {
 		case isListed || !cluster.HasMember(dir):
 		case dir == DefaultDataDir || name == defaultName: // --name was probably added or removed
-			p.fail("name", fmt.Sprintf("selects the new data directory %s, but %s contains a member's data", o.DataDir, dir),
+			p.fail("name",
+				fmt.Sprintf("selects the new data directory %s, but %s contains a member's data", o.DataDir, dir),
 				fmt.Sprintf("to use it, set --data-dir %s; %s", dir, startEmpty))
 		default:
 			p.note("a new member starts in %s; if this node was called %s before, stop it and set --data-dir %s",

@@ -20,8 +20,8 @@ import (
 	"holdfast/node/cluster"
 )
 
-// Every flag and feature gate of etcd is honored, translated, rejected or ignored. The list comes from the real etcd; see
-// jepsen/external/etcd37/flags.
+// Every flag and feature gate of etcd is honored, translated, rejected or ignored. The list comes from the real etcd;
+// see jepsen/external/etcd37/flags.
 func TestEveryEtcdFlagIsClassified(t *testing.T) {
 	list, err := os.ReadFile("testdata/etcd-flags.txt")
 	require.NoError(t, err)
@@ -114,7 +114,8 @@ func TestAdjustedEtcdFlags(t *testing.T) {
 func TestTLSRestrictions(t *testing.T) {
 	o := optionsOf(t, "--listen-client-urls=https://127.0.0.1:1", "--auto-tls", "--self-signed-cert-validity=10",
 		"--trusted-ca-file=ca", "--client-cert-allowed-hostname=a,b", "--tls-max-version=TLS1.2",
-		"--peer-cert-file=c", "--peer-key-file=k", "--peer-trusted-ca-file=ca", "--peer-cert-allowed-cn=c,d", "--peer-cert-allowed-hostname=e")
+		"--peer-cert-file=c", "--peer-key-file=k", "--peer-trusted-ca-file=ca", "--peer-cert-allowed-cn=c,d",
+		"--peer-cert-allowed-hostname=e")
 	assert.Equal(t, 3650*24*time.Hour, o.AutoTLSLife)
 	assert.Equal(t, []string{"a", "b"}, o.TLS.AllowedHosts)
 	assert.Equal(t, []string{"c", "d"}, o.PeerTLS.AllowedNames)

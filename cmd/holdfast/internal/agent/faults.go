@@ -30,7 +30,8 @@ func init() {
 	fmt.Fprintln(os.Stderr, "holdfast: disk fault injection is enabled: "+os.Getenv(faults.Environment))
 	tune = func(c *replica.Config) {
 		p := inject.Plan()
-		c.SegmentBytes, c.TrailingBytes = p.SegmentBytes, p.TrailingBytes
+		c.SegmentBytes = p.SegmentBytes
+		c.TrailingBytes = p.TrailingBytes
 		c.SnapshotCheck = time.Duration(p.SnapshotCheckMillis) * time.Millisecond
 		if p.SnapshotEntries > 0 {
 			c.SnapshotEntries = p.SnapshotEntries

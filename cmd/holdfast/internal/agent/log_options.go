@@ -27,7 +27,13 @@ func logFlags(text func(name, value, usage string) cli.Flag) []cli.Flag {
 }
 
 // levelSynonyms maps etcd and Consul log levels to the closest Holdfast level.
-var levelSynonyms = map[string]string{"trace": "debug", "warning": "warn", "err": "error", "panic": "error", "fatal": "error"}
+var levelSynonyms = map[string]string{
+	"trace":   "debug",
+	"warning": "warn",
+	"err":     "error",
+	"panic":   "error",
+	"fatal":   "error",
+}
 
 func (p *optionParser) logLevel() hclog.Level {
 	const flag = "log-level"

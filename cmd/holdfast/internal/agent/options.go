@@ -147,8 +147,10 @@ func (p *optionParser) agentOptions() Options {
 	o.HTTPOnlyURLs = p.listenURLs("listen-client-http-urls")
 	o.ListenClientURLs = slices.Concat(o.ListenClientURLs, o.HTTPOnlyURLs)
 	p.peerOptions(&o)
-	o.DeadServerAfter, o.MaxClockOffset = p.deadServerAfter(), p.maxClockOffset()
-	o.SocketDir, o.LicenseKey = p.optional("socket-dir"), p.licenseKey()
+	o.DeadServerAfter = p.deadServerAfter()
+	o.MaxClockOffset = p.maxClockOffset()
+	o.SocketDir = p.optional("socket-dir")
+	o.LicenseKey = p.licenseKey()
 	o.BackupDirs, o.Browsers = p.backupDirs(), p.browserPolicy(&o)
 	p.consulOptions(&o)
 	p.apiOptions(&o)
@@ -182,7 +184,10 @@ type optionParser struct {
 // fail records an error about a flag's value.
 func (p *optionParser) fail(flag, cause, advice string) {
 	if p.err == nil {
-		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s %q: %s; %s", program.CommandName(p.cmd), flag, cmdline.FormatValue(p.cmd.Value(flag)), cause, advice)}
+		p.err = &program.UsageError{
+			Text: fmt.Sprintf("%s: --%s %q: %s; %s",
+				program.CommandName(p.cmd), flag, cmdline.FormatValue(p.cmd.Value(flag)), cause, advice),
+		}
 	}
 }
 
@@ -237,7 +242,9 @@ func badName(name string) string {
 		return "the name is empty"
 	case len(name) > kernel.MaxNameBytes:
 		return fmt.Sprintf("exceeds %d bytes", kernel.MaxNameBytes)
-	case strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r == '=' || r == ',' || r == 0x7f || r == 0xfffd }):
+	case strings.ContainsFunc(name, func(r rune) bool {
+		return r <= ' ' || r == '=' || r == ',' || r == 0x7f || r == 0xfffd
+	}):
 		return `must not contain spaces, control characters, "=" or ","`
 	}
 	return ""
@@ -276,13 +283,15 @@ func (p *optionParser) checkTimes(o *Options) {
 	}
 	if election < minElectionHeartbeats*heartbeat {
 		p.fail("election-timeout",
-			fmt.Sprintf("must be at least %d heartbeat intervals (%d ms each)", minElectionHeartbeats, heartbeat/time.Millisecond),
+			fmt.Sprintf("must be at least %d heartbeat intervals (%d ms each)",
+				minElectionHeartbeats, heartbeat/time.Millisecond),
 			fmt.Sprintf("set it to at least %d", minElectionHeartbeats*heartbeat/time.Millisecond))
 	}
 	if heartbeat > 0 && heartbeat < minHeartbeat {
 		o.HeartbeatInterval = minHeartbeat
 		o.ElectionTimeout = max(election, minElectionHeartbeats*minHeartbeat)
-		p.note("--heartbeat-interval is raised to its minimum, %v, with an election timeout of %v", o.HeartbeatInterval, o.ElectionTimeout)
+		p.note("--heartbeat-interval is raised to its minimum, %v, with an election timeout of %v",
+			o.HeartbeatInterval, o.ElectionTimeout)
 	}
 }
 
@@ -297,7 +306,9 @@ func (p *optionParser) deadServerAfter() time.Duration {
 	case err != nil:
 		p.fail(flag, "invalid duration", "use a value such as 72h or 30m")
 	case d < minDeadServerAfter:
-		p.fail(flag, fmt.Sprintf("must be at least %v to avoid removing members that are restarting", minDeadServerAfter), "use a larger value or omit the flag")
+		p.fail(flag,
+			fmt.Sprintf("must be at least %v to avoid removing members that are restarting", minDeadServerAfter),
+			"use a larger value or omit the flag")
 	}
 	return d
 }
@@ -320,7 +331,8 @@ func (p *optionParser) licenseKey() ed25519.PublicKey {
 	key, err := x509.ParsePKIXPublicKey(block.Bytes)
 	public, ok := key.(ed25519.PublicKey)
 	if err != nil || !ok {
-		p.fail(flag, "the file does not contain a PEM-encoded Ed25519 public key", "create one with: openssl pkey -in PRIVATE -pubout")
+		p.fail(flag, "the file does not contain a PEM-encoded Ed25519 public key",
+			"create one with: openssl pkey -in PRIVATE -pubout")
 	}
 	return public
 }
@@ -355,7 +367,9 @@ func (p *optionParser) historyEvents() int {
 	}
 	events := p.cmd.Uint64("history-events")
 	if events < kernel.MinHistoryEvents || events > kernel.MaxHistoryEvents {
-		p.fail("history-events", fmt.Sprintf("must be between %d and %d", kernel.MinHistoryEvents, kernel.MaxHistoryEvents), "use a number in this range")
+		p.fail("history-events",
+			fmt.Sprintf("must be between %d and %d", kernel.MinHistoryEvents, kernel.MaxHistoryEvents),
+			"use a number in this range")
 		return kernel.MinHistoryEvents
 	}
 	return int(events)
@@ -397,8 +411,8 @@ func (p *optionParser) listenURLs(flag string) []string {
 	return list
 }
 
-// parseInitialCluster parses a member list in the format of --initial-cluster. As in etcd, a member with several peer URLs
-// is listed once for each. On error, advice suggests a fix.
+// parseInitialCluster parses a member list in the format of --initial-cluster. As in etcd, a member with several peer
+// URLs is listed once for each. On error, advice suggests a fix.
 func parseInitialCluster(text string) (members []cluster.InitialMember, advice string, err error) {
 	for _, entry := range cmdline.SplitList(text) {
 		name, peerURL, err := parseInitialEntry(entry)
@@ -449,7 +463,9 @@ func (p *optionParser) yieldOpsPort(o *Options) {
 	port := urlPort(DefaultOpsURL)
 	usesPort := func(u string) bool { return urlPort(u) == port }
 	if o.OptionalOpsPort && slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenPeerURLs), usesPort) {
-		p.note("running without an operations port, because another flag uses port %s; set --listen-ops-urls to get one", port)
+		p.note(
+			"running without an operations port, because another flag uses port %s; set --listen-ops-urls to get one",
+			port)
 		o.ListenOpsURLs = nil
 	}
 }

@@ -32,50 +32,87 @@ func optionsOf(t *testing.T, args ...string) Options {
 // Without flags the agent is a single member that listens on loopback.
 func TestAgentDefaults(t *testing.T) {
 	assert.Equal(t, Options{
-		Name: "default", DataDir: "holdfast.data", Datacenter: "dc1", UI: true, ClientMetrics: true,
-		ListenClientURLs: []string{"http://127.0.0.1:2379"}, AdvertiseClientURLs: []string{"http://127.0.0.1:2379"},
-		ListenPeerURLs: []string{"http://127.0.0.1:2380"}, AdvertisePeerURLs: []string{"http://127.0.0.1:2380"},
-		ListenOpsURLs: []string{"http://127.0.0.1:4200"}, OptionalOpsPort: true,
-		InitialClusterState: "new", InitialClusterToken: "holdfast-cluster",
-		HeartbeatInterval: 100 * time.Millisecond, ElectionTimeout: 500 * time.Millisecond, MaxClockOffset: 10 * time.Second,
-		LogLevel: hclog.Info, LogFormat: "text", TLS: certs.Options{MinVersion: tls.VersionTLS12},
-		ExpiryWarning: 28 * 24 * time.Hour, Schedule: schedule.Config{Interval: time.Hour, Retain: 24},
+		Name:                "default",
+		DataDir:             "holdfast.data",
+		Datacenter:          "dc1",
+		UI:                  true,
+		ClientMetrics:       true,
+		ListenClientURLs:    []string{"http://127.0.0.1:2379"},
+		AdvertiseClientURLs: []string{"http://127.0.0.1:2379"},
+		ListenPeerURLs:      []string{"http://127.0.0.1:2380"},
+		AdvertisePeerURLs:   []string{"http://127.0.0.1:2380"},
+		ListenOpsURLs:       []string{"http://127.0.0.1:4200"},
+		OptionalOpsPort:     true,
+		InitialClusterState: "new",
+		InitialClusterToken: "holdfast-cluster",
+		HeartbeatInterval:   100 * time.Millisecond,
+		ElectionTimeout:     500 * time.Millisecond,
+		MaxClockOffset:      10 * time.Second,
+		LogLevel:            hclog.Info,
+		LogFormat:           "text",
+		TLS:                 certs.Options{MinVersion: tls.VersionTLS12},
+		ExpiryWarning:       28 * 24 * time.Hour,
+		Schedule:            schedule.Config{Interval: time.Hour, Retain: 24},
 	}, optionsOf(t))
 }
 
 // Every flag takes effect, with one dash or two. The advertised URLs default to the listen URLs.
 func TestAgentFlags(t *testing.T) {
 	assert.Equal(t, Options{
-		Name: "n1", DataDir: "d", Datacenter: "west",
+		Name:                "n1",
+		DataDir:             "d",
+		Datacenter:          "west",
 		ListenClientURLs:    []string{"http://0.0.0.0:1", "http://[::1]:2"},
 		AdvertiseClientURLs: []string{"http://node1.example.org:1"},
-		ListenPeerURLs:      []string{"http://10.0.0.1:3"}, AdvertisePeerURLs: []string{"http://10.0.0.1:3"},
+		ListenPeerURLs:      []string{"http://10.0.0.1:3"},
+		AdvertisePeerURLs:   []string{"http://10.0.0.1:3"},
 		ListenOpsURLs:       []string{"http://localhost:4"},
-		InitialCluster:      []cluster.InitialMember{{Name: "n2", PeerURLs: []string{"http://10.0.0.2:3"}}, {Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
-		InitialClusterState: "existing", InitialClusterToken: "t",
-		HeartbeatInterval: 20 * time.Millisecond, ElectionTimeout: 200 * time.Millisecond,
-		SnapshotCount: 1000, HistoryEvents: 5, BackupDirs: []string{"/a", "/b"}, LogLevel: hclog.Warn, LogFormat: "json", AuditLog: "audit",
+		InitialCluster: []cluster.InitialMember{
+			{Name: "n2", PeerURLs: []string{"http://10.0.0.2:3"}},
+			{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}},
+		},
+		InitialClusterState: "existing",
+		InitialClusterToken: "t",
+		HeartbeatInterval:   20 * time.Millisecond,
+		ElectionTimeout:     200 * time.Millisecond,
+		SnapshotCount:       1000,
+		HistoryEvents:       5,
+		BackupDirs:          []string{"/a", "/b"},
+		LogLevel:            hclog.Warn,
+		LogFormat:           "json",
+		AuditLog:            "audit",
 		TLS: certs.Options{
 			CertFile: "c", KeyFile: "k", CAFile: "a", CRLFile: "r", VerifyClients: true, MinVersion: tls.VersionTLS12,
 			CipherSuites: []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
 		},
-		ExpiryWarning: time.Hour, Schedule: schedule.Config{Location: "s3://b/p", Interval: time.Minute, Retain: 3},
-		CertificateUsers: true, MaxClockOffset: time.Minute, SocketDir: "/run/h",
-		Browsers: httpd.BrowserPolicy{Origins: []string{"https://a.example", "http://b:1"}, Hosts: []string{"store.example", "node1.example.org"}},
-	}, optionsOf(t, "--datacenter", "West", "--max-clock-offset", "1m", "--socket-dir", "/run/h", "--cert-file", "c", "--key-file", "k", "--trusted-ca-file", "a", "--client-crl-file", "r", "--client-cert-auth",
-		"--cipher-suites", "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "-name", "n1", "--data-dir=d", "-listen-client-urls=http://0.0.0.0:1/, http://[::1]:2",
+		ExpiryWarning:    time.Hour,
+		Schedule:         schedule.Config{Location: "s3://b/p", Interval: time.Minute, Retain: 3},
+		CertificateUsers: true,
+		MaxClockOffset:   time.Minute,
+		SocketDir:        "/run/h",
+		Browsers: httpd.BrowserPolicy{
+			Origins: []string{"https://a.example", "http://b:1"},
+			Hosts:   []string{"store.example", "node1.example.org"},
+		},
+	}, optionsOf(t, "--datacenter", "West", "--max-clock-offset", "1m", "--socket-dir", "/run/h", "--cert-file", "c",
+		"--key-file", "k", "--trusted-ca-file", "a", "--client-crl-file", "r", "--client-cert-auth",
+		"--cipher-suites", "TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256", "-name", "n1", "--data-dir=d",
+		"-listen-client-urls=http://0.0.0.0:1/, http://[::1]:2",
 		"--advertise-client-urls", "http://node1.example.org:1", "--listen-peer-urls", "http://10.0.0.1:3",
 		"--listen-ops-urls", "http://localhost:4", "--initial-cluster", "n2=http://10.0.0.2:3,n1=http://10.0.0.1:3",
 		"--initial-cluster-state", "existing", "--initial-cluster-token", "t", "--heartbeat-interval", "20",
 		"--election-timeout", "200", "--snapshot-count", "1000", "--history-events", "5", "--backup-dirs", "/a/,/b",
-		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port=false", "--ui=false",
-		"--cert-expiry-warning", "1h", "--snapshot-location", "s3://b/p", "--snapshot-interval", "1m", "--snapshot-retain", "3",
+		"--log-level", "warn", "--log-format", "json", "--audit-log", "audit", "--metrics-on-client-port=false",
+		"--ui=false",
+		"--cert-expiry-warning", "1h", "--snapshot-location", "s3://b/p", "--snapshot-interval", "1m",
+		"--snapshot-retain", "3",
 		"--cors", "https://a.example/, http://b:1", "--host-whitelist", "store.example:2379"))
 }
 
 // Only a node on loopback addresses checks the Host header by default.
 func TestDefaultHostWhitelist(t *testing.T) {
-	assert.Equal(t, []string{"*"}, optionsOf(t, "--listen-client-urls", "http://127.0.0.1:1,http://10.0.0.1:1").Browsers.Hosts)
+	assert.Equal(t, []string{"*"},
+		optionsOf(t, "--listen-client-urls", "http://127.0.0.1:1,http://10.0.0.1:1").Browsers.Hosts)
 	assert.Equal(t, []string{"a.example"}, optionsOf(t, "--advertise-client-urls", "http://a.example:1").Browsers.Hosts)
 }
 
@@ -103,20 +140,48 @@ func TestDefaultElectionTimeoutFollowsHeartbeatInterval(t *testing.T) {
 // Every option changes the member's configuration. This catches options that are parsed but ignored.
 func TestAgentOptionsAreUsed(t *testing.T) {
 	all := Options{
-		Name: "n1", DataDir: "d", ListenPeerURLs: []string{"http://10.0.0.1:3"}, AdvertisePeerURLs: []string{"http://10.0.0.1:3"},
-		AdvertiseClientURLs: []string{"http://10.0.0.1:1"}, InitialCluster: []cluster.InitialMember{{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
-		InitialClusterState: stateExisting, InitialClusterToken: "t",
-		HeartbeatInterval: time.Second, ElectionTimeout: time.Second, SnapshotCount: 1000, HistoryEvents: 5, QuotaBytes: 4096,
-		Mode: cluster.Server, Bootstrap: true, BootstrapExpect: 3, DeadServerAfter: time.Hour, Join: []string{"a:1"}, RetryJoin: []string{"b:1"}, Encrypt: [][]byte{{1}},
-		BackupDirs: []string{"/srv/backup"}, JoinAuthorization: "Bearer t", Datacenter: "west",
+		Name:                "n1",
+		DataDir:             "d",
+		ListenPeerURLs:      []string{"http://10.0.0.1:3"},
+		AdvertisePeerURLs:   []string{"http://10.0.0.1:3"},
+		AdvertiseClientURLs: []string{"http://10.0.0.1:1"},
+		InitialCluster:      []cluster.InitialMember{{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
+		InitialClusterState: stateExisting,
+		InitialClusterToken: "t",
+		HeartbeatInterval:   time.Second,
+		ElectionTimeout:     time.Second,
+		SnapshotCount:       1000,
+		HistoryEvents:       5,
+		QuotaBytes:          4096,
+		Mode:                cluster.Server,
+		Bootstrap:           true,
+		BootstrapExpect:     3,
+		DeadServerAfter:     time.Hour,
+		Join:                []string{"a:1"},
+		RetryJoin:           []string{"b:1"},
+		Encrypt:             [][]byte{{1}},
+		BackupDirs:          []string{"/srv/backup"},
+		JoinAuthorization:   "Bearer t",
+		Datacenter:          "west",
 	}
 	config := func(o Options) cluster.Config {
 		c := memberConfig(o, nil, nil)
-		c.Fatal, c.Log, c.StartGossip, c.LookupHost = nil, nil, nil, nil // functions cannot be compared
+		// Functions cannot be compared.
+		c.Fatal = nil
+		c.Log = nil
+		c.StartGossip = nil
+		c.LookupHost = nil
 		return c
 	}
 	for field, value := range reflect.ValueOf(all).Fields() {
-		if strings.HasPrefix(field.Name, "Secret") || slices.Contains([]string{"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics", "EtcdMetricsPort", "HTTPOnlyURLs", "HTTPOnlyPaths", "UI", "Browsers", "TLS", "AutoTLS", "Schedule", "ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir", "LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "MaxLearners", "DisabledPaths", "settings"}, field.Name) {
+		if strings.HasPrefix(field.Name, "Secret") ||
+			slices.Contains([]string{
+				"ListenClientURLs", "ListenOpsURLs", "LogLevel", "LogFormat", "AuditLog", "Pprof", "ClientMetrics",
+				"EtcdMetricsPort", "HTTPOnlyURLs", "HTTPOnlyPaths", "UI", "Browsers", "TLS", "AutoTLS", "Schedule",
+				"ExpiryWarning", "CertificateUsers", "PeerTLS", "PeerTLSUse", "MaxClockOffset", "SocketDir",
+				"LicenseKey", "OptionalOpsPort", "AutoTLSLife", "V3", "V3Limits", "LoginTimeout", "MaxLearners",
+				"DisabledPaths", "settings",
+			}, field.Name) {
 			continue // used directly by run
 		}
 		require.False(t, value.IsZero(), "give %s a value above", field.Name)
@@ -132,7 +197,8 @@ func TestAgentOptionsAreUsed(t *testing.T) {
 // With --server, the name defaults to the node's address, and join addresses default to port 2380.
 func TestConsulFlags(t *testing.T) {
 	key := "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
-	o := optionsOf(t, "-server", "-join", "10.0.0.2, http://10.0.0.3:1", "-retry-join=node.example.org,[::1]", "-encrypt", key,
+	o := optionsOf(t, "-server", "-join", "10.0.0.2, http://10.0.0.3:1", "-retry-join=node.example.org,[::1]",
+		"-encrypt", key,
 		"-listen-peer-urls", "http://10.0.0.1:2380")
 	assert.Equal(t, "10.0.0.1", o.Name)
 	assert.Equal(t, cluster.Server, o.Mode)
@@ -148,15 +214,20 @@ func TestConsulFlags(t *testing.T) {
 func TestAgentAcceptsTemplates(t *testing.T) {
 	const key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 	assert.Equal(t,
-		optionsOf(t, "--server", "--retry-join=a,b", "--join=c", "--listen-client-urls=http://127.0.0.1:1", "--backup-dirs=/a,/b", "--encrypt="+key,
-			"--cors=https://a", "--election-timeout=1000", "--heartbeat-interval=50", "--snapshot-count=1000000", "--dead-server-after=72h", "--max-clock-offset=5s", "--quota-backend-bytes=8GiB"),
-		optionsOf(t, "--server=yes", "--retry-join=a,", "--retry-join", "b", "--join=,c", "--listen-client-urls=http://127.0.0.1:1/,\n http://127.0.0.1:1,",
-			"--backup-dirs=/a, /b,", "--encrypt="+key+",\n", "--cors=https://a,", "--election-timeout=1s", "--heartbeat-interval=050", "--snapshot-count=1e+06",
+		optionsOf(t, "--server", "--retry-join=a,b", "--join=c", "--listen-client-urls=http://127.0.0.1:1",
+			"--backup-dirs=/a,/b", "--encrypt="+key,
+			"--cors=https://a", "--election-timeout=1000", "--heartbeat-interval=50", "--snapshot-count=1000000",
+			"--dead-server-after=72h", "--max-clock-offset=5s", "--quota-backend-bytes=8GiB"),
+		optionsOf(t, "--server=yes", "--retry-join=a,", "--retry-join", "b", "--join=,c",
+			"--listen-client-urls=http://127.0.0.1:1/,\n http://127.0.0.1:1,",
+			"--backup-dirs=/a, /b,", "--encrypt="+key+",\n", "--cors=https://a,", "--election-timeout=1s",
+			"--heartbeat-interval=050", "--snapshot-count=1e+06",
 			"--dead-server-after=3d", "--max-clock-offset=5", "--quota-backend-bytes=8.589934592e+09"))
 	assert.Equal(t, []uint16{tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256, tls.TLS_AES_128_GCM_SHA256},
 		optionsOf(t, "--cipher-suites=TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305, TLS_AES_128_GCM_SHA256,").TLS.CipherSuites)
 	for _, zone := range []string{"%eth0", "%25eth0"} {
-		o := optionsOf(t, "--listen-peer-urls=http://[fe80::1"+zone+"]:1", "--initial-cluster=default=http://[fe80::1%eth0]:1,")
+		o := optionsOf(t, "--listen-peer-urls=http://[fe80::1"+zone+"]:1",
+			"--initial-cluster=default=http://[fe80::1%eth0]:1,")
 		assert.Equal(t, []string{"http://[fe80::1%25eth0]:1"}, o.AdvertisePeerURLs)
 		assert.Equal(t, "[fe80::1%eth0]:1", HostPort(o.ListenPeerURLs[0]))
 	}

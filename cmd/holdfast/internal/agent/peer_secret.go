@@ -20,7 +20,8 @@ const noKey = "none"
 
 // encryptFlag returns the flag for the cluster's shared key. text constructs a string flag.
 func encryptFlag(text func(name, value, usage string) cli.Flag) cli.Flag {
-	return text("encrypt", "", "shared `KEY` from \"holdfast keygen\" that authenticates peers and encrypts gossip; see docs/tls.md for rotation")
+	return text("encrypt", "",
+		"shared `KEY` from \"holdfast keygen\" that authenticates peers and encrypts gossip; see docs/tls.md for rotation")
 }
 
 // encryptKeys parses --encrypt. The entry "none" is returned as a nil key.
@@ -41,7 +42,11 @@ func (p *optionParser) encryptKeys() (keys [][]byte) {
 		key, err := base64.StdEncoding.DecodeString(part)
 		if (err != nil || len(key) != gossip.KeyBytes) && p.err == nil {
 			// Omit the value from the error, because it is a secret.
-			p.err = &program.UsageError{Text: fmt.Sprintf(`%s: --encrypt: the key must be %d bytes in base64; generate one with "holdfast keygen"`, program.CommandName(p.cmd), gossip.KeyBytes)}
+			p.err = &program.UsageError{
+				Text: fmt.Sprintf(
+					`%s: --encrypt: the key must be %d bytes in base64; generate one with "holdfast keygen"`,
+					program.CommandName(p.cmd), gossip.KeyBytes),
+			}
 		}
 		keys = append(keys, key)
 	}
@@ -60,7 +65,8 @@ func withSecret(keys [][]byte, network transport.Network, log *logs.Logger) tran
 	return transport.Secret(network, transport.SecretConfig{
 		Keys: keys, Refused: logRejectedPeer(log),
 		OtherKey: func(peer net.Addr) {
-			log.Warnf("the node at %s uses a different primary --encrypt key; keep both keys until all nodes use the same primary key", peerHost(peer))
+			log.Warnf("the node at %s uses a different primary --encrypt key; keep both keys until all nodes use the same primary key",
+				peerHost(peer))
 		},
 	})
 }

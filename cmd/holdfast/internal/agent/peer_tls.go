@@ -30,22 +30,30 @@ func peerTLSFlags(text func(name, value, usage string) cli.Flag, flag func(name,
 		text("peer-trusted-ca-file", "", "PEM `FILE` of CAs trusted for peer certificates"),
 		flag("peer-client-cert-auth", "require peer certificates; implied by --peer-trusted-ca-file"),
 		text("peer-crl-file", "", "certificate revocation list `FILE` for peers"),
-		text("peer-cert-allowed-cn", "", "comma-separated `NAMES`; a peer's certificate must have one of them as its common name"),
-		text("peer-cert-allowed-hostname", "", "comma-separated host `NAMES`; a peer's certificate must be valid for one of them"),
+		text("peer-cert-allowed-cn", "",
+			"comma-separated `NAMES`; a peer's certificate must have one of them as its common name"),
+		text("peer-cert-allowed-hostname", "",
+			"comma-separated host `NAMES`; a peer's certificate must be valid for one of them"),
 		flag("peer-auto-tls", "use self-signed peer certificates; add --encrypt to authenticate the peers"),
-		text("peer-tls", "", "peer TLS `MODE`: off, prefer (while migrating a running cluster) or require (default: require with --peer-cert-file or --peer-auto-tls)"),
+		text("peer-tls", "",
+			"peer TLS `MODE`: off, prefer (while migrating a running cluster) or require (default: require with --peer-cert-file or --peer-auto-tls)"),
 	}
 }
 
 // peerTLSOptions parses the peer TLS flags. The cipher suites and TLS versions also apply to peer connections.
 func (p *optionParser) peerTLSOptions(o *Options) {
 	t := &o.PeerTLS
-	t.CertFile, t.KeyFile, t.CAFile = p.optional("peer-cert-file"), p.optional("peer-key-file"), p.optional("peer-trusted-ca-file")
+	t.CertFile = p.optional("peer-cert-file")
+	t.KeyFile = p.optional("peer-key-file")
+	t.CAFile = p.optional("peer-trusted-ca-file")
 	t.CRLFile = p.optional("peer-crl-file")
 	t.AllowedNames = p.list("peer-cert-allowed-cn")
 	t.AllowedHosts = p.list("peer-cert-allowed-hostname")
 	t.MaxVersion = o.TLS.MaxVersion
-	t.VerifyClients, t.Members, t.CipherSuites, t.MinVersion = true, true, o.TLS.CipherSuites, o.TLS.MinVersion
+	t.VerifyClients = true
+	t.Members = true
+	t.CipherSuites = o.TLS.CipherSuites
+	t.MinVersion = o.TLS.MinVersion
 	o.PeerTLSUse = p.optional("peer-tls")
 	auto := p.cmd.Bool("peer-auto-tls") && t.CertFile == ""
 	onlyHTTP := len(o.ListenPeerURLs) > 0 && !p.securePeers
@@ -66,7 +74,8 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	case o.PeerTLSUse == peerTLSOff && p.securePeers:
 		p.fail("peer-tls", "conflicts with an https:// peer URL", "use prefer or require, or change the URL to http://")
 	case o.PeerTLSUse == peerTLSOff:
-		o.PeerTLS, o.PeerTLSUse = certs.Options{}, ""
+		o.PeerTLS = certs.Options{}
+		o.PeerTLSUse = ""
 	case auto:
 		p.peerAutoTLS(o)
 	case t.CertFile == "":
@@ -78,13 +87,14 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	}
 }
 
-// peerAutoTLS configures self-signed peer certificates. They are not verified, so only --encrypt authenticates peers. As
-// in etcd, a static member may run without it. Other nodes may not, because they send credentials to their peers.
+// peerAutoTLS configures self-signed peer certificates. They are not verified, so only --encrypt authenticates peers.
+// As in etcd, a static member may run without it. Other nodes may not, because they send credentials to their peers.
 func (p *optionParser) peerAutoTLS(o *Options) {
 	const flag = "peer-auto-tls"
 	for _, other := range []string{"peer-key-file", "peer-crl-file", "peer-cert-allowed-cn", "peer-cert-allowed-hostname"} {
 		if p.optional(other) != "" {
-			p.fail(other, "cannot be combined with --peer-auto-tls", "omit the flag, or specify a certificate with --peer-cert-file")
+			p.fail(other, "cannot be combined with --peer-auto-tls",
+				"omit the flag, or specify a certificate with --peer-cert-file")
 		}
 	}
 	if p.optional("peer-trusted-ca-file") != "" { // etcd also ignores it
@@ -98,7 +108,8 @@ func (p *optionParser) peerAutoTLS(o *Options) {
 		p.fail(flag, "requires --encrypt, because self-signed certificates do not authenticate peers",
 			`start all nodes with the same --encrypt key from "holdfast keygen"`)
 	case o.PeerTLSUse == peerTLSRequire && slices.ContainsFunc(o.Encrypt, without):
-		p.fail(flag, `"none" in --encrypt allows unauthenticated peers`, `remove "none", or use --peer-tls prefer until all nodes have the key`)
+		p.fail(flag, `"none" in --encrypt allows unauthenticated peers`,
+			`remove "none", or use --peer-tls prefer until all nodes have the key`)
 	}
 	o.PeerTLS = certs.Options{
 		SelfSigned: true, TrustAnyServer: true,
@@ -124,7 +135,8 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 		return withSecret(o.Encrypt, network, log), nil
 	}
 	options := o.PeerTLS
-	options.Hosts, options.Dials = []string{o.peerHost()}, true
+	options.Hosts = []string{o.peerHost()}
+	options.Dials = true
 	optional := o.PeerTLSUse == peerTLSPrefer
 	if optional {
 		options.Tolerate = func(cause error) {
@@ -158,7 +170,13 @@ func PeerFlags() []cli.Flag {
 		return &cli.StringFlag{Name: name, Value: value, Usage: usage, Sources: EnvSources(name), Local: true}
 	}
 	flag := func(name, usage string) cli.Flag {
-		return &cmdline.ParsedFlag[bool]{Name: name, Usage: usage, Config: cmdline.ParseBool, Sources: EnvSources(name), Local: true}
+		return &cmdline.ParsedFlag[bool]{
+			Name:    name,
+			Usage:   usage,
+			Config:  cmdline.ParseBool,
+			Sources: EnvSources(name),
+			Local:   true,
+		}
 	}
 	return append([]cli.Flag{encryptFlag(text)}, peerTLSFlags(text, flag)...)
 }
@@ -167,7 +185,8 @@ func PeerFlags() []cli.Flag {
 func PeerNetwork(cmd *cli.Command) (transport.Network, error) {
 	p := &optionParser{cmd: cmd}
 	o := Options{Encrypt: p.encryptKeys()}
-	if p.peerTLSOptions(&o); p.err != nil {
+	p.peerTLSOptions(&o)
+	if p.err != nil {
 		return nil, p.err
 	}
 	network, err := new(certificates).peerNetwork(&o, transport.TCP(), nil)

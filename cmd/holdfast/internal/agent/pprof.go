@@ -19,5 +19,6 @@ func pprofHandler() fasthttp.RequestHandler {
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	return fasthttpadaptor.NewFastHTTPHandler(http.TimeoutHandler(mux, pprofTimeout, "the profile timed out; request a shorter duration\n"))
+	return fasthttpadaptor.NewFastHTTPHandler(http.TimeoutHandler(mux, pprofTimeout,
+		"the profile timed out; request a shorter duration\n"))
 }

@@ -32,7 +32,13 @@ func ParseOptions(args []string) (o Options, err error) {
 		o, _, err = readSettings(cmd)
 		return err
 	}
-	app := &cli.Command{Name: "holdfast", Writer: io.Discard, ErrWriter: io.Discard, Flags: cmdline.GlobalFlags(), Commands: []*cli.Command{command}}
+	app := &cli.Command{
+		Name:      "holdfast",
+		Writer:    io.Discard,
+		ErrWriter: io.Discard,
+		Flags:     cmdline.GlobalFlags(),
+		Commands:  []*cli.Command{command},
+	}
 	err = app.Run(context.Background(), cmdline.Scan(app, args))
 	return o, err
 }

@@ -56,7 +56,7 @@ func run(ctx context.Context, o Options) error {
 	files := &certificates{warning: o.ExpiryWarning}
 	process := limits.ReadProcess()
 	usable := limits.LimitHeap(process)
-	network := clientNetwork{transport.TCP()}
+	network := clientNetwork{Network: transport.TCP()}
 	secured, err := files.clientTLS(&o, network, log)
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
@@ -78,27 +78,51 @@ func run(ctx context.Context, o Options) error {
 		limit.ClientConns /= 2 // each forwarded watch also needs a connection to a member
 	}
 	v3Limits, serverLimits := o.requestLimits(httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes})
-	if needed := limits.MemoryForBodies(serverLimits.MaxClientMemory); serverLimits.MaxClientMemory > limit.BodyBytes && needed > process.Memory {
+	if needed := limits.MemoryForBodies(serverLimits.MaxClientMemory); serverLimits.MaxClientMemory > limit.BodyBytes &&
+		needed > process.Memory {
 		log.Warnf("limits: many large requests may exhaust this node's %s of memory; give it %s, or lower --max-request-bytes and --max-txn-ops",
 			formatSize(int64(process.Memory)), formatSize(int64(needed)))
 	}
 	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
 	cfg := node.Config{
-		Config: memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns)), Revision: program.Revision(), Secrets: secrets,
+		Config:          memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns)),
+		Revision:        program.Revision(),
+		Secrets:         secrets,
 		Backups:         backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve).Open},
-		MaxRestoreBytes: limit.RestoreBytes, Schedule: o.Schedule, Checks: bootstrapConfig(&o),
-		V3Limits: v3Limits, LoginTimeout: o.LoginTimeout, MaxLearners: o.MaxLearners,
+		MaxRestoreBytes: limit.RestoreBytes,
+		Schedule:        o.Schedule,
+		Checks:          bootstrapConfig(&o),
+		V3Limits:        v3Limits,
+		LoginTimeout:    o.LoginTimeout,
+		MaxLearners:     o.MaxLearners,
 	}
-	cfg.Replica.Warnings, cfg.DefaultQuotaBytes = files.warnings, usable.DefaultQuota()
-	cfg.Schedule.Log, cfg.Schedule.Open = log, func(ctx context.Context, writer string) (backup.Storage, error) {
+	cfg.Replica.Warnings = files.warnings
+	cfg.DefaultQuotaBytes = usable.DefaultQuota()
+	cfg.Schedule.Log = log
+	cfg.Schedule.Open = func(ctx context.Context, writer string) (backup.Storage, error) {
 		return bucket.OpenLocation(ctx, o.Schedule.Location, writer, secrets.Resolve)
 	}
 	n := node.New(cfg)
-	svc := &service{node: n, log: log, settings: o.settings, audit: audit, openPeerPort: o.peerPortIsOpen(), files: files, memory: usable}
+	svc := &service{
+		node:         n,
+		log:          log,
+		settings:     o.settings,
+		audit:        audit,
+		openPeerPort: o.peerPortIsOpen(),
+		files:        files,
+		memory:       usable,
+	}
 	startService(ctx, svc)
 	server := httpd.New(n, httpd.Config{
-		Audit: audit.writer(), CertificateUsers: o.CertificateUsers, Browsers: o.Browsers, Network: network, TLSNetwork: secured, Log: log.Module("httpd"),
-		Limits: serverLimits, DisabledPaths: o.DisabledPaths, HTTPOnlyPaths: o.HTTPOnlyPaths,
+		Audit:            audit.writer(),
+		CertificateUsers: o.CertificateUsers,
+		Browsers:         o.Browsers,
+		Network:          network,
+		TLSNetwork:       secured,
+		Log:              log.Module("httpd"),
+		Limits:           serverLimits,
+		DisabledPaths:    o.DisabledPaths,
+		HTTPOnlyPaths:    o.HTTPOnlyPaths,
 	})
 	background, stopBackground := context.WithCancel(context.Background())
 	defer stopBackground()
@@ -115,7 +139,8 @@ func run(ctx context.Context, o Options) error {
 	}
 	started := func(m *node.Member) {
 		svc.listening.Store(true)
-		log.Infof("holdfast %s: member %016x %q: %s, data %s", program.Version, m.ID(), o.Name, o.describePorts(), o.DataDir)
+		log.Infof("holdfast %s: member %016x %q: %s, data %s",
+			program.Version, m.ID(), o.Name, o.describePorts(), o.DataDir)
 		if o.UI && !isSocket(o.AdvertiseClientURLs[0]) {
 			log.Infof("web console: %s/ui/", o.AdvertiseClientURLs[0])
 		}
@@ -159,7 +184,7 @@ func run(ctx context.Context, o Options) error {
 		},
 	})
 	if err != nil {
-		return fmt.Errorf("agent: %w", escapedError{err})
+		return fmt.Errorf("agent: %w", escapedError{error: err})
 	}
 	return nil
 }
@@ -167,7 +192,8 @@ func run(ctx context.Context, o Options) error {
 // describePorts lists the node's listen URLs for the log.
 func (o *Options) describePorts() string {
 	return fmt.Sprintf("clients %s, peers %s, operations %s",
-		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","), cmp.Or(strings.Join(o.ListenOpsURLs, ","), "none"))
+		strings.Join(o.ListenClientURLs, ","), strings.Join(o.ListenPeerURLs, ","),
+		cmp.Or(strings.Join(o.ListenOpsURLs, ","), "none"))
 }
 
 // escapedError escapes an error's text, which may quote a peer and is printed to the same stream as the log.
@@ -176,8 +202,8 @@ type escapedError struct{ error }
 func (e escapedError) Error() string { return logs.Escape(e.error.Error()) }
 func (e escapedError) Unwrap() error { return e.error }
 
-// raiseQuota raises the cluster's quota to the value of --quota-backend-bytes, because that is how etcd's users get more
-// space. It never lowers the quota, so members with different flags do not undo each other's changes.
+// raiseQuota raises the cluster's quota to the value of --quota-backend-bytes, because that is how etcd's users get
+// more space. It never lowers the quota, so members with different flags do not undo each other's changes.
 func raiseQuota(ctx context.Context, m *node.Member, bytes int64, log *logs.Logger) {
 	for bytes > 0 {
 		_, err := m.Linearizable(ctx)
@@ -206,7 +232,11 @@ func bootstrapConfig(o *Options) bootstrap.Config {
 		listen = append(listen, urlHost(u))
 	}
 	return bootstrap.Config{
-		Host: host.Host{Listen: listen}, MaxClockOffset: o.MaxClockOffset, SocketDir: o.SocketDir, LicenseKey: o.LicenseKey, Now: now,
+		Host:           host.Host{Listen: listen},
+		MaxClockOffset: o.MaxClockOffset,
+		SocketDir:      o.SocketDir,
+		LicenseKey:     o.LicenseKey,
+		Now:            now,
 		Settings: map[string]string{
 			"heartbeat-interval": strconv.FormatInt(o.HeartbeatInterval.Milliseconds(), 10),
 			"election-timeout":   strconv.FormatInt(o.ElectionTimeout.Milliseconds(), 10),
@@ -240,12 +270,27 @@ func notifySignals(ctx context.Context, mode cluster.Mode) (stopped context.Cont
 
 func memberConfig(o Options, log *logs.Logger, network transport.Network) cluster.Config {
 	c := cluster.Config{
-		Name: o.Name, DataDir: o.DataDir, Network: network,
-		PeerURLs: o.AdvertisePeerURLs, ClientURLs: o.AdvertiseClientURLs,
-		Initial: o.InitialCluster, Existing: o.InitialClusterState == stateExisting, Token: o.InitialClusterToken,
-		HistoryEvents: o.HistoryEvents, QuotaBytes: o.QuotaBytes, Log: log, Build: program.Version, Datacenter: o.Datacenter,
-		Mode: o.Mode, Bootstrap: o.Bootstrap, BootstrapExpect: o.BootstrapExpect, DeadServerAfter: o.DeadServerAfter, Join: o.Join, RetryJoin: o.RetryJoin,
-		JoinCredential: cluster.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""}, LookupHost: net.DefaultResolver.LookupHost,
+		Name:            o.Name,
+		DataDir:         o.DataDir,
+		Network:         network,
+		PeerURLs:        o.AdvertisePeerURLs,
+		ClientURLs:      o.AdvertiseClientURLs,
+		Initial:         o.InitialCluster,
+		Existing:        o.InitialClusterState == stateExisting,
+		Token:           o.InitialClusterToken,
+		HistoryEvents:   o.HistoryEvents,
+		QuotaBytes:      o.QuotaBytes,
+		Log:             log,
+		Build:           program.Version,
+		Datacenter:      o.Datacenter,
+		Mode:            o.Mode,
+		Bootstrap:       o.Bootstrap,
+		BootstrapExpect: o.BootstrapExpect,
+		DeadServerAfter: o.DeadServerAfter,
+		Join:            o.Join,
+		RetryJoin:       o.RetryJoin,
+		JoinCredential:  cluster.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""},
+		LookupHost:      net.DefaultResolver.LookupHost,
 		Replica: replica.Config{
 			ElectionTimeout: o.ElectionTimeout, HeartbeatInterval: o.HeartbeatInterval, SnapshotEntries: o.SnapshotCount,
 		},
@@ -277,7 +322,9 @@ func listenAll(network, secured transport.Network, urls []string, flag string) (
 		}
 		l, err := at.Listen(listenAddress(u))
 		if err != nil {
-			return nil, errors.Join(fmt.Errorf("%s %s: %w; stop the process that is using the port, or choose another port", flag, u, err), closeAll(list))
+			return nil, errors.Join(fmt.Errorf(
+				"%s %s: %w; stop the process that is using the port, or choose another port",
+				flag, u, err), closeAll(list))
 		}
 		list = append(list, l)
 	}

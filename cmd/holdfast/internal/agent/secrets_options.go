@@ -15,7 +15,8 @@ var secretFlags = []string{"encrypt"}
 // secretOptions parses --secrets-key-file and collects the references to secrets in other flags.
 func (p *optionParser) secretOptions(o *Options) {
 	const flag = "secrets-key-file"
-	if o.SecretsKeyFile = p.optional(flag); o.SecretsKeyFile != "" {
+	o.SecretsKeyFile = p.optional(flag)
+	if o.SecretsKeyFile != "" {
 		if err := keystore.CheckKeyFile(o.SecretsKeyFile); err != nil {
 			p.fail(flag, "invalid key file", err.Error())
 		}

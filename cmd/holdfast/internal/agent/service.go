@@ -135,7 +135,9 @@ func (s *service) logUsage(u kernel.Usage) {
 		}
 	}
 	if 100*u.Size/u.Quota >= health.QuotaWarnPercent {
-		s.log.WarnRecurring("quota: the store is nearly full", fmt.Sprintf(`%s of %s used; run "holdfast du" to find the largest keys`, formatSize(u.Size), formatSize(u.Quota)))
+		s.log.WarnRecurring("quota: the store is nearly full", fmt.Sprintf(
+			`%s of %s used; run "holdfast du" to find the largest keys`,
+			formatSize(u.Size), formatSize(u.Quota)))
 	} else {
 		s.log.Resolve("quota: the store is nearly full")
 	}
@@ -143,7 +145,8 @@ func (s *service) logUsage(u kernel.Usage) {
 
 // describe reports whether the node has finished starting, and returns a one-line status.
 func (s *service) describe() (ready bool, status string) {
-	starting, m := s.node.State() == node.Starting, s.node.Member()
+	starting := s.node.State() == node.Starting
+	m := s.node.Member()
 	if m == nil {
 		switch upstream := s.node.Upstream(); {
 		case starting:

@@ -33,11 +33,22 @@ func TestStartOnASlowDisk(t *testing.T) {
 		require.NoError(t, err)
 		return url
 	}
-	client, peer, ops := freeURL(t), freeURL(t), freeURL(t)
+	client := freeURL(t)
+	peer := freeURL(t)
+	ops := freeURL(t)
 	o := Options{
-		Name: "n", DataDir: data, ListenClientURLs: []string{client}, AdvertiseClientURLs: []string{client},
-		ListenPeerURLs: []string{peer}, AdvertisePeerURLs: []string{peer}, ListenOpsURLs: []string{ops},
-		InitialClusterState: stateNew, InitialClusterToken: "t", ElectionTimeout: 500 * time.Millisecond, SnapshotCount: 1000, LogFormat: logText,
+		Name:                "n",
+		DataDir:             data,
+		ListenClientURLs:    []string{client},
+		AdvertiseClientURLs: []string{client},
+		ListenPeerURLs:      []string{peer},
+		AdvertisePeerURLs:   []string{peer},
+		ListenOpsURLs:       []string{ops},
+		InitialClusterState: stateNew,
+		InitialClusterToken: "t",
+		ElectionTimeout:     500 * time.Millisecond,
+		SnapshotCount:       1000,
+		LogFormat:           logText,
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -72,7 +83,8 @@ func TestStartOnASlowDisk(t *testing.T) {
 
 	second := o
 	second.ListenClientURLs = []string{ops}
-	assert.ErrorContains(t, run(t.Context(), second), "address already in use; stop the process that is using the port, or choose another port")
+	assert.ErrorContains(t, run(t.Context(), second),
+		"address already in use; stop the process that is using the port, or choose another port")
 
 	require.NoError(t, os.WriteFile(id, []byte(`{"version":2,"member_id":"1","cluster_id":"2","started":false}`), 0o600))
 	eventually(ops+"/readyz", 200, "ready\n")
@@ -130,7 +142,8 @@ func TestRestrictedPorts(t *testing.T) {
 			t.Chdir(t.TempDir())
 			peer, err := process.FreeURL()
 			require.NoError(t, err)
-			o := optionsOf(t, flag, "--enable-pprof", "--listen-peer-urls", peer, "--listen-client-urls", "unix://client.sock",
+			o := optionsOf(t, flag, "--enable-pprof", "--listen-peer-urls", peer, "--listen-client-urls",
+				"unix://client.sock",
 				"--listen-client-http-urls", "unix://http.sock", "--listen-metrics-urls", "unix://metrics.sock")
 			ctx, stop := context.WithCancel(t.Context())
 			defer stop()
@@ -140,8 +153,10 @@ func TestRestrictedPorts(t *testing.T) {
 			// status returns 0 if there is no response.
 			status := func(socket, method, path string, http2 bool) int {
 				transport := &http.Transport{
-					DialContext: func(context.Context, string, string) (net.Conn, error) { return net.Dial("unix", socket) },
-					Protocols:   new(http.Protocols),
+					DialContext: func(context.Context, string, string) (net.Conn, error) {
+						return net.Dial("unix", socket)
+					},
+					Protocols: new(http.Protocols),
 				}
 				transport.Protocols.SetUnencryptedHTTP2(http2)
 				transport.Protocols.SetHTTP1(!http2)
@@ -155,17 +170,31 @@ func TestRestrictedPorts(t *testing.T) {
 				defer response.Body.Close()
 				return response.StatusCode
 			}
-			require.Eventually(t, func() bool { return status("http.sock", "GET", "/readyz", false) == 200 }, time.Minute, 10*time.Millisecond)
+			require.Eventually(t, func() bool { return status("http.sock", "GET", "/readyz", false) == 200 },
+				time.Minute, 10*time.Millisecond)
 			for path, want := range map[string]int{
-				"/health": 200, "/version": 200, "/metrics": 200, "/v2/keys/": want.v2,
-				"/v2/members": 404, "/v2/auth/users": 404, "/ui/": 404, "/v1/agent/self": 404, "/v1/snapshot": 404, "/api/v1/status": 404,
+				"/health":        200,
+				"/version":       200,
+				"/metrics":       200,
+				"/v2/keys/":      want.v2,
+				"/v2/members":    404,
+				"/v2/auth/users": 404,
+				"/ui/":           404,
+				"/v1/agent/self": 404,
+				"/v1/snapshot":   404,
+				"/api/v1/status": 404,
 			} {
 				assert.Equal(t, want, status("http.sock", "GET", path, false), path)
 			}
 			assert.Equal(t, want.v3, status("http.sock", "POST", "/v3/maintenance/status", false))
 			assert.NotZero(t, status("client.sock", "POST", "/etcdserverpb.KV/Put", true))
 			assert.Zero(t, status("http.sock", "POST", "/etcdserverpb.KV/Put", true))
-			for path, want := range map[string]int{"/health": 200, "/metrics": 200, "/debug/pprof/": 404, "/debug/kernel": 404} {
+			for path, want := range map[string]int{
+				"/health":       200,
+				"/metrics":      200,
+				"/debug/pprof/": 404,
+				"/debug/kernel": 404,
+			} {
 				assert.Equal(t, want, status("metrics.sock", "GET", path, false), path)
 			}
 			stop()

@@ -31,7 +31,8 @@ func parseSize(text string) (uint64, error) {
 func ParseQuota(text string) (int64, error) {
 	bytes, err := parseSize(text)
 	if err != nil || bytes < kernel.MinQuotaBytes || bytes > kernel.MaxQuotaBytes {
-		return 0, fmt.Errorf("must be a size between %s and %s", humanize.IBytes(kernel.MinQuotaBytes), humanize.IBytes(kernel.MaxQuotaBytes))
+		return 0, fmt.Errorf("must be a size between %s and %s",
+			humanize.IBytes(kernel.MinQuotaBytes), humanize.IBytes(kernel.MaxQuotaBytes))
 	}
 	return int64(bytes), nil
 }
@@ -39,7 +40,8 @@ func ParseQuota(text string) (int64, error) {
 // QuotaAdvice is the suggestion to append to an error from [ParseQuota].
 const QuotaAdvice = "use a value such as 2GiB, or a number of bytes"
 
-// quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default, and a negative number the maximum.
+// quota returns the value of --quota-backend-bytes. As in etcd, 0 selects the default, and a negative number the
+// maximum.
 func (p *optionParser) quota() int64 {
 	text := p.optional(kernel.SettingQuota)
 	if text == "" || text == "0" {
@@ -68,9 +70,12 @@ func (p *optionParser) backupDirs() (dirs []string) {
 }
 
 // scheduleFlags returns the flags for scheduled snapshots. text and number construct string and numeric flags.
-func scheduleFlags(text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag) []cli.Flag {
+func scheduleFlags(
+	text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag,
+) []cli.Flag {
 	return []cli.Flag{
-		text("snapshot-location", "", "`LOCATION` (directory or s3://bucket/path) where the leader saves scheduled snapshots (default: disabled)"),
+		text("snapshot-location", "",
+			"`LOCATION` (directory or s3://bucket/path) where the leader saves scheduled snapshots (default: disabled)"),
 		text("snapshot-interval", "1h", "`INTERVAL` between scheduled snapshots"),
 		number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep; 0 keeps all"),
 	}
@@ -91,7 +96,8 @@ func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
 		}
 		return c
 	}
-	if _, err := bucket.ParseLocation(c.Location); err != nil && p.err == nil { // omit the value, which may contain credentials
+	if _, err := bucket.ParseLocation(c.Location); err != nil && p.err == nil {
+		// Omit the value, which may contain credentials.
 		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s: %v", program.CommandName(p.cmd), flag, err)}
 	}
 	if o.Mode == cluster.Client {

@@ -35,14 +35,17 @@ func tlsFlags(
 	return []cli.Flag{
 		text("cert-file", "", "PEM certificate `FILE` for https:// client and operations URLs"),
 		text("key-file", "", "PEM private key `FILE` for --cert-file"),
-		text("trusted-ca-file", "", "PEM `FILE` of CAs trusted for clients and other members; if set, clients must present a certificate"),
+		text("trusted-ca-file", "",
+			"PEM `FILE` of CAs trusted for clients and other members; if set, clients must present a certificate"),
 		flag("client-cert-auth", "use the common name of a client certificate as the user name"),
 		text("client-crl-file", "", "certificate revocation list `FILE` for clients"),
-		text("client-cert-allowed-hostname", "", "comma-separated host `NAMES`; a client's certificate must be valid for one of them"),
+		text("client-cert-allowed-hostname", "",
+			"comma-separated host `NAMES`; a client's certificate must be valid for one of them"),
 		flag("auto-tls", "generate a self-signed certificate in --data-dir if --cert-file is not set"),
 		number("self-signed-cert-validity", 1, "lifetime in `YEARS` of the certificate that --auto-tls generates"),
 		text("cipher-suites", "", "comma-separated `NAMES` of TLS 1.2 cipher suites (default: all secure suites)"),
-		text("cert-expiry-warning", defaultExpiryWarning.String(), "log a warning and report degraded health this `DURATION` before a certificate expires"),
+		text("cert-expiry-warning", defaultExpiryWarning.String(),
+			"log a warning and report degraded health this `DURATION` before a certificate expires"),
 		text("tls-min-version", "TLS1.2", "minimum TLS `VERSION`: TLS1.2 or TLS1.3"),
 		text("tls-max-version", "", "maximum TLS `VERSION`: TLS1.2 or TLS1.3 (default: TLS1.3)"),
 	}
@@ -50,9 +53,12 @@ func tlsFlags(
 
 func (p *optionParser) tlsOptions(o *Options) {
 	t := &o.TLS
-	t.CertFile, t.KeyFile = p.optional("cert-file"), p.optional("key-file")
-	t.CAFile, t.CRLFile = p.optional("trusted-ca-file"), p.optional("client-crl-file")
-	t.VerifyClients, o.CertificateUsers = t.CAFile != "", p.cmd.Bool("client-cert-auth")
+	t.CertFile = p.optional("cert-file")
+	t.KeyFile = p.optional("key-file")
+	t.CAFile = p.optional("trusted-ca-file")
+	t.CRLFile = p.optional("client-crl-file")
+	t.VerifyClients = t.CAFile != ""
+	o.CertificateUsers = p.cmd.Bool("client-cert-auth")
 	t.AllowedHosts = p.list("client-cert-allowed-hostname")
 	t.CipherSuites = p.cipherSuites()
 	t.MinVersion = p.tlsVersion("tls-min-version")
@@ -90,7 +96,8 @@ func (p *optionParser) tlsOptions(o *Options) {
 		p.fail("listen-client-urls", "https:// requires a certificate",
 			`set --cert-file and --key-file (see "holdfast cert"), or use --auto-tls`)
 	case t.AllowedHosts != nil && t.CAFile == "":
-		p.fail("client-cert-allowed-hostname", "has no effect unless client certificates are required", "set --trusted-ca-file")
+		p.fail("client-cert-allowed-hostname", "has no effect unless client certificates are required",
+			"set --trusted-ca-file")
 	case t.MaxVersion != 0 && t.MaxVersion < t.MinVersion:
 		p.fail("tls-max-version", "is below --tls-min-version", "change one of the flags")
 	}
@@ -185,7 +192,8 @@ func selfSigned(o *Options, to *certs.Options) error {
 		}
 	}
 	dir := filepath.Join(o.DataDir, cluster.TLSDir)
-	to.CertFile, to.KeyFile = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")
+	to.CertFile = filepath.Join(dir, "cert.pem")
+	to.KeyFile = filepath.Join(dir, "key.pem")
 	to.TrustAnyServer = true // the other members also use self-signed certificates
 	if certs.Covers(to.CertFile, to.KeyFile, hosts) {
 		return nil

@@ -12,8 +12,8 @@ import (
 	"holdfast/transport"
 )
 
-// socketPath returns the file of a Unix domain socket URL, or false for other URLs. As in etcd, the path is everything after
-// unix:// or unixs://, so unix://localhost:2379 is a file in the working directory.
+// socketPath returns the file of a Unix domain socket URL, or false for other URLs. As in etcd, the path is everything
+// after unix:// or unixs://, so unix://localhost:2379 is a file in the working directory.
 func socketPath(url string) (path string, ok bool) {
 	scheme, path, _ := strings.Cut(url, "://")
 	return path, scheme == "unix" || scheme == "unixs"

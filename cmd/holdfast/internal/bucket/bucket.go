@@ -83,8 +83,12 @@ func (secret Secret) open(ctx context.Context, bucket, path string, stall time.D
 	s := &storage{confidential: values, transport: newTransport(stall), bucket: bucket}
 	s.transport.TLSClientConfig = &tls.Config{RootCAs: settings.rootCAs}
 	s.client.Client, err = minio.New(settings.endpoint.Host, &minio.Options{
-		Creds: access, Secure: settings.endpoint.Scheme == "https", Transport: retryTransport{s.transport}, MaxRetries: maxAttempts,
-		Region: settings.region, BucketLookup: settings.lookup,
+		Creds:        access,
+		Secure:       settings.endpoint.Scheme == "https",
+		Transport:    retryTransport{Transport: s.transport},
+		MaxRetries:   maxAttempts,
+		Region:       settings.region,
+		BucketLookup: settings.lookup,
 	})
 	if err != nil {
 		return nil, err
@@ -158,7 +162,10 @@ func (s *storage) Remove(ctx context.Context, name string) error {
 
 // Find implements backup.Storage.
 func (s *storage) Find(ctx context.Context, suffix string, recursive bool) (found []backup.File, err error) {
-	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix, Recursive: recursive}) {
+	for o := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{
+		Prefix:    s.prefix,
+		Recursive: recursive,
+	}) {
 		switch {
 		case o.Err != nil:
 			return nil, s.plain(o.Err)
@@ -167,7 +174,11 @@ func (s *storage) Find(ctx context.Context, suffix string, recursive bool) (foun
 		case len(found) == backup.MaxFound:
 			return nil, backup.ErrTooMany
 		}
-		found = append(found, backup.File{Name: strings.TrimPrefix(o.Key, s.prefix), Size: o.Size, Modified: o.LastModified})
+		found = append(found, backup.File{
+			Name:     strings.TrimPrefix(o.Key, s.prefix),
+			Size:     o.Size,
+			Modified: o.LastModified,
+		})
 	}
 	return found, context.Cause(ctx) // the iterator stops without an error when ctx is canceled
 }

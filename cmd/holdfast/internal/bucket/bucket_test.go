@@ -57,7 +57,8 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *service) setFault(fault func(w http.ResponseWriter, r *http.Request, number int) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.fault, s.requests = fault, map[string]int{}
+	s.fault = fault
+	s.requests = map[string]int{}
 }
 
 // names returns the names of all objects.
@@ -81,7 +82,11 @@ func newService(t *testing.T) *service {
 		server.Close()
 	})
 	for name, value := range map[string]string{
-		"AWS_ENDPOINT_URL": server.URL, "AWS_ENDPOINT_URL_S3": "", "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret",
+		"AWS_ENDPOINT_URL":      server.URL,
+		"AWS_ENDPOINT_URL_S3":   "",
+		"AWS_REGION":            "us-east-1",
+		"AWS_ACCESS_KEY_ID":     "id",
+		"AWS_SECRET_ACCESS_KEY": "secret",
 	} {
 		t.Setenv(name, value)
 	}
@@ -122,7 +127,8 @@ func (s *service) lostAnswer(w http.ResponseWriter, r *http.Request) {
 // Bucket credentials can be stored secrets, and changes take effect on the next use. A secret that the member cannot
 // read produces a clear error.
 func TestStoredCredentials(t *testing.T) {
-	s, id := newService(t), "first"
+	s := newService(t)
+	id := "first"
 	var sent string
 	s.setFault(func(_ http.ResponseWriter, r *http.Request, _ int) bool {
 		sent = r.Header.Get("Authorization")
@@ -155,7 +161,8 @@ type cutWriter struct {
 
 // Write implements io.Writer.
 func (w *cutWriter) Write(p []byte) (int, error) {
-	if w.left -= len(p); w.left < 0 {
+	w.left -= len(p)
+	if w.left < 0 {
 		panic(http.ErrAbortHandler)
 	}
 	return w.ResponseWriter.Write(p)
@@ -297,7 +304,8 @@ func TestBackup(t *testing.T) {
 		assert.Empty(t, s.names(t))
 	}
 	s.setFault(func(w http.ResponseWriter, r *http.Request, _ int) bool {
-		fails := r.Method == http.MethodDelete || strings.HasSuffix(r.URL.Path, "n-cluster-metadata.json") && r.Method == http.MethodPut
+		fails := r.Method == http.MethodDelete ||
+			strings.HasSuffix(r.URL.Path, "n-cluster-metadata.json") && r.Method == http.MethodPut
 		if fails {
 			w.WriteHeader(http.StatusForbidden)
 		}
@@ -310,7 +318,8 @@ func TestBackup(t *testing.T) {
 	require.NoError(t, err)
 	list := listing.Backups
 	require.Len(t, list, 1)
-	assert.Equal(t, "s3://backups/x/y m [_root users]", fmt.Sprint(list[0].Location, " ", list[0].BackupID, " ", list[0].Tables))
+	assert.Equal(t, "s3://backups/x/y m [_root users]",
+		fmt.Sprint(list[0].Location, " ", list[0].BackupID, " ", list[0].Tables))
 }
 
 // Errors never contain the credentials, regardless of the service's response.
@@ -323,13 +332,17 @@ func TestErrorsHideCredentials(t *testing.T) {
 	st := openTest(t, "", shortStall)
 	s.setFault(func(w http.ResponseWriter, _ *http.Request, _ int) bool {
 		w.WriteHeader(http.StatusForbidden)
-		_, _ = fmt.Fprintf(w, "<Error><Code>AccessDenied</Code><Message>wrong: %s</Message></Error>", strings.Join(values, " "))
+		_, _ = fmt.Fprintf(w, "<Error><Code>AccessDenied</Code><Message>wrong: %s</Message></Error>",
+			strings.Join(values, " "))
 		return true
 	})
 	_, openErr := st.Open(t.Context(), "n")
 	_, findErr := st.Find(t.Context(), "n", true)
 	for what, err := range map[string]error{
-		"open": openErr, "find": findErr, "remove": st.Remove(t.Context(), "n"), "create": st.Create(t.Context(), "n", writing([]byte("x"))),
+		"open":   openErr,
+		"find":   findErr,
+		"remove": st.Remove(t.Context(), "n"),
+		"create": st.Create(t.Context(), "n", writing([]byte("x"))),
 	} {
 		require.ErrorContains(t, err, "wrong: (hidden) (hidden) (hidden)", what)
 		for _, value := range values {

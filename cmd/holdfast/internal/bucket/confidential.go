@@ -30,7 +30,7 @@ func (c confidential) hide(err error) error {
 	if text == err.Error() {
 		return err
 	}
-	return &hiddenError{text, err}
+	return &hiddenError{text: text, cause: err}
 }
 
 // plain converts service errors to the errors documented by backup.Storage.

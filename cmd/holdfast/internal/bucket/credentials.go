@@ -34,7 +34,9 @@ const (
 
 // credentials returns the bucket credentials from the secrets, the AWS credentials file or the instance role, in that
 // order, along with the values to redact from errors. It fails if a stored secret cannot be read.
-func (secret Secret) credentials(ctx context.Context, roleARN string) (_ *credentials.Credentials, values confidential, err error) {
+func (secret Secret) credentials(
+	ctx context.Context, roleARN string,
+) (_ *credentials.Credentials, values confidential, err error) {
 	found := map[string]string{}
 	for _, name := range []string{accessKeyID, secretAccessKey, sessionToken} {
 		value, err := secret(name)
@@ -54,7 +56,8 @@ func (secret Secret) credentials(ctx context.Context, roleARN string) (_ *creden
 		return nil, nil, halfMissing(accessKeyID, secretAccessKey)
 	}
 	if roleARN != "" {
-		return nil, nil, fmt.Errorf("credentials: profile %s has a role_arn, which is not supported; use a profile with a credential_process that runs \"aws configure export-credentials\"", profileName())
+		return nil, nil, fmt.Errorf("credentials: profile %s has a role_arn, which is not supported; use a profile with a credential_process that runs \"aws configure export-credentials\"",
+			profileName())
 	}
 	access, err := ambientCredentials(ctx)
 	if err != nil {
@@ -69,7 +72,10 @@ func (secret Secret) credentials(ctx context.Context, roleARN string) (_ *creden
 func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 	ctx, cancel := context.WithTimeout(ctx, roleTimeout)
 	defer cancel()
-	lookup := &credentials.CredContext{Client: &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}}, Context: ctx}
+	lookup := &credentials.CredContext{
+		Client:  &http.Client{Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true}},
+		Context: ctx,
+	}
 	profile := credentials.NewFileAWSCredentials("", profileName())
 	v, profileErr := profile.GetWithContext(lookup)
 	switch {
@@ -79,7 +85,8 @@ func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 		return nil, fmt.Errorf("profile %s: %w", profileName(), profileErr)
 	}
 	roleErr := errors.New("AWS_EC2_METADATA_DISABLED is set")
-	container := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") + os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") + os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI")
+	container := os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE") + os.Getenv("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") +
+		os.Getenv("AWS_CONTAINER_CREDENTIALS_FULL_URI")
 	if container != "" || !strings.EqualFold(os.Getenv("AWS_EC2_METADATA_DISABLED"), "true") {
 		role := credentials.NewIAM("")
 		if _, roleErr = role.GetWithContext(lookup); roleErr == nil {
@@ -89,7 +96,9 @@ func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 	if profileErr != nil && !errors.Is(profileErr, fs.ErrNotExist) {
 		roleErr = fmt.Errorf("%w; default profile: %w", roleErr, profileErr)
 	}
-	return nil, fmt.Errorf("not found (instance role: %w); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE", roleErr)
+	return nil, fmt.Errorf(
+		"not found (instance role: %w); set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE",
+		roleErr)
 }
 
 func halfMissing(name, other string) error {

@@ -27,7 +27,7 @@ func ParseLocation(text string) (Location, error) {
 	case name == "" || strings.ContainsAny(name, ":@?"):
 		return Location{}, errors.New("invalid bucket name; use s3://bucket/path, and set the endpoint and credentials with AWS_ENDPOINT_URL and the other AWS variables")
 	default:
-		return Location{name, key}, nil
+		return Location{Bucket: name, Path: key}, nil
 	}
 }
 

@@ -35,8 +35,10 @@ func (o *object) connect() error {
 	if err != nil {
 		return o.plain(err)
 	}
-	if o.body = body; o.etag == "" {
-		o.etag, o.size = info.ETag, info.Size
+	o.body = body
+	if o.etag == "" {
+		o.etag = info.ETag
+		o.size = info.Size
 	}
 	return nil
 }
@@ -58,11 +60,13 @@ func (o *object) Read(p []byte) (int, error) {
 			o.tries = 0
 		}
 		if err != nil && o.at < o.size {
-			if o.tries++; o.tries == maxAttempts || o.ctx.Err() != nil {
+			o.tries++
+			if o.tries == maxAttempts || o.ctx.Err() != nil {
 				return n, errors.Join(err, context.Cause(o.ctx))
 			}
 			_ = o.body.Close() // the connection has already failed
-			o.body, err = nil, nil
+			o.body = nil
+			err = nil
 		}
 		if n > 0 || err != nil || len(p) == 0 {
 			return n, err

@@ -29,30 +29,37 @@ type settings struct {
 func readSettings() (s settings, err error) {
 	home, _ := os.UserHomeDir() // without a home directory, there is no default file
 	name := cmp.Or(os.Getenv("AWS_CONFIG_FILE"), filepath.Join(cmp.Or(home, "/"), ".aws", "config"))
-	file, err := ini.LoadSources(ini.LoadOptions{Loose: true, AllowNestedValues: true, SpaceBeforeInlineComment: true}, name)
+	file, err := ini.LoadSources(ini.LoadOptions{Loose: true, AllowNestedValues: true, SpaceBeforeInlineComment: true},
+		name)
 	if errors.Is(err, os.ErrPermission) && os.Getenv("AWS_CONFIG_FILE") == "" { // for example, with systemd's ProtectHome
-		file, err = ini.Empty(), nil
+		file = ini.Empty()
+		err = nil
 	}
 	if err != nil {
-		return s, fmt.Errorf("%s: cannot read the AWS configuration file; check its permissions and syntax", name) // the cause may quote a secret
+		// The cause may quote a secret.
+		return s, fmt.Errorf("%s: cannot read the AWS configuration file; check its permissions and syntax", name)
 	}
 	profile := file.Section("profile " + profileName())
 	if profileName() == "default" && len(profile.Keys()) == 0 {
 		profile = file.Section("default")
 	}
 	value := func(key string) string { return profile.Key(key).String() }
-	s.region, s.roleARN = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), value("region")), value("role_arn")
+	s.region, s.roleARN = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), value("region")), value(
+		"role_arn")
 	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"),
 		nested(file.Section("services "+value("services")), "endpoint_url"), value("endpoint_url"), amazon)
-	if strings.EqualFold(cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), value("ignore_configured_endpoint_urls")), "true") {
+	if strings.EqualFold(cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"),
+		value("ignore_configured_endpoint_urls")), "true") {
 		endpoint = amazon
 	}
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" || u.User != nil || u.RawQuery != "" {
+	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" ||
+		u.User != nil || u.RawQuery != "" {
 		// Omit the URL from the error, because it could contain a password.
 		return s, errors.New("AWS_ENDPOINT_URL or endpoint_url must contain only a scheme, host and port, such as https://s3.example.com")
 	}
-	if s.endpoint = u; endpoint != amazon {
+	s.endpoint = u
+	if endpoint != amazon {
 		s.region = cmp.Or(s.region, "us-east-1") // services other than AWS often cannot report a bucket's region
 	}
 	switch style := nested(profile, "addressing_style"); style {
@@ -66,8 +73,10 @@ func readSettings() (s settings, err error) {
 	}
 	if bundle := cmp.Or(os.Getenv("AWS_CA_BUNDLE"), value("ca_bundle")); bundle != "" {
 		content, err := os.ReadFile(bundle)
-		if s.rootCAs = x509.NewCertPool(); err != nil || !s.rootCAs.AppendCertsFromPEM(content) {
-			return s, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle %s: %w; specify a PEM file", bundle, cmp.Or(err, errors.New("no certificates found")))
+		s.rootCAs = x509.NewCertPool()
+		if err != nil || !s.rootCAs.AppendCertsFromPEM(content) {
+			return s, fmt.Errorf("AWS_CA_BUNDLE or ca_bundle %s: %w; specify a PEM file",
+				bundle, cmp.Or(err, errors.New("no certificates found")))
 		}
 	}
 	return s, nil

@@ -40,7 +40,10 @@ s3 =
 		{"AWS_CA_BUNDLE", file, "no certificates found"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			for _, name := range []string{"AWS_PROFILE", "AWS_REGION", "AWS_DEFAULT_REGION", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "AWS_CA_BUNDLE"} {
+			for _, name := range []string{
+				"AWS_PROFILE", "AWS_REGION", "AWS_DEFAULT_REGION", "AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3",
+				"AWS_CA_BUNDLE",
+			} {
 				t.Setenv(name, "")
 			}
 			t.Setenv("AWS_CONFIG_FILE", file)
@@ -56,7 +59,8 @@ func TestCABundle(t *testing.T) {
 	server := httptest.NewTLSServer(newService(t))
 	defer server.Close()
 	bundle := filepath.Join(t.TempDir(), "ca.pem")
-	require.NoError(t, os.WriteFile(bundle, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	require.NoError(t, os.WriteFile(bundle,
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	t.Setenv("AWS_ENDPOINT_URL", server.URL)
 	t.Setenv("AWS_CA_BUNDLE", bundle)
 	require.NoError(t, openTest(t, "", stallTimeout).Create(t.Context(), "f", writing([]byte("x"))))
@@ -64,7 +68,8 @@ func TestCABundle(t *testing.T) {
 
 // A listing reads manifests concurrently: this service responds only when eight reads are waiting.
 func TestListReadsConcurrently(t *testing.T) {
-	s, st := newService(t), openTest(t, "", stallTimeout)
+	s := newService(t)
+	st := openTest(t, "", stallTimeout)
 	const count = 8
 	for i := range count {
 		require.NoError(t, st.Create(t.Context(), fmt.Sprint(i, "-cluster-metadata.json"), writing([]byte("{"))))

@@ -24,7 +24,7 @@ func newTransport(stall time.Duration) *http.Transport {
 			if err != nil {
 				return nil, err
 			}
-			return stallConn{c, stall}, nil
+			return stallConn{Conn: c, stall: stall}, nil
 		},
 	}
 }
@@ -68,11 +68,13 @@ func (t retryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.Body != nil && r.Body != http.NoBody {
 		body := &notifyingBody{ReadCloser: r.Body, closed: make(chan struct{})}
 		r = r.Clone(r.Context())
-		r.Body, r.GetBody = body, nil
+		r.Body = body
+		r.GetBody = nil
 		sent = func() { <-body.closed }
 	}
 	response, err := t.Transport.RoundTrip(r)
-	if err == nil && response.StatusCode < http.StatusMultipleChoices && r.Method == http.MethodGet && !r.URL.Query().Has("list-type") {
+	if err == nil && response.StatusCode < http.StatusMultipleChoices && r.Method == http.MethodGet &&
+		!r.URL.Query().Has("list-type") {
 		return response, nil
 	}
 	if err == nil {

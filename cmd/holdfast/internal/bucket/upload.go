@@ -28,7 +28,8 @@ func (s *storage) upload(ctx context.Context, name, writer string, replace bool,
 	}
 	if p.Size() < partBytes {
 		return s.conditionally(options, replace, func(o minio.PutObjectOptions) error {
-			_, err := s.client.PutObject(ctx, s.bucket, key, io.NewSectionReader(p, 0, p.Size()), p.Size(), p.md5, p.sha256, o)
+			_, err := s.client.PutObject(ctx, s.bucket, key, io.NewSectionReader(p, 0, p.Size()), p.Size(), p.md5,
+				p.sha256, o)
 			return err
 		})
 	}
@@ -95,6 +96,11 @@ func (s *storage) readPart(r io.Reader) (part, error) {
 	if _, err := io.CopyN(&s.buffer, r, partBytes); err != nil && !errors.Is(err, io.EOF) {
 		return part{}, err
 	}
-	weak, strong := md5.Sum(s.buffer.Bytes()), sha256.Sum256(s.buffer.Bytes())
-	return part{bytes.NewReader(s.buffer.Bytes()), base64.StdEncoding.EncodeToString(weak[:]), hex.EncodeToString(strong[:])}, nil
+	weak := md5.Sum(s.buffer.Bytes())
+	strong := sha256.Sum256(s.buffer.Bytes())
+	return part{
+		Reader: bytes.NewReader(s.buffer.Bytes()),
+		md5:    base64.StdEncoding.EncodeToString(weak[:]),
+		sha256: hex.EncodeToString(strong[:]),
+	}, nil
 }

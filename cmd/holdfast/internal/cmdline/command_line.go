@@ -58,7 +58,8 @@ func Scan(app *cli.Command, args []string) []string {
 		cmd, arg := line.Command, rest[0]
 		rest = rest[1:]
 		if sub := cmd.Command(arg); sub != nil {
-			line.Command, line.path = sub, append(line.path, sub.Name)
+			line.Command = sub
+			line.path = append(line.path, sub.Name)
 			continue
 		}
 		match := flagSyntax.FindStringSubmatch(arg)
@@ -70,13 +71,16 @@ func Scan(app *cli.Command, args []string) []string {
 			break
 		}
 		if match == nil || cmd.StopOnNthArg != nil && len(operands) >= *cmd.StopOnNthArg {
-			if operands = append(operands, arg); cmd.StopOnNthArg != nil && len(operands) > *cmd.StopOnNthArg {
+			operands = append(operands, arg)
+			if cmd.StopOnNthArg != nil && len(operands) > *cmd.StopOnNthArg {
 				operands = append(operands, rest...)
 				break
 			}
 			continue
 		}
-		name, hasValue, value := match[1], match[2] != "", match[3]
+		name := match[1]
+		hasValue := match[2] != ""
+		value := match[3]
 		known := slices.Concat(cmd.Flags, app.Flags, []cli.Flag{cli.HelpFlag})
 		i := slices.IndexFunc(known, func(f cli.Flag) bool { return slices.Contains(f.Names(), name) })
 		switch {
@@ -89,25 +93,32 @@ func Scan(app *cli.Command, args []string) []string {
 				if len(rest) == 0 {
 					return args
 				}
-				value, flags, rest = rest[0], append(flags, rest[0]), rest[1:]
+				value = rest[0]
+				flags = append(flags, rest[0])
+				rest = rest[1:]
 			}
 			multi, ok := known[i].(cli.DocGenerationMultiValueFlag)
 			line.record(known[i].Names()[0], value, ok && multi.IsMultiValueFlag())
 		case cmd.Name == AgentCommand:
 			if !hasValue {
-				if value = "true"; len(rest) > 0 && !flagSyntax.MatchString(rest[0]) {
+				value = "true"
+				if len(rest) > 0 && !flagSyntax.MatchString(rest[0]) {
 					value, rest = rest[0], rest[1:]
 				}
 			}
 			line.record(name, value, false)
-			line.Unknown = append(slices.DeleteFunc(line.Unknown, func(f UnknownFlag) bool { return f.Name == name }), UnknownFlag{name, value})
-		case strings.HasSuffix(cmd.ArgsUsage, "KEY [VALUE]") && len(operands) == 1 && program.Nearest(name, program.FlagNames(known)) == "":
-			operands, guessed = append(operands, arg), true
+			line.Unknown = append(slices.DeleteFunc(line.Unknown, func(f UnknownFlag) bool { return f.Name == name }),
+				UnknownFlag{Name: name, Value: value})
+		case strings.HasSuffix(cmd.ArgsUsage, "KEY [VALUE]") && len(operands) == 1 &&
+			program.Nearest(name, program.FlagNames(known)) == "":
+			operands = append(operands, arg)
+			guessed = true
 		default:
 			flags = append(flags, arg)
 		}
 	}
-	if len(line.Command.Commands) > 0 || guessed && len(operands) > 2 || args[len(args)-1] == "--generate-shell-completion" {
+	if len(line.Command.Commands) > 0 || guessed && len(operands) > 2 ||
+		args[len(args)-1] == "--generate-shell-completion" {
 		return args
 	}
 	if len(operands) > 0 {
@@ -156,7 +167,8 @@ func (l *Line) Check() error {
 			return err
 		}
 	}
-	if l.flags["output"] == FormatExtended && !slices.Contains([]string{CategoryKeys, CategoryConditional, CategoryWatch}, category) {
+	if l.flags["output"] == FormatExtended &&
+		!slices.Contains([]string{CategoryKeys, CategoryConditional, CategoryWatch}, category) {
 		return program.Usage(cmd, "--output extended only applies to key commands; use simple or json")
 	}
 	if category == CategoryLocal || category == CategoryServer {

@@ -24,25 +24,31 @@ var ExtraVariables []string
 
 // KubernetesVariables matches the environment variables that Kubernetes sets for a service named holdfast or
 // holdfast-*.
-var KubernetesVariables = regexp.MustCompile(`^[^=]+_SERVICE_(HOST|PORT)[^=]*=|^[^=]+_PORT_[0-9][^=]*=|^[^=]+_PORT=[a-z]+://`)
+var KubernetesVariables = regexp.MustCompile(
+	`^[^=]+_SERVICE_(HOST|PORT)[^=]*=|^[^=]+_PORT_[0-9][^=]*=|^[^=]+_PORT=[a-z]+://`)
 
 // CheckEnvironment returns an error if an environment variable looks like a misspelling of one of the flags, so that
 // the typo is not silently ignored. Other unknown variables may belong to another program, and only produce a warning
 // in ignored.
 func CheckEnvironment(cmd *cli.Command, flags []cli.Flag) (ignored []string, err error) {
 	settings := variables(flags)
-	known := slices.Concat(variables(GlobalFlags()), variables(cmd.Root().Command(AgentCommand).Flags), ExtraVariables, []string{PasswordVariable})
+	known := slices.Concat(variables(GlobalFlags()), variables(cmd.Root().Command(AgentCommand).Flags), ExtraVariables,
+		[]string{PasswordVariable})
 	for _, entry := range slices.Sorted(slices.Values(os.Environ())) {
 		variable, _, _ := strings.Cut(entry, "=")
 		name, hasPrefix := strings.CutPrefix(variable, EnvPrefix)
-		if !hasPrefix || slices.Contains(known, name) || slices.Contains(EtcdOnlyFlags(), FlagName(name)) || KubernetesVariables.MatchString(entry) {
+		if !hasPrefix || slices.Contains(known, name) || slices.Contains(EtcdOnlyFlags(), FlagName(name)) ||
+			KubernetesVariables.MatchString(entry) {
 			continue
 		}
 		if meant := program.Nearest(name, settings); meant != "" {
-			return nil, &program.UsageError{Text: fmt.Sprintf("%s: unknown setting %s in the environment; use %s%s, or unset it",
-				program.CommandName(cmd), variable, EnvPrefix, meant)}
+			return nil, &program.UsageError{
+				Text: fmt.Sprintf("%s: unknown setting %s in the environment; use %s%s, or unset it",
+					program.CommandName(cmd), variable, EnvPrefix, meant),
+			}
 		}
-		ignored = append(ignored, fmt.Sprintf(`ignoring unknown environment variable %s; see "holdfast agent --help"`, variable))
+		ignored = append(ignored,
+			fmt.Sprintf(`ignoring unknown environment variable %s; see "holdfast agent --help"`, variable))
 	}
 	return ignored, nil
 }

@@ -29,7 +29,8 @@ var EtcdOptional = strings.Fields(`listen-client-http-urls listen-ops-urls cors 
 	peer-cert-file peer-key-file peer-trusted-ca-file peer-crl-file peer-cert-allowed-cn peer-cert-allowed-hostname`)
 
 // EtcdDurations lists the agent flags that etcd's configuration file specifies as a number of nanoseconds.
-var EtcdDurations = strings.Fields(`watch-progress-notify-interval grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout`)
+var EtcdDurations = strings.Fields(
+	`watch-progress-notify-interval grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout`)
 
 // EtcdAliases maps etcd flags to the equivalent agent flags.
 var EtcdAliases = map[string]string{
@@ -51,7 +52,8 @@ var etcdIgnored = slices.Concat(
 		backend-bbolt-freelist-type bootstrap-defrag-threshold-megabytes memory-mlock unsafe-no-fsync
 		raft-read-timeout raft-write-timeout initial-election-tick-advance socket-reuse-port socket-reuse-address`),
 	// These enable or weaken safeguards and features that are always on.
-	strings.Fields(`pre-vote strict-reconfig-check corrupt-check-time compact-hash-check-time feature-gates metrics bcrypt-cost`),
+	strings.Fields(
+		`pre-vote strict-reconfig-check corrupt-check-time compact-hash-check-time feature-gates metrics bcrypt-cost`),
 	// These affect only logs and traces. The agent translates --debug=true.
 	strings.Fields(`debug logger log-output log-outputs log-package-levels enable-log-rotation log-rotation-config-json
 		warning-apply-duration warning-unary-request-duration enable-distributed-tracing distributed-tracing-address
@@ -66,22 +68,26 @@ var etcdIgnored = slices.Concat(
 		discovery-cert discovery-key discovery-cacert discovery-user discovery-password`),
 )
 
-// etcdObsolete lists the hidden flags that etcd itself ignores. Their names are too generic to suggest an etcd command line.
+// etcdObsolete lists the hidden flags that etcd itself ignores. Their names are too generic to suggest an etcd command
+// line.
 var etcdObsolete = strings.Fields(`cluster-active-size cluster-remove-delay cluster-sync-interval force max-result-buffer
 	max-retry-attempts peer-heartbeat-interval peer-election-timeout retry-interval snapshot v vv test.coverprofile test.outputdir`)
 
-// IsIgnoredEtcdFlag reports whether a flag that is neither translated nor rejected is ignored with a warning. The remaining
-// experimental flags of etcd 3.4 to 3.6 are earlier names of ignored flags and feature gates.
+// IsIgnoredEtcdFlag reports whether a flag that is neither translated nor rejected is ignored with a warning. The
+// remaining experimental flags of etcd 3.4 to 3.6 are earlier names of ignored flags and feature gates.
 func IsIgnoredEtcdFlag(name string) bool {
-	return slices.Contains(etcdIgnored, name) || slices.Contains(etcdObsolete, name) || strings.HasPrefix(name, "experimental-")
+	return slices.Contains(etcdIgnored, name) || slices.Contains(etcdObsolete, name) ||
+		strings.HasPrefix(name, "experimental-")
 }
 
-// etcdFeatureGates lists the valid names in --feature-gates. None has an effect: Holdfast always compares the members' data
-// and replicates the remaining time of leases, it needs no defragmentation, and the other gates tune etcd's internals.
+// etcdFeatureGates lists the valid names in --feature-gates. None has an effect: Holdfast always compares the members'
+// data and replicates the remaining time of leases, it needs no defragmentation, and the other gates tune etcd's
+// internals.
 var etcdFeatureGates = strings.Fields(`AllAlpha AllBeta InitialCorruptCheck CompactHashCheck LeaseCheckpoint LeaseCheckpointPersist
 	StopGRPCServiceOnDefrag TxnModeWriteWithSharedBuffer FastLeaseKeepAlive PriorityRequest SetMemberLocalAddr`)
 
-// CheckFeatureGates returns an error if the value of --feature-gates has an unknown gate, which clients might depend on.
+// CheckFeatureGates returns an error if the value of --feature-gates has an unknown gate, which clients might depend
+// on.
 func CheckFeatureGates(text string) error {
 	for _, entry := range SplitList(text) {
 		gate, _, _ := strings.Cut(entry, "=")

@@ -35,7 +35,7 @@ type parsedValue[T any] struct {
 // Create implements cli.ValueCreator.
 func (*parsedValue[T]) Create(initial T, to *T, parse parser[T]) cli.Value {
 	*to = initial
-	return &parsedValue[T]{to, parse}
+	return &parsedValue[T]{value: to, parse: parse}
 }
 
 // ToString implements cli.ValueCreator.
@@ -100,12 +100,15 @@ var leadingDays = regexp.MustCompile(`^([\d.]+)d(\d.*)?$`)
 // ParseDuration parses a duration such as 90s, 1h30m or 7d. A bare number is a multiple of unit, or an error if unit is
 // 0.
 func ParseDuration(text string, unit time.Duration) (time.Duration, error) {
-	if text = strings.TrimSpace(text); strings.HasPrefix(text, "-") {
+	text = strings.TrimSpace(text)
+	if strings.HasPrefix(text, "-") {
 		return 0, errors.New("must not be negative")
 	}
 	number, rest := text, ""
 	if match := leadingDays.FindStringSubmatch(text); match != nil {
-		number, rest, unit = match[1], match[2], 24*time.Hour
+		number = match[1]
+		rest = match[2]
+		unit = 24 * time.Hour
 	}
 	count, err := strconv.ParseFloat(number, 64)
 	if err != nil || unit == 0 { // fall back to time.ParseDuration
@@ -152,7 +155,8 @@ func ParseList(text string, before []string) ([]string, error) {
 // SplitList splits a comma-separated list. It drops the spaces around entries, empty entries, and duplicates.
 func SplitList(text string) (list []string) {
 	for entry := range strings.SplitSeq(text, ",") {
-		if entry = strings.TrimSpace(entry); entry != "" && !slices.Contains(list, entry) {
+		entry = strings.TrimSpace(entry)
+		if entry != "" && !slices.Contains(list, entry) {
 			list = append(list, entry)
 		}
 	}

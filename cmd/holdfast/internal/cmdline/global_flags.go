@@ -99,7 +99,8 @@ func credentialFlags() []cli.Flag {
 			Sources: cli.EnvVars(EnvPrefix + "PASSWORD_FILE"),
 		},
 		&cli.StringFlag{
-			Name: "token", Usage: "authenticate with `TOKEN`; prefer HOLDFAST_TOKEN, because flags are visible to other users",
+			Name:    "token",
+			Usage:   "authenticate with `TOKEN`; prefer HOLDFAST_TOKEN, because flags are visible to other users",
 			Sources: cli.EnvVars(EnvPrefix + "TOKEN"),
 		},
 	}

@@ -66,7 +66,7 @@ func createUpload(ctx context.Context, to bucket.Location) (*uploadedOutput, err
 	if err != nil {
 		return nil, err
 	}
-	return &uploadedOutput{streamedOutput{w: file}, file, func() error {
+	return &uploadedOutput{streamedOutput: streamedOutput{w: file}, file: file, put: func() error {
 		return bucket.Secret(bucket.Environment).Put(ctx, to.Bucket, to.Path, io.NewSectionReader(file, 0, math.MaxInt64))
 	}}, nil
 }
@@ -141,7 +141,8 @@ func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, 
 	}
 	file, err := copyToTemporary(from)
 	if err != nil {
-		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), plainPath(err)) // do not wrap, because callers strip the context from a PathError
+		// Do not wrap, because callers strip the context from a PathError.
+		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), plainPath(err))
 	}
 	return file, nil
 }

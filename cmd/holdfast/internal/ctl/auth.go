@@ -35,13 +35,15 @@ func authAction(method string) cli.ActionFunc {
 			Enabled     bool        `json:"enabled"`
 			GuestAccess guestAccess `json:"guest_access"`
 		}
-		what, out := program.CommandName(cmd), cmd.Root().Writer
+		what := program.CommandName(cmd)
+		out := cmd.Root().Writer
 		if method != http.MethodGet {
 			if _, err := c.Access(ctx, method, "enable", nil, nil); err != nil {
 				return failRequest(what, c, err)
 			}
 			if outputFormat(cmd) != cmdline.FormatJSON {
-				if err := write(out, []byte(authLine(method == http.MethodPut))); err != nil || method == http.MethodDelete {
+				if err := write(out, []byte(authLine(method == http.MethodPut))); err != nil ||
+					method == http.MethodDelete {
 					return err
 				}
 			}
@@ -86,5 +88,6 @@ func (g guestAccess) notice() string {
 		can = []string{"read and write " + g.Read + " keys"}
 	}
 	return fmt.Sprintf("Warning: guests (requests without credentials) can still %s.\n"+
-		"To revoke this access, run the following with root credentials: holdfast role remove guest\n", strings.Join(can, " and "))
+		"To revoke this access, run the following with root credentials: holdfast role remove guest\n",
+		strings.Join(can, " and "))
 }

@@ -63,11 +63,20 @@ func locationFlag() *cli.StringFlag {
 }
 
 func tablesFlag(verb string) cli.Flag {
-	return &cmdline.ListFlag{Name: "tables", Config: cmdline.ParseList, Usage: verb + " only these comma-separated `TABLES`; " + kernel.RootTable + " holds the top-level keys", Local: true}
+	return &cmdline.ListFlag{
+		Name:   "tables",
+		Config: cmdline.ParseList,
+		Usage:  verb + " only these comma-separated `TABLES`; " + kernel.RootTable + " holds the top-level keys",
+		Local:  true,
+	}
 }
 
 func backupCreate(ctx context.Context, cmd *cli.Command) error {
-	request := backup.Request{BackupID: cmd.String("backup-id"), Location: cmd.String("location"), Tables: cmd.StringSlice("tables")}
+	request := backup.Request{
+		BackupID: cmd.String("backup-id"),
+		Location: cmd.String("location"),
+		Tables:   cmd.StringSlice("tables"),
+	}
 	var result backup.Result
 	text, err := manageLong(ctx, cmd, http.MethodPost, "/backup", request, &result, backupProgress)
 	if err != nil {
@@ -88,7 +97,9 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 			missing = append(missing, t.Name+": "+t.Error)
 		}
 	}
-	return fail("backup create", request.BackupID, errors.New("some tables were not saved: "+strings.Join(missing, ", ")), "check --tables and retry with a new --backup-id")
+	return fail("backup create", request.BackupID,
+		errors.New("some tables were not saved: "+strings.Join(missing, ", ")),
+		"check --tables and retry with a new --backup-id")
 }
 
 // printWarnings prints a member's warnings to standard error. With --json, they are included in the result instead.
@@ -102,7 +113,13 @@ func printWarnings(cmd *cli.Command, warnings []string) {
 
 // manageLong sends a long-running management request and shows its progress on a terminal. SIGINT or SIGTERM cancels
 // the request.
-func manageLong(ctx context.Context, cmd *cli.Command, method, path string, content, result any, progress func(context.Context, *client.Client) string) ([]byte, error) {
+func manageLong(
+	ctx context.Context,
+	cmd *cli.Command,
+	method, path string,
+	content, result any,
+	progress func(context.Context, *client.Client) string,
+) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
@@ -169,7 +186,9 @@ func backupProgress(ctx context.Context, c *client.Client) string {
 }
 
 // manageShort sends a GET request to the management API and decodes the response into result.
-func manageShort(ctx context.Context, cmd *cli.Command, timeout time.Duration, path string, query url.Values, result any) ([]byte, error) {
+func manageShort(
+	ctx context.Context, cmd *cli.Command, timeout time.Duration, path string, query url.Values, result any,
+) ([]byte, error) {
 	c, err := newClient(cmd)
 	if err != nil {
 		return nil, err
@@ -231,7 +250,8 @@ func backupStatus(ctx context.Context, cmd *cli.Command) error {
 	if p.Status == "" {
 		return write(cmd.Root().Writer, []byte("This member has not created a backup since it started\n"))
 	}
-	text := fmt.Appendf(nil, "%s to %s: %s, %d of %d tables, %d keys, started %s\n", p.BackupID, p.Location, p.Status, p.TablesDone, p.Tables, p.Keys, p.Started.UTC().Format(time.RFC3339))
+	text := fmt.Appendf(nil, "%s to %s: %s, %d of %d tables, %d keys, started %s\n",
+		p.BackupID, p.Location, p.Status, p.TablesDone, p.Tables, p.Keys, p.Started.UTC().Format(time.RFC3339))
 	if p.Error != "" {
 		text = fmt.Appendf(text, "%s\n", p.Error)
 	}

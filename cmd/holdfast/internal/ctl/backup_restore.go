@@ -34,10 +34,15 @@ func restoreCommand() *cli.Command {
 			tablesFlag("restore"),
 			&cli.StringFlag{
 				Name: "mode", Value: backup.FailIfExists, Local: true,
-				Usage: "`MODE` for existing tables: " + strings.Join([]string{backup.FailIfExists, backup.SkipIfExists, backup.Overwrite}, ", "),
+				Usage: "`MODE` for existing tables: " +
+					strings.Join([]string{backup.FailIfExists, backup.SkipIfExists, backup.Overwrite}, ", "),
 			},
 			&cli.BoolFlag{Name: "no-wait", Usage: "return once the restore has started", Local: true},
-			&cli.BoolFlag{Name: "cancel", Usage: "cancel the running restore, leaving the remaining tables unchanged", Local: true},
+			&cli.BoolFlag{
+				Name:  "cancel",
+				Usage: "cancel the running restore, leaving the remaining tables unchanged",
+				Local: true,
+			},
 		},
 	}
 }
@@ -45,7 +50,8 @@ func restoreCommand() *cli.Command {
 // antflyRestoreCommand returns "holdfast restore", the Antfly-compatible alias for "holdfast backup restore".
 func antflyRestoreCommand() *cli.Command {
 	cmd := restoreCommand()
-	cmd.Category, cmd.Usage = cmdline.CategoryCompatibility, `Antfly-compatible alias for "backup restore"`
+	cmd.Category = cmdline.CategoryCompatibility
+	cmd.Usage = `Antfly-compatible alias for "backup restore"`
 	return cmd
 }
 
@@ -59,8 +65,12 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	request := backup.RestoreRequest{
-		Request: backup.Request{BackupID: cmd.String("backup-id"), Location: cmd.String("location"), Tables: cmd.StringSlice("tables")},
-		Mode:    cmd.String("mode"),
+		Request: backup.Request{
+			BackupID: cmd.String("backup-id"),
+			Location: cmd.String("location"),
+			Tables:   cmd.StringSlice("tables"),
+		},
+		Mode: cmd.String("mode"),
 	}
 	ctx, cancel := limitLong(ctx, cmd)
 	defer cancel()
@@ -80,7 +90,8 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	if err := printEither(cmd, p, describeRestore(p)); err != nil || p.Status == backup.Completed {
 		return err
 	}
-	return fail("restore", request.BackupID, errors.New("not all tables were restored"), "retry the failed tables with --tables")
+	return fail("restore", request.BackupID, errors.New("not all tables were restored"),
+		"retry the failed tables with --tables")
 }
 
 func cancelRestore(ctx context.Context, cmd *cli.Command) error {
@@ -114,18 +125,22 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 		case err == nil && p != nil && p.JobID == started.JobID && p.Status != backup.Running:
 			return p, nil
 		case err == nil && p != nil && p.JobID != started.JobID && p.Revision > started.Revision:
-			return nil, fail("restore", c.Endpoints()[0], errors.New("the result is no longer available because another restore has started"), "check the contents of the tables")
+			return nil, fail("restore", c.Endpoints()[0],
+				errors.New("the result is no longer available because another restore has started"),
+				"check the contents of the tables")
 		case err == nil:
 			lastResponse = time.Now()
 		case time.Since(lastResponse) > unreachableTimeout:
-			return nil, fail("restore", c.Endpoints()[0], err, "the restore may still be running; check with: holdfast status")
+			return nil, fail("restore", c.Endpoints()[0], err,
+				"the restore may still be running; check with: holdfast status")
 		default:
 			c.Next()
 		}
 		select {
 		case <-time.After(progressInterval):
 		case <-ctx.Done():
-			return nil, fail("restore", c.Endpoints()[0], codedError{ctx.Err(), exitUnknown}, "the restore is still running; check with: holdfast status")
+			return nil, fail("restore", c.Endpoints()[0], codedError{error: ctx.Err(), code: exitUnknown},
+				"the restore is still running; check with: holdfast status")
 		}
 	}
 }

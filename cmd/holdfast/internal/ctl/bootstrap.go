@@ -31,20 +31,40 @@ const (
 func bootstrapCommand() *cli.Command {
 	text := func(name, usage string) cli.Flag { return &cli.StringFlag{Name: name, Usage: usage, Local: true} }
 	name := text(flagClusterName, "cluster `NAME`, at most 64 characters")
-	node := &cmdline.ListFlag{Name: flagNode, Config: cmdline.ParseList, Usage: "peer `ADDRESS` of an existing member; may be repeated", Local: true}
+	node := &cmdline.ListFlag{
+		Name:   flagNode,
+		Config: cmdline.ParseList,
+		Usage:  "peer `ADDRESS` of an existing member; may be repeated",
+		Local:  true,
+	}
 	file := &cli.StringFlag{Name: flagFile, Usage: "snapshot `FILE` on the node", TakesFile: true, Local: true}
-	uid := &cmdline.NumberFlag{Name: flagUID, Config: cmdline.ParseNumber, Usage: "`UID` of the lost node to replace", Local: true}
+	uid := &cmdline.NumberFlag{
+		Name:   flagUID,
+		Config: cmdline.ParseNumber,
+		Usage:  "`UID` of the lost node to replace",
+		Local:  true,
+	}
 	common := []cli.Flag{
 		text("rack-id", "`RACK` of the node"),
 		text("persistent-path", "`DIRECTORY` on the node for the log and snapshots (default: in --data-dir)"),
 		text("ephemeral-path", "`DIRECTORY` on the node for temporary files (default: in --data-dir)"),
 	}
 	rackAware := &cli.BoolFlag{Name: "rack-aware", Usage: "require a rack ID on every node", Local: true}
-	override := &cli.BoolFlag{Name: "override-rack-id", Usage: "allow the replacement node to be in a different rack", Local: true}
+	override := &cli.BoolFlag{
+		Name:  "override-rack-id",
+		Usage: "allow the replacement node to be in a different rack",
+		Local: true,
+	}
 	action := func(verb, usage, about string, flags ...cli.Flag) *cli.Command {
-		return &cli.Command{Name: verb, Usage: usage, Description: about, Flags: slices.Concat(flags, common), Action: func(ctx context.Context, cmd *cli.Command) error {
-			return bootstrapNode(ctx, cmd, verb)
-		}}
+		return &cli.Command{
+			Name:        verb,
+			Usage:       usage,
+			Description: about,
+			Flags:       slices.Concat(flags, common),
+			Action: func(ctx context.Context, cmd *cli.Command) error {
+				return bootstrapNode(ctx, cmd, verb)
+			},
+		}
 	}
 	return &cli.Command{
 		Name: "bootstrap", Category: cmdline.CategoryCompatibility,
@@ -53,9 +73,12 @@ func bootstrapCommand() *cli.Command {
 			"and --username set to the cluster administrator. See docs/redis-enterprise.md.",
 		Commands: []*cli.Command{
 			{Name: "status", Usage: "show a node's bootstrap state", Action: withClient(bootstrapStatus)},
-			action("create", "create a cluster on a node", "The user given by --username becomes the first administrator, and authentication is enabled.", name, rackAware),
+			action("create", "create a cluster on a node",
+				"The user given by --username becomes the first administrator, and authentication is enabled.", name,
+				rackAware),
 			action("join", "add a node to a cluster", "", name, node, uid, override),
-			action("recover", "create a cluster from a snapshot", "The other nodes then join with their previous --uid.", name, file, uid),
+			action("recover", "create a cluster from a snapshot",
+				"The other nodes then join with their previous --uid.", name, file, uid),
 			{
 				Name: "validate", Usage: "validate an action without applying it", ArgsUsage: "create|join|recover",
 				Flags:  slices.Concat([]cli.Flag{name, node, file, uid, rackAware, override}, common),
@@ -93,7 +116,9 @@ func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) 
 
 // bootstrapBody returns the request body for an action. newClient must have added the password to --username.
 func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
-	body, identity, paths := map[string]any{}, map[string]any{}, map[string]any{}
+	body := map[string]any{}
+	identity := map[string]any{}
+	paths := map[string]any{}
 	for flag, key := range map[string]string{"rack-id": "rack_id", "override-rack-id": "override_rack_id", flagUID: "uid"} {
 		if cmd.IsSet(flag) {
 			identity[key] = cmd.Value(flag)
@@ -102,7 +127,11 @@ func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
 	for _, path := range []struct {
 		flag, key string
 		in        map[string]any
-	}{{"persistent-path", "persistent_path", paths}, {"ephemeral-path", "ephemeral_path", paths}, {flagFile, "recovery_filename", body}} {
+	}{
+		{flag: "persistent-path", key: "persistent_path", in: paths},
+		{flag: "ephemeral-path", key: "ephemeral_path", in: paths},
+		{flag: flagFile, key: "recovery_filename", in: body},
+	} {
 		if cmd.String(path.flag) == "" {
 			continue
 		}
@@ -185,7 +214,10 @@ func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStat
 		select {
 		case <-time.After(progressInterval / 5):
 		case <-ctx.Done():
-			return s, &client.UnknownOutcomeError{Endpoint: c.Endpoints()[0], Err: errors.New(`stopped waiting, but the action is still running (see "holdfast bootstrap status")`)}
+			return s, &client.UnknownOutcomeError{
+				Endpoint: c.Endpoints()[0],
+				Err:      errors.New(`stopped waiting, but the action is still running (see "holdfast bootstrap status")`),
+			}
 		}
 	}
 }

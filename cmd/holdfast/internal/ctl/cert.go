@@ -30,7 +30,9 @@ func certCommand() *cli.Command {
 			"one secure machine, and run \"holdfast cert issue\" on that machine for each node and client.",
 		Commands: []*cli.Command{
 			{
-				Name: "init", Usage: "create a certificate authority (ca.crt and ca.key)", Flags: []cli.Flag{dir, daysFlag("3650")},
+				Name:  "init",
+				Usage: "create a certificate authority (ca.crt and ca.key)",
+				Flags: []cli.Flag{dir, daysFlag("3650")},
 				Action: func(_ context.Context, cmd *cli.Command) error {
 					issued, err := certs.NewAuthority("holdfast authority", lifetime(cmd, caName))
 					return saveCertificate(cmd, caName, issued, err)
@@ -38,7 +40,15 @@ func certCommand() *cli.Command {
 			},
 			{
 				Name: "issue", Usage: "issue a certificate (NAME.crt and NAME.key)", ArgsUsage: "NAME [HOST...]",
-				Flags: []cli.Flag{dir, daysFlag("365"), &cli.BoolFlag{Name: "agent", Usage: "issue a client agent certificate, which cannot act as a member", Local: true}},
+				Flags: []cli.Flag{
+					dir,
+					daysFlag("365"),
+					&cli.BoolFlag{
+						Name:  "agent",
+						Usage: "issue a client agent certificate, which cannot act as a member",
+						Local: true,
+					},
+				},
 				Description: "If no hosts are given, a client certificate is issued for the user NAME. For a member\n" +
 					"certificate, list the host names and addresses in the node's URLs. A member certificate\n" +
 					"grants full control of the cluster. For a client agent, add --agent.",
@@ -110,7 +120,10 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	}
 	var hosts []string
 	for _, list := range args[1:] {
-		if len(cmdline.SplitList(list)) == 0 || slices.ContainsFunc(cmdline.SplitList(list), func(host string) bool { return strings.ContainsAny(host, "/ ") }) {
+		if len(cmdline.SplitList(list)) == 0 ||
+			slices.ContainsFunc(cmdline.SplitList(list), func(host string) bool {
+				return strings.ContainsAny(host, "/ ")
+			}) {
 			return program.Usage(cmd, "invalid host %q; use a host name or an address such as 10.0.0.1", list)
 		}
 		for _, host := range cmdline.SplitList(list) {
@@ -133,7 +146,9 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	}
 	cert, _ := certificateFiles(cmd, name)
 	if _, err := os.Stat(cert); err == nil {
-		return fmt.Errorf("cert issue: %s already exists; extend it with \"holdfast cert renew %s\", or remove its files first", cert, name)
+		return fmt.Errorf(
+			"cert issue: %s already exists; extend it with \"holdfast cert renew %s\", or remove its files first",
+			cert, name)
 	}
 	issued, err := authority.Issue(kind, name, hosts, lifetime(cmd, name))
 	return saveCertificate(cmd, name, issued, err)
@@ -188,7 +203,8 @@ func saveCertificate(cmd *cli.Command, name string, issued certs.Issued, err err
 // printCertificate reports the files of a new or renewed certificate.
 func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time) error {
 	if time.Until(until) < lifetime(cmd, name)-time.Hour {
-		cmdline.Warn(cmd, `warning: the certificate's validity is limited by the CA's expiry; run "holdfast cert renew ca", then renew the certificate`)
+		cmdline.Warn(cmd,
+			`warning: the certificate's validity is limited by the CA's expiry; run "holdfast cert renew ca", then renew the certificate`)
 	}
 	return printEither(cmd, map[string]any{"cert_file": cert, "key_file": key, "expires": until.UTC()},
 		fmt.Sprintf("%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly)))

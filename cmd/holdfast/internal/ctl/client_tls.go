@@ -29,7 +29,11 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 
 // warnOfExpiry warns if the client's own certificate or CA expires soon, which nodes cannot report.
 func warnOfExpiry(cmd *cli.Command) {
-	for _, warning := range agent.ExpiryWarnings(certs.Options{CertFile: cmd.String("cert-file"), KeyFile: cmd.String("key-file"), CAFile: cmd.String("ca-file")}) {
+	for _, warning := range agent.ExpiryWarnings(certs.Options{
+		CertFile: cmd.String("cert-file"),
+		KeyFile:  cmd.String("key-file"),
+		CAFile:   cmd.String("ca-file"),
+	}) {
 		cmdline.Warn(cmd, "warning: %s", warning)
 	}
 }

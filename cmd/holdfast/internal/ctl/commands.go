@@ -13,14 +13,36 @@ import (
 // Commands returns the client commands and tools, in the order shown in the help.
 func Commands() []*cli.Command {
 	commands := slices.Concat([]*cli.Command{
-		withV3(setCommand(), setV3, ""), withV3(getCommand(), getV3, ""), withV3(rmCommand(), rmV3, "remove all keys that start with KEY"),
-		withV3(lsCommand(), lsV3, ""), duCommand(),
-		withV3(watchCommand(), watchV3, "watch all keys that start with KEY"), execWatchCommand(), lockCommand(),
-		mkCommand(), updateCommand(), mkdirCommand(), setdirCommand(), updatedirCommand(), rmdirCommand(),
-		statusCommand(), readyCommand(), memberCommand(), quotaCommand(),
-		snapshotCommand(), backupCommand(), recoverCommand(), importCommand(), exportCommand(),
-		authCommand(), userCommand(), roleCommand(), tokenCommand(), secretsCommand(),
-		certCommand(), clusterHealthCommand(),
+		withV3(setCommand(), setV3, ""),
+		withV3(getCommand(), getV3, ""),
+		withV3(rmCommand(), rmV3, "remove all keys that start with KEY"),
+		withV3(lsCommand(), lsV3, ""),
+		duCommand(),
+		withV3(watchCommand(), watchV3, "watch all keys that start with KEY"),
+		execWatchCommand(),
+		lockCommand(),
+		mkCommand(),
+		updateCommand(),
+		mkdirCommand(),
+		setdirCommand(),
+		updatedirCommand(),
+		rmdirCommand(),
+		statusCommand(),
+		readyCommand(),
+		memberCommand(),
+		quotaCommand(),
+		snapshotCommand(),
+		backupCommand(),
+		recoverCommand(),
+		importCommand(),
+		exportCommand(),
+		authCommand(),
+		userCommand(),
+		roleCommand(),
+		tokenCommand(),
+		secretsCommand(),
+		certCommand(),
+		clusterHealthCommand(),
 	}, nodeCommands(), []*cli.Command{bootstrapCommand(), antflyRestoreCommand(), walCommand(), versionCommand()})
 	rejectArguments(commands)
 	return commands
@@ -44,7 +66,8 @@ func rejectArguments(commands []*cli.Command) {
 // Execute runs a command line with the root command app, reports a failure as text or JSON, and returns the exit code.
 func Execute(ctx context.Context, app *cli.Command, args []string) int {
 	args = cmdline.Scan(app, args)
-	line, output := cmdline.Of(app), &jsonOutput{w: app.Writer}
+	line := cmdline.Of(app)
+	output := &jsonOutput{w: app.Writer}
 	app.Before = func(context.Context, *cli.Command) (context.Context, error) {
 		// Watches print one JSON document per event, and commands with subcommands only print shell completions.
 		if line.WantsJSON() && line.Command.Category != cmdline.CategoryWatch && len(line.Command.Commands) == 0 {

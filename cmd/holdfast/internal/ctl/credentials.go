@@ -20,12 +20,14 @@ import (
 // authenticate sets the client's credentials from the global flags. If both a user and a token are set, the command
 // line takes precedence over the environment.
 func authenticate(cmd *cli.Command, c *client.Client) error {
-	username, token := cmd.String("username"), strings.TrimSpace(cmd.String("token"))
+	username := cmd.String("username")
+	token := strings.TrimSpace(cmd.String("token"))
 	switch typedUser, typedToken := cmdline.HasFlag(cmd, "username"), cmdline.HasFlag(cmd, "token"); {
 	case typedToken && token == "":
 		return program.Usage(cmd, "--token is empty; set a value or omit the flag")
 	case username != "" && token != "" && typedUser == typedToken:
-		return program.Usage(cmd, "both a user and a token are set; use only one of --username (HOLDFAST_USERNAME) and --token (HOLDFAST_TOKEN)")
+		return program.Usage(cmd,
+			"both a user and a token are set; use only one of --username (HOLDFAST_USERNAME) and --token (HOLDFAST_TOKEN)")
 	case cmdline.HasFlag(cmd, "password-file") && (username == "" || typedToken):
 		return program.Usage(cmd, "--password-file is only used with --username")
 	case token != "" && (username == "" || typedToken):
@@ -75,7 +77,8 @@ func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
 	if prefix != "" {
 		return "", program.Usage(cmd, "no password provided for --%susername %s; use --%[1]spassword-file", prefix, name)
 	}
-	return "", program.Usage(cmd, "no password provided for --username %s; set HOLDFAST_PASSWORD or use --password-file", name)
+	return "", program.Usage(cmd,
+		"no password provided for --username %s; set HOLDFAST_PASSWORD or use --password-file", name)
 }
 
 func promptPassword(cmd *cli.Command, terminal *os.File, prompt string) (string, error) {
@@ -95,7 +98,8 @@ func newPassword(cmd *cli.Command) (string, error) {
 		return promptPassword(cmd, f, "New password: ")
 	}
 	line, _ := bufio.NewReader(in).ReadString('\n') // treat a read error as the end of the line
-	if line = strings.TrimRight(line, "\r\n"); line == "" {
+	line = strings.TrimRight(line, "\r\n")
+	if line == "" {
 		return "", fail("new password", "standard input", errors.New("no input"), "pipe the password to the command")
 	}
 	return line, nil

@@ -30,13 +30,16 @@ func failRequest(what string, c *client.Client, err error) error {
 	case errors.Is(err, client.ErrNotUTF8):
 		return failText(what)
 	case errors.As(err, &unknown):
-		return fail(what, unknown.Endpoint, err, `check the result with "holdfast get --quorum" or "holdfast ls --quorum" before retrying`)
+		return fail(what, unknown.Endpoint, err,
+			`check the result with "holdfast get --quorum" or "holdfast ls --quorum" before retrying`)
 	case client.IsCertificateRejected(err):
-		return fail(what, strings.Join(c.Endpoints(), ","), err, "specify a trusted client certificate with --cert-file and --key-file")
+		return fail(what, strings.Join(c.Endpoints(), ","), err,
+			"specify a trusted client certificate with --cert-file and --key-file")
 	case client.IsUntrusted(err):
 		return fail(what, strings.Join(c.Endpoints(), ","), err, "specify the server's CA with --ca-file")
 	case errors.As(err, &unreachable):
-		return fail(what, unreachable.Endpoints(), err, "check that the node is running and that --endpoints is its client URL")
+		return fail(what, unreachable.Endpoints(), err,
+			"check that the node is running and that --endpoints is its client URL")
 	case errors.As(err, &rejection):
 		return fail(what, rejection.Endpoint, err, advice(rejection))
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:

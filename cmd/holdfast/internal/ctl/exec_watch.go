@@ -55,14 +55,16 @@ func nameAndCommand(cmd *cli.Command, what string) (name string, command []strin
 	if err != nil {
 		return "", nil, err
 	}
-	if name, command = args[0], args[1:]; len(command) > 0 && command[0] == "--" {
+	name, command = args[0], args[1:]
+	if len(command) > 0 && command[0] == "--" {
 		command = command[1:]
 	}
 	if len(command) == 0 {
 		return "", nil, program.Usage(cmd, "COMMAND is missing")
 	}
 	if _, err := exec.LookPath(command[0]); err != nil {
-		return "", nil, fail(cmd.Name+" "+printableKey(name), command[0], err, "check that the command exists and is executable")
+		return "", nil, fail(cmd.Name+" "+printableKey(name), command[0], err,
+			"check that the command exists and is executable")
 	}
 	return name, command, nil
 }
@@ -73,7 +75,8 @@ func nameAndCommand(cmd *cli.Command, what string) (name string, command []strin
 func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event client.Result) error {
 	child := exec.CommandContext(ctx, command[0], command[1:]...)
 	child.Env = append(os.Environ(), eventEnvironment(event)...)
-	child.Stdout, child.Stderr = cmd.Root().Writer, cmd.Root().ErrWriter
+	child.Stdout = cmd.Root().Writer
+	child.Stderr = cmd.Root().ErrWriter
 	err := child.Run()
 	var exit *exec.ExitError
 	switch {

@@ -73,7 +73,8 @@ func exitCode(err error) int {
 		return exitDenied
 	case status == http.StatusServiceUnavailable:
 		return exitUnavailable
-	case status == http.StatusInternalServerError && strings.Contains(err.Error(), "outcome unknown"): // these APIs have no error codes
+	case status == http.StatusInternalServerError && strings.Contains(err.Error(), "outcome unknown"):
+		// These APIs have no error codes.
 		return exitUnknown
 	case foreign: // a 404 from an unrelated service does not mean that the key is missing
 	case status == http.StatusNotFound || status == http.StatusGone:
@@ -86,13 +87,15 @@ func exitCode(err error) int {
 
 // deniedV3 reports whether err is a v3 authentication or permission error. These do not always have status 401 or 403.
 func deniedV3(err error) bool {
-	return errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) || errors.Is(err, rpctypes.ErrPermissionDenied)
+	return errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) ||
+		errors.Is(err, rpctypes.ErrPermissionDenied)
 }
 
 // report prints the failure of a command, and returns the exit code.
 func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) int {
 	code := failure.Code
-	if code == program.ExitFailed && line.Command.Name != cmdline.AgentCommand { // the exit codes describe the failures of clients
+	if code == program.ExitFailed && line.Command.Name != cmdline.AgentCommand {
+		// The exit codes describe the failures of clients.
 		code = exitCode(failure)
 	}
 	switch {
@@ -100,7 +103,10 @@ func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) i
 	case line.WantsJSON():
 		fields := map[string]any{"error": failure.Text, "kind": errorKinds[code], "exitCode": code}
 		if e, ok := errors.AsType[*client.StoreError](failure); ok && e.Code != 0 {
-			fields["errorCode"], fields["message"], fields["cause"], fields["index"] = e.Code, e.Message, e.Cause, e.Index
+			fields["errorCode"] = e.Code
+			fields["message"] = e.Message
+			fields["cause"] = e.Cause
+			fields["index"] = e.Index
 		}
 		_ = printJSON(stderr, fields) // there is nowhere left to report an error
 	default:

@@ -18,7 +18,8 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 		return nil, err
 	}
 	endpoints := cmd.StringSlice("endpoints")
-	if _, isSet := os.LookupEnv(cmdline.EnvName("endpoints")); len(endpoints) == 0 && !isSet { // an empty variable is reported as an error
+	if _, isSet := os.LookupEnv(cmdline.EnvName("endpoints")); len(endpoints) == 0 && !isSet {
+		// An empty variable is reported as an error.
 		endpoints = []string{cmdline.DefaultEndpoint}
 	}
 	c, err := client.New(endpoints, cmd.Duration("timeout"))
@@ -36,7 +37,8 @@ func newClient(cmd *cli.Command) (*client.Client, error) {
 // specific node.
 func requireOneEndpoint(cmd *cli.Command) error {
 	if n := len(cmd.StringSlice("endpoints")); n > 1 {
-		return program.Usage(cmd, "this command requires a single endpoint, but %d were given; specify one with --endpoints", n)
+		return program.Usage(cmd,
+			"this command requires a single endpoint, but %d were given; specify one with --endpoints", n)
 	}
 	return nil
 }
@@ -52,7 +54,12 @@ func limitLong(ctx context.Context, cmd *cli.Command) (context.Context, context.
 
 // ttlFlag returns the --ttl flag of the write commands.
 func ttlFlag() cli.Flag {
-	return &cmdline.NumberFlag{Name: "ttl", Usage: "time to live, in `SECONDS` or as a duration; 0 means no expiry", Config: cmdline.CountOf(time.Second), Local: true}
+	return &cmdline.NumberFlag{
+		Name:   "ttl",
+		Usage:  "time to live, in `SECONDS` or as a duration; 0 means no expiry",
+		Config: cmdline.CountOf(time.Second),
+		Local:  true,
+	}
 }
 
 func recursiveFlag(usage string) cli.Flag {

@@ -34,9 +34,22 @@ func sourceFlags() []cli.Flag {
 		return &cli.StringFlag{Name: name, Usage: usage, TakesFile: true, Local: true}
 	}
 	return []cli.Flag{
-		&cli.BoolFlag{Name: "now", Usage: "cut over as soon as the source is copied, without waiting for Enter", Local: true},
-		&cmdline.ListFlag{Name: "hidden", Config: cmdline.ParseList, Usage: "comma-separated `PATHS` of hidden v2 keys and directories, which etcd does not list", Local: true},
-		&cli.StringFlag{Name: "from-username", Usage: "authenticate to the source as `USER`, with the password from --from-password-file or a prompt", Local: true},
+		&cli.BoolFlag{
+			Name:  "now",
+			Usage: "cut over as soon as the source is copied, without waiting for Enter",
+			Local: true,
+		},
+		&cmdline.ListFlag{
+			Name:   "hidden",
+			Config: cmdline.ParseList,
+			Usage:  "comma-separated `PATHS` of hidden v2 keys and directories, which etcd does not list",
+			Local:  true,
+		},
+		&cli.StringFlag{
+			Name:  "from-username",
+			Usage: "authenticate to the source as `USER`, with the password from --from-password-file or a prompt",
+			Local: true,
+		},
 		file("from-password-file", "read the source's password from the first line of `FILE`"),
 		file("from-ca-file", "PEM `FILE` of the source's CAs (default: the system's CAs)"),
 		file("from-cert-file", "PEM client certificate `FILE` for the source"),
@@ -102,8 +115,11 @@ func exportCommand() *cli.Command {
 				return failRequest("export", c, err)
 			}
 			file := migrate.Export(state.View(), cmd.Args().First())
-			if file.Select(keySpaces(cmd)); len(file.V2)+len(file.V3) == 0 && file.Prefix != "" {
-				return fail("export", cmd.Args().First(), codedError{errors.New("no keys found"), exitNotFound}, `list the keys with "holdfast ls" and "holdfast ls --v3"`)
+			file.Select(keySpaces(cmd))
+			if len(file.V2)+len(file.V3) == 0 && file.Prefix != "" {
+				return fail("export", cmd.Args().First(),
+					codedError{error: errors.New("no keys found"), code: exitNotFound},
+					`list the keys with "holdfast ls" and "holdfast ls --v3"`)
 			}
 			text, err := json.MarshalIndent(file, "", "  ")
 			if err != nil {
@@ -120,7 +136,7 @@ func confirmImport(ctx context.Context, cmd *cli.Command, effect string) error {
 		return nil
 	}
 	if err := confirm(ctx, cmd, "This will "+effect+". Continue?", "holdfast import --yes ..."); err != nil {
-		return codedError{fmt.Errorf("import: this would %s; %w", effect, err), exitCondition}
+		return codedError{error: fmt.Errorf("import: this would %s; %w", effect, err), code: exitCondition}
 	}
 	return nil
 }
@@ -131,7 +147,8 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 			return program.Usage(cmd, "--%s is only used with --from", name)
 		}
 	}
-	name, input := cmd.Args().First(), cmd.Root().Reader
+	name := cmd.Args().First()
+	input := cmd.Root().Reader
 	if name != "-" {
 		opened, err := os.Open(name)
 		if err != nil {
@@ -144,20 +161,24 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if err != nil {
 		return fail("import", name, err, `nothing was changed; specify the output of "holdfast export"`)
 	}
-	if file.Select(keySpaces(cmd)); !cmd.Bool("yes") {
+	file.Select(keySpaces(cmd))
+	if !cmd.Bool("yes") {
 		state, err := migrate.Download(ctx, c)
 		if err != nil {
 			return failRequest("import", c, err)
 		}
 		present := migrate.Export(state.View(), string(file.Prefix))
-		if present.Select(len(file.V2) > 0, len(file.V3) > 0); len(present.V2)+len(present.V3) > 0 {
-			if err := confirmImport(ctx, cmd, fmt.Sprintf("write to the prefix %q, which already has %v", file.Prefix, present)); err != nil {
+		present.Select(len(file.V2) > 0, len(file.V3) > 0)
+		if len(present.V2)+len(present.V3) > 0 {
+			if err := confirmImport(ctx, cmd,
+				fmt.Sprintf("write to the prefix %q, which already has %v", file.Prefix, present)); err != nil {
 				return err
 			}
 		}
 	}
 	if err := file.Write(ctx, c); err != nil {
-		return fail("import", name, err, "the preceding keys were written; fix the cause, and run the command again with --yes")
+		return fail("import", name, err,
+			"the preceding keys were written; fix the cause, and run the command again with --yes")
 	}
 	return write(cmd.Root().Writer, fmt.Appendf(nil, "Imported %v.\n", file))
 }
@@ -174,7 +195,11 @@ func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	if err != nil {
 		return cfg, program.Usage(cmd, "--from must be the URL of one member, such as http://10.0.0.1:2379")
 	}
-	files := certs.Options{CAFile: cmd.String("from-ca-file"), CertFile: cmd.String("from-cert-file"), KeyFile: cmd.String("from-key-file")}
+	files := certs.Options{
+		CAFile:   cmd.String("from-ca-file"),
+		CertFile: cmd.String("from-cert-file"),
+		KeyFile:  cmd.String("from-key-file"),
+	}
 	switch {
 	case (files.CertFile == "") != (files.KeyFile == ""):
 		return cfg, program.Usage(cmd, "--from-cert-file and --from-key-file must be specified together")
@@ -191,7 +216,8 @@ func sourceConfig(cmd *cli.Command) (cfg migrate.Config, err error) {
 	}
 	var given bool
 	cfg.TLS = store.Client()
-	if cfg.User, cfg.Password, given = strings.Cut(cmd.String("from-username"), ":"); cfg.User != "" && !given {
+	cfg.User, cfg.Password, given = strings.Cut(cmd.String("from-username"), ":")
+	if cfg.User != "" && !given {
 		cfg.Password, err = findPassword(cmd, cfg.User, "from-")
 	}
 	return cfg, err
@@ -207,7 +233,8 @@ type etcdImport struct {
 }
 
 func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (err error) {
-	m, began := &etcdImport{cmd: cmd, target: target}, time.Now()
+	m := &etcdImport{cmd: cmd, target: target}
+	began := time.Now()
 	if m.cfg, err = sourceConfig(cmd); err != nil {
 		return err
 	}
@@ -234,17 +261,24 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (e
 		}
 	}
 	if err := migrate.Load(ctx, target, state); err != nil {
-		return fail("import", strings.Join(target.Endpoints(), ","), err, `check the cluster with "holdfast status", and run the import again`)
+		return fail("import", strings.Join(target.Endpoints(), ","), err,
+			`check the cluster with "holdfast status", and run the import again`)
 	}
 	m.cfg.Logf("Loaded the copy into the target; comparing both stores.")
 	if err := migrate.Verify(ctx, m.source, target, copied); err != nil {
 		if errors.Is(err, migrate.ErrDiffers) {
-			err = codedError{err, exitCondition}
+			err = codedError{error: err, code: exitCondition}
 		}
 		return fail("import", "verification", err, "stop all clients of both stores, and run the import again with --yes")
 	}
-	result := map[string]any{"v2Nodes": len(copied.Nodes), "v3Keys": len(copied.Keys), "leases": len(copied.Leases), "warnings": append([]string{}, warnings...)}
-	return printEither(cmd, result, fmt.Sprintf("Imported %v. Both stores are equal.\nThe cutover took %.1fs. Start the clients with the endpoints %s.\n",
+	result := map[string]any{
+		"v2Nodes":  len(copied.Nodes),
+		"v3Keys":   len(copied.Keys),
+		"leases":   len(copied.Leases),
+		"warnings": append([]string{}, warnings...),
+	}
+	return printEither(cmd, result, fmt.Sprintf(
+		"Imported %v. Both stores are equal.\nThe cutover took %.1fs. Start the clients with the endpoints %s.\n",
 		copied, time.Since(began).Seconds(), strings.Join(target.Endpoints(), ",")))
 }
 
@@ -257,13 +291,16 @@ func (m *etcdImport) checkTarget(ctx context.Context) (*kernel.State, error) {
 	v := state.View()
 	if keys, leases := v.Len()+v.V3.Keys.Len(), v.V3.Leases.Len(); keys+leases > 0 && !m.confirmed {
 		m.confirmed = true
-		err = confirmImport(ctx, m.cmd, fmt.Sprintf("replace the %d keys and directories and the %d leases at %s", keys, leases, strings.Join(m.target.Endpoints(), ",")))
+		err = confirmImport(ctx, m.cmd, fmt.Sprintf("replace the %d keys and directories and the %d leases at %s",
+			keys, leases, strings.Join(m.target.Endpoints(), ",")))
 	}
 	return state, err
 }
 
 // prepare reads the source and builds the target's new state. It prints any warnings that are not in shown.
-func (m *etcdImport) prepare(ctx context.Context, shown []string) (copied *migrate.Copy, state *kernel.State, warnings []string, err error) {
+func (m *etcdImport) prepare(
+	ctx context.Context, shown []string,
+) (copied *migrate.Copy, state *kernel.State, warnings []string, err error) {
 	if copied, err = m.source.Read(ctx); err != nil {
 		return nil, nil, nil, m.failSource(err)
 	}
@@ -271,7 +308,8 @@ func (m *etcdImport) prepare(ctx context.Context, shown []string) (copied *migra
 		return nil, nil, nil, err
 	}
 	if state, warnings, err = copied.Prepare(state); err != nil {
-		return nil, nil, nil, fail("import", m.cfg.URL.String(), err, `nothing was changed; reduce the data in the source, or raise an exceeded quota with "holdfast quota set"`)
+		return nil, nil, nil, fail("import", m.cfg.URL.String(), err,
+			`nothing was changed; reduce the data in the source, or raise an exceeded quota with "holdfast quota set"`)
 	}
 	for _, w := range warnings {
 		if !slices.Contains(shown, w) {
@@ -293,7 +331,8 @@ func (m *etcdImport) follow(ctx context.Context) error {
 		select {
 		case err := <-entered:
 			if err != nil {
-				return fail("import", "standard input", fmt.Errorf("no confirmation of the cutover: %w", err), "nothing was changed; if the clients are already stopped, use --now")
+				return fail("import", "standard input", fmt.Errorf("no confirmation of the cutover: %w", err),
+					"nothing was changed; if the clients are already stopped, use --now")
 			}
 			return nil
 		case <-time.After(followInterval):
@@ -309,5 +348,6 @@ func (m *etcdImport) follow(ctx context.Context) error {
 }
 
 func (m *etcdImport) failSource(err error) error {
-	return fail("import", m.cfg.URL.String(), err, "nothing was changed; check --from and the --from-* flags, or select one API with --v2 or --v3")
+	return fail("import", m.cfg.URL.String(), err,
+		"nothing was changed; check --from and the --from-* flags, or select one API with --v2 or --v3")
 }

@@ -20,7 +20,9 @@ import (
 func readOptions(cmd *cli.Command) url.Values {
 	query := url.Values{}
 	for _, option := range []struct{ flag, parameter string }{
-		{"sort", "sorted"}, {"recursive", "recursive"}, {"quorum", "quorum"},
+		{flag: "sort", parameter: "sorted"},
+		{flag: "recursive", parameter: "recursive"},
+		{flag: "quorum", parameter: "quorum"},
 	} {
 		if cmd.Bool(option.flag) {
 			query.Set(option.parameter, "true")

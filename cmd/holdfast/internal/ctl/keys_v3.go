@@ -47,7 +47,8 @@ func withV3(command *cli.Command, action v3Action, prefix string) *cli.Command {
 		case !cmd.Bool("v3"):
 			return v2(ctx, cmd)
 		case prefix != "" && (cmd.Bool("recursive") || cmd.Bool("dir")): // a prefix can select more keys than a directory
-			return program.Usage(cmd, "the v3 key space has no directories; use --prefix to select all keys that start with KEY")
+			return program.Usage(cmd,
+				"the v3 key space has no directories; use --prefix to select all keys that start with KEY")
 		}
 		return withClient(action)(ctx, cmd)
 	}
@@ -61,7 +62,8 @@ func v3Flag() cli.Flag {
 // hintV3 returns a hint if a key that was not found in v2 has a match in the v3 key space, and "" otherwise.
 func hintV3(ctx context.Context, cmd *cli.Command, c *client.Client, key string) string {
 	for _, key := range slices.Compact([]string{key, client.CleanKey(key)}) {
-		request, response := &pb.RangeRequest{Key: []byte(key), CountOnly: true, Serializable: true}, new(pb.RangeResponse)
+		request := &pb.RangeRequest{Key: []byte(key), CountOnly: true, Serializable: true}
+		response := new(pb.RangeResponse)
 		if cmd.Name == "ls" || cmd.Name == "du" || cmd.Bool("recursive") {
 			request.Key, request.RangeEnd = client.PrefixRange(key)
 		}
@@ -85,7 +87,8 @@ func hintV2(ctx context.Context, c *client.Client, key string) string {
 
 // failKey is like failRequest for a v2 key command, but also looks for a missing key in the v3 key space.
 func failKey(ctx context.Context, cmd *cli.Command, c *client.Client, what string, err error) error {
-	if e, ok := errors.AsType[*client.StoreError](err); ok && e.Code == int(kernel.CodeKeyNotFound) && cmd.Category == cmdline.CategoryKeys {
+	if e, ok := errors.AsType[*client.StoreError](err); ok && e.Code == int(kernel.CodeKeyNotFound) &&
+		cmd.Category == cmdline.CategoryKeys {
 		if hint := hintV3(ctx, cmd, c, cmd.Args().First()); hint != "" {
 			return fail(what, e.Endpoint, err, hint)
 		}
@@ -99,13 +102,15 @@ func describeV3(cmd *cli.Command) string {
 
 func failMissingV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	advice := cmp.Or(hintV2(ctx, c, cmd.Args().First()), `list the existing keys with "holdfast ls --v3"`)
-	return fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), codedError{errors.New("key not found"), exitNotFound}, advice)
+	return fail(describeV3(cmd), strings.Join(c.Endpoints(), ","),
+		codedError{error: errors.New("key not found"), code: exitNotFound}, advice)
 }
 
 // v3Range returns the key range selected by the KEY argument and --prefix.
 func v3Range(cmd *cli.Command) (key, end []byte, _ error) {
 	name, err := nameArgument(cmd, "KEY")
-	if key = []byte(name); cmd.Bool("prefix") {
+	key = []byte(name)
+	if cmd.Bool("prefix") {
 		key, end = client.PrefixRange(name)
 	}
 	return key, end, err
@@ -129,7 +134,8 @@ func formatV3(cmd *cli.Command, kv *mvccpb.KeyValue, revision int64) string {
 		return string(kv.GetValue()) + "\n"
 	}
 	return fmt.Sprintf("Key: %s\nCreate-Revision: %d\nMod-Revision: %d\nVersion: %d\nLease: %x\nRevision: %d\n\n%s\n",
-		printableKey(string(kv.GetKey())), kv.GetCreateRevision(), kv.GetModRevision(), kv.GetVersion(), kv.GetLease(), revision, kv.GetValue())
+		printableKey(string(kv.GetKey())), kv.GetCreateRevision(), kv.GetModRevision(), kv.GetVersion(), kv.GetLease(),
+		revision, kv.GetValue())
 }
 
 func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
@@ -151,7 +157,8 @@ func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if _, err := program.Arguments(cmd, 0, 1); err != nil {
 		return err
 	}
-	request, all := &pb.RangeRequest{KeysOnly: outputFormat(cmd) != cmdline.FormatJSON, Limit: listPageKeys}, new(pb.RangeResponse)
+	request := &pb.RangeRequest{KeysOnly: outputFormat(cmd) != cmdline.FormatJSON, Limit: listPageKeys}
+	all := new(pb.RangeResponse)
 	request.Key, request.RangeEnd = client.PrefixRange(cmd.Args().First())
 	var text bytes.Buffer
 	for more := true; more; {
@@ -159,8 +166,11 @@ func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		if err := c.ReadV3(ctx, "kv/range", request, page); err != nil {
 			return failRequest(describeV3(cmd), c, err)
 		}
-		all.Header, all.Kvs, all.Count = cmp.Or(all.Header, page.Header), append(all.Kvs, page.Kvs...), max(all.Count, page.Count)
-		request.Revision, more = all.GetHeader().GetRevision(), page.More
+		all.Header = cmp.Or(all.Header, page.Header)
+		all.Kvs = append(all.Kvs, page.Kvs...)
+		all.Count = max(all.Count, page.Count)
+		request.Revision = all.GetHeader().GetRevision()
+		more = page.More
 		for _, kv := range page.Kvs {
 			text.WriteString(printableKey(string(kv.Key)) + "\n")
 			request.Key = append(slices.Clip(kv.Key), 0)
@@ -180,15 +190,26 @@ func warnOfHint(cmd *cli.Command, hint string) {
 }
 
 // writeV3 executes op if the conditions in the named flags hold.
-func writeV3(ctx context.Context, cmd *cli.Command, c *client.Client, valueFlag, indexFlag string, op *pb.RequestOp) (*pb.TxnResponse, error) {
+func writeV3(
+	ctx context.Context, cmd *cli.Command, c *client.Client, valueFlag, indexFlag string, op *pb.RequestOp,
+) (*pb.TxnResponse, error) {
 	key := []byte(cmd.Args().First())
 	count := &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: key, CountOnly: true}}}
-	txn, response := &pb.TxnRequest{Success: []*pb.RequestOp{op}}, new(pb.TxnResponse)
+	txn := &pb.TxnRequest{Success: []*pb.RequestOp{op}}
+	response := new(pb.TxnResponse)
 	if cmd.IsSet(valueFlag) {
-		txn.Compare = append(txn.Compare, &pb.Compare{Key: key, Target: pb.Compare_VALUE, TargetUnion: &pb.Compare_Value{Value: []byte(cmd.String(valueFlag))}})
+		txn.Compare = append(txn.Compare, &pb.Compare{
+			Key:         key,
+			Target:      pb.Compare_VALUE,
+			TargetUnion: &pb.Compare_Value{Value: []byte(cmd.String(valueFlag))},
+		})
 	}
 	if cmd.IsSet(indexFlag) {
-		txn.Compare = append(txn.Compare, &pb.Compare{Key: key, Target: pb.Compare_MOD, TargetUnion: &pb.Compare_ModRevision{ModRevision: int64(cmd.Uint64(indexFlag))}})
+		txn.Compare = append(txn.Compare, &pb.Compare{
+			Key:         key,
+			Target:      pb.Compare_MOD,
+			TargetUnion: &pb.Compare_ModRevision{ModRevision: int64(cmd.Uint64(indexFlag))},
+		})
 	}
 	if len(txn.Compare) > 0 { // an unconditional write must not require read permission
 		txn.Failure = []*pb.RequestOp{count}
@@ -197,13 +218,15 @@ func writeV3(ctx context.Context, cmd *cli.Command, c *client.Client, valueFlag,
 	case err != nil:
 		return nil, failRequest(describeV3(cmd), c, err)
 	case len(response.Responses) != 1:
-		return nil, fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), errors.New("unexpected response"), "check that --endpoints is the client URL of a node")
+		return nil, fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), errors.New("unexpected response"),
+			"check that --endpoints is the client URL of a node")
 	case response.Succeeded:
 		return response, nil
 	case response.Responses[0].GetResponseRange().GetCount() == 0:
 		return nil, failMissingV3(ctx, cmd, c)
 	}
-	return nil, fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), codedError{errors.New("compare failed"), exitCondition}, "read the current value and retry")
+	return nil, fail(describeV3(cmd), strings.Join(c.Endpoints(), ","),
+		codedError{error: errors.New("compare failed"), code: exitCondition}, "read the current value and retry")
 }
 
 func setV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
@@ -213,18 +236,22 @@ func setV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	lease := new(pb.LeaseGrantResponse)
 	if ttl := cmd.Uint64("ttl"); ttl > 0 { // if the write fails, the lease expires unused
-		if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: int64(min(ttl, math.MaxInt64))}, lease); err != nil {
+		if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: int64(min(ttl, math.MaxInt64))},
+			lease); err != nil {
 			return failRequest(describeV3(cmd), c, err)
 		}
 	}
 	put := &pb.PutRequest{Key: []byte(key), Value: []byte(value), Lease: lease.ID}
-	response, err := writeV3(ctx, cmd, c, "swap-with-value", "swap-with-index", &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
+	response, err := writeV3(ctx, cmd, c, "swap-with-value", "swap-with-index", &pb.RequestOp{
+		Request: &pb.RequestOp_RequestPut{RequestPut: put},
+	})
 	if err != nil {
 		return err
 	}
 	text := value + "\n"
 	if outputFormat(cmd) == cmdline.FormatExtended {
-		text = fmt.Sprintf("Key: %s\nMod-Revision: %d\nLease: %x\n\n%s", printableKey(key), response.GetHeader().GetRevision(), lease.ID, text)
+		text = fmt.Sprintf("Key: %s\nMod-Revision: %d\nLease: %x\n\n%s",
+			printableKey(key), response.GetHeader().GetRevision(), lease.ID, text)
 	}
 	return printV3(cmd, &pb.PutResponse{Header: response.Header}, text)
 }
@@ -237,7 +264,9 @@ func rmV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if end != nil && (cmd.IsSet("with-value") || cmd.IsSet("with-index")) {
 		return program.Usage(cmd, "--prefix cannot be combined with a condition")
 	}
-	op := &pb.RequestOp{Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key, RangeEnd: end}}}
+	op := &pb.RequestOp{
+		Request: &pb.RequestOp_RequestDeleteRange{RequestDeleteRange: &pb.DeleteRangeRequest{Key: key, RangeEnd: end}},
+	}
 	response, err := writeV3(ctx, cmd, c, "with-value", "with-index", op)
 	if err != nil {
 		return err
@@ -246,7 +275,8 @@ func rmV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if deleted == 0 {
 		return failMissingV3(ctx, cmd, c)
 	}
-	return printV3(cmd, &pb.DeleteRangeResponse{Header: response.Header, Deleted: deleted}, fmt.Sprintf("Deleted: %d\n", deleted))
+	return printV3(cmd, &pb.DeleteRangeResponse{Header: response.Header, Deleted: deleted},
+		fmt.Sprintf("Deleted: %d\n", deleted))
 }
 
 func watchV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
@@ -269,7 +299,8 @@ func watchV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 			}
 			text := formatV3(cmd, e.Kv, response.GetHeader().GetRevision())
 			if end != nil {
-				text = fmt.Sprintf("[%s] %s\n%s", strings.ToLower(e.Type.String()), printableKey(string(e.GetKv().GetKey())), text)
+				text = fmt.Sprintf("[%s] %s\n%s",
+					strings.ToLower(e.Type.String()), printableKey(string(e.GetKv().GetKey())), text)
 			}
 			if printErr = printV3(cmd, e, text); printErr != nil {
 				return false

@@ -79,7 +79,8 @@ func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 		return "", "", program.Usage(cmd, "VALUE is missing; pass it as an argument or on standard input")
 	case len(input) > maxBytes:
 		tooLong := fmt.Errorf("value exceeds %d bytes", maxBytes)
-		return "", "", fail(what, "standard input", tooLong, "store large data elsewhere and save a reference to it in the key")
+		return "", "", fail(what, "standard input", tooLong,
+			"store large data elsewhere and save a reference to it in the key")
 	}
 	return args[0], string(input), nil
 }
@@ -112,7 +113,10 @@ func setCommand() *cli.Command {
 // shell variable, because the store would ignore it and write unconditionally.
 func indexFlag(name string) cli.Flag {
 	return &cmdline.NumberFlag{
-		Name: name, Config: cmdline.ParseNumber, Usage: "require the key's modifiedIndex (v3: mod revision) to be `INDEX`", Local: true,
+		Name:   name,
+		Config: cmdline.ParseNumber,
+		Usage:  "require the key's modifiedIndex (v3: mod revision) to be `INDEX`",
+		Local:  true,
 		Validator: func(index uint64) error {
 			if index == 0 {
 				return errors.New("must be greater than 0")

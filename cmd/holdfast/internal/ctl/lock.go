@@ -57,7 +57,13 @@ func lockCommand() *cli.Command {
 			"includes the command's process group. Otherwise the exit code is that of the command.",
 		StopOnNthArg: &flagsEndAtName,
 		Flags: []cli.Flag{
-			&cmdline.NumberFlag{Name: "ttl", Value: defaultLockTTL, Config: cmdline.CountOf(time.Second), Local: true, Usage: "`SECONDS` after which the lock of a failed holder is released"},
+			&cmdline.NumberFlag{
+				Name:   "ttl",
+				Value:  defaultLockTTL,
+				Config: cmdline.CountOf(time.Second),
+				Local:  true,
+				Usage:  "`SECONDS` after which the lock of a failed holder is released",
+			},
 			&cli.BoolFlag{Name: "no-wait", Usage: "exit with code 4 if the lock is held", Local: true},
 		},
 		Action: withClient(runLocked),
@@ -80,7 +86,8 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	ttl := cmd.Uint64("ttl")
 	if name == "" || ttl < lease.MinTTL || ttl > kernel.MaxTTLSeconds {
-		return program.Usage(cmd, "NAME must not be empty, and --ttl must be between %d seconds and 100 years", lease.MinTTL)
+		return program.Usage(cmd, "NAME must not be empty, and --ttl must be between %d seconds and 100 years",
+			lease.MinTTL)
 	}
 	what := "lock " + printableKey(name)
 	signals := make(chan os.Signal, 1)
@@ -91,11 +98,18 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	defer signal.Stop(signals)
 
-	sent, granted := time.Now(), new(pb.LeaseGrantResponse)
+	sent := time.Now()
+	granted := new(pb.LeaseGrantResponse)
 	if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: int64(ttl)}, granted); err != nil {
 		return failRequest(what, c, err)
 	}
-	l := &lock{client: c, name: name, key: fmt.Sprintf("%s/%x", name, granted.ID), lease: granted.ID, tenth: time.Duration(granted.TTL) * time.Second / 10}
+	l := &lock{
+		client: c,
+		name:   name,
+		key:    fmt.Sprintf("%s/%x", name, granted.ID),
+		lease:  granted.ID,
+		tenth:  time.Duration(granted.TTL) * time.Second / 10,
+	}
 	held, lose := context.WithCancelCause(ctx)
 	defer func() {
 		lose(nil)
@@ -134,9 +148,14 @@ func (l *lock) keepAlive(ctx context.Context, confirmed time.Time) error {
 			return ctx.Err()
 		case <-time.After(min(pause, time.Until(deadline))):
 		}
-		sent, response := time.Now(), new(pb.LeaseKeepAliveResponse)
+		sent := time.Now()
+		response := new(pb.LeaseKeepAliveResponse)
 		if !sent.Before(deadline) {
-			return codedError{fmt.Errorf("%w: no keepalive was confirmed for %v: %v", errLockLost, giveUpTenths*l.tenth, cmp.Or(failure, context.DeadlineExceeded)), exitCondition}
+			return codedError{
+				error: fmt.Errorf("%w: no keepalive was confirmed for %v: %v",
+					errLockLost, giveUpTenths*l.tenth, cmp.Or(failure, context.DeadlineExceeded)),
+				code: exitCondition,
+			}
 		}
 		attempt, cancel := context.WithDeadline(ctx, deadline)
 		failure = l.client.ReadV3(attempt, "lease/keepalive", &pb.LeaseKeepAliveRequest{ID: l.lease}, response)
@@ -145,9 +164,13 @@ func (l *lock) keepAlive(ctx context.Context, confirmed time.Time) error {
 		case failure != nil:
 			pause = lockRetryPause
 		case response.TTL <= 0:
-			return codedError{fmt.Errorf("%w: its lease has expired or was revoked", errLockLost), exitCondition}
+			return codedError{
+				error: fmt.Errorf("%w: its lease has expired or was revoked", errLockLost),
+				code:  exitCondition,
+			}
 		default:
-			confirmed, pause = sent, renewTenths*l.tenth-time.Since(sent)
+			confirmed = sent
+			pause = renewTenths*l.tenth - time.Since(sent)
 		}
 	}
 }
@@ -161,7 +184,12 @@ func (l *lock) acquire(ctx context.Context, wait bool) error {
 	l.token = put.GetHeader().GetRevision()
 	for {
 		// Fetch the two newest keys created at or before the token: the client's own key and its predecessor.
-		request := &pb.RangeRequest{MaxCreateRevision: l.token, SortTarget: pb.RangeRequest_CREATE, SortOrder: pb.RangeRequest_DESCEND, Limit: 2}
+		request := &pb.RangeRequest{
+			MaxCreateRevision: l.token,
+			SortTarget:        pb.RangeRequest_CREATE,
+			SortOrder:         pb.RangeRequest_DESCEND,
+			Limit:             2,
+		}
 		request.Key, request.RangeEnd = client.PrefixRange(l.name + "/")
 		queue, err := l.read(ctx, request)
 		switch {
@@ -170,7 +198,7 @@ func (l *lock) acquire(ctx context.Context, wait bool) error {
 		case len(queue.Kvs) == 1:
 			return nil
 		case !wait:
-			return codedError{errors.New("the lock is held"), exitCondition}
+			return codedError{error: errors.New("the lock is held"), code: exitCondition}
 		}
 		l.awaitDeletion(ctx, queue.Kvs[1], queue.GetHeader().GetRevision())
 	}
@@ -187,14 +215,14 @@ func (l *lock) monitor(ctx context.Context) error {
 	}
 }
 
-// read reads a range that starts with the client's key, and fails if that key is missing. It retries while the cluster is
-// unavailable, because keepAlive decides when to give up.
+// read reads a range that starts with the client's key, and fails if that key is missing. It retries while the cluster
+// is unavailable, because keepAlive decides when to give up.
 func (l *lock) read(ctx context.Context, request *pb.RangeRequest) (*pb.RangeResponse, error) {
 	for {
 		response := new(pb.RangeResponse)
 		switch err := l.client.ReadV3(ctx, "kv/range", request, response); {
 		case err == nil && (len(response.Kvs) == 0 || response.Kvs[0].CreateRevision != l.token):
-			return nil, codedError{fmt.Errorf("%w: its key was deleted", errLockLost), exitCondition}
+			return nil, codedError{error: fmt.Errorf("%w: its key was deleted", errLockLost), code: exitCondition}
 		case err == nil || ctx.Err() != nil || exitCode(err) == exitDenied:
 			return response, err
 		}
@@ -202,24 +230,31 @@ func (l *lock) read(ctx context.Context, request *pb.RangeRequest) (*pb.RangeRes
 	}
 }
 
-// awaitDeletion waits for kv to be deleted after the given revision. It also returns on an error or a timeout, because a
-// partitioned member sends no events.
+// awaitDeletion waits for kv to be deleted after the given revision. It also returns on an error or a timeout, because
+// a partitioned member sends no events.
 func (l *lock) awaitDeletion(ctx context.Context, kv *mvccpb.KeyValue, revision int64) {
 	ctx, cancel := context.WithTimeout(ctx, renewTenths*l.tenth)
 	defer cancel()
-	watch := &pb.WatchCreateRequest{Key: kv.Key, StartRevision: revision + 1, Filters: []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT}}
+	watch := &pb.WatchCreateRequest{
+		Key:           kv.Key,
+		StartRevision: revision + 1,
+		Filters:       []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
+	}
 	if err := l.client.WatchV3(ctx, watch, func(*pb.WatchResponse) bool { return false }); err != nil && ctx.Err() == nil {
 		time.Sleep(lockRetryPause)
 	}
 }
 
-// run runs the command until it exits or held is done. It forwards signals, and keeps the lock while the command handles
-// them.
+// run runs the command until it exits or held is done. It forwards signals, and keeps the lock while the command
+// handles them.
 func (l *lock) run(held context.Context, cmd *cli.Command, command []string, signals <-chan os.Signal) error {
-	what, token := "lock "+printableKey(l.name), strconv.FormatInt(l.token, 10)
+	what := "lock " + printableKey(l.name)
+	token := strconv.FormatInt(l.token, 10)
 	child := exec.Command(command[0], command[1:]...)
 	child.Env = append(os.Environ(), "HOLDFAST_FENCING_TOKEN="+token, "ETCD_LOCK_REV="+token, "ETCD_LOCK_KEY="+l.key)
-	child.Stdin, child.Stdout, child.Stderr = cmd.Root().Reader, cmd.Root().Writer, cmd.Root().ErrWriter
+	child.Stdin = cmd.Root().Reader
+	child.Stdout = cmd.Root().Writer
+	child.Stderr = cmd.Root().ErrWriter
 	defer isolate(child)()
 	if err := child.Start(); err != nil {
 		return fail(what, command[0], err, "check that the command exists and is executable")
@@ -240,7 +275,8 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 				code := exit.ExitCode()
 				if status, ok := exit.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-					interrupted, code = true, exitSignaled+int(status.Signal())
+					interrupted = true
+					code = exitSignaled + int(status.Signal())
 				}
 				err = &program.PlainError{Code: code}
 			}
@@ -252,8 +288,8 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 	}
 }
 
-// killAfter waits for the command's process group to exit, and kills it when the timeout expires or ctx is done. It waits
-// for the whole group because a shell may exit before its children.
+// killAfter waits for the command's process group to exit, and kills it when the timeout expires or ctx is done. It
+// waits for the whole group because a shell may exit before its children.
 func killAfter(ctx context.Context, child *exec.Cmd, timeout time.Duration) {
 	for end := time.Now().Add(timeout); time.Now().Before(end) && ctx.Err() == nil && signalCommand(child, 0); {
 		time.Sleep(min(lockRetryPause, time.Until(end)))

@@ -23,7 +23,8 @@ func isolate(child *exec.Cmd) (restore func()) {
 	if group, err := unix.IoctlGetInt(terminal, unix.TIOCGPGRP); err != nil || group != unix.Getpgrp() || piped {
 		return func() {}
 	}
-	child.SysProcAttr.Foreground, child.SysProcAttr.Ctty = true, terminal
+	child.SysProcAttr.Foreground = true
+	child.SysProcAttr.Ctty = terminal
 	return func() {
 		signal.Ignore(syscall.SIGTTOU)
 		_ = unix.IoctlSetPointerInt(terminal, unix.TIOCSPGRP, unix.Getpgrp()) // fails if the terminal is gone

@@ -21,7 +21,8 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	if err := cmdline.RejectFlags(cmd, "username", "token"); err != nil {
 		return err
 	}
-	if err := errors.Join(cmd.Root().Set("username", ""), cmd.Root().Set("token", "")); err != nil { // clear credentials set in the environment
+	if err := errors.Join(cmd.Root().Set("username", ""), cmd.Root().Set("token", "")); err != nil {
+		// Clear credentials set in the environment.
 		return err
 	}
 	c, err := newClient(cmd)
@@ -31,7 +32,8 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	defer c.Close()
 	header, done, err := auth.ProveOwner(cluster.OwnerFile(dir))
 	if err != nil {
-		return fail(program.CommandName(cmd), dir, err, "set --data-dir to the data directory of a running member, and run as a user with write access to it")
+		return fail(program.CommandName(cmd), dir, err,
+			"set --data-dir to the data directory of a running member, and run as a user with write access to it")
 	}
 	defer func() { err = errors.Join(err, done()) }()
 	c.Authorize(header)
@@ -42,7 +44,8 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	if err != nil {
 		return err
 	}
-	if _, err := c.Access(ctx, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password}, nil); err != nil {
+	if _, err := c.Access(ctx, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password},
+		nil); err != nil {
 		return failRequest(program.CommandName(cmd), c, err)
 	}
 	return write(cmd.Root().Writer, []byte("Password updated\n"))
@@ -61,6 +64,7 @@ func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, path, d
 		}
 		c.Next()
 	}
-	return fail(program.CommandName(cmd), strings.Join(c.Endpoints(), ","), errors.New("none of the specified endpoints uses the data directory "+dir),
+	return fail(program.CommandName(cmd), strings.Join(c.Endpoints(), ","),
+		errors.New("none of the specified endpoints uses the data directory "+dir),
 		"set --endpoints to the client URL of the member that uses this directory")
 }

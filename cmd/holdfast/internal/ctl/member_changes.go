@@ -24,11 +24,19 @@ import (
 // etcdctl with ETCDCTL_API=2, and --peer-urls as with ETCDCTL_API=3.
 func memberChangeCommands() []*cli.Command {
 	const aboutMember = "MEMBER is a name, uid or peer address from \"holdfast status\", or an ID from \"holdfast member list\"."
-	peerURLs := &cmdline.ListFlag{Name: "peer-urls", Config: cmdline.ParseList, Usage: "peer `URLS` of the member (alternative to the URL argument)", Local: true}
+	peerURLs := &cmdline.ListFlag{
+		Name:   "peer-urls",
+		Config: cmdline.ParseList,
+		Usage:  "peer `URLS` of the member (alternative to the URL argument)",
+		Local:  true,
+	}
 	return []*cli.Command{{
 		Name: "add", Usage: "add a member and print its startup settings",
 		ArgsUsage: "NAME URL", Action: memberAdd,
-		Flags: []cli.Flag{peerURLs, &cli.BoolFlag{Name: "learner", Usage: `keep the member a learner until "member promote"`, Local: true}},
+		Flags: []cli.Flag{
+			peerURLs,
+			&cli.BoolFlag{Name: "learner", Usage: `keep the member a learner until "member promote"`, Local: true},
+		},
 		Description: "The new member joins as a learner, which does not count toward quorum. Without --learner, it becomes\n" +
 			"a voter automatically once it has caught up.",
 	}, {
@@ -48,7 +56,8 @@ func memberChangeCommands() []*cli.Command {
 
 // memberArguments returns the first argument and the peer URLs, which come from --peer-urls or the second argument.
 func memberArguments(cmd *cli.Command, first string) (string, []string, error) {
-	urls, count := cmd.StringSlice("peer-urls"), 2
+	urls := cmd.StringSlice("peer-urls")
+	count := 2
 	if len(urls) > 0 {
 		count = 1
 	}
@@ -76,7 +85,8 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	}
 	defer c.Close()
 	added, raw, err := c.AddMember(ctx, urls, cmd.Bool("learner"))
-	if rejection := (*client.StoreError)(nil); errors.As(err, &rejection) && strings.Contains(rejection.Message, "peerURL exists") {
+	if rejection := (*client.StoreError)(nil); errors.As(err, &rejection) &&
+		strings.Contains(rejection.Message, "peerURL exists") {
 		return fail("member add", rejection.Endpoint, err,
 			`a member already uses this address; if its data is lost, remove it first with "holdfast member remove"`)
 	}
@@ -84,7 +94,8 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 		return failChange(cmd, c, err)
 	}
 	if cmd.Bool("learner") && !added.IsLearner {
-		return fail("member add", added.ID, errors.New("the server ignored --learner and added a voter"), `remove it with "holdfast member remove", and use etcdctl to add learners to etcd`)
+		return fail("member add", added.ID, errors.New("the server ignored --learner and added a voter"),
+			`remove it with "holdfast member remove", and use etcdctl to add learners to etcd`)
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printRaw(cmd.Root().Writer, raw)
@@ -105,7 +116,8 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	// The note goes to standard error, because scripts evaluate standard output.
-	defer fmt.Fprintln(cmd.Root().ErrWriter, "If the new node runs with --server, ignore these settings and start it with its usual configuration.")
+	defer fmt.Fprintln(cmd.Root().ErrWriter,
+		"If the new node runs with --server, ignore these settings and start it with its usual configuration.")
 	return write(cmd.Root().Writer, fmt.Appendf(nil, `Added member named %s with ID %s to cluster
 
 HOLDFAST_NAME="%s"
@@ -120,9 +132,10 @@ func memberUpdate(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	return sendChange(ctx, cmd, id, "Updated member with ID %s in cluster\n", func(c *client.Client, ctx context.Context, id string) error {
-		return c.UpdateMember(ctx, id, urls)
-	})
+	return sendChange(ctx, cmd, id, "Updated member with ID %s in cluster\n",
+		func(c *client.Client, ctx context.Context, id string) error {
+			return c.UpdateMember(ctx, id, urls)
+		})
 }
 
 func memberRemove(ctx context.Context, cmd *cli.Command) error {
@@ -145,7 +158,12 @@ func memberPromote(ctx context.Context, cmd *cli.Command) error {
 }
 
 // sendChange applies a membership change. On success, it prints the member's ID using the format string done.
-func sendChange(ctx context.Context, cmd *cli.Command, member, done string, change func(*client.Client, context.Context, string) error) error {
+func sendChange(
+	ctx context.Context,
+	cmd *cli.Command,
+	member, done string,
+	change func(*client.Client, context.Context, string) error,
+) error {
 	c, err := newClient(cmd)
 	if err != nil {
 		return err
@@ -191,7 +209,9 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	id, notID := strconv.ParseUint(text, 16, 64)
 	var found []string
 	for _, m := range members {
-		isAt := slices.ContainsFunc(m.PeerURLs, func(u string) bool { return slices.Contains(addresses, agent.HostPort(u)) })
+		isAt := slices.ContainsFunc(m.PeerURLs, func(u string) bool {
+			return slices.Contains(addresses, agent.HostPort(u))
+		})
 		if isAt || m.Name == text || notID == nil && m.ID == strconv.FormatUint(id, 16) {
 			found = append(found, m.ID)
 		}
@@ -200,11 +220,14 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1:
-		return "", fail(what, text, fmt.Errorf("matches multiple members: %s", strings.Join(found, " and ")), "specify one of these IDs")
+		return "", fail(what, text, fmt.Errorf("matches multiple members: %s", strings.Join(found, " and ")),
+			"specify one of these IDs")
 	case notID == nil:
 		return text, nil
 	}
-	return "", fail(what, text, codedError{errors.New("no member has this name, uid, peer address or ID"), exitNotFound}, `see "holdfast status"`)
+	return "", fail(what, text,
+		codedError{error: errors.New("no member has this name, uid, peer address or ID"), code: exitNotFound},
+		`see "holdfast status"`)
 }
 
 // transferLeader transfers leadership and waits for the new leader to be elected. It succeeds if the target is already
@@ -219,7 +242,9 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	defer c.Close()
-	what, target, query := program.CommandName(cmd), "", url.Values{}
+	what := program.CommandName(cmd)
+	target := ""
+	query := url.Values{}
 	if len(args) == 1 {
 		if target, err = resolveMember(ctx, cmd, c, args[0]); err != nil {
 			return err
@@ -240,7 +265,9 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 		}
 		for deadline := time.Now().Add(c.SlowTimeout); err != nil || leader.ID == before.ID; leader, err = c.Leader(ctx) {
 			if time.Now().After(deadline) {
-				return fail(what, c.Endpoints()[0], codedError{errors.New("timed out waiting for a new leader"), exitUnknown}, `see "holdfast status"`)
+				return fail(what, c.Endpoints()[0],
+					codedError{error: errors.New("timed out waiting for a new leader"), code: exitUnknown},
+					`see "holdfast status"`)
 			}
 			time.Sleep(leaderPollInterval)
 		}

@@ -144,7 +144,9 @@ func checkMember(ctx context.Context, c *client.Client, m client.Member, text *b
 			fmt.Fprintf(text, "failed to check the health of member %s on %s: %v\n", m.ID, url, err)
 			continue
 		}
-		health.Healthy, health.URL, health.Error = healthy, url, ""
+		health.Healthy = healthy
+		health.URL = url
+		health.Error = ""
 		word := map[bool]string{true: "healthy", false: "unhealthy"}[healthy]
 		fmt.Fprintf(text, "member %s is %s: got %s result from %s\n", m.ID, word, word, url)
 		return health

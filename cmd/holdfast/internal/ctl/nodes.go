@@ -35,7 +35,12 @@ func nodeCommands() []*cli.Command {
 		Name: "members", Category: cmdline.CategoryCompatibility, Action: listNodes,
 		Usage: `Consul-style list of members and client agents; prefer "member list"`,
 		Flags: []cli.Flag{
-			&cli.StringFlag{Name: "status", Value: ".*", Usage: "show only nodes whose status (alive, leaving, left, failed) matches `REGEXP`", Local: true},
+			&cli.StringFlag{
+				Name:  "status",
+				Value: ".*",
+				Usage: "show only nodes whose status (alive, leaving, left, failed) matches `REGEXP`",
+				Local: true,
+			},
 			&cli.BoolFlag{Name: "detailed", Usage: "show all tags", Local: true},
 		},
 	}, {
@@ -48,7 +53,10 @@ func nodeCommands() []*cli.Command {
 	}, {
 		Name: "force-leave", Category: cmdline.CategoryCompatibility, ArgsUsage: "NODE", Action: forceLeave,
 		Usage: `Consul-style removal of a failed node; prefer "member remove"`,
-		Flags: []cli.Flag{&cli.BoolFlag{Name: "prune", Usage: `also remove the node from the "members" list`, Local: true}, removalFlag()},
+		Flags: []cli.Flag{
+			&cli.BoolFlag{Name: "prune", Usage: `also remove the node from the "members" list`, Local: true},
+			removalFlag(),
+		},
 	}, {
 		Name: "keygen", Category: cmdline.CategoryLocal, Action: keygen,
 		Usage: `generate a key for "agent --encrypt"`,
@@ -86,7 +94,10 @@ func noteEndpoint(cmd *cli.Command, c *client.Client) {
 func join(ctx context.Context, cmd *cli.Command) error {
 	addrs := cmd.Args().Slice()
 	if len(addrs) == 0 {
-		return &program.PlainError{Text: "At least one address to join must be specified.\n\nUsage: holdfast join ADDRESS...", Code: program.ExitFailed}
+		return &program.PlainError{
+			Text: "At least one address to join must be specified.\n\nUsage: holdfast join ADDRESS...",
+			Code: program.ExitFailed,
+		}
 	}
 	if err := requireOneEndpoint(cmd); err != nil {
 		return err
@@ -94,7 +105,8 @@ func join(ctx context.Context, cmd *cli.Command) error {
 	var joined []string
 	var cause error
 	for _, addr := range addrs {
-		_, err := consulRequest(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut, "/v1/agent/join/"+url.PathEscape(agent.PeerAddress(addr)), nil)
+		_, err := consulRequest(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut,
+			"/v1/agent/join/"+url.PathEscape(agent.PeerAddress(addr)), nil)
 		var failure *program.PlainError
 		switch {
 		case errors.As(err, &failure):
@@ -109,7 +121,8 @@ func join(ctx context.Context, cmd *cli.Command) error {
 	if len(joined) == 0 {
 		return &program.PlainError{Text: "Failed to join any nodes.", Code: program.ExitFailed, Err: cause}
 	}
-	return printEither(cmd, map[string]any{"joined": joined}, fmt.Sprintf("Successfully joined cluster by contacting %d nodes.\n", len(joined)))
+	return printEither(cmd, map[string]any{"joined": joined},
+		fmt.Sprintf("Successfully joined cluster by contacting %d nodes.\n", len(joined)))
 }
 
 // nodeInfo is an entry of /v1/agent/members.
@@ -143,7 +156,8 @@ func listNodes(ctx context.Context, cmd *cli.Command) error {
 	}
 	for i, n := range all {
 		if pattern.MatchString(statusOf(&n)) {
-			nodes, entries = append(nodes, n), append(entries, whole[i])
+			nodes = append(nodes, n)
+			entries = append(entries, whole[i])
 		}
 	}
 	if len(nodes) == 0 {
@@ -225,7 +239,10 @@ func leave(ctx context.Context, cmd *cli.Command) error {
 func forceLeave(ctx context.Context, cmd *cli.Command) error {
 	args := cmd.Args().Slice()
 	if len(args) != 1 {
-		return &program.PlainError{Text: "A single node name must be specified to force leave.\n\nUsage: holdfast force-leave [--prune] NODE", Code: program.ExitFailed}
+		return &program.PlainError{
+			Text: "A single node name must be specified to force leave.\n\nUsage: holdfast force-leave [--prune] NODE",
+			Code: program.ExitFailed,
+		}
 	}
 	if err := confirmRemoval(ctx, cmd, args[0]); err != nil {
 		return err
@@ -245,7 +262,8 @@ func forceLeave(ctx context.Context, cmd *cli.Command) error {
 			return err
 		}
 	}
-	_, err := consulRequest(ctx, cmd, "Error force leaving", http.MethodPut, "/v1/agent/force-leave/"+url.PathEscape(name), query)
+	_, err := consulRequest(ctx, cmd, "Error force leaving", http.MethodPut,
+		"/v1/agent/force-leave/"+url.PathEscape(name), query)
 	return err
 }
 

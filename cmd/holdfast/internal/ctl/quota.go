@@ -42,8 +42,17 @@ func quotaCommand() *cli.Command {
 func duCommand() *cli.Command {
 	return &cli.Command{
 		Name: "du", Category: cmdline.CategoryKeys, ArgsUsage: "[DIR]", Action: du,
-		Usage:       "show the largest keys and directories",
-		Flags:       []cli.Flag{&cmdline.NumberFlag{Name: "limit", Config: cmdline.ParseNumber, Value: etcdv2.DefaultUsageEntries, Usage: "`NUMBER` of entries to show, at most 1000", Local: true}, v3Flag()},
+		Usage: "show the largest keys and directories",
+		Flags: []cli.Flag{
+			&cmdline.NumberFlag{
+				Name:   "limit",
+				Config: cmdline.ParseNumber,
+				Value:  etcdv2.DefaultUsageEntries,
+				Usage:  "`NUMBER` of entries to show, at most 1000",
+				Local:  true,
+			},
+			v3Flag(),
+		},
 		Description: "With --v3, DIR is a prefix, and keys are grouped by the text up to their next slash.",
 	}
 }
@@ -52,13 +61,17 @@ func formatSize(bytes int64) string { return humanize.IBytes(uint64(bytes)) }
 
 func describeQuota(q etcdv2.Quota) string {
 	if q.QuotaBytes == 0 {
-		return fmt.Sprintf("The store uses %s. No quota is enforced until all members are upgraded.\n", formatSize(q.SizeBytes))
+		return fmt.Sprintf("The store uses %s. No quota is enforced until all members are upgraded.\n",
+			formatSize(q.SizeBytes))
 	}
-	return fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n", formatSize(q.SizeBytes), formatSize(q.QuotaBytes), 100*q.SizeBytes/q.QuotaBytes)
+	return fmt.Sprintf("The store uses %s of its quota of %s (%d%%).\n",
+		formatSize(q.SizeBytes), formatSize(q.QuotaBytes), 100*q.SizeBytes/q.QuotaBytes)
 }
 
 func quotaGet(ctx context.Context, cmd *cli.Command) error {
-	return requestReport(ctx, cmd, describeQuota, func(c *client.Client) (client.Response, error) { return c.Get(ctx, "/v2/quota", nil) })
+	return requestReport(ctx, cmd, describeQuota, func(c *client.Client) (client.Response, error) {
+		return c.Get(ctx, "/v2/quota", nil)
+	})
 }
 
 func quotaSet(ctx context.Context, cmd *cli.Command) error {
@@ -127,7 +140,12 @@ func describeUsage(u etcdv2.Usage) string {
 }
 
 // requestReport sends a request and prints the response, either as raw JSON or formatted by describe.
-func requestReport[T any](ctx context.Context, cmd *cli.Command, describe func(T) string, request func(*client.Client) (client.Response, error)) error {
+func requestReport[T any](
+	ctx context.Context,
+	cmd *cli.Command,
+	describe func(T) string,
+	request func(*client.Client) (client.Response, error),
+) error {
 	c, err := newClient(cmd)
 	if err != nil {
 		return err
@@ -139,7 +157,8 @@ func requestReport[T any](ctx context.Context, cmd *cli.Command, describe func(T
 	}
 	var report T
 	if json.Unmarshal(response.Body, &report) != nil {
-		return fail(program.CommandName(cmd), response.Endpoint, errors.New("unexpected response"), "specify the client address of a member with --endpoints")
+		return fail(program.CommandName(cmd), response.Endpoint, errors.New("unexpected response"),
+			"specify the client address of a member with --endpoints")
 	}
 	return printResponse(cmd, response.Body, describe(report))
 }

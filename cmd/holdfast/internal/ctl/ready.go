@@ -38,7 +38,9 @@ func ready(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	advice := "check that the node is running and that the URL is in its --listen-ops-urls"
 	if rejection, ok := errors.AsType[*client.ProtocolError](err); ok && rejection.Status == http.StatusServiceUnavailable {
-		err, advice = errors.New(rejection.Body), "see docs/monitoring.md"
+		err = errors.New(rejection.Body)
+		advice = "see docs/monitoring.md"
 	}
-	return codedError{fail("ready", url, err, advice), program.ExitFailed} // Docker defines only the codes 0 and 1
+	// Docker defines only the codes 0 and 1.
+	return codedError{error: fail("ready", url, err, advice), code: program.ExitFailed}
 }

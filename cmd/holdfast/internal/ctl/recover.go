@@ -52,7 +52,8 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	defer stop()
 	dir := cmd.String("data-dir")
 	if named := agent.NamedDataDirs(); !cmd.IsSet("data-dir") && len(named) > 0 {
-		return program.Usage(cmd, "--data-dir is required, because the working directory contains %s", strings.Join(named, ", "))
+		return program.Usage(cmd, "--data-dir is required, because the working directory contains %s",
+			strings.Join(named, ", "))
 	}
 	r, err := cluster.OpenRecovery(ctx, dir, network, cmd.Root().ErrWriter)
 	if err != nil {
@@ -64,14 +65,16 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 		return err
 	}
 	if !cmd.Bool("yes") {
-		if err := confirm(ctx, cmd, "Recover this member as a single-member cluster?", "holdfast recover --yes --data-dir "+dir); err != nil {
+		if err := confirm(ctx, cmd, "Recover this member as a single-member cluster?",
+			"holdfast recover --yes --data-dir "+dir); err != nil {
 			return fmt.Errorf("recover: %s: %w", dir, err)
 		}
 	}
 	if err := r.Run(); err != nil {
 		return fmt.Errorf("recover: %w; then run this command again", err)
 	}
-	return write(out, fmt.Appendf(nil, "Recovered. Start the member with its previous flags, or with: holdfast agent --data-dir %s\n", dir))
+	return write(out, fmt.Appendf(nil,
+		"Recovered. Start the member with its previous flags, or with: holdfast agent --data-dir %s\n", dir))
 }
 
 // describeRecovery summarizes the contents of the data directory and what a recovery would discard.

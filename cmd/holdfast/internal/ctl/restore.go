@@ -33,8 +33,13 @@ func snapshotRestoreCommand() *cli.Command {
 			"empty directory, with the snapshot's keys, users and roles. See docs/disaster.md.",
 		Flags: []cli.Flag{
 			&cli.BoolFlag{Name: "yes", Usage: "skip the confirmation prompt", Local: true},
-			// No environment variable: HOLDFAST_DATA_DIR on a server must not turn an online restore into an offline one.
-			&cli.StringFlag{Name: "data-dir", Usage: "restore offline into this new or empty data `DIRECTORY`", Local: true},
+			// No environment variable: HOLDFAST_DATA_DIR on a server must not turn an online restore into an offline
+			// one.
+			&cli.StringFlag{
+				Name:  "data-dir",
+				Usage: "restore offline into this new or empty data `DIRECTORY`",
+				Local: true,
+			},
 		},
 		Action: snapshotRestore,
 	}
@@ -55,14 +60,16 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	defer c.Close()
 	file, err := openArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot restore", args[0], plainPath(err), fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
+		return fail("snapshot restore", args[0], plainPath(err),
+			fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
 	}
 	defer file.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	meta, info, err := archive.Verify(file)
 	if err != nil {
-		return fail("snapshot restore", args[0], plainPath(err), `nothing was changed; specify a file created by "holdfast snapshot save"`)
+		return fail("snapshot restore", args[0], plainPath(err),
+			`nothing was changed; specify a file created by "holdfast snapshot save"`)
 	}
 	if !cmd.Bool("yes") {
 		if err := confirmReplace(ctx, cmd, c, args[0], info.Keys.Count+info.V3Keys.Count); err != nil {
@@ -97,7 +104,8 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	}
 	dir := cmd.String("data-dir")
 	if dir == "" {
-		return program.Usage(cmd, "--data-dir is empty; specify a directory, or omit the flag to restore into a running cluster")
+		return program.Usage(cmd,
+			"--data-dir is empty; specify a directory, or omit the flag to restore into a running cluster")
 	}
 	var state *kernel.State
 	var meta archive.Meta
@@ -110,7 +118,8 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 		})
 	}
 	if err != nil {
-		return fail("snapshot restore", name, plainPath(err), "nothing was changed; "+fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
+		return fail("snapshot restore", name, plainPath(err),
+			"nothing was changed; "+fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
 	}
 	if err := cluster.Restore(dir, state); err != nil {
 		return fmt.Errorf("snapshot restore: %w", err)
@@ -133,7 +142,8 @@ func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, fil
 	if lost == "" {
 		return nil
 	}
-	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?", present.Endpoint, lost, keys, file)
+	question := fmt.Sprintf("This will replace all data at %s (%s) with the %d keys in %s. Continue?",
+		present.Endpoint, lost, keys, file)
 	if err := confirm(ctx, cmd, question, "holdfast snapshot restore --yes "+file); err != nil {
 		return fmt.Errorf("snapshot restore: this would replace the data at %s (%s); %w", present.Endpoint, lost, err)
 	}
@@ -149,7 +159,11 @@ func describeContents(c *kernel.Contents) string {
 	for _, part := range []struct {
 		count uint64
 		name  string
-	}{{c.Nodes, "keys and directories"}, {c.Secrets, "secrets"}, {c.Access, "users, roles and tokens"}} {
+	}{
+		{count: c.Nodes, name: "keys and directories"},
+		{count: c.Secrets, name: "secrets"},
+		{count: c.Access, name: "users, roles and tokens"},
+	} {
 		if part.count > 0 {
 			parts = append(parts, fmt.Sprintf("%s: %d", part.name, part.count))
 		}
@@ -163,11 +177,14 @@ func failRestore(c *client.Client, err error) error {
 	var unreachable *client.UnreachableError
 	switch {
 	case errors.As(err, &rejection):
-		return fail("snapshot restore", rejection.Endpoint, codedError{errors.New(rejection.Message), exitCode(err)}, "see docs/backup.md")
+		return fail("snapshot restore", rejection.Endpoint,
+			codedError{error: errors.New(rejection.Message), code: exitCode(err)}, "see docs/backup.md")
 	case errors.As(err, &unknown):
-		return fail("snapshot restore", unknown.Endpoint, err, "check the store's contents, and restore again if they do not match the snapshot")
+		return fail("snapshot restore", unknown.Endpoint, err,
+			"check the store's contents, and restore again if they do not match the snapshot")
 	case errors.As(err, &unreachable):
-		return fail("snapshot restore", unreachable.Endpoints(), err, "nothing was changed; check that --endpoints is correct and that the cluster has a leader")
+		return fail("snapshot restore", unreachable.Endpoints(), err,
+			"nothing was changed; check that --endpoints is correct and that the cluster has a leader")
 	}
 	return failRequest("snapshot restore", c, err)
 }

@@ -28,12 +28,25 @@ func roleCommand() *cli.Command {
 		Usage: "manage roles and their permissions",
 		Commands: []*cli.Command{
 			{Name: "add", Usage: "add a role", ArgsUsage: "ROLE", Action: roleAdd},
-			withV3(&cli.Command{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet}, roleGetV3, ""),
+			withV3(&cli.Command{Name: "get", Usage: "show a role's permissions", ArgsUsage: "ROLE", Action: roleGet},
+				roleGetV3, ""),
 			{Name: "list", Usage: "list roles", Action: roleList},
 			{Name: "remove", Usage: "remove a role", ArgsUsage: "ROLE", Action: roleRemove},
-			withV3(&cli.Command{Name: "grant", Usage: "grant a permission to a role", ArgsUsage: "ROLE", Flags: permissions(), Action: rolePermissions("grant")},
+			withV3(&cli.Command{
+				Name:      "grant",
+				Usage:     "grant a permission to a role",
+				ArgsUsage: "ROLE",
+				Flags:     permissions(),
+				Action:    rolePermissions("grant"),
+			},
 				rolePermissionsV3(true), ""),
-			withV3(&cli.Command{Name: "revoke", Usage: "revoke a permission from a role", ArgsUsage: "ROLE", Flags: permissions(), Action: rolePermissions("revoke")},
+			withV3(&cli.Command{
+				Name:      "revoke",
+				Usage:     "revoke a permission from a role",
+				ArgsUsage: "ROLE",
+				Flags:     permissions(),
+				Action:    rolePermissions("revoke"),
+			},
 				rolePermissionsV3(false), ""),
 		},
 	}
@@ -69,7 +82,9 @@ func canonicalPattern(text string) string {
 
 // permissionFlags returns the key pattern and the permissions specified by the flags.
 func permissionFlags(cmd *cli.Command) (pattern string, read, write bool, err error) {
-	pattern, read, write = cmd.String("path"), cmd.Bool("read"), cmd.Bool("write")
+	pattern = cmd.String("path")
+	read = cmd.Bool("read")
+	write = cmd.Bool("write")
 	both := cmd.Bool("readwrite")
 	switch clean := canonicalPattern(pattern); {
 	case pattern == "":
@@ -99,7 +114,8 @@ func rolePermissions(change string) cli.ActionFunc {
 		if write {
 			permissions.KV.Write = []string{pattern}
 		}
-		return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, map[string]any{"role": name, change: permissions}, "Role "+name+" updated")
+		return changeAccess(ctx, cmd, http.MethodPut, "roles/"+name, map[string]any{"role": name, change: permissions},
+			"Role "+name+" updated")
 	}
 }
 

@@ -70,23 +70,33 @@ func rolePermissionsV3(grant bool) v3Action {
 		i := slices.IndexFunc(role.Perm, func(old *authpb.Permission) bool {
 			return bytes.Equal(old.Key, p.Key) && bytes.Equal(old.RangeEnd, p.RangeEnd)
 		})
-		hadRead, hadWrite := i >= 0 && role.Perm[i].PermType != authpb.Permission_WRITE, i >= 0 && role.Perm[i].PermType != authpb.Permission_READ
+		hadRead := i >= 0 && role.Perm[i].PermType != authpb.Permission_WRITE
+		hadWrite := i >= 0 && role.Perm[i].PermType != authpb.Permission_READ
 		switch {
 		case grant:
-			read, writable = read || hadRead, writable || hadWrite
+			read = read || hadRead
+			writable = writable || hadWrite
 		case read && hadRead || writable && hadWrite:
-			read, writable = hadRead && !read, hadWrite && !writable
+			read = hadRead && !read
+			writable = hadWrite && !writable
 		default:
-			return fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), errors.New("the role does not have this permission"),
+			return fail(describeV3(cmd), strings.Join(c.Endpoints(), ","),
+				errors.New("the role does not have this permission"),
 				`list its permissions with "holdfast role get --v3"`)
 		}
 		if writable {
-			p.PermType = map[bool]authpb.Permission_Type{false: authpb.Permission_WRITE, true: authpb.Permission_READWRITE}[read]
+			p.PermType = map[bool]authpb.Permission_Type{
+				false: authpb.Permission_WRITE,
+				true:  authpb.Permission_READWRITE,
+			}[read]
 		}
 		if read || writable {
-			err = c.WriteV3(ctx, "auth/role/grant", &pb.AuthRoleGrantPermissionRequest{Name: name, Perm: p}, new(pb.AuthRoleGrantPermissionResponse))
+			err = c.WriteV3(ctx, "auth/role/grant", &pb.AuthRoleGrantPermissionRequest{Name: name, Perm: p},
+				new(pb.AuthRoleGrantPermissionResponse))
 		} else {
-			err = c.WriteV3(ctx, "auth/role/revoke", &pb.AuthRoleRevokePermissionRequest{Role: name, Key: p.Key, RangeEnd: p.RangeEnd}, new(pb.AuthRoleRevokePermissionResponse))
+			err = c.WriteV3(ctx, "auth/role/revoke",
+				&pb.AuthRoleRevokePermissionRequest{Role: name, Key: p.Key, RangeEnd: p.RangeEnd},
+				new(pb.AuthRoleRevokePermissionResponse))
 		}
 		if err != nil {
 			return failRequest(program.CommandName(cmd), c, err)

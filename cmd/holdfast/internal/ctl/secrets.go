@@ -91,7 +91,11 @@ func listSecrets(ctx context.Context, cmd *cli.Command) error {
 		if !s.UpdatedAt.IsZero() {
 			updated = s.UpdatedAt.Format(time.RFC3339)
 		}
-		from := map[string]string{"configured_keystore": "store", "configured_env": "environment", "configured_both": "store, environment"}[s.Status]
+		from := map[string]string{
+			"configured_keystore": "store",
+			"configured_env":      "environment",
+			"configured_both":     "store, environment",
+		}[s.Status]
 		fmt.Fprintf(table, "%s\t%s\t%s\t%s\n", s.Key, from, s.EnvVar, updated)
 		if s.Error != "" {
 			problems += fmt.Sprintf("%s cannot be used: %s\n", s.Key, s.Error)
@@ -115,7 +119,8 @@ func setSecret(ctx context.Context, cmd *cli.Command) error {
 		return fail(what, "standard input", err, "pipe the value to the command")
 	}
 	if !utf8.ValidString(value) {
-		return fail(what, "standard input", errors.New("the value is not valid UTF-8"), "encode it, for example with base64")
+		return fail(what, "standard input", errors.New("the value is not valid UTF-8"),
+			"encode it, for example with base64")
 	}
 	return changeSecret(ctx, cmd, what, http.MethodPut, args[0], map[string]string{"value": value})
 }
@@ -156,7 +161,7 @@ func readHidden(ctx context.Context, terminal int) (string, error) {
 	typed := make(chan line, 1)
 	go func() { // may block until the process exits
 		text, err := term.ReadPassword(terminal)
-		typed <- line{text, err}
+		typed <- line{text: text, err: err}
 	}()
 	select {
 	case l := <-typed:

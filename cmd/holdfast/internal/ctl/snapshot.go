@@ -34,7 +34,11 @@ func snapshotCommand() *cli.Command {
 					"FILE may be s3://bucket/key, which uses your AWS settings, or - for standard output.\n" +
 					"If FILE is -, messages go to standard error, and the output is valid only if the exit code is 0.",
 				Flags: []cli.Flag{
-					&cli.BoolFlag{Name: "stale", Usage: "allow a possibly stale snapshot from any member; if there is no leader, include the member's entire log", Local: true},
+					&cli.BoolFlag{
+						Name:  "stale",
+						Usage: "allow a possibly stale snapshot from any member; if there is no leader, include the member's entire log",
+						Local: true,
+					},
 				},
 				Action: snapshotSave,
 			},
@@ -85,7 +89,8 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 	}
 	text := fmt.Appendf(nil, "Saved and verified snapshot at index %d\n", meta.Index)
 	if meta.Committed != 0 {
-		text = fmt.Appendf(text, "The snapshot includes entries after index %d that may not have been committed\n", meta.Committed)
+		text = fmt.Appendf(text, "The snapshot includes entries after index %d that may not have been committed\n",
+			meta.Committed)
 	}
 	return write(messages, text)
 }
@@ -99,9 +104,11 @@ func failSave(c *client.Client, err error, stale bool) error {
 	case errors.As(err, &rejection) && stale:
 		return fail("snapshot save", rejection.Endpoint, err, "try again, or specify another member with --endpoints")
 	case errors.As(err, &rejection):
-		return fail("snapshot save", rejection.Endpoint, err, "try again, or use --stale to allow a possibly stale snapshot")
+		return fail("snapshot save", rejection.Endpoint, err,
+			"try again, or use --stale to allow a possibly stale snapshot")
 	case errors.As(err, &unreachable) && !stale:
-		return fail("snapshot save", unreachable.Endpoints(), err, "check that --endpoints is correct and that the cluster has a leader, or use --stale to allow a possibly stale snapshot")
+		return fail("snapshot save", unreachable.Endpoints(), err,
+			"check that --endpoints is correct and that the cluster has a leader, or use --stale to allow a possibly stale snapshot")
 	}
 	return failRequest("snapshot save", c, err)
 }
@@ -129,7 +136,8 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	}
 	file, err := openArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot inspect", args[0], plainPath(err), fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
+		return fail("snapshot inspect", args[0], plainPath(err),
+			fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
 	}
 	defer file.Close()
 	meta, info, err := archive.Verify(file)
@@ -144,9 +152,18 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 		return printJSON(cmd.Root().Writer, struct {
 			archive.Meta
 			Contents map[string]kernel.RecordCount `json:"Holds"`
-		}{meta, map[string]kernel.RecordCount{
-			"Members": info.Members, "RemovedMembers": info.Removed, "Secrets": info.Secrets, "Access": info.Access, "Directories": info.Dirs,
-			"Keys": info.Keys, "WithTTL": info.WithTTL, "Events": info.Events, "V3Keys": info.V3Keys, "V3Events": info.V3Events, "Leases": info.Leases,
+		}{Meta: meta, Contents: map[string]kernel.RecordCount{
+			"Members":        info.Members,
+			"RemovedMembers": info.Removed,
+			"Secrets":        info.Secrets,
+			"Access":         info.Access,
+			"Directories":    info.Dirs,
+			"Keys":           info.Keys,
+			"WithTTL":        info.WithTTL,
+			"Events":         info.Events,
+			"V3Keys":         info.V3Keys,
+			"V3Events":       info.V3Events,
+			"Leases":         info.Leases,
 		}})
 	}
 	return write(cmd.Root().Writer, describeSnapshot(meta, info))
@@ -161,11 +178,20 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		value any
 	}
 	fields := []field{
-		{"ID", meta.ID}, {"Size", meta.Size}, {"Index", meta.Index}, {"Term", meta.Term}, {"Version", meta.Version},
-		{"StoreIndex", meta.StoreIndex}, {"ClusterID", meta.ClusterID}, {"Taken", meta.Time.UTC().Format(time.RFC3339)},
+		{name: "ID", value: meta.ID},
+		{name: "Size", value: meta.Size},
+		{name: "Index", value: meta.Index},
+		{name: "Term", value: meta.Term},
+		{name: "Version", value: meta.Version},
+		{name: "StoreIndex", value: meta.StoreIndex},
+		{name: "ClusterID", value: meta.ClusterID},
+		{name: "Taken", value: meta.Time.UTC().Format(time.RFC3339)},
 	}
 	if meta.Committed != 0 {
-		fields = append(fields, field{"Committed", fmt.Sprintf("%d (later entries may also be committed)", meta.Committed)})
+		fields = append(fields, field{
+			name:  "Committed",
+			value: fmt.Sprintf("%d (later entries may also be committed)", meta.Committed),
+		})
 	}
 	for _, field := range fields {
 		fmt.Fprintf(w, "%s\t%v\n", field.name, field.value)
@@ -175,8 +201,17 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 		name  string
 		tally kernel.RecordCount
 	}{
-		{"Members", info.Members}, {"Removed members", info.Removed}, {"Secrets", info.Secrets}, {"Users and roles", info.Access}, {"Directories", info.Dirs}, {"Keys", info.Keys},
-		{"  Entries with TTL", info.WithTTL}, {"Events", info.Events}, {"v3 keys", info.V3Keys}, {"v3 events", info.V3Events}, {"Leases", info.Leases},
+		{name: "Members", tally: info.Members},
+		{name: "Removed members", tally: info.Removed},
+		{name: "Secrets", tally: info.Secrets},
+		{name: "Users and roles", tally: info.Access},
+		{name: "Directories", tally: info.Dirs},
+		{name: "Keys", tally: info.Keys},
+		{name: "  Entries with TTL", tally: info.WithTTL},
+		{name: "Events", tally: info.Events},
+		{name: "v3 keys", tally: info.V3Keys},
+		{name: "v3 events", tally: info.V3Events},
+		{name: "Leases", tally: info.Leases},
 	} {
 		fmt.Fprintf(w, "%s\t%d\t%d\n", kind.name, kind.tally.Count, kind.tally.Bytes)
 	}

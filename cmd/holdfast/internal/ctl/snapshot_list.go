@@ -58,7 +58,7 @@ func snapshotList(ctx context.Context, cmd *cli.Command) error {
 	w := tabwriter.NewWriter(&text, 0, 8, 3, ' ', 0)
 	fmt.Fprintln(w, "MODIFIED\tBYTES\tFILE")
 	for _, f := range files {
-		e := entry{strings.TrimSuffix(args[0], "/") + "/" + f.Name, f.Size, f.Modified.UTC()}
+		e := entry{File: strings.TrimSuffix(args[0], "/") + "/" + f.Name, Bytes: f.Size, Modified: f.Modified.UTC()}
 		entries = append(entries, e)
 		fmt.Fprintf(w, "%s\t%d\t%s\n", e.Modified.Format(time.RFC3339), e.Bytes, e.File)
 	}

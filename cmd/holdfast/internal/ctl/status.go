@@ -81,13 +81,15 @@ func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	var s clusterStatus
 	if err := json.Unmarshal(response.Body, &s); err != nil || s.Health == "" {
-		return fail("status", response.Endpoint, errors.New("the response is not a cluster status"), "check that --endpoints is the client URL of a node running this version")
+		return fail("status", response.Endpoint, errors.New("the response is not a cluster status"),
+			"check that --endpoints is the client URL of a node running this version")
 	}
 	switch err := printResponse(cmd, response.Body, describeStatus(&s)); {
 	case err != nil:
 		return err
 	case cmd.Bool("wait") && (!s.Confirmed || !s.serves()):
-		return fail("status", response.Endpoint, fmt.Errorf("not all members are ready after %v", timeout), "do not stop another member; see docs/monitoring.md")
+		return fail("status", response.Endpoint, fmt.Errorf("not all members are ready after %v", timeout),
+			"do not stop another member; see docs/monitoring.md")
 	case !s.serves():
 		return fail("status", response.Endpoint, errNotServing, "see docs/monitoring.md")
 	}
@@ -98,8 +100,8 @@ const statusPath = "/api/v1/status"
 
 func (s *clusterStatus) serves() bool { return s.Health == "healthy" || s.Health == "degraded" }
 
-// awaitConfirmed polls the status until every member has joined, is reachable and has caught up. On timeout, it returns the last
-// result.
+// awaitConfirmed polls the status until every member has joined, is reachable and has caught up. On timeout, it returns
+// the last result.
 func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Response, lastErr error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -111,7 +113,8 @@ func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration
 		var s clusterStatus
 		var protocol *client.ProtocolError
 		if err == nil && (json.Unmarshal(response.Body, &s) != nil || s.Health == "" || s.Confirmed && s.serves()) ||
-			client.IsCertificateRejected(err) || client.IsUntrusted(err) || errors.As(err, &protocol) && protocol.Status < http.StatusInternalServerError {
+			client.IsCertificateRejected(err) || client.IsUntrusted(err) ||
+			errors.As(err, &protocol) && protocol.Status < http.StatusInternalServerError {
 			return response, err
 		}
 		last, lastErr = response, err

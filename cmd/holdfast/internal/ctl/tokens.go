@@ -25,7 +25,12 @@ func tokenCommand() *cli.Command {
 				Name: "create", Usage: "create a token (displayed only once)", Action: tokenCreate,
 				Flags: []cli.Flag{
 					&cli.StringFlag{Name: "role", Usage: "`ROLE` to grant to the token", Required: true, Local: true},
-					&cmdline.NumberFlag{Name: "ttl", Config: cmdline.CountOf(time.Second), Usage: "`DURATION` until the token expires (default: never)", Local: true},
+					&cmdline.NumberFlag{
+						Name:   "ttl",
+						Config: cmdline.CountOf(time.Second),
+						Usage:  "`DURATION` until the token expires (default: never)",
+						Local:  true,
+					},
 				},
 			},
 			{Name: "list", Usage: "list tokens", Action: tokenList},
@@ -40,7 +45,8 @@ func tokenCreate(ctx context.Context, cmd *cli.Command) error {
 		return program.Usage(cmd, "--ttl must be at least 1s")
 	}
 	var created client.Token
-	raw, err := accessRequest(ctx, cmd, http.MethodPost, "tokens", map[string]any{"role": cmd.String("role"), "ttl": ttl}, &created)
+	raw, err := accessRequest(ctx, cmd, http.MethodPost, "tokens",
+		map[string]any{"role": cmd.String("role"), "ttl": ttl}, &created)
 	if err != nil {
 		return err
 	}

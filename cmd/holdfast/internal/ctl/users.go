@@ -18,7 +18,9 @@ import (
 
 func userCommand() *cli.Command {
 	roles := func() []cli.Flag {
-		return []cli.Flag{&cmdline.ListFlag{Name: "roles", Config: cmdline.ParseList, Usage: "comma-separated `ROLES`", Local: true}}
+		return []cli.Flag{
+			&cmdline.ListFlag{Name: "roles", Config: cmdline.ParseList, Usage: "comma-separated `ROLES`", Local: true},
+		}
 	}
 	return &cli.Command{
 		Name: "user", Category: cmdline.CategoryAccess,
@@ -106,7 +108,8 @@ func userAdd(ctx context.Context, cmd *cli.Command) error {
 			return err
 		}
 	}
-	return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password}, "User "+name+" created")
+	return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password},
+		"User "+name+" created")
 }
 
 // mustNotExist returns an error if the user or role at path exists. Without this check, adding an existing user would
@@ -116,7 +119,8 @@ func mustNotExist(ctx context.Context, cmd *cli.Command, path, what string) erro
 	var rejection *client.StoreError
 	switch {
 	case err == nil:
-		return fail(program.CommandName(cmd), "name", codedError{errors.New(what + " already exists"), exitCondition}, "choose another name")
+		return fail(program.CommandName(cmd), "name",
+			codedError{error: errors.New(what + " already exists"), code: exitCondition}, "choose another name")
 	case errors.As(err, &rejection) && rejection.Status == http.StatusNotFound:
 		return nil
 	}
@@ -138,7 +142,8 @@ func userPassword(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password}, "Password updated")
+	return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password},
+		"Password updated")
 }
 
 func userRemove(ctx context.Context, cmd *cli.Command) error {
@@ -159,7 +164,8 @@ func userRoles(change string) cli.ActionFunc {
 		if len(roles) == 0 {
 			return program.Usage(cmd, "No roles specified; please use `--roles`")
 		}
-		return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]any{"user": name, change: roles}, "User "+name+" updated")
+		return changeAccess(ctx, cmd, http.MethodPut, "users/"+name, map[string]any{"user": name, change: roles},
+			"User "+name+" updated")
 	}
 }
 
@@ -178,7 +184,8 @@ func userGet(ctx context.Context, cmd *cli.Command) error {
 		names[i] = r.Name
 	}
 	// etcdctl prints an extra space for each role.
-	return printResponse(cmd, raw, fmt.Sprintf("User: %s\nRoles: %*s%s\n", u.Name, len(names), "", strings.Join(names, " ")))
+	return printResponse(cmd, raw,
+		fmt.Sprintf("User: %s\nRoles: %*s%s\n", u.Name, len(names), "", strings.Join(names, " ")))
 }
 
 func userList(ctx context.Context, cmd *cli.Command) error {

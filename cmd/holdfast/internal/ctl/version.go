@@ -21,7 +21,10 @@ func versionCommand() *cli.Command {
 				return program.PrintVersion(cmd.Root().Writer, "holdfast")
 			}
 			document, err := json.Marshal(map[string]string{
-				"holdfast": program.Version, "api": program.APIVersion, "revision": program.Revision(), "go": runtime.Version(),
+				"holdfast": program.Version,
+				"api":      program.APIVersion,
+				"revision": program.Revision(),
+				"go":       runtime.Version(),
 			})
 			if err != nil {
 				return fmt.Errorf("encode version: %w", err)

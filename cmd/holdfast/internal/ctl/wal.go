@@ -24,8 +24,10 @@ func walCommand() *cli.Command {
 				Action: walInspect,
 			},
 			{
-				Name: "verify", Usage: "check the log and snapshots for corruption",
-				ArgsUsage: "DIR", Description: "DIR is a data directory or its raft subdirectory. No files are modified.\n" +
+				Name:      "verify",
+				Usage:     "check the log and snapshots for corruption",
+				ArgsUsage: "DIR",
+				Description: "DIR is a data directory or its raft subdirectory. No files are modified.\n" +
 					"On a running member, a write in progress may be reported as an interrupted write.",
 				Action: walVerify,
 			},
@@ -76,7 +78,8 @@ func describeReport(report wal.Report) []byte {
 			report.FirstIndex, report.LastIndex, report.Bytes, report.Segments)
 	}
 	if report.InterruptedWrite != "" {
-		fmt.Fprintf(&text, "log: ends with an interrupted write, which will be truncated at the next start: %s\n", report.InterruptedWrite)
+		fmt.Fprintf(&text, "log: ends with an interrupted write, which will be truncated at the next start: %s\n",
+			report.InterruptedWrite)
 	}
 	fmt.Fprintf(&text, "term: %d\n", report.Term)
 	for _, snapshot := range report.Snapshots {

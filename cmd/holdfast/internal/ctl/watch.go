@@ -47,7 +47,8 @@ func watchCommand() *cli.Command {
 
 // printEvent prints an event. Directory events are printed only in JSON format.
 func printEvent(cmd *cli.Command, event client.Result) (printed bool, err error) {
-	out, format := cmd.Root().Writer, outputFormat(cmd)
+	out := cmd.Root().Writer
+	format := outputFormat(cmd)
 	if format == cmdline.FormatJSON {
 		return true, printRaw(out, event.Raw)
 	}

@@ -42,13 +42,30 @@ const maxTextBytes = memberlist.MetaMaxSize
 
 // fieldLimits maps each field of memberlist's messages to its maximum length (for strings) or value (for numbers).
 var fieldLimits = map[string]uint64{
-	"Name": maxTextBytes, "Node": maxTextBytes, "SourceNode": maxTextBytes, "From": maxTextBytes, "Meta": maxTextBytes, "Error": maxTextBytes,
-	"Addr": net.IPv6len, "SourceAddr": net.IPv6len, "Target": net.IPv6len, "Port": math.MaxUint16, "SourcePort": math.MaxUint16,
-	"SeqNo": math.MaxUint32, "Incarnation": math.MaxUint32, "State": uint64(memberlist.StateLeft), "Vsn": 6,
-	"Nodes": 2 * maxNodes, "UserStateLen": 0, "Payload": 0, "Join": 0, "Nack": 0,
+	"Name":         maxTextBytes,
+	"Node":         maxTextBytes,
+	"SourceNode":   maxTextBytes,
+	"From":         maxTextBytes,
+	"Meta":         maxTextBytes,
+	"Error":        maxTextBytes,
+	"Addr":         net.IPv6len,
+	"SourceAddr":   net.IPv6len,
+	"Target":       net.IPv6len,
+	"Port":         math.MaxUint16,
+	"SourcePort":   math.MaxUint16,
+	"SeqNo":        math.MaxUint32,
+	"Incarnation":  math.MaxUint32,
+	"State":        uint64(memberlist.StateLeft),
+	"Vsn":          6,
+	"Nodes":        2 * maxNodes,
+	"UserStateLen": 0,
+	"Payload":      0,
+	"Join":         0,
+	"Nack":         0,
 }
 
-var errRejected = errors.New("the remote node sent a compressed, oversized or malformed message; upgrade all nodes to the same version")
+var errRejected = errors.New(
+	"the remote node sent a compressed, oversized or malformed message; upgrade all nodes to the same version")
 
 type filter struct {
 	keys []cipher.AEAD
@@ -103,7 +120,8 @@ func (f *filter) allowsPacket(packet []byte, allowPlain bool) bool {
 	if len(packet) < 2 || packet[0] != msgCompound {
 		return isSimple(packet)
 	}
-	count, lengths := int(packet[1]), packet[2:]
+	count := int(packet[1])
+	lengths := packet[2:]
 	if len(lengths) < 2*count {
 		return false
 	}
@@ -229,7 +247,8 @@ func (f *filter) checkStream(r io.Reader) error {
 		case len(plain) == 0:
 			return errRejected
 		}
-		kind, r = plain[0], bytes.NewReader(plain[1:])
+		kind = plain[0]
+		r = bytes.NewReader(plain[1:])
 	}
 	if kind != msgPing && kind != msgAck && kind != msgError && kind != msgPushPull {
 		return errRejected

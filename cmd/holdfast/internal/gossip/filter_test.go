@@ -47,7 +47,9 @@ func compound(parts ...[]byte) []byte {
 func TestPacketFilter(t *testing.T) {
 	f, err := newFilter([][]byte{nil, testKey})
 	require.NoError(t, err)
-	alive, compressed, crc := []byte{msgAlive, 0x80}, []byte{msgCompress, 0}, []byte{msgCRC, 0, 0, 0, 0}
+	alive := []byte{msgAlive, 0x80}
+	compressed := []byte{msgCompress, 0}
+	crc := []byte{msgCRC, 0, 0, 0, 0}
 	for name, row := range map[string]struct {
 		packet  []byte
 		allowed bool
@@ -74,7 +76,8 @@ func TestStreamFilter(t *testing.T) {
 	f, err := newFilter([][]byte{testKey})
 	require.NoError(t, err)
 	pushPull := func(field string, n uint32) []byte {
-		return binary.BigEndian.AppendUint32(slices.Concat([]byte{msgPushPull, 0x81, 0xa0 + byte(len(field))}, []byte(field), []byte{0xce}), n)
+		return binary.BigEndian.AppendUint32(slices.Concat([]byte{msgPushPull, 0x81, 0xa0 + byte(len(field))},
+			[]byte(field), []byte{0xce}), n)
 	}
 	for name, row := range map[string]struct {
 		message []byte
@@ -208,7 +211,11 @@ func TestForgedReplies(t *testing.T) {
 // Text that memberlist quotes from a message produces no warning.
 func TestForgedLogLines(t *testing.T) {
 	f := logFilter{logf: func(format string, args ...any) { t.Errorf(format, args...) }}
-	for _, text := range []string{cluster.ErrTwoClusters.Error(), "UDP probes failed", "\n[ERR] memberlist: failed to receive: decrypt"} {
+	for _, text := range []string{
+		cluster.ErrTwoClusters.Error(),
+		"UDP probes failed",
+		"\n[ERR] memberlist: failed to receive: decrypt",
+	} {
 		_, _ = fmt.Fprintf(&f, "[WARN] memberlist: Got ping for unexpected node %s from=10.1.2.3:1\n", text)
 	}
 	f.noUDP = true // A lost packet produces no warning either if packets use peer connections.
@@ -216,7 +223,14 @@ func TestForgedLogLines(t *testing.T) {
 }
 
 func invented(i int, meta string) *memberlist.Node {
-	return &memberlist.Node{Name: fmt.Sprint("x:", i), Addr: net.IPv6loopback, Meta: []byte(meta), PMin: 1, PMax: 5, PCur: protocolVersion}
+	return &memberlist.Node{
+		Name: fmt.Sprint("x:", i),
+		Addr: net.IPv6loopback,
+		Meta: []byte(meta),
+		PMin: 1,
+		PMax: 5,
+		PCur: protocolVersion,
+	}
 }
 
 // Nodes that would break state exchanges are ignored.
@@ -286,12 +300,13 @@ func TestStreamsAreShared(t *testing.T) {
 	dial := func(host byte) net.Conn {
 		c, served := net.Pipe()
 		t.Cleanup(func() { _ = c.Close() })
-		ln.conns <- pipeFrom{served, host}
+		ln.conns <- pipeFrom{Conn: served, host: host}
 		return c
 	}
 	var honest net.Conn
 	for i := range 3 * maxStreams {
-		if dial(1); i == maxStreams {
+		dial(1)
+		if i == maxStreams {
 			honest = dial(2)
 		}
 	}

@@ -54,8 +54,12 @@ func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 		return nil, err
 	}
 	mc := memberlist.DefaultLANConfig()
-	mc.Name, mc.Transport = cfg.Self.PeerAddr, t
-	mc.Delegate, mc.Events, mc.Merge, mc.Alive = n, n, n, n
+	mc.Name = cfg.Self.PeerAddr
+	mc.Transport = t
+	mc.Delegate = n
+	mc.Events = n
+	mc.Merge = n
+	mc.Alive = n
 	mc.ProtocolVersion = protocolVersion
 	mc.TCPTimeout = joinTimeout
 	mc.EnableCompression = false // see filter.go
@@ -67,7 +71,7 @@ func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("gossip: %w", err), t.Shutdown())
 	}
-	return &Gossip{list, n}, nil
+	return &Gossip{list: list, nodes: n}, nil
 }
 
 func useKeys(mc *memberlist.Config, keys [][]byte) (err error) {
@@ -76,7 +80,8 @@ func useKeys(mc *memberlist.Config, keys [][]byte) (err error) {
 		return nil
 	}
 	mc.Keyring, err = memberlist.NewKeyring(known, known[0])
-	mc.GossipVerifyOutgoing, mc.GossipVerifyIncoming = len(keys[0]) > 0, len(known) == len(keys)
+	mc.GossipVerifyOutgoing = len(keys[0]) > 0
+	mc.GossipVerifyIncoming = len(known) == len(keys)
 	return err
 }
 
@@ -115,8 +120,10 @@ func explain(err error) error {
 	case text == cluster.ErrNotJoined.Error():
 		return cluster.ErrNotJoined
 	case isKeyError(text):
-		return errors.New("the --encrypt keys do not match, or only one node has a key; start both nodes with the same --encrypt key")
-	case strings.HasPrefix(text, "remote error: ") || strings.HasPrefix(text, "Node '"): // the rest of the text is controlled by the remote node
+		return errors.New(
+			"the --encrypt keys do not match, or only one node has a key; start both nodes with the same --encrypt key")
+	case strings.HasPrefix(text, "remote error: ") || strings.HasPrefix(text, "Node '"):
+		// The rest of the text is controlled by the remote node.
 		return errors.New("the gossip state exchange was rejected; upgrade all nodes to the same version")
 	}
 	if i := strings.LastIndex(text, "dial tcp"); i > 0 {

@@ -45,7 +45,8 @@ func startWith(t *testing.T, node cluster.Node, o Options) *peer {
 	require.NoError(t, err)
 	p := &peer{t: t, addr: ln.Addr().String(), mux: transport.NewMux(ln, transport.ClusterIdentity{})}
 	_, port, _ := net.SplitHostPort(p.addr)
-	node.PeerAddr, node.Status = net.JoinHostPort(cmp.Or(node.PeerAddr, "127.0.0.1"), port), cluster.Alive
+	node.PeerAddr = net.JoinHostPort(cmp.Or(node.PeerAddr, "127.0.0.1"), port)
+	node.Status = cluster.Alive
 	o.Listen = []string{p.addr}
 	p.Gossip, err = Start(cluster.GossipConfig{
 		Self: node, Streams: p.mux.Listener(transport.ProtoGossip), Changed: func() {},
@@ -110,7 +111,11 @@ func joins(from, to *peer) error { return from.Join(context.Background(), to.add
 // Nodes discover each other and their metadata through a third node, and observe updates, leaves and failures, with and
 // without UDP.
 func TestNodes(t *testing.T) {
-	for name, o := range map[string]Options{"udp": {}, "streams": {RequireTLS: true}, "encrypted": {RequireTLS: true, Keys: [][]byte{testKey}}} {
+	for name, o := range map[string]Options{
+		"udp":       {},
+		"streams":   {RequireTLS: true},
+		"encrypted": {RequireTLS: true, Keys: [][]byte{testKey}},
+	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			testNodes(t, o)
@@ -123,10 +128,13 @@ func testNodes(t *testing.T, o Options) {
 		Name: "a", Role: cluster.RoleServer, Member: 1<<63 + 5,
 		Cluster: 7, Lineage: kernel.Lineage{1, 2}, Bootstrap: true, Expect: 3, Build: "1.0",
 	}
-	a, b, c := startWith(t, said, o), startWith(t, cluster.Node{Name: "b", Role: cluster.RoleServer}, o), startWith(t, cluster.Node{Name: "c", Role: cluster.RoleClient}, o)
+	a := startWith(t, said, o)
+	b := startWith(t, cluster.Node{Name: "b", Role: cluster.RoleServer}, o)
+	c := startWith(t, cluster.Node{Name: "c", Role: cluster.RoleClient}, o)
 	require.NoError(t, joins(a, b))
 	require.NoError(t, joins(c, b))
-	said.PeerAddr, said.Status = a.addr, cluster.Alive
+	said.PeerAddr = a.addr
+	said.Status = cluster.Alive
 	c.knows(a.addr, func(n cluster.Node) bool { return cmpNodes(n, said) })
 	a.knows(c.addr, func(n cluster.Node) bool { return n.Role == cluster.RoleClient && n.Name == "c" })
 
@@ -147,7 +155,8 @@ func cmpNodes(a, b cluster.Node) bool { return fmt.Sprintf("%+v", a) == fmt.Spri
 
 // A join of two clusters fails on both sides, also through nodes without a cluster.
 func TestTwoClusters(t *testing.T) {
-	a, x := start(t, cluster.Node{Name: "a", Cluster: 1}, nil), start(t, cluster.Node{Name: "x", Cluster: 2}, nil)
+	a := start(t, cluster.Node{Name: "a", Cluster: 1}, nil)
+	x := start(t, cluster.Node{Name: "x", Cluster: 2}, nil)
 	idle := start(t, cluster.Node{Name: "b"}, nil)
 	require.NoError(t, joins(idle, a))
 	require.ErrorIs(t, joins(idle, x), cluster.ErrTwoClusters)
@@ -162,10 +171,12 @@ func TestTwoClusters(t *testing.T) {
 // If the keys differ or only one side has a key, both the join error and the other side's log report the mismatch.
 func TestKeys(t *testing.T) {
 	key := func(b byte) []byte { return []byte(strings.Repeat(string(rune(b)), KeyBytes)) }
-	a, same := start(t, cluster.Node{Name: "a"}, key(1)), start(t, cluster.Node{Name: "b"}, key(1))
+	a := start(t, cluster.Node{Name: "a"}, key(1))
+	same := start(t, cluster.Node{Name: "b"}, key(1))
 	require.NoError(t, joins(same, a))
 	a.knows(same.addr, func(n cluster.Node) bool { return n.Name == "b" })
-	other, none := start(t, cluster.Node{Name: "c"}, key(2)), start(t, cluster.Node{Name: "d"}, nil)
+	other := start(t, cluster.Node{Name: "c"}, key(2))
+	none := start(t, cluster.Node{Name: "d"}, nil)
 	for _, pair := range [][2]*peer{{other, a}, {none, a}, {a, none}} {
 		require.ErrorContains(t, joins(pair[0], pair[1]), "start both nodes with the same --encrypt key")
 		pair[1].logged("start all nodes with the same --encrypt key")
@@ -176,7 +187,8 @@ func TestKeys(t *testing.T) {
 // A key is added or rotated in three steps. During each step, nodes can communicate with those still on the previous
 // step, and afterward only the new key is accepted.
 func TestChangeOfKeys(t *testing.T) {
-	before, next := []byte(nil), []byte(strings.Repeat("k", KeyBytes))
+	before := []byte(nil)
+	next := []byte(strings.Repeat("k", KeyBytes))
 	steps := [][][]byte{{before}, {before, next}, {next, before}, {next}}
 	var last *peer
 	for i, keys := range steps {
@@ -216,7 +228,10 @@ func TestPortInUse(t *testing.T) {
 	require.NoError(t, err)
 	mux := transport.NewMux(ln, transport.ClusterIdentity{})
 	defer mux.Close()
-	_, err = Start(cluster.GossipConfig{Self: cluster.Node{PeerAddr: a.addr}, Streams: mux.Listener(transport.ProtoGossip)}, Options{Listen: []string{a.addr}})
+	_, err = Start(cluster.GossipConfig{
+		Self:    cluster.Node{PeerAddr: a.addr},
+		Streams: mux.Listener(transport.ProtoGossip),
+	}, Options{Listen: []string{a.addr}})
 	require.ErrorContains(t, err, "address already in use")
 	require.ErrorContains(t, err, "for UDP; free the port")
 }

@@ -15,13 +15,15 @@ type logFilter struct {
 
 // unreadable matches memberlist's log lines about unreadable messages, and captures the cause and the sender's host. It
 // is anchored at the start because other lines quote remote input.
-var unreadable = regexp.MustCompile(`^\[ERR\] memberlist: (?:failed to receive|Decrypt packet failed): (.*) from=\[?([^ ]*?)\]?:\d+\n?$`)
+var unreadable = regexp.MustCompile(
+	`^\[ERR\] memberlist: (?:failed to receive|Decrypt packet failed): (.*) from=\[?([^ ]*?)\]?:\d+\n?$`)
 
 // Write implements io.Writer. memberlist writes one line at a time.
 func (f *logFilter) Write(line []byte) (int, error) {
 	text := string(line)
 	if match := unreadable.FindStringSubmatch(text); match != nil && isKeyError(match[1]) {
-		f.logf("rejected gossip from %s: the --encrypt keys do not match, or only one node has a key; start all nodes with the same --encrypt key", match[2])
+		f.logf("rejected gossip from %s: the --encrypt keys do not match, or only one node has a key; start all nodes with the same --encrypt key",
+			match[2])
 	} else if !f.noUDP && strings.HasPrefix(text, "[WARN] memberlist: Was able to connect to ") {
 		f.logf("a node is reachable over TCP but not UDP; unless its address has just changed, allow both protocols on the peer port")
 	}

@@ -30,13 +30,14 @@ func (c *nameCache) resolve(name string, use func(addr string)) {
 		if c.known == nil || len(c.known) >= maxNodes {
 			c.known = map[string]resolvedName{}
 		}
-		c.known[name] = resolvedName{last.addr, now.Add(nameTTL)}
+		c.known[name] = resolvedName{addr: last.addr, due: now.Add(nameTTL)}
 		c.lookups++
 		go func() {
 			to, err := net.ResolveUDPAddr("udp", name)
 			c.mu.Lock()
-			if c.lookups--; err == nil {
-				c.known[name] = resolvedName{to.String(), now.Add(nameTTL)}
+			c.lookups--
+			if err == nil {
+				c.known[name] = resolvedName{addr: to.String(), due: now.Add(nameTTL)}
 			}
 			c.mu.Unlock()
 			if err == nil && last.addr == "" {

@@ -49,7 +49,12 @@ type nodes struct {
 }
 
 func newNodes(cfg cluster.GossipConfig) *nodes {
-	return &nodes{cfg: cfg, arrivals: rate.NewLimiter(newNodesPerSecond, maxNodes), known: map[string]cluster.Node{}, alive: map[clusterKey]map[string]bool{}}
+	return &nodes{
+		cfg:      cfg,
+		arrivals: rate.NewLimiter(newNodesPerSecond, maxNodes),
+		known:    map[string]cluster.Node{},
+		alive:    map[clusterKey]map[string]bool{},
+	}
 }
 
 func (n *nodes) setSelf(self cluster.Node) error {
@@ -59,7 +64,8 @@ func (n *nodes) setSelf(self cluster.Node) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.own, n.meta = self, meta
+	n.own = self
+	n.meta = meta
 	return nil
 }
 
@@ -88,13 +94,15 @@ func (n *nodes) set(peerAddr string, change func(*cluster.Node)) {
 	n.mu.Lock()
 	if peerAddr != n.own.PeerAddr {
 		node := n.known[peerAddr]
-		key := clusterKey{node.Cluster, node.Lineage}
-		if delete(n.alive[key], peerAddr); len(n.alive[key]) == 0 {
+		key := clusterKey{id: node.Cluster, lineage: node.Lineage}
+		delete(n.alive[key], peerAddr)
+		if len(n.alive[key]) == 0 {
 			delete(n.alive, key)
 		}
 		change(&node)
 		n.known[peerAddr] = node
-		if key = (clusterKey{node.Cluster, node.Lineage}); node.Status == cluster.Alive && node.Cluster != 0 {
+		key = (clusterKey{id: node.Cluster, lineage: node.Lineage})
+		if node.Status == cluster.Alive && node.Cluster != 0 {
 			if n.alive[key] == nil {
 				n.alive[key] = map[string]bool{}
 			}
@@ -228,8 +236,14 @@ type meta struct {
 
 func encode(node cluster.Node) ([]byte, error) {
 	m := meta{
-		Name: node.Name, Client: node.Role == cluster.RoleClient, Leaving: node.Status == cluster.Leaving,
-		Member: formatID(node.Member), Cluster: formatID(node.Cluster), Bootstrap: node.Bootstrap, Expect: node.Expect, Build: node.Build,
+		Name:       node.Name,
+		Client:     node.Role == cluster.RoleClient,
+		Leaving:    node.Status == cluster.Leaving,
+		Member:     formatID(node.Member),
+		Cluster:    formatID(node.Cluster),
+		Bootstrap:  node.Bootstrap,
+		Expect:     node.Expect,
+		Build:      node.Build,
 		Datacenter: node.Datacenter,
 	}
 	if node.Lineage != (kernel.Lineage{}) {
@@ -237,7 +251,8 @@ func encode(node cluster.Node) ([]byte, error) {
 	}
 	b, err := json.Marshal(m)
 	if err == nil && len(b) > memberlist.MetaMaxSize {
-		err = fmt.Errorf("node metadata is %d bytes, which exceeds the limit of %d; use a shorter --name", len(b), memberlist.MetaMaxSize)
+		err = fmt.Errorf("node metadata is %d bytes, which exceeds the limit of %d; use a shorter --name",
+			len(b), memberlist.MetaMaxSize)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
@@ -263,7 +278,7 @@ func decode(from *memberlist.Node) (cluster.Node, error) {
 	for _, id := range []struct {
 		text string
 		to   *uint64
-	}{{m.Member, &node.Member}, {m.Cluster, &node.Cluster}} {
+	}{{text: m.Member, to: &node.Member}, {text: m.Cluster, to: &node.Cluster}} {
 		if id.text == "" {
 			continue
 		}

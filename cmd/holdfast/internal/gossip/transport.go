@@ -48,7 +48,13 @@ func newTransport(cfg cluster.GossipConfig, o Options) (*packetTransport, error)
 	if err != nil {
 		return nil, fmt.Errorf("gossip: %w", err)
 	}
-	t := &packetTransport{cfg: cfg, filter: f, packets: make(chan *memberlist.Packet), streams: make(chan net.Conn), stop: make(chan struct{})}
+	t := &packetTransport{
+		cfg:     cfg,
+		filter:  f,
+		packets: make(chan *memberlist.Packet),
+		streams: make(chan net.Conn),
+		stop:    make(chan struct{}),
+	}
 	if o.RequireTLS && (len(o.Keys) == 0 || len(o.Keys[0]) == 0) {
 		t.sending = make(chan struct{}, maxStreams)
 	}
@@ -62,7 +68,9 @@ func newTransport(cfg cluster.GossipConfig, o Options) (*packetTransport, error)
 			udp, err = net.ListenUDP("udp", addr)
 		}
 		if err != nil {
-			err = fmt.Errorf("gossip: %w; the peer port must also be available for UDP; free the port or change --listen-peer-urls", err)
+			err = fmt.Errorf(
+				"gossip: %w; the peer port must also be available for UDP; free the port or change --listen-peer-urls",
+				err)
 			return nil, errors.Join(err, t.Shutdown())
 		}
 		t.udp = append(t.udp, udp)
@@ -111,7 +119,8 @@ func (t *packetTransport) acceptStreams() {
 		if err != nil {
 			return // the listener is closed
 		}
-		own, from := &slot{Conn: c}, fair.ClientAt(c.RemoteAddr())
+		own := &slot{Conn: c}
+		from := fair.ClientAt(c.RemoteAddr())
 		if transport.IsAgent(c) { // all client agents together count as one host
 			from = fair.Client{Host: "agents", Origin: from.Host}
 		}

@@ -25,12 +25,16 @@ type Host struct {
 
 // Describe implements bootstrap.Host. Information that is unavailable is omitted.
 func (h Host) Describe(persistent, ephemeral string) bootstrap.HostInfo {
-	info := bootstrap.HostInfo{Cores: runtime.GOMAXPROCS(0), AvailableAddresses: h.addresses()} // GOMAXPROCS reflects the cgroup CPU limit
+	// GOMAXPROCS reflects the cgroup CPU limit.
+	info := bootstrap.HostInfo{Cores: runtime.GOMAXPROCS(0), AvailableAddresses: h.addresses()}
 	if name, err := os.Hostname(); err == nil {
 		info.ShortHostname, _, _ = strings.Cut(name, ".")
 	}
 	if system, err := host.Info(); err == nil {
-		info.UptimeSeconds, info.OSName, info.OSFamily, info.OSSemanticVersion = system.Uptime, system.Platform, system.PlatformFamily, system.PlatformVersion
+		info.UptimeSeconds = system.Uptime
+		info.OSName = system.Platform
+		info.OSFamily = system.PlatformFamily
+		info.OSSemanticVersion = system.PlatformVersion
 		info.OSVersion = strings.TrimSpace(system.Platform + " " + system.PlatformVersion)
 	}
 	if text, err := os.ReadFile("/etc/os-release"); err == nil {
@@ -42,7 +46,8 @@ func (h Host) Describe(persistent, ephemeral string) bootstrap.HostInfo {
 		info.TotalMemory = min(memory.Total, limits.ReadProcess().Memory)
 	}
 	if u, err := disk.Usage(persistent); err == nil {
-		info.PersistentSize, info.PersistentFree = float64(u.Total), u.Free
+		info.PersistentSize = float64(u.Total)
+		info.PersistentFree = u.Free
 	}
 	if u, err := disk.Usage(ephemeral); err == nil {
 		info.EphemeralSize = float64(u.Total)
@@ -83,7 +88,8 @@ func (h Host) addresses() (list []bootstrap.Addr) {
 	}
 	for _, text := range h.Listen {
 		ip := net.ParseIP(text)
-		if ip != nil && ip.IsLoopback() && !slices.ContainsFunc(list, func(a bootstrap.Addr) bool { return a.Address == ip.String() }) {
+		if ip != nil && ip.IsLoopback() &&
+			!slices.ContainsFunc(list, func(a bootstrap.Addr) bool { return a.Address == ip.String() }) {
 			list = append(list, addr(ip, loopback))
 		}
 	}

@@ -18,10 +18,16 @@ func TestDescribe(t *testing.T) {
 	assert.Positive(t, info.PersistentFree)
 	assert.Positive(t, info.EphemeralSize)
 	assert.NotEmpty(t, info.OSVersion)
-	assert.Contains(t, info.AvailableAddresses, bootstrap.Addr{Address: "127.0.0.9", Format: "ipv4", Interface: "lo", Private: true})
+	assert.Contains(t, info.AvailableAddresses, bootstrap.Addr{
+		Address:   "127.0.0.9",
+		Format:    "ipv4",
+		Interface: "lo",
+		Private:   true,
+	})
 }
 
 func TestPrettyName(t *testing.T) {
-	assert.Equal(t, "Debian GNU/Linux 12 (bookworm)", prettyName([]byte("ID=debian\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\n")))
+	assert.Equal(t, "Debian GNU/Linux 12 (bookworm)",
+		prettyName([]byte("ID=debian\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\n")))
 	assert.Empty(t, prettyName([]byte("NAME=x\n")))
 }

@@ -68,7 +68,8 @@ func For(p Process) Limits {
 	return l
 }
 
-// MemoryForBodies returns the memory that a process should have to use the given number of bytes for [Limits.BodyBytes].
+// MemoryForBodies returns the memory that a process should have to use the given number of bytes for
+// [Limits.BodyBytes].
 func MemoryForBodies(bytes uint64) uint64 { return bytes * bodyMemoryFraction }
 
 // Warning returns a warning if the client connection limit is below FewClients, and "" otherwise.

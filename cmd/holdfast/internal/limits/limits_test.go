@@ -23,17 +23,45 @@ func TestFor(t *testing.T) {
 		want          Limits
 		warning       string
 	}{
-		{unknown, unknown, Limits{httpd.DefaultMaxConns, 576, 256 << 20, 0}, ""},
-		{20_000, unknown, Limits{httpd.DefaultMaxConns, 576, 256 << 20, 0}, ""},
-		{4096, unknown, Limits{3264, 576, 256 << 20, 0}, ""},
-		{1024, unknown, Limits{512, 256, 256 << 20, 0}, "limits: client connections are limited to 512: the open file limit is 1024 (ulimit -n); additional clients receive status 503 unless the limit is raised"},
-		{256, unknown, Limits{64, 64, 256 << 20, 0}, "limited to 64:"},
-		{64, unknown, Limits{16, 16, 256 << 20, 0}, "limited to 16:"},
-		{0, 0, Limits{1, 1, 8 << 20, 0}, "limited to 1:"},
-		{20_000, 1 << 30, Limits{4096, 576, 128 << 20, 256 << 20}, ""},
-		{unknown, 64 << 20, Limits{256, 576, 8 << 20, 16 << 20}, "limits: client connections are limited to 256: the cgroup or ulimit memory limit is 64 MiB; additional"},
+		{
+			files:  unknown,
+			memory: unknown,
+			want:   Limits{ClientConns: httpd.DefaultMaxConns, PeerConns: 576, BodyBytes: 256 << 20, RestoreBytes: 0},
+		},
+		{
+			files:  20_000,
+			memory: unknown,
+			want:   Limits{ClientConns: httpd.DefaultMaxConns, PeerConns: 576, BodyBytes: 256 << 20, RestoreBytes: 0},
+		},
+		{files: 4096, memory: unknown, want: Limits{ClientConns: 3264, PeerConns: 576, BodyBytes: 256 << 20, RestoreBytes: 0}},
+		{
+			files:   1024,
+			memory:  unknown,
+			want:    Limits{ClientConns: 512, PeerConns: 256, BodyBytes: 256 << 20, RestoreBytes: 0},
+			warning: "limits: client connections are limited to 512: the open file limit is 1024 (ulimit -n); additional clients receive status 503 unless the limit is raised",
+		},
+		{
+			files:   256,
+			memory:  unknown,
+			want:    Limits{ClientConns: 64, PeerConns: 64, BodyBytes: 256 << 20, RestoreBytes: 0},
+			warning: "limited to 64:",
+		},
+		{
+			files:   64,
+			memory:  unknown,
+			want:    Limits{ClientConns: 16, PeerConns: 16, BodyBytes: 256 << 20, RestoreBytes: 0},
+			warning: "limited to 16:",
+		},
+		{files: 0, want: Limits{ClientConns: 1, PeerConns: 1, BodyBytes: 8 << 20, RestoreBytes: 0}, warning: "limited to 1:"},
+		{files: 20_000, memory: 1 << 30, want: Limits{ClientConns: 4096, PeerConns: 576, BodyBytes: 128 << 20, RestoreBytes: 256 << 20}},
+		{
+			files:   unknown,
+			memory:  64 << 20,
+			want:    Limits{ClientConns: 256, PeerConns: 576, BodyBytes: 8 << 20, RestoreBytes: 16 << 20},
+			warning: "limits: client connections are limited to 256: the cgroup or ulimit memory limit is 64 MiB; additional",
+		},
 	} {
-		process := Process{row.files, row.memory}
+		process := Process{Files: row.files, Memory: row.memory}
 		got := For(process)
 		assert.Equal(t, row.want, got, process)
 		if row.warning == "" {
@@ -41,7 +69,8 @@ func TestFor(t *testing.T) {
 		}
 		assert.Contains(t, got.Warning(process), row.warning, process)
 		if row.files >= 256 && row.files != unknown {
-			assert.LessOrEqual(t, got.ClientConns+got.PeerConns+httpd.MaxOpsConns+64, int(row.files), "enough is left for the member")
+			assert.LessOrEqual(t, got.ClientConns+got.PeerConns+httpd.MaxOpsConns+64, int(row.files),
+				"enough is left for the member")
 		}
 	}
 	assert.GreaterOrEqual(t, ReadProcess().Files, uint64(64))
@@ -58,11 +87,14 @@ func TestCgroupMemory(t *testing.T) {
 		{"no limit", fstest.MapFS{"proc/self/cgroup": file("0::/a\n"), "sys/fs/cgroup/a/memory.max": file("max\n")}, unknown},
 		{"its own", fstest.MapFS{"proc/self/cgroup": file("0::/a\n"), "sys/fs/cgroup/a/memory.max": file("1000\n")}, 1000},
 		{"above it", fstest.MapFS{
-			"proc/self/cgroup": file("0::/a/b\n"), "sys/fs/cgroup/a/b/memory.max": file("max\n"), "sys/fs/cgroup/a/memory.max": file("900\n"),
+			"proc/self/cgroup":             file("0::/a/b\n"),
+			"sys/fs/cgroup/a/b/memory.max": file("max\n"),
+			"sys/fs/cgroup/a/memory.max":   file("900\n"),
 		}, 900},
 		{"in a container", fstest.MapFS{"proc/self/cgroup": file("0::/../host/c\n"), "sys/fs/cgroup/memory.max": file("800\n")}, 800},
 		{"version 1, no limit", fstest.MapFS{
-			"proc/self/cgroup": file("4:memory:/\n"), "sys/fs/cgroup/memory/memory.limit_in_bytes": file("9223372036854771712\n"),
+			"proc/self/cgroup":                           file("4:memory:/\n"),
+			"sys/fs/cgroup/memory/memory.limit_in_bytes": file("9223372036854771712\n"),
 		}, unknown},
 		{"version 1", fstest.MapFS{
 			"proc/self/cgroup": file("5:cpu:/x\n4:memory:/c\n0::/\nbroken\n"),

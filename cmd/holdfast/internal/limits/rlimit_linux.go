@@ -11,7 +11,8 @@ import (
 func rlimitMemory() uint64 {
 	var virtual, data, skip uint64 // in pages; see proc_pid_statm(5)
 	if text, err := os.ReadFile("/proc/self/statm"); err == nil {
-		_, _ = fmt.Sscan(string(text), &virtual, &skip, &skip, &skip, &skip, &data) // on error, the available memory is overestimated
+		// On error, the available memory is overestimated.
+		_, _ = fmt.Sscan(string(text), &virtual, &skip, &skip, &skip, &skip, &data)
 	}
 	lowest := uint64(unknown)
 	for resource, pages := range map[int]uint64{syscall.RLIMIT_AS: virtual, syscall.RLIMIT_DATA: data} {

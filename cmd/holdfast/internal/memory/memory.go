@@ -65,7 +65,12 @@ func readUsage() usage {
 		{Name: "/cpu/classes/gc/total:cpu-seconds"},
 	}
 	metrics.Read(samples)
-	return usage{samples[0].Value.Uint64(), samples[1].Value.Uint64(), samples[2].Value.Uint64(), samples[3].Value.Float64()}
+	return usage{
+		collections: samples[0].Value.Uint64(),
+		allocated:   samples[1].Value.Uint64(),
+		goroutines:  samples[2].Value.Uint64(),
+		gcSeconds:   samples[3].Value.Float64(),
+	}
 }
 
 // policy decides when to release memory by comparing the expected gain with the CPU cost.
@@ -88,7 +93,8 @@ func (p *policy) due(now time.Time, u usage) bool {
 	if u.collections != p.collections || u.allocated-p.allocated >= idleBytes || p.busyAt.IsZero() {
 		p.busyAt = now
 	}
-	p.collections, p.allocated = u.collections, u.allocated
+	p.collections = u.collections
+	p.allocated = u.allocated
 	if now.Sub(p.busyAt) < idleTime {
 		return false
 	}
@@ -98,5 +104,13 @@ func (p *policy) due(now time.Time, u usage) bool {
 }
 
 func (p *policy) released(now time.Time, cost float64, u usage) {
-	*p = policy{collections: u.collections, allocated: u.allocated, busyAt: now, last: u, lastAt: now, cost: cost, maxGoroutines: u.goroutines}
+	*p = policy{
+		collections:   u.collections,
+		allocated:     u.allocated,
+		busyAt:        now,
+		last:          u,
+		lastAt:        now,
+		cost:          cost,
+		maxGoroutines: u.goroutines,
+	}
 }

@@ -25,14 +25,62 @@ func TestDue(t *testing.T) {
 		most  uint64 // peak goroutine count since the last release
 		want  bool
 	}{
-		{"nothing happened", 0, time.Hour, base, 50, false},
-		{"little was allocated", 0, time.Hour, usage{5, 1<<30 + 1<<20, 50, 0}, 50, false},
-		{"much was allocated", 0.01, 10 * time.Second, usage{5, 1<<30 + 100<<20, 50, 0}, 50, true},
-		{"much, but the heap is being collected", 0.01, 10 * time.Second, usage{6, 1<<30 + 100<<20, 50, 0}, 50, false},
-		{"ten thousand clients have left", 0.1, idleTime, usage{5, 1 << 30, 50, 0}, 20_000, true},
-		{"they are still there", 0.1, idleTime, usage{5, 1 << 30, 20_000, 0}, 20_000, false},
-		{"some was allocated, a large store", 1, 10 * time.Second, usage{5, 1<<30 + 100<<20, 50, 0}, 50, false},
-		{"the same, later", 1, 100 * time.Second, usage{5, 1<<30 + 100<<20, 50, 0}, 50, true},
+		{name: "nothing happened", after: time.Hour, now: base, most: 50, want: false},
+		{
+			name:  "little was allocated",
+			after: time.Hour,
+			now:   usage{collections: 5, allocated: 1<<30 + 1<<20, goroutines: 50, gcSeconds: 0},
+			most:  50,
+			want:  false,
+		},
+		{
+			name:  "much was allocated",
+			cost:  0.01,
+			after: 10 * time.Second,
+			now:   usage{collections: 5, allocated: 1<<30 + 100<<20, goroutines: 50, gcSeconds: 0},
+			most:  50,
+			want:  true,
+		},
+		{
+			name:  "much, but the heap is being collected",
+			cost:  0.01,
+			after: 10 * time.Second,
+			now:   usage{collections: 6, allocated: 1<<30 + 100<<20, goroutines: 50, gcSeconds: 0},
+			most:  50,
+			want:  false,
+		},
+		{
+			name:  "ten thousand clients have left",
+			cost:  0.1,
+			after: idleTime,
+			now:   usage{collections: 5, allocated: 1 << 30, goroutines: 50, gcSeconds: 0},
+			most:  20_000,
+			want:  true,
+		},
+		{
+			name:  "they are still there",
+			cost:  0.1,
+			after: idleTime,
+			now:   usage{collections: 5, allocated: 1 << 30, goroutines: 20_000, gcSeconds: 0},
+			most:  20_000,
+			want:  false,
+		},
+		{
+			name:  "some was allocated, a large store",
+			cost:  1,
+			after: 10 * time.Second,
+			now:   usage{collections: 5, allocated: 1<<30 + 100<<20, goroutines: 50, gcSeconds: 0},
+			most:  50,
+			want:  false,
+		},
+		{
+			name:  "the same, later",
+			cost:  1,
+			after: 100 * time.Second,
+			now:   usage{collections: 5, allocated: 1<<30 + 100<<20, goroutines: 50, gcSeconds: 0},
+			most:  50,
+			want:  true,
+		},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			var p policy
@@ -49,11 +97,13 @@ func TestDue(t *testing.T) {
 
 // Memory is not released under load, even if collections are rare, but is released afterward.
 func TestNotDueDuringWork(t *testing.T) {
-	at, u := time.Unix(1000, 0), usage{collections: 5, allocated: 1 << 30, goroutines: 50}
+	at := time.Unix(1000, 0)
+	u := usage{collections: 5, allocated: 1 << 30, goroutines: 50}
 	var p policy
 	p.released(at, 0, u)
 	for range 60 {
-		at, u.allocated = at.Add(checkInterval), u.allocated+idleBytes
+		at = at.Add(checkInterval)
+		u.allocated = u.allocated + idleBytes
 		require.False(t, p.due(at, u))
 	}
 	require.False(t, p.due(at.Add(checkInterval), u))
@@ -77,7 +127,8 @@ func TestReleaseWhenIdle(t *testing.T) {
 		kept = append(kept, make([]byte, 1<<20))
 	}
 	kept = nil
-	require.Eventually(t, func() bool { return readUsage().collections >= before.collections+1 }, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return readUsage().collections >= before.collections+1 }, time.Minute,
+		10*time.Millisecond)
 	cancel()
 	<-done
 }

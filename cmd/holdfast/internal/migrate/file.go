@@ -66,7 +66,7 @@ func (t Text) MarshalJSON() ([]byte, error) {
 	if utf8.ValidString(string(t)) {
 		return json.Marshal(string(t))
 	}
-	return json.Marshal(binaryText{[]byte(t)})
+	return json.Marshal(binaryText{Base64: []byte(t)})
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -81,7 +81,8 @@ func (t *Text) UnmarshalJSON(data []byte) error {
 
 // Export returns the v2 subtree at prefix, and the v3 keys that start with it.
 func Export(v *kernel.View, prefix string) *File {
-	f, all := &File{Version: fileVersion, Prefix: Text(prefix), Leases: map[int64]int64{}}, contents(v, prefix)
+	f := &File{Version: fileVersion, Prefix: Text(prefix), Leases: map[int64]int64{}}
+	all := contents(v, prefix)
 	for _, n := range all.Nodes {
 		node := FileNode{Key: Text(n.Path), Value: Text(n.Value), Dir: n.Dir}
 		if n.Deadline != 0 {
@@ -90,7 +91,7 @@ func Export(v *kernel.View, prefix string) *File {
 		f.V2 = append(f.V2, node)
 	}
 	for _, kv := range all.Keys {
-		f.V3 = append(f.V3, FileKey{Text(kv.Key), Text(kv.Value), kv.Lease})
+		f.V3 = append(f.V3, FileKey{Key: Text(kv.Key), Value: Text(kv.Value), Lease: kv.Lease})
 		if l, ok := v.V3.Leases.Get(kv.Lease); ok {
 			f.Leases[l.ID] = l.TTL
 		}
@@ -104,7 +105,8 @@ func (f *File) Select(v2, v3 bool) {
 		f.V2 = nil
 	}
 	if !v3 {
-		f.V3, f.Leases = nil, nil
+		f.V3 = nil
+		f.Leases = nil
 	}
 }
 
@@ -115,7 +117,8 @@ func (f *File) String() string {
 
 // ReadFile decodes an export file and checks that all of its keys are under its prefix.
 func ReadFile(r io.Reader) (*File, error) {
-	f, decoder := new(File), json.NewDecoder(r)
+	f := new(File)
+	decoder := json.NewDecoder(r)
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(f); err != nil {
 		return nil, err
@@ -125,12 +128,14 @@ func ReadFile(r io.Reader) (*File, error) {
 	}
 	dir := client.CleanKey(string(f.Prefix))
 	for _, n := range f.V2 {
-		if key := string(n.Key); key == "/" || !kernel.ValidPath(key) || key != dir && !kernel.Below(key, dir) || n.TTL < 0 {
+		if key := string(n.Key); key == "/" || !kernel.ValidPath(key) || key != dir && !kernel.Below(key, dir) ||
+			n.TTL < 0 {
 			return nil, fmt.Errorf("v2 key %.200q is invalid or outside the prefix %q", key, f.Prefix)
 		}
 	}
 	for _, kv := range f.V3 {
-		if _, known := f.Leases[kv.Lease]; kv.Key == "" || !strings.HasPrefix(string(kv.Key), string(f.Prefix)) || kv.Lease != 0 && !known {
+		if _, known := f.Leases[kv.Lease]; kv.Key == "" || !strings.HasPrefix(string(kv.Key), string(f.Prefix)) ||
+			kv.Lease != 0 && !known {
 			return nil, fmt.Errorf("v3 key %.200q is outside the prefix %q, or its lease is missing", kv.Key, f.Prefix)
 		}
 	}
@@ -150,11 +155,13 @@ func (f *File) Write(ctx context.Context, c *client.Client) error {
 		var txn pb.TxnRequest
 		size := 0
 		for _, kv := range rest[:min(len(rest), maxOps)] {
-			if size += len(kv.Key) + len(kv.Value); size > batchBytes && len(txn.Success) > 0 {
+			size += len(kv.Key) + len(kv.Value)
+			if size > batchBytes && len(txn.Success) > 0 {
 				break
 			}
 			if !granted[kv.Lease] {
-				err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{ID: kv.Lease, TTL: f.Leases[kv.Lease]}, new(pb.LeaseGrantResponse))
+				err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{ID: kv.Lease, TTL: f.Leases[kv.Lease]},
+					new(pb.LeaseGrantResponse))
 				if err != nil && !errors.Is(err, rpctypes.ErrLeaseExist) {
 					return fmt.Errorf("lease %d: %w", kv.Lease, err)
 				}
@@ -167,7 +174,8 @@ func (f *File) Write(ctx context.Context, c *client.Client) error {
 		switch {
 		case err == nil:
 			rest = rest[len(txn.Success):]
-		case len(txn.Success) > 1 && (errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)):
+		case len(txn.Success) > 1 &&
+			(errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)):
 			maxOps = len(txn.Success) / 2 // the member's limits are below the defaults
 		default:
 			return fmt.Errorf("v3 keys from %.200q: %w", txn.Success[0].GetRequestPut().Key, err)

@@ -55,7 +55,8 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 	s.progress.Do(func() {}) // a short copy needs no progress message
 	if cfg.V2 {
 		c := client.ForURL(cfg.URL, cfg.Timeout)
-		if c.UseTLS(cfg.TLS); cfg.User != "" {
+		c.UseTLS(cfg.TLS)
+		if cfg.User != "" {
 			c.Authenticate(cfg.User, cfg.Password)
 		}
 		s.v2 = newV2Source(c, cfg.Hidden)
@@ -73,7 +74,8 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 		if cfg.URL.Scheme == "https" {
 			security = credentials.NewTLS(cfg.TLS)
 		}
-		conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(cfg.URL.Host), grpc.WithAuthority(cfg.URL.Host), grpc.WithNoProxy(),
+		conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(cfg.URL.Host), grpc.WithAuthority(cfg.URL.Host),
+			grpc.WithNoProxy(),
 			grpc.WithTransportCredentials(security), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 		if err != nil {
 			s.Close()

@@ -25,8 +25,8 @@ const (
 )
 
 // v2Source reads the v2 tree. Each read lists the whole tree, because a v2 watch omits TTL refreshes and so cannot
-// maintain an exact copy. Watches are used only to find hidden keys: etcd omits them from listings and from live events,
-// but includes them when it replays its history.
+// maintain an exact copy. Watches are used only to find hidden keys: etcd omits them from listings and from live
+// events, but includes them when it replays its history.
 type v2Source struct {
 	client    *client.Client
 	requested []string        // the hidden paths that the user specified
@@ -54,7 +54,8 @@ func (s *v2Source) noteHidden(key string) {
 // get reads a subtree. If it does not exist, the result has only an index.
 func (s *v2Source) get(ctx context.Context, key string) (client.Result, error) {
 	result, err := s.client.GetKey(ctx, key, url.Values{"recursive": {"true"}, "quorum": {"true"}})
-	if e, ok := errors.AsType[*client.StoreError](err); ok && (e.Code == int(kernel.CodeKeyNotFound) || e.Code == int(kernel.CodeNotDir)) {
+	if e, ok := errors.AsType[*client.StoreError](err); ok &&
+		(e.Code == int(kernel.CodeKeyNotFound) || e.Code == int(kernel.CodeNotDir)) {
 		return client.Result{Index: e.Index}, nil
 	}
 	return result, err
@@ -82,8 +83,10 @@ func (s *v2Source) scan(ctx context.Context, wait time.Duration) error {
 		switch {
 		case rejection != nil && rejection.Code == int(kernel.CodeEventCleared):
 			oldest := current + 1
-			_, _ = fmt.Sscanf(rejection.Cause, "the requested history has been cleared [%d/", &oldest) // otherwise skip all events
-			s.scanned, s.missed = max(s.scanned+1, oldest-1), true
+			// Otherwise skip all events.
+			_, _ = fmt.Sscanf(rejection.Cause, "the requested history has been cleared [%d/", &oldest)
+			s.scanned = max(s.scanned+1, oldest-1)
+			s.missed = true
 		case errors.Is(err, context.DeadlineExceeded) || err == nil && event.Node.ModifiedIndex > current:
 			// The remaining indices belong to refreshes or members. A live event may have overtaken a hidden one, so it
 			// is left for the next scan.
@@ -108,11 +111,18 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 	var add func(n *client.Node)
 	add = func(n *client.Node) {
 		if n.Key != "" && n.Key != "/" {
-			node := &kernel.Node{Path: n.Key, Value: n.Value, Dir: n.Dir, Created: kernel.StoreIndex(n.CreatedIndex), Modified: kernel.StoreIndex(n.ModifiedIndex)}
+			node := &kernel.Node{
+				Path:     n.Key,
+				Value:    n.Value,
+				Dir:      n.Dir,
+				Created:  kernel.StoreIndex(n.CreatedIndex),
+				Modified: kernel.StoreIndex(n.ModifiedIndex),
+			}
 			if n.Expiration != "" { // the TTL can be zero or negative just before the expiration
 				node.Deadline = max(kernel.Time(min(n.TTLSeconds, kernel.MaxTTLSeconds))*kernel.Second, 1)
 			}
-			nodes[n.Key], c.Index = node, max(c.Index, node.Modified)
+			nodes[n.Key] = node
+			c.Index = max(c.Index, node.Modified)
 		}
 		if strings.ContainsRune(n.Key, utf8.RuneError) || strings.ContainsRune(n.Value, utf8.RuneError) {
 			altered = append(altered, n.Key)
@@ -130,7 +140,8 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 			return err
 		}
 		c.Index = max(c.Index, kernel.StoreIndex(result.Index))
-		if add(&result.Node); nodes[key] != nil {
+		add(&result.Node)
+		if nodes[key] != nil {
 			found = append(found, key)
 		}
 	}

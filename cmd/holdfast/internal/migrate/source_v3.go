@@ -53,13 +53,15 @@ type v3Source struct {
 // retry calls do with an authenticated context, and retries a limited number of times on failure.
 func (s *v3Source) retry(ctx context.Context, do func(context.Context) error) (err error) {
 	for attempt := 1; ; attempt++ {
-		if err = s.authenticate(ctx); err == nil && s.token == "" {
+		err = s.authenticate(ctx)
+		if err == nil && s.token == "" {
 			err = do(ctx)
 		} else if err == nil {
 			err = do(metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token))
 		}
 		err = rpctypes.Error(err)
-		if err == nil || attempt == attempts || slices.Contains([]error{rpctypes.ErrAuthFailed, rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty}, err) {
+		if err == nil || attempt == attempts ||
+			slices.Contains([]error{rpctypes.ErrAuthFailed, rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty}, err) {
 			return err
 		}
 		s.token = ""
@@ -75,23 +77,36 @@ func (s *v3Source) authenticate(ctx context.Context) error {
 	if s.cfg.User == "" || s.token != "" {
 		return nil
 	}
-	response, err := call(ctx, s, pb.NewAuthClient(s.conn).Authenticate, &pb.AuthenticateRequest{Name: s.cfg.User, Password: s.cfg.Password})
+	response, err := call(ctx, s, pb.NewAuthClient(s.conn).Authenticate, &pb.AuthenticateRequest{
+		Name:     s.cfg.User,
+		Password: s.cfg.Password,
+	})
 	if errors.Is(rpctypes.Error(err), rpctypes.ErrAuthNotEnabled) { // the credentials may be meant for v2
-		s.cfg.User, err = "", nil
+		s.cfg.User = ""
+		err = nil
 	}
 	s.token = response.GetToken()
 	return err
 }
 
 // call invokes a gRPC method with the configured request timeout.
-func call[Q, R any](ctx context.Context, s *v3Source, method func(context.Context, Q, ...grpc.CallOption) (R, error), request Q) (R, error) {
+func call[Q, R any](
+	ctx context.Context, s *v3Source, method func(context.Context, Q, ...grpc.CallOption) (R, error), request Q,
+) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.Timeout)
 	defer cancel()
 	return method(ctx, request)
 }
 
 func keyValue(kv *mvccpb.KeyValue) *mvcc.KeyValue {
-	return &mvcc.KeyValue{Key: string(kv.Key), Value: string(kv.Value), Create: kv.CreateRevision, Mod: kv.ModRevision, Version: kv.Version, Lease: kv.Lease}
+	return &mvcc.KeyValue{
+		Key:     string(kv.Key),
+		Value:   string(kv.Value),
+		Create:  kv.CreateRevision,
+		Mod:     kv.ModRevision,
+		Version: kv.Version,
+		Lease:   kv.Lease,
+	}
 }
 
 // list replaces the copy with the keys at the current revision.
@@ -107,10 +122,12 @@ func (s *v3Source) list(ctx context.Context) error {
 		}
 		request.Revision = cmp.Or(request.Revision, page.GetHeader().GetRevision())
 		for _, kv := range page.Kvs {
-			keys[string(kv.Key)], request.Key = keyValue(kv), append(kv.Key, 0)
+			keys[string(kv.Key)] = keyValue(kv)
+			request.Key = append(kv.Key, 0)
 		}
 		if !page.More {
-			s.keys, s.revision = keys, request.Revision
+			s.keys = keys
+			s.revision = request.Revision
 			return nil
 		}
 		s.progress.Do(func() { s.cfg.Logf("Read %d of %d v3 keys.", len(keys), int64(len(keys)-len(page.Kvs))+page.Count) })
@@ -137,7 +154,8 @@ func (s *v3Source) catchUp(ctx context.Context) error {
 	return s.list(ctx)
 }
 
-// watch applies events until the copy reaches revision until. Every revision has an event, because all keys are watched.
+// watch applies events until the copy reaches revision until. Every revision has an event, because all keys are
+// watched.
 func (s *v3Source) watch(ctx context.Context, until int64) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -149,7 +167,8 @@ func (s *v3Source) watch(ctx context.Context, until int64) error {
 	}
 	// Repeat the last revision, because etcd 3.4 loses a deletion at a compacted start revision.
 	create := &pb.WatchCreateRequest{Key: allKeys, RangeEnd: allKeys, StartRevision: s.revision}
-	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}}) // Recv returns the cause of an error
+	// Recv returns the cause of an error.
+	_ = stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: create}})
 	for s.revision < until {
 		response, err := stream.Recv()
 		switch {
@@ -199,14 +218,21 @@ func (s *v3Source) read(ctx context.Context, c *Copy) error {
 		ids[kv.Lease] = true // if the lease has just expired, it expires again on the target and deletes the key
 	}
 	delete(ids, 0)
-	c.Keys, c.Revision, c.Leases = s.sortedKeys(), s.revision, make([]lease.Lease, len(ids))
+	c.Keys = s.sortedKeys()
+	c.Revision = s.revision
+	c.Leases = make([]lease.Lease, len(ids))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(leaseRequests)
 	for i, id := range slices.Sorted(maps.Keys(ids)) {
 		group.Go(func() error {
 			l, err := call(ctx, s, api.LeaseTimeToLive, &pb.LeaseTimeToLiveRequest{ID: id})
-			seconds := min(max(l.GetTTL()+1, 0), l.GetGrantedTTL()+1, kernel.MaxTTLSeconds) // etcd rounds down, and a lease must not expire early
-			c.Leases[i] = lease.Lease{ID: id, TTL: max(l.GetGrantedTTL(), lease.MinTTL), Deadline: seconds * int64(kernel.Second)}
+			// etcd rounds down, and a lease must not expire early.
+			seconds := min(max(l.GetTTL()+1, 0), l.GetGrantedTTL()+1, kernel.MaxTTLSeconds)
+			c.Leases[i] = lease.Lease{
+				ID:       id,
+				TTL:      max(l.GetGrantedTTL(), lease.MinTTL),
+				Deadline: seconds * int64(kernel.Second),
+			}
 			return err
 		})
 	}
@@ -233,7 +259,11 @@ func (s *v3Source) readAccess(ctx context.Context, a *kernel.Access) error {
 				span.Key = max(span.Key, mvcc.All.Key)
 			}
 			if span.Key != "" && span.Contains(span.Key) { // older versions of etcd accept empty ranges
-				role.Ranges = append(role.Ranges, kernel.RangePermission{Span: span, Read: p.PermType != authpb.Permission_WRITE, Write: p.PermType != authpb.Permission_READ})
+				role.Ranges = append(role.Ranges, kernel.RangePermission{
+					Span:  span,
+					Read:  p.PermType != authpb.Permission_WRITE,
+					Write: p.PermType != authpb.Permission_READ,
+				})
 			}
 		}
 		*a = *a.WithRole(role)

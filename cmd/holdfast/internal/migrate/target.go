@@ -19,8 +19,8 @@ import (
 	"holdfast/node/archive"
 )
 
-// Download returns the current state of a Holdfast cluster. Unlike a listing, it includes hidden keys, and is consistent
-// across both key spaces. It requires the root role.
+// Download returns the current state of a Holdfast cluster. Unlike a listing, it includes hidden keys, and is
+// consistent across both key spaces. It requires the root role.
 func Download(ctx context.Context, c *client.Client) (state *kernel.State, _ error) {
 	snapshot, err := c.Snapshot(ctx, false)
 	if err != nil {
@@ -54,8 +54,8 @@ func contents(v *kernel.View, prefix string) (f kernel.Foreign) {
 	return f
 }
 
-// Prepare builds the target's new state from c, and returns it with warnings about data that is not imported. It fails if
-// the target cannot store the copy.
+// Prepare builds the target's new state from c, and returns it with warnings about data that is not imported. It fails
+// if the target cannot store the copy.
 func (c *Copy) Prepare(target *kernel.State) (_ *kernel.State, warnings []string, _ error) {
 	f := c.Foreign
 	f.Access, warnings = mergeAccess(target.Access(), &c.access)
@@ -104,7 +104,8 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 				kept = append(kept, r.Name)
 			}
 		case r.Name == kernel.GuestRole && target.Enabled:
-			warnings = append(warnings, "the guest role is not imported, because it would open the target to unauthenticated clients")
+			warnings = append(warnings,
+				"the guest role is not imported, because it would open the target to unauthenticated clients")
 		default:
 			merged = merged.WithRole(r)
 		}
@@ -112,27 +113,34 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 	for _, u := range source.Users {
 		// A root user without a password would let "auth enable" lock everyone out.
 		if u.Name != kernel.RootName {
-			if slices.Contains(u.Roles, kernel.RootName) { // in Holdfast, root covers both key spaces, the secrets and the cluster
+			if slices.Contains(u.Roles, kernel.RootName) {
+				// In Holdfast, root covers both key spaces, the secrets and the cluster.
 				admins = append(admins, u.Name)
 			}
-			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool { return role == kernel.RootName || merged.Role(role) == nil })
-			if merged = grant(merged, u); merged.User(u.Name).Password == "" {
+			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool {
+				return role == kernel.RootName || merged.Role(role) == nil
+			})
+			merged = grant(merged, u)
+			if merged.User(u.Name).Password == "" {
 				locked = append(locked, u.Name)
 			}
 		}
 	}
 	if len(kept) > 0 {
-		warnings = append(warnings, "these roles exist on the target with different permissions, and are not changed: "+examples(kept))
+		warnings = append(warnings,
+			"these roles exist on the target with different permissions, and are not changed: "+examples(kept))
 	}
 	if len(admins) > 0 {
-		warnings = append(warnings, "the root role of these users is not imported: "+examples(admins)+`; grant it with "holdfast user grant"`)
+		warnings = append(warnings,
+			"the root role of these users is not imported: "+examples(admins)+`; grant it with "holdfast user grant"`)
 	}
 	if len(locked) > 0 {
 		warnings = append(warnings, "etcd does not reveal passwords, so these users have none: "+examples(locked)+
 			`; run "holdfast user add" before the cutover, or "holdfast user passwd" after it`)
 	}
 	if len(source.Users) > 0 && !target.Enabled {
-		warnings = append(warnings, `the source has users, but authentication is disabled on the target; run "holdfast user add root" and "holdfast auth enable"`)
+		warnings = append(warnings,
+			`the source has users, but authentication is disabled on the target; run "holdfast user add root" and "holdfast auth enable"`)
 	}
 	if reflect.DeepEqual(merged, target) {
 		return nil, warnings
@@ -144,7 +152,8 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 // can be missing.
 func (c *Copy) compare(other kernel.Foreign, withLeases bool) string {
 	elapsed := kernel.Time(time.Since(c.read)) + kernel.Second // TTLs were rounded up
-	expiredLeases, expiredNodes := map[int64]bool{}, map[string]bool{}
+	expiredLeases := map[int64]bool{}
+	expiredNodes := map[string]bool{}
 	for _, l := range c.Leases {
 		expiredLeases[l.ID] = kernel.Time(l.Deadline) <= elapsed
 	}
@@ -177,7 +186,9 @@ func (c *Copy) compare(other kernel.Foreign, withLeases bool) string {
 
 // differences returns the sorted names of the items that differ. describe returns an item's name, the value to compare,
 // and whether the item may be missing from got.
-func differences[T any, V comparable](want, got []T, describe func(T) (name string, value V, optional bool)) (names []string) {
+func differences[T any, V comparable](
+	want, got []T, describe func(T) (name string, value V, optional bool),
+) (names []string) {
 	unmatched := make(map[string]V, len(got))
 	for _, item := range got {
 		name, value, _ := describe(item)

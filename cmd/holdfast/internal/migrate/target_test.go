@@ -25,7 +25,10 @@ func sample() kernel.Foreign {
 			{Path: "/c", Created: 4, Modified: 4, Dir: true, Deadline: 1},
 			{Path: "/c/d", Created: 4, Modified: 4},
 		},
-		Keys:   []*mvcc.KeyValue{{Key: "a", Create: 2, Mod: 2, Version: 1, Lease: 1}, {Key: "b", Create: 3, Mod: 3, Version: 1, Lease: 2}},
+		Keys: []*mvcc.KeyValue{
+			{Key: "a", Create: 2, Mod: 2, Version: 1, Lease: 1},
+			{Key: "b", Create: 3, Mod: 3, Version: 1, Lease: 2},
+		},
 		Leases: []lease.Lease{{ID: 1, TTL: 3600, Deadline: int64(long)}, {ID: 2, TTL: 2}},
 	}
 }
@@ -37,9 +40,20 @@ func TestCompare(t *testing.T) {
 		want   string
 	}{
 		{"equal", func(*kernel.Foreign) {}, ""},
-		{"expired", func(f *kernel.Foreign) { f.Nodes, f.Keys, f.Leases = f.Nodes[:2], f.Keys[:1], f.Leases[:1] }, ""},
-		{"missing before its deadline", func(f *kernel.Foreign) { *f = kernel.Foreign{} }, `v2 keys "/a" "/b", v3 keys "a", leases "1"`},
-		{"value", func(f *kernel.Foreign) { f.Nodes[3].Value, f.Keys[1].Value = "x", "x" }, `v2 keys "/c/d", v3 keys "b"`},
+		{"expired", func(f *kernel.Foreign) {
+			f.Nodes = f.Nodes[:2]
+			f.Keys = f.Keys[:1]
+			f.Leases = f.Leases[:1]
+		}, ""},
+		{
+			"missing before its deadline",
+			func(f *kernel.Foreign) { *f = kernel.Foreign{} },
+			`v2 keys "/a" "/b", v3 keys "a", leases "1"`,
+		},
+		{"value", func(f *kernel.Foreign) {
+			f.Nodes[3].Value = "x"
+			f.Keys[1].Value = "x"
+		}, `v2 keys "/c/d", v3 keys "b"`},
 		{"index", func(f *kernel.Foreign) { f.Nodes[0].Modified++; f.Keys[0].Mod++ }, `v2 keys "/a", v3 keys "a"`},
 		{"TTL", func(f *kernel.Foreign) { f.Nodes[1].Deadline = 0 }, `v2 keys "/b"`},
 		{"added", func(f *kernel.Foreign) { f.Keys = append(f.Keys, &mvcc.KeyValue{Key: "z"}) }, `v3 keys "z"`},
@@ -66,7 +80,11 @@ func TestPrepareNamesAnOversizedKey(t *testing.T) {
 
 func TestMergeAccessDoesNotOpenTheTarget(t *testing.T) {
 	all := []string{"/*"}
-	target := &kernel.Access{Enabled: true, Users: []kernel.User{{Name: "root", Password: "hash"}}, Roles: []kernel.Role{{Name: "app"}}}
+	target := &kernel.Access{
+		Enabled: true,
+		Users:   []kernel.User{{Name: "root", Password: "hash"}},
+		Roles:   []kernel.Role{{Name: "app"}},
+	}
 	source := &kernel.Access{
 		Users: []kernel.User{{Name: "root"}},
 		Roles: []kernel.Role{{Name: "app", Write: all}, {Name: "guest", Write: all}, {Name: "root", Write: all}},

@@ -44,7 +44,8 @@ const (
 func TestLeaderFailures(t *testing.T) {
 	cluster := etcd37.Start(t, 3)
 	server, api := startAPIServer(t, cluster, "--watch-cache-sizes=secrets#0", "--etcd-compaction-interval=20s")
-	cached, uncached := newWorkload(t, api, "configmaps"), newWorkload(t, api, "secrets")
+	cached := newWorkload(t, api, "configmaps")
+	uncached := newWorkload(t, api, "secrets")
 	workloads := []*workload{cached, uncached}
 
 	var clients sync.WaitGroup
@@ -69,7 +70,8 @@ func TestLeaderFailures(t *testing.T) {
 			writes, lists := w.counts()
 			require.Eventually(t, func() bool {
 				moreWrites, moreLists := w.counts()
-				return t.Failed() || moreWrites >= writes+20 && (moreLists > lists || w == cached && strings.HasSuffix(phase, "frozen"))
+				return t.Failed() ||
+					moreWrites >= writes+20 && (moreLists > lists || w == cached && strings.HasSuffix(phase, "frozen"))
 			}, timeout, poll, "%s: no progress with %s", phase, w.resource)
 		}
 		t.Logf("%s: progress after %.1fs", phase, time.Since(began).Seconds())
@@ -147,11 +149,14 @@ func startAPIServer(t *testing.T, cluster *process.Cluster, flags ...string) (*p
 	api := &client{
 		url:   strings.Replace(url, "http:", "https:", 1),
 		token: rand.Text(),
-		http:  http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true}},
+		http: http.Client{
+			Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, ForceAttemptHTTP2: true},
+		},
 	}
 
 	dir := t.TempDir()
-	keyFile, tokenFile := filepath.Join(dir, "accounts.key"), filepath.Join(dir, "tokens.csv")
+	keyFile := filepath.Join(dir, "accounts.key")
+	tokenFile := filepath.Join(dir, "tokens.csv")
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)
 	der, err := x509.MarshalECPrivateKey(key)
@@ -162,7 +167,8 @@ func startAPIServer(t *testing.T, cluster *process.Cluster, flags ...string) (*p
 	server := process.Other(dir, "kube-apiserver", executable, append(flags,
 		"--etcd-servers="+strings.Join(cluster.URLs(), ","), "--cert-dir="+dir, "--token-auth-file="+tokenFile,
 		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--secure-port="+url[strings.LastIndex(url, ":")+1:],
-		"--service-account-key-file="+keyFile, "--service-account-signing-key-file="+keyFile, "--service-account-issuer=test",
+		"--service-account-key-file="+keyFile, "--service-account-signing-key-file="+keyFile,
+		"--service-account-issuer=test",
 		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.0.0.0/24")...)
 	require.NoError(t, server.Start())
 	t.Cleanup(func() {

@@ -18,12 +18,14 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// TestMigration moves a kube-apiserver from etcd to Holdfast without restarting it, so that its watches try to resume at
-// etcd's revisions.
+// TestMigration moves a kube-apiserver from etcd to Holdfast without restarting it, so that its watches try to resume
+// at etcd's revisions.
 func TestMigration(t *testing.T) {
-	source, target := etcd37.StartReference(t), etcd37.Start(t, 3)
+	source := etcd37.StartReference(t)
+	target := etcd37.Start(t, 3)
 	relay := process.TestRelay(t, source.ClientURL)
-	server, api := startAPIServer(t, &process.Cluster{Members: []*process.Member{{ClientURL: relay.URL}}}, "--etcd-compaction-interval=5s")
+	server, api := startAPIServer(t, &process.Cluster{Members: []*process.Member{{ClientURL: relay.URL}}},
+		"--etcd-compaction-interval=5s")
 	// write runs a writer until it has made progress.
 	write := func(w *workload, writer int) {
 		ctx, stop := context.WithCancel(t.Context())
@@ -65,7 +67,9 @@ func TestMigration(t *testing.T) {
 
 	// Objects keep their resource versions, and an update that is conditional on one succeeds.
 	require.Equal(t, before, list(old).objects)
-	first := object{Metadata: metadata{Name: "o-0-0", Revision: before["o-0-0"], Labels: map[string]string{"migrated": "true"}}}
+	first := object{
+		Metadata: metadata{Name: "o-0-0", Revision: before["o-0-0"], Labels: map[string]string{"migrated": "true"}},
+	}
 	var updated object
 	require.NoError(t, api.call(t.Context(), http.MethodPut, old.path+"/o-0-0", &first, &updated))
 	require.Greater(t, updated.Metadata.Revision, first.Metadata.Revision)

@@ -115,7 +115,12 @@ type workload struct {
 }
 
 func newWorkload(t *testing.T, api *client, resource string) *workload {
-	w := &workload{api: api, resource: resource, path: "/api/v1/namespaces/default/" + resource, limiter: rate.NewLimiter(30, 1)}
+	w := &workload{
+		api:      api,
+		resource: resource,
+		path:     "/api/v1/namespaces/default/" + resource,
+		limiter:  rate.NewLimiter(30, 1),
+	}
 	var empty object
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		require.NoError(c, api.call(t.Context(), http.MethodGet, w.path, nil, &empty))
@@ -146,8 +151,9 @@ func (w *workload) write(ctx context.Context, writer int) {
 			if w.limiter.Wait(ctx) != nil || w.api.call(ctx, method, path, body, &result) != nil {
 				return false
 			}
-			record(w, &w.acknowledged, event{kind, o.Metadata.Name, result.Metadata.Revision})
-			o.Metadata.Revision, o.Metadata.Labels = result.Metadata.Revision, map[string]string{"updated": "true"}
+			record(w, &w.acknowledged, event{kind: kind, name: o.Metadata.Name, revision: result.Metadata.Revision})
+			o.Metadata.Revision = result.Metadata.Revision
+			o.Metadata.Labels = map[string]string{"updated": "true"}
 			return true
 		}
 		if send("ADDED", http.MethodPost, w.path, &o) && send("MODIFIED", http.MethodPut, path, &o) && i%8 != 0 {
@@ -161,7 +167,8 @@ func (w *workload) list(ctx context.Context) (l list, err error) {
 	l.objects = objects{}
 	for next, failures := "", 0; failures < 10; {
 		var page object
-		if err = w.api.call(ctx, http.MethodGet, fmt.Sprintf("%s?limit=%d&continue=%s", w.path, pageSize, url.QueryEscape(next)), nil, &page); err != nil {
+		if err = w.api.call(ctx, http.MethodGet,
+			fmt.Sprintf("%s?limit=%d&continue=%s", w.path, pageSize, url.QueryEscape(next)), nil, &page); err != nil {
 			failures++
 			continue
 		}
@@ -172,7 +179,8 @@ func (w *workload) list(ctx context.Context) (l list, err error) {
 			l.objects[o.Metadata.Name] = o.Metadata.Revision
 			l.items++
 		}
-		if next, failures = page.Metadata.Continue, 0; next == "" {
+		next, failures = page.Metadata.Continue, 0
+		if next == "" {
 			break
 		}
 	}
@@ -206,7 +214,7 @@ func (w *workload) watch(ctx context.Context) error {
 				return errors.Join(fmt.Errorf("after revision %d: %s", revision, e.Object.Message), body.Close())
 			}
 			revision = e.Object.Metadata.Revision
-			record(w, &w.events, event{e.Type, e.Object.Metadata.Name, revision})
+			record(w, &w.events, event{kind: e.Type, name: e.Object.Metadata.Name, revision: revision})
 		}
 		body.Close()
 	}
@@ -222,7 +230,8 @@ func (w *workload) objectsAt(revision int64) objects {
 		if e.revision > revision {
 			break
 		}
-		if all[e.name] = e.revision; e.kind == "DELETED" {
+		all[e.name] = e.revision
+		if e.kind == "DELETED" {
 			delete(all, e.name)
 		}
 	}
@@ -237,20 +246,25 @@ func (w *workload) verify(t *testing.T) int64 {
 	w.mu.Unlock()
 	var last object
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		require.NoError(c, w.api.call(t.Context(), http.MethodPost, w.path, json.RawMessage(`{"metadata":{"generateName":"last-"}}`), &last))
+		require.NoError(c, w.api.call(t.Context(), http.MethodPost, w.path,
+			json.RawMessage(`{"metadata":{"generateName":"last-"}}`), &last))
 	}, timeout, poll)
 	end := last.Metadata.Revision
-	require.Eventually(t, func() bool { return w.objectsAt(end)[last.Metadata.Name] == end }, timeout, poll, "the watch is stuck")
+	require.Eventually(t, func() bool { return w.objectsAt(end)[last.Metadata.Name] == end }, timeout, poll,
+		"the watch is stuck")
 	w.mu.Lock()
 	events := w.events
 	w.mu.Unlock()
 
 	successor := map[string]string{"": "ADDED", "ADDED": "MODIFIED", "MODIFIED": "DELETED"}
-	seen, kinds, previous := map[event]bool{}, map[string]string{}, w.start
+	seen := map[event]bool{}
+	kinds := map[string]string{}
+	previous := w.start
 	for _, e := range events {
 		require.Greater(t, e.revision, previous, "%s: %v is out of order", w.resource, e)
 		require.Equal(t, successor[kinds[e.name]], e.kind, "%s: %v follows a missing event", w.resource, e)
-		previous, kinds[e.name] = e.revision, e.kind
+		previous = e.revision
+		kinds[e.name] = e.kind
 		if e.kind == "DELETED" {
 			e.revision = 0
 		}
@@ -263,6 +277,7 @@ func (w *workload) verify(t *testing.T) int64 {
 		require.Equal(t, w.objectsAt(l.revision), l.objects, "%s: the list at revision %d", w.resource, l.revision)
 		require.Len(t, l.objects, l.items, "%s: the list at revision %d has duplicates", w.resource, l.revision)
 	}
-	t.Logf("%s: %d acknowledged writes, %d events, %d lists with several pages", w.resource, len(acknowledged), len(events), len(lists))
+	t.Logf("%s: %d acknowledged writes, %d events, %d lists with several pages",
+		w.resource, len(acknowledged), len(events), len(lists))
 	return end
 }

@@ -20,9 +20,11 @@ import (
 
 const suite = "go.etcd.io/etcd/tests/v3/common"
 
-// differences lists the tests that must fail against Holdfast, each with a pattern for the names of its failing subtests.
+// differences lists the tests that must fail against Holdfast, each with a pattern for the names of its failing
+// subtests.
 var differences = map[string]string{
-	// A full store accepts deletions and has no free pages, so its alarm neither blocks writes nor needs to be disarmed.
+	// A full store accepts deletions and has no free pages, so its alarm neither blocks writes nor needs to be
+	// disarmed.
 	"TestAlarm": "", "TestAuthAlarm": "",
 	// JSON Web Tokens that a client has signed are not supported, so the member does not start.
 	"TestAuthJWTOnly": "",
@@ -38,7 +40,11 @@ var failedSubtest = regexp.MustCompile(`(?m)^ +--- FAIL: .*`)
 
 func TestCommon(t *testing.T) {
 	bin := t.TempDir()
-	links := map[string]string{"etcd": "testdata/etcd", "etcdctl": etcd37.Path("etcdctl37"), "holdfast": etcd37.Path("holdfast")}
+	links := map[string]string{
+		"etcd":     "testdata/etcd",
+		"etcdctl":  etcd37.Path("etcdctl37"),
+		"holdfast": etcd37.Path("holdfast"),
+	}
 	if !etcd37.TestsHoldfast() {
 		links["etcd"] = etcd37.Path("etcd37")
 	}
@@ -65,9 +71,11 @@ func TestCommon(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			// The tests use fixed ports, so each gets a network namespace.
-			cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--net", "sh", "-c", `ip link set lo up && exec "$0" "$@"`,
+			cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--net", "sh", "-c",
+				`ip link set lo up && exec "$0" "$@"`,
 				program, "-bin-dir", bin, "-test.timeout=15m", "-test.v", "-test.run", "^"+name+"$")
-			cmd.Dir, cmd.Env = dir, append(os.Environ(), "E2E_TEST_MINIMAL=true")
+			cmd.Dir = dir
+			cmd.Env = append(os.Environ(), "E2E_TEST_MINIMAL=true")
 			out, err := cmd.CombinedOutput()
 			if want, differs := differences[name]; differs && etcd37.TestsHoldfast() {
 				require.Error(t, err, "the test passes; remove it from the differences")

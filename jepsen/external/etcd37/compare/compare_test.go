@@ -29,8 +29,8 @@ var (
 )
 
 const (
-	// sequencesPerPair is the number of sequences after which the servers are replaced. Only the first sequence of a pair
-	// starts with a store that was never compacted.
+	// sequencesPerPair is the number of sequences after which the servers are replaced. Only the first sequence of a
+	// pair starts with a store that was never compacted.
 	sequencesPerPair = 100
 	stepsPerSequence = 40
 	sequenceTimeout  = 30 * time.Second
@@ -56,8 +56,10 @@ func runSequences(t *testing.T, useGateway bool) {
 				require.NoError(t, err)
 			}
 			p := &pair{t: t, useGateway: useGateway, outcomes: outcomes}
-			p.etcd, p.tested = connect(t, etcd37.StartReference(t), useGateway), connect(t, member, useGateway)
-			p.etcd.reference, p.revision = true, 1
+			p.etcd = connect(t, etcd37.StartReference(t), useGateway)
+			p.tested = connect(t, member, useGateway)
+			p.etcd.reference = true
+			p.revision = 1
 			for i := range min(sequencesPerPair, end-seed) {
 				p.run(seed + i)
 			}
@@ -89,7 +91,10 @@ func (p *pair) run(seed uint64) {
 	defer cancel()
 	require.NoError(p.t, p.etcd.begin(ctx))
 	require.NoError(p.t, p.tested.begin(ctx))
-	p.seed, p.Rand, p.history, p.watches = seed, rand.New(rand.NewPCG(seed, 0)), nil, map[int64]*pb.WatchCreateRequest{}
+	p.seed = seed
+	p.Rand = rand.New(rand.NewPCG(seed, 0))
+	p.history = nil
+	p.watches = map[int64]*pb.WatchCreateRequest{}
 
 	if !p.oneIn(4) {
 		for _, id := range leases[p.IntN(2):] {
@@ -173,15 +178,18 @@ func (p *pair) createWatch(r *pb.WatchCreateRequest) {
 	created := p.send(r).(*pb.WatchResponse)
 	id := created.WatchId
 	if p.useGateway {
-		p.call("Watch, gateway", func(s *server, _ proto.Message) (proto.Message, error) { return s.createMirror(id, r) }, r)
+		p.call("Watch, gateway",
+			func(s *server, _ proto.Message) (proto.Message, error) { return s.createMirror(id, r) }, r)
 	}
 	switch {
 	case created.Canceled:
 	case r.StartRevision > 0 && r.StartRevision < p.compacted:
 		if p.useGateway {
-			p.call("Watch, gateway, compacted", func(s *server, _ proto.Message) (proto.Message, error) { return s.mirrors[id].receive(nil) }, r)
+			p.call("Watch, gateway, compacted",
+				func(s *server, _ proto.Message) (proto.Message, error) { return s.mirrors[id].receive(nil) }, r)
 		}
-		p.call("Watch, compacted", func(s *server, _ proto.Message) (proto.Message, error) { return s.receiveCompacted() }, r)
+		p.call("Watch, compacted",
+			func(s *server, _ proto.Message) (proto.Message, error) { return s.receiveCompacted() }, r)
 	default:
 		p.watches[id] = r
 	}
@@ -200,12 +208,16 @@ func (p *pair) compareEvents() {
 	for p.revision < needed {
 		p.send(&pb.PutRequest{Key: []byte(pick(&p.generator, keys...))})
 	}
-	p.call("WatchProgress", func(s *server, _ proto.Message) (proto.Message, error) { return s.catchUp(needed) }, &pb.WatchProgressRequest{})
+	p.call("WatchProgress", func(s *server, _ proto.Message) (proto.Message, error) { return s.catchUp(needed) },
+		&pb.WatchProgressRequest{})
 	for _, id := range slices.Sorted(maps.Keys(p.watches)) {
-		all := p.call("Watch, events", func(s *server, _ proto.Message) (proto.Message, error) { return s.events(id), nil }, p.watches[id])
+		all := p.call("Watch, events",
+			func(s *server, _ proto.Message) (proto.Message, error) { return s.events(id), nil }, p.watches[id])
 		n := len(all.(*pb.WatchResponse).Events)
-		if p.outcomes["events"] += n; p.tested.mirrors[id] != nil {
-			p.call("Watch, gateway, events", func(s *server, _ proto.Message) (proto.Message, error) { return s.mirroredEvents(id, n) }, p.watches[id])
+		p.outcomes["events"] += n
+		if p.tested.mirrors[id] != nil {
+			p.call("Watch, gateway, events",
+				func(s *server, _ proto.Message) (proto.Message, error) { return s.mirroredEvents(id, n) }, p.watches[id])
 		}
 	}
 	require.Empty(p.t, p.tested.pending, "events for watches that are not open")
@@ -217,7 +229,9 @@ func (p *pair) send(request proto.Message) proto.Message {
 
 // call performs a call on both servers, and fails the test if the results differ. It returns etcd's response, or nil
 // after an error.
-func (p *pair) call(name string, do func(*server, proto.Message) (proto.Message, error), request proto.Message) proto.Message {
+func (p *pair) call(
+	name string, do func(*server, proto.Message) (proto.Message, error), request proto.Message,
+) proto.Message {
 	p.history = append(p.history, request)
 	got, gotErr := do(p.tested, request)
 	if p.mayReject(request, gotErr) {

@@ -37,7 +37,9 @@ func normalize(response proto.Message) {
 	walk(response, func(m proto.Message) {
 		switch m := m.(type) {
 		case *pb.ResponseHeader:
-			m.ClusterId, m.MemberId, m.RaftTerm = min(m.ClusterId, 1), min(m.MemberId, 1), min(m.RaftTerm, 1)
+			m.ClusterId = min(m.ClusterId, 1)
+			m.MemberId = min(m.MemberId, 1)
+			m.RaftTerm = min(m.RaftTerm, 1)
 		case *pb.LeaseTimeToLiveResponse:
 			if elapsed := m.GrantedTTL - m.TTL; m.TTL > 0 && elapsed >= 0 && elapsed <= int64(sequenceTimeout.Seconds()) {
 				m.TTL = m.GrantedTTL
@@ -114,7 +116,8 @@ func rangeStreamFor(r *pb.RangeRequest) func(*server, proto.Message) (proto.Mess
 	}
 }
 
-// repeatsEmptyCompaction reports whether etcd has rejected a compaction at revision 0 only because it was not the first.
+// repeatsEmptyCompaction reports whether etcd has rejected a compaction at revision 0 only because it was not the
+// first.
 //
 // Difference: Holdfast accepts such a compaction, which has no effect, any number of times.
 func (p *pair) repeatsEmptyCompaction(request proto.Message, etcdErr error) bool {
@@ -124,8 +127,8 @@ func (p *pair) repeatsEmptyCompaction(request proto.Message, etcdErr error) bool
 
 // mayReplaceKeys reports whether a Txn may put a key after a deletion without an upper bound.
 //
-// Difference: if the revision of such a Txn is compacted, etcd loses the key, and crashes when it is read. The test therefore
-// does not compact at that revision.
+// Difference: if the revision of such a Txn is compacted, etcd loses the key, and crashes when it is read. The test
+// therefore does not compact at that revision.
 func mayReplaceKeys(txn *pb.TxnRequest) bool {
 	isUnbounded := func(d *pb.DeleteRangeRequest) bool { return string(d.RangeEnd) == mvcc.Unbounded }
 	return len(find[*pb.PutRequest](txn)) > 0 && slices.ContainsFunc(find[*pb.DeleteRangeRequest](txn), isUnbounded)
@@ -146,16 +149,17 @@ func (p *pair) mayReject(request proto.Message, err error) bool {
 		}
 		// Difference: in etcd, a comparison with an unknown operator holds, and an unknown target counts as equal.
 		unknown := func(c *pb.Compare) bool { return c.Result > pb.Compare_NOT_EQUAL || c.Target > pb.Compare_LEASE }
-		return slices.ContainsFunc(find[*pb.Compare](request), unknown) || errors.Is(err, rpctypes.ErrGRPCDuplicateKey) && hasOverlookedConflict(request)
+		return slices.ContainsFunc(find[*pb.Compare](request), unknown) ||
+			errors.Is(err, rpctypes.ErrGRPCDuplicateKey) && hasOverlookedConflict(request)
 	}
 	return false
 }
 
 // hasOverlookedConflict reports whether a Txn puts a key that it also deletes in a way that etcd may overlook.
 //
-// Difference: both servers reject a Txn that may put and delete the same key, unless the Put follows a deletion without an
-// upper bound. etcd also misses such a deletion after the Put, and any deletion in a later nested Txn. It then reports
-// events for a version that never existed, or crashes if the Put has ignore_value.
+// Difference: both servers reject a Txn that may put and delete the same key, unless the Put follows a deletion without
+// an upper bound. etcd also misses such a deletion after the Put, and any deletion in a later nested Txn. It then
+// reports events for a version that never existed, or crashes if the Put has ignore_value.
 func hasOverlookedConflict(request proto.Message) bool {
 	conflicts := func(deleting, putting *pb.RequestOp, deletesFirst bool) bool {
 		puts := find[*pb.PutRequest](putting)
@@ -165,7 +169,8 @@ func hasOverlookedConflict(request proto.Message) bool {
 		for _, d := range find[*pb.DeleteRangeRequest](deleting) {
 			span := mvcc.Span{Key: string(d.Key), End: string(d.RangeEnd)}
 			overlooked := span.End == mvcc.Unbounded || deleting.GetRequestTxn() != nil && putting.GetRequestTxn() != nil
-			if overlooked && slices.ContainsFunc(puts, func(p *pb.PutRequest) bool { return span.Contains(string(p.Key)) }) {
+			if overlooked &&
+				slices.ContainsFunc(puts, func(p *pb.PutRequest) bool { return span.Contains(string(p.Key)) }) {
 				return true
 			}
 		}
@@ -187,8 +192,8 @@ func hasOverlookedConflict(request proto.Message) bool {
 
 // align removes the deliberate differences between etcd's response, want, and Holdfast's response, got.
 func (p *pair) align(request, want, got proto.Message) {
-	// Difference: etcd has no previous version for the events at the compacted revision. kube-apiserver fails on such an
-	// event, so Holdfast keeps it.
+	// Difference: etcd has no previous version for the events at the compacted revision. kube-apiserver fails on such
+	// an event, so Holdfast keeps it.
 	for _, e := range find[*mvccpb.Event](got) {
 		if e.Kv.GetModRevision() == p.compacted {
 			e.PrevKv = nil

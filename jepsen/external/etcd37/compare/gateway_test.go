@@ -21,15 +21,21 @@ import (
 )
 
 var paths = map[string][]string{
-	"Range": {"/kv/range"}, "Put": {"/kv/put"}, "DeleteRange": {"/kv/deleterange"}, "Txn": {"/kv/txn"}, "Compact": {"/kv/compaction"},
-	"Watch": {"/watch"}, "LeaseGrant": {"/lease/grant"}, "LeaseKeepAlive": {"/lease/keepalive"},
+	"Range":           {"/kv/range"},
+	"Put":             {"/kv/put"},
+	"DeleteRange":     {"/kv/deleterange"},
+	"Txn":             {"/kv/txn"},
+	"Compact":         {"/kv/compaction"},
+	"Watch":           {"/watch"},
+	"LeaseGrant":      {"/lease/grant"},
+	"LeaseKeepAlive":  {"/lease/keepalive"},
 	"LeaseRevoke":     {"/lease/revoke", "/kv/lease/revoke"},
 	"LeaseTimeToLive": {"/lease/timetolive", "/kv/lease/timetolive"},
 	"LeaseLeases":     {"/lease/leases", "/kv/lease/leases"},
 }
 
-// gateway is a client connection that sends its calls to the JSON gateway at this URL. It accepts only one JSON value for
-// each message, so two responses that it decodes to equal messages have equal JSON.
+// gateway is a client connection that sends its calls to the JSON gateway at this URL. It accepts only one JSON value
+// for each message, so two responses that it decodes to equal messages have equal JSON.
 type gateway string
 
 // Invoke implements grpc.ClientConnInterface.
@@ -47,7 +53,9 @@ func (g gateway) Invoke(ctx context.Context, method string, request, response an
 }
 
 // NewStream implements grpc.ClientConnInterface.
-func (g gateway) NewStream(ctx context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
+func (g gateway) NewStream(
+	ctx context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	return &gatewayStream{gateway: g, ctx: ctx, method: method, sent: make(chan struct{})}, nil
 }
 
@@ -63,7 +71,8 @@ func (g gateway) post(ctx context.Context, method string, body []byte, stream bo
 	if err != nil {
 		return nil, err
 	}
-	if contentType := response.Header.Get("Content-Type"); response.StatusCode != http.StatusOK || contentType != "application/json" {
+	if contentType := response.Header.Get("Content-Type"); response.StatusCode != http.StatusOK ||
+		contentType != "application/json" {
 		defer response.Body.Close()
 		text, _ := io.ReadAll(response.Body) // decodeError rejects a truncated text
 		return nil, fmt.Errorf("HTTP %d, %s: %w", response.StatusCode, contentType, decodeError(text, stream))
@@ -74,7 +83,11 @@ func (g gateway) post(ctx context.Context, method string, body []byte, stream bo
 // encode returns one of the equivalent forms of a request.
 func encode(request any) []byte {
 	form := rand.IntN(8)
-	text, err := protojson.MarshalOptions{UseProtoNames: form&1 != 0, UseEnumNumbers: form&2 != 0, EmitUnpopulated: form&4 != 0}.Marshal(request.(proto.Message))
+	text, err := protojson.MarshalOptions{
+		UseProtoNames:   form&1 != 0,
+		UseEnumNumbers:  form&2 != 0,
+		EmitUnpopulated: form&4 != 0,
+	}.Marshal(request.(proto.Message))
 	if err != nil {
 		panic(err)
 	}
@@ -88,7 +101,8 @@ func decode(text []byte, m proto.Message) error {
 	}
 	canonical, err := protojson.MarshalOptions{UseProtoNames: true}.Marshal(m)
 	var want, got any
-	if err != nil || json.Unmarshal(canonical, &want) != nil || json.Unmarshal(text, &got) != nil || !reflect.DeepEqual(want, got) {
+	if err != nil || json.Unmarshal(canonical, &want) != nil || json.Unmarshal(text, &got) != nil ||
+		!reflect.DeepEqual(want, got) {
 		return fmt.Errorf("received %.4000s instead of %.4000s", text, canonical)
 	}
 	return nil
@@ -104,7 +118,7 @@ func decodeError(text []byte, stream bool) error {
 	}
 	var into any = &s
 	if stream {
-		into = &struct{ Error any }{&s}
+		into = &struct{ Error any }{Error: &s}
 	}
 	if json.Unmarshal(text, into) != nil || s.Code == codes.OK {
 		return fmt.Errorf("not an error response: %.4000s", text)
@@ -134,7 +148,8 @@ func (s *gatewayStream) CloseSend() error {
 }
 
 func (s *gatewayStream) RecvMsg(response any) error {
-	if <-s.sent; s.lines == nil {
+	<-s.sent
+	if s.lines == nil {
 		body, err := s.gateway.post(s.ctx, s.method, s.requests, true)
 		if err != nil {
 			return err
@@ -163,7 +178,9 @@ func (s *server) createMirror(id int64, r *pb.WatchCreateRequest) (proto.Message
 	}
 	s.mirrors[id] = mirror
 	// The first request has no effect. It tests a body with several requests.
-	mirror.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 9}}})
+	mirror.stream.Send(&pb.WatchRequest{
+		RequestUnion: &pb.WatchRequest_CancelRequest{CancelRequest: &pb.WatchCancelRequest{WatchId: 9}},
+	})
 	mirror.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}})
 	mirror.stream.CloseSend()
 	return mirror.receive(nil)
@@ -177,7 +194,8 @@ func (s *server) mirroredEvents(id int64, n int) (proto.Message, error) {
 		if !ok {
 			return nil, s.mirrors[id].err
 		}
-		all.WatchId, all.Events = r.WatchId, append(all.Events, r.Events...)
+		all.WatchId = r.WatchId
+		all.Events = append(all.Events, r.Events...)
 	}
 	return all, nil
 }

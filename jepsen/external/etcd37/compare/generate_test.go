@@ -177,7 +177,9 @@ func (g *generator) txn(depth int) *pb.TxnRequest {
 	}
 	if g.oneIn(100) {
 		for size := maxTxnOps - 2 + g.IntN(4); len(r.Success) < size; {
-			r.Success = append(r.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("z")}}})
+			r.Success = append(r.Success, &pb.RequestOp{
+				Request: &pb.RequestOp_RequestRange{RequestRange: &pb.RangeRequest{Key: []byte("z")}},
+			})
 		}
 	}
 	return r
@@ -198,7 +200,10 @@ func (g *generator) operation(depth int) *pb.RequestOp {
 }
 
 func (g *generator) grant() *pb.LeaseGrantRequest {
-	return &pb.LeaseGrantRequest{ID: pick(g, leases...), TTL: pick[int64](g, longTTL, longTTL, 3600, 3600, maxLeaseTTL, maxLeaseTTL+1)}
+	return &pb.LeaseGrantRequest{
+		ID:  pick(g, leases...),
+		TTL: pick[int64](g, longTTL, longTTL, 3600, 3600, maxLeaseTTL, maxLeaseTTL+1),
+	}
 }
 
 func (g *generator) watchID() int64 { return g.Int64N(4) }

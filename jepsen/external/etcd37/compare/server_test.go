@@ -52,7 +52,10 @@ func (s *server) begin(ctx context.Context) error {
 		return err
 	}
 	responses := make(chan *pb.WatchResponse)
-	s.ctx, s.stream, s.responses, s.pending = ctx, stream, responses, map[int64][]*pb.WatchResponse{}
+	s.ctx = ctx
+	s.stream = stream
+	s.responses = responses
+	s.pending = map[int64][]*pb.WatchResponse{}
 	s.mirrors = map[int64]*server{}
 	go func() {
 		defer close(responses)
@@ -73,7 +76,8 @@ func (s *server) begin(ctx context.Context) error {
 
 // send performs the call that takes request.
 func (s *server) send(request proto.Message) (proto.Message, error) {
-	kv, lease := pb.NewKVClient(s.calls), pb.NewLeaseClient(s.calls)
+	kv := pb.NewKVClient(s.calls)
+	lease := pb.NewLeaseClient(s.calls)
 	switch r := request.(type) {
 	case *pb.RangeRequest:
 		return kv.Range(s.ctx, r)
@@ -103,7 +107,9 @@ func (s *server) send(request proto.Message) (proto.Message, error) {
 		}
 		return merge(stream.Recv, &pb.LeaseKeepAliveResponse{})
 	case *pb.WatchCreateRequest:
-		if err := s.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r}}); err != nil {
+		if err := s.stream.Send(&pb.WatchRequest{
+			RequestUnion: &pb.WatchRequest_CreateRequest{CreateRequest: r},
+		}); err != nil {
 			return nil, err
 		}
 		return s.receive(nil)
@@ -194,7 +200,9 @@ func (s *server) cancel(r *pb.WatchCancelRequest) (proto.Message, error) {
 // catchUp waits until all watches have received their events up to revision, and returns the progress notification.
 func (s *server) catchUp(revision int64) (proto.Message, error) {
 	for {
-		if err := s.stream.Send(&pb.WatchRequest{RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}}}); err != nil {
+		if err := s.stream.Send(&pb.WatchRequest{
+			RequestUnion: &pb.WatchRequest_ProgressRequest{ProgressRequest: &pb.WatchProgressRequest{}},
+		}); err != nil {
 			return nil, err
 		}
 		if r, err := s.receiveUntil(s.progressRetry(), revision); !errors.Is(err, errNoResponse) {

@@ -26,7 +26,8 @@ const timeout = 2 * time.Minute
 func etcdctl(t *testing.T, endpoints []string, args ...string) *exec.Cmd {
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	t.Cleanup(cancel)
-	return exec.CommandContext(ctx, etcd37.Path("etcdctl37"), append([]string{"--endpoints", strings.Join(endpoints, ",")}, args...)...)
+	return exec.CommandContext(ctx, etcd37.Path("etcdctl37"),
+		append([]string{"--endpoints", strings.Join(endpoints, ",")}, args...)...)
 }
 
 // start runs etcdctl in the background, and returns a function that reads its next line of output.
@@ -55,7 +56,8 @@ func TestLock(t *testing.T) {
 	for i := range 9 {
 		clients.Go(func() {
 			// The pause lets an increment get lost if two clients hold the lock.
-			out, err := etcdctl(t, urls[i%3:][:1], "lock", "counter", "--", "sh", "-c", `read n <"$0"; sleep 0.1; echo $((n + 1)) >"$0"`, counter).CombinedOutput()
+			out, err := etcdctl(t, urls[i%3:][:1], "lock", "counter", "--", "sh", "-c",
+				`read n <"$0"; sleep 0.1; echo $((n + 1)) >"$0"`, counter).CombinedOutput()
 			assert.NoError(t, err, "%s", out)
 		})
 	}

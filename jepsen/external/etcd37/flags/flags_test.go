@@ -62,7 +62,8 @@ func TestListOfFlagsIsCurrent(t *testing.T) {
 // flagsOfMain returns the flags that package etcdmain adds, which it does not export. Their kind is "obsolete" if etcd
 // ignores them, and "flag" otherwise.
 func flagsOfMain(t *testing.T) map[string]string {
-	dir, err := exec.CommandContext(t.Context(), "go", "list", "-f", "{{.Dir}}", "go.etcd.io/etcd/server/v3/etcdmain").Output()
+	dir, err := exec.CommandContext(t.Context(), "go", "list", "-f", "{{.Dir}}",
+		"go.etcd.io/etcd/server/v3/etcdmain").Output()
 	require.NoError(t, err)
 	file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(strings.TrimSpace(string(dir)), "config.go"), nil, 0)
 	require.NoError(t, err)

@@ -183,7 +183,8 @@ func (n *node) register() {
 		manifest, err := os.ReadFile(filepath.Join(n.dir, "manifests", pod+".yaml"))
 		require.NoError(n.t, err)
 		create := n.kubectl("create", "--filename=-")
-		create.Stdin = strings.NewReader(strings.Replace(string(manifest), "\nspec:\n", "\nspec:\n  nodeName: "+n.name+"\n", 1))
+		create.Stdin = strings.NewReader(strings.Replace(string(manifest), "\nspec:\n",
+			"\nspec:\n  nodeName: "+n.name+"\n", 1))
 		run(n.t, create)
 	}
 }

@@ -13,8 +13,8 @@ import (
 )
 
 // inSandbox protects the host from "kubeadm reset", which stops services and deletes system directories. It runs the
-// test again in new namespaces, and returns false. In that second run, it makes all file systems read-only, mounts empty
-// ones where kubeadm writes, and returns true.
+// test again in new namespaces, and returns false. In that second run, it makes all file systems read-only, mounts
+// empty ones where kubeadm writes, and returns true.
 func inSandbox(t *testing.T) bool {
 	const variable = "HOLDFAST_TEST_SANDBOX"
 	if os.Getenv(variable) == "" || os.Getpid() != 1 {

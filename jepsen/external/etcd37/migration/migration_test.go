@@ -39,8 +39,8 @@ const (
 func key(i int) string { return fmt.Sprintf("/data/%03d/%06d", i%1000, i) }
 func value() string    { return rand.Text() + rand.Text() + rand.Text() + rand.Text() }
 
-// migrate imports source into a new cluster while change is called repeatedly. It first kills one import halfway through
-// the copy and one halfway through the cutover. contents must return the same for both stores afterward.
+// migrate imports source into a new cluster while change is called repeatedly. It first kills one import halfway
+// through the copy and one halfway through the cutover. contents must return the same for both stores afterward.
 func migrate(t *testing.T, source *process.Member, change func(i int) error, contents func(url string) []string) {
 	target := etcd37.Start(t, 3)
 	writing, stop := context.WithCancel(t.Context())
@@ -49,7 +49,8 @@ func migrate(t *testing.T, source *process.Member, change func(i int) error, con
 	defer stop()
 	var changes atomic.Int64
 	writer.Go(func() {
-		for limiter := rate.NewLimiter(writeRate, 1); limiter.Wait(writing) == nil && assert.NoError(t, change(int(changes.Load()))); {
+		for limiter := rate.NewLimiter(writeRate, 1); limiter.Wait(writing) == nil &&
+			assert.NoError(t, change(int(changes.Load()))); {
 			changes.Add(1)
 		}
 	})
@@ -139,12 +140,17 @@ func TestV2(t *testing.T) {
 		var add func(nodes []client.Node)
 		add = func(nodes []client.Node) {
 			for _, n := range nodes {
-				all = append(all, fmt.Sprintln(n.Key, n.Dir, n.Value, n.CreatedIndex, n.ModifiedIndex, (n.TTLSeconds+1800)/3600))
+				all = append(all,
+					fmt.Sprintln(n.Key, n.Dir, n.Value, n.CreatedIndex, n.ModifiedIndex, (n.TTLSeconds+1800)/3600))
 				add(n.Nodes)
 			}
 		}
 		for _, dir := range []string{"/", "/data/_hidden"} {
-			result, err := connect(address).GetKey(t.Context(), dir, url.Values{"recursive": {"true"}, "sorted": {"true"}, "quorum": {"true"}})
+			result, err := connect(address).GetKey(t.Context(), dir, url.Values{
+				"recursive": {"true"},
+				"sorted":    {"true"},
+				"quorum":    {"true"},
+			})
 			if client.StatusOf(err) != http.StatusNotFound {
 				require.NoError(t, err)
 			}
@@ -163,7 +169,8 @@ func TestV3(t *testing.T) {
 		t.Cleanup(func() { c.Close() })
 		return c
 	}
-	c, ctx := connect(source.ClientURL), t.Context()
+	c := connect(source.ClientURL)
+	ctx := t.Context()
 	for i := 0; i < *keys; {
 		var puts []clientv3.Op
 		for ; i < *keys && len(puts) < 100; i++ {
@@ -202,7 +209,8 @@ func TestV3(t *testing.T) {
 		for _, kv := range response.Kvs {
 			text, err := json.Marshal(kv)
 			require.NoError(t, err)
-			if all = append(all, string(text)); kv.Lease != 0 {
+			all = append(all, string(text))
+			if kv.Lease != 0 {
 				l, err := c.TimeToLive(ctx, clientv3.LeaseID(kv.Lease))
 				require.NoError(t, err)
 				all = append(all, fmt.Sprint(l.GrantedTTL, l.TTL > 0))

@@ -33,7 +33,8 @@ func TestRecipes(t *testing.T) {
 	require.NoError(t, err)
 	bin, err := filepath.Abs(etcd37.Path(""))
 	require.NoError(t, err)
-	examples := example.FindAllStringSubmatch(strings.ReplaceAll(string(page), "2379", url[strings.LastIndex(url, ":")+1:]), -1)
+	examples := example.FindAllStringSubmatch(strings.ReplaceAll(string(page), "2379",
+		url[strings.LastIndex(url, ":")+1:]), -1)
 	require.Len(t, examples, 3)
 	for _, e := range examples {
 		t.Run(e[1], func(t *testing.T) {
@@ -43,7 +44,8 @@ func TestRecipes(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), timeout)
 			defer cancel()
 			cmd := exec.CommandContext(ctx, args[0], append(args[1:], file)...)
-			cmd.Env, cmd.Stderr = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "HOLDFAST_ENDPOINTS="+url), t.Output()
+			cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"), "HOLDFAST_ENDPOINTS="+url)
+			cmd.Stderr = t.Output()
 			output, err := cmd.Output()
 			require.NoError(t, err)
 			assert.Regexp(t, "^"+strings.ReplaceAll(regexp.QuoteMeta(e[3]), `\.\.\.`, ".*")+"$", string(output))
@@ -62,7 +64,8 @@ func TestLocksExcludeEachOther(t *testing.T) {
 	defer session.Close()
 	mutex := concurrency.NewMutex(session, "name")
 	lock := func(args ...string) *exec.Cmd {
-		return exec.CommandContext(t.Context(), etcd37.Path("holdfast"), append([]string{"--endpoints", url, "lock"}, args...)...)
+		return exec.CommandContext(t.Context(), etcd37.Path("holdfast"),
+			append([]string{"--endpoints", url, "lock"}, args...)...)
 	}
 	require.NoError(t, mutex.Lock(t.Context()))
 	assert.EqualError(t, lock("--no-wait", "name", "true").Run(), "exit status 4")

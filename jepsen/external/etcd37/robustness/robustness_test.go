@@ -35,7 +35,10 @@ const (
 )
 
 func TestHistories(t *testing.T) {
-	for name, kind := range map[string]traffic.Traffic{"Kubernetes": traffic.Kubernetes, "EtcdPutDeleteLease": traffic.EtcdPutDeleteLease} {
+	for name, kind := range map[string]traffic.Traffic{
+		"Kubernetes":         traffic.Kubernetes,
+		"EtcdPutDeleteLease": traffic.EtcdPutDeleteLease,
+	} {
 		t.Run(name, func(t *testing.T) {
 			reports := record(t, kind)
 			persisted := persistedRequests(t, reports)
@@ -57,7 +60,8 @@ func TestHistories(t *testing.T) {
 // record runs traffic, watches and compactions against three members while it kills them, and returns the history.
 func record(t *testing.T, kind traffic.Traffic) []report.ClientReport {
 	cluster := etcd37.Start(t, 3, "--watch-progress-notify-interval=100ms")
-	endpoints, log := cluster.URLs(), zap.NewNop()
+	endpoints := cluster.URLs()
+	log := zap.NewNop()
 	began := time.Now()
 	clients := client.NewSet(identity.NewIDProvider(), began)
 	defer clients.Close()
@@ -72,18 +76,33 @@ func record(t *testing.T, kind traffic.Traffic) []report.ClientReport {
 			Lg: log, Endpoints: endpoints, MaxRevisionChan: lastRevision, ClientSet: clients,
 		}))
 	})
-	profile, finish := traffic.KeyValueMedium, make(chan struct{})
+	profile := traffic.KeyValueMedium
+	finish := make(chan struct{})
 	limiter := rate.NewLimiter(rate.Limit(profile.MaximalQPS), 10)
-	keys, storage := traffic.NewKeyStore(10, "key"), traffic.NewKubernetesStorage()
-	require.NoError(t, traffic.SimulateKeyValueTraffic(ctx, &running, &profile, endpoints, clients, kind, traffic.RunTrafficLoopParam{
-		QPSLimiter: limiter, IDs: clients.IdentityProvider(), LeaseIDStorage: identity.NewLeaseIDStorage(), KeyStore: keys, Storage: storage,
-		NonUniqueRequestConcurrencyLimiter: traffic.NewConcurrencyLimiter(profile.MaxNonUniqueRequestConcurrency), Finish: finish,
-	}))
-	require.NoError(t, traffic.SimulateWatchTraffic(ctx, &running, &traffic.WatchDefault, endpoints, clients, kind, traffic.RunWatchLoopParam{
-		Config: traffic.WatchDefault, QPSLimiter: limiter, KeyStore: keys, Storage: storage, Finish: finish, Logger: log,
-	}))
-	require.NoError(t, traffic.SimulateCompactionTraffic(ctx, &running, &traffic.CompactionDefault, endpoints, clients, kind,
-		traffic.RunCompactLoopParam{Period: traffic.CompactionDefault.Period, Finish: finish}))
+	keys := traffic.NewKeyStore(10, "key")
+	storage := traffic.NewKubernetesStorage()
+	require.NoError(t,
+		traffic.SimulateKeyValueTraffic(ctx, &running, &profile, endpoints, clients, kind, traffic.RunTrafficLoopParam{
+			QPSLimiter:                         limiter,
+			IDs:                                clients.IdentityProvider(),
+			LeaseIDStorage:                     identity.NewLeaseIDStorage(),
+			KeyStore:                           keys,
+			Storage:                            storage,
+			NonUniqueRequestConcurrencyLimiter: traffic.NewConcurrencyLimiter(profile.MaxNonUniqueRequestConcurrency),
+			Finish:                             finish,
+		}))
+	require.NoError(t, traffic.SimulateWatchTraffic(ctx, &running, &traffic.WatchDefault, endpoints, clients, kind,
+		traffic.RunWatchLoopParam{
+			Config:     traffic.WatchDefault,
+			QPSLimiter: limiter,
+			KeyStore:   keys,
+			Storage:    storage,
+			Finish:     finish,
+			Logger:     log,
+		}))
+	require.NoError(t,
+		traffic.SimulateCompactionTraffic(ctx, &running, &traffic.CompactionDefault, endpoints, clients, kind,
+			traffic.RunCompactLoopParam{Period: traffic.CompactionDefault.Period, Finish: finish}))
 
 	observer, err := clients.NewClient(endpoints)
 	require.NoError(t, err)
@@ -118,14 +137,16 @@ func record(t *testing.T, kind traffic.Traffic) []report.ClientReport {
 	lastRevision <- last.Header.Revision
 	watching.Wait()
 	reports := clients.Reports()
-	requests, watches := traffic.CalculateStats(reports, 0, time.Since(began)), traffic.CalculateWatchStats(reports, 0, time.Since(began))
+	requests := traffic.CalculateStats(reports, 0, time.Since(began))
+	watches := traffic.CalculateWatchStats(reports, 0, time.Since(began))
 	t.Logf("%d revisions, %d requests succeeded, %d failed; %d watches with %d events and %d progress notifications",
-		last.Header.Revision, requests.Successes, requests.Failures, watches.Requests, watches.Events, watches.ProgressNotifies)
+		last.Header.Revision, requests.Successes, requests.Failures, watches.Requests, watches.Events,
+		watches.ProgressNotifies)
 	return reports
 }
 
-// persistedRequests reconstructs the log, which etcd's own tests read from the WAL. Without it, watches and reads at old
-// revisions are not validated. Each revision becomes one request, taken from one of the watches on all keys.
+// persistedRequests reconstructs the log, which etcd's own tests read from the WAL. Without it, watches and reads at
+// old revisions are not validated. Each revision becomes one request, taken from one of the watches on all keys.
 func persistedRequests(t *testing.T, reports []report.ClientReport) (persisted []model.EtcdRequest) {
 	revisions := map[int64][]model.WatchEvent{}
 	for _, r := range reports {
@@ -154,28 +175,40 @@ func persistedRequests(t *testing.T, reports []report.ClientReport) (persisted [
 				require.Contains(t, lastPut, e.Key, "deleted at revision %d, but never written", revision)
 				lastPut[e.Key].LeaseID = revision
 			}
-			grants = append(grants, model.EtcdRequest{Type: model.LeaseGrant, LeaseGrant: &model.LeaseGrantRequest{LeaseID: revision}})
-			persisted = append(persisted, model.EtcdRequest{Type: model.LeaseRevoke, LeaseRevoke: &model.LeaseRevokeRequest{LeaseID: revision}})
+			grants = append(grants, model.EtcdRequest{
+				Type:       model.LeaseGrant,
+				LeaseGrant: &model.LeaseGrantRequest{LeaseID: revision},
+			})
+			persisted = append(persisted, model.EtcdRequest{
+				Type:        model.LeaseRevoke,
+				LeaseRevoke: &model.LeaseRevokeRequest{LeaseID: revision},
+			})
 			continue
 		}
 		operations := make([]model.EtcdOperation, len(events))
 		for i, e := range events {
-			if operations[i].Type = e.Type; e.Type == model.PutOperation {
+			operations[i].Type = e.Type
+			if e.Type == model.PutOperation {
 				operations[i].Put = model.PutOptions{Key: e.Key, Value: e.Value}
 				lastPut[e.Key] = &operations[i].Put
 			} else {
 				operations[i].Delete.Key = e.Key
 			}
 		}
-		persisted = append(persisted, model.EtcdRequest{Type: model.Txn, Txn: &model.TxnRequest{OperationsOnSuccess: operations}})
+		persisted = append(persisted, model.EtcdRequest{
+			Type: model.Txn,
+			Txn:  &model.TxnRequest{OperationsOnSuccess: operations},
+		})
 	}
-	// The validator assumes that a failed request had no effect if it is not in the log. Events prove that only for puts.
-	// At the end of the log, the other requests may take effect at any time.
+	// The validator assumes that a failed request had no effect if it is not in the log. Events prove that only for
+	// puts. At the end of the log, the other requests may take effect at any time.
 	for _, r := range reports {
 		for _, operation := range r.KeyValue {
 			request := operation.Input.(model.EtcdRequest)
 			withoutPut := request.Type == model.Compact || request.Type == model.Txn &&
-				!slices.ContainsFunc(request.Txn.AllOperations(), func(o model.EtcdOperation) bool { return o.Type == model.PutOperation })
+				!slices.ContainsFunc(request.Txn.AllOperations(), func(o model.EtcdOperation) bool {
+					return o.Type == model.PutOperation
+				})
 			if withoutPut && operation.Output.(model.MaybeEtcdResponse).Error != "" {
 				persisted = append(persisted, request)
 			}
@@ -189,7 +222,9 @@ func dropEvent(t *testing.T, reports []report.ClientReport) {
 	for _, r := range reports {
 		for _, watch := range r.Watch {
 			for i := 1; i < len(watch.Responses)-1; i++ {
-				if around := watch.Responses[i-1 : i+2]; !slices.ContainsFunc(around, func(r model.WatchResponse) bool { return len(r.Events) == 0 }) {
+				if around := watch.Responses[i-1 : i+2]; !slices.ContainsFunc(around, func(r model.WatchResponse) bool {
+					return len(r.Events) == 0
+				}) {
 					around[1].Events = around[1].Events[1:]
 					return
 				}

@@ -112,21 +112,23 @@ var storageTests = map[string]storageTest{
 		suite.RunTestStats(ctx, t, s, s.codec, s.prefix, true)
 	},
 
-	"Watch":                                  on(suite.RunTestWatch),
-	"WatchFromZero":                          with(suite.RunTestWatchFromZero, (*store).laterCompaction),
-	"WatchFromNonZero":                       on(suite.RunTestWatchFromNonZero),
-	"DeleteTriggerWatch":                     on(suite.RunTestDeleteTriggerWatch),
-	"DelayedWatchDelivery":                   on(suite.RunTestDelayedWatchDelivery),
-	"WatchError":                             on(suite.RunTestWatchError),
-	"WatchWithUnsafeDelete":                  with(suite.RunTestWatchWithUnsafeDelete, corruptionError),
-	"WatchContextCancel":                     on(suite.RunTestWatchContextCancel),
-	"WatcherTimeout":                         on(suite.RunTestWatcherTimeout),
-	"WatchDeleteEventObjectHaveLatestRV":     on(suite.RunTestWatchDeleteEventObjectHaveLatestRV),
-	"WatchInitializationSignal":              on(suite.RunTestWatchInitializationSignal),
-	"ProgressNotify":                         with(suite.RunOptionalTestProgressNotify, func(s *store) suite.IncreaseRVFunc { return s.write }),
-	"ClusterScopedWatch":                     on(suite.RunTestClusterScopedWatch),
-	"NamespaceScopedWatch":                   on(suite.RunTestNamespaceScopedWatch),
-	"WatchDispatchBookmarkEvents":            with(suite.RunTestWatchDispatchBookmarkEvents, func(*store) bool { return false }),
+	"Watch":                              on(suite.RunTestWatch),
+	"WatchFromZero":                      with(suite.RunTestWatchFromZero, (*store).laterCompaction),
+	"WatchFromNonZero":                   on(suite.RunTestWatchFromNonZero),
+	"DeleteTriggerWatch":                 on(suite.RunTestDeleteTriggerWatch),
+	"DelayedWatchDelivery":               on(suite.RunTestDelayedWatchDelivery),
+	"WatchError":                         on(suite.RunTestWatchError),
+	"WatchWithUnsafeDelete":              with(suite.RunTestWatchWithUnsafeDelete, corruptionError),
+	"WatchContextCancel":                 on(suite.RunTestWatchContextCancel),
+	"WatcherTimeout":                     on(suite.RunTestWatcherTimeout),
+	"WatchDeleteEventObjectHaveLatestRV": on(suite.RunTestWatchDeleteEventObjectHaveLatestRV),
+	"WatchInitializationSignal":          on(suite.RunTestWatchInitializationSignal),
+	"ProgressNotify": with(suite.RunOptionalTestProgressNotify,
+		func(s *store) suite.IncreaseRVFunc { return s.write }),
+	"ClusterScopedWatch":   on(suite.RunTestClusterScopedWatch),
+	"NamespaceScopedWatch": on(suite.RunTestNamespaceScopedWatch),
+	"WatchDispatchBookmarkEvents": with(suite.RunTestWatchDispatchBookmarkEvents,
+		func(*store) bool { return false }),
 	"SendInitialEventsBackwardCompatibility": on(suite.RunSendInitialEventsBackwardCompatibility),
 	"WatchSemantics":                         on(suite.RunWatchSemantics),
 	"WatchSemanticInitialEventsExtended":     on(suite.RunWatchSemanticInitialEventsExtended),
@@ -140,13 +142,16 @@ func TestStorage(t *testing.T) {
 	for name, test := range storageTests {
 		t.Run(name, func(t *testing.T) {
 			if name == "GetListWithoutErrorAggregation" {
-				gates.SetFeatureGateDuringTest(t, feature.DefaultFeatureGate, features.AllowUnsafeMalformedObjectDeletion, false)
+				gates.SetFeatureGateDuringTest(t, feature.DefaultFeatureGate,
+					features.AllowUnsafeMalformedObjectDeletion, false)
 			}
 			test(t.Context(), t, newStore(t))
 			assert.True(t, storagefeature.DefaultFeatureSupportChecker.Supports(storage.RangeStream), "fell back to Range")
 		})
 	}
-	for _, name := range []string{"List", "ConsistentList", "WatchSemantics", "WatchSemanticInitialEventsExtended", "WatchListMatchSingle"} {
+	for _, name := range []string{
+		"List", "ConsistentList", "WatchSemantics", "WatchSemanticInitialEventsExtended", "WatchListMatchSingle",
+	} {
 		t.Run(name+" without RangeStream", func(t *testing.T) {
 			gates.SetFeatureGateDuringTest(t, feature.DefaultFeatureGate, features.EtcdRangeStream, false)
 			storageTests[name](t.Context(), t, newStore(t))
@@ -177,12 +182,15 @@ func newStore(t *testing.T) *store {
 	require.NoError(t, errors.Join(example.AddToScheme(scheme), examplev1.AddToScheme(scheme)))
 	s := &store{
 		client: client.Client,
-		codec:  &breakableCodec{Codec: apitesting.TestCodec(serializer.NewCodecFactory(scheme), examplev1.SchemeGroupVersion)},
+		codec: &breakableCodec{
+			Codec: apitesting.TestCodec(serializer.NewCodecFactory(scheme), examplev1.SchemeGroupVersion),
+		},
 		prefix: suite.NewPrefixTransformer([]byte("test!"), false),
 		lists:  suite.NewKubernetesRecorder(client.Kubernetes),
 	}
 	s.transformer.set(s.prefix)
-	client.KV, client.Kubernetes = suite.NewKVRecorder(client.KV, s.lists), s.lists
+	client.KV = suite.NewKVRecorder(client.KV, s.lists)
+	client.Kubernetes = s.lists
 
 	compactor := etcd3.NewCompactor(client.Client, 0, clock.RealClock{}, nil)
 	t.Cleanup(compactor.Stop)
@@ -266,7 +274,8 @@ func (s *store) laterCompaction() suite.Compaction {
 
 // corruptionError returns the unexported error with which Kubernetes marks an object as corrupt.
 func corruptionError(s *store) error {
-	_, _, err := etcd3.WithCorruptObjErrorHandlingTransformer(s.prefix).TransformFromStorage(context.Background(), nil, value.DefaultContext{})
+	_, _, err := etcd3.WithCorruptObjErrorHandlingTransformer(s.prefix).TransformFromStorage(context.Background(), nil,
+		value.DefaultContext{})
 	return err
 }
 
@@ -277,7 +286,9 @@ type replaceableTransformer struct {
 
 func (r *replaceableTransformer) set(t value.Transformer) { r.current.Store(&t) }
 
-func (r *replaceableTransformer) TransformFromStorage(ctx context.Context, data []byte, c value.Context) ([]byte, bool, error) {
+func (r *replaceableTransformer) TransformFromStorage(
+	ctx context.Context, data []byte, c value.Context,
+) ([]byte, bool, error) {
 	return (*r.current.Load()).TransformFromStorage(ctx, data, c)
 }
 
@@ -291,7 +302,9 @@ type breakableCodec struct {
 	failing atomic.Bool
 }
 
-func (c *breakableCodec) Decode(data []byte, kind *schema.GroupVersionKind, into runtime.Object) (runtime.Object, *schema.GroupVersionKind, error) {
+func (c *breakableCodec) Decode(
+	data []byte, kind *schema.GroupVersionKind, into runtime.Object,
+) (runtime.Object, *schema.GroupVersionKind, error) {
 	if c.failing.Load() {
 		return nil, nil, errors.New("injected failure")
 	}

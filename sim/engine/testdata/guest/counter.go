@@ -17,14 +17,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// counter is one server of a replicated counter on hashicorp/raft. Each new leader adds 5 and prints the value before and after.
-// Arguments: its own address, followed by the addresses of all servers.
+// counter is one server of a replicated counter on hashicorp/raft. Each new leader adds 5 and prints the value before
+// and after. Arguments: its own address, followed by the addresses of all servers.
 func counter(args []string) error {
 	listener, err := simnet.Host().Listen(args[0])
 	if err != nil {
 		return err
 	}
-	config, store, fsm := raft.DefaultConfig(), raft.NewInmemStore(), &counterFSM{}
+	config := raft.DefaultConfig()
+	store := raft.NewInmemStore()
+	fsm := &counterFSM{}
 	config.LocalID, config.LogOutput = raft.ServerID(args[0]), io.Discard
 	transport := raft.NewNetworkTransport(streamLayer{listener}, 2, time.Second, os.Stderr)
 	r, err := raft.NewRaft(config, fsm, store, store, raft.NewDiscardSnapshotStore(), transport)

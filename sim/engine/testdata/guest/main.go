@@ -23,9 +23,22 @@ import (
 
 func main() {
 	parts := map[string]func([]string) error{
-		"echo": echo, "ping": ping, "bulk": bulk, "silence": silence, "refused": refused, "files": files, "count": count,
-		"sleepers": sleepers, "peer": peer, "source": source, "accept-only": acceptOnly, "deadline": deadline, "exit": exit, "flood": flood,
-		"recovered": recovered, "counter": counter,
+		"echo":        echo,
+		"ping":        ping,
+		"bulk":        bulk,
+		"silence":     silence,
+		"refused":     refused,
+		"files":       files,
+		"count":       count,
+		"sleepers":    sleepers,
+		"peer":        peer,
+		"source":      source,
+		"accept-only": acceptOnly,
+		"deadline":    deadline,
+		"exit":        exit,
+		"flood":       flood,
+		"recovered":   recovered,
+		"counter":     counter,
 	}
 	if err := parts[os.Args[1]](os.Args[2:]); err != nil {
 		fmt.Println("FAILED", os.Args[1], err)
@@ -58,7 +71,9 @@ func ping(args []string) error {
 	if err != nil {
 		return err
 	}
-	start, rounds, breaks := time.Now(), 0, 0
+	start := time.Now()
+	rounds := 0
+	breaks := 0
 	for time.Since(start) < end {
 		err := pingOnce(args[0], start.Add(end), &rounds)
 		if err != nil {
