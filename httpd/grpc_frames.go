@@ -86,13 +86,13 @@ func (m *partialMessage) add(data []byte) {
 	for m.bytes += frameBytes; len(data) > 0; {
 		n := 1
 		if m.prefix < messagePrefixBytes { // the first byte, a flag, is shifted out
-			m.prefix = m.prefix + 1
+			m.prefix++
 			m.missing = m.missing<<8 | uint32(data[0])
 		} else {
 			n = int(min(uint32(len(data)), m.missing))
 			m.missing -= uint32(n)
 		}
-		m.bytes = m.bytes + n
+		m.bytes += n
 		data = data[n:]
 		if m.prefix == messagePrefixBytes && m.missing == 0 {
 			*m = partialMessage{}

@@ -53,7 +53,7 @@ func TestPartialRequests(t *testing.T) {
 					}
 					data = append(data, unsent[id][0])
 					unsent[id] = unsent[id][1:]
-					received = received + 1
+					received++
 					if len(unsent[id]) == 0 {
 						received = 0
 					}

@@ -283,7 +283,7 @@ func TestWatchTellsApart(t *testing.T) {
 		},
 		{name: "401 by a member that was not so far", describe: func(s *runBuilder) {
 			o := watchAt(s, 7)
-			o.WaitIndex = o.WaitIndex + 1
+			o.WaitIndex++
 			o.EtcdIndex = 0
 		}, want: "no member had passed index"},
 		{name: "no 401 for what the ring lost", describe: func(s *runBuilder) {

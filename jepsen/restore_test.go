@@ -88,7 +88,7 @@ func TestRestoresTellApart(t *testing.T) {
 				o := s.r.History[len(s.r.History)-1]
 				o.Call = s.now
 				o.Return = s.now + ms
-				o.ModifiedIndex = o.ModifiedIndex + 1
+				o.ModifiedIndex++
 				s.r.History = append(s.r.History, o)
 			}, want: "no member applied that event"},
 			{

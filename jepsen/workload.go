@@ -267,7 +267,7 @@ func (s *session) readBack(reads []Operation) bool {
 	for i := 0; i < len(reads) && s.env.Recorder.failure() == nil; {
 		o := s.perform(reads[i])
 		if o.Outcome == OK && (o.Op != Watch || o.EtcdIndex != 0) || o.OverQuota() {
-			i = i + 1
+			i++
 			answered = o.Return
 			continue
 		}
@@ -281,7 +281,7 @@ func (s *session) readBack(reads []Operation) bool {
 		if !strings.Contains(o.Error, tooManySaves) || s.ctx.Err() != nil {
 			return i > 0
 		}
-		i = i + 1
+		i++
 		answered = o.Return
 	}
 	return true

@@ -107,7 +107,7 @@ func (s *session) together(o Operation) (ops []Operation, at int) {
 		case s.skipsNext():
 		case s.careless.oneIn(2):
 			ops = slices.Insert(ops, 0, other)
-			at = at + 1
+			at++
 		default:
 			ops = append(ops, other)
 		}

@@ -141,7 +141,7 @@ func (k *StageChunk) apply(s *State) Result {
 	if size, quota := st.tree.size+st.v3.size()+secretsSize(st.secrets)+st.access.Size(), s.settings.QuotaBytes; quota != 0 && size > quota {
 		return reject(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
 	}
-	st.chunks = st.chunks + 1
+	st.chunks++
 	st.touched = s.clock.now
 	s.staging = st
 	return Result{}

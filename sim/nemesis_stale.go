@@ -64,7 +64,7 @@ func (n *nemesis) minorityPartition(f *Fault, leader *machine) func(from, to int
 			side[m.Index] = true
 		case spare > 0:
 			side[m.Index] = true
-			spare = spare - 1
+			spare--
 		}
 	}
 	return func(from, to int) bool { return side[from] != side[to] }

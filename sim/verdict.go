@@ -406,7 +406,7 @@ func (w *world) stats(run *jepsen.Run) Stats {
 	s.countCommits(run)
 	s.countWatches(run)
 	for _, r := range run.Returns() {
-		s.Returns = s.Returns + 1
+		s.Returns++
 		s.Useless = max(s.Useless, r.Useless)
 	}
 	return s

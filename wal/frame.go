@@ -166,8 +166,9 @@ func decodeFrame(frame []byte, k frameKey, segment uint64, pos int64, index uint
 		return frameHeader{}, fmt.Sprintf("record is %d bytes long, but its header specifies %d", len(frame), h.frameLen())
 	case h.index != index:
 		return frameHeader{}, fmt.Sprintf("record has index %d, expected %d", h.index, index)
-	case k.bodySum(frame[frameHeaderBytes:frameHeaderBytes+int(h.dataLen)],
-		frame[frameHeaderBytes+int(h.dataLen):]) != h.bodySum:
+	}
+	body := frame[frameHeaderBytes:]
+	if k.bodySum(body[:h.dataLen], body[h.dataLen:]) != h.bodySum {
 		return frameHeader{}, "record data checksum mismatch"
 	}
 	return h, ""

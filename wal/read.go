@@ -162,7 +162,7 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 		entries = append(entries, h.entry(buf[width:width+n]))
 		buf = buf[width+n:]
 		off = off + int64(width+n)
-		index = index + 1
+		index++
 	}
 	return entries, nil
 }

@@ -312,11 +312,11 @@ func (c *Client) failover(
 		}
 		if err != nil {
 			failed = append(failed, Attempt{Endpoint: endpoint, Err: err})
-			continue
-		}
-		last = r
-		if r.Status != http.StatusServiceUnavailable || !retry(r) {
-			break
+		} else {
+			last = r
+			if r.Status != http.StatusServiceUnavailable || !retry(r) {
+				break
+			}
 		}
 		if ctx.Err() != nil {
 			break

@@ -172,7 +172,7 @@ func TestLongListingsUseLittleMemory(t *testing.T) {
 	largest, total := 0, 0
 	w = lister{view: view.View, recursive: true, emit: func(p []byte) error {
 		largest = max(largest, len(p))
-		total = total + len(p)
+		total += len(p)
 		return nil
 	}}
 	w.list(root, 10_000)

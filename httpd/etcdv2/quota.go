@@ -39,8 +39,8 @@ type UsageEntry struct {
 }
 
 func (e *UsageEntry) add(bytes, nodes int64) {
-	e.Bytes = e.Bytes + bytes
-	e.Nodes = e.Nodes + nodes
+	e.Bytes += bytes
+	e.Nodes += nodes
 }
 
 // Usage is the response of /v2/usage.

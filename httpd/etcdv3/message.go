@@ -52,7 +52,7 @@ func (m *message) text(field protowire.Number, v string) {
 	}
 	m.endPiece()
 	m.pieces = append(m.pieces, mem.SliceBuffer(unsafe.Slice(unsafe.StringData(v), len(v))))
-	m.size = m.size + int64(len(v))
+	m.size += int64(len(v))
 }
 
 // nested begins a field that contains size bytes.
@@ -71,8 +71,8 @@ func (m *message) embed(field protowire.Number, inner *message) {
 	if len(inner.pieces) > 0 {
 		m.endPiece()
 		m.pieces = append(m.pieces, inner.pieces...)
-		m.size = m.size + inner.size
-		m.memory = m.memory + inner.memory
+		m.size += inner.size
+		m.memory += inner.memory
 	}
 	m.tail = append(m.tail, inner.tail...)
 }
@@ -81,8 +81,8 @@ func (m *message) embed(field protowire.Number, inner *message) {
 func (m *message) endPiece() {
 	if len(m.tail) > 0 {
 		m.pieces = append(m.pieces, mem.SliceBuffer(m.tail))
-		m.size = m.size + int64(len(m.tail))
-		m.memory = m.memory + cap(m.tail)
+		m.size += int64(len(m.tail))
+		m.memory += cap(m.tail)
 		m.tail = nil
 	}
 }
@@ -127,7 +127,7 @@ func repeated[T any, E element[T]](m *message, list []T, itemBytes int, e E) {
 		}
 		p.refs.Store(1)
 		m.pieces = append(m.pieces, p)
-		m.size = m.size + int64(size)
+		m.size += int64(size)
 		m.memory = m.memory + n*itemBytes
 	}
 }

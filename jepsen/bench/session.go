@@ -128,8 +128,8 @@ func firstSuccess(
 	started, running := 0, 0
 	start := func() {
 		n := started
-		started = started + 1
-		running = running + 1
+		started++
+		running++
 		group.Go(func() {
 			err := attempt(ctx, n)
 			results <- result{at: time.Now(), err: err}
@@ -141,7 +141,7 @@ func firstSuccess(
 			if r.err == nil {
 				return r.at, nil
 			}
-			running = running - 1
+			running--
 			last = r.err
 		case <-ticker.C:
 			if running < maxAttempts {

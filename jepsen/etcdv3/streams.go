@@ -125,7 +125,7 @@ func (c *client) stream(ctx context.Context, o *Op, lifetime time.Duration, more
 			Events:    convert(r.Events, decodeEvent),
 		}
 		o.Messages = append(o.Messages, m)
-		events = events + len(m.Events)
+		events += len(m.Events)
 		if m.Compacted != 0 {
 			c.env.Shared.compacted.Store(m.Compacted)
 		}

@@ -65,7 +65,7 @@ func (m Metrics) Sum(names ...string) (sum float64, err error) {
 	found := false
 	for series, value := range m {
 		if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(series, name) }) {
-			sum = sum + value
+			sum += value
 			found = true
 		}
 	}

@@ -184,7 +184,7 @@ func (s *state) request(c *httpCall, method, rawURL string) error {
 	head.WriteString(response.Status + "\n")
 	s.ts.Check(response.Header.WriteSubset(&head, map[string]bool{"Date": true}))
 	if c.output == "" {
-		s.stdout = s.stdout + body
+		s.stdout += body
 		s.stderr = s.stderr + strings.ReplaceAll(head.String(), "\r", "")
 		return nil
 	}
@@ -242,7 +242,7 @@ func (s *state) drain([]string) (all error) {
 	}
 	for _, finish := range s.pending {
 		output, err := finish()
-		s.stdout = s.stdout + output
+		s.stdout += output
 		all = errors.Join(all, err)
 	}
 	s.pending = nil

@@ -108,8 +108,8 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 	}
 	w.shards, err = newShardWriter(now.Truncate(time.Second), func(keys, nodes uint64) {
 		b.update(func(p *Progress) {
-			p.Keys = p.Keys + keys
-			p.Nodes = p.Nodes + nodes
+			p.Keys += keys
+			p.Nodes += nodes
 		})
 	})
 	if err != nil {

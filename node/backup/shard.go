@@ -90,8 +90,8 @@ func (sw *shardWriter) write(
 		}
 		err = sw.file(t, "nodes-"+strconv.Itoa(files), sw.chunk)
 		size += len(sw.chunk)
-		s.Keys = s.Keys + keys
-		s.Nodes = s.Nodes + nodes
+		s.Keys += keys
+		s.Nodes += nodes
 		sw.counted(keys, nodes)
 	}
 	for _, finish := range []func() error{t.Close, sw.zstd.Close, buffered.Flush} {

@@ -182,7 +182,8 @@ func (r *Recovery) adviseDamage(err error) error {
 func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) error {
 	voters := r.member.Voters
 	isSelf := func(s replica.Server) bool { return s.ID == r.id.Member || s.ID == r.former }
-	if single := len(voters) == 1 && isSelf(voters[0]) && !r.Left; single && r.alone {
+	single := len(voters) == 1 && isSelf(voters[0]) && !r.Left
+	if single && r.alone {
 		return nil
 	}
 	r.alone = false

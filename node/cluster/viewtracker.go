@@ -138,7 +138,7 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 		}
 		v.members = slices.Clone(v.members)
 		v.leaderless = leaderless
-		v.surveys = v.surveys + 1
+		v.surveys++
 		for i := range v.members {
 			n := &v.members[i]
 			n.Status = Failed

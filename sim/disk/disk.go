@@ -104,7 +104,7 @@ func (d *Disk) resolve(path string) []string {
 			names = append(split(n.target), names[i+1:]...)
 			i = -1
 			n = d.root
-			links = links + 1
+			links++
 		}
 	}
 	return names

@@ -123,8 +123,8 @@ func (f *function) segments() (out []byte) {
 			label := depth + target - segment - 1
 			if i > 0 && f.code[i-1].is(opIf, noResult) && f.code[i+3].is(opEnd) {
 				out = binary.AppendUvarint(append(out[:len(out)-2], opBrIf), label-1)
-				depth = depth - 1
-				i = i + 3
+				depth--
+				i += 3
 			} else {
 				out = binary.AppendUvarint(append(out, opBr), label)
 				i += 2

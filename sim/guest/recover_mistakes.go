@@ -85,7 +85,7 @@ func (d *drill) makeMistakes(name string) {
 		cfg.DataDir = dir
 		cfg.Token = "other"
 		cfg.PeerURLs = []string{"http://127.0.0.1:2380"}
-		cfg.HistoryEvents = cfg.HistoryEvents + 1
+		cfg.HistoryEvents++
 		cfg.Initial = []cluster.InitialMember{
 			{Name: cfg.Name, PeerURLs: cfg.PeerURLs},
 			{Name: secondName, PeerURLs: []string{"http://" + secondIP + ":2380"}},

@@ -275,7 +275,7 @@ func (t *summarizer) cutToFocus() {
 	}
 	if lead >= 0 {
 		kept = append(kept, t.lines[lead])
-		n = n - 1
+		n--
 	}
 	kept = append(kept, Line{
 		At:    max(from, 0),

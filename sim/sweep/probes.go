@@ -22,8 +22,8 @@ func (p probes) add(seed uint64, reached map[string]int) {
 			v = &visits{first: seed}
 			p[name] = v
 		}
-		v.seeds = v.seeds + 1
-		v.times = v.times + times
+		v.seeds++
+		v.times += times
 		v.first = min(v.first, seed)
 	}
 }

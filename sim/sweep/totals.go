@@ -42,11 +42,11 @@ func (t *totals) add(o *outcome) {
 		return
 	}
 	t.virtual += time.Duration(r.VirtualNanos)
-	t.ok = t.ok + r.OK
-	t.failed = t.failed + r.Failed
-	t.unknown = t.unknown + r.Unknown
-	t.checks = t.checks + r.Checks
-	t.checkTimeouts = t.checkTimeouts + r.CheckTimeouts
+	t.ok += r.OK
+	t.failed += r.Failed
+	t.unknown += r.Unknown
+	t.checks += r.Checks
+	t.checkTimeouts += r.CheckTimeouts
 	if t.faults == nil {
 		t.faults = map[string]int{}
 	}

@@ -112,7 +112,7 @@ func (r *Report) read(name, log string, from int64) error {
 				s.Missed++
 			}
 		}
-		s.Renewed = s.Renewed + 1
+		s.Renewed++
 		before = at
 	}
 	r.Nodes = append(r.Nodes, s)

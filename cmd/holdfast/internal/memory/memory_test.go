@@ -103,7 +103,7 @@ func TestNotDueDuringWork(t *testing.T) {
 	p.released(at, 0, u)
 	for range 60 {
 		at = at.Add(checkInterval)
-		u.allocated = u.allocated + idleBytes
+		u.allocated += idleBytes
 		require.False(t, p.due(at, u))
 	}
 	require.False(t, p.due(at.Add(checkInterval), u))
