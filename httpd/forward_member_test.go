@@ -12,13 +12,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // trio is a cluster of three members with their HTTP servers. Among themselves members are the
@@ -26,7 +27,7 @@ import (
 // other.
 type trio struct {
 	t             *testing.T
-	network       *transport.Memory
+	network       *transporttest.Memory
 	dir           string
 	initial       []cluster.InitialMember
 	members       [4]*one // the first is members[1]
@@ -47,7 +48,7 @@ type one struct {
 }
 
 func newTrio(t *testing.T, options ...func(*trio)) *trio {
-	c := &trio{t: t, network: transport.NewMemory(), dir: t.TempDir()}
+	c := &trio{t: t, network: transporttest.NewMemory(), dir: t.TempDir()}
 	for _, option := range options {
 		option(c)
 	}

@@ -13,17 +13,19 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
 
 	"holdfast/httpd/proxy"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 )
 
 // directory is the gossip and the peer network of a client agent whose servers are members of a trio. The agent hears
@@ -54,7 +56,7 @@ func (d *directory) Nodes() (nodes []cluster.Node) {
 
 func (d *directory) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if !slices.ContainsFunc(d.Nodes(), func(n cluster.Node) bool { return n.PeerAddr == addr }) {
-		return nil, transport.ErrRefused
+		return nil, syscall.ECONNREFUSED
 	}
 	return d.Network.Dial(ctx, addr)
 }
@@ -375,7 +377,7 @@ func TestClientAgentSkipsForeignServer(t *testing.T) {
 				c.initial = c.initial[:1]
 			} else {
 				r, err := cluster.OpenRecovery(t.Context(), filepath.Join(c.dir, "n1"),
-					transport.NewMemory().Host("shell"), io.Discard)
+					transporttest.NewMemory().Host("shell"), io.Discard)
 				require.NoError(t, err)
 				require.NoError(t, errors.Join(r.Run(), r.Close()))
 			}

@@ -11,10 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
-	"go.uber.org/goleak"
-
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/cluster"
@@ -22,6 +18,11 @@ import (
 	"holdfast/node/replica"
 	"holdfast/node/watch"
 	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
@@ -37,7 +38,7 @@ func TestMain(m *testing.M) {
 // fixture is a server with a real single member, on an in-memory network.
 type fixture struct {
 	t       testing.TB
-	network *transport.Memory
+	network *transporttest.Memory
 	clients transport.Network
 	dir     string
 	node    *node.Node
@@ -67,17 +68,17 @@ func newFixture(t testing.TB, limits Limits, prepare ...func(*Server)) *fixture 
 }
 
 // plain returns the networks of the server and of its clients. Tests with TLS have withTLS in its place.
-func plain(_ testing.TB, m *transport.Memory) (server, clients transport.Network) {
+func plain(_ testing.TB, m *transporttest.Memory) (server, clients transport.Network) {
 	return m.Host("server"), m.Host("client")
 }
 
 func newFixtureOver(
 	t testing.TB,
 	limits Limits,
-	over func(testing.TB, *transport.Memory) (server, clients transport.Network),
+	over func(testing.TB, *transporttest.Memory) (server, clients transport.Network),
 	prepare ...func(*Server),
 ) *fixture {
-	f := &fixture{t: t, network: transport.NewMemory(), served: make(chan error, 1), logged: make(logged, 100)}
+	f := &fixture{t: t, network: transporttest.NewMemory(), served: make(chan error, 1), logged: make(logged, 100)}
 	log := logs.New(logs.Options{Output: f.logged})
 	f.dir = t.TempDir()
 	f.node = node.New(node.Config{Config: cluster.Config{

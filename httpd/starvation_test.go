@@ -10,17 +10,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
-
 	"holdfast/node/auth"
 	"holdfast/node/logs"
-	"holdfast/transport"
 	"holdfast/transport/fair"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 )
 
 // dialFrom connects from one host of an in-memory network.
-func dialFrom(t testing.TB, network *transport.Memory, host, addr string) *conn {
+func dialFrom(t testing.TB, network *transporttest.Memory, host, addr string) *conn {
 	c, err := network.Host(host).Dial(context.Background(), addr)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })

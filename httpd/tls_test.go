@@ -8,15 +8,16 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/transport"
 	"holdfast/transport/certs"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // withTLS is plain with TLS. Both ends have the same certificate, and ask for it.
-func withTLS(t testing.TB, m *transport.Memory) (server, clients transport.Network) {
+func withTLS(t testing.TB, m *transporttest.Memory) (server, clients transport.Network) {
 	dir := t.TempDir()
 	o := certs.Options{
 		CertFile:      filepath.Join(dir, "cert"),

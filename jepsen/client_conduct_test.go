@@ -16,11 +16,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/jepsen"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/jepsen"
-	"holdfast/transport"
 )
 
 // answering is a test server that responds to the n-th complete request, counting from 0, with answer(n). It closes the
@@ -72,7 +72,7 @@ func newCareless(t *testing.T, s *answering, seed uint64) *jepsen.Client {
 
 // listen starts the server and returns its dial function.
 func (s *answering) listen(t *testing.T) func(context.Context, string) (net.Conn, error) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	ln, err := network.Host("m").Listen("m:1")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = ln.Close() })

@@ -6,21 +6,21 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/node"
 	"holdfast/node/backup"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // The client records the tables in a backup and the outcome of each table restore.
 func TestClientRestoresTables(t *testing.T) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	dir := t.TempDir()
 	host := network.Host("m1")
 	log := logs.New(logs.Options{Output: t.Output()})

@@ -6,11 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/jepsen"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/jepsen"
-	"holdfast/transport"
 )
 
 // With Env.Round, all clients start their steps at the same times.
@@ -24,7 +24,7 @@ func TestWorkloadRounds(t *testing.T) {
 			Endpoints:  []string{"http://a:1"},
 			Pause:      300 * time.Millisecond,
 			Round:      100 * time.Millisecond,
-			Dial:       transport.NewMemory().Host("c").Dial,
+			Dial:       transporttest.NewMemory().Host("c").Dial,
 			Now:        func() int64 { return int64(time.Since(start)) },
 			Recorder:   jepsen.NewRecorder(&out),
 		}))

@@ -14,9 +14,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
@@ -25,7 +22,10 @@ import (
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // fakeStore is a minimal, correct register store with indexes.
@@ -117,8 +117,8 @@ func TestWorkloadAndCheckerMeet(t *testing.T) {
 const ring = 60
 
 // member starts a real single member.
-func member(t *testing.T) (network *transport.Memory, endpoint string) {
-	network = transport.NewMemory()
+func member(t *testing.T) (network *transporttest.Memory, endpoint string) {
+	network = transporttest.NewMemory()
 	host := network.Host("m1")
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
@@ -316,7 +316,7 @@ func requireEnds(t *testing.T, want *ends, h jepsen.History) {
 func TestWorkloadIsItsSeed(t *testing.T) {
 	asked := func(seed uint64) (list []string) {
 		var out bytes.Buffer
-		network := transport.NewMemory()
+		network := transporttest.NewMemory()
 		now := int64(0)
 		require.NoError(t, jepsen.RunWorkload(context.Background(), "mixed", jepsen.Env{
 			Clients: 1, Operations: 200, Endpoints: []string{"http://a:1", "http://b:1"}, Seed: seed,
@@ -375,7 +375,7 @@ func TestWorkloadLeavesWhoIsNotThere(t *testing.T) {
 		Operations: 100,
 		Endpoints:  []string{"http://a:1", "http://b:1", "http://c:1"},
 		Seed:       5,
-		Dial:       transport.NewMemory().Host("c").Dial,
+		Dial:       transporttest.NewMemory().Host("c").Dial,
 		Now:        func() int64 { now++; return now },
 		Recorder:   jepsen.NewRecorder(&out),
 	}))
@@ -431,7 +431,7 @@ func TestWorkloadErrors(t *testing.T) {
 		Endpoints: []string{"http://a:1"},
 		Now:       func() int64 { return 0 },
 		Recorder:  jepsen.NewRecorder(io.Discard),
-		Dial:      transport.NewMemory().Host("c").Dial,
+		Dial:      transporttest.NewMemory().Host("c").Dial,
 	}
 	require.ErrorContains(t, jepsen.RunWorkload(context.Background(), "leisure", good), "leisure")
 	for _, spoil := range []func(*jepsen.Env){
@@ -459,7 +459,7 @@ func TestWorkloadEnds(t *testing.T) {
 	for _, name := range jepsen.Workloads() {
 		require.NoError(t, jepsen.RunWorkload(ctx, name, jepsen.Env{
 			Clients: 3, Endpoints: []string{"http://a:1"}, Recorder: jepsen.NewRecorder(&brokenWriter{left: 1}),
-			Now: func() int64 { return 0 }, Dial: transport.NewMemory().Host("c").Dial,
+			Now: func() int64 { return 0 }, Dial: transporttest.NewMemory().Host("c").Dial,
 		}))
 	}
 }

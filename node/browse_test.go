@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
-
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/cluster"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 )
 
 // The pages of Browse, joined together, equal a naive grouping of all keys.
@@ -25,7 +25,7 @@ func TestBrowse(t *testing.T) {
 		DataDir:    t.TempDir(),
 		ListenPeer: []string{"one:2380"},
 		PeerURLs:   []string{"http://one:2380"},
-		Network:    transport.NewMemory().Host("one"),
+		Network:    transporttest.NewMemory().Host("one"),
 	}})
 	ctx := context.Background()
 	root := node.Embedder()

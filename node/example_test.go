@@ -10,7 +10,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/cluster"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
 )
 
 // Example embeds a single-member cluster, writes a key and reads it back.
@@ -25,7 +25,7 @@ func Example() {
 		ListenPeer: []string{"one:2380"},
 		PeerURLs:   []string{"http://one:2380"},
 		ClientURLs: []string{"http://one:2379"},
-		Network:    transport.NewMemory().Host("one"), // use transport.TCP() for real sockets
+		Network:    transporttest.NewMemory().Host("one"), // use transport.TCP() for real sockets
 	}})
 	ctx := context.Background()
 	check(n.Start(ctx))

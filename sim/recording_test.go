@@ -15,6 +15,7 @@ import (
 	"holdfast/sim/engine"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
+	"holdfast/transport/transporttest"
 
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
@@ -98,7 +99,7 @@ func (c *caught) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
 // asked returns the bytes that the real transport writes for one call, excluding the preamble.
 func asked(t *testing.T, call func(raft.Transport) error) []byte {
 	t.Helper()
-	l, err := transport.NewMemory().Host("a").Listen("a:1")
+	l, err := transporttest.NewMemory().Host("a").Listen("a:1")
 	require.NoError(t, err)
 	c := &caught{}
 	tr, err := raftrpc.New(raftrpc.Config{
@@ -117,7 +118,7 @@ func asked(t *testing.T, call func(raft.Transport) error) []byte {
 func preambles(t *testing.T, proto transport.Proto) (dialled, answered []byte) {
 	t.Helper()
 	self := transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}, FeatureLevel: 3}
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	l, err := memory.Host("b").Listen("b:1")
 	require.NoError(t, err)
 	heard := make(chan []byte)

@@ -7,13 +7,13 @@
 //   - [TCP]: the operating system's TCP.
 //   - [TLS]: adds TLS to a network. Package certs loads the certificates.
 //   - [Secret]: adds shared-key authentication to a network.
-//   - [NewMemory]: an in-process network with partitions, for tests.
 //   - [TryWriter]: writes to a connection without blocking.
 //   - [Mux] and [DialProto]: multiplex several protocols on one port.
 //   - Package raftrpc: the raft transport on top of a Network.
 //   - Package peer: RPCs between nodes.
 //   - Package latency: estimates the duration of operations, for timeouts.
 //   - Package fair: divides a limited resource among clients.
+//   - Package transporttest: an in-process network with partitions, for tests.
 //
 // # The preamble
 //

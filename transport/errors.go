@@ -10,10 +10,6 @@ import (
 var (
 	// ErrNoTCP means that this build does not support sockets.
 	ErrNoTCP = errors.New("TCP is not available under wasip1; use the simulated or in-memory network")
-	// ErrRefused is returned by the in-memory network if the address has no listener or the listener's queue is full.
-	ErrRefused = errors.New("connection refused")
-	// ErrAddrInUse is returned by the in-memory network if the address already has a listener.
-	ErrAddrInUse = errors.New("address already in use")
 	// ErrPreamble means that a connection did not begin with a valid preamble.
 	ErrPreamble = errors.New("not a holdfast preamble")
 	// ErrForeign means that two members belong to different clusters.
@@ -44,7 +40,7 @@ var (
 // IsRefused reports whether err is a "connection refused" error from any Network. It usually means that the host is up
 // but no process is listening.
 func IsRefused(err error) bool {
-	return errors.Is(err, ErrRefused) || errors.Is(err, syscall.ECONNREFUSED)
+	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // IsSettingsError reports whether err means that Dial reached a node but failed because of mismatched TLS settings,

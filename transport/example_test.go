@@ -6,11 +6,12 @@ import (
 	"io"
 
 	"holdfast/transport"
+	"holdfast/transport/transporttest"
 )
 
 // Two protocols share one port; each server only sees its own connections.
 func Example() {
-	network := transport.NewMemory() // transport.TCP() in a daemon
+	network := transporttest.NewMemory() // transport.TCP() in a daemon
 	n1 := network.Host("n1")
 	n2 := network.Host("n2")
 
@@ -47,7 +48,7 @@ func Example() {
 
 // Memory loses nothing: what is sent while the link is cut arrives when it is healed.
 func ExampleMemory() {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	l, err := network.Host("n1").Listen(":1")
 	if err != nil {
 		fmt.Println(err)

@@ -15,9 +15,6 @@ const (
 
 	// keepAlive is the interval between TCP keep-alive probes.
 	keepAlive = 15 * time.Second
-	// memoryBuffer is the buffer size of each direction of an in-memory connection. A writer blocks
-	// when the buffer is full, as with a socket.
-	memoryBuffer = 64 << 10
 	// acceptBackoffMin and acceptBackoffMax bound the backoff after a failed Accept, which usually means that the
 	// process is out of file descriptors.
 	acceptBackoffMin = 5 * time.Millisecond

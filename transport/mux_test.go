@@ -7,23 +7,26 @@ import (
 	"io"
 	"net"
 	"sync"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
 )
 
 // newMux returns a mux at n1:2380 of a new network.
-func newMux(t *testing.T) (*Memory, *Mux) {
+func newMux(t *testing.T) (*transporttest.Memory, *Mux) {
 	t.Helper()
-	m := NewMemory()
+	m := transporttest.NewMemory()
 	l, err := m.Host("n1").Listen(":2380")
 	require.NoError(t, err)
 	return m, NewMux(l, ClusterIdentity{})
 }
 
-func dialRaw(t *testing.T, m *Memory, first ...byte) net.Conn {
+func dialRaw(t *testing.T, m *transporttest.Memory, first ...byte) net.Conn {
 	t.Helper()
 	c, err := m.Host("n2").Dial(t.Context(), "n1:2380")
 	require.NoError(t, err)
@@ -240,7 +243,7 @@ func TestMuxClose(t *testing.T) {
 // The mux survives errors of Accept, unless the listener was closed.
 func TestMuxSurvivesAcceptErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := NewMemory()
+		m := transporttest.NewMemory()
 		l, err := m.Host("n1").Listen(":2380")
 		require.NoError(t, err)
 		mux := NewMux(&flakyListener{Listener: l, failures: 8}, ClusterIdentity{})
@@ -282,7 +285,7 @@ func TestDialProtoFails(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
 		_, _, err := DialProto(t.Context(), m.Host("n2"), "n1:1", ProtoRaft, ClusterIdentity{})
-		require.ErrorIs(t, err, ErrRefused)
+		require.ErrorIs(t, err, syscall.ECONNREFUSED)
 
 		ctx, cancel := context.WithCancel(t.Context())
 		nw := stuckNetwork{Network: m.Host("n2")}
@@ -290,12 +293,7 @@ func TestDialProtoFails(t *testing.T) {
 		_, _, err = DialProto(ctx, nw, "n1:2380", ProtoRaft, ClusterIdentity{})
 		require.ErrorContains(t, err, "dial n1:2380 for raft")
 
-		// This needs a network without a mux. A mux closes a connection without a preamble after
-		// the same time for which the dialer tries to write, and either could come first.
-		m.HealAll()
-		silent, err := m.Host("n1").Listen(":2381")
-		require.NoError(t, err)
-		defer silent.Close()
+		// Without a deadline on the context, PreambleTimeout ends the write.
 		_, _, err = DialProto(context.Background(), nw, "n1:2381", ProtoRaft, ClusterIdentity{})
 		requireTimeout(t, err)
 	})
@@ -304,16 +302,8 @@ func TestDialProtoFails(t *testing.T) {
 // stuckNetwork opens connections whose writes block.
 type stuckNetwork struct{ Network }
 
-func (n stuckNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	c, err := n.Network.Dial(ctx, addr)
-	if err != nil {
-		return nil, err
-	}
-	p := c.(*memConn)
-	p.m.mu.Lock()
-	defer p.m.mu.Unlock()
-	p.wr.buf = make([]byte, memoryBuffer)
-	p.m.cut[p.wr.link] = true
+func (stuckNetwork) Dial(context.Context, string) (net.Conn, error) {
+	c, _ := net.Pipe() // the other end is never read
 	return c, nil
 }
 

@@ -10,13 +10,15 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/require"
 )
 
 // networks are the implementations of Network that all tests in this file run on, each with an
 // address to listen at. TCP is added where it exists.
 var networks = map[string]func() (Network, string){
-	"memory": func() (Network, string) { return NewMemory().Host("n1"), ":0" },
+	"memory": func() (Network, string) { return transporttest.NewMemory().Host("n1"), ":0" },
 }
 
 func eachNetwork(t *testing.T, test func(t *testing.T, nw Network, l net.Listener)) {

@@ -10,9 +10,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/transport/certs"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
 )
 
 var (
@@ -22,10 +23,10 @@ var (
 
 func init() {
 	networks["secret"] = func() (Network, string) {
-		return shaking{Network: withKeys(NewMemory().Host("n1"), keyA)}, "n1:0"
+		return shaking{Network: withKeys(transporttest.NewMemory().Host("n1"), keyA)}, "n1:0"
 	}
 	networks["secret over tls"] = func() (Network, string) {
-		return shaking{Network: withKeys(secured(NewMemory().Host("n1")), keyA)}, "n1:0"
+		return shaking{Network: withKeys(secured(transporttest.NewMemory().Host("n1")), keyA)}, "n1:0"
 	}
 }
 
@@ -79,7 +80,7 @@ func TestSecrets(t *testing.T) {
 		},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			m := NewMemory()
+			m := transporttest.NewMemory()
 			port := listenWithKeys(t, m.Host("n1"), row.listener...)
 			c, _, err := DialProto(t.Context(), withKeys(m.Host("n2"), row.dialer...), "n1:2380", ProtoRaft,
 				ClusterIdentity{Cluster: 1})
@@ -99,7 +100,7 @@ func TestSecrets(t *testing.T) {
 
 // Authentication messages cannot be replayed or reflected.
 func TestSecretReplayed(t *testing.T) {
-	m := NewMemory()
+	m := transporttest.NewMemory()
 	port := listenWithKeys(t, m.Host("n1"), keyA)
 	recorder := &recordingNetwork{Network: m.Host("n2")}
 	c, _, err := DialProto(t.Context(), withKeys(recorder, keyA), "n1:2380", ProtoRaft, ClusterIdentity{Cluster: 1})
@@ -176,8 +177,8 @@ func TestSecretPassedOn(t *testing.T) {
 		{name: "the same address", address: "n1:2380", over: func(nw Network) Network { return nw }, want: nil},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			theirs := NewMemory()
-			ours := NewMemory()
+			theirs := transporttest.NewMemory()
+			ours := transporttest.NewMemory()
 			port := listenWithKeys(t, row.over(theirs.Host("n1")), keyA)
 			host, _, err := net.SplitHostPort(row.address)
 			require.NoError(t, err)
@@ -234,7 +235,7 @@ func passOn(ctx context.Context, l net.Listener, to Network) {
 
 // A node that uses TLS gets a clear error from a plaintext peer.
 func TestTLSOnAPlainPort(t *testing.T) {
-	m := NewMemory()
+	m := transporttest.NewMemory()
 	listenWithKeys(t, m.Host("n1"))
 	_, err := secured(m.Host("n2")).Dial(t.Context(), "n1:2380")
 	require.ErrorIs(t, err, ErrWithoutTLS)
@@ -267,14 +268,14 @@ type scripted struct {
 func (c *scripted) Read(p []byte) (int, error)  { return c.in.Read(p) }
 func (c *scripted) Write(p []byte) (int, error) { return len(p), nil }
 func (c *scripted) SetDeadline(time.Time) error { return nil }
-func (c *scripted) LocalAddr() net.Addr         { return memAddr("n1:2380") }
-func (c *scripted) RemoteAddr() net.Addr        { return memAddr("n2:1") }
+func (c *scripted) LocalAddr() net.Addr         { return transporttest.Addr("n1:2380") }
+func (c *scripted) RemoteAddr() net.Addr        { return transporttest.Addr("n2:1") }
 
 // After a rejection, the listener waits for the peer to close the connection. Closing first would reset it if input
 // is unread, and the peer would lose the reason.
 func TestRejectionWaitsForPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := NewMemory()
+		m := transporttest.NewMemory()
 		port := listenWithKeys(t, m.Host("n1"), keyA, nil)
 		old := appendPreamble(nil, ProtoRaft, ClusterIdentity{})
 		old[5] = 2

@@ -13,13 +13,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/transport/certs"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
 )
 
 func init() {
-	networks["tls"] = func() (Network, string) { return shaking{Network: secured(NewMemory().Host("n1"))}, "n1:0" }
+	networks["tls"] = func() (Network, string) {
+		return shaking{Network: secured(transporttest.NewMemory().Host("n1"))}, "n1:0"
+	}
 }
 
 // secured adds TLS to a network. One certificate serves both ends.
@@ -67,7 +70,7 @@ func (l shakingListener) Accept() (net.Conn, error) {
 
 // TryWrite to a stalled peer writes what fits without blocking, and the next write continues from there.
 func TestTLSSlowReader(t *testing.T) {
-	nw := shaking{Network: secured(NewMemory().Host("n1"))}
+	nw := shaking{Network: secured(transporttest.NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
 	defer l.Close()
@@ -79,7 +82,7 @@ func TestTLSSlowReader(t *testing.T) {
 	try := NewTryWriter(a)
 	n, err := try.TryWrite(want)
 	require.NoError(t, err)
-	require.Less(t, n, memoryBuffer)
+	require.Less(t, n, transporttest.BufferSize)
 	again, err := try.TryWrite(want[n:])
 	require.NoError(t, err)
 	require.Zero(t, again)
@@ -100,7 +103,7 @@ func TestTLSSlowReader(t *testing.T) {
 // The reading goroutine responds to TLS control messages while holding a lock that TryWrite needs, so it must not
 // block. A peer that sends such messages without reading is disconnected.
 func TestTLSAnswersDoNotWait(t *testing.T) {
-	nw := NewMemory().Host("n1")
+	nw := transporttest.NewMemory().Host("n1")
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
 	defer l.Close()
@@ -108,7 +111,7 @@ func TestTLSAnswersDoNotWait(t *testing.T) {
 	out := newTLSConn(a, func(net.Conn) *tls.Conn { return nil }).out
 	out.established.Store(true)
 	for sent := 0; err == nil; sent++ {
-		require.LessOrEqual(t, sent, (memoryBuffer+maxWaitingBytes)/1024)
+		require.LessOrEqual(t, sent, (transporttest.BufferSize+maxWaitingBytes)/1024)
 		_, err = out.Write(make([]byte, 1024))
 	}
 	require.ErrorIs(t, err, errUnreadResponse)
@@ -116,7 +119,7 @@ func TestTLSAnswersDoNotWait(t *testing.T) {
 
 // PeerName returns the verified certificate's name after the handshake, and "" without TLS.
 func TestPeerName(t *testing.T) {
-	nw := shaking{Network: secured(NewMemory().Host("n1"))}
+	nw := shaking{Network: secured(transporttest.NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
 	defer l.Close()
@@ -160,7 +163,7 @@ func TestCertificateKinds(t *testing.T) {
 		require.Equal(t, kind == certs.Agent, err != nil, "%s as the target of a forwarded request", kind)
 		for _, peerPort := range []bool{false, true} {
 			nw := shaking{
-				Network: TLS(NewMemory().Host("n1"), TLSConfig{
+				Network: TLS(transporttest.NewMemory().Host("n1"), TLSConfig{
 					Server:   store.Server,
 					Client:   store.Client,
 					PeerPort: peerPort,
@@ -180,7 +183,7 @@ func TestCertificateKinds(t *testing.T) {
 
 // A plaintext HTTP client gets the same response as from etcd, and the server's callback is called.
 func TestPlainHTTPOnATLSPort(t *testing.T) {
-	m := NewMemory()
+	m := transporttest.NewMemory()
 	n := secured(m.Host("n1")).(*tlsNetwork)
 	refused := make(chan error, 1)
 	n.cfg.Refused = func(_ net.Addr, cause error) { refused <- cause }
@@ -208,7 +211,7 @@ func TestPlainHTTPOnATLSPort(t *testing.T) {
 
 // A plaintext member gets ErrNeedsTLS, and the TLS member logs a suggested fix.
 func TestPlainMemberOnATLSPort(t *testing.T) {
-	m := NewMemory()
+	m := transporttest.NewMemory()
 	cfg := secured(m.Host("n1")).(*tlsNetwork).cfg
 	refused := make(chan error, 1)
 	cfg.Refused = func(_ net.Addr, cause error) { refused <- cause }
@@ -227,7 +230,7 @@ func TestOptionalTLS(t *testing.T) {
 		listener, dialer bool // whether each end uses TLS
 		name             string
 	}{{true, true, "holdfast"}, {true, false, ""}, {false, true, ""}, {false, false, ""}} {
-		m := NewMemory()
+		m := transporttest.NewMemory()
 		var plain []error
 		cfg := secured(m.Host("n1")).(*tlsNetwork).cfg
 		cfg.Optional = true

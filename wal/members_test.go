@@ -14,13 +14,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/jepsen"
 	"holdfast/node/cluster"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
 	"holdfast/wal"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var seed = flag.Uint64("seed", 1, "of the faults that three members live through")
@@ -109,7 +109,7 @@ func TestMembersOnLyingDisksAreFound(t *testing.T) {
 type world struct {
 	t        *testing.T
 	rng      *rand.Rand
-	memory   *transport.Memory
+	memory   *transporttest.Memory
 	delay    atomic.Int64 // of each message of a member, in nanoseconds
 	initial  []cluster.InitialMember
 	machines []*machine
@@ -126,7 +126,7 @@ type world struct {
 var workloads = []string{"register", "cas", "watch", "queue"}
 
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), memory: transport.NewMemory(), began: time.Now()}
+	w := &world{t: t, rng: rand.New(rand.NewPCG(seed, 0)), memory: transporttest.NewMemory(), began: time.Now()}
 	dir := t.TempDir()
 	for i := range 3 {
 		name := fmt.Sprintf("n%d", i+1)

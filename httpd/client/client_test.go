@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/transport"
 )
 
 // Endpoints may be written in short forms. Invalid ones are errors.
@@ -61,7 +61,7 @@ func TestDeadlineIsShared(t *testing.T) {
 // inMemory returns a client with one endpoint for each handler. A nil handler stands for a server that is down. The
 // network is in memory, so that tests of timeouts can use synctest's clock.
 func inMemory(t *testing.T, timeout time.Duration, handlers ...http.HandlerFunc) *Client {
-	host := transport.NewMemory().Host("h")
+	host := transporttest.NewMemory().Host("h")
 	var endpoints []string
 	for i, handler := range handlers {
 		addr := "h:" + strconv.Itoa(i+1)

@@ -10,15 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
-
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
 }
 
-func config(t *testing.T, memory *transport.Memory, dir string, mode cluster.Mode) Config {
+func config(t *testing.T, memory *transporttest.Memory, dir string, mode cluster.Mode) Config {
 	host := memory.Host("n1")
 	n := node.New(node.Config{Config: cluster.Config{
 		Name:       "n1",
@@ -60,7 +60,7 @@ func config(t *testing.T, memory *transport.Memory, dir string, mode cluster.Mod
 // A member answers clients when it has started. It ends without an error when it is asked to stop,
 // and a second one on the same directory has what the first was told.
 func TestRunAndStop(t *testing.T) {
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	dir := t.TempDir()
 	client := &http.Client{Transport: &http.Transport{
 		DisableKeepAlives: true,
@@ -99,7 +99,7 @@ func TestRunAndStop(t *testing.T) {
 // A node that is stopped while it starts serves nobody. It does not leave its cluster either, although the signal also
 // closes Leave.
 func TestStopDuringStart(t *testing.T) {
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	dir := t.TempDir()
 	cfg := config(t, memory, dir, cluster.Static)
 	ctx, stop := context.WithCancel(t.Context())
@@ -129,7 +129,7 @@ func TestStopDuringStart(t *testing.T) {
 
 // A port that is in use is reported before anything is written.
 func TestPortInUse(t *testing.T) {
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	dir := t.TempDir()
 	cfg := config(t, memory, dir, cluster.Static)
 	l, err := memory.Host("n1").Listen("n1:2379")
@@ -142,7 +142,7 @@ func TestPortInUse(t *testing.T) {
 // An idle server answers requests about itself. All others get 503 in the form of their family. It ends
 // without an error when it is to leave.
 func TestIdleServer(t *testing.T) {
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	cfg := config(t, memory, t.TempDir(), cluster.Server)
 	leave := make(chan struct{})
 	waiting := make(chan struct{})

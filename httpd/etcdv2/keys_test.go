@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
 )
 
 // The operation of each write is the one that etcd's apply chooses.
@@ -101,7 +101,7 @@ func viewOf(t *testing.T, keys []string, value func(key string) string) node.Vie
 	n := node.New(node.Config{Config: cluster.Config{
 		Name:       "m",
 		DataDir:    t.TempDir(),
-		Network:    transport.NewMemory().Host("m"),
+		Network:    transporttest.NewMemory().Host("m"),
 		ListenPeer: []string{"m:2380"},
 		PeerURLs:   []string{"http://m:2380"},
 		ClientURLs: []string{"http://m:2379"},

@@ -11,20 +11,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.uber.org/goleak"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv2"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/goleak"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
 )
 
 func TestMain(m *testing.M) {
@@ -41,7 +41,7 @@ type member struct {
 	client
 	t       *testing.T
 	name    string
-	network *transport.Memory
+	network *transporttest.Memory
 	node    *node.Node
 	server  *httpd.Server
 	audit   lockedBuffer
@@ -81,7 +81,7 @@ func startCluster(t *testing.T, size int, limits httpd.Limits) []*member {
 
 // startConfigured is like startCluster, but calls configure with the number and the configuration of each member.
 func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func(int, *node.Config, *Config)) []*member {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	members := make([]*member, size)
 	var initial []cluster.InitialMember
 	for i := range members {

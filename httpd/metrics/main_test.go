@@ -14,12 +14,6 @@ import (
 	"testing"
 	"time"
 
-	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
-	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
-
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
@@ -27,8 +21,14 @@ import (
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
-	"holdfast/transport"
 	"holdfast/transport/certs"
+	"holdfast/transport/transporttest"
+
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
@@ -53,13 +53,13 @@ var sources = Sources{
 // fixture is a single member with its two ports, on an in-memory network.
 type fixture struct {
 	t       *testing.T
-	network *transport.Memory
+	network *transporttest.Memory
 	server  *httpd.Server
 	member  *node.Member
 }
 
 func newFixture(t *testing.T, limits httpd.Limits) *fixture {
-	f := &fixture{t: t, network: transport.NewMemory()}
+	f := &fixture{t: t, network: transporttest.NewMemory()}
 	host := f.network.Host("n1")
 	m := node.New(node.Config{Revision: "abc", Config: cluster.Config{
 		Name: "one", Build: "0.0.0-test", DataDir: filepath.Join(t.TempDir(), "data"), Network: host, Token: "test",

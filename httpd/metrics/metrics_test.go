@@ -7,20 +7,20 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
-	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/common/expfmt"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/node"
 	"holdfast/node/replica"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // The response is in the text format and has its content type. Each metric has a help text, and a
@@ -225,7 +225,7 @@ func TestWithoutReplica(t *testing.T) {
 	shown, err := Handler(n, server, sources)
 	require.NoError(t, err)
 	daemon.Mount(server, n, ops.Config{Metrics: shown, ClientMetrics: true}, etcdv3.Config{})
-	f := &fixture{t: t, network: transport.NewMemory(), server: server}
+	f := &fixture{t: t, network: transporttest.NewMemory(), server: server}
 	f.serve()
 	for _, addr := range []string{clientAddr, opsAddr} {
 		answer, body := f.ask(addr, "GET", "/metrics", "")

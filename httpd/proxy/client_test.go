@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/goleak"
-
-	"holdfast/transport"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -35,7 +35,7 @@ const (
 	breaks  = ""
 )
 
-func newMember(t *testing.T, network *transport.Memory, name, does string) *member {
+func newMember(t *testing.T, network *transporttest.Memory, name, does string) *member {
 	ln, err := network.Host(name).Listen(name + ":1")
 	require.NoError(t, err)
 	m := &member{url: "http://" + name + ":1", asked: make(chan string, 100), conns: make(chan net.Conn, 100)}
@@ -76,7 +76,7 @@ func (m *member) serve(c net.Conn, does string) {
 	}
 }
 
-func newClient(t *testing.T, network *transport.Memory) *Client {
+func newClient(t *testing.T, network *transporttest.Memory) *Client {
 	client := New(Config{
 		Networks:              Networks{HTTP: network.Host("sender")},
 		MaxRequests:           2,
@@ -112,7 +112,7 @@ func TestSentOnce(t *testing.T) {
 		{name: "write, answered", method: "PUT", first: answers, asked: []int{1, 0}},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			network := transport.NewMemory()
+			network := transporttest.NewMemory()
 			a := newMember(t, network, "a", row.first)
 			b := newMember(t, network, "b", answers)
 			resp, err := newClient(t, network).Do(t.Context(), []string{"http://gone:1", a.url, b.url},
@@ -135,7 +135,7 @@ func TestSentOnce(t *testing.T) {
 
 // If no member accepts a request, nothing was done.
 func TestNoMember(t *testing.T) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	a := newMember(t, network, "a", refuses)
 	client := newClient(t, network)
 	for range 20 {
@@ -167,7 +167,7 @@ func TestFailedRequestDoesNotAffectOthers(t *testing.T) {
 		{name: "timed out", does: silent, ctx: t.Context(), first: "b"},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			network := transport.NewMemory()
+			network := transporttest.NewMemory()
 			a := newMember(t, network, "a", row.does)
 			client := newClient(t, network)
 			if row.does == silent {
@@ -183,7 +183,7 @@ func TestFailedRequestDoesNotAffectOthers(t *testing.T) {
 
 // An unreachable member is tried last, and not dialed for a moment.
 func TestUnreachableMember(t *testing.T) {
-	client := newClient(t, transport.NewMemory())
+	client := newClient(t, transporttest.NewMemory())
 	members := []string{"http://gone:1", "http://b:1"}
 	_, err := client.Do(t.Context(), members[:1], newRequest("GET", ""))
 	require.ErrorIs(t, err, ErrNoMember)
@@ -194,7 +194,7 @@ func TestUnreachableMember(t *testing.T) {
 // A request is proxied with its headers and the mark, but without those that concern the client's
 // connection. Connections are reused, unless the member has closed them.
 func TestConnectionsAreReused(t *testing.T) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	a := newMember(t, network, "a", answers)
 	client := newClient(t, network)
 	ask := func() {
@@ -222,7 +222,7 @@ func TestConnectionsAreReused(t *testing.T) {
 
 // At most MaxRequests requests are inflight. Further ones wait.
 func TestMaxRequests(t *testing.T) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	a := newMember(t, network, "a", answers)
 	client := newClient(t, network)
 	var inflight []*http.Response
@@ -245,7 +245,7 @@ func TestMaxRequests(t *testing.T) {
 
 // A client that does not read its responses leaves slots for others.
 func TestMaxPerOrigin(t *testing.T) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	a := newMember(t, network, "a", answers)
 	client := newClient(t, network)
 	client.cfg.MaxPerOrigin = 1
@@ -265,7 +265,7 @@ func TestMaxPerOrigin(t *testing.T) {
 
 // Members whose client URLs begin with https are asked with TLS. Without certificates they are passed over.
 func TestMemberWithTLS(t *testing.T) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	a := newMember(t, network, "a", answers)
 	b := newMember(t, network, "b", answers)
 	secured := "https" + strings.TrimPrefix(a.url, "http")
@@ -283,7 +283,7 @@ func TestMemberWithTLS(t *testing.T) {
 
 // A request that arrived over TLS skips http:// members, even one that responded last and has an idle connection.
 func TestNoDowngrade(t *testing.T) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	plain := newMember(t, network, "a", answers)
 	secure := newMember(t, network, "b", answers)
 	members := []string{plain.url, "https://b:1"}

@@ -9,20 +9,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // servers is a set of test servers that discover each other through gossip.
 type servers struct {
 	t            *testing.T
-	memory       *transport.Memory
+	memory       *transporttest.Memory
 	memoryGossip *memoryGossip
 	dir          string
 }
@@ -30,7 +30,7 @@ type servers struct {
 func newServers(t *testing.T) *servers {
 	return &servers{
 		t:            t,
-		memory:       transport.NewMemory(),
+		memory:       transporttest.NewMemory(),
 		memoryGossip: &memoryGossip{nodes: map[string]*gossipNode{}},
 		dir:          t.TempDir(),
 	}

@@ -6,16 +6,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/wait"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // idleServer starts a server without a cluster.
-func idleServer(t *testing.T, memory *transport.Memory, gossip *memoryGossip, name, dir string) *Agent {
+func idleServer(t *testing.T, memory *transporttest.Memory, gossip *memoryGossip, name, dir string) *Agent {
 	cfg := config(t, memory.Host(name), dir, name+":2380")
 	cfg.Name = name
 	cfg.ClientURLs = []string{"http://" + name + ":2379"}
@@ -33,7 +33,7 @@ func idleServer(t *testing.T, memory *transport.Memory, gossip *memoryGossip, na
 // pending setup. A new server can reuse the UID of a lost member.
 func TestEnter(t *testing.T) {
 	t.Parallel()
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
 	data := t.TempDir()
 	disk := t.TempDir()
@@ -93,7 +93,7 @@ func TestEnter(t *testing.T) {
 
 // A server can adopt the data of a stopped member.
 func TestAdopt(t *testing.T) {
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
 	old := t.TempDir()
 	a := idleServer(t, memory, gossip, "n1", old)
@@ -121,7 +121,7 @@ func TestAdopt(t *testing.T) {
 }
 
 func TestPathsThatCannotBeUsed(t *testing.T) {
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
 	data := t.TempDir()
 	dir := t.TempDir()

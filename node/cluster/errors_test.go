@@ -6,15 +6,16 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/replica"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
 )
 
 // startError starts a member, which must fail, and returns the error.
@@ -34,7 +35,7 @@ func startError(t *testing.T, cfg Config) error {
 func TestNotDataDirectory(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "letters.txt"), nil, 0o600))
-	err := startError(t, config(t, transport.NewMemory().Host("n1"), dir, "n1:2380"))
+	err := startError(t, config(t, transporttest.NewMemory().Host("n1"), dir, "n1:2380"))
 	require.ErrorIs(t, err, ErrNotDataDirectory)
 	require.ErrorContains(t, err, dir)
 	require.ErrorContains(t, err, `"letters.txt"`)
@@ -58,7 +59,7 @@ func TestStrayFiles(t *testing.T) {
 				require.NoError(t, os.WriteFile(path, []byte("stray"), 0o600))
 			}
 		}
-		m, err := Start(context.Background(), config(t, transport.NewMemory().Host("n1"), dir, "n1:2380"))
+		m, err := Start(context.Background(), config(t, transporttest.NewMemory().Host("n1"), dir, "n1:2380"))
 		require.NoError(t, err)
 		require.NoError(t, m.Close())
 	}
@@ -67,7 +68,7 @@ func TestStrayFiles(t *testing.T) {
 func TestDataDirIsAFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "data")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
-	err := startError(t, config(t, transport.NewMemory().Host("n1"), file, "n1:2380"))
+	err := startError(t, config(t, transporttest.NewMemory().Host("n1"), file, "n1:2380"))
 	require.ErrorContains(t, err, file)
 	require.ErrorContains(t, err, "set --data-dir to a directory")
 }
@@ -82,7 +83,7 @@ func TestFilesOfAnotherUser(t *testing.T) {
 // Missing parents of the data directory are created.
 func TestDataDirIsCreated(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b", "data")
-	m := start(t, config(t, transport.NewMemory().Host("n1"), dir, "n1:2380"))
+	m := start(t, config(t, transporttest.NewMemory().Host("n1"), dir, "n1:2380"))
 	require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
 	info, err := os.Stat(dir)
 	require.NoError(t, err)
@@ -145,7 +146,7 @@ func TestLogOrIDLost(t *testing.T) {
 		{logDir, "the log directory raft/log is missing"},
 		{idFile, "the file is missing, but a log exists"},
 	} {
-		nw := transport.NewMemory().Host("n1")
+		nw := transporttest.NewMemory().Host("n1")
 		dir := t.TempDir()
 		start(t, config(t, nw, dir, "n1:2380")).end(t)
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, raftDir, c.lost)))
@@ -181,7 +182,7 @@ func TestExistingWithoutPeers(t *testing.T) {
 // Peers reject a member that was not added. An added member keeps its assigned ID, even if it restarts before it has a
 // leader.
 func TestExisting(t *testing.T) {
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	first := start(t, config(t, memory.Host("n1"), t.TempDir(), "n1:2380"))
 	put(t, first.Member, "/a", "1")
 	cfg := config(t, memory.Host("n2"), t.TempDir(), "n2:2380")
@@ -208,7 +209,7 @@ func TestExisting(t *testing.T) {
 }
 
 func TestDamagedIdentity(t *testing.T) {
-	nw := transport.NewMemory().Host("n1")
+	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	m := start(t, config(t, nw, dir, "n1:2380"))
 	m.end(t)
@@ -292,14 +293,14 @@ func FuzzIdentity(f *testing.F) {
 // A peer port that is in use is reported. Once it is free, a start in the same directory succeeds, even with different
 // flags, and the member listens on all its ports.
 func TestPeerPortInUse(t *testing.T) {
-	nw := transport.NewMemory().Host("n1")
+	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	other, err := nw.Listen("n1:2381")
 	require.NoError(t, err)
 	cfg := config(t, nw, dir, "n1:2380")
 	cfg.ListenPeer = append(cfg.ListenPeer, "n1:2381")
 	err = startError(t, cfg)
-	require.ErrorIs(t, err, transport.ErrAddrInUse)
+	require.ErrorIs(t, err, syscall.EADDRINUSE)
 	require.ErrorContains(t, err, "peer port: ")
 	require.ErrorContains(t, err, "choose another port with --listen-peer-urls")
 	require.NoError(t, other.Close())
@@ -313,7 +314,7 @@ func TestPeerPortInUse(t *testing.T) {
 }
 
 func TestBadConfig(t *testing.T) {
-	nw := transport.NewMemory().Host("n1")
+	nw := transporttest.NewMemory().Host("n1")
 	dir := filepath.Join(t.TempDir(), "data")
 	long := string(make([]byte, kernel.MaxURLBytes+1))
 	for message, change := range map[string]func(*Config){
@@ -337,7 +338,7 @@ func TestBadConfig(t *testing.T) {
 // An interrupted first start is repeated. It uses the new flags if there is no log yet, and the saved initial
 // configuration otherwise.
 func TestInterruptedFirstStart(t *testing.T) {
-	nw := transport.NewMemory().Host("n1")
+	nw := transporttest.NewMemory().Host("n1")
 	old := memberID("http://old:2380", "t")
 	cut := memberIdentity{Member: old, Cluster: clusterID([]uint64{old})}
 	for _, log := range []bool{false, true} {

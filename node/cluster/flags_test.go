@@ -5,17 +5,17 @@ import (
 	"os"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
 )
 
 // After a restart, each flag that differs from the first start is logged with both values.
 // Flags that are equal or missing are not.
 func TestRestartFlags(t *testing.T) {
-	nw := transport.NewMemory().Host("n1")
+	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	for _, c := range []struct {
 		name   string

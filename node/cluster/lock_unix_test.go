@@ -8,16 +8,16 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A second process on the same directory fails with an error containing the PID of the first. The directory is free
 // once the first exits, even though LOCK still exists.
 func TestDirectoryInUse(t *testing.T) {
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	dir := t.TempDir()
 	m := start(t, config(t, memory.Host("n1"), dir, "n1:2380"))
 	second := config(t, memory.Host("n1"), dir, "n1:2381")

@@ -11,12 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
-
 	"holdfast/kernel"
 	"holdfast/node/logs"
 	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 )
 
 // Close must stop all goroutines of a member.
@@ -85,13 +86,13 @@ func (l *lines) contain(part string) bool {
 // trio is the configuration of a static cluster of three members in one process.
 type trio struct {
 	t       *testing.T
-	memory  *transport.Memory
+	memory  *transporttest.Memory
 	dir     string
 	initial []InitialMember
 }
 
 func newTrio(t *testing.T) *trio {
-	c := &trio{t: t, memory: transport.NewMemory(), dir: t.TempDir()}
+	c := &trio{t: t, memory: transporttest.NewMemory(), dir: t.TempDir()}
 	for i := 1; i <= 3; i++ {
 		c.initial = append(c.initial, InitialMember{
 			Name:     fmt.Sprintf("n%d", i),

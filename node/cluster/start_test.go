@@ -10,13 +10,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
 )
 
 func config(t *testing.T, nw transport.Network, dir, addr string) Config {
@@ -48,7 +49,7 @@ func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 // The first write to a new single member gets index 4, as in etcd. After a restart, all
 // acknowledged writes are there.
 func TestSingleMember(t *testing.T) {
-	nw := transport.NewMemory().Host("n1")
+	nw := transporttest.NewMemory().Host("n1")
 	dir := filepath.Join(t.TempDir(), "data")
 	m, err := Start(context.Background(), config(t, nw, dir, "n1:2380"))
 	require.NoError(t, err)
@@ -76,7 +77,7 @@ func TestSingleMember(t *testing.T) {
 
 // A restarted member keeps its ID regardless of its flags, and publishes its new name and addresses.
 func TestRestart(t *testing.T) {
-	nw := transport.NewMemory().Host("n1")
+	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	m := start(t, config(t, nw, dir, "n1:2380"))
 	put(t, m.Member, "/a", "1")
@@ -110,7 +111,7 @@ func TestRestart(t *testing.T) {
 
 // A new cluster has the default quota before it serves clients.
 func TestFirstQuota(t *testing.T) {
-	cfg, _ := single(t, transport.NewMemory().Host("n1"), t.TempDir())
+	cfg, _ := single(t, transporttest.NewMemory().Host("n1"), t.TempDir())
 	m := start(t, cfg)
 	put(t, m.Member, "/a", strings.Repeat("v", 4000-kernel.ItemOverheadBytes-len("/a")))
 	require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes}, m.Replica().Usage())
@@ -119,7 +120,7 @@ func TestFirstQuota(t *testing.T) {
 // --history-events sets the capacity of the event history when the cluster is created. Later it
 // is ignored, and the member logs that.
 func TestHistoryEvents(t *testing.T) {
-	nw := transport.NewMemory().Host("n1")
+	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	cfg, logged := single(t, nw, dir)
 	cfg.HistoryEvents = 7

@@ -8,19 +8,19 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/node/cluster"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/node/cluster"
-	"holdfast/transport"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // start starts a cluster and returns a keystore for each member, with a key file of its own.
 func start(t *testing.T, members int) []*Keystore {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	dir := t.TempDir()
 	var initial []cluster.InitialMember
 	for i := range members {

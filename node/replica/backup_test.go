@@ -5,10 +5,11 @@ import (
 	"context"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
 )
 
 // restored restores a state from a backup.
@@ -101,7 +102,7 @@ func TestBackupWithoutALeader(t *testing.T) {
 func TestBackupOfNothing(t *testing.T) {
 	c := &trio{
 		t:      t,
-		memory: transport.NewMemory(),
+		memory: transporttest.NewMemory(),
 		dir:    t.TempDir(),
 		live:   make([]*Replica, 1),
 		muxes:  make([]*transport.Mux, 1),

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel"
+	"holdfast/transport/transporttest"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
-	"holdfast/transport"
 )
 
 // fakeRaft is a stub leader that does not apply entries on its own.
@@ -121,7 +121,7 @@ func TestReadIndexerWithoutAReplica(t *testing.T) {
 
 // A forwarded command returns its result once the entry is applied locally.
 func TestForwarderWithoutAReplica(t *testing.T) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	ln, err := network.Host("n1").Listen("n1:2380")
 	require.NoError(t, err)
 	server := newPeerServer(peerServerEnv{

@@ -9,11 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 )
 
 // limit is how long tests wait for a condition.
@@ -22,7 +23,7 @@ const limit = 30 * time.Second
 // trio is a cluster of in-process members on an in-memory network, with real logs on disk.
 type trio struct {
 	t      *testing.T
-	memory *transport.Memory
+	memory *transporttest.Memory
 	dir    string
 	peers  []Server
 	tune   func(*Config)
@@ -33,7 +34,7 @@ type trio struct {
 func newCluster(t *testing.T, n int, tune func(*Config)) *trio {
 	c := &trio{
 		t:      t,
-		memory: transport.NewMemory(),
+		memory: transporttest.NewMemory(),
 		dir:    t.TempDir(),
 		tune:   tune,
 		live:   make([]*Replica, n),

@@ -7,11 +7,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/jepsen"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/jepsen"
-	"holdfast/transport"
 )
 
 // The clients read the arguments that the host writes.
@@ -58,7 +58,7 @@ func TestRun(t *testing.T) {
 			cfg.Workloads = append(cfg.Workloads, w)
 		}
 		var out bytes.Buffer
-		require.NoError(t, Run(transport.NewMemory().Host("c1"), cfg, &out))
+		require.NoError(t, Run(transporttest.NewMemory().Host("c1"), cfg, &out))
 		h, err := jepsen.ReadHistory(&out)
 		require.NoError(t, err)
 		members := map[string]bool{}
@@ -76,7 +76,7 @@ func TestRun(t *testing.T) {
 
 func TestRunRefuses(t *testing.T) {
 	now := time.Now()
-	network := transport.NewMemory().Host("c1")
+	network := transporttest.NewMemory().Host("c1")
 	require.Error(t, Run(network, Config{Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now}, io.Discard))
 	require.ErrorContains(t, Run(network, Config{
 		Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now, Workloads: []Workload{{Name: "leisure", Clients: 1}},

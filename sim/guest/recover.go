@@ -22,7 +22,7 @@ import (
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
 	"holdfast/sim/internal/note"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
 )
 
 // drill runs the procedures in docs/disaster.md on a copy of a member's disk. The new clusters use a private network,
@@ -30,7 +30,7 @@ import (
 type drill struct {
 	note.Drill
 	knobs  string
-	memory *transport.Memory
+	memory *transporttest.Memory
 }
 
 // must exits if a step of a drill has failed.
@@ -50,7 +50,7 @@ func mustFail(step string, err, want error) {
 
 // recoverCopy runs a drill. It exits with status 1 if a step fails or loses data.
 func recoverCopy(args []string) error {
-	d := &drill{memory: transport.NewMemory()}
+	d := &drill{memory: transporttest.NewMemory()}
 	if len(args) != 2 || json.Unmarshal([]byte(args[0]), &d.Drill) != nil {
 		return fmt.Errorf("guest: recover: invalid arguments %q; expected DRILL KNOBS", args)
 	}

@@ -5,9 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
@@ -15,12 +12,15 @@ import (
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
-	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // startMember starts a single member and returns its network.
-func startMember(t *testing.T) *transport.Memory {
-	network := transport.NewMemory()
+func startMember(t *testing.T) *transporttest.Memory {
+	network := transporttest.NewMemory()
 	host := network.Host("m1")
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)

@@ -7,12 +7,13 @@ import (
 
 	"holdfast/transport"
 	"holdfast/transport/peer"
+	"holdfast/transport/transporttest"
 )
 
 func Example() {
 	service := peer.Service{Proto: transport.ProtoControl, MaxRequestBytes: 1 << 10, MaxResponseBytes: 1 << 10}
 	greet := peer.Method[string, string]{Service: service, Name: "greet"}
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	cluster := transport.ClusterIdentity{Cluster: 1}
 
 	port, err := network.Host("n1").Listen("n1:2380")

@@ -13,11 +13,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/transport"
 )
 
 var (
@@ -31,8 +32,8 @@ var (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // serve starts a server at n1:2380.
-func serve(t testing.TB) (*Server, *transport.Memory) {
-	network := transport.NewMemory()
+func serve(t testing.TB) (*Server, *transporttest.Memory) {
+	network := transporttest.NewMemory()
 	port, err := network.Host("n1").Listen("n1:2380")
 	require.NoError(t, err)
 	mux := transport.NewMux(port, cluster)

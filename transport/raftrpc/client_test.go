@@ -10,10 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/transport"
 )
 
 // countDials counts the connections a transport opens.
@@ -85,7 +86,7 @@ func TestStaleConnectionFailsOnce(t *testing.T) {
 			handled.Add(1)
 			return agree(rpc)
 		}
-		network := transport.NewMemory()
+		network := transporttest.NewMemory()
 		mux := newMux(t, network, "s2")
 		first := startTransport(t, testConfig(network, mux, "s2"))
 		attachFake(t, first, count)
@@ -136,7 +137,7 @@ func TestAnswersArePaired(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				network := transport.NewMemory()
+				network := transporttest.NewMemory()
 				mux := newMux(t, network, "s2")
 				defer mux.Close()
 				l := mux.Listener(transport.ProtoRaft)

@@ -16,11 +16,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport/transporttest"
+
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/transport"
 )
 
 // These tests run hashicorp/raft itself on the transport.
@@ -104,7 +104,7 @@ type member struct {
 }
 
 // newMember prepares a member; change may alter its transport's configuration.
-func newMember(t *testing.T, network *transport.Memory, id string, change func(*Config)) *member {
+func newMember(t *testing.T, network *transporttest.Memory, id string, change func(*Config)) *member {
 	t.Helper()
 	m := &member{
 		id:      id,
@@ -161,14 +161,14 @@ func (m *member) stop() {
 
 // cluster is a raft cluster of three members.
 type cluster struct {
-	network *transport.Memory
+	network *transporttest.Memory
 	members []*member
 }
 
 // newCluster starts a cluster; change may alter the configuration of each transport.
 func newCluster(t *testing.T, change func(*Config)) *cluster {
 	t.Helper()
-	c := &cluster{network: transport.NewMemory()}
+	c := &cluster{network: transporttest.NewMemory()}
 	var membership raft.Configuration
 	for i := range 3 {
 		id := fmt.Sprintf("s%d", i+1)

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"holdfast/transport/transporttest"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/transport"
 )
 
 // These tests show what goes wrong in a raft v1.8.0 follower without the transport's checks.
@@ -23,7 +23,7 @@ func TestDuplicateInstallDoesNotRewind(t *testing.T) {
 		for _, commit := range []uint64{100, 103} {
 			t.Run(fmt.Sprintf("blind %v, commit %d", blind, commit), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					network := transport.NewMemory()
+					network := transporttest.NewMemory()
 					follower := newMember(t, network, "s2", func(c *Config) {
 						if blind {
 							c.AppliedIndex = func() uint64 { return 0 }
@@ -74,7 +74,7 @@ func TestDuplicateInstallDoesNotRewind(t *testing.T) {
 // behind them.
 func TestStaleTailIsNotCommitted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := transport.NewMemory()
+		network := transporttest.NewMemory()
 		follower := newMember(t, network, "s2", nil)
 		follower.start(t)
 		p := &pair{network: network, called: follower.t, caller: newTransport(t, network, "s1", nil)}
@@ -112,7 +112,7 @@ func TestRequestBelowTheSnapshotIsAccepted(t *testing.T) {
 			}
 			t.Run(fmt.Sprintf("blind %v, after %d", blind, prev), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					network := transport.NewMemory()
+					network := transporttest.NewMemory()
 					var follower *member
 					follower = newMember(t, network, "s2", func(c *Config) {
 						c.AppliedIndex = func() uint64 { return follower.machine.applied() }
@@ -177,7 +177,7 @@ func TestSkipSnapshottedLeavesImpossibleRequests(t *testing.T) {
 // request. A follower that acknowledged it would be missing the command.
 func TestTermOnlyIsNeverAnEntry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := transport.NewMemory()
+		network := transporttest.NewMemory()
 		follower := newMember(t, network, "s2", nil)
 		follower.start(t)
 		p := &pair{network: network, called: follower.t, caller: newTransport(t, network, "s1", nil)}
@@ -198,7 +198,7 @@ func TestTermOnlyIsNeverAnEntry(t *testing.T) {
 // A deposed leader sends nothing in its old term, because its log and snapshot may already come from the next leader.
 func TestDeposedLeaderSendsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := transport.NewMemory()
+		network := transporttest.NewMemory()
 		term := uint64(2)
 		follower := newMember(t, network, "s2", nil)
 		follower.start(t)

@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport/transporttest"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/transport"
 )
 
 // Heartbeats come out of Consumer and never reach the heartbeat handler, which is not safe
@@ -114,7 +114,7 @@ func TestRemoteErrorKeepsItsText(t *testing.T) {
 // Heartbeats get through while a large AppendEntries blocks its own connection.
 func TestHeartbeatsHaveTheirOwnConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := transport.NewMemory()
+		network := transporttest.NewMemory()
 		called := newTransport(t, network, "s2", nil)
 		attachFake(t, called, agree)
 		slow := &slowConns{}
@@ -219,7 +219,7 @@ func TestAppendTimeoutGrowsWithTheRequest(t *testing.T) {
 // Confirmations are reported only for success in the request's term.
 func TestNumbersAndConfirmations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := transport.NewMemory()
+		network := transporttest.NewMemory()
 		called := newTransport(t, network, "s2", nil)
 		answer := raft.AppendEntriesResponse{Success: true}
 		attachFake(t, called, func(raft.RPC) (any, error) {

@@ -10,17 +10,18 @@ import (
 	"net"
 	"testing"
 
+	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/transport"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // newMux opens port 2380 of the host called id.
-func newMux(t *testing.T, m *transport.Memory, id string) *transport.Mux {
+func newMux(t *testing.T, m *transporttest.Memory, id string) *transport.Mux {
 	t.Helper()
 	l, err := m.Host(id).Listen(":2380")
 	require.NoError(t, err)
@@ -31,7 +32,7 @@ func newMux(t *testing.T, m *transport.Memory, id string) *transport.Mux {
 
 // testConfig is the configuration of server id behind mux, on the host of the
 // same name.
-func testConfig(m *transport.Memory, mux *transport.Mux, id string) Config {
+func testConfig(m *transporttest.Memory, mux *transport.Mux, id string) Config {
 	return Config{
 		LocalID:      raft.ServerID(id),
 		LocalAddr:    raft.ServerAddress(id + ":2380"),
@@ -45,7 +46,7 @@ func testConfig(m *transport.Memory, mux *transport.Mux, id string) Config {
 }
 
 // newTransport starts server id; change may alter its configuration.
-func newTransport(t *testing.T, m *transport.Memory, id string, change func(*Config)) *Transport {
+func newTransport(t *testing.T, m *transporttest.Memory, id string, change func(*Config)) *Transport {
 	t.Helper()
 	cfg := testConfig(m, newMux(t, m, id), id)
 	if change != nil {
@@ -91,7 +92,7 @@ func attachFake(t testing.TB, tr *Transport, f answerFunc) *instanceTransport {
 
 // pair consists of a server s1 that sends requests and a server s2 that handles them.
 type pair struct {
-	network *transport.Memory
+	network *transporttest.Memory
 	caller  *Transport
 	h       *instanceTransport // the caller's transport
 	called  *Transport
@@ -99,7 +100,7 @@ type pair struct {
 
 func newPair(t *testing.T, change func(*Config), f answerFunc) *pair {
 	t.Helper()
-	p := &pair{network: transport.NewMemory()}
+	p := &pair{network: transporttest.NewMemory()}
 	p.called = newTransport(t, p.network, "s2", change)
 	if f != nil {
 		attachFake(t, p.called, f)

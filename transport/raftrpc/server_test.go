@@ -14,10 +14,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/transport/transporttest"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/transport"
 )
 
 // claim returns a header whose length is larger than what follows.
@@ -235,7 +235,7 @@ func TestFaultsAreReported(t *testing.T) {
 // The transport survives errors of Accept, unless the listener was closed.
 func TestAcceptErrorsAreSurvived(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		network := transport.NewMemory()
+		network := transporttest.NewMemory()
 		called := newTransport(t, network, "s2", func(c *Config) {
 			c.Listener = &flakyListener{Listener: c.Listener, failures: 8}
 		})
@@ -260,7 +260,7 @@ func (l *flakyListener) Accept() (net.Conn, error) {
 }
 
 func TestConfigIsChecked(t *testing.T) {
-	network := transport.NewMemory()
+	network := transporttest.NewMemory()
 	good := testConfig(network, newMux(t, network, "s1"), "s1")
 	for field, change := range map[string]func(*Config){
 		"LocalID":      func(c *Config) { c.LocalID = "" },

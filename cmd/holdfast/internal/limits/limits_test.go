@@ -7,12 +7,12 @@ import (
 	"testing/fstest"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/httpd"
-	"holdfast/transport"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -109,7 +109,7 @@ func TestCgroupMemory(t *testing.T) {
 
 // Connections above the limit are closed. Closing an accepted connection frees a slot.
 func TestLimitConns(t *testing.T) {
-	memory := transport.NewMemory()
+	memory := transporttest.NewMemory()
 	l, err := LimitConns(memory.Host("server"), 2).Listen("server:1")
 	require.NoError(t, err)
 	defer l.Close()

@@ -1,4 +1,4 @@
-package transport
+package transporttest
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"net"
 	"strconv"
 	"sync"
+	"syscall"
 )
 
 // Memory is an in-process network for multi-member tests. It supports hosts, ports, buffers and deadlines, and never
@@ -14,41 +15,49 @@ import (
 type Memory struct {
 	// mu guards all fields and all connections' pipes, so that a cut affects every connection atomically.
 	mu        sync.Mutex
-	listeners map[string]*memListener // keyed by "host:port"; never iterated
-	cut       map[memLink]bool        // never iterated
-	conns     []*memConn              // open connections, woken when a link changes
-	changed   chan struct{}           // closed and replaced when a link changes
+	listeners map[string]*listener // keyed by "host:port"; never iterated
+	cut       map[link]bool        // never iterated
+	conns     []*conn              // open connections, woken when a link changes
+	changed   chan struct{}        // closed and replaced when a link changes
 	nextPort  int
 }
 
-// memLink is one direction between two hosts.
-type memLink struct{ from, to string }
+// link is one direction between two hosts.
+type link struct{ from, to string }
 
-// firstEphemeralPort is the first port assigned to listeners on port 0 and to outbound connections.
-const firstEphemeralPort = 32768
+// BufferSize is the number of bytes that each direction of a connection buffers. A writer blocks when the buffer is
+// full, as with a socket.
+const BufferSize = 64 << 10
+
+const (
+	// firstEphemeralPort is the first port assigned to listeners on port 0 and to outbound connections.
+	firstEphemeralPort = 32768
+	// backlog is the maximum number of connections that wait to be accepted. Further dials are refused.
+	backlog = 64
+)
 
 // NewMemory returns a network without listeners, in which all links are up.
 func NewMemory() *Memory {
 	return &Memory{
-		listeners: make(map[string]*memListener),
-		cut:       make(map[memLink]bool),
+		listeners: make(map[string]*listener),
+		cut:       make(map[link]bool),
 		changed:   make(chan struct{}),
 		nextPort:  firstEphemeralPort,
 	}
 }
 
 // Host returns the network as seen by the named host, whose addresses are "name:port". Hosts exist implicitly.
-func (m *Memory) Host(name string) Network { return memHost{m: m, name: name} }
+func (m *Memory) Host(name string) Host { return Host{m: m, name: name} }
 
 // Cut blocks traffic between a and b in both directions. Connections stay open and buffer the data sent.
-func (m *Memory) Cut(a, b string) { m.setCut(true, memLink{from: a, to: b}, memLink{from: b, to: a}) }
+func (m *Memory) Cut(a, b string) { m.setCut(true, link{from: a, to: b}, link{from: b, to: a}) }
 
 // CutOneWay blocks traffic in one direction only. It also blocks new connections between the two hosts, whichever one
 // dials.
-func (m *Memory) CutOneWay(from, to string) { m.setCut(true, memLink{from: from, to: to}) }
+func (m *Memory) CutOneWay(from, to string) { m.setCut(true, link{from: from, to: to}) }
 
 // Heal restores both directions between a and b, and delivers any buffered data.
-func (m *Memory) Heal(a, b string) { m.setCut(false, memLink{from: a, to: b}, memLink{from: b, to: a}) }
+func (m *Memory) Heal(a, b string) { m.setCut(false, link{from: a, to: b}, link{from: b, to: a}) }
 
 // HealAll restores all links.
 func (m *Memory) HealAll() {
@@ -58,7 +67,7 @@ func (m *Memory) HealAll() {
 	m.wakeAll()
 }
 
-func (m *Memory) setCut(cut bool, links ...memLink) {
+func (m *Memory) setCut(cut bool, links ...link) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, l := range links {
@@ -82,7 +91,7 @@ func (m *Memory) wakeAll() {
 }
 
 // drop removes a closed connection. The caller holds mu.
-func (m *Memory) drop(c *memConn) {
+func (m *Memory) drop(c *conn) {
 	for i, o := range m.conns {
 		if o == c {
 			last := len(m.conns) - 1
@@ -100,47 +109,49 @@ func (m *Memory) newPort() int {
 	return p
 }
 
-// memHost is the Network of one host.
-type memHost struct {
+// Host is one host of a [Memory]. It implements transport.Network.
+type Host struct {
 	m    *Memory
 	name string
 }
 
-func (h memHost) Listen(addr string) (net.Listener, error) {
+// Listen listens at addr, "host:port". The host must be empty or the name of h. Port 0 selects a free port.
+func (h Host) Listen(addr string) (net.Listener, error) {
 	host, port, err := splitAddr(addr)
 	if err != nil {
-		return nil, fmt.Errorf("transport: listen on %s: %w", addr, err)
+		return nil, fmt.Errorf("transporttest: listen on %s: %w", addr, err)
 	}
 	if host != "" && host != h.name {
-		return nil, fmt.Errorf("transport: listen on %s: host %s has no address %s", addr, h.name, host)
+		return nil, fmt.Errorf("transporttest: listen on %s: host %s has no address %s", addr, h.name, host)
 	}
 	h.m.mu.Lock()
 	defer h.m.mu.Unlock()
 	if port == 0 {
 		port = h.m.newPort()
 	}
-	full := memAddr(net.JoinHostPort(h.name, strconv.Itoa(port)))
+	full := Addr(net.JoinHostPort(h.name, strconv.Itoa(port)))
 	if h.m.listeners[string(full)] != nil {
-		return nil, fmt.Errorf("transport: listen on %s: %w", full, ErrAddrInUse)
+		return nil, fmt.Errorf("transporttest: listen on %s: %w", full, syscall.EADDRINUSE)
 	}
-	l := &memListener{m: h.m, addr: full}
+	l := &listener{m: h.m, addr: full}
 	l.cond.L = &h.m.mu
 	h.m.listeners[string(full)] = l
 	return l, nil
 }
 
-func (h memHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
+// Dial connects to addr, "host:port". While the link is cut, it blocks until the link is healed or ctx is done.
+func (h Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	host, _, err := splitAddr(addr)
 	if err != nil {
-		return nil, fmt.Errorf("transport: dial %s: %w", addr, err)
+		return nil, fmt.Errorf("transporttest: dial %s: %w", addr, err)
 	}
 	for {
 		if err := ctx.Err(); err != nil {
-			return nil, fmt.Errorf("transport: dial %s: %w", addr, err)
+			return nil, fmt.Errorf("transporttest: dial %s: %w", addr, err)
 		}
 		c, changed, err := h.tryDial(host, addr)
 		if err != nil {
-			return nil, fmt.Errorf("transport: dial %s: %w", addr, err)
+			return nil, fmt.Errorf("transporttest: dial %s: %w", addr, err)
 		}
 		if c != nil {
 			return c, nil
@@ -154,26 +165,26 @@ func (h memHost) Dial(ctx context.Context, addr string) (net.Conn, error) {
 
 // tryDial returns a connection or an error. If the link is cut it returns a channel instead, which
 // is closed when the caller should try again.
-func (h memHost) tryDial(host, addr string) (net.Conn, <-chan struct{}, error) {
+func (h Host) tryDial(host, addr string) (net.Conn, <-chan struct{}, error) {
 	m := h.m
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.cut[memLink{from: h.name, to: host}] || m.cut[memLink{from: host, to: h.name}] {
+	if m.cut[link{from: h.name, to: host}] || m.cut[link{from: host, to: h.name}] {
 		return nil, m.changed, nil
 	}
 	l := m.listeners[addr]
-	if l == nil || len(l.queue) >= AcceptQueue {
-		return nil, nil, ErrRefused
+	if l == nil || len(l.queue) >= backlog {
+		return nil, nil, syscall.ECONNREFUSED
 	}
-	there := newMemPipe(m, h.name, host)
-	back := newMemPipe(m, host, h.name)
-	local := memAddr(net.JoinHostPort(h.name, strconv.Itoa(m.newPort())))
-	mine := &memConn{m: m, rd: back, wr: there, local: local, remote: l.addr}
-	theirs := &memConn{m: m, rd: there, wr: back, local: l.addr, remote: local}
-	m.conns = append(m.conns, mine, theirs)
-	l.queue = append(l.queue, theirs)
+	outbound := newPipe(m, h.name, host)
+	inbound := newPipe(m, host, h.name)
+	local := Addr(net.JoinHostPort(h.name, strconv.Itoa(m.newPort())))
+	dialed := &conn{m: m, rd: inbound, wr: outbound, local: local, remote: l.addr}
+	accepted := &conn{m: m, rd: outbound, wr: inbound, local: l.addr, remote: local}
+	m.conns = append(m.conns, dialed, accepted)
+	l.queue = append(l.queue, accepted)
 	l.cond.Signal()
-	return mine, nil, nil
+	return dialed, nil, nil
 }
 
 func splitAddr(addr string) (host string, port int, err error) {
@@ -188,29 +199,32 @@ func splitAddr(addr string) (host string, port int, err error) {
 	return host, int(n), nil
 }
 
-// memAddr is an address in a [Memory].
-type memAddr string
+// Addr is an address in a [Memory].
+type Addr string
 
-func (memAddr) Network() string  { return "memory" }
-func (a memAddr) String() string { return string(a) }
+// Network implements net.Addr.
+func (Addr) Network() string { return "memory" }
 
-// memListener is a listener in a [Memory].
-type memListener struct {
+// String implements net.Addr.
+func (a Addr) String() string { return string(a) }
+
+// listener is a listener in a [Memory].
+type listener struct {
 	m      *Memory
-	addr   memAddr
+	addr   Addr
 	cond   sync.Cond // uses m.mu; signaled when queue or closed changes
-	queue  []*memConn
+	queue  []*conn
 	closed bool
 }
 
-func (l *memListener) Accept() (net.Conn, error) {
+func (l *listener) Accept() (net.Conn, error) {
 	l.m.mu.Lock()
 	defer l.m.mu.Unlock()
 	for len(l.queue) == 0 && !l.closed {
 		l.cond.Wait()
 	}
 	if l.closed {
-		return nil, fmt.Errorf("transport: accept on %s: %w", l.addr, net.ErrClosed)
+		return nil, fmt.Errorf("transporttest: accept on %s: %w", l.addr, net.ErrClosed)
 	}
 	c := l.queue[0]
 	l.queue = l.queue[1:]
@@ -218,7 +232,7 @@ func (l *memListener) Accept() (net.Conn, error) {
 }
 
 // Close frees the address and closes the connections that were not accepted.
-func (l *memListener) Close() error {
+func (l *listener) Close() error {
 	l.m.mu.Lock()
 	defer l.m.mu.Unlock()
 	if l.closed {
@@ -234,4 +248,4 @@ func (l *memListener) Close() error {
 	return nil
 }
 
-func (l *memListener) Addr() net.Addr { return l.addr }
+func (l *listener) Addr() net.Addr { return l.addr }

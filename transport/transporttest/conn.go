@@ -1,4 +1,4 @@
-package transport
+package transporttest
 
 import (
 	"errors"
@@ -10,45 +10,45 @@ import (
 	"time"
 )
 
-// memConn is one end of an in-memory connection. It reads from one pipe and writes to the other.
+// conn is one end of an in-memory connection. It reads from one pipe and writes to the other.
 // All fields are guarded by the network's lock.
-type memConn struct {
+type conn struct {
 	m             *Memory
-	rd, wr        *memPipe
-	local, remote memAddr
+	rd, wr        *pipe
+	local, remote Addr
 	closed        bool
 }
 
-// memPipe is one direction of a connection.
-type memPipe struct {
+// pipe is one direction of a connection.
+type pipe struct {
 	m      *Memory
-	link   memLink
+	link   link
 	cond   sync.Cond // uses m.mu; signaled when a field below or the link changes
 	buf    []byte
 	ended  bool // the writing end is closed: readers get io.EOF when buf is empty
 	broken bool // the reading end is closed: writers get an error
 
-	readBy, writeBy memDeadline
+	readDeadline, writeDeadline deadline
 }
 
-func newMemPipe(m *Memory, from, to string) *memPipe {
-	p := &memPipe{m: m, link: memLink{from: from, to: to}}
+func newPipe(m *Memory, from, to string) *pipe {
+	p := &pipe{m: m, link: link{from: from, to: to}}
 	p.cond.L = &m.mu
 	return p
 }
 
 // linkUp reports whether the pipe's link is up. The caller holds the lock.
-func (p *memPipe) linkUp() bool { return !p.m.cut[p.link] }
+func (p *pipe) linkUp() bool { return !p.m.cut[p.link] }
 
-// memDeadline is a read or write deadline. When it expires, a timer sets passed and wakes the waiting goroutines.
+// deadline is a read or write deadline. When it expires, a timer sets passed and wakes the waiting goroutines.
 // generation detects a timer that fires after it was stopped.
-type memDeadline struct {
+type deadline struct {
 	timer      *time.Timer
 	generation int
 	passed     bool
 }
 
-func (d *memDeadline) set(p *memPipe, t time.Time) {
+func (d *deadline) set(p *pipe, t time.Time) {
 	if d.timer != nil {
 		d.timer.Stop()
 		d.timer = nil
@@ -75,7 +75,7 @@ func (d *memDeadline) set(p *memPipe, t time.Time) {
 	})
 }
 
-func (c *memConn) Read(b []byte) (int, error) {
+func (c *conn) Read(b []byte) (int, error) {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	p := c.rd
@@ -83,7 +83,7 @@ func (c *memConn) Read(b []byte) (int, error) {
 		switch {
 		case c.closed:
 			return 0, c.fail("read", net.ErrClosed)
-		case p.readBy.passed:
+		case p.readDeadline.passed:
 			return 0, c.fail("read", os.ErrDeadlineExceeded)
 		case len(b) == 0:
 			return 0, nil
@@ -99,12 +99,12 @@ func (c *memConn) Read(b []byte) (int, error) {
 	}
 }
 
-func (c *memConn) Write(b []byte) (int, error) { return c.write(b, true) }
+func (c *conn) Write(b []byte) (int, error) { return c.write(b, true) }
 
-// WriteNonblocking implements nonblockingConn.
-func (c *memConn) WriteNonblocking(b []byte) (int, error) { return c.write(b, false) }
+// WriteNonblocking writes as much of b as fits into the buffer. transport.TryWriter uses it.
+func (c *conn) WriteNonblocking(b []byte) (int, error) { return c.write(b, false) }
 
-func (c *memConn) write(b []byte, wait bool) (int, error) {
+func (c *conn) write(b []byte, wait bool) (int, error) {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	p := c.wr
@@ -113,12 +113,12 @@ func (c *memConn) write(b []byte, wait bool) (int, error) {
 		switch {
 		case c.closed:
 			return written, c.fail("write", net.ErrClosed)
-		case p.writeBy.passed:
+		case p.writeDeadline.passed:
 			return written, c.fail("write", os.ErrDeadlineExceeded)
 		case p.ended || p.broken && c.rd.linkUp(): // the reset arrives over the reverse link
 			return written, c.fail("write", syscall.EPIPE)
 		}
-		if room := memoryBuffer - len(p.buf); room > 0 {
+		if room := BufferSize - len(p.buf); room > 0 {
 			n := min(room, len(b)-written)
 			p.buf = append(p.buf, b[written:written+n]...)
 			written += n
@@ -131,7 +131,7 @@ func (c *memConn) write(b []byte, wait bool) (int, error) {
 	}
 }
 
-func (c *memConn) Close() error {
+func (c *conn) Close() error {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if c.closed {
@@ -142,7 +142,7 @@ func (c *memConn) Close() error {
 }
 
 // CloseWrite closes the sending direction. This end can still read.
-func (c *memConn) CloseWrite() error {
+func (c *conn) CloseWrite() error {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if c.closed {
@@ -154,7 +154,7 @@ func (c *memConn) CloseWrite() error {
 }
 
 // closeLocked closes both directions. Data already written is still delivered, but unread data is discarded.
-func (c *memConn) closeLocked() {
+func (c *conn) closeLocked() {
 	if c.closed {
 		return
 	}
@@ -162,38 +162,38 @@ func (c *memConn) closeLocked() {
 	c.wr.ended = true
 	c.rd.broken = true
 	c.rd.buf = nil
-	c.rd.readBy.set(c.rd, time.Time{}) // stops the timer and wakes waiting goroutines
-	c.wr.writeBy.set(c.wr, time.Time{})
+	c.rd.readDeadline.set(c.rd, time.Time{}) // stops the timer and wakes waiting goroutines
+	c.wr.writeDeadline.set(c.wr, time.Time{})
 	c.m.drop(c)
 }
 
-func (c *memConn) LocalAddr() net.Addr  { return c.local }
-func (c *memConn) RemoteAddr() net.Addr { return c.remote }
+func (c *conn) LocalAddr() net.Addr  { return c.local }
+func (c *conn) RemoteAddr() net.Addr { return c.remote }
 
-func (c *memConn) SetDeadline(t time.Time) error {
+func (c *conn) SetDeadline(t time.Time) error {
 	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
 }
 
-func (c *memConn) SetReadDeadline(t time.Time) error {
+func (c *conn) SetReadDeadline(t time.Time) error {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if c.closed {
 		return c.fail("set deadline", net.ErrClosed)
 	}
-	c.rd.readBy.set(c.rd, t)
+	c.rd.readDeadline.set(c.rd, t)
 	return nil
 }
 
-func (c *memConn) SetWriteDeadline(t time.Time) error {
+func (c *conn) SetWriteDeadline(t time.Time) error {
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()
 	if c.closed {
 		return c.fail("set deadline", net.ErrClosed)
 	}
-	c.wr.writeBy.set(c.wr, t)
+	c.wr.writeDeadline.set(c.wr, t)
 	return nil
 }
 
-func (c *memConn) fail(op string, err error) error {
+func (c *conn) fail(op string, err error) error {
 	return &net.OpError{Op: op, Net: "memory", Source: c.local, Addr: c.remote, Err: err}
 }

@@ -1,4 +1,4 @@
-package transport
+package transporttest
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// memPair returns both ends of a connection from n1 to n2.
-func memPair(t require.TestingT, m *Memory) (n1, n2 net.Conn, closeAll func()) {
+// connect returns both ends of a connection from n1 to n2.
+func connect(t require.TestingT, m *Memory) (n1, n2 net.Conn, closeAll func()) {
 	l, err := m.Host("n2").Listen(":1")
 	require.NoError(t, err)
 	n1, err = m.Host("n1").Dial(context.Background(), "n2:1")
@@ -26,8 +26,8 @@ func memPair(t require.TestingT, m *Memory) (n1, n2 net.Conn, closeAll func()) {
 	return n1, n2, func() { l.Close(); n1.Close(); n2.Close() }
 }
 
-// canRead returns what arrives within a second of the synctest bubble's time.
-func canRead(t *testing.T, c net.Conn) string {
+// readAvailable returns what arrives within a second of the synctest bubble's time.
+func readAvailable(t *testing.T, c net.Conn) string {
 	t.Helper()
 	require.NoError(t, c.SetReadDeadline(time.Now().Add(time.Second)))
 	b := make([]byte, 100)
@@ -48,9 +48,9 @@ func TestMemoryCut(t *testing.T) {
 		from, to bool // directions that are up: n1 to n2, n2 to n1
 		dial     bool
 	}{
-		{name: "whole", cut: func(*Memory) {}, from: true, to: true, dial: true},
+		{name: "no cut", cut: func(*Memory) {}, from: true, to: true, dial: true},
 		{name: "cut", cut: func(m *Memory) { m.Cut("n1", "n2") }},
-		{name: "cut the other way round", cut: func(m *Memory) { m.Cut("n2", "n1") }},
+		{name: "cut with the hosts swapped", cut: func(m *Memory) { m.Cut("n2", "n1") }},
 		{name: "one way", cut: func(m *Memory) { m.CutOneWay("n1", "n2") }, to: true},
 		{name: "another link", cut: func(m *Memory) { m.Cut("n1", "n3") }, from: true, to: true, dial: true},
 		{name: "healed", cut: func(m *Memory) { m.Cut("n1", "n2"); m.Heal("n2", "n1") }, from: true, to: true, dial: true},
@@ -67,7 +67,7 @@ func TestMemoryCut(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m := NewMemory()
-				n1, n2, closeAll := memPair(t, m)
+				n1, n2, closeAll := connect(t, m)
 				defer closeAll()
 				tt.cut(m)
 
@@ -75,8 +75,8 @@ func TestMemoryCut(t *testing.T) {
 				require.NoError(t, err)
 				_, err = n2.Write([]byte("to n1"))
 				require.NoError(t, err)
-				require.Equal(t, tt.from, canRead(t, n2) != "")
-				require.Equal(t, tt.to, canRead(t, n1) != "")
+				require.Equal(t, tt.from, readAvailable(t, n2) != "")
+				require.Equal(t, tt.to, readAvailable(t, n1) != "")
 
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
@@ -93,16 +93,16 @@ func TestMemoryCut(t *testing.T) {
 }
 
 // Data and EOF sent while a link is cut are delivered when it is healed, and wake a blocked reader.
-func TestMemoryHealDeliversWhatWaited(t *testing.T) {
+func TestHealDeliversBufferedData(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory()
-		n1, n2, closeAll := memPair(t, m)
+		n1, n2, closeAll := connect(t, m)
 		defer closeAll()
 		m.Cut("n1", "n2")
 		_, err := n1.Write([]byte("late"))
 		require.NoError(t, err)
 		require.NoError(t, n1.Close())
-		require.Empty(t, canRead(t, n2))
+		require.Empty(t, readAvailable(t, n2))
 		require.NoError(t, n2.SetReadDeadline(time.Time{}))
 
 		got := make(chan string, 1)
@@ -119,17 +119,17 @@ func TestMemoryHealDeliversWhatWaited(t *testing.T) {
 
 // While a link is cut, a writer does not notice that the peer has closed. It fills the buffer and
 // then blocks.
-func TestMemoryCutHidesAClosedPeer(t *testing.T) {
+func TestCutHidesClosedPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := NewMemory()
-		n1, n2, closeAll := memPair(t, m)
+		n1, n2, closeAll := connect(t, m)
 		defer closeAll()
 		m.Cut("n1", "n2")
 		require.NoError(t, n2.Close())
 		require.NoError(t, n1.SetWriteDeadline(time.Now().Add(time.Second)))
-		n, err := n1.Write(make([]byte, 2*memoryBuffer))
+		n, err := n1.Write(make([]byte, 2*BufferSize))
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded)
-		require.Equal(t, memoryBuffer, n)
+		require.Equal(t, BufferSize, n)
 		m.HealAll()
 		require.NoError(t, n1.SetWriteDeadline(time.Time{}))
 		_, err = n1.Write([]byte{1})
@@ -144,18 +144,18 @@ func TestMemoryDialWaitsForHeal(t *testing.T) {
 		require.NoError(t, err)
 		defer l.Close()
 		m.CutOneWay("n2", "n1")
-		dialled := make(chan error, 1)
+		dialed := make(chan error, 1)
 		go func() {
 			c, err := m.Host("n1").Dial(t.Context(), "n2:1")
 			if err == nil {
 				c.Close()
 			}
-			dialled <- err
+			dialed <- err
 		}()
 		synctest.Wait()
-		require.Empty(t, dialled)
+		require.Empty(t, dialed)
 		m.Heal("n1", "n2")
-		require.NoError(t, <-dialled)
+		require.NoError(t, <-dialed)
 	})
 }
 
@@ -167,7 +167,7 @@ func TestMemoryHosts(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, strings.HasPrefix(l.Addr().String(), "n1:3"))
 	_, err = m.Host("n2").Dial(context.Background(), "n1:1")
-	require.ErrorIs(t, err, ErrRefused)
+	require.ErrorIs(t, err, syscall.ECONNREFUSED)
 	require.NoError(t, l.Close())
 	require.NoError(t, l.Close())
 	again, err := m.Host("n1").Listen(l.Addr().String())
@@ -181,7 +181,7 @@ func TestMemoryAcceptQueue(t *testing.T) {
 	l, err := m.Host("n2").Listen(":1")
 	require.NoError(t, err)
 	var first net.Conn
-	for i := range AcceptQueue {
+	for i := range backlog {
 		c, err := m.Host("n1").Dial(context.Background(), "n2:1")
 		require.NoError(t, err, i)
 		defer c.Close()
@@ -190,7 +190,7 @@ func TestMemoryAcceptQueue(t *testing.T) {
 		}
 	}
 	_, err = m.Host("n1").Dial(context.Background(), "n2:1")
-	require.ErrorIs(t, err, ErrRefused)
+	require.ErrorIs(t, err, syscall.ECONNREFUSED)
 	require.NoError(t, l.Close())
 	_, err = first.Read(make([]byte, 1))
 	require.ErrorIs(t, err, io.EOF)
@@ -198,17 +198,17 @@ func TestMemoryAcceptQueue(t *testing.T) {
 
 // A connection behaves like a queue of bytes: after any writes, cuts, heals and closes the reader
 // gets the same bytes in the same order, and only while the link is up.
-func TestMemoryAgainstAQueue(t *testing.T) {
+func TestConnMatchesQueueModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := NewMemory()
-		n1, n2, closeAll := memPair(t, m)
+		n1, n2, closeAll := connect(t, m)
 		defer closeAll()
 		var sent []byte
 		up, closed := true, false
 		t.Repeat(map[string]func(*rapid.T){
 			"write": func(t *rapid.T) {
 				b := rapid.SliceOfN(rapid.Byte(), 1, 100).Draw(t, "bytes")
-				if closed || len(sent)+len(b) > memoryBuffer {
+				if closed || len(sent)+len(b) > BufferSize {
 					return // would fail or wait
 				}
 				_, err := n1.Write(b)
@@ -237,7 +237,7 @@ func TestMemoryAgainstAQueue(t *testing.T) {
 				closed = true
 			},
 			"": func(t *rapid.T) {
-				require.Equal(t, len(sent), len(n2.(*memConn).rd.buf))
+				require.Equal(t, len(sent), len(n2.(*conn).rd.buf))
 			},
 		})
 	})
