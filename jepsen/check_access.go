@@ -12,19 +12,19 @@ import (
 func (k *permissionCheck) checkAccess() {
 	effect := make([]int, len(k.run.Management))
 	unclear := []accessState(nil)
-	for i := 1; i < len(k.rights); i++ {
-		before, s := k.rights[i-1], k.rights[i]
+	for i := 1; i < len(k.states); i++ {
+		before, s := k.states[i-1], k.states[i]
 		if s.Is.Revision != before.Is.Revision+1 { // the entry contains several changes
 			unclear = append(unclear, s)
 			continue
 		}
-		if archives := k.restoredAt(s.from); slices.ContainsFunc(archives, s.comesFrom) {
+		if archives := k.restoredAt(s.from); slices.ContainsFunc(archives, s.isRestoreOf) {
 			if slices.ContainsFunc(archives, accessState.empty) {
 				unclear = append(unclear, s)
 			}
 			continue
 		}
-		if !k.assign(i, effect, map[int]bool{}) && k.run.Whole {
+		if !k.assign(i, effect, map[int]bool{}) && k.run.Complete {
 			k.c.add("", s.at,
 				"users and roles changed at log index %d, first applied by %s at %s, from %s to %s; no authorized client requested this change",
 				s.from, s.Member, sec(s.at), before.Summary(), s.Summary())
@@ -54,7 +54,7 @@ func (k *permissionCheck) restoredAt(entry uint64) (archives permissionLog) {
 		}
 		for i := range k.run.History {
 			if o := &k.run.History[i]; o.Op == Restore && o.Archive == e.Archive && o.Outcome != Fail {
-				archives = append(archives, k.rights.between(o.ArchiveEntry, o.ArchiveEntry)[0])
+				archives = append(archives, k.states.between(o.ArchiveEntry, o.ArchiveEntry)[0])
 			}
 		}
 	}
@@ -65,17 +65,17 @@ func (k *permissionCheck) restoredAt(entry uint64) (archives permissionLog) {
 // which another command in the same entry may change.
 func (s accessState) empty() bool { return s.Is.Revision == 0 }
 
-// comesFrom reports whether s is the result of restoring archive.
-func (s accessState) comesFrom(archive accessState) bool {
+// isRestoreOf reports whether s is the result of restoring archive.
+func (s accessState) isRestoreOf(archive accessState) bool {
 	return !archive.empty() && access.Equal(&archive.Is, &s.Is)
 }
 
-// assign finds an operation that turned k.rights[i-1] into k.rights[i], and sets its element of effect to i. It prefers
+// assign finds an operation that turned k.states[i-1] into k.states[i], and sets its element of effect to i. It prefers
 // the acknowledged candidate that returned first, because the others may have been applied later. If a candidate has an
 // effect already, it looks for another cause of that effect (an augmenting path in a bipartite matching).
 func (k *permissionCheck) assign(i int, effect []int, tried map[int]bool) bool {
-	before := k.rights[i-1]
-	s := k.rights[i]
+	before := k.states[i-1]
+	s := k.states[i]
 	ops := k.run.Management
 	candidates := []int(nil)
 	for j := range ops {
@@ -100,13 +100,13 @@ func (k *permissionCheck) assign(i int, effect []int, tried map[int]bool) bool {
 }
 
 // checkRestored checks that the users and roles after a restore match the archive.
-func (k *permissionCheck) checkRestored(g *logged) {
-	now := k.rights.between(g.LogIndex, g.LogIndex)[0]
+func (k *permissionCheck) checkRestored(g *loggedEvent) {
+	now := k.states.between(g.LogIndex, g.LogIndex)[0]
 	archives := k.restoredAt(g.LogIndex)
-	before := k.rights.between(g.LogIndex-1, g.LogIndex-1)[0]
+	before := k.states.between(g.LogIndex-1, g.LogIndex-1)[0]
 	// checkAccess verifies any change.
 	kept := slices.ContainsFunc(archives, accessState.empty) && now.Is.Revision <= before.Is.Revision+1
-	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.comesFrom) {
+	if len(archives) > 0 && !kept && !slices.ContainsFunc(archives, now.isRestoreOf) {
 		k.c.add("", g.At,
 			"event %d (%s), first applied by %s at %s, results in %s, which differs from the users and roles in its archive",
 			g.Index, g.Event, g.Member, sec(g.At), now.Summary())

@@ -17,8 +17,8 @@ func posts(s *runBuilder) {
 	s.do(Operation{Op: List, Key: "/q"})
 }
 
-func TestInOrderTellsApart(t *testing.T) {
-	tellsApart(t, "in-order", posts, []bend{
+func TestInOrderChecker(t *testing.T) {
+	requireDetects(t, "in-order", posts, []corruption{
 		{
 			name:     "a name is given twice",
 			describe: func(s *runBuilder) { s.r.History[1].Node = s.r.History[0].Node },
@@ -52,7 +52,7 @@ func locking(s *runBuilder) {
 }
 
 func TestOrderDetectsBrokenLocks(t *testing.T) {
-	tellsApart(t, "order", locking, []bend{
+	requireDetects(t, "order", locking, []corruption{
 		{name: "two hold it at once", describe: func(s *runBuilder) {
 			eachEvent(s, action(actionCAD), func(e *Event) { e.Action = actionUpdate })
 		}, want: "its action is update"},
@@ -82,8 +82,8 @@ func localReads(s *runBuilder) {
 	s.do(Operation{Op: LocalRead, Key: "/r", Member: at2})
 }
 
-func TestLocalReadsTellsApart(t *testing.T) {
-	tellsApart(t, "local-reads", localReads, []bend{
+func TestLocalReadsChecker(t *testing.T) {
+	requireDetects(t, "local-reads", localReads, []corruption{
 		{
 			name:     "a read goes back",
 			describe: func(s *runBuilder) { s.r.History[3].EtcdIndex = s.r.History[1].EtcdIndex - 1 },
@@ -131,7 +131,7 @@ func confirmed(s *runBuilder) {
 }
 
 func TestOrderDetectsLostWrites(t *testing.T) {
-	tellsApart(t, "order", confirmed, []bend{
+	requireDetects(t, "order", confirmed, []corruption{
 		{name: "a write is in no log", describe: func(s *runBuilder) {
 			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Value = "z" })
 		}, want: "the event at that index is"},
@@ -156,7 +156,7 @@ func TestOrderDetectsLostWrites(t *testing.T) {
 func registers(s *runBuilder) {
 	s.do(Operation{Op: Create, Key: "/r", Arg: "a"})
 	s.do(Operation{Op: CAS, Key: "/r", Prev: "a", Arg: "b"})
-	s.forgetAnswer(s.do(Operation{Op: Update, Key: "/r", Arg: "c"}))
+	s.dropResponse(s.do(Operation{Op: Update, Key: "/r", Arg: "c"}))
 	s.do(Operation{Op: Read, Key: "/r"})
 	s.do(Operation{Op: Create, Key: "/r", Arg: "d"})
 	s.do(Operation{Op: CAD, Key: "/r", PrevIndex: uint64(s.k.Index())})
@@ -165,8 +165,8 @@ func registers(s *runBuilder) {
 	s.do(Operation{Op: List, Key: "/"})
 }
 
-func TestLinearizableTellsApart(t *testing.T) {
-	tellsApart(t, "linearizable", registers, []bend{
+func TestLinearizableChecker(t *testing.T) {
+	requireDetects(t, "linearizable", registers, []corruption{
 		{name: "a create finds nothing there", describe: func(s *runBuilder) {
 			o := &s.r.History[4]
 			*o = Operation{
@@ -193,7 +193,7 @@ func TestLinearizableTellsApart(t *testing.T) {
 
 // Directories are not registers, so only the order checker covers them.
 func TestOrderChecksListings(t *testing.T) {
-	tellsApart(t, "order", registers, []bend{
+	requireDetects(t, "order", registers, []corruption{
 		{name: "a listing lacks a key", describe: func(s *runBuilder) { s.r.History[8].Nodes = nil }, want: "omitted /q"},
 	})
 }
@@ -204,9 +204,9 @@ func TestLinearizableResolvesUnknown(t *testing.T) {
 	for i := range 60 {
 		s.do(Operation{Op: Write, Key: "/r", Arg: fmt.Sprint("v", i)})
 		if i%2 == 0 {
-			s.forgetAnswer(len(s.r.History) - 1)
+			s.dropResponse(len(s.r.History) - 1)
 		}
-		s.forgetAnswer(s.do(Operation{Op: Delete, Key: "/r"}))
+		s.dropResponse(s.do(Operation{Op: Delete, Key: "/r"}))
 		s.r.History = append(s.r.History, Operation{
 			Process: 1000 + i,
 			Call:    5,

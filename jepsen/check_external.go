@@ -120,7 +120,7 @@ type observation struct {
 func observationsOf(h History) (list []observation) {
 	for i := range h {
 		o := &h[i]
-		if o.answered() {
+		if o.hasResponse() {
 			list = append(list, observation{index: o.EtcdIndex, at: o.Return})
 		}
 		for j := 0; j < len(o.Events) && watches(o.Op); j++ {
@@ -138,7 +138,7 @@ func observationsOf(h History) (list []observation) {
 func (s *segment) run(r *Run, seen []observation) *Run {
 	const member = "the cluster"
 	start := s.base.EtcdIndex
-	run := &Run{Addrs: r.Addrs, Outages: r.Outages, End: r.End, Rho: r.Rho, Whole: r.Whole, base: s.base.Nodes}
+	run := &Run{Addrs: r.Addrs, Outages: r.Outages, End: r.End, Rho: r.Rho, Complete: r.Complete, base: s.base.Nodes}
 	if start == 0 {
 		run.Ring = r.Ring
 	} else {
@@ -218,11 +218,11 @@ func (s *segment) initialWrites() (h History) {
 }
 
 // load adds the nodes of a saved snapshot, in which each directory precedes its children.
-func (t *tree) load(nodes []Node) {
+func (t *tree) load(nodes []ListedNode) {
 	for _, n := range nodes {
-		added := &leaf{value: n.Value, dir: n.Dir, created: n.CreatedIndex, modified: n.ModifiedIndex, deadline: n.Deadline}
+		added := &treeNode{value: n.Value, dir: n.Dir, created: n.CreatedIndex, modified: n.ModifiedIndex, deadline: n.Deadline}
 		if n.Dir {
-			added.children = map[string]*leaf{}
+			added.children = map[string]*treeNode{}
 		}
 		t.put(n.Key, added, n.CreatedIndex)
 	}
@@ -264,7 +264,7 @@ func CreateUsers(ctx context.Context, env Env) error {
 	if err := env.complete(); err != nil {
 		return err
 	}
-	s := newSession(ctx, &workload{name: RightsWorkload}, &env, 0)
+	s := newSession(ctx, &workload{name: AccessWorkload}, &env, 0)
 	defer s.client.Close()
 	for !s.prepare() && s.sleep(finalPause) {
 	}

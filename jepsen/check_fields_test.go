@@ -23,7 +23,7 @@ var unchecked = map[string]string{
 	"TTL":          "the request",
 	"WaitIndex":    "the request",
 	"Recursive":    "the request",
-	"Ways":         "the request",
+	"Variants":     "the request",
 	"BackupID":     "the request",
 	"Tables":       "the request",
 	"Table":        "the request",
@@ -31,16 +31,16 @@ var unchecked = map[string]string{
 	"Archive":      "the request",
 	"ArchiveEntry": "the request",
 	"Member":       "the client",
-	"Conduct":      "the client",
+	"Behavior":     "the client",
 	"GaveUp":       "the client",
 	"KeptConn":     "the client",
 	"EventsAt":     "the client",
-	"Error":        "a text for people; what it must say is in Odd",
-	"SavedAccess":  "for snapshots, see TestManagementTellsApart",
+	"Error":        "free text; violations are recorded in Malformed",
+	"SavedAccess":  "for snapshots, see TestManagementPermissions",
 	"V3":           "for the v3 API, see package etcdv3",
 	"Cluster":      "for runs with a formation, see TestFormationCheckers",
-	"Saved":        "for backups of tables, see TestBackupsTellsApart",
-	"Outcome":      "what the client makes of the answer",
+	"Saved":        "for backups of tables, see TestTableRestoreViolations",
+	"Outcome":      "derived from the response by the client",
 }
 
 // everyField builds a run whose responses populate every field.
@@ -111,7 +111,7 @@ func TestEveryFieldIsChecked(t *testing.T) {
 	r := s.end()
 	// Enable the checks that need configurations.
 	r.Configurations = []Configuration{{Member: "n9", Life: 1, At: 1, Stage: Used}}
-	requireGood(t, r)
+	requireValid(t, r)
 	// These fields are redundant, or absent from this kind of response.
 	same := map[string]string{
 		".Nodes.Deadline":    "in saved snapshots only",

@@ -15,10 +15,10 @@ type Formation struct {
 // NodeLife describes one process of a server or client agent, from start to exit.
 type NodeLife struct {
 	Name string
-	// Meant identifies the cluster for which the operator has configured the node. It is empty for the clients'
+	// IntendedCluster identifies the cluster for which the operator has configured the node. It is empty for the clients'
 	// cluster.
-	Meant string
-	Agent bool
+	IntendedCluster string
+	Agent           bool
 	// From and To are the start and exit times. To is 0 if the process was still running when the run ended.
 	From, To int64
 	// Cluster is the hexadecimal ID of the cluster that the node joined, or empty if it joined none.
@@ -52,7 +52,7 @@ func (r *Run) NodeOf(o *Operation) *NodeLife {
 func (r *Run) FirstWrite() (first *Operation) {
 	for i := range r.History {
 		if o := &r.History[i]; o.acknowledged() && (first == nil || o.Return < first.Return) {
-			if n := r.NodeOf(o); n != nil && n.Meant == "" {
+			if n := r.NodeOf(o); n != nil && n.IntendedCluster == "" {
 				first = o
 			}
 		}
@@ -69,14 +69,14 @@ func checkOneCluster(r *Run, _ Limits) Result {
 	started := map[string]bool{}
 	members := map[string]NodeLife{} // first member of each cluster
 	for _, n := range r.Formation.Nodes {
-		if first != nil && !n.Agent && n.Meant == "" && n.From <= first.Return {
+		if first != nil && !n.Agent && n.IntendedCluster == "" && n.From <= first.Return {
 			started[n.Name] = true
 		}
 		switch other, known := members[n.Cluster]; {
 		case n.Cluster == "":
 		case !known:
 			members[n.Cluster] = n
-		case other.Meant != n.Meant:
+		case other.IntendedCluster != n.IntendedCluster:
 			c.add("", n.From, "%s and %s were configured for different clusters, and both became members of cluster %s",
 				other.Name, n.Name, n.Cluster)
 		}
@@ -85,7 +85,7 @@ func checkOneCluster(r *Run, _ Limits) Result {
 		c.add(first.Key, first.Return, "%s was acknowledged when only %d of %d expected servers had started",
 			r.describe(first), len(started), r.Formation.Expect)
 	}
-	return checkCluster(r, c, func(o *Operation, n *NodeLife) bool { return o.Outcome == OK && !n.Agent && n.Meant == "" })
+	return checkCluster(r, c, func(o *Operation, n *NodeLife) bool { return o.Outcome == OK && !n.Agent && n.IntendedCluster == "" })
 }
 
 // checkAgentCluster checks that all responses through client agents come from the clients' cluster.
@@ -114,7 +114,7 @@ func checkCluster(r *Run, c *collector, selected func(*Operation, *NodeLife) boo
 // and client agent of the clients' cluster serves a quorum read.
 func checkFormed(r *Run, _ Limits) Result {
 	c := &collector{checker: "formed"}
-	if !r.Whole {
+	if !r.Complete {
 		return c.result()
 	}
 	serves := map[string]bool{}
@@ -131,7 +131,7 @@ func checkFormed(r *Run, _ Limits) Result {
 		}
 		seen[n.Name] = true
 		c.operations++
-		other, known := clusters[n.Meant]
+		other, known := clusters[n.IntendedCluster]
 		switch {
 		case n.To != 0:
 			c.add("", r.End, "%s exited at %s and is not running at the end; the last fault ended at %s",
@@ -141,11 +141,11 @@ func checkFormed(r *Run, _ Limits) Result {
 		case !n.Agent && known && other.Cluster != n.Cluster:
 			c.add("", r.End, "at the end, server %s is in cluster %s, but %s is in cluster %s",
 				n.Name, n.Cluster, other.Name, other.Cluster)
-		case n.Meant == "" && !serves[n.Name]:
+		case n.IntendedCluster == "" && !serves[n.Name]:
 			c.add("", r.End, "%s served no quorum read after %s; the last fault ended at %s",
 				n.Name, sec(r.Formation.Due), sec(r.QuietAt))
 		case !n.Agent:
-			clusters[n.Meant] = n
+			clusters[n.IntendedCluster] = n
 		}
 	}
 	return c.result()

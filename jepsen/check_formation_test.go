@@ -10,12 +10,12 @@ import (
 // formedRun has two servers and a client agent that serve cluster a, and a neighbor with cluster b.
 func formedRun() *Run {
 	r := &Run{
-		Whole:  true,
-		End:    200,
-		Absent: map[string]bool{},
+		Complete: true,
+		End:      200,
+		Absent:   map[string]bool{},
 		Formation: &Formation{Expect: 2, Due: 100, Nodes: []NodeLife{
 			{Name: "m1", Cluster: "a", Votes: true}, {Name: "m2", Cluster: "a", Votes: true}, {Name: "m3", Agent: true},
-			{Name: "m4", Meant: "neighbor", Cluster: "b", Votes: true},
+			{Name: "m4", IntendedCluster: "neighbor", Cluster: "b", Votes: true},
 		}},
 	}
 	for i, name := range []string{"m1", "m2", "m3"} {

@@ -6,12 +6,12 @@ import "path"
 // creation order. Names and values must be unique, and a POST sent after another has returned must get a greater name.
 func checkInOrder(r *Run, _ Limits) Result {
 	c := &collector{checker: "in-order"}
-	var posts []told
+	var posts []observedIndex
 	named := map[string]*Operation{}
 	for i := range r.History {
 		o := &r.History[i]
 		if o.Op == List && o.Outcome == OK {
-			checkTwice(r, o, c)
+			checkDuplicates(r, o, c)
 		}
 		if o.Op != InOrder || o.Outcome != OK {
 			continue
@@ -25,7 +25,7 @@ func checkInOrder(r *Run, _ Limits) Result {
 			c.add(o.Node, o.Return, "%s was assigned to two requests: %s and %s", o.Node, r.describe(other), r.describe(o))
 		}
 		named[o.Node] = o
-		posts = append(posts, told{o: o, index: o.ModifiedIndex, at: o.Return})
+		posts = append(posts, observedIndex{o: o, index: o.ModifiedIndex, at: o.Return})
 	}
 	for next, last := range highestBefore(posts, posts) {
 		if o := next.o; last.o != nil && next.index <= last.index {
@@ -36,8 +36,8 @@ func checkInOrder(r *Run, _ Limits) Result {
 	return c.result()
 }
 
-// checkTwice checks a listing for two in-order keys with the same value, which means that a POST was applied twice.
-func checkTwice(r *Run, o *Operation, c *collector) {
+// checkDuplicates checks a listing for two in-order keys with the same value, which means that a POST was applied twice.
+func checkDuplicates(r *Run, o *Operation, c *collector) {
 	first := map[string]string{}
 	for i := range o.Nodes {
 		n := &o.Nodes[i]

@@ -25,7 +25,7 @@ func checkInvariants(r *Run, _ Limits) Result {
 	checkProgress(r, c)
 	checkTerms(r, c)
 	checkVotes(r, c)
-	checkVotesKept(r, c)
+	checkVotesPersisted(r, c)
 	return c.result()
 }
 
@@ -251,9 +251,9 @@ func checkVotes(r *Run, c *collector) {
 	}
 }
 
-// checkVotesKept checks that a member that has voted recovers a vote in every later incarnation. A forgotten vote
+// checkVotesPersisted checks that a member that has voted recovers a vote in every later incarnation. A forgotten vote
 // rarely causes a second vote in the same term, because an election must still be in progress after the restart.
-func checkVotesKept(r *Run, c *collector) {
+func checkVotesPersisted(r *Run, c *collector) {
 	for _, o := range r.Roles {
 		v := lastWhere(r.Votes, func(v *Vote) bool { return v.Member == o.Member && v.At <= o.At })
 		if v != nil && v.Life < o.Life && r.identity(v.Member, v.At) == r.identity(o.Member, o.At) {

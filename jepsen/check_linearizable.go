@@ -33,7 +33,7 @@ func checkLinearizable(r *Run, lim Limits) Result {
 		byKey[h[i].Key] = append(byKey[h[i].Key], h[i])
 	}
 	l.addRestores(byKey)
-	apart := newApart(h, l)
+	apart := newKeyDependencies(h, l)
 	var timedOut []Finding
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		ops := registerOperations(dropUnobserved(byKey[key].byCall()))
@@ -130,13 +130,13 @@ var kindOf = map[string]Kind{
 	actionSet: Write, actionCreate: Create, actionUpdate: Update, actionCAS: CAS, actionDelete: Delete, actionCAD: CAD,
 }
 
-// apart records dependencies between keys. dirs holds directories that may be removed with their children, timed holds
+// keyDependencies records dependencies between keys. dirs holds directories that may be removed with their children, timed holds
 // keys with a TTL, above holds directories that a write may create implicitly, and posted holds directories that
 // receive in-order keys.
-type apart struct{ dirs, timed, above, posted map[string]bool }
+type keyDependencies struct{ dirs, timed, above, posted map[string]bool }
 
-func newApart(h History, l *eventLog) *apart {
-	a := &apart{dirs: map[string]bool{}, timed: map[string]bool{}, above: map[string]bool{}, posted: map[string]bool{}}
+func newKeyDependencies(h History, l *eventLog) *keyDependencies {
+	a := &keyDependencies{dirs: map[string]bool{}, timed: map[string]bool{}, above: map[string]bool{}, posted: map[string]bool{}}
 	for i := range h {
 		o := &h[i]
 		if !o.Op.Reads() {
@@ -162,7 +162,7 @@ func newApart(h History, l *eventLog) *apart {
 	return a
 }
 
-func (a *apart) holds(key string, h History) bool {
+func (a *keyDependencies) holds(key string, h History) bool {
 	if a.timed[key] || a.above[key] || a.posted[parent(key)] {
 		return false
 	}

@@ -40,18 +40,18 @@ func checkLocalReads(r *Run, _ Limits) Result {
 }
 
 // views holds the local reads and watches sent to one member, and the indexes that the member returned.
-type views struct{ asked, told []told }
+type views struct{ asked, told []observedIndex }
 
 func (v *views) add(o *Operation) {
 	watch := watches(o.Op)
 	if o.EtcdIndex == 0 || !watch && !revealsState(o) && (o.Op.Reads() || o.Outcome != OK) {
 		return
 	}
-	v.told = append(v.told, told{o: o, index: o.EtcdIndex, at: o.Return})
+	v.told = append(v.told, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
 	if watch || o.Op == LocalRead || o.Op == LocalList {
-		v.asked = append(v.asked, told{o: o, index: o.EtcdIndex, at: o.Return})
+		v.asked = append(v.asked, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
 	}
 	for i := range o.Events {
-		v.told = append(v.told, told{o: o, index: o.Events[i].Index, at: o.eventAt(i)})
+		v.told = append(v.told, observedIndex{o: o, index: o.Events[i].Index, at: o.eventAt(i)})
 	}
 }

@@ -7,34 +7,34 @@ import (
 	"holdfast/jepsen/internal/access"
 )
 
-// managed checks the response to a management request.
+// checkManagement checks the response to a management request.
 //
 //   - The users and roles in a snapshot must permit the request that returned it.
 //   - Any other response must be authorized by permissions that the member may use; see oldestUsable and pending.
 //   - Root is never denied, nor is a request that is permitted throughout the run. Status 503 is always acceptable.
 //
 // checkAccess and checkRestorer verify the effects of changes.
-func (k *permissionCheck) managed(o *Operation) {
+func (k *permissionCheck) checkManagement(o *Operation) {
 	k.c.operations++
 	switch {
 	case o.Denied():
-		enabled := slices.ContainsFunc(k.rights, func(s accessState) bool { return s.Is.Enabled })
-		if o.User == Root || enabled && !slices.ContainsFunc(k.rights, func(s accessState) bool { return s.denies(o) }) {
+		enabled := slices.ContainsFunc(k.states, func(s accessState) bool { return s.Is.Enabled })
+		if o.User == Root || enabled && !slices.ContainsFunc(k.states, func(s accessState) bool { return s.denies(o) }) {
 			k.c.add("", o.Return, "%s as %s was denied with status %d, although it was permitted throughout the run",
-				k.run.describe(o), whoIs(o.User), o.Status)
+				k.run.describe(o), describeUser(o.User), o.Status)
 		}
 	case o.SavedAccess != nil && !newAccessState(k.run, &Access{Is: *o.SavedAccess}).allows(o):
 		k.c.add("", o.Return,
 			"%s as %s returned a snapshot whose own users and roles (revision %d) do not permit the request",
-			k.run.describe(o), whoIs(o.User), o.SavedAccess.Revision)
+			k.run.describe(o), describeUser(o.User), o.SavedAccess.Revision)
 	case o.served() && o.User != Root:
 		from := k.applied.oldestUsable(k.run, o)
 		to := lastUntil(k.applied.highest, o.Return).LogIndex
 		if !k.allow(o, from, to) && !k.pending(o) {
 			k.c.add("", o.Return,
 				"%s as %s was served (status %d), although the member must have seen log index %d and no permissions between that index and %d allow the request: %s",
-				k.run.describe(o), whoIs(o.User), max(o.Status, http.StatusOK), from, to,
-				k.rights.between(from, from)[0].Summary())
+				k.run.describe(o), describeUser(o.User), max(o.Status, http.StatusOK), from, to,
+				k.states.between(from, from)[0].Summary())
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (k *permissionCheck) pending(o *Operation) bool {
 			!k.allow(&c, k.applied.oldestUsable(k.run, &c), lastUntil(k.applied.highest, c.Return).LogIndex) {
 			return false
 		}
-		archive := k.rights.between(c.ArchiveEntry, c.ArchiveEntry)[0]
+		archive := k.states.between(c.ArchiveEntry, c.ArchiveEntry)[0]
 		name, _ := access.SplitUser(o.User)
 		return c.Op == DeleteAccess && c.Key == "/enable" ||
 			c.Op == PutAccess && c.Key == "/users/"+name && name == manager ||
@@ -77,8 +77,8 @@ func (k *permissionCheck) pending(o *Operation) bool {
 
 // checkRestorer checks that a restore is permitted at the time it is applied, regardless of the permissions when its
 // upload began.
-func (k *permissionCheck) checkRestorer(g *logged) {
-	before, after := k.rights.between(g.LogIndex-1, g.LogIndex-1)[0], k.rights.between(g.LogIndex, g.LogIndex)[0]
+func (k *permissionCheck) checkRestorer(g *loggedEvent) {
+	before, after := k.states.between(g.LogIndex-1, g.LogIndex-1)[0], k.states.between(g.LogIndex, g.LogIndex)[0]
 	own := uint64(1) // the number of revisions that the restore itself adds
 	if slices.ContainsFunc(k.restoredAt(g.LogIndex), accessState.empty) {
 		own = 0
@@ -97,9 +97,9 @@ func (k *permissionCheck) checkRestorer(g *logged) {
 			denied = o
 		}
 	}
-	if denied != nil && k.run.Whole {
+	if denied != nil && k.run.Complete {
 		k.c.add("", g.At,
 			"%s as %s took effect as event %d at log index %d, but the permissions in effect do not allow it: %s",
-			k.run.describe(denied), whoIs(denied.User), g.Index, g.LogIndex, before.Summary())
+			k.run.describe(denied), describeUser(denied.User), g.Index, g.LogIndex, before.Summary())
 	}
 }

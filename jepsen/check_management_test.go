@@ -46,11 +46,11 @@ func (s *runBuilder) forgetCommits(from uint64) {
 func manages(s *runBuilder) {
 	s.manage(selfRequest, "", http.StatusOK)
 	s.prepare()
-	s.ask(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"root"}`},
+	s.requestChange(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"root"}`},
 		s.k.Access().WithToken(kernel.Token{ID: "t", Hash: "h", Role: Root}, 0))
 	s.manage(selfRequest, "token t", http.StatusOK)
 	s.r.History[s.restore(s.archive())].User = "token t"
-	s.ask(Operation{Op: DeleteAccess, Key: "/tokens/t"}, s.k.Access().WithoutToken("t"))
+	s.requestChange(Operation{Op: DeleteAccess, Key: "/tokens/t"}, s.k.Access().WithoutToken("t"))
 	s.manage(selfRequest, "token t", http.StatusForbidden)
 	s.manage(selfRequest, "", http.StatusServiceUnavailable)
 	s.manage(selfRequest, Root, http.StatusServiceUnavailable)
@@ -60,13 +60,13 @@ func manages(s *runBuilder) {
 	s.manage(healthRequest, "", http.StatusOK)
 }
 
-func TestManagementTellsApart(t *testing.T) {
+func TestManagementPermissions(t *testing.T) {
 	request := func(request, user string, status int) func(*runBuilder) {
 		return func(s *runBuilder) { s.manage(request, user, status) }
 	}
-	tellsApart(t, "rights", manages, []bend{
+	requireDetects(t, "permissions", manages, []corruption{
 		{name: "a guest", describe: request(selfRequest, "", http.StatusOK), want: "was served"},
-		{name: "a wrong password", describe: request(selfRequest, impostor, http.StatusOK), want: "was served"},
+		{name: "a wrong password", describe: request(selfRequest, wrongPasswordUser, http.StatusOK), want: "was served"},
 		{name: "a user without the role root", describe: request(selfRequest, worker, http.StatusOK), want: "was served"},
 		{name: "a revoked token", describe: request(selfRequest, "token t", http.StatusOK), want: "was served"},
 		{
@@ -118,7 +118,7 @@ func TestManagementWithoutLeader(t *testing.T) {
 		manages(s)
 		s.forgetCommits(uint64(s.log))
 		s.manage(selfRequest, "token t", http.StatusOK)
-		assert.Empty(t, findings(t, s.end(), "rights"))
+		assert.Empty(t, findings(t, s.end(), "permissions"))
 	})
 	for user, want := range map[string]int{Root: 0, worker: 1} {
 		t.Run("its log may have a change by "+user, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestManagementWithoutLeader(t *testing.T) {
 				Outcome: Unknown,
 			})
 			s.manage(selfRequest, "", http.StatusOK)
-			assert.Len(t, findings(t, s.end(), "rights"), want)
+			assert.Len(t, findings(t, s.end(), "permissions"), want)
 		})
 	}
 }

@@ -24,15 +24,15 @@ type MemberRequest struct {
 	Body   string `json:"body,omitempty"`
 }
 
-// Silence is an interval in which a member could not respond to a peer, or to any peer if Peer is empty.
-type Silence struct {
+// Unresponsive is an interval in which a member could not respond to a peer, or to any peer if Peer is empty.
+type Unresponsive struct {
 	Member, Peer string
 	From, To     int64
 }
 
 // memberHistory records when a member was added to and removed from the member table.
 type memberHistory struct {
-	Server
+	MemberInfo
 	added, removed *Table // first tables after the addition and the removal; removed may be nil
 	mayVote        *Table // first table that allows the member to vote; may be nil
 }
@@ -84,15 +84,15 @@ func (m *memberModel) checkPromotionRequested(h *memberHistory) {
 	}
 }
 
-func findServer(list []Server, id string) (Server, bool) {
-	if i := slices.IndexFunc(list, func(s Server) bool { return s.ID == id }); i >= 0 {
+func findServer(list []MemberInfo, id string) (MemberInfo, bool) {
+	if i := slices.IndexFunc(list, func(s MemberInfo) bool { return s.ID == id }); i >= 0 {
 		return list[i], true
 	}
-	return Server{}, false
+	return MemberInfo{}, false
 }
 
-func votersOf(list []Server) []Server {
-	return slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return !s.Votes })
+func votersOf(list []MemberInfo) []MemberInfo {
+	return slices.DeleteFunc(slices.Clone(list), func(s MemberInfo) bool { return !s.Votes })
 }
 
 func lastWhere[T any](list []T, matches func(*T) bool) *T {
@@ -122,16 +122,16 @@ func (m *memberModel) addTable(t *Table) {
 	}
 	for i, s := range t.Servers {
 		switch h := m.history(s.ID); {
-		case slices.ContainsFunc(t.Servers[:i], func(other Server) bool { return other.Addr == s.Addr }) &&
+		case slices.ContainsFunc(t.Servers[:i], func(other MemberInfo) bool { return other.Addr == s.Addr }) &&
 			len(m.MemberRequests) > 0:
 			m.c.add("", t.At, "two members have the address %s at log index %d", s.Addr, t.LogIndex)
 		case h == nil:
-			m.members = append(m.members, &memberHistory{Server: s, added: t})
+			m.members = append(m.members, &memberHistory{MemberInfo: s, added: t})
 		case h.removed != nil || h.Votes && !s.Votes:
 			m.c.add("", t.At, "member %s returned after its removal, or lost its client URLs, at log index %d",
 				s.ID, t.LogIndex)
 		default:
-			h.Server = s
+			h.MemberInfo = s
 			if s.Votes && h.mayVote == nil {
 				h.mayVote = t
 			}
@@ -214,7 +214,7 @@ func (m *memberModel) checkRequested(h *memberHistory, method string, t *Table) 
 	}
 	size := len(voters) + 1
 	if method == http.MethodDelete {
-		voters = slices.DeleteFunc(voters, func(s Server) bool { return s.ID == h.ID })
+		voters = slices.DeleteFunc(voters, func(s MemberInfo) bool { return s.ID == h.ID })
 		size = len(voters)
 	}
 	m.checkQuorum("accepted a "+method+" of member "+h.ID, entry.Term, voters, size, since, t.At)
@@ -222,13 +222,13 @@ func (m *memberModel) checkRequested(h *memberHistory, method string, t *Table) 
 
 // checkQuorum checks that the voters reachable from the term's leader between from and to form a majority of a cluster
 // of the given size.
-func (m *memberModel) checkQuorum(change string, term uint64, voters []Server, size int, from, to int64) {
+func (m *memberModel) checkQuorum(change string, term uint64, voters []MemberInfo, size int, from, to int64) {
 	leader := lastWhere(m.Roles, func(o *Role) bool { return o.State == "leader" && o.Term == term })
 	if leader == nil || slices.ContainsFunc(m.Stalls, func(s Stall) bool { return s.From <= to && from <= s.To }) {
 		return // a leader with a stalled clock cannot distinguish stale responses from recent ones
 	}
-	reachable := slices.DeleteFunc(slices.Clone(voters), func(v Server) bool {
-		return slices.ContainsFunc(m.Silences, func(s Silence) bool {
+	reachable := slices.DeleteFunc(slices.Clone(voters), func(v MemberInfo) bool {
+		return slices.ContainsFunc(m.Unresponsive, func(s Unresponsive) bool {
 			return s.Member == m.member(v.Addr) && (s.Peer == "" || s.Peer == leader.Member) && s.From <= from && to <= s.To
 		})
 	})
@@ -253,7 +253,7 @@ func (m *memberModel) checkConfigurations() {
 		if before == nil || table == nil {
 			continue
 		}
-		report := func(s Server, problem string) {
+		report := func(s MemberInfo, problem string) {
 			m.c.add("", k.At, "%s changed member %s in configuration entry %d: %s", k.Member, s.ID, k.Index, problem)
 		}
 		for _, s := range k.Servers {
@@ -280,7 +280,7 @@ func (m *memberModel) checkConfigurations() {
 }
 
 // caughtUp reports whether a learner has received at least the entry that added it to the configuration.
-func (m *memberModel) caughtUp(s Server, earlier []Configuration, at int64) bool {
+func (m *memberModel) caughtUp(s MemberInfo, earlier []Configuration, at int64) bool {
 	name := m.member(s.Addr)
 	hasIt := func(k Configuration) bool { _, found := findServer(k.Servers, s.ID); return found }
 	added := slices.IndexFunc(earlier, func(k Configuration) bool { return k.Stage == Applied && hasIt(k) })

@@ -29,8 +29,8 @@ func lastOf(s *runBuilder, member string) *Commit {
 	}
 }
 
-func TestInvariantsTellsApart(t *testing.T) {
-	tellsApart(t, "invariants", leaderships, []bend{
+func TestInvariantsChecker(t *testing.T) {
+	requireDetects(t, "invariants", leaderships, []corruption{
 		{
 			name:     "two leaders in a term",
 			describe: func(s *runBuilder) { s.role("n1", "leader", 3) },
@@ -122,7 +122,7 @@ func TestInvariantsTellsApart(t *testing.T) {
 }
 
 // A Raft instance that is rebuilt in the same process restores an older snapshot and reapplies the same entries.
-func TestInvariantsAllowARebuild(t *testing.T) {
+func TestInvariantsAllowRaftRestart(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 	old := *lastOf(s, "n2")
@@ -190,7 +190,7 @@ func watchAt(s *runBuilder, n int) *Operation {
 	return nil
 }
 
-func TestWatchTellsApart(t *testing.T) {
+func TestWatchChecker(t *testing.T) {
 	// silence adds a watch that misses an event applied long before the watch ended.
 	silence := func(s *runBuilder, o Operation) *Operation {
 		s.chat(o.Member, 50*time.Millisecond)
@@ -209,7 +209,7 @@ func TestWatchTellsApart(t *testing.T) {
 			s.chat("", chats)
 		})
 	}
-	tellsApart(t, "watch", watches1, []bend{
+	requireDetects(t, "watch", watches1, []corruption{
 		{name: "an event is passed over", describe: func(s *runBuilder) {
 			o := watchAt(s, 6)
 			o.Events = append(o.Events[:1:1], o.Events[2:]...)
@@ -263,7 +263,7 @@ func TestWatchTellsApart(t *testing.T) {
 		},
 		{
 			name:     "a member keeps quiet when its client reads on",
-			describe: func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Conduct = Pauses },
+			describe: func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Behavior = Pauses },
 			want:     "ended without event",
 		},
 		{
@@ -304,7 +304,7 @@ func TestWatchTellsApart(t *testing.T) {
 					s.do(Operation{Op: Write, Key: "/w", Arg: "passed over"})
 				}
 				s.chat("", time.Second)
-			})].Conduct = Pauses
+			})].Behavior = Pauses
 		},
 		"its client gave up before it had read code 401": func(s *runBuilder) {
 			watches1(s)
@@ -357,8 +357,8 @@ func lives(s *runBuilder) {
 	s.do(Operation{Op: Write, Key: "/t/last", Arg: "w", TTL: 100})
 }
 
-func TestTTLTellsApart(t *testing.T) {
-	tellsApart(t, "ttl", lives, []bend{
+func TestTTLChecker(t *testing.T) {
+	requireDetects(t, "ttl", lives, []corruption{
 		{name: "a key expires early", describe: func(s *runBuilder) {
 			o := find(s, MakeDir, OK)
 			o.Call = o.Call + 2000*ms
@@ -402,7 +402,7 @@ func TestTTLTellsApart(t *testing.T) {
 		{name: "nothing is committed, although the cluster must have settled", describe: func(s *runBuilder) {
 			s.r.QuietAt = s.now
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
-			s.now += int64(settle) + 5000*ms
+			s.now += int64(settleTime) + 5000*ms
 			s.do(Operation{Op: Read, Key: "/w"})
 		}, want: "still existed when the run ended"},
 		{

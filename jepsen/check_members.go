@@ -94,7 +94,7 @@ func (r *Run) tableAt(at int64) (last *Table) {
 // mayLead reports whether a member is a voter in the last committed configuration or in a later one that it has stored.
 // A configuration takes effect before it is committed (Raft dissertation, section 4.1).
 func (r *Run) mayLead(member string, committed *Configuration, reported []Configuration) bool {
-	votes := func(s Server) bool { return s.Votes && r.member(s.Addr) == member }
+	votes := func(s MemberInfo) bool { return s.Votes && r.member(s.Addr) == member }
 	return slices.ContainsFunc(committed.Servers, votes) || slices.ContainsFunc(reported, func(k Configuration) bool {
 		return k.Member == member && k.Index > committed.Index && k.Term >= committed.Term &&
 			slices.ContainsFunc(k.Servers, votes)
@@ -106,7 +106,7 @@ func (r *Run) mayLead(member string, committed *Configuration, reported []Config
 func checkSettled(r *Run, c *collector) {
 	table := r.tableAt(math.MaxInt64)
 	committed := lastCommitted(r.Configurations)
-	if !r.Whole || table == nil || committed == nil || r.End < max(r.QuietAt, table.At)+int64(settle) {
+	if !r.Complete || table == nil || committed == nil || r.End < max(r.QuietAt, table.At)+int64(settleTime) {
 		return
 	}
 	c.operations++
@@ -133,8 +133,8 @@ func checkSettled(r *Run, c *collector) {
 
 // settledServers adjusts list for comparison at the end of a run. Destroyed members can neither catch up nor reclaim
 // their address from a clone, so it counts them as voters and omits servers at unknown addresses.
-func settledServers(r *Run, list []Server) []Server {
-	list = slices.DeleteFunc(slices.Clone(list), func(s Server) bool { return len(r.Absent) > 0 && r.Addrs[s.Addr] == "" })
+func settledServers(r *Run, list []MemberInfo) []MemberInfo {
+	list = slices.DeleteFunc(slices.Clone(list), func(s MemberInfo) bool { return len(r.Absent) > 0 && r.Addrs[s.Addr] == "" })
 	for i := range list {
 		list[i].Votes = list[i].Votes || r.Absent[r.member(list[i].Addr)]
 	}
@@ -142,7 +142,7 @@ func settledServers(r *Run, list []Server) []Server {
 }
 
 // namesOf formats servers as a sorted, comparable list, such as "m1=ID, m2=ID (non-voter)".
-func namesOf(r *Run, list []Server) string {
+func namesOf(r *Run, list []MemberInfo) string {
 	names := make([]string, len(list))
 	for i, s := range list {
 		names[i] = r.member(s.Addr) + "=" + s.ID

@@ -7,15 +7,15 @@ import (
 	"time"
 )
 
-func servers(names ...string) (list []Server) {
+func servers(names ...string) (list []MemberInfo) {
 	for _, n := range names {
-		list = append(list, Server{ID: "id of " + n, Addr: "10.0.0." + n[1:] + ":2380", Votes: true})
+		list = append(list, MemberInfo{ID: "id of " + n, Addr: "10.0.0." + n[1:] + ":2380", Votes: true})
 	}
 	return list
 }
 
-// threeVote reports a configuration of three voters, elects the second, and lets the cluster idle.
-func threeVote(s *runBuilder) {
+// threeVoters reports a configuration of three voters, elects the second, and lets the cluster idle.
+func threeVoters(s *runBuilder) {
 	all := servers(memberNames...)
 	s.r.Tables = append(s.r.Tables, Table{Member: "n1", At: s.now, LogIndex: 4, Servers: all})
 	s.r.Configurations = append(s.r.Configurations, Configuration{
@@ -34,8 +34,8 @@ func threeVote(s *runBuilder) {
 	s.pass(11 * time.Second)
 }
 
-func TestMembersTellsApart(t *testing.T) {
-	tellsApart(t, "members", threeVote, []bend{
+func TestMembersChecker(t *testing.T) {
+	requireDetects(t, "members", threeVoters, []corruption{
 		{name: "a leader without a majority", describe: func(s *runBuilder) {
 			s.r.Votes = slices.DeleteFunc(s.r.Votes, func(v Vote) bool { return v.Term == 3 && v.Member != "n2" })
 		}, want: `n2 (incarnation 1) became leader of term 3`},
@@ -60,7 +60,7 @@ func TestMembersTellsApart(t *testing.T) {
 }
 
 // A replacement member on the same machine may have an earlier term, a different vote and an older state.
-func TestJoinedMemberIsAnother(t *testing.T) {
+func TestReplacementMemberHasOwnState(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "x"})
 	s.do(Operation{Op: LocalRead, Key: "/a", Member: "http://10.0.0.3:2379"})
@@ -70,7 +70,7 @@ func TestJoinedMemberIsAnother(t *testing.T) {
 	s.now += ms
 	s.role("n3", "follower", 0)
 	s.vote("n3", "n1", 2, false)
-	requireGood(t, s.end())
+	requireValid(t, s.end())
 	s.r.Joined = nil
 	if len(findings(t, s.r, "invariants")) == 0 {
 		t.Fatal("the same member went back to term 0")
@@ -78,10 +78,10 @@ func TestJoinedMemberIsAnother(t *testing.T) {
 }
 
 // A learner must eventually be promoted, unless its machine was destroyed.
-func TestOnlyTheDestroyedNeedNoVote(t *testing.T) {
+func TestLearnerMustBePromotedUnlessDestroyed(t *testing.T) {
 	for _, destroyed := range []bool{false, true} {
 		s := newRunBuilder(t)
-		threeVote(s)
+		threeVoters(s)
 		without := servers(memberNames...)
 		without[2].Votes = false
 		for i := range s.r.Configurations {
@@ -99,7 +99,7 @@ func TestOnlyTheDestroyedNeedNoVote(t *testing.T) {
 func TestPromotedMemberMayLead(t *testing.T) {
 	for term, allowed := range map[uint64]bool{1: false, 2: true} {
 		s := newRunBuilder(t)
-		threeVote(s)
+		threeVoters(s)
 		committed := &s.r.Configurations[0]
 		own := &s.r.Configurations[2]
 		committed.Servers = servers("n1", "n3")
@@ -117,7 +117,7 @@ func TestPromotedMemberMayLead(t *testing.T) {
 
 // replaceMember adds n4, promotes it, and removes it again, with requests and responses.
 func replaceMember(s *runBuilder) {
-	threeVote(s)
+	threeVoters(s)
 	three := servers(memberNames...)
 	four := servers("n1", "n2", "n3", "n4")
 	learner := slices.Clone(four)
@@ -125,11 +125,11 @@ func replaceMember(s *runBuilder) {
 	s.r.Addrs[four[3].Addr] = "n4"
 	s.r.Tables[0].Member = "n2"
 	s.r.Configurations[0].Member = "n2"
-	table := func(list []Server) {
+	table := func(list []MemberInfo) {
 		s.do(Operation{Op: Write, Key: "/a", Arg: fmt.Sprint(s.now)}) // stands for the entry that changes the table
 		s.r.Tables = append(s.r.Tables, Table{Member: "n2", At: s.now, LogIndex: lastOf(s, "n2").LogIndex, Servers: list})
 	}
-	configure := func(list []Server) {
+	configure := func(list []MemberInfo) {
 		index := uint64(100 + len(s.r.Configurations))
 		s.now += ms
 		for _, m := range []string{"n2", "n1", "n3", "n4"} {
@@ -151,7 +151,7 @@ func replaceMember(s *runBuilder) {
 			Servers: list,
 		})
 	}
-	request := func(method string, status int, list []Server) {
+	request := func(method string, status int, list []MemberInfo) {
 		q := MemberRequest{Method: method, ID: four[3].ID, Addr: four[3].Addr, Call: s.now, Status: status}
 		table(list)
 		q.Return = s.now
@@ -165,9 +165,11 @@ func replaceMember(s *runBuilder) {
 	request("DELETE", 204, three)
 }
 
-func TestMemberChangesTellApart(t *testing.T) {
+func TestMemberChangeViolations(t *testing.T) {
 	silent := func(member string) func(*runBuilder) {
-		return func(s *runBuilder) { s.r.Silences = append(s.r.Silences, Silence{Member: member, To: s.now}) }
+		return func(s *runBuilder) {
+			s.r.Unresponsive = append(s.r.Unresponsive, Unresponsive{Member: member, To: s.now})
+		}
 	}
 	respond := func(i, status int, body string) func(*runBuilder) {
 		return func(s *runBuilder) {
@@ -175,7 +177,7 @@ func TestMemberChangesTellApart(t *testing.T) {
 			s.r.MemberRequests[i].Body = body
 		}
 	}
-	tellsApart(t, "members", replaceMember, []bend{
+	requireDetects(t, "members", replaceMember, []corruption{
 		{
 			name:     "an addition without a quorum",
 			describe: silent("n3"),

@@ -111,7 +111,7 @@ func rejectedByState(code int) bool {
 
 func (p *replay) answers(index uint64) {
 	for len(p.queries) > 0 && p.queries[0].EtcdIndex == index {
-		p.ask(p.queries[0])
+		p.checkResponse(p.queries[0])
 		p.queries = p.queries[1:]
 	}
 }
@@ -119,9 +119,9 @@ func (p *replay) answers(index uint64) {
 func (p *replay) run() {
 	p.answers(0)
 	for g := range p.log.known {
-		p.follow(g)
+		p.applyEvent(g)
 		if g.Session != p.wall.session {
-			p.checkOpening(g)
+			p.checkSessionOffset(g)
 		}
 		p.wall.follow(g, p.c)
 		p.applyWithinQuota(g)
@@ -136,9 +136,9 @@ func (p *replay) run() {
 	}
 }
 
-// follow checks that an event is valid in the current state of the model.
-func (p *replay) follow(g *logged) {
-	if why := p.tree.fault(g.Event, g.nowAt()); why != "" {
+// applyEvent checks that an event is valid in the current state of the model.
+func (p *replay) applyEvent(g *loggedEvent) {
+	if why := p.tree.violation(g.Event, g.nowAt()); why != "" {
 		p.c.add(g.Key, g.At,
 			"event %d (%s), first applied by %s at %s (log index %d), is not valid in the preceding state: %s",
 			g.Index, g.Event, g.Member, sec(g.At), g.LogIndex, why)
@@ -158,8 +158,8 @@ func (p *replay) follow(g *logged) {
 	}
 }
 
-// ask compares a response with the model at the response's index.
-func (p *replay) ask(o *Operation) {
+// checkResponse compares a response with the model at the response's index.
+func (p *replay) checkResponse(o *Operation) {
 	if g := p.log.at(o.EtcdIndex); g != nil && g.At > o.Return {
 		p.c.add(o.Key, o.Return, "%s returned index %d before any member had applied it; %s applied it first, at %s",
 			p.r.describe(o), o.EtcdIndex, g.Member, sec(g.At))
@@ -186,7 +186,7 @@ func (p *replay) ask(o *Operation) {
 	}
 	if got != want {
 		p.c.add(o.Key, o.Return, "%s returned %s at index %d; expected %s%s",
-			p.r.describe(o), codeName(got), o.EtcdIndex, codeName(want), p.lately(o))
+			p.r.describe(o), codeName(got), o.EtcdIndex, codeName(want), p.lastEventFor(o))
 		return
 	}
 	if o.Outcome == OK && !o.Missing {
@@ -195,7 +195,7 @@ func (p *replay) ask(o *Operation) {
 		}
 		p.checkEntry(o)
 		if saves(o.Op) {
-			p.checkSaved(o)
+			p.checkSnapshot(o)
 		}
 	}
 	if at := cmp.Or(o.Node, o.Key); got != 0 && got != codeTestFailed && o.Op != Head && at != p.tree.stop(o.Key) {
@@ -206,7 +206,7 @@ func (p *replay) ask(o *Operation) {
 	if n := p.tree.get(o.Key); got == codeTestFailed && !reportsMismatch(o, n) {
 		p.c.add(o.Key, o.Return,
 			"%s reported the current value as %q at index %d; at index %d, the key held %q from index %d%s",
-			p.r.describe(o), o.Result, o.PrevModified, o.EtcdIndex, n.value, n.modified, p.lately(o))
+			p.r.describe(o), o.Result, o.PrevModified, o.EtcdIndex, n.value, n.modified, p.lastEventFor(o))
 	}
 }
 
@@ -220,20 +220,20 @@ func (p *replay) checkEntry(o *Operation) {
 		return
 	}
 	if saves(o.Op) {
-		return // see checkSaved
+		return // see checkSnapshot
 	}
 	if k.LogIndex != o.RaftIndex && !p.r.configuredAt(o.RaftIndex) {
 		p.c.add(o.Key, o.Return, "%s returned X-Raft-Index %d, but no member applied that entry",
 			p.r.describe(o), o.RaftIndex)
 	}
-	if why := p.termFault(o, k); why != "" {
+	if why := p.termViolation(o, k); why != "" {
 		p.c.add(o.Key, o.Return, "%s returned X-Raft-Term %d, but %s", p.r.describe(o), o.RaftTerm, why)
 	}
 }
 
 // reportsMismatch reports whether the response to a failed comparison includes the actual value and index for each
 // condition that failed.
-func reportsMismatch(o *Operation, n *leaf) bool {
+func reportsMismatch(o *Operation, n *treeNode) bool {
 	return (!o.otherValue(n.value) || o.Result == n.value) && (!o.otherIndex(n.modified) || o.PrevModified == n.modified)
 }
 
@@ -241,7 +241,7 @@ func codeName(code int) string {
 	if code == 0 {
 		return "success"
 	}
-	return fmt.Sprintf("code %d (%s)", code, messages[code])
+	return fmt.Sprintf("code %d (%s)", code, errorMessages[code])
 }
 
 // checkContent compares the node returned by a read, and its descendants, with the model.
@@ -259,17 +259,17 @@ func (p *replay) checkContent(o *Operation) {
 		p.c.add(o.Key, o.Return,
 			"%s returned %q from index %d (created at %d); at index %d, the key held %q from index %d (created at %d)%s",
 			p.r.describe(o), o.Result, o.ModifiedIndex, o.CreatedIndex, o.EtcdIndex, n.value, n.modified, n.created,
-			p.lately(o))
+			p.lastEventFor(o))
 		return
 	}
 	k := p.log.upTo(o.RaftIndex)
-	if why := p.wall.fault(k, n, o.Expires); why != "" && !saves(o.Op) {
+	if why := p.wall.violation(k, n, o.Expires); why != "" && !saves(o.Op) {
 		p.c.add(o.Key, o.Return, "%s returned %s", p.r.describe(o), why)
 		return
 	}
-	if why := p.ttlFault(o, n, o.TTLLeft); why != "" {
+	if why := p.ttlViolation(o, n, o.TTLLeft); why != "" {
 		p.c.add(o.Key, o.Return, "%s returned a TTL of %d s (0 if none); %s%s",
-			p.r.describe(o), o.TTLLeft, why, p.lately(o))
+			p.r.describe(o), o.TTLLeft, why, p.lastEventFor(o))
 		return
 	}
 	if n.dir {
@@ -277,7 +277,7 @@ func (p *replay) checkContent(o *Operation) {
 	}
 }
 
-func (p *replay) checkNodes(o *Operation, dir *leaf) {
+func (p *replay) checkNodes(o *Operation, dir *treeNode) {
 	last := ""
 	all := saves(o.Op)
 	k := p.log.upTo(o.RaftIndex)
@@ -300,13 +300,13 @@ func (p *replay) checkNodes(o *Operation, dir *leaf) {
 			p.c.add(shown.Key, o.Return, "%s returned %s with deadline %s (0 if none); at index %d, the deadline was %s",
 				p.r.describe(o), shown.Key, sec(shown.Deadline), o.EtcdIndex, sec(n.deadline))
 			return
-		case !all && p.ttlFault(o, n, shown.TTLLeft) != "":
+		case !all && p.ttlViolation(o, n, shown.TTLLeft) != "":
 			p.c.add(shown.Key, o.Return, "%s returned a TTL of %d s (0 if none) for %s; %s%s",
-				p.r.describe(o), shown.TTLLeft, shown.Key, p.ttlFault(o, n, shown.TTLLeft), p.lastEvent(shown.Key, o))
+				p.r.describe(o), shown.TTLLeft, shown.Key, p.ttlViolation(o, n, shown.TTLLeft), p.lastEvent(shown.Key, o))
 			return
-		case !all && p.wall.fault(k, n, shown.Expires) != "":
+		case !all && p.wall.violation(k, n, shown.Expires) != "":
 			p.c.add(shown.Key, o.Return, "%s returned %s with %s",
-				p.r.describe(o), shown.Key, p.wall.fault(k, n, shown.Expires))
+				p.r.describe(o), shown.Key, p.wall.violation(k, n, shown.Expires))
 			return
 		case shown.Key == last:
 			p.c.add(shown.Key, o.Return, "%s returned %s twice", p.r.describe(o), shown.Key)
@@ -319,7 +319,7 @@ func (p *replay) checkNodes(o *Operation, dir *leaf) {
 		return
 	}
 	for _, path := range paths {
-		if !slices.ContainsFunc(o.Nodes, func(n Node) bool { return n.Key == path }) {
+		if !slices.ContainsFunc(o.Nodes, func(n ListedNode) bool { return n.Key == path }) {
 			p.c.add(path, o.Return, "%s returned %d nodes and omitted %s, which exists at index %d%s",
 				p.r.describe(o), len(o.Nodes), path, o.EtcdIndex, p.lastEvent(path, o))
 			return
@@ -329,9 +329,9 @@ func (p *replay) checkNodes(o *Operation, dir *leaf) {
 		p.r.describe(o), len(o.Nodes), o.EtcdIndex, len(paths))
 }
 
-// ttlFault returns the reason why left is not a valid remaining TTL, in seconds, for n, or "" if it is valid. A member
+// ttlViolation returns the reason why left is not a valid remaining TTL, in seconds, for n, or "" if it is valid. A member
 // may be up to one tick ahead of the cluster time at the response's log index.
-func (p *replay) ttlFault(o *Operation, n *leaf, left int64) string {
+func (p *replay) ttlViolation(o *Operation, n *treeNode, left int64) string {
 	k := p.log.upTo(o.RaftIndex)
 	switch {
 	case n.deadline == 0 && left == 0:
@@ -341,10 +341,10 @@ func (p *replay) ttlFault(o *Operation, n *leaf, left int64) string {
 	case k == nil:
 		return ""
 	}
-	most := secondsUp(n.deadline - k.Now)
+	most := ceilSeconds(n.deadline - k.Now)
 	least := int64(0)
 	if p.r.Tick > 0 {
-		least = secondsUp(n.deadline - k.Now - int64(p.r.Tick))
+		least = ceilSeconds(n.deadline - k.Now - int64(p.r.Tick))
 	}
 	if left >= least && left <= most {
 		return ""
@@ -352,12 +352,12 @@ func (p *replay) ttlFault(o *Operation, n *leaf, left int64) string {
 	return fmt.Sprintf("at log index %d, the remaining TTL was %d s, or %d s one tick later", o.RaftIndex, most, least)
 }
 
-// secondsUp converts nanoseconds to seconds, rounding up. Negative values yield 0.
-func secondsUp(nanos int64) int64 {
+// ceilSeconds converts nanoseconds to seconds, rounding up. Negative values yield 0.
+func ceilSeconds(nanos int64) int64 {
 	return (max(nanos, 0) + int64(time.Second) - 1) / int64(time.Second)
 }
 
-func (p *replay) lately(o *Operation) string { return p.lastEvent(o.Key, o) }
+func (p *replay) lastEventFor(o *Operation) string { return p.lastEvent(o.Key, o) }
 
 // lastEvent describes the last event for key at or before the index of o.
 func (p *replay) lastEvent(key string, o *Operation) string {
@@ -375,19 +375,19 @@ func (p *replay) lastEvent(key string, o *Operation) string {
 // not have a lower index, and a write must have a higher one. Restores use the index of their event, because the
 // response contains none.
 func checkRealTime(r *Run, m *causes, c *collector) {
-	var claims []told
+	var claims []observedIndex
 	for i := range r.History {
 		o := &r.History[i]
 		switch {
 		case o.Op == Watch || o.Op == Stream || o.Outcome == Unknown:
 		case restoring(o.Op) && o.Outcome == OK:
 			if m != nil && m.event[i] != 0 {
-				claims = append(claims, told{o: o, index: m.event[i], at: o.Return})
+				claims = append(claims, observedIndex{o: o, index: m.event[i], at: o.Return})
 			}
 		case !o.Op.Reads() && o.Outcome == OK:
-			claims = append(claims, told{o: o, index: o.ModifiedIndex, at: o.Return})
+			claims = append(claims, observedIndex{o: o, index: o.ModifiedIndex, at: o.Return})
 		case o.EtcdIndex != 0 && revealsState(o):
-			claims = append(claims, told{o: o, index: o.EtcdIndex, at: o.Return})
+			claims = append(claims, observedIndex{o: o, index: o.EtcdIndex, at: o.Return})
 		}
 	}
 	for b, most := range highestBefore(claims, claims) {
@@ -401,8 +401,8 @@ func checkRealTime(r *Run, m *causes, c *collector) {
 	}
 }
 
-// told records an index that a client received, and when.
-type told struct {
+// observedIndex records an index that a client received, and when.
+type observedIndex struct {
 	o     *Operation
 	index uint64
 	at    int64
@@ -410,11 +410,11 @@ type told struct {
 
 // highestBefore yields the requests in the order of their calls, each with the highest index that had been received
 // before the call.
-func highestBefore(requests, received []told) iter.Seq2[told, told] {
-	return func(yield func(request, highest told) bool) {
-		left := slices.SortedStableFunc(slices.Values(received), func(a, b told) int { return cmp.Compare(a.at, b.at) })
-		var most told
-		for _, next := range slices.SortedStableFunc(slices.Values(requests), func(a, b told) int {
+func highestBefore(requests, received []observedIndex) iter.Seq2[observedIndex, observedIndex] {
+	return func(yield func(request, highest observedIndex) bool) {
+		left := slices.SortedStableFunc(slices.Values(received), func(a, b observedIndex) int { return cmp.Compare(a.at, b.at) })
+		var most observedIndex
+		for _, next := range slices.SortedStableFunc(slices.Values(requests), func(a, b observedIndex) int {
 			return cmp.Compare(a.o.Call, b.o.Call)
 		}) {
 			for ; len(left) > 0 && left[0].at < next.o.Call; left = left[1:] {

@@ -38,8 +38,8 @@ func everything(s *runBuilder) {
 	s.do(Operation{Op: List, Key: "/none"})
 	s.do(Operation{Op: LocalList, Key: "/a"})
 	s.do(Operation{Op: LocalRead, Key: "/a/k", Member: at1})
-	s.forgetAnswer(s.do(Operation{Op: Write, Key: "/a/k", Arg: "p1-12"}))
-	s.forgetAnswer(s.do(Operation{Op: Delete, Key: "/a/k"}))
+	s.dropResponse(s.do(Operation{Op: Write, Key: "/a/k", Arg: "p1-12"}))
+	s.dropResponse(s.do(Operation{Op: Delete, Key: "/a/k"}))
 	s.do(Operation{Op: Read, Key: "/a/k"})
 	s.r.History = append(s.r.History, Operation{
 		Process: 9,
@@ -87,8 +87,8 @@ func eachEvent(s *runBuilder, match func(e *Event) bool, change func(e *Event)) 
 
 func action(name string) func(*Event) bool { return func(e *Event) bool { return e.Action == name } }
 
-func TestOrderTellsApart(t *testing.T) {
-	tellsApart(t, "order", everything, []bend{
+func TestOrderChecker(t *testing.T) {
+	requireDetects(t, "order", everything, []corruption{
 		{name: "a member has another event", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.Commits[len(s.r.Commits)-1].Events[0].Key = "/elsewhere"
@@ -144,19 +144,19 @@ func TestOrderTellsApart(t *testing.T) {
 			s.r.History = s.r.History[:len(s.r.History)-1]
 		}, want: "applied twice"},
 		{name: "an unknown write is applied twice", describe: func(s *runBuilder) {
-			s.forgetAnswer(s.do(Operation{Op: Write, Key: "/w", Arg: "x"}))
+			s.dropResponse(s.do(Operation{Op: Write, Key: "/w", Arg: "x"}))
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.History = s.r.History[:len(s.r.History)-1]
 		}, want: "applied twice"},
 		{name: "an unknown delete happens twice", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
-			s.forgetAnswer(s.do(Operation{Op: Delete, Key: "/w"}))
+			s.dropResponse(s.do(Operation{Op: Delete, Key: "/w"}))
 			s.do(Operation{Op: Write, Key: "/w", Arg: "y"})
 			s.do(Operation{Op: Delete, Key: "/w"})
 			s.r.History = s.r.History[:len(s.r.History)-1]
 		}, want: "has no cause"},
 		{name: "an unknown write happens before its call", describe: func(s *runBuilder) {
-			o := s.forgetAnswer(s.do(Operation{Op: Write, Key: "/w", Arg: "x"}))
+			o := s.dropResponse(s.do(Operation{Op: Write, Key: "/w", Arg: "x"}))
 			o.Call = s.now
 			o.Return = s.now + 1
 		}, want: "before"},
@@ -271,7 +271,7 @@ func TestOrderTellsApart(t *testing.T) {
 		}, want: "omitted /q/"},
 		{name: "a listing shows what is hidden", describe: func(s *runBuilder) {
 			o := find(s, LocalList, OK)
-			o.Nodes = append(o.Nodes, Node{Key: "/a/_hidden", Dir: true, ModifiedIndex: 4, CreatedIndex: 4})
+			o.Nodes = append(o.Nodes, ListedNode{Key: "/a/_hidden", Dir: true, ModifiedIndex: 4, CreatedIndex: 4})
 		}, want: "not visible"},
 		{
 			name:     "a listing shows an old value",
@@ -337,18 +337,18 @@ func TestOrderTellsApart(t *testing.T) {
 }
 
 // An event without a cause is not a violation if the history is truncated.
-func TestOrderOfACutOffHistory(t *testing.T) {
+func TestOrderAllowsTruncatedHistory(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 	s.do(Operation{Op: Write, Key: "/w", Arg: "y"})
 	s.r.History = s.r.History[:1]
-	s.r.Whole = false
-	requireGood(t, s.end())
+	s.r.Complete = false
+	requireValid(t, s.end())
 }
 
 // An empty run passes. It is up to the caller to reject it.
 func TestEmptyRunPasses(t *testing.T) {
-	requireGood(t, &Run{})
+	requireValid(t, &Run{})
 }
 
 // drawRun generates a random valid run with concurrent requests of all kinds on a few keys. Some responses are lost.
@@ -394,7 +394,7 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 			}
 		}
 		if o.Op == Refresh && !o.compares() && rapid.Bool().Draw(t, "anew") {
-			o.Ways = refreshBySet
+			o.Variants = refreshBySet
 		}
 		if o.Op == Refresh || !o.Op.Reads() && rapid.IntRange(0, 3).Draw(t, "ttl") == 0 {
 			o.TTL = int64(rapid.IntRange(1, 3).Draw(t, "seconds"))
@@ -427,15 +427,15 @@ func drawRun(t *rapid.T, tt testing.TB, n int) *runBuilder {
 }
 
 // All checkers accept all runs that the kernel can produce.
-func TestCheckersAcceptWhatTheKernelDoes(t *testing.T) {
+func TestCheckersAcceptKernelHistories(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := drawRun(rt, t, rapid.IntRange(1, 60).Draw(rt, "n"))
-		requireGood(rt, s.end())
+		requireValid(rt, s.end())
 	})
 }
 
 // A read that returns the state of a different index is always detected.
-func TestOrderNoticesAnyShiftedRead(t *testing.T) {
+func TestOrderDetectsReadAtWrongIndex(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		s := newRunBuilder(t)
 		n := rapid.IntRange(2, 30).Draw(rt, "n")
@@ -459,7 +459,7 @@ func TestOrderNoticesAnyShiftedRead(t *testing.T) {
 }
 
 // The tolerated wall-clock drift grows with the length of the run.
-func TestWallClockDrifts(t *testing.T) {
+func TestWallClockDriftTolerance(t *testing.T) {
 	for ahead, found := range map[time.Duration]bool{4 * time.Second: false, 6 * time.Second: true} {
 		s := newRunBuilder(t)
 		s.pass(300 * time.Second)

@@ -9,10 +9,10 @@ import (
 // checkResponses checks that the error code, status and (for reads) action of each response are valid for the request
 // according to the API documentation.
 func checkResponses(r *Run, _ Limits) Result {
-	c := &collector{checker: "answers"}
+	c := &collector{checker: "responses"}
 	for i := range r.History {
 		o := &r.History[i]
-		if o.answered() {
+		if o.hasResponse() {
 			c.operations++
 		}
 		if why := invalidResponse(o); why != "" {
@@ -53,27 +53,27 @@ const actionGet = "get"
 func invalidResponse(o *Operation) string {
 	parameter, code := o.invalidParameter()
 	switch {
-	case o.Odd != "":
-		return "received an inconsistent response: " + o.Odd
+	case o.Malformed != "":
+		return "received an inconsistent response: " + o.Malformed
 	case serverError(o), o.Op == Backup, o.Op == RestoreTable: // checkBackups covers backups and table restores
 		return ""
-	case o.in(truncatedArchive) && o.Status == http.StatusBadRequest:
+	case o.hasVariant(truncatedArchive) && o.Status == http.StatusBadRequest:
 		return ""
 	case o.Denied() && (o.Status == 0 || o.Op.Manages()): // see checkPermissions
 		return ""
 	case o.Op.Reads() && !watches(o.Op) && o.Action != "" && o.Action != actionGet:
 		return fmt.Sprintf("returned action %q, which is not valid for a read", o.Action)
 	case o.tooLongForURI():
-		if o.answered() ||
+		if o.hasResponse() ||
 			o.Status != 0 && o.Status != http.StatusRequestURITooLong &&
 				o.Status != http.StatusRequestHeaderFieldsTooLarge {
 			return fmt.Sprintf("has a URI that is too long, but returned status %d and code %d", o.Status, o.ErrorCode)
 		}
 		return ""
-	case code != 0 && o.answered() && o.ErrorCode != code:
+	case code != 0 && o.hasResponse() && o.ErrorCode != code:
 		return fmt.Sprintf("has the invalid parameter %s, but returned code %d", parameter, o.ErrorCode)
 	case o.tooLong():
-		if o.answered() && (o.Status != http.StatusRequestEntityTooLarge || o.ErrorCode != codeInvalidField) {
+		if o.hasResponse() && (o.Status != http.StatusRequestEntityTooLarge || o.ErrorCode != codeInvalidField) {
 			return fmt.Sprintf("has a value that is too long, but returned status %d and code %d", o.Status, o.ErrorCode)
 		}
 		return ""

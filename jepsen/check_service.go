@@ -10,22 +10,22 @@ import (
 
 // Limits of the availability guarantee.
 const (
-	// settle is the grace period after the last fault, in which members may still elect a leader, restart, catch up and
+	// settleTime is the grace period after the last fault, in which members may still elect a leader, restart, catch up and
 	// detect dead connections.
-	settle = 10 * time.Second
+	settleTime = 10 * time.Second
 	// outage is the maximum time for which a member may fail one kind of request from one client, for any reason.
 	outage = 5 * time.Second
 	// quietOutage is the stricter limit that applies if there is no restart, election or snapshot installation around
 	// the time of the failures.
 	quietOutage  = 1500 * time.Millisecond
 	disturbances = 3 * time.Second
-	// headless is the maximum time that a watch may wait for its response headers, which are sent immediately. One
+	// watchHeaderTimeout is the maximum time that a watch may wait for its response headers, which are sent immediately. One
 	// failure is tolerated, because the connection may already have been dead.
-	headless        = 2 * time.Second
-	headlessWatches = 2
-	// unasked is the maximum gap between failed requests that count as consecutive. During a longer gap, the member may
+	watchHeaderTimeout    = 2 * time.Second
+	watchesWithoutHeaders = 2
+	// maxFailureGap is the maximum gap between failed requests that count as consecutive. During a longer gap, the member may
 	// have been available.
-	unasked = 2 * time.Second
+	maxFailureGap = 2 * time.Second
 	// failures is the minimum number of consecutive failures that counts as an outage. The first may be caused by a
 	// dead connection, and the second may have been queued behind the first.
 	failures = 3
@@ -47,7 +47,7 @@ func checkService(r *Run, _ Limits) Result {
 		s.findDisturbances()
 		s.findResponses()
 		s.check()
-		s.checkReturns()
+		s.checkCatchUp()
 	}
 	return c.result()
 }
@@ -57,12 +57,12 @@ type serviceCheck struct {
 	c   *collector
 	// disturbances holds the times at which any member changed its role, voted, started or restored a snapshot.
 	disturbances []int64
-	// answers holds the sorted response times per member and kind of request. The empty member name covers all members.
-	answers map[answering][]int64
+	// responseTimes holds the sorted response times per member and kind of request. The empty member name covers all members.
+	responseTimes map[serviceKey][]int64
 }
 
-// answering identifies the requests of one kind to one member.
-type answering struct{ member, service string }
+// serviceKey identifies the requests of one kind to one member.
+type serviceKey struct{ member, service string }
 
 // Substrings of the errors returned when a member reaches its limit on queued requests, watches or snapshot downloads.
 const (
@@ -72,16 +72,16 @@ const (
 )
 
 func (s *serviceCheck) findResponses() {
-	s.answers = map[answering][]int64{}
+	s.responseTimes = map[serviceKey][]int64{}
 	for i := range s.run.History {
-		if o := &s.run.History[i]; o.answered() {
+		if o := &s.run.History[i]; o.hasResponse() {
 			for _, member := range []string{s.run.member(o.Member), ""} {
-				at := answering{member: member, service: serviceOf(o.Op)}
-				s.answers[at] = append(s.answers[at], o.Return)
+				at := serviceKey{member: member, service: serviceOf(o.Op)}
+				s.responseTimes[at] = append(s.responseTimes[at], o.Return)
 			}
 		}
 	}
-	for _, list := range s.answers {
+	for _, list := range s.responseTimes {
 		slices.Sort(list)
 	}
 }
@@ -89,7 +89,7 @@ func (s *serviceCheck) findResponses() {
 // rejectedAsBusy reports whether a request was rejected because the member was busy serving other clients. This is
 // expected, because runs use short queues and synchronized clients.
 func (s *serviceCheck) rejectedAsBusy(o *Operation) bool {
-	if s.run.History.OthersHavePlaces(o) {
+	if s.run.History.LimitReachedByOthers(o) {
 		return true
 	}
 	if !strings.Contains(o.Error, overloaded) {
@@ -97,29 +97,29 @@ func (s *serviceCheck) rejectedAsBusy(o *Operation) bool {
 	}
 	member := s.run.member(o.Member)
 	service := serviceOf(o.Op)
-	if s.answeredBy(member, o, time.Second) {
+	if s.respondedBy(member, o, time.Second) {
 		return true
 	}
 	// Writes and quorum reads also need a slot in the leader's queue, which clients of other members may fill. A member
 	// that serves no such request within admissionTimeout, however, has probably leaked a slot of its own.
-	return (service == toChange || service == toRead) && s.answeredBy("", o, time.Second) &&
-		(o.Return+int64(admissionTimeout) > s.run.End || s.answeredBy(member, o, admissionTimeout))
+	return (service == writeService || service == readService) && s.respondedBy("", o, time.Second) &&
+		(o.Return+int64(admissionTimeout) > s.run.End || s.respondedBy(member, o, admissionTimeout))
 }
 
 // admissionTimeout is how long a member may go without a slot in the leader's queue.
 const admissionTimeout = 5 * time.Second
 
-// answeredBy reports whether member (or any member, if empty) served a request of the same kind as o between o.Call and
+// respondedBy reports whether member (or any member, if empty) served a request of the same kind as o between o.Call and
 // o.Return+after.
-func (s *serviceCheck) answeredBy(member string, o *Operation, after time.Duration) bool {
-	list := s.answers[answering{member: member, service: serviceOf(o.Op)}]
+func (s *serviceCheck) respondedBy(member string, o *Operation, after time.Duration) bool {
+	list := s.responseTimes[serviceKey{member: member, service: serviceOf(o.Op)}]
 	i, _ := slices.BinarySearch(list, o.Call)
 	return i < len(list) && list[i] <= o.Return+int64(after)
 }
 
-// OthersHavePlaces reports whether a watch or snapshot download was rejected because other clients had exhausted the
+// LimitReachedByOthers reports whether a watch or snapshot download was rejected because other clients had exhausted the
 // member's limit. Clients may watch indefinitely, and a client that never reads keeps its connection open.
-func (h History) OthersHavePlaces(o *Operation) bool {
+func (h History) LimitReachedByOthers(o *Operation) bool {
 	same := watches
 	switch {
 	case strings.Contains(o.Error, tooManySaves):
@@ -129,7 +129,7 @@ func (h History) OthersHavePlaces(o *Operation) bool {
 	}
 	return slices.ContainsFunc(h, func(other Operation) bool {
 		return same(other.Op) && other.Member == o.Member && other.Call <= o.Return &&
-			(other.Conduct == NeverReads || (other.Outcome == OK || other.GaveUp) && other.Return >= o.Call)
+			(other.Behavior == NeverReads || (other.Outcome == OK || other.GaveUp) && other.Return >= o.Call)
 	})
 }
 
@@ -157,24 +157,24 @@ func (s *serviceCheck) quiet(from, to int64) bool {
 
 // Request classes whose availability is checked separately.
 const (
-	toChange = "writes"
-	toRead   = "quorum reads"
-	toLook   = "local reads"
-	toWatch  = "watches"
+	writeService     = "writes"
+	readService      = "quorum reads"
+	localReadService = "local reads"
+	watchService     = "watches"
 )
 
-var services = [...]string{toChange, toRead, toLook, toWatch}
+var services = [...]string{writeService, readService, localReadService, watchService}
 
 func serviceOf(k Kind) string {
 	switch {
 	case watches(k):
-		return toWatch
+		return watchService
 	case k == LocalRead || k == LocalList || k == StaleSave:
-		return toLook
+		return localReadService
 	case k.Reads():
-		return toRead
+		return readService
 	}
-	return toChange
+	return writeService
 }
 
 // row identifies the requests of one kind, or of all kinds if service is empty, from one client to one member.
@@ -200,14 +200,14 @@ func (s *serviceCheck) check() {
 	silent := map[row]int64{} // return time of the last failed request
 	for _, o := range sorted {
 		member := s.run.member(o.Member)
-		if o.Call < s.run.QuietAt+int64(settle) || s.run.Absent[member] {
+		if o.Call < s.run.QuietAt+int64(settleTime) || s.run.Absent[member] {
 			continue
 		}
-		if !s.run.Whole && last[o.Client()] == o.Call {
+		if !s.run.Complete && last[o.Client()] == o.Call {
 			continue // the operation may have been in progress when the run was stopped
 		}
-		if !o.answered() &&
-			(restoring(o.Op) || o.Op == Backup || o.Conduct.GivesUp() || o.KeptConn || o.Process >= Places ||
+		if !o.hasResponse() &&
+			(restoring(o.Op) || o.Op == Backup || o.Behavior.GivesUp() || o.KeptConn || o.Process >= ProcessStride ||
 				o.tooLongForURI()) {
 			// Skip expected failures: backups and restores wait for each other, the client may have abandoned the
 			// request, an idle connection may have been closed, or the request was pipelined behind another.
@@ -222,12 +222,12 @@ func (s *serviceCheck) check() {
 		s.c.operations++
 		at := row{process: o.Process, member: member, service: serviceOf(o.Op)}
 		all := row{process: o.Process, member: member, service: ""}
-		if o.answered() {
+		if o.hasResponse() {
 			delete(failed, at)
 			delete(told, at)
 			continue
 		}
-		if o.Call-silent[all] > int64(unasked) {
+		if o.Call-silent[all] > int64(maxFailureGap) {
 			for _, service := range services {
 				delete(failed, row{process: o.Process, member: member, service: service})
 				delete(told, row{process: o.Process, member: member, service: service})
@@ -247,7 +247,7 @@ func (s *serviceCheck) outage(list []*Operation) string {
 	first, last := list[0], list[len(list)-1]
 	took := last.Return - first.Call
 	switch {
-	case countWithoutHeaders(list) >= headlessWatches:
+	case countWithoutHeaders(list) >= watchesWithoutHeaders:
 		return "a watch must receive its starting index immediately"
 	case len(list) < failures:
 		return ""
@@ -262,7 +262,7 @@ func (s *serviceCheck) outage(list []*Operation) string {
 // countWithoutHeaders counts the watches that waited too long for their response headers.
 func countWithoutHeaders(list []*Operation) (n int) {
 	for _, o := range list {
-		if watches(o.Op) && o.Return-o.Call >= int64(headless) {
+		if watches(o.Op) && o.Return-o.Call >= int64(watchHeaderTimeout) {
 			n++
 		}
 	}

@@ -20,7 +20,7 @@ func served(s *runBuilder) {
 		s.fail(Operation{Op: Write, Key: "/s", Arg: "early"}, time.Second, 300)
 	}
 	s.pass(10 * time.Second)
-	require.Greater(s.t, s.now, s.r.QuietAt+int64(settle))
+	require.Greater(s.t, s.now, s.r.QuietAt+int64(settleTime))
 	// A long-dead connection and a late response, followed by normal responses.
 	s.fail(Operation{Op: Read, Key: "/s"}, 0, 0)
 	s.fail(Operation{Op: Read, Key: "/s"}, time.Second, 0)
@@ -79,13 +79,13 @@ func served(s *runBuilder) {
 		s.pass(600 * time.Millisecond)
 	}
 	// Clients that abandon the response, and requests pipelined behind another.
-	for _, how := range []Conduct{NeverReads, CutsRequest, CutsAnswer} {
+	for _, how := range []Behavior{NeverReads, TruncatesRequest, AbandonsResponse} {
 		for range 4 {
-			s.fail(Operation{Op: Read, Key: "/s", Conduct: how}, time.Second, 0)
+			s.fail(Operation{Op: Read, Key: "/s", Behavior: how}, time.Second, 0)
 		}
 	}
 	for range 4 {
-		s.fail(Operation{Op: Read, Key: "/s", Process: 1 + Places}, time.Second, 0)
+		s.fail(Operation{Op: Read, Key: "/s", Process: 1 + ProcessStride}, time.Second, 0)
 	}
 	// A short queue that other clients have filled.
 	for range 4 {
@@ -113,11 +113,11 @@ func served(s *runBuilder) {
 		Outcome: OK,
 	})
 	// The connection of a client that never reads stays open.
-	s.fail(Operation{Op: Stream, Key: "/s", Member: at3, Process: 2, Conduct: NeverReads}, 0, 0)
+	s.fail(Operation{Op: Stream, Key: "/s", Member: at3, Process: 2, Behavior: NeverReads}, 0, 0)
 	for range 4 {
 		s.fail(Operation{Op: Watch, Key: "/s", Member: at3}, time.Second, 300).Error = tooManyWatchers
 	}
-	s.fail(Operation{Op: StaleSave, Key: "/", Member: at3, Process: 2, Conduct: NeverReads}, 0, 0)
+	s.fail(Operation{Op: StaleSave, Key: "/", Member: at3, Process: 2, Behavior: NeverReads}, 0, 0)
 	for range 4 {
 		s.fail(Operation{Op: Save, Key: "/", Member: at3}, time.Second, 0).Error = tooManySaves
 	}
@@ -152,7 +152,7 @@ func (s *runBuilder) fail(o Operation, took time.Duration, code int) *Operation 
 	return &s.r.History[len(s.r.History)-1]
 }
 
-func TestServiceTellsApart(t *testing.T) {
+func TestServiceChecker(t *testing.T) {
 	row := func(o Operation, n int, took time.Duration) func(*runBuilder) {
 		return func(s *runBuilder) {
 			for range n {
@@ -168,7 +168,7 @@ func TestServiceTellsApart(t *testing.T) {
 			}
 		}
 	}
-	tellsApart(t, "service", served, []bend{
+	requireDetects(t, "service", served, []corruption{
 		{
 			name:     "a member that does not take writes",
 			describe: row(Operation{Op: Write, Key: "/s", Arg: "x"}, 4, 600*time.Millisecond),
@@ -252,12 +252,12 @@ func TestServiceTellsApart(t *testing.T) {
 		}, want: "starting index immediately"},
 		{
 			name:     "a client that pauses, but waits for the answer",
-			describe: row(Operation{Op: Read, Key: "/s", Conduct: Pauses}, 4, 600*time.Millisecond),
+			describe: row(Operation{Op: Read, Key: "/s", Behavior: Pauses}, 4, 600*time.Millisecond),
 			want:     "for quorum reads",
 		},
 		{name: "others are not served while a client does not read", describe: func(s *runBuilder) {
 			for range 3 {
-				s.fail(Operation{Op: Read, Key: "/s", Process: 2, Conduct: NeverReads}, 0, 0)
+				s.fail(Operation{Op: Read, Key: "/s", Process: 2, Behavior: NeverReads}, 0, 0)
 				s.fail(Operation{Op: Read, Key: "/s"}, time.Second, 0)
 			}
 		}, want: "p1 got no response to 3 consecutive requests for quorum reads"},
@@ -270,7 +270,7 @@ func TestServiceTellsApart(t *testing.T) {
 }
 
 // Responses that the API does not define for a request are violations.
-func TestAnswersTellsApart(t *testing.T) {
+func TestResponsesChecker(t *testing.T) {
 	refused := func(k Kind, code int) func(*runBuilder) {
 		return func(s *runBuilder) {
 			o := &s.r.History[0]
@@ -287,7 +287,7 @@ func TestAnswersTellsApart(t *testing.T) {
 			}
 		}
 	}
-	tellsApart(t, "answers", served, []bend{
+	requireDetects(t, "responses", served, []corruption{
 		{name: "a write finds nothing", describe: refused(Write, 100), want: "code 100, which is not defined"},
 		{name: "a write compares", describe: refused(Write, 101), want: "code 101, which is not defined"},
 		{name: "a write finds something", describe: refused(Write, 105), want: "code 105, which is not defined"},
@@ -301,12 +301,12 @@ func TestAnswersTellsApart(t *testing.T) {
 		{name: "an invalid field", describe: refused(CAS, 209), want: "code 209, which is not defined"},
 		{
 			name:     "an invalid parameter is ignored",
-			describe: func(s *runBuilder) { find(s, Write, OK).Ways = "close,ttl=1s" },
+			describe: func(s *runBuilder) { find(s, Write, OK).Variants = "close,ttl=1s" },
 			want:     "invalid parameter ttl=1s, but returned code 0",
 		},
 		{name: "another parameter is blamed", describe: func(s *runBuilder) {
 			refused(Read, 202)(s)
-			s.r.History[0].Ways = "prevIndex=-1"
+			s.r.History[0].Variants = "prevIndex=-1"
 		}, want: "invalid parameter prevIndex=-1, but returned code 202"},
 		{
 			name:     "a value that is too long is accepted",
@@ -372,7 +372,7 @@ func TestAnswersTellsApart(t *testing.T) {
 }
 
 // Internal errors, request timeouts, and reads without a recorded action are accepted.
-func TestAnswersGrants(t *testing.T) {
+func TestResponsesCheckerAllowedErrors(t *testing.T) {
 	s := newRunBuilder(t)
 	for _, a := range []struct{ status, code int }{
 		{500, 0},
@@ -392,7 +392,7 @@ func TestAnswersGrants(t *testing.T) {
 		s.do(Operation{Op: k, Key: "/nothing"})
 	}
 	s.do(Operation{Op: Write, Key: "/s", Arg: "y"})
-	require.Empty(t, findings(t, s.end(), "answers"))
+	require.Empty(t, findings(t, s.end(), "responses"))
 }
 
 // The result counts exactly the operations that should have been served.
@@ -421,7 +421,7 @@ func TestServiceCountsOperations(t *testing.T) {
 	}{
 		{"a whole run", func(*Run) {}, 6},
 		{"a member was destroyed", func(r *Run) { r.Absent = map[string]bool{"n3": true} }, 5},
-		{"broken off", func(r *Run) { r.Whole = false }, 5},
+		{"broken off", func(r *Run) { r.Complete = false }, 5},
 		{"calm at the very end", func(r *Run) { r.QuietAt = r.End }, 0},
 		{"never calm", func(r *Run) { r.QuietAt = 0 }, 0},
 	} {
@@ -431,7 +431,7 @@ func TestServiceCountsOperations(t *testing.T) {
 
 // A member that is unresponsive for a long time in the quiet period is detected with any client behavior, even during
 // the final read-back.
-func TestServiceFindsLastingSilence(t *testing.T) {
+func TestServiceDetectsUnresponsiveMember(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		kind []Kind
@@ -448,7 +448,7 @@ func TestServiceFindsLastingSilence(t *testing.T) {
 		s := newRunBuilder(t)
 		s.r.QuietAt = 1
 		s.pass(20 * time.Second)
-		for i, begin := 0, s.now; s.now-begin < 4*int64(finalPatience); i++ {
+		for i, begin := 0, s.now; s.now-begin < 4*int64(finalRetryTime); i++ {
 			s.fail(Operation{Op: c.kind[i%len(c.kind)], Key: "/s", Arg: "x"}, c.took, 0)
 			s.now += c.wait
 			s.do(Operation{Op: Write, Key: "/s", Arg: "y", Process: 2, Member: at2})
@@ -458,7 +458,7 @@ func TestServiceFindsLastingSilence(t *testing.T) {
 }
 
 // Operations that were in progress when a run was stopped do not count as failures.
-func TestServiceOfABrokenRun(t *testing.T) {
+func TestServiceIgnoresInterruptedOperations(t *testing.T) {
 	s := newRunBuilder(t)
 	s.r.QuietAt = 1
 	s.pass(12 * time.Second)
@@ -466,7 +466,7 @@ func TestServiceOfABrokenRun(t *testing.T) {
 		s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, time.Second, 0)
 	}
 	require.Len(t, findings(t, s.end(), "service"), 1)
-	s.r.Whole = false
+	s.r.Complete = false
 	require.Empty(t, findings(t, s.r, "service"))
 }
 

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// lateness is the fixed tolerance for late expiry. It covers commit latency and batches of keys too large for one
+// expiryTolerance is the fixed tolerance for late expiry. It covers commit latency and batches of keys too large for one
 // expiry command.
-const lateness = 1500 * time.Millisecond
+const expiryTolerance = 1500 * time.Millisecond
 
 // checkTTL checks key lifetimes against true time, assuming a clock drift of at most Rho. A key must
 // live for at least TTL/(1+Rho) after the call that set its TTL. It must expire within TTL/(1-Rho)
@@ -31,8 +31,8 @@ func checkTTL(r *Run, _ Limits) Result {
 	t.findReads()
 	t.stalls()
 	t.checkClock()
-	t.checkLives()
-	t.checkShown()
+	t.checkLifetimes()
+	t.checkReportedTTLs()
 	return c.result()
 }
 
@@ -76,7 +76,7 @@ func (t *ttlCheck) stalls() {
 
 // silence adds an allowance for late expiry for the interval between from and to, in which nothing was committed.
 func (t *ttlCheck) silence(from, to int64) {
-	if settled := t.run.QuietAt + int64(settle); len(t.reads) > 0 && t.reads[len(t.reads)-1] >= settled {
+	if settled := t.run.QuietAt + int64(settleTime); len(t.reads) > 0 && t.reads[len(t.reads)-1] >= settled {
 		to = min(to, settled)
 	}
 	tick := int64(t.run.Tick)
@@ -152,8 +152,8 @@ func (t *ttlCheck) checkClock() {
 	}
 }
 
-// checkLives tracks each key with a TTL until it is removed or overwritten.
-func (t *ttlCheck) checkLives() {
+// checkLifetimes tracks each key with a TTL until it is removed or overwritten.
+func (t *ttlCheck) checkLifetimes() {
 	v := newLifetimes(t.log)
 	for g := range t.log.known {
 		t.follow(v, g)
@@ -167,7 +167,7 @@ func (t *ttlCheck) checkLives() {
 	}
 }
 
-func (t *ttlCheck) follow(v *lifetimes, g *logged) {
+func (t *ttlCheck) follow(v *lifetimes, g *loggedEvent) {
 	switch g.Action {
 	case actionInternal:
 		return
@@ -194,12 +194,12 @@ func (t *ttlCheck) follow(v *lifetimes, g *logged) {
 	}
 }
 
-func sortedBelow(open map[string]*logged, dir string) []string {
+func sortedBelow(open map[string]*loggedEvent, dir string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(open)), func(key string) bool { return !below(key, dir) })
 }
 
 // checkDeadline checks that the deadline set by g matches the TTL that the client requested.
-func (t *ttlCheck) checkDeadline(g *logged) {
+func (t *ttlCheck) checkDeadline(g *loggedEvent) {
 	o := t.causes.cause(t.run, g.Index)
 	if o == nil {
 		return
@@ -216,7 +216,7 @@ func (t *ttlCheck) checkDeadline(g *logged) {
 
 // checkEnd checks that a key expired neither early nor late. end is the event that removed or overwrote the key, or nil
 // if an ancestor directory was removed or the run ended.
-func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
+func (t *ttlCheck) checkEnd(set, end *loggedEvent, at int64) {
 	ttl := float64(set.Deadline - set.nowAt())
 	o := t.causes.cause(t.run, set.Index)
 	if end != nil && end.Action == actionExpire && o != nil {
@@ -230,7 +230,7 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 		}
 	}
 	due := set.At + int64(ttl/(1-min(t.run.Rho, 0.9))) + int64(t.run.Tick) + t.stalled(set.At, at) +
-		int64(lateness+t.run.CommitLatency)
+		int64(expiryTolerance+t.run.CommitLatency)
 	due += t.starved(set.At, at)
 	if at <= due {
 		return
@@ -251,11 +251,11 @@ func (t *ttlCheck) checkEnd(set, end *logged, at int64) {
 	}
 }
 
-// checkShown compares the ttl field of each response with the requested TTL.
-func (t *ttlCheck) checkShown() {
+// checkReportedTTLs compares the ttl field of each response with the requested TTL.
+func (t *ttlCheck) checkReportedTTLs() {
 	for i := range t.run.History {
 		o := &t.run.History[i]
-		if o.Outcome != OK || saves(o.Op) || o.Op == Head || o.in(hidesNode) {
+		if o.Outcome != OK || saves(o.Op) || o.Op == Head || o.hasVariant(noValueOnSuccess) {
 			// The order checker verifies the deadlines in saved snapshots.
 			continue
 		}
@@ -277,7 +277,7 @@ func (t *ttlCheck) shown(o *Operation, key string, index uint64, left int64) {
 	}
 	asked := int64(0)
 	if g.Deadline != 0 {
-		asked = secondsUp(g.Deadline - g.nowAt())
+		asked = ceilSeconds(g.Deadline - g.nowAt())
 	}
 	if left > asked {
 		t.c.add(key, o.Return, "%s returned a TTL of %d s for %s, but the last write (event %d) set %d s",
@@ -293,7 +293,7 @@ func (t *ttlCheck) shown(o *Operation, key string, index uint64, left int64) {
 // minRemaining returns a lower bound on the TTL, set by g, that remained when o returned. The result may be zero or
 // negative. Cluster time cannot advance faster than true time plus the maximum drift, and a member adds up to one tick
 // when it responds.
-func (t *ttlCheck) minRemaining(o *Operation, g *logged) int64 {
+func (t *ttlCheck) minRemaining(o *Operation, g *loggedEvent) int64 {
 	if g.Deadline == 0 {
 		return 0
 	}
@@ -306,4 +306,48 @@ func (t *ttlCheck) minRemaining(o *Operation, g *logged) int64 {
 	}
 	gone := float64(o.Return-asked.Call) * (1 + t.run.Rho)
 	return g.Deadline - g.nowAt() - int64(gone) - int64(t.run.Tick)
+}
+
+// lifetimes tracks the keys that have a TTL while the log is replayed.
+type lifetimes struct {
+	open map[string]*loggedEvent // the event that set each key's current deadline
+	// archives holds a copy of open for each store index that is restored later.
+	archives map[uint64]map[string]*loggedEvent
+}
+
+func newLifetimes(l *eventLog) *lifetimes {
+	v := &lifetimes{open: map[string]*loggedEvent{}, archives: map[uint64]map[string]*loggedEvent{}}
+	for i := range l.restores {
+		v.archives[l.restores[i].Archive] = nil
+	}
+	return v
+}
+
+// passed must be called after each event. It saves a copy of open if the index is restored later.
+func (v *lifetimes) passed(index uint64) {
+	if _, later := v.archives[index]; later {
+		v.archives[index] = maps.Clone(v.open)
+	}
+}
+
+// restore ends the lifetimes of the keys that a restore replaces. Keys from the archive start a new lifetime with their
+// remaining TTL.
+func (t *ttlCheck) restore(v *lifetimes, g *loggedEvent) {
+	for _, key := range sortedBelow(v.open, "/") {
+		if set := v.open[key]; g.replaces(key, set.Dir) {
+			t.checkEnd(set, nil, g.At)
+			delete(v.open, key)
+		}
+	}
+	archive := v.archives[g.Archive]
+	for _, key := range sortedBelow(archive, "/") {
+		set := *archive[key].Event
+		if !g.replaces(key, set.Dir) {
+			continue
+		}
+		set.Index = g.Index
+		set.Now = g.Event.Now
+		set.Deadline = g.deadlineFrom(set.Deadline, g.nowAt())
+		v.open[key] = &loggedEvent{Event: &set, Commit: g.Commit}
+	}
 }

@@ -85,14 +85,14 @@ func (r *Run) outageDuring(o *Operation) bool {
 }
 
 // firstWith maps each value to the first event that wrote it.
-func firstWith(commits []Commit) map[string]logged {
-	first := map[string]logged{}
+func firstWith(commits []Commit) map[string]loggedEvent {
+	first := map[string]loggedEvent{}
 	for i := range commits {
 		k := &commits[i]
 		for j := range k.Events {
 			e := &k.Events[j]
 			if known, ok := first[e.Value]; e.Value != "" && (!ok || k.At < known.At) {
-				first[e.Value] = logged{Event: e, Commit: k}
+				first[e.Value] = loggedEvent{Event: e, Commit: k}
 			}
 		}
 	}

@@ -7,11 +7,11 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// brokenOff adds writes whose connections close without a response. The first three were applied, but are exempt
+// interruptedWrites adds writes whose connections close without a response. The first three were applied, but are exempt
 // because the client gave up, an outage occurred, or the response reported an unknown outcome.
-func brokenOff(s *runBuilder) {
+func interruptedWrites(s *runBuilder) {
 	write := func(value string) *Operation {
-		o := s.forgetAnswer(s.do(Operation{Op: Write, Key: "/a", Arg: value}))
+		o := s.dropResponse(s.do(Operation{Op: Write, Key: "/a", Arg: value}))
 		o.Error = "read answer: EOF"
 		o.GaveUp = false
 		return o
@@ -35,8 +35,8 @@ func brokenOff(s *runBuilder) {
 	})
 }
 
-func TestUnansweredTellsApart(t *testing.T) {
-	tellsApart(t, "unanswered", brokenOff, []bend{
+func TestUnansweredChecker(t *testing.T) {
+	requireDetects(t, "unanswered", interruptedWrites, []corruption{
 		{
 			name:     "a patient client gets no answer",
 			describe: func(s *runBuilder) { s.r.History[0].GaveUp = false },
@@ -48,7 +48,7 @@ func TestUnansweredTellsApart(t *testing.T) {
 		}, want: "got no response (read answer: EOF), but was applied as event 4"},
 		{name: "the leader does not know what became of its entry", describe: func(s *runBuilder) {
 			s.pass(2 * time.Second)
-			o := s.forgetAnswer(s.do(Operation{Op: Write, Key: "/a", Arg: "e"}))
+			o := s.dropResponse(s.do(Operation{Op: Write, Key: "/a", Arg: "e"}))
 			o.GaveUp = false
 			o.ErrorCode = 300
 			o.Error = "request timed out, outcome unknown"
@@ -65,7 +65,7 @@ func TestUnansweredTellsApart(t *testing.T) {
 // Only non-exempt operations without a response are counted.
 func TestUnansweredCounts(t *testing.T) {
 	s := newRunBuilder(t)
-	brokenOff(s)
+	interruptedWrites(s)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "e"})
 	assert.Equal(t, 1, checkUnanswered(s.end(), Limits{}).Operations)
 }

@@ -8,10 +8,10 @@ import (
 )
 
 // watchSlack is the maximum delay in delivering an event over a healthy link. A link is considered unhealthy if no
-// response arrives for watchLull. Both are in nanoseconds.
+// response arrives for watchIdleTime. Both are in nanoseconds.
 const (
-	watchSlack = 500e6
-	watchLull  = 250e6
+	watchSlack    = 500e6
+	watchIdleTime = 250e6
 )
 
 // checkWatch compares every long poll and stream with the committed log. A watch must receive exactly the matching
@@ -46,7 +46,7 @@ func hiddenBelow(path, dir string) bool {
 
 // first returns the first event at or after index from that matches the watch, or nil. A restore terminates all earlier
 // watches, so its event is treated as matching every watch, although clients never receive it.
-func (w *watchCheck) first(o *Operation, from uint64) *logged {
+func (w *watchCheck) first(o *Operation, from uint64) *loggedEvent {
 	for i, _ := w.log.position(from); i < len(w.log.events); i++ {
 		switch g := &w.log.events[i]; {
 		case g.Action == actionRestore:
@@ -101,7 +101,7 @@ func (w *watchCheck) check(o *Operation) {
 // even a prompt reader can fall behind.
 func (w *watchCheck) checkBreak(o *Operation) {
 	if !w.run.SmallLimits && o.Error != "" && o.EtcdIndex != 0 && o.ErrorCode == 0 && !o.GaveUp && !o.KeptConn &&
-		o.Conduct == "" && !w.run.outageDuring(o) {
+		o.Behavior == "" && !w.run.outageDuring(o) {
 		w.c.add(o.Key, o.Return, "%s was terminated without a reason: %s", w.run.describe(o), o.Error)
 	}
 }
@@ -125,8 +125,8 @@ func (w *watchCheck) checkEvent(o *Operation, i int, from uint64) bool {
 	case *shown != want.visible():
 		w.c.add(o.Key, when,
 			"%s received event %d as: %s (created at %d, TTL %d s, %+v); the log contains: %s (created at %d, TTL %d s, %+v)",
-			w.run.describe(o), shown.Index, shown, shown.CreatedIndex, shown.TTLLeft, shown.Rest, want.Event,
-			want.CreatedIndex, want.TTLLeft, want.Rest)
+			w.run.describe(o), shown.Index, shown, shown.CreatedIndex, shown.TTLLeft, shown.Details, want.Event,
+			want.CreatedIndex, want.TTLLeft, want.Details)
 	case want.At > when:
 		w.c.add(o.Key, when,
 			"%s received event %d (%s) at %s, before any member had applied it; %s applied it first, at %s",
@@ -191,7 +191,7 @@ func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 	}
 	applied, ok := t.reached(want.Index, o.Call, o.Return)
 	if !ok || w.fellBehind(o, t, from) ||
-		(o.readsLate() || o.Conduct == InPieces) && (want.Action == actionRestore || w.lostPermission(o, want)) {
+		(o.readsLate() || o.Behavior == SendsInPieces) && (want.Action == actionRestore || w.lostPermission(o, want)) {
 		return // a slow client may not yet have noticed that its watch was terminated
 	}
 	due := applied
@@ -210,14 +210,14 @@ func (w *watchCheck) checkSilence(o *Operation, t *memberTimes, from uint64) {
 
 // lostPermission reports whether a permission change may have terminated a watch before an event. Enabling
 // authentication terminates earlier watches, because their passwords were never verified.
-func (w *watchCheck) lostPermission(o *Operation, before *logged) bool {
+func (w *watchCheck) lostPermission(o *Operation, before *loggedEvent) bool {
 	list := newPermissionLog(w.run, nil).between(o.RaftIndex, before.LogIndex)
 	return slices.ContainsFunc(list, func(s accessState) bool {
 		// A watch with a trailing slash is also terminated if it retains access only to the directory's contents.
 		return s.denies(o) ||
 			s.Is.Enabled &&
 				(!list[0].Is.Enabled || s.model.PasswordOf(o.User) != list[0].model.PasswordOf(o.User) ||
-					o.in(trailingSlash) && len(list) > 1)
+					o.hasVariant(trailingSlash) && len(list) > 1)
 	})
 }
 
@@ -303,7 +303,7 @@ func (t *memberTimes) reachable(sent, due, end int64) bool {
 		if i < len(t.responses) {
 			next = min(end, t.responses[i])
 		}
-		if next-last > watchLull {
+		if next-last > watchIdleTime {
 			due = max(due, next+next-last+watchSlack)
 		}
 		last = next

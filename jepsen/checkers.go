@@ -5,7 +5,7 @@ func Checkers() []Checker {
 	return []Checker{
 		{Name: "invariants", Check: checkInvariants},
 		{Name: "members", Check: checkMembers},
-		{Name: "rights", Check: checkPermissions},
+		{Name: "permissions", Check: checkPermissions},
 		{Name: "order", Check: checkOrder},
 		{Name: "backups", Check: checkBackups},
 		{Name: "in-order", Check: checkInOrder},
@@ -13,7 +13,7 @@ func Checkers() []Checker {
 		{Name: "ttl", Check: checkTTL},
 		{Name: "local-reads", Check: checkLocalReads},
 		{Name: "linearizable", Check: checkLinearizable},
-		{Name: "answers", Check: checkResponses},
+		{Name: "responses", Check: checkResponses},
 		{Name: "unanswered", Check: checkUnanswered},
 		{Name: "service", Check: checkService},
 	}

@@ -28,9 +28,9 @@ const (
 	maxStreamBytes = 512 << 10
 )
 
-// Places is the stride between the process numbers of one client. Each of a client's concurrent operations needs its
+// ProcessStride is the stride between the process numbers of one client. Each of a client's concurrent operations needs its
 // own process number; client 5 uses 5, 10005, 20005 and so on.
-const Places = 10_000
+const ProcessStride = 10_000
 
 // Client performs operations over HTTP/1.1, singly or in a Pipeline. It keeps one connection per endpoint until Close
 // is called, and never retries a request. A Client is not safe for concurrent use.
@@ -56,21 +56,21 @@ type Client struct {
 	// are sent.
 	User, Manager string
 	// Token, if set, is sent instead of User. Made is the token that the client created most recently.
-	Token, Made Token
+	Token, CreatedTokens Token
 	// Backups is the location to which the client backs up tables.
 	Backups string
-	// Rand is required for operations that have a Conduct, and drives their random choices. Unread is required for
+	// Rand is required for operations that have a Behavior, and drives their random choices. Unread is required for
 	// NeverReads operations, and keeps their connections open.
 	Rand   *rand.Rand
-	Unread *Unread
+	Unread *UnreadConns
 
-	links   []*link // one per endpoint, in creation order
-	out     []byte  // encoded requests of the current pipeline
-	ends    []int   // end offset of each request in out
-	form    []byte  // parameters of the last request
+	conns   []*clientConn // one per endpoint, in creation order
+	out     []byte        // encoded requests of the current pipeline
+	ends    []int         // end offset of each request in out
+	form    []byte        // parameters of the last request
 	resp    fasthttp.Response
 	archive archived
-	// beforeLastByte is called before a HoldsLastByte operation sends its last byte. If it returns false, the client
+	// beforeLastByte is called before a DelaysLastByte operation sends its last byte. If it returns false, the client
 	// closes the connection.
 	beforeLastByte func() bool
 	// unreached reports whether the last operation failed to connect.
@@ -81,7 +81,7 @@ type Client struct {
 // fields, such as Arg and TTL. Errors are reported in Outcome, ErrorCode and Error.
 //
 // A write fails if the API rejects it or guarantees that it had no effect, if the client cannot connect, or if the
-// client truncates the request (see Conduct). After any other error, including a dead reused connection, its outcome is
+// client truncates the request (see Behavior). After any other error, including a dead reused connection, its outcome is
 // Unknown. A read without a response fails. A read or listing of a nonexistent key is OK, with Missing set.
 //
 // A watch returns after one event; a stream runs until it times out or the server ends it. On a timeout or a clean end
@@ -94,15 +94,15 @@ func (c *Client) Do(ctx context.Context, o Operation) Operation {
 }
 
 // Pipeline sends several requests on one connection and reads the responses in order. Each operation gets its own
-// results, as with Do, and its own process number (see Places). The Conduct of the first operation applies to all. If a
+// results, as with Do, and its own process number (see ProcessStride). The Behavior of the first operation applies to all. If a
 // response closes the connection, the remaining operations fail, because HTTP forbids the server to process them.
 func (c *Client) Pipeline(ctx context.Context, ops []Operation) {
 	now := c.Now()
 	for i := range ops {
 		o := &ops[i]
-		o.Process = c.Process + i*Places
+		o.Process = c.Process + i*ProcessStride
 		o.Member = c.Endpoint
-		o.Conduct = ops[0].Conduct
+		o.Behavior = ops[0].Behavior
 		o.Call = now
 	}
 	if err := c.perform(ctx, ops); err != nil { // nothing was sent
@@ -117,10 +117,10 @@ func (c *Client) Pipeline(ctx context.Context, ops []Operation) {
 
 // Close closes all connections except those handed over to Unread. The client remains usable.
 func (c *Client) Close() {
-	for _, l := range c.links {
+	for _, l := range c.conns {
 		_ = l.conn.Close() // no request is in progress
 	}
-	c.links = nil
+	c.conns = nil
 }
 
 // perform sends the requests and classifies the results. An error means that nothing was sent.
@@ -143,7 +143,7 @@ func (c *Client) perform(ctx context.Context, ops []Operation) error {
 	release := l.setDeadline(ctx, until)
 	again := c.exchange(l, ops)
 	switch released := release(); {
-	case ops[0].Conduct == NeverReads:
+	case ops[0].Behavior == NeverReads:
 		c.Unread.keep(l.conn)
 		c.forget(l)
 	case !released || !again:
@@ -193,16 +193,16 @@ func unconfirmed(o *Operation, err error) Outcome {
 // errNotExecuted is reported for requests pipelined after a response that closes the connection.
 var errNotExecuted = errors.New("the answer to an earlier request closed the connection")
 
-// errNoTurn is reported for requests pipelined after a response that the client did not read completely.
-var errNoTurn = errors.New("the answer to an earlier request did not end")
+// errPipelineAborted is reported for requests pipelined after a response that the client did not read completely.
+var errPipelineAborted = errors.New("the answer to an earlier request did not end")
 
 // exchange sends the requests and reads the responses. It reports whether the connection can be reused.
-func (c *Client) exchange(l *link, ops []Operation) (again bool) {
-	k := ops[0].Conduct
+func (c *Client) exchange(l *clientConn, ops []Operation) (again bool) {
+	k := ops[0].Behavior
 	l.rng = c.Rand
 	l.reading = k.reading(c.Rand)
 	l.closes = false
-	l.keptWaiting = false
+	l.stalled = false
 	sent, err := l.send(c.out, k, c.Rand, c.beforeLastByte)
 	if err == nil && k == NeverReads {
 		err = errNeverReads
@@ -219,15 +219,15 @@ func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 		case l.closes:
 			err = errNotExecuted
 		case err == nil:
-			err = errNoTurn
+			err = errPipelineAborted
 		}
 		if err != nil {
 			o.Error, o.Outcome = err.Error(), unconfirmed(o, err)
-			o.GaveUp = l.expired || l.keptWaiting || k.GivesUp() || errors.Is(err, os.ErrDeadlineExceeded) ||
-				errors.Is(err, errNoTurn) || errors.Is(err, errHungUp) || l.hungUp || sending && i < len(ops)-1
-			o.KeptConn = l.used && !l.heard && !o.GaveUp
+			o.GaveUp = l.expired || l.stalled || k.GivesUp() || errors.Is(err, os.ErrDeadlineExceeded) ||
+				errors.Is(err, errPipelineAborted) || errors.Is(err, errHungUp) || l.hungUp || sending && i < len(ops)-1
+			o.KeptConn = l.used && !l.gotResponse && !o.GaveUp
 		}
-		if (k == CutsRequest || k == HoldsLastByte) && sent < c.ends[i] || errors.Is(err, errNotExecuted) {
+		if (k == TruncatesRequest || k == DelaysLastByte) && sent < c.ends[i] || errors.Is(err, errNotExecuted) {
 			o.Outcome = Fail
 		}
 		o.Return = c.Now()
@@ -238,17 +238,17 @@ func (c *Client) exchange(l *link, ops []Operation) (again bool) {
 
 // receive reads one response and reports whether the connection can be reused. An error means that the operation was
 // not acknowledged.
-func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
+func (c *Client) receive(l *clientConn, o *Operation) (again bool, err error) {
 	c.resp.StreamBody = watches(o.Op)
 	c.resp.SkipBody = o.Op == Head
 	err = c.resp.ReadLimitBody(l.reader, maxResponseBytes)
-	for err == nil && c.resp.StatusCode() == fasthttp.StatusContinue && o.in(expects) {
+	for err == nil && c.resp.StatusCode() == fasthttp.StatusContinue && o.hasVariant(expectContinue) {
 		err = c.resp.ReadLimitBody(l.reader, maxResponseBytes)
 	}
 	if err != nil {
 		if !l.failed && !errors.Is(err, fasthttp.ErrBodyTooLarge) {
 			o.Status = c.resp.StatusCode()
-			return false, fmt.Errorf("%w: %w", ErrAnswer, err)
+			return false, fmt.Errorf("%w: %w", ErrResponse, err)
 		}
 		return false, fmt.Errorf("read answer: %w", err)
 	}
@@ -271,9 +271,9 @@ func (c *Client) receive(l *link, o *Operation) (again bool, err error) {
 		case o.Op == Restore:
 			return !l.closes, o.restored(&c.resp)
 		case changesAccess(o.Op) || o.Op == Manage:
-			return !l.closes, c.managed(o)
+			return !l.closes, c.parseManageResponse(o)
 		case o.Op == Head:
-			return !l.closes, o.head(c.resp.StatusCode())
+			return !l.closes, o.parseHeadResponse(c.resp.StatusCode())
 		}
 		return !l.closes, o.answer(c.resp.StatusCode(), c.resp.Body())
 	}

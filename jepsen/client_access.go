@@ -22,10 +22,10 @@ const (
 	worker = "worker"
 	// visitor has the role of the same name, whose permissions change during the run.
 	visitor = "visitor"
-	// absent is a user that does not exist.
-	absent = "absent"
-	// impostor is root with a wrong password.
-	impostor = Root + ":wrong"
+	// unknownUser is a user that does not exist.
+	unknownUser = "absent"
+	// wrongPasswordUser is root with a wrong password.
+	wrongPasswordUser = Root + ":wrong"
 	// manager is repeatedly granted and stripped of the root role.
 	manager = "manager"
 )
@@ -47,7 +47,7 @@ func Authorization(user string) string {
 // restricted reports whether the client may lack read permission on the key or its children. The response then omits
 // the previous node or those children, and checkPermissions verifies that it reveals no more than is permitted.
 func (o *Operation) restricted() bool {
-	return o.User != worker && strings.HasPrefix(o.Key, "/"+RightsWorkload)
+	return o.User != worker && strings.HasPrefix(o.Key, "/"+AccessWorkload)
 }
 
 // Token is the client's record of an access token.
@@ -85,18 +85,18 @@ func (c *Client) appendAuthorization(user string) {
 	c.out = append(append(c.out, "\r\nAuthorization: "...), header...)
 }
 
-// managed fills in o from the response to an auth API or Manage request. It returns an error if the request was not
+// parseManageResponse fills in o from the response to an auth API or Manage request. It returns an error if the request was not
 // acknowledged.
-func (c *Client) managed(o *Operation) error {
+func (c *Client) parseManageResponse(o *Operation) error {
 	answer := &c.resp
 	switch status := answer.StatusCode(); {
 	case status >= http.StatusOK && status <= http.StatusAccepted:
 		o.Outcome = OK
 		if o.Op == PostAccess {
-			if err := json.Unmarshal(answer.Body(), &c.Made); err != nil {
-				return fmt.Errorf("%w: %w", ErrAnswer, err)
+			if err := json.Unmarshal(answer.Body(), &c.CreatedTokens); err != nil {
+				return fmt.Errorf("%w: %w", ErrResponse, err)
 			}
-			o.Result = c.Made.ID
+			o.Result = c.CreatedTokens.ID
 		}
 	case o.changesRange() && status > http.StatusTooManyRequests:
 		// The v3 API does not say whether such a request had an effect.

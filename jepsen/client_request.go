@@ -29,7 +29,7 @@ func (c *Client) build(o *Operation) error {
 		return fmt.Errorf("build request: key %q does not start with a slash", o.Key)
 	}
 	path := "/v2/keys" + (&url.URL{Path: o.Key}).EscapedPath()
-	if o.in(trailingSlash) {
+	if o.hasVariant(trailingSlash) {
 		path += "/"
 	}
 	if saves(o.Op) || o.Op == Restore {
@@ -53,11 +53,11 @@ func (c *Client) build(o *Operation) error {
 	hasBody := method == "PUT" || method == "POST"
 	body := c.form
 	query := []byte(nil)
-	if !hasBody || o.in(inQuery) || o.Op == Manage {
+	if !hasBody || o.hasVariant(inQuery) || o.Op == Manage {
 		body, query = nil, c.form
 	}
 	o.User = c.userFor(o.Op)
-	if o.in(tokenInQuery) {
+	if o.hasVariant(tokenInQuery) {
 		query = append(append(bytes.Clone(query), "&token="...), c.Token.Text...)
 	}
 	if o.Op == Restore {
@@ -74,15 +74,15 @@ func (c *Client) build(o *Operation) error {
 	c.out = append(append(c.out, " HTTP/1.1\r\nHost: "...),
 		strings.TrimPrefix(strings.TrimRight(c.Endpoint, "/"), "http://")...)
 	switch {
-	case o.in(tokenAsKey):
+	case o.hasVariant(tokenAsKey):
 		c.out = append(append(c.out, "\r\nX-Consul-Token: "...), c.Token.Text...)
-	case !o.in(tokenInQuery):
+	case !o.hasVariant(tokenInQuery):
 		c.appendAuthorization(o.User)
 	}
-	if o.in(closesAfter) {
+	if o.hasVariant(connectionClose) {
 		c.out = append(c.out, "\r\nConnection: close"...)
 	}
-	if o.in(expects) {
+	if o.hasVariant(expectContinue) {
 		c.out = append(c.out, "\r\nExpect: 100-continue"...)
 	}
 	if hasBody {
@@ -131,11 +131,11 @@ func (c *Client) parameters(o *Operation) (method string, err error) {
 	switch o.Op {
 	case Create, MakeDir:
 		c.set("prevExist", "false")
-		if o.in(ignoredPrevValue) {
+		if o.hasVariant(ignoredPrevValue) {
 			c.set("prevValue", "another")
 		}
 	case Update, Refresh:
-		if !o.in(refreshBySet) {
+		if !o.hasVariant(refreshBySet) {
 			c.set("prevExist", "true")
 		}
 		if o.compares() {
@@ -143,7 +143,7 @@ func (c *Client) parameters(o *Operation) (method string, err error) {
 		}
 	case CAS, CAD:
 		err = c.compare(o)
-		if o.in(mustExist) {
+		if o.hasVariant(mustExist) {
 			c.set("prevExist", "true")
 		}
 	case RemoveDir:
@@ -154,7 +154,7 @@ func (c *Client) parameters(o *Operation) (method string, err error) {
 	if o.TTL != 0 && method != "DELETE" {
 		c.set("ttl", strconv.FormatInt(o.TTL, 10))
 	}
-	if o.in(hidesNode) {
+	if o.hasVariant(noValueOnSuccess) {
 		c.set("noValueOnSuccess", "true")
 	}
 	return method, err
@@ -183,10 +183,10 @@ func (c *Client) readParameters(o *Operation) {
 			c.set("waitIndex", strconv.FormatUint(o.WaitIndex, 10))
 		}
 	}
-	if o.in(sorts) || (o.Op == List || o.Op == LocalList) && !o.in(unsortedList) {
+	if o.hasVariant(sortedRead) || (o.Op == List || o.Op == LocalList) && !o.hasVariant(unsortedList) {
 		c.set("sorted", "true")
 	}
-	if o.in(ignoredWait) {
+	if o.hasVariant(ignoredWait) {
 		c.set("wait", "true")
 	}
 }

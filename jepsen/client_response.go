@@ -19,19 +19,19 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// ErrAnswer indicates a response that does not conform to the API.
-var ErrAnswer = errors.New("answer not understood")
+// ErrResponse indicates a response that does not conform to the API.
+var ErrResponse = errors.New("answer not understood")
 
 // errDenied indicates an error response that guarantees that the request had no effect.
 var errDenied = errors.New("nothing done")
 
 // denied returns the error for an unsuccessful response. The error wraps errDenied if the request definitely had no
-// effect, and [ErrAnswer] if the outcome is unknown, as after a panic in the handler.
+// effect, and [ErrResponse] if the outcome is unknown, as after a panic in the handler.
 func denied(status, code int, text string) error {
 	kind := errDenied
 	if strings.Contains(text, outcomeUnknown) ||
 		code == 0 && (status < 400 || status == fasthttp.StatusInternalServerError) {
-		kind = ErrAnswer
+		kind = ErrResponse
 	}
 	return fmt.Errorf("%w: status %d, code %d, %s", kind, status, code, text)
 }
@@ -100,9 +100,9 @@ func (o *Operation) indices(h *fasthttp.ResponseHeader) {
 	switch kind := h.ContentType(); {
 	case o.EtcdIndex == 0 || saves(o.Op): // not from the keys API
 	case string(kind) != "application/json":
-		o.Odd = fmt.Sprintf("the content type is %q", kind)
+		o.Malformed = fmt.Sprintf("the content type is %q", kind)
 	case len(h.Peek("X-Etcd-Cluster-Id")) == 0:
-		o.Odd = "the cluster ID is missing"
+		o.Malformed = "the cluster ID is missing"
 	}
 }
 
@@ -115,10 +115,10 @@ func (o *Operation) answer(status int, body []byte) error {
 	}
 	r.shorten()
 	o.ErrorCode = r.ErrorCode
-	if o.hides() && r.ErrorCode == 0 && status < 300 {
-		o.hidden(&r, status)
+	if o.omitsNode() && r.ErrorCode == 0 && status < 300 {
+		o.parseNoValueResponse(&r, status)
 		if r.Node != nil || r.PrevNode != nil {
-			o.Odd = "the response contains an unexpected node"
+			o.Malformed = "the response contains an unexpected node"
 		}
 		return nil
 	}
@@ -129,15 +129,15 @@ func (o *Operation) answer(status int, body []byte) error {
 	case r.ErrorCode == 0 && (status == fasthttp.StatusOK || status == fasthttp.StatusCreated):
 		if r.Node == nil {
 			o.Status = status
-			return fmt.Errorf("%w: status %d without a node", ErrAnswer, status)
+			return fmt.Errorf("%w: status %d without a node", ErrResponse, status)
 		}
-		o.Odd = cmp.Or(o.Odd, r.odd(o, o.EtcdIndex))
+		o.Malformed = cmp.Or(o.Malformed, r.validate(o, o.EtcdIndex))
 		o.success(&r)
 		return nil
 	case r.ErrorCode != 0:
-		o.Odd = cmp.Or(o.Odd, r.odd(o, o.EtcdIndex))
+		o.Malformed = cmp.Or(o.Malformed, r.validate(o, o.EtcdIndex))
 		if status >= 400 && status < 500 {
-			o.refusal(&r)
+			o.rejection(&r)
 			return nil
 		}
 	}
@@ -155,7 +155,7 @@ func (o *Operation) success(r *reply) {
 	o.ModifiedIndex = n.ModifiedIndex
 	o.CreatedIndex = n.CreatedIndex
 	o.TTLLeft = n.TTL
-	o.Rest = r.rest()
+	o.Details = r.details()
 	if n.Key != o.Key {
 		o.Node = n.Key
 	}
@@ -166,8 +166,8 @@ func (o *Operation) success(r *reply) {
 	case o.Op == List || o.Op == LocalList:
 		o.Result = n.Value
 		o.Nodes = n.flatten(nil)
-		o.Unsorted = !o.in(unsortedList) && !n.sorted()
-		slices.SortFunc(o.Nodes, func(a, b Node) int { return strings.Compare(a.Key, b.Key) })
+		o.Unsorted = !o.hasVariant(unsortedList) && !n.sorted()
+		slices.SortFunc(o.Nodes, func(a, b ListedNode) int { return strings.Compare(a.Key, b.Key) })
 	case o.Op.Reads():
 		o.Result = n.Value
 		o.Nodes = n.flatten(nil)
@@ -176,7 +176,7 @@ func (o *Operation) success(r *reply) {
 			o.Result = r.PrevNode.Value
 		}
 		if n.Value != o.written() {
-			o.Shown = &n.Value
+			o.Echoed = &n.Value
 		}
 	}
 }
@@ -209,10 +209,10 @@ func (n *replyNode) shorten() (saved int) {
 }
 
 // flatten appends all descendants of n to the slice.
-func (n *replyNode) flatten(to []Node) []Node {
+func (n *replyNode) flatten(to []ListedNode) []ListedNode {
 	for i := range n.Nodes {
 		m := &n.Nodes[i]
-		to = append(to, Node{
+		to = append(to, ListedNode{
 			Key:           m.Key,
 			Value:         m.Value,
 			Dir:           m.Dir,
@@ -232,8 +232,8 @@ func (n *replyNode) sorted() bool {
 		!slices.ContainsFunc(n.Nodes, func(m replyNode) bool { return !m.sorted() })
 }
 
-// refusal fills in o from an API error. A read of a nonexistent key counts as a success.
-func (o *Operation) refusal(r *reply) {
+// rejection fills in o from an API error. A read of a nonexistent key counts as a success.
+func (o *Operation) rejection(r *reply) {
 	o.Outcome = Fail
 	o.Error = r.Message
 	if o.EtcdIndex == 0 {
@@ -248,7 +248,7 @@ func (o *Operation) refusal(r *reply) {
 	}
 	switch {
 	case r.ErrorCode == codeTestFailed:
-		o.met(r.Cause)
+		o.parseCompareCause(r.Cause)
 	case r.ErrorCode == codeEventCleared:
 		_, first, _ := strings.Cut(r.Cause, "[")
 		first, _, _ = strings.Cut(first, "/")
@@ -258,9 +258,9 @@ func (o *Operation) refusal(r *reply) {
 	}
 }
 
-// met parses the cause of a failed comparison, storing the actual value in Result and the actual index in PrevModified.
+// parseCompareCause parses the cause of a failed comparison, storing the actual value in Result and the actual index in PrevModified.
 // The cause has the form "[expected != actual]" for the value, the index, or both.
-func (o *Operation) met(cause string) {
+func (o *Operation) parseCompareCause(cause string) {
 	expected := strconv.FormatUint(o.PrevIndex, 10)
 	if rest, value := strings.CutPrefix(cause, "["+values.Expand(o.Prev)+" != "); value && o.Prev != "" {
 		// Workload values never contain this separator, so it marks the start of the index comparison.
@@ -277,11 +277,11 @@ func (o *Operation) met(cause string) {
 }
 
 // watch reads the events in a watch response into o as they arrive. complete reports whether the body ended cleanly.
-func (c *Client) watch(l *link, o *Operation) (complete bool, err error) {
+func (c *Client) watch(l *clientConn, o *Operation) (complete bool, err error) {
 	stream := c.resp.BodyStream()
 	if stream == nil {
 		o.Status = c.resp.StatusCode()
-		return false, fmt.Errorf("%w: status %d without a body", ErrAnswer, c.resp.StatusCode())
+		return false, fmt.Errorf("%w: status %d without a body", ErrResponse, c.resp.StatusCode())
 	}
 	body := &io.LimitedReader{R: stream, N: maxResponseBytes}
 	if c.resp.StatusCode() != fasthttp.StatusOK {
@@ -302,11 +302,11 @@ func (c *Client) watch(l *link, o *Operation) (complete bool, err error) {
 		switch {
 		case err == nil && r.Node == nil:
 			o.Status = c.resp.StatusCode()
-			return false, fmt.Errorf("%w: an event without a node", ErrAnswer)
+			return false, fmt.Errorf("%w: an event without a node", ErrResponse)
 		case err == nil:
 			saved += r.shorten()
-			if o.Odd == "" {
-				o.Odd = r.odd(o, 0)
+			if o.Malformed == "" {
+				o.Malformed = r.validate(o, 0)
 			}
 			o.Events = append(o.Events, r.event())
 			if o.Op == Stream {
@@ -316,9 +316,9 @@ func (c *Client) watch(l *link, o *Operation) (complete bool, err error) {
 				o.Outcome = OK
 				return false, nil
 			}
-		case garbled(err), !l.failed && !errors.Is(err, io.EOF) && body.N > 0: // not caused by a connection error
+		case isMalformedJSON(err), !l.failed && !errors.Is(err, io.EOF) && body.N > 0: // not caused by a connection error
 			o.Status = c.resp.StatusCode()
-			return false, fmt.Errorf("%w: %w", ErrAnswer, err)
+			return false, fmt.Errorf("%w: %w", ErrResponse, err)
 		case l.expired && time.Since(l.resumed) < afterPause: // events sent during the pause may not have arrived yet
 			return false, errHungUp
 		case l.expired, body.N == 0: // the client reached its time or size limit
@@ -335,16 +335,16 @@ func (c *Client) watch(l *link, o *Operation) (complete bool, err error) {
 	}
 }
 
-// garbled reports whether err indicates malformed JSON, as opposed to truncated input.
-func garbled(err error) bool {
+// isMalformedJSON reports whether err indicates malformed JSON, as opposed to truncated input.
+func isMalformedJSON(err error) bool {
 	var syntax *json.SyntaxError
 	var kind *json.UnmarshalTypeError
 	return errors.As(err, &syntax) || errors.As(err, &kind)
 }
 
-// rest returns the node's expiration time and the metadata of the previous node.
-func (r *reply) rest() Rest {
-	out := Rest{Expires: r.Node.expires()}
+// details returns the node's expiration time and the metadata of the previous node.
+func (r *reply) details() Details {
+	out := Details{Expires: r.Node.expires()}
 	if n := r.PrevNode; n != nil {
 		out.PrevExpires = n.expires()
 		out.PrevTTL = n.TTL
@@ -364,7 +364,7 @@ func (n *replyNode) expires() int64 {
 func (r *reply) event() Event {
 	e := Event{
 		Index: r.Node.ModifiedIndex, Action: r.Action, Key: r.Node.Key, Dir: r.Node.Dir, Value: r.Node.Value,
-		CreatedIndex: r.Node.CreatedIndex, TTLLeft: r.Node.TTL, Rest: r.rest(),
+		CreatedIndex: r.Node.CreatedIndex, TTLLeft: r.Node.TTL, Details: r.details(),
 	}
 	if r.PrevNode != nil {
 		e.PrevIndex = r.PrevNode.ModifiedIndex
@@ -384,25 +384,25 @@ func (o *Operation) restored(answer *fasthttp.Response) error {
 }
 
 // saved fills in o from a complete response to a Save. It verifies the archive, as "holdfast snapshot inspect" does,
-// and loads its contents. Errors about invalid responses wrap [ErrAnswer].
+// and loads its contents. Errors about invalid responses wrap [ErrResponse].
 func (o *Operation) saved(answer *fasthttp.Response) error {
 	o.Status = answer.StatusCode()
 	if o.Status != fasthttp.StatusOK {
-		return fmt.Errorf("%w: status %d: %s", ErrAnswer, o.Status, answer.Body())
+		return fmt.Errorf("%w: status %d: %s", ErrResponse, o.Status, answer.Body())
 	}
 	about, found, err := archive.Verify(bytes.NewReader(answer.Body()))
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrAnswer, err)
+		return fmt.Errorf("%w: %w", ErrResponse, err)
 	}
 	if shown := string(answer.Header.Peek("X-Consul-Index")); shown != uintString(uint64(about.Index)) {
-		return fmt.Errorf("%w: X-Consul-Index is %q, and the archive has log index %d", ErrAnswer, shown, about.Index)
+		return fmt.Errorf("%w: X-Consul-Index is %q, and the archive has log index %d", ErrResponse, shown, about.Index)
 	}
 	var state *kernel.State
 	if _, err = archive.Read(bytes.NewReader(answer.Body()), func(_ archive.Meta, from io.Reader) (err error) {
 		state, err = kernel.Restore(from)
 		return err
 	}); err != nil {
-		return fmt.Errorf("%w: %w", ErrAnswer, err)
+		return fmt.Errorf("%w: %w", ErrResponse, err)
 	}
 	o.Status = 0
 	if o.User != Root {
@@ -423,7 +423,7 @@ func (o *Operation) saved(answer *fasthttp.Response) error {
 		o.Events = append(o.Events, EventOf(e))
 		return true
 	}); refused != nil {
-		return fmt.Errorf("%w: %w", ErrAnswer, refused)
+		return fmt.Errorf("%w: %w", ErrResponse, refused)
 	}
 	return nil
 }

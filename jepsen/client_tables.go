@@ -49,9 +49,9 @@ func (c *Client) backUp(id string, tables []string, limit time.Duration) Operati
 			Name, Status string
 		} `json:"tables"`
 	}
-	request := c.ask("POST", "/backup", &tablesRequest{BackupID: id, Location: c.Backups, Tables: tables},
+	request := c.callBackupAPI("POST", "/backup", &tablesRequest{BackupID: id, Location: c.Backups, Tables: tables},
 		time.Now().Add(limit), &answer)
-	o.asked(c, &request)
+	o.setBackupOutcome(c, &request)
 	if o.Outcome == OK {
 		o.EtcdIndex = answer.Index
 		for _, t := range answer.Tables {
@@ -69,7 +69,7 @@ func (c *Client) restoreTables(from *savedTables, tables []string, mode string, 
 	ops := make([]Operation, len(tables))
 	for i, table := range tables {
 		ops[i] = Operation{
-			Process:  c.Process + i*Places,
+			Process:  c.Process + i*ProcessStride,
 			Member:   c.Endpoint,
 			Op:       RestoreTable,
 			Key:      "/",
@@ -86,10 +86,10 @@ func (c *Client) restoreTables(from *savedTables, tables []string, mode string, 
 	var begun struct {
 		JobID string `json:"job_id"`
 	}
-	request := c.ask("POST", "/restore",
+	request := c.callBackupAPI("POST", "/restore",
 		&tablesRequest{BackupID: from.id, Location: c.Backups, Tables: tables, Mode: mode}, until, &begun)
 	for i := range ops {
-		ops[i].asked(c, &request)
+		ops[i].setBackupOutcome(c, &request)
 	}
 	if request.Outcome == OK {
 		c.awaitRestore(begun.JobID, ops, until)
@@ -116,7 +116,7 @@ func (c *Client) awaitRestore(job string, ops []Operation, until time.Time) {
 			Status string `json:"status"`
 			Tables []struct{ Name, State, Error string }
 		}
-		if c.ask("GET", "/restore", nil, until, &now).Outcome != OK || now == nil || now.JobID != job ||
+		if c.callBackupAPI("GET", "/restore", nil, until, &now).Outcome != OK || now == nil || now.JobID != job ||
 			now.Status == "running" {
 			time.Sleep(restorePause)
 			continue
@@ -141,21 +141,21 @@ func (c *Client) awaitRestore(job string, ops []Operation, until time.Time) {
 	}
 }
 
-// ask sends a request to the backup and restore API, and decodes a successful response into result.
-func (c *Client) ask(method, path string, body *tablesRequest, until time.Time, result any) Operation {
+// callBackupAPI sends a request to the backup and restore API, and decodes a successful response into result.
+func (c *Client) callBackupAPI(method, path string, body *tablesRequest, until time.Time, result any) Operation {
 	defer func(timeout time.Duration) { c.Timeout = timeout }(c.Timeout)
 	c.Timeout = max(time.Until(until), 1)
 	o := c.Do(context.Background(), accessRequest(Manage, method+" "+tablesPath+path, body))
 	if o.Outcome == OK && json.Unmarshal(c.resp.Body(), result) != nil {
 		o.Outcome = Unknown
-		o.Error = ErrAnswer.Error()
+		o.Error = ErrResponse.Error()
 	}
 	return o
 }
 
-// asked sets the outcome of a backup or restore from the request that started it. An error status means failure unless
+// setBackupOutcome sets the outcome of a backup or restore from the request that started it. An error status means failure unless
 // the response reports an unknown outcome.
-func (o *Operation) asked(c *Client, request *Operation) {
+func (o *Operation) setBackupOutcome(c *Client, request *Operation) {
 	o.Error = request.Error
 	switch {
 	case request.Outcome == OK:

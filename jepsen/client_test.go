@@ -84,7 +84,7 @@ func TestRequests(t *testing.T) {
 }
 
 // Invalid operations are not sent.
-func TestRefusesToAsk(t *testing.T) {
+func TestInvalidOperationsAreNotSent(t *testing.T) {
 	for _, c := range []struct {
 		endpoint string
 		o        jepsen.Operation
@@ -111,12 +111,12 @@ func TestRefusesToAsk(t *testing.T) {
 func text(s string) *string { return &s }
 
 // All response fields are recorded, including for rejections.
-func TestAnswers(t *testing.T) {
+func TestResponseFieldsAreRecorded(t *testing.T) {
 	type op = jepsen.Operation
 	const node = `"node":{"key":"/k","value":"v","modifiedIndex":7,"createdIndex":5,"ttl":3,"expiration":"1970-01-01T00:00:01.000000002Z"}`
 	const prev = `,"prevNode":{"key":"/k","value":"u","modifiedIndex":6,"createdIndex":4,"ttl":1,"expiration":"1970-01-01T00:00:00.5Z"}`
-	alone := jepsen.Rest{Expires: 1e9 + 2}
-	both := jepsen.Rest{Expires: 1e9 + 2, PrevCreated: 4, PrevTTL: 1, PrevExpires: 5e8}
+	alone := jepsen.Details{Expires: 1e9 + 2}
+	both := jepsen.Details{Expires: 1e9 + 2, PrevCreated: 4, PrevTTL: 1, PrevExpires: 5e8}
 	for _, c := range []struct {
 		name   string
 		status int
@@ -133,7 +133,7 @@ func TestAnswers(t *testing.T) {
 				CreatedIndex:  5,
 				TTLLeft:       3,
 				EtcdIndex:     9,
-				Rest:          alone,
+				Details:       alone,
 			}},
 		{
 			name:   "read of a directory",
@@ -147,7 +147,7 @@ func TestAnswers(t *testing.T) {
 				ModifiedIndex: 7,
 				CreatedIndex:  7,
 				EtcdIndex:     9,
-				Nodes:         []jepsen.Node{{Key: "/k/a"}},
+				Nodes:         []jepsen.ListedNode{{Key: "/k/a"}},
 			},
 		},
 		{
@@ -163,7 +163,7 @@ func TestAnswers(t *testing.T) {
 			body: `{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","dir":true,"nodes":[{"key":"/a/z","value":"1","modifiedIndex":8,"createdIndex":4,"ttl":2}],` +
 				`"modifiedIndex":4,"createdIndex":4},{"key":"/a!","value":"2","modifiedIndex":6,"createdIndex":6}]}}`,
 			ask: op{Op: jepsen.List, Key: "/"},
-			want: op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Nodes: []jepsen.Node{
+			want: op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Nodes: []jepsen.ListedNode{
 				{Key: "/a", Dir: true, ModifiedIndex: 4, CreatedIndex: 4},
 				{Key: "/a!", Value: "2", ModifiedIndex: 6, CreatedIndex: 6},
 				{Key: "/a/z", Value: "1", ModifiedIndex: 8, CreatedIndex: 4, TTLLeft: 2},
@@ -174,7 +174,7 @@ func TestAnswers(t *testing.T) {
 			status: 200,
 			body:   `{"action":"get","node":{"dir":true,"nodes":[{"key":"/a","dir":true,"nodes":[{"key":"/a/z"},{"key":"/a/y"}]},{"key":"/b"}]}}`,
 			ask:    op{Op: jepsen.List, Key: "/"},
-			want: op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Unsorted: true, Nodes: []jepsen.Node{
+			want: op{Outcome: jepsen.OK, Action: "get", Dir: true, EtcdIndex: 9, Unsorted: true, Nodes: []jepsen.ListedNode{
 				{Key: "/a", Dir: true}, {Key: "/a/y"}, {Key: "/a/z"}, {Key: "/b"}}},
 		},
 		{name: "list of a key", status: 200, body: `{"action":"get",` + node + `}`, ask: op{Op: jepsen.LocalList},
@@ -186,7 +186,7 @@ func TestAnswers(t *testing.T) {
 				CreatedIndex:  5,
 				TTLLeft:       3,
 				EtcdIndex:     9,
-				Rest:          alone,
+				Details:       alone,
 			}},
 		{name: "write", status: 200, body: `{"action":"set",` + node + prev + `}`, ask: op{Op: jepsen.Write, Arg: "v"},
 			want: op{
@@ -198,7 +198,7 @@ func TestAnswers(t *testing.T) {
 				PrevModified:  6,
 				TTLLeft:       3,
 				EtcdIndex:     9,
-				Rest:          both,
+				Details:       both,
 			}},
 		{name: "swap", status: 200, body: `{"action":"compareAndSwap",` + node + prev + `}`, ask: op{Op: jepsen.CAS, Arg: "v", Prev: "u"},
 			want: op{
@@ -210,7 +210,7 @@ func TestAnswers(t *testing.T) {
 				PrevModified:  6,
 				TTLLeft:       3,
 				EtcdIndex:     9,
-				Rest:          both,
+				Details:       both,
 			}},
 		{
 			name:   "refresh",
@@ -227,7 +227,7 @@ func TestAnswers(t *testing.T) {
 				PrevModified:  6,
 				TTLLeft:       3,
 				EtcdIndex:     9,
-				Rest:          jepsen.Rest{PrevCreated: 4, PrevTTL: 1, PrevExpires: 5e8},
+				Details:       jepsen.Details{PrevCreated: 4, PrevTTL: 1, PrevExpires: 5e8},
 			},
 		},
 		{
@@ -239,13 +239,13 @@ func TestAnswers(t *testing.T) {
 				Outcome:       jepsen.OK,
 				Action:        "update",
 				Result:        "u",
-				Shown:         text("v"),
+				Echoed:        text("v"),
 				ModifiedIndex: 7,
 				CreatedIndex:  5,
 				PrevModified:  6,
 				TTLLeft:       3,
 				EtcdIndex:     9,
-				Rest:          both,
+				Details:       both,
 			},
 		},
 		{
@@ -257,13 +257,13 @@ func TestAnswers(t *testing.T) {
 				Outcome:       jepsen.OK,
 				Action:        "compareAndSwap",
 				Result:        "u",
-				Shown:         text("v"),
+				Echoed:        text("v"),
 				ModifiedIndex: 7,
 				CreatedIndex:  5,
 				PrevModified:  6,
 				TTLLeft:       3,
 				EtcdIndex:     9,
-				Rest:          both,
+				Details:       both,
 			},
 		},
 		{
@@ -271,20 +271,20 @@ func TestAnswers(t *testing.T) {
 			status: 201,
 			body:   `{"action":"create","node":{"modifiedIndex":7}}`,
 			ask:    op{Op: jepsen.Create, Arg: "w"},
-			want:   op{Outcome: jepsen.OK, Action: "create", Shown: text(""), Node: "/", ModifiedIndex: 7, EtcdIndex: 9},
+			want:   op{Outcome: jepsen.OK, Action: "create", Echoed: text(""), Node: "/", ModifiedIndex: 7, EtcdIndex: 9},
 		},
 		{name: "what is gone has a value", status: 200, body: `{"action":"delete",` + node + prev + `}`, ask: op{Op: jepsen.Delete},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "delete",
 				Result:        "u",
-				Shown:         text("v"),
+				Echoed:        text("v"),
 				ModifiedIndex: 7,
 				CreatedIndex:  5,
 				PrevModified:  6,
 				TTLLeft:       3,
 				EtcdIndex:     9,
-				Rest:          both,
+				Details:       both,
 			}},
 		{
 			name:   "created, and says that it was there",
@@ -308,7 +308,7 @@ func TestAnswers(t *testing.T) {
 				PrevModified:  6,
 				TTLLeft:       3,
 				EtcdIndex:     9,
-				Rest:          both,
+				Details:       both,
 			},
 		},
 		{
@@ -345,7 +345,7 @@ func TestAnswers(t *testing.T) {
 				CreatedIndex:  5,
 				PrevModified:  5,
 				EtcdIndex:     9,
-				Rest:          jepsen.Rest{PrevDir: true, PrevCreated: 5},
+				Details:       jepsen.Details{PrevDir: true, PrevCreated: 5},
 			},
 		},
 		{
@@ -426,7 +426,7 @@ func TestAnswers(t *testing.T) {
 		},
 		{name: "polled", status: 200, body: `{"action":"set",` + node + prev + `}`, ask: op{Op: jepsen.Watch, WaitIndex: 2},
 			want: op{Outcome: jepsen.OK, EtcdIndex: 9, Events: []jepsen.Event{
-				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, PrevIndex: 6, PrevValue: "u", TTLLeft: 3, Rest: both}}}},
+				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, PrevIndex: 6, PrevValue: "u", TTLLeft: 3, Details: both}}}},
 		{name: "poll ended", status: 200, body: ``, ask: op{Op: jepsen.Watch, WaitIndex: 2}, want: op{Outcome: jepsen.OK, EtcdIndex: 9}},
 		{
 			name:   "polled too much",
@@ -434,7 +434,7 @@ func TestAnswers(t *testing.T) {
 			body:   `{"action":"set",` + node + `}{"action":"expire","node":{"key":"/k","dir":true,"modifiedIndex":8}}`,
 			ask:    op{Op: jepsen.Watch},
 			want: op{Outcome: jepsen.OK, EtcdIndex: 9, Events: []jepsen.Event{
-				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, TTLLeft: 3, Rest: alone},
+				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, TTLLeft: 3, Details: alone},
 				{Index: 8, Action: "expire", Key: "/k", Dir: true},
 			}},
 		},
@@ -460,7 +460,7 @@ func TestAnswers(t *testing.T) {
 				got := cl.Do(context.Background(), c.ask)
 				want := c.want
 				if !header && c.status >= 400 {
-					want.Odd = "the index in the body is 9, but X-Etcd-Index is 0"
+					want.Malformed = "the index in the body is 9, but X-Etcd-Index is 0"
 				}
 				want.Process = 3
 				want.Call = 1
@@ -675,7 +675,7 @@ const (
 )
 
 // The client reuses one connection per endpoint.
-func TestKeepsConnections(t *testing.T) {
+func TestConnectionsAreReused(t *testing.T) {
 	serve := func(c net.Conn, _ int) {
 		for readRequest(c) != "" {
 			say(c, whole)
@@ -753,7 +753,7 @@ func chunk(body string) string { return fmt.Sprintf("%x\r\n%s\r\n", len(body), b
 
 // A watch ends successfully on a timeout, on cancellation, or after the final chunk. The events of a stream are kept
 // regardless of how it ended.
-func TestWatchEnds(t *testing.T) {
+func TestWatchTermination(t *testing.T) {
 	event := func(i int) string {
 		return fmt.Sprintf(`{"action":"set","node":{"key":"/k","value":"v","modifiedIndex":%d,"createdIndex":%d}}`+"\n",
 			i, i)
@@ -860,7 +860,7 @@ func TestWatchEnds(t *testing.T) {
 }
 
 // Cancellation or a connection timeout aborts any operation immediately.
-func TestBrokenOff(t *testing.T) {
+func TestCancelAbortsOperation(t *testing.T) {
 	s := newScript(t, func(c net.Conn, _ int) {
 		readRequest(c)
 		_, _ = c.Read(make([]byte, 1))

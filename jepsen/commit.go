@@ -55,8 +55,8 @@ type Vote struct {
 	ReadBack  bool   `json:"read_back,omitempty"`
 }
 
-// Server is a member in the Raft configuration or the member table.
-type Server struct {
+// MemberInfo is a member in the Raft configuration or the member table.
+type MemberInfo struct {
 	ID   string `json:"id"`
 	Addr string `json:"addr"` // peer address, such as "10.0.0.1:2380"
 	// Votes reports whether the member is a voter. In the member table, it means that the member has started and should
@@ -73,22 +73,22 @@ const (
 
 // Configuration is a Raft configuration as reported by a member.
 type Configuration struct {
-	Member  string   `json:"member,omitempty"`
-	Life    int      `json:"life,omitempty"`
-	At      int64    `json:"at,omitempty"`
-	Stage   string   `json:"stage"`
-	Index   uint64   `json:"index,omitempty"`
-	Term    uint64   `json:"term,omitempty"`
-	Servers []Server `json:"servers"`
+	Member  string       `json:"member,omitempty"`
+	Life    int          `json:"life,omitempty"`
+	At      int64        `json:"at,omitempty"`
+	Stage   string       `json:"stage"`
+	Index   uint64       `json:"index,omitempty"`
+	Term    uint64       `json:"term,omitempty"`
+	Servers []MemberInfo `json:"servers"`
 }
 
 // Table is the member table as reported after a change or a snapshot restore.
 type Table struct {
-	Member   string   `json:"member,omitempty"`
-	Life     int      `json:"life,omitempty"`
-	At       int64    `json:"at,omitempty"`
-	LogIndex uint64   `json:"log_index"`
-	Servers  []Server `json:"servers"`
+	Member   string       `json:"member,omitempty"`
+	Life     int          `json:"life,omitempty"`
+	At       int64        `json:"at,omitempty"`
+	LogIndex uint64       `json:"log_index"`
+	Servers  []MemberInfo `json:"servers"`
 }
 
 // Access holds a member's users and roles as reported after a change or a snapshot restore.

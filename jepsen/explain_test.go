@@ -44,7 +44,7 @@ func TestExplain(t *testing.T) {
 }
 
 // Only the first invalid operation is reported. Operations with an unknown outcome may or may not be linearized.
-func TestExplainBlamesTheFirst(t *testing.T) {
+func TestExplainReportsFirstInvalidOperation(t *testing.T) {
 	e := explained(t, "/k", History{
 		{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, ModifiedIndex: 5},
 		{Process: 2, Call: 30, Return: 40, Op: Read, Key: "/k", Result: "z", Outcome: OK},
@@ -57,7 +57,7 @@ func TestExplainBlamesTheFirst(t *testing.T) {
 }
 
 // A linearizable history has no explanation.
-func TestExplainNothing(t *testing.T) {
+func TestExplainLinearizableHistory(t *testing.T) {
 	h := History{{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, ModifiedIndex: 5}}
 	assert.Nil(t, Explain(&Run{History: h}, "/k", time.Second))
 	assert.Nil(t, Explain(&Run{History: h}, "/other", time.Second))

@@ -103,7 +103,7 @@ const (
 
 // Operation is a single client request and its result. It is stored as one line of a history file.
 type Operation struct {
-	// Process identifies the client, or one slot in a client's pipeline (see Places). A process has at most one
+	// Process identifies the client, or one slot in a client's pipeline (see ProcessStride). A process has at most one
 	// operation in progress.
 	Process int `json:"process"`
 	// Call and Return are the times of the request and the response, in nanoseconds since an origin shared by all
@@ -127,8 +127,8 @@ type Operation struct {
 	// Key.
 	WaitIndex uint64 `json:"wait_index,omitempty"`
 	Recursive bool   `json:"recursive,omitempty"`
-	// Ways is a comma-separated list of request variants, as defined in client_ways.go.
-	Ways string `json:"ways,omitempty"`
+	// Variants is a comma-separated list of request variants, as defined in client_variants.go.
+	Variants string `json:"variants,omitempty"`
 	// BackupID identifies the backup for Backup and RestoreTable. Tables lists the tables to back up (all if empty),
 	// and Saved lists those actually saved. Table and Mode are the parameters of RestoreTable.
 	BackupID string   `json:"backup_id,omitempty"`
@@ -145,9 +145,9 @@ type Operation struct {
 	// Result is the value returned by a read, the previous value for a write or delete, or the actual value for a
 	// failed comparison (code 101).
 	Result string `json:"result,omitempty"`
-	// Shown is the value in the response to an acknowledged write. It is set only if it differs from Arg (or from
+	// Echoed is the value in the response to an acknowledged write. It is set only if it differs from Arg (or from
 	// Result, for a refresh).
-	Shown *string `json:"shown,omitempty"`
+	Echoed *string `json:"echoed,omitempty"`
 	// Missing reports whether the response indicated that the key did not exist.
 	Missing bool `json:"missing,omitempty"`
 	// ErrorCode is the errorCode field of the response, or 0 if absent.
@@ -156,7 +156,7 @@ type Operation struct {
 	// management request failed.
 	Status int `json:"status,omitempty"`
 	// GaveUp reports whether the client abandoned the operation before receiving a response, because of a timeout, its
-	// Conduct, a pause that exceeded the member's limit, or a failure to send the rest of a Pipeline.
+	// Behavior, a pause that exceeded the member's limit, or a failure to send the rest of a Pipeline.
 	GaveUp bool `json:"gave_up,omitempty"`
 	// KeptConn reports whether a reused connection was closed without any response. The member may have closed it as
 	// idle before the request arrived.
@@ -176,12 +176,12 @@ type Operation struct {
 	PrevModified  uint64 `json:"prev_modified,omitempty"`
 	// TTLLeft is the remaining TTL of the returned node, in seconds.
 	TTLLeft int64 `json:"ttl_left,omitempty"`
-	Rest
-	// Odd, if not empty, describes how the response violates the API or contradicts itself.
-	Odd string `json:"odd,omitempty"`
+	Details
+	// Malformed, if not empty, describes how the response violates the API or contradicts itself.
+	Malformed string `json:"malformed,omitempty"`
 	// Nodes holds all descendants in a listing, sorted by key, or the direct children for a directory read. For a saved
 	// snapshot, it includes hidden nodes.
-	Nodes []Node `json:"nodes,omitempty"`
+	Nodes []ListedNode `json:"nodes,omitempty"`
 	// Unsorted reports whether the nodes were out of order despite sorted=true.
 	Unsorted bool `json:"unsorted,omitempty"`
 	// Events holds the events received by a watch, or the event history of a saved snapshot, in order.
@@ -199,33 +199,33 @@ type Operation struct {
 	Member string `json:"member,omitempty"`
 	// Cluster is the X-Etcd-Cluster-Id of the response, if the client records it.
 	Cluster string `json:"cluster,omitempty"`
-	// Conduct is the client's deliberate misbehavior during the operation, if any.
-	Conduct Conduct `json:"conduct,omitempty"`
+	// Behavior is the client's deliberate misbehavior during the operation, if any.
+	Behavior Behavior `json:"behavior,omitempty"`
 	// V3 is set only for V3Read and V3Write.
 	V3 *etcdv3.Op `json:"v3,omitempty"`
 }
 
 // Client returns the client's base process number, which is shared by all slots of its pipeline.
-func (o *Operation) Client() int { return o.Process % Places }
+func (o *Operation) Client() int { return o.Process % ProcessStride }
 
 // Denied reports whether the request was rejected for lack of permission.
 func (o *Operation) Denied() bool { return o.ErrorCode == codeUnauthorized }
 
-// Node is a node in a listing.
-type Node struct {
+// ListedNode is a node in a listing.
+type ListedNode struct {
 	Key           string `json:"key"`
 	Value         string `json:"value,omitempty"`
 	Dir           bool   `json:"dir,omitempty"`
 	ModifiedIndex uint64 `json:"modified_index"`
 	CreatedIndex  uint64 `json:"created_index"`
 	TTLLeft       int64  `json:"ttl_left,omitempty"`
-	Expires       int64  `json:"expires,omitempty"` // see Rest
+	Expires       int64  `json:"expires,omitempty"` // see Details
 	// Deadline replaces TTLLeft in a saved snapshot. It is in cluster time, or 0 if the node never expires.
 	Deadline int64 `json:"deadline,omitempty"`
 }
 
-// Rest holds the expiration time of the node in a response or event, and the metadata of the previous node.
-type Rest struct {
+// Details holds the expiration time of the node in a response or event, and the metadata of the previous node.
+type Details struct {
 	// Expires is the node's expiration time in Unix nanoseconds, or 0 if it has none. PrevExpires and PrevTTL (in
 	// seconds) describe the previous node.
 	Expires     int64 `json:"expires,omitempty"`
@@ -252,7 +252,7 @@ type Event struct {
 	PrevValue string `json:"prev_value,omitempty"`
 	// TTLLeft is the node's remaining TTL in seconds at the time of the event.
 	TTLLeft int64 `json:"ttl_left,omitempty"`
-	Rest
+	Details
 	// The remaining fields are set only for events from the committed log or a saved snapshot (see visible). Refresh
 	// marks a TTL refresh, which does not notify watchers. Deadline is the node's expiration in cluster time, or 0 if
 	// it never expires.
@@ -417,8 +417,8 @@ func (o *Operation) served() bool {
 		}, o.Status)
 }
 
-// answered reports whether the member handled the request, either successfully or by rejecting it.
-func (o *Operation) answered() bool {
+// hasResponse reports whether the member handled the request, either successfully or by rejecting it.
+func (o *Operation) hasResponse() bool {
 	if watches(o.Op) && o.EtcdIndex != 0 {
 		return true
 	}
@@ -433,4 +433,4 @@ func (o *Operation) eventAt(i int) int64 {
 	return o.Return
 }
 
-func (o *Operation) readsLate() bool { return o.Conduct == Pauses || o.Conduct == ReadsSlowly }
+func (o *Operation) readsLate() bool { return o.Behavior == Pauses || o.Behavior == ReadsSlowly }

@@ -12,7 +12,7 @@ import (
 )
 
 // The error for a malformed history includes the location and a suggested fix.
-func TestReadHistoryRefuses(t *testing.T) {
+func TestReadHistoryRejectsMalformedInput(t *testing.T) {
 	const good = `{"process":1,"call":5,"return":9,"op":"read","key":"/a","outcome":"ok"}`
 	for _, c := range []struct{ name, in, want string }{
 		{"not JSON", good + "\n{", "line 2"},
@@ -32,7 +32,7 @@ func TestReadHistoryRefuses(t *testing.T) {
 }
 
 // An unknown operation ends when its client gives up, so the client may continue.
-func TestProcessGoesOnAfterUnknown(t *testing.T) {
+func TestProcessContinuesAfterUnknownOutcome(t *testing.T) {
 	h := jepsen.History{
 		{Process: 1, Call: 1, Return: 5, Op: jepsen.Write, Key: "/a", Arg: "x", Outcome: jepsen.Unknown},
 		{Process: 1, Call: 6, Return: 7, Op: jepsen.Read, Key: "/a", Outcome: jepsen.OK, Result: "x"},
@@ -51,7 +51,7 @@ func (w *brokenWriter) Write(b []byte) (int, error) {
 }
 
 // After a failed write, the recorder rejects all operations, because an incomplete history would be misleading.
-func TestRecorderKeepsItsError(t *testing.T) {
+func TestRecorderErrorIsSticky(t *testing.T) {
 	r := jepsen.NewRecorder(&brokenWriter{left: 2})
 	assert.NoError(t, r.Record(jepsen.Operation{}))
 	assert.ErrorContains(t, r.Record(jepsen.Operation{}), "disk full")

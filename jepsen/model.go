@@ -37,21 +37,21 @@ func removes(action string) bool {
 // tree is a simple model of the store as nested directories. It is based on etcd's v2 API documentation and shares no
 // code with package kernel, which uses a flat ordered map.
 type tree struct {
-	root leaf
+	root treeNode
 	// archives holds the state at each store index that is restored later.
-	archives map[uint64]*leaf
+	archives map[uint64]*treeNode
 }
 
-// leaf is a key or a directory of the model.
-type leaf struct {
+// treeNode is a key or a directory of the model.
+type treeNode struct {
 	value             string
 	dir               bool
 	created, modified uint64
 	deadline          int64
-	children          map[string]*leaf
+	children          map[string]*treeNode
 }
 
-func newTree() *tree { return &tree{root: leaf{dir: true, children: map[string]*leaf{}}} }
+func newTree() *tree { return &tree{root: treeNode{dir: true, children: map[string]*treeNode{}}} }
 
 // cut splits a path such as "/a/b" into its first element and the rest.
 func cut(path string) (name, rest string) {
@@ -75,7 +75,7 @@ func below(path, dir string) bool {
 }
 
 // walk returns the node at path, or the error code for a failed lookup.
-func (t *tree) walk(path string) (*leaf, int) {
+func (t *tree) walk(path string) (*treeNode, int) {
 	at := &t.root
 	if path == "/" || path == "" {
 		return at, 0
@@ -109,20 +109,20 @@ func (t *tree) stop(path string) string {
 	return path
 }
 
-func (t *tree) get(path string) *leaf {
+func (t *tree) get(path string) *treeNode {
 	n, _ := t.walk(path)
 	return n
 }
 
 // put adds a node, creating parent directories as needed.
-func (t *tree) put(path string, n *leaf, index uint64) {
+func (t *tree) put(path string, n *treeNode, index uint64) {
 	at := &t.root
 	for rest := path; ; {
 		var name string
 		name, rest = cut(rest)
 		if !at.dir { // only after an invalid event
 			at.dir = true
-			at.children = map[string]*leaf{}
+			at.children = map[string]*treeNode{}
 		}
 		if rest == "" {
 			at.children[name] = n
@@ -130,7 +130,7 @@ func (t *tree) put(path string, n *leaf, index uint64) {
 		}
 		next := at.children[name]
 		if next == nil {
-			next = &leaf{dir: true, created: index, modified: index, children: map[string]*leaf{}}
+			next = &treeNode{dir: true, created: index, modified: index, children: map[string]*treeNode{}}
 			at.children[name] = next
 		}
 		at = next
@@ -145,7 +145,7 @@ func (t *tree) remove(path string) {
 
 // paths returns the paths of the children of n, or of all descendants if deep is set, in lexical order. Hidden nodes
 // (names beginning with "_") and their descendants are included only if all is set.
-func (n *leaf) paths(at string, all, deep bool) []string {
+func (n *treeNode) paths(at string, all, deep bool) []string {
 	var list []string
 	for name, child := range n.children {
 		if all || !strings.HasPrefix(name, "_") {
@@ -211,7 +211,7 @@ func (o *Operation) otherIndex(modified uint64) bool {
 }
 
 // changeErrorCode returns the error code for modifying the existing node n, or 0 for success.
-func changeErrorCode(n *leaf, o *Operation) int {
+func changeErrorCode(n *treeNode, o *Operation) int {
 	if o.compares() {
 		switch {
 		case n.dir:
@@ -223,7 +223,7 @@ func changeErrorCode(n *leaf, o *Operation) int {
 	}
 	switch o.Op {
 	case Refresh:
-		if n.dir && o.in(refreshBySet) {
+		if n.dir && o.hasVariant(refreshBySet) {
 			return codeNotFile
 		}
 	case Update:
@@ -242,8 +242,8 @@ func changeErrorCode(n *leaf, o *Operation) int {
 	return 0
 }
 
-// fault returns the reason why e is invalid in this state, or "" if it is valid. now is the cluster time of the event.
-func (t *tree) fault(e *Event, now int64) string {
+// violation returns the reason why e is invalid in this state, or "" if it is valid. now is the cluster time of the event.
+func (t *tree) violation(e *Event, now int64) string {
 	switch {
 	case e.Action == actionRestore && e.Table != "" && !e.Overwrite && t.hasTable(e.Table):
 		return "the table already existed, and overwriting was not requested"
@@ -266,7 +266,7 @@ func (t *tree) fault(e *Event, now int64) string {
 	}
 	switch e.Action {
 	case actionSet:
-		return faultSet(old, e)
+		return setViolation(old, e)
 	case actionCreate:
 		if old != nil {
 			return fmt.Sprintf("it creates a key that has existed since index %d", old.created)
@@ -279,12 +279,12 @@ func (t *tree) fault(e *Event, now int64) string {
 		if old == nil {
 			return "the key was absent"
 		}
-		return faultChange(old, e, now)
+		return changeViolation(old, e, now)
 	}
 	return "unknown action"
 }
 
-func faultSet(old *leaf, e *Event) string {
+func setViolation(old *treeNode, e *Event) string {
 	switch {
 	case old != nil && old.dir:
 		return "a directory cannot be set"
@@ -298,7 +298,7 @@ func faultSet(old *leaf, e *Event) string {
 	return ""
 }
 
-func faultChange(old *leaf, e *Event, now int64) string {
+func changeViolation(old *treeNode, e *Event, now int64) string {
 	switch {
 	case e.Dir != old.dir:
 		return fmt.Sprintf("it reports dir=%v, but the node had dir=%v", e.Dir, old.dir)
@@ -337,9 +337,9 @@ func (t *tree) change(e *Event, now int64) {
 		t.remove(e.Key)
 		return
 	}
-	n := &leaf{value: e.Value, dir: e.Dir, created: e.CreatedIndex, modified: e.Index, deadline: e.Deadline}
+	n := &treeNode{value: e.Value, dir: e.Dir, created: e.CreatedIndex, modified: e.Index, deadline: e.Deadline}
 	if e.Dir {
-		n.children = map[string]*leaf{}
+		n.children = map[string]*treeNode{}
 	}
 	if old := t.get(e.Key); old != nil && e.Action == actionUpdate && old.dir {
 		// Updating a directory does not change its stored modifiedIndex, although the response reports the new index.
@@ -349,10 +349,10 @@ func (t *tree) change(e *Event, now int64) {
 	t.put(e.Key, n, e.Index)
 }
 
-func (n *leaf) clone() *leaf {
+func (n *treeNode) clone() *treeNode {
 	c := *n
 	if n.children != nil {
-		c.children = make(map[string]*leaf, len(n.children))
+		c.children = make(map[string]*treeNode, len(n.children))
 		for name, child := range n.children {
 			c.children[name] = child.clone()
 		}

@@ -38,14 +38,14 @@ func (a accessState) permits(o *Operation, now int64, strict bool) bool {
 	recursive := o.Recursive || o.Op == List || o.Op == LocalList || o.Op == RemoveAll
 	if o.Op.Reads() {
 		if readsKey && (readsBelow || !recursive) {
-			return !slices.ContainsFunc(o.Nodes, func(n Node) bool {
+			return !slices.ContainsFunc(o.Nodes, func(n ListedNode) bool {
 				self, below := a.model.Grants(roles, n.Key, false)
 				return !self && !(below && n.Dir)
 			})
 		}
 		public, _ := a.model.Grants([]string{kernel.GuestRole}, o.Key, false)
 		showsKey := strict && !slices.Contains(visitDirs, o.Key) || o.Result != ""
-		return readsBelow && o.in(trailingSlash) && (public || !showsKey)
+		return readsBelow && o.hasVariant(trailingSlash) && (public || !showsKey)
 	}
 	self, below := a.model.Grants(roles, o.Key, true)
 	switch {
@@ -53,9 +53,9 @@ func (a accessState) permits(o *Operation, now int64, strict bool) bool {
 		// These requests reveal the previous value.
 		return false
 	case o.Op == InOrder:
-		return below && (self || o.in(trailingSlash))
+		return below && (self || o.hasVariant(trailingSlash))
 	case recursive, (o.Op == MakeDir || o.Op == SetDir) && o.TTL != 0, // an expiring directory removes its children
-		(o.Op == Update || o.Op == Refresh) && !o.in(refreshBySet) &&
+		(o.Op == Update || o.Op == Refresh) && !o.hasVariant(refreshBySet) &&
 			(strict && slices.Contains(visitDirs, o.Key) || o.Dir):
 		return self && below
 	}

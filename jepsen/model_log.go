@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// logged is an event of the committed log, with the commit of the member that applied it first.
-type logged struct {
+// loggedEvent is an event of the committed log, with the commit of the member that applied it first.
+type loggedEvent struct {
 	*Event
 	*Commit
 }
 
 // eventLog is the committed log, merged from the commits of all members.
 type eventLog struct {
-	base     []Node    // initial contents of the store; see Run.base
-	events   []logged  // sorted by store index, which jumps when another cluster's archive is restored
-	entries  []*Commit // the first commit of each log index, in order, excluding snapshot restores
+	base     []ListedNode  // initial contents of the store; see Run.base
+	events   []loggedEvent // sorted by store index, which jumps when another cluster's archive is restored
+	entries  []*Commit     // the first commit of each log index, in order, excluding snapshot restores
 	restores restores
 	gap      uint64 // first store index whose event is missing from the reports, or 0
 }
@@ -32,11 +32,11 @@ func (l *eventLog) last() uint64 {
 
 // position returns the number of events before a store index and reports whether an event exists at that index.
 func (l *eventLog) position(index uint64) (int, bool) {
-	return slices.BinarySearchFunc(l.events, index, func(g logged, index uint64) int { return cmp.Compare(g.Index, index) })
+	return slices.BinarySearchFunc(l.events, index, func(g loggedEvent, index uint64) int { return cmp.Compare(g.Index, index) })
 }
 
 // at returns the event at a store index, or nil if no member reported it.
-func (l *eventLog) at(index uint64) *logged {
+func (l *eventLog) at(index uint64) *loggedEvent {
 	if i, found := l.position(index); found {
 		return &l.events[i]
 	}
@@ -44,7 +44,7 @@ func (l *eventLog) at(index uint64) *logged {
 }
 
 // after returns the event that follows a store index, or nil if no member reported it.
-func (l *eventLog) after(index uint64) *logged {
+func (l *eventLog) after(index uint64) *loggedEvent {
 	if i, found := l.position(index + 1); found || i < len(l.events) && l.events[i].Action == actionRestore {
 		return &l.events[i]
 	}
@@ -52,13 +52,13 @@ func (l *eventLog) after(index uint64) *logged {
 }
 
 // known yields the events in order, up to the first gap.
-func (l *eventLog) known(yield func(*logged) bool) {
+func (l *eventLog) known(yield func(*loggedEvent) bool) {
 	for g := l.after(0); g != nil && yield(g); g = l.after(g.Index) {
 	}
 }
 
 // all yields every reported event in order.
-func (l *eventLog) all(yield func(*logged) bool) {
+func (l *eventLog) all(yield func(*loggedEvent) bool) {
 	for i := 0; i < len(l.events) && yield(&l.events[i]); i++ {
 	}
 }
@@ -105,7 +105,7 @@ func (l *eventLog) add(e *Event, k *Commit, c *collector) {
 		c.add(e.Key, k.At, "%s applied an event with store index 0 at %s (log index %d)", k.Member, sec(k.At), k.LogIndex)
 		return
 	case !found:
-		l.events = slices.Insert(l.events, i, logged{Event: e, Commit: k})
+		l.events = slices.Insert(l.events, i, loggedEvent{Event: e, Commit: k})
 		return
 	}
 	known := &l.events[i]
@@ -116,7 +116,7 @@ func (l *eventLog) add(e *Event, k *Commit, c *collector) {
 			known.Member, known.Event, sec(known.At), known.LogIndex, k.Member, e, sec(k.At), k.LogIndex)
 	}
 	if k.At < known.At {
-		*known = logged{Event: e, Commit: k}
+		*known = loggedEvent{Event: e, Commit: k}
 	}
 }
 
@@ -139,7 +139,7 @@ func (l *eventLog) upTo(logIndex uint64) *Commit {
 func (l *eventLog) newTree() *tree {
 	t := newTree()
 	t.load(l.base)
-	t.archives = map[uint64]*leaf{}
+	t.archives = map[uint64]*treeNode{}
 	for i := range l.restores {
 		t.archives[l.restores[i].Archive] = t.root.clone()
 	}
@@ -147,7 +147,7 @@ func (l *eventLog) newTree() *tree {
 }
 
 // nowAt returns the cluster time of the event.
-func (g *logged) nowAt() int64 {
+func (g *loggedEvent) nowAt() int64 {
 	if g.Event.Now != 0 {
 		return g.Event.Now
 	}
@@ -155,7 +155,7 @@ func (g *logged) nowAt() int64 {
 }
 
 // deadlineFor returns the deadline that the event should set for a TTL in seconds, or 0 if ttl is 0.
-func (g *logged) deadlineFor(ttl int64) int64 {
+func (g *loggedEvent) deadlineFor(ttl int64) int64 {
 	if ttl == 0 {
 		return 0
 	}

@@ -57,7 +57,7 @@ func (o *Operation) action() string {
 	switch {
 	case o.Op == Refresh && o.compares():
 		return actionCAS
-	case o.in(refreshBySet):
+	case o.hasVariant(refreshBySet):
 		return actionSet
 	}
 	return actionOf[o.Op]
@@ -105,15 +105,15 @@ func mismatch(o *Operation, e *Event) string {
 
 // responseMismatch describes how the response to an acknowledged write differs from its event or log entry, or returns
 // "" if they match.
-func responseMismatch(o *Operation, g *logged) string {
+func responseMismatch(o *Operation, g *loggedEvent) string {
 	key := cmp.Or(o.Node, o.Key)
 	e := g.Event
-	shows := !o.hides()
+	shows := !o.omitsNode()
 	if shows && o.restricted() && o.PrevModified == 0 {
 		hidden := *e
 		hidden.PrevIndex = 0
 		hidden.PrevValue = ""
-		hidden.Rest = Rest{Expires: e.Expires}
+		hidden.Details = Details{Expires: e.Expires}
 		e = &hidden
 	}
 	switch {
@@ -133,11 +133,11 @@ func responseMismatch(o *Operation, g *logged) string {
 		return fmt.Sprintf("the response reports replacing index %d (0 if none)", o.PrevModified)
 	case o.Result != e.PrevValue:
 		return fmt.Sprintf("the response reports replacing %q", o.Result)
-	case o.Shown != nil:
-		return fmt.Sprintf("the response has the value %q", *o.Shown)
-	case o.TTLLeft != e.TTLLeft || o.Rest != e.Rest:
+	case o.Echoed != nil:
+		return fmt.Sprintf("the response has the value %q", *o.Echoed)
+	case o.TTLLeft != e.TTLLeft || o.Details != e.Details:
 		return fmt.Sprintf("the response has a TTL of %d s and %+v, but the event has %d s and %+v",
-			o.TTLLeft, o.Rest, e.TTLLeft, e.Rest)
+			o.TTLLeft, o.Details, e.TTLLeft, e.Details)
 	}
 	switch {
 	case o.EtcdIndex != e.Index:
@@ -202,7 +202,7 @@ func findCauses(r *Run, l *eventLog, c *collector) *causes {
 		}
 	}
 	if len(r.Commits) > 0 {
-		m.missRestores(r, c)
+		m.reportMissingRestores(r, c)
 	}
 	return m
 }
@@ -272,7 +272,7 @@ var generality = map[Kind]int{RemoveDir: 1, RemoveAll: 2}
 
 // matchValue finds the operation that wrote the event's value. earlier is the index of a previous event with the same
 // value, or 0.
-func (m *causes) matchValue(r *Run, g *logged, ops []int, earlier uint64, c *collector) {
+func (m *causes) matchValue(r *Run, g *loggedEvent, ops []int, earlier uint64, c *collector) {
 	why := ""
 	for _, i := range ops {
 		o := &r.History[i]
@@ -302,14 +302,14 @@ func (m *causes) matchValue(r *Run, g *logged, ops []int, earlier uint64, c *col
 			g.Value, earlier, g.Index, g.Event, g.Member, sec(g.At))
 	case why != "":
 		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s: %s", g.Index, g.Event, g.Member, sec(g.At), why)
-	case r.Whole:
+	case r.Complete:
 		c.add(g.Key, g.At, "event %d (%s), first applied by %s at %s, has no cause: no client requested it",
 			g.Index, g.Event, g.Member, sec(g.At))
 	}
 }
 
 // matchSilent looks for the cause of an event without a value.
-func (m *causes) matchSilent(r *Run, g *logged, ops []int, c *collector) {
+func (m *causes) matchSilent(r *Run, g *loggedEvent, ops []int, c *collector) {
 	late := -1
 	for _, i := range ops {
 		o := &r.History[i]
@@ -323,11 +323,11 @@ func (m *causes) matchSilent(r *Run, g *logged, ops []int, c *collector) {
 		late = i
 	}
 	switch {
-	case late >= 0 && r.Whole:
+	case late >= 0 && r.Complete:
 		c.add(g.Key, g.At,
 			"event %d (%s) was applied by %s at %s, before %s was called, and no other request can have caused it",
 			g.Index, g.Event, g.Member, sec(g.At), r.describe(&r.History[late]))
-	case r.Whole:
+	case r.Complete:
 		c.add(g.Key, g.At,
 			"event %d (%s), first applied by %s at %s, has no cause: every matching request produced another event or was rejected",
 			g.Index, g.Event, g.Member, sec(g.At))

@@ -23,7 +23,7 @@ func nodeSize(path, value string) int64 {
 }
 
 // bytes returns the size of the descendants of the node at path, which is "" for the root.
-func (n *leaf) bytes(path string) (size int64) {
+func (n *treeNode) bytes(path string) (size int64) {
 	for name, child := range n.children {
 		size += nodeSize(path+"/"+name, child.value) + child.bytes(path+"/"+name)
 	}
@@ -34,7 +34,7 @@ func (n *leaf) bytes(path string) (size int64) {
 const smallQuota = 1 << 20
 
 // applyWithinQuota applies an event to the model, and checks that it did not grow the store beyond the quota.
-func (p *replay) applyWithinQuota(g *logged) {
+func (p *replay) applyWithinQuota(g *loggedEvent) {
 	previous := p.log.upTo(g.LogIndex - 1) // the quota may have been set in the middle of the event's own entry
 	if previous == nil || previous.Quota == 0 || previous.Quota >= smallQuota {
 		p.tree.apply(g.Event, g.nowAt())

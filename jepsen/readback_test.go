@@ -35,7 +35,7 @@ func (p pipes) Addr() net.Addr { return &net.UnixAddr{} }
 
 // ReadBack completes against a member that responds late, slowly or intermittently. It retries requests to an
 // unresponsive member, and snapshots rejected by a busy member, for the documented time.
-func TestReadBackIsPatient(t *testing.T) {
+func TestReadBackRetriesSlowMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		now := func() time.Duration { return time.Since(start) }

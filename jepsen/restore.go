@@ -32,9 +32,9 @@ func (c *Client) keep(o *Operation) {
 // upload returns the request body for a Restore.
 func (a *archived) upload(o *Operation) ([]byte, error) {
 	switch {
-	case o.in(truncatedArchive):
+	case o.hasVariant(truncatedArchive):
 		return a.body[:len(a.body)-1-int(a.index%64)], nil
-	case o.in(foreignArchive):
+	case o.hasVariant(foreignArchive):
 		return forge.OtherLineage(a.body)
 	}
 	return a.body, nil
@@ -91,7 +91,7 @@ func (l restores) ringStart(ring int, index uint64) uint64 {
 // If a backup request received no response, the backup's index is unknown, so its restore may have been matched to the
 // wrong event. If no candidate is free, pairRestore therefore tries to rematch another event. tried records the
 // operations already visited.
-func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool) bool {
+func (m *causes) pairRestore(r *Run, l *eventLog, g *loggedEvent, tried map[int]bool) bool {
 	best := -1
 	until := int64(math.MaxInt64)
 	var taken []int
@@ -129,9 +129,9 @@ func (m *causes) pairRestore(r *Run, l *eventLog, g *logged, tried map[int]bool)
 	return best >= 0
 }
 
-// foreignStep is the minimum amount by which the store index must exceed the index of an archive from another cluster.
+// foreignIndexGap is the minimum amount by which the store index must exceed the index of an archive from another cluster.
 // See docs/guarantees.md.
-const foreignStep = 100_000_000
+const foreignIndexGap = 100_000_000
 
 // ClockIndex returns the lowest store index that is allowed after a recovery or a restore from another cluster at the
 // given time: 50,000 for each second since the start of 2026.
@@ -145,17 +145,17 @@ const MaxIndex = 1e14 - 1
 
 // indexFits reports whether a restore event has the store index that o requires. The index increases by one, unless the
 // archive is from another cluster, in which case it must exceed every index that the other cluster may have issued.
-func (l *eventLog) indexFits(r *Run, o *Operation, g *logged) bool {
-	if !o.in(foreignArchive) {
+func (l *eventLog) indexFits(r *Run, o *Operation, g *loggedEvent) bool {
+	if !o.hasVariant(foreignArchive) {
 		return g.Index == 1 || l.at(g.Index-1) != nil || l.gap != 0
 	}
 	earliest, _ := r.wallTimes(o.Call)
-	return g.Index > max(o.Archive+foreignStep, ClockIndex(time.Unix(0, earliest))) && g.Index <= MaxIndex
+	return g.Index > max(o.Archive+foreignIndexGap, ClockIndex(time.Unix(0, earliest))) && g.Index <= MaxIndex
 }
 
 // matchRestore checks that a restore event has a cause and that a restored backup is a consistent point-in-time copy.
-func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
-	if !m.pairRestore(r, l, g, map[int]bool{}) && r.Whole {
+func (m *causes) matchRestore(r *Run, l *eventLog, g *loggedEvent, c *collector) {
+	if !m.pairRestore(r, l, g, map[int]bool{}) && r.Complete {
 		c.add("", g.At,
 			"event %d (%s), first applied by %s at %s, at cluster time %s, has no cause: every matching request, if any, produced another event, was rejected, or requires another index",
 			g.Index, g.Event, g.Member, sec(g.At), sec(g.Commit.Now))
@@ -166,8 +166,8 @@ func (m *causes) matchRestore(r *Run, l *eventLog, g *logged, c *collector) {
 	}
 }
 
-// missRestores reports acknowledged restores that were never applied.
-func (m *causes) missRestores(r *Run, c *collector) {
+// reportMissingRestores reports acknowledged restores that were never applied.
+func (m *causes) reportMissingRestores(r *Run, c *collector) {
 	for i := range r.History {
 		if o := &r.History[i]; restoring(o.Op) && o.Outcome == OK && m.event[i] == 0 {
 			c.add(o.Key, o.Return,

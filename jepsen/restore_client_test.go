@@ -41,9 +41,9 @@ func TestClientRestores(t *testing.T) {
 	require.Equal(t, "saved", read.Result)
 	require.Greater(t, read.EtcdIndex, saved.EtcdIndex+1)
 
-	restore.Ways = "truncated"
+	restore.Variants = "truncated"
 	require.Equal(t, http.StatusBadRequest, do(restore).Status)
-	restore.Ways = "foreign"
+	restore.Variants = "foreign"
 	require.Equal(t, jepsen.OK, do(restore).Outcome)
 	read = do(jepsen.Operation{Op: jepsen.Read, Key: "/k"})
 	require.Equal(t, "saved", read.Result)

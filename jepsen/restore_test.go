@@ -79,9 +79,9 @@ func restoreAt(s *runBuilder) (o *Operation, after History) {
 	return &s.r.History[at], s.r.History[at+2:] // skip the stream that the restore terminated
 }
 
-func TestRestoresTellApart(t *testing.T) {
+func TestRestoreViolations(t *testing.T) {
 	good := func(s *runBuilder) { restores1(s) }
-	for checker, bends := range map[string][]bend{
+	for checker, bends := range map[string][]corruption{
 		"order": {
 			{name: "a lock is given away", describe: func(s *runBuilder) {
 				s.do(Operation{Op: Create, Key: "/lock", Arg: "2"})
@@ -159,12 +159,12 @@ func TestRestoresTellApart(t *testing.T) {
 			}, want: "still existed when the run ended"},
 		},
 	} {
-		t.Run(checker, func(t *testing.T) { tellsApart(t, checker, good, bends) })
+		t.Run(checker, func(t *testing.T) { requireDetects(t, checker, good, bends) })
 	}
 }
 
 // A restore changes the cluster time, but earlier events in the same entry keep their original time.
-func TestTimeBeforeARestore(t *testing.T) {
+func TestEventsBeforeRestoreKeepTheirTime(t *testing.T) {
 	events := EventsOf([]*kernel.Event{
 		{Index: 5, Clock: kernel.Clock{Now: 100}},
 		{Index: 6, Clock: kernel.Clock{Now: 7}},
@@ -172,7 +172,7 @@ func TestTimeBeforeARestore(t *testing.T) {
 	}, &kernel.Swapped{Index: 6})
 	var times []int64
 	for i := range events {
-		times = append(times, (&logged{Event: &events[i], Commit: &Commit{Now: 7}}).nowAt())
+		times = append(times, (&loggedEvent{Event: &events[i], Commit: &Commit{Now: 7}}).nowAt())
 	}
 	require.Equal(t, []int64{100, 7, 7}, times)
 }

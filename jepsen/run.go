@@ -24,7 +24,7 @@ type Run struct {
 	// MemberRequests holds every membership change request, or is empty if they were not recorded. Silences holds the
 	// intervals in which members definitely could not respond to each other.
 	MemberRequests []MemberRequest
-	Silences       []Silence
+	Unresponsive   []Unresponsive
 	// Access holds the members' reports of users and roles, ordered by time. Management holds the auth API and Manage
 	// operations, which are not in History.
 	Access     []Access
@@ -74,11 +74,11 @@ type Run struct {
 	SmallLimits bool
 	// PasswordKiB, if nonzero, overrides the memory parameter recorded in password hashes.
 	PasswordKiB uint32
-	// Whole reports whether all clients finished, so that History contains every operation that was started.
-	Whole bool
+	// Complete reports whether all clients finished, so that History contains every operation that was started.
+	Complete bool
 
 	// base is the content of the store before the first non-internal event; see CheckExternal.
-	base []Node
+	base []ListedNode
 }
 
 // Stall is an interval, on the history's clock, in which a member's monotonic clock was stopped or its process was

@@ -38,7 +38,7 @@ var memberNames = []string{"n1", "n2", "n3"}
 
 func newRunBuilder(t testing.TB) *runBuilder {
 	s := &runBuilder{t: t, k: kernel.New(), now: 100 * ms, life: map[string]int{"n1": 1, "n2": 1, "n3": 1}, r: &Run{
-		Epoch: epoch, Ring: ringFor, Rho: 0.01, Tick: 500 * time.Millisecond, Whole: true, Addrs: map[string]string{},
+		Epoch: epoch, Ring: ringFor, Rho: 0.01, Tick: 500 * time.Millisecond, Complete: true, Addrs: map[string]string{},
 	}}
 	for i, m := range memberNames {
 		ip := "10.0.0." + string(rune('1'+i))
@@ -168,7 +168,7 @@ func command(o *Operation) *kernel.KeyCommand {
 		switch {
 		case o.compares():
 			c.Op = kernel.OpCompareAndSwap
-		case o.in(refreshBySet):
+		case o.hasVariant(refreshBySet):
 			c.Op = kernel.OpSet
 		}
 	case CAS:
@@ -195,7 +195,7 @@ func (s *runBuilder) effect(o *Operation) {
 		o.Outcome = Fail
 		o.ErrorCode = int(res.Err.Code)
 		o.EtcdIndex = uint64(res.Err.Index)
-		o.refusal(&reply{ErrorCode: o.ErrorCode, Cause: res.Err.Cause})
+		o.rejection(&reply{ErrorCode: o.ErrorCode, Cause: res.Err.Cause})
 		return
 	}
 	e := s.last[0]
@@ -208,7 +208,7 @@ func (s *runBuilder) effect(o *Operation) {
 	o.RaftTerm = s.session.Term
 	o.Dir = e.Dir
 	o.TTLLeft = e.TTLLeft
-	o.Rest = e.Rest
+	o.Details = e.Details
 	o.Result = e.PrevValue
 	if o.Op == InOrder {
 		o.Node = e.Key
@@ -218,7 +218,7 @@ func (s *runBuilder) effect(o *Operation) {
 // look fills in the response to a read.
 func (s *runBuilder) look(o *Operation) {
 	if saves(o.Op) {
-		require.NoError(s.t, o.saved(s.answerSave()))
+		require.NoError(s.t, o.saved(s.respondToSave()))
 		return
 	}
 	v := s.k.View()
@@ -232,7 +232,7 @@ func (s *runBuilder) look(o *Operation) {
 		o.RaftIndex = 0
 		o.RaftTerm = 0
 		o.ErrorCode = int(refused.Code)
-		o.refusal(&reply{ErrorCode: o.ErrorCode, Cause: refused.Cause})
+		o.rejection(&reply{ErrorCode: o.ErrorCode, Cause: refused.Cause})
 		return
 	}
 	if o.Op == Head {
@@ -264,7 +264,7 @@ func (s *runBuilder) look(o *Operation) {
 	gather = func(dir string) {
 		v.Children(dir, func(n *kernel.Node) bool {
 			if !n.Hidden() {
-				o.Nodes = append(o.Nodes, Node{
+				o.Nodes = append(o.Nodes, ListedNode{
 					Key:           n.Path,
 					Value:         values.Shorten(n.Value),
 					Dir:           n.Dir,
@@ -308,8 +308,8 @@ func (s *runBuilder) do(o Operation) int {
 	return len(s.r.History) - 1
 }
 
-// forgetAnswer marks operation i as unknown, as if its client had given up.
-func (s *runBuilder) forgetAnswer(i int) *Operation { return forget(&s.r.History[i]) }
+// dropResponse marks operation i as unknown, as if its client had given up.
+func (s *runBuilder) dropResponse(i int) *Operation { return forget(&s.r.History[i]) }
 
 func forget(o *Operation) *Operation {
 	*o = Operation{
@@ -322,7 +322,7 @@ func forget(o *Operation) *Operation {
 		Prev:      o.Prev,
 		PrevIndex: o.PrevIndex,
 		TTL:       o.TTL,
-		Ways:      o.Ways,
+		Variants:  o.Variants,
 		Outcome:   Unknown,
 		GaveUp:    true,
 		Member:    o.Member,
@@ -411,7 +411,7 @@ func findings(t testing.TB, r *Run, name string) []Finding {
 	return nil
 }
 
-func requireGood(t require.TestingT, r *Run) {
+func requireValid(t require.TestingT, r *Run) {
 	require.NoError(t, r.History.Validate())
 	for _, c := range Checkers() {
 		res := c.Check(r, Limits{PerKey: time.Minute, Total: time.Minute})
@@ -420,19 +420,19 @@ func requireGood(t require.TestingT, r *Run) {
 	}
 }
 
-// bend is a mutation that makes a valid run invalid.
-type bend struct {
+// corruption is a mutation that makes a valid run invalid.
+type corruption struct {
 	name     string
 	describe func(s *runBuilder)
 	want     string // substring of the expected finding
 }
 
-// tellsApart checks that a checker accepts a valid run and detects each mutation of the run.
-func tellsApart(t *testing.T, checker string, good func(s *runBuilder), bends []bend) {
+// requireDetects checks that a checker accepts a valid run and detects each mutation of the run.
+func requireDetects(t *testing.T, checker string, good func(s *runBuilder), bends []corruption) {
 	t.Run("good", func(t *testing.T) {
 		s := newRunBuilder(t)
 		good(s)
-		requireGood(t, s.end())
+		requireValid(t, s.end())
 	})
 	for _, b := range bends {
 		t.Run(b.name, func(t *testing.T) {

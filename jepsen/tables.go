@@ -71,7 +71,7 @@ func (t *tree) restore(e *Event, now int64) {
 }
 
 // postpone adjusts the deadlines of a restored node and its descendants.
-func (n *leaf) postpone(e *Event, now int64) {
+func (n *treeNode) postpone(e *Event, now int64) {
 	n.deadline = e.deadlineFrom(n.deadline, now)
 	for _, child := range n.children {
 		child.postpone(e, now)
@@ -135,7 +135,7 @@ func (o *Operation) caused(e *Event) bool {
 	if o.Op == RestoreTable {
 		return o.Table == e.Table && (o.Mode == overwrite) == e.Overwrite && (o.Archive == e.Archive || o.Archive == 0)
 	}
-	return o.Op == Restore && !o.in(truncatedArchive) && e.Table == "" && o.Archive == e.Archive
+	return o.Op == Restore && !o.hasVariant(truncatedArchive) && e.Table == "" && o.Archive == e.Archive
 }
 
 // describeSwap turns e into the restore event described by s.

@@ -17,7 +17,7 @@ func (s *runBuilder) backUp() *kernel.View {
 	v := s.k.View()
 	t := newTree()
 	v.Children("/", func(n *kernel.Node) bool {
-		t.put(n.Path, &leaf{dir: n.Dir, children: map[string]*leaf{}}, 1)
+		t.put(n.Path, &treeNode{dir: n.Dir, children: map[string]*treeNode{}}, 1)
 		return true
 	})
 	s.r.History = append(s.r.History, Operation{
@@ -111,9 +111,9 @@ func (s *runBuilder) eachSwap(change func(*Event)) {
 	}
 }
 
-func TestTableRestoresTellApart(t *testing.T) {
+func TestTableRestoreViolations(t *testing.T) {
 	refusal := `status 400: {"error":"backup \"x\" not found in file:///backup"}`
-	for checker, bends := range map[string][]bend{
+	for checker, bends := range map[string][]corruption{
 		"order": {
 			{name: "a change from before the backup came between", describe: func(s *runBuilder) {
 				s.eachSwap(func(e *Event) { e.Table = "b" })
@@ -202,13 +202,13 @@ func TestTableRestoresTellApart(t *testing.T) {
 			}, want: "should have left no files"},
 		},
 	} {
-		t.Run(checker, func(t *testing.T) { tellsApart(t, checker, restoresTables, bends) })
+		t.Run(checker, func(t *testing.T) { requireDetects(t, checker, restoresTables, bends) })
 	}
 }
 
 // A restored key keeps its remaining TTL, even if it was set in the same entry as an earlier restore and therefore has
 // its own event time.
-func TestTableRestoreOfAnEventWithItsOwnTime(t *testing.T) {
+func TestTableRestorePreservesTTL(t *testing.T) {
 	s := newRunBuilder(t)
 	restoresTables(s)
 	for i := range s.r.Commits {
@@ -223,7 +223,7 @@ func TestTableRestoreOfAnEventWithItsOwnTime(t *testing.T) {
 }
 
 // A restore with an unknown backup index is rematched if it is the only possible cause of a later event.
-func TestRestoreOfAnUnknownBackupGivesWay(t *testing.T) {
+func TestRestoreWithUnknownBackupIsRematched(t *testing.T) {
 	r := &Run{History: History{
 		{Op: RestoreTable, Table: "t", Archive: 25, Outcome: Unknown},
 		{Op: RestoreTable, Table: "t", Outcome: OK, Return: 9},
@@ -231,7 +231,7 @@ func TestRestoreOfAnUnknownBackupGivesWay(t *testing.T) {
 	l := &eventLog{}
 	m := &causes{of: map[uint64]int{}, event: make([]uint64, 2)}
 	for i, archive := range []uint64{25, 10, 25} {
-		l.events = append(l.events, logged{
+		l.events = append(l.events, loggedEvent{
 			Event:  &Event{Index: uint64(i + 1), Table: "t", Archive: archive},
 			Commit: &Commit{At: 5},
 		})

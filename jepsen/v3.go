@@ -10,8 +10,8 @@ import (
 	"holdfast/jepsen/internal/access"
 )
 
-// v3Stride gives the streams of a v3 client process numbers beyond those of its session's pipeline; see Places.
-const v3Stride = 20 * Places
+// v3Stride gives the streams of a v3 client process numbers beyond those of its session's pipeline; see ProcessStride.
+const v3Stride = 20 * ProcessStride
 
 // rangeOneIn is the inverse probability that a client changes a range permission before a step.
 const rangeOneIn = 5
@@ -66,7 +66,7 @@ func v3Env(s *session) etcdv3.Env {
 		env.Logins = []string{visitor, visitor + ":" + otherPassword}
 		return env
 	}
-	env.Trespasser = worker
+	env.SecondUser = worker
 	env.Permit = func(permission string) {
 		path, body := access.ChangeRange(worker, "a", "z", permission)
 		s.change(accessRequest(PutAccess, path, body))
@@ -92,7 +92,7 @@ func v3Workloads() (list []workload) {
 // CheckV3 runs the checkers of the v3 API on r.V3. It returns nil if there are no such operations or the history is
 // incomplete.
 func CheckV3(r *Run, lim Limits) (results []Result) {
-	if len(r.V3) == 0 || !r.Whole {
+	if len(r.V3) == 0 || !r.Complete {
 		return nil
 	}
 	h := etcdv3.History{
@@ -139,7 +139,7 @@ func CheckV3(r *Run, lim Limits) (results []Result) {
 
 // v3Scopes returns the value of etcdv3.History.Scopes.
 func v3Scopes(r *Run) func(o *etcdv3.Op, local bool, from, to int64) []etcdv3.Scope {
-	rights := newPermissionLog(r, nil)
+	permissions := newPermissionLog(r, nil)
 	applied := newProgress(r)
 	return func(o *etcdv3.Op, local bool, from, to int64) (list []etcdv3.Scope) {
 		member, _, _ := strings.Cut(o.Member, " ")
@@ -147,7 +147,7 @@ func v3Scopes(r *Run) func(o *etcdv3.Op, local bool, from, to int64) []etcdv3.Sc
 		if !local {
 			first = lastUntil(applied.highest, from-1).LogIndex
 		}
-		for _, s := range rights.between(first, last) {
+		for _, s := range permissions.between(first, last) {
 			roles, authenticated := s.model.RolesOf(o.User, 0)
 			list = append(list, func(span etcdv3.Span, write bool) bool {
 				return !s.Is.Enabled ||

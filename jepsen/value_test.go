@@ -12,7 +12,7 @@ import (
 )
 
 // A short form identifies exactly one value, so corruption of the value is detected.
-func TestShortFormIsExact(t *testing.T) {
+func TestShortFormIsUnique(t *testing.T) {
 	for _, length := range []int{20, 2000, kernel.MaxValueBytes, values.MaxBytes} {
 		short := values.Long("p3-17", length)
 		value := values.Expand(short)

@@ -55,7 +55,7 @@ type Env struct {
 	// Backups, if set, makes clients occasionally back up and restore tables. It specifies a directory on each member,
 	// such as file:///backup.
 	Backups string
-	// Users makes clients authenticate. The "rights" workload creates the users and implies this option.
+	// Users makes clients authenticate. The "access" workload creates the users and implies this option.
 	Users bool
 	// Monitors makes clients occasionally query the health, status and metrics endpoints.
 	Monitors bool
@@ -68,9 +68,9 @@ type Env struct {
 	// Timeout bounds an operation, and WatchTimeout a long poll or stream. They default to DefaultTimeout and
 	// DefaultWatchTimeout.
 	Timeout, WatchTimeout time.Duration
-	// Careless, if set, makes some clients occasionally misbehave (see Conduct) or pipeline requests, and takes over
+	// Unread, if set, makes some clients occasionally misbehave (see Behavior) or pipeline requests, and takes over
 	// the connections that they never read. It also makes some clients use long timeouts and stay with one member.
-	Careless *Unread
+	Unread *UnreadConns
 	// PatientUntil is the time, on the Now clock, until which ReadBack waits for members that may still be starting.
 	PatientUntil int64
 	// Skip, if set, reports whether to skip the n-th operation of a process, counting from 0. A skipped operation fails
@@ -123,11 +123,11 @@ func keyWorkloads() []workload {
 // Workloads returns the names that RunWorkload accepts. Each v2 workload writes only under the directory of the same
 // name, such as /register.
 func Workloads() []string {
-	return slices.Concat(KeyWorkloads(), []string{RightsWorkload, "poll"}, V3Workloads())
+	return slices.Concat(KeyWorkloads(), []string{AccessWorkload, "poll"}, V3Workloads())
 }
 
 // KeyWorkloads returns the names of the workloads that modify only keys. They require Env.Users when run alongside the
-// "rights" workload.
+// "access" workload.
 func KeyWorkloads() []string {
 	var names []string
 	for _, w := range keyWorkloads() {
@@ -138,7 +138,7 @@ func KeyWorkloads() []string {
 
 func findWorkload(name string) (workload, error) {
 	for _, w := range slices.Concat(keyWorkloads(),
-		[]workload{{name: RightsWorkload, work: workRights, keys: 0}, {name: "poll", work: workPoll, keys: 0}},
+		[]workload{{name: AccessWorkload, work: workAccess, keys: 0}, {name: "poll", work: workPoll, keys: 0}},
 		v3Workloads()) {
 		if w.name == name {
 			return w, nil
@@ -164,7 +164,7 @@ func RunWorkload(ctx context.Context, name string, env Env) error {
 	if err := env.complete(); err != nil {
 		return fmt.Errorf("workload %s: %w", name, err)
 	}
-	env.Users = env.Users || name == RightsWorkload
+	env.Users = env.Users || name == AccessWorkload
 	env.tokens = new(access.Pool)
 	env.v3 = new(etcdv3.Shared)
 	var wg sync.WaitGroup
@@ -198,10 +198,10 @@ func (env *Env) complete() error {
 // Timing of ReadBack: how long to retry an unresponsive member, the pause between retries, the minimum request timeout,
 // and the timeout of the final watch, which only needs its response headers.
 const (
-	finalPatience = 6 * time.Second
-	finalPause    = 200 * time.Millisecond
-	finalTimeout  = time.Second
-	finalWatch    = 500 * time.Millisecond
+	finalRetryTime = 6 * time.Second
+	finalPause     = 200 * time.Millisecond
+	finalTimeout   = time.Second
+	finalWatch     = 500 * time.Millisecond
 )
 
 // ReadBack reads the final state of the workloads from every member. Call it after all other clients
@@ -242,9 +242,9 @@ func ReadBack(ctx context.Context, workloads []string, env Env) error {
 	s.client.WatchTimeout = finalWatch
 	s.sleep(time.Duration(env.PatientUntil - env.Now()))
 	if env.Users {
-		s.prepareFor(finalPatience)
+		s.prepareFor(finalRetryTime)
 	}
-	ask := append([]Operation{{Op: Write, Key: final.root() + "/0", Arg: s.fresh()}}, reads...)
+	ask := append([]Operation{{Op: Write, Key: final.root() + "/0", Arg: s.uniqueValue()}}, reads...)
 	for _, endpoint := range env.Endpoints {
 		s.client.Endpoint = endpoint
 		if !s.readBack(ask) {
@@ -254,13 +254,13 @@ func ReadBack(ctx context.Context, workloads []string, env Env) error {
 		if slices.ContainsFunc(workloads, IsV3) {
 			v3 := v3Env(s)
 			v3.Endpoints = []string{endpoint}
-			etcdv3.ReadBack(ctx, v3, finalPatience)
+			etcdv3.ReadBack(ctx, v3, finalRetryTime)
 		}
 	}
 	return env.Recorder.failure()
 }
 
-// readBack sends the requests to one member, retrying until finalPatience expires. It reports whether any request
+// readBack sends the requests to one member, retrying until finalRetryTime expires. It reports whether any request
 // succeeded.
 func (s *session) readBack(reads []Operation) bool {
 	answered := s.env.Now()
@@ -275,7 +275,7 @@ func (s *session) readBack(reads []Operation) bool {
 			s.prepare()
 			s.client.Endpoint = o.Member
 		}
-		if s.env.Now()-answered < int64(finalPatience) && s.sleep(finalPause) {
+		if s.env.Now()-answered < int64(finalRetryTime) && s.sleep(finalPause) {
 			continue
 		}
 		if !strings.Contains(o.Error, tooManySaves) || s.ctx.Err() != nil {

@@ -53,7 +53,7 @@ func (s *session) repeat(o Operation, times int, pause time.Duration) {
 	c.WatchTimeout = burstTimeout
 	for failures := 0; times > 0 && failures < burstFailures; times-- {
 		failures++
-		if done := s.perform(o); done.answered() {
+		if done := s.perform(o); done.hasResponse() {
 			failures = 0
 		}
 		if c.unreached && !s.awaitRestart() {

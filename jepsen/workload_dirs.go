@@ -1,6 +1,6 @@
 package jepsen
 
-var dirKinds = []chosen{
+var dirKinds = []weightedKind{
 	{kind: MakeDir, weight: 16},
 	{kind: Write, weight: 22},
 	{kind: Create, weight: 6},
@@ -27,7 +27,7 @@ const dirDepth = 3
 func workDirs(s *session) {
 	for s.next() {
 		if s.oneIn(40) {
-			s.everywhere(List, s.root)
+			s.readFromAllMembers(List, s.root)
 			continue
 		}
 		o := Operation{Op: s.choose(dirKinds), Key: s.root}
@@ -39,13 +39,13 @@ func workDirs(s *session) {
 			o.Key += "/" + pick(s, dirNames)
 		}
 		if writes(o.Op) {
-			o.Arg = s.fresh()
+			o.Arg = s.uniqueValue()
 		}
 		s.do(o)
 	}
 }
 
-var mixedKinds = []chosen{
+var mixedKinds = []weightedKind{
 	{kind: Read, weight: 12},
 	{kind: LocalRead, weight: 8},
 	{kind: List, weight: 6},
@@ -73,7 +73,7 @@ var mixedPaths = []string{"/a", "/b", "/d", "/d/a", "/d/b", "/d/_x"}
 
 // workMixed runs all kinds of operations on one small tree.
 func workMixed(s *session) {
-	last := make([]seen, len(mixedPaths))
+	last := make([]lastSeen, len(mixedPaths))
 	for s.next() {
 		if s.oneIn(20 * burstOneIn) {
 			s.burst()
@@ -89,7 +89,7 @@ func workMixed(s *session) {
 	}
 }
 
-func mixedDetails(s *session, o *Operation, last seen) {
+func mixedDetails(s *session, o *Operation, last lastSeen) {
 	switch o.Op {
 	case CAS, CAD:
 		if !s.condition(o, last) {
@@ -112,7 +112,7 @@ func mixedDetails(s *session, o *Operation, last seen) {
 		o.WaitIndex = s.latest + 1 - min(s.latest, s.rng.Uint64N(12))
 	}
 	if writes(o.Op) {
-		o.Arg = s.fresh()
+		o.Arg = s.uniqueValue()
 		if s.oneIn(8) {
 			o.TTL = 1 + s.rng.Int64N(6)
 		}

@@ -45,7 +45,7 @@ func workLock(s *session) {
 }
 
 func (l *lockHolder) acquire() bool {
-	l.mine = l.fresh()
+	l.mine = l.uniqueValue()
 	l.renewed = l.env.Now()
 	o := l.do(Operation{Op: Create, Key: l.holder, Arg: l.mine, TTL: l.ttl})
 	switch {
@@ -116,7 +116,7 @@ func (l *lockHolder) renew() bool {
 
 // work updates the data key, provided that it has not changed since this client last observed it.
 func (l *lockHolder) work() bool {
-	o := Operation{Op: CAS, Key: l.data, PrevIndex: l.at, Arg: l.fresh()}
+	o := Operation{Op: CAS, Key: l.data, PrevIndex: l.at, Arg: l.uniqueValue()}
 	if l.at == 0 {
 		o.Op = Create
 	}

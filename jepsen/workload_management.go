@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	// Pipeline slots from which the uploader and the intruders derive their process numbers; see Places.
-	uploaderPlace = 12
-	intruderPlace = 13
+	// Pipeline slots from which the uploader and the intruders derive their process numbers; see ProcessStride.
+	uploaderSlot = 12
+	intruderSlot = 13
 	// When a member opens its port, it receives openingRounds rounds of intrudersPerMember concurrent requests.
 	intrudersPerMember = 3
 	openingRounds      = 6
@@ -53,8 +53,8 @@ var monitorRequests = []string{
 const monitorOneIn = 60
 
 func (s *session) monitor() {
-	if s.env.Monitors && s.looks.IntN(monitorOneIn) == 0 {
-		s.perform(Operation{Op: Manage, Key: monitorRequests[s.looks.IntN(len(monitorRequests))]})
+	if s.env.Monitors && s.auxiliaryRand.IntN(monitorOneIn) == 0 {
+		s.perform(Operation{Op: Manage, Key: monitorRequests[s.auxiliaryRand.IntN(len(monitorRequests))]})
 	}
 }
 
@@ -71,7 +71,7 @@ var intrusions = []Operation{
 
 // intruderUsers lists the intruders' credentials, repeated by weight. tokenPrefix stands for any recent token.
 var intruderUsers = []string{
-	"", "", "", "", tokenPrefix, impostor, absent, worker, worker, worker, manager, manager + ":" + otherPassword, Root,
+	"", "", "", "", tokenPrefix, wrongPasswordUser, unknownUser, worker, worker, worker, manager, manager + ":" + otherPassword, Root,
 }
 
 // intruders are the clients that send management requests, mostly without permission, while admin changes users and
@@ -90,17 +90,17 @@ type intruders struct {
 // startIntruders starts the intruders of every member. The caller must call stop.
 func (s *session) startIntruders() *intruders {
 	ctx, cancel := context.WithCancel(s.ctx)
-	in := &intruders{admin: s, uploader: s.visitor(ctx, uploaderPlace), cancel: cancel}
+	in := &intruders{admin: s, uploader: s.visitor(ctx, uploaderSlot), cancel: cancel}
 	in.uploader.client.KeepArchive = true
 	for member, endpoint := range s.env.Endpoints {
 		group := make([]*session, intrudersPerMember)
 		for i := range group {
-			group[i] = s.visitor(ctx, intruderPlace+member*intrudersPerMember+i)
+			group[i] = s.visitor(ctx, intruderSlot+member*intrudersPerMember+i)
 			group[i].client.Endpoint = endpoint
 			group[i].client.Timeout = intruderTimeout
 			group[i].client.KeepArchive = false
 		}
-		in.running.Go(func() { in.besiege(group) })
+		in.running.Go(func() { in.attackMember(group) })
 	}
 	return in
 }
@@ -111,9 +111,9 @@ func (in *intruders) stop() {
 	in.running.Wait()
 }
 
-// besiege sends requests to one member: a burst as soon as its port opens, when its state is most likely to be stale,
+// attackMember sends requests to one member: a burst as soon as its port opens, when its state is most likely to be stale,
 // and occasional requests afterward. Every other round of the burst uses revoked credentials.
-func (in *intruders) besiege(group []*session) {
+func (in *intruders) attackMember(group []*session) {
 	first := group[0]
 	for rounds, pause := 0, time.Duration(0); first.sleep(pause); {
 		switch {
@@ -192,7 +192,7 @@ func (in *intruders) revoke() {
 		}
 		s.client.Manager = Root
 		s.client.Token = Token{}
-		in.uploadDuring(pick(s, withdrawals(manager, Root, manager)), manager)
+		in.uploadDuring(pick(s, revocations(manager, Root, manager)), manager)
 		return
 	}
 	if in.token.Text == "" {
@@ -230,5 +230,5 @@ func (in *intruders) uploadDuring(withdrawal Operation, user string) {
 		go withdraw() // the deferred call waits for completion
 		return v.sleep(time.Duration(v.rng.Int64N(int64(rivalDelay))))
 	}
-	v.send([]Operation{{Op: Restore, Key: "/", Conduct: HoldsLastByte}})
+	v.send([]Operation{{Op: Restore, Key: "/", Behavior: DelaysLastByte}})
 }

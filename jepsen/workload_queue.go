@@ -10,7 +10,7 @@ func workQueue(s *session) {
 	appends := 70 - 50*(s.index%2)
 	for s.next() {
 		if length < backlog && s.rng.IntN(100) < appends {
-			s.do(Operation{Op: InOrder, Key: s.root, Arg: s.fresh()})
+			s.do(Operation{Op: InOrder, Key: s.root, Arg: s.uniqueValue()})
 			length++
 			continue
 		}
@@ -27,7 +27,7 @@ func workQueue(s *session) {
 	}
 }
 
-func take(s *session, head *Node) {
+func take(s *session, head *ListedNode) {
 	o := Operation{Op: CAD, Key: head.Key}
 	switch p := s.rng.IntN(100); {
 	case p < 45:

@@ -2,7 +2,7 @@ package jepsen
 
 import "time"
 
-var registerKinds = []chosen{
+var registerKinds = []weightedKind{
 	{kind: Read, weight: 32},
 	{kind: LocalRead, weight: 15},
 	{kind: Write, weight: 28},
@@ -12,14 +12,14 @@ var registerKinds = []chosen{
 
 // workRegister reads, writes, swaps and deletes a few registers. It occasionally reads a register from every member.
 func workRegister(s *session) {
-	if s.wanders() {
+	if s.runRoamingClient() {
 		return
 	}
-	last := make([]seen, len(s.names))
+	last := make([]lastSeen, len(s.names))
 	for s.next() {
 		k := s.rng.IntN(len(s.names))
 		if s.oneIn(30) {
-			s.everywhere(Read, s.names[k])
+			s.readFromAllMembers(Read, s.names[k])
 			continue
 		}
 		o := Operation{Op: s.choose(registerKinds), Key: s.names[k]}
@@ -30,14 +30,14 @@ func workRegister(s *session) {
 			}
 		}
 		if writes(o.Op) {
-			o.Arg = s.fresh()
+			o.Arg = s.uniqueValue()
 		}
 		o = s.do(o)
 		last[k].learn(&o)
 	}
 }
 
-var casKinds = []chosen{
+var casKinds = []weightedKind{
 	{kind: CAS, weight: 60},
 	{kind: CAD, weight: 12},
 	{kind: Create, weight: 14},
@@ -45,15 +45,15 @@ var casKinds = []chosen{
 	{kind: Delete, weight: 3},
 }
 
-var readKinds = []chosen{{kind: LocalRead, weight: 1}, {kind: Read, weight: 4}}
+var readKinds = []weightedKind{{kind: LocalRead, weight: 1}, {kind: Read, weight: 4}}
 
 // workCAS reads a key and conditionally updates it, usually immediately but sometimes after a delay that lets other
 // clients interfere. Some reads are local, so the condition may be stale.
 func workCAS(s *session) {
-	if s.wanders() {
+	if s.runRoamingClient() {
 		return
 	}
-	last := make([]seen, len(s.names))
+	last := make([]lastSeen, len(s.names))
 	for s.next() {
 		k := s.rng.IntN(len(s.names))
 		o := Operation{Op: s.choose(casKinds), Key: s.names[k]}
@@ -68,23 +68,23 @@ func workCAS(s *session) {
 			o.Op = Create
 		}
 		if writes(o.Op) {
-			o.Arg = s.fresh()
+			o.Arg = s.uniqueValue()
 		}
 		o = s.do(o)
 		last[k].learn(&o)
 	}
 }
 
-// wanderTimeout is the request timeout of the client started by wanders.
-const wanderTimeout = 400 * time.Millisecond
+// roamingTimeout is the request timeout of the client started by wanders.
+const roamingTimeout = 400 * time.Millisecond
 
-// wanders reports whether s is the last of several clients and, if so, runs it to completion as a reader of random
+// runRoamingClient reports whether s is the last of several clients and, if so, runs it to completion as a reader of random
 // members. Its short timeout lets it keep probing a deposed leader while the other clients are blocked.
-func (s *session) wanders() bool {
+func (s *session) runRoamingClient() bool {
 	if s.index == 0 || s.index != s.env.Clients-1 {
 		return false
 	}
-	s.client.Timeout = min(s.client.Timeout, wanderTimeout)
+	s.client.Timeout = min(s.client.Timeout, roamingTimeout)
 	for s.next() {
 		s.move()
 		s.perform(Operation{Op: s.choose(readKinds), Key: pick(s, s.names)})

@@ -18,8 +18,8 @@ const (
 
 // Inverse probabilities that a client follows a write with a local read or a snapshot save.
 const (
-	lookOneIn = 8
-	saveOneIn = 24
+	auxiliaryOneIn = 8
+	saveOneIn      = 24
 )
 
 // Inverse probabilities that a client saves its first snapshot, or restores its last one, before a step. They apply
@@ -29,24 +29,24 @@ const (
 	restoreOneIn = 40
 )
 
-// gone is the latency below which a failed request suggests that the member is down, so the client switches members.
+// fastFailure is the latency below which a failed request suggests that the member is down, so the client switches members.
 // After a slower failure the client may stay, in order to observe a deposed leader.
-const gone = 20 * time.Millisecond
+const fastFailure = 20 * time.Millisecond
 
 // session is the state of one workload client.
 type session struct {
-	ctx      context.Context // a session is one run
-	env      *Env
-	root     string // the workload's directory
-	names    []string
-	index    int // position among the workload's clients
-	client   *Client
-	rng      *rand.Rand
-	looks    *rand.Rand // random source for auxiliary requests; separate so that it does not affect rng
-	careless careless
-	left     int // remaining steps, or negative for no limit
-	values   int // number of values generated so far
-	began    int // number of operations started so far
+	ctx           context.Context // a session is one run
+	env           *Env
+	root          string // the workload's directory
+	names         []string
+	index         int // position among the workload's clients
+	client        *Client
+	rng           *rand.Rand
+	auxiliaryRand *rand.Rand // random source for auxiliary requests; separate so that it does not affect rng
+	misbehavior   misbehavior
+	left          int // remaining steps, or negative for no limit
+	values        int // number of values generated so far
+	began         int // number of operations started so far
 	// latest is the highest store index in any response.
 	latest  uint64
 	backups backups
@@ -56,8 +56,8 @@ func newSession(ctx context.Context, w *workload, env *Env, index int) *session 
 	process := env.Process + index
 	s := &session{
 		ctx: ctx, env: env, root: w.root(), names: w.names(env.Keys), index: index, left: -1,
-		rng: rand.New(rand.NewPCG(env.Seed, uint64(process))), looks: rand.New(rand.NewPCG(env.Seed, ^uint64(process))),
-		careless: newCareless(env, process),
+		rng: rand.New(rand.NewPCG(env.Seed, uint64(process))), auxiliaryRand: rand.New(rand.NewPCG(env.Seed, ^uint64(process))),
+		misbehavior: newMisbehavior(env, process),
 		client: &Client{
 			Process:       process,
 			Dial:          env.Dial,
@@ -73,10 +73,10 @@ func newSession(ctx context.Context, w *workload, env *Env, index int) *session 
 		s.client.User = worker
 		s.client.Manager = Root
 	}
-	s.client.Rand = s.careless.rng
-	s.client.Unread = env.Careless
-	if s.careless.patient {
-		s.client.Timeout = patience
+	s.client.Rand = s.misbehavior.rng
+	s.client.Unread = env.Unread
+	if s.misbehavior.patient {
+		s.client.Timeout = patientTimeout
 	}
 	if env.Operations > 0 {
 		s.left = env.Operations
@@ -91,10 +91,10 @@ func (s *session) next() bool {
 		return false
 	}
 	s.left--
-	if s.oneIn(moveOneIn) && !s.careless.patient {
+	if s.oneIn(moveOneIn) && !s.misbehavior.patient {
 		s.move()
 	}
-	s.neglect()
+	s.openUnreadStream()
 	s.restore()
 	s.monitor()
 	s.useBackups()
@@ -127,9 +127,9 @@ func (s *session) perform(o Operation) Operation {
 		o.Outcome = Fail
 		return o
 	}
-	o.Ways = drawVariants(&o, s.client.Token.Text != "" && s.client.userFor(o.Op) == s.client.Token.User(), s.looks)
-	ops, at := s.together(o)
-	ops[0].Conduct = s.careless.conduct()
+	o.Variants = drawVariants(&o, s.client.Token.Text != "" && s.client.userFor(o.Op) == s.client.Token.User(), s.auxiliaryRand)
+	ops, at := s.drawPipeline(o)
+	ops[0].Behavior = s.misbehavior.drawBehavior()
 	s.send(ops)
 	return ops[at]
 }
@@ -141,8 +141,8 @@ func (s *session) send(ops []Operation) {
 		ctx = s.ctx
 	}
 	s.client.Pipeline(ctx, ops)
-	if ops[0].Conduct == NeverReads && !s.client.unreached {
-		s.careless.unread++
+	if ops[0].Behavior == NeverReads && !s.client.unreached {
+		s.misbehavior.unread++
 	}
 	s.record(ops)
 }
@@ -166,27 +166,27 @@ func (s *session) skipsNext() bool {
 func (s *session) do(o Operation) Operation {
 	o = s.perform(o)
 	if !o.Op.Reads() && o.Outcome == OK {
-		s.look(o.Key)
+		s.sendAuxiliary(o.Key)
 	}
 	if o.Outcome == OK || o.Outcome == Fail && o.ErrorCode != 0 && !internal(o.ErrorCode) ||
-		o.Conduct.GivesUp() && !s.client.unreached {
+		o.Behavior.GivesUp() && !s.client.unreached {
 		return o
 	}
-	switch away := s.client.unreached || o.Outcome == Fail && o.ErrorCode == 0 && o.Return-o.Call < int64(gone); {
+	switch away := s.client.unreached || o.Outcome == Fail && o.ErrorCode == 0 && o.Return-o.Call < int64(fastFailure); {
 	case away:
 		s.moveAway()
-	case s.oneIn(moveAwayOneIn) && !s.careless.patient:
+	case s.oneIn(moveAwayOneIn) && !s.misbehavior.patient:
 		s.move()
 	}
 	return o
 }
 
-func (s *session) look(key string) {
-	if s.looks.IntN(lookOneIn) == 0 {
+func (s *session) sendAuxiliary(key string) {
+	if s.auxiliaryRand.IntN(auxiliaryOneIn) == 0 {
 		s.perform(Operation{Op: LocalRead, Key: key})
 	}
-	if s.looks.IntN(saveOneIn) == 0 {
-		s.perform(Operation{Op: []Kind{Save, StaleSave}[s.looks.IntN(2)], Key: "/"})
+	if s.auxiliaryRand.IntN(saveOneIn) == 0 {
+		s.perform(Operation{Op: []Kind{Save, StaleSave}[s.auxiliaryRand.IntN(2)], Key: "/"})
 	}
 }
 
@@ -195,20 +195,20 @@ func (s *session) restore() {
 	switch {
 	case !s.env.Restores:
 	case len(s.client.archive.body) == 0:
-		if s.looks.IntN(archiveOneIn) == 0 {
+		if s.auxiliaryRand.IntN(archiveOneIn) == 0 {
 			s.perform(Operation{Op: Save, Key: "/"})
 		}
-	case s.looks.IntN(restoreOneIn) < max(s.env.RestoreBoost, 1):
+	case s.auxiliaryRand.IntN(restoreOneIn) < max(s.env.RestoreBoost, 1):
 		s.perform(Operation{
-			Op:   Restore,
-			Key:  "/",
-			Ways: pick(s, []string{"", "", "", "", "", foreignArchive, foreignArchive, truncatedArchive}),
+			Op:       Restore,
+			Key:      "/",
+			Variants: pick(s, []string{"", "", "", "", "", foreignArchive, foreignArchive, truncatedArchive}),
 		})
 	}
 }
 
-// everywhere reads key from each member in turn.
-func (s *session) everywhere(k Kind, key string) {
+// readFromAllMembers reads key from each member in turn.
+func (s *session) readFromAllMembers(k Kind, key string) {
 	home := s.client.Endpoint
 	for _, endpoint := range s.env.Endpoints {
 		s.client.Endpoint = endpoint
@@ -221,8 +221,8 @@ func (s *session) everywhere(k Kind, key string) {
 // values exceed the limit by one byte.
 const longestOneIn = 25
 
-// fresh returns a value that is unique within the run.
-func (s *session) fresh() string {
+// uniqueValue returns a value that is unique within the run.
+func (s *session) uniqueValue() string {
 	s.values++
 	v := fmt.Sprintf("p%d-%d", s.client.Process, s.values-1)
 	switch {
@@ -236,13 +236,13 @@ func (s *session) fresh() string {
 
 func pick[T any](s *session, from []T) T { return from[s.rng.IntN(len(from))] }
 
-// chosen is an operation kind with a selection weight.
-type chosen struct {
+// weightedKind is an operation kind with a selection weight.
+type weightedKind struct {
 	kind   Kind
 	weight int
 }
 
-func (s *session) choose(among []chosen) Kind {
+func (s *session) choose(among []weightedKind) Kind {
 	sum := 0
 	for _, c := range among {
 		sum += c.weight
@@ -257,34 +257,34 @@ func (s *session) choose(among []chosen) Kind {
 	return Read
 }
 
-// seen is the last state of a key that a client observed. The zero value means that the key does not exist.
-type seen struct {
+// lastSeen is the last state of a key that a client observed. The zero value means that the key does not exist.
+type lastSeen struct {
 	value string
 	index uint64 // 0 if unknown
 }
 
 // learn updates k from the result of an operation on the key.
-func (k *seen) learn(o *Operation) {
+func (k *lastSeen) learn(o *Operation) {
 	switch {
 	case o.Missing && (o.Op.Reads() || o.Outcome != OK):
-		*k = seen{}
+		*k = lastSeen{}
 	case o.Outcome == Fail && o.ErrorCode == codeTestFailed:
-		*k = seen{value: o.Result, index: o.PrevModified}
+		*k = lastSeen{value: o.Result, index: o.PrevModified}
 	case o.Outcome != OK:
 	case o.Op == Read || o.Op == LocalRead:
-		*k = seen{value: o.Result, index: o.ModifiedIndex}
+		*k = lastSeen{value: o.Result, index: o.ModifiedIndex}
 	case o.Op == Refresh:
-		*k = seen{value: o.Result, index: o.ModifiedIndex}
+		*k = lastSeen{value: o.Result, index: o.ModifiedIndex}
 	case o.Op == Write || o.Op == Create || o.Op == Update || o.Op == CAS:
-		*k = seen{value: o.Arg, index: o.ModifiedIndex}
+		*k = lastSeen{value: o.Arg, index: o.ModifiedIndex}
 	case o.Op == Delete || o.Op == CAD || o.Op == RemoveAll || o.Op == SetDir:
-		*k = seen{}
+		*k = lastSeen{}
 	}
 }
 
 // condition makes o conditional on the observed value, index or both. It returns false if nothing was observed. When
 // both are used, the index is sometimes stale, to verify that a matching value is not sufficient.
-func (s *session) condition(o *Operation, k seen) bool {
+func (s *session) condition(o *Operation, k lastSeen) bool {
 	by := s.rng.IntN(5)
 	switch {
 	case k.index != 0 && k.value != "" && by == 0:

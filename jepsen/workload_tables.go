@@ -15,10 +15,10 @@ const (
 const (
 	// backupsKept is the number of recent backups from which a client restores.
 	backupsKept = 4
-	// tablesPatience is the timeout for a backup or restore. Some requests use a random timeout below briefPatience
+	// tablesTimeout is the timeout for a backup or restore. Some requests use a random timeout below shortTablesTimeout
 	// instead.
-	tablesPatience = 5 * time.Second
-	briefPatience  = 30 * time.Millisecond
+	tablesTimeout      = 5 * time.Second
+	shortTablesTimeout = 30 * time.Millisecond
 )
 
 // backups tracks the backups that a client has requested.
@@ -34,28 +34,28 @@ func (s *session) useBackups() {
 	if s.env.Backups == "" {
 		return
 	}
-	if s.backups.failed != "" || s.looks.IntN(backupOneIn) == 0 {
+	if s.backups.failed != "" || s.auxiliaryRand.IntN(backupOneIn) == 0 {
 		s.backUp()
 	}
-	if len(s.backups.made) > 0 && s.looks.IntN(restoreTableOneIn) == 0 {
+	if len(s.backups.made) > 0 && s.auxiliaryRand.IntN(restoreTableOneIn) == 0 {
 		s.restoreTables()
 	}
 }
 
 func (s *session) ownTable() string { return s.root[1:] }
 
-func (s *session) tablesPatience() time.Duration {
-	if s.looks.IntN(6) == 0 {
-		return time.Duration(s.looks.Int64N(int64(briefPatience)))
+func (s *session) drawTablesTimeout() time.Duration {
+	if s.auxiliaryRand.IntN(6) == 0 {
+		return time.Duration(s.auxiliaryRand.Int64N(int64(shortTablesTimeout)))
 	}
-	return tablesPatience
+	return tablesTimeout
 }
 
 // backUp creates a backup. It reuses the ID of a failed backup, which must be available again.
 func (s *session) backUp() {
 	b := &s.backups
-	if s.looks.IntN(2) == 0 { // populate the table of top-level keys
-		s.perform(Operation{Op: Write, Key: fmt.Sprintf("/p%d", s.client.Process), Arg: s.fresh()})
+	if s.auxiliaryRand.IntN(2) == 0 { // populate the table of top-level keys
+		s.perform(Operation{Op: Write, Key: fmt.Sprintf("/p%d", s.client.Process), Arg: s.uniqueValue()})
 	}
 	id := b.failed
 	if id == "" {
@@ -63,13 +63,13 @@ func (s *session) backUp() {
 		id = fmt.Sprintf("p%d-%d", s.client.Process, b.n)
 	}
 	var tables []string
-	if s.looks.IntN(3) == 0 {
+	if s.auxiliaryRand.IntN(3) == 0 {
 		tables = []string{s.ownTable(), rootTable}
 	}
 	if s.skipsNext() {
 		return
 	}
-	o := s.client.backUp(id, tables, s.tablesPatience())
+	o := s.client.backUp(id, tables, s.drawTablesTimeout())
 	s.record([]Operation{o})
 	b.failed = ""
 	if o.Outcome == Fail {
@@ -90,17 +90,17 @@ func (s *session) backUp() {
 
 // restoreTables restores one or all tables of a backup through the member that created it.
 func (s *session) restoreTables() {
-	from := s.backups.made[s.looks.IntN(len(s.backups.made))]
+	from := s.backups.made[s.auxiliaryRand.IntN(len(s.backups.made))]
 	tables := slices.Clone(from.tables)
 	switch {
 	case len(tables) == 0:
 		tables = []string{s.ownTable()} // the backup may not exist
-	case s.looks.IntN(2) == 0:
-		at := s.looks.IntN(len(tables))
+	case s.auxiliaryRand.IntN(2) == 0:
+		at := s.auxiliaryRand.IntN(len(tables))
 		tables = tables[at : at+1]
 	}
-	mode := []string{overwrite, overwrite, overwrite, skipIfExists, failIfExists}[s.looks.IntN(5)]
-	if mode != overwrite && tables[0] != rootTable && s.looks.IntN(2) == 0 {
+	mode := []string{overwrite, overwrite, overwrite, skipIfExists, failIfExists}[s.auxiliaryRand.IntN(5)]
+	if mode != overwrite && tables[0] != rootTable && s.auxiliaryRand.IntN(2) == 0 {
 		s.perform(Operation{Op: RemoveAll, Key: "/" + tables[0]})
 	}
 	if s.skipsNext() {
@@ -108,6 +108,6 @@ func (s *session) restoreTables() {
 	}
 	home := s.client.Endpoint
 	s.client.Endpoint = from.endpoint
-	s.record(s.client.restoreTables(&from, tables, mode, s.tablesPatience()))
+	s.record(s.client.restoreTables(&from, tables, mode, s.drawTablesTimeout()))
 	s.client.Endpoint = home
 }

@@ -103,7 +103,7 @@ func run(t *testing.T, store http.Handler, operations int) jepsen.History {
 }
 
 // The history of a correct store is legal, and the history of a store that loses acknowledged writes is illegal.
-func TestWorkloadAndCheckerMeet(t *testing.T) {
+func TestWorkloadHistoryIsCheckable(t *testing.T) {
 	newStore := func(forget int) *fakeStore {
 		return &fakeStore{values: map[string]string{}, at: map[string]int{}, index: 3, forget: forget}
 	}
@@ -265,7 +265,7 @@ func TestWorkloads(t *testing.T) {
 			require.NoError(t, err)
 			requireEnds(t, &want, h)
 			for _, c := range jepsen.Checkers() {
-				res := c.Check(&jepsen.Run{History: h, Whole: true}, jepsen.Limits{})
+				res := c.Check(&jepsen.Run{History: h, Complete: true}, jepsen.Limits{})
 				assert.NotEqual(t, jepsen.Illegal, res.Verdict, "%s: %+v", c.Name, res.Findings)
 			}
 		})
@@ -313,7 +313,7 @@ func requireEnds(t *testing.T, want *ends, h jepsen.History) {
 }
 
 // The choices of each client depend only on the seed and its process number.
-func TestWorkloadIsItsSeed(t *testing.T) {
+func TestWorkloadIsDeterministic(t *testing.T) {
 	asked := func(seed uint64) (list []string) {
 		var out bytes.Buffer
 		network := transporttest.NewMemory()
@@ -335,7 +335,7 @@ func TestWorkloadIsItsSeed(t *testing.T) {
 }
 
 // Skipped operations are neither sent nor recorded, and the client continues with the next.
-func TestWorkloadSkips(t *testing.T) {
+func TestWorkloadSkipsOperations(t *testing.T) {
 	asked := 0
 	store := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		asked++ // safe, because there is only one client
@@ -367,7 +367,7 @@ func TestWorkloadSkips(t *testing.T) {
 }
 
 // A client that cannot connect to a member switches members immediately.
-func TestWorkloadLeavesWhoIsNotThere(t *testing.T) {
+func TestWorkloadLeavesUnreachableMember(t *testing.T) {
 	var out bytes.Buffer
 	now := int64(0)
 	require.NoError(t, jepsen.RunWorkload(context.Background(), "register", jepsen.Env{
@@ -392,7 +392,7 @@ func TestWorkloadLeavesWhoIsNotThere(t *testing.T) {
 }
 
 // A client stays with one member for a long time, but eventually switches.
-func TestWorkloadKeepsItsMember(t *testing.T) {
+func TestWorkloadRarelySwitchesMembers(t *testing.T) {
 	var out bytes.Buffer
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, `{"action":"get","node":{"key":"/k"}}`)
@@ -453,7 +453,7 @@ func TestWorkloadErrors(t *testing.T) {
 }
 
 // No operation starts after the context is done.
-func TestWorkloadEnds(t *testing.T) {
+func TestWorkloadTermination(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	for _, name := range jepsen.Workloads() {

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-var ttlKinds = []chosen{
+var ttlKinds = []weightedKind{
 	{kind: Write, weight: 24},
 	{kind: Create, weight: 12},
 	{kind: Refresh, weight: 18},
@@ -59,7 +59,7 @@ func workTTL(s *session) {
 			o.Key = s.root
 		}
 		if writes(o.Op) {
-			o.Arg = s.fresh()
+			o.Arg = s.uniqueValue()
 		}
 		s.do(o)
 	}
@@ -70,7 +70,7 @@ func (s *session) lifetime() int64 { return 1 + s.rng.Int64N(6) }
 
 // letExpire writes a private key, optionally refreshes it, and reads it around the time that it expires.
 func (s *session) letExpire(key string) {
-	o := s.do(Operation{Op: Write, Key: key, Arg: s.fresh(), TTL: 1 + s.rng.Int64N(3)})
+	o := s.do(Operation{Op: Write, Key: key, Arg: s.uniqueValue(), TTL: 1 + s.rng.Int64N(3)})
 	if s.oneIn(3) {
 		if !s.sleep(time.Duration(s.rng.Int64N(o.TTL * int64(time.Second)))) {
 			return
@@ -89,5 +89,5 @@ func (s *session) letExpire(key string) {
 	if s.oneIn(3) {
 		k = LocalRead
 	}
-	s.everywhere(k, key)
+	s.readFromAllMembers(k, key)
 }

@@ -1,6 +1,6 @@
 package jepsen
 
-var stirKinds = []chosen{
+var mutationKinds = []weightedKind{
 	{kind: Write, weight: 45},
 	{kind: Create, weight: 8},
 	{kind: Update, weight: 8},
@@ -11,13 +11,13 @@ var stirKinds = []chosen{
 	{kind: Refresh, weight: 6},
 }
 
-var stirPaths = []string{"/a", "/b", "/d/a", "/d/b", "/d/_x", "/d/e/a"}
+var mutationPaths = []string{"/a", "/b", "/d/a", "/d/b", "/d/_x", "/d/e/a"}
 
 // workWatch watches the directories of this and other workloads. If there are several clients, the first generates
 // events for the others.
 func workWatch(s *session) {
 	if s.index == 0 && s.env.Clients > 1 {
-		s.stir()
+		s.mutateTree()
 		return
 	}
 	for s.next() {
@@ -38,10 +38,10 @@ func workWatch(s *session) {
 	}
 }
 
-// stir modifies a small tree, generating both visible and hidden events.
-func (s *session) stir() {
+// mutateTree modifies a small tree, generating both visible and hidden events.
+func (s *session) mutateTree() {
 	for s.next() {
-		o := Operation{Op: s.choose(stirKinds), Key: s.root + pick(s, stirPaths)}
+		o := Operation{Op: s.choose(mutationKinds), Key: s.root + pick(s, mutationPaths)}
 		switch o.Op {
 		case MakeDir, RemoveAll, InOrder:
 			o.Key = s.root + pick(s, []string{"/d", "/d/e"})
@@ -49,7 +49,7 @@ func (s *session) stir() {
 			o.TTL = s.lifetime()
 		}
 		if writes(o.Op) {
-			o.Arg = s.fresh()
+			o.Arg = s.uniqueValue()
 			if s.oneIn(6) {
 				o.TTL = 1 + s.rng.Int64N(2)
 			}
@@ -77,7 +77,7 @@ func (w *watcher) target() {
 	case p < 5:
 		w.key = "/"
 	case p < 30 && w.key == w.root:
-		w.key, w.recursive = w.key+pick(w.session, stirPaths), w.oneIn(3)
+		w.key, w.recursive = w.key+pick(w.session, mutationPaths), w.oneIn(3)
 	case p < 30 && of.keys > 0:
 		w.key, w.recursive = w.key+"/0", w.oneIn(3)
 	case p < 35: // non-recursive: only changes to the directory itself

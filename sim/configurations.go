@@ -24,7 +24,7 @@ type configurations struct {
 type ownConfigurations struct {
 	leads uint64 // term in which the member is leader, or 0
 	life  int    // incarnation that reported the used field
-	used  []jepsen.Server
+	used  []jepsen.MemberInfo
 	// stored holds the known configurations in the member's log. If the first one comes from a snapshot, it carries the
 	// snapshot's index.
 	stored   []jepsen.Configuration
@@ -202,7 +202,7 @@ func (lc *logChecker) machineOfPeer(addr string) *machine {
 }
 
 // serversText formats a server list, such as "10.0.0.1:2380 10.0.0.4:2380 (non-voter)".
-func serversText(list []jepsen.Server) string {
+func serversText(list []jepsen.MemberInfo) string {
 	text := ""
 	for i, s := range list {
 		if i > 0 {

@@ -34,7 +34,7 @@ func newReporting(t *testing.T, n int) *reporting {
 func (r *reporting) configured(i int, stage string, index, term uint64, voters ...int) {
 	c := jepsen.Configuration{Stage: stage, Index: index, Term: term}
 	for _, v := range voters {
-		c.Servers = append(c.Servers, jepsen.Server{ID: memberName(v), Addr: peerAddr(r.members[v].m), Votes: true})
+		c.Servers = append(c.Servers, jepsen.MemberInfo{ID: memberName(v), Addr: peerAddr(r.members[v].m), Votes: true})
 	}
 	b, err := json.Marshal(c)
 	require.NoError(r.t, err)
@@ -75,7 +75,7 @@ func TestMajorityOfVoters(t *testing.T) {
 }
 
 // A leader can change the configuration only after committing the previous change and an entry of its own term.
-func TestChangesOneByOne(t *testing.T) {
+func TestOneConfigurationChangeAtATime(t *testing.T) {
 	r := newReporting(t, 3)
 	r.configured(0, jepsen.Used, 0, 0, 0, 1)
 	r.configured(0, jepsen.Applied, 1, 1, 0, 1)
@@ -95,7 +95,7 @@ func TestChangesOneByOne(t *testing.T) {
 }
 
 // A member that deletes a configuration entry must revert to the previous configuration.
-func TestChangeIsUndone(t *testing.T) {
+func TestTruncationRevertsConfiguration(t *testing.T) {
 	for _, undone := range []bool{true, false} {
 		r := newReporting(t, 3)
 		r.configured(0, jepsen.Used, 0, 0, 0, 1, 2)
@@ -115,7 +115,7 @@ func TestChangeIsUndone(t *testing.T) {
 }
 
 // A restarted member uses the last configuration in its log, which can be newer than its snapshot.
-func TestChangeIsUndoneAfterAStart(t *testing.T) {
+func TestTruncationRevertsConfigurationAfterRestart(t *testing.T) {
 	r := newReporting(t, 3)
 	own := r.members[0].m
 	r.configured(0, jepsen.Used, 0, 0, 0, 1, 2)

@@ -22,10 +22,10 @@ type Decisions struct {
 	Commit string // commit of the simulator; empty or "unknown" if not known
 	Plan   Plan
 	Faults []Fault
-	// Hash and Verdict are the results of the run. Untouched is true if the log has not been edited.
-	Hash      uint64
-	Verdict   Verdict
-	Untouched bool
+	// Hash and Verdict are the results of the run. Unmodified is true if the log has not been edited.
+	Hash       uint64
+	Verdict    Verdict
+	Unmodified bool
 }
 
 // ErrDecisions is wrapped by errors that report an invalid decision log.
@@ -185,7 +185,7 @@ func (d *Decisions) readEnd(text []byte, before *xxhash.Digest) error {
 	}
 	d.Hash = hash
 	d.Verdict = end.End.Verdict
-	d.Untouched = end.End.Sum == end.sum(before)
+	d.Unmodified = end.End.Sum == end.sum(before)
 	return nil
 }
 

@@ -28,7 +28,7 @@ func TestDecisionsRoundTrip(t *testing.T) {
 		require.NoError(t, d.Write(&b))
 		got, err := ReadDecisions(bytes.NewReader(b.Bytes()))
 		require.NoError(t, err)
-		d.Untouched = true
+		d.Unmodified = true
 		assert.Equal(t, &d, got)
 		if len(d.Faults) == 0 {
 			return
@@ -37,25 +37,25 @@ func TestDecisionsRoundTrip(t *testing.T) {
 		edited := strings.Join(append(lines[:1:1], lines[2:]...), "")
 		got, err = ReadDecisions(strings.NewReader(edited))
 		require.NoError(t, err)
-		assert.False(t, got.Untouched)
+		assert.False(t, got.Unmodified)
 		assert.Equal(t, d.Faults[1:], got.Faults[:len(got.Faults):len(got.Faults)])
 	})
 }
 
 // Decisions without a verdict have no end record and count as edited.
-func TestUnplayedDecisions(t *testing.T) {
+func TestDecisionsWithoutVerdict(t *testing.T) {
 	d := drawn(1, 3)
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))
 	assert.NotContains(t, b.String(), `"end"`)
 	got, err := ReadDecisions(&b)
 	require.NoError(t, err)
-	assert.False(t, got.Untouched)
+	assert.False(t, got.Unmodified)
 	assert.Empty(t, got.Verdict)
 }
 
 // The error for an invalid log identifies the line or fault, and the reason.
-func TestBadDecisions(t *testing.T) {
+func TestInvalidDecisionLog(t *testing.T) {
 	d := drawn(1, 3)
 	d.Plan.Spares = 0
 	d.Faults = nil
@@ -92,7 +92,7 @@ func TestBadDecisions(t *testing.T) {
 }
 
 // The minimum and maximum N of every kind are accepted, and values outside them are rejected.
-func TestFaultNumbers(t *testing.T) {
+func TestFaultParameterBounds(t *testing.T) {
 	for i := range kinds {
 		k := &kinds[i]
 		d := drawn(1, 3)
@@ -107,7 +107,7 @@ func TestFaultNumbers(t *testing.T) {
 }
 
 // Any edit to a log is detected, even in its last line.
-func TestTouchedDecisionsShow(t *testing.T) {
+func TestEditedDecisionLogIsDetected(t *testing.T) {
 	d := drawn(1, 3)
 	d.Module = "m"
 	d.Commit = "c"
@@ -131,7 +131,7 @@ func TestTouchedDecisionsShow(t *testing.T) {
 		require.NotEqual(t, b.String(), text, from)
 		got, err := ReadDecisions(strings.NewReader(text))
 		require.NoError(t, err, from)
-		assert.Equal(t, from == `"hash":`, got.Untouched, from)
+		assert.Equal(t, from == `"hash":`, got.Unmodified, from)
 	}
 }
 
@@ -151,7 +151,7 @@ func FuzzReadDecisions(f *testing.F) {
 		require.NoError(t, d.Write(&b))
 		again, err := ReadDecisions(&b)
 		require.NoError(t, err)
-		again.Untouched = d.Untouched
+		again.Unmodified = d.Unmodified
 		assert.Equal(t, d.Faults, again.Faults)
 	})
 }

@@ -86,7 +86,7 @@ func (m *machine) problems() string {
 	if a := c.trigger; a != nil {
 		add(true, "crashes %d host calls after accessing %s", a.calls, a.path)
 	}
-	add(c.excuse != "" && c.excuseUntil >= now, "allowed to exit until %s: %s", moment(c.excuseUntil), c.excuse)
+	add(c.exitReason != "" && c.mayExitUntil >= now, "allowed to exit until %s: %s", moment(c.mayExitUntil), c.exitReason)
 	return strings.Join(parts, "; ")
 }
 

@@ -32,9 +32,9 @@ func TestDescribe(t *testing.T) {
 	m1.StepClock(5_000_000)
 	advance(t, w, 2e9)
 	m1.PausedUntil = 3e9
-	m1.cond = health{syncFactor: 7, trigger: &trigger{path: stableFiles, calls: 4}}
+	m1.cond = faultState{syncFactor: 7, trigger: &trigger{path: stableFiles, calls: 4}}
 	w.net.SetCondition(0, 1, engine.Condition{Cut: true, ExtraNanos: 5})
-	m2.cond = health{destroyed: wiped, poweredOff: true, downUntil: 4e9}
+	m2.cond = faultState{destroyed: wiped, poweredOff: true, downUntil: 4e9}
 
 	w.roles = []jepsen.Role{
 		{Member: "m1", Life: 2, At: 1_500_000_000, State: "leader", Term: 3},

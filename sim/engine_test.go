@@ -12,7 +12,7 @@ import (
 )
 
 // Reusing an engine does not affect a run, even if the previous run was stopped with live processes.
-func TestEngineKeepsNothing(t *testing.T) {
+func TestEngineReuseDoesNotAffectRun(t *testing.T) {
 	o := toyOptions(6, "good")
 	alone, err := Run(t.Context(), o)
 	require.NoError(t, err)
@@ -34,7 +34,7 @@ func TestEngineKeepsNothing(t *testing.T) {
 }
 
 // A runtime for another module is rejected, and so is an invalid module.
-func TestRuntimeOfAnotherModule(t *testing.T) {
+func TestMismatchedRuntimeIsRejected(t *testing.T) {
 	runtime, err := engine.NewRuntime(t.Context(), "", []byte(idleGuest))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, runtime.Close(t.Context())) }()

@@ -12,7 +12,7 @@ import (
 )
 
 // Generated schedules are valid, and every kind of fault occurs for some seed.
-func TestScheduleOfManySeeds(t *testing.T) {
+func TestGeneratedSchedulesAreValid(t *testing.T) {
 	seen := map[string]int{}
 	for seed := range uint64(400) {
 		nodes := 3 + 2*int(seed%2)
@@ -42,7 +42,7 @@ func TestScheduleOfManySeeds(t *testing.T) {
 }
 
 // Only the requested kinds of faults are generated. An empty list produces no faults.
-func TestScheduleOfChosenKinds(t *testing.T) {
+func TestScheduleUsesRequestedKinds(t *testing.T) {
 	o := Options{Seed: 4, Nodes: 3, Duration: time.Minute, Faults: []string{"kill", "clock-step"}}
 	p := Derive(o)
 	for _, f := range Schedule(o, &p) {
@@ -53,7 +53,7 @@ func TestScheduleOfChosenKinds(t *testing.T) {
 }
 
 // A 24-hour run keeps the requested pace until the final quiet period, and its log stays within the limits.
-func TestScheduleOfADay(t *testing.T) {
+func TestLongScheduleKeepsPace(t *testing.T) {
 	for seed := range uint64(40) {
 		o := Options{Seed: seed, Nodes: 3, Duration: MaxDuration, OpsPerSecond: 1, Pace: 6 * time.Minute, Module: []byte{0}}
 		require.NoError(t, o.check())
@@ -72,7 +72,7 @@ func TestScheduleOfADay(t *testing.T) {
 }
 
 // A shorter run's faults are a prefix of a longer run's faults for the same seed.
-func TestScheduleIsAPrefix(t *testing.T) {
+func TestShortScheduleIsPrefixOfLong(t *testing.T) {
 	o := Options{Seed: 7, Nodes: 5, Duration: 30 * time.Second}
 	p := Derive(o)
 	short := Schedule(o, &p)
@@ -90,7 +90,7 @@ func TestScheduleIsAPrefix(t *testing.T) {
 }
 
 // No run sustains the fastest pace of two faults per second.
-func TestLongRunsRecover(t *testing.T) {
+func TestLongRunsLimitFaultRate(t *testing.T) {
 	for seed := range uint64(100) {
 		o := Options{Seed: seed, Nodes: 3, Duration: 10 * time.Minute}
 		p := Derive(o)

@@ -31,8 +31,8 @@ type formation struct {
 
 // node is the configuration of a machine in a run with a formation.
 type node struct {
-	flags note.NodeFlags
-	meant string // label of the unrelated cluster that the node belongs to; empty for the main cluster
+	flags           note.NodeFlags
+	intendedCluster string // label of the unrelated cluster that the node belongs to; empty for the main cluster
 	// joins makes the node start with --retry-join set to the current servers.
 	joins bool
 	// held prevents the node from starting. lost means that it is not expected to serve again.
@@ -53,7 +53,7 @@ type nodeLife struct {
 	number    int
 	addr      string // advertised address
 	member    string
-	used      []jepsen.Server
+	used      []jepsen.MemberInfo
 	connected bool // set once a client agent has found a server
 }
 
@@ -82,7 +82,7 @@ func newFormation(s *scenario) *formation {
 		switch {
 		case i >= plan.Servers+plan.Agents:
 			n.held = true
-			n.meant = "neighbor"
+			n.intendedCluster = "neighbor"
 		case i >= plan.Servers:
 			n.flags.Client = true
 			n.flags.Expect = 0
@@ -110,7 +110,7 @@ func newFormation(s *scenario) *formation {
 // servers returns the servers of the main cluster, which the clients use.
 func (f *formation) servers() []*machine {
 	return slices.DeleteFunc(slices.Clone(f.s.members), func(m *machine) bool {
-		return m.node.flags.Client || m.node.meant != ""
+		return m.node.flags.Client || m.node.intendedCluster != ""
 	})
 }
 
@@ -124,7 +124,7 @@ func (f *formation) starting(m *machine) {
 	switch {
 	case n.flags.Advertise != "":
 		flags.Advertise = n.flags.Advertise
-	case plan.AdvertiseNames && n.meant == "":
+	case plan.AdvertiseNames && n.intendedCluster == "":
 		flags.Advertise = m.Name + domain
 	}
 	switch {
@@ -147,7 +147,7 @@ func (f *formation) starting(m *machine) {
 	m.Args = []string{"node", flags.Arg(), f.w.plan.Knobs.Arg()}
 	n.life = &nodeLife{
 		number: m.Incarnation + 1, addr: fmt.Sprint(flags.Advertise, ":", peerPort),
-		NodeLife: jepsen.NodeLife{Name: m.Name, Meant: n.meant, Agent: flags.Client, From: f.w.Now()},
+		NodeLife: jepsen.NodeLife{Name: m.Name, IntendedCluster: n.intendedCluster, Agent: flags.Client, From: f.w.Now()},
 	}
 	f.lives = append(f.lives, n.life)
 }
@@ -163,7 +163,7 @@ func (f *formation) ended(m *machine, e engine.Exit) bool {
 		!strings.Contains(last, replica.ErrRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
 		return false
 	}
-	if n := m.node; n.flags.DeadAfter > 0 && n.meant == "" { // the leader may have removed a server without a join list
+	if n := m.node; n.flags.DeadAfter > 0 && n.intendedCluster == "" { // the leader may have removed a server without a join list
 		n.flags.Join = nil
 		n.joins = true
 	}
@@ -180,7 +180,7 @@ func (f *formation) lookupHost(name string) (ips []string) {
 	for _, m := range f.s.members {
 		n := m.node
 		if n.listedAt != 0 && n.listedAt <= f.w.Now() &&
-			(name == m.Name+domain || name == serviceName && !n.flags.Client && n.meant == "") {
+			(name == m.Name+domain || name == serviceName && !n.flags.Client && n.intendedCluster == "") {
 			f.lookups++
 			ips = slices.Insert(ips, int(f.w.draws.at(forFormation, 8, f.lookups)%uint64(len(ips)+1)), m.IP)
 		}
@@ -192,7 +192,7 @@ func (f *formation) lookupHost(name string) (ips []string) {
 // to then. Procedures use operator 0.
 func (f *formation) request(who int, to []*machine, c operator.Change, patience time.Duration, then func(done bool)) {
 	c.Op = operator.Request
-	task := operator.Task{Changes: []operator.Change{c}, Patience: patience}
+	task := operator.Task{Changes: []operator.Change{c}, RetryFor: patience}
 	for _, m := range to {
 		url := clientURL(m)
 		if c.Path == "/readyz" {
@@ -280,7 +280,7 @@ func (f *formation) allVote() bool {
 		}
 		l := m.node.life
 		return !l.Votes || len(l.used) != len(servers) ||
-			slices.ContainsFunc(l.used, func(s jepsen.Server) bool { return !s.Votes })
+			slices.ContainsFunc(l.used, func(s jepsen.MemberInfo) bool { return !s.Votes })
 	})
 }
 
@@ -289,7 +289,7 @@ func (f *formation) allVote() bool {
 func (f *formation) settled() bool {
 	moving := func(m *machine) bool {
 		l := m.node.life
-		return !slices.ContainsFunc(l.used, func(s jepsen.Server) bool {
+		return !slices.ContainsFunc(l.used, func(s jepsen.MemberInfo) bool {
 			return s.Addr == l.addr && strings.TrimLeft(s.ID, "0") == l.member
 		})
 	}

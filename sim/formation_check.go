@@ -62,7 +62,7 @@ func (f *formation) noted(p *process, kind note.Kind, b []byte) (handled bool, e
 }
 
 func (l *nodeLife) updateVotes() {
-	l.Votes = slices.ContainsFunc(l.used, func(s jepsen.Server) bool {
+	l.Votes = slices.ContainsFunc(l.used, func(s jepsen.MemberInfo) bool {
 		return s.Votes && strings.TrimLeft(s.ID, "0") == l.member
 	})
 }
@@ -108,7 +108,7 @@ func (f *formation) checkOldData(m *machine) {
 
 // formationCheckers lists the standard checkers that also apply to the main cluster in a run with a formation.
 var formationCheckers = []string{
-	"invariants", "order", "in-order", "watch", "ttl", "local-reads", "linearizable", "answers",
+	"invariants", "order", "in-order", "watch", "ttl", "local-reads", "linearizable", "responses",
 }
 
 // check runs the formation checkers on the whole run, and the standard checkers on the main cluster only.
@@ -142,7 +142,7 @@ func (f *formation) check(run *jepsen.Run) (out []jepsen.Result) {
 	own.Roles = slices.DeleteFunc(slices.Clone(run.Roles), func(r jepsen.Role) bool { return outside(r.Member, r.Life) })
 	own.History = slices.DeleteFunc(slices.Clone(run.History), func(o jepsen.Operation) bool {
 		n := run.NodeOf(&o)
-		return o.Denied() || n != nil && n.Meant != "" && o.Call >= n.From || o.Cluster != "" && o.Cluster != first.Cluster
+		return o.Denied() || n != nil && n.IntendedCluster != "" && o.Call >= n.From || o.Cluster != "" && o.Cluster != first.Cluster
 	})
 	// A client agent may switch servers between requests, so per-member read guarantees do not apply to it.
 	direct := own

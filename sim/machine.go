@@ -26,13 +26,13 @@ type machine struct {
 	configurations ownConfigurations
 	membership     membership
 	node           *node // nil in a run without a formation
-	// earlierLives is the number of incarnations that ran the earlier version.
-	earlierLives int
+	// earlierIncarnations is the number of incarnations that ran the earlier version.
+	earlierIncarnations int
 	// earlierOver, if set, ends the outage that is recorded while the earlier version runs.
 	earlierOver   func()
 	basePPM       int64 // clock drift in the absence of faults
 	slowSyncNanos int64 // added to every fsync by the run's slowdown
-	cond          health
+	cond          faultState
 }
 
 // process is a simulated process and its reported state. It implements engine.Hooks.
@@ -69,15 +69,15 @@ func (m *machine) environment() (env []string) {
 	}
 	member := !m.mayExit
 	set(member && plan.Priorities != Priorities{}, build.PrioritiesEnv, plan.Priorities.variable())
-	set(member && !plan.Punctual, build.DelayEnv, d.lateness(who))
-	set(member && !plan.Punctual && plan.Preempts, build.InterruptsEnv, d.interrupts(who, plan.PreemptsOften))
+	set(member && !plan.NoDelays, build.DelayEnv, d.delays(who))
+	set(member && !plan.NoDelays && plan.Preempts, build.InterruptsEnv, d.interrupts(who, plan.PreemptsOften))
 	set(true, patch.VariantVariable, plan.Mutant)
 	set(member, limits.Variable, limits.Encode(plan.Limits))
 	// The recovery drill needs the members' password hashing limit to verify the passwords on the recovered disk.
 	set(m.Name == drillName, limits.Variable, limits.Encode([]limits.Value{
 		{Limit: passwordMemory, Value: minPasswordMemory},
 	}))
-	set(member && plan.WorkTakesTime, build.WorkEnv, d.workPrices(who))
+	set(member && plan.WorkTakesTime, build.WorkEnv, d.cpuCosts(who))
 	return env
 }
 
@@ -147,7 +147,7 @@ func (p *process) DiskFault(op disk.Op, path string) disk.Fault { return p.m.dis
 
 func (p *process) AfterDisk(op disk.Op, path string, errno sys.Errno) {
 	if errno == disk.NoSpace && p.m.cond.full {
-		p.m.excuseFor("a full disk", p.Now())
+		p.m.allowExit("a full disk", p.Now())
 	}
 	p.checkLogFailure(op, path, errno)
 }

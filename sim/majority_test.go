@@ -34,7 +34,7 @@ func TestMajority(t *testing.T) {
 }
 
 // Figure 8 of the Raft paper: an entry of an earlier term is not committed by reaching a majority.
-func TestMajorityInALaterTerm(t *testing.T) {
+func TestEarlierTermEntryIsNotCommittedByMajority(t *testing.T) {
 	r := newReporting(t, 3)
 	store := func(member int, inTerm uint64, text string) {
 		r.members[member].term = inTerm

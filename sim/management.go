@@ -60,7 +60,7 @@ func (pc probeCounts) countManagementProbes(run *jepsen.Run) {
 		if !o.Op.Manages() || o.User == jepsen.Root || o.Status == 0 && o.Outcome != jepsen.OK {
 			continue
 		}
-		if o.Conduct == jepsen.HoldsLastByte && o.Denied() {
+		if o.Behavior == jepsen.DelaysLastByte && o.Denied() {
 			pc.reached(probeHeldUpload)
 		}
 		if !authEnabledAt(run, o.Call) {

@@ -61,12 +61,12 @@ func (w *world) notedTable(p *process, b []byte) error {
 // empty disk. A removed member exits on its own.
 func (s *scenario) followTable() {
 	for _, m := range s.members {
-		i := slices.IndexFunc(s.w.table.Servers, func(one jepsen.Server) bool {
+		i := slices.IndexFunc(s.w.table.Servers, func(one jepsen.MemberInfo) bool {
 			return one.Addr == fmt.Sprintf("%s:%d", memberIP(m.Index), peerPort)
 		})
 		own := &m.membership
 		switch {
-		case i < 0 && slices.ContainsFunc(s.w.table.Servers, func(one jepsen.Server) bool { return one.ID == own.id }):
+		case i < 0 && slices.ContainsFunc(s.w.table.Servers, func(one jepsen.MemberInfo) bool { return one.ID == own.id }):
 			// The member's address now points to a clone of its disk.
 		case i < 0 && own.id != "":
 			s.removed(m)
@@ -118,12 +118,12 @@ func (m *machine) printed(err error) bool {
 
 // silence records the start of a period in which member cannot respond to peer, or to any peer if peer is empty.
 func (w *world) silence(member, peer string) {
-	w.silences = append(w.silences, jepsen.Silence{Member: member, Peer: peer, From: w.Now(), To: math.MaxInt64})
+	w.silences = append(w.silences, jepsen.Unresponsive{Member: member, Peer: peer, From: w.Now(), To: math.MaxInt64})
 }
 
 // endSilence ends the period started by silence.
 func (w *world) endSilence(member, peer string) {
-	if i := slices.IndexFunc(w.silences, func(s jepsen.Silence) bool {
+	if i := slices.IndexFunc(w.silences, func(s jepsen.Unresponsive) bool {
 		return s.Member == member && s.Peer == peer && s.To == math.MaxInt64
 	}); i >= 0 {
 		w.silences[i].To = w.Now()
@@ -146,7 +146,7 @@ func (s *scenario) added(m *machine, id string) {
 	s.w.log(m.Name, "added",
 		fmt.Sprintf("to the member table, ID %s; starts in %v", id, time.Duration(after).Round(time.Microsecond)))
 	at := s.w.Now()
-	waited := m.blank()
+	waited := m.hasNoIdentity()
 	s.w.At(at+after, func() {
 		switch {
 		case own.id != id:
@@ -160,9 +160,9 @@ func (s *scenario) added(m *machine, id string) {
 	})
 }
 
-// blank reports whether the machine has no member identity yet. A process killed during startup may already have stored
+// hasNoIdentity reports whether the machine has no member identity yet. A process killed during startup may already have stored
 // its ID.
-func (m *machine) blank() bool {
+func (m *machine) hasNoIdentity() bool {
 	return !m.membership.ran && len(m.Disk.Files(m.Name+".data/raft/id")) == 0
 }
 
@@ -180,7 +180,7 @@ func (s *scenario) join(m *machine) {
 		s.w.reached(probeReplaced)
 	}
 	m.Disk = disk.New()
-	m.cond = health{poweredOff: m.cond.poweredOff}
+	m.cond = faultState{poweredOff: m.cond.poweredOff}
 	m.configurations = ownConfigurations{}
 	m.LagNanos = 0
 	for e := range s.w.holders { // iteration order does not matter
@@ -229,7 +229,7 @@ func (s *scenario) clusterWith(m *machine) []*machine {
 
 // absent reports whether the machine is not expected to serve requests.
 func (m *machine) absent() bool {
-	return m.cond.destroyed != "" || m.membership.outside || m.node != nil && (m.node.lost || m.node.meant != "")
+	return m.cond.destroyed != "" || m.membership.outside || m.node != nil && (m.node.lost || m.node.intendedCluster != "")
 }
 
 // notedOperator handles an operator's report and checks that acknowledged changes are reflected in the member table.
@@ -244,15 +244,15 @@ func (w *world) notedOperator(p *process, b []byte) error {
 		q.Return = q.Return - engine.EpochNanos
 		w.memberRequests = append(w.memberRequests, q)
 	}
-	if r.Refusals > 0 {
+	if r.Conflicts > 0 {
 		w.reached(probeRejectedChange)
 		if p.m.membership.together {
 			w.reached(probeRejectedOfTwo)
 		}
 	}
-	known := slices.ContainsFunc(w.table.Servers, func(s jepsen.Server) bool { return s.ID == r.ID })
+	known := slices.ContainsFunc(w.table.Servers, func(s jepsen.MemberInfo) bool { return s.ID == r.ID })
 	ever := slices.ContainsFunc(w.tables, func(t jepsen.Table) bool {
-		return slices.ContainsFunc(t.Servers, func(s jepsen.Server) bool { return s.ID == r.ID })
+		return slices.ContainsFunc(t.Servers, func(s jepsen.MemberInfo) bool { return s.ID == r.ID })
 	})
 	switch {
 	case r.Outcome != operator.Done || r.ID == "":
@@ -272,7 +272,7 @@ func (s *scenario) knowsMember(m *machine) bool {
 	return slices.ContainsFunc(s.members, func(peer *machine) bool {
 		if used := m.configurations.used; len(used) > 0 {
 			return !peer.absent() &&
-				slices.ContainsFunc(used, func(one jepsen.Server) bool { return one.Addr == peerAddr(peer) })
+				slices.ContainsFunc(used, func(one jepsen.MemberInfo) bool { return one.Addr == peerAddr(peer) })
 		}
 		return !peer.absent() && strings.Contains(strings.Join(m.Args, " "), peerAddr(peer))
 	})

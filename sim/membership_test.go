@@ -32,7 +32,7 @@ func (n *nemesis) table(t *testing.T, index uint64, ids map[int]string) {
 	var table jepsen.Table
 	for i := range n.s.members {
 		if id := ids[i]; id != "" {
-			table.Servers = append(table.Servers, jepsen.Server{ID: id, Addr: peerAddr(n.s.members[i])})
+			table.Servers = append(table.Servers, jepsen.MemberInfo{ID: id, Addr: peerAddr(n.s.members[i])})
 		}
 	}
 	table.LogIndex = index
@@ -42,7 +42,7 @@ func (n *nemesis) table(t *testing.T, index uint64, ids map[int]string) {
 }
 
 // A new member gets a process and an empty disk. A removed member keeps both until it exits or is added again.
-func TestMachinesFollowTheTable(t *testing.T) {
+func TestMachinesTrackMembership(t *testing.T) {
 	n := changing(t)
 	m, w := n.s.members, n.s.w
 	n.table(t, 4, map[int]string{0: "a", 1: "b"})
@@ -71,7 +71,7 @@ func TestMachinesFollowTheTable(t *testing.T) {
 }
 
 // Changes acknowledged to an operator must appear in the member table.
-func TestConfirmedChangesAreInTheTable(t *testing.T) {
+func TestAcknowledgedChangesAppearInMemberTable(t *testing.T) {
 	n := changing(t)
 	n.table(t, 4, map[int]string{0: "a", 1: "b"})
 	told := func(op, id string) int {

@@ -15,8 +15,8 @@ import (
 // nemesis injects the scheduled faults and records their targets. It is named after Jepsen's fault injector.
 type nemesis struct {
 	links
-	s      *scenario
-	struck []Fault // faults in injection order, with their actual targets
+	s        *scenario
+	injected []Fault // faults in injection order, with their actual targets
 	// undo maps the ID of each active fault to the function that heals it.
 	undo map[int]func()
 	// healedAt is when all faults were last healed in order to test one fault in isolation.
@@ -48,7 +48,7 @@ func newNemesis(s *scenario, faults []Fault) *nemesis {
 		lastSetter: map[setting]int{},
 	}
 	for _, f := range slices.SortedFunc(slices.Values(faults), func(a, b Fault) int { return cmp.Compare(a.ID, b.ID) }) {
-		s.w.At(f.At, func() { n.strike(f) })
+		s.w.At(f.At, func() { n.inject(f) })
 	}
 	return n
 }
@@ -60,7 +60,7 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 		if c.Member != m.Name {
 			continue
 		}
-		if voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s jepsen.Server) bool {
+		if voters := slices.DeleteFunc(slices.Clone(c.Servers), func(s jepsen.MemberInfo) bool {
 			return !s.Votes
 		}); len(voters) < MinNodes {
 			return false // no election is possible without this member
@@ -69,7 +69,7 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 	}
 	since -= int64(time.Second)
 	return len(n.s.w.plan.Upgrades) == 0 && len(n.changes) == 0 &&
-		!slices.ContainsFunc(n.struck, func(f Fault) bool {
+		!slices.ContainsFunc(n.injected, func(f Fault) bool {
 			hangs := strings.HasPrefix(f.Kind, "hung-") // a blocked fsync outlasts its fault
 			switch {
 			case f.At+f.For < since, f.Kind == "hung-disk" && f.Member == m.Name,
@@ -85,8 +85,8 @@ func (n *nemesis) onlyHung(m *machine, since int64) bool {
 // setting identifies a setting that only one fault can override at a time.
 type setting struct{ kind, member, other string }
 
-// strike injects a fault, if possible, and schedules its end.
-func (n *nemesis) strike(f Fault) { n.attempt(f, f.At) }
+// inject injects a fault, if possible, and schedules its end.
+func (n *nemesis) inject(f Fault) { n.attempt(f, f.At) }
 
 // attempt injects a fault that was originally due at time first. A destructive fault is postponed until the cluster can
 // tolerate it. The decision log records the original time, so that a replay repeats the postponement.
@@ -116,8 +116,8 @@ func (n *nemesis) attempt(f Fault, first int64) {
 	if w.Now() < n.noFaultsUntil {
 		return
 	}
-	detail, undo := k.strike(n, &f)
-	w.recording.struck(f, detail)
+	detail, undo := k.inject(n, &f)
+	w.recording.recordInjection(f, detail)
 	if detail == "" {
 		return // the fault was not applicable
 	}
@@ -149,7 +149,7 @@ func (n *nemesis) end(f *Fault) {
 func (n *nemesis) record(f Fault, first int64) {
 	f.At = first
 	f.Leader = false
-	n.struck = append(n.struck, f)
+	n.injected = append(n.injected, f)
 }
 
 // undoUnlessReplaced returns an undo function that does nothing if a later fault has changed the
@@ -169,8 +169,8 @@ func (n *nemesis) undoUnlessReplaced(f *Fault, of scope, undo func()) func() {
 
 // healAll heals all active faults in injection order.
 func (n *nemesis) healAll() {
-	for i := range n.struck {
-		id := n.struck[i].ID
+	for i := range n.injected {
+		id := n.injected[i].ID
 		if undo := n.undo[id]; undo != nil {
 			delete(n.undo, id)
 			n.s.w.recording.healed(id, n.s.w.Now())
@@ -232,18 +232,18 @@ func (n *nemesis) cutPower(m *machine, f *Fault, down int64) {
 	m.KillAfter(f.N, func() { m.powerCut(chance) })
 }
 
-// aimedKill kills a process when it accesses a certain kind of file. Randomly timed kills rarely fall between two
+// triggeredKill kills a process when it accesses a certain kind of file. Randomly timed kills rarely fall between two
 // related writes.
-func (n *nemesis) aimedKill(f *Fault) (string, func()) { return n.aimed(f, killTriggers, nil) }
+func (n *nemesis) triggeredKill(f *Fault) (string, func()) { return n.setTrigger(f, killTriggers, nil) }
 
-func (n *nemesis) aimedCut(f *Fault) (string, func()) {
+func (n *nemesis) triggeredPowerCut(f *Fault) (string, func()) {
 	chance := n.chance(f)
-	return n.aimed(f, cutTriggers, func(m *machine) { m.powerCut(chance) })
+	return n.setTrigger(f, cutTriggers, func(m *machine) { m.powerCut(chance) })
 }
 
-// aimed sets one of the given triggers on the fault's target. The trigger stays set beyond the fault's duration,
+// setTrigger sets one of the given triggers on the fault's target. The trigger stays set beyond the fault's duration,
 // because the most important files are written only during elections, which are rare.
-func (n *nemesis) aimed(f *Fault, triggers []target, and func(*machine)) (string, func()) {
+func (n *nemesis) setTrigger(f *Fault, triggers []target, and func(*machine)) (string, func()) {
 	m := n.member(f)
 	if m == nil {
 		return "", nil
@@ -379,9 +379,9 @@ func (n *nemesis) follower(f *Fault) *machine {
 	return n.member(f)
 }
 
-// absence keeps a follower down long enough for the leader's retries to back off. The leader is never targeted, because
+// longDowntime keeps a follower down long enough for the leader's retries to back off. The leader is never targeted, because
 // a new leader would reset the backoff.
-func (n *nemesis) absence(f *Fault) (string, func()) {
+func (n *nemesis) longDowntime(f *Fault) (string, func()) {
 	if n.follower(f) == nil {
 		return "", nil
 	}

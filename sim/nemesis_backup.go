@@ -10,21 +10,21 @@ import (
 // backupFiles is the directory on each member's disk that holds table backups.
 const backupFiles = "backup/"
 
-// troublesOfBackups is the number of failure modes in backupTrouble.
-const troublesOfBackups = 4
+// backupFailureModes is the number of failure modes in backupFailure.
+const backupFailureModes = 4
 
-// backupTrouble waits until a member accesses a backup, and then kills it, cuts its power, fails its disk or fills its
+// backupFailure waits until a member accesses a backup, and then kills it, cuts its power, fails its disk or fills its
 // disk.
-func backupTrouble(n *nemesis, f *Fault) (string, func()) {
+func backupFailure(n *nemesis, f *Fault) (string, func()) {
 	m := n.member(f)
 	if m == nil {
 		return "", nil
 	}
-	after := f.N / troublesOfBackups
+	after := f.N / backupFailureModes
 	a := &trigger{path: backupFiles, op: anyOp, calls: after, down: f.For, fault: f}
 	m.cond.trigger = a
 	disk := Fault{ID: f.ID, Kind: f.Kind, Member: m.Name, N: after}
-	switch f.N % troublesOfBackups {
+	switch f.N % backupFailureModes {
 	case 0:
 		return fmt.Sprintf("killed %d host calls after accessing a backup", after), nil
 	case 1:
@@ -54,7 +54,7 @@ func backupTrouble(n *nemesis, f *Fault) (string, func()) {
 	return fmt.Sprintf("the disk has %d bytes free when a backup is accessed", disk.N), nil
 }
 
-// bytesLeft is the step size, in bytes, of the free space that backupTrouble leaves on a full disk. A backup shard is a
+// bytesLeft is the step size, in bytes, of the free space that backupFailure leaves on a full disk. A backup shard is a
 // few hundred bytes.
 const bytesLeft = 100
 
@@ -79,7 +79,7 @@ func (pc probeCounts) countBackupProbes(run *jepsen.Run) {
 			pc.reached(probeTableAcross)
 		}
 		if lifeAt(run, member, o.Call) < lifeAt(run, member, o.Return) {
-			pc.reached(probeTableGoesOn)
+			pc.reached(probeTableRestoreResumed)
 		}
 		if b := made[o.BackupID]; b != nil && lifeAt(run, member, b.Return) < lifeAt(run, member, o.Call) {
 			pc.reached(probeBackupKept)

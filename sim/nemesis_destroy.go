@@ -8,8 +8,8 @@ import (
 
 // Reasons for a destroyed disk.
 const (
-	wiped  = "a wiped disk"
-	rotten = "bit rot"
+	wiped     = "a wiped disk"
+	corrupted = "bit rot"
 )
 
 // mayDestroy reports whether the cluster can lose another disk. A quorum of intact members must remain and be running,
@@ -38,15 +38,15 @@ func (n *nemesis) rot(f *Fault) (string, func()) {
 		return "", nil
 	}
 	n.destroyed++
-	if leader := n.s.w.leader; f.ofLast() && leader != nil {
-		return n.rotOfLast(f, leader)
+	if leader := n.s.w.leader; f.corruptsTail() && leader != nil {
+		return n.rotLogTail(f, leader)
 	}
 	n.rotDown(m, f, f.For, (*machine).rot)
 	return "a bit in its log flips while it is down", nil
 }
 
-// ofLast reports whether the fault corrupts the last entries of the log.
-func (f *Fault) ofLast() bool { return f.Kind == "rot" && f.N%2 == 1 }
+// corruptsTail reports whether the fault corrupts the last entries of the log.
+func (f *Fault) corruptsTail() bool { return f.Kind == "rot" && f.N%2 == 1 }
 
 // rotDown kills a member and corrupts its disk before it restarts.
 func (n *nemesis) rotDown(m *machine, f *Fault, down int64, flip func(*machine, disk.Chance) bool) {
@@ -57,15 +57,15 @@ func (n *nemesis) rotDown(m *machine, f *Fault, down int64, flip func(*machine, 
 			n.destroyed-- // there was no data to corrupt
 			return
 		}
-		m.cond.destroyed = rotten
+		m.cond.destroyed = corrupted
 		n.s.w.hit(f)
 	})
 }
 
-// rotOfLast corrupts the last entries on one member of the bare majority that stores them. It then isolates the leader,
+// rotLogTail corrupts the last entries on one member of the bare majority that stores them. It then isolates the leader,
 // leaving the corrupted member with peers that never received those entries. The corrupted member must not help elect
 // any of them. The leader returns intact, so no data is lost.
-func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
+func (n *nemesis) rotLogTail(f *Fault, leader *machine) (string, func()) {
 	w := n.s.w
 	m := n.machine(f.Member)
 	if m == leader {
@@ -80,7 +80,7 @@ func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 			behind[v] = true
 		}
 	}
-	at := w.Now() + lastGathers
+	at := w.Now() + tailAccumulateTime
 	heal := n.until(at, n.cutAll(func(from, to int) bool { return behind[from] != behind[to] }))
 	free := func() {}
 	w.At(at, func() {
@@ -92,10 +92,10 @@ func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 			n.destroyed-- // another fault has already stopped it
 			return
 		}
-		n.rotDown(m, f, min(down, lastGathers), (*machine).rotTail)
+		n.rotDown(m, f, min(down, tailAccumulateTime), (*machine).rotTail)
 		free = n.cutAll(func(from, to int) bool { return from == leader.Index || to == leader.Index })
 	})
-	f.For = lastGathers + lastAlone
+	f.For = tailAccumulateTime + tailIsolationTime
 	return "while it is down, bits flip in its last entries, which only a bare majority has stored; then the leader is isolated", func() {
 		if !struck {
 			struck = true
@@ -106,11 +106,11 @@ func (n *nemesis) rotOfLast(f *Fault, leader *machine) (string, func()) {
 	}
 }
 
-// lastGathers is how long rotOfLast lets entries accumulate. lastAlone is how long it then isolates the leader, which
+// tailAccumulateTime is how long rotLogTail lets entries accumulate. tailIsolationTime is how long it then isolates the leader, which
 // is enough for a restart and an election.
 const (
-	lastGathers = 700_000_000
-	lastAlone   = 1_900_000_000
+	tailAccumulateTime = 700_000_000
+	tailIsolationTime  = 1_900_000_000
 )
 
 // wipe erases a member's disk, or only its log or ID file. The member must not rejoin as if it were new, even if the

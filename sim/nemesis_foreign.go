@@ -29,7 +29,7 @@ type foreignProcess struct {
 func (n *nemesis) foreign(f *Fault) (string, func()) {
 	m := n.member(f)
 	w := n.s.w
-	if m == nil || !n.mayMeetForeign(m) {
+	if m == nil || !n.canInjectForeign(m) {
 		return "", nil
 	}
 	m.cond.downUntil = w.Now() + f.For
@@ -53,7 +53,7 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 			w.hit(f)
 			w.reached(probeForeign)
 			if f.N%2 == 1 {
-				apart = n.until(w.Now()+foreignApart, n.cutAll(func(from, to int) bool {
+				apart = n.until(w.Now()+foreignPartitionNanos, n.cutAll(func(from, to int) bool {
 					return from != m.Index && to != m.Index
 				}))
 			}
@@ -74,8 +74,8 @@ func (n *nemesis) foreign(f *Fault) (string, func()) {
 	}
 }
 
-// foreignApart is how long foreign separates the other machines, in nanoseconds. It allows for one election.
-const foreignApart = 1_300_000_000
+// foreignPartitionNanos is how long foreign separates the other machines, in nanoseconds. It allows for one election.
+const foreignPartitionNanos = 1_300_000_000
 
 // clone isolates a member and starts a copy of its disk at a new address, as if an operator had presumed the original
 // lost. The copy displaces another member from its machine. No member may vote for the copy: in a three-member cluster,
@@ -89,7 +89,7 @@ func (n *nemesis) clone(f *Fault) (string, func()) {
 	}
 	_, place := n.link(f)
 	m := n.member(f)
-	if m == nil || n.member(&Fault{Member: place.Name}) == nil || !n.mayMeetForeign(m) {
+	if m == nil || n.member(&Fault{Member: place.Name}) == nil || !n.canInjectForeign(m) {
 		return "", nil
 	}
 	args := slices.Clone(place.Args)
@@ -111,11 +111,11 @@ func (n *nemesis) endAcceptedClone(c *jepsen.Configuration) {
 	if c == nil {
 		return
 	}
-	n.strayed = slices.ContainsFunc(c.Servers, func(s jepsen.Server) bool {
+	n.strayed = slices.ContainsFunc(c.Servers, func(s jepsen.MemberInfo) bool {
 		return strings.HasPrefix(s.Addr, cloneNetwork)
 	})
-	for _, f := range n.struck {
-		believed := func(s jepsen.Server) bool { return strings.HasPrefix(s.Addr, f.cloneIP()+":") }
+	for _, f := range n.injected {
+		believed := func(s jepsen.MemberInfo) bool { return strings.HasPrefix(s.Addr, f.cloneIP()+":") }
 		if f.Kind == "clone" && n.undo[f.ID] != nil && slices.ContainsFunc(c.Servers, believed) {
 			n.s.w.At(n.s.w.Now(), func() { n.end(&f) })
 		}
@@ -132,10 +132,10 @@ const (
 	cloneIPs     = 250
 )
 
-// mayMeetForeign reports whether m can safely be exposed to another cluster. To recognize a foreign cluster, m must run
+// canInjectForeign reports whether m can safely be exposed to another cluster. To recognize a foreign cluster, m must run
 // the current version and have applied an entry. All disks must be intact, so that a majority remains, and no other
 // foreign process may be running.
-func (n *nemesis) mayMeetForeign(m *machine) bool {
+func (n *nemesis) canInjectForeign(m *machine) bool {
 	w := n.s.w
 	return w.plan.Spares == 0 && n.destroyed == 0 && len(w.plan.Upgrades) == 0 &&
 		!slices.ContainsFunc(n.s.members, (*machine).isForeign) &&

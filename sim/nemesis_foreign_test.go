@@ -27,11 +27,11 @@ func (n *nemesis) clientsReach(i int) bool { return !n.s.w.net.Condition(n.s.cli
 
 // All members but one get empty disks. The remaining member restarts once they have formed another cluster. Their
 // reports are ignored, and their disks are restored afterward.
-func TestForeign(t *testing.T) {
+func TestForeignClusterFault(t *testing.T) {
 	n := foreignNemesis(t)
 	w, m := n.s.w, n.s.members
 	own := m[1].Disk
-	n.strike(Fault{ID: 1, Kind: "foreign", Member: "m1", For: 1e9, N: 2000})
+	n.inject(Fault{ID: 1, Kind: "foreign", Member: "m1", For: 1e9, N: 2000})
 	assert.Equal(t, []bool{true, false, false}, []bool{n.clientsReach(0), n.clientsReach(1), n.clientsReach(2)})
 	for _, one := range m {
 		assert.Nil(t, one.proc, "%s was killed", one.Name)
@@ -50,20 +50,20 @@ func TestForeign(t *testing.T) {
 	assert.Empty(t, w.roles)
 	assert.Len(t, w.commits, 3)
 	assert.Nil(t, w.leader)
-	assert.False(t, n.mayMeetForeign(m[0]), "one such fault at a time")
+	assert.False(t, n.canInjectForeign(m[0]), "one such fault at a time")
 	advance(t, n.s.w, 1e9)
 	assert.Same(t, own, m[1].Disk)
 	assert.False(t, m[1].isForeign())
 	assert.True(t, n.clientsReach(1) && n.clientsReach(2))
-	assert.True(t, n.mayMeetForeign(m[0]))
+	assert.True(t, n.canInjectForeign(m[0]))
 }
 
 // The clone runs under the original's name on another member's machine while the original is isolated.
-func TestClone(t *testing.T) {
+func TestCloneFault(t *testing.T) {
 	n := foreignNemesis(t)
 	w, m := n.s.w, n.s.members
 	own := m[1].Disk
-	n.strike(Fault{ID: 1, Kind: "clone", Member: "m1", Other: "m2", For: 1e9})
+	n.inject(Fault{ID: 1, Kind: "clone", Member: "m1", Other: "m2", For: 1e9})
 	assert.NotNil(t, m[0].proc)
 	assert.Nil(t, m[1].proc)
 	assert.Equal(t, []string{"member", "m1", "10.0.2.2"}, m[1].Args)
@@ -84,11 +84,11 @@ func TestClone(t *testing.T) {
 }
 
 // The clone is stopped as soon as the cluster accepts it, before it can act as the member.
-func TestBelievedClone(t *testing.T) {
+func TestAcceptedCloneIsStopped(t *testing.T) {
 	n := foreignNemesis(t)
 	m := n.s.members
-	n.strike(Fault{ID: 1, Kind: "clone", Member: "m1", Other: "m2", For: 1e9})
-	c := jepsen.Configuration{Servers: []jepsen.Server{{ID: "m1", Addr: peerAddr(m[0])}, {ID: "m2", Addr: peerAddr(m[2])}}}
+	n.inject(Fault{ID: 1, Kind: "clone", Member: "m1", Other: "m2", For: 1e9})
+	c := jepsen.Configuration{Servers: []jepsen.MemberInfo{{ID: "m1", Addr: peerAddr(m[0])}, {ID: "m2", Addr: peerAddr(m[2])}}}
 	n.endAcceptedClone(&c)
 	advance(t, n.s.w, 1)
 	assert.True(t, m[1].isForeign())
@@ -104,15 +104,15 @@ func TestBelievedClone(t *testing.T) {
 }
 
 // The fault requires intact disks and a member that can recognize another cluster.
-func TestMayMeetForeign(t *testing.T) {
+func TestForeignClusterFaultPreconditions(t *testing.T) {
 	n := foreignNemesis(t)
 	m := n.s.members[0]
-	assert.True(t, n.mayMeetForeign(m))
+	assert.True(t, n.canInjectForeign(m))
 	n.destroyed = 1
-	assert.False(t, n.mayMeetForeign(m))
+	assert.False(t, n.canInjectForeign(m))
 	n.destroyed = 0
 	n.s.w.plan.Upgrades = []int64{1, 1, 1}
-	assert.False(t, n.mayMeetForeign(m))
+	assert.False(t, n.canInjectForeign(m))
 	n.s.w.plan.Upgrades, n.s.w.commits = nil, n.s.w.commits[1:]
-	assert.False(t, n.mayMeetForeign(m))
+	assert.False(t, n.canInjectForeign(m))
 }

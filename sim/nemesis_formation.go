@@ -123,7 +123,7 @@ const (
 	allInTurn     // the last voter must remain a member
 	allTogether   // the servers that remain must still have a quorum
 	withoutQuorum // one server, while the other servers are down
-	waysToLeave   = 8
+	leaveMethods  = 8
 )
 
 // leave makes some nodes leave the cluster and rejoin.
@@ -176,7 +176,7 @@ func (f *formation) evict(fault *Fault, m *machine, then func(removed bool)) {
 	if m.node.flags.DeadAfter > 0 {
 		id := m.node.member
 		lists := func(one *machine) bool {
-			return slices.ContainsFunc(one.node.life.used, func(s jepsen.Server) bool {
+			return slices.ContainsFunc(one.node.life.used, func(s jepsen.MemberInfo) bool {
 				return strings.TrimLeft(s.ID, "0") == id
 			})
 		}
@@ -237,7 +237,7 @@ func (f *formation) replaceAll(_ *Fault, m *machine, done func()) {
 		f.halt(one)
 		f.wipe(one)
 		f.resume(one)
-		f.request(0, []*machine{one}, operator.Change{Method: "GET", Path: "/readyz", Eager: true}, operatorPatience, next)
+		f.request(0, []*machine{one}, operator.Change{Method: "GET", Path: "/readyz", Eager: true}, operatorTimeout, next)
 	}
 	next(true)
 }
@@ -268,7 +268,7 @@ func (f *formation) updateMember(fault *Fault, m *machine, _ func()) {
 func (f *formation) newAddresses(fault *Fault, m *machine, done func()) {
 	list := []*machine{m}
 	if fault.N > 0 {
-		list = slices.DeleteFunc(slices.Clone(f.s.members), func(one *machine) bool { return one.node.meant != "" })
+		list = slices.DeleteFunc(slices.Clone(f.s.members), func(one *machine) bool { return one.node.intendedCluster != "" })
 	}
 	for _, one := range list {
 		f.halt(one)
@@ -281,21 +281,21 @@ func (f *formation) newAddresses(fault *Fault, m *machine, done func()) {
 	done()
 }
 
-// usurp starts an unrelated single-node cluster at the address of a current member.
-func (f *formation) usurp(_ *Fault, m *machine, _ func()) {
+// takeOverAddress starts an unrelated single-node cluster at the address of a current member.
+func (f *formation) takeOverAddress(_ *Fault, m *machine, _ func()) {
 	f.halt(m)
 	f.wipe(m)
-	m.node.meant = "usurper"
+	m.node.intendedCluster = "usurper"
 	m.node.joins = false
 	m.node.flags.Bootstrap = true
 	f.resume(m)
 }
 
-// neighbor removes a server, and later starts an unrelated cluster on its machine and the reserved ones.
-func (f *formation) neighbor(fault *Fault, m *machine, done func()) {
+// reuseMachine removes a server, and later starts an unrelated cluster on its machine and the reserved ones.
+func (f *formation) reuseMachine(fault *Fault, m *machine, done func()) {
 	list := []*machine{m}
 	for _, one := range f.s.members {
-		if one.node.meant == "neighbor" {
+		if one.node.intendedCluster == "neighbor" {
 			list = append(list, one)
 		}
 	}
@@ -317,7 +317,7 @@ func (f *formation) neighbor(fault *Fault, m *machine, done func()) {
 		m.node.lost = true // cleared when the node starts
 		for i, one := range list {
 			n := one.node
-			n.meant = "neighbor"
+			n.intendedCluster = "neighbor"
 			n.joins = false
 			n.flags.Expect = len(list)
 			n.flags.RetryJoin = addrs
@@ -330,8 +330,8 @@ func (f *formation) neighbor(fault *Fault, m *machine, done func()) {
 	})
 }
 
-// strand permanently cuts a server off from the other servers, but not from the client agents.
-func (f *formation) strand(_ *Fault, m *machine, _ func()) {
+// isolateFromServers permanently cuts a server off from the other servers, but not from the client agents.
+func (f *formation) isolateFromServers(_ *Fault, m *machine, _ func()) {
 	m.node.lost = true
 	f.s.nemesis.cutFrom(f.othersThan(m), m, true)
 }

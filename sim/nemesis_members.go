@@ -46,7 +46,7 @@ func (n *nemesis) mayRemove(count int) bool {
 // begin registers a membership change, so that the failure selected by f.N is injected at the appropriate step.
 func (n *nemesis) begin(f *Fault, m *machine, text string) (string, func()) {
 	f.Member = m.Name
-	c := &memberChange{fault: f, member: m, trouble: allTroubles[f.N%troubles], heal: func() {}}
+	c := &memberChange{fault: f, member: m, changeFailure: allChangeFailures[f.N%changeFailures], heal: func() {}}
 	n.changes = append(n.changes, c)
 	text += c.String()
 	n.membersStep(stepRequested, nil)

@@ -72,7 +72,7 @@ func transferLeader(n *nemesis, f *Fault) (string, func()) {
 		operator.Task{
 			Endpoints: []string{clientURL(n.machine(f.Member))},
 			Changes:   []operator.Change{change},
-			Patience:  time.Millisecond,
+			RetryFor:  time.Millisecond,
 		}.Arg(),
 	}
 	n.s.start(n.s.operators[i])

@@ -27,12 +27,12 @@ func testNemesis(t *testing.T) *nemesis {
 }
 
 // If two faults change the same setting, the later fault stays in effect until it ends.
-func TestLaterFaultHolds(t *testing.T) {
+func TestLaterFaultTakesPrecedence(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
-	n.strike(Fault{ID: 1, Kind: "slow-disk", Member: "m1", N: 10, For: 100})
-	n.strike(Fault{ID: 2, Kind: "slow-disk", Member: "m1", N: 20, For: 200})
-	n.strike(Fault{ID: 3, Kind: "slow-disk", Member: "m2", N: 30, For: 300})
+	n.inject(Fault{ID: 1, Kind: "slow-disk", Member: "m1", N: 10, For: 100})
+	n.inject(Fault{ID: 2, Kind: "slow-disk", Member: "m1", N: 20, For: 200})
+	n.inject(Fault{ID: 3, Kind: "slow-disk", Member: "m2", N: 30, For: 300})
 	n.undo[1]()
 	assert.EqualValues(t, 20, m.cond.syncFactor)
 	assert.EqualValues(t, 30, n.s.members[1].cond.syncFactor)
@@ -40,18 +40,18 @@ func TestLaterFaultHolds(t *testing.T) {
 	assert.Zero(t, m.cond.syncFactor)
 	assert.EqualValues(t, 30, n.s.members[1].cond.syncFactor)
 
-	n.strike(Fault{ID: 4, Kind: "flaky", Member: "m1", Other: "m2", N: 10, For: 100})
-	n.strike(Fault{ID: 5, Kind: "flaky", Member: "m1", Other: "m3", N: 20, For: 200})
+	n.inject(Fault{ID: 4, Kind: "flaky", Member: "m1", Other: "m2", N: 10, For: 100})
+	n.inject(Fault{ID: 5, Kind: "flaky", Member: "m1", Other: "m3", N: 20, For: 200})
 	n.undo[4]()
 	assert.Zero(t, n.s.w.net.Condition(0, 1).BreakPerMillion, "another link's fault holds nothing here")
 	assert.Equal(t, 20_000, n.s.w.net.Condition(0, 2).BreakPerMillion)
 }
 
 // A link stays clogged until all overlapping clog faults have ended.
-func TestClogsAreCounted(t *testing.T) {
+func TestOverlappingClogs(t *testing.T) {
 	n := testNemesis(t)
-	n.strike(Fault{ID: 1, Kind: "clog", Member: "m1", Other: "m2", For: 100})
-	n.strike(Fault{ID: 2, Kind: "clog", Member: "m1", Other: "m2", For: 200})
+	n.inject(Fault{ID: 1, Kind: "clog", Member: "m1", Other: "m2", For: 100})
+	n.inject(Fault{ID: 2, Kind: "clog", Member: "m1", Other: "m2", For: 200})
 	n.undo[2]()
 	assert.True(t, n.s.w.net.Condition(0, 1).Clogged)
 	n.undo[1]()
@@ -59,7 +59,7 @@ func TestClogsAreCounted(t *testing.T) {
 }
 
 // A disk is destroyed only while all other members are healthy, and pending triggers are cleared.
-func TestDestructionNeedsAWholeCluster(t *testing.T) {
+func TestDiskDestructionRequiresHealthyCluster(t *testing.T) {
 	n := testNemesis(t)
 	assert.True(t, n.mayDestroy())
 	n.s.members[1].StallClock(1e9)
@@ -67,17 +67,17 @@ func TestDestructionNeedsAWholeCluster(t *testing.T) {
 	advance(t, n.s.w, 2e9)
 	assert.True(t, n.mayDestroy())
 	n.s.members[2].cond.trigger = &trigger{}
-	n.strike(Fault{ID: 1, Kind: "wipe", Member: "m1", For: 100})
+	n.inject(Fault{ID: 1, Kind: "wipe", Member: "m1", For: 100})
 	assert.Nil(t, n.s.members[2].cond.trigger)
 	assert.Equal(t, 1, n.destroyed)
 	assert.False(t, n.mayDestroy(), "one of three is all that a quorum can mend")
 }
 
 // Bit rot on an empty disk has no effect and is not counted.
-func TestRotOfNothing(t *testing.T) {
+func TestBitRotOnEmptyDisk(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
-	n.strike(Fault{ID: 1, Kind: "rot", Member: "m1", For: 100})
+	n.inject(Fault{ID: 1, Kind: "rot", Member: "m1", For: 100})
 	m.proc.Kill()
 	assert.Empty(t, m.cond.destroyed)
 	assert.Zero(t, n.destroyed)
@@ -86,18 +86,18 @@ func TestRotOfNothing(t *testing.T) {
 
 // Tail corruption isolates one follower, corrupts the other, and then isolates the leader. If the fault ends early,
 // nothing is corrupted.
-func TestRotOfLast(t *testing.T) {
+func TestLogTailCorruption(t *testing.T) {
 	strike := func() *nemesis {
 		n := testNemesis(t)
 		n.s.w.leader = n.s.members[0]
-		n.strike(Fault{ID: 1, Kind: "rot", Member: "m1", Other: "m2", N: 1, For: 100})
+		n.inject(Fault{ID: 1, Kind: "rot", Member: "m1", Other: "m2", N: 1, For: 100})
 		return n
 	}
 	cut := func(n *nemesis, a, b int) bool { return n.cuts[[2]int{a, b}] > 0 && n.cuts[[2]int{b, a}] > 0 }
 	n := strike()
 	assert.True(t, cut(n, 2, 0) && cut(n, 2, 1) && !cut(n, 0, 1), "m3 is behind")
 	assert.False(t, n.s.members[1].proc.KillPending())
-	advance(t, n.s.w, lastGathers)
+	advance(t, n.s.w, tailAccumulateTime)
 	assert.True(t, n.s.members[1].proc.KillPending())
 	assert.True(t, cut(n, 0, 1) && cut(n, 0, 2) && !cut(n, 1, 2), "the leader is away")
 	assert.Equal(t, 1, n.destroyed)
@@ -106,7 +106,7 @@ func TestRotOfLast(t *testing.T) {
 
 	n = strike()
 	n.healAll()
-	advance(t, n.s.w, lastGathers)
+	advance(t, n.s.w, tailAccumulateTime)
 	assert.False(t, n.s.members[1].proc.KillPending())
 	assert.Zero(t, n.destroyed)
 	assert.False(t, cut(n, 0, 1) || cut(n, 0, 2) || cut(n, 1, 2))
@@ -130,7 +130,7 @@ func TestShortLeaderships(t *testing.T) {
 			assert.True(t, alone(m))
 		}
 		w.leader = n.s.members[0]
-		n.strike(Fault{ID: id, Kind: "short-leaderships", Member: "m1", Other: "m2", N: 2000 + int64(id), For: 1e9})
+		n.inject(Fault{ID: id, Kind: "short-leaderships", Member: "m1", Other: "m2", N: 2000 + int64(id), For: 1e9})
 		falls(0)
 		falls(2)
 		assert.False(t, alone(0))
@@ -156,7 +156,7 @@ func TestShortLeaderships(t *testing.T) {
 func TestSlowStart(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[1]
-	n.strike(Fault{ID: 1, Kind: "slow-start", Member: "m2", N: 2000, For: 1e9})
+	n.inject(Fault{ID: 1, Kind: "slow-start", Member: "m2", N: 2000, For: 1e9})
 	assert.True(t, m.proc.KillPending())
 	assert.Equal(t, int64(50e6), m.cond.downUntil)
 	assert.Equal(t, int64(2e6), m.LagNanos)
@@ -165,24 +165,24 @@ func TestSlowStart(t *testing.T) {
 }
 
 // An armed fault is counted only when its trigger fires.
-func TestArmedFaultsCountWhenTheyGoOff(t *testing.T) {
+func TestArmedFaultCountsWhenTriggered(t *testing.T) {
 	n := testNemesis(t)
-	n.strike(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 0, For: 100}) // any access to the vote file
-	n.strike(Fault{ID: 2, Kind: "disk-error", Member: "m2", N: 0, For: 100})
+	n.inject(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 0, For: 100}) // any access to the vote file
+	n.inject(Fault{ID: 2, Kind: "disk-error", Member: "m2", N: 0, For: 100})
 	assert.Empty(t, n.s.w.counts.Faults)
 	n.s.members[0].checkTrigger(disk.OpSync, "/m1.data/raft/stable/x")
 	assert.NotZero(t, n.s.members[1].diskFault(disk.OpWrite, "/m.data/f").Errno)
 	assert.Equal(t, map[string]int{"aimed-kill": 1, "disk-error": 1}, n.s.w.counts.Faults)
-	assert.True(t, n.s.members[1].cond.excuses(engine.Exit{Exited: true, Code: 1}, 1))
+	assert.True(t, n.s.members[1].cond.explainsExit(engine.Exit{Exited: true, Code: 1}, 1))
 }
 
 // A trigger that should tear a write ignores writes that cannot be torn.
-func TestTriggerTears(t *testing.T) {
+func TestTriggerIgnoresUntearableWrites(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
 	m.Disk = disk.New()
 	n.s.w.leader = m
-	n.strike(Fault{ID: 1, Kind: "aimed-cut", Member: "m2", Other: "m1", N: 0, For: 100})
+	n.inject(Fault{ID: 1, Kind: "aimed-cut", Member: "m2", Other: "m1", N: 0, For: 100})
 	n.s.members[1].Disk = m.Disk
 	n.s.members[1].checkTrigger(disk.OpWrite, "/m2.data/raft/log/00000000000000000001")
 	assert.False(t, n.s.members[1].proc.KillPending(), "no write goes over the end of a sector")
@@ -190,19 +190,19 @@ func TestTriggerTears(t *testing.T) {
 
 // Disk errors skip wazero's own open call, where they would cause a panic, and affect the process's first operation
 // instead.
-func TestDiskErrorIsForTheProcess(t *testing.T) {
+func TestDiskErrorSkipsRuntimeOpen(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
-	n.strike(Fault{ID: 1, Kind: "disk-error", Member: m.Name, N: 0, For: 100})
+	n.inject(Fault{ID: 1, Kind: "disk-error", Member: m.Name, N: 0, For: 100})
 	assert.Zero(t, m.diskFault(disk.OpOpen, rootPath).Errno)
 	assert.NotZero(t, m.diskFault(disk.OpOpen, "m1.data/raft/log/header").Errno)
 }
 
 // A trigger can skip a number of matching operations.
-func TestTriggerSkips(t *testing.T) {
+func TestTriggerSkipsOperations(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
-	n.strike(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 12<<8 | 1, For: 100}) // the second record of a vote
+	n.inject(Fault{ID: 1, Kind: "aimed-kill", Member: "m1", N: 12<<8 | 1, For: 100}) // the second record of a vote
 	armed := m.cond.trigger
 	m.checkTrigger(disk.OpWrite, "/m1.data/raft/stable/stable.0")
 	m.checkTrigger(disk.OpSync, "/m1.data/raft/stable/stable.0")

@@ -9,11 +9,11 @@ import (
 	"holdfast/sim/operator"
 )
 
-// operatorPatience is how long an operator retries a change. lastOperations limits how far the retries extend into the
+// operatorTimeout is how long an operator retries a change. lastOperations limits how far the retries extend into the
 // quiet period.
 const (
-	operatorPatience = 8 * time.Second
-	lastOperations   = 3 * time.Second
+	operatorTimeout = 8 * time.Second
+	lastOperations  = 3 * time.Second
 )
 
 // operators is the number of operator machines in runs that need them.
@@ -67,10 +67,10 @@ func (s *scenario) operateLater(f *Fault, wait time.Duration, changes ...operato
 			other.membership.together = true
 		}
 	}
-	patience := min(operatorPatience, time.Duration(w.plan.QuietAtNanos-w.Now())+lastOperations)
+	patience := min(operatorTimeout, time.Duration(w.plan.QuietAtNanos-w.Now())+lastOperations)
 	free.Args = []string{
 		"operator",
-		operator.Task{Endpoints: endpoints, Changes: changes, Patience: patience, Wait: wait}.Arg(),
+		operator.Task{Endpoints: endpoints, Changes: changes, RetryFor: patience, Wait: wait}.Arg(),
 	}
 	s.start(free)
 	return true

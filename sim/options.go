@@ -146,7 +146,7 @@ func (o *Options) check() error {
 		return fmt.Errorf("%w: formation: %q; valid values: %s",
 			ErrOptions, o.Formation, strings.Join(FormationModes(), " "))
 	case len(o.Before) > 0 || o.Workloads != nil && len(o.Workloads) == 0 ||
-		slices.Contains(o.Workloads, jepsen.RightsWorkload) || slices.ContainsFunc(o.Workloads, jepsen.IsV3):
+		slices.Contains(o.Workloads, jepsen.AccessWorkload) || slices.ContainsFunc(o.Workloads, jepsen.IsV3):
 		return fmt.Errorf("%w: formation: not supported with authenticated clients, v3 clients or mixed versions; change the workloads, or omit the earlier version",
 			ErrOptions)
 	}

@@ -57,7 +57,7 @@ func TestOutageAtEnd(t *testing.T) {
 }
 
 // A removed member has an outage only if its shutdown timed out or its disk failed.
-func TestOutageOfARemovedMember(t *testing.T) {
+func TestRemovedMemberOutage(t *testing.T) {
 	w := testWorld(t, Plan{})
 	advance(t, w, 5e9)
 	m := w.add(&machine{Machine: engine.Machine{Name: "m1"}})
@@ -71,13 +71,13 @@ func TestOutageOfARemovedMember(t *testing.T) {
 	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
 	assert.Equal(t, []jepsen.Outage{{Member: "m1", From: 4.8e9, To: 5e9}}, w.outages)
 	m.membership.closed = 0
-	m.excuseFor("a disk error", w.Now())
+	m.allowExit("a disk error", w.Now())
 	w.outageAtEnd(m, engine.Exit{Exited: true, Code: 1})
 	assert.Len(t, w.outages, 2)
 }
 
 // Responses can be lost while clients are cut off from a member.
-func TestOutageOfClients(t *testing.T) {
+func TestClientPartitionOutage(t *testing.T) {
 	n := testNemesis(t)
 	w := n.s.w
 	advance(t, w, 7)
@@ -89,7 +89,7 @@ func TestOutageOfClients(t *testing.T) {
 }
 
 // A write is in flight during a shutdown if it spans the shutdown request on the same member.
-func TestBusyStop(t *testing.T) {
+func TestStopWithInflightWrite(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}, stopRequests: []stopRequested{{member: "m1", at: 100}}}
 	at := func(member string, call, end int64, op jepsen.Kind) jepsen.Operation {
 		return jepsen.Operation{Member: member, Call: call, Return: end, Op: op}

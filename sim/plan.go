@@ -78,8 +78,8 @@ type Plan struct {
 	Preempts bool `json:"preempts,omitempty"`
 	// PreemptsOften enables all preemption points, and makes goroutines sleep at them more often. It requires Preempts.
 	PreemptsOften bool `json:"preempts_often,omitempty"`
-	// Punctual disables goroutine delays in the members.
-	Punctual bool `json:"punctual,omitempty"`
+	// NoDelays disables goroutine delays in the members.
+	NoDelays bool `json:"no_delays,omitempty"`
 
 	// WorkTakesTime makes long computations in the members consume virtual time, at a cost that varies by process. It
 	// is set in a third of the runs.
@@ -107,10 +107,10 @@ type Skip = client.Skip
 // silent reports whether the clients stop at the start of the quiet period.
 func (p *Plan) silent() bool { return p.EndNanos == p.QuietAtNanos }
 
-// quickReturns reports whether a returning member must catch up within a few election timeouts. There is no such bound
+// requiresFastCatchUp reports whether a returning member must catch up within a few election timeouts. There is no such bound
 // if WorkTakesTime is set, all members are slow, or if the leader tracks too few peers to notice that the member is
 // reachable again.
-func (p *Plan) quickReturns() bool {
+func (p *Plan) requiresFastCatchUp() bool {
 	return !p.WorkTakesTime && p.Slowdown.step() == 0 && p.SyncMinNanos < int64(time.Millisecond) &&
 		!slices.ContainsFunc(p.Limits, func(v limits.Value) bool {
 			return v.Limit == trackedPeers && v.Value < int64(p.machines()-1)
@@ -159,14 +159,14 @@ const (
 	drawBulk
 	drawSilent
 	drawSnapshotBytes
-	drawPaidWork
+	drawCPUCost
 	drawClientWindow
 	drawLongest
 	drawRound
 	drawSpares
 	drawRestores
 	drawBackups
-	drawRights
+	drawAccess
 	drawDaemonKnobs
 	drawQuota
 	drawTheme
@@ -313,7 +313,7 @@ func Derive(o Options) Plan {
 	p.Workloads = theme.drawWork(d, o.Workloads)
 	p.Priorities = drawPriorities(d, o.Schedule)
 	p.Preempts = d.at(forInterrupts, 0, 0)%2 == 1
-	if p.WorkTakesTime = d.at(forOptions, drawPaidWork, 0)%3 == 0; p.WorkTakesTime {
+	if p.WorkTakesTime = d.at(forOptions, drawCPUCost, 0)%3 == 0; p.WorkTakesTime {
 		// A member that takes seconds to install a snapshot never catches up unless enough log is retained.
 		p.Knobs.TrailingBytes = max(p.Knobs.TrailingBytes, paidTrailingBytes)
 	}
@@ -483,7 +483,7 @@ func (p *Plan) Lines() []string {
 // scheduled describes how the members' goroutines are scheduled.
 func (p *Plan) scheduled() string {
 	text := p.Priorities.String()
-	if p.Punctual {
+	if p.NoDelays {
 		text += ", no delayed wake-ups"
 	} else if p.Preempts {
 		text += ", with preemption"

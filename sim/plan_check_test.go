@@ -18,7 +18,7 @@ import (
 )
 
 // Generated plans are valid for all options.
-func TestDrawnPlansPass(t *testing.T) {
+func TestGeneratedPlansAreValid(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		o := Options{
 			Seed: rapid.Uint64().Draw(t, "seed"), Nodes: rapid.IntRange(MinNodes, MaxNodes).Draw(t, "nodes"),
@@ -129,7 +129,7 @@ func TestPlanCheck(t *testing.T) {
 }
 
 // Returning members must catch up quickly, unless the plan prevents it.
-func TestQuickReturns(t *testing.T) {
+func TestRequiresFastCatchUp(t *testing.T) {
 	for _, c := range []struct {
 		plan Plan
 		want bool
@@ -142,7 +142,7 @@ func TestQuickReturns(t *testing.T) {
 		{Plan{Nodes: 3, Spares: 1, Limits: []limits.Value{{Limit: trackedPeers, Value: 2}}}, false},
 		{Plan{Nodes: 5, Limits: []limits.Value{{Limit: "node.MaxSnapshots", Value: 1}}}, true},
 	} {
-		assert.Equal(t, c.want, c.plan.quickReturns(), "%+v", c.plan)
+		assert.Equal(t, c.want, c.plan.requiresFastCatchUp(), "%+v", c.plan)
 	}
 	assert.True(t, (&Plan{Limits: []limits.Value{{Limit: appendBytes, Value: 64}}}).shortRequests())
 	assert.False(t, new(Plan).shortRequests())

@@ -14,7 +14,7 @@ import (
 )
 
 // One seed in three uses priorities, covering all round lengths and point counts. The rest of the plan is unaffected.
-func TestSchedulesAreDrawn(t *testing.T) {
+func TestSchedulerDistribution(t *testing.T) {
 	const seeds = 600
 	ranked := 0
 	points := map[int64]bool{}
@@ -49,7 +49,7 @@ func TestSchedulesAreDrawn(t *testing.T) {
 }
 
 // Priorities change the run, and its decision log reproduces it.
-func TestReplayByPriority(t *testing.T) {
+func TestReplayPrioritySchedule(t *testing.T) {
 	play := func(p Priorities) (*Report, *Decisions) {
 		var log bytes.Buffer
 		o := toyOptions(6, "good")
@@ -74,7 +74,7 @@ func TestReplayByPriority(t *testing.T) {
 }
 
 // An old log defaults to uniform scheduling with goroutine delays enabled.
-func TestOldLogsAreUniform(t *testing.T) {
+func TestOldLogsDefaultToUniformSchedule(t *testing.T) {
 	logs, err := filepath.Glob("report/testdata/decisions/*.log")
 	require.NoError(t, err)
 	require.NotEmpty(t, logs)
@@ -83,7 +83,7 @@ func TestOldLogsAreUniform(t *testing.T) {
 		require.NoError(t, err)
 		d, err := ReadDecisions(bytes.NewReader(text))
 		require.NoError(t, err, name)
-		assert.Equal(t, bytes.Contains(text, []byte(`"punctual":true`)), d.Plan.Punctual, name)
+		assert.Equal(t, bytes.Contains(text, []byte(`"no_delays":true`)), d.Plan.NoDelays, name)
 		if !bytes.Contains(text, []byte(`"priorities"`)) {
 			assert.Zero(t, d.Plan.Priorities, name)
 		}

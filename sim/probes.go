@@ -26,7 +26,7 @@ const (
 	probeBusyStop            = "write in progress during shutdown"
 	probeSaveDuringChange    = "snapshot saved while the store changed"
 	probeFullWindow          = "member blocked on a slow client"
-	probeReadOn              = "response resumed after a client pause"
+	probeResumedRead         = "response resumed after a client pause"
 	probeOtherLeader         = "leader change during a request"
 	probePipeline            = "pipelined requests served"
 	probeCutRequest          = "request aborted by its client"
@@ -42,7 +42,7 @@ const (
 	probeRestoreAcross       = "leader change during a restore"
 	probeRestoreBySnapshot   = "restored archive replicated by snapshot"
 	probeTableAcross         = "leader change during a table restore"
-	probeTableGoesOn         = "table restore continued after its member crashed"
+	probeTableRestoreResumed = "table restore continued after its member crashed"
 	probeBackupKept          = "table backup restored after its member crashed"
 	probeManageJoining       = "management request to a joining member"
 	probeManageRestarting    = "management request to a restarted member without a leader"
@@ -65,11 +65,11 @@ func Probes() []string {
 		probeQuickElections,
 		probeRotFound, probeWipedStart, probeHalfOpen, probeSecondInstall, probeRestartFromSnapshot, probeForeign,
 		probeClone, probeLeaderStops,
-		probeBusyStop, probeSaveDuringChange, probeFullWindow, probeReadOn, probeOtherLeader, probePipeline,
+		probeBusyStop, probeSaveDuringChange, probeFullWindow, probeResumedRead, probeOtherLeader, probePipeline,
 		probeCutRequest,
 		probeUndone, probeLeaderRemoved, probeCompletedByNext, probeRejectedChange, probeRejectedOfTwo,
 		probePromotedCut, probeRemovedStart, probeReplaced, probeStray,
-		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableGoesOn, probeBackupKept,
+		probeRestoreAcross, probeRestoreBySnapshot, probeTableAcross, probeTableRestoreResumed, probeBackupKept,
 		probeManageJoining, probeManageRestarting, probeManageRestoring, probeHeldUpload, probeV3Overtaken,
 		probeV3Install, probeV3Expiry, probeSlowdown)
 }
@@ -104,9 +104,9 @@ func (pc probeCounts) countProbes(run *jepsen.Run, s *Stats, stops []stopRequest
 func (pc probeCounts) countClientProbes(history jepsen.History) {
 	for i := range history {
 		switch o := &history[i]; {
-		case o.Conduct == jepsen.CutsRequest:
+		case o.Behavior == jepsen.TruncatesRequest:
 			pc.reached(probeCutRequest)
-		case o.Process >= jepsen.Places && o.Outcome == jepsen.OK && o.Op != jepsen.RestoreTable:
+		case o.Process >= jepsen.ProcessStride && o.Outcome == jepsen.OK && o.Op != jepsen.RestoreTable:
 			pc.reached(probePipeline)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 // Whole-run probes are derived from the members' reports.
-func TestLookBack(t *testing.T) {
+func TestWholeRunProbes(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	w.commits = []jepsen.Commit{
 		{Member: "m1", Life: 1, At: 10, Term: 2},
@@ -53,7 +53,7 @@ func TestUnknownProbe(t *testing.T) {
 	assert.Len(t, w.violations, 1)
 }
 
-func TestProbesAreNamedOnce(t *testing.T) {
+func TestProbeNamesAreUnique(t *testing.T) {
 	seen := map[string]bool{}
 	for _, name := range Probes() {
 		assert.False(t, seen[name], name)
@@ -62,7 +62,7 @@ func TestProbesAreNamedOnce(t *testing.T) {
 }
 
 // The probe is reached if a member is elected before a running leader has stepped down.
-func TestTwoLeaders(t *testing.T) {
+func TestTwoLeadersProbe(t *testing.T) {
 	w := testNemesis(t).s.w
 	note := func(m int, text string) {
 		require.NoError(t, w.notedRole(w.machines[m].proc, text))
@@ -77,7 +77,7 @@ func TestTwoLeaders(t *testing.T) {
 }
 
 // The probe is reached if the member applies a newer write before the snapshot download completes.
-func TestSaveDuringChange(t *testing.T) {
+func TestSnapshotDuringWriteProbe(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	save := jepsen.Operation{Op: jepsen.Save, Outcome: jepsen.OK, Member: "u1", Call: 100, Return: 200, EtcdIndex: 7}
 	failed := save
@@ -101,8 +101,8 @@ func TestSaveDuringChange(t *testing.T) {
 func TestClientProbes(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	w.countClientProbes(jepsen.History{
-		{Process: 1, Outcome: jepsen.OK}, {Process: 1 + jepsen.Places, Outcome: jepsen.Fail},
-		{Process: 1 + jepsen.Places, Outcome: jepsen.OK}, {Process: 2, Outcome: jepsen.Fail, Conduct: jepsen.CutsRequest},
+		{Process: 1, Outcome: jepsen.OK}, {Process: 1 + jepsen.ProcessStride, Outcome: jepsen.Fail},
+		{Process: 1 + jepsen.ProcessStride, Outcome: jepsen.OK}, {Process: 2, Outcome: jepsen.Fail, Behavior: jepsen.TruncatesRequest},
 	})
 	assert.Equal(t, probeCounts{probePipeline: 1, probeCutRequest: 1}, w.probeCounts)
 }

@@ -10,14 +10,14 @@ const MaxMessages = 1 << 20
 type Recording struct {
 	// Members holds the machine names, indexed by member.
 	Members []string
-	// Acts holds the timeline's events in order.
-	Acts []Act
+	// Events holds the timeline's events in order.
+	Events []TimelineEvent
 	// Faults holds the faults and their effects in injection order.
-	Faults []Struck
-	// Messages holds the messages between members in send order. MessagesLeftOut counts the messages that were not
+	Faults []InjectedFault
+	// Messages holds the messages between members in send order. MessagesOmitted counts the messages that were not
 	// recorded because of MaxMessages.
 	Messages        []Message
-	MessagesLeftOut int
+	MessagesOmitted int
 	// History holds all operations reported by the clients. Run is the checkers' input, or nil if they did not run.
 	History jepsen.History
 	Run     *jepsen.Run
@@ -25,14 +25,14 @@ type Recording struct {
 	logStatus []logStatus // indexed by member
 }
 
-// Act is a line of the timeline.
-type Act struct {
+// TimelineEvent is a line of the timeline.
+type TimelineEvent struct {
 	At                int64
 	Who, What, Detail string
 }
 
-// Struck describes an injected fault and its effect.
-type Struck struct {
+// InjectedFault describes an injected fault and its effect.
+type InjectedFault struct {
 	Fault // with the actual target and time
 	// Detail is the fault's description in the timeline. It is empty if the fault was not applicable.
 	Detail string
@@ -45,15 +45,15 @@ type Struck struct {
 
 // Message is a segment of a stream between two members.
 type Message struct {
-	From, To int // member indexes
-	Sent     int64
-	Due      int64 // arrival time in the absence of faults
-	Arrived  int64 // 0 if the message never arrived
-	Bytes    int
-	Again    bool // the message was lost and retransmitted
-	// Says is the first frame that starts in the message. The zero value means that the message continues an earlier
+	From, To      int // member indexes
+	Sent          int64
+	Due           int64 // arrival time in the absence of faults
+	Arrived       int64 // 0 if the message never arrived
+	Bytes         int
+	Retransmitted bool // the message was lost and retransmitted
+	// Frame is the first frame that starts in the message. The zero value means that the message continues an earlier
 	// frame.
-	Says Frame
+	Frame Frame
 }
 
 // logStatus is the state of a member's log as inferred from its messages.
@@ -77,16 +77,16 @@ func (r *Recording) begin(members []*machine) {
 	r.logStatus = make([]logStatus, len(members))
 }
 
-func (r *Recording) act(at int64, who, what, detail string) {
+func (r *Recording) addEvent(at int64, who, what, detail string) {
 	if r != nil {
-		r.Acts = append(r.Acts, Act{At: at, Who: who, What: what, Detail: detail})
+		r.Events = append(r.Events, TimelineEvent{At: at, Who: who, What: what, Detail: detail})
 	}
 }
 
-// struck records an attempt to inject a fault. An empty detail means that the fault was not applicable.
-func (r *Recording) struck(f Fault, detail string) {
+// recordInjection records an attempt to inject a fault. An empty detail means that the fault was not applicable.
+func (r *Recording) recordInjection(f Fault, detail string) {
 	if r != nil {
-		r.Faults = append(r.Faults, Struck{Fault: f, Detail: detail})
+		r.Faults = append(r.Faults, InjectedFault{Fault: f, Detail: detail})
 	}
 }
 
@@ -104,7 +104,7 @@ func (r *Recording) healed(id int, at int64) {
 	}
 }
 
-func (r *Recording) fault(id int) *Struck {
+func (r *Recording) fault(id int) *InjectedFault {
 	if r == nil {
 		return nil
 	}
@@ -133,10 +133,10 @@ func (r *Recording) sent(s *stream, data []byte, m Message) int {
 	if r == nil || m.From == m.To || max(m.From, m.To) >= len(r.Members) {
 		return 0 // only traffic between members is recorded
 	}
-	m.Says = s.frames.read(&s.back.frames, data)
-	r.logStatus[m.From].sent(&m.Says, m.Sent)
+	m.Frame = s.frames.read(&s.back.frames, data)
+	r.logStatus[m.From].sent(&m.Frame, m.Sent)
 	if len(r.Messages) == MaxMessages {
-		r.MessagesLeftOut++
+		r.MessagesOmitted++
 		return 0
 	}
 	r.Messages = append(r.Messages, m)
@@ -149,7 +149,7 @@ func (r *Recording) arrived(number int, at int64) {
 	}
 	m := &r.Messages[number-1]
 	m.Arrived = at
-	r.logStatus[m.To].received(&m.Says, at)
+	r.logStatus[m.To].received(&m.Frame, at)
 }
 
 // sent updates the status from a message that the member sent.

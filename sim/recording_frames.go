@@ -22,7 +22,7 @@ const (
 	FrameChunk       FrameKind = "snapshot chunk"
 	FrameTimeoutNow  FrameKind = "TimeoutNow"
 	FrameTimeoutSeen FrameKind = "TimeoutNow response"
-	FrameRefused     FrameKind = "error response"
+	FrameRejected    FrameKind = "error response"
 	FramePropose     FrameKind = "forwarded write"
 	FrameReadIndex   FrameKind = "read index"
 	FrameForwarded   FrameKind = "forwarding response"
@@ -47,8 +47,8 @@ const (
 	helloBytes        = 8
 	identityBytes     = 24 // follows the preamble, in both directions
 	helloMagic        = "HFST"
-	speaksRaft        = 1
-	speaksForward     = 2
+	protoRaft         = 1
+	protoForward      = 2
 	raftHeadBytes     = 16
 	forwardHead       = 13
 	maxFrameBytes     = 64 << 20
@@ -58,17 +58,17 @@ const (
 
 // frameReader decodes one direction of a connection between members.
 type frameReader struct {
-	speaks byte   // protocol, or 0 if not yet known
-	begun  bool   // set once the preamble has been read or found missing
-	skip   int    // remaining bytes of the current frame
-	head   []byte // partial frame header
-	lost   bool   // the stream could not be decoded
+	proto byte   // protocol, or 0 if not yet known
+	begun bool   // set once the preamble has been read or found missing
+	skip  int    // remaining bytes of the current frame
+	head  []byte // partial frame header
+	lost  bool   // the stream could not be decoded
 }
 
 // read decodes data and returns the first frame that starts in it. back is the reader for the opposite direction.
 func (s *frameReader) read(back *frameReader, data []byte) (first Frame) {
-	if s.speaks == 0 {
-		s.speaks = back.speaks
+	if s.proto == 0 {
+		s.proto = back.proto
 	}
 	b := append(slices.Clip(s.head), data...)
 	s.head = nil
@@ -106,15 +106,15 @@ func (s *frameReader) frame(b []byte) (f Frame, size int, ok bool) {
 			return s.hello(b)
 		}
 	}
-	need := map[byte]int{speaksRaft: raftHeadBytes, speaksForward: forwardHead}[s.speaks]
+	need := map[byte]int{protoRaft: raftHeadBytes, protoForward: forwardHead}[s.proto]
 	if len(b) < need {
 		return f, 0, false
 	}
-	switch s.speaks {
+	switch s.proto {
 	case 0:
 		s.lost = true
 		return Frame{Kind: FrameUnknown}, 0, true
-	case speaksRaft:
+	case protoRaft:
 		size = int(binary.LittleEndian.Uint32(b[8:])) + raftHeadBytes
 		f = raftFrame(b[1], b[raftHeadBytes:min(size, len(b))])
 	default:
@@ -127,10 +127,10 @@ func (s *frameReader) frame(b []byte) (f Frame, size int, ok bool) {
 
 // hello decodes a preamble. The listener's preamble does not specify a protocol.
 func (s *frameReader) hello(b []byte) (f Frame, size int, ok bool) {
-	if s.speaks == 0 {
-		s.speaks = b[4]
+	if s.proto == 0 {
+		s.proto = b[4]
 	}
-	if s.lost = s.speaks != speaksRaft && s.speaks != speaksForward; s.lost {
+	if s.lost = s.proto != protoRaft && s.proto != protoForward; s.lost {
 		return Frame{Kind: FrameUnknown}, 0, true
 	}
 	return Frame{Kind: FrameHello}, helloBytes + identityBytes, true
@@ -155,7 +155,7 @@ var raftKinds = map[byte]FrameKind{ // never iterated
 	4:               FrameInstall,
 	5:               FrameTimeoutNow,
 	6:               FrameChunk,
-	responseBit:     FrameRefused,
+	responseBit:     FrameRejected,
 	responseBit | 1: FrameAppended,
 	responseBit | 2: FrameVoted,
 	responseBit | 3: FramePreVoted,

@@ -23,7 +23,7 @@ import (
 )
 
 // Recording does not affect the run, and the recording is consistent with the report.
-func TestRecordingOnlyLooksOn(t *testing.T) {
+func TestRecordingDoesNotAffectRun(t *testing.T) {
 	o := toyOptions(6, "good")
 	o.Record = true
 	blind, err := Run(t.Context(), o)
@@ -38,7 +38,7 @@ func TestRecordingOnlyLooksOn(t *testing.T) {
 	assert.Nil(t, seen.Diverged)
 
 	assert.Equal(t, []string{"m1", "m2", "m3"}, rec.Members)
-	counted := slices.DeleteFunc(slices.Clone(rec.History), func(o jepsen.Operation) bool { return provoked(&o) })
+	counted := slices.DeleteFunc(slices.Clone(rec.History), func(o jepsen.Operation) bool { return isDeliberateRejection(&o) })
 	assert.Len(t, counted, seen.OK+seen.Failed+seen.Unknown)
 	assert.NotEmpty(t, rec.Messages)
 	require.NotNil(t, rec.Run)
@@ -49,7 +49,7 @@ func TestRecordingOnlyLooksOn(t *testing.T) {
 	assert.Equal(t, int64(4_500_000_000), isolate.End)
 	assert.Equal(t, []int64{6e9}, kill.Hits)
 	killed := 0
-	for _, a := range rec.Acts {
+	for _, a := range rec.Events {
 		if a.What == "killed" {
 			killed++
 			assert.Equal(t, "m1", a.Who)
@@ -62,17 +62,17 @@ func TestRecordingOnlyLooksOn(t *testing.T) {
 }
 
 // A reused recording is cleared.
-func TestRecordingBeginsAnew(t *testing.T) {
-	rec := &Recording{Members: []string{"old"}, MessagesLeftOut: 7}
+func TestReusedRecordingIsCleared(t *testing.T) {
+	rec := &Recording{Members: []string{"old"}, MessagesOmitted: 7}
 	rec.begin([]*machine{{Machine: engine.Machine{Name: "m1"}}})
 	assert.Equal(t, []string{"m1"}, rec.Members)
-	assert.Zero(t, rec.MessagesLeftOut)
+	assert.Zero(t, rec.MessagesOmitted)
 }
 
 // An armed fault has no hits until it fires. Unknown IDs are ignored.
-func TestRecordingOfAnArmedFault(t *testing.T) {
+func TestRecordArmedFault(t *testing.T) {
 	rec := &Recording{}
-	rec.struck(Fault{ID: 3, Kind: "aimed-kill", At: 10}, "1 host calls after accessing /log/")
+	rec.recordInjection(Fault{ID: 3, Kind: "aimed-kill", At: 10}, "1 host calls after accessing /log/")
 	assert.Empty(t, rec.Faults[0].Hits)
 	rec.hit(3, 25)
 	rec.hit(4, 30)
@@ -170,7 +170,7 @@ func readAll(b []byte, size int) (frames []Frame, s *frameReader) {
 }
 
 // Messages from the real transport are decoded correctly, however they are fragmented.
-func TestFramesOfRaft(t *testing.T) {
+func TestDecodeRaftFrames(t *testing.T) {
 	head := raft.RPCHeader{ProtocolVersion: 3, ID: []byte("s1"), Addr: []byte("a:1")}
 	for want, call := range map[Frame]func(raft.Transport) error{
 		{Kind: FrameAppend, Term: 7, Index: 300, Entries: 2, Commit: 299}: func(r raft.Transport) error {
@@ -212,7 +212,7 @@ func TestFramesOfRaft(t *testing.T) {
 
 // Responses are decoded with their connection's protocol. Forwarded requests are classified and counted. Unknown
 // protocols are not decoded.
-func TestFramesOfOthers(t *testing.T) {
+func TestDecodeNonRaftFrames(t *testing.T) {
 	dialled := &frameReader{}
 	back := &frameReader{}
 	hello, answer := preambles(t, transport.ProtoMember)

@@ -13,7 +13,7 @@ import (
 )
 
 // Only the same simulator build must reproduce a log's hash. With another build, the run's own verdict stands.
-func TestReplayOfAnotherCommit(t *testing.T) {
+func TestReplayWithDifferentBuild(t *testing.T) {
 	play := func(recorded, now string) *Report {
 		o := toyOptions(6, "good")
 		d := *o.Decisions
@@ -21,7 +21,7 @@ func TestReplayOfAnotherCommit(t *testing.T) {
 		d.Module = engine.ModuleHash(o.Module)
 		d.Commit = recorded
 		d.Hash = 1
-		d.Untouched = true
+		d.Unmodified = true
 		o.Decisions = &d
 		o.Commit = now
 		rep, err := Run(t.Context(), o)
@@ -48,7 +48,7 @@ func TestReplayOfAnotherCommit(t *testing.T) {
 }
 
 // A run that is stopped early cannot write a log, even if it is a replay.
-func TestNoLogOfPartOfARun(t *testing.T) {
+func TestPartialRunCannotWriteLog(t *testing.T) {
 	var log bytes.Buffer
 	o := toyOptions(6, "good")
 	o.UntilStep = 100
@@ -65,7 +65,7 @@ func TestNoLogOfPartOfARun(t *testing.T) {
 }
 
 // A postponed or abandoned destruction replays identically.
-func TestReplayOfADestructionPutOff(t *testing.T) {
+func TestReplayPostponedDestruction(t *testing.T) {
 	wipe := func(id int, member string, down int64) Fault {
 		return Fault{ID: id, Kind: "wipe", At: 7_000_000_000, For: down, Member: member}
 	}

@@ -94,7 +94,7 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	err = errors.Join(err, t.Close())
 	stats := w.Stats()
 	w.counts.Turns = stats.Turns
-	w.counts.HeldUp = stats.HeldUp
+	w.counts.Blocked = stats.Blocked
 	w.probeCounts.add(probeHalfOpen, stats.HalfOpen)
 	rep.Hash = t.Hash()
 	rep.Diverged = t.Diverged()
@@ -118,12 +118,12 @@ func Run(ctx context.Context, o Options) (_ *Report, err error) {
 	if err := w.evaluate(rep, finished); err != nil {
 		return nil, err
 	}
-	if d := o.Decisions; d != nil && d.Untouched && o.UntilStep == 0 && d.Module == rep.Module &&
+	if d := o.Decisions; d != nil && d.Unmodified && o.UntilStep == 0 && d.Module == rep.Module &&
 		d.Before == rep.Before && d.Hash != rep.Hash {
 		rep.checkReplay(d, o.Commit)
 	}
 	if o.Log != nil {
-		d.Faults = s.nemesis.struck
+		d.Faults = s.nemesis.injected
 		d.Module = rep.Module
 		d.Before = rep.Before
 		d.Hash = rep.Hash

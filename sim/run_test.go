@@ -60,7 +60,7 @@ func TestVerdicts(t *testing.T) {
 }
 
 // A run matches its own trace and diverges from the trace of another seed.
-func TestRunAgainst(t *testing.T) {
+func TestRunComparesWithTrace(t *testing.T) {
 	o := toyOptions(6, "good")
 	o.Record = true
 	first, err := Run(t.Context(), o)
@@ -99,14 +99,14 @@ func TestReplay(t *testing.T) {
 
 	edited := *d
 	edited.Faults = d.Faults[1:]
-	edited.Untouched = false
+	edited.Unmodified = false
 	o.Decisions = &edited
 	other, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictOK, other.Verdict, other.Detail)
 	assert.NotEqual(t, first.Hash, other.Hash)
 
-	edited.Untouched = true // but the hash belongs to a different run
+	edited.Unmodified = true // but the hash belongs to a different run
 	checkReplay, err := Run(t.Context(), o)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictNondeterminism, checkReplay.Verdict)
@@ -126,7 +126,7 @@ func TestUntilStep(t *testing.T) {
 }
 
 // A run that exceeds the real-time limit ends with VerdictTimeout.
-func TestWallTime(t *testing.T) {
+func TestWallTimeLimit(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(ErrWallTime)
 	rep, err := Run(ctx, toyOptions(6, "good"))
@@ -140,7 +140,7 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(b []byte) (int, error) { return f(b) }
 
 // If the real-time limit expires during a turn, the turn completes and no process is leaked.
-func TestWallTimeInATurn(t *testing.T) {
+func TestWallTimeLimitDuringTurn(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
@@ -155,7 +155,7 @@ func TestWallTimeInATurn(t *testing.T) {
 }
 
 // Invalid options are rejected with a descriptive error.
-func TestBadOptions(t *testing.T) {
+func TestInvalidOptions(t *testing.T) {
 	for want, o := range map[string]Options{
 		"nodes: 2":    {Nodes: 2, Duration: MinDuration, Module: toy},
 		"duration: 0": {Nodes: 3, Module: toy},

@@ -156,7 +156,7 @@ func (s *scenario) startIfDown(m *machine) {
 		s.w.reached(probeRemovedStart)
 	}
 	s.powerOn(m)
-	m.cond.excuse = m.cond.destroyed
+	m.cond.exitReason = m.cond.destroyed
 	if m.cond.destroyed == wiped {
 		s.w.reached(probeWipedStart)
 	}
@@ -188,8 +188,8 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		return
 	case m == s.drill:
 		switch {
-		case !m.Panicked() && (e.Killed || m.cond.excuses(e, w.Now())):
-			m.cond = health{}
+		case !m.Panicked() && (e.Killed || m.cond.explainsExit(e, w.Now())):
+			m.cond = faultState{}
 			w.At(w.Now()+restartPause, func() { s.start(m) })
 		case m.Panicked() || e.Code != 0:
 			w.crash(m, e.Text)
@@ -218,20 +218,20 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		m.cond.downUntil = w.Now() + restartPause
 		w.At(m.cond.downUntil, func() { s.startIfDown(m) })
 		return
-	case !m.cond.excuses(e, w.Now()):
+	case !m.cond.explainsExit(e, w.Now()):
 		w.crash(m, e.Text)
 		return
-	case m.cond.destroyed == rotten && w.participated(m):
+	case m.cond.destroyed == corrupted && w.participated(m):
 		w.violate(
 			"%s: participated in the cluster with corrupted data on its disk, and later crashed because of it: %s",
 			m.Name, strings.Join(m.Output(), " | "))
 		return
 	}
-	w.counts.Refusals++
-	if m.cond.destroyed == rotten {
+	w.counts.ExpectedExits++
+	if m.cond.destroyed == corrupted {
 		w.reached(probeRotFound)
 	}
-	w.log(m.Name, "excused", "caused by "+m.cond.excuse)
+	w.log(m.Name, "excused", "caused by "+m.cond.exitReason)
 	if m.cond.destroyed != "" {
 		m.cond.downUntil = 1 << 62 // an operator would remove it from the cluster
 		return
@@ -262,7 +262,7 @@ func (s *scenario) watchCatchUp() {
 	w := s.w
 	committed := s.w.applied
 	since := time.Duration(s.w.Now())
-	if p := &w.plan; p.Forms() || p.Spares > 0 || len(p.Upgrades) > 0 || !p.quickReturns() {
+	if p := &w.plan; p.Forms() || p.Spares > 0 || len(p.Upgrades) > 0 || !p.requiresFastCatchUp() {
 		return
 	}
 	w.At(w.plan.QuietAtNanos+readBackAfter, func() {

@@ -35,8 +35,8 @@ const (
 	maxDelayShift = 12
 )
 
-// lateness returns the value of build.DelayEnv, which sets how often a process's goroutines are delayed.
-func (d draws) lateness(life uint64) string {
+// delays returns the value of build.DelayEnv, which sets how often a process's goroutines are delayed.
+func (d draws) delays(life uint64) string {
 	return strconv.FormatInt(1<<d.between(forLate, life, 0, minDelayShift, maxDelayShift), 10)
 }
 
@@ -49,8 +49,8 @@ const (
 	maxItemCost = 21
 )
 
-// workPrices returns the value of build.WorkEnv, which sets a process's per-byte and per-item costs.
-func (d draws) workPrices(life uint64) string {
+// cpuCosts returns the value of build.WorkEnv, which sets a process's per-byte and per-item costs.
+func (d draws) cpuCosts(life uint64) string {
 	return fmt.Sprintf("%d/%d",
 		int64(1)<<d.between(forWork, life, 0, 0, maxByteCost),
 		int64(1)<<d.between(forWork, life, 1, minItemCost, maxItemCost))

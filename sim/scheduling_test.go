@@ -13,7 +13,7 @@ import (
 )
 
 // Half of the runs have interrupts, which differ for each process.
-func TestInterruptsAreDrawn(t *testing.T) {
+func TestInterruptDistribution(t *testing.T) {
 	off := 0
 	drawn := map[string]bool{}
 	for seed := range 100 {
@@ -27,10 +27,10 @@ func TestInterruptsAreDrawn(t *testing.T) {
 }
 
 // Each process has its own delay rate, and the rates span all orders of magnitude.
-func TestLatenessIsDrawnForEachLife(t *testing.T) {
+func TestDelayRateVariesPerProcess(t *testing.T) {
 	drawn := map[string]bool{}
 	for incarnation := range 200 {
-		drawn[draws(7).lateness(life(1, incarnation))] = true
+		drawn[draws(7).delays(life(1, incarnation))] = true
 	}
 	assert.Len(t, drawn, maxDelayShift-minDelayShift)
 	for share := range drawn {
@@ -40,12 +40,12 @@ func TestLatenessIsDrawnForEachLife(t *testing.T) {
 	}
 }
 
-// Setting Punctual changes the run, which still replays deterministically.
-func TestReplayPunctual(t *testing.T) {
-	play := func(punctual bool) (*Report, *Decisions, string) {
+// Setting NoDelays changes the run, which still replays deterministically.
+func TestReplayWithoutDelays(t *testing.T) {
+	play := func(noDelays bool) (*Report, *Decisions, string) {
 		var log bytes.Buffer
 		o := toyOptions(6, "good")
-		o.Decisions.Plan.Punctual = punctual
+		o.Decisions.Plan.NoDelays = noDelays
 		o.Log = &log
 		head := strings.Join(o.Decisions.Plan.Lines(), "\n")
 		rep, err := Run(t.Context(), o)
@@ -53,17 +53,17 @@ func TestReplayPunctual(t *testing.T) {
 		require.Equal(t, VerdictOK, rep.Verdict, rep.Detail)
 		d, err := ReadDecisions(&log)
 		require.NoError(t, err)
-		assert.Equal(t, punctual, d.Plan.Punctual)
+		assert.Equal(t, noDelays, d.Plan.NoDelays)
 		return rep, d, head
 	}
 	late, _, head := play(false)
 	assert.NotContains(t, head, "no delayed wake-ups")
-	punctual, log, head := play(true)
+	noDelays, log, head := play(true)
 	assert.Contains(t, head, ", no delayed wake-ups")
-	assert.NotEqual(t, late.Hash, punctual.Hash)
+	assert.NotEqual(t, late.Hash, noDelays.Hash)
 	o := toyOptions(6, "good")
 	o.Decisions = log
 	again, err := Run(t.Context(), o)
 	require.NoError(t, err)
-	assert.Equal(t, punctual.Line(), again.Line())
+	assert.Equal(t, noDelays.Line(), again.Line())
 }

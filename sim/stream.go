@@ -31,12 +31,12 @@ func (s *stream) Sent(data []byte, at, due int64, lost bool) int {
 	s.back.waiting = true
 	s.back.resumed = false
 	return w.recording.sent(s, data, Message{
-		From:  s.from.Index,
-		To:    s.to.Index,
-		Sent:  at,
-		Due:   due,
-		Bytes: len(data),
-		Again: lost,
+		From:          s.from.Index,
+		To:            s.to.Index,
+		Sent:          at,
+		Due:           due,
+		Bytes:         len(data),
+		Retransmitted: lost,
 	})
 }
 
@@ -47,7 +47,7 @@ func (s *stream) Arrived(tag int, data []byte, unread bool) {
 		w.reached(probeOtherLeader)
 	}
 	if s.responses && s.resumed {
-		w.reached(probeReadOn)
+		w.reached(probeResumedRead)
 	}
 	s.waiting = false
 	s.resumed = false

@@ -18,7 +18,7 @@ func clientStreams(t *testing.T) (w *world, requests, responses engine.Tap) {
 }
 
 // The probes follow a client that stops reading and then continues.
-func TestSlowReader(t *testing.T) {
+func TestSlowReaderProbes(t *testing.T) {
 	w, requests, responses := clientStreams(t)
 	requests.Blocked()
 	responses.Arrived(0, nil, false)
@@ -29,11 +29,11 @@ func TestSlowReader(t *testing.T) {
 	assert.Equal(t, probeCounts{probeFullWindow: 1}, w.probeCounts)
 	responses.Read(longUnread)
 	responses.Arrived(0, nil, false)
-	assert.Equal(t, probeCounts{probeFullWindow: 1, probeReadOn: 1}, w.probeCounts)
+	assert.Equal(t, probeCounts{probeFullWindow: 1, probeResumedRead: 1}, w.probeCounts)
 }
 
 // The probe is reached if a leader is elected between a request and its response.
-func TestOtherLeader(t *testing.T) {
+func TestLeaderChangeDuringRequestProbe(t *testing.T) {
 	w, requests, responses := clientStreams(t)
 	for _, c := range []struct{ sent, answered, want int }{{0, 1, 0}, {1, 1, 0}, {1, 2, 1}} {
 		w.counts.Leaders = c.sent

@@ -151,7 +151,7 @@ var themes = [29]theme{
 			runWithoutClock(p)
 			// The stale leader's log grows by one entry per write. Short queues would limit that, and restores, backups
 			// and changes of users would keep the clients from writing.
-			p.Workloads = slices.DeleteFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload })
+			p.Workloads = slices.DeleteFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.AccessWorkload })
 			p.OpsPerSecond = 4 * p.OpsPerSecond
 			p.Limits = nil
 			p.Restores = false
@@ -241,7 +241,7 @@ var themes = [29]theme{
 		workloads: "register watch",
 		extra:     Work{Name: "poll", Clients: 2, Boost: themeBoost},
 		tune: func(p *Plan) {
-			crowd(p)
+			overlapRequests(p)
 			p.PreemptsOften = true
 			p.WorkTakesTime = false
 			// Many fast writes overtake a preempted goroutine.
@@ -253,7 +253,7 @@ var themes = [29]theme{
 	21: {
 		name: "returning leaders", always: "stale-leader", serial: true, workloads: "register cas",
 		variants: map[string][]int64{"stale-leader": {metFresh, metFresh, metFresh, lateClients}},
-		tune:     func(p *Plan) { crowd(p); keepWaiting(p); runWithoutClock(p) },
+		tune:     func(p *Plan) { overlapRequests(p); keepWaiting(p); runWithoutClock(p) },
 	},
 	22: {
 		name:      "hung disks",
@@ -306,7 +306,7 @@ var themes = [29]theme{
 		serial:    true,
 		workloads: "register watch",
 		tune: func(p *Plan) {
-			crowd(p)
+			overlapRequests(p)
 			keepWaiting(p)
 			// Each segment is a separate read, which takes time.
 			p.WorkTakesTime = true
@@ -329,12 +329,12 @@ var themes = [29]theme{
 
 // leaderCutOff selects the troubles that isolate the leader before it can commit a membership change.
 var leaderCutOff = []int64{
-	int64(slices.Index(allTroubles[:], trouble{at: stepStored, victim: theLeader, way: cutOff})),
-	int64(slices.Index(allTroubles[:], trouble{at: stepProposed, victim: theLeader, way: cutOff})),
+	int64(slices.Index(allChangeFailures[:], changeFailure{at: stepStored, victim: currentLeader, mode: cutOff})),
+	int64(slices.Index(allChangeFailures[:], changeFailure{at: stepProposed, victim: currentLeader, mode: cutOff})),
 }
 
 // leaderLost selects the trouble that kills the leader once the member table has changed, before it can respond.
-var leaderLost = []int64{int64(slices.Index(allTroubles[:], trouble{at: stepTable, victim: theLeader, way: killed}))}
+var leaderLost = []int64{int64(slices.Index(allChangeFailures[:], changeFailure{at: stepTable, victim: currentLeader, mode: killed}))}
 
 // tearingCuts selects power cuts during a write to the log, and just after a write to its hint file; see cutTriggers.
 var tearingCuts = []int64{0, 1<<8 + 7, 1 << 8, 2<<8 + 7}
@@ -345,7 +345,7 @@ const themeBoost = 3
 func boostRestores(p *Plan) { p.RestoreBoost = themeBoost }
 
 func boostPermissions(p *Plan) {
-	p.Workloads[slices.IndexFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload })].Boost = themeBoost
+	p.Workloads[slices.IndexFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.AccessWorkload })].Boost = themeBoost
 }
 
 // divergeLogs makes a stale leader's log grow with abandoned requests, while its successor truncates its own log.
@@ -359,8 +359,8 @@ func divergeLogs(p *Plan) {
 	p.Knobs.TrailingBytes = 1
 }
 
-// crowd makes many requests overlap, in members that are preempted and that lag behind each other.
-func crowd(p *Plan) {
+// overlapRequests makes many requests overlap, in members that are preempted and that lag behind each other.
+func overlapRequests(p *Plan) {
 	keepLog(p)
 	p.OpsPerSecond = themeBoost * p.OpsPerSecond
 	p.BulkBytes = 0
@@ -394,7 +394,7 @@ func shortenRequestTimeout(p *Plan) {
 
 // runWithoutClock lets a member keep working while its clock is stopped. A delayed goroutine would wait for the clock.
 func runWithoutClock(p *Plan) {
-	p.Punctual = true
+	p.NoDelays = true
 	p.WorkTakesTime = false
 }
 

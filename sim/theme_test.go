@@ -30,7 +30,7 @@ func TestThemes(t *testing.T) {
 		}
 		for _, w := range d.Plan.Workloads {
 			if want.workloads != "" && w.Name != want.extra.Name {
-				assert.Contains(t, strings.Fields(want.workloads+" rights"), w.Name, "seed %d", seed)
+				assert.Contains(t, strings.Fields(want.workloads+" access"), w.Name, "seed %d", seed)
 			}
 		}
 	}

@@ -13,7 +13,7 @@ type timeline struct {
 }
 
 func (t *timeline) line(nanos int64, who, what, detail string) {
-	t.rec.act(nanos, who, what, detail)
+	t.rec.addEvent(nanos, who, what, detail)
 	if t.w == nil || t.err != nil {
 		return
 	}

@@ -21,10 +21,10 @@ func (p *Plan) drawUsers(d draws, o *Options) {
 		oneIn = 2
 	}
 	asked := slices.ContainsFunc(o.Faults, func(name string) bool { return faultKind(name).needsUsers })
-	if o.Workloads == nil && (asked || d.at(forOptions, drawRights, 0)%oneIn == 0) {
+	if o.Workloads == nil && (asked || d.at(forOptions, drawAccess, 0)%oneIn == 0) {
 		p.Workloads = append(p.Workloads, Work{
-			Name:    jepsen.RightsWorkload,
-			Clients: int(d.between(forOptions, drawRights, 1, 3, 5)),
+			Name:    jepsen.AccessWorkload,
+			Clients: int(d.between(forOptions, drawAccess, 1, 3, 5)),
 		})
 	}
 	if p.hasUsers() {
@@ -33,5 +33,5 @@ func (p *Plan) drawUsers(d draws, o *Options) {
 }
 
 func (p *Plan) hasUsers() bool {
-	return slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.RightsWorkload })
+	return slices.ContainsFunc(p.Workloads, func(w Work) bool { return w.Name == jepsen.AccessWorkload })
 }

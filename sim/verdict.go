@@ -124,7 +124,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	for _, m := range w.machines {
 		absent[m.Name] = m.absent()
 	}
-	keys, management, v3 := accountable(history, finished).Split()
+	keys, management, v3 := completePrefix(history, finished).Split()
 	run := &jepsen.Run{
 		History:        keys,
 		Management:     management,
@@ -144,7 +144,7 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 		Outages:        w.outages,
 		Absent:         absent,
 		Addrs:          map[string]string{},
-		Whole:          finished,
+		Complete:       finished,
 		MinRingBytes:   w.plan.limit(minHistoryBytes),
 		PasswordKiB:    uint32(w.plan.limit(passwordMemory)),
 		SmallLimits:    len(w.plan.Limits) > 0,
@@ -155,11 +155,11 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	run.Configurations = w.reported
 	run.Tables = w.tables
 	run.MemberRequests = w.memberRequests
-	run.Silences = w.silences
+	run.Unresponsive = w.silences
 	if !slices.ContainsFunc(w.machines, func(m *machine) bool { return m.ClockStepped() }) {
 		run.Epoch = engine.EpochNanos
 	}
-	if w.plan.quickReturns() {
+	if w.plan.requiresFastCatchUp() {
 		run.Election = w.plan.Knobs.ElectionTimeout
 	}
 	for _, m := range w.machines {
@@ -169,10 +169,10 @@ func (w *world) evidence(history jepsen.History, finished bool) *jepsen.Run {
 	return run
 }
 
-// accountable returns the complete prefix of the client history. Clients report operations on completion, so a run that
+// completePrefix returns the complete prefix of the client history. Clients report operations on completion, so a run that
 // was stopped early lacks those still in progress. The history is complete only up to the earliest of the clients' last
 // reports. A write that spans that point is kept with an unknown outcome.
-func accountable(history jepsen.History, finished bool) jepsen.History {
+func completePrefix(history jepsen.History, finished bool) jepsen.History {
 	if finished || len(history) == 0 {
 		return history
 	}
@@ -202,7 +202,7 @@ func accountable(history jepsen.History, finished bool) jepsen.History {
 				Prev:      o.Prev,
 				PrevIndex: o.PrevIndex,
 				TTL:       o.TTL,
-				Ways:      o.Ways,
+				Variants:  o.Variants,
 				Outcome:   jepsen.Unknown,
 				GaveUp:    true,
 				Member:    o.Member,
@@ -320,7 +320,7 @@ func (w *world) missingReads(history jepsen.History) string {
 		if o.Op == jepsen.Watch { // a watch counts once its response header has arrived
 			ok = o.EtcdIndex != 0
 		}
-		if ok || history.OthersHavePlaces(o) {
+		if ok || history.LimitReachedByOthers(o) {
 			confirmed[read{op: o.Op, key: o.Key, member: o.Member}] = true
 		}
 	}
@@ -361,7 +361,7 @@ func (rep *Report) count(history jepsen.History) {
 		if p := history[i].Client(); p < clients {
 			rep.Operations[p]++
 		}
-		if provoked(&history[i]) {
+		if isDeliberateRejection(&history[i]) {
 			continue
 		}
 		switch history[i].Outcome {
@@ -375,9 +375,11 @@ func (rep *Report) count(history jepsen.History) {
 	}
 }
 
-// provoked reports whether a client deliberately caused the rejection of o. Such operations are left out of the outcome
+// isDeliberateRejection reports whether a client deliberately caused the rejection of o. Such operations are left out of the outcome
 // counts.
-func provoked(o *jepsen.Operation) bool { return o.Denied() || o.Op.Manages() && o.Status/100 == 4 }
+func isDeliberateRejection(o *jepsen.Operation) bool {
+	return o.Denied() || o.Op.Manages() && o.Status/100 == 4
+}
 
 // Stats counts rare events of a run.
 type Stats struct {
@@ -388,10 +390,10 @@ type Stats struct {
 	WrappedWatches int `json:"wrapped_watches"`
 	LateExpiries   int `json:"late_expiries"` // keys that were set and expired in different clock sessions
 	Expiries       int `json:"expiries"`
-	// Returns is the number of members that returned after the last fault. Useless is the longest time that any of them
+	// Restarts is the number of members that returned after the last fault. MaxCatchUp is the longest time that any of them
 	// took to catch up.
-	Returns int           `json:"returns"`
-	Useless time.Duration `json:"useless"`
+	Restarts   int           `json:"restarts"`
+	MaxCatchUp time.Duration `json:"max_catch_up"`
 }
 
 func (w *world) stats(run *jepsen.Run) Stats {
@@ -405,9 +407,9 @@ func (w *world) stats(run *jepsen.Run) Stats {
 	s.LeaderChanges = max(len(terms)-1, 0)
 	s.countCommits(run)
 	s.countWatches(run)
-	for _, r := range run.Returns() {
-		s.Returns++
-		s.Useless = max(s.Useless, r.Useless)
+	for _, r := range run.Restarts() {
+		s.Restarts++
+		s.MaxCatchUp = max(s.MaxCatchUp, r.CatchUpTime)
 	}
 	return s
 }

@@ -68,7 +68,7 @@ func readBack(kind jepsen.Kind, key string) jepsen.Operation {
 }
 
 // A run only succeeds if clients were served soon after the start of the quiet period.
-func TestVerdictNeedsProgress(t *testing.T) {
+func TestVerdictRequiresProgress(t *testing.T) {
 	rep, err := evaluated(t, whole(), true, nil)
 	require.NoError(t, err)
 	assert.Equal(t, VerdictOK, rep.Verdict, rep.Detail)
@@ -91,7 +91,7 @@ func TestVerdictNeedsProgress(t *testing.T) {
 		assert.Equal(t, VerdictLiveness, rep.Verdict, name)
 	}
 	rep, err = evaluated(t, append(late[:3:3], whole()[3:]...), true, func(w *world) {
-		w.add(&machine{Machine: engine.Machine{Name: "m2"}}).cond.destroyed = rotten
+		w.add(&machine{Machine: engine.Machine{Name: "m2"}}).cond.destroyed = corrupted
 	})
 	require.NoError(t, err)
 	assert.Equal(t, VerdictOK, rep.Verdict, "the last client tried a member that is gone")
@@ -111,7 +111,7 @@ func TestVerdictNeedsProgress(t *testing.T) {
 }
 
 // The final read-back must succeed for every key on every surviving member.
-func TestVerdictNeedsEveryReadBack(t *testing.T) {
+func TestVerdictRequiresCompleteReadBack(t *testing.T) {
 	second := func(lost string) func(*world) {
 		return func(w *world) {
 			w.add(&machine{Machine: engine.Machine{Name: "m2", IP: "10.0.0.2"}}).cond.destroyed = lost
@@ -150,7 +150,7 @@ func TestVerdictNeedsEveryReadBack(t *testing.T) {
 	assert.Equal(t, VerdictLiveness, rep.Verdict)
 	unread := op(0, 40, 40, jepsen.Stream, jepsen.Fail, "", 0)
 	unread.Key = "/"
-	unread.Conduct = jepsen.NeverReads
+	unread.Behavior = jepsen.NeverReads
 	unread.GaveUp = true
 	rep, err = evaluated(t, append(full, unread), true, nil)
 	require.NoError(t, err)
@@ -163,17 +163,17 @@ func TestVerdictNeedsEveryReadBack(t *testing.T) {
 	assert.Equal(t, VerdictOK, rep.Verdict, "a client of a workload may fail")
 }
 
-func TestVerdictOfDestroyedMembers(t *testing.T) {
+func TestVerdictWithDestroyedMembers(t *testing.T) {
 	rep, err := evaluated(t, whole(), true, nil)
 	require.NoError(t, err)
 	require.Equal(t, VerdictOK, rep.Verdict)
-	rep, err = evaluated(t, whole()[:3], true, func(w *world) { w.machines[0].cond.destroyed = rotten })
+	rep, err = evaluated(t, whole()[:3], true, func(w *world) { w.machines[0].cond.destroyed = corrupted })
 	require.NoError(t, err)
 	assert.Equal(t, VerdictOK, rep.Verdict, "of a lost member nothing is asked")
 }
 
 // Violations detected by the host outrank findings in the history. Real members must have reported their commits.
-func TestVerdictOfViolations(t *testing.T) {
+func TestHostViolationsTakePrecedence(t *testing.T) {
 	rep, err := evaluated(t, whole(), true, func(w *world) { w.violate("m1: it is back from the dead") })
 	require.NoError(t, err)
 	assert.Equal(t, VerdictSafety, rep.Verdict)
@@ -186,7 +186,7 @@ func TestVerdictOfViolations(t *testing.T) {
 
 // The history of a stopped run lacks in-flight operations. Their effects are not violations, but the earlier history is
 // still checked.
-func TestVerdictOfAnUnfinishedRun(t *testing.T) {
+func TestVerdictWithUnfinishedRun(t *testing.T) {
 	crash := func(w *world) { w.crashes = []string{"m1: exit status 1"} }
 	h := jepsen.History{
 		op(0, 10, 20, jepsen.Write, jepsen.OK, "a", 5), op(1, 12, 22, jepsen.Read, jepsen.OK, "a", 5),
@@ -205,23 +205,23 @@ func TestVerdictOfAnUnfinishedRun(t *testing.T) {
 }
 
 // An operation that spans the end of the history is kept with an unknown outcome.
-func TestAccountable(t *testing.T) {
+func TestCompletePrefix(t *testing.T) {
 	h := jepsen.History{
 		op(0, 1, 10, jepsen.Write, jepsen.OK, "a", 5), op(1, 2, 6, jepsen.Read, jepsen.OK, "a", 5),
 		op(1, 8, 12, jepsen.CAS, jepsen.OK, "b", 6), op(1, 13, 14, jepsen.Read, jepsen.OK, "c", 7),
 	}
-	got := accountable(h, false)
+	got := completePrefix(h, false)
 	require.Len(t, got, 3)
 	assert.Equal(t, h[:2], got[:2])
 	assert.Equal(t, jepsen.Unknown, got[2].Outcome)
 	assert.Zero(t, got[2].ModifiedIndex)
-	assert.Equal(t, h, accountable(h, true), "a run that went to its end")
-	assert.Empty(t, accountable(nil, false))
+	assert.Equal(t, h, completePrefix(h, true), "a run that went to its end")
+	assert.Empty(t, completePrefix(nil, false))
 }
 
 // A watch counts as wrapped if its own member applies a full history's worth of events during it, or if it gets error
 // 401.
-func TestWatchesUnderWhichTheRingWrapped(t *testing.T) {
+func TestCountWrappedWatches(t *testing.T) {
 	run := &jepsen.Run{Ring: 3, Addrs: map[string]string{"a": "m1", "b": "m2"}}
 	for i, at := range []int64{10, 20, 30} {
 		run.Commits = append(run.Commits,

@@ -36,7 +36,7 @@ type world struct {
 	// Membership and access control reports.
 	tables         []jepsen.Table
 	memberRequests []jepsen.MemberRequest
-	silences       []jepsen.Silence
+	silences       []jepsen.Unresponsive
 	access         []jepsen.Access
 	states         [64]reportedState // ring buffer of recent states; see notedState
 	table          jepsen.Table      // most recent member table
@@ -77,8 +77,8 @@ type Counts struct {
 	Partitions     int
 	Leaders        int // elections won
 	DiskErrors     int
-	Refusals       int            // exits explained by an injected fault
-	HeldUp         int            // segments delayed by a cut link
+	ExpectedExits  int            // exits explained by an injected fault
+	Blocked        int            // segments delayed by a cut link
 	Faults         map[string]int // injected faults, by kind
 }
 

@@ -83,7 +83,7 @@ func TestIdentityCheck(t *testing.T) {
 }
 
 // Both ends receive the other's identity, even if they belong to different clusters.
-func TestDialProtoReturnsThePeersIdentity(t *testing.T) {
+func TestDialProtoReturnsPeerIdentity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()

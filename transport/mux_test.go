@@ -37,7 +37,7 @@ func dialRaw(t *testing.T, m *transporttest.Memory, first ...byte) net.Conn {
 	return c
 }
 
-func TestMuxSortsByProtocol(t *testing.T) {
+func TestMuxRoutesByProtocol(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
@@ -65,7 +65,7 @@ func TestMuxSortsByProtocol(t *testing.T) {
 }
 
 // The deadline for the preamble is removed before the connection is passed on.
-func TestMuxLiftsTheDeadline(t *testing.T) {
+func TestMuxClearsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
@@ -87,7 +87,7 @@ func TestMuxLiftsTheDeadline(t *testing.T) {
 	})
 }
 
-func TestMuxClosesWhatItCannotPassOn(t *testing.T) {
+func TestMuxClosesUnroutableConnections(t *testing.T) {
 	good := appendPreamble(nil, ProtoRaft, ClusterIdentity{})
 	with := func(i int, b byte) []byte {
 		p := append([]byte(nil), good...)
@@ -131,7 +131,7 @@ func TestMuxClosesWhatItCannotPassOn(t *testing.T) {
 	}
 }
 
-func TestMuxCutShort(t *testing.T) {
+func TestMuxTruncatedPreamble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
@@ -142,7 +142,7 @@ func TestMuxCutShort(t *testing.T) {
 }
 
 // A flood from one address does not evict the connection of a peer whose handshake is slow.
-func TestMuxEvictsFromTheLargestAddress(t *testing.T) {
+func TestMuxEvictsFromBusiestHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
@@ -160,7 +160,7 @@ func TestMuxEvictsFromTheLargestAddress(t *testing.T) {
 }
 
 // Idle connections cannot lock out a peer that sends its preamble.
-func TestMuxEvictsTheOldestSilentConnection(t *testing.T) {
+func TestMuxEvictsOldestPendingConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
@@ -280,7 +280,7 @@ func TestMuxUnknownProtocolPanics(t *testing.T) {
 	require.Equal(t, "protocol 9", Proto(9).String())
 }
 
-func TestDialProtoFails(t *testing.T) {
+func TestDialProtoErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()

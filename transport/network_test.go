@@ -57,7 +57,7 @@ func connect(t *testing.T, nw Network, l net.Listener) (dialled, accepted net.Co
 
 // Bytes arrive complete and in order, followed by io.EOF, also when both ends send much more than
 // any buffer holds at the same time.
-func TestNetworkCarriesBytes(t *testing.T) {
+func TestNetworkReadWrite(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		want := make([]byte, 3<<20)
@@ -83,7 +83,7 @@ func TestNetworkCarriesBytes(t *testing.T) {
 	})
 }
 
-func TestNetworkEndOfFileAfterTheLastByte(t *testing.T) {
+func TestNetworkEOFAfterData(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		_, err := a.Write([]byte("last words"))
@@ -147,7 +147,7 @@ func requireTimeout(t *testing.T, err error) {
 }
 
 // A deadline that is set or removed while a read waits applies to that read.
-func TestNetworkDeadlineReachesAWaitingRead(t *testing.T) {
+func TestNetworkDeadlineUnblocksRead(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		failed := make(chan error, 1)
@@ -168,7 +168,7 @@ func TestNetworkDeadlineReachesAWaitingRead(t *testing.T) {
 	})
 }
 
-func TestNetworkCloseUnblocksARead(t *testing.T) {
+func TestNetworkCloseUnblocksRead(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, _ := connect(t, nw, l)
 		failed := make(chan error, 1)
@@ -186,7 +186,7 @@ func TestNetworkCloseUnblocksARead(t *testing.T) {
 }
 
 // Writing to a closed peer fails after a while.
-func TestNetworkWriteAfterThePeerClosed(t *testing.T) {
+func TestNetworkWriteAfterPeerClose(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		require.NoError(t, b.Close())
@@ -236,7 +236,7 @@ func TestNetworkBadAddresses(t *testing.T) {
 	})
 }
 
-func TestNetworkDialWithAnEndedContext(t *testing.T) {
+func TestNetworkDialCanceledContext(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
@@ -276,7 +276,7 @@ func TestNetworkTryWrite(t *testing.T) {
 }
 
 // TryWrite to a closed peer fails after a while.
-func TestNetworkTryWriteAfterThePeerClosed(t *testing.T) {
+func TestNetworkTryWriteAfterPeerClose(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		require.NoError(t, b.Close())
@@ -289,7 +289,7 @@ func TestNetworkTryWriteAfterThePeerClosed(t *testing.T) {
 }
 
 // TryWrite to a connection of an unknown type writes nothing.
-func TestTryWriteToAnyConnection(t *testing.T) {
+func TestTryWriteUnsupportedConn(t *testing.T) {
 	local, remote := net.Pipe()
 	defer local.Close()
 	defer remote.Close()

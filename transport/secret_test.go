@@ -56,7 +56,7 @@ func listenWithKeys(t *testing.T, nw Network, keys ...[]byte) keyedPort {
 
 // Two nodes connect if the listener accepts the dialer's key. Otherwise both sides report the mismatch. Peers that do
 // not use the first key are reported, so that an operator can track a key change.
-func TestSecrets(t *testing.T) {
+func TestSecretAuthentication(t *testing.T) {
 	for _, row := range []struct {
 		name              string
 		listener, dialer  [][]byte
@@ -99,7 +99,7 @@ func TestSecrets(t *testing.T) {
 }
 
 // Authentication messages cannot be replayed or reflected.
-func TestSecretReplayed(t *testing.T) {
+func TestSecretRejectsReplay(t *testing.T) {
 	m := transporttest.NewMemory()
 	port := listenWithKeys(t, m.Host("n1"), keyA)
 	recorder := &recordingNetwork{Network: m.Host("n2")}
@@ -164,7 +164,7 @@ func (c recordingConn) Write(p []byte) (int, error) {
 
 // An attacker that a node dials, for example at a former member's address, cannot relay the proof to another node. If
 // the attacker intercepts the traffic, only TLS prevents this, regardless of the attacker's certificates.
-func TestSecretPassedOn(t *testing.T) {
+func TestSecretRejectsRelay(t *testing.T) {
 	for _, row := range []struct {
 		name    string
 		address string // the attacker's address
@@ -234,7 +234,7 @@ func passOn(ctx context.Context, l net.Listener, to Network) {
 }
 
 // A node that uses TLS gets a clear error from a plaintext peer.
-func TestTLSOnAPlainPort(t *testing.T) {
+func TestTLSClientToPlaintextPort(t *testing.T) {
 	m := transporttest.NewMemory()
 	listenWithKeys(t, m.Host("n1"))
 	_, err := secured(m.Host("n2")).Dial(t.Context(), "n1:2380")

@@ -102,7 +102,7 @@ func TestTLSSlowReader(t *testing.T) {
 
 // The reading goroutine responds to TLS control messages while holding a lock that TryWrite needs, so it must not
 // block. A peer that sends such messages without reading is disconnected.
-func TestTLSAnswersDoNotWait(t *testing.T) {
+func TestTLSControlResponsesDoNotBlock(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
@@ -182,7 +182,7 @@ func TestCertificateKinds(t *testing.T) {
 }
 
 // A plaintext HTTP client gets the same response as from etcd, and the server's callback is called.
-func TestPlainHTTPOnATLSPort(t *testing.T) {
+func TestPlaintextHTTPToTLSPort(t *testing.T) {
 	m := transporttest.NewMemory()
 	n := secured(m.Host("n1")).(*tlsNetwork)
 	refused := make(chan error, 1)
@@ -210,7 +210,7 @@ func TestPlainHTTPOnATLSPort(t *testing.T) {
 }
 
 // A plaintext member gets ErrNeedsTLS, and the TLS member logs a suggested fix.
-func TestPlainMemberOnATLSPort(t *testing.T) {
+func TestPlaintextMemberToTLSPort(t *testing.T) {
 	m := transporttest.NewMemory()
 	cfg := secured(m.Host("n1")).(*tlsNetwork).cfg
 	refused := make(chan error, 1)

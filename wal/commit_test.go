@@ -9,7 +9,7 @@ import (
 
 // The commit index survives a restart together with the entries that were stored after it was
 // staged. It is never beyond the end of the log.
-func TestCommitIndexSurvives(t *testing.T) {
+func TestCommitIndexSurvivesReopen(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	reopen := func() {

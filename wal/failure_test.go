@@ -64,7 +64,7 @@ var errIO = errors.New("input/output error")
 
 // After any failed write all calls fail, Fatal was called once, and the next process still finds
 // what was stored before.
-func TestFailedWriteEndsTheLog(t *testing.T) {
+func TestFailedWriteIsFatal(t *testing.T) {
 	for name, fail := range map[string]func(*testing.T, *Log, *faultyAppender) error{
 		"write": func(t *testing.T, l *Log, a *faultyAppender) error {
 			a.failWrite.Store(&errIO)

@@ -21,7 +21,7 @@ func newMember(t *testing.T) (*dataDir, string) {
 	return d, id
 }
 
-func TestVerifyReportsWhatThereIs(t *testing.T) {
+func TestVerifyReportsContents(t *testing.T) {
 	d, _ := newMember(t)
 	for _, dir := range []string{d.root, filepath.Join(d.root, "raft")} {
 		r, err := Verify(dir)
@@ -45,7 +45,7 @@ func TestVerifyReportsWhatThereIs(t *testing.T) {
 
 // Verify and Inspect report the first damage with file and offset, and what a start would repair.
 // Neither changes a byte.
-func TestVerifyNamesTheFault(t *testing.T) {
+func TestVerifyReportsCorruption(t *testing.T) {
 	for name, c := range map[string]struct {
 		plant  func(d *dataDir, id string)
 		file   string // empty: no fault
@@ -134,7 +134,7 @@ func (badWriter) Write([]byte) (int, error) { return 0, errBadWriter }
 
 // Verify reports a file without which a member does not start as missing, and not as one that
 // cannot be opened.
-func TestVerifyNamesWhatIsMissing(t *testing.T) {
+func TestVerifyReportsMissingFiles(t *testing.T) {
 	for name, words := range map[string]string{
 		"log/header": "log/header: offset 0: the file is missing, but other log files exist",
 		"stable":     "stable: offset 0: term and vote are missing, but the log has entries up to 3",

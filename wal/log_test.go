@@ -15,7 +15,7 @@ import (
 
 // All six fields of an entry are returned unchanged, from the cache and from disk, before and after
 // the log is reopened.
-func TestEntryFieldsSurvive(t *testing.T) {
+func TestEntryFieldsRoundTrip(t *testing.T) {
 	es := []*raft.Log{
 		{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: []byte("conf"), AppendedAt: time.Unix(1, 2)},
 		{Index: 2, Term: 1, Type: raft.LogNoop},
@@ -82,7 +82,7 @@ func TestStartsAtAnyIndex(t *testing.T) {
 
 // The first entry of an empty log may have a later index than expected, because Raft does not tell
 // an empty log when it installs a snapshot. It must not have an earlier one.
-func TestEmptyLogMayBeginLater(t *testing.T) {
+func TestEmptyLogAcceptsLaterIndex(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	require.NoError(t, l.Reset(100))
@@ -93,7 +93,7 @@ func TestEmptyLogMayBeginLater(t *testing.T) {
 }
 
 // Rejected entries are not written.
-func TestRefusedEntriesAreNotWritten(t *testing.T) {
+func TestRejectedEntriesAreNotWritten(t *testing.T) {
 	big := entries(4, 4, 1)
 	big[0].Data = make([]byte, MaxEntryDataBytes-1)
 	big[0].Extensions = make([]byte, 2)
@@ -133,7 +133,7 @@ func TestLargestEntry(t *testing.T) {
 	requireEntry(t, open(t, dir), e[0])
 }
 
-func TestDeleteRangeRefusesTheMiddle(t *testing.T) {
+func TestDeleteRangeRejectsInteriorRange(t *testing.T) {
 	l := open(t, t.TempDir())
 	store(t, l, entries(1, 30, 1)...)
 	require.ErrorIs(t, l.DeleteRange(10, 20), ErrInvalidRange)
@@ -141,7 +141,7 @@ func TestDeleteRangeRefusesTheMiddle(t *testing.T) {
 }
 
 // BytesSince and OldestWithin use the sizes on disk.
-func TestBytes(t *testing.T) {
+func TestSizeQueries(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	store(t, l, entries(1, 100, 1)...)
@@ -193,7 +193,7 @@ func TestClosedLog(t *testing.T) {
 
 // The log behaves like a list of entries, whatever is stored, deleted, reset and reopened, with
 // segments and caches of any size.
-func TestLikeAList(t *testing.T) {
+func TestLogMatchesModel(t *testing.T) {
 	base := fastDir(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		dir, err := os.MkdirTemp(base, "")

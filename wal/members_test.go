@@ -89,7 +89,7 @@ func TestHungLeaderIsReplaced(t *testing.T) {
 
 // If disks report syncs that they have not done, a power failure of all members loses acknowledged
 // writes. The checkers find that.
-func TestMembersOnLyingDisksAreFound(t *testing.T) {
+func TestSkippedSyncsAreDetected(t *testing.T) {
 	w := newWorld(t, *seed)
 	defer w.end()
 	for _, m := range w.machines {
@@ -194,7 +194,7 @@ func (w *world) work(faults func()) {
 		require.NoError(w.t, jepsen.ReadBack(w.t.Context(), workloads, w.env))
 	}
 	w.run.End = w.now()
-	w.run.Whole = true
+	w.run.Complete = true
 }
 
 // check runs all checkers and adds their findings to wrong.

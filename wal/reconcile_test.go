@@ -183,7 +183,7 @@ func listOf(t testing.TB, dir string) (names []string) {
 
 // hashicorp/raft runs on the three stores: it restarts, compacts its log, and starts from a
 // snapshot beyond the end of the log after Reconcile.
-func TestRaftRunsOnIt(t *testing.T) {
+func TestRaftIntegration(t *testing.T) {
 	root := fastDir(t)
 	fsm := &raft.MockFSM{}
 	run := func(work func(*raft.Raft)) {

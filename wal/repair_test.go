@@ -63,7 +63,7 @@ func TestTornTail(t *testing.T) {
 
 // Whatever an interrupted write leaves after the last valid record is cut off and logged, and never
 // read as an entry.
-func TestTailsThatAreNoRecords(t *testing.T) {
+func TestGarbageTailIsTruncated(t *testing.T) {
 	other := open(t, t.TempDir(), bigSegments)
 	store(t, other, entries(1, 5, 1)...)
 	store(t, other, entries(6, 9, 1)...)
@@ -104,7 +104,7 @@ func TestTailsThatAreNoRecords(t *testing.T) {
 
 // The sectors of a write that was not synced may reach the disk in any order. So a valid record
 // after an invalid one does not prove that the latter had been synced.
-func TestUnsyncedWriteInAnyOrder(t *testing.T) {
+func TestReorderedUnsyncedSectors(t *testing.T) {
 	for bad := 0; bad < 4; bad++ {
 		dir, at := unsynced(t, entries(1, 5, 1), entries(6, 9, 1))
 		edit(t, segmentFiles(t, dir)[0], func(b []byte) []byte {
@@ -118,7 +118,7 @@ func TestUnsyncedWriteInAnyOrder(t *testing.T) {
 
 // A client may store a value that contains a record of this log. Its watermark proves nothing,
 // because a record is valid only at its own position.
-func TestValueThatEmbedsARecord(t *testing.T) {
+func TestRecordEmbeddedInValue(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir, bigSegments)
 	store(t, l, entries(1, 5, 1)...)
@@ -134,7 +134,7 @@ func TestValueThatEmbedsARecord(t *testing.T) {
 
 // Damage to any byte that was synced is an error with the right file and offset, with and without
 // a watermark file.
-func TestBitRotIsRefused(t *testing.T) {
+func TestBitRotIsDetected(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	for i := uint64(1); i < 30; i += 3 {
@@ -149,7 +149,7 @@ func TestBitRotIsRefused(t *testing.T) {
 		for at := 0; at < int(segs[i].size); at += 7 {
 			for _, withWatermark := range []bool{true, false} {
 				if !withWatermark && i == len(files)-1 && at >= int(lastWrite) {
-					continue // see TestDamageInTheLastWrite
+					continue // see TestCorruptionInLastWrite
 				}
 				d := copyDir(t, dir)
 				edit(t, filepath.Join(d, filepath.Base(path)), flip(at))
@@ -169,7 +169,7 @@ func TestBitRotIsRefused(t *testing.T) {
 
 // Without a watermark file, damage in the last segment before the last write is detected by the
 // watermarks of later records, as long as one of them has a valid header.
-func TestWatermarksProveDamage(t *testing.T) {
+func TestRecordWatermarksDetectCorruption(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir, bigSegments)
 	for i := uint64(1); i < 30; i += 3 {
@@ -195,7 +195,7 @@ func TestWatermarksProveDamage(t *testing.T) {
 
 // Damage in the last write can be detected only with the watermark file. Without it, the damage looks
 // like an interrupted write and is repaired like one. This is the only case that cannot be distinguished.
-func TestDamageInTheLastWrite(t *testing.T) {
+func TestCorruptionInLastWrite(t *testing.T) {
 	dir, at := unsynced(t, entries(1, 5, 1), entries(6, 9, 1))
 	edit(t, segmentFiles(t, dir)[0], flip(int(at[1])+50))
 	requireContains(t, open(t, copyDir(t, dir), bigSegments), 1, 6, 1)
@@ -209,7 +209,7 @@ func TestDamageInTheLastWrite(t *testing.T) {
 }
 
 // Files that are missing, of another log, or too short are errors.
-func TestFilesThatDoNotFit(t *testing.T) {
+func TestInconsistentFiles(t *testing.T) {
 	base := t.TempDir()
 	l := open(t, base)
 	store(t, l, entries(1, 30, 1)...)
@@ -318,7 +318,7 @@ func TestDamagedWatermarkFileIsIgnored(t *testing.T) {
 // What can be read at a start may not be durable, because the last process was killed before its
 // sync, or the sync failed. So everything after the watermark is written and synced again before it
 // is used.
-func TestStartMakesTheTailDurable(t *testing.T) {
+func TestOpenSyncsTail(t *testing.T) {
 	dir, _ := unsynced(t, entries(1, 5, 1), entries(6, 9, 1))
 	ops := record(t)
 	requireContains(t, open(t, dir, bigSegments), 1, 9, 1)

@@ -53,7 +53,7 @@ func ids(t testing.TB, s *Snapshots) (ids []string) {
 	return ids
 }
 
-func TestSnapshotsSurvive(t *testing.T) {
+func TestSnapshotsSurviveReopen(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "raft", "snapshots")
 	id := snap(t, openSnaps(t, dir, 2), 100, 7)
 	require.Equal(t, "7-100-1", id)
@@ -147,7 +147,7 @@ func TestSnapshotWriteOrder(t *testing.T) {
 
 // If the process stops at any step, the new snapshot exists completely or not at all. The old one
 // exists until the new one does.
-func TestSnapshotStoppedAtEachStep(t *testing.T) {
+func TestSnapshotCrashAtEachStep(t *testing.T) {
 	for stop := 0; ; stop++ {
 		s := openSnaps(t, t.TempDir(), 1)
 		snap(t, s, 1, 1)
@@ -316,7 +316,7 @@ func TestSnapshotChanges(t *testing.T) {
 
 // Decoded descriptions are cached, but List still notices when a file has changed. Callers may
 // change what they get.
-func TestListReadsTheDisk(t *testing.T) {
+func TestListDetectsChangedFiles(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "snapshots")
 	s := openSnaps(t, dir, 2)
 	older := snap(t, s, 100, 7)

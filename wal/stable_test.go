@@ -75,7 +75,7 @@ func TestStableSurvivesReopen(t *testing.T) {
 // A vote of term 5 with the candidate of term 4 (hashicorp/raft#661) is never on disk nor in
 // memory, wherever the process stops between Raft's two writes. The current term is durable at
 // once, also in between.
-func TestVoteIsOneRecord(t *testing.T) {
+func TestVoteIsAtomic(t *testing.T) {
 	dir := t.TempDir()
 	s := openStable(t, dir)
 	require.NoError(t, s.SetUint64(curTerm, 4))
@@ -96,7 +96,7 @@ func TestVoteIsOneRecord(t *testing.T) {
 
 // If a write stops at any step, the store has the old record or the new one. The store then cannot
 // be used, because the outcome is unknown.
-func TestStableStoppedAtEachStep(t *testing.T) {
+func TestStableCrashAtEachStep(t *testing.T) {
 	for stop := 0; ; stop++ {
 		dir := t.TempDir()
 		s := openStable(t, dir)
@@ -148,7 +148,7 @@ func TestStableWriteOrder(t *testing.T) {
 }
 
 // Damage to any byte of one copy loses nothing. Damage to both is an error.
-func TestDamagedStable(t *testing.T) {
+func TestStableCorruption(t *testing.T) {
 	dir := fastDir(t)
 	s := openStable(t, dir)
 	require.NoError(t, s.SetUint64(curTerm, 4))

@@ -52,7 +52,7 @@ func TestStats(t *testing.T) {
 }
 
 // ObserveSync is called once for each successful sync of the last segment, with its duration.
-func TestSyncedIsCalledForEachSync(t *testing.T) {
+func TestObserveSync(t *testing.T) {
 	var took []time.Duration
 	l, a := openFaulty(t, t.TempDir(), bigSegments, func(o *Options) {
 		o.ObserveSync = func(d time.Duration) { took = append(took, d) }

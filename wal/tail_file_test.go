@@ -57,7 +57,7 @@ func TestLastSegmentIsPreallocated(t *testing.T) {
 }
 
 // Zeros in place of synced records are damage, not preallocated space.
-func TestZerosThatWereRecordsAreDamage(t *testing.T) {
+func TestZeroedRecordsAreCorruption(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir, bigSegments)
 	store(t, l, entries(1, 5, 1)...)
@@ -100,7 +100,7 @@ func TestPreallocationIsBounded(t *testing.T) {
 
 // When a log is read while its member is running, records may be written between two reads, with
 // the proof that they were synced. That is no damage.
-func TestScanWhileAMemberWrites(t *testing.T) {
+func TestScanDuringAppend(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir, bigSegments)
 	store(t, l, entries(1, 5, 1)...)

@@ -228,10 +228,10 @@ func reportSource(cfg *campaign.Config, result *campaign.Result) *report.Source 
 	}
 	recording := &sim.Recording{Members: result.Nodes, History: history, Run: run}
 	for _, name := range result.Nodes {
-		recording.Acts = append(recording.Acts, sim.Act{Who: name, What: "start"})
+		recording.Events = append(recording.Events, sim.TimelineEvent{Who: name, What: "start"})
 	}
 	for i, f := range result.Faults {
-		struck := sim.Struck{Detail: f.Detail, Hits: []int64{f.Start}, End: f.End}
+		struck := sim.InjectedFault{Detail: f.Detail, Hits: []int64{f.Start}, End: f.End}
 		struck.ID = i + 1
 		struck.Kind = "nemesis " + f.Nemesis
 		struck.At = f.Start

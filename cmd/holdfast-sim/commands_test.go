@@ -20,7 +20,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-func TestAgainstBadUsage(t *testing.T) {
+func TestAgainstFlagUsageErrors(t *testing.T) {
 	wasm := noGuest(t)
 	empty := t.TempDir()
 	half := t.TempDir()
@@ -43,7 +43,7 @@ func TestAgainstBadUsage(t *testing.T) {
 }
 
 // A failed run also writes a report, which contains the error and no successful verdict.
-func TestReportOfAFailedRun(t *testing.T) {
+func TestFailedRunWritesReport(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "report.json")
 	err := writeReport(name, sweep.Scenario{Seed: 7, Nodes: 3}, sim.Options{}, nil, sim.ErrUntested)
 	require.ErrorIs(t, err, sim.ErrUntested)
@@ -113,7 +113,7 @@ func TestShrinkEndToEnd(t *testing.T) {
 	assert.Contains(t, stdout, "hash: matches the recording")
 }
 
-func TestShrinkBadUsage(t *testing.T) {
+func TestShrinkUsageErrors(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
 	for want, args := range map[string][]string{
@@ -143,7 +143,7 @@ func TestShrinkBadUsage(t *testing.T) {
 }
 
 // The shrunk command accepts the same flags as shrink and rejects the same values.
-func TestShrunkBadUsage(t *testing.T) {
+func TestShrunkUsageErrors(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
 	for want, args := range map[string][]string{
@@ -159,7 +159,7 @@ func TestShrunkBadUsage(t *testing.T) {
 }
 
 // A sweep reads the reports, logs and exit statuses of real worker processes.
-func TestSweepInProcesses(t *testing.T) {
+func TestSweepWithWorkerProcesses(t *testing.T) {
 	t.Setenv(asCommand, "1")
 	keep := t.TempDir()
 	code, stdout, stderr := call(t, "sweep", "--from", "0x10", "--seeds", "2", "--nodes", "4", "--duration", "8s",

@@ -46,7 +46,7 @@ func noGuest(t *testing.T) string {
 }
 
 // A usage error exits with status 2 and suggests a fix.
-func TestBadUsage(t *testing.T) {
+func TestUsageErrors(t *testing.T) {
 	dir := t.TempDir()
 	wasm := noGuest(t)
 	text := filepath.Join(dir, "text.wasm")
@@ -107,7 +107,7 @@ func TestBadUsage(t *testing.T) {
 }
 
 // A module that is not a guest exits immediately, which is reported as a crash.
-func TestModuleThatIsNoGuest(t *testing.T) {
+func TestNonGuestModuleReportsCrash(t *testing.T) {
 	report := filepath.Join(t.TempDir(), "report.json")
 	code, stdout, _ := call(t, "run", "--module", noGuest(t), "--cache", t.TempDir(), "--report", report)
 	assert.Equal(t, 12, code)
@@ -120,7 +120,7 @@ func TestModuleThatIsNoGuest(t *testing.T) {
 }
 
 // The help lists all values of the flags.
-func TestHelpListsNames(t *testing.T) {
+func TestHelpListsFlagValues(t *testing.T) {
 	_, stdout, _ := call(t, "run", "--help")
 	for _, name := range []string{"register", "power-cut", "clock-step", sweep.None} {
 		assert.Contains(t, stdout, name)

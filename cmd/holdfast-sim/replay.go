@@ -26,7 +26,7 @@ func replayLog(ctx context.Context, c *cli.Command, stdout, stderr io.Writer) (i
 	}
 	d := o.Decisions
 	same := engine.ModuleHash(o.Module) == d.Module && (!d.Mixed() || engine.ModuleHash(o.Before) == d.Before)
-	if d.Untouched {
+	if d.Unmodified {
 		fmt.Fprintf(stdout, "log unmodified: recorded with commit=%s hash=0x%016x verdict=%s\n",
 			cmp.Or(d.Commit, "unknown"), d.Hash, d.Verdict)
 	} else {
@@ -87,7 +87,7 @@ func loadReplay(s *sweep.Scenario, file string, anyModule bool) (sim.Options, er
 // edited, the module differs, or the run was stopped early.
 func compareHashes(w io.Writer, d *sim.Decisions, rep *sim.Report, comparable bool) {
 	switch {
-	case !d.Untouched || !comparable:
+	case !d.Unmodified || !comparable:
 		fmt.Fprintln(w, "hash: not compared, because the log, the module, or the end of the run differs from the recording")
 	case rep.Hash == d.Hash:
 		fmt.Fprintln(w, "hash: matches the recording")

@@ -32,7 +32,7 @@ func writeLog(t *testing.T, module string, change func(text string) string) stri
 }
 
 // A corrupt log is a usage error, and the message reports the location of the corruption.
-func TestReplayRefusesCorruptLogs(t *testing.T) {
+func TestReplayRejectsCorruptLogs(t *testing.T) {
 	module := noGuest(t)
 	for want, change := range map[string]func(string) string{
 		"the file is empty": func(string) string { return "" },
@@ -60,7 +60,7 @@ func TestReplayRefusesCorruptLogs(t *testing.T) {
 }
 
 // A run that stops early cannot write a log. The flags are rejected before the file is modified.
-func TestNoLogOfPartOfARun(t *testing.T) {
+func TestPartialRunCannotWriteLog(t *testing.T) {
 	module := noGuest(t)
 	log := writeLog(t, module, func(s string) string { return s })
 	before, err := os.ReadFile(log)
@@ -74,7 +74,7 @@ func TestNoLogOfPartOfARun(t *testing.T) {
 }
 
 // Flags may follow the file name. The output describes the log and reports whether the replay matches the recording.
-func TestReplayTellsWhatTheLogIs(t *testing.T) {
+func TestReplayDescribesLog(t *testing.T) {
 	module := noGuest(t)
 	cache := t.TempDir()
 	for want, change := range map[string]func(string) string{

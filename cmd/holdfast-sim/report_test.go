@@ -52,7 +52,7 @@ func TestReportOutputs(t *testing.T) {
 }
 
 // Usage errors in report and diff are reported before anything is replayed.
-func TestReportAndDiffBadUsage(t *testing.T) {
+func TestReportAndDiffUsageErrors(t *testing.T) {
 	module := noGuest(t)
 	log := writeLog(t, module, same)
 	other := writeLog(t, module, func(s string) string { return strings.Replace(s, `"module":"`, `"module":"0`, 1) })
@@ -107,7 +107,7 @@ func TestDiff(t *testing.T) {
 }
 
 // With modules, both logs are replayed and the first step that differs is shown for each run.
-func TestDiffPlays(t *testing.T) {
+func TestDiffReplaysBothLogs(t *testing.T) {
 	module := noGuest(t)
 	cache := t.TempDir()
 	a := writeLog(t, module, same)

@@ -52,7 +52,7 @@ func (s *store) timeWrite(ctx context.Context, round int, read, event *Row) (rea
 		return 0, err
 	}
 	writer := s.Members[round%len(s.Members)]
-	others := s.target(slices.DeleteFunc(followers, func(m *process.Member) bool { return m == writer })...)
+	others := s.target(slices.DeleteFunc(followers, func(m *process.Node) bool { return m == writer })...)
 	key := fmt.Appendf(nil, "single/%d", round)
 	w, err := startWatchers(ctx, others, 1, func(int) []byte { return key }, 0, false, attemptTimeout)
 	defer w.stop()

@@ -128,7 +128,7 @@ func TestBareServer(t *testing.T) {
 	url := "http://" + target.Addresses[0] + "/v2/keys/probe"
 	_, err := replay(url)
 	require.ErrorIs(t, err, errNotFound)
-	require.NoError(t, target.probe(t.Context(), 0))
+	require.NoError(t, target.tryWrite(t.Context(), 0))
 	r := &runner{Config: Config{Dir: t.TempDir(), Helper: []string{os.Args[0], "helper"}}}
 	defer func() { assert.NoError(t, r.stop()) }()
 	bare, err := r.startBareServer(t.Context(), url)

@@ -21,8 +21,8 @@ func TestEtcdV3(t *testing.T) {
 			c := g.clients(1, smallLoad(Get))[0]
 			defer c.close()
 			revision := func() int64 {
-				require.NoError(t, c.put(probeKey, nil, 0))
-				index, err := c.index(probeKey)
+				require.NoError(t, c.put(readinessKey, nil, 0))
+				index, err := c.index(readinessKey)
 				require.NoError(t, err)
 				return int64(index)
 			}
@@ -44,7 +44,7 @@ func TestEtcdV3(t *testing.T) {
 				}
 				assert.Equal(t, want[w], revision()-before-1, w)
 			}
-			assert.ErrorContains(t, checkRange(t.Context(), c.session, rangeBelow(probeKey), 1, 1), "returned 0 of 0 keys")
+			assert.ErrorContains(t, checkRange(t.Context(), c.session, rangeBelow(readinessKey), 1, 1), "returned 0 of 0 keys")
 			require.NoError(t, g.removeKeys())
 			assert.ErrorIs(t, c.get(c.key(0), true), errNotFound)
 		})

@@ -87,7 +87,7 @@ func replay(url string) (fasthttp.RequestHandler, error) {
 	}, nil
 }
 
-func (r *runner) startHelper(args ...string) (*process.Member, error) {
+func (r *runner) startHelper(args ...string) (*process.Node, error) {
 	dir, err := r.newDir(args[0])
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (r *runner) startBareServer(ctx context.Context, url string) (t Target, err
 		return t, err
 	}
 	t = Target{Name: "bare HTTP", Addresses: []string{address}, PIDs: []int{m.PID()}}
-	return t, poll(ctx, func() (bool, error) { return t.probe(ctx, 0) == nil, m.Unexpected() })
+	return t, poll(ctx, func() (bool, error) { return t.tryWrite(ctx, 0) == nil, m.Unexpected() })
 }
 
 // startIdleWatches starts processes that watch count keys, numbered from first. It does not wait for them.

@@ -25,7 +25,7 @@ func measureOne(t *testing.T, l Load, g *generator) (slices []slice, sum tally, 
 }
 
 // The counts agree with the store's index, which counts changes.
-func TestCounts(t *testing.T) {
+func TestCountsMatchStoreIndex(t *testing.T) {
 	target, index := startMember(t)
 	for _, w := range Workloads {
 		t.Run(string(w), func(t *testing.T) {
@@ -99,7 +99,7 @@ func TestMeasureComparesTwoStores(t *testing.T) {
 }
 
 // An interrupted measurement returns its results and removes the keys.
-func TestInterrupted(t *testing.T) {
+func TestInterruptedMeasurement(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	removed := make(chan bool, 1)
 	target := serve(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -181,7 +181,7 @@ func TestWatchTimeout(t *testing.T) {
 }
 
 // At a fixed rate, each request is sent once, and latency includes the time that it was overdue.
-func TestRate(t *testing.T) {
+func TestFixedRate(t *testing.T) {
 	target, index := startMember(t)
 	l := smallLoad(TTL)
 	before := index()
@@ -219,5 +219,5 @@ func TestTLSAndCredentials(t *testing.T) {
 		return &tls.Config{InsecureSkipVerify: true}, nil
 	})
 	require.NoError(t, err)
-	assert.NoError(t, target.probe(t.Context(), 0))
+	assert.NoError(t, target.tryWrite(t.Context(), 0))
 }

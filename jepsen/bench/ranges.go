@@ -61,7 +61,7 @@ func largeRange(limits largeRangeLimits) func(context.Context, *runner) error {
 		return alternate(stores, r.Sizes.Lists, func(s *store, round int) error {
 			m := s.Members[0]
 			before, err := m.Usage()
-			if err := errors.Join(err, m.ForgetPeak()); err != nil {
+			if err := errors.Join(err, m.ResetPeak()); err != nil {
 				return err
 			}
 			if round == 0 { // later rounds start with the memory that earlier lists have left

@@ -28,11 +28,11 @@ const (
 	snapshotTimeout = 5 * time.Minute
 )
 
-var probeKey = []byte("probe")
+var readinessKey = []byte("probe")
 
-// probe writes probeKey over a new connection to the n-th address.
-func (t Target) probe(ctx context.Context, n int) error {
-	return t.call(ctx, n, attemptTimeout, func(s session) error { return s.put(probeKey, []byte(strconv.Itoa(n)), 0) })
+// tryWrite writes readinessKey over a new connection to the n-th address.
+func (t Target) tryWrite(ctx context.Context, n int) error {
+	return t.call(ctx, n, attemptTimeout, func(s session) error { return s.put(readinessKey, []byte(strconv.Itoa(n)), 0) })
 }
 
 // restore starts the members that are down and waits until the cluster has settled.
@@ -61,7 +61,7 @@ func failover(limit Threshold) func(context.Context, *runner) error {
 		return alternate(stores, r.Sizes.Rounds, func(s *store, _ int) error {
 			t := s.target(s.Members...)
 			for n := range writesBeforeFailover {
-				if err := t.probe(ctx, n); err != nil {
+				if err := t.tryWrite(ctx, n); err != nil {
 					return err
 				}
 			}
@@ -73,7 +73,7 @@ func failover(limit Threshold) func(context.Context, *runner) error {
 			if err := leader.Kill(); err != nil {
 				return err
 			}
-			at, err := firstSuccess(ctx, failoverInterval, t.probe)
+			at, err := firstSuccess(ctx, failoverInterval, t.tryWrite)
 			if err != nil {
 				return err
 			}
@@ -97,7 +97,7 @@ func (s *store) timeStart(ctx context.Context, row *Row) error {
 			cancel(errors.New("the process exited"))
 		}
 	}()
-	at, err := firstSuccess(ctx, startInterval, s.target(m).probe)
+	at, err := firstSuccess(ctx, startInterval, s.target(m).tryWrite)
 	if err == nil {
 		row.add(s.side, at.Sub(start).Seconds())
 	}
@@ -147,7 +147,7 @@ func rejoin(delay, stall Threshold) func(context.Context, *runner) error {
 				s, err := r.start(ctx, n%2, 3)
 				for i := 0; i < len(rows) && err == nil; i++ {
 					at := (i + n/2) % len(rows)
-					err = s.rejoin(ctx, rows[at], &measuring, func(*process.Member) error {
+					err = s.rejoin(ctx, rows[at], &measuring, func(*process.Node) error {
 						return sleep(ctx, r.Sizes.Downtimes[at])
 					})
 				}
@@ -170,7 +170,7 @@ func catchUp(delay, stall Threshold) func(context.Context, *runner) error {
 			return err
 		}
 		return alternate(stores, r.Sizes.Rejoins, func(s *store, _ int) error {
-			return s.rejoin(ctx, rows, new(sync.Mutex), func(leader *process.Member) error {
+			return s.rejoin(ctx, rows, new(sync.Mutex), func(leader *process.Node) error {
 				return (&generator{Target: s.target(leader), dir: dir}).fill(ctx, l)
 			})
 		})
@@ -181,14 +181,14 @@ func catchUp(delay, stall Threshold) func(context.Context, *runner) error {
 // failed to reach it. The other follower is killed first, so that every commit depends on the restarted member.
 // measuring is held during the measurement.
 func (s *store) rejoin(
-	ctx context.Context, rows rejoinRows, measuring *sync.Mutex, meanwhile func(leader *process.Member) error,
+	ctx context.Context, rows rejoinRows, measuring *sync.Mutex, meanwhile func(leader *process.Node) error,
 ) error {
 	leader, followers, err := s.roles(ctx)
 	if err != nil {
 		return err
 	}
 	m := followers[0]
-	if err := errors.Join(s.target(m).probe(ctx, 0), m.Kill()); err != nil {
+	if err := errors.Join(s.target(m).tryWrite(ctx, 0), m.Kill()); err != nil {
 		return err
 	}
 	if err := meanwhile(leader); err != nil {
@@ -213,7 +213,7 @@ func (s *store) rejoin(
 }
 
 // timeRejoin starts m and measures the time until it serves a local read and until a write commits.
-func (s *store) timeRejoin(ctx context.Context, rows rejoinRows, m, leader *process.Member) error {
+func (s *store) timeRejoin(ctx context.Context, rows rejoinRows, m, leader *process.Node) error {
 	start := time.Now()
 	if err := m.Start(); err != nil {
 		return err
@@ -226,11 +226,11 @@ func (s *store) timeRejoin(ctx context.Context, rows rejoinRows, m, leader *proc
 	}
 	follower := s.target(m)
 	read := func(ctx context.Context, n int) error {
-		return follower.call(ctx, n, attemptTimeout, func(s session) error { return s.get(probeKey, false) })
+		return follower.call(ctx, n, attemptTimeout, func(s session) error { return s.get(readinessKey, false) })
 	}
 	for row, attempt := range map[*Row]func(context.Context, int) error{
 		rows.read:   read,
-		rows.commit: s.target(leader, m).probe,
+		rows.commit: s.target(leader, m).tryWrite,
 	} {
 		group.Go(func() error {
 			at, err := firstSuccess(ctx, failoverInterval, attempt)
@@ -245,7 +245,7 @@ func (s *store) timeRejoin(ctx context.Context, rows rejoinRows, m, leader *proc
 
 // stallTime monitors a member until ctx is done. It returns the total time in which the member, having loaded its log,
 // neither received nor applied entries.
-func stallTime(ctx context.Context, m *process.Member) (stalled time.Duration) {
+func stallTime(ctx context.Context, m *process.Node) (stalled time.Duration) {
 	var before float64
 	for last := time.Now(); sleep(ctx, pollInterval) == nil; last = time.Now() {
 		progress, err := metric(ctx, m, "holdfast_raft_last_log_index", "holdfast_raft_applied_index",

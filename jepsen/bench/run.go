@@ -120,7 +120,7 @@ type runner struct {
 	v3       bool              // clients use the v3 API, also with stores that have another
 
 	mu        sync.Mutex
-	processes []*process.Member
+	processes []*process.Node
 }
 
 // addRows adds rows to the report. Benchmarks add their rows before measuring, so that a failed measurement also fails
@@ -161,7 +161,7 @@ func (r *runner) newDir(title string) (string, error) {
 }
 
 // own registers processes to be killed by stop.
-func (r *runner) own(members ...*process.Member) {
+func (r *runner) own(members ...*process.Node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.processes = append(r.processes, members...)
@@ -234,7 +234,7 @@ func alternate(stores []*store, rounds int, f func(s *store, round int) error) e
 }
 
 // target returns a target that connects to the given members and measures the whole cluster.
-func (s *store) target(members ...*process.Member) Target {
+func (s *store) target(members ...*process.Node) Target {
 	t := Target{Name: s.Title, Protocol: protocolOf(s.Program), PIDs: s.PIDs()}
 	if s.v3 {
 		t.Protocol = EtcdV3
@@ -246,13 +246,13 @@ func (s *store) target(members ...*process.Member) Target {
 }
 
 // roles waits for a leader, and returns it with the running followers.
-func (s *store) roles(ctx context.Context) (leader *process.Member, followers []*process.Member, err error) {
+func (s *store) roles(ctx context.Context) (leader *process.Node, followers []*process.Node, err error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	if leader, err = s.Leader(ctx); err != nil {
 		return nil, nil, err
 	}
-	followers = slices.DeleteFunc(slices.Clone(s.Members), func(m *process.Member) bool {
+	followers = slices.DeleteFunc(slices.Clone(s.Members), func(m *process.Node) bool {
 		return m == leader || !m.Running()
 	})
 	if len(s.Members) > 1 && len(followers) == 0 {
@@ -314,7 +314,7 @@ func basicAuth(credentials string) string {
 
 // metric returns the sum of the given metrics of a member. A name that does not match a series
 // exactly matches all series that start with it.
-func metric(ctx context.Context, m *process.Member, names ...string) (sum float64, err error) {
+func metric(ctx context.Context, m *process.Node, names ...string) (sum float64, err error) {
 	metrics, err := m.Metrics(ctx)
 	for i := 0; i < len(names) && err == nil; i++ {
 		value, exact := metrics[names[i]]

@@ -194,7 +194,7 @@ func scaleKeys(perRequest, perKey growth) func(context.Context, *runner) error {
 }
 
 // cpuDuring returns the CPU time that m uses while f runs.
-func cpuDuring(m *process.Member, f func() error) (time.Duration, error) {
+func cpuDuring(m *process.Node, f func() error) (time.Duration, error) {
 	before, err := m.Usage()
 	if err := errors.Join(err, f()); err != nil {
 		return 0, err
@@ -237,7 +237,7 @@ func (s *store) snapshotCPU(ctx context.Context) (time.Duration, error) {
 	return cpuDuring(m, func() error {
 		err := s.target(m).call(ctx, 0, recoveryTimeout, func(c session) (err error) {
 			for i := 0; i < interval*3/2 && err == nil; i++ {
-				err = c.put(probeKey, []byte("x"), 0)
+				err = c.put(readinessKey, []byte("x"), 0)
 			}
 			return err
 		})

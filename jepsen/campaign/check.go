@@ -29,7 +29,7 @@ func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
 			if n.process.Load().Unexpected() != nil {
 				return nil // reported below
 			}
-			return r.probe(ctx, n)
+			return r.checkNode(ctx, n)
 		})
 	})
 	if exits := r.unexpectedExits(); exits != nil {
@@ -51,8 +51,8 @@ func (r *runner) checkCluster(ctx context.Context, env jepsen.Env) error {
 	return nil
 }
 
-// probe checks that a node serves writes and quorum reads, and that watches deliver past and future events.
-func (r *runner) probe(ctx context.Context, n *node) error {
+// checkNode checks that a node serves writes and quorum reads, and that watches deliver past and future events.
+func (r *runner) checkNode(ctx context.Context, n *node) error {
 	key := "/probe/" + n.name
 	written := r.do(ctx, n, r.write(key))
 	if err := failure(&written); err != nil {
@@ -122,7 +122,7 @@ func (r *runner) checkHistory() error {
 	run.History, run.Management, run.V3 = history.Split()
 	run.Ring = historyEvents
 	run.End = r.now()
-	run.Whole = true
+	run.Complete = true
 	run.Rho = 0.01
 	run.Addrs = map[string]string{}
 	var agents []string

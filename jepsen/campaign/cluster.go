@@ -44,7 +44,7 @@ type node struct {
 	agent                               bool
 	namespace                           *process.Namespace
 	host, clientAddr, peerAddr, opsAddr string
-	process                             atomic.Pointer[process.Member] // the current or most recent process
+	process                             atomic.Pointer[process.Node] // the current or most recent process
 
 	// The following fields may only be used by the nemesis that has claimed the node.
 	formation []string // flags that form or join the cluster

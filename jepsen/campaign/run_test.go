@@ -188,7 +188,7 @@ func TestPartialRestoreIsDetected(t *testing.T) {
 	var list jepsen.Operation
 	for i := range datasetKeys {
 		key := fmt.Sprint("/data0/", i)
-		list.Nodes = append(list.Nodes, jepsen.Node{Key: key, Value: "1" + key})
+		list.Nodes = append(list.Nodes, jepsen.ListedNode{Key: key, Value: "1" + key})
 	}
 	version, err := versionOf(&list)
 	require.NoError(t, err)

@@ -78,7 +78,7 @@ func TestEvaluate(t *testing.T) {
 }
 
 // A series with few samples does not count as flat.
-func TestEvaluateNeedsSamples(t *testing.T) {
+func TestEvaluateRequiresEnoughSamples(t *testing.T) {
 	flat := series(func(float64) float64 { return 1 })
 	for _, points := range [][]point{nil, flat[:2*minSamples], append(flat[:200:200], flat[598:]...)} {
 		_, err := resources[0].evaluate(points)

@@ -18,7 +18,7 @@ import (
 
 // Sectors that were not written since their last sync are unchanged, and an append-only file keeps all synced bytes.
 // Otherwise, a correct daemon would fail.
-func TestDamageKeepsWhatWasSynced(t *testing.T) {
+func TestDamagePreservesSyncedData(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		old := rapid.SliceOfN(rapid.Byte(), 0, 3*sector).Draw(t, "synced")
 		now := append([]byte{}, old...)

@@ -24,21 +24,21 @@ const (
 	formType     = "application/x-www-form-urlencoded"
 )
 
-// Server is a client of the server under test. It is not safe for concurrent use.
-type Server struct {
+// Client is a client of the server under test. It is not safe for concurrent use.
+type Client struct {
 	base      *url.URL
 	transport *http.Transport
 	prefix    string // keeps root directories unique across runs against the same server
 	roots     int    // number of root directories allocated
 }
 
-// NewServer returns a client of the server at base, such as http://127.0.0.1:2379.
-func NewServer(base string) (*Server, error) {
+// NewClient returns a client of the server at base, such as http://127.0.0.1:2379.
+func NewClient(base string) (*Client, error) {
 	u, err := url.Parse(strings.TrimRight(base, "/"))
 	if err != nil || u.Scheme != "http" || u.Host == "" {
 		return nil, fmt.Errorf("invalid client URL %q; use the form http://HOST:PORT", base)
 	}
-	return &Server{
+	return &Client{
 		base:      u,
 		transport: &http.Transport{DisableCompression: true},
 		prefix:    "c" + strconv.FormatInt(time.Now().UnixNano()%1e9, 36),
@@ -46,10 +46,10 @@ func NewServer(base string) (*Server, error) {
 }
 
 // Close closes idle connections.
-func (s *Server) Close() { s.transport.CloseIdleConnections() }
+func (s *Client) Close() { s.transport.CloseIdleConnections() }
 
 // newRoot returns the name of an unused top-level directory.
-func (s *Server) newRoot() string {
+func (s *Client) newRoot() string {
 	s.roots++
 	return fmt.Sprintf("%s-%d", s.prefix, s.roots)
 }
@@ -90,7 +90,7 @@ type exchange struct {
 }
 
 // start sends a request in the background, and waits up to headerTimeout for the response header.
-func (s *Server) start(ctx context.Context, r request, headerTimeout time.Duration) *exchange {
+func (s *Client) start(ctx context.Context, r request, headerTimeout time.Duration) *exchange {
 	ctx, cancel := context.WithCancel(ctx)
 	e := &exchange{cancel: cancel, ended: make(chan struct{}), changed: make(chan struct{}, 1)}
 	go func() {
@@ -113,7 +113,7 @@ func (s *Server) start(ctx context.Context, r request, headerTimeout time.Durati
 	return e
 }
 
-func (s *Server) receive(ctx context.Context, r request, e *exchange) error {
+func (s *Client) receive(ctx context.Context, r request, e *exchange) error {
 	req, err := http.NewRequestWithContext(ctx, r.method, s.base.String(), r.body)
 	if err != nil {
 		return err
@@ -203,7 +203,7 @@ func (e *exchange) close() *response {
 }
 
 // do sends a request and waits for the complete response. Failures are reported in the response's err field.
-func (s *Server) do(ctx context.Context, r request, timeout time.Duration) *response {
+func (s *Client) do(ctx context.Context, r request, timeout time.Duration) *response {
 	e := s.start(ctx, r, timeout)
 	e.wait(timeout)
 	resp := e.close()
@@ -214,7 +214,7 @@ func (s *Server) do(ctx context.Context, r request, timeout time.Duration) *resp
 }
 
 // index returns the server's X-Etcd-Index. header may hold credentials.
-func (s *Server) index(ctx context.Context, header http.Header) (uint64, error) {
+func (s *Client) index(ctx context.Context, header http.Header) (uint64, error) {
 	r := s.do(ctx, request{method: http.MethodGet, target: "/v2/keys/", header: header}, requestTimeout)
 	index, err := strconv.ParseUint(r.header.Get("X-Etcd-Index"), 10, 63)
 	if err != nil || r.status != http.StatusOK {
@@ -224,6 +224,6 @@ func (s *Server) index(ctx context.Context, header http.Header) (uint64, error) 
 }
 
 // removeRoot removes a root directory if it exists.
-func (s *Server) removeRoot(ctx context.Context, name string) {
+func (s *Client) removeRoot(ctx context.Context, name string) {
 	s.do(ctx, request{method: http.MethodDelete, target: "/v2/keys/" + name + "?recursive=true"}, requestTimeout)
 }

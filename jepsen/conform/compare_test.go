@@ -110,7 +110,7 @@ func TestDifference(t *testing.T) {
 }
 
 // For replayed watches only the events of hidden keys are ignored.
-func TestDeclinedReplay(t *testing.T) {
+func TestKnownDifferencesInReplayedWatches(t *testing.T) {
 	for _, c := range []struct {
 		watched, key string
 		forgiven     bool
@@ -131,7 +131,7 @@ func TestDeclinedReplay(t *testing.T) {
 }
 
 // For live watches only the two differences in known_differences.go are ignored.
-func TestDeclined(t *testing.T) {
+func TestKnownDifferencesInLiveWatches(t *testing.T) {
 	const (
 		set     = `{"action":"set","node":{"key":"/r/d/a"}}` + "\n"
 		deleted = `{"action":"delete","node":{"key":"/r/d/a"}}` + "\n"

@@ -74,7 +74,7 @@ func TestCorpus(t *testing.T) {
 }
 
 // Responses to membership changes match the recordings, on a single member and on a follower.
-func TestChangesOfMembers(t *testing.T) {
+func TestMembershipChanges(t *testing.T) {
 	t.Parallel()
 	changes := scenarios(t, 4, func(s *Scenario) bool { return s.hasTag(TagDestructive) })
 	program := process.TestProgram(t)

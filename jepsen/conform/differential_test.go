@@ -65,7 +65,7 @@ func TestRandomScripts(t *testing.T) {
 
 // Two etcd servers with different indexes compare equal, so the comparison is not too strict. Responses altered by a
 // proxy are detected and the scripts are shrunk, so it is strict enough.
-func TestComparisonItself(t *testing.T) {
+func TestEtcdMatchesItself(t *testing.T) {
 	t.Parallel()
 	a := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL
 	b := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL
@@ -116,7 +116,7 @@ func TestComparisonItself(t *testing.T) {
 		}, 2},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			found := compare(t, a, spoiling(t, b, c.spoil), 1, 200, 1)
+			found := compare(t, a, corrupting(t, b, c.spoil), 1, 200, 1)
 			require.NotEmpty(t, found, "200 scripts do not show the fault")
 			assert.LessOrEqual(t, len(found[0].Script.Calls), c.maxCalls, found[0])
 		})
@@ -127,8 +127,8 @@ func replace(old, with string) func(*http.Response, []byte) []byte {
 	return func(_ *http.Response, b []byte) []byte { return bytes.ReplaceAll(b, []byte(old), []byte(with)) }
 }
 
-// spoiling returns a proxy that alters all responses except live watches.
-func spoiling(t *testing.T, to string, spoil func(*http.Response, []byte) []byte) string {
+// corrupting returns a proxy that alters all responses except live watches.
+func corrupting(t *testing.T, to string, spoil func(*http.Response, []byte) []byte) string {
 	target, err := url.Parse(to)
 	require.NoError(t, err)
 	proxy := &httputil.ReverseProxy{
@@ -164,7 +164,7 @@ func spoiling(t *testing.T, to string, spoil func(*http.Response, []byte) []byte
 }
 
 // Generate is deterministic, and different seeds produce different scripts.
-func TestGenerateIsAFunctionOfTheSeed(t *testing.T) {
+func TestGenerateIsDeterministic(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(300) {
 		s := Generate(seed)

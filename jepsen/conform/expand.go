@@ -57,15 +57,15 @@ func (s *scope) value(name string) (string, error) {
 			return strings.Repeat(name[:star], n), nil
 		}
 	}
-	v, ok := dig(s.vars, name)
+	v, ok := lookup(s.vars, name)
 	if !ok {
 		return "", fmt.Errorf("placeholder ${%s}: nothing has that name; capture it first", name)
 	}
 	return plain(v), nil
 }
 
-// dig returns the element of v at a dotted path of object keys and array indexes. An empty path returns v.
-func dig(v any, path string) (any, bool) {
+// lookup returns the element of v at a dotted path of object keys and array indexes. An empty path returns v.
+func lookup(v any, path string) (any, bool) {
 	for path != "" {
 		var head string
 		head, path, _ = strings.Cut(path, ".")

@@ -131,7 +131,7 @@ func (s *scope) capture(what map[string]string, a *response) error {
 		if err != nil {
 			return fmt.Errorf("capture %s: body: %w", name, err)
 		}
-		part, ok := dig(v, path)
+		part, ok := lookup(v, path)
 		if !ok {
 			return fmt.Errorf("capture %s: no %s in %s", name, path, show(v))
 		}

@@ -12,42 +12,42 @@ const maxCalls = 24
 // Vocabulary for generated scripts. Using few names causes frequent conflicts. The odd* lists hold edge cases that
 // servers tend to handle differently.
 var (
-	keyNames    = []string{"a", "a", "a", "b", "b", "c", "_h"}
-	oddKeyNames = []string{
+	keyNames     = []string{"a", "a", "a", "b", "b", "c", "_h"}
+	edgeKeyNames = []string{
 		"é", "%C3%A9", "x%20y", "x+y", "%2F", "a%2Fb", ".", "..", "%2e", "%2E%2e", "...", "", "日本", "a%00", "a;b", "a:b",
 		"a=b", "a@b", "%3F", "%23", "~", "%25", "%zz", "A", "_", "__h", "%5F", "%22", "%3C%26%3E", "%FF", "%E2%80%A8",
 		"%F0%9F%98%80", "a.", ".a", "00000000000000000001",
 	}
-	values    = []string{"1", "2", "1", "2", "v", ""}
-	oddValues = []string{
+	values     = []string{"1", "2", "1", "2", "v", ""}
+	edgeValues = []string{
 		"héllo wörld", "<a href=\"x\">&amp;</a>", "日本語", "\u2028\u2029", "\xff\xfe", "line\nbreak\ttab",
 		"back\\slash \"quoted\"", "😀", "\x00", "\x7f\x1b",
 		strings.Repeat("long", 700), "a=b&c=d", "+ %", "{\"json\":true}", "${x}", "'", "\ufeff", "\xed\xa0\x80",
 	}
-	bools    = []string{"true", "true", "true", "false"}
-	oddBools = []string{
+	bools     = []string{"true", "true", "true", "false"}
+	edgeBools = []string{
 		"1", "0", "t", "T", "TRUE", "True", "f", "F", "FALSE", "False", "yes", "2", "", "tRUE", "%20true", "null",
 		"true&dir=false",
 	}
-	ttls    = []string{"100", "1000", "100000", "86400"}
-	oddTTLs = []string{"-1", "x", "", "1.5", "1e3", "0x10", "+500", "00300", "%20100", "99999999999999999999", "100s"}
-	indexes = []string{"0", "1", "99999999", "-1", "x", "", "1.0", "18446744073709551615", "18446744073709551616", "007"}
+	ttls     = []string{"100", "1000", "100000", "86400"}
+	edgeTTLs = []string{"-1", "x", "", "1.5", "1e3", "0x10", "+500", "00300", "%20100", "99999999999999999999", "100s"}
+	indexes  = []string{"0", "1", "99999999", "-1", "x", "", "1.0", "18446744073709551615", "18446744073709551616", "007"}
 )
 
 // A generator holds the state for generating one script.
 type generator struct {
 	rng *rand.Rand
-	// oddity is the probability of choosing an edge case. It is fixed per script, so that many scripts are well-formed
+	// edgeCaseRate is the probability of choosing an edge case. It is fixed per script, so that many scripts are well-formed
 	// and reach deep states, while others are full of edge cases.
-	oddity float64
-	calls  []Call
-	writes []int // IDs of calls that may have modified the store
+	edgeCaseRate float64
+	calls        []Call
+	writes       []int // IDs of calls that may have modified the store
 }
 
 // Generate returns a random script that is fully determined by seed.
 func Generate(seed uint64) Script {
 	g := &generator{rng: rand.New(rand.NewPCG(seed, 0x9e3779b97f4a7c15))}
-	g.oddity = []float64{0, 0.03, 0.1, 0.3}[g.rng.IntN(4)]
+	g.edgeCaseRate = []float64{0, 0.03, 0.1, 0.3}[g.rng.IntN(4)]
 	for n := 4 + g.rng.IntN(maxCalls-3); len(g.calls) < n; {
 		g.add(g.call())
 	}
@@ -66,7 +66,7 @@ func (g *generator) maybe(p float64, list *[]string, param string) {
 
 // pick returns a random element of odd with probability g.oddity, and of plain otherwise.
 func (g *generator) pick(plain, odd []string) string {
-	if g.chance(g.oddity) {
+	if g.chance(g.edgeCaseRate) {
 		return odd[g.rng.IntN(len(odd))]
 	}
 	return plain[g.rng.IntN(len(plain))]
@@ -81,15 +81,15 @@ func (g *generator) key() string {
 		case up > 0 && g.chance(0.15):
 			k = k[:up]
 		case g.chance(0.1):
-			k += "/" + g.pick(keyNames, oddKeyNames)
+			k += "/" + g.pick(keyNames, edgeKeyNames)
 		}
 		return k
 	}
 	var b strings.Builder
 	for range []int{1, 1, 1, 2, 2, 3, 0}[g.rng.IntN(7)] {
-		b.WriteString("/" + g.pick(keyNames, oddKeyNames))
+		b.WriteString("/" + g.pick(keyNames, edgeKeyNames))
 	}
-	if g.chance(g.oddity / 2) {
+	if g.chance(g.edgeCaseRate / 2) {
 		b.WriteString("/")
 	}
 	return b.String()
@@ -137,10 +137,10 @@ func (g *generator) call() Call {
 
 // flag formats one boolean parameter.
 func (g *generator) flag(name string) string {
-	if g.chance(g.oddity / 3) {
+	if g.chance(g.edgeCaseRate / 3) {
 		return name // omit the equals sign
 	}
-	return name + "=" + g.pick(bools, oddBools)
+	return name + "=" + g.pick(bools, edgeBools)
 }
 
 // flags returns a random subset of the named boolean parameters.
@@ -159,13 +159,13 @@ func (g *generator) put() Call {
 	}
 	c := Call{Method: "PUT", Key: g.key()}
 	var params []string
-	g.maybe(0.85, &params, "value="+url.QueryEscape(g.pick(values, oddValues)))
+	g.maybe(0.85, &params, "value="+url.QueryEscape(g.pick(values, edgeValues)))
 	g.maybe(0.2, &params, g.flag("dir"))
-	g.maybe(0.25, &params, "ttl="+g.pick(ttls, oddTTLs))
+	g.maybe(0.25, &params, "ttl="+g.pick(ttls, edgeTTLs))
 	g.maybe(0.03, &params, g.flag("refresh"))
 	g.maybe(0.1, &params, g.flag("noValueOnSuccess"))
 	params = append(params, g.conditions(&c, 0.08)...)
-	g.maybe(g.oddity/3, &params, g.stray())
+	g.maybe(g.edgeCaseRate/3, &params, g.irrelevantParameter())
 	g.place(&c, params)
 	return c
 }
@@ -173,17 +173,17 @@ func (g *generator) put() Call {
 // conditional generates a swap, update or refresh with only the required parameters.
 func (g *generator) conditional() Call {
 	c := Call{Method: "PUT", Key: g.key()}
-	value := "value=" + url.QueryEscape(g.pick(values, oddValues))
+	value := "value=" + url.QueryEscape(g.pick(values, edgeValues))
 	var params []string
 	switch g.rng.IntN(4) {
 	case 0:
-		params = []string{value, "prevValue=" + url.QueryEscape(g.pick(values[:4], oddValues))}
+		params = []string{value, "prevValue=" + url.QueryEscape(g.pick(values[:4], edgeValues))}
 	case 1:
 		params = append(g.conditionIndex(&c), value)
 	case 2:
 		params = []string{value, g.flag("prevExist")}
 	default:
-		params = []string{"refresh=true", "ttl=" + url.QueryEscape(g.pick(ttls, oddTTLs))}
+		params = []string{"refresh=true", "ttl=" + url.QueryEscape(g.pick(ttls, edgeTTLs))}
 		g.maybe(0.7, &params, g.flag("prevExist"))
 	}
 	g.maybe(0.2, &params, "ttl="+g.pick(ttls, ttls))
@@ -195,7 +195,7 @@ func (g *generator) conditional() Call {
 func (g *generator) conditions(c *Call, chance float64) []string {
 	var params []string
 	g.maybe(chance, &params, g.flag("prevExist"))
-	g.maybe(chance, &params, "prevValue="+url.QueryEscape(g.pick(values, oddValues)))
+	g.maybe(chance, &params, "prevValue="+url.QueryEscape(g.pick(values, edgeValues)))
 	if g.chance(chance) {
 		params = append(params, g.conditionIndex(c)...)
 	}
@@ -219,8 +219,8 @@ func (g *generator) earlier() Call {
 	return g.calls[g.writes[len(g.writes)-1-g.rng.IntN(n)]]
 }
 
-// stray returns a random parameter that does not apply to the request.
-func (g *generator) stray() string {
+// irrelevantParameter returns a random parameter that does not apply to the request.
+func (g *generator) irrelevantParameter() string {
 	return []string{
 		g.flag("wait"), g.flag("stream"), g.flag("recursive"), g.flag("sorted"), g.flag("quorum"), "waitIndex=x",
 		"unknown=1", "value=1;x=2", "%zz=1", "=",
@@ -234,14 +234,14 @@ func (g *generator) place(c *Call, params []string) {
 		switch {
 		case g.chance(0.1):
 			c.Query = append(c.Query, p)
-		case g.chance(g.oddity / 2):
+		case g.chance(g.edgeCaseRate / 2):
 			c.Query = append(c.Query, p)
 			c.Form = append(c.Form, p)
 		default:
 			c.Form = append(c.Form, p)
 		}
 	}
-	if g.chance(g.oddity / 2) { // send the form without its content type
+	if g.chance(g.edgeCaseRate / 2) { // send the form without its content type
 		c.Body = strings.Join(c.Form, "&")
 		c.Form = nil
 	}
@@ -249,7 +249,7 @@ func (g *generator) place(c *Call, params []string) {
 
 func (g *generator) get() Call {
 	c := Call{Method: "GET", Key: g.key(), Query: g.flags("recursive", "sorted", "quorum")}
-	g.maybe(g.oddity/2, &c.Query,
+	g.maybe(g.edgeCaseRate/2, &c.Query,
 		[]string{
 			"waitIndex=x", "waitIndex=1", "stream=true", "wait=false", "wait=x", "wait", "ttl=x", "prevIndex=x",
 		}[g.rng.IntN(8)])
@@ -258,11 +258,11 @@ func (g *generator) get() Call {
 
 func (g *generator) post() Call {
 	c := Call{Method: "POST", Key: g.key()}
-	params := []string{"value=" + url.QueryEscape(g.pick(values, oddValues))}
-	g.maybe(0.15, &params, "ttl="+g.pick(ttls, oddTTLs))
+	params := []string{"value=" + url.QueryEscape(g.pick(values, edgeValues))}
+	g.maybe(0.15, &params, "ttl="+g.pick(ttls, edgeTTLs))
 	g.maybe(0.15, &params, g.flag("dir"))
 	g.maybe(0.1, &params, g.flag("noValueOnSuccess"))
-	params = append(params, g.conditions(&c, g.oddity/4)...)
+	params = append(params, g.conditions(&c, g.edgeCaseRate/4)...)
 	g.place(&c, params)
 	return c
 }

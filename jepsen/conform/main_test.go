@@ -14,8 +14,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }
 
-func connect(t *testing.T, base string) *Server {
-	s, err := NewServer(base)
+func connect(t *testing.T, base string) *Client {
+	s, err := NewClient(base)
 	require.NoError(t, err)
 	return s
 }

@@ -45,7 +45,7 @@ func (c *comparison) match(want, got any, at string) {
 	case []any:
 		c.matchArray(w, got, at)
 	default: // numbers, booleans and null are compared directly
-		c.add(at, demand(got == want, show(want), got))
+		c.add(at, mismatchUnless(got == want, show(want), got))
 	}
 }
 
@@ -56,7 +56,7 @@ func (c *comparison) matchString(want string, got any, at string) {
 	}
 	text, err := c.expand(want)
 	if err == nil {
-		err = demand(got == text, show(text), got)
+		err = mismatchUnless(got == text, show(text), got)
 	}
 	c.add(at, err)
 }
@@ -64,7 +64,7 @@ func (c *comparison) matchString(want string, got any, at string) {
 func (c *comparison) matchObject(want map[string]any, got any, at string) {
 	g, ok := got.(map[string]any)
 	if !ok {
-		c.add(at, demand(false, "an object", got))
+		c.add(at, mismatchUnless(false, "an object", got))
 		return
 	}
 	for _, k := range sortedKeys(want) {
@@ -76,7 +76,7 @@ func (c *comparison) matchObject(want map[string]any, got any, at string) {
 	}
 	for _, k := range sortedKeys(g) {
 		if _, ok := want[k]; !ok {
-			c.add(at+"."+k, demand(false, "nothing", g[k]))
+			c.add(at+"."+k, mismatchUnless(false, "nothing", g[k]))
 		}
 	}
 }
@@ -84,7 +84,7 @@ func (c *comparison) matchObject(want map[string]any, got any, at string) {
 func (c *comparison) matchArray(want []any, got any, at string) {
 	g, ok := got.([]any)
 	if !ok {
-		c.add(at, demand(false, "an array", got))
+		c.add(at, mismatchUnless(false, "an array", got))
 		return
 	}
 	if len(want) > 0 && want[0] == "@contains" {
@@ -107,11 +107,11 @@ func (c *comparison) matchArray(want []any, got any, at string) {
 // matchSome checks that got contains each element of want. An element {"@lacks": key} requires that key to be absent.
 func (c *comparison) matchSome(want, got []any, at string) {
 	for _, w := range want {
-		if key, ok := dig(w, "@lacks"); ok {
+		if key, ok := lookup(w, "@lacks"); ok {
 			lacked, err := c.expand(plain(key))
 			c.add(at, err)
 			for _, g := range got {
-				if k, ok := dig(g, "key"); ok && k == lacked {
+				if k, ok := lookup(g, "key"); ok && k == lacked {
 					c.add(at, fmt.Errorf("must not hold %s", show(g)))
 				}
 			}
@@ -130,7 +130,7 @@ func (c *comparison) matchSome(want, got []any, at string) {
 // sortByKey sorts nodes by their expanded key. Other lists are not changed.
 func (c *comparison) sortByKey(list []any) []any {
 	keyOf := func(node any) string {
-		key, _ := dig(node, "key")
+		key, _ := lookup(node, "key")
 		text, _ := key.(string)
 		if expanded, err := c.expand(text); err == nil { // a response may contain text that looks like a placeholder
 			return expanded

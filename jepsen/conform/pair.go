@@ -39,7 +39,7 @@ func (m *Mismatch) String() string {
 // Compare runs a script on the reference server a and on b. It returns nil if all responses and counters are equal.
 // Because events can be delayed on a slow machine, a difference must be confirmed by a second run; transient is true if
 // it was not.
-func Compare(ctx context.Context, a, b *Server, script Script) (m *Mismatch, transient bool, err error) {
+func Compare(ctx context.Context, a, b *Client, script Script) (m *Mismatch, transient bool, err error) {
 	m, err = compareOnce(ctx, a, b, script)
 	if m == nil {
 		return nil, false, err
@@ -65,7 +65,7 @@ func Compare(ctx context.Context, a, b *Server, script Script) (m *Mismatch, tra
 }
 
 // compareOnce runs the script on both servers concurrently.
-func compareOnce(ctx context.Context, a, b *Server, script Script) (*Mismatch, error) {
+func compareOnce(ctx context.Context, a, b *Client, script Script) (*Mismatch, error) {
 	root := a.newRoot()
 	runs := [2]*scriptRun{{server: a, root: root}, {server: b, root: root}}
 	var group errgroup.Group
@@ -97,7 +97,7 @@ func compareOnce(ctx context.Context, a, b *Server, script Script) (*Mismatch, e
 
 // A scriptRun is one run of a script on one server.
 type scriptRun struct {
-	server    *Server
+	server    *Client
 	root      string
 	first     uint64            // X-Etcd-Index before the first call
 	responses []*response       // indexed like Script.Calls
@@ -165,7 +165,7 @@ func settle(a, b *scriptRun) {
 }
 
 // counters returns the counters of /v2/stats/store.
-func (s *Server) counters(ctx context.Context) (counters map[string]int, err error) {
+func (s *Client) counters(ctx context.Context) (counters map[string]int, err error) {
 	r := s.do(ctx, request{method: http.MethodGet, target: "/v2/stats/store"}, requestTimeout)
 	if err := json.Unmarshal(r.body, &counters); err != nil || len(counters) == 0 {
 		return nil, errors.Join(fmt.Errorf("read the counters of %s: status %d", s.base, r.status), r.err, err)

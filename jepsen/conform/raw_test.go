@@ -149,8 +149,8 @@ func TestRawRequests(t *testing.T) {
 	for n, row := range rawRequests {
 		t.Run(row.name, func(t *testing.T) {
 			text := strings.ReplaceAll(row.text, "KEY", fmt.Sprintf("raw-%d", n))
-			want := answersTo(t, etcd, text)
-			got := answersTo(t, ours, text)
+			want := responsesTo(t, etcd, text)
+			got := responsesTo(t, ours, text)
 			if row.differs == "" {
 				assert.Equal(t, want, got)
 			} else {
@@ -160,8 +160,8 @@ func TestRawRequests(t *testing.T) {
 	}
 }
 
-// answersTo sends a request followed by a second request, and returns all responses.
-func answersTo(t *testing.T, endpoint, text string) []string {
+// responsesTo sends a request followed by a second request, and returns all responses.
+func responsesTo(t *testing.T, endpoint, text string) []string {
 	conn, err := net.Dial("tcp", strings.TrimPrefix(endpoint, "http://"))
 	require.NoError(t, err)
 	defer conn.Close()
@@ -176,7 +176,7 @@ func answersTo(t *testing.T, endpoint, text string) []string {
 	method, _, _ := strings.Cut(strings.TrimSpace(text), " ")
 	answers := []string{}
 	for {
-		one, again, err := readAnswer(reader, method)
+		one, again, err := readRawResponse(reader, method)
 		if err != nil {
 			if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
 				return append(answers, "closed")
@@ -200,8 +200,8 @@ var (
 	storageVersion = regexp.MustCompile(`,"storage":"[^"]*"`)
 )
 
-// readAnswer reads one response and returns the parts that matter to a client.
-func readAnswer(r *bufio.Reader, method string) (answer string, again bool, err error) {
+// readRawResponse reads one response and returns the parts that matter to a client.
+func readRawResponse(r *bufio.Reader, method string) (answer string, again bool, err error) {
 	resp, err := http.ReadResponse(r, &http.Request{Method: method})
 	if err != nil {
 		return "", false, err

@@ -19,12 +19,12 @@ const headerTimeout = 2 * time.Second
 // A replay is a scenario in progress.
 type replay struct {
 	scope
-	server     *Server
+	server     *Client
 	background map[string]*exchange // keyed by Step.ID
 }
 
 // Replay replays a scenario and returns a line for each difference from the recording.
-func (s *Server) Replay(ctx context.Context, sc *Scenario) (failures []string) {
+func (s *Client) Replay(ctx context.Context, sc *Scenario) (failures []string) {
 	root := s.newRoot()
 	r := &replay{
 		server:     s,

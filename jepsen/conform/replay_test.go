@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// planted is a scenario that uses every type of check.
-const planted = `{"name":"x-planted","area":"x","doc":"","tags":[],"steps":[
+// deviation is a scenario that uses every type of check.
+const deviation = `{"name":"x-planted","area":"x","doc":"","tags":[],"steps":[
  {"method":"GET","path":"/stream${root}","background":true,"id":"stream"},
  {"method":"GET","path":"/silent${root}","background":true,"id":"silent"},
  {"await":"silent","quiet_ms":50,"expect":{"pending":true,"status":200}},
@@ -41,8 +41,8 @@ type canned struct {
 	tardily  time.Duration // delay before the headers
 }
 
-// rightAnswers returns the responses that the scenario expects.
-func rightAnswers() map[string]*canned {
+// correctResponses returns the responses that the scenario expects.
+func correctResponses() map[string]*canned {
 	return map[string]*canned{
 		"v2":     {status: 200, header: map[string]string{"X-Etcd-Index": "7"}},
 		"stream": {status: 200, flush: true, keepOpen: true, body: "{\"n\":1}\n{\"n\":2}\n"},
@@ -78,10 +78,10 @@ func serve(t *testing.T, answers map[string]*canned) string {
 	return srv.URL
 }
 
-func replayPlanted(t *testing.T, answers map[string]*canned) []string {
+func replayDeviation(t *testing.T, answers map[string]*canned) []string {
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "x"), 0o755))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "x", "x-planted.json"), []byte(planted), 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "x", "x-planted.json"), []byte(deviation), 0o644))
 	all, err := Load(dir)
 	require.NoError(t, err)
 	server := connect(t, serve(t, answers))
@@ -90,8 +90,8 @@ func replayPlanted(t *testing.T, answers map[string]*canned) []string {
 }
 
 // A conforming server passes, and each injected deviation is reported at the right step.
-func TestPlantedFaultsAreCaught(t *testing.T) {
-	assert.Empty(t, replayPlanted(t, rightAnswers()))
+func TestInjectedDeviationsAreDetected(t *testing.T) {
+	assert.Empty(t, replayDeviation(t, correctResponses()))
 
 	in := func(what, old, faulty string) func(map[string]*canned) {
 		return func(a map[string]*canned) {
@@ -158,9 +158,9 @@ func TestPlantedFaultsAreCaught(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			a := rightAnswers()
+			a := correctResponses()
 			c.fault(a)
-			failures := replayPlanted(t, a)
+			failures := replayDeviation(t, a)
 			require.NotEmpty(t, failures)
 			assert.Contains(t, failures[0], c.want)
 			if c.name == "type" || c.name == "value" {
@@ -171,7 +171,7 @@ func TestPlantedFaultsAreCaught(t *testing.T) {
 }
 
 // An allowed difference covers only the listed failures, and is an error if it does not occur.
-func TestDifferencesAreTight(t *testing.T) {
+func TestAllowedDifferencesAreExact(t *testing.T) {
 	failing := map[string][]string{"a/a-b": {"step 1 (GET /): body.state: want x"}}
 	list := func(id string, where ...string) []Difference {
 		return []Difference{{Scenario: id, Where: where, Reason: "r"}}
@@ -187,9 +187,9 @@ func TestDifferencesAreTight(t *testing.T) {
 }
 
 // Invalid scenarios are rejected.
-func TestLoadRefuses(t *testing.T) {
+func TestLoadRejectsInvalidScenarios(t *testing.T) {
 	for _, c := range []struct{ name, file, want string }{
-		{"misspelt", strings.Replace(planted, `"expect"`, `"expects"`, 1), "expects"},
+		{"misspelt", strings.Replace(deviation, `"expect"`, `"expects"`, 1), "expects"},
 		{"no steps", `{"name":"n","area":"x","doc":"","steps":[]}`, "missing"},
 		{"not JSON", `{`, "EOF"},
 	} {

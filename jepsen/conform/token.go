@@ -42,13 +42,13 @@ func (s *scope) token(want string, got any) error {
 	_, none := got.(missing)
 	switch {
 	case name == "absent":
-		return demand(none, want, got)
+		return mismatchUnless(none, want, got)
 	case name == "optional":
 		return nil
 	case name == "range":
 		return matchRange(want, args, got)
 	case none:
-		return demand(false, want, got)
+		return mismatchUnless(false, want, got)
 	case name == "":
 		return s.matchIndex(want, got)
 	case name == "time":
@@ -61,8 +61,8 @@ func (s *scope) token(want string, got any) error {
 
 func invalidToken(token string) error { return fmt.Errorf("invalid token %s", token) }
 
-// demand returns a mismatch error unless met is true.
-func demand(met bool, want string, got any) error {
+// mismatchUnless returns a mismatch error unless met is true.
+func mismatchUnless(met bool, want string, got any) error {
 	if met {
 		return nil
 	}
@@ -77,19 +77,19 @@ func matchClass(want, name, args string, got any) error {
 		return nil
 	case "uint":
 		n, ok := number(got)
-		return demand(ok && n.Sign() >= 0, want, got)
+		return mismatchUnless(ok && n.Sign() >= 0, want, got)
 	case "rfc3339":
 		_, err := time.Parse(time.RFC3339Nano, text)
-		return demand(err == nil, want, got)
+		return mismatchUnless(err == nil, want, got)
 	case "set":
-		return demand(isText && sortedList(text) == sortedList(args), want, got)
+		return mismatchUnless(isText && sortedList(text) == sortedList(args), want, got)
 	}
 	pattern, known := map[string]string{"hex": `^[0-9a-f]{1,16}$`, "string": "", "re": args}[name]
 	matches, err := regexp.MatchString(pattern, text)
 	if !known || err != nil {
 		return invalidToken(want)
 	}
-	return demand(isText && matches, want, got)
+	return mismatchUnless(isText && matches, want, got)
 }
 
 // sortedList returns a comma-separated list in canonical form.
@@ -106,7 +106,7 @@ func (s *scope) matchIndex(want string, got any) error {
 	}
 	n, ok := number(got)
 	if !ok || !n.IsInt64() {
-		return demand(false, want, got)
+		return mismatchUnless(false, want, got)
 	}
 	if n.Int64() != s.base+d {
 		return fmt.Errorf("want %s, got @%+d (%v)", want, n.Int64()-s.base, n)
@@ -129,7 +129,7 @@ func (s *scope) matchTime(want, args string, got any) error {
 	text, _ := got.(string)
 	t, err := time.Parse(time.RFC3339Nano, text)
 	if err != nil || !strings.HasSuffix(text, "Z") {
-		return demand(false, want+" in UTC", got)
+		return mismatchUnless(false, want+" in UTC", got)
 	}
 	if d := t.Sub(s.at); (d - time.Duration(off)*time.Second).Abs() > within {
 		return fmt.Errorf("want %s, got %s, which is %+.1f s", want, text, d.Seconds())
@@ -149,11 +149,11 @@ func matchRange(want, args string, got any) error {
 	if _, none := got.(missing); !none {
 		n, ok = number(got)
 	}
-	return demand(ok && n.Cmp(big.NewInt(a)) >= 0 && n.Cmp(big.NewInt(b)) <= 0, want, got)
+	return mismatchUnless(ok && n.Cmp(big.NewInt(a)) >= 0 && n.Cmp(big.NewInt(b)) <= 0, want, got)
 }
 
 func (s *scope) matchRef(want, path, rest string, got any) error {
-	ref, found := dig(s.vars, path)
+	ref, found := lookup(s.vars, path)
 	from, ok := number(ref)
 	if !found || !ok {
 		return fmt.Errorf("token %s: no number was captured under that name", want)
@@ -165,7 +165,7 @@ func (s *scope) matchRef(want, path, rest string, got any) error {
 	}
 	n, ok := number(got)
 	if !ok {
-		return demand(false, want, got)
+		return mismatchUnless(false, want, got)
 	}
 	c := n.Cmp(new(big.Int).Add(from, big.NewInt(d)))
 	if c == 0 || atLeast && c > 0 {

@@ -14,13 +14,13 @@ import (
 
 // Names of the checkers. TxnChecker checks strict serializability, and only ServiceChecker checks liveness.
 const (
-	revisionChecker = "v3-revisions"
-	watchChecker    = "v3-watch"
-	TxnChecker      = "v3-txn"
-	readChecker     = "v3-reads"
-	leaseChecker    = "v3-leases"
-	rightsChecker   = "v3-rights"
-	ServiceChecker  = "v3-service"
+	revisionChecker    = "v3-revisions"
+	watchChecker       = "v3-watch"
+	TxnChecker         = "v3-txn"
+	readChecker        = "v3-reads"
+	leaseChecker       = "v3-leases"
+	permissionsChecker = "v3-permissions"
+	ServiceChecker     = "v3-service"
 )
 
 // restoreGap is the minimum by which a restore advances the revision.
@@ -82,17 +82,17 @@ func (r *Result) add(at int64, format string, args ...any) {
 	r.Findings = append(r.Findings, Finding{At: at, Detail: fmt.Sprintf(format, args...)})
 }
 
-// sighting is a revision in a response.
-type sighting struct {
+// observation is a revision in a response.
+type observation struct {
 	at, revision int64
 	op           *Op
 }
 
-// sightings holds each response that raised the highest revision so far, in order.
-type sightings []sighting
+// observations holds each response that raised the highest revision so far, in order.
+type observations []observation
 
-func newSightings(all []sighting) (s sightings) {
-	slices.SortStableFunc(all, func(a, b sighting) int { return cmp.Compare(a.at, b.at) })
+func newObservations(all []observation) (s observations) {
+	slices.SortStableFunc(all, func(a, b observation) int { return cmp.Compare(a.at, b.at) })
 	for _, one := range all {
 		if one.revision > s.before(math.MaxInt64).revision {
 			s = append(s, one)
@@ -102,15 +102,15 @@ func newSightings(all []sighting) (s sightings) {
 }
 
 // before returns the highest revision that was seen before the given time.
-func (s sightings) before(at int64) sighting {
+func (s observations) before(at int64) observation {
 	if i := sort.Search(len(s), func(i int) bool { return s[i].at >= at }); i > 0 {
 		return s[i-1]
 	}
-	return sighting{}
+	return observation{}
 }
 
 // first returns the time by which the revision is known to have existed.
-func (s sightings) first(revision int64) int64 {
+func (s observations) first(revision int64) int64 {
 	if i := sort.Search(len(s), func(i int) bool { return s[i].revision >= revision }); i < len(s) {
 		return s[i].at
 	}
@@ -125,7 +125,7 @@ type jump struct{ lowest, notBefore int64 }
 type checker struct {
 	History
 	revisions   []*revision
-	seen        sightings
+	seen        observations
 	jumps       []jump
 	compactions []*Op         // all that may have taken effect
 	writers     map[int64]*Op // the acknowledged write of each revision; never iterated
@@ -147,15 +147,15 @@ func Check(h History) []Result {
 	if len(revisions.Findings)+len(leases.Findings)+len(watches.Findings)+len(txns.Findings) == 0 {
 		c.linearize(&txns) // a search that is bound to fail is slow and explains little
 	}
-	return []Result{revisions, watches, txns, c.checkReads(), leases, c.checkRights(), service}
+	return []Result{revisions, watches, txns, c.checkReads(), leases, c.checkPermissions(), service}
 }
 
 func (c *checker) index() {
-	var all []sighting
+	var all []observation
 	for _, o := range c.Ops {
-		all = append(all, sighting{at: o.Return, revision: o.Revision, op: o})
+		all = append(all, observation{at: o.Return, revision: o.Revision, op: o})
 		for _, m := range o.Messages {
-			all = append(all, sighting{at: m.At, revision: m.Revision, op: o}, sighting{
+			all = append(all, observation{at: m.At, revision: m.Revision, op: o}, observation{
 				at:       m.At,
 				revision: m.Compacted,
 				op:       o,
@@ -167,12 +167,12 @@ func (c *checker) index() {
 			c.compactions = append(c.compactions, o)
 		case o.Outcome == unknown:
 			c.unknown = append(c.unknown, o)
-		case wrote(&o.Request, &o.Response) && c.writers[o.Revision] == nil:
+		case createdRevision(&o.Request, &o.Response) && c.writers[o.Revision] == nil:
 			c.writers[o.Revision] = o
 		}
 	}
-	c.seen = newSightings(all)
-	slices.SortStableFunc(all, func(a, b sighting) int { return cmp.Compare(a.revision, b.revision) })
+	c.seen = newObservations(all)
+	slices.SortStableFunc(all, func(a, b observation) int { return cmp.Compare(a.revision, b.revision) })
 	previous := int64(0)
 	notBefore := int64(0)
 	for _, s := range all {
@@ -212,14 +212,14 @@ func (c *checker) mayBeCompacted(revision, at int64) bool {
 // on each member, and for other requests in the whole cluster. It also checks restores.
 func (c *checker) checkRevisions() Result {
 	res := Result{Checker: revisionChecker}
-	local := c.sightingsByMember(func(o *Op) bool { return o.Request.Serializable })
+	local := c.observationsByMember(func(o *Op) bool { return o.Request.Serializable })
 	for _, o := range c.Ops {
 		if o.Revision == 0 {
 			continue
 		}
 		res.Checked++
 		earlier := c.seen.before(o.Call)
-		writes := wrote(&o.Request, &o.Response)
+		writes := createdRevision(&o.Request, &o.Response)
 		if !o.linearizable() {
 			earlier = local[o.Member].before(o.Call)
 		}
@@ -250,16 +250,16 @@ func (c *checker) checkRevisions() Result {
 	return res
 }
 
-// sightingsByMember returns the revisions that each member reported in the selected operations.
-func (c *checker) sightingsByMember(selected func(*Op) bool) map[string]sightings {
-	members := map[string]sightings{}
+// observationsByMember returns the revisions that each member reported in the selected operations.
+func (c *checker) observationsByMember(selected func(*Op) bool) map[string]observations {
+	members := map[string]observations{}
 	for _, o := range c.Ops {
 		if selected(o) {
-			members[o.Member] = append(members[o.Member], sighting{at: o.Return, revision: o.Revision, op: o})
+			members[o.Member] = append(members[o.Member], observation{at: o.Return, revision: o.Revision, op: o})
 		}
 	}
 	for member, all := range members { // iteration order does not matter
-		members[member] = newSightings(all)
+		members[member] = newObservations(all)
 	}
 	return members
 }

@@ -9,8 +9,8 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// lateness is the tolerance for late expiry. It covers a tick and the commit latency.
-const lateness = int64(time.Second)
+// expiryTolerance is the tolerance for late expiry. It covers a tick and the commit latency.
+const expiryTolerance = int64(time.Second)
 
 // lease collects the evidence about one lease. A restore can revive or remove a lease, so later evidence is ignored.
 type lease struct {
@@ -154,7 +154,7 @@ func (c *checker) checkLeases() Result {
 			if o.Request.Kind == TimeToLive {
 				left = max(0, o.Response.TTL-1) * 1e9 // the TTL is rounded
 			}
-			if passed := c.clusterTime(renewed, o); passed+left > ttl*1e9+lateness+c.CommitLatency {
+			if passed := c.clusterTime(renewed, o); passed+left > ttl*1e9+expiryTolerance+c.CommitLatency {
 				res.add(o.Return,
 					"%s found lease %d with at least %s left, but its TTL is %d s, and the cluster had a leader for %s since the last renewal at %s",
 					o, id, sec(left), ttl, sec(passed), sec(renewed))
@@ -189,7 +189,7 @@ func (c *checker) clusterTime(since int64, o *Op) (passed int64) {
 		if k.Call > o.Call {
 			break
 		}
-		committed := wrote(&k.Request, &k.Response) && k.Return < o.Call || k.Call > c.QuietAt+lateness
+		committed := createdRevision(&k.Request, &k.Response) && k.Return < o.Call || k.Call > c.QuietAt+expiryTolerance
 		if !k.linearizable() || !committed || k.Term < term {
 			continue
 		}

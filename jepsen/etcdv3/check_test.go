@@ -340,25 +340,25 @@ func TestViolations(t *testing.T) {
 
 		{
 			name:    "forbidden key in an inner branch",
-			checker: rightsChecker,
+			checker: permissionsChecker,
 			finding: "do not allow",
 			spoil:   func(s *sample) { s.forbid("txn", "c") },
 		},
 		{
 			name:    "forbidden key of a lease",
-			checker: rightsChecker,
+			checker: permissionsChecker,
 			finding: "do not allow",
 			spoil:   func(s *sample) { s.forbid("keepalive", "b") },
 		},
 		{
 			name:    "forbidden event",
-			checker: rightsChecker,
+			checker: permissionsChecker,
 			finding: "not been allowed to read",
 			spoil:   func(s *sample) { s.forbid("watch", "b") },
 		},
 		{
 			name:    "false denial",
-			checker: rightsChecker,
+			checker: permissionsChecker,
 			finding: "in effect allow it",
 			spoil:   func(s *sample) { s.named["read"].fail(failed, rpctypes.ErrPermissionDenied) },
 		},

@@ -13,7 +13,7 @@ const maxSearchRevisions = 2000
 
 // executedAt returns the revision on which an acknowledged operation was executed.
 func (o *Op) executedAt() int64 {
-	if wrote(&o.Request, &o.Response) {
+	if createdRevision(&o.Request, &o.Response) {
 		return o.Revision - 1
 	}
 	return o.Revision

@@ -38,7 +38,7 @@ func (w *watcher) expected(rev *revision) (list []Event) {
 func (c *checker) checkWatches() (res, service Result) {
 	res.Checker = watchChecker
 	service.Checker = ServiceChecker
-	applied := c.sightingsByMember(func(o *Op) bool { return o.Request.Kind == Range })
+	applied := c.observationsByMember(func(o *Op) bool { return o.Request.Kind == Range })
 	for _, o := range c.Ops {
 		if o.Request.Kind == CatchUp {
 			service.Checked++

@@ -147,7 +147,7 @@ func (c *client) do(o Op) *Op {
 // it.
 func (c *client) finish(o *Op) {
 	c.env.Record(o)
-	c.env.Shared.saw(o.Revision)
+	c.env.Shared.observe(o.Revision)
 	if o.failedWith(rpctypes.ErrInvalidAuthToken) && c.user != c.env.User && c.oneIn(2) {
 		c.user = ""
 		c.token = ""

@@ -170,11 +170,11 @@ func (o *Op) linearizable() bool {
 	return o.Outcome == ok && o.Revision != 0 && !o.Request.Serializable
 }
 
-// wrote reports whether the response shows that the request created a revision.
-func wrote(r *Request, resp *Response) bool {
+// createdRevision reports whether the response shows that the request created a revision.
+func createdRevision(r *Request, resp *Response) bool {
 	branch := r.branch(resp.Succeeded)
 	for i := range min(len(branch), len(resp.Responses)) {
-		if wrote(&branch[i], &resp.Responses[i]) {
+		if createdRevision(&branch[i], &resp.Responses[i]) {
 			return true
 		}
 	}

@@ -41,9 +41,9 @@ type Env struct {
 	// the client instead logs in with one of these credentials, except in its role as a mirror.
 	User, Authorization string
 	Logins              []string
-	// Permit, if not nil, sets the permission that the user in Trespasser has for all keys. An empty one revokes it.
+	// Permit, if not nil, sets the permission that the user in SecondUser has for all keys. An empty one revokes it.
 	Permit     func(permission string)
-	Trespasser string
+	SecondUser string
 	// Next waits for the next step and reports whether to continue. Skip reports whether to skip the next request.
 	Next, Skip func() bool
 	// Record stores a completed operation. It must be safe for concurrent use.
@@ -58,7 +58,7 @@ type Shared struct {
 	compacted atomic.Int64 // the last compaction that a client observed
 }
 
-func (s *Shared) saw(revision int64) { s.latest.Store(max(s.latest.Load(), revision)) }
+func (s *Shared) observe(revision int64) { s.latest.Store(max(s.latest.Load(), revision)) }
 
 // All clients write the hot keys. Each lease also has keys of its own, which usually last until it ends.
 var (
@@ -110,7 +110,7 @@ func Run(ctx context.Context, name string, env Env) {
 		case w.oneIn(compactOneIn[env.Seed%uint64(len(compactOneIn))]), w.values < earlyValues && w.oneIn(5):
 			w.compact(ctx)
 		case env.Permit != nil && w.oneIn(trespassOneIn):
-			w.trespass(ctx)
+			w.useRevokedPermission(ctx)
 		case name == LeaseWorkload && !w.oneIn(4), name == WatchWorkload && w.oneIn(8):
 			w.useLease()
 		case name == KVWorkload && w.oneIn(3), w.oneIn(8):
@@ -308,15 +308,15 @@ func (w *worker) useLease() {
 	}
 }
 
-// trespass lets another user attach a key to a lease and watch it. It then revokes the permission, and the user tries
+// useRevokedPermission lets another user attach a key to a lease and watch it. It then revokes the permission, and the user tries
 // to go on.
-func (w *worker) trespass(ctx context.Context) {
+func (w *worker) useRevokedPermission(ctx context.Context) {
 	t := &worker{client: newClient(w.env, 3), known: w.known}
 	key := Span{Key: fmt.Sprint("t/", w.process)}
 	defer t.close()
 	t.rng = w.rng
 	t.endpoint = pick(w.client, w.env.Endpoints...)
-	t.user = w.env.Trespasser
+	t.user = w.env.SecondUser
 	t.token = ""
 	if t.send(Request{Kind: Login}).Outcome != ok {
 		t.user = ""

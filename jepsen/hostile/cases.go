@@ -8,7 +8,7 @@ import (
 )
 
 // An action performs one phase of a case. It returns an error if the phase could not be completed.
-type action func(context.Context, *stage) error
+type action func(context.Context, *harness) error
 
 // Case describes an attack and its expected outcome.
 type Case struct {

@@ -67,7 +67,7 @@ const (
 func hugeBody(name, style, headers, piece string) Case {
 	return Case{
 		Name: name, count: 16, want: map[string]int{tooLong: 16}, description: "%d clients send 100 MiB with " + style,
-		attack: func(ctx context.Context, s *stage) error {
+		attack: func(ctx context.Context, s *harness) error {
 			return s.sendAll(ctx, s.client, s.count, s.count, func(int) io.Reader {
 				parts := []io.Reader{strings.NewReader(formHead + headers + "\r\n")}
 				for range hugeBytes / pieceBytes {
@@ -82,7 +82,7 @@ func hugeBody(name, style, headers, piece string) Case {
 // drip returns an attack whose clients send one of the prefixes, and then text byte by byte until
 // they get a response.
 func drip(prefixes []string, text string) action {
-	return func(ctx context.Context, s *stage) error {
+	return func(ctx context.Context, s *harness) error {
 		return s.clients(ctx, s.client, s.count, s.count, func(c *conn, i int) error {
 			stop := background(ctx, func(sending context.Context) error {
 				_, err := io.WriteString(c, prefixes[i%len(prefixes)])
@@ -121,7 +121,7 @@ func requests(name string, count int, description string, list []request) Case {
 		count:       count,
 		description: description,
 		want:        want,
-		attack: func(ctx context.Context, s *stage) error {
+		attack: func(ctx context.Context, s *harness) error {
 			return s.sendAll(ctx, s.client, s.count*len(list), senders, func(i int) io.Reader {
 				return strings.NewReader(list[i%len(list)].text)
 			})

@@ -31,12 +31,12 @@ func connectionCases() []Case {
 			description: "%d clients connect and send nothing; the daemon's limit is 16,384",
 			// The well-behaved client uses one connection.
 			want:   map[string]int{held: maxConns - 1, closedSilently: manyConns - maxConns + 1},
-			attack: func(ctx context.Context, s *stage) error { return connectOnly(ctx, s, s.client) },
+			attack: func(ctx context.Context, s *harness) error { return connectOnly(ctx, s, s.client) },
 		},
 		{
 			Name: "pipelined requests, responses read", count: 20, want: map[string]int{responsesInOrder: 20},
 			description: "%d clients pipeline 5,000 reads and read the responses",
-			attack: func(ctx context.Context, s *stage) error {
+			attack: func(ctx context.Context, s *harness) error {
 				return s.clients(ctx, s.client, s.count, s.count, func(c *conn, _ int) error {
 					waitSent := background(ctx, func(context.Context) error {
 						_, err := io.WriteString(c, pipeline)
@@ -56,12 +56,12 @@ func connectionCases() []Case {
 		{
 			Name: "pipelined requests, responses not read", count: 200,
 			description: "%d clients pipeline 5,000 reads of a 10,000-byte value and read nothing",
-			prepare: func(ctx context.Context, s *stage) error {
+			prepare: func(ctx context.Context, s *harness) error {
 				return s.writeValues(ctx, 1, func(int) (string, string) {
 					return "/pipelined", strings.Repeat("v", 10_000)
 				})
 			},
-			attack: func(ctx context.Context, s *stage) error {
+			attack: func(ctx context.Context, s *harness) error {
 				defer process.Sleep(ctx, 3*observeTime)
 				return s.clients(ctx, s.client, s.count, s.count, func(c *conn, _ int) error {
 					err := c.SetWriteDeadline(time.Now().Add(3 * observeTime))
@@ -73,7 +73,7 @@ func connectionCases() []Case {
 		{
 			Name: "half-closed connections", count: 1000, want: map[string]int{"201": 1000},
 			description: "%d clients send a write and immediately close their side of the connection",
-			attack: func(ctx context.Context, s *stage) error {
+			attack: func(ctx context.Context, s *harness) error {
 				return s.clients(ctx, s.client, s.count, dialers, func(c *conn, i int) error {
 					_, err := io.WriteString(c, put(fmt.Sprint("/v2/keys/half/", i), "value=v"))
 					err = errors.Join(err, c.CloseWrite())
@@ -87,7 +87,7 @@ func connectionCases() []Case {
 
 // connectOnly opens idle connections and counts how many are evicted. They use their own source addresses, so the
 // daemon must not evict other clients to admit them.
-func connectOnly(ctx context.Context, s *stage, address string) error {
+func connectOnly(ctx context.Context, s *harness, address string) error {
 	err := each(ctx, s.count, dialers, func(i int) error {
 		// Linux is slow to find a port once half of an address's ports are in use.
 		_, err := s.dialFrom(net.IPv4(127, 0, 0, byte(2+i%2)), address)
@@ -99,7 +99,7 @@ func connectOnly(ctx context.Context, s *stage, address string) error {
 }
 
 // observe waits briefly and then records the state of each connection.
-func (s *stage) observe(ctx context.Context, read func(*conn) string) error {
+func (s *harness) observe(ctx context.Context, read func(*conn) string) error {
 	process.Sleep(ctx, observeTime)
 	return each(ctx, len(s.conns), len(s.conns), func(i int) error {
 		err := s.conns[i].SetReadDeadline(time.Now().Add(observeTime))

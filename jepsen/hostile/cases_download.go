@@ -42,7 +42,7 @@ func downloadCases() []Case {
 			Name: "unread snapshots", count: 200, prepare: writeRandomValues,
 			description: "the store holds 32 MiB of random data; %d clients request a snapshot and read only the response header",
 			want:        map[string]int{accepted: maxSnapshots, tooManySnapshots: 200 - maxSnapshots},
-			attack: func(ctx context.Context, s *stage) error {
+			attack: func(ctx context.Context, s *harness) error {
 				defer process.Sleep(ctx, 5*observeTime)
 				return s.clients(ctx, s.client, s.count, dialers, func(c *conn, _ int) error {
 					s.open(c, get("/v1/snapshot"))
@@ -53,7 +53,7 @@ func downloadCases() []Case {
 	}
 }
 
-func writeManyKeys(ctx context.Context, s *stage) error {
+func writeManyKeys(ctx context.Context, s *harness) error {
 	const writers = 512
 	return s.clients(ctx, s.client, writers, writers, func(c *conn, first int) (err error) {
 		for i := first; i < s.count && err == nil && ctx.Err() == nil; i += writers {
@@ -63,7 +63,7 @@ func writeManyKeys(ctx context.Context, s *stage) error {
 	})
 }
 
-func listEverything(ctx context.Context, s *stage) error {
+func listEverything(ctx context.Context, s *harness) error {
 	stopWriters := s.startWriters(ctx, 8, func(client, i int) (string, string) {
 		return fmt.Sprintf("/other/%d/%d", client, i%100), listedValue
 	})
@@ -95,7 +95,7 @@ func listEverything(ctx context.Context, s *stage) error {
 }
 
 // writeRandomValues writes more data than the socket buffers hold, even after compression.
-func writeRandomValues(ctx context.Context, s *stage) error {
+func writeRandomValues(ctx context.Context, s *harness) error {
 	// 1 MiB in base64.
 	random := rand.NewChaCha8([32]byte{})
 	data := make([]byte, 3<<18)

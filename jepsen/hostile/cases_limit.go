@@ -25,7 +25,7 @@ func limitCases() []Case {
 			Name: "limits: unread stream", count: 150, exclusive: true, flags: []string{"--history-events", "1"},
 			description: "one stream is read and another is not while %d values of 1 MiB are written (before is the peak without the second)",
 			control:     streamLargeValues,
-			attack: func(ctx context.Context, s *stage) error {
+			attack: func(ctx context.Context, s *harness) error {
 				c, err := s.dial(s.client)
 				if err == nil {
 					_, err = c.send(watch("stream=true"))
@@ -61,10 +61,10 @@ func replayCase(history, back, writers int) Case {
 		description: fmt.Sprintf("%%d streams, eight at a time, start %d events back while %d clients write",
 			back, writers),
 		want: map[string]int{allEvents: streams},
-		prepare: func(ctx context.Context, s *stage) error {
+		prepare: func(ctx context.Context, s *harness) error {
 			return s.writeValues(ctx, history, func(i int) (string, string) { return fmt.Sprint("/watched/", i%100), "0" })
 		},
-		attack: func(ctx context.Context, s *stage) error {
+		attack: func(ctx context.Context, s *harness) error {
 			stopWriters := s.startWriters(ctx, writers, func(client, i int) (string, string) {
 				return fmt.Sprint("/watched/", client), strconv.Itoa(i)
 			})
@@ -74,7 +74,7 @@ func replayCase(history, back, writers int) Case {
 }
 
 // replay reads a stream that starts n events back. It retries if that index has left the history.
-func (s *stage) replay(n int) error {
+func (s *harness) replay(n int) error {
 	c, err := s.dial(s.client)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (s *stage) replay(n int) error {
 }
 
 // streamLargeValues writes values that take 6 MiB each in JSON, and reads them from a stream.
-func streamLargeValues(ctx context.Context, s *stage) error {
+func streamLargeValues(ctx context.Context, s *harness) error {
 	reader, readerErr := s.dial(s.client)
 	writer, writerErr := s.dial(s.client)
 	if err := errors.Join(readerErr, writerErr); err != nil {
@@ -131,7 +131,7 @@ func streamLargeValues(ctx context.Context, s *stage) error {
 
 // exhaustFiles opens enough connections to reach each member's open file limit. It then fills several log segments,
 // which also requires file descriptors.
-func exhaustFiles(ctx context.Context, s *stage) error {
+func exhaustFiles(ctx context.Context, s *harness) error {
 	var writers []*conn
 	for _, address := range s.members {
 		writer, err := s.dial(address)

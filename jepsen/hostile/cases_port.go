@@ -34,7 +34,7 @@ func portCases() []Case {
 			count:       20,
 			want:        map[string]int{closed: 20 * (len(garbage) - 1), closedAfterData: 20},
 			description: "%d times each: HTTP, TLS, zeros, ones, wrong and right preambles with garbage behind them",
-			attack: func(ctx context.Context, s *stage) error {
+			attack: func(ctx context.Context, s *harness) error {
 				return s.clients(ctx, s.peer, s.count*len(garbage), dialers, func(c *conn, i int) error {
 					return s.sendToPeer(c, garbage[i%len(garbage)])
 				})
@@ -43,7 +43,7 @@ func portCases() []Case {
 		{
 			Name: "peer port: silence", count: 1000, want: map[string]int{closed: 1000},
 			description: "%d connections send nothing",
-			attack: func(ctx context.Context, s *stage) error {
+			attack: func(ctx context.Context, s *harness) error {
 				return s.clients(ctx, s.peer, s.count, s.count, func(c *conn, _ int) error { return s.sendToPeer(c, "") })
 			},
 		},
@@ -57,7 +57,7 @@ func portCases() []Case {
 			Name: "ops port: garbage", count: 20,
 			want:        map[string]int{headTooLong: 5 * 20, tooSlow: 3 * 20, bad: 2 * 20, "404 404 page not found": 20},
 			description: "%d times each: HTTP for the other port, TLS, zeros, ones, the peer port's preambles",
-			attack: func(ctx context.Context, s *stage) error {
+			attack: func(ctx context.Context, s *harness) error {
 				return s.sendAll(ctx, s.ops, s.count*len(garbage), senders, func(i int) io.Reader {
 					return strings.NewReader(garbage[i%len(garbage)])
 				})
@@ -66,13 +66,13 @@ func portCases() []Case {
 		{
 			Name: "ops port: silence", count: 200, want: map[string]int{held: 63, closedSilently: 137},
 			description: "%d connections send nothing, more than the limit of 64, of which the measurement has one",
-			attack:      func(ctx context.Context, s *stage) error { return connectOnly(ctx, s, s.ops) },
+			attack:      func(ctx context.Context, s *harness) error { return connectOnly(ctx, s, s.ops) },
 		},
 	}
 }
 
 // sendToPeer sends text to the peer port and waits until the connection is closed.
-func (s *stage) sendToPeer(c *conn, text string) error {
+func (s *harness) sendToPeer(c *conn, text string) error {
 	go func() { _, _ = io.WriteString(c, text) }()
 	s.record(readEnd(c))
 	return c.Close()
@@ -100,8 +100,8 @@ func readEnd(c *conn) string {
 	return closed
 }
 
-// greet connects to the peer port with the given protocol and identity, and returns the member's identity.
-func (s *stage) greet(proto, identity string) (*conn, string, error) {
+// handshake connects to the peer port with the given protocol and identity, and returns the member's identity.
+func (s *harness) handshake(proto, identity string) (*conn, string, error) {
 	c, err := s.dial(s.peer)
 	if err != nil {
 		return nil, "", err
@@ -118,8 +118,8 @@ const identityBytes = 2 + 8 + 16
 
 // claim opens connections that announce a large request but never send it. The attacker reuses the member's own
 // identity, which the handshake reveals to any peer.
-func claim(ctx context.Context, s *stage) error {
-	_, learned, err := s.greet("\x02", strings.Repeat("\x00", identityBytes))
+func claim(ctx context.Context, s *harness) error {
+	_, learned, err := s.handshake("\x02", strings.Repeat("\x00", identityBytes))
 	if err != nil {
 		return err
 	}
@@ -131,7 +131,7 @@ func claim(ctx context.Context, s *stage) error {
 	if err := each(ctx, s.count, 1, func(i int) error {
 		process.Sleep(ctx, time.Millisecond)
 		b := beginnings[i%len(beginnings)]
-		c, _, err := s.greet(b[0], learned)
+		c, _, err := s.handshake(b[0], learned)
 		if err == nil {
 			_, err = io.WriteString(c, b[1])
 		}

@@ -125,7 +125,7 @@ func TestCountLines(t *testing.T) {
 }
 
 // A server that leaks is detected by the same measurement as real daemons.
-func TestLeaksAreFound(t *testing.T) {
+func TestLeaksAreDetected(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		leaks leaks

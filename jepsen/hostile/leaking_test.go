@@ -23,7 +23,7 @@ type leaks struct {
 
 // serveLeaking runs an in-process server for the meter and the bystander. It leaks resources on each request for the
 // key "attack".
-func serveLeaking(t *testing.T, l leaks) *stage {
+func serveLeaking(t *testing.T, l leaks) *harness {
 	end := make(chan struct{})
 	var leaked sync.WaitGroup
 	var mu sync.Mutex
@@ -75,5 +75,5 @@ func serveLeaking(t *testing.T, l leaks) *stage {
 		runtime.KeepAlive(kept)
 	})
 	addr := server.Listener.Addr().(*net.TCPAddr).String()
-	return &stage{count: 1, pid: os.Getpid(), client: addr, ops: addr, peer: addr}
+	return &harness{count: 1, pid: os.Getpid(), client: addr, ops: addr, peer: addr}
 }

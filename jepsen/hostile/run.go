@@ -100,11 +100,11 @@ func (r *Result) run(ctx context.Context, config Config) error {
 	if r.control != nil {
 		return r.comparePeaks(ctx, config)
 	}
-	return r.withDaemon(ctx, config, func(s *stage) error { return r.measure(ctx, s, settleTime) })
+	return r.withDaemon(ctx, config, func(s *harness) error { return r.measure(ctx, s, settleTime) })
 }
 
 // withDaemon starts the cluster of a case, calls f, and checks that the cluster stops cleanly.
-func (c Case) withDaemon(ctx context.Context, config Config, f func(*stage) error) error {
+func (c Case) withDaemon(ctx context.Context, config Config, f func(*harness) error) error {
 	dir, err := os.MkdirTemp(config.Dir, strings.ReplaceAll(c.Name, " ", "-")+"-")
 	if err != nil {
 		return err
@@ -126,7 +126,7 @@ func (c Case) withDaemon(ctx context.Context, config Config, f func(*stage) erro
 	}
 	host := func(url string) string { return strings.TrimPrefix(url, "http://") }
 	m := cluster.Members[0]
-	s := &stage{
+	s := &harness{
 		count:   c.count,
 		pid:     m.PID(),
 		logFile: m.LogFile,
@@ -151,7 +151,7 @@ func (c Case) withDaemon(ctx context.Context, config Config, f func(*stage) erro
 }
 
 // measure attacks a running daemon and checks the result.
-func (r *Result) measure(ctx context.Context, s *stage, settle time.Duration) error {
+func (r *Result) measure(ctx context.Context, s *harness, settle time.Duration) error {
 	if r.prepare != nil {
 		if err := r.prepare(ctx, s); err != nil {
 			return fmt.Errorf("prepare: %w", err)
@@ -192,7 +192,7 @@ func (r *Result) measure(ctx context.Context, s *stage, settle time.Duration) er
 func (r *Result) comparePeaks(ctx context.Context, config Config) error {
 	peaks := [2]int64{math.MaxInt64, math.MaxInt64}
 	for round := range 4 {
-		err := r.withDaemon(ctx, config, func(s *stage) error {
+		err := r.withDaemon(ctx, config, func(s *harness) error {
 			err := []action{r.control, r.attack}[round%2](ctx, s)
 			usage, usageErr := process.UsageOf(s.pid)
 			peaks[round%2] = min(peaks[round%2], usage.Peak)

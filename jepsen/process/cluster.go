@@ -17,7 +17,7 @@ const MaxMembers = 7
 
 // Cluster is a static cluster whose members all run the same program.
 type Cluster struct {
-	Members []*Member
+	Members []*Node
 }
 
 // StartCluster starts n members, named n1 to nN, under dir and waits until all are ready. The extra arguments are
@@ -100,7 +100,7 @@ func (c *Cluster) Restart(ctx context.Context, flags ...string) error {
 
 // waitPublished waits until m lists every member's client URLs. Members publish their URLs through the log after
 // starting, which would otherwise advance the index in the middle of a test.
-func (c *Cluster) waitPublished(ctx context.Context, m *Member) error {
+func (c *Cluster) waitPublished(ctx context.Context, m *Node) error {
 	return Retry(ctx, func() error {
 		type listed struct{ ClientURLs []string }
 		var list struct{ Members []listed }
@@ -116,7 +116,7 @@ func (c *Cluster) waitPublished(ctx context.Context, m *Member) error {
 }
 
 // query decodes the response to a GET request on the member's client port.
-func (m *Member) query(ctx context.Context, path string, into any) error {
+func (m *Node) query(ctx context.Context, path string, into any) error {
 	body, status, err := Fetch(ctx, m.ClientURL+path)
 	if err == nil && (status != http.StatusOK || json.Unmarshal(body, into) != nil) {
 		return fmt.Errorf("query %s of %s: status %d: %.100s", path, m.Name, status, body)
@@ -125,12 +125,12 @@ func (m *Member) query(ctx context.Context, path string, into any) error {
 }
 
 // KillAll kills all running members with SIGKILL.
-func (c *Cluster) KillAll() error { return c.endAll((*Member).Kill) }
+func (c *Cluster) KillAll() error { return c.endAll((*Node).Kill) }
 
 // StopAll stops all running members with SIGTERM.
-func (c *Cluster) StopAll() error { return c.endAll((*Member).Stop) }
+func (c *Cluster) StopAll() error { return c.endAll((*Node).Stop) }
 
-func (c *Cluster) endAll(end func(*Member) error) (all error) {
+func (c *Cluster) endAll(end func(*Node) error) (all error) {
 	for _, m := range c.Members {
 		if err := end(m); !errors.Is(err, ErrNotRunning) {
 			all = errors.Join(all, err)
@@ -158,7 +158,7 @@ func (c *Cluster) PIDs() []int {
 }
 
 // IsLeader reports whether the member considers itself the leader.
-func (m *Member) IsLeader(ctx context.Context) (bool, error) {
+func (m *Node) IsLeader(ctx context.Context) (bool, error) {
 	if m.program.Consul {
 		leader, err := m.consulLeader(ctx)
 		return port(leader) == port(m.PeerURL), err
@@ -173,7 +173,7 @@ func (m *Member) IsLeader(ctx context.Context) (bool, error) {
 }
 
 // Leader waits until a running member reports that it is the leader, and returns that member.
-func (c *Cluster) Leader(ctx context.Context) (leader *Member, err error) {
+func (c *Cluster) Leader(ctx context.Context) (leader *Node, err error) {
 	err = Retry(ctx, func() error {
 		all := errors.New("no member is the leader")
 		for _, m := range c.Members {
@@ -193,7 +193,7 @@ func (c *Cluster) Leader(ctx context.Context) (leader *Member, err error) {
 }
 
 // Follower returns a running follower, once there is a leader.
-func (c *Cluster) Follower(ctx context.Context) (*Member, error) {
+func (c *Cluster) Follower(ctx context.Context) (*Node, error) {
 	leader, err := c.Leader(ctx)
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 
 // consulArgs returns the command line of a Consul server, excluding its peers. Only the HTTP, server and LAN gossip
 // ports are enabled.
-func (m *Member) consulArgs() []string {
+func (m *Node) consulArgs() []string {
 	return append([]string{
 		"agent", "-server", "-node", m.Name, "-data-dir", m.DataDir, "-bind", "127.0.0.1", "-log-level", "warn",
 		"-http-port", port(m.ClientURL), "-server-port", port(m.PeerURL), "-serf-lan-port", port(m.gossipURL),
@@ -29,7 +29,7 @@ func (c *Cluster) consulPeers() []string {
 func port(url string) string { return url[strings.LastIndexByte(url, ':')+1:] }
 
 // consulLeader queries a Consul server for the leader's server address.
-func (m *Member) consulLeader(ctx context.Context) (address string, err error) {
+func (m *Node) consulLeader(ctx context.Context) (address string, err error) {
 	err = m.query(ctx, "/v1/status/leader", &address)
 	if err == nil && address == "" {
 		err = errors.New("there is no leader")

@@ -1,7 +1,7 @@
 // Package process runs real daemons for tests: Holdfast and, for comparison, etcd and Consul. They
 // run alone or as a static cluster on free loopback ports. The package also runs client programs.
 //
-// A [Program] describes a daemon's command line. A [Member] is one daemon with its data directory.
+// A [Program] describes a daemon's command line. A [Node] is one daemon with its data directory.
 // It can be started, killed (SIGKILL), stopped (SIGTERM), and restarted with the same data. A
 // [Cluster] is a group of members. On Linux, the package can also create network namespaces and
 // change the wall clock of a process.

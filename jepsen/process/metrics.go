@@ -44,7 +44,7 @@ func ReadMetrics(page io.Reader) (Metrics, error) {
 }
 
 // Metrics fetches the member's /metrics from the ops port (Holdfast) or, if there is none, from the client port (etcd).
-func (m *Member) Metrics(ctx context.Context) (Metrics, error) {
+func (m *Node) Metrics(ctx context.Context) (Metrics, error) {
 	url := m.OpsURL
 	if url == "" {
 		url = m.ClientURL

@@ -20,7 +20,7 @@ import (
 	"holdfast/jepsen/process"
 )
 
-func put(t *testing.T, m *process.Member, key, value string) {
+func put(t *testing.T, m *process.Node, key, value string) {
 	t.Helper()
 	req, err := http.NewRequest(http.MethodPut, m.ClientURL+"/v2/keys"+key,
 		strings.NewReader(url.Values{"value": {value}}.Encode()))
@@ -34,7 +34,7 @@ func put(t *testing.T, m *process.Member, key, value string) {
 
 // settled returns the leader and one of its followers. It handles leader changes, because a restarted member may start
 // an election.
-func settled(ctx context.Context, t *testing.T, c *process.Cluster) (leader, follower *process.Member) {
+func settled(ctx context.Context, t *testing.T, c *process.Cluster) (leader, follower *process.Node) {
 	t.Helper()
 	for {
 		before, err := c.Leader(ctx)
@@ -83,7 +83,7 @@ func TestKillAndRestart(t *testing.T) {
 }
 
 // A daemon that exits during startup is reported immediately, with its output.
-func TestFailureShowsTheLog(t *testing.T) {
+func TestStartFailureIncludesLog(t *testing.T) {
 	script := filepath.Join(t.TempDir(), "daemon")
 	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\necho data directory is on fire >&2\nexit 3\n"), 0o755))
 	_, err := process.StartSingle(context.Background(), process.Holdfast(script), t.TempDir())
@@ -93,7 +93,7 @@ func TestFailureShowsTheLog(t *testing.T) {
 }
 
 // If a daemon never becomes ready, startup fails when the context expires, and the process is stopped.
-func TestNeverReady(t *testing.T) {
+func TestStartTimesOut(t *testing.T) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "daemon")
 	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\necho $$ >"+dir+"/pid\nexec sleep 600\n"), 0o755))
@@ -116,7 +116,7 @@ func TestNeverReady(t *testing.T) {
 }
 
 // A program that is not a store receives only its own arguments.
-func TestOther(t *testing.T) {
+func TestNonStoreProgram(t *testing.T) {
 	m := process.Other(t.TempDir(), "echo", "/bin/sh", "-c", `echo "$0 $@"; exit 3`, "a", "--b")
 	require.NoError(t, m.Start())
 	code, _, err := m.Wait(t.Context())

@@ -23,7 +23,7 @@ type Program struct {
 	Consul bool
 	// Other is set if the program is not a store. No address or directory flags are passed to it.
 	Other bool
-	// Env is the initial value of Member.Env.
+	// Env is the initial value of Node.Env.
 	Env []string
 }
 
@@ -49,7 +49,7 @@ func BuildHoldfast(dir string, tags ...string) (Program, error) {
 func FromPath(path string) (Program, error) {
 	full, err := exec.LookPath(path)
 	if err != nil {
-		return Program{}, fmt.Errorf("find daemon: %w; %s", err, advice(filepath.Base(path)))
+		return Program{}, fmt.Errorf("find daemon: %w; %s", err, installHint(filepath.Base(path)))
 	}
 	if full, err = filepath.Abs(full); err != nil {
 		return Program{}, fmt.Errorf("find daemon: %w", err)
@@ -67,8 +67,8 @@ func FromPath(path string) (Program, error) {
 	return Holdfast(full), nil
 }
 
-// advice returns instructions for installing or building the named program.
-func advice(name string) string {
+// installHint returns instructions for installing or building the named program.
+func installHint(name string) string {
 	switch name {
 	case "etcd":
 		return "install it with: apt-get install etcd-server"

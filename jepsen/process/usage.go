@@ -70,7 +70,7 @@ func RunsIn(pid int, dir string) bool {
 }
 
 // Usage returns the resource usage of the member's process.
-func (m *Member) Usage() (Usage, error) {
+func (m *Node) Usage() (Usage, error) {
 	u, err := UsageOf(m.PID())
 	if err != nil {
 		return u, fmt.Errorf("%s: %w", m.Name, err)
@@ -78,8 +78,8 @@ func (m *Member) Usage() (Usage, error) {
 	return u, nil
 }
 
-// ForgetPeak resets Usage.Peak to the current resident set size.
-func (m *Member) ForgetPeak() error {
+// ResetPeak resets Usage.Peak to the current resident set size.
+func (m *Node) ResetPeak() error {
 	// Writing 5 resets the peak resident set size; see proc_pid_clear_refs(5).
 	if err := os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", m.PID()), []byte("5"), 0); err != nil {
 		return fmt.Errorf("memory of %s: %w", m.Name, err)

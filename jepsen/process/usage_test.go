@@ -29,7 +29,7 @@ func TestParseMemory(t *testing.T) {
 }
 
 // CPU time is not rounded to the 10 ms resolution of /proc.
-func TestShortWorkHasACost(t *testing.T) {
+func TestCPUTimeResolution(t *testing.T) {
 	var rest time.Duration
 	for range 10 {
 		u, err := UsageOf(os.Getpid())

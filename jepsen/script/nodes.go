@@ -16,7 +16,7 @@ import (
 
 // node is an agent with its own loopback address.
 type node struct {
-	*process.Member
+	*process.Node
 	host string
 	args []string // arguments of the last start
 }
@@ -35,7 +35,7 @@ func (s *state) declare(names []string) error {
 			continue
 		}
 		host := fmt.Sprintf("%s.%d", s.subnet, len(s.nodes)+1)
-		s.nodes[name] = &node{host: host, Member: &process.Member{
+		s.nodes[name] = &node{host: host, Node: &process.Node{
 			Name: name, DataDir: s.ts.MkAbs(name + ".data"), LogFile: s.ts.MkAbs(name + ".log"),
 			ClientURL: "http://" + host + ":2379", PeerURL: "http://" + host + ":2380", OpsURL: "http://" + host + ":4200",
 		}}
@@ -76,7 +76,7 @@ func (s *state) start(args []string) error {
 		if len(args) > 0 {
 			n.args = args
 		}
-		n.Member = n.With(program)
+		n.Node = n.With(program)
 		n.Env, n.Extra = cutAt(n.args, func(arg string) bool { return strings.HasPrefix(arg, "-") })
 		return n.Start()
 	})

@@ -80,7 +80,7 @@ func Guest(ctx context.Context, b Options) error {
 	sources := patch.Sources{Dir: b.Dir, Overlay: b.Overlay, Modfile: b.Modfile, Variants: b.Mutants}
 	if !b.PlainScheduler {
 		if b.Package == GuestPackage {
-			edits = slices.Concat(workingTrees, scheduler, syncing, noSpace, edits)
+			edits = slices.Concat(treeWorkEdits, scheduler, syncEdits, noSpace, edits)
 			sources.Rewrite = b.rewrite
 			sources.Folders = slices.Concat(rewrite.Folders(), interrupt.Folders())
 			sources.Modules = []string{interrupt.Raft}

@@ -13,7 +13,7 @@ import (
 )
 
 // The build is reproducible across directories.
-func TestGuestFromTwoDirectories(t *testing.T) {
+func TestGuestBuildIsReproducible(t *testing.T) {
 	sources := map[string]string{
 		"go.mod":  "module guest\n\ngo 1.26.0\n",
 		"main.go": "package main\n\nfunc main() { panic(\"a panic names its source file\") }\n",
@@ -36,7 +36,7 @@ func TestGuestFromTwoDirectories(t *testing.T) {
 }
 
 // A failed build returns the output of the go command.
-func TestGuestFails(t *testing.T) {
+func TestGuestBuildError(t *testing.T) {
 	err := Guest(t.Context(), Options{Package: "holdfast/sim/nowhere", Out: filepath.Join(t.TempDir(), "g.wasm")})
 	require.ErrorIs(t, err, ErrFailed)
 	assert.ErrorContains(t, err, "nowhere")

@@ -37,7 +37,7 @@ func TestCoverage(t *testing.T) {
 }
 
 // Coverage includes every production package of the guest, and none of the test tools.
-func TestStoreFolders(t *testing.T) {
+func TestCoverageIncludesServerPackages(t *testing.T) {
 	folders, err := storeFolders(t.Context(), "")
 	require.NoError(t, err)
 	assert.Subset(t, folders, []string{"kernel", "node", "node/replica", "httpd", "wal"})

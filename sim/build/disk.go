@@ -2,10 +2,10 @@ package build
 
 import "holdfast/sim/patch"
 
-// syncing patches fsync so that it does not block the guest's only thread. The calling goroutine gets the duration from
+// syncEdits patches fsync so that it does not block the guest's only thread. The calling goroutine gets the duration from
 // the host, sleeps for that long, and then makes an instantaneous system call. A member with a hung disk therefore
 // keeps responding, as in production.
-var syncing = []patch.Edit{
+var syncEdits = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "internal/poll/fd_fsync_posix.go",
 		Old: `	defer runtime.GiveWay(2)

@@ -40,8 +40,8 @@ func main() {
 `
 
 // A race between two statements loses an update only if preemption points are enabled.
-func TestInterruptsLoseUpdates(t *testing.T) {
-	run := buildSaying(t, updates, false)
+func TestPreemptionExposesLostUpdate(t *testing.T) {
+	run := buildPrinting(t, updates, false)
 	count := func(value string) (lost int) {
 		for seed := range int64(50) {
 			said := run(seed, InterruptsEnv, value)

@@ -2,7 +2,7 @@ package build
 
 import "holdfast/sim/patch"
 
-// ranked adds priority scheduling to the guest runtime, following Burckhardt, Kothari, Musuvathi and Nagarakatte, A
+// priorityEdits adds priority scheduling to the guest runtime, following Burckhardt, Kothari, Musuvathi and Nagarakatte, A
 // Randomized Scheduler with Probabilistic Guarantees of Finding Bugs, ASPLOS 2010. Uniform random scheduling rarely
 // delays the same goroutine many times in a row; priority scheduling does.
 //
@@ -19,7 +19,7 @@ import "holdfast/sim/patch"
 //
 // PrioritiesEnv, in the form "points/steps", is read before any goroutine starts. If it is unset, priorities are
 // disabled.
-var ranked = []patch.Edit{
+var priorityEdits = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",
 		Old: `	goenvs()

@@ -106,8 +106,8 @@ func ended() bool {
 // Priority scheduling quickly finds two interleavings that uniform scheduling misses. The first delays one goroutine
 // repeatedly, which needs only a low rank. The second preempts a running goroutine, which needs a rank change. No
 // goroutine starves.
-func TestPrioritiesFindDeepOrders(t *testing.T) {
-	run := buildSaying(t, orders, false)
+func TestPrioritySchedulingFindsRareInterleavings(t *testing.T) {
+	run := buildPrinting(t, orders, false)
 	const seeds = 100
 	found := func(schedule string) (late, reversed int) {
 		for seed := range int64(seeds) {

@@ -8,16 +8,16 @@ import (
 
 // scheduler lists all patches to the guest runtime: goroutine ordering, delays, preemption points, the cost of work,
 // and single-thread optimizations.
-var scheduler = slices.Concat(shuffled, ranked, late, interrupts, working, oneThread())
+var scheduler = slices.Concat(shuffleEdits, priorityEdits, delayEdits, interrupts, workEdits, oneThread())
 
-// shuffled makes goroutine order depend on the seed. A wasm process has one thread, and goroutines normally run in the
+// shuffleEdits makes goroutine order depend on the seed. A wasm process has one thread, and goroutines normally run in the
 // order in which they became runnable. Two changes randomize the order, using the runtime's generator, which the
 // simulator seeds through random_get.
 //
 //   - A newly runnable goroutine is swapped into a uniformly chosen position in the run queue.
 //   - A goroutine sometimes yields where a real thread could be descheduled: when it reads the clock, and before
 //     and after an fsync.
-var shuffled = []patch.Edit{
+var shuffleEdits = []patch.Edit{
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",
 		Old: `	if t-h < uint32(len(pp.runq)) {

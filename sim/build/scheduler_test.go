@@ -85,7 +85,7 @@ func share(what func(int)) string {
 
 // buildTurns builds the program above and returns a function that runs it with a seed.
 func buildTurns(t *testing.T, plain bool) func(seed int64) []string {
-	run := buildSaying(t, turns, plain)
+	run := buildPrinting(t, turns, plain)
 	return func(seed int64) []string { return run(seed, "", "") }
 }
 
@@ -130,9 +130,9 @@ func compileGuest(t *testing.T, plain bool) wazero.CompiledModule {
 	return compiled
 }
 
-// buildSaying builds a program that prints three words. The returned function runs it with a seed and an optional
+// buildPrinting builds a program that prints three words. The returned function runs it with a seed and an optional
 // environment variable.
-func buildSaying(t *testing.T, program string, plain bool) func(seed int64, variable, value string) []string {
+func buildPrinting(t *testing.T, program string, plain bool) func(seed int64, variable, value string) []string {
 	if guests[plain] == nil {
 		guests[plain] = compileGuest(t, plain)
 	}
@@ -156,7 +156,7 @@ func buildSaying(t *testing.T, program string, plain bool) func(seed int64, vari
 }
 
 // The seed determines the order of runnable goroutines, which also yield where a thread could be descheduled.
-func TestSchedulerFollowsTheSeed(t *testing.T) {
+func TestSeedDeterminesSchedule(t *testing.T) {
 	run := buildTurns(t, false)
 	seen := [3]map[string]bool{{}, {}, {}}
 	const seeds = 8
@@ -185,6 +185,6 @@ func TestPlainScheduler(t *testing.T) {
 }
 
 // The build fails if the patches do not apply to the Go runtime.
-func TestSchedulerFitsThisGo(t *testing.T) {
+func TestRuntimePatchesMustApply(t *testing.T) {
 	require.NoError(t, patch.Check(t.Context(), patch.Sources{}, scheduler))
 }

@@ -72,7 +72,7 @@ func All() []Workload {
 	return []Workload{
 		{Name: "register", Clients: 3}, {Name: "cas", Clients: 3}, {Name: "queue", Clients: 2}, {Name: "dirs", Clients: 2},
 		{Name: "ttl", Clients: 3}, {Name: "lock", Clients: 3}, {Name: "watch", Clients: 4}, {Name: "mixed", Clients: 2},
-		{Name: jepsen.RightsWorkload, Clients: 3},
+		{Name: jepsen.AccessWorkload, Clients: 3},
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"holdfast/transport"
 )
 
-// Run runs all workloads until cfg.End. If cfg.FinalRead is set, it then reads back all keys and runs jepsen.Neglect.
+// Run runs all workloads until cfg.End. If cfg.FinalRead is set, it then reads back all keys and runs jepsen.RunStalledReaders.
 // It writes one JSON line per operation to history, including failed operations. An error means that the history is
 // incomplete.
 func Run(network transport.Network, cfg Config, history io.Writer) error {
@@ -42,19 +42,19 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 	if len(cfg.Skips) > 0 {
 		env.Skip = cfg.skips
 	}
-	env.Users = slices.ContainsFunc(cfg.Workloads, func(w Workload) bool { return w.Name == jepsen.RightsWorkload })
+	env.Users = slices.ContainsFunc(cfg.Workloads, func(w Workload) bool { return w.Name == jepsen.AccessWorkload })
 	if !cfg.PatientUntil.IsZero() {
 		env.PatientUntil = cfg.PatientUntil.UnixNano() - epoch
 	}
 	ctx, cancel := context.WithDeadline(context.Background(), cfg.End)
 	defer cancel()
-	unread := new(jepsen.Unread)
+	unread := new(jepsen.UnreadConns)
 	defer unread.Close() // keep stalled connections open, to check that they do not block the final reads
 	errs := make([]error, len(cfg.Workloads))
 	var wg sync.WaitGroup
 	for i, w := range cfg.Workloads {
 		mine := cfg.env(env, w)
-		mine.Careless = unread
+		mine.Unread = unread
 		env.Process += w.Clients
 		wg.Go(func() { errs[i] = jepsen.RunWorkload(ctx, w.Name, mine) })
 	}
@@ -71,8 +71,8 @@ func Run(network transport.Network, cfg Config, history io.Writer) error {
 		return err
 	}
 	env.Process++
-	env.Careless = unread
-	return jepsen.Neglect(context.Background(), env)
+	env.Unread = unread
+	return jepsen.RunStalledReaders(context.Background(), env)
 }
 
 func (cfg *Config) skips(process, n int) bool {

@@ -74,7 +74,7 @@ func TestRun(t *testing.T) {
 	})
 }
 
-func TestRunRefuses(t *testing.T) {
+func TestRunRejectsInvalidConfig(t *testing.T) {
 	now := time.Now()
 	network := transporttest.NewMemory().Host("c1")
 	require.Error(t, Run(network, Config{Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now}, io.Discard))

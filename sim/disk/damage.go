@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// Rotted describes the corruption caused by [Disk.Rot].
-type Rotted struct {
+// Corruption describes the corruption caused by [Disk.Rot].
+type Corruption struct {
 	Path   string
 	Offset int64 // offset of the first damaged byte
 	Bits   int   // number of flipped bits, all within one sector
@@ -16,7 +16,7 @@ type Rotted struct {
 // Rot simulates bit rot by flipping one to eight bits in one sector of a file at or below the given path. The location
 // is chosen uniformly among synced bytes of files with a fully synced path, excluding trailing zeros. It returns false
 // if there are no such bytes.
-func (d *Disk) Rot(chance Chance, under string) (Rotted, bool) {
+func (d *Disk) Rot(chance Chance, under string) (Corruption, bool) {
 	type candidate struct {
 		path string
 		f    *file
@@ -25,7 +25,7 @@ func (d *Disk) Rot(chance Chance, under string) (Rotted, bool) {
 	total := 0
 	n, durably := d.durably(under)
 	if !durably {
-		return Rotted{}, false
+		return Corruption{}, false
 	}
 	n.files(strings.Join(split(under), "/"), inBoth, func(path string, n *inode) {
 		if b := n.file.synced(); b > 0 {
@@ -34,9 +34,9 @@ func (d *Disk) Rot(chance Chance, under string) (Rotted, bool) {
 		}
 	})
 	if total == 0 {
-		return Rotted{}, false
+		return Corruption{}, false
 	}
-	by := &dice{chance: chance}
+	by := &randomSource{chance: chance}
 	at := by.below(total)
 	for _, c := range all {
 		if b := c.f.synced(); at >= b {
@@ -44,9 +44,9 @@ func (d *Disk) Rot(chance Chance, under string) (Rotted, bool) {
 			continue
 		}
 		offset, bits := c.f.flip(at, by)
-		return Rotted{Path: c.path, Offset: int64(offset), Bits: bits}, true
+		return Corruption{Path: c.path, Offset: int64(offset), Bits: bits}, true
 	}
-	return Rotted{}, false
+	return Corruption{}, false
 }
 
 // durably is like walk, but follows only synced directory entries.
@@ -80,7 +80,7 @@ func (f *file) syncedEnd() int {
 }
 
 // flip corrupts the nth synced byte and possibly other bytes in the same sector.
-func (f *file) flip(n int, by *dice) (first, bits int) {
+func (f *file) flip(n int, by *randomSource) (first, bits int) {
 	s := 0
 	for ; ; s++ {
 		if _, changed := f.before[s]; changed {

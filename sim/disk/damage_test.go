@@ -80,7 +80,7 @@ func TestRot(t *testing.T) {
 }
 
 // Rot returns false if nothing is synced.
-func TestNothingToRot(t *testing.T) {
+func TestRotWithoutSyncedData(t *testing.T) {
 	d, m := mounted()
 	write(t, m, "f", "abc")
 	syncPath(t, m, ".")
@@ -96,7 +96,7 @@ func TestNothingToRot(t *testing.T) {
 }
 
 // Rot never damages trailing zeros, but can damage interior zeros.
-func TestZerosAheadDoNotRot(t *testing.T) {
+func TestRotSkipsTrailingZeros(t *testing.T) {
 	zeros := string(make([]byte, 3*SectorBytes))
 	d, m := mounted()
 	require.Zero(t, write(t, m, "f", "a"+zeros).Sync())

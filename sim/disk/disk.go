@@ -28,8 +28,8 @@ type Disk struct {
 	used     int64 // total size of all linked files
 	capacity int64 // in bytes
 	hooks    Hooks
-	unsynced []*nameOp // directory operations that a power cut may undo, oldest first
-	writing  entered   // the write in progress
+	unsynced []*nameOp    // directory operations that a power cut may undo, oldest first
+	writing  pendingWrite // the write in progress
 	// life is a generation number, incremented by each mount, power cut and wipe. Files opened in an earlier generation
 	// are invalid.
 	life uint64
@@ -206,8 +206,8 @@ func (d *Disk) resized(n *inode, size int) {
 	}
 }
 
-// entered is a write in progress. node is nil if there is none.
-type entered struct {
+// pendingWrite is a write in progress. node is nil if there is none.
+type pendingWrite struct {
 	node *inode
 	p    []byte
 	off  int
@@ -222,7 +222,7 @@ func (d *Disk) Tears() bool {
 
 // tear applies a random prefix of a write's sectors to the volatile state, or a random subset if scattered is set. It
 // returns the number of bytes written and whether the write was partial.
-func (d *Disk) tear(w entered, by *dice, scattered bool) (n int, torn bool) {
+func (d *Disk) tear(w pendingWrite, by *randomSource, scattered bool) (n int, torn bool) {
 	if w.node == nil || len(w.p) == 0 {
 		return 0, false
 	}
@@ -244,14 +244,14 @@ func (d *Disk) tear(w entered, by *dice, scattered bool) (n int, torn bool) {
 	return n, n > 0 && n < len(w.p)
 }
 
-// half selects either the volatile or the durable entries of a directory.
-type half func(*dir) []entry
+// entrySet selects either the volatile or the durable entries of a directory.
+type entrySet func(*dir) []entry
 
 func volatile(d *dir) []entry { return d.entries }
 
 // files calls each for every file below n in lexical order. The function in selects the volatile or durable directory
 // entries.
-func (n *inode) files(path string, in half, each func(path string, n *inode)) {
+func (n *inode) files(path string, in entrySet, each func(path string, n *inode)) {
 	if !n.isDir() {
 		each(path, n)
 		return

@@ -30,7 +30,7 @@ func write(t require.TestingT, f sys.FS, path, content string) sys.File {
 
 // A file matches a simple model: a byte slice for the volatile state, and a copy taken at the last sync for the durable
 // state.
-func TestFileAgainstModel(t *testing.T) {
+func TestFileMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d, m := mounted()
 		h, errno := m.OpenFile("f", sys.O_CREAT|sys.O_RDWR, 0o600)
@@ -77,7 +77,7 @@ func TestFileAgainstModel(t *testing.T) {
 }
 
 // A directory's volatile and durable states match a simple model, and its entries are always sorted.
-func TestDirectoryAgainstModel(t *testing.T) {
+func TestDirectoryMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d, m := mounted()
 		root, errno := m.OpenFile(".", sys.O_RDONLY, 0)
@@ -225,7 +225,7 @@ func (h *hookLog) After(op Op, _ string, _, _ int64, _ []byte, _ sys.Errno) {
 }
 
 // An operation has no effect if the process dies at its start. The next process sees all earlier operations.
-func TestDeathBeforeAnOperation(t *testing.T) {
+func TestKillBeforeOperation(t *testing.T) {
 	d := New()
 	log := &hookLog{}
 	m := d.Mount(log)
@@ -252,7 +252,7 @@ func (l *dataLog) After(op Op, _ string, _, _ int64, data []byte, _ sys.Errno) {
 }
 
 // The hooks receive directory listings, so different names or a different order change the step's hash.
-func TestListingIsAnnounced(t *testing.T) {
+func TestHooksReceiveListings(t *testing.T) {
 	log := &dataLog{of: map[Op][]byte{}}
 	m := New().Mount(log)
 	for _, name := range []string{"b", "a", "c"} {

@@ -96,7 +96,7 @@ func TestErrorInjection(t *testing.T) {
 }
 
 // A write that fails may have written some of its first sectors.
-func TestFailedWriteLeavesAPrefix(t *testing.T) {
+func TestFailedWriteLeavesPrefix(t *testing.T) {
 	lengths := map[int]bool{}
 	for seed := range uint64(200) {
 		d := New()
@@ -160,7 +160,7 @@ func TestFailedSync(t *testing.T) {
 
 // After a failed sync of a directory some of the names may be durable. The next sync saves the
 // rest.
-func TestFailedSyncOfADirectory(t *testing.T) {
+func TestFailedDirectorySync(t *testing.T) {
 	counts := map[int]bool{}
 	for seed := range uint64(200) {
 		d := New()
@@ -212,7 +212,7 @@ func TestFullDisk(t *testing.T) {
 }
 
 // The hooks receive the full results of stat and open, so any difference changes the step's hash.
-func TestStatIsAnnounced(t *testing.T) {
+func TestHooksReceiveStatResults(t *testing.T) {
 	log := &dataLog{of: map[Op][]byte{}}
 	m := New().Mount(log)
 	h := write(t, m, "f", "abc")

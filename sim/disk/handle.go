@@ -96,14 +96,14 @@ func (h *handle) Write(p []byte) (int, sys.Errno) {
 func (h *handle) Pwrite(p []byte, off int64) (int, sys.Errno) {
 	fits, errno := h.writable(off, int64(len(p)))
 	if errno == 0 {
-		h.m.d.writing = entered{node: h.node, p: p[:fits], off: int(off)}
-		defer func() { h.m.d.writing = entered{} }()
+		h.m.d.writing = pendingWrite{node: h.node, p: p[:fits], off: int(off)}
+		defer func() { h.m.d.writing = pendingWrite{} }()
 	}
 	fault := h.enter(OpWrite)
 	if fault.Errno != 0 {
 		n := 0
 		if errno == 0 && fault.Chance != nil {
-			n, _ = h.m.d.tear(h.m.d.writing, &dice{chance: fault.Chance}, false)
+			n, _ = h.m.d.tear(h.m.d.writing, &randomSource{chance: fault.Chance}, false)
 		}
 		return 0, h.after(OpWrite, off, int64(n), p, fault.Errno)
 	}
@@ -226,12 +226,12 @@ func (h *handle) Readdir(n int) ([]sys.Dirent, sys.Errno) {
 // Sync implements sys.File. It syncs a file's data and length, or a directory's entries.
 func (h *handle) Sync() sys.Errno {
 	fault := h.enter(OpSync)
-	var failing *dice
+	var failing *randomSource
 	if fault.Errno != 0 {
 		if fault.Chance == nil {
 			return h.after(OpSync, 0, 0, nil, fault.Errno)
 		}
-		failing = &dice{chance: fault.Chance}
+		failing = &randomSource{chance: fault.Chance}
 	}
 	switch {
 	case h.node.isDir():

@@ -50,24 +50,24 @@ type Fault struct {
 // a pure function of n.
 type Chance func(n uint64) uint64
 
-// dice draws successive values from a Chance.
-type dice struct {
+// randomSource draws successive values from a Chance.
+type randomSource struct {
 	chance Chance
 	n      uint64
 }
 
-func (d *dice) draw() uint64 {
+func (d *randomSource) draw() uint64 {
 	d.n++
 	return d.chance(d.n - 1)
 }
 
 // below returns a number in [0, n).
-func (d *dice) below(n int) int { return int(d.draw() % uint64(n)) }
+func (d *randomSource) below(n int) int { return int(d.draw() % uint64(n)) }
 
-func (d *dice) coin() bool { return d.draw()&1 == 1 }
+func (d *randomSource) coin() bool { return d.draw()&1 == 1 }
 
 // quarters returns true with probability q/4.
-func (d *dice) quarters(q int) bool { return d.below(4) < q }
+func (d *randomSource) quarters(q int) bool { return d.below(4) < q }
 
 type quiet struct{}
 

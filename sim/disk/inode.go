@@ -127,7 +127,7 @@ func (f *file) sync() {
 }
 
 // syncFailing simulates a failed sync. A random part of the data becomes durable, and the rest may be marked clean.
-func (f *file) syncFailing(by *dice) {
+func (f *file) syncFailing(by *randomSource) {
 	f.setDurable(f.surviving(KeptSome, by.below(5), by))
 	if by.coin() {
 		return

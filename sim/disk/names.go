@@ -134,7 +134,7 @@ func (d *Disk) settle() {
 }
 
 // syncDir makes a directory's entries durable. If failing is not nil, only a random subset is synced.
-func (d *Disk) syncDir(n *inode, failing *dice) {
+func (d *Disk) syncDir(n *inode, failing *randomSource) {
 	d.keep(func(o *nameOp) bool { return o.touches(n) && (failing == nil || failing.coin()) })
 	d.settle()
 }

@@ -30,7 +30,7 @@ type Loss struct {
 //
 // The process must not run afterward. Kill it after calling PowerCut, not before.
 func (d *Disk) PowerCut(chance Chance) Loss {
-	by := &dice{chance: chance}
+	by := &randomSource{chance: chance}
 	loss := Loss{Mode: []Mode{
 		KeptNothing, KeptAll, KeptZeros, KeptSome, KeptSome, KeptStart, KeptStart, KeptStart,
 	}[by.below(8)]}
@@ -38,7 +38,7 @@ func (d *Disk) PowerCut(chance Chance) Loss {
 	names := by.below(5)
 	sectors := by.below(5)
 	_, loss.Torn = d.tear(d.writing, by, true)
-	d.writing = entered{}
+	d.writing = pendingWrite{}
 
 	var had []survivor
 	d.root.files("", volatile, func(_ string, n *inode) {
@@ -104,7 +104,7 @@ func (f *file) restart(b []byte) {
 
 // surviving returns the contents of the file after a power cut. In mode KeptSome, each changed sector persists with
 // probability quarters/4.
-func (f *file) surviving(mode Mode, quarters int, by *dice) []byte {
+func (f *file) surviving(mode Mode, quarters int, by *randomSource) []byte {
 	base := f.durable()
 	switch {
 	case mode == KeptNothing:
@@ -133,7 +133,7 @@ func (f *file) surviving(mode Mode, quarters int, by *dice) []byte {
 
 // firstSectors returns the file's contents with a random prefix of its changed sectors applied, as after a torn append.
 // A file that has grown either ends after that prefix or has its latest length.
-func (f *file) firstSectors(base []byte, by *dice) []byte {
+func (f *file) firstSectors(base []byte, by *randomSource) []byte {
 	out := make([]byte, max(len(base), len(f.data)))
 	copy(out, base)
 	var changed []int
@@ -154,7 +154,7 @@ func (f *file) firstSectors(base []byte, by *dice) []byte {
 
 // survivingSize picks the file's length after a power cut: the old length was, the current length, or a sector boundary
 // in between.
-func (f *file) survivingSize(was int, by *dice) int {
+func (f *file) survivingSize(was int, by *randomSource) int {
 	is := len(f.data)
 	if is <= was {
 		return was

@@ -73,7 +73,7 @@ func (m *fileModel) allowsFrom(base, b []byte) string {
 
 // After any writes, truncations and syncs a power cut leaves a file in a state that the model
 // allows, and a synced file unchanged.
-func TestPowerCutOfAFileAgainstModel(t *testing.T) {
+func TestPowerCutFileMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := New()
 		hooks := &faulty{op: OpSync}
@@ -203,7 +203,7 @@ func namesOf(t require.TestingT, d *Disk) names {
 
 // After any sequence of creates, renames, removes and syncs, a power cut leaves a state that the model allows:
 // operations are atomic, dependencies are respected, and synced operations persist.
-func TestPowerCutOfNamesAgainstModel(t *testing.T) {
+func TestPowerCutDirectoryMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d, m := mounted()
 		require.Zero(t, m.Mkdir("a", 0o700))

@@ -150,7 +150,7 @@ func TestPowerCutReachesEveryOutcome(t *testing.T) {
 
 // A synced file that was not removed survives a power cut, even if its old name is reused, its old directory is
 // removed, or its new directory is unsynced.
-func TestPowerCutLosesNoSyncedFile(t *testing.T) {
+func TestSyncedFilesSurvivePowerCut(t *testing.T) {
 	for seed := range uint64(1000) {
 		d, m := mounted()
 		require.Zero(t, m.Mkdir("old", 0o700))
@@ -208,7 +208,7 @@ func TestPowerCutIsDeterministic(t *testing.T) {
 }
 
 // The counts in Loss are accurate.
-func TestLoss(t *testing.T) {
+func TestPowerCutLossCounts(t *testing.T) {
 	for seed := range uint64(200) {
 		d, m := mounted()
 		h := write(t, m, "f", string(bytes.Repeat([]byte("a"), SectorBytes)))
@@ -272,7 +272,7 @@ func (w *watcher) Before(Op, string) Fault {
 }
 
 // Only a write that crosses the end of a sector and is not all zeros can be torn.
-func TestTears(t *testing.T) {
+func TestTornWriteConditions(t *testing.T) {
 	d := New()
 	w := &watcher{d: d}
 	h := write(t, d.Mount(w), "f", "")
@@ -298,7 +298,7 @@ func TestTears(t *testing.T) {
 
 // A power cut in the middle of a write leaves any subset of its sectors, and the result of the
 // write before it.
-func TestPowerCutInTheMiddleOfAWrite(t *testing.T) {
+func TestPowerCutDuringWrite(t *testing.T) {
 	seen := map[string]bool{}
 	torn := 0
 	for seed := range uint64(3000) {
@@ -339,7 +339,7 @@ func TestKilledWriteIsNotTorn(t *testing.T) {
 }
 
 // Files opened before a power cut, wipe or remount return EIO and have no effect.
-func TestDeadHandles(t *testing.T) {
+func TestStaleHandlesReturnEIO(t *testing.T) {
 	for what, end := range map[string]func(*Disk){
 		"power cut": func(d *Disk) { d.PowerCut(chance(1)) },
 		"wipe":      func(d *Disk) { d.Wipe("g") },

@@ -14,7 +14,7 @@ import (
 const second = int64(1e9)
 
 // The clock readings are correct under each type of fault.
-func TestClockCourse(t *testing.T) {
+func TestClockReadingsUnderFaults(t *testing.T) {
 	for name, c := range map[string]struct {
 		fault func(*clock)
 		shows map[int64]int64 // expected count of the oscillator by virtual time
@@ -52,7 +52,7 @@ func TestClockCourse(t *testing.T) {
 
 // Under any faults, the monotonic clock never goes backward, gains at most ρ, and loses at most ρ plus its stalls.
 // Converting a reading back to virtual time is exact.
-func TestClockKeepsWithinRho(t *testing.T) {
+func TestClockDriftIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := clock{bootNanos: rapid.Int64Range(0, 1e13).Draw(t, "boot")}
 		now := int64(0)
@@ -103,7 +103,7 @@ func TestClockKeepsWithinRho(t *testing.T) {
 }
 
 // Very large times do not overflow, even with a rate error.
-func TestClockFarFuture(t *testing.T) {
+func TestClockDoesNotOverflow(t *testing.T) {
 	for _, ppm := range []int64{-MaxDriftPPM, 0, MaxDriftPPM} {
 		var c clock
 		c.setRate(second, ppm)
@@ -127,7 +127,7 @@ func waitFor(t *testing.T, s subscription, at int64, happens func(*Machine)) int
 }
 
 // A sleeping process wakes when its clock reaches the deadline, even if the clock changes in the meantime.
-func TestPollFollowsTheClock(t *testing.T) {
+func TestPollTracksClockChanges(t *testing.T) {
 	sleep := subscription{user: 1, tag: pollClock, clock: clockMonotonic, timeout: uint64(10 * second)}
 	noon := subscription{user: 2, tag: pollClock, clock: clockRealtime, flags: clockAbsolute}
 	noon.timeout = uint64(singleProcess().m.clock.wall(10 * second))

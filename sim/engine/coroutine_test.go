@@ -33,7 +33,7 @@ func TestCoroutine(t *testing.T) {
 }
 
 // A run stops at its wall-clock limit even if a process never yields, as in a wasm loop without host calls.
-func TestWallTimeInATurnThatDoesNotEnd(t *testing.T) {
+func TestWallTimeLimitStopsBusyLoop(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	w := NewWorld(ctx, Config{Runtime: &Runtime{}})
 	stuck := make(chan struct{})

@@ -9,10 +9,10 @@ import (
 	wsys "github.com/tetratelabs/wazero/sys"
 )
 
-// doorbellPath is the path of the file that a guest polls for socket events; see doorbell.
-const doorbellPath = "dev/sim/doorbell"
+// readinessPath is the path of the file that a guest polls for socket events; see doorbell.
+const readinessPath = "dev/sim/doorbell"
 
-// rootFS is a process's root file system: the machine's disk, plus the file at doorbellPath.
+// rootFS is a process's root file system: the machine's disk, plus the file at readinessPath.
 type rootFS struct {
 	sys.FS
 	p *Process
@@ -20,65 +20,67 @@ type rootFS struct {
 
 // OpenFile implements sys.FS.
 func (r *rootFS) OpenFile(path string, flag sys.Oflag, perm fs.FileMode) (sys.File, sys.Errno) {
-	if path == doorbellPath {
-		return &doorbellFile{p: r.p}, 0
+	if path == readinessPath {
+		return &readinessFile{p: r.p}, 0
 	}
 	return r.FS.OpenFile(path, flag, perm)
 }
 
-// doorbell is a process's queue of sockets with pending events. A socket is queued at most once, which bounds the
+// readinessQueue is a process's queue of sockets with pending events. A socket is queued at most once, which bounds the
 // queue.
-type doorbell struct {
+type readinessQueue struct {
 	fd    int32 // the guest's file descriptor for the doorbell, or -1 if not yet registered
 	queue []*socket
 }
 
-// ring adds the socket to the doorbell queue and wakes its process.
-func (s *socket) ring(at int64) {
+// notify adds the socket to the doorbell queue and wakes its process.
+func (s *socket) notify(at int64) {
 	p := s.p
-	if p == nil || p.done || s.rung || !s.known() {
+	if p == nil || p.done || s.queued || !s.known() {
 		return
 	}
-	s.rung = true
-	p.door.queue = append(p.door.queue, s)
+	s.queued = true
+	p.readiness.queue = append(p.readiness.queue, s)
 	p.wake(at)
 }
 
 // take dequeues socket IDs into b as little-endian uint32 values and returns the count.
-func (d *doorbell) take(b []byte) int {
+func (d *readinessQueue) take(b []byte) int {
 	n := min(len(b)/4, len(d.queue))
 	for i, s := range d.queue[:n] {
-		s.rung = false
+		s.queued = false
 		binary.LittleEndian.PutUint32(b[4*i:], uint32(s.id))
 	}
 	d.queue = append(d.queue[:0], d.queue[n:]...)
 	return n
 }
 
-// doorbellFile is the doorbell as an open file. A process waits for it with the poller, and then
+// readinessFile is the doorbell as an open file. A process waits for it with the poller, and then
 // reads the events with the host call net_news.
-type doorbellFile struct {
+type readinessFile struct {
 	sys.UnimplementedFile
 	p        *Process
 	nonblock bool
 }
 
 // Stat implements sys.File. It reports a pipe, so that package os uses the poller to wait for it.
-func (f *doorbellFile) Stat() (wsys.Stat_t, sys.Errno) {
+func (f *readinessFile) Stat() (wsys.Stat_t, sys.Errno) {
 	return wsys.Stat_t{Mode: fs.ModeNamedPipe | 0o600, Nlink: 1}, 0
 }
 
 // IsNonblock implements sys.PollableFile.
-func (f *doorbellFile) IsNonblock() bool { return f.nonblock }
+func (f *readinessFile) IsNonblock() bool { return f.nonblock }
 
 // SetNonblock implements sys.PollableFile.
-func (f *doorbellFile) SetNonblock(on bool) sys.Errno {
+func (f *readinessFile) SetNonblock(on bool) sys.Errno {
 	f.nonblock = on
 	return 0
 }
 
 // Poll implements sys.PollableFile.
-func (f *doorbellFile) Poll(sys.Pflag, int32) (bool, sys.Errno) { return len(f.p.door.queue) > 0, 0 }
+func (f *readinessFile) Poll(sys.Pflag, int32) (bool, sys.Errno) {
+	return len(f.p.readiness.queue) > 0, 0
+}
 
 // stdio captures the standard output and standard error of a process.
 type stdio struct{ p *Process }

@@ -24,7 +24,7 @@ func (e *Runtime) exportHostCalls(ctx context.Context) error {
 		results int
 		call    hostCall
 	}{
-		{name: "net_doorbell", args: 1, call: netDoorbell},
+		{name: "net_doorbell", args: 1, call: netSetReadinessFile},
 		{name: "net_news", args: 2, results: 1, call: netEvents},
 		{name: "net_listen", args: 2, results: 1, call: netListen},
 		{name: "net_accept", args: 1, results: 1, call: netAccept},
@@ -67,9 +67,9 @@ func words(n int) []api.ValueType {
 	return t
 }
 
-func netDoorbell(p *Process, _ api.Memory, a []uint64) int32 {
-	p.door.fd = int32(a[0])
-	p.step(opDoorbell, a[0], 0, 0, nil)
+func netSetReadinessFile(p *Process, _ api.Memory, a []uint64) int32 {
+	p.readiness.fd = int32(a[0])
+	p.step(opReadinessFile, a[0], 0, 0, nil)
 	return 0
 }
 
@@ -79,7 +79,7 @@ func netEvents(p *Process, mem api.Memory, a []uint64) int32 {
 	if !ok {
 		return 0
 	}
-	n := p.door.take(buf)
+	n := p.readiness.take(buf)
 	p.step(opEvents, uint64(n), 0, 0, buf[:4*n])
 	return int32(n)
 }

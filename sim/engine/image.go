@@ -35,7 +35,7 @@ func readImage(module []byte) (image []byte, from, to int, err error) {
 		case sectionMemory:
 			minSize = section.memoryBytes()
 		case sectionDataCount:
-			return nil, 0, 0, errOtherForm
+			return nil, 0, 0, errUnexpectedForm
 		case sectionData:
 			image = section.data(minSize)
 			from = at
@@ -44,7 +44,7 @@ func readImage(module []byte) (image []byte, from, to int, err error) {
 		r.err = errors.Join(r.err, section.err)
 	}
 	if r.err == nil && image == nil {
-		r.err = errOtherForm
+		r.err = errUnexpectedForm
 	}
 	return image, from, to, r.err
 }
@@ -52,7 +52,7 @@ func readImage(module []byte) (image []byte, from, to int, err error) {
 // memoryBytes reads the memory section and returns the minimum size of the single memory.
 func (r *wasmReader) memoryBytes() uint64 {
 	if count, flags := r.uint(), r.byte(); count != 1 || flags > 1 {
-		r.err = errOtherForm
+		r.err = errUnexpectedForm
 	}
 	return r.uint() << 16
 }
@@ -61,7 +61,7 @@ func (r *wasmReader) memoryBytes() uint64 {
 // size, or if minSize exceeds maxImageBytes.
 func (r *wasmReader) data(minSize uint64) []byte {
 	if minSize > maxImageBytes {
-		r.err = errOtherForm
+		r.err = errUnexpectedForm
 		return nil
 	}
 	image := make([]byte, 0, len(r.rest)) // the section size approximates the image size
@@ -72,7 +72,7 @@ func (r *wasmReader) data(minSize uint64) []byte {
 		end := r.byte()
 		piece := r.take(r.uint())
 		if kind != 0 || op != opI32Const || end != opEnd || at < 0 || uint64(at)+uint64(len(piece)) > minSize {
-			r.err = errOtherForm
+			r.err = errUnexpectedForm
 			return nil
 		}
 		if missing := int(at) + len(piece) - len(image); missing > 0 {

@@ -58,7 +58,7 @@ func TestSplitImage(t *testing.T) {
 
 // A module with an unexpected, missing or invalid data section is returned unchanged, so that the compiler reports any
 // error.
-func TestSplitImageLeavesOthers(t *testing.T) {
+func TestSplitImageIgnoresUnsupportedModules(t *testing.T) {
 	whole := slices.Concat(header, memory1, dataSection(piece("abc", 0)))
 	modules := map[string][]byte{
 		"nothing":      {},
@@ -86,7 +86,7 @@ func TestSplitImageLeavesOthers(t *testing.T) {
 }
 
 // The data is removed from real guests.
-func TestSplitImageOfAGuest(t *testing.T) {
+func TestSplitGuestImage(t *testing.T) {
 	rest, image := splitImage(TestGuest)
 	require.NotEmpty(t, image)
 	assert.Less(t, len(rest), len(TestGuest)-len(image)/2)

@@ -51,7 +51,7 @@ func TestDirectJumps(t *testing.T) {
 }
 
 // The rewritten guest executes the same steps as the original, even when it recovers from a panic.
-func TestDirectJumpsChangeNoStep(t *testing.T) {
+func TestDirectJumpsPreserveTrace(t *testing.T) {
 	code, _ := splitImage(TestGuest)
 	require.Less(t, len(directJumps(code)), len(code), "Go writes functions in another form now")
 	got := playMixed(t, 11, nil, nil, nil)

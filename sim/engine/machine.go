@@ -41,7 +41,7 @@ func (m *Machine) Start(hooks Hooks) *Process {
 	p := &Process{m: m, hooks: hooks, module: m.Module, local: m.w.now}
 	p.coroutine = newCoroutine(p.run)
 	p.sockets.init()
-	p.door.fd = -1
+	p.readiness.fd = -1
 	m.proc = p
 	p.step(opStart, uint64(m.Incarnation), uint64(p.module), 0, nil)
 	p.wake(m.w.now)

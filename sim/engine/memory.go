@@ -8,15 +8,15 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 )
 
-// memories is a pool of linear memories. A run starts dozens of processes, and reusing pages is cheaper than allocating
+// memoryPool is a pool of linear memories. A run starts dozens of processes, and reusing pages is cheaper than allocating
 // them.
-type memories struct {
+type memoryPool struct {
 	image []byte    // initial content, see splitImage
 	idle  []*memory // zeroed beyond the length of the image
 }
 
 // take returns a memory initialized with the image and otherwise zeroed.
-func (ms *memories) take() (*memory, error) {
+func (ms *memoryPool) take() (*memory, error) {
 	m := &memory{from: ms}
 	if last := len(ms.idle) - 1; last >= 0 {
 		m = ms.idle[last]
@@ -30,7 +30,7 @@ func (ms *memories) take() (*memory, error) {
 }
 
 // close releases the idle memories to the operating system.
-func (ms *memories) close() (err error) {
+func (ms *memoryPool) close() (err error) {
 	for _, m := range ms.idle {
 		err = errors.Join(err, m.release())
 	}
@@ -41,7 +41,7 @@ func (ms *memories) close() (err error) {
 // memory is the linear memory of one process. The event loop and the processes never run at the same time, so no lock
 // is needed.
 type memory struct {
-	from  *memories
+	from  *memoryPool
 	bytes []byte // the region that the process can write
 }
 

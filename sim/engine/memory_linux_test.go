@@ -12,7 +12,7 @@ import (
 // A process cannot write beyond its memory, even if the previous user of that memory had grown it.
 func TestGuardPages(t *testing.T) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	var ms memories
+	var ms memoryPool
 	m := taken(t, &ms)
 	m.Reallocate(3 * largePageBytes)[largePageBytes] = 1
 	m.Free()

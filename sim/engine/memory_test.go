@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func taken(t *testing.T, ms *memories) *memory {
+func taken(t *testing.T, ms *memoryPool) *memory {
 	m, err := ms.take()
 	require.NoError(t, err)
 	t.Cleanup(func() { assert.NoError(t, ms.close()) })
@@ -18,9 +18,9 @@ func taken(t *testing.T, ms *memories) *memory {
 }
 
 // A reused memory contains only the image and zeros, and keeps its data when it grows.
-func TestMemoriesAreReused(t *testing.T) {
+func TestReusedMemoryIsCleared(t *testing.T) {
 	const size = 5 << 20
-	ms := memories{image: []byte("image")}
+	ms := memoryPool{image: []byte("image")}
 	for range 2 {
 		m := taken(t, &ms)
 		copy(m.Reallocate(1 << 16)[1:], "nk")
@@ -36,7 +36,7 @@ func TestMemoriesAreReused(t *testing.T) {
 }
 
 // The next run reuses the memory of exited and killed processes.
-func TestRunsGiveMemoriesBack(t *testing.T) {
+func TestRunReleasesMemory(t *testing.T) {
 	r, err := sharedRuntime()
 	require.NoError(t, err)
 	require.NoError(t, r.modules[0].memory.close())

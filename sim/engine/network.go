@@ -54,10 +54,10 @@ const (
 	segSyn    segmentKind = iota + 1 // connection request
 	segSynAck                        // connection accepted
 	segData
-	segWindow // window update: the receiver has read size bytes
-	segFin    // end of the stream
-	segReset  // the connection does not exist
-	segProbe  // keep-alive
+	segWindow    // window update: the receiver has read size bytes
+	segFin       // end of the stream
+	segReset     // the connection does not exist
+	segKeepAlive // keep-alive
 )
 
 type segment struct {
@@ -210,10 +210,10 @@ func (n *Network) deliver(to *socket, seg segment) {
 		}
 		to.fail(errno)
 		return
-	case segProbe:
+	case segKeepAlive:
 		return
 	}
-	to.ring(n.w.now)
+	to.notify(n.w.now)
 }
 
 // reset sends a reset on behalf of the closed endpoint s, unless the peer is also closed.
@@ -244,7 +244,7 @@ func (n *Network) accept(s *socket) {
 	s.window = s.peer.receiveWindow()
 	l.waiting = append(l.waiting, s)
 	n.transmit(s.peer, segment{kind: segSynAck}, n.w.now)
-	l.ring(n.w.now)
+	l.notify(n.w.now)
 }
 
 // link packs two machine indexes, or a machine index and an incarnation, into an entity ID for [Seed].

@@ -94,7 +94,7 @@ func (n *Network) ResetConns(a, b int, half bool) int {
 			n.w.stats.HalfOpen++
 		}
 		s.fail(errConnReset)
-		n.probeLater(s.peer)
+		n.scheduleKeepAlive(s.peer)
 	}
 	return count
 }
@@ -122,7 +122,7 @@ func (n *Network) DelayConns(a, b int, nanos int64) int {
 func (n *Network) powerOff(m int) {
 	n.off[m] = true
 	if p := n.w.machines[m].proc; p != nil {
-		p.sockets.vanish()
+		p.sockets.dropAll()
 	}
 	for _, s := range n.conns {
 		if s.peer.m.Index == m {
@@ -143,7 +143,7 @@ func (n *Network) powerOn(m int) {
 		case s.m.Index == m:
 			n.release(s)
 		case s.peer.m.Index == m && s.peer.state == dead:
-			n.probeLater(s)
+			n.scheduleKeepAlive(s)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func (n *Network) blocked(to *socket) bool {
 	c := &n.links[from][to.m.Index].condition
 	switch {
 	case c.Cut:
-		n.w.stats.HeldUp++
+		n.w.stats.Blocked++
 		fallthrough
 	case n.off[to.m.Index]:
 		if in.orphaned {
@@ -193,7 +193,7 @@ func (n *Network) blocked(to *socket) bool {
 		in.queue[0].lost = true
 		in.stall(n.w.now)
 		if n.off[to.m.Index] {
-			n.giveUpLater(to)
+			n.scheduleTimeout(to)
 		}
 		return true
 	case c.Clogged, in.delayedUntil > n.w.now:
@@ -280,7 +280,7 @@ func (n *Network) missed(to *socket) {
 		return
 	}
 	n.w.stats.HalfOpen++
-	n.probeLater(to)
+	n.scheduleKeepAlive(to)
 }
 
 // release restarts a stalled pipe if it is no longer blocked. Lost segments are retransmitted after a delay; held
@@ -307,23 +307,23 @@ func (n *Network) release(s *socket) {
 	in.last = max(in.last, at)
 }
 
-// probeLater schedules a keep-alive probe from s to its peer.
-func (n *Network) probeLater(s *socket) {
+// scheduleKeepAlive schedules a keep-alive probe from s to its peer.
+func (n *Network) scheduleKeepAlive(s *socket) {
 	n.w.queue.push(n.w.now+n.wait(forKeepAlive, s.m.Index, s.peer.m.Index, 0, keepAliveMaxNanos), func() {
 		if s.state != dead {
-			n.transmit(s.peer, segment{kind: segProbe}, n.w.now)
+			n.transmit(s.peer, segment{kind: segKeepAlive}, n.w.now)
 		}
 	})
 }
 
-// giveUpLater schedules the timeout of a connection whose segments are not acknowledged.
-func (n *Network) giveUpLater(to *socket) {
+// scheduleTimeout schedules the timeout of a connection whose segments are not acknowledged.
+func (n *Network) scheduleTimeout(to *socket) {
 	round := to.in.round
-	wait := n.wait(forGiveUp, to.peer.m.Index, to.m.Index, giveUpMinNanos, giveUpMaxNanos)
+	wait := n.wait(forConnTimeout, to.peer.m.Index, to.m.Index, connTimeoutMinNanos, connTimeoutMaxNanos)
 	n.w.queue.push(n.w.now+wait, func() {
 		if to.in.stalled && to.in.round == round {
 			to.in.clear()
-			n.w.stats.GivenUp++
+			n.w.stats.TimedOut++
 			to.peer.fail(errTimedOut)
 		}
 	})

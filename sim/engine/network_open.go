@@ -107,6 +107,6 @@ func (m *Machine) Signal(port int) bool {
 		return false
 	}
 	l.waiting = append(l.waiting, s)
-	l.ring(m.w.now)
+	l.notify(m.w.now)
 	return true
 }

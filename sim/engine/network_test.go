@@ -36,7 +36,7 @@ func (w *wires) boot(m *Machine) *Process {
 		}
 	})
 	p.sockets.init()
-	p.door.fd = testDoor
+	p.readiness.fd = testReadinessFD
 	m.proc = p
 	w.t.Cleanup(p.coroutine.stop)
 	return p
@@ -104,11 +104,11 @@ func (w *wires) read(s *socket) string {
 const (
 	gotReset   = "errno 15"
 	gotTimeout = "errno 73"
-	// probed is a time after which every keep-alive has been sent.
-	probed = keepAliveMaxNanos + time.Second
+	// gotKeepAlive is a time after which every keep-alive has been sent.
+	gotKeepAlive = keepAliveMaxNanos + time.Second
 )
 
-func TestErrnosAreWASIs(t *testing.T) {
+func TestErrnosMatchWASI(t *testing.T) {
 	assert.Equal(t, gotReset, fmt.Sprintf("errno %d", errConnReset))
 	assert.Equal(t, gotTimeout, fmt.Sprintf("errno %d", errTimedOut))
 }
@@ -127,12 +127,12 @@ func TestOneWayCut(t *testing.T) {
 	w.net.SetCondition(0, 1, Condition{})
 	w.pass(time.Second)
 	assert.Equal(t, "ask more", w.read(b))
-	assert.Equal(t, 1, w.stats.HeldUp)
+	assert.Equal(t, 1, w.stats.Blocked)
 }
 
 // If a connection is reset during a cut, neither pending data nor the reset is retransmitted. The peer detects the
 // reset on its next write or keep-alive.
-func TestResetBehindACutIsNotSentAgain(t *testing.T) {
+func TestResetDuringPartitionIsNotRetransmitted(t *testing.T) {
 	for _, sends := range []bool{true, false} {
 		w := newWires(t, 2)
 		a, b := w.connect(w.listen(1), 0)
@@ -153,14 +153,14 @@ func TestResetBehindACutIsNotSentAgain(t *testing.T) {
 			w.send(b, "anybody?")
 			w.pass(time.Second)
 		} else {
-			w.pass(probed)
+			w.pass(gotKeepAlive)
 		}
 		assert.Equal(t, gotReset, w.read(b))
 	}
 }
 
 // A dial abandoned during a cut produces neither a connection nor a keep-alive afterward.
-func TestDialGivenUpAcrossACut(t *testing.T) {
+func TestDialCanceledDuringPartition(t *testing.T) {
 	w := newWires(t, 2)
 	l := w.listen(1)
 	w.net.SetCondition(0, 1, Condition{Cut: true})
@@ -171,12 +171,12 @@ func TestDialGivenUpAcrossACut(t *testing.T) {
 	w.pass(time.Second)
 	assert.Empty(t, w.queue.events, "something still happens to a connection that nobody has")
 	w.net.SetCondition(0, 1, Condition{})
-	w.pass(probed)
+	w.pass(gotKeepAlive)
 	assert.Empty(t, l.waiting)
 }
 
 // A clog delays everything and loses nothing: data and then the reset arrive, in order.
-func TestClogged(t *testing.T) {
+func TestCloggedLink(t *testing.T) {
 	w := newWires(t, 2)
 	a, b := w.connect(w.listen(1), 0)
 	w.net.SetCondition(0, 1, Condition{Clogged: true})
@@ -191,7 +191,7 @@ func TestClogged(t *testing.T) {
 
 	w.net.SetCondition(0, 1, Condition{Clogged: true})
 	a.abort()
-	w.pass(probed)
+	w.pass(gotKeepAlive)
 	assert.Equal(t, "", w.read(b))
 	assert.Zero(t, w.stats.HalfOpen)
 	w.net.SetCondition(0, 1, Condition{})
@@ -218,7 +218,7 @@ func TestDelayConns(t *testing.T) {
 }
 
 // A slow link adds latency with a heavy tail.
-func TestSlow(t *testing.T) {
+func TestSlowLink(t *testing.T) {
 	w := newWires(t, 2)
 	plainly := int64(0)
 	for range 1000 {
@@ -242,7 +242,7 @@ func TestSlow(t *testing.T) {
 }
 
 // A lossy link delays data, keeps the order, and loses no byte. A reset may get lost.
-func TestLossy(t *testing.T) {
+func TestLossyLink(t *testing.T) {
 	w := newWires(t, 2)
 	l := w.listen(1)
 	a, b := w.connect(l, 0)
@@ -266,12 +266,12 @@ func TestLossy(t *testing.T) {
 	w.pass(100 * time.Second)
 	assert.Equal(t, "", w.read(b))
 	w.net.SetCondition(0, 1, Condition{})
-	w.pass(probed)
+	w.pass(gotKeepAlive)
 	assert.Equal(t, gotReset, w.read(b))
 }
 
 // A flaky link breaks connections at both ends.
-func TestFlaky(t *testing.T) {
+func TestFlakyLink(t *testing.T) {
 	w := newWires(t, 2)
 	l := w.listen(1)
 	broken, sent := 0, 0
@@ -325,7 +325,7 @@ func TestResetConns(t *testing.T) {
 
 	_, b = w.connect(l, 0)
 	assert.Equal(t, 1, w.net.ResetConns(0, 1, true))
-	w.pass(probed)
+	w.pass(gotKeepAlive)
 	assert.Equal(t, gotReset, w.read(b), "its keep-alive has not found out")
 }
 
@@ -382,7 +382,7 @@ func TestPowerOff(t *testing.T) {
 	w.pass(time.Second)
 	assert.Equal(t, gotReset, w.read(sends))
 	assert.Equal(t, int32(errConnRefused), dialler.errno, "no process yet")
-	w.pass(probed)
+	w.pass(gotKeepAlive)
 	assert.Equal(t, gotReset, w.read(idle))
 
 	w.boot(w.machines[1])
@@ -390,9 +390,9 @@ func TestPowerOff(t *testing.T) {
 	w.net.powerOff(1)
 	w.machines[1].proc = nil
 	w.send(again, "anybody?")
-	w.pass(giveUpMaxNanos + time.Second)
+	w.pass(connTimeoutMaxNanos + time.Second)
 	assert.Equal(t, gotTimeout, w.read(again))
-	assert.Equal(t, 1, w.stats.GivenUp)
+	assert.Equal(t, 1, w.stats.TimedOut)
 }
 
 // Data in flight during a power cut is lost if the link is cut, because the sender cannot retransmit it.
@@ -407,15 +407,15 @@ func TestPowerOffWithInflightData(t *testing.T) {
 	w.pass(time.Second)
 	w.net.powerOn(1)
 	w.net.SetCondition(1, 0, Condition{})
-	w.pass(probed)
+	w.pass(gotKeepAlive)
 	assert.Equal(t, "", w.read(a))
 	w.net.SetCondition(0, 1, Condition{})
-	w.pass(probed)
+	w.pass(gotKeepAlive)
 	assert.Equal(t, gotReset, w.read(a))
 }
 
 // Latencies vary by link but are symmetric. The zero Condition encodes as an empty JSON object.
-func TestLinks(t *testing.T) {
+func TestLinkLatencies(t *testing.T) {
 	w := newWires(t, 5)
 	seen := map[int64]bool{}
 	for from := range 5 {
@@ -451,7 +451,7 @@ func TestShutdown(t *testing.T) {
 }
 
 // A power cut does not close connections, even if the process makes no host call before it dies.
-func TestPowerCutOfAnIdleProcess(t *testing.T) {
+func TestPowerCutLeavesConnectionsOpen(t *testing.T) {
 	w := newWires(t, 2)
 	a, _ := w.connect(w.listen(1), 0)
 	m, p := w.machines[1], w.machines[1].proc

@@ -144,5 +144,5 @@ func (p *Process) anyReady(subs []byte) bool {
 // ready reports whether a file is ready for I/O. Only the doorbell can block.
 func (p *Process) ready(sub []byte) bool {
 	fd := int32(binary.LittleEndian.Uint32(sub[16:]))
-	return sub[8] == pollWrite || fd != p.door.fd || len(p.door.queue) > 0
+	return sub[8] == pollWrite || fd != p.readiness.fd || len(p.readiness.queue) > 0
 }

@@ -23,10 +23,10 @@ type subscription struct {
 }
 
 const (
-	testDoor = 5
-	testIn   = 0
-	testOut  = 4096
-	testN    = 8192
+	testReadinessFD = 5
+	testIn          = 0
+	testOut         = 4096
+	testN           = 8192
 )
 
 // pollOnce calls poll for a single process, runs the event loop until it returns, and returns the
@@ -82,23 +82,23 @@ func singleProcess() *Process {
 	m := w.Add(&Machine{Name: "m1"})
 	p := &Process{hooks: NopHooks{}, m: m}
 	p.sockets.init()
-	p.door.fd = testDoor
+	p.readiness.fd = testReadinessFD
 	return p
 }
 
 // Nonblocking files are ready immediately, even with a pending timeout. The doorbell is ready only after it is rung.
-func TestPollFilesBesideClock(t *testing.T) {
+func TestPollFilesWithTimeout(t *testing.T) {
 	p := singleProcess()
 	later := subscription{user: 1, tag: pollClock, clock: 1, timeout: 1e9}
-	door := subscription{user: 2, tag: pollRead, fd: testDoor}
+	door := subscription{user: 2, tag: pollRead, fd: testReadinessFD}
 	file := subscription{user: 3, tag: pollRead, fd: 9}
-	out := subscription{user: 4, tag: pollWrite, fd: testDoor}
+	out := subscription{user: 4, tag: pollWrite, fd: testReadinessFD}
 	assert.Equal(t, []uint64{3, 4}, pollOnce(t, p, later, door, file, out))
 	assert.Less(t, p.local, int64(1e9))
 
 	p = singleProcess()
 	s := &socket{m: p.m, p: p, state: listening}
-	s.ring(0)
+	s.notify(0)
 	assert.Equal(t, []uint64{2, 3}, pollOnce(t, p, later, door, file))
 }
 
@@ -107,7 +107,7 @@ func TestPollClocks(t *testing.T) {
 	p := singleProcess()
 	p.local = 7_000
 	p.m.w.now = 7_000
-	door := subscription{user: 1, tag: pollRead, fd: testDoor}
+	door := subscription{user: 1, tag: pollRead, fd: testReadinessFD}
 	relative := subscription{user: 2, tag: pollClock, clock: 1, timeout: 2e6}
 	absolute := subscription{
 		user:    3,
@@ -140,17 +140,17 @@ func TestPollClocks(t *testing.T) {
 }
 
 // Ringing the doorbell wakes the process before its timeout.
-func TestPollIsWokenByDoorbell(t *testing.T) {
+func TestPollWakesOnSocketReadiness(t *testing.T) {
 	p := singleProcess()
 	s := &socket{m: p.m, p: p, state: listening}
-	p.m.w.At(3e6, func() { s.ring(p.m.w.now) })
+	p.m.w.At(3e6, func() { s.notify(p.m.w.now) })
 	clock := subscription{user: 1, tag: pollClock, clock: 1, timeout: 1e9}
-	assert.Equal(t, []uint64{2}, pollOnce(t, p, clock, subscription{user: 2, tag: pollRead, fd: testDoor}))
+	assert.Equal(t, []uint64{2}, pollOnce(t, p, clock, subscription{user: 2, tag: pollRead, fd: testReadinessFD}))
 	assert.Equal(t, int64(3e6), p.local)
 }
 
 // Invalid subscriptions immediately produce an error event; valid subscriptions do not.
-func TestPollUnknown(t *testing.T) {
+func TestPollInvalidSubscription(t *testing.T) {
 	p := singleProcess()
 	later := subscription{user: 1, tag: pollClock, clock: clockMonotonic, timeout: 1e9}
 	tag := subscription{user: 2, tag: 7, fd: 9}

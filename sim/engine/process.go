@@ -34,7 +34,7 @@ type Process struct {
 	onDeath     func() // called when the process is killed; may be nil
 	done        bool
 	err         error // exit error; valid only if done is set
-	door        doorbell
+	readiness   readinessQueue
 	sockets     sockets
 	subs        []byte // copy of the subscriptions of poll_oneoff
 	readings    uint64 // number of clock readings so far

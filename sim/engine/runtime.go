@@ -26,7 +26,7 @@ type Runtime struct {
 type readyModule struct {
 	hash     string // ModuleHash of the module
 	compiled wazero.CompiledModule
-	memory   memories
+	memory   memoryPool
 }
 
 func (r *readyModule) ready(ctx context.Context, runtime wazero.Runtime, module []byte) (err error) {

@@ -13,19 +13,19 @@ type Seed uint64
 
 // Purposes for which the engine draws random numbers.
 const (
-	forRandom    = "random"
-	forWallClock = "wall-clock"
-	forBootTime  = "boot-time"
-	forSync      = "sync"
-	forLink      = "link"
-	forLatency   = "latency"
-	forTail      = "tail"
-	forHeavyTail = "heavy-tail"
-	forLoss      = "loss"
-	forFlaky     = "flaky"
-	forResend    = "resend"
-	forKeepAlive = "keep-alive"
-	forGiveUp    = "give-up"
+	forRandom      = "random"
+	forWallClock   = "wall-clock"
+	forBootTime    = "boot-time"
+	forSync        = "sync"
+	forLink        = "link"
+	forLatency     = "latency"
+	forTail        = "tail"
+	forHeavyTail   = "heavy-tail"
+	forLoss        = "loss"
+	forFlaky       = "flaky"
+	forResend      = "resend"
+	forKeepAlive   = "keep-alive"
+	forConnTimeout = "give-up"
 )
 
 // Uint64 returns 64 uniformly distributed bits.

@@ -19,17 +19,17 @@ const DefaultWindow = 256 << 10
 
 // Socket limits and timing parameters.
 const (
-	maxSockets        = 4096 // open sockets per process
-	backlog           = 128  // pending connections per listener
-	firstEphemeral    = 32768
-	loopbackNanos     = 20_000
-	nanosPerByte      = 1 // one gigabyte per second
-	resendMinNanos    = 5_000_000
-	resendMaxNanos    = 250_000_000   // raised to the duration of the outage if that is longer, up to resendLastNanos
-	resendLastNanos   = 2_000_000_000 // maximum retransmission delay
-	keepAliveMaxNanos = 15_000_000_000
-	giveUpMinNanos    = 15_000_000_000 // minimum time spent retransmitting to a powered-off machine
-	giveUpMaxNanos    = 30_000_000_000
+	maxSockets          = 4096 // open sockets per process
+	backlog             = 128  // pending connections per listener
+	firstEphemeral      = 32768
+	loopbackNanos       = 20_000
+	nanosPerByte        = 1 // one gigabyte per second
+	resendMinNanos      = 5_000_000
+	resendMaxNanos      = 250_000_000   // raised to the duration of the outage if that is longer, up to resendLastNanos
+	resendLastNanos     = 2_000_000_000 // maximum retransmission delay
+	keepAliveMaxNanos   = 15_000_000_000
+	connTimeoutMinNanos = 15_000_000_000 // minimum time spent retransmitting to a powered-off machine
+	connTimeoutMaxNanos = 30_000_000_000
 )
 
 type socketState uint8
@@ -44,12 +44,12 @@ const (
 // socket is a listener or a connection endpoint. An endpoint outlives its process while the peer can still send to it;
 // p is then nil, and the endpoint responds with resets.
 type socket struct {
-	id    int32
-	m     *Machine
-	p     *Process // nil once the socket is closed or the process has exited
-	state socketState
-	port  int
-	rung  bool // whether the socket is in the doorbell queue
+	id     int32
+	m      *Machine
+	p      *Process // nil once the socket is closed or the process has exited
+	state  socketState
+	port   int
+	queued bool // whether the socket is in the doorbell queue
 
 	// Fields of a listener.
 	waiting []*socket // established but not yet accepted, in the order of arrival
@@ -160,8 +160,8 @@ func (t *sockets) abortAll() {
 	t.forget()
 }
 
-// vanish drops all sockets without sending anything.
-func (t *sockets) vanish() {
+// dropAll drops all sockets without sending anything.
+func (t *sockets) dropAll() {
 	for _, s := range t.byID {
 		if s != nil {
 			s.die(0)
@@ -216,7 +216,7 @@ func (s *socket) fail(errno int32) {
 		return
 	}
 	s.die(errno)
-	s.ring(s.m.w.now)
+	s.notify(s.m.w.now)
 }
 
 // close implements the guest's close call. The peer reads the remaining data and then EOF.

@@ -25,7 +25,7 @@ const (
 	opRandom
 	opStdio
 	opNote
-	opDoorbell
+	opReadinessFile
 	opEvents
 	opListen
 	opAccept
@@ -41,28 +41,28 @@ const (
 )
 
 var opNames = map[opcode]string{ // never iterated
-	opStart:     "start",
-	opKill:      "kill",
-	opExit:      "exit",
-	opTurn:      "turn",
-	opPoll:      "poll_oneoff",
-	opMonotonic: "clock monotonic",
-	opWall:      "clock wall",
-	opRandom:    "random_get",
-	opStdio:     "stdio",
-	opNote:      "note",
-	opDoorbell:  "net_doorbell",
-	opEvents:    "net_news",
-	opListen:    "net_listen",
-	opAccept:    "net_accept",
-	opDial:      "net_dial",
-	opConnected: "net_connected",
-	opAddr:      "net_addr",
-	opSend:      "net_send",
-	opRecv:      "net_recv",
-	opClose:     "net_close",
-	opShutdown:  "net_shutdown",
-	opSyncTime:  "sync_micros",
+	opStart:         "start",
+	opKill:          "kill",
+	opExit:          "exit",
+	opTurn:          "turn",
+	opPoll:          "poll_oneoff",
+	opMonotonic:     "clock monotonic",
+	opWall:          "clock wall",
+	opRandom:        "random_get",
+	opStdio:         "stdio",
+	opNote:          "note",
+	opReadinessFile: "net_doorbell",
+	opEvents:        "net_news",
+	opListen:        "net_listen",
+	opAccept:        "net_accept",
+	opDial:          "net_dial",
+	opConnected:     "net_connected",
+	opAddr:          "net_addr",
+	opSend:          "net_send",
+	opRecv:          "net_recv",
+	opClose:         "net_close",
+	opShutdown:      "net_shutdown",
+	opSyncTime:      "sync_micros",
 }
 
 func (o opcode) String() string {

@@ -27,11 +27,11 @@ type Config struct {
 // Stats counts events of a run.
 type Stats struct {
 	Turns    uint64 // times that a process was resumed
-	HeldUp   int    // segments blocked by a cut link
+	Blocked  int    // segments blocked by a cut link
 	HalfOpen int    // connections left half-open
 	Broken   int    // connections that a flaky link reset
 	Lost     int    // transmissions dropped by a lossy link
-	GivenUp  int    // connections that timed out because the peer was powered off
+	TimedOut int    // connections that timed out because the peer was powered off
 }
 
 // World is the state of one run: machines, network, virtual time and scheduled events. It needs no locks, because the

@@ -120,7 +120,7 @@ func (p *play) end() {
 func plain() *Tracer { return NewTracer(nil, nil, nil) }
 
 // Every guest test that exits must succeed. Background servers keep running.
-func TestParts(t *testing.T) {
+func TestGuestPrograms(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	for name, parts := range map[string][][]string{
 		"bulk through a window":     {{"echo", ":7"}, {"bulk", "10.0.0.1:7"}},
@@ -190,7 +190,7 @@ func TestPartition(t *testing.T) {
 }
 
 // A process that exits with an error is a crash, with its status.
-func TestCrashIsNoted(t *testing.T) {
+func TestCrashIsRecorded(t *testing.T) {
 	p := newPlay(t, 3, plain(), []string{"exit"})
 	p.start(0)
 	p.until(time.Second)
@@ -222,7 +222,7 @@ func playMixed(t *testing.T, seed uint64, log *bytes.Buffer, against *Trace, lea
 }
 
 // The same seed produces the same steps, and a different seed does not.
-func TestSameSeedSameSteps(t *testing.T) {
+func TestRunIsDeterministic(t *testing.T) {
 	var logs [2]bytes.Buffer
 	first := playMixed(t, 11, &logs[0], nil, nil)
 	second := playMixed(t, 11, &logs[1], first.record, nil)
@@ -235,7 +235,7 @@ func TestSameSeedSameSteps(t *testing.T) {
 }
 
 // A single clock reading that is off by a few nanoseconds is detected, and its step is reported.
-func TestLeakOfRealTimeIsCaught(t *testing.T) {
+func TestRealTimeLeakIsDetected(t *testing.T) {
 	first := playMixed(t, 11, nil, nil, nil)
 	const victim, reading = 1, 300
 	began := time.Now()

@@ -154,7 +154,7 @@ func (o *observer) Applied(a replica.AppliedState) {
 		t := jepsen.Table{LogIndex: uint64(a.Index)}
 		for i := range a.Members {
 			m := &a.Members[i]
-			t.Servers = append(t.Servers, jepsen.Server{
+			t.Servers = append(t.Servers, jepsen.MemberInfo{
 				ID:    strconv.FormatUint(m.ID, 16),
 				Addr:  strings.TrimPrefix(m.PeerURLs[0], "http://"),
 				Votes: len(m.ClientURLs) > 0 && !m.Learner,
@@ -197,7 +197,7 @@ func (o *observer) Storing(first, last, term uint64) {
 func (o *observer) Configured(c replica.ConfigurationState) {
 	out := jepsen.Configuration{Stage: string(c.Stage), Index: c.Index, Term: c.Term}
 	for _, s := range c.Servers {
-		out.Servers = append(out.Servers, jepsen.Server{
+		out.Servers = append(out.Servers, jepsen.MemberInfo{
 			ID:    string(s.ID),
 			Addr:  string(s.Address),
 			Votes: s.Suffrage == raft.Voter,

@@ -28,7 +28,7 @@ func gossipNode(args []string) error {
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
-	cfg, err := configure(flags.Name, flags.IP, args[1], resolving{simnet.Host()})
+	cfg, err := configure(flags.Name, flags.IP, args[1], resolvingNetwork{simnet.Host()})
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
@@ -107,11 +107,11 @@ func eachAddress(ctx context.Context, addr string, try func(addr string) error) 
 	return errs
 }
 
-// resolving wraps a network so that Dial resolves host names.
-type resolving struct{ transport.Network }
+// resolvingNetwork wraps a network so that Dial resolves host names.
+type resolvingNetwork struct{ transport.Network }
 
 // Dial implements transport.Network.
-func (r resolving) Dial(ctx context.Context, addr string) (c net.Conn, err error) {
+func (r resolvingNetwork) Dial(ctx context.Context, addr string) (c net.Conn, err error) {
 	err = eachAddress(ctx, addr, func(addr string) (err error) {
 		c, err = r.Network.Dial(ctx, addr)
 		return err

@@ -88,7 +88,7 @@ func (d *drill) restore() {
 	s.stop()
 	if !d.Interrupted {
 		mustFail("second offline restore", cluster.Restore(dataDir(name), saved.Copy()), cluster.ErrHasData)
-		d.makeMistakes(name)
+		d.injectOperatorErrors(name)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // Limits named in the environment variable are overridden; all others keep their constants.
-func TestValuesOfAProcess(t *testing.T) {
+func TestEnvironmentOverridesLimits(t *testing.T) {
 	before := values
 	defer func() { values = before }()
 	one := ByName("node/replica.maxInflight")
@@ -27,7 +27,7 @@ func TestValuesOfAProcess(t *testing.T) {
 }
 
 // Meeting or exceeding a limit is reported, and does not change the result of the comparison.
-func TestReached(t *testing.T) {
+func TestReachedLimitIsReported(t *testing.T) {
 	before := reached
 	defer func() { reached = before }()
 	for _, row := range []struct {

@@ -15,11 +15,11 @@ const DefaultBudget = 3 * time.Minute
 // maxSeeds bounds a campaign whose runs take no measurable time.
 const maxSeeds = 100_000
 
-// ErrCampaign is wrapped by the errors of [Campaign.Hunt], which mean that a run could not be completed.
+// ErrCampaign is wrapped by the errors of [Campaign.Run], which mean that a run could not be completed.
 var ErrCampaign = errors.New("campaign")
 
-// Outcome is the result of one run.
-type Outcome struct {
+// RunResult is the result of one run.
+type RunResult struct {
 	Verdict sim.Verdict
 	// Checker is the checker that detected the bug, or the verdict if no checker did.
 	Checker string
@@ -29,8 +29,8 @@ type Outcome struct {
 	CPU time.Duration
 }
 
-// Red reports whether the run detected a bug. It is false for inconclusive and nondeterministic runs.
-func (o Outcome) Red() bool {
+// Failed reports whether the run detected a bug. It is false for inconclusive and nondeterministic runs.
+func (o RunResult) Failed() bool {
 	switch o.Verdict {
 	case sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash:
 		return true
@@ -38,19 +38,19 @@ func (o Outcome) Red() bool {
 	return false
 }
 
-// Play runs one seed with the given mutant. An error aborts the campaign; a detected bug is not an error.
-type Play func(ctx context.Context, id string, seed uint64) (Outcome, error)
+// RunFunc runs one seed with the given mutant. An error aborts the campaign; a detected bug is not an error.
+type RunFunc func(ctx context.Context, id string, seed uint64) (RunResult, error)
 
 // Campaign configures the search for a seed that catches a mutant.
 type Campaign struct {
-	// Play is required.
-	Play Play
+	// RunSeed is required.
+	RunSeed RunFunc
 	// Budget is the CPU time after which no new seed is started. Zero means DefaultBudget.
 	Budget time.Duration
 	// First is the first of the consecutive seeds to run. Avoid seeds that were used to tune the simulator.
 	First uint64
-	// Played, if set, is called after every run.
-	Played func(seed uint64, o Outcome)
+	// OnResult, if set, is called after every run.
+	OnResult func(seed uint64, o RunResult)
 }
 
 // Score is the result of a campaign.
@@ -60,15 +60,15 @@ type Score struct {
 	Seed  uint64
 	CPU   time.Duration
 	// If Caught is set, Outcome describes the run that caught the mutant.
-	Caught  bool
-	Outcome Outcome
+	Caught bool
+	Result RunResult
 	// Undecided counts inconclusive runs. They are included in Seeds and CPU.
 	Undecided int
 }
 
-// Hunt runs seeds with the given mutant until a run fails or the budget is exhausted. It always runs at least one seed.
+// Run runs seeds with the given mutant until a run fails or the budget is exhausted. It always runs at least one seed.
 // On error, the score covers the completed runs.
-func (c Campaign) Hunt(ctx context.Context, id string) (Score, error) {
+func (c Campaign) Run(ctx context.Context, id string) (Score, error) {
 	budget := c.Budget
 	if budget == 0 {
 		budget = DefaultBudget
@@ -79,20 +79,20 @@ func (c Campaign) Hunt(ctx context.Context, id string) (Score, error) {
 		if err := ctx.Err(); err != nil {
 			return s, fmt.Errorf("%w: %s: seed 0x%x: %w", ErrCampaign, id, seed, context.Cause(ctx))
 		}
-		o, err := c.Play(ctx, id, seed)
+		o, err := c.RunSeed(ctx, id, seed)
 		if err != nil {
 			return s, fmt.Errorf("%w: %s: seed 0x%x: %w", ErrCampaign, id, seed, err)
 		}
 		s.Seeds++
 		s.Seed = seed
 		s.CPU += o.CPU
-		if c.Played != nil {
-			c.Played(seed, o)
+		if c.OnResult != nil {
+			c.OnResult(seed, o)
 		}
 		switch {
-		case o.Red():
+		case o.Failed():
 			s.Caught = true
-			s.Outcome = o
+			s.Result = o
 			return s, nil
 		case o.Verdict != sim.VerdictOK:
 			s.Undecided++

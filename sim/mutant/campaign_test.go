@@ -14,10 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// redAt returns a Play in which one seed fails and each passing run takes ten CPU seconds.
-func redAt(red uint64, verdict sim.Verdict) Play {
-	return func(_ context.Context, _ string, seed uint64) (Outcome, error) {
-		o := Outcome{Verdict: sim.VerdictOK, CPU: 10 * time.Second}
+// failsAt returns a Play in which one seed fails and each passing run takes ten CPU seconds.
+func failsAt(red uint64, verdict sim.Verdict) RunFunc {
+	return func(_ context.Context, _ string, seed uint64) (RunResult, error) {
+		o := RunResult{Verdict: sim.VerdictOK, CPU: 10 * time.Second}
 		if seed == red {
 			o.Verdict = verdict
 			o.Checker = "linearizable"
@@ -27,30 +27,30 @@ func redAt(red uint64, verdict sim.Verdict) Play {
 	}
 }
 
-func TestHuntStopsAtTheFirstRed(t *testing.T) {
+func TestCampaignStopsAtFirstFailure(t *testing.T) {
 	for _, verdict := range []sim.Verdict{sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash} {
 		var told []uint64
 		c := Campaign{
-			Play:   redAt(104, verdict),
-			First:  100,
-			Played: func(seed uint64, _ Outcome) { told = append(told, seed) },
+			RunSeed:  failsAt(104, verdict),
+			First:    100,
+			OnResult: func(seed uint64, _ RunResult) { told = append(told, seed) },
 		}
-		s, err := c.Hunt(t.Context(), "m.wasm")
+		s, err := c.Run(t.Context(), "m.wasm")
 		require.NoError(t, err)
 		assert.True(t, s.Caught)
 		assert.Equal(t, 5, s.Seeds)
 		assert.Equal(t, uint64(104), s.Seed)
 		assert.Equal(t, 50*time.Second, s.CPU)
-		assert.Equal(t, verdict, s.Outcome.Verdict)
-		assert.Equal(t, "linearizable", s.Outcome.Checker)
+		assert.Equal(t, verdict, s.Result.Verdict)
+		assert.Equal(t, "linearizable", s.Result.Checker)
 		assert.Equal(t, []uint64{100, 101, 102, 103, 104}, told)
 	}
 }
 
 // An undecided run catches nothing, and is counted.
-func TestHuntDoesNotCountTheUndecided(t *testing.T) {
+func TestCampaignIgnoresUndecidedRuns(t *testing.T) {
 	for _, verdict := range []sim.Verdict{sim.VerdictTimeout, sim.VerdictNondeterminism} {
-		s, err := Campaign{Play: redAt(2, verdict), Budget: 40 * time.Second}.Hunt(t.Context(), "m.wasm")
+		s, err := Campaign{RunSeed: failsAt(2, verdict), Budget: 40 * time.Second}.Run(t.Context(), "m.wasm")
 		require.NoError(t, err)
 		assert.False(t, s.Caught)
 		assert.Equal(t, 4, s.Seeds)
@@ -58,34 +58,36 @@ func TestHuntDoesNotCountTheUndecided(t *testing.T) {
 	}
 }
 
-func TestHuntSpendsItsBudget(t *testing.T) {
-	s, err := Campaign{Play: redAt(1_000_000, sim.VerdictSafety)}.Hunt(t.Context(), "m.wasm")
+func TestCampaignStopsAtBudget(t *testing.T) {
+	s, err := Campaign{RunSeed: failsAt(1_000_000, sim.VerdictSafety)}.Run(t.Context(), "m.wasm")
 	require.NoError(t, err)
 	assert.False(t, s.Caught)
 	assert.Equal(t, 18, s.Seeds)
 	assert.Equal(t, DefaultBudget, s.CPU)
 
-	s, err = Campaign{Play: redAt(0, sim.VerdictSafety), Budget: time.Nanosecond}.Hunt(t.Context(), "m.wasm")
+	s, err = Campaign{RunSeed: failsAt(0, sim.VerdictSafety), Budget: time.Nanosecond}.Run(t.Context(), "m.wasm")
 	require.NoError(t, err)
 	assert.True(t, s.Caught, "one seed is played whatever the budget")
 
-	free := func(context.Context, string, uint64) (Outcome, error) { return Outcome{Verdict: sim.VerdictOK}, nil }
-	s, err = Campaign{Play: free}.Hunt(t.Context(), "m.wasm")
+	free := func(context.Context, string, uint64) (RunResult, error) {
+		return RunResult{Verdict: sim.VerdictOK}, nil
+	}
+	s, err = Campaign{RunSeed: free}.Run(t.Context(), "m.wasm")
 	require.NoError(t, err)
 	assert.Equal(t, maxSeeds, s.Seeds, "runs that cost nothing end too")
 }
 
-func TestHuntFails(t *testing.T) {
+func TestCampaignErrors(t *testing.T) {
 	broken := errors.New("no such module")
 	plays := 0
-	c := Campaign{First: 16, Play: func(context.Context, string, uint64) (Outcome, error) {
+	c := Campaign{First: 16, RunSeed: func(context.Context, string, uint64) (RunResult, error) {
 		plays++
 		if plays == 3 {
-			return Outcome{}, broken
+			return RunResult{}, broken
 		}
-		return Outcome{Verdict: sim.VerdictOK}, nil
+		return RunResult{Verdict: sim.VerdictOK}, nil
 	}}
-	s, err := c.Hunt(t.Context(), "m.wasm")
+	s, err := c.Run(t.Context(), "m.wasm")
 	require.ErrorIs(t, err, ErrCampaign)
 	require.ErrorIs(t, err, broken)
 	assert.ErrorContains(t, err, "0x12")
@@ -93,7 +95,7 @@ func TestHuntFails(t *testing.T) {
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err = c.Hunt(ctx, "m.wasm")
+	_, err = c.Run(ctx, "m.wasm")
 	require.ErrorIs(t, err, context.Canceled)
 }
 

@@ -42,7 +42,7 @@ func TestMutantsCompile(t *testing.T) {
 }
 
 // The build fails if an edit does not apply. Otherwise a mutant could silently lose its bug.
-func TestBuildFailsWhenTheSourceHasChanged(t *testing.T) {
+func TestBuildFailsOnStalePatch(t *testing.T) {
 	m := Mutant{ID: "M99", Edits: []patch.Edit{{File: "wal/append.go", Old: "no such text", New: ""}}}
 	err := Build(t.Context(), []Mutant{m}, filepath.Join(t.TempDir(), "guest.wasm"))
 	require.ErrorIs(t, err, patch.ErrStale)

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Apart is the distance between the first seeds of consecutive campaigns. It exceeds the length of any campaign.
-const Apart = 1 << 20
+// CampaignStride is the distance between the first seeds of consecutive campaigns. It exceeds the length of any campaign.
+const CampaignStride = 1 << 20
 
 // Row is a mutant with the results of all campaigns against it.
 type Row struct {
@@ -56,9 +56,9 @@ func (r *Row) fired() string {
 	var names []string
 	for i := range r.Scores {
 		if s := &r.Scores[i]; s.Caught {
-			times[s.Outcome.Checker]++
-			if times[s.Outcome.Checker] == 1 {
-				names = append(names, s.Outcome.Checker)
+			times[s.Result.Checker]++
+			if times[s.Result.Checker] == 1 {
+				names = append(names, s.Result.Checker)
 			}
 		}
 	}

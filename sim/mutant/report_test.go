@@ -15,11 +15,11 @@ import (
 
 func caughtBy(checker string, seed uint64, seeds int, cpu time.Duration) Score {
 	return Score{
-		Seeds:   seeds,
-		Seed:    seed,
-		CPU:     cpu,
-		Caught:  true,
-		Outcome: Outcome{Verdict: sim.VerdictSafety, Checker: checker},
+		Seeds:  seeds,
+		Seed:   seed,
+		CPU:    cpu,
+		Caught: true,
+		Result: RunResult{Verdict: sim.VerdictSafety, Checker: checker},
 	}
 }
 
@@ -55,10 +55,10 @@ func TestWriteTable(t *testing.T) {
 	assert.Contains(t, text, "Undecided runs, including runs of mutants: 1")
 
 	r.Clean = Score{
-		Seeds:   1,
-		Seed:    7,
-		Caught:  true,
-		Outcome: Outcome{Verdict: sim.VerdictCrash, Checker: "crash", Detail: "m1 ended"},
+		Seeds:  1,
+		Seed:   7,
+		Caught: true,
+		Result: RunResult{Verdict: sim.VerdictCrash, Checker: "crash", Detail: "m1 ended"},
 	}
 	assert.Contains(t, page(t, r), "Failed with seed `0x7`: crash, crash: m1 ended")
 
@@ -66,7 +66,7 @@ func TestWriteTable(t *testing.T) {
 }
 
 // With several campaigns, the report shows medians. A campaign that missed the mutant sorts after all that caught it.
-func TestWriteTableOfSeveralCampaigns(t *testing.T) {
+func TestWriteTableMultipleCampaigns(t *testing.T) {
 	r := &Report{
 		Budget: DefaultBudget, Campaigns: 3, Clean: Score{Seeds: 9},
 		Rows: []Row{

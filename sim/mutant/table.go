@@ -45,7 +45,7 @@ func WriteTable(w io.Writer, r *Report) error {
 	fmt.Fprintf(&b, "\n## Clean build\n\n")
 	if r.Clean.Caught {
 		fmt.Fprintf(&b, "Failed with seed `0x%x`: %s, %s: %s\n",
-			r.Clean.Seed, r.Clean.Outcome.Verdict, r.Clean.Outcome.Checker, r.Clean.Outcome.Detail)
+			r.Clean.Seed, r.Clean.Result.Verdict, r.Clean.Result.Checker, r.Clean.Result.Detail)
 	} else {
 		fmt.Fprintf(&b, "All %d seeds used above passed, in %s of CPU time.\n", r.Clean.Seeds, seconds(r.Clean.CPU))
 	}

@@ -33,7 +33,7 @@ func Run(network transport.Network, t Task, report func(Report)) error {
 	time.Sleep(t.Wait)
 	for i, c := range t.Changes {
 		o := &operator{network: network, task: &t, last: i == len(t.Changes)-1, report: Report{Change: c, Outcome: Unknown}}
-		o.make(time.Now().Add(t.Patience))
+		o.make(time.Now().Add(t.RetryFor))
 		report(o.report)
 		if o.report.Outcome != Done && !c.Once {
 			break
@@ -67,9 +67,9 @@ func (o *operator) make(until time.Time) {
 			}
 			return
 		}
-		if o.report.Once && o.report.Refusals > 0 || !time.Now().Add(pause).Before(until) {
-			if o.report.Refusals > 0 {
-				o.report.Outcome = Refused
+		if o.report.Once && o.report.Conflicts > 0 || !time.Now().Add(pause).Before(until) {
+			if o.report.Conflicts > 0 {
+				o.report.Outcome = Rejected
 			}
 			return
 		}
@@ -204,7 +204,7 @@ var errNotSent = errors.New("cannot connect")
 // rejection returns the error for an unsuccessful response, and counts 409 Conflict responses.
 func (o *operator) rejection(status int, body string) error {
 	if status == fasthttp.StatusConflict {
-		o.report.Refusals++
+		o.report.Conflicts++
 	}
 	return fmt.Errorf("status %d: %s", status, strings.TrimSpace(body))
 }

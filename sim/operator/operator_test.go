@@ -54,7 +54,7 @@ func startMember(t *testing.T) *transporttest.Memory {
 func TestRun(t *testing.T) {
 	network := startMember(t)
 	run := func(endpoints []string, changes ...Change) (list []Report) {
-		task, err := ParseArgs([]string{Task{Endpoints: endpoints, Changes: changes, Patience: time.Second}.Arg()})
+		task, err := ParseArgs([]string{Task{Endpoints: endpoints, Changes: changes, RetryFor: time.Second}.Arg()})
 		require.NoError(t, err)
 		require.NoError(t, Run(network.Host("o1"), task, func(r Report) { list = append(list, r) }))
 		return list
@@ -71,15 +71,15 @@ func TestRun(t *testing.T) {
 	assert.Equal(t, Done, done[0].Outcome)
 	assert.NotEmpty(t, done[0].ID)
 	assert.Equal(t, Done, done[1].Outcome, "it was there already")
-	assert.Equal(t, 1, done[1].Refusals)
+	assert.Equal(t, 1, done[1].Conflicts)
 
 	removed := run(m1, lastOnce, remove, last, add)
 	require.Len(t, removed, 3, "nothing after a refusal")
-	assert.Equal(t, Refused, removed[0].Outcome)
+	assert.Equal(t, Rejected, removed[0].Outcome)
 	assert.Contains(t, removed[0].Detail, "only voter")
 	assert.Equal(t, Done, removed[1].Outcome)
 	assert.Equal(t, done[0].ID, removed[1].ID)
-	assert.Equal(t, Refused, removed[2].Outcome)
+	assert.Equal(t, Rejected, removed[2].Outcome)
 
 	unknown := run([]string{"http://nobody:2379"}, add)
 	require.Len(t, unknown, 1)

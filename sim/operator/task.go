@@ -14,8 +14,8 @@ type Task struct {
 	Endpoints []string `json:"endpoints"`
 	// Changes lists the changes in the order in which they are applied.
 	Changes []Change `json:"changes"`
-	// Patience is how long each change is retried.
-	Patience time.Duration `json:"patience"`
+	// RetryFor is how long each change is retried.
+	RetryFor time.Duration `json:"retry_for"`
 	// Wait is the delay before the first change.
 	Wait time.Duration `json:"wait,omitempty"`
 }
@@ -50,9 +50,9 @@ type Outcome string
 
 // Possible outcomes.
 const (
-	Done    Outcome = "done"    // the change was applied, or was already in effect
-	Refused Outcome = "refused" // the cluster rejected the change
-	Unknown Outcome = "unknown" // no definite response before the deadline
+	Done     Outcome = "done"    // the change was applied, or was already in effect
+	Rejected Outcome = "refused" // the cluster rejected the change
+	Unknown  Outcome = "unknown" // no definite response before the deadline
 )
 
 // Report describes the result of a change.
@@ -60,9 +60,9 @@ type Report struct {
 	Change
 	Outcome Outcome `json:"outcome"`
 	ID      string  `json:"id,omitempty"` // member ID, if the cluster confirmed the change
-	// Refusals is the number of 409 Conflict responses. Detail is the last error message.
-	Refusals int    `json:"refusals,omitempty"`
-	Detail   string `json:"detail,omitempty"`
+	// Conflicts is the number of 409 Conflict responses. Detail is the last error message.
+	Conflicts int    `json:"conflicts,omitempty"`
+	Detail    string `json:"detail,omitempty"`
 	// Requests records the mutating requests sent for an Add, Promote or Remove. Times are in Unix nanoseconds.
 	Requests []jepsen.MemberRequest `json:"requests,omitempty"`
 }

@@ -49,7 +49,7 @@ func TestParseDiff(t *testing.T) {
 }
 
 // A hunk survives changes around it, but is never applied to a place that it may not mean.
-func TestHunkFollowsTheSource(t *testing.T) {
+func TestHunkAppliesAfterSourceMoves(t *testing.T) {
 	e := Edit{File: "f.go", Old: "a\nb\nc\nd\ne\n", New: "a\nb\nX\nd\ne\n", Line: 7}
 	for name, c := range map[string]struct{ content, want string }{
 		"moved":                     {content: "0\na\nb\nc\nd\ne\n", want: "0\na\nb\nX\nd\ne\n"},

@@ -93,7 +93,7 @@ func TestWrite(t *testing.T) {
 
 // Files of GOROOT can also be changed if it is in the module cache, like a toolchain that the go command has
 // downloaded.
-func TestWriteWithGOROOTInTheModuleCache(t *testing.T) {
+func TestWriteWithGOROOTInModuleCache(t *testing.T) {
 	goroot, err := Sources{}.run(t.Context(), "env", "GOROOT")
 	require.NoError(t, err)
 	cache := t.TempDir()
@@ -113,7 +113,7 @@ func TestWriteWithGOROOTInTheModuleCache(t *testing.T) {
 }
 
 // A base overlay is preserved, including its relative paths, unless it conflicts with an edit.
-func TestWriteBesideAGivenOverlay(t *testing.T) {
+func TestWritePreservesBaseOverlay(t *testing.T) {
 	dir := tree(t)
 	given := func(replace map[string]string) string {
 		b, err := json.Marshal(overlay{Replace: replace})
@@ -141,7 +141,7 @@ func TestWriteBesideAGivenOverlay(t *testing.T) {
 }
 
 // The replace line is added to a given go.mod.
-func TestWriteBesideAGivenModfile(t *testing.T) {
+func TestWriteExtendsBaseModfile(t *testing.T) {
 	dir := tree(t)
 	other := filepath.Join(t.TempDir(), "other.mod")
 	for _, ext := range []string{".mod", ".sum"} {

@@ -170,16 +170,16 @@ func (r *Report) data() *data {
 		Until:   rep.VirtualNanos,
 		QuietAt: rep.Plan.QuietAtNanos,
 		Finding: r.Summary.Finding,
-		Promise: promises[rep.Fired],
+		Promise: properties[rep.Fired],
 		Count: counts{
 			Operations:    len(rec.History),
 			OK:            rep.OK,
 			Failed:        rep.Failed,
 			Unknown:       rep.Unknown,
-			Faults:        faultsStruck(rec),
+			Faults:        faultsInjected(rec),
 			LeaderChanges: rep.Stats.LeaderChanges,
 			Installs:      rep.Stats.Installs,
-			Messages:      len(rec.Messages) + rec.MessagesLeftOut,
+			Messages:      len(rec.Messages) + rec.MessagesOmitted,
 		},
 	}
 	if r.src.Settings != nil {
@@ -227,10 +227,10 @@ func (d *data) clients(rep *sim.Report, h jepsen.History) {
 		switch {
 		case p < len(does):
 			c.Does = does[p]
-		case p > len(does)+1 && p < jepsen.Places: // occurs only in runs of real processes
+		case p > len(does)+1 && p < jepsen.ProcessStride: // occurs only in runs of real processes
 			c.Does = "nemesis"
-		case p >= jepsen.Places:
-			c.Does = fmt.Sprintf("for p%d", p%jepsen.Places)
+		case p >= jepsen.ProcessStride:
+			c.Does = fmt.Sprintf("for p%d", p%jepsen.ProcessStride)
 		}
 		if seen[p] {
 			d.Clients = append(d.Clients, c)
@@ -239,7 +239,7 @@ func (d *data) clients(rep *sim.Report, h jepsen.History) {
 }
 
 func (d *data) lives(rec *sim.Recording) {
-	for _, a := range rec.Acts {
+	for _, a := range rec.Events {
 		m := d.member(a.Who)
 		if m < 0 {
 			continue
@@ -273,12 +273,12 @@ func (d *data) steps(rec *sim.Recording) {
 	}
 	for i := range rec.Messages {
 		m := &rec.Messages[i]
-		if m.Says.Kind != sim.FrameAppend {
+		if m.Frame.Kind != sim.FrameAppend {
 			continue
 		}
-		d.committed(m.From, m.Sent, m.Says.Commit)
+		d.committed(m.From, m.Sent, m.Frame.Commit)
 		if m.Arrived > 0 {
-			d.committed(m.To, m.Arrived, min(m.Says.Commit, m.Says.Index+m.Says.Entries))
+			d.committed(m.To, m.Arrived, min(m.Frame.Commit, m.Frame.Index+m.Frame.Entries))
 		}
 	}
 	for m := range d.Members {
@@ -289,8 +289,8 @@ func (d *data) steps(rec *sim.Recording) {
 			highest = max(highest, s.Log)
 			return !higher
 		})
-		d.Applied[m] = d.thinned(d.Applied[m])
-		d.Commits[m] = d.thinned(d.Commits[m])
+		d.Applied[m] = d.thinSteps(d.Applied[m])
+		d.Commits[m] = d.thinSteps(d.Commits[m])
 	}
 }
 
@@ -300,8 +300,8 @@ func (d *data) committed(m int, at int64, index uint64) {
 	}
 }
 
-// thinned drops every other step until the list fits on the page. Snapshot steps are always kept.
-func (d *data) thinned(list []step) []step {
+// thinSteps drops every other step until the list fits on the page. Snapshot steps are always kept.
+func (d *data) thinSteps(list []step) []step {
 	for len(list) > MaxPageSteps/(2*len(d.Members)) {
 		var kept []step
 		for i := range list {

@@ -20,12 +20,12 @@ func (t *summarizer) finding() []string {
 			out = append(out, fmt.Sprintf("%s, called at %s; %s. This result is not allowed.",
 				t.describeRequest(o), seconds(o.Call), t.describeResult(o)))
 		}
-		out = append(out, strings.Split(squeeze(f.finding.Detail), "\n")...)
+		out = append(out, strings.Split(abbreviateRuns(f.finding.Detail), "\n")...)
 		if f.finding.Checker == sim.FiredLimit || f.finding.Checker == "" {
 			return out
 		}
 	}
-	if p := promises[f.finding.Checker]; p != "" {
+	if p := properties[f.finding.Checker]; p != "" {
 		out = append(out, p)
 	}
 	if e := f.explanation; e != nil && !f.unordered() {

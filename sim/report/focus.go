@@ -76,9 +76,9 @@ func focusOn(src *Source) *focus {
 
 // lastAct returns the time of the last timeline entry of type what. If there is none, it returns otherwise.
 func lastAct(rec *sim.Recording, what string, otherwise int64) int64 {
-	for i := len(rec.Acts) - 1; i >= 0; i-- {
-		if rec.Acts[i].What == what {
-			return rec.Acts[i].At
+	for i := len(rec.Events) - 1; i >= 0; i-- {
+		if rec.Events[i].What == what {
+			return rec.Events[i].At
 		}
 	}
 	return otherwise

@@ -69,7 +69,7 @@ func (f *focus) messages(list []sim.Message) []int {
 		switch {
 		case f != nil && m.Sent >= f.from-wholeBefore && m.Sent <= f.to+wholeAfter:
 			return 0, d
-		case !idle(&m.Says):
+		case !idle(&m.Frame):
 			return 1, d
 		}
 		return 2, d

@@ -37,7 +37,7 @@ func (r *Report) faults(d *data) {
 			Kind:    f.Kind,
 			At:      f.At,
 			End:     max(ends(f, rec), f.At),
-			Members: d.struckBy(f),
+			Members: d.affectedMembers(f),
 			Struck:  len(f.Hits),
 			Text:    clip(text),
 			Index:   i,
@@ -47,7 +47,7 @@ func (r *Report) faults(d *data) {
 }
 
 // ends returns the time at which a fault was healed or expired, or at which the killed member restarted.
-func ends(f *sim.Struck, rec *sim.Recording) int64 {
+func ends(f *sim.InjectedFault, rec *sim.Recording) int64 {
 	switch f.Kind {
 	case "reset", "clock-step":
 		return f.At
@@ -59,7 +59,7 @@ func ends(f *sim.Struck, rec *sim.Recording) int64 {
 		if len(f.Hits) == 0 {
 			return f.At
 		}
-		for _, a := range rec.Acts {
+		for _, a := range rec.Events {
 			if a.What == "restart" && a.Who == f.Member && a.At > f.Hits[0] {
 				return a.At
 			}
@@ -71,8 +71,8 @@ func ends(f *sim.Struck, rec *sim.Recording) int64 {
 	return f.At + f.For
 }
 
-// struckBy returns the members affected by a fault, or nil if it affects all members.
-func (d *data) struckBy(f *sim.Struck) []int {
+// affectedMembers returns the members affected by a fault, or nil if it affects all members.
+func (d *data) affectedMembers(f *sim.InjectedFault) []int {
 	if f.Member == "" {
 		return nil
 	}
@@ -97,10 +97,10 @@ const (
 func (r *Report) messages(d *data) {
 	rec := r.src.Recording
 	kept := r.focus.messages(rec.Messages)
-	d.LeftOut.Messages = len(rec.Messages) - len(kept) + rec.MessagesLeftOut
+	d.LeftOut.Messages = len(rec.Messages) - len(kept) + rec.MessagesOmitted
 	for _, i := range kept {
 		m := &rec.Messages[i]
-		name := string(m.Says.Kind)
+		name := string(m.Frame.Kind)
 		if name == "" {
 			name = "continued"
 		}
@@ -114,16 +114,16 @@ func (r *Report) messages(d *data) {
 		if m.Arrived > 0 {
 			latency = m.Arrived - m.Sent
 		}
-		if m.Again {
+		if m.Retransmitted {
 			what |= wasResent
 		}
 		if m.Arrived > m.Due {
 			what |= wasDelayed
 		}
-		if m.Says.OK {
+		if m.Frame.OK {
 			what |= wasAccepted
 		}
-		s := &m.Says
+		s := &m.Frame
 		d.Messages = append(d.Messages, [11]int64{
 			int64(m.From), int64(m.To), m.Sent, latency, int64(k), int64(what), int64(m.Bytes), int64(s.Term),
 			int64(s.Index),

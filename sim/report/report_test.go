@@ -28,7 +28,7 @@ const ms = 1_000_000
 func scene() *Source {
 	rec := &sim.Recording{
 		Members: []string{"m1", "m2", "m3"},
-		Acts: []sim.Act{
+		Events: []sim.TimelineEvent{
 			{At: 0, Who: "m1", What: "start", Detail: "incarnation 1"},
 			{At: 30 * ms, Who: "m2", What: "start", Detail: "incarnation 1"},
 			{At: 60 * ms, Who: "m3", What: "start", Detail: "incarnation 1"},
@@ -39,7 +39,7 @@ func scene() *Source {
 			{At: 3451 * ms, Who: "m2", What: "rot", Detail: "{Path:log/1 Offset:7 Bits:2}"},
 			{At: 4000 * ms, Who: "all", What: "quiet", Detail: "phase two"},
 		},
-		Faults: []sim.Struck{
+		Faults: []sim.InjectedFault{
 			{
 				Fault:  sim.Fault{ID: 1, Kind: "isolate", At: 1204 * ms, For: 2000 * ms, Member: "m1"},
 				Detail: "from all other members",
@@ -65,7 +65,7 @@ func scene() *Source {
 				Due:     1001 * ms,
 				Arrived: 1001 * ms,
 				Bytes:   200,
-				Says:    sim.Frame{Kind: sim.FrameAppend, Term: 2, Index: 4, Entries: 1, Commit: 4},
+				Frame:   sim.Frame{Kind: sim.FrameAppend, Term: 2, Index: 4, Entries: 1, Commit: 4},
 			},
 			{
 				From:    1,
@@ -74,7 +74,7 @@ func scene() *Source {
 				Due:     1003 * ms,
 				Arrived: 1003 * ms,
 				Bytes:   60,
-				Says:    sim.Frame{Kind: sim.FrameAppended, Term: 2, Index: 5, OK: true},
+				Frame:   sim.Frame{Kind: sim.FrameAppended, Term: 2, Index: 5, OK: true},
 			},
 			{
 				From:    0,
@@ -83,16 +83,16 @@ func scene() *Source {
 				Due:     1301 * ms,
 				Arrived: 3250 * ms,
 				Bytes:   100,
-				Says:    sim.Frame{Kind: sim.FrameAppend, Term: 2, Index: 5, Commit: 5},
+				Frame:   sim.Frame{Kind: sim.FrameAppend, Term: 2, Index: 5, Commit: 5},
 			},
 			{
-				From:  1,
-				To:    0,
-				Sent:  2000 * ms,
-				Due:   2001 * ms,
-				Bytes: 90,
-				Again: true,
-				Says:  sim.Frame{Kind: sim.FrameVote, Term: 3, Index: 5},
+				From:          1,
+				To:            0,
+				Sent:          2000 * ms,
+				Due:           2001 * ms,
+				Bytes:         90,
+				Retransmitted: true,
+				Frame:         sim.Frame{Kind: sim.FrameVote, Term: 3, Index: 5},
 			},
 		},
 	}
@@ -198,7 +198,7 @@ func scene() *Source {
 			},
 			{Member: "m3", Life: 2, At: 2960 * ms, LogIndex: 7, Term: 3, StoreIndex: 2, Restored: true},
 		},
-		QuietAt: 4000 * ms, End: 5000 * ms, Whole: true,
+		QuietAt: 4000 * ms, End: 5000 * ms, Complete: true,
 	}
 	rep := &sim.Report{
 		Seed:         0x1f,
@@ -267,7 +267,7 @@ func TestSummaries(t *testing.T) {
 			`p4's read of /a through m1 from 2.700000 s to 2.704000 s shows "2"; p1's write of /a = "3" through m2 from 2.100000 s to 2.110000 s came before`, 2704*ms),
 		"crash": func() *Source {
 			s := scene()
-			s.Recording.Acts = append(s.Recording.Acts, sim.Act{
+			s.Recording.Events = append(s.Recording.Events, sim.TimelineEvent{
 				At:     3500 * ms,
 				Who:    "m2",
 				What:   "exit",
@@ -309,18 +309,18 @@ func TestFindingWithoutOperation(t *testing.T) {
 }
 
 // A finding about missing progress covers the time from the start of the quiet period.
-func TestFindingOfProgress(t *testing.T) {
+func TestProgressFinding(t *testing.T) {
 	src := scene()
 	src.Report.Verdict = sim.VerdictLiveness
 	src.Report.Fired = "progress"
 	src.Report.Detail = "no write was acknowledged after all faults were healed at 4s"
 	f := focusOn(src)
 	assert.Equal(t, []int64{4000 * ms, 5000 * ms}, []int64{f.from, f.to})
-	assert.Equal(t, []string{src.Report.Detail, promises["progress"]}, Summarize(src).Finding)
+	assert.Equal(t, []string{src.Report.Detail, properties["progress"]}, Summarize(src).Finding)
 }
 
 // A linearizability violation is shown even if a more serious finding determined the verdict.
-func TestExplanationBesideAnotherFinding(t *testing.T) {
+func TestExplanationWithMultipleFindings(t *testing.T) {
 	src := red(red(scene(), "linearizable", "/a", "no order", 2704*ms), "order", "/a", "p4's index is too old", 2704*ms)
 	r := Make(src)
 	require.NotNil(t, r.focus.explanation)
@@ -330,10 +330,10 @@ func TestExplanationBesideAnotherFinding(t *testing.T) {
 }
 
 // The summary of a failed run is bounded. Early lines are omitted and counted, but the leader is still identified.
-func TestLongSummaryIsCut(t *testing.T) {
+func TestLongSummaryIsTruncated(t *testing.T) {
 	src := red(scene(), "order", "", "wrong", 900_000*ms)
 	for i := range 500 {
-		src.Recording.Faults = append(src.Recording.Faults, sim.Struck{
+		src.Recording.Faults = append(src.Recording.Faults, sim.InjectedFault{
 			Fault:  sim.Fault{ID: 100 + i, Kind: "pause", At: int64(4000+i*100) * ms, Member: "m1"},
 			Detail: "process paused",
 			Hits:   []int64{1},
@@ -364,7 +364,7 @@ func pageOf(t *testing.T, src *Source) string {
 }
 
 // Arbitrary keys and values do not affect the page's markup, and can be recovered from its data.
-func TestPageHoldsAnyValue(t *testing.T) {
+func TestPageEscapesValues(t *testing.T) {
 	nasty := []string{
 		"</script><script>alert(1)</script>", "<!--<script>", "{{data}}{{script}}", "\u2028\u2029\x00\x1b[31m",
 		"]]>\"'`${x}&lt;", "é 😀 \U0010ffff",
@@ -393,7 +393,7 @@ func TestPageHoldsAnyValue(t *testing.T) {
 }
 
 // A page loads no external resources. Its only URL is the SVG namespace.
-func TestPageStandsAlone(t *testing.T) {
+func TestPageIsSelfContained(t *testing.T) {
 	page := pageOf(t, scene())
 	for _, address := range regexp.MustCompile(`https?://[^"'\s)]+`).FindAllString(page, -1) {
 		assert.Contains(t, []string{"http://www.w3.org/2000/svg"}, address)
@@ -414,7 +414,7 @@ func TestPageIsBounded(t *testing.T) {
 			Sent:    int64(i) * ms,
 			Arrived: int64(i+1) * ms,
 			Bytes:   1 << 20,
-			Says:    f,
+			Frame:   f,
 		})
 	}
 	long := strings.Repeat("/value", 500)
@@ -442,6 +442,6 @@ func TestPageIsBounded(t *testing.T) {
 }
 
 // The page is deterministic.
-func TestPageIsTheSame(t *testing.T) {
+func TestPageIsDeterministic(t *testing.T) {
 	assert.Equal(t, pageOf(t, scene()), pageOf(t, scene()))
 }

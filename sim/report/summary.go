@@ -95,7 +95,7 @@ func (t *summarizer) title() string {
 		outcome = "failed: " + string(rep.Verdict)
 	}
 	return fmt.Sprintf("%d members, %s of load, %s — %s.",
-		rep.Plan.Nodes, formatDuration(rep.Plan.EndNanos), count(faultsStruck(t.src.Recording), "fault"), outcome)
+		rep.Plan.Nodes, formatDuration(rep.Plan.EndNanos), count(faultsInjected(t.src.Recording), "fault"), outcome)
 }
 
 func (t *summarizer) facts() []string {
@@ -130,8 +130,8 @@ func count(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// faultsStruck counts the faults that took effect, as sim.Report does.
-func faultsStruck(rec *sim.Recording) (n int) {
+// faultsInjected counts the faults that took effect, as sim.Report does.
+func faultsInjected(rec *sim.Recording) (n int) {
 	for i := range rec.Faults {
 		n += len(rec.Faults[i].Hits)
 	}
@@ -187,14 +187,14 @@ func (t *summarizer) faults() {
 
 // acts adds lines about processes and disks.
 func (t *summarizer) acts() {
-	acts := t.src.Recording.Acts
+	acts := t.src.Recording.Events
 	for i, a := range acts {
 		switch a.What {
 		case "killed":
-			dark := slices.ContainsFunc(acts[i:min(i+4, len(acts))], func(b sim.Act) bool {
+			dark := slices.ContainsFunc(acts[i:min(i+4, len(acts))], func(b sim.TimelineEvent) bool {
 				return b.What == "power-off" && b.Who == a.Who && b.At == a.At
 			}) ||
-				slices.ContainsFunc(acts[max(i-4, 0):i], func(b sim.Act) bool {
+				slices.ContainsFunc(acts[max(i-4, 0):i], func(b sim.TimelineEvent) bool {
 					return b.What == "power-off" && b.Who == a.Who && a.At-b.At < int64(time.Millisecond)
 				})
 			if !dark {

@@ -11,10 +11,10 @@ import (
 )
 
 // Test replays a decision log and returns the outcome. It must be safe for concurrent use. An error aborts shrinking.
-type Test func(ctx context.Context, d *sim.Decisions) (Outcome, error)
+type Test func(ctx context.Context, d *sim.Decisions) (TestResult, error)
 
-// Outcome is the result of a run.
-type Outcome struct {
+// TestResult is the result of a run.
+type TestResult struct {
 	// Fails reports whether the run reproduced the original failure.
 	Fails bool
 	// Operations is the number of operations that each client started, including skipped operations (see sim.Report).
@@ -30,9 +30,9 @@ type Shrinker struct {
 	Operations []int
 	// Jobs is the number of concurrent tests. Zero means 1.
 	Jobs int
-	// Spent, if set, is called before each test and reports whether the budget is exhausted. After that, only the tests
+	// BudgetExhausted, if set, is called before each test and reports whether the budget is exhausted. After that, only the tests
 	// for Result.Needed run.
-	Spent func() bool
+	BudgetExhausted func() bool
 	// OnProgress, if set, is called after each test.
 	OnProgress func(Progress)
 }
@@ -60,7 +60,7 @@ const maxFaults = 16
 
 // Run shrinks a failing log without modifying d. On error, it also returns the smallest log found so far.
 func (s Shrinker) Run(ctx context.Context, d *sim.Decisions) (Result, error) {
-	w := &work{Shrinker: s, ctx: ctx, best: clone(d), known: map[string]Outcome{}}
+	w := &work{Shrinker: s, ctx: ctx, best: clone(d), known: map[string]TestResult{}}
 	w.Jobs = max(w.Jobs, 1)
 	for {
 		before := w.best
@@ -81,7 +81,7 @@ func (w *work) result() (Result, error) {
 		// The last removals may have made a fault unnecessary.
 		w.what = "faults"
 		w.spent = false
-		w.Spent = nil
+		w.BudgetExhausted = nil
 		w.minimize(len(w.best.Faults), withFaults)
 		needed = w.err == nil
 	}
@@ -111,10 +111,10 @@ var passes = []struct {
 	{name: "faults", shrink: func(w *work) { w.minimize(len(w.best.Faults), withFaults) }},
 	{name: "upgrades", shrink: func(w *work) { w.descend(fewerUpgrades) }},
 	{name: "limits", shrink: func(w *work) { w.minimize(len(w.best.Plan.Limits), withLimits) }},
-	{name: "special conditions", shrink: func(w *work) { w.descend(plainer) }},
+	{name: "special conditions", shrink: func(w *work) { w.descend(fewerFeatures) }},
 	{name: "scheduling options", shrink: func(w *work) { w.descend(simplerSchedule) }},
 	{name: "clients", shrink: func(w *work) { w.minimize(len(clients(w.best)), withClients) }},
-	{name: "clients, using other seeds", shrink: func(w *work) { w.descend(fewerClientsRedrawn) }},
+	{name: "clients, using other seeds", shrink: func(w *work) { w.descend(fewerClientsReseeded) }},
 	{name: "operations", shrink: func(w *work) { w.descend(fewerOperations) }},
 	{name: "members", shrink: func(w *work) { w.descend(fewerMembers) }},
 	{name: "time", shrink: func(w *work) { w.descend(lessTime) }},
@@ -133,7 +133,7 @@ type work struct {
 	best  *sim.Decisions // smallest failing log so far; immutable
 	what  string
 	tests int
-	known map[string]Outcome // cached test results; never iterated
+	known map[string]TestResult // cached test results; never iterated
 	spent bool
 	err   error
 }
@@ -211,7 +211,7 @@ func (w *work) first(candidates []*sim.Decisions) int {
 
 // tested pairs the outcome of a test with its error.
 type tested struct {
-	Outcome
+	TestResult
 	err error
 }
 
@@ -223,23 +223,23 @@ func (w *work) test(candidates []*sim.Decisions) []tested {
 	for i, d := range candidates {
 		keys[i] = key(d)
 		known, ok := w.known[keys[i]]
-		results[i].Outcome = known
+		results[i].TestResult = known
 		if ok {
 			continue
 		}
-		if w.spent = w.spent || w.Spent != nil && w.Spent(); w.spent {
+		if w.spent = w.spent || w.BudgetExhausted != nil && w.BudgetExhausted(); w.spent {
 			keys[i] = ""
 			continue
 		}
 		w.tests++
-		wg.Go(func() { results[i].Outcome, results[i].err = w.Test(w.ctx, d) })
+		wg.Go(func() { results[i].TestResult, results[i].err = w.Test(w.ctx, d) })
 	}
 	wg.Wait()
 	for i, d := range candidates {
 		if keys[i] == "" || results[i].err != nil {
 			continue
 		}
-		w.known[keys[i]] = results[i].Outcome
+		w.known[keys[i]] = results[i].TestResult
 		if w.OnProgress != nil {
 			smallest := w.best
 			if results[i].Fails {

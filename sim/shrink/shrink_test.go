@@ -20,7 +20,7 @@ import (
 func drawn(seed uint64, nodes int) *sim.Decisions {
 	// Without a theme, so the cluster is static.
 	o := sim.Options{Seed: seed, Nodes: nodes, Duration: 30 * time.Second, Pace: time.Second}
-	d := &sim.Decisions{Seed: seed, Plan: sim.Derive(o), Verdict: sim.VerdictSafety, Untouched: true}
+	d := &sim.Decisions{Seed: seed, Plan: sim.Derive(o), Verdict: sim.VerdictSafety, Unmodified: true}
 	d.Faults = sim.Schedule(o, &d.Plan)
 	for i := range d.Faults {
 		d.Faults[i].Leader = false // as in a recorded log
@@ -39,23 +39,23 @@ func ids(d *sim.Decisions) []int {
 // needs returns a Test in which runs fail if certain faults and enough clients of a workload are
 // present.
 func needs(faults []int, workload string, clients int) Test {
-	return func(_ context.Context, d *sim.Decisions) (Outcome, error) {
+	return func(_ context.Context, d *sim.Decisions) (TestResult, error) {
 		for _, id := range faults {
 			if !slices.Contains(ids(d), id) {
-				return Outcome{}, nil
+				return TestResult{}, nil
 			}
 		}
 		for _, w := range d.Plan.Workloads {
 			if w.Name == workload {
-				return Outcome{Fails: w.Clients >= clients}, nil
+				return TestResult{Fails: w.Clients >= clients}, nil
 			}
 		}
-		return Outcome{Fails: clients == 0}, nil
+		return TestResult{Fails: clients == 0}, nil
 	}
 }
 
 // Everything that the failure requires is kept, and everything else is minimized, at any level of concurrency.
-func TestLeavesWhatIsNeeded(t *testing.T) {
+func TestShrinkKeepsRequiredParts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawn(rapid.Uint64().Draw(t, "seed"), 3+2*rapid.IntRange(0, 2).Draw(t, "size"))
 		work := rapid.SampledFrom(d.Plan.Workloads).Draw(t, "workload")
@@ -75,7 +75,7 @@ func TestLeavesWhatIsNeeded(t *testing.T) {
 		assert.EqualValues(t, 1, small.Plan.OpsPerSecond)
 		assert.Zero(t, small.Plan.BulkBytes)
 		assert.Zero(t, small.Plan.Priorities)
-		assert.True(t, small.Plan.Punctual)
+		assert.True(t, small.Plan.NoDelays)
 		assert.Equal(t, sim.MinNodes, small.Plan.Nodes)
 		assert.Empty(t, small.Verdict, "it has not been played")
 		assert.NoError(t, readBack(small))
@@ -85,16 +85,16 @@ func TestLeavesWhatIsNeeded(t *testing.T) {
 }
 
 // Even with pseudorandom failures, the result fails and requires each of its faults, regardless of the number of jobs.
-func TestEachFaultIsNeeded(t *testing.T) {
+func TestShrinkResultIsMinimal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawn(rapid.Uint64().Draw(t, "seed"), 3)
 		salt := rapid.Uint64().Draw(t, "salt")
-		whim := func(_ context.Context, c *sim.Decisions) (Outcome, error) {
+		whim := func(_ context.Context, c *sim.Decisions) (TestResult, error) {
 			mix := salt
 			for _, id := range ids(c) {
 				mix = (mix ^ uint64(id)) * 0x9e3779b97f4a7c15
 			}
-			return Outcome{Fails: len(c.Faults) == len(d.Faults) || len(c.Faults) > 1 && mix>>40%3 == 0}, nil
+			return TestResult{Fails: len(c.Faults) == len(d.Faults) || len(c.Faults) > 1 && mix>>40%3 == 0}, nil
 		}
 		res, err := Shrinker{Test: whim, Jobs: 1}.Run(t.Context(), d)
 		require.NoError(t, err)
@@ -114,7 +114,7 @@ func TestEachFaultIsNeeded(t *testing.T) {
 
 // When the budget is exhausted, Run returns the smallest log so far. If few faults remain, each is still verified to be
 // necessary.
-func TestBudget(t *testing.T) {
+func TestShrinkStopsAtBudget(t *testing.T) {
 	d := drawn(7, 3)
 	tests := 0
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
@@ -123,21 +123,21 @@ func TestBudget(t *testing.T) {
 		f.ID = 5000 + len(d.Faults)
 		d.Faults = append(d.Faults, f)
 	}
-	test := func(_ context.Context, c *sim.Decisions) (Outcome, error) {
+	test := func(_ context.Context, c *sim.Decisions) (TestResult, error) {
 		tests++
 		need := 3
-		if leftOut(c, 0, 0) {
+		if omitted(c, 0, 0) {
 			need = 1
 		}
-		return Outcome{Fails: len(c.Faults) >= need && !leftOut(c, 0, 39), Operations: []int{40, 9}}, nil
+		return TestResult{Fails: len(c.Faults) >= need && !omitted(c, 0, 39), Operations: []int{40, 9}}, nil
 	}
 	ends := map[bool]int{} // keyed by Result.Needed
 	for limit := 1; ; limit++ {
 		tests = 0
 		res, err := Shrinker{
-			Test:       test,
-			Operations: []int{40, 9},
-			Spent:      func() bool { return tests >= limit },
+			Test:            test,
+			Operations:      []int{40, 9},
+			BudgetExhausted: func() bool { return tests >= limit },
 		}.Run(t.Context(), d)
 		require.NoError(t, err)
 		assert.Equal(t, tests, res.Tests)
@@ -177,12 +177,12 @@ func TestErrors(t *testing.T) {
 	d := drawn(7, 5)
 	tests := 0
 	broken := errors.New("no more disk")
-	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
+	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (TestResult, error) {
 		tests++
 		if tests > 6 {
-			return Outcome{}, broken
+			return TestResult{}, broken
 		}
-		return Outcome{Fails: len(c.Faults) >= 3}, nil
+		return TestResult{Fails: len(c.Faults) >= 3}, nil
 	}}.Run(t.Context(), d)
 	require.ErrorIs(t, err, broken)
 	assert.ErrorContains(t, err, "shrink faults")
@@ -190,11 +190,11 @@ func TestErrors(t *testing.T) {
 
 	half := (len(d.Faults) + 1) / 2
 	for _, jobs := range []int{1, 2, 3} {
-		res, err = Shrinker{Jobs: jobs, Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
+		res, err = Shrinker{Jobs: jobs, Test: func(_ context.Context, c *sim.Decisions) (TestResult, error) {
 			if slices.Equal(c.Faults, d.Faults[:half]) {
-				return Outcome{}, broken
+				return TestResult{}, broken
 			}
-			return Outcome{Fails: slices.Equal(c.Faults, d.Faults[half:])}, nil
+			return TestResult{Fails: slices.Equal(c.Faults, d.Faults[half:])}, nil
 		}}.Run(t.Context(), d)
 		require.NoError(t, err, "%d jobs", jobs)
 		assert.Equal(t, d.Faults[half:], res.Decisions.Faults)
@@ -203,9 +203,9 @@ func TestErrors(t *testing.T) {
 
 // If a log with fewer clients or operations passes, it is retried with other seeds, at both the original and the
 // proportional rate, with faults retargeted at the current leader.
-func TestDrawsAnew(t *testing.T) {
+func TestShrinkRetriesWithOtherSeeds(t *testing.T) {
 	for name, fewer := range map[string]func(*sim.Decisions) []*sim.Decisions{
-		"clients":    fewerClientsRedrawn,
+		"clients":    fewerClientsReseeded,
 		"operations": fewerOperations,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -231,7 +231,7 @@ func TestDrawsAnew(t *testing.T) {
 }
 
 // Faults keep the targets that they had in the failing run.
-func TestKeepsWhomFaultsStruck(t *testing.T) {
+func TestShrinkKeepsFaultTargets(t *testing.T) {
 	d := drawn(3, 3)
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 1}}
 	d.Faults = []sim.Fault{
@@ -239,8 +239,8 @@ func TestKeepsWhomFaultsStruck(t *testing.T) {
 		{ID: 2, Kind: "kill", At: 4e9, For: 1e9, Member: "m1", Other: "m2"},
 	}
 	asked := false
-	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
-		o := Outcome{Fails: len(c.Faults) == 2 && c.Plan.Punctual && c.Seed != d.Seed, Faults: slices.Clone(c.Faults)}
+	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (TestResult, error) {
+		o := TestResult{Fails: len(c.Faults) == 2 && c.Plan.NoDelays && c.Seed != d.Seed, Faults: slices.Clone(c.Faults)}
 		for i := range o.Faults {
 			if f := &o.Faults[i]; f.Leader {
 				asked = true
@@ -258,18 +258,18 @@ func TestKeepsWhomFaultsStruck(t *testing.T) {
 }
 
 // Individual operations are removed, and skips follow their client when other clients are removed.
-func TestLeavesOutOperations(t *testing.T) {
+func TestShrinkRemovesOperations(t *testing.T) {
 	d := drawn(3, 3)
 	d.Faults = nil
 	d.Plan.Workloads = []sim.Work{{Name: "cas", Clients: 2}, {Name: "watch", Clients: 1}}
-	test := func(_ context.Context, c *sim.Decisions) (Outcome, error) {
-		o := Outcome{Operations: []int{40, 40, 40, 9}[4-len(clients(c))-1:]}
+	test := func(_ context.Context, c *sim.Decisions) (TestResult, error) {
+		o := TestResult{Operations: []int{40, 40, 40, 9}[4-len(clients(c))-1:]}
 		watcher := len(clients(c)) - 1
 		if watcher < 0 || c.Plan.Workloads[len(c.Plan.Workloads)-1].Name != "watch" {
 			return o, nil
 		}
 		for _, n := range []int{3, 17, 18} {
-			if leftOut(c, watcher, n) {
+			if omitted(c, watcher, n) {
 				return o, nil
 			}
 		}
@@ -288,28 +288,28 @@ func TestLeavesOutOperations(t *testing.T) {
 
 // Goroutine delays and priorities are kept only if the failure requires them. If the seed changes, faults are
 // retargeted at the current leader.
-func TestLeavesTheSchedule(t *testing.T) {
+func TestShrinkSimplifiesSchedule(t *testing.T) {
 	for name, c := range map[string]struct {
 		fails              func(d *sim.Decisions) bool
 		late, ranked, anew bool
 	}{
 		"neither": {fails: func(*sim.Decisions) bool { return true }},
-		"late":    {fails: func(d *sim.Decisions) bool { return !d.Plan.Punctual }, late: true},
+		"late":    {fails: func(d *sim.Decisions) bool { return !d.Plan.NoDelays }, late: true},
 		"priorities": {
 			fails:  func(d *sim.Decisions) bool { return d.Plan.Priorities.Steps > 0 },
 			ranked: true,
 		},
 		"both": {
-			fails:  func(d *sim.Decisions) bool { return !d.Plan.Punctual && d.Plan.Priorities.Steps > 0 },
+			fails:  func(d *sim.Decisions) bool { return !d.Plan.NoDelays && d.Plan.Priorities.Steps > 0 },
 			late:   true,
 			ranked: true,
 		},
 		"either, or neither by luck": {
-			fails: func(d *sim.Decisions) bool { return !d.Plan.Punctual || d.Plan.Priorities.Steps > 0 || d.Seed%4 == 1 },
+			fails: func(d *sim.Decisions) bool { return !d.Plan.NoDelays || d.Plan.Priorities.Steps > 0 || d.Seed%4 == 1 },
 			anew:  true,
 		},
 		"late, and its seed, if ever": {
-			fails: func(d *sim.Decisions) bool { return !d.Plan.Punctual && d.Seed == 3 },
+			fails: func(d *sim.Decisions) bool { return !d.Plan.NoDelays && d.Seed == 3 },
 			late:  true,
 		},
 	} {
@@ -321,13 +321,13 @@ func TestLeavesTheSchedule(t *testing.T) {
 				{ID: 1, Kind: "stale-leader", At: 3e9, For: 2e9, Member: "m2", Other: "m1"},
 				{ID: 2, Kind: "pause", At: 3e9, For: 1e9, Member: "m1", Other: "m2"},
 			}
-			test := func(_ context.Context, d *sim.Decisions) (Outcome, error) {
-				return Outcome{Fails: len(d.Faults) == 2 && c.fails(d)}, readBack(d)
+			test := func(_ context.Context, d *sim.Decisions) (TestResult, error) {
+				return TestResult{Fails: len(d.Faults) == 2 && c.fails(d)}, readBack(d)
 			}
 			res, err := Shrinker{Test: test}.Run(t.Context(), d)
 			require.NoError(t, err)
 			small := res.Decisions
-			assert.Equal(t, c.late, !small.Plan.Punctual)
+			assert.Equal(t, c.late, !small.Plan.NoDelays)
 			assert.Equal(t, c.ranked, small.Plan.Priorities != sim.Priorities{})
 			assert.Equal(t, c.anew, small.Seed != d.Seed)
 			assert.Equal(t, []bool{c.anew, false}, []bool{small.Faults[0].Leader, small.Faults[1].Leader})
@@ -336,7 +336,7 @@ func TestLeavesTheSchedule(t *testing.T) {
 }
 
 // A log keeps only the small limits and the special conditions that the failure needs.
-func TestLeavesLimits(t *testing.T) {
+func TestShrinkRemovesLimits(t *testing.T) {
 	d := drawn(3, 3)
 	one := limits.Value{Limit: "httpd.MaxPooled", Value: 64}
 	other := limits.Value{Limit: "wal.scratchBytes", Value: 64}
@@ -344,8 +344,8 @@ func TestLeavesLimits(t *testing.T) {
 	d.Plan.WorkTakesTime = true
 	d.Plan.ClientWindow = 900
 	d.Plan.RoundNanos = 100e6
-	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
-		return Outcome{
+	res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (TestResult, error) {
+		return TestResult{
 			Fails: slices.Contains(c.Plan.Limits, one) && slices.Contains(c.Plan.Limits, other) && c.Plan.RoundNanos > 0,
 		}, readBack(c)
 	}}.Run(t.Context(), d)
@@ -356,14 +356,14 @@ func TestLeavesLimits(t *testing.T) {
 }
 
 // Unneeded upgrades are removed. If none is needed all members have one version.
-func TestLeavesUpgrades(t *testing.T) {
+func TestShrinkRemovesUpgrades(t *testing.T) {
 	d := drawn(3, 5)
 	d.Before = "before"
 	d.Plan.Upgrades = []int64{5e9, sim.Never, 6e9, 0, 7e9}
 	need := func(fails func(c *sim.Decisions) bool) *sim.Decisions {
-		res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (Outcome, error) {
+		res, err := Shrinker{Test: func(_ context.Context, c *sim.Decisions) (TestResult, error) {
 			require.NoError(t, readBack(c))
-			return Outcome{Fails: fails(c)}, nil
+			return TestResult{Fails: fails(c)}, nil
 		}}.Run(t.Context(), d)
 		require.NoError(t, err)
 		return res.Decisions
@@ -381,7 +381,7 @@ func TestLeavesUpgrades(t *testing.T) {
 }
 
 // Progress is reported. Individual operations are removed last, and then all passes are repeated.
-func TestTells(t *testing.T) {
+func TestShrinkReportsProgress(t *testing.T) {
 	var told []string
 	need := needs(nil, "cas", 1)
 	d := drawn(3, 5)
@@ -393,11 +393,11 @@ func TestTells(t *testing.T) {
 	d.Plan.RoundNanos = 0
 	_, err := Shrinker{
 		Operations: []int{4, 4, 9},
-		Test: func(ctx context.Context, c *sim.Decisions) (Outcome, error) {
+		Test: func(ctx context.Context, c *sim.Decisions) (TestResult, error) {
 			o, err := need(ctx, c)
 			// The length of values and the rate of operations matter until the last operation is
 			// removed.
-			o.Fails = o.Fails && (leftOut(c, 0, 3) || c.Plan.BulkBytes == d.Plan.BulkBytes && !leftOut(c, 0, 1))
+			o.Fails = o.Fails && (omitted(c, 0, 3) || c.Plan.BulkBytes == d.Plan.BulkBytes && !omitted(c, 0, 1))
 			// One fault is required until the run has been shortened.
 			o.Fails = o.Fails && (len(c.Faults) > 0 || c.Plan.EndNanos < d.Plan.EndNanos)
 			o.Operations = []int{4, 4, 9}

@@ -46,7 +46,7 @@ func Bench(ctx context.Context, s Scenario, stdout io.Writer) (int, error) {
 		module, s.Commit, benchSeeds)
 	ws := &workerPool{}
 	defer ws.close()
-	if err := warm(ctx, ws.run, s); err != nil {
+	if err := warmCache(ctx, ws.run, s); err != nil {
 		return 0, err
 	}
 	return bench(ctx, ws.run, stdout, []load{

@@ -17,8 +17,8 @@ import (
 //go:embed corpus.txt
 var corpusText string
 
-// renewCorpus is the command that regenerates the corpus, for use in messages.
-const renewCorpus = "holdfast-sim corpus"
+// regenerateCommand is the command that regenerates the corpus, for use in messages.
+const regenerateCommand = "holdfast-sim corpus"
 
 // corpusSeed is a seed that is known to reach certain probes.
 type corpusSeed struct {
@@ -57,7 +57,7 @@ func readCorpus(text string) ([]corpusSeed, error) {
 		}
 		if err != nil {
 			return nil, fmt.Errorf("corpus: line %d: %w; use the format \"seed=0x1 nodes=3 duration=20s: PROBE; PROBE\", or regenerate the file with %s",
-				i+1, err, renewCorpus)
+				i+1, err, regenerateCommand)
 		}
 		known := sim.Probes()
 		k.probes = slices.DeleteFunc(strings.Split(probes, "; "), func(p string) bool { return !slices.Contains(known, p) })
@@ -76,7 +76,7 @@ func (k corpusSeed) scenario(of Scenario) Scenario {
 }
 
 // lost returns the probes that a corpus seed was expected to reach but did not.
-func (o *outcome) lost() []string {
+func (o *runResult) lost() []string {
 	if o.report == nil {
 		return nil
 	}
@@ -84,24 +84,24 @@ func (o *outcome) lost() []string {
 }
 
 // printLost prints the probes that a corpus seed no longer reaches.
-func (sw *sweep) printLost(o *outcome) {
+func (sw *sweep) printLost(o *runResult) {
 	if lost := o.lost(); len(lost) > 0 {
 		sw.bar.clear()
 		fmt.Fprintf(sw.stdout,
 			"corpus: seed=0x%x nodes=%d duration=%v no longer reaches %q; regenerate the corpus with %s\n",
-			o.scenario.Seed, o.scenario.Nodes, o.scenario.Duration, lost, renewCorpus)
+			o.scenario.Seed, o.scenario.Nodes, o.scenario.Duration, lost, regenerateCommand)
 	}
 }
 
-// coverings is the number of corpus seeds that should reach each probe.
-const coverings = 2
+// seedsPerProbe is the number of corpus seeds that should reach each probe.
+const seedsPerProbe = 2
 
 // chooseCorpus selects a small set of passing seeds that reaches each probe coverings times, sorted by cost. It also
 // returns the probes that no seed reaches.
 func chooseCorpus(of []entry) (chosen []corpusSeed, missing []string) {
 	need := map[string]int{} // never iterated
 	for _, p := range sim.Probes() {
-		need[p] = min(countReaching(of, p), coverings)
+		need[p] = min(countReaching(of, p), seedsPerProbe)
 		if need[p] == 0 {
 			missing = append(missing, p)
 		}
@@ -112,7 +112,7 @@ func chooseCorpus(of []entry) (chosen []corpusSeed, missing []string) {
 	for _, e := range picked {
 		k := corpusSeed{seed: uint64(e.Report.Seed), nodes: e.Report.Nodes, duration: e.Duration}
 		for _, p := range sim.Probes() {
-			if e.Report.Probes[p] > 0 && given[p] < coverings {
+			if e.Report.Probes[p] > 0 && given[p] < seedsPerProbe {
 				given[p]++
 				k.probes = append(k.probes, p)
 			}
@@ -183,7 +183,7 @@ func prune(chosen []entry) []entry {
 	for i := 0; i < len(chosen); {
 		needed := false
 		for p, n := range chosen[i].Report.Probes { // iteration order does not matter
-			needed = needed || n > 0 && countReaching(chosen, p) <= coverings && slices.Contains(sim.Probes(), p)
+			needed = needed || n > 0 && countReaching(chosen, p) <= seedsPerProbe && slices.Contains(sim.Probes(), p)
 		}
 		if needed {
 			i++

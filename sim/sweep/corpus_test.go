@@ -13,7 +13,7 @@ import (
 )
 
 // The corpus has short seeds for each probe.
-func TestCorpusHasEachProbe(t *testing.T) {
+func TestCorpusCoversAllProbes(t *testing.T) {
 	list, err := readCorpus(corpusText)
 	require.NoError(t, err)
 	seeds := map[string]int{}
@@ -28,11 +28,11 @@ func TestCorpusHasEachProbe(t *testing.T) {
 		assert.Equal(t, []corpusSeed{k}, again)
 	}
 	for _, p := range sim.Probes() {
-		assert.GreaterOrEqual(t, seeds[p], coverings, "%s: play more seeds, and %s", p, renewCorpus)
+		assert.GreaterOrEqual(t, seeds[p], seedsPerProbe, "%s: play more seeds, and %s", p, regenerateCommand)
 	}
 }
 
-func TestCorpusThatIsNone(t *testing.T) {
+func TestInvalidCorpus(t *testing.T) {
 	for text, want := range map[string]string{
 		"# one\nseed=1 nodes=3":                                 "corpus: line 2: ",
 		"seed=0x1 nodes=3 duration=20s":                         "no probe is listed",
@@ -43,7 +43,7 @@ func TestCorpusThatIsNone(t *testing.T) {
 	} {
 		_, err := readCorpus(text)
 		require.ErrorContains(t, err, want, text)
-		assert.ErrorContains(t, err, renewCorpus)
+		assert.ErrorContains(t, err, regenerateCommand)
 	}
 	list, err := readCorpus("seed=0x1 nodes=3 duration=20s: a probe of old; half-open connection\n")
 	require.NoError(t, err)
@@ -53,16 +53,16 @@ func TestCorpusThatIsNone(t *testing.T) {
 
 // A sweep runs the corpus first, with the corpus's cluster sizes and durations, and reports probes that are no longer
 // reached. The ledger distinguishes corpus seeds from range seeds.
-func TestSweepPlaysCorpusFirst(t *testing.T) {
+func TestSweepRunsCorpusFirst(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ledger")
 	names := sim.Probes()
 	corpus := []corpusSeed{
 		{seed: 2, nodes: 5, duration: 20 * time.Second, probes: names[:2]},
 		{seed: 0x77, nodes: 3, duration: 30 * time.Second, probes: names[2:3]},
 	}
-	reached := green(2)
+	reached := passedRun(2)
 	reached.report.Probes = map[string]int{names[0]: 3}
-	sw, really, _ := playedWith(t, name, 3, map[uint64]outcome{2: reached})
+	sw, really, _ := playedWith(t, name, 3, map[uint64]runResult{2: reached})
 	sw.corpus = corpus
 	var out bytes.Buffer
 	sw.stdout = &out
@@ -76,7 +76,7 @@ func TestSweepPlaysCorpusFirst(t *testing.T) {
 	assert.Equal(t, "sweep from=0x1 seeds=5 green=5 red=0 undecided=0 module=cafe verdict=ok", lastLine(out.String()))
 	assert.Equal(t, 2, sw.totals.probes[names[0]].seeds)
 
-	again, really, last := playedWith(t, name, 4, map[uint64]outcome{2: reached})
+	again, really, last := playedWith(t, name, 4, map[uint64]runResult{2: reached})
 	again.corpus = corpus
 	_, err = again.run(t.Context())
 	require.NoError(t, err)
@@ -86,7 +86,7 @@ func TestSweepPlaysCorpusFirst(t *testing.T) {
 
 // reaching returns a passing entry with the given duration and probes.
 func reaching(seed uint64, seconds int, probes ...string) entry {
-	o := green(seed)
+	o := passedRun(seed)
 	e := entry{Duration: 20 * time.Second, Report: o.report}
 	e.Report.Nodes = 3
 	e.Report.VirtualNanos = int64(seconds) * 1e9

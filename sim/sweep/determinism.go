@@ -17,18 +17,18 @@ func Determinism(ctx context.Context, r Range, stdout io.Writer) (int, error) {
 	}
 	ws := &workerPool{}
 	defer ws.close()
-	if err := warm(ctx, ws.run, r.Scenario); err != nil {
+	if err := warmCache(ctx, ws.run, r.Scenario); err != nil {
 		return 0, err
 	}
 	r.Scenario.Twice = true
-	return sameTwice(ctx, r, module, ws.run, stdout)
+	return checkDeterministic(ctx, r, module, ws.run, stdout)
 }
 
-func sameTwice(ctx context.Context, r Range, module string, play runner, stdout io.Writer) (int, error) {
+func checkDeterministic(ctx context.Context, r Range, module string, play runner, stdout io.Writer) (int, error) {
 	next := uint64(0)
 	equal := 0
 	undecided := 0
-	bad := (*outcome)(nil)
+	bad := (*runResult)(nil)
 	each(ctx, r.Jobs,
 		func() (Scenario, bool) {
 			if next == r.Seeds || bad != nil {
@@ -37,8 +37,8 @@ func sameTwice(ctx context.Context, r Range, module string, play runner, stdout 
 			next++
 			return r.Scenario.with(r.From + next - 1), true
 		},
-		func(s Scenario) outcome { return play(ctx, s) },
-		func(o outcome) {
+		func(s Scenario) runResult { return play(ctx, s) },
+		func(o runResult) {
 			if ctx.Err() != nil { // the run was interrupted
 				return
 			}

@@ -54,7 +54,7 @@ func recordedModules(d *sim.Decisions) string {
 }
 
 func recordedEnd(d *sim.Decisions) string {
-	if !d.Untouched {
+	if !d.Unmodified {
 		return " (edited)"
 	}
 	return fmt.Sprintf(" hash=0x%016x verdict=%s", d.Hash, d.Verdict)

@@ -48,7 +48,7 @@ func compareRuns(ctx context.Context, a, b *Replay, stdout io.Writer) error {
 			}
 		}
 	}
-	showEvents(recs[0].Acts, recs[1].Acts, stdout)
+	showEvents(recs[0].Events, recs[1].Events, stdout)
 	return nil
 }
 
@@ -56,7 +56,7 @@ func compareRuns(ctx context.Context, a, b *Replay, stdout io.Writer) error {
 func (s *Replay) play(ctx context.Context, want func(*sim.Options)) (*sim.Report, error) {
 	o := s.Options
 	log := *s.Options.Decisions
-	log.Untouched = false // the module may differ, so ignore the recorded result
+	log.Unmodified = false // the module may differ, so ignore the recorded result
 	o.Decisions = &log
 	want(&o)
 	rep, err := Simulate(ctx, o, s.Timeout)
@@ -118,7 +118,7 @@ func (w *stepWindow) Write(b []byte) (int, error) {
 }
 
 // showEvents prints the first line in which two timelines differ, with a few lines before it.
-func showEvents(a, b []sim.Act, stdout io.Writer) {
+func showEvents(a, b []sim.TimelineEvent, stdout io.Writer) {
 	i := 0
 	for i < len(a) && i < len(b) && a[i] == b[i] {
 		i++
@@ -128,7 +128,7 @@ func showEvents(a, b []sim.Act, stdout io.Writer) {
 		return
 	}
 	at := int64(1<<63 - 1)
-	for _, acts := range [][]sim.Act{a, b} {
+	for _, acts := range [][]sim.TimelineEvent{a, b} {
 		if i < len(acts) {
 			at = min(at, acts[i].At)
 		}
@@ -139,7 +139,7 @@ func showEvents(a, b []sim.Act, stdout io.Writer) {
 	}
 	for _, s := range []struct {
 		name string
-		acts []sim.Act
+		acts []sim.TimelineEvent
 	}{{name: "A", acts: a}, {name: "B", acts: b}} {
 		if i == len(s.acts) {
 			fmt.Fprintf(stdout, "%s  > end of timeline\n", s.name)
@@ -150,6 +150,6 @@ func showEvents(a, b []sim.Act, stdout io.Writer) {
 	}
 }
 
-func actLine(a *sim.Act) string {
+func actLine(a *sim.TimelineEvent) string {
 	return fmt.Sprintf("%12.6f  %-4s  %-10s  %s", float64(a.At)/1e9, a.Who, a.What, a.Detail)
 }

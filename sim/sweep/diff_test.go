@@ -23,7 +23,7 @@ func TestStepWindow(t *testing.T) {
 
 // Equal timelines, and one that is longer than the other.
 func TestShowEvents(t *testing.T) {
-	acts := []sim.Act{
+	acts := []sim.TimelineEvent{
 		{At: 1e9, Who: "m1", What: "start", Detail: "incarnation 1"},
 		{At: 2e9, Who: "m1", What: "leader", Detail: "term 2"},
 	}

@@ -136,16 +136,16 @@ func (e *entry) id() entryID {
 }
 
 // outcome returns the recorded result of a scenario, if any.
-func (l *ledger) outcome(s Scenario) (outcome, bool) {
+func (l *ledger) outcome(s Scenario) (runResult, bool) {
 	if l == nil {
-		return outcome{}, false
+		return runResult{}, false
 	}
 	e, ok := l.done[s.id()]
-	return outcome{scenario: s, report: e.Report, cpu: e.CPU}, ok
+	return runResult{scenario: s, report: e.Report, cpu: e.CPU}, ok
 }
 
 // add records o if the seed passed.
-func (l *ledger) add(o *outcome) error {
+func (l *ledger) add(o *runResult) error {
 	if l == nil || o.verdict() != sim.VerdictOK {
 		return nil
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 // playedWith returns a sweep with fake outcomes and a ledger, and records which seeds actually run.
-func playedWith(t *testing.T, name string, seeds uint64, special map[uint64]outcome) (*sweep, *[]uint64, func() string) {
+func playedWith(t *testing.T, name string, seeds uint64, special map[uint64]runResult) (*sweep, *[]uint64, func() string) {
 	t.Helper()
 	sw, out := played(t, seeds, special)
 	l, err := openLedger(name, sw.head(), sw.Scenario.Duration)
@@ -23,7 +23,7 @@ func playedWith(t *testing.T, name string, seeds uint64, special map[uint64]outc
 	var really []uint64
 	play := sw.play
 	sw.ledger = l
-	sw.play = func(ctx context.Context, s Scenario) outcome {
+	sw.play = func(ctx context.Context, s Scenario) runResult {
 		really = append(really, s.Seed)
 		return play(ctx, s)
 	}
@@ -33,7 +33,7 @@ func playedWith(t *testing.T, name string, seeds uint64, special map[uint64]outc
 // A resumed sweep counts passing seeds without rerunning them, and reruns all others.
 func TestSweepResumes(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ledger")
-	first, really, last := playedWith(t, name, 4, map[uint64]outcome{2: red(2, sim.VerdictSafety), 3: undecided(3)})
+	first, really, last := playedWith(t, name, 4, map[uint64]runResult{2: failedRun(2, sim.VerdictSafety), 3: undecided(3)})
 	_, err := first.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, []uint64{1, 2, 3, 4}, *really)
@@ -50,7 +50,7 @@ func TestSweepResumes(t *testing.T) {
 	assert.Equal(t, whole.totals, again.totals)
 }
 
-func TestLedgerCutOff(t *testing.T) {
+func TestTruncatedLedger(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ledger")
 	sw, _, _ := playedWith(t, name, 3, nil)
 	_, err := sw.run(t.Context())
@@ -69,7 +69,7 @@ func TestLedgerCutOff(t *testing.T) {
 	assert.Equal(t, string(text), string(after))
 }
 
-func TestLedgerOfAnotherSweep(t *testing.T) {
+func TestMismatchedLedger(t *testing.T) {
 	head := ledgerHead{Module: "cafe", Flags: "--nodes 3"}
 	for name, c := range map[string]struct{ text, message string }{
 		"another module": {

@@ -40,9 +40,9 @@ type mutantTest struct {
 
 // mutantResult is the result for one mutant.
 type mutantResult struct {
-	row mutant.Row
-	red *outcome // the first failed run, nil if there was none
-	err error
+	row     mutant.Row
+	failure *runResult // the first failed run, nil if there was none
+	err     error
 }
 
 // Mutants runs campaigns against each mutant and adds the results to page. It reports whether enough mutants were
@@ -93,13 +93,13 @@ func (o *MutantOptions) scenarioOf(m mutant.Mutant) Scenario {
 
 // first returns the first seed of a campaign.
 func (h *mutantTest) first(campaign int) uint64 {
-	return h.Campaign.First + uint64(campaign)*mutant.Apart
+	return h.Campaign.First + uint64(campaign)*mutant.CampaignStride
 }
 
 // run tests every mutant and then reruns the same seeds without a mutant. It stores the results in page and reports
 // whether enough mutants were caught and the clean runs passed.
 func (h *mutantTest) run(ctx context.Context, list []mutant.Mutant, page *mutant.Report) (bool, error) {
-	if err := warm(ctx, h.play, h.Scenario); err != nil {
+	if err := warmCache(ctx, h.play, h.Scenario); err != nil {
 		return false, err
 	}
 	var failed error
@@ -147,14 +147,14 @@ func (h *mutantTest) testMutant(ctx context.Context, m mutant.Mutant) mutantResu
 	q := mutantResult{row: mutant.Row{Mutant: m}}
 	s := h.scenarioOf(m)
 	if h.Standalone { // compiling the module must not count against the budget
-		q.err = warm(ctx, h.play, s)
+		q.err = warmCache(ctx, h.play, s)
 		if q.err != nil {
 			return q
 		}
 	}
-	var last outcome
+	var last runResult
 	campaign := h.Campaign
-	campaign.Play = func(ctx context.Context, _ string, seed uint64) (mutant.Outcome, error) {
+	campaign.RunSeed = func(ctx context.Context, _ string, seed uint64) (mutant.RunResult, error) {
 		last = h.play(ctx, s.with(seed))
 		h.runs.Add(1)
 		return outcomeOf(&last)
@@ -162,13 +162,13 @@ func (h *mutantTest) testMutant(ctx context.Context, m mutant.Mutant) mutantResu
 	for i := range h.Campaigns {
 		campaign.First = h.first(i)
 		var score mutant.Score
-		if score, q.err = campaign.Hunt(ctx, m.ID); q.err != nil {
+		if score, q.err = campaign.Run(ctx, m.ID); q.err != nil {
 			return q
 		}
 		q.row.Scores = append(q.row.Scores, score)
-		if score.Caught && q.red == nil {
+		if score.Caught && q.failure == nil {
 			red := last
-			q.red = &red
+			q.failure = &red
 		}
 	}
 	return q
@@ -182,32 +182,32 @@ func (h *mutantTest) printResult(q *mutantResult) error {
 		s := &q.row.Scores[i]
 		result := "survived"
 		if s.Caught {
-			result = fmt.Sprintf("caught by seed=0x%x verdict=%s fired=%s", s.Seed, s.Outcome.Verdict, s.Outcome.Checker)
+			result = fmt.Sprintf("caught by seed=0x%x verdict=%s fired=%s", s.Seed, s.Result.Verdict, s.Result.Checker)
 		}
 		fmt.Fprintf(h.stdout, "%s  %d seeds, %d undecided, %.1f CPU s: %s\n",
 			q.row.ID, s.Seeds, s.Undecided, s.CPU.Seconds(), result)
 	}
-	if q.red == nil {
+	if q.failure == nil {
 		return nil
 	}
-	if _, err := fmt.Fprintf(h.stdout, "  holdfast-sim run %s\n", strings.Join(q.red.scenario.Args(), " ")); err != nil || h.Dir == "" {
+	if _, err := fmt.Fprintf(h.stdout, "  holdfast-sim run %s\n", strings.Join(q.failure.scenario.Args(), " ")); err != nil || h.Dir == "" {
 		return err
 	}
 	name := filepath.Join(h.Dir, q.row.ID+".log")
-	if err := os.WriteFile(name, q.red.log, 0o644); err != nil {
+	if err := os.WriteFile(name, q.failure.log, 0o644); err != nil {
 		return fmt.Errorf("save the run that caught %s: %w", q.row.ID, err)
 	}
-	_, err := fmt.Fprintf(h.stdout, "  %s\n", replayCommand(name, q.red.scenario))
+	_, err := fmt.Fprintf(h.stdout, "  %s\n", replayCommand(name, q.failure.scenario))
 	return err
 }
 
-// outcomeOf converts a worker's outcome to a mutant.Outcome. It returns an error if the run produced no report.
-func outcomeOf(o *outcome) (mutant.Outcome, error) {
+// outcomeOf converts a worker's outcome to a mutant.RunResult. It returns an error if the run produced no report.
+func outcomeOf(o *runResult) (mutant.RunResult, error) {
 	if o.report == nil {
-		return mutant.Outcome{}, o.err
+		return mutant.RunResult{}, o.err
 	}
 	first, _, _ := strings.Cut(o.detail(), "\n")
-	return mutant.Outcome{Verdict: o.verdict(), Checker: o.fired(), Detail: first, CPU: o.cpu}, nil
+	return mutant.RunResult{Verdict: o.verdict(), Checker: o.fired(), Detail: first, CPU: o.cpu}, nil
 }
 
 // clean runs the given seeds with all mutants disabled.
@@ -220,8 +220,8 @@ func (h *mutantTest) clean(ctx context.Context, seeds []uint64) (mutant.Score, e
 			seed, more := next()
 			return h.Scenario.with(seed), more && failed == nil
 		},
-		func(s Scenario) outcome { return h.play(ctx, s) },
-		func(o outcome) {
+		func(s Scenario) runResult { return h.play(ctx, s) },
+		func(o runResult) {
 			out, err := outcomeOf(&o)
 			if err != nil {
 				failed = errors.Join(failed, fmt.Errorf("clean module: %w", err))
@@ -230,11 +230,11 @@ func (h *mutantTest) clean(ctx context.Context, seeds []uint64) (mutant.Score, e
 			score.Seeds++
 			score.CPU += out.CPU
 			switch {
-			case out.Red():
+			case out.Failed():
 				if !score.Caught || o.scenario.Seed < score.Seed {
 					score.Caught = true
 					score.Seed = o.scenario.Seed
-					score.Outcome = out
+					score.Result = out
 				}
 			case out.Verdict != sim.VerdictOK:
 				score.Undecided++

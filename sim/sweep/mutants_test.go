@@ -19,20 +19,20 @@ import (
 
 var twoMutants = []mutant.Mutant{{ID: "M02", Fault: "two"}, {ID: "M01", Fault: "one"}}
 
-// hunting returns a mutantTest with fake runs of 5 s each. redFrom gives the first failing seed for each mutant or
+// newMutantTest returns a mutantTest with fake runs of 5 s each. redFrom gives the first failing seed for each mutant or
 // module.
-func hunting(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes.Buffer) {
+func newMutantTest(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes.Buffer) {
 	t.Helper()
 	var out bytes.Buffer
 	return &mutantTest{
 		MutantOptions: MutantOptions{Scenario: Scenario{Duration: 14 * time.Second, Module: "clean.wasm"},
 			Campaign: mutant.Campaign{First: 0x10, Budget: 20 * time.Second}, Campaigns: 1, Jobs: 1, Dir: t.TempDir()},
 		stdout: &out, bar: newProgress(&bytes.Buffer{}),
-		play: func(_ context.Context, s Scenario) outcome {
-			o := green(s.Seed)
+		play: func(_ context.Context, s Scenario) runResult {
+			o := passedRun(s.Seed)
 			from, spoilt := redFrom[cmp.Or(s.Mutant, s.Module)]
 			if spoilt && s.Seed >= from && s.UntilStep == 0 {
-				o = red(s.Seed, sim.VerdictSafety)
+				o = failedRun(s.Seed, sim.VerdictSafety)
 				o.log = []byte("a log\n")
 			}
 			o.scenario = s
@@ -41,8 +41,8 @@ func hunting(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes.Buffe
 	}, &out
 }
 
-func TestHuntCatchesAll(t *testing.T) {
-	h, out := hunting(t, map[string]uint64{"M01": 0x10, "M02": 0x12})
+func TestMutantsAllCaught(t *testing.T) {
+	h, out := newMutantTest(t, map[string]uint64{"M01": 0x10, "M02": 0x12})
 	var page mutant.Report
 	ok, err := h.run(t.Context(), twoMutants, &page)
 	require.NoError(t, err)
@@ -63,8 +63,8 @@ func TestHuntCatchesAll(t *testing.T) {
 }
 
 // Each campaign has its own seeds, and the clean module runs the seeds of all campaigns.
-func TestHuntInCampaigns(t *testing.T) {
-	h, out := hunting(t, map[string]uint64{"M01": 0x10, "M02": 0x10 + mutant.Apart + 2})
+func TestMutantsMultipleCampaigns(t *testing.T) {
+	h, out := newMutantTest(t, map[string]uint64{"M01": 0x10, "M02": 0x10 + mutant.CampaignStride + 2})
 	h.Campaigns = 3
 	var page mutant.Report
 	ok, err := h.run(t.Context(), twoMutants, &page)
@@ -75,7 +75,7 @@ func TestHuntInCampaigns(t *testing.T) {
 	for _, s := range page.Rows[1].Scores {
 		seeds = append(seeds, s.Seed)
 	}
-	assert.Equal(t, []uint64{0x13, 0x10 + mutant.Apart + 2, 0x10 + 2*mutant.Apart}, seeds)
+	assert.Equal(t, []uint64{0x13, 0x10 + mutant.CampaignStride + 2, 0x10 + 2*mutant.CampaignStride}, seeds)
 	assert.Equal(t, []int{3, 2}, []int{page.Rows[0].Caught(), page.Rows[1].Caught()})
 	assert.Equal(t, mutant.Score{Seeds: 4 + 3 + 1, CPU: 40 * time.Second}, page.Clean)
 	assert.Contains(t, out.String(),
@@ -84,16 +84,16 @@ func TestHuntInCampaigns(t *testing.T) {
 }
 
 // A limited number of missed mutants, and of undecided clean runs, is allowed.
-func TestHuntAllows(t *testing.T) {
-	h, _ := hunting(t, map[string]uint64{"M01": 0x10})
+func TestMutantsMaxMissed(t *testing.T) {
+	h, _ := newMutantTest(t, map[string]uint64{"M01": 0x10})
 	h.MaxMissed = 1
 	ok, err := h.run(t.Context(), twoMutants, &mutant.Report{})
 	require.NoError(t, err)
 	assert.True(t, ok)
 
-	h, _ = hunting(t, map[string]uint64{"M01": 0x10, "M02": 0x10})
+	h, _ = newMutantTest(t, map[string]uint64{"M01": 0x10, "M02": 0x10})
 	play := h.play
-	h.play = func(ctx context.Context, s Scenario) outcome {
+	h.play = func(ctx context.Context, s Scenario) runResult {
 		o := play(ctx, s)
 		if s.Mutant == "" {
 			o.report.Verdict = sim.VerdictTimeout
@@ -106,8 +106,8 @@ func TestHuntAllows(t *testing.T) {
 }
 
 // The test fails if a mutant is missed, or if the clean module fails on a seed that was used for a mutant.
-func TestHuntFails(t *testing.T) {
-	h, out := hunting(t, map[string]uint64{"M01": 0x10})
+func TestMutantsFailures(t *testing.T) {
+	h, out := newMutantTest(t, map[string]uint64{"M01": 0x10})
 	var page mutant.Report
 	ok, err := h.run(t.Context(), twoMutants, &page)
 	require.NoError(t, err)
@@ -116,7 +116,7 @@ func TestHuntFails(t *testing.T) {
 	assert.Equal(t, 4, page.Clean.Seeds)
 	assert.Contains(t, out.String(), "M02  4 seeds, 0 undecided, 20.0 CPU s: survived\n")
 
-	h, out = hunting(t, map[string]uint64{"M01": 0, "M02": 0, "clean.wasm": 0x10})
+	h, out = newMutantTest(t, map[string]uint64{"M01": 0, "M02": 0, "clean.wasm": 0x10})
 	page = mutant.Report{}
 	ok, err = h.run(t.Context(), twoMutants, &page)
 	require.NoError(t, err)
@@ -128,11 +128,11 @@ func TestHuntFails(t *testing.T) {
 
 // An undecided run does not catch a mutant. A run without a report is an error.
 func TestOutcomeOf(t *testing.T) {
-	out, err := outcomeOf(&outcome{report: &Result{Verdict: verdictFailed, Detail: "nothing tested\nmore"}})
+	out, err := outcomeOf(&runResult{report: &Result{Verdict: verdictFailed, Detail: "nothing tested\nmore"}})
 	require.NoError(t, err)
-	assert.False(t, out.Red())
+	assert.False(t, out.Failed())
 	assert.Equal(t, "nothing tested", out.Detail)
 	killed := errors.New("killed")
-	_, err = outcomeOf(&outcome{err: killed})
+	_, err = outcomeOf(&runResult{err: killed})
 	require.ErrorIs(t, err, killed)
 }

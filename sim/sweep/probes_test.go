@@ -11,7 +11,7 @@ import (
 
 // The table has every probe, reached or not. With --every-probe a sweep fails if no seed reached
 // one of them.
-func TestProbesOfASweep(t *testing.T) {
+func TestSweepProbeTable(t *testing.T) {
 	names := sim.Probes()
 	p := probes{}
 	for seed := range uint64(3) {
@@ -33,16 +33,16 @@ func TestProbesOfASweep(t *testing.T) {
 
 	all := totals{}
 	for i := range uint64(requiredFrom) {
-		o := green(i)
+		o := passedRun(i)
 		o.report.Probes = map[string]int{names[1]: 1}
 		all.add(&o)
 	}
 	sw := &sweep{totals: all, Options: Options{EveryProbe: true}, stdout: &out}
-	lacking := sw.lacking()
+	lacking := sw.unmetRequirements()
 	assert.Len(t, lacking, len(names)-1+len(sim.LimitProbes()))
 	assert.Contains(t, lacking[0], names[0])
 	sw.EveryProbe = false
-	assert.Empty(t, sw.lacking())
+	assert.Empty(t, sw.unmetRequirements())
 	sw.Scenario.Before = "before.wasm"
-	assert.Len(t, sw.lacking(), len(sim.MixedProbes()), "versions that have nothing to do with each other show nothing")
+	assert.Len(t, sw.unmetRequirements(), len(sim.MixedProbes()), "versions that have nothing to do with each other show nothing")
 }

@@ -54,7 +54,7 @@ func (p *progress) clear() {
 }
 
 // line returns the status line of a sweep.
-func (t *totals) line(seeds uint64, elapsed time.Duration, first *outcome) string {
+func (t *totals) line(seeds uint64, elapsed time.Duration, first *runResult) string {
 	done := uint64(t.played())
 	filled := int(done * barWidth / max(seeds, 1))
 	line := fmt.Sprintf("[%s%s] %d/%d seeds %.2f/s, %v virtual, %.1f virtual s/CPU s, %d faults",

@@ -78,8 +78,8 @@ func NewResult(s Scenario, o sim.Options, rep *sim.Report, failed error) *Result
 	}
 }
 
-// outcome is the result of running a scenario in a worker process.
-type outcome struct {
+// runResult is the result of running a scenario in a worker process.
+type runResult struct {
 	scenario Scenario
 	report   *Result       // nil if the run produced no report
 	cpu      time.Duration // user and system CPU time
@@ -89,7 +89,7 @@ type outcome struct {
 }
 
 // verdict returns the verdict of the run, or verdictFailed if there is no report.
-func (o *outcome) verdict() sim.Verdict {
+func (o *runResult) verdict() sim.Verdict {
 	if o.report == nil {
 		return verdictFailed
 	}
@@ -97,18 +97,18 @@ func (o *outcome) verdict() sim.Verdict {
 }
 
 // undecided reports whether a checker timed out and no violation was found.
-func (o *outcome) undecided() bool {
+func (o *runResult) undecided() bool {
 	return o.report != nil && o.report.Verdict == sim.VerdictTimeout && o.report.Fired == sim.FiredLimit
 }
 
-func (o *outcome) fired() string {
+func (o *runResult) fired() string {
 	if o.report == nil {
 		return ""
 	}
 	return o.report.Fired
 }
 
-func (o *outcome) detail() string {
+func (o *runResult) detail() string {
 	switch {
 	case o.report != nil && o.report.Detail != "":
 		return o.report.Detail
@@ -119,13 +119,13 @@ func (o *outcome) detail() string {
 }
 
 // runner runs a scenario in another process.
-type runner func(ctx context.Context, s Scenario) outcome
+type runner func(ctx context.Context, s Scenario) runResult
 
 // maxKeptOutput is the number of trailing bytes of a worker's stderr that are retained.
 const maxKeptOutput = 64 << 10
 
-// warm fills the compilation cache, so that compile time is not charged to a measured run.
-func warm(ctx context.Context, play runner, s Scenario) error {
+// warmCache fills the compilation cache, so that compile time is not charged to a measured run.
+func warmCache(ctx context.Context, play runner, s Scenario) error {
 	s.Seed = 0
 	s.Nodes = sim.MinNodes
 	s.Duration = sim.MinDuration

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestReportSurvivesTheWay(t *testing.T) {
-	sent := green(0xffffffffffffffff).report
+func TestReportRoundTrip(t *testing.T) {
+	sent := passedRun(0xffffffffffffffff).report
 	sent.Hash = 0x8000000000000001
 	text, err := json.Marshal(sent)
 	require.NoError(t, err)
@@ -27,7 +27,7 @@ func TestReportSurvivesTheWay(t *testing.T) {
 	require.Error(t, json.Unmarshal([]byte(`{"seed":"xyz"}`), &got))
 }
 
-func TestTailKeepsTheLast(t *testing.T) {
+func TestTailWriter(t *testing.T) {
 	w := &tailWriter{max: 8}
 	for _, text := range []string{"abc", "defghij", "", "klmnopqrstuvwxyz", "!"} {
 		n, err := w.Write([]byte(text))
@@ -37,7 +37,7 @@ func TestTailKeepsTheLast(t *testing.T) {
 	assert.Equal(t, "tuvwxyz!", string(w.kept))
 }
 
-func TestEachBoundsJobs(t *testing.T) {
+func TestEachLimitsConcurrency(t *testing.T) {
 	running := make(chan struct{}, 2)
 	most := 0
 	next, done := 0, 0
@@ -62,12 +62,12 @@ func TestEachBoundsJobs(t *testing.T) {
 
 // If the second run of a seed differs the test stops and names the step.
 func TestDeterminism(t *testing.T) {
-	different := outcome{report: &Result{Verdict: sim.VerdictNondeterminism, Detail: "first difference: step 77"}}
+	different := runResult{report: &Result{Verdict: sim.VerdictNondeterminism, Detail: "first difference: step 77"}}
 	for bad, want := range map[uint64]int{0: 0, 3: 13} {
 		var out bytes.Buffer
-		code, err := sameTwice(t.Context(), Range{From: 1, Seeds: 5, Jobs: 1}, "cafe",
-			func(_ context.Context, s Scenario) outcome {
-				o := green(s.Seed)
+		code, err := checkDeterministic(t.Context(), Range{From: 1, Seeds: 5, Jobs: 1}, "cafe",
+			func(_ context.Context, s Scenario) runResult {
+				o := passedRun(s.Seed)
 				if s.Seed == bad {
 					o = different
 				}
@@ -82,11 +82,11 @@ func TestDeterminism(t *testing.T) {
 }
 
 // A seed whose checker timed out is still compared and counted.
-func TestDeterminismWithoutAChecker(t *testing.T) {
+func TestDeterminismWithCheckerTimeout(t *testing.T) {
 	var out bytes.Buffer
-	code, err := sameTwice(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1}, "cafe",
-		func(_ context.Context, s Scenario) outcome {
-			o := green(s.Seed)
+	code, err := checkDeterministic(t.Context(), Range{From: 1, Seeds: 3, Jobs: 1}, "cafe",
+		func(_ context.Context, s Scenario) runResult {
+			o := passedRun(s.Seed)
 			o.scenario = s
 			if s.Seed == 2 {
 				o.report.CheckTimeouts = 1
@@ -103,7 +103,7 @@ func TestDeterminismWithoutAChecker(t *testing.T) {
 
 // Two runs are compared unless either failed. A checker timeout is not a failure, but remains the verdict if the runs
 // match.
-func TestSmokeWithoutAChecker(t *testing.T) {
+func TestSmokeWithCheckerTimeout(t *testing.T) {
 	ok := sim.Report{Verdict: sim.VerdictOK}
 	late := sim.Report{Verdict: sim.VerdictTimeout, Fired: sim.FiredLimit, CheckTimeouts: 1}
 	given := sim.Report{Verdict: sim.VerdictTimeout}
@@ -149,7 +149,7 @@ func TestSmokeWithoutAChecker(t *testing.T) {
 }
 
 func TestBench(t *testing.T) {
-	fast := func(_ context.Context, s Scenario) outcome { return green(s.Seed) } // 12 virtual s per CPU s
+	fast := func(_ context.Context, s Scenario) runResult { return passedRun(s.Seed) } // 12 virtual s per CPU s
 	var out bytes.Buffer
 	long := Scenario{Nodes: 3, Duration: time.Hour} // longer than the simulated run
 	code, err := bench(t.Context(), fast, &out, []load{{name: "work", scenario: long, minSpeed: 8}})
@@ -165,19 +165,19 @@ func TestBench(t *testing.T) {
 	assert.Equal(t, exitFailed, code)
 	assert.Contains(t, out.String(), "expected at least 60: too slow\n")
 
-	code, err = bench(t.Context(), func(_ context.Context, s Scenario) outcome { return red(s.Seed, sim.VerdictSafety) },
+	code, err = bench(t.Context(), func(_ context.Context, s Scenario) runResult { return failedRun(s.Seed, sim.VerdictSafety) },
 		&out, []load{{name: "work", scenario: long, minSpeed: 8}})
 	require.NoError(t, err)
 	assert.Equal(t, exitFailed, code, "fast, but not what was to be measured")
 
-	_, err = bench(t.Context(), func(_ context.Context, s Scenario) outcome {
-		return outcome{err: errors.New("killed")}
+	_, err = bench(t.Context(), func(_ context.Context, s Scenario) runResult {
+		return runResult{err: errors.New("killed")}
 	}, &out, []load{{name: "work", scenario: long, minSpeed: 8}})
 	require.ErrorContains(t, err, "killed")
 }
 
 // Hashes are compared for all complete runs, even if a checker timed out.
-func TestWhole(t *testing.T) {
+func TestComplete(t *testing.T) {
 	for want, reps := range map[bool][]sim.Report{
 		true: {
 			{Verdict: sim.VerdictOK},

@@ -77,13 +77,13 @@ func printEnd(w io.Writer, rep *sim.Report) {
 	n := &rep.Counts
 	s := &rep.Stats
 	fmt.Fprintf(w,
-		"virtual=%.3fs steps=%d turns=%d starts=%d kills=%d stops=%d power-cuts=%d partitions=%d leaders=%d disk-errors=%d refusals=%d held-up=%d\n",
+		"virtual=%.3fs steps=%d turns=%d starts=%d kills=%d stops=%d power-cuts=%d partitions=%d leaders=%d disk-errors=%d expected-exits=%d blocked-segments=%d\n",
 		float64(rep.VirtualNanos)/1e9, n.Steps, n.Turns, n.Starts, n.Kills, n.Stops, n.PowerCuts, n.Partitions,
-		n.Leaders, n.DiskErrors, n.Refusals, n.HeldUp)
-	fmt.Fprintf(w, "faults struck=%d%s\n", sum(n.Faults), perKind(n.Faults))
+		n.Leaders, n.DiskErrors, n.ExpectedExits, n.Blocked)
+	fmt.Fprintf(w, "faults injected=%d%s\n", sum(n.Faults), perKind(n.Faults))
 	fmt.Fprintf(w,
-		"leader-changes=%d installs=%d lossy-power-cuts=%d wrapped-watches=%d expiries=%d late-expiries=%d returns=%d useless=%v\n",
-		s.LeaderChanges, s.Installs, s.LossyPowerCuts, s.WrappedWatches, s.Expiries, s.LateExpiries, s.Returns, s.Useless)
+		"leader-changes=%d installs=%d lossy-power-cuts=%d wrapped-watches=%d expiries=%d late-expiries=%d restarts=%d max-catch-up=%v\n",
+		s.LeaderChanges, s.Installs, s.LossyPowerCuts, s.WrappedWatches, s.Expiries, s.LateExpiries, s.Restarts, s.MaxCatchUp)
 	fmt.Fprintf(w, "operations ok=%d failed=%d unknown=%d\n", rep.OK, rep.Failed, rep.Unknown)
 	fmt.Fprintf(w, "checks=%d timeouts=%d%s\n", len(rep.Checks), rep.CheckTimeouts, perCheck(rep.Checks))
 	if rep.Fired != "" {

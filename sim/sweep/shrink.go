@@ -35,14 +35,14 @@ type shrinking struct {
 	clean runner // runs the passing module; uses separate workers because each worker caches its module
 	bar   *progress
 
-	first outcome // result of the original log
+	first runResult // result of the original log
 	tried atomic.Int64
 	cpu   atomic.Int64 // CPU time used, in nanoseconds
 }
 
 // Shrink reduces the decision log of a failed run to a minimal reproduction, and writes it to the file out.
 func Shrink(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer) error {
-	return shrinkFile(ctx, o, out, stdout, stderr, func(_ *shrinking, small *outcome) error {
+	return shrinkFile(ctx, o, out, stdout, stderr, func(_ *shrinking, small *runResult) error {
 		_, err := fmt.Fprintf(stdout, "%s\nseed=%v module=%s hash=%v verdict=%s fired=%s\n", replayCommand(out, o.Scenario),
 			small.report.Seed, small.report.Module, small.report.Hash, small.verdict(), small.fired())
 		return err
@@ -51,7 +51,7 @@ func Shrink(ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.
 
 // shrinkFile shrinks a log and writes it to the file out. It calls done with the final run before stopping the workers.
 func shrinkFile(
-	ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer, done func(*shrinking, *outcome) error,
+	ctx context.Context, o ShrinkOptions, out string, stdout, stderr io.Writer, done func(*shrinking, *runResult) error,
 ) error {
 	d, err := ReadLog(o.Log)
 	if err != nil {
@@ -80,23 +80,23 @@ func shrinkFile(
 }
 
 // run shrinks the log and returns the outcome of a final replay, including the log that it wrote.
-func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer) (*outcome, error) {
+func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer) (*runResult, error) {
 	var err error
 	if sh.first, err = sh.try(ctx, sh.Scenario.Module, d); err != nil {
 		return nil, err
 	}
 	fmt.Fprintf(stdout, "shrink %s: %s: verdict=%s fired=%s\n", sh.Log, sizes(d), sh.first.verdict(), sh.first.fired())
-	if !sh.red(&sh.first) {
+	if !sh.reproduces(&sh.first) {
 		return nil, fmt.Errorf(
 			"log: %s has no failure to shrink, because its verdict is %s; specify the log of a failed run",
 			sh.Log, sh.first.verdict())
 	}
 	res, err := shrink.Shrinker{
-		Test:       sh.fails,
-		Operations: sh.first.report.Operations,
-		Jobs:       sh.Jobs,
-		Spent:      func() bool { return sh.spent() >= sh.Budget },
-		OnProgress: sh.printResult,
+		Test:            sh.fails,
+		Operations:      sh.first.report.Operations,
+		Jobs:            sh.Jobs,
+		BudgetExhausted: func() bool { return sh.spent() >= sh.Budget },
+		OnProgress:      sh.printResult,
 	}.Run(ctx, d)
 	sh.bar.clear()
 	if err != nil {
@@ -106,7 +106,7 @@ func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer
 	switch {
 	case err != nil:
 		return nil, err
-	case !sh.alike(&small) || len(small.log) == 0:
+	case !sh.sameFailure(&small) || len(small.log) == 0:
 		return nil, fmt.Errorf("log: %s: the shrunk log failed in %s, but its replay has verdict %s; check determinism with holdfast-sim smoke",
 			sh.Log, sh.first.fired(), small.verdict())
 	}
@@ -122,16 +122,16 @@ func (sh *shrinking) run(ctx context.Context, d *sim.Decisions, stdout io.Writer
 }
 
 // fails is the shrinker's test function. It reports whether d still reproduces the failure.
-func (sh *shrinking) fails(ctx context.Context, d *sim.Decisions) (shrink.Outcome, error) {
+func (sh *shrinking) fails(ctx context.Context, d *sim.Decisions) (shrink.TestResult, error) {
 	o, err := sh.try(ctx, sh.Scenario.Module, d)
-	if err != nil || !sh.alike(&o) {
-		return shrink.Outcome{}, err
+	if err != nil || !sh.sameFailure(&o) {
+		return shrink.TestResult{}, err
 	}
 	played, err := sim.ReadDecisions(bytes.NewReader(o.log))
 	if err != nil {
-		return shrink.Outcome{}, fmt.Errorf("read the log of a failed run: %w", err)
+		return shrink.TestResult{}, fmt.Errorf("read the log of a failed run: %w", err)
 	}
-	result := shrink.Outcome{Fails: true, Operations: o.report.Operations, Faults: played.Faults}
+	result := shrink.TestResult{Fails: true, Operations: o.report.Operations, Faults: played.Faults}
 	if sh.PassingModule != "" || d.Plan.Mutant != "" {
 		o, err = sh.control(ctx, d)
 		result.Fails = err == nil && o.verdict() == sim.VerdictOK
@@ -140,26 +140,26 @@ func (sh *shrinking) fails(ctx context.Context, d *sim.Decisions) (shrink.Outcom
 }
 
 // control replays a log without the bug: with its mutant disabled, and with the passing module if there is one.
-func (sh *shrinking) control(ctx context.Context, d *sim.Decisions) (outcome, error) {
+func (sh *shrinking) control(ctx context.Context, d *sim.Decisions) (runResult, error) {
 	clean := *d
 	clean.Plan.Mutant = ""
 	return sh.try(ctx, cmp.Or(sh.PassingModule, sh.Scenario.Module), &clean)
 }
 
 // try replays a log with a module. It returns an error if the simulator could not finish the run.
-func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (outcome, error) {
+func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (runResult, error) {
 	s := sh.Scenario
 	play := sh.play
 	candidate := *d
 	// The recorded result does not apply to another run or module.
 	candidate.Verdict = ""
-	candidate.Untouched = false
+	candidate.Unmodified = false
 	if module != s.Module {
 		play = sh.clean
 	}
 	var text bytes.Buffer
 	if err := candidate.Write(&text); err != nil {
-		return outcome{}, fmt.Errorf("write candidate log: %w", err)
+		return runResult{}, fmt.Errorf("write candidate log: %w", err)
 	}
 	s.Module = module
 	s.Decisions = text.Bytes()
@@ -171,13 +171,13 @@ func (sh *shrinking) try(ctx context.Context, module string, d *sim.Decisions) (
 
 func (sh *shrinking) spent() time.Duration { return time.Duration(sh.cpu.Load()) }
 
-func (sh *shrinking) red(o *outcome) bool {
+func (sh *shrinking) reproduces(o *runResult) bool {
 	return slices.Contains([]sim.Verdict{sim.VerdictSafety, sim.VerdictLiveness, sim.VerdictCrash}, o.verdict())
 }
 
-// alike reports whether a run failed with the same verdict and checker as the original log.
-func (sh *shrinking) alike(o *outcome) bool {
-	return sh.red(o) && o.verdict() == sh.first.verdict() && o.fired() == sh.first.fired()
+// sameFailure reports whether a run failed with the same verdict and checker as the original log.
+func (sh *shrinking) sameFailure(o *runResult) bool {
+	return sh.reproduces(o) && o.verdict() == sh.first.verdict() && o.fired() == sh.first.fired()
 }
 
 func (sh *shrinking) printResult(p shrink.Progress) {

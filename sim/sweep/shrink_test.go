@@ -43,12 +43,12 @@ func otherGuest(t *testing.T) string {
 // module.
 func shrinkingOf(t *testing.T, log string, fails, clean func(d *sim.Decisions) sim.Verdict) *shrinking {
 	player := func(verdict func(*sim.Decisions) sim.Verdict) runner {
-		return func(_ context.Context, s Scenario) outcome {
+		return func(_ context.Context, s Scenario) runResult {
 			d, err := sim.ReadDecisions(bytes.NewReader(s.Decisions))
 			require.NoError(t, err)
-			o := green(d.Seed)
+			o := passedRun(d.Seed)
 			if v := verdict(d); v != sim.VerdictOK {
-				o = red(d.Seed, v)
+				o = failedRun(d.Seed, v)
 			}
 			var b bytes.Buffer
 			d.Verdict = o.report.Verdict
@@ -86,7 +86,7 @@ func count(d *sim.Decisions, kinds ...string) int {
 
 // A candidate is rejected if a different checker fails or if the passing build also fails. Verification reports each
 // limit that the result exceeds.
-func TestShrinkKeepsToItsFailure(t *testing.T) {
+func TestShrinkPreservesFailure(t *testing.T) {
 	module := noGuest(t)
 	log, d := writeRun(t, module)
 	d.Faults = []sim.Fault{
@@ -120,12 +120,12 @@ func TestShrinkKeepsToItsFailure(t *testing.T) {
 	assert.Equal(t, 1, count(left, "reset"))
 	assert.Len(t, left.Faults, 2)
 
-	p := &proof{}
+	p := &verification{}
 	require.NoError(t, sh.prove(t.Context(), small, p))
-	assert.Equal(t, []string{"without fault 3 (reset), the verdict is liveness in order"}, p.lacking,
+	assert.Equal(t, []string{"without fault 3 (reset), the verdict is liveness in order"}, p.failures,
 		"without the reset another checker is red")
 
-	whole := red(d.Seed, sim.VerdictSafety)
+	whole := failedRun(d.Seed, sim.VerdictSafety)
 	var b bytes.Buffer
 	for i := range 7 {
 		d.Faults = append(d.Faults, sim.Fault{ID: 10 + i, Kind: "clock-step", At: 7e9, Member: "m1"})
@@ -134,21 +134,21 @@ func TestShrinkKeepsToItsFailure(t *testing.T) {
 	whole.log = b.Bytes()
 	whole.report.Hash = 5
 	sh.clean = sh.play
-	p = &proof{}
+	p = &verification{}
 	require.NoError(t, sh.prove(t.Context(), &whole, p))
-	require.GreaterOrEqual(t, len(p.lacking), 4)
+	require.GreaterOrEqual(t, len(p.failures), 4)
 	for i, want := range []string{
 		"11 faults; expected at most 6",
 		"clients; expected at most 3",
 		"the replay has verdict safety in order with hash",
 		"the clean build has verdict safety",
 	} {
-		assert.Contains(t, p.lacking[i], want)
+		assert.Contains(t, p.failures[i], want)
 	}
 }
 
 // A successful run cannot be shrunk, and a failure that does not repeat is reported.
-func TestShrinkNeedsAFailure(t *testing.T) {
+func TestShrinkRequiresFailure(t *testing.T) {
 	module := noGuest(t)
 	log, d := writeRun(t, module)
 	ok := func(*sim.Decisions) sim.Verdict { return sim.VerdictOK }

@@ -18,9 +18,9 @@ const (
 	shrunkClients = 3
 )
 
-// proof is the result of verifying one shrunk log.
-type proof struct {
-	lacking []string // descriptions of the failed checks
+// verification is the result of verifying one shrunk log.
+type verification struct {
+	failures []string // descriptions of the failed checks
 }
 
 // VerifyShrinking shrinks the logs that [Mutants] saved in dir and checks the results. o must specify the module
@@ -33,16 +33,16 @@ func VerifyShrinking(ctx context.Context, o ShrinkOptions, dir string, minimum i
 	held := 0
 	for _, o.Log = range logs {
 		var output bytes.Buffer
-		var p proof
-		err := shrinkFile(ctx, o, o.Log+ShrunkSuffix, &output, stderr, func(sh *shrinking, small *outcome) error {
+		var p verification
+		err := shrinkFile(ctx, o, o.Log+ShrunkSuffix, &output, stderr, func(sh *shrinking, small *runResult) error {
 			return sh.prove(ctx, small, &p)
 		})
 		if err != nil {
 			return 0, fmt.Errorf("%s: %w", o.Log, err)
 		}
 		word := "ok"
-		if len(p.lacking) > 0 {
-			word = "failed: " + strings.Join(p.lacking, "; ")
+		if len(p.failures) > 0 {
+			word = "failed: " + strings.Join(p.failures, "; ")
 		} else {
 			held++
 		}
@@ -58,12 +58,12 @@ func VerifyShrinking(ctx context.Context, o ShrinkOptions, dir string, minimum i
 }
 
 // prove verifies a shrunk log. The caller has already checked that it fails in the same checker.
-func (sh *shrinking) prove(ctx context.Context, small *outcome, p *proof) error {
+func (sh *shrinking) prove(ctx context.Context, small *runResult, p *verification) error {
 	d, err := sim.ReadDecisions(bytes.NewReader(small.log))
 	if err != nil {
 		return err
 	}
-	lacks := func(format string, args ...any) { p.lacking = append(p.lacking, fmt.Sprintf(format, args...)) }
+	lacks := func(format string, args ...any) { p.failures = append(p.failures, fmt.Sprintf(format, args...)) }
 	if n := len(d.Faults); n > shrunkFaults {
 		lacks("%d faults; expected at most %d", n, shrunkFaults)
 	}
@@ -74,7 +74,7 @@ func (sh *shrinking) prove(ctx context.Context, small *outcome, p *proof) error 
 	if err != nil {
 		return err
 	}
-	if !sh.alike(&again) || again.report.Hash != small.report.Hash {
+	if !sh.sameFailure(&again) || again.report.Hash != small.report.Hash {
 		lacks("the replay has verdict %s in %s with hash %s", again.verdict(), again.fired(), again.report.Hash)
 	}
 	clean, err := sh.control(ctx, d)

@@ -30,8 +30,8 @@ type sweep struct {
 	begun  time.Time
 	next   uint64 // index of the next seed; the corpus comes first
 	totals totals
-	first  *outcome // outcome of the lowest failing seed so far
-	err    error    // internal error, as opposed to a failing seed
+	first  *runResult // outcome of the lowest failing seed so far
+	err    error      // internal error, as opposed to a failing seed
 }
 
 // Run runs a range of seeds and prints a summary. It returns the exit status of the lowest failing seed, or 1 if the
@@ -66,7 +66,7 @@ func Run(ctx context.Context, o Options, stdout, stderr io.Writer) (code int, er
 	}
 	fmt.Fprintf(stdout, "sweep from=0x%x seeds=%d corpus=%d module=%s commit=%s duration=%v\n",
 		sw.From, sw.Seeds, len(sw.corpus), sw.module, sw.Scenario.Commit, sw.Scenario.Duration)
-	if err := warm(ctx, sw.play, sw.Scenario); err != nil {
+	if err := warmCache(ctx, sw.play, sw.Scenario); err != nil {
 		return 0, err
 	}
 	return sw.run(ctx)
@@ -95,13 +95,13 @@ type Options struct {
 func (sw *sweep) run(ctx context.Context) (int, error) {
 	sw.begun = time.Now()
 	each(ctx, sw.Jobs, sw.take,
-		func(s Scenario) outcome {
+		func(s Scenario) runResult {
 			if o, done := sw.ledger.outcome(s); done {
 				return o
 			}
 			return sw.play(ctx, s)
 		},
-		func(o outcome) { sw.collect(ctx, &o) },
+		func(o runResult) { sw.collect(ctx, &o) },
 		func() { sw.bar.show(sw.totals.line(sw.all(), time.Since(sw.begun), sw.first)) })
 	sw.bar.clear()
 	if sw.err != nil {
@@ -128,7 +128,7 @@ func (sw *sweep) take() (Scenario, bool) {
 // all returns the total number of seeds, including the corpus.
 func (sw *sweep) all() uint64 { return uint64(len(sw.corpus)) + sw.Seeds }
 
-func (sw *sweep) collect(ctx context.Context, o *outcome) {
+func (sw *sweep) collect(ctx context.Context, o *runResult) {
 	if ctx.Err() != nil { // the run was interrupted
 		return
 	}
@@ -151,7 +151,7 @@ func (sw *sweep) collect(ctx context.Context, o *outcome) {
 }
 
 // fail reports a failing seed and saves its output and decision log.
-func (sw *sweep) fail(o *outcome) {
+func (sw *sweep) fail(o *runResult) {
 	if sw.first == nil || o.scenario.Seed < sw.first.scenario.Seed {
 		sw.first = o
 	}
@@ -165,7 +165,7 @@ func (sw *sweep) fail(o *outcome) {
 }
 
 // printResult prints the result of a seed and the command that reproduces it.
-func (sw *sweep) printResult(o *outcome) {
+func (sw *sweep) printResult(o *runResult) {
 	fmt.Fprintf(sw.stdout, "seed=0x%x verdict=%s fired=%s\n%s\n",
 		o.scenario.Seed, o.verdict(), o.fired(), indent(o.detail()))
 	fmt.Fprintf(sw.stdout, "  holdfast-sim run %s\n", strings.Join(o.scenario.Args(), " "))
@@ -184,7 +184,7 @@ func indent(text string) string {
 }
 
 // keepFailure saves the output and decision log of a failing seed. It returns the path of the log, if any.
-func keepFailure(dir string, o *outcome) (string, error) {
+func keepFailure(dir string, o *runResult) (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", fmt.Errorf("save seed 0x%x: %w", o.scenario.Seed, err)
 	}
@@ -215,7 +215,7 @@ func (sw *sweep) conclude(interrupted error) int {
 		fmt.Fprintf(sw.stdout, "ran %d of %d seeds\n", n, sw.all())
 	}
 	verdict, code := sim.VerdictOK, 0
-	lacking := sw.lacking()
+	lacking := sw.unmetRequirements()
 	for _, m := range lacking {
 		fmt.Fprintf(sw.stdout, "missing: %s\n", m)
 	}
@@ -233,8 +233,8 @@ func (sw *sweep) conclude(interrupted error) int {
 	return code
 }
 
-// lacking describes why the sweep cannot pass: unmet requirements, unreached probes or too many undecided seeds.
-func (sw *sweep) lacking() []string {
+// unmetRequirements describes why the sweep cannot pass: unmet requirements, unreached probes or too many undecided seeds.
+func (sw *sweep) unmetRequirements() []string {
 	t := &sw.totals
 	where := fmt.Sprintf("sweep: seeds from 0x%x:", sw.From)
 	switch {

@@ -17,7 +17,7 @@ import (
 )
 
 // played returns a sweep of fake outcomes: the given ones, and successful ones for all other seeds.
-func played(t *testing.T, seeds uint64, special map[uint64]outcome) (*sweep, *bytes.Buffer) {
+func played(t *testing.T, seeds uint64, special map[uint64]runResult) (*sweep, *bytes.Buffer) {
 	t.Helper()
 	var out bytes.Buffer
 	return &sweep{
@@ -26,10 +26,10 @@ func played(t *testing.T, seeds uint64, special map[uint64]outcome) (*sweep, *by
 			FailureDir: filepath.Join(t.TempDir(), "kept"),
 		},
 		module: "cafe", stdout: &out, bar: newProgress(&bytes.Buffer{}),
-		play: func(_ context.Context, s Scenario) outcome {
+		play: func(_ context.Context, s Scenario) runResult {
 			o, ok := special[s.Seed]
 			if !ok {
-				o = green(s.Seed)
+				o = passedRun(s.Seed)
 			}
 			o.scenario = s
 			if o.report != nil {
@@ -46,39 +46,39 @@ func lastLine(text string) string {
 }
 
 func TestSweepVerdicts(t *testing.T) {
-	dull := green(0)
+	dull := passedRun(0)
 	dull.report.Stats = sim.Stats{}
-	dulls := map[uint64]outcome{}
+	dulls := map[uint64]runResult{}
 	for seed := range uint64(requiredFrom + 1) {
 		dulls[seed] = dull
 	}
-	late := map[uint64]outcome{}
+	late := map[uint64]runResult{}
 	for seed := range uint64(4) {
 		late[seed] = undecided(seed)
 	}
-	untested := outcome{report: &Result{Verdict: verdictFailed, Detail: "nothing tested"}}
+	untested := runResult{report: &Result{Verdict: verdictFailed, Detail: "nothing tested"}}
 	for name, c := range map[string]struct {
 		seeds   uint64
-		special map[uint64]outcome
+		special map[uint64]runResult
 		code    int
 		last    string
 	}{
 		"green": {seeds: 25, last: "sweep from=0x1 seeds=25 green=25 red=0 undecided=0 module=cafe verdict=ok"},
 		"the lowest counts": {
 			seeds:   5,
-			special: map[uint64]outcome{3: red(3, sim.VerdictLiveness), 4: red(4, sim.VerdictSafety)},
+			special: map[uint64]runResult{3: failedRun(3, sim.VerdictLiveness), 4: failedRun(4, sim.VerdictSafety)},
 			code:    11,
 			last:    "sweep from=0x1 seeds=5 green=3 red=2 undecided=0 module=cafe verdict=liveness",
 		},
 		"a failed run": {
 			seeds:   2,
-			special: map[uint64]outcome{2: untested},
+			special: map[uint64]runResult{2: untested},
 			code:    1,
 			last:    "sweep from=0x1 seeds=2 green=1 red=1 undecided=0 module=cafe verdict=failed",
 		},
 		"a lost run": {
 			seeds:   2,
-			special: map[uint64]outcome{1: {err: errors.New("killed")}},
+			special: map[uint64]runResult{1: {err: errors.New("killed")}},
 			code:    1,
 			last:    "sweep from=0x1 seeds=2 green=1 red=1 undecided=0 module=cafe verdict=failed",
 		},
@@ -101,19 +101,19 @@ func TestSweepVerdicts(t *testing.T) {
 		},
 		"one undecided": {
 			seeds:   99,
-			special: map[uint64]outcome{7: undecided(7)},
+			special: map[uint64]runResult{7: undecided(7)},
 			code:    1,
 			last:    "sweep from=0x1 seeds=99 green=98 red=0 undecided=1 module=cafe verdict=untested",
 		},
 		"one of few": {
 			seeds:   9,
-			special: map[uint64]outcome{7: undecided(7)},
+			special: map[uint64]runResult{7: undecided(7)},
 			code:    1,
 			last:    "sweep from=0x1 seeds=9 green=8 red=0 undecided=1 module=cafe verdict=untested",
 		},
 		"one in a hundred": {
 			seeds:   100,
-			special: map[uint64]outcome{7: undecided(7)},
+			special: map[uint64]runResult{7: undecided(7)},
 			last:    "sweep from=0x1 seeds=100 green=99 red=0 undecided=1 module=cafe verdict=ok",
 		},
 	} {
@@ -129,8 +129,8 @@ func TestSweepVerdicts(t *testing.T) {
 
 // Undecided seeds fail a sweep regardless of its size and options. The output lists them with the command to rerun
 // them.
-func TestSweepWantsDecisions(t *testing.T) {
-	sw, out := played(t, 3, map[uint64]outcome{1: undecided(1), 2: undecided(2), 3: undecided(3)})
+func TestUndecidedSeedsFailSweep(t *testing.T) {
+	sw, out := played(t, 3, map[uint64]runResult{1: undecided(1), 2: undecided(2), 3: undecided(3)})
 	sw.Scenario.Faults = []string{"kill"}
 	code, err := sw.run(t.Context())
 	require.NoError(t, err)
@@ -140,16 +140,16 @@ func TestSweepWantsDecisions(t *testing.T) {
 	assert.Contains(t, out.String(),
 		"seed=0x2 verdict=timeout fired=limit\n  no verdict in time by: linearizable\n  holdfast-sim run --seed 0x2 ")
 
-	sw, out = played(t, 3, map[uint64]outcome{2: undecided(2)})
+	sw, out = played(t, 3, map[uint64]runResult{2: undecided(2)})
 	sw.Scenario.Workloads = []string{"register"}
 	code, err = sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, exitFailed, code)
 	assert.Contains(t, out.String(), "missing: seeds undecided: 33.3 %; expected at most 1 %\n")
 
-	sw, out = played(t, 50, map[uint64]outcome{1: undecided(1)}) // time runs out after the first
+	sw, out = played(t, 50, map[uint64]runResult{1: undecided(1)}) // time runs out after the first
 	play := sw.play
-	sw.play = func(ctx context.Context, s Scenario) outcome {
+	sw.play = func(ctx context.Context, s Scenario) runResult {
 		sw.TimeLimit = 1
 		return play(ctx, s)
 	}
@@ -159,8 +159,8 @@ func TestSweepWantsDecisions(t *testing.T) {
 	assert.Contains(t, out.String(), "ran 1 of 50 seeds\n")
 	assert.Contains(t, lastLine(out.String()), "undecided=1 module=cafe verdict=untested")
 
-	bad := red(2, sim.VerdictSafety)
-	sw, out = played(t, 2, map[uint64]outcome{1: undecided(1), 2: bad})
+	bad := failedRun(2, sim.VerdictSafety)
+	sw, out = played(t, 2, map[uint64]runResult{1: undecided(1), 2: bad})
 	code, err = sw.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, 10, code, "what was found counts")
@@ -168,14 +168,14 @@ func TestSweepWantsDecisions(t *testing.T) {
 }
 
 // The seed selects the number of members, unless a number is given.
-func TestSweepAlternatesMembers(t *testing.T) {
+func TestSweepVariesClusterSize(t *testing.T) {
 	for given, want := range map[int][]int{0: {3, 5, 3}, 4: {4, 4, 4}} {
 		sw, _ := played(t, 3, nil)
 		sw.Scenario.Nodes = given
 		var got []int
-		sw.play = func(_ context.Context, s Scenario) outcome {
+		sw.play = func(_ context.Context, s Scenario) runResult {
 			got = append(got, s.Nodes)
-			return green(s.Seed)
+			return passedRun(s.Seed)
 		}
 		_, err := sw.run(t.Context())
 		require.NoError(t, err)
@@ -185,10 +185,10 @@ func TestSweepAlternatesMembers(t *testing.T) {
 
 // A failing seed is printed with the commands that repeat it, and its files are kept.
 func TestSweepKeepsFailures(t *testing.T) {
-	bad := red(3, sim.VerdictSafety)
+	bad := failedRun(3, sim.VerdictSafety)
 	bad.output = []byte("last words\n")
 	bad.log = []byte("a log\n")
-	sw, out := played(t, 4, map[uint64]outcome{3: bad})
+	sw, out := played(t, 4, map[uint64]runResult{3: bad})
 	sw.Scenario.Faults = []string{"kill", "rot"}
 	code, err := sw.run(t.Context())
 	require.NoError(t, err)
@@ -203,14 +203,14 @@ func TestSweepKeepsFailures(t *testing.T) {
 		assert.Equal(t, want, string(text))
 	}
 
-	sw, _ = played(t, 4, map[uint64]outcome{3: bad})
+	sw, _ = played(t, 4, map[uint64]runResult{3: bad})
 	sw.FailureDir = filepath.Join(log, "below a file")
 	_, err = sw.run(t.Context())
 	require.ErrorContains(t, err, "save seed 0x3")
 }
 
-func TestSweepEndsEarly(t *testing.T) {
-	sw, out := played(t, 9, map[uint64]outcome{2: red(2, sim.VerdictCrash)})
+func TestSweepStopsEarly(t *testing.T) {
+	sw, out := played(t, 9, map[uint64]runResult{2: failedRun(2, sim.VerdictCrash)})
 	sw.StopAtFirst = true
 	code, err := sw.run(t.Context())
 	require.NoError(t, err)
@@ -228,7 +228,7 @@ func TestSweepEndsEarly(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	sw, out = played(t, 9, nil)
 	play := sw.play
-	sw.play = func(ctx context.Context, s Scenario) outcome {
+	sw.play = func(ctx context.Context, s Scenario) runResult {
 		if s.Seed == 3 {
 			cancel()
 		}
@@ -241,7 +241,7 @@ func TestSweepEndsEarly(t *testing.T) {
 }
 
 // The command that a sweep of mixed versions prints repeats the run.
-func TestReplayCommandOfMixedVersions(t *testing.T) {
+func TestMixedVersionReplayCommand(t *testing.T) {
 	s := Scenario{Module: DefaultModule}
 	assert.Equal(t, "holdfast-sim replay a.log", replayCommand("a.log", s))
 	s.Module = "m.wasm"

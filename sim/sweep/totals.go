@@ -27,7 +27,7 @@ type totals struct {
 }
 
 // add records the outcome of one seed. A seed without a report counts as failed.
-func (t *totals) add(o *outcome) {
+func (t *totals) add(o *runResult) {
 	t.cpu += o.cpu
 	switch {
 	case o.verdict() == sim.VerdictOK:

@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// green returns a passing outcome in which every rare event occurred.
-func green(seed uint64) outcome {
-	return outcome{
+// passedRun returns a passing outcome in which every rare event occurred.
+func passedRun(seed uint64) runResult {
+	return runResult{
 		scenario: Scenario{Seed: seed, Nodes: 3, Duration: time.Minute, Module: "m.wasm"},
 		cpu:      5 * time.Second,
 		report: &Result{
@@ -26,8 +26,8 @@ func green(seed uint64) outcome {
 }
 
 // undecided returns an outcome in which a checker timed out.
-func undecided(seed uint64) outcome {
-	o := green(seed)
+func undecided(seed uint64) runResult {
+	o := passedRun(seed)
 	o.report.Verdict = sim.VerdictTimeout
 	o.report.Fired = sim.FiredLimit
 	o.report.CheckTimeouts = 1
@@ -35,19 +35,19 @@ func undecided(seed uint64) outcome {
 	return o
 }
 
-// red returns an outcome in which a checker found a violation.
-func red(seed uint64, verdict sim.Verdict) outcome {
-	o := green(seed)
+// failedRun returns an outcome in which a checker found a violation.
+func failedRun(seed uint64, verdict sim.Verdict) runResult {
+	o := passedRun(seed)
 	o.report.Verdict = verdict
 	o.report.Fired = "order"
 	o.report.Detail = "checker order:\n  lost"
 	return o
 }
 
-func TestTotalsAddUp(t *testing.T) {
+func TestTotals(t *testing.T) {
 	var all totals
-	for _, o := range []outcome{
-		green(1), green(2), red(3, sim.VerdictSafety),
+	for _, o := range []runResult{
+		passedRun(1), passedRun(2), failedRun(3, sim.VerdictSafety),
 		{cpu: time.Second, err: errors.New("killed")},
 		{report: &Result{Verdict: verdictFailed}},
 	} {
@@ -128,8 +128,8 @@ func TestProgressLine(t *testing.T) {
 	var all totals
 	assert.Equal(t, "[....................] 0/8 seeds 0.00/s, 0s virtual, 0.0 virtual s/CPU s, 0 faults",
 		all.line(8, 0, nil))
-	first := red(0x1f, sim.VerdictSafety)
-	for _, o := range []outcome{green(1), green(2), first} {
+	first := failedRun(0x1f, sim.VerdictSafety)
+	for _, o := range []runResult{passedRun(1), passedRun(2), first} {
 		all.add(&o)
 	}
 	assert.Equal(t,
@@ -138,7 +138,7 @@ func TestProgressLine(t *testing.T) {
 }
 
 // On a terminal, the status line is redrawn. Otherwise, new lines are printed at a limited rate.
-func TestProgressShown(t *testing.T) {
+func TestProgressOutput(t *testing.T) {
 	var b bytes.Buffer
 	p := newProgress(&b)
 	assert.False(t, p.terminal)

@@ -39,8 +39,8 @@ type worker struct {
 }
 
 // run runs a scenario on a worker. It implements runner.
-func (ws *workerPool) run(ctx context.Context, s Scenario) outcome {
-	o := outcome{scenario: s}
+func (ws *workerPool) run(ctx context.Context, s Scenario) runResult {
+	o := runResult{scenario: s}
 	o.err = cmp.Or(ws.do(ctx, &o), context.Cause(ctx))
 	if errors.Is(o.err, errNoResponse) {
 		o.report = &Result{Seed: Hex(s.Seed), Nodes: s.Nodes, Verdict: sim.VerdictTimeout, Detail: o.err.Error()}
@@ -53,7 +53,7 @@ func (ws *workerPool) run(ctx context.Context, s Scenario) outcome {
 }
 
 // do sends a task to a worker and stores the result in o. If an idle worker has died, it retries with another.
-func (ws *workerPool) do(ctx context.Context, o *outcome) error {
+func (ws *workerPool) do(ctx context.Context, o *runResult) error {
 	for {
 		w, err := ws.take(ctx, [2]string{o.scenario.Module, o.scenario.Before})
 		if err != nil {

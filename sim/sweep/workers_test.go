@@ -14,7 +14,7 @@ import (
 )
 
 // One worker runs several scenarios, each with its own report and CPU time, until a different module is requested.
-func TestWorkersPlayOneAfterTheOther(t *testing.T) {
+func TestWorkerIsReused(t *testing.T) {
 	ws := &workerPool{}
 	s := Scenario{
 		Seed:     1,
@@ -51,7 +51,7 @@ func TestWorkersPlayOneAfterTheOther(t *testing.T) {
 }
 
 // If a worker dies only its current run is lost. The next run gets another worker.
-func TestWorkerThatDies(t *testing.T) {
+func TestWorkerCrash(t *testing.T) {
 	ws := &workerPool{}
 	defer ws.close()
 	s := Scenario{
@@ -99,7 +99,7 @@ func endlessGuest(t *testing.T) string {
 }
 
 // A run whose guest never yields stops at its timeout with a verdict.
-func TestGuestThatNeverComesBack(t *testing.T) {
+func TestHungGuestTimesOut(t *testing.T) {
 	defer func(was time.Duration) { responseGrace = was }(responseGrace)
 	responseGrace = time.Second
 	ws := &workerPool{}
@@ -120,7 +120,7 @@ func TestGuestThatNeverComesBack(t *testing.T) {
 }
 
 // A worker keeps both of its modules. Another earlier version needs another worker.
-func TestWorkersOfMixedVersions(t *testing.T) {
+func TestWorkerWithMixedVersions(t *testing.T) {
 	ws := &workerPool{}
 	defer ws.close()
 	s := Scenario{

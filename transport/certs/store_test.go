@@ -78,7 +78,7 @@ func shake(server, client *tls.Config) (atServer, atClient error) {
 }
 
 // Both servers and clients reject a peer without a valid certificate from their CA.
-func TestForeignCertificates(t *testing.T) {
+func TestUntrustedCertificates(t *testing.T) {
 	dir := t.TempDir()
 	ours := authority(t, dir, "ca")
 	theirs := authority(t, dir, "other-ca")
@@ -196,7 +196,7 @@ func TestForeignCertificates(t *testing.T) {
 }
 
 // Invalid files are rejected with an error that includes the file name and a suggested fix.
-func TestWrongFiles(t *testing.T) {
+func TestInvalidFiles(t *testing.T) {
 	dir := t.TempDir()
 	ours := authority(t, dir, "ca")
 	other := authority(t, dir, "other-ca")
@@ -246,7 +246,7 @@ func TestWrongFiles(t *testing.T) {
 }
 
 // Changed files take effect on the next connection. While they are inconsistent, the previous certificates stay in use.
-func TestChangedFiles(t *testing.T) {
+func TestReloadChangedFiles(t *testing.T) {
 	dir := t.TempDir()
 	ours := authority(t, dir, "ca")
 	first := ours.issueFiles(t, dir, "first")

@@ -113,7 +113,7 @@ func TestStaleConnectionFailsOnce(t *testing.T) {
 }
 
 // A response with the wrong request number or kind is rejected.
-func TestAnswersArePaired(t *testing.T) {
+func TestResponsesMatchRequests(t *testing.T) {
 	yes := appendAppendResponse(nil, &raft.AppendEntriesResponse{Term: 1, Success: true})
 	tests := []struct {
 		name   string
@@ -172,7 +172,7 @@ func flip(b []byte, i int) []byte {
 }
 
 // Close, Retire and a new raft instance abort all outbound RPCs, including those still dialing. Later RPCs also fail.
-func TestCloseEndsOutboundRPCs(t *testing.T) {
+func TestCloseAbortsOutboundRPCs(t *testing.T) {
 	for name, end := range map[string]func(*Transport){
 		"close":  func(tr *Transport) { tr.Close() },
 		"retire": func(tr *Transport) { tr.Retire() },

@@ -339,7 +339,7 @@ func TestClusterConfirmsReads(t *testing.T) {
 
 // A raft instance can be shut down and replaced on the same transport, as happens after an install
 // whose index is below the end of the log.
-func TestClusterRebuildsAnInstance(t *testing.T) {
+func TestClusterRestartsRaftInstance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, nil)
 		leader := c.leader(t, nil)
@@ -405,7 +405,7 @@ func TestClusterCatchesUpWithLargeEntries(t *testing.T) {
 }
 
 // A request that is handled locally raises a follower's commit index like a request of the leader.
-func TestHandleLocallyAdvancesTheCommitIndex(t *testing.T) {
+func TestHandleLocallyAdvancesCommitIndex(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, nil)
 		leader := c.leader(t, nil)

@@ -156,7 +156,7 @@ func decoded[T any](v *T, err error) any {
 }
 
 // Requests that violate what raft relies on are not decoded.
-func TestAppendRequestsRefused(t *testing.T) {
+func TestInvalidAppendRequests(t *testing.T) {
 	change := func(f func(r *raft.AppendEntriesRequest)) []byte {
 		r := entries(5, 10, "a", "b")
 		f(r)
@@ -239,7 +239,7 @@ func claimEntries(n uint64) []byte {
 	return binary.AppendUvarint(b[:len(b)-1], n)
 }
 
-func TestInstallRequestsRefused(t *testing.T) {
+func TestInvalidInstallRequests(t *testing.T) {
 	good := raft.InstallSnapshotRequest{SnapshotVersion: 1, Term: 1, LastLogIndex: 1, Configuration: configuration, Size: 1}
 	tests := []struct {
 		name   string
@@ -275,7 +275,7 @@ func TestInstallRequestsRefused(t *testing.T) {
 }
 
 // Flags must be zero or one, and the sender's timeout is limited.
-func TestSmallFields(t *testing.T) {
+func TestDecodeFlagsAndTimeout(t *testing.T) {
 	b := appendPreVoteResponse(nil, &raft.RequestPreVoteResponse{})
 	b[len(b)-1] = 2
 	require.ErrorIs(t, decodePreVoteResponse(b, new(raft.RequestPreVoteResponse)), ErrFrame)
@@ -286,7 +286,7 @@ func TestSmallFields(t *testing.T) {
 }
 
 // A response that cannot be decoded does not change the caller's value.
-func TestBadResponseChangesNothing(t *testing.T) {
+func TestInvalidResponseLeavesResultUnchanged(t *testing.T) {
 	resp := raft.AppendEntriesResponse{Term: 7, Success: true}
 	require.Error(t, decodeAppendResponse([]byte{3, 0, 0, 9, 9}, &resp))
 	require.Equal(t, raft.AppendEntriesResponse{Term: 7, Success: true}, resp)

@@ -61,7 +61,7 @@ func (p *unresponsivePair) ended(t *testing.T) error {
 
 // An AppendEntries to an unresponsive peer is sent when the peer is back, and without its entries:
 // raft reads them again.
-func TestAppendToAnUnresponsivePeerIsDelayed(t *testing.T) {
+func TestAppendToUnresponsivePeerIsDelayed(t *testing.T) {
 	for name, reappear := range map[string]func(*testing.T, *unresponsivePair){
 		"answers a heartbeat": func(t *testing.T, p *unresponsivePair) {
 			_, err := p.realHeartbeat(4)
@@ -92,7 +92,7 @@ func TestAppendToAnUnresponsivePeerIsDelayed(t *testing.T) {
 }
 
 // An obsolete delayed request fails without a fabricated response.
-func TestDelayedRequestEndsWhenRaftDoesNotNeedIt(t *testing.T) {
+func TestObsoleteDelayedRequestFails(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *unresponsivePair){
 		"the term is over, or the peer removed": func(_ *testing.T, p *unresponsivePair) {
 			p.needed.Store(false)
@@ -119,7 +119,7 @@ func TestDelayedRequestEndsWhenRaftDoesNotNeedIt(t *testing.T) {
 }
 
 // A flapping peer causes no failures in raft, which would lengthen its backoff.
-func TestDelayedRequestOutlastsAFlappingPeer(t *testing.T) {
+func TestDelayedRequestSurvivesFlappingPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newUnresponsivePair(t)
 		for range 20 {
@@ -146,7 +146,7 @@ func (r *closedReader) Close() error {
 
 // A snapshot is not sent to an unresponsive peer, nor kept open: raft sends its newest when the peer
 // is back.
-func TestInstallOnAnUnresponsivePeerIsDelayed(t *testing.T) {
+func TestInstallToUnresponsivePeerIsDelayed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newUnresponsivePair(t)
 		snapshot := &closedReader{Reader: strings.NewReader("abc")}
@@ -167,7 +167,7 @@ func TestInstallOnAnUnresponsivePeerIsDelayed(t *testing.T) {
 
 // A start announcement aborts earlier requests, including installs. A heartbeat response does not abort an install,
 // because the peer may have been busy restoring the snapshot.
-func TestAnnouncedStartAbandonsInflightRequests(t *testing.T) {
+func TestStartAnnouncementAbortsInflightRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		blocked := make(chan struct{})
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
@@ -192,7 +192,7 @@ func TestAnnouncedStartAbandonsInflightRequests(t *testing.T) {
 }
 
 // An announced start has no effect if it reaches Raft.
-func TestRaftIgnoresAnAnnouncedStart(t *testing.T) {
+func TestRaftIgnoresStartAnnouncement(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, nil)
 		leader := c.leader(t, nil)
@@ -210,7 +210,7 @@ func TestRaftIgnoresAnAnnouncedStart(t *testing.T) {
 }
 
 // Delayed requests end when raft removes the unresponsive peer, or steps down.
-func TestDelayedRequestsEndWithRemovalOrStepDown(t *testing.T) {
+func TestDelayedRequestsFailOnRemovalOrStepDown(t *testing.T) {
 	for name, end := range map[string]func(*testing.T, *cluster, *member, *member){
 		"peer removed": func(t *testing.T, _ *cluster, leader, unresponsive *member) {
 			require.NoError(t, leader.raft.RemoveServer(raft.ServerID(unresponsive.id), 0, 0).Error())

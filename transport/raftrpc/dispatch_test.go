@@ -13,7 +13,7 @@ import (
 )
 
 // The newest raft instance receives the RPCs. Without an instance, they fail.
-func TestNewInstanceReplacesTheOld(t *testing.T) {
+func TestNewestInstanceReceivesRPCs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, nil)
 		_, err := p.append(heartbeat(1))
@@ -49,7 +49,7 @@ func TestNewInstanceReplacesTheOld(t *testing.T) {
 }
 
 // A retired instance that still reads from its Consumer channel gets no RPC.
-func TestRetiredConsumerGetsNothing(t *testing.T) {
+func TestRetiredConsumerReceivesNoRPCs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, nil)
 		old := p.called.Raft()
@@ -208,7 +208,7 @@ func TestCloseDoesNotWaitForRaft(t *testing.T) {
 }
 
 // If raft's response has an unexpected type, the peer gets an error.
-func TestUnexpectedAnswer(t *testing.T) {
+func TestUnexpectedResponseType(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) { return 42, nil })
 		_, err := p.append(heartbeat(1))

@@ -97,7 +97,7 @@ func TestStaleTailIsNotCommitted(t *testing.T) {
 
 // A request that begins below the follower's snapshot is accepted from the end of the snapshot on.
 // raft v1.8.0 alone (blind) rejects it.
-func TestRequestBelowTheSnapshotIsAccepted(t *testing.T) {
+func TestAppendBeforeSnapshotIsAccepted(t *testing.T) {
 	for _, blind := range []bool{false, true} {
 		for prev, sent := range map[uint64][]string{
 			100: {"a"},
@@ -151,7 +151,7 @@ func TestRequestBelowTheSnapshotIsAccepted(t *testing.T) {
 
 // A request that contradicts the snapshot's last entry, or continues with a lower term, is left
 // unchanged for raft to reject.
-func TestSkipSnapshottedLeavesImpossibleRequests(t *testing.T) {
+func TestSkipSnapshottedIgnoresInconsistentRequests(t *testing.T) {
 	lastSnapshot := func() (index, term uint64) { return 100, 2 }
 	request := func(terms ...uint64) *raft.AppendEntriesRequest {
 		r := entries(3, 98)
@@ -175,7 +175,7 @@ func TestSkipSnapshottedLeavesImpossibleRequests(t *testing.T) {
 
 // A TermOnly entry is neither sent nor accepted. A leader can read one if the log is compacted while it builds a
 // request. A follower that acknowledged it would be missing the command.
-func TestTermOnlyIsNeverAnEntry(t *testing.T) {
+func TestTermOnlyEntryIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
 		follower := newMember(t, network, "s2", nil)

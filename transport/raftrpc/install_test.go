@@ -153,7 +153,7 @@ func TestInstallWaitsForEarlierRPCs(t *testing.T) {
 
 // If a snapshot is shorter or longer than declared, raft's reader gets an error and not an end of
 // file, and the sender gets an error, too.
-func TestInstallBodyMustMatch(t *testing.T) {
+func TestInstallBodySizeMismatch(t *testing.T) {
 	broken := errors.New("disk on fire")
 	tests := []struct {
 		name string
@@ -192,7 +192,7 @@ func TestInstallBodyMustMatch(t *testing.T) {
 
 // If the next frame is not the body's next chunk, raft's reader gets an error within a limited
 // time.
-func TestInstallBodyFromAHostilePeer(t *testing.T) {
+func TestInstallMalformedBody(t *testing.T) {
 	full := make([]byte, chunkBytes)
 	tests := []struct {
 		name   string
@@ -276,7 +276,7 @@ func TestInstallTimeouts(t *testing.T) {
 func zerosOf(n int64) io.Reader { return io.LimitReader(zeros{}, n) }
 
 // raft rejects some installs without reading the body. The sender still gets the response.
-func TestInstallRefusedUnread(t *testing.T) {
+func TestInstallRejectedBeforeBodyIsRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) { return nil, raft.ErrUnsupportedProtocol })
 		_, err := p.install(install(1, 9, 1<<20), zerosOf(1<<20))
@@ -286,7 +286,7 @@ func TestInstallRefusedUnread(t *testing.T) {
 }
 
 // When the raft instance that reads a snapshot is retired, its reader gets an error.
-func TestRetireEndsAnInstall(t *testing.T) {
+func TestRetireAbortsInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		read := make(chan error, 1)
 		p := newPair(t, nil, nil)

@@ -21,7 +21,7 @@ import (
 
 // Heartbeats come out of Consumer and never reach the heartbeat handler, which is not safe
 // (hashicorp/raft#695).
-func TestHeartbeatsIgnoreTheFastPath(t *testing.T) {
+func TestHeartbeatsBypassFastPath(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var consumed atomic.Int64
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
@@ -54,7 +54,7 @@ func TestInstanceTransportInterfaces(t *testing.T) {
 }
 
 // Every RPC reaches raft with all its fields, and the response is returned.
-func TestEveryRPC(t *testing.T) {
+func TestRPCRoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var seen any
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
@@ -99,7 +99,7 @@ func TestEveryRPC(t *testing.T) {
 }
 
 // Error text is preserved, because raft matches one of its errors by text.
-func TestRemoteErrorKeepsItsText(t *testing.T) {
+func TestRemoteErrorTextIsPreserved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) {
 			return nil, context.DeadlineExceeded
@@ -112,7 +112,7 @@ func TestRemoteErrorKeepsItsText(t *testing.T) {
 }
 
 // Heartbeats get through while a large AppendEntries blocks its own connection.
-func TestHeartbeatsHaveTheirOwnConnection(t *testing.T) {
+func TestHeartbeatsUseSeparateConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
 		called := newTransport(t, network, "s2", nil)
@@ -202,7 +202,7 @@ func TestTimeouts(t *testing.T) {
 	})
 }
 
-func TestAppendTimeoutGrowsWithTheRequest(t *testing.T) {
+func TestAppendTimeoutScalesWithSize(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
 			time.Sleep(time.Hour)
@@ -217,7 +217,7 @@ func TestAppendTimeoutGrowsWithTheRequest(t *testing.T) {
 
 // A request gets its number before its connection is opened and before any byte is written.
 // Confirmations are reported only for success in the request's term.
-func TestNumbersAndConfirmations(t *testing.T) {
+func TestRequestNumbersAndConfirmations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
 		called := newTransport(t, network, "s2", nil)
@@ -289,7 +289,7 @@ func (w *writeHook) Write(b []byte) (int, error) {
 
 // If not all entries fit into one request, some are sent, and args.Entries afterwards contains only
 // those: raft relies on it.
-func TestLargeAppendIsShortened(t *testing.T) {
+func TestLargeAppendIsTruncated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got *raft.AppendEntriesRequest
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
@@ -317,7 +317,7 @@ func TestLargeAppendIsShortened(t *testing.T) {
 
 // A request of any kind for another server is rejected: the address may have been given to another
 // server.
-func TestRequestForAnotherServer(t *testing.T) {
+func TestWrongTargetIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
 			t.Errorf("raft got a %T for another server", rpc.Command)

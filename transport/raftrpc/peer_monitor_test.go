@@ -13,7 +13,7 @@ import (
 
 // When an unresponsive peer recovers, earlier AppendEntries requests are aborted. Later requests and requests to other
 // peers stay in flight.
-func TestStaleRequestsAreAbortedWhenAPeerAnswersAgain(t *testing.T) {
+func TestPeerRecoveryAbortsStaleRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		request := func(peer raft.ServerID) (*rpcConn, net.Conn) {
@@ -64,7 +64,7 @@ func TestStaleRequestsAreAbortedWhenAPeerAnswersAgain(t *testing.T) {
 }
 
 // A dial started while the peer was down is canceled when the peer recovers, because TCP could take seconds to retry.
-func TestStaleDialsAreAbortedWhenAPeerAnswersAgain(t *testing.T) {
+func TestPeerRecoveryAbortsStaleDials(t *testing.T) {
 	for name, answers := range map[string]func(*pair){
 		"a heartbeat": func(p *pair) { p.caller.onHeartbeatDone("s2", time.Now(), nil) },
 		"its start":   func(p *pair) { p.caller.onPeerStarted("s2") },

@@ -44,7 +44,7 @@ func TestProgressTimes(t *testing.T) {
 }
 
 // Progress is reset when a peer's address changes.
-func TestProgressOfAMovedPeer(t *testing.T) {
+func TestProgressResetsOnAddressChange(t *testing.T) {
 	var table progressTable
 	table.record("f", "f:1", entries(2, 7, "a"), time.Unix(1, 0))
 	table.record("f", "f:2", heartbeat(2), time.Unix(2, 0))

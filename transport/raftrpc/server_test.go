@@ -28,7 +28,7 @@ func claim(k kind, length uint32) []byte {
 }
 
 // An invalid request closes the connection and is counted. It never reaches raft and allocates almost no memory.
-func TestHostileBytes(t *testing.T) {
+func TestMalformedRequests(t *testing.T) {
 	beat := appendAppendRequest(nil, toS2, heartbeat(1))
 	good := rawFrame(kindAppend, 1, beat)
 	with := func(i int, b byte) []byte {
@@ -95,7 +95,7 @@ func TestHostileBytes(t *testing.T) {
 }
 
 // A connection that closes mid-frame is counted as an error. A close between frames is not.
-func TestConnectionEnds(t *testing.T) {
+func TestCloseMidFrameIsCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		c := p.rawConn(t)
@@ -116,7 +116,7 @@ func TestConnectionEnds(t *testing.T) {
 }
 
 // When an idle connection was closed, the peer's next request still works.
-func TestIdlePeersAreRedialled(t *testing.T) {
+func TestRedialAfterIdleClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		for range 3 {
@@ -194,7 +194,7 @@ func TestOneInflightRequestPerConnection(t *testing.T) {
 }
 
 // raft keeps the entries that it gets, so later frames must not change them.
-func TestReceivedEntriesAreOwned(t *testing.T) {
+func TestReceivedEntriesAreNotOverwritten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var kept []*raft.Log
 		p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
@@ -214,7 +214,7 @@ func TestReceivedEntriesAreOwned(t *testing.T) {
 }
 
 // Each connection closed because of a peer error is reported with the cause.
-func TestFaultsAreReported(t *testing.T) {
+func TestConnectionErrorsAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var causes []error
 		p := newPair(t, func(c *Config) {
@@ -233,7 +233,7 @@ func TestFaultsAreReported(t *testing.T) {
 }
 
 // The transport survives errors of Accept, unless the listener was closed.
-func TestAcceptErrorsAreSurvived(t *testing.T) {
+func TestAcceptErrorsAreRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
 		called := newTransport(t, network, "s2", func(c *Config) {
@@ -259,7 +259,7 @@ func (l *flakyListener) Accept() (net.Conn, error) {
 	return l.Listener.Accept()
 }
 
-func TestConfigIsChecked(t *testing.T) {
+func TestConfigValidation(t *testing.T) {
 	network := transporttest.NewMemory()
 	good := testConfig(network, newMux(t, network, "s1"), "s1")
 	for field, change := range map[string]func(*Config){

@@ -101,7 +101,7 @@ func TestPeersAreSortedAndBounded(t *testing.T) {
 }
 
 // rateWindow gives the same rates as a list of the last 200 requests.
-func TestRateAgainstAList(t *testing.T) {
+func TestRateWindowMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type request struct {
 			at    time.Time

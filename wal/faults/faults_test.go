@@ -65,7 +65,7 @@ func TestRuleApplies(t *testing.T) {
 }
 
 // Injected errors look like those of the system, and the operation is not done.
-func TestFail(t *testing.T) {
+func TestInjectedErrors(t *testing.T) {
 	root := t.TempDir()
 	i, err := New(Plan{
 		Root:  root,

@@ -17,7 +17,7 @@ import (
 
 // logged returns the lines of a member's log that contain any of parts. It omits warnings about slow operations, which
 // depend on machine load.
-func logged(t *testing.T, m *process.Member, parts ...string) (lines []string) {
+func logged(t *testing.T, m *process.Node, parts ...string) (lines []string) {
 	t.Helper()
 	log, err := os.ReadFile(m.LogFile)
 	require.NoError(t, err)
@@ -36,14 +36,14 @@ func logged(t *testing.T, m *process.Member, parts ...string) (lines []string) {
 func TestNormalOperationWithoutWarnings(t *testing.T) {
 	program := process.TestProgram(t)
 	c := process.TestCluster(t, program, 3)
-	var members []*process.Member
+	var members []*process.Node
 	for _, m := range c.Members { // includes the leader
 		require.NoError(t, m.Stop())
 		require.NoError(t, m.Start())
 		require.NoError(t, m.WaitReady(t.Context()))
 	}
 	members = append(members, c.Members...)
-	start := func(name string, flags ...string) *process.Member {
+	start := func(name string, flags ...string) *process.Node {
 		m, err := process.New(program, t.TempDir(), name)
 		require.NoError(t, err)
 		m.Extra = flags

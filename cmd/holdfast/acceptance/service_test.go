@@ -29,7 +29,7 @@ type manager struct {
 }
 
 // manage connects a member to a fake service manager, and sets its extra arguments.
-func manage(t *testing.T, m *process.Member, args ...string) manager {
+func manage(t *testing.T, m *process.Node, args ...string) manager {
 	path := filepath.Join(t.TempDir(), "notify")
 	socket, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	require.NoError(t, err)

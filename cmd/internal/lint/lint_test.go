@@ -163,7 +163,7 @@ func checkReach(p goPackage) (problems []string) {
 	return problems
 }
 
-func TestImportsViolations(t *testing.T) {
+func TestImportViolations(t *testing.T) {
 	for _, p := range []goPackage{
 		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/wal"}},
 		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/node/replica"}},
@@ -480,14 +480,14 @@ func receiverName(d *ast.FuncDecl) string {
 	return name
 }
 
-// guestFolders lists the directories compiled into the simulator's guest, whose system calls must also work in the
+// guestDirs lists the directories compiled into the simulator's guest, whose system calls must also work in the
 // guest.
-var guestFolders = []string{"kernel/", "node/", "wal/", "transport/", "httpd/"}
+var guestDirs = []string{"kernel/", "node/", "wal/", "transport/", "httpd/"}
 
 // findSystemAccess reports guest code that bypasses package os and transport.Network, except in platform-specific
 // files.
 func findSystemAccess(name, content string, file *ast.File, report func(ast.Node, string)) {
-	inGuest := slices.ContainsFunc(guestFolders, func(r string) bool { return strings.HasPrefix(name, r) })
+	inGuest := slices.ContainsFunc(guestDirs, func(r string) bool { return strings.HasPrefix(name, r) })
 	tagged := strings.Contains(content, "//go:build ") || strings.HasSuffix(name, "_wasip1.go") ||
 		strings.HasSuffix(name, "_linux.go")
 	if !inGuest || tagged {
@@ -528,7 +528,7 @@ func checkPackageDocs(files map[string]string) (problems []string) {
 	return problems
 }
 
-func TestFilesViolations(t *testing.T) {
+func TestFileViolations(t *testing.T) {
 	for _, text := range []string{
 		"// TO" + "DO: later", "x // FIX" + "ME", "see ../sha" + "red/design", "cd /wo" + "rk/main", "(/ro" + "ot/go)",
 	} {

@@ -13,7 +13,7 @@ import (
 
 // The daemon has no type errors, such as constants that overflow, on a 32-bit platform. Type checking is much faster
 // than compiling.
-func TestDaemonOn32Bits(t *testing.T) {
+func TestDaemonBuildsFor32Bit(t *testing.T) {
 	config := &packages.Config{
 		Mode: packages.LoadAllSyntax,
 		Env:  append(os.Environ(), "GOOS=linux", "GOARCH=arm", "CGO_ENABLED=0"),

@@ -40,7 +40,7 @@ func checkBoundaries(p goPackage) (problems []string) {
 	return problems
 }
 
-func TestBoundariesViolations(t *testing.T) {
+func TestBoundaryViolations(t *testing.T) {
 	for _, c := range []struct {
 		from, to string
 		problems int

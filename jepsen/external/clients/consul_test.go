@@ -14,7 +14,7 @@ import (
 
 // consulNode is a running node with Consul's Go client for it.
 type consulNode struct {
-	*process.Member
+	*process.Node
 	*api.Client
 	peer string // host:port
 }

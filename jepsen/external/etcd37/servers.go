@@ -23,7 +23,7 @@ func Start(t *testing.T, members int, flags ...string) *process.Cluster {
 }
 
 // StartReference starts a single etcd member that does not sync its writes, and stops it during test cleanup.
-func StartReference(t *testing.T) *process.Member {
+func StartReference(t *testing.T) *process.Node {
 	return start(t, "etcd37", 1, []string{"--unsafe-no-fsync", "--log-level=error"}).Members[0]
 }
 

@@ -53,7 +53,7 @@ postgresql:
 
 // A node is a PostgreSQL server and the Patroni instance that manages it.
 type node struct {
-	*process.Member
+	*process.Node
 	dir string // holds the configuration and PostgreSQL's data
 	api string // URL of Patroni's REST API
 }

@@ -19,7 +19,7 @@ const undisturbed = `2026-12-18 15:58:00.692 UTC [9420] LOG:  database system is
 `
 
 // Only lines after the given offset count, and any promotion or demotion message is a failure.
-func TestSaid(t *testing.T) {
+func TestReportReadsLog(t *testing.T) {
 	const start = "2026-12-18 15:58:02,344 INFO: promoted self to leader by acquiring session lock\n"
 	for _, c := range []struct {
 		name, more string
@@ -60,7 +60,7 @@ func TestSaid(t *testing.T) {
 }
 
 // A restart, demotion or timeline change counts as a loss, even if the node is the primary again at the next check.
-func TestLook(t *testing.T) {
+func TestReportDetectsPrimaryChange(t *testing.T) {
 	good := nodeStatus{State: "running", Role: "master", Timeline: 1, Started: "2026-12-18 15:58:00"}
 	require.True(t, good.primary())
 	for name, change := range map[string]func(*nodeStatus){

@@ -226,7 +226,7 @@ func (r *run) injectFaults(ctx context.Context) error {
 }
 
 // pick returns the leader if leader is true, and a running follower otherwise.
-func (r *run) pick(ctx context.Context, leader bool) (*process.Member, error) {
+func (r *run) pick(ctx context.Context, leader bool) (*process.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if leader {

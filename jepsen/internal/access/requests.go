@@ -31,8 +31,8 @@ var (
 
 // Patterns lists the key patterns that Draw grants and revokes.
 var Patterns = []string{
-	"/rights/a", "/rights/a*", "/rights/a/*", "/rights/d", "/rights/d/*", "/rights/d*", "/rights/d/a", "/rights/e",
-	"/rights", "/rights/*", "/rights*",
+	"/access/a", "/access/a*", "/access/a/*", "/access/d", "/access/d/*", "/access/d*", "/access/d/a", "/access/e",
+	"/access", "/access/*", "/access*",
 }
 
 // Subjects holds the role, user, password and token that Draw may use in a request.

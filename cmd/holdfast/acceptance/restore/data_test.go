@@ -70,7 +70,7 @@ func (r *run) makeBackup(dir string) error {
 }
 
 // change modifies, deletes and adds some keys in each table.
-func (r *run) change(m *process.Member) error {
+func (r *run) change(m *process.Node) error {
 	var wg sync.WaitGroup
 	failed := make(chan error, tables)
 	keys := r.Keys / tables
@@ -95,7 +95,7 @@ func (r *run) change(m *process.Member) error {
 }
 
 // send writes or deletes a node.
-func (r *run) send(m *process.Member, method, key, value string) error {
+func (r *run) send(m *process.Node, method, key, value string) error {
 	request, err := http.NewRequestWithContext(r.ctx, method, m.ClientURL+"/v2/keys"+key,
 		strings.NewReader(url.Values{"value": {value}}.Encode()))
 	if err != nil {

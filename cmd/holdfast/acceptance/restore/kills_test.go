@@ -91,7 +91,7 @@ func (r *run) killDuringBackups() error {
 }
 
 // pick returns the leader and a follower.
-func (r *run) pick() (leader, follower *process.Member, err error) {
+func (r *run) pick() (leader, follower *process.Node, err error) {
 	if leader, err = r.cluster.Leader(r.ctx); err == nil {
 		follower, err = r.cluster.Follower(r.ctx)
 	}
@@ -99,7 +99,7 @@ func (r *run) pick() (leader, follower *process.Member, err error) {
 }
 
 // kill kills a member and logs the kill point.
-func (r *run) kill(m *process.Member, role, moment string) error {
+func (r *run) kill(m *process.Node, role, moment string) error {
 	r.Kills++
 	r.logf("killed %s, %s, %s", m.Name, role, moment)
 	return m.Kill()
@@ -155,7 +155,7 @@ func (r *run) killDuringBackup(k backupKill, id string) error {
 }
 
 // expectBackup checks that a backup contains the changed state, and that earlier attempts left no files.
-func (r *run) expectBackup(m *process.Member, id string, p place) error {
+func (r *run) expectBackup(m *process.Node, id string, p place) error {
 	if err := checkFiles(p); err != nil {
 		return err
 	}
@@ -265,7 +265,7 @@ func (r *run) killDuringRestore(k restoreKill, p place) error {
 
 // await waits until a member reports that the restore of the old state has reached a given point. The context is
 // canceled when the restore finishes.
-func await(restoring context.Context, m *process.Member, reached func([]backup.TableProgress) bool) error {
+func await(restoring context.Context, m *process.Node, reached func([]backup.TableProgress) bool) error {
 	for restoring.Err() == nil {
 		p, err := restoreProgress(m)
 		if err != nil {
@@ -279,7 +279,7 @@ func await(restoring context.Context, m *process.Member, reached func([]backup.T
 }
 
 // restoreProgress queries a member for the status of the most recent restore.
-func restoreProgress(m *process.Member) (p *backup.RestoreProgress, err error) {
+func restoreProgress(m *process.Node) (p *backup.RestoreProgress, err error) {
 	response, err := http.Get(m.ClientURL + "/api/v1/restore")
 	if err != nil {
 		return nil, err

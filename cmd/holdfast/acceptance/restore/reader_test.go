@@ -32,7 +32,7 @@ func tableName(i int) string { return fmt.Sprintf("t%02d", i) }
 type state [tables]string
 
 // readTable returns the hash of all nodes of a table, with their values and indices.
-func readTable(ctx context.Context, m *process.Member, table int) (string, error) {
+func readTable(ctx context.Context, m *process.Node, table int) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet,
@@ -59,7 +59,7 @@ func readTable(ctx context.Context, m *process.Member, table int) (string, error
 	return "", fmt.Errorf("list table %s of %s: status %d", tableName(table), m.Name, response.StatusCode)
 }
 
-func readState(ctx context.Context, m *process.Member) (s state, err error) {
+func readState(ctx context.Context, m *process.Node) (s state, err error) {
 	for i := range s {
 		if s[i], err = readTable(ctx, m, i); err != nil {
 			return s, err
@@ -70,7 +70,7 @@ func readState(ctx context.Context, m *process.Member) (s state, err error) {
 
 // reader reads the tables in turn, each time from a different member.
 type reader struct {
-	members []*process.Member
+	members []*process.Node
 
 	mu    sync.Mutex
 	known [tables]map[string]bool // the valid states of each table

@@ -65,7 +65,7 @@ func partsOfTwoStates(t *testing.T, program process.Program) {
 		require.NoError(t, err)
 		return s
 	}
-	reads := &reader{members: []*process.Member{m}}
+	reads := &reader{members: []*process.Node{m}}
 	reads.allow(write("old", 2))
 	reads.allow(write("new", 2))
 	read := func() (int, error) {

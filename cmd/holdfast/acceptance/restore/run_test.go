@@ -149,7 +149,7 @@ func (r *run) memory() []memory {
 		// A stopped member reports zero usage.
 		used, _ := m.Usage()
 		all[i] = memory{now: used.Resident, peak: used.Peak}
-		_ = m.ForgetPeak()
+		_ = m.ResetPeak()
 	}
 	return all
 }
@@ -197,7 +197,7 @@ func (r *run) saveAll(id string) error {
 	return nil
 }
 
-func (r *run) save(m *process.Member, id string, p place) error {
+func (r *run) save(m *process.Node, id string, p place) error {
 	_, err := r.holdfast(m, "backup", "create", "--backup-id", id, "--location", p.location())
 	if err == nil {
 		r.Backups++
@@ -205,7 +205,7 @@ func (r *run) save(m *process.Member, id string, p place) error {
 	return err
 }
 
-func (r *run) restore(m *process.Member, id, location, mode string) error {
+func (r *run) restore(m *process.Node, id, location, mode string) error {
 	_, err := r.holdfast(m, "restore", "--backup-id", id, "--location", location, "--mode", mode)
 	if err == nil {
 		r.Restores++
@@ -215,7 +215,7 @@ func (r *run) restore(m *process.Member, id, location, mode string) error {
 
 // holdfast runs a CLI command against a member. If that member is killed, the command can query the others for the
 // restore's progress.
-func (r *run) holdfast(m *process.Member, args ...string) (string, error) {
+func (r *run) holdfast(m *process.Node, args ...string) (string, error) {
 	endpoints := append([]string{m.ClientURL}, r.cluster.URLs()...)
 	out, err := exec.CommandContext(r.ctx, r.Program.Path,
 		append(args, "--endpoints", strings.Join(endpoints, ","))...).CombinedOutput()
@@ -226,7 +226,7 @@ func (r *run) holdfast(m *process.Member, args ...string) (string, error) {
 }
 
 // expect waits until a member has the given state.
-func (r *run) expect(m *process.Member, want state) error {
+func (r *run) expect(m *process.Node, want state) error {
 	for deadline := time.Now().Add(readyTimeout); ; {
 		got, err := readState(r.ctx, m)
 		if err == nil && got == want {
@@ -251,7 +251,7 @@ func (r *run) pause() {
 	}
 }
 
-func (r *run) start(m *process.Member) error {
+func (r *run) start(m *process.Node) error {
 	ctx, cancel := context.WithTimeout(r.ctx, readyTimeout)
 	defer cancel()
 	if err := m.Start(); err != nil {

@@ -29,7 +29,7 @@ const maxCorruptedGrowth = 64 << 20
 var errRejected = errors.New("rejected")
 
 // snapshotRequest downloads a snapshot, or with PUT restores archive.
-func (r *run) snapshotRequest(method string, m *process.Member, archive []byte) ([]byte, error) {
+func (r *run) snapshotRequest(method string, m *process.Node, archive []byte) ([]byte, error) {
 	req, err := http.NewRequestWithContext(r.ctx, method, m.ClientURL+"/v1/snapshot", bytes.NewReader(archive))
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (r *run) snapshots() error {
 		}
 	}
 	var changed, old []byte
-	err := r.whileLeaderIsKilled(0, func(follower *process.Member) error {
+	err := r.whileLeaderIsKilled(0, func(follower *process.Node) error {
 		return r.eventually(func() (err error) {
 			changed, err = r.snapshotRequest(http.MethodGet, follower, nil)
 			return err
@@ -92,7 +92,7 @@ func (r *run) snapshots() error {
 	took := time.Since(began)
 	for i := range r.SnapshotKills {
 		err := r.whileLeaderIsKilled(took*time.Duration(i+1)/time.Duration(r.SnapshotKills+1),
-			func(follower *process.Member) error {
+			func(follower *process.Node) error {
 				return r.restoreSnapshot(follower, [][]byte{old, changed}[i%2], []state{r.old, r.changed}[i%2])
 			})
 		if err != nil {
@@ -109,7 +109,7 @@ func (r *run) snapshots() error {
 }
 
 // whileLeaderIsKilled calls f with a follower, kills the leader after a delay, and restarts it when f has returned.
-func (r *run) whileLeaderIsKilled(delay time.Duration, f func(follower *process.Member) error) error {
+func (r *run) whileLeaderIsKilled(delay time.Duration, f func(follower *process.Node) error) error {
 	leader, follower, err := r.pick()
 	if err != nil {
 		return err
@@ -119,7 +119,7 @@ func (r *run) whileLeaderIsKilled(delay time.Duration, f func(follower *process.
 	return errors.Join(f(follower), <-killed, r.start(leader))
 }
 
-func (r *run) restoreSnapshot(m *process.Member, archive []byte, want state) error {
+func (r *run) restoreSnapshot(m *process.Node, archive []byte, want state) error {
 	if _, err := r.snapshotRequest(http.MethodPut, m, archive); err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (r *run) restoreSnapshot(m *process.Member, archive []byte, want state) err
 }
 
 // commonHash waits until all members have the same state hash, and returns it.
-func (r *run) commonHash(members ...*process.Member) (hash string, err error) {
+func (r *run) commonHash(members ...*process.Node) (hash string, err error) {
 	err = r.eventually(func() error {
 		for i, m := range members {
 			var reported struct {

@@ -114,7 +114,7 @@ func TestLeaderFailures(t *testing.T) {
 }
 
 // get reads the keys with a prefix at a revision directly from a member.
-func get(t *testing.T, m *process.Member, prefix string, revision int64) (*clientv3.GetResponse, error) {
+func get(t *testing.T, m *process.Node, prefix string, revision int64) (*clientv3.GetResponse, error) {
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop()})
 	require.NoError(t, err)
 	defer client.Close()
@@ -130,7 +130,7 @@ func compacted(t *testing.T, cluster *process.Cluster) bool {
 }
 
 // stored returns a resource's objects at a revision according to a member.
-func stored(t *testing.T, m *process.Member, resource string, revision int64) objects {
+func stored(t *testing.T, m *process.Node, resource string, revision int64) objects {
 	response, err := get(t, m, "/registry/"+resource+"/default/", revision)
 	require.NoError(t, err)
 	all := objects{}
@@ -141,7 +141,7 @@ func stored(t *testing.T, m *process.Member, resource string, revision int64) ob
 }
 
 // startAPIServer starts the kube-apiserver in PATH, and waits until it is ready.
-func startAPIServer(t *testing.T, cluster *process.Cluster, flags ...string) (*process.Member, *client) {
+func startAPIServer(t *testing.T, cluster *process.Cluster, flags ...string) (*process.Node, *client) {
 	executable, err := exec.LookPath("kube-apiserver")
 	require.NoError(t, err, "install kubernetes-server 1.34 from conda-forge")
 	url, err := process.FreeURL()

@@ -24,7 +24,7 @@ func TestMigration(t *testing.T) {
 	source := etcd37.StartReference(t)
 	target := etcd37.Start(t, 3)
 	relay := process.TestRelay(t, source.ClientURL)
-	server, api := startAPIServer(t, &process.Cluster{Members: []*process.Member{{ClientURL: relay.URL}}},
+	server, api := startAPIServer(t, &process.Cluster{Members: []*process.Node{{ClientURL: relay.URL}}},
 		"--etcd-compaction-interval=5s")
 	// write runs a writer until it has made progress.
 	write := func(w *workload, writer int) {
@@ -94,7 +94,7 @@ func TestMigration(t *testing.T) {
 }
 
 // flush commits a write that changes no keys, and so waits for the writes that a member has already proposed.
-func flush(t *testing.T, m *process.Member) {
+func flush(t *testing.T, m *process.Node) {
 	client, err := clientv3.New(clientv3.Config{Endpoints: []string{m.ClientURL}, Logger: zap.NewNop()})
 	require.NoError(t, err)
 	defer client.Close()

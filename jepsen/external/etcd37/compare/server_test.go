@@ -34,7 +34,7 @@ type server struct {
 	mirrors   map[int64]*server             // by watch ID; see createMirror
 }
 
-func connect(t *testing.T, m *process.Member, useGateway bool) *server {
+func connect(t *testing.T, m *process.Node, useGateway bool) *server {
 	conn, err := grpc.NewClient(m.ClientURL[len("http://"):], grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 	require.NoError(t, err)

@@ -29,7 +29,7 @@ const listFile = "../../../../cmd/holdfast/internal/agent/testdata/etcd-flags.tx
 
 var update = flag.Bool("update", false, "regenerate "+listFile)
 
-func TestListOfFlagsIsCurrent(t *testing.T) {
+func TestFlagListIsCurrent(t *testing.T) {
 	kinds := flagsOfMain(t)
 	set := flag.NewFlagSet("etcd", flag.ContinueOnError)
 	embed.NewConfig().AddFlags(set)

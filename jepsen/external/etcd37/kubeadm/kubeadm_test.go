@@ -147,7 +147,7 @@ func (n *node) join() *exec.Cmd {
 }
 
 // startPod waits until kubeadm has written the manifest of a static pod, and runs command with the pod's flags.
-func (n *node) startPod(name string, command ...string) *process.Member {
+func (n *node) startPod(name string, command ...string) *process.Node {
 	var pod struct {
 		Spec struct{ Containers []struct{ Command []string } }
 	}

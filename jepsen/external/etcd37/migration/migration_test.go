@@ -41,7 +41,7 @@ func value() string    { return rand.Text() + rand.Text() + rand.Text() + rand.T
 
 // migrate imports source into a new cluster while change is called repeatedly. It first kills one import halfway
 // through the copy and one halfway through the cutover. contents must return the same for both stores afterward.
-func migrate(t *testing.T, source *process.Member, change func(i int) error, contents func(url string) []string) {
+func migrate(t *testing.T, source *process.Node, change func(i int) error, contents func(url string) []string) {
 	target := etcd37.Start(t, 3)
 	writing, stop := context.WithCancel(t.Context())
 	var writer sync.WaitGroup

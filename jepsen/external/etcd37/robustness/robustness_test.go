@@ -120,7 +120,7 @@ func record(t *testing.T, kind traffic.Traffic) []report.ClientReport {
 	}
 	progress()
 	for i := range *kills {
-		victim, err := []func(context.Context) (*process.Member, error){cluster.Leader, cluster.Follower}[i%2](ctx)
+		victim, err := []func(context.Context) (*process.Node, error){cluster.Leader, cluster.Follower}[i%2](ctx)
 		require.NoError(t, err)
 		require.NoError(t, victim.Kill())
 		progress()

@@ -1,0 +1,94 @@
+package jepsen
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The catch-up time of a restarted member starts when it runs Raft with a leader in the quiet period, and ends when it
+// has applied all earlier entries.
+func TestCatchUpAfterRestart(t *testing.T) {
+	run := func(bend func(*Run)) *Run {
+		r := &Run{
+			QuietAt: 100, End: 1000, Election: 100,
+			Roles: []Role{
+				{Member: "n1", Life: 1, At: 1, State: "leader", Term: 2},
+				{Member: "n3", Life: 1, At: 1, State: "follower", Term: 2},
+				{Member: "n3", Life: 2, At: 200, State: "follower", Term: 2},
+			},
+			Commits: []Commit{
+				{Member: "n3", Life: 1, At: 10, LogIndex: 4},
+				{Member: "n1", Life: 1, At: 20, LogIndex: 9},
+				{Member: "n3", Life: 2, At: 190, LogIndex: 3, Restored: true},
+				{Member: "n3", Life: 2, At: 210, LogIndex: 8},
+				{Member: "n1", Life: 1, At: 300, LogIndex: 10},
+				{Member: "n3", Life: 2, At: 450, LogIndex: 9},
+			},
+		}
+		bend(r)
+		return r
+	}
+	for _, c := range []struct {
+		name string
+		bend func(*Run)
+		want []Restart
+		red  bool
+	}{
+		{name: "catches up late", bend: func(*Run) {}, want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}}, red: true},
+		{name: "in time", bend: func(r *Run) { r.Election = 125 }, want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}}},
+		{
+			name: "nobody knows what is in time",
+			bend: func(r *Run) { r.Election = 0 },
+			want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}},
+		},
+		{
+			name: "slowly",
+			bend: func(r *Run) { r.Commits[3].At = 300 },
+			want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}},
+			red:  true,
+		},
+		{name: "slowly, with short requests", bend: func(r *Run) {
+			r.Commits[3].At = 300
+			r.ShortRequests = true
+		}, want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}}},
+		{
+			name: "short requests do not excuse a pause",
+			bend: func(r *Run) { r.ShortRequests = true },
+			want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}},
+			red:  true,
+		},
+		{
+			name: "never",
+			bend: func(r *Run) { r.Commits = r.Commits[:5] },
+			want: []Restart{{Member: "n3", At: 200, CatchUpTime: 800}},
+			red:  true,
+		},
+		{
+			name: "has all of it from its disk",
+			bend: func(r *Run) { r.Commits[2].LogIndex = 9 },
+			want: []Restart{{Member: "n3", At: 200, CatchUpTime: 0}},
+		},
+		{name: "the leader was elected later", bend: func(r *Run) {
+			r.Roles = append(r.Roles, Role{Member: "n1", Life: 1, At: 400, State: "leader", Term: 3})
+		}, want: []Restart{{Member: "n3", At: 400, CatchUpTime: 50}}},
+		{name: "an election behind it", bend: func(r *Run) {
+			r.Roles = append(r.Roles, Role{Member: "n1", Life: 1, At: 460, State: "leader", Term: 3})
+		}, want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}}, red: true},
+		{name: "among faults", bend: func(r *Run) { r.QuietAt = 201 }, want: nil},
+		{name: "there was no calm", bend: func(r *Run) { r.QuietAt = 0 }, want: nil},
+		{name: "was destroyed", bend: func(r *Run) { r.Absent = map[string]bool{"n3": true} }, want: nil},
+		{name: "died once more", bend: func(r *Run) {
+			r.Roles = append(r.Roles, Role{Member: "n3", Life: 3, At: 990, State: "follower", Term: 2})
+		}, want: []Restart{{Member: "n3", At: 990, CatchUpTime: 10}}},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r := run(c.bend)
+			require.Equal(t, c.want, r.Restarts())
+			found := checkService(r, Limits{}).Findings
+			require.Equal(t, c.red, len(found) > 0, "%v", found)
+		})
+	}
+	require.EqualValues(t, 250*time.Nanosecond, run(func(*Run) {}).Restarts()[0].CatchUpTime)
+}

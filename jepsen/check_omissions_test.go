@@ -1,0 +1,367 @@
+package jepsen
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Tests for responses that omit fields but contain no wrong values.
+
+func omitsFields(s *runBuilder) {
+	everything(s)
+	s.do(Operation{Op: Write, Key: "/o/k", Arg: "o-1"})
+	s.do(Operation{Op: Write, Key: "/o/k", Arg: "o-2"})
+	s.do(Operation{Op: Delete, Key: "/o/k"})
+	s.do(Operation{Op: Write, Key: "/o/d/x", Arg: "o-3"})
+	s.do(Operation{Op: Read, Key: "/o/d"})
+	s.do(Operation{Op: List, Key: "/o/d"})
+	s.do(Operation{Op: Refresh, Key: "/o/d", TTL: 100})
+	s.do(Operation{Op: Refresh, Key: "/o/d/x", TTL: 90})
+	s.do(Operation{Op: Read, Key: "/o/d/x"})
+	s.do(Operation{Op: Read, Key: "/o/d"})
+	s.do(Operation{Op: List, Key: "/o"})
+	s.do(Operation{Op: CAD, Key: "/o/d/x", PrevIndex: 1}) // 101
+	s.do(Operation{Op: List, Key: "/"})
+	s.do(Operation{Op: RemoveAll, Key: "/o"})
+}
+
+// last returns the last operation of kind k on key.
+func last(s *runBuilder, k Kind, key string) *Operation {
+	for i := len(s.r.History) - 1; i >= 0; i-- {
+		if o := &s.r.History[i]; o.Op == k && o.Key == key {
+			return o
+		}
+	}
+	s.t.Fatalf("no %s of %s", k, key)
+	return nil
+}
+
+func TestOrderDetectsOmissions(t *testing.T) {
+	shows := func(o *Operation, v string) { o.Echoed = &v }
+	requireDetects(t, "order", omitsFields, []corruption{
+		{
+			name:     "a write has no createdIndex",
+			describe: func(s *runBuilder) { find(s, Write, OK).CreatedIndex = 0 },
+			want:     "createdIndex 0",
+		},
+		{
+			name:     "an in-order create has no createdIndex",
+			describe: func(s *runBuilder) { find(s, InOrder, OK).CreatedIndex = 0 },
+			want:     "createdIndex 0",
+		},
+		{
+			name:     "a delete has no createdIndex",
+			describe: func(s *runBuilder) { last(s, Delete, "/o/k").CreatedIndex = 0 },
+			want:     "createdIndex 0",
+		},
+		{name: "a write over a key has no prevNode", describe: func(s *runBuilder) {
+			o := last(s, Write, "/o/k")
+			o.PrevModified = 0
+			o.Result = ""
+		}, want: "replacing index 0"},
+		{
+			name:     "its prevNode has no value",
+			describe: func(s *runBuilder) { last(s, Write, "/o/k").Result = "" },
+			want:     `reports replacing ""`,
+		},
+		{
+			name:     "its prevNode has another value",
+			describe: func(s *runBuilder) { last(s, Write, "/o/k").Result = "o-0" },
+			want:     `reports replacing "o-0"`,
+		},
+		{
+			name:     "an update has no prevNode",
+			describe: func(s *runBuilder) { find(s, Update, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a swap has no prevNode",
+			describe: func(s *runBuilder) { find(s, CAS, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a delete has no prevNode",
+			describe: func(s *runBuilder) { last(s, Delete, "/o/k").PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a compare-and-delete has no prevNode",
+			describe: func(s *runBuilder) { find(s, CAD, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a refresh has no prevNode",
+			describe: func(s *runBuilder) { find(s, Refresh, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "the removal of a directory has no prevNode",
+			describe: func(s *runBuilder) { find(s, RemoveAll, OK).PrevModified = 0 },
+			want:     "replacing index 0",
+		},
+		{
+			name:     "a write shows another value",
+			describe: func(s *runBuilder) { shows(last(s, Write, "/o/k"), "o-1") },
+			want:     `has the value "o-1"`,
+		},
+		{
+			name:     "a write shows no value",
+			describe: func(s *runBuilder) { shows(find(s, Write, OK), "") },
+			want:     `has the value ""`,
+		},
+		{
+			name:     "a refresh shows another value",
+			describe: func(s *runBuilder) { shows(last(s, Refresh, "/o/d/x"), "") },
+			want:     `has the value ""`,
+		},
+		{
+			name:     "a delete shows a value",
+			describe: func(s *runBuilder) { shows(last(s, Delete, "/o/k"), "o-2") },
+			want:     `has the value "o-2"`,
+		},
+		{
+			name:     "a directory is not called one",
+			describe: func(s *runBuilder) { find(s, MakeDir, OK).Dir = false },
+			want:     "the response has dir=false",
+		},
+		{
+			name:     "a change has no action",
+			describe: func(s *runBuilder) { find(s, Write, OK).Action = "" },
+			want:     `has action ""`,
+		},
+		{name: "a change has no key", describe: func(s *runBuilder) { find(s, Write, OK).Node = "/" }, want: "has key /"},
+		{
+			name:     "an in-order create shows the directory",
+			describe: func(s *runBuilder) { find(s, InOrder, OK).Node = "" },
+			want:     "has key /q",
+		},
+		{
+			name:     "a change has no X-Etcd-Index",
+			describe: func(s *runBuilder) { find(s, Write, OK).EtcdIndex = 0 },
+			want:     "has X-Etcd-Index 0",
+		},
+		{
+			name:     "a change has no modifiedIndex",
+			describe: func(s *runBuilder) { find(s, Write, OK).ModifiedIndex = 0 },
+			want:     "acknowledged without an index",
+		},
+		{
+			name:     "a read has no X-Etcd-Index",
+			describe: func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 0 },
+			want:     "a response without an index",
+		},
+		{
+			name:     "a refusal has no index",
+			describe: func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 0 },
+			want:     "a response without an index",
+		},
+		{
+			name:     "a read has no modifiedIndex",
+			describe: func(s *runBuilder) { find(s, Read, OK).ModifiedIndex = 0 },
+			want:     "from index 0 (created",
+		},
+		{
+			name:     "a read has no createdIndex",
+			describe: func(s *runBuilder) { find(s, LocalRead, OK).CreatedIndex = 0 },
+			want:     "(created at 0)",
+		},
+		{
+			name:     "a read shows another key",
+			describe: func(s *runBuilder) { find(s, Read, OK).Node = "/o" },
+			want:     "a different node",
+		},
+		{
+			name:     "a listing is not called a directory",
+			describe: func(s *runBuilder) { last(s, List, "/o/d").Dir = false },
+			want:     "returned dir=false",
+		},
+		{
+			name:     "a failed swap does not say what it met",
+			describe: func(s *runBuilder) { find(s, CAS, Fail).Result = "" },
+			want:     "reported the current value as",
+		},
+		{
+			name:     "a failed delete does not say what it met",
+			describe: func(s *runBuilder) { last(s, CAD, "/o/d/x").PrevModified = 0 },
+			want:     "reported the current value as",
+		},
+		{
+			name:     "a directory shows a ttl that it has not",
+			describe: func(s *runBuilder) { last(s, List, "/o/d").TTLLeft = 3 },
+			want:     "the key had no TTL",
+		},
+		{name: "a listing a TTL of a directory that has none", describe: func(s *runBuilder) {
+			o := &s.r.History[s.do(Operation{Op: List, Key: "/"})]
+			for i := range o.Nodes {
+				o.Nodes[i].TTLLeft = 3
+			}
+		}, want: "the key had no TTL"},
+	})
+}
+
+func TestTTLDetectsOmissions(t *testing.T) {
+	requireDetects(t, "ttl", omitsFields, []corruption{
+		{
+			name:     "a write shows no ttl",
+			describe: func(s *runBuilder) { last(s, Write, "/a/t").TTLLeft = 0 },
+			want:     "(0 if none)",
+		},
+		{
+			name:     "a refresh shows no ttl",
+			describe: func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 0 },
+			want:     "(0 if none)",
+		},
+		{
+			name:     "a refresh shows less than it was given",
+			describe: func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 89 },
+			want:     "a TTL of 89 s",
+		},
+		{
+			name:     "a read shows no ttl",
+			describe: func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 0 },
+			want:     "of which at least",
+		},
+		{
+			name:     "a read shows too little",
+			describe: func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 80 },
+			want:     "of which at least",
+		},
+		{name: "a listing shows no ttl", describe: func(s *runBuilder) {
+			o := last(s, List, "/o")
+			for i := range o.Nodes {
+				o.Nodes[i].TTLLeft = 0
+			}
+		}, want: "of which at least"},
+	})
+	s := newRunBuilder(t) // a key that may have expired can be omitted
+	s.do(Operation{Op: Write, Key: "/t", Arg: "x", TTL: 1})
+	s.now += 500 * ms
+	s.r.History[s.do(Operation{Op: Read, Key: "/t"})].TTLLeft = 0
+	require.Empty(t, findings(t, s.end(), "ttl"))
+}
+
+// Only clock stalls during the lifetime of a key extend it.
+func TestTTLAllowsForClockStalls(t *testing.T) {
+	late := func(stalls func(set int64) []Stall) []Finding {
+		s := newRunBuilder(t)
+		set := s.now
+		s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
+		for range 12 {
+			s.now += 500 * ms
+			s.entry()
+		}
+		s.pass(time.Second)
+		s.r.Stalls = stalls(set)
+		return findings(t, s.end(), "ttl")
+	}
+	sec := 1000 * ms
+	require.Empty(t, late(func(set int64) []Stall { return []Stall{{From: set + sec/2, To: set + 5*sec}} }))
+	require.Empty(t, late(func(set int64) []Stall {
+		return []Stall{{From: set - 3*sec, To: set + sec/2}, {From: set + sec, To: set + 2*sec}}
+	}), "two that touch it")
+	for name, stalls := range map[string]func(set int64) []Stall{
+		"none":        func(int64) []Stall { return nil },
+		"before":      func(set int64) []Stall { return []Stall{{From: set - 6*sec, To: set}} },
+		"after":       func(set int64) []Stall { return []Stall{{From: set + 10*sec, To: set + 20*sec}} },
+		"not so long": func(set int64) []Stall { return []Stall{{From: set + sec, To: set + 2*sec}} },
+	} {
+		found := late(stalls)
+		require.NotEmpty(t, found, name)
+		require.Contains(t, found[0].Detail, "expired late", name)
+	}
+}
+
+func TestWatchDetectsOmissions(t *testing.T) {
+	requireDetects(t, "watch", watches1, []corruption{
+		{
+			name:     "an event has no createdIndex",
+			describe: func(s *runBuilder) { watchAt(s, 0).Events[0].CreatedIndex = 0 },
+			want:     "the log contains",
+		},
+		{
+			name:     "an event has no prevNode",
+			describe: func(s *runBuilder) { watchAt(s, 5).Events[0].PrevIndex = 0 },
+			want:     "the log contains",
+		},
+		{name: "the prevNode of an event has no value", describe: func(s *runBuilder) {
+			for i := range watchAt(s, 6).Events {
+				watchAt(s, 6).Events[i].PrevValue = ""
+			}
+		}, want: "the log contains"},
+	})
+}
+
+// The search also checks the previous node reported in each response.
+func TestLinearizableChecksPrevNode(t *testing.T) {
+	good := func(s *runBuilder) {
+		s.do(Operation{Op: Write, Key: "/r", Arg: "a"})
+		s.do(Operation{Op: Write, Key: "/r", Arg: "b"})
+		s.do(Operation{Op: Update, Key: "/r", Arg: "c"})
+		s.do(Operation{Op: Write, Key: "/d/x", Arg: "d"})
+		s.do(Operation{Op: Write, Key: "/d/x", Arg: "e"})
+		s.do(Operation{Op: RemoveAll, Key: "/d"})
+	}
+	requireDetects(t, "linearizable", good, []corruption{
+		{
+			name:     "a write replaced another value",
+			describe: func(s *runBuilder) { s.r.History[1].Result = "z" },
+			want:     "on /r",
+		},
+		{
+			name:     "an update replaced another value",
+			describe: func(s *runBuilder) { s.r.History[2].Result = "a" },
+			want:     "on /r",
+		},
+		{
+			name:     "a first write replaced something",
+			describe: func(s *runBuilder) { s.r.History[0].Result = "z" },
+			want:     "on /r",
+		},
+	})
+	requireDetects(t, "order", good, []corruption{
+		{
+			name:     "below a directory that is removed",
+			describe: func(s *runBuilder) { s.r.History[4].Result = "z" },
+			want:     `reports replacing "z"`,
+		},
+		{
+			name:     "another index",
+			describe: func(s *runBuilder) { s.r.History[1].PrevModified++ },
+			want:     "reports replacing index",
+		},
+		{
+			name:     "an index of nothing",
+			describe: func(s *runBuilder) { s.r.History[3].PrevModified = 1 },
+			want:     "reports replacing index 1",
+		},
+	})
+}
+
+// A final read without an index does not prove that the acknowledged write survived.
+func TestOrderDetectsMissingIndex(t *testing.T) {
+	requireDetects(t, "order", confirmed, []corruption{
+		{
+			name:     "a read has no modifiedIndex",
+			describe: func(s *runBuilder) { s.r.History[4].ModifiedIndex = 0 },
+			want:     "from index 0 ",
+		},
+	})
+}
+
+func TestTTLIgnoresStarvationOutsideKeyLifetime(t *testing.T) {
+	late := func(from, to int64) []Finding {
+		s := newRunBuilder(t)
+		s.r.Starvations = []Stall{{From: s.now + from, To: s.now + to}}
+		s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
+		for range 12 {
+			s.now += 500 * ms
+			s.entry()
+		}
+		s.pass(time.Second)
+		return findings(t, s.end(), "ttl")
+	}
+	require.Empty(t, late(0, 6000*ms))
+	require.NotEmpty(t, late(-6000*ms, 100*ms))
+}

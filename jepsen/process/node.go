@@ -1,0 +1,327 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"syscall"
+	"time"
+
+	"holdfast/httpd/client"
+)
+
+const (
+	// stopGrace is how long a member has to exit after SIGTERM.
+	stopGrace = 10 * time.Second
+	// pollInterval is how often a condition is checked while waiting for it.
+	pollInterval = 20 * time.Millisecond
+	// logTailBytes is the maximum amount of a member's log that is included in an error.
+	logTailBytes = 4 << 10
+)
+
+// ErrNotRunning is returned if a member's process is not running.
+var ErrNotRunning = errors.New("not running")
+
+// Node is one daemon and its data directory.
+type Node struct {
+	Name      string
+	DataDir   string
+	LogFile   string // the daemon's output, appended across restarts
+	ClientURL string
+	PeerURL   string
+	OpsURL    string // empty if the program has no ops port
+	// Env lists "NAME=value" pairs to add to the environment at the next start.
+	Env []string
+	// Extra lists additional command-line arguments for the next start.
+	Extra []string
+
+	program   Program
+	gossipURL string // used only by Consul
+
+	mu       sync.Mutex
+	cmd      *exec.Cmd
+	done     chan struct{} // closed when the process exits
+	end      error         // result of cmd.Wait; valid after done is closed
+	signaled bool          // Kill or Stop has been called
+}
+
+// New returns a member with free ports and a data directory under dir. It does not start the member.
+func New(p Program, dir, name string) (*Node, error) {
+	m := &Node{
+		Name:    name,
+		DataDir: filepath.Join(dir, name+".data"),
+		LogFile: filepath.Join(dir, name+".log"),
+		Env:     p.Env,
+		program: p,
+	}
+	urls := []*string{&m.ClientURL, &m.PeerURL}
+	if p.Ops {
+		urls = append(urls, &m.OpsURL)
+	}
+	if p.Consul {
+		urls = append(urls, &m.gossipURL)
+	}
+	for _, u := range urls {
+		var err error
+		if *u, err = FreeURL(); err != nil {
+			return nil, fmt.Errorf("place member %s: %w", name, err)
+		}
+	}
+	return m, nil
+}
+
+// With returns a member with the same addresses and directory that runs p instead. The new member is not started.
+func (m *Node) With(p Program) *Node {
+	return &Node{
+		Name: m.Name, DataDir: m.DataDir, LogFile: m.LogFile, ClientURL: m.ClientURL, PeerURL: m.PeerURL, OpsURL: m.OpsURL,
+		Env: p.Env, Extra: m.Extra, program: p,
+	}
+}
+
+// StartSingle starts a single-member cluster under dir and waits until it is ready. The extra arguments are appended to
+// the command line.
+func StartSingle(ctx context.Context, p Program, dir string, extra ...string) (*Node, error) {
+	c, err := StartCluster(ctx, p, dir, 1, extra...)
+	if err != nil {
+		return nil, err
+	}
+	return c.Members[0], nil
+}
+
+// Place is like [StartSingle], but does not start the member.
+func Place(p Program, dir string, extra ...string) (*Node, error) {
+	m, err := New(p, dir, "n1")
+	if err != nil {
+		return nil, err
+	}
+	m.Extra = append([]string{"--initial-cluster", m.Name + "=" + m.PeerURL, "--initial-cluster-state", "new"}, extra...)
+	return m, nil
+}
+
+// Other returns a Node for an arbitrary program, so that it can be started and stopped like a store. Its URL fields
+// are empty.
+func Other(dir, name, path string, args ...string) *Node {
+	return &Node{
+		Name:    name,
+		LogFile: filepath.Join(dir, name+".log"),
+		program: Program{Title: name, Path: path, Other: true},
+		Extra:   args,
+	}
+}
+
+// Args returns the member's command line without the executable.
+func (m *Node) Args() []string {
+	if m.program.Other {
+		return m.Extra
+	}
+	if m.program.Consul {
+		return m.consulArgs()
+	}
+	a := append([]string(nil), m.program.Lead...)
+	a = append(a, "--name", m.Name, "--data-dir", m.DataDir,
+		"--listen-client-urls", m.ClientURL, "--advertise-client-urls", m.ClientURL,
+		"--listen-peer-urls", m.PeerURL, "--initial-advertise-peer-urls", m.PeerURL)
+	if m.OpsURL != "" {
+		a = append(a, "--listen-ops-urls", m.OpsURL)
+	}
+	return append(a, m.Extra...)
+}
+
+// Start starts the process, which must not be running. It does not wait for the member to become ready.
+func (m *Node) Start() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cmd != nil {
+		return fmt.Errorf("start %s: already running", m.Name)
+	}
+	log, err := os.OpenFile(m.LogFile, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	if err != nil {
+		return fmt.Errorf("start %s: %w", m.Name, err)
+	}
+	defer log.Close() // the process has its own descriptor
+	cmd := exec.Command(m.program.Path, m.Args()...)
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.Env = append(os.Environ(), m.Env...)
+	if err := startBound(cmd); err != nil {
+		return fmt.Errorf("start %s: %w", m.Name, err)
+	}
+	done := make(chan struct{})
+	m.cmd = cmd
+	m.done = done
+	m.signaled = false
+	go func() {
+		err := cmd.Wait()
+		m.mu.Lock()
+		m.cmd = nil
+		m.end = err
+		m.mu.Unlock()
+		close(done)
+	}()
+	return nil
+}
+
+// Running reports whether the member's process is running.
+func (m *Node) Running() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.cmd != nil
+}
+
+// PID returns the process ID, or 0 if the member is not running.
+func (m *Node) PID() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cmd == nil {
+		return 0
+	}
+	return m.cmd.Process.Pid
+}
+
+// Unexpected returns an error if the process exited without a call to Kill or Stop. The error includes the exit status
+// and the end of the log.
+func (m *Node) Unexpected() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cmd != nil || m.done == nil || m.signaled {
+		return nil
+	}
+	how := "exit status 0"
+	if m.end != nil {
+		how = m.end.Error()
+	}
+	return fmt.Errorf("%s exited unexpectedly: %s; its last output:\n%s", m.Name, how, m.LogTail())
+}
+
+// signal sends sig and returns a channel that is closed when the process exits.
+func (m *Node) signal(sig os.Signal) (<-chan struct{}, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.cmd == nil {
+		return nil, fmt.Errorf("signal %s: %w", m.Name, ErrNotRunning)
+	}
+	m.signaled = true
+	if err := m.cmd.Process.Signal(sig); err != nil && !errors.Is(err, os.ErrProcessDone) {
+		return nil, fmt.Errorf("signal %s: %w", m.Name, err)
+	}
+	return m.done, nil
+}
+
+// Kill sends SIGKILL and waits for the process to exit.
+func (m *Node) Kill() error {
+	done, err := m.signal(syscall.SIGKILL)
+	if err != nil {
+		return err
+	}
+	<-done
+	return nil
+}
+
+// Stop sends SIGTERM and waits for the process to exit. It returns an error unless the process exits within 10 seconds,
+// either with status 0 or by SIGTERM.
+func (m *Node) Stop() error {
+	if _, err := m.signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
+	defer cancel()
+	switch code, signal, err := m.Wait(ctx); {
+	case err != nil:
+		_ = m.Kill() // fails only if the process has just exited
+		return fmt.Errorf("stop %s: still running %v after SIGTERM, killed; its last output:\n%s",
+			m.Name, stopGrace, m.LogTail())
+	case code != 0 && signal != syscall.SIGTERM: // etcd raises the signal again after cleaning up
+		return fmt.Errorf("stop %s: %w; its last output:\n%s", m.Name, m.end, m.LogTail())
+	}
+	return nil
+}
+
+// WaitReady waits until /health reports that the member is healthy (for Consul, until it has a leader). If the process
+// exits or ctx is canceled first, the error includes the end of the log.
+func (m *Node) WaitReady(ctx context.Context) error {
+	err := Retry(ctx, func() error {
+		if !m.Running() {
+			return nil // reported below
+		}
+		return m.healthy(ctx)
+	})
+	if !m.Running() {
+		err = fmt.Errorf("the process exited (%v): %w", m.end, ErrNotRunning)
+	}
+	if err != nil {
+		return fmt.Errorf("wait for %s: %w; its last output:\n%s", m.Name, err, m.LogTail())
+	}
+	return nil
+}
+
+// healthy returns an error unless /health reports success or, for Consul, there is a leader.
+func (m *Node) healthy(ctx context.Context) error {
+	if m.program.Consul {
+		_, err := m.consulLeader(ctx)
+		return err
+	}
+	var report struct{ Health string }
+	if err := m.query(ctx, "/health", &report); err != nil || report.Health == "true" {
+		return err
+	}
+	return fmt.Errorf("/health reports %q", report.Health)
+}
+
+// Wait waits for the process to exit and returns its exit code, or -1 and the signal that terminated it. It fails if
+// the process was never started or ctx is canceled first.
+func (m *Node) Wait(ctx context.Context) (code int, signal syscall.Signal, err error) {
+	m.mu.Lock()
+	done := m.done
+	m.mu.Unlock()
+	if done == nil {
+		return 0, 0, fmt.Errorf("wait for %s to exit: %w", m.Name, ErrNotRunning)
+	}
+	select {
+	case <-done:
+	case <-ctx.Done():
+		return 0, 0, fmt.Errorf("wait for %s to exit: %w", m.Name, ctx.Err())
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	var exit *exec.ExitError
+	if !errors.As(m.end, &exit) {
+		return 0, 0, m.end
+	}
+	if ws, ok := exit.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
+		return -1, ws.Signal(), nil
+	}
+	return exit.ExitCode(), 0, nil
+}
+
+// LogTail returns the last 4 KiB of the daemon's log.
+func (m *Node) LogTail() string {
+	b, err := os.ReadFile(m.LogFile)
+	if err != nil {
+		return err.Error()
+	}
+	return string(b[max(0, len(b)-logTailBytes):])
+}
+
+const fetchTimeout = 2 * time.Second
+
+// Fetch sends a GET request on a new connection, so that it never reuses a connection to a killed member.
+func Fetch(ctx context.Context, url string) (body []byte, status int, err error) {
+	u, err := client.ParseURL(url)
+	if err != nil {
+		return nil, 0, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	defer cancel()
+	c := client.ForURL(u, fetchTimeout)
+	defer c.Close()
+	r, err := c.Do(ctx, http.MethodGet, u.RequestURI(), nil)
+	if err != nil {
+		return nil, 0, fmt.Errorf("query %s: %w", url, err)
+	}
+	return r.Body, r.Status, nil
+}
