@@ -23,15 +23,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// serviceKey is a test server that responds to the n-th complete request, counting from 0, with answer(n). It closes the
+// testServer is a test server that responds to the n-th complete request, counting from 0, with answer(n). It closes the
 // connection after an empty response.
-type serviceKey struct {
+type testServer struct {
 	requests atomic.Int32 // complete requests received
 	open     atomic.Int32 // open connections
 	answer   func(n int) string
 }
 
-func (s *serviceKey) serve(c net.Conn) {
+func (s *testServer) serve(c net.Conn) {
 	s.open.Add(1)
 	defer func() { _ = c.Close(); s.open.Add(-1) }()
 	for in := bufio.NewReader(c); ; {
@@ -52,7 +52,7 @@ func (s *serviceKey) serve(c net.Conn) {
 
 // newMisbehavior returns a client connected to s over an in-memory network, for use in a synctest bubble. Its timeout is
 // shorter than its pauses.
-func newMisbehavior(t *testing.T, s *serviceKey, seed uint64) *jepsen.Client {
+func newMisbehavior(t *testing.T, s *testServer, seed uint64) *jepsen.Client {
 	start := time.Now()
 	cl := &jepsen.Client{
 		Process:  3,
@@ -71,7 +71,7 @@ func newMisbehavior(t *testing.T, s *serviceKey, seed uint64) *jepsen.Client {
 }
 
 // listen starts the server and returns its dial function.
-func (s *serviceKey) listen(t *testing.T) func(context.Context, string) (net.Conn, error) {
+func (s *testServer) listen(t *testing.T) func(context.Context, string) (net.Conn, error) {
 	network := transporttest.NewMemory()
 	ln, err := network.Host("m").Listen("m:1")
 	require.NoError(t, err)
@@ -108,7 +108,7 @@ func TestBehaviors(t *testing.T) {
 			seen := map[jepsen.Outcome]bool{}
 			for seed := range uint64(seeds) {
 				synctest.Test(t, func(t *testing.T) {
-					s := &serviceKey{answer: func(int) string { return whole }}
+					s := &testServer{answer: func(int) string { return whole }}
 					cl := newMisbehavior(t, s, seed)
 					o := cl.Do(t.Context(), jepsen.Operation{
 						Op:       jepsen.Write,
@@ -133,7 +133,7 @@ func TestBehaviors(t *testing.T) {
 func TestContextExpiresDuringPause(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
-			cl := newMisbehavior(t, &serviceKey{answer: func(int) string { return whole }}, seed)
+			cl := newMisbehavior(t, &testServer{answer: func(int) string { return whole }}, seed)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 			defer cancel()
 			o := cl.Do(ctx, jepsen.Operation{Op: jepsen.Write, Key: "/k", Arg: "v", Behavior: jepsen.Pauses})
@@ -145,7 +145,7 @@ func TestContextExpiresDuringPause(t *testing.T) {
 // An unread connection stays open after the client is closed.
 func TestNeverReadsKeepsConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &serviceKey{answer: func(int) string { return whole }}
+		s := &testServer{answer: func(int) string { return whole }}
 		cl := newMisbehavior(t, s, 1)
 		for _, how := range []jepsen.Behavior{jepsen.NeverReads, ""} {
 			cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Read, Key: "/k", Behavior: how})
@@ -174,7 +174,7 @@ func TestSlowStreams(t *testing.T) {
 						`{"action":"set","node":{"key":"/k","value":"v","modifiedIndex":%d,"createdIndex":%d}}`,
 						i, i)))
 				}
-				cl := newMisbehavior(t, &serviceKey{answer: func(int) string { return head + all.String() }}, seed)
+				cl := newMisbehavior(t, &testServer{answer: func(int) string { return head + all.String() }}, seed)
 				o := cl.Do(t.Context(), jepsen.Operation{Op: jepsen.Stream, Key: "/k", Behavior: how})
 				require.Equal(t, jepsen.OK, o.Outcome, o.Error)
 				require.Len(t, o.Events, events)
@@ -201,7 +201,7 @@ func TestPipeline(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				cl := newMisbehavior(t, &serviceKey{answer: func(n int) string { return c.answers[n] }}, 1)
+				cl := newMisbehavior(t, &testServer{answer: func(n int) string { return c.answers[n] }}, 1)
 				ops := []jepsen.Operation{
 					{Op: jepsen.Delete, Key: "/k"},
 					{Op: jepsen.Watch, Key: "/k"},
@@ -223,7 +223,7 @@ func TestTruncatedPipeline(t *testing.T) {
 	seen := map[int32]bool{}
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) {
-			s := &serviceKey{answer: func(int) string { return whole }}
+			s := &testServer{answer: func(int) string { return whole }}
 			cl := newMisbehavior(t, s, seed)
 			ops := slices.Repeat([]jepsen.Operation{{Op: jepsen.Delete, Key: "/k", Behavior: jepsen.TruncatesRequest}}, 3)
 			cl.Pipeline(t.Context(), ops)
@@ -254,7 +254,7 @@ func TestWorkloadUsesEveryBehavior(t *testing.T) {
 			Unread:     new(jepsen.UnreadConns),
 			Recorder:   jepsen.NewRecorder(&out),
 			Now:        func() int64 { return int64(time.Since(start)) },
-			Dial:       (&serviceKey{answer: func(int) string { return whole }}).listen(t),
+			Dial:       (&testServer{answer: func(int) string { return whole }}).listen(t),
 		}
 		t.Cleanup(env.Unread.Close)
 		require.NoError(t, jepsen.RunWorkload(t.Context(), "register", env))

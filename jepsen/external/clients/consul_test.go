@@ -28,7 +28,7 @@ func startNode(t *testing.T, program process.Program, dir, name string, flags ..
 	t.Cleanup(func() { _ = m.Kill() }) // it may have exited already
 	c, err := api.NewClient(&api.Config{Address: m.ClientURL})
 	require.NoError(t, err)
-	n := &consulNode{Member: m, Client: c, peer: m.PeerURL[len("http://"):]}
+	n := &consulNode{Node: m, Client: c, peer: m.PeerURL[len("http://"):]}
 	require.Eventually(t, func() bool { _, err := c.Agent().Self(); return err == nil }, consulTime, 10*time.Millisecond)
 	return n
 }

@@ -118,7 +118,7 @@ func newNode(p programs, dir, name, section string, stores []string, keys *crede
 		}
 		args = append(args, "--reuid", account, "--regid", account, "--init-groups")
 	}
-	n.Member = process.Other(dir, name, p.setpriv, append(args, p.patroni, file)...)
+	n.Node = process.Other(dir, name, p.setpriv, append(args, p.patroni, file)...)
 	return n, nil
 }
 
