@@ -124,8 +124,7 @@ func TestPublicKeyWithTrailingSlash(t *testing.T) {
 	assert.Contains(t, body, `"value":"bar"`)
 }
 
-// A watch of /app/ with "/app/*" never shows a key /app: not live, not from the history, and not on a member that has
-// another member authorize the watch.
+// A watch of /app/ with "/app/*" never shows a key /app: neither live nor from the history.
 func TestDirectoryWatchSkipsKey(t *testing.T) {
 	c := newTrio(t)
 	for _, change := range scopeSetup() {
@@ -133,7 +132,6 @@ func TestDirectoryWatchSkipsKey(t *testing.T) {
 		require.Less(t, resp.StatusCode, 300, body)
 	}
 	c.ask(3, "GET", "/v2/keys/?quorum=true", "", as("root")) // member 3 has applied the changes
-	replicaOf(c.members[3].Member).StopServing()
 	var watches []io.Reader
 	watch := func(member int, query string) {
 		conn := c.dial(member)

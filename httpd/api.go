@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 // API is a set of routes with a common error format.
@@ -50,9 +50,9 @@ type Route struct {
 	// Error sends an error in the route's format. The default is [SendText].
 	Error func(ctx *fasthttp.RequestCtx, status int, message string)
 
-	// Delegate reports whether a member that is still catching up should proxy the request instead of authorizing it
-	// locally.
-	Delegate func(*fasthttp.RequestCtx) bool
+	// NeedsReady reports whether a request waits for the member to catch up before it is authorized; see
+	// [Request.AwaitReady]. It is not called for public or per-key requests.
+	NeedsReady func(*fasthttp.RequestCtx) bool
 	// Forward replaces [Request.Forward] on a client agent.
 	Forward Handler
 	// Slow reports whether a request may run indefinitely. Such requests have no timeout and are canceled when the

@@ -112,7 +112,7 @@ func (c *memberConn) Close() error {
 }
 
 // Stopping returns a channel that is closed when the server begins to shut down. Streams must then end.
-func (c *CallConn) Stopping() <-chan struct{} { return c.server.stopped }
+func (c *CallConn) Stopping() <-chan struct{} { return c.server.serving.Done() }
 
 // BodyTimeout returns how long the client may take to send a request message.
 func (c *CallConn) BodyTimeout() time.Duration { return c.server.limits.BodyTimeout }

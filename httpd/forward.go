@@ -7,11 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd/proxy"
 	"holdfast/node"
-	"holdfast/transport/fair"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -43,7 +42,6 @@ type forwarder struct {
 	node     *node.Node
 	conns    *connections
 	networks proxy.Networks
-	vouchers *fair.Queue
 	// client returns the proxy client. It must not be called before the node has started, because the client's limits
 	// depend on the kind of node.
 	client func() *proxy.Client
@@ -54,7 +52,6 @@ func newForwarder(n *node.Node, conns *connections, networks proxy.Networks) *fo
 		node:     n,
 		conns:    conns,
 		networks: networks,
-		vouchers: &fair.Queue{Running: maxVoucherChecks, Waiting: maxQueued, WaitingPerClient: MaxProxied},
 	}
 	f.client = sync.OnceValue(func() *proxy.Client {
 		cfg := proxy.Config{Networks: networks, MaxRequests: f.limit(), PieceTimeout: conns.limits.WriteTimeout}

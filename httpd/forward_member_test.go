@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -169,50 +168,35 @@ func (c *trio) ask(i int, method, target, body string, headers ...string) (*http
 	return c.dial(i).ask(method, target, body, headers...)
 }
 
-// Until a member has caught up, another member answers its clients. The response has that member's
-// headers.
-func TestProxiedRequests(t *testing.T) {
+// Requests to a member that is catching up wait, and are then served from a current state.
+func TestRequestsWaitForCatchUp(t *testing.T) {
 	c := newTrio(t)
-	c.ask(3, "PUT", "/v2/keys/a", "value=1")
-	c.stop(3)
-	c.ask(1, "PUT", "/v2/keys/a", "value=2")
-	c.cut()
-	c.start(3)
-
-	got, body := c.ask(3, "GET", "/v2/keys/a?sorted=true", "")
-	want, same := c.ask(1, "GET", "/v2/keys/a", "")
-	require.Equal(t, 200, got.StatusCode, body)
-	assert.Equal(t, same, body)
-	for _, name := range []string{
-		"X-Etcd-Cluster-Id", "X-Etcd-Index", "X-Raft-Index", "X-Raft-Term", "Content-Type", "Content-Length",
-		"Access-Control-Allow-Origin",
-	} {
-		assert.Equal(t, want.Header[name], got.Header[name], name)
-	}
-	got, body = c.ask(3, "HEAD", "/v2/keys/a", "")
-	assert.Equal(t, 200, got.StatusCode)
-	assert.EqualValues(t, len(same), got.ContentLength)
-	assert.Empty(t, body)
-
-	for _, row := range []struct {
-		method, target, body string
-		status               int
-		shows                string
+	first, _ := c.ask(3, "PUT", "/v2/keys/a", "value=1")
+	c.alone()
+	require.Eventually(t, func() bool {
+		resp, _ := c.ask(1, "PUT", "/v2/keys/a", "value=2")
+		return resp.StatusCode == 200
+	}, answerTimeout, time.Millisecond)
+	rows := []struct {
+		method, target, want string
+		conn                 *conn
 	}{
-		{method: "PUT", target: "/v2/keys/b", body: "value=" + strings.Repeat("x", 5000), status: 201, shows: `"action":"set"`},
-		{method: "POST", target: "/v2/keys/q", body: "value=1", status: 201, shows: `"action":"create"`},
-		{method: "PUT", target: "/v2/keys/a", body: "value=3&prevValue=1", status: 412, shows: `"errorCode":101`},
-		{method: "GET", target: "/v2/keys/none", status: 404, shows: `"errorCode":100`},
-		{method: "GET", target: "/v2/keys/?recursive=true", status: 200, shows: strings.Repeat("x", 5000)},
-		{method: "DELETE", target: "/v2/keys/b", status: 200, shows: `"action":"delete"`},
-		{method: "GET", target: "/v2/members/leader", status: 200, shows: `"peerURLs"`},
-		{method: "GET", target: "/v1/snapshot", status: 200},
-	} {
-		got, body := c.ask(3, row.method, row.target, row.body)
-		assert.Equal(t, row.status, got.StatusCode, row.target)
-		assert.Contains(t, body, row.shows, row.target)
+		{method: "GET", target: "/v2/keys/a", want: `"value":"2"`},
+		{method: "GET", target: "/v2/keys/a?wait=true&waitIndex=" + first.Header.Get("X-Etcd-Index"), want: `"value":"1"`},
+		{method: "PUT", target: "/v2/keys/b?value=3", want: `"action":"set"`},
+		{method: "GET", target: "/v2/auth/enable", want: `"enabled":false`},
+		{method: "GET", target: "/v2/auth/roles", want: `"roles"`},
 	}
-	assert.False(t, replicaOf(c.members[3].Member).Ready(), "nothing of this was its own")
+	for i := range rows {
+		rows[i].conn = c.dial(3)
+		rows[i].conn.send(request(rows[i].method, rows[i].target, ""))
+	}
+	require.False(t, c.members[3].Ready())
+	c.heal()
+	for _, row := range rows {
+		_, body := row.conn.answer(row.method)
+		assert.Contains(t, body, row.want, row.target)
+	}
 }
 
 // A member that has not caught up answers requests for the members from its disk, even if it can
@@ -235,146 +219,36 @@ func TestMembersBeforeCatchUp(t *testing.T) {
 	}
 }
 
-// A watch on a member that has not caught up gets its head at once. It gets events that happened
-// before the watch, events while the member is catching up, and events after that.
-func TestWatchesBeforeCatchUp(t *testing.T) {
-	c := newTrio(t)
-	first, _ := c.ask(1, "PUT", "/v2/keys/w", "value=1")
-	c.alone()
-	past := c.dial(3)
-	got, body := past.ask("GET", "/v2/keys/w?wait=true&waitIndex="+first.Header.Get("X-Etcd-Index"), "")
-	assert.Equal(t, 200, got.StatusCode)
-	assert.Contains(t, body, `"value":"1"`)
-	got, body = past.ask("GET", "/v2/keys/w?wait=true&stream=true&waitIndex=2", "")
-	assert.Equal(t, 200, got.StatusCode)
-	assert.Contains(t, body, `"value":"1"`)
-
-	poll := c.dial(3)
-	stream := c.dial(3)
-	poll.send(request("GET", "/v2/keys/w?wait=true", ""))
-	stream.send(request("GET", "/v2/keys/?wait=true&recursive=true&stream=true", ""))
-	assert.Equal(t, first.Header.Get("X-Etcd-Index"), poll.head("GET").Header.Get("X-Etcd-Index"))
-	events := bufio.NewReader(stream.head("GET").Body)
-	c.ask(3, "PUT", "/v2/keys/w", "value=2")
-	require.False(t, replicaOf(c.members[3].Member).Ready())
-	c.heal()
-	c.ready(3)
-	line, err := events.ReadString('\n')
-	require.NoError(t, err)
-	assert.Contains(t, line, `"value":"2"`)
-	c.ask(1, "PUT", "/v2/keys/v", "value=3")
-	line, err = events.ReadString('\n')
-	require.NoError(t, err)
-	assert.Contains(t, line, `"value":"3"`)
-}
-
-// A member never returns an older state than the one that others have returned for it. It may begin
-// to serve before it has applied all of that state.
-func TestReadsNeverGoBack(t *testing.T) {
+// A member that cannot catch up rejects a client agent's request, and fails other requests after the request timeout.
+func TestRequestsFailWithoutCatchUp(t *testing.T) {
 	t.Parallel()
 	c := newTrio(t)
 	c.alone()
-	writer := c.dial(1)
-	for written := 0; written < 2000; {
-		got, body := writer.ask("PUT", "/v2/keys/n", "value=1")
-		if got.StatusCode < 300 {
-			written++
-		} else { // a busy machine may change its leader
-			require.Regexp(t, "outcome unknown|no leader", body)
-		}
-	}
-	client := c.dial(3) // a connection without a request is closed after a while
-	index := func() int {
-		got, body := client.ask("GET", "/v2/keys/n", "")
-		require.Equal(t, 200, got.StatusCode, body)
-		index, err := strconv.Atoi(got.Header.Get("X-Etcd-Index"))
-		require.NoError(t, err)
-		return index
-	}
-	shown := index()
-	c.heal()
-	for served := 0; served < 20; {
-		if replicaOf(c.members[3].Member).Ready() {
-			served++
-		}
-		require.GreaterOrEqual(t, index(), shown)
-	}
-}
-
-// Requests proxied by a member of another cluster are refused. A cluster with another lineage is
-// another cluster, even if it has the same id.
-func TestProxiedByForeignMember(t *testing.T) {
-	c := newTrio(t)
-	own := c.members[1].Identity()
-	require.NotZero(t, own.Lineage)
-	for name, row := range map[string]struct {
-		change func(id *transport.ClusterIdentity)
-		status int
-	}{
-		"ours":            {func(*transport.ClusterIdentity) {}, 201},
-		"no lineage yet":  {func(id *transport.ClusterIdentity) { id.Lineage = [16]byte{} }, 201},
-		"another cluster": {func(id *transport.ClusterIdentity) { id.Cluster++ }, 503},
-		"another lineage": {func(id *transport.ClusterIdentity) { id.Lineage[3]++ }, 503},
-	} {
-		t.Run(name, func(t *testing.T) {
-			id := own
-			row.change(&id)
-			got, body := c.ask(1, "POST", "/v2/keys/q", "value=1", "Content-Type: "+formType,
-				"X-Holdfast-Forwarded: "+FormatIdentity(id))
-			assert.Equal(t, row.status, got.StatusCode, body)
-			assert.Equal(t, row.status == 503, got.Header.Get("X-Holdfast-Forwarded") == "refused")
-		})
-	}
-}
-
-// A member without a lineage may be about to form another cluster, which has no users. It refuses what members forward.
-func TestProxiedToMemberWithoutLineage(t *testing.T) {
-	c := newTrio(t)
-	sender := FormatIdentity(c.members[1].Identity())
-	for i := 1; i <= 3; i++ {
-		c.stop(i)
-	}
-	c.dir = t.TempDir()
-	c.start(1)
-	require.Zero(t, c.members[1].Identity().Lineage)
-	for _, path := range []string{"/v2/auth/roles", "/v2/keys/a?quorum=true"} {
-		got, body := c.ask(1, "GET", path, "", "X-Holdfast-Forwarded: "+sender)
-		assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"))
-		assert.Contains(t, body, transport.ErrNoLineage.Error())
-	}
-}
-
-// A member without a leader uses its own permissions for its own clients only: those of a member that forwards may be
-// newer.
-func TestProxiedManagementNeedsLeader(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t)
-	// A member counts as catching up until the leader has confirmed its first read, which needs a quorum.
-	require.Eventually(t, func() bool {
-		_, err := replicaOf(c.members[1].Member).Local()
-		return err == nil
-	}, 20*time.Second, time.Millisecond)
-	c.stop(2)
-	c.stop(3)
-	got, body := c.ask(1, "GET", "/v2/auth/tokens", "")
-	assert.Equal(t, 200, got.StatusCode, body)
-	got, body = c.ask(1, "GET", "/v2/auth/tokens", "", "X-Holdfast-Forwarded: "+FormatIdentity(c.members[1].Identity()))
-	assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"), body)
-}
-
-// A request is proxied once: members that cannot answer do not proxy it in a circle, and the
-// client learns that nothing was done.
-func TestProxiedOnce(t *testing.T) {
-	t.Parallel()
-	c := newTrio(t)
-	c.alone()
-	got, body := c.ask(3, "PUT", "/v2/keys/a", "value=1", "X-Holdfast-Forwarded: 1")
+	got, body := c.ask(3, "PUT", "/v2/keys/a?value=1", "", "X-Holdfast-Forwarded: agent")
 	assert.Equal(t, 503, got.StatusCode)
 	assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"))
 	assert.Equal(t, "member has not caught up with the leader since startup\n", body)
-	c.stop(1)
-	c.stop(2)
 	got, body = c.ask(3, "GET", "/v2/keys/a", "")
 	assert.Equal(t, 500, got.StatusCode)
 	assert.Contains(t, body, "member has not caught up with the leader since startup")
+}
+
+// A follower serves Consul's Raft endpoints with the leader's data, and has the leader transfer its leadership.
+func TestFollowerServesRaftEndpoints(t *testing.T) {
+	c := newTrio(t)
+	follower := 1
+	if leader, _ := c.members[1].Leader(); leader == c.members[1].ID() {
+		follower = 2
+	}
+	require.Eventually(t, func() bool {
+		_, body := c.ask(follower, "GET", "/v1/operator/autopilot/health", "")
+		return strings.Contains(body, `"FailureTolerance":1,"Healthy":true`)
+	}, answerTimeout, time.Millisecond)
+	id := c.members[follower].ID()
+	resp, body := c.ask(follower, "POST", fmt.Sprintf("/v1/operator/raft/transfer-leader?id=%x", id), "")
+	require.Equal(t, 200, resp.StatusCode, body)
+	require.Eventually(t, func() bool {
+		leader, _ := c.members[follower].Leader()
+		return leader == id
+	}, answerTimeout, time.Millisecond)
 }

@@ -24,13 +24,11 @@ const (
 	// MaxOpsConns limits the connections of the ops port. It is separate, so that clients cannot
 	// lock out operators.
 	MaxOpsConns = 64
-	// maxQueued limits the requests that are waiting for /metrics, the state hash or a voucher check.
+	// maxQueued limits the requests that are waiting for /metrics or the state hash.
 	// maxQueuedPerClient limits one client's share of the queues created by NewQueue, which leaves connections for
 	// health checks.
 	maxQueued          = 1024
 	maxQueuedPerClient = MaxOpsConns / 4
-	// maxVoucherChecks limits the vouchers that are checked concurrently. Any client can send a forged one.
-	maxVoucherChecks = 8
 	// DefaultHeadTimeout limits the time to receive a request's headers, measured from the first byte, or from the
 	// accept on a new connection. It also covers bodies of up to MaxHeadBytes. DefaultBodyTimeout applies to larger
 	// bodies. Both result in status 408.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -218,7 +219,9 @@ func (f *fixture) eventually(what string, condition func() bool) {
 }
 
 // replicaOf reaches below the facade, for states that are hard to hold otherwise.
-func replicaOf(m *node.Member) *replica.Replica { return m.CatchUp().(*replica.Replica) }
+func replicaOf(m *node.Member) *replica.Replica {
+	return (*replica.Replica)(reflect.ValueOf(m).Elem().FieldByName("replica").UnsafePointer())
+}
 
 // token is the response that creates a token.
 type token struct {

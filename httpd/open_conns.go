@@ -1,18 +1,19 @@
 package httpd
 
 import (
+	"context"
 	"math"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd/proxy"
 	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport/fair"
+
+	"github.com/valyala/fasthttp"
 )
 
 // connections tracks a server's open connections and watches, enforces the limits on them, and closes them at a
@@ -33,7 +34,8 @@ type connections struct {
 	longPolls, streams atomic.Int64  // watches that wait for an event
 	stage              atomic.Int32  // shutdown stage; written with mu held
 
-	stopped chan struct{} // closed when stage leaves stageServing
+	serving     context.Context // canceled when stage leaves stageServing
+	stopServing context.CancelFunc
 
 	mu                  sync.Mutex
 	conns               map[*serverConn]struct{}
@@ -45,6 +47,7 @@ type connections struct {
 
 func newConnections(n *node.Node, cfg *Config) *connections {
 	limits := cfg.Limits.withDefaults()
+	serving, stopServing := context.WithCancel(context.Background())
 	return &connections{
 		node:             n,
 		networks:         proxy.Networks{HTTP: cfg.Network, HTTPS: cfg.TLSNetwork},
@@ -58,7 +61,8 @@ func newConnections(n *node.Node, cfg *Config) *connections {
 		clientPort:       port{limit: limits.MaxConns},
 		opsPort:          port{limit: MaxOpsConns},
 		grpc:             newGRPCPort(),
-		stopped:          make(chan struct{}),
+		serving:          serving,
+		stopServing:      stopServing,
 	}
 }
 

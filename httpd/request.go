@@ -6,13 +6,13 @@ import (
 	"net"
 	"sync"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd/proxy"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/fair"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Request holds the routing and authorization state of one request.
@@ -87,7 +87,6 @@ func (r *Request) Caller() node.Caller {
 	c := r.KeyCaller()
 	c.OverTLS = r.overTLS()
 	c.SameHost = isSameHost(r.conn)
-	c.Proxied = proxy.FromMember(r.Header)
 	return c
 }
 
@@ -132,6 +131,20 @@ func (r *Request) Access() *kernel.Access {
 		return r.Member.Access()
 	}
 	return new(kernel.Access)
+}
+
+// AwaitReady waits for a member that is catching up, for at most [node.Node.RequestTimeout] or until the server shuts
+// down. If the member is still not ready, its operations return node.ErrNotReady.
+//
+// A request from a client agent is rejected instead, so that the agent tries another member. AwaitReady then returns
+// false, and the handler must return.
+func (r *Request) AwaitReady(ctx *fasthttp.RequestCtx) bool {
+	if proxy.IsProxied(r.Header) && !r.Member.Ready() {
+		proxy.Reject(ctx, node.ErrNotReady.Error())
+		return false
+	}
+	r.Member.AwaitReady(r.server.serving)
+	return true
 }
 
 // Context returns the context for handling the request. It is canceled early only for requests selected by Route.Slow.

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd/proxy"
 	"holdfast/node"
 	"holdfast/transport"
+
+	"github.com/valyala/fasthttp"
 )
 
 // findRoute returns the route of a path, or nil.
@@ -165,9 +165,7 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		malformed(ctx)
 		return
 	}
-	// Only this member can verify that a caller owns its data directory.
-	if route.Delegate != nil && r.MustProxy() && route.Delegate(ctx) && !s.node.IsOwner(r.KeyCaller()) &&
-		r.Proxy(ctx, r.Header.RequestURI()) {
+	if route.NeedsReady != nil && route.NeedsReady(ctx) && !r.AwaitReady(ctx) {
 		return
 	}
 	if err := r.authorize(need); err != nil {

@@ -53,7 +53,7 @@ func (s *connections) beginStop() {
 	}
 	// This must follow closing the listeners, because disconnected clients redial immediately.
 	if s.stage.CompareAndSwap(stageServing, stageStopping) {
-		close(s.stopped)
+		s.stopServing()
 	}
 	conns := s.sortedConns()
 	s.mu.Unlock()

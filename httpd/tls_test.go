@@ -63,18 +63,9 @@ func TestCertificateUsers(t *testing.T) {
 		{name: "a wrong password", method: "GET", target: "/v2/keys/dev", header: as("holdfast"), status: 401},
 		{name: "a wrong token", method: "GET", target: "/v2/keys/dev", header: "X-Consul-Token: x", status: 401},
 		{name: "passed on by a client agent", method: "GET", target: "/v2/keys/dev", header: "X-Holdfast-Forwarded: agent", status: 401},
-		{
-			name:   "a voucher without a request that is passed on",
-			method: "GET",
-			target: "/v2/keys/other",
-			header: "X-Holdfast-Voucher: beef/x",
-			status: 401,
-		},
 	} {
 		assert.Equal(t, r.status, status(r.method, r.target, r.header), r.name)
 	}
-	assert.Equal(t, 503, status("GET", "/v2/keys/dev", "X-Holdfast-Forwarded: agent", "X-Holdfast-Voucher: beef/x"),
-		"a voucher of his own")
 
 	// A watch needs no password, and the next one on its connection is his, too.
 	c := f.dial()
@@ -93,34 +84,6 @@ func TestCertificateUsers(t *testing.T) {
 	assert.Contains(t, log.String(), `"user":"holdfast","method":"GET","path":"/v2/auth/users","allowed":true}`)
 	f.server.certificateUsers = false
 	assert.Equal(t, 401, status("GET", "/v2/keys/dev"))
-}
-
-// While other members answer for one that leaves, or has not caught up, a client is still the user of its certificate.
-func TestCertificateUserOfAnotherMember(t *testing.T) {
-	c := newTrio(t, (*trio).useTLS)
-	change := func(target, body string) {
-		resp, text := c.ask(1, "PUT", "/v2/auth/"+target, body, as("root"))
-		require.Less(t, resp.StatusCode, 300, text)
-	}
-	change("users/root", `{"user":"root","password":"root"}`)
-	change("roles/guest", `{"role":"guest"}`)
-	change("roles/dev", `{"role":"dev","permissions":{"kv":{"read":["/dev"],"write":["/dev"]}}}`)
-	change("users/holdfast", `{"user":"holdfast","password":"p"}`)
-	change("users/holdfast", `{"user":"holdfast","grant":["dev"]}`)
-	change("enable", "")
-	member := c.members[3].server
-	member.certificateUsers = true
-	ask := func(method, target string, headers ...string) int {
-		resp, _ := c.dialTLS(3).ask(method, target, "", headers...)
-		return resp.StatusCode
-	}
-	replicaOf(c.members[3].Member).StopServing()
-	require.True(t, c.members[3].CatchUp().NeedsProxy())
-	assert.Equal(t, 201, ask("PUT", "/v2/keys/dev?value=1"))
-	assert.Equal(t, 401, ask("PUT", "/v2/keys/other?value=1"))
-	voucher, done := replicaOf(c.members[2].Member).Vouchers().Issue("root")
-	defer done()
-	assert.Equal(t, 401, ask("GET", "/v2/auth/users", "X-Holdfast-Voucher: "+voucher), "that of a client is not passed on")
 }
 
 func (c *trio) useTLS() { c.tlsServer, c.tlsClients = withTLS(c.t, c.network) }

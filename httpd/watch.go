@@ -3,16 +3,15 @@ package httpd
 import (
 	"bytes"
 	"errors"
-	"io"
 	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/kernel"
 	"holdfast/node/watch"
+
+	"github.com/valyala/fasthttp"
 )
 
 // EventFormat is an API's encoding of watches. An event is encoded once and shared by all watches, so all watches of a
@@ -418,18 +417,6 @@ func encodeChunked(format EventFormat, e *kernel.Event) []byte {
 // chunkedOf returns an event's chunked encoding, which is computed once and shared by all watches.
 func chunkedOf(event *watch.SharedEvent, format EventFormat) chunkedEvent {
 	return event.Encoded(func(e *kernel.Event) []byte { return encodeChunked(format, e) })
-}
-
-// EventsBody returns a body that writes the given events. It clears each slice element after writing it, to release the
-// memory.
-func EventsBody(events []*watch.SharedEvent, format EventFormat) Body {
-	return Body{Write: func(to io.Writer) (err error) {
-		for i := 0; i < len(events) && err == nil; i++ {
-			_, err = to.Write(chunkedOf(events[i], format).json())
-			events[i] = nil
-		}
-		return err
-	}}
 }
 
 // withEnd returns the event as a chunk, followed by the body terminator.

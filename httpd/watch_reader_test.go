@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/watch"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // requireNothingLeft waits until the server has no connections and no watches.
@@ -254,7 +254,7 @@ func TestShutdownDuringEndOfWatch(t *testing.T) {
 	f := newFixture(t, Limits{})
 	bare := &stoppingConn{countingConn: new(countingConn), stop: f.server.beginStop}
 	w := watchOn(bare)
-	watcher, _, err := f.member.Watch(node.Caller{}, node.WatchQuery{Query: node.Query{Path: "/k"}})
+	watcher, err := f.member.Watch(node.Caller{}, node.WatchQuery{Query: node.Query{Path: "/k"}})
 	require.NoError(t, err)
 	w.server = f.server
 	w.watcher = watcher

@@ -13,11 +13,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/watch"
+
+	"github.com/stretchr/testify/require"
 )
 
 type sentEvent struct {
@@ -386,7 +386,7 @@ func TestReplicaStopsEndsWatches(t *testing.T) {
 // If fasthttp closes a connection before it runs the hijack handler, no watcher is left.
 func TestCanceledHijack(t *testing.T) {
 	f := newFixture(t, Limits{})
-	watcher, _, err := f.member.Watch(node.Caller{}, node.WatchQuery{Query: node.Query{Path: "/k"}})
+	watcher, err := f.member.Watch(node.Caller{}, node.WatchQuery{Query: node.Query{Path: "/k"}})
 	require.NoError(t, err)
 	f.server.beginHijack()
 	cancel := func() {

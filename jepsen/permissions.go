@@ -98,8 +98,8 @@ func lastUntil(list []*Commit, at int64) *Commit {
 }
 
 // span returns the range of log indexes that may have served an operation: from the member's applied index at the call
-// to the highest applied index at the return. The range is wider for a restarted member, which forwards requests while
-// catching up.
+// to the highest applied index at the return. The range is wider for a restarted member, whose applied index goes
+// back while it catches up.
 func (p *progress) span(r *Run, o *Operation) (from, to uint64) {
 	to = lastUntil(p.highest, o.Return).LogIndex
 	name := r.member(o.Member)

@@ -26,8 +26,8 @@ type Caller struct {
 	Client fair.Client
 	// OverTLS is set if the credentials arrived encrypted. They are then never forwarded in plaintext.
 	OverTLS bool
-	// SameHost is set if the caller runs on this node's host, and Proxied if another member has forwarded its request.
-	SameHost, Proxied bool
+	// SameHost is set if the caller runs on this node's host.
+	SameHost bool
 
 	embedder bool
 }
@@ -78,12 +78,6 @@ func (n *Node) currentAccess(c Caller, need Permission) (*kernel.Access, error) 
 	switch m, b := n.Member(), n.Bootstrap(); {
 	case b == nil || b.InProgress(): // still starting, or a new cluster does not have its users yet
 		return nil, nil
-	case m != nil && c.Proxied: // the proxy may have newer permissions than this member, so use a linearizable read
-		view, err := m.replica.Linearizable(context.Background())
-		if err != nil {
-			return nil, nil
-		}
-		return view.Access, nil
 	case m != nil:
 		return m.replica.CurrentAccess(), nil
 	case n.agent.AwaitsConsent() && need != Joining:

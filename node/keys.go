@@ -210,26 +210,28 @@ func (q *WatchQuery) watchedPath(dirOnly bool) string {
 }
 
 // Watch starts a watch, which the caller must close. The watch ends when the caller loses its permission, or when
-// authentication changes from disabled to enabled. dirOnly reports that the caller may see only the contents of a
-// directory at the path, not a key at that path.
+// authentication changes from disabled to enabled.
 //
 // If the events from q.Since are no longer retained, the error is a *kernel.Error with code 401.
-func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, dirOnly bool, err error) {
+func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, err error) {
 	for range maxAccessAttempts {
 		a := m.replica.Access()
 		var allowed func(*kernel.Access) bool
-		if allowed, dirOnly, err = m.authorizeWatch(a, c, q.Query); err == nil {
+		var dirOnly bool
+		allowed, dirOnly, err = m.authorizeWatch(a, c, q.Query)
+		if err == nil {
 			w, err = m.replica.Watch(q.watchedPath(dirOnly), q.Recursive, q.Stream, q.Since, allowed)
 		}
 		if !errors.Is(err, ErrForbidden) || !m.accessChanged(a) {
-			return w, dirOnly, err
+			return w, err
 		}
 	}
-	return nil, false, ErrBusy
+	return nil, ErrBusy
 }
 
 // authorizeWatch returns the check that a watch must pass now and after each change of users and roles. The check is
-// nil while authentication is disabled, because the caller has not been identified.
+// nil while authentication is disabled, because the caller has not been identified. dirOnly reports that the caller may
+// see only the contents of a directory at the path, not a key at that path.
 func (m *Member) authorizeWatch(
 	a *kernel.Access, c Caller, query Query,
 ) (_ func(*kernel.Access) bool, dirOnly bool, _ error) {
@@ -246,14 +248,4 @@ func (m *Member) authorizeWatch(
 		may := a.MayRead(who.Roles(a), q.Path)
 		return q.allowedBy(may) && (may.Self || hidesKey)
 	}, hidesKey, nil
-}
-
-// ResumeWatch continues a watch that another member authorized and served up to q.Since while this member was catching
-// up. before is the value of [Member.Access] at the time the request was proxied.
-func (m *Member) ResumeWatch(q WatchQuery, dirOnly bool, before *kernel.Access) (*watch.Watcher, error) {
-	w, err := m.replica.WatchUnchecked(q.watchedPath(dirOnly), q.Recursive, q.Stream, q.Since, nil)
-	if now := m.replica.Access(); err == nil && now != before && now.Enabled {
-		w.Close() // the permissions may have changed after the other member checked them
-	}
-	return w, err
 }

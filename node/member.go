@@ -166,20 +166,8 @@ func (m *Member) SetSnapshotEntries(entries uint64) { m.replica.SetSnapshotEntri
 // SetDeadServerAfter changes how long a member may be unreachable before this member, as the leader, removes it.
 func (m *Member) SetDeadServerAfter(limit time.Duration) { m.member.SetDeadServerAfter(limit) }
 
-// CatchUp is used to proxy requests to other members while this member catches up after startup.
-type CatchUp interface {
-	// NeedsProxy reports whether requests should be proxied because the member is still catching up.
-	NeedsProxy() bool
-	// AllowProxiedResponse must succeed before a client receives another member's response. It ensures that later local
-	// reads are not older than that response.
-	AllowProxiedResponse(ctx context.Context) error
-}
-
-// CatchUp returns the interface used to proxy requests while the member catches up.
-func (m *Member) CatchUp() CatchUp { return m.replica }
-
-// Vouchers returns the voucher issuer. A voucher proves to another member that a user was authenticated by certificate.
-func (m *Member) Vouchers() *replica.Vouchers { return m.replica.Vouchers() }
+// Ready reports whether the member serves clients: it has caught up since startup and is not leaving.
+func (m *Member) Ready() bool { return m.replica.Ready() }
 
 // Leader returns the ID of the leader, or 0 if it is unknown, and the current Raft term.
 func (m *Member) Leader() (id, term uint64) { return m.replica.Leader() }

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/cluster"
+	"holdfast/node/replica"
 )
 
 // Errors returned by membership changes.
@@ -42,8 +43,21 @@ func (m *Member) IsLearner() bool {
 	return !m.Votes()
 }
 
-// Contact returns the leader's last contact with the given member. It is meaningful only on the leader.
-func (m *Member) Contact(id uint64) Contact { return m.replica.Roster().Contact(id) }
+// Replication is a member's view of the Raft configuration and of each server's progress.
+type Replication = replica.Replication
+
+// Replication returns the leader's view of replication or, if stale is set, this member's. Any error wraps ErrNoLeader.
+func (m *Member) Replication(ctx context.Context, stale bool) (Replication, error) {
+	if stale {
+		return m.replica.Replication(), nil
+	}
+	return m.replica.LeaderReplication(ctx)
+}
+
+// RequestTransfer is like TransferLeadership, but may be called on any member.
+func (m *Member) RequestTransfer(ctx context.Context, id uint64) error {
+	return m.replica.RequestTransfer(ctx, id)
+}
 
 // TransferLeadership transfers leadership from this member to the given voter. If id is 0, a voter is chosen
 // automatically.

@@ -1,17 +1,18 @@
 package consul
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/cluster"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -36,10 +37,10 @@ var endpoints = []httpd.Endpoint[endpoint]{
 	{Method: "PUT", Path: forceLeavePath, Serve: handler.forceLeave},
 	{Method: "GET", Path: "/v1/status/leader", Serve: handler.leader},
 	{Method: "GET", Path: "/v1/status/peers", Serve: handler.peers},
-	{Method: "GET", Path: "/v1/operator/raft/configuration", Serve: onLeader(handler.configuration)},
-	{Method: "POST", Path: "/v1/operator/raft/transfer-leader", Serve: onLeader(handler.transfer)},
+	{Method: "GET", Path: "/v1/operator/raft/configuration", Serve: withLeader(handler.configuration)},
+	{Method: "POST", Path: "/v1/operator/raft/transfer-leader", Serve: withLeader(handler.transfer)},
 	{Method: "DELETE", Path: "/v1/operator/raft/peer", Serve: handler.removePeer},
-	{Method: "GET", Path: "/v1/operator/autopilot/health", Serve: onLeader(handler.health)},
+	{Method: "GET", Path: "/v1/operator/autopilot/health", Serve: withLeader(handler.health)},
 }
 
 // API returns the routes of the API for a node.
@@ -48,7 +49,7 @@ func API(n *node.Node) *httpd.API {
 	agents := node.Idle | node.ClientAgent
 	return &httpd.API{
 		Routes: []httpd.Route{
-			{Path: "/v1/snapshot", Read: node.Root, Write: node.Root, Serve: h.serveSnapshot, Upload: true, Delegate: isConsistentRead},
+			{Path: "/v1/snapshot", Read: node.Root, Write: node.Root, Serve: h.serveSnapshot, Upload: true, NeedsReady: isConsistentRead},
 			{Path: joinPath, Subtree: true, Read: node.Joining, Write: node.Joining, Serve: h.serve, Local: agents},
 			{Path: "/v1/agent", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serve, Local: agents},
 			{Path: "/v1/status", Subtree: true, Read: node.Public, Write: node.Public, Serve: h.serve, Local: node.Idle},
@@ -83,15 +84,19 @@ func (h handler) serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 }
 
-// onLeader makes a follower proxy an endpoint to the leader, unless the request accepts a stale result.
-func onLeader(serve endpoint) endpoint {
-	return func(h handler, ctx *fasthttp.RequestCtx, r *httpd.Request, argument string) {
-		switch status := r.Member.Status(); {
-		case status.LeaderID == status.ID || ctx.QueryArgs().Has("stale"):
-			serve(h, ctx, r, argument)
-		case status.LeaderID == 0 || !r.Proxy(ctx, ctx.RequestURI()):
+// leaderEndpoint is an endpoint that needs the leader's view of replication.
+type leaderEndpoint func(h handler, ctx *fasthttp.RequestCtx, r *httpd.Request, view node.Replication)
+
+// withLeader calls serve with the leader's view of replication, or with the local view if the request accepts a stale
+// result.
+func withLeader(serve leaderEndpoint) endpoint {
+	return func(h handler, ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
+		view, err := r.Member.Replication(context.Background(), ctx.QueryArgs().Has("stale"))
+		if err != nil {
 			fail(ctx, fasthttp.StatusServiceUnavailable, "No cluster leader")
+			return
 		}
+		serve(h, ctx, r, view)
 	}
 }
 

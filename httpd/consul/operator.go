@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/cluster"
+
+	"github.com/valyala/fasthttp"
 )
 
 func leaderAddr(m *node.Member) string {
@@ -54,16 +54,18 @@ type server struct {
 	LastIndex       uint64
 }
 
-func (h handler) configuration(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
-	m := r.Member
-	servers, voters := m.Servers()
-	leader := m.Status().LeaderID
+func (h handler) configuration(ctx *fasthttp.RequestCtx, _ *httpd.Request, view node.Replication) {
 	nodes := h.node.Nodes()
 	list := []server{}
-	for _, s := range servers {
+	for _, s := range view.Servers {
 		list = append(list, server{
-			ID: formatID(s.ID), Node: find(nodes, s.ID).Name, Address: s.Addr, Leader: s.ID == leader, ProtocolVersion: "3",
-			Voter: slices.Contains(voters, s), LastIndex: m.Contact(s.ID).Index,
+			ID:              formatID(s.ID),
+			Node:            find(nodes, s.ID).Name,
+			Address:         s.Addr,
+			Leader:          s.ID == view.LeaderID,
+			ProtocolVersion: "3",
+			Voter:           slices.Contains(view.Voters, s),
+			LastIndex:       view.Contacts[s.ID].Index,
 		})
 	}
 	send(ctx, map[string]any{"Servers": list, "Index": 0})
@@ -77,24 +79,22 @@ func find(nodes []cluster.Node, id uint64) cluster.Node {
 	return cluster.Node{Status: cluster.Failed}
 }
 
-func (h handler) transfer(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
-	m := r.Member
-	_, voters := m.Servers()
+func (h handler) transfer(ctx *fasthttp.RequestCtx, r *httpd.Request, view node.Replication) {
 	var to uint64
 	if text := string(ctx.QueryArgs().Peek("id")); text != "" {
 		id, err := strconv.ParseUint(text, 16, 64)
-		known := slices.ContainsFunc(voters, func(v node.Server) bool { return v.ID == id })
+		known := slices.ContainsFunc(view.Voters, func(v node.Server) bool { return v.ID == id })
 		switch {
 		case err != nil || !known:
 			fail(ctx, fasthttp.StatusInternalServerError, "Could not find address for server id "+text)
 			return
-		case id == m.Status().ID:
+		case id == view.LeaderID:
 			fail(ctx, fasthttp.StatusInternalServerError, "cannot transfer leadership to itself")
 			return
 		}
 		to = id
 	}
-	if err := m.TransferLeadership(to); err != nil {
+	if err := r.Member.RequestTransfer(context.Background(), to); err != nil {
 		failWith(ctx, err)
 		return
 	}
@@ -146,21 +146,18 @@ type serverHealth struct {
 }
 
 // health reports the health of each server. It responds with status 429 if any server is unhealthy, as Consul does.
-func (h handler) health(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
-	m := r.Member
-	servers, voters := m.Servers()
-	status := m.Status()
+func (h handler) health(ctx *fasthttp.RequestCtx, _ *httpd.Request, view node.Replication) {
 	nodes := h.node.Nodes()
 	list := []serverHealth{}
 	healthy := true
-	answering := 0
-	for _, s := range servers {
+	responsive := 0
+	for _, s := range view.Servers {
 		n := find(nodes, s.ID)
-		c := m.Contact(s.ID)
-		voter := slices.Contains(voters, s)
+		c := view.Contacts[s.ID]
+		voter := slices.Contains(view.Voters, s)
 		healthy = healthy && c.Responsive
 		if c.Responsive && voter {
-			answering++
+			responsive++
 		}
 		list = append(list, serverHealth{
 			ID:          formatID(s.ID),
@@ -168,16 +165,17 @@ func (h handler) health(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 			Address:     s.Addr,
 			SerfStatus:  n.Status.String(),
 			Version:     n.Build,
-			Leader:      s.ID == status.LeaderID,
+			Leader:      s.ID == view.LeaderID,
 			LastContact: c.Since.String(),
 			LastTerm:    c.Term,
 			LastIndex:   c.Index,
 			Healthy:     c.Responsive,
 			Voter:       voter,
-			StableSince: status.LeaderSince.UTC(),
+			StableSince: view.LeaderSince.UTC(),
 		})
 	}
-	send(ctx, map[string]any{"Healthy": healthy, "FailureTolerance": max(answering-len(voters)/2-1, 0), "Servers": list})
+	tolerance := max(responsive-len(view.Voters)/2-1, 0)
+	send(ctx, map[string]any{"Healthy": healthy, "FailureTolerance": tolerance, "Servers": list})
 	if !healthy {
 		ctx.SetStatusCode(fasthttp.StatusTooManyRequests)
 	}

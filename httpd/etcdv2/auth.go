@@ -7,11 +7,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 // beginAuth is like begin, but also sets the JSON content type, which the auth API sends even without a body.
@@ -48,7 +48,7 @@ func (h *handler) serveAuthSwitch(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	case !h.beginAuth(ctx, "GET", "PUT", "DELETE"):
 	case !ctx.IsGet():
 		changeAccess(ctx, r, auth.SetEnabled(ctx.IsPut()))
-	case r.MustProxy() && r.Proxy(ctx, ctx.RequestURI()):
+	case !r.AwaitReady(ctx):
 	default:
 		if a, err := r.Member.CurrentAccess(); succeeded(ctx, r, err) {
 			status := map[string]any{"enabled": a.Enabled}

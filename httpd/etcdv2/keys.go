@@ -8,12 +8,12 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -67,28 +67,21 @@ func (h *handler) serveKeys(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	ctx.Response.Header.SetCanonical(headerClusterID, h.clusterID())
 	x, invalid := parseKeys(r, ctx.Request.Body())
 	defer x.release()
-	switch {
-	case invalid != nil:
+	if invalid != nil {
 		sendError(ctx, invalid)
+		return
+	}
+	if !r.AwaitReady(ctx) {
+		return
+	}
+	switch {
 	case isGet && x.request.watches():
 		h.serveWatch(ctx, r, x.request.watchQuery())
-	case !reads:
-		if !r.MustProxy() || !r.Proxy(ctx, ctx.RequestURI()) {
-			x.write(ctx, r)
-		}
-	case !r.MustProxy() || !r.Proxy(ctx, withQuorum(ctx.RequestURI())):
+	case reads:
 		x.read(ctx, r)
+	default:
+		x.write(ctx, r)
 	}
-}
-
-// withQuorum returns the URI of a read with quorum=true, so that the leader confirms the result.
-func withQuorum(uri []byte) []byte {
-	path, query, _ := bytes.Cut(uri, []byte("?"))
-	out := append(bytes.Clone(path), "?quorum=true"...)
-	if len(query) > 0 {
-		out = append(append(out, '&'), query...)
-	}
-	return out
 }
 
 // sendKeysError responds with the error of a key operation.

@@ -5,11 +5,11 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 // member is a cluster member in the JSON of the members API.
@@ -64,7 +64,7 @@ func getMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, members []kernel.Mem
 			Members []member `json:"members"`
 		}{Members: list})
 	case "leader":
-		if r.MustProxy() && r.Proxy(ctx, ctx.RequestURI()) {
+		if !r.AwaitReady(ctx) {
 			return
 		}
 		leader := r.Member.Status().LeaderID

@@ -5,11 +5,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -37,14 +37,14 @@ func API(n *node.Node) *httpd.API {
 	}
 	access := func(path string, serve httpd.Handler, exists func(*kernel.Access, string) bool) httpd.Route {
 		return httpd.Route{
-			Path:     authPrefix + path,
-			Subtree:  true,
-			Read:     node.Root,
-			Write:    node.Root,
-			Serve:    serve,
-			Error:    sendMessage,
-			Delegate: always,
-			Redact:   redact(exists),
+			Path:       authPrefix + path,
+			Subtree:    true,
+			Read:       node.Root,
+			Write:      node.Root,
+			Serve:      serve,
+			Error:      sendMessage,
+			NeedsReady: always,
+			Redact:     redact(exists),
 		}
 	}
 	return &httpd.API{
@@ -60,33 +60,33 @@ func API(n *node.Node) *httpd.API {
 				NextWatch: h.nextWatch,
 			},
 			{
-				Path:     membersPrefix,
-				Subtree:  true,
-				Read:     node.Public,
-				Write:    node.Root,
-				Serve:    h.serveMembers,
-				Error:    sendMessage,
-				Delegate: always,
+				Path:       membersPrefix,
+				Subtree:    true,
+				Read:       node.Public,
+				Write:      node.Root,
+				Serve:      h.serveMembers,
+				Error:      sendMessage,
+				NeedsReady: always,
 			},
 			public("/v2/machines", h.serveMachines),
 			public("/v2/stats/store", serveStats(h.storeStats)),
 			public("/v2/stats/self", serveStats(selfStats)),
 			public("/v2/stats/leader", serveStats(leaderStats)),
 			{
-				Path:     authPrefix + "/enable",
-				Read:     node.Public,
-				Write:    node.Root,
-				Serve:    h.serveAuthSwitch,
-				Error:    sendMessage,
-				Delegate: always,
+				Path:       authPrefix + "/enable",
+				Read:       node.Public,
+				Write:      node.Root,
+				Serve:      h.serveAuthSwitch,
+				Error:      sendMessage,
+				NeedsReady: always,
 			},
 			access("/users", h.serveUsers, func(a *kernel.Access, name string) bool { return a.User(name) != nil }),
 			access("/roles", h.serveRoles, func(a *kernel.Access, name string) bool {
 				return name == kernel.RootName || a.Role(name) != nil
 			}),
 			access("/tokens", h.serveTokens, func(a *kernel.Access, id string) bool { return a.Token(id) != nil }),
-			{Path: "/v2/quota", Read: node.AnyUser, Write: node.Root, Serve: serveQuota, Delegate: always},
-			{Path: usagePrefix, Subtree: true, Read: node.Root, Write: node.Root, Serve: serveUsage(httpd.NewQueue()), Delegate: always},
+			{Path: "/v2/quota", Read: node.AnyUser, Write: node.Root, Serve: serveQuota, NeedsReady: always},
+			{Path: usagePrefix, Subtree: true, Read: node.Root, Write: node.Root, Serve: serveUsage(httpd.NewQueue()), NeedsReady: always},
 			public("/version", h.serveVersion),
 		},
 		Etcd: true,

@@ -21,9 +21,6 @@ const AgentSender = "agent"
 // clusterHeader identifies the cluster that a client agent's request is intended for.
 const clusterHeader = "X-Holdfast-Cluster"
 
-// voucherHeader carries the voucher for a client that authenticated with a certificate.
-const voucherHeader = "X-Holdfast-Voucher"
-
 // originHeader carries the address of the original client. Anyone can set it, so it is used only as a fair.Client's
 // Origin.
 const originHeader = "X-Holdfast-Client"
@@ -46,8 +43,6 @@ type Request struct {
 	Cluster string
 	// Origin is the address of the client, or empty.
 	Origin string
-	// Voucher is the result of Vouchers.Issue, or empty.
-	Voucher string
 	// OverTLS is set if the request arrived over TLS. It is then never forwarded in clear text.
 	OverTLS bool
 	// KeepWaiting, if not nil, replaces Config.ResponseHeaderTimeout for a long-running request. It is called
@@ -56,7 +51,7 @@ type Request struct {
 	KeepWaiting func(member string) bool
 }
 
-var canonicalMarkHeader, canonicalVoucherHeader, canonicalOriginHeader = []byte(MarkHeader), []byte(voucherHeader), []byte(originHeader)
+var canonicalMarkHeader, canonicalOriginHeader = []byte(MarkHeader), []byte(originHeader)
 
 // OriginOf returns the unverified Origin of a proxied request, or nil if it has none.
 func OriginOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalOriginHeader) }
@@ -64,19 +59,11 @@ func OriginOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonic
 // ClusterOf returns the Cluster of a proxied request, or nil if it has none.
 func ClusterOf(h *fasthttp.RequestHeader) []byte { return h.Peek(clusterHeader) }
 
-// VoucherOf returns the voucher of a proxied request, or nil if it has none.
-func VoucherOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalVoucherHeader) }
-
 // SenderOf returns the value of a request's MarkHeader, or nil if it has none.
 func SenderOf(h *fasthttp.RequestHeader) []byte { return h.PeekCanonical(canonicalMarkHeader) }
 
 // IsProxied reports whether a request was proxied by a member or a client agent.
 func IsProxied(h *fasthttp.RequestHeader) bool { return len(SenderOf(h)) > 0 }
-
-// FromMember reports whether a request was proxied by a member rather than by a client agent.
-func FromMember(h *fasthttp.RequestHeader) bool {
-	return IsProxied(h) && string(SenderOf(h)) != AgentSender
-}
 
 // Reject responds to a proxied request without executing it, so the sender may try another member.
 func Reject(ctx *fasthttp.RequestCtx, why string) {
@@ -121,9 +108,6 @@ func (r *Request) append(dst []byte) []byte {
 	if r.Origin != "" {
 		dst = append(append(append(dst, originHeader+": "...), r.Origin...), "\r\n"...)
 	}
-	if r.Voucher != "" {
-		dst = append(append(append(dst, voucherHeader+": "...), r.Voucher...), "\r\n"...)
-	}
 	if r.BodyHeader != "" {
 		dst = append(append(dst, r.BodyHeader...), "\r\n"...)
 	} else if len(r.Body) > 0 || !r.reads() {
@@ -140,7 +124,7 @@ func isHopByHop(name string) bool {
 var hopByHopHeaders = []string{
 	fasthttp.HeaderConnection, fasthttp.HeaderKeepAlive, fasthttp.HeaderProxyConnection, fasthttp.HeaderTE,
 	fasthttp.HeaderTrailer, fasthttp.HeaderTransferEncoding, fasthttp.HeaderUpgrade, fasthttp.HeaderExpect,
-	fasthttp.HeaderContentLength, MarkHeader, clusterHeader, voucherHeader, originHeader,
+	fasthttp.HeaderContentLength, MarkHeader, clusterHeader, originHeader,
 	// Only the node that a browser connects to checks the host and the origin.
 	fasthttp.HeaderHost, fasthttp.HeaderOrigin, "Sec-Fetch-Site", fasthttp.HeaderVary,
 	fasthttp.HeaderAccessControlAllowOrigin, fasthttp.HeaderAccessControlAllowHeaders,

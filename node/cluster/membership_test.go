@@ -12,14 +12,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/transport/raftrpc"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // growing is a cluster that begins with one member. Its members are numbered from 1.
@@ -217,7 +217,7 @@ func TestRemovedMemberAnswers(t *testing.T) {
 	require.Nil(t, <-rejected)
 	_, err := third.Replica().Local()
 	require.ErrorIs(t, err, replica.ErrStopped)
-	require.True(t, third.Replica().NeedsProxy(), "others can answer")
+	require.False(t, third.Replica().CatchingUp(), "requests must not wait for a removed member")
 }
 
 // A newly partitioned follower still has a leader, but may be missing membership changes, so a new member must not get

@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/wal"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A new leader expires keys that were set under the previous leader.
@@ -95,9 +95,8 @@ func TestLocalReadsDoNotGoBackOverARestart(t *testing.T) {
 	})
 }
 
-// Proxied responses before a restart may have included entries that the member lacked, so its first local read must be
-// at least as new as the leader's state at that time.
-func TestLocalReadsDoNotGoBackBehindAnswersOfOthers(t *testing.T) {
+// The first local read after a restart is at least as new as the leader's state at the time of the restart.
+func TestFirstLocalReadAfterRestartIsCurrent(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		lead := c.leader()

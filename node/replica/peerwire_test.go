@@ -6,13 +6,13 @@ import (
 	"io"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/peer"
+
+	"github.com/stretchr/testify/require"
 )
 
 func TestAnswersCrossTheWire(t *testing.T) {
@@ -89,7 +89,7 @@ func TestUnidentifiedPeerCannotPropose(t *testing.T) {
 	self.Lineage = kernel.Lineage{1}
 	r.cfg.Mux.SetIdentity(self)
 	outsider := peer.Client{Network: c.memory.Host("other"), Identity: transport.ClusterIdentity{FeatureLevel: 1}}
-	for _, name := range []string{"hash", "last-committed", "move", "health", "voucher"} {
+	for _, name := range []string{"hash", "last-committed", "move", "health", "replication", "transfer-leadership"} {
 		_, err := rawMethod(name).Call(t.Context(), outsider, c.peers[0].Addr, nil)
 		require.ErrorContains(t, err, "only members of this cluster", name)
 	}

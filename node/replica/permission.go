@@ -31,7 +31,7 @@ func (r *Replica) CurrentAccess() *kernel.Access {
 			return view.Access
 		}
 	}
-	catchingUp := r.conflict.Load() == nil && (!r.Ready() || r.proxied.count.Load() != 0)
+	catchingUp := r.conflict.Load() == nil && (!r.Ready() || !r.synced.Load())
 	if catchingUp && hasLeader() {
 		return nil
 	}

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/wait"
 	"holdfast/node/watch"
+
+	"github.com/hashicorp/raft"
 )
 
 // View is a point-in-time view of the kernel's state, with this member's raft term at that time.
@@ -20,7 +20,7 @@ type View struct {
 }
 
 // Local returns the applied state. It may be stale, but successive reads are monotonic. It contacts the leader only on
-// the first call after requests were proxied to other members.
+// the first call after startup.
 func (r *Replica) Local() (View, error) {
 	if err := r.checkLocalRead(); err != nil {
 		return View{}, err
@@ -33,7 +33,7 @@ func (r *Replica) checkLocalRead() error {
 	if err := r.checkServing(); err != nil {
 		return err
 	}
-	return r.catchUpWithProxied()
+	return r.syncOnce()
 }
 
 // localView returns the applied state, even if this member is not ready.
@@ -151,21 +151,7 @@ func (r *Replica) Watch(
 		Stream:    stream,
 		Since:     since,
 		Allowed:   allowed,
-	}, false))
-}
-
-// WatchUnchecked continues a watch that another member has authorized, even if this member does not serve clients yet.
-// since must follow every event that the other member has already sent to the client.
-func (r *Replica) WatchUnchecked(
-	path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool,
-) (*watch.Watcher, error) {
-	return watchResult(r.hub.Watch(watch.Request{
-		Path:      path,
-		Recursive: recursive,
-		Stream:    stream,
-		Since:     since,
-		Allowed:   allowed,
-	}, true))
+	}))
 }
 
 // watchResult translates the errors of package watch.
@@ -182,32 +168,15 @@ func watchResult(w *watch.Watcher, err error) (*watch.Watcher, error) {
 // Watchers returns the number of waiting watchers.
 func (r *Replica) Watchers() int { return r.hub.Len() }
 
-// AllowProxiedResponse must be called before another member's response is returned to a client. If it fails, the
-// response must be discarded, because later local reads could return older data.
-func (r *Replica) AllowProxiedResponse(ctx context.Context) error {
-	r.proxied.mu.Lock()
-	serving := r.serving.Load()
-	if !serving {
-		r.proxied.count.Add(1)
-	}
-	r.proxied.mu.Unlock()
-	if !serving {
-		return nil
-	}
-	_, err := r.Linearizable(ctx)
-	return err
-}
-
-// catchUpWithProxied waits until the local state is at least as new as every proxied response.
-func (r *Replica) catchUpWithProxied() error {
-	n := r.proxied.count.Load()
-	if n == 0 {
+// syncOnce performs a linearizable read, unless one has succeeded since startup. See servingGate.synced.
+func (r *Replica) syncOnce() error {
+	if r.synced.Load() {
 		return nil
 	}
 	if _, err := r.Linearizable(context.Background()); err != nil {
 		return err
 	}
-	r.proxied.count.CompareAndSwap(n, 0)
+	r.synced.Store(true)
 	return nil
 }
 
@@ -221,7 +190,7 @@ func (r *Replica) catchUpAtStart() {
 		default:
 		}
 	}
-	for r.catchUpWithProxied() != nil {
+	for r.syncOnce() != nil {
 		if !wait.Sleep(r.ctx, r.cfg.Tick) {
 			return
 		}

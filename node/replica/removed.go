@@ -52,7 +52,7 @@ func (d *removalDetector) stopIfRemoved(ctx context.Context, leaderless int) boo
 	defer cancel()
 	for _, addr := range addrs {
 		if removed, err := QueryRemoval(ctx, d.cfg.peers(), addr, d.cfg.ID); err == nil && removed == Removed {
-			d.gate.serving.Store(false) // proxy requests until the process exits
+			d.gate.serving.Store(false)
 			close(d.gate.state.removed)
 			// Bypass Replica.fatal, so that a failure during the graceful shutdown is still reported.
 			d.cfg.Fatal(fmt.Errorf("member %x: %w", d.cfg.ID, ErrRemoved))

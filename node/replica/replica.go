@@ -8,8 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/members"
@@ -18,6 +16,8 @@ import (
 	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
 )
 
 // Replica is a raft member. It wires together components that each have their own state and lock. Its methods are safe
@@ -43,7 +43,6 @@ type Replica struct {
 	peerServer  *peerServer
 	notices     *commitNotices
 	hub         *watch.Hub
-	vouchers    *Vouchers
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
 
@@ -150,7 +149,8 @@ func (r *Replica) newRPCServer() *peer.Server {
 	removalMethod.Handle(s, r.removal.serveRemoval)
 	lastCommittedMethod.Handle(s, r.campaigns.serveLastCommitted)
 	moveMethod.Handle(s, r.mover.serveMove)
-	voucherMethod.Handle(s, r.vouchers.serveVoucher)
+	replicationMethod.Handle(s, r.serveReplication)
+	transferMethod.Handle(s, r.serveTransfer)
 	r.health.Register(s)
 	r.auditor.Register(s)
 	return s
@@ -284,7 +284,6 @@ func (r *Replica) connectRequestPaths() {
 		transport: r.transport,
 		wake:      make(chan struct{}, 1),
 	}
-	r.vouchers = &Vouchers{ctx: r.ctx, cfg: &r.cfg, roster: r.roster, users: map[string]string{}}
 	r.preview = &logPreview{stores: r.stores, logger: r.cfg.Log}
 	r.fullPreview = &logPreview{stores: r.stores, logger: r.cfg.Log}
 	r.readIndexer = newReadIndexer(readIndexerEnv{
@@ -346,9 +345,6 @@ func (r *Replica) Addresses() *members.AddressBook { return r.addresses }
 
 // Mover returns the component that announces changes of this member's address.
 func (r *Replica) Mover() *Mover { return r.mover }
-
-// Vouchers returns the component that identifies the users of proxied requests.
-func (r *Replica) Vouchers() *Vouchers { return r.vouchers }
 
 // Done returns a channel that is closed when the member begins to shut down.
 func (r *Replica) Done() <-chan struct{} { return r.stop }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -22,13 +23,17 @@ type servingGate struct {
 	// this position, so the member must reapply them all before it serves requests.
 	catchUpTo atomic.Pointer[members.LogPosition]
 	conflict  atomic.Pointer[logConflict] // set while the log rejects the leader's entries
-	proxied   proxiedResponses
+	// synced is set after the first linearizable read since startup. Until then the applied state may be arbitrarily
+	// old, for example on a new member that has not yet applied the entry that enables authentication.
+	synced atomic.Bool
+
+	mu      sync.Mutex
+	started chan struct{} // closed when this member starts serving; nil if there are no waiters
 }
 
 func newServingGate(s *state, rf *raftHandle, logEnd members.LogPosition, log *logs.Logger) *servingGate {
 	g := &servingGate{state: s, raft: rf, logger: log}
 	g.catchUpTo.Store(&logEnd)
-	g.proxied.count.Store(1) // requests may have been proxied before the restart
 	return g
 }
 
@@ -116,39 +121,27 @@ func (g *servingGate) noteConflict(err error) {
 	g.logger.WarnRecurring("not ready", err)
 }
 
-// proxiedResponses counts the responses that were proxied from other members before this member
-// started serving. Reads from a member must be monotonic, so the local state must be at least as new
-// as those responses:
-//
-//   - A response that arrives before the member starts serving is counted. The next local read is
-//     then preceded by a linearizable read. The same happens after a restart, because the previous
-//     process may have proxied requests.
-//   - A response that arrives after the member starts serving is returned to the client only after a
-//     local linearizable read.
-//
-// mu ensures that each response takes exactly one of these paths.
-type proxiedResponses struct {
-	mu      sync.Mutex
-	serving chan struct{} // closed when this member starts serving; nil if there are no waiters
-	count   atomic.Uint64 // 0 once the local state has caught up with every proxied response
-}
-
 // Ready reports whether this member serves client requests locally.
 func (g *servingGate) Ready() bool { return g.serving.Load() || g.checkServing() == nil }
 
-// startServing switches from proxying requests to serving them locally.
+// CatchingUp reports whether this member does not serve clients yet, but may do so later. It returns false for a member
+// that is leaving, removed or stopped.
+func (g *servingGate) CatchingUp() bool {
+	return !g.serving.Load() && !g.retired.Load() && errors.Is(g.checkServing(), ErrNotReady)
+}
+
+// startServing opens the gate and wakes the callers of WaitReady.
 func (g *servingGate) startServing() {
-	p := &g.proxied
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	g.serving.Store(true)
-	if p.serving != nil {
-		close(p.serving)
-		p.serving = nil
+	if g.started != nil {
+		close(g.started)
+		g.started = nil
 	}
 }
 
-// StopServing switches to proxying client requests, because this member is about to leave the cluster. Requests in
+// StopServing rejects further client requests, because this member is about to leave the cluster. Requests in
 // progress are completed.
 func (g *servingGate) StopServing() {
 	g.retired.Store(true)
@@ -157,20 +150,19 @@ func (g *servingGate) StopServing() {
 
 // WaitReady waits up to timeout for this member to become ready, and reports whether it is.
 func (g *servingGate) WaitReady(timeout time.Duration) bool {
-	p := &g.proxied
-	p.mu.Lock()
-	if p.serving == nil {
-		p.serving = make(chan struct{})
+	g.mu.Lock()
+	if g.started == nil {
+		g.started = make(chan struct{})
 	}
-	serving := p.serving
-	p.mu.Unlock()
+	started := g.started
+	g.mu.Unlock()
 	if g.Ready() {
 		return true
 	}
 	t := time.NewTimer(timeout)
 	defer t.Stop()
 	select {
-	case <-serving:
+	case <-started:
 	case <-t.C:
 	case <-g.state.stop:
 	}

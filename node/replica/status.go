@@ -68,13 +68,6 @@ func (r *Replica) Voters() []Server {
 	return members.ServersOf(members.Voters(members.Latest(r.currentRaft())))
 }
 
-// NeedsProxy reports whether client requests should be proxied to other members because this member has not caught up.
-// It returns false during a log conflict, and if the member has no lineage yet, because its peers could then belong to
-// another cluster with the same ID.
-func (r *Replica) NeedsProxy() bool {
-	return !r.Ready() && r.conflict.Load() == nil && r.Identity().Lineage != [16]byte{}
-}
-
 // Identity returns the cluster identity that this member presents to its peers.
 func (r *Replica) Identity() transport.ClusterIdentity { return r.cfg.Mux.Identity() }
 

@@ -98,7 +98,7 @@ func (c *trio) setUp() {
 		})
 	}
 	for _, r := range c.live {
-		c.eventually("ready", func() bool { return r.checkServing() == nil && r.proxied.count.Load() == 0 })
+		c.eventually("ready", func() bool { return r.checkServing() == nil && r.synced.Load() })
 	}
 }
 

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
+
+	"github.com/stretchr/testify/require"
 )
 
 // store applies commands to a kernel and publishes their events, like a replica.
@@ -64,7 +64,7 @@ func TestReplayIsNotDiscarded(t *testing.T) {
 			s, h := newStore(t, kept)
 			first := s.write("/k", 1, "v")
 			s.write("/k", kept-1, "v")
-			w, err := h.Watch(Request{Path: "/k", Stream: true, Since: first}, false)
+			w, err := h.Watch(Request{Path: "/k", Stream: true, Since: first})
 			require.NoError(t, err)
 			s.write("/k", 2*MaxQueuedEvents, "v")
 			got := collect(t, w, kept)
@@ -91,7 +91,7 @@ func TestSlowWatcherReadsTheHistory(t *testing.T) {
 	} {
 		t.Run(fmt.Sprint(row), func(t *testing.T) {
 			s, h := newStore(t, row.kept)
-			w, err := h.Watch(Request{Path: "/k", Stream: true}, false)
+			w, err := h.Watch(Request{Path: "/k", Stream: true})
 			require.NoError(t, err)
 			g := &gate{entered: make(chan int), leave: make(chan struct{})}
 			w.Deliver(g)

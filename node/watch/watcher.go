@@ -72,9 +72,7 @@ type Request struct {
 // Watch starts a watch. It returns a *kernel.Error with code 401 if the requested events are no longer in the event
 // history, ErrForbidden, ErrTooManyWatchers or ErrClosed. A watch that loses its permission later ends without an
 // error.
-//
-// If authorized is set, another member has already authorized the delivery of past events.
-func (h *Hub) Watch(q Request, authorized bool) (*Watcher, error) {
+func (h *Hub) Watch(q Request) (*Watcher, error) {
 	k := h.store.Acquire()
 	defer h.store.Release()
 	w := &Watcher{
@@ -84,7 +82,7 @@ func (h *Hub) Watch(q Request, authorized bool) (*Watcher, error) {
 	if q.Path != "/" {
 		w.path, w.dirOnly = strings.CutSuffix(q.Path, "/")
 	}
-	if !authorized && !w.isAllowed(k.Access()) {
+	if !w.isAllowed(k.Access()) {
 		return nil, ErrForbidden
 	}
 	w.queue = w.first[:0]
