@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"holdfast/cmd/holdfast/internal/agent"
-	"holdfast/cmd/holdfast/internal/gossip"
+	"holdfast/node/gossip"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -490,7 +490,8 @@ func findSystemAccess(name, content string, file *ast.File, report func(ast.Node
 	inGuest := slices.ContainsFunc(guestDirs, func(r string) bool { return strings.HasPrefix(name, r) })
 	tagged := strings.Contains(content, "//go:build ") || strings.HasSuffix(name, "_wasip1.go") ||
 		strings.HasSuffix(name, "_linux.go")
-	if !inGuest || tagged {
+	// The guest has its own model of gossip, and does not link node/gossip.
+	if !inGuest || tagged || strings.HasPrefix(name, "node/gossip/") {
 		return
 	}
 	for _, spec := range file.Imports {

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/cmd/holdfast/internal/gossip"
 	"holdfast/cmd/internal/program"
+	"holdfast/node/gossip"
 	"holdfast/node/logs"
 	"holdfast/transport"
 

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/bucket"
-	"holdfast/cmd/holdfast/internal/gossip"
 	"holdfast/cmd/holdfast/internal/host"
 	"holdfast/cmd/holdfast/internal/limits"
 	"holdfast/cmd/holdfast/internal/memory"
@@ -31,6 +30,7 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/bootstrap"
 	"holdfast/node/cluster"
+	"holdfast/node/gossip"
 	"holdfast/node/keystore"
 	"holdfast/node/logs"
 	"holdfast/node/replica"

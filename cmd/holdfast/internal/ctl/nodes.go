@@ -19,9 +19,9 @@ import (
 
 	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/cmd/holdfast/internal/gossip"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
+	"holdfast/node/gossip"
 
 	"github.com/urfave/cli/v3"
 )
