@@ -93,7 +93,7 @@ func (c *trio) clientAgent(servers ...int) *directory {
 		ListenPeer: []string{"h4:2380"},
 		PeerURLs:   []string{"http://h4:2380"},
 		StartGossip: func(cfg cluster.GossipConfig) (cluster.Gossip, error) {
-			d.changed = cfg.Changed
+			d.changed = cfg.Delegate.NodesChanged
 			return d, nil
 		},
 	}})

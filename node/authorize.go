@@ -80,12 +80,12 @@ func (n *Node) currentAccess(c Caller, need Permission) (*kernel.Access, error) 
 		return nil, nil
 	case m != nil:
 		return m.replica.CurrentAccess(), nil
-	case n.agent.AwaitsConsent() && need != Joining:
+	case n.manager.AwaitsConsent() && need != Joining:
 		return nil, errAwaitsConsent
-	case n.agent.SeeksCluster() && need != AnyUser && !c.SameHost:
+	case n.manager.SeeksCluster() && need != AnyUser && !c.SameHost:
 		return nil, errSeeksCluster
 	}
-	return n.agent.IdleAccess(), nil
+	return n.manager.IdleAccess(), nil
 }
 
 // Check is like Authorize, but uses the given users and roles. If a is nil, only the [Embedder] and the owner of the

@@ -111,7 +111,7 @@ func (m *Member) Stopped() <-chan struct{} { return m.replica.Done() }
 func (m *Member) AwaitProgress() { m.replica.AwaitProgress() }
 
 // FreshHealth is like [Node.Health], but the leader contacts every member first.
-func (m *Member) FreshHealth() health.Report { return m.node.agent.FreshHealth() }
+func (m *Member) FreshHealth() health.Report { return m.node.manager.FreshHealth() }
 
 // CheckQuorumRead returns nil if the member can serve a linearizable read promptly; see ProbeTimeout.
 func (m *Member) CheckQuorumRead() error {

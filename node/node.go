@@ -60,7 +60,7 @@ const (
 type Node struct {
 	cfg       Config
 	passwords *auth.Checker
-	agent     *cluster.Agent
+	manager   *cluster.Manager
 	bootstrap *bootstrap.Bootstrap // nil on a client agent
 	started   atomic.Bool          // set once agent and bootstrap are initialized
 	member    atomic.Pointer[Member]
@@ -100,17 +100,17 @@ func (n *Node) Start(ctx context.Context) (err error) {
 			n.cfg.Fatal(err)
 		}
 	}
-	if n.agent, err = cluster.StartAgent(ctx, cfg); err != nil {
+	if n.manager, err = cluster.StartManager(ctx, cfg); err != nil {
 		return err
 	}
 	if ctx.Err() != nil {
-		return cmp.Or(n.agent.Close(), ctx.Err())
+		return cmp.Or(n.manager.Close(), ctx.Err())
 	}
 	if cfg.Mode != cluster.Client {
-		n.bootstrap = bootstrap.New(n.cfg.Checks, n.agent, n.passwords, bootstrapTarget{Node: n},
+		n.bootstrap = bootstrap.New(n.cfg.Checks, n.manager, n.passwords, bootstrapTarget{Node: n},
 			n.cfg.Log.Module("bootstrap"))
 	}
-	if m := n.agent.Member(); m != nil {
+	if m := n.manager.Member(); m != nil {
 		n.setMember(m)
 	}
 	n.started.Store(true)
@@ -122,7 +122,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 // leaves its cluster.
 func (n *Node) supervise() {
 	if n.Member() == nil {
-		switch m, err := n.agent.Wait(n.ctx); {
+		switch m, err := n.manager.Wait(n.ctx); {
 		case err != nil:
 			n.finish(err)
 		case m != nil:
@@ -130,7 +130,7 @@ func (n *Node) supervise() {
 		}
 	}
 	select {
-	case <-n.agent.Done():
+	case <-n.manager.Done():
 		n.finish(nil)
 	case <-n.ctx.Done():
 	}
@@ -159,7 +159,7 @@ func (n *Node) Close() error {
 	if !n.started.Load() || n.closed.Swap(true) {
 		return nil
 	}
-	return n.agent.Close()
+	return n.manager.Close()
 }
 
 // Done returns a channel that is closed when the node has left its cluster, was removed, has failed, or is closed. The

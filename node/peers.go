@@ -9,10 +9,10 @@ import (
 )
 
 // Self returns the description of this node that is advertised to other nodes.
-func (n *Node) Self() cluster.Node { return n.agent.Self() }
+func (n *Node) Self() cluster.Node { return n.manager.Self() }
 
 // Nodes lists all known servers and client agents, including this node.
-func (n *Node) Nodes() []cluster.Node { return n.agent.Nodes() }
+func (n *Node) Nodes() []cluster.Node { return n.manager.Nodes() }
 
 // Datacenter returns the name that all nodes of the cluster share. It may be called in any state.
 func (n *Node) Datacenter() string { return cmp.Or(n.cfg.Datacenter, cluster.DefaultDatacenter) }
@@ -21,17 +21,17 @@ func (n *Node) Datacenter() string { return cmp.Or(n.cfg.Datacenter, cluster.Def
 // and the other an idle server, that server is added to the cluster. An idle server presents the caller's credentials
 // to the cluster, and the error wraps [cluster.ErrNoConsent] if they are rejected.
 func (n *Node) Join(ctx context.Context, c Caller, addr string) error {
-	return n.agent.Join(n.as(ctx, c), addr, cluster.Credential{Authorization: string(c.Authorization), NeedsTLS: c.OverTLS})
+	return n.manager.Join(n.as(ctx, c), addr, cluster.Credential{Authorization: string(c.Authorization), NeedsTLS: c.OverTLS})
 }
 
 // Leave removes this node from its cluster and closes Done. An error explains why the node is still a member. Done is
 // closed even then, so the caller must be authorized beforehand.
-func (n *Node) Leave(ctx context.Context, c Caller) error { return n.agent.Leave(n.as(ctx, c)) }
+func (n *Node) Leave(ctx context.Context, c Caller) error { return n.manager.Leave(n.as(ctx, c)) }
 
 // ForceLeave removes an unreachable node, given its name, member ID or address. With prune the node also disappears
 // from Nodes. The error is [cluster.ErrNoNode] if there is no such node. A client agent only updates its own list.
 func (n *Node) ForceLeave(ctx context.Context, c Caller, name string, prune bool) error {
-	return n.agent.ForceLeave(n.as(ctx, c), name, prune)
+	return n.manager.ForceLeave(n.as(ctx, c), name, prune)
 }
 
 // Upstream describes the members to which a client agent proxies requests. Its methods are safe for concurrent use.
@@ -51,5 +51,5 @@ func (n *Node) Upstream() Upstream {
 	if n.State() != ClientAgent {
 		return nil
 	}
-	return n.agent
+	return n.manager
 }

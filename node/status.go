@@ -46,7 +46,7 @@ func (n *Node) Health() health.Report {
 	if !n.started.Load() {
 		return health.UnknownReport("this member is starting and is still loading its snapshot and log")
 	}
-	return n.agent.Health()
+	return n.manager.Health()
 }
 
 // Warnings returns the problems of this node that make the cluster degraded. It may be called in any state.
@@ -95,7 +95,7 @@ func (n *Node) UnavailableReason() string {
 	if !n.started.Load() {
 		return "this member is starting; try again"
 	}
-	return n.agent.UnavailableReason()
+	return n.manager.UnavailableReason()
 }
 
 // Stats holds operation counters since the node started.

@@ -111,7 +111,7 @@ type Node interface {
 // Bootstrap is the bootstrap state machine of a server. Its methods are safe for concurrent use.
 type Bootstrap struct {
 	Config
-	agent     *cluster.Agent
+	manager   *cluster.Manager
 	passwords *auth.Checker
 	node      Node
 	log       *logs.Logger
@@ -122,15 +122,16 @@ type Bootstrap struct {
 	validating sync.Mutex
 }
 
-// New returns a server's bootstrap state machine and configures the agent to accept joins with credentials.
-func New(cfg Config, agent *cluster.Agent, passwords *auth.Checker, node Node, log *logs.Logger) *Bootstrap {
-	b := &Bootstrap{Config: cfg, agent: agent, passwords: passwords, node: node, log: log}
-	agent.HandleJoins(cluster.JoinHandler{Authorize: b.authorizeJoin, Describe: b.describeCluster})
+// New returns a server's bootstrap state machine and configures manager to accept joins with credentials.
+func New(cfg Config, manager *cluster.Manager, passwords *auth.Checker, node Node, log *logs.Logger) *Bootstrap {
+	b := &Bootstrap{Config: cfg, manager: manager, passwords: passwords, node: node, log: log}
+	manager.HandleJoins(b)
 	return b
 }
 
-// authorizeJoin verifies a joining server's credentials, subject to the same limits as client credentials.
-func (b *Bootstrap) authorizeJoin(
+// AuthorizeJoin implements [cluster.JoinHandler]. It verifies a joining server's credentials, subject to the same
+// limits as client credentials.
+func (b *Bootstrap) AuthorizeJoin(
 	a *kernel.Access, authorization []byte, from net.Addr,
 ) (func(*kernel.Access) bool, error) {
 	who, err := b.passwords.Identify(a, authorization, fair.ClientAt(from))
@@ -158,7 +159,7 @@ func (b *Bootstrap) InProgress() bool {
 // status returns the state of this node. The caller must hold b.mu.
 func (b *Bootstrap) status() Status {
 	s := b.last
-	m := b.agent.Member()
+	m := b.manager.Member()
 	if s.State == "" {
 		s.State = Idle
 	}
@@ -184,12 +185,12 @@ func (b *Bootstrap) status() Status {
 // unfinished returns the action that created this node's cluster but did not complete, if any, and its recovery path.
 // Only that action can be resumed, and only while authentication is disabled.
 func (b *Bootstrap) unfinished(r *replica.Replica) (action, from string) {
-	action, from, _ = strings.Cut(b.agent.DataDir().Unfinished(), " ")
+	action, from, _ = strings.Cut(b.manager.DataDir().Unfinished(), " ")
 	switch {
 	case action == "" || !r.Access().Enabled:
 		return action, from
 	case r.Applied().Access.Enabled: // authentication is enabled, so the setup is complete
-		_ = b.agent.DataDir().SetUnfinished("") // on failure, the next call retries
+		_ = b.manager.DataDir().SetUnfinished("") // on failure, the next call retries
 	}
 	return "", ""
 }
@@ -216,7 +217,7 @@ var ErrValidating = errors.New("another validation is in progress; try again")
 func (b *Bootstrap) Conflict() ConflictError { return b.conflict(b.Status().State) }
 
 func (b *Bootstrap) conflict(state State) ConflictError {
-	if action, _, _ := strings.Cut(b.agent.DataDir().Unfinished(), " "); action != "" && state == Failed {
+	if action, _, _ := strings.Cut(b.manager.DataDir().Unfinished(), " "); action != "" && state == Failed {
 		return ConflictError("this node has not finished setting up its cluster; the only allowed action is " + action)
 	}
 	return ConflictError("this node's bootstrap state is " + state +
@@ -225,7 +226,7 @@ func (b *Bootstrap) conflict(state State) ConflictError {
 
 // checkJoinList prevents a server that was started with a join list from creating a second cluster.
 func (b *Bootstrap) checkJoinList(action string) error {
-	if action != JoinCluster && b.agent.JoinsAtStart() && b.agent.Member() == nil {
+	if action != JoinCluster && b.manager.JoinsAtStart() && b.manager.Member() == nil {
 		return ConflictError(
 			"this server is already configured to join a cluster; restart it without --join and --retry-join")
 	}
@@ -247,7 +248,7 @@ func (b *Bootstrap) Start(action string, parse Parser) error {
 	if state.Active() {
 		return b.conflict(state)
 	}
-	if m := b.agent.Member(); m != nil {
+	if m := b.manager.Member(); m != nil {
 		if unfinished, _ := b.unfinished(m.Replica()); unfinished != action {
 			return b.conflict(state)
 		}
@@ -258,7 +259,7 @@ func (b *Bootstrap) Start(action string, parse Parser) error {
 		b.end(invalid)
 		return invalid
 	}
-	b.agent.Go(func(ctx context.Context) { b.run(ctx, action, r) })
+	b.manager.Go(func(ctx context.Context) { b.run(ctx, action, r) })
 	return nil
 }
 
@@ -327,7 +328,7 @@ func (b *Bootstrap) create(ctx context.Context, r *Request) error {
 	if err != nil {
 		return err
 	}
-	if b.agent.Member() == nil {
+	if b.manager.Member() == nil {
 		if err := b.checkLocal(r, 0); err != nil {
 			return err
 		}
@@ -358,7 +359,7 @@ func (b *Bootstrap) enter(ctx context.Context, r *Request, e cluster.Entry) erro
 	e.Persistent = r.Node.Paths.Persistent
 	e.Ephemeral = r.Node.Paths.Ephemeral
 	e.Replaces = r.Node.Identity.UID
-	_, err := b.agent.Enter(ctx, e)
+	_, err := b.manager.Enter(ctx, e)
 	return err
 }
 
@@ -367,7 +368,7 @@ func (b *Bootstrap) complete(ctx context.Context) error {
 	if err := b.waitReady(ctx); err != nil {
 		return err
 	}
-	return b.agent.DataDir().SetUnfinished("")
+	return b.manager.DataDir().SetUnfinished("")
 }
 
 // labels returns the rack and external address labels for this node. Their Member field is a nonzero placeholder for
@@ -398,7 +399,7 @@ func (b *Bootstrap) setAdministrator(ctx context.Context, r *Request) error {
 	if err != nil {
 		return err
 	}
-	member := b.agent.Member().Replica()
+	member := b.manager.Member().Replica()
 	return retry(ctx, func(ctx context.Context) error {
 		return addAdministrator(ctx, member, r.Credentials.Username, hash, unknown)
 	})

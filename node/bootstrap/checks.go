@@ -29,12 +29,12 @@ func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 	if err := b.checkAddr(r.Node.Identity.Addr); err != nil {
 		return err
 	}
-	if b.agent.Member() == nil {
-		if err := b.agent.DataDir().CheckPaths(r.Node.Paths.Persistent, r.Node.Paths.Ephemeral); err != nil {
+	if b.manager.Member() == nil {
+		if err := b.manager.DataDir().CheckPaths(r.Node.Paths.Persistent, r.Node.Paths.Ephemeral); err != nil {
 			return err
 		}
 	}
-	persistent, ephemeral := b.agent.DataDir().Paths()
+	persistent, ephemeral := b.manager.DataDir().Paths()
 	if r.Node.Paths.Persistent != "" {
 		persistent = r.Node.Paths.Persistent
 	}
@@ -55,7 +55,7 @@ func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 
 // checkAddr checks that the requested address matches the peer address, which cannot change while the node is running.
 func (b *Bootstrap) checkAddr(addr string) error {
-	host, port, _ := net.SplitHostPort(b.agent.Self().PeerAddr)
+	host, port, _ := net.SplitHostPort(b.manager.Self().PeerAddr)
 	if addr == "" || addr == host || addr == net.JoinHostPort(host, port) {
 		return nil
 	}
@@ -186,7 +186,7 @@ func (b *Bootstrap) addresses(ctx context.Context, r *Request) (list []string, e
 		if _, _, err := net.SplitHostPort(addr); err != nil {
 			addr = net.JoinHostPort(strings.Trim(addr, "[]"), peerPort)
 		}
-		if addr != b.agent.Self().PeerAddr {
+		if addr != b.manager.Self().PeerAddr {
 			list = append(list, addr)
 		}
 	}

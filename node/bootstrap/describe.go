@@ -45,8 +45,8 @@ const (
 	LabelExternal  = "external-addresses"
 )
 
-// describeCluster returns the encoded clusterInfo for a joining node. See [cluster.JoinHandler].
-func (b *Bootstrap) describeCluster(r *replica.Replica) ([]byte, error) {
+// DescribeCluster returns the encoded clusterInfo for a joining node. See [cluster.JoinHandler].
+func (b *Bootstrap) DescribeCluster(r *replica.Replica) ([]byte, error) {
 	report := b.node.Health()
 	if !report.Serves() {
 		return nil, fmt.Errorf("the cluster is not ready: %s", report.Message())
@@ -142,7 +142,7 @@ func (b *Bootstrap) query(
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	sent := b.now()
-	description, err := b.agent.DescribeCluster(ctx, addr, credential)
+	description, err := b.manager.DescribeCluster(ctx, addr, credential)
 	switch {
 	case errors.Is(err, cluster.ErrNoConsent):
 		return nil, 0, NewProblem(AccessDenied, nil,

@@ -41,6 +41,6 @@ func (c *Config) describe(persistent, ephemeral string) HostInfo {
 
 // Machine describes this node's machine, and returns the directories in which the node keeps its data.
 func (b *Bootstrap) Machine() (info HostInfo, persistent, ephemeral string) {
-	persistent, ephemeral = b.agent.DataDir().Paths()
+	persistent, ephemeral = b.manager.DataDir().Paths()
 	return b.describe(persistent, ephemeral), persistent, ephemeral
 }

@@ -6,7 +6,7 @@ import (
 	"maps"
 	"strings"
 
-	"holdfast/node/cluster"
+	"holdfast/node/internal/datadir"
 )
 
 // Code is a Redis Enterprise bootstrap error code.
@@ -54,7 +54,7 @@ func FieldProblem(field, format string, args ...any) *Problem {
 // problemOf converts err to a Problem. It returns nil if err is nil.
 func problemOf(err error) *Problem {
 	var known *Problem
-	var path *cluster.PathError
+	var path *datadir.PathError
 	switch {
 	case err == nil:
 		return nil

@@ -35,7 +35,7 @@ func (s *saved) close() error {
 // UIDs. If an earlier attempt already created the cluster, only the remaining steps are run.
 func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 	path, isData, err := b.savedPath(r)
-	if m := b.agent.Member(); m != nil {
+	if m := b.manager.Member(); m != nil {
 		if _, begun := b.unfinished(m.Replica()); begun != path {
 			return FieldProblem("recovery_filename",
 				"this node has already started recovering from %s; specify the same path again", begun)
@@ -52,7 +52,7 @@ func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 		return err
 	}
 	b.proceed(Recovering)
-	if from.data != nil || b.agent.Member() == nil {
+	if from.data != nil || b.manager.Member() == nil {
 		labels := append(r.labels(), from.labels...)
 		if r.Cluster.Name != "" {
 			labels = slices.DeleteFunc(labels, func(l kernel.Label) bool { return l.Name == LabelName })
@@ -107,7 +107,7 @@ func (b *Bootstrap) endRecovery(ctx context.Context, r *Request) error {
 func (b *Bootstrap) savedPath(r *Request) (path string, isData bool, err error) {
 	path = r.RecoveryFilename
 	if !filepath.IsAbs(path) {
-		persistent, _ := b.agent.DataDir().Paths()
+		persistent, _ := b.manager.DataDir().Paths()
 		if r.Node.Paths.Persistent != "" {
 			persistent = r.Node.Paths.Persistent
 		}
@@ -154,7 +154,7 @@ func (b *Bootstrap) openData(ctx context.Context, s *saved, r *Request) error {
 	if err := b.checkLocal(r, 0); err != nil {
 		return err
 	}
-	data, err := b.agent.OpenRecovery(ctx, dir)
+	data, err := b.manager.OpenRecovery(ctx, dir)
 	if err != nil {
 		return wrongFile(s.path, err)
 	}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -10,36 +9,6 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/replica"
 )
-
-// nameOf returns a member's name, or its ID if it has no name.
-func (m *Member) nameOf(id uint64) string {
-	known, _, _ := m.replica.Cluster()
-	for _, k := range known {
-		if k.ID == id && k.Name != "" {
-			return k.Name
-		}
-	}
-	return formatID(id)
-}
-
-// lists reports whether id is in the applied member table.
-func (m *Member) lists(id uint64) bool {
-	table, _, _ := m.replica.Cluster()
-	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id })
-}
-
-// catchUp waits until this member has applied all committed entries, so that its member table and permissions are
-// current.
-func (m *Member) catchUp(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-	defer cancel()
-	if _, err := m.replica.Linearizable(ctx); err != nil {
-		return fmt.Errorf("%w: %w", errNotReady, err)
-	}
-	return nil
-}
-
-var errNotReady = errors.New("the cluster is not ready")
 
 // expects reports whether the member table lists a server with this ID and peer address. While the table is empty, it
 // checks the initial configuration instead.
@@ -52,7 +21,7 @@ func (m *Member) expects(id uint64, addr string) bool {
 // admit adds an idle server on behalf of the caller in ctx, and returns the member ID that the server must use. If
 // "member add" has already created a member at that address, its ID is used and no permission is needed. Otherwise
 // admit returns replica.ErrForbidden if authentication is enabled and the caller is not root.
-func (m *Member) admit(ctx context.Context, p *prober, addr string, id uint64) (uint64, error) {
+func (m *Member) admit(ctx context.Context, p *querier, addr string, id uint64) (uint64, error) {
 	table, _, _ := m.replica.Cluster()
 	url := m.cfg.likelyPeerURL(addr)
 	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
@@ -124,18 +93,4 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 		}
 	}
 	return nil
-}
-
-// changeMembers proposes a membership change on behalf of the caller in ctx. A rejection is returned as a
-// *kernel.Error.
-func (m *Member) changeMembers(ctx context.Context, change kernel.MemberChange) error {
-	if _, version, _ := m.replica.Cluster(); version == "" {
-		// Wait for setUp, which could not re-add a removed initial member.
-		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
-	}
-	result, err := m.replica.Propose(ctx, change)
-	if err == nil && result.Err != nil {
-		err = result.Err
-	}
-	return err
 }

@@ -9,15 +9,15 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/certs"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var rootCredential = Credential{Authorization: "Bearer root"}
@@ -38,18 +38,22 @@ func (p *presented) all() []string {
 	return slices.Clone(p.list)
 }
 
+// AuthorizeJoin implements JoinHandler.
+func (p *presented) AuthorizeJoin(_ *kernel.Access, authorization []byte, _ net.Addr) (func(*kernel.Access) bool, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.list = append(p.list, string(authorization))
+	return func(*kernel.Access) bool { return string(authorization) == rootCredential.Authorization }, nil
+}
+
+// DescribeCluster implements JoinHandler.
+func (p *presented) DescribeCluster(*replica.Replica) ([]byte, error) { return []byte("{}"), nil }
+
 // enableAuth turns authentication on. Only rootCredential is valid.
 func (r *runningServer) enableAuth() *presented {
 	t := r.servers.t
 	p := new(presented)
-	r.HandleJoins(JoinHandler{
-		Authorize: func(_ *kernel.Access, authorization []byte, _ net.Addr) (func(*kernel.Access) bool, error) {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.list = append(p.list, string(authorization))
-			return func(*kernel.Access) bool { return string(authorization) == rootCredential.Authorization }, nil
-		},
-	})
+	r.HandleJoins(p)
 	m := r.Member().replica
 	eventually(t, "the current feature level", func() bool {
 		return m.Ready() && m.FeatureLevel() == kernel.BuildFeatureLevel
@@ -82,7 +86,7 @@ func (r *runningServer) awaitsConsent() {
 
 // With authentication enabled, each form of root approval admits exactly one server, and no server is admitted without
 // it.
-func TestAdmissionNeedsConsent(t *testing.T) {
+func TestAdmissionRequiresRootApproval(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -123,7 +127,7 @@ func TestAdmissionNeedsConsent(t *testing.T) {
 }
 
 // Forged gossip does not change the members, the target of force-leave, or the servers of a client agent.
-func TestGossipOnlySuggests(t *testing.T) {
+func TestForgedGossipDoesNotChangeMembership(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -164,7 +168,7 @@ func TestGossipOnlySuggests(t *testing.T) {
 			c.memoryGossip.forge("b:2380", claim)
 		}
 		eventually(t, "the real servers", func() bool {
-			web.refreshServers(t.Context(), nil)
+			web.tracker.refreshServers(t.Context(), nil)
 			return slices.Equal(web.ServerURLs(), []string{"http://a:2379", "http://b:2379"})
 		})
 		require.ErrorIs(t, b.ForceLeave(t.Context(), "web2", false), ErrNoNode)
@@ -177,7 +181,7 @@ func TestGossipOnlySuggests(t *testing.T) {
 		eventually(t, "authentication", web.ClusterRequiresAuth)
 		a.end()
 		b.end()
-		web.refreshServers(t.Context(), nil)
+		web.tracker.refreshServers(t.Context(), nil)
 		require.NotContains(t, web.ServerURLs(), "http://other:2379")
 		require.True(t, web.ClusterRequiresAuth())
 	})
@@ -198,7 +202,7 @@ func TestExpectIgnoresForgedCandidates(t *testing.T) {
 		for range 3 {
 			require.ErrorIs(t, a.requestAdmission(t.Context(), "", Credential{}), errNoMember)
 		}
-		require.False(t, a.found.Load())
+		require.False(t, a.claimed.Load())
 	})
 }
 
@@ -284,7 +288,7 @@ func TestStaticClusterWithoutGossip(t *testing.T) {
 }
 
 // An agent certificate permits gossip, status and health, and nothing else in either direction.
-func TestAgentCertificate(t *testing.T) {
+func TestAgentCertificatePermissions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		path := func(name string) string { return filepath.Join(c.dir, name) }
@@ -336,7 +340,7 @@ func TestAgentCertificate(t *testing.T) {
 		require.ErrorContains(t, rogue.requestAdmission(t.Context(), "a:2380", Credential{}), "agent certificate")
 		_, err = rogue.DescribeCluster(t.Context(), "a:2380", Credential{})
 		require.ErrorContains(t, err, "agent certificate")
-		_, err = a.Member().admit(asRoot(t), a.prober, "rogue:2380", rogue.memberID())
+		_, err = a.Member().admit(asRoot(t), a.querier, "rogue:2380", rogue.memberID())
 		require.ErrorIs(t, err, transport.ErrAgentCertificate)
 
 		// A member certificate issued by a different CA grants no role.
@@ -354,14 +358,14 @@ func TestAgentCertificate(t *testing.T) {
 			with(certs.Member, Server)(cfg)
 			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"10.0.0.9"}, nil }
 		})
-		require.Error(t, byName.prober.query(t.Context(), []string{"other:2380"}).unknown)
+		require.Error(t, byName.querier.query(t.Context(), []string{"other:2380"}).unknown)
 		require.Equal(t, alias.memberID(),
-			byName.prober.query(t.Context(), []string{"alias:2380"}).found["10.0.0.9:2380"].Member)
+			byName.querier.query(t.Context(), []string{"alias:2380"}).found["10.0.0.9:2380"].Member)
 	})
 }
 
 // Another cluster cannot capture nodes that belong elsewhere by joining their gossip.
-func TestOtherClusterCannotCapture(t *testing.T) {
+func TestForeignClusterCannotAdoptNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -386,7 +390,7 @@ func TestOtherClusterCannotCapture(t *testing.T) {
 		}
 		require.ErrorIs(t, left.requestAdmission(t.Context(), "", Credential{}), errNoMember)
 		require.ErrorIs(t, early.requestAdmission(t.Context(), "", Credential{}), errNoMember)
-		require.False(t, web.refreshServers(t.Context(), nil))
+		require.False(t, web.tracker.refreshServers(t.Context(), nil))
 
 		waiting := c.start("waiting", joining("a:2380", Credential{}))
 		require.ErrorContains(t, waiting.Join(t.Context(), "other", Credential{}), "was configured to join another cluster")

@@ -1,126 +1,95 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"errors"
-	"fmt"
-	"io"
-	"time"
+	"maps"
+	"slices"
 
-	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/formation"
 	"holdfast/node/internal/wait"
+	"holdfast/node/replica"
 )
 
-// ErrHasCluster means that this server already belongs to a cluster or is joining one.
-var ErrHasCluster = errors.New("this server already belongs to a cluster or is joining one")
+// This file implements --bootstrap and --bootstrap-expect. It queries the other nodes, and package formation decides.
 
-// Entry describes how an idle server becomes a member.
-type Entry struct {
-	// Through is the peer address of a member of the cluster to join. If it is empty, the server creates a new cluster.
-	Through string
-	// Credential is presented to that member if its cluster requires authentication.
-	Credential Credential
-	// Data is a stopped member's data, which the server adopts in place as a single-member cluster. Enter closes it.
-	Data *Recovery
-	// Persistent is the directory for the log and snapshots, and Ephemeral for temporary files. Both default to the
-	// data directory.
-	Persistent, Ephemeral string
-	// Replaces is the UID of a failed member that this server replaces, or 0.
-	Replaces uint64
-	// Labels are set once this server is a member. Labels with member ID 0 apply to the cluster, and the rest to this
-	// server.
-	Labels []kernel.Label
-	// Unfinished describes the pending setup of a new cluster; see DataDir.Unfinished.
-	Unfinished string
-	// Timeout limits the wait for the cluster to add this server. It does not apply to catching up afterward.
-	Timeout time.Duration
+// NewMemberID returns a random, nonzero member ID.
+func NewMemberID() uint64 { return formation.NewMemberID() }
 
-	failed bool // the last attempt failed; wait for another Enter or Join
+// mayBootstrap reports whether a new server with --bootstrap may create a cluster. It returns false if the join list
+// leads to an existing cluster, and waits while that is unknown. This protects against a leftover flag on a server that
+// has lost its disk.
+func (mgr *Manager) mayBootstrap(ctx context.Context) (bool, error) {
+	for ctx.Err() == nil {
+		r := mgr.querier.query(ctx, mgr.cfg.joinList())
+		if peer, err := r.namedCluster(); peer != nil || err != nil {
+			mgr.warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
+			return false, nil
+		}
+		if mgr.bootstrapper.MayCreateAlone(newSurvey(r, nil)) {
+			return true, nil
+		}
+		wait.Sleep(ctx, rejoinInterval)
+	}
+	return false, ctx.Err()
 }
 
-// Enter makes an idle server a member, and returns once it is a voter. The member is started by [Agent.Wait], which
-// must run in another goroutine.
-func (a *Agent) Enter(ctx context.Context, e Entry) (*Member, error) {
-	if a.gossip == nil {
-		return nil, errors.Join(errNoGossip, e.close())
+// singleMemberIdentity returns the identity for creating a single-member cluster.
+func (mgr *Manager) singleMemberIdentity() (datadir.Identity, error) {
+	addr, err := hostPort(mgr.cfg.peerURL())
+	id := mgr.memberID()
+	return formation.NewIdentity(id, []replica.Server{{ID: id, Addr: addr}}), err
+}
+
+// expectServers takes one step toward creating the cluster with --bootstrap-expect.
+func (mgr *Manager) expectServers(r *queryResult, gossiped []Node) {
+	if mgr.cfg.BootstrapExpect == 0 {
+		return
 	}
-	if !a.claim() {
-		return nil, errors.Join(ErrHasCluster, e.close())
+	survey := newSurvey(r, gossiped)
+	survey.Cluster = cmp.Or(mgr.tracker.view.Load().cluster, mgr.querier.contacts.anyCluster())
+	hasQuorum, chosen := mgr.bootstrapper.Step(survey, mgr.cfg.BootstrapExpect)
+	if chosen {
+		mgr.startAsInitialMember()
 	}
-	id, err := a.prepareEntry(&e)
-	if err == nil && e.Through == "" {
-		a.admitted <- id // Wait receives id in another goroutine and calls become
-		return a.awaitJoin(ctx, e.Timeout)
+	if hasQuorum {
+		mgr.wake() // poll again soon
 	}
-	a.found.Store(false) // release the claim; requestAdmission claims again once a member admits this server
-	if err != nil {
-		return nil, err
+}
+
+// startAsInitialMember sends this server's identity to Wait, which starts the member. It returns false if the server is
+// not in the accepted configuration. That configuration must already have been chosen.
+func (mgr *Manager) startAsInitialMember() bool {
+	id, ok := mgr.bootstrapper.Identity()
+	if ok && mgr.claim() {
+		mgr.logf("bootstrap: creating the cluster with %d servers", len(id.Voters))
+		mgr.admitted <- id
 	}
-	err = a.Join(ctx, e.Through, e.Credential)
-	if err == nil || errors.Is(err, errNotAdded) { // reconcile keeps retrying
-		var m *Member
-		if m, err = a.awaitJoin(ctx, e.Timeout); err == nil {
-			return m, nil
+	return ok
+}
+
+// newSurvey converts the responses to a query, and the nodes known through gossip, to the input of package formation.
+func newSurvey(r *queryResult, gossiped []Node) *formation.Survey {
+	survey := &formation.Survey{Down: r.down, Unknown: r.unknown}
+	for _, addr := range slices.Sorted(maps.Keys(r.found)) {
+		s := r.found[addr]
+		survey.Responded = append(survey.Responded, formation.Peer{
+			Name:     s.Name,
+			Addr:     s.PeerAddr,
+			Cluster:  s.Cluster,
+			Expect:   s.Expect,
+			Member:   s.Member,
+			Idle:     s.idle(),
+			HasData:  s.HasData,
+			Acceptor: s.Acceptor,
+		})
+	}
+	for _, n := range gossiped {
+		if n.Status != Left && r.found[n.PeerAddr] == nil {
+			silent := formation.Peer{Name: n.Name, Addr: n.PeerAddr, Cluster: n.Cluster, Expect: n.Expect}
+			survey.Silent = append(survey.Silent, silent)
 		}
 	}
-	a.setEntry(Entry{failed: true}) // clear the entry, so that it cannot replace a member later
-	return nil, err
+	return survey
 }
-
-// prepareEntry prepares the data directory. When creating a new cluster, it returns the identity of the first member.
-func (a *Agent) prepareEntry(e *Entry) (id memberIdentity, err error) {
-	err = a.dir.SetUnfinished(e.Unfinished)
-	if err == nil {
-		err = a.dir.usePaths(e.Persistent, e.Ephemeral)
-	}
-	if err != nil {
-		return id, errors.Join(err, e.close())
-	}
-	a.setEntry(*e)
-	switch {
-	case e.Through != "":
-		return id, nil
-	case e.Data != nil:
-		err = a.dir.adopt(e.Data)
-	default:
-		id, err = a.firstIdentity()
-	}
-	return id, err
-}
-
-func (a *Agent) setEntry(e Entry) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.entry = e
-}
-
-func (e *Entry) close() error {
-	if e.Data == nil {
-		return nil
-	}
-	return e.Data.Close()
-}
-
-func (a *Agent) awaitJoin(ctx context.Context, limit time.Duration) (*Member, error) {
-	for began := time.Now(); ctx.Err() == nil; wait.Sleep(ctx, retryPause) {
-		m := a.Member()
-		switch {
-		case m == nil && limit > 0 && time.Since(began) > limit:
-			return nil, fmt.Errorf(
-				"the cluster did not add this server within %v; check this server's log for the cause",
-				limit)
-		case m != nil && m.hasJoined(m.id):
-			return m, nil
-		}
-	}
-	return nil, ctx.Err()
-}
-
-// OpenRecovery is like [OpenRecovery] for another member's data directory on this host, but also accepts a
-// single-member cluster.
-func (a *Agent) OpenRecovery(ctx context.Context, dir string) (*Recovery, error) {
-	return openRecovery(ctx, dir, a.cfg.Network, io.Discard, true)
-}
-
-// claim reserves the single send on a.admitted by setting a.found. It returns false if another caller holds the claim.
-func (a *Agent) claim() bool { return a.found.CompareAndSwap(false, true) }

@@ -1,153 +1,273 @@
 package cluster
 
 import (
+	"context"
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
-	"time"
 
-	"holdfast/kernel"
-	"holdfast/node/internal/wait"
-	"holdfast/transport/transporttest"
+	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/datadir"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
-// idleServer starts a server without a cluster.
-func idleServer(t *testing.T, memory *transporttest.Memory, gossip *memoryGossip, name, dir string) *Agent {
-	cfg := config(t, memory.Host(name), dir, name+":2380")
-	cfg.Name = name
-	cfg.ClientURLs = []string{"http://" + name + ":2379"}
-	cfg.Mode = Server
-	cfg.StartGossip = gossip.start
-	cfg.Initial = nil
-	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
-	a, err := StartAgent(t.Context(), cfg)
-	require.NoError(t, err)
-	go func() { _, _ = a.Wait(t.Context()) }() // mimic the agent command
-	return a
+func expecting(count int, join ...string) func(*Config) {
+	return func(cfg *Config) {
+		cfg.BootstrapExpect = count
+		cfg.RetryJoin = join
+	}
 }
 
-// An idle server creates a cluster with the given labels and directories, which persist across a restart along with the
-// pending setup. A new server can reuse the UID of a lost member.
-func TestEnter(t *testing.T) {
-	t.Parallel()
-	memory := transporttest.NewMemory()
-	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
-	data := t.TempDir()
-	disk := t.TempDir()
-	a := idleServer(t, memory, gossip, "n1", data)
-	entry := Entry{
-		Persistent: disk,
-		Ephemeral:  disk,
-		Labels:     []kernel.Label{{Name: "name", Value: "c"}, {Member: 1, Name: "rack", Value: "r"}},
-		Unfinished: "users",
-	}
-	m, err := a.Enter(t.Context(), entry)
-	require.NoError(t, err)
-	eventually(t, "labels", func() bool {
-		s := m.Replica().Applied()
-		return s.Label(0, "name") == "c" && s.Label(m.ID(), "rack") == "r"
+func (r *runningServer) logs(text string) {
+	r.servers.t.Helper()
+	eventually(r.servers.t, text, func() bool { return r.log.contain(text) })
+}
+
+// Twice as many servers as expected create one cluster.
+func TestExpectWithSurplusServers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
+		all := []*runningServer{c.start("a", expecting(2, list...)), c.start("b", expecting(2, list...))}
+		all[0].logs("2 known servers are down")
+		all = append(all, c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...)))
+		for _, r := range all {
+			r.votes(4)
+		}
 	})
-	_, err = a.Enter(t.Context(), entry)
-	require.ErrorIs(t, err, ErrHasCluster)
-	persistent, ephemeral := a.DataDir().Paths()
-	assert.Equal(t, []string{disk, disk}, []string{persistent, ephemeral})
-	assert.True(t, HasMember(disk))
-
-	_, err = a.OpenRecovery(t.Context(), disk)
-	require.ErrorIs(t, err, ErrInUse, "no two processes may use one log")
-	require.NoError(t, a.Close())
-
-	a = idleServer(t, memory, gossip, "n1", data)
-	require.NotNil(t, a.Member())
-	assert.Equal(t, "users", a.DataDir().Unfinished())
-	require.NoError(t, a.DataDir().CheckPaths(disk, ""), "its own path")
-	require.NoError(t, a.DataDir().SetUnfinished(""))
-	require.NoError(t, a.DataDir().SetUnfinished(""))
-	assert.Empty(t, a.DataDir().Unfinished())
-
-	b := idleServer(t, memory, gossip, "n2", t.TempDir())
-	require.ErrorContains(t, b.DataDir().CheckPaths(disk, ""), "already contains a member's data")
-	joined, err := b.Enter(t.Context(), Entry{Through: "n1:2380", Replaces: 7})
-	require.NoError(t, err)
-	self := joined.Replica().Applied()
-	ok := false
-	for _, k := range self.Members {
-		ok = ok || k.ID == joined.ID() && k.UID == 7
-	}
-	assert.True(t, ok, "%+v", self.Members)
-	// After a failed replacement, the server does not join on its own.
-	c := idleServer(t, memory, gossip, "n3", t.TempDir())
-	_, err = c.Enter(t.Context(), Entry{Through: "n1:2380", Replaces: 7, Timeout: time.Second})
-	require.ErrorContains(t, err, "did not add this server")
-	wait.Sleep(t.Context(), time.Second)
-	assert.Nil(t, c.Member())
-	require.NoError(t, c.Join(t.Context(), "n1:2380", Credential{}))
-	eventually(t, "joined", func() bool { return c.Member() != nil })
-	for _, one := range []*Agent{c, b, a} {
-		require.NoError(t, one.Close())
-	}
 }
 
-// A server can adopt the data of a stopped member.
-func TestAdopt(t *testing.T) {
-	memory := transporttest.NewMemory()
-	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
-	old := t.TempDir()
-	a := idleServer(t, memory, gossip, "n1", old)
-	_, err := a.Enter(t.Context(), Entry{Labels: []kernel.Label{{Name: "name", Value: "c"}}})
-	require.NoError(t, err)
-	require.NoError(t, os.MkdirAll(filepath.Join(old, keystoreDir), 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(old, keystoreDir, "key"), []byte("k"), 0o600))
-	eventually(t, "set up", func() bool {
-		state := a.Member().Replica().Applied()
-		return state.Label(0, "name") == "c" && state.ClusterVersion != ""
+// Servers with different --bootstrap-expect values do not create a cluster.
+func TestBootstrapExpectMismatch(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		c.start("d", expecting(3))
+		a := c.start("a", expecting(2, "b:2380", "d:2380"))
+		b := c.start("b", expecting(2, "a:2380"))
+		a.logs("use the same value on all servers")
+		require.Nil(t, a.Member())
+		require.Nil(t, b.Member())
 	})
-	require.NoError(t, a.Close())
-
-	data := t.TempDir()
-	b := idleServer(t, memory, gossip, "n2", data)
-	r, err := b.OpenRecovery(t.Context(), old)
-	require.NoError(t, err)
-	m, err := b.Enter(t.Context(), Entry{Data: r})
-	require.NoError(t, err)
-	eventually(t, "the log is applied", func() bool { return m.Replica().Applied().Label(0, "name") == "c" })
-	assert.FileExists(t, filepath.Join(data, keystoreDir, "key"))
-	_, err = lockData(old)
-	require.ErrorIs(t, err, ErrInUse)
-	require.NoError(t, b.Close())
 }
 
-func TestPathsThatCannotBeUsed(t *testing.T) {
-	memory := transporttest.NewMemory()
-	gossip := &memoryGossip{nodes: map[string]*gossipNode{}}
-	data := t.TempDir()
-	dir := t.TempDir()
-	a := idleServer(t, memory, gossip, "n1", data)
-	defer func() { require.NoError(t, a.Close()) }()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))
-	require.NoError(t, os.MkdirAll(filepath.Join(dir, "other", raftDir, "raft.db"), 0o700))
-	for path, reason := range map[string]string{
-		"relative":                    "not an absolute path",
-		filepath.Join(dir, "missing"): "no such file",
-		filepath.Join(dir, "file"):    "not a directory",
-		filepath.Join(dir, "other"):   "not empty",
-	} {
-		_, err := a.Enter(t.Context(), Entry{Persistent: path})
-		var wrong *PathError
-		require.ErrorAs(t, err, &wrong, path)
-		assert.Contains(t, wrong.Reason, reason)
-	}
-	assert.DirExists(t, filepath.Join(dir, "other", raftDir, "raft.db"), "what is of others stays")
-	m, err := a.Enter(t.Context(), Entry{Persistent: dir})
-	require.NoError(t, err, "after a failure it can begin anew")
-	require.NotNil(t, m)
+// An initial member cannot serve alone, even after a restart. A server that has accepted the configuration keeps its
+// ID.
+func TestInitialMemberWaitsForMajority(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		cfg := c.config("b")
+		expecting(2, "a:2380")(&cfg)
+		stalled, err := StartManager(t.Context(), cfg) // without Wait, it never starts its member
+		require.NoError(t, err)
+		a := c.start("a", expecting(2))
+		eventually(t, "a member", func() bool { return a.Member() != nil })
+		id := stalled.memberID()
+		require.NoError(t, stalled.Close())
+		a.end()
 
-	require.NoError(t, os.RemoveAll(filepath.Join(dir, tmpDir)))
-	require.NoError(t, checkLinks(data))
-	gone := t.TempDir()
-	require.NoError(t, os.Symlink(filepath.Join(gone, "unmounted", raftDir), filepath.Join(gone, raftDir)))
-	require.ErrorContains(t, checkLinks(gone), "mount the disk")
+		a = c.start("a", expecting(2))
+		require.Len(t, a.Member().replica.Voters(), 2)
+		require.False(t, a.Member().replica.Ready())
+		require.ErrorIs(t, a.RemoveMember(t.Context(), id), errNotReady, "before the cluster is set up")
+		b := c.start("b", expecting(2))
+		b.votes(2)
+		require.Equal(t, id, b.Member().ID())
+		require.NoFileExists(t, datadir.BootstrapPath(cfg.DataDir))
+	})
+}
+
+// New servers do not create a cluster while an address in their join list may belong to one, wherever DNS lists it.
+func TestExpectContactsEveryAddress(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		slow, err := c.memory.Host("old").Listen("old:2380") // accepts connections but never responds
+		require.NoError(t, err)
+		byName := func(cfg *Config) {
+			expecting(2, "servers:2380")(cfg)
+			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"a", "b", "old"}, nil }
+		}
+		a := c.start("a", byName)
+		b := c.start("b", byName)
+		a.logs("cannot determine whether a cluster already exists")
+		b.logs("cannot determine whether a cluster already exists")
+		for _, r := range []*runningServer{a, b} { // hold both servers while the address is closed
+			r.tracker.surveying <- struct{}{}
+		}
+		require.NoError(t, slow.Close())
+		old := c.first("old")
+		for _, r := range []*runningServer{a, b} {
+			<-r.tracker.surveying
+		}
+		old.votes(3)
+	})
+}
+
+// A cluster does not absorb a new server at the address of a lost member, even if their gossip meets.
+func TestNewServerAtReusedAddressIsNotAdded(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		b := c.start("b", nil)
+		d := c.start("d", nil)
+		a.joins("b")
+		a.joins("d")
+		lost := d.Self()
+		d.end()
+		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
+
+		d = c.start("d", expecting(2, "d:2380", "e:2380"))
+		b.reconnect(t.Context(), []Node{lost})
+		require.Empty(t, d.querier.contacts.addrs())
+		require.ErrorIs(t, d.checkGossip(nil, []Node{a.Self()}), ErrNotJoined)
+		_, err := a.contact(t.Context(), false, "d:2380") // a join list that is out of date
+		require.NoError(t, err)
+		require.Len(t, d.gossip.Nodes(), 1)
+
+		c.start("e", expecting(2, "d:2380", "e:2380"))
+		d.votes(2)
+		require.NotEqual(t, a.Self().Cluster, d.Self().Cluster)
+	})
+}
+
+// Nodes of different datacenters do not join, from either side.
+func TestJoinRejectsOtherDatacenter(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		west := func(cfg *Config) { cfg.Datacenter = "west" }
+		a := c.first("a")
+		b := c.start("b", west)
+		web := c.start("web", func(cfg *Config) { west(cfg); cfg.Mode = Client })
+		for _, err := range []error{
+			a.Join(t.Context(), "b", Credential{}), b.Join(t.Context(), "a", Credential{}),
+			web.Join(t.Context(), "a", Credential{}),
+		} {
+			require.ErrorIs(t, err, ErrTwoClusters)
+			require.ErrorContains(t, err, "--datacenter")
+		}
+	})
+}
+
+// A join list that leads to two clusters is an error.
+func TestAmbiguousJoinList(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		c.first("a")
+		c.first("x")
+		b := c.start("b", expecting(0, "a:2380", "x:2380"))
+		b.logs("specify addresses from only one cluster")
+		require.Nil(t, b.Member())
+		b.joins("x")
+		b.votes(2)
+	})
+}
+
+// Servers with --bootstrap-expect create one cluster, regardless of the join direction.
+func TestBootstrapExpect(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		expect := func(cfg *Config) { cfg.BootstrapExpect = 3 }
+		a := c.start("a", expect)
+		b := c.start("b", expect)
+		b.joins("a")
+		d := c.start("d", func(cfg *Config) { expect(cfg); cfg.RetryJoin = []string{"nobody:2380", "b:2380"} })
+		for _, r := range []*runningServer{a, b, d} {
+			r.votes(3)
+			require.Equal(t, a.Self().Cluster, r.Self().Cluster)
+		}
+	})
+}
+
+// An unresolvable name blocks the bootstrap, because it may refer to an existing cluster.
+func TestExpectWaitsForDNS(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := newServers(t).start("a", func(cfg *Config) {
+			expecting(1, "old:2380")(cfg)
+			cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsNotFound: true} }
+		})
+		a.logs("cannot determine whether a cluster already exists")
+		require.Nil(t, a.Member())
+	})
+}
+
+// A server that has lost its disk and still has --bootstrap joins the cluster in its join list.
+func TestBootstrapChecksJoinList(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		flags := func(cfg *Config) {
+			cfg.Bootstrap = true
+			cfg.RetryJoin = []string{"a:2380", "b:2380"}
+		}
+		require.NotNil(t, c.start("a", flags).Member())
+		b := c.start("b", flags)
+		b.votes(2)
+		b.logs("--bootstrap is ignored")
+	})
+}
+
+// New servers do not create a cluster next to a server that has left one, whose last member may only be down.
+func TestBootstrapBlockedByFormerMember(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		b := c.start("b", nil)
+		a.joins("b")
+		require.NoError(t, b.Leave(t.Context()))
+		b.end()
+		a.end()
+		list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
+		c.start("b", expecting(2, "b:2380")) // the join list is useless, so b falls back to the members in its log
+		d := c.start("d", expecting(2, list...))
+		e := c.start("e", expecting(2, list...))
+		d.logs("has data from an earlier cluster")
+		e.logs("has data from an earlier cluster")
+		c.start("a", nil).votes(4)
+	})
+}
+
+// A server with a join list does not follow a server that lists it, and that later enters an unrelated cluster.
+func TestJoinListOverridesIntroduction(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		d := c.start("d", expecting(2, "d:2380"))
+		b := c.start("b", nil)
+		_, err := b.contact(t.Context(), false, "d:2380")
+		require.NoError(t, err)
+		c.first("a")
+		b.joins("a")
+		require.ErrorIs(t, d.requestAdmission(t.Context(), "", Credential{}), errNoMember)
+	})
+}
+
+// A client agent with a join list takes its cluster neither from gossip nor from a tie.
+func TestClientAgentUsesJoinList(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newServers(t)
+		a := c.first("a")
+		c.first("x")
+		c.start("idle", nil)
+		for name, list := range map[string][]string{"tie": {"a:2380", "x:2380"}, "early": {"idle:2380"}} {
+			web := c.start(name, func(cfg *Config) {
+				cfg.Mode = Client
+				cfg.RetryJoin = list
+			})
+			web.contacted.Store(true)
+			c.memoryGossip.forge(name+":2380", a.Self())
+			require.False(t, web.tracker.refreshServers(t.Context(), nil), name)
+			require.Empty(t, web.ServerURLs(), name)
+		}
+	})
+}
+
+// A name with an IPv4 and an IPv6 address is one server.
+func TestDualStackNameCountsOnce(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		a := newServers(t).start("a", func(cfg *Config) {
+			cfg.LookupHost = func(context.Context, string) ([]string, error) { return []string{"fd00::1", "10.0.0.1"}, nil }
+		})
+		r := a.querier.query(t.Context(), []string{"down:2380"})
+		require.NoError(t, r.unknown)
+		require.Equal(t, 1, r.down)
+	})
 }

@@ -3,8 +3,6 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"crypto/sha1" // an identity, not a secret
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/url"
@@ -22,12 +20,6 @@ import (
 
 // Errors returned by Start, wrapped with advice for the operator.
 var (
-	// ErrNotDataDirectory means that the data directory contains files that holdfast did not create.
-	ErrNotDataDirectory = errors.New("not a holdfast data directory")
-	// ErrInUse means that another process has locked the data directory.
-	ErrInUse = errors.New("in use")
-	// ErrDamaged means that raft/id is unreadable, or that either raft/id or the log is missing.
-	ErrDamaged = errors.New("damaged")
 	// ErrBootstrapped means that this member has no log, but its peers report that it has run before.
 	ErrBootstrapped = errors.New("member ID has already been bootstrapped")
 	// ErrUnverified means that the peers cannot confirm whether this member has run before, because they are
@@ -94,7 +86,7 @@ type Config struct {
 	// BootstrapTimeout limits how long a new member waits for its peers to confirm that it has not run before. Default:
 	// DefaultBootstrapTimeout.
 	BootstrapTimeout time.Duration
-	// Mode determines how the node finds its cluster. The fields below are used only by StartAgent, not by Start.
+	// Mode determines how the node finds its cluster. The fields below are used only by StartManager, not by Start.
 	Mode Mode
 	// Datacenter must be the same on all nodes that join each other. Default: DefaultDatacenter.
 	Datacenter string
@@ -133,26 +125,6 @@ const DefaultBootstrapTimeout = 10 * time.Second
 // queryTimeout limits a single query to a peer. A query opens a connection, and the peer may have to contact its
 // leader, so it can take six round trips.
 const queryTimeout = 4 * time.Second
-
-// memberID derives the ID of a static member. All members compute the same IDs from the same flags. The scheme is
-// ignored, so that the IDs do not change when TLS is enabled.
-func memberID(peerURL, token string) uint64 {
-	peerURL = strings.Replace(peerURL, "https://", "http://", 1)
-	sum := sha1.Sum([]byte(peerURL + "\n" + token))
-	return max(binary.BigEndian.Uint64(sum[:]), 1)
-}
-
-// clusterID derives a cluster ID from the IDs of the initial members.
-func clusterID(ids []uint64) uint64 {
-	ids = slices.Clone(ids)
-	slices.Sort(ids)
-	var b []byte
-	for _, id := range ids {
-		b = binary.BigEndian.AppendUint64(b, id)
-	}
-	sum := sha1.Sum(b)
-	return max(binary.BigEndian.Uint64(sum[:]), 1)
-}
 
 // hostPort returns the host:port of a URL.
 func hostPort(raw string) (string, error) {
@@ -202,3 +174,6 @@ func (c *Config) peerAddr() string {
 func (c *Config) anonymous() peer.Client {
 	return peer.Client{Network: c.Network, Identity: transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}}
 }
+
+// formatID formats a member ID as in log messages.
+func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }

@@ -1,7 +1,8 @@
-// Package cluster manages a node's data directory and identity, and how the node creates, joins and leaves a cluster.
-// APIs use it through package node.
+// Package cluster starts a node, and implements how it joins, leaves and recovers a cluster. APIs use it through
+// package node. The data directory is managed by package datadir, and package formation decides how a new cluster is
+// created.
 //
-// [StartAgent] starts a node in one of three modes. A [Static] member gets its peers from a list, as in etcd. A
+// [StartManager] starts a node in one of three modes. A [Static] member gets its peers from a list, as in etcd. A
 // [Server] is idle until it creates a cluster or a member admits it, as in Consul. A [Client] agent only tracks the
 // servers. Nodes are discovered through gossip and verified with RPCs on the peer port.
 //

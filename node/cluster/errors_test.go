@@ -12,6 +12,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/formation"
 	"holdfast/node/replica"
 	"holdfast/transport/transporttest"
 
@@ -32,7 +34,7 @@ func startError(t *testing.T, cfg Config) error {
 }
 
 // A directory with other files is not changed.
-func TestNotDataDirectory(t *testing.T) {
+func TestStartRejectsUnrelatedDirectory(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "letters.txt"), nil, 0o600))
 	err := startError(t, config(t, transporttest.NewMemory().Host("n1"), dir, "n1:2380"))
@@ -43,7 +45,7 @@ func TestNotDataDirectory(t *testing.T) {
 }
 
 // Files found on a fresh volume do not block the first start, and stray files never block a restart.
-func TestStrayFiles(t *testing.T) {
+func TestStartIgnoresIncidentalFiles(t *testing.T) {
 	dir := t.TempDir()
 	for _, strays := range [][]string{
 		{"lost+found/", ".snapshot/", ".gitkeep", "nohup.out", "agent.log"},
@@ -74,7 +76,7 @@ func TestDataDirIsAFile(t *testing.T) {
 }
 
 // Files owned by another user, for example after running as root, are not reported as a disk failure.
-func TestFilesOfAnotherUser(t *testing.T) {
+func TestPermissionErrorAdvice(t *testing.T) {
 	err := adviseDisk(fmt.Errorf("open log: %w", &fs.PathError{Op: "open", Path: "d/raft/log/1", Err: fs.ErrPermission}))
 	require.EqualError(t, err,
 		"open log: open d/raft/log/1: permission denied; make sure that all files in --data-dir are owned by the user that runs holdfast")
@@ -92,7 +94,7 @@ func TestDataDirIsCreated(t *testing.T) {
 
 // A known member that has lost its log cannot start, because it may have voted in the current term. Failed attempts
 // must not leave files that let a later attempt succeed.
-func TestWipedMember(t *testing.T) {
+func TestWipedMemberCannotStart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
@@ -120,7 +122,7 @@ func TestWipedMember(t *testing.T) {
 
 // All members restart after a power failure, and one has lost its disk. The first peer to start cannot yet determine
 // which entries are committed. The wiped member must not conclude from this that it is new.
-func TestWipedMemberWhenAllRestart(t *testing.T) {
+func TestWipedMemberCannotStartAfterFullRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
@@ -141,7 +143,7 @@ func TestWipedMemberWhenAllRestart(t *testing.T) {
 }
 
 // If either the log or raft/id is lost, the member must not start as a new one.
-func TestLogOrIDLost(t *testing.T) {
+func TestStartFailsWithoutLogOrIdentity(t *testing.T) {
 	for _, c := range []struct{ lost, message string }{
 		{logDir, "the log directory raft/log is missing"},
 		{idFile, "the file is missing, but a log exists"},
@@ -160,7 +162,7 @@ func TestLogOrIDLost(t *testing.T) {
 }
 
 // Unreachable peers are no evidence that a member was not added.
-func TestExistingWithoutPeers(t *testing.T) {
+func TestJoinExistingClusterUnreachable(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		cfg := c.config(3)
@@ -181,7 +183,7 @@ func TestExistingWithoutPeers(t *testing.T) {
 
 // Peers reject a member that was not added. An added member keeps its assigned ID, even if it restarts before it has a
 // leader.
-func TestExisting(t *testing.T) {
+func TestJoinExistingCluster(t *testing.T) {
 	memory := transporttest.NewMemory()
 	first := start(t, config(t, memory.Host("n1"), t.TempDir(), "n1:2380"))
 	put(t, first.Member, "/a", "1")
@@ -250,7 +252,7 @@ func TestDamagedIdentity(t *testing.T) {
 			content: `{"version":2,"member_id":"1","cluster_id":"1","voters":[{"member_id":"0","addr":"a:1"}]}`,
 			message: `voters: invalid ID "0"`,
 		},
-		{name: "large", content: string(make([]byte, maxIdentityBytes+1)), message: "file size 65537 exceeds the limit of 65536 bytes"},
+		{name: "large", content: string(make([]byte, 64<<10+1)), message: "file size 65537 exceeds the limit of 65536 bytes"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			require.NoError(t, os.WriteFile(path, []byte(c.content), 0o600))
@@ -259,7 +261,7 @@ func TestDamagedIdentity(t *testing.T) {
 			require.ErrorContains(t, err, c.message)
 			if !c.other {
 				require.ErrorIs(t, err, ErrDamaged)
-				require.ErrorContains(t, err, remedyID)
+				require.ErrorContains(t, err, "restore the file from a copy, or re-create it; see docs/troubleshooting.md")
 			}
 			kept, err := os.ReadFile(path)
 			require.NoError(t, err)
@@ -268,26 +270,6 @@ func TestDamagedIdentity(t *testing.T) {
 	}
 	require.NoError(t, os.WriteFile(path, good, 0o600))
 	require.Equal(t, m.ID(), start(t, config(t, nw, dir, "n1:2380")).ID())
-}
-
-// FuzzIdentity checks that any content of raft/id yields either a valid identity or an error.
-func FuzzIdentity(f *testing.F) {
-	f.Add([]byte(
-		`{"version":2,"member_id":"1f","cluster_id":"2","voters":[{"member_id":"1f","addr":"a:1"}],"started":true}`))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		id, err := decodeIdentity("id", b)
-		if err != nil {
-			return
-		}
-		require.NotZero(t, id.Member)
-		require.NotZero(t, id.Cluster)
-		dir := t.TempDir()
-		require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir), 0o700))
-		require.NoError(t, saveIdentity(dir, id))
-		again, err := readIdentity(filepath.Join(dir, raftDir, idFile))
-		require.NoError(t, err)
-		require.Equal(t, id, again)
-	})
 }
 
 // A peer port that is in use is reported. Once it is free, a start in the same directory succeeds, even with different
@@ -339,22 +321,22 @@ func TestBadConfig(t *testing.T) {
 // configuration otherwise.
 func TestInterruptedFirstStart(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
-	old := memberID("http://old:2380", "t")
-	cut := memberIdentity{Member: old, Cluster: clusterID([]uint64{old})}
+	old := formation.StaticMemberID("http://old:2380", "t")
+	cut := datadir.Identity{Member: old, Cluster: formation.ClusterID([]uint64{old})}
 	for _, log := range []bool{false, true} {
 		dir := t.TempDir()
-		require.NoError(t, prepareDataDir(dir))
+		require.NoError(t, openAndClose(dir))
 		id := cut
 		if log {
 			id.Voters = append(id.Voters, replica.Server{ID: old, Addr: "n1:2380"})
 			require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir, logDir), 0o700))
 		}
-		require.NoError(t, saveIdentity(dir, id))
+		require.NoError(t, datadir.SaveIdentity(dir, id))
 		m := start(t, config(t, nw, dir, "n1:2380"))
 		require.Equal(t, log, m.ID() == old)
 		require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
 		m.end(t)
-		id, known, err := loadIdentity(dir)
+		id, known, err := datadir.LoadIdentity(dir)
 		require.NoError(t, err)
 		require.True(t, known && id.LogCreated)
 		require.Equal(t, m.ID(), id.Member)
@@ -362,7 +344,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 }
 
 // A request to a peer that accepts the connection but never responds is canceled with its context.
-func TestSilentPeer(t *testing.T) {
+func TestPeerQueryIsCanceled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		unresponsive, err := c.memory.Host("n2").Listen("n2:2380")

@@ -5,18 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
 	"holdfast/kernel"
+	"holdfast/node/logs"
+	"holdfast/transport"
 )
 
 // Gossip discovers other nodes. Its data is only a hint, because any node, including a client agent, can gossip false
 // information. Its methods are safe for concurrent use.
 type Gossip interface {
-	// Join contacts the node at addr (host:port) and exchanges node lists with it. If GossipConfig.Check rejects the
-	// merge, the error wraps ErrTwoClusters or ErrNotJoined.
+	// Join contacts the node at addr (host:port) and exchanges node lists with it. If GossipDelegate.CheckMerge rejects
+	// the merge, the error wraps ErrTwoClusters or ErrNotJoined.
 	Join(ctx context.Context, addr string) error
 	// Nodes returns all known nodes, including this node, in no particular order.
 	Nodes() []Node
@@ -33,15 +36,43 @@ type Gossip interface {
 // GossipConfig configures a [Gossip] implementation.
 type GossipConfig struct {
 	Self Node
-	// Streams accepts connections from other nodes. Dial opens connections to them.
-	Streams net.Listener
-	Dial    func(ctx context.Context, addr string) (net.Conn, error)
-	// Check returns an error if the two sides of a join must not be merged.
-	Check func(ours, theirs []Node) error
-	// Changed is called whenever the node list changes. It must not block.
-	Changed func()
-	Logf    func(format string, args ...any)
+	// Streams accepts connections from other nodes.
+	Streams  net.Listener
+	Delegate GossipDelegate
 }
+
+// GossipDelegate is the node on whose behalf a [Gossip] implementation runs.
+type GossipDelegate interface {
+	// Dial opens a gossip connection to another node.
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+	// CheckMerge returns an error if the two sides of a join must not be merged.
+	CheckMerge(ours, theirs []Node) error
+	// NodesChanged is called whenever the node list changes. It must not block.
+	NodesChanged()
+	// Warnf logs a problem.
+	Warnf(format string, args ...any)
+}
+
+// gossipDelegate implements GossipDelegate for a Manager.
+type gossipDelegate struct {
+	mgr *Manager
+	log *logs.Logger
+}
+
+// Dial implements GossipDelegate.
+func (d gossipDelegate) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	c, _, err := transport.DialProto(ctx, d.mgr.cfg.Network, addr, transport.ProtoGossip, d.mgr.mux.Identity())
+	return c, err
+}
+
+// CheckMerge implements GossipDelegate.
+func (d gossipDelegate) CheckMerge(ours, theirs []Node) error { return d.mgr.checkGossip(ours, theirs) }
+
+// NodesChanged implements GossipDelegate.
+func (d gossipDelegate) NodesChanged() { d.mgr.wake() }
+
+// Warnf implements GossipDelegate.
+func (d gossipDelegate) Warnf(format string, args ...any) { d.log.Warnf(format, args...) }
 
 // Role distinguishes servers from client agents.
 type Role string
@@ -147,3 +178,23 @@ func (n *Node) cluster(other *Node) string {
 }
 
 func (n *Node) label() string { return fmt.Sprintf("%s at %s", n.Name, n.PeerAddr) }
+
+// in returns the entry in list with n's member ID and address, or nil.
+func (n *Node) in(list []Node) *Node {
+	if i := slices.IndexFunc(list, func(o Node) bool { return o.Member == n.Member && o.PeerAddr == n.PeerAddr }); i >= 0 {
+		return &list[i]
+	}
+	return nil
+}
+
+// observe copies the fields that are not stored in the log, such as Status, from another description of the node.
+func (n *Node) observe(from *Node) {
+	n.Status = from.Status
+	n.Bootstrap = from.Bootstrap
+	n.Expect = from.Expect
+	n.Build = from.Build
+}
+
+func sameNode(a, b *Node) bool {
+	return a.Member == b.Member && a.Cluster == b.Cluster && a.Lineage == b.Lineage && a.Status == b.Status
+}

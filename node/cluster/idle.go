@@ -3,55 +3,39 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
-	mathrand "math/rand/v2"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
 	"holdfast/node/replica"
 )
 
 // An idle server belongs to no cluster. It generates a member ID, and requests admission to a cluster reported by one
 // of its contacts. It starts its replica only after a member confirms that it has been added.
 
-// NewMemberID returns a random, nonzero member ID.
-func NewMemberID() uint64 {
-	var b [8]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return max(binary.BigEndian.Uint64(b[:]), 1)
-}
-
-// firstIdentity returns the identity for creating a single-member cluster.
-func (a *Agent) firstIdentity() (memberIdentity, error) {
-	addr, err := hostPort(a.cfg.peerURL())
-	id := a.memberID()
-	return memberIdentity{Member: id, Cluster: clusterID([]uint64{id}), Voters: []replica.Server{{ID: id, Addr: addr}}}, err
-}
-
 // errNoMember means that an idle server has found no member of any cluster.
 var errNoMember = errors.New("no cluster member is reachable")
 
 // findCluster makes one periodic attempt to join a cluster. It reports whether to retry soon.
-func (t *reconcileState) findCluster(ctx context.Context, a *Agent) (soon bool) {
-	if t.ticks >= aloneTicks && len(a.gossip.Nodes()) == 1 && a.view.Load().cluster == 0 && !t.loggedAlone {
+func (t *reconcileState) findCluster(ctx context.Context, mgr *Manager) (soon bool) {
+	if t.ticks >= aloneTicks && len(mgr.gossip.Nodes()) == 1 && mgr.tracker.view.Load().cluster == 0 && !t.loggedAlone {
 		t.loggedAlone = true
-		if a.JoinsAtStart() {
-			a.logf("no known peers yet: still trying to reach %s", strings.Join(a.cfg.joinList(), ", "))
+		if mgr.JoinsAtStart() {
+			mgr.logf("no known peers yet: still trying to reach %s", strings.Join(mgr.cfg.joinList(), ", "))
 		} else {
-			a.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member",
-				a.cfg.peerAddr())
+			mgr.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member",
+				mgr.cfg.peerAddr())
 		}
 	}
-	a.mu.Lock()
-	through, credential := a.entry.Through, a.entry.Credential
-	a.mu.Unlock()
-	err := a.requestAdmission(ctx, through, credential)
+	mgr.mu.Lock()
+	through, credential := mgr.entry.Through, mgr.entry.Credential
+	mgr.mu.Unlock()
+	err := mgr.requestAdmission(ctx, through, credential)
 	if err == nil || ctx.Err() != nil || errors.Is(err, errNoMember) {
 		return false
 	}
@@ -61,7 +45,7 @@ func (t *reconcileState) findCluster(ctx context.Context, a *Agent) (soon bool) 
 	}
 	t.rejections++
 	if t.rejections == quietRejections {
-		a.warnf("this server is not a member yet: %v", err)
+		mgr.warnf("this server is not a member yet: %v", err)
 	}
 	return t.rejections < quietRejections && !errors.Is(err, ErrNoConsent)
 }
@@ -70,47 +54,47 @@ func (t *reconcileState) findCluster(ctx context.Context, a *Agent) (soon bool) 
 // cluster with --bootstrap-expect, and sends the identity to Wait. It queries the address through, or the join list if
 // through is empty. Credentials are sent only to the addresses that were specified with them, never to an address from
 // gossip.
-func (a *Agent) requestAdmission(ctx context.Context, through string, credential Credential) error {
-	return a.exclusively(ctx, func() error {
-		if a.found.Load() {
+func (mgr *Manager) requestAdmission(ctx context.Context, through string, credential Credential) error {
+	return mgr.tracker.exclusively(ctx, func() error {
+		if mgr.claimed.Load() {
 			return nil
 		}
 		entries := []string{through}
 		if through == "" {
-			entries = a.cfg.joinList()
-			credential = a.cfg.JoinCredential
+			entries = mgr.cfg.joinList()
+			credential = mgr.cfg.JoinCredential
 		}
 		// Through may come from an unauthenticated caller.
-		r, err := a.findMembers(ctx, entries, through != "" && a.AwaitsConsent())
+		r, err := mgr.findMembers(ctx, entries, through != "" && mgr.AwaitsConsent())
 		if err != nil || ctx.Err() != nil {
 			return cmp.Or(err, ctx.Err())
 		}
-		if id := a.founder.ownAcceptor().cluster(); r.reports(id) && a.founder.startAsFounder() {
+		if r.reports(mgr.bootstrapper.Acceptor().ClusterID()) && mgr.startAsInitialMember() {
 			// The cluster exists, so its configuration was chosen.
 			return nil
 		}
 		member := r.chooseMember(credential.Authorization != "")
 		if member == nil {
 			if through == "" {
-				a.founder.expectServers(r, a.gossip.Nodes())
+				mgr.expectServers(r, mgr.gossip.Nodes())
 			}
 			return errNoMember
 		}
-		view := a.view.Load().with(member)
-		a.view.Store(&view)
+		view := mgr.tracker.view.Load().with(member)
+		mgr.tracker.view.Store(&view)
 		if !slices.Contains(r.named, member.dialed) {
 			credential = Credential{}
 		}
-		id := memberIdentity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: a.cfg.peerAddr()}
-		id.Member, err = callAs(ctx, admitMethod, a.cfg.anonymous(), member.dialed,
-			joinRequest{Member: a.memberID(), PeerAddr: a.cfg.peerAddr()}, credential)
+		id := datadir.Identity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: mgr.cfg.peerAddr()}
+		id.Member, err = callAs(ctx, admitMethod, mgr.cfg.anonymous(), member.dialed,
+			joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}, credential)
 		switch {
 		case errors.Is(err, ErrNoConsent):
-			return adviseConsent(err, a.cfg.peerAddr())
+			return adviseConsent(err, mgr.cfg.peerAddr())
 		case err == nil && id.Member == 0:
 			return fmt.Errorf("%s returned no member ID", member.dialed)
-		case err == nil && a.claim():
-			a.admitted <- id // Wait receives id in another goroutine and calls become
+		case err == nil && mgr.claim():
+			mgr.admitted <- id // Wait receives id in another goroutine and calls become
 		}
 		return err
 	})
@@ -119,24 +103,24 @@ func (a *Agent) requestAdmission(ctx context.Context, through string, credential
 // findMembers queries the join addresses in entries, the contacts, and the servers that they or gossip suggest. The
 // result omits clusters that this idle server is not allowed to join. If unverified is set, being listed in entries
 // does not make a node trusted.
-func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bool) (*round, error) {
-	own := a.founder.ownAcceptor()
+func (mgr *Manager) findMembers(ctx context.Context, entries []string, unverified bool) (*queryResult, error) {
+	own := mgr.bootstrapper.Acceptor()
 	for _, v := range own.Voters {
-		a.prober.contacts.add(v.Addr, 0)
+		mgr.querier.contacts.add(v.Addr, 0)
 	}
-	contacts := a.prober.contacts.addrs()
+	contacts := mgr.querier.contacts.addrs()
 	var former []string
-	if a.JoinsAtStart() { // without a join list, a server that has left waits for an operator
-		former = a.formerPeers
+	if mgr.JoinsAtStart() { // without a join list, a server that has left waits for an operator
+		former = mgr.formerPeers
 	}
-	r := a.prober.query(ctx, entries, slices.Concat(contacts, former, a.prober.suggested(a.gossip.Nodes()))...)
+	r := mgr.querier.query(ctx, entries, slices.Concat(contacts, former, mgr.querier.suggested(mgr.gossip.Nodes()))...)
 	named, err := r.namedCluster()
 	if err != nil {
 		return nil, err
 	}
 	trusted := func(s *status) bool {
-		return s.Found == own.cluster() ||
-			former != nil && s.Lineage == a.retainedLineage && s.Lineage != kernel.Lineage{} ||
+		return s.Found == own.ClusterID() ||
+			former != nil && s.Lineage == mgr.retainedLineage && s.Lineage != kernel.Lineage{} ||
 			!unverified && slices.Contains(r.named, s.dialed)
 	}
 	var hints []string
@@ -144,29 +128,24 @@ func (a *Agent) findMembers(ctx context.Context, entries []string, unverified bo
 		if s.Found == 0 || named != nil && s.Found != named.Found && !unverified {
 			continue
 		}
-		if trusted(s) || slices.Contains(contacts, addr) && a.follows(s.Found, s.FoundLineage) {
-			a.prober.contacts.add(addr, s.Found)
+		if trusted(s) || slices.Contains(contacts, addr) && mgr.follows(s.Found, s.FoundLineage) {
+			mgr.querier.contacts.add(addr, s.Found)
 			if s.Cluster == 0 {
-				hints = append(hints, a.prober.suggested(s.Members)...)
+				hints = append(hints, mgr.querier.suggested(s.Members)...)
 			}
 		}
 	}
-	maps.Copy(r.found, a.prober.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool {
+	maps.Copy(r.found, mgr.querier.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool {
 		return r.found[addr] != nil || r.failed[addr] != nil
 	})))
 	maps.DeleteFunc(r.found, func(_ string, s *status) bool {
 		if s.Found != 0 && named != nil && s.Found != named.Found && !unverified {
 			return true
 		}
-		return s.Cluster != 0 && !trusted(s) && !(a.prober.contacts.leadTo(s.Cluster) && a.follows(s.Cluster, s.Lineage))
+		return s.Cluster != 0 && !trusted(s) &&
+			!(mgr.querier.contacts.leadTo(s.Cluster) && mgr.follows(s.Cluster, s.Lineage))
 	})
 	return r, nil
-}
-
-// reports returns true if any responding node belongs to the given cluster or has found it.
-func (r *round) reports(cluster uint64) bool {
-	return cluster != 0 &&
-		slices.ContainsFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Found == cluster })
 }
 
 // adviseConsent extends ErrNoConsent with instructions for admitting the server at addr.
@@ -175,62 +154,118 @@ func adviseConsent(err error, addr string) error {
 		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
 }
 
-// chooseMember returns the leader, or else a random member, among the nodes that responded. It returns nil if none is a
-// member. If preferNamed is set, members at the addresses in r.named take precedence.
-func (r *round) chooseMember(preferNamed bool) *status {
-	members := slices.DeleteFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Cluster == 0 })
-	named := slices.DeleteFunc(slices.Clone(members), func(s *status) bool { return !slices.Contains(r.named, s.dialed) })
-	if preferNamed && len(named) > 0 {
-		members = named
-	}
-	if i := slices.IndexFunc(members, func(s *status) bool { return s.Leader }); i >= 0 {
-		return members[i]
-	}
-	if len(members) == 0 {
-		return nil
-	}
-	return members[mathrand.IntN(len(members))]
-}
-
-func (a *Agent) memberID() uint64 {
-	if m := a.Member(); m != nil {
+func (mgr *Manager) memberID() uint64 {
+	if m := mgr.Member(); m != nil {
 		return m.id
 	}
-	return a.founder.ownAcceptor().ID
+	return mgr.bootstrapper.Acceptor().ID
 }
 
-// become starts the member of a formerly idle server with the identity that Wait received from a.admitted. Any earlier
-// member's data is set aside.
-func (a *Agent) become(ctx context.Context, id memberIdentity) (*Member, error) {
+// become starts the member of a formerly idle server with the identity that Wait received from Manager.admitted. Any
+// earlier member's data is set aside.
+func (mgr *Manager) become(ctx context.Context, id datadir.Identity) (*Member, error) {
 	if id.Member != 0 { // otherwise the identity is already in the data directory
-		kept, err := setAside(a.cfg.DataDir)
+		former, err := datadir.SetAside(mgr.cfg.DataDir)
 		if err != nil {
 			return nil, fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 		}
-		if kept != "" && !strings.HasPrefix(filepath.Base(kept), keptName(id.Lineage)) {
-			a.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md",
-				kept)
+		if former != "" && !datadir.IsFormerDirOf(former, id.Lineage) {
+			mgr.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md",
+				former)
 		}
-		a.logf("this server is member %016x of cluster %x", id.Member, id.Cluster)
+		mgr.logf("this server is member %016x of cluster %x", id.Member, id.Cluster)
 	}
-	a.mu.Lock()
-	id.Labels = a.entry.Labels
-	id.UID = a.entry.Replaces
-	a.mu.Unlock()
-	m, err := startMember(ctx, a.cfg, locks{a.dir.lock, a.dir.disk}, a.mux, &id)
-	// Now owned by startMember.
-	a.dir.lock = nil
-	a.dir.disk = nil
+	mgr.mu.Lock()
+	id.Labels = mgr.entry.Labels
+	id.UID = mgr.entry.Replaces
+	mgr.mu.Unlock()
+	m, err := startMember(ctx, mgr.cfg, mgr.dir, mgr.mux, &id)
 	if err != nil {
 		return nil, err
 	}
-	a.mu.Lock()
-	a.member = m
-	a.entry.Credential = Credential{}
-	a.mu.Unlock()
-	a.wake()
+	mgr.mu.Lock()
+	mgr.member = m
+	mgr.entry.Credential = Credential{}
+	mgr.mu.Unlock()
+	mgr.wake()
 	return m, nil
 }
 
 // NoCluster is the error message that an idle server returns for requests that need a cluster.
 const NoCluster = "not part of a cluster; see docs/consul.md"
+
+// IdleAccess returns the users and roles that protect an idle server. A new server has none, so
+// authentication is off. A server that has left a cluster still holds its data and is protected by its users.
+//
+// It returns nil if the permissions are unknown: the old data is unreadable, or the server is becoming a member.
+func (mgr *Manager) IdleAccess() *kernel.Access {
+	if mgr.claimed.Load() {
+		return nil
+	}
+	return mgr.retained
+}
+
+// JoinsAtStart reports whether this node was configured with addresses to join.
+func (mgr *Manager) JoinsAtStart() bool { return len(mgr.cfg.Join)+len(mgr.cfg.RetryJoin) > 0 }
+
+// isNewJoiner reports whether this is an idle server with join addresses and authentication disabled. Such a server
+// cannot verify the credentials of the target cluster's users.
+func (mgr *Manager) isNewJoiner() bool {
+	access := mgr.IdleAccess()
+	return access != nil && !access.Enabled && mgr.JoinsAtStart()
+}
+
+// SeeksCluster reports whether this is a new server with join addresses that has not yet found its cluster.
+func (mgr *Manager) SeeksCluster() bool {
+	return mgr.isNewJoiner() && mgr.tracker.view.Load().cluster == 0
+}
+
+// AwaitsConsent reports whether this is a new server with join addresses that is waiting to be admitted to a cluster
+// that requires authentication.
+func (mgr *Manager) AwaitsConsent() bool { return mgr.isNewJoiner() && mgr.ClusterRequiresAuth() }
+
+// follows reports whether this idle server may join a cluster that its own operator did not specify. This prevents
+// anyone who bootstraps an unprotected server from capturing nodes intended for another cluster.
+func (mgr *Manager) follows(cluster uint64, lineage kernel.Lineage) bool {
+	switch found := mgr.tracker.view.Load().cluster; {
+	case mgr.cfg.Mode == Server && (mgr.retained == nil || mgr.retained.Enabled):
+		return lineage == mgr.retainedLineage
+	case !mgr.JoinsAtStart():
+		return true
+	case found != 0:
+		return cluster == found
+	}
+	return mgr.contacted.Load()
+}
+
+// loadRetained loads the users that protect an idle server, from the first of dirs that has authentication enabled.
+// After an error the users remain unknown.
+func (mgr *Manager) loadRetained(dirs []string) error {
+	for _, dir := range dirs {
+		id, hasLog, err := datadir.LoadIdentity(dir)
+		if err != nil {
+			return err
+		}
+		if !hasLog {
+			continue
+		}
+		mgr.retainedLineage = id.Lineage
+		m, err := replica.OpenStopped(datadir.RaftPath(dir), io.Discard)
+		if err == nil {
+			err = m.Close()
+		}
+		if err != nil {
+			return err
+		}
+		mgr.formerPeers = nil
+		for _, s := range m.Servers {
+			mgr.formerPeers = append(mgr.formerPeers, s.Addr)
+		}
+		if m.State.Access().Enabled {
+			mgr.retained = m.State.Access()
+			return nil
+		}
+	}
+	mgr.retained = new(kernel.Access)
+	return nil
+}

@@ -3,13 +3,12 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
-	"errors"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/formation"
 	"holdfast/node/internal/wait"
 	"holdfast/node/replica"
 )
@@ -25,7 +24,7 @@ const (
 type initializer struct {
 	cfg      *Config
 	id       uint64
-	identity *identityFile
+	identity *datadir.IdentityFile
 	replica  *replica.Replica
 	// peerURLsRejected is set if the cluster did not accept this member's peer URLs. They are tried again at the next
 	// start.
@@ -119,14 +118,14 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 // is none.
 func (in *initializer) membersCommand(ctx context.Context, level int, known []kernel.Member, creating bool) kernel.Command {
 	if next := in.nextFeatureLevel(ctx, level); next > level {
-		return &kernel.RaiseFeatureLevel{Level: next, Lineage: newLineage()}
+		return &kernel.RaiseFeatureLevel{Level: next, Lineage: formation.NewLineage()}
 	}
 	if !creating {
 		return nil // from now on, raft's configuration follows the member table
 	}
 	for _, v := range in.replica.Servers() {
 		if !slices.ContainsFunc(known, func(k kernel.Member) bool { return k.ID == v.ID }) {
-			return &kernel.AddMember{Member: kernel.Member{ID: v.ID, UID: in.identity.get().UID, PeerURLs: in.peerURLs(v)}}
+			return &kernel.AddMember{Member: kernel.Member{ID: v.ID, UID: in.identity.Get().UID, PeerURLs: in.peerURLs(v)}}
 		}
 	}
 	return nil
@@ -156,7 +155,7 @@ func (in *initializer) attributesPublished(own *kernel.Member) bool {
 // example to https. A new address needs more checks; see [Member.announceMove].
 func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
 	urls := in.cfg.PeerURLs
-	if in.peerURLsRejected || slices.Equal(urls, own.PeerURLs) || slices.Equal(urls, in.identity.get().PeerURLs) {
+	if in.peerURLsRejected || slices.Equal(urls, own.PeerURLs) || slices.Equal(urls, in.identity.Get().PeerURLs) {
 		return false
 	}
 	servers := in.replica.Servers()
@@ -171,12 +170,6 @@ func (in *initializer) nextFeatureLevel(ctx context.Context, level int) int {
 		return max(level, 1)
 	}
 	return in.replica.SupportedFeatureLevel(ctx)
-}
-
-// newLineage returns a random lineage for a new cluster.
-func newLineage() (l kernel.Lineage) {
-	_, _ = rand.Read(l[:]) // never fails
-	return l
 }
 
 // isSetUp reports whether the cluster is set up and has this member's name and URLs.
@@ -201,7 +194,7 @@ func (in *initializer) isSetUp() bool {
 // peerURLs returns the peer URLs of an initial voter.
 func (in *initializer) peerURLs(p replica.Server) []string {
 	for _, i := range in.cfg.Initial {
-		if memberID(i.peerURL(), in.cfg.Token) == p.ID {
+		if formation.StaticMemberID(i.peerURL(), in.cfg.Token) == p.ID {
 			return i.PeerURLs
 		}
 	}
@@ -210,7 +203,7 @@ func (in *initializer) peerURLs(p replica.Server) []string {
 
 // labelCommand returns a command that sets the next unpublished label, or nil.
 func (in *initializer) labelCommand() kernel.Command {
-	labels := in.identity.get().Labels
+	labels := in.identity.Get().Labels
 	if len(labels) == 0 {
 		return nil
 	}
@@ -229,7 +222,7 @@ func (in *initializer) labelCommand() kernel.Command {
 // recordPublished records the published peer URLs in raft/id, and removes the published labels and UID from it. It
 // reports whether it succeeded.
 func (in *initializer) recordPublished() bool {
-	id := in.identity.get()
+	id := in.identity.Get()
 	urls := in.cfg.PeerURLs
 	if in.peerURLsRejected {
 		urls = id.PeerURLs
@@ -237,7 +230,7 @@ func (in *initializer) recordPublished() bool {
 	if len(id.Labels) == 0 && id.UID == 0 && slices.Equal(id.PeerURLs, urls) {
 		return true
 	}
-	err := in.identity.update(func(id *memberIdentity) {
+	err := in.identity.Update(func(id *datadir.Identity) {
 		id.Labels = nil
 		id.UID = 0
 		id.PeerURLs = urls
@@ -253,21 +246,14 @@ func (in *initializer) recordPublished() bool {
 // the join is complete. The applied state and the configuration must already include this member, so that the new copy
 // is usable for recovery.
 func (in *initializer) finishJoin() bool {
-	id := in.identity.get()
+	id := in.identity.Get()
 	if id.JoinAddr == "" {
 		return true
 	}
-	kept, err := keptDirs(in.cfg.DataDir, keptName(id.Lineage))
-	for _, dir := range kept {
-		// An unreadable identity indicates an interrupted deletion. Keep copies that were recovered into a new lineage.
-		if old, _, unreadable := loadIdentity(dir); unreadable != nil || old.Member == 0 || old.Lineage == id.Lineage {
-			err = errors.Join(err, removeAll(linkTarget(filepath.Join(dir, raftDir))), removeAll(dir))
-		}
-	}
-	if err != nil {
+	if err := datadir.RemoveFormerDirs(in.cfg.DataDir, id.Lineage); err != nil {
 		in.cfg.Log.Warnf("data directory: cannot delete the old copy of the data: %v; delete it manually", err)
 	}
-	if err := in.identity.update(func(id *memberIdentity) { id.JoinAddr = "" }); err != nil {
+	if err := in.identity.Update(func(id *datadir.Identity) { id.JoinAddr = "" }); err != nil {
 		in.cfg.Log.Warnf("%v; retrying", err)
 		return false
 	}

@@ -40,17 +40,17 @@ var (
 //
 // If authentication is enabled, adding a server requires the root role. A member checks the caller in ctx, and an idle
 // server sends the credential to addr. If the check fails, the error wraps ErrNoConsent.
-func (a *Agent) Join(ctx context.Context, addr string, credential Credential) error {
-	if a.gossip == nil {
+func (mgr *Manager) Join(ctx context.Context, addr string, credential Credential) error {
+	if mgr.gossip == nil {
 		return errNoGossip
 	}
 	if _, _, err := net.SplitHostPort(addr); err != nil {
 		addr = net.JoinHostPort(strings.Trim(addr, "[]"), defaultPeerPort)
 	}
-	a.mu.Lock()
-	a.entry.failed = false
-	a.mu.Unlock()
-	peers, err := a.contact(ctx, true, addr)
+	mgr.mu.Lock()
+	mgr.entry.failed = false
+	mgr.mu.Unlock()
+	peers, err := mgr.contact(ctx, true, addr)
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 	for ; ctx.Err() == nil; wait.Sleep(ctx, idleInterval/2) {
 		var errs error
 		peers = slices.DeleteFunc(peers, func(peer *status) bool {
-			done, err := a.settle(ctx, addr, peer, credential)
+			done, err := mgr.settle(ctx, addr, peer, credential)
 			errs = cmp.Or(errs, err)
 			return done
 		})
@@ -77,27 +77,27 @@ func (a *Agent) Join(ctx context.Context, addr string, credential Credential) er
 		}
 	}
 	// If authentication is disabled, an idle server keeps requesting admission in the background.
-	auth := a.ClusterRequiresAuth()
-	if s := a.status(); s.Cluster != 0 {
+	auth := mgr.ClusterRequiresAuth()
+	if s := mgr.status(); s.Cluster != 0 {
 		auth = s.Auth || !s.Ready
 	}
 	if reason != nil && (auth || !errors.Is(reason, errNotReady)) {
 		return fmt.Errorf("%w: %w", errNotAdded, reasonOf(reason))
 	}
-	a.warnf("join: contacted %s, but some servers are not voters yet; they will be promoted once the cluster has a leader and they have caught up",
+	mgr.warnf("join: contacted %s, but some servers are not voters yet; they will be promoted once the cluster has a leader and they have caught up",
 		addr)
 	return nil
 }
 
 // contact connects to all nodes that entries resolve to, except members of other clusters, and returns them. It fails
 // if there are none. direct indicates an explicit join command.
-func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (peers []*status, err error) {
-	r := a.prober.query(ctx, entries)
-	if err := a.chooseCluster(ctx, r, direct); err != nil {
+func (mgr *Manager) contact(ctx context.Context, direct bool, entries ...string) (peers []*status, err error) {
+	r := mgr.querier.query(ctx, entries)
+	if err := mgr.chooseCluster(ctx, r, direct); err != nil {
 		return nil, fmt.Errorf("join %s: %w", strings.Join(entries, ","), err)
 	}
 	// Do not introduce a member that has already reached its cluster, because its join list may be out of date.
-	introduce := direct || a.cfg.Mode != Client && (a.Member() == nil || !a.contacted.Load())
+	introduce := direct || mgr.cfg.Mode != Client && (mgr.Member() == nil || !mgr.contacted.Load())
 	addrs := slices.Sorted(maps.Keys(r.found))
 	addrs = slices.AppendSeq(addrs, maps.Keys(r.failed))
 	errs := make([]error, len(addrs))
@@ -105,11 +105,14 @@ func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (pe
 	for i, addr := range addrs {
 		wg.Go(func() {
 			if s := r.found[addr]; s != nil {
-				errs[i] = a.connect(ctx, s, introduce, direct)
-			} else if errs[i] = a.gossip.Join(ctx, addr); errs[i] == nil &&
-				!errors.Is(r.failed[addr], transport.ErrAgentCertificate) {
+				errs[i] = mgr.connect(ctx, s, introduce, direct)
+				return
+			}
+			// Prefer the gossip error, which has better advice.
+			errs[i] = mgr.gossip.Join(ctx, addr)
+			if errs[i] == nil && !errors.Is(r.failed[addr], transport.ErrAgentCertificate) {
 				errs[i] = fmt.Errorf("join %s: %w", addr, r.failed[addr])
-			} // prefer the gossip error, which has better advice
+			}
 		})
 	}
 	wg.Wait()
@@ -121,45 +124,45 @@ func (a *Agent) contact(ctx context.Context, direct bool, entries ...string) (pe
 	if len(peers) == 0 && (!r.self || len(r.found) > 0) {
 		return nil, cmp.Or(errors.Join(errs...), ctx.Err())
 	}
-	a.contacted.Store(true)
-	a.wake()
+	mgr.contacted.Store(true)
+	mgr.wake()
 	return peers, nil
 }
 
 // chooseCluster selects the cluster for a client agent or idle server, based on the responses from the join
 // addresses. Only an explicit join command (direct) replaces a cluster that was found earlier.
-func (a *Agent) chooseCluster(ctx context.Context, r *round, direct bool) error {
-	v := a.view.Load()
-	if a.Member() != nil || v.cluster != 0 && !direct {
+func (mgr *Manager) chooseCluster(ctx context.Context, r *queryResult, direct bool) error {
+	v := mgr.tracker.view.Load()
+	if mgr.Member() != nil || v.cluster != 0 && !direct {
 		return nil
 	}
 	peer, err := r.namedCluster()
 	switch {
 	case peer == nil:
 		return err
-	case a.AwaitsConsent() && !a.follows(peer.Found, peer.FoundLineage):
+	case mgr.AwaitsConsent() && !mgr.follows(peer.Found, peer.FoundLineage):
 		return fmt.Errorf("%w: this server was configured to join another cluster; restart it with a different --join",
 			ErrTwoClusters)
-	case a.cfg.Mode == Client:
-		if err := checkMerge(a.servers(), []Node{peer.Node}); err != nil {
+	case mgr.cfg.Mode == Client:
+		if err := checkMerge(mgr.tracker.servers(), []Node{peer.Node}); err != nil {
 			return err
 		}
-		a.refreshServers(ctx, peer)
+		mgr.tracker.refreshServers(ctx, peer)
 		return nil
 	case v.cluster == 0 && peer.Cluster != 0: // set the view now, so that AwaitsConsent is accurate immediately
 		first := v.with(peer)
-		a.view.CompareAndSwap(v, &first)
+		mgr.tracker.view.CompareAndSwap(v, &first)
 	}
-	a.prober.contacts.add(peer.dialed, peer.Found)
+	mgr.querier.contacts.add(peer.dialed, peer.Found)
 	return nil
 }
 
 // connect exchanges gossip with the node that reported s, unless that node belongs to another cluster. If introduce is
 // set and that node is an idle server, connect also registers this node as its contact.
-func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) error {
-	self := a.status()
+func (mgr *Manager) connect(ctx context.Context, s *status, introduce, direct bool) error {
+	self := mgr.status()
 	ours := self.Node
-	if a.cfg.Mode == Client || !direct {
+	if mgr.cfg.Mode == Client || !direct {
 		ours.Cluster = self.Found
 		ours.Lineage = self.FoundLineage
 	}
@@ -167,22 +170,22 @@ func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) 
 		return fmt.Errorf("join %s: %w", s.dialed, err)
 	}
 	if direct && self.Cluster == 0 {
-		a.prober.contacts.add(s.dialed, s.Found)
+		mgr.querier.contacts.add(s.dialed, s.Found)
 	}
 	if introduce && s.idle() {
 		q := introduction{PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		if _, err := introduceMethod.Call(ctx, a.cfg.anonymous(), s.dialed, q); err != nil && self.Cluster != 0 {
+		if _, err := introduceMethod.Call(ctx, mgr.cfg.anonymous(), s.dialed, q); err != nil && self.Cluster != 0 {
 			return fmt.Errorf("join %s: %w", s.dialed, err)
 		}
 	} else if s.idle() && s.Found != self.Found {
 		return nil
 	}
-	if g := s.in(a.gossip.Nodes()); !s.Gossip || !direct && g != nil && sameNode(g, &s.Node) {
+	if g := s.in(mgr.gossip.Nodes()); !s.Gossip || !direct && g != nil && sameNode(g, &s.Node) {
 		return nil
 	}
-	if err := a.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) {
+	if err := mgr.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) {
 		// ErrNotJoined means that the peer has just become a member.
 		return err
 	}
@@ -191,16 +194,16 @@ func (a *Agent) connect(ctx context.Context, s *status, introduce, direct bool) 
 
 // settle makes one attempt to complete a join: if either this node or peer is an idle server, it is added to the
 // other's cluster. peer was resolved from addr. done reports whether the join is complete.
-func (a *Agent) settle(ctx context.Context, addr string, peer *status, credential Credential) (done bool, err error) {
-	m := a.Member()
+func (mgr *Manager) settle(ctx context.Context, addr string, peer *status, credential Credential) (done bool, err error) {
+	m := mgr.Member()
 	switch {
-	case a.cfg.Mode == Client:
-		if peer.idle() && a.ClusterRequiresAuth() { // a client agent cannot relay root's consent
+	case mgr.cfg.Mode == Client:
+		if peer.idle() && mgr.ClusterRequiresAuth() { // a client agent cannot relay root's consent
 			return false, adviseConsent(ErrNoConsent, peer.PeerAddr)
 		}
 		return true, nil
 	case m == nil:
-		err = a.requestAdmission(ctx, addr, credential)
+		err = mgr.requestAdmission(ctx, addr, credential)
 		if errors.Is(err, errNoMember) && peer.Cluster == 0 {
 			return true, nil
 		}
@@ -208,36 +211,22 @@ func (a *Agent) settle(ctx context.Context, addr string, peer *status, credentia
 	case !peer.idle():
 		return m.hasJoined(m.id), m.checkRemoved(ctx, peer.dialed)
 	}
-	now, err := a.prober.statusOf(ctx, peer.dialed)
+	now, err := mgr.querier.statusOf(ctx, peer.dialed)
 	switch {
 	case err != nil:
 		return false, err
 	case now.Cluster != 0:
-		return m.hasJoined(now.Member), checkMerge([]Node{a.describe()}, []Node{now.Node})
+		return m.hasJoined(now.Member), checkMerge([]Node{mgr.describe()}, []Node{now.Node})
 	case now.Starting:
 		return false, nil
 	}
 	if err = m.catchUp(ctx); err == nil {
-		_, err = m.admit(ctx, a.prober, now.PeerAddr, now.Member)
+		_, err = m.admit(ctx, mgr.querier, now.PeerAddr, now.Member)
 	}
 	if errors.Is(err, replica.ErrForbidden) {
 		err = adviseConsent(ErrNoConsent, peer.PeerAddr)
 	}
 	return false, err
-}
-
-func (m *Member) isVoter(id uint64) bool {
-	return slices.ContainsFunc(m.replica.Voters(), func(v replica.Server) bool { return v.ID == id })
-}
-
-// hasJoined reports whether a member is a voter, or was added as a learner and has started.
-func (m *Member) hasJoined(id uint64) bool { return m.isVoter(id) || m.isStartedLearner(id) }
-
-func (m *Member) isStartedLearner(id uint64) bool {
-	table, _, _ := m.replica.Cluster()
-	return slices.ContainsFunc(table, func(k kernel.Member) bool {
-		return k.ID == id && k.Learner && len(k.ClientURLs) > 0
-	})
 }
 
 // checkRemoved queries the member at addr, and stops this member with an error if it has been removed. It covers a
@@ -248,8 +237,9 @@ func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	if removed, err := replica.QueryRemoval(ctx, peer.Client{Network: m.cfg.Network, Identity: m.mux.Identity()}, addr,
-		m.id); err != nil || removed != replica.Removed {
+	client := peer.Client{Network: m.cfg.Network, Identity: m.mux.Identity()}
+	removed, err := replica.QueryRemoval(ctx, client, addr, m.id)
+	if err != nil || removed != replica.Removed {
 		return nil // the caller retries
 	}
 	m.fatal(replica.ErrRemoved)
@@ -258,13 +248,13 @@ func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 
 // joinAtStart contacts the nodes in Config.Join, and fails if none is reachable. A restarting member only logs the
 // failure, because it may be the first to come up.
-func (a *Agent) joinAtStart(ctx context.Context) error {
-	if len(a.cfg.Join) == 0 {
+func (mgr *Manager) joinAtStart(ctx context.Context) error {
+	if len(mgr.cfg.Join) == 0 {
 		return nil
 	}
-	_, err := a.contact(ctx, false, a.cfg.Join...)
-	if err != nil && a.Member() != nil {
-		a.warnf("--join: %v; retrying", err)
+	_, err := mgr.contact(ctx, false, mgr.cfg.Join...)
+	if err != nil && mgr.Member() != nil {
+		mgr.warnf("--join: %v; retrying", err)
 		return nil
 	}
 	if err != nil {
@@ -274,22 +264,22 @@ func (a *Agent) joinAtStart(ctx context.Context) error {
 }
 
 // keepJoined reconnects to lost nodes, and retries the join list while members are missing or no cluster is known.
-func (a *Agent) keepJoined(ctx context.Context) {
+func (mgr *Manager) keepJoined(ctx context.Context) {
 	for reason := ""; ctx.Err() == nil; {
-		lost, member, complete := a.lostNodes()
+		lost, member, complete := mgr.lostNodes()
 		var wg sync.WaitGroup
-		wg.Go(func() { a.reconnect(ctx, lost) })
-		m := a.Member()
-		if a.JoinsAtStart() && (!complete || !a.contacted.Load()) {
-			entries := a.cfg.joinList()
-			if a.cfg.Mode == Client && a.view.Load().cluster == 0 {
-				entries = append(entries, a.prober.contacts.addrs()...)
+		wg.Go(func() { mgr.reconnect(ctx, lost) })
+		m := mgr.Member()
+		if mgr.JoinsAtStart() && (!complete || !mgr.contacted.Load()) {
+			entries := mgr.cfg.joinList()
+			if mgr.cfg.Mode == Client && mgr.tracker.view.Load().cluster == 0 {
+				entries = append(entries, mgr.querier.contacts.addrs()...)
 			}
-			_, err := a.contact(ctx, false, entries...)
+			_, err := mgr.contact(ctx, false, entries...)
 			// Do not warn about members that are merely down or not yet started.
 			if err != nil && ctx.Err() == nil && reason != err.Error() && (m == nil || errors.Is(err, ErrTwoClusters)) {
 				reason = err.Error()
-				a.warnf("%v; retrying", err)
+				mgr.warnf("%v; retrying", err)
 			}
 		}
 		wg.Wait()
@@ -297,7 +287,7 @@ func (a *Agent) keepJoined(ctx context.Context) {
 		if m != nil && !hasLeader {
 			_ = m.checkRemoved(ctx, member) // checkRemoved reports the error through Fatal
 		}
-		if hasLeader && (member != "" || complete) || a.cfg.Mode == Client && complete {
+		if hasLeader && (member != "" || complete) || mgr.cfg.Mode == Client && complete {
 			wait.Sleep(ctx, reconnectInterval)
 		} else {
 			wait.Sleep(ctx, rejoinInterval)
@@ -308,19 +298,19 @@ func (a *Agent) keepJoined(ctx context.Context) {
 // lostNodes returns the servers to reconnect to: on a member, the other members that gossip does not report as alive;
 // otherwise, the failed servers. member is the address of a random running member, or "". complete reports whether a
 // member sees all members, or a client agent sees at least one.
-func (a *Agent) lostNodes() (lost []Node, member string, complete bool) {
-	self := a.status()
-	gossiped := a.gossip.Nodes()
+func (mgr *Manager) lostNodes() (lost []Node, member string, complete bool) {
+	self := mgr.status()
+	gossiped := mgr.gossip.Nodes()
 	running := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool {
 		return n.Status != Alive || n.Cluster == 0 || n.Cluster != self.Found || n.PeerAddr == self.PeerAddr
 	})
 	if len(running) > 0 {
 		member = running[rand.IntN(len(running))].PeerAddr
 	}
-	m := a.Member()
+	m := mgr.Member()
 	if m == nil {
 		lost = slices.DeleteFunc(gossiped, func(n Node) bool { return n.Status != Failed || n.Role != RoleServer })
-		return lost[:min(len(lost), kernel.MaxMembers)], member, a.cfg.Mode == Client && member != ""
+		return lost[:min(len(lost), kernel.MaxMembers)], member, mgr.cfg.Mode == Client && member != ""
 	}
 	servers := m.replica.Servers()
 	for _, s := range servers {
@@ -333,16 +323,16 @@ func (a *Agent) lostNodes() (lost []Node, member string, complete bool) {
 
 // reconnect rejoins the gossip of each lost node that responds again. A different node at the same address is ignored,
 // because addresses can be reused.
-func (a *Agent) reconnect(ctx context.Context, lost []Node) {
+func (mgr *Manager) reconnect(ctx context.Context, lost []Node) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, n := range lost {
 		wg.Go(func() {
-			s, err := a.prober.statusOf(ctx, n.PeerAddr)
+			s, err := mgr.querier.statusOf(ctx, n.PeerAddr)
 			if err != nil {
 				return
 			}
-			self := a.status()
+			self := mgr.status()
 			switch {
 			case s.Cluster != 0 && s.Cluster == self.Found:
 			case s.idle() && self.Cluster != 0 && s.Member == n.Member: // an initial member that has not started yet
@@ -350,7 +340,7 @@ func (a *Agent) reconnect(ctx context.Context, lost []Node) {
 			default:
 				return
 			}
-			_ = a.connect(ctx, s, true, s.idle()) // the next round retries
+			_ = mgr.connect(ctx, s, true, s.idle()) // the next round retries
 		})
 	}
 }
@@ -359,14 +349,14 @@ func (a *Agent) reconnect(ctx context.Context, lost []Node) {
 // cluster. It also occurs briefly while a cluster forms.
 var ErrNotJoined = errors.New("this server is not configured to join that cluster")
 
-// checkGossip implements [GossipConfig.Check].
-func (a *Agent) checkGossip(ours, theirs []Node) error {
-	self := a.describe()
+// checkGossip implements [GossipDelegate.CheckMerge].
+func (mgr *Manager) checkGossip(ours, theirs []Node) error {
+	self := mgr.describe()
 	for _, n := range theirs {
-		if err := a.prober.checkDatacenter(&n); err != nil {
+		if err := mgr.querier.checkDatacenter(&n); err != nil {
 			return err
 		}
-		if n.Cluster != 0 && self.idle() && !a.found.Load() && !a.prober.contacts.leadTo(n.Cluster) {
+		if n.Cluster != 0 && self.idle() && !mgr.claimed.Load() && !mgr.querier.contacts.leadTo(n.Cluster) {
 			return ErrNotJoined
 		}
 	}

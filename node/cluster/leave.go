@@ -10,6 +10,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/datadir"
 	"holdfast/node/replica"
 	"holdfast/transport"
 )
@@ -36,30 +37,33 @@ const (
 // Leave removes this node from its cluster. The process should exit afterward, even on error; see Done. Leave fails if
 // this member is the last voter, the remaining members would have no quorum, or there is no leader. If the removal was
 // proposed but not confirmed, the error wraps replica.ErrUnknown.
-func (a *Agent) Leave(ctx context.Context) error {
-	a.leaving.Do(func() {
-		if a.leaveErr = a.leave(ctx); a.leaveErr != nil {
-			a.warnf("%v", a.leaveErr)
+func (mgr *Manager) Leave(ctx context.Context) error {
+	mgr.leaving.Do(func() {
+		mgr.leaveErr = mgr.leave(ctx)
+		if mgr.leaveErr != nil {
+			mgr.warnf("%v", mgr.leaveErr)
 		}
-		close(a.done)
+		close(mgr.done)
 	})
-	return a.leaveErr
+	return mgr.leaveErr
 }
 
-func (a *Agent) leave(ctx context.Context) error {
-	if m := a.Member(); m != nil {
-		if err := m.leave(ctx); errors.Is(err, replica.ErrUnknown) {
+func (mgr *Manager) leave(ctx context.Context) error {
+	if m := mgr.Member(); m != nil {
+		err := m.leave(ctx)
+		if errors.Is(err, replica.ErrUnknown) {
 			return fmt.Errorf("this server is stopping and may still be a member: %w", err)
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("%w: %w", ErrStillMember, err)
 		}
-		a.logf("this server has left its cluster; it can rejoin after a restart")
+		mgr.logf("this server has left its cluster; it can rejoin after a restart")
 	} else {
-		a.logf("this node is leaving the cluster")
+		mgr.logf("this node is leaving the cluster")
 	}
-	if a.gossip != nil {
-		if err := a.gossip.Leave(); err != nil {
-			a.warnf("%v; other nodes will report this node as failed", err)
+	if mgr.gossip != nil {
+		if err := mgr.gossip.Leave(); err != nil {
+			mgr.warnf("%v; other nodes will report this node as failed", err)
 		}
 	}
 	return nil
@@ -76,7 +80,7 @@ func (m *Member) leave(ctx context.Context) error {
 	learner := m.isStartedLearner(m.id)
 	err := m.changeMembers(ctx, &kernel.RemoveMember{ID: m.id})
 	if learner && (err == nil || errors.Is(err, replica.ErrUnknown)) {
-		if err := m.identity.update(func(id *memberIdentity) { id.LeftAsLearner = true }); err != nil {
+		if err := m.identity.Update(func(id *datadir.Identity) { id.LeftAsLearner = true }); err != nil {
 			m.warnf("%v; to rejoin as a learner, run 'holdfast member add --learner' first", err)
 		}
 	}
@@ -126,16 +130,16 @@ func reasonOf(err error) error {
 
 // ForceLeave removes an unresponsive member, given its name, member ID or address. If prune is set or the node is a
 // client agent, it is also dropped from gossip.
-func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
-	if a.cfg.Mode == Client && a.gossip != nil {
-		a.refreshServers(ctx, nil) // the servers may just have removed the node
+func (mgr *Manager) ForceLeave(ctx context.Context, name string, prune bool) error {
+	if mgr.cfg.Mode == Client && mgr.gossip != nil {
+		mgr.tracker.refreshServers(ctx, nil) // the servers may just have removed the node
 	}
 	var stale error
-	m := a.Member()
+	m := mgr.Member()
 	if m != nil {
 		stale = m.catchUp(ctx)
 	}
-	nodes := a.Nodes()
+	nodes := mgr.Nodes()
 	found := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
 		return name != n.Name && name != n.PeerAddr &&
 			!strings.EqualFold(strings.TrimLeft(name, "0"), strings.TrimLeft(formatID(n.Member), "0"))
@@ -144,7 +148,7 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 		if m != nil {
 			return !m.lists(n.Member)
 		}
-		return !slices.ContainsFunc(a.view.Load().members, func(k Node) bool { return k.Member == n.Member })
+		return !slices.ContainsFunc(mgr.tracker.view.Load().members, func(k Node) bool { return k.Member == n.Member })
 	})
 	if len(members) > 0 { // prefer members, because gossiped names can be forged
 		found = members
@@ -153,7 +157,7 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 		isFound := slices.ContainsFunc(found, func(f Node) bool {
 			return f.PeerAddr == n.PeerAddr || f.Member != 0 && f.Member == n.Member
 		})
-		return isFound && (n.Status != Left || m != nil && m.lists(n.Member)) && a.reaches(ctx, n.PeerAddr)
+		return isFound && (n.Status != Left || m != nil && m.lists(n.Member)) && mgr.reaches(ctx, n.PeerAddr)
 	})
 	switch {
 	case len(found) == 0:
@@ -173,17 +177,17 @@ func (a *Agent) ForceLeave(ctx context.Context, name string, prune bool) error {
 		// The node may be a member that is missing from the stale table.
 		return fmt.Errorf("remove %s: %w", n.label(), stale)
 	}
-	if (prune || n.Role != RoleServer) && a.gossip != nil {
-		a.gossip.Forget(n.PeerAddr)
+	if (prune || n.Role != RoleServer) && mgr.gossip != nil {
+		mgr.gossip.Forget(n.PeerAddr)
 	}
 	return nil
 }
 
 // reaches reports whether a node responds on its peer port. Gossip takes several seconds to detect a failure.
-func (a *Agent) reaches(ctx context.Context, peerAddr string) bool {
+func (mgr *Manager) reaches(ctx context.Context, peerAddr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	c, _, err := transport.DialProto(ctx, a.cfg.Network, peerAddr, transport.ProtoGossip, a.mux.Identity())
+	c, _, err := transport.DialProto(ctx, mgr.cfg.Network, peerAddr, transport.ProtoGossip, mgr.mux.Identity())
 	if err != nil {
 		return false
 	}
@@ -193,8 +197,8 @@ func (a *Agent) reaches(ctx context.Context, peerAddr string) bool {
 
 // RemoveMember removes the member with the given ID, even if it is running, and waits until its vote is no longer
 // needed.
-func (a *Agent) RemoveMember(ctx context.Context, id uint64) error {
-	m := a.Member()
+func (mgr *Manager) RemoveMember(ctx context.Context, id uint64) error {
+	m := mgr.Member()
 	if m == nil {
 		return fmt.Errorf("%w: this server is %s", replica.ErrNoLeader, NoCluster)
 	}
@@ -202,4 +206,56 @@ func (a *Agent) RemoveMember(ctx context.Context, id uint64) error {
 		return reasonOf(err)
 	}
 	return m.replica.AwaitRemoval(ctx, id)
+}
+
+// deadServers removes members that have been unreachable from the leader for too long.
+type deadServers struct {
+	unresponsiveSince map[uint64]time.Time // when this leader first saw each member unresponsive
+	rejected          map[uint64]string    // last logged reason why a removal failed
+}
+
+// SetDeadServerAfter changes Config.DeadServerAfter at run time.
+func (m *Member) SetDeadServerAfter(limit time.Duration) { m.deadServerAfter.Store(int64(limit)) }
+
+// remove removes the members that have not responded for Config.DeadServerAfter, except members that have never
+// started and those added as learners. Removing a learner would not help the quorum, and it could rejoin as a voter.
+// remove does nothing on a follower. The replica rejects any removal that would lose quorum.
+func (d *deadServers) remove(ctx context.Context, mgr *Manager, m *Member) {
+	limit := time.Duration(m.deadServerAfter.Load())
+	if limit <= 0 {
+		return
+	}
+	if m.replica.Status().LeaderID != m.id {
+		d.unresponsiveSince = nil // only the leader tracks member liveness
+		return
+	}
+	if d.unresponsiveSince == nil {
+		d.unresponsiveSince = map[uint64]time.Time{}
+		d.rejected = map[uint64]string{}
+	}
+	table, _, _ := m.replica.Cluster()
+	for _, k := range table {
+		if k.ID == m.id || k.Learner || len(k.ClientURLs) == 0 || m.replica.Roster().Responsive(k.ID) {
+			delete(d.unresponsiveSince, k.ID)
+			delete(d.rejected, k.ID)
+			continue
+		}
+		since, known := d.unresponsiveSince[k.ID]
+		if !known {
+			d.unresponsiveSince[k.ID] = time.Now()
+			continue
+		}
+		if time.Since(since) < limit {
+			continue
+		}
+		if err := m.changeMembers(replica.Internal(ctx), &kernel.RemoveMember{ID: k.ID}); err != nil {
+			if reason := reasonOf(err).Error(); ctx.Err() == nil && d.rejected[k.ID] != reason {
+				d.rejected[k.ID] = reason
+				mgr.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)
+			}
+			continue
+		}
+		delete(d.unresponsiveSince, k.ID)
+		mgr.warnf("removed %s (member %016x), which was unreachable for %v", k.Name, k.ID, limit)
+	}
 }

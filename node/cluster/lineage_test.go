@@ -7,11 +7,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/datadir"
 	"holdfast/node/logs"
+
+	"github.com/stretchr/testify/require"
 )
 
 // Two of three members lose their disks and are re-created with the same flags while the third is down, forming a
@@ -25,12 +26,12 @@ func TestMajorityRecreated(t *testing.T) {
 			published(t, m, "n1", "n2", "n3")
 		}
 		put(t, members[1].Member, "/a", "acknowledged")
-		lineage := members[1].identity.get().Lineage
+		lineage := members[1].identity.Get().Lineage
 		require.NotZero(t, lineage)
 		for _, m := range members[1:] {
 			m.end(t)
 		}
-		survivor, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
+		survivor, err := readIdentity(c.data(1))
 		require.NoError(t, err)
 		require.Equal(t, lineage, survivor.Lineage, "known before there is a leader")
 		saved := filepath.Join(c.dir, "saved")
@@ -47,7 +48,7 @@ func TestMajorityRecreated(t *testing.T) {
 			third = c.start(3)
 			put(t, third.Member, "/b", "of the new cluster")
 		}
-		require.NotEqual(t, lineage, second.identity.get().Lineage)
+		require.NotEqual(t, lineage, second.identity.Get().Lineage)
 
 		logged := &lines{}
 		cfg := c.config(1)
@@ -56,7 +57,7 @@ func TestMajorityRecreated(t *testing.T) {
 		eventually(t, "the survivor refuses them", func() bool {
 			return logged.contain("different clusters") && logged.contain("see docs/troubleshooting.md") &&
 				logged.contain(lineage.String()) &&
-				logged.contain(second.identity.get().Lineage.String())
+				logged.contain(second.identity.Get().Lineage.String())
 		})
 		require.False(t, first.Replica().Status().Ready)
 		put(t, third.Member, "/c", "they go on without it")
@@ -80,7 +81,7 @@ func TestMajorityRecreated(t *testing.T) {
 
 // A member starts from an old copy of its directory, missing entries that the third member also missed. These two must
 // not elect a leader, because the first member is running and has those entries.
-func TestOldCopyIsNotElected(t *testing.T) {
+func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
@@ -127,7 +128,7 @@ func TestOldCopyIsNotElected(t *testing.T) {
 
 // A member whose peers already belong to another cluster does not start. With a different
 // --initial-cluster it would create its own cluster.
-func TestDifferentInitialClusters(t *testing.T) {
+func TestInitialClusterMismatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		alone := c.config(1)
@@ -142,7 +143,7 @@ func TestDifferentInitialClusters(t *testing.T) {
 }
 
 // If raft/id and the log come from different clusters, the member stops as soon as it detects the mismatch.
-func TestMixedFiles(t *testing.T) {
+func TestMismatchedIdentityAndLog(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		cfg := c.config(1)
@@ -150,9 +151,9 @@ func TestMixedFiles(t *testing.T) {
 		m := start(t, cfg)
 		put(t, m.Member, "/a", "1")
 		m.end(t)
-		id := m.identity.get()
+		id := m.identity.Get()
 		id.Lineage = kernel.Lineage{1}
-		require.NoError(t, saveIdentity(cfg.DataDir, id))
+		require.NoError(t, datadir.SaveIdentity(cfg.DataDir, id))
 		fatal := make(chan error, 1)
 		cfg.Fatal = func(err error) { fatal <- err }
 		start(t, cfg)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -12,6 +13,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/formation"
 	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
@@ -138,7 +141,7 @@ func published(t *testing.T, m *running, names ...string) {
 	}
 	for _, name := range names {
 		k := byName[name]
-		require.Equal(t, memberID("http://"+name+":2380", "t"), k.ID, name)
+		require.Equal(t, formation.StaticMemberID("http://"+name+":2380", "t"), k.ID, name)
 		require.Equal(t, []string{"http://" + name + ":2380"}, k.PeerURLs, name)
 		require.Equal(t, []string{"http://" + name + ":2379"}, k.ClientURLs, name)
 	}
@@ -153,4 +156,27 @@ func files(t *testing.T, dir string) (list []string) {
 		return err
 	}))
 	return list
+}
+
+// Entries of a data directory, as documented in docs/formats.md.
+const (
+	raftDir     = "raft"
+	logDir      = "log"
+	idFile      = "id"
+	tmpDir      = "tmp"
+	lockFile    = "LOCK"
+	keystoreDir = "keystore"
+	leftPrefix  = "left-"
+)
+
+// readIdentity returns the identity in a data directory.
+func readIdentity(dir string) (datadir.Identity, error) {
+	id, _, err := datadir.LoadIdentity(dir)
+	return id, err
+}
+
+// openAndClose creates or validates a data directory, as the start of a node does.
+func openAndClose(path string) error {
+	dir := datadir.New(path)
+	return errors.Join(dir.Open(), dir.Close())
 }

@@ -4,18 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net"
 	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/internal/wait"
+	"holdfast/node/internal/datadir"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/wal"
@@ -25,10 +22,10 @@ import (
 type Member struct {
 	cfg      Config
 	id       uint64
-	identity identityFile
+	identity *datadir.IdentityFile
 	replica  *replica.Replica
 	mux      *transport.Mux
-	lock     io.Closer
+	dir      *datadir.Dir
 	moved    bool // the peer URL differs from the registered URL
 	leaving  atomic.Bool
 	// deadServerAfter is the current value of Config.DeadServerAfter.
@@ -42,28 +39,20 @@ type Member struct {
 // Start starts a new member, or restarts the member in cfg.DataDir. Errors wrap the sentinel errors of this package and
 // package wal, and add advice for the operator.
 func Start(ctx context.Context, cfg Config) (*Member, error) {
-	locked, err := prepare(cfg)
-	if err != nil {
-		return nil, err
-	}
-	return startMember(ctx, cfg, locked, nil, nil)
-}
-
-// prepare checks the configuration and the data directory, and locks the directory.
-func prepare(cfg Config) (locks, error) {
 	if err := checkLimits(cfg); err != nil {
 		return nil, err
 	}
-	if err := prepareDataDir(cfg.DataDir); err != nil {
+	dir := datadir.New(cfg.DataDir)
+	if err := dir.Open(); err != nil {
 		return nil, err
 	}
-	return lockData(cfg.DataDir)
+	return startMember(ctx, cfg, dir, nil, nil)
 }
 
-// startMember starts a member in a prepared directory. mux is an already open peer port and id an already assigned
+// startMember starts a member in an open directory. mux is an already open peer port and id an already assigned
 // identity; either may be nil. On failure, the lock is released.
 func startMember(
-	ctx context.Context, cfg Config, locked io.Closer, mux *transport.Mux, id *memberIdentity,
+	ctx context.Context, cfg Config, dir *datadir.Dir, mux *transport.Mux, id *datadir.Identity,
 ) (*Member, error) {
 	if cfg.BootstrapTimeout <= 0 {
 		cfg.BootstrapTimeout = DefaultBootstrapTimeout
@@ -71,10 +60,10 @@ func startMember(
 	if len(cfg.Initial) == 0 {
 		cfg.Initial = []InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}}
 	}
-	m := &Member{cfg: cfg, lock: locked, mux: mux, removed: make(chan struct{})}
+	m := &Member{cfg: cfg, dir: dir, mux: mux, removed: make(chan struct{})}
 	m.SetDeadServerAfter(cfg.DeadServerAfter)
 	if err := m.open(ctx, id); err != nil {
-		return nil, errors.Join(err, locked.Close())
+		return nil, errors.Join(err, dir.Close())
 	}
 	background, cancel := context.WithCancel(context.Background())
 	m.stop = cancel
@@ -89,7 +78,7 @@ func startMember(
 }
 
 func (m *Member) initializer() *initializer {
-	return &initializer{cfg: &m.cfg, id: m.id, identity: &m.identity, replica: m.replica}
+	return &initializer{cfg: &m.cfg, id: m.id, identity: m.identity, replica: m.replica}
 }
 
 // checkLimits returns an error if the name or URLs are too long to be published.
@@ -103,19 +92,19 @@ func checkLimits(cfg Config) error {
 	return nil
 }
 
-// open starts the replica. It can be repeated safely after an interrupted start. found is the identity assigned to a
+// open starts the replica. It can be repeated safely after an interrupted start. assigned is the identity of a
 // formerly idle server, or nil.
-func (m *Member) open(ctx context.Context, found *memberIdentity) error {
+func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 	rc := m.cfg.Replica
 	rc.Name = m.cfg.Name
 	rc.Network = m.cfg.Network
 	rc.Log = m.cfg.Log.Module("replica")
-	rc.Dir = filepath.Join(m.cfg.DataDir, raftDir)
+	rc.Dir = datadir.RaftPath(m.cfg.DataDir)
 	var err error
 	if rc.Addr, err = hostPort(m.cfg.peerURL()); err != nil {
 		return err
 	}
-	id, restart, err := identifier{cfg: &m.cfg}.identify(ctx, found)
+	id, restart, err := identify(ctx, &m.cfg, assigned)
 	if err != nil {
 		return err
 	}
@@ -123,8 +112,7 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 		return m.cfg.errRemoved(id.Member)
 	}
 	m.id = id.Member
-	m.identity.dir = m.cfg.DataDir
-	m.identity.content = id
+	m.identity = datadir.NewIdentityFile(m.cfg.DataDir, id)
 	rc.Fatal = m.fatal
 	rc.ID = id.Member
 	rc.ClusterID = id.Cluster
@@ -134,10 +122,12 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 			rc.Peers = append(rc.Peers, addr)
 		}
 	}
-	rc.SaveLineage = func(l kernel.Lineage) error { return m.identity.update(func(id *memberIdentity) { id.Lineage = l }) }
+	rc.SaveLineage = func(l kernel.Lineage) error {
+		return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
+	}
 	rc.HadLog = id.HadLog
 	rc.SaveHadLog = func(members []uint64) error {
-		return m.identity.update(func(id *memberIdentity) { id.HadLog = members })
+		return m.identity.Update(func(id *datadir.Identity) { id.HadLog = members })
 	}
 	self := transport.ClusterIdentity{Cluster: id.Cluster, Lineage: id.Lineage, FeatureLevel: kernel.BuildFeatureLevel}
 	if m.mux != nil {
@@ -146,7 +136,7 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 		return err
 	}
 	if !restart || len(id.Labels) > 0 {
-		if err := saveIdentity(m.cfg.DataDir, id); err != nil {
+		if err := datadir.SaveIdentity(m.cfg.DataDir, id); err != nil {
 			return errors.Join(err, m.mux.Close())
 		}
 	}
@@ -160,7 +150,7 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 		}
 	}
 	if !id.LogCreated {
-		if err := m.identity.update(func(id *memberIdentity) {
+		if err := m.identity.Update(func(id *datadir.Identity) {
 			id.LogCreated = true
 			id.Voters = nil
 		}); err != nil {
@@ -169,7 +159,7 @@ func (m *Member) open(ctx context.Context, found *memberIdentity) error {
 	}
 	// Delete the bootstrap state. If the log were lost later, the server would reuse the member ID in that file and
 	// could vote twice in a term.
-	if err := removeAll(acceptorPath(m.cfg.DataDir)); err != nil {
+	if err := datadir.RemoveBootstrapFile(m.cfg.DataDir); err != nil {
 		return errors.Join(adviseDisk(err), m.replica.Close())
 	}
 	return nil
@@ -196,7 +186,7 @@ func listenPeer(cfg Config, self transport.ClusterIdentity) (*transport.Mux, err
 // fatal reports an error that stops this member. A removal is also recorded in raft/id.
 func (m *Member) fatal(err error) {
 	if errors.Is(err, replica.ErrRemoved) {
-		saveErr := m.identity.update(func(id *memberIdentity) { id.Removed = true })
+		saveErr := m.identity.Update(func(id *datadir.Identity) { id.Removed = true })
 		if m.leaving.Load() && saveErr == nil {
 			m.removal.Do(func() { close(m.removed) })
 			return
@@ -233,37 +223,104 @@ func (m *Member) Close() error {
 	m.stop()
 	err := m.replica.Close()
 	m.wg.Wait()
-	return errors.Join(err, m.lock.Close())
+	return errors.Join(err, m.dir.Close())
 }
 
 func (m *Member) logf(format string, args ...any) { m.cfg.Log.Infof(format, args...) }
 
 func (m *Member) warnf(format string, args ...any) { m.cfg.Log.Warnf(format, args...) }
 
-// awaitFirstEntry waits for a new member to receive its configuration, and stops the member if no peer responds for
-// BootstrapTimeout. Otherwise, a member that was removed along with those peers would wait forever.
-func (m *Member) awaitFirstEntry(ctx context.Context) {
-	responds := func(peer InitialMember) bool {
-		addr, err := hostPort(peer.peerURL())
-		if err != nil || hasAddr(m.cfg.PeerURLs, addr) {
-			return false
-		}
-		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-		defer cancel()
-		_, err = replica.QueryClusterInfo(ctx, m.cfg.Network, addr)
-		return err == nil
+// identify returns this member's identity. assigned is the identity of a formerly idle server. If assigned is nil or
+// has no member ID, the identity comes from the data directory, flags or peers. restart reports whether it was loaded
+// from the directory.
+func identify(ctx context.Context, cfg *Config, assigned *datadir.Identity) (id datadir.Identity, restart bool, err error) {
+	if assigned != nil && assigned.Member != 0 {
+		return *assigned, false, nil
 	}
-	for lastResponse := time.Now(); ; {
-		wait.Sleep(ctx, m.cfg.BootstrapTimeout/8)
-		if ctx.Err() != nil || len(m.replica.Servers()) > 0 {
-			return
+	// On a restart, the bootstrap flags are ignored; see compareFlags.
+	id, restart, err = datadir.LoadIdentity(cfg.DataDir)
+	if err != nil || restart {
+		if err == nil && id.Recovering {
+			err = fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s",
+				cfg.DataDir, ErrRecovering, cfg.DataDir)
 		}
-		if slices.ContainsFunc(m.cfg.Initial, responds) {
-			lastResponse = time.Now()
-		} else if time.Since(lastResponse) > m.cfg.BootstrapTimeout && ctx.Err() == nil && len(m.replica.Servers()) == 0 {
-			m.cfg.Fatal(fmt.Errorf("join: %w: no member in --initial-cluster has responded for %v; check with 'holdfast member list' that this member was not removed, and list the current members in --initial-cluster",
-				ErrUnverified, m.cfg.BootstrapTimeout))
-			return
+		if assigned != nil { // the data was adopted from another server
+			id.Labels = assigned.Labels
+		}
+		return id, restart, err
+	}
+	if cfg.Existing {
+		id, err = identifyExisting(ctx, cfg)
+		return id, false, err
+	}
+	id, err = identifyInitial(ctx, cfg)
+	return id, false, err
+}
+
+// errRemoved returns the error for a member that was removed from its cluster.
+func (c *Config) errRemoved(id uint64) error {
+	if c.Mode == Server {
+		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run 'holdfast join'",
+			c.DataDir, id, replica.ErrRemoved)
+	}
+	return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, run 'holdfast member add' and start this server with an empty --data-dir and --initial-cluster-state existing",
+		c.DataDir, id, replica.ErrRemoved)
+}
+
+// nameOf returns a member's name, or its ID if it has no name.
+func (m *Member) nameOf(id uint64) string {
+	known, _, _ := m.replica.Cluster()
+	for _, k := range known {
+		if k.ID == id && k.Name != "" {
+			return k.Name
 		}
 	}
+	return formatID(id)
+}
+
+// lists reports whether id is in the applied member table.
+func (m *Member) lists(id uint64) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id })
+}
+
+// catchUp waits until this member has applied all committed entries, so that its member table and permissions are
+// current.
+func (m *Member) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	if _, err := m.replica.Linearizable(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errNotReady, err)
+	}
+	return nil
+}
+
+var errNotReady = errors.New("the cluster is not ready")
+
+// changeMembers proposes a membership change on behalf of the caller in ctx. A rejection is returned as a
+// *kernel.Error.
+func (m *Member) changeMembers(ctx context.Context, change kernel.MemberChange) error {
+	if _, version, _ := m.replica.Cluster(); version == "" {
+		// Wait for setUp, which could not re-add a removed initial member.
+		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
+	}
+	result, err := m.replica.Propose(ctx, change)
+	if err == nil && result.Err != nil {
+		err = result.Err
+	}
+	return err
+}
+
+func (m *Member) isVoter(id uint64) bool {
+	return slices.ContainsFunc(m.replica.Voters(), func(v replica.Server) bool { return v.ID == id })
+}
+
+// hasJoined reports whether a member is a voter, or was added as a learner and has started.
+func (m *Member) hasJoined(id uint64) bool { return m.isVoter(id) || m.isStartedLearner(id) }
+
+func (m *Member) isStartedLearner(id uint64) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool {
+		return k.ID == id && k.Learner && len(k.ClientURLs) > 0
+	})
 }

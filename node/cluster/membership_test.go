@@ -107,7 +107,7 @@ func removed(t *testing.T, c *growing) {
 
 // A cluster grows from one member to three. Its leader is then removed through a follower, transfers leadership, and
 // stops. It cannot restart, with or without its log.
-func TestGrowAndRemoveTheLeader(t *testing.T) {
+func TestAddMembersAndRemoveLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		put(t, first.Member, "/a", "1")
@@ -140,7 +140,7 @@ func TestGrowAndRemoveTheLeader(t *testing.T) {
 
 // A removed follower rejoins with an empty disk and a new ID. If it loses its disk again, that ID is rejected, even by
 // a peer without a leader.
-func TestReplaceAFollower(t *testing.T) {
+func TestReplaceFollower(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
@@ -197,7 +197,7 @@ func TestReplacementIgnoresStalePeer(t *testing.T) {
 
 // A removed follower acknowledges the writes that it forwarded, although it never receives their entries. It therefore
 // stops serving reads.
-func TestRemovedMemberAnswers(t *testing.T) {
+func TestRemovedMemberAcknowledgesForwardedWrites(t *testing.T) {
 	c, first := newGrowing(t)
 	c.join(first, 2)
 	third := c.join(first, 3)
@@ -222,7 +222,7 @@ func TestRemovedMemberAnswers(t *testing.T) {
 
 // A newly partitioned follower still has a leader, but may be missing membership changes, so a new member must not get
 // its ID from that follower.
-func TestCutOffMemberIsNotUpToDate(t *testing.T) {
+func TestPartitionedMemberIsNotUpToDate(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		c.join(first, 2)
@@ -259,7 +259,7 @@ func TestRemovedMemberWithoutLog(t *testing.T) {
 }
 
 // A member that was removed while it was down detects the removal at startup.
-func TestRemovedWhileDown(t *testing.T) {
+func TestMemberRemovedWhileDown(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
@@ -277,7 +277,7 @@ func TestRemovedWhileDown(t *testing.T) {
 }
 
 // A new member that is removed before it receives any entry learns of the removal from its peers.
-func TestRemovedBeforeTheFirstEntry(t *testing.T) {
+func TestMemberRemovedBeforeFirstEntry(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		c.join(first, 2)
@@ -296,7 +296,7 @@ func TestRemovedBeforeTheFirstEntry(t *testing.T) {
 }
 
 // A new member stops even if it cannot learn of its removal because its only known peer was also removed.
-func TestRemovedWithItsOnlyPeer(t *testing.T) {
+func TestNewMemberStopsIfOnlyPeerIsRemoved(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
@@ -335,7 +335,7 @@ func TestNewMemberAnnouncesItsStart(t *testing.T) {
 }
 
 // Changes that would lose quorum are rejected with a reason.
-func TestUnsafeChanges(t *testing.T) {
+func TestUnsafeMembershipChangesAreRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		put(t, first.Member, "/a", "1")
@@ -377,7 +377,7 @@ func TestUnsafeChanges(t *testing.T) {
 }
 
 // Of two concurrent additions, only one succeeds if they share a URL, and both succeed otherwise.
-func TestChangesAtOnce(t *testing.T) {
+func TestConcurrentMemberAdditions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
@@ -402,7 +402,7 @@ func TestChangesAtOnce(t *testing.T) {
 
 // Members, including the leader, restart with new peer URLs, which the cluster learns automatically. A copy of a
 // running member's directory at another address is rejected.
-func TestMoved(t *testing.T) {
+func TestRestartWithNewPeerURL(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
@@ -453,7 +453,7 @@ func TestMoved(t *testing.T) {
 
 // A copy of a partitioned member's directory starts elsewhere. The leader treats it as a move and promotes the copy.
 // After the copy exits, the original member reclaims its address.
-func TestCopyTakesThePlace(t *testing.T) {
+func TestClonedMemberReplacesOriginal(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
@@ -486,7 +486,7 @@ func TestCopyTakesThePlace(t *testing.T) {
 }
 
 // A single-member cluster can also move.
-func TestSingleMoved(t *testing.T) {
+func TestSingleMemberChangesPeerURL(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, m := newGrowing(t)
 		put(t, m.Member, "/a", "1")

@@ -37,8 +37,8 @@ func (b *memoryGossip) forge(addr string, claim Node) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	pool := b.nodes[addr].pool
-	b.nodes[claim.PeerAddr] = &gossipNode{all: b, cfg: GossipConfig{Changed: func() {}}, node: claim, pool: pool}
-	b.tell(pool)
+	b.nodes[claim.PeerAddr] = &gossipNode{all: b, node: claim, pool: pool}
+	b.notify(pool)
 }
 
 // poolOf returns the nodes of a pool. The caller holds mu.
@@ -51,11 +51,11 @@ func (b *memoryGossip) poolOf(pool int) (nodes []Node) {
 	return nodes
 }
 
-// tell notifies a pool of a change. The caller must hold mu.
-func (b *memoryGossip) tell(pool int) {
+// notify notifies a pool of a change. The caller must hold mu.
+func (b *memoryGossip) notify(pool int) {
 	for _, n := range b.nodes {
-		if n.pool == pool {
-			n.cfg.Changed()
+		if n.pool == pool && n.cfg.Delegate != nil { // forged nodes have no delegate
+			n.cfg.Delegate.NodesChanged()
 		}
 	}
 }
@@ -66,10 +66,10 @@ func (n *gossipNode) Join(_ context.Context, addr string) error {
 	defer b.mu.Unlock()
 	other := b.nodes[addr]
 	if other == nil || other.node.Status != Alive {
-		return fmt.Errorf("join %s: nobody there", addr)
+		return fmt.Errorf("join %s: connection refused", addr)
 	}
 	notAlive := func(n Node) bool { return n.Status != Alive }
-	if err := n.cfg.Check(slices.DeleteFunc(b.poolOf(n.pool), notAlive),
+	if err := n.cfg.Delegate.CheckMerge(slices.DeleteFunc(b.poolOf(n.pool), notAlive),
 		slices.DeleteFunc(b.poolOf(other.pool), notAlive)); err != nil {
 		return err
 	}
@@ -79,7 +79,7 @@ func (n *gossipNode) Join(_ context.Context, addr string) error {
 		}
 	}
 	other.pool = n.pool
-	b.tell(n.pool)
+	b.notify(n.pool)
 	return nil
 }
 
@@ -94,7 +94,7 @@ func (n *gossipNode) set(change func(*Node)) {
 	defer n.all.mu.Unlock()
 	if n.all.nodes[n.node.PeerAddr] == n {
 		change(&n.node)
-		n.all.tell(n.pool)
+		n.all.notify(n.pool)
 	}
 }
 

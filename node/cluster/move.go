@@ -35,10 +35,9 @@ func (m *Member) hasMoved(known string) bool {
 // announceMove announces this member's new peer URL until it appears in raft's configuration. Peers accept the
 // announcement only from a member of the same lineage.
 func (m *Member) announceMove(ctx context.Context) {
-	addr := m.cfg.peerAddr()
+	self := replica.Server{ID: m.id, Addr: m.cfg.peerAddr()}
 	reason := ""
-	for tries := 1; !slices.Contains(m.replica.Servers(), replica.Server{ID: m.id, Addr: addr}) &&
-		ctx.Err() == nil; tries++ {
+	for tries := 1; !slices.Contains(m.replica.Servers(), self) && ctx.Err() == nil; tries++ {
 		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
 		err := m.replica.Mover().Announce(queryCtx, m.cfg.PeerURLs)
 		cancel()
@@ -51,19 +50,19 @@ func (m *Member) announceMove(ctx context.Context) {
 	}
 }
 
-// locateMembers searches for members whose address has changed, until ctx is canceled. It probes while there is no
+// locateMembers searches for members whose address has changed, until ctx is canceled. It searches while there is no
 // leader, and after a member announces a new address.
-func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
+func (mgr *Manager) locateMembers(ctx context.Context) {
 	var listed []string
 	for hadLeader := true; ctx.Err() == nil; wait.Sleep(ctx, moveRetryInterval) {
-		m := member()
+		m := mgr.Member()
 		if m == nil {
 			continue
 		}
 		hasLeader := m.replica.Status().LeaderID != 0
 		announced := m.replica.Addresses().TakeAnnounced()
 		if !hasLeader && !hadLeader || len(announced) > 0 {
-			seen, displaced, next, anyLeader := p.probeMembers(ctx, m, append(announced, listed...))
+			seen, displaced, next, anyLeader := mgr.querier.queryMembers(ctx, m, append(announced, listed...))
 			listed = next
 			m.replica.Addresses().NoteSightings(seen, displaced,
 				!hadLeader && !hasLeader && !anyLeader && m.replica.Status().LeaderID == 0)
@@ -72,20 +71,20 @@ func (p *prober) locateMembers(ctx context.Context, member func() *Member) {
 	}
 }
 
-// probeMembers queries addrs and the addresses from flags, gossip and raft's configuration. It returns the members that
+// queryMembers queries addrs and the addresses from flags, gossip and raft's configuration. It returns the members that
 // responded, the members whose configured address another node now uses, the addresses in the responders' member lists,
 // and whether any responder has a leader.
-func (p *prober) probeMembers(
+func (q *querier) queryMembers(
 	ctx context.Context, m *Member, addrs []string,
 ) (seen []members.Sighting, displaced []uint64, listed []string, anyLeader bool) {
-	addrs = append(addrs, p.resolve(ctx, p.cfg.joinList()...)...)
-	for _, i := range p.cfg.Initial {
+	addrs = append(addrs, q.resolve(ctx, q.cfg.joinList()...)...)
+	for _, i := range q.cfg.Initial {
 		if addr, err := hostPort(i.peerURL()); err == nil {
 			addrs = append(addrs, addr)
 		}
 	}
-	if p.gossip != nil {
-		addrs = append(addrs, p.suggested(p.gossip.Nodes())...)
+	if q.gossip != nil {
+		addrs = append(addrs, q.suggested(q.gossip.Nodes())...)
 	}
 	configured := map[uint64]string{}
 	for _, s := range m.replica.Servers() {
@@ -93,15 +92,14 @@ func (p *prober) probeMembers(
 		addrs = append(addrs, s.Addr)
 	}
 	// Abandoned addresses often drop packets, which delays every round by this timeout.
-	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout/2, 2*p.cfg.Replica.ElectionTimeout))
+	ctx, cancel := context.WithTimeout(ctx, max(queryTimeout/2, 2*q.cfg.Replica.ElectionTimeout))
 	defer cancel()
 	at := map[uint64]string{}
 	registered := map[uint64]members.LogPosition{}
 	reached := map[string]bool{}
-	for reply := range p.statuses(ctx, addrs) {
+	for reply := range q.statuses(ctx, addrs) {
 		addr := reply.Addr
-		s := reply.Value
-		err := reply.Err
+		s, err := reply.Value, reply.Err
 		if err == nil {
 			m.learnLineage(s)
 		}

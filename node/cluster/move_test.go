@@ -6,11 +6,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/replica"
+
+	"github.com/stretchr/testify/require"
 )
 
 // Servers restart with their disks at new addresses, elect a leader, and update the configuration.
@@ -73,7 +73,7 @@ func TestRestartAtNewAddresses(t *testing.T) {
 
 // One member moves away from an address that is now silent, and another loses its disk. The remaining two elect a
 // leader.
-func TestMoveAndLostDisk(t *testing.T) {
+func TestAddressChangeWithLostDisk(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -99,17 +99,17 @@ func TestMoveAndLostDisk(t *testing.T) {
 }
 
 // An initial member that moves before it has received any entry catches up at its new address.
-func TestFounderMoves(t *testing.T) {
+func TestInitialMemberChangesAddress(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		cfg := c.config("d")
 		expecting(3, "a:2380", "b:2380")(&cfg)
-		stalled, err := StartAgent(t.Context(), cfg) // without Wait, it never starts its member
+		stalled, err := StartManager(t.Context(), cfg) // without Wait, it never starts its member
 		require.NoError(t, err)
 		a := c.start("a", expecting(3))
 		c.start("b", expecting(3))
 		a.votes(3)
-		eventually(t, "the identity", stalled.found.Load)
+		eventually(t, "the identity", stalled.claimed.Load)
 		c.memory.Cut("d", "a")
 		c.memory.Cut("d", "b")
 		require.NoError(t, stalled.Close())
@@ -121,7 +121,7 @@ func TestFounderMoves(t *testing.T) {
 }
 
 // A client agent avoids a server that is cut off from the others, unless no server has a leader.
-func TestAgentAvoidsLeaderlessServer(t *testing.T) {
+func TestClientAgentAvoidsLeaderlessServer(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")

@@ -14,19 +14,19 @@ import (
 
 // Nodes returns all nodes, sorted by name. Member names, IDs and addresses come from the log; statuses and non-members
 // come from gossip. Members missing from gossip are queried directly.
-func (a *Agent) Nodes() []Node {
-	self := a.describe()
-	m := a.Member()
+func (mgr *Manager) Nodes() []Node {
+	self := mgr.describe()
+	m := mgr.Member()
 	var others, members []Node
-	if a.gossip != nil {
-		others = slices.DeleteFunc(a.gossip.Nodes(), func(n Node) bool { return n.PeerAddr == self.PeerAddr })
+	if mgr.gossip != nil {
+		others = slices.DeleteFunc(mgr.gossip.Nodes(), func(n Node) bool { return n.PeerAddr == self.PeerAddr })
 	}
 	switch {
 	case m != nil:
 		members = slices.DeleteFunc(m.nodes(), func(n Node) bool { return n.Member == self.Member })
-		a.observeMembers(members, others)
-	case a.cfg.Mode == Client:
-		members = a.view.Load().members
+		mgr.observeMembers(members, others)
+	case mgr.cfg.Mode == Client:
+		members = mgr.tracker.view.Load().members
 	}
 	nodes := append([]Node{self}, members...)
 	others = slices.DeleteFunc(others, func(o Node) bool {
@@ -45,7 +45,7 @@ func (a *Agent) Nodes() []Node {
 }
 
 // observeMembers sets each member's status from gossip, or by querying the member directly.
-func (a *Agent) observeMembers(members, gossiped []Node) {
+func (mgr *Manager) observeMembers(members, gossiped []Node) {
 	var unknown []string
 	for i := range members {
 		if n := &members[i]; n.in(gossiped) != nil && len(n.ClientURLs) > 0 {
@@ -54,7 +54,7 @@ func (a *Agent) observeMembers(members, gossiped []Node) {
 			unknown = append(unknown, n.PeerAddr)
 		}
 	}
-	found := a.prober.survey(a.background, unknown)
+	found := mgr.querier.survey(mgr.background, unknown)
 	for i := range members {
 		if n, s := &members[i], found[members[i].PeerAddr]; s != nil && s.Member == n.Member {
 			n.Name = s.Name // the name may not be in the log yet
@@ -86,43 +86,27 @@ func (m *Member) nodes() (nodes []Node) {
 	return nodes
 }
 
-// in returns the entry in list with n's member ID and address, or nil.
-func (n *Node) in(list []Node) *Node {
-	if i := slices.IndexFunc(list, func(o Node) bool { return o.Member == n.Member && o.PeerAddr == n.PeerAddr }); i >= 0 {
-		return &list[i]
-	}
-	return nil
-}
-
-// observe copies the fields that are not stored in the log, such as Status, from another description of the node.
-func (n *Node) observe(from *Node) {
-	n.Status = from.Status
-	n.Bootstrap = from.Bootstrap
-	n.Expect = from.Expect
-	n.Build = from.Build
-}
-
 // Self returns the metadata that this node advertises.
-func (a *Agent) Self() Node { return a.describe() }
+func (mgr *Manager) Self() Node { return mgr.describe() }
 
 // UnavailableReason returns the reason why a client agent or idle server cannot serve requests.
-func (a *Agent) UnavailableReason() string {
-	if a.cfg.Mode == Client {
+func (mgr *Manager) UnavailableReason() string {
+	if mgr.cfg.Mode == Client {
 		return noServers
 	}
 	return NoCluster
 }
 
 // Datacenter returns the datacenter name, which is the same on all nodes of a cluster.
-func (a *Agent) Datacenter() string { return a.cfg.datacenter() }
+func (mgr *Manager) Datacenter() string { return mgr.cfg.datacenter() }
 
 // Health returns the health of the cluster. A client agent queries the servers, and an idle server reports Unknown.
-func (a *Agent) Health() health.Report {
-	if m := a.Member(); m != nil {
+func (mgr *Manager) Health() health.Report {
+	if m := mgr.Member(); m != nil {
 		return m.replica.Health().Report()
 	}
-	if a.cfg.Mode == Client {
-		return a.clientHealth()
+	if mgr.cfg.Mode == Client {
+		return mgr.tracker.clientHealth()
 	}
 	return health.UnknownReport(NoCluster)
 }
@@ -130,23 +114,23 @@ func (a *Agent) Health() health.Report {
 // FreshHealth returns the member's [health.Checker.FreshReport], which is not confirmed while another server is
 // joining. A server that has lost its data is removed and then added again, and in between the remaining members look
 // complete. The node must be a member.
-func (a *Agent) FreshHealth() health.Report {
-	m := a.Member()
+func (mgr *Manager) FreshHealth() health.Report {
+	m := mgr.Member()
 	report := m.replica.Health().FreshReport()
-	if !report.Confirmed || a.gossip == nil {
+	if !report.Confirmed || mgr.gossip == nil {
 		return report
 	}
 	var addrs []string
-	for _, n := range a.gossip.Nodes() {
+	for _, n := range mgr.gossip.Nodes() {
 		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.Addr == n.PeerAddr })
 		// Include failed servers, because gossip may not have noticed the restart yet.
 		if n.Role == RoleServer && !listed && len(addrs) < kernel.MaxMembers {
 			addrs = append(addrs, n.PeerAddr)
 		}
 	}
-	ctx, cancel := context.WithTimeout(a.background, joiningTimeout)
+	ctx, cancel := context.WithTimeout(mgr.background, joiningTimeout)
 	defer cancel()
-	found := a.prober.survey(ctx, addrs)
+	found := mgr.querier.survey(ctx, addrs)
 	for _, addr := range slices.Sorted(maps.Keys(found)) {
 		s := found[addr]
 		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.ID == s.Member })

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
+
+	"github.com/stretchr/testify/require"
 )
 
 // requirePeerURLs checks the peer URLs that m lists for the named member, once the cluster has been idle for a while.
@@ -22,7 +22,7 @@ func requirePeerURLs(t *testing.T, m *Member, name string, urls ...string) {
 	require.Equal(t, urls, table[i].PeerURLs)
 }
 
-func TestPeerURLsAreListedAsGiven(t *testing.T) {
+func TestPeerURLsArePreserved(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		c.initial[0].PeerURLs = []string{"https://n1:2380"}

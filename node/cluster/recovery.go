@@ -7,16 +7,18 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/formation"
 	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/peer"
 	"holdfast/wal"
+	"holdfast/wal/durable"
 )
 
 // Errors returned by OpenRecovery, wrapped with advice for the operator.
@@ -50,8 +52,7 @@ type Recovery struct {
 
 	dir    string
 	former uint64 // previous member ID, if Left is set
-	lock   io.Closer
-	id     memberIdentity
+	id     datadir.Identity
 	self   replica.Server
 	member *replica.StoppedMember
 	// alone is set before open to accept a single-member cluster. Afterward it reports whether the cluster has a single
@@ -59,7 +60,7 @@ type Recovery struct {
 	alone bool
 	// target is the directory that the operator specified. It differs from dir if an unfinished join set the data
 	// aside.
-	target string
+	target *datadir.Dir
 }
 
 // OpenRecovery reads the data directory of a stopped member. It fails if a quorum is still reachable, because a
@@ -74,17 +75,17 @@ func OpenRecovery(ctx context.Context, dir string, network transport.Network, lo
 func openRecovery(
 	ctx context.Context, dir string, network transport.Network, log io.Writer, alone bool,
 ) (*Recovery, error) {
-	if _, err := os.Stat(filepath.Join(dir, raftDir)); err != nil {
+	if _, err := os.Stat(datadir.RaftPath(dir)); err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = ErrNoData
 		}
 		return nil, fmt.Errorf("%s: %w; set --data-dir to the data directory of an existing member", dir, err)
 	}
-	locked, err := lockData(dir)
-	if err != nil {
+	target := datadir.New(dir)
+	if err := target.Lock(); err != nil {
 		return nil, err
 	}
-	r := &Recovery{dir: completeCopy(dir), target: dir, lock: locked, alone: alone}
+	r := &Recovery{dir: datadir.CompleteCopy(dir), target: target, alone: alone}
 	if err := r.open(ctx, network, log); err != nil {
 		return nil, errors.Join(err, r.Close())
 	}
@@ -94,13 +95,13 @@ func openRecovery(
 func (r *Recovery) open(ctx context.Context, network transport.Network, log io.Writer) error {
 	var restart bool
 	var err error
-	if r.id, restart, err = loadIdentity(r.dir); err != nil {
+	if r.id, restart, err = datadir.LoadIdentity(r.dir); err != nil {
 		return err
 	}
 	if !restart {
 		return r.errNoData()
 	}
-	if r.member, err = replica.OpenStopped(filepath.Join(r.dir, raftDir), log); err != nil {
+	if r.member, err = replica.OpenStopped(datadir.RaftPath(r.dir), log); err != nil {
 		return r.adviseDamage(err)
 	}
 	state := r.member.State
@@ -167,9 +168,9 @@ func (r *Recovery) errNoData() error {
 
 // adviseDamage replaces the advice in corruption errors, because there is no cluster left from which to resynchronize.
 func (r *Recovery) adviseDamage(err error) error {
-	var fault *wal.CorruptionError
-	if errors.As(err, &fault) {
-		err = fmt.Errorf("%w: %s: offset %d: %s", wal.ErrCorrupt, fault.File, fault.Offset, fault.Cause)
+	var corrupt *wal.CorruptionError
+	if errors.As(err, &corrupt) {
+		err = fmt.Errorf("%w: %s: offset %d: %s", wal.ErrCorrupt, corrupt.File, corrupt.Offset, corrupt.Cause)
 	} else if !errors.Is(err, wal.ErrEntriesLost) {
 		return adviseDisk(err)
 	}
@@ -248,12 +249,12 @@ func (r *Recovery) queryServers(
 // cannot start until the recovery is repeated.
 func (r *Recovery) Run() error {
 	// Set Recovering so that the member cannot start while raft/id and the log have different lineages.
-	r.id.Lineage = newLineage()
+	r.id.Lineage = formation.NewLineage()
 	r.id.HadLog = nil
 	r.id.Recovering = true
 	r.id.Removed = false
 	r.id.LeftAsLearner = false
-	if err := saveIdentity(r.dir, r.id); err != nil {
+	if err := datadir.SaveIdentity(r.dir, r.id); err != nil {
 		return err
 	}
 	if err := r.member.KeepOnly(r.self, r.Member, r.id.Lineage); err != nil {
@@ -261,10 +262,10 @@ func (r *Recovery) Run() error {
 	}
 	r.id.Recovering = false
 	r.id.JoinAddr = ""
-	if err := saveIdentity(r.dir, r.id); err != nil || r.dir == r.target {
+	if err := datadir.SaveIdentity(r.dir, r.id); err != nil || r.dir == r.target.Path() {
 		return err
 	}
-	return moveBack(r.dir, r.target)
+	return datadir.MoveBack(r.dir, r.target.Path())
 }
 
 // Close unlocks the data directory.
@@ -273,8 +274,43 @@ func (r *Recovery) Close() error {
 	if r.member != nil {
 		err = r.member.Close()
 	}
-	return errors.Join(err, r.lock.Close())
+	return errors.Join(err, r.target.Close())
 }
 
 // Access returns the users and roles in the recovered state.
 func (r *Recovery) Access() *kernel.Access { return r.member.State.Access() }
+
+// Restore creates a single-member cluster from state in the data directory dir. The cluster gets new IDs and keeps all
+// data except the member list. The store index continues from [kernel.SuccessorIndex]. Restore modifies state.
+//
+// Rather than overwrite data, Restore returns an error that wraps ErrHasData, ErrInUse or ErrNotDataDirectory. If it is
+// interrupted, it leaves no member in dir and is safe to retry.
+func Restore(dir string, state *kernel.State) error {
+	d := datadir.New(dir)
+	if err := d.Open(); err != nil {
+		return err
+	}
+	err := d.Install(func(scratch string) error { return writeMember(scratch, state) })
+	return errors.Join(err, d.Close())
+}
+
+// writeMember writes the raft/ directory of a new single-member cluster into dir.
+func writeMember(dir string, state *kernel.State) error {
+	if err := durable.MkdirAll(datadir.RaftPath(dir)); err != nil {
+		return err
+	}
+	stopped, err := replica.CreateStopped(datadir.RaftPath(dir), state)
+	if err != nil {
+		return err
+	}
+	id := NewMemberID()
+	r := &Recovery{
+		Member: kernel.Member{ID: id, PeerURLs: []string{peerURLOf(placeholderAddr)}},
+		dir:    dir,
+		target: datadir.New(dir),
+		member: stopped,
+		self:   replica.Server{ID: id, Addr: placeholderAddr},
+		id:     datadir.Identity{Member: id, Cluster: formation.ClusterID([]uint64{id}), LogCreated: true},
+	}
+	return errors.Join(r.Run(), stopped.Close())
+}

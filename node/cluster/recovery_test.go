@@ -10,15 +10,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/datadir"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
 	"holdfast/wal"
 	"holdfast/wal/durable"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 )
 
 // recoverFrom recovers a single-member cluster from member i's directory.
@@ -81,7 +82,7 @@ func TestRecovery(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, keys := newLost(t, tune)
-			before, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
+			before, err := readIdentity(c.data(1))
 			require.NoError(t, err)
 			found := recoverFrom(t, c, 1)
 			require.Equal(t, len(keys), found.Keys)
@@ -93,7 +94,7 @@ func TestRecovery(t *testing.T) {
 			requireKeys(t, first, keys...)
 			require.Equal(t, before.Member, first.ID())
 			require.Equal(t, before.Cluster, first.Replica().Status().ClusterID)
-			require.NotEqual(t, before.Lineage, first.identity.get().Lineage)
+			require.NotEqual(t, before.Lineage, first.identity.Get().Lineage)
 			require.Greater(t, put(t, first.Member, "/new", "1").Event.Index, found.Index+1e8)
 
 			empty := c.config(3)
@@ -122,7 +123,7 @@ func TestRecovery(t *testing.T) {
 // A log that ends with the member's own removal is recovered under a new member ID.
 func TestRecoveryAfterOwnRemoval(t *testing.T) {
 	c, keys := newLost(t, func(*Config) {})
-	before, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
+	before, err := readIdentity(c.data(1))
 	require.NoError(t, err)
 	remove, err := kernel.AppendCommand(nil, &kernel.RemoveMember{ID: before.Member})
 	require.NoError(t, err)
@@ -184,7 +185,7 @@ func TestRestoreInterrupted(t *testing.T) {
 // repeated. No data is lost.
 func TestRecoveryInterrupted(t *testing.T) {
 	c, keys := newLost(t, func(*Config) {})
-	before, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
+	before, err := readIdentity(c.data(1))
 	require.NoError(t, err)
 	saved := filepath.Join(c.dir, "saved")
 	require.NoError(t, os.CopyFS(saved, os.DirFS(c.data(1))))
@@ -210,7 +211,7 @@ func TestRecoveryInterrupted(t *testing.T) {
 		require.NoError(t, r.Close())
 		if done = err == nil; !done {
 			require.ErrorIs(t, err, planted)
-			id, err := readIdentity(filepath.Join(c.data(1), raftDir, idFile))
+			id, err := readIdentity(c.data(1))
 			require.NoError(t, err)
 			if id.Recovering {
 				require.ErrorIs(t, startError(t, c.config(1)), ErrRecovering)
@@ -228,7 +229,7 @@ func TestRecoveryInterrupted(t *testing.T) {
 }
 
 // An impossible or unnecessary recovery is rejected with advice, and leaves the directory unchanged.
-func TestRecoveryRefused(t *testing.T) {
+func TestRecoveryPreconditions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, _ := newLost(t, func(*Config) {})
 		rejected := func(dir string, cause error, advice string) {
@@ -249,7 +250,7 @@ func TestRecoveryRefused(t *testing.T) {
 
 		fresh := newTrio(t)
 		m := fresh.start(1)
-		eventually(t, "a log", func() bool { return m.identity.get().LogCreated })
+		eventually(t, "a log", func() bool { return m.identity.Get().LogCreated })
 		m.end(t)
 		rejected(fresh.data(1), ErrNoData, "recover a different member")
 
@@ -259,10 +260,10 @@ func TestRecoveryRefused(t *testing.T) {
 		first.end(t)
 		rejected(c.data(1), ErrAlone, "holdfast agent --data-dir "+c.data(1))
 
-		id, err := readIdentity(filepath.Join(c.data(3), raftDir, idFile))
+		id, err := readIdentity(c.data(3))
 		require.NoError(t, err)
 		id.Member = 7
-		require.NoError(t, saveIdentity(c.data(3), id))
+		require.NoError(t, datadir.SaveIdentity(c.data(3), id))
 		rejected(c.data(3), ErrNotMember, "recover a different member")
 		require.NoError(t, os.WriteFile(filepath.Join(c.data(3), raftDir, logDir, "header"), []byte("?"), 0o600))
 		rejected(c.data(3), wal.ErrCorrupt, "recover a different member if possible")

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/formation"
 	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
@@ -70,13 +71,13 @@ type status struct {
 	Found        uint64
 	FoundLineage kernel.Lineage
 	Members      []Node
-	// Replaces is an idle server's [Entry.Replaces], and Former is Agent.former. Waits is set after a failed Enter, and
-	// prevents the server from being added. Starting is set once an identity is being assigned; see Agent.claim.
+	// Replaces is an idle server's [Entry.Replaces], and Former is Manager.former. Waits is set after a failed Enter,
+	// and prevents the server from being added. Starting is set once an identity is being assigned; see Manager.claim.
 	Replaces, Former uint64
 	Waits, Starting  bool
-	HasData          bool     // an idle server holds data from a cluster
-	WasLearner       bool     // an idle server left its cluster as a learner
-	Acceptor         acceptor `json:",omitzero"`
+	HasData          bool               // an idle server holds data from a cluster
+	WasLearner       bool               // an idle server left its cluster as a learner
+	Acceptor         formation.Acceptor `json:",omitzero"`
 	// The remaining fields are set only by members. If Ready is false, Auth may be false even though authentication is
 	// enabled.
 	Auth, Ready, Leader bool
@@ -103,21 +104,31 @@ var (
 )
 
 // JoinHandler provides the parts of a join that belong to higher layers.
-type JoinHandler struct {
-	// Authorize verifies a credential, and returns a check for [replica.WithPermission]. It returns
+type JoinHandler interface {
+	// AuthorizeJoin verifies a credential, and returns a check for [replica.WithPermission]. It returns
 	// [replica.ErrForbidden] if the credential is wrong.
-	Authorize func(a *kernel.Access, authorization []byte, from net.Addr) (func(*kernel.Access) bool, error)
-	// Describe returns the JSON for [Agent.DescribeCluster].
-	Describe func(*replica.Replica) ([]byte, error)
+	AuthorizeJoin(a *kernel.Access, authorization []byte, from net.Addr) (func(*kernel.Access) bool, error)
+	// DescribeCluster returns the JSON for [Manager.DescribeCluster].
+	DescribeCluster(*replica.Replica) ([]byte, error)
 }
 
 // HandleJoins sets the handler for joining servers. Until then no join credential is accepted.
-func (a *Agent) HandleJoins(h JoinHandler) { a.joins.Store(&h) }
+func (mgr *Manager) HandleJoins(h JoinHandler) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.joins = h
+}
 
-// DescribeCluster returns the result of [JoinHandler.Describe] on the member at a peer address. The error wraps
+func (mgr *Manager) joinHandler() JoinHandler {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.joins
+}
+
+// DescribeCluster returns the result of [JoinHandler.DescribeCluster] on the member at a peer address. The error wraps
 // ErrNoConsent if authentication is on and the credential is not root's.
-func (a *Agent) DescribeCluster(ctx context.Context, addr string, c Credential) (json.RawMessage, error) {
-	return callAs(ctx, describeMethod, a.cfg.anonymous(), addr, joinRequest{}, c)
+func (mgr *Manager) DescribeCluster(ctx context.Context, addr string, c Credential) (json.RawMessage, error) {
+	return callAs(ctx, describeMethod, mgr.cfg.anonymous(), addr, joinRequest{}, c)
 }
 
 // callAs sends a joining server's request without credentials, and retries with c only if the cluster requires them.
@@ -151,26 +162,26 @@ var (
 )
 
 // newRPCServer returns the server that handles RPCs from other nodes.
-func (a *Agent) newRPCServer() *peer.Server {
-	s := peer.NewServer(nodeService, a.mux, callTimeout)
-	statusMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (status, error) { return *a.status(), nil })
+func (mgr *Manager) newRPCServer() *peer.Server {
+	s := peer.NewServer(nodeService, mgr.mux, callTimeout)
+	statusMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (status, error) { return *mgr.status(), nil })
 	healthMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (health.Report, error) {
-		if m := a.Member(); m != nil {
+		if m := mgr.Member(); m != nil {
 			return m.replica.Health().Report(), nil
 		}
 		return health.Report{}, errNoCluster
 	})
 	introduceMethod.Handle(s, func(_ context.Context, _ peer.Caller, q introduction) (struct{}, error) {
-		return struct{}{}, a.acceptIntroduction(&q)
+		return struct{}{}, mgr.acceptIntroduction(&q)
 	})
-	admitMethod.Handle(s, a.serveAdmit)
-	describeMethod.Handle(s, a.serveDescribe)
+	admitMethod.Handle(s, mgr.serveAdmit)
+	describeMethod.Handle(s, mgr.serveDescribe)
 	return s
 }
 
-func (a *Agent) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest) (id uint64, err error) {
-	m := a.Member()
-	h := a.joins.Load()
+func (mgr *Manager) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest) (id uint64, err error) {
+	m := mgr.Member()
+	h := mgr.joinHandler()
 	switch {
 	case m == nil:
 		return 0, errNoCluster
@@ -179,35 +190,35 @@ func (a *Agent) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest)
 	case m.expects(q.Member, q.PeerAddr): // already added, so no leader is needed
 		return q.Member, nil
 	}
-	if ctx, err = h.authenticate(ctx, m, from, q.Authorization); err == nil {
-		id, err = m.admit(ctx, a.prober, q.PeerAddr, q.Member)
+	if ctx, err = authenticate(ctx, h, m, from, q.Authorization); err == nil {
+		id, err = m.admit(ctx, mgr.querier, q.PeerAddr, q.Member)
 	}
 	return id, joinError(err)
 }
 
-func (a *Agent) serveDescribe(ctx context.Context, from peer.Caller, q joinRequest) (json.RawMessage, error) {
-	m := a.Member()
-	h := a.joins.Load()
+func (mgr *Manager) serveDescribe(ctx context.Context, from peer.Caller, q joinRequest) (json.RawMessage, error) {
+	m := mgr.Member()
+	h := mgr.joinHandler()
 	switch {
 	case m == nil:
 		return nil, errNoCluster
 	case h == nil:
 		return nil, errStarting
 	}
-	ctx, err := h.authenticate(ctx, m, from, q.Authorization)
+	ctx, err := authenticate(ctx, h, m, from, q.Authorization)
 	if err != nil {
 		return nil, joinError(err)
 	}
 	if !replica.Permitted(ctx, m.replica.Access()) {
 		return nil, ErrNoConsent
 	}
-	return h.Describe(m.replica)
+	return h.DescribeCluster(m.replica)
 }
 
 // authenticate waits until m has the current permissions, and returns a context that carries the credential's
 // permissions. h may be nil if there is no credential.
-func (h *JoinHandler) authenticate(
-	ctx context.Context, m *Member, from peer.Caller, authorization string,
+func authenticate(
+	ctx context.Context, h JoinHandler, m *Member, from peer.Caller, authorization string,
 ) (context.Context, error) {
 	if err := m.catchUp(ctx); err != nil {
 		return nil, err
@@ -216,7 +227,7 @@ func (h *JoinHandler) authenticate(
 	if !access.Enabled || authorization == "" {
 		return ctx, nil
 	}
-	allowed, err := h.Authorize(access, []byte(authorization), from.Addr)
+	allowed, err := h.AuthorizeJoin(access, []byte(authorization), from.Addr)
 	if err != nil {
 		host, _, _ := net.SplitHostPort(from.Addr.String())
 		m.warnf("rejected the join credentials of the node at %s: %v", host, err)
@@ -237,44 +248,44 @@ func joinError(err error) error {
 }
 
 // acceptIntroduction records the caller as a contact of this idle server.
-func (a *Agent) acceptIntroduction(q *introduction) error {
-	if self := a.describe(); !self.idle() {
+func (mgr *Manager) acceptIntroduction(q *introduction) error {
+	if self := mgr.describe(); !self.idle() {
 		return nil
 	}
 	if err := (&Node{PeerAddr: q.PeerAddr}).Validate(); err != nil {
 		return err
 	}
 	switch {
-	case !q.Direct && (a.JoinsAtStart() || a.cfg.BootstrapExpect > 0): // the caller's join list may be out of date
+	case !q.Direct && (mgr.JoinsAtStart() || mgr.cfg.BootstrapExpect > 0): // the caller's join list may be out of date
 		return ErrNotJoined
-	case q.Cluster != 0 && !a.follows(q.Cluster, q.Lineage):
+	case q.Cluster != 0 && !mgr.follows(q.Cluster, q.Lineage):
 		return fmt.Errorf(
 			"%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server",
-			a.cfg.Name, q.PeerAddr)
+			mgr.cfg.Name, q.PeerAddr)
 	}
-	a.prober.contacts.add(q.PeerAddr, q.Cluster)
-	a.wake()
+	mgr.querier.contacts.add(q.PeerAddr, q.Cluster)
+	mgr.wake()
 	return nil
 }
 
-func (a *Agent) status() *status {
-	s := &status{Starting: a.found.Load(), Node: a.describe(), Gossip: a.cfg.StartGossip != nil, Former: a.former}
+func (mgr *Manager) status() *status {
+	s := &status{Starting: mgr.claimed.Load(), Node: mgr.describe(), Gossip: mgr.cfg.StartGossip != nil, Former: mgr.former}
 	s.Found = s.Cluster
 	s.FoundLineage = s.Lineage
 	if s.Cluster == 0 {
-		v := a.view.Load()
-		s.HasData = a.hasData
-		s.WasLearner = a.wasLearner
+		v := mgr.tracker.view.Load()
+		s.HasData = mgr.hasData
+		s.WasLearner = mgr.wasLearner
 		s.Found = v.cluster
 		s.FoundLineage = v.lineage
 		s.Members = v.members
-		s.Acceptor = a.founder.ownAcceptor()
+		s.Acceptor = mgr.bootstrapper.Acceptor()
 	}
-	a.mu.Lock()
-	s.Replaces = a.entry.Replaces
-	s.Waits = a.entry.failed
-	a.mu.Unlock()
-	if m := a.Member(); m != nil && s.Cluster != 0 {
+	mgr.mu.Lock()
+	s.Replaces = mgr.entry.Replaces
+	s.Waits = mgr.entry.failed
+	mgr.mu.Unlock()
+	if m := mgr.Member(); m != nil && s.Cluster != 0 {
 		// Read these two fields first, so that the other fields are at least as new.
 		s.Ready = m.replica.Ready()
 		s.Applied = uint64(m.replica.Status().Applied)

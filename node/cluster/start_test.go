@@ -110,7 +110,7 @@ func TestRestart(t *testing.T) {
 }
 
 // A new cluster has the default quota before it serves clients.
-func TestFirstQuota(t *testing.T) {
+func TestDefaultQuota(t *testing.T) {
 	cfg, _ := single(t, transporttest.NewMemory().Host("n1"), t.TempDir())
 	m := start(t, cfg)
 	put(t, m.Member, "/a", strings.Repeat("v", 4000-kernel.ItemOverheadBytes-len("/a")))

@@ -12,13 +12,13 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/node/cluster"
+	"holdfast/transport"
+
 	"github.com/hashicorp/memberlist"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/tinylib/msgp/msgp"
-
-	"holdfast/node/cluster"
-	"holdfast/transport"
 )
 
 var testKey = []byte(strings.Repeat("k", KeyBytes))
@@ -210,7 +210,8 @@ func TestForgedReplies(t *testing.T) {
 
 // Text that memberlist quotes from a message produces no warning.
 func TestForgedLogLines(t *testing.T) {
-	f := logFilter{logf: func(format string, args ...any) { t.Errorf(format, args...) }}
+	out := &peer{t: t}
+	f := logFilter{out: out}
 	for _, text := range []string{
 		cluster.ErrTwoClusters.Error(),
 		"UDP probes failed",
@@ -220,6 +221,7 @@ func TestForgedLogLines(t *testing.T) {
 	}
 	f.noUDP = true // A lost packet produces no warning either if packets use peer connections.
 	_, _ = fmt.Fprintln(&f, "[WARN] memberlist: Was able to connect to a over TCP but UDP probes failed")
+	require.Empty(t, out.log.String())
 }
 
 func invented(i int, meta string) *memberlist.Node {
@@ -250,13 +252,19 @@ func TestInvalidNodes(t *testing.T) {
 	}
 }
 
+// smallMerges is a delegate that fails the test if a merge check receives more than two known nodes.
+type smallMerges struct{ *peer }
+
+// CheckMerge implements cluster.GossipDelegate.
+func (d smallMerges) CheckMerge(ours, _ []cluster.Node) error {
+	require.LessOrEqual(d.t, len(ours), 2)
+	return nil
+}
+
 // Forged nodes are limited regardless of their state, and the cost per node does not grow with their number.
-func TestManyNodes(t *testing.T) {
+func TestNodeLimit(t *testing.T) {
 	for _, meta := range []string{`{"n":"x","c":"1"}`, `{"n":"x","q":true}`} {
-		n := newNodes(cluster.GossipConfig{Changed: func() {}, Check: func(ours, _ []cluster.Node) error {
-			require.LessOrEqual(t, len(ours), 2)
-			return nil
-		}})
+		n := newNodes(cluster.GossipConfig{Delegate: smallMerges{peer: &peer{t: t}}})
 		for i := range 2 * maxNodes {
 			if m := invented(i, meta); n.NotifyAlive(m) == nil {
 				n.NotifyJoin(m)
@@ -292,7 +300,7 @@ func (p pipeFrom) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 
 func (p pipeFrom) SetDeadline(time.Time) error { return nil }
 
 // A host that opens many streams neither blocks nor evicts the stream of another host.
-func TestStreamsAreShared(t *testing.T) {
+func TestStreamLimitIsFairAcrossHosts(t *testing.T) {
 	ln := pipes{conns: make(chan net.Conn)}
 	tr, err := newTransport(cluster.GossipConfig{Streams: ln}, Options{})
 	require.NoError(t, err)

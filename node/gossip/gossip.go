@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"holdfast/node/cluster"
+
+	"github.com/hashicorp/memberlist"
 )
 
 // KeyBytes is the length of an encryption key in bytes.
@@ -63,7 +63,8 @@ func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
 	mc.ProtocolVersion = protocolVersion
 	mc.TCPTimeout = joinTimeout
 	mc.EnableCompression = false // see filter.go
-	mc.Logger = log.New(&logFilter{logf: cfg.Logf, noUDP: o.RequireTLS && (len(o.Keys) == 0 || len(o.Keys[0]) == 0)}, "", 0)
+	noUDP := o.RequireTLS && (len(o.Keys) == 0 || len(o.Keys[0]) == 0)
+	mc.Logger = log.New(&logFilter{out: cfg.Delegate, noUDP: noUDP}, "", 0)
 	var list *memberlist.Memberlist
 	if err = useKeys(mc, o.Keys); err == nil {
 		list, err = memberlist.Create(mc)
@@ -143,7 +144,7 @@ func (g *Gossip) Nodes() []cluster.Node { return g.nodes.all() }
 // Update implements cluster.Gossip.
 func (g *Gossip) Update(self cluster.Node) {
 	if err := g.nodes.setSelf(self); err != nil {
-		g.nodes.cfg.Logf("%v", err)
+		g.nodes.cfg.Delegate.Warnf("%v", err)
 		return
 	}
 	// The update is queued immediately. An error only means that it has not been sent yet.

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/cluster"
 	"holdfast/transport"
+
+	"github.com/stretchr/testify/require"
 )
 
 // limit is how long tests wait for a condition.
@@ -48,31 +48,39 @@ func startWith(t *testing.T, node cluster.Node, o Options) *peer {
 	node.PeerAddr = net.JoinHostPort(cmp.Or(node.PeerAddr, "127.0.0.1"), port)
 	node.Status = cluster.Alive
 	o.Listen = []string{p.addr}
-	p.Gossip, err = Start(cluster.GossipConfig{
-		Self: node, Streams: p.mux.Listener(transport.ProtoGossip), Changed: func() {},
-		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			c, _, err := transport.DialProto(ctx, network, addr, transport.ProtoGossip, transport.ClusterIdentity{})
-			return c, err
-		},
-		Check: func(ours, theirs []cluster.Node) error {
-			for _, a := range ours {
-				for _, b := range theirs {
-					if a.Cluster != 0 && b.Cluster != 0 && a.Cluster != b.Cluster {
-						return fmt.Errorf("%w: %x and %x", cluster.ErrTwoClusters, a.Cluster, b.Cluster)
-					}
-				}
-			}
-			return nil
-		},
-		Logf: func(format string, args ...any) {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			fmt.Fprintf(&p.log, format+"\n", args...)
-		},
-	}, o)
+	cfg := cluster.GossipConfig{Self: node, Streams: p.mux.Listener(transport.ProtoGossip), Delegate: p}
+	p.Gossip, err = Start(cfg, o)
 	require.NoError(t, err)
 	t.Cleanup(p.end)
 	return p
+}
+
+// Dial implements cluster.GossipDelegate.
+func (p *peer) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	c, _, err := transport.DialProto(ctx, transport.TCP(), addr, transport.ProtoGossip, transport.ClusterIdentity{})
+	return c, err
+}
+
+// CheckMerge implements cluster.GossipDelegate.
+func (p *peer) CheckMerge(ours, theirs []cluster.Node) error {
+	for _, a := range ours {
+		for _, b := range theirs {
+			if a.Cluster != 0 && b.Cluster != 0 && a.Cluster != b.Cluster {
+				return fmt.Errorf("%w: %x and %x", cluster.ErrTwoClusters, a.Cluster, b.Cluster)
+			}
+		}
+	}
+	return nil
+}
+
+// NodesChanged implements cluster.GossipDelegate.
+func (p *peer) NodesChanged() {}
+
+// Warnf implements cluster.GossipDelegate.
+func (p *peer) Warnf(format string, args ...any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	fmt.Fprintf(&p.log, format+"\n", args...)
 }
 
 func (p *peer) end() {
@@ -110,7 +118,7 @@ func joins(from, to *peer) error { return from.Join(context.Background(), to.add
 
 // Nodes discover each other and their metadata through a third node, and observe updates, leaves and failures, with and
 // without UDP.
-func TestNodes(t *testing.T) {
+func TestNodeDiscovery(t *testing.T) {
 	for name, o := range map[string]Options{
 		"udp":       {},
 		"streams":   {RequireTLS: true},
@@ -154,7 +162,7 @@ func testNodes(t *testing.T, o Options) {
 func cmpNodes(a, b cluster.Node) bool { return fmt.Sprintf("%+v", a) == fmt.Sprintf("%+v", b) }
 
 // A join of two clusters fails on both sides, also through nodes without a cluster.
-func TestTwoClusters(t *testing.T) {
+func TestJoinRejectsOtherCluster(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a", Cluster: 1}, nil)
 	x := start(t, cluster.Node{Name: "x", Cluster: 2}, nil)
 	idle := start(t, cluster.Node{Name: "b"}, nil)
@@ -169,7 +177,7 @@ func TestTwoClusters(t *testing.T) {
 }
 
 // If the keys differ or only one side has a key, both the join error and the other side's log report the mismatch.
-func TestKeys(t *testing.T) {
+func TestKeyMismatch(t *testing.T) {
 	key := func(b byte) []byte { return []byte(strings.Repeat(string(rune(b)), KeyBytes)) }
 	a := start(t, cluster.Node{Name: "a"}, key(1))
 	same := start(t, cluster.Node{Name: "b"}, key(1))
@@ -186,7 +194,7 @@ func TestKeys(t *testing.T) {
 
 // A key is added or rotated in three steps. During each step, nodes can communicate with those still on the previous
 // step, and afterward only the new key is accepted.
-func TestChangeOfKeys(t *testing.T) {
+func TestKeyRotation(t *testing.T) {
 	before := []byte(nil)
 	next := []byte(strings.Repeat("k", KeyBytes))
 	steps := [][][]byte{{before}, {before, next}, {next, before}, {next}}
@@ -205,7 +213,7 @@ func TestChangeOfKeys(t *testing.T) {
 }
 
 // The error for an unreachable node includes its address and the cause.
-func TestNobodyThere(t *testing.T) {
+func TestJoinUnreachableNode(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"}, nil)
 	gone := start(t, cluster.Node{Name: "b"}, nil)
 	gone.end()
@@ -216,7 +224,7 @@ func TestNobodyThere(t *testing.T) {
 }
 
 // Node metadata must fit in a packet.
-func TestLongMeta(t *testing.T) {
+func TestMetadataTooLarge(t *testing.T) {
 	_, err := encode(cluster.Node{Name: strings.Repeat("n", 510)})
 	require.ErrorContains(t, err, "use a shorter --name")
 }

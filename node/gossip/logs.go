@@ -5,10 +5,14 @@ import (
 	"strings"
 )
 
-// logFilter forwards only actionable memberlist log lines. It drops noise such as each failed attempt to reach a node
+type logger interface {
+	Warnf(format string, args ...any)
+}
+
+// logFilter logs only actionable memberlist log lines. It drops noise such as each failed attempt to reach a node
 // that is down.
 type logFilter struct {
-	logf func(format string, args ...any)
+	out logger
 	// noUDP is set if packets are sent over peer connections, in which case warnings about UDP do not apply.
 	noUDP bool
 }
@@ -22,10 +26,10 @@ var unreadable = regexp.MustCompile(
 func (f *logFilter) Write(line []byte) (int, error) {
 	text := string(line)
 	if match := unreadable.FindStringSubmatch(text); match != nil && isKeyError(match[1]) {
-		f.logf("rejected gossip from %s: the --encrypt keys do not match, or only one node has a key; start all nodes with the same --encrypt key",
+		f.out.Warnf("rejected gossip from %s: the --encrypt keys do not match, or only one node has a key; start all nodes with the same --encrypt key",
 			match[2])
 	} else if !f.noUDP && strings.HasPrefix(text, "[WARN] memberlist: Was able to connect to ") {
-		f.logf("a node is reachable over TCP but not UDP; unless its address has just changed, allow both protocols on the peer port")
+		f.out.Warnf("a node is reachable over TCP but not UDP; unless its address has just changed, allow both protocols on the peer port")
 	}
 	return len(line), nil
 }

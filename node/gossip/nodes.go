@@ -11,11 +11,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/hashicorp/memberlist"
-	"golang.org/x/time/rate"
-
 	"holdfast/kernel"
 	"holdfast/node/cluster"
+
+	"github.com/hashicorp/memberlist"
+	"golang.org/x/time/rate"
 )
 
 // maxNodes is the maximum number of tracked nodes. When it is reached, nodes that have left or failed are evicted.
@@ -28,7 +28,7 @@ const newNodesPerSecond = 10
 // protocolVersion is the memberlist protocol version that all nodes use.
 const protocolVersion = memberlist.ProtocolVersion2Compatible
 
-// clusterKey identifies a cluster by the fields that GossipConfig.Check compares.
+// clusterKey identifies a cluster by the fields that GossipDelegate.CheckMerge compares.
 type clusterKey struct {
 	id      uint64
 	lineage kernel.Lineage
@@ -110,7 +110,7 @@ func (n *nodes) set(peerAddr string, change func(*cluster.Node)) {
 		}
 	}
 	n.mu.Unlock()
-	n.cfg.Changed()
+	n.cfg.Delegate.NodesChanged()
 }
 
 // NotifyJoin implements memberlist.EventDelegate.
@@ -194,9 +194,9 @@ func (n *nodes) check(except string, theirs ...cluster.Node) error {
 		}
 	}
 	n.mu.Unlock()
-	err := n.cfg.Check(ours, theirs)
+	err := n.cfg.Delegate.CheckMerge(ours, theirs)
 	if err != nil && !errors.Is(err, cluster.ErrNotJoined) {
-		n.cfg.Logf("rejected a node: %v", err)
+		n.cfg.Delegate.Warnf("rejected a node: %v", err)
 	}
 	return err
 }

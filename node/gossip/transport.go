@@ -13,11 +13,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/memberlist"
-
 	"holdfast/node/cluster"
 	"holdfast/transport"
 	"holdfast/transport/fair"
+
+	"github.com/hashicorp/memberlist"
 )
 
 const (
@@ -263,7 +263,7 @@ func (t *packetTransport) PacketCh() <-chan *memberlist.Packet { return t.packet
 func (t *packetTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	c, err := t.cfg.Dial(ctx, addr)
+	c, err := t.cfg.Delegate.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}

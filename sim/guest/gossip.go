@@ -82,7 +82,7 @@ func (g *gossip) exchange(ctx context.Context, addr string, join bool) error {
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	var theirs table
-	c, err := g.cfg.Dial(ctx, addr)
+	c, err := g.cfg.Delegate.Dial(ctx, addr)
 	if err != nil {
 		return err
 	}
@@ -119,12 +119,12 @@ func (g *gossip) merge(theirs table) error {
 			nodes = append(nodes, r.Node)
 		}
 	}
-	if err := g.cfg.Check(g.alive(""), nodes); err != nil && theirs.Join {
+	if err := g.cfg.Delegate.CheckMerge(g.alive(""), nodes); err != nil && theirs.Join {
 		return err
 	}
 	for _, r := range theirs.Rumors {
-		if g.cfg.Check(g.alive(r.Node.PeerAddr), []cluster.Node{r.Node}) == nil && g.learn(r) {
-			g.cfg.Changed()
+		if g.cfg.Delegate.CheckMerge(g.alive(r.Node.PeerAddr), []cluster.Node{r.Node}) == nil && g.learn(r) {
+			g.cfg.Delegate.NodesChanged()
 		}
 	}
 	return nil
@@ -160,7 +160,7 @@ func (g *gossip) detectFailures() {
 			r.Node.Status = cluster.Failed
 		}
 		g.known[addr] = r
-		g.cfg.Changed()
+		g.cfg.Delegate.NodesChanged()
 	}
 }
 

@@ -23,7 +23,8 @@ const Raft = "github.com/hashicorp/raft"
 func Folders() []string {
 	return []string{
 		"node/replica", "node/logs", "node/watch", "node/watchv3", "httpd/etcdv3", "node/members", "node/health",
-		"node/cluster", "node/backup", "node/keystore", "wal", "wal/durable",
+		"node/cluster", "node/internal/datadir", "node/internal/formation",
+		"node/backup", "node/keystore", "wal", "wal/durable",
 		"transport", "transport/certs", "transport/fair", "transport/latency", "transport/peer", "transport/raftrpc",
 		"httpd", "httpd/proxy", "httpd/etcdv2",
 		"node", "node/auth", "node/bootstrap", "node/schedule",

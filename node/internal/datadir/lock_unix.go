@@ -1,6 +1,6 @@
 //go:build unix
 
-package cluster
+package datadir
 
 import (
 	"errors"
@@ -11,9 +11,9 @@ import (
 	"strings"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
 	"holdfast/wal/durable"
+
+	"golang.org/x/sys/unix"
 )
 
 // lock acquires an exclusive lock on the data directory. The operating system releases it when the process exits. The

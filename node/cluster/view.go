@@ -33,8 +33,8 @@ type clusterView struct {
 
 // viewTracker maintains the clusterView of a client agent or an idle server.
 type viewTracker struct {
-	cfg    *Config
-	prober *prober
+	cfg     *Config
+	querier *querier
 
 	view      atomic.Pointer[clusterView] // never nil
 	surveying chan struct{}               // semaphore that serializes surveys
@@ -43,12 +43,15 @@ type viewTracker struct {
 
 // ClusterRequiresAuth reports whether authentication may be enabled in the cluster that this client agent or idle
 // server has found. The last result is retained while no member is reachable.
-func (t *viewTracker) ClusterRequiresAuth() bool { return t.view.Load().auth }
+func (mgr *Manager) ClusterRequiresAuth() bool { return mgr.tracker.view.Load().auth }
 
 // FoundCluster returns the identity of the cluster that this client agent or idle server has found. Its ID is 0 if
 // there is none.
-func (t *viewTracker) FoundCluster() transport.ClusterIdentity {
-	v := t.view.Load()
+func (mgr *Manager) FoundCluster() transport.ClusterIdentity {
+	return mgr.tracker.view.Load().identity()
+}
+
+func (v *clusterView) identity() transport.ClusterIdentity {
 	return transport.ClusterIdentity{Cluster: v.cluster, Lineage: v.lineage, FeatureLevel: kernel.BuildFeatureLevel}
 }
 
@@ -91,7 +94,7 @@ func (t *viewTracker) exclusively(ctx context.Context, f func() error) error {
 func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (responded bool) {
 	_ = t.exclusively(ctx, func() error {
 		v := *t.view.Load()
-		gossiped := t.prober.gossip.Nodes()
+		gossiped := t.querier.gossip.Nodes()
 		switch {
 		case joined != nil && joined.Cluster != 0:
 			v = v.with(joined)
@@ -100,13 +103,13 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 			v.lineage = joined.FoundLineage
 			v.members = joined.Members
 			v.auth = true
-		case v.cluster == 0 && len(t.cfg.joinList()) > 0 && !t.prober.contacts.hasAgent():
+		case v.cluster == 0 && len(t.cfg.joinList()) > 0 && !t.querier.contacts.hasAgent():
 			return nil // only the join addresses determine the cluster; see chooseCluster
 		}
 		running := map[uint64]*status{}
 		leaderless := map[uint64]bool{}
 		query := func(addrs []string) {
-			for _, s := range t.prober.survey(ctx, addrs) {
+			for _, s := range t.querier.survey(ctx, addrs) {
 				if !v.excludes(&s.Node) {
 					v = v.with(s)
 					running[s.Member] = s
@@ -128,10 +131,10 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 			query(membersToQuery(v.members, nil, 0))
 		}
 		if len(running) == len(leaderless) { // a partitioned server may have a stale member list
-			query(t.prober.resolve(ctx, t.cfg.joinList()...))
+			query(t.querier.resolve(ctx, t.cfg.joinList()...))
 		}
 		if len(running) == len(leaderless) {
-			query(t.prober.suggested(gossiped))
+			query(t.querier.suggested(gossiped))
 		}
 		if ctx.Err() != nil {
 			return nil // do not mark servers as failed because of cancellation
@@ -173,12 +176,12 @@ func membersToQuery(members, gossiped []Node, turn int) (addrs []string) {
 	return addrs
 }
 
-// ServerURLs returns the client URLs to which a client agent forwards requests. It prefers servers that have a leader,
+// ServerURLs returns the client URLs to which a client agent proxies requests. It prefers servers that have a leader,
 // and falls back to all running servers. The result is empty on other nodes.
-func (t *viewTracker) ServerURLs() []string {
+func (mgr *Manager) ServerURLs() []string {
 	var all, withLeader []string
-	leaderless := t.view.Load().leaderless
-	for _, n := range t.servers() {
+	leaderless := mgr.tracker.view.Load().leaderless
+	for _, n := range mgr.tracker.servers() {
 		all = append(all, n.ClientURLs...)
 		if !leaderless[n.Member] {
 			withLeader = append(withLeader, n.ClientURLs...)
@@ -192,8 +195,8 @@ func (t *viewTracker) ServerURLs() []string {
 
 // ServerRuns reports whether url is the client URL of a running server known to this client agent, even one with no
 // leader.
-func (t *viewTracker) ServerRuns(url string) bool {
-	return slices.ContainsFunc(t.servers(), func(n Node) bool { return slices.Contains(n.ClientURLs, url) })
+func (mgr *Manager) ServerRuns(url string) bool {
+	return slices.ContainsFunc(mgr.tracker.servers(), func(n Node) bool { return slices.Contains(n.ClientURLs, url) })
 }
 
 // servers returns the running servers known to a client agent, sorted by address.
@@ -218,7 +221,7 @@ func (t *viewTracker) clientHealth() health.Report {
 }
 
 // healthOfServers queries all servers concurrently. It returns the first report from a server that is serving, because
-// a client agent can forward requests to any server.
+// a client agent can proxy requests to any server.
 func (t *viewTracker) healthOfServers() health.Report {
 	var addrs []string
 	for _, s := range t.servers() {
@@ -232,7 +235,7 @@ func (t *viewTracker) healthOfServers() health.Report {
 	var last health.Report
 	var lastErr error
 	// Members of other clusters reject this identity.
-	client := peer.Client{Network: t.cfg.Network, Identity: t.FoundCluster()}
+	client := peer.Client{Network: t.cfg.Network, Identity: t.view.Load().identity()}
 	for reply := range healthMethod.CallAll(ctx, client, addrs, struct{}{}) {
 		switch {
 		case reply.Err != nil:

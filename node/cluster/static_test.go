@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/formation"
 	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 
@@ -14,7 +15,7 @@ import (
 
 // After a restart, each flag that differs from the first start is logged with both values.
 // Flags that are equal or missing are not.
-func TestRestartFlags(t *testing.T) {
+func TestRestartLogsIgnoredFlags(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	for _, c := range []struct {
@@ -33,8 +34,8 @@ func TestRestartFlags(t *testing.T) {
 		{name: "no token", change: func(c *Config) { c.Token = DefaultToken }},
 		{name: "another token", change: func(c *Config) { c.Token = "u" }, logs: []string{
 			"settings: --initial-cluster-token u is ignored: this member's ID is " +
-				formatID(memberID("http://n1:2380", "t")) +
-				", not " + formatID(memberID("http://n1:2380", "u")) +
+				formatID(formation.StaticMemberID("http://n1:2380", "t")) +
+				", not " + formatID(formation.StaticMemberID("http://n1:2380", "u")) +
 				"; the flag applies only when a member starts for the first time\n",
 		}},
 		{name: "a list", change: func(c *Config) {
@@ -70,7 +71,7 @@ func TestRestartFlags(t *testing.T) {
 }
 
 // A member does not start with another member's directory. All members start with their own directories.
-func TestSwappedDirectories(t *testing.T) {
+func TestStartRejectsOtherMembersDataDir(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newTrio(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}

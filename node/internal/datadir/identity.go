@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"encoding/json"
@@ -11,38 +11,38 @@ import (
 	"sync"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
+	"holdfast/node/members"
 	"holdfast/wal/durable"
 )
 
-// memberIdentity is the content of raft/id: the IDs of this member and its cluster.
+// Identity is the content of raft/id: the IDs of this member and its cluster.
 //
 // It is written before the log is created, and again with LogCreated set afterward. If the log is missing
 // and LogCreated is unset, the first start was interrupted and can be repeated. If LogCreated is set, the
 // log was lost and the member must not start.
-type memberIdentity struct {
+type Identity struct {
 	Member  uint64
 	Cluster uint64
 	// Lineage is zero until the member has applied the command that sets it.
 	Lineage kernel.Lineage
-	// HadLog lists the members that have had a log in this cluster; see [replica.Config].
+	// HadLog lists the members that have had a log in this cluster; see replica.Config.
 	HadLog []uint64
 	// Voters is the initial configuration. It is cleared once it has been written to the log.
-	Voters     []replica.Server
+	Voters     []members.Server
 	LogCreated bool
 	// Removed is set once the cluster has removed this member.
 	Removed bool
 	// LeftAsLearner is set if this member left its cluster as a learner. It then rejoins as a learner.
 	LeftAsLearner bool
-	// Recovering is set while a [Recovery] is in progress. Lineage may then differ from the lineage in the log.
+	// Recovering is set while a recovery is in progress. Lineage may then differ from the lineage in the log.
 	Recovering bool
 	// JoinAddr is the peer address at which a server was admitted. It is cleared when the server has a copy of the
 	// cluster's state, which is before it can become a voter.
 	JoinAddr string
-	// PeerURLs is the value of Config.PeerURLs when this member last finished starting. It distinguishes a changed
+	// PeerURLs is the value of the peer URL flags when this member last finished starting. It distinguishes a changed
 	// flag, which must be registered, from a member update, which a restart must not undo.
 	PeerURLs []string
-	// Labels and UID hold values that the member has yet to publish; see Entry.
+	// Labels and UID hold values that the member has yet to publish.
 	Labels []kernel.Label
 	UID    uint64
 }
@@ -82,10 +82,10 @@ const (
 	identityVersion = 2
 	// maxIdentityBytes is the largest accepted size of raft/id.
 	maxIdentityBytes = 64 << 10
-	// remedyID and remedyLog are advice for error messages. A copy of the ID file is always safe to restore, because
+	// adviceID and adviceLog are advice for error messages. A copy of the ID file is always safe to restore, because
 	// IDs never change. A copy of the log may be stale.
-	remedyID  = "restore the file from a copy, or re-create it; see docs/troubleshooting.md"
-	remedyLog = "do not start this member with an empty log, because it may already have voted; see docs/troubleshooting.md"
+	adviceID  = "restore the file from a copy, or re-create it; see docs/troubleshooting.md"
+	adviceLog = "do not start this member with an empty log, because it may already have voted; see docs/troubleshooting.md"
 )
 
 // HasMember reports whether dir contains the data of a member that has run before.
@@ -94,9 +94,9 @@ func HasMember(dir string) bool {
 	return err == nil
 }
 
-// loadIdentity reads raft/id and checks that it is consistent with the presence of the log. restart is false if no log
+// LoadIdentity reads raft/id and checks that it is consistent with the presence of the log. hasLog is false if no log
 // was ever created.
-func loadIdentity(dir string) (id memberIdentity, restart bool, err error) {
+func LoadIdentity(dir string) (id Identity, hasLog bool, err error) {
 	path := filepath.Join(dir, raftDir, idFile)
 	id, err = readIdentity(path)
 	noFile := errors.Is(err, fs.ErrNotExist)
@@ -110,14 +110,14 @@ func loadIdentity(dir string) (id memberIdentity, restart bool, err error) {
 		return id, false, fmt.Errorf("identity: %w", err)
 	case noLog && !noFile && id.LogCreated:
 		return id, false, fmt.Errorf("identity: %s: %w: the log directory %s is missing; %s",
-			path, ErrDamaged, filepath.Join(raftDir, logDir), remedyLog)
+			path, ErrDamaged, filepath.Join(raftDir, logDir), adviceLog)
 	case !noLog && noFile:
 		return id, false, damaged(path, "the file is missing, but a log exists")
 	}
 	return id, !noLog, nil
 }
 
-func readIdentity(path string) (id memberIdentity, err error) {
+func readIdentity(path string) (id Identity, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
 		return id, fmt.Errorf("identity: %w", err)
@@ -133,7 +133,7 @@ func readIdentity(path string) (id memberIdentity, err error) {
 }
 
 // decodeIdentity decodes the content of raft/id. path is used only in error messages.
-func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
+func decodeIdentity(path string, b []byte) (id Identity, err error) {
 	// Check the version first, because a later version may change the other fields.
 	var version struct {
 		Version int `json:"version"`
@@ -186,7 +186,7 @@ func decodeIdentity(path string, b []byte) (id memberIdentity, err error) {
 		if err != nil {
 			return id, damaged(path, "voters: "+err.Error())
 		}
-		id.Voters = append(id.Voters, replica.Server{ID: voter, Addr: v.Addr})
+		id.Voters = append(id.Voters, members.Server{ID: voter, Addr: v.Addr})
 	}
 	return id, nil
 }
@@ -200,14 +200,22 @@ func parseID(text string) (uint64, error) {
 }
 
 func damaged(path, cause string) error {
-	return fmt.Errorf("identity: %s: %w: %s; %s", path, ErrDamaged, cause, remedyID)
+	return fmt.Errorf("identity: %s: %w: %s; %s", path, ErrDamaged, cause, adviceID)
 }
 
-// saveIdentity writes raft/id atomically and syncs it.
-func saveIdentity(dir string, id memberIdentity) error {
+// SaveIdentity writes raft/id atomically and syncs it.
+func SaveIdentity(dir string, id Identity) error {
 	file := identityJSON{
-		Version: identityVersion, Member: formatID(id.Member), Cluster: formatID(id.Cluster),
-		LogCreated: id.LogCreated, Removed: id.Removed, Recovering: id.Recovering, LeftAsLearner: id.LeftAsLearner,
+		Version:       identityVersion,
+		Member:        formatID(id.Member),
+		Cluster:       formatID(id.Cluster),
+		LogCreated:    id.LogCreated,
+		Removed:       id.Removed,
+		LeftAsLearner: id.LeftAsLearner,
+		Recovering:    id.Recovering,
+		JoinAddr:      id.JoinAddr,
+		PeerURLs:      id.PeerURLs,
+		UID:           id.UID,
 	}
 	if id.Lineage != (kernel.Lineage{}) {
 		file.Lineage = id.Lineage.String()
@@ -215,9 +223,6 @@ func saveIdentity(dir string, id memberIdentity) error {
 	for _, member := range id.HadLog {
 		file.HadLog = append(file.HadLog, formatID(member))
 	}
-	file.UID = id.UID
-	file.JoinAddr = id.JoinAddr
-	file.PeerURLs = id.PeerURLs
 	for _, l := range id.Labels {
 		file.Labels = append(file.Labels, labelJSON{OfCluster: l.Member == 0, Name: l.Name, Value: l.Value})
 	}
@@ -236,23 +241,29 @@ func saveIdentity(dir string, id memberIdentity) error {
 
 func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }
 
-// identityFile serializes access to the raft/id file of a running member.
-type identityFile struct {
+// IdentityFile serializes access to the raft/id file of a running member.
+type IdentityFile struct {
 	dir     string
 	mu      sync.Mutex
-	content memberIdentity
+	content Identity
 }
 
-func (f *identityFile) get() memberIdentity {
+// NewIdentityFile returns the raft/id file of dir, with id as its content. It does not write the file.
+func NewIdentityFile(dir string, id Identity) *IdentityFile {
+	return &IdentityFile{dir: dir, content: id}
+}
+
+// Get returns the current identity.
+func (f *IdentityFile) Get() Identity {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.content
 }
 
-// update changes the identity and saves it.
-func (f *identityFile) update(change func(*memberIdentity)) error {
+// Update changes the identity and saves it.
+func (f *IdentityFile) Update(change func(*Identity)) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	change(&f.content)
-	return saveIdentity(f.dir, f.content)
+	return SaveIdentity(f.dir, f.content)
 }

@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"errors"
@@ -8,21 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"holdfast/wal/durable"
 )
 
 // An idle server can be configured to store parts of its data directory elsewhere. These parts become symbolic links,
 // so that the layout survives restarts and works with all tools.
-
-// DataDir manages the layout of an agent's data directory.
-type DataDir struct {
-	path string
-	// lock and disk lock the data directory and, if raft/ is a link, the parent of its target. An idle server holds
-	// them until its member starts.
-	lock, disk io.Closer
-}
 
 // PathError describes why a directory cannot be used.
 type PathError struct{ Path, Reason string }
@@ -41,22 +32,23 @@ func checkDir(path string) error {
 		err = errors.New("is not a directory")
 	}
 	if err == nil {
-		var probe *os.File
-		if probe, err = os.CreateTemp(path, ".holdfast-"); err == nil {
-			err = errors.Join(probe.Close(), os.Remove(probe.Name()))
+		var f *os.File
+		if f, err = os.CreateTemp(path, ".holdfast-"); err == nil {
+			err = errors.Join(f.Close(), os.Remove(f.Name()))
 		}
 	}
 	if err == nil {
 		return nil
 	}
-	if cause := (*fs.PathError)(nil); errors.As(err, &cause) {
+	var cause *fs.PathError
+	if errors.As(err, &cause) {
 		err = cause.Err
 	}
 	return &PathError{Path: path, Reason: fmt.Sprintf("%v; create the directory and make it writable by the agent", err)}
 }
 
-// CheckPaths validates the paths of an Entry as Enter does, without changing anything.
-func (d *DataDir) CheckPaths(persistent, ephemeral string) error {
+// CheckPaths validates the arguments of [Dir.UsePaths] without changing anything.
+func (d *Dir) CheckPaths(persistent, ephemeral string) error {
 	for _, path := range []string{persistent, ephemeral} {
 		if path == "" {
 			continue
@@ -80,11 +72,11 @@ func (d *DataDir) CheckPaths(persistent, ephemeral string) error {
 	case !isUnused(target):
 		return &PathError{Path: target, Reason: "is not empty; specify another directory"}
 	}
-	return d.checkOwnRaftDir()
+	return d.CheckNoData()
 }
 
-// checkOwnRaftDir returns an error if this server's raft/ directory cannot be replaced because it contains data.
-func (d *DataDir) checkOwnRaftDir() error {
+// CheckNoData returns an error if this server's raft/ directory cannot be replaced because it contains data.
+func (d *Dir) CheckNoData() error {
 	if own := filepath.Join(d.path, raftDir); !isEmpty(own) {
 		return &PathError{
 			Path:   own,
@@ -94,21 +86,9 @@ func (d *DataDir) checkOwnRaftDir() error {
 	return nil
 }
 
-// isEmpty reports whether dir is empty or does not exist.
-func isEmpty(dir string) bool {
-	entries, err := os.ReadDir(dir)
-	return len(entries) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
-}
-
-// isUnused is like isEmpty, but ignores entries such as lost+found.
-func isUnused(dir string) bool {
-	entries, err := os.ReadDir(dir)
-	return len(slices.DeleteFunc(entries, isIncidental)) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
-}
-
-// usePaths moves an idle server's log and snapshots to persistent, and its temporary files to ephemeral. Empty paths
+// UsePaths moves an idle server's log and snapshots to persistent, and its temporary files to ephemeral. Empty paths
 // are ignored.
-func (d *DataDir) usePaths(persistent, ephemeral string) error {
+func (d *Dir) UsePaths(persistent, ephemeral string) error {
 	if err := d.CheckPaths(persistent, ephemeral); err != nil {
 		return err
 	}
@@ -138,7 +118,7 @@ func (d *DataDir) usePaths(persistent, ephemeral string) error {
 }
 
 // isRaftDir reports whether path is already this server's raft/ directory.
-func (d *DataDir) isRaftDir(path string) bool {
+func (d *Dir) isRaftDir(path string) bool {
 	own, err := os.Stat(filepath.Join(d.path, raftDir))
 	if err != nil {
 		return false
@@ -148,7 +128,7 @@ func (d *DataDir) isRaftDir(path string) bool {
 }
 
 // link replaces the named subdirectory with a symbolic link to target. raft/ must be empty.
-func (d *DataDir) link(name, target string) error {
+func (d *Dir) link(name, target string) error {
 	link := filepath.Join(d.path, name)
 	if linkTarget(link) == target {
 		return nil
@@ -177,7 +157,7 @@ func (d *DataDir) link(name, target string) error {
 }
 
 // Paths returns the directories that hold this node's log and snapshots, and its temporary files.
-func (d *DataDir) Paths() (persistent, ephemeral string) {
+func (d *Dir) Paths() (persistent, ephemeral string) {
 	place := func(name string) string {
 		path, err := filepath.Abs(linkTarget(filepath.Join(d.path, name)))
 		if err != nil {
@@ -197,12 +177,12 @@ func linkTarget(path string) string {
 }
 
 // checkLinks returns an error if raft/ is a dangling link, which would make the server look new. It re-creates a
-// missing tmp/, and a raft/ that an interrupted setAside left missing.
+// missing tmp/, and a raft/ that an interrupted SetAside left missing.
 func checkLinks(dir string) error {
 	link := filepath.Join(dir, raftDir)
 	to := linkTarget(link)
 	_, err := os.Stat(to)
-	moved, _ := filepath.Glob(to + "[.-]*") // see setAside; the pattern is valid
+	moved, _ := filepath.Glob(to + "[.-]*") // see SetAside; the pattern is valid
 	if to != link && err != nil && len(moved) == 0 {
 		return fmt.Errorf("data directory: %s links to %s: %w; mount the disk, or restore the directory", link, to, err)
 	}
@@ -216,50 +196,10 @@ func checkLinks(dir string) error {
 	return nil
 }
 
-// lockData locks a data directory and, if raft/ is a link, the parent of its target, so that two processes cannot share
-// a log.
-func lockData(dir string) (locks, error) {
-	own, err := lock(dir)
-	if err != nil {
-		return nil, err
-	}
-	link := filepath.Join(dir, raftDir)
-	to := linkTarget(link)
-	if to == link {
-		return locks{own}, nil
-	}
-	disk, err := lock(filepath.Dir(to))
-	if err != nil {
-		return nil, errors.Join(err, own.Close())
-	}
-	return locks{own, disk}, nil
-}
-
-// locks is a set of locks that are released together. Elements may be nil.
-type locks []io.Closer
-
-// Close implements io.Closer.
-func (l locks) Close() error { return closeLocks(l...) }
-
-func closeLocks(list ...io.Closer) (err error) {
-	for _, one := range list {
-		if one != nil {
-			err = errors.Join(err, one.Close())
-		}
-	}
-	return err
-}
-
-// adopt links a stopped member's data into this data directory, and takes over its lock.
-func (d *DataDir) adopt(r *Recovery) error {
-	dir, err := filepath.Abs(r.target)
-	if err == nil {
-		err = d.checkOwnRaftDir()
-	}
-	if err == nil && !r.alone {
-		err = r.Run()
-	}
-	err = errors.Join(err, r.member.Close())
+// Adopt links the data of the stopped member in from into this directory, and takes over the lock of from. On failure,
+// that lock is released.
+func (d *Dir) Adopt(from *Dir) error {
+	dir, err := filepath.Abs(from.path)
 	if err == nil {
 		err = d.linkKeys(filepath.Join(dir, keystoreDir))
 	}
@@ -267,59 +207,28 @@ func (d *DataDir) adopt(r *Recovery) error {
 		err = d.link(raftDir, linkTarget(filepath.Join(dir, raftDir)))
 	}
 	if err != nil {
-		return errors.Join(err, r.lock.Close())
+		return errors.Join(err, from.Close())
 	}
-	return d.replaceDiskLock(r.lock)
+	return d.replaceDiskLock(from)
 }
 
 // replaceDiskLock stores the lock for the new location of raft/, and releases the previous lock.
-func (d *DataDir) replaceDiskLock(lock io.Closer) error {
+func (d *Dir) replaceDiskLock(lock io.Closer) error {
 	old := d.disk
 	d.disk = lock
-	return closeLocks(old)
+	if old == nil {
+		return nil
+	}
+	return old.Close()
 }
 
 // linkKeys links to the keystore directory of an adopted member, unless this server has its own.
-func (d *DataDir) linkKeys(dir string) error {
+func (d *Dir) linkKeys(dir string) error {
 	ours := filepath.Join(d.path, keystoreDir)
 	if _, err := os.Lstat(ours); !errors.Is(err, fs.ErrNotExist) || isEmpty(dir) {
 		return nil
 	}
 	if err := os.Symlink(dir, ours); err != nil {
-		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
-	}
-	return nil
-}
-
-// unfinishedFile describes the pending setup of a cluster that this server created.
-const unfinishedFile = "unfinished"
-
-// Unfinished returns the value saved by [DataDir.SetUnfinished], or "".
-func (d *DataDir) Unfinished() string {
-	text, err := os.ReadFile(filepath.Join(d.path, unfinishedFile))
-	if err != nil {
-		return ""
-	}
-	return string(text)
-}
-
-// SetUnfinished persists a description of the pending setup of a new cluster. An empty string marks the setup as
-// complete.
-func (d *DataDir) SetUnfinished(what string) error {
-	path := filepath.Join(d.path, unfinishedFile)
-	var err error
-	if what == "" {
-		err = os.Remove(path)
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-	} else {
-		err = durable.WriteFile(path, []byte(what))
-	}
-	if err == nil {
-		err = durable.SyncDir(d.path)
-	}
-	if err != nil {
 		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
 	}
 	return nil

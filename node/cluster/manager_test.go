@@ -37,7 +37,7 @@ func newServers(t *testing.T) *servers {
 }
 
 type runningServer struct {
-	*Agent
+	*Manager
 	servers *servers
 	log     *lines
 	stop    context.CancelFunc
@@ -64,10 +64,10 @@ func (c *servers) start(name string, change func(*Config)) *runningServer {
 	if change != nil {
 		change(&cfg)
 	}
-	a, err := StartAgent(context.Background(), cfg)
+	a, err := StartManager(context.Background(), cfg)
 	require.NoError(c.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
-	r := &runningServer{Agent: a, servers: c, log: log, stop: cancel, done: make(chan struct{})}
+	r := &runningServer{Manager: a, servers: c, log: log, stop: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(r.done)
 		_, err := a.Wait(ctx)
@@ -139,7 +139,7 @@ func TestServersJoinFromEitherSide(t *testing.T) {
 }
 
 // Idle servers that are connected to each other are all added when one of them joins a cluster.
-func TestIdleServersWaitTogether(t *testing.T) {
+func TestConnectedIdleServersJoinTogether(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		b := c.start("b", nil)
@@ -190,7 +190,7 @@ func TestLeaveAndRejoin(t *testing.T) {
 
 // Servers that have left do not bootstrap over their old data. If they join another cluster, the old data remains
 // recoverable.
-func TestDataOfLeftServersIsKept(t *testing.T) {
+func TestLeavePreservesData(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -234,7 +234,7 @@ func TestDataOfLeftServersIsKept(t *testing.T) {
 }
 
 // A leave that would lose quorum is rejected. The server stops but remains a member, and restarts without a join.
-func TestLastVotersAreKept(t *testing.T) {
+func TestLeaveRejectedIfQuorumWouldBeLost(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -265,7 +265,7 @@ func TestLastVotersAreKept(t *testing.T) {
 }
 
 // Two clusters never merge, in either direction. The server can join once its raft/ is deleted.
-func TestSecondBootstrap(t *testing.T) {
+func TestClustersDoNotMerge(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -303,7 +303,7 @@ func TestWipedServerIsReplaced(t *testing.T) {
 		a.joins("b")
 		a.joins("d")
 		old := d.Member().ID()
-		_, err := a.Member().admit(context.Background(), a.prober, "d:2380", 7)
+		_, err := a.Member().admit(context.Background(), a.querier, "d:2380", 7)
 		require.ErrorContains(t, err, "responded at this address")
 		d.end()
 		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
@@ -344,7 +344,7 @@ func TestForceLeave(t *testing.T) {
 }
 
 // A member that has moved is listed once, and cannot be removed by its old address.
-func TestForceLeaveOfAMovedMember(t *testing.T) {
+func TestForceLeaveAfterAddressChange(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -371,7 +371,7 @@ func TestForceLeaveOfAMovedMember(t *testing.T) {
 }
 
 // A member that was removed while it was down reports the removal, and then waits for a join.
-func TestRemovedServerComesBack(t *testing.T) {
+func TestRemovedServerRestartsIdle(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -397,7 +397,7 @@ func TestRemovedServerComesBack(t *testing.T) {
 }
 
 // A failed start unlocks the data directory.
-func TestGossipDoesNotStart(t *testing.T) {
+func TestFailedStartUnlocksDataDir(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		cfg := c.config("a")
@@ -406,7 +406,7 @@ func TestGossipDoesNotStart(t *testing.T) {
 			return none, os.ErrPermission
 		}
 		for _, cfg.Bootstrap = range []bool{false, true} {
-			_, err := StartAgent(context.Background(), cfg)
+			_, err := StartManager(context.Background(), cfg)
 			require.ErrorIs(t, err, os.ErrPermission)
 		}
 		c.start("a", nil)
@@ -433,7 +433,7 @@ func TestJoinAtStart(t *testing.T) {
 		c := newServers(t)
 		cfg := c.config("b")
 		cfg.Join = []string{"nobody:2380", "a:2380"}
-		_, err := StartAgent(context.Background(), cfg)
+		_, err := StartManager(context.Background(), cfg)
 		require.ErrorContains(t, err, "--retry-join")
 		c.first("a")
 		begun := time.Now()
@@ -492,7 +492,7 @@ func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
 }
 
 // A server that has lost its data is removed and then added again. The members are not confirmed in between.
-func TestReplacementIsNotConfirmedHalfway(t *testing.T) {
+func TestHealthUnconfirmedDuringReplacement(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")

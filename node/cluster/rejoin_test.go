@@ -5,21 +5,22 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/datadir"
 	"holdfast/node/replica"
+
+	"github.com/stretchr/testify/require"
 )
 
 // interruptJoin lets the cluster of a admit a server, which starts its member and stops before it receives anything.
 func (c *servers) interruptJoin(name string, a *runningServer) (id uint64) {
 	t := c.t
-	idle, err := StartAgent(t.Context(), c.config(name))
+	idle, err := StartManager(t.Context(), c.config(name))
 	require.NoError(t, err)
 	eventually(t, "admission", func() bool {
 		_ = idle.requestAdmission(t.Context(), a.cfg.peerAddr(), Credential{}) // retried
-		return idle.found.Load()
+		return idle.claimed.Load()
 	})
 	eventually(t, "the entry", func() bool { return len(a.Member().replica.Servers()) == 2 })
 	a.end()
@@ -42,7 +43,7 @@ func TestRejoinKeepsOldData(t *testing.T) {
 			b.end()
 			c.interruptJoin("b", a)
 			dir := filepath.Join(c.dir, "b")
-			kept, err := keptDirs(dir, "")
+			kept, err := datadir.FormerDirs(dir)
 			require.NoError(t, err)
 			require.Len(t, kept, 1)
 
@@ -65,7 +66,7 @@ func TestRejoinKeepsOldData(t *testing.T) {
 }
 
 // A server that moves before receiving any entry can join again without leaving a stale member behind.
-func TestNewServerMoves(t *testing.T) {
+func TestJoiningServerChangesAddress(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		c.interruptJoin("b", c.first("a"))
@@ -80,7 +81,7 @@ func TestNewServerMoves(t *testing.T) {
 }
 
 // A server that was removed before receiving any entry detects the removal, and the join fails.
-func TestNewServerIsRemoved(t *testing.T) {
+func TestJoiningServerIsRemoved(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		id := c.interruptJoin("b", c.first("a"))

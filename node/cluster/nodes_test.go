@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/node/internal/bubble"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A member without a leader reads the member table from its snapshot and log, or from the snapshot alone if the log is

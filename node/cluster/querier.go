@@ -1,0 +1,329 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+
+	"holdfast/kernel"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+)
+
+// querier queries other nodes for their status.
+type querier struct {
+	cfg      *Config
+	network  namedNetwork // wraps the network of the caller's Config
+	contacts contacts
+	gossip   Gossip // nil if gossip is disabled or not yet started
+}
+
+// statusOf requests the status of the node at a peer address.
+func (q *querier) statusOf(ctx context.Context, addr string) (*status, error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	s, err := statusMethod.Call(ctx, q.cfg.anonymous(), addr, struct{}{})
+	if err == nil {
+		err = cmp.Or(s.Validate(), q.checkDatacenter(&s.Node))
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.dialed = addr
+	return &s, nil
+}
+
+// statuses queries each distinct address concurrently.
+func (q *querier) statuses(ctx context.Context, addrs []string) iter.Seq[peer.Reply[*status]] {
+	return peer.Gather(ctx, slices.Compact(slices.Sorted(slices.Values(addrs))), q.statusOf)
+}
+
+// lookup resolves a host:port entry to all of its addresses.
+func (q *querier) lookup(ctx context.Context, entry string) (addrs []string, err error) {
+	if q.cfg.LookupHost == nil {
+		return []string{entry}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	host, port, _ := net.SplitHostPort(entry)
+	ips, err := q.cfg.LookupHost(ctx, host)
+	for _, ip := range ips {
+		addrs = append(addrs, net.JoinHostPort(ip, port))
+		if ip != host {
+			q.network.resolved(net.JoinHostPort(ip, port), host)
+		}
+	}
+	return addrs, err
+}
+
+// queryResult holds the results of querying every address of a join list.
+type queryResult struct {
+	// named holds the resolved addresses of the join list. The nodes at these addresses are the named nodes.
+	named []string
+	// found holds the status of every other node that responded, member or not, keyed by dialed address.
+	found map[string]*status
+	// failed holds the errors, keyed by address, or by entry if resolution failed.
+	failed map[string]error
+	// self reports whether this node is one of the named nodes.
+	self bool
+	// down counts the named nodes that are definitely not running. unknown is the error for a node that might be
+	// running, or for an unresolvable name, which could represent any number of nodes.
+	down    int
+	unknown error
+}
+
+// query resolves entries, and concurrently requests the status of those nodes and of the addresses in more.
+func (q *querier) query(ctx context.Context, entries []string, more ...string) *queryResult {
+	r := &queryResult{found: map[string]*status{}, failed: map[string]error{}}
+	groups := make([][]string, len(entries))
+	for i, entry := range entries {
+		var err error
+		if groups[i], err = q.lookup(ctx, entry); err != nil {
+			r.failed[entry] = err
+		}
+		r.named = append(r.named, groups[i]...)
+	}
+	unresponsive := maps.Clone(r.failed)
+	for reply := range q.statuses(ctx, slices.Concat(r.named, more)) {
+		switch {
+		case reply.Err != nil:
+			r.failed[reply.Addr] = reply.Err
+		case reply.Value.PeerAddr != q.cfg.peerAddr():
+			r.found[reply.Addr] = reply.Value
+		case slices.Contains(r.named, reply.Addr):
+			r.self = true
+		}
+	}
+	for _, group := range groups {
+		// A dual-stack name lists each server twice. Ignore an address family on which no server listens.
+		families := map[bool]bool{}
+		for _, addr := range group {
+			if r.failed[addr] == nil {
+				families[strings.HasPrefix(addr, "[")] = true
+			}
+		}
+		for _, addr := range group {
+			err := r.failed[addr]
+			v6 := strings.HasPrefix(addr, "[")
+			// Count a server that is down only once.
+			twice := transport.IsRefused(err) && v6 != strings.HasPrefix(slices.Min(group), "[")
+			if err != nil && (families[v6] || len(families) == 0 && !twice) {
+				unresponsive[addr] = err
+			}
+		}
+	}
+	for _, addr := range slices.Sorted(maps.Keys(unresponsive)) {
+		switch err := unresponsive[addr]; {
+		case transport.IsRefused(err):
+			r.down++
+		case errors.Is(err, transport.ErrAgentCertificate):
+			q.contacts.addAgent()
+			if q.gossip == nil || q.gossip.Join(ctx, addr) != nil {
+				r.unknown = fmt.Errorf("the client agent at %s is not responding to gossip messages", addr)
+			}
+		default:
+			r.unknown = err
+		}
+	}
+	if r.unknown != nil {
+		r.unknown = fmt.Errorf("cannot determine whether a cluster already exists at a join address: %w; make the address reachable, or remove it from the list",
+			r.unknown)
+	}
+	return r
+}
+
+// namedCluster returns a named node, preferably a member, from the cluster that most named nodes report. It returns nil
+// if none reports a cluster, and an error on a tie.
+func (r *queryResult) namedCluster() (*status, error) {
+	count := map[uint64]int{}
+	best := map[uint64]*status{}
+	for _, addr := range slices.Compact(slices.Sorted(slices.Values(r.named))) {
+		if s := r.found[addr]; s != nil && s.Found != 0 {
+			count[s.Found]++
+			if best[s.Found] == nil || best[s.Found].Cluster == 0 {
+				best[s.Found] = s
+			}
+		}
+	}
+	ids := slices.SortedFunc(maps.Keys(count), func(a, b uint64) int {
+		return cmp.Or(count[b]-count[a], cmp.Compare(a, b))
+	})
+	switch {
+	case len(ids) == 0:
+		return nil, nil
+	case len(ids) > 1 && count[ids[0]] == count[ids[1]]:
+		return nil, fmt.Errorf("%w: the join addresses belong to both cluster %x (%s) and cluster %x (%s); specify addresses from only one cluster",
+			ErrTwoClusters, ids[0], best[ids[0]].label(), ids[1], best[ids[1]].label())
+	}
+	return best[ids[0]], nil
+}
+
+func (q *querier) checkDatacenter(n *Node) error {
+	if theirs, ours := cmp.Or(n.Datacenter, DefaultDatacenter), q.cfg.datacenter(); theirs != ours {
+		return fmt.Errorf(
+			"%w: %s is in datacenter %s, and %s is in %s; start all nodes of a cluster with the same --datacenter",
+			ErrTwoClusters, n.label(), theirs, q.cfg.Name, ours)
+	}
+	return nil
+}
+
+// survey queries nodes concurrently, and returns the responses keyed by address.
+func (q *querier) survey(ctx context.Context, addrs []string) map[string]*status {
+	return q.query(ctx, nil, addrs...).found
+}
+
+// resolve resolves host:port entries to all of their addresses.
+func (q *querier) resolve(ctx context.Context, entries ...string) (all []string) {
+	for _, entry := range entries {
+		addrs, _ := q.lookup(ctx, entry) // resolution errors are reported by Manager.contact
+		all = append(all, addrs...)
+	}
+	return all
+}
+
+// suggested returns the addresses of the other live servers in gossiped. Gossip is untrusted and unbounded, so a long
+// list is sampled.
+func (q *querier) suggested(gossiped []Node) (addrs []string) {
+	for _, n := range gossiped {
+		if n.Role == RoleServer && n.Status == Alive && n.PeerAddr != q.cfg.peerAddr() {
+			addrs = append(addrs, n.PeerAddr)
+		}
+	}
+	rand.Shuffle(len(addrs), func(i, j int) { addrs[i], addrs[j] = addrs[j], addrs[i] })
+	return addrs[:min(len(addrs), kernel.MaxMembers)]
+}
+
+// contacts records the nodes that an operator has connected to this node, through a join list or a join command on
+// either side. An idle server joins only a cluster reported by a contact. Gossip is not sufficient, because a reused
+// address also receives gossip from its former cluster.
+type contacts struct {
+	mu sync.Mutex
+	// clusters maps each contact's peer address to the cluster ID that it last reported, or 0.
+	clusters map[string]uint64
+	// viaAgent is set if a contact has a client agent certificate, so that its cluster can be learned only through
+	// gossip.
+	viaAgent bool
+}
+
+// maxContacts limits the size of contacts.clusters, because remote nodes can add entries.
+const maxContacts = 256
+
+func (c *contacts) add(addr string, cluster uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if last, known := c.clusters[addr]; known || len(c.clusters) < maxContacts {
+		c.clusters[addr] = cmp.Or(cluster, last)
+	}
+}
+
+func (c *contacts) addrs() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return slices.Collect(maps.Keys(c.clusters))
+}
+
+// anyCluster returns one of the reported clusters, or 0.
+func (c *contacts) anyCluster() (id uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, reported := range c.clusters {
+		id = max(id, reported)
+	}
+	return id
+}
+
+// leadTo reports whether a contact has reported the given cluster. It is always true if a contact is a client agent,
+// whose cluster is unknown.
+func (c *contacts) leadTo(cluster uint64) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.viaAgent || slices.Contains(slices.Collect(maps.Values(c.clusters)), cluster)
+}
+
+func (c *contacts) hasAgent() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.viaAgent
+}
+
+func (c *contacts) addAgent() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.viaAgent = true
+}
+
+// namedNetwork records the host name from which each join address was resolved. Nodes dial the IP address, but the
+// peer's certificate may list either the name or the address.
+type namedNetwork struct {
+	transport.Network
+	mu    sync.Mutex
+	hosts map[string]resolvedHost // keyed by IP address and port
+}
+
+type resolvedHost struct {
+	name   string
+	byName bool // verify certificates against the name first
+}
+
+func (n *namedNetwork) resolved(addr, name string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.hosts == nil || len(n.hosts) >= maxContacts {
+		n.hosts = map[string]resolvedHost{}
+	}
+	n.hosts[addr] = resolvedHost{name: name, byName: n.hosts[addr].byName}
+}
+
+// Dial implements transport.Network.
+func (n *namedNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	n.mu.Lock()
+	host := n.hosts[addr]
+	n.mu.Unlock()
+	dial := func() (net.Conn, error) {
+		if host.byName {
+			return n.Network.Dial(transport.WithServerName(ctx, host.name), addr)
+		}
+		return n.Network.Dial(ctx, addr)
+	}
+	c, err := dial()
+	if host.name == "" || !errors.As(err, &x509.HostnameError{}) {
+		return c, err
+	}
+	host.byName = !host.byName
+	n.mu.Lock()
+	n.hosts[addr] = host
+	n.mu.Unlock()
+	return dial()
+}
+
+// reports returns true if any responding node belongs to the given cluster or has found it.
+func (r *queryResult) reports(cluster uint64) bool {
+	return cluster != 0 &&
+		slices.ContainsFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Found == cluster })
+}
+
+// chooseMember returns the leader, or else a random member, among the nodes that responded. It returns nil if none is a
+// member. If preferNamed is set, members at the addresses in r.named take precedence.
+func (r *queryResult) chooseMember(preferNamed bool) *status {
+	members := slices.DeleteFunc(slices.Collect(maps.Values(r.found)), func(s *status) bool { return s.Cluster == 0 })
+	named := slices.DeleteFunc(slices.Clone(members), func(s *status) bool { return !slices.Contains(r.named, s.dialed) })
+	if preferNamed && len(named) > 0 {
+		members = named
+	}
+	if i := slices.IndexFunc(members, func(s *status) bool { return s.Leader }); i >= 0 {
+		return members[i]
+	}
+	if len(members) == 0 {
+		return nil
+	}
+	return members[rand.IntN(len(members))]
+}

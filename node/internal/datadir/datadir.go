@@ -1,0 +1,276 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/wal/durable"
+)
+
+// Entries of the data directory. raft/ holds the member's identity, log and snapshots, and is absent on a new member.
+// tmp/ may be deleted. LOCK contains the PID of the owning process. left-*/ hold data from former clusters. keystore/
+// holds the key for stored secrets; see package keystore.
+const (
+	raftDir     = "raft"
+	tmpDir      = "tmp"
+	keystoreDir = "keystore"
+	// TLSDir holds the certificate that a node has generated for itself.
+	TLSDir = "tls"
+	logDir = "log" // in raft/, used by the replica
+	idFile = "id"  // in raft/
+	// bootstrapFile exists in raft/ while a server with --bootstrap-expect has no log.
+	bootstrapFile = "bootstrap"
+	// ownerFile is in raft/, because anyone who can write to that directory could also replace the log.
+	ownerFile = "owner"
+	lockFile  = "LOCK"
+	// unfinishedFile describes the pending setup of a cluster that this server created.
+	unfinishedFile = "unfinished"
+)
+
+// Errors about a data directory, which are returned wrapped with advice for the operator.
+var (
+	// ErrNotDataDirectory means that the data directory contains files that holdfast did not create.
+	ErrNotDataDirectory = errors.New("not a holdfast data directory")
+	// ErrInUse means that another process has locked the data directory.
+	ErrInUse = errors.New("in use")
+	// ErrDamaged means that raft/id is unreadable, or that either raft/id or the log is missing.
+	ErrDamaged = errors.New("damaged")
+	// ErrHasData is returned by [Dir.Install] for a data directory that a node has already used.
+	ErrHasData = errors.New("the directory already contains data")
+)
+
+// Dir is a data directory and the locks on it. Methods that acquire or release a lock must not be called concurrently.
+type Dir struct {
+	path string
+	lock io.Closer // on the directory itself; nil if it is not locked
+	disk io.Closer // on the parent of the target of raft/; nil unless raft/ is a link
+}
+
+// New returns the data directory at path. It does not access the file system.
+func New(path string) *Dir { return &Dir{path: path} }
+
+// Path returns the path that was passed to [New].
+func (d *Dir) Path() string { return d.path }
+
+// Open creates the directory or validates an existing directory, and locks it.
+func (d *Dir) Open() error {
+	if err := checkEntries(d.path); err != nil {
+		return err
+	}
+	if err := checkLinks(d.path); err != nil {
+		return err
+	}
+	for _, path := range []string{d.path, RaftPath(d.path), filepath.Join(d.path, tmpDir)} {
+		if err := durable.MkdirAll(path); err != nil {
+			return fmt.Errorf("data directory: %w; set --data-dir to a directory that is writable by this user", err)
+		}
+	}
+	return d.Lock()
+}
+
+// Lock locks an existing directory. If raft/ is a link, it also locks the parent of its target, so that two processes
+// cannot share a log.
+func (d *Dir) Lock() error {
+	var err error
+	if d.lock, err = lock(d.path); err != nil {
+		return err
+	}
+	link := RaftPath(d.path)
+	target := linkTarget(link)
+	if target == link {
+		return nil
+	}
+	if d.disk, err = lock(filepath.Dir(target)); err != nil {
+		return errors.Join(err, d.Close())
+	}
+	return nil
+}
+
+// Close releases the locks. It does nothing if the directory is not locked.
+func (d *Dir) Close() error {
+	var err error
+	for _, l := range []io.Closer{d.lock, d.disk} {
+		if l != nil {
+			err = errors.Join(err, l.Close())
+		}
+	}
+	d.lock = nil
+	d.disk = nil
+	return err
+}
+
+// Install atomically adds a member to an unused directory. write must create the member in the temporary data
+// directory that it is given.
+func (d *Dir) Install(write func(dir string) error) (err error) {
+	target := RaftPath(d.path)
+	if info, err := os.Lstat(target); err != nil || !info.IsDir() || !isEmpty(target) {
+		return errors.Join(err, fmt.Errorf(
+			"%s: %w; nothing was changed; specify a new or empty directory with --data-dir",
+			d.path, ErrHasData))
+	}
+	scratch := filepath.Join(d.path, tmpDir, "restore")
+	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
+	err = os.RemoveAll(scratch)
+	if err == nil {
+		err = write(scratch)
+	}
+	if err == nil {
+		err = os.Remove(target) // os.Rename does not replace an empty directory
+	}
+	if err == nil {
+		err = durable.Rename(RaftPath(scratch), target)
+	}
+	if err == nil {
+		err = durable.SyncDir(d.path)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w; check that the disk is writable and has free space, then try again", d.path, err)
+	}
+	return nil
+}
+
+// RaftPath returns the subdirectory of dir that holds the member's identity, log and snapshots.
+func RaftPath(dir string) string { return filepath.Join(dir, raftDir) }
+
+// BootstrapPath returns the file in which a server with --bootstrap-expect stores its state until it has a log.
+func BootstrapPath(dir string) string { return filepath.Join(dir, raftDir, bootstrapFile) }
+
+// RemoveBootstrapFile durably removes the file at [BootstrapPath], if it exists.
+func RemoveBootstrapFile(dir string) error { return removeAll(BootstrapPath(dir)) }
+
+// OwnerFile returns the path of the owner file in dir. An operator who has lost the root password writes this file to
+// prove access to the data directory. See package node/auth.
+func OwnerFile(dir string) string { return filepath.Join(dir, raftDir, ownerFile) }
+
+// checkEntries returns an error if dir is unreadable, or if it contains unrelated files and no node has used it, which
+// suggests a wrong --data-dir.
+func checkEntries(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf(
+			"data directory: %s: %w; set --data-dir to a directory that is readable and writable by this user",
+			dir, err)
+	}
+	has := func(name string) bool {
+		return slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == name })
+	}
+	if HasMember(dir) || has(lockFile) && (has(raftDir) || has(tmpDir)) {
+		return nil
+	}
+	if _, err := os.Stat(filepath.Join(dir, "member", "snap")); err == nil {
+		return fmt.Errorf("data directory: %s: %w: it contains etcd data, which holdfast cannot read; set --data-dir to a new directory, and copy the keys with a client",
+			dir, ErrNotDataDirectory)
+	}
+	known := []string{raftDir, unfinishedFile, tmpDir, lockFile, keystoreDir, TLSDir}
+	for _, e := range entries {
+		if !slices.Contains(known, e.Name()) && !strings.HasPrefix(e.Name(), leftPrefix) && !isIncidental(e) {
+			return fmt.Errorf("data directory: %s: %w: it contains %q; set --data-dir to an empty directory or an existing holdfast data directory",
+				dir, ErrNotDataDirectory, e.Name())
+		}
+	}
+	return nil
+}
+
+// The files that startup scripts keep in a data directory. RKE2 and Bitnami's image of etcd write those with fixed
+// names before the first start.
+var (
+	incidentalNames      = strings.Fields("config name tombstone member_id new_member_envs")
+	incidentalExtensions = strings.Fields(".out .log .pid .yaml .yml .conf .env .snap .db .pem .crt .key")
+)
+
+// isIncidental reports whether e is a file that file systems or startup scripts commonly create in an otherwise empty
+// directory.
+func isIncidental(e fs.DirEntry) bool {
+	name := e.Name()
+	if strings.HasPrefix(name, ".") {
+		return true
+	}
+	if e.IsDir() { // wal is the usual value of etcd's --wal-dir
+		return slices.Contains([]string{"lost+found", "System Volume Information", "@eaDir", "wal"}, name)
+	}
+	return slices.Contains(incidentalNames, name) || slices.Contains(incidentalExtensions, filepath.Ext(name))
+}
+
+// Check runs the startup checks on a data directory without modifying it. inUse reports whether a running node
+// has locked the directory, which is not an error.
+func Check(dir string) (inUse bool, err error) {
+	if err := checkEntries(dir); err != nil {
+		return false, err
+	}
+	if _, _, err := LoadIdentity(dir); err != nil {
+		return false, err
+	}
+	existing := filepath.Clean(dir)
+	for {
+		_, err := os.Stat(existing)
+		if !errors.Is(err, fs.ErrNotExist) || existing == filepath.Dir(existing) {
+			break
+		}
+		existing = filepath.Dir(existing)
+	}
+	if err := checkWritable(existing); err != nil {
+		return false, fmt.Errorf("data directory: %s: %w; set --data-dir to a directory that is writable by this user",
+			existing, err)
+	}
+	return isLocked(dir), nil
+}
+
+// Unfinished returns the value saved by [Dir.SetUnfinished], or "".
+func (d *Dir) Unfinished() string {
+	text, err := os.ReadFile(filepath.Join(d.path, unfinishedFile))
+	if err != nil {
+		return ""
+	}
+	return string(text)
+}
+
+// SetUnfinished persists a description of the pending setup of a new cluster. An empty string marks the setup as
+// complete.
+func (d *Dir) SetUnfinished(what string) error {
+	path := filepath.Join(d.path, unfinishedFile)
+	var err error
+	if what == "" {
+		err = os.Remove(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		}
+	} else {
+		err = durable.WriteFile(path, []byte(what))
+	}
+	if err == nil {
+		err = durable.SyncDir(d.path)
+	}
+	if err != nil {
+		return fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
+	}
+	return nil
+}
+
+// isEmpty reports whether dir is empty or does not exist.
+func isEmpty(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return len(entries) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
+}
+
+// isUnused is like isEmpty, but ignores entries such as lost+found.
+func isUnused(dir string) bool {
+	entries, err := os.ReadDir(dir)
+	return len(slices.DeleteFunc(entries, isIncidental)) == 0 && (err == nil || errors.Is(err, fs.ErrNotExist))
+}
+
+// removeAll durably removes a file or directory, if it exists.
+func removeAll(path string) error {
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := durable.RemoveAll(path); err != nil {
+		return err
+	}
+	return durable.SyncDir(filepath.Dir(path))
+}

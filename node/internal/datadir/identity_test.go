@@ -1,0 +1,29 @@
+package datadir
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// FuzzIdentity checks that any content of raft/id yields either a valid identity or an error.
+func FuzzIdentity(f *testing.F) {
+	f.Add([]byte(
+		`{"version":2,"member_id":"1f","cluster_id":"2","voters":[{"member_id":"1f","addr":"a:1"}],"started":true}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		id, err := decodeIdentity("id", b)
+		if err != nil {
+			return
+		}
+		require.NotZero(t, id.Member)
+		require.NotZero(t, id.Cluster)
+		dir := t.TempDir()
+		require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir), 0o700))
+		require.NoError(t, SaveIdentity(dir, id))
+		again, err := readIdentity(filepath.Join(dir, raftDir, idFile))
+		require.NoError(t, err)
+		require.Equal(t, id, again)
+	})
+}

@@ -1,0 +1,237 @@
+package formation
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/logs"
+	"holdfast/node/members"
+	"holdfast/wal/durable"
+)
+
+// Survey is the result of querying the other nodes once.
+type Survey struct {
+	// Cluster is the ID of an existing cluster that was reported to this server at any time, or 0.
+	Cluster uint64
+	// Responded lists the nodes that responded. Silent lists the other nodes that gossip reports, unless they have
+	// left.
+	Responded, Silent []Peer
+	// Down counts the nodes in the join list that are definitely not running.
+	Down int
+	// Unknown is the error for an entry of the join list at which a node might be running, or nil.
+	Unknown error
+}
+
+// Peer describes another node in a [Survey].
+type Peer struct {
+	Name string
+	Addr string // peer address, as host:port
+	// Cluster is the ID of the cluster of which the node is a member, or 0.
+	Cluster uint64
+	// Expect is the node's value of --bootstrap-expect.
+	Expect int
+	// The remaining fields are set only for a node that responded.
+	Member   uint64
+	Idle     bool // the node is a server without a cluster
+	HasData  bool // the node holds data from a cluster that it has left
+	Acceptor Acceptor
+}
+
+// checkNoData returns an error if any responding server holds data from a cluster that it has left, because that
+// cluster may still exist and only be temporarily down.
+func (s *Survey) checkNoData() error {
+	for _, p := range s.Responded {
+		if p.HasData {
+			return fmt.Errorf("%s at %s has data from an earlier cluster; start a member of that cluster, run 'holdfast recover' on that data, or delete it",
+				p.Name, p.Addr)
+		}
+	}
+	return nil
+}
+
+// Config describes the server that a [Bootstrapper] acts for.
+type Config struct {
+	Name    string
+	Addr    string // advertised peer address, as host:port
+	DataDir string
+	Log     *logs.Logger
+}
+
+// Bootstrapper decides whether an idle server may create a cluster, and with which servers. It also holds that server's
+// member ID. [Bootstrapper.Step] and [Bootstrapper.MayCreateAlone] must not be called concurrently.
+type Bootstrapper struct {
+	cfg        Config
+	waitReason string // last logged reason for waiting
+
+	mu       sync.Mutex
+	acceptor Acceptor
+}
+
+// NewBootstrapper returns a Bootstrapper whose member ID is 0 until Reset or Load is called.
+func NewBootstrapper(cfg Config) *Bootstrapper { return &Bootstrapper{cfg: cfg} }
+
+// Reset discards the state in memory, and assigns a random member ID.
+func (b *Bootstrapper) Reset() {
+	b.setAcceptor(Acceptor{Server: members.Server{ID: NewMemberID()}})
+}
+
+// Load reads the state of a server that has no log. A new server gets a random member ID.
+func (b *Bootstrapper) Load() error {
+	path := datadir.BootstrapPath(b.cfg.DataDir)
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		b.Reset()
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("identity: %w", err)
+	}
+	var saved Acceptor
+	if json.Unmarshal(data, &saved) != nil || saved.ID == 0 || len(saved.Voters) > kernel.MaxMembers {
+		return fmt.Errorf(
+			"identity: %s: %w; delete the file, and start this server while the other servers are running",
+			path, datadir.ErrDamaged)
+	}
+	b.setAcceptor(saved)
+	return nil
+}
+
+// save persists the acceptor state before making it visible to other servers.
+func (b *Bootstrapper) save(next Acceptor) error {
+	data, err := json.Marshal(next)
+	if err == nil {
+		err = durable.ReplaceFile(datadir.BootstrapPath(b.cfg.DataDir), data)
+	}
+	if err != nil {
+		return fmt.Errorf("%w; check that the disk is writable and has free space", err)
+	}
+	b.setAcceptor(next)
+	return nil
+}
+
+func (b *Bootstrapper) setAcceptor(a Acceptor) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.acceptor = a
+}
+
+// Acceptor returns this server's Paxos state, which it reports to the other servers.
+func (b *Bootstrapper) Acceptor() Acceptor {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	own := b.acceptor
+	own.Addr = b.cfg.Addr
+	return own
+}
+
+// Identity returns this server's identity in the configuration that it has accepted. ok is false if the server is not
+// part of that configuration. The identity may be used only once the configuration has been chosen.
+func (b *Bootstrapper) Identity() (id datadir.Identity, ok bool) {
+	own := b.Acceptor()
+	if !slices.ContainsFunc(own.Voters, func(v members.Server) bool { return v.ID == own.ID }) {
+		return id, false
+	}
+	return NewIdentity(own.ID, own.Voters), true
+}
+
+// MayCreateAlone reports whether a server with --bootstrap may create a single-member cluster, given a survey that
+// found no cluster. If it may not, the reason is logged.
+func (b *Bootstrapper) MayCreateAlone(s *Survey) bool {
+	if err := cmp.Or(s.Unknown, s.checkNoData()); err != nil {
+		b.logWait(err)
+		return false
+	}
+	return true
+}
+
+// Step takes one step toward creating a cluster of at least expect servers, unless a cluster may exist already.
+// hasQuorum reports whether enough servers responded, so that the next step should follow soon. chosen reports whether
+// they have agreed on a configuration. If the step makes no progress because of an error, the reason is logged.
+func (b *Bootstrapper) Step(s *Survey, expect int) (hasQuorum, chosen bool) {
+	others, err := b.quorum(s, expect)
+	if err != nil {
+		b.logWait(err)
+		return false, false
+	}
+	own := b.Acceptor()
+	next, chosen := own.step(others)
+	if next.Promised != own.Promised || next.Accepted != own.Accepted {
+		if err := b.save(next); err != nil {
+			b.logWait(err)
+			return true, false
+		}
+	}
+	return true, chosen
+}
+
+var errTooFew = errors.New("waiting for more servers")
+
+// quorum returns the states of the other idle servers with --bootstrap-expect, or an error if they do not form a quorum
+// with this server. Only direct responses count: gossip can prevent a quorum, but cannot create one. There is no
+// timeout, because proceeding without a quorum could create a second cluster.
+func (b *Bootstrapper) quorum(s *Survey, expect int) ([]Acceptor, error) {
+	if s.Cluster != 0 {
+		return nil, fmt.Errorf("cluster %x exists, but none of its members is reachable; start them, or restart this server if that cluster no longer exists",
+			s.Cluster)
+	}
+	if err := s.checkNoData(); err != nil {
+		return nil, err
+	}
+	candidates := map[uint64]Acceptor{}
+	names := map[string]bool{b.cfg.Name: true}
+	for _, p := range s.Responded {
+		names[p.Name] = true
+		if !p.Idle || p.Expect == 0 {
+			continue
+		}
+		if p.Expect != expect {
+			return nil, fmt.Errorf(
+				"%s at %s has --bootstrap-expect %d, but this server has %d; use the same value on all servers",
+				p.Name, p.Addr, p.Expect, expect)
+		}
+		candidates[p.Member] = p.Acceptor
+	}
+	unresponsive := 0
+	for _, p := range s.Silent {
+		if p.Cluster != 0 {
+			return nil, fmt.Errorf("gossip reports a cluster member at %s, but it is unreachable; start that server, or restart all new servers if it no longer exists",
+				p.Addr)
+		}
+		if p.Expect != 0 && !names[p.Name] {
+			unresponsive++
+		}
+	}
+	unresponsive = max(unresponsive, s.Down)
+	switch {
+	case len(candidates)+1 < expect:
+		return nil, fmt.Errorf("%w: found %d of %d", errTooFew, len(candidates)+1, expect)
+	case s.Unknown != nil:
+		return nil, s.Unknown
+	case unresponsive >= expect:
+		return nil, fmt.Errorf("%d known servers are down, and with --bootstrap-expect %d they may already have formed a cluster; start them, or remove them from the join list and run 'holdfast force-leave --prune'",
+			unresponsive, expect)
+	}
+	return slices.SortedFunc(maps.Values(candidates), func(x, y Acceptor) int { return cmp.Compare(x.ID, y.ID) }), nil
+}
+
+// logWait logs why this server is not creating a cluster, if the reason has changed.
+func (b *Bootstrapper) logWait(reason error) {
+	if reason.Error() == b.waitReason {
+		return
+	}
+	b.waitReason = reason.Error()
+	if errors.Is(reason, errTooFew) {
+		b.cfg.Log.Infof("bootstrap: %s", b.waitReason)
+		return
+	}
+	b.cfg.Log.Warnf("bootstrap: not creating a cluster: %s", b.waitReason)
+}

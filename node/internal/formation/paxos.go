@@ -1,0 +1,74 @@
+package formation
+
+import (
+	"cmp"
+	"slices"
+
+	"holdfast/kernel"
+	"holdfast/node/members"
+)
+
+// With --bootstrap-expect N, the servers agree on an initial Raft configuration of at least N voters by single-decree
+// Paxos (Lamport, "Paxos Made Simple"). Raft then needs a majority of those voters to serve anything. There are no
+// Paxos messages: each server writes its state to disk, reports it in its status, and polls the others.
+//
+// A quorum consists of all responding candidates, provided that at least N respond and fewer than N known servers are
+// down. With fewer than 2N servers, any two quorums intersect. With more, they intersect as long as one side knows of
+// the other through the join list or gossip, because the other quorum would count as N servers that are down.
+
+// ballot orders Paxos proposals. Server is the ID of its proposer. The zero value precedes all other ballots.
+type ballot struct{ Round, Server uint64 }
+
+func (b ballot) compare(o ballot) int {
+	return cmp.Or(cmp.Compare(b.Round, o.Round), cmp.Compare(b.Server, o.Server))
+}
+
+// Acceptor is the Paxos state of one server. It is stored in raft/bootstrap until the server has a log.
+type Acceptor struct {
+	members.Server
+	Promised, Accepted ballot
+	// Voters is the configuration that the server accepted in ballot Accepted.
+	Voters []members.Server
+}
+
+// step returns the server's next Paxos state, given the states of the other servers in a quorum. chosen reports whether
+// the whole quorum has accepted next.Voters.
+func (p Acceptor) step(others []Acceptor) (next Acceptor, chosen bool) {
+	latest := p
+	for _, o := range others {
+		if o.Promised.compare(p.Promised) > 0 {
+			p.Promised = o.Promised
+		}
+		if o.Accepted.compare(latest.Accepted) > 0 {
+			latest = o
+		}
+	}
+	all := func(holds func(Acceptor) bool) bool {
+		return !slices.ContainsFunc(others, func(o Acceptor) bool { return !holds(o) })
+	}
+	switch {
+	case latest.Voters != nil && latest.Accepted == p.Promised:
+		p.Accepted = latest.Accepted
+		p.Voters = latest.Voters
+	case p.Promised.Server == p.ID && all(func(o Acceptor) bool { return o.Promised == p.Promised }):
+		p.Accepted = p.Promised
+		p.Voters = latest.Voters
+		if p.Voters == nil {
+			p.Voters = []members.Server{p.Server}
+			for _, o := range others[:min(len(others), kernel.MaxMembers-1)] {
+				p.Voters = append(p.Voters, o.Server)
+			}
+		}
+	case p.Promised.Server != p.ID && all(func(o Acceptor) bool { return o.ID > p.ID }): // one proposer avoids livelock
+		p.Promised = ballot{Round: p.Promised.Round + 1, Server: p.ID}
+	}
+	return p, p.Voters != nil && all(func(o Acceptor) bool { return o.Accepted == p.Accepted })
+}
+
+// ClusterID returns the ID of the cluster with the accepted configuration, or 0.
+func (p Acceptor) ClusterID() uint64 {
+	if len(p.Voters) == 0 {
+		return 0
+	}
+	return clusterIDOf(p.Voters)
+}
