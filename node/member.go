@@ -24,8 +24,8 @@ type Member struct {
 	node      *Node
 	member    *cluster.Member
 	replica   *replica.Replica
-	backups   *backup.Backups
-	restores  *backup.Restores
+	backups   *backup.Creator
+	restores  *backup.Restorer
 	schedule  *schedule.Schedule // nil without scheduled snapshots
 	downloads snapshotSlots
 	upload    uploadFile
@@ -38,11 +38,11 @@ func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 	cfg := &n.cfg
 	m := &Member{
 		node: n, member: joined, replica: joined.Replica(),
-		backups: &backup.Backups{Locations: cfg.Backups, Version: cfg.Build, Logf: cfg.Log.Module("backup").Warnf},
-		restores: &backup.Restores{
+		backups: &backup.Creator{Locations: cfg.Backups, Version: cfg.Build, Log: cfg.Log.Module("backup")},
+		restores: &backup.Restorer{
 			Locations: cfg.Backups,
 			MaxBytes:  cfg.MaxRestoreBytes,
-			Logf:      cfg.Log.Module("backup").Warnf,
+			Log:       cfg.Log.Module("backup"),
 		},
 	}
 	m.upload.open(tempDir)

@@ -144,7 +144,7 @@ func (n *Node) setMember(joined *cluster.Member) {
 	close(n.joined)
 	// Close does not wait for these workers, because they may be blocked on backup storage.
 	go m.runRestoreJobs(n.ctx)
-	go n.cfg.Secrets.CheckAtStart(n.cfg.Log.Warnf)
+	go n.cfg.Secrets.CheckAtStart(n.cfg.Log)
 	if m.schedule != nil {
 		go m.schedule.Run(n.ctx)
 	}

@@ -13,7 +13,7 @@ import (
 // restoreRetryPause is the delay before a failed table restore is resumed.
 const restoreRetryPause = time.Second
 
-// BackupTables writes a backup of some or all tables, and returns when it is complete. See [backup.Backups.Create].
+// BackupTables writes a backup of some or all tables, and returns when it is complete. See [backup.Creator.Create].
 func (m *Member) BackupTables(ctx context.Context, c Caller, request backup.Request) (*backup.Result, error) {
 	ctx = m.node.as(ctx, c)
 	writer := fmt.Sprintf("%x/%x", m.Identity().Lineage, m.ID()) // unique among the members of all clusters
@@ -23,7 +23,8 @@ func (m *Member) BackupTables(ctx context.Context, c Caller, request backup.Requ
 	result, err := m.backups.Create(ctx, writer, request, tableStore{Replica: m.replica}.View)
 	if err == nil && result.Status == backup.Completed {
 		if err := m.replica.RecordSuccess(ctx, replica.TableBackup, time.Now()); err != nil {
-			m.backups.Logf("backup %q completed, but updating the last-success metric failed: %v", request.BackupID, err)
+			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
+				request.BackupID, err)
 		}
 	}
 	return result, err
@@ -32,13 +33,13 @@ func (m *Member) BackupTables(ctx context.Context, c Caller, request backup.Requ
 // BackupProgress describes this member's current or last backup.
 func (m *Member) BackupProgress() backup.Progress { return m.backups.Progress() }
 
-// ListBackups lists the backups at a location. See [backup.Backups.List].
+// ListBackups lists the backups at a location. See [backup.Creator.List].
 func (m *Member) ListBackups(ctx context.Context, location string) (*backup.Listing, error) {
 	return m.backups.List(ctx, location)
 }
 
 // RestoreTables verifies a backup and starts to restore its tables in the background. [backup.LastRestore] reports the
-// progress. See [backup.Restores.Start].
+// progress. See [backup.Restorer.Start].
 func (m *Member) RestoreTables(
 	ctx context.Context, c Caller, request backup.RestoreRequest,
 ) (*backup.RestoreResult, error) {
@@ -70,7 +71,7 @@ func (m *Member) runRestoreJobs(ctx context.Context) {
 			failure = ""
 		case err.Error() != failure && ctx.Err() == nil:
 			failure = err.Error()
-			m.restores.Logf("restore: %v; retrying", err)
+			m.restores.Log.Warnf("restore: %v; retrying", err)
 		}
 	}
 }

@@ -16,7 +16,7 @@ import (
 	"gopkg.in/yaml.v3"
 )
 
-// The tests in this file parse the command lines of the deployment files with the agent's flags.
+// The tests in this file parse the command lines of the deployment files with the daemon's flags.
 
 // matchIn returns the first group of a pattern in a file. The path is relative to the root of the repository.
 func matchIn(t *testing.T, path, pattern string) string {

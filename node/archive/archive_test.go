@@ -18,11 +18,11 @@ import (
 	"testing/iotest"
 	"time"
 
+	"holdfast/kernel"
+
 	"github.com/klauspost/compress/gzip"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
 )
 
 var copiedAt = time.UnixMilli(1_477_944_140_022)
@@ -110,14 +110,14 @@ func TestRoundTrip(t *testing.T) {
 }
 
 // The same state and time give the same bytes.
-func TestSameBytes(t *testing.T) {
+func TestWriteIsDeterministic(t *testing.T) {
 	s := someState(t)
 	require.Equal(t, write(t, s), write(t, s))
 }
 
 // tar and sha256sum can unpack and check an archive without holdfast. An archive repacked by tar, with its zero
 // padding, is still valid.
-func TestSystemTools(t *testing.T) {
+func TestCompatibleWithTar(t *testing.T) {
 	s := someState(t)
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "archive"), write(t, s), 0o600))
@@ -147,7 +147,7 @@ func TestSystemTools(t *testing.T) {
 
 // The test truncates an archive at each length and flips each byte. The result must be rejected or have the same
 // contents, because some gzip header bytes are ignored and a run of zeros has several encodings.
-func TestVerifyFindsDamage(t *testing.T) {
+func TestVerifyDetectsCorruption(t *testing.T) {
 	good := write(t, someState(t))
 	same := 0
 	for i := range good {
@@ -303,7 +303,7 @@ func verify(archive []byte) error {
 
 // Modified metadata is accepted with an updated checksum and rejected with the old one, so the checksums in
 // TestVerifyInvalidArchives matter.
-func TestChecksumsAreChecked(t *testing.T) {
+func TestVerifyChecksumMismatch(t *testing.T) {
 	whole := parts(t, write(t, someState(t)))
 	whole[0].content = bytes.Replace(whole[0].content, []byte(`"c1"`), []byte(`"c2"`), 1)
 	require.NoError(t, verify(pack(t, summed(whole))))
@@ -416,7 +416,7 @@ func TestCompression(t *testing.T) {
 }
 
 // Neither Write nor Verify needs more memory for a larger store.
-func TestMemory(t *testing.T) {
+func TestMemoryUseIsBounded(t *testing.T) {
 	s := stateOf(t, incompressible(60_000)...)
 	sn := s.Snapshot()
 	var archive bytes.Buffer
@@ -510,7 +510,7 @@ func BenchmarkWrite(b *testing.B) {
 			about := NewMeta(sn, 7, 1, copiedAt)
 			b.SetBytes(int64(len(stateBytes(b, s))))
 			b.ReportAllocs()
-			var size counter
+			var size byteCounter
 			for b.Loop() {
 				size = 0
 				require.NoError(b, Write(&size, sn, about, nil))

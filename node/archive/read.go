@@ -10,9 +10,9 @@ import (
 	"hash"
 	"io"
 
-	"github.com/klauspost/compress/gzip"
-
 	"holdfast/kernel"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // Read reads an archive and calls restore with its metadata and state. restore must read the state to EOF. Its result
@@ -21,7 +21,7 @@ import (
 // Errors from r and restore are wrapped. Read returns kernel.ErrNewerVersion for a newer format, and ErrDamaged for any
 // other input that is not exactly one intact archive.
 func Read(r io.Reader, restore func(meta Meta, state io.Reader) error) (Meta, error) {
-	in := &source{r: r}
+	in := &errorTrackingReader{r: r}
 	meta, err := read(in, restore)
 	if err == nil {
 		return meta, nil
@@ -52,14 +52,14 @@ func Verify(r io.Reader) (Meta, *kernel.SnapshotInfo, error) {
 	return meta, info, nil
 }
 
-// source records its reader's error, so that Read can distinguish an I/O failure from a corrupt archive.
-type source struct {
+// errorTrackingReader records its reader's error, so that Read can distinguish an I/O failure from a corrupt archive.
+type errorTrackingReader struct {
 	r   io.Reader
 	err error
 }
 
 // Read implements io.Reader.
-func (s *source) Read(p []byte) (int, error) {
+func (s *errorTrackingReader) Read(p []byte) (int, error) {
 	n, err := s.r.Read(p)
 	if err != nil && !errors.Is(err, io.EOF) {
 		s.err = err
@@ -98,10 +98,10 @@ func read(in io.Reader, restore func(Meta, io.Reader) error) (meta Meta, err err
 		return meta, damaged("extra file after "+sumsFile, err)
 	}
 	// Read the gzip stream to its end, which verifies the gzip checksum.
-	if err := atPaddedEnd(z); err != nil {
+	if err := expectPadding(z); err != nil {
 		return meta, damaged("after the last file", err)
 	}
-	if err := atEndOrTrailer(raw, sum); err != nil {
+	if err := expectEOFOrTrailer(raw, sum); err != nil {
 		return meta, damaged("after the end of the archive", err)
 	}
 	return meta, nil
@@ -118,30 +118,30 @@ func damaged(what string, cause error) error {
 	return fmt.Errorf("%s: %w: %w", what, ErrDamaged, cause)
 }
 
-var errMore = errors.New("unexpected trailing data")
+var errTrailingData = errors.New("unexpected trailing data")
 
-// atEnd returns an error unless r is at EOF.
-func atEnd(r io.Reader) error {
+// expectEOF returns an error unless r is at EOF.
+func expectEOF(r io.Reader) error {
 	n, err := io.ReadFull(r, make([]byte, 1))
 	switch {
 	case n > 0:
-		return errMore
+		return errTrailingData
 	case errors.Is(err, io.EOF):
 		return nil
 	}
 	return err
 }
 
-// atPaddedEnd is like atEnd, but allows the zero padding that tar(1) appends.
-func atPaddedEnd(r io.Reader) error {
+// expectPadding is like atEnd, but allows the zero padding that tar(1) appends.
+func expectPadding(r io.Reader) error {
 	padding, err := io.ReadAll(io.LimitReader(r, maxPaddingBytes))
 	switch {
 	case err != nil:
 		return err
 	case len(bytes.Trim(padding, "\x00")) > 0:
-		return errMore
+		return errTrailingData
 	}
-	return atEnd(r)
+	return expectEOF(r)
 }
 
 // nextFile advances to the next file, which must have the given name.
@@ -182,7 +182,7 @@ func readState(t *tar.Reader, meta Meta, restore func(Meta, io.Reader) error) (s
 	}
 	h := sha256.New()
 	// A read error at this layer means that the archive itself is corrupt.
-	in := &source{r: io.TeeReader(t, h)}
+	in := &errorTrackingReader{r: io.TeeReader(t, h)}
 	switch err := restore(meta, in); {
 	case in.err != nil:
 		return sum, damaged(stateFile, in.err)
@@ -191,7 +191,7 @@ func readState(t *tar.Reader, meta Meta, restore func(Meta, io.Reader) error) (s
 	case err != nil:
 		return sum, fmt.Errorf("%s: %w", stateFile, err)
 	}
-	if err := atEnd(in); err != nil {
+	if err := expectEOF(in); err != nil {
 		return sum, damaged(stateFile, err)
 	}
 	return [sha256.Size]byte(h.Sum(nil)), nil
@@ -232,13 +232,13 @@ func (t *trailerSum) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// atEndOrTrailer is like atEnd, but allows the trailer of etcd's Snapshot call.
-func atEndOrTrailer(r io.Reader, sum *trailerSum) error {
+// expectEOFOrTrailer is like atEnd, but allows the trailer of etcd's Snapshot call.
+func expectEOFOrTrailer(r io.Reader, sum *trailerSum) error {
 	rest, err := io.ReadAll(io.LimitReader(r, TrailerBlockBytes+sha256.Size))
 	padding := len(rest) - sha256.Size
 	if err == nil && len(rest) > 0 &&
 		(padding < 0 || padding >= TrailerBlockBytes || !bytes.Equal(rest, sum.Sum(make([]byte, padding)))) {
-		return errMore
+		return errTrailingData
 	}
 	return err
 }

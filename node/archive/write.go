@@ -10,9 +10,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/klauspost/compress/gzip"
-
 	"holdfast/kernel"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // ErrStopped is returned by Write when its stop channel is closed.
@@ -45,11 +45,15 @@ func Write(w io.Writer, state *kernel.Snapshot, meta Meta, stop <-chan struct{})
 		return fmt.Errorf("write archive: %w", err)
 	}
 	t := &tarWriter{Writer: tar.NewWriter(z), modTime: meta.Time.Truncate(time.Second), stop: stop}
-	err = t.files(state, meta)
-	for _, finish := range []func() error{t.Close, z.Close, out.Flush} {
-		if err == nil {
-			err = finish()
-		}
+	err = t.writeFiles(state, meta)
+	if err == nil {
+		err = t.Close()
+	}
+	if err == nil {
+		err = z.Close()
+	}
+	if err == nil {
+		err = out.Flush()
 	}
 	if err != nil {
 		return fmt.Errorf("write archive: %w", err)
@@ -59,8 +63,8 @@ func Write(w io.Writer, state *kernel.Snapshot, meta Meta, stop <-chan struct{})
 
 // measure sets the size of the state in meta and chooses the compression level.
 func measure(state *kernel.Snapshot, meta *Meta) (level int, err error) {
-	var plain, small counter
-	z, err := gzip.NewWriterLevel(&small, gzip.BestSpeed)
+	var plain, compressed byteCounter
+	z, err := gzip.NewWriterLevel(&compressed, gzip.BestSpeed)
 	if err != nil {
 		return 0, err
 	}
@@ -73,17 +77,17 @@ func measure(state *kernel.Snapshot, meta *Meta) (level int, err error) {
 	if err = errors.Join(err, z.Close()); err != nil {
 		return 0, err
 	}
-	if float64(small) <= maxRatio*float64(plain) {
+	if float64(compressed) <= maxRatio*float64(plain) {
 		return gzip.BestSpeed, nil
 	}
 	return gzip.NoCompression, nil
 }
 
-type counter int64
+type byteCounter int64
 
 // Write implements io.Writer.
-func (c *counter) Write(p []byte) (int, error) {
-	*c += counter(len(p))
+func (c *byteCounter) Write(p []byte) (int, error) {
+	*c += byteCounter(len(p))
 	return len(p), nil
 }
 
@@ -102,16 +106,16 @@ type tarWriter struct {
 	stop    <-chan struct{}
 }
 
-func (t *tarWriter) files(state *kernel.Snapshot, meta Meta) error {
+func (t *tarWriter) writeFiles(state *kernel.Snapshot, meta Meta) error {
 	metaJSON, err := json.Marshal(&meta)
 	if err != nil {
 		return err
 	}
 	metaJSON = append(metaJSON, '\n')
-	if err := t.file(metaFile, metaJSON); err != nil {
+	if err := t.writeFile(metaFile, metaJSON); err != nil {
 		return err
 	}
-	if err := t.begin(stateFile, meta.Size); err != nil {
+	if err := t.beginFile(stateFile, meta.Size); err != nil {
 		return err
 	}
 	sum := sha256.New()
@@ -125,15 +129,15 @@ func (t *tarWriter) files(state *kernel.Snapshot, meta Meta) error {
 	if err != nil {
 		return err
 	}
-	return t.file(sumsFile, appendSums(nil, sha256.Sum256(metaJSON), [sha256.Size]byte(sum.Sum(nil))))
+	return t.writeFile(sumsFile, appendSums(nil, sha256.Sum256(metaJSON), [sha256.Size]byte(sum.Sum(nil))))
 }
 
-func (t *tarWriter) begin(name string, size int64) error {
+func (t *tarWriter) beginFile(name string, size int64) error {
 	return t.WriteHeader(&tar.Header{Typeflag: tar.TypeReg, Name: name, Size: size, Mode: 0o600, ModTime: t.modTime})
 }
 
-func (t *tarWriter) file(name string, content []byte) error {
-	if err := t.begin(name, int64(len(content))); err != nil {
+func (t *tarWriter) writeFile(name string, content []byte) error {
+	if err := t.beginFile(name, int64(len(content))); err != nil {
 		return err
 	}
 	_, err := t.Write(content)

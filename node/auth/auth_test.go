@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/transport/fair"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func basic(name, password string) []byte {
@@ -24,7 +24,7 @@ var client = fair.Client{Host: "127.0.0.1"}
 
 // A user authenticates by name and password until the password changes or the user is deleted. The second check uses
 // the cache.
-func TestUser(t *testing.T) {
+func TestPasswordAuthentication(t *testing.T) {
 	c := NewChecker()
 	hash, err := c.Hash("a:b", client)
 	require.NoError(t, err)
@@ -37,10 +37,10 @@ func TestUser(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, "ann", u.Name())
 	}
-	c.turns.Running = 0 // nothing can be computed now
+	c.queue.Running = 0 // nothing can be computed now
 	_, err = c.Identify(a, basic("ann", "a:b"), client)
 	require.NoError(t, err)
-	c.turns.Running = 1
+	c.queue.Running = 1
 	for name, header := range map[string][]byte{
 		"another password": basic("ann", "a"), "another user": basic("bob", "a:b"), "another scheme": []byte("Bearer abc"),
 		"no base64": []byte("Basic !!!"), "no colon": []byte("Basic YQ=="),
@@ -50,7 +50,7 @@ func TestUser(t *testing.T) {
 	}
 	for _, changed := range []*kernel.Access{
 		a.WithoutUser("ann"),
-		a.WithUser(kernel.User{Name: "ann", Password: hashOf("new")}),
+		a.WithUser(kernel.User{Name: "ann", Password: hashPassword("new")}),
 		a.WithUser(kernel.User{Name: "ann", Password: "damaged"}),
 	} {
 		_, err := c.Identify(changed, basic("ann", "a:b"), client)
@@ -59,10 +59,10 @@ func TestUser(t *testing.T) {
 }
 
 // Any number of concurrent requests with the same password share one check.
-func TestOnePasswordIsCheckedOnce(t *testing.T) {
+func TestConcurrentChecksAreDeduplicated(t *testing.T) {
 	c := NewChecker()
-	a := (&kernel.Access{}).WithUser(kernel.User{Name: "ann", Password: hashOf("secret")})
-	c.turns.Running = 0 // nothing can be computed yet
+	a := (&kernel.Access{}).WithUser(kernel.User{Name: "ann", Password: hashPassword("secret")})
+	c.queue.Running = 0 // nothing can be computed yet
 	failed := make(chan error, 2*MaxWaitingPerClient)
 	for range cap(failed) {
 		go func() {
@@ -71,7 +71,7 @@ func TestOnePasswordIsCheckedOnce(t *testing.T) {
 		}()
 	}
 	require.Eventually(t, func() bool { return c.Waiting().Now == 1 }, limit, tick)
-	c.turns.Release()
+	c.queue.Release()
 	for range cap(failed) {
 		require.NoError(t, <-failed)
 	}
@@ -79,13 +79,13 @@ func TestOnePasswordIsCheckedOnce(t *testing.T) {
 }
 
 // A user occupies one entry of the cache, however the header is spelled and however often the password changes.
-func TestVerifiedLimit(t *testing.T) {
+func TestCacheHasOneEntryPerUser(t *testing.T) {
 	c := NewChecker()
-	a := (&kernel.Access{}).WithUser(kernel.User{Name: "bob", Password: hashOf("p")})
+	a := (&kernel.Access{}).WithUser(kernel.User{Name: "bob", Password: hashPassword("p")})
 	_, err := c.Identify(a, basic("bob", "p"), client)
 	require.NoError(t, err)
 	for _, password := range []string{"old", "new"} {
-		a = a.WithUser(kernel.User{Name: "ann", Password: hashOf(password)})
+		a = a.WithUser(kernel.User{Name: "ann", Password: hashPassword(password)})
 		for _, scheme := range []string{"basic", "BASIC", "Basic"} {
 			_, err := c.Identify(a, append([]byte(scheme), basic("ann", password)[len(scheme):]...), client)
 			require.NoError(t, err)
@@ -106,7 +106,7 @@ func FuzzParseBasic(f *testing.F) {
 }
 
 // A token grants its role's permissions until it expires or is revoked. Its text needs no URL escaping.
-func TestToken(t *testing.T) {
+func TestTokenAuthentication(t *testing.T) {
 	c := NewChecker()
 	valid, text := NewToken("dev", time.Now().Add(time.Hour))
 	expired, old := NewToken("dev", time.Now())
@@ -130,7 +130,7 @@ func TestToken(t *testing.T) {
 
 // Only the writer of the proof file is the owner, and only until the file is removed. Reading the file reveals nothing,
 // and a planted symlink is not followed.
-func TestOwner(t *testing.T) {
+func TestOwnerProof(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "owner")
 	victim := filepath.Join(t.TempDir(), "victim")
 	require.NoError(t, os.WriteFile(victim, []byte("untouched"), 0o600))
@@ -167,18 +167,18 @@ func TestTokenID(t *testing.T) {
 }
 
 // A client whose queue is full cannot test passwords against the cache.
-func TestCacheIsNoOracle(t *testing.T) {
+func TestThrottledClientCannotUseCache(t *testing.T) {
 	c := NewChecker()
 	guesser := fair.Client{Host: "guesser"}
-	a := new(kernel.Access).WithUser(kernel.User{Name: "root", Password: hashOf("right")})
+	a := new(kernel.Access).WithUser(kernel.User{Name: "root", Password: hashPassword("right")})
 	_, err := c.Identify(a, basic("root", "right"), fair.Client{})
 	require.NoError(t, err)
 
-	c.turns.Running = 1
-	c.turns.WaitingPerClient = 1
-	require.True(t, c.turns.Acquire(guesser))
+	c.queue.Running = 1
+	c.queue.WaitingPerClient = 1
+	require.True(t, c.queue.Acquire(guesser))
 	waited := make(chan bool)
-	go func() { waited <- c.turns.Acquire(guesser) }()
+	go func() { waited <- c.queue.Acquire(guesser) }()
 	require.Eventually(t, func() bool { return c.Waiting().Now == 1 }, time.Minute, time.Millisecond)
 	for _, password := range []string{"wrong", "right"} {
 		_, err = c.Identify(a, basic("root", password), guesser)
@@ -186,6 +186,6 @@ func TestCacheIsNoOracle(t *testing.T) {
 	}
 	_, err = c.Identify(a, basic("root", "right"), fair.Client{Host: "other"})
 	assert.NoError(t, err)
-	c.turns.Release()
+	c.queue.Release()
 	require.True(t, <-waited)
 }

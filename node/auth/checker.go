@@ -13,11 +13,11 @@ import (
 	"strings"
 	"sync"
 
-	"golang.org/x/sync/singleflight"
-
 	"holdfast/kernel"
 	"holdfast/node/replica"
 	"holdfast/transport/fair"
+
+	"golang.org/x/sync/singleflight"
 )
 
 var (
@@ -40,7 +40,7 @@ const (
 // Checker verifies credentials. It is safe for concurrent use.
 type Checker struct {
 	key   [sha256.Size]byte // random key for sum, so that no fast unkeyed password hash is kept in memory
-	turns fair.Queue
+	queue fair.Queue
 	// checks deduplicates concurrent checks of the same credentials.
 	checks singleflight.Group
 
@@ -52,7 +52,7 @@ type Checker struct {
 func NewChecker() *Checker {
 	running := max(1, min(maxRunning, runtime.GOMAXPROCS(0)/2)) // leaves half of the CPUs to other requests
 	c := &Checker{
-		turns:    fair.Queue{Running: running, Waiting: MaxWaiting, WaitingPerClient: MaxWaitingPerClient},
+		queue:    fair.Queue{Running: running, Waiting: MaxWaiting, WaitingPerClient: MaxWaitingPerClient},
 		verified: map[[sha256.Size]byte]Identity{},
 	}
 	_, _ = rand.Read(c.key[:]) // never fails
@@ -61,17 +61,17 @@ func NewChecker() *Checker {
 
 // Waiting returns the number of requests queued for a password check.
 func (c *Checker) Waiting() replica.Gauge {
-	waiting, rejected := c.turns.Load()
+	waiting, rejected := c.queue.Load()
 	return replica.Gauge{Now: uint64(waiting), Limit: MaxWaiting, Rejected: rejected}
 }
 
 // Hash returns the hash to store for password. client identifies the requester for fair queuing.
 func (c *Checker) Hash(password string, client fair.Client) (string, error) {
-	if !c.turns.Acquire(client) {
+	if !c.queue.Acquire(client) {
 		return "", ErrBusy
 	}
-	defer c.turns.Release()
-	return hashOf(password), nil
+	defer c.queue.Release()
+	return hashPassword(password), nil
 }
 
 // Identify authenticates the password or token in an Authorization header. An empty header identifies a guest.
@@ -93,21 +93,21 @@ func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.C
 func (c *Checker) Verify(a *kernel.Access, name, password string, client fair.Client) (Identity, error) {
 	// Reject before checking the cache. Otherwise a throttled client could test guesses against it without the cost of
 	// hashing.
-	if c.turns.Rejects(client) {
+	if c.queue.Rejects(client) {
 		return Identity{}, ErrBusy
 	}
 	sum := c.sum(name, password)
-	if user, ok := c.remembered(a, sum); ok {
+	if user, ok := c.cached(a, sum); ok {
 		return user, nil
 	}
 	// Concurrent requests with the same credentials share one check.
 	check := strconv.FormatUint(a.Revision, 10) + " " + string(sum[:])
 	user, err, _ := c.checks.Do(check, func() (any, error) {
-		if !c.turns.Acquire(client) {
+		if !c.queue.Acquire(client) {
 			return Identity{}, ErrBusy
 		}
-		defer c.turns.Release()
-		if user, ok := c.remembered(a, sum); ok { // another check completed while this one was queued
+		defer c.queue.Release()
+		if user, ok := c.cached(a, sum); ok { // another check completed while this one was queued
 			return user, nil
 		}
 		return c.verify(a, name, password, sum)
@@ -118,11 +118,11 @@ func (c *Checker) Verify(a *kernel.Access, name, password string, client fair.Cl
 // verify checks a user's password and, if it is correct, caches the identity under sum.
 func (c *Checker) verify(a *kernel.Access, name, password string, sum [sha256.Size]byte) (Identity, error) {
 	u := a.User(name)
-	hash := unknownUser
+	hash := unknownUserHash
 	if u != nil && u.Password != "" {
 		hash = u.Password
 	}
-	if !matches(hash, password) || hash == unknownUser {
+	if !passwordMatches(hash, password) || hash == unknownUserHash {
 		return Identity{}, ErrWrong
 	}
 	c.mu.Lock()
@@ -133,7 +133,7 @@ func (c *Checker) verify(a *kernel.Access, name, password string, sum [sha256.Si
 	return user, nil
 }
 
-func (c *Checker) remembered(a *kernel.Access, sum [sha256.Size]byte) (user Identity, ok bool) {
+func (c *Checker) cached(a *kernel.Access, sum [sha256.Size]byte) (user Identity, ok bool) {
 	c.mu.RLock()
 	user, ok = c.verified[sum]
 	c.mu.RUnlock()

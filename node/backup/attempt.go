@@ -12,10 +12,8 @@ import (
 	"time"
 )
 
-const (
-	// maxAttempts is the number of interrupted attempts after which a backup ID is rejected at a location.
-	maxAttempts = 9
-)
+// maxAttempts is the number of interrupted attempts after which a backup ID is rejected at a location.
+const maxAttempts = 9
 
 // attempt is a marker file that a backup writes first and removes last. It identifies the files left by a member that
 // was killed.
@@ -27,7 +25,7 @@ type attempt struct {
 	BackupID string `json:"backup_id"`
 	// Writer is a random ID stored in every file of the attempt, because file names can collide between backups.
 	Writer string `json:"writer"`
-	// Member identifies the member that made the attempt. It may be empty; see Backups.Create.
+	// Member identifies the member that made the attempt. It may be empty; see Creator.Create.
 	Member  string    `json:"member"`
 	Started time.Time `json:"started"`
 
@@ -38,9 +36,10 @@ func attemptName(id string, number int) string {
 	return url.PathEscape(id) + "-attempt-" + strconv.Itoa(number) + ".json"
 }
 
-// part returns the backup ID as it appears in the attempt's file names. It appends a comma and the attempt number for a
-// retry, or if a table's metadata file would otherwise be named like a manifest. An escaped ID never contains a comma.
-func (a *attempt) part() string {
+// fileID returns the backup ID as it appears in the attempt's file names. It appends a comma and the attempt number for
+// a retry, or if a table's metadata file would otherwise be named like a manifest. An escaped ID never contains a
+// comma.
+func (a *attempt) fileID() string {
 	id := url.PathEscape(a.BackupID)
 	if a.number == 1 && !strings.HasSuffix("-"+id+metadataSuffix, manifestSuffix) {
 		return id
@@ -50,7 +49,7 @@ func (a *attempt) part() string {
 
 // readAttempt reads the attempt file with the given number. It returns nil if the file does not exist.
 func readAttempt(ctx context.Context, s Storage, id string, number int) (*attempt, error) {
-	content, err := readSmall(ctx, s, attemptName(id, number))
+	content, err := readMetadataFile(ctx, s, attemptName(id, number))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
@@ -65,29 +64,6 @@ func readAttempt(ctx context.Context, s Storage, id string, number int) (*attemp
 	return a, nil
 }
 
-// begin writes the attempt file. Earlier attempts by this member are no longer running, so their files are removed
-// first to free disk space.
-func (w *creation) begin() error {
-	for w.number = 1; w.number <= maxAttempts; w.number++ {
-		old, err := readAttempt(w.ctx, w, w.BackupID, w.number)
-		switch {
-		case err != nil:
-		case old == nil:
-			err = w.json(attemptName(w.BackupID, w.number), &w.attempt)
-			if !errors.Is(err, fs.ErrExist) {
-				return err
-			}
-		case old.Member == w.Member && w.Member != "":
-			err = old.discard(w.ctx, w)
-		}
-		if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, fs.ErrExist) {
-			return err
-		}
-	}
-	return reject("backup %q: %d previous attempts were interrupted; delete the files in %s whose names contain the backup ID, or choose another backup_id",
-		w.BackupID, maxAttempts, w.location)
-}
-
 // discard removes the files of an attempt that can no longer complete. It keeps the attempt file, because the storage
 // service may still complete a dead member's last request.
 func (a *attempt) discard(ctx context.Context, s Storage) error {
@@ -96,7 +72,7 @@ func (a *attempt) discard(ctx context.Context, s Storage) error {
 		return err
 	}
 	for _, suffix := range []string{shardSuffix, metadataSuffix} {
-		files, err := s.Find(ctx, "-"+a.part()+suffix, false)
+		files, err := s.Find(ctx, "-"+a.fileID()+suffix, false)
 		if err != nil {
 			return err
 		}
@@ -114,8 +90,8 @@ func (a *attempt) discard(ctx context.Context, s Storage) error {
 	return nil
 }
 
-// tidy removes all attempt files of a completed backup, and the data files of every attempt except writer's.
-func tidy(ctx context.Context, s Storage, id, writer string) error {
+// removeAttempts removes all attempt files of a completed backup, and the data files of every attempt except writer's.
+func removeAttempts(ctx context.Context, s Storage, id, writer string) error {
 	for number := 1; number <= maxAttempts; number++ {
 		a, err := readAttempt(ctx, s, id, number)
 		if err == nil && a != nil && a.Writer != writer {
@@ -134,7 +110,7 @@ func tidy(ctx context.Context, s Storage, id, writer string) error {
 // writerOf returns the writer ID stored in a shard or table metadata file.
 func writerOf(ctx context.Context, s Storage, name string) (string, error) {
 	if strings.HasSuffix(name, metadataSuffix) {
-		content, err := readSmall(ctx, s, name)
+		content, err := readMetadataFile(ctx, s, name)
 		if err != nil {
 			return "", err
 		}
@@ -144,9 +120,9 @@ func writerOf(ctx context.Context, s Storage, name string) (string, error) {
 		}
 		return m.Writer, nil
 	}
-	var a about
-	err := openShard(ctx, s, name, func(r *shardReader, _ *countedHash) (err error) {
-		a, err = r.about()
+	var a shardHeader
+	err := openShard(ctx, s, name, func(r *shardReader, _ *hashingStream) (err error) {
+		a, err = r.readHeader()
 		return err
 	})
 	return a.Writer, err

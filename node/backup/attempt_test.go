@@ -10,10 +10,10 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/kernel"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
 )
 
 var errDead = errors.New("this member was killed")
@@ -55,14 +55,14 @@ func (s *mortal) Remove(ctx context.Context, name string) error {
 
 // createMortal makes the backup n as a member whose storage is a mortal one.
 func (f *fixture) createMortal(member string, v *kernel.View, files int, then func()) error {
-	b := &Backups{Logf: f.t.Logf}
-	b.Locations.S3 = func(context.Context, string, string) (Storage, error) {
+	b := &Creator{}
+	b.Locations.S3 = openerFunc(func(context.Context, string, string) (Storage, error) {
 		s, err := openDirectory(f.Locations.Dirs, f.dir, "mortal"+member)
 		if err != nil {
 			return nil, err
 		}
 		return &mortal{directory: s.(*directory), left: files, then: then}, nil
-	}
+	})
 	_, err := b.Create(f.t.Context(), member, Request{BackupID: "n", Location: "s3://x/"},
 		func(context.Context) (*kernel.View, error) { return v, nil })
 	return err
@@ -78,8 +78,8 @@ const viewFiles = 9 // in a backup of someView
 
 // After a member is killed, any member can retry the backup immediately. The first attempt's files are removed, and
 // other backups are unaffected.
-func TestRepeatedAfterAKill(t *testing.T) {
-	v := someView(t)
+func TestRetryAfterCrash(t *testing.T) {
+	v := sampleView(t)
 	for files := range viewFiles + 1 {
 		for _, member := range []string{"same", "other"} {
 			f := newFixture(t)
@@ -105,8 +105,8 @@ func TestRepeatedAfterAKill(t *testing.T) {
 
 // A concurrent attempt's files are kept until the backup is complete. That attempt is then rejected and removes only
 // its own files.
-func TestTwoWriters(t *testing.T) {
-	v := someView(t)
+func TestConcurrentAttempts(t *testing.T) {
+	v := sampleView(t)
 	later := viewOf(t, set("/users/a", "later"))
 	for files := 1; files <= viewFiles; files++ {
 		f := newFixture(t)
@@ -131,9 +131,9 @@ func TestTwoWriters(t *testing.T) {
 
 // A backup is complete once its manifest exists, even if the member is then killed. The next attempt removes the
 // leftover attempt file.
-func TestKilledAfterTheManifest(t *testing.T) {
+func TestCrashAfterManifestIsWritten(t *testing.T) {
 	f := newFixture(t)
-	require.NoError(t, f.createAs("a", someView(t)))
+	require.NoError(t, f.createAs("a", sampleView(t)))
 	files := f.files()
 	s, err := f.Locations.open(t.Context(), f.location, "")
 	require.NoError(t, err)
@@ -141,7 +141,7 @@ func TestKilledAfterTheManifest(t *testing.T) {
 	require.NoError(t, errors.Join(err, s.Close()))
 	require.NoError(t, os.WriteFile(filepath.Join(f.dir, attemptName("n", 1)),
 		[]byte(`{"backup_id":"n","writer":"`+writer+`"}`), 0o600))
-	assert.ErrorContains(t, f.createAs("b", someView(t)), "already exists")
+	assert.ErrorContains(t, f.createAs("b", sampleView(t)), "already exists")
 	assert.Equal(t, files, f.files())
 }
 
@@ -151,13 +151,13 @@ func TestTooManyAttempts(t *testing.T) {
 	for number := 1; number <= maxAttempts; number++ {
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, attemptName("n", number)), []byte("?"), 0o600))
 	}
-	assert.ErrorContains(t, f.createAs("a", someView(t)),
+	assert.ErrorContains(t, f.createAs("a", sampleView(t)),
 		"9 previous attempts were interrupted; delete the files in "+f.location)
 	assert.Len(t, f.files(), maxAttempts)
 }
 
 // On file systems without links a file of the same name is not replaced either.
-func TestRenameReplacesNothing(t *testing.T) {
+func TestRenameDoesNotOverwrite(t *testing.T) {
 	f := newFixture(t)
 	s, err := openDirectory(f.Locations.Dirs, f.dir, "w")
 	require.NoError(t, err)
@@ -200,15 +200,15 @@ func (s *deaf) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 
 // If a file's creation has an unknown outcome, the backup either completes or is removed entirely. If the manifest's
 // existence cannot be determined, the files are kept.
-func TestUnknownOutcome(t *testing.T) {
-	v := someView(t)
+func TestCreateFileWithUnknownOutcome(t *testing.T) {
+	v := sampleView(t)
 	for files := 1; files <= viewFiles; files++ {
 		for _, gone := range []bool{false, true} {
 			f := newFixture(t)
-			f.Locations.S3 = func(context.Context, string, string) (Storage, error) {
+			f.Locations.S3 = openerFunc(func(context.Context, string, string) (Storage, error) {
 				s, err := openDirectory(f.Locations.Dirs, f.dir, "w")
 				return &deaf{directory: s.(*directory), left: files, gone: gone}, err
-			}
+			})
 			_, err := f.Create(t.Context(), "m", Request{BackupID: "n", Location: "s3://x/"},
 				func(context.Context) (*kernel.View, error) { return v, nil })
 			switch {

@@ -17,10 +17,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel"
+	"holdfast/node/logs"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
 )
 
 // viewOf returns the view of a state that has applied the commands.
@@ -43,8 +44,8 @@ func set(path, value string) *kernel.KeyCommand {
 	return &kernel.KeyCommand{Op: kernel.OpSet, Path: path, Value: value}
 }
 
-// someView has the tables _root, a, a-b and users.
-func someView(t testing.TB) *kernel.View {
+// sampleView has the tables _root, a, a-b and users.
+func sampleView(t testing.TB) *kernel.View {
 	short := set("/users/short", "lived")
 	short.HasTTL = true
 	short.TTLSeconds = 100
@@ -52,9 +53,17 @@ func someView(t testing.TB) *kernel.View {
 		&kernel.KeyCommand{Op: kernel.OpSet, Path: "/users/empty", Dir: true})
 }
 
+// openerFunc adapts a function to BucketOpener.
+type openerFunc func(ctx context.Context, bucket, prefix string) (Storage, error)
+
+// Open implements BucketOpener.
+func (f openerFunc) Open(ctx context.Context, bucket, prefix string) (Storage, error) {
+	return f(ctx, bucket, prefix)
+}
+
 // fixture creates backups in a directory.
 type fixture struct {
-	*Backups
+	*Creator
 	t        testing.TB
 	dir      string
 	location string
@@ -64,9 +73,9 @@ type fixture struct {
 func newFixture(t testing.TB) *fixture {
 	f := &fixture{t: t, dir: t.TempDir()}
 	f.location = "file://" + f.dir
-	f.Backups = &Backups{
+	f.Creator = &Creator{
 		Locations: Locations{Dirs: []string{f.dir}}, Version: "1.2.3",
-		Logf: func(format string, args ...any) { fmt.Fprintf(&f.logged, format+"\n", args...) },
+		Log: logs.New(logs.Options{Output: &f.logged}),
 	}
 	return f
 }
@@ -127,7 +136,7 @@ func TestRoundTrip(t *testing.T) {
 		files []string // a subset of the expected files
 	}{
 		{"nothing", viewOf(t), []string{"n-cluster-metadata.json", "_root-n-metadata.json", "shard-1-_root-n.tar.zst"}},
-		{"some tables", someView(t), []string{"shard-1-a-b-n.tar.zst", "a-b-n-metadata.json", "shard-1-users-n.tar.zst"}},
+		{"some tables", sampleView(t), []string{"shard-1-a-b-n.tar.zst", "a-b-n-metadata.json", "shard-1-users-n.tar.zst"}},
 		{"several shards", viewOf(t, manyShards...), []string{"shard-1-large-n.tar.zst", "shard-3-large-n.tar.zst"}},
 		{
 			"names that need another",
@@ -152,7 +161,7 @@ func TestRoundTrip(t *testing.T) {
 }
 
 // No directory name causes file names within a backup to collide.
-func TestFilesOfOneBackupDiffer(t *testing.T) {
+func TestFileNamesAreUnique(t *testing.T) {
 	long := strings.Repeat("l", 300)
 	sum := sha256.Sum256([]byte(long))
 	v := viewOf(t, set("/%FF%FE/a", "1"), set("/\xff\xfe/a", "2"), set("/%FF%FE%2F/a", "3"),
@@ -172,36 +181,36 @@ func TestFilesOfOneBackupDiffer(t *testing.T) {
 }
 
 // A backup can include a subset of the tables. A missing table does not prevent the others from being saved.
-func TestNamedTables(t *testing.T) {
+func TestBackupSelectedTables(t *testing.T) {
 	f := newFixture(t)
-	result, err := f.create("n", someView(t), "users", "none", "_root", "none")
+	result, err := f.create("n", sampleView(t), "users", "none", "_root", "none")
 	require.NoError(t, err)
 	assert.Equal(t, &Result{
 		BackupID: "n",
-		Index:    someView(t).Index,
+		Index:    sampleView(t).Index,
 		Tables: []TableResult{
 			{Name: "_root", Status: Completed, Error: ""},
 			{Name: "users", Status: Completed, Error: ""},
 			{Name: "none", Status: Failed, Error: "table not found"},
 		},
 		Status:   Partial,
-		Warnings: []string{omitted},
+		Warnings: []string{omittedDataWarning},
 	}, result)
 	assert.Len(t, f.files(), 5)
 
-	_, err = f.create("m", someView(t), "none")
+	_, err = f.create("m", sampleView(t), "none")
 	assert.ErrorContains(t, err, "none of the specified tables exists")
 	assert.Len(t, f.files(), 5)
 	assert.Equal(t, "n", f.Progress().BackupID, "a refused backup is none")
 }
 
 // Files are never overwritten, even if another backup has colliding names.
-func TestNothingIsOverwritten(t *testing.T) {
+func TestBackupDoesNotOverwriteFiles(t *testing.T) {
 	for _, taken := range []string{"b-c-cluster-metadata.json", "a-b-c-metadata.json", "shard-1-users-b-c.tar.zst"} {
 		t.Run(taken, func(t *testing.T) {
 			f := newFixture(t)
 			require.NoError(t, os.WriteFile(filepath.Join(f.dir, taken), []byte("precious"), 0o600))
-			_, err := f.create("b-c", someView(t))
+			_, err := f.create("b-c", sampleView(t))
 			var rejection *RequestError
 			require.ErrorAs(t, err, &rejection)
 			assert.ErrorContains(t, err, taken+" already exists in "+f.location)
@@ -209,10 +218,10 @@ func TestNothingIsOverwritten(t *testing.T) {
 		})
 	}
 	f := newFixture(t)
-	_, err := f.create("c", someView(t), "a-b")
+	_, err := f.create("c", sampleView(t), "a-b")
 	require.NoError(t, err)
 	before := f.files()
-	_, err = f.create("b-c", someView(t), "a")
+	_, err = f.create("b-c", sampleView(t), "a")
 	require.ErrorContains(t, err, "a-b-c-metadata.json already exists")
 	assert.Equal(t, before, f.files())
 }
@@ -244,16 +253,16 @@ type writerFunc func([]byte) (int, error)
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // A failed or canceled backup leaves no files behind.
-func TestFailureLeavesNothing(t *testing.T) {
+func TestFailedBackupRemovesFiles(t *testing.T) {
 	const files = 9 // in a backup of someView
-	v := someView(t)
+	v := sampleView(t)
 	for _, n := range []int{0, 1, 4, files} { // the attempt file is removed last
 		f := newFixture(t)
 		require.NoError(t, os.Mkdir(filepath.Join(f.dir, "d"), 0o700))
-		f.Locations.S3 = func(ctx context.Context, _, _ string) (Storage, error) {
+		f.Locations.S3 = openerFunc(func(ctx context.Context, _, _ string) (Storage, error) {
 			s, err := f.Locations.open(ctx, f.location, "")
 			return &faulty{Storage: s, left: n, err: syscall.ENOSPC}, err
-		}
+		})
 		_, err := f.Create(t.Context(), "", Request{BackupID: "n", Location: "s3://full/disk"},
 			func(context.Context) (*kernel.View, error) { return v, nil })
 		require.ErrorIs(t, err, syscall.ENOSPC)
@@ -263,10 +272,10 @@ func TestFailureLeavesNothing(t *testing.T) {
 		gone := errors.New("the client is gone")
 		ctx := context.Background()
 		ctx, cancel := context.WithCancelCause(ctx)
-		f.Locations.S3 = func(ctx context.Context, _, _ string) (Storage, error) {
+		f.Locations.S3 = openerFunc(func(ctx context.Context, _, _ string) (Storage, error) {
 			s, err := f.Locations.open(ctx, f.location, "")
 			return &cancelling{Storage: s, left: n, cancel: func() { cancel(gone) }}, err
-		}
+		})
 		_, err = f.Create(ctx, "", Request{BackupID: "n", Location: "s3://slow/disk"},
 			func(context.Context) (*kernel.View, error) { return v, nil })
 		require.ErrorIs(t, err, gone)
@@ -296,7 +305,7 @@ func (s *cancelling) Create(ctx context.Context, name string, write func(io.Writ
 // A location with credentials is rejected without exposing them.
 func TestCredentialsInLocation(t *testing.T) {
 	f := newFixture(t)
-	f.Locations.S3 = func(context.Context, string, string) (Storage, error) { return nil, errors.New("opened") }
+	f.Locations.S3 = openerFunc(func(context.Context, string, string) (Storage, error) { return nil, errors.New("opened") })
 	for _, location := range []string{
 		"s3://KEY:SECRET@bucket/x", "s3://KEY:SEC/RET@bucket/x", "s3://KEY:1/SECRET@bucket/x",
 		"s3://KEY:SEC%RET@bucket/x", "s3://KEY:SEC?RET@bucket/x",
@@ -318,7 +327,7 @@ func TestCredentialsInLocation(t *testing.T) {
 }
 
 // A member runs one backup at a time.
-func TestOneAtATime(t *testing.T) {
+func TestConcurrentBackupIsRejected(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.Create(t.Context(), "", Request{BackupID: "one", Location: f.location},
 		func(context.Context) (*kernel.View, error) {
@@ -331,9 +340,9 @@ func TestOneAtATime(t *testing.T) {
 }
 
 // Any flipped bit in a shard or manifest is detected, as are misplaced files and files from another backup.
-func TestDamage(t *testing.T) {
+func TestCorruptionIsDetected(t *testing.T) {
 	f := newFixture(t)
-	v := someView(t)
+	v := sampleView(t)
 	_, err := f.create("n", v)
 	require.NoError(t, err)
 	_, err = f.create("other", v)
@@ -398,7 +407,7 @@ func TestDamage(t *testing.T) {
 }
 
 // A location must be inside the allowed directories, even after resolving symlinks.
-func TestLocations(t *testing.T) {
+func TestLocationMustBeInAllowedDirs(t *testing.T) {
 	f := newFixture(t)
 	outside := t.TempDir()
 	require.NoError(t, os.Symlink(outside, filepath.Join(f.dir, "out")))
@@ -448,7 +457,7 @@ func TestLocations(t *testing.T) {
 }
 
 // A location is rejected only if its path is invalid. After a disk error, a retry or another member may succeed.
-func TestNameIsWrong(t *testing.T) {
+func TestInvalidPathIsRejected(t *testing.T) {
 	f := newFixture(t)
 	require.NoError(t, os.Symlink("loop", filepath.Join(f.dir, "loop")))
 	root, err := os.OpenRoot(f.dir)
@@ -468,7 +477,7 @@ func TestNameIsWrong(t *testing.T) {
 }
 
 // List returns every backup, ordered by time and not by name.
-func TestListIsComplete(t *testing.T) {
+func TestListSortsByTime(t *testing.T) {
 	f := newFixture(t)
 	const count = 1100
 	for i := range count {
@@ -492,7 +501,7 @@ func TestList(t *testing.T) {
 	top := f.location
 	for _, dir := range []string{"", "/2026/day one%", "/1/2/3/4/5", "/1/2/3/4/5/6"} {
 		f.location = top + strings.ReplaceAll(strings.ReplaceAll(dir, "%", "%25"), " ", "%20")
-		_, err := f.create("n/1", someView(t), "users")
+		_, err := f.create("n/1", sampleView(t), "users")
 		require.NoError(t, err)
 	}
 	for name, content := range map[string]string{
@@ -523,7 +532,7 @@ func TestList(t *testing.T) {
 }
 
 // Backup IDs must be usable in file names.
-func TestIDs(t *testing.T) {
+func TestBackupIDValidation(t *testing.T) {
 	f := newFixture(t)
 	for id, ok := range map[string]bool{
 		"":                       false,
@@ -533,7 +542,7 @@ func TestIDs(t *testing.T) {
 		"../../x":                true,
 		".":                      true,
 	} {
-		_, err := f.create(id, someView(t))
+		_, err := f.create(id, sampleView(t))
 		assert.Equal(t, ok, err == nil, "%s: %v", id, err)
 	}
 	for name := range f.files() {
@@ -543,7 +552,7 @@ func TestIDs(t *testing.T) {
 }
 
 // A hostile shard cannot use up the memory.
-func TestBomb(t *testing.T) {
+func TestDecompressionBomb(t *testing.T) {
 	v := viewOf(t, set("/bomb/a", "1"))
 	f := newFixture(t)
 	_, err := f.create("n", v)
@@ -552,7 +561,7 @@ func TestBomb(t *testing.T) {
 	sw, err := newShardWriter(f.Progress().Started, func(uint64, uint64) {})
 	require.NoError(t, err)
 	n := &kernel.Node{Path: "/bomb/a", Value: strings.Repeat("0", 32<<20), Created: 1, Modified: 1}
-	s, _, err := sw.write(&b, about{
+	s, _, err := sw.write(&b, shardHeader{
 		BackupID:    "n",
 		Table:       "bomb",
 		Directory:   []byte("bomb"),

@@ -3,20 +3,101 @@ package backup
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"iter"
-	"slices"
+	"sync"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/logs"
 )
 
-// cleanupTimeout bounds the removal of files after a backup. A stalled storage request can take 30 seconds.
-const cleanupTimeout = 2 * time.Minute
+// ErrBusy is returned when another backup is running on this member.
+var ErrBusy = errors.New("another backup is in progress on this member")
+
+// The states of a backup and of its tables.
+const (
+	Running   = "running"
+	Completed = "completed"
+	Partial   = "partial"
+	Failed    = "failed"
+)
+
+// Creator creates backups on one member, one at a time. It is safe for concurrent use.
+type Creator struct {
+	// Locations opens backup storage.
+	Locations Locations
+	// Version is the program version recorded in manifests.
+	Version string
+	// Log receives warnings for the operator. It may be nil.
+	Log *logs.Logger
+
+	mu       sync.Mutex
+	progress Progress
+	previous Progress // the previous backup's progress
+}
+
+// Progress describes a member's current or most recent backup.
+type Progress struct {
+	BackupID string `json:"backup_id"`
+	Location string `json:"location"`
+	// Status is Running, Completed, Partial or Failed. It is empty if no backup has run since the member started.
+	Status     string     `json:"status"`
+	Error      string     `json:"error,omitempty"`
+	Started    time.Time  `json:"started"`
+	Ended      *time.Time `json:"ended,omitempty"`
+	TablesDone int        `json:"tables_done"`
+	Tables     int        `json:"tables"`
+	// Keys and Nodes count the items written so far. NodesTotal is the number of nodes in the store.
+	Keys       uint64 `json:"keys_done"`
+	Nodes      uint64 `json:"nodes_done"`
+	NodesTotal uint64 `json:"nodes"`
+}
+
+// Progress returns the progress of the current or most recent backup.
+func (b *Creator) Progress() Progress {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.progress
+}
+
+// begin marks a backup as running. It returns ErrBusy if one is already running.
+func (b *Creator) begin(r Request) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.progress.Status == Running {
+		return ErrBusy
+	}
+	b.previous = b.progress
+	b.progress = Progress{BackupID: r.BackupID, Location: redacted(r.Location), Status: Running, Started: time.Now().UTC()}
+	return nil
+}
+
+func (b *Creator) update(change func(p *Progress)) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	change(&b.progress)
+}
+
+// end records the result. If the request was rejected, it restores the previous backup's progress.
+func (b *Creator) end(status string, err error) {
+	now := time.Now().UTC()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var rejection *RequestError
+	if errors.As(err, &rejection) {
+		b.progress = b.previous
+		return
+	}
+	b.progress.Status = status
+	b.progress.Ended = &now
+	if err != nil {
+		b.progress.Error = err.Error()
+	}
+}
+
+// View returns the state to back up, which must include all writes acknowledged before the call.
+type View func(context.Context) (*kernel.View, error)
 
 // Request specifies a backup.
 type Request struct {
@@ -38,8 +119,8 @@ type Result struct {
 	Warnings []string `json:"warnings"`
 }
 
-// omitted is the warning included in every table backup and restore.
-const omitted = `a table backup contains only keys: it omits users, roles, tokens, secrets, cluster settings and whether authentication is enabled; "holdfast snapshot save" includes them`
+// omittedDataWarning is the warning included in every table backup and restore.
+const omittedDataWarning = `a table backup contains only keys: it omits users, roles, tokens, secrets, cluster settings and whether authentication is enabled; "holdfast snapshot save" includes them`
 
 // TableResult is the outcome for one table.
 type TableResult struct {
@@ -51,7 +132,7 @@ type TableResult struct {
 // Create creates a backup. On error no backup exists, and any files written are either removed or listed in the error.
 // It returns a *RequestError for an invalid request, ErrBusy, or an error from the view or the storage. member, if not
 // empty, must identify this member uniquely across clusters.
-func (b *Backups) Create(ctx context.Context, member string, r Request, view View) (*Result, error) {
+func (b *Creator) Create(ctx context.Context, member string, r Request, view View) (*Result, error) {
 	if err := checkID(r.BackupID); err != nil {
 		return nil, err
 	}
@@ -61,14 +142,14 @@ func (b *Backups) Create(ctx context.Context, member string, r Request, view Vie
 	result, err := b.create(ctx, member, r, view)
 	if err != nil {
 		b.end(Failed, err)
-		b.Logf("backup %q to %.200s: %v", r.BackupID, redacted(r.Location), err)
+		b.Log.Warnf("backup %q to %.200s: %v", r.BackupID, redacted(r.Location), err)
 		return nil, err
 	}
 	b.end(result.Status, nil)
 	return result, nil
 }
 
-func (b *Backups) create(ctx context.Context, member string, r Request, view View) (_ *Result, err error) {
+func (b *Creator) create(ctx context.Context, member string, r Request, view View) (_ *Result, err error) {
 	now := time.Now().UTC()
 	writer := rand.Text()
 	s, err := b.Locations.open(ctx, r.Location, writer)
@@ -91,9 +172,13 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 		p.Tables = len(tables)
 		p.NodesTotal = uint64(v.Len())
 	})
-	w := &creation{
-		Storage: s, ctx: ctx, view: v, location: r.Location, logf: b.Logf,
-		attempt: attempt{BackupID: r.BackupID, Writer: writer, Member: member, Started: now},
+	w := &backupWriter{
+		storage:  s,
+		ctx:      ctx,
+		view:     v,
+		location: r.Location,
+		log:      b.Log,
+		attempt:  attempt{BackupID: r.BackupID, Writer: writer, Member: member, Started: now},
 		manifest: Manifest{
 			BackupID:        r.BackupID,
 			Timestamp:       now.Truncate(time.Second),
@@ -116,7 +201,7 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 		return nil, err
 	}
 	if err := w.write(tables, func() { b.update(func(p *Progress) { p.TablesDone++ }) }); err != nil {
-		return nil, w.undo(err)
+		return nil, w.rollback(err)
 	}
 	result := newResult(&w.manifest, tables, missing)
 	if n := v.V3.Keys.Len(); n > 0 {
@@ -128,7 +213,7 @@ func (b *Backups) create(ctx context.Context, member string, r Request, view Vie
 }
 
 func newResult(m *Manifest, tables []table, missing []string) *Result {
-	result := &Result{BackupID: m.BackupID, Index: m.Index, Status: Completed, Warnings: []string{omitted}}
+	result := &Result{BackupID: m.BackupID, Index: m.Index, Status: Completed, Warnings: []string{omittedDataWarning}}
 	if m.AuthEnabled {
 		result.Warnings = append(result.Warnings,
 			"authentication is enabled on this cluster, but a new cluster restored from this backup will be open to all clients")
@@ -141,225 +226,4 @@ func newResult(m *Manifest, tables []table, missing []string) *Result {
 		result.Tables = append(result.Tables, TableResult{Name: name, Status: Failed, Error: "table not found"})
 	}
 	return result
-}
-
-// creation writes the files of one backup.
-type creation struct {
-	Storage
-	attempt
-	ctx      context.Context
-	view     *kernel.View
-	location string
-	shards   *shardWriter
-	manifest Manifest
-	created  []string
-	unsure   string // a file whose creation failed but that may exist anyway
-	logf     func(format string, args ...any)
-}
-
-// write writes all files of the backup. It first checks for name collisions in order to fail early.
-func (w *creation) write(tables []table, done func()) error {
-	if err := w.checkNew(); err != nil {
-		return err
-	}
-	if err := w.begin(); err != nil {
-		return err
-	}
-	var names []string
-	for _, t := range tables {
-		names = append(names, metadataName(t.name, w.part()), shardName(1, t.name, w.part()))
-	}
-	for _, name := range names {
-		if taken, err := exists(w.ctx, w, name); err != nil {
-			return err
-		} else if taken {
-			return w.taken(name)
-		}
-	}
-	for _, t := range tables {
-		if err := w.table(t); err != nil {
-			return err
-		}
-		done()
-	}
-	var err error
-	if w.manifest.SHA256, err = w.manifest.sum(); err != nil {
-		return err
-	}
-	if err := w.complete(); err != nil {
-		return err
-	}
-	w.tidy(w.Writer)
-	return nil
-}
-
-// complete creates the manifest. After a storage error it checks whether the manifest exists anyway, because the files
-// of a complete backup must not be removed.
-func (w *creation) complete() error {
-	name := manifestName(w.BackupID)
-	failed := w.json(name, &w.manifest)
-	if failed == nil || errors.Is(failed, fs.ErrExist) {
-		return failed
-	}
-	w.unsure = ""
-	ctx, cancel := w.cleanup()
-	defer cancel()
-	m, err := readManifest(ctx, w, name)
-	switch {
-	case err == nil && m.SHA256 == w.manifest.SHA256:
-		return nil
-	case err == nil || errors.Is(err, fs.ErrNotExist):
-		return failed
-	}
-	w.created = nil
-	return fmt.Errorf("%w; cannot determine whether the backup is complete: %w", failed, err)
-}
-
-// checkNew returns an error if the backup already exists. In that case it also removes leftover attempts, because the
-// member that completed the backup may have been killed before cleaning up.
-func (w *creation) checkNew() error {
-	name := manifestName(w.BackupID)
-	m, err := readManifest(w.ctx, w, name)
-	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil
-	case errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion):
-		return w.taken(name)
-	case err != nil:
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	if len(m.Tables) > 0 && len(m.Tables[0].Shards) > 0 {
-		if writer, err := writerOf(w.ctx, w, m.Tables[0].Shards[0].File); err == nil && writer != "" {
-			w.tidy(writer)
-		}
-	}
-	return w.taken(name)
-}
-
-// tidy removes leftover attempts after writer has completed the backup.
-func (w *creation) tidy(writer string) {
-	ctx, cancel := w.cleanup()
-	defer cancel()
-	if err := tidy(ctx, w, w.BackupID, writer); err != nil {
-		w.logf("backup %q is complete, but files from earlier attempts could not be removed from %.200s: %v",
-			w.BackupID, w.location, err)
-	}
-}
-
-// cleanup returns a context for removing files. It expires after cleanupTimeout, but is not canceled when the client
-// disconnects.
-func (w *creation) cleanup() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(w.ctx), cleanupTimeout)
-}
-
-func (w *creation) taken(name string) error {
-	return &RequestError{
-		Message: fmt.Sprintf(
-			"%s already exists in %s, and backup files are never overwritten; choose another backup_id or location",
-			name, w.location),
-		cause: fs.ErrExist,
-	}
-}
-
-// create creates a file and records it for undo.
-func (w *creation) create(name string, write func(io.Writer) error) error {
-	err := w.Create(w.ctx, name, write)
-	switch {
-	case errors.Is(err, fs.ErrExist):
-		return w.taken(name)
-	case err != nil:
-		w.unsure = name
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	w.created = append(w.created, name)
-	return nil
-}
-
-// json creates a file that contains v encoded as JSON.
-func (w *creation) json(name string, v any) error {
-	content, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return w.create(name, func(to io.Writer) error {
-		_, err := to.Write(append(content, '\n'))
-		return err
-	})
-}
-
-// table writes a table and adds it to the manifest.
-func (w *creation) table(t table) error {
-	next, stop := iter.Pull(t.nodes(w.view))
-	defer stop()
-	n, _ := next()
-	metadataFile := metadataName(t.name, w.part())
-	about := about{
-		BackupID:    w.BackupID,
-		Table:       t.name,
-		Index:       w.manifest.Index,
-		ClusterTime: w.manifest.ClusterTime,
-		Writer:      w.Writer,
-	}
-	if t.dir != "" {
-		about.Directory = []byte(t.dir[1:])
-	}
-	entry := Table{
-		Name:           t.name,
-		Directory:      about.Directory,
-		BackupLocation: below(w.location, metadataFile),
-		Status:         Completed,
-	}
-	metadata := TableMetadata{Name: t.name, Indexes: map[string]any{}, Writer: w.Writer}
-	for first := true; first || n != nil; first = false {
-		about.Number++
-		name := shardName(about.Number, t.name, w.part())
-		start := pathOf(n)
-		var s Shard
-		if err := w.create(name, func(to io.Writer) (err error) {
-			s, n, err = w.shards.write(to, about, n, next)
-			return err
-		}); err != nil {
-			return err
-		}
-		s.File = name
-		entry.Shards = append(entry.Shards, s)
-		metadata.Shards = append(metadata.Shards, ShardRange{File: name, ByteRange: [2][]byte{start, pathOf(n)}})
-	}
-	entry.ShardCount = len(entry.Shards)
-	w.manifest.Tables = append(w.manifest.Tables, entry)
-	return w.json(metadataFile, &metadata)
-}
-
-func pathOf(n *kernel.Node) []byte {
-	if n == nil {
-		return []byte{}
-	}
-	return []byte(n.Path)
-}
-
-// undo removes the files written so far and returns err, annotated with any that could not be removed. In that case it
-// keeps the attempt file, so that the next attempt can find them.
-func (w *creation) undo(err error) error {
-	ctx, cancel := w.cleanup()
-	defer cancel()
-	left := false
-	if w.unsure != "" {
-		switch writer, failed := writerOf(ctx, w, w.unsure); {
-		case failed == nil && writer == w.Writer:
-			w.created = append(w.created, w.unsure)
-		case failed != nil && !errors.Is(failed, fs.ErrNotExist) && !errors.Is(failed, errDamaged):
-			left = true
-			err = fmt.Errorf("%w; cannot determine whether %s was written: %w", err, w.unsure, failed)
-		}
-	}
-	for i, name := range slices.Backward(w.created) {
-		if i == 0 && left {
-			break
-		}
-		if failed := w.Remove(ctx, name); failed != nil && !errors.Is(failed, fs.ErrNotExist) {
-			left = true
-			err = fmt.Errorf("%w; %s was written and cannot be removed: %w", err, name, failed)
-		}
-	}
-	return err
 }

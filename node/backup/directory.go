@@ -31,7 +31,7 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 	}
 	var unknown error // errors from resolving symlinks
 	for _, dir := range allowed {
-		relative, ok, err := within(dir, name)
+		relative, ok, err := relativePath(dir, name)
 		if !ok {
 			unknown = errors.Join(unknown, err)
 			continue
@@ -52,15 +52,15 @@ func openDirectory(allowed []string, name, writer string) (Storage, error) {
 		if err != nil {
 			if isInvalidPath(err) {
 				err = reject("location %.200s: %v; specify a directory under one of the --backup-dirs: %s",
-					name, plain(err), strings.Join(allowed, ", "))
+					name, stripPath(err), strings.Join(allowed, ", "))
 			} else {
-				err = fmt.Errorf("location %s: %w", name, plain(err))
+				err = fmt.Errorf("location %s: %w", name, stripPath(err))
 			}
 			return nil, errors.Join(err, root.Close())
 		}
 		d := &directory{root: root, path: relative, writer: writer}
 		if writer != "" {
-			if err := d.syncAbove(); err != nil {
+			if err := d.syncAncestors(); err != nil {
 				return nil, errors.Join(fmt.Errorf("location %s: %w", name, err), root.Close())
 			}
 		}
@@ -87,8 +87,8 @@ func OpenDirectory(name, writer string) (Storage, error) {
 	return &directory{root: root, path: ".", writer: writer}, nil
 }
 
-// plain strips the operation and path from an *fs.PathError.
-func plain(err error) error {
+// stripPath strips the operation and path from an *fs.PathError.
+func stripPath(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {
 		return path.Err
@@ -104,8 +104,8 @@ func isInvalidPath(err error) bool {
 		errno == syscall.ENAMETOOLONG || errno == syscall.ELOOP
 }
 
-// within returns the path of name relative to dir. It also tries dir with its symlinks resolved.
-func within(dir, name string) (relative string, ok bool, err error) {
+// relativePath returns the path of name relative to dir. It also tries dir with its symlinks resolved.
+func relativePath(dir, name string) (relative string, ok bool, err error) {
 	if r, err := filepath.Rel(dir, name); err == nil && filepath.IsLocal(r) {
 		return r, true, nil
 	}
@@ -114,7 +114,7 @@ func within(dir, name string) (relative string, ok bool, err error) {
 	case errors.Is(err, fs.ErrNotExist):
 		return "", false, nil
 	case err != nil:
-		return "", false, plain(err)
+		return "", false, stripPath(err)
 	}
 	r, err := filepath.Rel(resolved, name)
 	return r, err == nil && filepath.IsLocal(r), nil
@@ -172,20 +172,20 @@ func (d *directory) rename(temporary, name string) error {
 }
 
 // sync flushes the directory's entries to disk.
-func (d *directory) sync() error { return d.syncNames(d.path) }
+func (d *directory) sync() error { return d.syncDir(d.path) }
 
-// syncAbove syncs all ancestors of the directory, which this process or a crashed one may have just created.
-func (d *directory) syncAbove() error {
+// syncAncestors syncs all ancestors of the directory, which this process or a crashed one may have just created.
+func (d *directory) syncAncestors() error {
 	for name := d.path; name != "."; {
 		name = path.Dir(name)
-		if err := d.syncNames(name); err != nil {
+		if err := d.syncDir(name); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (d *directory) syncNames(dir string) error {
+func (d *directory) syncDir(dir string) error {
 	f, err := d.root.Open(dir)
 	if err != nil {
 		return err

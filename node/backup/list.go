@@ -9,10 +9,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/kernel"
+
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
-
-	"holdfast/kernel"
 )
 
 const (
@@ -26,13 +26,13 @@ const (
 // Listing is the result of List.
 type Listing struct {
 	// Backups is sorted by time, oldest first.
-	Backups []Listed `json:"backups"`
+	Backups []Summary `json:"backups"`
 	// Warnings list the manifests and directories that were skipped, and why.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// Listed describes a backup found by List.
-type Listed struct {
+// Summary describes a backup found by List.
+type Summary struct {
 	BackupID  string    `json:"backup_id"`
 	Timestamp time.Time `json:"timestamp"`
 	Tables    []string  `json:"tables"`
@@ -43,7 +43,7 @@ type Listed struct {
 
 // List recursively lists the backups at a location. It skips corrupt or unreadable entries with a warning. Any other
 // failure is an error. An oversized listing also results in an error rather than being truncated.
-func (b *Backups) List(ctx context.Context, location string) (_ *Listing, err error) {
+func (b *Creator) List(ctx context.Context, location string) (_ *Listing, err error) {
 	s, err := b.Locations.open(ctx, location, "")
 	if err != nil {
 		return nil, err
@@ -53,28 +53,28 @@ func (b *Backups) List(ctx context.Context, location string) (_ *Listing, err er
 	if err != nil {
 		return nil, err
 	}
-	listed, err := readListed(ctx, s, location, files)
+	listed, err := readSummaries(ctx, s, location, files)
 	if err != nil {
 		return nil, err
 	}
-	l := &Listing{Backups: []Listed{}}
+	l := &Listing{Backups: []Summary{}}
 	for i, f := range files {
 		if f.Err != nil {
-			l.Warnings = append(l.Warnings, "skipped "+below(location, f.Name)+": "+plain(f.Err).Error())
+			l.Warnings = append(l.Warnings, "skipped "+joinLocation(location, f.Name)+": "+stripPath(f.Err).Error())
 		} else {
 			l.Backups = append(l.Backups, listed[i])
 		}
 	}
-	slices.SortFunc(l.Backups, func(a, b Listed) int {
+	slices.SortFunc(l.Backups, func(a, b Summary) int {
 		return cmp.Or(a.Timestamp.Compare(b.Timestamp), cmp.Compare(a.BackupID, b.BackupID),
 			cmp.Compare(a.Location, b.Location))
 	})
 	return l, nil
 }
 
-// readListed reads manifests concurrently. It sets Err for each file that is skipped.
-func readListed(ctx context.Context, s Storage, location string, files []File) ([]Listed, error) {
-	listed := make([]Listed, len(files))
+// readSummaries reads manifests concurrently. It sets Err for each file that is skipped.
+func readSummaries(ctx context.Context, s Storage, location string, files []File) ([]Summary, error) {
+	listed := make([]Summary, len(files))
 	memory := semaphore.NewWeighted(MaxManifestBytes)
 	var total atomic.Int64
 	group, ctx := errgroup.WithContext(ctx)
@@ -98,11 +98,11 @@ func readListed(ctx context.Context, s Storage, location string, files []File) (
 			} else if err != nil {
 				return err
 			}
-			listed[i] = Listed{
+			listed[i] = Summary{
 				BackupID:      m.BackupID,
 				Timestamp:     m.Timestamp,
 				Tables:        make([]string, 0, len(m.Tables)),
-				Location:      parent(location, f.Name),
+				Location:      parentLocation(location, f.Name),
 				AntflyVersion: m.AntflyVersion,
 			}
 			for _, t := range m.Tables {

@@ -105,8 +105,9 @@ type ShardRange struct {
 
 func manifestName(id string) string { return url.PathEscape(id) + manifestSuffix }
 
-// tableFile returns the name of a table's file. part is the result of attempt.part. If the name would be too long, the
-// table name is replaced with a comma and its hash. Readers are unaffected, because the manifest lists all shard names.
+// tableFile returns the name of a table's file. part is the result of attempt.fileID. If the name would be too long,
+// the table name is replaced with a comma and its hash. Readers are unaffected, because the manifest lists all shard
+// names.
 func tableFile(prefix, table, part, suffix string) string {
 	name := prefix + url.PathEscape(table) + "-" + part + suffix
 	if len(name) <= maxFileNameBytes {
@@ -134,8 +135,8 @@ func checkID(id string) error {
 // errDamaged indicates a corrupt or invalid backup file.
 var errDamaged = errors.New("corrupt or invalid backup file")
 
-// readSmall reads a manifest, metadata or attempt file into memory.
-func readSmall(ctx context.Context, s Storage, name string) ([]byte, error) {
+// readMetadataFile reads a manifest, metadata or attempt file into memory.
+func readMetadataFile(ctx context.Context, s Storage, name string) ([]byte, error) {
 	f, err := s.Open(ctx, name)
 	if err != nil {
 		return nil, err
@@ -152,7 +153,7 @@ func readSmall(ctx context.Context, s Storage, name string) ([]byte, error) {
 
 // readManifest reads and validates the named manifest.
 func readManifest(ctx context.Context, s Storage, name string) (m *Manifest, err error) {
-	content, err := readSmall(ctx, s, name)
+	content, err := readMetadataFile(ctx, s, name)
 	if err != nil {
 		return nil, err
 	}

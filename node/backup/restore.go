@@ -3,15 +3,47 @@ package backup
 import (
 	"context"
 	"crypto/rand"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
+	"sync"
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/logs"
 )
+
+// ErrRestoring is returned when a restore is already in progress on any member.
+var ErrRestoring = errors.New("another restore is in progress")
+
+// ErrNoResult means that Cancel canceled the restore but could not read its result.
+var ErrNoResult = errors.New("the restore was canceled, but its result could not be read")
+
+// Restorer restores backups, one at a time per cluster. Progress is kept in the replicated state; see
+// [kernel.RestoreJob]. It is safe for concurrent use.
+type Restorer struct {
+	// Locations opens backup storage.
+	Locations Locations
+	// MaxBytes is the maximum uncompressed size of one restore. Zero means no limit.
+	MaxBytes uint64
+	// Log receives warnings for the operator. It may be nil.
+	Log *logs.Logger
+
+	checking sync.Mutex // held while a backup is checked
+}
+
+// Store is the target of a restore.
+type Store interface {
+	// ID returns this member's ID.
+	ID() uint64
+	// View returns a state that includes all acknowledged writes.
+	View(context.Context) (*kernel.View, error)
+	// Restore replaces a table on all members; see replica.Restore.
+	Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error
+	// RestoreStep proposes a step of a restore job. It returns a [kernel.Error] if the state machine rejects the step.
+	RestoreStep(context.Context, kernel.Command) error
+}
 
 // Restore modes, which determine how existing tables are handled.
 const (
@@ -44,7 +76,7 @@ const triggered = "triggered"
 // Start verifies an entire backup and then assigns the restore job to this member; see Resume. On error nothing is
 // changed, unless the error reports an unknown outcome. It returns a *RequestError for an invalid request or backup,
 // ErrRestoring, or an error from the store or the storage.
-func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Store) (*RestoreResult, error) {
+func (r *Restorer) Start(ctx context.Context, request RestoreRequest, store Store) (*RestoreResult, error) {
 	switch request.Mode {
 	case "":
 		request.Mode = FailIfExists
@@ -57,7 +89,7 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 		return nil, ErrRestoring
 	}
 	defer r.checking.Unlock()
-	job := new(recorder)
+	job := new(jobRecorder)
 	p, err := r.check(ctx, request, store, job)
 	if err != nil {
 		return nil, err
@@ -89,56 +121,9 @@ func (r *Restores) Start(ctx context.Context, request RestoreRequest, store Stor
 	return result, nil
 }
 
-const (
-	// minStepBytes is the space reserved in a job's text for each remaining step. It fits any step without an error
-	// message.
-	minStepBytes = 56
-	// maxStepBytes is the maximum size of a step with an error message.
-	maxStepBytes = 64 << 10
-)
-
-// recorder appends steps to a job's text, the size-limited progress record in the replicated state. It reserves space
-// for the remaining steps.
-type recorder struct {
-	kernel.RestoreJob
-	free int // bytes remaining in the job's text
-}
-
-func newRecorder(job kernel.RestoreJob) *recorder {
-	return &recorder{RestoreJob: job, free: kernel.MaxRestoreJobBytes - len(job.Text)}
-}
-
-// record proposes the job's next step on behalf of this member. later is the maximum number of steps that follow. The
-// first step fails with kernel.ErrLimit unless all steps fit. An error message is truncated to the step's share of the
-// free space.
-func (j *recorder) record(ctx context.Context, store Store, next kernel.RestoreStep, s step, later int) error {
-	for message := s.Error; s != (step{}); {
-		text, err := json.Marshal(s)
-		if err != nil {
-			return fmt.Errorf("restore: %w", err)
-		}
-		next.Text = string(text)
-		if message == "" || len(text) <= min(j.free/(later+1), maxStepBytes) {
-			break
-		}
-		message = strings.ToValidUTF8(message[:len(message)*3/4], "")
-		s.Error = message + "..."
-	}
-	if need := len(next.Text) + later*minStepBytes; need > j.free && s.Begun != nil {
-		return fmt.Errorf("progress record of %d bytes is %w of %d", need, kernel.ErrLimit, j.free)
-	}
-	next.Member = store.ID()
-	if err := store.RestoreStep(ctx, j.Next(next)); err != nil {
-		return err
-	}
-	j.Revision++
-	j.free -= len(next.Text)
-	return nil
-}
-
 // check verifies that a restore can complete, and prepares the first step of the job.
-func (r *Restores) check(
-	ctx context.Context, request RestoreRequest, store Store, job *recorder,
+func (r *Restorer) check(
+	ctx context.Context, request RestoreRequest, store Store, job *jobRecorder,
 ) (_ *RestoreProgress, err error) {
 	s, err := r.Locations.openSource(ctx, request.Location, request.BackupID)
 	if err != nil {
@@ -149,11 +134,11 @@ func (r *Restores) check(
 	if err != nil {
 		return nil, err
 	}
-	view, err := waitForEnd(ctx, store)
+	view, err := waitForPreviousRestore(ctx, store)
 	if err != nil {
 		return nil, err
 	}
-	*job = *newRecorder(kernel.RestoreJob{ID: rand.Text()})
+	*job = *newJobRecorder(kernel.RestoreJob{ID: rand.Text()})
 	if view.Job != nil {
 		job.Revision = view.Job.Revision
 	}
@@ -161,7 +146,7 @@ func (r *Restores) check(
 		BackupID: request.BackupID, Location: request.Location, Mode: request.Mode,
 		Status: Running, Started: time.Now().UTC(), Tables: []TableProgress{},
 	}
-	p.Warnings = []string{omitted}
+	p.Warnings = []string{omittedDataWarning}
 	if s.manifest.AuthEnabled && !view.Access.Enabled {
 		p.Warnings = append(p.Warnings,
 			`authentication was enabled when this backup was created, but is disabled on this cluster, so all clients can access the restored keys; create users and run "holdfast auth enable"`)
@@ -178,10 +163,10 @@ const (
 	endPoll    = 5 * time.Millisecond
 )
 
-// waitForEnd returns a linearizable view in which no restore is in progress. If a running restore has replaced all its
-// tables, clients consider it finished, so waitForEnd waits up to endTimeout for its final step. Any other running
-// restore results in ErrRestoring.
-func waitForEnd(ctx context.Context, store Store) (*kernel.View, error) {
+// waitForPreviousRestore returns a linearizable view in which no restore is in progress. If a running restore has
+// replaced all its tables, clients consider it finished, so waitForEnd waits up to endTimeout for its final step. Any
+// other running restore results in ErrRestoring.
+func waitForPreviousRestore(ctx context.Context, store Store) (*kernel.View, error) {
 	for deadline := time.Now().Add(endTimeout); ; time.Sleep(endPoll) {
 		view, err := store.View(ctx)
 		if err != nil {
@@ -190,14 +175,14 @@ func waitForEnd(ctx context.Context, store Store) (*kernel.View, error) {
 		switch {
 		case view.Restoring.ID == "" && !view.Job.Running():
 			return view, nil
-		case !inPlace(view) || time.Now().After(deadline):
+		case !allTablesRestored(view) || time.Now().After(deadline):
 			return nil, ErrRestoring
 		}
 	}
 }
 
-// inPlace reports whether all tables of the current restore are done.
-func inPlace(v *kernel.View) bool {
+// allTablesRestored reports whether all tables of the current restore are done.
+func allTablesRestored(v *kernel.View) bool {
 	p, err := progressOf(v)
 	if err != nil || p == nil || v.Restoring.ID != "" {
 		return false
@@ -206,37 +191,16 @@ func inPlace(v *kernel.View) bool {
 	return p.next() == len(p.Tables)
 }
 
-// checkTargets skips or rejects existing tables, depending on the restore mode.
-func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
-	for _, t := range tables {
-		exists := t.part().exists(v)
-		if exists && p.Mode == FailIfExists {
-			return reject(
-				"table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s",
-				t.Name, SkipIfExists, Overwrite)
-		}
-		one := TableProgress{Name: t.Name, State: Waiting}
-		if exists && p.Mode == SkipIfExists {
-			one.State = Skipped
-		}
-		for _, s := range t.Shards {
-			one.Keys += s.Keys
-		}
-		p.Tables = append(p.Tables, one)
-	}
-	return nil
-}
-
 // checkFiles verifies the files of all tables that are not skipped, and checks that they fit within the quota and
 // MaxBytes. It also rejects top-level paths that are a key in the backup but a directory in the store, or vice versa.
-func (r *Restores) checkFiles(ctx context.Context, v *kernel.View, s *source, tables []Table, p *RestoreProgress) error {
+func (r *Restorer) checkFiles(ctx context.Context, v *kernel.View, s *source, tables []Table, p *RestoreProgress) error {
 	size := uint64(0)
 	usage := v.Usage
 	for i, t := range tables {
 		if p.Tables[i].State == Skipped {
 			continue
 		}
-		growth := -v.TableSize(t.part().swapName())
+		growth := -v.TableSize(t.table().swapName())
 		err := s.read(ctx, t, func(n *kernel.Node) error {
 			growth += n.Size()
 			size += uint64(len(n.Path) + len(n.Value))
@@ -278,4 +242,114 @@ func kindOf(n *kernel.Node) string {
 		return "directory"
 	}
 	return "key"
+}
+
+// Resume restores the remaining tables of the cluster's restore job, if the job is assigned to this member. Each table
+// is replaced atomically. Resume returns nil when this member has no work left. After an error the job may still be
+// assigned to this member, so the caller should retry.
+func (r *Restorer) Resume(ctx context.Context, store Store) error {
+	view, err := store.View(ctx)
+	if err != nil || !view.Job.Running() || view.Job.Member != store.ID() {
+		return err
+	}
+	job := newJobRecorder(*view.Job)
+	p, err := progressOf(view)
+	if err != nil {
+		r.Log.Warnf("restore: aborted: %v", err)
+		return job.record(ctx, store, kernel.RestoreStep{Ended: true}, step{}, 0)
+	}
+	// This step aborts any work begun by an earlier process on any member. If that process stopped right after swapping
+	// a table, the table is complete.
+	var first step
+	if i := p.next(); p.noteSwap(view) {
+		first = step{Table: i, State: Completed}
+	}
+	if err := job.record(ctx, store, kernel.RestoreStep{Anywhere: job.Anywhere}, first, 0); err != nil {
+		return err
+	}
+	return r.restoreTables(ctx, store, job, p)
+}
+
+func (r *Restorer) restoreTables(ctx context.Context, store Store, job *jobRecorder, p *RestoreProgress) error {
+	s, tables, failure := r.reopen(ctx, p)
+	if failure != nil && ctx.Err() != nil {
+		return failure
+	}
+	if failure == nil {
+		defer func() {
+			if err := s.Close(); err != nil {
+				r.Log.Warnf("restore %q: close backup location: %v", p.BackupID, err)
+			}
+		}()
+	}
+	for i := p.next(); i < len(p.Tables) && failure == nil; i = p.next() {
+		done := step{Table: i}
+		var err error
+		done.State, done.Error, err = s.restore(ctx, store, job.RestoreID(i), tables[i], p.Mode)
+		if err != nil {
+			return err
+		}
+		if done.State == Failed {
+			r.Log.Warnf("restore %q: table %s: %s", p.BackupID, p.Tables[i].Name, done.Error)
+		}
+		if err := job.record(ctx, store, kernel.RestoreStep{Anywhere: job.Anywhere}, done, len(p.Tables)-i); err != nil {
+			return err
+		}
+		p.Tables[i].end(done.State, done.Error)
+	}
+	now := time.Now().UTC()
+	reason := ""
+	if failure != nil {
+		reason = failure.Error()
+		r.Log.Warnf("restore %q: %v", p.BackupID, failure)
+	}
+	return job.record(ctx, store, kernel.RestoreStep{Ended: true}, step{Ended: &now, Error: reason}, 0)
+}
+
+// reopen opens the backup for a restore that is in progress.
+func (r *Restorer) reopen(ctx context.Context, p *RestoreProgress) (*source, []Table, error) {
+	s, err := r.Locations.openSource(ctx, p.Location, p.BackupID)
+	if err != nil {
+		return nil, nil, err
+	}
+	var names []string
+	for _, t := range p.Tables {
+		names = append(names, t.Name)
+	}
+	tables, err := s.tables(names)
+	if err != nil {
+		return nil, nil, errors.Join(err, s.Close())
+	}
+	return s, tables, nil
+}
+
+// Cancel cancels the cluster's restore job, leaving the remaining tables unchanged. It returns the canceled restore, or
+// nil if none was in progress.
+func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
+	var rejected error
+	for tried := uint64(0); ; {
+		view, err := store.View(ctx)
+		if err != nil || !view.Job.Running() {
+			return nil, err
+		}
+		if view.Job.Revision == tried { // the revision is unchanged, so a retry would also fail
+			return nil, rejected
+		}
+		tried = view.Job.Revision
+		job := newJobRecorder(*view.Job)
+		now := time.Now().UTC()
+		end := kernel.RestoreStep{Ended: true, AnyRevision: true}
+		rejected = job.record(ctx, store, end, step{Ended: &now, Error: canceled}, 0)
+		if errors.As(rejected, new(*kernel.Error)) {
+			continue
+		}
+		if rejected != nil {
+			return nil, rejected
+		}
+		if view, err = store.View(ctx); err != nil {
+			// Do not wrap err, because a store error would imply that nothing was changed.
+			return nil, fmt.Errorf("%w: %v", ErrNoResult, err)
+		}
+		return LastRestore(view), nil
+	}
 }

@@ -9,10 +9,10 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
 )
 
 // singleStore is a store with one member and no log.
@@ -92,7 +92,7 @@ func (s *singleStore) Restore(_ context.Context, id string, stage func(*kernel.S
 
 // restore restores the backup "n", and waits for its end.
 func (f *fixture) restore(s *singleStore, mode string, tables ...string) (*RestoreProgress, error) {
-	r := &Restores{Locations: f.Locations, Logf: f.t.Logf}
+	r := &Restorer{Locations: f.Locations}
 	before := s.state.Job()
 	result, err := r.Start(f.t.Context(),
 		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: tables}, Mode: mode}, s)
@@ -123,9 +123,9 @@ func states(p *RestoreProgress) string {
 // Each mode handles existing tables as documented, and leaves other tables unchanged.
 func TestRestoreModes(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.create("n", someView(t))
+	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
-	whole := len(allNodes(someView(t)))
+	whole := len(allNodes(sampleView(t)))
 
 	s := newStore(t)
 	p, err := f.restore(s, "")
@@ -165,7 +165,7 @@ func TestRestoreModes(t *testing.T) {
 
 // The directory /_root is distinct from the table of keys directly under /. Names that are not valid UTF-8 are also
 // restored.
-func TestRestoreOddTables(t *testing.T) {
+func TestRestoreSpecialTableNames(t *testing.T) {
 	commands := []kernel.Command{set("/_root/x", "1"), set("/y", "2"), set("/\xff/z", "3")}
 	f := newFixture(t)
 	s := newStore(t)
@@ -178,9 +178,9 @@ func TestRestoreOddTables(t *testing.T) {
 }
 
 // Detectable problems are rejected before anything changes.
-func TestRestoreRefused(t *testing.T) {
+func TestRestoreValidation(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.create("n", someView(t))
+	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
 	for _, c := range []struct {
 		name  string
@@ -209,7 +209,7 @@ func TestRestoreRefused(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			before := allNodes(c.store.state.View())
-			r := &Restores{Locations: f.Locations, Logf: t.Logf}
+			r := &Restorer{Locations: f.Locations}
 			names := []string{c.table}
 			if c.table == "" {
 				names = nil
@@ -223,7 +223,7 @@ func TestRestoreRefused(t *testing.T) {
 		})
 	}
 	s := newStore(t)
-	r := &Restores{Locations: f.Locations, MaxBytes: 5, Logf: t.Logf}
+	r := &Restorer{Locations: f.Locations, MaxBytes: 5}
 	_, err = r.Start(t.Context(),
 		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: ""}, s)
 	assert.ErrorContains(t, err, "exceed this member's restore memory limit")
@@ -245,9 +245,9 @@ func TestRestoreRefused(t *testing.T) {
 }
 
 // A failed table keeps its previous contents and does not affect other tables. Its error is recorded.
-func TestRestoreFails(t *testing.T) {
+func TestRestoreTableFailure(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.create("n", someView(t))
+	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
 	s := newStore(t, set("/a/old", ""))
 	number := 0
@@ -277,12 +277,12 @@ func TestRestoreFails(t *testing.T) {
 
 // A member is killed before each command of a restore in turn. After a restart or takeover, the remaining tables are
 // restored exactly once.
-func TestRestoreIsCarriedOn(t *testing.T) {
+func TestRestoreResumesAfterCrash(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.create("n", someView(t))
+	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
-	r := &Restores{Locations: f.Locations, Logf: t.Logf}
-	all := allNodes(someView(t))
+	r := &Restorer{Locations: f.Locations}
+	all := allNodes(sampleView(t))
 	for killed, ended := 1, false; !ended; killed++ {
 		s := newStore(t)
 		_, err := r.Start(t.Context(),
@@ -316,12 +316,12 @@ func (s *endingStore) View(ctx context.Context) (*kernel.View, error) {
 }
 
 // A client that sees the last table of a restore can start the next restore, even if the final steps are still pending.
-func TestRestoreAfterRestore(t *testing.T) {
+func TestConsecutiveRestores(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.create("n", someView(t))
+	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
-	r := &Restores{Locations: f.Locations, Logf: t.Logf}
-	all := len(allNodes(someView(t)))
+	r := &Restorer{Locations: f.Locations}
+	all := len(allNodes(sampleView(t)))
 	waited := 0
 	request := RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: Overwrite}
 	for killed := 1; ; killed++ {
@@ -349,9 +349,9 @@ func TestRestoreAfterRestore(t *testing.T) {
 }
 
 // A canceled restore leaves the remaining tables unchanged, and another restore can start.
-func TestCancel(t *testing.T) {
+func TestCancelRestore(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.create("n", someView(t))
+	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
 	s := newStore(t)
 	none, err := Cancel(t.Context(), s)
@@ -369,7 +369,7 @@ func TestCancel(t *testing.T) {
 		assert.Equal(t, "the restore was cancelled", p.Tables[1].Error)
 		return nil
 	}
-	r := &Restores{Locations: f.Locations, Logf: t.Logf}
+	r := &Restorer{Locations: f.Locations}
 	_, err = r.Start(t.Context(),
 		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: ""}, s)
 	require.NoError(t, err)
@@ -397,12 +397,12 @@ func (s busyStore) RestoreStep(ctx context.Context, step kernel.Command) error {
 }
 
 // A cancellation succeeds although the job always takes a step first, and reports a table whose step is missing.
-func TestCancelFastJob(t *testing.T) {
+func TestCancelRacesWithRestoreStep(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.create("n", someView(t))
+	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
 	s := newStore(t, &kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}})
-	r := &Restores{Locations: f.Locations, Logf: t.Logf}
+	r := &Restorer{Locations: f.Locations}
 	_, err = r.Start(t.Context(),
 		RestoreRequest{Request: Request{BackupID: "n", Location: f.location, Tables: nil}, Mode: ""}, s)
 	require.NoError(t, err)
@@ -417,7 +417,7 @@ func TestCancelFastJob(t *testing.T) {
 }
 
 // A job is rejected at its first step, or has space for all of them, even if every table fails with a long message.
-func TestJobText(t *testing.T) {
+func TestProgressRecordSizeLimit(t *testing.T) {
 	for _, c := range []struct {
 		tables, nameBytes int
 		fits              bool
@@ -427,7 +427,7 @@ func TestJobText(t *testing.T) {
 		for i := range c.tables {
 			p.Tables = append(p.Tables, TableProgress{Name: fmt.Sprintf("%0*d", c.nameBytes, i), State: Waiting})
 		}
-		job := newRecorder(kernel.RestoreJob{ID: "j"})
+		job := newJobRecorder(kernel.RestoreJob{ID: "j"})
 		err := job.record(t.Context(), s, kernel.RestoreStep{}, step{Begun: p}, c.tables+1)
 		if !c.fits {
 			require.ErrorIs(t, err, kernel.ErrLimit, c)
@@ -448,7 +448,7 @@ func TestJobText(t *testing.T) {
 }
 
 // A restore passes on the lineage of the cluster that created the backup.
-func TestRestoreOrigin(t *testing.T) {
+func TestRestoreRecordsSourceLineage(t *testing.T) {
 	f := newFixture(t)
 	s := newStore(t, &kernel.RaiseFeatureLevel{Level: 1, Lineage: kernel.Lineage{1}})
 	_, err := f.create("n", s.state.View())
@@ -476,11 +476,11 @@ func (s *lateStore) RestoreStep(ctx context.Context, step kernel.Command) error 
 }
 
 // Start succeeds even if its first step is retried after some tables were restored.
-func TestRestoreBeginsLate(t *testing.T) {
+func TestStartRestoreIsIdempotent(t *testing.T) {
 	f := newFixture(t)
-	_, err := f.create("n", someView(t))
+	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
-	r := &Restores{Locations: f.Locations, Logf: t.Logf}
+	r := &Restorer{Locations: f.Locations}
 	s := &lateStore{singleStore: newStore(t)}
 	s.meanwhile = func() { require.NoError(t, r.Resume(t.Context(), s)) }
 	result, err := r.Start(t.Context(),

@@ -15,9 +15,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/klauspost/compress/zstd"
-
 	"holdfast/kernel"
+
+	"github.com/klauspost/compress/zstd"
 )
 
 const (
@@ -27,17 +27,17 @@ const (
 	chunkBytes = 1 << 20
 	// maxChunkBytes is the maximum size of a file in a shard.
 	maxChunkBytes = chunkBytes + kernel.MaxPathBytes + kernel.MaxValueBytes + 64
-	// maxAboutBytes is the maximum size of shard.json.
-	maxAboutBytes = 64 << 10
+	// maxHeaderBytes is the maximum size of shard.json.
+	maxHeaderBytes = 64 << 10
 	// windowBytes is the compression window size, which determines the memory needed to read a shard.
 	windowBytes = 1 << 20
 
-	aboutFile = "shard.json"
+	headerFile = "shard.json"
 )
 
-// about is the first file in a shard. It repeats fields from the manifest, so that a restore can detect a misplaced
-// shard or a shard from another backup.
-type about struct {
+// shardHeader is the first file in a shard. It repeats fields from the manifest, so that a restore can detect a
+// misplaced shard or a shard from another backup.
+type shardHeader struct {
 	BackupID    string            `json:"backup_id"`
 	Table       string            `json:"table"`
 	Directory   []byte            `json:"directory"` // the table's directory; empty for _root
@@ -52,7 +52,7 @@ type shardWriter struct {
 	zstd    *zstd.Encoder
 	chunk   []byte
 	modTime time.Time
-	counted func(keys, nodes uint64) // called with each chunk's counts
+	onChunk func(keys, nodes uint64) // called with each chunk's counts
 }
 
 func newShardWriter(modTime time.Time, counted func(keys, nodes uint64)) (*shardWriter, error) {
@@ -61,65 +61,71 @@ func newShardWriter(modTime time.Time, counted func(keys, nodes uint64)) (*shard
 	if err != nil {
 		return nil, err
 	}
-	return &shardWriter{zstd: z, modTime: modTime, counted: counted}, nil
+	return &shardWriter{zstd: z, modTime: modTime, onChunk: counted}, nil
 }
 
 // write writes a shard that begins with node n. It returns the shard's manifest entry and the first node of the next
 // shard, which is nil after the last shard.
 func (sw *shardWriter) write(
-	w io.Writer, a about, n *kernel.Node, next func() (*kernel.Node, bool),
+	w io.Writer, a shardHeader, n *kernel.Node, next func() (*kernel.Node, bool),
 ) (s Shard, _ *kernel.Node, err error) {
-	out := &countedHash{w: w, hash: sha256.New()}
+	out := &hashingStream{w: w, hash: sha256.New()}
 	buffered := bufio.NewWriterSize(out, chunkBytes/4)
 	sw.zstd.Reset(buffered)
 	t := tar.NewWriter(sw.zstd)
 	content, err := json.Marshal(&a)
 	if err == nil {
-		err = sw.file(t, aboutFile, content)
+		err = sw.writeFile(t, headerFile, content)
 	}
 	for size, files := 0, 1; err == nil && n != nil && size < shardBytes; files++ {
 		keys := uint64(0)
 		nodes := uint64(0)
-		for sw.chunk = sw.chunk[:0]; n != nil &&
-			(nodes == 0 || len(sw.chunk)+len(n.Path)+len(n.Value) < chunkBytes); n, _ = next() {
+		sw.chunk = sw.chunk[:0]
+		for n != nil && (nodes == 0 || len(sw.chunk)+len(n.Path)+len(n.Value) < chunkBytes) {
 			sw.chunk = kernel.AppendNode(sw.chunk, n)
 			nodes++
 			if !n.Dir {
 				keys++
 			}
+			n, _ = next()
 		}
-		err = sw.file(t, "nodes-"+strconv.Itoa(files), sw.chunk)
+		err = sw.writeFile(t, "nodes-"+strconv.Itoa(files), sw.chunk)
 		size += len(sw.chunk)
 		s.Keys += keys
 		s.Nodes += nodes
-		sw.counted(keys, nodes)
+		sw.onChunk(keys, nodes)
 	}
-	for _, finish := range []func() error{t.Close, sw.zstd.Close, buffered.Flush} {
-		if err == nil {
-			err = finish()
-		}
+	if err == nil {
+		err = t.Close()
+	}
+	if err == nil {
+		err = sw.zstd.Close()
+	}
+	if err == nil {
+		err = buffered.Flush()
 	}
 	s.Bytes = out.n
 	s.SHA256 = hex.EncodeToString(out.hash.Sum(nil))
 	return s, n, err
 }
 
-func (sw *shardWriter) file(t *tar.Writer, name string, content []byte) error {
-	if err := t.WriteHeader(&tar.Header{
+func (sw *shardWriter) writeFile(t *tar.Writer, name string, content []byte) error {
+	header := &tar.Header{
 		Typeflag: tar.TypeReg,
 		Name:     name,
 		Size:     int64(len(content)),
 		Mode:     0o600,
 		ModTime:  sw.modTime,
-	}); err != nil {
+	}
+	if err := t.WriteHeader(header); err != nil {
 		return err
 	}
 	_, err := t.Write(content)
 	return err
 }
 
-// countedHash computes the size and hash of the data that passes through it.
-type countedHash struct {
+// hashingStream computes the size and hash of the data that passes through it.
+type hashingStream struct {
 	w    io.Writer
 	r    io.Reader
 	hash hash.Hash
@@ -128,7 +134,7 @@ type countedHash struct {
 }
 
 // Write implements io.Writer.
-func (c *countedHash) Write(p []byte) (int, error) {
+func (c *hashingStream) Write(p []byte) (int, error) {
 	n, err := c.w.Write(p)
 	c.hash.Write(p[:n])
 	c.n += int64(n)
@@ -136,7 +142,7 @@ func (c *countedHash) Write(p []byte) (int, error) {
 }
 
 // Read implements io.Reader.
-func (c *countedHash) Read(p []byte) (int, error) {
+func (c *hashingStream) Read(p []byte) (int, error) {
 	n, err := c.r.Read(p)
 	c.hash.Write(p[:n])
 	c.n += int64(n)
@@ -148,13 +154,13 @@ func (c *countedHash) Read(p []byte) (int, error) {
 
 // openShard opens the named shard and calls read with a reader for its contents and a hash of its raw bytes. If the
 // storage fails, that error is returned instead of the error from read.
-func openShard(ctx context.Context, st Storage, name string, read func(*shardReader, *countedHash) error) (err error) {
+func openShard(ctx context.Context, st Storage, name string, read func(*shardReader, *hashingStream) error) (err error) {
 	f, err := st.Open(ctx, name)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	in := &countedHash{r: f, hash: sha256.New()}
+	in := &hashingStream{r: f, hash: sha256.New()}
 	z, err := zstd.NewReader(in, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(windowBytes),
 		zstd.WithDecoderLowmem(true))
 	if err != nil {
@@ -170,9 +176,9 @@ func openShard(ctx context.Context, st Storage, name string, read func(*shardRea
 
 // readShard reads an entire shard and verifies it against the manifest. It calls visit for each node before
 // verification is complete.
-func readShard(ctx context.Context, st Storage, s Shard, of table, want about, visit func(*kernel.Node) error) error {
-	return openShard(ctx, st, s.File, func(r *shardReader, in *countedHash) error {
-		r.of = of
+func readShard(ctx context.Context, st Storage, s Shard, t table, want shardHeader, visit func(*kernel.Node) error) error {
+	return openShard(ctx, st, s.File, func(r *shardReader, in *hashingStream) error {
+		r.table = t
 		r.want = want
 		r.keys = s.Keys
 		r.nodes = s.Nodes
@@ -192,16 +198,16 @@ func readShard(ctx context.Context, st Storage, s Shard, of table, want about, v
 // shardReader reads the files in a shard.
 type shardReader struct {
 	tar         *tar.Reader
-	of          table
-	want        about
+	table       table
+	want        shardHeader
 	keys, nodes uint64 // number of keys and nodes still expected
 	path        string // path of the previous node
 	chunk       []byte
 }
 
-// about reads and decodes shard.json.
-func (r *shardReader) about() (a about, err error) {
-	content, err := r.file(aboutFile, maxAboutBytes)
+// readHeader reads and decodes shard.json.
+func (r *shardReader) readHeader() (a shardHeader, err error) {
+	content, err := r.readFile(headerFile, maxHeaderBytes)
 	if err != nil {
 		return a, err
 	}
@@ -212,13 +218,12 @@ func (r *shardReader) about() (a about, err error) {
 }
 
 func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) error {
-	a, err := r.about()
+	a, err := r.readHeader()
 	if err != nil {
 		return err
 	}
 	if a.BackupID != r.want.BackupID || a.Table != r.want.Table || !bytes.Equal(a.Directory, r.want.Directory) ||
-		a.Number != r.want.Number ||
-		a.Index != r.want.Index || a.ClusterTime != r.want.ClusterTime {
+		a.Number != r.want.Number || a.Index != r.want.Index || a.ClusterTime != r.want.ClusterTime {
 		return fmt.Errorf(
 			"%w: the shard header does not match the manifest (found shard %d of table %.100q, backup %.200q)",
 			errDamaged, a.Number, a.Table, a.BackupID)
@@ -227,7 +232,7 @@ func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) 
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
-		content, err := r.file("nodes-"+strconv.Itoa(files), maxChunkBytes)
+		content, err := r.readFile("nodes-"+strconv.Itoa(files), maxChunkBytes)
 		if err != nil {
 			return err
 		}
@@ -265,11 +270,11 @@ func (r *shardReader) check(n *kernel.Node) error {
 		r.keys--
 	}
 	r.path = n.Path
-	return r.of.check(n)
+	return r.table.check(n)
 }
 
-// file reads the next file, which must have the given name.
-func (r *shardReader) file(name string, limit int64) ([]byte, error) {
+// readFile reads the next file, which must have the given name.
+func (r *shardReader) readFile(name string, limit int64) ([]byte, error) {
 	h, err := r.tar.Next()
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", errDamaged, name, err)

@@ -72,16 +72,16 @@ func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) err
 	if len(t.Shards) == 0 || t.ShardCount != len(t.Shards) {
 		return fmt.Errorf("table %s: %w: shards are missing from the manifest", t.Name, errDamaged)
 	}
-	of := t.part()
+	want := t.table()
 	last := ""
-	if of.name != t.Name {
-		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", t.Name, errDamaged, of.name)
+	if want.name != t.Name {
+		return fmt.Errorf("table %s: %w: the manifest lists the directory of table %s", t.Name, errDamaged, want.name)
 	}
 	for i, shard := range t.Shards {
 		if strings.ContainsAny(shard.File, `/\`) {
 			return fmt.Errorf("table %s: %w: shard %d has an invalid name", t.Name, errDamaged, i+1)
 		}
-		want := about{
+		header := shardHeader{
 			BackupID:    s.manifest.BackupID,
 			Table:       t.Name,
 			Directory:   t.Directory,
@@ -89,7 +89,7 @@ func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) err
 			Index:       s.manifest.Index,
 			ClusterTime: s.manifest.ClusterTime,
 		}
-		err := readShard(ctx, s, shard, of, want, func(n *kernel.Node) error {
+		err := readShard(ctx, s, shard, want, header, func(n *kernel.Node) error {
 			if n.Path <= last {
 				return fmt.Errorf("%w: the shard overlaps the previous shard", errDamaged)
 			}
@@ -101,4 +101,44 @@ func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) err
 		}
 	}
 	return nil
+}
+
+// restore replaces one table and returns its resulting state (Completed, Skipped or Failed), with the reason for a
+// failure. It returns an error if the store neither accepted nor rejected the table.
+func (s *source) restore(
+	ctx context.Context, store Store, id string, t Table, mode string,
+) (state, reason string, err error) {
+	var readErr error
+	err = store.Restore(ctx, id, func(to *kernel.Stager) (kernel.Swap, error) {
+		var stageErr error
+		readErr = s.read(ctx, t, func(n *kernel.Node) error {
+			stageErr = to.Node(n)
+			return stageErr
+		})
+		if stageErr != nil {
+			readErr = nil
+			return kernel.Swap{}, stageErr
+		}
+		// Without a lineage, the backup is treated as another cluster's.
+		origin, _ := kernel.ParseLineage(s.manifest.Lineage)
+		return kernel.Swap{
+			Table: t.table().swapName(), Overwrite: mode == Overwrite, Index: s.manifest.Index, Now: s.manifest.ClusterTime,
+			Origin: origin, SavedAt: s.manifest.Timestamp.UnixMicro(),
+		}, readErr
+	})
+	var rejection *kernel.Error
+	switch {
+	case err == nil:
+		return Completed, "", nil
+	case ctx.Err() != nil:
+		return "", "", err
+	case readErr != nil:
+		return Failed, fmt.Sprintf("read the backup: %v", readErr), nil
+	case !errors.As(err, &rejection) || rejection.Code == kernel.CodeRestoreEnded ||
+		rejection.Code == kernel.CodeRestoreRunning:
+		return "", "", err
+	case mode == SkipIfExists && rejection.Code == kernel.CodeNodeExist && rejection.Cause == t.table().swapName():
+		return Skipped, "", nil // the table was created after the restore began
+	}
+	return Failed, err.Error(), nil
 }

@@ -47,8 +47,14 @@ var ErrTooMany = reject("the location contains too many files to list; specify a
 type Locations struct {
 	// Dirs lists the directories allowed for file:// locations.
 	Dirs []string
-	// S3 opens a bucket prefix for s3:// locations. If it is nil, S3 is not supported.
-	S3 func(ctx context.Context, bucket, prefix string) (Storage, error)
+	// S3 opens s3:// locations. If it is nil, S3 is not supported.
+	S3 BucketOpener
+}
+
+// BucketOpener opens storage in S3.
+type BucketOpener interface {
+	// Open returns the storage for the objects under prefix, which has no leading or trailing slash.
+	Open(ctx context.Context, bucket, prefix string) (Storage, error)
 }
 
 // open returns the storage for a location. Callers that create files pass a random writer ID; see attempt.
@@ -61,7 +67,7 @@ func (l *Locations) open(ctx context.Context, location, writer string) (Storage,
 	case u.Scheme == "file" && (u.Host == "" || u.Host == "localhost") && strings.HasPrefix(u.Path, "/"):
 		return openDirectory(l.Dirs, u.Path, writer)
 	case u.Scheme == "s3" && u.Host != "" && l.S3 != nil:
-		s, err := l.S3(ctx, u.Host, strings.Trim(u.Path, "/"))
+		s, err := l.S3.Open(ctx, u.Host, strings.Trim(u.Path, "/"))
 		if err != nil {
 			return nil, reject("location %.200s: %v; check the URL", location, err)
 		}
@@ -108,8 +114,8 @@ func withoutUser(location string) string {
 // isFile reports whether location is a local directory, which other members may be unable to access.
 func isFile(location string) bool { return strings.HasPrefix(strings.ToLower(location), "file:") }
 
-// below returns the URL of the file name under location.
-func below(location, name string) string {
+// joinLocation returns the URL of the file name under location.
+func joinLocation(location, name string) string {
 	u, err := url.Parse(location)
 	if err != nil {
 		return location
@@ -120,10 +126,10 @@ func below(location, name string) string {
 	return u.String()
 }
 
-// parent returns the URL of the directory that contains name, relative to location.
-func parent(location, name string) string {
+// parentLocation returns the URL of the directory that contains name, relative to location.
+func parentLocation(location, name string) string {
 	if dir := path.Dir(name); dir != "." {
-		return below(location, dir)
+		return joinLocation(location, dir)
 	}
 	return location
 }
@@ -141,5 +147,5 @@ func (e *RequestError) Error() string { return e.Message }
 func (e *RequestError) Unwrap() error { return e.cause }
 
 func reject(format string, args ...any) error {
-	return &RequestError{Message: fmt.Sprintf(format, args...), cause: nil}
+	return &RequestError{Message: fmt.Sprintf(format, args...)}
 }

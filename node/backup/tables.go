@@ -60,8 +60,8 @@ func listTables(v *kernel.View, names []string) (tables []table, missing []strin
 	return tables, missing, nil
 }
 
-// part returns the table described by this manifest entry.
-func (t *Table) part() table {
+// table returns the table described by this manifest entry.
+func (t *Table) table() table {
 	if len(t.Directory) == 0 {
 		return table{name: kernel.RootTable}
 	}

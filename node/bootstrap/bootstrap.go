@@ -3,11 +3,9 @@ package bootstrap
 import (
 	"context"
 	"crypto/ed25519"
-	"crypto/rand"
 	"errors"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -41,29 +39,6 @@ const (
 	JoinCluster    = "join_cluster"
 	RecoverCluster = "recover_cluster"
 )
-
-// action implements a bootstrap action. check validates a request without side effects.
-type action struct {
-	run, check func(*Bootstrap, context.Context, *Request) error
-}
-
-var actions = map[string]action{
-	CreateCluster: {run: (*Bootstrap).create, check: func(b *Bootstrap, _ context.Context, r *Request) error {
-		_, err := b.checkLicense(r)
-		return errors.Join(err, b.checkLocal(r, 0))
-	}},
-	JoinCluster: {run: (*Bootstrap).join, check: func(b *Bootstrap, ctx context.Context, r *Request) error {
-		_, err := b.checkJoin(ctx, r)
-		return err
-	}},
-	RecoverCluster: {run: (*Bootstrap).recoverCluster, check: func(b *Bootstrap, ctx context.Context, r *Request) error {
-		from, err := b.openSaved(ctx, r)
-		if err != nil {
-			return err
-		}
-		return from.close()
-	}},
-}
 
 // Status is the state of the last action.
 type Status struct {
@@ -166,15 +141,15 @@ func (b *Bootstrap) status() Status {
 	if s.State != Idle && s.State != Failed || m == nil {
 		return s
 	}
-	lacking, _ := b.unfinished(m.Replica())
+	pending, _ := b.unfinished(m.Replica())
 	switch {
-	case lacking == "" && s.State == Failed && b.node.CheckReady() != nil:
+	case pending == "" && s.State == Failed && b.node.CheckReady() != nil:
 		return s // the node is a member but has not caught up
-	case lacking == "":
+	case pending == "":
 		return Status{State: Completed} // the node joined by another method or before a restart
 	case s.State == Idle:
 		p := NewProblem(InternalError, nil,
-			"this node stopped before it finished setting up the new cluster; retry the %s request", lacking)
+			"this node stopped before it finished setting up the new cluster; retry the %s request", pending)
 		s.State = Failed
 		s.Code = p.Code
 		s.Details = p.Details
@@ -195,11 +170,16 @@ func (b *Bootstrap) unfinished(r *replica.Replica) (action, from string) {
 	return "", ""
 }
 
+// pollInterval is the delay between checks or retries within an action.
+const pollInterval = 100 * time.Millisecond
+
 // actionTimeout limits how long an action waits for an unresponsive cluster.
 const actionTimeout = 2 * time.Minute
 
 // IsAction reports whether name is CreateCluster, JoinCluster or RecoverCluster.
-func IsAction(name string) bool { return actions[name].run != nil }
+func IsAction(name string) bool {
+	return name == CreateCluster || name == JoinCluster || name == RecoverCluster
+}
 
 // Active reports whether an action is running or has completed, so that no other action can start.
 func (s State) Active() bool { return s != Idle && s != Failed }
@@ -256,7 +236,7 @@ func (b *Bootstrap) Start(action string, parse Parser) error {
 	r, warnings, invalid := parse()
 	b.last = Status{State: Initiated, StartTime: timestamp(), Warnings: warnings}
 	if invalid != nil {
-		b.end(invalid)
+		b.finish(invalid)
 		return invalid
 	}
 	b.manager.Go(func(ctx context.Context) { b.run(ctx, action, r) })
@@ -281,7 +261,7 @@ func (b *Bootstrap) Validate(action string, parse Parser) (Status, error) {
 	r, warnings, problem := parse()
 	s := Status{State: Idle, StartTime: timestamp(), Warnings: warnings}
 	if problem == nil {
-		problem = problemOf(actions[action].check(b, ctx, r))
+		problem = problemOf(b.check(ctx, action, r))
 	}
 	s.EndTime = timestamp()
 	if problem != nil {
@@ -292,22 +272,54 @@ func (b *Bootstrap) Validate(action string, parse Parser) (Status, error) {
 	return s, nil
 }
 
-func (b *Bootstrap) run(ctx context.Context, action string, r *Request) {
-	err := actions[action].run(b, ctx, r)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.end(problemOf(err))
+// check runs the checks of an action. It has no side effects.
+func (b *Bootstrap) check(ctx context.Context, action string, r *Request) error {
+	switch action {
+	case CreateCluster:
+		_, err := b.checkLicense(r)
+		return errors.Join(err, b.checkLocal(r, 0))
+	case JoinCluster:
+		_, err := b.checkJoin(ctx, r)
+		return err
+	case RecoverCluster:
+		source, err := b.openRecoverySource(ctx, r)
+		if err != nil {
+			return err
+		}
+		return source.close()
+	}
+	return errUnknownAction
 }
 
-// proceed advances the status from Initiated to s once all checks have passed.
-func (b *Bootstrap) proceed(s State) {
+var errUnknownAction = errors.New("unknown bootstrap action")
+
+// run runs an action and records its result.
+func (b *Bootstrap) run(ctx context.Context, action string, r *Request) {
+	var err error
+	switch action {
+	case CreateCluster:
+		err = b.create(ctx, r)
+	case JoinCluster:
+		err = b.join(ctx, r)
+	case RecoverCluster:
+		err = b.recoverCluster(ctx, r)
+	default:
+		err = errUnknownAction
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.finish(problemOf(err))
+}
+
+// setState advances the status from Initiated to s once all checks have passed.
+func (b *Bootstrap) setState(s State) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.last.State = s
 }
 
-// end records the final state. The caller must hold b.mu.
-func (b *Bootstrap) end(p *Problem) {
+// finish records the final state. The caller must hold b.mu.
+func (b *Bootstrap) finish(p *Problem) {
 	b.last.State = Completed
 	b.last.EndTime = timestamp()
 	if p == nil {
@@ -321,151 +333,3 @@ func (b *Bootstrap) end(p *Problem) {
 }
 
 func timestamp() string { return time.Now().UTC().Format(time.RFC3339) }
-
-// create creates a single-node cluster and its administrator. The cluster may already exist from an earlier attempt.
-func (b *Bootstrap) create(ctx context.Context, r *Request) error {
-	license, err := b.checkLicense(r)
-	if err != nil {
-		return err
-	}
-	if b.manager.Member() == nil {
-		if err := b.checkLocal(r, 0); err != nil {
-			return err
-		}
-		b.proceed(Creating)
-		labels := append(r.labels(), kernel.Label{Name: LabelName, Value: r.Cluster.Name}, kernel.Label{
-			Name:  LabelCreated,
-			Value: timestamp(),
-		})
-		if license.MaxNodes > 0 {
-			labels = append(labels, kernel.Label{Name: labelMaxNodes, Value: strconv.Itoa(license.MaxNodes)})
-		}
-		if r.rackAware() {
-			labels = append(labels, kernel.Label{Name: LabelRackAware, Value: "1"})
-		}
-		if err := b.enter(ctx, r, cluster.Entry{Labels: labels, Unfinished: CreateCluster}); err != nil {
-			return err
-		}
-	}
-	if err := b.setAdministrator(ctx, r); err != nil {
-		return err
-	}
-	return b.complete(ctx)
-}
-
-// enter creates, joins or recovers a cluster as described by e.
-func (b *Bootstrap) enter(ctx context.Context, r *Request, e cluster.Entry) error {
-	e.Timeout = actionTimeout
-	e.Persistent = r.Node.Paths.Persistent
-	e.Ephemeral = r.Node.Paths.Ephemeral
-	e.Replaces = r.Node.Identity.UID
-	_, err := b.manager.Enter(ctx, e)
-	return err
-}
-
-// complete waits until this node is ready and then clears the unfinished marker.
-func (b *Bootstrap) complete(ctx context.Context) error {
-	if err := b.waitReady(ctx); err != nil {
-		return err
-	}
-	return b.manager.DataDir().SetUnfinished("")
-}
-
-// labels returns the rack and external address labels for this node. Their Member field is a nonzero placeholder for
-// the member ID, which is not known yet.
-func (r *Request) labels() (list []kernel.Label) {
-	id := &r.Node.Identity
-	external := slices.DeleteFunc(slices.Clone(id.ExternalAddr), func(addr string) bool { return addr == "" })
-	for _, l := range []kernel.Label{
-		{Member: 1, Name: kernel.LabelRack, Value: id.RackID},
-		{Member: 1, Name: LabelExternal, Value: strings.Join(external, ",")},
-	} {
-		if l.Value != "" {
-			list = append(list, l)
-		}
-	}
-	return list
-}
-
-// setAdministrator creates a new cluster's first user and enables authentication, which requires a root user. If the
-// administrator has a different name, root is created with a random password.
-func (b *Bootstrap) setAdministrator(ctx context.Context, r *Request) error {
-	nowhere := fair.Client{}
-	hash, err := b.passwords.Hash(r.Credentials.Password, nowhere)
-	if err != nil {
-		return err
-	}
-	unknown, err := b.passwords.Hash(rand.Text(), nowhere)
-	if err != nil {
-		return err
-	}
-	member := b.manager.Member().Replica()
-	return retry(ctx, func(ctx context.Context) error {
-		return addAdministrator(ctx, member, r.Credentials.Username, hash, unknown)
-	})
-}
-
-func addAdministrator(ctx context.Context, r *replica.Replica, name, hash, unknown string) error {
-	view, err := r.Linearizable(ctx)
-	if err != nil {
-		return err
-	}
-	if view.Access.Enabled {
-		return nil // an earlier attempt with an unknown outcome succeeded
-	}
-	roles := []string{kernel.RootName}
-	next := view.Access.WithUser(kernel.User{Name: name, Password: hash, Roles: roles})
-	if next.User(kernel.RootName) == nil {
-		next = next.WithUser(kernel.User{Name: kernel.RootName, Password: unknown, Roles: roles})
-	}
-	next.Enabled = true
-	result, err := r.Propose(ctx, next.Replace())
-	if err == nil && result.Err != nil {
-		err = result.Err
-	}
-	return err
-}
-
-// join adds this node to the cluster specified in the request.
-func (b *Bootstrap) join(ctx context.Context, r *Request) error {
-	through, err := b.checkJoin(ctx, r)
-	if err != nil {
-		return err
-	}
-	b.proceed(Joining)
-	if err := b.enter(ctx, r, cluster.Entry{Through: through, Credential: r.credential(), Labels: r.labels()}); err != nil {
-		return err
-	}
-	return b.waitReady(ctx)
-}
-
-// waitReady waits until this node serves reads and writes, which may require copying a large state.
-func (b *Bootstrap) waitReady(ctx context.Context) error {
-	for b.node.CheckReady() != nil {
-		if !wait(ctx, time.Second/10) {
-			return ctx.Err()
-		}
-	}
-	return nil
-}
-
-// retry calls do until it succeeds or actionTimeout expires. do must be idempotent.
-func retry(ctx context.Context, do func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(ctx, actionTimeout)
-	defer cancel()
-	for {
-		if err := do(ctx); err == nil || !wait(ctx, time.Second/10) {
-			return err
-		}
-	}
-}
-
-// wait sleeps for d. It returns false if ctx is done first.
-func wait(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

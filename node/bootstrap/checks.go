@@ -18,7 +18,7 @@ const (
 	peerPort = "2380"
 	// A node needs memory for twice the state plus overhead, and disk space for three snapshots, the log and an
 	// archive.
-	ownMemory       = 64 << 20
+	baseMemoryBytes = 64 << 20
 	logBytes        = 150 << 20
 	diskFactor      = 4
 	validateTimeout = 9 * time.Second // bounds one call to Validate
@@ -39,7 +39,7 @@ func (b *Bootstrap) checkLocal(r *Request, stateBytes uint64) error {
 		persistent = r.Node.Paths.Persistent
 	}
 	node := b.describe(persistent, ephemeral)
-	if need := 2*stateBytes + ownMemory; node.TotalMemory > 0 && node.TotalMemory < need {
+	if need := 2*stateBytes + baseMemoryBytes; node.TotalMemory > 0 && node.TotalMemory < need {
 		return NewProblem(NoMemory, map[string]any{"required_memory": need, "available_memory": node.TotalMemory},
 			"this node has %d MiB of memory but requires %d MiB; add memory or raise the cgroup memory limit",
 			node.TotalMemory>>20, need>>20)
@@ -82,7 +82,7 @@ func (b *Bootstrap) checkJoin(ctx context.Context, r *Request) (through string, 
 			"this node's clock differs from the cluster's by %v (maximum %v); run a time synchronization service, such as chrony, on all nodes",
 			offset.Round(time.Millisecond), allowed)
 	}
-	if err := info.checkPlace(r); err != nil {
+	if err := info.checkUIDAndRack(r); err != nil {
 		return "", err
 	}
 	if here, there := b.SocketDir, info.SocketDir; here != "" && there != "" && here != there {
@@ -98,14 +98,14 @@ func (b *Bootstrap) checkJoin(ctx context.Context, r *Request) (through string, 
 				name, here, there, name, there)
 		}
 	}
-	if err := info.checkNodes(r); err != nil {
+	if err := info.checkNodeLimit(r); err != nil {
 		return "", err
 	}
 	return through, b.checkLocal(r, info.StateBytes)
 }
 
-// checkPlace checks the requested UID and rack against the cluster's members.
-func (info *clusterInfo) checkPlace(r *Request) error {
+// checkUIDAndRack checks the requested UID and rack against the cluster's members.
+func (info *clusterInfo) checkUIDAndRack(r *Request) error {
 	id := &r.Node.Identity
 	if info.RackAware && id.RackID == "" {
 		racks := info.racks()
@@ -125,7 +125,7 @@ func (info *clusterInfo) checkPlace(r *Request) error {
 			"node %d was in rack %s, but this node is in rack %s; use a replacement in the same rack, or set override_rack_id",
 			id.UID, info.Members[i].RackID, id.RackID)
 	case i < 0 && len(lost) > 0:
-		return info.repair(lost, id.RackID)
+		return info.repairProblem(lost, id.RackID)
 	}
 	return nil
 }
@@ -148,13 +148,12 @@ func (info *clusterInfo) racks() []string {
 	return racks
 }
 
-// repair returns a RepairRequired problem that lists the lost members and suggests one to replace, preferably in the
-// given rack.
-func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
+// repairProblem returns a RepairRequired problem that lists the lost members and suggests one to replace, preferably in
+// the given rack.
+func (info *clusterInfo) repairProblem(lost []memberInfo, rack string) error {
 	candidate := lost[0]
-	if i := slices.IndexFunc(lost, func(m memberInfo) bool {
-		return rack != "" && strings.EqualFold(m.RackID, rack)
-	}); i >= 0 {
+	inRack := func(m memberInfo) bool { return rack != "" && strings.EqualFold(m.RackID, rack) }
+	if i := slices.IndexFunc(lost, inRack); i >= 0 {
 		candidate = lost[i]
 	}
 	var nodes []map[string]any
@@ -170,28 +169,4 @@ func (info *clusterInfo) repair(lost []memberInfo, rack string) error {
 	return NewProblem(RepairRequired, map[string]any{"failed_nodes": nodes, "replace_candidate": candidate.UID},
 		"the cluster has unreachable nodes: %s; restart them, or set node.identity.uid to %d to replace that node",
 		strings.Join(names, ", "), candidate.UID)
-}
-
-// addresses returns the peer addresses to query.
-func (b *Bootstrap) addresses(ctx context.Context, r *Request) (list []string, err error) {
-	names := slices.DeleteFunc(slices.Clone(r.Cluster.Nodes), func(s string) bool { return s == "" })
-	if len(names) == 0 {
-		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
-		defer cancel()
-		if names, err = net.DefaultResolver.LookupHost(ctx, r.Cluster.Name); err != nil {
-			return nil, err
-		}
-	}
-	for _, addr := range names {
-		if _, _, err := net.SplitHostPort(addr); err != nil {
-			addr = net.JoinHostPort(strings.Trim(addr, "[]"), peerPort)
-		}
-		if addr != b.manager.Self().PeerAddr {
-			list = append(list, addr)
-		}
-	}
-	if len(list) == 0 {
-		return nil, fmt.Errorf("%s is this node's own address", strings.Join(names, ", "))
-	}
-	return list, nil
 }

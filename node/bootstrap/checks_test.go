@@ -18,7 +18,7 @@ func place(uid uint64, rack string, override bool) *Request {
 }
 
 // A joining node is either accepted or told which node to replace.
-func TestPlaces(t *testing.T) {
+func TestCheckUIDAndRack(t *testing.T) {
 	info := &clusterInfo{RackAware: true, Members: []memberInfo{
 		{UID: 1, Name: "a", RackID: "r1", Voter: true},
 		{UID: 2, Name: "b", RackID: "r2", Voter: true, Failed: true},
@@ -39,7 +39,7 @@ func TestPlaces(t *testing.T) {
 		{place(2, "R2", false), "", nil},
 		{place(9, "r1", false), RepairRequired, uint64(2)},
 	} {
-		p := problemOf(info.checkPlace(row.r))
+		p := problemOf(info.checkUIDAndRack(row.r))
 		if row.code == "" {
 			assert.Nil(t, p)
 			continue
@@ -50,10 +50,10 @@ func TestPlaces(t *testing.T) {
 	}
 	assert.Equal(t, []string{"R3", "r1", "r2"}, info.racks())
 	info.Members = info.Members[:1]
-	assert.NoError(t, info.checkPlace(place(0, "r1", false)))
+	assert.NoError(t, info.checkUIDAndRack(place(0, "r1", false)))
 }
 
-func TestLicenses(t *testing.T) {
+func TestCheckLicense(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	sign := func(text string) string {
 		return base64.StdEncoding.EncodeToString(append(ed25519.Sign(key, []byte(text)), text...))
@@ -83,7 +83,7 @@ func TestLicenses(t *testing.T) {
 		assert.Equal(t, violation, p.Details["violation"])
 	}
 	info := &clusterInfo{MaxNodes: 1, Members: []memberInfo{{UID: 1}}}
-	assert.Error(t, info.checkNodes(place(0, "", false)))
-	assert.Error(t, info.checkNodes(place(2, "", false)), "nobody has that uid")
-	assert.NoError(t, info.checkNodes(place(1, "", false)), "a replacement")
+	assert.Error(t, info.checkNodeLimit(place(0, "", false)))
+	assert.Error(t, info.checkNodeLimit(place(2, "", false)), "nobody has that uid")
+	assert.NoError(t, info.checkNodeLimit(place(1, "", false)), "a replacement")
 }

@@ -25,7 +25,7 @@ const (
 	tooManyNodes = "max_nodes"
 )
 
-func violated(violation, format string, args ...any) error {
+func licenseProblem(violation, format string, args ...any) error {
 	return NewProblem(InvalidLicense, map[string]any{"violation": violation}, "license: "+format, args...)
 }
 
@@ -41,11 +41,11 @@ func readLicense(text string, key ed25519.PublicKey) (l license, err error) {
 	signed, err := base64.StdEncoding.DecodeString(encoded.String())
 	if err != nil || len(signed) < ed25519.SignatureSize ||
 		!ed25519.Verify(key, signed[ed25519.SignatureSize:], signed[:ed25519.SignatureSize]) {
-		return l, violated(badSignature, "the signature does not match --license-public-key; request a new license")
+		return l, licenseProblem(badSignature, "the signature does not match --license-public-key; request a new license")
 	}
 	decoder := json.NewDecoder(bytes.NewReader(signed[ed25519.SignatureSize:]))
 	if err := decoder.Decode(&l); err != nil {
-		return l, violated(badSignature, "invalid license format: %v; request a new license", err)
+		return l, licenseProblem(badSignature, "invalid license format: %v; request a new license", err)
 	}
 	return l, nil
 }
@@ -60,17 +60,18 @@ func (b *Bootstrap) checkLicense(r *Request) (l license, err error) {
 	}
 	switch {
 	case !l.Expires.IsZero() && b.now().After(l.Expires):
-		return l, violated(expired, "expired on %s; request a new license", l.Expires.Format(time.DateOnly))
+		return l, licenseProblem(expired, "expired on %s; request a new license", l.Expires.Format(time.DateOnly))
 	case l.Cluster != "" && r.Cluster.Name != "" && !strings.EqualFold(l.Cluster, r.Cluster.Name):
-		return l, violated(otherCluster, "issued for cluster %s, not %s; request a new license", l.Cluster, r.Cluster.Name)
+		return l, licenseProblem(otherCluster, "issued for cluster %s, not %s; request a new license",
+			l.Cluster, r.Cluster.Name)
 	}
 	return l, nil
 }
 
-// checkNodes enforces the node limit of the license with which the cluster was created.
-func (info *clusterInfo) checkNodes(r *Request) error {
+// checkNodeLimit enforces the node limit of the license with which the cluster was created.
+func (info *clusterInfo) checkNodeLimit(r *Request) error {
 	if info.MaxNodes > 0 && len(info.Members) >= info.MaxNodes && info.find(r.Node.Identity.UID) < 0 {
-		return violated(tooManyNodes,
+		return licenseProblem(tooManyNodes,
 			"node limit reached (%d in the cluster, %d allowed); replace a node by specifying its uid, or request a new license",
 			len(info.Members), info.MaxNodes)
 	}

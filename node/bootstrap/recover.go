@@ -16,15 +16,15 @@ import (
 	"holdfast/transport/fair"
 )
 
-// saved is the source of a recovery: an archive or a member's data directory.
-type saved struct {
+// recoverySource is the source of a recovery: an archive or a member's data directory.
+type recoverySource struct {
 	path   string
 	access *kernel.Access
 	labels []kernel.Label    // cluster labels; set only for an archive
 	data   *cluster.Recovery // nil for an archive
 }
 
-func (s *saved) close() error {
+func (s *recoverySource) close() error {
 	if s.data == nil {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (s *saved) close() error {
 // recoverCluster creates a single-node cluster from saved data. The old cluster's other nodes then join with their
 // UIDs. If an earlier attempt already created the cluster, only the remaining steps are run.
 func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
-	path, isData, err := b.savedPath(r)
+	path, isData, err := b.recoveryPath(r)
 	if m := b.manager.Member(); m != nil {
 		if _, begun := b.unfinished(m.Replica()); begun != path {
 			return FieldProblem("recovery_filename",
@@ -47,22 +47,19 @@ func (b *Bootstrap) recoverCluster(ctx context.Context, r *Request) error {
 	if err != nil {
 		return err
 	}
-	from, err := b.openSaved(ctx, r)
+	from, err := b.openRecoverySource(ctx, r)
 	if err != nil {
 		return err
 	}
-	b.proceed(Recovering)
+	b.setState(Recovering)
 	if from.data != nil || b.manager.Member() == nil {
 		labels := append(r.labels(), from.labels...)
 		if r.Cluster.Name != "" {
 			labels = slices.DeleteFunc(labels, func(l kernel.Label) bool { return l.Name == LabelName })
 			labels = append(labels, kernel.Label{Name: LabelName, Value: r.Cluster.Name})
 		}
-		if err := b.enter(ctx, r, cluster.Entry{
-			Data:       from.data,
-			Labels:     labels,
-			Unfinished: RecoverCluster + " " + path,
-		}); err != nil {
+		entry := cluster.Entry{Data: from.data, Labels: labels, Unfinished: RecoverCluster + " " + path}
+		if err := b.enter(ctx, r, entry); err != nil {
 			return err
 		}
 	}
@@ -103,8 +100,8 @@ func (b *Bootstrap) endRecovery(ctx context.Context, r *Request) error {
 	return b.complete(ctx)
 }
 
-// savedPath resolves the request's recovery path and reports whether it is a directory.
-func (b *Bootstrap) savedPath(r *Request) (path string, isData bool, err error) {
+// recoveryPath resolves the request's recovery path and reports whether it is a directory.
+func (b *Bootstrap) recoveryPath(r *Request) (path string, isData bool, err error) {
 	path = r.RecoveryFilename
 	if !filepath.IsAbs(path) {
 		persistent, _ := b.manager.DataDir().Paths()
@@ -115,18 +112,18 @@ func (b *Bootstrap) savedPath(r *Request) (path string, isData bool, err error) 
 	}
 	info, err := os.Stat(path)
 	if err != nil {
-		return path, false, wrongFile(path, err)
+		return path, false, recoveryPathProblem(path, err)
 	}
 	return path, info.IsDir(), nil
 }
 
-// openSaved checks this node, then opens and fully verifies the recovery source.
-func (b *Bootstrap) openSaved(ctx context.Context, r *Request) (*saved, error) {
-	path, isData, err := b.savedPath(r)
+// openRecoverySource checks this node, then opens and fully verifies the recovery source.
+func (b *Bootstrap) openRecoverySource(ctx context.Context, r *Request) (*recoverySource, error) {
+	path, isData, err := b.recoveryPath(r)
 	if err != nil {
 		return nil, err
 	}
-	s := &saved{path: path}
+	s := &recoverySource{path: path}
 	if isData {
 		r.Node.Paths.Persistent = "" // the data is recovered in place
 		err = b.openData(ctx, s, r)
@@ -146,7 +143,7 @@ func (b *Bootstrap) openSaved(ctx context.Context, r *Request) (*saved, error) {
 }
 
 // openData opens a stopped member's data directory, given its path or that of its raft/ subdirectory.
-func (b *Bootstrap) openData(ctx context.Context, s *saved, r *Request) error {
+func (b *Bootstrap) openData(ctx context.Context, s *recoverySource, r *Request) error {
 	dir := s.path
 	if parent := filepath.Dir(dir); !cluster.HasMember(dir) && cluster.HasMember(parent) {
 		dir = parent
@@ -156,17 +153,17 @@ func (b *Bootstrap) openData(ctx context.Context, s *saved, r *Request) error {
 	}
 	data, err := b.manager.OpenRecovery(ctx, dir)
 	if err != nil {
-		return wrongFile(s.path, err)
+		return recoveryPathProblem(s.path, err)
 	}
 	s.data = data
 	s.access = data.Access()
 	return nil
 }
 
-func (b *Bootstrap) openArchive(s *saved, r *Request) error {
+func (b *Bootstrap) openArchive(s *recoverySource, r *Request) error {
 	file, err := os.Open(s.path)
 	if err != nil {
-		return wrongFile(s.path, err)
+		return recoveryPathProblem(s.path, err)
 	}
 	defer file.Close()
 	meta, _, err := archive.Verify(file)
@@ -174,7 +171,7 @@ func (b *Bootstrap) openArchive(s *saved, r *Request) error {
 		_, err = file.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		return wrongFile(s.path, err)
+		return recoveryPathProblem(s.path, err)
 	}
 	// Double the size, because a restore holds both the old and the new state in memory.
 	if err := b.checkLocal(r, 2*uint64(meta.Size)); err != nil {
@@ -190,13 +187,14 @@ func (b *Bootstrap) openArchive(s *saved, r *Request) error {
 		return nil
 	})
 	if err != nil {
-		return wrongFile(s.path, err)
+		return recoveryPathProblem(s.path, err)
 	}
 	return nil
 }
 
-func wrongFile(path string, err error) error {
-	if cause := (*fs.PathError)(nil); errors.As(err, &cause) {
+func recoveryPathProblem(path string, err error) error {
+	var cause *fs.PathError
+	if errors.As(err, &cause) {
 		err = cause.Err
 	}
 	return NewProblem(PathFailed, map[string]any{"path": path, "reason": err.Error()},

@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"encoding/base64"
 	"encoding/json"
 	"net"
 	"regexp"
@@ -10,15 +11,16 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/auth"
+	"holdfast/node/cluster"
 )
 
 // Request holds the parameters of an action. The JSON field names match Redis Enterprise.
 type Request struct {
 	Action  string `json:"action"`
 	Cluster struct {
-		Name      string `json:"name"`
-		Nodes     texts  `json:"nodes"`
-		RackAware bool   `json:"rack_aware"`
+		Name      string     `json:"name"`
+		Nodes     stringList `json:"nodes"`
+		RackAware bool       `json:"rack_aware"`
 	} `json:"cluster"`
 	Credentials struct {
 		Username string `json:"username"`
@@ -26,11 +28,11 @@ type Request struct {
 	} `json:"credentials"`
 	Node struct {
 		Identity struct {
-			UID            uint64 `json:"uid"`
-			Addr           string `json:"addr"`
-			ExternalAddr   texts  `json:"external_addr"`
-			RackID         string `json:"rack_id"`
-			OverrideRackID bool   `json:"override_rack_id"`
+			UID            uint64     `json:"uid"`
+			Addr           string     `json:"addr"`
+			ExternalAddr   stringList `json:"external_addr"`
+			RackID         string     `json:"rack_id"`
+			OverrideRackID bool       `json:"override_rack_id"`
 		} `json:"identity"`
 		Paths struct {
 			Persistent string `json:"persistent_path"`
@@ -50,16 +52,16 @@ type Request struct {
 	OverTLS bool `json:"-"`
 }
 
-// texts is a list of strings that also unmarshals from a single JSON string.
-type texts []string
+// stringList is a list of strings that also unmarshals from a single JSON string.
+type stringList []string
 
 // UnmarshalJSON implements json.Unmarshaler.
-func (t *texts) UnmarshalJSON(b []byte) error {
+func (t *stringList) UnmarshalJSON(b []byte) error {
 	var one string
 	if json.Unmarshal(b, &one) == nil {
 		*t = nil
 		if one != "" {
-			*t = texts{one}
+			*t = stringList{one}
 		}
 		return nil
 	}
@@ -154,4 +156,26 @@ func (r *Request) retries() (int, time.Duration) {
 		pause = time.Duration(*r.RetryTime * float64(time.Second))
 	}
 	return times, pause
+}
+
+// labels returns the rack and external address labels for this node. Their Member field is a nonzero placeholder for
+// the member ID, which is not known yet.
+func (r *Request) labels() (list []kernel.Label) {
+	id := &r.Node.Identity
+	external := slices.DeleteFunc(slices.Clone(id.ExternalAddr), func(addr string) bool { return addr == "" })
+	for _, l := range []kernel.Label{
+		{Member: 1, Name: kernel.LabelRack, Value: id.RackID},
+		{Member: 1, Name: LabelExternal, Value: strings.Join(external, ",")},
+	} {
+		if l.Value != "" {
+			list = append(list, l)
+		}
+	}
+	return list
+}
+
+// credential returns the join credential of a request.
+func (r *Request) credential() cluster.Credential {
+	basic := base64.StdEncoding.EncodeToString([]byte(r.Credentials.Username + ":" + r.Credentials.Password))
+	return cluster.Credential{Authorization: "Basic " + basic, NeedsTLS: r.OverTLS}
 }

@@ -23,7 +23,7 @@ func (m *Member) expects(id uint64, addr string) bool {
 // admit returns replica.ErrForbidden if authentication is enabled and the caller is not root.
 func (m *Member) admit(ctx context.Context, p *querier, addr string, id uint64) (uint64, error) {
 	table, _, _ := m.replica.Cluster()
-	url := m.cfg.likelyPeerURL(addr)
+	url := m.cfg.defaultPeerURL(addr)
 	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
 	added := slices.IndexFunc(table, func(k kernel.Member) bool {
 		return hasPeerURL(&k, url) && len(k.ClientURLs) == 0 && !m.isVoter(k.ID)
@@ -51,7 +51,7 @@ func (m *Member) admit(ctx context.Context, p *querier, addr string, id uint64) 
 	case added >= 0 && n.Replaces == 0:
 		return table[added].ID, nil
 	}
-	if m.lists(id) || m.replica.MemberRemoved(id) {
+	if m.hasMember(id) || m.replica.MemberRemoved(id) {
 		// An initial member that has moved or was removed before its first start.
 		id = NewMemberID()
 	}
@@ -66,7 +66,7 @@ func (m *Member) admit(ctx context.Context, p *querier, addr string, id uint64) 
 	}
 	if err == nil {
 		m.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
-	} else if !m.lists(id) { // otherwise a concurrent request added the server
+	} else if !m.hasMember(id) { // otherwise a concurrent request added the server
 		return 0, err
 	}
 	return id, nil

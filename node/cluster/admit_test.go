@@ -26,20 +26,22 @@ func asRoot(t *testing.T) context.Context {
 	return replica.WithPermission(t.Context(), func(*kernel.Access) bool { return true })
 }
 
-// presented records the credentials that a member has received.
-type presented struct {
+// credentialRecorder records the credentials that a member has received.
+type credentialRecorder struct {
 	mu   sync.Mutex
 	list []string
 }
 
-func (p *presented) all() []string {
+func (p *credentialRecorder) all() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.list)
 }
 
 // AuthorizeJoin implements JoinHandler.
-func (p *presented) AuthorizeJoin(_ *kernel.Access, authorization []byte, _ net.Addr) (func(*kernel.Access) bool, error) {
+func (p *credentialRecorder) AuthorizeJoin(
+	_ *kernel.Access, authorization []byte, _ net.Addr,
+) (func(*kernel.Access) bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.list = append(p.list, string(authorization))
@@ -47,12 +49,14 @@ func (p *presented) AuthorizeJoin(_ *kernel.Access, authorization []byte, _ net.
 }
 
 // DescribeCluster implements JoinHandler.
-func (p *presented) DescribeCluster(*replica.Replica) ([]byte, error) { return []byte("{}"), nil }
+func (p *credentialRecorder) DescribeCluster(*replica.Replica) ([]byte, error) {
+	return []byte("{}"), nil
+}
 
 // enableAuth turns authentication on. Only rootCredential is valid.
-func (r *runningServer) enableAuth() *presented {
+func (r *runningServer) enableAuth() *credentialRecorder {
 	t := r.servers.t
-	p := new(presented)
+	p := new(credentialRecorder)
 	r.HandleJoins(p)
 	m := r.Member().replica
 	eventually(t, "the current feature level", func() bool {
@@ -78,7 +82,7 @@ func joining(addr string, credential Credential) func(*Config) {
 func (r *runningServer) awaitsConsent() {
 	r.servers.t.Helper()
 	eventually(r.servers.t, "the advice", func() bool {
-		return r.log.contain("requires root credentials; run 'holdfast --username root join " + r.cfg.peerAddr())
+		return r.log.contains("requires root credentials; run 'holdfast --username root join " + r.cfg.peerAddr())
 	})
 	require.Nil(r.servers.t, r.Member())
 	require.True(r.servers.t, r.ClusterRequiresAuth())
@@ -94,7 +98,7 @@ func TestAdmissionRequiresRootApproval(t *testing.T) {
 		b := c.start("b", joining("a:2380", Credential{}))
 		d := c.start("d", nil)
 		e := c.start("e", nil)
-		d.joins("e")
+		d.mustJoin("e")
 		b.awaitsConsent()
 		require.ErrorIs(t, a.Join(t.Context(), "d", rootCredential), ErrNoConsent, "a guest")
 		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{}), ErrNoConsent)
@@ -106,23 +110,23 @@ func TestAdmissionRequiresRootApproval(t *testing.T) {
 		require.Len(t, tableOf(a), 1)
 
 		require.NoError(t, a.Join(asRoot(t), "d", Credential{}))
-		d.votes(2)
+		d.waitForVoters(2)
 		e.awaitsConsent()
 		require.NoError(t, e.Join(t.Context(), "a", rootCredential))
-		e.votes(3)
+		e.waitForVoters(3)
 		require.NoError(t, a.Member().changeMembers(asRoot(t), &kernel.AddMember{
 			Member: kernel.Member{ID: 7, PeerURLs: []string{"https://b:2380"}},
 		}))
-		b.votes(4)
+		b.waitForVoters(4)
 		require.Equal(t, uint64(7), b.Member().ID())
-		c.start("f", joining("a:2380", rootCredential)).votes(5)
+		c.start("f", joining("a:2380", rootCredential)).waitForVoters(5)
 
 		// An empty server at the address of a member does not displace it.
 		old := e.Member().ID()
 		e.end()
 		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "e")))
 		c.start("e", joining("a:2380", Credential{})).awaitsConsent()
-		require.True(t, a.Member().lists(old))
+		require.True(t, a.Member().hasMember(old))
 	})
 }
 
@@ -134,9 +138,9 @@ func TestForgedGossipDoesNotChangeMembership(t *testing.T) {
 		b := c.start("b", nil)
 		d := c.start("d", nil)
 		other := c.first("other")
-		a.joins("b")
-		a.joins("d")
-		other.votes(1)
+		a.mustJoin("b")
+		a.mustJoin("d")
+		other.waitForVoters(1)
 		web := c.start("web", func(cfg *Config) {
 			cfg.Mode = Client
 			cfg.Join = []string{"a:2380"}
@@ -174,7 +178,7 @@ func TestForgedGossipDoesNotChangeMembership(t *testing.T) {
 		require.ErrorIs(t, b.ForceLeave(t.Context(), "web2", false), ErrNoNode)
 		require.ErrorIs(t, b.ForceLeave(t.Context(), "a", false), ErrAlive)
 		require.Len(t, tableOf(a), 3)
-		require.True(t, a.Member().lists(down))
+		require.True(t, a.Member().hasMember(down))
 
 		require.False(t, web.ClusterRequiresAuth())
 		a.enableAuth()
@@ -221,8 +225,8 @@ func TestExpectReportsUnconfirmedCluster(t *testing.T) {
 			Member:   1,
 			Cluster:  1,
 		})
-		a.joins("b")
-		eventually(t, "the warning", func() bool { return b.log.contain("gossip reports a cluster member at x:2380") })
+		a.mustJoin("b")
+		eventually(t, "the warning", func() bool { return b.log.contains("gossip reports a cluster member at x:2380") })
 		require.Nil(t, a.Member())
 		require.Nil(t, b.Member())
 	})
@@ -235,9 +239,9 @@ func TestForceLeavePrefersMembers(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		a.joins("b")
-		a.joins("d")
-		b.votes(3)
+		a.mustJoin("b")
+		a.mustJoin("d")
+		b.waitForVoters(3)
 		names := []string{"b", "b:2380", formatID(b.Member().ID()), "d"}
 		d.end()
 		for i, name := range names {
@@ -252,7 +256,7 @@ func TestForceLeavePrefersMembers(t *testing.T) {
 			require.ErrorIs(t, a.ForceLeave(t.Context(), name, false), ErrAlive)
 		}
 		require.NoError(t, a.ForceLeave(t.Context(), "d", false))
-		a.votes(2)
+		a.waitForVoters(2)
 	})
 }
 
@@ -265,11 +269,11 @@ func TestStaticClusterWithoutGossip(t *testing.T) {
 			cfg.StartGossip = nil
 			cfg.Initial = nil
 		})
-		a.votes(1)
+		a.waitForVoters(1)
 		require.ErrorContains(t, a.Join(t.Context(), "b", Credential{}), "does not use gossip")
 		b := c.start("b", joining("a:2380", Credential{}))
 		d := c.start("d", joining("a:2380", Credential{}))
-		b.votes(3)
+		b.waitForVoters(3)
 		web := c.start("web", func(cfg *Config) {
 			cfg.Mode = Client
 			cfg.Join = []string{"a:2380"}
@@ -283,7 +287,7 @@ func TestStaticClusterWithoutGossip(t *testing.T) {
 		require.Equal(t, []NodeStatus{Alive, Alive, Failed}, statuses)
 		require.ErrorIs(t, a.ForceLeave(t.Context(), "b", false), ErrAlive)
 		require.NoError(t, a.ForceLeave(t.Context(), "d", false))
-		a.votes(2)
+		a.waitForVoters(2)
 	})
 }
 
@@ -324,8 +328,8 @@ func TestAgentCertificatePermissions(t *testing.T) {
 		a := c.start("a", with(certs.Member, Server))
 		web := c.start("web", with(certs.Agent, Client))
 		rogue := c.start("rogue", with(certs.Agent, Server))
-		a.votes(1)
-		web.joins("a")
+		a.waitForVoters(1)
+		web.mustJoin("a")
 		require.Equal(t, []string{"http://a:2379"}, web.ServerURLs())
 		require.Equal(t, health.Healthy, web.Health().State)
 
@@ -350,7 +354,7 @@ func TestAgentCertificatePermissions(t *testing.T) {
 			Authorization: rootCredential.Authorization,
 			NeedsTLS:      true,
 		}))
-		b.votes(2)
+		b.waitForVoters(2)
 
 		// A certificate may list the name in the join list instead of the address to which that name resolves.
 		alias := c.start("10.0.0.9", func(cfg *Config) { cfg.Name = "alias"; with(certs.Member, Server)(cfg) })
@@ -371,13 +375,13 @@ func TestForeignClusterCannotAdoptNodes(t *testing.T) {
 		a := c.first("a")
 		left := c.start("left", nil)
 		other := c.first("other")
-		a.joins("left")
-		left.votes(2)
+		a.mustJoin("left")
+		left.waitForVoters(2)
 		a.enableAuth()
 		eventually(t, "authentication", func() bool { return left.Member().replica.Access().Enabled })
 		require.NoError(t, left.Leave(asRoot(t)))
 		left.end()
-		other.votes(1)
+		other.waitForVoters(1)
 
 		left = c.start("left", nil)
 		early := c.start("early", func(cfg *Config) { cfg.RetryJoin = []string{"down:2380"} })
@@ -397,6 +401,6 @@ func TestForeignClusterCannotAdoptNodes(t *testing.T) {
 		require.ErrorIs(t, waiting.requestAdmission(t.Context(), "other:2380", Credential{}), ErrNoConsent)
 
 		require.NoError(t, left.Join(t.Context(), "other", Credential{}), "the operator of a server may still move it")
-		left.votes(2)
+		left.waitForVoters(2)
 	})
 }

@@ -20,9 +20,9 @@ func expecting(count int, join ...string) func(*Config) {
 	}
 }
 
-func (r *runningServer) logs(text string) {
+func (r *runningServer) waitForLog(text string) {
 	r.servers.t.Helper()
-	eventually(r.servers.t, text, func() bool { return r.log.contain(text) })
+	eventually(r.servers.t, text, func() bool { return r.log.contains(text) })
 }
 
 // Twice as many servers as expected create one cluster.
@@ -31,10 +31,10 @@ func TestExpectWithSurplusServers(t *testing.T) {
 		c := newServers(t)
 		list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}
 		all := []*runningServer{c.start("a", expecting(2, list...)), c.start("b", expecting(2, list...))}
-		all[0].logs("2 known servers are down")
+		all[0].waitForLog("2 known servers are down")
 		all = append(all, c.start("d", expecting(2, list...)), c.start("e", expecting(2, list...)))
 		for _, r := range all {
-			r.votes(4)
+			r.waitForVoters(4)
 		}
 	})
 }
@@ -46,7 +46,7 @@ func TestBootstrapExpectMismatch(t *testing.T) {
 		c.start("d", expecting(3))
 		a := c.start("a", expecting(2, "b:2380", "d:2380"))
 		b := c.start("b", expecting(2, "a:2380"))
-		a.logs("use the same value on all servers")
+		a.waitForLog("use the same value on all servers")
 		require.Nil(t, a.Member())
 		require.Nil(t, b.Member())
 	})
@@ -72,7 +72,7 @@ func TestInitialMemberWaitsForMajority(t *testing.T) {
 		require.False(t, a.Member().replica.Ready())
 		require.ErrorIs(t, a.RemoveMember(t.Context(), id), errNotReady, "before the cluster is set up")
 		b := c.start("b", expecting(2))
-		b.votes(2)
+		b.waitForVoters(2)
 		require.Equal(t, id, b.Member().ID())
 		require.NoFileExists(t, datadir.BootstrapPath(cfg.DataDir))
 	})
@@ -90,8 +90,8 @@ func TestExpectContactsEveryAddress(t *testing.T) {
 		}
 		a := c.start("a", byName)
 		b := c.start("b", byName)
-		a.logs("cannot determine whether a cluster already exists")
-		b.logs("cannot determine whether a cluster already exists")
+		a.waitForLog("cannot determine whether a cluster already exists")
+		b.waitForLog("cannot determine whether a cluster already exists")
 		for _, r := range []*runningServer{a, b} { // hold both servers while the address is closed
 			r.tracker.surveying <- struct{}{}
 		}
@@ -100,7 +100,7 @@ func TestExpectContactsEveryAddress(t *testing.T) {
 		for _, r := range []*runningServer{a, b} {
 			<-r.tracker.surveying
 		}
-		old.votes(3)
+		old.waitForVoters(3)
 	})
 }
 
@@ -111,8 +111,8 @@ func TestNewServerAtReusedAddressIsNotAdded(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		a.joins("b")
-		a.joins("d")
+		a.mustJoin("b")
+		a.mustJoin("d")
 		lost := d.Self()
 		d.end()
 		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
@@ -126,7 +126,7 @@ func TestNewServerAtReusedAddressIsNotAdded(t *testing.T) {
 		require.Len(t, d.gossip.Nodes(), 1)
 
 		c.start("e", expecting(2, "d:2380", "e:2380"))
-		d.votes(2)
+		d.waitForVoters(2)
 		require.NotEqual(t, a.Self().Cluster, d.Self().Cluster)
 	})
 }
@@ -156,10 +156,10 @@ func TestAmbiguousJoinList(t *testing.T) {
 		c.first("a")
 		c.first("x")
 		b := c.start("b", expecting(0, "a:2380", "x:2380"))
-		b.logs("specify addresses from only one cluster")
+		b.waitForLog("specify addresses from only one cluster")
 		require.Nil(t, b.Member())
-		b.joins("x")
-		b.votes(2)
+		b.mustJoin("x")
+		b.waitForVoters(2)
 	})
 }
 
@@ -170,10 +170,10 @@ func TestBootstrapExpect(t *testing.T) {
 		expect := func(cfg *Config) { cfg.BootstrapExpect = 3 }
 		a := c.start("a", expect)
 		b := c.start("b", expect)
-		b.joins("a")
+		b.mustJoin("a")
 		d := c.start("d", func(cfg *Config) { expect(cfg); cfg.RetryJoin = []string{"nobody:2380", "b:2380"} })
 		for _, r := range []*runningServer{a, b, d} {
-			r.votes(3)
+			r.waitForVoters(3)
 			require.Equal(t, a.Self().Cluster, r.Self().Cluster)
 		}
 	})
@@ -186,7 +186,7 @@ func TestExpectWaitsForDNS(t *testing.T) {
 			expecting(1, "old:2380")(cfg)
 			cfg.LookupHost = func(context.Context, string) ([]string, error) { return nil, &net.DNSError{IsNotFound: true} }
 		})
-		a.logs("cannot determine whether a cluster already exists")
+		a.waitForLog("cannot determine whether a cluster already exists")
 		require.Nil(t, a.Member())
 	})
 }
@@ -201,8 +201,8 @@ func TestBootstrapChecksJoinList(t *testing.T) {
 		}
 		require.NotNil(t, c.start("a", flags).Member())
 		b := c.start("b", flags)
-		b.votes(2)
-		b.logs("--bootstrap is ignored")
+		b.waitForVoters(2)
+		b.waitForLog("--bootstrap is ignored")
 	})
 }
 
@@ -212,7 +212,7 @@ func TestBootstrapBlockedByFormerMember(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
 		b := c.start("b", nil)
-		a.joins("b")
+		a.mustJoin("b")
 		require.NoError(t, b.Leave(t.Context()))
 		b.end()
 		a.end()
@@ -220,9 +220,9 @@ func TestBootstrapBlockedByFormerMember(t *testing.T) {
 		c.start("b", expecting(2, "b:2380")) // the join list is useless, so b falls back to the members in its log
 		d := c.start("d", expecting(2, list...))
 		e := c.start("e", expecting(2, list...))
-		d.logs("has data from an earlier cluster")
-		e.logs("has data from an earlier cluster")
-		c.start("a", nil).votes(4)
+		d.waitForLog("has data from an earlier cluster")
+		e.waitForLog("has data from an earlier cluster")
+		c.start("a", nil).waitForVoters(4)
 	})
 }
 
@@ -235,7 +235,7 @@ func TestJoinListOverridesIntroduction(t *testing.T) {
 		_, err := b.contact(t.Context(), false, "d:2380")
 		require.NoError(t, err)
 		c.first("a")
-		b.joins("a")
+		b.mustJoin("a")
 		require.ErrorIs(t, d.requestAdmission(t.Context(), "", Credential{}), errNoMember)
 	})
 }

@@ -152,9 +152,9 @@ func hasAddr(urls []string, addr string) bool {
 // peerURL returns the URL at which this node is contacted.
 func (c *Config) peerURL() string { return members.MainURL(c.PeerURLs) }
 
-// likelyPeerURL returns the URL to register for another member of which only the address is known. It has the scheme of
-// this node's URL. That member registers its actual URLs when it starts.
-func (c *Config) likelyPeerURL(addr string) string {
+// defaultPeerURL returns the URL to register for another member of which only the address is known. It has the scheme
+// of this node's URL. That member registers its actual URLs when it starts.
+func (c *Config) defaultPeerURL(addr string) string {
 	scheme, _, _ := strings.Cut(c.peerURL(), "://")
 	return (&url.URL{Scheme: scheme, Host: addr}).String()
 }
@@ -170,8 +170,8 @@ func (c *Config) peerAddr() string {
 	return addr
 }
 
-// anonymous returns an RPC client that does not claim to belong to a cluster.
-func (c *Config) anonymous() peer.Client {
+// anonymousClient returns an RPC client that does not claim to belong to a cluster.
+func (c *Config) anonymousClient() peer.Client {
 	return peer.Client{Network: c.Network, Identity: transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}}
 }
 

@@ -50,7 +50,7 @@ func (mgr *Manager) Enter(ctx context.Context, e Entry) (*Member, error) {
 	}
 	id, err := mgr.prepareEntry(&e)
 	if err == nil && e.Through == "" {
-		mgr.admitted <- id // Wait receives id in another goroutine and calls become
+		mgr.admitted <- id // Wait receives id in another goroutine and calls becomeMember
 		return mgr.awaitJoin(ctx, e.Timeout)
 	}
 	mgr.claimed.Store(false) // release the claim; requestAdmission claims again once a member admits this server

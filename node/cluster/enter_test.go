@@ -26,7 +26,7 @@ func idleServer(t *testing.T, memory *transporttest.Memory, gossip *memoryGossip
 	cfg.Replica.ElectionTimeout = 250 * time.Millisecond
 	a, err := StartManager(t.Context(), cfg)
 	require.NoError(t, err)
-	go func() { _, _ = a.Wait(t.Context()) }() // mimic the agent command
+	go func() { _, _ = a.Wait(t.Context()) }() // as package node does
 	return a
 }
 

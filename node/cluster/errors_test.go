@@ -77,7 +77,11 @@ func TestDataDirIsAFile(t *testing.T) {
 
 // Files owned by another user, for example after running as root, are not reported as a disk failure.
 func TestPermissionErrorAdvice(t *testing.T) {
-	err := adviseDisk(fmt.Errorf("open log: %w", &fs.PathError{Op: "open", Path: "d/raft/log/1", Err: fs.ErrPermission}))
+	err := withDiskAdvice(fmt.Errorf("open log: %w", &fs.PathError{
+		Op:   "open",
+		Path: "d/raft/log/1",
+		Err:  fs.ErrPermission,
+	}))
 	require.EqualError(t, err,
 		"open log: open d/raft/log/1: permission denied; make sure that all files in --data-dir are owned by the user that runs holdfast")
 }
@@ -96,11 +100,11 @@ func TestDataDirIsCreated(t *testing.T) {
 // must not leave files that let a later attempt succeed.
 func TestWipedMemberCannotStart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
-		published(t, members[1], "n1", "n2", "n3")
-		published(t, members[2], "n1", "n2", "n3")
-		members[3].end(t)
+		waitPublished(t, members[1], "n1", "n2", "n3")
+		waitPublished(t, members[2], "n1", "n2", "n3")
+		members[3].closeOnce(t)
 		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
 		for range 2 {
 			err := startError(t, c.config(3))
@@ -115,7 +119,7 @@ func TestWipedMemberCannotStart(t *testing.T) {
 		require.Empty(t, files(t, filepath.Join(c.data(3), raftDir)))
 
 		// A single peer that has a record of the member is enough.
-		members[1].end(t)
+		members[1].closeOnce(t)
 		require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
 	})
 }
@@ -124,11 +128,11 @@ func TestWipedMemberCannotStart(t *testing.T) {
 // which entries are committed. The wiped member must not conclude from this that it is new.
 func TestWipedMemberCannotStartAfterFullRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
-		published(t, members[1], "n1", "n2", "n3")
+		waitPublished(t, members[1], "n1", "n2", "n3")
 		for _, m := range members[1:] {
-			m.end(t)
+			m.closeOnce(t)
 		}
 		require.NoError(t, os.RemoveAll(filepath.Join(c.data(3), raftDir)))
 		first := c.start(1)
@@ -136,9 +140,9 @@ func TestWipedMemberCannotStartAfterFullRestart(t *testing.T) {
 		cfg.BootstrapTimeout = 100 * time.Millisecond
 		require.ErrorIs(t, startError(t, cfg), ErrUnverified)
 		second := c.start(2)
-		published(t, first, "n1", "n2", "n3")
+		waitPublished(t, first, "n1", "n2", "n3")
 		require.ErrorIs(t, startError(t, c.config(3)), ErrBootstrapped)
-		second.end(t)
+		second.closeOnce(t)
 	})
 }
 
@@ -150,7 +154,7 @@ func TestStartFailsWithoutLogOrIdentity(t *testing.T) {
 	} {
 		nw := transporttest.NewMemory().Host("n1")
 		dir := t.TempDir()
-		start(t, config(t, nw, dir, "n1:2380")).end(t)
+		start(t, config(t, nw, dir, "n1:2380")).closeOnce(t)
 		require.NoError(t, os.RemoveAll(filepath.Join(dir, raftDir, c.lost)))
 		for range 2 {
 			err := startError(t, config(t, nw, dir, "n1:2380"))
@@ -164,7 +168,7 @@ func TestStartFailsWithoutLogOrIdentity(t *testing.T) {
 // Unreachable peers are no evidence that a member was not added.
 func TestJoinExistingClusterUnreachable(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		cfg := c.config(3)
 		cfg.Existing = true
 		cfg.BootstrapTimeout = 50 * time.Millisecond
@@ -204,8 +208,8 @@ func TestJoinExistingCluster(t *testing.T) {
 	require.Equal(t, uint64(0xabc), second.ID())
 	require.Equal(t, first.Replica().Status().ClusterID, second.Replica().Status().ClusterID)
 	require.Empty(t, second.Replica().Voters(), "it begins no cluster of its own")
-	second.end(t)
-	first.end(t)
+	second.closeOnce(t)
+	first.closeOnce(t)
 	second = start(t, cfg)
 	require.Equal(t, uint64(0xabc), second.ID(), "nobody was there to be asked")
 }
@@ -214,7 +218,7 @@ func TestDamagedIdentity(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	m := start(t, config(t, nw, dir, "n1:2380"))
-	m.end(t)
+	m.closeOnce(t)
 	path := filepath.Join(dir, raftDir, idFile)
 	good, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -335,7 +339,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 		m := start(t, config(t, nw, dir, "n1:2380"))
 		require.Equal(t, log, m.ID() == old)
 		require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
-		m.end(t)
+		m.closeOnce(t)
 		id, known, err := datadir.LoadIdentity(dir)
 		require.NoError(t, err)
 		require.True(t, known && id.LogCreated)
@@ -346,7 +350,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 // A request to a peer that accepts the connection but never responds is canceled with its context.
 func TestPeerQueryIsCanceled(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		unresponsive, err := c.memory.Host("n2").Listen("n2:2380")
 		require.NoError(t, err)
 		ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)

@@ -156,7 +156,7 @@ func checkMerge(ours, theirs []Node) error {
 				continue
 			}
 			return fmt.Errorf("%w: %s belongs to cluster %s, and %s belongs to cluster %s; stop the node whose data you do not need, remove raft/ from its --data-dir, start it without --bootstrap, and join again",
-				ErrTwoClusters, a.label(), a.cluster(&b), b.label(), b.cluster(&a))
+				ErrTwoClusters, a.label(), a.formatCluster(&b), b.label(), b.formatCluster(&a))
 		}
 	}
 	return nil
@@ -169,8 +169,8 @@ func sameCluster(a, b *Node) bool {
 	return a.Cluster == b.Cluster && (a.Lineage == b.Lineage || a.Lineage == none || b.Lineage == none)
 }
 
-// cluster formats n's cluster ID. It adds the lineage if other has the same ID, as happens after a recovery.
-func (n *Node) cluster(other *Node) string {
+// formatCluster formats n's cluster ID. It adds the lineage if other has the same ID, as happens after a recovery.
+func (n *Node) formatCluster(other *Node) string {
 	if n.Cluster == other.Cluster {
 		return fmt.Sprintf("%x (lineage %v)", n.Cluster, n.Lineage)
 	}
@@ -179,8 +179,8 @@ func (n *Node) cluster(other *Node) string {
 
 func (n *Node) label() string { return fmt.Sprintf("%s at %s", n.Name, n.PeerAddr) }
 
-// in returns the entry in list with n's member ID and address, or nil.
-func (n *Node) in(list []Node) *Node {
+// findIn returns the entry in list with n's member ID and address, or nil.
+func (n *Node) findIn(list []Node) *Node {
 	if i := slices.IndexFunc(list, func(o Node) bool { return o.Member == n.Member && o.PeerAddr == n.PeerAddr }); i >= 0 {
 		return &list[i]
 	}

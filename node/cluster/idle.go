@@ -55,7 +55,7 @@ func (t *reconcileState) findCluster(ctx context.Context, mgr *Manager) (soon bo
 // through is empty. Credentials are sent only to the addresses that were specified with them, never to an address from
 // gossip.
 func (mgr *Manager) requestAdmission(ctx context.Context, through string, credential Credential) error {
-	return mgr.tracker.exclusively(ctx, func() error {
+	return mgr.tracker.withSurveyLock(ctx, func() error {
 		if mgr.claimed.Load() {
 			return nil
 		}
@@ -86,15 +86,15 @@ func (mgr *Manager) requestAdmission(ctx context.Context, through string, creden
 			credential = Credential{}
 		}
 		id := datadir.Identity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: mgr.cfg.peerAddr()}
-		id.Member, err = callAs(ctx, admitMethod, mgr.cfg.anonymous(), member.dialed,
+		id.Member, err = callWithCredential(ctx, admitMethod, mgr.cfg.anonymousClient(), member.dialed,
 			joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}, credential)
 		switch {
 		case errors.Is(err, ErrNoConsent):
-			return adviseConsent(err, mgr.cfg.peerAddr())
+			return withConsentAdvice(err, mgr.cfg.peerAddr())
 		case err == nil && id.Member == 0:
 			return fmt.Errorf("%s returned no member ID", member.dialed)
 		case err == nil && mgr.claim():
-			mgr.admitted <- id // Wait receives id in another goroutine and calls become
+			mgr.admitted <- id // Wait receives id in another goroutine and calls becomeMember
 		}
 		return err
 	})
@@ -113,14 +113,14 @@ func (mgr *Manager) findMembers(ctx context.Context, entries []string, unverifie
 	if mgr.JoinsAtStart() { // without a join list, a server that has left waits for an operator
 		former = mgr.formerPeers
 	}
-	r := mgr.querier.query(ctx, entries, slices.Concat(contacts, former, mgr.querier.suggested(mgr.gossip.Nodes()))...)
+	r := mgr.querier.query(ctx, entries, slices.Concat(contacts, former, mgr.querier.sampleServers(mgr.gossip.Nodes()))...)
 	named, err := r.namedCluster()
 	if err != nil {
 		return nil, err
 	}
 	trusted := func(s *status) bool {
 		return s.Found == own.ClusterID() ||
-			former != nil && s.Lineage == mgr.retainedLineage && s.Lineage != kernel.Lineage{} ||
+			former != nil && s.Lineage == mgr.formerLineage && s.Lineage != kernel.Lineage{} ||
 			!unverified && slices.Contains(r.named, s.dialed)
 	}
 	var hints []string
@@ -128,10 +128,10 @@ func (mgr *Manager) findMembers(ctx context.Context, entries []string, unverifie
 		if s.Found == 0 || named != nil && s.Found != named.Found && !unverified {
 			continue
 		}
-		if trusted(s) || slices.Contains(contacts, addr) && mgr.follows(s.Found, s.FoundLineage) {
+		if trusted(s) || slices.Contains(contacts, addr) && mgr.mayJoin(s.Found, s.FoundLineage) {
 			mgr.querier.contacts.add(addr, s.Found)
 			if s.Cluster == 0 {
-				hints = append(hints, mgr.querier.suggested(s.Members)...)
+				hints = append(hints, mgr.querier.sampleServers(s.Members)...)
 			}
 		}
 	}
@@ -143,13 +143,13 @@ func (mgr *Manager) findMembers(ctx context.Context, entries []string, unverifie
 			return true
 		}
 		return s.Cluster != 0 && !trusted(s) &&
-			!(mgr.querier.contacts.leadTo(s.Cluster) && mgr.follows(s.Cluster, s.Lineage))
+			!(mgr.querier.contacts.reported(s.Cluster) && mgr.mayJoin(s.Cluster, s.Lineage))
 	})
 	return r, nil
 }
 
-// adviseConsent extends ErrNoConsent with instructions for admitting the server at addr.
-func adviseConsent(err error, addr string) error {
+// withConsentAdvice extends ErrNoConsent with instructions for admitting the server at addr.
+func withConsentAdvice(err error, addr string) error {
 	return fmt.Errorf("%w; run 'holdfast --username root join %s' on a member, or 'holdfast --username root join MEMBER' on the new server, "+
 		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
 }
@@ -161,9 +161,9 @@ func (mgr *Manager) memberID() uint64 {
 	return mgr.bootstrapper.Acceptor().ID
 }
 
-// become starts the member of a formerly idle server with the identity that Wait received from Manager.admitted. Any
-// earlier member's data is set aside.
-func (mgr *Manager) become(ctx context.Context, id datadir.Identity) (*Member, error) {
+// becomeMember starts the member of a formerly idle server with the identity that Wait received from Manager.admitted.
+// Any earlier member's data is set aside.
+func (mgr *Manager) becomeMember(ctx context.Context, id datadir.Identity) (*Member, error) {
 	if id.Member != 0 { // otherwise the identity is already in the data directory
 		former, err := datadir.SetAside(mgr.cfg.DataDir)
 		if err != nil {
@@ -202,7 +202,7 @@ func (mgr *Manager) IdleAccess() *kernel.Access {
 	if mgr.claimed.Load() {
 		return nil
 	}
-	return mgr.retained
+	return mgr.formerAccess
 }
 
 // JoinsAtStart reports whether this node was configured with addresses to join.
@@ -224,12 +224,12 @@ func (mgr *Manager) SeeksCluster() bool {
 // that requires authentication.
 func (mgr *Manager) AwaitsConsent() bool { return mgr.isNewJoiner() && mgr.ClusterRequiresAuth() }
 
-// follows reports whether this idle server may join a cluster that its own operator did not specify. This prevents
+// mayJoin reports whether this idle server may join a cluster that its own operator did not specify. This prevents
 // anyone who bootstraps an unprotected server from capturing nodes intended for another cluster.
-func (mgr *Manager) follows(cluster uint64, lineage kernel.Lineage) bool {
+func (mgr *Manager) mayJoin(cluster uint64, lineage kernel.Lineage) bool {
 	switch found := mgr.tracker.view.Load().cluster; {
-	case mgr.cfg.Mode == Server && (mgr.retained == nil || mgr.retained.Enabled):
-		return lineage == mgr.retainedLineage
+	case mgr.cfg.Mode == Server && (mgr.formerAccess == nil || mgr.formerAccess.Enabled):
+		return lineage == mgr.formerLineage
 	case !mgr.JoinsAtStart():
 		return true
 	case found != 0:
@@ -238,9 +238,9 @@ func (mgr *Manager) follows(cluster uint64, lineage kernel.Lineage) bool {
 	return mgr.contacted.Load()
 }
 
-// loadRetained loads the users that protect an idle server, from the first of dirs that has authentication enabled.
+// loadFormerAccess loads the users that protect an idle server, from the first of dirs that has authentication enabled.
 // After an error the users remain unknown.
-func (mgr *Manager) loadRetained(dirs []string) error {
+func (mgr *Manager) loadFormerAccess(dirs []string) error {
 	for _, dir := range dirs {
 		id, hasLog, err := datadir.LoadIdentity(dir)
 		if err != nil {
@@ -249,7 +249,7 @@ func (mgr *Manager) loadRetained(dirs []string) error {
 		if !hasLog {
 			continue
 		}
-		mgr.retainedLineage = id.Lineage
+		mgr.formerLineage = id.Lineage
 		m, err := replica.OpenStopped(datadir.RaftPath(dir), io.Discard)
 		if err == nil {
 			err = m.Close()
@@ -262,10 +262,10 @@ func (mgr *Manager) loadRetained(dirs []string) error {
 			mgr.formerPeers = append(mgr.formerPeers, s.Addr)
 		}
 		if m.State.Access().Enabled {
-			mgr.retained = m.State.Access()
+			mgr.formerAccess = m.State.Access()
 			return nil
 		}
 	}
-	mgr.retained = new(kernel.Access)
+	mgr.formerAccess = new(kernel.Access)
 	return nil
 }

@@ -198,7 +198,7 @@ func (in *initializer) peerURLs(p replica.Server) []string {
 			return i.PeerURLs
 		}
 	}
-	return []string{in.cfg.likelyPeerURL(p.Addr)}
+	return []string{in.cfg.defaultPeerURL(p.Addr)}
 }
 
 // labelCommand returns a command that sets the next unpublished label, or nil.

@@ -25,8 +25,8 @@ const (
 	// some nodes are missing.
 	rejoinInterval    = time.Second
 	reconnectInterval = 10 * time.Second
-	// settleTimeout limits how long Join waits until the cluster has added the servers.
-	settleTimeout = 5 * time.Second
+	// joinTimeout limits how long Join waits until the cluster has added the servers.
+	joinTimeout = 5 * time.Second
 )
 
 var (
@@ -54,13 +54,13 @@ func (mgr *Manager) Join(ctx context.Context, addr string, credential Credential
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	var reason error
 	for ; ctx.Err() == nil; wait.Sleep(ctx, idleInterval/2) {
 		var errs error
 		peers = slices.DeleteFunc(peers, func(peer *status) bool {
-			done, err := mgr.settle(ctx, addr, peer, credential)
+			done, err := mgr.tryCompleteJoin(ctx, addr, peer, credential)
 			errs = cmp.Or(errs, err)
 			return done
 		})
@@ -140,7 +140,7 @@ func (mgr *Manager) chooseCluster(ctx context.Context, r *queryResult, direct bo
 	switch {
 	case peer == nil:
 		return err
-	case mgr.AwaitsConsent() && !mgr.follows(peer.Found, peer.FoundLineage):
+	case mgr.AwaitsConsent() && !mgr.mayJoin(peer.Found, peer.FoundLineage):
 		return fmt.Errorf("%w: this server was configured to join another cluster; restart it with a different --join",
 			ErrTwoClusters)
 	case mgr.cfg.Mode == Client:
@@ -176,13 +176,13 @@ func (mgr *Manager) connect(ctx context.Context, s *status, introduce, direct bo
 		q := introduction{PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
 		ctx, cancel := context.WithTimeout(ctx, callTimeout)
 		defer cancel()
-		if _, err := introduceMethod.Call(ctx, mgr.cfg.anonymous(), s.dialed, q); err != nil && self.Cluster != 0 {
+		if _, err := introduceMethod.Call(ctx, mgr.cfg.anonymousClient(), s.dialed, q); err != nil && self.Cluster != 0 {
 			return fmt.Errorf("join %s: %w", s.dialed, err)
 		}
 	} else if s.idle() && s.Found != self.Found {
 		return nil
 	}
-	if g := s.in(mgr.gossip.Nodes()); !s.Gossip || !direct && g != nil && sameNode(g, &s.Node) {
+	if g := s.findIn(mgr.gossip.Nodes()); !s.Gossip || !direct && g != nil && sameNode(g, &s.Node) {
 		return nil
 	}
 	if err := mgr.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) {
@@ -192,14 +192,16 @@ func (mgr *Manager) connect(ctx context.Context, s *status, introduce, direct bo
 	return nil
 }
 
-// settle makes one attempt to complete a join: if either this node or peer is an idle server, it is added to the
-// other's cluster. peer was resolved from addr. done reports whether the join is complete.
-func (mgr *Manager) settle(ctx context.Context, addr string, peer *status, credential Credential) (done bool, err error) {
+// tryCompleteJoin makes one attempt to complete a join: if either this node or peer is an idle server, it is added to
+// the other's cluster. peer was resolved from addr. done reports whether the join is complete.
+func (mgr *Manager) tryCompleteJoin(
+	ctx context.Context, addr string, peer *status, credential Credential,
+) (done bool, err error) {
 	m := mgr.Member()
 	switch {
 	case mgr.cfg.Mode == Client:
 		if peer.idle() && mgr.ClusterRequiresAuth() { // a client agent cannot relay root's consent
-			return false, adviseConsent(ErrNoConsent, peer.PeerAddr)
+			return false, withConsentAdvice(ErrNoConsent, peer.PeerAddr)
 		}
 		return true, nil
 	case m == nil:
@@ -224,7 +226,7 @@ func (mgr *Manager) settle(ctx context.Context, addr string, peer *status, crede
 		_, err = m.admit(ctx, mgr.querier, now.PeerAddr, now.Member)
 	}
 	if errors.Is(err, replica.ErrForbidden) {
-		err = adviseConsent(ErrNoConsent, peer.PeerAddr)
+		err = withConsentAdvice(ErrNoConsent, peer.PeerAddr)
 	}
 	return false, err
 }
@@ -232,7 +234,7 @@ func (mgr *Manager) settle(ctx context.Context, addr string, peer *status, crede
 // checkRemoved queries the member at addr, and stops this member with an error if it has been removed. It covers a
 // member that was removed before it applied its own addition, whose log may list no peer for the replica to query.
 func (m *Member) checkRemoved(ctx context.Context, addr string) error {
-	if addr == "" || m.lists(m.id) {
+	if addr == "" || m.hasMember(m.id) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -314,7 +316,7 @@ func (mgr *Manager) lostNodes() (lost []Node, member string, complete bool) {
 	}
 	servers := m.replica.Servers()
 	for _, s := range servers {
-		if n := (Node{Member: s.ID, PeerAddr: s.Addr}); s.ID != m.id && n.in(running) == nil {
+		if n := (Node{Member: s.ID, PeerAddr: s.Addr}); s.ID != m.id && n.findIn(running) == nil {
 			lost = append(lost, n)
 		}
 	}
@@ -356,7 +358,7 @@ func (mgr *Manager) checkGossip(ours, theirs []Node) error {
 		if err := mgr.querier.checkDatacenter(&n); err != nil {
 			return err
 		}
-		if n.Cluster != 0 && self.idle() && !mgr.claimed.Load() && !mgr.querier.contacts.leadTo(n.Cluster) {
+		if n.Cluster != 0 && self.idle() && !mgr.claimed.Load() && !mgr.querier.contacts.reported(n.Cluster) {
 			return ErrNotJoined
 		}
 	}

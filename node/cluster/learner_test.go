@@ -18,7 +18,7 @@ const promotionTime = 10 * time.Second
 func TestLearnerVotesOnlyAfterPromotion(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
-		published(t, first, "n1")
+		waitPublished(t, first, "n1")
 		second := c.join(first, 2)
 		require.Nil(t, change(t, first, &kernel.AddMember{
 			Member: kernel.Member{ID: 3, PeerURLs: []string{"http://n3:2380"}, Learner: true},
@@ -35,13 +35,13 @@ func TestLearnerVotesOnlyAfterPromotion(t *testing.T) {
 		require.NoError(t, first.replica.TransferLeadership(second.ID()))
 		remainsLearner("after a leader change")
 
-		learner.end(t)
+		learner.closeOnce(t)
 		rejection := change(t, first, &kernel.PromoteMember{ID: 3})
 		require.NotNil(t, rejection)
 		require.Equal(t, "the learner has not caught up with the leader", rejection.Cause)
 
-		first.end(t)
-		second.end(t)
+		first.closeOnce(t)
+		second.closeOnce(t)
 		first = start(t, c.config(1))
 		second = start(t, c.config(2))
 		start(t, c.config(3))
@@ -56,13 +56,13 @@ func TestLearnerRejoinsAsLearner(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
-		a.votes(1)
+		a.waitForVoters(1)
 		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}
 		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), added) == nil })
 		var ids []uint64
 		join := func(when string) *runningServer {
 			b := c.start("b", nil)
-			b.joins("a")
+			b.mustJoin("a")
 			time.Sleep(promotionTime)
 			id := b.Member().ID()
 			require.False(t, slices.Contains(ids, id), when)
@@ -89,11 +89,11 @@ func TestDeadLearnerIsNotRemoved(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
-		a.votes(1)
+		a.waitForVoters(1)
 		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}
 		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), added) == nil })
 		b := c.start("b", nil)
-		b.joins("a")
+		b.mustJoin("a")
 		eventually(t, "started", func() bool { return a.Member().isStartedLearner(2) })
 
 		a.Member().SetDeadServerAfter(300 * time.Millisecond)

@@ -146,7 +146,7 @@ func (mgr *Manager) ForceLeave(ctx context.Context, name string, prune bool) err
 	})
 	members := slices.DeleteFunc(slices.Clone(found), func(n Node) bool {
 		if m != nil {
-			return !m.lists(n.Member)
+			return !m.hasMember(n.Member)
 		}
 		return !slices.ContainsFunc(mgr.tracker.view.Load().members, func(k Node) bool { return k.Member == n.Member })
 	})
@@ -157,7 +157,7 @@ func (mgr *Manager) ForceLeave(ctx context.Context, name string, prune bool) err
 		isFound := slices.ContainsFunc(found, func(f Node) bool {
 			return f.PeerAddr == n.PeerAddr || f.Member != 0 && f.Member == n.Member
 		})
-		return isFound && (n.Status != Left || m != nil && m.lists(n.Member)) && mgr.reaches(ctx, n.PeerAddr)
+		return isFound && (n.Status != Left || m != nil && m.hasMember(n.Member)) && mgr.isReachable(ctx, n.PeerAddr)
 	})
 	switch {
 	case len(found) == 0:
@@ -169,7 +169,7 @@ func (mgr *Manager) ForceLeave(ctx context.Context, name string, prune bool) err
 		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave' on that node", ErrAlive, found[0].label())
 	}
 	n := found[0]
-	if m != nil && m.lists(n.Member) {
+	if m != nil && m.hasMember(n.Member) {
 		if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: n.Member}); err != nil {
 			return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
 		}
@@ -183,8 +183,8 @@ func (mgr *Manager) ForceLeave(ctx context.Context, name string, prune bool) err
 	return nil
 }
 
-// reaches reports whether a node responds on its peer port. Gossip takes several seconds to detect a failure.
-func (mgr *Manager) reaches(ctx context.Context, peerAddr string) bool {
+// isReachable reports whether a node responds on its peer port. Gossip takes several seconds to detect a failure.
+func (mgr *Manager) isReachable(ctx context.Context, peerAddr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	c, _, err := transport.DialProto(ctx, mgr.cfg.Network, peerAddr, transport.ProtoGossip, mgr.mux.Identity())

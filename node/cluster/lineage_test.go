@@ -20,16 +20,16 @@ import (
 // Once an old disk is restored, all acknowledged writes are present.
 func TestMajorityRecreated(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
 		for _, m := range members[1:] {
-			published(t, m, "n1", "n2", "n3")
+			waitPublished(t, m, "n1", "n2", "n3")
 		}
 		put(t, members[1].Member, "/a", "acknowledged")
 		lineage := members[1].identity.Get().Lineage
 		require.NotZero(t, lineage)
 		for _, m := range members[1:] {
-			m.end(t)
+			m.closeOnce(t)
 		}
 		survivor, err := readIdentity(c.data(1))
 		require.NoError(t, err)
@@ -40,30 +40,30 @@ func TestMajorityRecreated(t *testing.T) {
 
 		second := c.start(2)
 		third := c.start(3)
-		published(t, third, "n2", "n3")
+		waitPublished(t, third, "n2", "n3")
 		for range 3 { // each start has a higher term
-			second.end(t)
-			third.end(t)
+			second.closeOnce(t)
+			third.closeOnce(t)
 			second = c.start(2)
 			third = c.start(3)
 			put(t, third.Member, "/b", "of the new cluster")
 		}
 		require.NotEqual(t, lineage, second.identity.Get().Lineage)
 
-		logged := &lines{}
+		logged := &logBuffer{}
 		cfg := c.config(1)
 		cfg.Log = logs.New(logs.Options{Output: logged})
 		first := start(t, cfg)
 		eventually(t, "the survivor refuses them", func() bool {
-			return logged.contain("different clusters") && logged.contain("see docs/troubleshooting.md") &&
-				logged.contain(lineage.String()) &&
-				logged.contain(second.identity.Get().Lineage.String())
+			return logged.contains("different clusters") && logged.contains("see docs/troubleshooting.md") &&
+				logged.contains(lineage.String()) &&
+				logged.contains(second.identity.Get().Lineage.String())
 		})
 		require.False(t, first.Replica().Status().Ready)
 		put(t, third.Member, "/c", "they go on without it")
 
-		second.end(t)
-		third.end(t)
+		second.closeOnce(t)
+		third.closeOnce(t)
 		require.NoError(t, os.RemoveAll(c.data(2)))
 		require.NoError(t, os.Rename(saved, c.data(2)))
 		second = c.start(2)
@@ -83,28 +83,28 @@ func TestMajorityRecreated(t *testing.T) {
 // not elect a leader, because the first member is running and has those entries.
 func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
 		for _, m := range members[1:] {
-			published(t, m, "n1", "n2", "n3")
+			waitPublished(t, m, "n1", "n2", "n3")
 		}
-		members[2].end(t)
+		members[2].closeOnce(t)
 		saved := filepath.Join(c.dir, "saved")
 		require.NoError(t, os.CopyFS(saved, os.DirFS(c.data(2))))
 		members[2] = c.start(2)
-		members[3].end(t)
+		members[3].closeOnce(t)
 		for _, key := range []string{"/a", "/b", "/c"} {
 			put(t, members[1].Member, key, "acknowledged")
 		}
-		members[1].end(t)
-		members[2].end(t)
+		members[1].closeOnce(t)
+		members[2].closeOnce(t)
 		require.NoError(t, os.RemoveAll(c.data(2)))
 		require.NoError(t, os.Rename(saved, c.data(2)))
 
 		patient := c.config(1) // keep this member from campaigning
 		patient.Replica.ElectionTimeout = time.Hour
 		first := start(t, patient)
-		logged := []*lines{2: {}, 3: {}}
+		logged := []*logBuffer{2: {}, 3: {}}
 		for i := 2; i <= 3; i++ {
 			cfg := c.config(i)
 			cfg.Log = logs.New(logs.Options{Output: logged[i]})
@@ -112,11 +112,11 @@ func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
 		}
 		for i := 2; i <= 3; i++ {
 			eventually(t, "it does not stand, and says so", func() bool {
-				return logged[i].contain("election: not campaigning") &&
-					logged[i].contain("start the members that have these entries")
+				return logged[i].contains("election: not campaigning") &&
+					logged[i].contains("start the members that have these entries")
 			})
 		}
-		first.end(t)
+		first.closeOnce(t)
 		c.start(1)
 		put(t, members[3].Member, "/d", "after")
 		v, err := members[3].Replica().Linearizable(context.Background())
@@ -130,7 +130,7 @@ func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
 // --initial-cluster it would create its own cluster.
 func TestInitialClusterMismatch(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		alone := c.config(1)
 		alone.Initial = nil
 		put(t, start(t, alone).Member, "/a", "1")
@@ -145,12 +145,12 @@ func TestInitialClusterMismatch(t *testing.T) {
 // If raft/id and the log come from different clusters, the member stops as soon as it detects the mismatch.
 func TestMismatchedIdentityAndLog(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		cfg := c.config(1)
 		cfg.Initial = nil
 		m := start(t, cfg)
 		put(t, m.Member, "/a", "1")
-		m.end(t)
+		m.closeOnce(t)
 		id := m.identity.Get()
 		id.Lineage = kernel.Lineage{1}
 		require.NoError(t, datadir.SaveIdentity(cfg.DataDir, id))

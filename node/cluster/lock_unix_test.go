@@ -26,7 +26,7 @@ func TestDirectoryInUse(t *testing.T) {
 	require.ErrorContains(t, err, dir)
 	require.ErrorContains(t, err, fmt.Sprintf("with pid %d;", os.Getpid()))
 	require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
-	m.end(t)
+	m.closeOnce(t)
 	require.FileExists(t, filepath.Join(dir, lockFile))
 	put(t, start(t, second).Member, "/a", "2")
 }

@@ -29,12 +29,12 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"))
 }
 
-// limit is how long tests wait for a condition.
-const limit = 30 * time.Second
+// waitTimeout is how long tests wait for a condition.
+const waitTimeout = 30 * time.Second
 
 func eventually(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(limit); !condition(); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(waitTimeout); !condition(); time.Sleep(2 * time.Millisecond) {
 		require.True(t, time.Now().Before(deadline), "%s: not in time", what)
 	}
 }
@@ -45,7 +45,7 @@ func start(t *testing.T, cfg Config) *running {
 	m, err := Start(context.Background(), cfg)
 	require.NoError(t, err)
 	r := &running{Member: m}
-	t.Cleanup(func() { r.end(t) })
+	t.Cleanup(func() { r.closeOnce(t) })
 	return r
 }
 
@@ -54,48 +54,48 @@ type running struct {
 	once sync.Once
 }
 
-func (r *running) end(t *testing.T) {
+func (r *running) closeOnce(t *testing.T) {
 	t.Helper()
 	r.once.Do(func() { require.NoError(t, r.Close()) })
 }
 
 // single returns the configuration of a single member and its log output.
-func single(t *testing.T, nw transport.Network, dir string) (Config, *lines) {
+func single(t *testing.T, nw transport.Network, dir string) (Config, *logBuffer) {
 	cfg := config(t, nw, dir, "n1:2380")
-	kept := &lines{}
+	kept := &logBuffer{}
 	cfg.Log = logs.New(logs.Options{Output: io.MultiWriter(os.Stderr, kept)})
 	return cfg, kept
 }
 
-// lines collects what a member logs.
-type lines struct {
+// logBuffer collects what a member logs.
+type logBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
 // Write implements io.Writer.
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(p)
 }
 
-func (l *lines) contain(part string) bool {
+func (l *logBuffer) contains(part string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return strings.Contains(l.text.String(), part)
 }
 
-// trio is the configuration of a static cluster of three members in one process.
-type trio struct {
+// staticCluster is the configuration of a static cluster of three members in one process.
+type staticCluster struct {
 	t       *testing.T
 	memory  *transporttest.Memory
 	dir     string
 	initial []InitialMember
 }
 
-func newTrio(t *testing.T) *trio {
-	c := &trio{t: t, memory: transporttest.NewMemory(), dir: t.TempDir()}
+func newStaticCluster(t *testing.T) *staticCluster {
+	c := &staticCluster{t: t, memory: transporttest.NewMemory(), dir: t.TempDir()}
 	for i := 1; i <= 3; i++ {
 		c.initial = append(c.initial, InitialMember{
 			Name:     fmt.Sprintf("n%d", i),
@@ -106,7 +106,7 @@ func newTrio(t *testing.T) *trio {
 }
 
 // config returns the configuration of member i, from 1.
-func (c *trio) config(i int) Config {
+func (c *staticCluster) config(i int) Config {
 	name := fmt.Sprintf("n%d", i)
 	cfg := config(c.t, c.memory.Host(name), c.data(i), name+":2380")
 	cfg.Name = name
@@ -116,12 +116,12 @@ func (c *trio) config(i int) Config {
 	return cfg
 }
 
-func (c *trio) data(i int) string { return filepath.Join(c.dir, fmt.Sprint(i)) }
+func (c *staticCluster) data(i int) string { return filepath.Join(c.dir, fmt.Sprint(i)) }
 
-func (c *trio) start(i int) *running { return start(c.t, c.config(i)) }
+func (c *staticCluster) start(i int) *running { return start(c.t, c.config(i)) }
 
-// published waits until m has applied the attributes of the named members.
-func published(t *testing.T, m *running, names ...string) {
+// waitPublished waits until m has applied the attributes of the named members.
+func waitPublished(t *testing.T, m *running, names ...string) {
 	t.Helper()
 	eventually(t, "published", func() bool {
 		members, version, _ := m.Replica().Cluster()

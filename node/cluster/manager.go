@@ -18,7 +18,7 @@ import (
 //
 // An idle server becomes a member in two goroutines. The goroutine that obtains an identity (in Enter, requestAdmission
 // or startAsInitialMember) calls claim and sends the identity on admitted. The goroutine that is blocked in
-// [Manager.Wait] receives the identity and calls become, which starts the member.
+// [Manager.Wait] receives the identity and calls becomeMember, which starts the member.
 type Manager struct {
 	cfg          Config
 	dir          *datadir.Dir
@@ -27,18 +27,18 @@ type Manager struct {
 	bootstrapper *formation.Bootstrapper
 	mux          *transport.Mux
 	gossip       Gossip // nil if gossip is disabled
-	// retained holds the users that protect an idle server (see IdleAccess), and retainedLineage identifies their
+	// formerAccess holds the users that protect an idle server (see IdleAccess), and formerLineage identifies their
 	// cluster. Both are set at startup.
-	retained        *kernel.Access
-	retainedLineage kernel.Lineage
+	formerAccess  *kernel.Access
+	formerLineage kernel.Lineage
 	// hasData is set if an idle server holds data from a former cluster. formerPeers lists that cluster's peer
 	// addresses.
 	hasData     bool
 	formerPeers []string
 	// wasLearner is set if an idle server left its former cluster as a learner.
 	wasLearner bool
-	// former is the ID from an unfinished join at a previous address, or 0.
-	former    uint64
+	// formerID is the ID from an unfinished join at a previous address, or 0.
+	formerID  uint64
 	contacted atomic.Bool // a node has responded at an address that the operator specified
 
 	changed  chan struct{}         // signaled when the node list changes
@@ -90,7 +90,7 @@ func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
 	}
 	mgr.querier = &querier{
 		cfg:      &mgr.cfg,
-		network:  namedNetwork{Network: cfg.Network},
+		network:  hostnameNetwork{Network: cfg.Network},
 		contacts: contacts{clusters: map[string]uint64{}},
 	}
 	mgr.cfg.Network = &mgr.querier.network
@@ -168,7 +168,7 @@ func (mgr *Manager) openServer(ctx context.Context) error {
 		// must join again.
 		mgr.logf("the peer address changed from %s before this server finished joining; join it to the cluster again",
 			id.JoinAddr)
-		mgr.former = id.Member
+		mgr.formerID = id.Member
 	} else if restart && !id.Removed {
 		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil, nil)
 		return err
@@ -204,7 +204,7 @@ func (mgr *Manager) openServer(ctx context.Context) error {
 	if restart {
 		oldData = append([]string{mgr.cfg.DataDir}, oldData...)
 	}
-	if err := mgr.loadRetained(oldData); err != nil {
+	if err := mgr.loadFormerAccess(oldData); err != nil {
 		mgr.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere",
 			err)
 	}
@@ -270,7 +270,7 @@ func (mgr *Manager) Wait(ctx context.Context) (*Member, error) {
 	}
 	select {
 	case id := <-mgr.admitted:
-		return mgr.become(ctx, id)
+		return mgr.becomeMember(ctx, id)
 	case <-ctx.Done():
 	case <-mgr.done:
 	}

@@ -39,7 +39,7 @@ func newServers(t *testing.T) *servers {
 type runningServer struct {
 	*Manager
 	servers *servers
-	log     *lines
+	log     *logBuffer
 	stop    context.CancelFunc
 	done    chan struct{}
 	once    sync.Once
@@ -59,7 +59,7 @@ func (c *servers) config(name string) Config {
 func (c *servers) start(name string, change func(*Config)) *runningServer {
 	c.t.Helper()
 	cfg := c.config(name)
-	log := &lines{}
+	log := &logBuffer{}
 	cfg.Log = logs.New(logs.Options{Output: log})
 	if change != nil {
 		change(&cfg)
@@ -90,13 +90,13 @@ func (c *servers) first(name string) *runningServer {
 	return c.start(name, func(cfg *Config) { cfg.Bootstrap = true })
 }
 
-func (r *runningServer) joins(other string) {
+func (r *runningServer) mustJoin(other string) {
 	r.servers.t.Helper()
 	require.NoError(r.servers.t, r.Join(context.Background(), other, Credential{}))
 }
 
-// votes waits until the cluster has count voters.
-func (r *runningServer) votes(count int) {
+// waitForVoters waits until the cluster has count voters.
+func (r *runningServer) waitForVoters(count int) {
 	r.servers.t.Helper()
 	eventually(r.servers.t, fmt.Sprintf("%d voters", count), func() bool {
 		m := r.Member()
@@ -121,16 +121,16 @@ func TestServersJoinFromEitherSide(t *testing.T) {
 		b := c.start("b", nil)
 		d := c.start("d", nil)
 		require.Nil(t, b.Member())
-		eventually(t, "b says that it is alone", func() bool { return b.log.contain("no known peers") })
+		eventually(t, "b says that it is alone", func() bool { return b.log.contains("no known peers") })
 		put(t, a.Member(), "/x", "1")
-		b.joins("a")
+		b.mustJoin("a")
 		require.Len(t, a.Member().replica.Voters(), 2)
-		a.joins("d")
+		a.mustJoin("d")
 		require.Len(t, a.Member().replica.Voters(), 3)
-		d.votes(3)
+		d.waitForVoters(3)
 		require.Equal(t, "1", d.read("/x"))
-		require.True(t, a.log.contain("added peer b:2380 (b"))
-		require.True(t, a.log.contain("3 or 5 servers are recommended"))
+		require.True(t, a.log.contains("added peer b:2380 (b"))
+		require.True(t, a.log.contains("3 or 5 servers are recommended"))
 		for _, n := range d.Nodes() {
 			require.Equal(t, Alive, n.Status)
 			require.Equal(t, a.Self().Lineage, n.Lineage)
@@ -144,11 +144,11 @@ func TestConnectedIdleServersJoinTogether(t *testing.T) {
 		c := newServers(t)
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		b.joins("d")
+		b.mustJoin("d")
 		a := c.first("a")
-		d.joins("a")
+		d.mustJoin("a")
 		for _, r := range []*runningServer{a, b, d} {
-			r.votes(3)
+			r.waitForVoters(3)
 		}
 	})
 }
@@ -161,25 +161,25 @@ func TestLeaveAndRejoin(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		a.joins("b")
-		a.joins("d")
+		a.mustJoin("b")
+		a.mustJoin("d")
 		put(t, a.Member(), "/x", "1")
 		old := a.Member().ID()
 		require.NoError(t, a.Leave(context.Background()))
 		<-a.Done()
 		a.end()
-		b.votes(2)
+		b.waitForVoters(2)
 		put(t, b.Member(), "/y", "2")
 		require.Equal(t, Left, b.Nodes()[0].Status)
 
 		a = c.first("a") // a leftover --bootstrap flag is ignored
 		eventually(t, "a waits", func() bool {
-			return a.log.contain("has left its cluster") && a.log.contain("--bootstrap is ignored")
+			return a.log.contains("has left its cluster") && a.log.contains("--bootstrap is ignored")
 		})
 		require.Nil(t, a.Member())
 		require.Contains(t, files(t, filepath.Join(c.dir, "a")), "raft/log")
-		a.joins("d")
-		a.votes(3)
+		a.mustJoin("d")
+		a.waitForVoters(3)
 		require.NotEqual(t, old, a.Member().ID())
 		require.Equal(t, "2", a.read("/y"))
 		for _, r := range []*runningServer{b, d} {
@@ -195,7 +195,7 @@ func TestLeavePreservesData(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
 		b := c.start("b", nil)
-		a.joins("b")
+		a.mustJoin("b")
 		put(t, a.Member(), "/old", "1")
 		require.NoError(t, b.Leave(context.Background()))
 		b.end()
@@ -205,18 +205,18 @@ func TestLeavePreservesData(t *testing.T) {
 		a.end()
 
 		b = c.start("b", func(cfg *Config) { cfg.BootstrapExpect = 1 })
-		require.True(t, b.log.contain("--bootstrap-expect are ignored"))
+		require.True(t, b.log.contains("--bootstrap-expect are ignored"))
 		x := c.first("x")
 		put(t, x.Member(), "/new", "2")
-		x.joins("b")
-		x.votes(2)
+		x.mustJoin("b")
+		x.waitForVoters(2)
 		require.Equal(t, "2", x.read("/new"))
 		b.end()
 
 		// Simulate a crash before any new data reaches the disk.
 		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "b", raftDir)))
 		b = c.first("b")
-		require.True(t, b.log.contain("--bootstrap-expect are ignored"))
+		require.True(t, b.log.contains("--bootstrap-expect are ignored"))
 		b.end()
 
 		kept, err := filepath.Glob(filepath.Join(c.dir, "b", leftPrefix+"*"))
@@ -228,7 +228,7 @@ func TestLeavePreservesData(t *testing.T) {
 		require.NoError(t, r.Run())
 		require.NoError(t, r.Close())
 		back := c.start("y", func(cfg *Config) { cfg.DataDir = kept[0] })
-		back.votes(1)
+		back.waitForVoters(1)
 		require.Equal(t, "1", back.read("/old"))
 	})
 }
@@ -239,7 +239,7 @@ func TestLeaveRejectedIfQuorumWouldBeLost(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
 		b := c.start("b", nil)
-		a.joins("b")
+		a.mustJoin("b")
 		put(t, a.Member(), "/x", "1")
 		b.end() // crash, not yet detected by the other members
 		// Let b's last response age, so that the leader does not propose the removal.
@@ -251,15 +251,15 @@ func TestLeaveRejectedIfQuorumWouldBeLost(t *testing.T) {
 		a.end()
 		a = c.start("a", nil)
 		b = c.start("b", nil)
-		a.votes(2)
+		a.waitForVoters(2)
 		require.NoError(t, b.Leave(context.Background()))
-		a.votes(1)
+		a.waitForVoters(1)
 		err = a.Leave(context.Background())
 		require.ErrorIs(t, err, ErrStillMember)
 		require.ErrorContains(t, err, "the only voter")
 		a.end()
 		a = c.start("a", nil)
-		a.votes(1)
+		a.waitForVoters(1)
 		require.Equal(t, "1", a.read("/x"))
 	})
 }
@@ -271,7 +271,7 @@ func TestClustersDoNotMerge(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		x := c.first("x")
-		a.joins("b")
+		a.mustJoin("b")
 		put(t, a.Member(), "/a", "1")
 		put(t, x.Member(), "/x", "2")
 		for _, try := range []struct {
@@ -287,8 +287,8 @@ func TestClustersDoNotMerge(t *testing.T) {
 		x.end()
 		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "x", raftDir)))
 		x = c.start("x", nil)
-		x.joins("b")
-		x.votes(3)
+		x.mustJoin("b")
+		x.waitForVoters(3)
 		require.Equal(t, "1", x.read("/a"))
 	})
 }
@@ -300,16 +300,16 @@ func TestWipedServerIsReplaced(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		a.joins("b")
-		a.joins("d")
+		a.mustJoin("b")
+		a.mustJoin("d")
 		old := d.Member().ID()
 		_, err := a.Member().admit(context.Background(), a.querier, "d:2380", 7)
 		require.ErrorContains(t, err, "responded at this address")
 		d.end()
 		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
 		d = c.start("d", nil)
-		d.joins("b")
-		d.votes(3)
+		d.mustJoin("b")
+		d.waitForVoters(3)
 		require.True(t, b.Member().replica.MemberRemoved(old))
 	})
 }
@@ -326,8 +326,8 @@ func TestForceLeave(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		a.joins("b")
-		a.joins("d")
+		a.mustJoin("b")
+		a.mustJoin("d")
 		ctx := context.Background()
 		require.ErrorIs(t, b.ForceLeave(ctx, "nobody", false), ErrNoNode)
 		err := b.ForceLeave(ctx, "d", false)
@@ -337,7 +337,7 @@ func TestForceLeave(t *testing.T) {
 		d.end()
 		eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Roster().Responsive(id) })
 		require.NoError(t, b.ForceLeave(ctx, formatID(id), false))
-		a.votes(2)
+		a.waitForVoters(2)
 		require.Equal(t, Left, b.Nodes()[2].Status)
 		require.NoError(t, b.ForceLeave(ctx, "d:2380", true), "a second time")
 	})
@@ -350,14 +350,14 @@ func TestForceLeaveAfterAddressChange(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		a.joins("b")
-		a.joins("d")
+		a.mustJoin("b")
+		a.mustJoin("d")
 		b.end()
 		b = c.start("b2", func(cfg *Config) {
 			cfg.Name = "b"
 			cfg.DataDir = filepath.Join(c.dir, "b")
 		})
-		b.joins("a")
+		b.mustJoin("a")
 		for _, asked := range []*runningServer{a, d} {
 			eventually(t, "one line for b", func() bool {
 				nodes := asked.Nodes()
@@ -366,7 +366,7 @@ func TestForceLeaveAfterAddressChange(t *testing.T) {
 		}
 		require.ErrorIs(t, d.ForceLeave(context.Background(), "b", false), ErrAlive)
 		require.ErrorIs(t, d.ForceLeave(context.Background(), "b:2380", true), ErrNoNode)
-		a.votes(3)
+		a.waitForVoters(3)
 	})
 }
 
@@ -377,8 +377,8 @@ func TestRemovedServerRestartsIdle(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		a.joins("b")
-		a.joins("d")
+		a.mustJoin("b")
+		a.mustJoin("d")
 		id := d.Member().ID()
 		d.end()
 		eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Roster().Responsive(id) })
@@ -391,8 +391,8 @@ func TestRemovedServerRestartsIdle(t *testing.T) {
 		d.end()
 		d = c.start("d", nil)
 		require.Nil(t, d.Member())
-		d.joins("a")
-		d.votes(3)
+		d.mustJoin("a")
+		d.waitForVoters(3)
 	})
 }
 
@@ -418,13 +418,13 @@ func TestLeaveTwice(t *testing.T) {
 	c := newServers(t)
 	a := c.first("a")
 	b := c.start("b", nil)
-	a.joins("b")
+	a.mustJoin("b")
 	var wg sync.WaitGroup
 	for range 2 {
 		wg.Go(func() { assert.NoError(t, a.Leave(context.Background())) })
 	}
 	wg.Wait()
-	b.votes(1)
+	b.waitForVoters(1)
 }
 
 // A server with --join fails to start if no address responds. Otherwise startup completes before the server is added.
@@ -438,8 +438,8 @@ func TestJoinAtStart(t *testing.T) {
 		c.first("a")
 		begun := time.Now()
 		b := c.start("b", func(cfg *Config) { cfg.Join = []string{"nobody:2380", "a:2380"} })
-		require.Less(t, time.Since(begun), settleTimeout)
-		b.votes(2)
+		require.Less(t, time.Since(begun), joinTimeout)
+		b.waitForVoters(2)
 	})
 }
 
@@ -451,13 +451,13 @@ func TestDeadServerIsRemoved(t *testing.T) {
 		a := c.start("a", func(cfg *Config) { cfg.Bootstrap = true; impatient(cfg) })
 		b := c.start("b", impatient)
 		d := c.start("d", impatient)
-		a.joins("b")
-		a.joins("d")
+		a.mustJoin("b")
+		a.mustJoin("d")
 		d.end()
 		for _, r := range []*runningServer{a, b} {
 			eventually(t, "the dead server is removed", func() bool { return len(r.Member().replica.Servers()) == 2 })
 		}
-		require.True(t, a.log.contain("removed d (member") || b.log.contain("removed d (member"))
+		require.True(t, a.log.contains("removed d (member") || b.log.contains("removed d (member"))
 		put(t, a.Member(), "/x", "1")
 	})
 }
@@ -468,7 +468,7 @@ func TestForceLeaveWithoutLeader(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
 		b := c.start("b", nil)
-		a.joins("b")
+		a.mustJoin("b")
 		a.end()
 		b.end()
 		a = c.start("a", nil)
@@ -482,7 +482,7 @@ func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
 		b := c.start("b", nil)
-		a.joins("b")
+		a.mustJoin("b")
 		put(t, a.Member(), "/x", "1")
 		b.end() // no time has passed since its last response, so the leader proposes the removal
 		err := a.Leave(context.Background())
@@ -498,8 +498,8 @@ func TestHealthUnconfirmedDuringReplacement(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		b.joins("a")
-		d.joins("a")
+		b.mustJoin("a")
+		d.mustJoin("a")
 		a.enableAuth() // pauses the replacement
 		lost := d.Member().ID()
 		d.end()

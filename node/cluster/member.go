@@ -142,7 +142,7 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 	}
 	rc.Mux = m.mux
 	if m.replica, err = replica.Open(rc); err != nil {
-		return errors.Join(adviseDisk(err), m.mux.Close())
+		return errors.Join(withDiskAdvice(err), m.mux.Close())
 	}
 	if restart || m.cfg.Mode == Server { // an initial member may have moved since it was chosen
 		if err := m.compareFlags(id); err != nil {
@@ -160,7 +160,7 @@ func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
 	// Delete the bootstrap state. If the log were lost later, the server would reuse the member ID in that file and
 	// could vote twice in a term.
 	if err := datadir.RemoveBootstrapFile(m.cfg.DataDir); err != nil {
-		return errors.Join(adviseDisk(err), m.replica.Close())
+		return errors.Join(withDiskAdvice(err), m.replica.Close())
 	}
 	return nil
 }
@@ -196,8 +196,8 @@ func (m *Member) fatal(err error) {
 	m.cfg.Fatal(err)
 }
 
-// adviseDisk adds advice to an error from a failed or full disk. Corruption errors already include advice.
-func adviseDisk(err error) error {
+// withDiskAdvice adds advice to an error from a failed or full disk. Corruption errors already include advice.
+func withDiskAdvice(err error) error {
 	var path *fs.PathError
 	var link *os.LinkError
 	failed := errors.As(err, &path) || errors.As(err, &link)
@@ -278,8 +278,8 @@ func (m *Member) nameOf(id uint64) string {
 	return formatID(id)
 }
 
-// lists reports whether id is in the applied member table.
-func (m *Member) lists(id uint64) bool {
+// hasMember reports whether id is in the applied member table.
+func (m *Member) hasMember(id uint64) bool {
 	table, _, _ := m.replica.Cluster()
 	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id })
 }

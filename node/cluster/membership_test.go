@@ -24,18 +24,18 @@ import (
 
 // growing is a cluster that begins with one member. Its members are numbered from 1.
 type growing struct {
-	*trio
+	*staticCluster
 	fatal chan error // fatal errors from all members
 }
 
 func newGrowing(t *testing.T) (*growing, *running) {
-	c := &growing{trio: newTrio(t), fatal: make(chan error, 8)}
+	c := &growing{staticCluster: newStaticCluster(t), fatal: make(chan error, 8)}
 	c.initial = c.initial[:1]
 	return c, start(t, c.config(1))
 }
 
 func (c *growing) config(i int) Config {
-	cfg := c.trio.config(i)
+	cfg := c.staticCluster.config(i)
 	cfg.Existing = i > 1
 	if i > 1 {
 		cfg.Initial = append(slices.Clone(c.initial), InitialMember{Name: cfg.Name, PeerURLs: cfg.PeerURLs})
@@ -100,7 +100,7 @@ func removed(t *testing.T, c *growing) {
 	case err := <-c.fatal:
 		require.ErrorIs(t, err, replica.ErrRemoved)
 		require.ErrorContains(t, err, "holdfast member add")
-	case <-time.After(limit):
+	case <-time.After(waitTimeout):
 		t.Fatal("the member does not notice that it was removed")
 	}
 }
@@ -119,7 +119,7 @@ func TestAddMembersAndRemoveLeader(t *testing.T) {
 		require.Nil(t, change(t, third, &kernel.RemoveMember{ID: first.ID()}))
 		removed(t, c)
 		put(t, second.Member, "/c", "3")
-		first.end(t)
+		first.closeOnce(t)
 		voters(t, second, func(ids []uint64) bool { slices.Sort(ids); return slices.Equal(ids, []uint64{2, 3}) })
 		require.Equal(t, kernel.CodeMemberExists,
 			change(t, second, &kernel.AddMember{Member: kernel.Member{ID: first.ID()}}).Code)
@@ -147,7 +147,7 @@ func TestReplaceFollower(t *testing.T) {
 		third := c.join(first, 3)
 		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
 		removed(t, c)
-		third.end(t)
+		third.closeOnce(t)
 		put(t, second.Member, "/a", "1")
 
 		require.NoError(t, os.RemoveAll(c.data(3)))
@@ -156,7 +156,7 @@ func TestReplaceFollower(t *testing.T) {
 		put(t, third.Member, "/b", "2")
 
 		for _, m := range []*running{first, second, third} {
-			m.end(t)
+			m.closeOnce(t)
 		}
 		require.NoError(t, os.RemoveAll(c.data(3)))
 		first = start(t, c.config(1))
@@ -185,7 +185,7 @@ func TestReplacementIgnoresStalePeer(t *testing.T) {
 		for _, peer := range []string{"n1", "n3", "n4"} {
 			c.memory.Cut("n2", peer)
 		}
-		replaced.end(t)
+		replaced.closeOnce(t)
 		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 5}))
 		voters(t, first, func(ids []uint64) bool { return !slices.Contains(ids, 5) })
 		require.NoError(t, os.RemoveAll(c.data(5)))
@@ -242,12 +242,12 @@ func TestPartitionedMemberIsNotUpToDate(t *testing.T) {
 // A static member that was removed and has lost its disk does not reuse its old ID.
 func TestRemovedMemberWithoutLog(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
 		for _, m := range members[1:] {
-			published(t, m, "n1", "n2", "n3")
+			waitPublished(t, m, "n1", "n2", "n3")
 		}
-		members[3].end(t)
+		members[3].closeOnce(t)
 		eventually(t, "removed", func() bool {
 			rejected := change(t, members[1], &kernel.RemoveMember{ID: members[3].ID()})
 			return rejected == nil
@@ -264,14 +264,14 @@ func TestMemberRemovedWhileDown(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
 		third := c.join(first, 3)
-		third.end(t)
+		third.closeOnce(t)
 		require.Nil(t, change(t, second, &kernel.RemoveMember{ID: 3}))
 		voters(t, first, func(ids []uint64) bool { return len(ids) == 2 })
 		term := first.Replica().Status().Term
 		third = start(t, c.config(3))
 		removed(t, c)
 		require.Equal(t, term, first.Replica().Status().Term, "it disturbs nobody")
-		third.end(t)
+		third.closeOnce(t)
 		require.ErrorIs(t, startError(t, c.config(3)), replica.ErrRemoved)
 	})
 }
@@ -306,11 +306,11 @@ func TestNewMemberStopsIfOnlyPeerIsRemoved(t *testing.T) {
 		c.memory.Cut("n1", "n3")
 		cfg := c.config(3)
 		cfg.Initial[0] = InitialMember{Name: "n2", PeerURLs: []string{"http://n2:2380"}}
-		start(t, cfg).end(t)
+		start(t, cfg).closeOnce(t)
 		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 3}))
 		require.Nil(t, change(t, first, &kernel.RemoveMember{ID: 2}))
 		removed(t, c)
-		second.end(t)
+		second.closeOnce(t)
 
 		cfg.BootstrapTimeout = 100 * time.Millisecond
 		start(t, cfg)
@@ -356,7 +356,7 @@ func TestUnsafeMembershipChangesAreRejected(t *testing.T) {
 			require.Equal(t, "http://n2:2380", rejected.Cause, "one address, whatever the scheme")
 		}
 		failures := first.Replica().PeerStats()[1].Fail
-		third.end(t)
+		third.closeOnce(t)
 		eventually(t, "the leader knows that the third does not answer", func() bool {
 			return first.Replica().PeerStats()[1].Fail > failures
 		})
@@ -407,9 +407,9 @@ func TestRestartWithNewPeerURL(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
 		third := c.join(first, 3)
-		moved := func(i int) (Config, *lines) {
+		moved := func(i int) (Config, *logBuffer) {
 			cfg := c.config(i)
-			logged := &lines{}
+			logged := &logBuffer{}
 			cfg.PeerURLs = []string{fmt.Sprintf("http://n%d:3380", i)}
 			cfg.ListenPeer = []string{fmt.Sprintf("n%d:3380", i)}
 			cfg.Log = logs.New(logs.Options{Output: logged})
@@ -425,22 +425,22 @@ func TestRestartWithNewPeerURL(t *testing.T) {
 		copied.DataDir = c.data(33)
 		require.NoError(t, os.CopyFS(copied.DataDir, runningDir{FS: os.DirFS(c.data(3))}))
 		imposter := start(t, copied)
-		eventually(t, "refused", func() bool { return logged.contain(replica.ErrOldAddressInUse.Error()) })
-		imposter.end(t)
+		eventually(t, "refused", func() bool { return logged.contains(replica.ErrOldAddressInUse.Error()) })
+		imposter.closeOnce(t)
 		at(first, 3, "n3:2380")
 
-		third.end(t)
+		third.closeOnce(t)
 		cfg, logged := moved(3)
 		third = start(t, cfg)
 		at(first, 3, "n3:3380")
-		require.True(t, logged.contain("changed from http://n3:2380 to http://n3:3380"))
+		require.True(t, logged.contains("changed from http://n3:2380 to http://n3:3380"))
 		put(t, third.Member, "/a", "1")
 		// Wait for the remaining members, because the leader may stop before notifying them.
 		for _, m := range []*running{second, third} {
 			voters(t, m, func(ids []uint64) bool { return slices.Contains(ids, 3) })
 		}
 
-		first.end(t)
+		first.closeOnce(t)
 		cfg, _ = moved(1)
 		first = start(t, cfg)
 		at(second, first.ID(), "n1:3380")
@@ -477,7 +477,7 @@ func TestClonedMemberReplacesOriginal(t *testing.T) {
 		votesAt("n4:2380")
 		put(t, imposter.Member, "/a", "1")
 
-		imposter.end(t)
+		imposter.closeOnce(t)
 		c.memory.HealAll()
 		votesAt("n3:2380")
 		put(t, third.Member, "/b", "2")
@@ -490,7 +490,7 @@ func TestSingleMemberChangesPeerURL(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, m := newGrowing(t)
 		put(t, m.Member, "/a", "1")
-		m.end(t)
+		m.closeOnce(t)
 		cfg := c.config(1)
 		cfg.PeerURLs = []string{"http://n1:3380"}
 		cfg.ListenPeer = []string{"n1:3380"}

@@ -84,7 +84,7 @@ func (q *querier) queryMembers(
 		}
 	}
 	if q.gossip != nil {
-		addrs = append(addrs, q.suggested(q.gossip.Nodes())...)
+		addrs = append(addrs, q.sampleServers(q.gossip.Nodes())...)
 	}
 	configured := map[uint64]string{}
 	for _, s := range m.replica.Servers() {

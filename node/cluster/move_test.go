@@ -33,10 +33,10 @@ func TestRestartAtNewAddresses(t *testing.T) {
 			t.Parallel()
 			c := newServers(t)
 			old := []*runningServer{c.first("a"), c.start("b", nil), c.start("d", nil)}
-			old[0].joins("b")
-			old[0].joins("d")
+			old[0].mustJoin("b")
+			old[0].mustJoin("d")
 			for _, r := range old {
-				r.votes(3)
+				r.waitForVoters(3)
 			}
 			put(t, old[0].Member(), "/x", "1")
 			for _, r := range old {
@@ -79,10 +79,10 @@ func TestAddressChangeWithLostDisk(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		a.joins("b")
-		a.joins("d")
+		a.mustJoin("b")
+		a.mustJoin("d")
 		for _, r := range []*runningServer{a, b, d} {
-			r.votes(3)
+			r.waitForVoters(3)
 		}
 		a.end()
 		b.end()
@@ -94,7 +94,7 @@ func TestAddressChangeWithLostDisk(t *testing.T) {
 			cfg.Name = "a"
 			cfg.DataDir = filepath.Join(c.dir, "a")
 		})
-		c.start("b", expecting(0, "d:2380")).votes(3)
+		c.start("b", expecting(0, "d:2380")).waitForVoters(3)
 	})
 }
 
@@ -108,14 +108,14 @@ func TestInitialMemberChangesAddress(t *testing.T) {
 		require.NoError(t, err)
 		a := c.start("a", expecting(3))
 		c.start("b", expecting(3))
-		a.votes(3)
+		a.waitForVoters(3)
 		eventually(t, "the identity", stalled.claimed.Load)
 		c.memory.Cut("d", "a")
 		c.memory.Cut("d", "b")
 		require.NoError(t, stalled.Close())
 
 		d := c.start("x", func(moved *Config) { expecting(3, "a:2380")(moved); moved.DataDir = cfg.DataDir })
-		d.votes(3)
+		d.waitForVoters(3)
 		require.Equal(t, stalled.memberID(), d.Member().ID())
 	})
 }
@@ -126,11 +126,11 @@ func TestClientAgentAvoidsLeaderlessServer(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
 		for _, name := range []string{"b", "d"} {
-			c.start(name, nil).joins("a")
+			c.start(name, nil).mustJoin("a")
 		}
-		a.votes(3)
+		a.waitForVoters(3)
 		web := c.start("web", func(cfg *Config) { cfg.Mode = Client })
-		web.joins("a")
+		web.mustJoin("a")
 		uses := func(urls ...string) {
 			t.Helper()
 			eventually(t, "the agent's servers", func() bool { return slices.Equal(web.ServerURLs(), urls) })
@@ -151,10 +151,10 @@ func TestUpdateWaitsForConfiguration(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		d := c.start("d", nil)
-		a.joins("b")
-		a.joins("d")
-		b.votes(3)
-		d.votes(3)
+		a.mustJoin("b")
+		a.mustJoin("d")
+		b.waitForVoters(3)
+		d.waitForVoters(3)
 		old := replica.Server{ID: d.Member().ID(), Addr: "d:2380"}
 		d.end()
 		eventually(t, "the update", func() bool {

@@ -48,8 +48,8 @@ func (mgr *Manager) Nodes() []Node {
 func (mgr *Manager) observeMembers(members, gossiped []Node) {
 	var unknown []string
 	for i := range members {
-		if n := &members[i]; n.in(gossiped) != nil && len(n.ClientURLs) > 0 {
-			n.observe(n.in(gossiped))
+		if n := &members[i]; n.findIn(gossiped) != nil && len(n.ClientURLs) > 0 {
+			n.observe(n.findIn(gossiped))
 		} else {
 			unknown = append(unknown, n.PeerAddr)
 		}

@@ -13,7 +13,7 @@ import (
 // long.
 func TestMembersWithoutLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		var members [4]*running
 		run := func(change func(cfg *Config), which ...int) {
 			for _, i := range which {
@@ -24,7 +24,7 @@ func TestMembersWithoutLeader(t *testing.T) {
 		}
 		end := func(which ...int) {
 			for _, i := range which {
-				members[i].end(t)
+				members[i].closeOnce(t)
 			}
 		}
 		known := func(url string) bool {
@@ -41,7 +41,7 @@ func TestMembersWithoutLeader(t *testing.T) {
 			cfg.Replica.SnapshotBytes = 1
 			cfg.Replica.SnapshotCheck = 10 * time.Millisecond
 		}, 1, 2, 3)
-		published(t, members[1], "n1", "n2", "n3")
+		waitPublished(t, members[1], "n1", "n2", "n3")
 		eventually(t, "a snapshot with all members", func() bool {
 			m := members[1].Replica().Metrics()
 			return m.SnapshotIndex == uint64(m.Applied)

@@ -24,7 +24,7 @@ func requirePeerURLs(t *testing.T, m *Member, name string, urls ...string) {
 
 func TestPeerURLsArePreserved(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		c.initial[0].PeerURLs = []string{"https://n1:2380"}
 		c.initial[1].PeerURLs = []string{"https://[::1]:2380", "https://n2:2380"}
 		startWith := func(i int, urls ...string) *running {
@@ -42,17 +42,17 @@ func TestPeerURLsArePreserved(t *testing.T) {
 		// A restart does not undo an update.
 		updated := []string{"https://n3:2380", "https://alias:2380"}
 		require.Nil(t, change(t, first, &kernel.UpdateMember{ID: third.ID(), PeerURLs: updated}))
-		third.end(t)
+		third.closeOnce(t)
 		third = startWith(3, "http://n3:2380")
 		requirePeerURLs(t, first.Member, "n3", updated...)
 
 		// A changed flag is registered.
-		third.end(t)
+		third.closeOnce(t)
 		third = startWith(3, "https://n3:2380")
 		requirePeerURLs(t, first.Member, "n3", "https://n3:2380")
 
 		// The URL of another member is not.
-		third.end(t)
+		third.closeOnce(t)
 		third = startWith(3, "https://n3:2380", "https://[::1]:2380")
 		requirePeerURLs(t, first.Member, "n3", "https://n3:2380")
 		require.Len(t, third.replica.Voters(), 3)
@@ -75,8 +75,8 @@ func TestServersRegisterTheirPeerURLs(t *testing.T) {
 		}
 		a := c.start("a", founder)
 		c.start("b", founder)
-		a.votes(2)
-		c.start("d", func(cfg *Config) { cfg.PeerURLs = urls["d"] }).joins("a")
+		a.waitForVoters(2)
+		c.start("d", func(cfg *Config) { cfg.PeerURLs = urls["d"] }).mustJoin("a")
 		for name, given := range urls {
 			requirePeerURLs(t, a.Member(), name, given...)
 		}
@@ -87,11 +87,11 @@ func TestServersRegisterTheirPeerURLs(t *testing.T) {
 func TestRestoredMemberRegistersItsPeerURLs(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "n1"} {
 		bubble.Test(t, func(t *testing.T) {
-			c := newTrio(t)
+			c := newStaticCluster(t)
 			original := start(t, config(t, c.memory.Host("old"), t.TempDir(), "old:2380"))
 			put(t, original.Member, "/a", "1")
 			requirePeerURLs(t, original.Member, "default", "http://old:2380")
-			original.end(t)
+			original.closeOnce(t)
 			recovery, err := openRecovery(t.Context(), original.cfg.DataDir, c.memory.Host("old"), io.Discard, true)
 			require.NoError(t, err)
 			dir := t.TempDir()

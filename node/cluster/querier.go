@@ -22,7 +22,7 @@ import (
 // querier queries other nodes for their status.
 type querier struct {
 	cfg      *Config
-	network  namedNetwork // wraps the network of the caller's Config
+	network  hostnameNetwork // wraps the network of the caller's Config
 	contacts contacts
 	gossip   Gossip // nil if gossip is disabled or not yet started
 }
@@ -31,7 +31,7 @@ type querier struct {
 func (q *querier) statusOf(ctx context.Context, addr string) (*status, error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	s, err := statusMethod.Call(ctx, q.cfg.anonymous(), addr, struct{}{})
+	s, err := statusMethod.Call(ctx, q.cfg.anonymousClient(), addr, struct{}{})
 	if err == nil {
 		err = cmp.Or(s.Validate(), q.checkDatacenter(&s.Node))
 	}
@@ -190,9 +190,9 @@ func (q *querier) resolve(ctx context.Context, entries ...string) (all []string)
 	return all
 }
 
-// suggested returns the addresses of the other live servers in gossiped. Gossip is untrusted and unbounded, so a long
-// list is sampled.
-func (q *querier) suggested(gossiped []Node) (addrs []string) {
+// sampleServers returns the addresses of the other live servers in gossiped. Gossip is untrusted and unbounded, so a
+// long list is sampled.
+func (q *querier) sampleServers(gossiped []Node) (addrs []string) {
 	for _, n := range gossiped {
 		if n.Role == RoleServer && n.Status == Alive && n.PeerAddr != q.cfg.peerAddr() {
 			addrs = append(addrs, n.PeerAddr)
@@ -241,9 +241,9 @@ func (c *contacts) anyCluster() (id uint64) {
 	return id
 }
 
-// leadTo reports whether a contact has reported the given cluster. It is always true if a contact is a client agent,
+// reported reports whether a contact has reported the given cluster. It is always true if a contact is a client agent,
 // whose cluster is unknown.
-func (c *contacts) leadTo(cluster uint64) bool {
+func (c *contacts) reported(cluster uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.viaAgent || slices.Contains(slices.Collect(maps.Values(c.clusters)), cluster)
@@ -261,9 +261,9 @@ func (c *contacts) addAgent() {
 	c.viaAgent = true
 }
 
-// namedNetwork records the host name from which each join address was resolved. Nodes dial the IP address, but the
+// hostnameNetwork records the host name from which each join address was resolved. Nodes dial the IP address, but the
 // peer's certificate may list either the name or the address.
-type namedNetwork struct {
+type hostnameNetwork struct {
 	transport.Network
 	mu    sync.Mutex
 	hosts map[string]resolvedHost // keyed by IP address and port
@@ -274,7 +274,7 @@ type resolvedHost struct {
 	byName bool // verify certificates against the name first
 }
 
-func (n *namedNetwork) resolved(addr, name string) {
+func (n *hostnameNetwork) resolved(addr, name string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.hosts == nil || len(n.hosts) >= maxContacts {
@@ -284,7 +284,7 @@ func (n *namedNetwork) resolved(addr, name string) {
 }
 
 // Dial implements transport.Network.
-func (n *namedNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (n *hostnameNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	n.mu.Lock()
 	host := n.hosts[addr]
 	n.mu.Unlock()

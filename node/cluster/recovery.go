@@ -102,7 +102,7 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 		return r.errNoData()
 	}
 	if r.member, err = replica.OpenStopped(datadir.RaftPath(r.dir), log); err != nil {
-		return r.adviseDamage(err)
+		return r.withCorruptionAdvice(err)
 	}
 	state := r.member.State
 	if state.ClusterVersion() == "" {
@@ -166,13 +166,14 @@ func (r *Recovery) errNoData() error {
 		r.dir, ErrNoData)
 }
 
-// adviseDamage replaces the advice in corruption errors, because there is no cluster left from which to resynchronize.
-func (r *Recovery) adviseDamage(err error) error {
+// withCorruptionAdvice replaces the advice in corruption errors, because there is no cluster left from which to
+// resynchronize.
+func (r *Recovery) withCorruptionAdvice(err error) error {
 	var corrupt *wal.CorruptionError
 	if errors.As(err, &corrupt) {
 		err = fmt.Errorf("%w: %s: offset %d: %s", wal.ErrCorrupt, corrupt.File, corrupt.Offset, corrupt.Cause)
 	} else if !errors.Is(err, wal.ErrEntriesLost) {
-		return adviseDisk(err)
+		return withDiskAdvice(err)
 	}
 	return fmt.Errorf(
 		"%w; recover a different member if possible, or restore this directory from a copy; see docs/disaster.md",

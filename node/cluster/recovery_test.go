@@ -23,7 +23,7 @@ import (
 )
 
 // recoverFrom recovers a single-member cluster from member i's directory.
-func recoverFrom(t *testing.T, c *trio, i int) *Recovery {
+func recoverFrom(t *testing.T, c *staticCluster, i int) *Recovery {
 	t.Helper()
 	r, err := OpenRecovery(context.Background(), c.data(i), c.memory.Host("shell"), os.Stderr)
 	require.NoError(t, err)
@@ -45,15 +45,15 @@ func requireKeys(t *testing.T, m *running, keys ...string) {
 }
 
 // newLost returns a stopped three-member cluster that contains some keys.
-func newLost(t *testing.T, tune func(*Config)) (c *trio, keys []string) {
-	c = newTrio(t)
+func newLost(t *testing.T, tune func(*Config)) (c *staticCluster, keys []string) {
+	c = newStaticCluster(t)
 	var members []*running
 	for i := 1; i <= 3; i++ {
 		cfg := c.config(i)
 		tune(&cfg)
 		members = append(members, start(t, cfg))
 	}
-	published(t, members[0], "n1", "n2", "n3")
+	waitPublished(t, members[0], "n1", "n2", "n3")
 	for i := range 20 {
 		keys = append(keys, fmt.Sprintf("/k%d", i))
 		put(t, members[0].Member, keys[i], "acknowledged")
@@ -65,7 +65,7 @@ func newLost(t *testing.T, tune func(*Config)) (c *trio, keys []string) {
 		})
 	}
 	for _, m := range members {
-		m.end(t)
+		m.closeOnce(t)
 	}
 	return c, keys
 }
@@ -104,17 +104,17 @@ func TestRecovery(t *testing.T) {
 			require.ErrorIs(t, err, replica.ErrRemoved)
 			require.ErrorContains(t, err, "--initial-cluster-state existing")
 
-			logged := &lines{}
+			logged := &logBuffer{}
 			cfg := c.config(2)
 			cfg.Log = logs.New(logs.Options{Output: logged})
 			start(t, cfg)
-			eventually(t, "the old member is refused", func() bool { return logged.contain("different clusters") })
+			eventually(t, "the old member is refused", func() bool { return logged.contains("different clusters") })
 			c.start(3)
 			requireKeys(t, first, append(keys, "/new")...)
 			members, _, _ := first.Replica().Cluster()
 			require.Len(t, members, 1)
 
-			first.end(t)
+			first.closeOnce(t)
 			requireKeys(t, c.start(1), append(keys, "/new")...)
 		})
 	}
@@ -223,7 +223,7 @@ func TestRecoveryInterrupted(t *testing.T) {
 		}
 		m := c.start(1)
 		requireKeys(t, m, keys...)
-		m.end(t)
+		m.closeOnce(t)
 	}
 	require.Greater(t, repeated, 3, "before the snapshot is written, and after it")
 }
@@ -246,18 +246,18 @@ func TestRecoveryPreconditions(t *testing.T) {
 		second := c.start(2)
 		rejected(c.data(2), ErrInUse, "stop that process")
 		rejected(c.data(1), ErrMajority, "start this member normally")
-		second.end(t)
+		second.closeOnce(t)
 
-		fresh := newTrio(t)
+		fresh := newStaticCluster(t)
 		m := fresh.start(1)
 		eventually(t, "a log", func() bool { return m.identity.Get().LogCreated })
-		m.end(t)
+		m.closeOnce(t)
 		rejected(fresh.data(1), ErrNoData, "recover a different member")
 
 		recoverFrom(t, c, 1)
 		first := c.start(1)
 		rejected(c.data(2), ErrOtherCluster, "stop that cluster first")
-		first.end(t)
+		first.closeOnce(t)
 		rejected(c.data(1), ErrAlone, "holdfast agent --data-dir "+c.data(1))
 
 		id, err := readIdentity(c.data(3))

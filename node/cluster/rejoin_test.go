@@ -37,7 +37,7 @@ func TestRejoinKeepsOldData(t *testing.T) {
 			c := newServers(t)
 			a := c.first("a")
 			b := c.start("b", nil)
-			a.joins("b")
+			a.mustJoin("b")
 			put(t, a.Member(), "/x", "1")
 			require.NoError(t, b.Leave(t.Context()))
 			b.end()
@@ -58,7 +58,7 @@ func TestRejoinKeepsOldData(t *testing.T) {
 				c.start("a", nil)
 			}
 			b = c.start("b", nil)
-			b.votes(voters)
+			b.waitForVoters(voters)
 			require.Equal(t, "1", b.read("/x"))
 			require.NoDirExists(t, kept[0])
 		}
@@ -75,7 +75,7 @@ func TestJoiningServerChangesAddress(t *testing.T) {
 			cfg.DataDir = filepath.Join(c.dir, "b")
 			cfg.RetryJoin = []string{"a:2380"}
 		})
-		b.votes(2)
+		b.waitForVoters(2)
 		require.Len(t, tableOf(a), 2)
 	})
 }
@@ -86,7 +86,7 @@ func TestJoiningServerIsRemoved(t *testing.T) {
 		c := newServers(t)
 		id := c.interruptJoin("b", c.first("a"))
 		a := c.start("a", nil)
-		a.votes(1)
+		a.waitForVoters(1)
 		require.NoError(t, a.Member().changeMembers(t.Context(), &kernel.RemoveMember{ID: id}))
 		eventually(t, "the removal", func() bool { return len(a.Member().replica.Servers()) == 1 })
 
@@ -94,8 +94,8 @@ func TestJoiningServerIsRemoved(t *testing.T) {
 		require.ErrorIs(t, b.Join(t.Context(), "a", Credential{}), replica.ErrRemoved)
 		b.end()
 		b = c.start("b", nil)
-		b.joins("a")
-		b.votes(2)
+		b.mustJoin("a")
+		b.waitForVoters(2)
 	})
 }
 
@@ -103,7 +103,7 @@ func TestJoiningServerIsRemoved(t *testing.T) {
 func TestJoinWithWrongAddress(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
-		c.first("a").votes(1)
+		c.first("a").waitForVoters(1)
 		b := c.start("b", func(cfg *Config) { cfg.PeerURLs = []string{"http://typo:2380"} })
 		require.ErrorContains(t, b.Join(t.Context(), "a", Credential{}), "--initial-advertise-peer-urls")
 	})

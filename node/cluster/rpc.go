@@ -71,7 +71,7 @@ type status struct {
 	Found        uint64
 	FoundLineage kernel.Lineage
 	Members      []Node
-	// Replaces is an idle server's [Entry.Replaces], and Former is Manager.former. Waits is set after a failed Enter,
+	// Replaces is an idle server's [Entry.Replaces], and Former is Manager.formerID. Waits is set after a failed Enter,
 	// and prevents the server from being added. Starting is set once an identity is being assigned; see Manager.claim.
 	Replaces, Former uint64
 	Waits, Starting  bool
@@ -128,11 +128,12 @@ func (mgr *Manager) joinHandler() JoinHandler {
 // DescribeCluster returns the result of [JoinHandler.DescribeCluster] on the member at a peer address. The error wraps
 // ErrNoConsent if authentication is on and the credential is not root's.
 func (mgr *Manager) DescribeCluster(ctx context.Context, addr string, c Credential) (json.RawMessage, error) {
-	return callAs(ctx, describeMethod, mgr.cfg.anonymous(), addr, joinRequest{}, c)
+	return callWithCredential(ctx, describeMethod, mgr.cfg.anonymousClient(), addr, joinRequest{}, c)
 }
 
-// callAs sends a joining server's request without credentials, and retries with c only if the cluster requires them.
-func callAs[R any](
+// callWithCredential sends a joining server's request without credentials, and retries with c only if the cluster
+// requires them.
+func callWithCredential[R any](
 	ctx context.Context, m peer.Method[joinRequest, R], client peer.Client, addr string, q joinRequest, c Credential,
 ) (R, error) {
 	call := func() (R, error) {
@@ -258,7 +259,7 @@ func (mgr *Manager) acceptIntroduction(q *introduction) error {
 	switch {
 	case !q.Direct && (mgr.JoinsAtStart() || mgr.cfg.BootstrapExpect > 0): // the caller's join list may be out of date
 		return ErrNotJoined
-	case q.Cluster != 0 && !mgr.follows(q.Cluster, q.Lineage):
+	case q.Cluster != 0 && !mgr.mayJoin(q.Cluster, q.Lineage):
 		return fmt.Errorf(
 			"%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server",
 			mgr.cfg.Name, q.PeerAddr)
@@ -269,7 +270,12 @@ func (mgr *Manager) acceptIntroduction(q *introduction) error {
 }
 
 func (mgr *Manager) status() *status {
-	s := &status{Starting: mgr.claimed.Load(), Node: mgr.describe(), Gossip: mgr.cfg.StartGossip != nil, Former: mgr.former}
+	s := &status{
+		Starting: mgr.claimed.Load(),
+		Node:     mgr.describe(),
+		Gossip:   mgr.cfg.StartGossip != nil,
+		Former:   mgr.formerID,
+	}
 	s.Found = s.Cluster
 	s.FoundLineage = s.Lineage
 	if s.Cluster == 0 {
@@ -298,7 +304,7 @@ func (mgr *Manager) status() *status {
 		}
 		// A joining member is ready only once it has applied its own client URLs, and with them all earlier permission
 		// changes.
-		own := s.in(s.Members)
+		own := s.findIn(s.Members)
 		s.Ready = s.Ready && own != nil && len(own.ClientURLs) > 0
 	}
 	return s

@@ -82,7 +82,7 @@ func TestRestart(t *testing.T) {
 	m := start(t, config(t, nw, dir, "n1:2380"))
 	put(t, m.Member, "/a", "1")
 	status := m.Replica().Status()
-	m.end(t)
+	m.closeOnce(t)
 
 	cfg := config(t, nw, dir, "n1:2380")
 	cfg.Name = "renamed"
@@ -101,7 +101,7 @@ func TestRestart(t *testing.T) {
 		return len(members) == 1 && members[0].ID == status.ID && members[0].Name == "renamed" &&
 			members[0].ClientURLs[0] == "http://127.0.0.1:9999"
 	})
-	m.end(t)
+	m.closeOnce(t)
 
 	cfg.Existing = true
 	m = start(t, cfg)
@@ -128,24 +128,24 @@ func TestHistoryEvents(t *testing.T) {
 	put(t, m.Member, "/a", "1")
 	_, _, settings := m.Replica().Cluster()
 	require.Equal(t, 7, settings.HistoryEvents)
-	m.end(t)
-	require.False(t, logged.contain("history-events"), "the flag has its effect")
+	m.closeOnce(t)
+	require.False(t, logged.contains("history-events"), "the flag has its effect")
 
 	cfg, logged = single(t, nw, dir)
 	cfg.HistoryEvents = 9
 	m = start(t, cfg)
 	eventually(t, "logged", func() bool {
-		return logged.contain("settings: --history-events 9 is ignored: the cluster's value is 7; the flag applies only when the cluster is created")
+		return logged.contains("settings: --history-events 9 is ignored: the cluster's value is 7; the flag applies only when the cluster is created")
 	})
 	_, _, settings = m.Replica().Cluster()
 	require.Equal(t, 7, settings.HistoryEvents)
-	m.end(t)
+	m.closeOnce(t)
 
 	cfg, logged = single(t, nw, dir)
 	m = start(t, cfg)
 	put(t, m.Member, "/a", "2")
-	m.end(t)
-	require.False(t, logged.contain("history-events"), "no flag, nothing to log")
+	m.closeOnce(t)
+	require.False(t, logged.contains("history-events"), "no flag, nothing to log")
 }
 
 // Three members, started in any order, elect a leader and publish themselves. Then they serve
@@ -154,7 +154,7 @@ func TestThreeMembers(t *testing.T) {
 	t.Parallel()
 	for _, order := range [][]int{{1, 2, 3}, {3, 2, 1}, {2, 3, 1}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
-			c := newTrio(t)
+			c := newStaticCluster(t)
 			members := map[int]*running{}
 			for n, i := range order {
 				if n == 2 {
@@ -170,7 +170,7 @@ func TestThreeMembers(t *testing.T) {
 				members[i] = c.start(i)
 			}
 			for i := 1; i <= 3; i++ {
-				published(t, members[i], "n1", "n2", "n3")
+				waitPublished(t, members[i], "n1", "n2", "n3")
 			}
 			require.Equal(t, kernel.StoreIndex(8), put(t, members[1].Member, "/a", "1").Event.Index)
 			require.Equal(t, kernel.StoreIndex(9), put(t, members[2].Member, "/a", "2").Event.Index)
@@ -182,9 +182,9 @@ func TestThreeMembers(t *testing.T) {
 // A member can be closed while it waits for a leader.
 func TestCloseBeforeLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		m := c.start(1)
 		require.Zero(t, m.Replica().Status().LeaderID)
-		m.end(t)
+		m.closeOnce(t)
 	})
 }

@@ -84,7 +84,7 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 				return nil
 			case info.Freshness == replica.UpToDate:
 				queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
-				removed, err := replica.QueryRemoval(queryCtx, cfg.anonymous(), p.Addr, id)
+				removed, err := replica.QueryRemoval(queryCtx, cfg.anonymousClient(), p.Addr, id)
 				cancel()
 				if err == nil && removed != replica.NotRemoved {
 					return cfg.errRemoved(id)
@@ -188,7 +188,7 @@ func (m *Member) compareFlags(id datadir.Identity) error {
 	var members []string
 	addr := "" // this member's registered address
 	for _, v := range m.replica.Servers() {
-		members = append(members, m.cfg.likelyPeerURL(v.Addr))
+		members = append(members, m.cfg.defaultPeerURL(v.Addr))
 		if v.ID == id.Member {
 			addr = v.Addr
 		}
@@ -196,7 +196,7 @@ func (m *Member) compareFlags(id datadir.Identity) error {
 	if addr == "" {
 		return nil // no leader has replicated the configuration yet
 	}
-	own := m.cfg.likelyPeerURL(addr)
+	own := m.cfg.defaultPeerURL(addr)
 	if !hasAddr(m.cfg.PeerURLs, addr) {
 		// Check the name too, because the address may have been reassigned.
 		table, _ := m.replica.Members()

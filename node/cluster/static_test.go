@@ -58,13 +58,13 @@ func TestRestartLogsIgnoredFlags(t *testing.T) {
 			c.change(&cfg)
 			m := start(t, cfg)
 			eventually(t, "published", m.initializer().isSetUp)
-			m.end(t)
+			m.closeOnce(t)
 			for _, line := range c.logs {
-				require.True(t, logged.contain(line), line)
+				require.True(t, logged.contains(line), line)
 			}
 			if c.logs == nil {
-				require.False(t, logged.contain("is ignored"))
-				require.False(t, logged.contain("name: "))
+				require.False(t, logged.contains("is ignored"))
+				require.False(t, logged.contains("name: "))
 			}
 		})
 	}
@@ -73,11 +73,11 @@ func TestRestartLogsIgnoredFlags(t *testing.T) {
 // A member does not start with another member's directory. All members start with their own directories.
 func TestStartRejectsOtherMembersDataDir(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newTrio(t)
+		c := newStaticCluster(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
-		published(t, members[1], "n1", "n2", "n3")
+		waitPublished(t, members[1], "n1", "n2", "n3")
 		for _, m := range members[1:] {
-			m.end(t)
+			m.closeOnce(t)
 		}
 		for _, listed := range []bool{true, false} {
 			cfg := c.config(2)
@@ -91,17 +91,17 @@ func TestStartRejectsOtherMembersDataDir(t *testing.T) {
 				": the directory belongs to another member: that member's peer URL is http://n1:2380, not http://n2:2380; ")
 		}
 		members = []*running{nil, c.start(1), c.start(2)}
-		published(t, members[1], "n1", "n2", "n3")
+		waitPublished(t, members[1], "n1", "n2", "n3")
 
 		// With its own URL but another member's name, it serves and logs the conflict.
 		cfg := c.config(3)
-		logged := &lines{}
+		logged := &logBuffer{}
 		cfg.Name = "n2"
 		cfg.Initial = nil
 		cfg.Log = logs.New(logs.Options{Output: io.MultiWriter(os.Stderr, logged)})
 		start(t, cfg)
 		eventually(t, "logged", func() bool {
-			return logged.contain("name: member " + formatID(members[2].ID()) +
+			return logged.contains("name: member " + formatID(members[2].ID()) +
 				` is also named "n2"; set a unique --name on each member`)
 		})
 	})

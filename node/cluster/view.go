@@ -77,8 +77,8 @@ func (v clusterView) with(s *status) clusterView {
 	return v
 }
 
-// exclusively runs f while holding the survey lock, unless ctx is canceled first.
-func (t *viewTracker) exclusively(ctx context.Context, f func() error) error {
+// withSurveyLock runs f while holding the survey lock, unless ctx is canceled first.
+func (t *viewTracker) withSurveyLock(ctx context.Context, f func() error) error {
 	select {
 	case t.surveying <- struct{}{}:
 		defer func() { <-t.surveying }()
@@ -89,10 +89,10 @@ func (t *viewTracker) exclusively(ctx context.Context, f func() error) error {
 }
 
 // refreshServers updates a client agent's server list, and reports whether any member responded. It considers only
-// the first cluster that the agent found. joined, if not nil, is a node that an operator has just joined, and
+// the first cluster that it found. joined, if not nil, is a node that an operator has just joined, and
 // selects the cluster.
 func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (responded bool) {
-	_ = t.exclusively(ctx, func() error {
+	_ = t.withSurveyLock(ctx, func() error {
 		v := *t.view.Load()
 		gossiped := t.querier.gossip.Nodes()
 		switch {
@@ -134,7 +134,7 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 			query(t.querier.resolve(ctx, t.cfg.joinList()...))
 		}
 		if len(running) == len(leaderless) {
-			query(t.querier.suggested(gossiped))
+			query(t.querier.sampleServers(gossiped))
 		}
 		if ctx.Err() != nil {
 			return nil // do not mark servers as failed because of cancellation
@@ -147,7 +147,7 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 			n.Status = Failed
 			if s := running[n.Member]; s != nil {
 				n.observe(&s.Node)
-			} else if g := n.in(ours); g != nil {
+			} else if g := n.findIn(ours); g != nil {
 				n.observe(g)
 			}
 		}
@@ -164,7 +164,7 @@ func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (respo
 func membersToQuery(members, gossiped []Node, turn int) (addrs []string) {
 	var alive []string
 	for _, n := range members {
-		if g := n.in(gossiped); g != nil && g.Status == Alive {
+		if g := n.findIn(gossiped); g != nil && g.Status == Alive {
 			alive = append(alive, n.PeerAddr)
 		} else {
 			addrs = append(addrs, n.PeerAddr)

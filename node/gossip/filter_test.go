@@ -224,7 +224,7 @@ func TestForgedLogLines(t *testing.T) {
 	require.Empty(t, out.log.String())
 }
 
-func invented(i int, meta string) *memberlist.Node {
+func forgedNode(i int, meta string) *memberlist.Node {
 	return &memberlist.Node{
 		Name: fmt.Sprint("x:", i),
 		Addr: net.IPv6loopback,
@@ -245,7 +245,7 @@ func TestInvalidNodes(t *testing.T) {
 		"delegate version": func(m *memberlist.Node) { m.DCur = 1 },
 		"delegate minimum": func(m *memberlist.Node) { m.DMin = 1 },
 	} {
-		m := invented(0, `{"n":"x"}`)
+		m := forgedNode(0, `{"n":"x"}`)
 		change(m)
 		_, err := decode(m)
 		assert.Error(t, err, name)
@@ -264,9 +264,9 @@ func (d smallMerges) CheckMerge(ours, _ []cluster.Node) error {
 // Forged nodes are limited regardless of their state, and the cost per node does not grow with their number.
 func TestNodeLimit(t *testing.T) {
 	for _, meta := range []string{`{"n":"x","c":"1"}`, `{"n":"x","q":true}`} {
-		n := newNodes(cluster.GossipConfig{Delegate: smallMerges{peer: &peer{t: t}}})
+		n := newNodeTable(cluster.GossipConfig{Delegate: smallMerges{peer: &peer{t: t}}})
 		for i := range 2 * maxNodes {
-			if m := invented(i, meta); n.NotifyAlive(m) == nil {
+			if m := forgedNode(i, meta); n.NotifyAlive(m) == nil {
 				n.NotifyJoin(m)
 			}
 		}

@@ -28,7 +28,7 @@ const (
 // Gossip implements cluster.Gossip.
 type Gossip struct {
 	list  *memberlist.Memberlist
-	nodes *nodes
+	nodes *nodeTable
 }
 
 // Options configures the gossip transport.
@@ -45,7 +45,7 @@ type Options struct {
 
 // Start starts gossiping on behalf of the node cfg.Self.
 func Start(cfg cluster.GossipConfig, o Options) (*Gossip, error) {
-	n := newNodes(cfg)
+	n := newNodeTable(cfg)
 	if err := n.setSelf(cfg.Self); err != nil {
 		return nil, err
 	}
@@ -103,13 +103,13 @@ func (g *Gossip) Join(ctx context.Context, addr string) error {
 		if err == nil {
 			return nil
 		}
-		failures = append(failures, explain(err))
+		failures = append(failures, explainJoinError(err))
 	}
 	return fmt.Errorf("join %s: %w", addr, errors.Join(failures...))
 }
 
-// explain converts memberlist's join error to an error with a suggested fix.
-func explain(err error) error {
+// explainJoinError converts memberlist's join error to an error with a suggested fix.
+func explainJoinError(err error) error {
 	if first := errors.Unwrap(err); first != nil {
 		err = first // memberlist returns a list of errors
 	}

@@ -87,8 +87,8 @@ func (p *peer) end() {
 	p.once.Do(func() { require.NoError(p.t, errors.Join(p.Close(), p.mux.Close())) })
 }
 
-// knows waits until the peer's view of the node at addr satisfies is.
-func (p *peer) knows(addr string, is func(cluster.Node) bool) {
+// waitForNode waits until the peer's view of the node at addr satisfies is.
+func (p *peer) waitForNode(addr string, is func(cluster.Node) bool) {
 	p.t.Helper()
 	require.Eventually(p.t, func() bool {
 		for _, n := range p.Nodes() {
@@ -143,18 +143,18 @@ func testNodes(t *testing.T, o Options) {
 	require.NoError(t, joins(c, b))
 	said.PeerAddr = a.addr
 	said.Status = cluster.Alive
-	c.knows(a.addr, func(n cluster.Node) bool { return cmpNodes(n, said) })
-	a.knows(c.addr, func(n cluster.Node) bool { return n.Role == cluster.RoleClient && n.Name == "c" })
+	c.waitForNode(a.addr, func(n cluster.Node) bool { return cmpNodes(n, said) })
+	a.waitForNode(c.addr, func(n cluster.Node) bool { return n.Role == cluster.RoleClient && n.Name == "c" })
 
 	changed := cluster.Node{Name: "b", Role: cluster.RoleServer, PeerAddr: b.addr, Status: cluster.Alive, Cluster: 7}
 	b.Update(changed)
-	c.knows(b.addr, func(n cluster.Node) bool { return n.Cluster == 7 })
+	c.waitForNode(b.addr, func(n cluster.Node) bool { return n.Cluster == 7 })
 
 	require.NoError(t, b.Leave())
 	b.end()
-	c.knows(b.addr, func(n cluster.Node) bool { return n.Status == cluster.Left })
+	c.waitForNode(b.addr, func(n cluster.Node) bool { return n.Status == cluster.Left })
 	a.end()
-	c.knows(a.addr, func(n cluster.Node) bool { return n.Status == cluster.Failed })
+	c.waitForNode(a.addr, func(n cluster.Node) bool { return n.Status == cluster.Failed })
 	c.Forget(a.addr)
 	require.Len(t, c.Nodes(), 2)
 }
@@ -172,7 +172,7 @@ func TestJoinRejectsOtherCluster(t *testing.T) {
 	x.logged(cluster.ErrTwoClusters.Error())
 	idle.logged(cluster.ErrTwoClusters.Error())
 	require.Len(t, x.Nodes(), 1)
-	a.knows(idle.addr, func(n cluster.Node) bool { return n.Name == "b" })
+	a.waitForNode(idle.addr, func(n cluster.Node) bool { return n.Name == "b" })
 	require.Len(t, a.Nodes(), 2)
 }
 
@@ -182,7 +182,7 @@ func TestKeyMismatch(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"}, key(1))
 	same := start(t, cluster.Node{Name: "b"}, key(1))
 	require.NoError(t, joins(same, a))
-	a.knows(same.addr, func(n cluster.Node) bool { return n.Name == "b" })
+	a.waitForNode(same.addr, func(n cluster.Node) bool { return n.Name == "b" })
 	other := start(t, cluster.Node{Name: "c"}, key(2))
 	none := start(t, cluster.Node{Name: "d"}, nil)
 	for _, pair := range [][2]*peer{{other, a}, {none, a}, {a, none}} {
@@ -204,7 +204,7 @@ func TestKeyRotation(t *testing.T) {
 		if last != nil {
 			require.NoError(t, joins(p, last))
 			require.NoError(t, joins(last, p))
-			last.knows(p.addr, func(n cluster.Node) bool { return n.Status == cluster.Alive })
+			last.waitForNode(p.addr, func(n cluster.Node) bool { return n.Status == cluster.Alive })
 			last.end()
 		}
 		last = p

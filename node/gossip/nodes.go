@@ -34,9 +34,9 @@ type clusterKey struct {
 	lineage kernel.Lineage
 }
 
-// nodes tracks the known nodes. memberlist calls its methods while holding a lock, so they must not call back into
+// nodeTable tracks the known nodes. memberlist calls its methods while holding a lock, so they must not call back into
 // memberlist.
-type nodes struct {
+type nodeTable struct {
 	cfg      cluster.GossipConfig
 	arrivals *rate.Limiter
 
@@ -48,8 +48,8 @@ type nodes struct {
 	alive map[clusterKey]map[string]bool
 }
 
-func newNodes(cfg cluster.GossipConfig) *nodes {
-	return &nodes{
+func newNodeTable(cfg cluster.GossipConfig) *nodeTable {
+	return &nodeTable{
 		cfg:      cfg,
 		arrivals: rate.NewLimiter(newNodesPerSecond, maxNodes),
 		known:    map[string]cluster.Node{},
@@ -57,7 +57,7 @@ func newNodes(cfg cluster.GossipConfig) *nodes {
 	}
 }
 
-func (n *nodes) setSelf(self cluster.Node) error {
+func (n *nodeTable) setSelf(self cluster.Node) error {
 	meta, err := encode(self)
 	if err != nil {
 		return err
@@ -69,19 +69,19 @@ func (n *nodes) setSelf(self cluster.Node) error {
 	return nil
 }
 
-func (n *nodes) self() cluster.Node {
+func (n *nodeTable) self() cluster.Node {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.own
 }
 
-func (n *nodes) all() []cluster.Node {
+func (n *nodeTable) all() []cluster.Node {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return append(slices.Collect(maps.Values(n.known)), n.own)
 }
 
-func (n *nodes) forget(peerAddr string) {
+func (n *nodeTable) forget(peerAddr string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.known[peerAddr].Status >= cluster.Left {
@@ -90,7 +90,7 @@ func (n *nodes) forget(peerAddr string) {
 }
 
 // set applies a change reported by memberlist to the node at peerAddr.
-func (n *nodes) set(peerAddr string, change func(*cluster.Node)) {
+func (n *nodeTable) set(peerAddr string, change func(*cluster.Node)) {
 	n.mu.Lock()
 	if peerAddr != n.own.PeerAddr {
 		node := n.known[peerAddr]
@@ -114,17 +114,17 @@ func (n *nodes) set(peerAddr string, change func(*cluster.Node)) {
 }
 
 // NotifyJoin implements memberlist.EventDelegate.
-func (n *nodes) NotifyJoin(m *memberlist.Node) { n.NotifyUpdate(m) }
+func (n *nodeTable) NotifyJoin(m *memberlist.Node) { n.NotifyUpdate(m) }
 
 // NotifyUpdate implements memberlist.EventDelegate.
-func (n *nodes) NotifyUpdate(m *memberlist.Node) {
+func (n *nodeTable) NotifyUpdate(m *memberlist.Node) {
 	if node, err := decode(m); err == nil { // NotifyAlive has already rejected invalid metadata
 		n.set(m.Name, func(known *cluster.Node) { *known = node })
 	}
 }
 
 // NotifyLeave implements memberlist.EventDelegate.
-func (n *nodes) NotifyLeave(m *memberlist.Node) {
+func (n *nodeTable) NotifyLeave(m *memberlist.Node) {
 	n.set(m.Name, func(known *cluster.Node) {
 		if known.Status == cluster.Leaving {
 			known.Status = cluster.Left
@@ -135,7 +135,7 @@ func (n *nodes) NotifyLeave(m *memberlist.Node) {
 }
 
 // NotifyMerge implements memberlist.MergeDelegate. It rejects joins that would merge two clusters.
-func (n *nodes) NotifyMerge(peers []*memberlist.Node) error {
+func (n *nodeTable) NotifyMerge(peers []*memberlist.Node) error {
 	var theirs []cluster.Node
 	for _, m := range peers {
 		if m.State != memberlist.StateAlive {
@@ -152,7 +152,7 @@ func (n *nodes) NotifyMerge(peers []*memberlist.Node) error {
 
 // NotifyAlive implements memberlist.AliveDelegate. It ignores nodes from other clusters that appear without joining,
 // for example at the address of a former member.
-func (n *nodes) NotifyAlive(m *memberlist.Node) error {
+func (n *nodeTable) NotifyAlive(m *memberlist.Node) error {
 	node, err := decode(m)
 	if err != nil || m.Name == n.self().PeerAddr {
 		return err
@@ -179,7 +179,7 @@ func (n *nodes) NotifyAlive(m *memberlist.Node) error {
 
 // check returns an error if the nodes in theirs conflict with this node or with a known cluster. Each cluster is
 // represented by one live node whose address differs from except.
-func (n *nodes) check(except string, theirs ...cluster.Node) error {
+func (n *nodeTable) check(except string, theirs ...cluster.Node) error {
 	n.mu.Lock()
 	var ours []cluster.Node
 	if n.own.Status == cluster.Alive {
@@ -202,23 +202,23 @@ func (n *nodes) check(except string, theirs ...cluster.Node) error {
 }
 
 // NodeMeta implements memberlist.Delegate.
-func (n *nodes) NodeMeta(int) []byte {
+func (n *nodeTable) NodeMeta(int) []byte {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.meta
 }
 
 // NotifyMsg implements memberlist.Delegate. Holdfast sends no user messages.
-func (n *nodes) NotifyMsg([]byte) {}
+func (n *nodeTable) NotifyMsg([]byte) {}
 
 // GetBroadcasts implements memberlist.Delegate.
-func (n *nodes) GetBroadcasts(int, int) [][]byte { return nil }
+func (n *nodeTable) GetBroadcasts(int, int) [][]byte { return nil }
 
 // LocalState implements memberlist.Delegate.
-func (n *nodes) LocalState(bool) []byte { return nil }
+func (n *nodeTable) LocalState(bool) []byte { return nil }
 
 // MergeRemoteState implements memberlist.Delegate.
-func (n *nodes) MergeRemoteState([]byte, bool) {}
+func (n *nodeTable) MergeRemoteState([]byte, bool) {}
 
 // meta is the metadata that a node advertises. memberlist limits it to 512 bytes.
 type meta struct {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/logs"
 	"holdfast/node/replica"
 )
 
@@ -137,7 +138,7 @@ func (k *Keystore) Check() error {
 }
 
 // CheckAtStart waits until this member has caught up and then logs any error from Check.
-func (k *Keystore) CheckAtStart(logf func(format string, args ...any)) {
+func (k *Keystore) CheckAtStart(log *logs.Logger) {
 	r := k.replica.Load()
 	for !r.WaitReady(time.Minute) {
 		select {
@@ -147,12 +148,12 @@ func (k *Keystore) CheckAtStart(logf func(format string, args ...any)) {
 		}
 	}
 	if err := k.Check(); err != nil {
-		logf("secrets: %v; see docs/secrets.md", err)
+		log.Warnf("secrets: %v; see docs/secrets.md", err)
 	}
 }
 
-// state returns the keys and a view that is consistent with them.
-func (k *Keystore) state(view func() (replica.View, error)) (keys, replica.View, error) {
+// keysAndView returns the keys and a view that is consistent with them.
+func (k *Keystore) keysAndView(view func() (replica.View, error)) (keys, replica.View, error) {
 	k.keyFile.RLock()
 	defer k.keyFile.RUnlock()
 	v, err := view()
@@ -166,11 +167,37 @@ func (k *Keystore) state(view func() (replica.View, error)) (keys, replica.View,
 	return list, v, err
 }
 
-func (k *Keystore) write(list keys) error {
+func (k *Keystore) writeKeys(list keys) error {
 	k.keyFile.Lock()
 	defer k.keyFile.Unlock()
 	if err := list.write(k.file); err != nil {
 		return reject(Unavailable, "secrets: %v", err)
 	}
 	return nil
+}
+
+// Cause classifies a RequestError.
+type Cause uint8
+
+// Possible causes.
+const (
+	// Invalid means that the secret's name or value is invalid.
+	Invalid Cause = iota
+	// NotFound means that the secret does not exist.
+	NotFound
+	// Unavailable means that the operation is not possible now or on this member.
+	Unavailable
+)
+
+// RequestError is the error for a rejected operation. Nothing was changed. The message suggests a fix.
+type RequestError struct {
+	Cause Cause
+	text  string
+}
+
+// Error implements error.
+func (e *RequestError) Error() string { return e.text }
+
+func reject(c Cause, format string, args ...any) error {
+	return &RequestError{Cause: c, text: fmt.Sprintf(format, args...)}
 }

@@ -6,10 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
 )
 
 var background = context.Background()
@@ -21,7 +21,7 @@ func causeOf(t *testing.T, err error) Cause {
 }
 
 // A secret can be stored, replaced and deleted. The state contains only ciphertext, and List returns no values.
-func TestSecrets(t *testing.T) {
+func TestSetAndDeleteSecret(t *testing.T) {
 	k := start(t, 1)[0]
 	k.set(t, "b", "first value")
 	created := k.List()[0].Created
@@ -55,7 +55,7 @@ func TestSecrets(t *testing.T) {
 }
 
 // Secrets that are not stored come from environment variables with Antfly's names.
-func TestEnvironment(t *testing.T) {
+func TestResolveFromEnvironment(t *testing.T) {
 	for name, variable := range map[string]string{
 		"openai.api_key":     "OPENAI_API_KEY",
 		"my-db.Key":          "MY_DB_KEY",
@@ -153,7 +153,7 @@ func TestWrongKey(t *testing.T) {
 }
 
 // Write access to the log is not enough to swap or modify secrets.
-func TestAuthenticated(t *testing.T) {
+func TestTamperedSecretIsRejected(t *testing.T) {
 	k := start(t, 1)[0]
 	k.set(t, "a", "one")
 	k.set(t, "b", "two")
@@ -173,7 +173,7 @@ func TestAuthenticated(t *testing.T) {
 }
 
 // With several voters, changes are rejected with a suggested fix. All members list the stored secrets.
-func TestSeveralVoters(t *testing.T) {
+func TestChangesRequireSingleVoter(t *testing.T) {
 	for _, k := range start(t, 3) {
 		_, err := k.Set(background, "db.key", "value")
 		require.ErrorContains(t, err, "set DB_KEY in each member's environment")

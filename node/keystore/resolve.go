@@ -9,8 +9,8 @@ import (
 	"holdfast/node/replica"
 )
 
-// irregular maps secret names to environment variables that do not follow the naming convention.
-var irregular = map[string]string{
+// environmentOverrides maps secret names to environment variables that do not follow the naming convention.
+var environmentOverrides = map[string]string{
 	"google.credentials": "GOOGLE_APPLICATION_CREDENTIALS",
 	"google.project":     "GOOGLE_CLOUD_PROJECT",
 	"google.location":    "GOOGLE_CLOUD_LOCATION",
@@ -18,7 +18,7 @@ var irregular = map[string]string{
 
 // EnvironmentName returns the environment variable for a secret, such as OPENAI_API_KEY for openai.api_key.
 func EnvironmentName(name string) string {
-	if variable, ok := irregular[name]; ok {
+	if variable, ok := environmentOverrides[name]; ok {
 		return variable
 	}
 	return strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(name))
@@ -64,7 +64,7 @@ func (k *Keystore) stored(name string) (string, error) {
 	if r == nil {
 		return "", errNoState
 	}
-	list, v, err := k.state(func() (replica.View, error) { return r.Local() })
+	list, v, err := k.keysAndView(func() (replica.View, error) { return r.Local() })
 	if err != nil {
 		return "", err
 	}

@@ -20,8 +20,8 @@ type Options struct {
 // Logger writes the log messages of one module. A nil *Logger discards everything. Its methods are safe for concurrent
 // use.
 type Logger struct {
-	out      hclog.Logger
-	problems *problems // shared by all modules
+	out     hclog.Logger
+	limiter *rateLimiter // shared by all modules
 }
 
 // New returns a root logger that writes to o.Output.
@@ -34,7 +34,7 @@ func New(o Options) *Logger {
 			JSONEscapeDisabled: true,
 			DisableTime:        o.NoTime,
 		}),
-		problems: &problems{known: map[string]*problem{}, counts: map[source]int{}},
+		limiter: &rateLimiter{known: map[string]*problem{}, counts: map[callSite]int{}},
 	}
 }
 
@@ -43,7 +43,7 @@ func (l *Logger) Module(name string) *Logger {
 	if l == nil {
 		return nil
 	}
-	return &Logger{out: l.out.ResetNamed(name), problems: l.problems}
+	return &Logger{out: l.out.ResetNamed(name), limiter: l.limiter}
 }
 
 // Raw returns the underlying hclog.Logger. Messages written to it are not deduplicated.
@@ -85,14 +85,14 @@ func (l *Logger) Panic(what string, value any) {
 // constant.
 func (l *Logger) Warnf(format string, args ...any) {
 	if l != nil {
-		l.problems.report(l.out, caller(format), hclog.Warn, fmt.Sprintf(format, args...), "")
+		l.limiter.report(l.out, caller(format), hclog.Warn, fmt.Sprintf(format, args...), "")
 	}
 }
 
 // WarnRecurring logs the warning "what: detail". Messages with the same what are rate-limited.
 func (l *Logger) WarnRecurring(what string, detail any) {
 	if l != nil {
-		l.problems.report(l.out, caller(""), hclog.Warn, what, fmt.Sprintf(": %v", detail))
+		l.limiter.report(l.out, caller(""), hclog.Warn, what, fmt.Sprintf(": %v", detail))
 	}
 }
 
@@ -100,7 +100,7 @@ func (l *Logger) WarnRecurring(what string, detail any) {
 // message becomes a warning only if the problem persists.
 func (l *Logger) InfoRecurring(what string, detail any) {
 	if l != nil {
-		l.problems.report(l.out, caller(""), hclog.Info, what, fmt.Sprintf(": %v", detail))
+		l.limiter.report(l.out, caller(""), hclog.Info, what, fmt.Sprintf(": %v", detail))
 	}
 }
 
@@ -108,20 +108,20 @@ func (l *Logger) InfoRecurring(what string, detail any) {
 // ResolveIdle.
 func (l *Logger) Resolve(what string) {
 	if l != nil {
-		l.problems.resolve(l.out.Name(), what, "")
+		l.limiter.resolve(l.out.Name(), what, "")
 	}
 }
 
 // Recovered is like Resolve, but logs "MESSAGE after DURATION" instead of repeating the text of the problem.
 func (l *Logger) Recovered(what, message string) {
 	if l != nil {
-		l.problems.resolve(l.out.Name(), what, message)
+		l.limiter.resolve(l.out.Name(), what, message)
 	}
 }
 
 // ResolveIdle resolves the problems that have not occurred recently. It should be called every few seconds.
 func (l *Logger) ResolveIdle() {
 	if l != nil {
-		l.problems.resolveIdle()
+		l.limiter.resolveIdle()
 	}
 }

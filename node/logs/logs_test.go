@@ -39,7 +39,7 @@ func TestLevel(t *testing.T) {
 }
 
 // A problem that recurs for an hour is logged initially, after ten seconds, every ten minutes, and when it is resolved.
-func TestLastingFault(t *testing.T) {
+func TestRecurringWarningIsRateLimited(t *testing.T) {
 	lasts := func(log func(*Logger), end func(*Logger)) string {
 		var out strings.Builder
 		synctest.Test(t, func(*testing.T) {
@@ -73,7 +73,7 @@ func TestLastingFault(t *testing.T) {
 }
 
 // A one-time warning gets no resolution message. InfoRecurring does, because the problem might have persisted.
-func TestSingleFault(t *testing.T) {
+func TestOneTimeWarning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		l := New(Options{Output: &out, NoTime: true})
@@ -88,28 +88,28 @@ func TestSingleFault(t *testing.T) {
 		time.Sleep(idleTimeout)
 		l.ResolveIdle()
 		require.Equal(t, "[INFO]  away: refused\n[INFO]  no longer occurring: away (once)\n", out.String())
-		require.Empty(t, l.problems.known)
+		require.Empty(t, l.limiter.known)
 	})
 }
 
 // A flood of distinct problems exhausts neither memory nor the log.
-func TestManyFaults(t *testing.T) {
+func TestDistinctWarningsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		l := New(Options{Output: &out, NoTime: true})
 		for i := range 10 * maxProblems {
 			l.WarnRecurring(fmt.Sprintf("peer %d", i)+strings.Repeat(" ", 2*maxWhatBytes), "refused")
 		}
-		require.Len(t, l.problems.known, maxProblems+1)
+		require.Len(t, l.limiter.known, maxProblems+1)
 		require.Equal(t, maxProblems+1, strings.Count(out.String(), "\n"))
-		for key := range l.problems.known {
+		for key := range l.limiter.known {
 			require.LessOrEqual(t, len(key), maxWhatBytes+1)
 		}
 	})
 }
 
 // A flood of different warnings from one statement does not suppress those of another, even through a wrapper.
-func TestFloodLeavesOtherWarnings(t *testing.T) {
+func TestRateLimitIsPerCallSite(t *testing.T) {
 	var out strings.Builder
 	l := New(Options{Output: &out, NoTime: true})
 	warnf := func(format string, args ...any) { l.Warnf(format, args...) }
@@ -125,7 +125,7 @@ func TestFloodLeavesOtherWarnings(t *testing.T) {
 }
 
 // No logging method lets its input inject a line break or a terminal control sequence.
-func TestInjection(t *testing.T) {
+func TestControlCharactersAreEscaped(t *testing.T) {
 	const hostile = "a\n[ERROR] forged\r\x1b[2J\x7f\u009b\u2028\u202e\x9bé"
 	for _, asJSON := range []bool{false, true} {
 		var out strings.Builder
@@ -138,7 +138,7 @@ func TestInjection(t *testing.T) {
 		l.Raw().With("k", hostile).Error(hostile, hostile, hostile)
 		require.Equal(t, 6, strings.Count(out.String(), "\n"))
 		l.Panic("panic", hostile)
-		require.Contains(t, out.String(), "logs.TestInjection")
+		require.Contains(t, out.String(), "logs.TestControlCharactersAreEscaped")
 		for line := range strings.Lines(out.String()) {
 			require.Regexp(t, `^[{\d][ -~é]*\n$`, line)
 			require.Equal(t, asJSON, json.Valid([]byte(line)))
@@ -147,7 +147,7 @@ func TestInjection(t *testing.T) {
 }
 
 // A nil Logger discards everything.
-func TestNone(t *testing.T) {
+func TestNilLogger(t *testing.T) {
 	var l *Logger
 	l = l.Module("m")
 	l.SetLevel(hclog.Debug)

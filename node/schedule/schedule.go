@@ -80,7 +80,8 @@ func (s *Schedule) lastSuccess() time.Time {
 // Warnings returns warnings about overdue snapshots and failures to delete old snapshots.
 func (s *Schedule) Warnings() (list []string) {
 	failure := s.saveErr.Load()
-	switch last := s.lastSuccess(); {
+	last := s.lastSuccess()
+	switch {
 	case !s.replica.Status().Ready: // the state may be stale
 	case last.IsZero() && (failure != nil || time.Since(s.started) > s.grace()):
 		list = append(list, "scheduled snapshots are overdue: no snapshot has been saved")
@@ -153,9 +154,10 @@ func (s *Schedule) attempt(ctx context.Context) (err error) {
 	meta := archive.NewMeta(state.Snapshot, state.Term, r.Status().ClusterID, time.Now())
 	lineage := r.Identity().Lineage
 	name := fmt.Sprintf("holdfast-%s-%x%s", meta.Time.Format(timeLayout), lineage[:4], Suffix)
-	if err := storage.Create(ctx, name, func(w io.Writer) error {
+	err = storage.Create(ctx, name, func(w io.Writer) error {
 		return archive.Write(w, state.Snapshot, meta, ctx.Done())
-	}); err != nil {
+	})
+	if err != nil {
 		return err
 	}
 	if err := verify(ctx, storage, name); err != nil {

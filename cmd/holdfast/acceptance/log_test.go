@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/jepsen/process"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/jepsen/process"
 )
 
 // logged returns the lines of a member's log that contain any of parts. It omits warnings about slow operations, which
@@ -67,7 +67,7 @@ func TestNormalOperationWithoutWarnings(t *testing.T) {
 }
 
 // While a member is down, the others do not log each attempt to reach it.
-func TestMemberAway(t *testing.T) {
+func TestUnreachableMemberDoesNotFloodLog(t *testing.T) {
 	c := process.TestCluster(t, process.TestProgram(t), 3)
 	away := c.Members[2]
 	require.NoError(t, away.Stop())

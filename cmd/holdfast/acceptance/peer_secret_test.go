@@ -13,18 +13,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/jepsen/process"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/certs"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A running three-member cluster enables a shared key and self-signed TLS, then rotates the key. No acknowledged write
 // is lost, and afterward a peer without the new key is denied access.
-func TestChangeOfSecret(t *testing.T) {
+func TestPeerKeyRotation(t *testing.T) {
 	first := bytes.Repeat([]byte{1}, 32)
 	second := bytes.Repeat([]byte{2}, 32)
 	one := base64.StdEncoding.EncodeToString(first)
@@ -78,7 +78,7 @@ func TestChangeOfSecret(t *testing.T) {
 
 // When a member with a key rejects an unauthenticated peer, both sides log the reason. The messages are listed in
 // docs/tls.md.
-func TestForeignPeers(t *testing.T) {
+func TestUnauthenticatedPeerIsRejected(t *testing.T) {
 	key := bytes.Repeat([]byte{1}, 32)
 	other := bytes.Repeat([]byte{2}, 32)
 	m, err := process.New(process.TestProgram(t), t.TempDir(), "n1")

@@ -15,18 +15,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/jepsen/process"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/transport/certs"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A running three-member cluster enables peer TLS one member at a time while clients write. No acknowledged write is
 // lost, and afterward a peer without a certificate is denied access.
-func TestChangeToPeerTLS(t *testing.T) {
+func TestEnablePeerTLSWithRollingRestart(t *testing.T) {
 	dir := t.TempDir()
 	flags := peerCertificate(t, dir)
 	c := process.TestCluster(t, process.TestProgram(t), 3)

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/rogpeppe/go-internal/testscript"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/jepsen/process"
 	"holdfast/jepsen/script"
+
+	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/stretchr/testify/require"
 )
 
 // timeout limits how long a test waits for a condition.
@@ -56,7 +56,7 @@ func TestMemberCommands(t *testing.T) {
 		require.Eventually(t, func() bool {
 			var err error
 			added, err = exec.Command(filepath.Join(binDir, "holdfast"), "--endpoints", endpoint, "member", "add",
-				"probe", "http://probe:19999").Output()
+				"extra", "http://extra:19999").Output()
 			return err == nil
 		}, 3*timeout, 100*time.Millisecond)
 		id := regexp.MustCompile(`with ID (\w+)`).FindStringSubmatch(string(added))

@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/jepsen/process"
+
+	"github.com/stretchr/testify/require"
 )
 
 // serviceTime bounds the wait for a notification to the service manager.
@@ -82,7 +82,7 @@ func TestServiceManager(t *testing.T) {
 }
 
 // A member that restarts without a quorum does not report readiness until it serves clients.
-func TestNotReadyWithoutItsCluster(t *testing.T) {
+func TestNotReadyWithoutQuorum(t *testing.T) {
 	c := process.TestCluster(t, process.TestProgram(t), 2)
 	require.NoError(t, c.StopAll())
 	s := manage(t, c.Members[0])
@@ -108,7 +108,7 @@ func TestWaitingNodesAreReady(t *testing.T) {
 }
 
 // SIGHUP applies reloadable settings, logs the others, and never terminates the member.
-func TestHangup(t *testing.T) {
+func TestReloadOnSIGHUP(t *testing.T) {
 	m, err := process.Place(process.TestProgram(t), t.TempDir())
 	require.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "holdfast.yaml")
@@ -173,7 +173,7 @@ func TestAuditLogRotation(t *testing.T) {
 }
 
 // Ports in use are not a configuration error for the running member itself, but they are for another node.
-func TestCheckWhileTheMemberRuns(t *testing.T) {
+func TestCheckConfigWithRunningMember(t *testing.T) {
 	program := process.TestProgram(t)
 	m := process.TestCluster(t, program, 1).Members[0]
 	check := func(dir string) (string, error) {

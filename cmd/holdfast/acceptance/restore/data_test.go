@@ -63,7 +63,7 @@ func (r *run) makeBackup(dir string) error {
 			batch = batch[:0]
 		}
 	}
-	b := &backup.Backups{Locations: backup.Locations{Dirs: []string{dir}}, Logf: r.logf}
+	b := &backup.Creator{Locations: backup.Locations{Dirs: []string{dir}}}
 	_, err := b.Create(r.ctx, "", backup.Request{BackupID: "made", Location: "file://" + dir},
 		func(context.Context) (*kernel.View, error) { return s.View(), nil })
 	return err

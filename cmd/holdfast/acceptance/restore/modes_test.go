@@ -60,7 +60,7 @@ func (r *run) mixed() state {
 	return s
 }
 
-func (r *run) expectRejected(m *process.Node, p place) error {
+func (r *run) expectRejected(m *process.Node, p backupLocation) error {
 	err := r.restore(m, "changed", p.location(), backup.FailIfExists)
 	if err == nil {
 		return errors.New("it was restored")
@@ -72,7 +72,7 @@ func (r *run) expectRejected(m *process.Node, p place) error {
 }
 
 // restoreMissing deletes the first count tables, and restores the changed state in the given mode.
-func (r *run) restoreMissing(m *process.Node, p place, count int, mode string) error {
+func (r *run) restoreMissing(m *process.Node, p backupLocation, count int, mode string) error {
 	for i := range count {
 		if err := r.send(m, http.MethodDelete, "/"+tableName(i), ""); err != nil {
 			return err

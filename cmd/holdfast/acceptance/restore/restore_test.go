@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/jepsen/process"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/jepsen/process"
 )
 
 func TestMain(m *testing.M) {
@@ -27,7 +27,7 @@ var full = flag.Bool("full", false, "run the scenarios at full size")
 
 func TestBackupsAndSnapshots(t *testing.T) {
 	program := process.TestProgram(t)
-	t.Run("mixed states are detected", func(t *testing.T) { partsOfTwoStates(t, program) })
+	t.Run("mixed states are detected", func(t *testing.T) { checkReaderDetectsMixedState(t, program) })
 	cfg := Config{
 		Program:       program,
 		Dir:           t.TempDir(),
@@ -49,8 +49,8 @@ func TestBackupsAndSnapshots(t *testing.T) {
 	assert.Positive(t, rep.Reads)
 }
 
-// partsOfTwoStates checks that the reader detects a table in which only one key has changed.
-func partsOfTwoStates(t *testing.T, program process.Program) {
+// checkReaderDetectsMixedState checks that the reader detects a table in which only one key has changed.
+func checkReaderDetectsMixedState(t *testing.T, program process.Program) {
 	m, err := process.StartSingle(t.Context(), program, t.TempDir())
 	require.NoError(t, err)
 	defer func() { require.NoError(t, m.Kill()) }()

@@ -53,10 +53,10 @@ type run struct {
 	Config
 	Report
 	ctx     context.Context
-	service *service
+	service *s3Service
 	cluster *process.Cluster
 	reader  *reader
-	places  []place
+	places  []backupLocation
 	// old and changed are the two states that are backed up, under these names, to each location.
 	old, changed state
 }
@@ -79,7 +79,7 @@ func (r *run) run() (err error) {
 	if err := os.MkdirAll(made, 0o700); err != nil {
 		return err
 	}
-	r.places = []place{&directory{path: filepath.Join(dir, "may")}, &bucketPath{service: r.service, path: "may"}}
+	r.places = []backupLocation{&directory{path: filepath.Join(dir, "may")}, &bucketPath{service: r.service, path: "may"}}
 	program := r.Program
 	program.Env = r.service.env()
 	starting, cancel := context.WithTimeout(r.ctx, readyTimeout)
@@ -197,7 +197,7 @@ func (r *run) saveAll(id string) error {
 	return nil
 }
 
-func (r *run) save(m *process.Node, id string, p place) error {
+func (r *run) save(m *process.Node, id string, p backupLocation) error {
 	_, err := r.holdfast(m, "backup", "create", "--backup-id", id, "--location", p.location())
 	if err == nil {
 		r.Backups++

@@ -17,10 +17,10 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/klauspost/compress/gzip"
-
 	"holdfast/jepsen/process"
 	"holdfast/node/backup"
+
+	"github.com/klauspost/compress/gzip"
 )
 
 // maxCorruptedGrowth bounds the memory that a member may use for corrupted archives.
@@ -110,7 +110,7 @@ func (r *run) snapshots() error {
 
 // whileLeaderIsKilled calls f with a follower, kills the leader after a delay, and restarts it when f has returned.
 func (r *run) whileLeaderIsKilled(delay time.Duration, f func(follower *process.Node) error) error {
-	leader, follower, err := r.pick()
+	leader, follower, err := r.leaderAndFollower()
 	if err != nil {
 		return err
 	}

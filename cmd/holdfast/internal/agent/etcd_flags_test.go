@@ -9,15 +9,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv3"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/cluster"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Every flag and feature gate of etcd is honored, translated, rejected or ignored. The list comes from the real etcd;
@@ -160,7 +160,7 @@ func TestEtcdConfigFile(t *testing.T) {
 }
 
 // The default operations port and data directory do not collide with those of other members.
-func TestDefaultsYield(t *testing.T) {
+func TestDefaultsAvoidConflicts(t *testing.T) {
 	assert.Empty(t, optionsOf(t, "--listen-client-urls=http://127.0.0.2:4200").ListenOpsURLs)
 	assert.False(t, optionsOf(t, "--listen-metrics-urls="+DefaultOpsURL).OptionalOpsPort)
 	assert.Equal(t, "n1.holdfast", optionsOf(t, "--name=n1").DataDir)

@@ -28,7 +28,7 @@ func init() {
 		return
 	}
 	fmt.Fprintln(os.Stderr, "holdfast: disk fault injection is enabled: "+os.Getenv(faults.Environment))
-	tune = func(c *replica.Config) {
+	tuneReplica = func(c *replica.Config) {
 		p := inject.Plan()
 		c.SegmentBytes = p.SegmentBytes
 		c.TrailingBytes = p.TrailingBytes

@@ -51,7 +51,7 @@ const (
 	minDeadServerAfter = time.Minute
 )
 
-// Options holds the agent's validated settings. URLs have the form http://host:port; client and operations URLs may
+// Options holds the daemon's validated settings. URLs have the form http://host:port; client and operations URLs may
 // also use https, or specify a socket (see socketPath).
 type Options struct {
 	Name    string
@@ -119,8 +119,8 @@ type Options struct {
 	settings         map[string]string // flag values, keyed by flag name
 }
 
-// agentOptions parses and validates the agent's flags.
-func (p *optionParser) agentOptions() Options {
+// options parses and validates the daemon's flags.
+func (p *optionParser) options() Options {
 	cmd := p.cmd
 	o := Options{
 		Name:                p.name(), // consulOptions may override the default
@@ -163,7 +163,7 @@ func (p *optionParser) agentOptions() Options {
 	}
 	p.checkTimes(&o)
 	p.checkDefaultDataDir(&o)
-	p.yieldOpsPort(&o)
+	p.disableConflictingOpsPort(&o)
 	p.checkSharedPorts(o)
 	return o
 }
@@ -191,8 +191,8 @@ func (p *optionParser) fail(flag, cause, advice string) {
 	}
 }
 
-// note records a warning.
-func (p *optionParser) note(format string, args ...any) {
+// warn records a warning.
+func (p *optionParser) warn(format string, args ...any) {
 	p.notes = append(p.notes, fmt.Sprintf(format, args...))
 }
 
@@ -290,7 +290,7 @@ func (p *optionParser) checkTimes(o *Options) {
 	if heartbeat > 0 && heartbeat < minHeartbeat {
 		o.HeartbeatInterval = minHeartbeat
 		o.ElectionTimeout = max(election, minElectionHeartbeats*minHeartbeat)
-		p.note("--heartbeat-interval is raised to its minimum, %v, with an election timeout of %v",
+		p.warn("--heartbeat-interval is raised to its minimum, %v, with an election timeout of %v",
 			o.HeartbeatInterval, o.ElectionTimeout)
 	}
 }
@@ -354,7 +354,7 @@ func (p *optionParser) snapshotCount() uint64 {
 		return 0
 	}
 	if entries < minSnapshotCount {
-		p.note("--snapshot-count is raised to its minimum, %d", minSnapshotCount)
+		p.warn("--snapshot-count is raised to its minimum, %d", minSnapshotCount)
 		return minSnapshotCount
 	}
 	return entries
@@ -458,12 +458,12 @@ func parseInitialEntry(entry string) (name, peerURL string, err error) {
 	return name, peerURL, nil
 }
 
-// yieldOpsPort disables the default operations port if another flag uses its port number.
-func (p *optionParser) yieldOpsPort(o *Options) {
+// disableConflictingOpsPort disables the default operations port if another flag uses its port number.
+func (p *optionParser) disableConflictingOpsPort(o *Options) {
 	port := urlPort(DefaultOpsURL)
 	usesPort := func(u string) bool { return urlPort(u) == port }
 	if o.OptionalOpsPort && slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenPeerURLs), usesPort) {
-		p.note(
+		p.warn(
 			"running without an operations port, because another flag uses port %s; set --listen-ops-urls to get one",
 			port)
 		o.ListenOpsURLs = nil

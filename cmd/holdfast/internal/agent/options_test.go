@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// optionsOf parses the flags of an agent without running it.
+// optionsOf parses the flags of a daemon without running it.
 func optionsOf(t *testing.T, args ...string) Options {
 	t.Helper()
 	options, err := ParseOptions(append([]string{"holdfast", "agent"}, args...))
@@ -29,8 +29,8 @@ func optionsOf(t *testing.T, args ...string) Options {
 	return options
 }
 
-// Without flags the agent is a single member that listens on loopback.
-func TestAgentDefaults(t *testing.T) {
+// Without flags the daemon is a single member that listens on loopback.
+func TestDefaultOptions(t *testing.T) {
 	assert.Equal(t, Options{
 		Name:                "default",
 		DataDir:             "holdfast.data",
@@ -57,7 +57,7 @@ func TestAgentDefaults(t *testing.T) {
 }
 
 // Every flag takes effect, with one dash or two. The advertised URLs default to the listen URLs.
-func TestAgentFlags(t *testing.T) {
+func TestParseFlags(t *testing.T) {
 	assert.Equal(t, Options{
 		Name:                "n1",
 		DataDir:             "d",
@@ -117,7 +117,7 @@ func TestDefaultHostWhitelist(t *testing.T) {
 }
 
 // The order of precedence is command line, environment, file, defaults. In the file, a value may be a list.
-func TestAgentSources(t *testing.T) {
+func TestOptionPrecedence(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "holdfast.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("name: file\ndata-dir: file\nheartbeat-interval: 50\n"+
 		"initial-cluster-token: file\nlisten-client-urls:\n  - http://127.0.0.1:1\n  - http://127.0.0.1:2\n"), 0o600))
@@ -138,7 +138,7 @@ func TestDefaultElectionTimeoutFollowsHeartbeatInterval(t *testing.T) {
 }
 
 // Every option changes the member's configuration. This catches options that are parsed but ignored.
-func TestAgentOptionsAreUsed(t *testing.T) {
+func TestAllOptionsAffectConfig(t *testing.T) {
 	all := Options{
 		Name:                "n1",
 		DataDir:             "d",
@@ -210,8 +210,8 @@ func TestConsulFlags(t *testing.T) {
 	assert.Equal(t, cluster.Client, optionsOf(t, "-client").Mode)
 }
 
-// The agent accepts what templates produce, with the same result as for the plain form.
-func TestAgentAcceptsTemplates(t *testing.T) {
+// The daemon accepts what templates produce, with the same result as for the plain form.
+func TestTemplatedValuesAreAccepted(t *testing.T) {
 	const key = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 	assert.Equal(t,
 		optionsOf(t, "--server", "--retry-join=a,b", "--join=c", "--listen-client-urls=http://127.0.0.1:1",

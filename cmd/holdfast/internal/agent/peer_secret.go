@@ -19,8 +19,8 @@ import (
 const noKey = "none"
 
 // encryptFlag returns the flag for the cluster's shared key. text constructs a string flag.
-func encryptFlag(text func(name, value, usage string) cli.Flag) cli.Flag {
-	return text("encrypt", "",
+func encryptFlag(b flagBuilder) cli.Flag {
+	return b.text("encrypt", "",
 		"shared `KEY` from \"holdfast keygen\" that authenticates peers and encrypts gossip; see docs/tls.md for rotation")
 }
 

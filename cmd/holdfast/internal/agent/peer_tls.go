@@ -4,15 +4,14 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/urfave/cli/v3"
-
-	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
 	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/certs"
+
+	"github.com/urfave/cli/v3"
 )
 
 // Values of --peer-tls.
@@ -23,19 +22,19 @@ const (
 )
 
 // peerTLSFlags returns etcd's peer TLS flags and --peer-tls. text and flag construct string and boolean flags.
-func peerTLSFlags(text func(name, value, usage string) cli.Flag, flag func(name, usage string) cli.Flag) []cli.Flag {
+func peerTLSFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
-		text("peer-cert-file", "", "PEM certificate `FILE` for peer connections"),
-		text("peer-key-file", "", "PEM private key `FILE` for --peer-cert-file"),
-		text("peer-trusted-ca-file", "", "PEM `FILE` of CAs trusted for peer certificates"),
-		flag("peer-client-cert-auth", "require peer certificates; implied by --peer-trusted-ca-file"),
-		text("peer-crl-file", "", "certificate revocation list `FILE` for peers"),
-		text("peer-cert-allowed-cn", "",
+		b.text("peer-cert-file", "", "PEM certificate `FILE` for peer connections"),
+		b.text("peer-key-file", "", "PEM private key `FILE` for --peer-cert-file"),
+		b.text("peer-trusted-ca-file", "", "PEM `FILE` of CAs trusted for peer certificates"),
+		b.boolean("peer-client-cert-auth", "require peer certificates; implied by --peer-trusted-ca-file"),
+		b.text("peer-crl-file", "", "certificate revocation list `FILE` for peers"),
+		b.text("peer-cert-allowed-cn", "",
 			"comma-separated `NAMES`; a peer's certificate must have one of them as its common name"),
-		text("peer-cert-allowed-hostname", "",
+		b.text("peer-cert-allowed-hostname", "",
 			"comma-separated host `NAMES`; a peer's certificate must be valid for one of them"),
-		flag("peer-auto-tls", "use self-signed peer certificates; add --encrypt to authenticate the peers"),
-		text("peer-tls", "",
+		b.boolean("peer-auto-tls", "use self-signed peer certificates; add --encrypt to authenticate the peers"),
+		b.text("peer-tls", "",
 			"peer TLS `MODE`: off, prefer (while migrating a running cluster) or require (default: require with --peer-cert-file or --peer-auto-tls)"),
 	}
 }
@@ -59,7 +58,7 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	onlyHTTP := len(o.ListenPeerURLs) > 0 && !p.securePeers
 	if o.PeerTLSUse == "" && o.Mode == cluster.Static && onlyHTTP && t.CertFile != "" && t.KeyFile != "" && t.CAFile == "" {
 		o.PeerTLSUse = peerTLSOff // as in etcd
-		p.note("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
+		p.warn("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
 	}
 	if o.PeerTLSUse == "" {
 		o.PeerTLSUse = peerTLSOff
@@ -98,12 +97,12 @@ func (p *optionParser) peerAutoTLS(o *Options) {
 		}
 	}
 	if p.optional("peer-trusted-ca-file") != "" { // etcd also ignores it
-		p.note("--peer-trusted-ca-file has no effect, because --peer-auto-tls does not verify certificates; to verify them, set --peer-cert-file")
+		p.warn("--peer-trusted-ca-file has no effect, because --peer-auto-tls does not verify certificates; to verify them, set --peer-cert-file")
 	}
 	without := func(key []byte) bool { return key == nil }
 	switch {
 	case o.Encrypt == nil && o.Mode == cluster.Static:
-		p.note("--peer-auto-tls encrypts peer traffic, but does not authenticate peers; add --encrypt (see docs/tls.md)")
+		p.warn("--peer-auto-tls encrypts peer traffic, but does not authenticate peers; add --encrypt (see docs/tls.md)")
 	case !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return !without(key) }):
 		p.fail(flag, "requires --encrypt, because self-signed certificates do not authenticate peers",
 			`start all nodes with the same --encrypt key from "holdfast keygen"`)
@@ -166,19 +165,8 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 
 // PeerFlags returns the flags that secure the peer port, for other commands that contact members.
 func PeerFlags() []cli.Flag {
-	text := func(name, value, usage string) cli.Flag {
-		return &cli.StringFlag{Name: name, Value: value, Usage: usage, Sources: EnvSources(name), Local: true}
-	}
-	flag := func(name, usage string) cli.Flag {
-		return &cmdline.ParsedFlag[bool]{
-			Name:    name,
-			Usage:   usage,
-			Config:  cmdline.ParseBool,
-			Sources: EnvSources(name),
-			Local:   true,
-		}
-	}
-	return append([]cli.Flag{encryptFlag(text)}, peerTLSFlags(text, flag)...)
+	b := flagBuilder{etcdVariables: true}
+	return append([]cli.Flag{encryptFlag(b)}, peerTLSFlags(b)...)
 }
 
 // PeerNetwork returns the network configured by a command's [PeerFlags].

@@ -15,7 +15,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// settingsOf returns the effective values of the agent's flags, keyed by name.
+// settingsOf returns the effective values of the daemon's flags, keyed by name.
 func settingsOf(cmd *cli.Command) map[string]string {
 	settings := map[string]string{}
 	for _, f := range cmd.Flags {
@@ -24,8 +24,8 @@ func settingsOf(cmd *cli.Command) map[string]string {
 	return settings
 }
 
-// ParseOptions reads the options from a complete command line, the environment and the configuration file, as the agent
-// does at startup.
+// ParseOptions reads the options from a complete command line, the environment and the configuration file, as the
+// daemon does at startup.
 func ParseOptions(args []string) (o Options, err error) {
 	command := Command()
 	command.Action = func(_ context.Context, cmd *cli.Command) error {

@@ -37,8 +37,9 @@ import (
 	"holdfast/transport"
 )
 
-// tune sets replica options that have no flags. It is replaced only in builds with fault injection (see faults.go).
-var tune = func(*replica.Config) {}
+// tuneReplica sets replica options that have no flags. It is replaced only in builds with fault injection (see
+// faults.go).
+var tuneReplica = func(*replica.Config) {}
 
 // now is the wall clock used by the bootstrap API. It is replaced only in builds with fault injection.
 var now = time.Now
@@ -61,7 +62,7 @@ func run(ctx context.Context, o Options) error {
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	warnPlain(&o, log)
+	warnUnencrypted(&o, log)
 	limit := limits.For(process)
 	peers, err := files.peerNetwork(&o, transport.TCP(), log)
 	if err != nil {
@@ -88,7 +89,7 @@ func run(ctx context.Context, o Options) error {
 		Config:          memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns)),
 		Revision:        program.Revision(),
 		Secrets:         secrets,
-		Backups:         backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve).Open},
+		Backups:         backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve)},
 		MaxRestoreBytes: limit.RestoreBytes,
 		Schedule:        o.Schedule,
 		Checks:          bootstrapConfig(&o),
@@ -308,7 +309,7 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 		options := gossip.Options{Listen: c.ListenPeer, Keys: o.Encrypt, RequireTLS: o.PeerTLSUse == peerTLSRequire}
 		c.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) { return gossip.Start(c, options) }
 	}
-	tune(&c.Replica)
+	tuneReplica(&c.Replica)
 	return c
 }
 

@@ -23,7 +23,7 @@ import (
 
 // While a member is loading its data, the ops port reports that it is alive but not ready, and the client port is
 // closed. A client port that is in use is still reported immediately.
-func TestStartOnASlowDisk(t *testing.T) {
+func TestStartWithSlowDisk(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	id := filepath.Join(data, "raft", "id")
 	require.NoError(t, os.MkdirAll(filepath.Dir(id), 0o700))

@@ -27,27 +27,23 @@ const maxAutoTLSYears = 290
 var tlsVersions = map[string]uint16{"TLS1.2": tls.VersionTLS12, "TLS1.3": tls.VersionTLS13}
 
 // tlsFlags returns the etcd-compatible flags for client TLS. The arguments construct string, numeric and boolean flags.
-func tlsFlags(
-	text func(name, value, usage string) cli.Flag,
-	number func(name string, value uint64, usage string) cli.Flag,
-	flag func(name, usage string) cli.Flag,
-) []cli.Flag {
+func tlsFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
-		text("cert-file", "", "PEM certificate `FILE` for https:// client and operations URLs"),
-		text("key-file", "", "PEM private key `FILE` for --cert-file"),
-		text("trusted-ca-file", "",
+		b.text("cert-file", "", "PEM certificate `FILE` for https:// client and operations URLs"),
+		b.text("key-file", "", "PEM private key `FILE` for --cert-file"),
+		b.text("trusted-ca-file", "",
 			"PEM `FILE` of CAs trusted for clients and other members; if set, clients must present a certificate"),
-		flag("client-cert-auth", "use the common name of a client certificate as the user name"),
-		text("client-crl-file", "", "certificate revocation list `FILE` for clients"),
-		text("client-cert-allowed-hostname", "",
+		b.boolean("client-cert-auth", "use the common name of a client certificate as the user name"),
+		b.text("client-crl-file", "", "certificate revocation list `FILE` for clients"),
+		b.text("client-cert-allowed-hostname", "",
 			"comma-separated host `NAMES`; a client's certificate must be valid for one of them"),
-		flag("auto-tls", "generate a self-signed certificate in --data-dir if --cert-file is not set"),
-		number("self-signed-cert-validity", 1, "lifetime in `YEARS` of the certificate that --auto-tls generates"),
-		text("cipher-suites", "", "comma-separated `NAMES` of TLS 1.2 cipher suites (default: all secure suites)"),
-		text("cert-expiry-warning", defaultExpiryWarning.String(),
+		b.boolean("auto-tls", "generate a self-signed certificate in --data-dir if --cert-file is not set"),
+		b.number("self-signed-cert-validity", 1, "lifetime in `YEARS` of the certificate that --auto-tls generates"),
+		b.text("cipher-suites", "", "comma-separated `NAMES` of TLS 1.2 cipher suites (default: all secure suites)"),
+		b.text("cert-expiry-warning", defaultExpiryWarning.String(),
 			"log a warning and report degraded health this `DURATION` before a certificate expires"),
-		text("tls-min-version", "TLS1.2", "minimum TLS `VERSION`: TLS1.2 or TLS1.3"),
-		text("tls-max-version", "", "maximum TLS `VERSION`: TLS1.2 or TLS1.3 (default: TLS1.3)"),
+		b.text("tls-min-version", "TLS1.2", "minimum TLS `VERSION`: TLS1.2 or TLS1.3"),
+		b.text("tls-max-version", "", "maximum TLS `VERSION`: TLS1.2 or TLS1.3 (default: TLS1.3)"),
 	}
 }
 
@@ -66,15 +62,15 @@ func (p *optionParser) tlsOptions(o *Options) {
 	o.AutoTLS = p.cmd.Bool("auto-tls") && t.CertFile == ""
 	usesTLS := slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), IsHTTPS)
 	if o.AutoTLS && !usesTLS {
-		p.note("--auto-tls has no effect, because no listener uses TLS; use https:// in --listen-client-urls")
+		p.warn("--auto-tls has no effect, because no listener uses TLS; use https:// in --listen-client-urls")
 		o.AutoTLS = false
 	}
 	if o.AutoTLS {
-		years := max(p.atMost("self-signed-cert-validity", maxAutoTLSYears), 1)
+		years := max(p.boundedNumber("self-signed-cert-validity", maxAutoTLSYears), 1)
 		o.AutoTLSLife = time.Duration(years) * 365 * 24 * time.Hour
 	}
 	if o.CertificateUsers && !usesTLS {
-		p.note("--client-cert-auth has no effect, and clients connect without a certificate, because no listener uses TLS; use https:// in --listen-client-urls")
+		p.warn("--client-cert-auth has no effect, and clients connect without a certificate, because no listener uses TLS; use https:// in --listen-client-urls")
 	}
 	o.ExpiryWarning = p.duration("cert-expiry-warning", 0)
 	t.Dials = t.VerifyClients && o.Mode == cluster.Client
@@ -146,7 +142,7 @@ func (p *optionParser) cipherSuites() (ids []uint16) {
 			return nil
 		}
 		if suites[i].Insecure { // common hardening guides still list such suites
-			p.note("--cipher-suites: %s has known weaknesses; remove it unless a client needs it", name)
+			p.warn("--cipher-suites: %s has known weaknesses; remove it unless a client needs it", name)
 		}
 		ids = append(ids, suites[i].ID) // TLS 1.3 suites are always enabled
 	}
@@ -211,8 +207,8 @@ func selfSigned(o *Options, to *certs.Options) error {
 	return nil
 }
 
-// warnPlain logs warnings about traffic that is exposed to the network without TLS.
-func warnPlain(o *Options, log *logs.Logger) {
+// warnUnencrypted logs warnings about traffic that is exposed to the network without TLS.
+func warnUnencrypted(o *Options, log *logs.Logger) {
 	if o.TLS.CertFile != "" && !slices.ContainsFunc(slices.Concat(o.ListenClientURLs, o.ListenOpsURLs), IsHTTPS) {
 		log.Warnf("--cert-file is set, but no client URL uses TLS; use https:// in --listen-client-urls")
 	}

@@ -3,8 +3,12 @@ package bucket
 import (
 	"bytes"
 	"context"
+	"crypto/md5"
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/tls"
+	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -13,9 +17,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minio/minio-go/v7"
-
 	"holdfast/node/backup"
+
+	"github.com/minio/minio-go/v7"
 )
 
 const (
@@ -33,7 +37,7 @@ const (
 
 // storage implements backup.Storage for the objects under a prefix in a bucket.
 type storage struct {
-	confidential
+	redactor
 	client    minio.Core
 	transport *http.Transport
 	bucket    string
@@ -63,10 +67,10 @@ func (secret Secret) Put(ctx context.Context, bucket, key string, r io.Reader) e
 	defer s.Close()
 	writer := rand.Text()
 	if err := s.upload(ctx, key, writer, true, r); err != nil {
-		if settled := s.settle(ctx, key, writer, err); !errors.Is(settled, fs.ErrExist) {
+		if settled := s.resolveUpload(ctx, key, writer, err); !errors.Is(settled, fs.ErrExist) {
 			return settled
 		}
-		return s.plain(err) // the previous object was not replaced
+		return s.storageError(err) // the previous object was not replaced
 	}
 	return nil
 }
@@ -80,7 +84,7 @@ func (secret Secret) open(ctx context.Context, bucket, path string, stall time.D
 	if err != nil {
 		return nil, err
 	}
-	s := &storage{confidential: values, transport: newTransport(stall), bucket: bucket}
+	s := &storage{redactor: values, transport: newTransport(stall), bucket: bucket}
 	s.transport.TLSClientConfig = &tls.Config{RootCAs: settings.rootCAs}
 	s.client.Client, err = minio.New(settings.endpoint.Host, &minio.Options{
 		Creds:        access,
@@ -107,7 +111,7 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 	// Ignore a permission error, which S3 returns for a missing object if the bucket cannot be listed.
 	if _, err := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{}); err == nil {
 		return fs.ErrExist
-	} else if err := s.plain(err); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+	} else if err := s.storageError(err); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
 	r, w := io.Pipe()
@@ -126,12 +130,12 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 	if err == nil {
 		return nil
 	}
-	return s.settle(ctx, name, writer, err)
+	return s.resolveUpload(ctx, name, writer, err)
 }
 
-// settle determines the outcome of an upload that failed with err. It returns nil if this writer created the object,
-// which happens when a response is lost and the retry then fails.
-func (s *storage) settle(ctx context.Context, name, writer string, err error) error {
+// resolveUpload determines the outcome of an upload that failed with err. It returns nil if this writer created the
+// object, which happens when a response is lost and the retry then fails.
+func (s *storage) resolveUpload(ctx context.Context, name, writer string, err error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
 	info, failed := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
@@ -139,16 +143,17 @@ func (s *storage) settle(ctx context.Context, name, writer string, err error) er
 	case failed == nil && info.UserMetadata[writerKey] == writer:
 		return nil
 	case failed == nil:
-		return fmt.Errorf("%w: %w", fs.ErrExist, s.hide(err))
-	case errors.Is(s.plain(failed), fs.ErrNotExist) || errors.Is(s.plain(err), fs.ErrPermission):
-		return s.plain(err)
+		return fmt.Errorf("%w: %w", fs.ErrExist, s.redact(err))
+	case errors.Is(s.storageError(failed), fs.ErrNotExist) || errors.Is(s.storageError(err), fs.ErrPermission):
+		return s.storageError(err)
 	}
-	return fmt.Errorf("%w; cannot determine whether the object was written: %w", s.plain(err), s.plain(failed))
+	return fmt.Errorf("%w; cannot determine whether the object was written: %w",
+		s.storageError(err), s.storageError(failed))
 }
 
 // Open implements backup.Storage.
 func (s *storage) Open(ctx context.Context, name string) (io.ReadCloser, error) {
-	o := &object{confidential: s.confidential, ctx: ctx, client: s.client, bucket: s.bucket, key: s.prefix + name}
+	o := &object{redactor: s.redactor, ctx: ctx, client: s.client, bucket: s.bucket, key: s.prefix + name}
 	if err := o.connect(); err != nil {
 		return nil, err
 	}
@@ -157,7 +162,7 @@ func (s *storage) Open(ctx context.Context, name string) (io.ReadCloser, error) 
 
 // Remove implements backup.Storage.
 func (s *storage) Remove(ctx context.Context, name string) error {
-	return s.plain(s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{}))
+	return s.storageError(s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{}))
 }
 
 // Find implements backup.Storage.
@@ -168,7 +173,7 @@ func (s *storage) Find(ctx context.Context, suffix string, recursive bool) (foun
 	}) {
 		switch {
 		case o.Err != nil:
-			return nil, s.plain(o.Err)
+			return nil, s.storageError(o.Err)
 		case !strings.HasSuffix(o.Key, suffix):
 			continue
 		case len(found) == backup.MaxFound:
@@ -187,4 +192,169 @@ func (s *storage) Find(ctx context.Context, suffix string, recursive bool) (foun
 func (s *storage) Close() error {
 	s.transport.CloseIdleConnections()
 	return nil
+}
+
+// upload uploads a file, using a multipart upload if it exceeds one part. Unless replace is set, the request that
+// creates the object is conditional.
+//
+// Bodies are sent unencoded, with their checksums in headers. Several services reject or corrupt the aws-chunked
+// encoding and the checksum trailers that the library's own upload uses.
+func (s *storage) upload(ctx context.Context, name, writer string, replace bool, r io.Reader) error {
+	key := s.prefix + name
+	options := minio.PutObjectOptions{UserMetadata: map[string]string{writerKey: writer}, DisableContentSha256: true}
+	p, err := s.readPart(r)
+	if err != nil {
+		return err
+	}
+	if p.Size() < partBytes {
+		return s.sendIfAbsent(options, replace, func(o minio.PutObjectOptions) error {
+			_, err := s.client.PutObject(ctx, s.bucket, key, io.NewSectionReader(p, 0, p.Size()), p.Size(), p.md5,
+				p.sha256, o)
+			return err
+		})
+	}
+	id, err := s.client.NewMultipartUpload(ctx, s.bucket, key, options)
+	if err != nil {
+		return err
+	}
+	var parts []minio.CompletePart
+	for err == nil && p.Size() > 0 {
+		var sent minio.ObjectPart
+		sent, err = s.client.PutObjectPart(ctx, s.bucket, key, id, len(parts)+1, p, p.Size(),
+			minio.PutObjectPartOptions{Md5Base64: p.md5, Sha256Hex: p.sha256, DisableContentSha256: true})
+		if err == nil {
+			parts = append(parts, minio.CompletePart{PartNumber: len(parts) + 1, ETag: sent.ETag})
+			p, err = s.readPart(r)
+		}
+	}
+	if err == nil {
+		err = s.sendIfAbsent(minio.PutObjectOptions{}, replace, func(o minio.PutObjectOptions) error {
+			_, err := s.client.CompleteMultipartUpload(ctx, s.bucket, key, id, parts, o)
+			return err
+		})
+	}
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stallTimeout)
+		defer cancel()
+		_ = s.client.AbortMultipartUpload(ctx, s.bucket, key, id) // best effort; leftover parts are not visible
+	}
+	return err
+}
+
+// sendIfAbsent sends a request with If-None-Match, and retries without the header if the service does not support it.
+func (s *storage) sendIfAbsent(plain minio.PutObjectOptions, replace bool, send func(minio.PutObjectOptions) error) error {
+	if !replace && !s.unconditional {
+		conditional := plain
+		conditional.SetMatchETagExcept("*")
+		err := send(conditional)
+		// Services report an unsupported header with status 501, or with status 400 and various error codes.
+		if status := minio.ToErrorResponse(err).StatusCode; status != http.StatusNotImplemented && !isUnsupported(err) {
+			return err
+		}
+		s.unconditional = true
+	}
+	return send(plain)
+}
+
+func isUnsupported(err error) bool {
+	switch minio.ToErrorResponse(err).Code {
+	case minio.NotImplemented, minio.InvalidArgument, "InvalidRequest", "UnsupportedHeader":
+		return true
+	}
+	return false
+}
+
+// part is the body of one request, with its checksums in the encoding that S3 expects.
+type part struct {
+	*bytes.Reader
+	md5, sha256 string
+}
+
+// readPart reads up to partBytes. The result is valid until the next call.
+func (s *storage) readPart(r io.Reader) (part, error) {
+	s.buffer.Reset()
+	if _, err := io.CopyN(&s.buffer, r, partBytes); err != nil && !errors.Is(err, io.EOF) {
+		return part{}, err
+	}
+	weak := md5.Sum(s.buffer.Bytes())
+	strong := sha256.Sum256(s.buffer.Bytes())
+	return part{
+		Reader: bytes.NewReader(s.buffer.Bytes()),
+		md5:    base64.StdEncoding.EncodeToString(weak[:]),
+		sha256: hex.EncodeToString(strong[:]),
+	}, nil
+}
+
+// object reads an S3 object, and resumes on a new connection if the download is interrupted.
+type object struct {
+	redactor
+	ctx    context.Context
+	client minio.Core
+	bucket string
+	key    string
+
+	etag  string
+	size  int64
+	at    int64         // offset of the next byte to read
+	tries int           // consecutive attempts without progress
+	body  io.ReadCloser // nil after an error
+}
+
+// connect requests the remainder of the object.
+func (o *object) connect() error {
+	var options minio.GetObjectOptions
+	if o.etag != "" {
+		if err := errors.Join(options.SetRange(o.at, 0), options.SetMatchETag(o.etag)); err != nil {
+			return err
+		}
+	}
+	body, info, _, err := o.client.GetObject(o.ctx, o.bucket, o.key, options)
+	if err != nil {
+		return o.storageError(err)
+	}
+	o.body = body
+	if o.etag == "" {
+		o.etag = info.ETag
+		o.size = info.Size
+	}
+	return nil
+}
+
+// Read implements io.Reader.
+func (o *object) Read(p []byte) (int, error) {
+	for {
+		if o.at == o.size {
+			return 0, io.EOF
+		}
+		if o.body == nil {
+			if err := o.connect(); err != nil {
+				return 0, err
+			}
+		}
+		n, err := o.body.Read(p)
+		o.at += int64(n)
+		if n > 0 {
+			o.tries = 0
+		}
+		if err != nil && o.at < o.size {
+			o.tries++
+			if o.tries == maxAttempts || o.ctx.Err() != nil {
+				return n, errors.Join(err, context.Cause(o.ctx))
+			}
+			_ = o.body.Close() // the connection has already failed
+			o.body = nil
+			err = nil
+		}
+		if n > 0 || err != nil || len(p) == 0 {
+			return n, err
+		}
+	}
+}
+
+// Close implements io.Closer.
+func (o *object) Close() error {
+	if o.body == nil {
+		return nil
+	}
+	return o.body.Close()
 }

@@ -15,14 +15,14 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel"
+	"holdfast/node/backup"
+
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/kernel"
-	"holdfast/node/backup"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -169,7 +169,7 @@ func (w *cutWriter) Write(p []byte) (int, error) {
 }
 
 // A file is either complete or absent, no matter how often the service fails.
-func TestFaults(t *testing.T) {
+func TestUploadIsAtomicUnderFaults(t *testing.T) {
 	s := newService(t)
 	large := make([]byte, partBytes*2+5)
 	random := rand.NewChaCha8([32]byte{1})
@@ -249,7 +249,7 @@ func TestFaults(t *testing.T) {
 }
 
 // If the writer fails or the client disconnects, no object is left behind and the error is returned.
-func TestBrokenOff(t *testing.T) {
+func TestAbortedUploadLeavesNoObject(t *testing.T) {
 	s := newService(t)
 	st := openTest(t, "", stallTimeout)
 	for _, size := range []int{0, 10, partBytes + 10} {
@@ -271,7 +271,7 @@ func TestBrokenOff(t *testing.T) {
 }
 
 // If the service fails permanently, a backup either leaves no files or reports the leftover files.
-func TestBackup(t *testing.T) {
+func TestBackupWithFailingService(t *testing.T) {
 	s := newService(t)
 	state := kernel.New()
 	_, err := state.Apply(1, kernel.AppendOpening(nil, kernel.ClockSession{Term: 1}, 0))
@@ -280,12 +280,7 @@ func TestBackup(t *testing.T) {
 	require.NoError(t, err)
 	_, err = state.Apply(2, kernel.AppendBatch(nil, kernel.ClockSession{Term: 1}, 0, [][]byte{wire}))
 	require.NoError(t, err)
-	b := &backup.Backups{
-		Locations: backup.Locations{S3: func(_ context.Context, bucket, path string) (backup.Storage, error) {
-			return fromEnvironment.open(t.Context(), bucket, path, stallTimeout)
-		}},
-		Logf: t.Logf,
-	}
+	b := &backup.Creator{Locations: backup.Locations{S3: fromEnvironment}}
 	view := func(context.Context) (*kernel.View, error) { return state.View(), nil }
 	create := func(id string) error {
 		_, err := b.Create(t.Context(), "", backup.Request{BackupID: id, Location: "s3://backups/x/y"}, view)
@@ -352,7 +347,7 @@ func TestErrorsHideCredentials(t *testing.T) {
 }
 
 // If one of the two credentials is missing, the error identifies it and no request is sent.
-func TestHalfOfCredentials(t *testing.T) {
+func TestIncompleteCredentials(t *testing.T) {
 	newService(t)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
 	_, err := fromEnvironment.Open(t.Context(), testBucket, "")

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/minio/minio-go/v7/pkg/credentials"
-
 	"holdfast/node/keystore"
+
+	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
 // Secret returns the value of a secret, as [keystore.Keystore.Resolve] does.
@@ -36,7 +36,7 @@ const (
 // order, along with the values to redact from errors. It fails if a stored secret cannot be read.
 func (secret Secret) credentials(
 	ctx context.Context, roleARN string,
-) (_ *credentials.Credentials, values confidential, err error) {
+) (_ *credentials.Credentials, values redactor, err error) {
 	found := map[string]string{}
 	for _, name := range []string{accessKeyID, secretAccessKey, sessionToken} {
 		value, err := secret(name)
@@ -51,9 +51,9 @@ func (secret Secret) credentials(
 	case found[accessKeyID] != "" && found[secretAccessKey] != "":
 		return credentials.NewStaticV4(found[accessKeyID], found[secretAccessKey], found[sessionToken]), values, nil
 	case found[accessKeyID] != "":
-		return nil, nil, halfMissing(secretAccessKey, accessKeyID)
+		return nil, nil, errIncompleteCredentials(secretAccessKey, accessKeyID)
 	case found[secretAccessKey] != "":
-		return nil, nil, halfMissing(accessKeyID, secretAccessKey)
+		return nil, nil, errIncompleteCredentials(accessKeyID, secretAccessKey)
 	}
 	if roleARN != "" {
 		return nil, nil, fmt.Errorf("credentials: profile %s has a role_arn, which is not supported; use a profile with a credential_process that runs \"aws configure export-credentials\"",
@@ -101,7 +101,7 @@ func ambientCredentials(ctx context.Context) (*credentials.Credentials, error) {
 		roleErr)
 }
 
-func halfMissing(name, other string) error {
+func errIncompleteCredentials(name, other string) error {
 	return fmt.Errorf("credentials: secret %s is set, but %s is missing; run 'holdfast secrets set %s', or set %s in the node's environment",
 		other, name, name, keystore.EnvironmentName(name))
 }

@@ -47,7 +47,7 @@ func readSettings() (s settings, err error) {
 	s.region, s.roleARN = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), value("region")), value(
 		"role_arn")
 	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"),
-		nested(file.Section("services "+value("services")), "endpoint_url"), value("endpoint_url"), amazon)
+		s3Setting(file.Section("services "+value("services")), "endpoint_url"), value("endpoint_url"), amazon)
 	if strings.EqualFold(cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"),
 		value("ignore_configured_endpoint_urls")), "true") {
 		endpoint = amazon
@@ -62,7 +62,7 @@ func readSettings() (s settings, err error) {
 	if endpoint != amazon {
 		s.region = cmp.Or(s.region, "us-east-1") // services other than AWS often cannot report a bucket's region
 	}
-	switch style := nested(profile, "addressing_style"); style {
+	switch style := s3Setting(profile, "addressing_style"); style {
 	case "", "auto":
 	case "path":
 		s.lookup = minio.BucketLookupPath
@@ -86,8 +86,8 @@ func profileName() string {
 	return cmp.Or(os.Getenv("AWS_PROFILE"), os.Getenv("AWS_DEFAULT_PROFILE"), "default")
 }
 
-// nested returns a setting from the indented lines below "s3 =" in a section.
-func nested(section *ini.Section, name string) string {
+// s3Setting returns a setting from the indented lines below "s3 =" in a section.
+func s3Setting(section *ini.Section, name string) string {
 	for _, line := range section.Key("s3").NestedValues() {
 		if key, value, _ := strings.Cut(line, "="); strings.TrimSpace(key) == name {
 			return strings.TrimSpace(value)

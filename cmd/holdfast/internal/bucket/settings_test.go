@@ -10,13 +10,13 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/node/backup"
+
+	"github.com/stretchr/testify/require"
 )
 
 // Settings come from the environment first, and then from the profile.
-func TestSettings(t *testing.T) {
+func TestSettingsPrecedence(t *testing.T) {
 	const config = `[default]
 region = eu-west-1
 endpoint_url = http://default:9000
@@ -83,7 +83,7 @@ func TestListReadsConcurrently(t *testing.T) {
 		}
 		return false
 	})
-	b := backup.Backups{Locations: backup.Locations{S3: fromEnvironment.Open}}
+	b := backup.Creator{Locations: backup.Locations{S3: fromEnvironment}}
 	listing, err := b.List(t.Context(), "s3://"+testBucket)
 	require.NoError(t, err)
 	require.Len(t, listing.Warnings, count)

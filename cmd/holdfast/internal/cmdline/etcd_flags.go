@@ -11,7 +11,7 @@ import (
 // or in the configuration file. A flag whose absence a client could notice must be shared, translated or rejected.
 // docs/etcd.md gives the reason for each flag that is ignored.
 
-// SharedWithEtcd lists the agent flags that have the same name and meaning in etcd.
+// SharedWithEtcd lists the daemon flags that have the same name and meaning in etcd.
 var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-client-http-urls advertise-client-urls
 	listen-peer-urls initial-advertise-peer-urls initial-cluster initial-cluster-state initial-cluster-token
 	heartbeat-interval election-timeout snapshot-count quota-backend-bytes enable-pprof cors host-whitelist log-level log-format
@@ -22,17 +22,17 @@ var SharedWithEtcd = strings.Fields(`name data-dir listen-client-urls listen-cli
 	peer-cert-file peer-key-file peer-trusted-ca-file peer-client-cert-auth peer-crl-file peer-auto-tls
 	peer-cert-allowed-cn peer-cert-allowed-hostname`)
 
-// EtcdOptional lists the agent flags for which etcd treats an empty value like an absent flag.
+// EtcdOptional lists the daemon flags for which etcd treats an empty value like an absent flag.
 var EtcdOptional = strings.Fields(`listen-client-http-urls listen-ops-urls cors host-whitelist
 	data-dir advertise-client-urls initial-advertise-peer-urls initial-cluster-token log-format
 	cert-file key-file trusted-ca-file client-crl-file client-cert-allowed-hostname cipher-suites
 	peer-cert-file peer-key-file peer-trusted-ca-file peer-crl-file peer-cert-allowed-cn peer-cert-allowed-hostname`)
 
-// EtcdDurations lists the agent flags that etcd's configuration file specifies as a number of nanoseconds.
+// EtcdDurations lists the daemon flags that etcd's configuration file specifies as a number of nanoseconds.
 var EtcdDurations = strings.Fields(
 	`watch-progress-notify-interval grpc-keepalive-min-time grpc-keepalive-interval grpc-keepalive-timeout`)
 
-// EtcdAliases maps etcd flags to the equivalent agent flags.
+// EtcdAliases maps etcd flags to the equivalent daemon flags.
 var EtcdAliases = map[string]string{
 	"config-file":         "config",
 	"listen-metrics-urls": "listen-ops-urls",
@@ -54,7 +54,7 @@ var etcdIgnored = slices.Concat(
 	// These enable or weaken safeguards and features that are always on.
 	strings.Fields(
 		`pre-vote strict-reconfig-check corrupt-check-time compact-hash-check-time feature-gates metrics bcrypt-cost`),
-	// These affect only logs and traces. The agent translates --debug=true.
+	// These affect only logs and traces. The daemon translates --debug=true.
 	strings.Fields(`debug logger log-output log-outputs log-package-levels enable-log-rotation log-rotation-config-json
 		warning-apply-duration warning-unary-request-duration enable-distributed-tracing distributed-tracing-address
 		distributed-tracing-service-name distributed-tracing-instance-id distributed-tracing-sampling-rate`),
@@ -131,7 +131,7 @@ var EtcdSectionKeys = map[string]string{
 	"peer-allowed-cn":              "peer-cert-allowed-cn",
 }
 
-// EtcdOnlyFlags returns the names of etcd's documented flags that the agent does not define.
+// EtcdOnlyFlags returns the names of etcd's documented flags that the daemon does not define.
 func EtcdOnlyFlags() []string {
 	return slices.Concat(etcdIgnored, slices.Sorted(maps.Keys(EtcdAliases)), slices.Sorted(maps.Keys(EtcdRejected)))
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// standard is the file name that selects standard input or output.
-const standard = "-"
+// stdioName is the file name that selects standard input or output.
+const stdioName = "-"
 
 // archiveOutput is the destination of an archive.
 type archiveOutput interface {
@@ -30,7 +30,7 @@ type archiveOutput interface {
 
 // createArchive opens the destination for an archive, and returns it with the writer for the command's messages.
 func createArchive(ctx context.Context, cmd *cli.Command, name string) (out archiveOutput, messages io.Writer, err error) {
-	if name == standard {
+	if name == stdioName {
 		return &streamedOutput{w: rawOutput(cmd.Root().Writer)}, cmd.Root().ErrWriter, nil
 	}
 	p, err := parseFile(name)
@@ -125,7 +125,7 @@ func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, 
 		return download(ctx, p)
 	}
 	from := cmd.Root().Reader
-	if name != standard {
+	if name != stdioName {
 		file, err := os.Open(p.Path)
 		if err != nil {
 			return nil, err
@@ -142,7 +142,7 @@ func openArchive(ctx context.Context, cmd *cli.Command, name string) (*os.File, 
 	file, err := copyToTemporary(from)
 	if err != nil {
 		// Do not wrap, because callers strip the context from a PathError.
-		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), plainPath(err))
+		return nil, fmt.Errorf("copy to %s: %v", os.TempDir(), stripPath(err))
 	}
 	return file, nil
 }

@@ -25,11 +25,11 @@ func createAtomicFile(name string) (*atomicFile, error) {
 	}
 	name, err := durable.ResolveLinks(name)
 	if err != nil {
-		return nil, plainPath(err)
+		return nil, stripPath(err)
 	}
 	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*.tmp") // mode 0600
 	if err != nil {
-		return nil, plainPath(err)
+		return nil, stripPath(err)
 	}
 	return &atomicFile{File: f, name: name}, nil
 }
@@ -52,8 +52,8 @@ func (f *atomicFile) discard() {
 	_ = os.Remove(f.File.Name())
 }
 
-// plainPath strips the path from an fs.PathError, for callers whose message already includes it.
-func plainPath(err error) error {
+// stripPath strips the path from an fs.PathError, for callers whose message already includes it.
+func stripPath(err error) error {
 	var path *fs.PathError
 	if errors.As(err, &path) {
 		return path.Err

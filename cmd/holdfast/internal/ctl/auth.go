@@ -39,7 +39,7 @@ func authAction(method string) cli.ActionFunc {
 		out := cmd.Root().Writer
 		if method != http.MethodGet {
 			if _, err := c.Access(ctx, method, "enable", nil, nil); err != nil {
-				return failRequest(what, c, err)
+				return requestError(what, c, err)
 			}
 			if outputFormat(cmd) != cmdline.FormatJSON {
 				if err := write(out, []byte(authLine(method == http.MethodPut))); err != nil ||
@@ -54,7 +54,7 @@ func authAction(method string) cli.ActionFunc {
 		}
 		switch {
 		case err != nil:
-			return failRequest("auth status", c, err)
+			return requestError("auth status", c, err)
 		case method == http.MethodGet || outputFormat(cmd) == cmdline.FormatJSON:
 			return printResponse(cmd, response.Body, authLine(state.Enabled)+state.GuestAccess.notice())
 		}

@@ -78,7 +78,7 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 		Tables:   cmd.StringSlice("tables"),
 	}
 	var result backup.Result
-	text, err := manageLong(ctx, cmd, http.MethodPost, "/backup", request, &result, backupProgress)
+	text, err := longManagementRequest(ctx, cmd, http.MethodPost, "/backup", request, &result, backupProgress)
 	if err != nil {
 		return err
 	}
@@ -97,7 +97,7 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 			missing = append(missing, t.Name+": "+t.Error)
 		}
 	}
-	return fail("backup create", request.BackupID,
+	return commandError("backup create", request.BackupID,
 		errors.New("some tables were not saved: "+strings.Join(missing, ", ")),
 		"check --tables and retry with a new --backup-id")
 }
@@ -111,9 +111,9 @@ func printWarnings(cmd *cli.Command, warnings []string) {
 	}
 }
 
-// manageLong sends a long-running management request and shows its progress on a terminal. SIGINT or SIGTERM cancels
-// the request.
-func manageLong(
+// longManagementRequest sends a long-running management request and shows its progress on a terminal. SIGINT or SIGTERM
+// cancels the request.
+func longManagementRequest(
 	ctx context.Context,
 	cmd *cli.Command,
 	method, path string,
@@ -127,7 +127,7 @@ func manageLong(
 	defer c.Close()
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := limitLong(ctx, cmd)
+	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	ended := showProgress(ctx, cmd, progress)
 	body, err := c.AntflyLong(ctx, method, path, nil, content)
@@ -136,7 +136,7 @@ func manageLong(
 		err = json.Unmarshal(body, result)
 	}
 	if err != nil {
-		return nil, failManage(cmd, c, err)
+		return nil, managementError(cmd, c, err)
 	}
 	return body, nil
 }
@@ -185,8 +185,8 @@ func backupProgress(ctx context.Context, c *client.Client) string {
 	return fmt.Sprintf("%d of %d tables, %d keys", p.TablesDone, p.Tables, p.Keys)
 }
 
-// manageShort sends a GET request to the management API and decodes the response into result.
-func manageShort(
+// managementGet sends a GET request to the management API and decodes the response into result.
+func managementGet(
 	ctx context.Context, cmd *cli.Command, timeout time.Duration, path string, query url.Values, result any,
 ) ([]byte, error) {
 	c, err := newClient(cmd)
@@ -201,29 +201,29 @@ func manageShort(
 		err = json.Unmarshal(body, result)
 	}
 	if err != nil {
-		return nil, failManage(cmd, c, err)
+		return nil, managementError(cmd, c, err)
 	}
 	noteEndpoint(cmd, c)
 	return body, nil
 }
 
-// failManage formats a management API error for the user. Errors returned by the server already include advice.
-func failManage(cmd *cli.Command, c *client.Client, err error) error {
+// managementError formats a management API error for the user. Errors returned by the server already include advice.
+func managementError(cmd *cli.Command, c *client.Client, err error) error {
 	var rejection *client.APIError
 	var unknown *client.UnknownOutcomeError
 	switch {
 	case errors.As(err, &rejection):
 		return fmt.Errorf("%s: %w", program.CommandName(cmd), err)
 	case errors.As(err, &unknown):
-		return fail(program.CommandName(cmd), unknown.Endpoint, err, "check the result before trying again")
+		return commandError(program.CommandName(cmd), unknown.Endpoint, err, "check the result before trying again")
 	}
-	return failRequest(program.CommandName(cmd), c, err)
+	return requestError(program.CommandName(cmd), c, err)
 }
 
 func backupList(ctx context.Context, cmd *cli.Command) error {
 	var list backup.Listing
 	timeout := timeoutOr(cmd, listTimeout)
-	body, err := manageShort(ctx, cmd, timeout, "/backups", url.Values{"location": {cmd.String("location")}}, &list)
+	body, err := managementGet(ctx, cmd, timeout, "/backups", url.Values{"location": {cmd.String("location")}}, &list)
 	if err != nil {
 		return err
 	}
@@ -240,7 +240,7 @@ func backupList(ctx context.Context, cmd *cli.Command) error {
 
 func backupStatus(ctx context.Context, cmd *cli.Command) error {
 	var p backup.Progress
-	body, err := manageShort(ctx, cmd, cmd.Duration("timeout"), "/backup", nil, &p)
+	body, err := managementGet(ctx, cmd, cmd.Duration("timeout"), "/backup", nil, &p)
 	if err != nil {
 		return err
 	}

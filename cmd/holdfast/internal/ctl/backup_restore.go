@@ -72,10 +72,10 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 		},
 		Mode: cmd.String("mode"),
 	}
-	ctx, cancel := limitLong(ctx, cmd)
+	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	var started backup.RestoreResult
-	body, err := manageLong(ctx, cmd, http.MethodPost, "/restore", request, &started, restoreLine)
+	body, err := longManagementRequest(ctx, cmd, http.MethodPost, "/restore", request, &started, restoreLine)
 	if err != nil {
 		return err
 	}
@@ -87,10 +87,10 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := printEither(cmd, p, describeRestore(p)); err != nil || p.Status == backup.Completed {
+	if err := printTextOrJSON(cmd, p, describeRestore(p)); err != nil || p.Status == backup.Completed {
 		return err
 	}
-	return fail("restore", request.BackupID, errors.New("not all tables were restored"),
+	return commandError("restore", request.BackupID, errors.New("not all tables were restored"),
 		"retry the failed tables with --tables")
 }
 
@@ -101,10 +101,10 @@ func cancelRestore(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	var ended backup.RestoreProgress
-	if _, err := manageLong(ctx, cmd, http.MethodDelete, "/restore", nil, &ended, restoreLine); err != nil {
+	if _, err := longManagementRequest(ctx, cmd, http.MethodDelete, "/restore", nil, &ended, restoreLine); err != nil {
 		return err
 	}
-	return printEither(cmd, ended, describeRestore(&ended))
+	return printTextOrJSON(cmd, ended, describeRestore(&ended))
 }
 
 // unreachableTimeout is how long awaitRestore keeps retrying while no member responds.
@@ -125,13 +125,13 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 		case err == nil && p != nil && p.JobID == started.JobID && p.Status != backup.Running:
 			return p, nil
 		case err == nil && p != nil && p.JobID != started.JobID && p.Revision > started.Revision:
-			return nil, fail("restore", c.Endpoints()[0],
+			return nil, commandError("restore", c.Endpoints()[0],
 				errors.New("the result is no longer available because another restore has started"),
 				"check the contents of the tables")
 		case err == nil:
 			lastResponse = time.Now()
 		case time.Since(lastResponse) > unreachableTimeout:
-			return nil, fail("restore", c.Endpoints()[0], err,
+			return nil, commandError("restore", c.Endpoints()[0], err,
 				"the restore may still be running; check with: holdfast status")
 		default:
 			c.Next()
@@ -139,7 +139,7 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 		select {
 		case <-time.After(progressInterval):
 		case <-ctx.Done():
-			return nil, fail("restore", c.Endpoints()[0], codedError{error: ctx.Err(), code: exitUnknown},
+			return nil, commandError("restore", c.Endpoints()[0], codedError{error: ctx.Err(), code: exitUnknown},
 				"the restore is still running; check with: holdfast status")
 		}
 	}

@@ -104,7 +104,7 @@ func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) 
 	body, err := bootstrapBody(cmd)
 	if err == nil {
 		if err = c.StartBootstrap(ctx, prefix+verb+"_cluster", body); err != nil {
-			err = failManage(cmd, c, err)
+			err = managementError(cmd, c, err)
 		}
 	}
 	if err != nil {
@@ -137,7 +137,7 @@ func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
 		}
 		absolute, err := filepath.Abs(cmd.String(path.flag))
 		if err != nil {
-			return nil, fail(program.CommandName(cmd), "--"+path.flag, err, "specify an absolute path")
+			return nil, commandError(program.CommandName(cmd), "--"+path.flag, err, "specify an absolute path")
 		}
 		path.in[path.key] = absolute
 	}
@@ -176,7 +176,7 @@ func validateBootstrap(ctx context.Context, cmd *cli.Command) error {
 func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	ctx, cancel := limitLong(ctx, cmd)
+	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	c, err := startBootstrap(ctx, cmd, "", verb)
 	if err != nil {
@@ -195,14 +195,14 @@ func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 	ended()
 	switch {
 	case err != nil:
-		return failManage(cmd, c, err)
+		return managementError(cmd, c, err)
 	case s.Code != "":
 		return fmt.Errorf("%s: %s: %s", program.CommandName(cmd), s.Code, s.Details.Message)
 	}
 	for _, w := range s.Warnings {
 		fmt.Fprintln(cmd.Root().ErrWriter, w.Message)
 	}
-	return printEither(cmd, s, s.State+"\n")
+	return printTextOrJSON(cmd, s, s.State+"\n")
 }
 
 func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStatus, error) {
@@ -225,7 +225,7 @@ func awaitBootstrap(ctx context.Context, c *client.Client) (client.BootstrapStat
 func bootstrapStatus(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	s, response, err := c.Bootstrap(ctx)
 	if err != nil {
-		return failManage(cmd, c, err)
+		return managementError(cmd, c, err)
 	}
 	noteEndpoint(cmd, c)
 	text := s.State + "\n"

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/urfave/cli/v3"
-
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/transport/certs"
 	"holdfast/wal/durable"
+
+	"github.com/urfave/cli/v3"
 )
 
 // caName is the base name of the CA's files.
@@ -59,11 +59,11 @@ func certCommand() *cli.Command {
 				Flags: []cli.Flag{dir, daysFlag("365, or 3650 for ca")},
 				Description: "The key, name and hosts stay the same, so copy only NAME.crt to the node, which loads it without a\n" +
 					"restart. \"holdfast cert renew ca\" renews the CA; the certificates that it has issued remain valid.",
-				Action: withAuthority(renewCertificate),
+				Action: withCA(renewCertificate),
 			},
 			{
 				Name: "revoke", Usage: "add NAME.crt to the revocation list ca.crl",
-				ArgsUsage: "NAME", Flags: []cli.Flag{dir}, Action: withAuthority(revokeCertificate),
+				ArgsUsage: "NAME", Flags: []cli.Flag{dir}, Action: withCA(revokeCertificate),
 			},
 		},
 	}
@@ -140,7 +140,7 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	case len(args) > 1:
 		kind = certs.Member
 	}
-	authority, err := openAuthority(cmd)
+	authority, err := openCA(cmd)
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func revokeCertificate(cmd *cli.Command, authority *certs.Authority, name, list 
 	return nil
 }
 
-func openAuthority(cmd *cli.Command) (*certs.Authority, error) {
+func openCA(cmd *cli.Command) (*certs.Authority, error) {
 	cert, key := certificateFiles(cmd, caName)
 	authority, err := certs.OpenAuthority(cert, key)
 	if err != nil {
@@ -206,18 +206,18 @@ func printCertificate(cmd *cli.Command, name, cert, key string, until time.Time)
 		cmdline.Warn(cmd,
 			`warning: the certificate's validity is limited by the CA's expiry; run "holdfast cert renew ca", then renew the certificate`)
 	}
-	return printEither(cmd, map[string]any{"cert_file": cert, "key_file": key, "expires": until.UTC()},
+	return printTextOrJSON(cmd, map[string]any{"cert_file": cert, "key_file": key, "expires": until.UTC()},
 		fmt.Sprintf("%s and %s, valid until %s\n", cert, key, until.Format(time.DateOnly)))
 }
 
-// withAuthority returns an action that calls do with the CA, the NAME argument and the path of the revocation list.
-func withAuthority(do func(cmd *cli.Command, authority *certs.Authority, name, list string) error) cli.ActionFunc {
+// withCA returns an action that calls do with the CA, the NAME argument and the path of the revocation list.
+func withCA(do func(cmd *cli.Command, authority *certs.Authority, name, list string) error) cli.ActionFunc {
 	return func(_ context.Context, cmd *cli.Command) error {
 		args, err := program.Arguments(cmd, 1, 1, "NAME")
 		if err != nil {
 			return err
 		}
-		authority, err := openAuthority(cmd)
+		authority, err := openCA(cmd)
 		if err != nil {
 			return err
 		}

@@ -27,8 +27,8 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 	return nil
 }
 
-// warnOfExpiry warns if the client's own certificate or CA expires soon, which nodes cannot report.
-func warnOfExpiry(cmd *cli.Command) {
+// warnIfExpiring warns if the client's own certificate or CA expires soon, which nodes cannot report.
+func warnIfExpiring(cmd *cli.Command) {
 	for _, warning := range agent.ExpiryWarnings(certs.Options{
 		CertFile: cmd.String("cert-file"),
 		KeyFile:  cmd.String("key-file"),

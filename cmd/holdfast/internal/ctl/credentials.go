@@ -60,7 +60,7 @@ func findPassword(cmd *cli.Command, name, prefix string) (string, error) {
 	if file := cmd.String(prefix + "password-file"); file != "" {
 		content, err := os.ReadFile(file)
 		if err != nil {
-			return "", fail("password", "--"+prefix+"password-file", err, "specify a readable file")
+			return "", commandError("password", "--"+prefix+"password-file", err, "specify a readable file")
 		}
 		line, _, _ := strings.Cut(string(content), "\n")
 		return strings.TrimSuffix(line, "\r"), nil
@@ -86,7 +86,7 @@ func promptPassword(cmd *cli.Command, terminal *os.File, prompt string) (string,
 	defer fmt.Fprintln(cmd.Root().ErrWriter)
 	password, err := readHidden(context.Background(), int(terminal.Fd()))
 	if err != nil {
-		return "", fail("password", "terminal", err, "try again")
+		return "", commandError("password", "terminal", err, "try again")
 	}
 	return password, nil
 }
@@ -100,7 +100,8 @@ func newPassword(cmd *cli.Command) (string, error) {
 	line, _ := bufio.NewReader(in).ReadString('\n') // treat a read error as the end of the line
 	line = strings.TrimRight(line, "\r\n")
 	if line == "" {
-		return "", fail("new password", "standard input", errors.New("no input"), "pipe the password to the command")
+		return "", commandError("new password", "standard input", errors.New("no input"),
+			"pipe the password to the command")
 	}
 	return line, nil
 }

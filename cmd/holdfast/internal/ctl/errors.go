@@ -3,23 +3,26 @@ package ctl
 import (
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"strings"
 
+	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/kernel"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
-// fail returns an error in the form "what: where: cause; advice".
-func fail(what, where string, cause error, advice string) error {
+// commandError returns an error in the form "what: where: cause; advice".
+func commandError(what, where string, cause error, advice string) error {
 	return fmt.Errorf("%s: %s: %w; %s", what, where, cause, advice)
 }
 
-// failRequest converts a client error to a user-facing error with advice. what is the command name, followed by the key
-// if there is one.
-func failRequest(what string, c *client.Client, err error) error {
+// requestError converts a client error to a user-facing error with advice. what is the command name, followed by the
+// key if there is one.
+func requestError(what string, c *client.Client, err error) error {
 	var (
 		rejection   *client.StoreError
 		unknown     *client.UnknownOutcomeError
@@ -28,33 +31,35 @@ func failRequest(what string, c *client.Client, err error) error {
 	)
 	switch {
 	case errors.Is(err, client.ErrNotUTF8):
-		return failText(what)
+		return invalidUTF8Error(what)
 	case errors.As(err, &unknown):
-		return fail(what, unknown.Endpoint, err,
+		return commandError(what, unknown.Endpoint, err,
 			`check the result with "holdfast get --quorum" or "holdfast ls --quorum" before retrying`)
 	case client.IsCertificateRejected(err):
-		return fail(what, strings.Join(c.Endpoints(), ","), err,
+		return commandError(what, strings.Join(c.Endpoints(), ","), err,
 			"specify a trusted client certificate with --cert-file and --key-file")
 	case client.IsUntrusted(err):
-		return fail(what, strings.Join(c.Endpoints(), ","), err, "specify the server's CA with --ca-file")
+		return commandError(what, strings.Join(c.Endpoints(), ","), err, "specify the server's CA with --ca-file")
 	case errors.As(err, &unreachable):
-		return fail(what, unreachable.Endpoints(), err,
+		return commandError(what, unreachable.Endpoints(), err,
 			"check that the node is running and that --endpoints is its client URL")
 	case errors.As(err, &rejection):
-		return fail(what, rejection.Endpoint, err, advice(rejection))
+		return commandError(what, rejection.Endpoint, err, advice(rejection))
 	case errors.As(err, &protocol) && protocol.Status == http.StatusForbidden:
-		return fail(what, protocol.Endpoint, err, "set --username to a user with the root role, and check the password")
+		return commandError(what, protocol.Endpoint, err,
+			"set --username to a user with the root role, and check the password")
 	case errors.As(err, &protocol) && protocol.Status == http.StatusUnauthorized:
-		return fail(what, protocol.Endpoint, err, "check --username and the password, or use a valid --token")
+		return commandError(what, protocol.Endpoint, err, "check --username and the password, or use a valid --token")
 	case errors.As(err, &protocol):
-		return fail(what, protocol.Endpoint, err, "check that --endpoints is the client URL of a node")
+		return commandError(what, protocol.Endpoint, err, "check that --endpoints is the client URL of a node")
 	}
-	return fail(what, strings.Join(c.Endpoints(), ","), err, "try again")
+	return commandError(what, strings.Join(c.Endpoints(), ","), err, "try again")
 }
 
-// failText returns the error for arguments or a password that are not valid UTF-8, and so cannot be encoded as JSON.
-func failText(what string) error {
-	return fail(what, "arguments and input", client.ErrNotUTF8, "convert the text to UTF-8")
+// invalidUTF8Error returns the error for arguments or a password that are not valid UTF-8, and so cannot be encoded as
+// JSON.
+func invalidUTF8Error(what string) error {
+	return commandError(what, "arguments and input", client.ErrNotUTF8, "convert the text to UTF-8")
 }
 
 // advice returns a suggested fix for a store error, based on its etcd v2 error code or its v3 message.
@@ -97,4 +102,104 @@ func advice(rejection *client.StoreError) string {
 		return `try again, and check for a leader with "holdfast status"`
 	}
 	return "check the arguments"
+}
+
+// Exit codes of the commands that send requests, in addition to the codes in package program. Scripts depend on these
+// values.
+const (
+	exitNotFound    = 3 // the key, member, user, ... does not exist
+	exitCondition   = 4 // a comparison failed, or the target exists or is not empty
+	exitUnavailable = 5 // no endpoint responded, or there is no leader; nothing was changed
+	exitUnknown     = 6 // a write may or may not have been applied
+	exitDenied      = 7 // credentials or certificates were rejected, or a permission is missing
+)
+
+// errorKinds maps exit codes to their names in JSON output.
+var errorKinds = map[int]string{
+	program.ExitFailed: "failed", program.ExitUsage: "usage", exitNotFound: "not_found", exitCondition: "condition_failed",
+	exitUnavailable: "unavailable", exitUnknown: "outcome_unknown", exitDenied: "denied",
+}
+
+// codedError is an error with an explicit exit code.
+type codedError struct {
+	error
+	code int
+}
+
+// codeRaftInternal is the etcd error code returned when there is no leader.
+const codeRaftInternal = 300
+
+// exitCode returns the exit code for the error of a command.
+func exitCode(err error) int {
+	if coded, ok := errors.AsType[codedError](err); ok {
+		return coded.code
+	}
+	if _, ok := errors.AsType[*client.UnknownOutcomeError](err); ok {
+		return exitUnknown
+	}
+	if client.IsCertificateRejected(err) || client.IsUntrusted(err) || deniedV3(err) {
+		return exitDenied
+	}
+	if _, ok := errors.AsType[*client.UnreachableError](err); ok {
+		return exitUnavailable
+	}
+	if e, ok := errors.AsType[*client.StoreError](err); ok && e.Code != 0 {
+		switch kernel.Code(e.Code) {
+		case kernel.CodeKeyNotFound:
+			return exitNotFound
+		case kernel.CodeTestFailed, kernel.CodeNodeExist, kernel.CodeDirNotEmpty:
+			return exitCondition
+		case kernel.CodeUnauthorized:
+			return exitDenied
+		case codeRaftInternal:
+			return exitUnavailable
+		}
+		return program.ExitFailed // etcd also uses status 403 for errors such as "not a file"
+	}
+	_, foreign := errors.AsType[*client.ProtocolError](err)
+	switch status := client.StatusOf(err); {
+	case status == http.StatusUnauthorized || status == http.StatusForbidden:
+		return exitDenied
+	case status == http.StatusServiceUnavailable:
+		return exitUnavailable
+	case status == http.StatusInternalServerError && strings.Contains(err.Error(), "outcome unknown"):
+		// These APIs have no error codes.
+		return exitUnknown
+	case foreign: // a 404 from an unrelated service does not mean that the key is missing
+	case status == http.StatusNotFound || status == http.StatusGone:
+		return exitNotFound
+	case status == http.StatusConflict || status == http.StatusPreconditionFailed:
+		return exitCondition
+	}
+	return program.ExitFailed
+}
+
+// deniedV3 reports whether err is a v3 authentication or permission error. These do not always have status 401 or 403.
+func deniedV3(err error) bool {
+	return errors.Is(err, rpctypes.ErrUserEmpty) || errors.Is(err, rpctypes.ErrAuthFailed) ||
+		errors.Is(err, rpctypes.ErrPermissionDenied)
+}
+
+// report prints the failure of a command, and returns the exit code.
+func report(stderr io.Writer, line *cmdline.Line, failure *program.PlainError) int {
+	code := failure.Code
+	if code == program.ExitFailed && line.Command.Name != cmdline.AgentCommand {
+		// The exit codes describe the failures of clients.
+		code = exitCode(failure)
+	}
+	switch {
+	case failure.Text == "":
+	case line.WantsJSON():
+		fields := map[string]any{"error": failure.Text, "kind": errorKinds[code], "exitCode": code}
+		if e, ok := errors.AsType[*client.StoreError](failure); ok && e.Code != 0 {
+			fields["errorCode"] = e.Code
+			fields["message"] = e.Message
+			fields["cause"] = e.Cause
+			fields["index"] = e.Index
+		}
+		_ = printJSON(stderr, fields) // there is nowhere left to report an error
+	default:
+		fmt.Fprintln(stderr, failure.Text)
+	}
+	return code
 }

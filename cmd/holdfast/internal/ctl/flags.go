@@ -43,9 +43,9 @@ func requireOneEndpoint(cmd *cli.Command) error {
 	return nil
 }
 
-// limitLong applies an explicit --timeout to a long-running command. It ignores the default and HOLDFAST_TIMEOUT, which
-// are meant for single requests.
-func limitLong(ctx context.Context, cmd *cli.Command) (context.Context, context.CancelFunc) {
+// withExplicitTimeout applies an explicit --timeout to a long-running command. It ignores the default and
+// HOLDFAST_TIMEOUT, which are meant for single requests.
+func withExplicitTimeout(ctx context.Context, cmd *cli.Command) (context.Context, context.CancelFunc) {
 	if cmdline.HasFlag(cmd, "timeout") {
 		return context.WithTimeout(ctx, cmd.Duration("timeout"))
 	}

@@ -112,12 +112,12 @@ func exportCommand() *cli.Command {
 			}
 			state, err := migrate.Download(ctx, c)
 			if err != nil {
-				return failRequest("export", c, err)
+				return requestError("export", c, err)
 			}
 			file := migrate.Export(state.View(), cmd.Args().First())
 			file.Select(keySpaces(cmd))
 			if len(file.V2)+len(file.V3) == 0 && file.Prefix != "" {
-				return fail("export", cmd.Args().First(),
+				return commandError("export", cmd.Args().First(),
 					codedError{error: errors.New("no keys found"), code: exitNotFound},
 					`list the keys with "holdfast ls" and "holdfast ls --v3"`)
 			}
@@ -152,20 +152,20 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if name != "-" {
 		opened, err := os.Open(name)
 		if err != nil {
-			return fail("import", name, plainPath(err), "specify a readable file")
+			return commandError("import", name, stripPath(err), "specify a readable file")
 		}
 		defer opened.Close()
 		input = opened
 	}
 	file, err := migrate.ReadFile(input)
 	if err != nil {
-		return fail("import", name, err, `nothing was changed; specify the output of "holdfast export"`)
+		return commandError("import", name, err, `nothing was changed; specify the output of "holdfast export"`)
 	}
 	file.Select(keySpaces(cmd))
 	if !cmd.Bool("yes") {
 		state, err := migrate.Download(ctx, c)
 		if err != nil {
-			return failRequest("import", c, err)
+			return requestError("import", c, err)
 		}
 		present := migrate.Export(state.View(), string(file.Prefix))
 		present.Select(len(file.V2) > 0, len(file.V3) > 0)
@@ -177,7 +177,7 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		}
 	}
 	if err := file.Write(ctx, c); err != nil {
-		return fail("import", name, err,
+		return commandError("import", name, err,
 			"the preceding keys were written; fix the cause, and run the command again with --yes")
 	}
 	return write(cmd.Root().Writer, fmt.Appendf(nil, "Imported %v.\n", file))
@@ -242,7 +242,7 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (e
 		return err
 	}
 	if m.source, err = migrate.Open(ctx, m.cfg); err != nil {
-		return m.failSource(err)
+		return m.sourceError(err)
 	}
 	defer m.source.Close()
 	// Without --now, this is a dry run that reveals problems while the source's clients are still running.
@@ -261,7 +261,7 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (e
 		}
 	}
 	if err := migrate.Load(ctx, target, state); err != nil {
-		return fail("import", strings.Join(target.Endpoints(), ","), err,
+		return commandError("import", strings.Join(target.Endpoints(), ","), err,
 			`check the cluster with "holdfast status", and run the import again`)
 	}
 	m.cfg.Logf("Loaded the copy into the target; comparing both stores.")
@@ -269,7 +269,8 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (e
 		if errors.Is(err, migrate.ErrDiffers) {
 			err = codedError{error: err, code: exitCondition}
 		}
-		return fail("import", "verification", err, "stop all clients of both stores, and run the import again with --yes")
+		return commandError("import", "verification", err,
+			"stop all clients of both stores, and run the import again with --yes")
 	}
 	result := map[string]any{
 		"v2Nodes":  len(copied.Nodes),
@@ -277,7 +278,7 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (e
 		"leases":   len(copied.Leases),
 		"warnings": append([]string{}, warnings...),
 	}
-	return printEither(cmd, result, fmt.Sprintf(
+	return printTextOrJSON(cmd, result, fmt.Sprintf(
 		"Imported %v. Both stores are equal.\nThe cutover took %.1fs. Start the clients with the endpoints %s.\n",
 		copied, time.Since(began).Seconds(), strings.Join(target.Endpoints(), ",")))
 }
@@ -286,7 +287,7 @@ func importEtcd(ctx context.Context, cmd *cli.Command, target *client.Client) (e
 func (m *etcdImport) checkTarget(ctx context.Context) (*kernel.State, error) {
 	state, err := migrate.Download(ctx, m.target)
 	if err != nil {
-		return nil, failRequest("import", m.target, err)
+		return nil, requestError("import", m.target, err)
 	}
 	v := state.View()
 	if keys, leases := v.Len()+v.V3.Keys.Len(), v.V3.Leases.Len(); keys+leases > 0 && !m.confirmed {
@@ -302,13 +303,13 @@ func (m *etcdImport) prepare(
 	ctx context.Context, shown []string,
 ) (copied *migrate.Copy, state *kernel.State, warnings []string, err error) {
 	if copied, err = m.source.Read(ctx); err != nil {
-		return nil, nil, nil, m.failSource(err)
+		return nil, nil, nil, m.sourceError(err)
 	}
 	if state, err = m.checkTarget(ctx); err != nil {
 		return nil, nil, nil, err
 	}
 	if state, warnings, err = copied.Prepare(state); err != nil {
-		return nil, nil, nil, fail("import", m.cfg.URL.String(), err,
+		return nil, nil, nil, commandError("import", m.cfg.URL.String(), err,
 			`nothing was changed; reduce the data in the source, or raise an exceeded quota with "holdfast quota set"`)
 	}
 	for _, w := range warnings {
@@ -331,7 +332,7 @@ func (m *etcdImport) follow(ctx context.Context) error {
 		select {
 		case err := <-entered:
 			if err != nil {
-				return fail("import", "standard input", fmt.Errorf("no confirmation of the cutover: %w", err),
+				return commandError("import", "standard input", fmt.Errorf("no confirmation of the cutover: %w", err),
 					"nothing was changed; if the clients are already stopped, use --now")
 			}
 			return nil
@@ -347,7 +348,7 @@ func (m *etcdImport) follow(ctx context.Context) error {
 	}
 }
 
-func (m *etcdImport) failSource(err error) error {
-	return fail("import", m.cfg.URL.String(), err,
+func (m *etcdImport) sourceError(err error) error {
+	return commandError("import", m.cfg.URL.String(), err,
 		"nothing was changed; check --from and the --from-* flags, or select one API with --v2 or --v3")
 }

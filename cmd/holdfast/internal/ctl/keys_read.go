@@ -46,7 +46,7 @@ func getCommand() *cli.Command {
 			}
 			return read(ctx, cmd, args[0], func(result client.Result, format string) error {
 				if result.Node.Dir && format != cmdline.FormatJSON {
-					return fail("get", client.CleanKey(args[0]), errIsDir, `list it with "holdfast ls"`)
+					return commandError("get", client.CleanKey(args[0]), errIsDir, `list it with "holdfast ls"`)
 				}
 				return printResult(cmd.Root().Writer, result, format)
 			})
@@ -93,10 +93,10 @@ func read(ctx context.Context, cmd *cli.Command, key string, print func(client.R
 	defer c.Close()
 	result, err := c.GetKey(ctx, key, readOptions(cmd))
 	if err != nil {
-		return failKey(ctx, cmd, c, program.CommandName(cmd)+" "+client.CleanKey(key), err)
+		return keyError(ctx, cmd, c, program.CommandName(cmd)+" "+client.CleanKey(key), err)
 	}
 	if cmd.Name == "ls" && result.Node.Dir && len(result.Node.Nodes) == 0 {
-		warnOfHint(cmd, hintV3(ctx, cmd, c, cmd.Args().First()))
+		printHint(cmd, hintV3(ctx, cmd, c, cmd.Args().First()))
 	}
 	return print(result, outputFormat(cmd))
 }

@@ -85,24 +85,24 @@ func hintV2(ctx context.Context, c *client.Client, key string) string {
 	return fmt.Sprintf("the separate v2 key space has a match for %q; omit --v3", client.CleanKey(key))
 }
 
-// failKey is like failRequest for a v2 key command, but also looks for a missing key in the v3 key space.
-func failKey(ctx context.Context, cmd *cli.Command, c *client.Client, what string, err error) error {
+// keyError is like failRequest for a v2 key command, but also looks for a missing key in the v3 key space.
+func keyError(ctx context.Context, cmd *cli.Command, c *client.Client, what string, err error) error {
 	if e, ok := errors.AsType[*client.StoreError](err); ok && e.Code == int(kernel.CodeKeyNotFound) &&
 		cmd.Category == cmdline.CategoryKeys {
 		if hint := hintV3(ctx, cmd, c, cmd.Args().First()); hint != "" {
-			return fail(what, e.Endpoint, err, hint)
+			return commandError(what, e.Endpoint, err, hint)
 		}
 	}
-	return failRequest(what, c, err)
+	return requestError(what, c, err)
 }
 
 func describeV3(cmd *cli.Command) string {
 	return strings.TrimSpace(program.CommandName(cmd) + " --v3 " + printableKey(cmd.Args().First()))
 }
 
-func failMissingV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
+func v3NotFoundError(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	advice := cmp.Or(hintV2(ctx, c, cmd.Args().First()), `list the existing keys with "holdfast ls --v3"`)
-	return fail(describeV3(cmd), strings.Join(c.Endpoints(), ","),
+	return commandError(describeV3(cmd), strings.Join(c.Endpoints(), ","),
 		codedError{error: errors.New("key not found"), code: exitNotFound}, advice)
 }
 
@@ -145,10 +145,10 @@ func getV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	response := new(pb.RangeResponse)
 	if err := c.ReadV3(ctx, "kv/range", &pb.RangeRequest{Key: key}, response); err != nil {
-		return failRequest(describeV3(cmd), c, err)
+		return requestError(describeV3(cmd), c, err)
 	}
 	if len(response.Kvs) == 0 {
-		return failMissingV3(ctx, cmd, c)
+		return v3NotFoundError(ctx, cmd, c)
 	}
 	return printV3(cmd, response, formatV3(cmd, response.Kvs[0], response.GetHeader().GetRevision()))
 }
@@ -164,7 +164,7 @@ func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	for more := true; more; {
 		page := new(pb.RangeResponse)
 		if err := c.ReadV3(ctx, "kv/range", request, page); err != nil {
-			return failRequest(describeV3(cmd), c, err)
+			return requestError(describeV3(cmd), c, err)
 		}
 		all.Header = cmp.Or(all.Header, page.Header)
 		all.Kvs = append(all.Kvs, page.Kvs...)
@@ -177,13 +177,13 @@ func lsV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		}
 	}
 	if len(all.Kvs) == 0 {
-		warnOfHint(cmd, hintV2(ctx, c, cmd.Args().First()))
+		printHint(cmd, hintV2(ctx, c, cmd.Args().First()))
 	}
 	return printV3(cmd, all, text.String())
 }
 
-// warnOfHint prints hint, if any, to explain why a listing is empty.
-func warnOfHint(cmd *cli.Command, hint string) {
+// printHint prints hint, if any, to explain why a listing is empty.
+func printHint(cmd *cli.Command, hint string) {
 	if hint != "" {
 		cmdline.Warn(cmd, "no keys found, but %s", hint)
 	}
@@ -216,16 +216,16 @@ func writeV3(
 	}
 	switch err := c.WriteV3(ctx, "kv/txn", txn, response); {
 	case err != nil:
-		return nil, failRequest(describeV3(cmd), c, err)
+		return nil, requestError(describeV3(cmd), c, err)
 	case len(response.Responses) != 1:
-		return nil, fail(describeV3(cmd), strings.Join(c.Endpoints(), ","), errors.New("unexpected response"),
+		return nil, commandError(describeV3(cmd), strings.Join(c.Endpoints(), ","), errors.New("unexpected response"),
 			"check that --endpoints is the client URL of a node")
 	case response.Succeeded:
 		return response, nil
 	case response.Responses[0].GetResponseRange().GetCount() == 0:
-		return nil, failMissingV3(ctx, cmd, c)
+		return nil, v3NotFoundError(ctx, cmd, c)
 	}
-	return nil, fail(describeV3(cmd), strings.Join(c.Endpoints(), ","),
+	return nil, commandError(describeV3(cmd), strings.Join(c.Endpoints(), ","),
 		codedError{error: errors.New("compare failed"), code: exitCondition}, "read the current value and retry")
 }
 
@@ -238,7 +238,7 @@ func setV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if ttl := cmd.Uint64("ttl"); ttl > 0 { // if the write fails, the lease expires unused
 		if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: int64(min(ttl, math.MaxInt64))},
 			lease); err != nil {
-			return failRequest(describeV3(cmd), c, err)
+			return requestError(describeV3(cmd), c, err)
 		}
 	}
 	put := &pb.PutRequest{Key: []byte(key), Value: []byte(value), Lease: lease.ID}
@@ -273,7 +273,7 @@ func rmV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	deleted := response.Responses[0].GetResponseDeleteRange().GetDeleted()
 	if deleted == 0 {
-		return failMissingV3(ctx, cmd, c)
+		return v3NotFoundError(ctx, cmd, c)
 	}
 	return printV3(cmd, &pb.DeleteRangeResponse{Header: response.Header, Deleted: deleted},
 		fmt.Sprintf("Deleted: %d\n", deleted))
@@ -309,7 +309,7 @@ func watchV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return cmd.Bool("forever")
 	})
 	if err != nil && !errors.Is(err, context.Canceled) {
-		return failRequest(describeV3(cmd), c, err)
+		return requestError(describeV3(cmd), c, err)
 	}
 	return printErr
 }

@@ -34,7 +34,7 @@ func (kw keyWrite) send(ctx context.Context, cmd *cli.Command) error {
 	defer c.Close()
 	result, err := c.WriteKey(ctx, kw.method, kw.key, kw.query, kw.form)
 	if err != nil {
-		return failKey(ctx, cmd, c, program.CommandName(cmd)+" "+client.CleanKey(kw.key), err)
+		return keyError(ctx, cmd, c, program.CommandName(cmd)+" "+client.CleanKey(kw.key), err)
 	}
 	format := outputFormat(cmd)
 	deletedDir := kw.method == http.MethodDelete && result.Node.Dir
@@ -74,12 +74,12 @@ func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 	what := program.CommandName(cmd) + " " + client.CleanKey(args[0])
 	switch {
 	case err != nil:
-		return "", "", fail(what, "standard input", err, "pass the value as an argument")
+		return "", "", commandError(what, "standard input", err, "pass the value as an argument")
 	case len(input) == 0:
 		return "", "", program.Usage(cmd, "VALUE is missing; pass it as an argument or on standard input")
 	case len(input) > maxBytes:
 		tooLong := fmt.Errorf("value exceeds %d bytes", maxBytes)
-		return "", "", fail(what, "standard input", tooLong,
+		return "", "", commandError(what, "standard input", tooLong,
 			"store large data elsewhere and save a reference to it in the key")
 	}
 	return args[0], string(input), nil

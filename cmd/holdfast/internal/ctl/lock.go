@@ -101,7 +101,7 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	sent := time.Now()
 	granted := new(pb.LeaseGrantResponse)
 	if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: int64(ttl)}, granted); err != nil {
-		return failRequest(what, c, err)
+		return requestError(what, c, err)
 	}
 	l := &lock{
 		client: c,
@@ -128,11 +128,11 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return &program.PlainError{Code: exitSignaled + int(s.(syscall.Signal))}
 	}
 	if lost := context.Cause(held); lost != nil {
-		return fail(what, l.key, lost, "the command was not started; try again")
+		return commandError(what, l.key, lost, "the command was not started; try again")
 	} else if coded, ok := errors.AsType[codedError](err); ok {
-		return fail(what, name, coded, "the command was not started; try again later")
+		return commandError(what, name, coded, "the command was not started; try again later")
 	} else if err != nil {
-		return failRequest(what, c, err)
+		return requestError(what, c, err)
 	}
 	go func() { lose(l.monitor(held)) }()
 	return l.run(held, cmd, command, signals)
@@ -255,9 +255,9 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 	child.Stdin = cmd.Root().Reader
 	child.Stdout = cmd.Root().Writer
 	child.Stderr = cmd.Root().ErrWriter
-	defer isolate(child)()
+	defer setProcessGroup(child)()
 	if err := child.Start(); err != nil {
-		return fail(what, command[0], err, "check that the command exists and is executable")
+		return commandError(what, command[0], err, "check that the command exists and is executable")
 	}
 	exited := make(chan error, 1)
 	go func() { exited <- child.Wait() }()
@@ -270,7 +270,7 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 			signalCommand(child, syscall.SIGTERM)
 			killAfter(context.Background(), child, graceTenths*l.tenth)
 			<-exited
-			return fail(what, l.key, context.Cause(held), "the command was stopped")
+			return commandError(what, l.key, context.Cause(held), "the command was stopped")
 		case err := <-exited:
 			if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 				code := exit.ExitCode()

@@ -9,10 +9,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// isolate configures child to run in its own process group and to be killed if this process dies. If this process is in
-// the foreground of the terminal on standard input, the child's group becomes the foreground group until restore is
-// called.
-func isolate(child *exec.Cmd) (restore func()) {
+// setProcessGroup configures child to run in its own process group and to be killed if this process dies. If this
+// process is in the foreground of the terminal on standard input, the child's group becomes the foreground group until
+// restore is called.
+func setProcessGroup(child *exec.Cmd) (restore func()) {
 	child.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	signal.Ignore(syscall.SIGTSTP) // suspending only one of the processes would lose the lock or block the terminal
 	// These signals stop the whole job if one of its programs uses the terminal from the background.

@@ -121,7 +121,7 @@ func join(ctx context.Context, cmd *cli.Command) error {
 	if len(joined) == 0 {
 		return &program.PlainError{Text: "Failed to join any nodes.", Code: program.ExitFailed, Err: cause}
 	}
-	return printEither(cmd, map[string]any{"joined": joined},
+	return printTextOrJSON(cmd, map[string]any{"joined": joined},
 		fmt.Sprintf("Successfully joined cluster by contacting %d nodes.\n", len(joined)))
 }
 
@@ -163,7 +163,7 @@ func listNodes(ctx context.Context, cmd *cli.Command) error {
 	if len(nodes) == 0 {
 		return &program.PlainError{Text: "", Code: program.ExitUsage}
 	}
-	return printEither(cmd, entries, describeNodes(cmd, nodes))
+	return printTextOrJSON(cmd, entries, describeNodes(cmd, nodes))
 }
 
 func statusOf(n *nodeInfo) string {
@@ -220,7 +220,7 @@ func info(ctx context.Context, cmd *cli.Command) error {
 			fmt.Fprintf(&text, "\t%s = %s\n", name, self.Stats[section][name])
 		}
 	}
-	return printEither(cmd, self.Stats, text.String())
+	return printTextOrJSON(cmd, self.Stats, text.String())
 }
 
 func leave(ctx context.Context, cmd *cli.Command) error {
@@ -271,5 +271,5 @@ func keygen(_ context.Context, cmd *cli.Command) error {
 	key := make([]byte, gossip.KeyBytes)
 	_, _ = rand.Read(key) // never fails
 	text := base64.StdEncoding.EncodeToString(key)
-	return printEither(cmd, map[string]string{"key": text}, text+"\n")
+	return printTextOrJSON(cmd, map[string]string{"key": text}, text+"\n")
 }

@@ -51,8 +51,8 @@ func printRaw(w io.Writer, response []byte) error {
 	return write(rawOutput(w), append(bytes.TrimRight(response, "\n"), '\n'))
 }
 
-// printEither prints value as JSON if --json is set, and text otherwise.
-func printEither(cmd *cli.Command, value any, text string) error {
+// printTextOrJSON prints value as JSON if --json is set, and text otherwise.
+func printTextOrJSON(cmd *cli.Command, value any, text string) error {
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printJSON(cmd.Root().Writer, value)
 	}
@@ -88,7 +88,7 @@ func (j *jsonOutput) finish(succeeded bool) error {
 // fails too.
 func write(w io.Writer, text []byte) error {
 	if _, err := w.Write(text); err != nil {
-		return fail("output", "standard output", err, "check for a full disk or a closed pipe")
+		return commandError("output", "standard output", err, "check for a full disk or a closed pipe")
 	}
 	return nil
 }

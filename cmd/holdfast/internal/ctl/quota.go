@@ -153,11 +153,11 @@ func requestReport[T any](
 	defer c.Close()
 	response, err := request(c)
 	if err != nil {
-		return failKey(ctx, cmd, c, program.CommandName(cmd), err)
+		return keyError(ctx, cmd, c, program.CommandName(cmd), err)
 	}
 	var report T
 	if json.Unmarshal(response.Body, &report) != nil {
-		return fail(program.CommandName(cmd), response.Endpoint, errors.New("unexpected response"),
+		return commandError(program.CommandName(cmd), response.Endpoint, errors.New("unexpected response"),
 			"specify the client address of a member with --endpoints")
 	}
 	return printResponse(cmd, response.Body, describe(report))

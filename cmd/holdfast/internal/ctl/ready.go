@@ -42,5 +42,5 @@ func ready(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		advice = "see docs/monitoring.md"
 	}
 	// Docker defines only the codes 0 and 1.
-	return codedError{error: fail("ready", url, err, advice), code: program.ExitFailed}
+	return codedError{error: commandError("ready", url, err, advice), code: program.ExitFailed}
 }

@@ -57,7 +57,7 @@ func secretsRequest(ctx context.Context, cmd *cli.Command, what, method, path st
 		return nil, fmt.Errorf("%s: %s: %w", what, c.Endpoints()[0], err)
 	}
 	if err != nil {
-		return nil, failManage(cmd, c, err)
+		return nil, managementError(cmd, c, err)
 	}
 	return response, nil
 }
@@ -78,7 +78,7 @@ func listSecrets(ctx context.Context, cmd *cli.Command) error {
 		}
 	}
 	if err := json.Unmarshal(response, &list); err != nil {
-		return fail("secrets list", "invalid response", err, "check that --endpoints is the client URL of a member")
+		return commandError("secrets list", "invalid response", err, "check that --endpoints is the client URL of a member")
 	}
 	var text strings.Builder
 	table := tabwriter.NewWriter(&text, 0, 0, 2, ' ', 0)
@@ -116,10 +116,10 @@ func setSecret(ctx context.Context, cmd *cli.Command) error {
 	what := "secrets set " + args[0]
 	value, err := readSecret(ctx, cmd, args[0])
 	if err != nil {
-		return fail(what, "standard input", err, "pipe the value to the command")
+		return commandError(what, "standard input", err, "pipe the value to the command")
 	}
 	if !utf8.ValidString(value) {
-		return fail(what, "standard input", errors.New("the value is not valid UTF-8"),
+		return commandError(what, "standard input", errors.New("the value is not valid UTF-8"),
 			"encode it, for example with base64")
 	}
 	return changeSecret(ctx, cmd, what, http.MethodPut, args[0], map[string]string{"value": value})
@@ -127,7 +127,7 @@ func setSecret(ctx context.Context, cmd *cli.Command) error {
 
 func changeSecret(ctx context.Context, cmd *cli.Command, what, method, name string, body any) error {
 	if name == "." || name == ".." { // these names cannot be used in a URL path
-		return fail(what, "name", errors.New("invalid secret name"), "use a different name")
+		return commandError(what, "name", errors.New("invalid secret name"), "use a different name")
 	}
 	_, err := secretsRequest(ctx, cmd, what, method, "/"+url.PathEscape(name), body)
 	return err
@@ -189,7 +189,8 @@ func rotateSecrets(ctx context.Context, cmd *cli.Command) error {
 	}
 	var done struct{ Secrets int }
 	if err := json.Unmarshal(response, &done); err != nil {
-		return fail("secrets rotate", "invalid response", err, "check that --endpoints is the client URL of a member")
+		return commandError("secrets rotate", "invalid response", err,
+			"check that --endpoints is the client URL of a member")
 	}
 	return write(cmd.Root().Writer, fmt.Appendf(nil, "Re-encrypted %d secrets with a new key.\n", done.Secrets))
 }

@@ -8,15 +8,20 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
 	"text/tabwriter"
 	"time"
 
+	"holdfast/cmd/holdfast/internal/bucket"
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/kernel"
 	"holdfast/node/archive"
+	"holdfast/node/backup"
+	"holdfast/node/schedule"
 
 	"github.com/urfave/cli/v3"
 )
@@ -69,20 +74,21 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 	// Create the file first, to avoid requesting a snapshot that cannot be saved.
 	file, messages, err := createArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot save", args[0], err, fileAdvice(args[0], "specify a file in a writable directory"))
+		return commandError("snapshot save", args[0], err, fileAdvice(args[0], "specify a file in a writable directory"))
 	}
 	defer file.discard()
 	from, err := c.Snapshot(ctx, cmd.Bool("stale"))
 	if err != nil {
-		return failSave(c, err, cmd.Bool("stale"))
+		return saveError(c, err, cmd.Bool("stale"))
 	}
 	defer from.Close()
 	meta, _, err := archive.Verify(io.TeeReader(from, file))
 	if err != nil {
-		return fail("snapshot save", from.Endpoint, err, adviseSave(err, file.failed()))
+		return commandError("snapshot save", from.Endpoint, err, saveAdvice(err, file.failed()))
 	}
 	if err := file.commit(); err != nil {
-		return fail("snapshot save", args[0], err, fileAdvice(args[0], "check the disk and its free space, then try again"))
+		return commandError("snapshot save", args[0], err,
+			fileAdvice(args[0], "check the disk and its free space, then try again"))
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printJSON(messages, meta)
@@ -95,26 +101,27 @@ func snapshotSave(ctx context.Context, cmd *cli.Command) error {
 	return write(messages, text)
 }
 
-// failSave returns the error for a snapshot request that failed before any data was received. A member without a leader
-// responds with an error only after a delay, which may exceed the command's timeout.
-func failSave(c *client.Client, err error, stale bool) error {
+// saveError returns the error for a snapshot request that failed before any data was received. A member without a
+// leader responds with an error only after a delay, which may exceed the command's timeout.
+func saveError(c *client.Client, err error, stale bool) error {
 	var rejection *client.StoreError
 	var unreachable *client.UnreachableError
 	switch {
 	case errors.As(err, &rejection) && stale:
-		return fail("snapshot save", rejection.Endpoint, err, "try again, or specify another member with --endpoints")
+		return commandError("snapshot save", rejection.Endpoint, err,
+			"try again, or specify another member with --endpoints")
 	case errors.As(err, &rejection):
-		return fail("snapshot save", rejection.Endpoint, err,
+		return commandError("snapshot save", rejection.Endpoint, err,
 			"try again, or use --stale to allow a possibly stale snapshot")
 	case errors.As(err, &unreachable) && !stale:
-		return fail("snapshot save", unreachable.Endpoints(), err,
+		return commandError("snapshot save", unreachable.Endpoints(), err,
 			"check that --endpoints is correct and that the cluster has a leader, or use --stale to allow a possibly stale snapshot")
 	}
-	return failRequest("snapshot save", c, err)
+	return requestError("snapshot save", c, err)
 }
 
-// adviseSave returns a suggested fix for an incomplete archive. disk reports whether writing the file failed.
-func adviseSave(err error, disk bool) string {
+// saveAdvice returns a suggested fix for an incomplete archive. disk reports whether writing the file failed.
+func saveAdvice(err error, disk bool) string {
 	switch {
 	case disk:
 		return "nothing was saved; check the disk and its free space, then try again"
@@ -136,7 +143,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 	}
 	file, err := openArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot inspect", args[0], plainPath(err),
+		return commandError("snapshot inspect", args[0], stripPath(err),
 			fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
 	}
 	defer file.Close()
@@ -146,7 +153,7 @@ func snapshotInspect(ctx context.Context, cmd *cli.Command) error {
 		if errors.Is(err, kernel.ErrNewerVersion) {
 			advice = "upgrade this holdfast binary to the version that created the snapshot"
 		}
-		return fail("snapshot inspect", args[0], plainPath(err), advice)
+		return commandError("snapshot inspect", args[0], stripPath(err), advice)
 	}
 	if outputFormat(cmd) == cmdline.FormatJSON {
 		return printJSON(cmd.Root().Writer, struct {
@@ -217,4 +224,51 @@ func describeSnapshot(meta archive.Meta, info *kernel.SnapshotInfo) []byte {
 	}
 	_ = w.Flush() // writes to a bytes.Buffer cannot fail
 	return text.Bytes()
+}
+
+func snapshotListCommand() *cli.Command {
+	return &cli.Command{
+		Name: "list", Usage: "list the snapshots in a directory or bucket, oldest first", ArgsUsage: "LOCATION",
+		Description: "This reads LOCATION directly, so it works without a running cluster.",
+		Action:      snapshotList,
+	}
+}
+
+func snapshotList(ctx context.Context, cmd *cli.Command) error {
+	args, err := program.Arguments(cmd, 1, 1, "LOCATION")
+	if err != nil {
+		return err
+	}
+	if err := cmdline.RejectFlags(cmd, "endpoints", "timeout"); err != nil {
+		return err
+	}
+	if _, err := bucket.ParseLocation(args[0]); err != nil {
+		return program.Usage(cmd, "%v", err)
+	}
+	var files []backup.File
+	storage, err := bucket.OpenLocation(ctx, args[0], "", bucket.Environment)
+	if err == nil {
+		files, err = storage.Find(ctx, schedule.Suffix, false)
+		err = errors.Join(err, storage.Close())
+	}
+	if err != nil {
+		return commandError("snapshot list", args[0], err, "check that the location exists and is readable")
+	}
+	slices.SortStableFunc(files, func(a, b backup.File) int { return a.Modified.Compare(b.Modified) })
+	type entry struct {
+		File     string    `json:"file"`
+		Bytes    int64     `json:"bytes"`
+		Modified time.Time `json:"modified"`
+	}
+	entries := []entry{}
+	var text bytes.Buffer
+	w := tabwriter.NewWriter(&text, 0, 8, 3, ' ', 0)
+	fmt.Fprintln(w, "MODIFIED\tBYTES\tFILE")
+	for _, f := range files {
+		e := entry{File: strings.TrimSuffix(args[0], "/") + "/" + f.Name, Bytes: f.Size, Modified: f.Modified.UTC()}
+		entries = append(entries, e)
+		fmt.Fprintf(w, "%s\t%d\t%s\n", e.Modified.Format(time.RFC3339), e.Bytes, e.File)
+	}
+	_ = w.Flush() // writes to a bytes.Buffer cannot fail
+	return printTextOrJSON(cmd, entries, text.String())
 }

@@ -67,7 +67,7 @@ type clusterStatus struct {
 }
 
 func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
-	warnOfExpiry(cmd)
+	warnIfExpiring(cmd)
 	var response client.Response
 	var err error
 	timeout := timeoutOr(cmd, defaultWaitTimeout)
@@ -77,21 +77,21 @@ func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		response, err = c.Get(ctx, statusPath, nil)
 	}
 	if err != nil {
-		return failRequest("status", c, err)
+		return requestError("status", c, err)
 	}
 	var s clusterStatus
 	if err := json.Unmarshal(response.Body, &s); err != nil || s.Health == "" {
-		return fail("status", response.Endpoint, errors.New("the response is not a cluster status"),
+		return commandError("status", response.Endpoint, errors.New("the response is not a cluster status"),
 			"check that --endpoints is the client URL of a node running this version")
 	}
 	switch err := printResponse(cmd, response.Body, describeStatus(&s)); {
 	case err != nil:
 		return err
 	case cmd.Bool("wait") && (!s.Confirmed || !s.serves()):
-		return fail("status", response.Endpoint, fmt.Errorf("not all members are ready after %v", timeout),
+		return commandError("status", response.Endpoint, fmt.Errorf("not all members are ready after %v", timeout),
 			"do not stop another member; see docs/monitoring.md")
 	case !s.serves():
-		return fail("status", response.Endpoint, errNotServing, "see docs/monitoring.md")
+		return commandError("status", response.Endpoint, errNotServing, "see docs/monitoring.md")
 	}
 	return nil
 }

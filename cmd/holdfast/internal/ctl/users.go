@@ -56,7 +56,7 @@ func accessRequest(ctx context.Context, cmd *cli.Command, method, path string, r
 	defer c.Close()
 	raw, err := c.Access(ctx, method, path, request, result)
 	if err != nil {
-		return nil, failRequest(program.CommandName(cmd), c, err)
+		return nil, requestError(program.CommandName(cmd), c, err)
 	}
 	return raw, nil
 }
@@ -119,7 +119,7 @@ func mustNotExist(ctx context.Context, cmd *cli.Command, path, what string) erro
 	var rejection *client.StoreError
 	switch {
 	case err == nil:
-		return fail(program.CommandName(cmd), "name",
+		return commandError(program.CommandName(cmd), "name",
 			codedError{error: errors.New(what + " already exists"), code: exitCondition}, "choose another name")
 	case errors.As(err, &rejection) && rejection.Status == http.StatusNotFound:
 		return nil

@@ -9,17 +9,17 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/cmd/holdfast/internal/limits"
+	"holdfast/node/bootstrap"
+
 	"github.com/shirou/gopsutil/v4/disk"
 	"github.com/shirou/gopsutil/v4/host"
 	"github.com/shirou/gopsutil/v4/mem"
-
-	"holdfast/cmd/holdfast/internal/limits"
-	"holdfast/node/bootstrap"
 )
 
 // Host implements bootstrap.Host for the local machine.
 type Host struct {
-	// Listen holds the IP addresses that the agent listens on. They are reported even if they are loopback addresses.
+	// Listen holds the IP addresses that the daemon listens on. They are reported even if they are loopback addresses.
 	Listen []string
 }
 
@@ -65,7 +65,7 @@ func prettyName(text []byte) string {
 	return ""
 }
 
-// addresses returns the machine's global unicast addresses, and the loopback addresses that the agent listens on.
+// addresses returns the machine's global unicast addresses, and the loopback addresses that the daemon listens on.
 func (h Host) addresses() (list []bootstrap.Addr) {
 	interfaces, err := net.Interfaces()
 	if err != nil {

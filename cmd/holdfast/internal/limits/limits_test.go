@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestFor(t *testing.T) {
+func TestLimitsForProcess(t *testing.T) {
 	for _, row := range []struct {
 		files, memory uint64
 		want          Limits

@@ -14,7 +14,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // Memory is released only when the member is idle and the gain is worth the cost.
-func TestDue(t *testing.T) {
+func TestReleasePolicy(t *testing.T) {
 	start := time.Unix(1000, 0)
 	base := usage{collections: 5, allocated: 1 << 30, goroutines: 50}
 	for _, row := range []struct {
@@ -96,7 +96,7 @@ func TestDue(t *testing.T) {
 }
 
 // Memory is not released under load, even if collections are rare, but is released afterward.
-func TestNotDueDuringWork(t *testing.T) {
+func TestNoReleaseUnderLoad(t *testing.T) {
 	at := time.Unix(1000, 0)
 	u := usage{collections: 5, allocated: 1 << 30, goroutines: 50}
 	var p policy

@@ -12,13 +12,13 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/httpd/client"
+	"holdfast/kernel"
+
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
-
-	"holdfast/httpd/client"
-	"holdfast/kernel"
 )
 
 // progressInterval is the minimum interval between progress messages.
@@ -203,8 +203,8 @@ func Verify(ctx context.Context, s *Source, target *client.Client, c *Copy) erro
 	return nil
 }
 
-// examples formats the first few names for use in a message.
-func examples(names []string) string {
+// formatNames formats the first few names for use in a message.
+func formatNames(names []string) string {
 	const shown = 10
 	more := ""
 	if len(names) > shown {

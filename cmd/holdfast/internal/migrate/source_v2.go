@@ -151,7 +151,7 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 
 	if s.missed {
 		c.warn("etcd does not list hidden v2 keys, whose names start with \"_\", and its event history is incomplete; "+
-			"hidden keys and directories found: %s; specify any others with --hidden", examples(found))
+			"hidden keys and directories found: %s; specify any others with --hidden", formatNames(found))
 	}
 	for _, key := range s.requested {
 		if nodes[client.CleanKey(key)] == nil {
@@ -159,7 +159,7 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 		}
 	}
 	if len(altered) > 0 {
-		c.warn("etcd's v2 API replaces bytes that are not UTF-8, so these keys may be altered: %s", examples(altered))
+		c.warn("etcd's v2 API replaces bytes that are not UTF-8, so these keys may be altered: %s", formatNames(altered))
 	}
 	return nil
 }

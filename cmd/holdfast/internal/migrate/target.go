@@ -128,14 +128,14 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 	}
 	if len(kept) > 0 {
 		warnings = append(warnings,
-			"these roles exist on the target with different permissions, and are not changed: "+examples(kept))
+			"these roles exist on the target with different permissions, and are not changed: "+formatNames(kept))
 	}
 	if len(admins) > 0 {
 		warnings = append(warnings,
-			"the root role of these users is not imported: "+examples(admins)+`; grant it with "holdfast user grant"`)
+			"the root role of these users is not imported: "+formatNames(admins)+`; grant it with "holdfast user grant"`)
 	}
 	if len(locked) > 0 {
-		warnings = append(warnings, "etcd does not reveal passwords, so these users have none: "+examples(locked)+
+		warnings = append(warnings, "etcd does not reveal passwords, so these users have none: "+formatNames(locked)+
 			`; run "holdfast user add" before the cutover, or "holdfast user passwd" after it`)
 	}
 	if len(source.Users) > 0 && !target.Enabled {
@@ -165,7 +165,7 @@ func (c *Copy) compare(other kernel.Foreign, withLeases bool) string {
 	var parts []string
 	report := func(what string, names []string) {
 		if len(names) > 0 {
-			parts = append(parts, what+" "+examples(names))
+			parts = append(parts, what+" "+formatNames(names))
 		}
 	}
 	report("v2 keys", differences(c.Nodes, other.Nodes, func(n *kernel.Node) (string, kernel.Node, bool) {

@@ -4,13 +4,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
-
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -64,7 +64,7 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-func TestPrepareNamesAnOversizedKey(t *testing.T) {
+func TestPrepareReportsOversizedKey(t *testing.T) {
 	c := &Copy{Foreign: sample()}
 	state, _, err := c.Prepare(kernel.New())
 	require.NoError(t, err)
@@ -78,7 +78,7 @@ func TestPrepareNamesAnOversizedKey(t *testing.T) {
 	assert.ErrorContains(t, err, `v2 key "/a"`)
 }
 
-func TestMergeAccessDoesNotOpenTheTarget(t *testing.T) {
+func TestMergeAccessKeepsTargetProtected(t *testing.T) {
 	all := []string{"/*"}
 	target := &kernel.Access{
 		Enabled: true,

@@ -8,16 +8,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/rogpeppe/go-internal/testscript"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/jepsen/process"
 	"holdfast/jepsen/script"
+
+	"github.com/rogpeppe/go-internal/testscript"
+	"github.com/stretchr/testify/require"
 )
 
-// TestLive runs the scripts that require no external programs. CI has those programs installed, so it would not detect
-// such a dependency.
-func TestLive(t *testing.T) {
+// TestScriptsWithDaemon runs the scripts that require no external programs. CI has those programs installed, so it
+// would not detect such a dependency.
+func TestScriptsWithDaemon(t *testing.T) {
 	scripts, err := filepath.Glob("testdata/live/*.txtar")
 	require.NoError(t, err)
 	for _, name := range scripts {
@@ -31,8 +31,8 @@ func TestLive(t *testing.T) {
 	runLive(t, "testdata/live")
 }
 
-// TestReleases opens the golden data of every release.
-func TestReleases(t *testing.T) {
+// TestOpenDataOfPreviousReleases opens the golden data of every release.
+func TestOpenDataOfPreviousReleases(t *testing.T) {
 	archives, err := filepath.Glob("testdata/releases/*.tar.gz")
 	require.NoError(t, err)
 	require.NotEmpty(t, archives)
@@ -43,10 +43,10 @@ func TestReleases(t *testing.T) {
 	}
 }
 
-// TestManifests starts the agent with the settings that etcd's installers and images use.
-func TestManifests(t *testing.T) { runWithPorts(t, "testdata/manifests") }
+// TestEtcdDeploymentManifests starts the daemon with the settings that etcd's installers and images use.
+func TestEtcdDeploymentManifests(t *testing.T) { runWithPorts(t, "testdata/manifests") }
 
-// runLive is like runWithPorts, but makes the agent listen on $CLIENT, $PEER and $OPS by default.
+// runLive is like runWithPorts, but makes the daemon listen on $CLIENT, $PEER and $OPS by default.
 func runLive(t *testing.T, dir string, variables ...string) {
 	listen := []string{
 		"HOLDFAST_LISTEN_CLIENT_URLS=$CLIENT", "HOLDFAST_LISTEN_PEER_URLS=$PEER", "HOLDFAST_LISTEN_OPS_URLS=$OPS",
@@ -54,8 +54,8 @@ func runLive(t *testing.T, dir string, variables ...string) {
 	runWithPorts(t, dir, append(listen, variables...)...)
 }
 
-// runWithPorts runs scripts that start the agent. $CLIENT, $PEER and $OPS are URLs with free ports, $CLIENT_TLS and so
-// on are their https variants, and $CLIENT2 and so on are for additional agents. variables have the form NAME=VALUE,
+// runWithPorts runs scripts that start the daemon. $CLIENT, $PEER and $OPS are URLs with free ports, $CLIENT_TLS and so
+// on are their https variants, and $CLIENT2 and so on are for additional daemons. variables have the form NAME=VALUE,
 // and may refer to these.
 func runWithPorts(t *testing.T, dir string, variables ...string) {
 	testscript.Run(t, script.WithVerbs(testscript.Params{
@@ -74,22 +74,22 @@ func runWithPorts(t *testing.T, dir string, variables ...string) {
 			}
 			return nil
 		},
-		Cmds: script.Cmds{"certificate": certificateCommand, "halfask": halfAskCommand},
+		Cmds: script.Cmds{"certificate": certificateCommand, "partialrequest": partialRequestCommand},
 	}))
 }
 
-// freeURL returns a loopback URL with a free port, which is reserved until the agent listens on it.
+// freeURL returns a loopback URL with a free port, which is reserved until the daemon listens on it.
 func freeURL(t *testing.T) string {
 	url, err := process.FreeURL()
 	require.NoError(t, err)
 	return url
 }
 
-// halfAskCommand is "halfask URL". It sends only the beginning of a request. The server has
+// partialRequestCommand is "partialrequest URL". It sends only the beginning of a request. The server has
 // read it when it responds with 100 Continue.
-func halfAskCommand(ts *testscript.TestScript, neg bool, args []string) {
+func partialRequestCommand(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
-		ts.Fatalf("usage: halfask URL")
+		ts.Fatalf("usage: partialrequest URL")
 	}
 	c, err := net.Dial("tcp", strings.TrimPrefix(args[0], "http://"))
 	ts.Check(err)

@@ -27,8 +27,8 @@ var errMissed = errors.New("it exited before it was killed")
 // tries is the maximum number of attempts to hit a kill point.
 const tries = 20
 
-// untilHit retries a step while it misses its kill point.
-func (r *run) untilHit(moment string, step func() error) (err error) {
+// retryUntilKilled retries a step while it misses its kill point.
+func (r *run) retryUntilKilled(moment string, step func() error) (err error) {
 	for range tries {
 		err = step()
 		if !errors.Is(err, errMissed) {
@@ -79,7 +79,7 @@ var backupKills = []backupKill{
 func (r *run) killDuringBackups() error {
 	number := 0
 	for _, k := range backupKills {
-		err := r.untilHit(k.moment, func() error {
+		err := r.retryUntilKilled(k.moment, func() error {
 			number++
 			return r.killDuringBackup(k, fmt.Sprintf("killed-%02d", number))
 		})
@@ -90,8 +90,8 @@ func (r *run) killDuringBackups() error {
 	return nil
 }
 
-// pick returns the leader and a follower.
-func (r *run) pick() (leader, follower *process.Node, err error) {
+// leaderAndFollower returns the leader and a follower.
+func (r *run) leaderAndFollower() (leader, follower *process.Node, err error) {
 	if leader, err = r.cluster.Leader(r.ctx); err == nil {
 		follower, err = r.cluster.Follower(r.ctx)
 	}
@@ -107,7 +107,7 @@ func (r *run) kill(m *process.Node, role, moment string) error {
 
 func (r *run) killDuringBackup(k backupKill, id string) error {
 	p := r.places[k.place]
-	leader, follower, err := r.pick()
+	leader, follower, err := r.leaderAndFollower()
 	if err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (r *run) killDuringBackup(k backupKill, id string) error {
 }
 
 // expectBackup checks that a backup contains the changed state, and that earlier attempts left no files.
-func (r *run) expectBackup(m *process.Node, id string, p place) error {
+func (r *run) expectBackup(m *process.Node, id string, p backupLocation) error {
 	if err := checkFiles(p); err != nil {
 		return err
 	}
@@ -200,7 +200,7 @@ func atSwap(t []backup.TableProgress) bool {
 func (r *run) killDuringRestores() error {
 	for _, k := range restoreKills {
 		p := r.places[k.place]
-		err := r.untilHit(k.moment, func() error {
+		err := r.retryUntilKilled(k.moment, func() error {
 			err := r.killDuringRestore(k, p)
 			if err != nil && !errors.Is(err, errMissed) {
 				return err
@@ -214,8 +214,8 @@ func (r *run) killDuringRestores() error {
 	return nil
 }
 
-func (r *run) killDuringRestore(k restoreKill, p place) error {
-	leader, follower, err := r.pick()
+func (r *run) killDuringRestore(k restoreKill, p backupLocation) error {
+	leader, follower, err := r.leaderAndFollower()
 	if err != nil {
 		return err
 	}

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
-	"github.com/urfave/cli/v3"
-
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv3"
@@ -19,6 +16,9 @@ import (
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/cluster"
+
+	"github.com/dustin/go-humanize"
+	"github.com/urfave/cli/v3"
 )
 
 // maxLearners is the default and the maximum of --max-learners. A cluster needs one voter.
@@ -26,25 +26,23 @@ const maxLearners = kernel.MaxMembers - 1
 
 // apiFlags returns etcd's flags for the v3 API. As in etcd, 0 selects the default. text and number construct string and
 // numeric flags.
-func apiFlags(
-	text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag,
-) []cli.Flag {
+func apiFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
-		text("max-request-bytes", "",
+		b.text("max-request-bytes", "",
 			"maximum `SIZE` of a v3 request, up to 10MiB (default: 1.5MiB, or 10MiB on a client agent with 1GiB of memory)"),
-		number("max-txn-ops", mvcc.DefaultTxnOps,
+		b.number("max-txn-ops", mvcc.DefaultTxnOps,
 			fmt.Sprintf("maximum `NUMBER` of operations in a v3 transaction, up to %d", mvcc.MaxTxnOps)),
-		number("max-concurrent-streams", etcdv3.MaxStreams,
+		b.number("max-concurrent-streams", etcdv3.MaxStreams,
 			"maximum `NUMBER` of concurrent calls on a gRPC connection; it can only be lowered"),
-		text("grpc-keepalive-min-time", "", "minimum `INTERVAL` between the pings of a gRPC client (default: 5s)"),
-		text("grpc-keepalive-interval", "", "ping a gRPC client that has been silent for this `DURATION` (default: 2h)"),
-		text("grpc-keepalive-timeout", "",
+		b.text("grpc-keepalive-min-time", "", "minimum `INTERVAL` between the pings of a gRPC client (default: 5s)"),
+		b.text("grpc-keepalive-interval", "", "ping a gRPC client that has been silent for this `DURATION` (default: 2h)"),
+		b.text("grpc-keepalive-timeout", "",
 			"disconnect a gRPC client that does not respond to a ping within this `DURATION` (default: 20s)"),
-		text("watch-progress-notify-interval", "",
+		b.text("watch-progress-notify-interval", "",
 			"`INTERVAL` between progress notifications for idle v3 watches, at least 100ms (default: 5s)"),
-		number("auth-token-ttl", uint64(node.DefaultLoginTimeout/time.Second),
+		b.number("auth-token-ttl", uint64(node.DefaultLoginTimeout/time.Second),
 			"`SECONDS` after its last use at which the token from a v3 login expires"),
-		text("auth-token", "simple",
+		b.text("auth-token", "simple",
 			"etcd's token `TYPE` with its options; tokens are never JWTs, but the ttl option of jwt replaces --auth-token-ttl"),
 	}
 }
@@ -53,7 +51,7 @@ func apiFlags(
 func (p *optionParser) apiOptions(o *Options) {
 	o.V3Limits = mvcc.Limits{
 		RequestBytes: p.requestBytes(),
-		TxnOps:       int(p.atMost("max-txn-ops", mvcc.MaxTxnOps)),
+		TxnOps:       int(p.boundedNumber("max-txn-ops", mvcc.MaxTxnOps)),
 	}
 	o.V3 = etcdv3.Config{
 		ProgressInterval: p.optionalDuration("watch-progress-notify-interval", etcdv3.MinProgressInterval),
@@ -64,7 +62,7 @@ func (p *optionParser) apiOptions(o *Options) {
 	}
 	o.LoginTimeout = p.loginTimeout()
 	if p.cmd.IsSet("max-learners") {
-		o.MaxLearners = new(int(p.atMost("max-learners", maxLearners)))
+		o.MaxLearners = new(int(p.boundedNumber("max-learners", maxLearners)))
 	}
 	if !p.cmd.Bool("enable-grpc-gateway") {
 		o.DisabledPaths = append(o.DisabledPaths, "/v3")
@@ -87,8 +85,8 @@ func (p *optionParser) httpOnlyPaths() []string {
 	return paths
 }
 
-// atMost returns the value of a numeric flag, or 0 if the flag is not set.
-func (p *optionParser) atMost(flag string, limit uint64) uint64 {
+// boundedNumber returns the value of a numeric flag, or 0 if the flag is not set.
+func (p *optionParser) boundedNumber(flag string, limit uint64) uint64 {
 	if !p.cmd.IsSet(flag) {
 		return 0
 	}
@@ -122,7 +120,7 @@ func (p *optionParser) maxStreams() uint32 {
 	if p.cmd.Uint64(flag) == math.MaxUint32 { // etcd's default, which generated configurations repeat
 		return 0
 	}
-	return uint32(p.atMost(flag, etcdv3.MaxStreams))
+	return uint32(p.boundedNumber(flag, etcdv3.MaxStreams))
 }
 
 // optionalDuration returns 0 if the flag is not set or is not positive. As in etcd, other values are raised to minimum.
@@ -132,12 +130,12 @@ func (p *optionParser) optionalDuration(flag string, minimum time.Duration) time
 		return 0
 	}
 	if d, err := time.ParseDuration(text); err == nil && d < 0 {
-		p.note("--%s is negative, so its default is used", flag)
+		p.warn("--%s is negative, so its default is used", flag)
 		return 0
 	}
 	d := p.duration(flag, 0)
 	if d > 0 && d < minimum {
-		p.note("--%s is raised to its minimum, %v", flag, minimum)
+		p.warn("--%s is raised to its minimum, %v", flag, minimum)
 		return minimum
 	}
 	return d
@@ -146,7 +144,7 @@ func (p *optionParser) optionalDuration(flag string, minimum time.Duration) time
 // loginTimeout parses --auth-token-ttl and --auth-token, whose form is TYPE,OPTION=VALUE,...
 func (p *optionParser) loginTimeout() time.Duration {
 	const flag = "auth-token"
-	timeout := time.Duration(p.atMost("auth-token-ttl", uint64(node.MaxLoginTimeout/time.Second))) * time.Second
+	timeout := time.Duration(p.boundedNumber("auth-token-ttl", uint64(node.MaxLoginTimeout/time.Second))) * time.Second
 	kind, list, _ := strings.Cut(p.cmd.String(flag), ",")
 	if kind == "simple" || kind == "" {
 		return timeout
@@ -163,7 +161,7 @@ func (p *optionParser) loginTimeout() time.Duration {
 		p.fail(flag, "tokens that are signed by another program are not supported",
 			`let clients log in with a password, or use "holdfast token create"`)
 	}
-	p.note("--auth-token: logins return opaque tokens instead of JWTs; clients that sign their own tokens are rejected")
+	p.warn("--auth-token: logins return opaque tokens instead of JWTs; clients that sign their own tokens are rejected")
 	if options["ttl"] == "" {
 		return timeout
 	}
@@ -171,7 +169,7 @@ func (p *optionParser) loginTimeout() time.Duration {
 	if err != nil || timeout <= 0 || timeout > node.MaxLoginTimeout {
 		p.fail(flag, "invalid ttl", "use a value such as ttl=10m")
 	}
-	p.note(
+	p.warn(
 		"--auth-token: ttl=%v counts from a token's last use, so unlike a JWT, a token that stays in use never expires",
 		timeout)
 	return timeout

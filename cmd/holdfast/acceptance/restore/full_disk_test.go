@@ -64,7 +64,7 @@ func (r *run) saveOnFullDisk() error {
 // restoreOnFullDisk restores while a follower cannot write its log. The follower exits, and recovers once disk space is
 // available.
 func (r *run) restoreOnFullDisk() error {
-	leader, follower, err := r.pick()
+	leader, follower, err := r.leaderAndFollower()
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/urfave/cli/v3"
 )
 
-// checkConfig is the flag that makes the agent validate its configuration and exit.
+// checkConfig is the flag that makes the daemon validate its configuration and exit.
 const checkConfig = "check-config"
 
 // checkStart reports startup errors that can be detected without starting the node. If the node is already running,

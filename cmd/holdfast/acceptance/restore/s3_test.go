@@ -25,8 +25,8 @@ const (
 	cutAfter = 100_000
 )
 
-// service is an S3 service behind a fault-injecting proxy.
-type service struct {
+// s3Service is an S3 service behind a fault-injecting proxy.
+type s3Service struct {
 	URL     string
 	backend *s3mem.Backend
 	next    http.Handler
@@ -45,8 +45,8 @@ type hook struct {
 	do           func()
 }
 
-func startService(stall time.Duration) (*service, error) {
-	s := &service{backend: s3mem.New(), stall: stall, stalls: map[string]bool{}}
+func startService(stall time.Duration) (*s3Service, error) {
+	s := &s3Service{backend: s3mem.New(), stall: stall, stalls: map[string]bool{}}
 	if err := s.backend.CreateBucket(bucket); err != nil {
 		return nil, err
 	}
@@ -63,21 +63,21 @@ func startService(stall time.Duration) (*service, error) {
 }
 
 // env returns the environment for a member that uses the service.
-func (s *service) env() []string {
+func (s *s3Service) env() []string {
 	return []string{
 		"AWS_ENDPOINT_URL=" + s.URL, "AWS_REGION=us-east-1", "AWS_ACCESS_KEY_ID=id", "AWS_SECRET_ACCESS_KEY=secret",
 	}
 }
 
 // on calls do once, before the next matching request. That request is not executed.
-func (s *service) on(method, path string, do func()) {
+func (s *s3Service) on(method, path string, do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hooks = append(s.hooks, hook{method: method, path: path, do: do})
 }
 
-// draw selects the fault for a request.
-func (s *service) draw(r *http.Request) (number int, stalls bool, do func()) {
+// chooseFault selects the fault for a request.
+func (s *s3Service) chooseFault(r *http.Request) (number int, stalls bool, do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.requests++
@@ -95,8 +95,8 @@ func (s *service) draw(r *http.Request) (number int, stalls bool, do func()) {
 }
 
 // ServeHTTP implements http.Handler.
-func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	number, stalls, do := s.draw(r)
+func (s *s3Service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	number, stalls, do := s.chooseFault(r)
 	switch {
 	case do != nil:
 		do()
@@ -112,21 +112,21 @@ func (s *service) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusInternalServerError)
 		_, _ = io.WriteString(w, "<Error><Code>InternalError</Code></Error>") // the client may have disconnected
 	case number%cutPeriod == 0:
-		s.next.ServeHTTP(&cutOff{ResponseWriter: w, left: cutAfter}, r)
+		s.next.ServeHTTP(&truncatingWriter{ResponseWriter: w, left: cutAfter}, r)
 		panic(http.ErrAbortHandler)
 	default:
 		s.next.ServeHTTP(w, r)
 	}
 }
 
-// cutOff drops the rest of a response.
-type cutOff struct {
+// truncatingWriter drops the rest of a response.
+type truncatingWriter struct {
 	http.ResponseWriter
 	left int
 }
 
 // Write implements io.Writer.
-func (c *cutOff) Write(p []byte) (int, error) {
+func (c *truncatingWriter) Write(p []byte) (int, error) {
 	c.left -= len(p)
 	if c.left < 0 {
 		panic(http.ErrAbortHandler)
@@ -135,7 +135,7 @@ func (c *cutOff) Write(p []byte) (int, error) {
 }
 
 // files returns the names of all objects under prefix, with the prefix removed.
-func (s *service) files(prefix string) (names []string, err error) {
+func (s *s3Service) files(prefix string) (names []string, err error) {
 	list, err := s.backend.ListBucket(bucket, &gofakes3.Prefix{HasPrefix: true, Prefix: prefix}, gofakes3.ListBucketPage{})
 	if err != nil {
 		return nil, err
@@ -146,12 +146,12 @@ func (s *service) files(prefix string) (names []string, err error) {
 	return names, nil
 }
 
-func (s *service) has(urlPath string) bool {
+func (s *s3Service) has(urlPath string) bool {
 	_, err := s.backend.HeadObject(bucket, strings.TrimPrefix(urlPath, "/"+bucket+"/"))
 	return err == nil
 }
 
-func (s *service) read(name string) ([]byte, error) {
+func (s *s3Service) read(name string) ([]byte, error) {
 	o, err := s.backend.GetObject(bucket, name, nil)
 	if err != nil {
 		return nil, err

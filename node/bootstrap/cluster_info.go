@@ -2,10 +2,11 @@ package bootstrap
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -77,8 +78,8 @@ func (b *Bootstrap) clusterInfo(r *replica.Replica, report *health.Report) *clus
 	return info
 }
 
-// attempt records a failed query to one address.
-type attempt struct {
+// failedQuery records a failed query to one address.
+type failedQuery struct {
 	Address string `json:"address"`
 	Reason  string `json:"reason"`
 }
@@ -89,20 +90,20 @@ func (b *Bootstrap) queryCluster(
 	ctx context.Context, r *Request,
 ) (info *clusterInfo, addr string, offset time.Duration, err error) {
 	times, pause := r.retries()
-	var tried []attempt
+	var tried []failedQuery
 	for i := 0; ; i++ {
 		tried = nil
 		addrs, err := b.addresses(ctx, r)
 		if err != nil {
-			tried = []attempt{{Address: r.Cluster.Name, Reason: err.Error()}}
+			tried = []failedQuery{{Address: r.Cluster.Name, Reason: err.Error()}}
 		}
 		for _, addr := range addrs {
 			info, offset, err := b.query(ctx, addr, r.credential())
-			var refused *Problem
-			if err == nil || errors.As(err, &refused) {
+			var problem *Problem
+			if err == nil || errors.As(err, &problem) {
 				return info, addr, offset, err
 			}
-			tried = append(tried, attempt{Address: addr, Reason: cause(err)})
+			tried = append(tried, failedQuery{Address: addr, Reason: rootCause(err)})
 		}
 		if i >= times || !wait(ctx, pause) {
 			break
@@ -117,16 +118,16 @@ func (b *Bootstrap) queryCluster(
 		strings.Join(reasons, "; "))
 }
 
-// cause returns the innermost error's message. The operation and address are omitted because the caller adds the
+// rootCause returns the innermost error's message. The operation and address are omitted because the caller adds the
 // address.
-func cause(err error) string {
+func rootCause(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "no response"
 	}
 	for inner := errors.Unwrap(err); inner != nil; inner = errors.Unwrap(err) {
-		var refused syscall.Errno
-		if errors.As(err, &refused) {
-			return refused.Error()
+		var errno syscall.Errno
+		if errors.As(err, &errno) {
+			return errno.Error()
 		}
 		err = inner
 	}
@@ -163,8 +164,26 @@ func (b *Bootstrap) query(
 	return info, min(max(0, sent.Sub(there)), responded.Sub(there)), nil
 }
 
-// credential returns the join credential of a request.
-func (r *Request) credential() cluster.Credential {
-	basic := base64.StdEncoding.EncodeToString([]byte(r.Credentials.Username + ":" + r.Credentials.Password))
-	return cluster.Credential{Authorization: "Basic " + basic, NeedsTLS: r.OverTLS}
+// addresses returns the peer addresses to query.
+func (b *Bootstrap) addresses(ctx context.Context, r *Request) (list []string, err error) {
+	names := slices.DeleteFunc(slices.Clone(r.Cluster.Nodes), func(s string) bool { return s == "" })
+	if len(names) == 0 {
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		defer cancel()
+		if names, err = net.DefaultResolver.LookupHost(ctx, r.Cluster.Name); err != nil {
+			return nil, err
+		}
+	}
+	for _, addr := range names {
+		if _, _, err := net.SplitHostPort(addr); err != nil {
+			addr = net.JoinHostPort(strings.Trim(addr, "[]"), peerPort)
+		}
+		if addr != b.manager.Self().PeerAddr {
+			list = append(list, addr)
+		}
+	}
+	if len(list) == 0 {
+		return nil, fmt.Errorf("%s is this node's own address", strings.Join(names, ", "))
+	}
+	return list, nil
 }

@@ -8,15 +8,15 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/urfave/cli/v3"
-
 	"holdfast/node/cluster"
+
+	"github.com/urfave/cli/v3"
 )
 
 // namedDirSuffix follows the value of --name in the name of a default data directory.
 const namedDirSuffix = ".holdfast"
 
-// dataDir returns the agent's data directory.
+// dataDir returns the daemon's data directory.
 func dataDir(cmd *cli.Command) string {
 	if usesDefaultDataDir(cmd) {
 		return defaultDataDir(cmd.String("name"))
@@ -50,7 +50,7 @@ func (p *optionParser) checkDefaultDataDir(o *Options) {
 		return
 	}
 	if p.cmd.IsSet("data-dir") {
-		p.note("--data-dir is empty, so a new member starts in %s", o.DataDir)
+		p.warn("--data-dir is empty, so a new member starts in %s", o.DataDir)
 	}
 	name := p.cmd.String("name")
 	startEmpty := fmt.Sprintf("to start without that data, set --data-dir %s", o.DataDir)
@@ -70,7 +70,7 @@ func (p *optionParser) checkDefaultDataDir(o *Options) {
 				fmt.Sprintf("selects the new data directory %s, but %s contains a member's data", o.DataDir, dir),
 				fmt.Sprintf("to use it, set --data-dir %s; %s", dir, startEmpty))
 		default:
-			p.note("a new member starts in %s; if this node was called %s before, stop it and set --data-dir %s",
+			p.warn("a new member starts in %s; if this node was called %s before, stop it and set --data-dir %s",
 				o.DataDir, strings.TrimSuffix(dir, namedDirSuffix), dir)
 		}
 	}

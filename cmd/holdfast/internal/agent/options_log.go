@@ -18,11 +18,11 @@ const (
 )
 
 // logFlags returns the logging flags. text constructs a string flag.
-func logFlags(text func(name, value, usage string) cli.Flag) []cli.Flag {
+func logFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
-		text("log-level", "info", "minimum log `LEVEL`: debug, info, warn or error"),
-		text("log-format", logText, "log `FORMAT`: text or json"),
-		text("audit-log", "", "log administrative and denied requests to `FILE`, or - for standard output"),
+		b.text("log-level", "info", "minimum log `LEVEL`: debug, info, warn or error"),
+		b.text("log-format", logText, "log `FORMAT`: text or json"),
+		b.text("audit-log", "", "log administrative and denied requests to `FILE`, or - for standard output"),
 	}
 }
 

@@ -16,7 +16,7 @@ const (
 	repeatAfter = 10 * time.Minute
 	// idleTimeout is how long a problem must be absent to count as resolved.
 	idleTimeout = 30 * time.Second
-	// maxProblems limits the distinct problems tracked per source. Additional problems are aggregated.
+	// maxProblems limits the distinct problems tracked per call site. Additional problems are aggregated.
 	maxProblems = 64
 	// maxLineBytes limits the length of a problem's message, which may include untrusted input.
 	maxLineBytes = 4096
@@ -24,110 +24,110 @@ const (
 	maxWhatBytes = 512
 )
 
-// problems tracks ongoing problems in order to rate-limit their messages.
-type problems struct {
+// rateLimiter tracks ongoing problems in order to rate-limit their messages.
+type rateLimiter struct {
 	mu     sync.Mutex
 	known  map[string]*problem // keyed by module and message
-	counts map[source]int      // number of entries in known per source
+	counts map[callSite]int    // number of entries in known per call site
 }
 
-// source identifies the call site that reports a problem; format distinguishes callers that share a wrapper function.
-// Problems are limited per source, so that untrusted input in one message cannot crowd out other messages.
-type source struct {
+// callSite identifies the call site that reports a problem; format distinguishes callers that share a wrapper function.
+// Problems are limited per call site, so that untrusted input in one message cannot crowd out other messages.
+type callSite struct {
 	pc     uintptr
 	format string
 }
 
 // caller returns the call site of the current Logger method.
-func caller(format string) source {
+func caller(format string) callSite {
 	var pc [1]uintptr
 	runtime.Callers(3, pc[:]) // skip runtime.Callers, this function and the Logger method
-	return source{pc: pc[0], format: format}
+	return callSite{pc: pc[0], format: format}
 }
 
 type problem struct {
 	out               hclog.Logger
-	source            source
+	source            callSite
 	first             hclog.Level // level of the first message
 	what              string
-	times             int
+	count             int
 	began, last, next time.Time // next is the earliest time for another message
 }
 
 // report logs a problem if it is new or has not been logged recently.
-func (s *problems) report(out hclog.Logger, from source, first hclog.Level, what, detail string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (r *rateLimiter) report(out hclog.Logger, from callSite, first hclog.Level, what, detail string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	now := time.Now()
 	line := what + detail
 	line = line[:min(len(line), maxLineBytes)]
 	remembered := what[:min(len(what), maxWhatBytes)]
 	key := out.Name() + "\n" + remembered
-	f := s.known[key]
-	if f == nil && s.counts[from] >= maxProblems {
+	p := r.known[key]
+	if p == nil && r.counts[from] >= maxProblems {
 		key = fmt.Sprint(from)
 		remembered = "further messages like: " + remembered
-		f = s.known[key]
+		p = r.known[key]
 	}
-	if f == nil {
-		s.known[key] = &problem{
+	if p == nil {
+		r.known[key] = &problem{
 			out:    out,
 			source: from,
 			first:  first,
 			what:   remembered,
-			times:  1,
+			count:  1,
 			began:  now,
 			last:   now,
 			next:   now.Add(firstRepeatAfter),
 		}
-		s.counts[from]++
+		r.counts[from]++
 		out.Log(first, line)
 		return
 	}
-	f.times++
-	f.last = now
-	if now.Before(f.next) {
+	p.count++
+	p.last = now
+	if now.Before(p.next) {
 		return
 	}
-	f.next = now.Add(repeatAfter)
-	out.Warn(line + f.until(f.last))
+	p.next = now.Add(repeatAfter)
+	out.Warn(line + p.summary(p.last))
 }
 
 // resolve clears a problem and logs the recovery message, or a generic message if recovery is empty.
-func (s *problems) resolve(module, what, recovery string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (r *rateLimiter) resolve(module, what, recovery string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	key := module + "\n" + what[:min(len(what), maxWhatBytes)]
-	if f := s.known[key]; f != nil {
-		delete(s.known, key)
-		s.counts[f.source]--
+	if p := r.known[key]; p != nil {
+		delete(r.known, key)
+		r.counts[p.source]--
 		if recovery == "" {
-			f.out.Info("resolved: " + f.what + f.until(time.Now()))
+			p.out.Info("resolved: " + p.what + p.summary(time.Now()))
 		} else {
-			f.out.Info(fmt.Sprintf("%s after %v", recovery, time.Since(f.began).Round(100*time.Millisecond)))
+			p.out.Info(fmt.Sprintf("%s after %v", recovery, time.Since(p.began).Round(100*time.Millisecond)))
 		}
 	}
 }
 
-func (s *problems) resolveIdle() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for key, f := range s.known {
-		if time.Since(f.last) < idleTimeout {
+func (r *rateLimiter) resolveIdle() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for key, p := range r.known {
+		if time.Since(p.last) < idleTimeout {
 			continue
 		}
-		delete(s.known, key)
-		s.counts[f.source]--
-		if f.times > 1 || f.first < hclog.Warn {
-			f.out.Info("no longer occurring: " + f.what + f.until(f.last))
+		delete(r.known, key)
+		r.counts[p.source]--
+		if p.count > 1 || p.first < hclog.Warn {
+			p.out.Info("no longer occurring: " + p.what + p.summary(p.last))
 		}
 	}
 }
 
-// until formats the problem's occurrence count and duration.
-func (f *problem) until(end time.Time) string {
-	if f.times == 1 {
+// summary formats the problem's occurrence count and duration.
+func (p *problem) summary(end time.Time) string {
+	if p.count == 1 {
 		return " (once)"
 	}
-	return fmt.Sprintf(" (%d times in %v)", f.times, end.Sub(f.began).Round(100*time.Millisecond))
+	return fmt.Sprintf(" (%d times in %v)", p.count, end.Sub(p.began).Round(100*time.Millisecond))
 }

@@ -60,7 +60,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	defer c.Close()
 	file, err := openArchive(ctx, cmd, args[0])
 	if err != nil {
-		return fail("snapshot restore", args[0], plainPath(err),
+		return commandError("snapshot restore", args[0], stripPath(err),
 			fileAdvice(args[0], `specify a file created by "holdfast snapshot save"`))
 	}
 	defer file.Close()
@@ -68,7 +68,7 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	defer stop()
 	meta, info, err := archive.Verify(file)
 	if err != nil {
-		return fail("snapshot restore", args[0], plainPath(err),
+		return commandError("snapshot restore", args[0], stripPath(err),
 			`nothing was changed; specify a file created by "holdfast snapshot save"`)
 	}
 	if !cmd.Bool("yes") {
@@ -78,9 +78,9 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	}
 	size, err := file.Seek(0, io.SeekEnd)
 	if err != nil {
-		return fail("snapshot restore", args[0], err, "nothing was changed")
+		return commandError("snapshot restore", args[0], err, "nothing was changed")
 	}
-	ctx, cancel := limitLong(ctx, cmd)
+	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	var sent atomic.Int64
 	ended := showProgress(ctx, cmd, func(context.Context, *client.Client) string {
@@ -92,9 +92,9 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	err = c.Restore(ctx, file, size, sent.Store)
 	ended()
 	if err != nil {
-		return failRestore(c, err)
+		return restoreError(c, err)
 	}
-	return printEither(cmd, meta, "Restored snapshot\n")
+	return printTextOrJSON(cmd, meta, "Restored snapshot\n")
 }
 
 // restoreOffline creates a single-member cluster from the snapshot in the named file.
@@ -118,13 +118,13 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 		})
 	}
 	if err != nil {
-		return fail("snapshot restore", name, plainPath(err),
+		return commandError("snapshot restore", name, stripPath(err),
 			"nothing was changed; "+fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
 	}
 	if err := cluster.Restore(dir, state); err != nil {
 		return fmt.Errorf("snapshot restore: %w", err)
 	}
-	return printEither(cmd, meta, fmt.Sprintf("Restored snapshot into %s as a new single-member cluster.\n"+
+	return printTextOrJSON(cmd, meta, fmt.Sprintf("Restored snapshot into %s as a new single-member cluster.\n"+
 		"Start the node with its usual configuration and this data directory.\n"+
 		"Start additional members with empty data directories. Restoring the snapshot on another machine creates a separate cluster.\n", dir))
 }
@@ -133,10 +133,10 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 func confirmReplace(ctx context.Context, cmd *cli.Command, c *client.Client, file string, keys uint64) error {
 	present, err := c.Snapshot(ctx, false)
 	if err != nil {
-		return failRestore(c, err)
+		return restoreError(c, err)
 	}
 	if err := present.Close(); err != nil {
-		return failRestore(c, err)
+		return restoreError(c, err)
 	}
 	lost := describeContents(present.Contents)
 	if lost == "" {
@@ -171,20 +171,20 @@ func describeContents(c *kernel.Contents) string {
 	return strings.Join(parts, "; ")
 }
 
-func failRestore(c *client.Client, err error) error {
+func restoreError(c *client.Client, err error) error {
 	var rejection *client.StoreError
 	var unknown *client.UnknownOutcomeError
 	var unreachable *client.UnreachableError
 	switch {
 	case errors.As(err, &rejection):
-		return fail("snapshot restore", rejection.Endpoint,
+		return commandError("snapshot restore", rejection.Endpoint,
 			codedError{error: errors.New(rejection.Message), code: exitCode(err)}, "see docs/backup.md")
 	case errors.As(err, &unknown):
-		return fail("snapshot restore", unknown.Endpoint, err,
+		return commandError("snapshot restore", unknown.Endpoint, err,
 			"check the store's contents, and restore again if they do not match the snapshot")
 	case errors.As(err, &unreachable):
-		return fail("snapshot restore", unreachable.Endpoints(), err,
+		return commandError("snapshot restore", unreachable.Endpoints(), err,
 			"nothing was changed; check that --endpoints is correct and that the cluster has a leader")
 	}
-	return failRequest("snapshot restore", c, err)
+	return requestError("snapshot restore", c, err)
 }

@@ -70,14 +70,12 @@ func (p *optionParser) backupDirs() (dirs []string) {
 }
 
 // scheduleFlags returns the flags for scheduled snapshots. text and number construct string and numeric flags.
-func scheduleFlags(
-	text func(name, value, usage string) cli.Flag, number func(name string, value uint64, usage string) cli.Flag,
-) []cli.Flag {
+func scheduleFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
-		text("snapshot-location", "",
+		b.text("snapshot-location", "",
 			"`LOCATION` (directory or s3://bucket/path) where the leader saves scheduled snapshots (default: disabled)"),
-		text("snapshot-interval", "1h", "`INTERVAL` between scheduled snapshots"),
-		number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep; 0 keeps all"),
+		b.text("snapshot-interval", "1h", "`INTERVAL` between scheduled snapshots"),
+		b.number("snapshot-retain", 24, "`NUMBER` of scheduled snapshots to keep; 0 keeps all"),
 	}
 }
 

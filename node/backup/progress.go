@@ -7,17 +7,10 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"holdfast/kernel"
 )
-
-// ErrRestoring is returned when a restore is already in progress on any member.
-var ErrRestoring = errors.New("another restore is in progress")
-
-// ErrNoResult means that Cancel canceled the restore but could not read its result.
-var ErrNoResult = errors.New("the restore was canceled, but its result could not be read")
 
 // canceled is the error message for tables that a canceled restore did not reach.
 const canceled = "the restore was cancelled"
@@ -28,31 +21,6 @@ const (
 	Copying = "copying"
 	Skipped = "skipped"
 )
-
-// Restores restores backups, one at a time per cluster. Progress is kept in the replicated state; see
-// [kernel.RestoreJob]. It is safe for concurrent use.
-type Restores struct {
-	// Locations opens backup storage.
-	Locations Locations
-	// MaxBytes is the maximum uncompressed size of one restore. Zero means no limit.
-	MaxBytes uint64
-	// Logf logs messages for the operator.
-	Logf func(format string, args ...any)
-
-	checking sync.Mutex // held while a backup is checked
-}
-
-// Store is the target of a restore.
-type Store interface {
-	// ID returns this member's ID.
-	ID() uint64
-	// View returns a state that includes all acknowledged writes.
-	View(context.Context) (*kernel.View, error)
-	// Restore replaces a table on all members; see replica.Restore.
-	Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error
-	// RestoreStep proposes a step of a restore job. It returns a [kernel.Error] if the state machine rejects the step.
-	RestoreStep(context.Context, kernel.Command) error
-}
 
 // RestoreProgress describes a restore.
 type RestoreProgress struct {
@@ -199,4 +167,72 @@ func (p *RestoreProgress) end(at time.Time, why string) {
 	default:
 		p.Status = Partial
 	}
+}
+
+const (
+	// minStepBytes is the space reserved in a job's text for each remaining step. It fits any step without an error
+	// message.
+	minStepBytes = 56
+	// maxStepBytes is the maximum size of a step with an error message.
+	maxStepBytes = 64 << 10
+)
+
+// jobRecorder appends steps to a job's text, the size-limited progress record in the replicated state. It reserves
+// space for the remaining steps.
+type jobRecorder struct {
+	kernel.RestoreJob
+	free int // bytes remaining in the job's text
+}
+
+func newJobRecorder(job kernel.RestoreJob) *jobRecorder {
+	return &jobRecorder{RestoreJob: job, free: kernel.MaxRestoreJobBytes - len(job.Text)}
+}
+
+// record proposes the job's next step on behalf of this member. later is the maximum number of steps that follow. The
+// first step fails with kernel.ErrLimit unless all steps fit. An error message is truncated to the step's share of the
+// free space.
+func (j *jobRecorder) record(ctx context.Context, store Store, next kernel.RestoreStep, s step, later int) error {
+	for message := s.Error; s != (step{}); {
+		text, err := json.Marshal(s)
+		if err != nil {
+			return fmt.Errorf("restore: %w", err)
+		}
+		next.Text = string(text)
+		if message == "" || len(text) <= min(j.free/(later+1), maxStepBytes) {
+			break
+		}
+		message = strings.ToValidUTF8(message[:len(message)*3/4], "")
+		s.Error = message + "..."
+	}
+	if need := len(next.Text) + later*minStepBytes; need > j.free && s.Begun != nil {
+		return fmt.Errorf("progress record of %d bytes is %w of %d", need, kernel.ErrLimit, j.free)
+	}
+	next.Member = store.ID()
+	if err := store.RestoreStep(ctx, j.Next(next)); err != nil {
+		return err
+	}
+	j.Revision++
+	j.free -= len(next.Text)
+	return nil
+}
+
+// checkTargets skips or rejects existing tables, depending on the restore mode.
+func (p *RestoreProgress) checkTargets(v *kernel.View, tables []Table) error {
+	for _, t := range tables {
+		exists := t.table().exists(v)
+		if exists && p.Mode == FailIfExists {
+			return reject(
+				"table %s already exists; nothing was changed; choose other tables, or set restore_mode to %s or %s",
+				t.Name, SkipIfExists, Overwrite)
+		}
+		one := TableProgress{Name: t.Name, State: Waiting}
+		if exists && p.Mode == SkipIfExists {
+			one.State = Skipped
+		}
+		for _, s := range t.Shards {
+			one.Keys += s.Keys
+		}
+		p.Tables = append(p.Tables, one)
+	}
+	return nil
 }

@@ -23,37 +23,37 @@ const (
 	hashBytes = 32
 )
 
-// form is the prefix of a hash in PHC string format. Hashes with other cost parameters are rejected, so that a restored
-// archive cannot make verification more expensive.
-var form = fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$", argon2.Version, memoryKiB, passes, threads)
+// hashPrefix is the prefix of a hash in PHC string format. Hashes with other cost parameters are rejected, so that a
+// restored archive cannot make verification more expensive.
+var hashPrefix = fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$", argon2.Version, memoryKiB, passes, threads)
 
-// unknownUser is a hash that matches no password. It is checked for nonexistent users, so that response times do not
-// reveal which users exist.
-var unknownUser = form + base64.RawStdEncoding.EncodeToString(make([]byte, saltBytes)) + "$" +
+// unknownUserHash is a hash that matches no password. It is checked for nonexistent users, so that response times do
+// not reveal which users exist.
+var unknownUserHash = hashPrefix + base64.RawStdEncoding.EncodeToString(make([]byte, saltBytes)) + "$" +
 	base64.RawStdEncoding.EncodeToString(make([]byte, hashBytes))
 
-// hashOf returns the hash of a password with a new salt.
-func hashOf(password string) string {
+// hashPassword returns the hash of a password with a new salt.
+func hashPassword(password string) string {
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // never fails
-	return form + base64.RawStdEncoding.EncodeToString(salt) + "$" +
-		base64.RawStdEncoding.EncodeToString(compute(password, salt))
+	return hashPrefix + base64.RawStdEncoding.EncodeToString(salt) + "$" +
+		base64.RawStdEncoding.EncodeToString(deriveKey(password, salt))
 }
 
-func compute(password string, salt []byte) []byte {
+func deriveKey(password string, salt []byte) []byte {
 	return argon2.IDKey([]byte(password), salt, passes, memoryKiB, threads, hashBytes)
 }
 
 // parseHash extracts the salt and digest from a hash.
 func parseHash(hash string) (salt, sum []byte, ok bool) {
-	rest, ok := strings.CutPrefix(hash, form)
+	rest, ok := strings.CutPrefix(hash, hashPrefix)
 	saltText, sumText, _ := strings.Cut(rest, "$")
 	salt, saltErr := base64.RawStdEncoding.DecodeString(saltText)
 	sum, sumErr := base64.RawStdEncoding.DecodeString(sumText)
 	return salt, sum, ok && saltErr == nil && sumErr == nil && len(sum) == hashBytes
 }
 
-func matches(hash, password string) bool {
+func passwordMatches(hash, password string) bool {
 	salt, sum, ok := parseHash(hash)
-	return ok && subtle.ConstantTimeCompare(sum, compute(password, salt)) == 1
+	return ok && subtle.ConstantTimeCompare(sum, deriveKey(password, salt)) == 1
 }

@@ -37,7 +37,7 @@ func (p *optionParser) advertisedURLs(flag, listenFlag string, listen []string) 
 		switch {
 		case ip == nil || !ip.IsUnspecified():
 		case p.isStatic() && p.optional(flag) != "":
-			p.note("--%s %s works only on this host; %s", flag, text, advice)
+			p.warn("--%s %s works only on this host; %s", flag, text, advice)
 		case p.isStatic() && (p.etcdFile || listenFlag == "listen-peer-urls"):
 			scheme, _, _ := strings.Cut(text, "://")
 			list[i] = scheme + "://localhost:" + urlPort(text)
@@ -74,7 +74,7 @@ func (p *optionParser) peerOptions(o *Options) {
 	case len(o.InitialCluster) == 1 && slices.Equal(listed, []string{etcdDefaultPeerURL}) && p.optional(flag) == "":
 		// No other member relies on the listed URL, and members that are added later need one that works.
 		o.InitialCluster[self].PeerURLs = o.AdvertisePeerURLs
-		p.note("--initial-cluster lists %s, but this member does not listen there; it advertises %s instead",
+		p.warn("--initial-cluster lists %s, but this member does not listen there; it advertises %s instead",
 			etcdDefaultPeerURL, o.AdvertisePeerURLs[0])
 	case self >= 0:
 		p.fail("initial-cluster", fmt.Sprintf("lists %s=%s, but this member advertises %s",

@@ -32,7 +32,7 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	defer c.Close()
 	header, done, err := auth.ProveOwner(cluster.OwnerFile(dir))
 	if err != nil {
-		return fail(program.CommandName(cmd), dir, err,
+		return commandError(program.CommandName(cmd), dir, err,
 			"set --data-dir to the data directory of a running member, and run as a user with write access to it")
 	}
 	defer func() { err = errors.Join(err, done()) }()
@@ -46,25 +46,25 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	}
 	if _, err := c.Access(ctx, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password},
 		nil); err != nil {
-		return failRequest(program.CommandName(cmd), c, err)
+		return requestError(program.CommandName(cmd), c, err)
 	}
 	return write(cmd.Root().Writer, []byte("Password updated\n"))
 }
 
-// findMember advances c to the endpoint of the member that uses dir. It probes each endpoint by reading path.
+// findMember advances c to the endpoint of the member that uses dir. It checks each endpoint by reading path.
 func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, path, dir string) error {
 	for range c.Endpoints() {
 		_, err := c.Access(ctx, http.MethodGet, path, nil, nil)
 		var rejection *client.StoreError
 		if !errors.As(err, &rejection) || rejection.Status != http.StatusUnauthorized {
 			if err != nil {
-				return failRequest(program.CommandName(cmd), c, err)
+				return requestError(program.CommandName(cmd), c, err)
 			}
 			return nil
 		}
 		c.Next()
 	}
-	return fail(program.CommandName(cmd), strings.Join(c.Endpoints(), ","),
+	return commandError(program.CommandName(cmd), strings.Join(c.Endpoints(), ","),
 		errors.New("none of the specified endpoints uses the data directory "+dir),
 		"set --endpoints to the client URL of the member that uses this directory")
 }

@@ -37,12 +37,12 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 			kernel.MaxSecrets)
 	}
 	// Fail if existing secrets are unreadable, because generating a new key would mask the loss of the old key.
-	if err := k.readable(c); err != nil {
+	if err := k.checkReadable(c); err != nil {
 		return Entry{}, err
 	}
 	if len(c.keys) == 0 {
 		c.keys = keys{newKey()}
-		if err := k.write(c.keys); err != nil {
+		if err := k.writeKeys(c.keys); err != nil {
 			return Entry{}, err
 		}
 	}
@@ -82,7 +82,7 @@ func (k *Keystore) Rotate(ctx context.Context) (int, error) {
 		return 0, err
 	}
 	defer k.changes.Unlock()
-	if err := k.readable(c); err != nil {
+	if err := k.checkReadable(c); err != nil {
 		return 0, err
 	}
 	// First complete any interrupted rotation, which leaves a single key.
@@ -92,7 +92,7 @@ func (k *Keystore) Rotate(ctx context.Context) (int, error) {
 		}
 	}
 	c.keys = append(keys{newKey()}, c.keys...)
-	if err := k.write(c.keys); err != nil {
+	if err := k.writeKeys(c.keys); err != nil {
 		return 0, err
 	}
 	if err := k.encryptAll(ctx, c); err != nil {
@@ -129,7 +129,7 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 	}
 	c.view = v
 	c.keys = c.keys[:1]
-	return k.write(c.keys)
+	return k.writeKeys(c.keys)
 }
 
 // change holds the state and keys on which a change to the secrets is based.
@@ -162,15 +162,15 @@ func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err er
 		}
 	}()
 	c = &change{replica: r}
-	c.keys, c.view, err = k.state(func() (replica.View, error) { return r.Linearizable(ctx) })
+	c.keys, c.view, err = k.keysAndView(func() (replica.View, error) { return r.Linearizable(ctx) })
 	if err != nil {
 		return nil, err
 	}
 	return c, nil
 }
 
-// readable returns an error if a stored secret cannot be decrypted.
-func (k *Keystore) readable(c *change) error {
+// checkReadable returns an error if a stored secret cannot be decrypted.
+func (k *Keystore) checkReadable(c *change) error {
 	for _, s := range c.view.Secrets {
 		if _, err := k.decrypt(s, c.keys); err != nil {
 			return reject(Unavailable,

@@ -33,7 +33,7 @@ const (
 	fromEtcdVariable
 )
 
-// setting is an agent setting that is not parsed by the flag library.
+// setting is a daemon setting that is not parsed by the flag library.
 type setting struct {
 	name, value string // name has no leading dashes
 	from        source
@@ -59,7 +59,7 @@ func (s setting) location() string {
 	return s.label()
 }
 
-// settingsReader applies settings to the agent's flags and collects errors and warnings.
+// settingsReader applies settings to the daemon's flags and collects errors and warnings.
 type settingsReader struct {
 	cmd                    *cli.Command
 	etcdFile               bool      // the file was specified with etcd's --config-file
@@ -193,7 +193,7 @@ func (r *settingsReader) environment() (ours, etcdSettings []setting) {
 		case prefix == cmdline.EnvPrefix && slices.Contains(client, name):
 			if slices.Contains(cmdline.SharedWithEtcd, name) && !r.cmd.IsSet(name) {
 				r.notes = append(r.notes, fmt.Sprintf("%s applies only to client commands; the agent reads %s",
-					variable, agentVariable(name)))
+					variable, flagVariable(name)))
 			}
 		case prefix == cmdline.EnvPrefix && slices.Contains(etcdOnly, name):
 			ours = append(ours, setting{name: name, value: value, from: fromEnvironment, where: variable})
@@ -271,7 +271,7 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 	return settings
 }
 
-// isKnown reports whether name is a flag of the agent or of etcd.
+// isKnown reports whether name is a flag of the daemon or of etcd.
 func (r *settingsReader) isKnown(name string) bool {
 	return slices.Contains(program.FlagNames(r.cmd.Flags), name) || slices.Contains(cmdline.EtcdOnlyFlags(), name)
 }

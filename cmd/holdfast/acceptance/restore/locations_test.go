@@ -17,8 +17,8 @@ import (
 	"holdfast/node/backup"
 )
 
-// place is a backup location.
-type place interface {
+// backupLocation is a backup location.
+type backupLocation interface {
 	// String and from describe the location in log messages.
 	String() string
 	from() string
@@ -46,7 +46,7 @@ func (d *directory) files() (names []string, err error) {
 }
 
 type bucketPath struct {
-	service *service
+	service *s3Service
 	path    string
 }
 
@@ -60,7 +60,7 @@ func (b *bucketPath) read(name string) ([]byte, error) {
 }
 
 // checkFiles checks that a location contains exactly the files of its backups.
-func checkFiles(p place) error {
+func checkFiles(p backupLocation) error {
 	names, err := p.files()
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func checkFiles(p place) error {
 }
 
 // filesOf returns the files listed in a manifest.
-func filesOf(p place, manifest string) (names []string, err error) {
+func filesOf(p backupLocation, manifest string) (names []string, err error) {
 	content, err := p.read(manifest)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,267 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"iter"
+	"slices"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/logs"
+)
+
+// cleanupTimeout bounds the removal of files after a backup. A stalled storage request can take 30 seconds.
+const cleanupTimeout = 2 * time.Minute
+
+// backupWriter writes the files of one backup.
+type backupWriter struct {
+	storage      Storage
+	attempt      attempt
+	ctx          context.Context
+	view         *kernel.View
+	location     string
+	shards       *shardWriter
+	manifest     Manifest
+	created      []string
+	maybeCreated string // a file whose creation failed but that may exist anyway
+	log          *logs.Logger
+}
+
+// write writes all files of the backup. It first checks for name collisions in order to fail early.
+func (w *backupWriter) write(tables []table, done func()) error {
+	if err := w.checkNew(); err != nil {
+		return err
+	}
+	if err := w.begin(); err != nil {
+		return err
+	}
+	var names []string
+	for _, t := range tables {
+		names = append(names, metadataName(t.name, w.attempt.fileID()), shardName(1, t.name, w.attempt.fileID()))
+	}
+	for _, name := range names {
+		taken, err := exists(w.ctx, w.storage, name)
+		if err != nil {
+			return err
+		}
+		if taken {
+			return w.errExists(name)
+		}
+	}
+	for _, t := range tables {
+		if err := w.writeTable(t); err != nil {
+			return err
+		}
+		done()
+	}
+	var err error
+	if w.manifest.SHA256, err = w.manifest.sum(); err != nil {
+		return err
+	}
+	if err := w.writeManifest(); err != nil {
+		return err
+	}
+	w.removeOtherAttempts(w.attempt.Writer)
+	return nil
+}
+
+// writeManifest creates the manifest. After a storage error it checks whether the manifest exists anyway, because the
+// files of a complete backup must not be removed.
+func (w *backupWriter) writeManifest() error {
+	name := manifestName(w.attempt.BackupID)
+	failed := w.createJSON(name, &w.manifest)
+	if failed == nil || errors.Is(failed, fs.ErrExist) {
+		return failed
+	}
+	w.maybeCreated = ""
+	ctx, cancel := w.cleanupContext()
+	defer cancel()
+	m, err := readManifest(ctx, w.storage, name)
+	switch {
+	case err == nil && m.SHA256 == w.manifest.SHA256:
+		return nil
+	case err == nil || errors.Is(err, fs.ErrNotExist):
+		return failed
+	}
+	w.created = nil
+	return fmt.Errorf("%w; cannot determine whether the backup is complete: %w", failed, err)
+}
+
+// checkNew returns an error if the backup already exists. In that case it also removes leftover attempts, because the
+// member that completed the backup may have been killed before cleaning up.
+func (w *backupWriter) checkNew() error {
+	name := manifestName(w.attempt.BackupID)
+	m, err := readManifest(w.ctx, w.storage, name)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion):
+		return w.errExists(name)
+	case err != nil:
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	if len(m.Tables) > 0 && len(m.Tables[0].Shards) > 0 {
+		if writer, err := writerOf(w.ctx, w.storage, m.Tables[0].Shards[0].File); err == nil && writer != "" {
+			w.removeOtherAttempts(writer)
+		}
+	}
+	return w.errExists(name)
+}
+
+// removeOtherAttempts removes leftover attempts after writer has completed the backup.
+func (w *backupWriter) removeOtherAttempts(writer string) {
+	ctx, cancel := w.cleanupContext()
+	defer cancel()
+	if err := removeAttempts(ctx, w.storage, w.attempt.BackupID, writer); err != nil {
+		w.log.Warnf("backup %q is complete, but files from earlier attempts could not be removed from %.200s: %v",
+			w.attempt.BackupID, w.location, err)
+	}
+}
+
+// cleanupContext returns a context for removing files. It expires after cleanupTimeout, but is not canceled when the
+// client disconnects.
+func (w *backupWriter) cleanupContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(w.ctx), cleanupTimeout)
+}
+
+func (w *backupWriter) errExists(name string) error {
+	return &RequestError{
+		Message: fmt.Sprintf(
+			"%s already exists in %s, and backup files are never overwritten; choose another backup_id or location",
+			name, w.location),
+		cause: fs.ErrExist,
+	}
+}
+
+// create creates a file and records it for rollback.
+func (w *backupWriter) create(name string, write func(io.Writer) error) error {
+	err := w.storage.Create(w.ctx, name, write)
+	switch {
+	case errors.Is(err, fs.ErrExist):
+		return w.errExists(name)
+	case err != nil:
+		w.maybeCreated = name
+		return fmt.Errorf("%s: %w", name, err)
+	}
+	w.created = append(w.created, name)
+	return nil
+}
+
+// createJSON creates a file that contains v encoded as JSON.
+func (w *backupWriter) createJSON(name string, v any) error {
+	content, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return w.create(name, func(to io.Writer) error {
+		_, err := to.Write(append(content, '\n'))
+		return err
+	})
+}
+
+// writeTable writes a table and adds it to the manifest.
+func (w *backupWriter) writeTable(t table) error {
+	next, stop := iter.Pull(t.nodes(w.view))
+	defer stop()
+	n, _ := next()
+	metadataFile := metadataName(t.name, w.attempt.fileID())
+	header := shardHeader{
+		BackupID:    w.attempt.BackupID,
+		Table:       t.name,
+		Index:       w.manifest.Index,
+		ClusterTime: w.manifest.ClusterTime,
+		Writer:      w.attempt.Writer,
+	}
+	if t.dir != "" {
+		header.Directory = []byte(t.dir[1:])
+	}
+	entry := Table{
+		Name:           t.name,
+		Directory:      header.Directory,
+		BackupLocation: joinLocation(w.location, metadataFile),
+		Status:         Completed,
+	}
+	metadata := TableMetadata{Name: t.name, Indexes: map[string]any{}, Writer: w.attempt.Writer}
+	for first := true; first || n != nil; first = false {
+		header.Number++
+		name := shardName(header.Number, t.name, w.attempt.fileID())
+		start := pathOf(n)
+		var s Shard
+		err := w.create(name, func(to io.Writer) (err error) {
+			s, n, err = w.shards.write(to, header, n, next)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		s.File = name
+		entry.Shards = append(entry.Shards, s)
+		metadata.Shards = append(metadata.Shards, ShardRange{File: name, ByteRange: [2][]byte{start, pathOf(n)}})
+	}
+	entry.ShardCount = len(entry.Shards)
+	w.manifest.Tables = append(w.manifest.Tables, entry)
+	return w.createJSON(metadataFile, &metadata)
+}
+
+func pathOf(n *kernel.Node) []byte {
+	if n == nil {
+		return []byte{}
+	}
+	return []byte(n.Path)
+}
+
+// rollback removes the files written so far and returns err, annotated with any that could not be removed. In that case
+// it keeps the attempt file, so that the next attempt can find them.
+func (w *backupWriter) rollback(err error) error {
+	ctx, cancel := w.cleanupContext()
+	defer cancel()
+	left := false
+	if w.maybeCreated != "" {
+		writer, failed := writerOf(ctx, w.storage, w.maybeCreated)
+		switch {
+		case failed == nil && writer == w.attempt.Writer:
+			w.created = append(w.created, w.maybeCreated)
+		case failed != nil && !errors.Is(failed, fs.ErrNotExist) && !errors.Is(failed, errDamaged):
+			left = true
+			err = fmt.Errorf("%w; cannot determine whether %s was written: %w", err, w.maybeCreated, failed)
+		}
+	}
+	for i, name := range slices.Backward(w.created) {
+		if i == 0 && left {
+			break
+		}
+		if failed := w.storage.Remove(ctx, name); failed != nil && !errors.Is(failed, fs.ErrNotExist) {
+			left = true
+			err = fmt.Errorf("%w; %s was written and cannot be removed: %w", err, name, failed)
+		}
+	}
+	return err
+}
+
+// begin writes the attempt file. Earlier attempts by this member are no longer running, so their files are removed
+// first to free disk space.
+func (w *backupWriter) begin() error {
+	for w.attempt.number = 1; w.attempt.number <= maxAttempts; w.attempt.number++ {
+		old, err := readAttempt(w.ctx, w.storage, w.attempt.BackupID, w.attempt.number)
+		switch {
+		case err != nil:
+		case old == nil:
+			err = w.createJSON(attemptName(w.attempt.BackupID, w.attempt.number), &w.attempt)
+			if !errors.Is(err, fs.ErrExist) {
+				return err
+			}
+		case old.Member == w.attempt.Member && w.attempt.Member != "":
+			err = old.discard(w.ctx, w.storage)
+		}
+		if err != nil && !errors.Is(err, errDamaged) && !errors.Is(err, fs.ErrExist) {
+			return err
+		}
+	}
+	return reject("backup %q: %d previous attempts were interrupted; delete the files in %s whose names contain the backup ID, or choose another backup_id",
+		w.attempt.BackupID, maxAttempts, w.location)
+}
