@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/cmd/holdfast/internal/agent"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/node/gossip"
 
 	"github.com/stretchr/testify/assert"
@@ -27,9 +27,9 @@ func matchIn(t *testing.T, path, pattern string) string {
 	return string(match[1])
 }
 
-func parseAgent(t *testing.T, args []string) agent.Options {
+func parseAgent(t *testing.T, args []string) daemoncmd.Options {
 	require.Equal(t, "agent", args[0])
-	options, err := agent.ParseOptions(append([]string{"holdfast"}, args...))
+	options, err := daemoncmd.ParseOptions(append([]string{"holdfast"}, args...))
 	require.NoError(t, err)
 	return options
 }

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
-	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/ctl"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 
 	"github.com/stretchr/testify/assert"
@@ -57,7 +57,7 @@ func TestExamplesParse(t *testing.T) {
 			args := strings.Fields("holdfast " + name + " " +
 				strings.NewReplacer(`\`, "", `'`, "", `"`, "").Replace(example))
 			if name == cmdline.AgentCommand {
-				_, err := agent.ParseOptions(args)
+				_, err := daemoncmd.ParseOptions(args)
 				assert.NoError(t, err, args)
 				continue
 			}
@@ -93,7 +93,7 @@ func TestConfigurationPageIsCurrent(t *testing.T) {
 	sample, _, _ = strings.Cut(sample, "```")
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("holdfast.yaml", []byte(sample), 0o600))
-	options, err := agent.ParseOptions([]string{"holdfast", "agent", "--config", "holdfast.yaml"})
+	options, err := daemoncmd.ParseOptions([]string{"holdfast", "agent", "--config", "holdfast.yaml"})
 	require.NoError(t, err)
 	assert.Equal(t, 3, options.BootstrapExpect)
 }

@@ -6,9 +6,9 @@ import (
 	"os"
 	"slices"
 
-	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/holdfast/internal/ctl"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 
 	"github.com/urfave/cli/v3"
 )
@@ -29,6 +29,6 @@ func newApp(stdin io.Reader, stdout, stderr io.Writer) *cli.Command {
 			cmd.Category = cmdline.CategoryLocal
 			cmd.Usage = "print a completion script for bash, zsh, fish or pwsh"
 		},
-		Commands: slices.Concat([]*cli.Command{agent.Command()}, ctl.Commands(), []*cli.Command{helpCommand()}),
+		Commands: slices.Concat([]*cli.Command{daemoncmd.Command()}, ctl.Commands(), []*cli.Command{helpCommand()}),
 	}
 }

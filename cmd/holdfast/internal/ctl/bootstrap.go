@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 
@@ -149,7 +149,7 @@ func bootstrapBody(cmd *cli.Command) (map[string]any, error) {
 	}
 	nodes := cmd.StringSlice(flagNode)
 	for i, addr := range nodes {
-		nodes[i] = agent.PeerAddress(addr)
+		nodes[i] = daemoncmd.PeerAddress(addr)
 	}
 	body["cluster"] = map[string]any{"name": cmd.String(flagClusterName), "nodes": nodes}
 	body["node"] = map[string]any{"identity": identity, "paths": paths}

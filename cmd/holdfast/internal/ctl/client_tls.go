@@ -3,8 +3,8 @@ package ctl
 import (
 	"slices"
 
-	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/transport/certs"
@@ -19,7 +19,7 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 		return program.Usage(cmd, "%v", err)
 	}
 	for _, f := range cmdline.ClientTLSFlags() {
-		if name := f.Names()[0]; cmdline.HasFlag(cmd, name) && !slices.ContainsFunc(c.Endpoints(), agent.IsHTTPS) {
+		if name := f.Names()[0]; cmdline.HasFlag(cmd, name) && !slices.ContainsFunc(c.Endpoints(), daemoncmd.IsHTTPS) {
 			cmdline.Warn(cmd, "--%s is ignored because no endpoint uses https://", name)
 		}
 	}
@@ -29,7 +29,7 @@ func useTLS(cmd *cli.Command, c *client.Client) error {
 
 // warnIfExpiring warns if the client's own certificate or CA expires soon, which nodes cannot report.
 func warnIfExpiring(cmd *cli.Command) {
-	for _, warning := range agent.ExpiryWarnings(certs.Options{
+	for _, warning := range daemoncmd.ExpiryWarnings(certs.Options{
 		CertFile: cmd.String("cert-file"),
 		KeyFile:  cmd.String("key-file"),
 		CAFile:   cmd.String("ca-file"),

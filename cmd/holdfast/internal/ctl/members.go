@@ -15,8 +15,8 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 
@@ -210,7 +210,7 @@ func memberArguments(cmd *cli.Command, first string) (string, []string, error) {
 	}
 	urls = append(urls, cmdline.SplitList(strings.Join(args[1:], ""))...)
 	for i, text := range urls {
-		if u, err := agent.ParseAddress(text); err == nil { // the server rejects invalid URLs
+		if u, err := daemoncmd.ParseAddress(text); err == nil { // the server rejects invalid URLs
 			urls[i] = u
 		}
 	}
@@ -333,7 +333,7 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	if err != nil {
 		return "", requestError(what, c, err)
 	}
-	addresses := []string{agent.PeerAddress(text)}
+	addresses := []string{daemoncmd.PeerAddress(text)}
 	if uid, err := strconv.ParseUint(text, 10, 32); err == nil && uid > 0 {
 		var s clusterStatus
 		response, err := c.Get(ctx, statusPath, nil)
@@ -353,7 +353,7 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	var found []string
 	for _, m := range members {
 		isAt := slices.ContainsFunc(m.PeerURLs, func(u string) bool {
-			return slices.Contains(addresses, agent.HostPort(u))
+			return slices.Contains(addresses, daemoncmd.HostPort(u))
 		})
 		if isAt || m.Name == text || notID == nil && m.ID == strconv.FormatUint(id, 16) {
 			found = append(found, m.ID)

@@ -17,8 +17,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/node/gossip"
@@ -106,7 +106,7 @@ func join(ctx context.Context, cmd *cli.Command) error {
 	var cause error
 	for _, addr := range addrs {
 		_, err := consulRequest(ctx, cmd, "Error joining address '"+addr+"'", http.MethodPut,
-			"/v1/agent/join/"+url.PathEscape(agent.PeerAddress(addr)), nil)
+			"/v1/agent/join/"+url.PathEscape(daemoncmd.PeerAddress(addr)), nil)
 		var failure *program.PlainError
 		switch {
 		case errors.As(err, &failure):
@@ -251,7 +251,7 @@ func forceLeave(ctx context.Context, cmd *cli.Command) error {
 	if cmd.Bool("prune") {
 		query.Set("prune", "1")
 	}
-	name := agent.PeerAddress(args[0])
+	name := daemoncmd.PeerAddress(args[0])
 	if _, err := strconv.ParseUint(name, 10, 32); err == nil { // the server does not resolve uids
 		c, err := newClient(cmd)
 		if err != nil {

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/httpd/etcdv2"
@@ -79,9 +79,9 @@ func quotaSet(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	bytes, err := agent.ParseQuota(text)
+	bytes, err := daemoncmd.ParseQuota(text)
 	if err != nil {
-		return program.Usage(cmd, "%q: %v; %s", text, err, agent.QuotaAdvice)
+		return program.Usage(cmd, "%q: %v; %s", text, err, daemoncmd.QuotaAdvice)
 	}
 	return requestReport(ctx, cmd, describeQuota, func(c *client.Client) (client.Response, error) {
 		return c.Write(ctx, http.MethodPut, "/v2/quota", url.Values{"bytes": {strconv.FormatInt(bytes, 10)}}, nil)

@@ -6,8 +6,8 @@ import (
 	"errors"
 	"net/http"
 
-	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 
@@ -18,7 +18,8 @@ func readyCommand() *cli.Command {
 	return &cli.Command{
 		Name: "ready", Category: cmdline.CategoryCluster, Action: withClient(ready),
 		Usage: "check that one node can serve reads and writes", ArgsUsage: "[URL]",
-		Description: "Requests /readyz from the node's operations port at URL (default: " + agent.DefaultOpsURL + "),\n" +
+		Description: "Requests /readyz from the node's operations port at URL (default: " + daemoncmd.DefaultOpsURL +
+			"),\n" +
 			"which requires no credentials. Use it as the health check of a container.\n\n" +
 			"The exit code is 0 if the node is ready, and 1 if it is not ready or does not respond.",
 	}
@@ -28,7 +29,7 @@ func ready(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	if _, err := program.Arguments(cmd, 0, 1); err != nil {
 		return err
 	}
-	url, err := agent.ParseAddress(cmp.Or(cmd.Args().First(), agent.DefaultOpsURL))
+	url, err := daemoncmd.ParseAddress(cmp.Or(cmd.Args().First(), daemoncmd.DefaultOpsURL))
 	if err != nil {
 		return program.Usage(cmd, "%v", err)
 	}

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"syscall"
 
-	"holdfast/cmd/holdfast/internal/agent"
 	"holdfast/cmd/holdfast/internal/cmdline"
+	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
 	"holdfast/node/cluster"
@@ -28,11 +28,14 @@ func recoverCommand() *cli.Command {
 			"run the command on each member and decline the prompt. See docs/disaster.md.",
 		Flags: append([]cli.Flag{
 			&cli.StringFlag{
-				Name: "data-dir", Value: agent.DefaultDataDir, Usage: "data `DIRECTORY` of the stopped member", Local: true,
-				Sources: agent.EnvSources("data-dir"),
+				Name:    "data-dir",
+				Value:   daemoncmd.DefaultDataDir,
+				Usage:   "data `DIRECTORY` of the stopped member",
+				Local:   true,
+				Sources: daemoncmd.EnvSources("data-dir"),
 			},
 			&cli.BoolFlag{Name: "yes", Aliases: []string{"y"}, Usage: "skip the confirmation prompt", Local: true},
-		}, agent.PeerFlags()...),
+		}, daemoncmd.PeerFlags()...),
 		Action: recoverMember,
 	}
 }
@@ -44,14 +47,14 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	if _, err := cmdline.CheckEnvironment(cmd, cmd.Flags); err != nil {
 		return err
 	}
-	network, err := agent.PeerNetwork(cmd)
+	network, err := daemoncmd.PeerNetwork(cmd)
 	if err != nil {
 		return err
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	dir := cmd.String("data-dir")
-	if named := agent.NamedDataDirs(); !cmd.IsSet("data-dir") && len(named) > 0 {
+	if named := daemoncmd.NamedDataDirs(); !cmd.IsSet("data-dir") && len(named) > 0 {
 		return program.Usage(cmd, "--data-dir is required, because the working directory contains %s",
 			strings.Join(named, ", "))
 	}

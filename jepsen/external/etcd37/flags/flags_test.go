@@ -25,7 +25,7 @@ import (
 	"holdfast/jepsen/external/etcd37"
 )
 
-const listFile = "../../../../cmd/holdfast/internal/agent/testdata/etcd-flags.txt"
+const listFile = "../../../../cmd/holdfast/internal/daemoncmd/testdata/etcd-flags.txt"
 
 var update = flag.Bool("update", false, "regenerate "+listFile)
 

@@ -1,6 +1,6 @@
 //go:build faults && unix
 
-package agent
+package daemoncmd
 
 import (
 	"fmt"
