@@ -29,6 +29,8 @@ type API struct {
 	// GRPC, if not nil, creates the server for the HTTP/2 connections of the client port. It is called when the first
 	// one arrives. Only one API may set it.
 	GRPC func(Limits) GRPCServer
+	// Agent, if not nil, proxies requests while the node is a client agent. Only one API may set it.
+	Agent Agent
 }
 
 // Handler serves a request. Neither argument is valid after it has returned.
@@ -44,7 +46,7 @@ type Route struct {
 	// Read is the permission for GET and HEAD, and Write the permission for all other methods.
 	Read, Write node.Permission
 	Serve       Handler
-	// Local lists the states in which a node serves the route without a member. In other states a client agent forwards
+	// Local lists the states in which a node serves the route without a member. In other states a client agent proxies
 	// the request to a member, and a server responds with 503.
 	Local node.State
 	// Error sends an error in the route's format. The default is [SendText].
@@ -53,8 +55,8 @@ type Route struct {
 	// NeedsReady reports whether a request waits for the member to catch up before it is authorized; see
 	// [Request.AwaitReady]. It is not called for public or per-key requests.
 	NeedsReady func(*fasthttp.RequestCtx) bool
-	// Forward replaces [Request.Forward] on a client agent.
-	Forward Handler
+	// IsWatch reports whether a request starts a watch, whose response a client agent streams without a timeout.
+	IsWatch func(*Request) bool
 	// Slow reports whether a request may run indefinitely. Such requests have no timeout and are canceled when the
 	// client disconnects.
 	Slow func(*fasthttp.RequestCtx) bool
@@ -109,10 +111,13 @@ func (s *Server) Mount(apis ...*API) {
 		if api.GRPC != nil {
 			s.grpc.newServer = api.GRPC
 		}
+		if api.Agent != nil {
+			s.agent = api.Agent
+		}
 	}
 }
 
-// serveDisabled replaces the handler of a disabled route. Without a route, a client agent would forward the request.
+// serveDisabled replaces the handler of a disabled route. Without a route, a client agent would proxy the request.
 func serveDisabled(ctx *fasthttp.RequestCtx, _ *Request) {
 	Error(ctx, fasthttp.StatusNotFound, "404 this API is turned off in the node's configuration")
 }

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/logs"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Rate limits for logging denied requests, so that an unauthenticated client cannot fill the disk or crowd out entries
@@ -62,7 +62,7 @@ func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
 	r.denied = r.denied || status == fasthttp.StatusUnauthorized ||
 		manages && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
 	// If this node did not authorize the request, a failure does not show whether the caller was permitted.
-	authorized := r.access != nil || status < fasthttp.StatusMultipleChoices && !(r.forwarded && ctx.Hijacked())
+	authorized := r.access != nil || status < fasthttp.StatusMultipleChoices && !(r.proxied && ctx.Hijacked())
 	if r.denied || manages && authorized {
 		a.add(newAuditLine(ctx, r))
 	}

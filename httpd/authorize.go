@@ -3,18 +3,17 @@ package httpd
 import (
 	"errors"
 
-	"github.com/valyala/fasthttp"
-
-	"holdfast/httpd/proxy"
 	"holdfast/node"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 // authorize checks the permission for a route that is not public. Key operations are authorized by package node
 // instead, against the state that serves them.
 func (r *Request) authorize(need node.Permission) (err error) {
-	if upstream := r.server.node.Upstream(); upstream != nil {
-		return r.server.forwarder.authorize(r, need, upstream)
+	if r.server.node.State() == node.ClientAgent {
+		return r.server.agent.Authorize(r.Caller(), need)
 	}
 	r.access, err = r.server.node.Authorize(r.Caller(), need)
 	return err
@@ -48,9 +47,9 @@ func (r *Request) Deny(ctx *fasthttp.RequestCtx, err error) {
 		api.Deny(ctx, r, fasthttp.StatusForbidden)
 	case unknown && api.DeniesUnknown:
 		api.Deny(ctx, r, fasthttp.StatusServiceUnavailable)
-	case unknown && proxy.IsProxied(r.Header):
-		proxy.Reject(ctx, err.Error()) // the sender tries another member
+	case unknown && r.fromAgent():
+		rejectProxied(ctx, err)
 	default:
-		r.unavailable(ctx, err.Error())
+		r.Unavailable(ctx, err.Error())
 	}
 }

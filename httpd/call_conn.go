@@ -76,7 +76,7 @@ func (c *CallConn) Caller() node.Caller {
 // DialMember opens an HTTP/2 connection on which a client agent proxies the calls of c. Partially received responses
 // count against c's memory.
 func (c *CallConn) DialMember(ctx context.Context, url string) (net.Conn, error) {
-	conn, err := c.server.networks.Dial(ctx, url)
+	conn, err := c.server.DialMember(ctx, url)
 	if err != nil {
 		return nil, err
 	}

@@ -10,9 +10,9 @@ import (
 
 var errClientGone = errors.New("the client closed the connection, or this member is shutting down")
 
-// whileConnected returns a context for a long-running request. It is canceled when the client disconnects or sends more
+// WhileConnected returns a context for a long-running request. It is canceled when the client disconnects or sends more
 // than maxPipelined, or when the server shuts down. stop must be called before fasthttp reads the next request.
-func whileConnected(ctx *fasthttp.RequestCtx) (work context.Context, stop func()) {
+func (r *Request) WhileConnected(ctx *fasthttp.RequestCtx) (work context.Context, stop func()) {
 	work, cancel := context.WithCancelCause(context.Background())
 	c, ok := ctx.Conn().(*fasthttpConn)
 	if !ok {

@@ -23,8 +23,8 @@ type longRequest struct {
 // request for those routes.
 func longRequests(paths ...string) (mount func(*Server), began <-chan longRequest) {
 	running := make(chan longRequest, 1)
-	serve := func(ctx *fasthttp.RequestCtx, _ *Request) {
-		work, stop := whileConnected(ctx)
+	serve := func(ctx *fasthttp.RequestCtx, r *Request) {
+		work, stop := r.WhileConnected(ctx)
 		defer stop()
 		end := make(chan struct{})
 		running <- longRequest{Context: work, end: end}

@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Methods are the method labels of the request counters. The last label covers all other methods and requests that
@@ -42,7 +42,7 @@ type Stats struct {
 	// ClientMemory is the size in bytes of large requests and responses. Its Rejected field counts connections closed
 	// because of the limit.
 	ClientMemory node.Gauge
-	// Proxied is the number of requests that are currently proxied to other members.
+	// Proxied is the number of requests that a client agent is proxying to members.
 	Proxied node.Gauge
 }
 
@@ -51,7 +51,9 @@ func (s *Server) Stats() Stats {
 	out := Stats{
 		Client:       PortStats{Requests: s.requests.load(), ConnsLimit: s.limits.MaxConns},
 		Ops:          PortStats{Requests: s.opsRequests.load(), ConnsLimit: MaxOpsConns},
-		ClientMemory: s.clientMemory.load(), Proxied: s.forwarder.load(), Stats: s.node.Stats(),
+		ClientMemory: s.clientMemory.load(),
+		Proxied:      node.Gauge{Now: uint64(s.agent.Inflight()), Limit: uint64(s.limits.MaxConns)},
+		Stats:        s.node.Stats(),
 	}
 	for i := range s.latency {
 		out.Latency[i] = s.latency[i].Read()

@@ -32,9 +32,8 @@ type trio struct {
 	members       [4]*one // the first is members[1]
 	snapshotBytes uint64  // replica.Config.SnapshotBytes of members that start later
 	agent         *Server // a client agent, if there is one
-	// prepare modifies the server of each member, and prepareAgent that of the client agent, before it accepts
-	// connections.
-	prepare, prepareAgent []func(*Server)
+	// prepare modifies the server of each member before it accepts connections.
+	prepare []func(*Server)
 	// With these networks member i also serves TLS, at server:i.
 	tlsServer, tlsClients transport.Network
 }

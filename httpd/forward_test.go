@@ -3,6 +3,7 @@ package httpd
 import (
 	"bufio"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -17,7 +18,6 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/httpd/proxy"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/transport"
@@ -103,7 +103,7 @@ func (c *trio) clientAgent(servers ...int) *directory {
 	d.set(servers...)
 	ln, err := host.Listen("h4:2379")
 	require.NoError(c.t, err)
-	s := newServer(a, Config{Network: host}, c.prepareAgent...)
+	s := newServer(a, Config{Network: host})
 	served := make(chan error, 1)
 	c.agent = s
 	go func() { served <- s.Serve(ln) }()
@@ -160,7 +160,7 @@ func TestClientAgentPassesOn(t *testing.T) {
 		assert.Equal(t, row.status, resp.StatusCode, row.method+" "+row.target)
 	}
 	// A server may have the address of this client agent. It must not ask itself for ever.
-	resp, _ := c.ask(4, "GET", "/v1/agent/members", "", proxy.MarkHeader+": "+proxy.AgentSender)
+	resp, _ := c.ask(4, "GET", "/v1/agent/members", "", HeaderProxied+": agent")
 	assert.Equal(t, 503, resp.StatusCode)
 	c.stop(1)
 	resp, _ = c.ask(4, "PUT", "/v2/keys/b", "value=1")
@@ -258,7 +258,7 @@ func TestClientAgentIsReadyThroughSlowServer(t *testing.T) {
 	c := newTrio(t, withServers(func(s *Server) {
 		handle := s.http.Handler
 		s.http.Handler = func(ctx *fasthttp.RequestCtx) {
-			if string(ctx.Path()) == healthProbe {
+			if string(ctx.Path()) == "/health" {
 				time.Sleep(node.ProbeTimeout * 3 / 2)
 			}
 			handle(ctx)
@@ -274,7 +274,7 @@ func TestClientAgentIsReadyThroughSlowServer(t *testing.T) {
 	}, answerTimeout, time.Millisecond)
 }
 
-// A watch through a client agent goes on at another server when its own is gone, and ends with the client.
+// A watch through a client agent ends with its client or its member. The client can then resume it.
 func TestClientAgentWatches(t *testing.T) {
 	c := newTrio(t)
 	d := c.clientAgent(1)
@@ -302,12 +302,34 @@ func TestClientAgentWatches(t *testing.T) {
 		resp, _ := c.ask(4, "PUT", "/v2/keys/"+key, "value=1")
 		require.Equal(t, 201, resp.StatusCode)
 	}
-	line, err = body.ReadString('\n')
-	require.NoError(t, err)
-	require.Contains(t, line, `"/s/2"`, "each event comes once")
-	rest, err := io.ReadAll(once)
-	require.NoError(t, err)
-	require.Contains(t, string(rest), `"key":"/p"`)
+	for _, ended := range []io.Reader{body, once} {
+		rest, err := io.ReadAll(ended)
+		require.NoError(t, err)
+		require.Empty(t, rest)
+	}
+	var event struct {
+		Node struct{ ModifiedIndex uint64 }
+	}
+	require.NoError(t, json.Unmarshal([]byte(line), &event))
+	_, line = stream.ask("GET", fmt.Sprint("/v2/keys/s?wait=true&recursive=true&waitIndex=", event.Node.ModifiedIndex+1), "")
+	require.Contains(t, line, `"/s/2"`)
+}
+
+// A snapshot can be downloaded and restored through a client agent, and the member's errors reach the client.
+func TestClientAgentStreamsSnapshots(t *testing.T) {
+	c := newTrio(t)
+	c.clientAgent(1, 2, 3)
+	c.ask(4, "PUT", "/v2/keys/a", "value=old")
+	_, archive := c.ask(4, "GET", snapshotPath, "")
+	c.ask(4, "PUT", "/v2/keys/a", "value=new")
+	resp, body := c.ask(4, "PUT", snapshotPath, archive)
+	require.Equal(t, 200, resp.StatusCode, body)
+	_, body = c.ask(4, "GET", "/v2/keys/a?quorum=true", "")
+	assert.Contains(t, body, `"value":"old"`)
+
+	c.secure()
+	resp, body = c.ask(4, "PUT", snapshotPath, strings.Repeat("x", 1<<20))
+	assert.Equal(t, 403, resp.StatusCode, body)
 }
 
 // A server answers requests for backups only when they are made. A client agent waits for that, whatever time it gives
@@ -315,16 +337,6 @@ func TestClientAgentWatches(t *testing.T) {
 func TestClientAgentWaitsForBackups(t *testing.T) {
 	mount, began := longRequests("/api/v1/backup", "/db/v1/restore", "/api/v1/backups")
 	c := newTrio(t, withServers(mount))
-	c.prepareAgent = append(c.prepareAgent, func(s *Server) {
-		impatient := proxy.New(proxy.Config{
-			Networks:              s.forwarder.networks,
-			MaxRequests:           1,
-			MaxPerOrigin:          1,
-			PieceTimeout:          answerTimeout,
-			ResponseHeaderTimeout: -time.Second,
-		})
-		s.forwarder.client = func() *proxy.Client { return impatient }
-	})
 	c.clientAgent(1)
 	for _, target := range [][]string{{"POST", "/api/v1/backup"}, {"POST", "/db/v1/restore"}, {"GET", "/api/v1/backups"}} {
 		client := c.dial(4)
@@ -383,9 +395,9 @@ func TestClientAgentSkipsForeignServer(t *testing.T) {
 			}
 			c.start(1)
 			c.ready(1)
-			resp, _ := c.ask(1, "GET", "/version", "", proxy.MarkHeader+": "+proxy.AgentSender,
+			resp, _ := c.ask(1, "GET", "/version", "", HeaderProxied+": agent",
 				"X-Holdfast-Cluster: "+FormatIdentity(d.agent.FoundCluster()))
-			require.Equal(t, "refused", resp.Header.Get(proxy.MarkHeader))
+			require.Equal(t, "refused", resp.Header.Get(HeaderProxied))
 
 			require.Eventually(t, func() bool {
 				resp, _ := c.ask(4, "PUT", "/v2/keys/a", "value=1")

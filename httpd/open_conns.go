@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/httpd/proxy"
 	"holdfast/node"
 	"holdfast/node/logs"
+	"holdfast/transport"
 	"holdfast/transport/fair"
 
 	"github.com/valyala/fasthttp"
@@ -19,16 +19,16 @@ import (
 // connections tracks a server's open connections and watches, enforces the limits on them, and closes them at a
 // shutdown.
 type connections struct {
-	node             *node.Node
-	networks         proxy.Networks
-	certificateUsers bool
-	limits           Limits
-	deadlineSlack    time.Duration // limits.deadlineSlack(), computed once
-	log              *logs.Logger
-	clientMemory     *clientMemory
-	refusedConns     refusedConns
-	grpc             *grpcPort
-	audit            *audit // nil without an audit log
+	node                *node.Node
+	network, tlsNetwork transport.Network // see Config
+	certificateUsers    bool
+	limits              Limits
+	deadlineSlack       time.Duration // limits.deadlineSlack(), computed once
+	log                 *logs.Logger
+	clientMemory        *clientMemory
+	refusedConns        refusedConns
+	grpc                *grpcPort
+	audit               *audit // nil without an audit log
 
 	lastNumber         atomic.Uint64 // the most recently assigned serverConn.number
 	longPolls, streams atomic.Int64  // watches that wait for an event
@@ -50,7 +50,8 @@ func newConnections(n *node.Node, cfg *Config) *connections {
 	serving, stopServing := context.WithCancel(context.Background())
 	return &connections{
 		node:             n,
-		networks:         proxy.Networks{HTTP: cfg.Network, HTTPS: cfg.TLSNetwork},
+		network:          cfg.Network,
+		tlsNetwork:       cfg.TLSNetwork,
 		certificateUsers: cfg.CertificateUsers,
 		limits:           limits,
 		deadlineSlack:    limits.deadlineSlack(),

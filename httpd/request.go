@@ -6,7 +6,6 @@ import (
 	"net"
 	"sync"
 
-	"holdfast/httpd/proxy"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/transport"
@@ -33,7 +32,7 @@ type Request struct {
 	access    *kernel.Access // the permissions that a management request was checked against; nil if unknown
 	denied    bool
 	isCall    bool // see CallConn
-	forwarded bool // another member authorizes and serves the request
+	proxied   bool // a member authorizes and serves the request
 }
 
 var requests = sync.Pool{New: func() any { return new(Request) }}
@@ -139,8 +138,8 @@ func (r *Request) Access() *kernel.Access {
 // A request from a client agent is rejected instead, so that the agent tries another member. AwaitReady then returns
 // false, and the handler must return.
 func (r *Request) AwaitReady(ctx *fasthttp.RequestCtx) bool {
-	if proxy.IsProxied(r.Header) && !r.Member.Ready() {
-		proxy.Reject(ctx, node.ErrNotReady.Error())
+	if r.fromAgent() && !r.Member.Ready() {
+		rejectProxied(ctx, node.ErrNotReady)
 		return false
 	}
 	r.Member.AwaitReady(r.server.serving)
@@ -150,13 +149,22 @@ func (r *Request) AwaitReady(ctx *fasthttp.RequestCtx) bool {
 // Context returns the context for handling the request. It is canceled early only for requests selected by Route.Slow.
 // The handler must call stop before it returns, or when it closes the body that it has passed to Stream.
 func (r *Request) Context(ctx *fasthttp.RequestCtx) (work context.Context, stop func()) {
-	if !r.isSlow(ctx) {
+	if !r.IsSlow(ctx) {
 		return context.Background(), func() {}
 	}
-	return whileConnected(ctx)
+	return r.WhileConnected(ctx)
 }
 
-func (r *Request) isSlow(ctx *fasthttp.RequestCtx) bool {
+// IsWatch reports whether the request starts a watch; see Route.IsWatch.
+func (r *Request) IsWatch() bool {
+	return r.Route != nil && r.Route.IsWatch != nil && r.Route.IsWatch(r)
+}
+
+// IsUpload reports whether the request's body must be read with [Request.Receive].
+func (r *Request) IsUpload() bool { return r.server.isUpload(r.Header) }
+
+// IsSlow reports whether the request may run indefinitely; see Route.Slow.
+func (r *Request) IsSlow(ctx *fasthttp.RequestCtx) bool {
 	return r.Route != nil && r.Route.Slow != nil && r.Route.Slow(ctx)
 }
 
@@ -169,8 +177,8 @@ func (r *Request) Upgrade(ctx *fasthttp.RequestCtx, serve func(net.Conn)) {
 	}, func() {})
 }
 
-// fail sends an error in the route's format.
-func (r *Request) fail(ctx *fasthttp.RequestCtx, status int, message string) {
+// Fail sends an error in the route's format.
+func (r *Request) Fail(ctx *fasthttp.RequestCtx, status int, message string) {
 	if r.Route != nil && r.Route.Error != nil {
 		r.Route.Error(ctx, status, message)
 	} else {
@@ -178,8 +186,9 @@ func (r *Request) fail(ctx *fasthttp.RequestCtx, status int, message string) {
 	}
 }
 
-func (r *Request) unavailable(ctx *fasthttp.RequestCtx, message string) {
-	r.fail(ctx, fasthttp.StatusServiceUnavailable, message)
+// Unavailable responds with status 503 in the route's format.
+func (r *Request) Unavailable(ctx *fasthttp.RequestCtx, message string) {
+	r.Fail(ctx, fasthttp.StatusServiceUnavailable, message)
 }
 
 // NewQueue returns a queue that runs expensive requests one at a time, in round-robin order among clients.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/httpd/proxy"
 	"holdfast/node"
 	"holdfast/transport"
 
@@ -26,16 +25,16 @@ func findRoute(routes []Route, path []byte) *Route {
 type routeResult uint8
 
 const (
-	uriInvalid    routeResult = iota
-	uriTooLong                // longer than MaxURIBytes
-	uriAsterisk               // "*", which fasthttp accepts for OPTIONS only
-	isOptions                 // OPTIONS of any path
-	hostRejected              // see BrowserPolicy.Hosts
-	forgedWrite               // see BrowserPolicy.Origins
-	foreignSender             // proxied by a node that checkSender rejects
-	pathNotClean              // the client is redirected to the clean path
-	notServed                 // see Config.HTTPOnlyPaths
-	routed                    // r.Route is the route, or nil if the path has none
+	uriInvalid   routeResult = iota
+	uriTooLong               // longer than MaxURIBytes
+	uriAsterisk              // "*", which fasthttp accepts for OPTIONS only
+	isOptions                // OPTIONS of any path
+	hostRejected             // see BrowserPolicy.Hosts
+	forgedWrite              // see BrowserPolicy.Origins
+	foreignAgent             // see Request.checkAgent
+	pathNotClean             // the client is redirected to the clean path
+	notServed                // see Config.HTTPOnlyPaths
+	routed                   // r.Route is the route, or nil if the path has none
 )
 
 // route parses the head of a request and finds its route. Every request on the client port passes through it in every
@@ -66,9 +65,12 @@ func (s *Server) route(r *Request) routeResult {
 	case s.browsers.isForgedWrite(h):
 		return forgedWrite
 	}
-	r.rejection = s.forwarder.checkSender(r)
-	if r.rejection != nil {
-		return foreignSender
+	if r.fromAgent() {
+		r.certified = "" // the certificate identifies the agent, not its client
+		r.rejection = r.checkAgent()
+		if r.rejection != nil {
+			return foreignAgent
+		}
 	}
 	if !isClean(r.Path) && !h.IsConnect() {
 		return pathNotClean
@@ -119,8 +121,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 		r.denied = true
 		Error(ctx, fasthttp.StatusForbidden,
 			"cross-origin request denied; to allow this web page, add its origin to --cors")
-	case foreignSender:
-		proxy.Reject(ctx, r.rejection.Error())
+	case foreignAgent:
+		rejectProxied(ctx, r.rejection)
 	case notServed:
 		NotFound(ctx)
 	case pathNotClean:
@@ -129,7 +131,7 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	s.audit.record(ctx, r)
 }
 
-// dispatch authorizes and serves a request, or forwards it to a member that does both.
+// dispatch authorizes and serves a request, or proxies it to a member that does both.
 func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 	route := r.Route
 	if r.Member == nil {
@@ -137,13 +139,10 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		switch state := s.node.State(); {
 		case route != nil && (route.Local&state != 0 || state == node.Joined && route.Local&node.Idle != 0):
 		case state != node.ClientAgent:
-			r.unavailable(ctx, s.node.UnavailableReason())
-			return
-		case route != nil && route.Forward != nil:
-			route.Forward(ctx, r)
+			r.Unavailable(ctx, s.node.UnavailableReason())
 			return
 		default:
-			r.Forward(ctx)
+			r.Proxy(ctx)
 			return
 		}
 	}
@@ -173,7 +172,7 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		return
 	}
 	route.Serve(ctx, r)
-	if !ctx.IsGet() && !ctx.IsHead() || r.forwarded { // writes are checked again when they are applied
+	if !ctx.IsGet() && !ctx.IsHead() || r.proxied { // writes are checked again when they are applied
 		return
 	}
 	if err := r.reauthorize(need); err != nil {

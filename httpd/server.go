@@ -1,18 +1,18 @@
 package httpd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
-	"holdfast/httpd/proxy"
 	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Limits holds the configurable limits. A zero field selects its default, such as DefaultMaxConns.
@@ -54,8 +54,8 @@ func (l Limits) deadlineSlack() time.Duration {
 
 // Config configures a server. All fields are optional.
 type Config struct {
-	// Network connects to the client URLs of members, and TLSNetwork to those that begin with https. A client agent
-	// needs them. A member uses them to proxy requests until it has caught up after its start.
+	// Network connects to the client URLs of members, and TLSNetwork to those that begin with https. Only a client
+	// agent needs them.
 	Network, TLSNetwork transport.Network
 	Limits              Limits
 	// CertificateUsers treats the common name in a client's certificate as a user name.
@@ -75,7 +75,7 @@ type Config struct {
 // Server serves a node's client port and operations port. Its methods are safe for concurrent use.
 type Server struct {
 	*connections
-	forwarder *forwarder
+	agent     Agent
 	http, ops *fasthttp.Server
 
 	apis                       []*API
@@ -92,10 +92,13 @@ type Server struct {
 // New returns a server for n, which need not have started yet. Call Mount to add routes, and then Serve.
 func New(n *node.Node, cfg Config) *Server {
 	s := &Server{
-		connections: newConnections(n, &cfg), browsers: cfg.Browsers, started: time.Now(),
-		disabledPaths: cfg.DisabledPaths, httpOnlyPaths: cfg.HTTPOnlyPaths,
+		connections:   newConnections(n, &cfg),
+		agent:         noAgent{},
+		browsers:      cfg.Browsers,
+		started:       time.Now(),
+		disabledPaths: cfg.DisabledPaths,
+		httpOnlyPaths: cfg.HTTPOnlyPaths,
 	}
-	s.forwarder = newForwarder(n, s.connections, s.networks)
 	if cfg.Audit != nil {
 		s.audit = &audit{to: cfg.Audit, log: cfg.Log}
 	}
@@ -109,6 +112,12 @@ func New(n *node.Node, cfg Config) *Server {
 	fasthttp.SetBodySizePoolLimit(maxKeptBody, MaxPooled)
 	return s
 }
+
+// Limits returns the server's limits, with defaults filled in.
+func (s *Server) Limits() Limits { return s.limits }
+
+// Serving returns a context that is canceled when the server begins to shut down.
+func (s *Server) Serving() context.Context { return s.serving }
 
 func (s *Server) newHTTP(handler fasthttp.RequestHandler, counts *requestCounts) *fasthttp.Server {
 	return &fasthttp.Server{
@@ -244,7 +253,7 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 		}()
 		// Set an error status, because an evicted connection may still be open and fasthttp would respond with 200 by
 		// default.
-		if ok && (!c.beginRequest() || !c.setOrigin(proxy.OriginOf(&ctx.Request.Header))) {
+		if ok && (!c.beginRequest() || !c.setOrigin(ctx.Request.Header.PeekCanonical(headerClient))) {
 			Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
 			ctx.SetConnectionClose()
 			return

@@ -137,10 +137,11 @@ func TestEvictedConnectionRejectsWrites(t *testing.T) {
 
 // Slow readers at a client agent do not block its other clients, and a server tells the agent's clients apart.
 func TestClientAgentServesOthers(t *testing.T) {
+	const slowReaders = 257
 	c := newTrio(t)
 	c.clientAgent(1)
 	c.ask(1, "PUT", "/v2/keys/large", "value="+strings.Repeat("v", 400<<10))
-	for range MaxProxied + 1 {
+	for range slowReaders {
 		slow := dialFrom(t, c.network, "attacker", "h4:2379")
 		slow.send(request("GET", "/v2/keys/large", "", "X-Holdfast-Client: client"))
 		require.Equal(t, 200, slow.head("GET").StatusCode)
@@ -150,7 +151,7 @@ func TestClientAgentServesOthers(t *testing.T) {
 	s := c.members[1].server
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	require.Equal(t, MaxProxied+1, s.clientPort.conns.Held(fair.Client{Host: "h4", Origin: "attacker"}))
+	require.Equal(t, slowReaders, s.clientPort.conns.Held(fair.Client{Host: "h4", Origin: "attacker"}))
 }
 
 // A client that fills the password queue through a proxy leaves room for the proxy's other clients.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 	"holdfast/transport/transporttest"
@@ -117,4 +118,12 @@ func TestClientAgentDoesNotDowngrade(t *testing.T) {
 	}
 	resp, _ := c.ask(4, "PUT", "/v2/keys/a?prevExist=false", "")
 	assert.Equal(t, 201, resp.StatusCode, "a clear-text request is forwarded")
+}
+
+func TestDialMemberRejectsUnusableURLs(t *testing.T) {
+	s := New(node.New(node.Config{}), Config{Network: transporttest.NewMemory().Host("agent")})
+	_, err := s.DialMember(t.Context(), "https://a:1")
+	assert.ErrorContains(t, err, "this node has no TLS certificates")
+	_, err = s.DialMember(t.Context(), "unix://a:1")
+	assert.ErrorContains(t, err, "not proxied to sockets")
 }

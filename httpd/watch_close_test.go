@@ -2,10 +2,8 @@ package httpd
 
 import (
 	"io"
-	"net"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -38,15 +36,4 @@ func TestLastWatchDoesNotReset(t *testing.T) {
 			"Connection: close"))
 		past.goesOnSending()
 	}
-}
-
-// A watch through a client agent closes the connection to its former server when it goes on at another.
-func TestPassedWatchClosesFormerConnection(t *testing.T) {
-	var w forwardedWatch
-	former, _ := net.Pipe()
-	next, _ := net.Pipe()
-	require.True(t, w.use(former, "n1"))
-	require.True(t, w.use(next, "n2"))
-	require.ErrorIs(t, former.SetDeadline(time.Time{}), io.ErrClosedPipe)
-	require.NoError(t, next.SetDeadline(time.Time{}))
 }

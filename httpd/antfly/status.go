@@ -1,14 +1,14 @@
 package antfly
 
 import (
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/backup"
 	"holdfast/node/health"
+
+	"github.com/valyala/fasthttp"
 )
 
 // status is the response to GET /status. The first four fields are Antfly's.
@@ -42,7 +42,7 @@ type member struct {
 func serveStatus(ctx *fasthttp.RequestCtx, r *httpd.Request, n *node.Node) {
 	switch fresh := ctx.QueryArgs().GetBool("fresh"); {
 	case fresh && n.State() == node.ClientAgent:
-		r.Forward(ctx)
+		r.Proxy(ctx)
 	case !ctx.IsGet():
 		methodNotAllowed(ctx, "GET")
 	case r.Member == nil:

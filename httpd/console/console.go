@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/transport/certs"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Config supplies data that is not available from the node or the server.
@@ -79,7 +79,7 @@ func (h *handler) serveRoot(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	case r.Member != nil:
 		httpd.NotFound(ctx)
 	case h.node.State() == node.ClientAgent:
-		r.Forward(ctx)
+		r.Proxy(ctx)
 	default:
 		httpd.SendText(ctx, fasthttp.StatusServiceUnavailable, h.node.UnavailableReason())
 	}

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/cluster"
+
+	"github.com/valyala/fasthttp"
 )
 
 // member is a node as Consul describes it.
@@ -167,7 +167,7 @@ func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name str
 	prune := ctx.QueryArgs().Has("prune")
 	isAgent := h.node.State() == node.ClientAgent
 	if isAgent {
-		r.Forward(ctx)
+		r.Proxy(ctx)
 		if ctx.Response.StatusCode() != fasthttp.StatusOK || !prune {
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"holdfast/httpd"
+	"holdfast/httpd/agent"
 	"holdfast/httpd/antfly"
 	"holdfast/httpd/consul"
 	"holdfast/httpd/etcdv2"
@@ -21,7 +22,16 @@ import (
 
 // Mount adds Holdfast's APIs, except for the web console, to a node's server.
 func Mount(s *httpd.Server, n *node.Node, cfg ops.Config, v3 etcdv3.Config) {
-	s.Mount(etcdv2.API(n), etcdv3.API(n, v3), consul.API(n), antfly.API(n), redis.API(n), ops.API(n, cfg), openapi.API())
+	s.Mount(
+		etcdv2.API(n),
+		etcdv3.API(n, v3),
+		consul.API(n),
+		antfly.API(n),
+		redis.API(n),
+		ops.API(n, cfg),
+		openapi.API(),
+		agent.API(n, s),
+	)
 }
 
 // Config configures Run. Node, Server and ClientPorts are required.

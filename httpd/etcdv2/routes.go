@@ -56,7 +56,7 @@ func API(n *node.Node) *httpd.API {
 				Write:     node.PerKey,
 				Serve:     h.serveKeys,
 				Error:     sendKeysFailure,
-				Forward:   forwardKeys,
+				IsWatch:   isWatch,
 				NextWatch: h.nextWatch,
 			},
 			{

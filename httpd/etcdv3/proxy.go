@@ -11,6 +11,9 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/node"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -19,10 +22,6 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
-
-	"holdfast/httpd"
-	"holdfast/httpd/proxy"
-	"holdfast/node"
 )
 
 // A client agent proxies each call to a member over gRPC. It does not decode messages, but carries them as the unknown
@@ -115,7 +114,7 @@ func (c *call) proxy() error {
 		return c.proxyTo(ctx, func(to grpc.ClientStream) { go forwardAll(requests, to) })
 	}
 	return unary(func(c *call, r *emptypb.Empty) error {
-		ctx, cancel := context.WithTimeoutCause(c.ctx, httpd.ForwardTimeout+time.Second, node.ErrTimeout)
+		ctx, cancel := context.WithTimeoutCause(c.ctx, httpd.ProxyTimeout+time.Second, node.ErrTimeout)
 		defer cancel()
 		if c.method.shape != single {
 			ctx, _ = c.lifetime()
@@ -160,13 +159,13 @@ func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error 
 	}
 	ctx = metadata.NewOutgoingContext(ctx, md)
 	for began := time.Now(); ctx.Err() == nil; time.Sleep(retryPause) {
-		urls, err := (&proxy.Request{OverTLS: c.caller.OverTLS}).Targets(members.ServerURLs())
+		urls, err := httpd.ProxyTargets(members.ServerURLs(), c.caller.OverTLS)
 		switch {
 		case err != nil:
 			return status.Error(codes.Unavailable, err.Error())
 		case len(urls) == 0:
 			return status.Error(codes.Unavailable, c.server.node.UnavailableReason())
-		case time.Since(began) > httpd.ForwardTimeout:
+		case time.Since(began) > httpd.ProxyTimeout:
 			return node.ErrNoLeader
 		}
 		for _, url := range urls {

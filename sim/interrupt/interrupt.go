@@ -26,7 +26,7 @@ func Folders() []string {
 		"node/cluster", "node/internal/datadir", "node/internal/formation",
 		"node/backup", "node/keystore", "wal", "wal/durable",
 		"transport", "transport/certs", "transport/fair", "transport/latency", "transport/peer", "transport/raftrpc",
-		"httpd", "httpd/proxy", "httpd/etcdv2",
+		"httpd", "httpd/agent", "httpd/etcdv2",
 		"node", "node/auth", "node/bootstrap", "node/schedule",
 	}
 }

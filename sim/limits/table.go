@@ -43,11 +43,10 @@ var ofServer = []Limit{
 	{Package: "httpd/etcdv2", Const: "lengthBytes", Low: 64, High: 2 << 10},
 	{Package: "httpd/etcdv2", Const: "maxBuffered", Low: 64, High: 4 << 10, Compared: []string{"flushIfLarge: w.limit"}},
 	{Package: "httpd", Const: "ChunkBytes", Low: 64, High: 4 << 10, Unreached: uncompared},
-	{Package: "httpd", Const: "MaxProxied", Low: 1, High: 8},
 	{Package: "node", Const: "MaxSnapshots", Type: "uint64", Low: 1, High: 2},
 	{Package: "httpd", Const: "maxPipelined", Low: 100, High: 2 << 10},
 	{Package: "httpd", Const: "pipelineBuffer", Low: 16, High: 512},
-	{Package: "httpd/proxy", Const: "maxIdle", Low: 1, High: 3},
+	{Package: "httpd/agent", Const: "maxIdleConns", Low: 1, High: 3, Unreached: uncompared},
 	{Package: "httpd", Const: "DefaultHeadTimeout", Type: "time.Duration", Low: second, High: 8 * second, Unreached: uncompared},
 	{Package: "httpd", Const: "DefaultBodyTimeout", Type: "time.Duration", Low: second, High: 8 * second, Unreached: uncompared},
 	{Package: "httpd", Const: "DefaultIdleTimeout", Type: "time.Duration", Low: second / 4, High: 8 * second, Unreached: uncompared},
@@ -55,7 +54,7 @@ var ofServer = []Limit{
 	// A slow member can need more than a second to send its full state, even to a fast client.
 	{Package: "httpd", Const: "LargeResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
 	{Package: "httpd", Const: "StreamedResponseTimeout", Type: "time.Duration", Low: 4 * second, High: 16 * second, Unreached: uncompared},
-	{Package: "httpd/proxy", Const: "idleTime", Type: "time.Duration", Low: second / 16, High: 4 * second, Unreached: uncompared},
+	{Package: "httpd/agent", Const: "idleConnTimeout", Type: "time.Duration", Low: second / 16, High: 4 * second, Unreached: uncompared},
 }
 
 // The password hashing cost affects only CPU time, so runs with users always use the minimum.

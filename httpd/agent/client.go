@@ -1,0 +1,295 @@
+package agent
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptrace"
+	"net/url"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/httpd"
+)
+
+var (
+	// errNoMember means that no member has accepted a request, so it may be sent again.
+	errNoMember = errors.New("no member is available: the request was not processed")
+	// errNoResponse means that a member may have received a request, but did not respond. Only a read may be sent again.
+	errNoResponse = errors.New("no response from the member that received the request")
+
+	errUnreachable = errors.New("the member is unreachable")
+	errTimeout     = errors.New("the member timed out")
+	errMemberGone  = errors.New("the member has failed")
+)
+
+const (
+	dialTimeout = time.Second
+	// responseTimeout limits the wait for a member's response headers. It allows for the member's request timeout.
+	responseTimeout = httpd.ProxyTimeout + time.Second
+	// maxIdleConns limits the idle connections to each member. Each is kept for idleConnTimeout, which is shorter than a
+	// member's idle timeout.
+	maxIdleConns    = 64
+	idleConnTimeout = 30 * time.Second
+	// slowCheckInterval and watchCheckInterval are how often a long-running request checks that its member is alive.
+	// Connections to a frozen member stay open, so only the member list reveals the failure.
+	slowCheckInterval  = 250 * time.Millisecond
+	watchCheckInterval = 5 * time.Second
+	// maxReasonBytes limits how much of a rejection's body is read.
+	maxReasonBytes = 256
+	// largeBodyBytes is the size from which a body is not kept in memory any longer than necessary.
+	largeBodyBytes = 64 << 10
+)
+
+// dialer connects to a member's client URL.
+type dialer interface {
+	DialMember(ctx context.Context, url string) (net.Conn, error)
+}
+
+// memberList reports the state of members, which are identified by their client URLs. See [node.Upstream].
+type memberList interface {
+	ServerURLs() []string
+	ServerRuns(url string) bool
+}
+
+// requestKind determines a request's timeouts.
+type requestKind uint8
+
+const (
+	ordinaryRequest requestKind = iota
+	slowRequest                 // the response may take indefinitely to begin
+	watchRequest                // the response begins promptly, but may pause indefinitely
+)
+
+// request is a request to a member.
+type request struct {
+	kind        requestKind
+	method, uri string
+	header      http.Header
+	body        []byte    // not retained
+	upload      io.Reader // replaces body; such a request can be sent only once
+	overTLS     bool      // the request must not be sent in clear text
+}
+
+func (r *request) isRead() bool { return r.method == http.MethodGet || r.method == http.MethodHead }
+
+// build returns the HTTP request for a member.
+func (r *request) build(ctx context.Context, member *url.URL) (*http.Request, error) {
+	// The transport may still read the body after the response has arrived, so it gets a copy.
+	body := r.upload
+	switch {
+	case len(r.body) >= largeBodyBytes:
+		body = &net.Buffers{bytes.Clone(r.body)} // unlike a bytes.Reader, it drops the data once it has been read
+	case len(r.body) > 0:
+		body = bytes.NewReader(bytes.Clone(r.body))
+	}
+	out, err := http.NewRequestWithContext(ctx, r.method, "", body)
+	if err != nil {
+		return nil, err
+	}
+	out.URL = &url.URL{Scheme: member.Scheme, Host: member.Host, Opaque: r.uri} // Opaque is sent verbatim
+	out.Host = "localhost"                                                      // every member accepts this name
+	out.Header = r.header
+	out.ContentLength = int64(len(r.body))
+	return out, nil
+}
+
+// client sends requests to members, and fails over between them. Its methods are safe for concurrent use.
+type client struct {
+	transport       *http.Transport
+	responseTimeout time.Duration
+	// stallTimeout limits the time to send a request, and each read of a response body.
+	stallTimeout time.Duration
+
+	mu     sync.Mutex
+	last   string          // the member that responded most recently, which is tried first
+	failed map[string]bool // members that were unreachable or timed out, which are tried last
+}
+
+func newClient(d dialer, stallTimeout time.Duration) *client {
+	dial := func(ctx context.Context, url string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		defer cancel()
+		conn, err := d.DialMember(ctx, url)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", errUnreachable, err)
+		}
+		return conn, nil
+	}
+	// The transport retries a write only if none of it was written, unless it has an idempotency key. Those headers are
+	// never proxied; see hopByHopHeaders.
+	transport := &http.Transport{
+		DialContext:         func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, "http://"+addr) },
+		DialTLSContext:      func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, "https://"+addr) },
+		DisableCompression:  true,
+		MaxIdleConnsPerHost: maxIdleConns,
+		IdleConnTimeout:     idleConnTimeout,
+	}
+	return &client{
+		transport:       transport,
+		responseTimeout: responseTimeout,
+		stallTimeout:    stallTimeout,
+		failed:          map[string]bool{},
+	}
+}
+
+// do sends a request to each member in turn until one accepts it, and returns the response and that member. The caller
+// must close the response body. The error is httpd.ErrClearText, or wraps errNoMember or, for a write, errNoResponse.
+func (c *client) do(ctx context.Context, members memberList, r *request) (_ *http.Response, member string, _ error) {
+	urls, err := httpd.ProxyTargets(members.ServerURLs(), r.overTLS)
+	if err != nil {
+		return nil, "", err
+	}
+	cause := errors.New("no members are known")
+	for _, member := range c.inOrder(urls) {
+		resp, err := c.send(ctx, members, member, r)
+		if err == nil {
+			return resp, member, nil
+		}
+		if errors.Is(err, errNoResponse) && !r.isRead() {
+			return nil, "", err
+		}
+		cause = err
+	}
+	return nil, "", fmt.Errorf("%w (%w)", errNoMember, cause)
+}
+
+// send sends a request to one member. Unless the error wraps errNoResponse, the request was not executed.
+func (c *client) send(ctx context.Context, members memberList, member string, r *request) (*http.Response, error) {
+	target, err := url.Parse(member)
+	if err != nil {
+		return nil, fmt.Errorf("client URL: %w", err)
+	}
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	kind := r.kind // the closures below outlive the call, and must not retain the request's body
+	timer := time.AfterFunc(c.stallTimeout, func() { cancel(errTimeout) })
+	if kind == slowRequest {
+		timer.Stop()
+	}
+	if kind != ordinaryRequest {
+		go func() { cancel(awaitFailure(ctx, members, member, kind)) }()
+	}
+
+	var connected atomic.Bool // once the request has a connection, the member may receive it
+	trace := &httptrace.ClientTrace{
+		GetConn: func(string) { connected.Store(false) }, // also called when the transport retries
+		GotConn: func(httptrace.GotConnInfo) { connected.Store(true) },
+		WroteRequest: func(httptrace.WroteRequestInfo) {
+			if kind != slowRequest {
+				timer.Reset(c.responseTimeout)
+			}
+		},
+	}
+	var resp *http.Response
+	out, err := r.build(httptrace.WithClientTrace(ctx, trace), target)
+	if err == nil {
+		resp, err = c.transport.RoundTrip(out)
+	}
+	timer.Stop()
+	if err != nil {
+		if errors.Is(err, errUnreachable) || errors.Is(context.Cause(ctx), errTimeout) {
+			c.markFailed(member)
+		}
+		cancel(nil)
+		if connected.Load() {
+			err = fmt.Errorf("%w (%w)", errNoResponse, err)
+		}
+		return nil, fmt.Errorf("proxy to %s: %w", member, err)
+	}
+
+	body := &responseBody{body: resp.Body, cancel: cancel, timer: timer, timeout: c.stallTimeout}
+	if kind == watchRequest && resp.StatusCode == http.StatusOK {
+		body.timeout = httpd.NoTimeout
+	}
+	resp.Body = body
+	if resp.Header.Get(httpd.HeaderProxied) != "" {
+		defer body.Close()
+		reason, _ := io.ReadAll(io.LimitReader(body, maxReasonBytes)) // a partial reason is good enough
+		return nil, fmt.Errorf("proxy to %s: %s", member, bytes.TrimSpace(reason))
+	}
+	c.markResponsive(member)
+	return resp, nil
+}
+
+// awaitFailure blocks until ctx is done or a long-running request should give up on its member. A watch also leaves a
+// member that is running but no longer preferred, for example because it is partitioned from the leader.
+func awaitFailure(ctx context.Context, members memberList, member string, kind requestKind) error {
+	interval := slowCheckInterval
+	if kind == watchRequest {
+		interval = watchCheckInterval
+	}
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-ticker.C:
+		}
+		if !members.ServerRuns(member) || kind == watchRequest && !slices.Contains(members.ServerURLs(), member) {
+			return errMemberGone
+		}
+	}
+}
+
+// inOrder sorts failed members last. Within each group, the member that responded most recently comes first.
+func (c *client) inOrder(members []string) []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	rank := func(member string) (n int) {
+		if c.failed[member] {
+			n = 2
+		}
+		if member != c.last {
+			n++
+		}
+		return n
+	}
+	members = slices.Clone(members)
+	slices.SortStableFunc(members, func(a, b string) int { return rank(a) - rank(b) })
+	return members
+}
+
+// markFailed is not called for rejections and closed connections, which a single bad request can cause.
+func (c *client) markFailed(member string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.failed[member] = true
+}
+
+func (c *client) markResponsive(member string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.last = member
+	delete(c.failed, member)
+}
+
+// responseBody aborts its request if a read takes longer than timeout.
+type responseBody struct {
+	body    io.ReadCloser
+	cancel  context.CancelCauseFunc
+	timer   *time.Timer // cancels the request
+	timeout time.Duration
+}
+
+// Read implements io.Reader.
+func (b *responseBody) Read(p []byte) (int, error) {
+	b.timer.Reset(b.timeout)
+	defer b.timer.Stop()
+	return b.body.Read(p)
+}
+
+// Close implements io.Closer.
+func (b *responseBody) Close() error {
+	defer b.cancel(nil)
+	return b.body.Close()
+}

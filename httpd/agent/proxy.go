@@ -1,0 +1,226 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"io"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast/httpd"
+	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
+)
+
+const (
+	// minRetryPause is the first pause before a request that no member has accepted is retried.
+	minRetryPause = 20 * time.Millisecond
+	// watchBufferBytes is the size of the buffer that a watch holds while it waits.
+	watchBufferBytes = 4 << 10
+)
+
+// Proxy implements httpd.Agent.
+func (a *agent) Proxy(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+	out := a.newRequest(r.Caller(), string(ctx.Method()), string(r.Header.RequestURI()))
+	copyRequestHeader(out.header, r.Header)
+	switch {
+	case r.IsUpload():
+		a.proxyUpload(ctx, r, out)
+		return
+	case r.IsWatch():
+		out.kind = watchRequest
+	case r.IsSlow(ctx):
+		out.kind = slowRequest
+		out.body = ctx.Request.Body()
+	default:
+		out.body = ctx.Request.Body()
+	}
+
+	x, err := a.begin(ctx, r, out.kind)
+	if err != nil {
+		r.Unavailable(ctx, err.Error())
+		return
+	}
+	// Retry until a member accepts the request, so that clients do not notice when a member stops.
+	for began := time.Now(); ; {
+		err := a.relay(ctx, r, out, x)
+		switch {
+		case err == nil:
+			return
+		case errors.Is(err, httpd.ErrClearText):
+			r.Unavailable(ctx, err.Error())
+		case !errors.Is(err, errNoMember):
+			r.Fail(ctx, fasthttp.StatusInternalServerError, node.ErrUnknown.Error())
+		case len(a.node.Upstream().ServerURLs()) == 0:
+			r.Unavailable(ctx, a.node.UnavailableReason())
+		case time.Since(began) >= httpd.ProxyTimeout || x.ctx.Err() != nil || a.server.Serving().Err() != nil:
+			r.Unavailable(ctx, node.ErrNoLeader.Error())
+		default:
+			// Back off so that waiting requests do not flood starting members.
+			time.Sleep(max(minRetryPause, time.Since(began)/16))
+			continue
+		}
+		x.release()
+		return
+	}
+}
+
+// exchange holds the resources of a proxied request until its response has been relayed, which may be after the handler
+// has returned.
+type exchange struct {
+	ctx      context.Context
+	cleanups []func()
+	once     sync.Once
+}
+
+// begin starts an exchange. The context of a long-running request is canceled when its client disconnects, and that of
+// a watch also when the server begins to shut down.
+func (a *agent) begin(ctx *fasthttp.RequestCtx, r *httpd.Request, kind requestKind) (*exchange, error) {
+	x := &exchange{ctx: a.ctx}
+	if kind != watchRequest {
+		select {
+		case a.slots <- struct{}{}:
+		case <-time.After(httpd.ProxyTimeout):
+			return nil, node.ErrBusy
+		}
+		x.onRelease(func() { <-a.slots })
+	}
+	if kind == ordinaryRequest {
+		return x, nil
+	}
+	parent := a.ctx
+	if kind == watchRequest {
+		parent = a.server.Serving()
+	}
+	work, cancel := context.WithCancel(parent)
+	connected, stop := r.WhileConnected(ctx)
+	context.AfterFunc(connected, cancel)
+	x.ctx = work
+	x.onRelease(stop)
+	return x, nil
+}
+
+func (x *exchange) onRelease(cleanup func()) { x.cleanups = append(x.cleanups, cleanup) }
+
+func (x *exchange) release() {
+	x.once.Do(func() {
+		for _, cleanup := range slices.Backward(x.cleanups) {
+			cleanup()
+		}
+	})
+}
+
+// Close implements io.Closer.
+func (x *exchange) Close() error {
+	x.release()
+	return nil
+}
+
+// relay tries each member once, and copies the response to the client. If it succeeds, it takes over the exchange.
+// Otherwise the client has received nothing.
+func (a *agent) relay(ctx *fasthttp.RequestCtx, r *httpd.Request, out *request, x *exchange) error {
+	resp, _, err := a.client.do(x.ctx, a.node.Upstream(), out)
+	if err != nil {
+		return err
+	}
+	body := resp.Body
+	x.onRelease(func() { _ = body.Close() })
+	switch {
+	case ctx.IsHead():
+		copyResponseHeader(&ctx.Response.Header, resp)
+		ctx.Response.SkipBody = true
+		ctx.Response.Header.SetContentLength(int(resp.ContentLength))
+		x.release()
+	case resp.ContentLength >= 0 && resp.ContentLength < largeBodyBytes:
+		content, err := io.ReadAll(body)
+		if err != nil && out.isRead() {
+			return errors.Join(errNoMember, err)
+		}
+		if err != nil {
+			return errors.Join(errNoResponse, err)
+		}
+		copyResponseHeader(&ctx.Response.Header, resp)
+		ctx.Response.SetBody(content)
+		x.release()
+	case out.kind == watchRequest && resp.StatusCode == http.StatusOK:
+		copyResponseHeader(&ctx.Response.Header, resp)
+		ctx.Response.ImmediateHeaderFlush = true
+		write := func(to io.Writer) error { return copyEvents(to, body) }
+		r.Stream(ctx, httpd.Body{Write: write, Closer: x, Timeout: httpd.NoTimeout})
+	default: // a streamed body does not count against the client memory limit
+		copyResponseHeader(&ctx.Response.Header, resp)
+		write := func(to io.Writer) error {
+			_, err := io.CopyBuffer(to, body, make([]byte, httpd.ChunkBytes))
+			return err
+		}
+		r.Stream(ctx, httpd.Body{Write: write, Closer: x})
+	}
+	return nil
+}
+
+// copyEvents copies the body of a watch, in which each event is one line. If the watch is interrupted between two
+// events, the response ends normally, as it does when a member shuts down.
+func copyEvents(to io.Writer, from io.Reader) error {
+	buffer := make([]byte, watchBufferBytes)
+	midEvent := false
+	for {
+		n, readErr := from.Read(buffer)
+		if n > 0 {
+			midEvent = buffer[n-1] != '\n'
+			if _, err := to.Write(buffer[:n]); err != nil {
+				return err
+			}
+		}
+		switch {
+		case readErr == nil:
+		case midEvent && !errors.Is(readErr, io.EOF):
+			return readErr
+		default:
+			return nil
+		}
+	}
+}
+
+// hopByHopHeaders apply to only one connection, and are not proxied in either direction.
+var hopByHopHeaders = []string{
+	fasthttp.HeaderConnection, fasthttp.HeaderKeepAlive, fasthttp.HeaderProxyConnection, fasthttp.HeaderTE,
+	fasthttp.HeaderTrailer, fasthttp.HeaderTransferEncoding, fasthttp.HeaderUpgrade, fasthttp.HeaderExpect,
+	fasthttp.HeaderContentLength, httpd.HeaderProxied, httpd.HeaderCluster, httpd.HeaderClient,
+	// Only the node that a browser connects to checks the host and the origin.
+	fasthttp.HeaderHost, fasthttp.HeaderOrigin, "Sec-Fetch-Site", fasthttp.HeaderVary,
+	fasthttp.HeaderAccessControlAllowOrigin, fasthttp.HeaderAccessControlAllowHeaders,
+	fasthttp.HeaderAccessControlAllowMethods,
+	// These would allow net/http to send a write twice.
+	"Idempotency-Key", "X-Idempotency-Key",
+}
+
+func isHopByHop(name string) bool {
+	return slices.ContainsFunc(hopByHopHeaders, func(h string) bool { return strings.EqualFold(h, name) })
+}
+
+func copyRequestHeader(to http.Header, from *fasthttp.RequestHeader) {
+	for name, value := range from.All() {
+		if !isHopByHop(string(name)) {
+			to.Add(string(name), string(value))
+		}
+	}
+}
+
+// copyResponseHeader copies the status and the headers of a member's response.
+func copyResponseHeader(to *fasthttp.ResponseHeader, from *http.Response) {
+	to.SetStatusCode(from.StatusCode)
+	for _, name := range slices.Sorted(maps.Keys(from.Header)) { // sorted, to keep simulations deterministic
+		if isHopByHop(name) || name == fasthttp.HeaderDate {
+			continue
+		}
+		to.Del(name)
+		for _, value := range from.Header[name] {
+			to.Add(name, value)
+		}
+	}
+}
