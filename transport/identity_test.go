@@ -137,7 +137,7 @@ func TestIncompatiblePeer(t *testing.T) {
 		c := dialRaw(t, m, old...)
 		response, err := readPreamble(c)
 		require.NoError(t, err)
-		require.EqualValues(t, refused, response.proto)
+		require.EqualValues(t, statusForeign, response.proto)
 		require.NoError(t, c.Close())
 		require.ErrorContains(t, <-reported, "the peer uses protocol version 2, and this build uses 4")
 		require.Equal(t, MuxStats{Accepted: 1, ClosedBadPreamble: 1}, mux.Stats())

@@ -19,7 +19,7 @@ type Mux struct {
 	mu        sync.Mutex
 	closed    bool
 	identity  ClusterIdentity
-	rejection func(peer net.Addr, cause error)
+	onReject  func(peer net.Addr, cause error)
 	listeners [protoEnd]*muxListener
 	pending   fair.Shares[*pendingConn]
 	stats     MuxStats
@@ -40,10 +40,10 @@ type MuxStats struct {
 // NewMux starts a mux that takes ownership of the given listeners. It sends the identity self to peers.
 func NewMux(l net.Listener, self ClusterIdentity, more ...net.Listener) *Mux {
 	m := &Mux{
-		ls:        append([]net.Listener{l}, more...),
-		done:      make(chan struct{}),
-		identity:  self,
-		rejection: func(net.Addr, error) {},
+		ls:       append([]net.Listener{l}, more...),
+		done:     make(chan struct{}),
+		identity: self,
+		onReject: func(net.Addr, error) {},
 	}
 	for _, l := range m.ls {
 		m.wg.Go(func() { m.acceptLoop(l) })
@@ -90,7 +90,7 @@ func (m *Mux) SetIdentity(self ClusterIdentity) {
 func (m *Mux) OnReject(f func(peer net.Addr, cause error)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.rejection = f
+	m.onReject = f
 }
 
 // Peer returns the identity sent by the peer of c, or the zero identity if c was not accepted by a Mux.
@@ -225,7 +225,7 @@ func (m *Mux) route(c net.Conn, e *pendingConn) {
 
 	m.mu.Lock()
 	evicted := !m.pending.Remove(e.share)
-	passed, rejection := false, m.rejection
+	passed, rejection := false, m.onReject
 	switch {
 	case evicted || m.closed:
 	case errors.Is(err, ErrForeign):
@@ -262,20 +262,20 @@ func (m *Mux) handshake(c net.Conn) (preamble, error) {
 	}
 	p, err := readPreamble(c)
 	if errors.Is(err, errPeerVersion) {
-		sendFinalResponse(c, appendPreamble(nil, refused, ClusterIdentity{})) // so that the peer can report both versions
+		sendFinalResponse(c, appendPreamble(nil, statusForeign, ClusterIdentity{})) // so that the peer can report both versions
 	}
 	if err != nil {
 		return p, err
 	}
 	if IsAgent(c) && p.proto != ProtoGossip && p.proto != ProtoNode {
-		sendFinalResponse(c, appendPreamble(nil, onlyMembers, ClusterIdentity{}))
+		sendFinalResponse(c, appendPreamble(nil, statusMembersOnly, ClusterIdentity{}))
 		return p, ErrAgentCertificate
 	}
 	self := m.Identity()
 	foreign := self.Check(p.peer, p.proto)
-	verdict := Proto(served)
+	verdict := Proto(statusAccepted)
 	if foreign != nil {
-		verdict = refused
+		verdict = statusForeign
 	}
 	if _, err := c.Write(appendPreamble(nil, verdict, self)); err != nil {
 		return p, errors.Join(foreign, err)

@@ -51,23 +51,23 @@ const (
 	preambleVersion = 4
 
 	// Status codes, which replace the protocol in a response.
-	served        = 0
-	refused       = 1
-	needsTLS      = 2
-	needsSecret   = 3
-	withoutSecret = 4
-	otherSecret   = 5
-	relayed       = 6
-	withoutTLS    = 7
-	onlyMembers   = 8
+	statusAccepted      = 0
+	statusForeign       = 1
+	statusNeedsTLS      = 2
+	statusNeedsSecret   = 3
+	statusWithoutSecret = 4
+	statusOtherSecret   = 5
+	statusRelayed       = 6
+	statusWithoutTLS    = 7
+	statusMembersOnly   = 8
 )
 
 // rejections maps status codes to errors. It covers the rejections that are sent before the cluster identity is
 // checked.
 var rejections = map[Proto]error{
-	needsTLS: ErrNeedsTLS, withoutTLS: ErrWithoutTLS,
-	needsSecret: ErrNeedsSecret, withoutSecret: ErrWithoutSecret, otherSecret: ErrOtherSecret, relayed: ErrRelayed,
-	onlyMembers: ErrAgentCertificate,
+	statusNeedsTLS: ErrNeedsTLS, statusWithoutTLS: ErrWithoutTLS,
+	statusNeedsSecret: ErrNeedsSecret, statusWithoutSecret: ErrWithoutSecret, statusOtherSecret: ErrOtherSecret, statusRelayed: ErrRelayed,
+	statusMembersOnly: ErrAgentCertificate,
 }
 
 // rejectionOf returns the error for the rejection that starts with head, or nil if head is not a rejection. head must
@@ -179,9 +179,9 @@ func readPreambleResponse(c net.Conn, self ClusterIdentity) (ClusterIdentity, er
 		return ClusterIdentity{}, err
 	case rejections[response.proto] != nil:
 		return ClusterIdentity{}, rejections[response.proto]
-	case response.proto != served && response.proto != refused:
+	case response.proto != statusAccepted && response.proto != statusForeign:
 		return ClusterIdentity{}, fmt.Errorf("unexpected response %d: %w", response.proto, ErrPreamble)
-	case response.proto == refused:
+	case response.proto == statusForeign:
 		return response.peer, self.foreignError(response.peer)
 	}
 	return response.peer, nil

@@ -23,10 +23,10 @@ var (
 
 func init() {
 	networks["secret"] = func() (Network, string) {
-		return shaking{Network: withKeys(transporttest.NewMemory().Host("n1"), keyA)}, "n1:0"
+		return handshakingNetwork{Network: withKeys(transporttest.NewMemory().Host("n1"), keyA)}, "n1:0"
 	}
 	networks["secret over tls"] = func() (Network, string) {
-		return shaking{Network: withKeys(secured(transporttest.NewMemory().Host("n1")), keyA)}, "n1:0"
+		return handshakingNetwork{Network: withKeys(secured(transporttest.NewMemory().Host("n1")), keyA)}, "n1:0"
 	}
 }
 
@@ -188,7 +188,7 @@ func TestSecretRejectsRelay(t *testing.T) {
 			passed := make(chan struct{})
 			go func() {
 				defer close(passed)
-				passOn(t.Context(), l, row.over(theirs.Host("n3")))
+				relay(t.Context(), l, row.over(theirs.Host("n3")))
 			}()
 			c, err := withKeys(row.over(ours.Host("n2")), keyA).Dial(t.Context(), row.address)
 			require.ErrorIs(t, err, row.want)
@@ -211,8 +211,8 @@ func selfSigned(nw Network) Network {
 	return TLS(nw, TLSConfig{Server: store.Server, Client: store.Client})
 }
 
-// passOn relays the next connection on l to n1.
-func passOn(ctx context.Context, l net.Listener, to Network) {
+// relay relays the next connection on l to n1.
+func relay(ctx context.Context, l net.Listener, to Network) {
 	from, err := l.Accept()
 	if err != nil {
 		return
@@ -282,7 +282,7 @@ func TestRejectionWaitsForPeer(t *testing.T) {
 		c := dialRaw(t, m, old...)
 		response, err := readPreamble(c)
 		require.NoError(t, err)
-		require.EqualValues(t, refused, response.proto)
+		require.EqualValues(t, statusForeign, response.proto)
 		synctest.Wait()
 		require.Zero(t, port.Stats().ClosedBadPreamble)
 		require.NoError(t, c.Close())

@@ -34,7 +34,7 @@ type TLSConfig struct {
 //
 // Dial returns after the handshake. An accepted connection performs its handshake during the first Read, so that a
 // stalled client does not block others. Write fails until then.
-func TLS(nw Network, cfg TLSConfig) Network { return &tlsNetwork{under: nw, cfg: cfg} }
+func TLS(nw Network, cfg TLSConfig) Network { return &tlsNetwork{base: nw, cfg: cfg} }
 
 // WithServerName returns a copy of ctx that makes a [TLS] network verify the server's certificate against name instead
 // of the dialed host. Use it when dialing an IP address that was resolved from name.
@@ -45,15 +45,15 @@ func WithServerName(ctx context.Context, name string) context.Context {
 type serverNameKey struct{}
 
 type tlsNetwork struct {
-	under Network
-	cfg   TLSConfig
+	base Network
+	cfg  TLSConfig
 }
 
 func (n *tlsNetwork) Listen(addr string) (net.Listener, error) {
 	if n.cfg.Server == nil {
 		return nil, fmt.Errorf("transport: listen on %s: %w", addr, errNoCertificate)
 	}
-	l, err := n.under.Listen(addr)
+	l, err := n.base.Listen(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +64,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if n.cfg.Client == nil {
 		return nil, fmt.Errorf("transport: dial %s: %w", addr, errNoCertificate)
 	}
-	c, err := n.under.Dial(ctx, addr)
+	c, err := n.base.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +91,7 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if n.cfg.Plain != nil {
 		n.cfg.Plain(addr, err)
 	}
-	return n.under.Dial(ctx, addr)
+	return n.base.Dial(ctx, addr)
 }
 
 type tlsListener struct {

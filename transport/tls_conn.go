@@ -158,7 +158,7 @@ func (c *tlsConn) reject(cause error) {
 			response = []byte(plainHTTP)
 		case strings.HasPrefix(first, preambleMagic):
 			cause = errPlainMember
-			response = appendPreamble(nil, needsTLS, ClusterIdentity{})
+			response = appendPreamble(nil, statusNeedsTLS, ClusterIdentity{})
 		}
 	}
 	ended := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // typical of TCP health checks

@@ -21,7 +21,7 @@ import (
 
 func init() {
 	networks["tls"] = func() (Network, string) {
-		return shaking{Network: secured(transporttest.NewMemory().Host("n1"))}, "n1:0"
+		return handshakingNetwork{Network: secured(transporttest.NewMemory().Host("n1"))}, "n1:0"
 	}
 }
 
@@ -50,17 +50,17 @@ func secured(nw Network) Network {
 	return TLS(nw, TLSConfig{Server: func() *tls.Config { return server }, Client: func() *tls.Config { return client }})
 }
 
-// shaking is a network whose Accept performs the handshake, like a server's first Read.
-type shaking struct{ Network }
+// handshakingNetwork is a network whose Accept performs the handshake, like a server's first Read.
+type handshakingNetwork struct{ Network }
 
-func (s shaking) Listen(addr string) (net.Listener, error) {
+func (s handshakingNetwork) Listen(addr string) (net.Listener, error) {
 	l, err := s.Network.Listen(addr)
-	return shakingListener{Listener: l}, err
+	return handshakingListener{Listener: l}, err
 }
 
-type shakingListener struct{ net.Listener }
+type handshakingListener struct{ net.Listener }
 
-func (l shakingListener) Accept() (net.Conn, error) {
+func (l handshakingListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err == nil {
 		_, err = c.Read(nil)
@@ -70,7 +70,7 @@ func (l shakingListener) Accept() (net.Conn, error) {
 
 // TryWrite to a stalled peer writes what fits without blocking, and the next write continues from there.
 func TestTLSSlowReader(t *testing.T) {
-	nw := shaking{Network: secured(transporttest.NewMemory().Host("n1"))}
+	nw := handshakingNetwork{Network: secured(transporttest.NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
 	defer l.Close()
@@ -119,7 +119,7 @@ func TestTLSControlResponsesDoNotBlock(t *testing.T) {
 
 // PeerName returns the verified certificate's name after the handshake, and "" without TLS.
 func TestPeerName(t *testing.T) {
-	nw := shaking{Network: secured(transporttest.NewMemory().Host("n1"))}
+	nw := handshakingNetwork{Network: secured(transporttest.NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
 	defer l.Close()
@@ -162,7 +162,7 @@ func TestCertificateKinds(t *testing.T) {
 		})
 		require.Equal(t, kind == certs.Agent, err != nil, "%s as the target of a forwarded request", kind)
 		for _, peerPort := range []bool{false, true} {
-			nw := shaking{
+			nw := handshakingNetwork{
 				Network: TLS(transporttest.NewMemory().Host("n1"), TLSConfig{
 					Server:   store.Server,
 					Client:   store.Client,

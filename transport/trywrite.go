@@ -14,19 +14,19 @@ type nonblockingConn interface {
 // TryWriter writes to a connection without blocking. It lets one goroutine send an event to thousands of clients, so
 // that only slow clients need their own goroutine.
 type TryWriter struct {
-	own nonblockingConn
-	raw syscall.RawConn
-	try func(fd uintptr) bool // cached to avoid allocating a closure per call
-	p   []byte
-	n   int
-	err error
+	conn nonblockingConn
+	raw  syscall.RawConn
+	try  func(fd uintptr) bool // cached to avoid allocating a closure per call
+	p    []byte
+	n    int
+	err  error
 }
 
 // NewTryWriter returns a TryWriter for a connection of any type.
 func NewTryWriter(c net.Conn) *TryWriter {
 	w := new(TryWriter)
 	if own, ok := c.(nonblockingConn); ok {
-		w.own = own
+		w.conn = own
 	} else if s, ok := c.(syscall.Conn); ok {
 		// If the connection is closed already, the first write returns an error.
 		w.raw, _ = s.SyscallConn()
@@ -40,8 +40,8 @@ func NewTryWriter(c net.Conn) *TryWriter {
 // the connection's Write.
 func (w *TryWriter) TryWrite(p []byte) (n int, err error) {
 	switch {
-	case w.own != nil:
-		return w.own.WriteNonblocking(p)
+	case w.conn != nil:
+		return w.conn.WriteNonblocking(p)
 	case w.raw == nil:
 		return 0, nil
 	}

@@ -48,7 +48,7 @@ func (l *Log) store(entries []*raft.Log) error {
 		}
 	}
 	l.mu.RLock()
-	tail := l.segs[len(l.segs)-1]
+	tail := l.segments[len(l.segments)-1]
 	empty := l.empty()
 	next := tail.next()
 	tailFirst := tail.first
@@ -91,7 +91,7 @@ func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, 
 		l.scratch = appendFrame(l.scratch[:0], l.key, first, size+int64(prefixLen(n)), e, l.storeCall, l.durable,
 			commitLag(e.Index, l.commit.Load()))
 		l.tidwallBatch.Write(e.Index, l.scratch)
-		part.offs = append(part.offs, uint32(size))
+		part.offsets = append(part.offsets, uint32(size))
 		size += int64(prefixLen(n) + n)
 		writtenBytes += n
 		if size < int64(l.opts.SegmentBytes) {
@@ -107,7 +107,7 @@ func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, 
 		size = 0
 		part = segment{first: first}
 	}
-	if len(part.offs) > 0 {
+	if len(part.offsets) > 0 {
 		if err := l.appender.WriteBatch(l.tidwallBatch); err != nil {
 			return nil, fmt.Errorf("write: %w", err)
 		}
@@ -151,17 +151,17 @@ func (l *Log) fillSegment(next uint64) error {
 func (l *Log) publish(entries []*raft.Log, written []segment) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	tail := l.segs[len(l.segs)-1]
+	tail := l.segments[len(l.segments)-1]
 	added := -tail.size
 	for i := range written {
 		added += written[i].size
 	}
 	l.written.entries.Add(uint64(len(entries)))
 	l.written.bytes.Add(uint64(added))
-	tail.offs = append(tail.offs, written[0].offs...)
+	tail.offsets = append(tail.offsets, written[0].offsets...)
 	tail.size = written[0].size
 	for i := range written[1:] {
-		l.segs = append(l.segs, &written[i+1])
+		l.segments = append(l.segments, &written[i+1])
 	}
 	for _, e := range entries {
 		l.cache.add(normalized(e))

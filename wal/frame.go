@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -198,4 +199,22 @@ func prefixLen(n int) int {
 		w++
 	}
 	return w
+}
+
+// commitLag encodes the commit index as index - commit + 1, so 1 means that the entry itself is committed. It returns 0
+// (unknown) if commit is 0 or the result overflows.
+func commitLag(index, commit uint64) uint32 {
+	n := index - min(index, commit) + 1
+	if commit == 0 || n > math.MaxUint32 {
+		return 0
+	}
+	return uint32(n)
+}
+
+// committed returns the commit index that is stored in a record, or 0.
+func (h frameHeader) committed() uint64 {
+	if h.commitLag == 0 {
+		return 0
+	}
+	return h.index - min(h.index, uint64(h.commitLag)-1)
 }

@@ -43,7 +43,8 @@ func Verify(dir string) (Report, error) {
 
 const stableCopyNote = "one copy of the term and vote is invalid, and will be rewritten from the other"
 
-func verify(root string) (r Report, err error) {
+func verify(root string) (Report, error) {
+	var r Report
 	logDir := filepath.Join(root, "log")
 	scan, err := scanLog(logDir)
 	if scan != nil {
@@ -52,19 +53,26 @@ func verify(root string) (r Report, err error) {
 	if err != nil {
 		return r, err
 	}
-	path := filepath.Join(root, "stable")
-	rec, damage, err := readStable(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil // the first start was interrupted
-		if r.LastIndex > 0 {
-			err = &CorruptionError{
-				File:  path,
-				Cause: fmt.Sprintf("term and vote are missing, but the log has entries up to %d", r.LastIndex),
-			}
-		}
-	}
-	if err != nil {
+	if err := r.addStable(filepath.Join(root, "stable")); err != nil {
 		return r, err
+	}
+	err = r.addSnapshots(filepath.Join(root, "snapshots"), &logFiles{dir: logDir, scan: scan})
+	return r, err
+}
+
+// addStable verifies the stable store at path. It must be called after addLog.
+func (r *Report) addStable(path string) error {
+	rec, damage, err := readStable(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && r.LastIndex > 0:
+		return &CorruptionError{
+			File:  path,
+			Cause: fmt.Sprintf("term and vote are missing, but the log has entries up to %d", r.LastIndex),
+		}
+	case errors.Is(err, fs.ErrNotExist):
+		// The first start was interrupted.
+	case err != nil:
+		return err
 	}
 	if damage != nil {
 		r.Notes = append(r.Notes, stableCopyNote)
@@ -72,40 +80,44 @@ func verify(root string) (r Report, err error) {
 	if v := rec.values["CurrentTerm"]; len(v) == 8 {
 		r.Term = be64(v)
 	}
-	snapDir := filepath.Join(root, "snapshots")
-	found, err := scanSnapshots(snapDir)
+	return nil
+}
+
+// addSnapshots verifies the snapshots in dir, and that they are consistent with the log.
+func (r *Report) addSnapshots(dir string, log logReader) error {
+	found, err := scanSnapshots(dir)
 	if err != nil {
-		return r, err
+		return err
 	}
 	for _, f := range found {
 		r.Snapshots = append(r.Snapshots, f.id.String())
 	}
-	plan, err := planReconcile(snapDir, &logFiles{dir: logDir, scan: scan})
+	plan, err := planReconcile(dir, log)
 	if err != nil {
-		return r, err
+		return err
 	}
 	if plan.resetTo != 0 {
-		r.Notes = append(r.Notes, plan.why)
+		r.Notes = append(r.Notes, plan.reason)
 	}
 	if len(plan.damaged) > 0 {
-		return r, plan.damaged[0].fault
+		return plan.damaged[0].corruption
 	}
 	for _, f := range found {
-		if err := checkSnapshot(snapDir, f.id); err != nil {
-			return r, err
+		if err := checkSnapshot(dir, f.id); err != nil {
+			return err
 		}
 	}
-	return r, nil
+	return nil
 }
 
 func (r *Report) addLog(scan *logScan) {
-	r.Segments = len(scan.segs)
-	for _, s := range scan.segs {
+	r.Segments = len(scan.segments)
+	for _, s := range scan.segments {
 		r.Bytes += s.size
 	}
-	if n := len(scan.segs); n > 0 && scan.segs[n-1].next() > scan.segs[0].first {
-		r.FirstIndex = scan.segs[0].first
-		r.LastIndex = scan.segs[n-1].next() - 1
+	if n := len(scan.segments); n > 0 && scan.segments[n-1].next() > scan.segments[0].first {
+		r.FirstIndex = scan.segments[0].first
+		r.LastIndex = scan.segments[n-1].next() - 1
 	}
 	r.InterruptedWrite = scan.tailCause
 	r.Reset = scan.header.resetTo
@@ -157,20 +169,20 @@ func (p *printer) log(root string) error {
 			scan.header.resetTo)
 		return err
 	}
-	for i, s := range scan.segs {
+	for i, s := range scan.segments {
 		last := frameHeader{}
 		if i < len(scan.lasts) {
 			last = scan.lasts[i]
 		}
-		p.printf("  %s: %d entries, %d bytes", segmentName(s.first), len(s.offs), s.size)
-		if len(s.offs) > 0 {
+		p.printf("  %s: %d entries, %d bytes", segmentName(s.first), len(s.offsets), s.size)
+		if len(s.offsets) > 0 {
 			p.printf(", indexes %d to %d, last term %d, last batch %d", s.first, s.next()-1, last.term, last.storeCall)
 		}
 		p.printf("\n")
 	}
 	if scan.tailCause != "" {
 		p.printf("  torn write at offset %d: %s; the write was never synced, so the next start will truncate %d bytes\n",
-			scan.segs[len(scan.segs)-1].size, scan.tailCause, scan.fileSize-scan.segs[len(scan.segs)-1].size)
+			scan.segments[len(scan.segments)-1].size, scan.tailCause, scan.fileSize-scan.segments[len(scan.segments)-1].size)
 	}
 	if scan.zeroBytes > 0 {
 		p.printf("  preallocated: %d bytes of zeros after the last record\n", scan.zeroBytes)
@@ -211,13 +223,13 @@ func (p *printer) snapshots(root string) error {
 	found, err := scanSnapshots(dir)
 	var first error
 	for _, f := range found {
-		if f.fault == nil {
-			f.fault = checkSnapshot(dir, f.id)
+		if f.corruption == nil {
+			f.corruption = checkSnapshot(dir, f.id)
 		}
-		if f.fault != nil {
-			p.printf("  %s: %v\n", f.id, f.fault)
+		if f.corruption != nil {
+			p.printf("  %s: %v\n", f.id, f.corruption)
 			if first == nil {
-				first = f.fault
+				first = f.corruption
 			}
 			continue
 		}
@@ -248,12 +260,12 @@ type logFiles struct {
 }
 
 func (l *logFiles) bounds() (first, next uint64) {
-	segs := l.scan.segs
-	return segs[0].first, segs[len(segs)-1].next()
+	segments := l.scan.segments
+	return segments[0].first, segments[len(segments)-1].next()
 }
 
 func (l *logFiles) GetLog(index uint64, out *raft.Log) error {
-	s, i := find(l.scan.segs, index)
+	s, i := find(l.scan.segments, index)
 	if s == nil {
 		return raft.ErrLogNotFound
 	}

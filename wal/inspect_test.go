@@ -27,7 +27,7 @@ func TestVerifyReportsContents(t *testing.T) {
 		r, err := Verify(dir)
 		require.NoError(t, err)
 		require.Equal(t,
-			Report{FirstIndex: 11, LastIndex: 60, Segments: len(d.l.segs), Bytes: int64(d.l.BytesSince(0)), Term: 7,
+			Report{FirstIndex: 11, LastIndex: 60, Segments: len(d.l.segments), Bytes: int64(d.l.BytesSince(0)), Term: 7,
 				Snapshots: []string{"7-30-2", "6-10-1"}}, r)
 		var out bytes.Buffer
 		require.NoError(t, Inspect(&out, dir))
@@ -55,9 +55,11 @@ func TestVerifyReportsCorruption(t *testing.T) {
 			edit(t, lastOf(segmentFiles(t, d.l.dir)), appendTo(append(make([]byte, 99), 1)))
 		}, "", nil},
 		"rotten log": {
-			func(d *dataDir, id string) { edit(t, segmentFiles(t, d.l.dir)[1], flip(int(d.l.segs[1].offs[2]))) },
+			func(d *dataDir, id string) {
+				edit(t, segmentFiles(t, d.l.dir)[1], flip(int(d.l.segments[1].offsets[2])))
+			},
 			"segment",
-			func(d *dataDir) int64 { return int64(d.l.segs[1].offs[2]) },
+			func(d *dataDir) int64 { return int64(d.l.segments[1].offsets[2]) },
 		},
 		"reset under way": {func(d *dataDir, id string) {
 			h, err := readLogHeader(d.l.dir)

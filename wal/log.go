@@ -10,16 +10,15 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/wal/durable"
+
 	"github.com/hashicorp/raft"
 	tidwall "github.com/tidwall/wal"
-
-	"holdfast/wal/durable"
 )
 
 var (
-	_ raft.LogStore          = (*Log)(nil)
-	_ raft.MonotonicLogStore = (*Log)(nil)
-
+	_ raft.LogStore               = (*Log)(nil)
+	_ raft.MonotonicLogStore      = (*Log)(nil)
 	_ raft.CommitTrackingLogStore = (*Log)(nil)
 )
 
@@ -78,7 +77,7 @@ type Log struct {
 	dir          string
 	opts         Options
 	key          frameKey
-	hdr          logHeader
+	header       logHeader
 	hadWatermark bool
 
 	// Lock order: truncateMu, writeMu, mu. truncateMu is held while segment files are removed, and writeMu while
@@ -98,7 +97,7 @@ type Log struct {
 	scratch       []byte
 
 	// Guarded by mu.
-	segs        []*segment // never empty; only the last segment may have no entries
+	segments    []*segment // never empty; only the last segment may have no entries
 	truncations uint64     // incremented by each truncation, which invalidates every diskRange
 	cache       *cache
 
@@ -124,12 +123,12 @@ func Open(dir string, o Options) (*Log, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
-	l.hdr = scan.header
+	l.header = scan.header
 	l.key = scan.key
-	l.segs = scan.segs
+	l.segments = scan.segments
 	l.storeCall = scan.storeCall
 	l.commit.Store(scan.commit)
-	l.hadWatermark = scan.watermarkCause == "" || l.segs[0].first == l.segs[len(l.segs)-1].next()
+	l.hadWatermark = scan.watermarkCause == "" || l.segments[0].first == l.segments[len(l.segments)-1].next()
 	if err := l.openFiles(); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
@@ -204,17 +203,17 @@ func checkMissingHeader(dir string) error {
 // can be full after an interrupted start, or if SegmentBytes was reduced. openFiles then starts a new one; otherwise
 // tidwall/wal would do so at the first write, and append would record positions in the wrong file.
 func (l *Log) openFiles() error {
-	tail := l.segs[len(l.segs)-1]
+	tail := l.segments[len(l.segments)-1]
 	if tail.size >= int64(l.opts.SegmentBytes) {
 		if err := startSegment(l.dir, tail.next()); err != nil {
 			return err
 		}
 		tail = &segment{first: tail.next()}
 		l.mu.Lock()
-		l.segs = append(l.segs, tail)
+		l.segments = append(l.segments, tail)
 		l.mu.Unlock()
 	}
-	t, err := openAppender(l.dir, &tidwall.Options{
+	appender, err := openAppender(l.dir, &tidwall.Options{
 		NoSync:           true, // append syncs once per StoreLogs call
 		SegmentSize:      l.opts.SegmentBytes,
 		SegmentCacheSize: 1,
@@ -225,21 +224,22 @@ func (l *Log) openFiles() error {
 	if err != nil {
 		return fmt.Errorf("open segments: %w", err)
 	}
-	if last, err := t.LastIndex(); err != nil || last != tail.next()-1 {
-		return errors.Join(fmt.Errorf("open segments: last index %d does not match the last verified index %d: %v",
-			last, tail.next()-1, err), t.Close())
+	if last, err := appender.LastIndex(); err != nil || last != tail.next()-1 {
+		mismatch := fmt.Errorf("open segments: last index %d does not match the last verified index %d: %v",
+			last, tail.next()-1, err)
+		return errors.Join(mismatch, appender.Close())
 	}
-	r, err := openTailFile(l.dir, tail.first, tail.size)
+	tailFile, err := openTailFile(l.dir, tail.first, tail.size)
 	if err != nil {
-		return errors.Join(err, t.Close())
+		return errors.Join(err, appender.Close())
 	}
-	h, err := openWatermarkFile(l.dir, l.key)
+	watermarkFile, err := openWatermarkFile(l.dir, l.key)
 	if err != nil {
-		return errors.Join(err, r.close(), t.Close())
+		return errors.Join(err, tailFile.close(), appender.Close())
 	}
-	l.appender = t
-	l.tailFile = r
-	l.watermarkFile = h
+	l.appender = appender
+	l.tailFile = tailFile
+	l.watermarkFile = watermarkFile
 	l.durable = watermark{index: tail.next() - 1, segment: tail.first, offset: tail.size}
 	if err := l.watermarkFile.put(l.durable, l.storeCall); err != nil {
 		return errors.Join(err, l.closeFiles())
@@ -262,7 +262,7 @@ func (l *Log) Close() error {
 	}
 	var err error
 	if l.failure.Load() == nil {
-		err = l.tailFile.trim(l.segs[len(l.segs)-1].size)
+		err = l.tailFile.trim(l.segments[len(l.segments)-1].size)
 	}
 	err = errors.Join(err, l.closeFiles())
 	if p := l.failure.Load(); p != nil {
@@ -310,4 +310,70 @@ func (l *Log) fail(cause error) error {
 		}
 	})
 	return *l.failure.Load()
+}
+
+// StageCommitIndex stores the commit index in memory. The next StoreLogs writes it together with
+// its entries. An index lower than the current one is ignored. The returned error is always nil.
+func (l *Log) StageCommitIndex(index uint64) error {
+	for {
+		old := l.commit.Load()
+		if old >= index || l.commit.CompareAndSwap(old, index) {
+			return nil
+		}
+	}
+}
+
+// GetCommitIndex returns a lower bound for the commit index, at most the last index, or 0 if none is known. After a
+// restart, it is the index that was staged before the last StoreLogs call.
+func (l *Log) GetCommitIndex() (uint64, error) {
+	last, err := l.LastIndex()
+	if err != nil {
+		return 0, err
+	}
+	return min(l.commit.Load(), last), nil
+}
+
+// Stats reports the size of a log and its write counters.
+type Stats struct {
+	// FirstIndex and LastIndex are the indices of the oldest and newest entries, or 0 if the log is empty. Segments is
+	// the number of segment files, and Bytes is the total size of their records.
+	FirstIndex, LastIndex uint64
+	Segments              int
+	Bytes                 uint64
+	// EntriesWritten and BytesWritten count what StoreLogs has stored since Open. BytesWritten includes record headers.
+	EntriesWritten, BytesWritten uint64
+	// CacheBytes is the size of the cached entries, CacheLimitBytes its limit.
+	CacheBytes, CacheLimitBytes int
+}
+
+type counters struct{ entries, bytes atomic.Uint64 }
+
+// Stats returns the current statistics. It also works on a failed or closed log.
+func (l *Log) Stats() Stats {
+	s := Stats{
+		EntriesWritten:  l.written.entries.Load(),
+		BytesWritten:    l.written.bytes.Load(),
+		CacheLimitBytes: l.opts.CacheBytes,
+	}
+	l.cache.mu.Lock()
+	s.CacheBytes = l.cache.bytes
+	l.cache.mu.Unlock()
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	s.Segments = len(l.segments)
+	for _, seg := range l.segments {
+		s.Bytes += uint64(seg.size)
+	}
+	if first, next := l.segments[0].first, l.segments[len(l.segments)-1].next(); first != next {
+		s.FirstIndex = first
+		s.LastIndex = next - 1
+	}
+	return s
+}
+
+// reportSync calls Options.ObserveSync with the duration of a sync.
+func (l *Log) reportSync(began time.Time) {
+	if l.opts.ObserveSync != nil {
+		l.opts.ObserveSync(time.Since(began))
+	}
 }

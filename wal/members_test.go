@@ -233,18 +233,18 @@ func (w *world) progress() {
 		return highest
 	}
 	from := index()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(waitTimeout)
 	for index() < from+writes {
 		if time.Now().After(deadline) {
-			w.fail("no %d writes were confirmed within %v", writes, patience)
+			w.fail("no %d writes were confirmed within %v", writes, waitTimeout)
 			return
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
 }
 
-// patience is the timeout for everything a test waits for.
-const patience = 20 * time.Second
+// waitTimeout is the timeout for everything a test waits for.
+const waitTimeout = 20 * time.Second
 
 // cut cuts a link, one direction of a link, or all links of a member.
 func (w *world) cut() {
@@ -283,7 +283,7 @@ func (w *world) failSync(i int) {
 	m.disk.failSync.Store(true)
 	select {
 	case <-m.failed:
-	case <-time.After(patience):
+	case <-time.After(waitTimeout):
 		w.fail("%s: a sync failed, and it did not say so; or nothing was written for long", m.name)
 	}
 	w.kill(i)

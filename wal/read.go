@@ -10,14 +10,14 @@ import (
 )
 
 // empty reports whether the log has no entries. The caller holds l.mu.
-func (l *Log) empty() bool { return len(l.segs) == 1 && len(l.segs[0].offs) == 0 }
+func (l *Log) empty() bool { return len(l.segments) == 1 && len(l.segments[0].offsets) == 0 }
 
 // bounds returns the first index of the log and the index after the last entry. They are equal if
 // the log is empty.
 func (l *Log) bounds() (first, next uint64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.segs[0].first, l.segs[len(l.segs)-1].next()
+	return l.segments[0].first, l.segments[len(l.segments)-1].next()
 }
 
 // FirstIndex returns the index of the oldest entry, or 0 if the log is empty. After DeleteRange it
@@ -59,7 +59,7 @@ type diskRange struct {
 func (l *Log) locate(index uint64) (e raft.Log, cached bool, p diskRange, found bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	s, i := find(l.segs, index)
+	s, i := find(l.segments, index)
 	if s == nil {
 		return e, false, p, false
 	}
@@ -72,16 +72,12 @@ func (l *Log) locate(index uint64) (e raft.Log, cached bool, p diskRange, found 
 
 // find returns the segment that contains the entry at index, and the entry's position in it. The segment is nil if
 // there is no such entry.
-func find(segs []*segment, index uint64) (*segment, int) {
-	n := sort.Search(len(segs), func(i int) bool { return segs[i].first > index }) - 1
-	if n < 0 || index >= segs[n].next() {
+func find(segments []*segment, index uint64) (*segment, int) {
+	n := sort.Search(len(segments), func(i int) bool { return segments[i].first > index }) - 1
+	if n < 0 || index >= segments[n].next() {
 		return nil, 0
 	}
-	return segs[n], int(index - segs[n].first)
-}
-
-func (s *segment) rangeOf(i int, truncations uint64) diskRange {
-	return diskRange{truncations: truncations, segment: s.first, off: int64(s.offs[i]), end: s.end(i), size: s.size}
+	return segments[n], int(index - segments[n].first)
 }
 
 // GetLog reads an entry into out, or returns raft.ErrLogNotFound. It is safe to call during writes and truncations. The
@@ -172,10 +168,10 @@ func (l *Log) BytesSince(index uint64) uint64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	var sum int64
-	for i := len(l.segs) - 1; i >= 0; i-- {
-		s := l.segs[i]
+	for i := len(l.segments) - 1; i >= 0; i-- {
+		s := l.segments[i]
 		if index >= s.first {
-			if n := index - s.first; n < uint64(len(s.offs)) {
+			if n := index - s.first; n < uint64(len(s.offsets)) {
 				sum += s.size - s.end(int(n))
 			}
 			break
@@ -195,13 +191,13 @@ func (l *Log) OldestWithin(maxBytes uint64) uint64 {
 		return 0
 	}
 	var after int64 // size of the segments after s
-	for i := len(l.segs) - 1; i >= 0; i-- {
-		s := l.segs[i]
+	for i := len(l.segments) - 1; i >= 0; i-- {
+		s := l.segments[i]
 		if uint64(after+s.size) > maxBytes {
-			n := sort.Search(len(s.offs), func(j int) bool { return uint64(after+s.size-int64(s.offs[j])) <= maxBytes })
+			n := sort.Search(len(s.offsets), func(j int) bool { return uint64(after+s.size-int64(s.offsets[j])) <= maxBytes })
 			return s.first + uint64(n)
 		}
 		after += s.size
 	}
-	return l.segs[0].first
+	return l.segments[0].first
 }

@@ -25,7 +25,7 @@ func Reconcile(l *Log, s *Snapshots) error {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
 	for _, d := range p.damaged {
-		s.logf("quarantined damaged snapshot %s; its entries are still in the log: %v", d.id, d.fault)
+		s.logf("quarantined damaged snapshot %s; its entries are still in the log: %v", d.id, d.corruption)
 		if err := s.quarantine(d.id); err != nil {
 			return fmt.Errorf("reconcile log and snapshots: %w", err)
 		}
@@ -33,7 +33,7 @@ func Reconcile(l *Log, s *Snapshots) error {
 	if p.resetTo == 0 {
 		return nil
 	}
-	l.opts.Logf("%s", p.why)
+	l.opts.Logf("%s", p.reason)
 	if err := l.Reset(p.resetTo); err != nil {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
@@ -46,30 +46,30 @@ type logReader interface {
 	GetLog(index uint64, out *raft.Log) error
 }
 
-// reconcileSteps is the result of planReconcile.
-type reconcileSteps struct {
+// reconcilePlan is the result of planReconcile.
+type reconcilePlan struct {
 	base    *foundSnapshot  // newest intact snapshot, or nil
 	damaged []foundSnapshot // newer than base; their entries are in the log
 	resetTo uint64          // 0 if the log need not be reset
-	why     string
+	reason  string
 }
 
-func planReconcile(snapDir string, l logReader) (p reconcileSteps, err error) {
+func planReconcile(snapDir string, l logReader) (p reconcilePlan, err error) {
 	found, err := scanSnapshots(snapDir)
 	if err != nil {
 		return p, err
 	}
 	for i := range found {
 		c := &found[i]
-		if c.fault == nil {
-			c.fault = checkSnapshot(snapDir, c.id)
+		if c.corruption == nil {
+			c.corruption = checkSnapshot(snapDir, c.id)
 		}
-		if c.fault == nil {
+		if c.corruption == nil {
 			p.base = c
 			break
 		}
-		if !errors.Is(c.fault, ErrCorrupt) {
-			return p, c.fault
+		if !errors.Is(c.corruption, ErrCorrupt) {
+			return p, c.corruption
 		}
 		p.damaged = append(p.damaged, *c)
 	}
@@ -94,7 +94,7 @@ func planReconcile(snapDir string, l logReader) (p reconcileSteps, err error) {
 }
 
 // checkStart returns an error if there is a gap between snapshot and log.
-func (p *reconcileSteps) checkStart(l logReader) error {
+func (p *reconcilePlan) checkStart(l logReader) error {
 	first, _ := l.bounds()
 	var base uint64
 	if p.base != nil {
@@ -108,7 +108,7 @@ func (p *reconcileSteps) checkStart(l logReader) error {
 		first, first-1, base))
 }
 
-func (p *reconcileSteps) decideReset(l logReader) error {
+func (p *reconcilePlan) decideReset(l logReader) error {
 	if p.base == nil {
 		return nil
 	}
@@ -116,7 +116,7 @@ func (p *reconcileSteps) decideReset(l logReader) error {
 	first, next := l.bounds()
 	if id.index >= next {
 		p.resetTo = id.index + 1
-		p.why = fmt.Sprintf("snapshot %s is ahead of the last log entry %d; resetting the log to start at entry %d",
+		p.reason = fmt.Sprintf("snapshot %s is ahead of the last log entry %d; resetting the log to start at entry %d",
 			id, next-1, p.resetTo)
 		return nil
 	}
@@ -126,7 +126,7 @@ func (p *reconcileSteps) decideReset(l logReader) error {
 	same, err := sameTerm(l, id)
 	if err == nil && !same {
 		p.resetTo = id.index + 1
-		p.why = fmt.Sprintf("the term of snapshot %s does not match the log; resetting the log to start at entry %d",
+		p.reason = fmt.Sprintf("the term of snapshot %s does not match the log; resetting the log to start at entry %d",
 			id, p.resetTo)
 	}
 	return err
@@ -142,10 +142,10 @@ func sameTerm(l logReader, id snapID) (bool, error) {
 	return err == nil && e.Term == id.term, err
 }
 
-func (p *reconcileSteps) entriesLost(why string) error {
+func (p *reconcilePlan) entriesLost(why string) error {
 	var b strings.Builder
 	for _, d := range p.damaged {
-		fmt.Fprintf(&b, "; snapshot %s: %v", d.id, d.fault)
+		fmt.Fprintf(&b, "; snapshot %s: %v", d.id, d.corruption)
 	}
 	return fmt.Errorf("%w: %s; starting this member could lose committed entries or votes; %s%s",
 		ErrEntriesLost, why, corruptionRemedy, b.String())

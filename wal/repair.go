@@ -20,7 +20,7 @@ type logScan struct {
 	watermark      watermark
 	watermarkCause string // why there is no valid watermark file; empty if there is one
 
-	segs      []*segment
+	segments  []*segment
 	lasts     []frameHeader // header of the last record in each segment, for Inspect
 	storeCall uint64        // highest StoreLogs sequence number found
 	// commit is the highest commit index that is stored in a record.
@@ -55,7 +55,7 @@ func scanLog(dir string) (*logScan, error) {
 		// During a reset, all other files are obsolete.
 		scan.watermark = watermark{}
 		scan.watermarkCause = "a reset is in progress"
-		scan.segs = []*segment{{first: h.resetTo}}
+		scan.segments = []*segment{{first: h.resetTo}}
 		return scan, nil
 	}
 	firsts, err := listSegments(dir)
@@ -78,8 +78,8 @@ func scanLog(dir string) (*logScan, error) {
 // A segment is created only after the previous one and the directory have been synced. Any invalid record before the
 // last file is therefore corruption, and so is a gap between two files.
 func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
-	if n := len(scan.segs); n > 0 && scan.segs[n-1].next() != first {
-		prev := scan.segs[n-1]
+	if n := len(scan.segments); n > 0 && scan.segments[n-1].next() != first {
+		prev := scan.segments[n-1]
 		return &CorruptionError{File: segmentPath(dir, prev.first), Offset: prev.size,
 			Cause: fmt.Sprintf("the file ends at entry %d, but the next file, %s, starts at entry %d",
 				prev.next()-1, segmentName(first), first)}
@@ -97,7 +97,7 @@ func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 			return err
 		}
 	}
-	scan.segs = append(scan.segs, &s.segment)
+	scan.segments = append(scan.segments, &s.segment)
 	scan.lasts = append(scan.lasts, s.last)
 	scan.storeCall = max(scan.storeCall, s.last.storeCall)
 	scan.commit = max(scan.commit, s.last.committed())
@@ -105,29 +105,6 @@ func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 		return nil
 	}
 	return scan.classifyTail(dir, &s)
-}
-
-// checkTail sets s.proof if a later record proves that the bytes after the last valid record were synced. On a running
-// member, newly written records would look like such proof, so checkTail resumes the scan until it finds no new
-// records.
-func (s *segmentScan) checkTail(dir string, k frameKey) error {
-	for s.stopCause != "" {
-		o := s.size
-		at, found, err := findSyncProof(dir, k, s.first, o)
-		if err != nil {
-			return err
-		}
-		if err := s.scanRest(dir, k); err != nil {
-			return err
-		}
-		if s.size == o {
-			if found && s.stopCause != "" {
-				s.proof = at
-			}
-			return nil
-		}
-	}
-	return nil
 }
 
 // classifyTail decides whether the bytes after the last valid record are corruption or a torn write. They are
@@ -183,7 +160,7 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 // repair truncates the log after the last valid record, and syncs the rest. A process that was killed, or whose sync
 // failed, may have left data that is readable but not durable, and Raft is about to rely on it.
 func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
-	tail := scan.segs[len(scan.segs)-1]
+	tail := scan.segments[len(scan.segments)-1]
 	path := segmentPath(dir, tail.first)
 	f, err := os.OpenFile(path, os.O_RDWR, fileMode)
 	if err != nil {

@@ -23,8 +23,8 @@ func unsynced(t *testing.T, before []*raft.Log, batch []*raft.Log) (dir string, 
 	oldWatermark, err := os.ReadFile(filepath.Join(dir, watermarkFileName))
 	require.NoError(t, err)
 	store(t, l, batch...)
-	s := l.segs[0]
-	for _, o := range s.offs[len(before):] {
+	s := l.segments[0]
+	for _, o := range s.offsets[len(before):] {
 		at = append(at, int64(o))
 	}
 	at = append(at, s.size)
@@ -69,7 +69,7 @@ func TestGarbageTailIsTruncated(t *testing.T) {
 	store(t, other, entries(6, 9, 1)...)
 	foreign, err := os.ReadFile(segmentFiles(t, other.dir)[0])
 	require.NoError(t, err)
-	foreign = foreign[other.segs[0].offs[5]:] // at the offset that they would have here
+	foreign = foreign[other.segments[0].offsets[5]:] // at the offset that they would have here
 
 	for name, tail := range map[string][]byte{
 		"zeros":                      make([]byte, 4096),
@@ -125,7 +125,7 @@ func TestRecordEmbeddedInValue(t *testing.T) {
 	store(t, l, entries(6, 9, 1)...)
 	own, err := os.ReadFile(segmentFiles(t, dir)[0])
 	require.NoError(t, err)
-	own = own[l.segs[0].offs[5]:]
+	own = own[l.segments[0].offsets[5]:]
 	require.NoError(t, l.DeleteRange(1, 9)) // empty the log and begin again
 	require.NoError(t, l.Close())
 	edit(t, segmentFiles(t, dir)[0], appendTo(append([]byte{0xff}, own...)))
@@ -141,10 +141,10 @@ func TestBitRotIsDetected(t *testing.T) {
 		store(t, l, entries(i, i+2, 1)...)
 	}
 	files := segmentFiles(t, dir)
-	segs := l.segs
+	segs := l.segments
 	require.Greater(t, len(files), 3)
 	require.NoError(t, l.Close())
-	lastWrite := l.segs[len(segs)-1].offs[len(lastOf(segs).offs)-3]
+	lastWrite := l.segments[len(segs)-1].offsets[len(lastOf(segs).offsets)-3]
 	for i, path := range files {
 		for at := 0; at < int(segs[i].size); at += 7 {
 			for _, withWatermark := range []bool{true, false} {
@@ -158,10 +158,10 @@ func TestBitRotIsDetected(t *testing.T) {
 				}
 				_, err := tryOpen(t, d)
 				s, n := segs[i], 0
-				for n+1 < len(s.offs) && int(s.offs[n+1]) <= at {
+				for n+1 < len(s.offsets) && int(s.offsets[n+1]) <= at {
 					n++
 				}
-				requireFault(t, err, path, int64(s.offs[n]))
+				requireFault(t, err, path, int64(s.offsets[n]))
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func TestRecordWatermarksDetectCorruption(t *testing.T) {
 	for i := uint64(1); i < 30; i += 3 {
 		store(t, l, entries(i, i+2, 1)...)
 	}
-	segment, offs := segmentFiles(t, dir)[0], l.segs[0].offs
+	segment, offs := segmentFiles(t, dir)[0], l.segments[0].offsets
 	require.NoError(t, l.Close())
 	require.NoError(t, os.Remove(filepath.Join(dir, watermarkFileName)))
 	for at := 0; at < int(offs[27]); at += 5 {
@@ -203,9 +203,9 @@ func TestCorruptionInLastWrite(t *testing.T) {
 	l := open(t, t.TempDir(), bigSegments)
 	store(t, l, entries(1, 9, 1)...)
 	require.NoError(t, l.Close())
-	edit(t, segmentFiles(t, l.dir)[0], flip(int(l.segs[0].offs[6])+50))
+	edit(t, segmentFiles(t, l.dir)[0], flip(int(l.segments[0].offsets[6])+50))
 	_, err := tryOpen(t, l.dir, bigSegments)
-	requireFault(t, err, segmentFiles(t, l.dir)[0], int64(l.segs[0].offs[6]))
+	requireFault(t, err, segmentFiles(t, l.dir)[0], int64(l.segments[0].offsets[6]))
 }
 
 // Files that are missing, of another log, or too short are errors.
@@ -213,7 +213,7 @@ func TestInconsistentFiles(t *testing.T) {
 	base := t.TempDir()
 	l := open(t, base)
 	store(t, l, entries(1, 30, 1)...)
-	segs := l.segs
+	segs := l.segments
 	require.NoError(t, l.Close())
 	files := segmentFiles(t, base)
 	last := lastOf(files)
@@ -234,14 +234,14 @@ func TestInconsistentFiles(t *testing.T) {
 			}
 		}, "", 0},
 		"a middle segment lost its end": {func(d string) {
-			os.Truncate(filepath.Join(d, filepath.Base(files[1])), int64(segs[1].offs[1]))
-		}, files[1], int64(segs[1].offs[1])},
+			os.Truncate(filepath.Join(d, filepath.Base(files[1])), int64(segs[1].offsets[1]))
+		}, files[1], int64(segs[1].offsets[1])},
 		"a middle segment has more": {func(d string) {
 			edit(t, filepath.Join(d, filepath.Base(files[1])), appendTo([]byte{0}))
 		}, files[1], segs[1].size},
 		"the last segment lost its end": {func(d string) {
-			os.Truncate(filepath.Join(d, filepath.Base(last)), int64(lastOf(segs).offs[1]))
-		}, last, int64(lastOf(segs).offs[1])},
+			os.Truncate(filepath.Join(d, filepath.Base(last)), int64(lastOf(segs).offsets[1]))
+		}, last, int64(lastOf(segs).offsets[1])},
 		"the header is missing": {func(d string) { os.Remove(filepath.Join(d, logHeaderFile)) }, logHeaderFile, 0},
 		"the header is damaged": {
 			func(d string) { edit(t, filepath.Join(d, logHeaderFile), flip(9)) },

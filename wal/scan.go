@@ -14,18 +14,18 @@ import (
 
 // segment describes one segment file. Its entries are first, first+1, … without a gap.
 type segment struct {
-	first uint64
-	offs  []uint32 // position of the record (length and frame) of entry first+i
-	size  int64    // total size of the records
+	first   uint64
+	offsets []uint32 // position of the record (length and frame) of entry first+i
+	size    int64    // total size of the records
 }
 
 // next returns the index after the segment's last entry.
-func (s *segment) next() uint64 { return s.first + uint64(len(s.offs)) }
+func (s *segment) next() uint64 { return s.first + uint64(len(s.offsets)) }
 
 // end returns the offset at which the record of entry first+i ends.
 func (s *segment) end(i int) int64 {
-	if i+1 < len(s.offs) {
-		return int64(s.offs[i+1])
+	if i+1 < len(s.offsets) {
+		return int64(s.offsets[i+1])
 	}
 	return s.size
 }
@@ -161,7 +161,7 @@ func (s *segmentScan) scanRecord(r *bufio.Reader, k frameKey, buf []byte) ([]byt
 		return buf, nil
 	}
 	s.last = h
-	s.offs = append(s.offs, uint32(s.size))
+	s.offsets = append(s.offsets, uint32(s.size))
 	s.size += int64(width + n)
 	return buf, nil
 }
@@ -200,4 +200,31 @@ func findSyncProof(dir string, k frameKey, first uint64, from int64) (at int64, 
 		}
 		pos += int64(n - frameHeaderBytes + 1)
 	}
+}
+
+// checkTail sets s.proof if a later record proves that the bytes after the last valid record were synced. On a running
+// member, newly written records would look like such proof, so checkTail resumes the scan until it finds no new
+// records.
+func (s *segmentScan) checkTail(dir string, k frameKey) error {
+	for s.stopCause != "" {
+		o := s.size
+		at, found, err := findSyncProof(dir, k, s.first, o)
+		if err != nil {
+			return err
+		}
+		if err := s.scanRest(dir, k); err != nil {
+			return err
+		}
+		if s.size == o {
+			if found && s.stopCause != "" {
+				s.proof = at
+			}
+			return nil
+		}
+	}
+	return nil
+}
+
+func (s *segment) rangeOf(i int, truncations uint64) diskRange {
+	return diskRange{truncations: truncations, segment: s.first, off: int64(s.offsets[i]), end: s.end(i), size: s.size}
 }

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"hash/crc64"
@@ -8,14 +9,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sort"
 	"strings"
 	"sync"
 	"sync/atomic"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/wal/durable"
+
+	"github.com/hashicorp/raft"
 )
 
 var _ raft.SnapshotStore = (*Snapshots)(nil)
@@ -80,9 +80,9 @@ func (s *Snapshots) LogTo(logf func(format string, args ...any)) { s.logf = logf
 
 // foundSnapshot is a snapshot in the directory.
 type foundSnapshot struct {
-	id    snapID
-	meta  snapMeta
-	fault error // a *CorruptionError, or nil
+	id         snapID
+	meta       snapMeta
+	corruption error // a *CorruptionError, or nil
 }
 
 // scanSnapshots returns all snapshots, newest first. It does not read their state. A missing directory is treated as
@@ -108,24 +108,6 @@ func (s *Snapshots) scan() ([]foundSnapshot, []os.DirEntry, error) {
 	return found, files, err
 }
 
-// findSnapshots returns the snapshots among the files of a directory, newest first.
-func (k *metaCache) findSnapshots(dir string, files []os.DirEntry) ([]foundSnapshot, error) {
-	var found []foundSnapshot
-	for _, f := range files {
-		id, ours := parseSnapID(f.Name())
-		if !ours {
-			continue
-		}
-		meta, err := k.read(filepath.Join(dir, f.Name()), id)
-		if err != nil && !errors.Is(err, ErrCorrupt) {
-			return nil, fmt.Errorf("list snapshots: %w", err)
-		}
-		found = append(found, foundSnapshot{id: id, meta: meta, fault: err})
-	}
-	sort.Slice(found, func(i, j int) bool { return found[i].id.newer(found[j].id) })
-	return found, nil
-}
-
 // List returns the snapshots whose metadata is intact, newest first. It logs and omits the others; see
 // [Snapshots.Damaged].
 func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
@@ -137,11 +119,11 @@ func (s *Snapshots) List() ([]*raft.SnapshotMeta, error) {
 	}
 	metas := []*raft.SnapshotMeta{}
 	for i := range found {
-		if found[i].fault == nil {
+		if found[i].corruption == nil {
 			metas = append(metas, &found[i].meta.SnapshotMeta)
 		} else if id := found[i].id.String(); !s.reported[id] {
 			s.reported[id] = true
-			s.logf("ignoring damaged snapshot %s: %v", id, found[i].fault)
+			s.logf("ignoring damaged snapshot %s: %v", id, found[i].corruption)
 		}
 	}
 	return metas, nil
@@ -160,8 +142,8 @@ func (s *Snapshots) Damaged() ([]error, error) {
 	}
 	var faults []error
 	for _, f := range found {
-		if f.fault != nil {
-			faults = append(faults, f.fault)
+		if f.corruption != nil {
+			faults = append(faults, f.corruption)
 		}
 	}
 	return faults, nil
@@ -255,7 +237,7 @@ func (s *Snapshots) removeOld() error {
 	intact := 0
 	var oldest snapID // oldest snapshot to keep
 	for _, f := range found {
-		if f.fault == nil && intact < s.keep {
+		if f.corruption == nil && intact < s.keep {
 			intact++
 			oldest = f.id
 		}
@@ -289,4 +271,44 @@ func (s *Snapshots) remove(name string, id snapID) error {
 		return fmt.Errorf("remove old snapshot: %w", err)
 	}
 	return nil
+}
+
+// Create starts a snapshot, which exists once the sink's Close returns nil. Cancel or a crash discards it. The
+// transport argument is unused; Raft needs it only for a legacy configuration format.
+func (s *Snapshots) Create(
+	version raft.SnapshotVersion,
+	index, term uint64,
+	configuration raft.Configuration,
+	configurationIndex uint64,
+	_ raft.Transport,
+) (raft.SnapshotSink, error) {
+	if version != raft.SnapshotVersionMax {
+		return nil, fmt.Errorf("create snapshot: unsupported version %d, expected %d", version, raft.SnapshotVersionMax)
+	}
+	s.mu.Lock()
+	s.counter++
+	id := snapID{term: term, index: index, counter: s.counter}
+	s.mu.Unlock()
+	k := &sink{
+		store: s,
+		tmp:   filepath.Join(s.dir, id.String()+durable.TempSuffix),
+		meta: snapMeta{SnapshotMeta: raft.SnapshotMeta{
+			Version:            version,
+			ID:                 id.String(),
+			Index:              index,
+			Term:               term,
+			Configuration:      configuration.Clone(),
+			ConfigurationIndex: configurationIndex,
+		}},
+	}
+	if err := durable.Mkdir(k.tmp); err != nil {
+		return nil, fmt.Errorf("create snapshot: %w", err)
+	}
+	f, err := durable.Create(filepath.Join(k.tmp, snapStateFile), os.O_EXCL)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), durable.RemoveAll(k.tmp))
+	}
+	k.f = f
+	k.w = bufio.NewWriterSize(durable.Writer{File: f}, 128<<10)
+	return k, nil
 }

@@ -30,16 +30,16 @@ func TestLastSegmentIsPreallocated(t *testing.T) {
 		}
 	}
 	full := segmentFiles(t, dir)[0]
-	require.EqualValues(t, recordBytes(t, full), l.segs[0].size)
+	require.EqualValues(t, recordBytes(t, full), l.segments[0].size)
 	fi, err := os.Stat(full)
 	require.NoError(t, err)
-	require.Equal(t, l.segs[0].size, fi.Size())
+	require.Equal(t, l.segments[0].size, fi.Size())
 
 	store(t, l, entries(next, next+9, 1)...)
-	require.Greater(t, length(), l.segs[1].size)
+	require.Greater(t, length(), l.segments[1].size)
 	killed := copyDir(t, dir)
 	require.NoError(t, l.Close())
-	require.Equal(t, l.segs[1].size, length())
+	require.Equal(t, l.segments[1].size, length())
 	requireContains(t, open(t, dir), 1, next+9, 1)
 
 	// The preallocated space is still there if the process was killed. That is neither damage nor
@@ -65,11 +65,11 @@ func TestZeroedRecordsAreCorruption(t *testing.T) {
 	killed := copyDir(t, dir)
 	last := segmentFiles(t, killed)[0]
 	edit(t, last, func(b []byte) []byte {
-		clear(b[l.segs[0].offs[5]:])
+		clear(b[l.segments[0].offsets[5]:])
 		return b
 	})
 	_, err := tryOpen(t, killed)
-	requireFault(t, err, last, int64(l.segs[0].offs[5]))
+	requireFault(t, err, last, int64(l.segments[0].offsets[5]))
 	require.ErrorContains(t, err, "the rest of the file is zeros, but the log was already synced through entry 9")
 }
 
@@ -115,12 +115,12 @@ func TestScanDuringAppend(t *testing.T) {
 	require.True(t, s.zeroTail)
 
 	edit(t, segmentFiles(t, dir)[0], func(b []byte) []byte {
-		clear(b[l.segs[0].offs[5]:l.segs[0].offs[6]])
+		clear(b[l.segments[0].offsets[5]:l.segments[0].offsets[6]])
 		return b
 	})
 	s, err = scanSegment(dir, l.key, 1)
 	require.NoError(t, err)
 	require.NoError(t, s.checkTail(dir, l.key))
 	require.EqualValues(t, 6, s.next())
-	require.EqualValues(t, l.segs[0].offs[9]+1, s.proof, "the header of the batch after it")
+	require.EqualValues(t, l.segments[0].offsets[9]+1, s.proof, "the header of the batch after it")
 }

@@ -41,7 +41,7 @@ func (l *Log) deleteToEnd(lo, hi uint64) error {
 	first, next := l.bounds()
 	if err == nil && first < next && hi >= next-1 {
 		defer l.writeMu.Unlock()
-		return l.cutSuffix(max(lo, first))
+		return l.dropSuffix(max(lo, first))
 	}
 	l.writeMu.Unlock()
 	if err != nil || first == next {
@@ -68,12 +68,12 @@ func (l *Log) Reset(next uint64) error {
 // reset is Reset without locking. The caller holds writeMu. It also holds truncateMu unless the log
 // is empty, in which case no prefix is being deleted.
 func (l *Log) reset(next uint64) error {
-	l.updateSegments(func() { l.segs = []*segment{{first: next}} })
+	l.updateSegments(func() { l.segments = []*segment{{first: next}} })
 	return l.writeOrFail("reset log", func() error {
 		if err := l.closeFiles(); err != nil {
 			return err
 		}
-		h := l.hdr
+		h := l.header
 		h.resetTo = next
 		if err := writeLogHeader(l.dir, h); err != nil {
 			return err
@@ -101,9 +101,9 @@ func (l *Log) updateSegments(change func()) {
 func (l *Log) dropPrefix(hi uint64) error {
 	var gone []uint64
 	l.mu.Lock()
-	for len(l.segs) > 1 && l.segs[0].next()-1 <= hi {
-		gone = append(gone, l.segs[0].first)
-		l.segs = l.segs[1:]
+	for len(l.segments) > 1 && l.segments[0].next()-1 <= hi {
+		gone = append(gone, l.segments[0].first)
+		l.segments = l.segments[1:]
 		l.truncations++
 	}
 	l.mu.Unlock()
@@ -127,7 +127,7 @@ func (l *Log) removeSegment(first uint64) error {
 	return durable.SyncDir(l.dir)
 }
 
-// cutSuffix deletes all entries with an index of at least from. The files form a valid log after each step:
+// dropSuffix deletes all entries with an index of at least from. The files form a valid log after each step:
 //
 //  1. Move the watermark back. Otherwise it would prove that entries are missing.
 //  2. Remove the segments after the cut, newest first, and sync the directory after each, so that
@@ -136,17 +136,17 @@ func (l *Log) removeSegment(first uint64) error {
 //
 // tidwall/wal is closed meanwhile, because it has the last segment open. The caller holds
 // truncateMu and writeMu, and the log contains from.
-func (l *Log) cutSuffix(from uint64) error {
+func (l *Log) dropSuffix(from uint64) error {
 	var keep *segment
 	var gone []uint64
 	l.updateSegments(func() {
-		s, i := find(l.segs, from)
-		keep = &segment{first: s.first, offs: s.offs[:i:i], size: int64(s.offs[i])}
-		for l.segs[len(l.segs)-1] != s {
-			gone = append(gone, l.segs[len(l.segs)-1].first)
-			l.segs = l.segs[:len(l.segs)-1]
+		s, i := find(l.segments, from)
+		keep = &segment{first: s.first, offsets: s.offsets[:i:i], size: int64(s.offsets[i])}
+		for l.segments[len(l.segments)-1] != s {
+			gone = append(gone, l.segments[len(l.segments)-1].first)
+			l.segments = l.segments[:len(l.segments)-1]
 		}
-		l.segs[len(l.segs)-1] = keep
+		l.segments[len(l.segments)-1] = keep
 	})
 	return l.writeOrFail("delete newest entries", func() error {
 		if err := l.closeFiles(); err != nil {

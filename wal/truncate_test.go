@@ -24,7 +24,7 @@ func TestTruncationOrder(t *testing.T) {
 	t.Run("suffix", func(t *testing.T) {
 		l, names := fill(t)
 		ops := record(t)
-		require.NoError(t, l.DeleteRange(l.segs[1].first+1, 40))
+		require.NoError(t, l.DeleteRange(l.segments[1].first+1, 40))
 		want := []string{"sync hint.tmp", "rename hint", "syncdir log"}
 		for i := len(names) - 1; i > 1; i-- {
 			want = append(want, "remove "+names[i], "syncdir log")
@@ -35,11 +35,11 @@ func TestTruncationOrder(t *testing.T) {
 	t.Run("prefix", func(t *testing.T) {
 		l, names := fill(t)
 		ops := record(t)
-		require.NoError(t, l.DeleteRange(1, l.segs[3].first))
+		require.NoError(t, l.DeleteRange(1, l.segments[3].first))
 		require.Equal(t, []string{
 			"remove " + names[0], "syncdir log", "remove " + names[1], "syncdir log", "remove " + names[2], "syncdir log",
 		}, *ops)
-		require.EqualValues(t, l.segs[0].first, mustFirst(t, l))
+		require.EqualValues(t, l.segments[0].first, mustFirst(t, l))
 	})
 	t.Run("reset", func(t *testing.T) {
 		l, names := fill(t)

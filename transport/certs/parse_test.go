@@ -46,7 +46,7 @@ func TestMultiplePEMBlocks(t *testing.T) {
 		t.Helper()
 		for name, client := range clients {
 			client.CAFile = port.CAFile
-			atServer, _ := shake(open(t, port).Server(), open(t, client).Client())
+			atServer, _ := handshake(open(t, port).Server(), open(t, client).Client())
 			if slices.Contains(names, name) {
 				assert.ErrorIs(t, atServer, errRevoked, name)
 			} else {

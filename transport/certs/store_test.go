@@ -48,8 +48,8 @@ func open(t *testing.T, o Options) *Store {
 	return s
 }
 
-// shake performs a handshake and returns each side's error.
-func shake(server, client *tls.Config) (atServer, atClient error) {
+// handshake performs a handshake and returns each side's error.
+func handshake(server, client *tls.Config) (atServer, atClient error) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err, err
@@ -184,7 +184,7 @@ func TestUntrustedCertificates(t *testing.T) {
 		},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			atServer, atClient := shake(open(t, row.port).Server(), row.client)
+			atServer, atClient := handshake(open(t, row.port).Server(), row.client)
 			if row.server == "" {
 				require.NoError(t, errors.Join(atServer, atClient))
 				return

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"slices"
 	"sync"
 	"time"
 
@@ -59,7 +59,7 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	rc, err := it.connect(req.class, req.target, req.addr, begin, deadline)
 	if err != nil {
 		if req.class == ClassHeartbeat {
-			it.t.onHeartbeatDone(req.target, time.Now(), err)
+			it.t.monitor.onHeartbeatDone(req.target, time.Now(), err)
 		}
 		return 0, err
 	}
@@ -68,15 +68,15 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	}
 	rc.peer = req.target
 	it.addInflight(rc)
-	it.t.onRequest(rc, begin)
+	it.t.monitor.onRequest(rc, begin)
 	response, err := it.t.roundTrip(rc, req, b, begin, deadline.Add(req.overtime))
 	end := time.Now()
 	took := end.Sub(begin)
-	reusable := it.t.onRequestDone(rc, end, err)
+	reusable := it.t.monitor.onRequestDone(rc, end, err)
 	// Rejections count too, because they are all that a removed or displaced member receives. A peer that waited for
 	// raft until the timeout, however, has stalled.
 	if err == nil || errors.Is(err, ErrRemote) && took < timeout {
-		it.t.recordResponse(req, begin, end, response.latency)
+		it.t.latencies.recordResponse(req, begin, end, response.latency)
 	}
 	if err == nil {
 		err = req.decode(response.payload)
@@ -173,7 +173,7 @@ func (it *instanceTransport) dial(
 	ctx, cancel := context.WithDeadline(it.ctx, now.Add(dialTimeout))
 	defer cancel()
 	if class == ClassAppend || class == ClassInstall {
-		defer it.t.onDial(&dial{peer: peer, began: now, cancel: cancel})()
+		defer it.t.monitor.onDial(&dial{peer: peer, began: now, cancel: cancel})()
 	}
 	c, err := it.t.cfg.Dial(ctx, string(addr))
 	if err != nil {
@@ -190,72 +190,71 @@ func (it *instanceTransport) dial(
 	return rc, nil
 }
 
-// takeIdle returns the most recently used idle connection to addr for the given class, or nil. Any class can reuse a
-// vote connection, so that a new leader reaches its voters before its lease expires.
+// delayAppend handles an AppendEntries that failed with err. If the peer is unresponsive, it waits for the peer to
+// recover and resends the request without entries. It returns the error of the last attempt.
+func (it *instanceTransport) delayAppend(
+	id raft.ServerID,
+	target raft.ServerAddress,
+	args *raft.AppendEntriesRequest,
+	resp *raft.AppendEntriesResponse,
+	err error,
+) error {
+	d := it.delayIfUnresponsive(args.Term, id, target)
+	if d == nil {
+		return err
+	}
+	defer it.t.monitor.removeDelayed(d)
+	clear(args.Entries[:cap(args.Entries)])
+	args.Entries = args.Entries[:0]
+	for err != nil && it.awaitRetry(d, target, args.Term) {
+		err = it.append(ClassAppend, id, target, args, resp)
+	}
+	return err
+}
+
+// waitInsteadOfInstall returns false immediately if the peer is responsive. Otherwise it waits until the peer recovers
+// or the request is obsolete, and returns true. The caller then fails the install, and raft starts a new one.
 //
-// It first closes connections that are nearing the peer's idle timeout, and vote connections from earlier elections.
-func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time) *rpcConn {
-	fresh := now.Add(-t.cfg.IdleTimeout / 2)
-	freshVote := now.Add(-voteIdleTimeouts * t.extend(t.cfg.VoteTimeout))
-	t.dropIdleIf(func(rc *rpcConn) bool {
-		return rc.idleSince.Before(fresh) || rc.class == ClassVote && rc.idleSince.Before(freshVote)
-	})
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for i := len(t.idle) - 1; i >= 0; i-- {
-		if rc := t.idle[i]; (rc.class == class || rc.class == ClassVote) && rc.addr == addr {
-			t.idle = slices.Delete(t.idle, i, i+1)
-			rc.class = class
-			return rc
-		}
-	}
-	return nil
-}
-
-// putIdle keeps a connection for reuse, unless it was opened for a snapshot.
-func (t *Transport) putIdle(rc *rpcConn, now time.Time) {
-	if rc.class == ClassInstall {
-		t.closeConn(rc.conn, false)
-		return
-	}
-	rc.idleSince = now
-	t.mu.Lock()
-	var surplus *rpcConn
-	if !t.closed {
-		t.idle = append(t.idle, rc)
-		if len(t.idle) > maxIdleConns {
-			surplus = t.idle[0]
-			t.idle = slices.Delete(t.idle, 0, 1)
-		}
-	}
-	t.mu.Unlock()
-	if surplus != nil {
-		t.closeConn(surplus.conn, false)
-	}
-}
-
-// dropIdle closes the idle connections to addr.
-func (t *Transport) dropIdle(addr raft.ServerAddress) {
-	t.dropIdleIf(func(rc *rpcConn) bool { return rc.addr == addr })
-}
-
-// DropIdle closes all idle connections. Call it when the identity that [Config.Dial] sends has changed.
-func (t *Transport) DropIdle() {
-	t.dropIdleIf(func(*rpcConn) bool { return true })
-}
-
-func (t *Transport) dropIdleIf(match func(*rpcConn) bool) {
-	var gone []*rpcConn
-	t.mu.Lock()
-	t.idle = slices.DeleteFunc(t.idle, func(rc *rpcConn) bool {
-		if match(rc) {
-			gone = append(gone, rc)
-			return true
-		}
+// It closes the snapshot before waiting, because an open file would keep using disk space after raft replaces the
+// snapshot.
+func (it *instanceTransport) waitInsteadOfInstall(
+	id raft.ServerID, target raft.ServerAddress, term uint64, snapshot io.Reader,
+) bool {
+	d := it.delayIfUnresponsive(term, id, target)
+	if d == nil {
 		return false
-	})
-	t.mu.Unlock()
-	for _, rc := range gone {
-		t.closeConn(rc.conn, false)
 	}
+	defer it.t.monitor.removeDelayed(d)
+	if c, ok := snapshot.(io.Closer); ok {
+		_ = c.Close() // read-only; raft closes it again later
+	}
+	it.awaitRetry(d, target, term)
+	return true
+}
+
+// awaitRetry waits until the request may be sent again. It returns false if raft no longer needs it.
+func (it *instanceTransport) awaitRetry(d *delayedRequest, target raft.ServerAddress, term uint64) bool {
+	select {
+	case <-d.retry:
+		return it.t.cfg.Replicates(term, d.peer, target)
+	case <-it.ctx.Done():
+		return false
+	}
+}
+
+// delayIfUnresponsive registers a delayed request. It returns nil if the last heartbeat succeeded or the request is
+// obsolete.
+func (it *instanceTransport) delayIfUnresponsive(
+	term uint64, peer raft.ServerID, addr raft.ServerAddress,
+) *delayedRequest {
+	d := it.t.monitor.addDelayed(peer)
+	if d == nil {
+		return nil
+	}
+	// Check after registering d, so that no call to Recheck is missed.
+	if !it.t.cfg.Replicates(term, peer, addr) {
+		it.t.monitor.removeDelayed(d)
+		return nil
+	}
+	return d
 }

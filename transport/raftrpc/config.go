@@ -103,22 +103,27 @@ type Config struct {
 	IdleTimeout time.Duration
 }
 
-// complete returns c with defaults applied, or an error if a required field is missing.
-func (c Config) complete() (Config, error) {
+// validate returns an error if a required field is missing.
+func (c *Config) validate() error {
 	switch {
 	case c.LocalID == "" || len(c.LocalID) > maxNameBytes:
-		return c, errors.New("raftrpc: config: LocalID is empty or too long; set it to the server's ID, at most 512 bytes")
+		return errors.New("raftrpc: config: LocalID is empty or too long; set it to the server's ID, at most 512 bytes")
 	case c.LocalAddr == "" || len(c.LocalAddr) > maxNameBytes:
-		return c, errors.New(
+		return errors.New(
 			"raftrpc: config: LocalAddr is empty or too long; set it to the address that peers dial, at most 512 bytes")
 	case c.Listener == nil:
-		return c, errors.New("raftrpc: config: Listener is missing; set it to the Raft listener returned by Mux.Listener")
+		return errors.New("raftrpc: config: Listener is missing; set it to the Raft listener returned by Mux.Listener")
 	case c.Dial == nil:
-		return c, errors.New("raftrpc: config: Dial is missing; set it to a function that opens a Raft connection")
+		return errors.New("raftrpc: config: Dial is missing; set it to a function that opens a Raft connection")
 	case c.AppliedIndex == nil:
-		return c, errors.New(
+		return errors.New(
 			"raftrpc: config: AppliedIndex is missing; set it to a function that returns the applied index")
 	}
+	return nil
+}
+
+// setDefaults fills in the optional fields that are not set.
+func (c *Config) setDefaults() {
 	if c.LastSnapshot == nil {
 		c.LastSnapshot = func() (index, term uint64) { return 0, 0 }
 	}
@@ -152,20 +157,16 @@ func (c Config) complete() (Config, error) {
 	if c.OnConnError == nil {
 		c.OnConnError = func(net.Addr, error) {}
 	}
-	for _, d := range []struct {
-		field *time.Duration
-		value time.Duration
-	}{
-		{field: &c.HeartbeatTimeout, value: DefaultHeartbeatTimeout},
-		{field: &c.VoteTimeout, value: DefaultVoteTimeout},
-		{field: &c.AppendTimeout, value: DefaultAppendTimeout},
-		{field: &c.InstallProgressTimeout, value: DefaultInstallProgressTimeout},
-		{field: &c.InstallResponseTimeout, value: DefaultInstallResponseTimeout},
-		{field: &c.IdleTimeout, value: DefaultIdleTimeout},
-	} {
-		if *d.field <= 0 {
-			*d.field = d.value
-		}
+	defaultTimeout(&c.HeartbeatTimeout, DefaultHeartbeatTimeout)
+	defaultTimeout(&c.VoteTimeout, DefaultVoteTimeout)
+	defaultTimeout(&c.AppendTimeout, DefaultAppendTimeout)
+	defaultTimeout(&c.InstallProgressTimeout, DefaultInstallProgressTimeout)
+	defaultTimeout(&c.InstallResponseTimeout, DefaultInstallResponseTimeout)
+	defaultTimeout(&c.IdleTimeout, DefaultIdleTimeout)
+}
+
+func defaultTimeout(timeout *time.Duration, fallback time.Duration) {
+	if *timeout <= 0 {
+		*timeout = fallback
 	}
-	return c, nil
 }

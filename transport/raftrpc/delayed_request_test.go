@@ -180,8 +180,8 @@ func TestStartAnnouncementAbortsInflightRequests(t *testing.T) {
 				strings.NewReader("abc"))
 		}()
 		time.Sleep(time.Second)
-		p.caller.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
-		p.caller.onHeartbeatDone("s2", time.Now(), nil)
+		p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
+		p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil)
 		synctest.Wait()
 		require.Empty(t, installed)
 		p.caller.onPeerStarted("s2")
@@ -228,8 +228,8 @@ func TestDelayedRequestsFailOnRemovalOrStepDown(t *testing.T) {
 				leader := c.leader(t, nil)
 				unresponsive := c.followers(leader)[0]
 				delayed := func() int {
-					leader.t.mu.Lock()
-					defer leader.t.mu.Unlock()
+					leader.t.monitor.mu.Lock()
+					defer leader.t.monitor.mu.Unlock()
 					return len(leader.t.monitor.delayed)
 				}
 				c.network.Cut(leader.id, unresponsive.id)

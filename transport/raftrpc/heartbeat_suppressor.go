@@ -83,10 +83,8 @@ func (s *heartbeatSuppressor) redundant(id raft.ServerID, term uint64, now time.
 		now.Sub(last.heartbeatTime) < cfg.IdleTimeout/keepOpenDivisor
 }
 
-// ForceHeartbeats disables heartbeat suppression for each peer until it has acknowledged a request numbered above n. To
-// confirm leadership (see [Transport.OnConfirmed]), call it before triggering heartbeats. n must not exceed
-// [Transport.LastRequestNumber].
-func (s *heartbeatSuppressor) ForceHeartbeats(n uint64) {
+// force implements [Transport.ForceHeartbeats].
+func (s *heartbeatSuppressor) force(n uint64) {
 	for {
 		old := s.forcedAfter.Load()
 		if old >= n || s.forcedAfter.CompareAndSwap(old, n) {

@@ -42,7 +42,7 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 			time.Sleep(window)
 		}, term: 4},
 		{name: "no heartbeat since a request failed", before: func(p *pair) {
-			p.caller.heartbeatSuppressor.forget("s2")
+			p.caller.suppressor.forget("s2")
 			p.mustAppend(entries(4, 3, "a"))
 		}, term: 4},
 		{name: "no heartbeat for so long that its connection would close", before: func(p *pair) {

@@ -156,9 +156,6 @@ func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 	return errCloseConn
 }
 
-// Installing reports whether raft is installing a snapshot from the leader.
-func (t *Transport) Installing() bool { return t.installing.Load() > 0 }
-
 // receiveInstall passes an InstallSnapshot to raft unless the snapshot has already been applied. raft v1.8.0 installs
 // even stale snapshots, which would roll back the state machine. Because the log store is a raft.MonotonicLogStore,
 // raft would also delete acknowledged entries.
@@ -173,16 +170,16 @@ func (it *instanceTransport) receiveInstall(
 ) (any, error) {
 	timer := lazyTimer{timeout: timeout}
 	defer timer.stop()
-	if err := it.takeTurn(&timer); err != nil {
+	if err := it.acquireTurn(&timer); err != nil {
 		return nil, err
 	}
 	if req.LastLogIndex > it.t.cfg.AppliedIndex() {
-		defer it.endTurn()
+		defer it.releaseTurn()
 		it.t.installing.Add(1)
 		defer it.t.installing.Add(-1)
 		return it.callRaft(raft.RPC{Command: req, Reader: body}, &timer)
 	}
-	it.endTurn() // reading the body can be slow, and the applied index never decreases
+	it.releaseTurn() // reading the body can be slow, and the applied index never decreases
 	return it.respondToStale(req, body, timeout)
 }
 
@@ -195,10 +192,10 @@ func (it *instanceTransport) respondToStale(
 	if _, err := io.Copy(io.Discard, body); err != nil {
 		return nil, err
 	}
-	// The probe verifies no entry, so its previous index and commit index must be zero. clampCommit is not applied
+	// The heartbeat verifies no entry, so its previous index and commit index must be zero. clampCommit is not applied
 	// here, so a commit index would make raft commit its entire log.
-	probe := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term, Leader: req.Leader}
-	resp, err := it.dispatch(raft.RPC{Command: probe}, timeout)
+	heartbeat := &raft.AppendEntriesRequest{RPCHeader: req.RPCHeader, Term: req.Term, Leader: req.Leader}
+	resp, err := it.dispatch(raft.RPC{Command: heartbeat}, timeout)
 	if err != nil {
 		return nil, err
 	}

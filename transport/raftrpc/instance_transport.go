@@ -106,7 +106,7 @@ func (it *instanceTransport) AppendEntries(
 	id raft.ServerID, target raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse,
 ) error {
 	if isHeartbeat(args) {
-		if it.ctx.Err() == nil && it.t.heartbeatSuppressor.redundant(id, args.Term, time.Now(), &it.t.cfg) {
+		if it.ctx.Err() == nil && it.t.suppressor.redundant(id, args.Term, time.Now(), &it.t.cfg) {
 			*resp = raft.AppendEntriesResponse{Term: args.Term, Success: true}
 			return nil
 		}
@@ -119,18 +119,13 @@ func (it *instanceTransport) AppendEntries(
 	if err != nil {
 		err = it.delayAppend(id, target, args, resp, err)
 	}
-	if s := it.t.moving.Load(); err == nil && s != nil && s.ID == id && s.Address != target {
+	if err != nil {
+		return err
+	}
+	if s := it.t.moving.Load(); s != nil && s.ID == id && s.Address != target {
 		return fmt.Errorf("raftrpc: append to %s at %s: peer address is being updated to %s", id, target, s.Address)
 	}
-	return err
-}
-
-// ChangingAddress makes appends to a peer's previous address report failure until done is called. Use it around a
-// configuration change that updates the address. This avoids a data race in raft v1.8.0, which reads the peer's record
-// without a lock after a successful append. Calls must not overlap.
-func (t *Transport) ChangingAddress(peer raft.Server) (done func()) {
-	t.moving.Store(&peer)
-	return func() { t.moving.Store(nil) }
+	return nil
 }
 
 // checkTerm rejects requests from a deposed leader. raft v1.8.0 does not wait for its replication goroutines to exit,
@@ -169,10 +164,10 @@ func (it *instanceTransport) append(
 	req.decode = func(payload []byte) error { return decodeAppendResponse(payload, resp) }
 
 	if err := t.cfg.CheckAppend(); err != nil {
-		t.heartbeatSuppressor.forget(id)
+		t.suppressor.forget(id)
 		return fmt.Errorf("raftrpc: append to %s at %s: %w", id, target, err)
 	}
-	t.setSenderLatency(0) // a leader measures its peers itself
+	t.latencies.setSenderLatency(0) // a leader measures its peers itself
 	took, err := it.call(req)
 	if req.class == ClassAppend {
 		t.peerStats.record(id, took, err == nil)
@@ -184,15 +179,15 @@ func (it *instanceTransport) append(
 		t.cfg.OnRoundTrip(id, took, err == nil)
 	}
 	if err != nil {
-		t.heartbeatSuppressor.forget(id)
-		t.progressTable.fail(id)
+		t.suppressor.forget(id)
+		t.progress.fail(id)
 		return err
 	}
 	if !resp.Success || resp.Term > args.Term {
 		return nil
 	}
-	t.progressTable.record(id, target, args, began)
-	t.heartbeatSuppressor.recordSuccess(id, req.class == ClassHeartbeat, args.Term, number, began)
+	t.progress.record(id, target, args, began)
+	t.suppressor.recordSuccess(id, req.class == ClassHeartbeat, args.Term, number, began)
 	if f := t.onConfirmed.Load(); f != nil {
 		(*f)(id, args.Term, number)
 	}
@@ -288,4 +283,16 @@ func Qualify(addr raft.ServerAddress, id raft.ServerID) raft.ServerAddress {
 func HostPort(addr raft.ServerAddress) raft.ServerAddress {
 	hostPort, _, _ := strings.Cut(string(addr), "/")
 	return raft.ServerAddress(hostPort)
+}
+
+// abandonRequests closes the connections of in-flight AppendEntries and InstallSnapshot requests to a peer, except for
+// heartbeats.
+func (it *instanceTransport) abandonRequests(peer raft.ServerID) {
+	it.mu.Lock()
+	defer it.mu.Unlock()
+	for _, rc := range it.inflight {
+		if rc.peer == peer && (rc.class == ClassAppend || rc.class == ClassInstall) {
+			rc.conn.Close()
+		}
+	}
 }

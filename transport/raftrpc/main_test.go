@@ -63,12 +63,12 @@ func startTransport(t *testing.T, cfg Config) *Transport {
 	return tr
 }
 
-// answerFunc handles RPCs in place of raft.
-type answerFunc func(raft.RPC) (any, error)
+// handlerFunc handles RPCs in place of raft.
+type handlerFunc func(raft.RPC) (any, error)
 
 // attachFake attaches a fake raft instance that handles RPCs with f, and returns its transport. The instance stops when
 // the test ends or it is retired.
-func attachFake(t testing.TB, tr *Transport, f answerFunc) *instanceTransport {
+func attachFake(t testing.TB, tr *Transport, f handlerFunc) *instanceTransport {
 	t.Helper()
 	it := tr.Raft().(*instanceTransport)
 	done := make(chan struct{})
@@ -98,7 +98,7 @@ type pair struct {
 	called  *Transport
 }
 
-func newPair(t *testing.T, change func(*Config), f answerFunc) *pair {
+func newPair(t *testing.T, change func(*Config), f handlerFunc) *pair {
 	t.Helper()
 	p := &pair{network: transporttest.NewMemory()}
 	p.called = newTransport(t, p.network, "s2", change)

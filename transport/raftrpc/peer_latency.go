@@ -4,9 +4,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/transport/latency"
+
+	"github.com/hashicorp/raft"
 )
 
 // timeoutLatencies is the minimum timeout of a request, in multiples of Config.Latency. It allows for a
@@ -77,8 +77,8 @@ func (l *latencyTable) latencyOf(id raft.ServerID, now time.Time) time.Duration 
 	return p.estimate(now)
 }
 
-// SlowestLatency returns the highest latency among the peers that have recently responded, up to [latency.Max].
-func (l *latencyTable) SlowestLatency() time.Duration {
+// slowest implements [Transport.SlowestLatency].
+func (l *latencyTable) slowest() time.Duration {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -89,18 +89,15 @@ func (l *latencyTable) SlowestLatency() time.Duration {
 	return slowest
 }
 
-// SenderLatency returns the latency that the most recent request reported, up to [latency.Max]. It covers the sender
-// and its round trips to this server, which a follower cannot measure because it sends no requests. It is 0 on a
-// leader.
-func (l *latencyTable) SenderLatency() time.Duration {
+// senderLatency implements [Transport.SenderLatency].
+func (l *latencyTable) senderLatency() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.sender
 }
 
-// NetworkLatency returns the typical round-trip time to a peer. It returns 0 if the time is unknown, or if the latency
-// that the peer reports explains it.
-func (l *latencyTable) NetworkLatency(id raft.ServerID) time.Duration {
+// networkLatency implements [Transport.NetworkLatency].
+func (l *latencyTable) networkLatency(id raft.ServerID) time.Duration {
 	now := time.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,16 +110,4 @@ func (l *latencyTable) NetworkLatency(id raft.ServerID) time.Duration {
 		return typical
 	}
 	return 0
-}
-
-// reportedLatency returns the latency that a request to a peer reports: that of this server or of its round trips to
-// the peer. It never includes what other servers have reported in their requests, because the figure could then
-// circulate forever.
-func (t *Transport) reportedLatency(peer raft.ServerID, now time.Time) time.Duration {
-	return max(t.latencyOf(peer, now), t.cfg.LocalLatency())
-}
-
-// extend returns a timeout that is at least minimum, and allows for the current latency.
-func (t *Transport) extend(minimum time.Duration) time.Duration {
-	return max(minimum, timeoutLatencies*t.cfg.Latency())
 }

@@ -3,6 +3,7 @@ package raftrpc
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -19,9 +20,8 @@ import (
 //
 // An in-flight InstallSnapshot is aborted only when its peer announces its start (see [Transport.AnnounceStart]),
 // because a peer can be unresponsive while it restores a large snapshot.
-//
-// All fields are guarded by the transport's mu.
 type peerMonitor struct {
+	mu      sync.Mutex
 	appends []*rpcConn // in-flight AppendEntries requests, excluding heartbeats
 	dials   []*dial
 	peers   map[raft.ServerID]peerStatus
@@ -36,26 +36,33 @@ type dial struct {
 }
 
 // onDial registers a pending dial. The caller must call done when the dial completes.
-func (t *Transport) onDial(d *dial) (done func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.monitor.dials = append(t.monitor.dials, d)
+func (m *peerMonitor) onDial(d *dial) (done func()) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.dials = append(m.dials, d)
 	return func() {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		t.monitor.dials = slices.DeleteFunc(t.monitor.dials, func(other *dial) bool { return other == d })
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.dials = slices.DeleteFunc(m.dials, func(other *dial) bool { return other == d })
 	}
 }
 
-// cancelDials cancels the dials to peer that started before the given time.
-func (m *peerMonitor) cancelDials(peer raft.ServerID, before time.Time) (cancelled bool) {
+// cancelDials cancels the dials to peer that started before the given time. The caller holds mu.
+func (m *peerMonitor) cancelDials(peer raft.ServerID, before time.Time) (canceled bool) {
 	for _, d := range m.dials {
 		if d.peer == peer && d.began.Before(before) {
 			d.cancel()
-			cancelled = true
+			canceled = true
 		}
 	}
-	return cancelled
+	return canceled
+}
+
+// onPeerStarted cancels all pending dials to a peer that has announced its start.
+func (m *peerMonitor) onPeerStarted(peer raft.ServerID, now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.cancelDials(peer, now)
 }
 
 // peerStatus describes a peer that is, or recently was, unresponsive.
@@ -67,66 +74,66 @@ type peerStatus struct {
 }
 
 // onRequest registers a non-heartbeat AppendEntries as in flight. Call it just before sending any request.
-func (t *Transport) onRequest(rc *rpcConn, now time.Time) {
+func (m *peerMonitor) onRequest(rc *rpcConn, now time.Time) {
 	if rc.class != ClassAppend {
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	rc.sentAt = now
-	t.monitor.appends = append(t.monitor.appends, rc)
+	m.appends = append(m.appends, rc)
 }
 
 // onRequestDone records the result of a request and reports whether the connection can be reused.
-func (t *Transport) onRequestDone(rc *rpcConn, now time.Time, err error) (reusable bool) {
+func (m *peerMonitor) onRequestDone(rc *rpcConn, now time.Time, err error) (reusable bool) {
 	switch rc.class {
 	case ClassAppend:
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if p, known := t.monitor.peers[rc.peer]; known && err == nil && p.aborted {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		if p, known := m.peers[rc.peer]; known && err == nil && p.aborted {
 			p.aborted = false
-			t.setPeerStatus(rc.peer, p)
+			m.setPeerStatus(rc.peer, p)
 		}
-		i := slices.Index(t.monitor.appends, rc)
+		i := slices.Index(m.appends, rc)
 		if i < 0 {
 			return false // onPeerResponse closed the connection, possibly after the response
 		}
-		t.monitor.appends = slices.Delete(t.monitor.appends, i, i+1)
+		m.appends = slices.Delete(m.appends, i, i+1)
 	case ClassHeartbeat:
-		t.onHeartbeatDone(rc.peer, now, err)
+		m.onHeartbeatDone(rc.peer, now, err)
 	}
 	return true
 }
 
 // onHeartbeatDone records the result of a heartbeat.
-func (t *Transport) onHeartbeatDone(peer raft.ServerID, now time.Time, err error) {
+func (m *peerMonitor) onHeartbeatDone(peer raft.ServerID, now time.Time, err error) {
 	if err == nil {
-		t.onPeerResponse(peer)
+		m.onPeerResponse(peer)
 		return
 	}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	p := t.monitor.peers[peer]
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	p := m.peers[peer]
 	p.unresponsiveSince = now
-	t.setPeerStatus(peer, p)
+	m.setPeerStatus(peer, p)
 }
 
 // onPeerResponse is called when a peer responds to a heartbeat or announces its start. If the peer was unresponsive,
 // requests sent before the last failed heartbeat are aborted. raft resends them, which is harmless if the peer was only
 // slow.
-func (t *Transport) onPeerResponse(peer raft.ServerID) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.monitor.retryDelayed(peer)
-	p := t.monitor.peers[peer]
+func (m *peerMonitor) onPeerResponse(peer raft.ServerID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.retryDelayed(peer)
+	p := m.peers[peer]
 	since := p.unresponsiveSince
 	if since.IsZero() {
 		return
 	}
 	p.unresponsiveSince = time.Time{}
 	if !p.aborted {
-		p.aborted = t.monitor.cancelDials(peer, since)
-		t.monitor.appends = slices.DeleteFunc(t.monitor.appends, func(rc *rpcConn) bool {
+		p.aborted = m.cancelDials(peer, since)
+		m.appends = slices.DeleteFunc(m.appends, func(rc *rpcConn) bool {
 			stale := rc.peer == peer && rc.sentAt.Before(since)
 			if stale {
 				p.aborted = true
@@ -135,18 +142,86 @@ func (t *Transport) onPeerResponse(peer raft.ServerID) {
 			return stale
 		})
 	}
-	t.setPeerStatus(peer, p)
+	m.setPeerStatus(peer, p)
 }
 
 // setPeerStatus stores a peer's status, or deletes it if the peer is healthy. At maxTrackedPeers it first clears the
-// table, because some peers may have left the cluster.
-func (t *Transport) setPeerStatus(peer raft.ServerID, p peerStatus) {
-	if t.monitor.peers == nil || len(t.monitor.peers) >= maxTrackedPeers {
-		t.monitor.peers = map[raft.ServerID]peerStatus{}
+// table, because some peers may have left the cluster. The caller holds mu.
+func (m *peerMonitor) setPeerStatus(peer raft.ServerID, p peerStatus) {
+	if m.peers == nil || len(m.peers) >= maxTrackedPeers {
+		m.peers = map[raft.ServerID]peerStatus{}
 	}
 	if p == (peerStatus{}) {
-		delete(t.monitor.peers, peer)
+		delete(m.peers, peer)
 		return
 	}
-	t.monitor.peers[peer] = p
+	m.peers[peer] = p
+}
+
+// delayedRequest is a request to an unresponsive peer, meaning one whose last heartbeat failed. It waits until the peer
+// responds to a heartbeat or announces its start ([Transport.AnnounceStart]).
+//
+// raft v1.8.0 backs off exponentially after failed requests, for up to ten seconds, and the backoff cannot be
+// interrupted. A recovered follower would receive no entries during that time. Instead of failing, the call therefore
+// blocks and sends the request when the peer recovers.
+//
+// The transport never fabricates a response, because raft counts every response as contact and a leader without a
+// quorum would not step down.
+//
+// The call returns the original error if the term ends, the peer is removed or the raft instance is retired. raft does
+// not notify the transport of the first two events, so the transport checks [Config.Replicates].
+//
+// A delayed request retains no entries or snapshot. An AppendEntries is resent without entries, and raft uses the
+// response to determine which entries the peer needs. An InstallSnapshot fails instead, and raft retries with its
+// latest snapshot.
+//
+// Requests are not delayed while the peer responds to heartbeats, because raft's backoff is appropriate for other
+// failures. A leadership transfer to an unresponsive peer waits for the delayed request until raft aborts it after an
+// election timeout.
+type delayedRequest struct {
+	peer  raft.ServerID
+	retry chan struct{} // signaled when the request can be resent or may be obsolete
+}
+
+// addDelayed registers a delayed request for a peer. It returns nil if the peer's last heartbeat succeeded.
+func (m *peerMonitor) addDelayed(peer raft.ServerID) *delayedRequest {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.peers[peer].unresponsiveSince.IsZero() {
+		return nil
+	}
+	d := &delayedRequest{peer: peer, retry: make(chan struct{}, 1)}
+	m.delayed = append(m.delayed, d)
+	return d
+}
+
+func (m *peerMonitor) removeDelayed(d *delayedRequest) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.delayed = slices.DeleteFunc(m.delayed, func(other *delayedRequest) bool { return other == d })
+}
+
+// retryAll wakes all delayed requests.
+func (m *peerMonitor) retryAll() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, d := range m.delayed {
+		d.signalRetry()
+	}
+}
+
+// retryDelayed wakes the delayed requests for a peer. The caller holds mu.
+func (m *peerMonitor) retryDelayed(peer raft.ServerID) {
+	for _, d := range m.delayed {
+		if d.peer == peer {
+			d.signalRetry()
+		}
+	}
+}
+
+func (d *delayedRequest) signalRetry() {
+	select {
+	case d.retry <- struct{}{}:
+	default:
+	}
 }

@@ -22,7 +22,7 @@ func TestPeerRecoveryAbortsStaleRequests(t *testing.T) {
 			rc := newRPCConn(local)
 			rc.class = ClassAppend
 			rc.peer = peer
-			p.caller.onRequest(rc, time.Now())
+			p.caller.monitor.onRequest(rc, time.Now())
 			return rc, remote
 		}
 		waits := func(c net.Conn) bool {
@@ -34,39 +34,39 @@ func TestPeerRecoveryAbortsStaleRequests(t *testing.T) {
 		_, before := request("s2")
 		_, otherPeer := request("s3")
 		time.Sleep(time.Second)
-		p.caller.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
+		p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
 		time.Sleep(time.Second)
 		later, after := request("s2")
 		require.True(t, waits(before), "the peer may merely be slow")
-		p.caller.onHeartbeatDone("s2", time.Now(), nil)
+		p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil)
 		require.False(t, waits(before))
 		require.True(t, waits(after))
 		require.True(t, waits(otherPeer))
 
-		p.caller.onHeartbeatDone("s2", time.Now(), nil)
+		p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil)
 		require.True(t, waits(after), "the peer has answered ever since")
 
 		// Requests are not aborted twice in a row, so the next one gets its full timeout.
 		missHeartbeat := func() {
 			time.Sleep(time.Second)
-			p.caller.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
-			p.caller.onHeartbeatDone("s2", time.Now(), nil)
+			p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
+			p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil)
 		}
 		missHeartbeat()
 		require.True(t, waits(after))
-		require.True(t, p.caller.onRequestDone(later, time.Now(), nil), "it was not closed")
+		require.True(t, p.caller.monitor.onRequestDone(later, time.Now(), nil), "it was not closed")
 		require.Len(t, p.caller.monitor.appends, 1, "an ended request is forgotten")
 		last, stale := request("s2")
 		missHeartbeat()
 		require.False(t, waits(stale))
-		require.False(t, p.caller.onRequestDone(last, time.Now(), nil), "a closed connection must not be used again")
+		require.False(t, p.caller.monitor.onRequestDone(last, time.Now(), nil), "a closed connection must not be used again")
 	})
 }
 
 // A dial started while the peer was down is canceled when the peer recovers, because TCP could take seconds to retry.
 func TestPeerRecoveryAbortsStaleDials(t *testing.T) {
 	for name, answers := range map[string]func(*pair){
-		"a heartbeat": func(p *pair) { p.caller.onHeartbeatDone("s2", time.Now(), nil) },
+		"a heartbeat": func(p *pair) { p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil) },
 		"its start":   func(p *pair) { p.caller.onPeerStarted("s2") },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -78,7 +78,7 @@ func TestPeerRecoveryAbortsStaleDials(t *testing.T) {
 					result <- p.h.AppendEntries("s2", "s2:2380", entries(4, 7, "a"), new(raft.AppendEntriesResponse))
 				}()
 				time.Sleep(time.Second)
-				p.caller.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
+				p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
 				time.Sleep(time.Second)
 				require.Empty(t, result)
 				p.network.HealAll()

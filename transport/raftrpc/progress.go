@@ -22,9 +22,8 @@ type Progress struct {
 	Heard, CaughtUp time.Time
 }
 
-// Progress returns a follower's replication progress. It is zero if the follower has never accepted
-// this server as the leader.
-func (p *progressTable) Progress(id raft.ServerID) Progress {
+// get implements [Transport.Progress].
+func (p *progressTable) get(id raft.ServerID) Progress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if last := p.peers[id]; last != nil {

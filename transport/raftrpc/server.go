@@ -90,8 +90,14 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 		return err
 	}
 	t.counters.received(rpc.class, f.bytes())
+	return t.handleRequest(rc, f, rpc)
+}
+
+// handleRequest checks the target and the sender of a decoded request, passes it to raft and responds.
+func (t *Transport) handleRequest(rc *rpcConn, f frame, rpc inboundRequest) error {
 	peer, started := startedPeer(rpc.command)
-	if toAny := started && rpc.to.target == ""; !toAny && rpc.to.target != t.cfg.LocalID {
+	anyTarget := started && rpc.to.target == "" // the sender of an announcement may not have this server's ID
+	if !anyTarget && rpc.to.target != t.cfg.LocalID {
 		return t.respondError(rc, f, t.wrongServer(rpc.to))
 	}
 	if err := t.cfg.Admit(rc.conn, rpc.class, rpc.command.(raft.WithRPCHeader).GetRPCHeader()); err != nil {
@@ -101,29 +107,34 @@ func (t *Transport) serveRequest(rc *rpcConn) error {
 		t.onPeerStarted(peer)
 		return t.respond(rc, f, &raft.RequestPreVoteResponse{RPCHeader: t.header()}, nil)
 	}
-	t.setSenderLatency(f.latency)
+	t.latencies.setSenderLatency(f.latency)
 	it := t.current.Load()
 	if it == nil {
 		return t.respondError(rc, f, ErrNoRaft)
 	}
-	if r, ok := rpc.command.(*raft.RequestVoteRequest); ok {
+	switch r := rpc.command.(type) {
+	case *raft.RequestVoteRequest:
 		// raft records votes by address, and would otherwise grant the same vote to another server that reuses the
 		// address.
 		r.Addr = []byte(Qualify(raft.ServerAddress(r.Addr), raft.ServerID(r.ID)))
-	}
-	if r, ok := rpc.command.(*raft.AppendEntriesRequest); ok {
-		if r.Term >= t.cfg.CurrentTerm() { // otherwise the sender has been deposed
-			t.forgetPeers()
-		}
-		if string(r.ID) != string(rc.leader) {
-			rc.leader = raft.ServerID(r.ID)
-		}
-		if r.PrevLogEntry < t.cfg.AppliedIndex() {
-			skipSnapshotted(r, t.cfg.LastSnapshot)
-		}
+	case *raft.AppendEntriesRequest:
+		t.prepareAppend(rc, r)
 	}
 	resp, err := it.dispatch(raft.RPC{Command: rpc.command}, rpc.to.timeout)
 	return t.respond(rc, f, resp, err)
+}
+
+// prepareAppend records the sender of r as the connection's leader, and trims the entries that a snapshot covers.
+func (t *Transport) prepareAppend(rc *rpcConn, r *raft.AppendEntriesRequest) {
+	if r.Term >= t.cfg.CurrentTerm() { // otherwise the sender has been deposed
+		t.latencies.forgetPeers()
+	}
+	if string(r.ID) != string(rc.leader) { // the comparison avoids an allocation
+		rc.leader = raft.ServerID(r.ID)
+	}
+	if r.PrevLogEntry < t.cfg.AppliedIndex() {
+		skipSnapshotted(r, t.cfg.LastSnapshot)
+	}
 }
 
 // readRequest reads one frame. The header must arrive within IdleTimeout; the payload's deadline depends on its length.
@@ -305,4 +316,25 @@ func (t *Transport) send(rc *rpcConn, b []byte) error {
 		return fmt.Errorf("send response: %w", err)
 	}
 	return nil
+}
+
+// startedPeer reports whether command is a start announcement and, if so, returns its sender.
+func startedPeer(command any) (raft.ServerID, bool) {
+	r, ok := command.(*raft.RequestPreVoteRequest)
+	if !ok || r.Term != 0 {
+		return "", false
+	}
+	return raft.ServerID(r.ID), true
+}
+
+// onPeerStarted abandons all earlier requests to a peer that has announced its start, including InstallSnapshot. A peer
+// that loses power does not close its connections, so those requests would otherwise wait until they time out. It also
+// closes idle vote connections, because raft does not retry a vote.
+func (t *Transport) onPeerStarted(peer raft.ServerID) {
+	if it := t.current.Load(); it != nil {
+		it.abandonRequests(peer)
+	}
+	t.monitor.onPeerStarted(peer, time.Now())
+	t.dropIdleIf(func(rc *rpcConn) bool { return rc.class == ClassVote && rc.peer == peer })
+	t.monitor.onPeerResponse(peer)
 }

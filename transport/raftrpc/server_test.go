@@ -274,8 +274,9 @@ func TestConfigValidation(t *testing.T) {
 		_, err := New(c)
 		require.ErrorContains(t, err, field)
 	}
-	c, err := good.complete()
-	require.NoError(t, err)
+	c := good
+	require.NoError(t, c.validate())
+	c.setDefaults()
 	require.Equal(t, DefaultHeartbeatTimeout, c.HeartbeatTimeout)
 	require.Equal(t, DefaultIdleTimeout, c.IdleTimeout)
 }

@@ -77,18 +77,6 @@ type Faults struct {
 	StaleInstalls       uint64 // installs of snapshots that were applied already
 }
 
-// Stats returns the current statistics.
-func (t *Transport) Stats() Stats {
-	s := t.counters.read(time.Now())
-	t.mu.Lock()
-	s.Connections = t.inbound
-	s.InboundBytes = uint64(max(t.inboundBytes.Load(), 0))
-	s.ConnectionsLimit = maxInboundConns
-	s.InboundBytesLimit = maxInboundBytes
-	t.mu.Unlock()
-	return s
-}
-
 type counters struct {
 	mu sync.Mutex
 	Faults
@@ -204,9 +192,6 @@ type Latency struct {
 	Maximum           float64
 	StandardDeviation float64 // population standard deviation
 }
-
-// PeerStats returns statistics for each server that has been sent a non-heartbeat AppendEntries, sorted by ID.
-func (t *Transport) PeerStats() []PeerStats { return t.peerStats.read() }
 
 // peerTable holds the PeerStats of each follower, sorted by ID.
 type peerTable struct {

@@ -18,7 +18,7 @@ import (
 )
 
 // tcpPair is two servers on the operating system's TCP.
-func tcpPair(t testing.TB, f answerFunc) (caller *instanceTransport, called *Transport, addr raft.ServerAddress) {
+func tcpPair(t testing.TB, f handlerFunc) (caller *instanceTransport, called *Transport, addr raft.ServerAddress) {
 	t.Helper()
 	start := func(id string) *Transport {
 		l, err := transport.TCP().Listen("127.0.0.1:0")

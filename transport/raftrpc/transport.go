@@ -2,10 +2,12 @@ package raftrpc
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -13,10 +15,6 @@ import (
 // Transport sends and receives raft RPCs for one server. It can serve successive raft instances; [Transport.Raft]
 // returns a new raft.Transport for each. It is safe for concurrent use.
 type Transport struct {
-	heartbeatSuppressor
-	progressTable
-	latencyTable
-
 	cfg    Config
 	ctx    context.Context // canceled when the transport is closed
 	cancel context.CancelFunc
@@ -26,6 +24,11 @@ type Transport struct {
 	onConfirmed atomic.Pointer[func(peer raft.ServerID, term, number uint64)]
 	current     atomic.Pointer[instanceTransport] // the raft instance that gets inbound RPCs; nil if there is none
 	attachMu    sync.Mutex                        // held while current changes
+
+	suppressor heartbeatSuppressor
+	progress   progressTable
+	latencies  latencyTable
+	monitor    peerMonitor
 
 	counters     counters
 	peerStats    peerTable
@@ -38,15 +41,14 @@ type Transport struct {
 	conns   []net.Conn // all connections, in both directions; a slice, so that Close closes them in a fixed order
 	inbound int        // number of inbound connections
 	idle    []*rpcConn // idle outbound connections, oldest first
-	monitor peerMonitor
 }
 
 // New starts a transport. Inbound RPCs fail until [Transport.Raft] is first called.
 func New(cfg Config) (*Transport, error) {
-	cfg, err := cfg.complete()
-	if err != nil {
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+	cfg.setDefaults()
 	t := &Transport{cfg: cfg}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	t.wg.Add(1)
@@ -95,6 +97,37 @@ func (t *Transport) OnConfirmed(f func(peer raft.ServerID, term, number uint64))
 		return
 	}
 	t.onConfirmed.Store(&f)
+}
+
+// Progress returns a follower's replication progress. It is zero if the follower has never accepted
+// this server as the leader.
+func (t *Transport) Progress(id raft.ServerID) Progress {
+	return t.progress.get(id)
+}
+
+// ForceHeartbeats disables heartbeat suppression for each peer until it has acknowledged a request numbered above n. To
+// confirm leadership (see [Transport.OnConfirmed]), call it before triggering heartbeats. n must not exceed
+// [Transport.LastRequestNumber].
+func (t *Transport) ForceHeartbeats(n uint64) {
+	t.suppressor.force(n)
+}
+
+// SlowestLatency returns the highest latency among the peers that have recently responded, up to [latency.Max].
+func (t *Transport) SlowestLatency() time.Duration {
+	return t.latencies.slowest()
+}
+
+// SenderLatency returns the latency that the most recent request reported, up to [latency.Max]. It covers the sender
+// and its round trips to this server, which a follower cannot measure because it sends no requests. It is 0 on a
+// leader.
+func (t *Transport) SenderLatency() time.Duration {
+	return t.latencies.senderLatency()
+}
+
+// NetworkLatency returns the typical round-trip time to a peer. It returns 0 if the time is unknown, or if the latency
+// that the peer reports explains it.
+func (t *Transport) NetworkLatency(id raft.ServerID) time.Duration {
+	return t.latencies.networkLatency(id)
 }
 
 // Close closes the listener and all connections, failing all RPCs, and waits for the transport's goroutines to exit. It
@@ -154,5 +187,204 @@ func (t *Transport) closeConn(c net.Conn, inbound bool) {
 	}
 	if inbound {
 		t.inbound--
+	}
+}
+
+// AnnounceStart notifies peers that this server has started. The leader then sends its delayed requests (see
+// [delayedRequest]) before this server can start an election. Call it as soon as raft is handling requests. It does not
+// block. A leader that misses the announcement still sends heartbeats. A peer's ID can be empty if it is unknown.
+//
+// The announcement is a RequestPreVote for term 0, which every version of raft rejects without side effects. This
+// package responds to it without involving raft.
+func (t *Transport) AnnounceStart(peers []raft.Server) {
+	it := t.current.Load()
+	if it == nil {
+		return
+	}
+	for _, p := range peers {
+		if p.ID == t.cfg.LocalID {
+			continue
+		}
+		t.run(func() {
+			// Ignore errors: an unreachable peer has no delayed requests to send.
+			_ = it.RequestPreVote(p.ID, p.Address, &raft.RequestPreVoteRequest{RPCHeader: t.header()},
+				new(raft.RequestPreVoteResponse))
+		})
+	}
+}
+
+// Recheck wakes all delayed requests so that they check [Config.Replicates] again. Call it after each change to raft's
+// state or configuration.
+func (t *Transport) Recheck() { t.monitor.retryAll() }
+
+// ChangingAddress makes appends to a peer's previous address report failure until done is called. Use it around a
+// configuration change that updates the address. This avoids a data race in raft v1.8.0, which reads the peer's record
+// without a lock after a successful append. Calls must not overlap.
+func (t *Transport) ChangingAddress(peer raft.Server) (done func()) {
+	t.moving.Store(&peer)
+	return func() { t.moving.Store(nil) }
+}
+
+// HandleLocally passes a copy of req to the local raft instance as if the leader had sent it, and returns nil on
+// success. It waits up to a minute for raft to receive the request, and then waits for the response. The request's
+// header must identify the leader.
+//
+// A follower uses it to apply a commit index learned out of band, for example from the response to a forwarded request.
+// In that case req has no entries, and its previous index and term identify the committed entry. A commit index beyond
+// the entries that req verifies is rejected with [ErrUnverifiedCommit]. Other errors are [ErrNoRaft], [ErrBusy],
+// [ErrRejected] (for a stale term or a short log) and errors from raft.
+func (t *Transport) HandleLocally(req *raft.AppendEntriesRequest) error {
+	if req.LeaderCommitIndex > matchIndex(req) {
+		return fmt.Errorf("raftrpc: local append (commit index %d, verified index %d): %w; use the committed entry's index and term as PrevLogEntry and PrevLogTerm",
+			req.LeaderCommitIndex, matchIndex(req), ErrUnverifiedCommit)
+	}
+	it := t.current.Load()
+	if it == nil {
+		return fmt.Errorf("raftrpc: local append: %w", ErrNoRaft)
+	}
+	resp, err := it.dispatch(raft.RPC{Command: copyRequest(req)}, maxRaftWait)
+	if err != nil {
+		return fmt.Errorf("raftrpc: local append: %w", err)
+	}
+	r, ok := resp.(*raft.AppendEntriesResponse)
+	if !ok {
+		return fmt.Errorf("raftrpc: local append: unexpected response type %T from raft", resp)
+	}
+	if !r.Success {
+		return fmt.Errorf("raftrpc: local append failed (term %d, last index %d): %w", r.Term, r.LastLog, ErrRejected)
+	}
+	return nil
+}
+
+// StartElection makes the local raft instance campaign immediately, as in a leadership transfer, so other servers vote
+// even if they have a leader. condition is called after raft has handled all pending RPCs, which may include a vote for
+// another server; if it returns false, no election starts. StartElection returns [ErrNoRaft], [ErrBusy] after
+// [Config.VoteTimeout], or an error from raft.
+func (t *Transport) StartElection(condition func() bool) error {
+	it := t.current.Load()
+	if it == nil {
+		return fmt.Errorf("raftrpc: start election: %w", ErrNoRaft)
+	}
+	timer := lazyTimer{timeout: t.cfg.VoteTimeout}
+	defer timer.stop()
+	if err := it.acquireTurn(&timer); err != nil {
+		return fmt.Errorf("raftrpc: start election: %w", err)
+	}
+	defer it.releaseTurn()
+	if !condition() {
+		return nil
+	}
+	if _, err := it.callRaft(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: t.header()}}, &timer); err != nil {
+		return fmt.Errorf("raftrpc: start election: %w", err)
+	}
+	return nil
+}
+
+// header returns the header for requests and responses that this package creates itself.
+func (t *Transport) header() raft.RPCHeader {
+	return raft.RPCHeader{
+		ProtocolVersion: raft.ProtocolVersionMax,
+		ID:              []byte(t.cfg.LocalID),
+		Addr:            []byte(t.cfg.LocalAddr),
+	}
+}
+
+// Installing reports whether raft is installing a snapshot from the leader.
+func (t *Transport) Installing() bool { return t.installing.Load() > 0 }
+
+// Stats returns the current statistics.
+func (t *Transport) Stats() Stats {
+	s := t.counters.read(time.Now())
+	t.mu.Lock()
+	s.Connections = t.inbound
+	s.InboundBytes = uint64(max(t.inboundBytes.Load(), 0))
+	s.ConnectionsLimit = maxInboundConns
+	s.InboundBytesLimit = maxInboundBytes
+	t.mu.Unlock()
+	return s
+}
+
+// PeerStats returns statistics for each server that has been sent a non-heartbeat AppendEntries, sorted by ID.
+func (t *Transport) PeerStats() []PeerStats { return t.peerStats.read() }
+
+// reportedLatency returns the latency that a request to a peer reports: that of this server or of its round trips to
+// the peer. It never includes what other servers have reported in their requests, because the figure could then
+// circulate forever.
+func (t *Transport) reportedLatency(peer raft.ServerID, now time.Time) time.Duration {
+	return max(t.latencies.latencyOf(peer, now), t.cfg.LocalLatency())
+}
+
+// extend returns a timeout that is at least minimum, and allows for the current latency.
+func (t *Transport) extend(minimum time.Duration) time.Duration {
+	return max(minimum, timeoutLatencies*t.cfg.Latency())
+}
+
+// takeIdle returns the most recently used idle connection to addr for the given class, or nil. Any class can reuse a
+// vote connection, so that a new leader reaches its voters before its lease expires.
+//
+// It first closes connections that are nearing the peer's idle timeout, and vote connections from earlier elections.
+func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time) *rpcConn {
+	fresh := now.Add(-t.cfg.IdleTimeout / 2)
+	freshVote := now.Add(-voteIdleTimeouts * t.extend(t.cfg.VoteTimeout))
+	t.dropIdleIf(func(rc *rpcConn) bool {
+		return rc.idleSince.Before(fresh) || rc.class == ClassVote && rc.idleSince.Before(freshVote)
+	})
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for i := len(t.idle) - 1; i >= 0; i-- {
+		if rc := t.idle[i]; (rc.class == class || rc.class == ClassVote) && rc.addr == addr {
+			t.idle = slices.Delete(t.idle, i, i+1)
+			rc.class = class
+			return rc
+		}
+	}
+	return nil
+}
+
+// putIdle keeps a connection for reuse, unless it was opened for a snapshot.
+func (t *Transport) putIdle(rc *rpcConn, now time.Time) {
+	if rc.class == ClassInstall {
+		t.closeConn(rc.conn, false)
+		return
+	}
+	rc.idleSince = now
+	t.mu.Lock()
+	var surplus *rpcConn
+	if !t.closed {
+		t.idle = append(t.idle, rc)
+		if len(t.idle) > maxIdleConns {
+			surplus = t.idle[0]
+			t.idle = slices.Delete(t.idle, 0, 1)
+		}
+	}
+	t.mu.Unlock()
+	if surplus != nil {
+		t.closeConn(surplus.conn, false)
+	}
+}
+
+// dropIdle closes the idle connections to addr.
+func (t *Transport) dropIdle(addr raft.ServerAddress) {
+	t.dropIdleIf(func(rc *rpcConn) bool { return rc.addr == addr })
+}
+
+// DropIdle closes all idle connections. Call it when the identity that [Config.Dial] sends has changed.
+func (t *Transport) DropIdle() {
+	t.dropIdleIf(func(*rpcConn) bool { return true })
+}
+
+func (t *Transport) dropIdleIf(match func(*rpcConn) bool) {
+	var dropped []*rpcConn
+	t.mu.Lock()
+	t.idle = slices.DeleteFunc(t.idle, func(rc *rpcConn) bool {
+		if match(rc) {
+			dropped = append(dropped, rc)
+			return true
+		}
+		return false
+	})
+	t.mu.Unlock()
+	for _, rc := range dropped {
+		t.closeConn(rc.conn, false)
 	}
 }

@@ -166,7 +166,7 @@ const killedVariable = "FAULTS_TEST_KILLED"
 // tidwall/wal has created after the sync is removed.
 func TestKill(t *testing.T) {
 	if root := os.Getenv(killedVariable); root != "" {
-		beKilled(t, root)
+		runUntilKilled(t, root)
 		return
 	}
 	for _, c := range []struct {
@@ -200,7 +200,7 @@ func TestKill(t *testing.T) {
 	}
 }
 
-func beKilled(t *testing.T, root string) {
+func runUntilKilled(t *testing.T, root string) {
 	i := FromEnvironment()
 	touch := func(name string) func() error {
 		return func() error { return os.WriteFile(filepath.Join(root, name), nil, 0o600) }

@@ -8,52 +8,12 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/wal/durable"
+
+	"github.com/hashicorp/raft"
 )
 
 var _ raft.SnapshotSink = (*sink)(nil)
-
-// Create starts a snapshot, which exists once the sink's Close returns nil. Cancel or a crash discards it. The
-// transport argument is unused; Raft needs it only for a legacy configuration format.
-func (s *Snapshots) Create(
-	version raft.SnapshotVersion,
-	index, term uint64,
-	configuration raft.Configuration,
-	configurationIndex uint64,
-	_ raft.Transport,
-) (raft.SnapshotSink, error) {
-	if version != raft.SnapshotVersionMax {
-		return nil, fmt.Errorf("create snapshot: unsupported version %d, expected %d", version, raft.SnapshotVersionMax)
-	}
-	s.mu.Lock()
-	s.counter++
-	id := snapID{term: term, index: index, counter: s.counter}
-	s.mu.Unlock()
-	k := &sink{
-		store: s,
-		tmp:   filepath.Join(s.dir, id.String()+durable.TempSuffix),
-		meta: snapMeta{SnapshotMeta: raft.SnapshotMeta{
-			Version:            version,
-			ID:                 id.String(),
-			Index:              index,
-			Term:               term,
-			Configuration:      configuration.Clone(),
-			ConfigurationIndex: configurationIndex,
-		}},
-	}
-	if err := durable.Mkdir(k.tmp); err != nil {
-		return nil, fmt.Errorf("create snapshot: %w", err)
-	}
-	f, err := durable.Create(filepath.Join(k.tmp, snapStateFile), os.O_EXCL)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), durable.RemoveAll(k.tmp))
-	}
-	k.f = f
-	k.w = bufio.NewWriterSize(durable.Writer{File: f}, 128<<10)
-	return k, nil
-}
 
 // sink writes one snapshot. It must be used by one goroutine only.
 type sink struct {

@@ -10,6 +10,7 @@ import (
 	"hash/crc64"
 	"os"
 	"path/filepath"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -184,4 +185,22 @@ func (k *metaCache) read(dir string, id snapID) (snapMeta, error) {
 		}
 	}
 	return m, nil
+}
+
+// findSnapshots returns the snapshots among the files of a directory, newest first.
+func (k *metaCache) findSnapshots(dir string, files []os.DirEntry) ([]foundSnapshot, error) {
+	var found []foundSnapshot
+	for _, f := range files {
+		id, ours := parseSnapID(f.Name())
+		if !ours {
+			continue
+		}
+		meta, err := k.read(filepath.Join(dir, f.Name()), id)
+		if err != nil && !errors.Is(err, ErrCorrupt) {
+			return nil, fmt.Errorf("list snapshots: %w", err)
+		}
+		found = append(found, foundSnapshot{id: id, meta: meta, corruption: err})
+	}
+	sort.Slice(found, func(i, j int) bool { return found[i].id.newer(found[j].id) })
+	return found, nil
 }
