@@ -2,12 +2,16 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"net"
 	"slices"
 
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/replica"
+	"holdfast/transport/peer"
 )
 
 // expects reports whether the member table lists a server with this ID and peer address. While the table is empty, it
@@ -93,4 +97,94 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 		}
 	}
 	return nil
+}
+
+// JoinHandler provides the parts of a join that belong to higher layers.
+type JoinHandler interface {
+	// AuthorizeJoin verifies a credential, and returns a check for [replica.WithPermission]. It returns
+	// [replica.ErrForbidden] if the credential is wrong.
+	AuthorizeJoin(a *kernel.Access, authorization []byte, from net.Addr) (func(*kernel.Access) bool, error)
+	// DescribeCluster returns the JSON for [Manager.DescribeCluster].
+	DescribeCluster(*replica.Replica) ([]byte, error)
+}
+
+// HandleJoins sets the handler for joining servers. Until then no join credential is accepted.
+func (mgr *Manager) HandleJoins(h JoinHandler) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.joins = h
+}
+
+func (mgr *Manager) joinHandler() JoinHandler {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.joins
+}
+
+func (mgr *Manager) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest) (id uint64, err error) {
+	m := mgr.Member()
+	h := mgr.joinHandler()
+	switch {
+	case m == nil:
+		return 0, errNoCluster
+	case h == nil && q.Authorization != "":
+		return 0, errStarting
+	case m.expects(q.Member, q.PeerAddr): // already added, so no leader is needed
+		return q.Member, nil
+	}
+	if ctx, err = authenticate(ctx, h, m, from, q.Authorization); err == nil {
+		id, err = m.admit(ctx, mgr.querier, q.PeerAddr, q.Member)
+	}
+	return id, joinError(err)
+}
+
+func (mgr *Manager) serveDescribe(ctx context.Context, from peer.Caller, q joinRequest) (json.RawMessage, error) {
+	m := mgr.Member()
+	h := mgr.joinHandler()
+	switch {
+	case m == nil:
+		return nil, errNoCluster
+	case h == nil:
+		return nil, errStarting
+	}
+	ctx, err := authenticate(ctx, h, m, from, q.Authorization)
+	if err != nil {
+		return nil, joinError(err)
+	}
+	if !replica.Permitted(ctx, m.replica.Access()) {
+		return nil, ErrNoConsent
+	}
+	return h.DescribeCluster(m.replica)
+}
+
+// authenticate waits until m has the current permissions, and returns a context that carries the credential's
+// permissions. h may be nil if there is no credential.
+func authenticate(
+	ctx context.Context, h JoinHandler, m *Member, from peer.Caller, authorization string,
+) (context.Context, error) {
+	if err := m.catchUp(ctx); err != nil {
+		return nil, err
+	}
+	access := m.replica.Access()
+	if !access.Enabled || authorization == "" {
+		return ctx, nil
+	}
+	allowed, err := h.AuthorizeJoin(access, []byte(authorization), from.Addr)
+	if err != nil {
+		host, _, _ := net.SplitHostPort(from.Addr.String())
+		m.warnf("rejected the join credentials of the node at %s: %v", host, err)
+		return nil, err
+	}
+	return replica.WithPermission(ctx, allowed), nil
+}
+
+// joinError maps err to the error that is returned to a joining server.
+func joinError(err error) error {
+	switch {
+	case errors.Is(err, replica.ErrForbidden):
+		return ErrNoConsent
+	case errors.Is(err, errNotReady):
+		return errNotReady
+	}
+	return err
 }

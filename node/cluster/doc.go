@@ -10,6 +10,9 @@
 // cannot start under its old ID, because it could vote twice in one term and lose committed data. [Recovery] and
 // [Restore] create a single-member cluster offline.
 //
+// The [Manager] is the entry point. Its methods are in one file per operation: bootstrap.go, enter.go, join.go and
+// idle.go on the joining side, admit.go on the member's side, and leave.go.
+//
 // # Terms
 //
 //	node          a running process

@@ -58,7 +58,7 @@ func (mgr *Manager) Enter(ctx context.Context, e Entry) (*Member, error) {
 		return nil, err
 	}
 	err = mgr.Join(ctx, e.Through, e.Credential)
-	if err == nil || errors.Is(err, errNotAdded) { // reconcile keeps retrying
+	if err == nil || errors.Is(err, errNotAdded) { // the reconciler keeps retrying
 		var m *Member
 		if m, err = mgr.awaitJoin(ctx, e.Timeout); err == nil {
 			return m, nil

@@ -198,3 +198,51 @@ func (n *Node) observe(from *Node) {
 func sameNode(a, b *Node) bool {
 	return a.Member == b.Member && a.Cluster == b.Cluster && a.Lineage == b.Lineage && a.Status == b.Status
 }
+
+func (mgr *Manager) startGossip() error {
+	if mgr.cfg.StartGossip == nil {
+		return nil
+	}
+	mgr.self = mgr.describe()
+	gossip, err := mgr.cfg.StartGossip(GossipConfig{
+		Self:     mgr.self,
+		Streams:  mgr.mux.Listener(transport.ProtoGossip),
+		Delegate: gossipDelegate{mgr: mgr, log: mgr.cfg.Log.Module("gossip")},
+	})
+	if err != nil {
+		return err
+	}
+	mgr.gossip = gossip
+	mgr.querier.gossip = gossip
+	return nil
+}
+
+// publish gossips this node's metadata if it has changed.
+func (mgr *Manager) publish() {
+	now := mgr.describe()
+	mgr.mu.Lock()
+	same := sameNode(&now, &mgr.self)
+	mgr.self = now
+	mgr.mu.Unlock()
+	if !same && mgr.gossip != nil {
+		mgr.gossip.Update(now)
+	}
+}
+
+// ErrNotJoined means that an idle server rejected a node because no operator has joined the server to that node's
+// cluster. It also occurs briefly while a cluster forms.
+var ErrNotJoined = errors.New("this server is not configured to join that cluster")
+
+// checkGossip implements [GossipDelegate.CheckMerge].
+func (mgr *Manager) checkGossip(ours, theirs []Node) error {
+	self := mgr.describe()
+	for _, n := range theirs {
+		if err := mgr.querier.checkDatacenter(&n); err != nil {
+			return err
+		}
+		if n.Cluster != 0 && self.idle() && !mgr.claimed.Load() && !mgr.querier.contacts.reported(n.Cluster) {
+			return ErrNotJoined
+		}
+	}
+	return checkMerge(ours, theirs)
+}

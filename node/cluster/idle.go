@@ -8,11 +8,11 @@ import (
 	"io"
 	"maps"
 	"slices"
-	"strings"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/replica"
+	"holdfast/transport"
 )
 
 // An idle server belongs to no cluster. It generates a member ID, and requests admission to a cluster reported by one
@@ -21,83 +21,56 @@ import (
 // errNoMember means that an idle server has found no member of any cluster.
 var errNoMember = errors.New("no cluster member is reachable")
 
-// findCluster makes one periodic attempt to join a cluster. It reports whether to retry soon.
-func (t *reconcileState) findCluster(ctx context.Context, mgr *Manager) (soon bool) {
-	if t.ticks >= aloneTicks && len(mgr.gossip.Nodes()) == 1 && mgr.tracker.view.Load().cluster == 0 && !t.loggedAlone {
-		t.loggedAlone = true
-		if mgr.JoinsAtStart() {
-			mgr.logf("no known peers yet: still trying to reach %s", strings.Join(mgr.cfg.joinList(), ", "))
-		} else {
-			mgr.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member",
-				mgr.cfg.peerAddr())
-		}
-	}
-	mgr.mu.Lock()
-	through, credential := mgr.entry.Through, mgr.entry.Credential
-	mgr.mu.Unlock()
-	err := mgr.requestAdmission(ctx, through, credential)
-	if err == nil || ctx.Err() != nil || errors.Is(err, errNoMember) {
-		return false
-	}
-	if err.Error() != t.rejection {
-		t.rejection = err.Error()
-		t.rejections = 0
-	}
-	t.rejections++
-	if t.rejections == quietRejections {
-		mgr.warnf("this server is not a member yet: %v", err)
-	}
-	return t.rejections < quietRejections && !errors.Is(err, ErrNoConsent)
-}
-
 // requestAdmission makes one attempt to obtain an identity for this idle server, from a member or by creating the
 // cluster with --bootstrap-expect, and sends the identity to Wait. It queries the address through, or the join list if
 // through is empty. Credentials are sent only to the addresses that were specified with them, never to an address from
 // gossip.
 func (mgr *Manager) requestAdmission(ctx context.Context, through string, credential Credential) error {
-	return mgr.tracker.withSurveyLock(ctx, func() error {
-		if mgr.claimed.Load() {
-			return nil
-		}
-		entries := []string{through}
-		if through == "" {
-			entries = mgr.cfg.joinList()
-			credential = mgr.cfg.JoinCredential
-		}
-		// Through may come from an unauthenticated caller.
-		r, err := mgr.findMembers(ctx, entries, through != "" && mgr.AwaitsConsent())
-		if err != nil || ctx.Err() != nil {
-			return cmp.Or(err, ctx.Err())
-		}
-		if r.reports(mgr.bootstrapper.Acceptor().ClusterID()) && mgr.startAsInitialMember() {
-			// The cluster exists, so its configuration was chosen.
-			return nil
-		}
-		member := r.chooseMember(credential.Authorization != "")
-		if member == nil {
-			if through == "" {
-				mgr.expectServers(r, mgr.gossip.Nodes())
-			}
-			return errNoMember
-		}
-		view := mgr.tracker.view.Load().with(member)
-		mgr.tracker.view.Store(&view)
-		if !slices.Contains(r.named, member.dialed) {
-			credential = Credential{}
-		}
-		id := datadir.Identity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: mgr.cfg.peerAddr()}
-		id.Member, err = callWithCredential(ctx, admitMethod, mgr.cfg.anonymousClient(), member.dialed,
-			joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}, credential)
-		switch {
-		case errors.Is(err, ErrNoConsent):
-			return withConsentAdvice(err, mgr.cfg.peerAddr())
-		case err == nil && id.Member == 0:
-			return fmt.Errorf("%s returned no member ID", member.dialed)
-		case err == nil && mgr.claim():
-			mgr.admitted <- id // Wait receives id in another goroutine and calls becomeMember
-		}
+	if err := mgr.tracker.lock(ctx); err != nil {
 		return err
-	})
+	}
+	defer mgr.tracker.unlock()
+	if mgr.claimed.Load() {
+		return nil
+	}
+	entries := []string{through}
+	if through == "" {
+		entries = mgr.cfg.joinList()
+		credential = mgr.cfg.JoinCredential
+	}
+	// Through may come from an unauthenticated caller.
+	r, err := mgr.findMembers(ctx, entries, through != "" && mgr.AwaitsConsent())
+	if err != nil || ctx.Err() != nil {
+		return cmp.Or(err, ctx.Err())
+	}
+	if r.reports(mgr.bootstrapper.Acceptor().ClusterID()) && mgr.startAsInitialMember() {
+		// The cluster exists, so its configuration was chosen.
+		return nil
+	}
+	member := r.chooseMember(credential.Authorization != "")
+	if member == nil {
+		if through == "" {
+			mgr.expectServers(r, mgr.gossip.Nodes())
+		}
+		return errNoMember
+	}
+	view := mgr.tracker.view.Load().with(member)
+	mgr.tracker.view.Store(&view)
+	if !slices.Contains(r.named, member.dialed) {
+		credential = Credential{}
+	}
+	id := datadir.Identity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: mgr.cfg.peerAddr()}
+	id.Member, err = callWithCredential(ctx, admitMethod, mgr.cfg.anonymousClient(), member.dialed,
+		joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}, credential)
+	switch {
+	case errors.Is(err, ErrNoConsent):
+		return withConsentAdvice(err, mgr.cfg.peerAddr())
+	case err == nil && id.Member == 0:
+		return fmt.Errorf("%s returned no member ID", member.dialed)
+	case err == nil && mgr.claim():
+		mgr.admitted <- id // Wait receives id in another goroutine and calls becomeMember
+	}
+	return err
 }
 
 // findMembers queries the join addresses in entries, the contacts, and the servers that they or gossip suggest. The
@@ -268,4 +241,62 @@ func (mgr *Manager) loadFormerAccess(dirs []string) error {
 	}
 	mgr.formerAccess = new(kernel.Access)
 	return nil
+}
+
+// openIdleServer opens a server that is not a member, and creates a cluster if Config.Bootstrap is in effect. If hasLog
+// is set, the data directory contains the log of the former member id.
+func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, hasLog bool) error {
+	mgr.bootstrapper.Reset()
+	oldData, err := datadir.FormerDirs(mgr.cfg.DataDir)
+	if err == nil && !hasLog {
+		err = mgr.bootstrapper.Load()
+	}
+	if err != nil {
+		return err
+	}
+	mgr.hasData = hasLog || len(oldData) > 0
+	mgr.wasLearner = id.LeftAsLearner
+	if mgr.cfg.Bootstrap && !mgr.hasData {
+		if mgr.cfg.Bootstrap, err = mgr.mayBootstrap(ctx); err != nil {
+			return err
+		}
+	}
+	if mgr.cfg.Bootstrap && !mgr.hasData {
+		mgr.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
+		first, err := mgr.singleMemberIdentity()
+		if err != nil {
+			return err
+		}
+		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil, &first)
+		return err
+	}
+	if id.Removed {
+		mgr.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins",
+			mgr.cfg.DataDir)
+	}
+	if hasLog {
+		oldData = append([]string{mgr.cfg.DataDir}, oldData...)
+	}
+	if err := mgr.loadFormerAccess(oldData); err != nil {
+		mgr.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere",
+			err)
+	}
+	if mgr.hasData && (mgr.cfg.BootstrapExpect > 0 || mgr.cfg.Bootstrap && !hasLog) {
+		mgr.ignoreBootstrap(oldData[0])
+	}
+	mgr.mux, err = listenPeer(mgr.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
+	if err != nil {
+		return err
+	}
+	mgr.mux.Listener(transport.ProtoRaft) // queue connections from a new leader until the replica has started
+	return nil
+}
+
+// ignoreBootstrap prevents a server with old cluster data in dir from creating a new cluster. Otherwise, servers that
+// had all left would start over without their data.
+func (mgr *Manager) ignoreBootstrap(dir string) {
+	mgr.cfg.Bootstrap = false
+	mgr.cfg.BootstrapExpect = 0
+	mgr.warnf("settings: --bootstrap and --bootstrap-expect are ignored because %s contains data from a previous cluster; start a remaining member of that cluster or, if none remains, run: holdfast recover --data-dir %s; to start without the data, move it elsewhere",
+		dir, dir)
 }

@@ -25,6 +25,8 @@ const (
 	// some nodes are missing.
 	rejoinInterval    = time.Second
 	reconnectInterval = 10 * time.Second
+	// defaultPeerPort is used for join addresses without a port.
+	defaultPeerPort = "2380"
 	// joinTimeout limits how long Join waits until the cluster has added the servers.
 	joinTimeout = 5 * time.Second
 )
@@ -345,22 +347,4 @@ func (mgr *Manager) reconnect(ctx context.Context, lost []Node) {
 			_ = mgr.connect(ctx, s, true, s.idle()) // the next round retries
 		})
 	}
-}
-
-// ErrNotJoined means that an idle server rejected a node because no operator has joined the server to that node's
-// cluster. It also occurs briefly while a cluster forms.
-var ErrNotJoined = errors.New("this server is not configured to join that cluster")
-
-// checkGossip implements [GossipDelegate.CheckMerge].
-func (mgr *Manager) checkGossip(ours, theirs []Node) error {
-	self := mgr.describe()
-	for _, n := range theirs {
-		if err := mgr.querier.checkDatacenter(&n); err != nil {
-			return err
-		}
-		if n.Cluster != 0 && self.idle() && !mgr.claimed.Load() && !mgr.querier.contacts.reported(n.Cluster) {
-			return ErrNotJoined
-		}
-	}
-	return checkMerge(ours, theirs)
 }

@@ -140,19 +140,7 @@ func (mgr *Manager) ForceLeave(ctx context.Context, name string, prune bool) err
 		stale = m.catchUp(ctx)
 	}
 	nodes := mgr.Nodes()
-	found := slices.DeleteFunc(slices.Clone(nodes), func(n Node) bool {
-		return name != n.Name && name != n.PeerAddr &&
-			!strings.EqualFold(strings.TrimLeft(name, "0"), strings.TrimLeft(formatID(n.Member), "0"))
-	})
-	members := slices.DeleteFunc(slices.Clone(found), func(n Node) bool {
-		if m != nil {
-			return !m.hasMember(n.Member)
-		}
-		return !slices.ContainsFunc(mgr.tracker.view.Load().members, func(k Node) bool { return k.Member == n.Member })
-	})
-	if len(members) > 0 { // prefer members, because gossiped names can be forged
-		found = members
-	}
+	found := mgr.matchNodes(nodes, name, m)
 	running := slices.ContainsFunc(nodes, func(n Node) bool {
 		isFound := slices.ContainsFunc(found, func(f Node) bool {
 			return f.PeerAddr == n.PeerAddr || f.Member != 0 && f.Member == n.Member
@@ -183,6 +171,33 @@ func (mgr *Manager) ForceLeave(ctx context.Context, name string, prune bool) err
 	return nil
 }
 
+// matchNodes returns the nodes that have name as their name, address or member ID. It prefers members, because gossiped
+// names can be forged. m is this node's member, or nil.
+func (mgr *Manager) matchNodes(nodes []Node, name string, m *Member) []Node {
+	var matches, members []Node
+	for _, n := range nodes {
+		isID := strings.EqualFold(strings.TrimLeft(name, "0"), strings.TrimLeft(formatID(n.Member), "0"))
+		if name != n.Name && name != n.PeerAddr && !isID {
+			continue
+		}
+		matches = append(matches, n)
+		var isMember bool
+		if m != nil {
+			isMember = m.hasMember(n.Member)
+		} else {
+			known := mgr.tracker.view.Load().members
+			isMember = slices.ContainsFunc(known, func(k Node) bool { return k.Member == n.Member })
+		}
+		if isMember {
+			members = append(members, n)
+		}
+	}
+	if len(members) > 0 {
+		return members
+	}
+	return matches
+}
+
 // isReachable reports whether a node responds on its peer port. Gossip takes several seconds to detect a failure.
 func (mgr *Manager) isReachable(ctx context.Context, peerAddr string) bool {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -206,56 +221,4 @@ func (mgr *Manager) RemoveMember(ctx context.Context, id uint64) error {
 		return reasonOf(err)
 	}
 	return m.replica.AwaitRemoval(ctx, id)
-}
-
-// deadServers removes members that have been unreachable from the leader for too long.
-type deadServers struct {
-	unresponsiveSince map[uint64]time.Time // when this leader first saw each member unresponsive
-	rejected          map[uint64]string    // last logged reason why a removal failed
-}
-
-// SetDeadServerAfter changes Config.DeadServerAfter at run time.
-func (m *Member) SetDeadServerAfter(limit time.Duration) { m.deadServerAfter.Store(int64(limit)) }
-
-// remove removes the members that have not responded for Config.DeadServerAfter, except members that have never
-// started and those added as learners. Removing a learner would not help the quorum, and it could rejoin as a voter.
-// remove does nothing on a follower. The replica rejects any removal that would lose quorum.
-func (d *deadServers) remove(ctx context.Context, mgr *Manager, m *Member) {
-	limit := time.Duration(m.deadServerAfter.Load())
-	if limit <= 0 {
-		return
-	}
-	if m.replica.Status().LeaderID != m.id {
-		d.unresponsiveSince = nil // only the leader tracks member liveness
-		return
-	}
-	if d.unresponsiveSince == nil {
-		d.unresponsiveSince = map[uint64]time.Time{}
-		d.rejected = map[uint64]string{}
-	}
-	table, _, _ := m.replica.Cluster()
-	for _, k := range table {
-		if k.ID == m.id || k.Learner || len(k.ClientURLs) == 0 || m.replica.Roster().Responsive(k.ID) {
-			delete(d.unresponsiveSince, k.ID)
-			delete(d.rejected, k.ID)
-			continue
-		}
-		since, known := d.unresponsiveSince[k.ID]
-		if !known {
-			d.unresponsiveSince[k.ID] = time.Now()
-			continue
-		}
-		if time.Since(since) < limit {
-			continue
-		}
-		if err := m.changeMembers(replica.Internal(ctx), &kernel.RemoveMember{ID: k.ID}); err != nil {
-			if reason := reasonOf(err).Error(); ctx.Err() == nil && d.rejected[k.ID] != reason {
-				d.rejected[k.ID] = reason
-				mgr.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)
-			}
-			continue
-		}
-		delete(d.unresponsiveSince, k.ID)
-		mgr.warnf("removed %s (member %016x), which was unreachable for %v", k.Name, k.ID, limit)
-	}
 }

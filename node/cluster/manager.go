@@ -5,7 +5,6 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
@@ -60,24 +59,6 @@ type Manager struct {
 	entry  Entry
 }
 
-const (
-	// idleInterval and memberInterval are the reconcile periods of an idle server and a member. reconcile also runs
-	// whenever the node list changes.
-	idleInterval   = 100 * time.Millisecond
-	memberInterval = 500 * time.Millisecond
-	// aloneTicks is the number of idleIntervals after which a server logs that it has no peers.
-	aloneTicks = 5
-	// idleSurveyTicks and clientSurveyTicks are the number of idleIntervals between surveys (status queries to other
-	// nodes) while the node list is unchanged.
-	idleSurveyTicks   = 5
-	clientSurveyTicks = 10
-	// quietRejections is the number of identical rejections after which an idle server logs the reason. Early
-	// rejections are often transient.
-	quietRejections = 3
-	// defaultPeerPort is used for join addresses without a port.
-	defaultPeerPort = "2380"
-)
-
 // StartManager starts a node. For a static member, a restart or Config.Bootstrap, the member is running when it
 // returns. Other servers are idle; see [Manager.Wait].
 func StartManager(ctx context.Context, cfg Config) (*Manager, error) {
@@ -118,7 +99,8 @@ func (mgr *Manager) start(ctx context.Context) error {
 	if err := mgr.startGossip(); err != nil {
 		return err
 	}
-	mgr.wg.Go(func() { mgr.reconcile(mgr.background) })
+	tasks := &reconciler{mgr: mgr}
+	mgr.wg.Go(func() { tasks.run(mgr.background) })
 	mgr.wg.Go(func() { mgr.locateMembers(mgr.background) })
 	if mgr.gossip == nil {
 		return nil
@@ -173,80 +155,10 @@ func (mgr *Manager) openServer(ctx context.Context) error {
 		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil, nil)
 		return err
 	}
-	mgr.bootstrapper.Reset()
-	oldData, err := datadir.FormerDirs(mgr.cfg.DataDir)
-	if err == nil && !restart {
-		err = mgr.bootstrapper.Load()
-	}
-	if err != nil {
-		return err
-	}
-	mgr.hasData = restart || len(oldData) > 0
-	mgr.wasLearner = id.LeftAsLearner
-	if mgr.cfg.Bootstrap && !mgr.hasData {
-		if mgr.cfg.Bootstrap, err = mgr.mayBootstrap(ctx); err != nil {
-			return err
-		}
-	}
-	if mgr.cfg.Bootstrap && !mgr.hasData {
-		mgr.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
-		first, err := mgr.singleMemberIdentity()
-		if err != nil {
-			return err
-		}
-		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil, &first)
-		return err
-	}
-	if id.Removed {
-		mgr.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins",
-			mgr.cfg.DataDir)
-	}
-	if restart {
-		oldData = append([]string{mgr.cfg.DataDir}, oldData...)
-	}
-	if err := mgr.loadFormerAccess(oldData); err != nil {
-		mgr.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere",
-			err)
-	}
-	if mgr.hasData && (mgr.cfg.BootstrapExpect > 0 || mgr.cfg.Bootstrap && !restart) {
-		mgr.ignoreBootstrap(oldData[0])
-	}
-	mgr.mux, err = listenPeer(mgr.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
-	if err != nil {
-		return err
-	}
-	mgr.mux.Listener(transport.ProtoRaft) // queue connections from a new leader until the replica has started
-	return nil
+	return mgr.openIdleServer(ctx, id, restart)
 }
 
-// ignoreBootstrap prevents a server with old cluster data in dir from creating a new cluster. Otherwise, servers that
-// had all left would start over without their data.
-func (mgr *Manager) ignoreBootstrap(dir string) {
-	mgr.cfg.Bootstrap = false
-	mgr.cfg.BootstrapExpect = 0
-	mgr.warnf("settings: --bootstrap and --bootstrap-expect are ignored because %s contains data from a previous cluster; start a remaining member of that cluster or, if none remains, run: holdfast recover --data-dir %s; to start without the data, move it elsewhere",
-		dir, dir)
-}
-
-func (mgr *Manager) startGossip() error {
-	if mgr.cfg.StartGossip == nil {
-		return nil
-	}
-	mgr.self = mgr.describe()
-	gossip, err := mgr.cfg.StartGossip(GossipConfig{
-		Self:     mgr.self,
-		Streams:  mgr.mux.Listener(transport.ProtoGossip),
-		Delegate: gossipDelegate{mgr: mgr, log: mgr.cfg.Log.Module("gossip")},
-	})
-	if err != nil {
-		return err
-	}
-	mgr.gossip = gossip
-	mgr.querier.gossip = gossip
-	return nil
-}
-
-// wake triggers an iteration of reconcile.
+// wake triggers an iteration of the reconciler.
 func (mgr *Manager) wake() {
 	select {
 	case mgr.changed <- struct{}{}:
@@ -282,72 +194,6 @@ func (mgr *Manager) DataDir() *datadir.Dir { return mgr.dir }
 
 // Done returns a channel that is closed when this node has left its cluster and the process should exit.
 func (mgr *Manager) Done() <-chan struct{} { return mgr.done }
-
-// reconcile runs this node's periodic tasks: a member removes dead servers, an idle server searches for its cluster,
-// and a client agent refreshes its server list.
-func (mgr *Manager) reconcile(ctx context.Context) {
-	tick := time.NewTicker(idleInterval)
-	defer tick.Stop()
-	t := &reconcileState{}
-	for due := 0; ctx.Err() == nil; { // due is the tick of the next survey
-		select {
-		case <-mgr.changed:
-			due = min(due, t.surveyed+1) // a flood of gossip causes at most one survey per tick
-		case <-tick.C:
-			t.ticks++
-		case <-ctx.Done():
-			return
-		}
-		m := mgr.Member()
-		switch {
-		case m != nil:
-			if !t.slow {
-				t.slow = true
-				tick.Reset(memberInterval)
-			}
-			t.logLeader(mgr, m)
-			t.dead.remove(ctx, mgr, m)
-		case t.ticks < due || mgr.gossip == nil:
-		case mgr.cfg.Mode == Server:
-			t.surveyed = t.ticks
-			due = t.ticks + idleSurveyTicks
-			if t.findCluster(ctx, mgr) {
-				due = t.ticks + 1
-			}
-		default:
-			t.surveyed = t.ticks
-			due = t.ticks + clientSurveyTicks
-			if mgr.tracker.refreshServers(ctx, nil) && len(mgr.ServerURLs()) == 0 {
-				due = t.ticks + 1 // the cluster is still being created
-			}
-		}
-		mgr.publish()
-	}
-}
-
-// reconcileState is the state that reconcile keeps between iterations.
-type reconcileState struct {
-	ticks       int
-	surveyed    int  // the tick of the last survey
-	slow        bool // the ticker has switched to memberInterval
-	leader      uint64
-	dead        deadServers
-	rejection   string // last reason why this idle server was not admitted
-	rejections  int    // consecutive rejections for that reason
-	loggedAlone bool   // the "no known peers" message has been logged
-}
-
-// publish gossips this node's metadata if it has changed.
-func (mgr *Manager) publish() {
-	now := mgr.describe()
-	mgr.mu.Lock()
-	same := sameNode(&now, &mgr.self)
-	mgr.self = now
-	mgr.mu.Unlock()
-	if !same && mgr.gossip != nil {
-		mgr.gossip.Update(now)
-	}
-}
 
 // describe returns this node's current metadata.
 func (mgr *Manager) describe() Node {
@@ -401,20 +247,3 @@ func (mgr *Manager) Close() error {
 
 func (mgr *Manager) logf(format string, args ...any)  { mgr.cfg.Log.Infof(format, args...) }
 func (mgr *Manager) warnf(format string, args ...any) { mgr.cfg.Log.Warnf(format, args...) }
-
-// logLeader logs leader changes.
-func (t *reconcileState) logLeader(mgr *Manager, m *Member) {
-	leader := m.replica.Status().LeaderID
-	if leader == t.leader {
-		return
-	}
-	t.leader = leader
-	switch leader {
-	case 0:
-		mgr.logf("the cluster has no leader")
-	case m.id:
-		mgr.logf("cluster leadership acquired")
-	default:
-		mgr.logf("new leader elected: %s", m.nameOf(leader))
-	}
-}

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
@@ -217,6 +218,9 @@ func (m *Member) ID() uint64 { return m.id }
 
 // Replica returns the member's replica.
 func (m *Member) Replica() *replica.Replica { return m.replica }
+
+// SetDeadServerAfter changes Config.DeadServerAfter at run time.
+func (m *Member) SetDeadServerAfter(limit time.Duration) { m.deadServerAfter.Store(int64(limit)) }
 
 // Close stops the member without removing it from the cluster.
 func (m *Member) Close() error {

@@ -77,86 +77,94 @@ func (v clusterView) with(s *status) clusterView {
 	return v
 }
 
-// withSurveyLock runs f while holding the survey lock, unless ctx is canceled first.
-func (t *viewTracker) withSurveyLock(ctx context.Context, f func() error) error {
+// lock acquires the lock that serializes surveys, unless ctx is canceled first.
+func (t *viewTracker) lock(ctx context.Context) error {
 	select {
 	case t.surveying <- struct{}{}:
-		defer func() { <-t.surveying }()
-		return f()
+		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
+func (t *viewTracker) unlock() { <-t.surveying }
+
 // refreshServers updates a client agent's server list, and reports whether any member responded. It considers only
 // the first cluster that it found. joined, if not nil, is a node that an operator has just joined, and
 // selects the cluster.
 func (t *viewTracker) refreshServers(ctx context.Context, joined *status) (responded bool) {
-	_ = t.withSurveyLock(ctx, func() error {
-		v := *t.view.Load()
-		gossiped := t.querier.gossip.Nodes()
-		switch {
-		case joined != nil && joined.Cluster != 0:
-			v = v.with(joined)
-		case joined != nil && v.cluster == 0: // the joined node is not a member either
-			v.cluster = joined.Found
-			v.lineage = joined.FoundLineage
-			v.members = joined.Members
-			v.auth = true
-		case v.cluster == 0 && len(t.cfg.joinList()) > 0 && !t.querier.contacts.hasAgent():
-			return nil // only the join addresses determine the cluster; see chooseCluster
-		}
-		running := map[uint64]*status{}
-		leaderless := map[uint64]bool{}
-		query := func(addrs []string) {
-			for _, s := range t.querier.survey(ctx, addrs) {
-				if !v.excludes(&s.Node) {
-					v = v.with(s)
-					running[s.Member] = s
-					delete(leaderless, s.Member)
-					if s.NoLeader {
-						leaderless[s.Member] = true
-					}
-				} else if s.Lineage != (kernel.Lineage{}) &&
-					slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
-					t.cfg.Log.WarnRecurring("ignoring server "+s.label(), errForeignServer)
+	if t.lock(ctx) != nil {
+		return false
+	}
+	defer t.unlock()
+	v := *t.view.Load()
+	gossiped := t.querier.gossip.Nodes()
+	switch {
+	case joined != nil && joined.Cluster != 0:
+		v = v.with(joined)
+	case joined != nil && v.cluster == 0: // the joined node is not a member either
+		v.cluster = joined.Found
+		v.lineage = joined.FoundLineage
+		v.members = joined.Members
+		v.auth = true
+	case v.cluster == 0 && len(t.cfg.joinList()) > 0 && !t.querier.contacts.hasAgent():
+		return false // only the join addresses determine the cluster; see chooseCluster
+	}
+	running := map[uint64]*status{}
+	leaderless := map[uint64]bool{}
+	query := func(addrs []string) {
+		for _, s := range t.querier.survey(ctx, addrs) {
+			if !v.excludes(&s.Node) {
+				v = v.with(s)
+				running[s.Member] = s
+				delete(leaderless, s.Member)
+				if s.NoLeader {
+					leaderless[s.Member] = true
 				}
+			} else if s.Lineage != (kernel.Lineage{}) &&
+				slices.ContainsFunc(v.members, func(n Node) bool { return n.PeerAddr == s.PeerAddr }) {
+				t.cfg.Log.WarnRecurring("ignoring server "+s.label(), errForeignServer)
 			}
 		}
-		ours := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool { return v.excludes(&n) })
-		if len(v.leaderless) == 0 {
-			query(membersToQuery(v.members, ours, v.surveys))
+	}
+	ours := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool { return v.excludes(&n) })
+	if len(v.leaderless) == 0 {
+		query(membersToQuery(v.members, ours, v.surveys))
+	}
+	if len(v.leaderless)+len(leaderless) > 0 {
+		query(membersToQuery(v.members, nil, 0))
+	}
+	if len(running) == len(leaderless) { // a partitioned server may have a stale member list
+		query(t.querier.resolve(ctx, t.cfg.joinList()...))
+	}
+	if len(running) == len(leaderless) {
+		query(t.querier.sampleServers(gossiped))
+	}
+	if ctx.Err() != nil {
+		return false // do not mark servers as failed because of cancellation
+	}
+	v.leaderless = leaderless
+	v.surveys++
+	v.members = withStatuses(v.members, running, ours)
+	t.view.Store(&v)
+	return len(running) > 0
+}
+
+// withStatuses returns a copy of members, sorted by address. The status of each member comes from its response in
+// running, or else from gossip.
+func withStatuses(members []Node, running map[uint64]*status, gossiped []Node) []Node {
+	members = slices.Clone(members)
+	for i := range members {
+		n := &members[i]
+		n.Status = Failed
+		if s := running[n.Member]; s != nil {
+			n.observe(&s.Node)
+		} else if g := n.findIn(gossiped); g != nil {
+			n.observe(g)
 		}
-		if len(v.leaderless)+len(leaderless) > 0 {
-			query(membersToQuery(v.members, nil, 0))
-		}
-		if len(running) == len(leaderless) { // a partitioned server may have a stale member list
-			query(t.querier.resolve(ctx, t.cfg.joinList()...))
-		}
-		if len(running) == len(leaderless) {
-			query(t.querier.sampleServers(gossiped))
-		}
-		if ctx.Err() != nil {
-			return nil // do not mark servers as failed because of cancellation
-		}
-		v.members = slices.Clone(v.members)
-		v.leaderless = leaderless
-		v.surveys++
-		for i := range v.members {
-			n := &v.members[i]
-			n.Status = Failed
-			if s := running[n.Member]; s != nil {
-				n.observe(&s.Node)
-			} else if g := n.findIn(ours); g != nil {
-				n.observe(g)
-			}
-		}
-		slices.SortFunc(v.members, func(a, b Node) int { return cmp.Compare(a.PeerAddr, b.PeerAddr) })
-		t.view.Store(&v)
-		responded = len(running) > 0
-		return nil
-	})
-	return responded
+	}
+	slices.SortFunc(members, func(a, b Node) int { return cmp.Compare(a.PeerAddr, b.PeerAddr) })
+	return members
 }
 
 // membersToQuery returns the addresses of all members that gossip does not report as alive, plus one live member in

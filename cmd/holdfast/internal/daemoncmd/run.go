@@ -76,11 +76,11 @@ func run(ctx context.Context, o Options) error {
 		log.Warnf("%s", warning)
 	}
 	if o.Mode == cluster.Client {
-		limit.ClientConns /= 2 // each forwarded watch also needs a connection to a member
+		limit.ClientConns /= 2 // each proxied watch also needs a connection to a member
 	}
 	v3Limits, serverLimits := o.requestLimits(httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes})
-	if needed := limits.MemoryForBodies(serverLimits.MaxClientMemory); serverLimits.MaxClientMemory > limit.BodyBytes &&
-		needed > process.Memory {
+	needed := limits.MemoryForBodies(serverLimits.MaxClientMemory)
+	if serverLimits.MaxClientMemory > limit.BodyBytes && needed > process.Memory {
 		log.Warnf("limits: many large requests may exhaust this node's %s of memory; give it %s, or lower --max-request-bytes and --max-txn-ops",
 			formatSize(int64(process.Memory)), formatSize(int64(needed)))
 	}
@@ -164,25 +164,20 @@ func run(ctx context.Context, o Options) error {
 		}
 		stop() // a second signal terminates the process immediately
 	})()
+	listen := &ports{options: &o, plain: network, secured: secured, log: log}
 	err = daemon.Run(ctx, daemon.Config{
-		Node: n, Server: server, Ops: opsConfig, V3: o.V3,
-		Console: ui, Waiting: waiting, Started: started, Leave: leave, Log: log,
-		ClientPorts: func() ([]net.Listener, error) {
-			return listenAll(network, secured, o.fullClientURLs(), "--listen-client-urls")
-		},
-		HTTPOnlyPorts: func() ([]net.Listener, error) {
-			return listenAll(network, secured, o.HTTPOnlyURLs, "--listen-client-http-urls")
-		},
-		OpsPorts: func() ([]net.Listener, error) {
-			listeners, err := listenAll(network, secured, o.ListenOpsURLs, "--listen-ops-urls")
-			if err != nil && o.OptionalOpsPort { // typically because another node runs on this host
-				log.Warnf("running without an operations port, because %s is not available; "+
-					"set --listen-ops-urls to serve health checks and metrics", HostPort(DefaultOpsURL))
-				o.ListenOpsURLs = nil
-				return nil, nil
-			}
-			return listeners, err
-		},
+		Node:          n,
+		Server:        server,
+		Ops:           opsConfig,
+		V3:            o.V3,
+		Console:       ui,
+		Waiting:       waiting,
+		Started:       started,
+		Leave:         leave,
+		Log:           log,
+		ClientPorts:   listen.client,
+		HTTPOnlyPorts: listen.httpOnly,
+		OpsPorts:      listen.ops,
 	})
 	if err != nil {
 		return fmt.Errorf("agent: %w", escapedError{error: err})
@@ -311,6 +306,33 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 	}
 	tuneReplica(&c.Replica)
 	return c
+}
+
+// ports opens the listeners of the APIs.
+type ports struct {
+	options        *Options
+	plain, secured transport.Network
+	log            *logs.Logger
+}
+
+func (p *ports) client() ([]net.Listener, error) {
+	return listenAll(p.plain, p.secured, p.options.fullClientURLs(), "--listen-client-urls")
+}
+
+func (p *ports) httpOnly() ([]net.Listener, error) {
+	return listenAll(p.plain, p.secured, p.options.HTTPOnlyURLs, "--listen-client-http-urls")
+}
+
+// ops opens the operations ports. If the default port is not available, it is removed from the options.
+func (p *ports) ops() ([]net.Listener, error) {
+	listeners, err := listenAll(p.plain, p.secured, p.options.ListenOpsURLs, "--listen-ops-urls")
+	if err != nil && p.options.OptionalOpsPort { // typically because another node runs on this host
+		p.log.Warnf("running without an operations port, because %s is not available; "+
+			"set --listen-ops-urls to serve health checks and metrics", HostPort(DefaultOpsURL))
+		p.options.ListenOpsURLs = nil
+		return nil, nil
+	}
+	return listeners, err
 }
 
 // listenAll listens on each URL, using secured for URLs with TLS and network for the rest.
