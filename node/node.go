@@ -118,8 +118,8 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	return nil
 }
 
-// supervise runs Agent.Wait, which starts the member once an idle server is admitted. It then closes Done when the node
-// leaves its cluster.
+// supervise runs Manager.Wait, which starts the member once an idle server is admitted. It then closes Done when the
+// node leaves its cluster.
 func (n *Node) supervise() {
 	if n.Member() == nil {
 		switch m, err := n.manager.Wait(n.ctx); {

@@ -68,13 +68,13 @@ func TestServersRegisterTheirPeerURLs(t *testing.T) {
 			"b": {"http://b:2380"},
 			"d": {"https://d:2380", "https://other:2380"},
 		}
-		founder := func(cfg *Config) {
+		initialMember := func(cfg *Config) {
 			cfg.PeerURLs = urls[cfg.Name]
 			cfg.BootstrapExpect = 2
 			cfg.RetryJoin = []string{"a:2380", "b:2380"}
 		}
-		a := c.start("a", founder)
-		c.start("b", founder)
+		a := c.start("a", initialMember)
+		c.start("b", initialMember)
 		a.waitForVoters(2)
 		c.start("d", func(cfg *Config) { cfg.PeerURLs = urls["d"] }).mustJoin("a")
 		for name, given := range urls {
