@@ -4,20 +4,23 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
 // someAccess returns an Access with everything in it, as a change of a new cluster's.
-func someAccess() *Access {
-	return &Access{
+func someAccess() *access.Access {
+	return &access.Access{
 		Enabled: true,
-		Users: []User{
+		Users: []access.User{
 			{Name: "ann", Password: "hash", Roles: []string{"dev", "gone"}},
-			{Name: RootName, Password: "hash of root"},
+			{Name: access.RootName, Password: "hash of root"},
 		},
-		Roles:  []Role{{Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev/*"}}, {Name: GuestRole}},
-		Tokens: []Token{{ID: "a", Hash: "hash", Role: "dev", Expires: 300}, {ID: "b", Role: RootName}},
+		Roles:  []access.Role{{Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev/*"}}, {Name: access.GuestRole}},
+		Tokens: []access.Token{{ID: "a", Hash: "hash", Role: "dev", Expires: 300}, {ID: "b", Role: access.RootName}},
 	}
 }
 
@@ -27,19 +30,19 @@ func TestAccess(t *testing.T) {
 	l := newLeader(t)
 	off := l.s.Snapshot().StateHash()
 	first := someAccess()
-	l.must(first.Replace())
+	l.must(NewReplaceAccess(first))
 	before := l.s.View()
 	hash := l.s.Snapshot().StateHash()
 	assert.NotEqual(t, off, hash)
 
-	refused := l.do(first.Replace())
+	refused := l.do(NewReplaceAccess(first))
 	assert.Equal(t, &Error{Code: CodeAccessChanged, Cause: "1"}, refused.Err, "it is based on revision 0")
-	l.must(before.Access.WithoutUser("ann").WithoutRole("dev").Replace())
+	l.must(NewReplaceAccess(before.Access.WithoutUser("ann").WithoutRole("dev")))
 	assert.Equal(t, uint64(1), before.Access.Revision)
 	assert.NotNil(t, before.Access.User("ann"), "earlier views keep what they had")
 	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s)), l.s.Copy()} {
 		a := s.View().Access
-		assert.Equal(t, &Access{
+		assert.Equal(t, &access.Access{
 			Revision: 2,
 			Enabled:  true,
 			Users:    first.Users[1:],
@@ -48,9 +51,9 @@ func TestAccess(t *testing.T) {
 		}, a)
 		assert.Nil(t, a.User("ann"))
 		assert.Nil(t, a.Role("dev"))
-		assert.Equal(t, StoreIndex(0), s.Index())
+		assert.Equal(t, tree.Index(0), s.Index())
 	}
-	l.must(l.s.Access().WithUser(first.Users[0]).WithRole(first.Roles[0]).WithRole(first.Roles[0]).WithToken(first.Tokens[0], 0).Replace())
+	l.must(NewReplaceAccess(l.s.Access().WithUser(first.Users[0]).WithRole(first.Roles[0]).WithRole(first.Roles[0]).WithToken(first.Tokens[0], 0)))
 	assert.Equal(t, hash, l.s.Snapshot().StateHash(), "the revision is not part of it")
 }
 
@@ -59,7 +62,7 @@ func TestAccess(t *testing.T) {
 func TestAccessRevisionOfCommands(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/a", "v"))
-	l.must(someAccess().Replace())
+	l.must(NewReplaceAccess(someAccess()))
 	for _, c := range []*KeyCommand{
 		set("/a", "w"),
 		create("/b", ""),
@@ -76,7 +79,7 @@ func TestAccessRevisionOfCommands(t *testing.T) {
 				require.NotNil(t, got, "%+v", c)
 				assert.Equal(t, want, got.Code)
 				assert.Equal(t, Stats{}, s.Stats(), "as if it had not come")
-				assert.Equal(t, StoreIndex(1), s.Index())
+				assert.Equal(t, tree.Index(1), s.Index())
 			} else {
 				assert.Nil(t, got)
 			}
@@ -84,62 +87,30 @@ func TestAccessRevisionOfCommands(t *testing.T) {
 	}
 	off := *l.s.Access()
 	off.Enabled = false
-	l.must(off.Replace())
+	l.must(NewReplaceAccess(&off))
 	l.must(set("/a", "w"))
 	c := set("/a", "x")
 	c.AccessRevision = 1
 	l.must(c)
 }
 
-func TestRights(t *testing.T) {
-	a := &Access{
-		Roles: []Role{
-			{Name: "all", Read: []string{"/*"}},
-			{Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev*", "", "//*"}},
-		},
-	}
-	for _, c := range []struct {
-		role, path        string
-		read, readBelow   bool
-		write, writeBelow bool
-	}{
-		{role: RootName, path: "/x", read: true, readBelow: true, write: true, writeBelow: true},
-		{role: "all", path: "/", read: true, readBelow: true},
-		{role: "dev", path: "/"},
-		{role: "dev", path: "/a", read: true},
-		{role: "dev", path: "/a/b"},
-		{role: "dev", path: "/A"},
-		{role: "dev", path: "/dev", readBelow: true, write: true, writeBelow: true},
-		{role: "dev", path: "/dev/x", read: true, readBelow: true, write: true, writeBelow: true},
-		{role: "dev", path: "/device", write: true, writeBelow: true},
-		{role: "gone", path: "/a"},
-	} {
-		roles := []string{"none", c.role}
-		assert.Equal(t, []bool{c.read, c.readBelow, c.write, c.writeBelow}, []bool{
-			a.MayRead(roles, c.path).Self, a.MayRead(roles, c.path).Below, a.MayWrite(roles, c.path).Self,
-			a.MayWrite(roles, c.path).Below,
-		}, "%s on %s", c.role, c.path)
-	}
-	assert.Zero(t, a.MayRead(nil, "/a"))
-}
-
 func TestAccessRefused(t *testing.T) {
-	role := func(change func(a *Access)) *Access {
+	role := func(change func(a *access.Access)) *access.Access {
 		a := someAccess()
 		change(a)
 		return a
 	}
-	for name, a := range map[string]*Access{
-		"on without root":     someAccess().WithoutUser(RootName),
-		"no name":             role(func(a *Access) { a.Users[0].Name = "" }),
-		"wrong order":         role(func(a *Access) { a.Users[0].Name = "zoe" }),
-		"a token twice":       role(func(a *Access) { a.Tokens[1].ID = "a" }),
-		"a role twice":        role(func(a *Access) { a.Roles[1].Name = "dev" }),
-		"a long name":         role(func(a *Access) { a.Roles[0].Name = strings.Repeat("d", MaxNameBytes+1) }),
-		"more than the limit": role(func(a *Access) { a.Users[0].Roles = make([]string, MaxAccessBytes) }),
+	for name, a := range map[string]*access.Access{
+		"on without root":     someAccess().WithoutUser(access.RootName),
+		"no name":             role(func(a *access.Access) { a.Users[0].Name = "" }),
+		"wrong order":         role(func(a *access.Access) { a.Users[0].Name = "zoe" }),
+		"a token twice":       role(func(a *access.Access) { a.Tokens[1].ID = "a" }),
+		"a role twice":        role(func(a *access.Access) { a.Roles[1].Name = "dev" }),
+		"a long name":         role(func(a *access.Access) { a.Roles[0].Name = strings.Repeat("d", MaxNameBytes+1) }),
+		"more than the limit": role(func(a *access.Access) { a.Users[0].Roles = make([]string, access.MaxBytes) }),
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := a.Replace()
+			c := NewReplaceAccess(a)
 			_, err := AppendCommand(nil, c)
 			assert.True(t, isDecodeError(err), "%v", err)
 			_, err = DecodeCommand(unchecked(c))
@@ -154,7 +125,7 @@ func TestRestoreOfAccess(t *testing.T) {
 	from := newLeader(t)
 	from.must(set("/a", "v"))
 	old := snapshotBytes(t, from.s)
-	from.must(someAccess().Replace())
+	from.must(NewReplaceAccess(someAccess()))
 	archive := snapshotBytes(t, from.s)
 
 	to := newLeader(t)
@@ -175,16 +146,6 @@ func TestRestoreOfAccess(t *testing.T) {
 	assert.Equal(t, uint64(2), to.s.Access().Revision, "what was allowed before is checked again")
 	restore("3", old)
 	assert.True(t, to.s.Access().Enabled)
-}
-
-// When a token is added, those that have expired go.
-func TestTokens(t *testing.T) {
-	a := someAccess().WithToken(Token{ID: "aa", Role: "dev"}, 299)
-	assert.Len(t, a.Tokens, 3)
-	assert.Equal(t, "dev", a.Token("aa").Role)
-	a = a.WithToken(Token{ID: "aa"}, 300)
-	assert.Equal(t, []Token{{ID: "aa"}, {ID: "b", Role: RootName}}, a.Tokens)
-	assert.Nil(t, a.WithoutToken("b").Token("b"))
 }
 
 // A privileged command needs the current revision or InternalRevision. A preview of the log
@@ -208,7 +169,7 @@ func TestAccessRevisionOfPrivilegedCommands(t *testing.T) {
 			rejected bool
 		}{{0, true}, {1, false}, {2, true}, {InternalRevision, false}} {
 			l := newLeader(t)
-			l.must(someAccess().Replace())
+			l.must(NewReplaceAccess(someAccess()))
 			c.Authorize(row.revision)
 			preview := l.s.LogPreview()
 			require.NoError(t, preview.Read(batch(t, l.session, l.elapsed, c)))
@@ -223,7 +184,7 @@ func TestAccessRevisionOfPrivilegedCommands(t *testing.T) {
 func TestUpdateOfDirectoryNeedsSubtree(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/dir/k", "v"))
-	l.must(someAccess().Replace())
+	l.must(NewReplaceAccess(someAccess()))
 	c := &KeyCommand{Op: OpUpdate, Path: "/dir", HasTTL: true, TTLSeconds: 9, AccessRevision: 1}
 	assert.Equal(t, CodeUnauthorized, l.do(c).Err.Code)
 	c.Recursive = true
@@ -238,7 +199,7 @@ func TestLaterAccessFieldsSurviveSnapshots(t *testing.T) {
 	a := someAccess()
 	a.WasEnabled = true
 	a.Tokens[0].Creator = "ann"
-	l.must(a.Replace())
+	l.must(NewReplaceAccess(a))
 	a.Revision = 1
 	assert.Equal(t, a, restored(t, snapshotBytes(t, l.s)).Access())
 }

@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"strings"
 
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
 )
 
 // EntryResult is the result of applying one entry.
@@ -12,7 +14,7 @@ type EntryResult struct {
 	// Results holds one result per command, in command order.
 	Results []Result
 	// Events are in store index order. They include internal events and refreshes.
-	Events []*Event
+	Events []*tree.Event
 	// Changes are the events of the v3 key space, in revision order.
 	Changes []mvcc.Event
 	// Swapped is non-nil if the entry committed a restore, which replaces nodes without emitting an event for each.
@@ -22,12 +24,12 @@ type EntryResult struct {
 // Swapped describes a CommitRestore that was applied.
 type Swapped struct {
 	// Index is the store index of the commit, and From is the store index of the source.
-	Index, From StoreIndex
+	Index, From tree.Index
 	// Table and Overwrite are as in [Swap].
 	Table     string
 	Overwrite bool
 	// FromTime is the cluster time of the source.
-	FromTime Time
+	FromTime clustertime.Time
 }
 
 // Apply applies the entry at a log index. Indices must increase, but may have gaps: Raft writes
@@ -54,12 +56,11 @@ func (s *State) Apply(index LogIndex, entry []byte) (EntryResult, error) {
 	} else {
 		s.clock.advance(e.session, e.elapsed)
 		out.Results = make([]Result, len(e.commands))
-		s.events = make([]*Event, 0, len(e.commands))
+		s.events = make([]*tree.Event, 0, len(e.commands))
 		for i := range e.commands {
 			out.Results[i] = s.applyCommand(&e.commands[i])
 		}
-		s.expireLeases()
-		s.logins.expire(s.clock.now)
+		s.expireLeasesAndLogins()
 		out.Events = s.events
 		s.events = nil
 		out.Changes = s.changes
@@ -85,7 +86,7 @@ func (s *State) Skip(index LogIndex) {
 func (s *State) applyCommand(d *decodedCommand) (r Result) {
 	if d.other == nil {
 		r = d.key.apply(s)
-	} else if r.Err = s.access.authorize(d.other); r.Err == nil {
+	} else if r.Err = s.authorize(d.other); r.Err == nil {
 		r = d.other.apply(s)
 	}
 	if r.Err != nil {
@@ -96,8 +97,8 @@ func (s *State) applyCommand(d *decodedCommand) (r Result) {
 }
 
 // emit adds an event to the history and to the result of the current entry.
-func (s *State) emit(ev *Event) Result {
-	s.eventHistory.add(ev)
+func (s *State) emit(ev *tree.Event) Result {
+	s.history.Add(ev)
 	s.events = append(s.events, ev)
 	return Result{Event: ev}
 }
@@ -105,10 +106,10 @@ func (s *State) emit(ev *Event) Result {
 // emitInternal increments the store index for a change of the members or the cluster version. etcd stores both as
 // hidden keys, so its indices advance in the same way.
 func (s *State) emitInternal() Result {
-	return s.emit(s.event(ActionInternal, s.nextIndex(), nil, nil))
+	return s.emit(s.event(tree.ActionInternal, s.nextIndex(), nil, nil))
 }
 
-func (s *State) nextIndex() StoreIndex {
+func (s *State) nextIndex() tree.Index {
 	s.index++
 	return s.index
 }
@@ -118,6 +119,6 @@ func (s *State) newError(code Code, cause string) *Error {
 	return &Error{Code: code, Cause: cause, Index: s.index}
 }
 
-func (s *State) event(a Action, index StoreIndex, node, prev *Node) *Event {
-	return &Event{Action: a, Index: index, Node: node, Prev: prev, Clock: s.clock.export()}
+func (s *State) event(a tree.Action, index tree.Index, node, prev *tree.Node) *tree.Event {
+	return &tree.Event{Action: a, Index: index, Node: node, Prev: prev, Clock: s.clock.export()}
 }

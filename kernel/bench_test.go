@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 )
 
@@ -99,7 +101,7 @@ func BenchmarkChildren(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				n := 0
-				v.Children(dir, func(*Node) bool { n++; return true })
+				v.Children(dir, func(*tree.Node) bool { n++; return true })
 				if n != want {
 					b.Fatal(n)
 				}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+
+	"holdfast/kernel/internal/wire"
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -63,7 +65,7 @@ func (bs *blockSizer) add(size int) {
 	if bs.body == 0 {
 		bs.n += blockHeaderBytes
 	}
-	size += uvarintBytes(uint64(size))
+	size += wire.UvarintSize(uint64(size))
 	bs.body += size
 	bs.n += int64(size)
 }

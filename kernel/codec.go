@@ -3,12 +3,14 @@ package kernel
 import (
 	"encoding/binary"
 	"fmt"
+
+	"holdfast/kernel/internal/wire"
 )
 
 // codec encodes or decodes the fields of a command. One description serves both directions, so a command that can be
 // encoded can also be decoded. An encoding codec never modifies a field. The first error is kept in err.
 type codec struct {
-	reader
+	wire.Reader
 	decoding bool
 	out      []byte // the encoding so far
 }
@@ -21,15 +23,15 @@ func (c codec) run(cmd Command) codec {
 
 // check records err, if it is the first error.
 func (c *codec) check(err error) {
-	if c.err == nil {
-		c.err = err
+	if c.Err == nil {
+		c.Err = err
 	}
 }
 
 // require fails with ErrMalformed unless ok is true.
 func (c *codec) require(ok bool, problem string) {
 	if !ok {
-		c.fail(problem)
+		c.Fail(problem)
 	}
 }
 
@@ -45,7 +47,7 @@ func number[T ~uint64 | ~int64 | ~int](c *codec, v *T) {
 		c.out = binary.AppendUvarint(c.out, uint64(*v))
 		return
 	}
-	n := c.uvarint()
+	n := c.Uvarint()
 	*v = T(n)
 	c.require(uint64(*v) == n, "number out of range")
 }
@@ -54,7 +56,7 @@ func number[T ~uint64 | ~int64 | ~int](c *codec, v *T) {
 func (c *codec) flags(list ...*bool) {
 	var bits byte
 	if c.decoding {
-		bits = c.byte()
+		bits = c.Byte()
 		c.require(bits>>len(list) == 0, "unknown flags")
 		for i, f := range list {
 			*f = bits&(1<<i) != 0
@@ -62,7 +64,7 @@ func (c *codec) flags(list ...*bool) {
 		return
 	}
 	for i, f := range list {
-		bits |= flagIf(*f, 1<<i)
+		bits |= wire.FlagIf(*f, 1<<i)
 	}
 	c.out = append(c.out, bits)
 }
@@ -70,9 +72,9 @@ func (c *codec) flags(list ...*bool) {
 // text encodes or decodes a string of at most limit bytes. name identifies the field in errors.
 func (c *codec) text(name string, v *string, limit int) {
 	if c.decoding {
-		*v = c.string(len(c.b), true)
+		*v = c.String(len(c.Rest), true)
 	} else {
-		c.out = appendString(c.out, *v)
+		c.out = wire.AppendString(c.out, *v)
 	}
 	c.limit(name, len(*v), limit)
 }
@@ -82,10 +84,10 @@ func list[T any](c *codec, v *[]T, limit int, element func(*T)) {
 	if !c.decoding {
 		c.require(len(*v) <= limit, "list too long")
 		c.out = binary.AppendUvarint(c.out, uint64(len(*v)))
-	} else if n := c.count(limit); n > 0 {
+	} else if n := c.Count(limit); n > 0 {
 		*v = make([]T, n)
 	}
-	for i := 0; i < len(*v) && c.err == nil; i++ {
+	for i := 0; i < len(*v) && c.Err == nil; i++ {
 		element(&(*v)[i])
 	}
 }
@@ -93,7 +95,7 @@ func list[T any](c *codec, v *[]T, limit int, element func(*T)) {
 // array encodes or decodes a fixed number of bytes.
 func (c *codec) array(v []byte) {
 	if c.decoding {
-		c.read(v)
+		c.Fill(v)
 	} else {
 		c.out = append(c.out, v...)
 	}
@@ -102,7 +104,7 @@ func (c *codec) array(v []byte) {
 // fixed encodes or decodes an ID as eight bytes.
 func (c *codec) fixed(id *uint64) {
 	if c.decoding {
-		*id = c.uint64()
+		*id = c.Uint64()
 	} else {
 		c.out = binary.BigEndian.AppendUint64(c.out, *id)
 	}
@@ -110,7 +112,7 @@ func (c *codec) fixed(id *uint64) {
 
 func (c *codec) urls(list *[]string) {
 	if c.decoding {
-		*list = c.strings(MaxURLs, MaxURLBytes)
+		*list = c.Strings(MaxURLs, MaxURLBytes)
 		return
 	}
 	if len(*list) > MaxURLs {
@@ -119,24 +121,5 @@ func (c *codec) urls(list *[]string) {
 	for _, u := range *list {
 		c.limit("member: URL", len(u), MaxURLBytes)
 	}
-	c.out = appendStrings(c.out, *list)
-}
-
-func appendString(dst []byte, s string) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
-}
-
-func appendStrings(dst []byte, list []string) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(list)))
-	for _, s := range list {
-		dst = appendString(dst, s)
-	}
-	return dst
-}
-
-func flagIf(set bool, flag byte) byte {
-	if set {
-		return flag
-	}
-	return 0
+	c.out = wire.AppendStrings(c.out, *list)
 }

@@ -3,6 +3,9 @@ package kernel
 import (
 	"fmt"
 	"slices"
+
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/tree"
 )
 
 // Command is one request to the state machine. The interface is sealed: it is implemented by a pointer to one struct
@@ -19,7 +22,7 @@ type Command interface {
 
 // Result is the outcome of a command: an event, an error, or neither if it succeeded without changing the store index.
 type Result struct {
-	Event *Event
+	Event *tree.Event
 	Err   *Error
 	// V3 is the result of a [V3Command].
 	V3 *V3Result
@@ -127,8 +130,8 @@ func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 		c = codec{out: append(dst, byte(op>>8), byte(op))}.run(cmd)
 	}
 	c.limit("command", len(c.out)-len(dst), MaxCommandBytes)
-	if c.err != nil {
-		return dst, fmt.Errorf("command: %w", c.err)
+	if c.Err != nil {
+		return dst, fmt.Errorf("command: %w", c.Err)
 	}
 	return c.out, nil
 }
@@ -159,12 +162,12 @@ type decodedCommand struct {
 }
 
 func (d *decodedCommand) decode(family byte, payload []byte) error {
-	c := codec{reader: reader{b: payload}, decoding: true}
-	number := c.byte()
+	c := codec{Reader: wire.Reader{Rest: payload}, decoding: true}
+	number := c.Byte()
 	op := opcode(family)<<8 | opcode(number)
 	switch {
 	case family == 0 || number == 0:
-		c.fail("operation 0")
+		c.Fail("operation 0")
 	case op.keyOp() != 0:
 		d.key.Op = op.keyOp()
 		d.key.fields(&c)
@@ -174,7 +177,7 @@ func (d *decodedCommand) decode(family byte, payload []byte) error {
 		d.other = newCommand[op]()
 		c = c.run(d.other)
 	}
-	if err := c.end(); err != nil {
+	if err := c.End(); err != nil {
 		return fmt.Errorf("command: %w", err)
 	}
 	return nil

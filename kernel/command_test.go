@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -19,7 +22,7 @@ func someCommands() []Command {
 		withTTL(&KeyCommand{Op: OpSet, Path: "/a", Refresh: true}, 0),
 		create("/ü/\xff", "\x00"),
 		&KeyCommand{Op: OpCreateInOrder, Path: "/", Value: "v"},
-		withTTL(&KeyCommand{Op: OpUpdate, Path: "/a", Value: "w"}, MaxTTLSeconds),
+		withTTL(&KeyCommand{Op: OpUpdate, Path: "/a", Value: "w"}, clustertime.MaxTTLSeconds),
 		&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "x", PrevValue: "w", PrevIndex: 1<<64 - 1},
 		&KeyCommand{Op: OpDelete, Path: "/d", Dir: true, Recursive: true},
 		&KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevIndex: 7},
@@ -35,7 +38,7 @@ func someCommands() []Command {
 		&SetHistoryEvents{Events: 10},
 		&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{1, 0xab}},
 		&SetSecret{Name: "aws.access_key_id", Sealed: "\x01sealed"},
-		&PutLogin{TokenHash: "token", User: "ann", Password: "password", TTL: Second},
+		&PutLogin{TokenHash: "token", User: "ann", Password: "password", TTL: clustertime.Second},
 		&SetSecret{Name: "s", Sealed: "\xff"},
 		&DeleteSecret{Name: "s"},
 		&KeyCommand{Op: OpSet, Path: "/a", AccessRevision: 300},
@@ -69,7 +72,7 @@ func someCommands() []Command {
 			Revision:      1,
 			Step:          RestoreStep{Member: 2, Anywhere: true, Ended: true, AnyRevision: true, Text: "t"},
 		},
-		someAccess().Replace(),
+		NewReplaceAccess(someAccess()),
 	)
 }
 
@@ -118,15 +121,15 @@ func TestLimits(t *testing.T) {
 		name      string
 		good, bad Command
 	}{
-		{"path", set(path(MaxPathBytes), ""), set(path(MaxPathBytes+1), "")},
-		{"depth", set(deep(MaxDepth), ""), set(deep(MaxDepth+1), "")},
-		{"value", set("/a", value(MaxValueBytes)), set("/a", value(MaxValueBytes+1))},
+		{"path", set(path(tree.MaxPathBytes), ""), set(path(tree.MaxPathBytes+1), "")},
+		{"depth", set(deep(tree.MaxDepth), ""), set(deep(tree.MaxDepth+1), "")},
+		{"value", set("/a", value(tree.MaxValueBytes)), set("/a", value(tree.MaxValueBytes+1))},
 		{
 			"previous value",
-			&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes)},
-			&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(MaxValueBytes + 1)},
+			&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(tree.MaxValueBytes)},
+			&KeyCommand{Op: OpCompareAndSwap, Path: "/a", PrevValue: value(tree.MaxValueBytes + 1)},
 		},
-		{"time to live", withTTL(set("/a", ""), MaxTTLSeconds), withTTL(set("/a", ""), MaxTTLSeconds+1)},
+		{"time to live", withTTL(set("/a", ""), clustertime.MaxTTLSeconds), withTTL(set("/a", ""), clustertime.MaxTTLSeconds+1)},
 		{"cluster version", &SetClusterVersion{Version: value(MaxNameBytes)}, &SetClusterVersion{Version: value(MaxNameBytes + 1)}},
 		{"secret's name", sealed(value(MaxNameBytes), "v"), sealed(value(MaxNameBytes+1), "v")},
 		{"secret", sealed("s", value(MaxSecretBytes)), sealed("s", value(MaxSecretBytes+1))},
@@ -160,14 +163,14 @@ func TestLimits(t *testing.T) {
 }
 
 func TestTheLongestCommandFits(t *testing.T) {
-	big := strings.Repeat("v", MaxValueBytes)
+	big := strings.Repeat("v", tree.MaxValueBytes)
 	c := withTTL(&KeyCommand{
 		Op:        OpCompareAndSwap,
-		Path:      "/" + big[:MaxPathBytes-1],
+		Path:      "/" + big[:tree.MaxPathBytes-1],
 		Value:     big,
 		PrevValue: big,
 		PrevIndex: 1<<64 - 1,
-	}, MaxTTLSeconds)
+	}, clustertime.MaxTTLSeconds)
 	b, err := AppendCommand(nil, c)
 	require.NoError(t, err)
 	assert.LessOrEqual(t, len(b), MaxCommandBytes)
@@ -192,7 +195,7 @@ func TestEntryLimits(t *testing.T) {
 		}
 		return list
 	}
-	b := AppendBatch(nil, session, maxTime, many(MaxCommandsPerEntry))
+	b := AppendBatch(nil, session, clustertime.Max, many(MaxCommandsPerEntry))
 	assert.LessOrEqual(t, len(b), EntryOverheadBytes+MaxCommandsPerEntry*(len(tiny)+CommandOverheadBytes))
 	_, err = New().Apply(1, b)
 	assert.NoError(t, err)
@@ -241,8 +244,8 @@ func TestInvalidEncodings(t *testing.T) {
 		{"no member", command(2, 4, 0), ErrMalformed},
 		{"member 0", command(unchecked(&RemoveMember{})...), ErrMalformed},
 		{"job without an ID", command(unchecked(&AdvanceJob{})...), ErrMalformed},
-		{"time to live over the limit", command(unchecked(withTTL(set("/a", ""), MaxTTLSeconds+1))...), ErrLimit},
-		{"too deep", command(unchecked(set(strings.Repeat("/n", MaxDepth+1), ""))...), ErrLimit},
+		{"time to live over the limit", command(unchecked(withTTL(set("/a", ""), clustertime.MaxTTLSeconds+1))...), ErrLimit},
+		{"too deep", command(unchecked(set(strings.Repeat("/n", tree.MaxDepth+1), ""))...), ErrLimit},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			l := furnished(t)
@@ -277,15 +280,15 @@ func TestLogIndicesRise(t *testing.T) {
 
 func TestValidPath(t *testing.T) {
 	for _, p := range []string{"/", "/a", "/a/b", "/...", "/.a", "/a..", "/ ", "/\x00", "/ü", "/\xff", "/_a", "/a//"[:2]} {
-		assert.True(t, ValidPath(p), "%q", p)
+		assert.True(t, tree.ValidPath(p), "%q", p)
 	}
 	for _, p := range []string{"", "a", "a/b", "//", "/a/", "/a//b", "//a", "/.", "/..", "/a/./b", "/a/..", "/../a"} {
-		assert.False(t, ValidPath(p), "%q", p)
+		assert.False(t, tree.ValidPath(p), "%q", p)
 		_, err := AppendCommand(nil, &KeyCommand{Op: OpSet, Path: p})
 		assert.ErrorIs(t, err, ErrMalformed, "%q", p)
 	}
-	assert.False(t, ValidPath("/"+strings.Repeat("a", MaxPathBytes)))
-	assert.False(t, ValidPath(strings.Repeat("/a", MaxDepth+1)))
+	assert.False(t, tree.ValidPath("/"+strings.Repeat("a", tree.MaxPathBytes)))
+	assert.False(t, tree.ValidPath(strings.Repeat("/a", tree.MaxDepth+1)))
 	_, err := AppendCommand(nil, &AddMember{})
 	assert.ErrorIs(t, err, ErrMalformed)
 	_, err = AppendCommand(nil, nil)

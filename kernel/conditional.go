@@ -16,7 +16,7 @@ func DecodeConditional(b []byte) (*KeyCommand, bool) {
 // ConditionError returns the error that Apply would return if c, a result of DecodeConditional, were the next command.
 // It returns nil if c would succeed. It does not check the quota for a compare-and-swap; only Apply does.
 func (s *State) ConditionError(c *KeyCommand) *Error {
-	failure := s.access.checkRevision(c.AccessRevision)
+	failure := s.checkAccessRevision(c.AccessRevision)
 	if failure != nil {
 		failure.Index = s.index
 		return failure
@@ -35,10 +35,10 @@ func (s *State) ConditionError(c *KeyCommand) *Error {
 // ConditionFails reports whether ConditionError would return an error. It avoids formatting the cause, which can
 // contain two large values.
 func (s *State) ConditionFails(c *KeyCommand) bool {
-	if s.access.checkRevision(c.AccessRevision) != nil || c.Op != OpCompareAndSwap && c.Op != OpCompareAndDelete {
+	if s.checkAccessRevision(c.AccessRevision) != nil || c.Op != OpCompareAndSwap && c.Op != OpCompareAndDelete {
 		return s.ConditionError(c) != nil
 	}
-	n := s.tree.get(c.Path)
+	n := s.tree.Get(c.Path)
 	return n == nil || n.Dir || !c.matches(n)
 }
 

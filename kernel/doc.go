@@ -9,7 +9,7 @@
 //
 // States that apply the same entries at the same log indices produce the same results, events, [State.HistoryHash] and
 // snapshot bytes, on any machine. The package therefore uses no clock, randomness, environment, goroutine or lock. Its
-// only notion of time is cluster time ([Time]), which the leader writes into the entries; see [ClockSession].
+// only notion of time is cluster time ([clustertime.Time]), which the leader writes into the entries; see [ClockSession].
 //
 // # Concurrency
 //

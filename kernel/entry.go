@@ -3,6 +3,9 @@ package kernel
 import (
 	"encoding/binary"
 	"fmt"
+
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/internal/wire"
 )
 
 // An entry is the unit that Raft replicates. It contains a batch of commands, or opens a clock session. docs/formats.md
@@ -26,7 +29,7 @@ const (
 // AppendBatch appends the encoding of an entry with a batch of commands, each encoded by
 // AppendCommand. elapsed is the leader's monotonic time since it opened the session.
 // The caller must read the clock after the last command has joined the batch.
-func AppendBatch(dst []byte, session ClockSession, elapsed Time, commands [][]byte) []byte {
+func AppendBatch(dst []byte, session ClockSession, elapsed clustertime.Time, commands [][]byte) []byte {
 	dst = append(dst, entryVersion, kindBatch)
 	dst = appendSession(dst, session)
 	dst = binary.AppendUvarint(dst, uint64(max(elapsed, 0)))
@@ -51,7 +54,7 @@ func AppendOpening(dst []byte, session ClockSession, wallUnixNano int64) []byte 
 type entry struct {
 	kind     byte
 	session  ClockSession
-	elapsed  Time
+	elapsed  clustertime.Time
 	wall     int64
 	commands []decodedCommand
 }
@@ -77,44 +80,44 @@ func decodeEntry(b []byte, buffer []decodedCommand) (entry, error) {
 	if len(b) > MaxBatchEntryBytes {
 		return entry{}, fmt.Errorf("entry: %d bytes: %w of %d", len(b), ErrLimit, MaxBatchEntryBytes)
 	}
-	r := reader{b: b}
-	version := r.byte()
-	e := entry{kind: r.byte()}
-	if r.err == nil && (version > entryVersion || e.kind > kindSession) {
+	r := wire.Reader{Rest: b}
+	version := r.Byte()
+	e := entry{kind: r.Byte()}
+	if r.Err == nil && (version > entryVersion || e.kind > kindSession) {
 		return e, fmt.Errorf("entry: version %d, kind %d: %w", version, e.kind, ErrNewerVersion)
 	}
-	if r.err == nil && version < entryVersion {
+	if r.Err == nil && version < entryVersion {
 		return e, fmt.Errorf("entry: %w", olderVersion(version))
 	}
-	e.session = ClockSession{Term: r.uvarint(), ArchiveRestores: r.uvarint()}
+	e.session = ClockSession{Term: r.Uvarint(), ArchiveRestores: r.Uvarint()}
 	if e.kind == kindSession {
-		e.wall = r.varint()
+		e.wall = r.Varint()
 		if e.session.Term == 0 {
-			r.fail("a clock session of term 0")
+			r.Fail("a clock session of term 0")
 		}
 	} else {
-		e.elapsed = r.time(maxTime)
-		e.commands = r.commands(buffer)
+		e.elapsed = r.Time(clustertime.Max)
+		e.commands = readCommands(&r, buffer)
 	}
-	if err := r.end(); err != nil {
+	if err := r.End(); err != nil {
 		return e, fmt.Errorf("entry: %w", err)
 	}
 	return e, nil
 }
 
-func (r *reader) commands(buffer []decodedCommand) []decodedCommand {
-	n := r.count(MaxCommandsPerEntry)
+func readCommands(r *wire.Reader, buffer []decodedCommand) []decodedCommand {
+	n := r.Count(MaxCommandsPerEntry)
 	if n > len(buffer) {
 		buffer = make([]decodedCommand, n)
 	}
-	for i := 0; i < n && r.err == nil; i++ {
-		family := r.byte()
-		payload := r.bytes(MaxCommandBytes)
-		if r.err != nil {
+	for i := 0; i < n && r.Err == nil; i++ {
+		family := r.Byte()
+		payload := r.Bytes(MaxCommandBytes)
+		if r.Err != nil {
 			break
 		}
 		if err := buffer[i].decode(family, payload); err != nil {
-			r.err = fmt.Errorf("command %d: %w", i, err)
+			r.Err = fmt.Errorf("command %d: %w", i, err)
 		}
 	}
 	return buffer[:n]
@@ -123,3 +126,6 @@ func (r *reader) commands(buffer []decodedCommand) []decodedCommand {
 func appendSession(dst []byte, s ClockSession) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, s.Term), s.ArchiveRestores)
 }
+
+// LogIndex is the position of an entry in the Raft log.
+type LogIndex uint64

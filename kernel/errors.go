@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/tree"
 )
 
 // Code is an errorCode of etcd's v2 API.
@@ -69,7 +72,7 @@ type Error struct {
 	Code  Code
 	Cause string
 	// Index is the store index at the time of the error.
-	Index StoreIndex
+	Index tree.Index
 }
 
 // Error implements error.
@@ -79,7 +82,7 @@ func (e *Error) Error() string {
 
 var (
 	// ErrMalformed indicates an invalid command, or bytes that are not a valid command, entry, event or snapshot.
-	ErrMalformed = errors.New("malformed")
+	ErrMalformed = wire.ErrMalformed
 	// ErrNewerVersion indicates a format, operation or feature level that is newer than this build.
 	ErrNewerVersion = errors.New("written by a newer version of holdfast; upgrade this member")
 	// ErrLimit indicates a field that exceeds one of the Max constants.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -19,9 +21,9 @@ func (l *leader) sets(n int) {
 }
 
 // replayed returns the replayed indices, or the error.
-func replayed(s *State, since StoreIndex) string {
-	list := []StoreIndex{}
-	if failure := s.Replay(since, func(e *Event) bool { list = append(list, e.Index); return true }); failure != nil {
+func replayed(s *State, since tree.Index) string {
+	list := []tree.Index{}
+	if failure := s.Replay(since, func(e *tree.Event) bool { list = append(list, e.Index); return true }); failure != nil {
 		return fmt.Sprintf("%d %s at %d", failure.Code, failure.Cause, failure.Index)
 	}
 	return fmt.Sprint(list)
@@ -51,7 +53,7 @@ func TestReplayBounds(t *testing.T) {
 	assert.Equal(t, "[14 15 16]", replayed(l.s, 14), "internal events and refreshes take their places")
 
 	count := 0
-	require.Nil(t, l.s.Replay(14, func(*Event) bool { count++; return count < 2 }))
+	require.Nil(t, l.s.Replay(14, func(*tree.Event) bool { count++; return count < 2 }))
 	assert.Equal(t, 2, count, "until f returns false")
 }
 
@@ -85,7 +87,7 @@ func TestHistoryResize(t *testing.T) {
 func TestEmptyHistory(t *testing.T) {
 	l := newLeader(t)
 	l.sets(5)
-	l.s.eventHistory = newEventHistory(Settings{HistoryEvents: 4}, 6)
+	l.s.history = tree.NewHistory(tree.HistoryLimits{Events: 4}, 5)
 	assert.Equal(t, "401 the requested history has been cleared [6/5] at 5", replayed(l.s, 5))
 	assert.Equal(t, "[]", replayed(l.s, 6))
 	l.resize(2)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
 )
 
 // A leader opens a clock session, encodes commands into entries and gives them to raft. Every
@@ -26,7 +27,7 @@ func Example() {
 		}
 		commands = append(commands, b)
 	}
-	entry := kernel.AppendBatch(nil, session, 2*kernel.Second, commands)
+	entry := kernel.AppendBatch(nil, session, 2*clustertime.Second, commands)
 
 	state := kernel.New()
 	for i, e := range [][]byte{opening, entry} {

@@ -3,6 +3,8 @@ package kernel
 import (
 	"testing"
 
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -16,7 +18,7 @@ func TestFeatureLevel(t *testing.T) {
 	first := Lineage{1, 2, 3}
 	l.must(set("/a", ""))
 	assert.Equal(t, Result{}, l.do(&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: first}))
-	assert.Equal(t, StoreIndex(1), l.s.Index(), "no store index is taken")
+	assert.Equal(t, tree.Index(1), l.s.Index(), "no store index is taken")
 	l.must(&RaiseFeatureLevel{Level: BuildFeatureLevel, Lineage: Lineage{9}})
 	for _, s := range []*State{l.s, restored(t, snapshotBytes(t, l.s))} {
 		assert.Equal(t, BuildFeatureLevel, s.ClusterFeatureLevel())

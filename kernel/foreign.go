@@ -4,22 +4,25 @@ import (
 	"errors"
 	"fmt"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
 )
 
 // Foreign is data from another store, with that store's indices and revisions. Deadlines are durations in nanoseconds,
 // counted from the moment of the restore.
 type Foreign struct {
 	// Index and Revision are the other store's current v2 index and v3 revision.
-	Index    StoreIndex
+	Index    tree.Index
 	Revision int64
 	// Nodes is sorted by path, Keys by key, and Leases by ID.
-	Nodes  []*Node
+	Nodes  []*tree.Node
 	Keys   []*mvcc.KeyValue
 	Leases []lease.Lease
 	// Access replaces the users and roles. If it is nil, the restore leaves them unchanged.
-	Access *Access
+	Access *access.Access
 }
 
 // Replace builds a state from f's keys and leases and s's secrets, settings and cluster time. Restoring its snapshot
@@ -32,31 +35,31 @@ func (f *Foreign) Replace(s *State) (*State, error) {
 	out.settings = s.settings
 	out.secrets = s.secrets
 	out.index = f.Index
-	out.eventHistory = newEventHistory(s.settings, f.Index+1)
+	out.clearHistory()
 	if f.Access != nil {
-		if _, err := AppendCommand(nil, f.Access.Replace()); err != nil { // checks the size and every field
+		if _, err := AppendCommand(nil, NewReplaceAccess(f.Access)); err != nil { // checks the size and every field
 			return nil, fmt.Errorf("users and roles: %w", err)
 		}
-		out.access = s.access.succeededBy(*f.Access)
+		out.access = s.access.Successor(*f.Access)
 	}
-	nodes := newNodeLoader()
+	nodes := tree.NewLoader()
 	for _, n := range f.Nodes {
 		shifted := *n
 		if n.Deadline != 0 {
-			shifted.Deadline = s.clock.now + min(max(n.Deadline, 1), MaxTTLSeconds*Second)
+			shifted.Deadline = s.clock.now + min(max(n.Deadline, 1), clustertime.MaxTTLSeconds*clustertime.Second)
 		}
-		if !ValidPath(n.Path) || len(n.Value) > MaxValueBytes {
+		if !tree.ValidPath(n.Path) || len(n.Value) > tree.MaxValueBytes {
 			return nil, fmt.Errorf("v2 key %.200q: the path is invalid, or the value exceeds %d bytes: %w",
-				n.Path, MaxValueBytes, ErrLimit)
+				n.Path, tree.MaxValueBytes, ErrLimit)
 		}
-		if problem := nodes.add(&shifted); problem != "" {
-			return nil, fmt.Errorf("v2 key %.200q: %s: %w", n.Path, problem, ErrMalformed)
+		if err := nodes.Add(&shifted); err != nil {
+			return nil, fmt.Errorf("v2 key %.200q: %w: %w", n.Path, err, ErrMalformed)
 		}
 	}
 	v3 := v3Loader{V3: V3{Keys: mvcc.NewAt(max(f.Revision, 1), 0), Leases: lease.New()}}
 	for _, l := range f.Leases {
 		l.TTL = max(l.TTL, lease.MinTTL)
-		l.Deadline = int64(s.clock.now + min(Time(l.Deadline), MaxTTLSeconds*Second))
+		l.Deadline = int64(s.clock.now + min(clustertime.Time(l.Deadline), clustertime.MaxTTLSeconds*clustertime.Second))
 		if err := v3.Leases.Load(l); err != nil {
 			return nil, fmt.Errorf("lease %x: %w", l.ID, err)
 		}
@@ -66,8 +69,7 @@ func (f *Foreign) Replace(s *State) (*State, error) {
 			return nil, fmt.Errorf("v3 key %.200q: %w", kv.Key, err)
 		}
 	}
-	out.tree = nodes.tree
-	out.deadlines = nodes.deadlines
+	out.tree = nodes.Tree
 	out.v3 = v3.V3
 	out.updateOtherSize()
 	return out, nil

@@ -8,6 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -104,12 +108,12 @@ func formatMember(t *testing.T) string {
 }
 
 func formatEvent(t *testing.T) string {
-	e := &Event{
-		Action: ActionUpdate, Index: 9, Clock: Clock{Now: 300, WallOffset: -1},
-		Node: &Node{Path: "/k", Value: "new", Created: 7, Modified: 9, Deadline: 1300},
-		Prev: &Node{Path: "/k", Value: "old", Created: 7, Modified: 7},
+	e := &tree.Event{
+		Action: tree.ActionUpdate, Index: 9, Clock: clustertime.Clock{Now: 300, WallOffset: -1},
+		Node: &tree.Node{Path: "/k", Value: "new", Created: 7, Modified: 9, Deadline: 1300},
+		Prev: &tree.Node{Path: "/k", Value: "old", Created: 7, Modified: 7},
 	}
-	return example(t, AppendEvent(nil, e), []field{
+	return example(t, tree.AppendEvent(nil, e), []field{
 		{name: "action 3, update", bytes: "\x03"},
 		{name: "flags: a node, a previous node", bytes: "\x03"},
 		{name: "index 9", bytes: "\x09"},
@@ -134,14 +138,14 @@ func formatSecret(t *testing.T) string {
 }
 
 func formatAccess(t *testing.T) string {
-	a := &Access{
+	a := &access.Access{
 		Revision: 7,
 		Enabled:  true,
-		Users:    []User{{Name: "root", Password: "\x01\x02", Roles: []string{"root"}}},
-		Roles:    []Role{{Name: "guest", Read: []string{"/*"}}},
-		Tokens:   []Token{{ID: "id", Hash: "\x03", Role: "guest", Expires: 300}},
+		Users:    []access.User{{Name: "root", Password: "\x01\x02", Roles: []string{"root"}}},
+		Roles:    []access.Role{{Name: "guest", Read: []string{"/*"}}},
+		Tokens:   []access.Token{{ID: "id", Hash: "\x03", Role: "guest", Expires: 300}},
 	}
-	return example(t, appendAccess(nil, recordAccess, a), []field{
+	return example(t, access.AppendRecord(nil, recordAccess, a), []field{
 		{name: "A, revision 7", bytes: "A\x07"},
 		{name: "flags: authentication is on", bytes: "\x01"},
 		{name: "one user: root", bytes: "\x01\x04root"},
@@ -227,7 +231,7 @@ func TestFormatLimitsAreDocumented(t *testing.T) {
 		assert.Contains(t, string(page), limit)
 	}
 	assert.Equal(t, []int{4096, 12 << 20, 16 << 10, 512, 1024, 1024, 65664, 256}, []int{
-		MaxCommandsPerEntry, MaxCommandBytes, MaxPathBytes, MaxDepth, MaxURLBytes, MaxRemovedMembers, MaxSecretBytes,
+		MaxCommandsPerEntry, MaxCommandBytes, tree.MaxPathBytes, tree.MaxDepth, MaxURLBytes, MaxRemovedMembers, MaxSecretBytes,
 		MaxSecrets,
 	})
 }

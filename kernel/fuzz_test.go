@@ -5,6 +5,9 @@ import (
 	"errors"
 	"testing"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -19,11 +22,11 @@ func FuzzApply(f *testing.F) {
 	session := ClockSession{Term: 4, ArchiveRestores: 2}
 	f.Add(AppendOpening(nil, ClockSession{Term: 5}, -1))
 	f.Add(AppendBatch(nil, session, 1<<62, nil))
-	all := batch(f, session, 5*Second, someCommands()...)
+	all := batch(f, session, 5*clustertime.Second, someCommands()...)
 	f.Add(all)
 	f.Add(all[:len(all)-1])
 	for _, c := range someCommands() {
-		f.Add(batch(f, session, 7*Second, c, &Expire{}))
+		f.Add(batch(f, session, 7*clustertime.Second, c, &Expire{}))
 	}
 	before := snapshotBytes(f, settled(f).s)
 	f.Fuzz(func(t *testing.T, entry []byte) {
@@ -73,18 +76,18 @@ func FuzzDecodeCommand(f *testing.F) {
 
 // FuzzDecodeEvent: what decodes encodes to the same bytes.
 func FuzzDecodeEvent(f *testing.F) {
-	require.Nil(f, settled(f).s.Replay(6, func(e *Event) bool {
-		f.Add(AppendEvent(nil, e))
+	require.Nil(f, settled(f).s.Replay(6, func(e *tree.Event) bool {
+		f.Add(tree.AppendEvent(nil, e))
 		return true
 	}))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		e, err := DecodeEvent(b)
+		e, err := tree.DecodeEvent(b)
 		if err != nil {
 			require.ErrorIs(t, err, ErrMalformed)
 			require.Nil(t, e)
 			return
 		}
-		require.Equal(t, b, AppendEvent(nil, e))
+		require.Equal(t, b, tree.AppendEvent(nil, e))
 		e.Matches("/a", true)
 	})
 }

@@ -4,6 +4,9 @@ import (
 	"bytes"
 	"testing"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -18,7 +21,7 @@ type leader struct {
 	s       *State
 	index   LogIndex
 	session ClockSession
-	elapsed Time
+	elapsed clustertime.Time
 }
 
 // wall is the wall clock at the opening of a leader's first session.
@@ -61,7 +64,7 @@ func (l *leader) do(c Command) Result {
 }
 
 // must applies one command that has to succeed.
-func (l *leader) must(c Command) *Event {
+func (l *leader) must(c Command) *tree.Event {
 	l.t.Helper()
 	r := l.do(c)
 	require.Nil(l.t, r.Err)
@@ -69,16 +72,16 @@ func (l *leader) must(c Command) *Event {
 }
 
 // advance lets cluster time pass; the next entry carries it.
-func (l *leader) advance(d Time) { l.elapsed += d }
+func (l *leader) advance(d clustertime.Time) { l.elapsed += d }
 
 // expire advances the time and expires what is due.
-func (l *leader) expire(d Time) []*Event {
+func (l *leader) expire(d clustertime.Time) []*tree.Event {
 	l.t.Helper()
 	l.advance(d)
 	return l.batch(&Expire{}).Events
 }
 
-func batch(t require.TestingT, session ClockSession, elapsed Time, list ...Command) []byte {
+func batch(t require.TestingT, session ClockSession, elapsed clustertime.Time, list ...Command) []byte {
 	encoded := make([][]byte, len(list))
 	for i := range list {
 		var err error
@@ -107,7 +110,7 @@ func paths(v *View) []string {
 	list := []string{}
 	var walk func(dir string)
 	walk = func(dir string) {
-		v.Children(dir, func(n *Node) bool {
+		v.Children(dir, func(n *tree.Node) bool {
 			list = append(list, n.Path)
 			if n.Dir {
 				walk(n.Path)

@@ -3,6 +3,9 @@ package kernel
 import (
 	"encoding/binary"
 
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/tree"
+
 	"github.com/cespare/xxhash/v2"
 )
 
@@ -25,11 +28,11 @@ func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 		case r.V3 != nil && r.V3.Err != nil:
 			h.numbers(uint64(i)) // the text of the error may differ between builds
 		case r.V3 != nil:
-			h.numbers(uint64(i), uint64(r.V3.Revision), uint64(flagIf(r.V3.Succeeded, 1)))
+			h.numbers(uint64(i), uint64(r.V3.Revision), uint64(wire.FlagIf(r.V3.Succeeded, 1)))
 		}
 	}
 	for _, e := range out.Events {
-		h.numbers(uint64(e.Action), uint64(e.Index), uint64(flagIf(e.Refresh, 1)), uint64(e.Clock.WallOffset))
+		h.numbers(uint64(e.Action), uint64(e.Index), uint64(wire.FlagIf(e.Refresh, 1)), uint64(e.Clock.WallOffset))
 		h.node(e.Node)
 		h.node(e.Prev)
 	}
@@ -44,12 +47,12 @@ func (h *historyHasher) next(s *State, entry []byte, out *EntryResult) uint64 {
 	return h.digest.Sum64()
 }
 
-func (h *historyHasher) node(n *Node) {
+func (h *historyHasher) node(n *tree.Node) {
 	if n == nil {
 		h.numbers(0)
 		return
 	}
-	h.numbers(1+uint64(flagIf(n.Dir, 1)), uint64(n.Created), uint64(n.Modified), uint64(n.Deadline))
+	h.numbers(1+uint64(wire.FlagIf(n.Dir, 1)), uint64(n.Created), uint64(n.Modified), uint64(n.Deadline))
 	h.string(n.Path)
 	h.string(n.Value)
 }

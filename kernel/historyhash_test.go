@@ -3,6 +3,9 @@ package kernel
 import (
 	"testing"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -13,8 +16,8 @@ func TestSameEntriesSameBytes(t *testing.T) {
 	a := newLeader(t)
 	b := newLeader(t)
 	for _, c := range someCommands() {
-		a.advance(Second)
-		b.advance(Second)
+		a.advance(clustertime.Second)
+		b.advance(clustertime.Second)
 		require.Equal(t, a.batch(c, &Expire{}), b.batch(c, &Expire{}))
 		require.Equal(t, a.s.HistoryHash(), b.s.HistoryHash())
 		require.Equal(t, snapshotBytes(t, a.s), snapshotBytes(t, b.s))
@@ -45,26 +48,26 @@ func TestHistoryHash(t *testing.T) {
 		"another past":      func(l *leader) { l.s.historyHash++ },
 		"another store index": func(l *leader) {
 			l.s.index++
-			l.s.eventHistory = newEventHistory(Settings{HistoryEvents: 9}, l.s.index+1)
+			l.s.history = tree.NewHistory(tree.HistoryLimits{Events: 9}, l.s.index)
 		},
 		"another clock":      func(l *leader) { l.s.clock.now++ },
 		"another wall clock": func(l *leader) { l.s.clock.wall++ },
-		"another error":      func(l *leader) { l.s.tree.nodes.Set("/nothing", &Node{Path: "/nothing", Dir: true}) },
-		"another success":    func(l *leader) { l.s.tree.nodes.Set("/nothing", &Node{Path: "/nothing"}) },
+		"another error":      func(l *leader) { l.s.tree.Put(&tree.Node{Path: "/nothing", Dir: true}) },
+		"another success":    func(l *leader) { l.s.tree.Put(&tree.Node{Path: "/nothing"}) },
 		"another old value": func(l *leader) {
-			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Value = "x" }))
+			l.s.tree.Put(with(l, "/k", func(n *tree.Node) { n.Value = "x" }))
 		},
 		"another creation": func(l *leader) {
-			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Created = 9 }))
+			l.s.tree.Put(with(l, "/k", func(n *tree.Node) { n.Created = 9 }))
 		},
 		"another old index": func(l *leader) {
-			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Modified = 9 }))
+			l.s.tree.Put(with(l, "/k", func(n *tree.Node) { n.Modified = 9 }))
 		},
 		"another old deadline": func(l *leader) {
-			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) { n.Deadline = 9 }))
+			l.s.tree.Put(with(l, "/k", func(n *tree.Node) { n.Deadline = 9 }))
 		},
 		"another kind": func(l *leader) {
-			l.s.tree.nodes.Set("/k", with(l, "/k", func(n *Node) {
+			l.s.tree.Put(with(l, "/k", func(n *tree.Node) {
 				n.Dir = true
 				n.Value = ""
 			}))
@@ -83,8 +86,8 @@ func TestHistoryHash(t *testing.T) {
 }
 
 // with returns a changed copy of a node, as a memory fault would leave it.
-func with(l *leader, path string, change func(*Node)) *Node {
-	n := *l.s.tree.get(path)
+func with(l *leader, path string, change func(*tree.Node)) *tree.Node {
+	n := *l.s.tree.Get(path)
 	change(&n)
 	return &n
 }

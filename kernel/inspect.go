@@ -3,13 +3,15 @@ package kernel
 import (
 	"fmt"
 	"io"
+
+	"holdfast/kernel/tree"
 )
 
 // SnapshotInfo describes the contents of a snapshot.
 type SnapshotInfo struct {
 	// AppliedIndex is the log index of the last entry in the snapshot, and Index is the store index after that entry.
 	AppliedIndex LogIndex
-	Index        StoreIndex
+	Index        tree.Index
 	// Members, Removed (members), Secrets, Dirs, Keys and Events count the records of each kind. WithTTL counts the
 	// directories and keys that have a TTL.
 	Members, Removed, Secrets, Dirs, Keys, WithTTL, Events RecordCount
@@ -60,12 +62,13 @@ func (i *SnapshotInfo) add(kind byte, rec []byte) {
 			count.add(rec)
 		}
 	case recordNode:
-		if rec[1]&nodeDir != 0 {
+		dir, hasTTL := tree.NodeFlags(rec[1:])
+		if dir {
 			i.Dirs.add(rec)
 		} else {
 			i.Keys.add(rec)
 		}
-		if rec[1]&nodeDeadline != 0 {
+		if hasTTL {
 			i.WithTTL.add(rec)
 		}
 	}

@@ -3,6 +3,10 @@ package kernel
 import (
 	"encoding/binary"
 	"fmt"
+
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/tree"
 )
 
 // Op is the operation of a [KeyCommand].
@@ -29,9 +33,9 @@ func (o Op) conditional() bool {
 // need.
 type KeyCommand struct {
 	Op Op
-	// Path is the canonical path of the key or directory; see [ValidPath].
+	// Path is the canonical path of the key or directory; see [tree.ValidPath].
 	Path string
-	// Value is the value to write, at most MaxValueBytes.
+	// Value is the value to write, at most tree.MaxValueBytes.
 	Value string
 	// Dir declares that Path is a directory: a set or create makes one, and a delete accepts an empty one.
 	Dir bool
@@ -40,13 +44,13 @@ type KeyCommand struct {
 	Recursive bool
 	// Refresh renews only the TTL: the value is kept, and watchers are not notified.
 	Refresh bool
-	// TTLSeconds is the TTL if HasTTL is true, from 0 (expire immediately) to MaxTTLSeconds. Without HasTTL the node
+	// TTLSeconds is the TTL if HasTTL is true, from 0 (expire immediately) to clustertime.MaxTTLSeconds. Without HasTTL the node
 	// never expires.
 	HasTTL     bool
 	TTLSeconds uint64
 	// PrevValue and PrevIndex are the conditions of a compare operation. As in etcd, "" and 0 match anything.
 	PrevValue string
-	PrevIndex StoreIndex
+	PrevIndex tree.Index
 	// AccessRevision is the Access.Revision that authorized the command. While authentication is on, the command is
 	// rejected with CodeAccessChanged if that revision is no longer current.
 	AccessRevision uint64
@@ -69,25 +73,25 @@ const (
 // in each direction. Decoded strings point into the input.
 func (k *KeyCommand) fields(c *codec) {
 	if c.decoding {
-		k.AccessRevision = c.uvarint()
-		flags := c.byte()
+		k.AccessRevision = c.Uvarint()
+		flags := c.Byte()
 		c.require(flags < keyFlagsEnd, "unknown flags")
 		k.Dir = flags&keyDir != 0
 		k.Recursive = flags&keyRecursive != 0
 		k.Refresh = flags&keyRefresh != 0
 		k.HasTTL = flags&keyHasTTL != 0
-		k.Path = c.string(MaxCommandBytes, false)
-		k.Value = c.string(MaxCommandBytes, false)
-		k.TTLSeconds = c.uvarint()
-		k.PrevValue = c.string(MaxCommandBytes, false)
-		k.PrevIndex = StoreIndex(c.uvarint())
+		k.Path = c.String(MaxCommandBytes, false)
+		k.Value = c.String(MaxCommandBytes, false)
+		k.TTLSeconds = c.Uvarint()
+		k.PrevValue = c.String(MaxCommandBytes, false)
+		k.PrevIndex = tree.Index(c.Uvarint())
 	} else {
 		b := binary.AppendUvarint(c.out, k.AccessRevision)
 		b = append(b,
-			flagIf(k.Dir, keyDir)|flagIf(k.Recursive, keyRecursive)|flagIf(k.Refresh, keyRefresh)|flagIf(k.HasTTL,
+			wire.FlagIf(k.Dir, keyDir)|wire.FlagIf(k.Recursive, keyRecursive)|wire.FlagIf(k.Refresh, keyRefresh)|wire.FlagIf(k.HasTTL,
 				keyHasTTL))
-		b = binary.AppendUvarint(appendString(appendString(b, k.Path), k.Value), k.TTLSeconds)
-		c.out = binary.AppendUvarint(appendString(b, k.PrevValue), uint64(k.PrevIndex))
+		b = binary.AppendUvarint(wire.AppendString(wire.AppendString(b, k.Path), k.Value), k.TTLSeconds)
+		c.out = binary.AppendUvarint(wire.AppendString(b, k.PrevValue), uint64(k.PrevIndex))
 	}
 	c.check(k.validate())
 }
@@ -96,20 +100,20 @@ func (k *KeyCommand) validate() error {
 	switch size := max(len(k.Value), len(k.PrevValue)); {
 	case !k.Op.valid():
 		return fmt.Errorf("key operation %d: %w", k.Op, ErrMalformed)
-	case size > MaxValueBytes:
-		return fmt.Errorf("value of %d bytes is %w of %d", size, ErrLimit, MaxValueBytes)
-	case k.TTLSeconds > MaxTTLSeconds:
-		return fmt.Errorf("TTL of %d seconds is %w of %d", k.TTLSeconds, ErrLimit, int64(MaxTTLSeconds))
+	case size > tree.MaxValueBytes:
+		return fmt.Errorf("value of %d bytes is %w of %d", size, ErrLimit, tree.MaxValueBytes)
+	case k.TTLSeconds > clustertime.MaxTTLSeconds:
+		return fmt.Errorf("TTL of %d seconds is %w of %d", k.TTLSeconds, ErrLimit, int64(clustertime.MaxTTLSeconds))
 	}
 	return checkPath(k.Path)
 }
 
 func (k *KeyCommand) apply(s *State) Result {
-	failure := s.access.checkRevision(k.AccessRevision)
+	failure := s.checkAccessRevision(k.AccessRevision)
 	if failure != nil {
 		return Result{Err: failure}
 	}
-	var ev *Event
+	var ev *tree.Event
 	switch k.Op {
 	case OpSet:
 		ev, failure = s.set(k)
@@ -135,29 +139,17 @@ func (k *KeyCommand) apply(s *State) Result {
 
 // checkPath returns an error if path is not canonical or exceeds the limits.
 func checkPath(path string) error {
-	if len(path) > MaxPathBytes {
-		return fmt.Errorf("path of %d bytes is %w of %d", len(path), ErrLimit, MaxPathBytes)
+	if len(path) > tree.MaxPathBytes {
+		return fmt.Errorf("path of %d bytes is %w of %d", len(path), ErrLimit, tree.MaxPathBytes)
 	}
-	depth, canonical := countComponents(path)
+	depth, canonical := tree.CountComponents(path)
 	if !canonical {
 		return fmt.Errorf("path %.100q: %w; use a path such as /a/b", path, ErrMalformed)
 	}
-	if depth > MaxDepth {
-		return fmt.Errorf("path depth of %d is %w of %d", depth, ErrLimit, MaxDepth)
+	if depth > tree.MaxDepth {
+		return fmt.Errorf("path depth of %d is %w of %d", depth, ErrLimit, tree.MaxDepth)
 	}
 	return nil
-}
-
-// Expire removes up to MaxExpirePerCommand nodes whose deadline has passed in cluster time, earliest first. An expired
-// directory is removed with its descendants, even if they have later deadlines.
-type Expire struct{}
-
-func (*Expire) opcode() opcode { return opExpire }
-func (*Expire) fields(*codec)  {}
-
-func (*Expire) apply(s *State) Result {
-	s.expire()
-	return Result{}
 }
 
 // storedValue returns the value that the command stores, or "" if it creates a directory.

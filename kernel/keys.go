@@ -3,27 +3,30 @@ package kernel
 import (
 	"strconv"
 	"strings"
+
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 )
 
 // The key operations behave like etcd's v2 store (server 3.4, etcdserver/api/v2store/store.go). The conformance tests
 // compare them with a real server.
 
 // deadline returns the deadline of the node that c writes, or 0 if c has no TTL.
-func (s *State) deadline(c *KeyCommand) Time {
+func (s *State) deadline(c *KeyCommand) clustertime.Time {
 	if !c.HasTTL {
 		return 0
 	}
-	return max(s.clock.now+Time(c.TTLSeconds)*Second, 1)
+	return max(s.clock.now+clustertime.Time(c.TTLSeconds)*clustertime.Second, 1)
 }
 
-func (s *State) set(c *KeyCommand) (*Event, *Error) {
+func (s *State) set(c *KeyCommand) (*tree.Event, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
-	old := s.tree.get(c.Path)
+	old := s.tree.Get(c.Path)
 	if old == nil {
 		if c.Refresh {
-			_, failure := s.tree.resolve(c.Path, s.index)
+			_, failure := resolve(&s.tree, c.Path, s.index)
 			return nil, failure
 		}
 		if failure := s.checkNew(c, c.Path); failure != nil {
@@ -38,16 +41,16 @@ func (s *State) set(c *KeyCommand) (*Event, *Error) {
 	if c.Refresh && !c.Dir {
 		n.Value = old.Value
 	}
-	ev := s.event(ActionSet, n.Modified, n, old)
+	ev := s.event(tree.ActionSet, n.Modified, n, old)
 	ev.Refresh = c.Refresh
-	s.put(n, old)
+	s.tree.Put(n)
 	return ev, nil
 }
 
 // newNode returns the node that a set or create stores at path in place of old.
-func (s *State) newNode(c *KeyCommand, path string, old *Node) *Node {
+func (s *State) newNode(c *KeyCommand, path string, old *tree.Node) *tree.Node {
 	index := s.nextIndex()
-	n := &Node{Created: index, Modified: index, Deadline: s.deadline(c), Dir: c.Dir}
+	n := &tree.Node{Created: index, Modified: index, Deadline: s.deadline(c), Dir: c.Dir}
 	if old != nil {
 		// Reuse the tree's string instead of copying the path.
 		n.Path = old.Path
@@ -60,20 +63,20 @@ func (s *State) newNode(c *KeyCommand, path string, old *Node) *Node {
 	return n
 }
 
-func (s *State) create(c *KeyCommand, path string) (*Event, *Error) {
+func (s *State) create(c *KeyCommand, path string) (*tree.Event, *Error) {
 	if failure := s.checkCreate(c, path); failure != nil {
 		return nil, failure
 	}
 	n := s.newNode(c, path, nil)
-	s.put(n, nil)
-	return s.event(ActionCreate, n.Modified, n, nil), nil
+	s.tree.Put(n)
+	return s.event(tree.ActionCreate, n.Modified, n, nil), nil
 }
 
 func (s *State) checkCreate(c *KeyCommand, path string) *Error {
 	if path == "/" {
 		return s.newError(CodeRootReadOnly, "/")
 	}
-	if s.tree.get(path) != nil {
+	if s.tree.Get(path) != nil {
 		return s.newError(CodeNodeExist, path)
 	}
 	return s.checkNew(c, path)
@@ -81,32 +84,32 @@ func (s *State) checkCreate(c *KeyCommand, path string) *Error {
 
 // checkParents returns the size of the missing parent directories of a new node, or an error if they cannot be created.
 func (s *State) checkParents(path string) (int64, *Error) {
-	ancestor, missing, missingBytes := s.tree.nearestAncestor(path)
+	ancestor, missing, missingBytes := s.tree.NearestAncestor(path)
 	if ancestor != nil && !ancestor.Dir {
 		return 0, s.newError(CodeNotDir, ancestor.Path)
 	}
 	if missingBytes > parentBytes+parentFactor*len(path) {
 		return 0, s.newError(CodeInvalidField, "the key needs too many new parent directories; create some of them first")
 	}
-	return int64(missing*ItemOverheadBytes + missingBytes), nil
+	return int64(missing*tree.ItemOverheadBytes + missingBytes), nil
 }
 
 // createInOrder creates a key in the directory c.Path. The key's name is the next store index, zero-padded to 20
 // digits, so names sort in creation order.
-func (s *State) createInOrder(c *KeyCommand) (*Event, *Error) {
+func (s *State) createInOrder(c *KeyCommand) (*tree.Event, *Error) {
 	digits := strconv.FormatUint(uint64(s.index+1), 10)
 	path := strings.TrimSuffix(c.Path, "/") + "/" + "00000000000000000000"[len(digits):] + digits
-	if !ValidPath(path) {
+	if !tree.ValidPath(path) {
 		return nil, s.newError(CodeInvalidField, "path too long")
 	}
 	return s.create(c, path)
 }
 
-func (s *State) update(c *KeyCommand) (*Event, *Error) {
+func (s *State) update(c *KeyCommand) (*tree.Event, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
-	old, failure := s.tree.resolve(c.Path, s.index)
+	old, failure := resolve(&s.tree, c.Path, s.index)
 	if failure != nil {
 		return nil, failure
 	}
@@ -128,21 +131,21 @@ func (s *State) update(c *KeyCommand) (*Event, *Error) {
 		// As in etcd, the directory keeps its modifiedIndex, but the response shows the
 		// new index.
 		stored := n
-		s.put(&stored, old)
+		s.tree.Put(&stored)
 		n.Modified = index
 	} else {
 		n.Modified = index
 		if !c.Refresh {
 			n.Value = strings.Clone(c.Value)
 		}
-		s.put(reported, old)
+		s.tree.Put(reported)
 	}
-	ev := s.event(ActionUpdate, index, reported, old)
+	ev := s.event(tree.ActionUpdate, index, reported, old)
 	ev.Refresh = c.Refresh
 	return ev, nil
 }
 
-func (s *State) compareAndSwap(c *KeyCommand) (*Event, *Error) {
+func (s *State) compareAndSwap(c *KeyCommand) (*tree.Event, *Error) {
 	old, failure := s.compareForSwap(c)
 	if failure == nil {
 		failure = s.checkOverwrite(c, old)
@@ -156,14 +159,14 @@ func (s *State) compareAndSwap(c *KeyCommand) (*Event, *Error) {
 	if !c.Refresh {
 		n.Value = strings.Clone(c.Value)
 	}
-	s.put(&n, old)
-	ev := s.event(ActionCompareAndSwap, n.Modified, &n, old)
+	s.tree.Put(&n)
+	ev := s.event(tree.ActionCompareAndSwap, n.Modified, &n, old)
 	ev.Refresh = c.Refresh
 	return ev, nil
 }
 
 // compareForSwap is like compare, but rejects the root with the code that etcd uses for a compare-and-swap.
-func (s *State) compareForSwap(c *KeyCommand) (*Node, *Error) {
+func (s *State) compareForSwap(c *KeyCommand) (*tree.Node, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
@@ -171,11 +174,11 @@ func (s *State) compareForSwap(c *KeyCommand) (*Node, *Error) {
 }
 
 // compare returns the key at c.Path if it meets the command's conditions.
-func (s *State) compare(c *KeyCommand) (*Node, *Error) {
+func (s *State) compare(c *KeyCommand) (*tree.Node, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeNotFile, "/")
 	}
-	n, failure := s.tree.resolve(c.Path, s.index)
+	n, failure := resolve(&s.tree, c.Path, s.index)
 	if failure != nil {
 		return nil, failure
 	}
@@ -196,84 +199,41 @@ func (s *State) compare(c *KeyCommand) (*Node, *Error) {
 	return nil, s.newError(CodeTestFailed, strings.Join(causes, " "))
 }
 
-func (c *KeyCommand) matches(n *Node) bool {
+func (c *KeyCommand) matches(n *tree.Node) bool {
 	return (c.PrevValue == "" || c.PrevValue == n.Value) && (c.PrevIndex == 0 || c.PrevIndex == n.Modified)
 }
 
-func (s *State) delete(c *KeyCommand) (*Event, *Error) {
+func (s *State) delete(c *KeyCommand) (*tree.Event, *Error) {
 	if c.Path == "/" {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
-	old, failure := s.tree.resolve(c.Path, s.index)
+	old, failure := resolve(&s.tree, c.Path, s.index)
 	if failure != nil {
 		return nil, failure
 	}
 	if old.Dir && !c.Dir && !c.Recursive {
 		return nil, s.newError(CodeNotFile, c.Path)
 	}
-	if old.Dir && !c.Recursive && s.tree.hasChildren(c.Path) {
+	if old.Dir && !c.Recursive && s.tree.HasChildren(c.Path) {
 		return nil, s.newError(CodeDirNotEmpty, c.Path)
 	}
-	return s.remove(ActionDelete, old), nil
+	return s.remove(tree.ActionDelete, old), nil
 }
 
-func (s *State) compareAndDelete(c *KeyCommand) (*Event, *Error) {
+func (s *State) compareAndDelete(c *KeyCommand) (*tree.Event, *Error) {
 	old, failure := s.compare(c)
 	if failure != nil {
 		return nil, failure
 	}
-	return s.remove(ActionCompareAndDelete, old), nil
+	return s.remove(tree.ActionCompareAndDelete, old), nil
 }
 
 // remove removes a node and all its descendants.
-func (s *State) remove(a Action, old *Node) *Event {
+func (s *State) remove(a tree.Action, old *tree.Node) *tree.Event {
 	index := s.nextIndex()
-	if old.Dir {
-		for _, n := range s.tree.below(old.Path) {
-			s.drop(n)
-		}
-	}
-	s.drop(old)
-	gone := &Node{Path: old.Path, Created: old.Created, Modified: index, Dir: old.Dir}
+	s.tree.Delete(old.Path)
+	gone := &tree.Node{Path: old.Path, Created: old.Created, Modified: index, Dir: old.Dir}
 	return s.event(a, index, gone, old)
-}
-
-func (s *State) drop(n *Node) {
-	s.tree.delete(n.Path)
-	if n.Deadline != 0 {
-		s.deadlines.Delete(deadline{at: n.Deadline, path: n.Path})
-	}
-}
-
-// put stores a node in place of old. If old is nil, it also creates the missing parent
-// directories.
-func (s *State) put(n, old *Node) {
-	if old == nil {
-		for p := parentOf(n.Path); p != "/" && s.tree.get(p) == nil; p = parentOf(p) {
-			// A substring would keep the key's whole path in memory.
-			p := strings.Clone(p)
-			s.tree.set(&Node{Path: p, Created: n.Created, Modified: n.Created, Dir: true})
-		}
-	} else if old.Deadline != 0 {
-		s.deadlines.Delete(deadline{at: old.Deadline, path: old.Path})
-	}
-	s.tree.set(n)
-	if n.Deadline != 0 {
-		s.deadlines.Set(deadline{at: n.Deadline, path: n.Path})
-	}
-}
-
-// expire implements [Expire].
-func (s *State) expire() {
-	for range MaxExpirePerCommand {
-		d, ok := s.deadlines.Min()
-		if !ok || d.at > s.clock.now {
-			return
-		}
-		ev := s.remove(ActionExpire, s.tree.get(d.path))
-		s.stats.Expired++
-		s.emit(ev)
-	}
 }
 
 // checkGrowth is like Usage.Check, but sets the index of the error.
@@ -286,7 +246,7 @@ func (s *State) checkGrowth(growth int64) *Error {
 }
 
 // checkOverwrite checks the quota for a command that replaces an existing node.
-func (s *State) checkOverwrite(c *KeyCommand, old *Node) *Error {
+func (s *State) checkOverwrite(c *KeyCommand, old *tree.Node) *Error {
 	if c.Refresh {
 		return nil
 	}
@@ -299,5 +259,26 @@ func (s *State) checkNew(c *KeyCommand, path string) *Error {
 	if failure != nil {
 		return failure
 	}
-	return s.checkGrowth(parents + itemSize(path, c.storedValue()))
+	return s.checkGrowth(parents + tree.ItemSize(path, c.storedValue()))
+}
+
+// resolve returns the node at path. If there is none, the error reports the first obstacle on a walk from the root: a
+// missing component, or a key in place of a directory.
+func resolve(t *tree.Tree, path string, index tree.Index) (*tree.Node, *Error) {
+	if n := t.Get(path); n != nil {
+		return n, nil
+	}
+	for i := 1; i < len(path); i++ {
+		if path[i] != '/' {
+			continue
+		}
+		n := t.Get(path[:i])
+		if n == nil {
+			return nil, &Error{Code: CodeKeyNotFound, Cause: path[:i], Index: index}
+		}
+		if !n.Dir {
+			return nil, &Error{Code: CodeNotDir, Cause: path[:i], Index: index}
+		}
+	}
+	return nil, &Error{Code: CodeKeyNotFound, Cause: path, Index: index}
 }

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"unsafe"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -19,223 +22,223 @@ func furnished(t testing.TB) *leader {
 	l.must(mkdir("/empty"))
 	l.must(withTTL(set("/ttl", "t"), 100))
 	l.must(withTTL(mkdir("/td"), 100))
-	require.Equal(t, StoreIndex(5), l.s.Index())
+	require.Equal(t, tree.Index(5), l.s.Index())
 	return l
 }
 
 // TestOperations compares the event of each operation with the response of etcd 3.4.
 func TestOperations(t *testing.T) {
-	at := func(seconds uint64) Time { return Time(seconds) * Second }
-	a := &Node{Path: "/a", Value: "x", Created: 1, Modified: 1}
-	dir := &Node{Path: "/d", Dir: true, Created: 2, Modified: 2}
-	ttl := &Node{Path: "/ttl", Value: "t", Created: 4, Modified: 4, Deadline: at(100)}
-	td := &Node{Path: "/td", Dir: true, Created: 5, Modified: 5, Deadline: at(100)}
+	at := func(seconds uint64) clustertime.Time { return clustertime.Time(seconds) * clustertime.Second }
+	a := &tree.Node{Path: "/a", Value: "x", Created: 1, Modified: 1}
+	dir := &tree.Node{Path: "/d", Dir: true, Created: 2, Modified: 2}
+	ttl := &tree.Node{Path: "/ttl", Value: "t", Created: 4, Modified: 4, Deadline: at(100)}
+	td := &tree.Node{Path: "/td", Dir: true, Created: 5, Modified: 5, Deadline: at(100)}
 	for _, test := range []struct {
 		name    string
 		command Command
-		action  Action
-		node    Node
-		prev    *Node
+		action  tree.Action
+		node    tree.Node
+		prev    *tree.Node
 		refresh bool
 	}{
-		{name: "set makes a key", command: set("/n", "v"), action: ActionSet, node: Node{Path: "/n", Value: "v", Created: 6, Modified: 6}},
+		{name: "set makes a key", command: set("/n", "v"), action: tree.ActionSet, node: tree.Node{Path: "/n", Value: "v", Created: 6, Modified: 6}},
 		{
 			name:    "set makes the directories above",
 			command: set("/n/m/k", "v"),
-			action:  ActionSet,
-			node:    Node{Path: "/n/m/k", Value: "v", Created: 6, Modified: 6},
+			action:  tree.ActionSet,
+			node:    tree.Node{Path: "/n/m/k", Value: "v", Created: 6, Modified: 6},
 		},
 		{
 			name:    "set replaces a key, which is created anew",
 			command: set("/a", "z"),
-			action:  ActionSet,
-			node:    Node{Path: "/a", Value: "z", Created: 6, Modified: 6},
+			action:  tree.ActionSet,
+			node:    tree.Node{Path: "/a", Value: "z", Created: 6, Modified: 6},
 			prev:    a,
 		},
 		{
 			name:    "set makes a directory; its value is ignored",
 			command: &KeyCommand{Op: OpSet, Path: "/n", Dir: true, Value: "v"},
-			action:  ActionSet,
-			node:    Node{Path: "/n", Dir: true, Created: 6, Modified: 6},
+			action:  tree.ActionSet,
+			node:    tree.Node{Path: "/n", Dir: true, Created: 6, Modified: 6},
 		},
 		{
 			name:    "set replaces a key with a directory",
 			command: mkdir("/a"),
-			action:  ActionSet,
-			node:    Node{Path: "/a", Dir: true, Created: 6, Modified: 6},
+			action:  tree.ActionSet,
+			node:    tree.Node{Path: "/a", Dir: true, Created: 6, Modified: 6},
 			prev:    a,
 		},
 		{
 			name:    "set takes the time to live away",
 			command: set("/ttl", "z"),
-			action:  ActionSet,
-			node:    Node{Path: "/ttl", Value: "z", Created: 6, Modified: 6},
+			action:  tree.ActionSet,
+			node:    tree.Node{Path: "/ttl", Value: "z", Created: 6, Modified: 6},
 			prev:    ttl,
 		},
 		{
 			name:    "set with a time to live",
 			command: withTTL(set("/a", "z"), 7),
-			action:  ActionSet,
-			node:    Node{Path: "/a", Value: "z", Created: 6, Modified: 6, Deadline: at(7)},
+			action:  tree.ActionSet,
+			node:    tree.Node{Path: "/a", Value: "z", Created: 6, Modified: 6, Deadline: at(7)},
 			prev:    a,
 		},
 		{
 			name:    "set refreshes and keeps the value",
 			command: withTTL(&KeyCommand{Op: OpSet, Path: "/ttl", Refresh: true}, 7),
-			action:  ActionSet,
-			node:    Node{Path: "/ttl", Value: "t", Created: 6, Modified: 6, Deadline: at(7)},
+			action:  tree.ActionSet,
+			node:    tree.Node{Path: "/ttl", Value: "t", Created: 6, Modified: 6, Deadline: at(7)},
 			prev:    ttl,
 			refresh: true,
 		},
 		{
 			name:    "create a key",
 			command: create("/n", "v"),
-			action:  ActionCreate,
-			node:    Node{Path: "/n", Value: "v", Created: 6, Modified: 6},
+			action:  tree.ActionCreate,
+			node:    tree.Node{Path: "/n", Value: "v", Created: 6, Modified: 6},
 		},
 		{
 			name:    "create a directory with a time to live",
 			command: withTTL(&KeyCommand{Op: OpCreate, Path: "/n", Dir: true}, 7),
-			action:  ActionCreate,
-			node:    Node{Path: "/n", Dir: true, Created: 6, Modified: 6, Deadline: at(7)},
+			action:  tree.ActionCreate,
+			node:    tree.Node{Path: "/n", Dir: true, Created: 6, Modified: 6, Deadline: at(7)},
 		},
 		{
 			name:    "create below a directory",
 			command: create("/empty/k", ""),
-			action:  ActionCreate,
-			node:    Node{Path: "/empty/k", Created: 6, Modified: 6},
+			action:  tree.ActionCreate,
+			node:    tree.Node{Path: "/empty/k", Created: 6, Modified: 6},
 		},
 		{
 			name:    "create in order",
 			command: &KeyCommand{Op: OpCreateInOrder, Path: "/d", Value: "v"},
-			action:  ActionCreate,
-			node:    Node{Path: "/d/00000000000000000006", Value: "v", Created: 6, Modified: 6},
+			action:  tree.ActionCreate,
+			node:    tree.Node{Path: "/d/00000000000000000006", Value: "v", Created: 6, Modified: 6},
 		},
 		{
 			name:    "create in order at the root",
 			command: &KeyCommand{Op: OpCreateInOrder, Path: "/", Value: "v"},
-			action:  ActionCreate,
-			node:    Node{Path: "/00000000000000000006", Value: "v", Created: 6, Modified: 6},
+			action:  tree.ActionCreate,
+			node:    tree.Node{Path: "/00000000000000000006", Value: "v", Created: 6, Modified: 6},
 		},
 		{
 			name:    "create in order makes the queue",
 			command: &KeyCommand{Op: OpCreateInOrder, Path: "/q", Dir: true},
-			action:  ActionCreate,
-			node:    Node{Path: "/q/00000000000000000006", Dir: true, Created: 6, Modified: 6},
+			action:  tree.ActionCreate,
+			node:    tree.Node{Path: "/q/00000000000000000006", Dir: true, Created: 6, Modified: 6},
 		},
 		{
 			name:    "update a key, which keeps its creation",
 			command: &KeyCommand{Op: OpUpdate, Path: "/a", Value: "z"},
-			action:  ActionUpdate,
-			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
+			action:  tree.ActionUpdate,
+			node:    tree.Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
 			prev:    a,
 		},
 		{
 			name:    "update takes the time to live away",
 			command: &KeyCommand{Op: OpUpdate, Path: "/ttl", Value: "z"},
-			action:  ActionUpdate,
-			node:    Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6},
+			action:  tree.ActionUpdate,
+			node:    tree.Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6},
 			prev:    ttl,
 		},
 		{
 			name:    "update refreshes and keeps the value",
 			command: withTTL(&KeyCommand{Op: OpUpdate, Path: "/ttl", Refresh: true}, 7),
-			action:  ActionUpdate,
-			node:    Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)},
+			action:  tree.ActionUpdate,
+			node:    tree.Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)},
 			prev:    ttl,
 			refresh: true,
 		},
 		{
 			name:    "update a directory's time to live",
 			command: withTTL(&KeyCommand{Op: OpUpdate, Path: "/d", Dir: true}, 7),
-			action:  ActionUpdate,
-			node:    Node{Path: "/d", Dir: true, Created: 2, Modified: 6, Deadline: at(7)},
+			action:  tree.ActionUpdate,
+			node:    tree.Node{Path: "/d", Dir: true, Created: 2, Modified: 6, Deadline: at(7)},
 			prev:    dir,
 		},
 		{
 			name:    "update takes a directory's time to live away",
 			command: &KeyCommand{Op: OpUpdate, Path: "/td", Dir: true},
-			action:  ActionUpdate,
-			node:    Node{Path: "/td", Dir: true, Created: 5, Modified: 6},
+			action:  tree.ActionUpdate,
+			node:    tree.Node{Path: "/td", Dir: true, Created: 5, Modified: 6},
 			prev:    td,
 		},
 		{
 			name:    "compare and swap by value",
 			command: &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x"},
-			action:  ActionCompareAndSwap,
-			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
+			action:  tree.ActionCompareAndSwap,
+			node:    tree.Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
 			prev:    a,
 		},
 		{
 			name:    "compare and swap by index",
 			command: &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevIndex: 1},
-			action:  ActionCompareAndSwap,
-			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
+			action:  tree.ActionCompareAndSwap,
+			node:    tree.Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
 			prev:    a,
 		},
 		{
 			name:    "compare and swap by both",
 			command: withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "x", PrevIndex: 1}, 7),
-			action:  ActionCompareAndSwap,
-			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6, Deadline: at(7)},
+			action:  tree.ActionCompareAndSwap,
+			node:    tree.Node{Path: "/a", Value: "z", Created: 1, Modified: 6, Deadline: at(7)},
 			prev:    a,
 		},
 		{
 			name:    "compare and swap takes the time to live away",
 			command: &KeyCommand{Op: OpCompareAndSwap, Path: "/ttl", Value: "z", PrevIndex: 4},
-			action:  ActionCompareAndSwap,
-			node:    Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6},
+			action:  tree.ActionCompareAndSwap,
+			node:    tree.Node{Path: "/ttl", Value: "z", Created: 4, Modified: 6},
 			prev:    ttl,
 		},
 		{
 			name:    "compare and swap refreshes",
 			command: withTTL(&KeyCommand{Op: OpCompareAndSwap, Path: "/ttl", Refresh: true, PrevValue: "t"}, 7),
-			action:  ActionCompareAndSwap,
-			node:    Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)},
+			action:  tree.ActionCompareAndSwap,
+			node:    tree.Node{Path: "/ttl", Value: "t", Created: 4, Modified: 6, Deadline: at(7)},
 			prev:    ttl,
 			refresh: true,
 		},
 		{
 			name:    "compare nothing",
 			command: &KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z"},
-			action:  ActionCompareAndSwap,
-			node:    Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
+			action:  tree.ActionCompareAndSwap,
+			node:    tree.Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
 			prev:    a,
 		},
-		{name: "delete a key", command: remove("/a"), action: ActionDelete, node: Node{Path: "/a", Created: 1, Modified: 6}, prev: a},
+		{name: "delete a key", command: remove("/a"), action: tree.ActionDelete, node: tree.Node{Path: "/a", Created: 1, Modified: 6}, prev: a},
 		{
 			name:    "delete a key as if a directory",
 			command: &KeyCommand{Op: OpDelete, Path: "/a", Dir: true, Recursive: true},
-			action:  ActionDelete,
-			node:    Node{Path: "/a", Created: 1, Modified: 6},
+			action:  tree.ActionDelete,
+			node:    tree.Node{Path: "/a", Created: 1, Modified: 6},
 			prev:    a,
 		},
 		{
 			name:    "delete an empty directory",
 			command: &KeyCommand{Op: OpDelete, Path: "/td", Dir: true},
-			action:  ActionDelete,
-			node:    Node{Path: "/td", Dir: true, Created: 5, Modified: 6},
+			action:  tree.ActionDelete,
+			node:    tree.Node{Path: "/td", Dir: true, Created: 5, Modified: 6},
 			prev:    td,
 		},
 		{
 			name:    "delete a directory with all in it",
 			command: &KeyCommand{Op: OpDelete, Path: "/d", Recursive: true},
-			action:  ActionDelete,
-			node:    Node{Path: "/d", Dir: true, Created: 2, Modified: 6},
+			action:  tree.ActionDelete,
+			node:    tree.Node{Path: "/d", Dir: true, Created: 2, Modified: 6},
 			prev:    dir,
 		},
 		{
 			name:    "compare and delete by value",
 			command: &KeyCommand{Op: OpCompareAndDelete, Path: "/a", PrevValue: "x"},
-			action:  ActionCompareAndDelete,
-			node:    Node{Path: "/a", Created: 1, Modified: 6},
+			action:  tree.ActionCompareAndDelete,
+			node:    tree.Node{Path: "/a", Created: 1, Modified: 6},
 			prev:    a,
 		},
 		{
 			name:    "compare and delete by index",
 			command: &KeyCommand{Op: OpCompareAndDelete, Path: "/ttl", PrevIndex: 4},
-			action:  ActionCompareAndDelete,
-			node:    Node{Path: "/ttl", Created: 4, Modified: 6},
+			action:  tree.ActionCompareAndDelete,
+			node:    tree.Node{Path: "/ttl", Created: 4, Modified: 6},
 			prev:    ttl,
 		},
 	} {
@@ -243,8 +246,8 @@ func TestOperations(t *testing.T) {
 			l := furnished(t)
 			out := l.batch(test.command)
 			require.Nil(t, out.Results[0].Err)
-			clock := Clock{WallOffset: wall}
-			want := &Event{
+			clock := clustertime.Clock{WallOffset: wall}
+			want := &tree.Event{
 				Action:  test.action,
 				Index:   6,
 				Node:    &test.node,
@@ -253,8 +256,8 @@ func TestOperations(t *testing.T) {
 				Clock:   clock,
 			}
 			assert.Equal(t, want, out.Results[0].Event)
-			assert.Equal(t, []*Event{want}, out.Events)
-			assert.Equal(t, StoreIndex(6), l.s.Index())
+			assert.Equal(t, []*tree.Event{want}, out.Events)
+			assert.Equal(t, tree.Index(6), l.s.Index())
 			checkState(t, l.s)
 
 			n, failure := l.s.View().Get(test.node.Path)
@@ -264,7 +267,7 @@ func TestOperations(t *testing.T) {
 				return
 			}
 			stored := test.node
-			if test.action == ActionUpdate && stored.Dir {
+			if test.action == tree.ActionUpdate && stored.Dir {
 				stored.Modified = test.prev.Modified // as etcd: only the answer shows the new index
 			}
 			assert.Equal(t, &stored, n)
@@ -296,11 +299,11 @@ func TestParentLimit(t *testing.T) {
 // TestErrors checks each error with its code, cause and index. A failed command must change
 // nothing but the log index and the history hash.
 func TestErrors(t *testing.T) {
-	deep := "/" + strings.Repeat("n/", MaxDepth-1) + "n"
-	cas := func(path, value string, index StoreIndex) Command {
+	deep := "/" + strings.Repeat("n/", tree.MaxDepth-1) + "n"
+	cas := func(path, value string, index tree.Index) Command {
 		return &KeyCommand{Op: OpCompareAndSwap, Path: path, Value: "z", PrevValue: value, PrevIndex: index}
 	}
-	cad := func(path, value string, index StoreIndex) Command {
+	cad := func(path, value string, index tree.Index) Command {
 		return &KeyCommand{Op: OpCompareAndDelete, Path: path, PrevValue: value, PrevIndex: index}
 	}
 	for _, test := range []struct {
@@ -390,7 +393,7 @@ func TestErrors(t *testing.T) {
 			out := l.batch(test.command)
 			assert.Equal(t, []Result{{Err: &Error{Code: test.code, Cause: test.cause, Index: 5}}}, out.Results)
 			assert.Empty(t, out.Events)
-			assert.Equal(t, StoreIndex(5), l.s.Index())
+			assert.Equal(t, tree.Index(5), l.s.Index())
 			assert.Equal(t, before, l.s.Snapshot().StateHash())
 			assert.NotEqual(t, history, l.s.HistoryHash())
 			checkState(t, l.s)
@@ -418,7 +421,7 @@ func TestRemoveDirectory(t *testing.T) {
 	assert.Equal(t, []string{"/a", "/a/b!", "/a/b!/x", "/a/b-", "/a/b.x", "/a/b.x/y", "/a/b0", "/a/bb", "/a/bb/c"},
 		paths(l.s.View()))
 	checkState(t, l.s)
-	assert.Len(t, l.expire(11*Second), 5)
+	assert.Len(t, l.expire(11*clustertime.Second), 5)
 }
 
 // TestDirectoryPathIsCopied: a directory may exist longer than the key for which it was
@@ -427,7 +430,7 @@ func TestDirectoryPathIsCopied(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/d/"+strings.Repeat("k", 1000), ""))
 	dir, _ := l.s.View().Get("/d")
-	l.s.View().Children("/d", func(n *Node) bool {
+	l.s.View().Children("/d", func(n *tree.Node) bool {
 		assert.NotSame(t, unsafe.StringData(dir.Path), unsafe.StringData(n.Path))
 		return true
 	})
@@ -448,8 +451,8 @@ func TestBatchIsInOrder(t *testing.T) {
 	}
 	assert.Equal(t, []Code{0, CodeNodeExist, 0, 0, CodeKeyNotFound}, codes)
 	assert.Len(t, out.Events, 3)
-	assert.Equal(t, StoreIndex(1), out.Results[1].Err.Index, "the index is that at the time of the error")
-	assert.Equal(t, StoreIndex(3), out.Results[4].Err.Index)
+	assert.Equal(t, tree.Index(1), out.Results[1].Err.Index, "the index is that at the time of the error")
+	assert.Equal(t, tree.Index(3), out.Results[4].Err.Index)
 }
 
 // TestStats checks the counts of successful and failed operations.
@@ -473,7 +476,7 @@ func TestStats(t *testing.T) {
 	} {
 		l.do(c)
 	}
-	l.expire(101 * Second)
+	l.expire(101 * clustertime.Second)
 	want := Stats{
 		Sets:           Count{Success: 6, Fail: 1},
 		Creates:        Count{Success: 2, Fail: 1},
@@ -525,28 +528,26 @@ func TestStatsOfErrors(t *testing.T) {
 // checkState checks that a state is consistent: each node has its directory, the deadlines are
 // those of the nodes, and the events of the history are consecutive up to the store index.
 func checkState(t require.TestingT, s *State) {
-	deadlines := 0
-	s.tree.nodes.Scan(func(path string, n *Node) bool {
+	deadlines := s.tree.Deadlines().Copy()
+	s.tree.Scan(func(path string, n *tree.Node) bool {
 		require.Equal(t, path, n.Path)
-		require.True(t, ValidPath(path))
+		require.True(t, tree.ValidPath(path))
 		require.LessOrEqual(t, n.Modified, s.index)
-		if parent := parentOf(path); parent != "/" {
-			p := s.tree.get(parent)
+		if parent := tree.Parent(path); parent != "/" {
+			p := s.tree.Get(parent)
 			require.NotNil(t, p, "above %s", path)
 			require.True(t, p.Dir, "above %s", path)
 		}
 		if n.Deadline != 0 {
-			_, ok := s.deadlines.Get(deadline{at: n.Deadline, path: path})
-			require.True(t, ok, "deadline of %s", path)
-			deadlines++
+			require.True(t, deadlines.Remove(path, n.Deadline), "deadline of %s", path)
 		}
 		return true
 	})
-	require.Equal(t, deadlines, s.deadlines.Len())
-	require.Equal(t, nodesSize(s.tree.below("/")), s.tree.size)
-	require.LessOrEqual(t, len(s.eventHistory.events), s.eventHistory.size)
-	require.Equal(t, s.index+1, s.eventHistory.next)
-	for i := range s.eventHistory.events {
-		require.Equal(t, s.eventHistory.first()+StoreIndex(i), s.eventHistory.events[i].Index)
+	require.Zero(t, deadlines.Len())
+	require.Equal(t, nodesSize(s.tree.ListDescendants("/")), s.tree.Size())
+	require.LessOrEqual(t, s.history.Len(), s.history.Limits().Events)
+	require.Equal(t, s.index, s.history.Last())
+	for i, e := range s.history.All() {
+		require.Equal(t, s.history.First()+tree.Index(i), e.Index)
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"encoding/binary"
 	"slices"
 	"strconv"
+
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/sorted"
 )
 
 // Label is a name and value attached to a member or to the cluster, such as a member's rack. It is opaque to the state
@@ -44,7 +47,7 @@ func (t *memberTable) setLabel(l Label) *Error {
 	case !exists && len(t.labels) >= MaxLabels:
 		return &Error{Code: CodeInvalidField, Cause: "there are " + strconv.Itoa(MaxLabels) + " labels already"}
 	default:
-		t.labels = upsert(t.labels, l, l, compareLabels)
+		t.labels = sorted.Upsert(t.labels, l, l, compareLabels)
 	}
 	return nil
 }
@@ -64,19 +67,19 @@ func (v *View) Label(member uint64, name string) string {
 }
 
 func appendLabel(b []byte, l *Label) []byte {
-	return appendString(appendString(binary.BigEndian.AppendUint64(b, l.Member), l.Name), l.Value)
+	return wire.AppendString(wire.AppendString(binary.BigEndian.AppendUint64(b, l.Member), l.Name), l.Value)
 }
 
-func (l *loader) label(r *reader) {
-	next := Label{Member: r.uint64(), Name: r.string(MaxNameBytes, true), Value: r.string(MaxNameBytes, true)}
+func (l *loader) label(r *wire.Reader) {
+	next := Label{Member: r.Uint64(), Name: r.String(MaxNameBytes, true), Value: r.String(MaxNameBytes, true)}
 	list := l.s.cluster.labels
 	_, isMember := l.s.cluster.find(next.Member)
 	if next.Name == "" || next.Value == "" || next.Member != 0 && !isMember || len(list) >= MaxLabels {
-		r.fail("a label")
+		r.Fail("a label")
 		return
 	}
 	if len(list) > 0 && compareLabels(list[len(list)-1], next) >= 0 {
-		r.fail("order of labels")
+		r.Fail("order of labels")
 	}
 	l.s.cluster.labels = append(list, next)
 }

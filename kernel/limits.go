@@ -1,23 +1,18 @@
 package kernel
 
-import "holdfast/kernel/mvcc"
+import (
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/mvcc"
+)
 
 // Limits on entries and snapshots. They are checked when a command is encoded, so that the client gets an error, and
 // again when it is decoded, so that a corrupt or malicious entry cannot cause a panic or an unbounded allocation.
 const (
-	// MaxPathBytes is the maximum length of a canonical path.
-	MaxPathBytes = 16 << 10
-	// MaxDepth is the maximum number of components in a path.
-	MaxDepth = 512
 	// The paths of the directories that one command creates implicitly may total parentBytes plus parentFactor times
 	// the length of its own path. Each directory stores its full path, so without a limit a short request could occupy
 	// megabytes.
 	parentBytes  = 8 << 10
 	parentFactor = 4
-	// MaxValueBytes limits KeyCommand.Value and KeyCommand.PrevValue.
-	MaxValueBytes = 1 << 20
-	// MaxTTLSeconds is 100 years, which keeps deadlines within int64 nanoseconds; see maxDeadline.
-	MaxTTLSeconds = 100 * 365 * 24 * 3600
 	// MaxCommandBytes is the maximum size of an encoded command, which is reached by a v3 transaction. The margin is
 	// for the caller's roles, and for operations whose encoding is a few bytes longer than in the request.
 	MaxCommandBytes = mvcc.MaxRequestBytes + 2<<20
@@ -41,13 +36,11 @@ const (
 	// MaxRemovedMembers is the number of removed member IDs that are retained to prevent their reuse.
 	MaxRemovedMembers = 1024
 	// MaxNameBytes limits names, IDs and other short strings, such as the cluster version and label values.
-	MaxNameBytes = 256
+	MaxNameBytes = wire.MaxNameBytes
 	// MaxSecrets is the maximum number of secrets. MaxSecretBytes limits a ciphertext: 64 KiB plus the encryption
 	// overhead.
 	MaxSecrets     = 256
 	MaxSecretBytes = 64<<10 + 128
-	// MaxAccessBytes limits the encoded size of all users, roles and tokens. It allows a few thousand users.
-	MaxAccessBytes = 256 << 10
 	// MaxLabels limits the total number of cluster and member labels.
 	MaxLabels = 512
 	// maxRestoreStepBytes limits the text of one RestoreStep. MaxRestoreJobBytes limits the total text of a RestoreJob.

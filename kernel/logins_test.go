@@ -4,13 +4,15 @@ import (
 	"fmt"
 	"testing"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/mvcc"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel/mvcc"
 )
 
-const loginTTL = 600 * Second
+const loginTTL = 600 * clustertime.Second
 
 func TestLoginsExpireUnlessRenewed(t *testing.T) {
 	l := newLeader(t)
@@ -23,7 +25,7 @@ func TestLoginsExpireUnlessRenewed(t *testing.T) {
 	l.advance(loginTTL - 1)
 	l.batch(&PutLogin{TokenHash: "b", User: "bob", Password: "hash", TTL: loginTTL})
 	l.s = restored(t, snapshotBytes(t, l.s))
-	assert.Equal(t, &Login{TokenHash: "a", User: "ann", Password: "hash", Deadline: loginTTL}, l.s.Logins().Get("a"))
+	assert.Equal(t, &access.Login{TokenHash: "a", User: "ann", Password: "hash", Deadline: loginTTL}, l.s.Logins().Get("a"))
 	next, _ := l.s.NextDeadline()
 	assert.Equal(t, loginTTL, next)
 	l.expire(1)
@@ -37,25 +39,25 @@ func TestLoginsExpireUnlessRenewed(t *testing.T) {
 
 func TestOneUserCannotEvictTheLoginsOfOthers(t *testing.T) {
 	l := newLeader(t)
-	l.s.logins.put(&Login{TokenHash: "", User: "ann", Password: "", Deadline: loginTTL})
-	for i := range MaxLogins - 1 {
-		l.s.logins.put(&Login{TokenHash: fmt.Sprint(i), User: "eve", Password: "", Deadline: 2*loginTTL - Time(i)})
+	l.s.logins.Put(&access.Login{TokenHash: "", User: "ann", Password: "", Deadline: loginTTL})
+	for i := range access.MaxLogins - 1 {
+		l.s.logins.Put(&access.Login{TokenHash: fmt.Sprint(i), User: "eve", Password: "", Deadline: 2*loginTTL - clustertime.Time(i)})
 	}
 	l.batch(&PutLogin{TokenHash: "new", User: "eve", Password: "", TTL: loginTTL})
-	assert.Equal(t, MaxLogins, l.s.logins.byToken.Len())
+	assert.Len(t, l.s.Logins().All(), access.MaxLogins)
 	assert.NotNil(t, l.s.Logins().Get(""))
-	assert.Nil(t, l.s.Logins().Get(fmt.Sprint(MaxLogins-2)))
+	assert.Nil(t, l.s.Logins().Get(fmt.Sprint(access.MaxLogins-2)))
 }
 
 // The keys of a lease are checked when the command is applied, because they can change after it was proposed.
 func TestLeaseKeysAreCheckedWhenApplied(t *testing.T) {
 	l := newLeader(t)
 	l.v3(&GrantLease{ID: 1, TTL: 60}, put("app/a", "", 1))
-	a := (&Access{Enabled: true}).WithUser(User{Name: RootName}).WithRole(Role{
+	a := (&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName}).WithRole(access.Role{
 		Name:   "app",
-		Ranges: []RangePermission{{Span: mvcc.Prefix("app/"), Write: true}},
+		Ranges: []access.RangePermission{{Span: mvcc.Prefix("app/"), Write: true}},
 	})
-	require.Nil(t, l.do(a.Replace()).Err)
+	require.Nil(t, l.do(NewReplaceAccess(a)).Err)
 	l.s = restored(t, snapshotBytes(t, l.s))
 	root := V3Header{AccessRevision: 1}
 	app := V3Header{AccessRevision: 1, Restricted: true, Roles: []string{"app"}}

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"slices"
 	"strconv"
+
+	"holdfast/kernel/internal/wire"
 )
 
 // Member describes one member of the cluster.
@@ -229,11 +231,23 @@ const learnerMark = 1
 func appendMember(dst []byte, m *Member) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, m.ID)
 	dst = binary.AppendUvarint(dst, m.UID)
-	dst = appendString(dst, m.Name)
-	dst = appendStrings(dst, m.PeerURLs)
-	dst = appendStrings(dst, m.ClientURLs)
+	dst = wire.AppendString(dst, m.Name)
+	dst = wire.AppendStrings(dst, m.PeerURLs)
+	dst = wire.AppendStrings(dst, m.ClientURLs)
 	if m.Learner {
 		dst = append(dst, learnerMark)
 	}
 	return dst
+}
+
+func readMember(r *wire.Reader) Member {
+	m := Member{
+		ID: r.Uint64(), UID: r.Uvarint(), Name: r.String(MaxNameBytes, true),
+		PeerURLs: r.Strings(MaxURLs, MaxURLBytes), ClientURLs: r.Strings(MaxURLs, MaxURLBytes),
+	}
+	m.Learner = len(r.Rest) > 0
+	if m.Learner && r.Byte() != learnerMark {
+		r.Fail("the role of a member")
+	}
+	return m
 }

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -15,7 +18,7 @@ func TestMembers(t *testing.T) {
 	}
 	r := add(7)
 	require.Nil(t, r.Err)
-	assert.Equal(t, &Event{Action: ActionInternal, Index: 1, Clock: Clock{WallOffset: wall}}, r.Event)
+	assert.Equal(t, &tree.Event{Action: tree.ActionInternal, Index: 1, Clock: clustertime.Clock{WallOffset: wall}}, r.Event)
 	add(3)
 	assert.Equal(t, Error{Code: CodeMemberExists, Cause: "7", Index: 2}, *add(7).Err)
 
@@ -74,7 +77,7 @@ func TestMembersAreBounded(t *testing.T) {
 
 func TestClusterVersion(t *testing.T) {
 	l := newLeader(t)
-	assert.Equal(t, StoreIndex(1), l.must(&SetClusterVersion{Version: "3.4.0"}).Index)
+	assert.Equal(t, tree.Index(1), l.must(&SetClusterVersion{Version: "3.4.0"}).Index)
 	assert.Equal(t, "3.4.0", l.s.ClusterVersion())
 	assert.Equal(t, "3.4.0", l.s.View().ClusterVersion)
 	assert.Equal(t, "3.4.0", restored(t, snapshotBytes(t, l.s)).ClusterVersion())
@@ -86,7 +89,7 @@ func TestSettings(t *testing.T) {
 	l.must(set("/a", ""))
 	assert.Equal(t, Result{}, l.do(&SetHistoryEvents{Events: 2}))
 	assert.Equal(t, Settings{HistoryEvents: 2}, l.s.Settings())
-	assert.Equal(t, StoreIndex(1), l.s.Index())
+	assert.Equal(t, tree.Index(1), l.s.Index())
 	for _, n := range []int{-1, 0, MaxHistoryEvents + 1} {
 		assert.Equal(t, Result{Err: &Error{Code: CodeInvalidField, Cause: "history-events: 1 to 1048576", Index: 1}},
 			l.do(&SetHistoryEvents{Events: n}))

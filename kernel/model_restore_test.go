@@ -6,6 +6,9 @@ import (
 	"maps"
 	"strings"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
@@ -13,9 +16,9 @@ import (
 // archived is a snapshot with what the naive model had then.
 type archived struct {
 	snapshot      []byte
-	nodes         map[string]Node
-	index         StoreIndex
-	now           Time
+	nodes         map[string]tree.Node
+	index         tree.Index
+	now           clustertime.Time
 	historyEvents int
 }
 
@@ -60,7 +63,7 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 		}
 		return nil
 	})
-	nodes := map[string]Node{}
+	nodes := map[string]tree.Node{}
 	w := Swap{}
 	if table == "" {
 		var err error
@@ -68,7 +71,7 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 		require.NoError(t, err)
 	} else {
 		w = Swap{Table: table, Overwrite: overwrite, Index: a.index, Now: a.now}
-		restored(t, a.snapshot).tree.nodes.Scan(func(_ string, n *Node) bool {
+		restored(t, a.snapshot).tree.Scan(func(_ string, n *tree.Node) bool {
 			if tableOf(*n) == table {
 				nodes[n.Path] = *n
 				require.NoError(t, s.Node(n))
@@ -98,7 +101,7 @@ func (x *machine) RestoreArchive(t *rapid.T) {
 }
 
 // tableOf returns the name of a node's table.
-func tableOf(n Node) string {
+func tableOf(n tree.Node) string {
 	name, below, _ := strings.Cut(n.Path[1:], "/")
 	if below == "" && !n.Dir {
 		return RootTable
@@ -118,14 +121,14 @@ func (m *naive) restoreAll(a archived) {
 }
 
 // restoreTable reports whether the table may be replaced, and does it.
-func (m *naive) restoreTable(table string, overwrite bool, nodes map[string]Node, then Time) bool {
+func (m *naive) restoreTable(table string, overwrite bool, nodes map[string]tree.Node, then clustertime.Time) bool {
 	for path, n := range m.nodes {
 		_, both := nodes[path]
 		if tableOf(n) == table && !overwrite || tableOf(n) != table && both {
 			return false
 		}
 	}
-	maps.DeleteFunc(m.nodes, func(_ string, n Node) bool { return tableOf(n) == table })
+	maps.DeleteFunc(m.nodes, func(_ string, n tree.Node) bool { return tableOf(n) == table })
 	highest := m.index
 	for path, n := range nodes {
 		highest = max(highest, n.Modified)

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -29,14 +32,14 @@ type machine struct {
 // viewed is an earlier view with the nodes that it had then.
 type viewed struct {
 	view    *View
-	nodes   map[string]Node
+	nodes   map[string]tree.Node
 	members []Member
 }
 
 // Some names sort just before or after '/', so that a wrong range of the tree includes a sibling.
 var (
 	someName   = rapid.SampledFrom([]string{"a", "b", "a!", "a-", "a0", "_h", "aa"})
-	someSecond = rapid.SampledFrom([]Time{0, 1, Second / 2, Second, 3 * Second})
+	someSecond = rapid.SampledFrom([]clustertime.Time{0, 1, clustertime.Second / 2, clustertime.Second, 3 * clustertime.Second})
 	somePath   = rapid.Custom(func(t *rapid.T) string {
 		return "/" + strings.Join(rapid.SliceOfN(someName, 0, 3).Draw(t, "names"), "/")
 	})
@@ -87,7 +90,7 @@ func (x *machine) command(t *rapid.T) Command {
 		if c.Op == OpCompareAndSwap || c.Op == OpCompareAndDelete {
 			c.PrevValue = rapid.SampledFrom([]string{"", "x", "y"}).Draw(t, "prevValue")
 			if n, ok := x.m.nodes[c.Path]; ok && rapid.Bool().Draw(t, "byIndex") {
-				c.PrevIndex = n.Modified + StoreIndex(rapid.IntRange(0, 1).Draw(t, "off"))
+				c.PrevIndex = n.Modified + tree.Index(rapid.IntRange(0, 1).Draw(t, "off"))
 			}
 		}
 	}
@@ -103,7 +106,7 @@ func (x *machine) Apply(t *rapid.T) {
 	x.l.advance(someSecond.Draw(t, "pass"))
 	list := make([]Command, rapid.IntRange(1, 11).Draw(t, "commands"))
 	var results []Result
-	events := []*Event{}
+	events := []*tree.Event{}
 	x.m.pass(session, x.l.elapsed)
 	for i := range list {
 		list[i] = x.command(t)
@@ -191,14 +194,14 @@ func (x *machine) Read(t *rapid.T) {
 	v := x.l.s.View()
 	n, failure := v.Get(path)
 	if path == "/" {
-		require.Equal(t, &Node{Path: "/", Dir: true}, n)
+		require.Equal(t, &tree.Node{Path: "/", Dir: true}, n)
 	} else if want, code, cause := x.m.walk(path); code != 0 {
 		require.Equal(t, &Error{Code: code, Cause: cause, Index: x.m.index}, failure)
 	} else {
 		require.Equal(t, &want, n)
 	}
 	names := []string{}
-	v.Children(path, func(n *Node) bool { names = append(names, n.Name()); return true })
+	v.Children(path, func(n *tree.Node) bool { names = append(names, n.Name()); return true })
 	if want := x.m.children(path); !slices.Equal(want, names) {
 		t.Fatalf("children of %s: got %q, want %q", path, names, want)
 	}
@@ -207,11 +210,11 @@ func (x *machine) Read(t *rapid.T) {
 // Replay replays the event history for a watcher.
 func (x *machine) Replay(t *rapid.T) {
 	back := rapid.Uint64Range(0, 25).Draw(t, "back")
-	since := x.m.index + 2 - min(x.m.index+2, StoreIndex(back))
+	since := x.m.index + 2 - min(x.m.index+2, tree.Index(back))
 	path := somePath.Draw(t, "path")
 	recursive := rapid.Bool().Draw(t, "recursive")
-	seen := []StoreIndex{}
-	failure := x.l.s.Replay(since, func(e *Event) bool {
+	seen := []tree.Index{}
+	failure := x.l.s.Replay(since, func(e *tree.Event) bool {
 		if e.Matches(path, recursive) {
 			seen = append(seen, e.Index)
 		}
@@ -239,8 +242,8 @@ func (x *machine) check(t *rapid.T) {
 	}
 	x.changed = false
 	compareNodes(t, s.View(), x.m.nodes)
-	if len(s.eventHistory.events) != len(x.m.recent) {
-		t.Fatalf("%d events, want %d", len(s.eventHistory.events), len(x.m.recent))
+	if s.history.Len() != len(x.m.recent) {
+		t.Fatalf("%d events, want %d", s.history.Len(), len(x.m.recent))
 	}
 	if len(s.Members()) != len(x.m.members) {
 		t.Fatalf("%d members, want %d", len(s.Members()), len(x.m.members))
@@ -253,9 +256,9 @@ func (x *machine) check(t *rapid.T) {
 }
 
 // compareNodes compares the nodes of a view, and their order, with a map.
-func compareNodes(t *rapid.T, v *View, want map[string]Node) {
+func compareNodes(t *rapid.T, v *View, want map[string]tree.Node) {
 	last, count := "", 0
-	v.tree.nodes.Scan(func(_ string, n *Node) bool {
+	v.tree.Scan(func(_ string, n *tree.Node) bool {
 		if *n != want[n.Path] || n.Path <= last {
 			t.Fatalf("node %+v, want %+v, after %s", *n, want[n.Path], last)
 		}

@@ -5,19 +5,22 @@ import (
 	"slices"
 	"sort"
 	"strings"
+
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 )
 
 // naive is a simple model of the state machine: one map, searched with functions of package
 // strings, without indices, sharing or optimizations. It uses the types of the package (Event,
 // Error, Node) but none of its code.
 type naive struct {
-	nodes         map[string]Node
-	index         StoreIndex
-	now           Time
-	base          Time
+	nodes         map[string]tree.Node
+	index         tree.Index
+	now           clustertime.Time
+	base          clustertime.Time
 	session       ClockSession
 	wall          int64
-	recent        []*Event
+	recent        []*tree.Event
 	historyEvents int
 	members       map[uint64]Member
 	removed       map[uint64]bool
@@ -25,7 +28,7 @@ type naive struct {
 }
 
 func newNaive() *naive {
-	return &naive{nodes: map[string]Node{}, historyEvents: 1000, members: map[uint64]Member{}, removed: map[uint64]bool{}}
+	return &naive{nodes: map[string]tree.Node{}, historyEvents: 1000, members: map[uint64]Member{}, removed: map[uint64]bool{}}
 }
 
 // open begins a session, unless it was named before a restore.
@@ -37,14 +40,14 @@ func (m *naive) open(s ClockSession, wall int64) {
 	}
 }
 
-func (m *naive) pass(s ClockSession, elapsed Time) {
+func (m *naive) pass(s ClockSession, elapsed clustertime.Time) {
 	if s == m.session && m.base+elapsed > m.now {
 		m.now = m.base + elapsed
 	}
 }
 
-func (m *naive) apply(c Command) (Result, []*Event) {
-	e := &Event{Action: ActionInternal}
+func (m *naive) apply(c Command) (Result, []*tree.Event) {
+	e := &tree.Event{Action: tree.ActionInternal}
 	code := Code(0)
 	cause := ""
 	switch c := c.(type) {
@@ -72,14 +75,14 @@ func (m *naive) apply(c Command) (Result, []*Event) {
 	if code != 0 {
 		return Result{Err: &Error{Code: code, Cause: cause, Index: m.index}}, nil
 	}
-	return Result{Event: m.happened(e)}, []*Event{e}
+	return Result{Event: m.happened(e)}, []*tree.Event{e}
 }
 
 // happened completes an event and appends it to the history.
-func (m *naive) happened(e *Event) *Event {
+func (m *naive) happened(e *tree.Event) *tree.Event {
 	m.index++
 	e.Index = m.index
-	e.Clock = Clock{Now: m.now, WallOffset: m.wall - int64(m.base)}
+	e.Clock = clustertime.Clock{Now: m.now, WallOffset: m.wall - int64(m.base)}
 	m.recent = append(m.recent, e)
 	m.trim()
 	return e
@@ -112,9 +115,9 @@ func (m *naive) changeMember(id uint64, change func(*Member)) (Code, string) {
 }
 
 // walk resolves a path from the root, name by name.
-func (m *naive) walk(path string) (Node, Code, string) {
+func (m *naive) walk(path string) (tree.Node, Code, string) {
 	at := ""
-	n := Node{Dir: true}
+	n := tree.Node{Dir: true}
 	for _, name := range strings.Split(strings.Trim(path, "/"), "/") {
 		if !n.Dir {
 			return n, 104, at
@@ -129,17 +132,17 @@ func (m *naive) walk(path string) (Node, Code, string) {
 	return n, 0, ""
 }
 
-func (m *naive) deadline(c KeyCommand) Time {
+func (m *naive) deadline(c KeyCommand) clustertime.Time {
 	switch {
 	case !c.HasTTL:
 		return 0
 	case m.now == 0 && c.TTLSeconds == 0:
 		return 1
 	}
-	return m.now + Time(c.TTLSeconds)*1_000_000_000
+	return m.now + clustertime.Time(c.TTLSeconds)*1_000_000_000
 }
 
-func (m *naive) applyKey(c KeyCommand, e **Event) (Code, string) {
+func (m *naive) applyKey(c KeyCommand, e **tree.Event) (Code, string) {
 	if c.Path == "/" && c.Op != OpCreateInOrder {
 		if c.Op == OpCompareAndDelete {
 			return 102, "/"
@@ -161,7 +164,7 @@ func (m *naive) applyKey(c KeyCommand, e **Event) (Code, string) {
 		case exists && old.Dir:
 			return 102, c.Path
 		}
-		n := Node{
+		n := tree.Node{
 			Path:     c.Path,
 			Value:    c.Value,
 			Dir:      c.Dir,
@@ -177,9 +180,9 @@ func (m *naive) applyKey(c KeyCommand, e **Event) (Code, string) {
 		}
 		m.makeParents(c.Path)
 		m.nodes[c.Path] = n
-		*e = &Event{Action: ActionCreate, Node: &n}
+		*e = &tree.Event{Action: tree.ActionCreate, Node: &n}
 		if c.Op == OpSet {
-			**e = Event{Action: ActionSet, Node: &n, Refresh: c.Refresh}
+			**e = tree.Event{Action: tree.ActionSet, Node: &n, Refresh: c.Refresh}
 		}
 		if exists {
 			(*e).Prev = &old
@@ -192,7 +195,7 @@ func (m *naive) applyKey(c KeyCommand, e **Event) (Code, string) {
 	return m.applyToExisting(c, old, e)
 }
 
-func (m *naive) applyToExisting(c KeyCommand, old Node, e **Event) (Code, string) {
+func (m *naive) applyToExisting(c KeyCommand, old tree.Node, e **tree.Event) (Code, string) {
 	n := old
 	n.Modified = m.index + 1
 	switch c.Op {
@@ -224,11 +227,11 @@ func (m *naive) applyToExisting(c KeyCommand, old Node, e **Event) (Code, string
 			return 101, strings.TrimSpace(cause)
 		}
 	}
-	action := map[Op]Action{
-		OpUpdate:           ActionUpdate,
-		OpCompareAndSwap:   ActionCompareAndSwap,
-		OpDelete:           ActionDelete,
-		OpCompareAndDelete: ActionCompareAndDelete,
+	action := map[Op]tree.Action{
+		OpUpdate:           tree.ActionUpdate,
+		OpCompareAndSwap:   tree.ActionCompareAndSwap,
+		OpDelete:           tree.ActionDelete,
+		OpCompareAndDelete: tree.ActionCompareAndDelete,
 	}[c.Op]
 	if c.Op == OpDelete || c.Op == OpCompareAndDelete {
 		*e = m.takeAway(action, old)
@@ -243,20 +246,20 @@ func (m *naive) applyToExisting(c KeyCommand, old Node, e **Event) (Code, string
 		stored.Modified = old.Modified
 	}
 	m.nodes[c.Path] = stored
-	*e = &Event{Action: action, Node: &n, Prev: &old, Refresh: c.Refresh}
+	*e = &tree.Event{Action: action, Node: &n, Prev: &old, Refresh: c.Refresh}
 	return 0, ""
 }
 
-func (m *naive) takeAway(a Action, old Node) *Event {
+func (m *naive) takeAway(a tree.Action, old tree.Node) *tree.Event {
 	for p := range m.nodes {
 		if p == old.Path || strings.HasPrefix(p, old.Path+"/") {
 			delete(m.nodes, p)
 		}
 	}
-	return &Event{
+	return &tree.Event{
 		Action: a,
 		Prev:   &old,
-		Node:   &Node{Path: old.Path, Dir: old.Dir, Created: old.Created, Modified: m.index + 1},
+		Node:   &tree.Node{Path: old.Path, Dir: old.Dir, Created: old.Created, Modified: m.index + 1},
 	}
 }
 
@@ -265,15 +268,15 @@ func (m *naive) makeParents(path string) {
 	for i := 2; i < len(names); i++ {
 		p := strings.Join(names[:i], "/")
 		if _, ok := m.nodes[p]; !ok {
-			m.nodes[p] = Node{Path: p, Dir: true, Created: m.index + 1, Modified: m.index + 1}
+			m.nodes[p] = tree.Node{Path: p, Dir: true, Created: m.index + 1, Modified: m.index + 1}
 		}
 	}
 }
 
-func (m *naive) expire() []*Event {
-	var events []*Event
+func (m *naive) expire() []*tree.Event {
+	var events []*tree.Event
 	for len(events) < 1000 {
-		var first *Node
+		var first *tree.Node
 		for _, n := range m.nodes {
 			if n.Deadline == 0 || n.Deadline > m.now {
 				continue
@@ -285,7 +288,7 @@ func (m *naive) expire() []*Event {
 		if first == nil {
 			break
 		}
-		events = append(events, m.happened(m.takeAway(ActionExpire, *first)))
+		events = append(events, m.happened(m.takeAway(tree.ActionExpire, *first)))
 	}
 	return events
 }
@@ -307,7 +310,7 @@ func (m *naive) children(dir string) []string {
 }
 
 // replay returns the indices of the events that a watcher gets.
-func (m *naive) replay(since StoreIndex, path string, recursive bool) string {
+func (m *naive) replay(since tree.Index, path string, recursive bool) string {
 	oldest := m.index + 1
 	if len(m.recent) > 0 {
 		oldest = m.recent[0].Index
@@ -315,7 +318,7 @@ func (m *naive) replay(since StoreIndex, path string, recursive bool) string {
 	if since < oldest {
 		return fmt.Sprintf("401 [%d/%d]", oldest, since)
 	}
-	seen := []StoreIndex{}
+	seen := []tree.Index{}
 	for _, e := range m.recent {
 		if e.Index >= since && watched(e, path, recursive) {
 			seen = append(seen, e.Index)
@@ -325,8 +328,8 @@ func (m *naive) replay(since StoreIndex, path string, recursive bool) string {
 }
 
 // watched implements the rule of Event.Matches on lists of names.
-func watched(e *Event, path string, recursive bool) bool {
-	if e.Action == ActionInternal || e.Refresh {
+func watched(e *tree.Event, path string, recursive bool) bool {
+	if e.Action == tree.ActionInternal || e.Refresh {
 		return false
 	}
 	names := func(p string) []string { return strings.FieldsFunc(p, func(r rune) bool { return r == '/' }) }
@@ -339,7 +342,7 @@ func watched(e *Event, path string, recursive bool) bool {
 	case within(w, at):
 		return recursive && !slices.ContainsFunc(at[len(w):], func(n string) bool { return strings.HasPrefix(n, "_") })
 	case within(at, w):
-		gone := e.Action == ActionDelete || e.Action == ActionCompareAndDelete || e.Action == ActionExpire
+		gone := e.Action == tree.ActionDelete || e.Action == tree.ActionCompareAndDelete || e.Action == tree.ActionExpire
 		return gone && e.Node.Dir
 	}
 	return false

@@ -4,6 +4,8 @@ import (
 	"io"
 	"testing"
 
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -13,19 +15,19 @@ func TestNodes(t *testing.T) {
 	l := newLeader(t)
 	l.must(withTTL(set("/a/b", "value"), 9))
 	l.must(set("/c", ""))
-	var want []Node
+	var want []tree.Node
 	var b []byte
-	l.s.View().Descendants("/", func(n *Node) bool {
+	l.s.View().Descendants("/", func(n *tree.Node) bool {
 		want = append(want, *n)
-		b = AppendNode(b, n)
+		b = tree.AppendNode(b, n)
 		return true
 	})
-	var got []Node
-	add := func(n *Node) error { got = append(got, *n); return nil }
-	require.NoError(t, DecodeNodes(b, add))
+	var got []tree.Node
+	add := func(n *tree.Node) error { got = append(got, *n); return nil }
+	require.NoError(t, tree.DecodeNodes(b, add))
 	assert.Len(t, got, 3)
 	assert.Equal(t, want, got)
-	assert.ErrorIs(t, DecodeNodes(b[:len(b)-1], add), ErrMalformed)
-	assert.ErrorIs(t, DecodeNodes(append(b, 'x'), add), ErrMalformed)
-	assert.Equal(t, io.EOF, DecodeNodes(b, func(*Node) error { return io.EOF }))
+	assert.ErrorIs(t, tree.DecodeNodes(b[:len(b)-1], add), ErrMalformed)
+	assert.ErrorIs(t, tree.DecodeNodes(append(b, 'x'), add), ErrMalformed)
+	assert.Equal(t, io.EOF, tree.DecodeNodes(b, func(*tree.Node) error { return io.EOF }))
 }

@@ -1,5 +1,11 @@
 package kernel
 
+import (
+	"holdfast/kernel/access"
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/tree"
+)
+
 // LogPreview predicts the members, the cluster version, and the users and roles from entries that are not applied yet.
 // After a restart, a member cannot tell which of its entries are committed until it hears from a leader. Until then it
 // serves this information from a preview.
@@ -7,17 +13,17 @@ type LogPreview struct {
 	s State
 	// restore is the ID of the restore in progress, and staged holds its users and roles.
 	restore string
-	staged  *Access
+	staged  *access.Access
 }
 
 // LogPreview returns a preview that starts from the current state.
 func (s *State) LogPreview() *LogPreview {
 	p := &LogPreview{
 		s: State{
-			cluster:      s.cluster,
-			version:      s.version,
-			access:       s.access,
-			eventHistory: newEventHistory(Settings{HistoryEvents: 1}, 1),
+			cluster: s.cluster,
+			version: s.version,
+			access:  s.access,
+			history: tree.NewHistory(tree.HistoryLimits{Events: 1}, 0),
 		},
 	}
 	if s.staging != nil {
@@ -34,7 +40,7 @@ func (p *LogPreview) Read(entry []byte) error {
 		return err
 	}
 	for _, d := range e.commands {
-		if p.s.access.authorize(d.other) != nil {
+		if p.s.authorize(d.other) != nil {
 			continue
 		}
 		switch c := d.other.(type) {
@@ -46,7 +52,7 @@ func (p *LogPreview) Read(entry []byte) error {
 			// Assume that the restore succeeds. If it fails, the preview may require credentials until the entry is
 			// applied.
 			if c.Swap.Table == "" && p.staged != nil && c.RestoreID == p.restore {
-				p.s.access = p.s.access.succeededBy(*p.staged)
+				p.s.access = p.s.access.Successor(*p.staged)
 				p.staged = nil
 			}
 		}
@@ -62,12 +68,12 @@ func (p *LogPreview) stage(c *StageChunk) {
 	}
 	p.restore = c.RestoreID
 	p.staged = nil
-	chunk := reader{b: []byte(c.Records)}
-	record := reader{b: chunk.bytes(MaxChunkBytes)}
-	if record.byte() != recordAccess {
+	chunk := wire.Reader{Rest: []byte(c.Records)}
+	record := wire.Reader{Rest: chunk.Bytes(MaxChunkBytes)}
+	if record.Byte() != recordAccess {
 		return
 	}
-	if a := record.accessRecord(); record.end() == nil {
+	if a := access.ReadRecord(&record); record.End() == nil {
 		p.staged = a
 	}
 }
@@ -79,4 +85,4 @@ func (p *LogPreview) Members() []Member { return p.s.cluster.members }
 func (p *LogPreview) ClusterVersion() string { return p.s.version }
 
 // Access returns the users and roles. The caller must not modify them.
-func (p *LogPreview) Access() *Access { return p.s.access }
+func (p *LogPreview) Access() *access.Access { return p.s.access }

@@ -12,7 +12,7 @@ import (
 func restoredAccess(t *testing.T) []Command {
 	l := newLeader(t)
 	l.must(set("/k", "v"))
-	l.must(someAccess().Replace())
+	l.must(NewReplaceAccess(someAccess()))
 	var commands []Command
 	to := NewStager("r", func(c Command) error {
 		commands = append(commands, c)
@@ -52,7 +52,7 @@ func TestLogPreview(t *testing.T) {
 			&SetClusterVersion{Version: "3.4.0"},
 		},
 		{&SetHistoryEvents{Events: 7}, &UpdateMember{ID: member(3, "moved").ID, PeerURLs: member(3, "moved").PeerURLs}, &Expire{}},
-		{someAccess().Replace()},
+		{NewReplaceAccess(someAccess())},
 		restoredAccess(t),
 		{&RemoveMember{ID: member(1, "").ID}, &AddMember{Member: member(4, "d")}},
 	} {

@@ -28,7 +28,8 @@ var allowedImports = []string{
 	"cmp", "crypto/sha256", "encoding/binary", "encoding/hex", "errors", "fmt", "hash/crc32", "io", "iter", "math/bits",
 	"slices", "sort", "strconv", "strings", "unsafe",
 	"github.com/cespare/xxhash/v2", "github.com/tidwall/btree", "holdfast/kernel/lease", "holdfast/kernel/mvcc",
-	"holdfast/kernel/sorted",
+	"holdfast/kernel/sorted", "holdfast/kernel/access", "holdfast/kernel/clustertime", "holdfast/kernel/tree",
+	"holdfast/kernel/internal/wire",
 }
 
 // TestPurity checks the sources of the kernel and its subpackages.

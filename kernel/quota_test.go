@@ -6,6 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -70,13 +74,13 @@ func TestQuotaRejectsOnlyGrowth(t *testing.T) {
 
 // Implicit directories count, the quota can be filled exactly, and expiry frees it.
 func TestQuotaBoundary(t *testing.T) {
-	const nodes = int64(3*ItemOverheadBytes + len("/a") + len("/a/b") + len("/a/b/c"))
+	const nodes = int64(3*tree.ItemOverheadBytes + len("/a") + len("/a/b") + len("/a/b/c"))
 	l := leaderWithQuota(t, nodes+1000)
 	assert.NotNil(t, l.do(set("/a/b/c", strings.Repeat("v", 1001))).Err)
 	l.must(withTTL(set("/a/b/c", strings.Repeat("v", 1000)), 1))
 	assert.Equal(t, Usage{Size: nodes + 1000, Quota: nodes + 1000}, l.s.View().Usage)
 	assert.NotNil(t, l.do(set("/x", "")).Err)
-	l.expire(2 * Second)
+	l.expire(2 * clustertime.Second)
 	l.must(set("/x", ""))
 }
 
@@ -88,21 +92,21 @@ func TestQuotaSetting(t *testing.T) {
 	l.must(&SetQuota{Bytes: 3000, IfUnset: true})
 	assert.EqualValues(t, 2000, l.s.Usage().Quota)
 
-	l.must((&Access{Enabled: true, Users: []User{{Name: RootName}}, Roles: []Role{{Name: GuestRole}}}).Replace())
+	l.must(NewReplaceAccess((&access.Access{Enabled: true, Users: []access.User{{Name: access.RootName}}, Roles: []access.Role{{Name: access.GuestRole}}})))
 	assert.Zero(t, l.s.Usage().Size, "root and guest are free")
 	assert.Equal(t, CodeAccessChanged, l.do(&SetQuota{Bytes: 3000}).Err.Code, "a change must be authorized")
-	l.must(l.s.Access().WithUser(User{Name: "app", Password: "hash"}).Replace())
-	assert.EqualValues(t, ItemOverheadBytes+len("app"), l.s.Usage().Size)
+	l.must(NewReplaceAccess(l.s.Access().WithUser(access.User{Name: "app", Password: "hash"})))
+	assert.EqualValues(t, tree.ItemOverheadBytes+len("app"), l.s.Usage().Size)
 }
 
 // Overwriting one large key does not grow the store, so only its own limit bounds the history.
 func TestHistoryBytes(t *testing.T) {
 	l := leaderWithQuota(t, 8*MinHistoryBytes)
 	for range 12 {
-		l.must(set("/k", strings.Repeat("v", MaxValueBytes)))
+		l.must(set("/k", strings.Repeat("v", tree.MaxValueBytes)))
 	}
 	assert.Equal(t, 7, l.s.Sizes().Events, "a quarter of the quota")
-	l.must(&SetQuota{Bytes: 2 * MaxValueBytes})
+	l.must(&SetQuota{Bytes: 2 * tree.MaxValueBytes})
 	assert.Equal(t, 3, l.s.Sizes().Events, "the minimum")
 	assert.Equal(t, CodeEventCleared, l.s.Replay(9, nil).Code)
 	assert.Equal(t, l.s.Sizes(), restored(t, snapshotBytes(t, l.s)).Sizes())
@@ -122,8 +126,8 @@ func TestRestoreRespectsQuota(t *testing.T) {
 	}
 	restoreTable := func(to *leader, table string) error {
 		s, _ := stageInto(t, to, table)
-		require.NoError(t, s.Node(&Node{Path: "/" + table, Dir: true, Created: 1, Modified: 1}))
-		require.NoError(t, s.Node(&Node{Path: "/" + table + "/k", Value: value, Created: 1, Modified: 1}))
+		require.NoError(t, s.Node(&tree.Node{Path: "/" + table, Dir: true, Created: 1, Modified: 1}))
+		require.NoError(t, s.Node(&tree.Node{Path: "/" + table + "/k", Value: value, Created: 1, Modified: 1}))
 		return s.Swap(Swap{Table: table, Overwrite: true})
 	}
 	l := leaderWithQuota(t, 2500)
@@ -136,5 +140,5 @@ func TestRestoreRespectsQuota(t *testing.T) {
 
 	require.NoError(t, restoreTable(l, "a"), "what is replaced does not count")
 	require.NoError(t, restoreStore(l, 2))
-	assert.Equal(t, Usage{Size: int64(2 * (ItemOverheadBytes + len("/k0") + len(value))), Quota: 2500}, l.s.Usage())
+	assert.Equal(t, Usage{Size: int64(2 * (tree.ItemOverheadBytes + len("/k0") + len(value))), Quota: 2500}, l.s.Usage())
 }

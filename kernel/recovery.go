@@ -1,6 +1,10 @@
 package kernel
 
-import "slices"
+import (
+	"slices"
+
+	"holdfast/kernel/tree"
+)
 
 // Indices and revisions stay below 10^14, because some JSON libraries write numbers with only 14 significant digits.
 // Lua's cjson, which APISIX uses, is one of them.
@@ -25,9 +29,9 @@ const (
 )
 
 // clockIndex returns the clock index at a time in Unix microseconds.
-func clockIndex(unixMicro int64) StoreIndex {
+func clockIndex(unixMicro int64) tree.Index {
 	elapsed := max(unixMicro, indexEpoch) - indexEpoch
-	return StoreIndex(min(elapsed/microsPerIndex, maxIndexClock))
+	return tree.Index(min(elapsed/microsPerIndex, maxIndexClock))
 }
 
 // SuccessorIndex returns the store index at which a new lineage continues from a saved state. The old cluster may have
@@ -37,7 +41,7 @@ func clockIndex(unixMicro int64) StoreIndex {
 // index + 10^8, and at least 50,000 times the seconds since the start of 2026. If index is ahead of the clock, the
 // result still grows at that rate, for about two days. Clusters that continue from the same state at different times
 // then share no indices, unless they apply more than 50,000 writes a second on average.
-func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
+func SuccessorIndex(index tree.Index, savedAt, now int64) tree.Index {
 	current := clockIndex(now)
 	age := current - min(clockIndex(savedAt), current)
 	return max(index+indexStep+min(age, maxIndexAge), current)
@@ -46,17 +50,13 @@ func SuccessorIndex(index StoreIndex, savedAt, now int64) StoreIndex {
 // Copy returns an independent copy of the state, with Stats reset. Nodes are shared copy-on-write.
 func (s *State) Copy() *State {
 	c := *s
-	c.tree = s.tree.copy()
-	c.deadlines = s.deadlines.Copy()
+	c.tree = s.tree.Copy()
 	c.v3 = s.v3.copy()
-	c.logins = s.logins.copy()
-	history := *s.eventHistory
-	history.events = slices.Clone(history.events)
-	c.eventHistory = &history
+	c.logins = s.logins.Copy()
+	c.history = s.history.Copy()
 	if s.staging != nil {
 		st := *s.staging
-		st.tree = st.tree.copy()
-		st.deadlines = st.deadlines.Copy()
+		st.nodes.Tree = st.nodes.Tree.Copy()
 		st.v3 = st.v3.copy()
 		st.secrets = slices.Clip(st.secrets)
 		c.staging = &st
@@ -85,7 +85,7 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 	s.lineage = lineage
 	s.staging = nil
 	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
-	s.eventHistory = newEventHistory(s.settings, s.index+1)
-	s.v3.Keys.ResetHistory(int64(SuccessorIndex(StoreIndex(s.v3.Keys.Revision()), s.clock.unixMicro(), now)))
+	s.clearHistory()
+	s.v3.Keys.ResetHistory(int64(SuccessorIndex(tree.Index(s.v3.Keys.Revision()), s.clock.unixMicro(), now)))
 	s.Skip(index)
 }

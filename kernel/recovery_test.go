@@ -4,6 +4,9 @@ import (
 	"math"
 	"testing"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/require"
 )
 
@@ -15,7 +18,7 @@ func TestCopy(t *testing.T) {
 	commands := append(someCommands(), &RemoveMember{ID: 9}, &Expire{}, set("/a", "1"))
 	apply := func(to *leader) {
 		for _, c := range commands {
-			to.advance(4 * Second)
+			to.advance(4 * clustertime.Second)
 			to.batch(c)
 		}
 	}
@@ -32,7 +35,7 @@ func TestCopy(t *testing.T) {
 		session: l.session,
 		elapsed: 0,
 	}
-	again.elapsed = other.elapsed - Time(len(commands))*4*Second
+	again.elapsed = other.elapsed - clustertime.Time(len(commands))*4*clustertime.Second
 	apply(again)
 	require.Equal(t, after, snapshotBytes(t, again.s))
 }
@@ -64,7 +67,7 @@ func TestSuccessorIndex(t *testing.T) {
 	const minute = 60_000_000
 	ahead := clockIndex(someMicros) + indexStep
 	for name, c := range map[string]struct {
-		index   StoreIndex
+		index   tree.Index
 		savedAt int64
 		now     int64
 	}{
@@ -78,7 +81,7 @@ func TestSuccessorIndex(t *testing.T) {
 		next := SuccessorIndex(c.index, c.savedAt, c.now)
 		require.GreaterOrEqual(t, next, c.index+indexStep, name)
 		require.GreaterOrEqual(t, next, clockIndex(c.now), name)
-		require.Less(t, next, StoreIndex(1e14), name)
+		require.Less(t, next, tree.Index(1e14), name)
 		if c.now == someMicros && c.savedAt > 0 {
 			require.Equal(t, next+60*50_000, SuccessorIndex(c.index, c.savedAt, c.now+minute),
 				"%s, restored again later", name)
@@ -92,11 +95,11 @@ func TestIndicesFitIn14DigitsForDecades(t *testing.T) {
 		day          = 86_400_000_000
 		writesPerDay = 86_400 * 40_000
 	)
-	index := StoreIndex(1)
+	index := tree.Index(1)
 	for savedAt := int64(someMicros); savedAt < someMicros+50*365*day; savedAt += day {
 		next := SuccessorIndex(index, savedAt, savedAt+day)
 		require.Greater(t, next, index+writesPerDay)
 		index = next
 	}
-	require.Less(t, index, StoreIndex(1e14))
+	require.Less(t, index, tree.Index(1e14))
 }

@@ -5,6 +5,11 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/tree"
 )
 
 // Restore reads a snapshot into a new state. The error wraps the error of r, ErrNewerVersion, or ErrMalformed (with the
@@ -14,7 +19,7 @@ func Restore(r io.Reader) (*State, error) {
 	if err := l.read(r); err != nil {
 		return nil, fmt.Errorf("restore snapshot: %w", err)
 	}
-	l.s.tree = l.tree.tree
+	l.s.tree = l.tree.Tree
 	l.s.v3 = l.v3.finish()
 	l.s.updateOtherSize()
 	return l.s, nil
@@ -24,8 +29,8 @@ func Restore(r io.Reader) (*State, error) {
 // package relies on both.
 type loader struct {
 	s              *State
-	last           byte       // kind of the previous record
-	tree           nodeLoader // builds the state's tree
+	last           byte        // kind of the previous record
+	tree           tree.Loader // builds the state's tree
 	v3             v3Loader
 	nodes, events  int
 	v3Records      int    // including the staged ones
@@ -38,8 +43,7 @@ type loader struct {
 }
 
 func newLoader() *loader {
-	s := New()
-	return &loader{s: s, tree: nodeLoader{tree: s.tree, deadlines: s.deadlines}, v3: newV3Loader()}
+	return &loader{s: New(), tree: tree.NewLoader(), v3: newV3Loader()}
 }
 
 func (l *loader) read(r io.Reader) error {
@@ -60,8 +64,8 @@ func (l *loader) read(r io.Reader) error {
 }
 
 func (l *loader) load(rec []byte) error {
-	r := &reader{b: rec}
-	kind := r.byte()
+	r := &wire.Reader{Rest: rec}
+	kind := r.Byte()
 	position := strings.IndexByte(recordOrder, kind)
 	last := strings.IndexByte(recordOrder, l.last)
 	repeated := kind == l.last && strings.IndexByte(singleRecords, kind) >= 0
@@ -79,11 +83,11 @@ func (l *loader) load(rec []byte) error {
 	case recordLabel:
 		l.label(r)
 	case recordAccess:
-		l.s.access = r.accessRecord()
+		l.s.access = access.ReadRecord(r)
 	case recordLogin:
-		l.s.logins.load(r)
+		l.s.logins.Load(r)
 	case recordSecret:
-		l.s.secrets = r.nextSecret(l.s.secrets)
+		l.s.secrets = readSecret(r, l.s.secrets)
 	case recordNode:
 		l.node(r)
 	case recordV3:
@@ -106,7 +110,7 @@ func (l *loader) load(rec []byte) error {
 	case recordEnd:
 		l.end(r)
 	}
-	if err := r.end(); err != nil {
+	if err := r.End(); err != nil {
 		return fmt.Errorf("record %q: %w", kind, err)
 	}
 	if l.info != nil {
@@ -119,111 +123,116 @@ func (l *loader) load(rec []byte) error {
 	return nil
 }
 
-func (l *loader) state(r *reader) {
+func (l *loader) state(r *wire.Reader) {
 	s := l.s
-	s.appliedIndex = LogIndex(r.uvarint())
-	s.index = StoreIndex(r.uvarint())
-	s.historyHash = r.uint64()
-	s.clock.session = ClockSession{Term: r.uvarint(), ArchiveRestores: r.uvarint()}
-	s.clock.now = r.time(maxTime)
-	s.clock.base = r.time(s.clock.now)
-	s.clock.wall = r.varint()
-	size := r.uvarint()
-	s.cluster.lastUID = r.uvarint()
-	quota := r.uvarint()
-	level := r.uvarint()
-	r.read(s.lineage[:])
-	s.version = r.string(MaxNameBytes, true)
+	s.appliedIndex = LogIndex(r.Uvarint())
+	s.index = tree.Index(r.Uvarint())
+	s.historyHash = r.Uint64()
+	s.clock.session = ClockSession{Term: r.Uvarint(), ArchiveRestores: r.Uvarint()}
+	s.clock.now = r.Time(clustertime.Max)
+	s.clock.base = r.Time(s.clock.now)
+	s.clock.wall = r.Varint()
+	size := r.Uvarint()
+	s.cluster.lastUID = r.Uvarint()
+	quota := r.Uvarint()
+	level := r.Uvarint()
+	r.Fill(s.lineage[:])
+	s.version = r.String(MaxNameBytes, true)
 	switch {
-	case r.err == nil && level > BuildFeatureLevel:
-		r.err = newerFeatureLevel(level)
+	case r.Err == nil && level > BuildFeatureLevel:
+		r.Err = newerFeatureLevel(level)
 	case (level == 0) != (s.lineage == Lineage{}):
-		r.fail("feature level or lineage")
+		r.Fail("feature level or lineage")
 	case quota != 0 && (quota < MinQuotaBytes || quota > MaxQuotaBytes):
-		r.fail("quota")
+		r.Fail("quota")
 	case size < MinHistoryEvents || size > MaxHistoryEvents:
-		r.fail("capacity of the event history")
+		r.Fail("capacity of the event history")
 	}
 	s.level = int(level)
 	s.settings = Settings{HistoryEvents: int(size), QuotaBytes: int64(quota)}
-	s.eventHistory = newEventHistory(s.settings, s.index+1)
+	s.clearHistory()
 }
 
-func (l *loader) member(r *reader) {
-	m := r.member()
+func (l *loader) member(r *wire.Reader) {
+	m := readMember(r)
 	list := l.s.cluster.members
 	if m.ID == 0 || m.UID == 0 || m.UID > l.s.cluster.lastUID || len(list) >= MaxMembers {
-		r.fail("a member")
+		r.Fail("a member")
 		return
 	}
 	if len(list) > 0 && list[len(list)-1].ID >= m.ID {
-		r.fail("order of members")
+		r.Fail("order of members")
 	}
 	if slices.ContainsFunc(list, func(other Member) bool { return other.UID == m.UID }) {
-		r.fail("a UID given twice")
+		r.Fail("a UID given twice")
 	}
 	l.s.cluster.members = append(list, m)
 }
 
-func (l *loader) removed(r *reader) {
-	id := r.uint64()
+func (l *loader) removed(r *wire.Reader) {
+	id := r.Uint64()
 	_, known := l.s.cluster.find(id)
 	if id == 0 || known || l.s.MemberRemoved(id) || len(l.s.cluster.removed) >= MaxRemovedMembers {
-		r.fail("a removed member")
+		r.Fail("a removed member")
 		return
 	}
 	l.s.cluster.removed = append(l.s.cluster.removed, id)
 }
 
-func (l *loader) node(r *reader) {
-	n := r.node()
-	if r.err != nil {
+func (l *loader) node(r *wire.Reader) {
+	n := tree.ReadNode(r)
+	if r.Err != nil {
 		return
 	}
-	add := l.tree.add
-	if l.info != nil {
-		add = l.tree.next
-	}
-	problem := add(n)
-	if problem == "" && n.Modified > l.s.index {
-		problem = "indices of a node"
-	}
-	if problem != "" {
-		r.fail(problem)
-		return
+	l.addNode(r, &l.tree, n)
+	if n.Modified > l.s.index {
+		r.Fail("indices of a node")
 	}
 	l.nodes++
 }
 
-func (l *loader) event(r *reader) {
-	e := r.event()
-	history := l.s.eventHistory
-	if r.err == nil && (l.events >= history.size || l.events > 0 && e.Index != history.next || e.Index > l.s.index) {
-		r.fail("order of events")
+// addNode adds a node to a tree. An inspection only checks it.
+func (l *loader) addNode(r *wire.Reader, nodes *tree.Loader, n *tree.Node) {
+	add := nodes.Add
+	if l.info != nil {
+		add = nodes.Check
 	}
-	if r.err != nil {
+	if err := add(n); err != nil {
+		r.Fail(err.Error())
+	}
+}
+
+func (l *loader) event(r *wire.Reader) {
+	e := tree.ReadEvent(r)
+	if r.Err != nil {
+		return
+	}
+	history := &l.s.history
+	consecutive := l.events == 0 || e.Index == history.Last()+1
+	if !consecutive || l.events >= history.Limits().Events || e.Index > l.s.index {
+		r.Fail("order of events")
 		return
 	}
 	l.events++
 	if l.info == nil {
-		history.add(e)
+		history.Add(e)
 	} else {
-		history.next = e.Index + 1
+		*history = tree.NewHistory(history.Limits(), e.Index) // an inspection keeps only the position
 	}
 }
 
-func (l *loader) end(r *reader) {
+func (l *loader) end(r *wire.Reader) {
 	s := l.s
 	want := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets),
 		len(s.cluster.labels), l.v3Records, s.access.Revision)
-	if !slices.Equal(r.b, want[1:]) {
-		r.fail("counts differ")
+	if !slices.Equal(r.Rest, want[1:]) {
+		r.Fail("counts differ")
 	}
-	r.b = nil
-	if s.eventHistory.next != s.index+1 {
-		r.fail("events missing")
+	r.Rest = nil
+	if s.history.Last() != s.index {
+		r.Fail("events missing")
 	}
 	if l.pendingNodes != 0 || l.pendingRecords != 0 {
-		r.fail("staged nodes or secrets missing")
+		r.Fail("staged nodes or secrets missing")
 	}
 }

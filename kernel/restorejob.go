@@ -3,6 +3,8 @@ package kernel
 import (
 	"strconv"
 	"strings"
+
+	"holdfast/kernel/internal/wire"
 )
 
 // RestoreJob tracks the sequential restore of several tables. It is replicated, so that another member can resume it.
@@ -125,13 +127,13 @@ func (j *RestoreJob) appendJob(b []byte) []byte {
 	return c.out
 }
 
-func (l *loader) job(r *reader) {
-	c := codec{reader: *r, decoding: true}
+func (l *loader) job(r *wire.Reader) {
+	c := codec{Reader: *r, decoding: true}
 	j := new(RestoreJob)
-	c.job(&j.ID, &j.Revision, &j.RestoreStep, len(r.b))
-	*r = c.reader
+	c.job(&j.ID, &j.Revision, &j.RestoreStep, len(r.Rest))
+	*r = c.Reader
 	l.s.job = j
 	if j.Revision == 0 || len(j.Text) > MaxRestoreJobBytes {
-		r.fail("a job")
+		r.Fail("a job")
 	}
 }

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -135,7 +138,7 @@ func (p *player) run(verb string, w *words) {
 	case "advance":
 		d, err := time.ParseDuration(p.arg(w, 0))
 		require.NoError(p.t, err)
-		p.l.advance(Time(d))
+		p.l.advance(clustertime.Time(d))
 	case "tick":
 		p.l.batch()
 		p.print("time %v", time.Duration(s.Now()))
@@ -201,7 +204,7 @@ func (p *player) command(verb string, w *words) (Command, bool) {
 		c.TTLSeconds = p.number(ttl)
 	}
 	if index, ok := w.named["index"]; ok {
-		c.PrevIndex = StoreIndex(p.number(index))
+		c.PrevIndex = tree.Index(p.number(index))
 	}
 	return c, ok
 }
@@ -235,7 +238,7 @@ func (p *player) apply(c Command) {
 	}
 }
 
-func (p *player) event(e *Event) {
+func (p *player) event(e *tree.Event) {
 	line := fmt.Sprintf("%d %s", e.Index, e.Action)
 	if e.Refresh {
 		line += " (refresh)"
@@ -253,7 +256,7 @@ func (p *player) event(e *Event) {
 }
 
 // shown formats a node in one line, with the fields that etcd shows.
-func shown(n *Node, c Clock) string {
+func shown(n *tree.Node, c clustertime.Clock) string {
 	text := strings.TrimSuffix(n.Path, "/")
 	if n.Dir {
 		text += "/"
@@ -279,7 +282,7 @@ func (p *player) get(w *words) {
 
 func (p *player) list(dir string, recursive bool) {
 	v := p.l.s.View()
-	v.Children(dir, func(n *Node) bool {
+	v.Children(dir, func(n *tree.Node) bool {
 		p.print("%s", shown(n, v.Clock))
 		if n.Dir && recursive {
 			p.list(n.Path, true)
@@ -289,8 +292,8 @@ func (p *player) list(dir string, recursive bool) {
 }
 
 func (p *player) replay(w *words) {
-	since := StoreIndex(p.number(p.arg(w, 0)))
-	failure := p.l.s.Replay(since, func(e *Event) bool {
+	since := tree.Index(p.number(p.arg(w, 0)))
+	failure := p.l.s.Replay(since, func(e *tree.Event) bool {
 		if e.Matches(p.arg(w, 1), w.flags["recursive"]) {
 			p.event(e)
 		}

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/sorted"
 )
 
 // Secret is an encrypted value with a name. The state never contains the key that decrypts it.
@@ -44,7 +47,7 @@ func (w *SetSecret) fields(c *codec) {
 }
 
 func (w *SetSecret) apply(s *State) Result {
-	next := upsert(s.secrets, Secret{Name: w.Name, Sealed: w.Sealed}, w.Name, compareSecret)
+	next := sorted.Upsert(s.secrets, Secret{Name: w.Name, Sealed: w.Sealed}, w.Name, compareSecret)
 	if failure := s.Usage().Check(secretsSize(next) - secretsSize(s.secrets)); failure != nil {
 		return Result{Err: failure}
 	}
@@ -91,18 +94,18 @@ func (v *View) Secret(name string) (Secret, bool) {
 }
 
 func appendSecret(b []byte, s *Secret) []byte {
-	return appendString(appendString(b, s.Name), s.Sealed)
+	return wire.AppendString(wire.AppendString(b, s.Name), s.Sealed)
 }
 
-// nextSecret reads a secret and appends it to list, which must remain sorted by name.
-func (r *reader) nextSecret(list []Secret) []Secret {
-	s := Secret{Name: r.string(MaxNameBytes, true), Sealed: r.string(MaxSecretBytes, true)}
+// readSecret reads a secret and appends it to list, which must remain sorted by name.
+func readSecret(r *wire.Reader, list []Secret) []Secret {
+	s := Secret{Name: r.String(MaxNameBytes, true), Sealed: r.String(MaxSecretBytes, true)}
 	if !ValidSecretName(s.Name) || s.Sealed == "" || len(list) >= MaxSecrets {
-		r.fail("a secret")
+		r.Fail("a secret")
 		return list
 	}
 	if len(list) > 0 && list[len(list)-1].Name >= s.Name {
-		r.fail("order of secrets")
+		r.Fail("order of secrets")
 	}
 	return append(list, s)
 }

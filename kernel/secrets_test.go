@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -36,7 +38,7 @@ func TestSecrets(t *testing.T) {
 		assert.False(t, exists)
 		b, _ := v.Secret("b")
 		assert.Equal(t, Secret{Name: "b", Sealed: "b2"}, b)
-		assert.Equal(t, StoreIndex(1), v.Index)
+		assert.Equal(t, tree.Index(1), v.Index)
 	}
 	assert.NotEqual(t, hash, l.s.Snapshot().StateHash())
 	l.must(&DeleteSecret{Name: "b"})

@@ -3,6 +3,8 @@ package kernel
 import (
 	"cmp"
 	"fmt"
+
+	"holdfast/kernel/tree"
 )
 
 // Settings are the replicated settings. A flag can set an initial value when the cluster is
@@ -20,12 +22,13 @@ const (
 	SettingQuota         = "quota-backend-bytes"
 )
 
-// historyBytes returns the size limit of the event history, or 0 if there is none.
-func (s Settings) historyBytes() int64 {
-	if s.QuotaBytes == 0 {
-		return 0
+// historyLimits returns the limits of the event history. Its size is unlimited if there is no quota.
+func (s Settings) historyLimits() tree.HistoryLimits {
+	limits := tree.HistoryLimits{Events: s.HistoryEvents}
+	if s.QuotaBytes != 0 {
+		limits.Bytes = max(s.QuotaBytes/historyDivisor, MinHistoryBytes)
 	}
-	return max(s.QuotaBytes/historyDivisor, MinHistoryBytes)
+	return limits
 }
 
 // v3HistoryBytes returns the size beyond which the v3 history is compacted automatically.
@@ -53,7 +56,7 @@ func (h *SetHistoryEvents) apply(s *State) Result {
 			fmt.Sprintf("%s: %d to %d", SettingHistoryEvents, MinHistoryEvents, MaxHistoryEvents))
 	}
 	s.settings.HistoryEvents = h.Events
-	s.eventHistory.resize(s.settings)
+	s.history.SetLimits(s.settings.historyLimits())
 	return Result{}
 }
 
@@ -80,7 +83,7 @@ func (q *SetQuota) apply(s *State) Result {
 	}
 	if !q.IfUnset || s.settings.QuotaBytes == 0 {
 		s.settings.QuotaBytes = q.Bytes
-		s.eventHistory.resize(s.settings)
+		s.history.SetLimits(s.settings.historyLimits())
 	}
 	return Result{}
 }

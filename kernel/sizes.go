@@ -1,10 +1,12 @@
 package kernel
 
+import "holdfast/kernel/tree"
+
 // Sizes reports the size of each part of the state, for metrics.
 type Sizes struct {
 	// Nodes counts keys and directories, excluding the root. Deadlines counts the nodes that have a TTL.
 	Nodes, Deadlines int
-	Index            StoreIndex
+	Index            tree.Index
 	// Events is the number of events in the history, EventsLimit its capacity.
 	Events, EventsLimit int
 	// HistoryBytes is the size of those events, HistoryBytesLimit its limit, or 0 without a quota.
@@ -19,7 +21,7 @@ type Sizes struct {
 	Members int
 	// Secrets is the number of secrets, at most MaxSecrets.
 	Secrets int
-	// AccessBytes is the encoded length of users and roles, at most MaxAccessBytes.
+	// AccessBytes is the encoded length of users and roles, at most access.MaxBytes.
 	AccessBytes int
 }
 
@@ -33,16 +35,16 @@ func (s *State) Sizes() Sizes {
 		Compacted:           history.Compacted,
 		V3HistoryBytes:      history.Size(),
 		V3HistoryBytesLimit: s.settings.v3HistoryBytes(),
-		Nodes:               s.tree.nodes.Len(),
-		Deadlines:           s.deadlines.Len(),
+		Nodes:               s.tree.Len(),
+		Deadlines:           s.tree.Deadlines().Len(),
 		Index:               s.index,
-		Events:              len(s.eventHistory.events),
-		EventsLimit:         s.eventHistory.size,
+		Events:              s.history.Len(),
+		EventsLimit:         s.history.Limits().Events,
 		Members:             len(s.cluster.members),
 		Secrets:             len(s.secrets),
-		AccessBytes:         len(s.access.append(nil)),
-		HistoryBytes:        s.eventHistory.bytes,
-		HistoryBytesLimit:   s.eventHistory.maxBytes,
+		AccessBytes:         len(s.access.Append(nil)),
+		HistoryBytes:        s.history.Size(),
+		HistoryBytesLimit:   s.history.Limits().Bytes,
 		Usage:               s.Usage(),
 	}
 }

@@ -6,10 +6,11 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"math/bits"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/internal/wire"
 	"holdfast/kernel/mvcc"
-	"holdfast/kernel/sorted"
+	"holdfast/kernel/tree"
 )
 
 // A snapshot is a header followed by blocks. Each block has a length and a CRC-32C. It contains
@@ -56,35 +57,34 @@ const (
 
 // Snapshot is a point-in-time copy of a state. It can be serialized while the state continues to change.
 type Snapshot struct {
-	tree    tree
+	tree    tree.Tree
 	v3      V3
-	events  []*Event
+	events  []*tree.Event
 	members []Member
 	removed []uint64
 	labels  []Label
 	secrets []Secret
-	access  *Access
-	logins  *Logins
+	access  *access.Access
+	logins  *access.Logins
 	head    []byte // the encoded state record
 	job     []byte // the encoded record of the last job, if any
 	restore []byte // the encoded restore record, if any
 
-	stagedNodes   tree
+	stagedNodes   *tree.Tree // nil unless a restore is in progress
 	stagedSecrets []Secret
-	stagedAccess  *Access
+	stagedAccess  *access.Access
 	stagedV3      V3
 
 	appliedIndex LogIndex
-	index        StoreIndex
+	index        tree.Index
 	settings     Settings
 }
 
-// Snapshot returns a copy of the state. Nodes are shared copy-on-write, so the cost depends only on the length of the
-// event history.
+// Snapshot returns a copy of the state in O(1). Nodes are shared copy-on-write.
 func (s *State) Snapshot() *Snapshot {
 	sn := &Snapshot{
-		tree:         s.tree.copy(),
-		events:       s.eventHistory.list(),
+		tree:         s.tree.View(),
+		events:       s.history.All(),
 		members:      s.cluster.members,
 		removed:      s.cluster.removed,
 		labels:       s.cluster.labels,
@@ -100,7 +100,7 @@ func (s *State) Snapshot() *Snapshot {
 		logins:       s.Logins(),
 	}
 	if s.staging != nil {
-		sn.stagedNodes = s.staging.tree.copy()
+		sn.stagedNodes = new(s.staging.nodes.Tree.View())
 		sn.stagedSecrets = s.staging.secrets
 		sn.stagedAccess = s.staging.access
 		sn.stagedV3 = s.staging.v3.view()
@@ -112,21 +112,21 @@ func (s *State) Snapshot() *Snapshot {
 func (sn *Snapshot) WithoutRestore() {
 	sn.job = nil
 	sn.restore = nil
-	sn.stagedNodes = tree{}
+	sn.stagedNodes = nil
 	sn.stagedSecrets = nil
 	sn.stagedAccess = nil
 	sn.stagedV3 = V3{}
-	sn.logins = &Logins{byToken: sorted.NewMap[string, *Login]()}
+	sn.logins = access.NewLoginTable().View()
 }
 
 // AppliedIndex returns the log index of the last entry that the snapshot includes.
 func (sn *Snapshot) AppliedIndex() LogIndex { return sn.appliedIndex }
 
 // Index returns the store index of the snapshot.
-func (sn *Snapshot) Index() StoreIndex { return sn.index }
+func (sn *Snapshot) Index() tree.Index { return sn.index }
 
 // Access returns the users and roles in the snapshot. The caller must not modify them.
-func (sn *Snapshot) Access() *Access { return sn.access }
+func (sn *Snapshot) Access() *access.Access { return sn.access }
 
 // Contents counts the data in a snapshot, so that a user can see what a restore would overwrite.
 type Contents struct {
@@ -139,7 +139,7 @@ type Contents struct {
 func (sn *Snapshot) Contents() Contents {
 	a := sn.access
 	return Contents{
-		Nodes: uint64(sn.tree.nodes.Len() + sn.v3.Keys.Len()), Secrets: uint64(len(sn.secrets)),
+		Nodes: uint64(sn.tree.Len() + sn.v3.Keys.Len()), Secrets: uint64(len(sn.secrets)),
 		Access: uint64(len(a.Users) + len(a.Roles) + len(a.Tokens)),
 	}
 }
@@ -157,7 +157,7 @@ func (s *State) appendStateRecord(b []byte) []byte {
 	b = binary.AppendUvarint(b, s.cluster.lastUID)
 	b = binary.AppendUvarint(b, uint64(s.settings.QuotaBytes))
 	b = binary.AppendUvarint(b, uint64(s.level))
-	return appendString(append(b, s.lineage[:]...), s.version)
+	return wire.AppendString(append(b, s.lineage[:]...), s.version)
 }
 
 // WriteTo implements [io.WriterTo]. It buffers one block at a time, and is safe to call while the state changes. The
@@ -166,8 +166,8 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	out := &blockWriter{w: w, buf: make([]byte, 0, firstBlockBytes)}
 	out.raw(append([]byte(snapshotMagic), snapshotVersion))
 	var b []byte
-	sn.records(out.record, func(n *Node) bool {
-		b = AppendNode(append(b[:0], recordNode), n)
+	sn.records(out.record, func(n *tree.Node) bool {
+		b = tree.AppendNode(append(b[:0], recordNode), n)
 		out.record(b)
 		return out.err == nil
 	})
@@ -199,33 +199,20 @@ func (sn *Snapshot) EncodedSize(sample func(record []byte)) int64 {
 			sample(record)
 		}
 		out.record(record)
-	}, func(n *Node) bool {
+	}, func(n *tree.Node) bool {
 		if sampled() {
-			b = AppendNode(append(b[:0], recordNode), n)
+			b = tree.AppendNode(append(b[:0], recordNode), n)
 			sample(b)
 		}
-		out.add(1 + nodeBytes(n))
+		out.add(1 + tree.EncodedSize(n))
 		return true
 	})
 	return out.n
 }
 
-// nodeBytes returns the number of bytes that AppendNode appends.
-func nodeBytes(n *Node) int {
-	size := 1 + uvarintBytes(uint64(len(n.Path))) + len(n.Path) + uvarintBytes(uint64(len(n.Value))) + len(n.Value) +
-		uvarintBytes(uint64(n.Created)) + uvarintBytes(uint64(n.Modified))
-	if n.Deadline != 0 {
-		size += uvarintBytes(uint64(n.Deadline))
-	}
-	return size
-}
-
-// uvarintBytes returns the number of bytes that binary.AppendUvarint appends.
-func uvarintBytes(v uint64) int { return (bits.Len64(v|1) + 6) / 7 }
-
 // records calls record for each encoded record, and node for each node, in the order of the
 // snapshot. It skips the remaining nodes when node returns false.
-func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
+func (sn *Snapshot) records(record func([]byte), node func(*tree.Node) bool) {
 	record(sn.head)
 	for i := range sn.members {
 		record(appendMember([]byte{recordMember}, &sn.members[i]))
@@ -239,12 +226,12 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 		b = appendLabel(append(b[:0], recordLabel), &sn.labels[i])
 		record(b)
 	}
-	b = appendAccess(b[:0], recordAccess, sn.access)
+	b = access.AppendRecord(b[:0], recordAccess, sn.access)
 	if len(b) > 0 {
 		record(b)
 	}
-	for _, l := range sn.logins.byToken.Values() {
-		b = appendLogin(append(b[:0], recordLogin), l)
+	for _, l := range sn.logins.All() {
+		b = access.AppendLogin(append(b[:0], recordLogin), l)
 		record(b)
 	}
 	for i := range sn.secrets {
@@ -252,7 +239,7 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 		record(b)
 	}
 	nodes := 0
-	sn.tree.nodes.Scan(func(_ string, n *Node) bool {
+	sn.tree.Scan(func(_ string, n *tree.Node) bool {
 		nodes++
 		return node(n)
 	})
@@ -262,7 +249,7 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 		v3++
 	}
 	for _, e := range sn.events {
-		b = AppendEvent(append(b[:0], recordEvent), e)
+		b = tree.AppendEvent(append(b[:0], recordEvent), e)
 		record(b)
 	}
 	for _, rec := range [][]byte{sn.job, sn.restore} {
@@ -271,15 +258,15 @@ func (sn *Snapshot) records(record func([]byte), node func(*Node) bool) {
 		}
 	}
 	if sn.stagedAccess != nil {
-		record(appendAccess(nil, recordStagedAccess, sn.stagedAccess))
+		record(access.AppendRecord(nil, recordStagedAccess, sn.stagedAccess))
 	}
 	for i := range sn.stagedSecrets {
 		b = appendSecret(append(b[:0], recordStagedSecret), &sn.stagedSecrets[i])
 		record(b)
 	}
-	if sn.stagedNodes.nodes != nil {
-		sn.stagedNodes.nodes.Scan(func(_ string, n *Node) bool {
-			b = AppendNode(append(b[:0], recordStagedNode), n)
+	if sn.stagedNodes != nil {
+		sn.stagedNodes.Scan(func(_ string, n *tree.Node) bool {
+			b = tree.AppendNode(append(b[:0], recordStagedNode), n)
 			record(b)
 			return true
 		})
@@ -312,8 +299,8 @@ func (sn *Snapshot) StateHash() string {
 	h := sha256.New()
 	b := binary.AppendUvarint(nil, uint64(sn.settings.HistoryEvents))
 	h.Write(b)
-	sn.tree.nodes.Scan(func(_ string, n *Node) bool {
-		b = AppendNode(b[:0], n)
+	sn.tree.Scan(func(_ string, n *tree.Node) bool {
+		b = tree.AppendNode(b[:0], n)
 		h.Write(b)
 		return true
 	})
@@ -330,7 +317,7 @@ func (sn *Snapshot) StateHash() string {
 		h.Write(b)
 	}
 	if sn.access.Revision != 0 {
-		h.Write(sn.access.append([]byte{recordAccess}))
+		h.Write(sn.access.Append([]byte{recordAccess}))
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }

@@ -13,11 +13,14 @@ import (
 	"testing"
 	"testing/iotest"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"holdfast/kernel/mvcc"
 )
 
 // settled returns a state with every kind of record, and more events than the history can keep.
@@ -34,8 +37,8 @@ func settled(t testing.TB) *leader {
 	l.must(sealed("a-b", "sealed, too"))
 	off := someAccess()
 	off.Enabled = false
-	l.must(off.Replace())
-	l.advance(3 * Second)
+	l.must(NewReplaceAccess(off))
+	l.advance(3 * clustertime.Second)
 	l.must(withTTL(set("/d/e/k", "v"), 5))
 	l.must(withTTL(mkdir("/t"), 9))
 	l.must(set("/d/_h", strings.Repeat("h", 300)))
@@ -47,7 +50,7 @@ func settled(t testing.TB) *leader {
 	l.v3(&GrantLease{ID: 4, TTL: 9}, put("k", "1", 0), put("gone", "", 0), put("k", "2", 4), &Compact{Revision: 3})
 	l.v3(&V3Write{Op: &mvcc.Delete{Span: mvcc.Span{Key: "gone"}}})
 	l.open(ClockSession{Term: 4, ArchiveRestores: 2})
-	l.advance(Second)
+	l.advance(clustertime.Second)
 	l.must(&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "z", PrevValue: "\xff"})
 	return l
 }
@@ -61,7 +64,7 @@ func TestRestoreThenApply(t *testing.T) {
 	require.Equal(t, snapshot, snapshotBytes(t, other.s))
 	for step, c := range append(someCommands(), &Expire{}, set("/a", "1"), &Expire{}) {
 		for _, x := range []*leader{l, other} {
-			x.advance(4 * Second)
+			x.advance(4 * clustertime.Second)
 		}
 		a := l.batch(c)
 		b := other.batch(c)
@@ -251,6 +254,8 @@ func withChecksums(snapshot []byte) []byte {
 // TestRestoreInvalidRecords: records that no state can have give an error, even with a correct
 // checksum.
 func TestRestoreInvalidRecords(t *testing.T) {
+	// The flags of an encoded node; see docs/formats.md.
+	const nodeHasTTL, nodeUnknownFlag = 1 << 1, 1 << 2
 	s := &State{index: 5, cluster: memberTable{lastUID: 2}, settings: Settings{HistoryEvents: 3}}
 	stateOf := func(change func(*State)) []byte {
 		c := *s
@@ -264,10 +269,10 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		return appendMember([]byte{recordMember}, &Member{ID: id, UID: uid})
 	}
 	removed := func(id uint64) []byte { return binary.BigEndian.AppendUint64([]byte{recordRemoved}, id) }
-	node := func(n Node) []byte { return AppendNode([]byte{recordNode}, &n) }
-	key := func(path string) []byte { return node(Node{Path: path, Created: 1, Modified: 1}) }
-	event := func(index StoreIndex) []byte {
-		return AppendEvent([]byte{recordEvent}, &Event{Action: ActionInternal, Index: index})
+	node := func(n tree.Node) []byte { return tree.AppendNode([]byte{recordNode}, &n) }
+	key := func(path string) []byte { return node(tree.Node{Path: path, Created: 1, Modified: 1}) }
+	event := func(index tree.Index) []byte {
+		return tree.AppendEvent([]byte{recordEvent}, &tree.Event{Action: tree.ActionInternal, Index: index})
 	}
 	secret := func(name, value string) []byte {
 		return appendSecret([]byte{recordSecret}, &Secret{Name: name, Sealed: value})
@@ -312,7 +317,7 @@ func TestRestoreInvalidRecords(t *testing.T) {
 			records(stateOf(func(s *State) { s.settings.HistoryEvents = MaxHistoryEvents + 1 }), end(0, 0, 0, 0)),
 		},
 		{"a session opened in the future", records(stateOf(func(s *State) { s.clock.base = 1 }), end(0, 0, 0, 0))},
-		{"a time out of range", records(stateOf(func(s *State) { s.clock.now = maxTime + 1 }), end(0, 0, 0, 0))},
+		{"a time out of range", records(stateOf(func(s *State) { s.clock.now = clustertime.Max + 1 }), end(0, 0, 0, 0))},
 		{
 			"a version too long",
 			records(stateOf(func(s *State) { s.version = strings.Repeat("v", MaxNameBytes+1) }), end(0, 0, 0, 0)),
@@ -339,7 +344,7 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{"a level without a lineage", records(stateOf(func(s *State) { s.level = 1 }), end(0, 0, 0, 0))},
 		{"a quota out of range", records(stateOf(func(s *State) { s.settings.QuotaBytes = 1 }), end(0, 0, 0, 0))},
 		{"secrets missing", records(state, endWith(1))},
-		{"the root", records(state, node(Node{Path: "/", Dir: true, Created: 1, Modified: 1}), end(0, 0, 1, 0))},
+		{"the root", records(state, node(tree.Node{Path: "/", Dir: true, Created: 1, Modified: 1}), end(0, 0, 1, 0))},
 		{"a path not canonical", records(state, key("/a/"), end(0, 0, 1, 0))},
 		{"a node without its directory", records(state, key("/a/b"), end(0, 0, 1, 0))},
 		{"a node below a key", records(state, key("/a"), key("/a/b"), end(0, 0, 2, 0))},
@@ -347,17 +352,17 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{"a node twice", records(state, key("/a"), key("/a"), end(0, 0, 2, 0))},
 		{
 			"a directory with a value",
-			records(state, node(Node{Path: "/a", Dir: true, Value: "v", Created: 1, Modified: 1}), end(0, 0, 1, 0)),
+			records(state, node(tree.Node{Path: "/a", Dir: true, Value: "v", Created: 1, Modified: 1}), end(0, 0, 1, 0)),
 		},
-		{"a node without indices", records(state, node(Node{Path: "/a"}), end(0, 0, 1, 0))},
-		{"a node changed before it was made", records(state, node(Node{Path: "/a", Created: 2, Modified: 1}), end(0, 0, 1, 0))},
-		{"a node from the future", records(state, node(Node{Path: "/a", Created: 1, Modified: 6}), end(0, 0, 1, 0))},
+		{"a node without indices", records(state, node(tree.Node{Path: "/a"}), end(0, 0, 1, 0))},
+		{"a node changed before it was made", records(state, node(tree.Node{Path: "/a", Created: 2, Modified: 1}), end(0, 0, 1, 0))},
+		{"a node from the future", records(state, node(tree.Node{Path: "/a", Created: 1, Modified: 6}), end(0, 0, 1, 0))},
 		{
 			"a deadline out of range",
-			records(state, node(Node{Path: "/a", Created: 1, Modified: 1, Deadline: maxDeadline + 1}), end(0, 0, 1, 0)),
+			records(state, node(tree.Node{Path: "/a", Created: 1, Modified: 1, Deadline: clustertime.MaxDeadline + 1}), end(0, 0, 1, 0)),
 		},
-		{"a deadline of none", records(state, []byte{recordNode, nodeDeadline, 2, '/', 'a', 0, 1, 1, 0}, end(0, 0, 1, 0))},
-		{"a node with unknown flags", records(state, []byte{recordNode, nodeFlagsEnd, 2, '/', 'a', 0, 1, 1}, end(0, 0, 1, 0))},
+		{"a deadline of none", records(state, []byte{recordNode, nodeHasTTL, 2, '/', 'a', 0, 1, 1, 0}, end(0, 0, 1, 0))},
+		{"a node with unknown flags", records(state, []byte{recordNode, nodeUnknownFlag, 2, '/', 'a', 0, 1, 1}, end(0, 0, 1, 0))},
 		{"more events than the capacity", records(state, event(2), event(3), event(4), event(5), end(0, 0, 0, 4))},
 		{"a gap between events", records(state, event(3), event(5), end(0, 0, 0, 2))},
 		{"the last event missing", records(state, event(3), event(4), end(0, 0, 0, 2))},
@@ -366,11 +371,11 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{
 			"an internal event with a node",
 			records(state,
-				AppendEvent([]byte{recordEvent}, &Event{Index: 5, Node: &Node{Path: "/a", Created: 1, Modified: 1}}),
+				tree.AppendEvent([]byte{recordEvent}, &tree.Event{Index: 5, Node: &tree.Node{Path: "/a", Created: 1, Modified: 1}}),
 				end(0, 0, 0, 1)),
 		},
-		{"a set without a node", records(state, AppendEvent([]byte{recordEvent}, &Event{Action: ActionSet, Index: 5}), end(0, 0, 0, 1))},
-		{"an unknown action", records(state, AppendEvent([]byte{recordEvent}, &Event{Action: actionEnd, Index: 5}), end(0, 0, 0, 1))},
+		{"a set without a node", records(state, tree.AppendEvent([]byte{recordEvent}, &tree.Event{Action: tree.ActionSet, Index: 5}), end(0, 0, 0, 1))},
+		{"an unknown action", records(state, tree.AppendEvent([]byte{recordEvent}, &tree.Event{Action: tree.ActionExpire + 1, Index: 5}), end(0, 0, 0, 1))},
 		{"members counted wrong", records(state, member(1, 1), end(0, 0, 0, 0))},
 		{"removed members counted wrong", records(state, end(0, 1, 0, 0))},
 		{"nodes counted wrong", records(state, key("/a"), end(0, 0, 2, 0))},
@@ -474,14 +479,14 @@ func TestEncodedSize(t *testing.T) {
 				return
 			}
 			nodes++
-			r := &reader{b: record[1:]}
-			n := r.node()
-			require.NoError(t, r.end())
-			require.Equal(t, s.tree.get(n.Path), n)
+			r := &wire.Reader{Rest: record[1:]}
+			n := tree.ReadNode(r)
+			require.NoError(t, r.End())
+			require.Equal(t, s.tree.Get(n.Path), n)
 		})
 		require.EqualValues(t, len(snapshotBytes(t, s)), size)
-		require.GreaterOrEqual(t, nodes, min(s.tree.nodes.Len(), sampledFirst))
-		require.LessOrEqual(t, nodes, sampledFirst+s.tree.nodes.Len()/sampledEach)
+		require.GreaterOrEqual(t, nodes, min(s.tree.Len(), sampledFirst))
+		require.LessOrEqual(t, nodes, sampledFirst+s.tree.Len()/sampledEach)
 	}
 	check(New())
 	check(settled(t).s)
@@ -489,9 +494,9 @@ func TestEncodedSize(t *testing.T) {
 		l := newLeader(t)
 		for range rapid.IntRange(1, 8).Draw(rt, "keys") {
 			size := rapid.SampledFrom([]int{
-				0, 127, 5000, 16383, snapshotBlockBytes - 40, snapshotBlockBytes, MaxValueBytes,
+				0, 127, 5000, 16383, snapshotBlockBytes - 40, snapshotBlockBytes, tree.MaxValueBytes,
 			}).Draw(rt, "size")
-			size = max(0, min(size+rapid.IntRange(-40, 40).Draw(rt, "off"), MaxValueBytes))
+			size = max(0, min(size+rapid.IntRange(-40, 40).Draw(rt, "off"), tree.MaxValueBytes))
 			c := set(fmt.Sprintf("/d%d/k%d",
 				rapid.IntRange(0, 2).Draw(rt, "dir"), rapid.IntRange(0, 9).Draw(rt, "key")), strings.Repeat("v", size))
 			if rapid.Bool().Draw(rt, "ttl") {
@@ -508,7 +513,7 @@ func TestEncodedSize(t *testing.T) {
 	check(l.s)
 	for v := uint64(1); ; v <<= 1 {
 		for _, n := range []uint64{v - 1, v, v + 1} {
-			require.Len(t, binary.AppendUvarint(nil, n), uvarintBytes(n), n)
+			require.Len(t, binary.AppendUvarint(nil, n), wire.UvarintSize(n), n)
 		}
 		if v == 1<<63 {
 			break
@@ -524,7 +529,7 @@ func TestInspectSnapshot(t *testing.T) {
 	require.NoError(t, err)
 	sizes := l.s.Sizes()
 	dirs := uint64(0)
-	l.s.tree.nodes.Scan(func(_ string, n *Node) bool {
+	l.s.tree.Scan(func(_ string, n *tree.Node) bool {
 		if n.Dir {
 			dirs++
 		}
@@ -551,7 +556,7 @@ func TestInspectSnapshot(t *testing.T) {
 func TestInspectSnapshotMemory(t *testing.T) {
 	l := newLeader(t)
 	for i := range 20 {
-		l.must(set(fmt.Sprintf("/k%d", i), strings.Repeat("v", MaxValueBytes)))
+		l.must(set(fmt.Sprintf("/k%d", i), strings.Repeat("v", tree.MaxValueBytes)))
 	}
 	snapshot := snapshotBytes(t, l.s)
 	require.Greater(t, len(snapshot), 40<<20)

@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+
+	"holdfast/kernel/tree"
 )
 
 // Stager generates the commands of a restore, buffering one chunk at a time.
@@ -23,7 +25,7 @@ func NewStager(id string, propose func(Command) error) *Stager {
 }
 
 // Node stages a node. Nodes must be staged in path order, including their parent directories.
-func (s *Stager) Node(n *Node) error { return s.add(AppendNode([]byte{recordNode}, n)) }
+func (s *Stager) Node(n *tree.Node) error { return s.add(tree.AppendNode([]byte{recordNode}, n)) }
 
 func (s *Stager) add(record []byte) error {
 	if len(s.chunk) > 0 && len(s.chunk)+len(record)+binary.MaxVarintLen32 > ChunkBytes {

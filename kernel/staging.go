@@ -5,8 +5,11 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/internal/wire"
 	"holdfast/kernel/mvcc"
-	"holdfast/kernel/sorted"
+	"holdfast/kernel/tree"
 )
 
 // A restore replaces the whole store or one table. StageChunk commands load the new nodes into a staging area that is
@@ -28,12 +31,12 @@ type staging struct {
 	chunks uint64            // chunks applied so far
 	sum    [sha256.Size]byte // running checksum of the chunks; see nextSum
 	// touched is the cluster time of the last chunk.
-	touched Time
+	touched clustertime.Time
 	// secrets are append-only, because snapshots share them.
 	secrets []Secret
-	access  *Access // nil if no users and roles are staged
-	v3      V3      // without history
-	nodeLoader
+	access  *access.Access // nil if no users and roles are staged
+	v3      V3             // without history
+	nodes   tree.Loader
 }
 
 // swapped is the last restore that was completed.
@@ -48,50 +51,6 @@ func nextSum(sum [sha256.Size]byte, chunk []byte) [sha256.Size]byte {
 	h.Write(sum[:])
 	h.Write(chunk)
 	return [sha256.Size]byte(h.Sum(nil))
-}
-
-// nodeLoader builds a tree from nodes sorted by path.
-type nodeLoader struct {
-	tree      tree
-	deadlines sorted.Set[deadline]
-	path      string     // path of the last node
-	dir       string     // the last directory that is known to exist
-	modified  StoreIndex // highest Node.Modified so far
-}
-
-func newNodeLoader() nodeLoader { return nodeLoader{tree: newTree(), deadlines: newDeadlines()} }
-
-// next validates the next node without adding it. It returns a description of the problem, or "" if n is valid.
-func (l *nodeLoader) next(n *Node) (problem string) {
-	switch {
-	case n.Path <= l.path:
-		return "order of nodes"
-	case n.Created > n.Modified:
-		return "indices of a node"
-	}
-	l.path = n.Path
-	l.modified = max(l.modified, n.Modified)
-	return ""
-}
-
-// add validates and adds the next node. It returns a description of the problem, or "" if n is valid.
-func (l *nodeLoader) add(n *Node) (problem string) {
-	if problem := l.next(n); problem != "" {
-		return problem
-	}
-	// Parents sort before their children.
-	if parent := parentOf(n.Path); parent != "/" && parent != l.dir {
-		if p := l.tree.get(parent); p == nil || !p.Dir {
-			return "a node without its directory"
-		}
-		l.dir = parent
-	}
-	l.tree.nodes.Load(n.Path, n)
-	l.tree.size += n.Size()
-	if n.Deadline != 0 {
-		l.deadlines.Set(deadline{at: n.Deadline, path: n.Path})
-	}
-	return ""
 }
 
 // StageChunk adds records to the staging area of a restore. A [Stager] creates these commands. An invalid chunk
@@ -129,7 +88,7 @@ func (k *StageChunk) apply(s *State) Result {
 	case first && st != nil && st.id != id:
 		return reject(CodeRestoreRunning, st.id)
 	case first && st == nil && s.swapped.id != id:
-		st = &staging{id: id, v3: newV3(), nodeLoader: newNodeLoader()}
+		st = &staging{id: id, v3: newV3(), nodes: tree.NewLoader()}
 	case st == nil || st.id != id || k.Number != st.chunks+1:
 		return reject(CodeRestoreEnded, id)
 	}
@@ -138,7 +97,7 @@ func (k *StageChunk) apply(s *State) Result {
 		return reject(CodeInvalidField, fmt.Sprintf("chunk %d: %v", k.Number, err))
 	}
 	// The data to be replaced is not known until the commit, so check only the size of the staged data.
-	if size, quota := st.tree.size+st.v3.size()+secretsSize(st.secrets)+st.access.Size(), s.settings.QuotaBytes; quota != 0 && size > quota {
+	if quota := s.settings.QuotaBytes; quota != 0 && st.size() > quota {
 		return reject(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
 	}
 	st.chunks++
@@ -147,26 +106,31 @@ func (k *StageChunk) apply(s *State) Result {
 	return Result{}
 }
 
+// size returns how many bytes the staged data would count against the quota.
+func (st *staging) size() int64 {
+	return st.nodes.Tree.Size() + st.v3.size() + secretsSize(st.secrets) + st.access.Size()
+}
+
 func (st *staging) load(chunk []byte) error {
 	st.sum = nextSum(st.sum, chunk)
-	for r := (&reader{b: chunk}); len(r.b) > 0; {
-		rec := reader{b: r.bytes(MaxChunkBytes)}
-		if r.err != nil {
-			return r.err
+	for r := (&wire.Reader{Rest: chunk}); len(r.Rest) > 0; {
+		rec := wire.Reader{Rest: r.Bytes(MaxChunkBytes)}
+		if r.Err != nil {
+			return r.Err
 		}
-		switch kind := rec.byte(); kind {
+		switch kind := rec.Byte(); kind {
 		case recordAccess:
 			if st.access != nil {
-				rec.fail("users and roles twice")
+				rec.Fail("users and roles twice")
 			}
-			st.access = rec.accessRecord()
+			st.access = access.ReadRecord(&rec)
 		case recordSecret:
-			st.secrets = rec.nextSecret(st.secrets)
+			st.secrets = readSecret(&rec, st.secrets)
 		case recordNode:
-			n := rec.node()
-			if rec.err == nil {
-				if problem := st.add(n); problem != "" {
-					rec.fail(problem)
+			n := tree.ReadNode(&rec)
+			if rec.Err == nil {
+				if err := st.nodes.Add(n); err != nil {
+					rec.Fail(err.Error())
 				}
 			}
 		case recordV3:
@@ -174,7 +138,7 @@ func (st *staging) load(chunk []byte) error {
 		default:
 			return fmt.Errorf("record %q: %w", kind, ErrMalformed)
 		}
-		if err := rec.end(); err != nil {
+		if err := rec.End(); err != nil {
 			return err
 		}
 	}
@@ -210,12 +174,12 @@ func appendRestore(b []byte, last *swapped, st *staging) []byte {
 	if st == nil && last.id == "" {
 		return b
 	}
-	b = appendString(append(b, recordRestore), last.id)
+	b = wire.AppendString(append(b, recordRestore), last.id)
 	b = binary.AppendUvarint(b, uint64(last.Index))
 	if st == nil {
-		return appendString(b, "")
+		return wire.AppendString(b, "")
 	}
-	b = appendString(b, st.id)
+	b = wire.AppendString(b, st.id)
 	b = binary.AppendUvarint(b, st.chunks)
 	b = append(b, st.sum[:]...)
 	b = binary.AppendUvarint(b, uint64(st.touched))
@@ -224,73 +188,67 @@ func appendRestore(b []byte, last *swapped, st *staging) []byte {
 		records++
 	}
 	b = binary.AppendUvarint(b, records)
-	return binary.AppendUvarint(b, uint64(st.tree.nodes.Len()))
+	return binary.AppendUvarint(b, uint64(st.nodes.Tree.Len()))
 }
 
 // restore decodes the output of appendRestore. The staged data follows in separate records.
-func (l *loader) restore(r *reader) {
+func (l *loader) restore(r *wire.Reader) {
 	s := l.s
-	s.swapped = swapped{id: r.string(MaxNameBytes, true), Swapped: Swapped{Index: StoreIndex(r.uvarint())}}
+	s.swapped = swapped{id: r.String(MaxNameBytes, true), Swapped: Swapped{Index: tree.Index(r.Uvarint())}}
 	if (s.swapped.id == "") != (s.swapped.Index == 0) || s.swapped.Index > s.index {
-		r.fail("a restore")
+		r.Fail("a restore")
 	}
-	id := r.string(MaxNameBytes, true)
-	if r.err != nil || id == "" {
+	id := r.String(MaxNameBytes, true)
+	if r.Err != nil || id == "" {
 		return
 	}
-	s.staging = &staging{id: id, chunks: r.uvarint(), v3: newV3(), nodeLoader: newNodeLoader()}
-	r.read(s.staging.sum[:])
-	s.staging.touched = r.time(s.clock.now)
-	l.pendingRecords = r.uvarint()
-	l.pendingNodes = r.uvarint()
+	s.staging = &staging{id: id, chunks: r.Uvarint(), v3: newV3(), nodes: tree.NewLoader()}
+	r.Fill(s.staging.sum[:])
+	s.staging.touched = r.Time(s.clock.now)
+	l.pendingRecords = r.Uvarint()
+	l.pendingNodes = r.Uvarint()
 	if s.staging.chunks == 0 {
-		r.fail("a restore without chunks")
+		r.Fail("a restore without chunks")
 	}
 }
 
-func (l *loader) stagedAccess(r *reader) {
+func (l *loader) stagedAccess(r *wire.Reader) {
 	if l.pendingRecords == 0 {
-		r.fail("users and roles too many")
+		r.Fail("users and roles too many")
 		return
 	}
 	l.pendingRecords--
-	l.s.staging.access = r.accessRecord()
+	l.s.staging.access = access.ReadRecord(r)
 }
 
-func (l *loader) stagedSecret(r *reader) {
+func (l *loader) stagedSecret(r *wire.Reader) {
 	if l.pendingRecords == 0 {
-		r.fail("a staged secret too many")
+		r.Fail("a staged secret too many")
 		return
 	}
 	l.pendingRecords--
-	l.s.staging.secrets = r.nextSecret(l.s.staging.secrets)
+	l.s.staging.secrets = readSecret(r, l.s.staging.secrets)
 }
 
-func (l *loader) stagedNode(r *reader) {
-	n := r.node()
-	if r.err == nil && (l.s.staging == nil || l.pendingNodes == 0) {
-		r.fail("a staged node too many")
+func (l *loader) stagedNode(r *wire.Reader) {
+	n := tree.ReadNode(r)
+	if r.Err == nil && (l.s.staging == nil || l.pendingNodes == 0) {
+		r.Fail("a staged node too many")
 	}
-	if r.err != nil {
+	if r.Err != nil {
 		return
 	}
 	l.pendingNodes--
-	add := l.s.staging.add
-	if l.info != nil {
-		add = l.s.staging.next
-	}
-	if problem := add(n); problem != "" {
-		r.fail(problem)
-	}
+	l.addNode(r, &l.s.staging.nodes, n)
 }
 
-func (l *loader) stagedV3(r *reader) {
+func (l *loader) stagedV3(r *wire.Reader) {
 	l.v3Records++
 	switch {
 	case l.s.staging == nil:
-		r.fail("staged v3 data without a restore")
+		r.Fail("staged v3 data without a restore")
 	case l.info != nil:
-		r.b = nil // an inspection retains nothing to check the record against
+		r.Rest = nil // an inspection retains nothing to check the record against
 	default:
 		l.s.staging.v3.stage(r)
 	}

@@ -6,6 +6,10 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -27,13 +31,13 @@ func stageInto(t *testing.T, l *leader, id string) (*Stager, *Command) {
 func TestRestoreIntoAnotherCluster(t *testing.T) {
 	from := newLeader(t)
 	to := newLeader(t)
-	large := strings.Repeat("v", MaxValueBytes)
+	large := strings.Repeat("v", tree.MaxValueBytes)
 	for i := range 5 {
 		from.must(set(fmt.Sprintf("/large/%d", i), large))
 	}
-	from.advance(100 * Second)
+	from.advance(100 * clustertime.Second)
 	from.must(withTTL(set("/short", "x"), 30))
-	from.advance(10 * Second)
+	from.advance(10 * clustertime.Second)
 	from.must(set("/last", ""))
 	from.must(sealed("a", "from"))
 	from.must(sealed("b", "from"))
@@ -59,22 +63,22 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 	assert.Equal(t, from.s.View().Secrets, to.s.View().Secrets)
 	assert.Len(t, to.s.Members(), 1)
 	assert.Zero(t, to.s.View().Restoring)
-	nothing := func(*Event) bool { t.Fatal("there are no events"); return false }
+	nothing := func(*tree.Event) bool { t.Fatal("there are no events"); return false }
 	assert.Equal(t, CodeEventCleared, to.s.Replay(22, nothing).Code)
 	assert.Nil(t, to.s.Replay(23, nothing))
 
 	// The time to live goes on with the leader's next session, not with the old one.
-	assert.Empty(t, to.expire(1000*Second))
+	assert.Empty(t, to.expire(1000*clustertime.Second))
 	to.open(ClockSession{Term: 1})
-	assert.Empty(t, to.expire(1000*Second), "a session from before the restore")
+	assert.Empty(t, to.expire(1000*clustertime.Second), "a session from before the restore")
 	to.open(ClockSession{Term: 1, ArchiveRestores: to.s.ClockSession().ArchiveRestores})
-	assert.Empty(t, to.expire(19*Second))
-	assert.Len(t, to.expire(1*Second), 1)
+	assert.Empty(t, to.expire(19*clustertime.Second))
+	assert.Len(t, to.expire(1*clustertime.Second), 1)
 }
 
 // Whatever ends a restore before its swap leaves the store as it was.
 func TestRestoreRefused(t *testing.T) {
-	good := string(appendRecord(nil, Node{Path: "/a", Dir: true, Created: 1, Modified: 1}))
+	good := string(appendRecord(nil, tree.Node{Path: "/a", Dir: true, Created: 1, Modified: 1}))
 	stage := func(id string, number uint64, value string) Command {
 		return &StageChunk{RestoreID: id, Number: number, Records: value}
 	}
@@ -95,7 +99,7 @@ func TestRestoreRefused(t *testing.T) {
 		{name: "the same node again", last: stage("r", 2, good), code: CodeInvalidField, cause: "order of nodes"},
 		{
 			name:  "a node without its directory",
-			last:  stage("r", 2, string(appendRecord(nil, Node{Path: "/b/c", Created: 1, Modified: 1}))),
+			last:  stage("r", 2, string(appendRecord(nil, tree.Node{Path: "/b/c", Created: 1, Modified: 1}))),
 			code:  CodeInvalidField,
 			cause: "without its directory",
 		},
@@ -157,10 +161,10 @@ func TestRestoreTheDirectoryRoot(t *testing.T) {
 			s, _ := stageInto(t, l, "r")
 			want := []string{"/_root", "/_root/old", "/new"}
 			if table == RootTable {
-				require.NoError(t, s.Node(&Node{Path: "/new", Created: 1, Modified: 1}))
+				require.NoError(t, s.Node(&tree.Node{Path: "/new", Created: 1, Modified: 1}))
 			} else {
-				require.NoError(t, s.Node(&Node{Path: "/_root", Dir: true, Created: 1, Modified: 1}))
-				require.NoError(t, s.Node(&Node{Path: "/_root/new", Created: 1, Modified: 1}))
+				require.NoError(t, s.Node(&tree.Node{Path: "/_root", Dir: true, Created: 1, Modified: 1}))
+				require.NoError(t, s.Node(&tree.Node{Path: "/_root/new", Created: 1, Modified: 1}))
 				want = []string{"/_root", "/_root/new", "/old"}
 			}
 			require.NoError(t, s.Swap(Swap{Table: table, Overwrite: true}))
@@ -172,18 +176,18 @@ func TestRestoreTheDirectoryRoot(t *testing.T) {
 // The age of staged data is replicated: neither a new leader nor a snapshot resets it, but a chunk does.
 func TestStagingIdle(t *testing.T) {
 	l := newLeader(t)
-	l.expire(5 * Second)
+	l.expire(5 * clustertime.Second)
 	require.Zero(t, l.s.StagingIdle())
 	l.must(&StageChunk{RestoreID: "r", Number: 1})
-	l.expire(100 * Second)
+	l.expire(100 * clustertime.Second)
 	l.s = restored(t, snapshotBytes(t, l.s))
 	l.open(ClockSession{Term: 2})
-	l.expire(20 * Second)
-	require.Equal(t, 120*Second, l.s.StagingIdle())
+	l.expire(20 * clustertime.Second)
+	require.Equal(t, 120*clustertime.Second, l.s.StagingIdle())
 	l.must(&StageChunk{RestoreID: "r", Number: 2})
 	require.Zero(t, l.s.StagingIdle())
 }
 
-func appendRecord(b []byte, n Node) []byte {
-	return appendString(b, string(AppendNode([]byte{recordNode}, &n)))
+func appendRecord(b []byte, n tree.Node) []byte {
+	return wire.AppendString(b, string(tree.AppendNode([]byte{recordNode}, &n)))
 }

@@ -1,31 +1,33 @@
 package kernel
 
 import (
+	"fmt"
 	"slices"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
-	"holdfast/kernel/sorted"
+	"holdfast/kernel/tree"
 )
 
 // State is the state machine. It is not safe for concurrent use: its owner applies entries sequentially, and passes
 // views to other goroutines.
 type State struct {
-	tree         tree
-	deadlines    sorted.Set[deadline] // expiry queue of all nodes with a TTL
-	eventHistory *eventHistory
-	v3           V3
-	clock        clock
+	tree    tree.Tree
+	history tree.History
+	v3      V3
+	clock   clock
 
-	index        StoreIndex // store index of the last change
+	index        tree.Index // store index of the last change
 	appliedIndex LogIndex   // log index of the last applied entry
 	historyHash  uint64     // see HistoryHash
 
 	settings Settings
 	cluster  memberTable
 	version  string
-	secrets  []Secret // ordered by name; copied on write, because views share it
-	access   *Access  // replaced as a whole, because views share it
-	logins   loginTable
+	secrets  []Secret       // ordered by name; copied on write, because views share it
+	access   *access.Access // replaced as a whole, because views share it
+	logins   *access.LoginTable
 	level    int // see ClusterFeatureLevel
 	lineage  Lineage
 
@@ -36,26 +38,25 @@ type State struct {
 	job     *RestoreJob // replaced as a whole, because views share it
 
 	stats   Stats
-	events  []*Event     // events of the entry being applied
-	changes []mvcc.Event // its v3 events
+	events  []*tree.Event // events of the entry being applied
+	changes []mvcc.Event  // its v3 events
 }
 
 // New returns the state of a new cluster: empty, at store index 0.
 func New() *State {
 	settings := Settings{HistoryEvents: DefaultHistoryEvents}
 	return &State{
-		tree:         newTree(),
-		deadlines:    newDeadlines(),
-		eventHistory: newEventHistory(settings, 1),
-		v3:           newV3(),
-		settings:     settings,
-		access:       noAccess,
-		logins:       newLoginTable(),
+		tree:     tree.New(),
+		history:  tree.NewHistory(settings.historyLimits(), 0),
+		v3:       newV3(),
+		settings: settings,
+		access:   new(access.Access),
+		logins:   access.NewLoginTable(),
 	}
 }
 
 // Index returns the store index of the last change.
-func (s *State) Index() StoreIndex { return s.index }
+func (s *State) Index() tree.Index { return s.index }
 
 // AppliedIndex returns the log index of the last applied entry.
 func (s *State) AppliedIndex() LogIndex { return s.appliedIndex }
@@ -64,7 +65,7 @@ func (s *State) AppliedIndex() LogIndex { return s.appliedIndex }
 func (s *State) ClockSession() ClockSession { return s.clock.session }
 
 // Now returns the cluster time as of the last entry.
-func (s *State) Now() Time { return s.clock.now }
+func (s *State) Now() clustertime.Time { return s.clock.now }
 
 // HistoryHash returns a running hash of all applied entries, their log indices and their results. Members that have
 // applied the same log have the same hash at the same log index. It survives snapshots.
@@ -78,32 +79,6 @@ func (s *State) Members() []Member { return s.cluster.members }
 
 // ClusterVersion returns the etcd API version of the cluster, or "" until the cluster is initialized.
 func (s *State) ClusterVersion() string { return s.version }
-
-// NextDeadline returns the cluster time at which the next node, lease or login expires, or false if nothing has a TTL.
-func (s *State) NextDeadline() (Time, bool) {
-	d, ok := s.deadlines.Min()
-	if l, leased := s.v3.Leases.Next(); leased && (!ok || Time(l.Deadline) < d.at) {
-		d.at = Time(l.Deadline)
-		ok = true
-	}
-	if l, found := s.logins.queue.Min(); found && (!ok || l.Deadline < d.at) {
-		return l.Deadline, true
-	}
-	return d.at, ok
-}
-
-// deadline is an entry of the expiry queue. The order is by time and then by path, so that all
-// members expire nodes in the same order.
-type deadline struct {
-	at   Time
-	path string
-}
-
-func newDeadlines() sorted.Set[deadline] {
-	return sorted.NewSet(func(a, b deadline) bool {
-		return a.at < b.at || a.at == b.at && a.path < b.path
-	})
-}
 
 // MemberRemoved reports whether id is among the last MaxRemovedMembers removed members.
 func (s *State) MemberRemoved(id uint64) bool { return slices.Contains(s.cluster.removed, id) }
@@ -125,10 +100,10 @@ func (s *State) ClusterFeatureLevel() int { return s.level }
 func (s *State) Lineage() Lineage { return s.lineage }
 
 // Access returns the users and roles. The caller must not modify them.
-func (s *State) Access() *Access { return s.access }
+func (s *State) Access() *access.Access { return s.access }
 
 // Logins returns the logins that have not expired, in O(1). The result is safe for concurrent use.
-func (s *State) Logins() *Logins { return s.logins.view() }
+func (s *State) Logins() *access.Logins { return s.logins.View() }
 
 // Job returns the latest table restore job, or nil. The caller must not modify it.
 func (s *State) Job() *RestoreJob { return s.job }
@@ -138,7 +113,7 @@ func (s *State) Stats() Stats { return s.stats }
 
 // Usage returns the size of the store and its quota in O(1).
 func (s *State) Usage() Usage {
-	return Usage{Size: s.tree.size + s.v3.size() + s.otherSize, Quota: s.settings.QuotaBytes}
+	return Usage{Size: s.tree.Size() + s.v3.size() + s.otherSize, Quota: s.settings.QuotaBytes}
 }
 
 // updateOtherSize recomputes otherSize. It must be called after secrets, users, roles or tokens have changed.
@@ -149,11 +124,11 @@ func (s *State) Restoring() Restoring {
 	if s.staging == nil {
 		return Restoring{}
 	}
-	return Restoring{ID: s.staging.id, Chunks: s.staging.chunks, Nodes: s.staging.tree.nodes.Len()}
+	return Restoring{ID: s.staging.id, Chunks: s.staging.chunks, Nodes: s.staging.nodes.Tree.Len()}
 }
 
 // StagingIdle returns the cluster time since the restore in progress last staged a chunk, or 0 if there is none.
-func (s *State) StagingIdle() Time {
+func (s *State) StagingIdle() clustertime.Time {
 	if s.staging == nil {
 		return 0
 	}
@@ -163,6 +138,29 @@ func (s *State) StagingIdle() Time {
 // Replay calls f for each event with an index of at least since, oldest first, until f returns false. It fails with
 // CodeEventCleared if since is older than the history. As in etcd, the cause contains the oldest available index and
 // the requested index.
-func (s *State) Replay(since StoreIndex, f func(*Event) bool) *Error {
-	return s.eventHistory.replay(since, f)
+func (s *State) Replay(since tree.Index, f func(*tree.Event) bool) *Error {
+	events, failure := eventsSince(&s.history, since)
+	for _, e := range events {
+		if !f(e) {
+			break
+		}
+	}
+	return failure
+}
+
+func eventsSince(history *tree.History, since tree.Index) ([]*tree.Event, *Error) {
+	events, ok := history.Since(since)
+	if !ok {
+		return nil, &Error{
+			Code:  CodeEventCleared,
+			Cause: fmt.Sprintf("the requested history has been cleared [%d/%d]", history.First(), since),
+			Index: history.Last(),
+		}
+	}
+	return events, nil
+}
+
+// clearHistory discards all events, so that watches can only start after the current store index.
+func (s *State) clearHistory() {
+	s.history = tree.NewHistory(s.settings.historyLimits(), s.index)
 }

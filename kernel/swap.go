@@ -4,6 +4,9 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"strings"
+
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 )
 
 // RootTable is the table that holds the keys directly under the root. Every other table is a top-level directory, and
@@ -20,8 +23,8 @@ type Swap struct {
 	// Overwrite allows replacing an existing table. It is ignored for the whole store.
 	Overwrite bool
 	// Index and Now are the store index and the cluster time of the source.
-	Index StoreIndex
-	Now   Time
+	Index tree.Index
+	Now   clustertime.Time
 	// Origin is the lineage of the source, or zero if unknown, SavedAt is its wall time in Unix microseconds, and
 	// Revision is its v3 revision. They are not encoded: the proposer derives MinIndex and MinRevision from them.
 	Origin   Lineage
@@ -29,8 +32,8 @@ type Swap struct {
 	Revision int64
 	// MinIndex and MinRevision are lower bounds for the store index and the v3 revision after the swap: see
 	// SuccessorIndex. MinRevision is ignored for a table.
-	MinIndex    StoreIndex
-	MinRevision StoreIndex
+	MinIndex    tree.Index
+	MinRevision tree.Index
 	// HistoryEvents is the source's Settings.HistoryEvents. It is ignored for a table.
 	HistoryEvents int
 	// Chunks and Sum are the number of chunks and their checksum. A Stager computes them.
@@ -56,7 +59,7 @@ func (r *CommitRestore) fields(c *codec) {
 	number(c, &r.AccessRevision)
 	c.text("restore ID", &r.RestoreID, MaxNameBytes)
 	c.flags(&w.Overwrite)
-	c.text("table", &w.Table, MaxPathBytes)
+	c.text("table", &w.Table, tree.MaxPathBytes)
 	number(c, &w.Index)
 	number(c, &w.MinIndex)
 	number(c, &w.MinRevision)
@@ -69,7 +72,7 @@ func (r *CommitRestore) fields(c *codec) {
 // problem returns why the staged data cannot be committed as w specifies, or "".
 func (w *Swap) problem(st *staging) string {
 	switch {
-	case w.Now < 0 || w.Now > maxTime:
+	case w.Now < 0 || w.Now > clustertime.Max:
 		return "cluster time out of range"
 	case w.Table == "" && (w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents):
 		return "event history capacity out of range"
@@ -77,7 +80,7 @@ func (w *Swap) problem(st *staging) string {
 		return "invalid table name"
 	case w.Chunks != st.chunks || w.Sum != st.sum:
 		return "the staged chunks do not match their checksum"
-	case w.Table == "" && st.modified > w.Index:
+	case w.Table == "" && st.nodes.Modified > w.Index:
 		return "a node is newer than the store"
 	case st.v3.Keys.Revision() > maxRevision:
 		return "v3 revision out of range"
@@ -86,7 +89,7 @@ func (w *Swap) problem(st *staging) string {
 }
 
 func validTable(name string) bool {
-	return name == RootDirTable || !strings.Contains(name, "/") && ValidPath("/"+name)
+	return name == RootDirTable || !strings.Contains(name, "/") && tree.ValidPath("/"+name)
 }
 
 // tableDir returns the directory of a table other than RootTable.
@@ -111,15 +114,15 @@ func (r *CommitRestore) apply(s *State) Result {
 	} else if failure := st.replaceTable(s, w); failure != nil {
 		return Result{Err: failure}
 	} else {
-		highest = st.modified
+		highest = st.nodes.Modified
 	}
 	s.index = max(s.index, highest, w.MinIndex) + 1
 	s.swapped = swapped{
 		id:      st.id,
 		Swapped: Swapped{Index: s.index, From: w.Index, Table: w.Table, Overwrite: w.Overwrite, FromTime: w.Now},
 	}
-	result := s.emit(s.event(ActionInternal, s.index, nil, nil))
-	s.eventHistory = newEventHistory(s.settings, s.index+1)
+	result := s.emit(s.event(tree.ActionInternal, s.index, nil, nil))
+	s.clearHistory()
 	return result
 }
 
@@ -130,21 +133,20 @@ func (st *staging) replaceStore(s *State, w *Swap) {
 	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
 	s.v3 = st.v3
 	s.v3.Keys.ResetHistory(max(revision, int64(min(w.MinRevision, maxRevision))))
-	s.tree = st.tree
-	s.deadlines = st.deadlines
+	s.tree = st.nodes.Tree
 	s.secrets = st.secrets
 	if st.access != nil {
-		s.access = s.access.succeededBy(*st.access)
+		s.access = s.access.Successor(*st.access)
 	}
 	s.updateOtherSize()
 	s.settings.HistoryEvents = w.HistoryEvents // the quota is not restored, because it depends on this cluster's memory
-	s.logins.shift(w.Now - s.clock.now)
+	s.logins.Shift(w.Now - s.clock.now)
 	s.clock.restart(w.Now)
 }
 
 // replaceTable replaces one table. TTLs resume as if no time had passed since the backup.
 func (st *staging) replaceTable(s *State, w *Swap) *Error {
-	old := s.tree.tableNodes(w.Table)
+	old := tableNodes(&s.tree, w.Table)
 	problem := ""
 	if len(old) > 0 && !w.Overwrite {
 		return s.newError(CodeNodeExist, w.Table)
@@ -153,11 +155,11 @@ func (st *staging) replaceTable(s *State, w *Swap) *Error {
 	for _, n := range old {
 		replaced[n.Path] = true
 	}
-	st.tree.nodes.Scan(func(path string, n *Node) bool {
+	st.nodes.Tree.Scan(func(path string, n *tree.Node) bool {
 		switch {
 		case !inTable(n, w.Table):
 			problem = path + " is not in table " + w.Table
-		case s.tree.get(path) != nil && !replaced[path]:
+		case s.tree.Get(path) != nil && !replaced[path]:
 			problem = path + " belongs to another table" // a key and a directory have the same name
 		}
 		return problem == ""
@@ -165,37 +167,36 @@ func (st *staging) replaceTable(s *State, w *Swap) *Error {
 	if problem != "" {
 		return s.newError(CodeNodeExist, problem)
 	}
-	if failure := s.checkGrowth(st.tree.size - nodesSize(old)); failure != nil {
+	if failure := s.checkGrowth(st.nodes.Tree.Size() - nodesSize(old)); failure != nil {
 		return failure
 	}
 	for _, n := range old {
-		s.drop(n)
+		s.tree.Delete(n.Path)
 	}
-	st.tree.nodes.Scan(func(_ string, n *Node) bool {
+	st.nodes.Tree.Scan(func(_ string, n *tree.Node) bool {
 		if n.Deadline != 0 {
 			shifted := *n
-			shifted.Deadline = max(min(s.clock.now+max(n.Deadline-w.Now, 0), maxDeadline), 1)
+			shifted.Deadline = max(min(s.clock.now+max(n.Deadline-w.Now, 0), clustertime.MaxDeadline), 1)
 			n = &shifted
 		}
-		s.put(n, nil)
+		s.tree.Put(n)
 		return true
 	})
 	return nil
 }
 
-func inTable(n *Node, table string) bool {
+func inTable(n *tree.Node, table string) bool {
 	if table == RootTable {
-		return !n.Dir && parentOf(n.Path) == "/"
+		return !n.Dir && tree.Parent(n.Path) == "/"
 	}
 	dir := tableDir(table)
-	return Below(n.Path, dir) || n.Dir && n.Path == dir
+	return tree.Below(n.Path, dir) || n.Dir && n.Path == dir
 }
 
 // tableNodes returns the nodes of a table, or nil if it does not exist.
-func (t *tree) tableNodes(table string) (list []*Node) {
+func tableNodes(t *tree.Tree, table string) (list []*tree.Node) {
 	if table == RootTable {
-		v := View{tree: *t}
-		v.Children("/", func(n *Node) bool {
+		t.Children("/", "", func(n *tree.Node) bool {
 			if !n.Dir {
 				list = append(list, n)
 			}
@@ -203,9 +204,9 @@ func (t *tree) tableNodes(table string) (list []*Node) {
 		})
 		return list
 	}
-	dir := t.get(tableDir(table))
+	dir := t.Get(tableDir(table))
 	if dir == nil || !dir.Dir {
 		return nil
 	}
-	return append(t.below(dir.Path), dir)
+	return append(t.ListDescendants(dir.Path), dir)
 }

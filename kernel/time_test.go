@@ -5,6 +5,9 @@ import (
 	"math"
 	"testing"
 
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -18,7 +21,7 @@ func TestClusterTime(t *testing.T) {
 		_, err := s.Apply(index, entry)
 		require.NoError(t, err)
 	}
-	tick := func(session ClockSession, elapsed Time) { apply(AppendBatch(nil, session, elapsed, nil)) }
+	tick := func(session ClockSession, elapsed clustertime.Time) { apply(AppendBatch(nil, session, elapsed, nil)) }
 	first := ClockSession{Term: 2}
 	second := ClockSession{Term: 5}
 	third := ClockSession{Term: 5, ArchiveRestores: 1}
@@ -37,7 +40,7 @@ func TestClusterTime(t *testing.T) {
 	assert.EqualValues(t, 10, s.Now(), "a negative span counts as none")
 	apply(AppendOpening(nil, second, 500))
 	assert.EqualValues(t, 10, s.Now(), "opening keeps the time, whatever the wall clock says")
-	assert.Equal(t, Clock{Now: 10, WallOffset: 490}, s.View().Clock)
+	assert.Equal(t, clustertime.Clock{Now: 10, WallOffset: 490}, s.View().Clock)
 	tick(first, 99)
 	assert.EqualValues(t, 10, s.Now(), "a deposed leader's clock moves nothing")
 	tick(second, 7)
@@ -57,24 +60,24 @@ func TestClusterTime(t *testing.T) {
 // that a snapshot of it cannot be restored.
 func TestTimeIsBounded(t *testing.T) {
 	l := newLeader(t)
-	l.advance(maxTime / 2)
-	l.must(withTTL(set("/a", ""), MaxTTLSeconds))
-	assert.Equal(t, maxTime/2, l.s.Now())
+	l.advance(clustertime.Max / 2)
+	l.must(withTTL(set("/a", ""), clustertime.MaxTTLSeconds))
+	assert.Equal(t, clustertime.Max/2, l.s.Now())
 	l.open(ClockSession{Term: 2})
-	l.advance(maxTime)
+	l.advance(clustertime.Max)
 	l.must(set("/c", ""))
-	assert.Equal(t, maxTime, l.s.Now())
+	assert.Equal(t, clustertime.Max, l.s.Now())
 	l.open(ClockSession{Term: 3})
-	l.advance(maxTime)
-	l.must(withTTL(set("/b", ""), MaxTTLSeconds))
-	assert.Equal(t, maxTime, l.s.Now())
+	l.advance(clustertime.Max)
+	l.must(withTTL(set("/b", ""), clustertime.MaxTTLSeconds))
+	assert.Equal(t, clustertime.Max, l.s.Now())
 	n, _ := l.s.View().Get("/b")
-	assert.Equal(t, maxDeadline, n.Deadline)
-	assert.EqualValues(t, MaxTTLSeconds, l.s.View().Clock.TTLSeconds(n.Deadline))
+	assert.Equal(t, clustertime.MaxDeadline, n.Deadline)
+	assert.EqualValues(t, clustertime.MaxTTLSeconds, l.s.View().Clock.TTLSeconds(n.Deadline))
 	snapshot := snapshotBytes(t, l.s)
 	assert.Equal(t, snapshot, snapshotBytes(t, restored(t, snapshot)))
 
-	_, err := New().Apply(1, AppendBatch(nil, ClockSession{Term: 1}, maxTime+1, nil))
+	_, err := New().Apply(1, AppendBatch(nil, ClockSession{Term: 1}, clustertime.Max+1, nil))
 	assert.ErrorIs(t, err, ErrMalformed)
 	_, err = New().Apply(1, AppendBatch(nil, ClockSession{Term: 1}, math.MaxInt64, nil))
 	assert.ErrorIs(t, err, ErrMalformed)
@@ -82,12 +85,12 @@ func TestTimeIsBounded(t *testing.T) {
 
 func TestTTLSecondsRoundsUp(t *testing.T) {
 	for _, test := range []struct {
-		deadline Time
+		deadline clustertime.Time
 		want     int64
-	}{{100, 0}, {101, 1}, {100 + Second, 1}, {101 + Second, 2}, {100 + 5*Second, 5}, {99, 0}, {100 - 2*Second, -2}} {
-		assert.Equal(t, test.want, Clock{Now: 100}.TTLSeconds(test.deadline), "deadline %d", test.deadline)
+	}{{100, 0}, {101, 1}, {100 + clustertime.Second, 1}, {101 + clustertime.Second, 2}, {100 + 5*clustertime.Second, 5}, {99, 0}, {100 - 2*clustertime.Second, -2}} {
+		assert.Equal(t, test.want, clustertime.Clock{Now: 100}.TTLSeconds(test.deadline), "deadline %d", test.deadline)
 	}
-	assert.EqualValues(t, 1500, Clock{Now: 100, WallOffset: 1000}.UnixNano(500))
+	assert.EqualValues(t, 1500, clustertime.Clock{Now: 100, WallOffset: 1000}.UnixNano(500))
 }
 
 // TestExpiry: nodes expire in the order of their deadlines and then of their paths. Each has
@@ -104,13 +107,13 @@ func TestExpiry(t *testing.T) {
 	assert.EqualValues(t, 1, next)
 
 	assert.Empty(t, l.expire(0), "a deadline of 0 would mean none: due at the next nanosecond")
-	events := l.expire(2 * Second)
+	events := l.expire(2 * clustertime.Second)
 	gone := []string{}
 	for i, e := range events {
-		assert.Equal(t, ActionExpire, e.Action)
-		assert.Equal(t, StoreIndex(6+i), e.Index)
-		assert.Equal(t, Node{Path: e.Prev.Path, Created: e.Prev.Created, Modified: e.Index}, *e.Node)
-		assert.Equal(t, 2*Second, e.Clock.Now)
+		assert.Equal(t, tree.ActionExpire, e.Action)
+		assert.Equal(t, tree.Index(6+i), e.Index)
+		assert.Equal(t, tree.Node{Path: e.Prev.Path, Created: e.Prev.Created, Modified: e.Index}, *e.Node)
+		assert.Equal(t, 2*clustertime.Second, e.Clock.Now)
 		gone = append(gone, e.Node.Path)
 	}
 	assert.Equal(t, []string{"/now", "/soon", "/dir/a", "/dir/b"}, gone)
@@ -118,8 +121,8 @@ func TestExpiry(t *testing.T) {
 	assert.Equal(t, []string{"/dir", "/late"}, paths(l.s.View()))
 	next, ok = l.s.NextDeadline()
 	assert.True(t, ok)
-	assert.Equal(t, 3*Second, next)
-	assert.Empty(t, l.expire(Second-1), "not a nanosecond early")
+	assert.Equal(t, 3*clustertime.Second, next)
+	assert.Empty(t, l.expire(clustertime.Second-1), "not a nanosecond early")
 	assert.Len(t, l.expire(1), 1)
 	_, ok = l.s.NextDeadline()
 	assert.False(t, ok)
@@ -135,13 +138,13 @@ func TestDirectoryExpiry(t *testing.T) {
 	l.must(withTTL(set("/d/same", ""), 5))
 	l.must(withTTL(set("/d/e/later", ""), 50))
 	l.must(withTTL(set("/d/sooner", ""), 2))
-	assert.Len(t, l.expire(2*Second), 1)
-	events := l.expire(3 * Second)
+	assert.Len(t, l.expire(2*clustertime.Second), 1)
+	events := l.expire(3 * clustertime.Second)
 	require.Len(t, events, 1)
-	assert.Equal(t, &Node{Path: "/d", Dir: true, Created: 1, Modified: 7}, events[0].Node)
-	assert.Equal(t, &Node{Path: "/d", Dir: true, Created: 1, Modified: 1, Deadline: 5 * Second}, events[0].Prev)
+	assert.Equal(t, &tree.Node{Path: "/d", Dir: true, Created: 1, Modified: 7}, events[0].Node)
+	assert.Equal(t, &tree.Node{Path: "/d", Dir: true, Created: 1, Modified: 1, Deadline: 5 * clustertime.Second}, events[0].Prev)
 	assert.Empty(t, paths(l.s.View()))
-	assert.Empty(t, l.expire(100*Second))
+	assert.Empty(t, l.expire(100*clustertime.Second))
 	checkState(t, l.s)
 }
 
@@ -153,17 +156,17 @@ func TestRefreshAgainstExpiry(t *testing.T) {
 
 	l := newLeader(t)
 	l.must(withTTL(set("/k", "v"), 1))
-	l.advance(Second)
+	l.advance(clustertime.Second)
 	out := l.batch(expire, refresh)
 	assert.Equal(t, &Error{Code: CodeKeyNotFound, Cause: "/k", Index: 2}, out.Results[1].Err)
 
 	l = newLeader(t)
 	l.must(withTTL(set("/k", "v"), 1))
-	l.advance(Second)
+	l.advance(clustertime.Second)
 	out = l.batch(refresh, expire)
 	assert.Nil(t, out.Results[0].Err)
 	n, _ := l.s.View().Get("/k")
-	assert.Equal(t, 11*Second, n.Deadline, "counted from the time at which the refresh applied")
+	assert.Equal(t, 11*clustertime.Second, n.Deadline, "counted from the time at which the refresh applied")
 }
 
 // TestOverdueKeyIsReadable: a key whose deadline has passed can be read and written until the
@@ -171,7 +174,7 @@ func TestRefreshAgainstExpiry(t *testing.T) {
 func TestOverdueKeyIsReadable(t *testing.T) {
 	l := newLeader(t)
 	l.must(withTTL(set("/k", "v"), 1))
-	l.advance(5 * Second)
+	l.advance(5 * clustertime.Second)
 	l.must(set("/other", ""))
 	n, failure := l.s.View().Get("/k")
 	require.Nil(t, failure)
@@ -188,7 +191,7 @@ func TestExpiryIsBounded(t *testing.T) {
 		list[i] = withTTL(set(fmt.Sprintf("/d%d/k%d", i%7, i), ""), 1)
 	}
 	l.batch(list...)
-	l.advance(Second)
+	l.advance(clustertime.Second)
 	out := l.batch(&Expire{}, set("/between", ""), &Expire{})
 	assert.Len(t, out.Events, 2*MaxExpirePerCommand+1)
 	assert.Equal(t, "/between", out.Events[MaxExpirePerCommand].Node.Path)

@@ -48,11 +48,11 @@ func (s *v3Env) HasSpace(bytes int64) bool { return (*State)(s).Usage().Check(by
 // applyV3 runs a command if its authorization is current.
 func (s *State) applyV3(c V3Command, run func(r *V3Result) error) Result {
 	h := c.Header()
-	if failure := s.access.checkRevision(h.AccessRevision); failure != nil {
+	if failure := s.checkAccessRevision(h.AccessRevision); failure != nil {
 		return Result{Err: failure}
 	}
 	r := &V3Result{RequestID: h.RequestID, Err: ErrLeaseDenied}
-	if s.access.mayUseLeases(c, s.v3.Keys) {
+	if s.mayUseLeases(c) {
 		r.Err = run(r)
 	}
 	r.Revision = s.v3.Keys.Revision()
@@ -72,16 +72,4 @@ func (s *State) revokeLease(id int64) bool {
 	}
 	s.emitV3(s.v3.Keys.DeleteLeased(id))
 	return true
-}
-
-// expireLeases revokes leases whose deadline has passed. It runs after all commands of an entry, so that renewals
-// delayed by a stall take effect first.
-func (s *State) expireLeases() {
-	for range MaxExpirePerCommand {
-		next, ok := s.v3.Leases.Next()
-		if !ok || Time(next.Deadline) > s.clock.now {
-			return
-		}
-		s.revokeLease(next.ID)
-	}
 }

@@ -6,11 +6,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func put(key, value string, lease int64) *V3Write {
@@ -66,15 +67,15 @@ func TestLeaseExpiry(t *testing.T) {
 	l := newLeader(t)
 	l.v3(&GrantLease{ID: 1, TTL: 10}, put("a", "", 1), put("b", "", 1), put("c", "", 1), put("c", "detached", 0))
 
-	l.advance(20 * Second) // a stall
+	l.advance(20 * clustertime.Second) // a stall
 	renewed := l.batch(&Expire{}, &RenewLeases{IDs: []int64{1, 2}})
 	assert.Equal(t, []int64{10, 0}, renewed.Results[1].V3.TTLs, "a renewal that waited takes effect before the expiry")
 
-	l.advance(4 * Second)
+	l.advance(4 * clustertime.Second)
 	l.batch(&Expire{})
 	l.s = restored(t, snapshotBytes(t, l.s))
 	l.open(ClockSession{Term: 2})
-	l.advance(6*Second - 1)
+	l.advance(6*clustertime.Second - 1)
 	assert.Empty(t, l.batch(&Expire{}).Changes)
 	deadline, _ := l.s.NextDeadline()
 	assert.Equal(t, l.s.Now()+1, deadline, "a new leader does not renew the lease")
@@ -94,7 +95,7 @@ func TestLeasesExpireInBoundedSteps(t *testing.T) {
 	for id := range int64(MaxExpirePerCommand + 1) {
 		l.v3(&GrantLease{ID: id + 1})
 	}
-	l.expire(lease.MinTTL * Second)
+	l.expire(lease.MinTTL * clustertime.Second)
 	assert.Equal(t, 1, l.s.V3().Leases.Len())
 }
 
@@ -120,7 +121,7 @@ func TestV3SharesTheQuota(t *testing.T) {
 
 func TestV3IsDeniedWithAuthentication(t *testing.T) {
 	l := newLeader(t)
-	l.must(someAccess().Replace())
+	l.must(NewReplaceAccess(someAccess()))
 	for _, c := range someV3Commands() {
 		r := l.do(c)
 		assert.Equal(t, CodeAccessChanged, r.Err.Code, "%T", c)
@@ -165,7 +166,7 @@ func TestV3RevisionNeverGoesBackward(t *testing.T) {
 	})
 
 	to.open(ClockSession{Term: 1, ArchiveRestores: 1})
-	to.advance(10 * Second)
+	to.advance(10 * clustertime.Second)
 	assert.Len(t, to.batch(&Expire{}).Changes, 1, "the restored lease expires")
 }
 

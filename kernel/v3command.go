@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"holdfast/kernel/access"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 )
@@ -35,7 +36,7 @@ func (h *V3Header) fields(c *codec) {
 	number(c, &h.AccessRevision)
 	if h.AccessRevision != 0 { // at revision 0, the command fails anyway if authentication is on
 		c.flags(&h.Restricted)
-		list(c, &h.Roles, MaxAccessBytes, func(name *string) { c.text("role", name, MaxNameBytes) })
+		list(c, &h.Roles, access.MaxBytes, func(name *string) { c.text("role", name, MaxNameBytes) })
 	}
 }
 
@@ -61,7 +62,7 @@ func (w *V3Write) fields(c *codec) {
 	if c.decoding {
 		c.op(&w.Op, 0)
 	}
-	if c.err != nil {
+	if c.Err != nil {
 		return
 	}
 	if err := mvcc.Validate(w.Op); err != nil {
@@ -90,7 +91,7 @@ const (
 // op encodes or decodes an operation that is nested in depth transactions.
 func (c *codec) op(op *mvcc.Op, depth int) {
 	if c.decoding {
-		*op = newOp(c.byte())
+		*op = newOp(c.Byte())
 	}
 	kind := func(k byte) {
 		if !c.decoding {
@@ -123,7 +124,7 @@ func (c *codec) op(op *mvcc.Op, depth int) {
 		list(c, &op.Then, mvcc.MaxTxnOps, inner)
 		list(c, &op.Else, mvcc.MaxTxnOps, inner)
 	default:
-		c.fail("unknown v3 operation")
+		c.Fail("unknown v3 operation")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"holdfast/kernel/internal/wire"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 )
@@ -41,14 +42,14 @@ func (v V3) records(kind byte) iter.Seq[[]byte] {
 			}
 		}
 		for kv := range v.Keys.All() {
-			b = appendVersion(appendString(append(b[:0], kind, v3Key), kv.Key), kv)
+			b = appendVersion(wire.AppendString(append(b[:0], kind, v3Key), kv.Key), kv)
 			if !yield(b) {
 				return
 			}
 		}
 		events, _ := history.Since(history.Compacted) // never discarded
 		for _, e := range slices.Backward(events) {
-			b = appendNumbers(appendString(append(b[:0], kind, v3Change), e.KV.Key), e.KV.Mod)
+			b = appendNumbers(wire.AppendString(append(b[:0], kind, v3Change), e.KV.Key), e.KV.Mod)
 			if e.Prev != nil {
 				b = appendVersion(b, e.Prev)
 			}
@@ -68,19 +69,17 @@ func appendNumbers(b []byte, list ...int64) []byte {
 
 // appendVersion appends all fields of kv except its key.
 func appendVersion(b []byte, kv *mvcc.KeyValue) []byte {
-	return appendNumbers(appendString(b, kv.Value), kv.Create, kv.Mod, kv.Version, kv.Lease)
+	return appendNumbers(wire.AppendString(b, kv.Value), kv.Create, kv.Mod, kv.Version, kv.Lease)
 }
 
-func (r *reader) int64() int64 { return int64(r.uvarint()) }
-
-func (r *reader) version(key string) *mvcc.KeyValue {
+func readVersion(r *wire.Reader, key string) *mvcc.KeyValue {
 	return &mvcc.KeyValue{
 		Key:     key,
-		Value:   r.string(mvcc.MaxRequestBytes-len(key), true),
-		Create:  r.int64(),
-		Mod:     r.int64(),
-		Version: r.int64(),
-		Lease:   r.int64(),
+		Value:   r.String(mvcc.MaxRequestBytes-len(key), true),
+		Create:  r.Int64(),
+		Mod:     r.Int64(),
+		Version: r.Int64(),
+		Lease:   r.Int64(),
 	}
 }
 
@@ -95,43 +94,43 @@ func newV3Loader() v3Loader { return v3Loader{V3: newV3()} }
 
 // load reads a record after its first byte. If keep is false, it checks only the record's syntax and position, and
 // retains no leases or keys.
-func (l *v3Loader) load(r *reader, keep bool) {
-	kind := r.byte()
+func (l *v3Loader) load(r *wire.Reader, keep bool) {
+	kind := r.Byte()
 	if kind < l.last || (kind == v3Revisions) != (l.last == 0) {
-		r.fail("order of v3 records")
+		r.Fail("order of v3 records")
 		return
 	}
 	l.last = kind
 	var add func() error
 	switch kind {
 	case v3Revisions:
-		revision := r.int64()
-		compacted := r.int64()
+		revision := r.Int64()
+		compacted := r.Int64()
 		if revision < 1 || revision > 2*maxRevision || compacted < 0 || compacted > revision {
-			r.fail("v3 revisions")
+			r.Fail("v3 revisions")
 		}
 		l.Keys = mvcc.NewAt(revision, compacted)
 		return
 	case v3Lease:
-		saved := lease.Lease{ID: r.int64(), TTL: r.int64(), Deadline: r.int64()}
+		saved := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64()}
 		add = func() error { return l.Leases.Load(saved) }
 	case v3Key:
-		kv := r.version(r.string(mvcc.MaxRequestBytes, true))
+		kv := readVersion(r, r.String(mvcc.MaxRequestBytes, true))
 		add = func() error { return l.addKey(kv) }
 	case v3Change:
-		key := r.string(mvcc.MaxRequestBytes, true)
-		revision := r.int64()
+		key := r.String(mvcc.MaxRequestBytes, true)
+		revision := r.Int64()
 		prev := (*mvcc.KeyValue)(nil)
-		if len(r.b) > 0 {
-			prev = r.version(key)
+		if len(r.Rest) > 0 {
+			prev = readVersion(r, key)
 		}
 		add = func() error { return l.addChange(key, revision, prev) }
 	default:
-		r.fail("unknown v3 record")
+		r.Fail("unknown v3 record")
 	}
-	if r.err == nil && keep {
+	if r.Err == nil && keep {
 		if err := add(); err != nil {
-			r.fail(err.Error())
+			r.Fail(err.Error())
 		}
 	}
 }
@@ -163,15 +162,15 @@ func isV3Change(record []byte) bool { return len(record) > 1 && record[1] == v3C
 
 // stage loads a record of a restore. Its position is derived from the staged data alone, because a member that has
 // loaded that data from a snapshot must accept the same records.
-func (v *V3) stage(r *reader) {
+func (v *V3) stage(r *wire.Reader) {
 	l := v3Loader{V3: *v}
 	switch {
-	case len(r.b) > 0 && r.b[0] == v3Change:
-		r.fail("v3 history in a restore")
+	case len(r.Rest) > 0 && r.Rest[0] == v3Change:
+		r.Fail("v3 history in a restore")
 		return
 	case v.Keys.Len() > 0:
 		l.last = v3Key
-	case len(r.b) > 0 && r.b[0] != v3Revisions || v.Leases.Len() > 0:
+	case len(r.Rest) > 0 && r.Rest[0] != v3Revisions || v.Leases.Len() > 0:
 		l.last = v3Revisions
 	}
 	l.load(r, true)

@@ -2,21 +2,26 @@ package kernel
 
 import (
 	"slices"
-	"strings"
+
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 )
 
 // View is an immutable copy of a state, safe for concurrent use. Its slices and pointers are shared, and must not be
 // modified.
 type View struct {
-	tree tree
+	tree tree.Tree
+	// History holds the recent v2 events, up to Index.
+	History tree.History
 	// V3 is the v3 key space.
 	V3 V3
 	// Index, AppliedIndex and ClockSession are the state's values when the view was created.
-	Index        StoreIndex
+	Index        tree.Index
 	AppliedIndex LogIndex
 	ClockSession ClockSession
 	// Clock converts deadlines from cluster time to TTLs and wall-clock times.
-	Clock Clock
+	Clock clustertime.Clock
 	// Members is sorted by ID.
 	Members []Member
 	// ClusterVersion is the API version that all members support.
@@ -32,7 +37,7 @@ type View struct {
 	// Secrets is sorted by name.
 	Secrets []Secret
 	// Access holds the users, roles and tokens. It is never nil.
-	Access *Access
+	Access *access.Access
 	// Labels is sorted by member and name.
 	Labels []Label
 	Usage  Usage
@@ -44,7 +49,8 @@ type View struct {
 // state writes to them.
 func (s *State) View() *View {
 	return &View{
-		tree:           s.tree.copy(),
+		tree:           s.tree.View(),
+		History:        s.history.Copy(),
 		Index:          s.index,
 		AppliedIndex:   s.appliedIndex,
 		ClockSession:   s.clock.session,
@@ -67,23 +73,29 @@ func (s *State) View() *View {
 
 // Get returns the node at a canonical path. The root is a directory without indices. It fails with CodeKeyNotFound if a
 // component is missing, and with CodeNotDir if an ancestor is a key. The cause is that component's path.
-func (v *View) Get(path string) (*Node, *Error) {
+func (v *View) Get(path string) (*tree.Node, *Error) {
 	if path == "/" {
-		return &Node{Path: "/", Dir: true}, nil
+		return &tree.Node{Path: "/", Dir: true}, nil
 	}
-	return v.tree.resolve(path, v.Index)
+	return resolve(&v.tree, path, v.Index)
+}
+
+// EventsSince returns the v2 events with an index of at least since, oldest first, in O(1). It fails like
+// [State.Replay].
+func (v *View) EventsSince(since tree.Index) ([]*tree.Event, *Error) {
+	return eventsSince(&v.History, since)
 }
 
 // MemberRemoved is like [State.MemberRemoved].
 func (v *View) MemberRemoved(id uint64) bool { return slices.Contains(v.removed, id) }
 
 // Len returns the number of nodes, without the root.
-func (v *View) Len() int { return v.tree.nodes.Len() }
+func (v *View) Len() int { return v.tree.Len() }
 
 // Keys returns the number of v2 and v3 keys, excluding directories. It takes O(n).
 func (v *View) Keys() int {
 	n := v.V3.Keys.Len()
-	v.tree.nodes.Scan(func(_ string, node *Node) bool {
+	v.tree.Scan(func(_ string, node *tree.Node) bool {
 		if !node.Dir {
 			n++
 		}
@@ -95,31 +107,10 @@ func (v *View) Keys() int {
 // Children calls f for each direct child of the directory dir, in name order, until f returns
 // false. It includes hidden nodes. The cost is one step in the tree per child, and one more per
 // child directory that is not empty.
-func (v *View) Children(dir string, f func(*Node) bool) { v.ChildrenFrom(dir, "", f) }
+func (v *View) Children(dir string, f func(*tree.Node) bool) { v.ChildrenFrom(dir, "", f) }
 
 // ChildrenFrom is like Children, but skips the children whose paths are less than from.
-func (v *View) ChildrenFrom(dir, from string, f func(*Node) bool) {
-	prefix := dir + "/"
-	if dir == "/" {
-		prefix = "/"
-	}
-	it := v.tree.nodes.Cursor()
-	for ok := it.Seek(max(prefix, from)); ok; {
-		key := it.Key()
-		if !strings.HasPrefix(key, prefix) {
-			return
-		}
-		if i := strings.IndexByte(key[len(prefix):], '/'); i >= 0 {
-			// This is a descendant of a child: skip that child's range.
-			ok = it.Seek(key[:len(prefix)+i] + "0")
-			continue
-		}
-		if key != prefix && !f(it.Value()) {
-			return
-		}
-		ok = it.Next()
-	}
-}
+func (v *View) ChildrenFrom(dir, from string, f func(*tree.Node) bool) { v.tree.Children(dir, from, f) }
 
 // Descendants calls f for each node below the directory dir, in path order, until f returns false.
-func (v *View) Descendants(dir string, f func(*Node) bool) { v.tree.ascendBelow(dir, f) }
+func (v *View) Descendants(dir string, f func(*tree.Node) bool) { v.tree.Descendants(dir, f) }

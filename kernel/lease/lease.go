@@ -4,6 +4,7 @@ import (
 	"errors"
 	"iter"
 
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/sorted"
 )
 
@@ -40,23 +41,18 @@ func (l Lease) Remaining(now int64) int64 { return max(l.Deadline-now, 0) / seco
 
 // Table is a set of leases. It is not safe for concurrent use, except for the result of [Table.View].
 type Table struct {
-	byID  sorted.Map[int64, Lease]
-	queue sorted.Set[Lease] // by deadline and ID
-	view  *Table            // an immutable copy, or nil if the table has changed since the last one
+	byID      sorted.Map[int64, Lease]
+	deadlines clustertime.Queue[int64]
+	view      *Table // an immutable copy, or nil if the table has changed since the last one
 }
 
 // New returns an empty table.
 func New() *Table {
-	return &Table{
-		byID: sorted.NewMap[int64, Lease](),
-		queue: sorted.NewSet(func(a, b Lease) bool {
-			return a.Deadline < b.Deadline || a.Deadline == b.Deadline && a.ID < b.ID
-		}),
-	}
+	return &Table{byID: sorted.NewMap[int64, Lease](), deadlines: clustertime.NewQueue[int64]()}
 }
 
 // Copy returns an independent copy in O(1). It must not be called on a view.
-func (t *Table) Copy() *Table { return &Table{byID: t.byID.Copy(), queue: t.queue.Copy()} }
+func (t *Table) Copy() *Table { return &Table{byID: t.byID.Copy(), deadlines: t.deadlines.Copy()} }
 
 // View returns a read-only copy in O(1), which is safe for concurrent use while the table changes. It must not be
 // called on a view.
@@ -78,8 +74,8 @@ func (t *Table) All() iter.Seq[Lease] {
 	return func(yield func(Lease) bool) { t.byID.Scan(func(_ int64, l Lease) bool { return yield(l) }) }
 }
 
-// Next returns the lease with the earliest deadline, or false if there are no leases.
-func (t *Table) Next() (Lease, bool) { return t.queue.Min() }
+// Deadlines returns the IDs of the leases in the order in which they expire. The caller must not modify the queue.
+func (t *Table) Deadlines() clustertime.Queue[int64] { return t.deadlines }
 
 // Grant creates a lease with a nonzero ID. A TTL below MinTTL is raised to MinTTL.
 func (t *Table) Grant(id, ttl, now int64) (Lease, error) {
@@ -98,7 +94,7 @@ func (t *Table) Renew(id, now int64) Lease {
 	if !ok {
 		return Lease{}
 	}
-	t.queue.Delete(l)
+	t.deadlines.Remove(id, clustertime.Time(l.Deadline))
 	return t.start(l, now)
 }
 
@@ -111,7 +107,7 @@ func (t *Table) start(l Lease, now int64) Lease {
 func (t *Table) set(l Lease) {
 	t.view = nil
 	t.byID.Set(l.ID, l)
-	t.queue.Set(l)
+	t.deadlines.Add(l.ID, clustertime.Time(l.Deadline))
 }
 
 // Revoke removes a lease, and reports whether it existed.
@@ -119,7 +115,7 @@ func (t *Table) Revoke(id int64) bool {
 	l, ok := t.byID.Delete(id)
 	if ok {
 		t.view = nil
-		t.queue.Delete(l)
+		t.deadlines.Remove(id, clustertime.Time(l.Deadline))
 	}
 	return ok
 }

@@ -14,11 +14,12 @@ func TestTableMatchesModel(t *testing.T) {
 	check := func(t *rapid.T, table *Table, model map[int64]Lease) {
 		byID := slices.SortedFunc(maps.Values(model), func(a, b Lease) int { return cmp.Compare(a.ID, b.ID) })
 		require.Equal(t, byID, slices.Collect(table.All()))
-		next, ok := table.Next()
+		id, deadline, ok := table.Deadlines().Next()
 		require.Equal(t, len(model) > 0, ok)
 		if ok {
-			require.Equal(t, slices.MinFunc(byID, func(a, b Lease) int { return cmp.Compare(a.Deadline, b.Deadline) }),
-				next)
+			want := slices.MinFunc(byID, func(a, b Lease) int { return cmp.Compare(a.Deadline, b.Deadline) })
+			require.Equal(t, want.ID, id)
+			require.EqualValues(t, want.Deadline, deadline)
 		}
 	}
 	rapid.Check(t, func(t *rapid.T) {

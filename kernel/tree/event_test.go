@@ -1,4 +1,4 @@
-package kernel
+package tree
 
 import (
 	"testing"
@@ -143,6 +143,6 @@ func TestNodeNames(t *testing.T) {
 		n := &Node{Path: test.path}
 		assert.Equal(t, test.name, n.Name())
 		assert.Equal(t, test.hidden, n.Hidden())
-		assert.Equal(t, test.parent, parentOf(test.path))
+		assert.Equal(t, test.parent, Parent(test.path))
 	}
 }

@@ -1,14 +1,50 @@
-package kernel
+package access
 
 import (
-	"errors"
+	"strings"
 
 	"holdfast/kernel/mvcc"
 )
 
-// ErrLeaseDenied is the V3Result.Err of a command that would attach a key to a lease, renew it or revoke it without
-// write permission for all of the lease's keys.
-var ErrLeaseDenied = errors.New("the lease has keys that the caller may not write")
+// Scope is what a set of roles may access at a path. The pattern "/app" grants Self on /app, "/app/*" grants Below, and
+// "/app*" grants both.
+type Scope struct {
+	// Self covers the key or directory at the path, and nothing in that directory.
+	Self bool
+	// Below covers every descendant of the path.
+	Below bool
+}
+
+// MayRead returns what roles may read at a path.
+func (a *Access) MayRead(roles []string, path string) Scope {
+	return a.scope(roles, path, func(r *Role) []string { return r.Read })
+}
+
+// MayWrite returns what roles may write at a path.
+func (a *Access) MayWrite(roles []string, path string) Scope {
+	return a.scope(roles, path, func(r *Role) []string { return r.Write })
+}
+
+func (a *Access) scope(roles []string, path string, patterns func(*Role) []string) (s Scope) {
+	for _, name := range roles {
+		if name == RootName {
+			return Scope{Self: true, Below: true}
+		}
+		r := a.Role(name)
+		if r == nil {
+			continue
+		}
+		for _, pattern := range patterns(r) {
+			prefix, wildcard := strings.CutSuffix(pattern, "*")
+			if wildcard && strings.HasPrefix(path, prefix) {
+				return Scope{Self: true, Below: true}
+			}
+			s.Self = s.Self || pattern == path
+			s.Below = s.Below || wildcard && path != "/" && prefix == path+"/"
+		}
+	}
+	return s
+}
 
 // RangePermission grants access to v3 keys. Span selects at least one key, and at least one of Read and Write is set.
 type RangePermission struct {
@@ -43,7 +79,7 @@ func (a *Access) V3Scope(roles []string) V3Scope {
 }
 
 // Allows reports whether the scope covers an operation. As in etcd, a comparison is a read, and a transaction needs the
-// permissions for both branches. The keys of leases are checked when a command is applied; see [V3Header].
+// permissions for both branches. The keys of leases are checked when a command is applied; see kernel.V3Header.
 func (s V3Scope) Allows(op mvcc.Op) bool {
 	allowed := true
 	require := func(set mvcc.SpanSet, span mvcc.Span) { allowed = allowed && set.Covers(span) }
@@ -62,41 +98,4 @@ func (s V3Scope) Allows(op mvcc.Op) bool {
 		}
 	})
 	return allowed
-}
-
-// leasesOf returns the IDs of the leases that a command refers to, excluding any lease that it grants.
-func leasesOf(c V3Command) (ids []int64) {
-	switch c := c.(type) {
-	case *V3Write:
-		mvcc.Walk(c.Op, func(op mvcc.Op) {
-			if p, ok := op.(*mvcc.Put); ok && p.Lease != 0 {
-				ids = append(ids, p.Lease)
-			}
-		})
-	case *RenewLeases:
-		ids = c.IDs
-	case *RevokeLease:
-		ids = []int64{c.ID}
-	}
-	return ids
-}
-
-// mayUseLeases reports whether the proposer of a command may write the keys of every lease that it uses. Otherwise a
-// client could delete other clients' keys, or keep them alive.
-func (a *Access) mayUseLeases(c V3Command, keys *mvcc.Store) bool {
-	h := c.Header()
-	if !h.Restricted || !a.Enabled {
-		return true
-	}
-	ids := leasesOf(c)
-	if len(ids) == 0 {
-		return true
-	}
-	writable := a.V3Scope(h.Roles).Write
-	for _, id := range ids {
-		if !writable.CoversLease(keys, id) {
-			return false
-		}
-	}
-	return true
 }

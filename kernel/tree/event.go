@@ -1,6 +1,6 @@
-package kernel
+package tree
 
-import "strings"
+import "holdfast/kernel/clustertime"
 
 // Action is the kind of change in an event.
 type Action uint8
@@ -41,7 +41,7 @@ func (a Action) Removes() bool {
 type Event struct {
 	Action Action
 	// Index is the store index of the change.
-	Index StoreIndex
+	Index Index
 	// Node is the node after the change. For a removal, only Path, Dir and the indices are set. It is nil in an
 	// internal event.
 	Node *Node
@@ -50,7 +50,7 @@ type Event struct {
 	// Refresh marks an event that only renewed a TTL. It is in the history, but is not delivered to watchers.
 	Refresh bool
 	// Clock is the cluster time of the change, from which responses compute the remaining TTL.
-	Clock Clock
+	Clock clustertime.Clock
 }
 
 // Matches reports whether a watcher of path receives the event, live or replayed. A watcher receives the events of path
@@ -70,16 +70,4 @@ func (e *Event) Matches(path string, recursive bool) bool {
 	return recursive && Below(at, path) && !HiddenBelow(at, path)
 }
 
-// Below reports whether path is a descendant of the directory dir.
-func Below(path, dir string) bool {
-	if dir == "/" {
-		return len(path) > 1
-	}
-	return len(path) > len(dir) && path[len(dir)] == '/' && path[:len(dir)] == dir
-}
-
-// HiddenBelow reports whether a component of path below dir starts with "_", which hides the path from a listing or
-// watch of dir. path must be a descendant of dir.
-func HiddenBelow(path, dir string) bool {
-	return strings.Contains(path[len(strings.TrimSuffix(dir, "/")):], "/_")
-}
+func (e *Event) size() int64 { return e.Node.Size() + e.Prev.Size() }

@@ -1,8 +1,10 @@
-package kernel
+package access
 
 import (
 	"slices"
 	"strings"
+
+	"holdfast/kernel/sorted"
 )
 
 // Token is a bearer credential that grants the permissions of one role.
@@ -21,12 +23,14 @@ type Token struct {
 func compareToken(t Token, id string) int { return strings.Compare(t.ID, id) }
 
 // Token returns the token with this ID, or nil.
-func (a *Access) Token(id string) *Token { return lookup(a.Tokens, id, compareToken) }
+func (a *Access) Token(id string) *Token {
+	return sorted.Lookup(a.Tokens, id, compareToken)
+}
 
 // WithToken returns a copy with t added or replaced, and without the tokens that have expired at now (Unix seconds).
 func (a *Access) WithToken(t Token, now uint64) *Access {
 	next := a.withoutTokens(func(old Token) bool { return old.Expires != 0 && old.Expires <= now })
-	next.Tokens = upsert(next.Tokens, t, t.ID, compareToken)
+	next.Tokens = sorted.Upsert(next.Tokens, t, t.ID, compareToken)
 	return next
 }
 

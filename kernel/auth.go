@@ -1,0 +1,148 @@
+package kernel
+
+import (
+	"errors"
+	"strconv"
+
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/mvcc"
+)
+
+// ReplaceAccess replaces all users, roles and tokens. It fails with CodeAccessChanged unless Access.Revision is still
+// the current revision, which it then increments.
+type ReplaceAccess struct{ Access access.Access }
+
+// NewReplaceAccess returns the command that installs a, a modified copy of the current Access.
+func NewReplaceAccess(a *access.Access) *ReplaceAccess { return &ReplaceAccess{Access: *a} }
+
+func (*ReplaceAccess) opcode() opcode { return opReplaceAccess }
+
+func (r *ReplaceAccess) fields(c *codec) {
+	revision := r.Access.Revision
+	encoded := string(r.Access.Append(nil))
+	number(c, &revision)
+	c.text("value", &encoded, access.MaxBytes)
+	a, err := access.Decode(encoded) // also validates what is being encoded
+	c.check(err)
+	if c.decoding && err == nil {
+		r.Access = *a
+		r.Access.Revision = revision
+	}
+}
+
+func (r *ReplaceAccess) apply(s *State) Result {
+	if r.Access.Revision != s.access.Revision {
+		return Result{Err: s.accessChangedError()}
+	}
+	s.access = s.access.Successor(r.Access)
+	s.updateOtherSize()
+	return Result{}
+}
+
+// Privileged is a command that requires the root role.
+type Privileged interface {
+	Command
+	// Authorize sets Authorization.AccessRevision.
+	Authorize(revision uint64)
+	revision() uint64
+}
+
+// Authorization is embedded in every [Privileged] command.
+type Authorization struct {
+	// AccessRevision is the Access.Revision that authorized the command, or InternalRevision. While authentication is
+	// on, the command is rejected with CodeAccessChanged if that revision is no longer current.
+	AccessRevision uint64
+}
+
+// InternalRevision authorizes a privileged command that the cluster issues by itself, such as the removal of a dead
+// member. It is accepted regardless of the current Access.Revision.
+const InternalRevision = uint64(1<<64 - 1)
+
+// Authorize implements [Privileged].
+func (a *Authorization) Authorize(revision uint64) { a.AccessRevision = revision }
+
+func (a *Authorization) revision() uint64 { return a.AccessRevision }
+
+// authorize rejects a privileged command if authentication is on and the command was authorized at another revision.
+func (s *State) authorize(c Command) *Error {
+	if p, ok := c.(Privileged); ok && p.revision() != InternalRevision {
+		return s.checkAccessRevision(p.revision())
+	}
+	return nil
+}
+
+func (s *State) checkAccessRevision(revision uint64) *Error {
+	if !s.access.Enabled || revision == s.access.Revision {
+		return nil
+	}
+	return s.accessChangedError()
+}
+
+func (s *State) accessChangedError() *Error {
+	return &Error{Code: CodeAccessChanged, Cause: strconv.FormatUint(s.access.Revision, 10)}
+}
+
+// PutLogin creates a login, or renews an existing one.
+type PutLogin struct {
+	// TokenHash, User and Password are as in [access.Login].
+	TokenHash, User, Password string
+	// TTL is the cluster time after which the login expires unless it is renewed. It is at most clustertime.MaxTTLSeconds.
+	TTL clustertime.Time
+}
+
+func (*PutLogin) opcode() opcode { return opPutLogin }
+
+func (p *PutLogin) fields(c *codec) {
+	c.text("token hash", &p.TokenHash, MaxNameBytes)
+	c.text("user", &p.User, MaxNameBytes)
+	c.text("password hash", &p.Password, MaxNameBytes)
+	number(c, &p.TTL)
+	c.require(p.TTL > 0 && p.TTL <= clustertime.MaxTTLSeconds*clustertime.Second, "TTL of a login")
+}
+
+func (p *PutLogin) apply(s *State) Result {
+	s.logins.Put(&access.Login{TokenHash: p.TokenHash, User: p.User, Password: p.Password, Deadline: s.clock.now + p.TTL})
+	return Result{}
+}
+
+// ErrLeaseDenied is the V3Result.Err of a command that would attach a key to a lease, renew it or revoke it without
+// write permission for all of the lease's keys.
+var ErrLeaseDenied = errors.New("the lease has keys that the caller may not write")
+
+// leasesOf returns the IDs of the leases that a command refers to, excluding any lease that it grants.
+func leasesOf(c V3Command) (ids []int64) {
+	switch c := c.(type) {
+	case *V3Write:
+		mvcc.Walk(c.Op, func(op mvcc.Op) {
+			if p, ok := op.(*mvcc.Put); ok && p.Lease != 0 {
+				ids = append(ids, p.Lease)
+			}
+		})
+	case *RenewLeases:
+		ids = c.IDs
+	case *RevokeLease:
+		ids = []int64{c.ID}
+	}
+	return ids
+}
+
+// mayUseLeases reports whether the proposer of a command may write the keys of every lease that it uses. Otherwise a
+// client could delete other clients' keys, or keep them alive.
+func (s *State) mayUseLeases(c V3Command) bool {
+	h := c.Header()
+	if !h.Restricted || !s.access.Enabled {
+		return true
+	}
+	ids := leasesOf(c)
+	if len(ids) == 0 {
+		return true
+	}
+	writable := s.access.V3Scope(h.Roles).Write
+	for _, id := range ids {
+		if !writable.CoversLease(s.v3.Keys, id) {
+			return false
+		}
+	}
+	return true
+}
