@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/logs"
@@ -96,7 +96,7 @@ func newAuditLine(ctx *fasthttp.RequestCtx, r *Request) auditLine {
 
 // auditedUser returns the name of a caller. Credentials count only while authentication is enabled, because they are
 // not checked otherwise.
-func auditedUser(n *node.Node, a *kernel.Access, c node.Caller) string {
+func auditedUser(n *node.Node, a *access.Access, c node.Caller) string {
 	switch {
 	case n.IsOwner(c):
 		return dataOwner

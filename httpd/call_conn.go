@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/transport"
 )
@@ -202,7 +202,7 @@ func (c *CallConn) update(change func()) (open bool) {
 
 // Audit writes a call that was denied, or that manages the cluster, to the audit log. a holds the users and roles from
 // before the call.
-func (c *CallConn) Audit(method string, a *kernel.Access, caller node.Caller, allowed bool) {
+func (c *CallConn) Audit(method string, a *access.Access, caller node.Caller, allowed bool) {
 	c.server.audit.add(auditLine{
 		Time:    time.Now(),
 		From:    c.RemoteAddr().String(),

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/logs"
@@ -206,7 +207,7 @@ func request(method, target, body string, headers ...string) string {
 }
 
 // put sets a key directly in the replica, without HTTP.
-func (f *fixture) put(key, value string) kernel.StoreIndex {
+func (f *fixture) put(key, value string) tree.Index {
 	a, err := f.member.Write(context.Background(), node.Embedder(),
 		&kernel.KeyCommand{Op: kernel.OpSet, Path: key, Value: value}, false)
 	require.NoError(f.t, err)
@@ -232,7 +233,7 @@ type token struct {
 // plainFormat is an EventFormat for tests without an API.
 type plainFormat struct{}
 
-func (plainFormat) AppendEvent(dst []byte, e *kernel.Event) []byte {
+func (plainFormat) AppendEvent(dst []byte, e *tree.Event) []byte {
 	return fmt.Appendln(dst, e.Index, e.Node.Value)
 }
 func (plainFormat) AppendHeaders(dst []byte, _ *watch.Watcher) []byte { return dst }

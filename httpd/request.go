@@ -6,7 +6,7 @@ import (
 	"net"
 	"sync"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/fair"
@@ -29,7 +29,7 @@ type Request struct {
 	client    fair.Client
 	certified string         // the user in the client's certificate, or ""
 	rejection error          // why a proxied request is not served
-	access    *kernel.Access // the permissions that a management request was checked against; nil if unknown
+	access    *access.Access // the permissions that a management request was checked against; nil if unknown
 	denied    bool
 	isCall    bool // see CallConn
 	proxied   bool // a member authorizes and serves the request
@@ -122,14 +122,14 @@ func isSameHost(c net.Conn) bool {
 
 // Access returns the users and roles that the request was authorized against. If it has not been authorized, Access
 // returns the member's current users and roles.
-func (r *Request) Access() *kernel.Access {
+func (r *Request) Access() *access.Access {
 	switch {
 	case r.access != nil:
 		return r.access
 	case r.Member != nil:
 		return r.Member.Access()
 	}
-	return new(kernel.Access)
+	return new(access.Access)
 }
 
 // AwaitReady waits for a member that is catching up, for at most [node.Node.RequestTimeout] or until the server shuts

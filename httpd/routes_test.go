@@ -16,15 +16,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
-
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
 )
 
 var update = flag.Bool("update", false, "rewrite the table in docs/security.md")
@@ -456,7 +457,7 @@ func TestPrivilegedCommandIsCheckedWhenApplied(t *testing.T) {
 	secret := &kernel.SetSecret{Name: "s", Sealed: "v"}
 	_, err := replicaOf(f.member).Propose(context.Background(), secret)
 	require.ErrorIs(t, err, node.ErrForbidden, "a guest")
-	_, err = replicaOf(f.member).Propose(replica.WithPermission(context.Background(), func(a *kernel.Access) bool {
+	_, err = replicaOf(f.member).Propose(replica.WithPermission(context.Background(), func(a *access.Access) bool {
 		if a.User("ann") != nil {
 			f.setAuth("DELETE", "users/ann", "")
 		}

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel/tree"
+	"holdfast/transport"
+
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
-
-	"holdfast/kernel"
-	"holdfast/transport"
 )
 
 // A request over a limit gets a response that names the limit.
@@ -55,7 +55,7 @@ func TestLimits(t *testing.T) {
 			name:   "large value",
 			method: "PUT",
 			target: "/v2/keys/k",
-			body:   "value=" + strings.Repeat("v", kernel.MaxValueBytes+1),
+			body:   "value=" + strings.Repeat("v", tree.MaxValueBytes+1),
 			status: 413,
 			want:   `{"errorCode":209,"message":"Invalid field","cause":"\"value\" is longer than 1048576 bytes","index":0}`,
 		},
@@ -63,14 +63,14 @@ func TestLimits(t *testing.T) {
 			name:   "large prevValue",
 			method: "PUT",
 			target: "/v2/keys/k",
-			body:   "prevValue=" + strings.Repeat("v", kernel.MaxValueBytes+1),
+			body:   "prevValue=" + strings.Repeat("v", tree.MaxValueBytes+1),
 			status: 413,
 			want:   `\"prevValue\" is longer than`,
 		},
 		{
 			name:   "deep key",
 			method: "PUT",
-			target: "/v2/keys" + strings.Repeat("/k", kernel.MaxDepth+1),
+			target: "/v2/keys" + strings.Repeat("/k", tree.MaxDepth+1),
 			status: 413,
 			want:   "the key is longer than 16384 bytes or more than 512 levels deep",
 		},
@@ -85,11 +85,11 @@ func TestLimits(t *testing.T) {
 			require.Contains(t, body, c.want)
 		})
 	}
-	resp, _ := f.dial().ask("PUT", "/v2/keys/k", "value="+strings.Repeat("%61", kernel.MaxValueBytes))
+	resp, _ := f.dial().ask("PUT", "/v2/keys/k", "value="+strings.Repeat("%61", tree.MaxValueBytes))
 	require.Equal(t, 201, resp.StatusCode, "the largest value, all of it escaped, is within the limits")
 	resp, body := f.dial().ask("GET", "/v2/keys/k", "")
 	require.Equal(t, 200, resp.StatusCode)
-	require.Contains(t, body, `"`+strings.Repeat("a", kernel.MaxValueBytes)+`"`)
+	require.Contains(t, body, `"`+strings.Repeat("a", tree.MaxValueBytes)+`"`)
 }
 
 func TestSlowRequests(t *testing.T) {

@@ -11,18 +11,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/archive"
+
+	"github.com/stretchr/testify/require"
 )
 
 // fillLarge writes so much data that no buffer between server and client can contain a whole
 // archive.
 func (f *fixture) fillLarge() {
 	random := rand.New(rand.NewPCG(1, 2))
-	value := make([]byte, kernel.MaxValueBytes)
+	value := make([]byte, tree.MaxValueBytes)
 	for i := range value {
 		value[i] = byte(random.Uint32())
 	}
@@ -35,7 +36,7 @@ func (f *fixture) fillLarge() {
 func restore(t testing.TB, r io.Reader) (archive.Meta, *kernel.State) {
 	var state *kernel.State
 	about, err := archive.Read(r, func(_ archive.Meta, in io.Reader) (err error) {
-		state, err = kernel.Restore(in)
+		state, err = kernel.LoadSnapshot(in)
 		return err
 	})
 	require.NoError(t, err)

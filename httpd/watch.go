@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/watch"
 
 	"github.com/valyala/fasthttp"
@@ -18,7 +18,7 @@ import (
 // key space must use the same format.
 type EventFormat interface {
 	// AppendEvent appends an event and a newline.
-	AppendEvent(dst []byte, e *kernel.Event) []byte
+	AppendEvent(dst []byte, e *tree.Event) []byte
 	// AppendHeaders appends the API's response headers, each preceded by CRLF. See [AppendHeader].
 	AppendHeaders(dst []byte, w *watch.Watcher) []byte
 }
@@ -404,7 +404,7 @@ const (
 )
 
 // encodeChunked encodes a chunkedEvent into a new buffer.
-func encodeChunked(format EventFormat, e *kernel.Event) []byte {
+func encodeChunked(format EventFormat, e *tree.Event) []byte {
 	const after = "\r\n" + lastChunk
 	b := format.AppendEvent(make([]byte, maxLengthLine), e)
 	var line [maxLengthLine]byte
@@ -416,7 +416,7 @@ func encodeChunked(format EventFormat, e *kernel.Event) []byte {
 
 // chunkedOf returns an event's chunked encoding, which is computed once and shared by all watches.
 func chunkedOf(event *watch.SharedEvent, format EventFormat) chunkedEvent {
-	return event.Encoded(func(e *kernel.Event) []byte { return encodeChunked(format, e) })
+	return event.Encoded(func(e *tree.Event) []byte { return encodeChunked(format, e) })
 }
 
 // withEnd returns the event as a chunk, followed by the body terminator.

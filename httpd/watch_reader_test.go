@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/watch"
 
@@ -33,7 +34,7 @@ func (f *fixture) requireNothingLeft() {
 }
 
 // watchFrom returns a request for the events of a key from an index on.
-func watchFrom(key string, index kernel.StoreIndex, headers ...string) string {
+func watchFrom(key string, index tree.Index, headers ...string) string {
 	return request("GET", fmt.Sprintf("/v2/keys%s?wait=true&waitIndex=%d", key, index), "", headers...)
 }
 
@@ -66,7 +67,7 @@ func TestNextRequestAroundEvent(t *testing.T) {
 				assert.Equal(t, strconv.Itoa(i), e.Node.Value)
 				_, text := c.answer("GET")
 				assert.Contains(t, text, fmt.Sprintf(`"value":"%d"`, i))
-				c.send(watchFrom(key, kernel.StoreIndex(e.Node.ModifiedIndex+1)))
+				c.send(watchFrom(key, tree.Index(e.Node.ModifiedIndex+1)))
 			}
 			assert.NoError(t, c.Close())
 		})

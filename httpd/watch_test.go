@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/watch"
 
@@ -209,8 +210,8 @@ func watchOn(bare net.Conn) *clientWatch {
 func largeEvents(n int) []*watch.SharedEvent {
 	events := make([]*watch.SharedEvent, n)
 	for i := range events {
-		events[i] = &watch.SharedEvent{Event: &kernel.Event{
-			Action: kernel.ActionSet, Node: &kernel.Node{Path: "/k", Value: strings.Repeat("v", 10_000)},
+		events[i] = &watch.SharedEvent{Event: &tree.Event{
+			Action: tree.ActionSet, Node: &tree.Node{Path: "/k", Value: strings.Repeat("v", 10_000)},
 		}}
 	}
 	return events
@@ -420,7 +421,7 @@ func TestOutdatedWatch(t *testing.T) {
 func TestChunkedEvent(t *testing.T) {
 	for _, value := range []string{"", strings.Repeat("v", 70_000)} {
 		want := "7 " + value + "\n"
-		e := chunkedEvent(encodeChunked(plainFormat{}, &kernel.Event{Index: 7, Node: &kernel.Node{Value: value}}))
+		e := chunkedEvent(encodeChunked(plainFormat{}, &tree.Event{Index: 7, Node: &tree.Node{Value: value}}))
 		require.Equal(t, want, string(e.json()))
 		require.Equal(t, fmt.Sprintf("%x\r\n%s\r\n", len(want), want), string(e.chunk()))
 		require.Equal(t, string(e.chunk())+lastChunk, string(e.withEnd()))

@@ -218,7 +218,7 @@ func (s *segment) initialWrites() (h History) {
 }
 
 // load adds the nodes of a saved snapshot, in which each directory precedes its children.
-func (t *tree) load(nodes []ListedNode) {
+func (t *modelTree) load(nodes []ListedNode) {
 	for _, n := range nodes {
 		added := &treeNode{value: n.Value, dir: n.Dir, created: n.CreatedIndex, modified: n.ModifiedIndex, deadline: n.Deadline}
 		if n.Dir {

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
+	"holdfast/kernel/access"
 
-	"holdfast/kernel"
+	"github.com/stretchr/testify/assert"
 )
 
 const selfRequest = "GET /v1/agent/self"
@@ -47,7 +47,7 @@ func manages(s *runBuilder) {
 	s.manage(selfRequest, "", http.StatusOK)
 	s.prepare()
 	s.requestChange(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"root"}`},
-		s.k.Access().WithToken(kernel.Token{ID: "t", Hash: "h", Role: Root}, 0))
+		s.k.Access().WithToken(access.Token{ID: "t", Hash: "h", Role: Root}, 0))
 	s.manage(selfRequest, "token t", http.StatusOK)
 	s.r.History[s.restore(s.archive())].User = "token t"
 	s.requestChange(Operation{Op: DeleteAccess, Key: "/tokens/t"}, s.k.Access().WithoutToken("t"))

@@ -58,7 +58,7 @@ type replay struct {
 	log     *eventLog
 	causes  *causes
 	c       *collector
-	tree    *tree
+	tree    *modelTree
 	queries []*Operation // sorted by EtcdIndex
 	wall    wallClock    // wall clock of the last event
 	// newestTerm is the highest term in which any member voted, or 0 if no votes were reported.

@@ -6,23 +6,23 @@ import (
 	"time"
 
 	"holdfast/jepsen/internal/access"
+	"holdfast/kernel"
+	kernelaccess "holdfast/kernel/access"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/crypto/argon2"
-
-	"holdfast/kernel"
 )
 
 // requestChange applies a change to users and roles, and returns the operation.
-func (s *runBuilder) requestChange(o Operation, next *kernel.Access) *Operation {
+func (s *runBuilder) requestChange(o Operation, next *kernelaccess.Access) *Operation {
 	o.Process = 2
 	o.User = Root
 	o.Member = at1
 	o.Call = s.now
 	o.Outcome = OK
 	s.now += 10 * ms
-	require.Nil(s.t, s.entry(next.Replace())[0].Err)
+	require.Nil(s.t, s.entry(kernel.NewReplaceAccess(next))[0].Err)
 	s.now += 10 * ms
 	o.Return = s.now
 	s.now += 10 * ms
@@ -39,14 +39,14 @@ func (s *runBuilder) prepare() {
 		case o.Key == "/enable":
 			next.Enabled = true
 		case o.Key == "/roles/"+worker:
-			next = *a.WithRole(kernel.Role{Name: worker, Read: []string{"/*"}, Write: []string{"/*"}})
+			next = *a.WithRole(kernelaccess.Role{Name: worker, Read: []string{"/*"}, Write: []string{"/*"}})
 		case o.Key == "/roles/"+visitor:
-			next = *a.WithRole(kernel.Role{Name: visitor})
+			next = *a.WithRole(kernelaccess.Role{Name: visitor})
 		case o.Key == "/roles/guest":
-			next = *a.WithRole(kernel.Role{Name: "guest", Read: []string{"/access/a"}})
+			next = *a.WithRole(kernelaccess.Role{Name: "guest", Read: []string{"/access/a"}})
 		default:
 			name := o.Key[len("/users/"):]
-			next = *a.WithUser(kernel.User{Name: name, Password: hashOf(name), Roles: []string{name}})
+			next = *a.WithUser(kernelaccess.User{Name: name, Password: hashOf(name), Roles: []string{name}})
 		}
 		s.requestChange(o, &next)
 	}
@@ -60,7 +60,7 @@ func hashOf(password string) string {
 
 // allow grants or revokes the visitor's read and write permission on /access/a.
 func (s *runBuilder) allow(grant bool) {
-	role := kernel.Role{Name: visitor}
+	role := kernelaccess.Role{Name: visitor}
 	both := access.Keys(visitKeys[:1], visitKeys[:1])
 	request := access.RoleRequest{Role: visitor, Revoke: both}
 	if grant {
@@ -99,7 +99,7 @@ func changesPermissions(s *runBuilder) {
 	})
 	s.r.History[len(s.r.History)-1].Events = s.watched
 	s.requestChange(Operation{Op: PostAccess, Key: "/tokens", Arg: `{"role":"visitor"}`, Result: "t"},
-		s.k.Access().WithToken(kernel.Token{ID: "t", Hash: "h", Role: visitor}, 0))
+		s.k.Access().WithToken(kernelaccess.Token{ID: "t", Hash: "h", Role: visitor}, 0))
 	s.do(Operation{Op: Read, Key: "/access/a", User: "token t"})
 	s.requestChange(Operation{Op: DeleteAccess, Key: "/tokens/t"}, s.k.Access().WithoutToken("t"))
 	s.deny(Operation{Op: Read, Key: "/access/a", User: "token t"})
@@ -154,7 +154,7 @@ func TestPermissionsChecker(t *testing.T) {
 		},
 		{name: "a read with an old password", describe: func(s *runBuilder) {
 			s.requestChange(putUser(access.UserRequest{User: visitor, Password: otherPassword}),
-				s.k.Access().WithUser(kernel.User{
+				s.k.Access().WithUser(kernelaccess.User{
 					Name:     visitor,
 					Password: hashOf(otherPassword),
 					Roles:    []string{visitor},
@@ -163,7 +163,7 @@ func TestPermissionsChecker(t *testing.T) {
 		}, want: "do not allow it"},
 		{name: "a change that sets another password", describe: func(s *runBuilder) {
 			s.requestChange(putUser(access.UserRequest{User: visitor, Password: otherPassword}),
-				s.k.Access().WithUser(kernel.User{Name: visitor, Password: hashOf("x"), Roles: []string{visitor}}))
+				s.k.Access().WithUser(kernelaccess.User{Name: visitor, Password: hashOf("x"), Roles: []string{visitor}}))
 		}, want: "no authorized client"},
 		{name: "a deleted role that its user keeps", describe: func(s *runBuilder) {
 			next := s.k.Access().WithoutRole(visitor)
@@ -296,7 +296,7 @@ func TestAmbiguousCause(t *testing.T) {
 	s.allow(true) // changes nothing, as would setting the visitor's current password
 	rehashed := "$argon2id$v=19$m=8,t=1,p=1$cGVwcGVy$" +
 		base64.RawStdEncoding.EncodeToString(argon2.IDKey([]byte(visitor), []byte("pepper"), 1, 8, 1, 32))
-	s.requestChange(putUser(access.UserRequest{User: visitor, Password: visitor}), s.k.Access().WithUser(kernel.User{
+	s.requestChange(putUser(access.UserRequest{User: visitor, Password: visitor}), s.k.Access().WithUser(kernelaccess.User{
 		Name:     visitor,
 		Password: rehashed,
 		Roles:    []string{visitor},

@@ -14,6 +14,7 @@ import (
 
 	"holdfast/jepsen/internal/values"
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/archive"
 
 	"github.com/valyala/fasthttp"
@@ -399,7 +400,7 @@ func (o *Operation) saved(answer *fasthttp.Response) error {
 	}
 	var state *kernel.State
 	if _, err = archive.Read(bytes.NewReader(answer.Body()), func(_ archive.Meta, from io.Reader) (err error) {
-		state, err = kernel.Restore(from)
+		state, err = kernel.LoadSnapshot(from)
 		return err
 	}); err != nil {
 		return fmt.Errorf("%w: %w", ErrResponse, err)
@@ -418,8 +419,8 @@ func (o *Operation) saved(answer *fasthttp.Response) error {
 	o.RaftIndex = uint64(about.Index)
 	o.RaftTerm = about.Term
 	o.Nodes = allNodes(state.View(), "/", nil)
-	first := about.StoreIndex + 1 - kernel.StoreIndex(found.Events.Count)
-	if refused := state.Replay(first, func(e *kernel.Event) bool {
+	first := about.StoreIndex + 1 - tree.Index(found.Events.Count)
+	if refused := state.Replay(first, func(e *tree.Event) bool {
 		o.Events = append(o.Events, EventOf(e))
 		return true
 	}); refused != nil {

@@ -1,6 +1,6 @@
 package jepsen
 
-import "holdfast/kernel"
+import "holdfast/kernel/access"
 
 // Commit is a log entry or snapshot as applied by one member. Commits reveal whether a write that received no response
 // took effect.
@@ -97,7 +97,7 @@ type Access struct {
 	Life     int           `json:"life,omitempty"`
 	At       int64         `json:"at,omitempty"`
 	LogIndex uint64        `json:"log_index"`
-	Is       kernel.Access `json:"is"`
+	Is       access.Access `json:"is"`
 }
 
 // Joined records that a new member with an empty disk joined the running cluster. Later reports and responses from that

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"holdfast/jepsen/etcdv3"
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 )
 
 // MaxLineBytes bounds one line of a history file.
@@ -187,7 +187,7 @@ type Operation struct {
 	// Events holds the events received by a watch, or the event history of a saved snapshot, in order.
 	Events []Event `json:"events,omitempty"`
 	// SavedAccess holds the users and roles in a snapshot received by a non-root client, regardless of the outcome.
-	SavedAccess *kernel.Access `json:"saved_access,omitempty"`
+	SavedAccess *access.Access `json:"saved_access,omitempty"`
 	// EventsAt holds the arrival time of each event of a stream, if recorded.
 	EventsAt []int64 `json:"events_at,omitempty"`
 	// EtcdIndex, RaftIndex and RaftTerm come from the response headers. For a rejection, EtcdIndex falls back to the

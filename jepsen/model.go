@@ -34,9 +34,9 @@ func removes(action string) bool {
 	return action == actionDelete || action == actionCAD || action == actionExpire
 }
 
-// tree is a simple model of the store as nested directories. It is based on etcd's v2 API documentation and shares no
-// code with package kernel, which uses a flat ordered map.
-type tree struct {
+// modelTree is a simple model of the store as nested directories. It is based on etcd's v2 API documentation and shares
+// no code with package kernel, which uses a flat ordered map.
+type modelTree struct {
 	root treeNode
 	// archives holds the state at each store index that is restored later.
 	archives map[uint64]*treeNode
@@ -51,7 +51,9 @@ type treeNode struct {
 	children          map[string]*treeNode
 }
 
-func newTree() *tree { return &tree{root: treeNode{dir: true, children: map[string]*treeNode{}}} }
+func newTree() *modelTree {
+	return &modelTree{root: treeNode{dir: true, children: map[string]*treeNode{}}}
+}
 
 // cut splits a path such as "/a/b" into its first element and the rest.
 func cut(path string) (name, rest string) {
@@ -75,7 +77,7 @@ func below(path, dir string) bool {
 }
 
 // walk returns the node at path, or the error code for a failed lookup.
-func (t *tree) walk(path string) (*treeNode, int) {
+func (t *modelTree) walk(path string) (*treeNode, int) {
 	at := &t.root
 	if path == "/" || path == "" {
 		return at, 0
@@ -97,7 +99,7 @@ func (t *tree) walk(path string) (*treeNode, int) {
 
 // stop returns the path at which walk stops: the node itself, the first missing element, or an ancestor that is not a
 // directory.
-func (t *tree) stop(path string) string {
+func (t *modelTree) stop(path string) string {
 	for i := 1; i < len(path); i++ {
 		if path[i] != '/' {
 			continue
@@ -109,13 +111,13 @@ func (t *tree) stop(path string) string {
 	return path
 }
 
-func (t *tree) get(path string) *treeNode {
+func (t *modelTree) get(path string) *treeNode {
 	n, _ := t.walk(path)
 	return n
 }
 
 // put adds a node, creating parent directories as needed.
-func (t *tree) put(path string, n *treeNode, index uint64) {
+func (t *modelTree) put(path string, n *treeNode, index uint64) {
 	at := &t.root
 	for rest := path; ; {
 		var name string
@@ -137,7 +139,7 @@ func (t *tree) put(path string, n *treeNode, index uint64) {
 	}
 }
 
-func (t *tree) remove(path string) {
+func (t *modelTree) remove(path string) {
 	if up := t.get(parent(path)); up != nil {
 		delete(up.children, path[strings.LastIndexByte(path, '/')+1:])
 	}
@@ -161,7 +163,7 @@ func (n *treeNode) paths(at string, all, deep bool) []string {
 }
 
 // answer returns the error code that the store must return for o in this state, or 0 for success.
-func (t *tree) answer(o *Operation) int {
+func (t *modelTree) answer(o *Operation) int {
 	switch o.Op {
 	case Read, LocalRead, Head, List, LocalList, Save, StaleSave:
 		_, code := t.walk(o.Key)
@@ -242,8 +244,9 @@ func changeErrorCode(n *treeNode, o *Operation) int {
 	return 0
 }
 
-// violation returns the reason why e is invalid in this state, or "" if it is valid. now is the cluster time of the event.
-func (t *tree) violation(e *Event, now int64) string {
+// violation returns the reason why e is invalid in this state, or "" if it is valid. now is the cluster time of the
+// event.
+func (t *modelTree) violation(e *Event, now int64) string {
 	switch {
 	case e.Action == actionRestore && e.Table != "" && !e.Overwrite && t.hasTable(e.Table):
 		return "the table already existed, and overwriting was not requested"
@@ -318,14 +321,14 @@ func changeViolation(old *treeNode, e *Event, now int64) string {
 
 // apply applies an event even if it is invalid, to avoid cascading findings. now is the cluster time, which only
 // restores use.
-func (t *tree) apply(e *Event, now int64) {
+func (t *modelTree) apply(e *Event, now int64) {
 	t.change(e, now)
 	if _, later := t.archives[e.Index]; later {
 		t.archives[e.Index] = t.root.clone()
 	}
 }
 
-func (t *tree) change(e *Event, now int64) {
+func (t *modelTree) change(e *Event, now int64) {
 	if e.Action == actionRestore {
 		t.restore(e, now)
 		return

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen/internal/access"
-	"holdfast/kernel"
+	kernelaccess "holdfast/kernel/access"
 )
 
 // allows reports whether these users and roles permit the operation and the data that it returned.
@@ -43,7 +43,7 @@ func (a accessState) permits(o *Operation, now int64, strict bool) bool {
 				return !self && !(below && n.Dir)
 			})
 		}
-		public, _ := a.model.Grants([]string{kernel.GuestRole}, o.Key, false)
+		public, _ := a.model.Grants([]string{kernelaccess.GuestRole}, o.Key, false)
 		showsKey := strict && !slices.Contains(visitDirs, o.Key) || o.Result != ""
 		return readsBelow && o.hasVariant(trailingSlash) && (public || !showsKey)
 	}

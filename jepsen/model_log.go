@@ -136,7 +136,7 @@ func (l *eventLog) upTo(logIndex uint64) *Commit {
 }
 
 // newTree returns a model of the initial store, ready for replaying the log.
-func (l *eventLog) newTree() *tree {
+func (l *eventLog) newTree() *modelTree {
 	t := newTree()
 	t.load(l.base)
 	t.archives = map[uint64]*treeNode{}

@@ -4,8 +4,8 @@ import (
 	"cmp"
 
 	"holdfast/jepsen/internal/values"
-
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // The quota model follows docs/monitoring.md. It covers only keys and directories, so runs with users must not have a
@@ -19,7 +19,7 @@ func (o *Operation) mayGrow() bool { return writes(o.Op) || o.Op == MakeDir || o
 
 // nodeSize returns the number of bytes that a node counts against the quota. value is in its short form.
 func nodeSize(path, value string) int64 {
-	return int64(kernel.ItemOverheadBytes + len(path) + values.Len(value))
+	return int64(tree.ItemOverheadBytes + len(path) + values.Len(value))
 }
 
 // bytes returns the size of the descendants of the node at path, which is "" for the root.
@@ -56,7 +56,7 @@ func (p *replay) exceedsQuota(o *Operation) bool {
 	if o.Op == InOrder {
 		e.Key += "/" + inOrderName(e.Index)
 	}
-	next := &tree{root: *p.tree.root.clone()}
+	next := &modelTree{root: *p.tree.root.clone()}
 	next.change(&e, 0)
 	after := next.root.bytes("")
 	// The size of v3 keys is unknown.

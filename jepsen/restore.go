@@ -8,6 +8,7 @@ import (
 
 	"holdfast/jepsen/internal/forge"
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // A restore resets the store to a saved snapshot and is represented by a single event. The store index keeps
@@ -43,7 +44,7 @@ func (a *archived) upload(o *Operation) ([]byte, error) {
 func restoring(k Kind) bool { return k == Restore || k == RestoreTable }
 
 // EventsOf converts the kernel events of an entry. swapped describes the restore that the entry completed, if any.
-func EventsOf(events []*kernel.Event, swapped *kernel.Swapped) []Event {
+func EventsOf(events []*tree.Event, swapped *kernel.Swapped) []Event {
 	var out []Event
 	for _, e := range events {
 		one := EventOf(e)

@@ -7,9 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
+
+	"github.com/stretchr/testify/require"
 )
 
 // archive saves the current state.
@@ -165,10 +167,10 @@ func TestRestoreViolations(t *testing.T) {
 
 // A restore changes the cluster time, but earlier events in the same entry keep their original time.
 func TestEventsBeforeRestoreKeepTheirTime(t *testing.T) {
-	events := EventsOf([]*kernel.Event{
-		{Index: 5, Clock: kernel.Clock{Now: 100}},
-		{Index: 6, Clock: kernel.Clock{Now: 7}},
-		{Index: 7, Clock: kernel.Clock{Now: 7}},
+	events := EventsOf([]*tree.Event{
+		{Index: 5, Clock: clustertime.Clock{Now: 100}},
+		{Index: 6, Clock: clustertime.Clock{Now: 7}},
+		{Index: 7, Clock: clustertime.Clock{Now: 7}},
 	}, &kernel.Swapped{Index: 6})
 	var times []int64
 	for i := range events {

@@ -7,10 +7,12 @@ import (
 	"time"
 
 	"holdfast/jepsen/internal/values"
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
 )
 
 // runBuilder builds valid runs for checker tests. The real kernel serves the requests, and three members apply each
@@ -25,7 +27,7 @@ type runBuilder struct {
 	opened  int64
 	life    map[string]int
 	last    []Event        // events of the last entry
-	access  *kernel.Access // last reported users and roles
+	access  *access.Access // last reported users and roles
 	watched []Event        // events as seen by a watch
 }
 
@@ -127,7 +129,7 @@ func (s *runBuilder) entry(commands ...kernel.Command) []kernel.Result {
 		require.NoError(s.t, err)
 		wires = append(wires, wire)
 	}
-	return s.commit(kernel.AppendBatch(nil, s.session, kernel.Time(s.now-s.opened), wires)).Results
+	return s.commit(kernel.AppendBatch(nil, s.session, clustertime.Time(s.now-s.opened), wires)).Results
 }
 
 // pass advances time, with an expiry tick every half second.
@@ -145,7 +147,7 @@ func command(o *Operation) *kernel.KeyCommand {
 		Path:      o.Key,
 		Value:     values.Expand(o.Arg),
 		PrevValue: values.Expand(o.Prev),
-		PrevIndex: kernel.StoreIndex(o.PrevIndex),
+		PrevIndex: tree.Index(o.PrevIndex),
 	}
 	c.TTLSeconds = uint64(o.TTL)
 	c.HasTTL = o.TTL != 0
@@ -242,13 +244,13 @@ func (s *runBuilder) look(o *Operation) {
 	o.Dir = n.Dir
 	o.ModifiedIndex = uint64(n.Modified)
 	o.CreatedIndex = uint64(n.Created)
-	left := func(n *kernel.Node) int64 {
+	left := func(n *tree.Node) int64 {
 		if n.Deadline == 0 {
 			return 0
 		}
 		return v.Clock.TTLSeconds(n.Deadline)
 	}
-	expires := func(n *kernel.Node) int64 {
+	expires := func(n *tree.Node) int64 {
 		if n.Deadline == 0 {
 			return 0
 		}
@@ -262,7 +264,7 @@ func (s *runBuilder) look(o *Operation) {
 	deep := o.Op != Read && o.Op != LocalRead
 	var gather func(dir string)
 	gather = func(dir string) {
-		v.Children(dir, func(n *kernel.Node) bool {
+		v.Children(dir, func(n *tree.Node) bool {
 			if !n.Hidden() {
 				o.Nodes = append(o.Nodes, ListedNode{
 					Key:           n.Path,

@@ -6,8 +6,9 @@ import (
 	"time"
 
 	"holdfast/jepsen/internal/values"
-
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 )
 
 // savePath is the endpoint for saving and restoring snapshots.
@@ -35,7 +36,7 @@ var errNoLeader = errors.New("the member knew no leader, so the snapshot may hav
 
 // allNodes appends all descendants of dir, including hidden nodes, in path order.
 func allNodes(v *kernel.View, dir string, to []ListedNode) []ListedNode {
-	v.Children(dir, func(n *kernel.Node) bool {
+	v.Children(dir, func(n *tree.Node) bool {
 		to = append(to, ListedNode{
 			Key:           n.Path,
 			Value:         values.Shorten(n.Value),
@@ -53,9 +54,9 @@ func allNodes(v *kernel.View, dir string, to []ListedNode) []ListedNode {
 }
 
 // EventOf converts a kernel event to a history event, shortening long values. The result shares no memory with e.
-func EventOf(e *kernel.Event) Event {
+func EventOf(e *tree.Event) Event {
 	out := Event{Index: uint64(e.Index), Action: e.Action.String(), Refresh: e.Refresh, Offset: e.Clock.WallOffset}
-	lifetime := func(deadline kernel.Time) (ttl, expires int64) {
+	lifetime := func(deadline clustertime.Time) (ttl, expires int64) {
 		if deadline == 0 {
 			return 0, 0
 		}

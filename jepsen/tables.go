@@ -51,7 +51,7 @@ func (e *Event) deadlineFrom(was, now int64) int64 {
 }
 
 // restore applies a restore of the whole store or of one table.
-func (t *tree) restore(e *Event, now int64) {
+func (t *modelTree) restore(e *Event, now int64) {
 	from := t.archives[e.Archive].clone()
 	if e.Table == "" {
 		t.root = *from
@@ -79,7 +79,7 @@ func (n *treeNode) postpone(e *Event, now int64) {
 }
 
 // tables returns the sorted table names, which always include rootTable.
-func (t *tree) tables() []string {
+func (t *modelTree) tables() []string {
 	list := []string{rootTable}
 	for name, n := range t.root.children {
 		if n.dir {
@@ -91,7 +91,7 @@ func (t *tree) tables() []string {
 }
 
 // hasTable reports whether a table contains any nodes.
-func (t *tree) hasTable(table string) bool {
+func (t *modelTree) hasTable(table string) bool {
 	for name, n := range t.root.children {
 		if tableOf("/"+name, n.dir) == table {
 			return true

@@ -7,16 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
+
+	"github.com/stretchr/testify/require"
 )
 
 // backUp adds a backup of all tables and returns the saved state.
 func (s *runBuilder) backUp() *kernel.View {
 	v := s.k.View()
 	t := newTree()
-	v.Children("/", func(n *kernel.Node) bool {
+	v.Children("/", func(n *tree.Node) bool {
 		t.put(n.Path, &treeNode{dir: n.Dir, children: map[string]*treeNode{}}, 1)
 		return true
 	})
@@ -55,7 +56,7 @@ func (s *runBuilder) restoreTable(from *kernel.View, table string) {
 		require.Nil(s.t, s.entry(c)[0].Err)
 		return nil
 	})
-	from.Descendants("/", func(n *kernel.Node) bool {
+	from.Descendants("/", func(n *tree.Node) bool {
 		if tableOf(n.Path, n.Dir) == table {
 			require.NoError(s.t, stager.Node(n))
 		}

@@ -2,8 +2,7 @@ package jepsen
 
 import (
 	"holdfast/jepsen/internal/values"
-
-	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // maxURIBytes is the maximum length of a request URI. It limits prevValue in a DELETE, which has no body.
@@ -16,5 +15,5 @@ func (o *Operation) tooLongForURI() bool {
 
 // tooLong reports whether the operation has a value that exceeds the store's size limit.
 func (o *Operation) tooLong() bool {
-	return len(values.Expand(o.Arg)) > kernel.MaxValueBytes || len(values.Expand(o.Prev)) > kernel.MaxValueBytes
+	return len(values.Expand(o.Arg)) > tree.MaxValueBytes || len(values.Expand(o.Prev)) > tree.MaxValueBytes
 }

@@ -5,15 +5,14 @@ import (
 	"testing"
 
 	"holdfast/jepsen/internal/values"
+	"holdfast/kernel/tree"
 
 	"github.com/stretchr/testify/assert"
-
-	"holdfast/kernel"
 )
 
 // A short form identifies exactly one value, so corruption of the value is detected.
 func TestShortFormIsUnique(t *testing.T) {
-	for _, length := range []int{20, 2000, kernel.MaxValueBytes, values.MaxBytes} {
+	for _, length := range []int{20, 2000, tree.MaxValueBytes, values.MaxBytes} {
 		short := values.Long("p3-17", length)
 		value := values.Expand(short)
 		assert.Len(t, value, length)
@@ -42,7 +41,7 @@ func TestTooLong(t *testing.T) {
 		o    Operation
 		want bool
 	}{
-		{Operation{Arg: values.Long("a", kernel.MaxValueBytes)}, false},
+		{Operation{Arg: values.Long("a", tree.MaxValueBytes)}, false},
 		{Operation{Arg: values.Long("a", values.MaxBytes)}, true},
 		{Operation{Prev: values.Long("a", values.MaxBytes)}, true},
 	} {

@@ -9,8 +9,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/internal/access"
-
-	"holdfast/kernel"
+	kernelaccess "holdfast/kernel/access"
 )
 
 // AccessWorkload is the name of the workload that changes users, roles and tokens while other clients use them.
@@ -40,7 +39,7 @@ const (
 var (
 	visitKeys  = []string{"/access/a", "/access/ab", "/access/d/a", "/access/d/b", "/access/da"}
 	visitDirs  = []string{"/access", "/access/d", "/access/d", "/access/e"}
-	visitRoles = []string{visitor, visitor, extraRole, kernel.GuestRole}
+	visitRoles = []string{visitor, visitor, extraRole, kernelaccess.GuestRole}
 )
 
 // preparations lists the requests that create the basic users and roles and enable authentication. Requests for
@@ -51,7 +50,7 @@ var preparations = []Operation{
 	putUser(access.UserRequest{User: worker, Password: worker, Roles: []string{worker}}),
 	putRole(access.RoleRequest{Role: visitor}),
 	putUser(access.UserRequest{User: visitor, Password: visitor, Roles: []string{visitor}}),
-	putRole(access.RoleRequest{Role: kernel.GuestRole, Permissions: access.Keys(visitKeys[:1], nil)}),
+	putRole(access.RoleRequest{Role: kernelaccess.GuestRole, Permissions: access.Keys(visitKeys[:1], nil)}),
 	{Op: PutAccess, Key: "/enable"},
 }
 

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/internal/access"
-
-	"holdfast/kernel"
+	kernelaccess "holdfast/kernel/access"
 )
 
 const (
@@ -168,7 +167,7 @@ func (in *intruders) reopen() {
 	s := in.admin
 	if s.perform(Operation{Op: DeleteAccess, Key: "/enable"}).Outcome == OK &&
 		s.sleep(time.Duration(s.rng.Int64N(int64(2*s.env.Pause)+1))) {
-		for _, path := range []string{"/roles/" + kernel.GuestRole, "/users/" + Root} {
+		for _, path := range []string{"/roles/" + kernelaccess.GuestRole, "/users/" + Root} {
 			// Enabling authentication requires root and may create the guest role.
 			if s.oneIn(4) {
 				s.perform(Operation{Op: DeleteAccess, Key: path})

@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/internal/values"
-
-	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // Parameters of the traffic that RunStalledReaders generates alongside an unread stream. The writes overflow a small receive
@@ -106,7 +105,7 @@ func RunStalledReaders(ctx context.Context, env Env) error {
 
 // stallOnLargeResponses writes a maximum-size value and requests it several times without reading the responses.
 func stallOnLargeResponses(s *session, key string) {
-	value := values.Long(fmt.Sprintf("p%d-long", s.client.Process), kernel.MaxValueBytes)
+	value := values.Long(fmt.Sprintf("p%d-long", s.client.Process), tree.MaxValueBytes)
 	if o := s.perform(Operation{Op: Write, Key: key, Arg: value}); o.Outcome != OK {
 		return
 	}

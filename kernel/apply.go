@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"strings"
 
-	"holdfast/kernel/clustertime"
 	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
 )
@@ -19,17 +18,6 @@ type EntryResult struct {
 	Changes []mvcc.Event
 	// Swapped is non-nil if the entry committed a restore, which replaces nodes without emitting an event for each.
 	Swapped *Swapped
-}
-
-// Swapped describes a CommitRestore that was applied.
-type Swapped struct {
-	// Index is the store index of the commit, and From is the store index of the source.
-	Index, From tree.Index
-	// Table and Overwrite are as in [Swap].
-	Table     string
-	Overwrite bool
-	// FromTime is the cluster time of the source.
-	FromTime clustertime.Time
 }
 
 // Apply applies the entry at a log index. Indices must increase, but may have gaps: Raft writes

@@ -130,7 +130,7 @@ func BenchmarkSnapshot(b *testing.B) {
 		b.SetBytes(size)
 		b.ReportAllocs()
 		for b.Loop() {
-			if _, err := Restore(bytes.NewReader(buf.Bytes())); err != nil {
+			if _, err := LoadSnapshot(bytes.NewReader(buf.Bytes())); err != nil {
 				b.Fatal(err)
 			}
 		}

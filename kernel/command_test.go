@@ -162,7 +162,7 @@ func TestLimits(t *testing.T) {
 	}
 }
 
-func TestTheLongestCommandFits(t *testing.T) {
+func TestLargestCommandFitsInEntry(t *testing.T) {
 	big := strings.Repeat("v", tree.MaxValueBytes)
 	c := withTTL(&KeyCommand{
 		Op:        OpCompareAndSwap,
@@ -261,7 +261,7 @@ func TestInvalidEncodings(t *testing.T) {
 	}
 }
 
-func TestLogIndicesRise(t *testing.T) {
+func TestApplyRejectsOldLogIndex(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/a", ""))
 	before := snapshotBytes(t, l.s)

@@ -1,15 +1,17 @@
 // Package kernel is Holdfast's replicated state machine, the FSM in hashicorp/raft's terms. Raft commits entries, each
 // a batch of commands, and [State.Apply] applies them in order.
 //
-// The state consists of the keys and directories of etcd's v2 API, the recent events that watches replay, the keys and
-// leases of the v3 API (packages mvcc and lease), the members and their labels, users and roles, encrypted secrets,
-// replicated settings, and any restore in progress.
+// The state consists of the keys and directories of etcd's v2 API with their recent events (package tree), the keys and
+// leases of the v3 API (packages mvcc and lease), users, roles, tokens and logins (package access), the members and
+// their labels, encrypted secrets, replicated settings, and any restore in progress. The subpackages hold the data; the
+// commands that change it are in this package.
 //
 // # Determinism
 //
 // States that apply the same entries at the same log indices produce the same results, events, [State.HistoryHash] and
 // snapshot bytes, on any machine. The package therefore uses no clock, randomness, environment, goroutine or lock. Its
-// only notion of time is cluster time ([clustertime.Time]), which the leader writes into the entries; see [ClockSession].
+// only notion of time is cluster time ([clustertime.Time]), which the leader writes into the entries; see
+// [ClockSession].
 //
 // # Concurrency
 //

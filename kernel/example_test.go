@@ -56,7 +56,7 @@ func Example() {
 		fmt.Println(err)
 		return
 	}
-	other, err := kernel.Restore(&snapshot)
+	other, err := kernel.LoadSnapshot(&snapshot)
 	if err != nil {
 		fmt.Println(err)
 		return

@@ -101,7 +101,7 @@ func FuzzRestore(f *testing.F) {
 	f.Add(snapshotOf(appendEnd(nil, 0, 0, 0, 0, 0, 0, 0, 0)))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, input := range [][]byte{b, withChecksums(b)} {
-			s, err := Restore(bytes.NewReader(input))
+			s, err := LoadSnapshot(bytes.NewReader(input))
 			if err != nil {
 				require.True(t, errors.Is(err, ErrMalformed) || errors.Is(err, ErrNewerVersion), "%v", err)
 				require.Nil(t, s)

@@ -100,7 +100,7 @@ func snapshotBytes(t require.TestingT, s *State) []byte {
 }
 
 func restored(t require.TestingT, snapshot []byte) *State {
-	s, err := Restore(bytes.NewReader(snapshot))
+	s, err := LoadSnapshot(bytes.NewReader(snapshot))
 	require.NoError(t, err)
 	return s
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSameEntriesSameBytes: two states that apply the same entries have the same results,
+// TestApplyIsDeterministic: two states that apply the same entries have the same results,
 // hashes and snapshots after every entry.
-func TestSameEntriesSameBytes(t *testing.T) {
+func TestApplyIsDeterministic(t *testing.T) {
 	a := newLeader(t)
 	b := newLeader(t)
 	for _, c := range someCommands() {

@@ -69,17 +69,3 @@ func (v *View) Label(member uint64, name string) string {
 func appendLabel(b []byte, l *Label) []byte {
 	return wire.AppendString(wire.AppendString(binary.BigEndian.AppendUint64(b, l.Member), l.Name), l.Value)
 }
-
-func (l *loader) label(r *wire.Reader) {
-	next := Label{Member: r.Uint64(), Name: r.String(MaxNameBytes, true), Value: r.String(MaxNameBytes, true)}
-	list := l.s.cluster.labels
-	_, isMember := l.s.cluster.find(next.Member)
-	if next.Name == "" || next.Value == "" || next.Member != 0 && !isMember || len(list) >= MaxLabels {
-		r.Fail("a label")
-		return
-	}
-	if len(list) > 0 && compareLabels(list[len(list)-1], next) >= 0 {
-		r.Fail("order of labels")
-	}
-	l.s.cluster.labels = append(list, next)
-}

@@ -44,7 +44,7 @@ func TestLabels(t *testing.T) {
 	assert.Equal(t, "c", before.Label(1, "rack"))
 	assert.Empty(t, before.Label(1, "name"))
 
-	restored, err := Restore(bytes.NewReader(snapshotBytes(t, l.s)))
+	restored, err := LoadSnapshot(bytes.NewReader(snapshotBytes(t, l.s)))
 	require.NoError(t, err)
 	assert.Equal(t, want, restored.View().Labels)
 
@@ -69,7 +69,7 @@ func TestTooManyLabels(t *testing.T) {
 }
 
 // A member takes over the UID of one that is gone, and no other. Before all members know that, it does not.
-func TestUIDOfAReplacement(t *testing.T) {
+func TestReplacementMemberUID(t *testing.T) {
 	uids := func(l *leader) (list []uint64) {
 		for _, m := range l.s.Members() {
 			list = append(list, m.UID)

@@ -39,8 +39,10 @@ type viewed struct {
 // Some names sort just before or after '/', so that a wrong range of the tree includes a sibling.
 var (
 	someName   = rapid.SampledFrom([]string{"a", "b", "a!", "a-", "a0", "_h", "aa"})
-	someSecond = rapid.SampledFrom([]clustertime.Time{0, 1, clustertime.Second / 2, clustertime.Second, 3 * clustertime.Second})
-	somePath   = rapid.Custom(func(t *rapid.T) string {
+	someSecond = rapid.SampledFrom([]clustertime.Time{
+		0, 1, clustertime.Second / 2, clustertime.Second, 3 * clustertime.Second,
+	})
+	somePath = rapid.Custom(func(t *rapid.T) string {
 		return "/" + strings.Join(rapid.SliceOfN(someName, 0, 3).Draw(t, "names"), "/")
 	})
 	someOp = rapid.SampledFrom([]opcode{
@@ -271,10 +273,10 @@ func compareNodes(t *rapid.T, v *View, want map[string]tree.Node) {
 	}
 }
 
-// TestAgainstNaiveModel applies random commands to the state and to a naive model. Results,
+// TestStateMatchesModel applies random commands to the state and to a naive model. Results,
 // events, listings, the event history, times to live, earlier views and restored snapshots must
 // agree. A default run has over 100,000 operations.
-func TestAgainstNaiveModel(t *testing.T) {
+func TestStateMatchesModel(t *testing.T) {
 	steps := flag.Lookup("rapid.steps")
 	if steps.Value.String() == steps.DefValue {
 		require.NoError(t, steps.Value.Set("520"))

@@ -53,9 +53,9 @@ func TestPurity(t *testing.T) {
 	}
 }
 
-// TestImpuritiesFindsPlanted plants each fault and expects the check to report it and nothing
+// TestPurityCheckDetectsViolations plants each fault and expects the check to report it and nothing
 // else.
-func TestImpuritiesFindsPlanted(t *testing.T) {
+func TestPurityCheckDetectsViolations(t *testing.T) {
 	imports := newImports(t)
 	for _, test := range []struct{ name, source, want string }{
 		{"nothing", `func f(a []int, n int) { for range a {}; for range n {}; for range "s" {} }`, ""},

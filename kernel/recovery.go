@@ -1,10 +1,6 @@
 package kernel
 
-import (
-	"slices"
-
-	"holdfast/kernel/tree"
-)
+import "holdfast/kernel/tree"
 
 // Indices and revisions stay below 10^14, because some JSON libraries write numbers with only 14 significant digits.
 // Lua's cjson, which APISIX uses, is one of them.
@@ -45,24 +41,6 @@ func SuccessorIndex(index tree.Index, savedAt, now int64) tree.Index {
 	current := clockIndex(now)
 	age := current - min(clockIndex(savedAt), current)
 	return max(index+indexStep+min(age, maxIndexAge), current)
-}
-
-// Copy returns an independent copy of the state, with Stats reset. Nodes are shared copy-on-write.
-func (s *State) Copy() *State {
-	c := *s
-	c.tree = s.tree.Copy()
-	c.v3 = s.v3.copy()
-	c.logins = s.logins.Copy()
-	c.history = s.history.Copy()
-	if s.staging != nil {
-		st := *s.staging
-		st.nodes.Tree = st.nodes.Tree.Copy()
-		st.v3 = st.v3.copy()
-		st.secrets = slices.Clip(st.secrets)
-		c.staging = &st
-	}
-	c.stats = Stats{}
-	return &c
 }
 
 // KeepOnlyMember turns the state into that of a new single-member cluster, for disaster recovery. It removes all

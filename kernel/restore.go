@@ -1,238 +1,452 @@
 package kernel
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/internal/wire"
+	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
 )
 
-// Restore reads a snapshot into a new state. The error wraps the error of r, ErrNewerVersion, or ErrMalformed (with the
-// offset) if the snapshot is incomplete or corrupt.
-func Restore(r io.Reader) (*State, error) {
-	l := newLoader()
-	if err := l.read(r); err != nil {
-		return nil, fmt.Errorf("restore snapshot: %w", err)
+// A restore replaces the whole store or one table. StageChunk commands load the new nodes into a staging area that is
+// invisible to clients, and one CommitRestore swaps them in. An interrupted restore therefore leaves the store
+// unchanged.
+//
+// Both commands are idempotent, so they can be retried when their outcome is unknown.
+
+// ChunkBytes is the target size of a chunk. MaxChunkBytes is the limit, which leaves room for the largest v3 key and
+// value.
+const (
+	MaxChunkBytes = mvcc.MaxRequestBytes + 64
+	ChunkBytes    = 1 << 20
+)
+
+// staging contains the nodes, secrets, users and roles of a restore that has not been swapped in.
+type staging struct {
+	id     string
+	chunks uint64            // chunks applied so far
+	sum    [sha256.Size]byte // running checksum of the chunks; see nextSum
+	// touched is the cluster time of the last chunk.
+	touched clustertime.Time
+	// secrets are append-only, because snapshots share them.
+	secrets []Secret
+	access  *access.Access // nil if no users and roles are staged
+	v3      V3             // without history
+	nodes   tree.Loader
+}
+
+// swapped is the last restore that was completed.
+type swapped struct {
+	id      string
+	Swapped // only Index is saved in snapshots
+}
+
+// nextSum extends the running checksum of the chunks.
+func nextSum(sum [sha256.Size]byte, chunk []byte) [sha256.Size]byte {
+	h := sha256.New()
+	h.Write(sum[:])
+	h.Write(chunk)
+	return [sha256.Size]byte(h.Sum(nil))
+}
+
+// StageChunk adds records to the staging area of a restore. A [Stager] creates these commands. An invalid chunk
+// (CodeInvalidField) or one that exceeds the quota (CodeQuotaExceeded) aborts the restore. The command also fails with
+// CodeRestoreRunning during another restore, and with CodeRestoreEnded if this one is no longer in progress.
+type StageChunk struct {
+	Authorization
+	RestoreID string
+	// Number counts the chunks from 1. The first one starts the restore.
+	Number uint64
+	// Records are snapshot records, each preceded by its length, at most MaxChunkBytes in total.
+	Records string
+}
+
+func (*StageChunk) opcode() opcode { return opStageChunk }
+
+func (k *StageChunk) fields(c *codec) {
+	number(c, &k.AccessRevision)
+	c.text("restore ID", &k.RestoreID, MaxNameBytes)
+	number(c, &k.Number)
+	c.text("chunk", &k.Records, MaxChunkBytes)
+}
+
+func (k *StageChunk) apply(s *State) Result {
+	st := s.staging
+	id := k.RestoreID
+	first := k.Number == 1
+	switch {
+	case st != nil && st.id == id && k.Number == st.chunks:
+		return Result{} // a retry
+	case first && s.job.Running() && !s.job.allows(id):
+		return reject(CodeRestoreRunning, s.job.ID)
+	case first && !s.job.allows(id):
+		return reject(CodeRestoreEnded, id)
+	case first && st != nil && st.id != id:
+		return reject(CodeRestoreRunning, st.id)
+	case first && st == nil && s.swapped.id != id:
+		st = &staging{id: id, v3: newV3(), nodes: tree.NewLoader()}
+	case st == nil || st.id != id || k.Number != st.chunks+1:
+		return reject(CodeRestoreEnded, id)
 	}
-	l.s.tree = l.tree.Tree
-	l.s.v3 = l.v3.finish()
-	l.s.updateOtherSize()
-	return l.s, nil
-}
-
-// loader builds a state from snapshot records. It validates their order and every field, because the rest of the
-// package relies on both.
-type loader struct {
-	s              *State
-	last           byte        // kind of the previous record
-	tree           tree.Loader // builds the state's tree
-	v3             v3Loader
-	nodes, events  int
-	v3Records      int    // including the staged ones
-	pendingNodes   uint64 // staged nodes that are still expected
-	pendingRecords uint64 // staged secret and access records that are still expected
-	// info, if not nil, is filled instead of the tree and the event history.
-	info *SnapshotInfo
-	// visit, if not nil, is called with each record that a restore stages.
-	visit func(record []byte) error
-}
-
-func newLoader() *loader {
-	return &loader{s: New(), tree: tree.NewLoader(), v3: newV3Loader()}
-}
-
-func (l *loader) read(r io.Reader) error {
-	in := &blockReader{r: r}
-	if err := in.header(); err != nil {
-		return err
+	s.staging = nil
+	if err := st.load([]byte(k.Records)); err != nil {
+		return reject(CodeInvalidField, fmt.Sprintf("chunk %d: %v", k.Number, err))
 	}
-	for l.last != recordEnd {
-		rec, err := in.next()
-		if err == nil {
-			err = l.load(rec)
+	// The data to be replaced is not known until the commit, so check only the size of the staged data.
+	if quota := s.settings.QuotaBytes; quota != 0 && st.size() > quota {
+		return reject(CodeQuotaExceeded, fmt.Sprintf("the restored data is larger than the quota of %d bytes", quota))
+	}
+	st.chunks++
+	st.touched = s.clock.now
+	s.staging = st
+	return Result{}
+}
+
+// size returns how many bytes the staged data would count against the quota.
+func (st *staging) size() int64 {
+	return st.nodes.Tree.Size() + st.v3.size() + secretsSize(st.secrets) + st.access.Size()
+}
+
+func (st *staging) load(chunk []byte) error {
+	st.sum = nextSum(st.sum, chunk)
+	for r := (&wire.Reader{Rest: chunk}); len(r.Rest) > 0; {
+		rec := wire.Reader{Rest: r.Bytes(MaxChunkBytes)}
+		if r.Err != nil {
+			return r.Err
 		}
-		if err != nil {
-			return fmt.Errorf("block at byte %d: %w", in.start, err)
+		switch kind := rec.Byte(); kind {
+		case recordAccess:
+			if st.access != nil {
+				rec.Fail("users and roles twice")
+			}
+			st.access = access.ReadRecord(&rec)
+		case recordSecret:
+			st.secrets = readSecret(&rec, st.secrets)
+		case recordNode:
+			n := tree.ReadNode(&rec)
+			if rec.Err == nil {
+				if err := st.nodes.Add(n); err != nil {
+					rec.Fail(err.Error())
+				}
+			}
+		case recordV3:
+			st.v3.stage(&rec)
+		default:
+			return fmt.Errorf("record %q: %w", kind, ErrMalformed)
 		}
-	}
-	return in.atEnd()
-}
-
-func (l *loader) load(rec []byte) error {
-	r := &wire.Reader{Rest: rec}
-	kind := r.Byte()
-	position := strings.IndexByte(recordOrder, kind)
-	last := strings.IndexByte(recordOrder, l.last)
-	repeated := kind == l.last && strings.IndexByte(singleRecords, kind) >= 0
-	if position < 0 || position < last || repeated || l.last == 0 && kind != recordState {
-		return fmt.Errorf("record %q out of place: %w", kind, ErrMalformed)
-	}
-	l.last = kind
-	switch kind {
-	case recordState:
-		l.state(r)
-	case recordMember:
-		l.member(r)
-	case recordRemoved:
-		l.removed(r)
-	case recordLabel:
-		l.label(r)
-	case recordAccess:
-		l.s.access = access.ReadRecord(r)
-	case recordLogin:
-		l.s.logins.Load(r)
-	case recordSecret:
-		l.s.secrets = readSecret(r, l.s.secrets)
-	case recordNode:
-		l.node(r)
-	case recordV3:
-		l.v3Records++
-		l.v3.load(r, l.info == nil)
-	case recordEvent:
-		l.event(r)
-	case recordJob:
-		l.job(r)
-	case recordRestore:
-		l.restore(r)
-	case recordStagedAccess:
-		l.stagedAccess(r)
-	case recordStagedSecret:
-		l.stagedSecret(r)
-	case recordStagedNode:
-		l.stagedNode(r)
-	case recordStagedV3:
-		l.stagedV3(r)
-	case recordEnd:
-		l.end(r)
-	}
-	if err := r.End(); err != nil {
-		return fmt.Errorf("record %q: %w", kind, err)
-	}
-	if l.info != nil {
-		l.info.add(kind, rec)
-	}
-	if l.visit != nil &&
-		(kind == recordAccess || kind == recordSecret || kind == recordNode || kind == recordV3 && !isV3Change(rec)) {
-		return l.visit(rec)
+		if err := rec.End(); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
-func (l *loader) state(r *wire.Reader) {
-	s := l.s
-	s.appliedIndex = LogIndex(r.Uvarint())
-	s.index = tree.Index(r.Uvarint())
-	s.historyHash = r.Uint64()
-	s.clock.session = ClockSession{Term: r.Uvarint(), ArchiveRestores: r.Uvarint()}
-	s.clock.now = r.Time(clustertime.Max)
-	s.clock.base = r.Time(s.clock.now)
-	s.clock.wall = r.Varint()
-	size := r.Uvarint()
-	s.cluster.lastUID = r.Uvarint()
-	quota := r.Uvarint()
-	level := r.Uvarint()
-	r.Fill(s.lineage[:])
-	s.version = r.String(MaxNameBytes, true)
+// AbortRestore discards the staging area of a restore. It fails with CodeRestoreEnded if that restore is not in
+// progress.
+type AbortRestore struct{ RestoreID string }
+
+func (*AbortRestore) opcode() opcode    { return opAbortRestore }
+func (a *AbortRestore) fields(c *codec) { c.text("restore ID", &a.RestoreID, MaxNameBytes) }
+
+func (a *AbortRestore) apply(s *State) Result {
+	if s.staging == nil || s.staging.id != a.RestoreID {
+		return reject(CodeRestoreEnded, a.RestoreID)
+	}
+	s.staging = nil
+	return Result{}
+}
+
+// Restoring describes a restore in progress.
+type Restoring struct {
+	// ID is "" if no restore is in progress.
+	ID string
+	// Chunks and Nodes count the staged data.
+	Chunks uint64
+	Nodes  int
+}
+
+// RootTable is the table that holds the keys directly under the root. Every other table is a top-level directory, and
+// has that directory's name.
+const RootTable = "_root"
+
+// RootDirTable is the table name of the directory /_root, which would otherwise collide with RootTable.
+const RootDirTable = RootTable + "/"
+
+// Swap specifies what a [CommitRestore] replaces.
+type Swap struct {
+	// Table is the table to replace, or "" for the whole store.
+	Table string
+	// Overwrite allows replacing an existing table. It is ignored for the whole store.
+	Overwrite bool
+	// Index and Now are the store index and the cluster time of the source.
+	Index tree.Index
+	Now   clustertime.Time
+	// Origin is the lineage of the source, or zero if unknown, SavedAt is its wall time in Unix microseconds, and
+	// Revision is its v3 revision. They are not encoded: the proposer derives MinIndex and MinRevision from them.
+	Origin   Lineage
+	SavedAt  int64
+	Revision int64
+	// MinIndex and MinRevision are lower bounds for the store index and the v3 revision after the swap: see
+	// SuccessorIndex. MinRevision is ignored for a table.
+	MinIndex    tree.Index
+	MinRevision tree.Index
+	// HistoryEvents is the source's Settings.HistoryEvents. It is ignored for a table.
+	HistoryEvents int
+	// Chunks and Sum are the number of chunks and their checksum. A Stager computes them.
+	Chunks uint64
+	Sum    [sha256.Size]byte
+}
+
+// CommitRestore atomically replaces the store, or one table, with the staged data. Its event increments the store index
+// and clears the event history, so watchers must read the store again.
+//
+// It fails with CodeRestoreEnded if the restore is not in progress. Any other failure aborts the restore:
+// CodeInvalidField if Swap does not match the staged data, CodeNodeExist, or CodeQuotaExceeded.
+type CommitRestore struct {
+	Authorization
+	RestoreID string
+	Swap      Swap
+}
+
+func (*CommitRestore) opcode() opcode { return opCommitRestore }
+
+func (r *CommitRestore) fields(c *codec) {
+	w := &r.Swap
+	number(c, &r.AccessRevision)
+	c.text("restore ID", &r.RestoreID, MaxNameBytes)
+	c.flags(&w.Overwrite)
+	c.text("table", &w.Table, tree.MaxPathBytes)
+	number(c, &w.Index)
+	number(c, &w.MinIndex)
+	number(c, &w.MinRevision)
+	number(c, &w.Now)
+	number(c, &w.HistoryEvents)
+	number(c, &w.Chunks)
+	c.array(w.Sum[:])
+}
+
+// problem returns why the staged data cannot be committed as w specifies, or "".
+func (w *Swap) problem(st *staging) string {
 	switch {
-	case r.Err == nil && level > BuildFeatureLevel:
-		r.Err = newerFeatureLevel(level)
-	case (level == 0) != (s.lineage == Lineage{}):
-		r.Fail("feature level or lineage")
-	case quota != 0 && (quota < MinQuotaBytes || quota > MaxQuotaBytes):
-		r.Fail("quota")
-	case size < MinHistoryEvents || size > MaxHistoryEvents:
-		r.Fail("capacity of the event history")
+	case w.Now < 0 || w.Now > clustertime.Max:
+		return "cluster time out of range"
+	case w.Table == "" && (w.HistoryEvents < MinHistoryEvents || w.HistoryEvents > MaxHistoryEvents):
+		return "event history capacity out of range"
+	case w.Table != "" && !validTable(w.Table):
+		return "invalid table name"
+	case w.Chunks != st.chunks || w.Sum != st.sum:
+		return "the staged chunks do not match their checksum"
+	case w.Table == "" && st.nodes.Modified > w.Index:
+		return "a node is newer than the store"
+	case st.v3.Keys.Revision() > maxRevision:
+		return "v3 revision out of range"
 	}
-	s.level = int(level)
-	s.settings = Settings{HistoryEvents: int(size), QuotaBytes: int64(quota)}
-	s.clearHistory()
+	return ""
 }
 
-func (l *loader) member(r *wire.Reader) {
-	m := readMember(r)
-	list := l.s.cluster.members
-	if m.ID == 0 || m.UID == 0 || m.UID > l.s.cluster.lastUID || len(list) >= MaxMembers {
-		r.Fail("a member")
-		return
-	}
-	if len(list) > 0 && list[len(list)-1].ID >= m.ID {
-		r.Fail("order of members")
-	}
-	if slices.ContainsFunc(list, func(other Member) bool { return other.UID == m.UID }) {
-		r.Fail("a UID given twice")
-	}
-	l.s.cluster.members = append(list, m)
+func validTable(name string) bool {
+	return name == RootDirTable || !strings.Contains(name, "/") && tree.ValidPath("/"+name)
 }
 
-func (l *loader) removed(r *wire.Reader) {
-	id := r.Uint64()
-	_, known := l.s.cluster.find(id)
-	if id == 0 || known || l.s.MemberRemoved(id) || len(l.s.cluster.removed) >= MaxRemovedMembers {
-		r.Fail("a removed member")
-		return
-	}
-	l.s.cluster.removed = append(l.s.cluster.removed, id)
-}
+// tableDir returns the directory of a table other than RootTable.
+func tableDir(table string) string { return "/" + strings.TrimSuffix(table, "/") }
 
-func (l *loader) node(r *wire.Reader) {
-	n := tree.ReadNode(r)
-	if r.Err != nil {
-		return
+func (r *CommitRestore) apply(s *State) Result {
+	if s.swapped.id == r.RestoreID {
+		return Result{} // a retry
 	}
-	l.addNode(r, &l.tree, n)
-	if n.Modified > l.s.index {
-		r.Fail("indices of a node")
+	st := s.staging
+	w := &r.Swap
+	if st == nil || st.id != r.RestoreID {
+		return reject(CodeRestoreEnded, r.RestoreID)
 	}
-	l.nodes++
-}
-
-// addNode adds a node to a tree. An inspection only checks it.
-func (l *loader) addNode(r *wire.Reader, nodes *tree.Loader, n *tree.Node) {
-	add := nodes.Add
-	if l.info != nil {
-		add = nodes.Check
+	s.staging = nil
+	if problem := w.problem(st); problem != "" {
+		return reject(CodeInvalidField, fmt.Sprintf("swap: %s: %v", problem, ErrMalformed))
 	}
-	if err := add(n); err != nil {
-		r.Fail(err.Error())
-	}
-}
-
-func (l *loader) event(r *wire.Reader) {
-	e := tree.ReadEvent(r)
-	if r.Err != nil {
-		return
-	}
-	history := &l.s.history
-	consecutive := l.events == 0 || e.Index == history.Last()+1
-	if !consecutive || l.events >= history.Limits().Events || e.Index > l.s.index {
-		r.Fail("order of events")
-		return
-	}
-	l.events++
-	if l.info == nil {
-		history.Add(e)
+	highest := w.Index
+	if w.Table == "" {
+		st.replaceStore(s, w)
+	} else if failure := st.replaceTable(s, w); failure != nil {
+		return Result{Err: failure}
 	} else {
-		*history = tree.NewHistory(history.Limits(), e.Index) // an inspection keeps only the position
+		highest = st.nodes.Modified
 	}
+	s.index = max(s.index, highest, w.MinIndex) + 1
+	s.swapped = swapped{
+		id:      st.id,
+		Swapped: Swapped{Index: s.index, From: w.Index, Table: w.Table, Overwrite: w.Overwrite, FromTime: w.Now},
+	}
+	result := s.emit(s.event(tree.ActionInternal, s.index, nil, nil))
+	s.clearHistory()
+	return result
 }
 
-func (l *loader) end(r *wire.Reader) {
-	s := l.s
-	want := appendEnd(nil, len(s.cluster.members), len(s.cluster.removed), l.nodes, l.events, len(s.secrets),
-		len(s.cluster.labels), l.v3Records, s.access.Revision)
-	if !slices.Equal(r.Rest, want[1:]) {
-		r.Fail("counts differ")
+// replaceStore replaces all keys, leases and secrets, and adopts the source's cluster time. It replaces users and roles
+// only if the source ever had any; otherwise an old archive would disable authentication.
+func (st *staging) replaceStore(s *State, w *Swap) {
+	// Skip every revision that a client may have seen, and the next one, at which a watch would resume.
+	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
+	s.v3 = st.v3
+	s.v3.Keys.ResetHistory(max(revision, int64(min(w.MinRevision, maxRevision))))
+	s.tree = st.nodes.Tree
+	s.secrets = st.secrets
+	if st.access != nil {
+		s.access = s.access.Successor(*st.access)
 	}
-	r.Rest = nil
-	if s.history.Last() != s.index {
-		r.Fail("events missing")
+	s.updateOtherSize()
+	s.settings.HistoryEvents = w.HistoryEvents // the quota is not restored, because it depends on this cluster's memory
+	s.logins.Shift(w.Now - s.clock.now)
+	s.clock.restart(w.Now)
+}
+
+// replaceTable replaces one table. TTLs resume as if no time had passed since the backup.
+func (st *staging) replaceTable(s *State, w *Swap) *Error {
+	old := tableNodes(&s.tree, w.Table)
+	problem := ""
+	if len(old) > 0 && !w.Overwrite {
+		return s.newError(CodeNodeExist, w.Table)
 	}
-	if l.pendingNodes != 0 || l.pendingRecords != 0 {
-		r.Fail("staged nodes or secrets missing")
+	replaced := make(map[string]bool, len(old))
+	for _, n := range old {
+		replaced[n.Path] = true
 	}
+	st.nodes.Tree.Scan(func(path string, n *tree.Node) bool {
+		switch {
+		case !inTable(n, w.Table):
+			problem = path + " is not in table " + w.Table
+		case s.tree.Get(path) != nil && !replaced[path]:
+			problem = path + " belongs to another table" // a key and a directory have the same name
+		}
+		return problem == ""
+	})
+	if problem != "" {
+		return s.newError(CodeNodeExist, problem)
+	}
+	if failure := s.checkGrowth(st.nodes.Tree.Size() - nodesSize(old)); failure != nil {
+		return failure
+	}
+	for _, n := range old {
+		s.tree.Delete(n.Path)
+	}
+	st.nodes.Tree.Scan(func(_ string, n *tree.Node) bool {
+		if n.Deadline != 0 {
+			shifted := *n
+			shifted.Deadline = max(min(s.clock.now+max(n.Deadline-w.Now, 0), clustertime.MaxDeadline), 1)
+			n = &shifted
+		}
+		s.tree.Put(n)
+		return true
+	})
+	return nil
+}
+
+func inTable(n *tree.Node, table string) bool {
+	if table == RootTable {
+		return !n.Dir && tree.Parent(n.Path) == "/"
+	}
+	dir := tableDir(table)
+	return tree.Below(n.Path, dir) || n.Dir && n.Path == dir
+}
+
+// tableNodes returns the nodes of a table, or nil if it does not exist.
+func tableNodes(t *tree.Tree, table string) (list []*tree.Node) {
+	if table == RootTable {
+		t.Children("/", "", func(n *tree.Node) bool {
+			if !n.Dir {
+				list = append(list, n)
+			}
+			return true
+		})
+		return list
+	}
+	dir := t.Get(tableDir(table))
+	if dir == nil || !dir.Dir {
+		return nil
+	}
+	return append(t.ListDescendants(dir.Path), dir)
+}
+
+// Stager generates the commands of a restore, buffering one chunk at a time.
+type Stager struct {
+	id      string
+	propose func(Command) error
+	chunk   []byte
+	chunks  uint64
+	sum     [sha256.Size]byte
+}
+
+// NewStager returns a Stager for the restore with the given ID, which must be unique and at most MaxNameBytes. Its
+// methods call propose for each command, and return its errors.
+func NewStager(id string, propose func(Command) error) *Stager {
+	return &Stager{id: id, propose: propose, chunk: make([]byte, 0, ChunkBytes)}
+}
+
+// Node stages a node. Nodes must be staged in path order, including their parent directories.
+func (s *Stager) Node(n *tree.Node) error { return s.add(tree.AppendNode([]byte{recordNode}, n)) }
+
+func (s *Stager) add(record []byte) error {
+	if len(s.chunk) > 0 && len(s.chunk)+len(record)+binary.MaxVarintLen32 > ChunkBytes {
+		if err := s.flush(); err != nil {
+			return err
+		}
+	}
+	s.chunk = append(binary.AppendUvarint(s.chunk, uint64(len(record))), record...)
+	return nil
+}
+
+func (s *Stager) flush() error {
+	s.chunks++
+	s.sum = nextSum(s.sum, s.chunk)
+	err := s.propose(&StageChunk{RestoreID: s.id, Number: s.chunks, Records: string(s.chunk)})
+	s.chunk = s.chunk[:0]
+	return err
+}
+
+// Snapshot stages the nodes, v3 keys, leases, secrets, users and roles of a snapshot, and returns the Swap that
+// replaces the whole store with them. It fails like [InspectSnapshot], or with an error from propose.
+func (s *Stager) Snapshot(r io.Reader) (Swap, error) {
+	l := newLoader()
+	l.info = new(SnapshotInfo)
+	l.visit = s.add
+	if err := l.read(r); err != nil {
+		return Swap{}, fmt.Errorf("restore: %w", err)
+	}
+	return Swap{
+		Index:         l.s.index,
+		Now:           l.s.clock.now,
+		Origin:        l.s.lineage,
+		SavedAt:       l.s.clock.unixMicro(),
+		Revision:      l.v3.Keys.Revision(),
+		HistoryEvents: l.s.settings.HistoryEvents,
+	}, nil
+}
+
+// Swap flushes the last chunk and commits the restore. It sets w.Chunks and w.Sum.
+func (s *Stager) Swap(w Swap) error {
+	if len(s.chunk) > 0 || s.chunks == 0 {
+		if err := s.flush(); err != nil {
+			return err
+		}
+	}
+	w.Chunks = s.chunks
+	w.Sum = s.sum
+	return s.propose(&CommitRestore{RestoreID: s.id, Swap: w})
+}
+
+// Swapped describes a CommitRestore that was applied.
+type Swapped struct {
+	// Index is the store index of the commit, and From is the store index of the source.
+	Index, From tree.Index
+	// Table and Overwrite are as in [Swap].
+	Table     string
+	Overwrite bool
+	// FromTime is the cluster time of the source.
+	FromTime clustertime.Time
 }

@@ -3,8 +3,6 @@ package kernel
 import (
 	"strconv"
 	"strings"
-
-	"holdfast/kernel/internal/wire"
 )
 
 // RestoreJob tracks the sequential restore of several tables. It is replicated, so that another member can resume it.
@@ -125,15 +123,4 @@ func (j *RestoreJob) appendJob(b []byte) []byte {
 	c := codec{out: append(b, recordJob)}
 	c.job(&j.ID, &j.Revision, &j.RestoreStep, MaxRestoreJobBytes)
 	return c.out
-}
-
-func (l *loader) job(r *wire.Reader) {
-	c := codec{Reader: *r, decoding: true}
-	j := new(RestoreJob)
-	c.job(&j.ID, &j.Revision, &j.RestoreStep, len(r.Rest))
-	*r = c.Reader
-	l.s.job = j
-	if j.Revision == 0 || len(j.Text) > MaxRestoreJobBytes {
-		r.Fail("a job")
-	}
 }

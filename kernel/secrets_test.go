@@ -58,7 +58,7 @@ func TestSecretsLimit(t *testing.T) {
 	assert.Len(t, restored(t, snapshotBytes(t, l.s)).View().Secrets, MaxSecrets)
 }
 
-func TestSecretRefused(t *testing.T) {
+func TestInvalidSecretIsRejected(t *testing.T) {
 	for name, c := range map[string]Command{
 		"no name":           sealed("", "v"),
 		"a path":            sealed("a/b", "v"),

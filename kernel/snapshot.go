@@ -321,3 +321,25 @@ func (sn *Snapshot) StateHash() string {
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }
+
+// appendRestore appends the record of the staging area and the last completed restore, or nothing if neither exists.
+func appendRestore(b []byte, last *swapped, st *staging) []byte {
+	if st == nil && last.id == "" {
+		return b
+	}
+	b = wire.AppendString(append(b, recordRestore), last.id)
+	b = binary.AppendUvarint(b, uint64(last.Index))
+	if st == nil {
+		return wire.AppendString(b, "")
+	}
+	b = wire.AppendString(b, st.id)
+	b = binary.AppendUvarint(b, st.chunks)
+	b = append(b, st.sum[:]...)
+	b = binary.AppendUvarint(b, uint64(st.touched))
+	records := uint64(len(st.secrets))
+	if st.access != nil {
+		records++
+	}
+	b = binary.AppendUvarint(b, records)
+	return binary.AppendUvarint(b, uint64(st.nodes.Tree.Len()))
+}

@@ -55,9 +55,9 @@ func settled(t testing.TB) *leader {
 	return l
 }
 
-// TestRestoreThenApply: a restored state writes the same snapshot as the original, and has the
+// TestApplyAfterLoadSnapshot: a restored state writes the same snapshot as the original, and has the
 // same results for later entries.
-func TestRestoreThenApply(t *testing.T) {
+func TestApplyAfterLoadSnapshot(t *testing.T) {
 	l := settled(t)
 	snapshot := snapshotBytes(t, l.s)
 	other := &leader{t: t, s: restored(t, snapshot), index: l.index, session: l.session, elapsed: l.elapsed}
@@ -145,14 +145,14 @@ func TestConcurrentReaders(t *testing.T) {
 	}
 }
 
-// TestRestoreFindsDamage flips each byte of a snapshot, and truncates it at each length.
-func TestRestoreFindsDamage(t *testing.T) {
+// TestLoadSnapshotDetectsCorruption flips each byte of a snapshot, and truncates it at each length.
+func TestLoadSnapshotDetectsCorruption(t *testing.T) {
 	good := snapshotBytes(t, settled(t).s)
 	for i := range good {
 		for _, mask := range []byte{1, 0x80, 0xff} {
 			bad := bytes.Clone(good)
 			bad[i] ^= mask
-			s, err := Restore(bytes.NewReader(bad))
+			s, err := LoadSnapshot(bytes.NewReader(bad))
 			require.Error(t, err, "byte %d of %d", i, len(good))
 			require.Nil(t, s)
 			surveyed, again := InspectSnapshot(bytes.NewReader(bad))
@@ -161,29 +161,29 @@ func TestRestoreFindsDamage(t *testing.T) {
 			require.True(t, errors.Is(err, ErrMalformed) || i == len(snapshotMagic) && errors.Is(err, ErrNewerVersion),
 				"byte %d: %v", i, err)
 		}
-		_, err := Restore(bytes.NewReader(good[:i]))
+		_, err := LoadSnapshot(bytes.NewReader(good[:i]))
 		require.ErrorIs(t, err, ErrMalformed, "cut at %d", i)
 	}
-	_, err := Restore(bytes.NewReader(append(bytes.Clone(good), 0)))
+	_, err := LoadSnapshot(bytes.NewReader(append(bytes.Clone(good), 0)))
 	require.ErrorIs(t, err, ErrMalformed, "a byte too many")
-	_, err = Restore(bytes.NewReader(append(bytes.Clone(good), good[len(snapshotMagic)+1:]...)))
+	_, err = LoadSnapshot(bytes.NewReader(append(bytes.Clone(good), good[len(snapshotMagic)+1:]...)))
 	require.ErrorIs(t, err, ErrMalformed, "blocks after the end")
 	newer := bytes.Clone(good)
 	newer[len(snapshotMagic)]++
-	_, err = Restore(bytes.NewReader(newer))
+	_, err = LoadSnapshot(bytes.NewReader(newer))
 	require.ErrorIs(t, err, ErrNewerVersion)
 	require.NotErrorIs(t, err, ErrMalformed)
-	_, err = Restore(strings.NewReader(snapshotMagic + "\x01"))
+	_, err = LoadSnapshot(strings.NewReader(snapshotMagic + "\x01"))
 	require.ErrorContains(t, err, "format version 1 is from a pre-release build")
 	s := settled(t).s
 	s.level++
-	_, err = Restore(bytes.NewReader(snapshotBytes(t, s)))
+	_, err = LoadSnapshot(bytes.NewReader(snapshotBytes(t, s)))
 	require.ErrorIs(t, err, ErrNewerVersion)
 }
 
-// TestRestoreFindsMissingBlocks: each block has its own checksum. So lost, repeated or swapped
+// TestLoadSnapshotDetectsMissingBlocks: each block has its own checksum. So lost, repeated or swapped
 // blocks must be found by the order of the records and the counts.
-func TestRestoreFindsMissingBlocks(t *testing.T) {
+func TestLoadSnapshotDetectsMissingBlocks(t *testing.T) {
 	l := newLeader(t)
 	for i := range 1500 {
 		l.must(set(fmt.Sprintf("/k%04d", i), strings.Repeat("v", 200)))
@@ -192,7 +192,7 @@ func TestRestoreFindsMissingBlocks(t *testing.T) {
 	head, blocks := splitBlocks(t, good)
 	require.Greater(t, len(blocks), 8)
 	restore := func(list ...[]byte) error {
-		_, err := Restore(bytes.NewReader(append(bytes.Clone(head), bytes.Join(list, nil)...)))
+		_, err := LoadSnapshot(bytes.NewReader(append(bytes.Clone(head), bytes.Join(list, nil)...)))
 		return err
 	}
 	require.NoError(t, restore(blocks...))
@@ -251,9 +251,9 @@ func withChecksums(snapshot []byte) []byte {
 	return out
 }
 
-// TestRestoreInvalidRecords: records that no state can have give an error, even with a correct
+// TestLoadSnapshotRejectsInvalidRecords: records that no state can have give an error, even with a correct
 // checksum.
-func TestRestoreInvalidRecords(t *testing.T) {
+func TestLoadSnapshotRejectsInvalidRecords(t *testing.T) {
 	// The flags of an encoded node; see docs/formats.md.
 	const nodeHasTTL, nodeUnknownFlag = 1 << 1, 1 << 2
 	s := &State{index: 5, cluster: memberTable{lastUID: 2}, settings: Settings{HistoryEvents: 3}}
@@ -296,7 +296,7 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{"secrets", records(state, secret("a", "v"), secret("b", "v"), endWith(2))},
 		{"a full event history", records(state, event(3), event(4), event(5), end(0, 0, 0, 3))},
 	}) {
-		_, err := Restore(bytes.NewReader(snapshotOf(test.records...)))
+		_, err := LoadSnapshot(bytes.NewReader(snapshotOf(test.records...)))
 		assert.NoError(t, err, test.name)
 	}
 	// InspectSnapshot cannot find what only the whole tree shows.
@@ -359,7 +359,8 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{"a node from the future", records(state, node(tree.Node{Path: "/a", Created: 1, Modified: 6}), end(0, 0, 1, 0))},
 		{
 			"a deadline out of range",
-			records(state, node(tree.Node{Path: "/a", Created: 1, Modified: 1, Deadline: clustertime.MaxDeadline + 1}), end(0, 0, 1, 0)),
+			records(state, node(tree.Node{Path: "/a", Created: 1, Modified: 1, Deadline: clustertime.MaxDeadline + 1}),
+				end(0, 0, 1, 0)),
 		},
 		{"a deadline of none", records(state, []byte{recordNode, nodeHasTTL, 2, '/', 'a', 0, 1, 1, 0}, end(0, 0, 1, 0))},
 		{"a node with unknown flags", records(state, []byte{recordNode, nodeUnknownFlag, 2, '/', 'a', 0, 1, 1}, end(0, 0, 1, 0))},
@@ -371,18 +372,29 @@ func TestRestoreInvalidRecords(t *testing.T) {
 		{
 			"an internal event with a node",
 			records(state,
-				tree.AppendEvent([]byte{recordEvent}, &tree.Event{Index: 5, Node: &tree.Node{Path: "/a", Created: 1, Modified: 1}}),
+				tree.AppendEvent([]byte{recordEvent}, &tree.Event{
+					Index: 5,
+					Node:  &tree.Node{Path: "/a", Created: 1, Modified: 1},
+				}),
 				end(0, 0, 0, 1)),
 		},
-		{"a set without a node", records(state, tree.AppendEvent([]byte{recordEvent}, &tree.Event{Action: tree.ActionSet, Index: 5}), end(0, 0, 0, 1))},
-		{"an unknown action", records(state, tree.AppendEvent([]byte{recordEvent}, &tree.Event{Action: tree.ActionExpire + 1, Index: 5}), end(0, 0, 0, 1))},
+		{
+			"a set without a node",
+			records(state, tree.AppendEvent([]byte{recordEvent}, &tree.Event{Action: tree.ActionSet, Index: 5}),
+				end(0, 0, 0, 1)),
+		},
+		{
+			"an unknown action",
+			records(state, tree.AppendEvent([]byte{recordEvent}, &tree.Event{Action: tree.ActionExpire + 1, Index: 5}),
+				end(0, 0, 0, 1)),
+		},
 		{"members counted wrong", records(state, member(1, 1), end(0, 0, 0, 0))},
 		{"removed members counted wrong", records(state, end(0, 1, 0, 0))},
 		{"nodes counted wrong", records(state, key("/a"), end(0, 0, 2, 0))},
 		{"events counted wrong", records(state, event(5), end(0, 0, 0, 0))},
 		{"bytes left over in a record", records(append(bytes.Clone(state), 0), end(0, 0, 0, 0))},
 	}) {
-		s, err := Restore(bytes.NewReader(snapshotOf(test.records...)))
+		s, err := LoadSnapshot(bytes.NewReader(snapshotOf(test.records...)))
 		assert.ErrorIs(t, err, ErrMalformed, test.name)
 		assert.Nil(t, s, test.name)
 		_, err = InspectSnapshot(bytes.NewReader(snapshotOf(test.records...)))
@@ -394,17 +406,17 @@ func TestRestoreInvalidRecords(t *testing.T) {
 	}
 }
 
-// TestRestoreReadErrors: the error of a failing disk is not ErrMalformed. A reader that returns
+// TestLoadSnapshotReturnsReadErrors: the error of a failing disk is not ErrMalformed. A reader that returns
 // one byte at a time works.
-func TestRestoreReadErrors(t *testing.T) {
+func TestLoadSnapshotReturnsReadErrors(t *testing.T) {
 	good := snapshotBytes(t, settled(t).s)
 	broken := errors.New("broken")
 	for _, at := range []int{0, 5, 9, 12, len(good) / 2, len(good)} {
-		_, err := Restore(io.MultiReader(bytes.NewReader(good[:at]), iotest.ErrReader(broken)))
+		_, err := LoadSnapshot(io.MultiReader(bytes.NewReader(good[:at]), iotest.ErrReader(broken)))
 		assert.ErrorIs(t, err, broken, "after %d bytes", at)
 		assert.NotErrorIs(t, err, ErrMalformed)
 	}
-	s, err := Restore(iotest.OneByteReader(bytes.NewReader(good)))
+	s, err := LoadSnapshot(iotest.OneByteReader(bytes.NewReader(good)))
 	require.NoError(t, err)
 	assert.Equal(t, good, snapshotBytes(t, s))
 }

@@ -164,3 +164,21 @@ func eventsSince(history *tree.History, since tree.Index) ([]*tree.Event, *Error
 func (s *State) clearHistory() {
 	s.history = tree.NewHistory(s.settings.historyLimits(), s.index)
 }
+
+// Copy returns an independent copy of the state, with Stats reset. Nodes are shared copy-on-write.
+func (s *State) Copy() *State {
+	c := *s
+	c.tree = s.tree.Copy()
+	c.v3 = s.v3.copy()
+	c.logins = s.logins.Copy()
+	c.history = s.history.Copy()
+	if s.staging != nil {
+		st := *s.staging
+		st.nodes.Tree = st.nodes.Tree.Copy()
+		st.v3 = st.v3.copy()
+		st.secrets = slices.Clip(st.secrets)
+		c.staging = &st
+	}
+	c.stats = Stats{}
+	return &c
+}

@@ -1,5 +1,7 @@
 package kernel
 
+import "holdfast/kernel/tree"
+
 // Stats counts the operations that a state has applied since it was created or restored. The counters are not
 // replicated; as in etcd, they restart at zero with the member.
 //
@@ -42,5 +44,52 @@ func (o Op) countedAsSuccess(failure Code) bool {
 		return failure == CodeNotFile || failure == CodeTestFailed
 	default:
 		return false
+	}
+}
+
+// Sizes reports the size of each part of the state, for metrics.
+type Sizes struct {
+	// Nodes counts keys and directories, excluding the root. Deadlines counts the nodes that have a TTL.
+	Nodes, Deadlines int
+	Index            tree.Index
+	// Events is the number of events in the history, EventsLimit its capacity.
+	Events, EventsLimit int
+	// HistoryBytes is the size of those events, HistoryBytesLimit its limit, or 0 without a quota.
+	HistoryBytes, HistoryBytesLimit int64
+	Usage                           Usage
+	// V3Keys and Leases count the v3 keys and the leases. Revision and Compacted are as in mvcc.History.
+	V3Keys, Leases      int
+	Revision, Compacted int64
+	// V3HistoryBytes is the size of the v3 history, and V3HistoryBytesLimit the size at which it is compacted.
+	V3HistoryBytes, V3HistoryBytesLimit int64
+	// Members is the number of members, at most MaxMembers.
+	Members int
+	// Secrets is the number of secrets, at most MaxSecrets.
+	Secrets int
+	// AccessBytes is the encoded length of users and roles, at most access.MaxBytes.
+	AccessBytes int
+}
+
+// Sizes returns the current sizes. Its cost does not depend on the number of nodes.
+func (s *State) Sizes() Sizes {
+	history := s.v3.Keys.History()
+	return Sizes{
+		V3Keys:              s.v3.Keys.Len(),
+		Leases:              s.v3.Leases.Len(),
+		Revision:            history.Revision,
+		Compacted:           history.Compacted,
+		V3HistoryBytes:      history.Size(),
+		V3HistoryBytesLimit: s.settings.v3HistoryBytes(),
+		Nodes:               s.tree.Len(),
+		Deadlines:           s.tree.Deadlines().Len(),
+		Index:               s.index,
+		Events:              s.history.Len(),
+		EventsLimit:         s.history.Limits().Events,
+		Members:             len(s.cluster.members),
+		Secrets:             len(s.secrets),
+		AccessBytes:         len(s.access.Append(nil)),
+		HistoryBytes:        s.history.Size(),
+		HistoryBytesLimit:   s.history.Limits().Bytes,
+		Usage:               s.Usage(),
 	}
 }

@@ -1,6 +1,10 @@
 package kernel
 
 import (
+	"encoding/binary"
+	"fmt"
+
+	"holdfast/kernel/access"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 )
@@ -72,4 +76,238 @@ func (s *State) revokeLease(id int64) bool {
 	}
 	s.emitV3(s.v3.Keys.DeleteLeased(id))
 	return true
+}
+
+// V3Command is a command of the v3 key space. Its result is in [Result.V3], unless it fails with CodeAccessChanged.
+type V3Command interface {
+	Command
+	// Header returns the fields that all v3 commands share.
+	Header() *V3Header
+}
+
+// V3Header is embedded in every [V3Command].
+type V3Header struct {
+	// RequestID is chosen by the proposer, and is returned in the result.
+	RequestID uint64
+	// AccessRevision is as in [KeyCommand].
+	AccessRevision uint64
+	// Restricted is set if the proposer lacks the root role. The command then fails with ErrLeaseDenied unless Roles
+	// may write the keys of its leases. The proposer checks all other permissions, which do not depend on the keys.
+	Restricted bool
+	Roles      []string
+}
+
+// Header implements V3Command.
+func (h *V3Header) Header() *V3Header { return h }
+
+func (h *V3Header) fields(c *codec) {
+	c.fixed(&h.RequestID)
+	number(c, &h.AccessRevision)
+	if h.AccessRevision != 0 { // at revision 0, the command fails anyway if authentication is on
+		c.flags(&h.Restricted)
+		list(c, &h.Roles, access.MaxBytes, func(name *string) { c.text("role", name, MaxNameBytes) })
+	}
+}
+
+// RequestID returns the V3Header.RequestID of an encoded command, or false if it is not a [V3Command].
+func RequestID(command []byte) (uint64, bool) {
+	if opcodeOf(command)&0xff00 != familyV3 || len(command) < 2+8 {
+		return 0, false
+	}
+	return binary.BigEndian.Uint64(command[2:]), true
+}
+
+// V3Write executes an operation on the v3 keys; see [mvcc.Store.Do]. It can be encoded only if the operation passes
+// [mvcc.Validate].
+type V3Write struct {
+	V3Header
+	Op mvcc.Op
+}
+
+func (*V3Write) opcode() opcode { return opV3Write }
+
+func (w *V3Write) fields(c *codec) {
+	w.V3Header.fields(c)
+	if c.decoding {
+		c.op(&w.Op, 0)
+	}
+	if c.Err != nil {
+		return
+	}
+	if err := mvcc.Validate(w.Op); err != nil {
+		c.check(fmt.Errorf("%w: %w", ErrMalformed, err))
+	} else if !c.decoding {
+		c.op(&w.Op, 0)
+	}
+}
+
+func (w *V3Write) apply(s *State) Result {
+	return s.applyV3(w, func(r *V3Result) (err error) {
+		r.Result, err = s.v3.Keys.Do(w.Op, (*v3Env)(s))
+		s.emitV3(r.Events)
+		return err
+	})
+}
+
+// The kinds of operations in an encoded V3Write.
+const (
+	kindRange = 1 + iota
+	kindPut
+	kindDelete
+	kindTxn
+)
+
+// op encodes or decodes an operation that is nested in depth transactions.
+func (c *codec) op(op *mvcc.Op, depth int) {
+	if c.decoding {
+		*op = newOp(c.Byte())
+	}
+	kind := func(k byte) {
+		if !c.decoding {
+			c.out = append(c.out, k)
+		}
+	}
+	switch op := (*op).(type) {
+	case *mvcc.Range:
+		kind(kindRange)
+		c.span(&op.Span)
+		c.flags(&op.CountOnly, &op.Descending)
+		number(c, &op.SortBy)
+		for _, n := range [...]*int64{&op.Revision, &op.Limit, &op.MinMod, &op.MaxMod, &op.MinCreate, &op.MaxCreate} {
+			number(c, n)
+		}
+	case *mvcc.Put:
+		kind(kindPut)
+		c.text("key", &op.Key, mvcc.MaxRequestBytes)
+		c.text("value", &op.Value, mvcc.MaxRequestBytes)
+		number(c, &op.Lease)
+		c.flags(&op.IgnoreValue, &op.IgnoreLease)
+	case *mvcc.Delete:
+		kind(kindDelete)
+		c.span(&op.Span)
+	case *mvcc.Txn:
+		kind(kindTxn)
+		c.require(depth <= mvcc.MaxTxnDepth, "transactions nested too deeply")
+		list(c, &op.If, mvcc.MaxTxnOps, c.compare)
+		inner := func(op *mvcc.Op) { c.op(op, depth+1) }
+		list(c, &op.Then, mvcc.MaxTxnOps, inner)
+		list(c, &op.Else, mvcc.MaxTxnOps, inner)
+	default:
+		c.Fail("unknown v3 operation")
+	}
+}
+
+func newOp(kind byte) mvcc.Op {
+	switch kind {
+	case kindRange:
+		return new(mvcc.Range)
+	case kindPut:
+		return new(mvcc.Put)
+	case kindDelete:
+		return new(mvcc.Delete)
+	case kindTxn:
+		return new(mvcc.Txn)
+	}
+	return nil
+}
+
+func (c *codec) span(s *mvcc.Span) {
+	c.text("key", &s.Key, mvcc.MaxRequestBytes)
+	c.text("range end", &s.End, mvcc.MaxRequestBytes)
+}
+
+func (c *codec) compare(test *mvcc.Compare) {
+	c.span(&test.Span)
+	number(c, &test.Field)
+	number(c, &test.Relation)
+	c.text("value", &test.Value, mvcc.MaxRequestBytes)
+	number(c, &test.Number)
+}
+
+// Compact discards the v3 history before a revision; see [mvcc.Store.Compact].
+type Compact struct {
+	V3Header
+	Revision int64
+}
+
+func (*Compact) opcode() opcode { return opCompact }
+
+func (k *Compact) fields(c *codec) {
+	k.V3Header.fields(c)
+	number(c, &k.Revision)
+}
+
+func (k *Compact) apply(s *State) Result {
+	return s.applyV3(k, func(*V3Result) error { return s.v3.Keys.Compact(k.Revision) })
+}
+
+// GrantLease creates a lease with a nonzero ID and a TTL in seconds. It fails with mvcc.ErrNoSpace or an error of
+// [lease.Table.Grant].
+type GrantLease struct {
+	V3Header
+	ID, TTL int64
+}
+
+func (*GrantLease) opcode() opcode { return opGrantLease }
+
+func (g *GrantLease) fields(c *codec) {
+	g.V3Header.fields(c)
+	number(c, &g.ID)
+	number(c, &g.TTL)
+	c.require(g.ID != 0, "lease ID 0")
+}
+
+func (g *GrantLease) apply(s *State) Result {
+	return s.applyV3(g, func(r *V3Result) error {
+		if !(*v3Env)(s).HasSpace(lease.SizeBytes) {
+			return mvcc.ErrNoSpace
+		}
+		granted, err := s.v3.Leases.Grant(g.ID, g.TTL, int64(s.clock.now))
+		r.TTLs = []int64{granted.TTL}
+		return err
+	})
+}
+
+// RenewLeases restarts the TTLs of up to MaxRenewals leases.
+type RenewLeases struct {
+	V3Header
+	IDs []int64
+}
+
+func (*RenewLeases) opcode() opcode { return opRenewLeases }
+
+func (k *RenewLeases) fields(c *codec) {
+	k.V3Header.fields(c)
+	list(c, &k.IDs, MaxRenewals, func(id *int64) { number(c, id) })
+}
+
+func (k *RenewLeases) apply(s *State) Result {
+	return s.applyV3(k, func(r *V3Result) error {
+		for _, id := range k.IDs {
+			r.TTLs = append(r.TTLs, s.v3.Leases.Renew(id, int64(s.clock.now)).TTL)
+		}
+		return nil
+	})
+}
+
+// RevokeLease removes a lease, and deletes its keys in one revision. It fails with mvcc.ErrLeaseNotFound.
+type RevokeLease struct {
+	V3Header
+	ID int64
+}
+
+func (*RevokeLease) opcode() opcode { return opRevokeLease }
+
+func (k *RevokeLease) fields(c *codec) {
+	k.V3Header.fields(c)
+	number(c, &k.ID)
+}
+
+func (k *RevokeLease) apply(s *State) Result {
+	return s.applyV3(k, func(*V3Result) error {
+		if !s.revokeLease(k.ID) {
+			return mvcc.ErrLeaseNotFound
+		}
+		return nil
+	})
 }

@@ -7,7 +7,6 @@ import (
 	"testing"
 
 	"holdfast/kernel/clustertime"
-	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 
 	"github.com/stretchr/testify/assert"
@@ -61,42 +60,6 @@ func someV3Commands() []Command {
 		&RenewLeases{IDs: []int64{-7, 8}},
 		&RevokeLease{ID: -7},
 	}
-}
-
-func TestLeaseExpiry(t *testing.T) {
-	l := newLeader(t)
-	l.v3(&GrantLease{ID: 1, TTL: 10}, put("a", "", 1), put("b", "", 1), put("c", "", 1), put("c", "detached", 0))
-
-	l.advance(20 * clustertime.Second) // a stall
-	renewed := l.batch(&Expire{}, &RenewLeases{IDs: []int64{1, 2}})
-	assert.Equal(t, []int64{10, 0}, renewed.Results[1].V3.TTLs, "a renewal that waited takes effect before the expiry")
-
-	l.advance(4 * clustertime.Second)
-	l.batch(&Expire{})
-	l.s = restored(t, snapshotBytes(t, l.s))
-	l.open(ClockSession{Term: 2})
-	l.advance(6*clustertime.Second - 1)
-	assert.Empty(t, l.batch(&Expire{}).Changes)
-	deadline, _ := l.s.NextDeadline()
-	assert.Equal(t, l.s.Now()+1, deadline, "a new leader does not renew the lease")
-
-	l.advance(1)
-	var deleted []mvcc.KeyValue
-	for _, e := range l.batch(&Expire{}).Changes {
-		deleted = append(deleted, *e.KV)
-	}
-	assert.Equal(t, []mvcc.KeyValue{{Key: "a", Mod: 6}, {Key: "b", Mod: 6}}, deleted)
-	assert.Equal(t, mvcc.ErrLeaseNotFound, l.do(put("a", "", 1)).V3.Err)
-	assert.Equal(t, mvcc.ErrLeaseNotFound, l.do(&RevokeLease{ID: 1}).V3.Err)
-}
-
-func TestLeasesExpireInBoundedSteps(t *testing.T) {
-	l := newLeader(t)
-	for id := range int64(MaxExpirePerCommand + 1) {
-		l.v3(&GrantLease{ID: id + 1})
-	}
-	l.expire(lease.MinTTL * clustertime.Second)
-	assert.Equal(t, 1, l.s.V3().Leases.Len())
 }
 
 func TestV3SharesTheQuota(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/auth"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
@@ -63,7 +63,7 @@ var (
 // stores no users, so it must delegate authorization to a member instead.
 //
 // The error wraps ErrForbidden, ErrAccessUnknown or [auth.ErrBusy].
-func (n *Node) Authorize(c Caller, need Permission) (*kernel.Access, error) {
+func (n *Node) Authorize(c Caller, need Permission) (*access.Access, error) {
 	a, unknown := n.currentAccess(c, need)
 	err := n.Check(a, c, need)
 	if errors.Is(err, ErrAccessUnknown) && unknown != nil {
@@ -74,7 +74,7 @@ func (n *Node) Authorize(c Caller, need Permission) (*kernel.Access, error) {
 
 // currentAccess returns the users and roles in effect, or nil if they are unknown. The error, if any, explains why they
 // are unknown.
-func (n *Node) currentAccess(c Caller, need Permission) (*kernel.Access, error) {
+func (n *Node) currentAccess(c Caller, need Permission) (*access.Access, error) {
 	switch m, b := n.Member(), n.Bootstrap(); {
 	case b == nil || b.InProgress(): // still starting, or a new cluster does not have its users yet
 		return nil, nil
@@ -90,7 +90,7 @@ func (n *Node) currentAccess(c Caller, need Permission) (*kernel.Access, error) 
 
 // Check is like Authorize, but uses the given users and roles. If a is nil, only the [Embedder] and the owner of the
 // data directory are allowed.
-func (n *Node) Check(a *kernel.Access, c Caller, need Permission) error {
+func (n *Node) Check(a *access.Access, c Caller, need Permission) error {
 	switch {
 	case need < AnyUser:
 		return ErrForbidden
@@ -107,7 +107,7 @@ func (n *Node) Check(a *kernel.Access, c Caller, need Permission) error {
 		return err
 	case who.IsGuest():
 		return ErrUnauthenticated
-	case need != AnyUser && !slices.Contains(who.Roles(a), kernel.RootName):
+	case need != AnyUser && !slices.Contains(who.Roles(a), access.RootName):
 		return ErrForbidden
 	}
 	return nil
@@ -119,10 +119,10 @@ func (n *Node) IsOwner(c Caller) bool {
 }
 
 // identify authenticates a caller. The error is ErrUnauthenticated or [auth.ErrBusy].
-func (n *Node) identify(a *kernel.Access, c Caller) (auth.Identity, error) {
+func (n *Node) identify(a *access.Access, c Caller) (auth.Identity, error) {
 	switch {
 	case c.embedder:
-		return auth.Certified(a, kernel.RootName), nil
+		return auth.Certified(a, access.RootName), nil
 	case len(c.Authorization) == 0:
 		return auth.Certified(a, c.Certified), nil
 	}
@@ -138,7 +138,7 @@ func (n *Node) identify(a *kernel.Access, c Caller) (auth.Identity, error) {
 
 // UserOf authenticates a caller and returns its user in a. It returns nil if authentication is disabled or the caller
 // is not an authenticated user.
-func (n *Node) UserOf(a *kernel.Access, c Caller) *kernel.User {
+func (n *Node) UserOf(a *access.Access, c Caller) *access.User {
 	if !a.Enabled {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (n *Node) UserOf(a *kernel.Access, c Caller) *kernel.User {
 
 // Roles authenticates a caller, and returns its roles in a. They are empty for a guest, and while authentication is
 // disabled.
-func (n *Node) Roles(a *kernel.Access, c Caller) []string {
+func (n *Node) Roles(a *access.Access, c Caller) []string {
 	if !a.Enabled {
 		return nil
 	}
@@ -160,7 +160,7 @@ func (n *Node) Roles(a *kernel.Access, c Caller) []string {
 
 // NameOf returns the name of the user or token in a caller's credentials, for the audit log. It does not verify a
 // password, and returns "" for a name that does not exist in a, which could be a mistyped password.
-func (n *Node) NameOf(a *kernel.Access, c Caller) string {
+func (n *Node) NameOf(a *access.Access, c Caller) string {
 	if len(c.Authorization) == 0 {
 		return auth.Certified(a, c.Certified).Name()
 	}
@@ -179,5 +179,5 @@ func (n *Node) as(ctx context.Context, c Caller) context.Context {
 		return replica.Internal(ctx)
 	}
 	c.Authorization = bytes.Clone(c.Authorization)
-	return replica.WithPermission(ctx, func(a *kernel.Access) bool { return n.Check(a, c, Root) == nil })
+	return replica.WithPermission(ctx, func(a *access.Access) bool { return n.Check(a, c, Root) == nil })
 }

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
 )
 
 // MaxListedKeyBytes is the length at which [Member.Browse] truncates v3 keys, which limits the size of a page.
@@ -73,12 +73,12 @@ func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err er
 	// A pattern such as "/conf*" covers a prefix, but not the directory that contains it.
 	mayRead := func(q Query) bool { return m.authorizeRead(&Listing{View: l.View}, c, q) == nil }
 	if errors.Is(err, ErrForbidden) && !q.Exact && mayRead(Query{Path: q.Prefix}) {
-		err, l.Visible = nil, func(n *kernel.Node) bool { return mayRead(Query{Path: n.Path, AsDir: n.Dir}) }
+		err, l.Visible = nil, func(n *tree.Node) bool { return mayRead(Query{Path: n.Path, AsDir: n.Dir}) }
 	}
 	if err != nil {
 		return err
 	}
-	entry := func(n *kernel.Node) Entry {
+	entry := func(n *tree.Node) Entry {
 		e := Entry{
 			Key:      n.Path,
 			Value:    n.Value,
@@ -105,7 +105,7 @@ func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err er
 	if q.After != "" {
 		from = max(from, strings.TrimSuffix(q.After, "/")+"\x00")
 	}
-	l.View.ChildrenFrom(query.Path, from, func(n *kernel.Node) bool {
+	l.View.ChildrenFrom(query.Path, from, func(n *tree.Node) bool {
 		return strings.HasPrefix(n.Path, q.Prefix) && (n.Hidden() || l.Visible != nil && !l.Visible(n) || add(entry(n)))
 	})
 	return nil

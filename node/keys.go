@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
 	"holdfast/node/watch"
 )
 
@@ -24,16 +26,16 @@ type Query struct {
 }
 
 // allowedBy reports whether the caller's permissions for the path allow a read or a watch.
-func (q Query) allowedBy(may kernel.Scope) bool {
+func (q Query) allowedBy(may access.Scope) bool {
 	return may.Self && (may.Below || !q.Recursive) || may.Below && q.AsDir
 }
 
 // Listing is the result of [Member.Get]. The children of a directory are in View.
 type Listing struct {
 	View View
-	Node *kernel.Node
+	Node *tree.Node
 	// Visible selects the children that the caller may see. It is nil if the caller may see all of them.
-	Visible func(*kernel.Node) bool
+	Visible func(*tree.Node) bool
 }
 
 // Get reads a key or directory. With quorum the read is linearizable. Otherwise it may be stale, but is never older
@@ -85,13 +87,13 @@ func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
 	case !q.allowedBy(may):
 		return ErrForbidden
 	case !may.Below:
-		l.Visible = func(child *kernel.Node) bool {
+		l.Visible = func(child *tree.Node) bool {
 			may := a.MayRead(roles, child.Path)
 			return may.Self || may.Below && child.Dir
 		}
 	case !may.Self:
 		// etcd lets "/app/*" match a key named /app. Allow that only if guests can read the key.
-		if n, _ := l.View.Get(q.Path); n != nil && !n.Dir && !a.MayRead([]string{kernel.GuestRole}, q.Path).Self {
+		if n, _ := l.View.Get(q.Path); n != nil && !n.Dir && !a.MayRead([]string{access.GuestRole}, q.Path).Self {
 			return ErrForbidden
 		}
 	}
@@ -100,7 +102,7 @@ func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
 
 // accessChanged catches up with the leader and reports whether the users and roles are newer than a. This keeps a
 // lagging member from denying a permission that was just granted.
-func (m *Member) accessChanged(a *kernel.Access) bool {
+func (m *Member) accessChanged(a *access.Access) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
 	defer cancel()
 	_, err := m.replica.Linearizable(ctx)
@@ -109,7 +111,7 @@ func (m *Member) accessChanged(a *kernel.Access) bool {
 
 // Result describes an applied write.
 type Result struct {
-	Event *kernel.Event
+	Event *tree.Event
 	// Replaced reports whether there was a node at the path, even if the caller may not see it in Event.Prev.
 	Replaced bool
 	// LogIndex and Term identify the Raft entry that contains the write.
@@ -164,7 +166,7 @@ func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand
 
 // authorizeWrite checks a write against a, and records a's revision in the command.
 func (m *Member) authorizeWrite(
-	a *kernel.Access, c Caller, command *kernel.KeyCommand, asDir bool,
+	a *access.Access, c Caller, command *kernel.KeyCommand, asDir bool,
 ) (mayRead bool, err error) {
 	if !a.Enabled {
 		return true, nil
@@ -196,7 +198,7 @@ func (m *Member) authorizeWrite(
 type WatchQuery struct {
 	Query
 	// Since is the store index of the first event. Zero means the next event.
-	Since kernel.StoreIndex
+	Since tree.Index
 	// Stream keeps the watch open after its first event.
 	Stream bool
 }
@@ -216,7 +218,7 @@ func (q *WatchQuery) watchedPath(dirOnly bool) string {
 func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, err error) {
 	for range maxAccessAttempts {
 		a := m.replica.Access()
-		var allowed func(*kernel.Access) bool
+		var allowed func(*access.Access) bool
 		var dirOnly bool
 		allowed, dirOnly, err = m.authorizeWatch(a, c, q.Query)
 		if err == nil {
@@ -233,8 +235,8 @@ func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, err error) {
 // nil while authentication is disabled, because the caller has not been identified. dirOnly reports that the caller may
 // see only the contents of a directory at the path, not a key at that path.
 func (m *Member) authorizeWatch(
-	a *kernel.Access, c Caller, query Query,
-) (_ func(*kernel.Access) bool, dirOnly bool, _ error) {
+	a *access.Access, c Caller, query Query,
+) (_ func(*access.Access) bool, dirOnly bool, _ error) {
 	if !a.Enabled {
 		return nil, false, nil
 	}
@@ -244,7 +246,7 @@ func (m *Member) authorizeWatch(
 	}
 	q := Query{Path: strings.Clone(query.Path), AsDir: query.AsDir, Recursive: query.Recursive}
 	hidesKey := !a.MayRead(who.Roles(a), q.Path).Self
-	return func(a *kernel.Access) bool {
+	return func(a *access.Access) bool {
 		may := a.MayRead(who.Roles(a), q.Path)
 		return q.allowedBy(may) && (may.Self || hidesKey)
 	}, hidesKey, nil

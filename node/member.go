@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/backup"
 	"holdfast/node/cluster"
 	"holdfast/node/health"
@@ -82,7 +83,7 @@ func (m *Member) Sync(ctx context.Context) kernel.LogIndex {
 func (m *Member) Applied() *kernel.View { return m.replica.Applied() }
 
 // Access returns the users and roles in the applied state. The result must not be modified.
-func (m *Member) Access() *kernel.Access { return m.replica.Access() }
+func (m *Member) Access() *access.Access { return m.replica.Access() }
 
 // Usage returns the size and the quota of the applied state.
 func (m *Member) Usage() kernel.Usage { return m.replica.Usage() }

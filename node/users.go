@@ -6,12 +6,14 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 	"holdfast/node/auth"
 )
 
 // CurrentAccess returns the users and roles in effect, or ErrAccessUnknown. It confirms them with the leader if
 // possible.
-func (m *Member) CurrentAccess() (*kernel.Access, error) {
+func (m *Member) CurrentAccess() (*access.Access, error) {
 	if a := m.replica.CurrentAccess(); a != nil {
 		return a, nil
 	}
@@ -20,7 +22,7 @@ func (m *Member) CurrentAccess() (*kernel.Access, error) {
 
 // ChangeAccess applies a change of users, roles or tokens, and returns the state before and after it. The caller must
 // have the root role before the change. If the change is invalid in that state, the error is an *auth.Error.
-func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change) (before, after *kernel.Access, err error) {
+func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change) (before, after *access.Access, err error) {
 	for range maxAccessAttempts {
 		view, err := m.Linearizable(ctx)
 		if err == nil {
@@ -35,7 +37,7 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 		if over := view.Usage.Check(after.Size() - view.Access.Size()); over != nil {
 			return nil, nil, over
 		}
-		switch result, err := m.replica.Propose(ctx, after.Replace()); {
+		switch result, err := m.replica.Propose(ctx, kernel.NewReplaceAccess(after)); {
 		case err != nil:
 			return nil, nil, err
 		case result.Err == nil:
@@ -57,13 +59,13 @@ func (m *Member) HashPassword(c Caller, password string) (string, error) {
 // which is not stored.
 func (m *Member) CreateToken(
 	ctx context.Context, c Caller, role string, ttl time.Duration,
-) (t kernel.Token, text string, err error) {
+) (t access.Token, text string, err error) {
 	var expires time.Time
 	if ttl > 0 {
 		expires = time.Now().Add(ttl)
 	}
 	t, text = auth.NewToken(role, expires)
-	_, _, err = m.ChangeAccess(ctx, c, func(a *kernel.Access) (*kernel.Access, error) {
+	_, _, err = m.ChangeAccess(ctx, c, func(a *access.Access) (*access.Access, error) {
 		if _, err := auth.FindRole(a, role); err != nil {
 			return nil, err
 		}
@@ -88,7 +90,9 @@ const (
 
 // loginTTL returns the TTL of a new or renewed login. It exceeds the timeout, so that most uses of a token need no
 // renewal.
-func (n *Node) loginTTL() kernel.Time { return kernel.Time(n.cfg.LoginTimeout + n.cfg.LoginTimeout/5) }
+func (n *Node) loginTTL() clustertime.Time {
+	return clustertime.Time(n.cfg.LoginTimeout + n.cfg.LoginTimeout/5)
+}
 
 // ErrAuthDisabled is returned by [Member.Login] while authentication is disabled.
 var ErrAuthDisabled = errors.New("authentication is not enabled")
@@ -117,7 +121,7 @@ func (m *Member) Login(ctx context.Context, c Caller, name, password string) (to
 
 // identifyLogin authenticates a login token, and renews the login if it would expire within Config.LoginTimeout. m may
 // be nil.
-func (m *Member) identifyLogin(a *kernel.Access, tokenHash string) (auth.Identity, error) {
+func (m *Member) identifyLogin(a *access.Access, tokenHash string) (auth.Identity, error) {
 	if m == nil {
 		return auth.Identity{}, ErrUnauthenticated
 	}
@@ -129,7 +133,7 @@ func (m *Member) identifyLogin(a *kernel.Access, tokenHash string) (auth.Identit
 	if login == nil || !auth.LoggedIn(login).Valid(a) {
 		return auth.Identity{}, ErrUnauthenticated
 	}
-	if remaining < kernel.Time(m.node.cfg.LoginTimeout) && !m.renewingLogin.Swap(true) {
+	if remaining < clustertime.Time(m.node.cfg.LoginTimeout) && !m.renewingLogin.Swap(true) {
 		go func() { // if this renewal fails or is skipped, the next use of the token retries it
 			defer m.renewingLogin.Store(false)
 			renewal := &kernel.PutLogin{

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/auth"
@@ -31,8 +32,8 @@ type V3 struct {
 
 // grant holds a caller's permissions under one version of the users and roles.
 type grant struct {
-	kernel.V3Scope
-	access     *kernel.Access
+	access.V3Scope
+	access     *access.Access
 	roles      []string
 	restricted bool // authentication is enabled, and the caller lacks the root role
 }
@@ -47,9 +48,9 @@ func (n *Node) V3Limits() mvcc.Limits { return n.cfg.V3Limits }
 func (m *Member) Revision() int64 { return m.replica.V3Hub().Revision() }
 
 // authorize authenticates the caller against a, and returns ErrForbidden unless allowed accepts its permissions.
-func (v *V3) authorize(a *kernel.Access, allowed func(*grant) bool) error {
+func (v *V3) authorize(a *access.Access, allowed func(*grant) bool) error {
 	if !a.Enabled || v.caller.embedder {
-		v.last = grant{V3Scope: kernel.FullV3Scope, access: a}
+		v.last = grant{V3Scope: access.FullV3Scope, access: a}
 		return nil
 	}
 	if v.who.IsGuest() {
@@ -68,7 +69,7 @@ func (v *V3) authorize(a *kernel.Access, allowed func(*grant) bool) error {
 			V3Scope:    a.V3Scope(roles),
 			access:     a,
 			roles:      roles,
-			restricted: !slices.Contains(roles, kernel.RootName),
+			restricted: !slices.Contains(roles, access.RootName),
 		}
 	}
 	if v.last.restricted && !allowed(&v.last) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/watchv3"
 )
@@ -14,7 +14,7 @@ type WatchStream struct {
 	*watchv3.Stream
 	v3 *V3
 	// checked is the version of the users and roles against which all watches were last authorized.
-	checked *kernel.Access
+	checked *access.Access
 }
 
 // Watch returns an empty watch stream, which the caller must close. The stream never starts before a revision that this

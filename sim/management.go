@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 )
 
 // revokeKill keeps a member down for revokeDown, so that even an intruder that is pausing finds its port closed and
@@ -41,12 +41,12 @@ func revokeKill(n *nemesis, f *Fault) (string, func()) {
 
 // revokes reports whether an access change enables authentication, deletes a token with the root role, or takes that
 // role from a user. Setting a password does not count, because the workload often sets the same one again.
-func revokes(before, after *kernel.Access) bool {
-	return after.Enabled && (!before.Enabled || slices.ContainsFunc(before.Tokens, func(t kernel.Token) bool {
-		return t.Role == kernel.RootName && after.Token(t.ID) == nil
-	}) || slices.ContainsFunc(before.Users, func(u kernel.User) bool {
+func revokes(before, after *access.Access) bool {
+	return after.Enabled && (!before.Enabled || slices.ContainsFunc(before.Tokens, func(t access.Token) bool {
+		return t.Role == access.RootName && after.Token(t.ID) == nil
+	}) || slices.ContainsFunc(before.Users, func(u access.User) bool {
 		now := after.User(u.Name)
-		return slices.Contains(u.Roles, kernel.RootName) && (now == nil || !slices.Contains(now.Roles, kernel.RootName))
+		return slices.Contains(u.Roles, access.RootName) && (now == nil || !slices.Contains(now.Roles, access.RootName))
 	}))
 }
 

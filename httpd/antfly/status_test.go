@@ -5,10 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stretchr/testify/assert"
-
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/health"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // Everybody may ask for the status. With users it does not tell the names of tables.
@@ -21,7 +22,7 @@ func TestStatusHidesTables(t *testing.T) {
 		}
 		body, err := json.Marshal(newStatus(health.UnknownReport(""), &kernel.View{
 			Job:    job,
-			Access: &kernel.Access{Enabled: enabled},
+			Access: &access.Access{Enabled: enabled},
 		}))
 		assert.NoError(t, err)
 		assert.Equal(t, !enabled, strings.Contains(string(body), "accounts"), string(body))

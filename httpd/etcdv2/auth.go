@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 
 	"holdfast/httpd"
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/auth"
 
 	"github.com/valyala/fasthttp"
@@ -36,7 +36,7 @@ func serveCollection(ctx *fasthttp.RequestCtx, r *httpd.Request, list func(), el
 }
 
 // changeAccess applies a change of users or roles. If it fails, changeAccess responds and returns nil.
-func changeAccess(ctx *fasthttp.RequestCtx, r *httpd.Request, change auth.Change) (before, after *kernel.Access) {
+func changeAccess(ctx *fasthttp.RequestCtx, r *httpd.Request, change auth.Change) (before, after *access.Access) {
 	before, after, err := r.Member.ChangeAccess(context.Background(), r.Caller(), change)
 	succeeded(ctx, r, err)
 	return before, after

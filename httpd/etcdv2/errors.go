@@ -7,12 +7,14 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Error codes that do not come from the state machine, with etcd's numbers and messages.
@@ -150,16 +152,16 @@ func sendMessage(ctx *fasthttp.RequestCtx, status int, text string) {
 // tooLarge returns the error for a command that exceeds one of the kernel's limits.
 func tooLarge(c *kernel.KeyCommand) *kernel.Error {
 	switch {
-	case len(c.Value) > kernel.MaxValueBytes:
-		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"value" is longer than %d bytes`, kernel.MaxValueBytes))
-	case len(c.PrevValue) > kernel.MaxValueBytes:
-		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"prevValue" is longer than %d bytes`, kernel.MaxValueBytes))
-	case c.HasTTL && c.TTLSeconds > kernel.MaxTTLSeconds:
+	case len(c.Value) > tree.MaxValueBytes:
+		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"value" is longer than %d bytes`, tree.MaxValueBytes))
+	case len(c.PrevValue) > tree.MaxValueBytes:
+		return newError(kernel.CodeInvalidField, fmt.Sprintf(`"prevValue" is longer than %d bytes`, tree.MaxValueBytes))
+	case c.HasTTL && c.TTLSeconds > clustertime.MaxTTLSeconds:
 		return newError(codeTTLNotNumber,
-			fmt.Sprintf(`"ttl" exceeds the maximum of %d seconds`, int64(kernel.MaxTTLSeconds)))
+			fmt.Sprintf(`"ttl" exceeds the maximum of %d seconds`, int64(clustertime.MaxTTLSeconds)))
 	}
 	return newError(kernel.CodeInvalidField, fmt.Sprintf(
-		"the key is longer than %d bytes or more than %d levels deep", kernel.MaxPathBytes, kernel.MaxDepth))
+		"the key is longer than %d bytes or more than %d levels deep", tree.MaxPathBytes, tree.MaxDepth))
 }
 
 func appendError(dst []byte, e *kernel.Error) []byte {

@@ -5,7 +5,8 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 )
 
 const hexDigits = "0123456789abcdef"
@@ -97,7 +98,7 @@ func appendEscape(dst []byte, c byte) []byte {
 
 // appendNodeOpen appends the fields of a node that precede "nodes", in etcd's order. appendNodeClose appends the rest.
 // The root has neither a key nor indices.
-func appendNodeOpen(dst []byte, n *kernel.Node, clock kernel.Clock, removed bool) []byte {
+func appendNodeOpen(dst []byte, n *tree.Node, clock clustertime.Clock, removed bool) []byte {
 	dst = append(dst, '{')
 	from := len(dst)
 	if n.Path != "/" {
@@ -132,7 +133,7 @@ func appendComma(dst []byte, from int) []byte {
 	return append(dst, ',')
 }
 
-func appendNodeClose(dst []byte, n *kernel.Node) []byte {
+func appendNodeClose(dst []byte, n *tree.Node) []byte {
 	if n.Modified != 0 {
 		dst = append(dst, `,"modifiedIndex":`...)
 		dst = strconv.AppendUint(dst, uint64(n.Modified), 10)
@@ -144,13 +145,13 @@ func appendNodeClose(dst []byte, n *kernel.Node) []byte {
 	return append(dst, '}')
 }
 
-func appendNode(dst []byte, n *kernel.Node, clock kernel.Clock, removed bool) []byte {
+func appendNode(dst []byte, n *tree.Node, clock clustertime.Clock, removed bool) []byte {
 	return appendNodeClose(appendNodeOpen(dst, n, clock, removed), n)
 }
 
 // appendEvent appends the JSON encoding of an event, followed by a newline. If actionOnly is set, the nodes are
 // omitted.
-func appendEvent(dst []byte, e *kernel.Event, actionOnly bool) []byte {
+func appendEvent(dst []byte, e *tree.Event, actionOnly bool) []byte {
 	dst = append(dst, `{"action":"`...)
 	dst = append(dst, e.Action.String()...)
 	dst = append(dst, '"')
@@ -170,9 +171,9 @@ const nodeBytes = 160
 
 // eventBytes estimates the JSON size of an event, assuming no escapes. Preallocating avoids repeated copying for large
 // values.
-func eventBytes(e *kernel.Event) int {
+func eventBytes(e *tree.Event) int {
 	size := 0
-	for _, n := range []*kernel.Node{e.Node, e.Prev} {
+	for _, n := range []*tree.Node{e.Node, e.Prev} {
 		if n != nil {
 			size += nodeBytes + len(n.Path) + len(n.Value)
 		}

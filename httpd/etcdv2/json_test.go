@@ -9,10 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 	"holdfast/node"
+
+	"github.com/stretchr/testify/require"
 )
 
 // oldJSON returns s as encoding/json of Go 1.19 writes it, with which etcd 3.4.23 is built. Later
@@ -60,29 +62,32 @@ func FuzzString(f *testing.F) {
 }
 
 func TestEvents(t *testing.T) {
-	clock := kernel.Clock{Now: 10 * kernel.Second, WallOffset: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).UnixNano()}
-	key := &kernel.Node{Path: "/k", Value: "<v>", Created: 4, Modified: 5}
-	timed := &kernel.Node{Path: "/k", Value: "", Created: 4, Modified: 6, Deadline: 11*kernel.Second + 500}
-	late := &kernel.Node{Path: "/d", Dir: true, Created: 4, Modified: 4, Deadline: 9 * kernel.Second}
-	gone := &kernel.Node{Path: "/k", Created: 4, Modified: 7}
+	clock := clustertime.Clock{
+		Now:        10 * clustertime.Second,
+		WallOffset: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).UnixNano(),
+	}
+	key := &tree.Node{Path: "/k", Value: "<v>", Created: 4, Modified: 5}
+	timed := &tree.Node{Path: "/k", Value: "", Created: 4, Modified: 6, Deadline: 11*clustertime.Second + 500}
+	late := &tree.Node{Path: "/d", Dir: true, Created: 4, Modified: 4, Deadline: 9 * clustertime.Second}
+	gone := &tree.Node{Path: "/k", Created: 4, Modified: 7}
 	for _, c := range []struct {
-		event kernel.Event
+		event tree.Event
 		bare  bool
 		want  string
 	}{
-		{kernel.Event{Action: kernel.ActionSet, Node: key}, false,
+		{tree.Event{Action: tree.ActionSet, Node: key}, false,
 			`{"action":"set","node":{"key":"/k","value":"\u003cv\u003e","modifiedIndex":5,"createdIndex":4}}`},
-		{kernel.Event{Action: kernel.ActionSet, Node: key}, true, `{"action":"set"}`},
-		{kernel.Event{Action: kernel.ActionUpdate, Node: timed, Prev: key, Clock: clock}, false,
+		{tree.Event{Action: tree.ActionSet, Node: key}, true, `{"action":"set"}`},
+		{tree.Event{Action: tree.ActionUpdate, Node: timed, Prev: key, Clock: clock}, false,
 			`{"action":"update","node":{"key":"/k","value":"","expiration":"2026-01-02T03:04:16.0000005Z","ttl":2,"modifiedIndex":6,"createdIndex":4},` +
 				`"prevNode":{"key":"/k","value":"\u003cv\u003e","modifiedIndex":5,"createdIndex":4}}`},
-		{kernel.Event{Action: kernel.ActionDelete, Node: gone, Prev: timed, Clock: clock}, false,
+		{tree.Event{Action: tree.ActionDelete, Node: gone, Prev: timed, Clock: clock}, false,
 			`{"action":"delete","node":{"key":"/k","modifiedIndex":7,"createdIndex":4},` +
 				`"prevNode":{"key":"/k","value":"","expiration":"2026-01-02T03:04:16.0000005Z","ttl":2,"modifiedIndex":6,"createdIndex":4}}`},
 		{
-			kernel.Event{
-				Action: kernel.ActionExpire,
-				Node:   &kernel.Node{Path: "/d", Dir: true, Created: 4, Modified: 8},
+			tree.Event{
+				Action: tree.ActionExpire,
+				Node:   &tree.Node{Path: "/d", Dir: true, Created: 4, Modified: 8},
 				Prev:   late,
 				Clock:  clock,
 			},
@@ -95,18 +100,18 @@ func TestEvents(t *testing.T) {
 	}
 }
 
-// tree is a node for encoding/json, with etcd's fields in etcd's order.
-type tree struct {
-	Key           string  `json:"key,omitempty"`
-	Value         *string `json:"value,omitempty"`
-	Dir           bool    `json:"dir,omitempty"`
-	Nodes         []*tree `json:"nodes,omitempty"`
-	ModifiedIndex uint64  `json:"modifiedIndex,omitempty"`
-	CreatedIndex  uint64  `json:"createdIndex,omitempty"`
+// jsonNode is a node for encoding/json, with etcd's fields in etcd's order.
+type jsonNode struct {
+	Key           string      `json:"key,omitempty"`
+	Value         *string     `json:"value,omitempty"`
+	Dir           bool        `json:"dir,omitempty"`
+	Nodes         []*jsonNode `json:"nodes,omitempty"`
+	ModifiedIndex uint64      `json:"modifiedIndex,omitempty"`
+	CreatedIndex  uint64      `json:"createdIndex,omitempty"`
 }
 
-func naive(v *kernel.View, n *kernel.Node, depth int) *tree {
-	out := &tree{Dir: n.Dir, ModifiedIndex: uint64(n.Modified), CreatedIndex: uint64(n.Created)}
+func naive(v *kernel.View, n *tree.Node, depth int) *jsonNode {
+	out := &jsonNode{Dir: n.Dir, ModifiedIndex: uint64(n.Modified), CreatedIndex: uint64(n.Created)}
 	if n.Path != "/" {
 		out.Key = n.Path
 	}
@@ -115,7 +120,7 @@ func naive(v *kernel.View, n *kernel.Node, depth int) *tree {
 		return out
 	}
 	if depth > 0 {
-		v.Children(n.Path, func(c *kernel.Node) bool {
+		v.Children(n.Path, func(c *tree.Node) bool {
 			if !c.Hidden() {
 				out.Nodes = append(out.Nodes, naive(v, c, depth-1))
 			}

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/httpd"
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/auth"
 
@@ -119,7 +120,7 @@ func (x *exchange) write(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 
 func (x *exchange) sendEvent(ctx *fasthttp.RequestCtx, result *node.Result) {
 	e := result.Event
-	if e.Action == kernel.ActionCreate || e.Action == kernel.ActionSet && !result.Replaced {
+	if e.Action == tree.ActionCreate || e.Action == tree.ActionSet && !result.Replaced {
 		ctx.SetStatusCode(fasthttp.StatusCreated)
 	}
 	actionOnly := x.request.noValueOnSuccess && !e.Action.Removes()
@@ -132,7 +133,7 @@ func (x *exchange) sendEvent(ctx *fasthttp.RequestCtx, result *node.Result) {
 	x.send(ctx)
 }
 
-func setIndices(h *fasthttp.ResponseHeader, index kernel.StoreIndex, log kernel.LogIndex, term uint64) {
+func setIndices(h *fasthttp.ResponseHeader, index tree.Index, log kernel.LogIndex, term uint64) {
 	h.SetContentType(httpd.TypeJSON)
 	httpd.SetUint(h, headerEtcdIndex, uint64(index))
 	httpd.SetUint(h, headerRaftIndex, uint64(log))

@@ -3,11 +3,12 @@ package etcdv2
 import (
 	"mime"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 // keysRequest is a parsed request of the keys API. Its strings point into the memory of the
@@ -30,7 +31,7 @@ func (q *keysRequest) query() node.Query {
 }
 
 func (q *keysRequest) watchQuery() node.WatchQuery {
-	return node.WatchQuery{Query: q.query(), Since: kernel.StoreIndex(q.waitIndex), Stream: q.stream}
+	return node.WatchQuery{Query: q.query(), Since: tree.Index(q.waitIndex), Stream: q.stream}
 }
 
 // watches reports whether a GET is a watch. As in etcd, a GET with wait and quorum is a read.
@@ -98,7 +99,7 @@ func (q *keysRequest) parse(p *params, key []byte, isGet bool) *kernel.Error {
 	if q.waitIndex, ok = p.uint(paramWaitIndex); !ok {
 		return newError(codeIndexNotNumber, `invalid value for "waitIndex"`)
 	}
-	c.PrevIndex = kernel.StoreIndex(prevIndex)
+	c.PrevIndex = tree.Index(prevIndex)
 	if refused := q.parseSwitches(p); refused != nil {
 		return refused
 	}

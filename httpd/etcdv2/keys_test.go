@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
@@ -68,26 +69,26 @@ func TestOperations(t *testing.T) {
 
 // An event without escapes fits into the space that eventBytes returns.
 func TestEventBytes(t *testing.T) {
-	node := &kernel.Node{
+	node := &tree.Node{
 		Path:     "/some/key",
 		Value:    strings.Repeat("v", 5000),
 		Created:  math.MaxUint64,
 		Modified: math.MaxUint64,
 	}
-	for _, e := range []*kernel.Event{
-		{Action: kernel.ActionCompareAndSwap, Node: node, Prev: node},
-		{Action: kernel.ActionSet, Node: node},
-		{Action: kernel.ActionDelete, Node: &kernel.Node{Path: "/some/key"}, Prev: node},
+	for _, e := range []*tree.Event{
+		{Action: tree.ActionCompareAndSwap, Node: node, Prev: node},
+		{Action: tree.ActionSet, Node: node},
+		{Action: tree.ActionDelete, Node: &tree.Node{Path: "/some/key"}, Prev: node},
 	} {
 		require.LessOrEqual(t, len(appendEvent(nil, e, false)), eventBytes(e))
 	}
-	require.Zero(t, eventBytes(&kernel.Event{}))
+	require.Zero(t, eventBytes(&tree.Event{}))
 }
 
 // Encoding the response to a PUT that replaced a key.
 func BenchmarkEventEncode(b *testing.B) {
-	node := &kernel.Node{Path: "/some/key", Value: strings.Repeat("v", 256), Created: 1 << 20, Modified: 1 << 20}
-	event := &kernel.Event{Action: kernel.ActionSet, Index: 1 << 20, Node: node, Prev: node}
+	node := &tree.Node{Path: "/some/key", Value: strings.Repeat("v", 256), Created: 1 << 20, Modified: 1 << 20}
+	event := &tree.Event{Action: tree.ActionSet, Index: 1 << 20, Node: node, Prev: node}
 	var out []byte
 	b.ReportAllocs()
 	for b.Loop() {

@@ -3,10 +3,11 @@ package etcdv2
 import (
 	"io"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
+
+	"github.com/valyala/fasthttp"
 )
 
 // lister encodes a node and, for a directory, its children. It either buffers the whole listing in out, up to a limit,
@@ -14,7 +15,7 @@ import (
 type lister struct {
 	view      *kernel.View
 	recursive bool
-	visible   func(*kernel.Node) bool // see node.Listing
+	visible   func(*tree.Node) bool // see node.Listing
 	out       []byte
 	limit     int
 	tooLong   bool               // the limit was exceeded, so out is incomplete
@@ -23,7 +24,7 @@ type lister struct {
 }
 
 // list encodes the whole response to a GET. limit is the number of bytes to buffer before flushing.
-func (w *lister) list(n *kernel.Node, limit int) {
+func (w *lister) list(n *tree.Node, limit int) {
 	w.limit = limit
 	w.out = append(w.out, `{"action":"get","node":`...)
 	w.node(n, true)
@@ -31,7 +32,7 @@ func (w *lister) list(n *kernel.Node, limit int) {
 }
 
 // node encodes n and, if withNodes is set, its children. It returns false if the listing must stop.
-func (w *lister) node(n *kernel.Node, withNodes bool) bool {
+func (w *lister) node(n *tree.Node, withNodes bool) bool {
 	w.out = appendNodeOpen(w.out, n, w.view.Clock, false)
 	if n.Dir && withNodes && !w.nodes(n.Path) {
 		return false
@@ -42,7 +43,7 @@ func (w *lister) node(n *kernel.Node, withNodes bool) bool {
 
 func (w *lister) nodes(dir string) bool {
 	some, ok := false, true
-	w.view.Children(dir, func(child *kernel.Node) bool {
+	w.view.Children(dir, func(child *tree.Node) bool {
 		if child.Hidden() || w.visible != nil && !w.visible(child) {
 			return true
 		}
@@ -77,7 +78,7 @@ func (w *lister) flushIfLarge() bool {
 }
 
 // streamListing responds with a listing that is encoded while it is written.
-func streamListing(ctx *fasthttp.RequestCtx, r *httpd.Request, n *kernel.Node, w lister) {
+func streamListing(ctx *fasthttp.RequestCtx, r *httpd.Request, n *tree.Node, w lister) {
 	r.Stream(ctx, httpd.Body{Timeout: httpd.LargeResponseTimeout, Write: func(to io.Writer) error {
 		w.out = make([]byte, 0, httpd.ChunkBytes+httpd.ChunkBytes/4)
 		w.emit = func(piece []byte) error {

@@ -9,12 +9,13 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
+	"holdfast/kernel/tree"
 	"holdfast/transport/fair"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -151,15 +152,15 @@ func newUsage(v *kernel.View, total UsageEntry) *Usage {
 }
 
 // usageOf returns the space usage of a node and of its largest children. It visits each descendant once.
-func usageOf(v *kernel.View, node *kernel.Node, limit int) *Usage {
+func usageOf(v *kernel.View, node *tree.Node, limit int) *Usage {
 	u := newUsage(v, UsageEntry{Key: node.Path, Dir: node.Dir})
 	if node.Path != "/" {
 		u.Total.add(node.Size(), 1)
 	}
-	v.Children(node.Path, func(child *kernel.Node) bool {
+	v.Children(node.Path, func(child *tree.Node) bool {
 		e := UsageEntry{Key: child.Path, Dir: child.Dir, Bytes: child.Size(), Nodes: 1}
 		if child.Dir {
-			v.Descendants(child.Path, func(n *kernel.Node) bool { e.add(n.Size(), 1); return true })
+			v.Descendants(child.Path, func(n *tree.Node) bool { e.add(n.Size(), 1); return true })
 		}
 		u.add(e, limit)
 		return true

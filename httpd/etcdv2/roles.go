@@ -1,11 +1,11 @@
 package etcdv2
 
 import (
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 // role is the JSON form of a role.
@@ -29,7 +29,7 @@ func (p *permissions) patterns() *auth.Patterns {
 	return &p.KV
 }
 
-func describeRole(r *kernel.Role) role {
+func describeRole(r *access.Role) role {
 	return role{Role: r.Name, Permissions: permissions{KV: auth.Patterns{Read: r.Read, Write: r.Write}}}
 }
 
@@ -66,7 +66,7 @@ func putRole(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 	case in.Role != name:
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Role JSON name does not match the name in the URL")
 	case in.Grant.isEmpty() && in.Revoke.isEmpty():
-		if _, after := changeAccess(ctx, r, auth.CreateRole(kernel.Role{
+		if _, after := changeAccess(ctx, r, auth.CreateRole(access.Role{
 			Name:  name,
 			Read:  in.Permissions.KV.Read,
 			Write: in.Permissions.KV.Write,

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"holdfast/httpd"
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node"
 
 	"github.com/valyala/fasthttp"
@@ -35,7 +35,7 @@ func API(n *node.Node) *httpd.API {
 	public := func(path string, serve httpd.Handler) httpd.Route {
 		return httpd.Route{Path: path, Read: node.Public, Write: node.Public, Serve: serve}
 	}
-	access := func(path string, serve httpd.Handler, exists func(*kernel.Access, string) bool) httpd.Route {
+	accessRoute := func(path string, serve httpd.Handler, exists func(*access.Access, string) bool) httpd.Route {
 		return httpd.Route{
 			Path:       authPrefix + path,
 			Subtree:    true,
@@ -80,11 +80,11 @@ func API(n *node.Node) *httpd.API {
 				Error:      sendMessage,
 				NeedsReady: always,
 			},
-			access("/users", h.serveUsers, func(a *kernel.Access, name string) bool { return a.User(name) != nil }),
-			access("/roles", h.serveRoles, func(a *kernel.Access, name string) bool {
-				return name == kernel.RootName || a.Role(name) != nil
+			accessRoute("/users", h.serveUsers, func(a *access.Access, name string) bool { return a.User(name) != nil }),
+			accessRoute("/roles", h.serveRoles, func(a *access.Access, name string) bool {
+				return name == access.RootName || a.Role(name) != nil
 			}),
-			access("/tokens", h.serveTokens, func(a *kernel.Access, id string) bool { return a.Token(id) != nil }),
+			accessRoute("/tokens", h.serveTokens, func(a *access.Access, id string) bool { return a.Token(id) != nil }),
 			{Path: "/v2/quota", Read: node.AnyUser, Write: node.Root, Serve: serveQuota, NeedsReady: always},
 			{Path: usagePrefix, Subtree: true, Read: node.Root, Write: node.Root, Serve: serveUsage(httpd.NewQueue()), NeedsReady: always},
 			public("/version", h.serveVersion),
@@ -97,7 +97,7 @@ func API(n *node.Node) *httpd.API {
 }
 
 // redact hides the name of a user, role or token that does not exist, because it could be a mistyped password or token.
-func redact(exists func(*kernel.Access, string) bool) func(*httpd.Request) string {
+func redact(exists func(*access.Access, string) bool) func(*httpd.Request) string {
 	return func(r *httpd.Request) string {
 		if name, ok := strings.CutPrefix(string(r.Path), r.Route.Path+"/"); ok && !exists(r.Access(), name) {
 			return r.Route.Path + "/?"

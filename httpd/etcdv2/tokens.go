@@ -5,15 +5,16 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
-	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 // maxTokenTTL is the longest time to live of a token, 100 years, in seconds.
-const maxTokenTTL = kernel.MaxTTLSeconds
+const maxTokenTTL = clustertime.MaxTTLSeconds
 
 // token is the JSON form of a token. Tokens are an extension of etcd's v2 API.
 type token struct {
@@ -25,7 +26,7 @@ type token struct {
 	Token string `json:"token,omitempty"`
 }
 
-func describeToken(t *kernel.Token) token {
+func describeToken(t *access.Token) token {
 	d := token{ID: t.ID, Role: t.Role, Creator: t.Creator}
 	if t.Expires != 0 {
 		at := time.Unix(int64(t.Expires), 0).UTC()

@@ -3,11 +3,11 @@ package etcdv2
 import (
 	"fmt"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 // user is the JSON form of a user in requests and in responses to changes.
@@ -25,7 +25,7 @@ type describedUser struct {
 	Roles []role `json:"roles,omitempty"`
 }
 
-func describeUser(a *kernel.Access, u *kernel.User) describedUser {
+func describeUser(a *access.Access, u *access.User) describedUser {
 	d := describedUser{User: u.Name}
 	for _, name := range u.AllRoles() {
 		if r, err := auth.FindRole(a, name); err == nil {

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"holdfast/httpd"
-	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/watch"
 
@@ -33,7 +33,7 @@ func (h *handler) nextWatch(r *httpd.Request) (httpd.Watch, bool) {
 }
 
 // AppendEvent implements httpd.EventFormat.
-func (h *handler) AppendEvent(dst []byte, e *kernel.Event) []byte {
+func (h *handler) AppendEvent(dst []byte, e *tree.Event) []byte {
 	return appendEvent(slices.Grow(dst, eventBytes(e)), e, false)
 }
 

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"strings"
 
+	"holdfast/kernel/access"
+	"holdfast/node/auth"
+
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"holdfast/kernel"
-	"holdfast/node/auth"
 )
 
 func serveAuthenticate(c *call, r *pb.AuthenticateRequest) error {
@@ -111,7 +111,7 @@ func roleGrantPermission(_ *call, r *pb.AuthRoleGrantPermissionRequest) (auth.Ch
 		return nil, rpctypes.ErrGRPCPermissionNotGiven
 	}
 	kind := r.Perm.PermType
-	p := kernel.RangePermission{
+	p := access.RangePermission{
 		Span:  spanOf(r.Perm.Key, r.Perm.RangeEnd),
 		Read:  kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE,
 		Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
@@ -127,7 +127,7 @@ func roleRevokePermission(_ *call, r *pb.AuthRoleRevokePermissionRequest) (auth.
 }
 
 // requireRootUnless denies a caller without the root role, unless it is a user for whom own returns true.
-func (c *call) requireRootUnless(own func(*kernel.User) bool) error {
+func (c *call) requireRootUnless(own func(*access.User) bool) error {
 	if u := c.server.node.UserOf(c.access, c.caller); u != nil && own(u) {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (c *call) requireRootUnless(own func(*kernel.User) bool) error {
 }
 
 func serveUserGet(c *call, r *pb.AuthUserGetRequest) error {
-	if err := c.requireRootUnless(func(u *kernel.User) bool { return u.Name == r.Name }); err != nil {
+	if err := c.requireRootUnless(func(u *access.User) bool { return u.Name == r.Name }); err != nil {
 		return err
 	}
 	u, err := auth.FindUser(c.access, r.Name)
@@ -154,7 +154,7 @@ func serveUserGet(c *call, r *pb.AuthUserGetRequest) error {
 
 // withRootRole adds the root role while authentication is enabled, since the v2 API enables it without storing that
 // role.
-func withRootRole(a *kernel.Access) *kernel.Access {
+func withRootRole(a *access.Access) *access.Access {
 	if !a.Enabled {
 		return a
 	}
@@ -162,14 +162,14 @@ func withRootRole(a *kernel.Access) *kernel.Access {
 }
 
 func serveRoleGet(c *call, r *pb.AuthRoleGetRequest) error {
-	if err := c.requireRootUnless(func(u *kernel.User) bool { return slices.Contains(u.Roles, r.Role) }); err != nil {
+	if err := c.requireRootUnless(func(u *access.User) bool { return slices.Contains(u.Roles, r.Role) }); err != nil {
 		return err
 	}
 	role := withRootRole(c.access).Role(r.Role)
 	if role == nil {
 		return auth.ErrNoRole
 	}
-	if role.Name == kernel.RootName {
+	if role.Name == access.RootName {
 		role = &auth.RootRole
 	}
 	response := &pb.AuthRoleGetResponse{Header: c.currentHeader()}
@@ -192,14 +192,14 @@ func serveRoleGet(c *call, r *pb.AuthRoleGetRequest) error {
 func serveUserList(c *call, _ *pb.AuthUserListRequest) error {
 	return c.sendProto(&pb.AuthUserListResponse{
 		Header: c.currentHeader(),
-		Users:  names(c.access.Users, func(u kernel.User) string { return u.Name }),
+		Users:  names(c.access.Users, func(u access.User) string { return u.Name }),
 	})
 }
 
 func serveRoleList(c *call, _ *pb.AuthRoleListRequest) error {
 	return c.sendProto(&pb.AuthRoleListResponse{
 		Header: c.currentHeader(),
-		Roles:  names(withRootRole(c.access).Roles, func(r kernel.Role) string { return r.Name }),
+		Roles:  names(withRootRole(c.access).Roles, func(r access.Role) string { return r.Name }),
 	})
 }
 

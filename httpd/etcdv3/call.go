@@ -8,15 +8,15 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/kernel/access"
+	"holdfast/node"
+	"holdfast/node/auth"
+
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-
-	"holdfast/httpd"
-	"holdfast/kernel"
-	"holdfast/node"
-	"holdfast/node/auth"
 )
 
 // stream is the transport of a call. RecvMsg takes an [*incoming], and SendMsg a [*message].
@@ -41,7 +41,7 @@ type call struct {
 	member *node.Member // nil on a client agent
 	keys   *node.V3
 	// access holds the users and roles that the call was authorized against, if it requires node.AnyUser or node.Root.
-	access *kernel.Access
+	access *access.Access
 	held   int // see hold
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node"
 )
 
@@ -47,7 +48,7 @@ var storeFamilies = slices.Concat([]family{
 		return node.Gauge{Now: uint64(s.member.Store.Secrets), Limit: kernel.MaxSecrets}
 	}),
 	bounded("holdfast_kernel_access", "bytes", "Size of all users and roles.", func(s *scrape) node.Gauge {
-		return node.Gauge{Now: uint64(s.member.Store.AccessBytes), Limit: kernel.MaxAccessBytes}
+		return node.Gauge{Now: uint64(s.member.Store.AccessBytes), Limit: access.MaxBytes}
 	}),
 	[]family{
 		histogram("holdfast_wal_fsync_seconds", "Duration of write-ahead log (WAL) syncs, including segment rotation.",

@@ -82,7 +82,7 @@ func TestRoundTrip(t *testing.T) {
 	archive := write(t, s)
 	var back *kernel.State
 	about, err := Read(iotest.OneByteReader(bytes.NewReader(archive)), func(_ Meta, state io.Reader) (err error) {
-		back, err = kernel.Restore(state)
+		back, err = kernel.LoadSnapshot(state)
 		return err
 	})
 	require.NoError(t, err)

@@ -41,7 +41,7 @@ func Example() {
 
 	var restored *kernel.State
 	if _, err := archive.Read(&file, func(_ archive.Meta, state io.Reader) (err error) {
-		restored, err = kernel.Restore(state)
+		restored, err = kernel.LoadSnapshot(state)
 		return err
 	}); err != nil {
 		panic(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // The files in an archive, in order.
@@ -45,7 +46,7 @@ type Meta struct {
 	// Version is the format version of the archive.
 	Version int
 	// StoreIndex is the X-Etcd-Index of the state.
-	StoreIndex kernel.StoreIndex
+	StoreIndex tree.Index
 	// ClusterID is the cluster ID in hexadecimal.
 	ClusterID string
 	// Time is when the state was copied, in UTC, according to the member that wrote the archive.

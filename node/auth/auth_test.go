@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/transport/fair"
 
 	"github.com/stretchr/testify/assert"
@@ -31,7 +31,7 @@ func TestPasswordAuthentication(t *testing.T) {
 	again, err := c.Hash("a:b", client)
 	require.NoError(t, err)
 	assert.NotEqual(t, hash, again, "each has its own salt")
-	a := (&kernel.Access{}).WithUser(kernel.User{Name: "ann", Password: hash})
+	a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: hash})
 	for range 2 {
 		u, err := c.Identify(a, basic("ann", "a:b"), client)
 		require.NoError(t, err)
@@ -48,10 +48,10 @@ func TestPasswordAuthentication(t *testing.T) {
 		_, err := c.Identify(a, header, client)
 		assert.ErrorIs(t, err, ErrWrong, name)
 	}
-	for _, changed := range []*kernel.Access{
+	for _, changed := range []*access.Access{
 		a.WithoutUser("ann"),
-		a.WithUser(kernel.User{Name: "ann", Password: hashPassword("new")}),
-		a.WithUser(kernel.User{Name: "ann", Password: "damaged"}),
+		a.WithUser(access.User{Name: "ann", Password: hashPassword("new")}),
+		a.WithUser(access.User{Name: "ann", Password: "damaged"}),
 	} {
 		_, err := c.Identify(changed, basic("ann", "a:b"), client)
 		assert.ErrorIs(t, err, ErrWrong)
@@ -61,7 +61,7 @@ func TestPasswordAuthentication(t *testing.T) {
 // Any number of concurrent requests with the same password share one check.
 func TestConcurrentChecksAreDeduplicated(t *testing.T) {
 	c := NewChecker()
-	a := (&kernel.Access{}).WithUser(kernel.User{Name: "ann", Password: hashPassword("secret")})
+	a := (&access.Access{}).WithUser(access.User{Name: "ann", Password: hashPassword("secret")})
 	c.queue.Running = 0 // nothing can be computed yet
 	failed := make(chan error, 2*MaxWaitingPerClient)
 	for range cap(failed) {
@@ -81,11 +81,11 @@ func TestConcurrentChecksAreDeduplicated(t *testing.T) {
 // A user occupies one entry of the cache, however the header is spelled and however often the password changes.
 func TestCacheHasOneEntryPerUser(t *testing.T) {
 	c := NewChecker()
-	a := (&kernel.Access{}).WithUser(kernel.User{Name: "bob", Password: hashPassword("p")})
+	a := (&access.Access{}).WithUser(access.User{Name: "bob", Password: hashPassword("p")})
 	_, err := c.Identify(a, basic("bob", "p"), client)
 	require.NoError(t, err)
 	for _, password := range []string{"old", "new"} {
-		a = a.WithUser(kernel.User{Name: "ann", Password: hashPassword(password)})
+		a = a.WithUser(access.User{Name: "ann", Password: hashPassword(password)})
 		for _, scheme := range []string{"basic", "BASIC", "Basic"} {
 			_, err := c.Identify(a, append([]byte(scheme), basic("ann", password)[len(scheme):]...), client)
 			require.NoError(t, err)
@@ -110,7 +110,7 @@ func TestTokenAuthentication(t *testing.T) {
 	c := NewChecker()
 	valid, text := NewToken("dev", time.Now().Add(time.Hour))
 	expired, old := NewToken("dev", time.Now())
-	a := (&kernel.Access{}).WithToken(expired, 0).WithToken(valid, 0)
+	a := (&access.Access{}).WithToken(expired, 0).WithToken(valid, 0)
 	for _, scheme := range []string{"Bearer ", "ApiKey ", "bearer "} {
 		who, err := c.Identify(a, []byte(scheme+text), client)
 		require.NoError(t, err)
@@ -170,7 +170,7 @@ func TestTokenID(t *testing.T) {
 func TestThrottledClientCannotUseCache(t *testing.T) {
 	c := NewChecker()
 	guesser := fair.Client{Host: "guesser"}
-	a := new(kernel.Access).WithUser(kernel.User{Name: "root", Password: hashPassword("right")})
+	a := new(access.Access).WithUser(access.User{Name: "root", Password: hashPassword("right")})
 	_, err := c.Identify(a, basic("root", "right"), fair.Client{})
 	require.NoError(t, err)
 

@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"slices"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
 )
 
 // Change returns an updated copy of the users, roles and tokens. It must not modify its argument, and is called again
 // if another change commits first. The rules and error messages match etcd's v2 auth API.
-type Change func(*kernel.Access) (*kernel.Access, error)
+type Change func(*access.Access) (*access.Access, error)
 
 // Reason classifies an [Error].
 type Reason uint8
@@ -47,16 +47,16 @@ func causedBy(cause error, reason Reason, format string, args ...any) error {
 
 // RootRole describes the permissions of the root role. It can be granted even if it is not stored. The v2 API always
 // lists it, and the v3 API only after [AddRole] or while authentication is enabled.
-var RootRole = kernel.Role{
-	Name: kernel.RootName, Read: []string{"/*"}, Write: []string{"/*"},
-	Ranges: []kernel.RangePermission{{Span: mvcc.Span{End: mvcc.Unbounded}, Read: true, Write: true}},
+var RootRole = access.Role{
+	Name: access.RootName, Read: []string{"/*"}, Write: []string{"/*"},
+	Ranges: []access.RangePermission{{Span: mvcc.Span{End: mvcc.Unbounded}, Read: true, Write: true}},
 }
 
 var errRootRole = causedBy(ErrProtected, Protected, "Cannot modify role root: is root role.")
 
 // FindRole returns a stored role or RootRole. The error is an *Error.
-func FindRole(a *kernel.Access, name string) (*kernel.Role, error) {
-	if name == kernel.RootName {
+func FindRole(a *access.Access, name string) (*access.Role, error) {
+	if name == access.RootName {
 		return &RootRole, nil
 	}
 	if r := a.Role(name); r != nil {
@@ -66,7 +66,7 @@ func FindRole(a *kernel.Access, name string) (*kernel.Role, error) {
 }
 
 // FindUser returns the named user, or an *Error if it does not exist.
-func FindUser(a *kernel.Access, name string) (*kernel.User, error) {
+func FindUser(a *access.Access, name string) (*access.User, error) {
 	if u := a.User(name); u != nil {
 		return u, nil
 	}
@@ -76,7 +76,7 @@ func FindUser(a *kernel.Access, name string) (*kernel.User, error) {
 // SetEnabled enables or disables authentication. When it is first enabled, a guest role with full access is created
 // unless one exists.
 func SetEnabled(enabled bool) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+	return func(a *access.Access) (*access.Access, error) {
 		next := *a
 		next.Enabled = enabled
 		switch {
@@ -84,13 +84,13 @@ func SetEnabled(enabled bool) Change {
 			return nil, errorf(Conflict, "already enabled")
 		case !enabled && !a.Enabled:
 			return nil, errorf(Conflict, "already disabled")
-		case enabled && a.User(kernel.RootName) == nil:
+		case enabled && a.User(access.RootName) == nil:
 			return nil, errorf(Conflict, "No root user available, please create one")
 		case !enabled:
 			next.WasEnabled = true
-		case !a.WasEnabled && a.Role(kernel.GuestRole) == nil:
-			return next.WithoutRole(kernel.GuestRole).WithRole(kernel.Role{
-				Name:  kernel.GuestRole,
+		case !a.WasEnabled && a.Role(access.GuestRole) == nil:
+			return next.WithoutRole(access.GuestRole).WithRole(access.Role{
+				Name:  access.GuestRole,
 				Read:  []string{"/*"},
 				Write: []string{"/*"},
 			}), nil
@@ -109,8 +109,8 @@ type UserUpdate struct {
 }
 
 // Apply returns a copy of a with the user created or updated. It can be used as a [Change].
-func (in *UserUpdate) Apply(a *kernel.Access) (_ *kernel.Access, err error) {
-	var u kernel.User
+func (in *UserUpdate) Apply(a *access.Access) (_ *access.Access, err error) {
+	var u access.User
 	if len(in.Grant)+len(in.Revoke) == 0 && (a.User(in.Name) == nil || len(in.Roles) > 0) {
 		u, err = in.create(a)
 	} else {
@@ -124,8 +124,8 @@ func (in *UserUpdate) Apply(a *kernel.Access) (_ *kernel.Access, err error) {
 	return a.WithUser(u), err
 }
 
-func (in *UserUpdate) create(a *kernel.Access) (kernel.User, error) {
-	u := kernel.User{Name: in.Name, Password: in.PasswordHash, Roles: in.Roles}
+func (in *UserUpdate) create(a *access.Access) (access.User, error) {
+	u := access.User{Name: in.Name, Password: in.PasswordHash, Roles: in.Roles}
 	switch {
 	case u.Password == "":
 		return u, errorf(Invalid, "Cannot create user %s with an empty password", u.Name)
@@ -136,12 +136,12 @@ func (in *UserUpdate) create(a *kernel.Access) (kernel.User, error) {
 	return u, nil
 }
 
-func (in *UserUpdate) update(a *kernel.Access) (kernel.User, error) {
+func (in *UserUpdate) update(a *access.Access) (access.User, error) {
 	old, err := FindUser(a, in.Name)
 	if err != nil {
-		return kernel.User{}, err
+		return access.User{}, err
 	}
-	u := kernel.User{
+	u := access.User{
 		Name:     in.Name,
 		Password: cmp.Or(in.PasswordHash, old.Password),
 		Roles:    append([]string{}, old.AllRoles()...),
@@ -171,9 +171,9 @@ func sameList(a, b []string) bool { return slices.Equal(a, b) && (a == nil) == (
 
 // DeleteUser deletes a user. The root user can be deleted only while authentication is off.
 func DeleteUser(name string) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+	return func(a *access.Access) (*access.Access, error) {
 		switch {
-		case a.Enabled && name == kernel.RootName:
+		case a.Enabled && name == access.RootName:
 			return nil, causedBy(ErrProtected, Protected, "Cannot delete root user while auth is enabled.")
 		case a.User(name) == nil:
 			return nil, causedBy(ErrNoUser, NotFound, "User %s does not exist", name)
@@ -183,10 +183,10 @@ func DeleteUser(name string) Change {
 }
 
 // CreateRole returns a Change that creates r. It fails if the role exists.
-func CreateRole(r kernel.Role) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+func CreateRole(r access.Role) Change {
+	return func(a *access.Access) (*access.Access, error) {
 		switch {
-		case r.Name == kernel.RootName:
+		case r.Name == access.RootName:
 			return nil, errRootRole
 		case a.Role(r.Name) != nil:
 			return nil, causedBy(ErrRoleExists, Conflict, "Role %s already exists.", r.Name)
@@ -203,8 +203,8 @@ type Patterns struct {
 
 // UpdateRole adds the patterns in grant to a role and then removes those in revoke. Either may be nil.
 func UpdateRole(name string, grant, revoke *Patterns) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
-		if name == kernel.RootName {
+	return func(a *access.Access) (*access.Access, error) {
+		if name == access.RootName {
 			return nil, errRootRole
 		}
 		old, err := FindRole(a, name)
@@ -253,9 +253,9 @@ func withoutPatterns(list, removed []string) []string {
 
 // DeleteRole deletes a role, and revokes it from all users and tokens.
 func DeleteRole(name string) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+	return func(a *access.Access) (*access.Access, error) {
 		switch {
-		case name == kernel.RootName:
+		case name == access.RootName:
 			return nil, errRootRole
 		case a.Role(name) == nil:
 			return nil, causedBy(ErrNoRole, NotFound, "Role %s doesn't exist.", name)
@@ -266,7 +266,7 @@ func DeleteRole(name string) Change {
 
 // RevokeToken revokes the token with the given ID.
 func RevokeToken(id string) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+	return func(a *access.Access) (*access.Access, error) {
 		if a.Token(id) == nil {
 			return nil, errorf(NotFound, "Token %s does not exist.", id)
 		}

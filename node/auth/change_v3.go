@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
 )
 
@@ -27,12 +27,12 @@ var (
 
 // Enable is a [Change] that enables authentication. Unlike [SetEnabled], it never creates a guest role, so that a v3
 // user does not unknowingly leave the v2 keys open to guests.
-func Enable(a *kernel.Access) (*kernel.Access, error) {
-	root := a.User(kernel.RootName)
+func Enable(a *access.Access) (*access.Access, error) {
+	root := a.User(access.RootName)
 	if root == nil {
 		return nil, ErrNoRoot
 	}
-	if !a.Enabled && !slices.Contains(root.Roles, kernel.RootName) {
+	if !a.Enabled && !slices.Contains(root.Roles, access.RootName) {
 		return nil, ErrNoRootRole
 	}
 	next := *a
@@ -41,7 +41,7 @@ func Enable(a *kernel.Access) (*kernel.Access, error) {
 }
 
 // Disable is a [Change] that disables authentication if it is enabled.
-func Disable(a *kernel.Access) (*kernel.Access, error) {
+func Disable(a *access.Access) (*access.Access, error) {
 	if !a.Enabled {
 		return a, nil
 	}
@@ -50,22 +50,22 @@ func Disable(a *kernel.Access) (*kernel.Access, error) {
 
 // AddUser creates a user without roles. If passwordHash is empty, the user can authenticate only with a certificate.
 func AddUser(name, passwordHash string) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+	return func(a *access.Access) (*access.Access, error) {
 		if a.User(name) != nil {
 			return nil, ErrUserExists
 		}
-		return a.WithUser(kernel.User{Name: name, Password: passwordHash}), nil
+		return a.WithUser(access.User{Name: name, Password: passwordHash}), nil
 	}
 }
 
 // changeUser returns a Change that applies change to a copy of the named user.
-func changeUser(name string, change func(*kernel.Access, *kernel.User) error) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+func changeUser(name string, change func(*access.Access, *access.User) error) Change {
+	return func(a *access.Access) (*access.Access, error) {
 		old, err := FindUser(a, name)
 		if err != nil {
 			return nil, err
 		}
-		u := kernel.User{Name: name, Password: old.Password, Roles: slices.Clone(old.Roles)}
+		u := access.User{Name: name, Password: old.Password, Roles: slices.Clone(old.Roles)}
 		err = change(a, &u)
 		return a.WithUser(u), err
 	}
@@ -73,7 +73,7 @@ func changeUser(name string, change func(*kernel.Access, *kernel.User) error) Ch
 
 // SetPassword replaces a user's password, which invalidates the user's logins. See [AddUser] for an empty hash.
 func SetPassword(name, passwordHash string) Change {
-	return changeUser(name, func(_ *kernel.Access, u *kernel.User) error {
+	return changeUser(name, func(_ *access.Access, u *access.User) error {
 		u.Password = passwordHash
 		return nil
 	})
@@ -81,7 +81,7 @@ func SetPassword(name, passwordHash string) Change {
 
 // GrantRole grants a role to a user. Granting the same role again has no effect.
 func GrantRole(user, role string) Change {
-	return changeUser(user, func(a *kernel.Access, u *kernel.User) error {
+	return changeUser(user, func(a *access.Access, u *access.User) error {
 		u.Roles = slices.Compact(slices.Sorted(slices.Values(append(u.Roles, role))))
 		_, err := FindRole(a, role)
 		return err
@@ -90,9 +90,9 @@ func GrantRole(user, role string) Change {
 
 // RevokeRole revokes a role from a user. The root user keeps the root role while authentication is enabled.
 func RevokeRole(user, role string) Change {
-	return changeUser(user, func(a *kernel.Access, u *kernel.User) error {
+	return changeUser(user, func(a *access.Access, u *access.User) error {
 		switch {
-		case a.Enabled && user == kernel.RootName && role == kernel.RootName:
+		case a.Enabled && user == access.RootName && role == access.RootName:
 			return ErrProtected
 		case !slices.Contains(u.Roles, role):
 			return ErrRoleNotGranted
@@ -104,18 +104,18 @@ func RevokeRole(user, role string) Change {
 
 // AddRole creates a role without permissions. Unlike [CreateRole], it accepts the name of the root role.
 func AddRole(name string) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+	return func(a *access.Access) (*access.Access, error) {
 		if a.Role(name) != nil {
 			return nil, ErrRoleExists
 		}
-		return a.WithRole(kernel.Role{Name: name}), nil
+		return a.WithRole(access.Role{Name: name}), nil
 	}
 }
 
 // RemoveRole is like [DeleteRole], but can also remove the root role while authentication is disabled.
 func RemoveRole(name string) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
-		if a.Enabled && name == kernel.RootName {
+	return func(a *access.Access) (*access.Access, error) {
+		if a.Enabled && name == access.RootName {
 			return nil, ErrProtected
 		}
 		if a.Role(name) == nil {
@@ -126,15 +126,15 @@ func RemoveRole(name string) Change {
 }
 
 // GrantRange adds a permission to a role, or replaces the permission for the same span.
-func GrantRange(role string, p kernel.RangePermission) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+func GrantRange(role string, p access.RangePermission) Change {
+	return func(a *access.Access) (*access.Access, error) {
 		old := a.Role(role)
 		if old == nil {
 			return nil, ErrNoRole
 		}
 		r := *old
 		r.Ranges = append(withoutSpan(r.Ranges, p.Span), p)
-		slices.SortFunc(r.Ranges, func(a, b kernel.RangePermission) int {
+		slices.SortFunc(r.Ranges, func(a, b access.RangePermission) int {
 			return cmp.Or(strings.Compare(a.Key, b.Key), strings.Compare(a.End, b.End))
 		})
 		return a.WithRole(r), nil
@@ -143,7 +143,7 @@ func GrantRange(role string, p kernel.RangePermission) Change {
 
 // RevokeRange removes a role's permission for exactly this span.
 func RevokeRange(role string, span mvcc.Span) Change {
-	return func(a *kernel.Access) (*kernel.Access, error) {
+	return func(a *access.Access) (*access.Access, error) {
 		old := a.Role(role)
 		if old == nil {
 			return nil, ErrNoRole
@@ -157,6 +157,6 @@ func RevokeRange(role string, span mvcc.Span) Change {
 	}
 }
 
-func withoutSpan(list []kernel.RangePermission, span mvcc.Span) []kernel.RangePermission {
-	return slices.DeleteFunc(slices.Clone(list), func(p kernel.RangePermission) bool { return p.Span == span })
+func withoutSpan(list []access.RangePermission, span mvcc.Span) []access.RangePermission {
+	return slices.DeleteFunc(slices.Clone(list), func(p access.RangePermission) bool { return p.Span == span })
 }

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"sync"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/replica"
 	"holdfast/transport/fair"
 
@@ -75,7 +75,7 @@ func (c *Checker) Hash(password string, client fair.Client) (string, error) {
 }
 
 // Identify authenticates the password or token in an Authorization header. An empty header identifies a guest.
-func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.Client) (Identity, error) {
+func (c *Checker) Identify(a *access.Access, authorization []byte, client fair.Client) (Identity, error) {
 	if len(authorization) == 0 {
 		return Identity{}, nil
 	}
@@ -90,7 +90,7 @@ func (c *Checker) Identify(a *kernel.Access, authorization []byte, client fair.C
 }
 
 // Verify authenticates a user by password. The error is ErrWrong or ErrBusy.
-func (c *Checker) Verify(a *kernel.Access, name, password string, client fair.Client) (Identity, error) {
+func (c *Checker) Verify(a *access.Access, name, password string, client fair.Client) (Identity, error) {
 	// Reject before checking the cache. Otherwise a throttled client could test guesses against it without the cost of
 	// hashing.
 	if c.queue.Rejects(client) {
@@ -116,7 +116,7 @@ func (c *Checker) Verify(a *kernel.Access, name, password string, client fair.Cl
 }
 
 // verify checks a user's password and, if it is correct, caches the identity under sum.
-func (c *Checker) verify(a *kernel.Access, name, password string, sum [sha256.Size]byte) (Identity, error) {
+func (c *Checker) verify(a *access.Access, name, password string, sum [sha256.Size]byte) (Identity, error) {
 	u := a.User(name)
 	hash := unknownUserHash
 	if u != nil && u.Password != "" {
@@ -133,7 +133,7 @@ func (c *Checker) verify(a *kernel.Access, name, password string, sum [sha256.Si
 	return user, nil
 }
 
-func (c *Checker) cached(a *kernel.Access, sum [sha256.Size]byte) (user Identity, ok bool) {
+func (c *Checker) cached(a *access.Access, sum [sha256.Size]byte) (user Identity, ok bool) {
 	c.mu.RLock()
 	user, ok = c.verified[sum]
 	c.mu.RUnlock()
@@ -144,7 +144,7 @@ func (c *Checker) cached(a *kernel.Access, sum [sha256.Size]byte) (user Identity
 }
 
 // hasPassword reports whether the user still exists and has the password that was verified.
-func (i Identity) hasPassword(a *kernel.Access) bool {
+func (i Identity) hasPassword(a *access.Access) bool {
 	u := a.User(i.name)
 	return u != nil && u.Password == i.hash
 }
@@ -160,7 +160,7 @@ func (c *Checker) sum(name, password string) [sha256.Size]byte {
 // NameIn returns the unverified name in an Authorization header. It returns "" if a has no such user or token, because
 // the name could be a mistyped password. If a is nil, that check is skipped; use this when another node has
 // accepted the credentials.
-func NameIn(a *kernel.Access, authorization []byte) string {
+func NameIn(a *access.Access, authorization []byte) string {
 	if text, ok := tokenIn(authorization); ok {
 		id, _, _ := parseToken(text)
 		if a != nil && a.Token(id) == nil {

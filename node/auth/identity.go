@@ -3,7 +3,7 @@ package auth
 import (
 	"strings"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 )
 
 // IsName reports whether name is a valid user or role name. A name must be usable as a single URL path segment.
@@ -19,7 +19,7 @@ type Identity struct {
 }
 
 // Certified returns the user named in a verified client certificate, or a guest if there is no such user.
-func Certified(a *kernel.Access, name string) Identity {
+func Certified(a *access.Access, name string) Identity {
 	if name == "" || a.User(name) == nil {
 		return Identity{}
 	}
@@ -29,7 +29,7 @@ func Certified(a *kernel.Access, name string) Identity {
 // IsGuest reports whether the caller is unauthenticated.
 func (i Identity) IsGuest() bool { return i.name == "" }
 
-var guestRoles = []string{kernel.GuestRole}
+var guestRoles = []string{access.GuestRole}
 
 // Name returns the user name, or "token" followed by the token ID.
 func (i Identity) Name() string {
@@ -41,7 +41,7 @@ func (i Identity) Name() string {
 
 // Roles returns the identity's roles in a. It returns nil if the user's password has changed, or if the token has
 // expired or been revoked.
-func (i Identity) Roles(a *kernel.Access) []string {
+func (i Identity) Roles(a *access.Access) []string {
 	switch {
 	case i.IsGuest():
 		return guestRoles
@@ -58,7 +58,7 @@ func (i Identity) Roles(a *kernel.Access) []string {
 }
 
 // User returns the identity's user in a, or nil for a token or a guest.
-func (i Identity) User(a *kernel.Access) *kernel.User {
+func (i Identity) User(a *access.Access) *access.User {
 	if i.isToken || !i.Valid(a) {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (i Identity) User(a *kernel.Access) *kernel.User {
 }
 
 // Valid reports whether the identity is a user or token whose credentials are still accepted in a.
-func (i Identity) Valid(a *kernel.Access) bool {
+func (i Identity) Valid(a *access.Access) bool {
 	switch {
 	case i.isToken:
 		return i.Roles(a) != nil
@@ -76,13 +76,13 @@ func (i Identity) Valid(a *kernel.Access) bool {
 	return !i.IsGuest() && i.hasPassword(a)
 }
 
-// TokenCreator returns the kernel.Token.Creator for a token created by this identity. If the identity is itself a
+// TokenCreator returns the access.Token.Creator for a token created by this identity. If the identity is itself a
 // token, the new token inherits its creator. The result is empty for the root user, which cannot lose its role.
-func (i Identity) TokenCreator(a *kernel.Access) string {
+func (i Identity) TokenCreator(a *access.Access) string {
 	if t := a.Token(i.name); i.isToken && t != nil {
 		return t.Creator
 	}
-	if i.name == kernel.RootName {
+	if i.name == access.RootName {
 		return ""
 	}
 	return i.name
@@ -96,15 +96,15 @@ type GuestAccess struct {
 }
 
 // GuestAccessOf summarizes the guest role. It returns nil while authentication is off.
-func GuestAccessOf(a *kernel.Access) *GuestAccess {
+func GuestAccessOf(a *access.Access) *GuestAccess {
 	if !a.Enabled {
 		return nil
 	}
-	guest := a.Role(kernel.GuestRole)
+	guest := a.Role(access.GuestRole)
 	if guest == nil {
-		guest = new(kernel.Role)
+		guest = new(access.Role)
 	}
-	extent := func(atRoot kernel.Scope, patterns []string) string {
+	extent := func(atRoot access.Scope, patterns []string) string {
 		switch {
 		case atRoot.Below:
 			return "all"

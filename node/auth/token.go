@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 )
 
 // The lengths of a token's ID and secret. Both are alphanumeric, and with the separating colon their total is a
@@ -36,9 +38,9 @@ func randomText(length int) string {
 
 // NewToken returns a new token for role, and the text that clients present as their credential. If expires is zero, the
 // token never expires.
-func NewToken(role string, expires time.Time) (t kernel.Token, text string) {
+func NewToken(role string, expires time.Time) (t access.Token, text string) {
 	secret := randomText(secretChars)
-	t = kernel.Token{ID: randomText(tokenIDChars), Hash: hashSecret(secret), Role: role}
+	t = access.Token{ID: randomText(tokenIDChars), Hash: hashSecret(secret), Role: role}
 	if !expires.IsZero() {
 		t.Expires = uint64(max(expires.Unix(), 1))
 	}
@@ -52,7 +54,7 @@ func hashSecret(secret string) string {
 }
 
 // Expired reports whether t has an expiry time that has passed.
-func Expired(t *kernel.Token) bool { return t.Expires != 0 && t.Expires <= uint64(time.Now().Unix()) }
+func Expired(t *access.Token) bool { return t.Expires != 0 && t.Expires <= uint64(time.Now().Unix()) }
 
 // tokenIn returns the token in an Authorization header. ok is false unless the scheme is Bearer or ApiKey.
 func tokenIn(authorization []byte) (text string, ok bool) {
@@ -80,7 +82,7 @@ func parseToken(text string) (id, secret string, ok bool) {
 	return strings.Cut(string(raw), ":")
 }
 
-func checkToken(a *kernel.Access, text string) (Identity, error) {
+func checkToken(a *access.Access, text string) (Identity, error) {
 	id, secret, ok := parseToken(text)
 	t := a.Token(id)
 	if !ok || t == nil || Expired(t) || subtle.ConstantTimeCompare([]byte(hashSecret(secret)), []byte(t.Hash)) != 1 {
@@ -89,17 +91,17 @@ func checkToken(a *kernel.Access, text string) (Identity, error) {
 	return Identity{name: t.ID, hash: t.Hash, isToken: true}, nil
 }
 
-// loginPrefix distinguishes a login token from an encoded kernel.Token, which never contains a period.
+// loginPrefix distinguishes a login token from an encoded access.Token, which never contains a period.
 const loginPrefix = "login."
 
 // NewLogin returns the command that creates a login for a user authenticated by [Checker.Verify], and the token that
 // the client presents in subsequent requests.
-func NewLogin(user Identity, ttl kernel.Time) (_ *kernel.PutLogin, token string) {
+func NewLogin(user Identity, ttl clustertime.Time) (_ *kernel.PutLogin, token string) {
 	token = loginPrefix + randomText(secretChars)
 	return &kernel.PutLogin{TokenHash: hashSecret(token), User: user.name, Password: user.hash, TTL: ttl}, token
 }
 
-// LoginIn returns the kernel.Login.TokenHash for the login token in an Authorization header. ok is false if there is
+// LoginIn returns the access.Login.TokenHash for the login token in an Authorization header. ok is false if there is
 // none.
 func LoginIn(authorization []byte) (tokenHash string, ok bool) {
 	if token, ok := tokenIn(authorization); ok && strings.HasPrefix(token, loginPrefix) {
@@ -109,4 +111,4 @@ func LoginIn(authorization []byte) (tokenHash string, ok bool) {
 }
 
 // LoggedIn returns the identity of l's user. It remains valid after the login expires, until the password changes.
-func LoggedIn(l *kernel.Login) Identity { return Identity{name: l.User, hash: l.Password} }
+func LoggedIn(l *access.Login) Identity { return Identity{name: l.User, hash: l.Password} }

@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 	"holdfast/node/logs"
 
 	"github.com/stretchr/testify/assert"
@@ -33,7 +35,7 @@ func viewOf(t testing.TB, commands ...kernel.Command) *kernel.View {
 	for i := range commands {
 		wire, err := kernel.AppendCommand(nil, commands[i])
 		require.NoError(t, err)
-		done, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, kernel.Second, [][]byte{wire}))
+		done, err := s.Apply(s.AppliedIndex()+1, kernel.AppendBatch(nil, session, clustertime.Second, [][]byte{wire}))
 		require.NoError(t, err)
 		require.Nil(t, done.Results[0].Err)
 	}
@@ -100,14 +102,14 @@ func (f *fixture) files() map[string]string {
 }
 
 // read returns the nodes of all tables of a backup.
-func (f *fixture) read(id string) (nodes []kernel.Node, err error) {
+func (f *fixture) read(id string) (nodes []tree.Node, err error) {
 	s, err := f.Locations.openSource(f.t.Context(), f.location, id)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { require.NoError(f.t, s.Close()) }()
 	for _, t := range s.manifest.Tables {
-		if err := s.read(f.t.Context(), t, func(n *kernel.Node) error {
+		if err := s.read(f.t.Context(), t, func(n *tree.Node) error {
 			nodes = append(nodes, *n)
 			return nil
 		}); err != nil {
@@ -117,16 +119,16 @@ func (f *fixture) read(id string) (nodes []kernel.Node, err error) {
 	return nodes, nil
 }
 
-func allNodes(v *kernel.View) (nodes []kernel.Node) {
-	v.Descendants("/", func(n *kernel.Node) bool { nodes = append(nodes, *n); return true })
+func allNodes(v *kernel.View) (nodes []tree.Node) {
+	v.Descendants("/", func(n *tree.Node) bool { nodes = append(nodes, *n); return true })
 	return nodes
 }
 
 // Keys survive a round trip regardless of their names and sizes.
 func TestRoundTrip(t *testing.T) {
-	large := strings.Repeat("v", kernel.MaxValueBytes)
+	large := strings.Repeat("v", tree.MaxValueBytes)
 	var manyShards []kernel.Command
-	for i := range 2*shardBytes/kernel.MaxValueBytes + 2 {
+	for i := range 2*shardBytes/tree.MaxValueBytes + 2 {
 		manyShards = append(manyShards, set(fmt.Sprintf("/large/%04d", i), large))
 	}
 	long := strings.Repeat("l", 3000)
@@ -560,7 +562,7 @@ func TestDecompressionBomb(t *testing.T) {
 	var b bytes.Buffer
 	sw, err := newShardWriter(f.Progress().Started, func(uint64, uint64) {})
 	require.NoError(t, err)
-	n := &kernel.Node{Path: "/bomb/a", Value: strings.Repeat("0", 32<<20), Created: 1, Modified: 1}
+	n := &tree.Node{Path: "/bomb/a", Value: strings.Repeat("0", 32<<20), Created: 1, Modified: 1}
 	s, _, err := sw.write(&b, shardHeader{
 		BackupID:    "n",
 		Table:       "bomb",
@@ -568,7 +570,7 @@ func TestDecompressionBomb(t *testing.T) {
 		Number:      1,
 		Index:       v.Index,
 		ClusterTime: v.Clock.Now,
-	}, n, func() (*kernel.Node, bool) { return nil, false })
+	}, n, func() (*tree.Node, bool) { return nil, false })
 	require.NoError(t, err)
 	s.File = "bomb"
 	require.NoError(t, os.WriteFile(filepath.Join(f.dir, "bomb"), b.Bytes(), 0o600))
@@ -576,6 +578,6 @@ func TestDecompressionBomb(t *testing.T) {
 	require.NoError(t, err)
 	defer from.Close()
 	err = from.read(t.Context(), Table{Name: "bomb", Directory: []byte("bomb"), ShardCount: 1, Shards: []Shard{s}},
-		func(*kernel.Node) error { return nil })
+		func(*tree.Node) error { return nil })
 	assert.ErrorContains(t, err, "unexpected entry")
 }

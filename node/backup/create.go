@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/logs"
 )
 
@@ -111,8 +112,8 @@ type Request struct {
 type Result struct {
 	BackupID string `json:"backup_id"`
 	// Index is the store index at which the backup was taken.
-	Index  kernel.StoreIndex `json:"index"`
-	Tables []TableResult     `json:"tables"`
+	Index  tree.Index    `json:"index"`
+	Tables []TableResult `json:"tables"`
 	// Status is Completed, or Partial if one of the named tables does not exist.
 	Status string `json:"status"`
 	// Warnings describe the data that the backup omits.

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 )
 
 const (
@@ -45,8 +47,8 @@ type Manifest struct {
 	Format int `json:"format"`
 	// Index and ClusterTime are the store index and cluster time of the backup. A node's remaining TTL is its deadline
 	// minus ClusterTime.
-	Index       kernel.StoreIndex `json:"index"`
-	ClusterTime kernel.Time       `json:"cluster_time"`
+	Index       tree.Index       `json:"index"`
+	ClusterTime clustertime.Time `json:"cluster_time"`
 	// Lineage identifies the cluster in hexadecimal.
 	Lineage string  `json:"lineage"`
 	Tables  []Table `json:"tables"`

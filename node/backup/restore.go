@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/logs"
 )
 
@@ -201,7 +202,7 @@ func (r *Restorer) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 			continue
 		}
 		growth := -v.TableSize(t.table().swapName())
-		err := s.read(ctx, t, func(n *kernel.Node) error {
+		err := s.read(ctx, t, func(n *tree.Node) error {
 			growth += n.Size()
 			size += uint64(len(n.Path) + len(n.Value))
 			if strings.LastIndexByte(n.Path, '/') > 0 {
@@ -237,7 +238,7 @@ func (r *Restorer) checkFiles(ctx context.Context, v *kernel.View, s *source, ta
 	return nil
 }
 
-func kindOf(n *kernel.Node) string {
+func kindOf(n *tree.Node) string {
 	if n.Dir {
 		return "directory"
 	}

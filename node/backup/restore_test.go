@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -134,7 +135,7 @@ func TestRestoreModes(t *testing.T) {
 	assert.Len(t, allNodes(s.state.View()), whole)
 	short, failure := s.state.View().Get("/users/short")
 	require.Nil(t, failure)
-	assert.Equal(t, 100*kernel.Second, short.Deadline-s.state.Now(), "what is left of it")
+	assert.Equal(t, 100*clustertime.Second, short.Deadline-s.state.Now(), "what is left of it")
 
 	_, err = f.restore(s, FailIfExists)
 	assert.ErrorContains(t, err, "table _root already exists; nothing was changed")

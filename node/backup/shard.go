@@ -15,7 +15,8 @@ import (
 	"strconv"
 	"time"
 
-	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 
 	"github.com/klauspost/compress/zstd"
 )
@@ -26,7 +27,7 @@ const (
 	// chunkBytes is the target size of the files in a shard. A larger node gets its own file.
 	chunkBytes = 1 << 20
 	// maxChunkBytes is the maximum size of a file in a shard.
-	maxChunkBytes = chunkBytes + kernel.MaxPathBytes + kernel.MaxValueBytes + 64
+	maxChunkBytes = chunkBytes + tree.MaxPathBytes + tree.MaxValueBytes + 64
 	// maxHeaderBytes is the maximum size of shard.json.
 	maxHeaderBytes = 64 << 10
 	// windowBytes is the compression window size, which determines the memory needed to read a shard.
@@ -38,13 +39,13 @@ const (
 // shardHeader is the first file in a shard. It repeats fields from the manifest, so that a restore can detect a
 // misplaced shard or a shard from another backup.
 type shardHeader struct {
-	BackupID    string            `json:"backup_id"`
-	Table       string            `json:"table"`
-	Directory   []byte            `json:"directory"` // the table's directory; empty for _root
-	Number      int               `json:"number"`
-	Index       kernel.StoreIndex `json:"index"`
-	ClusterTime kernel.Time       `json:"cluster_time"`
-	Writer      string            `json:"writer"` // see attempt; not used by restores
+	BackupID    string           `json:"backup_id"`
+	Table       string           `json:"table"`
+	Directory   []byte           `json:"directory"` // the table's directory; empty for _root
+	Number      int              `json:"number"`
+	Index       tree.Index       `json:"index"`
+	ClusterTime clustertime.Time `json:"cluster_time"`
+	Writer      string           `json:"writer"` // see attempt; not used by restores
 }
 
 // shardWriter writes shards sequentially.
@@ -67,8 +68,8 @@ func newShardWriter(modTime time.Time, counted func(keys, nodes uint64)) (*shard
 // write writes a shard that begins with node n. It returns the shard's manifest entry and the first node of the next
 // shard, which is nil after the last shard.
 func (sw *shardWriter) write(
-	w io.Writer, a shardHeader, n *kernel.Node, next func() (*kernel.Node, bool),
-) (s Shard, _ *kernel.Node, err error) {
+	w io.Writer, a shardHeader, n *tree.Node, next func() (*tree.Node, bool),
+) (s Shard, _ *tree.Node, err error) {
 	out := &hashingStream{w: w, hash: sha256.New()}
 	buffered := bufio.NewWriterSize(out, chunkBytes/4)
 	sw.zstd.Reset(buffered)
@@ -82,7 +83,7 @@ func (sw *shardWriter) write(
 		nodes := uint64(0)
 		sw.chunk = sw.chunk[:0]
 		for n != nil && (nodes == 0 || len(sw.chunk)+len(n.Path)+len(n.Value) < chunkBytes) {
-			sw.chunk = kernel.AppendNode(sw.chunk, n)
+			sw.chunk = tree.AppendNode(sw.chunk, n)
 			nodes++
 			if !n.Dir {
 				keys++
@@ -176,7 +177,7 @@ func openShard(ctx context.Context, st Storage, name string, read func(*shardRea
 
 // readShard reads an entire shard and verifies it against the manifest. It calls visit for each node before
 // verification is complete.
-func readShard(ctx context.Context, st Storage, s Shard, t table, want shardHeader, visit func(*kernel.Node) error) error {
+func readShard(ctx context.Context, st Storage, s Shard, t table, want shardHeader, visit func(*tree.Node) error) error {
 	return openShard(ctx, st, s.File, func(r *shardReader, in *hashingStream) error {
 		r.table = t
 		r.want = want
@@ -217,7 +218,7 @@ func (r *shardReader) readHeader() (a shardHeader, err error) {
 	return a, nil
 }
 
-func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) error {
+func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) error {
 	a, err := r.readHeader()
 	if err != nil {
 		return err
@@ -240,7 +241,7 @@ func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) 
 			return fmt.Errorf("%w: the file is empty", errDamaged)
 		}
 		var visited error
-		err = kernel.DecodeNodes(content, func(n *kernel.Node) error {
+		err = tree.DecodeNodes(content, func(n *tree.Node) error {
 			if err := r.check(n); err != nil {
 				return err
 			}
@@ -261,7 +262,7 @@ func (r *shardReader) read(ctx context.Context, visit func(*kernel.Node) error) 
 }
 
 // check validates a node's order, index and table, and updates the remaining counts.
-func (r *shardReader) check(n *kernel.Node) error {
+func (r *shardReader) check(n *tree.Node) error {
 	if r.nodes == 0 || !n.Dir && r.keys == 0 || n.Path <= r.path || n.Modified > r.want.Index {
 		return errors.New("unexpected or out-of-order node")
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // source is a backup that is open for reading.
@@ -68,7 +69,7 @@ func (s *source) tables(names []string) (tables []Table, err error) {
 
 // read reads and verifies an entire table, calling visit for each node in path order. The error wraps errDamaged if the
 // files are corrupt.
-func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) error) error {
+func (s *source) read(ctx context.Context, t Table, visit func(*tree.Node) error) error {
 	if len(t.Shards) == 0 || t.ShardCount != len(t.Shards) {
 		return fmt.Errorf("table %s: %w: shards are missing from the manifest", t.Name, errDamaged)
 	}
@@ -89,7 +90,7 @@ func (s *source) read(ctx context.Context, t Table, visit func(*kernel.Node) err
 			Index:       s.manifest.Index,
 			ClusterTime: s.manifest.ClusterTime,
 		}
-		err := readShard(ctx, s, shard, want, header, func(n *kernel.Node) error {
+		err := readShard(ctx, s, shard, want, header, func(n *tree.Node) error {
 			if n.Path <= last {
 				return fmt.Errorf("%w: the shard overlaps the previous shard", errDamaged)
 			}
@@ -111,7 +112,7 @@ func (s *source) restore(
 	var readErr error
 	err = store.Restore(ctx, id, func(to *kernel.Stager) (kernel.Swap, error) {
 		var stageErr error
-		readErr = s.read(ctx, t, func(n *kernel.Node) error {
+		readErr = s.read(ctx, t, func(n *tree.Node) error {
 			stageErr = to.Node(n)
 			return stageErr
 		})

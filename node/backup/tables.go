@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // MaxTables is the maximum number of tables in one backup.
@@ -47,7 +48,7 @@ func listTables(v *kernel.View, names []string) (tables []table, missing []strin
 		return len(tables) <= MaxTables
 	}
 	add(table{name: kernel.RootTable})
-	v.Children("/", func(n *kernel.Node) bool { return !n.Dir || add(tableOf(n.Path)) })
+	v.Children("/", func(n *tree.Node) bool { return !n.Dir || add(tableOf(n.Path)) })
 	if len(tables) > MaxTables {
 		return nil, nil, reject("cannot back up more than %d tables; specify which tables to include, or save the whole store with: holdfast snapshot save FILE",
 			MaxTables)
@@ -85,10 +86,10 @@ func (t table) exists(v *kernel.View) bool {
 }
 
 // nodes returns the table's nodes in path order, starting with the directory itself.
-func (t table) nodes(v *kernel.View) iter.Seq[*kernel.Node] {
-	return func(yield func(*kernel.Node) bool) {
+func (t table) nodes(v *kernel.View) iter.Seq[*tree.Node] {
+	return func(yield func(*tree.Node) bool) {
 		if t.dir == "" {
-			v.Children("/", func(n *kernel.Node) bool { return n.Dir || yield(n) })
+			v.Children("/", func(n *tree.Node) bool { return n.Dir || yield(n) })
 			return
 		}
 		if n, err := v.Get(t.dir); err == nil && n.Dir && yield(n) {
@@ -98,7 +99,7 @@ func (t table) nodes(v *kernel.View) iter.Seq[*kernel.Node] {
 }
 
 // check returns an error if n does not belong to the table.
-func (t table) check(n *kernel.Node) error {
+func (t table) check(n *tree.Node) error {
 	top, below := n.Path, false
 	for i := 1; i < len(n.Path); i++ {
 		if n.Path[i] == '/' {

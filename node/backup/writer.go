@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/logs"
 )
 
@@ -208,7 +209,7 @@ func (w *backupWriter) writeTable(t table) error {
 	return w.createJSON(metadataFile, &metadata)
 }
 
-func pathOf(n *kernel.Node) []byte {
+func pathOf(n *tree.Node) []byte {
 	if n == nil {
 		return []byte{}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
 	"holdfast/transport/fair"
@@ -86,13 +87,13 @@ func addAdministrator(ctx context.Context, r *replica.Replica, name, hash, rootH
 	if view.Access.Enabled {
 		return nil // an earlier attempt with an unknown outcome succeeded
 	}
-	roles := []string{kernel.RootName}
-	next := view.Access.WithUser(kernel.User{Name: name, Password: hash, Roles: roles})
-	if next.User(kernel.RootName) == nil {
-		next = next.WithUser(kernel.User{Name: kernel.RootName, Password: rootHash, Roles: roles})
+	roles := []string{access.RootName}
+	next := view.Access.WithUser(access.User{Name: name, Password: hash, Roles: roles})
+	if next.User(access.RootName) == nil {
+		next = next.WithUser(access.User{Name: access.RootName, Password: rootHash, Roles: roles})
 	}
 	next.Enabled = true
-	result, err := r.Propose(ctx, next.Replace())
+	result, err := r.Propose(ctx, kernel.NewReplaceAccess(next))
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

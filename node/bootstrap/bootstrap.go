@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/auth"
 	"holdfast/node/cluster"
 	"holdfast/node/health"
@@ -107,10 +107,10 @@ func New(cfg Config, manager *cluster.Manager, passwords *auth.Checker, node Nod
 // AuthorizeJoin implements [cluster.JoinHandler]. It verifies a joining server's credentials, subject to the same
 // limits as client credentials.
 func (b *Bootstrap) AuthorizeJoin(
-	a *kernel.Access, authorization []byte, from net.Addr,
-) (func(*kernel.Access) bool, error) {
+	a *access.Access, authorization []byte, from net.Addr,
+) (func(*access.Access) bool, error) {
 	who, err := b.passwords.Identify(a, authorization, fair.ClientAt(from))
-	isRoot := func(a *kernel.Access) bool { return slices.Contains(who.Roles(a), kernel.RootName) }
+	isRoot := func(a *access.Access) bool { return slices.Contains(who.Roles(a), access.RootName) }
 	if errors.Is(err, auth.ErrWrong) || err == nil && !isRoot(a) {
 		err = replica.ErrForbidden
 	}

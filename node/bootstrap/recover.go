@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/archive"
 	"holdfast/node/cluster"
 	"holdfast/transport/fair"
@@ -19,7 +20,7 @@ import (
 // recoverySource is the source of a recovery: an archive or a member's data directory.
 type recoverySource struct {
 	path   string
-	access *kernel.Access
+	access *access.Access
 	labels []kernel.Label    // cluster labels; set only for an archive
 	data   *cluster.Recovery // nil for an archive
 }
@@ -178,7 +179,7 @@ func (b *Bootstrap) openArchive(s *recoverySource, r *Request) error {
 		return err
 	}
 	_, err = archive.Read(file, func(_ archive.Meta, from io.Reader) error {
-		state, err := kernel.Restore(from)
+		state, err := kernel.LoadSnapshot(from)
 		if err != nil {
 			return err
 		}
@@ -202,8 +203,8 @@ func recoveryPathProblem(path string, err error) error {
 		path, err)
 }
 
-func (b *Bootstrap) isAdministrator(access *kernel.Access, user, password string) bool {
+func (b *Bootstrap) isAdministrator(a *access.Access, user, password string) bool {
 	header := "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
-	who, err := b.passwords.Identify(access, []byte(header), fair.Client{})
-	return err == nil && slices.Contains(who.Roles(access), kernel.RootName)
+	who, err := b.passwords.Identify(a, []byte(header), fair.Client{})
+	return err == nil && slices.Contains(who.Roles(a), access.RootName)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/health"
 	"holdfast/node/replica"
 	"holdfast/transport/peer"
@@ -103,7 +104,7 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 type JoinHandler interface {
 	// AuthorizeJoin verifies a credential, and returns a check for [replica.WithPermission]. It returns
 	// [replica.ErrForbidden] if the credential is wrong.
-	AuthorizeJoin(a *kernel.Access, authorization []byte, from net.Addr) (func(*kernel.Access) bool, error)
+	AuthorizeJoin(a *access.Access, authorization []byte, from net.Addr) (func(*access.Access) bool, error)
 	// DescribeCluster returns the JSON for [Manager.DescribeCluster].
 	DescribeCluster(*replica.Replica) ([]byte, error)
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/health"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/replica"
@@ -23,7 +24,7 @@ import (
 var rootCredential = Credential{Authorization: "Bearer root"}
 
 func asRoot(t *testing.T) context.Context {
-	return replica.WithPermission(t.Context(), func(*kernel.Access) bool { return true })
+	return replica.WithPermission(t.Context(), func(*access.Access) bool { return true })
 }
 
 // credentialRecorder records the credentials that a member has received.
@@ -40,12 +41,12 @@ func (p *credentialRecorder) all() []string {
 
 // AuthorizeJoin implements JoinHandler.
 func (p *credentialRecorder) AuthorizeJoin(
-	_ *kernel.Access, authorization []byte, _ net.Addr,
-) (func(*kernel.Access) bool, error) {
+	_ *access.Access, authorization []byte, _ net.Addr,
+) (func(*access.Access) bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.list = append(p.list, string(authorization))
-	return func(*kernel.Access) bool { return string(authorization) == rootCredential.Authorization }, nil
+	return func(*access.Access) bool { return string(authorization) == rootCredential.Authorization }, nil
 }
 
 // DescribeCluster implements JoinHandler.
@@ -62,9 +63,9 @@ func (r *runningServer) enableAuth() *credentialRecorder {
 	eventually(t, "the current feature level", func() bool {
 		return m.Ready() && m.FeatureLevel() == kernel.BuildFeatureLevel
 	})
-	access := m.Access().WithUser(kernel.User{Name: kernel.RootName, Password: "hash", Roles: []string{kernel.RootName}})
+	access := m.Access().WithUser(access.User{Name: access.RootName, Password: "hash", Roles: []string{access.RootName}})
 	access.Enabled = true
-	change := access.Replace()
+	change := kernel.NewReplaceAccess(access)
 	eventually(t, "authentication", func() bool {
 		_, _ = m.Propose(t.Context(), change) // an election can interrupt it; the change applies at most once
 		return m.Access().Enabled

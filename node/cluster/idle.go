@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/replica"
 	"holdfast/transport"
@@ -171,7 +172,7 @@ const NoCluster = "not part of a cluster; see docs/consul.md"
 // authentication is off. A server that has left a cluster still holds its data and is protected by its users.
 //
 // It returns nil if the permissions are unknown: the old data is unreadable, or the server is becoming a member.
-func (mgr *Manager) IdleAccess() *kernel.Access {
+func (mgr *Manager) IdleAccess() *access.Access {
 	if mgr.claimed.Load() {
 		return nil
 	}
@@ -239,7 +240,7 @@ func (mgr *Manager) loadFormerAccess(dirs []string) error {
 			return nil
 		}
 	}
-	mgr.formerAccess = new(kernel.Access)
+	mgr.formerAccess = new(access.Access)
 	return nil
 }
 

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
@@ -25,7 +25,7 @@ func TestDirectoryInUse(t *testing.T) {
 	require.ErrorIs(t, err, ErrInUse)
 	require.ErrorContains(t, err, dir)
 	require.ErrorContains(t, err, fmt.Sprintf("with pid %d;", os.Getpid()))
-	require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
+	require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
 	m.closeOnce(t)
 	require.FileExists(t, filepath.Join(dir, lockFile))
 	put(t, start(t, second).Member, "/a", "2")

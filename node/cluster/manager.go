@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/transport"
@@ -28,7 +29,7 @@ type Manager struct {
 	gossip       Gossip // nil if gossip is disabled
 	// formerAccess holds the users that protect an idle server (see IdleAccess), and formerLineage identifies their
 	// cluster. Both are set at startup.
-	formerAccess  *kernel.Access
+	formerAccess  *access.Access
 	formerLineage kernel.Lineage
 	// hasData is set if an idle server holds data from a former cluster. formerPeers lists that cluster's peer
 	// addresses.

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/members"
@@ -47,7 +49,7 @@ type Recovery struct {
 	Last, Committed kernel.LogIndex
 	Term            uint64
 	// Index and Keys are the store index and the number of keys after applying the whole log.
-	Index kernel.StoreIndex
+	Index tree.Index
 	Keys  int
 
 	dir    string
@@ -279,7 +281,7 @@ func (r *Recovery) Close() error {
 }
 
 // Access returns the users and roles in the recovered state.
-func (r *Recovery) Access() *kernel.Access { return r.member.State.Access() }
+func (r *Recovery) Access() *access.Access { return r.member.State.Access() }
 
 // Restore creates a single-member cluster from state in the data directory dir. The cluster gets new IDs and keeps all
 // data except the member list. The store index continues from [kernel.SuccessorIndex]. Restore modifies state.

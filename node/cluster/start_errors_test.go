@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
@@ -90,7 +91,7 @@ func TestPermissionErrorAdvice(t *testing.T) {
 func TestDataDirIsCreated(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b", "data")
 	m := start(t, config(t, transporttest.NewMemory().Host("n1"), dir, "n1:2380"))
-	require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
+	require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
 	info, err := os.Stat(dir)
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o700), info.Mode().Perm(), "the store is its user's alone")
@@ -291,7 +292,7 @@ func TestPeerPortInUse(t *testing.T) {
 	require.ErrorContains(t, err, "choose another port with --listen-peer-urls")
 	require.NoError(t, other.Close())
 	m := start(t, cfg)
-	require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
+	require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
 	for _, addr := range cfg.ListenPeer {
 		info, err := replica.QueryClusterInfo(t.Context(), nw, addr)
 		require.NoError(t, err)
@@ -338,7 +339,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 		require.NoError(t, datadir.SaveIdentity(dir, id))
 		m := start(t, config(t, nw, dir, "n1:2380"))
 		require.Equal(t, log, m.ID() == old)
-		require.Equal(t, kernel.StoreIndex(4), put(t, m.Member, "/a", "1").Event.Index)
+		require.Equal(t, tree.Index(4), put(t, m.Member, "/a", "1").Event.Index)
 		m.closeOnce(t)
 		id, known, err := datadir.LoadIdentity(dir)
 		require.NoError(t, err)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/node/replica"
@@ -54,7 +55,7 @@ func TestSingleMember(t *testing.T) {
 	m, err := Start(context.Background(), config(t, nw, dir, "n1:2380"))
 	require.NoError(t, err)
 	begin := time.Now()
-	require.Equal(t, kernel.StoreIndex(4), put(t, m, "/a", "1").Event.Index)
+	require.Equal(t, tree.Index(4), put(t, m, "/a", "1").Event.Index)
 	t.Logf("start to first write: %v", time.Since(begin))
 	begin = time.Now()
 	for range 200 {
@@ -66,7 +67,7 @@ func TestSingleMember(t *testing.T) {
 	m, err = Start(context.Background(), config(t, nw, dir, "n1:2380"))
 	require.NoError(t, err)
 	a := put(t, m, "/b", "3")
-	require.Equal(t, kernel.StoreIndex(205), a.Event.Index)
+	require.Equal(t, tree.Index(205), a.Event.Index)
 	v, err := m.Replica().Linearizable(context.Background())
 	require.NoError(t, err)
 	n, failure := v.Get("/a")
@@ -113,7 +114,7 @@ func TestRestart(t *testing.T) {
 func TestDefaultQuota(t *testing.T) {
 	cfg, _ := single(t, transporttest.NewMemory().Host("n1"), t.TempDir())
 	m := start(t, cfg)
-	put(t, m.Member, "/a", strings.Repeat("v", 4000-kernel.ItemOverheadBytes-len("/a")))
+	put(t, m.Member, "/a", strings.Repeat("v", 4000-tree.ItemOverheadBytes-len("/a")))
 	require.Equal(t, kernel.Usage{Size: 4000, Quota: kernel.DefaultQuotaBytes}, m.Replica().Usage())
 }
 
@@ -172,9 +173,9 @@ func TestThreeMembers(t *testing.T) {
 			for i := 1; i <= 3; i++ {
 				waitPublished(t, members[i], "n1", "n2", "n3")
 			}
-			require.Equal(t, kernel.StoreIndex(8), put(t, members[1].Member, "/a", "1").Event.Index)
-			require.Equal(t, kernel.StoreIndex(9), put(t, members[2].Member, "/a", "2").Event.Index)
-			require.Equal(t, kernel.StoreIndex(10), put(t, members[3].Member, "/a", "3").Event.Index)
+			require.Equal(t, tree.Index(8), put(t, members[1].Member, "/a", "1").Event.Index)
+			require.Equal(t, tree.Index(9), put(t, members[2].Member, "/a", "2").Event.Index)
+			require.Equal(t, tree.Index(10), put(t, members[3].Member, "/a", "3").Event.Index)
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node/internal/bubble"
 
 	"github.com/stretchr/testify/require"
@@ -15,8 +16,8 @@ import (
 func TestWatchAfterRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		access := (&kernel.Access{Enabled: true}).WithUser(kernel.User{Name: kernel.RootName, Password: "hash"})
-		command := access.Replace()
+		access := (&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName, Password: "hash"})
+		command := kernel.NewReplaceAccess(access)
 		result, err := c.live[1].Propose(context.Background(), command)
 		require.NoError(t, err)
 		require.Nil(t, result.Err)

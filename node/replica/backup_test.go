@@ -17,7 +17,7 @@ func restored(t *testing.T, c *Backup) *kernel.State {
 	var b bytes.Buffer
 	_, err := c.WriteTo(&b)
 	require.NoError(t, err)
-	s, err := kernel.Restore(&b)
+	s, err := kernel.LoadSnapshot(&b)
 	require.NoError(t, err)
 	return s
 }

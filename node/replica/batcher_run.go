@@ -8,10 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
 	"holdfast/node/internal/wait"
+
+	"github.com/hashicorp/raft"
 )
 
 // inflightEntry is an entry that has been submitted to raft but not yet applied.
@@ -107,7 +108,7 @@ func (b *batcher) propose(l *leadership, batch []proposal) {
 		commands[i] = p.command
 		size += len(p.command) + kernel.CommandOverheadBytes
 	}
-	elapsed := kernel.Time(time.Since(l.sealedAt))
+	elapsed := clustertime.Time(time.Since(l.sealedAt))
 	e := &inflightEntry{
 		raft: l.raft, data: kernel.AppendBatch(make([]byte, 0, size), l.session, elapsed, commands),
 		proposals: batch, sealedAt: l.sealedAt.Add(time.Duration(elapsed)),

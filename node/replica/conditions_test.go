@@ -12,14 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel"
+	"holdfast/kernel/tree"
+	"holdfast/node/internal/bubble"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
-	"holdfast/node/internal/bubble"
 )
 
-func swap(path, value string, index kernel.StoreIndex) kernel.Command {
+func swap(path, value string, index tree.Index) kernel.Command {
 	return &kernel.KeyCommand{Op: kernel.OpCompareAndSwap, Path: path, Value: value, PrevIndex: index}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/wal"
@@ -60,7 +61,7 @@ func TestRefusedSessionIsOpenedAgain(t *testing.T) {
 }
 
 // firstServed returns the index of the first state that a member serves after its start.
-func (c *trio) firstServed(member int) (first kernel.StoreIndex) {
+func (c *trio) firstServed(member int) (first tree.Index) {
 	c.t.Helper()
 	c.eventually("serves", func() bool {
 		v, err := c.live[member].Local()

@@ -7,12 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/health"
 	"holdfast/node/members"
 	"holdfast/node/watch"
+
+	"github.com/hashicorp/raft"
 )
 
 // fsm adapts the kernel to raft's state machine interface. It also receives configuration entries, so that the applied
@@ -60,7 +61,7 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	s := f.state
 	began := time.Since(s.start)
-	var events []*kernel.Event
+	var events []*tree.Event
 	var broken error
 	term := uint64(0)
 	swapped := (*kernel.Swapped)(nil)
@@ -138,7 +139,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	s.mu.Unlock()
 	s.hasTTLs.Store(deadlines)
 	if swapped != nil {
-		var before []*kernel.Event
+		var before []*tree.Event
 		before, events = aroundSwap(events, swapped)
 		f.hub.PublishReset(before)
 		f.onRestore()
@@ -161,8 +162,8 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 
 // aroundSwap splits events into those before and after an archive restore replaced the store. Events of later commands
 // in the same entry must not reach watches that started before the restore.
-func aroundSwap(events []*kernel.Event, swapped *kernel.Swapped) (before, after []*kernel.Event) {
-	i := slices.IndexFunc(events, func(e *kernel.Event) bool { return e.Index > swapped.Index })
+func aroundSwap(events []*tree.Event, swapped *kernel.Swapped) (before, after []*tree.Event) {
+	i := slices.IndexFunc(events, func(e *tree.Event) bool { return e.Index > swapped.Index })
 	if i < 0 {
 		i = len(events)
 	}
@@ -200,7 +201,7 @@ func (fsmSnapshot) Release() {}
 // Restore replaces the state with a snapshot. Existing watchers would miss events, so they are terminated without an
 // error, and their clients resume from the snapshot's event history.
 func (f *fsm) Restore(source io.ReadCloser) error {
-	k, err := kernel.Restore(source)
+	k, err := kernel.LoadSnapshot(source)
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}

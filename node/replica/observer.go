@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 	"holdfast/node/members"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
 )
 
 // Observer receives notifications of a member's activity, for tests, traces and audits. Its methods are called
@@ -57,12 +60,12 @@ type AppliedState struct {
 	Index      kernel.LogIndex
 	Term       uint64 // term of the entry, or of the clock session after a restore
 	Hash       uint64 // history hash
-	StoreIndex kernel.StoreIndex
-	Now        kernel.Time // cluster time
+	StoreIndex tree.Index
+	Now        clustertime.Time // cluster time
 	Session    kernel.ClockSession
 	// Restored reports whether the state was loaded from a snapshot, in which case Events is empty.
 	Restored bool
-	Events   []*kernel.Event
+	Events   []*tree.Event
 	// Entry is the encoded entry, and Results has the result of each of its commands.
 	Entry   []byte
 	Results []kernel.Result
@@ -71,14 +74,14 @@ type AppliedState struct {
 	// Members is the member table. Each change allocates a new slice.
 	Members []kernel.Member
 	// Access holds the users and roles. Each change allocates a new value.
-	Access *kernel.Access
+	Access *access.Access
 	// Quota is the storage quota in bytes, or 0 if unset.
 	Quota int64
 	// State is the state itself. It is valid only during the call, and must not be modified.
 	State *kernel.State
 }
 
-func newAppliedState(k *kernel.State, term uint64, events []*kernel.Event) AppliedState {
+func newAppliedState(k *kernel.State, term uint64, events []*tree.Event) AppliedState {
 	return AppliedState{
 		Index:      k.AppliedIndex(),
 		Term:       term,

@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // A follower forwards requests to the leader in frames, which are much cheaper than the RPCs of package peer. A frame
@@ -84,7 +85,7 @@ func appendResult(dst []byte, result ProposeResult) []byte {
 		dst = binary.AppendUvarint(dst, uint64(result.Err.Index))
 		return append(dst, result.Err.Cause...)
 	case result.Event != nil:
-		return kernel.AppendEvent(append(dst, 'v'), result.Event)
+		return tree.AppendEvent(append(dst, 'v'), result.Event)
 	}
 	return append(dst, '-')
 }
@@ -104,9 +105,9 @@ func decodeResult(b []byte) (ProposeResult, error) {
 		if err != nil {
 			return result, err
 		}
-		result.Err = &kernel.Error{Code: kernel.Code(fields[0]), Index: kernel.StoreIndex(fields[1]), Cause: string(b)}
+		result.Err = &kernel.Error{Code: kernel.Code(fields[0]), Index: tree.Index(fields[1]), Cause: string(b)}
 	case 'v':
-		if result.Event, err = kernel.DecodeEvent(b[1:]); err != nil {
+		if result.Event, err = tree.DecodeEvent(b[1:]); err != nil {
 			return result, fmt.Errorf("%w: %w", errFrame, err)
 		}
 	case '-':

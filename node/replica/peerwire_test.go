@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/members"
 	"holdfast/transport"
@@ -16,10 +17,10 @@ import (
 )
 
 func TestAnswersCrossTheWire(t *testing.T) {
-	event := &kernel.Event{
-		Action: kernel.ActionSet,
+	event := &tree.Event{
+		Action: tree.ActionSet,
 		Index:  9,
-		Node:   &kernel.Node{Path: "/a", Value: "v", Created: 9, Modified: 9},
+		Node:   &tree.Node{Path: "/a", Value: "v", Created: 9, Modified: 9},
 	}
 	for _, want := range []ProposeResult{
 		{LogIndex: 3, Term: 2},

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 )
 
 // maxAccessRetries bounds how often a command is authorized again because users or roles changed concurrently.
@@ -18,7 +19,7 @@ const maxAccessRetries = 16
 // It tries to confirm them with the leader, and falls back to the latest local values so that an operator can inspect
 // and back up a cluster that has lost its quorum. The local values never regress across a restart. They are unknown
 // while the member is catching up with a leader, and if it has never caught up since it joined.
-func (r *Replica) CurrentAccess() *kernel.Access {
+func (r *Replica) CurrentAccess() *access.Access {
 	hasLeader := func() bool { return r.Status().LeaderID != 0 }
 	// Shortly after startup, allow time for a leader to make contact.
 	if wait := 2*r.timing.electionTimeout() - time.Since(r.opened); !r.Ready() && (wait > 0 || hasLeader()) {
@@ -41,8 +42,8 @@ func (r *Replica) CurrentAccess() *kernel.Access {
 // lastKnownAccess returns the users and roles according to the local state and log, or nil if that data lacks this
 // member's client URLs. A member publishes its URLs after joining, so data that includes them also includes all earlier
 // permission changes.
-func (r *Replica) lastKnownAccess() *kernel.Access {
-	var a *kernel.Access
+func (r *Replica) lastKnownAccess() *access.Access {
+	var a *access.Access
 	var members []kernel.Member
 	if r.caughtUp() {
 		v := r.Applied()
@@ -60,7 +61,7 @@ func (r *Replica) lastKnownAccess() *kernel.Access {
 // caller is the origin of a privileged operation. The zero value is a guest.
 type caller struct {
 	internal bool
-	allowed  func(*kernel.Access) bool
+	allowed  func(*access.Access) bool
 }
 
 type callerKey struct{}
@@ -72,7 +73,7 @@ func callerOf(ctx context.Context) caller {
 
 // WithPermission returns a context for operations on behalf of a client. allowed reports whether the given users and
 // roles permit the client to manage the cluster. It is called only while authentication is on, without any lock held.
-func WithPermission(ctx context.Context, allowed func(*kernel.Access) bool) context.Context {
+func WithPermission(ctx context.Context, allowed func(*access.Access) bool) context.Context {
 	return context.WithValue(ctx, callerKey{}, caller{allowed: allowed})
 }
 
@@ -83,7 +84,7 @@ func Internal(ctx context.Context) context.Context {
 
 // Permitted reports whether a allows the caller in ctx to manage the cluster. A context not derived from
 // [WithPermission] or [Internal] represents a guest, which is permitted only while authentication is disabled.
-func Permitted(ctx context.Context, a *kernel.Access) bool {
+func Permitted(ctx context.Context, a *access.Access) bool {
 	c := callerOf(ctx)
 	return c.internal || !a.Enabled || c.allowed != nil && c.allowed(a)
 }

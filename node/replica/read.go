@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/wait"
 	"holdfast/node/watch"
 
@@ -140,7 +142,7 @@ func (r *Replica) awaitLeader(ctx context.Context, changed <-chan struct{}) erro
 // Watch starts a watch: see [watch.Request] for the parameters. It returns ErrNotReady, ErrStopped, ErrForbidden,
 // watch.ErrTooManyWatchers, or a *kernel.Error with code 401 if the events are no longer in the event history.
 func (r *Replica) Watch(
-	path string, recursive, stream bool, since kernel.StoreIndex, allowed func(*kernel.Access) bool,
+	path string, recursive, stream bool, since tree.Index, allowed func(*access.Access) bool,
 ) (*watch.Watcher, error) {
 	if err := r.checkLocalRead(); err != nil {
 		return nil, err

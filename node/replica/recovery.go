@@ -100,7 +100,7 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 		return c, err
 	}
 	defer state.Close()
-	if m.State, err = kernel.Restore(state); err != nil {
+	if m.State, err = kernel.LoadSnapshot(state); err != nil {
 		return c, fmt.Errorf("snapshot %s: %w", meta.ID, err)
 	}
 	m.LastTerm = meta.Term

@@ -8,10 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A write through any member is visible, once it is acknowledged, in a local read of that member
@@ -140,7 +141,7 @@ func TestConcurrentWriters(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		var mu sync.Mutex
-		seen := map[kernel.StoreIndex]bool{}
+		seen := map[tree.Index]bool{}
 		var wg sync.WaitGroup
 		for w := range 24 {
 			wg.Add(1)

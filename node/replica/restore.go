@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/wait"
 )
 
@@ -43,7 +44,7 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 		if w.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
 			now := time.Now().UnixMicro()
 			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, now)
-			w.MinRevision = kernel.SuccessorIndex(kernel.StoreIndex(w.Revision), w.SavedAt, now)
+			w.MinRevision = kernel.SuccessorIndex(tree.Index(w.Revision), w.SavedAt, now)
 		}
 		err = s.Swap(w)
 	}

@@ -11,10 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
+
+	"github.com/stretchr/testify/require"
 )
 
 func (c *trio) raiseLevel() {
@@ -146,11 +148,11 @@ func TestRestoreThatFails(t *testing.T) {
 		c.raiseLevel()
 		hash, _ := c.live[0].StateHash()
 
-		large := &kernel.Node{Path: "/a", Value: strings.Repeat("v", 1<<20), Created: 1, Modified: 1}
+		large := &tree.Node{Path: "/a", Value: strings.Repeat("v", 1<<20), Created: 1, Modified: 1}
 		broken := errors.New("broken")
 		err := c.live[0].Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
 			require.NoError(t, s.Node(large))
-			require.NoError(t, s.Node(&kernel.Node{Path: "/b", Created: 1, Modified: 1}), "which stages the first")
+			require.NoError(t, s.Node(&tree.Node{Path: "/b", Created: 1, Modified: 1}), "which stages the first")
 			var running *kernel.Error
 			require.ErrorAs(t, c.live[1].Restore(context.Background(), rand.Text(), whole), &running)
 			require.Equal(t, kernel.CodeRestoreRunning, running.Code)
@@ -205,7 +207,8 @@ func TestIdleRestore(t *testing.T) {
 		require.NoError(t, err)
 		c.eventually("it is aborted", func() bool {
 			lead = c.live[c.leader()]
-			later := kernel.AppendBatch(nil, lead.state.clockSession(), kernel.Time(2*restoreIdleTimeout), [][]byte{expire})
+			later := kernel.AppendBatch(nil, lead.state.clockSession(), clustertime.Time(2*restoreIdleTimeout),
+				[][]byte{expire})
 			_ = lead.currentRaft().Apply(later, 0).Error() // retried if the leader changes
 			return lead.state.view().Restoring.ID == ""
 		})
@@ -219,7 +222,7 @@ func TestRestoreFromAnotherLineage(t *testing.T) {
 		c.raiseLevel()
 		r := c.live[0]
 		saved := archiveOf(t, r)
-		restore := func(change func(*kernel.Swap)) kernel.StoreIndex {
+		restore := func(change func(*kernel.Swap)) tree.Index {
 			require.NoError(t, r.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
 				w, err := s.Snapshot(bytes.NewReader(saved))
 				change(&w)
@@ -227,21 +230,21 @@ func TestRestoreFromAnotherLineage(t *testing.T) {
 			}))
 			return r.state.view().Index
 		}
-		require.Less(t, restore(func(*kernel.Swap) {}), kernel.StoreIndex(100))
+		require.Less(t, restore(func(*kernel.Swap) {}), tree.Index(100))
 		for _, table := range []string{"", "t"} {
 			index := restore(func(w *kernel.Swap) {
 				w.Origin = kernel.Lineage{1}
 				w.Table = table
 			})
-			require.Greater(t, index, kernel.StoreIndex(1e8))
+			require.Greater(t, index, tree.Index(1e8))
 		}
 	})
 }
 
 // Commands after a swap can be in the same entry. Watches from before the swap end before their events.
 func TestEventsAroundASwap(t *testing.T) {
-	events := []*kernel.Event{{Index: 5}, {Index: 9}, {Index: 10}, {Index: 11}}
-	for swap, before := range map[kernel.StoreIndex]int{5: 1, 9: 2, 10: 3, 11: 4, 12: 4} {
+	events := []*tree.Event{{Index: 5}, {Index: 9}, {Index: 10}, {Index: 11}}
+	for swap, before := range map[tree.Index]int{5: 1, 9: 2, 10: 3, 11: 4, 12: 4} {
 		first, rest := aroundSwap(events, &kernel.Swapped{Index: swap})
 		require.Equal(t, events[:before], first)
 		require.Equal(t, events[before:], rest)

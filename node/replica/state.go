@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 	"holdfast/node/health"
 	"holdfast/node/members"
 	"holdfast/node/watchv3"
@@ -18,8 +20,8 @@ type state struct {
 	mu         sync.Mutex
 	kernel     *kernel.State
 	cachedView atomic.Pointer[kernel.View]   // view of the current state; created lazily
-	access     atomic.Pointer[kernel.Access] // the kernel's users and roles, readable without creating a view
-	logins     atomic.Pointer[kernel.Logins] // the kernel's logins, readable without creating a view
+	access     atomic.Pointer[access.Access] // the kernel's users and roles, readable without creating a view
+	logins     atomic.Pointer[access.Logins] // the kernel's logins, readable without creating a view
 	now        atomic.Int64                  // the kernel's cluster time
 	hashes     hashRing
 	broken     error // set by an entry that cannot be applied; nothing is applied after it
@@ -83,7 +85,7 @@ func (s *state) viewWithClock(tick time.Duration) *kernel.View {
 		return v
 	}
 	later := *v
-	later.Clock.Now += kernel.Time(since)
+	later.Clock.Now += clustertime.Time(since)
 	return &later
 }
 

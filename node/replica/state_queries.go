@@ -2,6 +2,8 @@ package replica
 
 import (
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 	"holdfast/node/health"
 	"holdfast/node/watchv3"
 )
@@ -62,7 +64,7 @@ func (s *state) MemberRemoved(id uint64) bool { return s.view().MemberRemoved(id
 // Access returns the applied users and roles. They may be stale, and are empty on a joining member, so use them only
 // for commands and watches, which are checked again later. Use [Replica.CurrentAccess] for all other decisions. The
 // result must not be modified.
-func (s *state) Access() *kernel.Access { return s.access.Load() }
+func (s *state) Access() *access.Access { return s.access.Load() }
 
 // V3Hub returns the hub of the v3 watches.
 func (s *state) V3Hub() *watchv3.Hub { return s.v3Hub }
@@ -91,10 +93,10 @@ func (s *state) reject(rejection *kernel.Error) (ProposeResult, error) {
 
 // Login returns the login with the given token hash and its remaining lifetime in cluster time, or nil if there is
 // none. Unlike Applied, it does not trigger copy-on-write.
-func (s *state) Login(tokenHash string) (_ *kernel.Login, remaining kernel.Time) {
+func (s *state) Login(tokenHash string) (_ *access.Login, remaining clustertime.Time) {
 	l := s.logins.Load().Get(tokenHash)
 	if l == nil {
 		return nil, 0
 	}
-	return l, l.Deadline - kernel.Time(s.now.Load())
+	return l, l.Deadline - clustertime.Time(s.now.Load())
 }

@@ -6,11 +6,12 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel"
+	"holdfast/kernel/tree"
+	"holdfast/node/watch"
+
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/kernel"
-	"holdfast/node/watch"
 )
 
 // raft never completes the futures of entries that are committed and not yet applied when it stops.
@@ -71,7 +72,7 @@ func TestStreamsMissNothing(t *testing.T) {
 		got := collect(t, w, writes/10)
 		w.Close()
 		for i, shared := range got {
-			require.Equal(t, first+kernel.StoreIndex(i), shared.Index)
+			require.Equal(t, first+tree.Index(i), shared.Index)
 		}
 	}
 	<-done

@@ -2,6 +2,7 @@ package watch
 
 import (
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // A watcher that starts at a past index, or whose client falls behind, reads the kernel's event history in chunks at
@@ -21,7 +22,7 @@ const (
 
 // readHistoryFrom switches a watcher to the event history, starting at index once its queue is drained. The caller must
 // hold the hub's lock and mu.
-func (w *Watcher) readHistoryFrom(index kernel.StoreIndex) {
+func (w *Watcher) readHistoryFrom(index tree.Index) {
 	w.next = index
 	w.readsHistory = true
 	w.hub.lagged++
@@ -96,7 +97,7 @@ func (h *Hub) readHistory(w *Watcher) {
 func (w *Watcher) readEvents(k *kernel.State, maxBytes int) *kernel.Error {
 	size := 0
 	w.readsHistory = false
-	err := k.Replay(w.next, func(e *kernel.Event) bool {
+	err := k.Replay(w.next, func(e *tree.Event) bool {
 		if w.matches(e) {
 			shared := &SharedEvent{Event: e, producedBytes: &w.hub.producedBytes}
 			size += shared.size()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 
 	"github.com/stretchr/testify/require"
 )
@@ -36,7 +37,7 @@ func newStore(t *testing.T, events int) (*store, *Hub) {
 	return s, s.hub
 }
 
-func (s *store) apply(c kernel.Command) kernel.StoreIndex {
+func (s *store) apply(c kernel.Command) tree.Index {
 	command, err := kernel.AppendCommand(nil, c)
 	require.NoError(s.t, err)
 	k := s.Acquire()
@@ -49,7 +50,7 @@ func (s *store) apply(c kernel.Command) kernel.StoreIndex {
 }
 
 // write sets a key n times, and returns the last store index.
-func (s *store) write(path string, n int, value string) (last kernel.StoreIndex) {
+func (s *store) write(path string, n int, value string) (last tree.Index) {
 	for range n {
 		last = s.apply(&kernel.KeyCommand{Op: kernel.OpSet, Path: path, Value: value})
 	}
@@ -71,7 +72,7 @@ func TestReplayIsNotDiscarded(t *testing.T) {
 			w.Close()
 			require.GreaterOrEqual(t, len(got), kept)
 			for i, shared := range got {
-				require.Equal(t, first+kernel.StoreIndex(i), shared.Index)
+				require.Equal(t, first+tree.Index(i), shared.Index)
 			}
 		})
 	}

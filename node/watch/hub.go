@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/kernel/sorted"
+	"holdfast/kernel/tree"
 	"holdfast/node/internal/wait"
 )
 
@@ -68,7 +70,7 @@ type Hub struct {
 
 	queueMu sync.Mutex
 	notFull sync.Cond // uses queueMu
-	queue   []*kernel.Event
+	queue   []*tree.Event
 	closed  bool
 	wake    chan struct{}
 	done    chan struct{}
@@ -89,14 +91,14 @@ func NewHub(store Store, term func() uint64) *Hub {
 }
 
 // endWatchers is a nil sentinel that PublishReset queues to terminate all watches.
-var endWatchers *kernel.Event
+var endWatchers *tree.Event
 
 // PublishReset queues events, and terminates all watches after their delivery. Call it when an archive has replaced the
 // store, because these events are then no longer in the history.
-func (h *Hub) PublishReset(events []*kernel.Event) { h.Publish(append(events, endWatchers)) }
+func (h *Hub) PublishReset(events []*tree.Event) { h.Publish(append(events, endWatchers)) }
 
 // Publish queues events for dispatch. It blocks while the queue is full.
-func (h *Hub) Publish(events []*kernel.Event) {
+func (h *Hub) Publish(events []*tree.Event) {
 	if len(events) == 0 {
 		return
 	}
@@ -111,7 +113,7 @@ func (h *Hub) Publish(events []*kernel.Event) {
 
 func (h *Hub) run() {
 	defer close(h.done)
-	var batch []*kernel.Event
+	var batch []*tree.Event
 	for {
 		h.queueMu.Lock()
 		batch, h.queue = h.queue, batch[:0]
@@ -159,7 +161,7 @@ func (h *Hub) deliver() {
 
 // dispatch offers an event to the watchers of its path, of every ancestor and, if a directory was removed, of every
 // descendant. Event.Matches does the final filtering.
-func (h *Hub) dispatch(e *kernel.Event) {
+func (h *Hub) dispatch(e *tree.Event) {
 	if e.Node == nil || e.Refresh {
 		return
 	}
@@ -184,7 +186,7 @@ func (h *Hub) dispatch(e *kernel.Event) {
 func (h *Hub) pathsBelow(dir string) []string {
 	var paths []string
 	h.watchers.Ascend(dir+"/", func(path string, _ []*Watcher) bool {
-		if !kernel.Below(path, dir) {
+		if !tree.Below(path, dir) {
 			return false
 		}
 		paths = append(paths, path)
@@ -220,7 +222,7 @@ func (h *Hub) keep(path string, list []*Watcher) {
 }
 
 // add registers a watcher. a holds the current permissions.
-func (h *Hub) add(w *Watcher, a *kernel.Access) error {
+func (h *Hub) add(w *Watcher, a *access.Access) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.ended {
@@ -314,14 +316,14 @@ func (h *Hub) EndAll(final bool) {
 }
 
 // AccessChanged terminates the watches that the new permissions no longer allow.
-func (h *Hub) AccessChanged(a *kernel.Access) {
+func (h *Hub) AccessChanged(a *access.Access) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.endForbidden(a)
 }
 
 // endForbidden terminates the watches that have lost their permission, without an error. The caller must hold mu.
-func (h *Hub) endForbidden(a *kernel.Access) {
+func (h *Hub) endForbidden(a *access.Access) {
 	h.scheduleExpiry(a)
 	var ended []*Watcher
 	h.watchers.Scan(func(_ string, list []*Watcher) bool {

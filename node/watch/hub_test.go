@@ -9,10 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
+
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/kernel"
 )
 
 const limit = time.Minute
@@ -100,13 +101,13 @@ func TestDelivery(t *testing.T) {
 	var watchers []*Watcher
 	for _, to := range []Receiver{slow, fast} {
 		w := &Watcher{path: "/k", stream: true, hub: h}
-		require.NoError(t, h.add(w, new(kernel.Access)))
+		require.NoError(t, h.add(w, new(access.Access)))
 		w.Deliver(to)
 		watchers = append(watchers, w)
 	}
 	publish := func(n int) {
 		for range n {
-			h.Publish([]*kernel.Event{{Action: kernel.ActionSet, Index: 1, Node: &kernel.Node{Path: "/k"}}})
+			h.Publish([]*tree.Event{{Action: tree.ActionSet, Index: 1, Node: &tree.Node{Path: "/k"}}})
 		}
 	}
 	has := func(n int) {
@@ -146,10 +147,10 @@ func TestRestoreEndsWatches(t *testing.T) {
 	w := &Watcher{path: "/k", stream: true, hub: h}
 	require.NoError(t, h.add(w, nil))
 	w.Deliver(to)
-	set := func(index kernel.StoreIndex) *kernel.Event {
-		return &kernel.Event{Action: kernel.ActionSet, Index: index, Node: &kernel.Node{Path: "/k"}}
+	set := func(index tree.Index) *tree.Event {
+		return &tree.Event{Action: tree.ActionSet, Index: index, Node: &tree.Node{Path: "/k"}}
 	}
-	h.Publish([]*kernel.Event{set(1), set(2), endWatchers, set(4)})
+	h.Publish([]*tree.Event{set(1), set(2), endWatchers, set(4)})
 	require.Eventually(t, func() bool {
 		_, ended := to.look()
 		return ended
@@ -166,10 +167,10 @@ func TestQueuedEventsAreLimited(t *testing.T) {
 	value := strings.Repeat("v", 1<<20)
 	for i := range 100 {
 		w := &Watcher{path: fmt.Sprint("/", i), stream: true, hub: h, begun: i != 0}
-		require.NoError(t, h.add(w, new(kernel.Access)))
+		require.NoError(t, h.add(w, new(access.Access)))
 		all = append(all, w)
 		h.mu.Lock()
-		h.dispatch(&kernel.Event{Action: kernel.ActionSet, Index: 1, Node: &kernel.Node{Path: w.path, Value: value}})
+		h.dispatch(&tree.Event{Action: tree.ActionSet, Index: 1, Node: &tree.Node{Path: w.path, Value: value}})
 		h.trimQueues()
 		h.mu.Unlock()
 		waits := 0
@@ -186,7 +187,7 @@ func TestQueuedEventsAreLimited(t *testing.T) {
 
 	one := all[99].queue[0]
 	for range 2 {
-		one.Encoded(func(*kernel.Event) []byte { return make([]byte, 2*maxQueuedEventBytes) })
+		one.Encoded(func(*tree.Event) []byte { return make([]byte, 2*maxQueuedEventBytes) })
 	}
 	h.mu.Lock()
 	h.trimQueues()
@@ -198,13 +199,13 @@ func TestLimitsAreCounted(t *testing.T) {
 	h := NewHub(nil, nil)
 	defer h.Close()
 	h.count = MaxWatchers
-	require.ErrorIs(t, h.add(&Watcher{}, new(kernel.Access)), ErrTooManyWatchers)
+	require.ErrorIs(t, h.add(&Watcher{}, new(access.Access)), ErrTooManyWatchers)
 	w := &Watcher{hub: h, stream: true}
 	for range MaxQueuedEvents {
-		require.True(t, w.push(&SharedEvent{Event: new(kernel.Event)}))
+		require.True(t, w.push(&SharedEvent{Event: new(tree.Event)}))
 	}
 	require.Zero(t, h.lagged)
-	require.True(t, w.push(&SharedEvent{Event: new(kernel.Event)}))
+	require.True(t, w.push(&SharedEvent{Event: new(tree.Event)}))
 	require.True(t, w.readsHistory)
 	s := h.Stats()
 	require.Equal(t, []uint64{MaxWatchers, 1, 1}, []uint64{s.Watchers, s.Rejected, s.Lagged})

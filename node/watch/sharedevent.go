@@ -4,12 +4,12 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // SharedEvent is an event shared between watchers. It caches its encoded form.
 type SharedEvent struct {
-	*kernel.Event
+	*tree.Event
 	once    sync.Once
 	encoded []byte
 
@@ -18,7 +18,7 @@ type SharedEvent struct {
 }
 
 // Encoded returns the result of encode, which is called at most once per event. The result must not be modified.
-func (shared *SharedEvent) Encoded(encode func(*kernel.Event) []byte) []byte {
+func (shared *SharedEvent) Encoded(encode func(*tree.Event) []byte) []byte {
 	shared.once.Do(func() {
 		shared.encoded = encode(shared.Event)
 		if shared.producedBytes != nil {
@@ -34,7 +34,7 @@ const eventBytes = 128
 // size estimates the memory used by the event.
 func (shared *SharedEvent) size() int {
 	size := eventBytes
-	for _, node := range []*kernel.Node{shared.Node, shared.Prev} {
+	for _, node := range []*tree.Node{shared.Node, shared.Prev} {
 		if node != nil {
 			size += len(node.Path) + len(node.Value)
 		}

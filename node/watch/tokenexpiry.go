@@ -3,7 +3,7 @@ package watch
 import (
 	"time"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 )
 
 // maxExpirySeconds caps the expiry timer, because timers do not follow changes of the wall clock.
@@ -12,13 +12,13 @@ const maxExpirySeconds = 60
 // tokenExpiry reauthorizes watches when a token expires, using one timer for all watches. It is guarded by the hub's
 // lock.
 type tokenExpiry struct {
-	access *kernel.Access // source of the tokens
+	access *access.Access // source of the tokens
 	next   uint64         // next token expiry in Unix time, or 0 if there is none
 	timer  *time.Timer
 }
 
 // scheduleExpiry sets the timer for the next token expiry in a. The caller must hold mu.
-func (h *Hub) scheduleExpiry(a *kernel.Access) {
+func (h *Hub) scheduleExpiry(a *access.Access) {
 	e := &h.expiry
 	e.access = a
 	e.next = 0

@@ -6,6 +6,8 @@ import (
 	"sync"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
 )
 
 // Receiver consumes the events of a [Watcher], typically by writing them to a client connection.
@@ -34,14 +36,14 @@ type Watcher struct {
 	listed    bool // registered in Hub.watchers; guarded by the hub's lock
 	// next is the store index of the next event, which comes from the hub or, while readsHistory is set, from the event
 	// history. It is guarded by the hub's lock.
-	next kernel.StoreIndex
+	next tree.Index
 	hub  *Hub
 	// allowed authorizes the watch; see Request.Allowed.
-	allowed func(*kernel.Access) bool
+	allowed func(*access.Access) bool
 
 	// Index, LogIndex and Term are the store index, raft log index and raft term at the start of the watch, for use in
 	// response headers.
-	Index    kernel.StoreIndex
+	Index    tree.Index
 	LogIndex kernel.LogIndex
 	Term     uint64
 
@@ -63,10 +65,10 @@ type Request struct {
 	// Stream is false for a long poll, which ends with its first event.
 	Stream bool
 	// Since is the store index of the first event, or 0 for the next event.
-	Since kernel.StoreIndex
+	Since tree.Index
 	// Allowed authorizes the watch while authentication is enabled. It is called at the start, after each change of
 	// users, roles or tokens, and when a token expires. It must not block. Nil denies access.
-	Allowed func(*kernel.Access) bool
+	Allowed func(*access.Access) bool
 }
 
 // Watch starts a watch. It returns a *kernel.Error with code 401 if the requested events are no longer in the event
@@ -103,14 +105,14 @@ func (h *Hub) Watch(q Request) (*Watcher, error) {
 	return w, nil
 }
 
-func (w *Watcher) matches(e *kernel.Event) bool {
+func (w *Watcher) matches(e *tree.Event) bool {
 	if !e.Matches(w.path, w.recursive) {
 		return false
 	}
 	return !w.dirOnly || e.Node.Path != w.path || e.Node.Dir && (e.Prev == nil || e.Prev.Dir)
 }
 
-func (w *Watcher) isAllowed(a *kernel.Access) bool {
+func (w *Watcher) isAllowed(a *access.Access) bool {
 	return !a.Enabled || w.allowed != nil && w.allowed(a)
 }
 

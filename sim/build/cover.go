@@ -17,7 +17,7 @@ import (
 )
 
 // Coverage records which blocks of the store's source code have run. Keys have the form of a line in a Go coverage
-// profile, without the count: "holdfast/kernel/keys.go:12.3,14.5 2".
+// profile, without the count: "holdfast/kernel/v2.go:12.3,14.5 2".
 //
 // Go's own counters are written when a program exits, and most simulated processes are killed. An instrumented guest
 // therefore reports each block to the host when it first runs.

@@ -16,6 +16,7 @@ import (
 	"holdfast/httpd/daemon"
 	"holdfast/jepsen"
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/backup"
 	"holdfast/node/cluster"
@@ -144,7 +145,7 @@ func onSignal(ip string, port int) (context.Context, error) {
 type observer struct {
 	buffer []byte
 	table  []kernel.Member // last reported member table
-	access *kernel.Access  // last reported users and roles; nil before the first report
+	access *access.Access  // last reported users and roles; nil before the first report
 }
 
 // Applied implements replica.Observer.

@@ -18,6 +18,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/kernel"
+	"holdfast/kernel/tree"
 	"holdfast/node/archive"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
@@ -157,7 +158,7 @@ func checkSuccessor(old *kernel.State, dir string) error {
 			old.Members(), s.Members())
 	case s.Lineage() == old.Lineage():
 		return errors.New("the lineage has not changed, so the old members could rejoin")
-	case s.Index() < max(old.Index()+1e8, kernel.StoreIndex(jepsen.ClockIndex(time.Now().Add(-time.Minute)))):
+	case s.Index() < max(old.Index()+1e8, tree.Index(jepsen.ClockIndex(time.Now().Add(-time.Minute)))):
 		return fmt.Errorf("the store index went from %d to %d, which the old cluster may have issued",
 			old.Index(), s.Index())
 	case s.Index() > jepsen.MaxIndex || s.V3().Keys.Revision() > jepsen.MaxIndex:
@@ -166,7 +167,7 @@ func checkSuccessor(old *kernel.State, dir string) error {
 		return errors.New("the v3 history does not restart beyond the revisions that the old cluster may have issued")
 	case s.Restoring().ID != "":
 		return errors.New("an unfinished restore of the old cluster is still staged")
-	case s.Replay(old.Index()+1, func(*kernel.Event) bool { return false }) == nil:
+	case s.Replay(old.Index()+1, func(*tree.Event) bool { return false }) == nil:
 		return errors.New("watches can resume at an index of the old cluster")
 	}
 	return nil
@@ -200,7 +201,7 @@ func (s *server) restoreOnline() *kernel.State {
 func (s *server) save() (body []byte, state *kernel.State) {
 	body = s.request("GET", "/v1/snapshot", nil)
 	_, err := archive.Read(bytes.NewReader(body), func(_ archive.Meta, from io.Reader) (err error) {
-		state, err = kernel.Restore(from)
+		state, err = kernel.LoadSnapshot(from)
 		return err
 	})
 	must("read snapshot", err)

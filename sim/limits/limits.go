@@ -11,7 +11,7 @@ import (
 // Limit describes a constant of the store that runs vary.
 type Limit struct {
 	// Package is the package's directory, relative to the module root. Const is the constant as written in that
-	// package, such as "maxInflight" or "kernel.MaxValueBytes".
+	// package, such as "maxInflight" or "tree.MaxValueBytes".
 	Package, Const string
 	// Compared lists other expressions that hold the constant's value, in the form "function: expression".
 	Compared []string

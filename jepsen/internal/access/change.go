@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 )
 
 // fact is a single statement about a user, role or token. For example, {"read", "guest", "/a*"} means that the guest
@@ -18,7 +18,7 @@ type fact struct{ kind, subject, object string }
 // facts represents users, roles and tokens as a set, which makes them easy to modify and compare.
 type facts map[fact]bool
 
-func factsOf(a *kernel.Access) facts {
+func factsOf(a *access.Access) facts {
 	f := facts{}
 	f.set(a.Enabled, "enabled", "", "")
 	f.set(a.WasEnabled, "was enabled", "", "")
@@ -55,7 +55,7 @@ func (f facts) setRange(role, span string, read, write bool) {
 	f.set(write, "write range", role, span)
 }
 
-func (f facts) addToken(t *kernel.Token) {
+func (f facts) addToken(t *access.Token) {
 	f.set(true, "token", t.ID, fmt.Sprint(*t))
 }
 
@@ -65,7 +65,7 @@ func (f facts) remove(subject string, kinds ...string) {
 }
 
 // revoke removes from f each token in a for which match returns true.
-func (f facts) revoke(a *kernel.Access, match func(*kernel.Token) bool) {
+func (f facts) revoke(a *access.Access, match func(*access.Token) bool) {
 	for i := range a.Tokens {
 		if match(&a.Tokens[i]) {
 			f.remove(a.Tokens[i].ID, "token")
@@ -75,7 +75,7 @@ func (f facts) revoke(a *kernel.Access, match func(*kernel.Token) bool) {
 
 // Equal reports whether a and b have the same users, roles, tokens and authentication status. It ignores their
 // revisions.
-func Equal(a, b *kernel.Access) bool { return maps.Equal(factsOf(a), factsOf(b)) }
+func Equal(a, b *access.Access) bool { return maps.Equal(factsOf(a), factsOf(b)) }
 
 // Change is a request to the auth API.
 type Change struct {
@@ -142,7 +142,7 @@ type Range struct {
 }
 
 // Explains reports whether o is a valid change to the previous state, from, and transforms that state into a.
-func (a *State) Explains(o *Change, from *kernel.Access) bool {
+func (a *State) Explains(o *Change, from *access.Access) bool {
 	want := factsOf(from)
 	valid := false
 	switch collection, name, _ := strings.Cut(o.Path[1:], "/"); {
@@ -166,24 +166,24 @@ func (a *State) Explains(o *Change, from *kernel.Access) bool {
 	return valid && maps.Equal(want, factsOf(a.Access))
 }
 
-func (f facts) enable(from *kernel.Access, on bool) (valid bool) {
+func (f facts) enable(from *access.Access, on bool) (valid bool) {
 	f.set(on, "enabled", "", "")
 	switch {
 	case !on:
 		f.set(true, "was enabled", "", "")
-	case !from.WasEnabled && from.Role(kernel.GuestRole) == nil:
-		f.set(true, "role", kernel.GuestRole, "")
-		f.set(true, "read", kernel.GuestRole, "/*")
-		f.set(true, "write", kernel.GuestRole, "/*")
+	case !from.WasEnabled && from.Role(access.GuestRole) == nil:
+		f.set(true, "role", access.GuestRole, "")
+		f.set(true, "read", access.GuestRole, "/*")
+		f.set(true, "write", access.GuestRole, "/*")
 	}
-	return on != from.Enabled && from.User(kernel.RootName) != nil
+	return on != from.Enabled && from.User(access.RootName) != nil
 }
 
-func (f facts) changeRole(from *kernel.Access, o *Change, name string) (valid bool) {
+func (f facts) changeRole(from *access.Access, o *Change, name string) (valid bool) {
 	exists := from.Role(name) != nil
 	if o.Method == "DELETE" {
 		f.remove(name, "role", "read", "write", "read range", "write range")
-		f.revoke(from, func(t *kernel.Token) bool { return t.Role == name })
+		f.revoke(from, func(t *access.Token) bool { return t.Role == name })
 		for _, u := range from.Users {
 			f.set(false, "member", u.Name, name)
 		}
@@ -197,20 +197,20 @@ func (f facts) changeRole(from *kernel.Access, o *Change, name string) (valid bo
 	f.set(false, "read", name, in.Revoke.KV.Read...)
 	f.set(false, "write", name, in.Revoke.KV.Write...)
 	updates := len(slices.Concat(in.Grant.KV.Read, in.Grant.KV.Write, in.Revoke.KV.Read, in.Revoke.KV.Write)) > 0
-	return err == nil && name != kernel.RootName && exists == updates
+	return err == nil && name != access.RootName && exists == updates
 }
 
-func (a *State) changeUser(f facts, from *kernel.Access, o *Change, name string) (valid bool) {
+func (a *State) changeUser(f facts, from *access.Access, o *Change, name string) (valid bool) {
 	exists := from.User(name) != nil
 	defer func() {
-		if !f[fact{kind: "member", subject: name, object: kernel.RootName}] {
-			f.revoke(from, func(t *kernel.Token) bool { return t.Creator == name })
+		if !f[fact{kind: "member", subject: name, object: access.RootName}] {
+			f.revoke(from, func(t *access.Token) bool { return t.Creator == name })
 		}
 	}()
 	if o.Method == "DELETE" {
 		f.remove(name, "user", "member")
-		f.set(from.WasEnabled && name != kernel.RootName, "was enabled", "", "")
-		return exists && (name != kernel.RootName || !from.Enabled)
+		f.set(from.WasEnabled && name != access.RootName, "was enabled", "", "")
+		return exists && (name != access.RootName || !from.Enabled)
 	}
 	var in UserRequest
 	u := a.User(name)
@@ -229,15 +229,15 @@ func (a *State) changeUser(f facts, from *kernel.Access, o *Change, name string)
 		!slices.ContainsFunc(granted, func(role string) bool { return !hasRole(from, role) })
 }
 
-func hasRole(a *kernel.Access, name string) bool {
-	return name == kernel.RootName || a.Role(name) != nil
+func hasRole(a *access.Access, name string) bool {
+	return name == access.RootName || a.Role(name) != nil
 }
 
 // createToken adds the token that o created to f, and removes the expired tokens that a no longer contains. It reports
 // whether the new token matches the request.
-func (a *State) createToken(f facts, from *kernel.Access, o *Change) (valid bool) {
+func (a *State) createToken(f facts, from *access.Access, o *Change) (valid bool) {
 	var in TokenRequest
-	i := slices.IndexFunc(a.Tokens, func(t kernel.Token) bool { return from.Token(t.ID) == nil })
+	i := slices.IndexFunc(a.Tokens, func(t access.Token) bool { return from.Token(t.ID) == nil })
 	if json.Unmarshal([]byte(o.Body), &in) != nil || i < 0 {
 		return false
 	}
@@ -246,11 +246,11 @@ func (a *State) createToken(f facts, from *kernel.Access, o *Change) (valid bool
 	t.Creator = ""
 	if parent := from.Token(strings.TrimPrefix(o.User, TokenPrefix)); from.Enabled && parent != nil {
 		t.Creator = parent.Creator
-	} else if name, _ := SplitUser(o.User); from.Enabled && name != kernel.RootName {
+	} else if name, _ := SplitUser(o.User); from.Enabled && name != access.RootName {
 		t.Creator = name
 	}
 	f.addToken(&t)
-	f.revoke(from, func(old *kernel.Token) bool { return expired(old, o.Latest) && a.Token(old.ID) == nil })
+	f.revoke(from, func(old *access.Token) bool { return expired(old, o.Latest) && a.Token(old.ID) == nil })
 	created := int64(t.Expires) - in.TTL
 	return hasRole(from, in.Role) && (o.TokenID == "" || o.TokenID == t.ID) && (in.TTL == 0) == (t.Expires == 0) &&
 		(in.TTL == 0 || o.Earliest/int64(time.Second) <= created && created <= o.Latest/int64(time.Second))

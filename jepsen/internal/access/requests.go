@@ -4,7 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"holdfast/kernel"
+	"holdfast/kernel/access"
 )
 
 // Management requests, grouped by the permission that they require. The mutating requests are deliberately invalid, so
@@ -71,10 +71,10 @@ func Draw(rng *rand.Rand, s Subjects) (method, path string, body any) {
 	case n < 26:
 		return "PUT", user, UserRequest{User: s.User, Revoke: s.UserRoles}
 	case n < 27:
-		return "DELETE", []string{user, user, "/users/" + kernel.RootName}[rng.IntN(3)], nil
+		return "DELETE", []string{user, user, "/users/" + access.RootName}[rng.IntN(3)], nil
 	case n < 31:
 		return "POST", "/tokens", TokenRequest{
-			Role: []string{s.Role, s.Role, kernel.RootName}[rng.IntN(3)],
+			Role: []string{s.Role, s.Role, access.RootName}[rng.IntN(3)],
 			TTL:  []int64{0, 0, 1, 60}[n%4],
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/crypto/argon2"
+	"holdfast/kernel/access"
 
-	"holdfast/kernel"
+	"golang.org/x/crypto/argon2"
 )
 
 // TokenPrefix precedes the token ID in the credentials of a client that uses a token. Other credentials have the form
@@ -25,7 +25,7 @@ func SplitUser(user string) (name, password string) {
 
 // State is one revision of the users, roles and tokens. It is not safe for concurrent use.
 type State struct {
-	*kernel.Access
+	*access.Access
 	// PasswordKiB, if nonzero, overrides the argon2 memory parameter recorded in password hashes.
 	PasswordKiB uint32
 
@@ -60,14 +60,14 @@ func (a *State) Covers(roles []string, key, end string, write bool) bool {
 			}
 		}
 	}
-	return slices.Contains(roles, kernel.RootName)
+	return slices.Contains(roles, access.RootName)
 }
 
 // RolesOf returns the roles that the credentials in user confer at time now, in Unix nanoseconds, and whether the
 // credentials are valid.
 func (a *State) RolesOf(user string, now int64) (roles []string, authenticated bool) {
 	if user == "" {
-		return []string{kernel.GuestRole}, false
+		return []string{access.GuestRole}, false
 	}
 	if t := a.Token(strings.TrimPrefix(user, TokenPrefix)); t != nil && !expired(t, now) {
 		return []string{t.Role}, true
@@ -77,8 +77,8 @@ func (a *State) RolesOf(user string, now int64) (roles []string, authenticated b
 	switch {
 	case u == nil || !a.hashes(u.Password, password):
 		return nil, false
-	case name == kernel.RootName:
-		return []string{kernel.RootName}, true
+	case name == access.RootName:
+		return []string{access.RootName}, true
 	}
 	return u.Roles, true
 }
@@ -92,7 +92,7 @@ func (a *State) PasswordOf(user string) string {
 	return ""
 }
 
-func expired(t *kernel.Token, now int64) bool {
+func expired(t *access.Token, now int64) bool {
 	return t.Expires != 0 && int64(t.Expires) <= now/int64(time.Second)
 }
 

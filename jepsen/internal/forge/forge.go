@@ -21,7 +21,7 @@ func OtherLineage(original []byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	state, err := kernel.Restore(bytes.NewReader(raw))
+	state, err := kernel.LoadSnapshot(bytes.NewReader(raw))
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +36,7 @@ func OtherLineage(original []byte) ([]byte, error) {
 		}
 		block = block[8+len(records):]
 	}
-	if state, err = kernel.Restore(bytes.NewReader(raw)); err != nil {
+	if state, err = kernel.LoadSnapshot(bytes.NewReader(raw)); err != nil {
 		return nil, err
 	}
 	var out bytes.Buffer

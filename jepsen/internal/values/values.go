@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"strings"
 
-	"holdfast/kernel"
+	"holdfast/kernel/tree"
 )
 
 // MaxBytes is the maximum length to which Expand expands a short form. It exceeds the store's limit by one byte.
-const MaxBytes = kernel.MaxValueBytes + 1
+const MaxBytes = tree.MaxValueBytes + 1
 
 // Long returns the short form of a value with the given unique name and length. If length does not exceed the length of
 // the short form itself, Long returns name.

@@ -7,6 +7,8 @@ import (
 	"fmt"
 
 	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 )
 
 // Applied describes a log entry that a member has applied. It is the serializable form of replica.AppliedState.
@@ -18,7 +20,7 @@ type Applied struct {
 	Session     uint64 // term of the clock session
 	Quota       uint64 // in bytes; 0 means no quota
 	Restored    bool
-	Events      []*kernel.Event
+	Events      []*tree.Event
 	Swapped     *kernel.Swapped
 	Entry       []byte
 	Results     []Result // one per command in Entry
@@ -89,7 +91,7 @@ func AppendApplied(b []byte, a *Applied) []byte {
 	}
 	for _, e := range a.Events {
 		at := len(b)
-		b = kernel.AppendEvent(append(b, 0, 0, 0, 0), e)
+		b = tree.AppendEvent(append(b, 0, 0, 0, 0), e)
 		binary.LittleEndian.PutUint32(b[at:], uint32(len(b)-at-4))
 	}
 	return b
@@ -130,9 +132,9 @@ func DecodeApplied(b []byte) (*Applied, error) {
 			return nil, fmt.Errorf("%w: truncated table name", ErrMalformed)
 		}
 		a.Swapped = &kernel.Swapped{
-			Index:     kernel.StoreIndex(index),
-			From:      kernel.StoreIndex(from),
-			FromTime:  kernel.Time(at),
+			Index:     tree.Index(index),
+			From:      tree.Index(from),
+			FromTime:  clustertime.Time(at),
 			Overwrite: overwrite == 1,
 			Table:     string(b[:length]),
 		}
@@ -143,7 +145,7 @@ func DecodeApplied(b []byte) (*Applied, error) {
 			return nil, fmt.Errorf("%w: truncated event", ErrMalformed)
 		}
 		size := int(binary.LittleEndian.Uint32(b))
-		e, err := kernel.DecodeEvent(b[4 : 4+size])
+		e, err := tree.DecodeEvent(b[4 : 4+size])
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", ErrMalformed, err)
 		}

@@ -12,8 +12,8 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
-	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
 
 	"github.com/urfave/cli/v3"
 )
@@ -66,7 +66,7 @@ func keyAndValue(cmd *cli.Command) (key, value string, err error) {
 	if len(args) == 2 {
 		return args[0], args[1], nil
 	}
-	maxBytes := kernel.MaxValueBytes // the store rejects larger values
+	maxBytes := tree.MaxValueBytes // the store rejects larger values
 	if cmd.Bool("v3") {
 		maxBytes = mvcc.MaxRequestBytes
 	}

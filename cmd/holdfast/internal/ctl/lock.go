@@ -15,7 +15,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
-	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 
 	"github.com/urfave/cli/v3"
@@ -85,7 +85,7 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return err
 	}
 	ttl := cmd.Uint64("ttl")
-	if name == "" || ttl < lease.MinTTL || ttl > kernel.MaxTTLSeconds {
+	if name == "" || ttl < lease.MinTTL || ttl > clustertime.MaxTTLSeconds {
 		return program.Usage(cmd, "NAME must not be empty, and --ttl must be between %d seconds and 100 years",
 			lease.MinTTL)
 	}

@@ -113,7 +113,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 	if err == nil {
 		defer file.Close()
 		meta, err = archive.Read(file, func(_ archive.Meta, from io.Reader) (err error) {
-			state, err = kernel.Restore(from)
+			state, err = kernel.LoadSnapshot(from)
 			return err
 		})
 	}

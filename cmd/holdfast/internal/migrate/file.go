@@ -12,12 +12,13 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-
 	"holdfast/httpd/client"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
+
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 )
 
 const (
@@ -128,7 +129,7 @@ func ReadFile(r io.Reader) (*File, error) {
 	}
 	dir := client.CleanKey(string(f.Prefix))
 	for _, n := range f.V2 {
-		if key := string(n.Key); key == "/" || !kernel.ValidPath(key) || key != dir && !kernel.Below(key, dir) ||
+		if key := string(n.Key); key == "/" || !tree.ValidPath(key) || key != dir && !tree.Below(key, dir) ||
 			n.TTL < 0 {
 			return nil, fmt.Errorf("v2 key %.200q is invalid or outside the prefix %q", key, f.Prefix)
 		}

@@ -14,6 +14,7 @@ import (
 
 	"holdfast/httpd/client"
 	"holdfast/kernel"
+	"holdfast/kernel/access"
 
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
@@ -127,12 +128,12 @@ func (s *Source) Follow(ctx context.Context) error {
 
 // Copy is the data of a source at one point in time.
 type Copy struct {
-	kernel.Foreign
+	kernel.Import
 	// Warnings describe source data that could not be copied.
 	Warnings []string
 
 	read   time.Time     // when the first TTL was requested
-	access kernel.Access // users without passwords, and roles
+	access access.Access // users without passwords, and roles
 }
 
 // Read returns the current keys, leases, users and roles. After the first call, it transfers only those v3 keys that
@@ -197,7 +198,7 @@ func Verify(ctx context.Context, s *Source, target *client.Client, c *Copy) erro
 	if err != nil {
 		return fmt.Errorf("read the source: %w", err)
 	}
-	if differing := c.compare(again.Foreign, false); differing != "" {
+	if differing := c.compare(again.Import, false); differing != "" {
 		return fmt.Errorf("%w: the source has changed since the cutover: %s", ErrDiffers, differing)
 	}
 	return nil

@@ -15,6 +15,9 @@ import (
 
 	"holdfast/httpd/client"
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/tree"
 )
 
 // Timeouts for a watch to return an event from the history, excluding the round-trip time. readWait is longer because a
@@ -106,20 +109,20 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 	if err := s.scan(ctx, readWait); err != nil {
 		return err
 	}
-	nodes := map[string]*kernel.Node{}
+	nodes := map[string]*tree.Node{}
 	var found, altered []string
 	var add func(n *client.Node)
 	add = func(n *client.Node) {
 		if n.Key != "" && n.Key != "/" {
-			node := &kernel.Node{
+			node := &tree.Node{
 				Path:     n.Key,
 				Value:    n.Value,
 				Dir:      n.Dir,
-				Created:  kernel.StoreIndex(n.CreatedIndex),
-				Modified: kernel.StoreIndex(n.ModifiedIndex),
+				Created:  tree.Index(n.CreatedIndex),
+				Modified: tree.Index(n.ModifiedIndex),
 			}
 			if n.Expiration != "" { // the TTL can be zero or negative just before the expiration
-				node.Deadline = max(kernel.Time(min(n.TTLSeconds, kernel.MaxTTLSeconds))*kernel.Second, 1)
+				node.Deadline = max(clustertime.Time(min(n.TTLSeconds, clustertime.MaxTTLSeconds))*clustertime.Second, 1)
 			}
 			nodes[n.Key] = node
 			c.Index = max(c.Index, node.Modified)
@@ -139,7 +142,7 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 		if err != nil {
 			return err
 		}
-		c.Index = max(c.Index, kernel.StoreIndex(result.Index))
+		c.Index = max(c.Index, tree.Index(result.Index))
 		add(&result.Node)
 		if nodes[key] != nil {
 			found = append(found, key)
@@ -166,7 +169,7 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 
 // readAccess adds the v2 users and roles to a. If authentication is enabled only for v3, it omits the users, because
 // anyone could have created a v2 user to gain the roles of the v3 user with the same name.
-func (s *v2Source) readAccess(ctx context.Context, a *kernel.Access, v3Protected bool) error {
+func (s *v2Source) readAccess(ctx context.Context, a *access.Access, v3Protected bool) error {
 	var list struct {
 		Users   []client.User
 		Roles   []client.Role
@@ -178,13 +181,13 @@ func (s *v2Source) readAccess(ctx context.Context, a *kernel.Access, v3Protected
 		}
 	}
 	for _, r := range list.Roles {
-		*a = *a.WithRole(kernel.Role{Name: r.Name, Read: r.Permissions.KV.Read, Write: r.Permissions.KV.Write})
+		*a = *a.WithRole(access.Role{Name: r.Name, Read: r.Permissions.KV.Read, Write: r.Permissions.KV.Write})
 	}
 	if v3Protected && !list.Enabled && len(list.Users) > 0 {
 		return errors.New("the users are omitted, because the source requires authentication only for v3")
 	}
 	for _, u := range list.Users {
-		user := kernel.User{Name: u.Name}
+		user := access.User{Name: u.Name}
 		for _, r := range u.Roles {
 			user.Roles = append(user.Roles, r.Name)
 		}

@@ -9,6 +9,11 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/lease"
+	"holdfast/kernel/mvcc"
+
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/mvccpb"
@@ -17,10 +22,6 @@ import (
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
-
-	"holdfast/kernel"
-	"holdfast/kernel/lease"
-	"holdfast/kernel/mvcc"
 )
 
 const (
@@ -227,11 +228,11 @@ func (s *v3Source) read(ctx context.Context, c *Copy) error {
 		group.Go(func() error {
 			l, err := call(ctx, s, api.LeaseTimeToLive, &pb.LeaseTimeToLiveRequest{ID: id})
 			// etcd rounds down, and a lease must not expire early.
-			seconds := min(max(l.GetTTL()+1, 0), l.GetGrantedTTL()+1, kernel.MaxTTLSeconds)
+			seconds := min(max(l.GetTTL()+1, 0), l.GetGrantedTTL()+1, clustertime.MaxTTLSeconds)
 			c.Leases[i] = lease.Lease{
 				ID:       id,
 				TTL:      max(l.GetGrantedTTL(), lease.MinTTL),
-				Deadline: seconds * int64(kernel.Second),
+				Deadline: seconds * int64(clustertime.Second),
 			}
 			return err
 		})
@@ -240,7 +241,7 @@ func (s *v3Source) read(ctx context.Context, c *Copy) error {
 }
 
 // readAccess adds the v3 users and roles to a, merging them with v2 users and roles of the same name.
-func (s *v3Source) readAccess(ctx context.Context, a *kernel.Access) error {
+func (s *v3Source) readAccess(ctx context.Context, a *access.Access) error {
 	api := pb.NewAuthClient(s.conn)
 	roles, err := call(ctx, s, api.RoleList, new(pb.AuthRoleListRequest))
 	if err != nil {
@@ -251,7 +252,7 @@ func (s *v3Source) readAccess(ctx context.Context, a *kernel.Access) error {
 		if err != nil {
 			return err
 		}
-		role := *cmp.Or(a.Role(name), &kernel.Role{Name: name})
+		role := *cmp.Or(a.Role(name), &access.Role{Name: name})
 		role.Ranges = nil
 		for _, p := range response.Perm {
 			span := mvcc.Span{Key: string(p.Key), End: string(p.RangeEnd)}
@@ -259,7 +260,7 @@ func (s *v3Source) readAccess(ctx context.Context, a *kernel.Access) error {
 				span.Key = max(span.Key, mvcc.All.Key)
 			}
 			if span.Key != "" && span.Contains(span.Key) { // older versions of etcd accept empty ranges
-				role.Ranges = append(role.Ranges, kernel.RangePermission{
+				role.Ranges = append(role.Ranges, access.RangePermission{
 					Span:  span,
 					Read:  p.PermType != authpb.Permission_WRITE,
 					Write: p.PermType != authpb.Permission_READ,
@@ -277,7 +278,7 @@ func (s *v3Source) readAccess(ctx context.Context, a *kernel.Access) error {
 		if err != nil {
 			return err
 		}
-		*a = *grant(a, kernel.User{Name: name, Roles: user.Roles})
+		*a = *grant(a, access.User{Name: name, Roles: user.Roles})
 	}
 	return nil
 }

@@ -14,8 +14,11 @@ import (
 
 	"holdfast/httpd/client"
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
 	"holdfast/node/archive"
 )
 
@@ -28,7 +31,7 @@ func Download(ctx context.Context, c *client.Client) (state *kernel.State, _ err
 	}
 	defer snapshot.Close()
 	_, err = archive.Read(snapshot, func(_ archive.Meta, from io.Reader) (err error) {
-		state, err = kernel.Restore(from)
+		state, err = kernel.LoadSnapshot(from)
 		return err
 	})
 	return state, err
@@ -36,12 +39,12 @@ func Download(ctx context.Context, c *client.Client) (state *kernel.State, _ err
 
 // contents returns the v2 subtree at prefix, the v3 keys that start with prefix, and all leases. Deadlines remain in
 // cluster time.
-func contents(v *kernel.View, prefix string) (f kernel.Foreign) {
+func contents(v *kernel.View, prefix string) (f kernel.Import) {
 	dir := client.CleanKey(prefix)
 	if n, _ := v.Get(dir); n != nil && dir != "/" {
 		f.Nodes = append(f.Nodes, n)
 	}
-	v.Descendants(dir, func(n *kernel.Node) bool {
+	v.Descendants(dir, func(n *tree.Node) bool {
 		f.Nodes = append(f.Nodes, n)
 		return true
 	})
@@ -57,7 +60,7 @@ func contents(v *kernel.View, prefix string) (f kernel.Foreign) {
 // Prepare builds the target's new state from c, and returns it with warnings about data that is not imported. It fails
 // if the target cannot store the copy.
 func (c *Copy) Prepare(target *kernel.State) (_ *kernel.State, warnings []string, _ error) {
-	f := c.Foreign
+	f := c.Import
 	f.Access, warnings = mergeAccess(target.Access(), &c.access)
 	state, err := f.Replace(target)
 	if err != nil {
@@ -81,8 +84,8 @@ func Load(ctx context.Context, target *client.Client, state *kernel.State) error
 }
 
 // grant returns a copy of a in which the user u.Name is granted u's roles. The user is created if necessary.
-func grant(a *kernel.Access, u kernel.User) *kernel.Access {
-	merged := *cmp.Or(a.User(u.Name), &kernel.User{Name: u.Name})
+func grant(a *access.Access, u access.User) *access.Access {
+	merged := *cmp.Or(a.User(u.Name), &access.User{Name: u.Name})
 	for _, role := range u.Roles {
 		if !slices.Contains(merged.Roles, role) {
 			merged.Roles = append(slices.Clone(merged.Roles), role)
@@ -93,17 +96,17 @@ func grant(a *kernel.Access, u kernel.User) *kernel.Access {
 }
 
 // mergeAccess adds the source's users and roles to the target's. It returns nil if there is nothing to add.
-func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings []string) {
+func mergeAccess(target, source *access.Access) (merged *access.Access, warnings []string) {
 	merged = target
 	var kept, locked, admins []string
 	for _, r := range source.Roles {
 		switch existing := target.Role(r.Name); {
-		case r.Name == kernel.RootName:
+		case r.Name == access.RootName:
 		case existing != nil:
 			if fmt.Sprint(*existing) != fmt.Sprint(r) { // nil and empty lists are equivalent
 				kept = append(kept, r.Name)
 			}
-		case r.Name == kernel.GuestRole && target.Enabled:
+		case r.Name == access.GuestRole && target.Enabled:
 			warnings = append(warnings,
 				"the guest role is not imported, because it would open the target to unauthenticated clients")
 		default:
@@ -112,13 +115,13 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 	}
 	for _, u := range source.Users {
 		// A root user without a password would let "auth enable" lock everyone out.
-		if u.Name != kernel.RootName {
-			if slices.Contains(u.Roles, kernel.RootName) {
+		if u.Name != access.RootName {
+			if slices.Contains(u.Roles, access.RootName) {
 				// In Holdfast, root covers both key spaces, the secrets and the cluster.
 				admins = append(admins, u.Name)
 			}
 			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool {
-				return role == kernel.RootName || merged.Role(role) == nil
+				return role == access.RootName || merged.Role(role) == nil
 			})
 			merged = grant(merged, u)
 			if merged.User(u.Name).Password == "" {
@@ -150,12 +153,12 @@ func mergeAccess(target, source *kernel.Access) (merged *kernel.Access, warnings
 
 // compare describes how other differs from the copy, or returns "". Items that may have expired since the copy was read
 // can be missing.
-func (c *Copy) compare(other kernel.Foreign, withLeases bool) string {
-	elapsed := kernel.Time(time.Since(c.read)) + kernel.Second // TTLs were rounded up
+func (c *Copy) compare(other kernel.Import, withLeases bool) string {
+	elapsed := clustertime.Time(time.Since(c.read)) + clustertime.Second // TTLs were rounded up
 	expiredLeases := map[int64]bool{}
 	expiredNodes := map[string]bool{}
 	for _, l := range c.Leases {
-		expiredLeases[l.ID] = kernel.Time(l.Deadline) <= elapsed
+		expiredLeases[l.ID] = clustertime.Time(l.Deadline) <= elapsed
 	}
 	for _, n := range c.Nodes {
 		if expiredNodes[path.Dir(n.Path)] || n.Deadline != 0 && n.Deadline <= elapsed {
@@ -168,7 +171,7 @@ func (c *Copy) compare(other kernel.Foreign, withLeases bool) string {
 			parts = append(parts, what+" "+formatNames(names))
 		}
 	}
-	report("v2 keys", differences(c.Nodes, other.Nodes, func(n *kernel.Node) (string, kernel.Node, bool) {
+	report("v2 keys", differences(c.Nodes, other.Nodes, func(n *tree.Node) (string, tree.Node, bool) {
 		compared := *n
 		compared.Deadline = min(n.Deadline, 1) // compare only whether a TTL is set
 		return n.Path, compared, expiredNodes[n.Path]

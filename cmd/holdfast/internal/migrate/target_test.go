@@ -5,8 +5,11 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
+	"holdfast/kernel/tree"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -15,11 +18,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func sample() kernel.Foreign {
-	const long = 3600 * kernel.Second
-	return kernel.Foreign{
+func sample() kernel.Import {
+	const long = 3600 * clustertime.Second
+	return kernel.Import{
 		Index: 9, Revision: 9,
-		Nodes: []*kernel.Node{
+		Nodes: []*tree.Node{
 			{Path: "/a", Value: "1", Created: 1, Modified: 2},
 			{Path: "/b", Created: 3, Modified: 3, Deadline: long},
 			{Path: "/c", Created: 4, Modified: 4, Dir: true, Deadline: 1},
@@ -36,36 +39,36 @@ func sample() kernel.Foreign {
 func TestCompare(t *testing.T) {
 	for _, c := range []struct {
 		name   string
-		change func(f *kernel.Foreign)
+		change func(f *kernel.Import)
 		want   string
 	}{
-		{"equal", func(*kernel.Foreign) {}, ""},
-		{"expired", func(f *kernel.Foreign) {
+		{"equal", func(*kernel.Import) {}, ""},
+		{"expired", func(f *kernel.Import) {
 			f.Nodes = f.Nodes[:2]
 			f.Keys = f.Keys[:1]
 			f.Leases = f.Leases[:1]
 		}, ""},
 		{
 			"missing before its deadline",
-			func(f *kernel.Foreign) { *f = kernel.Foreign{} },
+			func(f *kernel.Import) { *f = kernel.Import{} },
 			`v2 keys "/a" "/b", v3 keys "a", leases "1"`,
 		},
-		{"value", func(f *kernel.Foreign) {
+		{"value", func(f *kernel.Import) {
 			f.Nodes[3].Value = "x"
 			f.Keys[1].Value = "x"
 		}, `v2 keys "/c/d", v3 keys "b"`},
-		{"index", func(f *kernel.Foreign) { f.Nodes[0].Modified++; f.Keys[0].Mod++ }, `v2 keys "/a", v3 keys "a"`},
-		{"TTL", func(f *kernel.Foreign) { f.Nodes[1].Deadline = 0 }, `v2 keys "/b"`},
-		{"added", func(f *kernel.Foreign) { f.Keys = append(f.Keys, &mvcc.KeyValue{Key: "z"}) }, `v3 keys "z"`},
+		{"index", func(f *kernel.Import) { f.Nodes[0].Modified++; f.Keys[0].Mod++ }, `v2 keys "/a", v3 keys "a"`},
+		{"TTL", func(f *kernel.Import) { f.Nodes[1].Deadline = 0 }, `v2 keys "/b"`},
+		{"added", func(f *kernel.Import) { f.Keys = append(f.Keys, &mvcc.KeyValue{Key: "z"}) }, `v3 keys "z"`},
 	} {
 		other := sample()
 		c.change(&other)
-		assert.Equal(t, c.want, (&Copy{Foreign: sample(), read: time.Now()}).compare(other, true), c.name)
+		assert.Equal(t, c.want, (&Copy{Import: sample(), read: time.Now()}).compare(other, true), c.name)
 	}
 }
 
 func TestPrepareReportsOversizedKey(t *testing.T) {
-	c := &Copy{Foreign: sample()}
+	c := &Copy{Import: sample()}
 	state, _, err := c.Prepare(kernel.New())
 	require.NoError(t, err)
 	assert.Empty(t, c.compare(contents(state.View(), ""), true))
@@ -80,14 +83,14 @@ func TestPrepareReportsOversizedKey(t *testing.T) {
 
 func TestMergeAccessKeepsTargetProtected(t *testing.T) {
 	all := []string{"/*"}
-	target := &kernel.Access{
+	target := &access.Access{
 		Enabled: true,
-		Users:   []kernel.User{{Name: "root", Password: "hash"}},
-		Roles:   []kernel.Role{{Name: "app"}},
+		Users:   []access.User{{Name: "root", Password: "hash"}},
+		Roles:   []access.Role{{Name: "app"}},
 	}
-	source := &kernel.Access{
-		Users: []kernel.User{{Name: "root"}},
-		Roles: []kernel.Role{{Name: "app", Write: all}, {Name: "guest", Write: all}, {Name: "root", Write: all}},
+	source := &access.Access{
+		Users: []access.User{{Name: "root"}},
+		Roles: []access.Role{{Name: "app", Write: all}, {Name: "guest", Write: all}, {Name: "root", Write: all}},
 	}
 	merged, warnings := mergeAccess(target, source)
 	assert.Nil(t, merged)

@@ -28,7 +28,12 @@ type naive struct {
 }
 
 func newNaive() *naive {
-	return &naive{nodes: map[string]tree.Node{}, historyEvents: 1000, members: map[uint64]Member{}, removed: map[uint64]bool{}}
+	return &naive{
+		nodes:         map[string]tree.Node{},
+		historyEvents: 1000,
+		members:       map[uint64]Member{},
+		removed:       map[uint64]bool{},
+	}
 }
 
 // open begins a session, unless it was named before a restore.

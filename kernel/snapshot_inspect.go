@@ -30,8 +30,8 @@ func (c *RecordCount) add(rec []byte) {
 }
 
 // InspectSnapshot verifies a snapshot and summarizes its contents. Its memory use does not depend on the number of
-// nodes. It returns the same errors as [Restore], but cannot detect records that contradict each other, such as a node
-// whose parent directory is missing.
+// nodes. It returns the same errors as [LoadSnapshot], but cannot detect records that contradict each other, such as a
+// node whose parent directory is missing.
 func InspectSnapshot(r io.Reader) (*SnapshotInfo, error) {
 	l := newLoader()
 	l.info = new(SnapshotInfo)

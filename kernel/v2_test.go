@@ -1,6 +1,7 @@
 package kernel
 
 import (
+	"io"
 	"strings"
 	"testing"
 	"unsafe"
@@ -41,7 +42,12 @@ func TestOperations(t *testing.T) {
 		prev    *tree.Node
 		refresh bool
 	}{
-		{name: "set makes a key", command: set("/n", "v"), action: tree.ActionSet, node: tree.Node{Path: "/n", Value: "v", Created: 6, Modified: 6}},
+		{
+			name:    "set makes a key",
+			command: set("/n", "v"),
+			action:  tree.ActionSet,
+			node:    tree.Node{Path: "/n", Value: "v", Created: 6, Modified: 6},
+		},
 		{
 			name:    "set makes the directories above",
 			command: set("/n/m/k", "v"),
@@ -205,7 +211,13 @@ func TestOperations(t *testing.T) {
 			node:    tree.Node{Path: "/a", Value: "z", Created: 1, Modified: 6},
 			prev:    a,
 		},
-		{name: "delete a key", command: remove("/a"), action: tree.ActionDelete, node: tree.Node{Path: "/a", Created: 1, Modified: 6}, prev: a},
+		{
+			name:    "delete a key",
+			command: remove("/a"),
+			action:  tree.ActionDelete,
+			node:    tree.Node{Path: "/a", Created: 1, Modified: 6},
+			prev:    a,
+		},
 		{
 			name:    "delete a key as if a directory",
 			command: &KeyCommand{Op: OpDelete, Path: "/a", Dir: true, Recursive: true},
@@ -436,8 +448,8 @@ func TestDirectoryPathIsCopied(t *testing.T) {
 	})
 }
 
-// TestBatchIsInOrder: each command of an entry sees the effects of those before it.
-func TestBatchIsInOrder(t *testing.T) {
+// TestBatchAppliesCommandsInOrder: each command of an entry sees the effects of those before it.
+func TestBatchAppliesCommandsInOrder(t *testing.T) {
 	l := newLeader(t)
 	out := l.batch(create("/a", "1"), create("/a", "2"),
 		&KeyCommand{Op: OpCompareAndSwap, Path: "/a", Value: "3", PrevValue: "1"}, remove("/a"), remove("/a"))
@@ -490,9 +502,9 @@ func TestStats(t *testing.T) {
 	assert.Zero(t, restored(t, snapshotBytes(t, l.s)).Stats(), "counters are a member's own")
 }
 
-// TestStatsOfErrors: like etcd, the counters count some failed operations as successes.
+// TestStatsCountFailedCommands: like etcd, the counters count some failed operations as successes.
 // jepsen/conform compares them with the real server.
-func TestStatsOfErrors(t *testing.T) {
+func TestStatsCountFailedCommands(t *testing.T) {
 	for _, c := range []struct {
 		command Command
 		want    Stats
@@ -550,4 +562,26 @@ func checkState(t require.TestingT, s *State) {
 	for i, e := range s.history.All() {
 		require.Equal(t, s.history.First()+tree.Index(i), e.Index)
 	}
+}
+
+// Nodes that are encoded one after another are decoded as they were. Anything else is refused.
+func TestDecodeNodesRoundTrip(t *testing.T) {
+	l := newLeader(t)
+	l.must(withTTL(set("/a/b", "value"), 9))
+	l.must(set("/c", ""))
+	var want []tree.Node
+	var b []byte
+	l.s.View().Descendants("/", func(n *tree.Node) bool {
+		want = append(want, *n)
+		b = tree.AppendNode(b, n)
+		return true
+	})
+	var got []tree.Node
+	add := func(n *tree.Node) error { got = append(got, *n); return nil }
+	require.NoError(t, tree.DecodeNodes(b, add))
+	assert.Len(t, got, 3)
+	assert.Equal(t, want, got)
+	assert.ErrorIs(t, tree.DecodeNodes(b[:len(b)-1], add), ErrMalformed)
+	assert.ErrorIs(t, tree.DecodeNodes(append(b, 'x'), add), ErrMalformed)
+	assert.Equal(t, io.EOF, tree.DecodeNodes(b, func(*tree.Node) error { return io.EOF }))
 }

@@ -77,7 +77,7 @@ func TestRestoreIntoAnotherCluster(t *testing.T) {
 }
 
 // Whatever ends a restore before its swap leaves the store as it was.
-func TestRestoreRefused(t *testing.T) {
+func TestRestoreRejectsInvalidCommands(t *testing.T) {
 	good := string(appendRecord(nil, tree.Node{Path: "/a", Dir: true, Created: 1, Modified: 1}))
 	stage := func(id string, number uint64, value string) Command {
 		return &StageChunk{RestoreID: id, Number: number, Records: value}
@@ -152,7 +152,7 @@ func TestRestoreRefused(t *testing.T) {
 }
 
 // The directory /_root and the keys directly below the root are different tables.
-func TestRestoreTheDirectoryRoot(t *testing.T) {
+func TestRestoreDirectoryNamedLikeRootTable(t *testing.T) {
 	for _, table := range []string{RootTable, RootDirTable} {
 		t.Run(table, func(t *testing.T) {
 			l := newLeader(t)

@@ -2,96 +2,17 @@ package kernel
 
 import (
 	"fmt"
-	"math"
 	"testing"
 
+	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
+	"holdfast/kernel/lease"
+	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
-
-// TestClusterTime checks the rules by which cluster time advances.
-func TestClusterTime(t *testing.T) {
-	s := New()
-	index := LogIndex(0)
-	apply := func(entry []byte) {
-		index++
-		_, err := s.Apply(index, entry)
-		require.NoError(t, err)
-	}
-	tick := func(session ClockSession, elapsed clustertime.Time) { apply(AppendBatch(nil, session, elapsed, nil)) }
-	first := ClockSession{Term: 2}
-	second := ClockSession{Term: 5}
-	third := ClockSession{Term: 5, ArchiveRestores: 1}
-
-	tick(ClockSession{}, 5)
-	assert.EqualValues(t, 0, s.Now(), "before any opening time stands still")
-	tick(first, 5)
-	assert.EqualValues(t, 0, s.Now(), "a session that was not opened moves nothing")
-	apply(AppendOpening(nil, first, 1000))
-	assert.Equal(t, first, s.ClockSession())
-	tick(first, 10)
-	assert.EqualValues(t, 10, s.Now(), "the same session advances")
-	tick(first, 4)
-	assert.EqualValues(t, 10, s.Now(), "never backwards")
-	tick(first, -4)
-	assert.EqualValues(t, 10, s.Now(), "a negative span counts as none")
-	apply(AppendOpening(nil, second, 500))
-	assert.EqualValues(t, 10, s.Now(), "opening keeps the time, whatever the wall clock says")
-	assert.Equal(t, clustertime.Clock{Now: 10, WallOffset: 490}, s.View().Clock)
-	tick(first, 99)
-	assert.EqualValues(t, 10, s.Now(), "a deposed leader's clock moves nothing")
-	tick(second, 7)
-	assert.EqualValues(t, 17, s.Now(), "the new session counts from its opening")
-	tick(third, 99)
-	assert.EqualValues(t, 17, s.Now(), "the restore count belongs to the session")
-	apply(AppendOpening(nil, third, 0))
-	tick(third, 1)
-	assert.EqualValues(t, 18, s.Now())
-	apply(AppendOpening(nil, third, 0))
-	tick(third, 1)
-	assert.EqualValues(t, 18, s.Now(), "a session opened twice counts from its first opening")
-	assert.EqualValues(t, 18, restored(t, snapshotBytes(t, s)).Now())
-}
-
-// TestTimeIsBounded: no entry can make cluster time or a deadline overflow int64, or so large
-// that a snapshot of it cannot be restored.
-func TestTimeIsBounded(t *testing.T) {
-	l := newLeader(t)
-	l.advance(clustertime.Max / 2)
-	l.must(withTTL(set("/a", ""), clustertime.MaxTTLSeconds))
-	assert.Equal(t, clustertime.Max/2, l.s.Now())
-	l.open(ClockSession{Term: 2})
-	l.advance(clustertime.Max)
-	l.must(set("/c", ""))
-	assert.Equal(t, clustertime.Max, l.s.Now())
-	l.open(ClockSession{Term: 3})
-	l.advance(clustertime.Max)
-	l.must(withTTL(set("/b", ""), clustertime.MaxTTLSeconds))
-	assert.Equal(t, clustertime.Max, l.s.Now())
-	n, _ := l.s.View().Get("/b")
-	assert.Equal(t, clustertime.MaxDeadline, n.Deadline)
-	assert.EqualValues(t, clustertime.MaxTTLSeconds, l.s.View().Clock.TTLSeconds(n.Deadline))
-	snapshot := snapshotBytes(t, l.s)
-	assert.Equal(t, snapshot, snapshotBytes(t, restored(t, snapshot)))
-
-	_, err := New().Apply(1, AppendBatch(nil, ClockSession{Term: 1}, clustertime.Max+1, nil))
-	assert.ErrorIs(t, err, ErrMalformed)
-	_, err = New().Apply(1, AppendBatch(nil, ClockSession{Term: 1}, math.MaxInt64, nil))
-	assert.ErrorIs(t, err, ErrMalformed)
-}
-
-func TestTTLSecondsRoundsUp(t *testing.T) {
-	for _, test := range []struct {
-		deadline clustertime.Time
-		want     int64
-	}{{100, 0}, {101, 1}, {100 + clustertime.Second, 1}, {101 + clustertime.Second, 2}, {100 + 5*clustertime.Second, 5}, {99, 0}, {100 - 2*clustertime.Second, -2}} {
-		assert.Equal(t, test.want, clustertime.Clock{Now: 100}.TTLSeconds(test.deadline), "deadline %d", test.deadline)
-	}
-	assert.EqualValues(t, 1500, clustertime.Clock{Now: 100, WallOffset: 1000}.UnixNano(500))
-}
 
 // TestExpiry: nodes expire in the order of their deadlines and then of their paths. Each has
 // its own event and index. Parent directories stay.
@@ -142,15 +63,16 @@ func TestDirectoryExpiry(t *testing.T) {
 	events := l.expire(3 * clustertime.Second)
 	require.Len(t, events, 1)
 	assert.Equal(t, &tree.Node{Path: "/d", Dir: true, Created: 1, Modified: 7}, events[0].Node)
-	assert.Equal(t, &tree.Node{Path: "/d", Dir: true, Created: 1, Modified: 1, Deadline: 5 * clustertime.Second}, events[0].Prev)
+	assert.Equal(t, &tree.Node{Path: "/d", Dir: true, Created: 1, Modified: 1, Deadline: 5 * clustertime.Second},
+		events[0].Prev)
 	assert.Empty(t, paths(l.s.View()))
 	assert.Empty(t, l.expire(100*clustertime.Second))
 	checkState(t, l.s)
 }
 
-// TestRefreshAgainstExpiry: a refresh before the expire command in the log keeps the key; after it,
+// TestRefreshRacesWithExpiry: a refresh before the expire command in the log keeps the key; after it,
 // the refresh fails.
-func TestRefreshAgainstExpiry(t *testing.T) {
+func TestRefreshRacesWithExpiry(t *testing.T) {
 	refresh := withTTL(&KeyCommand{Op: OpUpdate, Path: "/k", Refresh: true}, 10)
 	expire := &Expire{}
 
@@ -199,4 +121,63 @@ func TestExpiryIsBounded(t *testing.T) {
 	assert.Len(t, l.expire(0), 1)
 	assert.Empty(t, l.expire(0))
 	checkState(t, l.s)
+}
+
+func TestLeaseExpiry(t *testing.T) {
+	l := newLeader(t)
+	l.v3(&GrantLease{ID: 1, TTL: 10}, put("a", "", 1), put("b", "", 1), put("c", "", 1), put("c", "detached", 0))
+
+	l.advance(20 * clustertime.Second) // a stall
+	renewed := l.batch(&Expire{}, &RenewLeases{IDs: []int64{1, 2}})
+	assert.Equal(t, []int64{10, 0}, renewed.Results[1].V3.TTLs, "a renewal that waited takes effect before the expiry")
+
+	l.advance(4 * clustertime.Second)
+	l.batch(&Expire{})
+	l.s = restored(t, snapshotBytes(t, l.s))
+	l.open(ClockSession{Term: 2})
+	l.advance(6*clustertime.Second - 1)
+	assert.Empty(t, l.batch(&Expire{}).Changes)
+	deadline, _ := l.s.NextDeadline()
+	assert.Equal(t, l.s.Now()+1, deadline, "a new leader does not renew the lease")
+
+	l.advance(1)
+	var deleted []mvcc.KeyValue
+	for _, e := range l.batch(&Expire{}).Changes {
+		deleted = append(deleted, *e.KV)
+	}
+	assert.Equal(t, []mvcc.KeyValue{{Key: "a", Mod: 6}, {Key: "b", Mod: 6}}, deleted)
+	assert.Equal(t, mvcc.ErrLeaseNotFound, l.do(put("a", "", 1)).V3.Err)
+	assert.Equal(t, mvcc.ErrLeaseNotFound, l.do(&RevokeLease{ID: 1}).V3.Err)
+}
+
+func TestLeasesExpireInBoundedSteps(t *testing.T) {
+	l := newLeader(t)
+	for id := range int64(MaxExpirePerCommand + 1) {
+		l.v3(&GrantLease{ID: id + 1})
+	}
+	l.expire(lease.MinTTL * clustertime.Second)
+	assert.Equal(t, 1, l.s.V3().Leases.Len())
+}
+
+func TestLoginsExpireUnlessRenewed(t *testing.T) {
+	l := newLeader(t)
+	l.batch(&PutLogin{TokenHash: "a", User: "ann", Password: "hash", TTL: loginTTL}, &PutLogin{
+		TokenHash: "b",
+		User:      "bob",
+		Password:  "hash",
+		TTL:       loginTTL,
+	})
+	l.advance(loginTTL - 1)
+	l.batch(&PutLogin{TokenHash: "b", User: "bob", Password: "hash", TTL: loginTTL})
+	l.s = restored(t, snapshotBytes(t, l.s))
+	assert.Equal(t, &access.Login{TokenHash: "a", User: "ann", Password: "hash", Deadline: loginTTL}, l.s.Logins().Get("a"))
+	next, _ := l.s.NextDeadline()
+	assert.Equal(t, loginTTL, next)
+	l.expire(1)
+	assert.Nil(t, l.s.Logins().Get("a"))
+	assert.NotNil(t, l.s.Logins().Get("b"))
+	l.expire(loginTTL)
+	_, ticking := l.s.NextDeadline()
+	assert.False(t, ticking)
+	assert.Zero(t, l.s.Access().Revision)
 }

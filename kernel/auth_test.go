@@ -1,10 +1,13 @@
 package kernel
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/kernel/mvcc"
 	"holdfast/kernel/tree"
 
 	"github.com/stretchr/testify/assert"
@@ -19,7 +22,10 @@ func someAccess() *access.Access {
 			{Name: "ann", Password: "hash", Roles: []string{"dev", "gone"}},
 			{Name: access.RootName, Password: "hash of root"},
 		},
-		Roles:  []access.Role{{Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev/*"}}, {Name: access.GuestRole}},
+		Roles: []access.Role{
+			{Name: "dev", Read: []string{"/a", "/dev/*"}, Write: []string{"/dev/*"}},
+			{Name: access.GuestRole},
+		},
 		Tokens: []access.Token{{ID: "a", Hash: "hash", Role: "dev", Expires: 300}, {ID: "b", Role: access.RootName}},
 	}
 }
@@ -94,7 +100,7 @@ func TestAccessRevisionOfCommands(t *testing.T) {
 	l.must(c)
 }
 
-func TestAccessRefused(t *testing.T) {
+func TestReplaceAccessRejectsInvalidData(t *testing.T) {
 	role := func(change func(a *access.Access)) *access.Access {
 		a := someAccess()
 		change(a)
@@ -121,7 +127,7 @@ func TestAccessRefused(t *testing.T) {
 
 // A restored archive brings its users and roles. One without any leaves those of
 // the cluster.
-func TestRestoreOfAccess(t *testing.T) {
+func TestRestoreReplacesUsersAndRoles(t *testing.T) {
 	from := newLeader(t)
 	from.must(set("/a", "v"))
 	old := snapshotBytes(t, from.s)
@@ -181,7 +187,7 @@ func TestAccessRevisionOfPrivilegedCommands(t *testing.T) {
 }
 
 // With authentication on, only an update that was authorized for the whole subtree changes a directory's time to live.
-func TestUpdateOfDirectoryNeedsSubtree(t *testing.T) {
+func TestDirectoryUpdateRequiresRecursive(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/dir/k", "v"))
 	l.must(NewReplaceAccess(someAccess()))
@@ -194,7 +200,7 @@ func TestUpdateOfDirectoryNeedsSubtree(t *testing.T) {
 	l.must(c)
 }
 
-func TestLaterAccessFieldsSurviveSnapshots(t *testing.T) {
+func TestOptionalAccessFieldsSurviveSnapshot(t *testing.T) {
 	l := newLeader(t)
 	a := someAccess()
 	a.WasEnabled = true
@@ -202,4 +208,48 @@ func TestLaterAccessFieldsSurviveSnapshots(t *testing.T) {
 	l.must(NewReplaceAccess(a))
 	a.Revision = 1
 	assert.Equal(t, a, restored(t, snapshotBytes(t, l.s)).Access())
+}
+
+const loginTTL = 600 * clustertime.Second
+
+func TestOneUserCannotEvictTheLoginsOfOthers(t *testing.T) {
+	l := newLeader(t)
+	l.s.logins.Put(&access.Login{TokenHash: "", User: "ann", Password: "", Deadline: loginTTL})
+	for i := range access.MaxLogins - 1 {
+		l.s.logins.Put(&access.Login{
+			TokenHash: fmt.Sprint(i),
+			User:      "eve",
+			Password:  "",
+			Deadline:  2*loginTTL - clustertime.Time(i),
+		})
+	}
+	l.batch(&PutLogin{TokenHash: "new", User: "eve", Password: "", TTL: loginTTL})
+	assert.Len(t, l.s.Logins().All(), access.MaxLogins)
+	assert.NotNil(t, l.s.Logins().Get(""))
+	assert.Nil(t, l.s.Logins().Get(fmt.Sprint(access.MaxLogins-2)))
+}
+
+// The keys of a lease are checked when the command is applied, because they can change after it was proposed.
+func TestLeaseKeysAreCheckedWhenApplied(t *testing.T) {
+	l := newLeader(t)
+	l.v3(&GrantLease{ID: 1, TTL: 60}, put("app/a", "", 1))
+	a := (&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName}).WithRole(access.Role{
+		Name:   "app",
+		Ranges: []access.RangePermission{{Span: mvcc.Prefix("app/"), Write: true}},
+	})
+	require.Nil(t, l.do(NewReplaceAccess(a)).Err)
+	l.s = restored(t, snapshotBytes(t, l.s))
+	root := V3Header{AccessRevision: 1}
+	app := V3Header{AccessRevision: 1, Restricted: true, Roles: []string{"app"}}
+	results := l.batch(
+		&RenewLeases{V3Header: app, IDs: []int64{1}},
+		&RevokeLease{V3Header: V3Header{AccessRevision: 1, Restricted: true}, ID: 1},
+		&V3Write{V3Header: root, Op: &mvcc.Put{Key: "other", Lease: 1}},
+		&RenewLeases{V3Header: app, IDs: []int64{1}},
+		&V3Write{V3Header: app, Op: &mvcc.Put{Key: "app/b", Lease: 1}},
+		&RevokeLease{V3Header: app, ID: 1},
+	).Results
+	for i, want := range []error{nil, ErrLeaseDenied, nil, ErrLeaseDenied, ErrLeaseDenied, ErrLeaseDenied} {
+		assert.Equal(t, want, results[i].V3.Err, i)
+	}
 }

@@ -11,9 +11,9 @@ import (
 	"holdfast/kernel/tree"
 )
 
-// Foreign is data from another store, with that store's indices and revisions. Deadlines are durations in nanoseconds,
+// Import is data from another store, with that store's indices and revisions. Deadlines are durations in nanoseconds,
 // counted from the moment of the restore.
-type Foreign struct {
+type Import struct {
 	// Index and Revision are the other store's current v2 index and v3 revision.
 	Index    tree.Index
 	Revision int64
@@ -28,7 +28,7 @@ type Foreign struct {
 // Replace builds a state from f's keys and leases and s's secrets, settings and cluster time. Restoring its snapshot
 // imports f into s's cluster. The result has no lineage, so the restore continues at the [SuccessorIndex]. The error
 // describes the first item that is invalid or exceeds a limit.
-func (f *Foreign) Replace(s *State) (*State, error) {
+func (f *Import) Replace(s *State) (*State, error) {
 	out := New()
 	out.appliedIndex = s.appliedIndex
 	out.clock = s.clock
