@@ -112,7 +112,8 @@ func (o opcode) keyOp() Op {
 }
 
 // AppendCommand validates cmd and appends its encoding to dst: the family, then the payload. If the command is invalid,
-// it returns dst unchanged and an error that wraps ErrLimit, ErrMalformed or ErrNewerVersion.
+// it returns dst unchanged and an error that wraps ErrLimit, ErrMalformed or ErrNewerVersion. The caller must have
+// validated the operation of a [V3Write].
 func AppendCommand(dst []byte, cmd Command) ([]byte, error) {
 	if cmd == nil {
 		return dst, fmt.Errorf("nil command: %w", ErrMalformed)

@@ -117,8 +117,10 @@ func RequestID(command []byte) (uint64, bool) {
 	return binary.BigEndian.Uint64(command[2:]), true
 }
 
-// V3Write executes an operation on the v3 keys; see [mvcc.Store.Do]. It can be encoded only if the operation passes
-// [mvcc.Validate].
+// V3Write executes an operation on the v3 keys; see [mvcc.Store.Do].
+//
+// Op must pass [mvcc.Validate]. That is checked when the command is decoded, but not when it is encoded, because the
+// proposer has already applied its own, stricter limits. Proposing an invalid operation would stop every member.
 type V3Write struct {
 	V3Header
 	Op mvcc.Op
@@ -128,16 +130,12 @@ func (*V3Write) opcode() opcode { return opV3Write }
 
 func (w *V3Write) fields(c *codec) {
 	w.V3Header.fields(c)
-	if c.decoding {
-		c.op(&w.Op, 0)
-	}
-	if c.Err != nil {
+	c.op(&w.Op, 0)
+	if !c.decoding || c.Err != nil {
 		return
 	}
 	if err := mvcc.Validate(w.Op); err != nil {
 		c.check(fmt.Errorf("%w: %w", ErrMalformed, err))
-	} else if !c.decoding {
-		c.op(&w.Op, 0)
 	}
 }
 

@@ -164,3 +164,19 @@ func TestLargestV3Key(t *testing.T) {
 	require.NoError(t, s.Swap(swap))
 	assert.True(t, to.s.V3().Keys.Get("a").Value == value)
 }
+
+func TestDecodeCommandValidatesV3Operation(t *testing.T) {
+	duplicate := &mvcc.Txn{Then: []mvcc.Op{&mvcc.Put{Key: "a"}, &mvcc.Put{Key: "a"}}}
+	_, err := DecodeCommand(unchecked(&V3Write{Op: duplicate}))
+	assert.ErrorIs(t, err, ErrMalformed)
+	assert.ErrorIs(t, err, mvcc.ErrDuplicateKey)
+}
+
+// A proposer relies on its own validation, so its limits must not admit what the state machine rejects.
+func TestV3LimitsCannotExceedThoseOfStateMachine(t *testing.T) {
+	limits := mvcc.Limits{RequestBytes: 2 * mvcc.MaxRequestBytes, TxnOps: 2 * mvcc.MaxTxnOps}
+	large := &mvcc.Put{Key: "k", Value: strings.Repeat("v", mvcc.MaxRequestBytes)}
+	assert.ErrorIs(t, limits.Validate(large), mvcc.ErrTooLarge)
+	long := &mvcc.Txn{If: make([]mvcc.Compare, mvcc.MaxTxnOps+1)}
+	assert.ErrorIs(t, limits.Validate(long), mvcc.ErrTooManyOps)
+}

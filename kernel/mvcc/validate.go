@@ -68,8 +68,11 @@ func Validate(op Op) error {
 	return Limits{RequestBytes: MaxRequestBytes, TxnOps: MaxTxnOps}.Validate(op)
 }
 
-// Validate is like the function [Validate], but applies these limits.
+// Validate is like the function [Validate], but applies these limits where they are stricter. An
+// operation that passes is therefore always valid for the state machine.
 func (l Limits) Validate(op Op) error {
+	l.RequestBytes = min(l.RequestBytes, MaxRequestBytes)
+	l.TxnOps = min(l.TxnOps, MaxTxnOps)
 	v := validator{limits: l}
 	if err := v.check(op, l.TxnOps, 0); err != nil {
 		return err
