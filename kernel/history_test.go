@@ -98,3 +98,22 @@ func TestEmptyHistory(t *testing.T) {
 	assert.Equal(t, "[7 8]", replayed(l.s, 7))
 	checkState(t, l.s)
 }
+
+func TestViewKeepsItsEvents(t *testing.T) {
+	l := newLeader(t)
+	l.resize(2)
+	l.sets(3)
+	view := l.s.View()
+	l.sets(10)
+
+	events, failure := view.EventsSince(2)
+	require.Nil(t, failure)
+	require.Len(t, events, 2)
+	assert.Equal(t, tree.Index(2), events[0].Index)
+	assert.Equal(t, view.Index, events[1].Index)
+	assert.Equal(t, view.Index, view.History.Last())
+
+	_, failure = view.EventsSince(1)
+	require.NotNil(t, failure)
+	assert.Equal(t, CodeEventCleared, failure.Code)
+}

@@ -25,25 +25,25 @@ type Import struct {
 	Access *access.Access
 }
 
-// Replace builds a state from f's keys and leases and s's secrets, settings and cluster time. Restoring its snapshot
-// imports f into s's cluster. The result has no lineage, so the restore continues at the [SuccessorIndex]. The error
-// describes the first item that is invalid or exceeds a limit.
-func (f *Import) Replace(s *State) (*State, error) {
+// Replace builds a state from the imported keys and leases and s's secrets, settings and cluster time. Restoring its
+// snapshot imports them into s's cluster. The result has no lineage, so the restore continues at the [SuccessorIndex].
+// The error describes the first item that is invalid or exceeds a limit.
+func (data *Import) Replace(s *State) (*State, error) {
 	out := New()
 	out.appliedIndex = s.appliedIndex
 	out.clock = s.clock
 	out.settings = s.settings
 	out.secrets = s.secrets
-	out.index = f.Index
+	out.index = data.Index
 	out.clearHistory()
-	if f.Access != nil {
-		if _, err := AppendCommand(nil, NewReplaceAccess(f.Access)); err != nil { // checks the size and every field
+	if data.Access != nil {
+		if _, err := AppendCommand(nil, NewReplaceAccess(data.Access)); err != nil { // checks the size and every field
 			return nil, fmt.Errorf("users and roles: %w", err)
 		}
-		out.access = s.access.Successor(*f.Access)
+		out.access = s.access.Successor(*data.Access)
 	}
 	nodes := tree.NewLoader()
-	for _, n := range f.Nodes {
+	for _, n := range data.Nodes {
 		shifted := *n
 		if n.Deadline != 0 {
 			shifted.Deadline = s.clock.now + min(max(n.Deadline, 1), clustertime.MaxTTLSeconds*clustertime.Second)
@@ -56,15 +56,15 @@ func (f *Import) Replace(s *State) (*State, error) {
 			return nil, fmt.Errorf("v2 key %.200q: %w: %w", n.Path, err, ErrMalformed)
 		}
 	}
-	v3 := v3Loader{V3: V3{Keys: mvcc.NewAt(max(f.Revision, 1), 0), Leases: lease.New()}}
-	for _, l := range f.Leases {
+	v3 := v3Loader{V3: V3{Keys: mvcc.NewAt(max(data.Revision, 1), 0), Leases: lease.New()}}
+	for _, l := range data.Leases {
 		l.TTL = max(l.TTL, lease.MinTTL)
 		l.Deadline = int64(s.clock.now + min(clustertime.Time(l.Deadline), clustertime.MaxTTLSeconds*clustertime.Second))
 		if err := v3.Leases.Load(l); err != nil {
 			return nil, fmt.Errorf("lease %x: %w", l.ID, err)
 		}
 	}
-	for _, kv := range f.Keys {
+	for _, kv := range data.Keys {
 		if err := errors.Join(mvcc.Validate(&mvcc.Put{Key: kv.Key, Value: kv.Value}), v3.addKey(kv)); err != nil {
 			return nil, fmt.Errorf("v3 key %.200q: %w", kv.Key, err)
 		}

@@ -56,7 +56,9 @@ const (
 func appendRanges(b []byte, list []RangePermission) []byte {
 	b = binary.AppendUvarint(b, uint64(len(list)))
 	for _, p := range list {
-		b = append(wire.AppendString(wire.AppendString(b, p.Key), p.End), wire.FlagIf(p.Read, rangeRead)|wire.FlagIf(p.Write, rangeWrite))
+		b = wire.AppendString(b, p.Key)
+		b = wire.AppendString(b, p.End)
+		b = append(b, wire.FlagIf(p.Read, rangeRead)|wire.FlagIf(p.Write, rangeWrite))
 	}
 	return b
 }

@@ -57,7 +57,8 @@ const (
 // AppendEvent appends the encoding of an event. Snapshots and the responses to forwarded writes
 // use it.
 func AppendEvent(b []byte, e *Event) []byte {
-	flags := wire.FlagIf(e.Node != nil, eventNode) | wire.FlagIf(e.Prev != nil, eventPrev) | wire.FlagIf(e.Refresh, eventRefresh)
+	flags := wire.FlagIf(e.Node != nil, eventNode) | wire.FlagIf(e.Prev != nil, eventPrev) |
+		wire.FlagIf(e.Refresh, eventRefresh)
 	b = append(b, byte(e.Action), flags)
 	b = binary.AppendUvarint(b, uint64(e.Index))
 	b = binary.AppendUvarint(b, uint64(e.Clock.Now))
