@@ -30,7 +30,7 @@ import (
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// When raft stops, it forgets some futures, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"),
 		// fasthttp's clock for the Date header runs for ever, once started.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		// Its worker pool sleeps up to ten seconds before it sees its end.

@@ -103,7 +103,11 @@ func (m *Member) Identity() transport.ClusterIdentity { return m.replica.Identit
 func (m *Member) Status() Status { return m.replica.Status() }
 
 // WaitReady waits until the member has caught up after startup, and reports whether it did so within the timeout.
-func (m *Member) WaitReady(timeout time.Duration) bool { return m.replica.WaitReady(timeout) }
+func (m *Member) WaitReady(timeout time.Duration) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	return m.replica.WaitReady(ctx)
+}
 
 // Stopped returns a channel that is closed when the member begins to shut down.
 func (m *Member) Stopped() <-chan struct{} { return m.replica.Done() }
@@ -119,7 +123,7 @@ func (m *Member) CheckQuorumRead() error {
 	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
 	defer cancel()
 	_, err := m.replica.Linearizable(ctx)
-	if errors.Is(err, ErrNotReady) && m.replica.WaitReady(ProbeTimeout) {
+	if errors.Is(err, ErrNotReady) && m.WaitReady(ProbeTimeout) {
 		_, err = m.replica.Linearizable(ctx)
 	}
 	return err

@@ -35,7 +35,7 @@ var (
 
 // Snapshot is a point-in-time copy of a member's state, with information about its staleness.
 type Snapshot struct {
-	*replica.Backup
+	*replica.ExportedSnapshot
 	meta    archive.Meta
 	stopped <-chan struct{}
 	release func()
@@ -48,7 +48,7 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 	if !ok {
 		return nil, ErrTooManySnapshots
 	}
-	state, err := m.replica.Backup(since)
+	state, err := m.replica.ExportSnapshot(since)
 	if err == nil { // check against the snapshot, which may include unapplied permission changes
 		err = m.node.Check(state.Access(), c, Root)
 	}
@@ -57,10 +57,10 @@ func (m *Member) Snapshot(c Caller, since kernel.LogIndex) (*Snapshot, error) {
 		return nil, err
 	}
 	s := &Snapshot{
-		Backup:  state,
-		meta:    archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()),
-		stopped: m.Stopped(),
-		release: release,
+		ExportedSnapshot: state,
+		meta:             archive.NewMeta(state.Snapshot, state.Term, m.Status().ClusterID, time.Now()),
+		stopped:          m.Stopped(),
+		release:          release,
 	}
 	s.meta.Committed = state.Committed
 	return s, nil
@@ -73,7 +73,7 @@ func (s *Snapshot) WriteArchive(w io.Writer) error {
 
 // Close releases the state. It may be called more than once.
 func (s *Snapshot) Close() error {
-	s.Backup = nil
+	s.ExportedSnapshot = nil
 	s.release()
 	return nil
 }

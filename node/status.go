@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/node/health"
+	"holdfast/node/internal/metric"
 	"holdfast/node/members"
 	"holdfast/node/replica"
 )
@@ -19,14 +20,14 @@ type (
 	ClusterEvent    = members.Event           // an election or a membership change
 	Metrics         = replica.Metrics         // a member's counters
 	FollowerMetrics = replica.FollowerMetrics // the leader's counters for one follower
-	ProposalKind    = replica.Outcome         // an index into Metrics.Proposals
-	Gauge           = replica.Gauge           // the size and the limit of a queue or table
-	Histogram       = replica.Histogram       // counts by bucket
-	TimeHistogram   = replica.TimeHistogram   // collects durations for a Histogram
+	ProposalKind    = replica.ProposalKind    // an index into Metrics.Proposals
+	Gauge           = metric.Gauge            // the size and the limit of a queue or table
+	Histogram       = metric.Histogram        // counts by bucket
+	TimeHistogram   = metric.TimeHistogram    // collects durations for a Histogram
 )
 
 // NewTimeHistogram returns an empty histogram with the buckets that all latency metrics share.
-func NewTimeHistogram() TimeHistogram { return replica.NewTimeHistogram() }
+func NewTimeHistogram() TimeHistogram { return metric.NewTimeHistogram() }
 
 // SlowThreshold is the minimum duration for an operation to be logged as slow.
 const SlowThreshold = replica.SlowThreshold

@@ -207,8 +207,10 @@ func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func
 // AwaitReady waits up to [Node.RequestTimeout] for the member to catch up after startup. If it does not, operations
 // return ErrNotReady. It does not wait if the member is leaving, removed or stopped.
 func (m *Member) AwaitReady(ctx context.Context) {
-	const steps = 50 // WaitReady cannot be canceled
-	for i := 0; i < steps && m.replica.CatchingUp() && ctx.Err() == nil; i++ {
-		m.replica.WaitReady(m.node.RequestTimeout() / steps)
+	if !m.replica.CatchingUp() {
+		return // fast path: avoids allocating a context
 	}
+	ctx, cancel := context.WithTimeout(ctx, m.node.RequestTimeout())
+	defer cancel()
+	m.replica.WaitReady(ctx)
 }

@@ -367,7 +367,7 @@ func Derive(o Options) Plan {
 func (p *Plan) useBursts(interval int64) {
 	p.RoundNanos = interval
 	// A leader disconnects a member whose unsent responses exceed this limit, so a small value would break every burst.
-	p.dropLimit("node/replica.maxUnsentBytes")
+	p.dropLimit("node/internal/forward.maxUnsentBytes")
 }
 
 // drawSpareMachines chooses the number of spare machines. Membership faults require at least one.

@@ -17,7 +17,7 @@ type Proto byte
 // The protocols of the peer port. The numbers are part of the wire format: never reuse one.
 const (
 	ProtoRaft    Proto = 1 // raft RPCs; see package raftrpc
-	ProtoMember  Proto = 2 // client requests that a follower forwards: see node/replica/peerwire.go
+	ProtoMember  Proto = 2 // client requests that a follower forwards: see node/internal/forward/wire.go
 	ProtoControl Proto = 3 // RPCs between members: see package peer
 	ProtoGossip  Proto = 4 // gossip streams; gossip packets use UDP
 	ProtoNode    Proto = 5 // RPCs that also serve nodes without a cluster: see package peer

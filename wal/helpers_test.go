@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// When Raft stops, it forgets the futures of entries that are committed and not yet
 		// applied, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"),
 		// fasthttp's clock for the Date header never stops.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		// fasthttp's worker pool sleeps up to ten seconds before it ends.

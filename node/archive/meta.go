@@ -52,7 +52,7 @@ type Meta struct {
 	// Time is when the state was copied, in UTC, according to the member that wrote the archive.
 	Time time.Time `json:"Taken"`
 	// Committed is the last log index known to be committed. It is 0 unless the state also includes later entries; see
-	// replica.Backup.
+	// replica.ExportedSnapshot.
 	Committed kernel.LogIndex `json:",omitempty"`
 }
 

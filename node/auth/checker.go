@@ -13,11 +13,11 @@ import (
 	"strings"
 	"sync"
 
-	"holdfast/kernel/access"
-	"holdfast/node/replica"
-	"holdfast/transport/fair"
-
 	"golang.org/x/sync/singleflight"
+
+	"holdfast/kernel/access"
+	"holdfast/node/internal/metric"
+	"holdfast/transport/fair"
 )
 
 var (
@@ -60,9 +60,9 @@ func NewChecker() *Checker {
 }
 
 // Waiting returns the number of requests queued for a password check.
-func (c *Checker) Waiting() replica.Gauge {
+func (c *Checker) Waiting() metric.Gauge {
 	waiting, rejected := c.queue.Load()
-	return replica.Gauge{Now: uint64(waiting), Limit: MaxWaiting, Rejected: rejected}
+	return metric.Gauge{Now: uint64(waiting), Limit: MaxWaiting, Rejected: rejected}
 }
 
 // Hash returns the hash to store for password. client identifies the requester for fair queuing.

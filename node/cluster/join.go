@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/guard"
 	"holdfast/node/internal/wait"
 	"holdfast/node/replica"
 	"holdfast/transport"
@@ -242,8 +243,8 @@ func (m *Member) checkRemoved(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	client := peer.Client{Network: m.cfg.Network, Identity: m.mux.Identity()}
-	removed, err := replica.QueryRemoval(ctx, client, addr, m.id)
-	if err != nil || removed != replica.Removed {
+	removed, err := guard.QueryRemoval(ctx, client, addr, m.id)
+	if err != nil || removed != guard.Removed {
 		return nil // the caller retries
 	}
 	m.fatal(replica.ErrRemoved)

@@ -75,8 +75,10 @@ func (m *Member) leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, max(leaveTimeout, 4*m.replica.Roster().ElectionTimeout()))
 	defer cancel()
 	m.leaving.Store(true)
-	m.replica.WaitReady(readyTimeout) // after a timeout, changeMembers reports the error
-	m.replica.StopServing()           // a removed member cannot learn the outcome of writes
+	readyCtx, cancelReady := context.WithTimeout(context.Background(), readyTimeout)
+	m.replica.WaitReady(readyCtx) // after a timeout, changeMembers reports the error
+	cancelReady()
+	m.replica.StopServing() // a removed member cannot learn the outcome of writes
 	learner := m.isStartedLearner(m.id)
 	err := m.changeMembers(ctx, &kernel.RemoveMember{ID: m.id})
 	if learner && (err == nil || errors.Is(err, replica.ErrUnknown)) {

@@ -26,7 +26,7 @@ import (
 // Close must stop all goroutines of a member.
 func TestMain(m *testing.M) {
 	// raft never completes some futures at shutdown, which leaks the goroutines waiting for them.
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"))
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"))
 }
 
 // waitTimeout is how long tests wait for a condition.

@@ -11,6 +11,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
+	"holdfast/node/internal/guard"
 	"holdfast/node/internal/wait"
 	"holdfast/node/replica"
 )
@@ -84,9 +85,9 @@ func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, 
 				return nil
 			case info.Freshness == replica.UpToDate:
 				queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
-				removed, err := replica.QueryRemoval(queryCtx, cfg.anonymousClient(), p.Addr, id)
+				removed, err := guard.QueryRemoval(queryCtx, cfg.anonymousClient(), p.Addr, id)
 				cancel()
-				if err == nil && removed != replica.NotRemoved {
+				if err == nil && removed != guard.NotRemoved {
 					return cfg.errRemoved(id)
 				}
 				unlistedAt = p.Addr

@@ -16,29 +16,41 @@ import (
 	"holdfast/transport/peer"
 )
 
-// Env holds the dependencies of a [Checker]. All fields are required.
-type Env struct {
-	Name    string
-	Started time.Time
-	Peers   func() peer.Client
-	Auditor *Auditor
+// LocalMember reports the conditions that only the member itself can detect.
+type LocalMember interface {
 	// Ready reports whether the member serves clients.
-	Ready func() bool
+	Ready() bool
+	// Stalled reports whether the member's disk has stopped responding.
+	Stalled() bool
 	// Conflict returns the start time and cause of a conflict between the local log and the leader's. The error is nil
 	// if there is no conflict.
-	Conflict func() (since time.Time, err error)
+	Conflict() (since time.Time, err error)
 	// LeaderChanged returns when the member last found or lost a leader.
-	LeaderChanged func() time.Time
-	Usage         func() kernel.Usage
+	LeaderChanged() time.Time
+	// Usage returns the size and the quota of the store.
+	Usage() kernel.Usage
 	// Warnings returns the problems of this node that need an operator's attention.
-	Warnings func() []string
+	Warnings() []string
+}
+
+// Config configures a [Checker]. All fields are required.
+type Config struct {
+	// Name and Started are the member's name and start time.
+	Name    string
+	Started time.Time
+	Local   LocalMember
+	Roster  *members.Roster
+	Auditor *Auditor
 }
 
 // Checker reports the health of a member's cluster. Its methods are safe for concurrent use.
 type Checker struct {
-	ctx    context.Context // done when the member stops
-	roster *members.Roster
-	env    Env
+	ctx     context.Context // done when the member stops
+	name    string
+	started time.Time
+	local   LocalMember
+	roster  *members.Roster
+	auditor *Auditor
 
 	cached, fresh  Cache
 	warnings       warningReports
@@ -46,54 +58,61 @@ type Checker struct {
 }
 
 // NewChecker returns a checker whose queries are canceled when ctx is done.
-func NewChecker(ctx context.Context, roster *members.Roster, env Env) *Checker {
-	return &Checker{ctx: ctx, roster: roster, env: env}
+func NewChecker(ctx context.Context, cfg Config) *Checker {
+	return &Checker{
+		ctx:     ctx,
+		name:    cfg.Name,
+		started: cfg.Started,
+		local:   cfg.Local,
+		roster:  cfg.Roster,
+		auditor: cfg.Auditor,
+	}
 }
 
-// request is a query to the leader. It also delivers the sender's warnings, which any member accepts.
-type request struct {
+// healthRequest is a query to the leader. It also delivers the sender's warnings, which any member accepts.
+type healthRequest struct {
 	Member   uint64   `json:"member"`
 	Warnings []string `json:"warnings"`
 	Fresh    bool     `json:"fresh,omitempty"` // see FreshReport
 }
 
-var healthMethod = peer.Method[request, Report]{Service: members.Service, Name: "health"}
+var healthMethod = peer.Method[healthRequest, Report]{Service: members.Service, Name: "health"}
 
 // Register registers the health RPC with s. Only the leader responds, so queries never form a cycle.
 func (c *Checker) Register(s *peer.Server) {
-	healthMethod.Handle(s, func(_ context.Context, _ peer.Caller, q request) (Report, error) {
+	healthMethod.Handle(s, func(_ context.Context, _ peer.Caller, q healthRequest) (Report, error) {
 		c.recordWarnings(q.Member, q.Warnings)
 		if c.roster.Leader() != c.roster.Self.ID {
 			return Report{}, members.ErrNotLeader
 		}
-		return c.asLeader(q.Fresh), nil
+		return c.reportAsLeader(q.Fresh), nil
 	})
 }
 
 // Report returns the health of the cluster, cached for 250 ms. It takes at most an election timeout.
-func (c *Checker) Report() Report { return c.cached.Get(func() Report { return c.find(false) }) }
+func (c *Checker) Report() Report { return c.cached.Get(func() Report { return c.buildReport(false) }) }
 
 // FreshReport is like Report, but bypasses the cache and contacts every member; see Report.Confirmed. It blocks for at
 // most a few election timeouts.
 func (c *Checker) FreshReport() Report {
-	return c.fresh.getFresh(func() Report { return c.find(true) })
+	return c.fresh.getFresh(func() Report { return c.buildReport(true) })
 }
 
-func (c *Checker) find(fresh bool) Report {
+func (c *Checker) buildReport(fresh bool) Report {
 	var h Report
 	leader := c.roster.Leader()
-	ready := c.env.Ready()
+	ready := c.local.Ready()
 	switch {
-	case c.roster.Raft().Disk.Stalled():
+	case c.local.Stalled():
 		h = Report{Members: c.Members()}
-		h.add(Unhealthy, "this member (%s) is waiting for its disk", c.env.Name)
+		h.add(Unhealthy, "this member (%s) is waiting for its disk", c.name)
 		c.addWarnings(&h)
 	case leader == 0:
-		h = c.withoutLeader()
+		h = c.reportWithoutLeader()
 	case leader == c.roster.Self.ID:
-		h = c.asLeader(fresh)
+		h = c.reportAsLeader(fresh)
 	default:
-		h = c.fromLeader(leader, fresh)
+		h = c.reportFromLeader(leader, fresh)
 	}
 	h.Confirmed = h.Confirmed && ready
 	c.addOwnConditions(&h, !ready && leader != 0)
@@ -112,7 +131,7 @@ func (c *Checker) find(fresh bool) Report {
 
 // addOwnConditions adds the conditions that this member detects locally.
 func (c *Checker) addOwnConditions(h *Report, catchingUp bool) {
-	if d := c.env.Auditor.diverged.Load(); d != nil {
+	if d := c.auditor.diverged.Load(); d != nil {
 		var others []string
 		for i := range h.Members {
 			if m := &h.Members[i]; slices.Contains(d.others, m.ID) {
@@ -121,31 +140,31 @@ func (c *Checker) addOwnConditions(h *Report, catchingUp bool) {
 		}
 		h.add(Inconsistent,
 			"state mismatch between this member (%s) and %s for %s (log index %d); a majority of members do not agree on the state; see docs/troubleshooting.md",
-			c.env.Name, strings.Join(others, " and "), span(time.Since(d.since)), d.index)
+			c.name, strings.Join(others, " and "), formatDuration(time.Since(d.since)), d.index)
 	}
-	since, conflict := c.env.Conflict()
+	since, conflict := c.local.Conflict()
 	if conflict != nil {
 		h.add(Inconsistent, "log conflict between this member (%s) and the leader, unresolved for %s: %v",
-			c.env.Name, span(time.Since(since)), conflict)
+			c.name, formatDuration(time.Since(since)), conflict)
 	}
 	if v := c.roster.Applied(); v.Restoring.ID != "" {
 		h.add(Degraded, "a restore is in progress: %d keys and directories received", v.Restoring.Nodes)
 	} else if v.Job.Running() {
 		h.add(Degraded, "%s", h.jobCause(v.Job))
 	}
-	if u := c.env.Usage(); u.Quota != 0 && 100*u.Size/u.Quota >= QuotaWarnPercent {
+	if u := c.local.Usage(); u.Quota != 0 && 100*u.Size/u.Quota >= QuotaWarnPercent {
 		h.add(Degraded,
 			"the store is using %d%% of its quota (%d of %d bytes), and writes that exceed the quota are rejected; delete keys (see holdfast du), or raise the quota with holdfast quota set",
 			100*u.Size/u.Quota, u.Size, u.Quota)
 	}
 	if catchingUp && conflict == nil {
 		h.add(Degraded, "this member (%s) started %s ago and has not caught up yet",
-			c.env.Name, span(time.Since(c.env.Started)))
+			c.name, formatDuration(time.Since(c.started)))
 	}
 }
 
-// asLeader builds a report from the leader's replication progress.
-func (c *Checker) asLeader(fresh bool) Report {
+// reportAsLeader builds a report from the leader's replication progress.
+func (c *Checker) reportAsLeader(fresh bool) Report {
 	var unconfirmed []string
 	if fresh {
 		unconfirmed = c.confirmMembers()
@@ -154,11 +173,12 @@ func (c *Checker) asLeader(fresh bool) Report {
 	for _, cause := range unconfirmed {
 		h.add(Degraded, "%s", cause)
 	}
-	since := c.env.LeaderChanged()
+	since := c.local.LeaderChanged()
 	committed := h.Replicated
 	for i := range h.Members {
 		m := &h.Members[i]
-		if m.Leader = m.ID == c.roster.Self.ID; m.Leader {
+		m.Leader = m.ID == c.roster.Self.ID
+		if m.Leader {
 			m.Replication = &Replication{Term: c.roster.Raft().CurrentTerm()}
 			continue
 		}
@@ -171,8 +191,10 @@ func (c *Checker) asLeader(fresh bool) Report {
 				LastContact: time.Since(p.Heard),
 			}
 		}
-		if cause := m.check(time.Since(wait.Later(p.Heard, since)), time.Since(wait.Later(p.CaughtUp, since)),
-			c.roster.ElectionTimeout()); cause != "" && m.Voter {
+		unresponsive := time.Since(wait.Later(p.Heard, since))
+		lag := time.Since(wait.Later(p.CaughtUp, since))
+		cause := m.updateState(unresponsive, lag, c.roster.ElectionTimeout())
+		if cause != "" && m.Voter {
 			h.add(Degraded, "%s", cause)
 		}
 		if m.Voter && m.State != MemberFailed {
@@ -208,12 +230,12 @@ func (c *Checker) Members() []Member {
 	return list
 }
 
-// fromLeader requests a report from the leader.
-func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
+// reportFromLeader requests a report from the leader.
+func (c *Checker) reportFromLeader(leader uint64, fresh bool) Report {
 	h := Report{Members: c.Members()}
 	i := slices.IndexFunc(h.Members, func(m Member) bool { return m.ID == leader })
 	if i < 0 {
-		h.add(Degraded, "this member (%s) has not received the leader's address yet", c.env.Name)
+		h.add(Degraded, "this member (%s) has not received the leader's address yet", c.name)
 		return h
 	}
 	timeout := c.roster.ElectionTimeout()
@@ -222,9 +244,9 @@ func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
-	report, err := healthMethod.Call(ctx, c.env.Peers(), h.Members[i].Addr, request{
+	report, err := healthMethod.Call(ctx, c.roster.PeerClient(), h.Members[i].Addr, healthRequest{
 		Member:   c.roster.Self.ID,
-		Warnings: c.env.Warnings(),
+		Warnings: c.local.Warnings(),
 		Fresh:    fresh,
 	})
 	var failed *peer.Error
@@ -237,15 +259,15 @@ func (c *Checker) fromLeader(leader uint64, fresh bool) Report {
 		h.add(Healthy, "%s is the leader but did not report the health of the other members", h.Members[i].Label())
 	default:
 		h.Members[i].State = MemberFailed
-		h.add(Unhealthy, "the leader, %s, is not responding to this member (%s)", h.Members[i].Label(), c.env.Name)
+		h.add(Unhealthy, "the leader, %s, is not responding to this member (%s)", h.Members[i].Label(), c.name)
 		h.addSettingsError(&h.Members[i], err)
 	}
 	c.addWarnings(&h)
 	return h
 }
 
-// withoutLeader builds a report by probing the other members directly.
-func (c *Checker) withoutLeader() Report {
+// reportWithoutLeader builds a report by contacting the other members directly.
+func (c *Checker) reportWithoutLeader() Report {
 	h := Report{Members: c.Members()}
 	ctx, cancel := context.WithTimeout(c.ctx, c.roster.ElectionTimeout())
 	defer cancel()
@@ -258,7 +280,7 @@ func (c *Checker) withoutLeader() Report {
 		}
 	}
 	failures := make([]error, len(others))
-	for reply := range peer.Gather(ctx, addrs, c.env.Peers().Handshake) {
+	for reply := range peer.Gather(ctx, addrs, c.roster.PeerClient().Handshake) {
 		failures[reply.Index] = reply.Err
 		if reply.Err != nil {
 			others[reply.Index].State = MemberFailed
@@ -270,7 +292,7 @@ func (c *Checker) withoutLeader() Report {
 			unresponsive = append(unresponsive, m.Label())
 		}
 	}
-	cause := fmt.Sprintf("no leader for %s", span(time.Since(wait.Later(c.env.LeaderChanged(), c.env.Started))))
+	cause := fmt.Sprintf("no leader for %s", formatDuration(time.Since(wait.Later(c.local.LeaderChanged(), c.started))))
 	if voters := h.Voters(); len(unresponsive) > 0 {
 		cause += fmt.Sprintf(": a quorum requires %d of %d voters; no response from %s",
 			voters/2+1, voters, strings.Join(unresponsive, " and "))

@@ -145,25 +145,25 @@ type Cache struct {
 	last Report
 }
 
-// Get returns the cached report, calling find to refresh it if it has expired.
-func (c *Cache) Get(find func() Report) Report {
+// Get returns the cached report, calling build to refresh it if it has expired.
+func (c *Cache) Get(build func() Report) Report {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if time.Since(c.at) >= cacheTTL {
-		c.last = find()
+		c.last = build()
 		c.at = time.Now()
 	}
 	return c.last
 }
 
-// getFresh returns a report computed after the call began. Concurrent callers share a single call to find.
-func (c *Cache) getFresh(find func() Report) Report {
+// getFresh returns a report computed after the call began. Concurrent callers share a single call to build.
+func (c *Cache) getFresh(build func() Report) Report {
 	called := time.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.at.After(called) {
 		c.at = time.Now()
-		c.last = find()
+		c.last = build()
 	}
 	return c.last
 }
@@ -179,23 +179,23 @@ func (h *Report) jobCause(job *kernel.RestoreJob) string {
 	return "a table restore is in progress"
 }
 
-// check sets a member's state from the times since it last responded and was last caught up. It returns a description
+// updateState sets a member's state from the times since it last responded and was last caught up. It returns a description
 // of the problem, or "" if the member is healthy.
-func (m *Member) check(unresponsive, lag, electionTimeout time.Duration) string {
+func (m *Member) updateState(unresponsive, lag, electionTimeout time.Duration) string {
 	switch {
 	case unresponsive >= 2*electionTimeout:
 		m.State = MemberFailed
-		return fmt.Sprintf("%s has not responded for %s", m.Label(), span(unresponsive))
+		return fmt.Sprintf("%s has not responded for %s", m.Label(), formatDuration(unresponsive))
 	case lag >= lagThreshold:
 		m.State = MemberLagging
-		return fmt.Sprintf("%s is reachable but lagging by %s", m.Label(), span(lag))
+		return fmt.Sprintf("%s is reachable but lagging by %s", m.Label(), formatDuration(lag))
 	}
 	m.State = MemberAlive
 	return ""
 }
 
-// span formats a duration in whole seconds, minutes or hours.
-func span(d time.Duration) string {
+// formatDuration formats a duration in whole seconds, minutes or hours.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d < 2*time.Minute:
 		return fmt.Sprintf("%.0f s", d.Seconds())

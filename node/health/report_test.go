@@ -8,7 +8,7 @@ import (
 )
 
 // A responding member can still be lagging. Progress is unknown right after a leader change.
-func TestCheckMember(t *testing.T) {
+func TestMemberUpdateState(t *testing.T) {
 	const timeout = 500 * time.Millisecond
 	for _, tt := range []struct {
 		unresponsive, lag time.Duration
@@ -24,7 +24,7 @@ func TestCheckMember(t *testing.T) {
 		{unresponsive: 0, lag: 7 * time.Second, state: MemberLagging, cause: "member n3 (10.0.0.13) is reachable but lagging by 7 s"},
 	} {
 		m := Member{Name: "n3", Addr: "10.0.0.13:2380"}
-		require.Equal(t, tt.cause, m.check(tt.unresponsive, tt.lag, timeout))
+		require.Equal(t, tt.cause, m.updateState(tt.unresponsive, tt.lag, timeout))
 		require.Equal(t, tt.state, m.State)
 	}
 }

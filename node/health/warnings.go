@@ -53,7 +53,7 @@ func (c *Checker) recordWarnings(from uint64, warnings []string) {
 // addWarnings adds this member's warnings and those that the others have reported. A warning that
 // several members share is added once.
 func (c *Checker) addWarnings(h *Report) {
-	own := c.env.Warnings()
+	own := c.local.Warnings()
 	c.warnings.mu.Lock()
 	defer c.warnings.mu.Unlock()
 	labels := map[string][]string{} // member labels, keyed by warning
@@ -78,7 +78,7 @@ func (c *Checker) addWarnings(h *Report) {
 // them only to the leader would hide the problems that keep a member from having one. It returns when the member stops.
 func (c *Checker) SendWarnings() {
 	for had := false; wait.Sleep(c.ctx, warningInterval); {
-		warnings := c.env.Warnings()
+		warnings := c.local.Warnings()
 		if len(warnings) > 0 || had {
 			c.sendToOthers(warnings)
 		}
@@ -91,7 +91,7 @@ func (c *Checker) sendToOthers(warnings []string) {
 	defer cancel()
 	self := c.roster.Self.ID
 	others := members.Addrs(c.roster.Servers(), self)
-	for range healthMethod.CallAll(ctx, c.env.Peers(), others, request{Member: self, Warnings: warnings}) {
+	for range healthMethod.CallAll(ctx, c.roster.PeerClient(), others, healthRequest{Member: self, Warnings: warnings}) {
 		// Failures need no handling, because warnings are repeated and expire.
 	}
 }

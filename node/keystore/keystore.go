@@ -1,6 +1,7 @@
 package keystore
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"slices"
@@ -140,12 +141,8 @@ func (k *Keystore) Check() error {
 // CheckAtStart waits until this member has caught up and then logs any error from Check.
 func (k *Keystore) CheckAtStart(log *logs.Logger) {
 	r := k.replica.Load()
-	for !r.WaitReady(time.Minute) {
-		select {
-		case <-r.Done():
-			return
-		default:
-		}
+	if !r.WaitReady(context.Background()) {
+		return
 	}
 	if err := k.Check(); err != nil {
 		log.Warnf("secrets: %v; see docs/secrets.md", err)

@@ -47,8 +47,8 @@ func unsafeChange(
 			return missingQuorum("after adding a voter,", voters, len(voters)+1, responded)
 		}
 	case *kernel.UpdateMember:
-		if reason := whyNeeded(id, servers, responded); reason != "" && len(voters) != 1 &&
-			slices.ContainsFunc(voters, moves) {
+		reason := whyNeeded(id, servers, responded)
+		if reason != "" && len(voters) != 1 && slices.ContainsFunc(voters, moves) {
 			return "a member cannot vote while its address is changing, and " + reason
 		}
 	}

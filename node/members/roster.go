@@ -23,48 +23,51 @@ const pollInterval = 20 * time.Millisecond
 // ErrNoSuccessor means that no other voter can take over leadership.
 var ErrNoSuccessor = errors.New("no other voter is reachable")
 
-// Raft is a running raft instance.
-type Raft struct {
-	*raft.Raft
+// Raft is a running raft instance. Except where noted, its methods are those of [raft.Raft].
+type Raft interface {
+	State() raft.RaftState
+	CurrentTerm() uint64
+	CommitIndex() uint64
+	LastIndex() uint64
+	LeaderWithID() (raft.ServerAddress, raft.ServerID)
+	Stats() map[string]string
+	GetConfiguration() raft.ConfigurationFuture
+	VerifyLeader() raft.Future
+
+	AddVoter(id raft.ServerID, addr raft.ServerAddress, prevIndex uint64, timeout time.Duration) raft.IndexFuture
+	AddNonvoter(id raft.ServerID, addr raft.ServerAddress, prevIndex uint64, timeout time.Duration) raft.IndexFuture
+	DemoteVoter(id raft.ServerID, prevIndex uint64, timeout time.Duration) raft.IndexFuture
+	RemoveServer(id raft.ServerID, prevIndex uint64, timeout time.Duration) raft.IndexFuture
+	LeadershipTransferToServer(id raft.ServerID, addr raft.ServerAddress) raft.Future
+
 	// Await waits until a future completes or the instance stops.
-	Await func(raft.Future) error
-	// Disk is the disk that the instance writes to.
-	Disk Disk
+	Await(raft.Future) error
 }
 
-// Disk reports the condition of a member's disk.
-type Disk interface {
-	// Stalled reports whether the disk has stopped responding.
-	Stalled() bool
-}
-
-// LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft
-// may report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without
-// becoming a follower, and does not clear it for as long as it campaigns. A member with a stalled disk has no leader
-// either, because raft handles no messages and no timeouts while it waits for the disk.
-func (r Raft) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
-	if r.State() == raft.Candidate || r.Disk.Stalled() {
-		return "", ""
-	}
-	return r.Raft.LeaderWithID()
+// Source supplies a [Roster] with the member's current state.
+type Source interface {
+	// Raft returns the current instance, which is replaced when raft restarts.
+	Raft() Raft
+	// Table returns the applied member table, and whether the cluster has been set up.
+	Table() (table []kernel.Member, setUp bool)
+	// Applied returns the applied state.
+	Applied() *kernel.View
+	// Committed returns the applied configuration.
+	Committed() (*Configuration, error)
+	// LastCommandTerm returns the term of the last applied entry with commands.
+	LastCommandTerm() uint64
+	// ElectionTimeout returns the current election timeout, which grows while members are slow.
+	ElectionTimeout() time.Duration
+	// PeerClient returns the client for RPCs to other members.
+	PeerClient() peer.Client
 }
 
 // Roster is one member's view of the cluster: the member table, the raft configuration and, on the leader, follower
 // progress. All fields are required. Its methods are safe for concurrent use once raft has started.
 type Roster struct {
-	Self Server
-	// ElectionTimeout returns the current election timeout, which grows while members are slow.
-	ElectionTimeout func() time.Duration
-	// Raft returns the current instance, which is replaced when raft restarts.
-	Raft      func() Raft
+	Source
+	Self      Server
 	Transport *raftrpc.Transport
-	// Table returns the applied member table, and whether the cluster has been set up.
-	Table func() (table []kernel.Member, setUp bool)
-	// Applied returns the applied state, and Committed the applied configuration.
-	Applied   func() *kernel.View
-	Committed func() (*Configuration, error)
-	// LastCommandTerm returns the term of the last applied entry with commands.
-	LastCommandTerm func() uint64
 }
 
 // Servers returns the members of the latest configuration, including learners.
@@ -104,7 +107,8 @@ type Contact struct {
 
 // Contact returns this leader's last contact with the given member.
 func (r *Roster) Contact(id uint64) Contact {
-	if rf := r.Raft(); id == r.Self.ID {
+	if id == r.Self.ID {
+		rf := r.Raft()
 		return Contact{Term: rf.CurrentTerm(), Index: rf.LastIndex(), Responsive: true}
 	}
 	p := r.Progress(id)
@@ -136,8 +140,8 @@ func (r *Roster) Await(ctx context.Context, holds func() bool) bool {
 func (r *Roster) Successor(servers []raft.Server) (best raft.Server, ok bool) {
 	longest := uint64(0)
 	for _, s := range Voters(servers) {
-		if match := r.Transport.Progress(s.ID).Match; s.ID != ServerID(r.Self.ID) && r.responsive(s.ID) &&
-			match >= longest {
+		match := r.Transport.Progress(s.ID).Match
+		if s.ID != ServerID(r.Self.ID) && r.responsive(s.ID) && match >= longest {
 			best = s
 			longest = match
 			ok = true

@@ -6,13 +6,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
 )
 
 // A batch is sealed immediately if no entry is in flight. Otherwise a small batch waits, since every entry costs each
 // member a sync.
-func TestWhenABatchIsSealed(t *testing.T) {
+func TestNextBatch(t *testing.T) {
 	soon := time.Now().Add(time.Hour)
 	now := time.Now()
 	for _, c := range []struct {
@@ -25,17 +28,17 @@ func TestWhenABatchIsSealed(t *testing.T) {
 		sealed   int
 		waits    bool
 	}{
-		{name: "nothing waits", follow: soon},
-		{name: "none on its way", queued: 1, follow: soon, sealed: 1},
+		{name: "empty queue", follow: soon},
+		{name: "no entry in flight", queued: 1, follow: soon, sealed: 1},
 		{name: "few", queued: minOverlapCommands - 1, inflight: 1, follow: soon, waits: true},
 		{name: "few that have waited", queued: 1, inflight: 1, follow: now, sealed: 1},
 		{name: "many", queued: minOverlapCommands, inflight: 1, follow: soon, sealed: minOverlapCommands},
-		{name: "long ones", queued: 2, bytes: maxBatchBytes, inflight: 1, follow: soon, sealed: 2},
+		{name: "large commands", queued: 2, bytes: maxBatchBytes, inflight: 1, follow: soon, sealed: 2},
 		{name: "many, while the log syncs", queued: minOverlapCommands, inflight: 1, follow: soon, syncing: true},
 		{name: "few that have waited, while the log syncs", queued: 1, inflight: 1, follow: now, syncing: true},
-		{name: "as many entries as may be", queued: minOverlapCommands, inflight: maxInflight, follow: now},
+		{name: "too many entries in flight", queued: minOverlapCommands, inflight: maxInflight, follow: now},
 	} {
-		b := newBatcher(batcherEnv{counters: new(counters)})
+		b := newTestBatcher(nil)
 		b.leadership = &leadership{}
 		b.syncing = c.syncing
 		b.overlapAt = c.follow
@@ -51,12 +54,12 @@ func TestWhenABatchIsSealed(t *testing.T) {
 }
 
 // A small batch waits for the duration of the previous sync, up to maxOverlapDelay.
-func TestFewWaitAsLongAsASync(t *testing.T) {
+func TestSmallBatchDelayMatchesSyncTime(t *testing.T) {
 	for _, c := range []struct{ took, minimum, most time.Duration }{
 		{took: maxOverlapDelay / 2, minimum: maxOverlapDelay / 2, most: maxOverlapDelay},
 		{took: time.Hour, minimum: maxOverlapDelay, most: maxOverlapDelay},
 	} {
-		b := newBatcher(batcherEnv{counters: new(counters)})
+		b := newTestBatcher(nil)
 		b.syncing = true
 		b.inflight = []*inflightEntry{{sealedAt: time.Now().Add(-c.took)}}
 		before := time.Now()
@@ -69,7 +72,7 @@ func TestFewWaitAsLongAsASync(t *testing.T) {
 
 // A small batch is proposed after its delay even if the entry before it is not applied and nothing
 // else wakes the batcher.
-func TestFollowsAnEntryThatIsNotApplied(t *testing.T) {
+func TestSmallBatchIsProposedAfterDelay(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "0")
@@ -101,4 +104,54 @@ func TestFollowsAnEntryThatIsNotApplied(t *testing.T) {
 	apply()
 	require.NoError(t, <-responses)
 	require.NoError(t, <-responses)
+}
+
+// A standalone batcher submits entries to raft and returns their outcomes.
+func TestBatcherTranslatesRaftErrors(t *testing.T) {
+	for _, c := range []struct {
+		err  error
+		want error
+	}{
+		{raft.ErrNotLeader, ErrNoLeader},
+		{raft.ErrLeadershipLost, ErrUnknown},
+	} {
+		stop := make(chan struct{})
+		b := newTestBatcher(stop)
+		var wg sync.WaitGroup
+		wg.Go(b.run)
+		w := waiters.Get().(*waiter)
+		require.ErrorIs(t, b.submit(proposal{command: encoded(set("/k", "v")), done: w.done}), ErrNoLeader)
+		fake := &fakeRaft{entries: make(chan []byte, 1), err: c.err}
+		b.setLeadership(&leadership{raft: fake, sealedAt: time.Now()})
+		require.NoError(t, b.submit(proposal{command: encoded(set("/k", "v")), done: w.done}))
+		require.NotEmpty(t, <-fake.entries)
+		_, err := w.wait(t.Context(), testTimeout)
+		require.ErrorIs(t, err, c.want)
+		b.close()
+		close(stop)
+		wg.Wait()
+	}
+}
+
+// Each proposal completes exactly once, with either the result for the submitted buffer or raft's error.
+func TestInflightEntryCompletesOnce(t *testing.T) {
+	var got []error
+	done := func(_ ProposeResult, err error) { got = append(got, err) }
+	entry := []byte("entry")
+	b := newTestBatcher(nil)
+	b.inflight = []*inflightEntry{{data: entry, proposals: []proposal{{done: done}}}}
+	applied := &appliedEntry{results: make([]kernel.Result, 1), index: 9, term: 2}
+
+	b.entryApplied([]byte("entry"), applied) // same length, but a different buffer
+	assert.Empty(t, got)
+	b.entryApplied(entry, applied)
+	assert.Equal(t, []error{nil}, got)
+	b.entryApplied(entry, applied)
+	assert.Len(t, got, 1)
+	assert.Empty(t, b.inflight)
+	assert.Nil(t, b.removeInflight(func(*inflightEntry) bool { return true }), "the entry was already removed")
+}
+
+func newTestBatcher(stop <-chan struct{}) *batcher {
+	return newBatcher(&Config{}, newState(stop), newCounters(), nil)
 }

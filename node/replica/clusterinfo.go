@@ -32,31 +32,6 @@ type ClusterInfo struct {
 	Members   []kernel.Member
 }
 
-func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (ClusterInfo, error) {
-	t := ClusterInfo{ClusterID: r.cfg.ClusterID, Lineage: r.Identity().Lineage, Freshness: Behind}
-	rf := r.currentRaft()
-	last, err := r.log.LastIndex()
-	_, leader := rf.LeaderWithID()
-	switch {
-	case leader != "" && r.caughtUp() && r.state.lastCommandTerm.Load() == rf.CurrentTerm() && r.appliedAll():
-		t.Freshness = UpToDate
-	case err == nil && last <= 1 && r.newestSnapshotIndex() == 0:
-		t.Freshness = Empty
-	}
-	t.Members = r.state.view().Members
-	return t, nil
-}
-
-// appliedAll waits until this member has applied everything committed before the call, and reports whether it did so
-// within an election timeout. Without this wait, a lagging follower could give a removed member's ID to a new member at
-// the same address.
-func (r *Replica) appliedAll() bool {
-	ctx, cancel := context.WithTimeout(r.ctx, r.timing.electionTimeout())
-	defer cancel()
-	index, err := r.readIndex(ctx)
-	return err == nil && r.state.waitApplied(ctx, index) == nil
-}
-
 var clusterInfoMethod = peer.Method[struct{}, ClusterInfo]{
 	Service: members.Service,
 	Name:    "cluster-info",
@@ -74,19 +49,4 @@ func QueryClusterInfo(ctx context.Context, nw transport.Network, addr string) (C
 		return ClusterInfo{}, fmt.Errorf("query %s: %w", addr, err)
 	}
 	return info, nil
-}
-
-// SupportedFeatureLevel returns the highest feature level that the builds of all members support, or 0 if a member does
-// not respond within an election timeout.
-func (r *Replica) SupportedFeatureLevel(ctx context.Context) int {
-	ctx, cancel := context.WithTimeout(ctx, r.timing.electionTimeout())
-	defer cancel()
-	level := kernel.BuildFeatureLevel
-	for reply := range peer.Gather(ctx, members.Addrs(r.Servers(), r.cfg.ID), r.cfg.peers().Handshake) {
-		if reply.Err != nil {
-			return 0
-		}
-		level = min(level, int(reply.Value.FeatureLevel))
-	}
-	return level
 }

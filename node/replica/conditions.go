@@ -144,7 +144,7 @@ func (s *state) evaluate(c *conditions) {
 // confirmOrReject rejects commands immediately if this member is the only voter. Otherwise it queues them in
 // unconfirmed to wait for a read index.
 func (b *batcher) confirmOrReject(list []proposal) {
-	if index, ok := b.soleVoterIndex(); ok && b.state.appliedIndex.Load() >= uint64(index) {
+	if index, ok := b.readIndexer.soleVoterIndex(); ok && b.state.appliedIndex.Load() >= uint64(index) {
 		b.reject(list, index)
 		return
 	}
@@ -241,7 +241,7 @@ func (b *batcher) confirmRejections() {
 	for {
 		select {
 		case <-b.conditions.wakeUnconfirmed:
-		case <-b.stop:
+		case <-b.state.stop:
 			return
 		}
 		b.mu.Lock()
@@ -263,9 +263,9 @@ func (b *batcher) confirmRejections() {
 // appliedReadIndex obtains a read index and waits until it is applied. It returns ErrNoLeader if leadership cannot be
 // confirmed.
 func (b *batcher) appliedReadIndex() (kernel.LogIndex, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), b.requestTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), b.cfg.RequestTimeout())
 	defer cancel()
-	index, err := b.readIndex(ctx)
+	index, err := b.readIndexer.readIndex(ctx)
 	if err == nil {
 		err = b.state.waitApplied(ctx, index)
 	}
@@ -273,16 +273,4 @@ func (b *batcher) appliedReadIndex() (kernel.LogIndex, error) {
 		return 0, fmt.Errorf("%w (%w)", ErrNoLeader, err) // the command had no effect
 	}
 	return index, err
-}
-
-// countRejection counts a forwarded command that the leader rejected without logging it. Clients expect the failure to
-// appear in the statistics of the member that they contacted.
-func (s *state) countRejection(command []byte, rejected *kernel.Error) {
-	c, ok := kernel.DecodeConditional(command)
-	if !ok {
-		return
-	}
-	s.mu.Lock()
-	s.kernel.CountFailed(c, rejected)
-	s.mu.Unlock()
 }

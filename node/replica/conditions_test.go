@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
-
-	"github.com/hashicorp/raft"
-	"github.com/stretchr/testify/require"
 )
 
 func swap(path, value string, index tree.Index) kernel.Command {
@@ -30,8 +30,8 @@ func conditional(path string) proposal {
 	return proposal{command: command, decoded: c}
 }
 
-// settledQueue checks that no command is counted as waiting.
-func (c *trio) settledQueue(r *Replica) {
+// requireEmptyQueue checks that no command is counted as waiting.
+func (c *testCluster) requireEmptyQueue(r *Replica) {
 	r.batcher.mu.Lock()
 	defer r.batcher.mu.Unlock()
 	require.Zero(c.t, r.batcher.bytes)
@@ -64,10 +64,10 @@ func TestRejectedCommandsAreNotLogged(t *testing.T) {
 			require.True(t, result.Unlogged)
 			// The response must identify a real entry, because followers treat it as committed.
 			var named raft.Log
-			require.NoError(t, lead.log.GetLog(uint64(result.LogIndex), &named))
+			require.NoError(t, lead.stores.log.GetLog(uint64(result.LogIndex), &named))
 			require.Equal(t, named.Term, result.Term)
-			require.NotZero(t, r.swapsFailed(), "counted where it was asked")
-			c.settledQueue(lead)
+			require.NotZero(t, r.swapsFailed(), "counted on the member that received the request")
+			c.requireEmptyQueue(lead)
 		}
 		require.Equal(t, end, lead.currentRaft().LastIndex(), "%d members", members)
 		require.EqualValues(t, members, lead.counters.rejectedUnlogged.Load())
@@ -76,13 +76,13 @@ func TestRejectedCommandsAreNotLogged(t *testing.T) {
 		require.NoError(t, err)
 		require.Nil(t, result.Err)
 		require.Greater(t, lead.currentRaft().LastIndex(), end)
-		c.settledQueue(lead)
+		c.requireEmptyQueue(lead)
 	}
 }
 
 // If many clients swap one key from the same version, through all members, exactly one succeeds. After an election the
 // winner's outcome may be unknown.
-func TestOneSwapWins(t *testing.T) {
+func TestConcurrentCompareAndSwapHasOneWinner(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		for range 10 {
@@ -102,13 +102,13 @@ func TestOneSwapWins(t *testing.T) {
 			wg.Wait()
 			require.LessOrEqual(t, accepted.Load(), int32(1))
 			require.Positive(t, accepted.Load()+unknown.Load())
-			c.settledQueue(c.live[c.leader()])
+			c.requireEmptyQueue(c.live[c.leader()])
 		}
 	})
 }
 
 // A deposed leader does not reject a command based on its stale state. The command waits until a leader is confirmed.
-func TestDeposedLeaderRefusesNoCondition(t *testing.T) {
+func TestDeposedLeaderDoesNotRejectOnStaleState(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		old := c.leader()
@@ -119,19 +119,19 @@ func TestDeposedLeaderRefusesNoCondition(t *testing.T) {
 			}
 		}
 		// The majority will advance the key to this version without the old leader.
-		answered := make(chan ProposeResult, 1)
+		done := make(chan ProposeResult, 1)
 		go func() {
 			result, err := c.live[old].Propose(context.Background(), swap("/k", "3", first+1))
 			if err == nil {
-				answered <- result
+				done <- result
 			}
-			close(answered)
+			close(done)
 		}()
 		other := c.live[(old+1)%3]
 		second := c.put(other, "/k", "2").Event.Index
 		require.Equal(t, first+1, second)
 		c.memory.HealAll()
-		if result, ok := <-answered; ok {
+		if result, ok := <-done; ok {
 			require.Nil(t, result.Err, "refused by a leader that was deposed: %v", result.Err)
 			require.Equal(t, second, result.Event.Prev.Modified)
 		}
@@ -139,7 +139,7 @@ func TestDeposedLeaderRefusesNoCondition(t *testing.T) {
 }
 
 // A conditional command waits only for in-flight conditional commands on the same key.
-func TestConditionsWaitForTheirKey(t *testing.T) {
+func TestConditionalCommandsBlockPerKey(t *testing.T) {
 	c := newConditions()
 	inflight := []proposal{conditional("/a"), conditional("/a"), {}, conditional("/b")}
 	c.addInflight(inflight)
@@ -156,7 +156,7 @@ func TestConditionsWaitForTheirKey(t *testing.T) {
 	require.Empty(t, paths())
 	require.Equal(t, 2, c.count())
 	c.removeInflight(inflight[:1])
-	require.Empty(t, paths(), "one more is on its way")
+	require.Empty(t, paths(), "another command is still in flight")
 	c.removeInflight(inflight[1:])
 	require.Equal(t, []string{"/a", "/b"}, paths())
 	require.Zero(t, c.count())
@@ -164,7 +164,7 @@ func TestConditionsWaitForTheirKey(t *testing.T) {
 }
 
 // Waiting conditional commands fail when leadership is lost, and when the member stops.
-func TestConditionsEndWithTheLeadership(t *testing.T) {
+func TestConditionalCommandsFailOnLeadershipLoss(t *testing.T) {
 	for name, end := range map[string]struct {
 		by   func(b *batcher)
 		want error
@@ -173,7 +173,7 @@ func TestConditionsEndWithTheLeadership(t *testing.T) {
 		"member":     {func(b *batcher) { b.close() }, ErrStopped},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := newBatcher(batcherEnv{counters: newCounters(), stop: make(chan struct{})})
+			b := newTestBatcher(nil)
 			b.setLeadership(&leadership{})
 			got := make(chan error, 3)
 			b.conditions.addInflight([]proposal{conditional("/held")})
@@ -194,8 +194,8 @@ func TestConditionsEndWithTheLeadership(t *testing.T) {
 				select {
 				case err := <-got:
 					require.ErrorIs(t, err, end.want)
-				case <-time.After(limit):
-					require.Fail(t, "nobody was told")
+				case <-time.After(testTimeout):
+					require.Fail(t, "the command did not fail")
 				}
 			}
 			require.Zero(t, b.bytes)
@@ -206,7 +206,7 @@ func TestConditionsEndWithTheLeadership(t *testing.T) {
 
 // A command is not rejected if the state is older than its read index, as after a snapshot restore, because clients may
 // have seen a newer state.
-func TestNoRefusalBehindItsReadIndex(t *testing.T) {
+func TestRejectionRequiresAppliedReadIndex(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "1")
@@ -233,7 +233,7 @@ func TestNoRefusalBehindItsReadIndex(t *testing.T) {
 		r.batcher.reject([]proposal{p}, index)
 		require.ErrorIs(t, got, ErrNoLeader)
 	}
-	c.settledQueue(r)
+	c.requireEmptyQueue(r)
 }
 
 // ConditionFails does not allocate: it copies neither of the compared values.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/timing"
 	"holdfast/node/logs"
 	"holdfast/node/members"
 	"holdfast/transport"
@@ -15,7 +16,7 @@ import (
 // Default values for [Config].
 const (
 	// DefaultElectionTimeout is how long a follower waits without leader contact before it campaigns.
-	DefaultElectionTimeout = 500 * time.Millisecond
+	DefaultElectionTimeout = timing.DefaultElectionTimeout
 	// DefaultHeartbeatInterval is the maximum interval between messages from an idle leader to a follower.
 	DefaultHeartbeatInterval = 100 * time.Millisecond
 	// DefaultTick is how often a leader expires keys.
@@ -69,7 +70,7 @@ type Config struct {
 	// lineage is committed, before any later entry is applied. An error stops the member. Default: no-op.
 	SaveLineage func(kernel.Lineage) error
 	// HadLog lists the members that have had a log in this lineage, as last passed to SaveHadLog. If they return
-	// without a log, they are excluded from elections and replication (see checkPeerLog). SaveHadLog is called when the
+	// without a log, they are excluded from elections and replication (see package guard). SaveHadLog is called when the
 	// list changes, before any later entry is applied. Default: no-op.
 	HadLog     []uint64
 	SaveHadLog func([]uint64) error
@@ -86,15 +87,20 @@ type Config struct {
 }
 
 func (c Config) complete() (Config, error) {
-	for _, missing := range []struct {
-		field string
-		is    bool
+	required := []struct {
+		field   string
+		missing bool
 	}{
-		{field: "ID", is: c.ID == 0}, {field: "Dir", is: c.Dir == ""}, {field: "Network", is: c.Network == nil},
-		{field: "Mux", is: c.Mux == nil}, {field: "Addr", is: c.Addr == ""}, {field: "Fatal", is: c.Fatal == nil},
-	} {
-		if missing.is {
-			return c, fmt.Errorf("replica: config: %s is required", missing.field)
+		{field: "ID", missing: c.ID == 0},
+		{field: "Dir", missing: c.Dir == ""},
+		{field: "Network", missing: c.Network == nil},
+		{field: "Mux", missing: c.Mux == nil},
+		{field: "Addr", missing: c.Addr == ""},
+		{field: "Fatal", missing: c.Fatal == nil},
+	}
+	for _, r := range required {
+		if r.missing {
+			return c, fmt.Errorf("replica: config: %s is required", r.field)
 		}
 	}
 	c.ElectionTimeout = cmp.Or(max(c.ElectionTimeout, 0), DefaultElectionTimeout)
@@ -117,32 +123,12 @@ const baseRequestTimeout = 5 * time.Second
 // RequestTimeout returns how long a request may take: as in etcd, five seconds plus two election timeouts. It is a
 // minimum; see [Replica.RequestTimeout].
 func (c *Config) RequestTimeout() time.Duration {
-	return baseRequestTimeout + 2*cmp.Or(c.ElectionTimeout, DefaultElectionTimeout)
+	return requestTimeout(cmp.Or(c.ElectionTimeout, DefaultElectionTimeout))
 }
 
-// Batcher limits.
-const (
-	maxQueuedCommands = 65536
-	maxQueuedBytes    = 64 << 20
-	maxInflight       = 2
-	// maxBatchBytes keeps an entry well below the maximum message size.
-	maxBatchBytes = 1 << 20
-
-	// A batch of at least minOverlapCommands is sealed even while another entry is in flight. The value was tuned with
-	// three members and 8, 16, 64 and 256 writers (docs/performance.md). Smaller batches wait for at most
-	// maxOverlapDelay.
-	minOverlapCommands = 64
-	maxOverlapDelay    = 5 * time.Millisecond
-)
-
-// keptSnapshots is the number of snapshots retained: the newest, and a fallback in case it is corrupt.
-const keptSnapshots = 2
-
-// keptHashes is the number of recent history hashes retained.
-const keptHashes = 4096
-
-// Compile-time check that a full batch plus one command fits in an entry.
-const _ = uint(kernel.MaxBatchEntryBytes - maxBatchBytes - kernel.MaxCommandBytes)
+func requestTimeout(electionTimeout time.Duration) time.Duration {
+	return baseRequestTimeout + 2*electionTimeout
+}
 
 // peers returns the client for RPCs to other members.
 func (c *Config) peers() peer.Client {

@@ -11,10 +11,11 @@
 //
 // # Writes
 //
-// Propose passes a command through the changeQueue, which holds back membership changes until package members has
-// checked them, to the batcher. On the leader, the batcher combines waiting commands into one raft entry. On a
-// follower, the forwarder sends the command to the leader's peerServer. raft hands each committed entry to the fsm on
-// every member, which completes the proposals and publishes the events to package watch.
+// On the leader, Propose passes a command to the batcher, which combines waiting commands into one raft entry. On a
+// follower, package forward first sends the command to the leader. raft hands each committed entry to the fsm on every
+// member, which completes the proposals and publishes the events to package watch.
+//
+// A membership change waits in the leader's membershipQueue until package members has checked it.
 //
 // # Reads
 //
@@ -24,9 +25,9 @@
 // # Inconsistent data
 //
 //   - Conflict: a leader requests the deletion of committed entries, so it has lost entries or belongs to another
-//     cluster. This member stops serving until its log accepts a leader's entries again (serving.go).
+//     cluster. This member stops serving until its log accepts a leader's entries again (servinggate.go).
 //   - Diverged: members have different history hashes at one log index. A member whose hash differs from the
 //     majority's stops (package health).
 //   - Broken: a committed entry cannot be applied. This member stops, and applies nothing after it (fsm.go).
-//   - Foreign: a peer belongs to another cluster, and is rejected (peerguard.go).
+//   - Foreign: a peer belongs to another cluster, and is rejected (package guard).
 package replica

@@ -1,28 +1,24 @@
 package replica
 
-import "errors"
+import (
+	"fmt"
 
-// Request errors. Each guarantees that the request had no effect, so it is safe to retry.
-var (
-	// ErrNoLeader means that no leader is known, or that the contacted member is no longer the leader.
-	ErrNoLeader = errors.New("no leader: the request was not processed")
-	// ErrBusy means that a queue is full.
-	ErrBusy = errors.New("too many requests in progress: the request was not processed")
-	// ErrStopped means that this member is shutting down.
-	ErrStopped = errors.New("member is stopping: the request was not processed")
-	// ErrNotReady means that this member is not serving clients yet, because its state may be older than state that it
-	// served earlier.
-	ErrNotReady = errors.New("member has not caught up with the leader since startup")
-	// ErrUnreadable means that the leader cannot decode the command, possibly because it runs an older version.
-	ErrUnreadable = errors.New(
-		"the leader cannot decode the command: the request was not processed; upgrade all members to the same version")
-	// ErrForbidden means that the caller lacks permission for a watch or a privileged command.
-	ErrForbidden = errors.New("insufficient credentials")
-	// ErrTimeout means that a read could not be confirmed in time.
-	ErrTimeout = errors.New("request timed out")
+	"holdfast/node/internal/request"
 )
 
-// ErrUnknown means that a write may have been applied, or may be applied later: the leader was deposed with the entry
-// in flight, the log failed, the connection to the leader broke, or the request timed out. The write must never be
-// retried on behalf of the caller.
-var ErrUnknown = errors.New("request timed out, outcome unknown")
+// Errors that the methods of [Replica] return. Only ErrUnknown means that a request may have had an effect. See
+// package request for details.
+var (
+	ErrNoLeader   = request.ErrNoLeader
+	ErrBusy       = request.ErrBusy
+	ErrStopped    = request.ErrStopped
+	ErrNotReady   = request.ErrNotReady
+	ErrUnreadable = request.ErrUnreadable
+	ErrForbidden  = request.ErrForbidden
+	ErrTimeout    = request.ErrTimeout
+	ErrUnknown    = request.ErrUnknown
+	ErrRemoved    = request.ErrRemoved
+)
+
+// errStoppedByRemoval is returned for requests to a member that has detected its own removal.
+var errStoppedByRemoval = fmt.Errorf("%w (%w)", ErrStopped, ErrRemoved)

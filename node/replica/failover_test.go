@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/wal"
-
-	"github.com/stretchr/testify/require"
 )
 
 // A new leader expires keys that were set under the previous leader.
@@ -23,7 +23,7 @@ func TestKeysExpireAfterFailover(t *testing.T) {
 		c.propose(c.live[lead], command)
 		next := c.live[(lead+1)%3]
 		// By then the followers have seen ticks, which must not leave an expire command marked as pending.
-		c.eventually("followers know of it", func() bool { return next.hasTTLs.Load() })
+		c.eventually("the follower has applied the key", func() bool { return next.state.hasTTLs.Load() })
 		other := c.live[(lead+2)%3]
 		next.batcher.expire()
 		other.batcher.expire()
@@ -40,7 +40,7 @@ func TestKeysExpireAfterFailover(t *testing.T) {
 
 // A new leader opens its session with a stale restore count, so the state machine rejects the session. The leader must
 // open another, or no key would expire until the next election.
-func TestRefusedSessionIsOpenedAgain(t *testing.T) {
+func TestRejectedClockSessionIsReopened(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[c.leader()]
 	opened := r.batcher.session()
@@ -52,16 +52,16 @@ func TestRefusedSessionIsOpenedAgain(t *testing.T) {
 	rejected.session.ArchiveRestores++ // entries from a different session do not advance cluster time either
 	b.setLeadership(&rejected)
 	r.sessions.reopen()
-	c.eventually("the session is that of the state again", func() bool { return b.session() == opened })
+	c.eventually("the session matches the state again", func() bool { return b.session() == opened })
 	before := r.state.view().Clock.Now
-	c.eventually("cluster time goes on", func() bool {
+	c.eventually("cluster time advances", func() bool {
 		c.put(r, "/k", "v")
 		return r.state.view().Clock.Now > before
 	})
 }
 
 // firstServed returns the index of the first state that a member serves after its start.
-func (c *trio) firstServed(member int) (first tree.Index) {
+func (c *testCluster) firstServed(member int) (first tree.Index) {
 	c.t.Helper()
 	c.eventually("serves", func() bool {
 		v, err := c.live[member].Local()
@@ -75,7 +75,7 @@ func (c *trio) firstServed(member int) (first tree.Index) {
 
 // Local reads on a follower stay monotonic across a restart, even though the first replayed entries belong to the
 // current term.
-func TestLocalReadsDoNotGoBackOverARestart(t *testing.T) {
+func TestLocalReadsAreMonotonicAcrossRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		lead := c.leader()
@@ -118,17 +118,17 @@ func TestFirstLocalReadAfterRestartIsCurrent(t *testing.T) {
 
 // Close returns although raft never completes the future of an entry that is committed and not yet
 // applied when raft stops.
-func TestCloseWithEntriesBetweenCommitAndApply(t *testing.T) {
+func TestCloseWithUnappliedEntries(t *testing.T) {
 	for range 6 {
 		c := newCluster(t, 1, nil)
 		r := c.live[0]
 		r.state.mu.Lock() // block the apply goroutine
-		asked := make(chan error, 2)
+		requested := make(chan error, 2)
 		for range 2 {
 			before := r.currentRaft().CommitIndex()
 			go func() {
 				_, err := r.Propose(Internal(context.Background()), set("/k", "v"))
-				asked <- err
+				requested <- err
 			}()
 			c.eventually("committed", func() bool { return r.currentRaft().CommitIndex() > before })
 		}
@@ -141,11 +141,11 @@ func TestCloseWithEntriesBetweenCommitAndApply(t *testing.T) {
 		r.state.mu.Unlock()
 		select {
 		case <-done:
-		case <-time.After(limit):
+		case <-time.After(testTimeout):
 			t.Fatal("Close hangs")
 		}
 		for range 2 {
-			if err := <-asked; err != nil {
+			if err := <-requested; err != nil {
 				require.ErrorIs(t, err, ErrUnknown, "what was committed may be applied")
 			}
 		}
@@ -153,7 +153,7 @@ func TestCloseWithEntriesBetweenCommitAndApply(t *testing.T) {
 }
 
 // A leader whose opening entry failed opens another clock session.
-func TestLeaderWithoutASessionOpensOne(t *testing.T) {
+func TestLeaderRetriesFailedClockSession(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		l := c.live[c.leader()]
@@ -168,15 +168,15 @@ func TestLeaderWithoutASessionOpensOne(t *testing.T) {
 
 // If the first start was interrupted between raft's term and its first entry, the next start
 // completes it.
-func TestBootstrapCutOff(t *testing.T) {
-	r, err := openStores(&Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t: t}})},
+func TestInterruptedBootstrapIsDetected(t *testing.T) {
+	st, err := openStores(&Config{Dir: t.TempDir(), Log: logs.New(logs.Options{Output: testWriter{t: t}})},
 		newState(nil), wal.Options{Fatal: func(err error) { t.Error(err) }})
 	require.NoError(t, err)
-	require.NoError(t, r.stable.SetUint64([]byte("CurrentTerm"), 1))
-	require.True(t, r.bootstrapInterrupted())
-	require.NoError(t, r.stable.SetUint64([]byte("CurrentTerm"), 2))
-	require.False(t, r.bootstrapInterrupted(), "a member that has seen an election is not new")
-	require.NoError(t, r.log.Close())
+	require.NoError(t, st.stable.SetUint64([]byte("CurrentTerm"), 1))
+	require.True(t, st.bootstrapInterrupted())
+	require.NoError(t, st.stable.SetUint64([]byte("CurrentTerm"), 2))
+	require.False(t, st.bootstrapInterrupted(), "a member that has seen an election is not new")
+	require.NoError(t, st.log.Close())
 }
 
 type testWriter struct{ t *testing.T }
@@ -184,4 +184,72 @@ type testWriter struct{ t *testing.T }
 func (w testWriter) Write(b []byte) (int, error) {
 	w.t.Log(string(b))
 	return len(b), nil
+}
+
+// A restarted member serves clients and acknowledges writes immediately, regardless of how long it was down.
+func TestRestartedMemberRejoinsImmediately(t *testing.T) {
+	for _, row := range []struct {
+		name      string
+		away      time.Duration
+		configure func(*Config)
+	}{
+		{"short outage", time.Second, nil},
+		{"long outage", 75 * time.Second, nil},
+		{"needs a snapshot", 75 * time.Second, func(c *Config) {
+			c.SnapshotEntries = 20
+			c.TrailingBytes = 1
+		}},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			bubble.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, row.configure)
+				lead := c.leader()
+				away := (lead + 1) % 3
+				other := (lead + 2) % 3
+				c.stop(away)
+				time.Sleep(row.away / 2)
+				for range 50 {
+					c.put(c.live[lead], "/k", "v")
+				}
+				time.Sleep(row.away / 2)
+				term := c.live[lead].currentRaft().CurrentTerm()
+
+				c.start(away)
+				began := time.Now()
+				c.eventually("serves", func() bool {
+					v, err := c.live[away].Local()
+					return err == nil && value(v, "/k") == "v"
+				})
+				require.Less(t, time.Since(began), 50*time.Millisecond)
+				c.stop(other)
+				c.put(c.live[lead], "/needed", "v")
+				require.Less(t, time.Since(began), 50*time.Millisecond)
+				require.Equal(t, term, c.live[lead].currentRaft().CurrentTerm(), "there was no election")
+			})
+		})
+	}
+}
+
+// WaitReady needs no other request to notice that the member has caught up, and gives up with its context.
+func TestWaitReady(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		for i := range c.live {
+			c.stop(i)
+		}
+		c.start(0)
+		r := c.live[0]
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		require.False(t, r.WaitReady(ctx), "there is no quorum")
+
+		c.start(1)
+		ctx, cancel = context.WithTimeout(t.Context(), testTimeout)
+		defer cancel()
+		require.True(t, r.WaitReady(ctx))
+		require.NoError(t, ctx.Err())
+
+		r.StopServing()
+		require.False(t, r.WaitReady(t.Context()))
+	})
 }

@@ -7,30 +7,30 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/health"
+	"holdfast/node/internal/guard"
 	"holdfast/node/members"
 	"holdfast/node/watch"
-
-	"github.com/hashicorp/raft"
 )
 
 // fsm adapts the kernel to raft's state machine interface. It also receives configuration entries, so that the applied
 // index reaches the commit index on an idle cluster.
 type fsm struct {
 	cfg      *Config
+	owner    fatalHandler
 	state    *state
+	gate     *servingGate
 	hub      *watch.Hub
 	batcher  *batcher
 	counters *counters
-	fatal    func(error)
-	// adopt persists the lineage and member list after each command entry and snapshot, before anything later is
-	// applied. An error stops the member.
-	adopt func(*kernel.State) error
-	// onJob is called when the restore job may have changed, and onRestore after an archive has replaced the store.
-	onJob     func(*kernel.RestoreJob)
-	onRestore func()
+	journal  *members.Journal
+	peers    *guard.Peers
+	restores *restoreSupervisor
+	sessions *sessionManager
 	// restoringOwnSnapshot is set while raft starts from a local snapshot. All other restored snapshots come from a
 	// leader.
 	restoringOwnSnapshot *atomic.Bool
@@ -63,8 +63,8 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	began := time.Since(s.start)
 	var events []*tree.Event
 	var broken error
-	term := uint64(0)
-	swapped := (*kernel.Swapped)(nil)
+	var term uint64
+	var swapped *kernel.Swapped
 	s.mu.Lock()
 	job := s.kernel.Job()
 	access := s.kernel.Access()
@@ -93,7 +93,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 			s.broken = broken
 			break
 		}
-		if err := f.adopt(s.kernel); err != nil {
+		if err := f.adoptCluster(s.kernel); err != nil {
 			broken = err
 			s.broken = err
 			break
@@ -130,19 +130,20 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		}
 	}
 	ended := s.publishApplied(term)
-	f.counters.applyTime.observeDuration(ended - began)
+	f.counters.applyTime.ObserveDuration(ended - began)
 	deadlines := hasDeadlines(s.kernel)
 	changed := s.kernel.Access()
 	if now := s.kernel.Job(); now != job {
-		f.onJob(now)
+		f.restores.onJobChanged(now)
 	}
 	s.mu.Unlock()
 	s.hasTTLs.Store(deadlines)
+	f.gate.noteProgress()
 	if swapped != nil {
 		var before []*tree.Event
-		before, events = aroundSwap(events, swapped)
+		before, events = splitAtRestore(events, swapped)
 		f.hub.PublishReset(before)
-		f.onRestore()
+		f.sessions.reopen()
 	}
 	f.hub.Publish(events)
 	if changed != access {
@@ -154,15 +155,22 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		}
 	}
 	if broken != nil {
-		f.fatal(broken)
+		f.owner.fatal(broken)
 		<-s.stop
 	}
 	return len(logs)
 }
 
-// aroundSwap splits events into those before and after an archive restore replaced the store. Events of later commands
+// adoptCluster persists the lineage and the member list after each command entry and snapshot, before anything later is
+// applied. An error stops the member.
+func (f *fsm) adoptCluster(k *kernel.State) error {
+	f.journal.ObserveTable(k.Members(), f.gate.serving.Load())
+	return f.peers.AdoptCluster(k)
+}
+
+// splitAtRestore splits events into those before and after an archive restore replaced the store. Events of later commands
 // in the same entry must not reach watches that started before the restore.
-func aroundSwap(events []*tree.Event, swapped *kernel.Swapped) (before, after []*tree.Event) {
+func splitAtRestore(events []*tree.Event, swapped *kernel.Swapped) (before, after []*tree.Event) {
 	i := slices.IndexFunc(events, func(e *tree.Event) bool { return e.Index > swapped.Index })
 	if i < 0 {
 		i = len(events)
@@ -205,8 +213,8 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	if err := f.adopt(k); err != nil {
-		f.fatal(err)
+	if err := f.adoptCluster(k); err != nil {
+		f.owner.fatal(err)
 		return fmt.Errorf("restore: %w", err)
 	}
 	s := f.state
@@ -222,9 +230,10 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 		seen.Restored = true
 		o.Applied(seen)
 	}
-	f.onJob(k.Job())
+	f.restores.onJobChanged(k.Job())
 	s.mu.Unlock()
 	s.hasTTLs.Store(deadlines)
+	f.gate.noteProgress()
 	f.hub.EndAll(false)
 	if !f.restoringOwnSnapshot.Swap(false) {
 		f.counters.snapshotsInstalled.Add(1)

@@ -9,31 +9,26 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 	"holdfast/node/members"
 	"holdfast/transport"
 )
 
-// initialProbeDelay is the first delay between probes of the leader's port, and doubles after each probe. Retries are
-// needed because an exiting process may close its connections before its listener.
-const initialProbeDelay = 5 * time.Millisecond
+// initialDialDelay is the first delay between attempts to connect to the leader, and doubles after each attempt.
+// Retries are needed because an exiting process may close its connections before its listener.
+const initialDialDelay = 5 * time.Millisecond
 
 // exitDetector starts an election early when the leader's process has exited.
 type exitDetector struct {
 	ctx      context.Context // done when the replica stops
 	cfg      *Config
 	raft     *raftHandle
-	timing   *timing
+	timing   *timing.Monitor
 	roster   *members.Roster
 	stores   *stores
 	wg       *sync.WaitGroup
 	checking atomic.Bool
-}
-
-// candidateDelay is how long each voter waits after the previous voter's turn to campaign. It is long enough for an
-// election to complete.
-func (d *exitDetector) candidateDelay() time.Duration {
-	return max(d.cfg.ElectionTimeout/4, followerLatencies*d.timing.latency())
 }
 
 // onPeerDisconnect is called when either side closes a connection on which peer sent AppendEntries
@@ -73,7 +68,7 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerI
 	if !votes || id != leader || !d.hasExited(string(addr)) {
 		return
 	}
-	if !wait.Sleep(d.ctx, time.Duration(place)*d.candidateDelay()) || !noNewLeader() {
+	if !wait.Sleep(d.ctx, time.Duration(place)*d.timing.CandidateDelay()) || !noNewLeader() {
 		return
 	}
 	d.cfg.Log.Infof("election: leader %s at %s has exited; starting an election", leader, addr)
@@ -96,12 +91,12 @@ func (d *exitDetector) successorRank(rf *raftInstance, leader raft.ServerID) (pl
 	return place, place >= 0
 }
 
-// hasExited reports whether the leader's address refuses connections. It retries for up to candidateDelay. A timeout is
+// hasExited reports whether the leader's address refuses connections. It retries for up to CandidateDelay. A timeout is
 // inconclusive, and returns false.
 func (d *exitDetector) hasExited(addr string) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), d.candidateDelay())
+	ctx, cancel := context.WithTimeout(context.Background(), d.timing.CandidateDelay())
 	defer cancel()
-	for pause := initialProbeDelay; ; pause *= 2 {
+	for pause := initialDialDelay; ; pause *= 2 {
 		c, err := d.cfg.Network.Dial(ctx, addr)
 		if err != nil {
 			return transport.IsRefused(err)

@@ -22,32 +22,32 @@ import (
 	"holdfast/transport"
 )
 
-// said captures a member's log output.
-type said struct {
+// logBuffer captures a member's log output.
+type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (s *said) Write(p []byte) (int, error) {
+func (s *logBuffer) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.b.Write(p)
 }
 
-func (s *said) has(text string) bool {
+func (s *logBuffer) contains(text string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return strings.Contains(s.b.String(), text)
 }
 
 const (
-	stands   = "starting an election"
-	timedOut = "heartbeat timeout reached"
+	logStartedElection  = "starting an election"
+	logHeartbeatTimeout = "heartbeat timeout reached"
 )
 
 // When the leader exits, the voter with the lowest ID campaigns immediately. If that voter is also down, the next voter
 // does.
-func TestSuccession(t *testing.T) {
+func TestLeaderExitTriggersElection(t *testing.T) {
 	t.Parallel()
 	for _, row := range []struct {
 		name    string
@@ -55,8 +55,8 @@ func TestSuccession(t *testing.T) {
 		down    int // number of leading successors that are down
 	}{{"of three", 3, 0}, {"of five, the first successor is gone too", 5, 1}} {
 		t.Run(row.name, func(t *testing.T) {
-			all := map[uint64]*said{}
-			c := newCluster(t, row.members, patient(all))
+			all := map[uint64]*logBuffer{}
+			c := newCluster(t, row.members, withLongTimeouts(all))
 			lead := c.leader()
 			successors := c.successors(lead)
 			for _, i := range successors[:row.down] {
@@ -70,9 +70,9 @@ func TestSuccession(t *testing.T) {
 			}
 			c.stop(lead)
 			c.eventually("the successor leads", func() bool { return c.live[next].currentRaft().State() == raft.Leader })
-			require.True(t, all[c.peers[next].ID].has(stands))
+			require.True(t, all[c.peers[next].ID].contains(logStartedElection))
 			for id, l := range all {
-				require.False(t, l.has(timedOut), "member %d", id)
+				require.False(t, l.contains(logHeartbeatTimeout), "member %d", id)
 			}
 			c.put(c.live[next], "/k", "v")
 		})
@@ -80,15 +80,15 @@ func TestSuccession(t *testing.T) {
 }
 
 // A leader that merely closes a connection remains the leader. Closing a follower's connection has no effect.
-func TestNoSuccessionWhileTheLeaderListens(t *testing.T) {
+func TestClosedConnectionDoesNotTriggerElection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, patient(map[uint64]*said{}))
+		c := newCluster(t, 3, withLongTimeouts(map[uint64]*logBuffer{}))
 		lead := c.leader()
 		term := c.live[lead].currentRaft().CurrentTerm()
 		for i, r := range c.live {
 			r.exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
 			r.exits.onPeerDisconnect(members.ServerID(c.peers[(i+1)%3].ID))
-			c.eventually("looked", func() bool { return !r.exits.checking.Load() })
+			c.eventually("the check is complete", func() bool { return !r.exits.checking.Load() })
 		}
 		c.put(c.live[(lead+1)%3], "/k", "v")
 		require.Equal(t, lead, c.leader())
@@ -97,7 +97,7 @@ func TestNoSuccessionWhileTheLeaderListens(t *testing.T) {
 }
 
 // successors returns the members other than the leader, sorted by ID.
-func (c *trio) successors(lead int) (list []int) {
+func (c *testCluster) successors(lead int) (list []int) {
 	for i := range c.live {
 		if i != lead {
 			list = append(list, i)
@@ -106,36 +106,36 @@ func (c *trio) successors(lead int) (list []int) {
 	return list
 }
 
-// patient sets election timeouts that never expire during a test, and captures the members' logs.
-func patient(all map[uint64]*said) func(*Config) {
+// withLongTimeouts sets election timeouts that never expire during a test, and captures the members' logs.
+func withLongTimeouts(all map[uint64]*logBuffer) func(*Config) {
 	return func(cfg *Config) {
 		cfg.ElectionTimeout = 2 * time.Second
-		all[cfg.ID] = new(said)
+		all[cfg.ID] = new(logBuffer)
 		cfg.Log = logs.New(logs.Options{Output: all[cfg.ID], Level: hclog.Debug})
 	}
 }
 
 // A slow successor does not depose a newly elected leader.
-func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
+func TestSlowVoterDoesNotDeposeNewLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		c := newCluster(t, 3, patient(map[uint64]*said{}))
+		c := newCluster(t, 3, withLongTimeouts(map[uint64]*logBuffer{}))
 		lead := c.leader()
 		successors := c.successors(lead)
 		first, second := c.live[successors[0]], c.live[successors[1]]
-		asked := make(chan struct{})
+		requested := make(chan struct{})
 		var once sync.Once
 		second.currentRaft().RegisterObserver(raft.NewObserver(nil, false, func(o *raft.Observation) bool {
 			if _, ok := o.Data.(raft.RequestVoteRequest); ok {
 				once.Do(func() {
-					close(asked)
+					close(requested)
 					// Simulate a sync longer than candidateDelay, but well below raftrpc.DefaultVoteTimeout.
-					time.Sleep(second.exits.candidateDelay() * 5 / 4)
+					time.Sleep(second.exits.timing.CandidateDelay() * 5 / 4)
 				})
 			}
 			return false
 		}))
 		c.stop(lead)
-		<-asked
+		<-requested
 		c.eventually("elected", func() bool { return first.currentRaft().State() == raft.Leader })
 		term := first.currentRaft().CurrentTerm()
 		c.eventually("the second successor is done", func() bool { return !second.exits.checking.Load() })
@@ -146,10 +146,10 @@ func TestSlowSuccessorLeavesTheNewLeaderAlone(t *testing.T) {
 }
 
 // If a lagging successor loses its election, the next voter is elected without a timeout.
-func TestSuccessorWhoseLogIsBehind(t *testing.T) {
+func TestLeaderExitWithLaggingVoter(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
-		all := map[uint64]*said{}
-		c := newCluster(t, 3, patient(all))
+		all := map[uint64]*logBuffer{}
+		c := newCluster(t, 3, withLongTimeouts(all))
 		lead := c.leader()
 		successors := c.successors(lead)
 		c.memory.Cut(fmt.Sprintf("n%d", lead), fmt.Sprintf("n%d", successors[0]))
@@ -162,9 +162,9 @@ func TestSuccessorWhoseLogIsBehind(t *testing.T) {
 		c.stop(lead)
 		c.memory.HealAll() // in-flight messages may or may not arrive
 		next := c.leader()
-		require.True(t, all[c.peers[next].ID].has(stands))
+		require.True(t, all[c.peers[next].ID].contains(logStartedElection))
 		for _, i := range successors {
-			require.False(t, all[c.peers[i].ID].has(timedOut), "member %d", i)
+			require.False(t, all[c.peers[i].ID].contains(logHeartbeatTimeout), "member %d", i)
 		}
 	})
 }
@@ -183,11 +183,11 @@ func (n unreachable) Dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // A connection timeout does not prove that the leader has exited.
-func TestNoSuccessionWithoutARefusal(t *testing.T) {
+func TestDialTimeoutDoesNotTriggerElection(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var addr atomic.Pointer[string]
 		c := newCluster(t, 3, func(cfg *Config) {
-			patient(map[uint64]*said{})(cfg)
+			withLongTimeouts(map[uint64]*logBuffer{})(cfg)
 			cfg.Network = unreachable{Network: cfg.Network, addr: &addr}
 		})
 		lead := c.leader()
@@ -195,7 +195,7 @@ func TestNoSuccessionWithoutARefusal(t *testing.T) {
 		addr.Store(&c.peers[lead].Addr)
 		for _, i := range c.successors(lead) {
 			c.live[i].exits.onPeerDisconnect(members.ServerID(c.peers[lead].ID))
-			c.eventually("looked", func() bool { return !c.live[i].exits.checking.Load() })
+			c.eventually("the check is complete", func() bool { return !c.live[i].exits.checking.Load() })
 		}
 		addr.Store(nil)
 		c.put(c.live[lead], "/k", "v")
@@ -203,28 +203,28 @@ func TestNoSuccessionWithoutARefusal(t *testing.T) {
 	})
 }
 
-// refusing wraps a member's network, and counts the connections closed while its peer port is still listening.
-type refusing struct {
+// closeTracker wraps a member's network, and counts the connections closed while its peer port is still listening.
+type closeTracker struct {
 	transport.Network
 	mux      *transport.Mux
 	stopping *atomic.Bool
 	early    *atomic.Int32
 }
 
-type refusingConn struct {
+type closeTrackerConn struct {
 	net.Conn
-	n refusing
+	n closeTracker
 }
 
-func (n refusing) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (n closeTracker) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	c, err := n.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	return refusingConn{Conn: c, n: n}, nil
+	return closeTrackerConn{Conn: c, n: n}, nil
 }
 
-func (c refusingConn) Close() error {
+func (c closeTrackerConn) Close() error {
 	if c.n.stopping.Load() {
 		if l, err := c.n.Listen(c.n.mux.Addr().String()); err != nil {
 			c.n.early.Add(1)
@@ -237,12 +237,12 @@ func (c refusingConn) Close() error {
 
 // A stopping leader closes its listener before its connections, so that voters detect the exit regardless of how long
 // shutdown takes.
-func TestStoppingLeaderRefusesFirst(t *testing.T) {
+func TestLeaderClosesListenerBeforeConnections(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		var stopping [3]atomic.Bool
 		var early atomic.Int32
 		c := newCluster(t, 3, func(cfg *Config) {
-			cfg.Network = refusing{Network: cfg.Network, mux: cfg.Mux, stopping: &stopping[cfg.ID-1], early: &early}
+			cfg.Network = closeTracker{Network: cfg.Network, mux: cfg.Mux, stopping: &stopping[cfg.ID-1], early: &early}
 		})
 		lead := c.leader()
 		stopping[lead].Store(true)

@@ -6,10 +6,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/node/internal/forward"
 	"holdfast/node/members"
 )
 
+// leaderTracker records which member is the leader, and notifies the components that wait for a change.
 type leaderTracker struct {
+	gate     *servingGate
 	self     uint64
 	raft     *raftHandle
 	counters *counters
@@ -71,13 +74,13 @@ func (l *leaderTracker) otherLeader() string {
 }
 
 // track records leader changes and maintains the connection to the leader.
-func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, f *forwarder) {
+func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, client *forward.Client) {
 	check := time.NewTicker(time.Second)
 	defer check.Stop()
 	for {
 		select {
 		case <-check.C:
-			f.keepConnected()
+			client.KeepConnected()
 		case o := <-seen:
 			leader := o.Data.(raft.LeaderObservation)
 			if l.isNew(leaderTerm{id: leader.LeaderID, term: rf.CurrentTerm()}) {
@@ -85,8 +88,9 @@ func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, f 
 				l.journal.ObserveLeader(members.MemberID(leader.LeaderID), rf.CurrentTerm())
 			}
 			l.noteChange()
-			f.setLeader(string(leader.LeaderAddr))
-			f.keepConnected()
+			l.gate.noteProgress()
+			client.SetLeader(string(leader.LeaderAddr))
+			client.KeepConnected()
 		case <-rf.stopping:
 			return
 		}

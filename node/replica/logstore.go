@@ -4,9 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/node/internal/timing"
 	"holdfast/node/members"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -25,16 +27,23 @@ import (
 //   - It never deletes a committed entry; see DeleteRange.
 type logStore struct {
 	*wal.Log
-	emptied            func()
-	appliedSnapshotEnd func() (index, term uint64)
-	appliedIndex       func() uint64
-	commitIndex        func() uint64
-	conflict           func(error)
-	unreadable         func(error)
-	disk               *diskMonitor
-	observer           Observer          // may be nil
-	raft               func() *raft.Raft // returns nil while raft is being created
-	used               *[]raft.Server    // last configuration reported to the observer
+	owner    logOwner
+	timing   *timing.Monitor
+	observer Observer                   // may be nil
+	raft     *atomic.Pointer[raft.Raft] // holds nil while raft is being created
+	used     *[]raft.Server             // last configuration reported to the observer
+}
+
+// logOwner is the member that a logStore belongs to.
+type logOwner interface {
+	fatalHandler
+	appliedSnapshotEnd() (index, term uint64)
+	appliedIndex() uint64
+	commitIndex() uint64
+	// noteConflict is called with an error if a deletion was denied, and with nil after entries were stored.
+	noteConflict(error)
+	// noteLogEmptied is called after a deletion that has left the log empty.
+	noteLogEmptied()
 }
 
 // GetLog reads an entry. If index is the last index of the newest snapshot and has been compacted, GetLog
@@ -46,7 +55,7 @@ type logStore struct {
 func (s logStore) GetLog(index uint64, e *raft.Log) error {
 	err := s.Log.GetLog(index, e)
 	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
-		if end, term := s.appliedSnapshotEnd(); end == index {
+		if end, term := s.owner.appliedSnapshotEnd(); end == index {
 			*e = raft.Log{Index: index, Term: term, Type: raftrpc.TermOnly}
 			return nil
 		}
@@ -54,9 +63,9 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 	// Failing to read an applied entry is harmless, because followers can receive a snapshot instead. An unapplied
 	// entry is fatal: a follower cannot proceed, and a leader has a faulty disk. A failed or closed log has already
 	// been reported.
-	if err != nil && index > s.appliedIndex() && !errors.Is(err, raft.ErrLogNotFound) &&
+	if err != nil && index > s.owner.appliedIndex() && !errors.Is(err, raft.ErrLogNotFound) &&
 		!errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed) {
-		s.unreadable(fmt.Errorf("read committed log entry: %w", err))
+		s.owner.fatal(fmt.Errorf("read committed log entry: %w", err))
 	}
 	return err
 }
@@ -64,13 +73,13 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 // StoreLogs persists the commit index with the entries, so that it survives a restart. raft's own option for this is
 // not used, because it makes NewRaft apply those entries and deadlock if there are many.
 func (s logStore) StoreLogs(logs []*raft.Log) error {
-	if err := s.StageCommitIndex(s.commitIndex()); err != nil {
+	if err := s.StageCommitIndex(s.owner.commitIndex()); err != nil {
 		return fmt.Errorf("stage commit index: %w", err)
 	}
 	s.report(logs)
-	err := s.disk.measure(func() error { return s.Log.StoreLogs(logs) })
+	err := s.timing.MeasureWrite(func() error { return s.Log.StoreLogs(logs) })
 	if err == nil {
-		s.conflict(nil)
+		s.owner.noteConflict(nil)
 	}
 	return err
 }
@@ -80,7 +89,7 @@ func (s logStore) report(logs []*raft.Log) {
 	if s.observer == nil {
 		return
 	}
-	if rf := s.raft(); rf != nil {
+	if rf := s.raft.Load(); rf != nil {
 		if used := members.Latest(rf); !slices.Equal(used, *s.used) {
 			*s.used = used
 			s.observer.Configured(ConfigurationState{Stage: ConfigurationUsed, Servers: used})
@@ -125,8 +134,8 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 	if err != nil {
 		return err
 	}
-	snapshotEnd, _ := s.appliedSnapshotEnd()
-	committed := max(known, s.commitIndex())
+	snapshotEnd, _ := s.owner.appliedSnapshotEnd()
+	committed := max(known, s.owner.commitIndex())
 	switch {
 	case min(hi, committed) <= snapshotEnd || committed < lo:
 	case lo <= snapshotEnd:
@@ -134,17 +143,17 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 	default:
 		err := fmt.Errorf("the leader requested deletion of entries starting at index %d: %w (commit index %d)",
 			lo, ErrCommitted, committed)
-		s.conflict(err)
+		s.owner.noteConflict(err)
 		return err
 	}
 	deleteRange := func() error { return s.Log.DeleteRange(lo, hi) }
 	if lo > snapshotEnd && lo > committed {
-		err = s.disk.measure(deleteRange) // a conflicting suffix, which raft's main goroutine waits for
+		err = s.timing.MeasureWrite(deleteRange) // a conflicting suffix, which raft's main goroutine waits for
 	} else {
 		err = deleteRange()
 	}
 	if last, lastErr := s.LastIndex(); err == nil && lastErr == nil && last == 0 {
-		s.emptied()
+		s.owner.noteLogEmptied()
 	}
 	return err
 }

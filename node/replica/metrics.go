@@ -11,6 +11,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/metric"
 	"holdfast/node/members"
 	"holdfast/node/watch"
 	"holdfast/node/watchv3"
@@ -19,55 +20,47 @@ import (
 	"holdfast/wal"
 )
 
-// Outcome classifies the result of a client's proposal.
-type Outcome int
+// ProposalKind classifies the result of a client's proposal.
+type ProposalKind int
 
-// Proposal outcomes. Only OutcomeApplied and OutcomeUnknown can have changed the state.
+// Kinds of proposals. Only ProposalApplied and ProposalUnknown can have changed the state.
 const (
-	// OutcomeApplied means that the state machine returned a result, which may be a rejection.
-	OutcomeApplied Outcome = iota
-	// OutcomeUnknown corresponds to ErrUnknown.
-	OutcomeUnknown
-	// OutcomeBusy corresponds to ErrBusy.
-	OutcomeBusy
-	// OutcomeNoLeader corresponds to ErrNoLeader after all retries.
-	OutcomeNoLeader
-	// OutcomeNotReady corresponds to ErrNotReady and ErrStopped.
-	OutcomeNotReady
-	// OutcomeUnreadable corresponds to ErrUnreadable and all other errors.
-	OutcomeUnreadable
-	// Outcomes is the number of outcomes.
-	Outcomes = iota
+	// ProposalApplied means that the state machine returned a result, which may be a rejection.
+	ProposalApplied ProposalKind = iota
+	// ProposalUnknown corresponds to ErrUnknown.
+	ProposalUnknown
+	// ProposalBusy corresponds to ErrBusy.
+	ProposalBusy
+	// ProposalNoLeader corresponds to ErrNoLeader after all retries.
+	ProposalNoLeader
+	// ProposalNotReady corresponds to ErrNotReady and ErrStopped.
+	ProposalNotReady
+	// ProposalUnreadable corresponds to ErrUnreadable and all other errors.
+	ProposalUnreadable
+	// ProposalKinds is the number of kinds.
+	ProposalKinds = iota
 )
 
-// String returns the outcome's label in /metrics.
-func (o Outcome) String() string {
-	return [Outcomes]string{"answered", "unknown", "busy", "no_leader", "not_ready", "unreadable"}[o]
+// String returns the kind's label in /metrics.
+func (k ProposalKind) String() string {
+	return [ProposalKinds]string{"answered", "unknown", "busy", "no_leader", "not_ready", "unreadable"}[k]
 }
 
-// outcomeOf classifies the error of a proposal. ErrUnknown is checked first, since it may wrap one of the others.
-func outcomeOf(err error) Outcome {
+// proposalKindOf classifies the error of a proposal. ErrUnknown is checked first, since it may wrap one of the others.
+func proposalKindOf(err error) ProposalKind {
 	switch {
 	case err == nil:
-		return OutcomeApplied
+		return ProposalApplied
 	case errors.Is(err, ErrUnknown):
-		return OutcomeUnknown
+		return ProposalUnknown
 	case errors.Is(err, ErrNoLeader):
-		return OutcomeNoLeader
+		return ProposalNoLeader
 	case errors.Is(err, ErrBusy):
-		return OutcomeBusy
+		return ProposalBusy
 	case errors.Is(err, ErrNotReady), errors.Is(err, ErrStopped):
-		return OutcomeNotReady
+		return ProposalNotReady
 	}
-	return OutcomeUnreadable
-}
-
-// Gauge is the fill level of a queue or a table.
-type Gauge struct {
-	// Now is the current size, and Limit is the maximum.
-	Now, Limit uint64
-	// Rejected counts the items rejected because the limit was reached.
-	Rejected uint64
+	return ProposalUnreadable
 }
 
 // Metrics holds a member's counters and gauges. Counters and histograms are cumulative since Open, and are not reset by
@@ -89,53 +82,53 @@ type Metrics struct {
 	SnapshotsFailed uint64
 
 	// Proposals counts the proposals of this member's clients by outcome.
-	Proposals [Outcomes]uint64
+	Proposals [ProposalKinds]uint64
 	// QueuedCommands and QueuedBytes measure the leader's proposal queue. Rejections due to either limit are counted in
 	// QueuedCommands.
-	QueuedCommands, QueuedBytes Gauge
+	QueuedCommands, QueuedBytes metric.Gauge
 	// RejectedUnlogged counts the conditional commands that this member, as the leader, rejected without logging them.
 	RejectedUnlogged uint64
 	// InflightEntries counts the entries submitted to raft but not yet applied.
-	InflightEntries Gauge
+	InflightEntries metric.Gauge
 	// BatchCommands and BatchBytes are the sizes of the entries that this member proposed as a
 	// leader. CommitTime is the time from sealing an entry until it was applied here, in
 	// nanoseconds.
-	BatchCommands, BatchBytes, CommitTime Histogram
+	BatchCommands, BatchBytes, CommitTime metric.Histogram
 	// ApplyTime and SyncTime are the durations of state machine calls and log syncs, in nanoseconds.
-	ApplyTime, SyncTime Histogram
+	ApplyTime, SyncTime metric.Histogram
 
 	// ReadRounds and ReadRoundsFailed count successful and failed read rounds. WaitingReads counts the reads queued for
 	// the next round.
 	ReadRounds, ReadRoundsFailed uint64
-	WaitingReads                 Gauge
+	WaitingReads                 metric.Gauge
 	// ApplyWaiters counts the client requests waiting for a log index to be applied. It has no limit of its own.
 	ApplyWaiters uint64
 
 	// Forwards counts the forwarded requests awaiting a response, and ForwardUnsent the bytes queued for the leader.
 	// ForwardsSent is the total number of forwarded requests.
-	Forwards, ForwardUnsent Gauge
+	Forwards, ForwardUnsent metric.Gauge
 	ForwardsSent            uint64
 	// ForwardConns counts the connections from other members. ResponseUnsent is the largest per-connection response
 	// backlog, in bytes.
-	ForwardConns, ResponseUnsent Gauge
+	ForwardConns, ResponseUnsent metric.Gauge
 
 	// Watchers counts the waiting watchers. WatchersLagged counts how often a watcher fell back to the event history,
 	// because its queue reached WatchQueueLimit or its oldest queued event became too old. OldestQueuedDistance is the
 	// number of event bytes produced since the oldest queued event, which is an upper bound on the size of all queued
 	// events.
-	Watchers       Gauge
+	Watchers       metric.Gauge
 	WatchersLagged uint64
 	// V3Watches counts the watches of the v3 key space.
-	V3Watches            Gauge
+	V3Watches            metric.Gauge
 	WatchQueueLimit      uint64
-	OldestQueuedDistance Gauge
+	OldestQueuedDistance metric.Gauge
 	// EventQueue counts the events waiting for dispatch. Events are never dropped: a full queue blocks the apply loop.
-	EventQueue Gauge
+	EventQueue metric.Gauge
 
 	Store kernel.Sizes
 	Log   wal.Stats
 	// LogSinceSnapshot is the size of the log after the newest snapshot, in bytes. Reaching Limit triggers a snapshot.
-	LogSinceSnapshot Gauge
+	LogSinceSnapshot metric.Gauge
 	Transport        raftrpc.Stats
 	Peers            transport.MuxStats
 	// Followers describes replication to each other member. It is set only on the leader.
@@ -144,24 +137,36 @@ type Metrics struct {
 
 // counters holds the metrics that no other component tracks.
 type counters struct {
-	roundTrips                                                      roundTrips
-	proposals                                                       [Outcomes]atomic.Uint64
-	queueRejected, readsRejected, forwardsRejected                  atomic.Uint64
-	forwards, forwardBytesRejected, rejectedUnlogged                atomic.Uint64
-	peerConnsRejected, responseOverflows                            atomic.Uint64
-	readRounds, readRoundsFailed, snapshotsFailed                   atomic.Uint64
-	leaderChanges, snapshotsTaken, snapshotsInstalled, raftRestarts atomic.Uint64
-	batchCommands, batchBytes, commitTime, applyTime, syncTime      histogram
+	proposals        [ProposalKinds]atomic.Uint64
+	queueRejected    atomic.Uint64
+	rejectedUnlogged atomic.Uint64
+
+	readRounds       atomic.Uint64
+	readRoundsFailed atomic.Uint64
+	readsRejected    atomic.Uint64
+
+	leaderChanges      atomic.Uint64
+	raftRestarts       atomic.Uint64
+	snapshotsTaken     atomic.Uint64
+	snapshotsFailed    atomic.Uint64
+	snapshotsInstalled atomic.Uint64
+
+	batchCommands *metric.Recorder
+	batchBytes    *metric.Recorder
+	commitTime    *metric.Recorder
+	applyTime     *metric.Recorder
+	syncTime      *metric.Recorder
+	roundTrips    roundTrips
 }
 
 func newCounters() *counters {
-	m := new(counters)
-	m.batchCommands.bounds = commandBounds
-	m.batchBytes.bounds = byteBounds
-	m.commitTime.bounds = timeBounds
-	m.applyTime.bounds = timeBounds
-	m.syncTime.bounds = timeBounds
-	return m
+	return &counters{
+		batchCommands: metric.NewRecorder(metric.CommandBounds),
+		batchBytes:    metric.NewRecorder(metric.ByteBounds),
+		commitTime:    metric.NewRecorder(metric.TimeBounds),
+		applyTime:     metric.NewRecorder(metric.TimeBounds),
+		syncTime:      metric.NewRecorder(metric.TimeBounds),
+	}
 }
 
 // Metrics returns the current metrics. The result is not an atomic snapshot, because each component is locked
@@ -170,22 +175,21 @@ func (r *Replica) Metrics() Metrics {
 	m := r.counters
 	out := Metrics{
 		Status:             r.Status(),
-		SnapshotIndex:      r.newestSnapshotIndex(),
+		SnapshotIndex:      r.stores.newestSnapshotIndex(),
 		LeaderChanges:      m.leaderChanges.Load(),
 		SnapshotsTaken:     m.snapshotsTaken.Load(),
 		SnapshotsFailed:    m.snapshotsFailed.Load(),
 		SnapshotsInstalled: m.snapshotsInstalled.Load(),
 		RaftRestarts:       m.raftRestarts.Load(),
-		BatchCommands:      m.batchCommands.read(),
-		BatchBytes:         m.batchBytes.read(),
-		CommitTime:         m.commitTime.read(),
-		ApplyTime:          m.applyTime.read(),
-		SyncTime:           m.syncTime.read(),
+		BatchCommands:      m.batchCommands.Read(),
+		BatchBytes:         m.batchBytes.Read(),
+		CommitTime:         m.commitTime.Read(),
+		ApplyTime:          m.applyTime.Read(),
+		SyncTime:           m.syncTime.Read(),
 		ReadRounds:         m.readRounds.Load(),
 		ReadRoundsFailed:   m.readRoundsFailed.Load(),
-		ForwardsSent:       m.forwards.Load(),
 		RejectedUnlogged:   m.rejectedUnlogged.Load(),
-		Log:                r.log.Stats(),
+		Log:                r.stores.log.Stats(),
 		Transport:          r.TransportStats(),
 		Peers:              r.cfg.Mux.Stats(),
 	}
@@ -196,7 +200,7 @@ func (r *Replica) Metrics() Metrics {
 	out.LastLogIndex = rf.LastIndex()
 	out.LastContact = lastContact(rf.Raft)
 	due, _ := r.snapshotter.snapshotDue()
-	out.LogSinceSnapshot = Gauge{Now: r.log.BytesSince(out.SnapshotIndex), Limit: due}
+	out.LogSinceSnapshot = metric.Gauge{Now: r.stores.log.BytesSince(out.SnapshotIndex), Limit: due}
 	r.state.mu.Lock()
 	out.Store = r.state.kernel.Sizes()
 	r.state.mu.Unlock()
@@ -213,26 +217,31 @@ func (r *Replica) Events() []members.Event { return r.leader.journal.Events() }
 func (r *Replica) queueMetrics(out *Metrics) {
 	m, b := r.counters, r.batcher
 	b.mu.Lock()
-	out.QueuedCommands = Gauge{Now: uint64(b.waiting()), Limit: maxQueuedCommands, Rejected: m.queueRejected.Load()}
-	out.QueuedBytes = Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes}
-	out.InflightEntries = Gauge{Now: uint64(len(b.inflight)), Limit: maxInflight}
+	out.QueuedCommands = metric.Gauge{Now: uint64(b.waiting()), Limit: maxQueuedCommands, Rejected: m.queueRejected.Load()}
+	out.QueuedBytes = metric.Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes}
+	out.InflightEntries = metric.Gauge{Now: uint64(len(b.inflight)), Limit: maxInflight}
 	b.mu.Unlock()
-	out.WaitingReads = Gauge{Now: r.readIndexer.waitingReads(), Limit: maxWaitingReads, Rejected: m.readsRejected.Load()}
+	out.WaitingReads = metric.Gauge{
+		Now:      r.readIndexer.waitingReads(),
+		Limit:    maxWaitingReads,
+		Rejected: m.readsRejected.Load(),
+	}
 	out.ApplyWaiters = r.state.waiters.len()
-	waiting, unsent := r.forwarder.load()
-	out.Forwards = Gauge{Now: waiting, Limit: maxLeaderRequests, Rejected: m.forwardsRejected.Load()}
-	out.ForwardUnsent = Gauge{Now: unsent, Limit: maxUnsentBytes, Rejected: m.forwardBytesRejected.Load()}
-	conns, responses := r.peerServer.load()
-	out.ForwardConns = Gauge{Now: conns, Limit: maxPeerConns, Rejected: m.peerConnsRejected.Load()}
-	out.ResponseUnsent = Gauge{Now: responses, Limit: maxUnsentBytes, Rejected: m.responseOverflows.Load()}
+	client := r.forwardClient.Stats()
+	out.Forwards = client.Waiting
+	out.ForwardUnsent = client.Unsent
+	out.ForwardsSent = client.Sent
+	server := r.forwardServer.Stats()
+	out.ForwardConns = server.Conns
+	out.ResponseUnsent = server.Unsent
 	w := r.hub.Stats()
-	out.Watchers = Gauge{Now: w.Watchers, Limit: watch.MaxWatchers, Rejected: w.Rejected}
-	v3Watches, rejected := r.v3Hub.Load()
-	out.V3Watches = Gauge{Now: uint64(v3Watches), Limit: watchv3.MaxWatches, Rejected: rejected}
+	out.Watchers = metric.Gauge{Now: w.Watchers, Limit: watch.MaxWatchers, Rejected: w.Rejected}
+	v3Watches, rejected := r.state.v3Hub.Load()
+	out.V3Watches = metric.Gauge{Now: uint64(v3Watches), Limit: watchv3.MaxWatches, Rejected: rejected}
 	out.WatchersLagged = w.Lagged
 	out.WatchQueueLimit = watch.MaxQueuedEvents
-	out.OldestQueuedDistance = Gauge{Now: w.QueuedBytes, Limit: w.QueuedBytesLimit}
-	out.EventQueue = Gauge{Now: w.Pending, Limit: w.PendingLimit}
+	out.OldestQueuedDistance = metric.Gauge{Now: w.QueuedBytes, Limit: w.QueuedBytesLimit}
+	out.EventQueue = metric.Gauge{Now: w.Pending, Limit: w.PendingLimit}
 }
 
 // lastContact returns the time since the last contact with a leader: 0 on the leader, or -1 if there was none.
@@ -252,7 +261,7 @@ func lastContact(rf *raft.Raft) time.Duration {
 const SlowThreshold = 100 * time.Millisecond
 
 func (r *Replica) observeSync(took time.Duration) {
-	r.counters.syncTime.observeDuration(took)
+	r.counters.syncTime.ObserveDuration(took)
 	if took >= SlowThreshold {
 		r.cfg.Log.InfoRecurring("slow fsync",
 			fmt.Sprintf("writing the log took %v; the disk may be overloaded", took.Round(time.Millisecond)))
@@ -286,7 +295,7 @@ type FollowerMetrics struct {
 	LagEntries uint64
 	// RoundTrip holds the durations of successful requests in nanoseconds, and Failures counts the failed requests.
 	// Both include heartbeats.
-	RoundTrip Histogram
+	RoundTrip metric.Histogram
 	Failures  uint64
 }
 
@@ -297,7 +306,7 @@ type roundTrips struct {
 }
 
 type peerTrips struct {
-	times    histogram
+	times    *metric.Recorder
 	failures atomic.Uint64
 }
 
@@ -308,14 +317,14 @@ func (t *roundTrips) of(peer raft.ServerID) *peerTrips {
 		if t.byPeer == nil || len(t.byPeer) >= kernel.MaxMembers { // reset, because most entries belong to removed members
 			t.byPeer = map[raft.ServerID]*peerTrips{}
 		}
-		t.byPeer[peer] = &peerTrips{times: histogram{bounds: timeBounds}}
+		t.byPeer[peer] = &peerTrips{times: metric.NewRecorder(metric.TimeBounds)}
 	}
 	return t.byPeer[peer]
 }
 
 func (t *roundTrips) observe(peer raft.ServerID, took time.Duration, ok bool) {
 	if trips := t.of(peer); ok {
-		trips.times.observeDuration(took)
+		trips.times.ObserveDuration(took)
 	} else {
 		trips.failures.Add(1)
 	}
@@ -330,7 +339,7 @@ func (r *Replica) followerMetrics(lastIndex uint64) (list []FollowerMetrics) {
 		id := members.ServerID(m.ID)
 		f := FollowerMetrics{ID: m.ID, Name: m.Name, LagEntries: lastIndex - min(lastIndex, r.transport.Progress(id).Match)}
 		trips := r.counters.roundTrips.of(id)
-		f.RoundTrip = trips.times.read()
+		f.RoundTrip = trips.times.Read()
 		f.Failures = trips.failures.Load()
 		for _, s := range stats {
 			if s.ID == id {

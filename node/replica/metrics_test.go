@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -11,50 +12,38 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/forward"
+	"holdfast/node/internal/metric"
+	"holdfast/node/internal/request"
+	"holdfast/node/logs"
+	"holdfast/node/members"
 )
 
-func TestHistogramBuckets(t *testing.T) {
-	h := histogram{bounds: []uint64{1, 10, 100}}
-	for _, v := range []uint64{0, 1, 2, 10, 11, 100, 101, 1 << 40} {
-		h.observe(v)
-	}
-	h.observeDuration(-time.Second)
-	require.Equal(t, Histogram{Bounds: []uint64{1, 10, 100}, Counts: []uint64{3, 2, 2, 2}, Sum: 225 + 1<<40}, h.read())
-	for _, bounds := range [][]uint64{timeBounds, commandBounds, byteBounds} {
-		require.LessOrEqual(t, len(bounds), maxBounds)
-		require.IsIncreasing(t, bounds)
-	}
-	require.EqualValues(t, kernel.MaxCommandsPerEntry, commandBounds[len(commandBounds)-1])
-	require.EqualValues(t, kernel.MaxBatchEntryBytes, byteBounds[len(byteBounds)-1])
-	require.Zero(t, testing.AllocsPerRun(100, func() { h.observe(50) }))
-}
-
-func TestEndedAs(t *testing.T) {
-	for err, want := range map[error]Outcome{
-		nil:              OutcomeApplied,
-		ErrUnknown:       OutcomeUnknown,
-		ErrBusy:          OutcomeBusy,
-		ErrNoLeader:      OutcomeNoLeader,
-		ErrNotReady:      OutcomeNotReady,
-		ErrStopped:       OutcomeNotReady,
-		ErrUnreadable:    OutcomeUnreadable,
-		context.Canceled: OutcomeUnreadable,
-		fmt.Errorf("%w (%w)", ErrUnknown, ErrStopped): OutcomeUnknown,
-		fmt.Errorf("%w (%w)", ErrNoLeader, ErrBusy):   OutcomeNoLeader,
+func TestProposalKindOf(t *testing.T) {
+	for err, want := range map[error]ProposalKind{
+		nil:              ProposalApplied,
+		ErrUnknown:       ProposalUnknown,
+		ErrBusy:          ProposalBusy,
+		ErrNoLeader:      ProposalNoLeader,
+		ErrNotReady:      ProposalNotReady,
+		ErrStopped:       ProposalNotReady,
+		ErrUnreadable:    ProposalUnreadable,
+		context.Canceled: ProposalUnreadable,
+		fmt.Errorf("%w (%w)", ErrUnknown, ErrStopped): ProposalUnknown,
+		fmt.Errorf("%w (%w)", ErrNoLeader, ErrBusy):   ProposalNoLeader,
 	} {
-		assert.Equal(t, want, outcomeOf(err), "%v", err)
+		assert.Equal(t, want, proposalKindOf(err), "%v", err)
 	}
-	for o := range Outcome(Outcomes) {
+	for o := range ProposalKind(ProposalKinds) {
 		assert.NotEmpty(t, o.String())
 	}
 }
 
 // Each queue rejects requests when full, and counts the rejections.
-func TestRefusalsAreCounted(t *testing.T) {
-	counts := newCounters()
-	b := newBatcher(batcherEnv{counters: counts})
+func TestQueueRejectionsAreCounted(t *testing.T) {
+	b := newTestBatcher(nil)
+	counts := b.counters
 	b.leadership = &leadership{}
 	for range maxQueuedCommands {
 		require.NoError(t, b.submit(proposal{}))
@@ -62,25 +51,16 @@ func TestRefusalsAreCounted(t *testing.T) {
 	require.ErrorIs(t, b.submit(proposal{}), ErrBusy)
 	b.queue = nil
 	b.bytes = maxQueuedBytes
-	require.ErrorIs(t, b.submit(proposal{command: make([]byte, smallBytes+1)}), ErrBusy)
-	require.NoError(t, b.submit(proposal{command: make([]byte, smallBytes)}), "large commands leave room for small ones")
+	require.ErrorIs(t, b.submit(proposal{command: make([]byte, request.SmallBytes+1)}), ErrBusy)
+	require.NoError(t, b.submit(proposal{command: make([]byte, request.SmallBytes)}), "large commands leave room for small ones")
 	require.EqualValues(t, 2, counts.queueRejected.Load())
 
-	reads := newReadIndexer(readIndexerEnv{counters: counts})
+	reads := &readIndexer{counters: counts}
 	reads.next = &readRound{reads: maxWaitingReads}
 	require.EqualValues(t, maxWaitingReads, reads.waitingReads())
-	_, err := reads.joinRound(context.Background(), limit)
+	_, err := reads.joinRound(context.Background(), testTimeout)
 	require.ErrorIs(t, err, ErrBusy)
 	require.EqualValues(t, 1, counts.readsRejected.Load())
-
-	c := &peerConn{counters: counts, waiting: map[uint64]chan frame{}}
-	for i := range uint64(maxLeaderRequests) {
-		c.waiting[i] = nil
-	}
-	_, err = c.request(context.Background(), framePropose, nil)
-	require.ErrorIs(t, err, ErrBusy)
-	require.EqualValues(t, 1, counts.forwardsRejected.Load())
-	require.Zero(t, counts.forwards.Load(), "it was not sent")
 }
 
 // A follower counts forwarded requests, and the leader counts batched commands.
@@ -100,12 +80,12 @@ func TestForwardsAreCounted(t *testing.T) {
 		m := follower.Metrics()
 		leader := c.live[lead].Metrics()
 		require.EqualValues(t, 4, m.ForwardsSent-before.ForwardsSent)
-		require.EqualValues(t, 3, m.Proposals[OutcomeApplied]-before.Proposals[OutcomeApplied])
+		require.EqualValues(t, 3, m.Proposals[ProposalApplied]-before.Proposals[ProposalApplied])
 		require.Equal(t, before.BatchCommands, m.BatchCommands, "a follower seals nothing")
 		require.EqualValues(t, 3, leader.BatchCommands.Sum-leaderBefore.BatchCommands.Sum)
-		require.Equal(t, leaderBefore.Proposals, leader.Proposals, "they are the follower's clients'")
+		require.Equal(t, leaderBefore.Proposals, leader.Proposals, "forwarded proposals are counted on the follower")
 		require.EqualValues(t, 1, leader.ReadRounds-leaderBefore.ReadRounds)
-		require.Equal(t, Gauge{Limit: maxLeaderRequests}, m.Forwards)
+		require.Equal(t, forward.NewClient(nil, nil).Stats().Waiting, m.Forwards, "as on an idle client")
 		require.Positive(t, leader.ForwardConns.Now)
 		require.Equal(t, "leader", leader.State)
 		require.Zero(t, leader.LastContact)
@@ -135,7 +115,7 @@ func TestLeaderChangesAreCounted(t *testing.T) {
 		c.eventually("another leader is seen", func() bool {
 			return c.live[old].Metrics().LeaderChanges > before.LeaderChanges
 		})
-		require.EqualValues(t, 1, c.live[old].Metrics().Proposals[OutcomeUnknown]-before.Proposals[OutcomeUnknown])
+		require.EqualValues(t, 1, c.live[old].Metrics().Proposals[ProposalUnknown]-before.Proposals[ProposalUnknown])
 
 		var l leaderTracker
 		for _, one := range []struct {
@@ -156,13 +136,13 @@ func TestLeaderChangesAreCounted(t *testing.T) {
 	})
 }
 
-// requireOnward checks that no counter has decreased.
-func requireOnward(t *testing.T, before, after Metrics) {
+// requireMonotonic checks that no counter has decreased.
+func requireMonotonic(t *testing.T, before, after Metrics) {
 	t.Helper()
-	require.NoError(t, onward(before, after))
+	require.NoError(t, checkMonotonic(before, after))
 }
 
-func onward(before, after Metrics) (err error) {
+func checkMonotonic(before, after Metrics) (err error) {
 	counts := func(m *Metrics) []uint64 {
 		list := append([]uint64{
 			m.LeaderChanges, m.SnapshotsTaken, m.SnapshotsInstalled, m.RaftRestarts, m.ReadRounds, m.ReadRoundsFailed,
@@ -172,7 +152,7 @@ func onward(before, after Metrics) (err error) {
 			m.ResponseUnsent.Rejected, m.Watchers.Rejected, m.WatchersLagged, m.Log.EntriesWritten, m.Log.BytesWritten,
 			m.Transport.ClosedTooMany, m.Peers.Accepted,
 		}, m.Proposals[:]...)
-		for _, h := range []Histogram{m.BatchCommands, m.BatchBytes, m.CommitTime, m.ApplyTime, m.SyncTime} {
+		for _, h := range []metric.Histogram{m.BatchCommands, m.BatchBytes, m.CommitTime, m.ApplyTime, m.SyncTime} {
 			list = append(append(list, h.Sum), h.Counts...)
 		}
 		return list
@@ -187,11 +167,11 @@ func onward(before, after Metrics) (err error) {
 	return err
 }
 
-func TestOnwardFindsPlanted(t *testing.T) {
-	before := Metrics{ApplyTime: Histogram{Counts: []uint64{1, 2}}, RaftRestarts: 1}
-	require.NoError(t, onward(before, before))
-	require.Error(t, onward(before, Metrics{ApplyTime: before.ApplyTime}))
-	require.Error(t, onward(before, Metrics{ApplyTime: Histogram{Counts: []uint64{1, 1}}, RaftRestarts: 1}))
+func TestCheckMonotonic(t *testing.T) {
+	before := Metrics{ApplyTime: metric.Histogram{Counts: []uint64{1, 2}}, RaftRestarts: 1}
+	require.NoError(t, checkMonotonic(before, before))
+	require.Error(t, checkMonotonic(before, Metrics{ApplyTime: before.ApplyTime}))
+	require.Error(t, checkMonotonic(before, Metrics{ApplyTime: metric.Histogram{Counts: []uint64{1, 1}}, RaftRestarts: 1}))
 }
 
 // A snapshot that a member takes itself, or starts from, does not count as installed by a leader.
@@ -207,15 +187,30 @@ func TestSnapshotsAreCounted(t *testing.T) {
 	}
 	c.eventually("a snapshot", func() bool { return c.live[0].Metrics().SnapshotsTaken > 0 })
 	m := c.live[0].Metrics()
-	require.Equal(t, c.live[0].newestSnapshotIndex(), m.SnapshotIndex)
+	require.Equal(t, c.live[0].stores.newestSnapshotIndex(), m.SnapshotIndex)
 	require.GreaterOrEqual(t, m.LastLogIndex, m.SnapshotIndex)
 	require.Zero(t, m.SnapshotsInstalled)
 	require.Equal(t, 1, m.Store.Nodes)
 	c.stop(0)
 	c.start(0)
 	require.Zero(t, c.live[0].Metrics().SnapshotsInstalled)
-	c.eventually("ready", func() bool { return c.live[0].checkServing() == nil })
+	c.eventually("ready", func() bool { return c.live[0].gate.checkServing() == nil })
 	m = c.live[0].Metrics()
 	require.Equal(t, 1, m.Store.Nodes)
 	require.Zero(t, m.SnapshotsTaken+m.RaftRestarts)
+}
+
+func TestSlowOperationsAreLoggedOnce(t *testing.T) {
+	var out strings.Builder
+	r := &Replica{
+		cfg:      Config{Log: logs.New(logs.Options{Output: &out, NoTime: true})},
+		counters: newCounters(),
+		state:    newState(nil),
+	}
+	for _, took := range []time.Duration{SlowThreshold - 1, 190 * time.Millisecond, time.Second} {
+		r.observeSync(took)
+		r.observeAppend(members.ServerID(2), "10.0.0.2:2380", took)
+	}
+	require.Equal(t, "[INFO]  slow fsync: writing the log took 190ms; the disk may be overloaded\n"+
+		"[INFO]  slow replication to member 2 (10.0.0.2): a round trip took 190ms; check that member's disk, CPU and network\n", out.String())
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -24,8 +25,14 @@ type Mover struct {
 	state     *state
 	roster    *members.Roster
 	addresses *members.AddressBook
-	changes   *changeQueue
-	propose   func(context.Context, kernel.Command) (ProposeResult, error)
+	batcher   *batcher
+	proposer  proposer
+}
+
+// proposer proposes commands. See [Replica.Propose].
+type proposer interface {
+	Propose(context.Context, kernel.Command) (ProposeResult, error)
+	proposeLocally(ctx context.Context, command []byte, timeout time.Duration) (ProposeResult, error)
 }
 
 type moveRequest struct {
@@ -43,14 +50,12 @@ var moveMethod = peer.Method[moveRequest, struct{}]{
 // has moved receives no heartbeats and may not know the leader. On failure, Announce returns the leader's error if
 // there is one.
 func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
-	if m.changes.batcher.isLeading() {
-		return moveOutcome(m.propose(Internal(ctx), &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}))
+	if m.batcher.isLeading() {
+		return proposalError(m.proposer.Propose(Internal(ctx), &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}))
 	}
 	err := ErrNoLeader
-	for reply := range moveMethod.CallAll(ctx, m.cfg.peers(), m.addresses.Others(), moveRequest{
-		Member:   m.cfg.ID,
-		PeerURLs: peerURLs,
-	}) {
+	move := moveRequest{Member: m.cfg.ID, PeerURLs: peerURLs}
+	for reply := range moveMethod.CallAll(ctx, m.cfg.peers(), m.addresses.Others(), move) {
 		var failed *peer.Error
 		switch {
 		case !errors.As(reply.Err, &failed):
@@ -82,10 +87,10 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) 
 		m.addresses.NoteAnnounced(q.Member, addrs[0])
 	}
 	at := m.addresses.Locate(members.ServerID(q.Member), m.roster.Progress(q.Member).Addr)
-	if m.changes.batcher.isLeading() && m.roster.Responsive(q.Member) && !slices.Contains(addrs, at) {
+	if m.batcher.isLeading() && m.roster.Responsive(q.Member) && !slices.Contains(addrs, at) {
 		return none, ErrOldAddressInUse
 	}
-	return none, moveOutcome(m.changes.propose(ctx, command, m.cfg.RequestTimeout()))
+	return none, proposalError(m.proposer.proposeLocally(ctx, command, m.cfg.RequestTimeout()))
 }
 
 // reclaimAddress announces this member's address if the cluster has registered a different address, where the leader
@@ -126,7 +131,7 @@ func (m *Mover) reclaimAddress(ctx context.Context) {
 	}
 }
 
-func moveOutcome(result ProposeResult, err error) error {
+func proposalError(result ProposeResult, err error) error {
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

@@ -1,19 +1,15 @@
 package replica
 
 import (
-	"errors"
-	"fmt"
 	"strings"
+
+	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 	"holdfast/node/members"
-	"holdfast/transport/raftrpc"
-	"holdfast/wal"
-
-	"github.com/hashicorp/raft"
 )
 
 // Observer receives notifications of a member's activity, for tests, traces and audits. Its methods are called
@@ -117,77 +113,53 @@ func observeRole(rf *raft.Raft, o Observer) {
 	}))
 }
 
-// stableStore wraps the stable store for raft. It reports terms and votes to the observer, and stops the member if a
-// write fails. Otherwise the member would keep running without persisting its votes, and raft would panic in the next
-// term.
-type stableStore struct {
-	*wal.Stable
-	disk     *diskMonitor
-	fatal    func(error)
-	observer Observer
-	torn     bool              // a torn record was found at startup
-	raft     func() *raft.Raft // returns nil while raft is being created
-}
+// Probe identifies a rare condition that simulations should exercise, such as a raft restart. It corresponds to a code
+// probe in FoundationDB, and is unrelated to health checks.
+type Probe string
 
-// write runs and measures a write, and stops the member if it fails.
-func (s stableStore) write(set func() error) error {
-	err := s.disk.measure(set)
-	if errors.Is(err, wal.ErrFailed) {
-		s.fatal(fmt.Errorf("term and vote: %w", err))
-	}
-	return err
-}
-
-var (
-	keyTerm     = []byte("CurrentTerm")
-	keyVoteTerm = []byte("LastVoteTerm")
-	keyVoteCand = []byte("LastVoteCand")
+// Probes reported by a replica.
+const (
+	// ProbeDeposedWithWrites fires when a leader is deposed with entries in flight, whose outcome is then unknown.
+	ProbeDeposedWithWrites Probe = "deposed leader with writes in flight"
+	// ProbeReadAcrossElection fires when leadership is lost during a read round.
+	ProbeReadAcrossElection Probe = "read round across an election"
+	// ProbeRaftRestart fires when raft is restarted because a snapshot install removed entries that it still
+	// references.
+	ProbeRaftRestart Probe = "raft restart after a snapshot install"
+	// ProbeVoteAfterTornRecord fires when a member votes after finding a torn stable store record at startup.
+	ProbeVoteAfterTornRecord Probe = "vote after a torn stable record"
+	// ProbeNoWatermark fires when a non-empty log is opened without a record of which entries are durable.
+	ProbeNoWatermark Probe = "log opened without a sync watermark"
+	// ProbeForwardBroken fires when the connection breaks while a forwarded write awaits its response.
+	ProbeForwardBroken Probe = "forwarded write whose connection broke"
+	// ProbeUncommittedTail fires when a leader opens its clock session after uncommitted entries.
+	ProbeUncommittedTail Probe = "session opened with an uncommitted tail"
+	// ProbeSnapshotDuringBatch fires when the size threshold triggers a snapshot while an entry is in flight.
+	ProbeSnapshotDuringBatch Probe = "snapshot due while a batch is in flight"
+	// ProbeSnapshotDuringRestore fires when a snapshot is taken while a restore has staged data.
+	ProbeSnapshotDuringRestore Probe = "snapshot in the middle of a restore"
+	// ProbeFeatureLevel fires when upgrading the last member raises the cluster's feature level. Probes omits it,
+	// because it cannot fire if all members run the same build.
+	ProbeFeatureLevel Probe = "feature level raised by an upgrade"
 )
 
-// SetUint64 implements raft.StableStore. It reports new terms to the observer, because raft emits no observation when a
-// candidate increments its term.
-func (s stableStore) SetUint64(key []byte, value uint64) error {
-	err := s.write(func() error { return s.Stable.SetUint64(key, value) })
-	if err != nil || s.observer == nil || string(key) != string(keyTerm) {
-		return err
+// Probes returns the probes that simulations are expected to reach.
+func Probes() []Probe {
+	return []Probe{
+		ProbeDeposedWithWrites,
+		ProbeReadAcrossElection,
+		ProbeRaftRestart,
+		ProbeVoteAfterTornRecord,
+		ProbeNoWatermark,
+		ProbeForwardBroken,
+		ProbeUncommittedTail,
+		ProbeSnapshotDuringBatch,
+		ProbeSnapshotDuringRestore,
 	}
-	if rf := s.raft(); rf != nil {
-		s.observer.Role(strings.ToLower(rf.State().String()), value)
-	}
-	return nil
 }
 
-// Set implements raft.StableStore. raft writes a vote's term before its candidate, so this write makes the vote
-// durable.
-func (s stableStore) Set(key, value []byte) error {
-	err := s.write(func() error { return s.Stable.Set(key, value) })
-	if err != nil || s.observer == nil || string(key) != string(keyVoteCand) {
-		return err
+func (c *Config) notifyReached(p Probe) {
+	if c.Observer != nil {
+		c.Observer.Reached(p)
 	}
-	term, err := s.Stable.GetUint64(keyVoteTerm)
-	if err != nil {
-		return fmt.Errorf("read last vote term from stable store: %w", err)
-	}
-	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(value))), false)
-	if s.torn {
-		s.observer.Reached(ProbeVoteAfterTornRecord)
-	}
-	return nil
-}
-
-// readBack reports the persisted vote, if any, to the observer.
-func (s stableStore) readBack() error {
-	if s.observer == nil {
-		return nil
-	}
-	candidate, err := s.Get(keyVoteCand)
-	if errors.Is(err, wal.ErrNotFound) {
-		return nil
-	}
-	term, termErr := s.GetUint64(keyVoteTerm)
-	if err = errors.Join(err, termErr); err != nil {
-		return fmt.Errorf("read last vote from stable store: %w", err)
-	}
-	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(candidate))), true)
-	return nil
 }

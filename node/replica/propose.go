@@ -8,20 +8,16 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/forward"
+	"holdfast/node/internal/request"
 	"holdfast/node/internal/wait"
 )
 
-// ProposeResult is the kernel's result of a proposed command, and the raft entry that contains the
-// command.
-type ProposeResult struct {
-	kernel.Result
-	// LogIndex and Term identify the entry. If Unlogged is set, they identify the last entry applied before the
-	// rejection.
-	LogIndex kernel.LogIndex
-	Term     uint64
-	// Unlogged reports whether the command was rejected without being logged.
-	Unlogged bool
-}
+// ProposeResult is the result of a proposed command.
+type ProposeResult = request.Result
+
+// maxAccessRetries bounds how often a command is authorized again because users or roles changed concurrently.
+const maxAccessRetries = 16
 
 // Propose validates a command, replicates it through the leader, and returns its result once this member has applied
 // it. A rejection by the state machine is a result, not an error. Propose does not retain c. It sets the
@@ -36,21 +32,21 @@ type ProposeResult struct {
 func (r *Replica) Propose(ctx context.Context, c kernel.Command) (ProposeResult, error) {
 	_, privileged := c.(kernel.Privileged)
 	if v3, ok := c.(kernel.V3Command); ok {
-		v3.Header().RequestID = r.v3Results.lastID.Add(1)
+		v3.Header().RequestID = r.state.v3Results.lastID.Add(1)
 	}
 	for range maxAccessRetries {
-		command, err := r.encodeAs(ctx, c)
+		command, err := r.state.encodeAs(ctx, c)
 		if err != nil {
 			return ProposeResult{}, err
 		}
 		var result ProposeResult
 		if !privileged && !callerOf(ctx).internal {
-			err = r.checkServing()
+			err = r.gate.checkServing()
 		}
 		if err == nil {
 			result, err = r.propose(ctx, command)
 		}
-		r.counters.proposals[outcomeOf(err)].Add(1)
+		r.counters.proposals[proposalKindOf(err)].Add(1)
 		if !privileged || result.Err == nil || result.Err.Code != kernel.CodeAccessChanged {
 			return result, err
 		}
@@ -58,24 +54,12 @@ func (r *Replica) Propose(ctx context.Context, c kernel.Command) (ProposeResult,
 	return ProposeResult{}, ErrBusy
 }
 
-// proposeInBackground queues an internal command on the leader, without forwarding. done is always called with the
-// outcome, even if queuing fails, and must not block.
-func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult, error)) {
-	command, err := kernel.AppendCommand(nil, c)
-	if err == nil {
-		err = b.submit(proposal{command: command, done: done})
-	}
-	if err != nil {
-		done(ProposeResult{}, err)
-	}
-}
-
 // propose submits a command to the local batcher or, on a follower, forwards it to the leader. It retries until the
 // request timeout, but only if the command was definitely not proposed.
 func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, error) {
 	began := time.Now()
 	timeout := r.RequestTimeout()
-	result, err := r.changes.propose(ctx, command, timeout)
+	result, err := r.proposeLocally(ctx, command, timeout)
 	if !errors.Is(err, ErrNoLeader) {
 		return result, err // fast path: avoids allocating a context on the leader
 	}
@@ -83,9 +67,9 @@ func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, e
 	defer cancel()
 	for {
 		changed := r.leader.nextChange()
-		result, err = r.changes.propose(ctx, command, timeout)
+		result, err = r.proposeLocally(ctx, command, timeout)
 		if errors.Is(err, ErrNoLeader) {
-			result, err = r.forwarder.propose(ctx, command)
+			result, err = r.forward(ctx, command)
 		}
 		if !errors.Is(err, ErrNoLeader) {
 			return result, err
@@ -96,14 +80,57 @@ func (r *Replica) propose(ctx context.Context, command []byte) (ProposeResult, e
 	}
 }
 
-// propose submits a command without forwarding it, and waits for its outcome.
-func (c *changeQueue) propose(ctx context.Context, command []byte, timeout time.Duration) (ProposeResult, error) {
+// proposeLocally submits a command without forwarding it, and waits for its outcome.
+func (r *Replica) proposeLocally(ctx context.Context, command []byte, timeout time.Duration) (ProposeResult, error) {
 	w := waiters.Get().(*waiter)
-	if err := c.submit(proposal{command: command, done: w.done}); err != nil {
+	if err := r.submit(proposal{command: command, done: w.done}); err != nil {
 		waiters.Put(w)
 		return ProposeResult{}, err
 	}
 	return w.wait(ctx, timeout)
+}
+
+// submit passes a proposal to the batcher. Once the cluster is set up, a membership change must be checked first.
+func (r *Replica) submit(p proposal) error {
+	if kernel.ChangesMembers(p.command) && r.state.view().ClusterVersion != "" {
+		return r.membership.submit(p)
+	}
+	return r.batcher.submit(p)
+}
+
+// forward sends a command to the leader, and returns the result once the command is also applied locally.
+func (r *Replica) forward(ctx context.Context, command []byte) (ProposeResult, error) {
+	id, isV3 := kernel.RequestID(command)
+	if !isV3 {
+		return r.forwardAndWait(ctx, command)
+	}
+	r.state.v3Results.register(id)
+	result, err := r.forwardAndWait(ctx, command)
+	result.V3 = r.state.v3Results.take(id)
+	if err == nil && result.Err == nil && result.V3 == nil {
+		return ProposeResult{}, fmt.Errorf("%w (this member was removed, or received the entry in a snapshot)", ErrUnknown)
+	}
+	return result, err
+}
+
+// forwardAndWait is like forward, but does not retrieve the result of a v3 command.
+func (r *Replica) forwardAndWait(ctx context.Context, command []byte) (ProposeResult, error) {
+	result, err := r.forwardClient.Propose(ctx, command)
+	if err != nil {
+		if errors.Is(err, forward.ErrConnectionLost) && ctx.Err() == nil {
+			r.cfg.notifyReached(ProbeForwardBroken)
+		}
+		return ProposeResult{}, err
+	}
+	// A removed member never applies the command, but can safely acknowledge it because it no longer serves reads.
+	if err := r.state.waitApplied(ctx, result.LogIndex); err != nil && !errors.Is(err, ErrRemoved) {
+		// The command is committed, but this member has not applied it in time.
+		return ProposeResult{}, fmt.Errorf("%w (%w)", ErrUnknown, err)
+	}
+	if result.Unlogged {
+		r.state.countRejection(command, result.Err)
+	}
+	return result, nil
 }
 
 // waiter waits for the outcome of one proposal. Waiters are reused, so that a write allocates no
@@ -158,7 +185,7 @@ const removalPause = 20 * time.Millisecond
 func (r *Replica) AwaitRemoval(ctx context.Context, id uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
 	defer cancel()
-	for !r.removal.isRemoved(ctx, id) {
+	for !r.removal.IsRemoved(ctx, id) {
 		if r.ctx.Err() != nil || !wait.Sleep(ctx, removalPause) {
 			return fmt.Errorf("%w: the member is being removed, but its vote may still be needed", ErrUnknown)
 		}

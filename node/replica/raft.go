@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math"
@@ -12,6 +13,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/wait"
 	"holdfast/node/members"
+	"holdfast/transport/peer"
 	"holdfast/wal"
 )
 
@@ -25,14 +27,15 @@ func (r *Replica) bootstrap() error {
 	for _, p := range r.cfg.Voters {
 		first.Servers = append(first.Servers, raft.Server{ID: members.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)})
 	}
-	exists, err := raft.HasExistingState(r.log, r.stable, r.snapshots)
+	st := r.stores
+	exists, err := raft.HasExistingState(st.log, st.stable, st.snapshots)
 	if err != nil {
 		return fmt.Errorf("bootstrap: check for existing state: %w", err)
 	}
 	if !exists {
-		err = raft.BootstrapCluster(r.raftConfig(nil), r.log, r.stable, r.snapshots, r.transport.Raft(), first)
-	} else if r.bootstrapInterrupted() {
-		err = r.log.StoreLog(&raft.Log{
+		err = raft.BootstrapCluster(r.raftConfig(nil), st.log, st.stable, st.snapshots, r.transport.Raft(), first)
+	} else if st.bootstrapInterrupted() {
+		err = st.log.StoreLog(&raft.Log{
 			Index: 1,
 			Term:  1,
 			Type:  raft.LogConfiguration,
@@ -48,7 +51,7 @@ func (r *Replica) bootstrap() error {
 func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	c := raft.DefaultConfig()
 	c.LocalID = members.ServerID(r.cfg.ID)
-	// These timeouts apply only until the first call of timing.configure.
+	// These timeouts apply only until the first call of raftInstance.updateTimeouts.
 	c.HeartbeatTimeout = r.cfg.ElectionTimeout
 	c.ElectionTimeout = r.cfg.ElectionTimeout
 	c.LeaderLeaseTimeout = r.cfg.ElectionTimeout
@@ -62,7 +65,7 @@ func (r *Replica) raftConfig(notify chan bool) *raft.Config {
 	c.SnapshotInterval = 24 * time.Hour
 	c.NoLegacyTelemetry = true
 	c.ShutdownOnRemove = false
-	c.Logger = r.raftLog
+	c.Logger = r.raftLogger
 	if notify != nil {
 		c.NotifyCh = notify
 	}
@@ -76,25 +79,25 @@ func (r *Replica) startRaft() error {
 	notify := make(chan bool, 8)
 	var started atomic.Pointer[raft.Raft] // nil while NewRaft runs, which also writes the term
 	stable := stableStore{
-		Stable:   r.stable,
-		disk:     &r.timing.disk,
-		fatal:    r.fatal,
+		Stable:   r.stores.stable,
+		owner:    r,
+		timing:   r.timing,
 		observer: r.cfg.Observer,
-		torn:     r.stable.Interrupted(),
-		raft:     started.Load,
+		torn:     r.stores.stable.Interrupted(),
+		raft:     &started,
 	}
 	if err := stable.readBack(); err != nil {
 		return err
 	}
 	// NewRaft restores the newest snapshot, if there is one.
 	own := new(atomic.Bool)
-	own.Store(r.newestSnapshotIndex() > 0)
-	created, err := raft.NewRaft(r.raftConfig(notify), r.newFSM(own), r.logStore(started.Load), stable, r.snapshots,
-		r.transport.Raft())
+	own.Store(r.stores.newestSnapshotIndex() > 0)
+	log := r.newLogStore(&started)
+	created, err := raft.NewRaft(r.raftConfig(notify), r.newFSM(own), log, stable, r.stores.snapshots, r.transport.Raft())
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	rf, err := newRaftInstance(created, r.timing)
+	rf, err := newRaftInstance(created, &r.cfg, r.timing)
 	if err != nil {
 		return errors.Join(fmt.Errorf("start raft: %w", err), created.Shutdown().Error())
 	}
@@ -104,21 +107,21 @@ func (r *Replica) startRaft() error {
 		case raft.LeaderObservation:
 			return true
 		case raft.RaftState:
-			r.timing.configure(rf)
+			rf.updateTimeouts()
 			r.transport.Recheck()
 		case raft.PeerObservation:
 			r.transport.Recheck() // called on raft's goroutine, so that no change is missed
 		case raft.ResumedHeartbeatObservation:
-			r.raftLog.peerRecovered(o.Raft, seen.PeerID)
+			r.raftLogger.peerRecovered(o.Raft, seen.PeerID)
 		}
 		return false
 	}))
 	started.Store(rf.Raft)
 	observeRole(rf.Raft, r.cfg.Observer)
 	r.raft.Store(rf)
-	r.timing.configure(rf)
+	rf.updateTimeouts()
 	r.raftTasks.Go(func() { r.sessions.run(rf, notify) })
-	r.raftTasks.Go(func() { r.leader.track(rf, seen, r.forwarder) })
+	r.raftTasks.Go(func() { r.leader.track(rf, seen, r.forwardClient) })
 	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers with a lineage reject a member that has none
 		r.transport.AnnounceStart(r.knownPeers(rf))
 	}
@@ -151,30 +154,39 @@ func (r *Replica) electSoleVoter(rf *raftInstance) error {
 
 func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
 	return &fsm{
-		cfg: &r.cfg, state: r.state, hub: r.hub, batcher: r.batcher, counters: r.counters, fatal: r.fatal,
-		adopt: func(k *kernel.State) error {
-			r.leader.journal.ObserveTable(k.Members(), r.serving.Load())
-			return r.adoptCluster(k)
-		},
-		onJob: r.restores.onJobChanged, onRestore: r.sessions.reopen, restoringOwnSnapshot: restoringOwnSnapshot,
+		cfg:                  &r.cfg,
+		owner:                r,
+		state:                r.state,
+		gate:                 r.gate,
+		hub:                  r.hub,
+		batcher:              r.batcher,
+		counters:             r.counters,
+		journal:              &r.leader.journal,
+		peers:                r.peers,
+		restores:             r.restores,
+		sessions:             r.sessions,
+		restoringOwnSnapshot: restoringOwnSnapshot,
 	}
 }
 
-func (r *Replica) logStore(rf func() *raft.Raft) logStore {
+func (r *Replica) newLogStore(rf *atomic.Pointer[raft.Raft]) logStore {
 	return logStore{
-		Log:                r.log,
-		emptied:            func() { wait.Signal(r.logEmptied) },
-		appliedSnapshotEnd: r.appliedSnapshotEnd,
-		appliedIndex:       r.state.appliedIndex.Load,
-		commitIndex:        r.raft.commitIndex,
-		conflict:           r.noteConflict,
-		unreadable:         r.fatal,
-		disk:               &r.timing.disk,
-		observer:           r.cfg.Observer,
-		raft:               rf,
-		used:               new([]raft.Server),
+		Log:      r.stores.log,
+		owner:    r,
+		timing:   r.timing,
+		observer: r.cfg.Observer,
+		raft:     rf,
+		used:     new([]raft.Server),
 	}
 }
+
+// The following methods implement logOwner.
+
+func (r *Replica) appliedSnapshotEnd() (index, term uint64) { return r.stores.appliedSnapshotEnd() }
+func (r *Replica) appliedIndex() uint64                     { return r.state.appliedIndex.Load() }
+func (r *Replica) commitIndex() uint64                      { return r.raft.commitIndex() }
+func (r *Replica) noteConflict(err error)                   { r.gate.noteConflict(err) }
+func (r *Replica) noteLogEmptied()                          { wait.Signal(r.logEmptied) }
 
 // restartRaftAfterInstalls checks after each snapshot install whether raft must be restarted.
 func (r *Replica) restartRaftAfterInstalls() {
@@ -186,7 +198,7 @@ func (r *Replica) restartRaftAfterInstalls() {
 				r.fatal(fmt.Errorf("restart raft after installing a snapshot: %w", err))
 				return
 			}
-		case <-r.stop:
+		case <-r.state.stop:
 			return
 		}
 	}
@@ -196,26 +208,26 @@ func (r *Replica) restartRaftAfterInstalls() {
 func (r *Replica) restartRaftIfStuck() error {
 	rf := r.currentRaft()
 	// Use VerifyLeader as a barrier: raft's main loop handles it only after the install.
-	_ = rf.await(rf.VerifyLeader())
-	if stuck, err := r.isStuck(rf.Raft); err != nil || !stuck {
+	_ = rf.Await(rf.VerifyLeader())
+	if stuck, err := r.stores.isStuck(rf.Raft); err != nil || !stuck {
 		return err
 	}
 	r.warnf("restarting raft: installing a snapshot removed log entries up to index %d, which raft still references",
 		rf.LastIndex())
 	// The new instance restores the snapshot again. Stop serving until it has caught up, to keep local reads monotonic.
-	r.catchUpTo.Store(&members.LogPosition{Term: r.state.lastCommandTerm.Load(), Index: r.state.appliedIndex.Load()})
-	r.serving.Store(false)
+	r.gate.catchUpTo.Store(&members.LogPosition{Term: r.state.lastCommandTerm.Load(), Index: r.state.appliedIndex.Load()})
+	r.gate.serving.Store(false)
 	r.transport.Retire()
 	if err := rf.shutDown(); err != nil {
 		return fmt.Errorf("stop previous raft instance: %w", err)
 	}
 	r.raftTasks.Wait()
 	select {
-	case <-r.stop:
+	case <-r.state.stop:
 		return nil
 	default:
 	}
-	if err := wal.Reconcile(r.log, r.snapshots); err != nil {
+	if err := wal.Reconcile(r.stores.log, r.stores.snapshots); err != nil {
 		return fmt.Errorf("reconcile log and snapshots: %w", err)
 	}
 	if err := r.startRaft(); err != nil {
@@ -241,7 +253,7 @@ func (r *Replica) AwaitProgress() {
 	go func() {
 		defer close(done)
 		rf := r.currentRaft()
-		_ = rf.await(rf.VerifyLeader()) // only completion matters
+		_ = rf.Await(rf.VerifyLeader()) // only completion matters
 	}()
 	tick := time.NewTicker(installCheckInterval)
 	defer tick.Stop()
@@ -250,7 +262,7 @@ func (r *Replica) AwaitProgress() {
 		case <-done:
 			return
 		case <-tick.C:
-			if r.transport.Installing() || r.timing.disk.waiting() > 0 {
+			if r.transport.Installing() || r.timing.Writing() {
 				return
 			}
 		}
@@ -271,14 +283,15 @@ func (r *Replica) TransferLeadership(id uint64) error {
 	to, ok := r.roster.Successor(current.Servers)
 	if id != 0 {
 		i := current.Find(id)
-		if ok = i >= 0 && current.Servers[i].Suffrage == raft.Voter; ok {
+		ok = i >= 0 && current.Servers[i].Suffrage == raft.Voter
+		if ok {
 			to = current.Servers[i]
 		}
 	}
 	if !ok {
 		return members.ErrNoSuccessor
 	}
-	if err := rf.await(rf.LeadershipTransferToServer(to.ID, to.Address)); err != nil {
+	if err := rf.Await(rf.LeadershipTransferToServer(to.ID, to.Address)); err != nil {
 		return fmt.Errorf("transfer leadership to %s: %w", to.ID, err)
 	}
 	return nil
@@ -286,3 +299,96 @@ func (r *Replica) TransferLeadership(id uint64) error {
 
 // SetSnapshotEntries changes Config.SnapshotEntries at run time. Zero selects the default.
 func (r *Replica) SetSnapshotEntries(entries uint64) { r.snapshotter.entries.Store(entries) }
+
+// These methods let an operator inspect and move the leader through any member.
+var (
+	replicationMethod = peer.Method[struct{}, Replication]{Service: members.Service, Name: "replication"}
+	transferMethod    = peer.Method[uint64, struct{}]{
+		Service: members.Service,
+		Name:    "transfer-leadership",
+		Errors:  map[string]error{"no-leader": ErrNoLeader},
+	}
+)
+
+// Replication is a member's view of the Raft configuration and of each server's progress.
+type Replication struct {
+	LeaderID        uint64 // 0 if unknown
+	LeaderSince     time.Time
+	Servers, Voters []Server
+	// Contacts is keyed by member ID. It is meaningful only if it comes from the leader.
+	Contacts map[uint64]members.Contact
+}
+
+// Replication returns this member's view of replication.
+func (r *Replica) Replication() Replication {
+	status := r.Status()
+	view := Replication{
+		LeaderID:    status.LeaderID,
+		LeaderSince: status.LeaderSince,
+		Servers:     r.Servers(),
+		Voters:      r.Voters(),
+		Contacts:    map[uint64]members.Contact{},
+	}
+	for _, s := range view.Servers {
+		view.Contacts[s.ID] = r.roster.Contact(s.ID)
+	}
+	return view
+}
+
+// LeaderReplication returns the leader's view of replication. Any error wraps ErrNoLeader.
+func (r *Replica) LeaderReplication(ctx context.Context) (Replication, error) {
+	addr, isLeader := r.leaderAddr()
+	if isLeader {
+		return r.Replication(), nil
+	}
+	if addr == "" {
+		return Replication{}, ErrNoLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
+	defer cancel()
+	view, err := replicationMethod.Call(ctx, r.cfg.peers(), addr, struct{}{})
+	if err != nil {
+		return Replication{}, fmt.Errorf("%w (%w)", ErrNoLeader, err)
+	}
+	return view, nil
+}
+
+func (r *Replica) serveReplication(context.Context, peer.Caller, struct{}) (Replication, error) {
+	if _, isLeader := r.leaderAddr(); !isLeader {
+		return Replication{}, ErrNoLeader
+	}
+	return r.Replication(), nil
+}
+
+// RequestTransfer calls TransferLeadership on the leader. It returns ErrUnknown if the leader does not respond.
+func (r *Replica) RequestTransfer(ctx context.Context, id uint64) error {
+	addr, isLeader := r.leaderAddr()
+	if isLeader {
+		return r.TransferLeadership(id)
+	}
+	if addr == "" {
+		return ErrNoLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
+	defer cancel()
+	_, err := transferMethod.Call(ctx, r.cfg.peers(), addr, id)
+	if failure, ok := errors.AsType[*peer.Error](err); ok && !failure.Remote {
+		return fmt.Errorf("%w (%w)", ErrUnknown, err)
+	}
+	return err
+}
+
+func (r *Replica) serveTransfer(_ context.Context, _ peer.Caller, id uint64) (struct{}, error) {
+	return struct{}{}, r.TransferLeadership(id)
+}
+
+// leaderAddr returns the leader's peer address, or "" if it is unknown, and reports whether this member is the leader.
+func (r *Replica) leaderAddr() (addr string, isLeader bool) {
+	leader, _ := r.Leader()
+	for _, s := range r.Servers() {
+		if s.ID == leader {
+			addr = s.Addr
+		}
+	}
+	return addr, leader == r.cfg.ID
+}

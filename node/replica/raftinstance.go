@@ -10,13 +10,15 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"holdfast/node/internal/timing"
 	"holdfast/node/members"
 )
 
 // raftInstance is a running raft instance. restartRaftIfStuck may replace it with a new instance on the same stores.
 type raftInstance struct {
 	*raft.Raft
-	timing   *timing
+	cfg      *Config
+	timing   *timing.Monitor
 	stopping chan struct{} // closed before raft is shut down
 	stopped  chan struct{} // closed when shutdown is complete
 
@@ -24,13 +26,14 @@ type raftInstance struct {
 	config   *atomic.Value // holds the raft.Config that raft reads; see reconfigure
 }
 
-func newRaftInstance(rf *raft.Raft, t *timing) (*raftInstance, error) {
+func newRaftInstance(rf *raft.Raft, cfg *Config, t *timing.Monitor) (*raftInstance, error) {
 	config := reflect.ValueOf(rf).Elem().FieldByName("conf")
 	if !config.IsValid() || config.Type() != reflect.TypeFor[atomic.Value]() {
 		return nil, errors.New("this version of hashicorp/raft is not supported: its configuration cannot be changed")
 	}
 	return &raftInstance{
 		Raft:     rf,
+		cfg:      cfg,
 		timing:   t,
 		stopping: make(chan struct{}),
 		stopped:  make(chan struct{}),
@@ -38,9 +41,36 @@ func newRaftInstance(rf *raft.Raft, t *timing) (*raftInstance, error) {
 	}, nil
 }
 
-// LeaderWithID returns the current leader. It overrides raft's method; see [members.Raft.LeaderWithID].
+// LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft
+// may report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without
+// becoming a follower, and does not clear it for as long as it campaigns. A member with a stalled disk has no leader
+// either, because raft handles no messages and no timeouts while it waits for the disk.
 func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
-	return members.Raft{Raft: rf.Raft, Disk: rf.timing}.LeaderWithID()
+	if rf.State() == raft.Candidate || rf.timing.Stalled() {
+		return "", ""
+	}
+	return rf.Raft.LeaderWithID()
+}
+
+// updateTimeouts passes the current timeouts to raft. Call it also whenever raft's role changes.
+func (rf *raftInstance) updateTimeouts() {
+	rf.timing.Update()
+	minimum := rf.cfg.ElectionTimeout
+	follower := rf.timing.FollowerTimeout()
+	if err := rf.shortenFollowerTimer(follower); err != nil {
+		rf.cfg.Log.WarnRecurring("cannot lower the election timeout", err)
+	}
+	rf.reconfigure(func(c *raft.Config) {
+		c.ElectionTimeout = max(rf.timing.ElectionTimeout(), follower)
+		c.HeartbeatTimeout = follower
+		c.LeaderLeaseTimeout = minimum // unused, but ReloadConfig rejects a lease above HeartbeatTimeout
+		if rf.State() == raft.Leader {
+			c.HeartbeatTimeout = minimum // raft derives the interval between heartbeats from it
+			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks
+			// that have just become slow.
+			c.LeaderLeaseTimeout = max(2*minimum, c.ElectionTimeout)
+		}
+	})
 }
 
 // reconfigure changes the configuration of the running instance. It may be called on raft's goroutine.
@@ -69,7 +99,7 @@ func (rf *raftInstance) shortenFollowerTimer(timeout time.Duration) error {
 	return rf.ReloadConfig(rc)
 }
 
-// shutDown stops raft. await then returns ErrRaftShutdown for futures that raft never completes.
+// shutDown stops raft. Await then returns ErrRaftShutdown for futures that raft never completes.
 func (rf *raftInstance) shutDown() error {
 	close(rf.stopping)
 	err := rf.Shutdown().Error()
@@ -87,9 +117,9 @@ func (rf *raftInstance) isStopped() bool {
 	}
 }
 
-// await waits for a future. If raft stops between committing an entry and applying it, the future never completes.
-// await then returns ErrRaftShutdown, and the outcome is unknown.
-func (rf *raftInstance) await(f raft.Future) error {
+// Await waits for a future. If raft stops between committing an entry and applying it, the future never completes.
+// Await then returns ErrRaftShutdown, and the outcome is unknown.
+func (rf *raftInstance) Await(f raft.Future) error {
 	done := make(chan error, 1)
 	go func() { done <- f.Error() }() // leaks only if raft never completes the future
 	select {
@@ -122,11 +152,23 @@ func (h *raftHandle) commitIndex() uint64 {
 	return 0
 }
 
-// forRoster returns the current instance for [members.Roster].
-func (h *raftHandle) forRoster() members.Raft {
-	rf := h.Load()
-	return members.Raft{Raft: rf.Raft, Await: rf.await, Disk: rf.timing}
+// Latest implements [guard.Raft] and [timing.Raft].
+func (h *raftHandle) Latest() (servers []raft.Server, started bool) {
+	if rf := h.Load(); rf != nil {
+		return members.Latest(rf), true
+	}
+	return nil, false
 }
+
+// UpdateTimeouts implements [timing.Raft].
+func (h *raftHandle) UpdateTimeouts() {
+	if rf := h.Load(); rf != nil {
+		rf.updateTimeouts()
+	}
+}
+
+// current implements raftSource.
+func (h *raftHandle) current() leaderRaft { return h.Load() }
 
 // replicates reports whether this member is the leader of term and the peer at addr is in its configuration.
 func (h *raftHandle) replicates(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool {

@@ -4,15 +4,20 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
+	"slices"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
+	"holdfast/node/health"
 	"holdfast/node/internal/wait"
 	"holdfast/node/watch"
-
-	"github.com/hashicorp/raft"
+	"holdfast/node/watchv3"
 )
 
 // View is a point-in-time view of the kernel's state, with this member's raft term at that time.
@@ -32,7 +37,7 @@ func (r *Replica) Local() (View, error) {
 
 // checkLocalRead returns nil if the applied state is at least as new as every response that clients have received.
 func (r *Replica) checkLocalRead() error {
-	if err := r.checkServing(); err != nil {
+	if err := r.gate.checkServing(); err != nil {
 		return err
 	}
 	return r.syncOnce()
@@ -41,7 +46,7 @@ func (r *Replica) checkLocalRead() error {
 // localView returns the applied state, even if this member is not ready.
 func (r *Replica) localView() View {
 	var v View
-	if r.hasTTLs.Load() {
+	if r.state.hasTTLs.Load() {
 		v.View = r.state.viewWithClock(r.cfg.Tick)
 	} else {
 		v.View = r.state.view()
@@ -54,7 +59,7 @@ func (r *Replica) localView() View {
 // Linearizable returns a state that includes every write acknowledged by any member before the call. It may return
 // ErrNoLeader, ErrTimeout, ErrNotReady or ErrStopped, and is always safe to retry.
 func (r *Replica) Linearizable(ctx context.Context) (View, error) {
-	if err := r.checkServing(); err != nil {
+	if err := r.gate.checkServing(); err != nil {
 		return View{}, err
 	}
 	began := time.Now()
@@ -90,7 +95,7 @@ func (r *Replica) Linearizable(ctx context.Context) (View, error) {
 // viewAt returns a local view that includes index. It rechecks the index because a raft restart can restore an older
 // snapshot at any time.
 func (r *Replica) viewAt(index kernel.LogIndex) (View, error) {
-	if err := r.checkServing(); err != nil {
+	if err := r.gate.checkServing(); err != nil {
 		return View{}, err
 	}
 	v := r.localView()
@@ -110,7 +115,7 @@ func (r *Replica) firstReadIndex(ctx context.Context) (kernel.LogIndex, bool) {
 		return 0, false
 	}
 	// The timeout covers two rounds: the round in progress and the round that this read joins.
-	index, err := r.readIndexer.joinRound(ctx, 2*r.timing.electionTimeout())
+	index, err := r.readIndexer.joinRound(ctx, 2*r.timing.ElectionTimeout())
 	return index, err == nil
 }
 
@@ -119,7 +124,7 @@ func (r *Replica) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	if r.currentRaft().State() == raft.Leader {
 		return r.readIndexer.readIndex(ctx)
 	}
-	return r.forwarder.readIndex(ctx)
+	return r.forwardClient.ReadIndex(ctx)
 }
 
 // awaitLeader waits briefly for a leader change. The wait is bounded because the change may have happened before the
@@ -132,7 +137,7 @@ func (r *Replica) awaitLeader(ctx context.Context, changed <-chan struct{}) erro
 		return nil
 	case <-t.C:
 		return nil
-	case <-r.stop:
+	case <-r.state.stop:
 		return ErrStopped
 	case <-ctx.Done():
 		return fmt.Errorf("%w (%w)", ErrNoLeader, ctx.Err())
@@ -172,29 +177,147 @@ func (r *Replica) Watchers() int { return r.hub.Len() }
 
 // syncOnce performs a linearizable read, unless one has succeeded since startup. See servingGate.synced.
 func (r *Replica) syncOnce() error {
-	if r.synced.Load() {
+	if r.gate.synced.Load() {
 		return nil
 	}
 	if _, err := r.Linearizable(context.Background()); err != nil {
 		return err
 	}
-	r.synced.Store(true)
+	r.gate.synced.Store(true)
 	return nil
 }
 
 // catchUpAtStart prepares this member for local reads eagerly, because there may be no leader when the first request
 // arrives.
 func (r *Replica) catchUpAtStart() {
-	for !r.WaitReady(r.cfg.ElectionTimeout) { // no pause, so that the first request ends the wait
-		select {
-		case <-r.stop:
-			return
-		default:
-		}
+	if !r.WaitReady(r.ctx) {
+		return
 	}
 	for r.syncOnce() != nil {
 		if !wait.Sleep(r.ctx, r.cfg.Tick) {
 			return
 		}
 	}
+}
+
+// CurrentAccess returns the users and roles in effect, or nil if they are unknown. It may block for three election
+// timeouts. The result must not be modified.
+//
+// It tries to confirm them with the leader, and falls back to the latest local values so that an operator can inspect
+// and back up a cluster that has lost its quorum. The local values never regress across a restart. They are unknown
+// while the member is catching up with a leader, and if it has never caught up since it joined.
+func (r *Replica) CurrentAccess() *access.Access {
+	hasLeader := func() bool { return r.Status().LeaderID != 0 }
+	// Shortly after startup, allow time for a leader to make contact.
+	grace := 2*r.timing.ElectionTimeout() - time.Since(r.opened)
+	if !r.Ready() && (grace > 0 || hasLeader()) {
+		ctx, cancel := context.WithTimeout(r.ctx, max(grace, r.timing.ElectionTimeout()))
+		r.WaitReady(ctx)
+		cancel()
+	}
+	if hasLeader() {
+		ctx, cancel := context.WithTimeout(r.ctx, r.timing.ElectionTimeout())
+		defer cancel()
+		if view, err := r.Linearizable(ctx); err == nil {
+			return view.Access
+		}
+	}
+	catchingUp := r.gate.conflict.Load() == nil && (!r.Ready() || !r.gate.synced.Load())
+	if catchingUp && hasLeader() {
+		return nil
+	}
+	return r.lastKnownAccess()
+}
+
+// lastKnownAccess returns the users and roles according to the local state and log, or nil if that data lacks this
+// member's client URLs. A member publishes its URLs after joining, so data that includes them also includes all earlier
+// permission changes.
+func (r *Replica) lastKnownAccess() *access.Access {
+	var a *access.Access
+	var members []kernel.Member
+	if r.gate.caughtUp() {
+		v := r.Applied()
+		a = v.Access
+		members = v.Members
+	} else if p, complete := r.fullPreview.get(r.gate.catchUpTo.Load(), math.MaxUint64); complete {
+		a = p.Access()
+		members = p.Members()
+	}
+	if !slices.ContainsFunc(members, func(m kernel.Member) bool { return m.ID == r.cfg.ID && len(m.ClientURLs) > 0 }) {
+		return nil
+	}
+	return a
+}
+
+// The following methods read the applied state, whether or not this member is ready.
+
+// Cluster returns the applied cluster metadata, even if this member is not ready.
+func (r *Replica) Cluster() (members []kernel.Member, version string, settings kernel.Settings) {
+	r.state.mu.Lock()
+	defer r.state.mu.Unlock()
+	k := r.state.kernel
+	return k.Members(), k.ClusterVersion(), k.Settings()
+}
+
+// Applied returns the applied state, even if this member is not ready. After a restart it may be older than state that
+// the member served earlier.
+func (r *Replica) Applied() *kernel.View { return r.state.view() }
+
+// Usage returns the size and the quota of the applied state. Unlike Applied, it does not trigger copy-on-write.
+func (r *Replica) Usage() kernel.Usage {
+	r.state.mu.Lock()
+	defer r.state.mu.Unlock()
+	return r.state.kernel.Usage()
+}
+
+// StoreStats returns the kernel's counters.
+func (r *Replica) StoreStats() kernel.Stats {
+	r.state.mu.Lock()
+	defer r.state.mu.Unlock()
+	return r.state.kernel.Stats()
+}
+
+// HistoryHashAt returns the history hash at one of the last 4,096 applied log indices. Index 0 selects the latest.
+func (r *Replica) HistoryHashAt(index kernel.LogIndex) (health.HistoryHash, bool) {
+	r.state.mu.Lock()
+	defer r.state.mu.Unlock()
+	return r.state.hashes.get(index)
+}
+
+// StateHash returns a digest of the client-visible state, and the history hash at the same log index. It reads the
+// whole state without blocking writes.
+func (r *Replica) StateHash() (string, health.HistoryHash) {
+	r.state.mu.Lock()
+	snapshot := r.state.kernel.Snapshot()
+	history := r.state.kernel.HistoryHash()
+	r.state.mu.Unlock()
+	return snapshot.StateHash(), health.HistoryHash{Index: snapshot.AppliedIndex(), Hash: history}
+}
+
+// FeatureLevel returns the applied cluster feature level. Only operations up to that level may be proposed.
+func (r *Replica) FeatureLevel() int {
+	r.state.mu.Lock()
+	defer r.state.mu.Unlock()
+	return r.state.kernel.ClusterFeatureLevel()
+}
+
+// MemberRemoved reports whether this member has applied the removal of a member.
+func (r *Replica) MemberRemoved(id uint64) bool { return r.state.view().MemberRemoved(id) }
+
+// Access returns the applied users and roles. They may be stale, and are empty on a joining member, so use them only
+// for commands and watches, which are checked again later. Use [Replica.CurrentAccess] for all other decisions. The
+// result must not be modified.
+func (r *Replica) Access() *access.Access { return r.state.access.Load() }
+
+// V3Hub returns the hub of the v3 watches.
+func (r *Replica) V3Hub() *watchv3.Hub { return r.state.v3Hub }
+
+// Login returns the login with the given token hash and its remaining lifetime in cluster time, or nil if there is
+// none. Unlike Applied, it does not trigger copy-on-write.
+func (r *Replica) Login(tokenHash string) (_ *access.Login, remaining clustertime.Time) {
+	l := r.state.logins.Load().Get(tokenHash)
+	if l == nil {
+		return nil, 0
+	}
+	return l, l.Deadline - clustertime.Time(r.state.now.Load())
 }

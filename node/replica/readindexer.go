@@ -10,23 +10,21 @@ import (
 	"github.com/hashicorp/raft"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/timing"
 	"holdfast/node/internal/wait"
 )
 
-// readIndexerEnv holds the dependencies of a readIndexer.
-type readIndexerEnv struct {
-	self                            raft.ServerID
-	electionTimeout, requestTimeout func() time.Duration
-	stop                            <-chan struct{} // closed when the replica stops
-	raft                            func() leaderRaft
-	// lastCommandTerm returns the term of the last applied entry with commands.
-	lastCommandTerm func() uint64
-	// lastAppend returns the sequence number of the latest AppendEntries request. heartbeatAfter forces the transport
-	// to send every follower a heartbeat with a higher sequence number.
-	lastAppend     func() uint64
-	heartbeatAfter func(number uint64)
-	counters       *counters
-	notifyReached  func(Probe)
+// raftSource returns the current raft instance, which is replaced when raft restarts.
+type raftSource interface {
+	current() leaderRaft
+}
+
+// heartbeatSender is the part of the transport that a read round uses.
+type heartbeatSender interface {
+	// LastRequestNumber returns the sequence number of the latest AppendEntries request.
+	LastRequestNumber() uint64
+	// ForceHeartbeats ensures that every follower is sent a heartbeat with a higher sequence number.
+	ForceHeartbeats(after uint64)
 }
 
 // leaderRaft is the subset of raft that a read round uses.
@@ -53,7 +51,13 @@ type leaderRaft interface {
 // raft's VerifyLeader is not sufficient for step 3. It counts responses to heartbeats sent before
 // the reads arrived, which has been shown to allow stale reads.
 type readIndexer struct {
-	readIndexerEnv
+	self      raft.ServerID
+	cfg       *Config
+	state     *state
+	counters  *counters
+	timing    *timing.Monitor
+	raft      raftSource
+	transport heartbeatSender
 
 	mu      sync.Mutex
 	next    *readRound // not started yet; new reads join this round
@@ -81,16 +85,12 @@ type readRound struct {
 // maxWaitingReads limits the reads that wait for one round.
 const maxWaitingReads = 65536
 
-func newReadIndexer(env readIndexerEnv) *readIndexer {
-	return &readIndexer{readIndexerEnv: env, wake: make(chan struct{}, 1)}
-}
-
 // readIndex returns a read index if this member is the leader.
 func (ri *readIndexer) readIndex(ctx context.Context) (kernel.LogIndex, error) {
 	if index, ok := ri.soleVoterIndex(); ok {
 		return index, nil
 	}
-	return ri.joinRound(ctx, ri.requestTimeout())
+	return ri.joinRound(ctx, requestTimeout(ri.timing.ElectionTimeout()))
 }
 
 // timers pools stopped timers to avoid an allocation per read.
@@ -128,7 +128,7 @@ func (ri *readIndexer) joinRound(ctx context.Context, timeout time.Duration) (ke
 			return 0, round.err
 		}
 		return round.index, nil
-	case <-ri.stop:
+	case <-ri.state.stop:
 		return 0, ErrStopped
 	case <-t.C:
 		return 0, context.DeadlineExceeded
@@ -166,7 +166,7 @@ func (ri *readIndexer) run() {
 	for {
 		select {
 		case <-ri.wake:
-		case <-ri.stop:
+		case <-ri.state.stop:
 			return
 		}
 		ri.mu.Lock()
@@ -200,13 +200,13 @@ func (ri *readIndexer) runRound(round *readRound) error {
 		ri.mu.Lock()
 		ri.running = round
 		ri.mu.Unlock()
-		// VerifyLeader is called only to trigger heartbeats. heartbeatAfter prevents the transport from suppressing
+		// VerifyLeader is called only to trigger heartbeats. ForceHeartbeats prevents the transport from suppressing
 		// them because of recent responses.
-		ri.heartbeatAfter(ri.lastAppend())
-		ri.raft().VerifyLeader()
+		ri.transport.ForceHeartbeats(ri.transport.LastRequestNumber())
+		ri.raft.current().VerifyLeader()
 		if err := ri.awaitQuorum(round); err != nil {
 			if errors.Is(err, ErrNoLeader) {
-				ri.notifyReached(ProbeReadAcrossElection)
+				ri.cfg.notifyReached(ProbeReadAcrossElection)
 			}
 			return err
 		}
@@ -216,24 +216,24 @@ func (ri *readIndexer) runRound(round *readRound) error {
 
 // begin performs steps 1 and 2, and determines the voters for step 3.
 func (ri *readIndexer) begin(round *readRound) error {
-	rf := ri.raft()
+	rf := ri.raft.current()
 	round.term = rf.CurrentTerm()
 	// 1. Require an applied entry of the current term. Until then the leader's commit index may be stale.
-	if rf.State() != raft.Leader || ri.lastCommandTerm() != round.term {
+	if rf.State() != raft.Leader || ri.state.lastCommandTerm.Load() != round.term {
 		return ErrNoLeader
 	}
 	// 2. The read must reflect everything up to the commit index.
 	round.index = kernel.LogIndex(rf.CommitIndex())
-	round.after = ri.lastAppend()
+	round.after = ri.transport.LastRequestNumber()
 	round.setQuorum(rf.GetConfiguration().Configuration(), ri.self)
 	return nil
 }
 
 // checkStillLeader performs step 4: it checks that this member is still the leader in the same term.
 func (ri *readIndexer) checkStillLeader(round *readRound) error {
-	rf := ri.raft()
+	rf := ri.raft.current()
 	if rf.State() != raft.Leader || rf.CurrentTerm() != round.term {
-		ri.notifyReached(ProbeReadAcrossElection)
+		ri.cfg.notifyReached(ProbeReadAcrossElection)
 		return ErrNoLeader
 	}
 	return nil
@@ -257,7 +257,7 @@ func (round *readRound) setQuorum(c raft.Configuration, self raft.ServerID) {
 }
 
 func (ri *readIndexer) awaitQuorum(round *readRound) error {
-	t := time.NewTimer(ri.electionTimeout())
+	t := time.NewTimer(ri.timing.ElectionTimeout())
 	defer t.Stop()
 	select {
 	case <-round.confirmed:
@@ -265,7 +265,7 @@ func (ri *readIndexer) awaitQuorum(round *readRound) error {
 	case <-t.C:
 		// ErrNoLeader causes the readers to retry in another round.
 		return ErrNoLeader
-	case <-ri.stop:
+	case <-ri.state.stop:
 		return ErrStopped
 	}
 }

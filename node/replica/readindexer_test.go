@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"sync"
 	"testing"
 	"time"
 
@@ -10,16 +11,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/timing"
 )
 
-func round(after uint64, voters ...raft.ServerID) *readRound {
+func newTestRound(after uint64, voters ...raft.ServerID) *readRound {
 	return &readRound{
 		term: 5, after: after, voters: voters, quorum: 1,
 		responses: map[raft.ServerID]bool{}, confirmed: make(chan struct{}),
 	}
 }
 
-func settled(r *readRound) bool {
+func isConfirmed(r *readRound) bool {
 	select {
 	case <-r.confirmed:
 		return true
@@ -30,7 +32,7 @@ func settled(r *readRound) bool {
 
 // A round is confirmed only by voters responding in the same term to requests started after the reads arrived. Each
 // case could otherwise allow a stale read.
-func TestWhatConfirmsARound(t *testing.T) {
+func TestReadRoundIgnoresStaleResponses(t *testing.T) {
 	for _, row := range []struct {
 		name         string
 		peer         raft.ServerID
@@ -44,28 +46,28 @@ func TestWhatConfirmsARound(t *testing.T) {
 		{name: "started after the read arrived", peer: "b", term: 5, number: 8, want: true},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			r := round(7, "b", "c")
+			r := newTestRound(7, "b", "c")
 			ri := &readIndexer{running: r}
 			ri.onAppendResponse(row.peer, row.term, row.number)
-			require.Equal(t, row.want, settled(r))
+			require.Equal(t, row.want, isConfirmed(r))
 		})
 	}
 }
 
 // Repeated responses from one voter count once.
-func TestAVoterCountsOnce(t *testing.T) {
-	r := round(7, "b", "c", "d", "e")
+func TestReadRoundCountsEachVoterOnce(t *testing.T) {
+	r := newTestRound(7, "b", "c", "d", "e")
 	r.quorum = 2
 	ri := &readIndexer{running: r}
 	ri.onAppendResponse("b", 5, 8)
 	ri.onAppendResponse("b", 5, 9)
-	require.False(t, settled(r))
+	require.False(t, isConfirmed(r))
 	ri.onAppendResponse("d", 5, 9)
-	require.True(t, settled(r))
+	require.True(t, isConfirmed(r))
 	ri.onAppendResponse("e", 5, 9)
 }
 
-func TestQuorum(t *testing.T) {
+func TestReadRoundQuorum(t *testing.T) {
 	server := func(id raft.ServerID, s raft.ServerSuffrage) raft.Server { return raft.Server{ID: id, Suffrage: s} }
 	for _, row := range []struct {
 		servers []raft.Server
@@ -91,7 +93,7 @@ func TestQuorum(t *testing.T) {
 }
 
 // A leader that is the only voter reads without a round.
-func TestSoleVoterReadsAlone(t *testing.T) {
+func TestSoleVoterSkipsReadRound(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "1")
@@ -104,7 +106,7 @@ func TestSoleVoterReadsAlone(t *testing.T) {
 
 // A read includes everything that was committed when it began, whether or not it was applied by
 // then.
-func TestReadWaitsForWhatIsCommitted(t *testing.T) {
+func TestReadWaitsForCommittedEntries(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	c.put(r, "/k", "1")
@@ -162,4 +164,37 @@ func TestHungDeposedLeaderServesNoStaleRead(t *testing.T) {
 		close(hang)
 		require.ErrorIs(t, err, ErrTimeout)
 	})
+}
+
+// A response to a request started after the read confirms the round, unless the term has changed.
+func TestReadIndexFailsAfterTermChange(t *testing.T) {
+	stop := make(chan struct{})
+	fake := &fakeRaft{term: 5, commit: 42, servers: []raft.Server{{ID: "a"}, {ID: "b"}, {ID: "c"}}}
+	ri := &readIndexer{
+		self:      "a",
+		cfg:       &Config{},
+		state:     newState(stop),
+		counters:  newCounters(),
+		timing:    timing.NewMonitor(timing.Config{ElectionTimeout: testTimeout}, nil),
+		raft:      fake,
+		transport: fake,
+		wake:      make(chan struct{}, 1),
+	}
+	ri.state.lastCommandTerm.Store(5)
+	var wg sync.WaitGroup
+	wg.Go(ri.run)
+	defer wg.Wait()
+	defer close(stop)
+	fake.onVerify = func() { go ri.onAppendResponse("b", 5, 8) }
+	index, err := ri.readIndex(t.Context())
+	require.NoError(t, err)
+	require.EqualValues(t, 42, index)
+	fake.onVerify = func() {
+		fake.mu.Lock()
+		fake.term++
+		fake.mu.Unlock()
+		go ri.onAppendResponse("c", 5, 9)
+	}
+	_, err = ri.readIndex(t.Context())
+	require.ErrorIs(t, err, ErrNoLeader)
 }

@@ -8,52 +8,54 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"holdfast/kernel"
 	"holdfast/node/health"
+	"holdfast/node/internal/forward"
+	"holdfast/node/internal/guard"
+	"holdfast/node/internal/timing"
 	"holdfast/node/members"
 	"holdfast/node/watch"
 	"holdfast/transport"
 	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
-
-	"github.com/hashicorp/raft"
 )
 
 // Replica is a raft member. It wires together components that each have their own state and lock. Its methods are safe
 // for concurrent use.
 type Replica struct {
-	*state
-	*stores
-	*servingGate
-	*peerGuard
-
-	cfg       Config
-	counters  *counters
-	raft      raftHandle
-	raftLog   raftLog
-	transport *raftrpc.Transport
-	timing    *timing
+	cfg        Config
+	state      *state
+	stores     *stores
+	gate       *servingGate
+	counters   *counters
+	raft       raftHandle
+	raftLogger raftLogger
+	transport  *raftrpc.Transport
+	timing     *timing.Monitor
 
 	// Write, read and watch paths.
-	changes     *changeQueue
-	batcher     *batcher
-	readIndexer *readIndexer
-	forwarder   *forwarder
-	peerServer  *peerServer
-	notices     *commitNotices
-	hub         *watch.Hub
+	batcher       *batcher
+	readIndexer   *readIndexer
+	forwardClient *forward.Client
+	forwardServer *forward.Server
+	notices       *forward.CommitNotices
+	hub           *watch.Hub
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
 
 	// Membership and health.
-	roster    *members.Roster
-	addresses *members.AddressBook
-	mover     *Mover
-	removal   *removalDetector
-	campaigns *campaignGuard
-	health    *health.Checker
-	auditor   *health.Auditor
+	roster     *members.Roster
+	addresses  *members.AddressBook
+	membership *membershipQueue
+	mover      *Mover
+	peers      *guard.Peers
+	removal    *guard.RemovalDetector
+	campaigns  *guard.Campaigns
+	health     *health.Checker
+	auditor    *health.Auditor
 
 	// Background work.
 	leader      *leaderTracker
@@ -82,16 +84,20 @@ func Open(cfg Config) (*Replica, error) {
 		return nil, err
 	}
 	r := &Replica{
-		cfg: cfg, counters: newCounters(), started: time.Now(),
-		logEmptied: make(chan struct{}, 1), raftRestartsDone: make(chan struct{}),
+		cfg:              cfg,
+		counters:         newCounters(),
+		started:          time.Now(),
+		logEmptied:       make(chan struct{}, 1),
+		raftRestartsDone: make(chan struct{}),
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.state = newState(r.ctx.Done())
-	r.timing = &timing{cfg: &r.cfg, raft: &r.raft}
-	r.raftLog = newRaftLog(cfg.Log.Module("raft"), r.timing)
-	r.wg.Go(func() { r.timing.run(r.ctx) }) // first, so that it reports a disk that hangs at startup
-	r.timing.probeAtStart()
-	if r.stores, err = openStores(&r.cfg, r.state, wal.Options{Fatal: r.fatal, ObserveSync: r.observeSync}); err != nil {
+	r.timing = timing.NewMonitor(timing.Config{ElectionTimeout: cfg.ElectionTimeout, Dir: cfg.Dir, Log: cfg.Log}, &r.raft)
+	r.raftLogger = newRaftLogger(cfg.Log.Module("raft"), r.timing)
+	r.wg.Go(func() { r.timing.Run(r.ctx) }) // first, so that it reports a disk that hangs at startup
+	r.timing.SampleDiskAtStart()
+	r.stores, err = openStores(&r.cfg, r.state, wal.Options{Fatal: r.fatal, ObserveSync: r.observeSync})
+	if err != nil {
 		r.cancel()
 		return nil, err
 	}
@@ -99,7 +105,7 @@ func Open(cfg Config) (*Replica, error) {
 	if err := r.start(); err != nil {
 		r.cancel()
 		r.hub.Close()
-		return nil, errors.Join(err, r.log.Close())
+		return nil, errors.Join(err, r.stores.log.Close())
 	}
 	return r, nil
 }
@@ -118,36 +124,40 @@ func (r *Replica) start() error {
 		return errors.Join(err, r.transport.Close())
 	}
 	r.opened = time.Now()
-	r.peerServer = newPeerServer(peerServerEnv{
-		submit: r.changes.submit, readIndex: r.readIndexer.readIndex, lastCommandTerm: r.state.lastCommandTerm.Load,
-		requestTimeout: r.timing.requestTimeout, isMember: r.isMember, counters: r.counters, logf: r.warnf,
-	}, r.cfg.Mux.Listener(transport.ProtoMember))
-	rpc := r.newRPCServer()
-	for _, run := range []func(){
-		r.batcher.run, r.readIndexer.run, r.snapshotter.run, r.notices.run, r.restartRaftAfterInstalls, r.catchUpAtStart,
-		r.health.SendWarnings,
-		func() { r.timing.probeWhileSlow(r.ctx) },
-		func() { rpc.Serve(r.ctx) },
-		func() { r.v3Hub.Run(r.stop) },
-		func() { r.campaigns.exchange(r.ctx) },
-		func() { r.changes.run(r.ctx, r.checkMembership) },
-		func() {
-			if err := r.auditor.Run(r.ctx); err != nil {
-				r.fatal(err)
-			}
-		},
-	} {
-		r.wg.Go(run)
-	}
+	r.forwardServer = forward.NewServer(forwardLeader{r: r}, r.cfg.Mux.Listener(transport.ProtoMember), r.cfg.Log)
+	r.batcher.followers = r.forwardServer
+	r.startBackgroundWork()
 	return nil
+}
+
+// startBackgroundWork starts the goroutines that run until the replica stops.
+func (r *Replica) startBackgroundWork() {
+	rpc := r.newRPCServer()
+	r.wg.Go(r.batcher.run)
+	r.wg.Go(r.readIndexer.run)
+	r.wg.Go(r.snapshotter.run)
+	r.wg.Go(func() { r.notices.Run(r.state.stop) })
+	r.wg.Go(r.restartRaftAfterInstalls)
+	r.wg.Go(r.catchUpAtStart)
+	r.wg.Go(r.health.SendWarnings)
+	r.wg.Go(func() { r.timing.SampleDiskWhileSlow(r.ctx) })
+	r.wg.Go(func() { rpc.Serve(r.ctx) })
+	r.wg.Go(func() { r.state.v3Hub.Run(r.state.stop) })
+	r.wg.Go(func() { r.campaigns.Exchange(r.ctx) })
+	r.wg.Go(func() { r.membership.run(r.ctx, r.checkMembership) })
+	r.wg.Go(func() {
+		if err := r.auditor.Run(r.ctx); err != nil {
+			r.fatal(err)
+		}
+	})
 }
 
 // newRPCServer returns the server for all RPCs between members.
 func (r *Replica) newRPCServer() *peer.Server {
 	s := peer.NewServer(members.Service, r.cfg.Mux, 2*r.cfg.RequestTimeout())
 	clusterInfoMethod.Handle(s, r.serveClusterInfo)
-	removalMethod.Handle(s, r.removal.serveRemoval)
-	lastCommittedMethod.Handle(s, r.campaigns.serveLastCommitted)
+	r.removal.Register(s)
+	r.campaigns.Register(s)
 	moveMethod.Handle(s, r.mover.serveMove)
 	replicationMethod.Handle(s, r.serveReplication)
 	transferMethod.Handle(s, r.serveTransfer)
@@ -159,10 +169,15 @@ func (r *Replica) newRPCServer() *peer.Server {
 // checkMembership runs periodically on a follower, which may have been removed or registered at another address. It
 // reports whether this member still belongs to the cluster.
 func (r *Replica) checkMembership(leaderless int) bool {
-	if r.removal.stopIfRemoved(r.ctx, leaderless) {
+	startedEmpty := r.gate.catchUpTo.Load().Index <= 1
+	if r.removal.Check(r.ctx, leaderless, startedEmpty) {
+		r.gate.serving.Store(false)
+		close(r.state.removed)
+		// Bypass Replica.fatal, so that a failure during the graceful shutdown is still reported.
+		r.cfg.Fatal(fmt.Errorf("member %x: %w", r.cfg.ID, ErrRemoved))
 		return false
 	}
-	if leaderless > 0 && leaderless%leaderlessTicks == 0 {
+	if leaderless > 0 && leaderless%guard.LeaderlessTicks == 0 {
 		r.mover.reclaimAddress(r.ctx)
 	}
 	return true
@@ -171,22 +186,28 @@ func (r *Replica) checkMembership(leaderless int) bool {
 // connectMembership creates the components that the transport depends on.
 func (r *Replica) connectMembership() {
 	cfg := &r.cfg
-	r.servingGate = newServingGate(r.state, &r.raft, r.endAtOpen, cfg.Log)
-	r.roster = &members.Roster{
-		Self:            Server{ID: cfg.ID, Addr: cfg.Addr},
-		ElectionTimeout: r.timing.electionTimeout,
-		Raft:            r.raft.forRoster,
-		Table:           r.state.table,
-		Applied:         r.state.view,
-		Committed:       r.committedConfiguration,
-		LastCommandTerm: r.state.lastCommandTerm.Load,
-	}
+	r.gate = newServingGate(r.state, &r.raft, r.stores.endAtOpen, cfg.Log)
+	r.roster = &members.Roster{Source: rosterSource{r: r}, Self: Server{ID: cfg.ID, Addr: cfg.Addr}}
 	r.addresses = members.NewAddressBook(r.roster, cfg.Log)
-	r.peerGuard = &peerGuard{cfg: cfg, raft: &r.raft, roster: r.roster, addresses: r.addresses}
-	r.hadLog.members.Store(&cfg.HadLog)
-	r.campaigns = &campaignGuard{cfg: cfg, stores: r.stores, raft: &r.raft, guard: r.peerGuard}
-	r.removal = &removalDetector{cfg: cfg, roster: r.roster, addresses: r.addresses, gate: r.servingGate}
-	r.leader = &leaderTracker{self: cfg.ID, raft: &r.raft, counters: r.counters, changed: make(chan struct{})}
+	guardConfig := &guard.Config{
+		ID:             cfg.ID,
+		Addr:           cfg.Addr,
+		Network:        cfg.Network,
+		Mux:            cfg.Mux,
+		Peers:          cfg.Peers,
+		RequestTimeout: cfg.RequestTimeout(),
+		Log:            cfg.Log,
+	}
+	r.peers = guard.NewPeers(guardConfig, &r.raft, r.addresses, guardedMember{r: r}, cfg.HadLog)
+	r.campaigns = guard.NewCampaigns(guardConfig, guardedMember{r: r}, r.peers)
+	r.removal = guard.NewRemovalDetector(guardConfig, r.roster, r.addresses)
+	r.leader = &leaderTracker{
+		gate:     r.gate,
+		self:     cfg.ID,
+		raft:     &r.raft,
+		counters: r.counters,
+		changed:  make(chan struct{}),
+	}
 }
 
 // connectBackgroundWork creates the components that depend on the request paths.
@@ -197,8 +218,8 @@ func (r *Replica) connectBackgroundWork() {
 		state:     r.state,
 		roster:    r.roster,
 		addresses: r.addresses,
-		changes:   r.changes,
-		propose:   r.Propose,
+		batcher:   r.batcher,
+		proposer:  r,
 	}
 	r.restores = &restoreSupervisor{
 		cfg:     cfg,
@@ -218,17 +239,13 @@ func (r *Replica) connectBackgroundWork() {
 	}
 	r.snapshotter = &snapshotter{cfg: cfg, stores: r.stores, raft: &r.raft, batcher: r.batcher, counters: r.counters}
 	r.snapshotter.entries.Store(cfg.SnapshotEntries)
-	r.auditor = health.NewAuditor(r.roster, cfg.peers, r.HistoryHashAt, cfg.Log)
-	r.health = health.NewChecker(r.ctx, r.roster, health.Env{
-		Name:          cfg.Name,
-		Started:       r.started,
-		Peers:         cfg.peers,
-		Auditor:       r.auditor,
-		Ready:         func() bool { return r.checkServing() == nil },
-		Conflict:      r.currentConflict,
-		LeaderChanged: r.leader.lastChange,
-		Usage:         r.Usage,
-		Warnings:      r.warnings,
+	r.auditor = health.NewAuditor(r.roster, r, cfg.Log)
+	r.health = health.NewChecker(r.ctx, health.Config{
+		Name:    cfg.Name,
+		Started: r.started,
+		Local:   healthSource{r: r},
+		Roster:  r.roster,
+		Auditor: r.auditor,
 	})
 }
 
@@ -243,17 +260,18 @@ func (r *Replica) startTransport() (err error) {
 		wg:     &r.wg,
 	}
 	r.transport, err = raftrpc.New(raftrpc.Config{
-		LocalID: members.ServerID(r.cfg.ID), LocalAddr: raft.ServerAddress(r.cfg.Addr),
-		Listener: r.cfg.Mux.Listener(transport.ProtoRaft),
+		LocalID:   members.ServerID(r.cfg.ID),
+		LocalAddr: raft.ServerAddress(r.cfg.Addr),
+		Listener:  r.cfg.Mux.Listener(transport.ProtoRaft),
 		Dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			return r.dial(ctx, addr, transport.ProtoRaft)
+			return r.peers.Dial(ctx, addr, transport.ProtoRaft)
 		},
 		Locate:           r.addresses.Locate,
-		Admit:            r.admit,
-		CheckCampaign:    r.campaigns.checkCampaign,
-		CheckAppend:      r.timing.checkAppend,
-		LocalLatency:     r.timing.localLatency,
-		Latency:          r.timing.latency,
+		Admit:            r.peers.Admit,
+		CheckCampaign:    r.campaigns.Check,
+		CheckAppend:      r.timing.CheckAppend,
+		LocalLatency:     r.timing.LocalLatency,
+		Latency:          r.timing.Latency,
 		CurrentTerm:      r.raft.term,
 		AppliedIndex:     r.state.appliedIndex.Load,
 		LastSnapshot:     r.appliedSnapshotEnd,
@@ -263,75 +281,48 @@ func (r *Replica) startTransport() (err error) {
 		Replicates:       r.raft.replicates,
 		HeartbeatTimeout: 2 * r.cfg.ElectionTimeout,
 		VoteTimeout:      max(2*r.cfg.ElectionTimeout, raftrpc.DefaultVoteTimeout),
-		OnConnError: func(peer net.Addr, cause error) {
-			r.cfg.Log.InfoRecurring("connection from "+hostOf(peer)+" closed", cause)
-		},
+		OnConnError:      r.peers.LogClosedConn,
 	})
 	if err != nil {
 		return fmt.Errorf("start peer transport: %w", err)
 	}
 	r.roster.Transport = r.transport
-	r.timing.transport.Store(r.transport)
+	r.peers.SetTransport(r.transport)
+	r.timing.SetTransport(r.transport)
 	return nil
 }
 
 // connectRequestPaths creates the components that serve writes and reads.
 func (r *Replica) connectRequestPaths() {
-	r.notices = &commitNotices{
-		cfg:       &r.cfg,
+	cfg := &r.cfg
+	r.preview = &logPreview{stores: r.stores, logger: r.cfg.Log}
+	r.fullPreview = &logPreview{stores: r.stores, logger: r.cfg.Log}
+	r.readIndexer = &readIndexer{
+		self:      members.ServerID(cfg.ID),
+		cfg:       cfg,
 		state:     r.state,
+		counters:  r.counters,
+		timing:    r.timing,
 		raft:      &r.raft,
 		transport: r.transport,
 		wake:      make(chan struct{}, 1),
 	}
-	r.preview = &logPreview{stores: r.stores, logger: r.cfg.Log}
-	r.fullPreview = &logPreview{stores: r.stores, logger: r.cfg.Log}
-	r.readIndexer = newReadIndexer(readIndexerEnv{
-		self:            members.ServerID(r.cfg.ID),
-		electionTimeout: r.timing.electionTimeout,
-		requestTimeout:  r.timing.requestTimeout,
-		stop:            r.stop,
-		raft:            func() leaderRaft { return r.currentRaft() },
-		lastCommandTerm: r.state.lastCommandTerm.Load,
-		lastAppend:      r.transport.LastRequestNumber,
-		heartbeatAfter:  r.transport.ForceHeartbeats,
-		counters:        r.counters,
-		notifyReached:   r.cfg.notifyReached,
-	})
-	r.batcher = newBatcher(batcherEnv{
-		state: r.state, counters: r.counters, requestTimeout: r.cfg.RequestTimeout(), stop: r.stop,
-		soleVoterIndex: r.readIndexer.soleVoterIndex, readIndex: r.readIndexer.readIndex,
-		notifyCommitted: func(index kernel.LogIndex, term uint64) { r.peerServer.notifyCommitted(index, term) },
-		notifyReached:   r.cfg.notifyReached,
-	})
-	r.changes = &changeQueue{
-		state: r.state, raft: &r.raft, batcher: r.batcher, waiting: make(chan proposal, maxMemberChanges),
-		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, r.cfg.RequestTimeout(), r.cfg.ElectionTimeout,
-			r.cfg.Log),
+	r.batcher = newBatcher(cfg, r.state, r.counters, r.readIndexer)
+	r.membership = &membershipQueue{
+		state:      r.state,
+		raft:       &r.raft,
+		batcher:    r.batcher,
+		reconciler: members.NewReconciler(r.ctx, r.roster, r.addresses, cfg.RequestTimeout(), cfg.ElectionTimeout, cfg.Log),
+		waiting:    make(chan proposal, maxMemberChanges),
 	}
-	r.forwarder = newForwarder(forwarderEnv{
-		leader: r.leader.otherLeader,
-		dial: func(ctx context.Context, addr string) (net.Conn, error) {
-			return r.dial(ctx, addr, transport.ProtoMember)
-		},
-		dialTimeout: r.timing.electionTimeout, // by then a new leader may have been elected
-		onCommitted: r.notices.add, state: r.state, counters: r.counters, notifyReached: r.cfg.notifyReached,
-	})
+	r.notices = forward.NewCommitNotices(forwardFollower{r: r}, r.roster, cfg.Log)
+	r.forwardClient = forward.NewClient(forwardFollower{r: r}, r.notices)
 	r.transport.OnConfirmed(r.readIndexer.onAppendResponse)
-	r.cfg.Mux.OnReject(r.logRejectedPeer)
-	r.log.OnSync(func(last uint64) {
+	r.cfg.Mux.OnReject(r.peers.LogRejectedPeer)
+	r.stores.log.OnSync(func(last uint64) {
 		r.batcher.onSynced()
-		r.notices.onSynced(last)
+		r.notices.OnSynced(last)
 	})
-}
-
-// warnings returns the problems of this node that need an operator's attention.
-func (r *Replica) warnings() []string {
-	list := r.timing.warnings()
-	if r.cfg.Warnings != nil {
-		list = append(list, r.cfg.Warnings()...)
-	}
-	return list
 }
 
 // Health returns the cluster health checker.
@@ -346,8 +337,12 @@ func (r *Replica) Addresses() *members.AddressBook { return r.addresses }
 // Mover returns the component that announces changes of this member's address.
 func (r *Replica) Mover() *Mover { return r.mover }
 
+// AdoptLineage saves a committed lineage, and rejects peers of other lineages from then on. See
+// [guard.Peers.AdoptLineage].
+func (r *Replica) AdoptLineage(l kernel.Lineage) error { return r.peers.AdoptLineage(l) }
+
 // Done returns a channel that is closed when the member begins to shut down.
-func (r *Replica) Done() <-chan struct{} { return r.stop }
+func (r *Replica) Done() <-chan struct{} { return r.state.stop }
 
 // Close stops the member. It completes or fails pending requests, terminates watches without an error, and closes the
 // log and the peer port. The member remains in the cluster.
@@ -371,19 +366,24 @@ func (r *Replica) Close() error {
 				r.warnf("stop raft: %v", err)
 			}
 		}
-		r.forwarder.close()
-		r.peerServer.close()
+		r.forwardClient.Close()
+		r.forwardServer.Close()
 		if err := r.transport.Close(); err != nil {
 			r.warnf("stop peer transport: %v", err)
 		}
 		r.wg.Wait()
 		r.raftTasks.Wait()
 		r.hub.Close()
-		if err := r.log.Close(); err != nil {
+		if err := r.stores.log.Close(); err != nil {
 			r.warnf("close log: %v", err)
 		}
 	})
 	return nil
+}
+
+// A fatalHandler stops the member after an unrecoverable error.
+type fatalHandler interface {
+	fatal(error)
 }
 
 // fatal reports an unrecoverable error. Only the first call has an effect.

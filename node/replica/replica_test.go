@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
-
-	"github.com/stretchr/testify/require"
 )
 
 // A write through any member is visible, once it is acknowledged, in a local read of that member
@@ -40,7 +40,7 @@ func TestWritesAndReadsThroughAnyMember(t *testing.T) {
 
 // Acknowledged writes survive the loss of the leader. Members that come back have them, with the
 // same history hash at the same log index.
-func TestLeaderIsLostAndComesBack(t *testing.T) {
+func TestWritesSurviveLeaderRestart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		for round := range 3 {
@@ -109,7 +109,7 @@ func TestDeposedLeader(t *testing.T) {
 
 // A follower that is too far behind the leader's log catches up with a snapshot, in the same
 // process.
-func TestFollowerIsBroughtUpBySnapshot(t *testing.T) {
+func TestFollowerCatchesUpFromSnapshot(t *testing.T) {
 	c := newCluster(t, 3, func(cfg *Config) {
 		cfg.SnapshotEntries = 20
 		cfg.SnapshotBytes = 1 << 20
@@ -123,12 +123,12 @@ func TestFollowerIsBroughtUpBySnapshot(t *testing.T) {
 	for i := range 200 {
 		c.put(c.live[lead], fmt.Sprintf("/k%d", i%7), fmt.Sprint(i))
 	}
-	c.eventually("the log is cut", func() bool {
-		first, err := c.live[lead].log.FirstIndex()
+	c.eventually("the log is compacted", func() bool {
+		first, err := c.live[lead].stores.log.FirstIndex()
 		return err == nil && first > 50
 	})
 	c.start(behind)
-	c.eventually("brought up", func() bool {
+	c.eventually("caught up", func() bool {
 		v, err := c.live[behind].Local()
 		return err == nil && value(v, "/k3") == "199"
 	})
@@ -168,7 +168,7 @@ func TestConcurrentWriters(t *testing.T) {
 }
 
 // Keys expire through the log, on every member, and not too early.
-func TestExpiry(t *testing.T) {
+func TestKeysExpireOnAllMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/t", Value: "v", HasTTL: true, TTLSeconds: 1}
@@ -188,7 +188,7 @@ func TestExpiry(t *testing.T) {
 
 // The length of the log is limited by bytes: a few large entries cause a snapshot and shorten the
 // log, many small ones below the limit do not.
-func TestSnapshotsByBytes(t *testing.T) {
+func TestLogSizeTriggersSnapshot(t *testing.T) {
 	c := newCluster(t, 1, func(cfg *Config) {
 		cfg.SnapshotBytes = 256 << 10
 		cfg.TrailingBytes = 64 << 10
@@ -199,14 +199,14 @@ func TestSnapshotsByBytes(t *testing.T) {
 	for i := range 200 {
 		c.put(r, "/small", fmt.Sprint(i))
 	}
-	r.snapshotter.snapshotIfDue(r.newestSnapshotIndex())
-	require.Zero(t, r.newestSnapshotIndex(), "200 small entries are below 256 KiB")
+	r.snapshotter.snapshotIfDue(r.stores.newestSnapshotIndex())
+	require.Zero(t, r.stores.newestSnapshotIndex(), "200 small entries are below 256 KiB")
 	large := strings.Repeat("x", 32<<10)
 	c.eventually("a snapshot, and the log cut", func() bool {
 		c.put(r, "/large", large)
-		first, err := r.log.FirstIndex()
+		first, err := r.stores.log.FirstIndex()
 		require.NoError(t, err)
-		return r.newestSnapshotIndex() > 0 && first > 1
+		return r.stores.newestSnapshotIndex() > 0 && first > 1
 	})
 	c.stop(0)
 	c.start(0)
@@ -223,7 +223,7 @@ func TestHeartbeatInterval(t *testing.T) {
 }
 
 // The snapshot threshold grows with the size of the newest snapshot, up to a limit, including after a restart.
-func TestSnapshotsBySize(t *testing.T) {
+func TestSnapshotThresholdGrowsWithState(t *testing.T) {
 	const minimum = 16 << 10
 	c := newCluster(t, 1, func(cfg *Config) {
 		cfg.SnapshotBytes = minimum
@@ -237,24 +237,42 @@ func TestSnapshotsBySize(t *testing.T) {
 	}
 	require.Equal(t, [2]uint64{minimum, DefaultSnapshotEntries}, due())
 	c.put(r, "/a", strings.Repeat("x", 3*minimum))
-	r.snapshotter.snapshotIfDue(r.newestSnapshotIndex())
-	size := r.newestSnapshotEnd().size
+	r.snapshotter.snapshotIfDue(r.stores.newestSnapshotIndex())
+	size := r.stores.newestSnapshotEnd().size
 	require.Greater(t, size, uint64(3*minimum))
 	require.Equal(t, [2]uint64{size, size / minimum * DefaultSnapshotEntries}, due())
 
-	first := r.newestSnapshotIndex()
+	first := r.stores.newestSnapshotIndex()
 	c.put(r, "/b", strings.Repeat("x", 2*minimum))
 	r.snapshotter.snapshotIfDue(first)
-	require.Equal(t, first, r.newestSnapshotIndex(), "less than was written for the last")
+	require.Equal(t, first, r.stores.newestSnapshotIndex(), "less than was written for the last")
 	c.put(r, "/b", strings.Repeat("x", 10*minimum))
 	r.snapshotter.snapshotIfDue(first)
-	require.Greater(t, r.newestSnapshotIndex(), first)
+	require.Greater(t, r.stores.newestSnapshotIndex(), first)
 	require.Equal(t, [2]uint64{maxLogFactor * minimum, maxLogFactor * DefaultSnapshotEntries}, due())
 	c.stop(0)
 	c.start(0)
 	r = c.live[0]
 	r.SetSnapshotEntries(7)
-	require.Equal(t, [2]uint64{maxLogFactor * minimum, 7}, due(), "what was set is in force")
+	require.Equal(t, [2]uint64{maxLogFactor * minimum, 7}, due(), "the configured value takes effect")
 	r.SetSnapshotEntries(0)
 	require.Equal(t, [2]uint64{maxLogFactor * minimum, maxLogFactor * DefaultSnapshotEntries}, due())
+}
+
+func TestSupportedFeatureLevel(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		report := func(r *Replica, level uint16) {
+			id := r.Identity()
+			id.FeatureLevel = level
+			r.cfg.Mux.SetIdentity(id)
+		}
+		report(c.live[1], kernel.BuildFeatureLevel+1)
+		report(c.live[2], kernel.BuildFeatureLevel-1)
+		require.Equal(t, kernel.BuildFeatureLevel-1, c.live[0].SupportedFeatureLevel(t.Context()))
+		report(c.live[2], kernel.BuildFeatureLevel+1)
+		require.Equal(t, kernel.BuildFeatureLevel, c.live[0].SupportedFeatureLevel(t.Context()))
+		c.memory.Cut("n0", "n2")
+		require.Zero(t, c.live[0].SupportedFeatureLevel(t.Context()))
+	})
 }

@@ -11,15 +11,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
+	"holdfast/node/health"
 	"holdfast/node/internal/bubble"
-
-	"github.com/stretchr/testify/require"
 )
 
-func (c *trio) raiseLevel() {
+func (c *testCluster) raiseLevel() {
 	raise := &kernel.RaiseFeatureLevel{Level: kernel.BuildFeatureLevel, Lineage: kernel.Lineage{9}}
 	c.eventually("the feature level", func() bool {
 		_, err := c.live[0].Propose(context.Background(), raise)
@@ -31,7 +32,7 @@ func (c *trio) raiseLevel() {
 func archiveOf(t *testing.T, r *Replica) []byte {
 	view, err := r.Linearizable(context.Background())
 	require.NoError(t, err)
-	copied, err := r.Backup(view.AppliedIndex)
+	copied, err := r.ExportSnapshot(view.AppliedIndex)
 	require.NoError(t, err)
 	var b bytes.Buffer
 	_, err = copied.WriteTo(&b)
@@ -39,7 +40,7 @@ func archiveOf(t *testing.T, r *Replica) []byte {
 	return b.Bytes()
 }
 
-func (c *trio) sameState(want string) {
+func (c *testCluster) sameState(want string) {
 	c.t.Helper()
 	for i, r := range c.live {
 		if r != nil {
@@ -53,7 +54,7 @@ func (c *trio) sameState(want string) {
 
 // A restore through a follower completes on all members even if the leader stops midway. Watches are terminated, and
 // TTLs keep running.
-func TestRestoreWhileTheLeaderStops(t *testing.T) {
+func TestRestoreSurvivesLeaderFailure(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.raiseLevel()
@@ -96,7 +97,7 @@ func TestRestoreWhileTheLeaderStops(t *testing.T) {
 
 // Clusters that restore the same archive at different times share no revisions, even if earlier restores have put the
 // archive's revision ahead of both its store index and the clock.
-func TestRestoresOfOneArchiveShareNoRevisions(t *testing.T) {
+func TestRestoredClustersHaveDistinctRevisions(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))) // the clock counts only from 2026
 		newMember := func() *Replica {
@@ -139,7 +140,7 @@ type readerFunc func(p []byte) (int, error)
 func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // Only one restore runs at a time, and a failed restore has no effect.
-func TestRestoreThatFails(t *testing.T) {
+func TestFailedRestoreHasNoEffect(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.put(c.live[0], "/k", "v")
@@ -182,7 +183,7 @@ func TestRestoreWithoutQuorum(t *testing.T) {
 }
 
 // The outcome is unknown if the swap may have been applied and another restore may have followed it.
-func TestRestoreThatAnotherFollows(t *testing.T) {
+func TestRestoreStepError(t *testing.T) {
 	ended := &kernel.Error{Code: kernel.CodeRestoreEnded}
 	require.NoError(t, stepError(&kernel.CommitRestore{}, nil, true))
 	require.ErrorIs(t, stepError(&kernel.CommitRestore{}, ended, true), ErrUnknown)
@@ -194,7 +195,7 @@ func TestRestoreThatAnotherFollows(t *testing.T) {
 }
 
 // The leader advances cluster time while data is staged, and aborts a restore that makes no progress.
-func TestIdleRestore(t *testing.T) {
+func TestIdleRestoreIsAborted(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.raiseLevel()
@@ -242,11 +243,50 @@ func TestRestoreFromAnotherLineage(t *testing.T) {
 }
 
 // Commands after a swap can be in the same entry. Watches from before the swap end before their events.
-func TestEventsAroundASwap(t *testing.T) {
+func TestSplitAtRestore(t *testing.T) {
 	events := []*tree.Event{{Index: 5}, {Index: 9}, {Index: 10}, {Index: 11}}
 	for swap, before := range map[tree.Index]int{5: 1, 9: 2, 10: 3, 11: 4, 12: 4} {
-		first, rest := aroundSwap(events, &kernel.Swapped{Index: swap})
+		first, rest := splitAtRestore(events, &kernel.Swapped{Index: swap})
 		require.Equal(t, events[:before], first)
 		require.Equal(t, events[before:], rest)
 	}
+}
+
+// The leader takes over the table restore of an unresponsive member. A job that only that member can run waits until it
+// returns or leaves the cluster.
+func TestLeaderTakesOverRestoreJob(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		for _, anywhere := range []bool{true, false} {
+			c := newCluster(t, 3, nil)
+			c.setUp()
+			c.raiseLevel()
+			propose := func(r *Replica, command kernel.Command) {
+				c.eventually("a command", func() bool { return r.RestoreStep(t.Context(), command) == nil })
+			}
+			lead := c.leader()
+			other := (lead + 1) % 3
+			owner := func() uint64 { return c.live[lead].Applied().Job.Member }
+			propose(c.live[lead], (&kernel.RestoreJob{ID: "j"}).Next(kernel.RestoreStep{
+				Member:   c.peers[other].ID,
+				Anywhere: anywhere,
+			}))
+			<-c.live[other].OwnRestoreJob()
+			c.stop(other)
+			if !anywhere {
+				// Wait until the member has been unresponsive long enough for a takeover.
+				c.eventually("the member is silent", func() bool {
+					return c.live[lead].Health().Report().Members[other].State == health.MemberFailed
+				})
+				report := c.live[lead].Health().Report()
+				require.Contains(t, report.Message(), "is waiting for member")
+				require.Equal(t, c.peers[other].ID, owner())
+				c.start(other)
+				<-c.live[other].OwnRestoreJob()
+				c.stop(other)
+				propose(c.live[lead], &kernel.RemoveMember{ID: c.peers[other].ID})
+			}
+			<-c.live[lead].OwnRestoreJob()
+			require.Equal(t, c.peers[lead].ID, owner())
+		}
+	})
 }

@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"container/heap"
 	"context"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,7 +38,7 @@ type state struct {
 	v3Results                     *v3Results
 	v3Hub                         *watchv3.Hub
 	stop                          <-chan struct{} // closed when the replica stops
-	removed                       chan struct{}   // closed once this member has been removed; see stopIfRemoved
+	removed                       chan struct{}   // closed once this member has been removed; see checkMembership
 
 	hasTTLs       atomic.Bool                           // whether any key has a TTL, or a lease exists
 	configuration atomic.Pointer[members.Configuration] // last applied configuration; nil after a restore
@@ -146,6 +148,37 @@ func (s *state) expiryDue() bool {
 	return ok && next <= s.kernel.Now()
 }
 
+// reject returns the result for a command that the leader rejects without logging it.
+func (s *state) reject(rejection *kernel.Error) (ProposeResult, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lastEntryTerm == 0 { // a snapshot was installed, so this member is no longer the leader
+		return ProposeResult{}, ErrNoLeader
+	}
+	rejection.Index = s.kernel.Index()
+	return ProposeResult{
+		Result:   kernel.Result{Err: rejection},
+		LogIndex: s.kernel.AppliedIndex(),
+		Term:     s.lastEntryTerm,
+		Unlogged: true,
+	}, nil
+}
+
+// countRejection counts a forwarded command that the leader rejected without logging it. Clients expect the failure to
+// appear in the statistics of the member that they contacted.
+func (s *state) countRejection(command []byte, rejected *kernel.Error) {
+	c, ok := kernel.DecodeConditional(command)
+	if !ok {
+		return
+	}
+	s.mu.Lock()
+	s.kernel.CountFailed(c, rejected)
+	s.mu.Unlock()
+}
+
+// keptHashes is the number of recent history hashes retained.
+const keptHashes = 4096
+
 // hashRing stores the history hashes of the last keptHashes log indices.
 type hashRing struct {
 	at   [keptHashes]health.HistoryHash
@@ -174,3 +207,115 @@ func (s *hubStore) Acquire() *kernel.State {
 }
 
 func (s *hubStore) Release() { s.mu.Unlock() }
+
+// applyWaiters tracks the callers waiting for a log index to be applied.
+type applyWaiters struct {
+	mu      sync.Mutex
+	waiting waiterHeap
+}
+
+type applyWaiter struct {
+	index kernel.LogIndex
+	done  chan struct{}
+	at    int // position in the heap, or -1 if removed
+}
+
+type waiterHeap []*applyWaiter
+
+func (h waiterHeap) Len() int           { return len(h) }
+func (h waiterHeap) Less(i, j int) bool { return h[i].index < h[j].index }
+func (h waiterHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].at = i
+	h[j].at = j
+}
+func (h *waiterHeap) Push(x any) {
+	w := x.(*applyWaiter)
+	w.at = len(*h)
+	*h = append(*h, w)
+}
+func (h *waiterHeap) Pop() any {
+	old := *h
+	w := old[len(old)-1]
+	old[len(old)-1] = nil
+	*h = old[:len(old)-1]
+	w.at = -1
+	return w
+}
+
+// wake releases all waiters up to and including index.
+func (w *applyWaiters) wake(index kernel.LogIndex) {
+	w.mu.Lock()
+	for len(w.waiting) > 0 && w.waiting[0].index <= index {
+		close(heap.Pop(&w.waiting).(*applyWaiter).done)
+	}
+	w.mu.Unlock()
+}
+
+func (w *applyWaiters) add(index kernel.LogIndex) *applyWaiter {
+	waiter := &applyWaiter{index: index, done: make(chan struct{})}
+	w.mu.Lock()
+	heap.Push(&w.waiting, waiter)
+	w.mu.Unlock()
+	return waiter
+}
+
+func (w *applyWaiters) remove(waiter *applyWaiter) {
+	w.mu.Lock()
+	if waiter.at >= 0 {
+		heap.Remove(&w.waiting, waiter.at)
+	}
+	w.mu.Unlock()
+}
+
+func (w *applyWaiters) len() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return uint64(len(w.waiting))
+}
+
+// v3Results passes the results of forwarded v3 commands from the apply loop to their proposers. These results can be
+// too large for the leader to send, and this member computes them anyway.
+type v3Results struct {
+	lastID atomic.Uint64
+
+	mu      sync.Mutex
+	awaited map[uint64]*kernel.V3Result // by request ID; nil until the command is applied
+}
+
+// newV3Results returns an empty v3Results. Request IDs start at a random number to avoid collisions with other members
+// and earlier processes.
+func newV3Results() *v3Results {
+	r := &v3Results{awaited: map[uint64]*kernel.V3Result{}}
+	r.lastID.Store(rand.Uint64())
+	return r
+}
+
+// register records a request ID, so that its result is retained until take is called. It does not block.
+func (r *v3Results) register(id uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.awaited[id] = nil
+}
+
+// take stops waiting for a result and returns it, or nil if this member has not applied the command.
+func (r *v3Results) take(id uint64) *kernel.V3Result {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	result := r.awaited[id]
+	delete(r.awaited, id)
+	return result
+}
+
+// applied records the awaited results of an entry. It must be called before the entry's index is published.
+func (r *v3Results) applied(results []kernel.Result) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := 0; i < len(results) && len(r.awaited) > 0; i++ {
+		if result := results[i].V3; result != nil {
+			if _, ok := r.awaited[result.RequestID]; ok {
+				r.awaited[result.RequestID] = result
+			}
+		}
+	}
+}

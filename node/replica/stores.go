@@ -13,6 +13,9 @@ import (
 	"holdfast/wal"
 )
 
+// keptSnapshots is the number of snapshots retained: the newest, and a fallback in case it is corrupt.
+const keptSnapshots = 2
+
 // stores is a member's durable state: its log, its term and vote, and its snapshots.
 type stores struct {
 	log       *wal.Log
@@ -178,9 +181,6 @@ func (st *stores) appliedSnapshotEnd() (index, term uint64) {
 	}
 	return newest.index, newest.term
 }
-
-// NewestSnapshotBytes returns the size of the newest snapshot, or 0 if there is none.
-func (st *stores) NewestSnapshotBytes() uint64 { return st.newestSnapshotEnd().size }
 
 // committedConfiguration returns the last applied configuration, or the snapshot's configuration after a restore.
 func (st *stores) committedConfiguration() (*members.Configuration, error) {

@@ -60,7 +60,7 @@ func reports(r *Replica, text string) func() bool {
 }
 
 // requireMinimumTimeouts waits until all members have returned to the configured timeouts.
-func (c *trio) requireMinimumTimeouts() {
+func (c *testCluster) requireMinimumTimeouts() {
 	c.t.Helper()
 	for _, r := range c.live {
 		c.eventually("minimum timeouts", func() bool {
@@ -158,7 +158,7 @@ func TestStallDoesNotExpireKeys(t *testing.T) {
 		disks.set("", 0)
 		time.Sleep(stall)
 		c.put(r, "/k", "1")
-		assert.Equal(t, DefaultElectionTimeout, r.timing.electionTimeout())
+		assert.Equal(t, DefaultElectionTimeout, r.timing.ElectionTimeout())
 		assert.Equal(t, "held", value(r.localView(), "/lock"))
 		c.eventually("expiry", func() bool { return value(r.localView(), "/lock") != "held" })
 	})
@@ -243,19 +243,6 @@ func TestSlowNetwork(t *testing.T) {
 	}
 }
 
-func TestRepeatedPausesAreReported(t *testing.T) {
-	const pause = 700 * time.Millisecond
-	timing := &timing{cfg: &Config{ElectionTimeout: DefaultElectionTimeout}, raft: &raftHandle{}}
-	for i := 4; i > 0; i-- {
-		end := time.Now().Add(-time.Duration(i) * time.Second)
-		timing.cpu.Observe(end.Add(-pause), end)
-	}
-	timing.update()
-	require.Len(t, timing.warnings(), 1)
-	assert.Contains(t, timing.warnings()[0],
-		"short of CPU time: it is repeatedly paused for 700ms, so the election timeout has grown to 3.5s")
-}
-
 // Elections that fail for lack of a quorum do not delay the one that follows.
 func TestPartitionKeepsMinimumTimeouts(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
@@ -265,7 +252,7 @@ func TestPartitionKeepsMinimumTimeouts(t *testing.T) {
 		c.memory.Cut("n1", "n2")
 		time.Sleep(time.Minute)
 		for _, r := range c.live {
-			assert.Equal(t, DefaultElectionTimeout, r.timing.electionTimeout())
+			assert.Equal(t, DefaultElectionTimeout, r.timing.ElectionTimeout())
 		}
 		c.memory.HealAll()
 		c.put(c.live[0], "/k", "1")

@@ -6,23 +6,18 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/kernel"
-	"holdfast/kernel/tree"
-	"holdfast/node/watch"
-
 	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
-)
 
-// raft never completes the futures of entries that are committed and not yet applied when it stops.
-// Each of them leaves a goroutine that waits for it, see await.
-func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).await.func1"))
-}
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
+	"holdfast/node/internal/bubble"
+	"holdfast/node/watch"
+)
 
 // A long poll completes with its event, a rejected watch returns its error, and all watches terminate when the member
 // stops.
-func TestWatchEnds(t *testing.T) {
+func TestWatchTermination(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	w, err := r.Watch("/a", false, false, 0, nil)
@@ -52,7 +47,7 @@ func TestWatchEnds(t *testing.T) {
 
 // Streams that begin anywhere in the event history, during writes, get every later event of their
 // path in order, once.
-func TestStreamsMissNothing(t *testing.T) {
+func TestStreamingWatchReceivesAllEvents(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	first := c.put(r, "/d/a", "0").Event.Index
@@ -108,9 +103,33 @@ func collect(t *testing.T, w *watch.Watcher, n int) []*watch.SharedEvent {
 				return got
 			}
 			got = append(got, e)
-		case <-time.After(limit):
+		case <-time.After(testTimeout):
 			require.FailNow(t, "the events did not arrive")
 		}
 	}
 	return got
+}
+
+// A watch that began before a restarted member had applied its log ends when the log denies it.
+func TestWatchIsAuthorizedAfterRestart(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		access := (&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName, Password: "hash"})
+		command := kernel.NewReplaceAccess(access)
+		result, err := c.live[1].Propose(context.Background(), command)
+		require.NoError(t, err)
+		require.Nil(t, result.Err)
+		require.True(t, c.live[1].Access().Enabled)
+		for i := range c.live {
+			c.stop(i)
+		}
+		c.start(1)
+		require.False(t, c.live[1].Ready())
+		_, err = c.live[1].Watch("/a", false, false, 0, nil)
+		require.ErrorIs(t, err, ErrNotReady)
+		c.start(0)
+		require.Eventually(t, c.live[1].Ready, testTimeout, time.Millisecond)
+		_, err = c.live[1].Watch("/a", false, false, 0, nil)
+		require.ErrorIs(t, err, ErrForbidden)
+	})
 }

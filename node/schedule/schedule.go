@@ -147,7 +147,7 @@ func (s *Schedule) attempt(ctx context.Context) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, storage.Close()) }()
-	state, err := r.Backup(view.AppliedIndex)
+	state, err := r.ExportSnapshot(view.AppliedIndex)
 	if err != nil {
 		return err
 	}

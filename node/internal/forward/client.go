@@ -1,0 +1,374 @@
+package forward
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/metric"
+	"holdfast/node/internal/request"
+)
+
+// ErrConnectionLost is wrapped, together with request.ErrUnknown, if the connection breaks after a command was sent.
+var ErrConnectionLost = errors.New("lost the connection to the leader")
+
+// Follower is the member on whose behalf a [Client] sends requests.
+type Follower interface {
+	// LeaderAddr returns the address of the leader, or "" if there is none or it is this member.
+	LeaderAddr() string
+	// Dial opens a forwarding connection to a member's peer port. DialTimeout limits how long that may take.
+	Dial(ctx context.Context, addr string) (net.Conn, error)
+	DialTimeout() time.Duration
+	// AppliedIndex returns the index of the last applied log entry.
+	AppliedIndex() uint64
+}
+
+// Client sends the requests of a follower to the leader, over one pipelined connection. Its methods are safe for
+// concurrent use.
+type Client struct {
+	follower Follower
+	notices  *CommitNotices
+	counters clientCounters
+
+	mu      sync.Mutex
+	addr    string // leader address used by conn or dialing
+	conn    *leaderConn
+	dialing *pendingDial
+	closed  bool
+	wg      sync.WaitGroup
+}
+
+// pendingDial is a dial in progress, shared by all requests that need the connection.
+type pendingDial struct {
+	done chan struct{}
+	conn *leaderConn
+	err  error
+}
+
+// maxLeaderRequests limits the outstanding requests on one connection.
+const maxLeaderRequests = 65536
+
+// NewClient returns a client that connects on demand. It reports the entries that the leader has committed to notices.
+func NewClient(follower Follower, notices *CommitNotices) *Client {
+	return &Client{follower: follower, notices: notices}
+}
+
+// Close closes the connection. Outstanding commands fail with request.ErrUnknown.
+func (c *Client) Close() {
+	c.mu.Lock()
+	c.closed = true
+	c.mu.Unlock()
+	c.wg.Wait()
+	c.mu.Lock()
+	conn := c.conn
+	c.conn = nil
+	c.mu.Unlock()
+	if conn != nil {
+		conn.fail(request.ErrStopped)
+		<-conn.readerDone
+	}
+}
+
+// SetLeader closes the connection if addr is a new leader, because the former leader may never respond. If addr is
+// empty, the connection is kept, because the leader may not have changed.
+func (c *Client) SetLeader(addr string) {
+	c.mu.Lock()
+	conn := c.conn
+	stale := conn != nil && addr != "" && addr != c.addr
+	if stale {
+		c.conn = nil
+	}
+	c.mu.Unlock()
+	if stale {
+		conn.fail(errLeaderChanged)
+	}
+}
+
+var errLeaderChanged = errors.New("the leader changed")
+
+// KeepConnected ensures that there is a connection to the leader, which the leader uses to send commit notices.
+func (c *Client) KeepConnected() {
+	if addr := c.follower.LeaderAddr(); addr != "" {
+		_, _, _ = c.connection(addr) // the next call retries after an error
+	}
+}
+
+// connect returns the connection to the leader, dialing if necessary. An error guarantees that nothing was sent.
+func (c *Client) connect(ctx context.Context) (*leaderConn, error) {
+	addr := c.follower.LeaderAddr()
+	if addr == "" {
+		return nil, request.ErrNoLeader
+	}
+	conn, dial, err := c.connection(addr)
+	if dial == nil {
+		return conn, err
+	}
+	select {
+	case <-dial.done:
+		return dial.conn, dial.err
+	case <-ctx.Done():
+		return nil, fmt.Errorf("%w (%w)", request.ErrNoLeader, ctx.Err())
+	}
+}
+
+// connection returns the connection to addr, or the pending dial that opens it.
+func (c *Client) connection(addr string) (*leaderConn, *pendingDial, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		return nil, nil, request.ErrStopped
+	}
+	if c.addr == addr && c.conn != nil && c.conn.alive() {
+		return c.conn, nil, nil
+	}
+	if c.addr == addr && c.dialing != nil {
+		return nil, c.dialing, nil
+	}
+	if c.conn != nil {
+		c.conn.fail(errLeaderChanged)
+		c.conn = nil
+	}
+	dial := &pendingDial{done: make(chan struct{})}
+	c.addr = addr
+	c.dialing = dial
+	c.wg.Add(1)
+	go c.open(addr, dial)
+	return nil, dial, nil
+}
+
+// open dials addr and completes dial.
+func (c *Client) open(addr string, dial *pendingDial) {
+	defer c.wg.Done()
+	ctx, cancel := context.WithTimeout(context.Background(), c.follower.DialTimeout())
+	defer cancel()
+	nc, err := c.follower.Dial(ctx, addr)
+	c.mu.Lock()
+	switch {
+	case err != nil:
+		dial.err = fmt.Errorf("%w (dial leader %s: %w)", request.ErrNoLeader, addr, err)
+	case c.dialing != dial:
+		_ = nc.Close() // the leader changed during the dial
+		dial.err = fmt.Errorf("%w (%w)", request.ErrNoLeader, errLeaderChanged)
+	default:
+		dial.conn = newLeaderConn(nc, &c.counters, c.notices)
+		c.conn = dial.conn
+	}
+	if c.dialing == dial {
+		c.dialing = nil
+	}
+	c.mu.Unlock()
+	close(dial.done)
+}
+
+// Propose sends an encoded command to the leader, and returns the leader's result. The follower may not have applied
+// the command yet, and the result lacks the response to a v3 command. The command may have had an effect only if the
+// error wraps request.ErrUnknown.
+func (c *Client) Propose(ctx context.Context, command []byte) (request.Result, error) {
+	conn, err := c.connect(ctx)
+	if err != nil {
+		return request.Result{}, err
+	}
+	response, err := conn.roundTrip(ctx, framePropose, command)
+	if err != nil {
+		return request.Result{}, err
+	}
+	if err := response.rejection(); err != nil {
+		return request.Result{}, err
+	}
+	result, err := decodeResult(response.body)
+	result.Unlogged = response.kind == frameUnlogged
+	if err != nil || response.kind != frameResult && !result.Unlogged {
+		conn.fail(fmt.Errorf("unexpected response type %d: %w", response.kind, errFrame))
+		return request.Result{}, fmt.Errorf("%w (cannot decode the leader's response)", request.ErrUnknown)
+	}
+	c.notices.add(result.LogIndex, result.Term)
+	return result, nil
+}
+
+// ReadIndex requests a read index from the leader.
+func (c *Client) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
+	conn, err := c.connect(ctx)
+	if err != nil {
+		return 0, err
+	}
+	response, err := conn.roundTrip(ctx, frameReadIndex, nil)
+	if err == nil {
+		err = response.rejection()
+	}
+	if errors.Is(err, request.ErrUnknown) {
+		// Reads have no side effects, so they are safe to retry.
+		return 0, fmt.Errorf("%w (%v)", request.ErrNoLeader, err)
+	}
+	if err != nil {
+		return 0, err
+	}
+	index, term, err := decodeIndex(response.body)
+	if err != nil || response.kind != frameIndex {
+		conn.fail(errFrame)
+		return 0, fmt.Errorf("%w (cannot decode the leader's response)", request.ErrNoLeader)
+	}
+	c.notices.add(index, term)
+	return index, nil
+}
+
+// ClientStats describes the load on a [Client].
+type ClientStats struct {
+	// Waiting counts the requests that await a response, and Unsent the bytes queued for the leader.
+	Waiting, Unsent metric.Gauge
+	// Sent is the total number of requests sent.
+	Sent uint64
+}
+
+type clientCounters struct {
+	forwards             atomic.Uint64
+	forwardsRejected     atomic.Uint64
+	forwardBytesRejected atomic.Uint64
+}
+
+// Stats returns the client's current load.
+func (c *Client) Stats() ClientStats {
+	stats := ClientStats{
+		Waiting: metric.Gauge{Limit: maxLeaderRequests, Rejected: c.counters.forwardsRejected.Load()},
+		Unsent:  metric.Gauge{Limit: maxUnsentBytes, Rejected: c.counters.forwardBytesRejected.Load()},
+		Sent:    c.counters.forwards.Load(),
+	}
+	c.mu.Lock()
+	conn := c.conn
+	c.mu.Unlock()
+	if conn == nil {
+		return stats
+	}
+	conn.mu.Lock()
+	defer conn.mu.Unlock()
+	stats.Waiting.Now = uint64(len(conn.waiting))
+	stats.Unsent.Now = conn.out.unsentBytes()
+	return stats
+}
+
+// leaderConn is the client side of a forwarding connection to the leader.
+type leaderConn struct {
+	nc         net.Conn
+	counters   *clientCounters
+	notices    *CommitNotices
+	out        *frameWriter
+	readerDone chan struct{}
+
+	mu      sync.Mutex
+	lastID  uint64
+	waiting map[uint64]chan frame // keyed by request ID
+	broken  error
+}
+
+func newLeaderConn(nc net.Conn, counters *clientCounters, notices *CommitNotices) *leaderConn {
+	c := &leaderConn{
+		nc:         nc,
+		counters:   counters,
+		notices:    notices,
+		readerDone: make(chan struct{}),
+		waiting:    map[uint64]chan frame{},
+	}
+	c.out = newFrameWriter(nc, c.fail)
+	go c.read()
+	return c
+}
+
+func (c *leaderConn) alive() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.broken == nil
+}
+
+// fail closes the connection and fails all outstanding requests with ErrUnknown.
+func (c *leaderConn) fail(err error) {
+	c.mu.Lock()
+	if c.broken == nil {
+		c.broken = err
+	}
+	waiting := c.waiting
+	c.waiting = map[uint64]chan frame{}
+	c.mu.Unlock()
+	// Close fails only if the connection is already broken.
+	_ = c.nc.Close()
+	c.out.close()
+	for _, ch := range waiting {
+		close(ch)
+	}
+}
+
+// roundTrip sends a request and waits for the response. ErrNoLeader and ErrBusy mean that it was not sent. All other
+// errors wrap ErrUnknown.
+func (c *leaderConn) roundTrip(ctx context.Context, kind byte, body []byte) (frame, error) {
+	ch := make(chan frame, 1)
+	c.mu.Lock()
+	if c.broken != nil {
+		err := c.broken
+		c.mu.Unlock()
+		return frame{}, fmt.Errorf("%w (%w)", request.ErrNoLeader, err)
+	}
+	if len(c.waiting) >= maxLeaderRequests {
+		c.mu.Unlock()
+		c.counters.forwardsRejected.Add(1)
+		return frame{}, request.ErrBusy
+	}
+	c.lastID++
+	id := c.lastID
+	c.waiting[id] = ch
+	c.mu.Unlock()
+	if !c.out.tryWrite(frame{kind: kind, id: id, body: body}) {
+		// Keep the connection: closing it would fail all outstanding requests with ErrUnknown.
+		c.forget(id)
+		c.counters.forwardBytesRejected.Add(1)
+		return frame{}, request.ErrBusy
+	}
+	c.counters.forwards.Add(1)
+	select {
+	case got, ok := <-ch:
+		if !ok {
+			return frame{}, fmt.Errorf("%w (%w)", request.ErrUnknown, ErrConnectionLost)
+		}
+		return got, nil
+	case <-ctx.Done():
+		c.forget(id)
+		return frame{}, fmt.Errorf("%w (%w)", request.ErrUnknown, ctx.Err())
+	}
+}
+
+func (c *leaderConn) forget(id uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.waiting, id)
+}
+
+func (c *leaderConn) read() {
+	defer close(c.readerDone)
+	br := bufio.NewReaderSize(c.nc, 64<<10)
+	for {
+		f, err := readFrame(br)
+		if err != nil {
+			c.fail(err)
+			return
+		}
+		if f.kind == frameCommitNotice {
+			index, term, err := decodeIndex(f.body)
+			if err != nil {
+				c.fail(err)
+				return
+			}
+			c.notices.add(index, term)
+			continue
+		}
+		c.mu.Lock()
+		ch := c.waiting[f.id]
+		delete(c.waiting, f.id)
+		c.mu.Unlock()
+		if ch != nil {
+			ch <- f
+		}
+	}
+}

@@ -1,0 +1,103 @@
+package forward
+
+import (
+	"context"
+	"net"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/metric"
+	"holdfast/node/internal/request"
+	"holdfast/transport"
+	"holdfast/transport/transporttest"
+)
+
+const (
+	leaderAddr  = "n1:2380"
+	testTimeout = 30 * time.Second
+)
+
+// fakeLeader reports every command as applied at index 9.
+type fakeLeader struct{}
+
+func (fakeLeader) IsMember(net.Conn) bool                             { return true }
+func (fakeLeader) LastCommandTerm() uint64                            { return 2 }
+func (fakeLeader) RequestTimeout() time.Duration                      { return testTimeout }
+func (fakeLeader) ReadIndex(context.Context) (kernel.LogIndex, error) { return 9, nil }
+
+func (fakeLeader) Submit(_ []byte, done func(request.Result, error)) error {
+	done(request.Result{LogIndex: 9, Term: 2}, nil)
+	return nil
+}
+
+type fakeFollower struct{ transport.Network }
+
+func (fakeFollower) LeaderAddr() string         { return leaderAddr }
+func (fakeFollower) DialTimeout() time.Duration { return testTimeout }
+func (fakeFollower) AppliedIndex() uint64       { return 0 }
+
+// newTestClient starts a server for leader, and returns a client for it.
+func newTestClient(t *testing.T, leader Leader) *Client {
+	network := transporttest.NewMemory()
+	ln, err := network.Host("n1").Listen(leaderAddr)
+	require.NoError(t, err)
+	server := NewServer(leader, ln, nil)
+	t.Cleanup(server.Close)
+	follower := fakeFollower{Network: network.Host("n0")}
+	client := NewClient(follower, NewCommitNotices(follower, nil, nil))
+	t.Cleanup(client.Close)
+	return client
+}
+
+func encodedSet(t testing.TB) []byte {
+	command, err := kernel.AppendCommand(nil, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/k", Value: "v"})
+	require.NoError(t, err)
+	return command
+}
+
+// The leader's result also tells the follower that the entry is committed.
+func TestProposeReturnsLeaderResult(t *testing.T) {
+	client := newTestClient(t, fakeLeader{})
+	result, err := client.Propose(t.Context(), encodedSet(t))
+	require.NoError(t, err)
+	require.EqualValues(t, 9, result.LogIndex)
+	require.EqualValues(t, 9, client.notices.index)
+}
+
+func TestTooManyOutstandingRequests(t *testing.T) {
+	var counts clientCounters
+	c := &leaderConn{counters: &counts, waiting: map[uint64]chan frame{}}
+	for i := range uint64(maxLeaderRequests) {
+		c.waiting[i] = nil
+	}
+	_, err := c.roundTrip(t.Context(), framePropose, nil)
+	require.ErrorIs(t, err, request.ErrBusy)
+	require.EqualValues(t, 1, counts.forwardsRejected.Load())
+	require.Zero(t, counts.forwards.Load(), "the request was not sent")
+}
+
+func TestIdleClientReportsLimit(t *testing.T) {
+	require.Equal(t, metric.Gauge{Limit: maxLeaderRequests}, NewClient(nil, nil).Stats().Waiting)
+}
+
+// When the forwarding queue is full, only the new request is rejected, and the connection stays open.
+func TestFullQueueKeepsConnectionOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, leader := net.Pipe()
+		defer leader.Close()
+		c := newLeaderConn(ours, &clientCounters{}, nil)
+		c.out.write(frame{kind: framePropose, id: 1, body: nil})
+		synctest.Wait() // the leader does not read it yet
+		c.out.write(frame{kind: framePropose, id: 2, body: make([]byte, maxUnsentBytes)})
+
+		_, err := c.roundTrip(t.Context(), framePropose, make([]byte, request.SmallBytes+1))
+		require.Equal(t, request.ErrBusy, err)
+		require.True(t, c.out.tryWrite(frame{kind: frameReadIndex, id: 3, body: nil}), "small requests still fit")
+		require.True(t, c.alive())
+		require.Empty(t, c.waiting)
+	})
+}

@@ -1,0 +1,106 @@
+package forward
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/logs"
+	"holdfast/node/members"
+)
+
+// CommitNotices lets a follower apply a committed entry early. A follower normally learns of a commit
+// from the next AppendEntries request, which takes 50 to 100 ms on an idle cluster. However, the
+// response to a forwarded request already contains the index of a committed entry, and the leader
+// also sends commit notices (see [Server.NotifyCommitted]).
+//
+// A notice is passed to raft as an empty AppendEntries request that ends at that entry. raft verifies
+// that its log contains the entry with that term, and then advances the commit index.
+type CommitNotices struct {
+	follower Follower
+	roster   *members.Roster
+	log      *logs.Logger
+
+	mu         sync.Mutex
+	index      kernel.LogIndex // highest index received in a notice
+	term       uint64          // term of the entry at index
+	lastSynced uint64          // the last durable entry of this member's log
+	delivered  kernel.LogIndex
+	wake       chan struct{}
+}
+
+// NewCommitNotices returns an empty queue of notices. They are delivered while Run is running.
+func NewCommitNotices(follower Follower, roster *members.Roster, log *logs.Logger) *CommitNotices {
+	return &CommitNotices{follower: follower, roster: roster, log: log, wake: make(chan struct{}, 1)}
+}
+
+// add records that an entry is committed.
+func (c *CommitNotices) add(index kernel.LogIndex, term uint64) {
+	c.mu.Lock()
+	if index > c.index {
+		c.index = index
+		c.term = term
+	}
+	c.mu.Unlock()
+	wait.Signal(c.wake)
+}
+
+// OnSynced records the index of the last durable entry in the local log.
+func (c *CommitNotices) OnSynced(last uint64) {
+	c.mu.Lock()
+	c.lastSynced = last
+	due := c.due()
+	c.mu.Unlock()
+	if due {
+		wait.Signal(c.wake)
+	}
+}
+
+// due reports whether a notice is ready for delivery to raft. The caller must hold mu.
+func (c *CommitNotices) due() bool { return c.index > c.delivered && c.lastSynced >= uint64(c.index) }
+
+// Run delivers notices to raft until stop is closed.
+func (c *CommitNotices) Run(stop <-chan struct{}) {
+	for {
+		select {
+		case <-c.wake:
+		case <-stop:
+			return
+		}
+		c.mu.Lock()
+		due := c.due()
+		index := c.index
+		term := c.term
+		if due {
+			c.delivered = index
+		}
+		c.mu.Unlock()
+		if due && c.follower.AppliedIndex() < uint64(index) {
+			c.deliver(index, term)
+		}
+	}
+}
+
+func (c *CommitNotices) deliver(index kernel.LogIndex, term uint64) {
+	rf := c.roster.Raft()
+	// Read the term before the leader. raft clears the leader before it enters a new term, so the leader belongs to
+	// this term or a later one.
+	current := rf.CurrentTerm()
+	addr, id := rf.LeaderWithID()
+	if id == "" || members.MemberID(id) == c.roster.Self.ID || current != term || rf.CurrentTerm() != term {
+		return
+	}
+	err := c.roster.Transport.HandleLocally(&raft.AppendEntriesRequest{
+		RPCHeader:         raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(addr)},
+		Term:              term,
+		PrevLogEntry:      uint64(index),
+		PrevLogTerm:       term,
+		LeaderCommitIndex: uint64(index),
+	})
+	if err != nil {
+		// Not fatal: the leader's next AppendEntries request carries the commit index.
+		c.log.Warnf("commit notice: %v", err)
+	}
+}

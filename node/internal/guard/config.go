@@ -1,0 +1,37 @@
+package guard
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/node/logs"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+)
+
+// Config describes the member that a guard protects.
+type Config struct {
+	// ID and Addr are the member's ID and peer address.
+	ID   uint64
+	Addr string
+	// Network is used to dial peers. Mux is the member's peer port, and carries its cluster identity.
+	Network transport.Network
+	Mux     *transport.Mux
+	// Peers lists the addresses of other members, for use until the log contains a configuration.
+	Peers []string
+	// RequestTimeout limits the exchange of committed positions at startup.
+	RequestTimeout time.Duration
+	Log            *logs.Logger
+}
+
+// peers returns the client for RPCs to other members.
+func (c *Config) peers() peer.Client {
+	return peer.Client{Network: c.Network, Identity: c.Mux.Identity()}
+}
+
+// Raft is the member's current raft instance.
+type Raft interface {
+	// Latest returns the servers of the latest configuration. started is false while raft is starting.
+	Latest() (servers []raft.Server, started bool)
+}

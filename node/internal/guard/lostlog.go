@@ -1,0 +1,76 @@
+package guard
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/node/members"
+	"holdfast/transport"
+)
+
+// hadLog tracks which members have ever had a log in this cluster.
+//
+// A member that starts with an empty disk queries its peers to find out whether it has run before. If none responds, it
+// starts to bootstrap a new cluster. Until it has a lineage, only this list distinguishes it from a new member. It must
+// be excluded, because its vote could elect a stale leader, and its acknowledgments could commit entries that are
+// missing once the original disk returns.
+type hadLog struct {
+	members atomic.Pointer[[]uint64]
+	table   []kernel.Member // last member table seen by noteMembers
+}
+
+// noteMembers persists the IDs of the members that have had a log, as shown by their published client URLs. Only
+// removed members are dropped, because the table is incomplete during log replay.
+func (g *Peers) noteMembers(k *kernel.State) error {
+	h := &g.hadLog
+	table := k.Members()
+	if len(table) == len(h.table) && (len(table) == 0 || &table[0] == &h.table[0]) {
+		// Unchanged, since the table is copy-on-write.
+		return nil
+	}
+	h.table = table
+	known := *h.members.Load()
+	ids := slices.DeleteFunc(slices.Clone(known), k.MemberRemoved)
+	for i := range table {
+		if len(table[i].ClientURLs) > 0 && !slices.Contains(ids, table[i].ID) {
+			ids = append(ids, table[i].ID)
+		}
+	}
+	if slices.Equal(ids, known) {
+		return nil
+	}
+	if err := g.store.SaveHadLog(ids); err != nil {
+		return fmt.Errorf("save the list of initialized members: %w", err)
+	}
+	h.members.Store(&ids)
+	return nil
+}
+
+// checkPeerLog returns an error if the identity sent by the member at addr shows that it has lost its log.
+func (g *Peers) checkPeerLog(addr string, peer transport.ClusterIdentity) error {
+	none := kernel.Lineage{}
+	if g.cfg.Mux.Identity().Lineage == none || peer.Lineage != none {
+		return nil
+	}
+	servers, started := g.raft.Latest()
+	if !started {
+		return errRaftStarting
+	}
+	for _, s := range servers {
+		if g.addresses.Locate(s.ID, s.Address) == raft.ServerAddress(addr) &&
+			slices.ContainsFunc(*g.hadLog.members.Load(), func(id uint64) bool { return members.ServerID(id) == s.ID }) {
+			return fmt.Errorf("member %s at %s: %w", s.ID, addr, errLostLog)
+		}
+	}
+	return nil
+}
+
+var (
+	errLostLog      = errors.New("the member was already initialized, but its log is empty; start it with its original --data-dir, or remove it and add it again; see docs/troubleshooting.md")
+	errRaftStarting = errors.New("raft is starting")
+)

@@ -1,0 +1,168 @@
+package guard
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/kernel"
+	"holdfast/node/logs"
+	"holdfast/transport"
+	"holdfast/transport/raftrpc"
+)
+
+// Locator returns the address that raft dials for a server. See [members.AddressBook.Locate].
+type Locator interface {
+	Locate(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress
+}
+
+// IdentityStore persists what [Peers] needs after a restart, before the log is replayed.
+type IdentityStore interface {
+	// SaveLineage persists the cluster's lineage.
+	SaveLineage(kernel.Lineage) error
+	// SaveHadLog persists the IDs of the members that have had a log.
+	SaveHadLog([]uint64) error
+}
+
+// Peers keeps this member from exchanging log entries and votes with the wrong peers: members of another cluster,
+// copies of a member's data directory, and members that have lost their log.
+type Peers struct {
+	cfg       *Config
+	raft      Raft
+	addresses Locator
+	store     IdentityStore
+	transport *raftrpc.Transport
+	hadLog    hadLog
+}
+
+// NewPeers returns a guard for peer connections. hadLog is the list that was last saved to store.
+func NewPeers(cfg *Config, raft Raft, addresses Locator, store IdentityStore, hadLog []uint64) *Peers {
+	g := &Peers{cfg: cfg, raft: raft, addresses: addresses, store: store}
+	g.hadLog.members.Store(&hadLog)
+	return g
+}
+
+// SetTransport sets the transport whose connections carry the lineage. It must be called before raft starts.
+func (g *Peers) SetTransport(transport *raftrpc.Transport) { g.transport = transport }
+
+// AdoptCluster persists the lineage and the list of members that have had a log. After a restart, both are needed
+// before the log is replayed.
+func (g *Peers) AdoptCluster(k *kernel.State) error {
+	if err := g.AdoptLineage(k.Lineage()); err != nil {
+		return err
+	}
+	return g.noteMembers(k)
+}
+
+// AdoptLineage saves a committed lineage in raft/id and uses it for new connections. The replica calls it before it
+// applies any later entry. From then on this member rejects peers of other lineages, even after a restart. A zero
+// lineage is ignored, and a lineage that differs from the saved value is an error.
+func (g *Peers) AdoptLineage(l kernel.Lineage) error {
+	self := g.cfg.Mux.Identity()
+	switch {
+	case l == self.Lineage || l == kernel.Lineage{}:
+		return nil
+	case self.Lineage != kernel.Lineage{}:
+		return fmt.Errorf("lineage: the log has lineage ID %v, but raft/id has %x; the data directory contains files from different members; restore a matching set of files; see docs/troubleshooting.md",
+			l, self.Lineage)
+	}
+	if err := g.store.SaveLineage(l); err != nil {
+		return fmt.Errorf("save lineage ID: %w", err)
+	}
+	self.Lineage = l
+	g.cfg.Mux.SetIdentity(self)
+	g.transport.DropIdle() // idle connections were opened without a lineage
+	return nil
+}
+
+// Dial opens a connection to a peer and sends it this member's identity.
+func (g *Peers) Dial(ctx context.Context, addr string, proto transport.Proto) (net.Conn, error) {
+	c, peer, err := transport.DialProto(ctx, g.cfg.Network, addr, proto, g.cfg.Mux.Identity())
+	if errors.Is(err, transport.ErrForeign) {
+		logForeign(g.cfg.Log, fmt.Sprintf("peer %s rejected this member's %v connection", addr, proto), err)
+	}
+	if err != nil || proto != transport.ProtoRaft {
+		return c, err
+	}
+	if err := g.checkPeerLog(addr, peer); err != nil {
+		if errors.Is(err, errLostLog) {
+			logForeign(g.cfg.Log, "not replicating to peer "+addr, err)
+		}
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+// IsMember reports whether the peer of an accepted connection has sent this cluster's ID.
+func (g *Peers) IsMember(c net.Conn) bool {
+	return g.cfg.Mux.Peer(c).Cluster == g.cfg.Mux.Identity().Cluster
+}
+
+// LogRejectedPeer logs that a connection from peer was rejected.
+func (g *Peers) LogRejectedPeer(peer net.Addr, cause error) {
+	logForeign(g.cfg.Log, fmt.Sprintf("rejected peer %s; no data was accepted", hostOf(peer)), cause)
+}
+
+// Admit rejects raft requests from members of other clusters. It also rejects vote requests from a copy of a member's
+// data directory at another address, because the copy and the original could both vote in the same term.
+func (g *Peers) Admit(c net.Conn, class raftrpc.Class, sender raft.RPCHeader) error {
+	if err := g.cfg.Mux.Check(c); err != nil {
+		g.LogRejectedPeer(c.RemoteAddr(), err)
+		return err
+	}
+	if class != raftrpc.ClassVote {
+		return nil
+	}
+	err := g.CheckAddress(raft.ServerID(sender.ID), raft.ServerAddress(sender.Addr))
+	if err != nil {
+		logForeign(g.cfg.Log, fmt.Sprintf("rejected vote request from %s", hostOf(c.RemoteAddr())), err)
+	}
+	return err
+}
+
+// CheckAddress returns an error if addr is not the address that raft uses for the member.
+func (g *Peers) CheckAddress(id raft.ServerID, addr raft.ServerAddress) error {
+	servers, started := g.raft.Latest()
+	if !started {
+		return nil
+	}
+	for _, s := range servers {
+		if s.ID == id && g.addresses.Locate(id, s.Address) != addr {
+			return fmt.Errorf("%w: member %s is at %s, not at %s", ErrOtherAddress, id, s.Address, addr)
+		}
+	}
+	return nil
+}
+
+// ErrOtherAddress means that a candidate is not at its registered address.
+var ErrOtherAddress = errors.New("the candidate's address differs from its registered address; if it is running from a copy of a member's data directory, stop it; if the member has moved, it can vote again once the other members confirm its new address; see docs/members.md")
+
+// logForeign logs an error involving a member of another cluster. It ignores peers without a lineage (the cluster's
+// random ID), because the members of a new cluster learn the lineage at slightly different times.
+func logForeign(log *logs.Logger, what string, cause error) {
+	if errors.Is(cause, transport.ErrNoLineage) {
+		return
+	}
+	advice := ""
+	if errors.Is(cause, transport.ErrForeign) {
+		advice = "; to form a single cluster, keep the members whose data you need, and add the others again after removing their raft/ directory; otherwise, check whether a peer address was reused; see docs/troubleshooting.md"
+	}
+	log.Warnf("%s: %v%s", what, cause, advice)
+}
+
+// LogClosedConn logs that the transport has closed a connection from peer.
+func (g *Peers) LogClosedConn(peer net.Addr, cause error) {
+	g.cfg.Log.InfoRecurring("connection from "+hostOf(peer)+" closed", cause)
+}
+
+// hostOf returns a peer's address without the ephemeral port.
+func hostOf(peer net.Addr) string {
+	host, _, err := net.SplitHostPort(peer.String())
+	if err != nil {
+		return peer.String()
+	}
+	return host
+}

@@ -1,0 +1,103 @@
+package guard
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+
+	"holdfast/kernel"
+	"holdfast/node/logs"
+	"holdfast/node/members"
+	"holdfast/transport"
+	"holdfast/transport/transporttest"
+)
+
+// fakeMember logStartedElection in for member 1 of a cluster of three.
+type fakeMember struct {
+	committed members.LogPosition
+	hadLog    []uint64
+}
+
+func addrOf(id uint64) string { return fmt.Sprintf("n%d:2380", id) }
+
+func (*fakeMember) Latest() (servers []raft.Server, started bool) {
+	for id := uint64(1); id <= 3; id++ {
+		servers = append(servers, raft.Server{ID: members.ServerID(id), Address: raft.ServerAddress(addrOf(id))})
+	}
+	return servers, true
+}
+
+func (*fakeMember) Locate(_ raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
+	return configured
+}
+func (m *fakeMember) LastCommitted() members.LogPosition { return m.committed }
+func (*fakeMember) SaveLineage(kernel.Lineage) error     { return nil }
+
+func (m *fakeMember) SaveHadLog(ids []uint64) error {
+	m.hadLog = ids
+	return nil
+}
+
+func newTestPeers(t *testing.T, m *fakeMember) *Peers {
+	network := transporttest.NewMemory().Host("n1")
+	ln, err := network.Listen(addrOf(1))
+	require.NoError(t, err)
+	mux := transport.NewMux(ln, transport.ClusterIdentity{Cluster: 99, Lineage: kernel.Lineage{1}})
+	t.Cleanup(func() { require.NoError(t, mux.Close()) })
+	return NewPeers(&Config{ID: 1, Addr: addrOf(1), Network: network, Mux: mux}, m, m, m, m.hadLog)
+}
+
+// A member that has lost its log is excluded from raft. New members and members with their log are not.
+func TestMemberWithLostLogIsRejected(t *testing.T) {
+	member := &fakeMember{}
+	peers := newTestPeers(t, member)
+	k := kernel.New()
+	apply := func(cmd kernel.Command) {
+		command, err := kernel.AppendCommand(nil, cmd)
+		require.NoError(t, err)
+		_, err = k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, kernel.ClockSession{}, 0, [][]byte{command}))
+		require.NoError(t, err)
+		require.NoError(t, peers.noteMembers(k))
+	}
+	lineage := kernel.Lineage{1}
+	apply(&kernel.RaiseFeatureLevel{Level: 1, Lineage: lineage})
+	for id := uint64(1); id <= 3; id++ {
+		apply(&kernel.AddMember{Member: kernel.Member{ID: id, PeerURLs: []string{"http://" + addrOf(id)}}})
+		if id < 3 {
+			apply(&kernel.PublishMember{ID: id, Name: "n", ClientURLs: []string{"http://c"}})
+		}
+	}
+	require.Equal(t, []uint64{1, 2}, member.hadLog)
+	k = kernel.New()
+	apply(&kernel.RaiseFeatureLevel{Level: 1, Lineage: lineage}) // simulate log replay
+	require.Len(t, member.hadLog, 2)
+
+	restarted := newTestPeers(t, member)
+	empty := transport.ClusterIdentity{}
+	require.ErrorIs(t, restarted.checkPeerLog(addrOf(2), empty), errLostLog)
+	require.NoError(t, restarted.checkPeerLog(addrOf(3), empty))
+	require.NoError(t, restarted.checkPeerLog(addrOf(2), transport.ClusterIdentity{Lineage: lineage}))
+}
+
+// Rejecting a member of another cluster is logged, unless that member has no lineage yet.
+func TestForeignPeerIsLoggedOnce(t *testing.T) {
+	self := transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{1}}
+	for _, tt := range []struct {
+		peer   transport.ClusterIdentity
+		logged int
+	}{
+		{transport.ClusterIdentity{Cluster: 1, Lineage: [16]byte{2}}, 1},
+		{transport.ClusterIdentity{Cluster: 2}, 1},
+		{transport.ClusterIdentity{Cluster: 1}, 0},
+	} {
+		var logged strings.Builder
+		log := logs.New(logs.Options{Output: &logged})
+		for range 3 {
+			logForeign(log, "peer refused", self.Check(tt.peer, transport.ProtoRaft))
+		}
+		require.Equal(t, tt.logged, strings.Count(logged.String(), "\n"), "%v", tt.peer)
+	}
+}

@@ -1,0 +1,111 @@
+package guard
+
+import (
+	"context"
+	"slices"
+
+	"holdfast/kernel"
+	"holdfast/node/members"
+	"holdfast/transport/peer"
+)
+
+// LeaderlessTicks is the number of calls to [RemovalDetector.Check] between queries while there is no leader. The first
+// query happens after two calls, or one election timeout.
+const LeaderlessTicks = 8
+
+// RemovalDetector detects that this member was removed, and serves removal queries from other members.
+type RemovalDetector struct {
+	cfg       *Config
+	roster    *members.Roster
+	addresses *members.AddressBook
+}
+
+// NewRemovalDetector returns a detector for the member that cfg describes.
+func NewRemovalDetector(cfg *Config, roster *members.Roster, addresses *members.AddressBook) *RemovalDetector {
+	return &RemovalDetector{cfg: cfg, roster: roster, addresses: addresses}
+}
+
+// Register registers the RPC that serves [QueryRemoval].
+func (d *RemovalDetector) Register(s *peer.Server) { removalMethod.Handle(s, d.serveRemoval) }
+
+// Check reports whether this member has been removed and must stop. leaderless is the number of consecutive calls
+// without a leader. startedEmpty means that the log had at most the initial configuration at startup.
+//
+// The leader stops replicating to a removed member, so the member queries its peers if it is missing from the table or
+// the configuration, or has been without a leader for some time. It must not stop until its removal from the
+// configuration is committed, because its vote may be needed.
+func (d *RemovalDetector) Check(ctx context.Context, leaderless int, startedEmpty bool) bool {
+	table, _ := d.roster.Table()
+	servers := d.roster.Servers()
+	isSelf := func(s members.Server) bool { return s.ID == d.cfg.ID }
+	addrs := d.addresses.Others()
+	if len(table) == 0 && startedEmpty { // this member is new
+		if len(servers) > 0 {
+			return false // the cluster is still bootstrapping
+		}
+		addrs = d.cfg.Peers // a joining member can be removed before it receives any entry
+	}
+	missing := len(table) > 0 && !slices.ContainsFunc(table, func(m kernel.Member) bool { return m.ID == d.cfg.ID }) ||
+		len(servers) > 0 && !slices.ContainsFunc(servers, isSelf)
+	if !missing && leaderless%LeaderlessTicks != 2 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.roster.ElectionTimeout())
+	defer cancel()
+	for _, addr := range addrs {
+		if removed, err := QueryRemoval(ctx, d.cfg.peers(), addr, d.cfg.ID); err == nil && removed == Removed {
+			return true
+		}
+	}
+	return false
+}
+
+// Removal is the progress of a member's removal. The values are part of the peer protocol.
+type Removal byte
+
+const (
+	// NotRemoved means that the member has not been removed, or that the ID never belonged to a member.
+	NotRemoved Removal = 0
+	// Leaving means that the member was removed from the table, but may still be in the raft configuration.
+	Leaving Removal = 1
+	// Removed means that the member is in neither the table nor the raft configuration.
+	Removed Removal = 2
+)
+
+var removalMethod = peer.Method[uint64, Removal]{Service: members.Service, Name: "removal", Access: peer.Servers}
+
+// QueryRemoval queries the member at addr for the removal status of the given member ID.
+func QueryRemoval(ctx context.Context, client peer.Client, addr string, id uint64) (Removal, error) {
+	return removalMethod.Call(ctx, client, addr, id)
+}
+
+func (d *RemovalDetector) serveRemoval(_ context.Context, _ peer.Caller, id uint64) (Removal, error) {
+	return d.removalOf(id), nil
+}
+
+// removalOf returns the progress of a member's removal in the applied state.
+func (d *RemovalDetector) removalOf(id uint64) Removal {
+	if !d.roster.Applied().MemberRemoved(id) {
+		return NotRemoved
+	}
+	if current, err := d.roster.Committed(); err == nil && current.Find(id) < 0 {
+		return Removed
+	}
+	return Leaving
+}
+
+// IsRemoved reports whether a member's removal is complete. The leader stops replicating to a member that it removes,
+// so this member must query its peers about itself.
+func (d *RemovalDetector) IsRemoved(ctx context.Context, id uint64) bool {
+	if id != d.cfg.ID {
+		return d.removalOf(id) == Removed
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.roster.ElectionTimeout())
+	defer cancel()
+	for reply := range removalMethod.CallAll(ctx, d.cfg.peers(), d.addresses.Others(), id) {
+		if reply.Err == nil && reply.Value == Removed {
+			return true
+		}
+	}
+	return false
+}

@@ -1,0 +1,200 @@
+package timing
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/node/internal/wait"
+	"holdfast/node/logs"
+	"holdfast/transport/latency"
+	"holdfast/transport/raftrpc"
+	"holdfast/wal/durable"
+)
+
+// Timeouts in multiples of the latency, which is the duration of the slowest kind of step: a disk write, a round trip,
+// or a wait for the CPU.
+const (
+	// electionLatencies covers an election: two writes on the candidate, two on a voter, and a round trip.
+	electionLatencies = 5
+	// followerLatencies covers the longest silence of a working candidate or leader: the candidate's two writes between
+	// its pre-vote and its vote request, and a round trip.
+	followerLatencies = 3
+)
+
+const (
+	// stallDelay is how long a write can be overdue before the member reports that it is not ready.
+	stallDelay = time.Second
+	// sampleIdleFactor is how long a slow disk must be idle before it is sampled, in multiples of its last write's
+	// duration.
+	sampleIdleFactor = 4
+	// sampleFile is the file in Config.Dir that sampleDisk writes to. It is never read.
+	sampleFile = "probe"
+)
+
+// DefaultElectionTimeout is the default for Config.ElectionTimeout.
+const DefaultElectionTimeout = 500 * time.Millisecond
+
+// Config configures a [Monitor].
+type Config struct {
+	// ElectionTimeout is the minimum election timeout.
+	ElectionTimeout time.Duration
+	// Dir is a directory on the disk that holds the log.
+	Dir string
+	Log *logs.Logger
+}
+
+// Raft is the member's current raft instance.
+type Raft interface {
+	// Latest returns the servers of the latest configuration. started is false while raft is starting.
+	Latest() (servers []raft.Server, started bool)
+	// UpdateTimeouts passes the monitor's current timeouts to raft, unless raft is still starting.
+	UpdateTimeouts()
+}
+
+// Monitor adapts this member's timeouts to its disk, its CPU and its peers.
+//
+// Config.ElectionTimeout is a minimum, which suits fast machines. On slow ones an election would never finish within
+// it, so the timeouts grow with the measured latency, and shrink with it. Growing them after every failed election
+// would be simpler. But then a partition would delay the election that follows it, and nothing would show when it is
+// safe to shrink them again.
+type Monitor struct {
+	cfg  Config
+	raft Raft
+
+	disk diskMonitor
+	cpu  latency.Estimator // how late the goroutine of Run wakes up
+
+	// transport is nil until the stores are open.
+	transport atomic.Pointer[raftrpc.Transport]
+	// local is the latency of the disk and the CPU, and overall also includes the peers. Both are cached by Update.
+	local, overall atomic.Int64
+}
+
+// NewMonitor returns a monitor that has no measurements yet. Its methods are safe for concurrent use.
+func NewMonitor(cfg Config, raft Raft) *Monitor { return &Monitor{cfg: cfg, raft: raft} }
+
+// SetTransport includes the latency of the peers. It must be called before raft starts.
+func (m *Monitor) SetTransport(transport *raftrpc.Transport) { m.transport.Store(transport) }
+
+// MeasureWrite runs a disk write that raft waits for, and records its duration.
+func (m *Monitor) MeasureWrite(write func() error) error { return m.disk.measure(write) }
+
+// Writing reports whether a disk write is in progress.
+func (m *Monitor) Writing() bool { return m.disk.waiting() > 0 }
+
+// CandidateDelay returns a delay that is long enough for one candidate to complete an election.
+func (m *Monitor) CandidateDelay() time.Duration {
+	return max(m.cfg.ElectionTimeout/4, followerLatencies*m.Latency())
+}
+
+// LocalLatency returns the latency of this member's disk and CPU.
+func (m *Monitor) LocalLatency() time.Duration { return time.Duration(m.local.Load()) }
+
+// Latency returns the highest latency of this member and its peers.
+func (m *Monitor) Latency() time.Duration { return time.Duration(m.overall.Load()) }
+
+// ElectionTimeout returns the current election timeout. It also bounds most calls to other members.
+func (m *Monitor) ElectionTimeout() time.Duration {
+	return max(m.cfg.ElectionTimeout, electionLatencies*m.Latency())
+}
+
+// raisesTimeout reports whether a latency raises the election timeout.
+func (m *Monitor) raisesTimeout(d time.Duration) bool {
+	return electionLatencies*d > m.cfg.ElectionTimeout
+}
+
+// isSlow reports whether a latency needs an operator's attention. A very short election timeout is raised much sooner.
+func (m *Monitor) isSlow(d time.Duration) bool {
+	return m.raisesTimeout(d) && electionLatencies*d > DefaultElectionTimeout
+}
+
+// overdue returns by how much the oldest write in progress has exceeded the time that this disk needs. It is negative
+// if no write is overdue.
+func (m *Monitor) overdue() time.Duration {
+	return m.disk.waiting() - max(m.cfg.ElectionTimeout, followerLatencies*m.LocalLatency())
+}
+
+// ErrStalled is the reason why a leader with a hung disk stops sending heartbeats.
+var ErrStalled = errors.New("the leader's disk is not responding; a new leader must be elected")
+
+// CheckAppend returns an error if a write is overdue, which makes a leader stop sending heartbeats.
+//
+// A leader stores entries on raft's main goroutine but sends heartbeats from other goroutines. With a hung disk it
+// would otherwise keep suppressing elections, and block all writes (hashicorp/raft#503).
+func (m *Monitor) CheckAppend() error {
+	if m.overdue() > 0 {
+		return ErrStalled
+	}
+	return nil
+}
+
+// Stalled reports whether the disk has stopped responding. raft's main goroutine is then blocked, so the role and the
+// leader that raft reports are out of date. The member continues when the write returns.
+func (m *Monitor) Stalled() bool { return m.overdue() > stallDelay }
+
+// Run measures the CPU, updates the timeouts and logs problems until ctx is done.
+func (m *Monitor) Run(ctx context.Context) {
+	interval := m.cfg.ElectionTimeout / 2
+	for {
+		due := time.Now().Add(interval)
+		if !wait.Sleep(ctx, interval) {
+			return
+		}
+		m.cpu.Observe(due, time.Now())
+		m.raft.UpdateTimeouts()
+		m.logProblems()
+	}
+}
+
+// Update recomputes the cached latencies.
+func (m *Monitor) Update() {
+	now := time.Now()
+	local := max(m.disk.writes.Estimate(now), m.cpu.Estimate(now))
+	overall := local
+	if transport := m.transport.Load(); transport != nil {
+		overall = max(overall, transport.SlowestLatency(), transport.SenderLatency())
+	}
+	m.local.Store(int64(local))
+	m.overall.Store(int64(overall))
+}
+
+// FollowerTimeout returns how long a follower waits for its leader. It ignores the other followers, so that one slow
+// member does not delay a failover.
+func (m *Monitor) FollowerTimeout() time.Duration {
+	expected := max(m.LocalLatency(), m.transport.Load().SenderLatency())
+	return max(m.cfg.ElectionTimeout, followerLatencies*expected)
+}
+
+// sampleDisk measures a small write. A failure is not fatal, because the file holds no data.
+func (m *Monitor) sampleDisk() {
+	err := m.disk.measure(func() error { return durable.WriteFile(filepath.Join(m.cfg.Dir, sampleFile), []byte("\n")) })
+	if err != nil {
+		m.cfg.Log.WarnRecurring("cannot measure the disk latency", err)
+	}
+	m.Update()
+}
+
+// SampleDiskAtStart measures the disk before the first election. An estimate needs two slow writes.
+func (m *Monitor) SampleDiskAtStart() {
+	m.sampleDisk()
+	if m.raisesTimeout(m.disk.writes.Last().Took) {
+		m.sampleDisk()
+	}
+}
+
+// SampleDiskWhileSlow measures a slow disk whenever it is idle, until ctx is done. An idle member would otherwise
+// not notice that its disk has recovered.
+func (m *Monitor) SampleDiskWhileSlow(ctx context.Context) {
+	for wait.Sleep(ctx, m.cfg.ElectionTimeout) {
+		last := m.disk.writes.Last()
+		idle := m.disk.waiting() == 0 && time.Since(last.End) >= sampleIdleFactor*min(last.Took, latency.Max)
+		if idle && m.raisesTimeout(m.disk.writes.Estimate(time.Now())) {
+			m.sampleDisk()
+		}
+	}
+}

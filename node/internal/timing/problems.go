@@ -1,0 +1,113 @@
+package timing
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"holdfast/node/members"
+	"holdfast/transport/raftrpc"
+)
+
+// A problem is a condition that slows down or stops this member.
+type problem struct {
+	summary  string // does not change while the problem lasts
+	detail   string // empty unless the problem is present
+	recovery string // the log message when the problem is over
+	// over is set once the problem is clearly absent. A measurement near the threshold would otherwise flood the log.
+	over bool
+}
+
+// problems returns all conditions that the monitor detects, whether or not they are present.
+func (m *Monitor) problems() []problem {
+	return []problem{m.diskStall(), m.slowDisk(), m.slowCPU(), m.slowNetwork()}
+}
+
+func (m *Monitor) diskStall() problem {
+	p := problem{summary: "the disk is not responding", recovery: "the disk is responding again", over: !m.Stalled()}
+	if !p.over {
+		p.detail = fmt.Sprintf("a write to %s has been pending for %v; the member is not ready until it completes",
+			m.cfg.Dir, m.disk.waiting().Round(100*time.Millisecond))
+	}
+	return p
+}
+
+func (m *Monitor) slowDisk() problem {
+	now := time.Now()
+	p := problem{
+		summary:  "the disk is slow",
+		recovery: "the disk is fast again",
+		over:     !m.isSlow(m.disk.writes.Estimate(now)),
+	}
+	if took := m.disk.writes.Typical(now); m.isSlow(took) {
+		p.detail = m.describe("a write to "+m.cfg.Dir+" takes", took, "use a faster disk")
+	}
+	return p
+}
+
+func (m *Monitor) slowCPU() problem {
+	now := time.Now()
+	p := problem{
+		summary:  "the process is short of CPU time",
+		recovery: "the process has enough CPU time again",
+		over:     !m.isSlow(m.cpu.Estimate(now)),
+	}
+	if late := m.cpu.Typical(now); m.isSlow(late) {
+		p.detail = m.describe("it is repeatedly paused for", late, "raise its CPU limit or reduce the machine's load")
+	}
+	return p
+}
+
+func (m *Monitor) slowNetwork() problem {
+	p := problem{summary: "the network is slow", recovery: "the network is fast again", over: !m.isSlow(m.Latency())}
+	// A paused process also measures long round trips.
+	if peer, took := m.slowestRoundTrip(); m.isSlow(took) && took > 2*m.cpu.Estimate(time.Now()) {
+		p.detail = m.describe("a round trip to "+string(peer)+" takes", took, "check the network")
+	}
+	return p
+}
+
+// describe formats the detail of a problem that raises the election timeout.
+func (m *Monitor) describe(what string, took time.Duration, advice string) string {
+	const precision = 10 * time.Millisecond
+	return fmt.Sprintf(
+		"%s %v, so the election timeout has grown to %v; %s, or raise --election-timeout if this is expected",
+		what, took.Round(precision), m.ElectionTimeout().Round(precision), advice)
+}
+
+// slowestRoundTrip returns the voter with the highest network latency.
+func (m *Monitor) slowestRoundTrip() (peer raft.ServerAddress, took time.Duration) {
+	servers, started := m.raft.Latest()
+	if !started {
+		return "", 0
+	}
+	for _, s := range members.Voters(servers) {
+		if d := m.transport.Load().NetworkLatency(s.ID); d > took {
+			peer = raftrpc.HostPort(s.Address)
+			took = d
+		}
+	}
+	return peer, took
+}
+
+// Warnings describes the problems that are present.
+func (m *Monitor) Warnings() []string {
+	var list []string
+	for _, p := range m.problems() {
+		if p.detail != "" {
+			list = append(list, p.summary+": "+p.detail)
+		}
+	}
+	return list
+}
+
+func (m *Monitor) logProblems() {
+	for _, p := range m.problems() {
+		if p.detail != "" {
+			m.cfg.Log.WarnRecurring(p.summary, p.detail)
+		} else if p.over {
+			m.cfg.Log.Recovered(p.summary, p.recovery)
+		}
+	}
+}
