@@ -4,15 +4,15 @@ GO       ?= go
 FUZZTIME ?= 10s
 OUT      ?= bin/guest.wasm
 TESTARGS ?=
-# "gate" adds the tests that only the gate runs: those that take long, and comparisons with the real etcd.
+# "gate" adds the slow tests and the comparisons with a real etcd.
 TAGS     ?=
-# Packages that are tested at a time. Most tests wait for clocks and elections, not for a processor:
-# that is also why eight tests of a package may run at a time.
+# Number of packages to test concurrently. Most tests wait for timers and elections instead of using the CPU, so
+# eight tests per package also run in parallel.
 PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
-# Those that wait longest begin first: the others are compiled meanwhile.
-WAITING   = ./node/replica ./node/cluster ./wal
+# The slowest packages start first, so that the others compile in the meantime.
+SLOW_PKGS = ./node/replica ./node/cluster ./wal
 
-# The packages for the race detector: the store, and the clients that test it in the same process.
+# Packages tested with the race detector: the server and its in-process test clients.
 RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./jepsen ./kernel/... ./cmd/holdfast/internal/...
 
 .DEFAULT_GOAL := help
@@ -21,8 +21,7 @@ RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./j
 help: ## list the available targets
 	@awk -F ':.*## ' '/^[a-z0-9 ]+:.*## /{printf "  make %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-# Nothing but the source and the commit goes into the programs: the same commit
-# gives the same bytes in any directory.
+# Builds are reproducible: the same commit produces identical binaries in any directory.
 BUILDFLAGS = $(COMPILE) -buildvcs=auto -o bin/
 # All targets compile with the same settings, so that they share the build cache. Omitting debugging information and
 # raising GOGC shorten compilation. For a debugger, use: make build COMPILE=
@@ -45,10 +44,10 @@ dist: ## build archives, .deb and .rpm packages, SBOMs and checksums into dist/ 
 	$(TOOL) GOOS= GOARCH= GO='$(GO)' .ci/package/generate bin/share
 	$(TOOL) VERSION='$(VERSION)' MAINTAINER='$(MAINTAINER)' goreleaser release --config .ci/package/goreleaser.yaml --snapshot --clean
 
-console: ## rebuild httpd/console/dist after a change of the web console (needs npm)
+console: ## rebuild httpd/console/dist after changing the web console (needs npm)
 	cd httpd/console/web && npm ci --ignore-scripts && npm run format && npm run check && npm run build
 
-# Only the daemon: the tools would take as long again.
+# Build only the daemon, because the tools would double the build time.
 run: ## build and run a single node on 127.0.0.1:2379
 	$(BUILD) ./cmd/holdfast
 	exec bin/holdfast agent
@@ -64,7 +63,7 @@ TESTFLAGS = -toolexec 'env GOGC=400' -p $(PACKAGES) -parallel 8 -vet=off -tags '
 # With the tag "gate", the module jepsen/external is tested concurrently.
 test: ## run the tests (a few minutes)
 	$(if $(findstring gate,$(TAGS)),$(TESTENV) $(GO) -C jepsen/external test $(TESTFLAGS) ./...,true) & external=$$!; \
-	  $(TESTENV) $(GO) test $(TESTFLAGS) $(WAITING) ./...; status=$$?; wait $$external && exit $$status
+	  $(TESTENV) $(GO) test $(TESTFLAGS) $(SLOW_PKGS) ./...; status=$$?; wait $$external && exit $$status
 
 check: lint race sim ## run all checks required for a change (about 30 minutes)
 	$(MAKE) test TAGS=gate
@@ -109,7 +108,7 @@ alerts: ## check and test the Prometheus alerting rules (needs promtool)
 patroni: ## kill members while Patroni uses them (needs root, patroni and postgresql)
 	$(GO) -C jepsen/external test -tags patroni -count=1 -timeout 0 -v -run TestPrimarySurvives ./patroni $(TESTARGS)
 
-# Modules of their own: nothing of etcd's server enters Holdfast's go.mod.
+# These are separate modules, to keep etcd's server out of Holdfast's go.mod.
 etcd35: ## build etcd 3.5 from source, for holdfast-bench
 	CGO_ENABLED=0 $(GO) -C jepsen/external/etcd35 build -trimpath -o ../../../bin/etcd35 .
 

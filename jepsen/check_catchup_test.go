@@ -39,7 +39,7 @@ func TestCatchUpAfterRestart(t *testing.T) {
 		{name: "catches up late", bend: func(*Run) {}, want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}}, red: true},
 		{name: "in time", bend: func(r *Run) { r.Election = 125 }, want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}}},
 		{
-			name: "nobody knows what is in time",
+			name: "no deadline is known",
 			bend: func(r *Run) { r.Election = 0 },
 			want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}},
 		},
@@ -66,20 +66,20 @@ func TestCatchUpAfterRestart(t *testing.T) {
 			red:  true,
 		},
 		{
-			name: "has all of it from its disk",
+			name: "recovers everything from disk",
 			bend: func(r *Run) { r.Commits[2].LogIndex = 9 },
 			want: []Restart{{Member: "n3", At: 200, CatchUpTime: 0}},
 		},
 		{name: "the leader was elected later", bend: func(r *Run) {
 			r.Roles = append(r.Roles, Role{Member: "n1", Life: 1, At: 400, State: "leader", Term: 3})
 		}, want: []Restart{{Member: "n3", At: 400, CatchUpTime: 50}}},
-		{name: "an election behind it", bend: func(r *Run) {
+		{name: "election after the restart", bend: func(r *Run) {
 			r.Roles = append(r.Roles, Role{Member: "n1", Life: 1, At: 460, State: "leader", Term: 3})
 		}, want: []Restart{{Member: "n3", At: 200, CatchUpTime: 250}}, red: true},
 		{name: "among faults", bend: func(r *Run) { r.QuietAt = 201 }, want: nil},
-		{name: "there was no calm", bend: func(r *Run) { r.QuietAt = 0 }, want: nil},
+		{name: "no quiet period", bend: func(r *Run) { r.QuietAt = 0 }, want: nil},
 		{name: "was destroyed", bend: func(r *Run) { r.Absent = map[string]bool{"n3": true} }, want: nil},
-		{name: "died once more", bend: func(r *Run) {
+		{name: "crashed again", bend: func(r *Run) {
 			r.Roles = append(r.Roles, Role{Member: "n3", Life: 3, At: 990, State: "follower", Term: 2})
 		}, want: []Restart{{Member: "n3", At: 990, CatchUpTime: 10}}},
 	} {

@@ -20,7 +20,7 @@ func posts(s *runBuilder) {
 func TestInOrderChecker(t *testing.T) {
 	requireDetects(t, "in-order", posts, []corruption{
 		{
-			name:     "a name is given twice",
+			name:     "duplicate name",
 			describe: func(s *runBuilder) { s.r.History[1].Node = s.r.History[0].Node },
 			want:     "was assigned to two",
 		},
@@ -35,7 +35,7 @@ func TestInOrderChecker(t *testing.T) {
 			h[0].ModifiedIndex, h[1].ModifiedIndex = h[1].ModifiedIndex, h[0].ModifiedIndex
 		}, want: "does not sort after"},
 		{
-			name:     "a value is there twice",
+			name:     "duplicate value",
 			describe: func(s *runBuilder) { s.r.History[3].Nodes[1].Value = "v0" },
 			want:     `"v0" twice`,
 		},
@@ -53,7 +53,7 @@ func locking(s *runBuilder) {
 
 func TestOrderDetectsBrokenLocks(t *testing.T) {
 	requireDetects(t, "order", locking, []corruption{
-		{name: "two hold it at once", describe: func(s *runBuilder) {
+		{name: "two concurrent lock holders", describe: func(s *runBuilder) {
 			eachEvent(s, action(actionCAD), func(e *Event) { e.Action = actionUpdate })
 		}, want: "its action is update"},
 		{name: "a token is lower than an earlier one", describe: func(s *runBuilder) {
@@ -85,12 +85,12 @@ func localReads(s *runBuilder) {
 func TestLocalReadsChecker(t *testing.T) {
 	requireDetects(t, "local-reads", localReads, []corruption{
 		{
-			name:     "a read goes back",
+			name:     "non-monotonic read",
 			describe: func(s *runBuilder) { s.r.History[3].EtcdIndex = s.r.History[1].EtcdIndex - 1 },
 			want:     "went back",
 		},
 		{
-			name:     "a read goes back over a restart",
+			name:     "non-monotonic read across a restart",
 			describe: func(s *runBuilder) { s.r.History[6].EtcdIndex = s.r.History[3].EtcdIndex },
 			want:     "went back",
 		},
@@ -100,12 +100,12 @@ func TestLocalReadsChecker(t *testing.T) {
 			want:     "p1's write of /r",
 		},
 		{
-			name:     "a read lags behind a refusal by the same member",
+			name:     "a read lags behind a rejection by the same member",
 			describe: func(s *runBuilder) { s.r.History[7].EtcdIndex += 2 },
 			want:     "p1's create of /r",
 		},
 		{
-			name:     "a read lags behind an event that the same member told",
+			name:     "a read lags behind an event that the same member delivered",
 			describe: func(s *runBuilder) { s.r.History[12].EtcdIndex-- },
 			want:     "'s watch of /r",
 		},
@@ -132,7 +132,7 @@ func confirmed(s *runBuilder) {
 
 func TestOrderDetectsLostWrites(t *testing.T) {
 	requireDetects(t, "order", confirmed, []corruption{
-		{name: "a write is in no log", describe: func(s *runBuilder) {
+		{name: "a write is missing from the log", describe: func(s *runBuilder) {
 			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Value = "z" })
 		}, want: "the event at that index is"},
 		{name: "a write is not found at the end", describe: func(s *runBuilder) {
@@ -141,7 +141,7 @@ func TestOrderDetectsLostWrites(t *testing.T) {
 			o.Result = ""
 			o.ModifiedIndex = 0
 		}, want: "expected success"},
-		{name: "a listing at the end lacks a write", describe: func(s *runBuilder) {
+		{name: "the final listing omits a write", describe: func(s *runBuilder) {
 			s.r.History = s.r.History[:4]
 			s.r.History[3].Nodes = nil
 		}, want: "omitted /d/a"},
@@ -167,7 +167,7 @@ func registers(s *runBuilder) {
 
 func TestLinearizableChecker(t *testing.T) {
 	requireDetects(t, "linearizable", registers, []corruption{
-		{name: "a create finds nothing there", describe: func(s *runBuilder) {
+		{name: "a create fails although the key is absent", describe: func(s *runBuilder) {
 			o := &s.r.History[4]
 			*o = Operation{
 				Process:       1,
@@ -184,7 +184,7 @@ func TestLinearizableChecker(t *testing.T) {
 			s.r.History[3].Result = "b"
 			s.r.History[3].ModifiedIndex = 0
 		}, want: "the operations on /r are not linearizable"},
-		{name: "a compare met what it expected", describe: func(s *runBuilder) {
+		{name: "a compare fails although the value matches", describe: func(s *runBuilder) {
 			s.r.History[1].Outcome = Fail
 			s.r.History[1].ErrorCode = 101
 		}, want: "not linearizable"},
@@ -194,7 +194,7 @@ func TestLinearizableChecker(t *testing.T) {
 // Directories are not registers, so only the order checker covers them.
 func TestOrderChecksListings(t *testing.T) {
 	requireDetects(t, "order", registers, []corruption{
-		{name: "a listing lacks a key", describe: func(s *runBuilder) { s.r.History[8].Nodes = nil }, want: "omitted /q"},
+		{name: "a listing omits a key", describe: func(s *runBuilder) { s.r.History[8].Nodes = nil }, want: "omitted /q"},
 	})
 }
 

@@ -154,7 +154,7 @@ func TestEveryFieldIsChecked(t *testing.T) {
 		}
 	}
 	for path, found := range fired {
-		assert.True(t, found, "no checker minds a wrong %s", path)
+		assert.True(t, found, "no checker detects a wrong %s", path)
 	}
 	require.Greater(t, tried, 200)
 }

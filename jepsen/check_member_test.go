@@ -37,7 +37,7 @@ func TestInvariantsChecker(t *testing.T) {
 			want:     "two leaders in term 3",
 		},
 		{
-			name:     "a term goes back",
+			name:     "term decreases",
 			describe: func(s *runBuilder) { s.role("n1", "follower", 1) },
 			want:     "had already reached term 2",
 		},
@@ -46,7 +46,7 @@ func TestInvariantsChecker(t *testing.T) {
 			describe: func(s *runBuilder) { s.vote("n1", "n3", 3, false) },
 			want:     "in incarnation 1 it voted for n2",
 		},
-		{name: "two votes in a term over a restart", describe: func(s *runBuilder) {
+		{name: "two votes in a term across a restart", describe: func(s *runBuilder) {
 			s.life["n1"]++
 			s.vote("n1", "n1", 3, false)
 		}, want: "in incarnation 1 it voted for n2"},
@@ -54,7 +54,7 @@ func TestInvariantsChecker(t *testing.T) {
 			s.life["n1"]++
 			s.vote("n1", "n1", 2, true)
 		}, want: "it had voted for n2 in term 3"},
-		{name: "a vote for who did not stand", describe: func(s *runBuilder) {
+		{name: "a vote for a member that did not campaign", describe: func(s *runBuilder) {
 			s.life["n1"]++
 			s.vote("n1", "n2", 4, true)
 			s.role("n2", "leader", 3)
@@ -90,7 +90,7 @@ func TestInvariantsChecker(t *testing.T) {
 			k.At = s.now
 			s.r.Commits = append(s.r.Commits, k)
 		}, want: "after it had reached"},
-		{name: "a state goes back", describe: func(s *runBuilder) {
+		{name: "applied index decreases", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 			k := *lastOf(s, "n1")
 			s.do(Operation{Op: Write, Key: "/a", Arg: "v"})
@@ -100,13 +100,13 @@ func TestInvariantsChecker(t *testing.T) {
 			k.Life = s.life["n1"]
 			s.r.Commits = append(s.r.Commits, k)
 		}, want: "its state regressed"},
-		{name: "cluster time goes back", describe: func(s *runBuilder) {
+		{name: "cluster time decreases", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/a", Arg: "w"})
 			for i := range 3 {
 				s.r.Commits[len(s.r.Commits)-1-i].Now = 0
 			}
 		}, want: "cluster time (ns) decreases"},
-		{name: "the store index goes back", describe: func(s *runBuilder) {
+		{name: "store index decreases", describe: func(s *runBuilder) {
 			s.pass(time.Second)
 			for i := range 3 {
 				s.r.Commits[len(s.r.Commits)-1-i].StoreIndex = 1
@@ -210,11 +210,11 @@ func TestWatchChecker(t *testing.T) {
 		})
 	}
 	requireDetects(t, "watch", watches1, []corruption{
-		{name: "an event is passed over", describe: func(s *runBuilder) {
+		{name: "an event is skipped", describe: func(s *runBuilder) {
 			o := watchAt(s, 6)
 			o.Events = append(o.Events[:1:1], o.Events[2:]...)
 		}, want: "the first matching event at or after index"},
-		{name: "an event comes twice", describe: func(s *runBuilder) {
+		{name: "an event is delivered twice", describe: func(s *runBuilder) {
 			o := watchAt(s, 6)
 			o.Events = append(o.Events[:1:1], o.Events...)
 		}, want: "the first matching event at or after index"},
@@ -224,7 +224,7 @@ func TestWatchChecker(t *testing.T) {
 			want:     "the first matching event",
 		},
 		{
-			name:     "an event is not the log's",
+			name:     "an event differs from the log",
 			describe: func(s *runBuilder) { watchAt(s, 0).Events[0].Value = "other" },
 			want:     "the log contains",
 		},
@@ -234,7 +234,7 @@ func TestWatchChecker(t *testing.T) {
 				o.Events = []Event{e.visible()}
 			})
 		}, want: "received event"},
-		{name: "it is broken off without a cause", describe: func(s *runBuilder) {
+		{name: "a watch is terminated without a cause", describe: func(s *runBuilder) {
 			o := watchAt(s, 0)
 			o.Outcome = Fail
 			o.Error = "read events: unexpected EOF"
@@ -245,14 +245,14 @@ func TestWatchChecker(t *testing.T) {
 			describe: func(s *runBuilder) { watchAt(s, 6).EventsAt = []int64{1} },
 			want:     "before any member had applied it",
 		},
-		{name: "the removal of a directory above is kept quiet", describe: func(s *runBuilder) {
+		{name: "the removal of a parent directory is not delivered", describe: func(s *runBuilder) {
 			s.chat("", 3*time.Second) // watch 6 caused a gap in responses
 			o := watchAt(s, 5)
 			o.Events = nil
 			o.Return = s.now
 		}, want: "ended without event"},
 		{
-			name:     "a member keeps quiet",
+			name:     "a member delivers no events",
 			describe: func(s *runBuilder) { silence(s, Operation{Key: "/w"}) },
 			want:     "ended without event",
 		},
@@ -262,12 +262,12 @@ func TestWatchChecker(t *testing.T) {
 			want:     "ended without event",
 		},
 		{
-			name:     "a member keeps quiet when its client reads on",
+			name:     "a member delivers no events after its client resumes reading",
 			describe: func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Behavior = Pauses },
 			want:     "ended without event",
 		},
 		{
-			name:     "a member keeps quiet for long after a cut",
+			name:     "a member delivers no events long after a partition",
 			describe: func(s *runBuilder) { afterCut(s, 2500*time.Millisecond) },
 			want:     "ended without event",
 		},
@@ -279,20 +279,20 @@ func TestWatchChecker(t *testing.T) {
 		{
 			name:     "401 names another beginning of the ring",
 			describe: func(s *runBuilder) { watchAt(s, 7).PrevModified-- },
-			want:     "was told that the history starts",
+			want:     "got an error stating that the history starts",
 		},
 		{name: "401 by a member that was not so far", describe: func(s *runBuilder) {
 			o := watchAt(s, 7)
 			o.WaitIndex++
 			o.EtcdIndex = 0
 		}, want: "no member had passed index"},
-		{name: "no 401 for what the ring lost", describe: func(s *runBuilder) {
+		{name: "no 401 for cleared events", describe: func(s *runBuilder) {
 			o := watchAt(s, 7)
 			o.Outcome = OK
 			o.ErrorCode = 0
 		}, want: "rejected with code 401: false"},
 		{
-			name:     "401 for who asked for nothing old",
+			name:     "401 for a watch without an old index",
 			describe: func(s *runBuilder) { watchAt(s, 7).WaitIndex = 0 },
 			want:     "did not request past events",
 		},
@@ -316,7 +316,7 @@ func TestWatchChecker(t *testing.T) {
 			silence(s, Operation{Key: "/w", Member: at2}).Member = "elsewhere"
 		},
 		"a connection that broke": func(s *runBuilder) { silence(s, Operation{Key: "/w"}).Outcome = Fail },
-		"a member that was started anew": func(s *runBuilder) {
+		"a restarted member": func(s *runBuilder) {
 			silence(s, Operation{Key: "/w", Member: at2})
 			s.now -= 300 * ms
 			s.restart("n2")
@@ -364,7 +364,7 @@ func TestTTLChecker(t *testing.T) {
 			o.Call = o.Call + 2000*ms
 			o.Return = o.Return + 2000*ms
 		}, want: "expired early"},
-		{name: "a clock jumps and takes all keys along", describe: func(s *runBuilder) {
+		{name: "a clock jump expires all keys", describe: func(s *runBuilder) {
 			for i := range s.r.Commits {
 				if k := &s.r.Commits[i]; k.At > 1000*ms {
 					k.Now += int64(time.Hour)
@@ -386,7 +386,7 @@ func TestTTLChecker(t *testing.T) {
 			}
 			s.pass(time.Second)
 		}, want: "the key expired at"},
-		{name: "a key is refreshed long after its time", describe: func(s *runBuilder) {
+		{name: "a key is refreshed long after its deadline", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 			for range 12 {
 				s.now += 500 * ms
@@ -406,12 +406,12 @@ func TestTTLChecker(t *testing.T) {
 			s.do(Operation{Op: Read, Key: "/w"})
 		}, want: "still existed when the run ended"},
 		{
-			name:     "a deadline is not what was asked for",
+			name:     "a deadline differs from the requested TTL",
 			describe: func(s *runBuilder) { find(s, Refresh, OK).TTL = 7 },
 			want:     "requested a TTL of 7 s",
 		},
 		{
-			name:     "a ttl is shown longer than asked for",
+			name:     "a reported TTL exceeds the requested TTL",
 			describe: func(s *runBuilder) { find(s, Read, OK).TTLLeft = 3 },
 			want:     "a TTL of 3 s",
 		},

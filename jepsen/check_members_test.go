@@ -39,7 +39,7 @@ func TestMembersChecker(t *testing.T) {
 		{name: "a leader without a majority", describe: func(s *runBuilder) {
 			s.r.Votes = slices.DeleteFunc(s.r.Votes, func(v Vote) bool { return v.Term == 3 && v.Member != "n2" })
 		}, want: `n2 (incarnation 1) became leader of term 3`},
-		{name: "the vote of a member that has none", describe: func(s *runBuilder) {
+		{name: "a vote by a non-voter", describe: func(s *runBuilder) {
 			s.r.Votes = slices.DeleteFunc(s.r.Votes, func(v Vote) bool { return v.Term == 3 && v.Member == "n1" })
 			for i := range s.r.Configurations {
 				list := servers(memberNames...)

@@ -122,7 +122,7 @@ func TestOrderDetectsOmissions(t *testing.T) {
 			want:     `has the value "o-2"`,
 		},
 		{
-			name:     "a directory is not called one",
+			name:     "a directory has no dir flag",
 			describe: func(s *runBuilder) { find(s, MakeDir, OK).Dir = false },
 			want:     "the response has dir=false",
 		},
@@ -153,7 +153,7 @@ func TestOrderDetectsOmissions(t *testing.T) {
 			want:     "a response without an index",
 		},
 		{
-			name:     "a refusal has no index",
+			name:     "a rejection has no index",
 			describe: func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 0 },
 			want:     "a response without an index",
 		},
@@ -173,26 +173,26 @@ func TestOrderDetectsOmissions(t *testing.T) {
 			want:     "a different node",
 		},
 		{
-			name:     "a listing is not called a directory",
+			name:     "a listing has no dir flag",
 			describe: func(s *runBuilder) { last(s, List, "/o/d").Dir = false },
 			want:     "returned dir=false",
 		},
 		{
-			name:     "a failed swap does not say what it met",
+			name:     "a failed swap omits the actual value",
 			describe: func(s *runBuilder) { find(s, CAS, Fail).Result = "" },
 			want:     "reported the current value as",
 		},
 		{
-			name:     "a failed delete does not say what it met",
+			name:     "a failed delete omits the actual value",
 			describe: func(s *runBuilder) { last(s, CAD, "/o/d/x").PrevModified = 0 },
 			want:     "reported the current value as",
 		},
 		{
-			name:     "a directory shows a ttl that it has not",
+			name:     "a permanent directory reports a TTL",
 			describe: func(s *runBuilder) { last(s, List, "/o/d").TTLLeft = 3 },
 			want:     "the key had no TTL",
 		},
-		{name: "a listing a TTL of a directory that has none", describe: func(s *runBuilder) {
+		{name: "a listing reports a TTL for a permanent directory", describe: func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: List, Key: "/"})]
 			for i := range o.Nodes {
 				o.Nodes[i].TTLLeft = 3
@@ -214,7 +214,7 @@ func TestTTLDetectsOmissions(t *testing.T) {
 			want:     "(0 if none)",
 		},
 		{
-			name:     "a refresh shows less than it was given",
+			name:     "a refresh reports a shorter TTL than requested",
 			describe: func(s *runBuilder) { last(s, Refresh, "/o/d/x").TTLLeft = 89 },
 			want:     "a TTL of 89 s",
 		},
@@ -224,7 +224,7 @@ func TestTTLDetectsOmissions(t *testing.T) {
 			want:     "of which at least",
 		},
 		{
-			name:     "a read shows too little",
+			name:     "a read reports too short a TTL",
 			describe: func(s *runBuilder) { last(s, Read, "/o/d/x").TTLLeft = 80 },
 			want:     "of which at least",
 		},
@@ -332,7 +332,7 @@ func TestLinearizableChecksPrevNode(t *testing.T) {
 			want:     "reports replacing index",
 		},
 		{
-			name:     "an index of nothing",
+			name:     "an index without an event",
 			describe: func(s *runBuilder) { s.r.History[3].PrevModified = 1 },
 			want:     "reports replacing index 1",
 		},

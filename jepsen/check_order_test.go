@@ -99,12 +99,12 @@ func TestOrderChecker(t *testing.T) {
 			s.r.History[i].Return++
 		}, want: "no member applied"},
 		{
-			name:     "the answer names another event",
+			name:     "the response identifies another event",
 			describe: func(s *runBuilder) { find(s, CAS, OK).ModifiedIndex = 1 },
 			want:     "its action is",
 		},
 		{
-			name:     "the answer shows another key",
+			name:     "the response contains another key",
 			describe: func(s *runBuilder) { find(s, InOrder, OK).Node = "/q/1" },
 			want:     "the response has key /q/1",
 		},
@@ -118,7 +118,7 @@ func TestOrderChecker(t *testing.T) {
 				}
 			}
 		}, want: "its action is"},
-		{name: "two are given one index", describe: func(s *runBuilder) {
+		{name: "two writes share an index", describe: func(s *runBuilder) {
 			s.r.History = append(s.r.History, *find(s, CAD, OK))
 		}, want: "and so was"},
 		{name: "an event without a cause", describe: func(s *runBuilder) {
@@ -127,7 +127,7 @@ func TestOrderChecker(t *testing.T) {
 		{name: "a client's operation is not known", describe: func(s *runBuilder) {
 			*find(s, Create, OK) = *find(s, Read, OK)
 		}, want: "has no cause"},
-		{name: "a refused write took effect", describe: func(s *runBuilder) {
+		{name: "a rejected write took effect", describe: func(s *runBuilder) {
 			*find(s, Update, OK) = Operation{
 				Process:   1,
 				Op:        Update,
@@ -165,11 +165,11 @@ func TestOrderChecker(t *testing.T) {
 			o.Call = s.now
 			o.Return = s.now + 1
 		}, want: "before the call"},
-		{name: "a write is confirmed before anybody applied it", describe: func(s *runBuilder) {
+		{name: "a write is acknowledged before any member applied it", describe: func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: Write, Key: "/w", Arg: "x"})]
 			o.Return = o.Call + 1
 		}, want: "before any member had applied it"},
-		{name: "a compare with a value and an index was told of one only", describe: func(s *runBuilder) {
+		{name: "a compare with a value and an index reports only one", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.r.History[s.do(Operation{Op: CAS, Key: "/w", Prev: "y", PrevIndex: 1, Arg: "z"})].PrevModified = 0
 		}, want: "reported the current value as"},
@@ -178,19 +178,19 @@ func TestOrderChecker(t *testing.T) {
 			o := &s.r.History[s.do(Operation{Op: CAS, Key: "/w", Prev: "x", Arg: "z"})]
 			o.PrevIndex = 1
 		}, want: "it replaces index"},
-		{name: "a swap of what was not there", describe: func(s *runBuilder) {
+		{name: "a swap of an absent value", describe: func(s *runBuilder) {
 			eachEvent(s, action(actionCAS), func(e *Event) { e.PrevValue = "p1-1" })
 			find(s, CAS, OK).Prev = "p1-1"
 			find(s, CAS, OK).Result = "p1-1"
 		}, want: "is not valid in the preceding state"},
-		{name: "a create over what was there", describe: func(s *runBuilder) {
+		{name: "a create over an existing key", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			o := &s.r.History[s.do(Operation{Op: Write, Key: "/w", Arg: "y"})]
 			eachEvent(s, func(e *Event) bool { return e.Value == "y" }, func(e *Event) { e.Action = actionCreate })
 			o.Op = Create
 			o.Action = actionCreate
 		}, want: "it creates a key that has existed"},
-		{name: "expiry of what had no ttl", describe: func(s *runBuilder) {
+		{name: "expiry of a key without a TTL", describe: func(s *runBuilder) {
 			eachEvent(s, func(e *Event) bool { return e.Key == "/a/t" && e.Action != actionExpire },
 				func(e *Event) { e.Deadline = 0 })
 		}, want: "had no TTL"},
@@ -207,7 +207,7 @@ func TestOrderChecker(t *testing.T) {
 			o.Return = s.now + 5
 			s.r.History = append(s.r.History, o)
 		}, want: "had already returned index"},
-		{name: "a ttl that is shown stands still", describe: func(s *runBuilder) {
+		{name: "a reported TTL does not decrease", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x", TTL: 4})
 			s.pass(2 * time.Second)
 			s.r.History[s.do(Operation{Op: LocalRead, Key: "/w"})].TTLLeft = 4
@@ -218,44 +218,44 @@ func TestOrderChecker(t *testing.T) {
 			o.Nodes[len(o.Nodes)-1].TTLLeft = 3
 		}, want: "returned a TTL of 3 s (0 if none) for /w"},
 		{
-			name:     "a change names another entry",
+			name:     "a change reports another entry",
 			describe: func(s *runBuilder) { find(s, Write, OK).RaftIndex++ },
 			want:     "the response has X-Raft-Index",
 		},
 		{
-			name:     "a change names another term",
+			name:     "a change reports another term",
 			describe: func(s *runBuilder) { find(s, Write, OK).RaftTerm = 0 },
 			want:     "the response has X-Raft-Term 0",
 		},
 		{
-			name:     "a read names an entry of another state",
+			name:     "a read reports an entry of another state",
 			describe: func(s *runBuilder) { find(s, Read, OK).RaftIndex-- },
 			want:     "the store had a different index",
 		},
 		{
-			name:     "a listing names no entry",
+			name:     "a listing reports no entry",
 			describe: func(s *runBuilder) { find(s, LocalList, OK).RaftIndex = 0 },
 			want:     "X-Raft-Index 0 (0 if missing)",
 		},
 		{
-			name:     "a read shows what its index has not",
+			name:     "a read contradicts its index",
 			describe: func(s *runBuilder) { find(s, Read, OK).Result = "p1-4" },
 			want:     "the key held",
 		},
-		{name: "a read finds what is gone", describe: func(s *runBuilder) {
+		{name: "a read finds a deleted key", describe: func(s *runBuilder) {
 			o := &s.r.History[s.do(Operation{Op: Read, Key: "/a/k"})]
 			o.Missing = false
 			o.ErrorCode = 0
 			o.Result = "p1-14"
 		}, want: "returned success"},
-		{name: "a read misses what is there", describe: func(s *runBuilder) {
+		{name: "a read misses an existing key", describe: func(s *runBuilder) {
 			o := find(s, Read, OK)
 			o.Missing = true
 			o.Result = ""
 			o.ModifiedIndex = 0
 		}, want: "expected success"},
 		{
-			name:     "a local read shows what its index has not",
+			name:     "a local read contradicts its index",
 			describe: func(s *runBuilder) { find(s, LocalRead, OK).Result = "p1-1" },
 			want:     "the key held",
 		},
@@ -265,11 +265,11 @@ func TestOrderChecker(t *testing.T) {
 			s.r.History[i].Call = 200 * ms
 			s.r.History[i].Return = 201 * ms
 		}, want: "before any member had applied it"},
-		{name: "a listing leaves something out", describe: func(s *runBuilder) {
+		{name: "a listing omits a key", describe: func(s *runBuilder) {
 			o := find(s, List, OK)
 			o.Nodes = o.Nodes[1:]
 		}, want: "omitted /q/"},
-		{name: "a listing shows what is hidden", describe: func(s *runBuilder) {
+		{name: "a listing contains a hidden key", describe: func(s *runBuilder) {
 			o := find(s, LocalList, OK)
 			o.Nodes = append(o.Nodes, ListedNode{Key: "/a/_hidden", Dir: true, ModifiedIndex: 4, CreatedIndex: 4})
 		}, want: "not visible"},
@@ -278,46 +278,46 @@ func TestOrderChecker(t *testing.T) {
 			describe: func(s *runBuilder) { find(s, List, OK).Nodes[0].Value = "old" },
 			want:     "the key held",
 		},
-		{name: "a listing shows something twice", describe: func(s *runBuilder) {
+		{name: "a listing contains a duplicate", describe: func(s *runBuilder) {
 			o := find(s, List, OK)
 			o.Nodes[1] = o.Nodes[0]
 		}, want: "twice"},
 		{
-			name:     "a refusal that the state does not ask for",
+			name:     "a rejection that the state does not justify",
 			describe: func(s *runBuilder) { find(s, Create, Fail).EtcdIndex = 2 },
 			want:     "expected success",
 		},
 		{
-			name:     "a compare that met something else",
+			name:     "a failed compare reports the wrong value",
 			describe: func(s *runBuilder) { find(s, CAS, Fail).Result = "p1-1" },
 			want:     "reported the current value as",
 		},
 		{
-			name:     "a refusal of another kind",
+			name:     "a rejection with the wrong code",
 			describe: func(s *runBuilder) { find(s, RemoveDir, Fail).ErrorCode = 100 },
 			want:     "Directory not empty",
 		},
-		{name: "expirations are those of another wall clock", describe: func(s *runBuilder) {
+		{name: "expiration times use another wall clock", describe: func(s *runBuilder) {
 			s.pass(5 * time.Second)
 			s.elect("n2", 3)
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x", TTL: 9})
 			eachEvent(s, func(e *Event) bool { return e.Value == "x" }, func(e *Event) { e.Offset += 4e9 })
 		}, want: "has a wall clock that implies a session start of"},
 		{
-			name:     "a refusal names another key",
+			name:     "a rejection reports another key",
 			describe: func(s *runBuilder) { find(s, Create, Fail).Node = "/a" },
 			want:     "for /a; at index",
 		},
-		{name: "a missing key is said to be another", describe: func(s *runBuilder) {
+		{name: "a not-found error reports another key", describe: func(s *runBuilder) {
 			s.r.History[s.do(Operation{Op: Read, Key: "/none/below"})].Node = ""
 		}, want: "that result applies to /none"},
 		{
-			name:     "a watch names an entry of another state",
+			name:     "a watch reports an entry of another state",
 			describe: func(s *runBuilder) { s.r.History[s.poll(Operation{Key: "/w"}, func() {})].RaftIndex = 1 },
 			want:     "the store had a different index",
 		},
 		{
-			name:     "an answer at an index that nobody reached",
+			name:     "a response at an index that no member reached",
 			describe: func(s *runBuilder) { find(s, Read, OK).EtcdIndex = 1000 },
 			want:     "which no member reached",
 		},
@@ -326,7 +326,7 @@ func TestOrderChecker(t *testing.T) {
 			eachEvent(s, func(e *Event) bool { return e.Index == o.ModifiedIndex }, func(e *Event) { e.Key = "/q/1" })
 			o.Node = "/q/1"
 		}, want: "expected the name"},
-		{name: "an index that nobody saw", describe: func(s *runBuilder) {
+		{name: "an index that no member reported", describe: func(s *runBuilder) {
 			last := s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
 			s.do(Operation{Op: Write, Key: "/w", Arg: "y"})
 			s.r.History = append(s.r.History[:last], s.r.History[last+1:]...)

@@ -125,15 +125,15 @@ func TestPermissionsChecker(t *testing.T) {
 	}
 	requireDetects(t, "permissions", changesPermissions, []corruption{
 		{
-			name:     "a write without the right",
+			name:     "a write without permission",
 			describe: func(s *runBuilder) { s.do(Operation{Op: Write, Key: "/access/b", Arg: "9", User: visitor}) },
 			want:     "do not allow it",
 		},
-		{name: "a write without the right and without an answer", describe: func(s *runBuilder) {
+		{name: "an unacknowledged write without permission", describe: func(s *runBuilder) {
 			s.dropResponse(s.do(Operation{Op: Write, Key: "/access/b", Arg: "9", User: visitor})).User = visitor
 		}, want: "took effect"},
 		{
-			name:     "a read of a user that there is not",
+			name:     "a read by an unknown user",
 			describe: func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/access/a", User: unknownUser}) },
 			want:     "do not allow it",
 		},
@@ -143,12 +143,12 @@ func TestPermissionsChecker(t *testing.T) {
 			want:     "do not allow it",
 		},
 		{
-			name:     "who does not exist learns that there is no key",
+			name:     "an unknown user learns that a key is absent",
 			describe: func(s *runBuilder) { s.do(Operation{Op: Read, Key: "/access/x", User: unknownUser}) },
 			want:     "do not allow it",
 		},
 		{
-			name:     "a listing of more than may be seen",
+			name:     "a listing includes unreadable keys",
 			describe: func(s *runBuilder) { s.do(Operation{Op: List, Key: "/access", User: visitor}) },
 			want:     "do not allow it",
 		},
@@ -176,11 +176,11 @@ func TestPermissionsChecker(t *testing.T) {
 			want:     "do not allow it",
 		},
 		{
-			name:     "a watch without the right",
+			name:     "a watch without permission",
 			describe: func(s *runBuilder) { at(s, Watch, visitor).User = unknownUser },
 			want:     "started at",
 		},
-		{name: "an event after the right was taken away", describe: func(s *runBuilder) {
+		{name: "an event after the permission was revoked", describe: func(s *runBuilder) {
 			log := uint64(s.log)
 			s.poll(Operation{Key: "/access/a", User: visitor, RaftIndex: log}, func() {
 				s.allow(false)
@@ -191,12 +191,12 @@ func TestPermissionsChecker(t *testing.T) {
 			s.r.History[len(s.r.History)-1].Events = s.watched
 		}, want: "received event"},
 		{
-			name:     "a refusal in spite of the right",
+			name:     "a denial despite the permission",
 			describe: func(s *runBuilder) { s.deny(Operation{Op: Read, Key: "/access/a", User: visitor}) },
 			want:     "was denied",
 		},
 		{
-			name:     "a change that nobody asked for",
+			name:     "a change that no client requested",
 			describe: func(s *runBuilder) { s.r.Management = s.r.Management[:len(s.r.Management)-1] },
 			want:     "no authorized client",
 		},

@@ -141,7 +141,7 @@ func (s *runBuilder) fail(o Operation, took time.Duration, code int) *Operation 
 	o.Outcome = Unknown
 	o.Call = s.now
 	o.ErrorCode = code
-	o.Error = "no answer"
+	o.Error = "no response"
 	if o.Op.Reads() {
 		o.Outcome = Fail
 	}
@@ -179,7 +179,7 @@ func TestServiceChecker(t *testing.T) {
 				s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, time.Second, 300).Error = overloaded
 			}
 		}, want: "for writes"},
-		{name: "a member that never gets a place at its leader", describe: func(s *runBuilder) {
+		{name: "a member that its leader never admits", describe: func(s *runBuilder) {
 			for range 12 {
 				s.fail(Operation{Op: Read, Key: "/s", Member: at2}, 600*time.Millisecond, 300).Error = overloaded
 				s.do(Operation{Op: Read, Key: "/s", Process: 2})
@@ -201,7 +201,7 @@ func TestServiceChecker(t *testing.T) {
 			want:     "for quorum reads on n2",
 		},
 		{
-			name:     "a member that never shows its own view",
+			name:     "a member that never serves local reads",
 			describe: row(Operation{Op: LocalRead, Key: "/s", Member: at2}, 3, 700*time.Millisecond),
 			want:     "local reads on n2",
 		},
@@ -211,7 +211,7 @@ func TestServiceChecker(t *testing.T) {
 			want:     "for watches on n2",
 		},
 		{name: "long impatience", describe: row(Operation{Op: Read, Key: "/s"}, 20, 100*time.Millisecond), want: "consecutive requests"},
-		{name: "elections without end", describe: func(s *runBuilder) {
+		{name: "endless elections", describe: func(s *runBuilder) {
 			for range 8 {
 				s.fail(Operation{Op: Read, Key: "/s", Member: at2}, 700*time.Millisecond, 300)
 				s.role("n2", "candidate", 3)
@@ -223,24 +223,24 @@ func TestServiceChecker(t *testing.T) {
 				s.now += 1900 * ms
 			}
 		}, want: "to 3 consecutive requests for quorum reads"},
-		{name: "a member that is silent to one thing after another", describe: func(s *runBuilder) {
+		{name: "a member that ignores each kind of request in turn", describe: func(s *runBuilder) {
 			for range 3 { // long gaps between requests of the same kind
 				s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, 1200*time.Millisecond, 0)
 				s.fail(Operation{Op: Read, Key: "/s"}, 1200*time.Millisecond, 0)
 				s.fail(Operation{Op: LocalRead, Key: "/s"}, 1200*time.Millisecond, 0)
 			}
 		}, want: "to 3 consecutive requests for writes"},
-		{name: "silence goes on after a pause", describe: func(s *runBuilder) {
+		{name: "a member stays unresponsive after a pause", describe: func(s *runBuilder) {
 			write := row(Operation{Op: Write, Key: "/s", Arg: "x"}, 2, time.Second)
 			write(s)
 			s.pass(3 * time.Second)
 			write(s)
 			write(s)
 		}, want: "to 3 consecutive requests for writes"},
-		{name: "watches without a head", describe: headlessOf(Watch, Watch), want: "to 2 consecutive requests for watches"},
-		{name: "streams without a head", describe: headlessOf(Stream, Stream), want: "starting index immediately"},
-		{name: "a watch and a stream without a head", describe: headlessOf(Watch, Stream), want: "starting index immediately"},
-		{name: "a watch without a head, one broken off, one without a head", describe: func(s *runBuilder) {
+		{name: "watches without headers", describe: headlessOf(Watch, Watch), want: "to 2 consecutive requests for watches"},
+		{name: "streams without headers", describe: headlessOf(Stream, Stream), want: "starting index immediately"},
+		{name: "a watch and a stream without headers", describe: headlessOf(Watch, Stream), want: "starting index immediately"},
+		{name: "an aborted watch between two without headers", describe: func(s *runBuilder) {
 			s.fail(Operation{Op: Watch, Key: "/s"}, 2*time.Second, 0)
 			s.fail(Operation{Op: Watch, Key: "/s"}, 0, 0)
 			s.fail(Operation{Op: Watch, Key: "/s"}, 2*time.Second, 0)
@@ -251,7 +251,7 @@ func TestServiceChecker(t *testing.T) {
 			}
 		}, want: "starting index immediately"},
 		{
-			name:     "a client that pauses, but waits for the answer",
+			name:     "a client that pauses, but waits for the response",
 			describe: row(Operation{Op: Read, Key: "/s", Behavior: Pauses}, 4, 600*time.Millisecond),
 			want:     "for quorum reads",
 		},
@@ -262,7 +262,7 @@ func TestServiceChecker(t *testing.T) {
 			}
 		}, want: "p1 got no response to 3 consecutive requests for quorum reads"},
 		{
-			name:     "who was destroyed is asked for after all",
+			name:     "a destroyed member is not marked absent",
 			describe: func(s *runBuilder) { s.r.Absent = nil },
 			want:     "on n3",
 		},
@@ -313,7 +313,7 @@ func TestResponsesChecker(t *testing.T) {
 			describe: func(s *runBuilder) { s.r.History[0].Arg = values.Long("a", values.MaxBytes) },
 			want:     "has a value that is too long, but returned status 0 and code 0",
 		},
-		{name: "a value that is too long is refused for its key", describe: func(s *runBuilder) {
+		{name: "an oversized value is rejected with a key error", describe: func(s *runBuilder) {
 			refused(Write, 102)(s)
 			s.r.History[0].Arg = values.Long("a", values.MaxBytes)
 		}, want: "status 0 and code 102"},
@@ -321,8 +321,8 @@ func TestResponsesChecker(t *testing.T) {
 			s.r.History[0].Op = CAD
 			s.r.History[0].Prev = values.Long("a", 20_000)
 		}, want: "has a URI that is too long"},
-		{name: "a watch of what is missing", describe: refused(Watch, 100), want: "code 100, which is not defined"},
-		{name: "a refusal with the status of a member in trouble", describe: func(s *runBuilder) {
+		{name: "a watch fails with not found", describe: refused(Watch, 100), want: "code 100, which is not defined"},
+		{name: "a rejection with a 5xx status", describe: func(s *runBuilder) {
 			refused(Write, 102)(s)
 			s.r.History[0].Status = 500
 		}, want: "status 500, which does not match the response body (code 102)"},
@@ -330,7 +330,7 @@ func TestResponsesChecker(t *testing.T) {
 			refused(Delete, 100)(s)
 			s.r.History[0].Status = 408
 		}, want: "status 408, which does not match the response body (code 100)"},
-		{name: "an unknown change that was refused", describe: func(s *runBuilder) {
+		{name: "an unknown outcome with a rejection code", describe: func(s *runBuilder) {
 			s.fail(Operation{Op: CAS, Key: "/s", Prev: "a", Arg: "b"}, 0, 101).Status = 503
 		}, want: "status 503"},
 		{
@@ -344,7 +344,7 @@ func TestResponsesChecker(t *testing.T) {
 			want:     `action "expire"`,
 		},
 		{
-			name:     "a listing with another word",
+			name:     "a listing with the wrong action",
 			describe: func(s *runBuilder) { find(s, List, OK).Action = "list" },
 			want:     `action "list"`,
 		},
@@ -359,12 +359,12 @@ func TestResponsesChecker(t *testing.T) {
 			want:     "unsorted nodes",
 		},
 		{
-			name:     "a status that does not fit",
+			name:     "a mismatched status",
 			describe: func(s *runBuilder) { find(s, Write, OK).Status = 201 },
 			want:     "status 201",
 		},
 		{
-			name:     "no answer of the API",
+			name:     "a response outside the API",
 			describe: func(s *runBuilder) { s.fail(Operation{Op: Write, Key: "/s", Arg: "x"}, 0, 0).Status = 404 },
 			want:     "status 404",
 		},
@@ -419,10 +419,10 @@ func TestServiceCountsOperations(t *testing.T) {
 		bend func(*Run)
 		want int
 	}{
-		{"a whole run", func(*Run) {}, 6},
+		{"a complete run", func(*Run) {}, 6},
 		{"a member was destroyed", func(r *Run) { r.Absent = map[string]bool{"n3": true} }, 5},
 		{"broken off", func(r *Run) { r.Complete = false }, 5},
-		{"calm at the very end", func(r *Run) { r.QuietAt = r.End }, 0},
+		{"quiet period at the very end", func(r *Run) { r.QuietAt = r.End }, 0},
 		{"never calm", func(r *Run) { r.QuietAt = 0 }, 0},
 	} {
 		require.Equal(t, c.want, count(c.bend), c.name)
@@ -439,10 +439,10 @@ func TestServiceDetectsUnresponsiveMember(t *testing.T) {
 		wait int64         // pause between requests
 	}{
 		{name: "read back", kind: []Kind{List}, took: finalTimeout, wait: int64(finalPause)},
-		{name: "read back, refused at once", kind: []Kind{List}, wait: int64(finalPause)},
+		{name: "read back, rejected immediately", kind: []Kind{List}, wait: int64(finalPause)},
 		{name: "read back, the watch", kind: []Kind{Watch}, took: finalWatch, wait: int64(finalPause)},
 		{name: "a slow client", kind: []Kind{Write, LocalRead}, took: 3 * time.Second, wait: 800 * ms},
-		{name: "an impatient one", kind: []Kind{Write, Read, LocalRead, Delete}, took: 100 * time.Millisecond, wait: 800 * ms},
+		{name: "a client with a short timeout", kind: []Kind{Write, Read, LocalRead, Delete}, took: 100 * time.Millisecond, wait: 800 * ms},
 		{name: "a watcher", kind: []Kind{LocalRead, Watch}, took: 3 * time.Second, wait: 1500 * ms},
 	} {
 		s := newRunBuilder(t)

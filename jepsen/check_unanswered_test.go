@@ -12,7 +12,7 @@ import (
 func interruptedWrites(s *runBuilder) {
 	write := func(value string) *Operation {
 		o := s.dropResponse(s.do(Operation{Op: Write, Key: "/a", Arg: value}))
-		o.Error = "read answer: EOF"
+		o.Error = "read response: EOF"
 		o.GaveUp = false
 		return o
 	}
@@ -30,7 +30,7 @@ func interruptedWrites(s *runBuilder) {
 		Key:     "/a",
 		Arg:     "d",
 		Outcome: Unknown,
-		Error:   "read answer: EOF",
+		Error:   "read response: EOF",
 		Member:  killed.Member,
 	})
 }
@@ -38,15 +38,15 @@ func interruptedWrites(s *runBuilder) {
 func TestUnansweredChecker(t *testing.T) {
 	requireDetects(t, "unanswered", interruptedWrites, []corruption{
 		{
-			name:     "a patient client gets no answer",
+			name:     "a client with a long timeout gets no response",
 			describe: func(s *runBuilder) { s.r.History[0].GaveUp = false },
 			want:     `"a" via n1 from 0.`,
 		},
 		{name: "the member died before the request", describe: func(s *runBuilder) {
 			at := s.r.History[1].Call - ms
 			s.r.Outages[0] = Outage{Member: "n1", From: at, To: at}
-		}, want: "got no response (read answer: EOF), but was applied as event 4"},
-		{name: "the leader does not know what became of its entry", describe: func(s *runBuilder) {
+		}, want: "got no response (read response: EOF), but was applied as event 4"},
+		{name: "the leader reports an unknown outcome for its own entry", describe: func(s *runBuilder) {
 			s.pass(2 * time.Second)
 			o := s.dropResponse(s.do(Operation{Op: Write, Key: "/a", Arg: "e"}))
 			o.GaveUp = false

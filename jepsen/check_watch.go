@@ -155,7 +155,7 @@ func (w *watchCheck) checkCleared(o *Operation, t *memberTimes) {
 		return
 	}
 	if cleared && o.EtcdIndex != 0 && o.PrevModified != start(o.EtcdIndex) {
-		w.c.add(o.Key, o.Return, "%s was told that the history starts at index %d; at index %d, it starts at %d",
+		w.c.add(o.Key, o.Return, "%s got an error stating that the history starts at index %d; at index %d, it starts at %d",
 			w.run.describe(o), o.PrevModified, o.EtcdIndex, start(o.EtcdIndex))
 		return
 	}

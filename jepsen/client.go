@@ -191,10 +191,10 @@ func unconfirmed(o *Operation, err error) Outcome {
 }
 
 // errNotExecuted is reported for requests pipelined after a response that closes the connection.
-var errNotExecuted = errors.New("the answer to an earlier request closed the connection")
+var errNotExecuted = errors.New("the response to an earlier request closed the connection")
 
 // errPipelineAborted is reported for requests pipelined after a response that the client did not read completely.
-var errPipelineAborted = errors.New("the answer to an earlier request did not end")
+var errPipelineAborted = errors.New("the response to an earlier request was incomplete")
 
 // exchange sends the requests and reads the responses. It reports whether the connection can be reused.
 func (c *Client) exchange(l *clientConn, ops []Operation) (again bool) {
@@ -250,7 +250,7 @@ func (c *Client) receive(l *clientConn, o *Operation) (again bool, err error) {
 			o.Status = c.resp.StatusCode()
 			return false, fmt.Errorf("%w: %w", ErrResponse, err)
 		}
-		return false, fmt.Errorf("read answer: %w", err)
+		return false, fmt.Errorf("read response: %w", err)
 	}
 	o.indices(&c.resp.Header)
 	if c.RecordCluster {

@@ -62,13 +62,13 @@ func (u *UnreadConns) Close() {
 }
 
 const (
-	// maxPause is the maximum pause with the Pauses conduct.
+	// maxPause is the maximum pause with the Pauses behavior.
 	maxPause = 3 * time.Second
 	// longPause is the maximum pause within a request; most pauses are below shortPause. It exceeds the time that a
 	// member waits for the rest of a request during shutdown.
 	longPause  = 1500 * time.Millisecond
 	shortPause = 5 * time.Millisecond
-	// slowPause is the maximum pause with the ReadsSlowly conduct.
+	// slowPause is the maximum pause with the ReadsSlowly behavior.
 	slowPause = 100 * time.Millisecond
 	// readStallLimit is the read pause after which a member may close the connection. The simulator never sets
 	// httpd.DefaultWriteTimeout below two seconds.
@@ -83,7 +83,7 @@ const (
 // Errors for operations that the client abandoned.
 var (
 	errHungUp     = errors.New("the client has hung up")
-	errNeverReads = errors.New("the client does not read the answer")
+	errNeverReads = errors.New("the client does not read the response")
 )
 
 // reading throttles how a client reads a response. The zero value imposes no limits.
@@ -97,7 +97,7 @@ type reading struct {
 
 func (r *reading) limited() bool { return r.pauses > 0 || r.hangsUp }
 
-// reading returns random read parameters for the conduct.
+// reading returns random read parameters for the behavior.
 func (k Behavior) reading(rng *rand.Rand) reading {
 	switch k {
 	case ReadsSlowly:
@@ -114,7 +114,7 @@ func (k Behavior) reading(rng *rand.Rand) reading {
 // response headers.
 func someBytes(rng *rand.Rand) int { return rng.IntN(16 << rng.IntN(9)) }
 
-// send writes the requests according to the conduct k and returns the number of bytes written.
+// send writes the requests according to the behavior k and returns the number of bytes written.
 func (l *clientConn) send(requests []byte, k Behavior, rng *rand.Rand, beforeLastByte func() bool) (sent int, err error) {
 	switch k {
 	case DelaysLastByte:

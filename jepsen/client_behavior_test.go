@@ -195,8 +195,8 @@ func TestPipeline(t *testing.T) {
 		answers []string
 		want    []jepsen.Outcome
 	}{
-		{"all answered", []string{whole, event, whole}, []jepsen.Outcome{jepsen.OK, jepsen.OK, jepsen.OK}},
-		{"closed by an answer", []string{closing, "", ""}, []jepsen.Outcome{jepsen.OK, jepsen.Fail, jepsen.Fail}},
+		{"all responses received", []string{whole, event, whole}, []jepsen.Outcome{jepsen.OK, jepsen.OK, jepsen.OK}},
+		{"closed by a response", []string{closing, "", ""}, []jepsen.Outcome{jepsen.OK, jepsen.Fail, jepsen.Fail}},
 		{"broken", []string{whole, "", ""}, []jepsen.Outcome{jepsen.OK, jepsen.Fail, jepsen.Unknown}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -274,6 +274,6 @@ func TestWorkloadUsesEveryBehavior(t *testing.T) {
 		}
 		assert.Len(t, seen, 7, "%v", seen)
 		assert.Positive(t, pipelined)
-		assert.Less(t, len(rude), env.Clients, "some are polite")
+		assert.Less(t, len(rude), env.Clients, "some clients never misbehave")
 	})
 }

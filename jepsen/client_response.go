@@ -21,7 +21,7 @@ import (
 )
 
 // ErrResponse indicates a response that does not conform to the API.
-var ErrResponse = errors.New("answer not understood")
+var ErrResponse = errors.New("invalid response")
 
 // errDenied indicates an error response that guarantees that the request had no effect.
 var errDenied = errors.New("nothing done")
@@ -289,7 +289,7 @@ func (c *Client) watch(l *clientConn, o *Operation) (complete bool, err error) {
 		b, err := io.ReadAll(body)
 		if err != nil {
 			o.EtcdIndex = 0 // the index belongs to an unread error response, not to the start of a watch
-			return false, fmt.Errorf("read answer: %w", err)
+			return false, fmt.Errorf("read response: %w", err)
 		}
 		return true, o.answer(c.resp.StatusCode(), b)
 	}

@@ -273,7 +273,7 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			ask:    op{Op: jepsen.Create, Arg: "w"},
 			want:   op{Outcome: jepsen.OK, Action: "create", Echoed: text(""), Node: "/", ModifiedIndex: 7, EtcdIndex: 9},
 		},
-		{name: "what is gone has a value", status: 200, body: `{"action":"delete",` + node + prev + `}`, ask: op{Op: jepsen.Delete},
+		{name: "a deleted node has a value", status: 200, body: `{"action":"delete",` + node + prev + `}`, ask: op{Op: jepsen.Delete},
 			want: op{
 				Outcome:       jepsen.OK,
 				Action:        "delete",
@@ -287,14 +287,14 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 				Details:       both,
 			}},
 		{
-			name:   "created, and says that it was there",
+			name:   "created, but with a prevNode",
 			status: 200,
 			body:   `{"action":"create","node":{"key":"/k","value":"w","modifiedIndex":7}}`,
 			ask:    op{Op: jepsen.Create, Arg: "w"},
 			want:   op{Outcome: jepsen.OK, Status: 200, Action: "create", ModifiedIndex: 7, EtcdIndex: 9},
 		},
 		{
-			name:   "replaced, and says that it was not there",
+			name:   "replaced, but without a prevNode",
 			status: 201,
 			body:   `{"action":"set",` + node + prev + `}`,
 			ask:    op{Op: jepsen.Write, Arg: "v"},
@@ -349,21 +349,21 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "met a value",
+			name:   "value mismatch",
 			status: 412,
 			body:   `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`,
 			ask:    op{Op: jepsen.CAD, Prev: "u"},
 			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9},
 		},
 		{
-			name:   "met an index",
+			name:   "index mismatch",
 			status: 412,
 			body:   `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`,
 			ask:    op{Op: jepsen.CAS, PrevIndex: 4, Arg: "v"},
 			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", PrevModified: 6, EtcdIndex: 9},
 		},
 		{
-			name:   "met a value and an index",
+			name:   "value and index mismatch",
 			status: 412,
 			body:   `{"errorCode":101,"message":"Compare failed","cause":"[u != w] [4 != 6]","index":9}`,
 			ask:    op{Op: jepsen.CAS, Prev: "u", PrevIndex: 4, Arg: "v"},
@@ -377,14 +377,14 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 			},
 		},
 		{
-			name:   "met of both a value",
+			name:   "both compared, value mismatch",
 			status: 412,
 			body:   `{"errorCode":101,"message":"Compare failed","cause":"[u != w]","index":9}`,
 			ask:    op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
 			want:   op{Outcome: jepsen.Fail, ErrorCode: 101, Error: "Compare failed", Result: "w", EtcdIndex: 9},
 		},
 		{
-			name:   "met of both an index",
+			name:   "both compared, index mismatch",
 			status: 412,
 			body:   `{"errorCode":101,"message":"Compare failed","cause":"[4 != 6]","index":9}`,
 			ask:    op{Op: jepsen.CAD, Prev: "u", PrevIndex: 4},
@@ -429,7 +429,7 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 				{Index: 7, Action: "set", Key: "/k", Value: "v", CreatedIndex: 5, PrevIndex: 6, PrevValue: "u", TTLLeft: 3, Details: both}}}},
 		{name: "poll ended", status: 200, body: ``, ask: op{Op: jepsen.Watch, WaitIndex: 2}, want: op{Outcome: jepsen.OK, EtcdIndex: 9}},
 		{
-			name:   "polled too much",
+			name:   "too many watchers",
 			status: 200,
 			body:   `{"action":"set",` + node + `}{"action":"expire","node":{"key":"/k","dir":true,"modifiedIndex":8}}`,
 			ask:    op{Op: jepsen.Watch},
@@ -515,10 +515,10 @@ func TestOutcomes(t *testing.T) {
 		write, read, watch jepsen.Outcome
 		code, status       int
 	}{
-		{name: "nobody listens", write: jepsen.Fail, read: jepsen.Fail, watch: jepsen.Fail},
+		{name: "no listener", write: jepsen.Fail, read: jepsen.Fail, watch: jepsen.Fail},
 		{name: "done", h: answer(200, ok), write: jepsen.OK, read: jepsen.OK, watch: jepsen.OK},
 		{name: "cut off", h: hangUpAfter(ok[:20]), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail},
-		{name: "half an answer", h: answer(200, ok[:20]), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
+		{name: "truncated response", h: answer(200, ok[:20]), write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail, status: 200},
 		{
 			name:  "in time",
 			h:     answer(500, `{"errorCode":300,"cause":"request timed out, outcome unknown"}`),
@@ -579,7 +579,7 @@ func TestOutcomes(t *testing.T) {
 			code:  102,
 		},
 		{name: "hung up", h: hangUp, write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail},
-		{name: "no answer", h: silence, write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail},
+		{name: "no response", h: silence, write: jepsen.Unknown, read: jepsen.Fail, watch: jepsen.Fail},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			endpoint := nobody
@@ -590,7 +590,7 @@ func TestOutcomes(t *testing.T) {
 			}
 			cl := newClient(t, endpoint)
 			cl.Timeout = time.Minute
-			if c.name == "no answer" {
+			if c.name == "no response" {
 				cl.Timeout = 300 * time.Millisecond
 			}
 			var h jepsen.History
@@ -599,7 +599,7 @@ func TestOutcomes(t *testing.T) {
 				jepsen.InOrder, jepsen.MakeDir, jepsen.RemoveDir, jepsen.RemoveAll,
 				jepsen.Read, jepsen.LocalRead, jepsen.List, jepsen.LocalList, jepsen.Watch, jepsen.Stream,
 			} {
-				if slow := c.name == "no answer" || c.name == "too long"; slow && k != jepsen.Write &&
+				if slow := c.name == "no response" || c.name == "too long"; slow && k != jepsen.Write &&
 					k != jepsen.Read && k != jepsen.Watch {
 					continue
 				}
@@ -612,8 +612,8 @@ func TestOutcomes(t *testing.T) {
 				}
 				assert.Equal(t, want, o.Outcome, "%s: %s", k, o.Error)
 				assert.Equal(t, c.code, o.ErrorCode)
-				assert.Equal(t, c.name == "no answer", o.GaveUp)
-				if k != jepsen.Watch && k != jepsen.Stream || c.name != "half an answer" {
+				assert.Equal(t, c.name == "no response", o.GaveUp)
+				if k != jepsen.Watch && k != jepsen.Stream || c.name != "truncated response" {
 					// A watch may end this way normally.
 					assert.Equal(t, c.status, o.Status, k)
 				}
@@ -723,12 +723,12 @@ func TestStaleConnection(t *testing.T) {
 		assert.Equal(t, c.want, o.Outcome)
 		assert.NotEmpty(t, o.Error)
 		assert.True(t, o.KeptConn)
-		assert.EqualValues(t, 1, s.accepted.Load(), "asked again")
+		assert.EqualValues(t, 1, s.accepted.Load(), "retried")
 		assert.Equal(t, jepsen.OK, cl.Do(context.Background(), ask).Outcome)
 		cl.Close()
 		o = cl.Do(context.Background(), ask)
 		assert.Equal(t, c.want, o.Outcome)
-		assert.False(t, o.KeptConn, "a new connection ended without an answer")
+		assert.False(t, o.KeptConn, "a new connection was closed without a response")
 		cl.Close()
 	}
 }
@@ -767,17 +767,17 @@ func TestWatchTermination(t *testing.T) {
 		index  uint64
 		broken bool
 	}{
-		{name: "time is up", serve: func(c net.Conn) { say(c, head); wait(c) }, want: jepsen.OK, index: 9},
-		{name: "time is up before the head", serve: wait, want: jepsen.Fail, broken: true},
+		{name: "timeout", serve: func(c net.Conn) { say(c, head); wait(c) }, want: jepsen.OK, index: 9},
+		{name: "timeout before the headers", serve: wait, want: jepsen.Fail, broken: true},
 		{
-			name:   "time is up in between",
+			name:   "timeout between events",
 			serve:  func(c net.Conn) { say(c, head+chunk(event(7))); say(c, chunk(event(8))); wait(c) },
 			want:   jepsen.OK,
 			events: 2,
 			index:  9,
 		},
 		{
-			name:   "time is up within an event",
+			name:   "timeout within an event",
 			serve:  func(c net.Conn) { say(c, head+chunk(event(7)+event(8)[:20])); wait(c) },
 			want:   jepsen.OK,
 			events: 1,
@@ -801,14 +801,14 @@ func TestWatchTermination(t *testing.T) {
 			broken: true,
 		},
 		{
-			name:   "broken within an event",
+			name:   "disconnected within an event",
 			serve:  func(c net.Conn) { say(c, head+chunk(event(7))+chunk(event(8)[:20])) },
 			want:   jepsen.OK,
 			events: 1,
 			index:  9,
 			broken: true,
 		},
-		{name: "a refusal cut short", serve: func(c net.Conn) {
+		{name: "truncated rejection", serve: func(c net.Conn) {
 			say(c, "HTTP/1.1 400 Bad Request\r\nX-Etcd-Index: 9\r\nX-Etcd-Cluster-Id: 1\r\nContent-Type: application/json\r\nContent-Length: 90\r\n\r\n{")
 		}, want: jepsen.Fail, broken: true},
 		{
@@ -838,7 +838,7 @@ func TestWatchTermination(t *testing.T) {
 			})
 			cl := newClient(t, s.url)
 			cl.WatchTimeout = time.Minute
-			if strings.HasPrefix(c.name, "time is up") {
+			if strings.HasPrefix(c.name, "timeout") {
 				cl.WatchTimeout = time.Second
 			}
 			o := cl.Do(context.Background(), jepsen.Operation{Op: jepsen.Stream, Key: "/k"})

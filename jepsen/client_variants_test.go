@@ -83,7 +83,7 @@ func TestEveryParameterIsSent(t *testing.T) {
 				text, err := strconv.Unquote(name.Value)
 				require.NoError(t, err)
 				known++
-				assert.True(t, parameters[text], "no workload sends the parameter %s: give it a way", text)
+				assert.True(t, parameters[text], "no workload sends the parameter %s; add a request variant for it", text)
 			}
 			return true
 		})

@@ -20,7 +20,7 @@ func TestReadHistoryRejectsMalformedInput(t *testing.T) {
 		{"unknown outcome", strings.Replace(good, `"ok"`, `"maybe"`, 1), `unknown outcome "maybe"`},
 		{"no key", strings.Replace(good, `"/a"`, `""`, 1), "missing key"},
 		{"returns before its call", strings.Replace(good, `"return":9`, `"return":4`, 1), "before its call"},
-		{"two at once in one process", good + "\n" + strings.Replace(good, `"call":5`, `"call":7`, 1), "overlaps its operation"},
+		{"overlapping operations in one process", good + "\n" + strings.Replace(good, `"call":5`, `"call":7`, 1), "overlaps its operation"},
 		{"line too long", strings.Replace(good, `/a`, strings.Repeat("a", jepsen.MaxLineBytes), 1), "longer than"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -82,7 +82,7 @@ func drawHistory(t *rapid.T) jepsen.History {
 			o.Prev = fmt.Sprintf("v%d", rapid.IntRange(0, n).Draw(t, "prev"))
 		}
 		at := call + int64(rapid.IntRange(0, int(length)).Draw(t, "moment"))
-		if o.Op != jepsen.Read && rapid.IntRange(0, 3).Draw(t, "lost answer") == 0 {
+		if o.Op != jepsen.Read && rapid.IntRange(0, 3).Draw(t, "lost response") == 0 {
 			o.Outcome = jepsen.Unknown
 			at += int64(rapid.IntRange(0, 200).Draw(t, "late"))
 		}

@@ -47,5 +47,5 @@ func TestClientRestores(t *testing.T) {
 	require.Equal(t, jepsen.OK, do(restore).Outcome)
 	read = do(jepsen.Operation{Op: jepsen.Read, Key: "/k"})
 	require.Equal(t, "saved", read.Result)
-	require.Greater(t, read.EtcdIndex, jepsen.ClockIndex(start), "the member takes the archive for that of another cluster")
+	require.Greater(t, read.EtcdIndex, jepsen.ClockIndex(start), "the member treats the archive as another cluster's")
 }

@@ -94,7 +94,7 @@ func TestRestoreViolations(t *testing.T) {
 				s.r.History = append(s.r.History, o)
 			}, want: "no member applied that event"},
 			{
-				name:     "one that was refused",
+				name:     "a rejected restore",
 				describe: func(s *runBuilder) { o, _ := restoreAt(s); o.Outcome = Fail },
 				want:     "has no cause: every matching request",
 			},
@@ -103,7 +103,7 @@ func TestRestoreViolations(t *testing.T) {
 				describe: func(s *runBuilder) { o, _ := restoreAt(s); o.Archive++ },
 				want:     "no member applied it",
 			},
-			{name: "one that was not carried out", describe: func(s *runBuilder) {
+			{name: "a restore that was not applied", describe: func(s *runBuilder) {
 				o, _ := restoreAt(s)
 				again := *o
 				again.Call = s.now
@@ -120,20 +120,20 @@ func TestRestoreViolations(t *testing.T) {
 				want:     `returned "undone"`,
 			},
 			{
-				name:     "an old index in an answer",
+				name:     "an old index in a response",
 				describe: func(s *runBuilder) { _, after := restoreAt(s); after[0].EtcdIndex = 7 },
 				want:     "had already returned index",
 			},
 		},
 		"watch": {
-			{name: "a watch from before goes on", describe: func(s *runBuilder) {
+			{name: "a watch survives the restore", describe: func(s *runBuilder) {
 				s.chat("", 50*time.Millisecond)
 				s.poll(Operation{Key: "/k"}, func() {
 					s.restore(s.archive())
 					s.chat("", 3*time.Second)
 				})
 			}, want: "restore of the store from index"},
-			{name: "events from before", describe: func(s *runBuilder) {
+			{name: "events from before the restore", describe: func(s *runBuilder) {
 				s.poll(Operation{Key: "/k", WaitIndex: uint64(s.k.Index()) - 1}, func() {})
 				o := &s.r.History[len(s.r.History)-1]
 				s.restore(s.archive())

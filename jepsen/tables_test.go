@@ -116,11 +116,11 @@ func TestTableRestoreViolations(t *testing.T) {
 	refusal := `status 400: {"error":"backup \"x\" not found in file:///backup"}`
 	for checker, bends := range map[string][]corruption{
 		"order": {
-			{name: "a change from before the backup came between", describe: func(s *runBuilder) {
+			{name: "a change that preceded the backup is restored", describe: func(s *runBuilder) {
 				s.eachSwap(func(e *Event) { e.Table = "b" })
 			}, want: "has no cause"},
 			{
-				name:     "one that was refused",
+				name:     "a rejected restore",
 				describe: func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Outcome = Fail },
 				want:     "has no cause: every matching request",
 			},
@@ -130,12 +130,12 @@ func TestTableRestoreViolations(t *testing.T) {
 				want:     "no member applied it",
 			},
 			{
-				name:     "one that must not replace",
+				name:     "a restore that must not overwrite",
 				describe: func(s *runBuilder) { o, _ := s.first(RestoreTable); o.Mode = skipIfExists },
 				want:     "has no cause: every matching request",
 			},
 			{
-				name:     "a table that was there",
+				name:     "an existing table",
 				describe: func(s *runBuilder) { s.eachSwap(func(e *Event) { e.Overwrite = false }) },
 				want:     "overwriting was not requested",
 			},
@@ -151,7 +151,7 @@ func TestTableRestoreViolations(t *testing.T) {
 				after[2].Result = "undone, too"
 			}, want: "returned success"},
 			{
-				name:     "another table goes back",
+				name:     "another table is reverted",
 				describe: func(s *runBuilder) { _, after := s.first(RestoreTable); after[3].Result = "b1" },
 				want:     `returned "b1"`,
 			},
@@ -166,31 +166,31 @@ func TestTableRestoreViolations(t *testing.T) {
 				want:     "had already returned index",
 			},
 			{
-				name:     "a backup of no moment",
+				name:     "an inconsistent backup",
 				describe: func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow += int64(time.Minute) }) },
 				want:     "had already changed",
 			},
 		},
 		"ttl": {
 			{
-				name:     "a key lives as if it were new",
+				name:     "a restored key gets a fresh TTL",
 				describe: func(s *runBuilder) { s.eachSwap(func(e *Event) { e.ArchiveNow -= int64(3 * time.Second) }) },
 				want:     "expired early",
 			},
 		},
 		"backups": {
-			{name: "a confirmed one is gone", describe: func(s *runBuilder) {
+			{name: "an acknowledged backup is missing", describe: func(s *runBuilder) {
 				o, _ := s.first(RestoreTable)
 				o.Outcome = Fail
 				o.Status = 400
 				o.Error = refusal
 			}, want: "had been acknowledged"},
-			{name: "one that failed is there", describe: func(s *runBuilder) {
+			{name: "a failed backup exists", describe: func(s *runBuilder) {
 				o, _ := s.first(Backup)
 				o.Outcome = Fail
 				o.Status = 500
 			}, want: "had failed"},
-			{name: "one that failed leaves files", describe: func(s *runBuilder) {
+			{name: "a failed backup leaves files", describe: func(s *runBuilder) {
 				o, _ := s.first(Backup)
 				o.Outcome = Fail
 				o.Status = 500

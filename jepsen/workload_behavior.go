@@ -13,7 +13,7 @@ const (
 	patientOneIn      = 5  // clients that use a long timeout
 	behaviorOneIn     = 10 // operations with a Behavior
 	pipelineOneIn     = 10 // operations that are pipelined with others
-	unreadStreamOneIn = 50 // steps that are preceded by a neglected stream
+	unreadStreamOneIn = 50 // steps that are preceded by an unread stream
 )
 
 const (
@@ -22,7 +22,7 @@ const (
 	patientTimeout = 10 * time.Second
 	// maxUnread is the maximum number of connections that a client leaves unread.
 	maxUnread = 2
-	// maxPastEvents is the maximum number of past events that a neglected stream requests.
+	// maxPastEvents is the maximum number of past events that an unread stream requests.
 	maxPastEvents = 60
 	// maxPipelined is the maximum number of extra requests in a pipeline.
 	maxPipelined = 3
@@ -52,7 +52,7 @@ func newMisbehavior(env *Env, process int) misbehavior {
 
 func (c *misbehavior) oneIn(n int) bool { return c.rng.IntN(n) == 0 }
 
-// Conducts for ordinary operations and for neglected streams. Repeating an entry increases its weight.
+// Behaviors for ordinary operations and for unread streams. Repeating an entry increases its weight.
 var (
 	misbehaves = []Behavior{
 		SendsInPieces, SendsInPieces, SendsInPieces, ReadsSlowly, ReadsSlowly, ReadsSlowly, Pauses, TruncatesRequest, TruncatesRequest,

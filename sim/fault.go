@@ -482,7 +482,7 @@ var kinds = []kind{
 		needsRestores:  true,
 	},
 	{
-		name:           "backup-trouble",
+		name:           "backup-failure",
 		description:    "which failure affects the member, and when",
 		weight:         40,
 		shortest:       200 * time.Millisecond,

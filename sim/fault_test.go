@@ -26,7 +26,7 @@ func TestGeneratedSchedulesAreValid(t *testing.T) {
 				destroyed++
 			}
 		}
-		assert.LessOrEqual(t, destroyed, (nodes-1)/2, "seed %d destroys more than a quorum can mend", seed)
+		assert.LessOrEqual(t, destroyed, (nodes-1)/2, "seed %d destroys more members than a quorum can repair", seed)
 	}
 	for seed := range uint64(100) {
 		modes := FormationModes()

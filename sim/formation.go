@@ -188,11 +188,11 @@ func (f *formation) lookupHost(name string) (ips []string) {
 	return ips
 }
 
-// request makes operator number who retry an HTTP request until it succeeds or patience elapses, and passes the result
+// request makes operator number who retry an HTTP request until it succeeds or retryFor elapses, and passes the result
 // to then. Procedures use operator 0.
-func (f *formation) request(who int, to []*machine, c operator.Change, patience time.Duration, then func(done bool)) {
+func (f *formation) request(who int, to []*machine, c operator.Change, retryFor time.Duration, then func(done bool)) {
 	c.Op = operator.Request
-	task := operator.Task{Changes: []operator.Change{c}, RetryFor: patience}
+	task := operator.Task{Changes: []operator.Change{c}, RetryFor: retryFor}
 	for _, m := range to {
 		url := clientURL(m)
 		if c.Path == "/readyz" {

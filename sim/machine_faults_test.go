@@ -21,7 +21,7 @@ func TestExitAfterFaultIsNotCrash(t *testing.T) {
 	assert.True(t, c.explainsExit(gaveUp, at+1e9))
 	assert.True(t, c.explainsExit(gaveUp, at+allowedExitNanos))
 	assert.False(t, c.explainsExit(gaveUp, at+allowedExitNanos+1), "that was long ago")
-	assert.False(t, c.explainsExit(engine.Exit{Exited: true}, at), "status 0 says that all is well")
+	assert.False(t, c.explainsExit(engine.Exit{Exited: true}, at), "status 0 is not a failure exit")
 	assert.False(t, c.explainsExit(engine.Exit{Exited: true, Code: 2}, at), "a panic")
 	assert.False(t, c.explainsExit(engine.Exit{Code: 1}, at), "a trap")
 

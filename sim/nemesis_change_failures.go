@@ -42,7 +42,7 @@ type changeFailure struct {
 	mode   failureMode
 }
 
-// victim is the member that a trouble affects.
+// victim is the member that a changeFailure affects.
 type victim string
 
 const (

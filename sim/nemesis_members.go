@@ -89,7 +89,7 @@ func (n *nemesis) strayMember(f *Fault) (string, func()) {
 	return n.begin(f, m, "an operator adds the member, but first starts a member of another cluster at its address")
 }
 
-// ofFollower is the value of Fault.N with which removeMember spares the leader. It selects no trouble.
+// ofFollower is the value of Fault.N with which removeMember spares the leader. It selects no failure.
 const ofFollower = 1
 
 func (n *nemesis) removeMember(f *Fault) (string, func()) {

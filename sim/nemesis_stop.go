@@ -33,7 +33,7 @@ func gracefulStop(n *nemesis, f *Fault) (string, func()) {
 	}
 	m.cond.onChange = ask
 	w.At(w.Now()+maxWriteWait, ask)
-	return fmt.Sprintf("told to shut down during its next write, and restarted after %v",
+	return fmt.Sprintf("signaled to shut down during its next write, and restarted after %v",
 		time.Duration(f.For).Round(time.Millisecond)), nil
 }
 
@@ -63,7 +63,7 @@ func (s *scenario) checkStopped() {
 	for _, m := range s.members {
 		if m.proc != nil && m.cond.stopRequested > 0 && (m.node == nil || !m.node.held) {
 			// A node that is leaving the cluster is allowed more time.
-			s.w.violate("%s: did not exit after being told to shut down", m.Name)
+			s.w.violate("%s: did not exit after the shutdown signal", m.Name)
 		}
 		if m.proc != nil && m.membership.outside && m.membership.left <= s.w.plan.QuietAtNanos && s.knowsMember(m) {
 			s.w.violate("%s: did not exit after being removed from the cluster", m.Name)

@@ -70,7 +70,7 @@ func TestDiskDestructionRequiresHealthyCluster(t *testing.T) {
 	n.inject(Fault{ID: 1, Kind: "wipe", Member: "m1", For: 100})
 	assert.Nil(t, n.s.members[2].cond.trigger)
 	assert.Equal(t, 1, n.destroyed)
-	assert.False(t, n.mayDestroy(), "one of three is all that a quorum can mend")
+	assert.False(t, n.mayDestroy(), "a quorum can repair only one of three members")
 }
 
 // Bit rot on an empty disk has no effect and is not counted.
@@ -136,7 +136,7 @@ func TestShortLeaderships(t *testing.T) {
 		assert.False(t, alone(0))
 		w.leader = nil
 		advance(t, n.s.w, w.Now()+4e6)
-		assert.True(t, alone(2), "nobody has taken its place")
+		assert.True(t, alone(2), "no other leader was elected")
 		falls(1)
 		assert.False(t, alone(2))
 		n.healAll()

@@ -67,10 +67,10 @@ func (s *scenario) operateLater(f *Fault, wait time.Duration, changes ...operato
 			other.membership.together = true
 		}
 	}
-	patience := min(operatorTimeout, time.Duration(w.plan.QuietAtNanos-w.Now())+lastOperations)
+	retryFor := min(operatorTimeout, time.Duration(w.plan.QuietAtNanos-w.Now())+lastOperations)
 	free.Args = []string{
 		"operator",
-		operator.Task{Endpoints: endpoints, Changes: changes, RetryFor: patience, Wait: wait}.Arg(),
+		operator.Task{Endpoints: endpoints, Changes: changes, RetryFor: retryFor, Wait: wait}.Arg(),
 	}
 	s.start(free)
 	return true

@@ -48,7 +48,7 @@ func TestUnknownProbe(t *testing.T) {
 	w.noted(p, note.Probe, []byte(replica.ProbeRaftRestart))
 	assert.Equal(t, probeCounts{string(replica.ProbeRaftRestart): 1}, w.probeCounts)
 	assert.Empty(t, w.violations)
-	w.noted(p, note.Probe, []byte("a state that nobody knows"))
+	w.noted(p, note.Probe, []byte("an unknown state"))
 	assert.Len(t, w.probeCounts, 1)
 	assert.Len(t, w.violations, 1)
 }

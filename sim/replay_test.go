@@ -90,7 +90,7 @@ func TestReplayPostponedDestruction(t *testing.T) {
 			d, err := ReadDecisions(&log)
 			require.NoError(t, err)
 			require.Len(t, d.Faults, 1+len(wipes))
-			assert.Equal(t, int64(7_000_000_000), d.Faults[1].At, "when it came up first")
+			assert.Equal(t, int64(7_000_000_000), d.Faults[1].At, "at its original time")
 			o.Log = nil
 			o.Decisions = d
 			again, err := Run(t.Context(), o)

@@ -60,10 +60,10 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 	})
 	s.addOperators(faults)
 
-	patience := int64(readBackAfter)
+	retryFor := int64(readBackAfter)
 	if w.plan.Forms() {
 		w.formation = newFormation(s)
-		patience = formWithin
+		retryFor = formWithin
 	}
 	var urls []string
 	for i, m := range s.members {
@@ -84,7 +84,7 @@ func newScenario(w *world, faults []Fault, memberArgs []string) *scenario {
 		Endpoints:     urls,
 		Seed:          w.draws.at(forWorkload, uint64(s.client.Index), 0),
 		FinalRead:     true,
-		PatientUntil:  time.Unix(0, engine.EpochNanos+w.plan.recoveredAt()+patience),
+		PatientUntil:  time.Unix(0, engine.EpochNanos+w.plan.recoveredAt()+retryFor),
 		RecordCluster: w.plan.Forms(),
 		Ring:          w.plan.Knobs.HistoryEvents,
 		Timeout:       time.Duration(w.plan.TimeoutNanos),

@@ -161,7 +161,7 @@ var themes = [29]theme{
 			doubleClients(p)
 		},
 	},
-	10: {name: "backups", always: "backup-trouble restore-kill recover power-cut", some: leaderChanges + " blackout"},
+	10: {name: "backups", always: "backup-failure restore-kill recover power-cut", some: leaderChanges + " blackout"},
 	11: {name: "formation", formation: strings.Join(FormationModes(), " ")},
 	12: {
 		name:      "restarts",
@@ -327,13 +327,13 @@ var themes = [29]theme{
 	},
 }
 
-// leaderCutOff selects the troubles that isolate the leader before it can commit a membership change.
+// leaderCutOff selects the failures that isolate the leader before it can commit a membership change.
 var leaderCutOff = []int64{
 	int64(slices.Index(allChangeFailures[:], changeFailure{at: stepStored, victim: currentLeader, mode: cutOff})),
 	int64(slices.Index(allChangeFailures[:], changeFailure{at: stepProposed, victim: currentLeader, mode: cutOff})),
 }
 
-// leaderLost selects the trouble that kills the leader once the member table has changed, before it can respond.
+// leaderLost selects the failure that kills the leader once the member table has changed, before it can respond.
 var leaderLost = []int64{int64(slices.Index(allChangeFailures[:], changeFailure{at: stepTable, victim: currentLeader, mode: killed}))}
 
 // tearingCuts selects power cuts during a write to the log, and just after a write to its hint file; see cutTriggers.

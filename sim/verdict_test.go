@@ -103,7 +103,7 @@ func TestVerdictRequiresProgress(t *testing.T) {
 	stopsEarly := func(w *world) { w.plan.EndNanos = w.plan.QuietAtNanos }
 	rep, err = evaluated(t, silent, true, stopsEarly)
 	require.NoError(t, err)
-	assert.Equal(t, VerdictOK, rep.Verdict, "no write is asked of clients that fell silent with the last fault")
+	assert.Equal(t, VerdictOK, rep.Verdict, "clients that stop with the last fault need not write")
 	silent[2].Outcome = jepsen.Unknown
 	rep, err = evaluated(t, silent, true, stopsEarly)
 	require.NoError(t, err)
@@ -169,7 +169,7 @@ func TestVerdictWithDestroyedMembers(t *testing.T) {
 	require.Equal(t, VerdictOK, rep.Verdict)
 	rep, err = evaluated(t, whole()[:3], true, func(w *world) { w.machines[0].cond.destroyed = corrupted })
 	require.NoError(t, err)
-	assert.Equal(t, VerdictOK, rep.Verdict, "of a lost member nothing is asked")
+	assert.Equal(t, VerdictOK, rep.Verdict, "a lost member need not serve requests")
 }
 
 // Violations detected by the host outrank findings in the history. Real members must have reported their commits.

@@ -109,7 +109,7 @@ func TestDialProtoReturnsPeerIdentity(t *testing.T) {
 		defer got.Close()
 		require.NoError(t, mux.Check(got))
 		mux.SetIdentity(ClusterIdentity{Cluster: 7, Lineage: lineageB, FeatureLevel: 3})
-		require.ErrorIs(t, mux.Check(got), ErrForeign, "who was served may be a stranger later")
+		require.ErrorIs(t, mux.Check(got), ErrForeign, "an accepted peer can be rejected later")
 
 		_, peer, err = DialProto(t.Context(), m.Host("n2"), "n1:2380", ProtoRaft, ClusterIdentity{
 			Cluster:      7,

@@ -104,10 +104,10 @@ func TestMuxClosesUnroutableConnections(t *testing.T) {
 		{"protocol 0", with(4, 0), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"unknown protocol", with(4, byte(protoEnd)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"largest protocol", with(4, 255), MuxStats{Accepted: 1, ClosedNoListener: 1}},
-		{"nobody serves it", with(4, byte(ProtoControl)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
+		{"no listener for the protocol", with(4, byte(ProtoControl)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"its listener is closed", with(4, byte(ProtoMember)), MuxStats{Accepted: 1, ClosedNoListener: 1}},
 		{"silent", nil, MuxStats{Accepted: 1, ClosedTimeout: 1}},
-		{"half a preamble", good[:3], MuxStats{Accepted: 1, ClosedTimeout: 1}},
+		{"truncated preamble", good[:3], MuxStats{Accepted: 1, ClosedTimeout: 1}},
 		{"without its identity", good[:headBytes], MuxStats{Accepted: 1, ClosedTimeout: 1}},
 	}
 	for _, tt := range tests {

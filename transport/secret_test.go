@@ -72,7 +72,7 @@ func TestSecretAuthentication(t *testing.T) {
 		{name: "no key yet", listener: [][]byte{keyA, nil}, dialer: [][]byte{nil, keyA}, behind: true},
 		{name: "none is first", listener: [][]byte{nil, keyA}, dialer: [][]byte{nil}},
 		{
-			name:     "not accepted any more",
+			name:     "key no longer accepted",
 			listener: [][]byte{keyA},
 			dialer:   [][]byte{nil, keyA},
 			dialled:  ErrNeedsSecret,

@@ -288,7 +288,7 @@ func (m *crashModel) open(dir string) bool {
 	m.l = l
 	first, next := l.bounds()
 	ok := first == m.first && next == m.next || m.inflight != nil && m.inflight(first, next)
-	require.True(m.t, ok, "log holds [%d, %d), acknowledged are [%d, %d)", first, next, m.first, m.next)
+	require.True(m.t, ok, "log contains [%d, %d), but [%d, %d) was acknowledged", first, next, m.first, m.next)
 	for i := first; i < next; i++ {
 		var e raft.Log
 		require.NoError(m.t, l.GetLog(i, &e))

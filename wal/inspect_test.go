@@ -61,14 +61,14 @@ func TestVerifyReportsCorruption(t *testing.T) {
 			"segment",
 			func(d *dataDir) int64 { return int64(d.l.segments[1].offsets[2]) },
 		},
-		"reset under way": {func(d *dataDir, id string) {
+		"reset in progress": {func(d *dataDir, id string) {
 			h, err := readLogHeader(d.l.dir)
 			require.NoError(t, err)
 			h.resetTo = 31
 			require.NoError(t, writeLogHeader(d.l.dir, h))
 		}, "", nil},
-		"snapshot to set aside": {func(d *dataDir, id string) { d.damage(t, id) }, "state", nil},
-		"old snapshot rotten":   {func(d *dataDir, id string) { d.damage(t, "6-10-1") }, "state", nil},
+		"snapshot to quarantine": {func(d *dataDir, id string) { d.damage(t, id) }, "state", nil},
+		"old snapshot corrupted": {func(d *dataDir, id string) { d.damage(t, "6-10-1") }, "state", nil},
 		"stable rotten": {func(d *dataDir, id string) {
 			for _, name := range stableFiles {
 				edit(t, filepath.Join(d.root, "raft", "stable", name), flip(30))
@@ -147,7 +147,7 @@ func TestVerifyReportsMissingFiles(t *testing.T) {
 		require.NoError(t, l.Close())
 		require.NoError(t, openStable(t, filepath.Join(root, "stable")).SetUint64(curTerm, 1))
 		_, err := Verify(root)
-		require.NoError(t, err, "no snapshots directory is no damage")
+		require.NoError(t, err, "a missing snapshots directory is not corruption")
 		require.NoError(t, os.RemoveAll(filepath.Join(root, name)))
 		_, err = Verify(root)
 		require.ErrorIs(t, err, ErrCorrupt)

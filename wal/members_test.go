@@ -63,7 +63,7 @@ func TestMembersUnderFaults(t *testing.T) {
 	assert.Empty(t, w.wrong)
 }
 
-// If the disk of the leader hangs, the others elect another one and go on before it answers.
+// If the disk of the leader hangs, the others elect a new leader and continue while it still hangs.
 func TestHungLeaderIsReplaced(t *testing.T) {
 	w := newWorld(t, *seed)
 	defer w.end()
@@ -284,7 +284,7 @@ func (w *world) failSync(i int) {
 	select {
 	case <-m.failed:
 	case <-time.After(waitTimeout):
-		w.fail("%s: a sync failed, and it did not say so; or nothing was written for long", m.name)
+		w.fail("%s: a failed sync was not reported, or the member stopped writing", m.name)
 	}
 	w.kill(i)
 }
@@ -313,7 +313,7 @@ func (w *world) kill(which ...int) {
 	}
 }
 
-// outage notes that members may have ended connections to clients without an answer since a time.
+// outage records that members may have closed client connections without a response since the given time.
 func (w *world) outage(from int64, which ...int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

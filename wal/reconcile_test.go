@@ -53,8 +53,8 @@ func TestReconcile(t *testing.T) {
 		err   error
 		then  func(*testing.T, *dataDir)
 	}{
-		"nothing at all": {func(*testing.T, *dataDir) {}, nil, whole(1, 0)},
-		"a log alone":    {func(t *testing.T, d *dataDir) { store(t, d.l, entries(1, 50, 1)...) }, nil, whole(1, 50)},
+		"no log and no snapshot": {func(*testing.T, *dataDir) {}, nil, whole(1, 0)},
+		"a log alone":            {func(t *testing.T, d *dataDir) { store(t, d.l, entries(1, 50, 1)...) }, nil, whole(1, 50)},
 		"a snapshot within the log": {func(t *testing.T, d *dataDir) {
 			store(t, d.l, entries(1, 50, 1)...)
 			snap(t, d.s, 30, 1)
@@ -102,7 +102,7 @@ func TestReconcile(t *testing.T) {
 		"an empty log that begins late and no snapshot": {func(t *testing.T, d *dataDir) {
 			require.NoError(t, d.l.Reset(31))
 		}, ErrEntriesLost, refused},
-		"the only snapshot damaged, the log whole": {func(t *testing.T, d *dataDir) {
+		"the only snapshot damaged, the log complete": {func(t *testing.T, d *dataDir) {
 			store(t, d.l, entries(1, 50, 1)...)
 			d.damage(t, snap(t, d.s, 30, 1))
 		}, nil, func(t *testing.T, d *dataDir) {
@@ -141,7 +141,7 @@ func TestReconcile(t *testing.T) {
 			snap(t, d.s, 20, 1)
 			d.damage(t, snap(t, d.s, 40, 2))
 		}, ErrEntriesLost, refused},
-		"the newest without a description": {func(t *testing.T, d *dataDir) {
+		"the newest without metadata": {func(t *testing.T, d *dataDir) {
 			store(t, d.l, entries(1, 50, 1)...)
 			os.Remove(filepath.Join(d.s.dir, snap(t, d.s, 60, 1), snapMetaFile))
 		}, ErrEntriesLost, refused},
@@ -162,7 +162,7 @@ func TestReconcile(t *testing.T) {
 				require.ErrorIs(t, err, c.err)
 				require.ErrorContains(t, err, "starting this member could lose")
 				require.ErrorIs(t, verr, c.err)
-				require.Equal(t, before, append(listOf(t, d.l.dir), listOf(t, d.s.dir)...), "a refusal changes nothing")
+				require.Equal(t, before, append(listOf(t, d.l.dir), listOf(t, d.s.dir)...), "a failure must not modify the files")
 				return
 			}
 			require.NoError(t, err)

@@ -74,13 +74,13 @@ func TestGarbageTailIsTruncated(t *testing.T) {
 	for name, tail := range map[string][]byte{
 		"zeros":                      make([]byte, 4096),
 		"one empty record":           {0},
-		"zeros and then some":        append(make([]byte, 4096), 1),
+		"zeros followed by garbage":  append(make([]byte, 4096), 1),
 		"the records of another log": foreign,
 		"a length and nothing else":  {0x80, 0x01},
-		"an endless length":          {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
-		"a length in a longer form":  {0x80, 0x00},
+		"an unterminated length":     {0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff},
+		"a non-minimal length":       {0x80, 0x00},
 		"the magic only":             []byte(frameMagic),
-		"magics without end":         []byte(strings.Repeat(frameMagic, 1<<19)),
+		"repeated magic numbers":     []byte(strings.Repeat(frameMagic, 1<<19)),
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -233,13 +233,13 @@ func TestInconsistentFiles(t *testing.T) {
 				os.Remove(filepath.Join(d, filepath.Base(f)))
 			}
 		}, "", 0},
-		"a middle segment lost its end": {func(d string) {
+		"a middle segment is truncated": {func(d string) {
 			os.Truncate(filepath.Join(d, filepath.Base(files[1])), int64(segs[1].offsets[1]))
 		}, files[1], int64(segs[1].offsets[1])},
-		"a middle segment has more": {func(d string) {
+		"a middle segment has trailing bytes": {func(d string) {
 			edit(t, filepath.Join(d, filepath.Base(files[1])), appendTo([]byte{0}))
 		}, files[1], segs[1].size},
-		"the last segment lost its end": {func(d string) {
+		"the last segment is truncated": {func(d string) {
 			os.Truncate(filepath.Join(d, filepath.Base(last)), int64(lastOf(segs).offsets[1]))
 		}, last, int64(lastOf(segs).offsets[1])},
 		"the header is missing": {func(d string) { os.Remove(filepath.Join(d, logHeaderFile)) }, logHeaderFile, 0},
@@ -253,12 +253,12 @@ func TestInconsistentFiles(t *testing.T) {
 			logHeaderFile,
 			0,
 		},
-		"a half-done truncation": {
+		"an interrupted truncation": {
 			func(d string) { os.WriteFile(filepath.Join(d, segmentName(5)+".START"), nil, 0o600) },
 			segmentName(5) + ".START",
 			0,
 		},
-		"a directory like a segment": {
+		"a directory with a segment's name": {
 			func(d string) { os.Mkdir(filepath.Join(d, segmentName(500)), 0o700) },
 			segmentName(500),
 			0,
@@ -273,7 +273,7 @@ func TestInconsistentFiles(t *testing.T) {
 			before := listing(t, dir)
 			_, err := tryOpen(t, dir)
 			requireFault(t, err, c.file, c.offset)
-			require.Equal(t, before, listing(t, dir), "a refusal changes nothing")
+			require.Equal(t, before, listing(t, dir), "a failure must not modify the files")
 		})
 	}
 }

@@ -213,7 +213,7 @@ func TestDamagedSnapshots(t *testing.T) {
 			listed: true,
 			where:  "state",
 		},
-		"state cut off": {
+		"truncated state": {
 			plant:  func(d string) { os.Truncate(filepath.Join(d, "state"), 5000) },
 			where:  "state",
 			offset: 5000,
@@ -224,17 +224,17 @@ func TestDamagedSnapshots(t *testing.T) {
 			offset: int64(len(stateOf(9, 1))),
 		},
 		"state missing": {plant: func(d string) { os.Remove(filepath.Join(d, "state")) }, where: "state"},
-		"flip in the description": {
+		"flip in the metadata": {
 			plant: func(d string) { edit(t, filepath.Join(d, "meta"), flip(40)) },
 			where: "meta",
 		},
 		"description empty":   {plant: func(d string) { os.Truncate(filepath.Join(d, "meta"), 0) }, where: "meta"},
 		"description missing": {plant: func(d string) { os.Remove(filepath.Join(d, "meta")) }, where: "meta"},
-		"description too long": {
+		"metadata too long": {
 			plant: func(d string) { os.Truncate(filepath.Join(d, "meta"), 2<<20) },
 			where: "meta",
 		},
-		"description of another one": {
+		"metadata of another snapshot": {
 			plant: func(d string) {
 				copyFile(t, filepath.Join(filepath.Dir(d), "1-5-1", "meta"), filepath.Join(d, "meta"))
 			},
@@ -302,7 +302,7 @@ func TestSnapshotChanges(t *testing.T) {
 	k, err := s.Create(1, 10, 1, someServers, 2, nil)
 	require.NoError(t, err)
 	require.NoError(t, k.Cancel())
-	require.Equal(t, before, s.Changes(), "one that was given up was never in the list")
+	require.Equal(t, before, s.Changes(), "a canceled snapshot does not change the list")
 
 	id := snap(t, s, 100, 7)
 	finished := s.Changes()

@@ -167,7 +167,7 @@ func TestSweepWithWorkerProcesses(t *testing.T) {
 	assert.Equal(t, 12, code, stderr)
 	assert.Contains(t, stdout, "seed=0x10 verdict=crash fired=crash\n")
 	assert.Contains(t, stdout, "seed=0x11 verdict=crash fired=crash\n")
-	assert.Contains(t, lastLine(stdout), "sweep from=0x10 seeds=2 green=0 red=2 undecided=0 module=")
+	assert.Contains(t, lastLine(stdout), "sweep from=0x10 seeds=2 passed=0 failed=2 undecided=0 module=")
 	said, err := os.ReadFile(filepath.Join(keep, "0x11-4n.out"))
 	require.NoError(t, err)
 	assert.Contains(t, string(said), "verdict=crash")

@@ -57,7 +57,7 @@ func TestDifference(t *testing.T) {
 			equal: true,
 		},
 		{
-			name: "order of nodes asked for",
+			name: "node order with sorted=true",
 			step: sorted,
 			a:    `{"nodes":[{"key":"a"},{"key":"b"}]}`,
 			b:    `{"nodes":[{"key":"b"},{"key":"a"}]}`,

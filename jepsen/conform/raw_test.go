@@ -154,7 +154,7 @@ func TestRawRequests(t *testing.T) {
 			if row.differs == "" {
 				assert.Equal(t, want, got)
 			} else {
-				assert.NotEqual(t, want, got, "it is said to differ: %s", row.differs)
+				assert.NotEqual(t, want, got, "listed as a known difference: %s", row.differs)
 			}
 		})
 	}

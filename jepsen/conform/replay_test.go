@@ -146,7 +146,7 @@ func TestInjectedDeviationsAreDetected(t *testing.T) {
 		{"event too many", in("stream", "{\"n\":2}\n", "{\"n\":2}\n{\"n\":3}\n"), "events: want 2, got 3"},
 		{"event", in("stream", "2", "3"), "event 1.n"},
 		{
-			"answer too early",
+			"premature response",
 			func(a map[string]*canned) { a["silent"].body = "{}"; a["silent"].keepOpen = false },
 			"response: want none yet",
 		},

@@ -228,12 +228,12 @@ func (c *client) follow(ctx context.Context, target int64) *Op {
 }
 
 // ReadBack lists all keys on the only member in env.Endpoints, and watches the remaining history up to that revision.
-// It retries until patience has passed, and records the result as a CatchUp operation.
-func ReadBack(ctx context.Context, env Env, patience time.Duration) {
+// It retries until retryFor has passed, and records the result as a CatchUp operation.
+func ReadBack(ctx context.Context, env Env, retryFor time.Duration) {
 	env.Shared = new(Shared)
 	c := newClient(&env, 0)
 	defer c.close()
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, retryFor)
 	defer cancel()
 	result := &Op{Process: c.process, Member: c.endpoint, Request: Request{Kind: CatchUp}, Outcome: failed}
 	target := int64(0)

@@ -116,7 +116,7 @@ func (s *state) verify(args []string) error {
 			found[child.Key] = child.Value
 		}
 		if lost := k.missing(found); len(lost) > 0 {
-			return fmt.Errorf("%w: %s lacks %d keys, starting with %s", errLost, n.Name, len(lost), lost[0])
+			return fmt.Errorf("%w: %s is missing %d keys, starting with %s", errLost, n.Name, len(lost), lost[0])
 		}
 		return nil
 	})

@@ -20,8 +20,8 @@ var workEdits = []patch.Edit{
 	},
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",
-		Old: "// lateOneIn says that one in so many wake-ups is delayed; 0: none.\n",
-		New: workSource + "// lateOneIn says that one in so many wake-ups is delayed; 0: none.\n",
+		Old: "// lateOneIn is the inverse probability that a wake-up is delayed, or 0 for never.\n",
+		New: workSource + "// lateOneIn is the inverse probability that a wake-up is delayed, or 0 for never.\n",
 	},
 	{
 		Module: patch.GOROOT, File: "os/file.go",

@@ -55,7 +55,7 @@ func sleepLate(gp *g, ns int64) {
 	gp.param = param
 }
 
-// lateOneIn says that one in so many wake-ups is delayed; 0: none.
+// lateOneIn is the inverse probability that a wake-up is delayed, or 0 for never.
 var lateOneIn uint32
 
 func readLateness(oneIn string) {

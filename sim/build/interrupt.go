@@ -22,7 +22,7 @@ var interrupts = []patch.Edit{
 	},
 	{
 		Module: patch.GOROOT, File: "runtime/proc.go",
-		Old: `// lateOneIn says that`,
+		Old: `// lateOneIn is the`,
 		New: `var interruptSalt, interruptPoints, interruptTimes, interruptSleeps, interruptBoost uint32
 
 // Interrupt is called where other goroutines can see what the running one has done by half. It is inlined.
@@ -78,7 +78,7 @@ func readInterrupts(text string) {
 	interruptSleeps = max(2, 8/interruptPoints)
 }
 
-// lateOneIn says that`,
+// lateOneIn is the`,
 	},
 }
 

@@ -131,7 +131,7 @@ func TestPrioritySchedulingFindsRareInterleavings(t *testing.T) {
 	assert.Zero(t, reversed, "turns drawn uniformly")
 	late, reversed = found("0/100000")
 	assert.Greater(t, late, seeds/10, "by rank")
-	assert.Zero(t, reversed, "nobody falls")
+	assert.Zero(t, reversed, "no goroutine loses priority")
 	late, reversed = found("1/256")
 	assert.Greater(t, late, seeds/20, "by rank")
 	assert.Greater(t, reversed, seeds/50, "one falls")

@@ -179,7 +179,7 @@ func TestPlainScheduler(t *testing.T) {
 		said := run(seed)
 		assert.Equal(t, "0123456789", said[0])
 		for _, order := range said[1:] {
-			assert.Equal(t, strings.Repeat("0", 64)+strings.Repeat("1", 64), order, "nobody gives way")
+			assert.Equal(t, strings.Repeat("0", 64)+strings.Repeat("1", 64), order, "no goroutine yields")
 		}
 	}
 }

@@ -250,7 +250,7 @@ func (c *cutter) Before(op Op, _ string) Fault {
 		c.loss = c.d.PowerCut(chance(c.seed))
 		left := image(c.d)
 		if again := c.d.PowerCut(chance(c.seed + 1)); again.Torn || !maps.Equal(left, image(c.d)) {
-			panic("the write came back")
+			panic("the write reappeared")
 		}
 		if !c.goesOn {
 			panic("killed")

@@ -83,7 +83,7 @@ func TestClockDriftIsBounded(t *testing.T) {
 			if at > now {
 				require.Less(t, c.monotonic(at-1), ask, "it would have shown it earlier")
 			}
-			wall := c.wall(now) + rapid.Int64Range(0, 100*second).Draw(t, "ask wall")
+			wall := c.wall(now) + rapid.Int64Range(0, 100*second).Draw(t, "wall")
 			require.GreaterOrEqual(t, c.wall(c.wallAt(wall)), wall)
 		}
 		for i, a := range readings {

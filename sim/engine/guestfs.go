@@ -9,7 +9,8 @@ import (
 	wsys "github.com/tetratelabs/wazero/sys"
 )
 
-// readinessPath is the path of the file that a guest polls for socket events; see doorbell.
+// readinessPath is the path of the file that a guest polls for socket events; see readinessQueue.
+// The path and the host call net_doorbell must not change, because guests built from earlier commits use them.
 const readinessPath = "dev/sim/doorbell"
 
 // rootFS is a process's root file system: the machine's disk, plus the file at readinessPath.
@@ -29,11 +30,11 @@ func (r *rootFS) OpenFile(path string, flag sys.Oflag, perm fs.FileMode) (sys.Fi
 // readinessQueue is a process's queue of sockets with pending events. A socket is queued at most once, which bounds the
 // queue.
 type readinessQueue struct {
-	fd    int32 // the guest's file descriptor for the doorbell, or -1 if not yet registered
+	fd    int32 // the guest's file descriptor for the readiness file, or -1 if not yet registered
 	queue []*socket
 }
 
-// notify adds the socket to the doorbell queue and wakes its process.
+// notify adds the socket to the readiness queue and wakes its process.
 func (s *socket) notify(at int64) {
 	p := s.p
 	if p == nil || p.done || s.queued || !s.known() {
@@ -55,7 +56,7 @@ func (d *readinessQueue) take(b []byte) int {
 	return n
 }
 
-// readinessFile is the doorbell as an open file. A process waits for it with the poller, and then
+// readinessFile is the readiness queue as an open file. A process waits for it with the poller, and then
 // reads the events with the host call net_news.
 type readinessFile struct {
 	sys.UnimplementedFile

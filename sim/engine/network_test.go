@@ -169,7 +169,7 @@ func TestDialCanceledDuringPartition(t *testing.T) {
 	assert.Equal(t, connecting, a.state)
 	a.close(w.now)
 	w.pass(time.Second)
-	assert.Empty(t, w.queue.events, "something still happens to a connection that nobody has")
+	assert.Empty(t, w.queue.events, "an orphaned connection still has pending events")
 	w.net.SetCondition(0, 1, Condition{})
 	w.pass(gotKeepAlive)
 	assert.Empty(t, l.waiting)

@@ -141,7 +141,7 @@ func (p *Process) anyReady(subs []byte) bool {
 	return false
 }
 
-// ready reports whether a file is ready for I/O. Only the doorbell can block.
+// ready reports whether a file is ready for I/O. Only the readiness file can block.
 func (p *Process) ready(sub []byte) bool {
 	fd := int32(binary.LittleEndian.Uint32(sub[16:]))
 	return sub[8] == pollWrite || fd != p.readiness.fd || len(p.readiness.queue) > 0

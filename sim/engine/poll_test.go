@@ -59,7 +59,7 @@ func pollOnce(t *testing.T, p *Process, subs ...subscription) []uint64 {
 	p.wake(w.now)
 	for {
 		e, ok := w.queue.pop(1 << 62)
-		require.True(t, ok, "it waits for ever")
+		require.True(t, ok, "it waits forever")
 		w.now = max(w.now, e.at)
 		e.do()
 		if p.done {
@@ -86,7 +86,7 @@ func singleProcess() *Process {
 	return p
 }
 
-// Nonblocking files are ready immediately, even with a pending timeout. The doorbell is ready only after it is rung.
+// Nonblocking files are ready immediately, even with a pending timeout. The readiness file needs a socket event.
 func TestPollFilesWithTimeout(t *testing.T) {
 	p := singleProcess()
 	later := subscription{user: 1, tag: pollClock, clock: 1, timeout: 1e9}
@@ -139,7 +139,7 @@ func TestPollClocks(t *testing.T) {
 	assert.Equal(t, []uint64{5}, pollOnce(t, p, now, door))
 }
 
-// Ringing the doorbell wakes the process before its timeout.
+// A socket event wakes the process before its timeout.
 func TestPollWakesOnSocketReadiness(t *testing.T) {
 	p := singleProcess()
 	s := &socket{m: p.m, p: p, state: listening}

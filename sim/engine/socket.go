@@ -49,7 +49,7 @@ type socket struct {
 	p      *Process // nil once the socket is closed or the process has exited
 	state  socketState
 	port   int
-	queued bool // whether the socket is in the doorbell queue
+	queued bool // whether the socket is in the readiness queue
 
 	// Fields of a listener.
 	waiting []*socket // established but not yet accepted, in the order of arrival

@@ -125,7 +125,7 @@ func TestGuestPrograms(t *testing.T) {
 	for name, parts := range map[string][][]string{
 		"bulk through a window":     {{"echo", ":7"}, {"bulk", "10.0.0.1:7"}},
 		"a peer that never reads":   {{"accept-only", ":7"}, {"silence", "10.0.0.1:7"}},
-		"nobody listens":            {{"echo", ":7"}, {"refused", "10.0.0.1:8"}},
+		"no listener":               {{"echo", ":7"}, {"refused", "10.0.0.1:8"}},
 		"deadlines and closing":     {{"echo", "10.0.0.1:7"}, {"deadline", "10.0.0.1:7"}},
 		"package os":                {{"echo", ":7"}, {"files"}},
 		"timers":                    {{"echo", ":7"}, {"sleepers"}},

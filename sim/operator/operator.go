@@ -101,7 +101,7 @@ func (o *operator) try(endpoint string) (done bool, err error) {
 		return o.promote(endpoint, id)
 	}
 	if id == "" {
-		return o.requested, fmt.Errorf("%s knows no member at %s", endpoint, o.report.Addr)
+		return o.requested, fmt.Errorf("%s lists no member at %s", endpoint, o.report.Addr)
 	}
 	o.requested = true
 	status, body, err := o.change(endpoint, "DELETE", id)
@@ -128,7 +128,7 @@ func (o *operator) add(endpoint string) (done bool, err error) {
 	}
 	var added member
 	if err := json.Unmarshal([]byte(body), &added); err != nil {
-		return false, fmt.Errorf("answer of %s: %w", endpoint, err)
+		return false, fmt.Errorf("response from %s: %w", endpoint, err)
 	}
 	o.report.ID = added.ID
 	o.report.Requests[len(o.report.Requests)-1].ID = added.ID
@@ -245,7 +245,7 @@ func (o *operator) request(endpoint, method, path, body string) (status int, res
 	}
 	defer conn.Close()
 	if err := conn.SetDeadline(time.Now().Add(responseTimeout)); err != nil {
-		return 0, "", fmt.Errorf("ask %s: %w", endpoint, err)
+		return 0, "", fmt.Errorf("request to %s: %w", endpoint, err)
 	}
 	var req fasthttp.Request
 	var resp fasthttp.Response
@@ -264,7 +264,7 @@ func (o *operator) request(endpoint, method, path, body string) (status int, res
 		err = resp.ReadLimitBody(bufio.NewReader(conn), maxResponseBytes)
 	}
 	if err != nil {
-		return 0, "", fmt.Errorf("ask %s: %w", endpoint, err)
+		return 0, "", fmt.Errorf("request to %s: %w", endpoint, err)
 	}
 	return resp.StatusCode(), string(resp.Body()), nil
 }

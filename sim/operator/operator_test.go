@@ -74,7 +74,7 @@ func TestRun(t *testing.T) {
 	assert.Equal(t, 1, done[1].Conflicts)
 
 	removed := run(m1, lastOnce, remove, last, add)
-	require.Len(t, removed, 3, "nothing after a refusal")
+	require.Len(t, removed, 3, "no changes after a rejection")
 	assert.Equal(t, Rejected, removed[0].Outcome)
 	assert.Contains(t, removed[0].Detail, "only voter")
 	assert.Equal(t, Done, removed[1].Outcome)

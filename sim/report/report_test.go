@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "regenerate the golden files")
 
 // ms is one millisecond in nanoseconds.
 const ms = 1_000_000
@@ -255,7 +255,7 @@ func golden(t *testing.T, name, got string) {
 	}
 	want, err := os.ReadFile(file)
 	require.NoError(t, err, "make it with go test ./sim/report -update")
-	assert.Equal(t, string(want), got, "compare, and write it anew with -update if it is right")
+	assert.Equal(t, string(want), got, "if the new output is correct, regenerate the file with -update")
 }
 
 // Each kind of verdict has a summary with the member, the time and the key.
@@ -295,7 +295,7 @@ func TestExplanation(t *testing.T) {
 	src := red(scene(), "linearizable", "/a", "no order", 2704*ms)
 	f := focusOn(src)
 	require.NotNil(t, f.explanation)
-	assert.Len(t, f.explanation.Order, 3, "two writes and the refused swap")
+	assert.Len(t, f.explanation.Order, 3, "two writes and the rejected swap")
 	require.Len(t, f.explanation.Next, 1)
 	assert.Equal(t, `it returned "2", but the key is "3" (index = 2)`, f.explanation.Next[0].Why)
 	assert.Equal(t, 4, f.main)

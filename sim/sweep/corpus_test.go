@@ -73,7 +73,7 @@ func TestSweepRunsCorpusFirst(t *testing.T) {
 	assert.Contains(t, out.String(), `corpus: seed=0x2 nodes=5 duration=20s no longer reaches ["`+names[1]+
 		`"]; regenerate the corpus with holdfast-sim corpus`+"\n")
 	assert.Contains(t, out.String(), `corpus: seed=0x77 nodes=3 duration=30s no longer reaches ["`+names[2]+`"]`)
-	assert.Equal(t, "sweep from=0x1 seeds=5 green=5 red=0 undecided=0 module=cafe verdict=ok", lastLine(out.String()))
+	assert.Equal(t, "sweep from=0x1 seeds=5 passed=5 failed=0 undecided=0 module=cafe verdict=ok", lastLine(out.String()))
 	assert.Equal(t, 2, sw.totals.probes[names[0]].seeds)
 
 	again, really, last := playedWith(t, name, 4, map[uint64]runResult{2: reached})
@@ -81,7 +81,7 @@ func TestSweepRunsCorpusFirst(t *testing.T) {
 	_, err = again.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, []uint64{4}, *really)
-	assert.Equal(t, "sweep from=0x1 seeds=6 green=6 red=0 undecided=0 module=cafe verdict=ok", last())
+	assert.Equal(t, "sweep from=0x1 seeds=6 passed=6 failed=0 undecided=0 module=cafe verdict=ok", last())
 }
 
 // reaching returns a passing entry with the given duration and probes.

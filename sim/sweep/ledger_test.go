@@ -37,13 +37,13 @@ func TestSweepResumes(t *testing.T) {
 	_, err := first.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, []uint64{1, 2, 3, 4}, *really)
-	assert.Equal(t, "sweep from=0x1 seeds=4 green=2 red=1 undecided=1 module=cafe verdict=safety", last())
+	assert.Equal(t, "sweep from=0x1 seeds=4 passed=2 failed=1 undecided=1 module=cafe verdict=safety", last())
 
 	again, really, last := playedWith(t, name, 6, nil)
 	_, err = again.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, []uint64{2, 3, 5, 6}, *really)
-	assert.Equal(t, "sweep from=0x1 seeds=6 green=6 red=0 undecided=0 module=cafe verdict=ok", last())
+	assert.Equal(t, "sweep from=0x1 seeds=6 passed=6 failed=0 undecided=0 module=cafe verdict=ok", last())
 	whole, _ := played(t, 6, nil)
 	_, err = whole.run(t.Context())
 	require.NoError(t, err)
@@ -63,7 +63,7 @@ func TestTruncatedLedger(t *testing.T) {
 	_, err = again.run(t.Context())
 	require.NoError(t, err)
 	assert.Equal(t, []uint64{3}, *really)
-	assert.Equal(t, "sweep from=0x1 seeds=3 green=3 red=0 undecided=0 module=cafe verdict=ok", last())
+	assert.Equal(t, "sweep from=0x1 seeds=3 passed=3 failed=0 undecided=0 module=cafe verdict=ok", last())
 	after, err := os.ReadFile(name)
 	require.NoError(t, err)
 	assert.Equal(t, string(text), string(after))
@@ -83,7 +83,7 @@ func TestMismatchedLedger(t *testing.T) {
 		"other sources": {`{"module":"cafe","commit":"f00","flags":"--nodes 3"}` + "\n", `commit "f00"`},
 		"no ledger":     {"hello\n", "line 1: invalid character"},
 		"no line":       {"{}", "is not a ledger; specify this sweep's ledger"},
-		"a red seed": {
+		"a failed seed": {
 			`{"module":"cafe","flags":"--nodes 3"}` + "\n" + `{"report":{"verdict":"safety"}}` + "\n",
 			"line 2: not a passing seed; specify this sweep's ledger",
 		},

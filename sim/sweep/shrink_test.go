@@ -123,7 +123,7 @@ func TestShrinkPreservesFailure(t *testing.T) {
 	p := &verification{}
 	require.NoError(t, sh.prove(t.Context(), small, p))
 	assert.Equal(t, []string{"without fault 3 (reset), the verdict is liveness in order"}, p.failures,
-		"without the reset another checker is red")
+		"without the reset, another checker fails")
 
 	whole := failedRun(d.Seed, sim.VerdictSafety)
 	var b bytes.Buffer

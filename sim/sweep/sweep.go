@@ -228,7 +228,7 @@ func (sw *sweep) conclude(interrupted error) int {
 	case len(lacking) > 0:
 		verdict, code = "untested", exitFailed
 	}
-	fmt.Fprintf(sw.stdout, "sweep from=0x%x seeds=%d green=%d red=%d undecided=%d module=%s verdict=%s\n",
+	fmt.Fprintf(sw.stdout, "sweep from=0x%x seeds=%d passed=%d failed=%d undecided=%d module=%s verdict=%s\n",
 		sw.From, t.played(), t.passed, t.failing, t.undecided, sw.module, verdict)
 	return code
 }

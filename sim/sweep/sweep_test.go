@@ -63,58 +63,58 @@ func TestSweepVerdicts(t *testing.T) {
 		code    int
 		last    string
 	}{
-		"green": {seeds: 25, last: "sweep from=0x1 seeds=25 green=25 red=0 undecided=0 module=cafe verdict=ok"},
+		"green": {seeds: 25, last: "sweep from=0x1 seeds=25 passed=25 failed=0 undecided=0 module=cafe verdict=ok"},
 		"the lowest counts": {
 			seeds:   5,
 			special: map[uint64]runResult{3: failedRun(3, sim.VerdictLiveness), 4: failedRun(4, sim.VerdictSafety)},
 			code:    11,
-			last:    "sweep from=0x1 seeds=5 green=3 red=2 undecided=0 module=cafe verdict=liveness",
+			last:    "sweep from=0x1 seeds=5 passed=3 failed=2 undecided=0 module=cafe verdict=liveness",
 		},
 		"a failed run": {
 			seeds:   2,
 			special: map[uint64]runResult{2: untested},
 			code:    1,
-			last:    "sweep from=0x1 seeds=2 green=1 red=1 undecided=0 module=cafe verdict=failed",
+			last:    "sweep from=0x1 seeds=2 passed=1 failed=1 undecided=0 module=cafe verdict=failed",
 		},
 		"a lost run": {
 			seeds:   2,
 			special: map[uint64]runResult{1: {err: errors.New("killed")}},
 			code:    1,
-			last:    "sweep from=0x1 seeds=2 green=1 red=1 undecided=0 module=cafe verdict=failed",
+			last:    "sweep from=0x1 seeds=2 passed=1 failed=1 undecided=0 module=cafe verdict=failed",
 		},
 		"nothing happened": {
 			seeds:   requiredFrom,
 			special: dulls,
 			code:    1,
-			last:    "sweep from=0x1 seeds=20 green=20 red=0 undecided=0 module=cafe verdict=untested",
+			last:    "sweep from=0x1 seeds=20 passed=20 failed=0 undecided=0 module=cafe verdict=untested",
 		},
 		"few seeds": {
 			seeds:   requiredFrom - 1,
 			special: dulls,
-			last:    "sweep from=0x1 seeds=19 green=19 red=0 undecided=0 module=cafe verdict=ok",
+			last:    "sweep from=0x1 seeds=19 passed=19 failed=0 undecided=0 module=cafe verdict=ok",
 		},
 		"all undecided": {
 			seeds:   3,
 			special: late,
 			code:    1,
-			last:    "sweep from=0x1 seeds=3 green=0 red=0 undecided=3 module=cafe verdict=untested",
+			last:    "sweep from=0x1 seeds=3 passed=0 failed=0 undecided=3 module=cafe verdict=untested",
 		},
 		"one undecided": {
 			seeds:   99,
 			special: map[uint64]runResult{7: undecided(7)},
 			code:    1,
-			last:    "sweep from=0x1 seeds=99 green=98 red=0 undecided=1 module=cafe verdict=untested",
+			last:    "sweep from=0x1 seeds=99 passed=98 failed=0 undecided=1 module=cafe verdict=untested",
 		},
 		"one of few": {
 			seeds:   9,
 			special: map[uint64]runResult{7: undecided(7)},
 			code:    1,
-			last:    "sweep from=0x1 seeds=9 green=8 red=0 undecided=1 module=cafe verdict=untested",
+			last:    "sweep from=0x1 seeds=9 passed=8 failed=0 undecided=1 module=cafe verdict=untested",
 		},
 		"one in a hundred": {
 			seeds:   100,
 			special: map[uint64]runResult{7: undecided(7)},
-			last:    "sweep from=0x1 seeds=100 green=99 red=0 undecided=1 module=cafe verdict=ok",
+			last:    "sweep from=0x1 seeds=100 passed=99 failed=0 undecided=1 module=cafe verdict=ok",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -221,7 +221,7 @@ func TestSweepStopsEarly(t *testing.T) {
 	sw.TimeLimit = 1 // expires immediately
 	code, err = sw.run(t.Context())
 	require.NoError(t, err)
-	assert.Equal(t, exitFailed, code, "a sweep that played nothing is not green")
+	assert.Equal(t, exitFailed, code, "an empty sweep must not pass")
 	assert.Contains(t, out.String(), "missing: sweep: seeds from 0x1: no run completed; increase --time")
 	assert.Contains(t, out.String(), "verdict=untested\n")
 
@@ -237,7 +237,7 @@ func TestSweepStopsEarly(t *testing.T) {
 	code, err = sw.run(ctx)
 	require.NoError(t, err)
 	assert.Equal(t, exitFailed, code)
-	assert.Contains(t, lastLine(out.String()), "seeds=2 green=2 red=0 undecided=0 module=cafe verdict=interrupted")
+	assert.Contains(t, lastLine(out.String()), "seeds=2 passed=2 failed=0 undecided=0 module=cafe verdict=interrupted")
 }
 
 // The command that a sweep of mixed versions prints repeats the run.

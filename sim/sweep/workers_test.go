@@ -28,7 +28,7 @@ func TestWorkerIsReused(t *testing.T) {
 	for seed := range uint64(3) {
 		o := ws.run(t.Context(), s.with(seed))
 		require.NoError(t, o.err)
-		assert.Equal(t, sim.VerdictCrash, o.verdict(), "members that end at once have crashed: %s", o.output)
+		assert.Equal(t, sim.VerdictCrash, o.verdict(), "members that exit immediately count as crashed: %s", o.output)
 		assert.EqualValues(t, seed, o.report.Seed)
 		assert.Positive(t, o.cpu)
 		assert.Contains(t, string(o.output), "verdict=crash")

@@ -169,14 +169,14 @@ func TestUntrustedCertificates(t *testing.T) {
 			atClient: "bad certificate",
 		},
 		{
-			name:     "a port of another authority",
+			name:     "a server certificate from another CA",
 			port:     port,
 			client:   with(client, func(o *Options) { o.CAFile = filepath.Join(dir, "other-ca.crt") }),
 			server:   "bad certificate",
 			atClient: "certificate signed by unknown authority",
 		},
 		{
-			name:     "a revoked port",
+			name:     "a revoked server certificate",
 			port:     mallory,
 			client:   with(client, func(o *Options) { o.CRLFile = crl }),
 			server:   "bad certificate",

@@ -103,7 +103,7 @@ func TestStaleConnectionFailsOnce(t *testing.T) {
 
 		_, err = p.append(entries(1, 1, "b"))
 		require.Error(t, err)
-		require.EqualValues(t, 2, handled.Load(), "not sent again behind raft's back")
+		require.EqualValues(t, 2, handled.Load(), "the transport does not retry")
 		_, err = p.append(entries(1, 1, "b"))
 		require.NoError(t, err)
 		_, err = p.realHeartbeat(1)

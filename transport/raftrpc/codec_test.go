@@ -220,7 +220,7 @@ func TestInvalidAppendRequests(t *testing.T) {
 		{"trailing byte", append(change(func(*raft.AppendEntriesRequest) {}), 0), "1 trailing bytes"},
 		{"count beyond the bytes", claimEntries(1000), "invalid entry count 1000 for a payload of 0 bytes"},
 		{"count beyond the limit", append(claimEntries(1025), make([]byte, 100000)...), "invalid entry count 1025"},
-		{"count beyond everything", claimEntries(math.MaxUint64), "invalid entry count"},
+		{"count overflows", claimEntries(math.MaxUint64), "invalid entry count"},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -230,7 +230,7 @@ func TestInvalidAppendRequests(t *testing.T) {
 		})
 	}
 	_, _, err := decodeAppendRequest(change(func(*raft.AppendEntriesRequest) {}))
-	require.NoError(t, err, "unchanged, it is fine")
+	require.NoError(t, err, "the unmodified request is valid")
 }
 
 // claimEntries returns a request that announces n entries but contains none.

@@ -42,7 +42,7 @@ func newUnresponsivePair(t *testing.T) *unresponsivePair {
 	_, err = p.realHeartbeat(4)
 	require.Error(t, err)
 	p.caller.OnConfirmed(func(raft.ServerID, uint64, uint64) {
-		require.NotNil(t, p.received.Load(), "confirmed by nobody")
+		require.NotNil(t, p.received.Load(), "no peer confirmed the request")
 	})
 	p.received.Store(nil)
 	go func() { p.result <- p.h.AppendEntries("s2", "s2:2380", p.request, &p.answer) }()
@@ -63,7 +63,7 @@ func (p *unresponsivePair) ended(t *testing.T) error {
 // raft reads them again.
 func TestAppendToUnresponsivePeerIsDelayed(t *testing.T) {
 	for name, reappear := range map[string]func(*testing.T, *unresponsivePair){
-		"answers a heartbeat": func(t *testing.T, p *unresponsivePair) {
+		"responds to a heartbeat": func(t *testing.T, p *unresponsivePair) {
 			_, err := p.realHeartbeat(4)
 			require.NoError(t, err)
 		},
@@ -83,7 +83,7 @@ func TestAppendToUnresponsivePeerIsDelayed(t *testing.T) {
 				require.True(t, p.answer.Success)
 				require.EqualValues(t, 7, p.received.Load().PrevLogEntry)
 				require.Empty(t, p.received.Load().Entries)
-				require.Empty(t, p.request.Entries, "raft takes from it which entries the follower has")
+				require.Empty(t, p.request.Entries, "raft uses it to update the follower's progress")
 				require.Nil(t, p.request.Entries[:1][0], "a delayed request must not keep entries in memory")
 				require.Empty(t, p.caller.monitor.delayed)
 			})
@@ -180,7 +180,7 @@ func TestStartAnnouncementAbortsInflightRequests(t *testing.T) {
 				strings.NewReader("abc"))
 		}()
 		time.Sleep(time.Second)
-		p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
+		p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no response"))
 		p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil)
 		synctest.Wait()
 		require.Empty(t, installed)

@@ -29,7 +29,7 @@ func TestNewestInstanceReceivesRPCs(t *testing.T) {
 		synctest.Wait()
 		second := attachFake(t, p.called, agree)
 		require.ErrorContains(t, <-failed, ErrNoRaft.Error())
-		require.Zero(t, time.Since(begin), "what waited for the first is answered at once")
+		require.Zero(t, time.Since(begin), "RPCs waiting for the first instance fail immediately")
 
 		_, err = p.append(entries(1, 0, "a"))
 		require.NoError(t, err)
@@ -125,7 +125,7 @@ func TestCommitIndexIsClamped(t *testing.T) {
 			_, err := p.append(req)
 			require.NoError(t, err)
 			require.Equal(t, tt.want, got, "%+v", tt)
-			require.Equal(t, tt.commit, req.LeaderCommitIndex, "the sender's own is left alone")
+			require.Equal(t, tt.commit, req.LeaderCommitIndex, "the caller's request is not modified")
 		}
 	})
 }
@@ -165,7 +165,7 @@ func TestHandleLocally(t *testing.T) {
 		require.ErrorIs(t, p.called.HandleLocally(heartbeat(3)), no)
 		answer = func(raft.RPC) (any, error) { return "?", nil }
 		require.ErrorContains(t, p.called.HandleLocally(heartbeat(3)), "string")
-		require.Zero(t, p.called.LastRequestNumber(), "what is handled locally is not sent")
+		require.Zero(t, p.called.LastRequestNumber(), "a local request is not sent")
 	})
 }
 

@@ -56,7 +56,7 @@ func TestDuplicateInstallDoesNotRewind(t *testing.T) {
 					require.NoError(t, err)
 					if blind {
 						require.EqualValues(t, 100, follower.machine.applied())
-						require.Zero(t, last, "this is what the gate is for")
+						require.Zero(t, last, "without the check, the follower rolls back")
 						return
 					}
 					require.Equal(t, commit, follower.machine.applied())

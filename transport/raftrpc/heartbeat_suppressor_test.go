@@ -20,7 +20,7 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 		term       uint64
 		suppressed bool
 	}{
-		{name: "only a heartbeat was answered", before: func(*pair) {}, term: 4},
+		{name: "only a heartbeat was acknowledged", before: func(*pair) {}, term: 4},
 		{
 			name:       "just accepted entries",
 			before:     func(p *pair) { p.mustAppend(entries(4, 3, "a")) },
@@ -52,7 +52,7 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 		{name: "accepted entries in an earlier term", before: func(p *pair) { p.mustAppend(entries(3, 2, "a")) }, term: 4},
 		{name: "rejected the entries", before: func(p *pair) { p.mustAppend(entries(4, rejectedPrev, "a")) }, term: 4},
 		{
-			name:   "answered with a higher term",
+			name:   "responded with a higher term",
 			before: func(p *pair) { p.mustAppend(entries(4, higherTermPrev, "a")) },
 			term:   4,
 		},
@@ -90,7 +90,7 @@ func TestRedundantHeartbeatsAreNotSent(t *testing.T) {
 				if c.suppressed {
 					require.Equal(t, already, heartbeats.Load())
 					require.Equal(t, started, p.caller.LastRequestNumber(),
-						"no number for what was not sent: it confirms nothing")
+						"a suppressed heartbeat gets no number")
 				} else {
 					require.Equal(t, already+1, heartbeats.Load())
 				}

@@ -77,8 +77,8 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 		{name: "older", applied: 103, index: 100, answer: raft.AppendEntriesResponse{Term: 5, Success: true}},
 		// With an equal index it must not be installed either: later entries may be acknowledged
 		// and not yet applied, and the install would delete them.
-		{name: "the same again", applied: 100, index: 100, answer: raft.AppendEntriesResponse{Term: 5, Success: true}},
-		{name: "from a leader of the past", applied: 103, index: 100, answer: raft.AppendEntriesResponse{Term: 6}},
+		{name: "duplicate", applied: 100, index: 100, answer: raft.AppendEntriesResponse{Term: 5, Success: true}},
+		{name: "from a deposed leader", applied: 103, index: 100, answer: raft.AppendEntriesResponse{Term: 6}},
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
@@ -176,7 +176,7 @@ func TestInstallBodySizeMismatch(t *testing.T) {
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				read := errors.New("raft was not asked")
+				read := errors.New("raft was not called")
 				p := newPair(t, nil, func(rpc raft.RPC) (any, error) {
 					_, read = io.Copy(io.Discard, rpc.Reader)
 					return nil, read

@@ -43,7 +43,7 @@ func TestInstanceTransportInterfaces(t *testing.T) {
 		p := newPair(t, nil, agree)
 		var h raft.Transport = p.called.Raft()
 		_, closes := h.(raft.WithClose)
-		require.False(t, closes, "raft would close what its successor needs")
+		require.False(t, closes, "raft would close the transport for the next instance")
 		_, preVotes := h.(raft.WithPreVote)
 		require.True(t, preVotes)
 		_, err := h.AppendEntriesPipeline("s1", "s1:2380")
@@ -198,7 +198,7 @@ func TestTimeouts(t *testing.T) {
 		begin = time.Now()
 		_, err = p.append(entries(1, 1, "b"))
 		require.Error(t, err)
-		require.InDelta(t, dialTimeout, time.Since(begin), float64(time.Millisecond), "and nobody hangs in a dial for long")
+		require.InDelta(t, dialTimeout, time.Since(begin), float64(time.Millisecond), "dials time out too")
 	})
 }
 
@@ -267,7 +267,7 @@ func TestRequestNumbersAndConfirmations(t *testing.T) {
 		network.Cut("s1", "s2") // no response
 		require.Error(t, send(heartbeat(5)))
 		require.Empty(t, got)
-		require.EqualValues(t, 5, caller.LastRequestNumber(), "they are numbered all the same")
+		require.EqualValues(t, 5, caller.LastRequestNumber(), "failed requests are numbered too")
 
 		network.HealAll()
 		caller.OnConfirmed(nil)
@@ -306,7 +306,7 @@ func TestLargeAppendIsTruncated(t *testing.T) {
 
 		req = entries(1, 10, strings.Repeat("y", MaxReplicatedEntryBytes), "z")
 		_, err = p.append(req)
-		require.NoError(t, err, "the largest entry goes, alone")
+		require.NoError(t, err, "the largest entry is sent alone")
 		require.Len(t, req.Entries, 1)
 		require.Len(t, got.Entries[0].Data, MaxReplicatedEntryBytes)
 
@@ -370,6 +370,6 @@ func TestCheckCampaign(t *testing.T) {
 		}
 		announcement := &raft.RequestPreVoteRequest{RPCHeader: headerOf("s1")}
 		require.NoError(t, p.h.RequestPreVote("s2", "s2:2380", announcement, new(raft.RequestPreVoteResponse)),
-			"an announced start is no election")
+			"a start announcement is not a campaign")
 	})
 }

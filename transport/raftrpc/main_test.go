@@ -106,7 +106,7 @@ func newPair(t *testing.T, change func(*Config), f handlerFunc) *pair {
 		attachFake(t, p.called, f)
 	}
 	p.caller = newTransport(t, p.network, "s1", change)
-	p.h = attachFake(t, p.caller, func(raft.RPC) (any, error) { return nil, errors.New("nobody calls s1") })
+	p.h = attachFake(t, p.caller, func(raft.RPC) (any, error) { return nil, errors.New("s1 must not receive RPCs") })
 	return p
 }
 

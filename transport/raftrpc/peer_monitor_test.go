@@ -34,7 +34,7 @@ func TestPeerRecoveryAbortsStaleRequests(t *testing.T) {
 		_, before := request("s2")
 		_, otherPeer := request("s3")
 		time.Sleep(time.Second)
-		p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
+		p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no response"))
 		time.Sleep(time.Second)
 		later, after := request("s2")
 		require.True(t, waits(before), "the peer may merely be slow")
@@ -44,18 +44,18 @@ func TestPeerRecoveryAbortsStaleRequests(t *testing.T) {
 		require.True(t, waits(otherPeer))
 
 		p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil)
-		require.True(t, waits(after), "the peer has answered ever since")
+		require.True(t, waits(after), "the peer has stayed responsive")
 
 		// Requests are not aborted twice in a row, so the next one gets its full timeout.
 		missHeartbeat := func() {
 			time.Sleep(time.Second)
-			p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
+			p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no response"))
 			p.caller.monitor.onHeartbeatDone("s2", time.Now(), nil)
 		}
 		missHeartbeat()
 		require.True(t, waits(after))
 		require.True(t, p.caller.monitor.onRequestDone(later, time.Now(), nil), "it was not closed")
-		require.Len(t, p.caller.monitor.appends, 1, "an ended request is forgotten")
+		require.Len(t, p.caller.monitor.appends, 1, "a completed request is removed")
 		last, stale := request("s2")
 		missHeartbeat()
 		require.False(t, waits(stale))
@@ -78,7 +78,7 @@ func TestPeerRecoveryAbortsStaleDials(t *testing.T) {
 					result <- p.h.AppendEntries("s2", "s2:2380", entries(4, 7, "a"), new(raft.AppendEntriesResponse))
 				}()
 				time.Sleep(time.Second)
-				p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no answer"))
+				p.caller.monitor.onHeartbeatDone("s2", time.Now(), errors.New("no response"))
 				time.Sleep(time.Second)
 				require.Empty(t, result)
 				p.network.HealAll()

@@ -44,9 +44,9 @@ func TestMalformedRequests(t *testing.T) {
 		{"version", with(0, 2), Faults{ClosedBadFrame: 1}},
 		{"kind 0", with(1, 0), Faults{ClosedBadFrame: 1}},
 		{"unknown kind", with(1, 99), Faults{ClosedBadFrame: 1}},
-		{"an answer", rawFrame(kindAppend|responseBit, 1, beat), Faults{ClosedBadFrame: 1}},
+		{"a response", rawFrame(kindAppend|responseBit, 1, beat), Faults{ClosedBadFrame: 1}},
 		{"an error", rawFrame(kindError, 1, nil), Faults{ClosedBadFrame: 1}},
-		{"a chunk of no snapshot", rawFrame(kindChunk, 1, beat), Faults{ClosedBadFrame: 1}},
+		{"a chunk without an install", rawFrame(kindChunk, 1, beat), Faults{ClosedBadFrame: 1}},
 		{"checksum", with(len(good)-1, 99), Faults{ClosedBadFrame: 1}},
 		{"call outside the checksum", with(4, 99), Faults{ClosedBadFrame: 1}},
 		{"length of 4 GiB", claim(kindAppend, math.MaxUint32), Faults{ClosedBadFrame: 1}},
@@ -157,7 +157,7 @@ func TestInboundBytesAreBounded(t *testing.T) {
 		require.Error(t, err)
 		require.Equal(t, Faults{ClosedBadFrame: 1}, p.called.Stats().Faults)
 		_, err = p.append(heartbeat(1))
-		require.NoError(t, err, "what fits goes on")
+		require.NoError(t, err, "requests within the limit succeed")
 		synctest.Wait()
 		require.EqualValues(t, maxInboundBytes-1000, p.called.inboundBytes.Load())
 	})

@@ -47,7 +47,7 @@ func TestTraffic(t *testing.T) {
 
 		time.Sleep(2 * time.Second)
 		require.Zero(t, p.caller.Stats().SendAppend)
-		require.Equal(t, sent.Traffic, p.caller.Stats().Traffic, "asking changes no counter")
+		require.Equal(t, sent.Traffic, p.caller.Stats().Traffic, "Stats does not change the counters")
 	})
 }
 

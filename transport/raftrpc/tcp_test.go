@@ -82,7 +82,7 @@ func TestOverTCP(t *testing.T) {
 	require.Error(t, it.AppendEntries("s2", addr, entries(1, 1), &a), "and the next heartbeat is not suppressed")
 	err = it.AppendEntries("s2", addr, heartbeat(1), &a)
 	require.Error(t, err)
-	require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the preamble finds nobody, which shows at once")
+	require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the dial fails immediately without a listener")
 }
 
 func BenchmarkAppend64KiBOverTCP(b *testing.B) {

@@ -18,9 +18,9 @@ var singleImplementations = []struct {
 }{
 	{"reads /proc", regexp.MustCompile(`"/proc/`), "jepsen/process/"},
 	{"reads metrics", regexp.MustCompile(`\+ *"/metrics"`), "jepsen/process/"},
-	{"is the frame of a program", regexp.MustCompile(`ExitErrHandler|signal\.NotifyContext`), "cmd/internal/program/"},
+	{"handles signals or exit codes", regexp.MustCompile(`ExitErrHandler|signal\.NotifyContext`), "cmd/internal/program/"},
 	{
-		"makes a directory for an experiment",
+		"creates an experiment directory",
 		regexp.MustCompile(`is not empty; specify an empty or new directory`),
 		"cmd/internal/experiment/",
 	},

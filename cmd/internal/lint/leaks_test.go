@@ -34,7 +34,7 @@ func checkLeaks(files map[string]string) (problems []string) {
 	for dir, at := range starts {
 		if !watches[dir] {
 			problems = append(problems, at+
-				": starts a goroutine, and no test looks for one left behind; give the package a TestMain with goleak.VerifyTestMain")
+				": starts a goroutine, but the package has no leak check; add a TestMain that calls goleak.VerifyTestMain")
 		}
 	}
 	slices.Sort(problems)

@@ -127,7 +127,7 @@ func checkImports(p goPackage) (problems []string) {
 			(!ours || !slices.Contains(from.imports, to.path) &&
 				!slices.Contains(from.imports, strings.TrimPrefix(imported, module+"/"))) {
 			problems = append(problems,
-				fmt.Sprintf("%s: imports %s: %s may import %v only; move the code, or pass in a function",
+				fmt.Sprintf("%s: imports %s, but %s may import only %v; move the code or define an interface",
 					p.ImportPath, imported, from.path, from.imports))
 		}
 	}
@@ -144,7 +144,7 @@ func checkReach(p goPackage) (problems []string) {
 		for _, reached := range p.Deps {
 			if strings.HasPrefix(reached, metricsLibrary) {
 				problems = append(problems, fmt.Sprintf(
-					"%s: reaches %s: only httpd/metrics may; the simulator's guest would carry it",
+					"%s: depends on %s; only httpd/metrics may, to keep it out of the simulator's guest",
 					p.ImportPath, reached))
 			}
 		}
@@ -157,7 +157,7 @@ func checkReach(p goPackage) (problems []string) {
 		if strings.HasPrefix(reached, module+"/") && ours &&
 			slices.Contains([]string{"sim", "jepsen", "wal/faults"}, r.path) {
 			problems = append(problems,
-				fmt.Sprintf("%s: reaches %s: the daemon must not hold test machinery", p.ImportPath, reached))
+				fmt.Sprintf("%s: depends on %s; the daemon must not include test code", p.ImportPath, reached))
 		}
 	}
 	return problems
@@ -220,7 +220,7 @@ func checkKernel(t *testing.T, dir string) (problems []string) {
 func checkPurity(fset *token.FileSet, files []*ast.File, info *types.Info) (problems []string) {
 	report := func(node ast.Node, cause string) {
 		problems = append(problems,
-			fmt.Sprintf("%s: %s: the kernel's result must follow from its log alone", fset.Position(node.Pos()), cause))
+			fmt.Sprintf("%s: %s; the kernel must be deterministic", fset.Position(node.Pos()), cause))
 	}
 	for _, file := range files {
 		for _, spec := range file.Imports {
@@ -248,7 +248,7 @@ func checkPurity(fset *token.FileSet, files []*ast.File, info *types.Info) (prob
 					report(n, "reads a clock with time."+name)
 				}
 				if pkg == "maps" && slices.Contains([]string{"All", "Keys", "Values"}, name) {
-					report(n, "walks a map with maps."+name)
+					report(n, "iterates over a map with maps."+name)
 				}
 			}
 			return true
@@ -338,7 +338,7 @@ func checkTopLevel(t *testing.T) (problems []string) {
 	for _, e := range entries {
 		if !slices.Contains(topLevel, e.Name()) && !slices.Contains(ignored, e.Name()) &&
 			filepath.Ext(e.Name()) != ".test" {
-			problems = append(problems, e.Name()+": does not belong to the top level; move it into a folder")
+			problems = append(problems, e.Name()+": unexpected top-level entry; move it into a subdirectory")
 		}
 	}
 	return problems
@@ -380,10 +380,10 @@ func checkText(name, content string) (problems []string) {
 	for i, line := range strings.Split(content, "\n") {
 		at := fmt.Sprintf("%s:%d", name, i+1)
 		if postponed.MatchString(line) {
-			problems = append(problems, at+": work put off; do it, or make an issue of it")
+			problems = append(problems, at+": unfinished work; finish it or file an issue")
 		}
 		if machinePath.MatchString(line) {
-			problems = append(problems, at+": names a path of one machine; make it relative")
+			problems = append(problems, at+": contains a machine-specific path; use a relative path")
 		}
 	}
 	return problems
@@ -401,7 +401,7 @@ func checkSource(name, content string) (problems []string) {
 	}
 	findSkips(file, map[string]bool{}, report)
 	if slices.Contains(vagueNames, strings.TrimSuffix(strings.TrimSuffix(filepath.Base(name), ".go"), "_test")) {
-		report(file, "the file name says nothing about the content; name the file by its subject")
+		report(file, "vague file name; name the file after its subject")
 	}
 	if !strings.HasSuffix(name, "_test.go") {
 		findUndocumented(file, report)
@@ -427,7 +427,7 @@ func findSkips(root ast.Node, tests map[string]bool, report func(ast.Node, strin
 		case *ast.SelectorExpr:
 			receiver, ok := n.X.(*ast.Ident)
 			if ok && tests[receiver.Name] && slices.Contains([]string{"Skip", "Skipf", "SkipNow"}, n.Sel.Name) {
-				report(n, "skips a test: a test that did not run proves nothing")
+				report(n, "skips a test; fail instead, or use a build tag")
 			}
 		}
 		if body == nil {
@@ -450,7 +450,7 @@ func findSkips(root ast.Node, tests map[string]bool, report func(ast.Node, strin
 // findUndocumented reports exported names without a doc comment. One comment may cover a group of constants or
 // variables.
 func findUndocumented(file *ast.File, report func(ast.Node, string)) {
-	const cause = "exported without a doc comment: say what, in which units, with which errors"
+	const cause = "exported identifier has no doc comment; describe its behavior, units and errors"
 	for _, declaration := range file.Decls {
 		switch d := declaration.(type) {
 		case *ast.FuncDecl:
@@ -505,7 +505,7 @@ func findSystemAccess(name, content string, file *ast.File, report func(ast.Node
 	ast.Inspect(file, func(node ast.Node) bool {
 		if s, ok := node.(*ast.SelectorExpr); ok && types.ExprString(s.X) == "net" &&
 			(strings.HasPrefix(s.Sel.Name, "Listen") || strings.HasPrefix(s.Sel.Name, "Dial")) && s.Sel.Name != "Listener" {
-			report(s, "net."+s.Sel.Name+": all talk goes through transport.Network")
+			report(s, "net."+s.Sel.Name+": use transport.Network instead")
 		}
 		return true
 	})
@@ -522,7 +522,7 @@ func checkPackageDocs(files map[string]string) (problems []string) {
 	opening := regexp.MustCompile(`(?m)^// (Package|Command) \w+`)
 	for dir := range dirs {
 		if !opening.MatchString(files[dir+"/doc.go"]) {
-			problems = append(problems, dir+": no doc.go that says what the package promises and what it is not for")
+			problems = append(problems, dir+": missing doc.go; describe the package's guarantees and limitations")
 		}
 	}
 	slices.Sort(problems)
