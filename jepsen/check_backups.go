@@ -33,13 +33,13 @@ func checkBackups(r *Run, _ Limits) Result {
 			r.identity(r.member(b.Member), b.Call) != r.identity(r.member(o.Member), o.Return) {
 			continue
 		}
-		refused := o.Status == http.StatusBadRequest
+		rejected := o.Status == http.StatusBadRequest
 		switch {
-		case o.Op == Backup && refused && strings.Contains(o.Error, fileExists) && b.Outcome == Fail &&
+		case o.Op == Backup && rejected && strings.Contains(o.Error, fileExists) && b.Outcome == Fail &&
 			!strings.Contains(b.Error, cannotRemove):
 			c.add(o.Key, o.Return, "%s of backup %s was rejected: %s; %s had failed and should have left no files: %s",
 				r.describe(o), o.BackupID, o.Error, r.describe(b), b.Error)
-		case o.Op == RestoreTable && refused && b.Outcome == OK && !strings.Contains(o.Error, overQuota) &&
+		case o.Op == RestoreTable && rejected && b.Outcome == OK && !strings.Contains(o.Error, overQuota) &&
 			!(o.Mode == failIfExists && strings.Contains(o.Error, tableExists)):
 			c.add(o.Key, o.Return, "%s from backup %s was rejected: %s; %s had been acknowledged",
 				r.describe(o), o.BackupID, o.Error, r.describe(b))

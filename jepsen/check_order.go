@@ -151,7 +151,7 @@ func (p *replay) applyEvent(g *loggedEvent) {
 	if want := inOrderName(g.Index); o.Op == InOrder && !strings.HasSuffix(g.Key, "/"+want) {
 		p.c.add(g.Key, g.At, "%s created %s at index %d; expected the name %s", p.r.describe(o), g.Key, g.Index, want)
 	}
-	if code := p.tree.answer(o); code != 0 && o.Outcome == OK {
+	if code := p.tree.expectedCode(o); code != 0 && o.Outcome == OK {
 		p.c.add(g.Key, o.Return,
 			"%s was acknowledged at index %d, but at index %d it should have been rejected with code %d",
 			p.r.describe(o), g.Index, g.Index-1, code)
@@ -173,7 +173,7 @@ func (p *replay) checkResponse(o *Operation) {
 		p.checkEntry(o)
 		return
 	}
-	want := p.tree.answer(o)
+	want := p.tree.expectedCode(o)
 	if want == 0 && o.OverQuota() && p.exceedsQuota(o) {
 		return
 	}

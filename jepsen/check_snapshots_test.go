@@ -89,7 +89,7 @@ func TestDamagedArchive(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "x"})
 	good := s.respondToSave()
-	require.NoError(t, new(Operation).saved(good))
+	require.NoError(t, new(Operation).parseSnapshotResponse(good))
 	for name, change := range map[string]func(*fasthttp.Response){
 		"cut off":        func(r *fasthttp.Response) { r.SetBody(r.Body()[:len(r.Body())-20]) },
 		"a bit":          func(r *fasthttp.Response) { r.SetBody(append(bytes.Clone(r.Body()[:90]), r.Body()[91:]...)) },
@@ -100,7 +100,7 @@ func TestDamagedArchive(t *testing.T) {
 		good.CopyTo(&bad)
 		change(&bad)
 		var o Operation
-		require.ErrorIs(t, o.saved(&bad), ErrResponse, name)
+		require.ErrorIs(t, o.parseSnapshotResponse(&bad), ErrResponse, name)
 		assert.NotZero(t, o.Status, name)
 		assert.Empty(t, o.Outcome, name)
 	}

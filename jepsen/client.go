@@ -265,17 +265,17 @@ func (c *Client) receive(l *clientConn, o *Operation) (again bool, err error) {
 		}
 		switch {
 		case saves(o.Op):
-			err = o.saved(&c.resp)
+			err = o.parseSnapshotResponse(&c.resp)
 			c.keep(o)
 			return !l.closes, err
 		case o.Op == Restore:
-			return !l.closes, o.restored(&c.resp)
+			return !l.closes, o.parseRestoreResponse(&c.resp)
 		case changesAccess(o.Op) || o.Op == Manage:
 			return !l.closes, c.parseManageResponse(o)
 		case o.Op == Head:
 			return !l.closes, o.parseHeadResponse(c.resp.StatusCode())
 		}
-		return !l.closes, o.answer(c.resp.StatusCode(), c.resp.Body())
+		return !l.closes, o.parseResponse(c.resp.StatusCode(), c.resp.Body())
 	}
 	complete, err := c.watch(l, o)
 	if !complete {

@@ -88,22 +88,22 @@ func (c *Client) appendAuthorization(user string) {
 // parseManageResponse fills in o from the response to an auth API or Manage request. It returns an error if the request was not
 // acknowledged.
 func (c *Client) parseManageResponse(o *Operation) error {
-	answer := &c.resp
-	switch status := answer.StatusCode(); {
+	resp := &c.resp
+	switch status := resp.StatusCode(); {
 	case status >= http.StatusOK && status <= http.StatusAccepted:
 		o.Outcome = OK
 		if o.Op == PostAccess {
-			if err := json.Unmarshal(answer.Body(), &c.CreatedTokens); err != nil {
+			if err := json.Unmarshal(resp.Body(), &c.CreatedTokens); err != nil {
 				return fmt.Errorf("%w: %w", ErrResponse, err)
 			}
 			o.Result = c.CreatedTokens.ID
 		}
 	case o.changesRange() && status > http.StatusTooManyRequests:
 		// The v3 API does not say whether such a request had an effect.
-		return fmt.Errorf("status %d: %s", status, answer.Body())
+		return fmt.Errorf("status %d: %s", status, resp.Body())
 	default:
 		o.Status = status
-		return denied(status, 0, string(answer.Body()))
+		return denied(status, 0, string(resp.Body()))
 	}
 	return nil
 }

@@ -25,11 +25,11 @@ const (
 	// NeverReads sends the request, and leaves the connection open without reading it (see Unread).
 	NeverReads Behavior = "never-reads"
 	// TruncatesRequest closes the connection before the request is complete, so the operation is guaranteed to fail.
-	TruncatesRequest Behavior = "cuts-request"
+	TruncatesRequest Behavior = "truncates-request"
 	// AbandonsResponse closes the connection after reading part or none of the response.
-	AbandonsResponse Behavior = "cuts-answer"
+	AbandonsResponse Behavior = "abandons-response"
 	// DelaysLastByte delays the last byte of the request until Client.beforeLastByte returns.
-	DelaysLastByte Behavior = "holds-last-byte"
+	DelaysLastByte Behavior = "delays-last-byte"
 )
 
 // GivesUp reports whether the client abandons all or part of the response, in which case a missing response is not a

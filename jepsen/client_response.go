@@ -107,8 +107,8 @@ func (o *Operation) indices(h *fasthttp.ResponseHeader) {
 	}
 }
 
-// answer fills in o from a complete response. It returns an error if the response is neither a success nor a rejection.
-func (o *Operation) answer(status int, body []byte) error {
+// parseResponse fills in o from a complete response. It returns an error if the response is neither a success nor a rejection.
+func (o *Operation) parseResponse(status int, body []byte) error {
 	var r reply
 	if err := r.decode(body); err != nil {
 		o.Status = status
@@ -291,7 +291,7 @@ func (c *Client) watch(l *clientConn, o *Operation) (complete bool, err error) {
 			o.EtcdIndex = 0 // the index belongs to an unread error response, not to the start of a watch
 			return false, fmt.Errorf("read response: %w", err)
 		}
-		return true, o.answer(c.resp.StatusCode(), b)
+		return true, o.parseResponse(c.resp.StatusCode(), b)
 	}
 	chunked := c.resp.Header.ContentLength() == -1 // an unchunked body may be delimited by closing the connection
 	saved := 0
@@ -374,32 +374,32 @@ func (r *reply) event() Event {
 	return e
 }
 
-// restored fills in o from the response to a Restore. It returns an error if the restore was not acknowledged.
-func (o *Operation) restored(answer *fasthttp.Response) error {
-	if status := answer.StatusCode(); status != fasthttp.StatusOK {
+// parseRestoreResponse fills in o from the response to a Restore. It returns an error if the restore was not acknowledged.
+func (o *Operation) parseRestoreResponse(resp *fasthttp.Response) error {
+	if status := resp.StatusCode(); status != fasthttp.StatusOK {
 		o.Status = status
-		return denied(status, 0, string(answer.Body()))
+		return denied(status, 0, string(resp.Body()))
 	}
 	o.Outcome = OK
 	return nil
 }
 
-// saved fills in o from a complete response to a Save. It verifies the archive, as "holdfast snapshot inspect" does,
+// parseSnapshotResponse fills in o from a complete response to a Save. It verifies the archive, as "holdfast snapshot inspect" does,
 // and loads its contents. Errors about invalid responses wrap [ErrResponse].
-func (o *Operation) saved(answer *fasthttp.Response) error {
-	o.Status = answer.StatusCode()
+func (o *Operation) parseSnapshotResponse(resp *fasthttp.Response) error {
+	o.Status = resp.StatusCode()
 	if o.Status != fasthttp.StatusOK {
-		return fmt.Errorf("%w: status %d: %s", ErrResponse, o.Status, answer.Body())
+		return fmt.Errorf("%w: status %d: %s", ErrResponse, o.Status, resp.Body())
 	}
-	about, found, err := archive.Verify(bytes.NewReader(answer.Body()))
+	about, found, err := archive.Verify(bytes.NewReader(resp.Body()))
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrResponse, err)
 	}
-	if shown := string(answer.Header.Peek("X-Consul-Index")); shown != uintString(uint64(about.Index)) {
+	if shown := string(resp.Header.Peek("X-Consul-Index")); shown != uintString(uint64(about.Index)) {
 		return fmt.Errorf("%w: X-Consul-Index is %q, and the archive has log index %d", ErrResponse, shown, about.Index)
 	}
 	var state *kernel.State
-	if _, err = archive.Read(bytes.NewReader(answer.Body()), func(_ archive.Meta, from io.Reader) (err error) {
+	if _, err = archive.Read(bytes.NewReader(resp.Body()), func(_ archive.Meta, from io.Reader) (err error) {
 		state, err = kernel.LoadSnapshot(from)
 		return err
 	}); err != nil {
@@ -409,7 +409,7 @@ func (o *Operation) saved(answer *fasthttp.Response) error {
 	if o.User != Root {
 		o.SavedAccess = state.Access()
 	}
-	if string(answer.Header.Peek("X-Consul-KnownLeader")) == "false" {
+	if string(resp.Header.Peek("X-Consul-KnownLeader")) == "false" {
 		return errNoLeader
 	}
 	o.Outcome = OK
@@ -420,11 +420,11 @@ func (o *Operation) saved(answer *fasthttp.Response) error {
 	o.RaftTerm = about.Term
 	o.Nodes = allNodes(state.View(), "/", nil)
 	first := about.StoreIndex + 1 - tree.Index(found.Events.Count)
-	if refused := state.Replay(first, func(e *tree.Event) bool {
+	if replayErr := state.Replay(first, func(e *tree.Event) bool {
 		o.Events = append(o.Events, EventOf(e))
 		return true
-	}); refused != nil {
-		return fmt.Errorf("%w: %w", ErrResponse, refused)
+	}); replayErr != nil {
+		return fmt.Errorf("%w: %w", ErrResponse, replayErr)
 	}
 	return nil
 }

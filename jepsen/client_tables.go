@@ -43,18 +43,18 @@ func (c *Client) backUp(id string, tables []string, limit time.Duration) Operati
 		Outcome:  Unknown,
 		Call:     c.Now(),
 	}
-	var answer struct {
+	var resp struct {
 		Index  uint64 `json:"index"`
 		Tables []struct {
 			Name, Status string
 		} `json:"tables"`
 	}
 	request := c.callBackupAPI("POST", "/backup", &tablesRequest{BackupID: id, Location: c.Backups, Tables: tables},
-		time.Now().Add(limit), &answer)
+		time.Now().Add(limit), &resp)
 	o.setBackupOutcome(c, &request)
 	if o.Outcome == OK {
-		o.EtcdIndex = answer.Index
-		for _, t := range answer.Tables {
+		o.EtcdIndex = resp.Index
+		for _, t := range resp.Tables {
 			if t.Status == "completed" {
 				o.Saved = append(o.Saved, t.Name)
 			}

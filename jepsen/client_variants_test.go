@@ -93,9 +93,11 @@ func TestEveryParameterIsSent(t *testing.T) {
 
 // notSent lists the headers that httpd reads but the simulator's clients never send, with the reason.
 var notSent = map[string]string{
-	"X-Holdfast-Upload": "members set it themselves; a client's is removed",
-	"Origin":            "only browsers send it; package httpd tests that",
-	"Sec-Fetch-Site":    "the same",
+	"X-Holdfast-Upload":    "members set it themselves; a client's is removed",
+	"Origin":               "only browsers send it; package httpd tests that",
+	"Sec-Fetch-Site":       "only browsers send it; package httpd tests that",
+	"X-Holdfast-Forwarded": "only client agents send it",
+	"X-Holdfast-Client":    "only client agents send it",
 }
 
 var peeked = regexp.MustCompile(`\.Peek(?:Canonical)?\((header\w+|"[^"]+")\)`)
@@ -119,7 +121,9 @@ func TestEveryHeaderIsSent(t *testing.T) {
 		if name == strings.ToLower(name) {
 			continue // a parameter, not a header
 		}
-		if value := regexp.MustCompile(m[1] + `\s+= (?:\[\]byte\()?"([^"]+)"`).FindStringSubmatch(source); value != nil {
+		// Ignore case, because a variable headerX can hold the bytes of the constant HeaderX.
+		definition := regexp.MustCompile(`(?i)` + m[1] + `\s+= (?:\[\]byte\()?"([^"]+)"`)
+		if value := definition.FindStringSubmatch(source); value != nil {
 			name = value[1]
 		}
 		read[http.CanonicalHeaderKey(name)] = true
@@ -128,6 +132,6 @@ func TestEveryHeaderIsSent(t *testing.T) {
 	require.Greater(t, len(names), 2, names)
 	for _, name := range names {
 		assert.True(t, headers[name] || notSent[name] != "",
-			"no client sends the header %s: give it a way, or a reason in notSent", name)
+			"no client sends the header %s; add a request variant for it, or a reason to notSent", name)
 	}
 }

@@ -162,8 +162,8 @@ func (n *treeNode) paths(at string, all, deep bool) []string {
 	return list
 }
 
-// answer returns the error code that the store must return for o in this state, or 0 for success.
-func (t *modelTree) answer(o *Operation) int {
+// expectedCode returns the error code that the store must return for o in this state, or 0 for success.
+func (t *modelTree) expectedCode(o *Operation) int {
 	switch o.Op {
 	case Read, LocalRead, Head, List, LocalList, Save, StaleSave:
 		_, code := t.walk(o.Key)

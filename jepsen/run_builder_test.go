@@ -220,7 +220,7 @@ func (s *runBuilder) effect(o *Operation) {
 // look fills in the response to a read.
 func (s *runBuilder) look(o *Operation) {
 	if saves(o.Op) {
-		require.NoError(s.t, o.saved(s.respondToSave()))
+		require.NoError(s.t, o.parseSnapshotResponse(s.respondToSave()))
 		return
 	}
 	v := s.k.View()

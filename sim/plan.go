@@ -415,8 +415,8 @@ func (p *Plan) pauseNanos() int64 {
 	for _, w := range p.Workloads {
 		clients += w.Clients
 	}
-	const answer = 8 * time.Millisecond // approximate response time
-	return int64(max(2*(time.Duration(clients)*time.Second/time.Duration(max(p.OpsPerSecond, 1))-answer-time.Duration(p.RoundNanos/2)), time.Millisecond))
+	const responseTime = 8 * time.Millisecond // approximate response time
+	return int64(max(2*(time.Duration(clients)*time.Second/time.Duration(max(p.OpsPerSecond, 1))-responseTime-time.Duration(p.RoundNanos/2)), time.Millisecond))
 }
 
 // Lines describes the plan, one line per group of options.

@@ -18,10 +18,11 @@ type SecretConfig struct {
 	// Keys lists the secrets accepted from dialers. This node uses the first key when it dials. An empty key or list
 	// means no authentication. Multiple keys allow a rolling key change in a running cluster.
 	Keys [][]byte
-	// Refused, if not nil, is called for each inbound connection that fails authentication.
-	Refused func(peer net.Addr, cause error)
-	// OtherKey, if not nil, is called for each inbound connection that authenticates with a key other than the first.
-	OtherKey func(peer net.Addr)
+	// OnReject, if not nil, is called for each inbound connection that fails authentication.
+	OnReject func(peer net.Addr, cause error)
+	// OnSecondaryKey, if not nil, is called for each inbound connection that authenticates with a key other than the
+	// first.
+	OnSecondaryKey func(peer net.Addr)
 }
 
 // Secret returns a [Network] that wraps nw and requires both ends to prove possession of the same secret. No other data
@@ -235,8 +236,8 @@ func (c *secretConn) admit() error {
 			return err
 		}
 	}
-	if key > 0 && c.cfg.OtherKey != nil {
-		c.cfg.OtherKey(c.RemoteAddr())
+	if key > 0 && c.cfg.OnSecondaryKey != nil {
+		c.cfg.OnSecondaryKey(c.RemoteAddr())
 	}
 	return nil
 }
@@ -275,8 +276,8 @@ func (c *secretConn) verify(head []byte) (key int, err error) {
 
 // reject sends a rejection to the peer and returns cause.
 func (c *secretConn) reject(response Proto, cause error) error {
-	if c.cfg.Refused != nil {
-		c.cfg.Refused(c.RemoteAddr(), cause)
+	if c.cfg.OnReject != nil {
+		c.cfg.OnReject(c.RemoteAddr(), cause)
 	}
 	sendFinalResponse(c.Conn, appendPreamble(nil, response, ClusterIdentity{}))
 	return cause

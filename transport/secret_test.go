@@ -43,9 +43,9 @@ func listenWithKeys(t *testing.T, nw Network, keys ...[]byte) keyedPort {
 	t.Helper()
 	p := keyedPort{refused: make(chan error, 1), behind: make(chan net.Addr, 1)}
 	l, err := Secret(nw, SecretConfig{
-		Keys:     keys,
-		Refused:  func(_ net.Addr, cause error) { p.refused <- cause },
-		OtherKey: func(a net.Addr) { p.behind <- a },
+		Keys:           keys,
+		OnReject:       func(_ net.Addr, cause error) { p.refused <- cause },
+		OnSecondaryKey: func(a net.Addr) { p.behind <- a },
 	}).Listen("n1:2380")
 	require.NoError(t, err)
 	p.Mux = NewMux(l, ClusterIdentity{Cluster: 1})

@@ -23,11 +23,11 @@ type TLSConfig struct {
 	// Optional accepts plaintext connections, and makes Dial fall back to plaintext if the TLS handshake fails. It
 	// allows a rolling upgrade to TLS, but offers no protection against an active attacker.
 	Optional bool
-	// Plain, if not nil, is called with the TLS error when Dial falls back to plaintext.
-	Plain func(addr string, cause error)
-	// Refused, if not nil, is called when the handshake of an accepted connection fails, unless the connection was
+	// OnPlaintext, if not nil, is called with the TLS error when Dial falls back to plaintext.
+	OnPlaintext func(addr string, cause error)
+	// OnReject, if not nil, is called when the handshake of an accepted connection fails, unless the connection was
 	// simply closed.
-	Refused func(peer net.Addr, cause error)
+	OnReject func(peer net.Addr, cause error)
 }
 
 // TLS returns a [Network] that wraps the connections of nw in TLS.
@@ -88,8 +88,8 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if !n.cfg.Optional || ctx.Err() != nil {
 		return nil, fmt.Errorf("transport: dial %s: TLS: %w", addr, err)
 	}
-	if n.cfg.Plain != nil {
-		n.cfg.Plain(addr, err)
+	if n.cfg.OnPlaintext != nil {
+		n.cfg.OnPlaintext(addr, err)
 	}
 	return n.base.Dial(ctx, addr)
 }
@@ -107,7 +107,7 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	}
 	secured := newTLSConn(c, func(raw net.Conn) *tls.Conn { return tls.Server(raw, l.cfg.Server()) })
 	secured.optional = l.cfg.Optional
-	secured.refused = l.cfg.Refused
+	secured.onReject = l.cfg.OnReject
 	secured.peerPort = l.cfg.PeerPort
 	return secured, nil
 }

@@ -32,7 +32,7 @@ type tlsConn struct {
 	*tls.Conn
 	out      *tlsOut
 	optional bool // plaintext connections are allowed
-	refused  func(peer net.Addr, cause error)
+	onReject func(peer net.Addr, cause error)
 	state    atomic.Int32
 	name     string // the user name in the peer's certificate
 	agent    bool   // the peer has an agent certificate
@@ -162,8 +162,8 @@ func (c *tlsConn) reject(cause error) {
 		}
 	}
 	ended := errors.Is(cause, io.EOF) || errors.Is(cause, net.ErrClosed) // typical of TCP health checks
-	if c.refused != nil && !ended {
-		c.refused(c.RemoteAddr(), cause)
+	if c.onReject != nil && !ended {
+		c.onReject(c.RemoteAddr(), cause)
 	}
 	if response != nil {
 		sendFinalResponse(c.out.Conn, response)

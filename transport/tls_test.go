@@ -186,7 +186,7 @@ func TestPlaintextHTTPToTLSPort(t *testing.T) {
 	m := transporttest.NewMemory()
 	n := secured(m.Host("n1")).(*tlsNetwork)
 	refused := make(chan error, 1)
-	n.cfg.Refused = func(_ net.Addr, cause error) { refused <- cause }
+	n.cfg.OnReject = func(_ net.Addr, cause error) { refused <- cause }
 	l, err := n.Listen("n1:0")
 	require.NoError(t, err)
 	defer l.Close()
@@ -214,7 +214,7 @@ func TestPlaintextMemberToTLSPort(t *testing.T) {
 	m := transporttest.NewMemory()
 	cfg := secured(m.Host("n1")).(*tlsNetwork).cfg
 	refused := make(chan error, 1)
-	cfg.Refused = func(_ net.Addr, cause error) { refused <- cause }
+	cfg.OnReject = func(_ net.Addr, cause error) { refused <- cause }
 	l, err := TLS(m.Host("n1"), cfg).Listen("n1:2380")
 	require.NoError(t, err)
 	mux := NewMux(l, ClusterIdentity{})
@@ -234,7 +234,7 @@ func TestOptionalTLS(t *testing.T) {
 		var plain []error
 		cfg := secured(m.Host("n1")).(*tlsNetwork).cfg
 		cfg.Optional = true
-		cfg.Plain = func(_ string, cause error) { plain = append(plain, cause) }
+		cfg.OnPlaintext = func(_ string, cause error) { plain = append(plain, cause) }
 		over := func(host string, use bool) Network {
 			if use {
 				return TLS(m.Host(host), cfg)

@@ -53,7 +53,7 @@ func testTamperedHistory(t *testing.T, config func(*testing.T, string) Config) {
 	require.Nil(t, result.Failed())
 	assert.Equal(t, []string{"partition: network namespaces are disabled"}, result.Omitted)
 
-	// Each case changes an operation of the final probe of n1, which every run has.
+	// Each case changes an operation of the final check of n1, which every run has.
 	for _, c := range []struct {
 		checker string
 		op      jepsen.Kind

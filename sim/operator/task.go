@@ -50,9 +50,9 @@ type Outcome string
 
 // Possible outcomes.
 const (
-	Done     Outcome = "done"    // the change was applied, or was already in effect
-	Rejected Outcome = "refused" // the cluster rejected the change
-	Unknown  Outcome = "unknown" // no definite response before the deadline
+	Done     Outcome = "done"     // the change was applied, or was already in effect
+	Rejected Outcome = "rejected" // the cluster rejected the change
+	Unknown  Outcome = "unknown"  // no definite response before the deadline
 )
 
 // Report describes the result of a change.

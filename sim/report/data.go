@@ -28,10 +28,10 @@ type data struct {
 	Count   counts   `json:"count"`
 	LeftOut leftOut  `json:"left_out"`
 
-	Lines   []Line   `json:"lines"`
-	Finding []string `json:"finding"`
-	Promise string   `json:"promise"` // the violated property; also an element of Finding
-	Checks  []check  `json:"checks"`
+	Lines    []Line   `json:"lines"`
+	Finding  []string `json:"finding"`
+	Property string   `json:"promise"` // the violated property; also an element of Finding
+	Checks   []check  `json:"checks"`
 
 	Roles    []role      `json:"roles"`
 	Lives    []span      `json:"lives"`
@@ -46,8 +46,8 @@ type data struct {
 }
 
 type client struct {
-	Process int    `json:"p"`
-	Does    string `json:"does"`
+	Process  int    `json:"p"`
+	Workload string `json:"workload"`
 }
 
 // counts holds the run's totals, which tests compare with the rendered page.
@@ -119,8 +119,8 @@ type operation struct {
 	Return  int64  `json:"ret"`
 	Outcome string `json:"out"`
 	Member  int    `json:"m"`
-	Asks    string `json:"asks"`
-	Came    string `json:"came"`
+	Request string `json:"request"`
+	Result  string `json:"result"`
 	At      uint64 `json:"at,omitempty"` // the modifiedIndex
 	Error   string `json:"error,omitempty"`
 }
@@ -156,21 +156,21 @@ type placed struct {
 func (r *Report) data() *data {
 	rep, rec := r.src.Report, r.src.Recording
 	d := &data{
-		Title:   r.Summary.Title,
-		Facts:   r.Summary.Facts,
-		Log:     r.src.Log,
-		Commit:  r.src.Commit,
-		Seed:    hex(rep.Seed),
-		Module:  rep.Module,
-		Hash:    hex(rep.Hash),
-		Verdict: string(rep.Verdict),
-		Fired:   rep.Fired,
-		Plan:    rep.Plan.Lines(),
-		Members: rec.Members,
-		Until:   rep.VirtualNanos,
-		QuietAt: rep.Plan.QuietAtNanos,
-		Finding: r.Summary.Finding,
-		Promise: properties[rep.Fired],
+		Title:    r.Summary.Title,
+		Facts:    r.Summary.Facts,
+		Log:      r.src.Log,
+		Commit:   r.src.Commit,
+		Seed:     hex(rep.Seed),
+		Module:   rep.Module,
+		Hash:     hex(rep.Hash),
+		Verdict:  string(rep.Verdict),
+		Fired:    rep.Fired,
+		Plan:     rep.Plan.Lines(),
+		Members:  rec.Members,
+		Until:    rep.VirtualNanos,
+		QuietAt:  rep.Plan.QuietAtNanos,
+		Finding:  r.Summary.Finding,
+		Property: properties[rep.Fired],
 		Count: counts{
 			Operations:    len(rec.History),
 			OK:            rep.OK,
@@ -210,10 +210,10 @@ func (d *data) member(name string) int { return slices.Index(d.Members, name) }
 // clients labels each client with its workload. Clients are numbered in workload order, followed by the client that
 // performs the final reads.
 func (d *data) clients(rep *sim.Report, h jepsen.History) {
-	var does []string
+	var workloads []string
 	for _, w := range rep.Plan.Workloads {
 		for range w.Clients {
-			does = append(does, w.Name)
+			workloads = append(workloads, w.Name)
 		}
 	}
 	seen := map[int]bool{} // never iterated
@@ -223,14 +223,14 @@ func (d *data) clients(rep *sim.Report, h jepsen.History) {
 		last = max(last, h[i].Process)
 	}
 	for p := range last + 1 {
-		c := client{Process: p, Does: "final reads"}
+		c := client{Process: p, Workload: "final reads"}
 		switch {
-		case p < len(does):
-			c.Does = does[p]
-		case p > len(does)+1 && p < jepsen.ProcessStride: // occurs only in runs of real processes
-			c.Does = "nemesis"
+		case p < len(workloads):
+			c.Workload = workloads[p]
+		case p > len(workloads)+1 && p < jepsen.ProcessStride: // occurs only in runs of real processes
+			c.Workload = "nemesis"
 		case p >= jepsen.ProcessStride:
-			c.Does = fmt.Sprintf("for p%d", p%jepsen.ProcessStride)
+			c.Workload = fmt.Sprintf("for p%d", p%jepsen.ProcessStride)
 		}
 		if seen[p] {
 			d.Clients = append(d.Clients, c)

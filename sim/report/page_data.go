@@ -155,8 +155,8 @@ func (r *Report) operations(d *data) {
 			Return:  o.Return,
 			Outcome: string(o.Outcome),
 			Member:  d.member(t.member(o.Member)),
-			Asks:    clip(t.describeRequest(o)),
-			Came:    clip(t.describeResult(o)),
+			Request: clip(t.describeRequest(o)),
+			Result:  clip(t.describeResult(o)),
 			At:      o.ModifiedIndex,
 			Error:   clip(o.Error),
 		})

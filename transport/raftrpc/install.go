@@ -137,8 +137,8 @@ func (t *Transport) serveInstall(rc *rpcConn, f frame) error {
 	default:
 		resp, err = it.receiveInstall(req, body, to.timeout)
 	}
-	for _, refused := range []error{ErrWrongServer, ErrNoRaft, ErrBusy, ErrClosed} {
-		if errors.Is(err, refused) {
+	for _, rejection := range []error{ErrWrongServer, ErrNoRaft, ErrBusy, ErrClosed} {
+		if errors.Is(err, rejection) {
 			// Either the body is not needed, or raft is still reading it and must be interrupted. Closing the
 			// connection handles both cases, so do not drain the body.
 			return errors.Join(err, t.respondError(rc, f, err))
@@ -183,7 +183,7 @@ func (it *instanceTransport) receiveInstall(
 	return it.respondToStale(req, body, timeout)
 }
 
-// respondToStale handles an InstallSnapshot for a stale snapshot. It probes raft with an empty AppendEntries from the
+// respondToStale handles an InstallSnapshot for a stale snapshot. It passes raft an empty AppendEntries from the
 // same term and leader, because reporting success unconditionally could confirm a deposed leader.
 func (it *instanceTransport) respondToStale(
 	req *raft.InstallSnapshotRequest, body *bodyReader, timeout time.Duration,

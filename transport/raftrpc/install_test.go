@@ -84,11 +84,11 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var installs int
-				var probe *raft.AppendEntriesRequest
+				var received *raft.AppendEntriesRequest
 				applied := func(c *Config) { c.AppliedIndex = func() uint64 { return tt.applied } }
 				p := newPair(t, applied, func(rpc raft.RPC) (any, error) {
 					if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-						probe = r
+						received = r
 						a := tt.answer
 						return &a, nil
 					}
@@ -100,12 +100,12 @@ func TestAppliedSnapshotIsNotInstalled(t *testing.T) {
 				require.NoError(t, err)
 				if tt.passes {
 					require.Equal(t, 1, installs)
-					require.Nil(t, probe)
+					require.Nil(t, received)
 					require.Zero(t, p.called.Stats().StaleInstalls)
 					return
 				}
 				require.Zero(t, installs)
-				require.Equal(t, heartbeat(5), probe, "same term and leader, no position, no commit index")
+				require.Equal(t, heartbeat(5), received, "same term and leader, no position, no commit index")
 				require.Equal(t, tt.answer.Term, resp.Term)
 				require.Equal(t, tt.answer.Success, resp.Success)
 				require.EqualValues(t, 1, p.called.Stats().StaleInstalls)

@@ -33,7 +33,7 @@ function pick(x, y) {
 // brief is what the tip says.
 function brief(it) {
   switch (it.what) {
-    case 'op': return `${ops[it.i].asks}; ${ops[it.i].came}`;
+    case 'op': return `${ops[it.i].request}; ${ops[it.i].result}`;
     case 'fault': return `${faults[it.i].kind} #${faults[it.i].id}: ${faults[it.i].text}`;
     case 'message': return says(messages[it.i]);
     case 'role': { const s = stands(it.m, it.t); return `${members[it.m]}: ${s.role}${s.term ? ' in term ' + s.term : ''}`; }
@@ -91,7 +91,7 @@ function details() {
 }
 
 function opDetails({ i }) {
-  const o = ops[i], out = [el('p', { class: 'lead' }, o.asks), el('p', {}, o.came)];
+  const o = ops[i], out = [el('p', { class: 'lead' }, o.request), el('p', {}, o.result)];
   if (focus && focus.main === o.i) out.push(el('p', { class: 'badtext' }, unordered ? 'No valid ordering includes this operation.' : `The ${focus.checker} checker flagged this operation.`));
   else if (told.has(o.i)) out.push(el('p', { class: 'badtext' }, `This operation is also involved in the finding of the ${focus.checker} checker.`));
   if (D.order) for (const n of list(D.order.next)) if (n.i === o.i) out.push(el('p', {}, 'This operation cannot come next: ' + n.state + '.'));

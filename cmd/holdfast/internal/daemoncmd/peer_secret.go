@@ -63,8 +63,8 @@ func (o *Options) peerPortIsOpen() bool {
 // withSecret wraps network so that peers must authenticate with the --encrypt key.
 func withSecret(keys [][]byte, network transport.Network, log *logs.Logger) transport.Network {
 	return transport.Secret(network, transport.SecretConfig{
-		Keys: keys, Refused: logRejectedPeer(log),
-		OtherKey: func(peer net.Addr) {
+		Keys: keys, OnReject: logRejectedPeer(log),
+		OnSecondaryKey: func(peer net.Addr) {
 			log.Warnf("the node at %s uses a different primary --encrypt key; keep both keys until all nodes use the same primary key",
 				peerHost(peer))
 		},

@@ -155,10 +155,10 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 	}
 	network = transport.TLS(network, transport.TLSConfig{
 		Server: store.Server, Client: store.Client, PeerPort: true, Optional: optional,
-		Plain: func(addr string, cause error) {
+		OnPlaintext: func(addr string, cause error) {
 			log.InfoRecurring(fmt.Sprintf("TLS: using an unencrypted connection to the member at %s", addr), cause)
 		},
-		Refused: logRejectedPeer(log),
+		OnReject: logRejectedPeer(log),
 	})
 	return withSecret(o.Encrypt, network, log), nil
 }

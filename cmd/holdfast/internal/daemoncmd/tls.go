@@ -168,7 +168,7 @@ func (c *certificates) clientTLS(o *Options, network transport.Network, log *log
 	}
 	return transport.TLS(network, transport.TLSConfig{
 		Server: store.Server, Client: store.Client,
-		Refused: func(peer net.Addr, cause error) {
+		OnReject: func(peer net.Addr, cause error) {
 			host, _, _ := net.SplitHostPort(peer.String())
 			log.Warnf("rejected a client connection from %s: %v", host, cause)
 		},
