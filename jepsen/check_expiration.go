@@ -30,8 +30,8 @@ func (w *wallClock) follow(g *loggedEvent, c *collector) {
 // wallError is the maximum error of a leader's wall clock, excluding drift and stalls.
 const wallError = 2 * time.Second
 
-// checkSessionOffset checks the wall-clock offset of an event's clock session. The session must have started after its leader
-// was elected and before any member applied its first entry.
+// checkSessionOffset checks the wall-clock offset of an event's clock session. The session must have started after its
+// leader was elected and before any member applied its first entry.
 func (p *replay) checkSessionOffset(g *loggedEvent) {
 	i := slices.IndexFunc(p.log.entries, func(k *Commit) bool { return k.Session == g.Session })
 	if p.r.Epoch == 0 || i < 0 || len(p.log.restores) > 0 { // a restore opens another session in the same term

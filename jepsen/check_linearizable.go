@@ -130,9 +130,9 @@ var kindOf = map[string]Kind{
 	actionSet: Write, actionCreate: Create, actionUpdate: Update, actionCAS: CAS, actionDelete: Delete, actionCAD: CAD,
 }
 
-// keyDependencies records dependencies between keys. dirs holds directories that may be removed with their children, timed holds
-// keys with a TTL, above holds directories that a write may create implicitly, and posted holds directories that
-// receive in-order keys.
+// keyDependencies records dependencies between keys. dirs holds directories that may be removed with their children,
+// timed holds keys with a TTL, above holds directories that a write may create implicitly, and posted holds directories
+// that receive in-order keys.
 type keyDependencies struct{ dirs, timed, above, posted map[string]bool }
 
 func newKeyDependencies(h History, l *eventLog) *keyDependencies {

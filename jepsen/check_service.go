@@ -19,12 +19,12 @@ const (
 	// the time of the failures.
 	quietOutage  = 1500 * time.Millisecond
 	disturbances = 3 * time.Second
-	// watchHeaderTimeout is the maximum time that a watch may wait for its response headers, which are sent immediately. One
-	// failure is tolerated, because the connection may already have been dead.
+	// watchHeaderTimeout is the maximum time that a watch may wait for its response headers, which are sent
+	// immediately. One failure is tolerated, because the connection may already have been dead.
 	watchHeaderTimeout    = 2 * time.Second
 	watchesWithoutHeaders = 2
-	// maxFailureGap is the maximum gap between failed requests that count as consecutive. During a longer gap, the member may
-	// have been available.
+	// maxFailureGap is the maximum gap between failed requests that count as consecutive. During a longer gap, the
+	// member may have been available.
 	maxFailureGap = 2 * time.Second
 	// failures is the minimum number of consecutive failures that counts as an outage. The first may be caused by a
 	// dead connection, and the second may have been queued behind the first.
@@ -57,7 +57,8 @@ type serviceCheck struct {
 	c   *collector
 	// disturbances holds the times at which any member changed its role, voted, started or restored a snapshot.
 	disturbances []int64
-	// responseTimes holds the sorted response times per member and kind of request. The empty member name covers all members.
+	// responseTimes holds the sorted response times per member and kind of request. The empty member name covers all
+	// members.
 	responseTimes map[serviceKey][]int64
 }
 

@@ -94,8 +94,9 @@ func (c *Client) Do(ctx context.Context, o Operation) Operation {
 }
 
 // Pipeline sends several requests on one connection and reads the responses in order. Each operation gets its own
-// results, as with Do, and its own process number (see ProcessStride). The Behavior of the first operation applies to all. If a
-// response closes the connection, the remaining operations fail, because HTTP forbids the server to process them.
+// results, as with Do, and its own process number (see ProcessStride). The Behavior of the first operation applies to
+// all. If a response closes the connection, the remaining operations fail, because HTTP forbids the server to process
+// them.
 func (c *Client) Pipeline(ctx context.Context, ops []Operation) {
 	now := c.Now()
 	for i := range ops {

@@ -85,8 +85,8 @@ func (c *Client) appendAuthorization(user string) {
 	c.out = append(append(c.out, "\r\nAuthorization: "...), header...)
 }
 
-// parseManageResponse fills in o from the response to an auth API or Manage request. It returns an error if the request was not
-// acknowledged.
+// parseManageResponse fills in o from the response to an auth API or Manage request. It returns an error if the request
+// was not acknowledged.
 func (c *Client) parseManageResponse(o *Operation) error {
 	resp := &c.resp
 	switch status := resp.StatusCode(); {

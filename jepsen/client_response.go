@@ -107,7 +107,8 @@ func (o *Operation) indices(h *fasthttp.ResponseHeader) {
 	}
 }
 
-// parseResponse fills in o from a complete response. It returns an error if the response is neither a success nor a rejection.
+// parseResponse fills in o from a complete response. It returns an error if the response is neither a success nor a
+// rejection.
 func (o *Operation) parseResponse(status int, body []byte) error {
 	var r reply
 	if err := r.decode(body); err != nil {
@@ -259,8 +260,8 @@ func (o *Operation) rejection(r *reply) {
 	}
 }
 
-// parseCompareCause parses the cause of a failed comparison, storing the actual value in Result and the actual index in PrevModified.
-// The cause has the form "[expected != actual]" for the value, the index, or both.
+// parseCompareCause parses the cause of a failed comparison, storing the actual value in Result and the actual index in
+// PrevModified. The cause has the form "[expected != actual]" for the value, the index, or both.
 func (o *Operation) parseCompareCause(cause string) {
 	expected := strconv.FormatUint(o.PrevIndex, 10)
 	if rest, value := strings.CutPrefix(cause, "["+values.Expand(o.Prev)+" != "); value && o.Prev != "" {
@@ -384,8 +385,8 @@ func (o *Operation) parseRestoreResponse(resp *fasthttp.Response) error {
 	return nil
 }
 
-// parseSnapshotResponse fills in o from a complete response to a Save. It verifies the archive, as "holdfast snapshot inspect" does,
-// and loads its contents. Errors about invalid responses wrap [ErrResponse].
+// parseSnapshotResponse fills in o from a complete response to a Save. It verifies the archive, as "holdfast snapshot
+// inspect" does, and loads its contents. Errors about invalid responses wrap [ErrResponse].
 func (o *Operation) parseSnapshotResponse(resp *fasthttp.Response) error {
 	o.Status = resp.StatusCode()
 	if o.Status != fasthttp.StatusOK {

@@ -153,8 +153,8 @@ func (c *Client) callBackupAPI(method, path string, body *tablesRequest, until t
 	return o
 }
 
-// setBackupOutcome sets the outcome of a backup or restore from the request that started it. An error status means failure unless
-// the response reports an unknown outcome.
+// setBackupOutcome sets the outcome of a backup or restore from the request that started it. An error status means
+// failure unless the response reports an unknown outcome.
 func (o *Operation) setBackupOutcome(c *Client, request *Operation) {
 	o.Error = request.Error
 	switch {

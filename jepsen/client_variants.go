@@ -55,8 +55,8 @@ var variants = []struct {
 
 const maxQueryBytes = 1000
 
-// invalidParameters lists parameters that the API always rejects, with their error codes (see etcd's errorcode.md). They are sent
-// first, because the first value of a repeated parameter takes precedence.
+// invalidParameters lists parameters that the API always rejects, with their error codes (see etcd's errorcode.md).
+// They are sent first, because the first value of a repeated parameter takes precedence.
 var invalidParameters = []struct {
 	parameter string
 	code      int

@@ -191,7 +191,8 @@ func (s *session) drawChange() Operation {
 	return accessRequest(Kind(strings.ToLower(method)+"-access"), path, body)
 }
 
-// race performs the auth change o while the rival accesses keys and, sometimes, a second administrator makes another change.
+// race performs the auth change o while the rival accesses keys and, sometimes, a second administrator makes another
+// change.
 func (a *administrator) race(o Operation) {
 	var wg sync.WaitGroup
 	wg.Go(func() {

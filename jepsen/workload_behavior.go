@@ -76,8 +76,8 @@ func (c *misbehavior) among(list []Behavior) Behavior {
 	return how
 }
 
-// openUnreadStream occasionally opens a stream of all events and reads it slowly or not at all, so that output backs up in the
-// member. If the stream is never read, the client opens a second stream, which must still receive its events.
+// openUnreadStream occasionally opens a stream of all events and reads it slowly or not at all, so that output backs up
+// in the member. If the stream is never read, the client opens a second stream, which must still receive its events.
 func (s *session) openUnreadStream() {
 	c := &s.misbehavior
 	if s.latest == 0 || c.rng == nil || !c.oneIn(unreadStreamOneIn) {
@@ -115,8 +115,8 @@ func (s *session) drawPipeline(o Operation) (ops []Operation, at int) {
 	return ops, at
 }
 
-// drawPipelinedOperation returns a random operation to add to a pipeline. It modifies only the client's private key, so it does not
-// interfere with workloads.
+// drawPipelinedOperation returns a random operation to add to a pipeline. It modifies only the client's private key, so
+// it does not interfere with workloads.
 func (s *session) drawPipelinedOperation(key string) Operation {
 	own := fmt.Sprintf("/pipeline/p%d", s.client.Process)
 	switch s.misbehavior.rng.IntN(8) {

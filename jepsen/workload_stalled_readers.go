@@ -11,8 +11,8 @@ import (
 	"holdfast/kernel/tree"
 )
 
-// Parameters of the traffic that RunStalledReaders generates alongside an unread stream. The writes overflow a small receive
-// window, and the reads verify that the member still responds afterward.
+// Parameters of the traffic that RunStalledReaders generates alongside an unread stream. The writes overflow a small
+// receive window, and the reads verify that the member still responds afterward.
 const (
 	stalledWrites     = 12
 	stalledValueBytes = 1000

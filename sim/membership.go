@@ -160,8 +160,8 @@ func (s *scenario) added(m *machine, id string) {
 	})
 }
 
-// hasNoIdentity reports whether the machine has no member identity yet. A process killed during startup may already have stored
-// its ID.
+// hasNoIdentity reports whether the machine has no member identity yet. A process killed during startup may already
+// have stored its ID.
 func (m *machine) hasNoIdentity() bool {
 	return !m.membership.ran && len(m.Disk.Files(m.Name+".data/raft/id")) == 0
 }

@@ -379,8 +379,8 @@ func (n *nemesis) follower(f *Fault) *machine {
 	return n.member(f)
 }
 
-// longDowntime keeps a follower down long enough for the leader's retries to back off. The leader is never targeted, because
-// a new leader would reset the backoff.
+// longDowntime keeps a follower down long enough for the leader's retries to back off. The leader is never targeted,
+// because a new leader would reset the backoff.
 func (n *nemesis) longDowntime(f *Fault) (string, func()) {
 	if n.follower(f) == nil {
 		return "", nil

@@ -106,8 +106,8 @@ func (n *nemesis) rotLogTail(f *Fault, leader *machine) (string, func()) {
 	}
 }
 
-// tailAccumulateTime is how long rotLogTail lets entries accumulate. tailIsolationTime is how long it then isolates the leader, which
-// is enough for a restart and an election.
+// tailAccumulateTime is how long rotLogTail lets entries accumulate. tailIsolationTime is how long it then isolates the
+// leader, which is enough for a restart and an election.
 const (
 	tailAccumulateTime = 700_000_000
 	tailIsolationTime  = 1_900_000_000

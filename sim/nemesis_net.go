@@ -17,8 +17,9 @@ func (n *nemesis) isolate(f *Fault) (string, func()) {
 // atCommit is the value of Fault.N with which blink waits for a commit.
 const atCommit = 1
 
-// isolateBriefly isolates a member briefly. With atCommit, it isolates the leader just as it commits the next write that it has
-// received from a client. The write is acknowledged, but the next leader does not know that it is committed.
+// isolateBriefly isolates a member briefly. With atCommit, it isolates the leader just as it commits the next write
+// that it has received from a client. The write is acknowledged, but the next leader does not know that it is
+// committed.
 func (n *nemesis) isolateBriefly(f *Fault) (string, func()) {
 	m := n.s.w.leader
 	if f.N != atCommit || m == nil || m.cond.onChange != nil {

@@ -107,9 +107,9 @@ type Skip = client.Skip
 // silent reports whether the clients stop at the start of the quiet period.
 func (p *Plan) silent() bool { return p.EndNanos == p.QuietAtNanos }
 
-// requiresFastCatchUp reports whether a returning member must catch up within a few election timeouts. There is no such bound
-// if WorkTakesTime is set, all members are slow, or if the leader tracks too few peers to notice that the member is
-// reachable again.
+// requiresFastCatchUp reports whether a returning member must catch up within a few election timeouts. There is no such
+// bound if WorkTakesTime is set, all members are slow, or if the leader tracks too few peers to notice that the member
+// is reachable again.
 func (p *Plan) requiresFastCatchUp() bool {
 	return !p.WorkTakesTime && p.Slowdown.step() == 0 && p.SyncMinNanos < int64(time.Millisecond) &&
 		!slices.ContainsFunc(p.Limits, func(v limits.Value) bool {

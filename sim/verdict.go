@@ -375,8 +375,8 @@ func (rep *Report) count(history jepsen.History) {
 	}
 }
 
-// isDeliberateRejection reports whether a client deliberately caused the rejection of o. Such operations are left out of the outcome
-// counts.
+// isDeliberateRejection reports whether a client deliberately caused the rejection of o. Such operations are left out
+// of the outcome counts.
 func isDeliberateRejection(o *jepsen.Operation) bool {
 	return o.Denied() || o.Op.Manages() && o.Status/100 == 4
 }

@@ -37,8 +37,8 @@ var (
 // A generator holds the state for generating one script.
 type generator struct {
 	rng *rand.Rand
-	// edgeCaseRate is the probability of choosing an edge case. It is fixed per script, so that many scripts are well-formed
-	// and reach deep states, while others are full of edge cases.
+	// edgeCaseRate is the probability of choosing an edge case. It is fixed per script, so that many scripts are
+	// well-formed and reach deep states, while others are full of edge cases.
 	edgeCaseRate float64
 	calls        []Call
 	writes       []int // IDs of calls that may have modified the store

@@ -308,8 +308,8 @@ func (w *worker) useLease() {
 	}
 }
 
-// useRevokedPermission lets another user attach a key to a lease and watch it. It then revokes the permission, and the user tries
-// to continue.
+// useRevokedPermission lets another user attach a key to a lease and watch it. It then revokes the permission, and the
+// user tries to continue.
 func (w *worker) useRevokedPermission(ctx context.Context) {
 	t := &worker{client: newClient(w.env, 3), known: w.known}
 	key := Span{Key: fmt.Sprint("t/", w.process)}

@@ -13,9 +13,9 @@ import (
 	"holdfast/transport"
 )
 
-// Run runs all workloads until cfg.End. If cfg.FinalRead is set, it then reads back all keys and runs jepsen.RunStalledReaders.
-// It writes one JSON line per operation to history, including failed operations. An error means that the history is
-// incomplete.
+// Run runs all workloads until cfg.End. If cfg.FinalRead is set, it then reads back all keys and runs
+// jepsen.RunStalledReaders. It writes one JSON line per operation to history, including failed operations. An error
+// means that the history is incomplete.
 func Run(network transport.Network, cfg Config, history io.Writer) error {
 	if cfg.Clients() < 1 {
 		return fmt.Errorf("clients: %d workloads but no clients; specify at least one client", len(cfg.Workloads))

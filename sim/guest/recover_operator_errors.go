@@ -18,8 +18,8 @@ import (
 	"holdfast/wal"
 )
 
-// injectOperatorErrors starts the named member with wrong flags and damaged files, as an operator might after a disaster. Each
-// start must fail, and must not prevent the member from starting once the mistake is corrected.
+// injectOperatorErrors starts the named member with wrong flags and damaged files, as an operator might after a
+// disaster. Each start must fail, and must not prevent the member from starting once the mistake is corrected.
 func (d *drill) injectOperatorErrors(name string) {
 	dir := dataDir(name)
 	start := func(adjust func(*node.Config)) error {

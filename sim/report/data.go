@@ -30,7 +30,7 @@ type data struct {
 
 	Lines    []Line   `json:"lines"`
 	Finding  []string `json:"finding"`
-	Property string   `json:"promise"` // the violated property; also an element of Finding
+	Property string   `json:"property"` // the violated property; also an element of Finding
 	Checks   []check  `json:"checks"`
 
 	Roles    []role      `json:"roles"`

@@ -30,8 +30,8 @@ type Shrinker struct {
 	Operations []int
 	// Jobs is the number of concurrent tests. Zero means 1.
 	Jobs int
-	// BudgetExhausted, if set, is called before each test and reports whether the budget is exhausted. After that, only the tests
-	// for Result.Needed run.
+	// BudgetExhausted, if set, is called before each test and reports whether the budget is exhausted. After that, only
+	// the tests for Result.Needed run.
 	BudgetExhausted func() bool
 	// OnProgress, if set, is called after each test.
 	OnProgress func(Progress)

@@ -39,7 +39,7 @@ function findingPanel() {
   const box = $('finding'), found = list(D.finding);
   box.append(el('h2', {}, D.verdict === 'ok' ? 'No violations found' : D.fired ? 'Detected by ' + D.fired : D.verdict));
   found.forEach((text, i) => {
-    box.append(el('p', { class: text === D.promise ? 'promise' : i === 0 ? 'first' : /^\s|^-/.test(text) ? 'item' : '' }, text));
+    box.append(el('p', { class: text === D.property ? 'property' : i === 0 ? 'first' : /^\s|^-/.test(text) ? 'item' : '' }, text));
   });
   if (!found.length) box.append(el('p', {}, 'All checkers passed: ' + list(D.checks).filter(c => c.of > 0).map(c => `${c.name} (${c.of})`).join(', ') + '.'), ...list(D.facts).map(f => el('p', { class: 'promise' }, f)));
 }
