@@ -41,7 +41,7 @@ func (f *fixture) keysAs(user, line string) (status int, body string) {
 	method, target, _ := strings.Cut(line, " ")
 	c := f.dial()
 	defer c.Close()
-	resp, body := c.ask(method, "/v2/keys"+target, "", as(user))
+	resp, body := c.roundTrip(method, "/v2/keys"+target, "", basicAuth(user))
 	return resp.StatusCode, body
 }
 
@@ -108,7 +108,7 @@ func TestListingIsFiltered(t *testing.T) {
 	f := scoped(t)
 	f.keysAs("root", "PUT /app/secret?value=x")
 	for _, size := range []int{1, 256 << 10} {
-		f.dial().ask("PUT", "/v2/keys/app/open", "value="+strings.Repeat("x", size), "Content-Type: "+formType, as("root"))
+		f.dial().roundTrip("PUT", "/v2/keys/app/open", "value="+strings.Repeat("x", size), "Content-Type: "+formType, basicAuth("root"))
 		_, body := f.keysAs("self", "GET /app")
 		assert.True(t, strings.Contains(body, "/app/open"))
 		assert.False(t, strings.Contains(body, "/app/secret"))
@@ -126,17 +126,17 @@ func TestPublicKeyWithTrailingSlash(t *testing.T) {
 
 // A watch of /app/ with "/app/*" never shows a key /app: neither live nor from the history.
 func TestDirectoryWatchSkipsKey(t *testing.T) {
-	c := newTrio(t)
+	c := newTestCluster(t)
 	for _, change := range scopeSetup() {
-		resp, body := c.ask(1, "PUT", "/v2/auth/"+change[0], change[1], as("root"))
+		resp, body := c.roundTrip(1, "PUT", "/v2/auth/"+change[0], change[1], basicAuth("root"))
 		require.Less(t, resp.StatusCode, 300, body)
 	}
-	c.ask(3, "GET", "/v2/keys/?quorum=true", "", as("root")) // member 3 has applied the changes
+	c.roundTrip(3, "GET", "/v2/keys/?quorum=true", "", basicAuth("root")) // member 3 has applied the changes
 	var watches []io.Reader
 	watch := func(member int, query string) {
 		conn := c.dial(member)
-		conn.send(request("GET", "/v2/keys/app/?wait=true&recursive=true"+query, "", as("below")))
-		resp := conn.head("GET")
+		conn.send(request("GET", "/v2/keys/app/?wait=true&recursive=true"+query, "", basicAuth("below")))
+		resp := conn.readHeader("GET")
 		require.Equal(t, 200, resp.StatusCode)
 		watches = append(watches, resp.Body)
 	}
@@ -149,7 +149,7 @@ func TestDirectoryWatchSkipsKey(t *testing.T) {
 		{"PUT", "?dir=true"},
 		{"PUT", "/k?value=x"},
 	} {
-		resp, body := c.ask(1, r[0], "/v2/keys/app"+r[1], "", as("root"))
+		resp, body := c.roundTrip(1, r[0], "/v2/keys/app"+r[1], "", basicAuth("root"))
 		require.Less(t, resp.StatusCode, 300, body)
 	}
 	watch(1, "&waitIndex=1")
@@ -162,11 +162,11 @@ func TestDirectoryWatchSkipsKey(t *testing.T) {
 }
 
 // A watch that could show the key /app ends when only "/app/*" remains.
-func TestWatchLosesKey(t *testing.T) {
+func TestWatchEndsWhenKeyPermissionIsRevoked(t *testing.T) {
 	f := scoped(t)
 	c := f.dial()
-	c.send(request("GET", "/v2/keys/app/?wait=true&recursive=true", "", as("both")))
-	resp := c.head("GET")
+	c.send(request("GET", "/v2/keys/app/?wait=true&recursive=true", "", basicAuth("both")))
+	resp := c.readHeader("GET")
 	require.Equal(t, 200, resp.StatusCode)
 	f.setAuth("PUT", "roles/both", `{"role":"both","revoke":{"kv":{"read":["/app"]}}}`)
 	f.keysAs("root", "PUT /app?value=secret")

@@ -19,8 +19,8 @@ import (
 	"holdfast/node/cluster"
 )
 
-// as returns the header for a user whose password is his name.
-func as(user string) string {
+// basicAuth returns the header for a user whose password is his name.
+func basicAuth(user string) string {
 	if user == "" {
 		return "X-Guest: yes"
 	}
@@ -30,7 +30,7 @@ func as(user string) string {
 // setAuth sends a change of users and roles that must succeed.
 func (f *fixture) setAuth(method, target, body string) {
 	f.t.Helper()
-	resp, text := f.dial().ask(method, "/v2/auth/"+target, body, as("root"))
+	resp, text := f.dial().roundTrip(method, "/v2/auth/"+target, body, basicAuth("root"))
 	require.Less(f.t, resp.StatusCode, 300, "%s: %s", target, text)
 }
 
@@ -49,12 +49,12 @@ func secured(t *testing.T) *fixture {
 
 // What a user may not see is refused, however the request is written, and the refusal does not tell whether it
 // exists.
-func TestRightsOnKeys(t *testing.T) {
+func TestKeyPermissions(t *testing.T) {
 	f := secured(t)
 	c := f.dial()
 	form := "Content-Type: " + formType
 	for _, key := range []string{"/ann/k", "/annex/k", "/drop"} {
-		resp, _ := c.ask("PUT", "/v2/keys"+key, "value=hidden", form, as("root"))
+		resp, _ := c.roundTrip("PUT", "/v2/keys"+key, "value=hidden", form, basicAuth("root"))
 		require.Equal(t, 201, resp.StatusCode)
 	}
 	for _, r := range []struct {
@@ -88,7 +88,7 @@ func TestRightsOnKeys(t *testing.T) {
 		{user: "bob", method: "GET", target: "/ann/k", status: 401},
 		{user: "root", method: "GET", target: "/?recursive=true", status: 200},
 	} {
-		resp, body := f.dial().ask(r.method, "/v2/keys"+r.target, "", as(r.user))
+		resp, body := f.dial().roundTrip(r.method, "/v2/keys"+r.target, "", basicAuth(r.user))
 		assert.Equal(t, r.status, resp.StatusCode, "%+v: %s", r, body)
 		if r.status == 401 {
 			assert.NotContains(t, body, "hidden", "%+v", r)
@@ -97,17 +97,17 @@ func TestRightsOnKeys(t *testing.T) {
 	}
 }
 
-// Who may only write a key learns nothing of its value.
-func TestWriteOnly(t *testing.T) {
+// A client that may only write a key cannot learn its value.
+func TestWriteOnlyPermissionHidesValues(t *testing.T) {
 	f := secured(t)
 	c := f.dial()
-	c.ask("PUT", "/v2/keys/drop?value=secret", "", as("root"))
+	c.roundTrip("PUT", "/v2/keys/drop?value=secret", "", basicAuth("root"))
 	for _, query := range []string{"value=x&prevValue=secret", "value=x&prevValue=wrong", "ttl=9&refresh=true"} {
-		resp, body := c.ask("PUT", "/v2/keys/drop?"+query, "", as("ann"))
+		resp, body := c.roundTrip("PUT", "/v2/keys/drop?"+query, "", basicAuth("ann"))
 		assert.Equal(t, 401, resp.StatusCode, query)
 		assert.NotContains(t, body, "secret")
 	}
-	resp, body := c.ask("PUT", "/v2/keys/drop?value=mine", "", as("ann"))
+	resp, body := c.roundTrip("PUT", "/v2/keys/drop?value=mine", "", basicAuth("ann"))
 	assert.Equal(t, 200, resp.StatusCode)
 	assert.Contains(t, body, "mine")
 	assert.NotContains(t, body, "prevNode")
@@ -115,11 +115,11 @@ func TestWriteOnly(t *testing.T) {
 
 // A watch that loses its right ends as at a shutdown, before any later event. Others go on. Switching authentication
 // on ends the watches from before: nobody knows whose they are.
-func TestWatchLosesRight(t *testing.T) {
+func TestWatchEndsWhenPermissionIsRevoked(t *testing.T) {
 	f := newFixture(t, Limits{})
 	early := f.dial()
 	early.send(request("GET", "/v2/keys/k?wait=true", ""))
-	early.head("GET")
+	early.readHeader("GET")
 	f.setAuth("PUT", "users/root", `{"user":"root","password":"root"}`)
 	f.setAuth("PUT", "users/ann", `{"user":"ann","password":"ann"}`)
 	f.setAuth("PUT", "roles/ann", `{"role":"ann","permissions":{"kv":{"read":["/k"]}}}`)
@@ -136,13 +136,13 @@ func TestWatchLosesRight(t *testing.T) {
 	} {
 		watches := map[string]*conn{"ann": f.dial(), "root": f.dial()}
 		for _, user := range []string{"ann", "root"} {
-			watches[user].send(request("GET", "/v2/keys/k?wait=true&stream=true", "", as(user)))
+			watches[user].send(request("GET", "/v2/keys/k?wait=true&stream=true", "", basicAuth(user)))
 		}
-		resp := watches["ann"].head("GET")
-		kept := watches["root"].head("GET")
+		resp := watches["ann"].readHeader("GET")
+		kept := watches["root"].readHeader("GET")
 		require.Equal(t, 200, resp.StatusCode)
 		f.setAuth(change.method, change.target, change.body)
-		resp2, _ := f.dial().ask("PUT", "/v2/keys/k?value=late", "", as("root"))
+		resp2, _ := f.dial().roundTrip("PUT", "/v2/keys/k?value=late", "", basicAuth("root"))
 		require.Less(t, resp2.StatusCode, 300)
 		rest, err := io.ReadAll(resp.Body)
 		require.NoError(t, err, "a complete answer")
@@ -151,13 +151,13 @@ func TestWatchLosesRight(t *testing.T) {
 		n, err := kept.Body.Read(event)
 		require.NoError(t, err)
 		assert.Contains(t, string(event[:n]), "late")
-		next, _ := watches["ann"].ask("GET", "/v2/keys/k?wait=true", "", as("ann"))
+		next, _ := watches["ann"].roundTrip("GET", "/v2/keys/k?wait=true", "", basicAuth("ann"))
 		assert.Equal(t, 401, next.StatusCode, "the next request on the connection")
 
 		if change.method == "PUT" {
 			f.setAuth("DELETE", "users/ann", "")
 		}
-		f.dial().ask("DELETE", "/v2/auth/roles/ann", "", as("root"))
+		f.dial().roundTrip("DELETE", "/v2/auth/roles/ann", "", basicAuth("root"))
 		f.setAuth("PUT", "users/ann", `{"user":"ann","password":"ann"}`)
 		f.setAuth("PUT", "roles/ann", `{"role":"ann","permissions":{"kv":{"read":["/k"]}}}`)
 		f.setAuth("PUT", "users/ann", `{"user":"ann","grant":["ann"]}`)
@@ -183,7 +183,7 @@ func TestManagementNeedsRoot(t *testing.T) {
 		{method: "GET", target: "/version", guest: 200, ann: 200, root: 200},
 	} {
 		for user, want := range map[string]int{"": r.guest, "ann": r.ann, "root": r.root} {
-			resp, body := f.dial().ask(r.method, r.target, "", as(user))
+			resp, body := f.dial().roundTrip(r.method, r.target, "", basicAuth(user))
 			assert.Equal(t, want, resp.StatusCode, "%s %s as %q: %s", r.method, r.target, user, body)
 			if want == 401 || want == 403 {
 				assert.Contains(t, body, r.says)
@@ -193,22 +193,22 @@ func TestManagementNeedsRoot(t *testing.T) {
 }
 
 // Who can write the data directory of a member may change the password of root, as root could, and nothing of keys.
-func TestOwnerOfTheData(t *testing.T) {
+func TestDataDirectoryOwnerIsAuthorized(t *testing.T) {
 	f := secured(t)
 	var log bytes.Buffer
 	f.server.audit = &audit{to: &log}
 	header, done, err := auth.ProveOwner(cluster.OwnerFile(f.dir))
 	require.NoError(t, err)
 	change := func() int {
-		resp, _ := f.dial().ask("PUT", "/v2/auth/users/root", `{"user":"root","password":"new"}`, "Authorization: "+header)
+		resp, _ := f.dial().roundTrip("PUT", "/v2/auth/users/root", `{"user":"root","password":"new"}`, "Authorization: "+header)
 		return resp.StatusCode
 	}
 	require.Equal(t, 200, change())
-	resp, _ := f.dial().ask("GET", "/v2/keys/ann/k", "", "Authorization: "+header)
+	resp, _ := f.dial().roundTrip("GET", "/v2/keys/ann/k", "", "Authorization: "+header)
 	assert.Equal(t, 401, resp.StatusCode)
 	require.NoError(t, done())
 	assert.Equal(t, 401, change())
-	resp, _ = f.dial().ask("GET", "/v2/auth/users", "", as("root"))
+	resp, _ = f.dial().roundTrip("GET", "/v2/auth/users", "", basicAuth("root"))
 	assert.Equal(t, 401, resp.StatusCode, "the old password")
 	assert.Contains(t, log.String(),
 		`"user":"owner of the data directory","method":"PUT","path":"/v2/auth/users/root","allowed":true}`)
@@ -259,31 +259,31 @@ func TestRootKeepsItsRole(t *testing.T) {
 		{method: "PUT", target: "users/ann", body: `{"user":"ann","revoke":["ann"]}`, status: 200, says: `{"user":"ann","roles":[]}`},
 		{method: "GET", target: "users/ann", status: 200, says: `{"user":"ann"}`},
 	} {
-		resp, body := f.dial().ask(r.method, "/v2/auth/"+r.target, r.body, as("root"))
+		resp, body := f.dial().roundTrip(r.method, "/v2/auth/"+r.target, r.body, basicAuth("root"))
 		assert.Equal(t, r.status, resp.StatusCode, "%+v", r)
 		assert.Contains(t, body, r.says, "%+v", r)
 	}
 	assert.Empty(t, f.member.Access().User("root").Roles, "it is not stored")
-	resp, _ := f.dial().ask("PUT", "/v2/keys/k?value=x", "", as("root"))
+	resp, _ := f.dial().roundTrip("PUT", "/v2/keys/k?value=x", "", basicAuth("root"))
 	assert.Equal(t, 201, resp.StatusCode)
 }
 
 // The longest password can be sent back. A longer one is refused, since its user could never log in.
-func TestLongPassword(t *testing.T) {
+func TestPasswordLengthLimit(t *testing.T) {
 	f := secured(t)
 	longest := strings.Repeat("p", auth.MaxBytes-len("bob"))
 	for password, status := range map[string]int{longest + "p": 400, longest: 201} {
-		resp, body := f.dial().ask("PUT", "/v2/auth/users/bob", `{"user":"bob","password":"`+password+`"}`, as("root"))
+		resp, body := f.dial().roundTrip("PUT", "/v2/auth/users/bob", `{"user":"bob","password":"`+password+`"}`, basicAuth("root"))
 		require.Equal(t, status, resp.StatusCode, body)
 	}
 	f.setAuth("PUT", "users/bob", `{"user":"bob","grant":["ann"]}`)
 	login := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("bob:"+longest))
-	resp, _ := f.dial().ask("GET", "/v2/keys/ann/k", "", login)
+	resp, _ := f.dial().roundTrip("GET", "/v2/keys/ann/k", "", login)
 	assert.Equal(t, 404, resp.StatusCode)
 }
 
-// Changes that arrive at the same time are all made, and writes that were allowed before them are checked anew.
-func TestConcurrentChanges(t *testing.T) {
+// Concurrent changes are all applied, and writes that were authorized before them are checked again.
+func TestConcurrentAccessChanges(t *testing.T) {
 	f := secured(t)
 	const users = 4
 	var wg sync.WaitGroup
@@ -291,19 +291,19 @@ func TestConcurrentChanges(t *testing.T) {
 		c := f.dial()
 		wg.Go(func() {
 			name := fmt.Sprint("u", i)
-			resp, body := c.ask("PUT", "/v2/auth/users/"+name, `{"user":"`+name+`","password":"p"}`, as("root"))
+			resp, body := c.roundTrip("PUT", "/v2/auth/users/"+name, `{"user":"`+name+`","password":"p"}`, basicAuth("root"))
 			assert.Equal(t, 201, resp.StatusCode, body)
 		})
 		writer := f.dial()
 		wg.Go(func() {
 			for range 20 {
-				resp, body := writer.ask("PUT", "/v2/keys/ann/k?value=x", "", as("ann"))
+				resp, body := writer.roundTrip("PUT", "/v2/keys/ann/k?value=x", "", basicAuth("ann"))
 				assert.Less(t, resp.StatusCode, 300, body)
 			}
 		})
 	}
 	wg.Wait()
-	_, body := f.dial().ask("GET", "/v2/auth/users", "", as("root"))
+	_, body := f.dial().roundTrip("GET", "/v2/auth/users", "", basicAuth("root"))
 	assert.Equal(t, users+2, strings.Count(body, `"user":`))
 	assert.NotContains(t, body, "argon2id")
 }
@@ -315,11 +315,11 @@ func TestWatchEndsWithToken(t *testing.T) {
 	watch := func(query, who string) (*conn, *http.Response) {
 		c := f.dial()
 		c.send(request("GET", "/v2/keys/ann/k?wait=true"+query, "", who))
-		return c, c.head("GET")
+		return c, c.readHeader("GET")
 	}
-	watch("", as("ann"))
+	watch("", basicAuth("ann"))
 	for ttl := 2; ; ttl *= 2 {
-		resp, text := f.dial().ask("POST", "/v2/auth/tokens", fmt.Sprintf(`{"role":"ann","ttl":%d}`, ttl), as("root"))
+		resp, text := f.dial().roundTrip("POST", "/v2/auth/tokens", fmt.Sprintf(`{"role":"ann","ttl":%d}`, ttl), basicAuth("root"))
 		require.Equal(t, 201, resp.StatusCode, text)
 		var created token
 		require.NoError(t, json.Unmarshal([]byte(text), &created))
@@ -334,7 +334,7 @@ func TestWatchEndsWithToken(t *testing.T) {
 			require.NoError(t, err, "a complete answer")
 			assert.Empty(t, rest)
 			assert.False(t, time.Now().Before(*created.Expires))
-			next, _ := c.ask("GET", "/v2/keys/ann/k?wait=true", "", bearer)
+			next, _ := c.roundTrip("GET", "/v2/keys/ann/k?wait=true", "", bearer)
 			assert.Equal(t, 401, next.StatusCode)
 		}
 		assert.Equal(t, 1, f.watchers())
@@ -346,7 +346,7 @@ func TestWatchEndsWithToken(t *testing.T) {
 func TestTokens(t *testing.T) {
 	f := secured(t)
 	create := func(body string) token {
-		resp, text := f.dial().ask("POST", "/v2/auth/tokens", body, as("root"))
+		resp, text := f.dial().roundTrip("POST", "/v2/auth/tokens", body, basicAuth("root"))
 		require.Equal(t, 201, resp.StatusCode, text)
 		var created token
 		require.NoError(t, json.Unmarshal([]byte(text), &created))
@@ -364,22 +364,22 @@ func TestTokens(t *testing.T) {
 		}
 	}
 	for header, query := range forms(ann.Token) {
-		resp, body := f.dial().ask("PUT", "/v2/keys/ann/k?value=x&"+query, "", header)
+		resp, body := f.dial().roundTrip("PUT", "/v2/keys/ann/k?value=x&"+query, "", header)
 		assert.Less(t, resp.StatusCode, 300, "%s: %s", header, body)
-		resp, _ = f.dial().ask("PUT", "/v2/keys/k?value=x&"+query, "", header)
+		resp, _ = f.dial().roundTrip("PUT", "/v2/keys/k?value=x&"+query, "", header)
 		assert.Equal(t, 401, resp.StatusCode)
-		resp, _ = f.dial().ask("GET", "/v1/snapshot?"+query, "", header)
+		resp, _ = f.dial().roundTrip("GET", "/v1/snapshot?"+query, "", header)
 		assert.Equal(t, 403, resp.StatusCode)
 	}
 	for header, query := range forms(root.Token) {
-		resp, body := f.dial().ask("GET", "/v2/auth/tokens?"+query, "", header)
+		resp, body := f.dial().roundTrip("GET", "/v2/auth/tokens?"+query, "", header)
 		assert.Equal(t, 200, resp.StatusCode)
 		assert.Equal(t, 2, strings.Count(body, `"id":`))
 		assert.NotContains(t, body, `"token":`)
 	}
 	f.setAuth("DELETE", "tokens/"+ann.ID, "")
 	for header, query := range forms(ann.Token) {
-		resp, _ := f.dial().ask("GET", "/v2/keys/ann/k?"+query, "", header)
+		resp, _ := f.dial().roundTrip("GET", "/v2/keys/ann/k?"+query, "", header)
 		assert.Equal(t, 401, resp.StatusCode, header)
 	}
 	for body, want := range map[string]int{
@@ -389,7 +389,79 @@ func TestTokens(t *testing.T) {
 		`x`:                               400,
 		"{\"role\":\"\xff\"}":             400,
 	} {
-		resp, _ := f.dial().ask("POST", "/v2/auth/tokens", body, as("root"))
+		resp, _ := f.dial().roundTrip("POST", "/v2/auth/tokens", body, basicAuth("root"))
 		assert.Equal(t, want, resp.StatusCode, body)
+	}
+}
+
+// bearer creates a token and returns the header that presents it.
+func (f *fixture) bearer(role, creator string) string {
+	resp, text := f.dial().roundTrip("POST", "/v2/auth/tokens", `{"role":"`+role+`"}`, creator)
+	require.Equal(f.t, 201, resp.StatusCode, text)
+	var created token
+	require.NoError(f.t, json.Unmarshal([]byte(text), &created))
+	return "Authorization: Bearer " + created.Token
+}
+
+func (f *fixture) canRead(credentials string) bool {
+	resp, _ := f.dial().roundTrip("GET", "/v2/keys/ann/k", "", credentials)
+	return resp.StatusCode != 401
+}
+
+// A new role is not granted to anyone, whatever referred to its name before.
+func TestRecreatedRoleIsNotGrantedToAnyone(t *testing.T) {
+	f := secured(t)
+	for name, remove := range map[string]func(){
+		"deleted": func() {
+			f.setAuth("DELETE", "roles/ann", "")
+			assert.Empty(t, f.member.Access().Tokens)
+			assert.Empty(t, f.member.Access().User("ann").Roles)
+			for user, body := range map[string]string{
+				"ann": `{"user":"ann","grant":["ann"]}`,
+				"bob": `{"user":"bob","password":"p","roles":["ann"]}`,
+			} {
+				resp, text := f.dial().roundTrip("PUT", "/v2/auth/users/"+user, body, basicAuth("root"))
+				assert.Equal(t, 404, resp.StatusCode)
+				assert.Contains(t, text, "Role ann does not exist")
+			}
+		},
+	} {
+		token := f.bearer("ann", basicAuth("root"))
+		require.True(t, f.canRead(token) && f.canRead(basicAuth("ann")))
+		remove()
+		f.setAuth("PUT", "roles/ann", `{"role":"ann","permissions":{"kv":{"read":["/*"]}}}`)
+		assert.False(t, f.canRead(token), name)
+		assert.False(t, f.canRead(basicAuth("ann")), name)
+		f.setAuth("PUT", "users/ann", `{"user":"ann","grant":["ann"]}`)
+	}
+}
+
+// The tokens of a former administrator are revoked, including those created with such a token.
+func TestTokensAfterCreatorLosesRootRole(t *testing.T) {
+	f := secured(t)
+	kept := f.bearer("ann", basicAuth("root"))
+	for _, change := range [][2]string{{"DELETE", ""}, {"PUT", `{"user":"eve","revoke":["root"]}`}} {
+		f.setAuth("PUT", "users/eve", `{"user":"eve","password":"eve","roles":["root"]}`)
+		own := f.bearer("root", basicAuth("eve"))
+		derived := f.bearer("ann", own)
+		f.setAuth("PUT", "users/eve", `{"user":"eve","grant":["ann"]}`)
+		require.True(t, f.canRead(own) && f.canRead(derived))
+		f.setAuth(change[0], "users/eve", change[1])
+		assert.Equal(t, []bool{false, false, true}, []bool{f.canRead(own), f.canRead(derived), f.canRead(kept)}, change)
+	}
+}
+
+// Only the first enable creates the guest role, no matter when it was deleted.
+func TestGuestRoleStaysDeleted(t *testing.T) {
+	f := newFixture(t, Limits{})
+	f.setAuth("PUT", "users/root", `{"user":"root","password":"root"}`)
+	f.setAuth("PUT", "enable", "")
+	require.True(t, f.canRead(basicAuth("")))
+	f.setAuth("DELETE", "enable", "")
+	f.setAuth("DELETE", "roles/guest", "")
+	for range 2 {
+		f.setAuth("PUT", "enable", "")
+		assert.False(t, f.canRead(basicAuth("")))
+		f.setAuth("DELETE", "enable", "")
 	}
 }

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/node"
 	"holdfast/transport"
-
-	"github.com/valyala/fasthttp"
 )
 
 // Agent serves the requests that a node cannot handle by itself while it is a client agent. Package httpd/agent

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/node"
-
 	"github.com/valyala/fasthttp"
+
+	"holdfast/node"
 )
 
 // API is a set of routes with a common error format.
@@ -26,6 +26,9 @@ type API struct {
 	// Unimplemented, if not nil, is called for paths without a route, and reports whether it wrote a response. It
 	// exists because a client of the original API could mistake a 404 for an empty result.
 	Unimplemented func(ctx *fasthttp.RequestCtx, path string) bool
+	// BodyTooLarge, if not nil, replaces the plain text response to a body over Limits.MaxBodyBytes. Such a request has
+	// no route, so it applies to all APIs, and only one may set it.
+	BodyTooLarge func(ctx *fasthttp.RequestCtx, message string)
 	// GRPC, if not nil, creates the server for the HTTP/2 connections of the client port. It is called when the first
 	// one arrives. Only one API may set it.
 	GRPC func(Limits) GRPCServer

@@ -9,12 +9,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/logs"
-
-	"github.com/valyala/fasthttp"
 )
 
 // Rate limits for logging denied requests, so that an unauthenticated client cannot fill the disk or crowd out entries

@@ -7,17 +7,17 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/cluster"
-
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"holdfast/node/cluster"
 )
 
-// lines takes the lines of an audit log, one each.
-type lines chan auditLine
+// auditLines takes the lines of an audit log, one each.
+type auditLines chan auditLine
 
 // Write implements io.Writer.
-func (l lines) Write(text []byte) (int, error) {
+func (l auditLines) Write(text []byte) (int, error) {
 	var line auditLine
 	err := json.Unmarshal(text, &line)
 	l <- line
@@ -27,7 +27,7 @@ func (l lines) Write(text []byte) (int, error) {
 // The audit log has who has managed the cluster, and who was refused. It has no value and no password.
 func TestAuditLog(t *testing.T) {
 	f := secured(t)
-	log := make(lines, 10)
+	log := make(auditLines, 10)
 	f.server.audit = &audit{to: log}
 	for _, r := range []struct {
 		user, method, target, body string
@@ -72,8 +72,8 @@ func TestAuditLog(t *testing.T) {
 			want:   auditLine{User: "root", Path: "/v2/auth/users/bob", Allowed: true},
 		},
 	} {
-		f.dial().ask("PUT", "/v2/keys/ann/k?value=x", "", as("ann")) // is not logged
-		f.dial().ask(r.method, r.target, r.body, as(r.user))
+		f.dial().roundTrip("PUT", "/v2/keys/ann/k?value=x", "", basicAuth("ann")) // is not logged
+		f.dial().roundTrip(r.method, r.target, r.body, basicAuth(r.user))
 		got := <-log
 		assert.WithinDuration(t, time.Now(), got.Time, time.Minute)
 		assert.NotEmpty(t, got.From)
@@ -85,24 +85,24 @@ func TestAuditLog(t *testing.T) {
 	assert.Empty(t, log)
 }
 
-// Only who lacks a right is refused. A directory that gets a value, and statistics that only the leader has, are not in
+// Only missing permissions are denials. A directory that gets a value, and statistics that only the leader has, are not in
 // the log, though their status is 403, too.
-func TestAuditOfNoRefusal(t *testing.T) {
+func TestAuditIgnoresOtherForbiddenResponses(t *testing.T) {
 	f := secured(t)
-	log := make(lines, 10)
+	log := make(auditLines, 10)
 	f.server.audit = &audit{to: log}
-	f.dial().ask("PUT", "/v2/keys/ann/k?value=x", "", as("root"))
-	resp, _ := f.dial().ask("PUT", "/v2/keys/ann?value=x", "", as("root"))
+	f.dial().roundTrip("PUT", "/v2/keys/ann/k?value=x", "", basicAuth("root"))
+	resp, _ := f.dial().roundTrip("PUT", "/v2/keys/ann?value=x", "", basicAuth("root"))
 	require.Equal(t, 403, resp.StatusCode)
 	assert.Empty(t, log)
 
-	c := newTrio(t)
+	c := newTestCluster(t)
 	for _, m := range c.members[1:] {
 		m.server.audit = &audit{to: log}
 	}
 	refused := 0
 	for i := 1; i <= 3; i++ {
-		if resp, _ := c.ask(i, "GET", "/v2/stats/leader", ""); resp.StatusCode == 403 {
+		if resp, _ := c.roundTrip(i, "GET", "/v2/stats/leader", ""); resp.StatusCode == 403 {
 			refused++
 		}
 	}
@@ -114,20 +114,20 @@ func TestAuditOfNoRefusal(t *testing.T) {
 func TestAuditAttribution(t *testing.T) {
 	f := secured(t)
 	f.setAuth("PUT", "users/eve", `{"user":"eve","password":"eve","roles":["root"]}`)
-	log := make(lines, 1)
+	log := make(auditLines, 1)
 	f.server.audit = &audit{to: log}
-	resp, _ := f.dial().ask("DELETE", "/v2/auth/users/eve", "", as("eve"))
+	resp, _ := f.dial().roundTrip("DELETE", "/v2/auth/users/eve", "", basicAuth("eve"))
 	require.Equal(t, 200, resp.StatusCode)
 	assert.Equal(t, "eve", (<-log).User)
 
-	f.dial().ask("GET", "/v2/keys/"+strings.Repeat("<", 12000), "")
+	f.dial().roundTrip("GET", "/v2/keys/"+strings.Repeat("<", 12000), "")
 	assert.Equal(t, ("/v2/keys/" + strings.Repeat("%3C", 100))[:maxAuditedFieldBytes]+"...", (<-log).Path)
 }
 
 // Denials beyond the limits are only counted, and one host cannot use up the limit. Allowed requests are always
 // written.
 func TestAuditLimit(t *testing.T) {
-	log := make(lines, 1000)
+	log := make(auditLines, 1000)
 	a := &audit{to: log}
 	now := time.Unix(1, 0)
 	for port := range 2 * maxAuditedDenials {
@@ -148,25 +148,25 @@ func TestAuditLimit(t *testing.T) {
 }
 
 // Nodes without a replica write the audit log, too.
-func TestAuditWithoutReplica(t *testing.T) {
-	c := newTrio(t)
-	log := make(lines, 1)
+func TestAuditOnNonMembers(t *testing.T) {
+	c := newTestCluster(t)
+	log := make(auditLines, 1)
 	c.node(func(cfg *cluster.Config) { cfg.Mode = cluster.Server }).audit = &audit{to: log}
-	c.ask(4, "POST", "/v1/bootstrap/create_cluster", "{}", "Content-Type: "+TypeJSON)
+	c.roundTrip(4, "POST", "/v1/bootstrap/create_cluster", "{}", "Content-Type: "+TypeJSON)
 	assert.Equal(t, "/v1/bootstrap/create_cluster", (<-log).Path)
 
-	c = newTrio(t)
+	c = newTestCluster(t)
 	c.secure()
 	c.clientAgent(1)
 	c.agent.audit = &audit{to: log}
 	for _, path := range []string{"/v1/agent/leave", "/v2/keys/k"} {
-		c.ask(4, "PUT", path, "")
+		c.roundTrip(4, "PUT", path, "")
 		line := <-log
 		assert.Equal(t, path, line.Path)
 		assert.False(t, line.Allowed)
 	}
-	c.ask(4, "GET", "/v1/agent/self", "", as("root"))
+	c.roundTrip(4, "GET", "/v1/agent/self", "", basicAuth("root"))
 	assert.Equal(t, "root", (<-log).User)
-	resp, _ := c.ask(1, "PUT", "/api/v1/secrets/real#logged", "", as("root"))
+	resp, _ := c.roundTrip(1, "PUT", "/api/v1/secrets/real#logged", "", basicAuth("root"))
 	assert.Equal(t, 400, resp.StatusCode, "the logged path would not be the one that is used")
 }

@@ -3,10 +3,10 @@ package httpd
 import (
 	"errors"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/node"
 	"holdfast/node/auth"
-
-	"github.com/valyala/fasthttp"
 )
 
 // authorize checks the permission for a route that is not public. Key operations are authorized by package node

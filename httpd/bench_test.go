@@ -45,7 +45,7 @@ func BenchmarkFollowingWatch(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		c.send(text)
-		if resp, _ := c.answer("GET"); resp.StatusCode != 200 {
+		if resp, _ := c.readResponse("GET"); resp.StatusCode != 200 {
 			b.Fatal(resp.Status)
 		}
 	}

@@ -59,7 +59,7 @@ func TestClientMemoryLimit(t *testing.T) {
 
 // A connection with a change that is being carried out stays open. Instead those are closed that send
 // more.
-func TestClientMemoryKeepsChangesInProgress(t *testing.T) {
+func TestMemoryLimitDoesNotEvictRunningWrites(t *testing.T) {
 	server := &connections{clientMemory: newClientMemory(2 * minTrackedBytes), conns: map[*serverConn]struct{}{}}
 	open := func(keep time.Time) bool {
 		c := &serverConn{Conn: &stoppingConn{countingConn: new(countingConn)}, server: server}
@@ -94,9 +94,9 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 	f.eventually("some were closed", func() bool { return f.server.Stats().ClientMemory.Rejected >= 4 })
 	c := f.dial()
 	for range 5 {
-		resp, _ := c.ask("PUT", "/v2/keys/mine", "value="+value)
+		resp, _ := c.roundTrip("PUT", "/v2/keys/mine", "value="+value)
 		require.Equal(t, 2, resp.StatusCode/100)
-		_, body := c.ask("GET", "/v2/keys/mine", "")
+		_, body := c.roundTrip("GET", "/v2/keys/mine", "")
 		require.Contains(t, body, value)
 	}
 	require.LessOrEqual(t, f.server.Stats().ClientMemory.Now, uint64(4<<20))
@@ -107,7 +107,7 @@ func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 }
 
 // A body counts with the memory that is allocated for it, however little of it has arrived.
-func TestAnnouncedBodiesCount(t *testing.T) {
+func TestContentLengthCountsAgainstMemoryLimit(t *testing.T) {
 	const chunked = "Transfer-Encoding: chunked\r\n\r\n"
 	for name, rest := range map[string]string{
 		"length":       "Content-Length: 600000\r\n\r\na",
@@ -135,7 +135,7 @@ func liveHeap() int64 {
 func TestLargeBuffersAreReleased(t *testing.T) {
 	const conns = 40
 	value := strings.Repeat("v", 1<<20)
-	c := newTrio(t)
+	c := newTestCluster(t)
 	c.clientAgent(1)
 	released := func(name string, use func()) {
 		before := liveHeap()
@@ -143,18 +143,18 @@ func TestLargeBuffersAreReleased(t *testing.T) {
 		require.Eventually(t, func() bool {
 			return liveHeap()-before < conns<<20*3/4 &&
 				c.agent.Stats().ClientMemory.Now+c.members[1].server.Stats().ClientMemory.Now == 0
-		}, answerTimeout, 10*time.Millisecond, name)
+		}, responseTimeout, 10*time.Millisecond, name)
 	}
 	released("requests", func() {
 		for range conns {
-			c.dial(1).ask("PUT", "/version", value)
+			c.dial(1).roundTrip("PUT", "/version", value)
 		}
 	})
 	released("watches with a body", func() {
 		for range conns {
 			client := c.dial(1)
 			client.send(request("GET", "/v2/keys/other?wait=true", value))
-			client.head("GET")
+			client.readHeader("GET")
 		}
 	})
 	released("events", func() {
@@ -162,7 +162,7 @@ func TestLargeBuffersAreReleased(t *testing.T) {
 		for range conns {
 			streams = append(streams, c.dial(4).watch("/v2/keys/k?wait=true&stream=true"))
 		}
-		c.ask(1, "PUT", "/v2/keys/k", "value="+value)
+		c.roundTrip(1, "PUT", "/v2/keys/k", "value="+value)
 		for _, stream := range streams {
 			event, err := stream.ReadString('\n')
 			require.NoError(t, err)
@@ -183,7 +183,7 @@ func TestOpsPortReadsNoBody(t *testing.T) {
 		raw, err := f.clients.Dial(t.Context(), "server:9")
 		require.NoError(t, err)
 		c := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
-		resp, _ := c.ask("POST", "/metrics", "", framing)
+		resp, _ := c.roundTrip("POST", "/metrics", "", framing)
 		require.Equal(t, 405, resp.StatusCode, framing)
 		require.True(t, resp.Close, framing)
 		require.NoError(t, c.Close())

@@ -26,7 +26,7 @@ type GRPCServer interface {
 type grpcPort struct {
 	conns   chan *grpcConn
 	closed  chan struct{}
-	close   func()
+	closing sync.Once
 	running sync.WaitGroup
 
 	mu         sync.Mutex
@@ -39,9 +39,7 @@ type grpcPort struct {
 }
 
 func newGRPCPort() *grpcPort {
-	p := &grpcPort{conns: make(chan *grpcConn), closed: make(chan struct{}), methods: map[GRPCMethod]*GRPCCounters{}}
-	p.close = sync.OnceFunc(func() { close(p.closed) })
-	return p
+	return &grpcPort{conns: make(chan *grpcConn), closed: make(chan struct{}), methods: map[GRPCMethod]*GRPCCounters{}}
 }
 
 // Accept implements net.Listener.
@@ -56,7 +54,7 @@ func (p *grpcPort) Accept() (net.Conn, error) {
 
 // Close implements net.Listener.
 func (p *grpcPort) Close() error {
-	p.close()
+	p.closing.Do(func() { close(p.closed) })
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"bytes"
 	"net"
 	"slices"
 	"strconv"
@@ -162,13 +163,45 @@ func appendHead(dst []byte, ctx *fasthttp.RequestCtx) []byte {
 		case "Content-Type", "Content-Length", "Date", "Connection", "Transfer-Encoding":
 			continue
 		}
-		dst = append(append(append(append(dst, "\r\n"...), name...), ": "...), value...)
+		dst = appendHeaderName(dst, name)
+		dst = append(dst, value...)
 	}
 	return append(dst, "\r\nConnection: close\r\n\r\n"...)
 }
 
 // AppendHeader appends CRLF and a header whose value is a decimal number.
 func AppendHeader(dst, name []byte, value uint64) []byte {
-	dst = append(append(append(dst, "\r\n"...), name...), ": "...)
-	return strconv.AppendUint(dst, value, 10)
+	return strconv.AppendUint(appendHeaderName(dst, name), value, 10)
+}
+
+func appendHeaderName(dst, name []byte) []byte {
+	dst = append(dst, "\r\n"...)
+	dst = append(dst, name...)
+	return append(dst, ": "...)
+}
+
+// IsWebSocket reports whether a request asks to open a WebSocket.
+func IsWebSocket(h *fasthttp.RequestHeader) bool {
+	return h.IsGet() && bytes.EqualFold(h.Peek(fasthttp.HeaderUpgrade), []byte("websocket"))
+}
+
+// upgradedConn is the connection that [Request.Upgrade] passes on.
+type upgradedConn struct{ *hijackedConn }
+
+// Read implements io.Reader.
+func (c upgradedConn) Read(p []byte) (int, error) {
+	if len(c.buffered) == 0 {
+		return c.serverConn.Read(p)
+	}
+	n := copy(p, c.buffered)
+	c.buffered = c.buffered[n:]
+	return n, nil
+}
+
+// Write implements io.Writer.
+func (c upgradedConn) Write(p []byte) (int, error) {
+	if err := c.SetWriteDeadline(time.Now().Add(c.server.limits.WriteTimeout)); err != nil {
+		return 0, err
+	}
+	return c.serverConn.Write(p)
 }

@@ -15,7 +15,7 @@ import (
 
 // A request with several faults changes nothing. The response names the fault that etcd finds
 // first.
-func TestFaultyRequests(t *testing.T) {
+func TestInvalidKeyRequests(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	for _, q := range []struct {
@@ -42,7 +42,7 @@ func TestFaultyRequests(t *testing.T) {
 		{"value=%zz", 210, `invalid URL escape "%zz"`},
 		{"a;b", 210, "invalid semicolon separator in query"},
 	} {
-		resp, body := c.ask("PUT", "/v2/keys/k?"+q.query, "")
+		resp, body := c.roundTrip("PUT", "/v2/keys/k?"+q.query, "")
 		require.Equal(t, 400, resp.StatusCode, q.query)
 		require.Equal(t, "0", resp.Header.Get("X-Etcd-Index"))
 		require.Empty(t, resp.Header.Get("X-Raft-Index"))
@@ -55,7 +55,7 @@ func TestFaultyRequests(t *testing.T) {
 		require.Equal(t, q.cause, got.Cause)
 		require.NotEmpty(t, got.Message)
 	}
-	resp, _ := c.ask("GET", "/v2/keys/k", "")
+	resp, _ := c.roundTrip("GET", "/v2/keys/k", "")
 	require.Equal(t, 404, resp.StatusCode)
 	require.Equal(t, "3", resp.Header.Get("X-Etcd-Index"))
 }
@@ -156,7 +156,7 @@ func TestRequestsOnOneConnection(t *testing.T) {
 				`"createSuccess":1,"createFail":0,"compareAndSwapSuccess":0,"compareAndSwapFail":0,"compareAndDeleteSuccess":2,"compareAndDeleteFail":0,"expireCount":0,"watchers":0}`,
 		},
 	} {
-		resp, body := c.ask(q.method, q.target, q.form)
+		resp, body := c.roundTrip(q.method, q.target, q.form)
 		require.Equal(t, q.status, resp.StatusCode, "%s %s", q.method, q.target)
 		require.Equal(t, q.want, body, "%s %s", q.method, q.target)
 		require.Equal(t, "POST, GET, OPTIONS, PUT, DELETE", resp.Header.Get("Access-Control-Allow-Methods"))
@@ -211,7 +211,7 @@ func TestMembersRequests(t *testing.T) {
 		{method: "PUT", target: "/v2/members/1", body: `{"peerURLs":["http://h:1"]}`, status: 404, want: "No such member: 1"},
 		{method: "PUT", target: "/v2/members/652a85bcec203cb8", body: `{"peerURLs":[" http://server:2380"]}`, status: 204, want: ""},
 	} {
-		resp, body := c.ask(q.method, q.target, q.body, "Content-Type: application/json")
+		resp, body := c.roundTrip(q.method, q.target, q.body, "Content-Type: application/json")
 		require.Equal(t, q.status, resp.StatusCode, q.body)
 		if q.want == "" {
 			require.Empty(t, body)
@@ -228,7 +228,7 @@ func TestChangeMembers(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	json := "Content-Type: application/json"
-	resp, body := c.ask("POST", "/v2/members", `{"peerURLs":["http://h:1"]}`, json)
+	resp, body := c.roundTrip("POST", "/v2/members", `{"peerURLs":["http://h:1"]}`, json)
 	require.Equal(t, 201, resp.StatusCode)
 	require.Regexp(t, `^\{"id":"[0-9a-f]+","name":"","peerURLs":\["http://h:1"\],"clientURLs":\[\]\}\n$`, body)
 	id := strings.Split(body, `"`)[3]
@@ -264,7 +264,7 @@ func TestChangeMembers(t *testing.T) {
 			want:   `{"message":"Member permanently removed: ` + id + `"}`,
 		},
 	} {
-		resp, body := c.ask(q.method, q.target, q.body, json)
+		resp, body := c.roundTrip(q.method, q.target, q.body, json)
 		require.Equal(t, q.status, resp.StatusCode, "%s %s %s", q.method, q.target, body)
 		require.Equal(t, q.want, body)
 	}
@@ -272,33 +272,33 @@ func TestChangeMembers(t *testing.T) {
 
 func TestSelfStats(t *testing.T) {
 	f := newFixture(t, Limits{})
-	_, body := f.dial().ask("GET", "/v2/stats/self", "")
+	_, body := f.dial().roundTrip("GET", "/v2/stats/self", "")
 	require.Regexp(t, `^\{"name":"one","id":"652a85bcec203cb8","state":"StateLeader","startTime":"[^"]+Z",`+
 		`"leaderInfo":\{"leader":"652a85bcec203cb8","uptime":"[^"]+s","startTime":"[^"]+Z"\},"recvAppendRequestCnt":0,"sendAppendRequestCnt":0\}$`, body)
 }
 
 // Short responses have a Content-Length, longer ones are chunked. Over HTTP/1.0 the longest end
 // with the connection.
-func TestFraming(t *testing.T) {
+func TestResponseFraming(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	for _, n := range []int{1, 1000, 1900, 3000, 100_000, 400_000} {
 		value := strings.Repeat("v", n)
 		f.put("/big", value)
-		resp, body := c.ask("GET", "/v2/keys/?recursive=true", "")
+		resp, body := c.roundTrip("GET", "/v2/keys/?recursive=true", "")
 		require.Equal(t, n > 1900, resp.ContentLength < 0, n)
 		require.Contains(t, body, `"value":"`+value+`"`)
 		require.True(t, strings.HasSuffix(body, "}}\n"))
-		resp, _ = c.ask("HEAD", "/v2/keys/big", "")
+		resp, _ = c.roundTrip("HEAD", "/v2/keys/big", "")
 		require.Equal(t, 200, resp.StatusCode)
 		old := f.dial()
 		old.send("GET /v2/keys/big HTTP/1.0\r\n\r\n")
-		resp, body = old.answer("GET")
+		resp, body = old.readResponse("GET")
 		require.Empty(t, resp.TransferEncoding)
 		require.Contains(t, body, `"value":"`+value+`"`)
 		old = f.dial()
 		old.send("HEAD /v2/keys/big HTTP/1.0\r\n\r\n")
-		resp, _ = old.answer("HEAD")
+		resp, _ = old.readResponse("HEAD")
 		require.Equal(t, 200, resp.StatusCode)
 		require.True(t, old.closed(), "a body behind the answer to HEAD: %d", n)
 	}
@@ -317,7 +317,7 @@ func TestExpectContinue(t *testing.T) {
 	_, err = c.br.ReadString('\n')
 	require.NoError(t, err)
 	c.send(form)
-	resp, _ := c.answer("PUT")
+	resp, _ := c.readResponse("PUT")
 	require.Equal(t, 201, resp.StatusCode)
 }
 
@@ -325,9 +325,9 @@ func TestExpectContinue(t *testing.T) {
 func TestNothingLeaksBetweenRequests(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
-	resp, _ := c.ask("PUT", "/v2/keys/a?prevExist=false&ttl=100", "value=%61%62")
+	resp, _ := c.roundTrip("PUT", "/v2/keys/a?prevExist=false&ttl=100", "value=%61%62")
 	require.Equal(t, 201, resp.StatusCode)
-	resp, body := c.ask("PUT", "/v2/keys/a", "")
+	resp, body := c.roundTrip("PUT", "/v2/keys/a", "")
 	require.Equal(t, 200, resp.StatusCode)
 	require.Contains(t, body, `{"action":"set","node":{"key":"/a","value":"","modifiedIndex":5,"createdIndex":5}`)
 	done := make(chan struct{})
@@ -337,7 +337,7 @@ func TestNothingLeaksBetweenRequests(t *testing.T) {
 			c := f.dial()
 			for i := range 200 {
 				v := strings.Repeat(string(rune('a'+i%26)), i%50)
-				_, body := c.ask("PUT", "/v2/keys/"+v+"x", "value=%25"+v)
+				_, body := c.roundTrip("PUT", "/v2/keys/"+v+"x", "value=%25"+v)
 				if !strings.Contains(body, `"node":{"key":"/`+v+`x","value":"%`+v+`"`) {
 					t.Errorf("%s: %s", v, body)
 				}
@@ -360,7 +360,7 @@ func TestLargeValueIsEncodedOnce(t *testing.T) {
 	ctx.Request.SetRequestURI("/v2/keys/large")
 	f.server.handle(&ctx)
 	require.Equal(t, 200, ctx.Response.StatusCode())
-	var pieces keptPieces
+	var pieces recordedWrites
 	_, err := ctx.Response.BodyStream().(io.WriterTo).WriteTo(&pieces)
 	require.NoError(t, err)
 	require.Len(t, pieces, 1, "a listing in pieces would encode it again")
@@ -368,10 +368,10 @@ func TestLargeValueIsEncodedOnce(t *testing.T) {
 	require.Contains(t, string(pieces[0]), `vv","modifiedIndex":`)
 }
 
-// keptPieces keeps the slices that are written to it.
-type keptPieces [][]byte
+// recordedWrites keeps the slices that are written to it.
+type recordedWrites [][]byte
 
-func (k *keptPieces) Write(p []byte) (int, error) {
+func (k *recordedWrites) Write(p []byte) (int, error) {
 	*k = append(*k, p)
 	return len(p), nil
 }

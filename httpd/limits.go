@@ -87,3 +87,41 @@ const (
 	// Longer requests take the slower path through fasthttp.
 	nextHeadBytes = 4096
 )
+
+// Limits holds the configurable limits. A zero field selects its default, such as DefaultMaxConns.
+type Limits struct {
+	MaxConns, MaxBodyBytes                              int
+	MaxClientMemory                                     uint64 // bytes
+	HeadTimeout, BodyTimeout, IdleTimeout, WriteTimeout time.Duration
+}
+
+func (l Limits) withDefaults() Limits {
+	if l.MaxConns <= 0 {
+		l.MaxConns = DefaultMaxConns
+	}
+	if l.MaxBodyBytes <= 0 {
+		l.MaxBodyBytes = DefaultMaxBodyBytes
+	}
+	if l.MaxClientMemory == 0 {
+		l.MaxClientMemory = DefaultMaxClientMemory
+	}
+	if l.HeadTimeout <= 0 {
+		l.HeadTimeout = DefaultHeadTimeout
+	}
+	if l.BodyTimeout <= 0 {
+		l.BodyTimeout = DefaultBodyTimeout
+	}
+	if l.IdleTimeout <= 0 {
+		l.IdleTimeout = DefaultIdleTimeout
+	}
+	if l.WriteTimeout <= 0 {
+		l.WriteTimeout = DefaultWriteTimeout
+	}
+	return l
+}
+
+// deadlineSlack returns a small fraction of the shortest timeout. Letting deadlines expire this much early avoids most
+// deadline updates.
+func (l Limits) deadlineSlack() time.Duration {
+	return min(l.HeadTimeout, l.BodyTimeout, l.IdleTimeout, l.WriteTimeout) / 16
+}

@@ -12,6 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+	"go.uber.org/goleak"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
@@ -21,10 +25,6 @@ import (
 	"holdfast/node/watch"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
-
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
@@ -47,14 +47,14 @@ type fixture struct {
 	member  *node.Member
 	server  *Server
 	served  chan error
-	logged  logged
+	logged  logLines
 }
 
-// logged has what a server logs.
-type logged chan string
+// logLines has what a server logs.
+type logLines chan string
 
 // Write implements io.Writer.
-func (l logged) Write(line []byte) (int, error) {
+func (l logLines) Write(line []byte) (int, error) {
 	select {
 	case l <- string(line):
 	default:
@@ -80,7 +80,7 @@ func newFixtureOver(
 	over func(testing.TB, *transporttest.Memory) (server, clients transport.Network),
 	prepare ...func(*Server),
 ) *fixture {
-	f := &fixture{t: t, network: transporttest.NewMemory(), served: make(chan error, 1), logged: make(logged, 100)}
+	f := &fixture{t: t, network: transporttest.NewMemory(), served: make(chan error, 1), logged: make(logLines, 100)}
 	log := logs.New(logs.Options{Output: f.logged})
 	f.dir = t.TempDir()
 	f.node = node.New(node.Config{Config: cluster.Config{
@@ -150,7 +150,7 @@ func (f *fixture) dial() *conn {
 	c, err := f.clients.Dial(context.Background(), clientAddr)
 	require.NoError(f.t, err)
 	f.t.Cleanup(func() { _ = c.Close() })
-	require.NoError(f.t, c.SetDeadline(time.Now().Add(answerTimeout)))
+	require.NoError(f.t, c.SetDeadline(time.Now().Add(responseTimeout)))
 	return &conn{Conn: c, t: f.t, br: bufio.NewReader(c)}
 }
 
@@ -159,26 +159,26 @@ func (c *conn) send(text string) {
 	require.NoError(c.t, err)
 }
 
-// head reads the head of an answer to a method.
-func (c *conn) head(method string) *http.Response {
+// readHeader reads the head of an answer to a method.
+func (c *conn) readHeader(method string) *http.Response {
 	resp, err := http.ReadResponse(c.br, &http.Request{Method: method})
 	require.NoError(c.t, err)
 	return resp
 }
 
-// answerTimeout is how long a test waits for an answer.
-const answerTimeout = 20 * time.Second
+// responseTimeout is how long a test waits for an answer.
+const responseTimeout = 20 * time.Second
 
-// ask sends a request and reads the whole answer. Each request has the whole answerTimeout, so that
+// roundTrip sends a request and reads the whole answer. Each request has the whole responseTimeout, so that
 // many of them on one connection pass on a busy machine, too.
-func (c *conn) ask(method, target, body string, headers ...string) (*http.Response, string) {
-	require.NoError(c.t, c.SetDeadline(time.Now().Add(answerTimeout)))
+func (c *conn) roundTrip(method, target, body string, headers ...string) (*http.Response, string) {
+	require.NoError(c.t, c.SetDeadline(time.Now().Add(responseTimeout)))
 	c.send(request(method, target, body, headers...))
-	return c.answer(method)
+	return c.readResponse(method)
 }
 
-func (c *conn) answer(method string) (*http.Response, string) {
-	resp := c.head(method)
+func (c *conn) readResponse(method string) (*http.Response, string) {
+	resp := c.readHeader(method)
 	content, err := io.ReadAll(resp.Body)
 	require.NoError(c.t, err)
 	return resp, string(content)

@@ -68,7 +68,7 @@ func TestBareLineFeeds(t *testing.T) {
 		head, rest, _ := strings.Cut(request, "\n")
 		c.send(head + "\n")
 		c.send(rest)
-		_, body := c.answer("GET")
+		_, body := c.readResponse("GET")
 		require.Contains(t, body, `"value":"a\nb"`)
 	}
 }
@@ -98,7 +98,7 @@ func TestExpect(t *testing.T) {
 			c := f.dial()
 			c.send(row.head)
 			for _, status := range row.want {
-				resp := c.head("GET")
+				resp := c.readHeader("GET")
 				require.Equal(t, status, resp.StatusCode)
 				if status == http.StatusContinue {
 					c.send("value=x")
@@ -130,12 +130,12 @@ func TestHalfClosedAfterWatch(t *testing.T) {
 			c.send(row.text)
 			require.NoError(t, c.Conn.(interface{ CloseWrite() error }).CloseWrite())
 			for _, status := range row.want {
-				resp, _ := c.answer("GET")
+				resp, _ := c.readResponse("GET")
 				require.Equal(t, status, resp.StatusCode)
 			}
 			require.True(t, c.closed())
 			require.Equal(t, len(row.want) > 1, f.stored("/after"))
-			f.requireNothingLeft()
+			f.requireNoLeaks()
 		})
 	}
 }

@@ -8,49 +8,12 @@ import (
 	"net"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport"
-
-	"github.com/valyala/fasthttp"
 )
-
-// Limits holds the configurable limits. A zero field selects its default, such as DefaultMaxConns.
-type Limits struct {
-	MaxConns, MaxBodyBytes                              int
-	MaxClientMemory                                     uint64 // bytes
-	HeadTimeout, BodyTimeout, IdleTimeout, WriteTimeout time.Duration
-}
-
-func (l Limits) withDefaults() Limits {
-	if l.MaxConns <= 0 {
-		l.MaxConns = DefaultMaxConns
-	}
-	if l.MaxBodyBytes <= 0 {
-		l.MaxBodyBytes = DefaultMaxBodyBytes
-	}
-	if l.MaxClientMemory == 0 {
-		l.MaxClientMemory = DefaultMaxClientMemory
-	}
-	for _, d := range []struct {
-		value    *time.Duration
-		standard time.Duration
-	}{
-		{value: &l.HeadTimeout, standard: DefaultHeadTimeout}, {value: &l.BodyTimeout, standard: DefaultBodyTimeout},
-		{value: &l.IdleTimeout, standard: DefaultIdleTimeout}, {value: &l.WriteTimeout, standard: DefaultWriteTimeout},
-	} {
-		if *d.value <= 0 {
-			*d.value = d.standard
-		}
-	}
-	return l
-}
-
-// deadlineSlack returns a small fraction of the shortest timeout. Letting deadlines expire this much early avoids most
-// deadline updates.
-func (l Limits) deadlineSlack() time.Duration {
-	return min(l.HeadTimeout, l.BodyTimeout, l.IdleTimeout, l.WriteTimeout) / 16
-}
 
 // Config configures a server. All fields are optional.
 type Config struct {
@@ -281,11 +244,7 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 	switch {
 	case errors.Is(err, fasthttp.ErrBodyTooLarge):
 		s.setCORS(ctx)
-		// There is no route yet. Large bodies are mostly values, so the error has the format of etcd's keys API.
-		SendText(ctx, fasthttp.StatusRequestEntityTooLarge,
-			fmt.Sprintf(`{"errorCode":210,"message":"Invalid POST form","cause":"the request body is longer than %d bytes","index":0}`+"\n", s.limits.MaxBodyBytes))
-		ctx.Response.Header.SetContentType(TypeJSON)
-		ctx.Response.Header.Set("X-Etcd-Index", "0")
+		s.bodyTooLarge(ctx)
 	case errors.As(err, &tooLong):
 		Error(ctx, fasthttp.StatusRequestHeaderFieldsTooLarge,
 			fmt.Sprintf("431 the request line and headers exceed %d bytes; shorten them", MaxHeadBytes))
@@ -304,5 +263,16 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 				s.limits.HeadTimeout, s.limits.BodyTimeout))
 	default:
 		malformed(ctx)
+	}
+}
+
+// bodyTooLarge responds to a request whose body exceeds the limit.
+func (s *Server) bodyTooLarge(ctx *fasthttp.RequestCtx) {
+	message := fmt.Sprintf("the request body is longer than %d bytes", s.limits.MaxBodyBytes)
+	SendText(ctx, fasthttp.StatusRequestEntityTooLarge, message)
+	for _, api := range s.apis {
+		if api.BodyTooLarge != nil {
+			api.BodyTooLarge(ctx, message)
+		}
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/kernel/tree"
-	"holdfast/transport"
-
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
+
+	"holdfast/kernel/tree"
+	"holdfast/transport"
 )
 
 // A request over a limit gets a response that names the limit.
@@ -80,14 +80,14 @@ func TestLimits(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			conn := f.dial()
 			go func() { _, _ = io.WriteString(conn, request(c.method, c.target, c.body, c.headers...)) }()
-			resp, body := conn.answer(c.method)
+			resp, body := conn.readResponse(c.method)
 			require.Equal(t, c.status, resp.StatusCode)
 			require.Contains(t, body, c.want)
 		})
 	}
-	resp, _ := f.dial().ask("PUT", "/v2/keys/k", "value="+strings.Repeat("%61", tree.MaxValueBytes))
+	resp, _ := f.dial().roundTrip("PUT", "/v2/keys/k", "value="+strings.Repeat("%61", tree.MaxValueBytes))
 	require.Equal(t, 201, resp.StatusCode, "the largest value, all of it escaped, is within the limits")
-	resp, body := f.dial().ask("GET", "/v2/keys/k", "")
+	resp, body := f.dial().roundTrip("GET", "/v2/keys/k", "")
 	require.Equal(t, 200, resp.StatusCode)
 	require.Contains(t, body, `"`+strings.Repeat("a", tree.MaxValueBytes)+`"`)
 }
@@ -102,7 +102,7 @@ func TestSlowRequests(t *testing.T) {
 	} {
 		c := f.dial()
 		c.send(start)
-		resp, body := c.answer("GET")
+		resp, body := c.readResponse("GET")
 		require.Equal(t, 408, resp.StatusCode)
 		require.Contains(t, body, "408 request timed out: the limit is 50ms for the headers, plus 50ms for a large body")
 		require.True(t, c.closed())
@@ -113,16 +113,16 @@ func TestIdleConnections(t *testing.T) {
 	f := newFixture(t, Limits{IdleTimeout: 50 * time.Millisecond})
 	f.put("/k", "v")
 	c := f.dial()
-	c.ask("GET", "/v2/keys/k", "")
+	c.roundTrip("GET", "/v2/keys/k", "")
 	require.True(t, c.closed())
 	c = f.dial()
-	c.ask("GET", "/v2/keys/k?wait=true&waitIndex=4", "")
+	c.roundTrip("GET", "/v2/keys/k?wait=true&waitIndex=4", "")
 	require.True(t, c.closed(), "also after a long poll")
 }
 
 // fasthttp's own error responses reach the client also on a connection that was idle for longer
 // than the write timeout.
-func TestErrorsAfterIdleTime(t *testing.T) {
+func TestErrorResponseAfterLongIdle(t *testing.T) {
 	const patience = 50 * time.Millisecond
 	f := newFixture(t, Limits{WriteTimeout: patience, HeadTimeout: patience, BodyTimeout: patience})
 	f.put("/k", "v")
@@ -147,11 +147,11 @@ func TestErrorsAfterIdleTime(t *testing.T) {
 			require.NoError(t, err)
 			defer raw.Close()
 			conn := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
-			resp, _ := conn.ask("GET", "/v2/keys/k", "")
+			resp, _ := conn.roundTrip("GET", "/v2/keys/k", "")
 			require.Equal(t, 200, resp.StatusCode)
 			time.Sleep(2 * patience) // until the deadline of that response has passed
 			go func() { _, _ = io.WriteString(conn, c.request) }()
-			require.Equal(t, c.status, conn.head("GET").StatusCode)
+			require.Equal(t, c.status, conn.readHeader("GET").StatusCode)
 		})
 		if c.status != 100 && c.name != "malformed" {
 			continue // what follows a watch is read completely
@@ -161,11 +161,11 @@ func TestErrorsAfterIdleTime(t *testing.T) {
 			require.NoError(t, err)
 			defer raw.Close()
 			conn := &conn{Conn: raw, t: t, br: bufio.NewReader(raw)}
-			resp, _ := conn.ask("GET", "/v2/keys/k?wait=true&waitIndex=1", "")
+			resp, _ := conn.roundTrip("GET", "/v2/keys/k?wait=true&waitIndex=1", "")
 			require.Equal(t, 200, resp.StatusCode)
 			time.Sleep(2 * patience)
 			go func() { _, _ = io.WriteString(conn, c.request) }()
-			require.Equal(t, c.status, conn.head("GET").StatusCode)
+			require.Equal(t, c.status, conn.readHeader("GET").StatusCode)
 		})
 	}
 	require.NoError(t, f.server.Shutdown(context.Background()))
@@ -179,11 +179,11 @@ func TestTooManyConnections(t *testing.T) {
 	conns := []*conn{f.dial(), f.dial(), f.dial()}
 	for i, c := range conns {
 		c.send(request("GET", fmt.Sprintf("/v2/keys/k?wait=true&stream=%t", i == 0), ""))
-		c.head("GET")
+		c.readHeader("GET")
 	}
 	for range 3 {
 		c := f.dial()
-		resp, body := c.answer("GET")
+		resp, body := c.readResponse("GET")
 		require.Equal(t, 503, resp.StatusCode)
 		require.Equal(t, "too many connections; try again later\n", body)
 		require.True(t, c.closed())
@@ -199,7 +199,7 @@ func TestTooManyConnections(t *testing.T) {
 }
 
 // After a panic only its request fails, and the panic is logged.
-func TestPanics(t *testing.T) {
+func TestPanicFailsOnlyItsRequest(t *testing.T) {
 	f := newFixture(t, Limits{})
 	broken := newServer(f.node, Config{Log: f.server.log})
 	broken.http.Handler = broken.recoverAndCount(func(*fasthttp.RequestCtx) { panic("planted") }, &broken.requests)
@@ -236,7 +236,7 @@ func (l *flakyListener) Accept() (net.Conn, error) {
 	return l.Listener.Accept()
 }
 
-func TestAcceptErrorsPass(t *testing.T) {
+func TestAcceptRetriesTemporaryErrors(t *testing.T) {
 	f := newFixture(t, Limits{})
 	ln, err := f.network.Host("server").Listen("server:1")
 	require.NoError(t, err)
@@ -265,7 +265,7 @@ func TestServeAfterShutdown(t *testing.T) {
 }
 
 // The ops port: health, readiness, and hashes of the state.
-func TestOps(t *testing.T) {
+func TestOpsPort(t *testing.T) {
 	f := newFixture(t, Limits{})
 	ask := func(method, target string) (int, string) {
 		var ctx fasthttp.RequestCtx
@@ -329,7 +329,7 @@ func TestMalformedRequests(t *testing.T) {
 		t.Run(request, func(t *testing.T) {
 			conn := f.dial()
 			conn.send(request)
-			resp, body := conn.answer("GET")
+			resp, body := conn.readResponse("GET")
 			require.Equal(t, 400, resp.StatusCode)
 			require.Equal(t, "400 Bad Request", body)
 			require.True(t, resp.Close)
@@ -344,8 +344,21 @@ func TestMalformedRequests(t *testing.T) {
 // OPTIONS of the server as a whole does not reach etcd's handlers either.
 func TestOptionsAsterisk(t *testing.T) {
 	f := newFixture(t, Limits{})
-	resp, body := f.dial().ask("OPTIONS", "*", "")
+	resp, body := f.dial().roundTrip("OPTIONS", "*", "")
 	require.Equal(t, 200, resp.StatusCode)
 	require.Empty(t, body)
 	require.NotContains(t, resp.Header, "Access-Control-Allow-Origin")
+}
+
+// A change is answered at once, although the next request on the connection is incomplete.
+func TestResponseIsFlushedBeforeIncompletePipelinedRequest(t *testing.T) {
+	f := newFixture(t, Limits{HeadTimeout: 3 * time.Second})
+	next := request("PUT", "/v2/keys/b", "value=y")
+	c := f.dial()
+	c.send(request("PUT", "/v2/keys/a", "value=x") + next[:len(next)-3])
+	resp, _ := c.readResponse("PUT")
+	require.Equal(t, 201, resp.StatusCode)
+	c.send(next[len(next)-3:])
+	resp, _ = c.readResponse("PUT")
+	require.Equal(t, 201, resp.StatusCode, "if the first answer had waited for it, the second would be 408")
 }

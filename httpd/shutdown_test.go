@@ -90,7 +90,7 @@ func TestStopDuringRequest(t *testing.T) {
 			f := newFixture(t, Limits{})
 			c := f.overTCP()()
 			if row.before == "" {
-				c.ask("GET", "/v2/keys/", "") // the connection is idle after that
+				c.roundTrip("GET", "/v2/keys/", "") // the connection is idle after that
 			}
 			c.send(row.before)
 			f.eventually("all is read", func() bool { return f.reads(row.before) })
@@ -98,7 +98,7 @@ func TestStopDuringRequest(t *testing.T) {
 			c.send(row.early)
 			var last *http.Response
 			answer := func(status int) {
-				last, _ = c.answer("GET")
+				last, _ = c.readResponse("GET")
 				assert.Equal(t, status, last.StatusCode)
 			}
 			if slices.Contains(row.want, fasthttp.StatusServiceUnavailable) {

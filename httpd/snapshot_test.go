@@ -11,12 +11,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/archive"
-
-	"github.com/stretchr/testify/require"
 )
 
 // fillLarge writes so much data that no buffer between server and client can contain a whole
@@ -51,7 +51,7 @@ func TestSnapshot(t *testing.T) {
 	c := f.dial()
 	for _, query := range []string{"", "?consistent", "?stale", "?stale=false", "?dc=dc1"} {
 		index := f.put("/k", query)
-		resp, body := c.ask("GET", "/v1/snapshot"+query, "")
+		resp, body := c.roundTrip("GET", "/v1/snapshot"+query, "")
 		require.Equal(t, http.StatusOK, resp.StatusCode)
 		require.Equal(t, "application/x-gzip", resp.Header.Get("Content-Type"))
 		require.Equal(t, "true", resp.Header.Get("X-Consul-KnownLeader"))
@@ -76,7 +76,7 @@ func TestSnapshot(t *testing.T) {
 }
 
 // Refusals say what to do instead.
-func TestSnapshotRefusals(t *testing.T) {
+func TestInvalidSnapshotRequests(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for _, c := range []struct {
 		method, target string
@@ -97,7 +97,7 @@ func TestSnapshotRefusals(t *testing.T) {
 		{method: "GET", target: "/v1/snapshots", status: 404, want: "404 page not found\n"},
 		{method: "GET", target: "/v1", status: 404, want: "404 page not found\n"},
 	} {
-		resp, body := f.dial().ask(c.method, c.target, "")
+		resp, body := f.dial().roundTrip(c.method, c.target, "")
 		require.Equal(t, c.status, resp.StatusCode, "%s %s", c.method, c.target)
 		require.Equal(t, c.want, body)
 		if c.status == 405 {
@@ -106,14 +106,14 @@ func TestSnapshotRefusals(t *testing.T) {
 	}
 	c := f.dial()
 	c.send("GET /v1/snapshot HTTP/1.0\r\n\r\n")
-	resp, body := c.answer("GET")
+	resp, body := c.readResponse("GET")
 	require.Equal(t, http.StatusHTTPVersionNotSupported, resp.StatusCode)
 	require.Contains(t, body, "use HTTP/1.1")
 	require.Zero(t, f.server.Stats().Snapshots.Now+f.server.Stats().Snapshots.Rejected)
 
 	require.NoError(t, f.node.Close())
 	for query, advice := range map[string]string{"": "or add ?stale", "?stale": "or use another member"} {
-		resp, body := f.dial().ask("GET", "/v1/snapshot"+query, "")
+		resp, body := f.dial().roundTrip("GET", "/v1/snapshot"+query, "")
 		require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 		require.Contains(t, body, "503 member is stopping: the request was not processed; try again, "+advice)
 	}
@@ -130,11 +130,11 @@ func TestMaxSnapshots(t *testing.T) {
 	for range node.MaxSnapshots {
 		c := f.dial()
 		c.send(request("GET", "/v1/snapshot", ""))
-		last = c.head("GET")
+		last = c.readHeader("GET")
 		require.Equal(t, http.StatusOK, last.StatusCode)
 		stuck = append(stuck, c)
 	}
-	resp, body := f.dial().ask("GET", "/v1/snapshot", "")
+	resp, body := f.dial().roundTrip("GET", "/v1/snapshot", "")
 	require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 	require.Equal(t, "503 2 snapshot downloads are already in progress; try again later, or use another member\n", body)
 	stats := f.server.Stats().Snapshots
@@ -143,7 +143,7 @@ func TestMaxSnapshots(t *testing.T) {
 
 	require.NoError(t, stuck[0].Close())
 	f.eventually("a place", func() bool { return f.server.Stats().Snapshots.Now == node.MaxSnapshots-1 })
-	_, body = f.dial().ask("GET", "/v1/snapshot", "")
+	_, body = f.dial().roundTrip("GET", "/v1/snapshot", "")
 	about, _ := restore(t, bytes.NewReader([]byte(body)))
 	require.Equal(t, index, about.StoreIndex)
 
@@ -172,7 +172,7 @@ func TestTruncatedSnapshot(t *testing.T) {
 			f.fillLarge()
 			c := f.dial()
 			c.send(request("GET", "/v1/snapshot", ""))
-			resp := c.head("GET")
+			resp := c.readHeader("GET")
 			require.Equal(t, http.StatusOK, resp.StatusCode)
 			cut(f)
 			if name == "too slow" {
@@ -206,7 +206,7 @@ func TestSnapshotsDuringWrites(t *testing.T) {
 			writing = false
 		default:
 		}
-		_, body := c.ask("GET", "/v1/snapshot", "")
+		_, body := c.roundTrip("GET", "/v1/snapshot", "")
 		about, state := restore(t, bytes.NewReader([]byte(body)))
 		require.Equal(t, about.StoreIndex, state.Index())
 		first, refused := state.View().Get("/first")

@@ -8,13 +8,13 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 	"holdfast/transport/transporttest"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 // withTLS is plain with TLS. Both ends have the same certificate, and ask for it.
@@ -36,7 +36,7 @@ func withTLS(t testing.TB, m *transporttest.Memory) (server, clients transport.N
 }
 
 // The common name of a client's certificate is a user, unless the request has other credentials, or another node has
-// passed it on. Without --client-cert-auth, and for a name that no user has, the client is a guest.
+// proxied it. Without --client-cert-auth, and for a name that no user has, the client is a guest.
 func TestCertificateUsers(t *testing.T) {
 	f := newFixtureOver(t, Limits{}, withTLS)
 	f.server.certificateUsers = true
@@ -47,7 +47,7 @@ func TestCertificateUsers(t *testing.T) {
 	f.setAuth("PUT", "roles/dev", `{"role":"dev","permissions":{"kv":{"read":["/dev"],"write":["/dev"]}}}`)
 	f.setAuth("PUT", "enable", "")
 	status := func(method, target string, headers ...string) int {
-		resp, _ := f.dial().ask(method, target, "", headers...)
+		resp, _ := f.dial().roundTrip(method, target, "", headers...)
 		return resp.StatusCode
 	}
 	assert.Equal(t, 401, status("PUT", "/v2/keys/dev?value=1"), "there is no such user")
@@ -57,22 +57,22 @@ func TestCertificateUsers(t *testing.T) {
 		name, method, target, header string
 		status                       int
 	}{
-		{name: "his key", method: "PUT", target: "/v2/keys/dev?value=1", header: "X-None: 1", status: 201},
+		{name: "a permitted key", method: "PUT", target: "/v2/keys/dev?value=1", header: "X-None: 1", status: 201},
 		{name: "another key", method: "GET", target: "/v2/keys/other", header: "X-None: 1", status: 401},
 		{name: "management", method: "GET", target: "/v2/auth/users", header: "X-None: 1", status: 401},
-		{name: "another user's password", method: "GET", target: "/v2/auth/users", header: as("root"), status: 200},
-		{name: "a wrong password", method: "GET", target: "/v2/keys/dev", header: as("holdfast"), status: 401},
+		{name: "another user's password", method: "GET", target: "/v2/auth/users", header: basicAuth("root"), status: 200},
+		{name: "a wrong password", method: "GET", target: "/v2/keys/dev", header: basicAuth("holdfast"), status: 401},
 		{name: "a wrong token", method: "GET", target: "/v2/keys/dev", header: "X-Consul-Token: x", status: 401},
-		{name: "passed on by a client agent", method: "GET", target: "/v2/keys/dev", header: "X-Holdfast-Forwarded: agent", status: 401},
+		{name: "proxied by a client agent", method: "GET", target: "/v2/keys/dev", header: "X-Holdfast-Forwarded: agent", status: 401},
 	} {
 		assert.Equal(t, r.status, status(r.method, r.target, r.header), r.name)
 	}
 
-	// A watch needs no password, and the next one on its connection is his, too.
+	// A watch needs no password, and the next one on its connection has the same user.
 	c := f.dial()
 	for i := range 3 {
 		c.send(request("GET", "/v2/keys/dev?wait=true", ""))
-		resp := c.head("GET")
+		resp := c.readHeader("GET")
 		require.Equal(t, 200, resp.StatusCode)
 		f.setAuth("PUT", "users/holdfast", fmt.Sprintf(`{"user":"holdfast","password":"p%d"}`, i))
 		require.Equal(t, 200, status("PUT", "/v2/keys/dev?value=2"))
@@ -87,24 +87,24 @@ func TestCertificateUsers(t *testing.T) {
 	assert.Equal(t, 401, status("GET", "/v2/keys/dev"))
 }
 
-func (c *trio) useTLS() { c.tlsServer, c.tlsClients = withTLS(c.t, c.network) }
+func (c *testCluster) useTLS() { c.tlsServer, c.tlsClients = withTLS(c.t, c.network) }
 
-func (c *trio) serveTLS(s *Server, port int) {
+func (c *testCluster) serveTLS(s *Server, port int) {
 	ln, err := c.tlsServer.Listen(fmt.Sprintf("server:%d", port))
 	require.NoError(c.t, err)
 	go func() { _ = s.Serve(ln) }()
 }
 
-func (c *trio) dialTLS(port int) *conn {
+func (c *testCluster) dialTLS(port int) *conn {
 	nc, err := c.tlsClients.Dial(c.t.Context(), fmt.Sprintf("server:%d", port))
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = nc.Close() })
 	return &conn{Conn: nc, t: c.t, br: bufio.NewReader(nc)}
 }
 
-// A client agent whose servers have only http:// URLs forwards nothing that arrived over TLS.
+// A client agent whose servers have only http:// URLs proxies nothing that arrived over TLS.
 func TestClientAgentDoesNotDowngrade(t *testing.T) {
-	c := newTrio(t)
+	c := newTestCluster(t)
 	c.clientAgent(1, 2, 3)
 	c.useTLS()
 	c.serveTLS(c.agent, 4)
@@ -112,12 +112,12 @@ func TestClientAgentDoesNotDowngrade(t *testing.T) {
 		{"PUT", "/v2/keys/a?value=1"}, {"GET", "/v2/keys/a"}, {"GET", "/v2/keys/a?wait=true"}, {"PUT", "/v1/snapshot"},
 		{"GET", "/v1/agent/members"}, {"PUT", "/v1/agent/force-leave/n3"}, {"GET", "/api/v1/backups"},
 	} {
-		resp, body := c.dialTLS(4).ask(r[0], r[1], "")
+		resp, body := c.dialTLS(4).roundTrip(r[0], r[1], "")
 		assert.Equal(t, 503, resp.StatusCode, r)
 		assert.Contains(t, body, "cannot be forwarded unencrypted", r)
 	}
-	resp, _ := c.ask(4, "PUT", "/v2/keys/a?prevExist=false", "")
-	assert.Equal(t, 201, resp.StatusCode, "a clear-text request is forwarded")
+	resp, _ := c.roundTrip(4, "PUT", "/v2/keys/a?prevExist=false", "")
+	assert.Equal(t, 201, resp.StatusCode, "a clear-text request is proxied")
 }
 
 func TestDialMemberRejectsUnusableURLs(t *testing.T) {

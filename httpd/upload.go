@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"time"
 
-	"holdfast/node"
-
 	"github.com/valyala/fasthttp"
+
+	"holdfast/node"
 )
 
 // An upload is a PUT to a route that sets Route.Upload. Its body can be larger than memory, so fasthttp must not read
@@ -66,22 +66,21 @@ var ErrSlowUpload = errors.New("the upload timed out")
 // be able to hold it open: it may pause for BodyTimeout, must sustain minUploadRate, and has StreamedResponseTimeout in
 // total.
 type uploadReader struct {
-	c *hijackedConn
-	// permitted reports whether the sender may continue.
-	permitted     func() bool
+	c             *hijackedConn
+	upload        Upload
 	timeout       time.Duration
 	deadline, end time.Time // deadline advances with the bytes received, up to end
 }
 
-func newUploadReader(c *hijackedConn, permitted func() bool) *uploadReader {
+func newUploadReader(c *hijackedConn, upload Upload) *uploadReader {
 	now := time.Now()
 	timeout := c.server.limits.BodyTimeout
 	return &uploadReader{
-		c:         c,
-		permitted: permitted,
-		timeout:   timeout,
-		deadline:  now.Add(timeout),
-		end:       now.Add(StreamedResponseTimeout),
+		c:        c,
+		upload:   upload,
+		timeout:  timeout,
+		deadline: now.Add(timeout),
+		end:      now.Add(StreamedResponseTimeout),
 	}
 }
 
@@ -95,7 +94,7 @@ func (r *uploadReader) Read(p []byte) (int, error) {
 	for began := time.Now(); ; {
 		left := min(time.Until(r.deadline), time.Until(r.end), r.timeout-time.Since(began))
 		switch {
-		case !r.permitted():
+		case !r.upload.Permitted():
 			return 0, node.ErrForbidden
 		case left <= 0:
 			return 0, ErrSlowUpload
@@ -136,7 +135,7 @@ func (r *Request) Receive(ctx *fasthttp.RequestCtx, upload Upload, read func(io.
 	s.hijack(ctx, func(c *hijackedConn) (again bool) {
 		status, text := func() (int, string) {
 			defer upload.Close() // before the response, which allows the client to start another upload
-			return read(uploadBody(framing, newUploadReader(c, upload.Permitted)))
+			return read(uploadBody(framing, newUploadReader(c, upload)))
 		}()
 		if status == fasthttp.StatusForbidden { // the request is already logged as allowed
 			line.Time = time.Now()

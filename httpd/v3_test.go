@@ -41,30 +41,30 @@ func (m V3Method) row() Route {
 	return Route{Path: "v3 " + service, Read: m.Need, Write: m.Need}
 }
 
-// dialPatiently retries while the listener's backlog is full.
-func (c *trio) dialPatiently(ctx context.Context, addr string) (nc net.Conn, err error) {
+// dialWithRetry retries while the listener's backlog is full.
+func (c *testCluster) dialWithRetry(ctx context.Context, addr string) (nc net.Conn, err error) {
 	assert.Eventually(c.t, func() bool {
 		nc, err = c.network.Host("client").Dial(ctx, addr)
 		return err == nil || ctx.Err() != nil
-	}, answerTimeout, time.Millisecond)
+	}, responseTimeout, time.Millisecond)
 	return nc, err
 }
 
-func (c *trio) dialGRPC(at int) *grpc.ClientConn {
+func (c *testCluster) dialGRPC(at int) *grpc.ClientConn {
 	conn, err := grpc.NewClient(fmt.Sprintf("passthrough:///h%d:2379", at),
-		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.dialPatiently))
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.dialWithRetry))
 	assert.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = conn.Close() })
 	return conn
 }
 
 // postJSON starts a call of the gateway.
-func (c *trio) postJSON(at int, path, body string) (*http.Response, error) {
+func (c *testCluster) postJSON(at int, path, body string) (*http.Response, error) {
 	client := http.Client{
 		Transport: &http.Transport{
 			DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
-				return c.dialPatiently(ctx, addr)
+				return c.dialWithRetry(ctx, addr)
 			},
 		},
 	}
@@ -78,7 +78,7 @@ const (
 )
 
 // tryV3 calls the methods of a row over gRPC and through the gateway, and returns its cell of the table.
-func (c *trio) tryV3(at int, row *Route) string {
+func (c *testCluster) tryV3(at int, row *Route) string {
 	var mu sync.Mutex
 	var results []string
 	record := func(m V3Method, unavailable bool, response string) {
@@ -131,7 +131,7 @@ func (c *trio) tryV3(at int, row *Route) string {
 }
 
 func TestClientAgentProxiesV3(t *testing.T) {
-	c := newTrio(t)
+	c := newTestCluster(t)
 	ctx := t.Context()
 	d := c.clientAgent(1)
 	conn := c.dialGRPC(4)
@@ -157,7 +157,7 @@ func TestClientAgentProxiesV3(t *testing.T) {
 	}
 	_, err = kv.Put(ctx, &pb.PutRequest{Key: []byte("a"), Lease: 5})
 	assert.ErrorIs(t, err, rpctypes.ErrGRPCLeaseNotFound)
-	resp, body := c.ask(4, "POST", "/v3/kv/range", `{"key": "YQ==", "count_only": true}`)
+	resp, body := c.roundTrip(4, "POST", "/v3/kv/range", `{"key": "YQ==", "count_only": true}`)
 	assert.Equal(t, 200, resp.StatusCode)
 	assert.Contains(t, body, `"count":"1"`)
 
@@ -169,7 +169,7 @@ func TestClientAgentProxiesV3(t *testing.T) {
 	require.Eventually(t, func() bool {
 		r, err := kv.Range(ctx, &pb.RangeRequest{Key: []byte("a")})
 		return err == nil && assert.Equal(t, large, string(r.Kvs[0].Value))
-	}, answerTimeout, time.Millisecond)
+	}, responseTimeout, time.Millisecond)
 
 	c.start(1)
 	c.secure()

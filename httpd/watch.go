@@ -8,10 +8,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/kernel/tree"
 	"holdfast/node/watch"
-
-	"github.com/valyala/fasthttp"
 )
 
 // EventFormat is an API's encoding of watches. An event is encoded once and shared by all watches, so all watches of a

@@ -8,10 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// goesOnSending reads a connection to its end, and then sends more than any buffer holds. That works only if the server
+// requireGracefulClose reads a connection to its end, and then sends more than any buffer holds. That works only if the server
 // still reads. A socket that it has closed would be reset instead, and a client that had not read its answers would
 // lose them (RFC 9112, section 9.6).
-func (c *conn) goesOnSending() {
+func (c *conn) requireGracefulClose() {
 	rest, err := io.ReadAll(c.br)
 	require.NoError(c.t, err)
 	require.Contains(c.t, string(rest), `"value":"v"`)
@@ -20,20 +20,20 @@ func (c *conn) goesOnSending() {
 }
 
 // A watch that is the last request of its connection closes it in the same way as any other request.
-func TestLastWatchDoesNotReset(t *testing.T) {
+func TestFinalWatchClosesConnectionGracefully(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t)
+	c := newTestCluster(t)
 	c.clientAgent(1, 2, 3)
 	for _, node := range []int{1, 4} { // a member and the client agent
 		waits := c.dial(node)
 		waits.send(request("GET", "/v2/keys/k?wait=true", "", "Connection: close"))
-		waits.head("GET")
-		written, _ := c.ask(1, "PUT", "/v2/keys/k", "value=v")
-		waits.goesOnSending()
+		waits.readHeader("GET")
+		written, _ := c.roundTrip(1, "PUT", "/v2/keys/k", "value=v")
+		waits.requireGracefulClose()
 
 		past := c.dial(node)
 		past.send(request("GET", "/v2/keys/k?wait=true&waitIndex="+written.Header.Get("X-Etcd-Index"), "",
 			"Connection: close"))
-		past.goesOnSending()
+		past.requireGracefulClose()
 	}
 }

@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/node"
-
 	"github.com/valyala/fasthttp"
+
+	"holdfast/node"
 )
 
 // This file implements reading from a connection during a watch, including the fast path for the client's next watch.

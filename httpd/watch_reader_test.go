@@ -12,17 +12,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/watch"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
-// requireNothingLeft waits until the server has no connections and no watches.
-func (f *fixture) requireNothingLeft() {
+// requireNoLeaks waits until the server has no connections and no watches.
+func (f *fixture) requireNoLeaks() {
 	f.eventually("all is given up", func() bool {
 		f.server.mu.Lock()
 		defer f.server.mu.Unlock()
@@ -58,14 +58,14 @@ func TestNextRequestAroundEvent(t *testing.T) {
 			defer close(puts)
 			c.send(watchFrom(key, index+1))
 			for i := range rounds {
-				resp := c.head("GET")
+				resp := c.readHeader("GET")
 				puts <- i
 				c.send(request("GET", "/v2/keys"+key, ""))
 				body, err := io.ReadAll(resp.Body)
 				assert.NoError(t, err)
 				e := parseEvent(t, string(body))
 				assert.Equal(t, strconv.Itoa(i), e.Node.Value)
-				_, text := c.answer("GET")
+				_, text := c.readResponse("GET")
 				assert.Contains(t, text, fmt.Sprintf(`"value":"%d"`, i))
 				c.send(watchFrom(key, tree.Index(e.Node.ModifiedIndex+1)))
 			}
@@ -73,11 +73,11 @@ func TestNextRequestAroundEvent(t *testing.T) {
 		})
 	}
 	group.Wait()
-	f.requireNothingLeft()
+	f.requireNoLeaks()
 }
 
 // Clients that hang up while events are sent leave nothing behind.
-func TestHangUpDuringDelivery(t *testing.T) {
+func TestDisconnectDuringDelivery(t *testing.T) {
 	f := newFixture(t, Limits{})
 	stop := make(chan struct{})
 	var writer sync.WaitGroup
@@ -98,7 +98,7 @@ func TestHangUpDuringDelivery(t *testing.T) {
 				for range 50 {
 					c := f.dial()
 					c.send(request("GET", "/v2/keys/k?"+query, ""))
-					c.head("GET")
+					c.readHeader("GET")
 					assert.NoError(t, c.Close())
 				}
 			})
@@ -107,7 +107,7 @@ func TestHangUpDuringDelivery(t *testing.T) {
 	}
 	close(stop)
 	writer.Wait()
-	f.requireNothingLeft()
+	f.requireNoLeaks()
 }
 
 // A client that begins to read late gets every event complete and once, although not all of them
@@ -122,7 +122,7 @@ func TestSlowStreamGetsAllEvents(t *testing.T) {
 func slowStreamGetsAllEvents(t *testing.T, f *fixture) {
 	c := f.dial()
 	c.send(request("GET", "/v2/keys/k?wait=true&stream=true", ""))
-	lines := bufio.NewReader(c.head("GET").Body)
+	lines := bufio.NewReader(c.readHeader("GET").Body)
 	const events = 500
 	padding := strings.Repeat("x", 1000)
 	for i := range events {
@@ -161,7 +161,7 @@ func TestSlowStreamsDoNotDelayOthers(t *testing.T) {
 			stream := func(version string) (*conn, *http.Response) {
 				c := f.dial()
 				c.send("GET /v2/keys/k?wait=true&stream=true HTTP/" + version + "\r\nHost: x\r\n\r\n")
-				return c, c.head("GET")
+				return c, c.readHeader("GET")
 			}
 			var slow []*conn
 			for range 20 {
@@ -196,7 +196,7 @@ func TestShutdownDuringDelivery(t *testing.T) {
 		c := f.dial()
 		query := []string{"wait=true", "wait=true&stream=true"}[i%2]
 		c.send(request("GET", "/v2/keys/k?"+query, ""))
-		resp := c.head("GET")
+		resp := c.readHeader("GET")
 		clients.Go(func() {
 			body, err := io.ReadAll(resp.Body)
 			assert.NoError(t, err)
@@ -228,7 +228,7 @@ func TestShutdownDuringDelivery(t *testing.T) {
 	clients.Wait()
 	close(stop)
 	writer.Wait()
-	f.requireNothingLeft()
+	f.requireNoLeaks()
 }
 
 // stoppingConn is a connection whose Write calls stop first.
@@ -313,21 +313,21 @@ func TestRequestsAfterWatch(t *testing.T) {
 		t.Run(row.name, func(t *testing.T) {
 			fresh := f.dial()
 			fresh.send(row.text)
-			want, wantBody := fresh.answer(row.method)
+			want, wantBody := fresh.readResponse(row.method)
 			if row.method == "PUT" {
 				fresh.send(row.text) // the second response differs
-				want, wantBody = fresh.answer(row.method)
+				want, wantBody = fresh.readResponse(row.method)
 			}
 			for _, split := range []int{0, 1, 20, len(row.text) - 1} {
 				c := f.dial()
 				c.send(request("GET", "/v2/keys/w?wait=true", ""))
-				resp := c.head("GET")
+				resp := c.readHeader("GET")
 				f.put("/w", "x")
 				_, err := io.ReadAll(resp.Body)
 				require.NoError(t, err)
 				c.send(row.text[:split])
 				c.send(row.text[split:])
-				got, body := c.answer(row.method)
+				got, body := c.readResponse(row.method)
 				require.Equal(t, want.StatusCode, got.StatusCode)
 				require.Equal(t, want.Proto, got.Proto)
 				require.Equal(t, want.TransferEncoding, got.TransferEncoding)
@@ -336,7 +336,7 @@ func TestRequestsAfterWatch(t *testing.T) {
 					require.Equal(t, wantBody, body)
 				}
 				if row.again {
-					_, text := c.ask("GET", "/v2/keys/w", "")
+					_, text := c.roundTrip("GET", "/v2/keys/w", "")
 					require.Contains(t, text, `"action":"get"`)
 				} else {
 					require.True(t, c.closed())
@@ -358,13 +358,13 @@ func steady(h http.Header) http.Header {
 }
 
 // Each watch counts as a request, also those that follow another one.
-func TestFollowingWatchesAreCounted(t *testing.T) {
+func TestConsecutiveWatchesAreCounted(t *testing.T) {
 	f := newFixture(t, Limits{})
 	index := f.put("/k", "v")
 	c := f.dial()
 	for range 10 {
 		c.send(watchFrom("/k", index))
-		c.answer("GET")
+		c.readResponse("GET")
 	}
 	require.EqualValues(t, 10, f.server.Stats().Client.Requests[0][1])
 }
@@ -407,7 +407,7 @@ func TestPanicDuringDelivery(t *testing.T) {
 	other := f.dial()
 	for _, c := range []*conn{c, other} {
 		c.send(request("GET", "/v2/keys/k?wait=true", ""))
-		c.head("GET")
+		c.readHeader("GET")
 	}
 	// A watch is registered after its head is sent.
 	f.eventually("both are registered", func() bool { return f.server.Stats().LongPolls == 2 })

@@ -13,12 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/watch"
-
-	"github.com/stretchr/testify/require"
 )
 
 type sentEvent struct {
@@ -42,7 +42,7 @@ func TestLongPollsOnOneConnection(t *testing.T) {
 	c := f.dial()
 	for i := range 50 {
 		c.send(request("GET", "/v2/keys/k?wait=true", ""))
-		resp := c.head("GET")
+		resp := c.readHeader("GET")
 		require.Equal(t, 200, resp.StatusCode)
 		require.Equal(t, strconv.Itoa(3+i), resp.Header.Get("X-Etcd-Index"))
 		require.Equal(t, "a1cb0234d02d7dec", resp.Header.Get("X-Etcd-Cluster-Id"))
@@ -59,7 +59,7 @@ func TestLongPollsOnOneConnection(t *testing.T) {
 		require.Equal(t, uint64(index), e.Node.ModifiedIndex)
 		require.Equal(t, fmt.Sprint(i), e.Node.Value)
 		require.Equal(t, 0, f.watchers())
-		_, text := c.ask("GET", "/v2/keys/k", "")
+		_, text := c.roundTrip("GET", "/v2/keys/k", "")
 		require.Contains(t, text, fmt.Sprintf(`"value":"%d"`, i))
 	}
 }
@@ -77,13 +77,13 @@ func TestPipelinedLongPolls(t *testing.T) {
 		request("GET", "/v2/keys/k?wait=true", "") +
 		request("PUT", "/v2/keys/other", "value=x") +
 		request("GET", "/v2/keys/other", ""))
-	_, body := c.answer("GET")
+	_, body := c.readResponse("GET")
 	require.Contains(t, body, `"get"`)
 	for _, want := range []string{"0", "1"} {
-		_, body = c.answer("GET")
+		_, body = c.readResponse("GET")
 		require.Equal(t, want, parseEvent(t, body).Node.Value)
 	}
-	resp := c.head("GET")
+	resp := c.readHeader("GET")
 	view, err := f.member.Linearizable(context.Background())
 	require.NoError(t, err)
 	_, refused := view.Get("/other")
@@ -92,21 +92,21 @@ func TestPipelinedLongPolls(t *testing.T) {
 	poll, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
 	require.Equal(t, "2", parseEvent(t, string(poll)).Node.Value)
-	resp, _ = c.answer("PUT")
+	resp, _ = c.readResponse("PUT")
 	require.Equal(t, 201, resp.StatusCode)
-	_, body = c.answer("GET")
+	_, body = c.readResponse("GET")
 	require.Contains(t, body, `"value":"x"`)
 }
 
 // When a client hangs up, its watcher is removed, although there is no event for it.
-func TestHangUpIsNoticed(t *testing.T) {
+func TestDisconnectEndsWatch(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for _, query := range []string{"wait=true", "wait=true&stream=true", "wait=true&recursive=true&waitIndex=1000"} {
 		var conns []*conn
 		for range 20 {
 			c := f.dial()
 			c.send(request("GET", "/v2/keys/k?"+query, ""))
-			c.head("GET")
+			c.readHeader("GET")
 			conns = append(conns, c)
 		}
 		require.Equal(t, 20, f.watchers())
@@ -129,7 +129,7 @@ func TestStreamReplaysThenFollows(t *testing.T) {
 	}
 	c := f.dial()
 	c.send(request("GET", fmt.Sprintf("/v2/keys/d?wait=true&stream=true&recursive=true&waitIndex=%d", first), ""))
-	resp := c.head("GET")
+	resp := c.readHeader("GET")
 	go func() {
 		for i := replayed; i < total; i++ {
 			f.put("/d/k", fmt.Sprint(i))
@@ -144,10 +144,10 @@ func TestStreamReplaysThenFollows(t *testing.T) {
 }
 
 // As in etcd, a GET with quorum and wait is a read.
-func TestQuorumBeatsWait(t *testing.T) {
+func TestQuorumTakesPrecedenceOverWait(t *testing.T) {
 	f := newFixture(t, Limits{})
 	f.put("/k", "v")
-	_, body := f.dial().ask("GET", "/v2/keys/k?quorum=true&wait=true", "")
+	_, body := f.dial().roundTrip("GET", "/v2/keys/k?quorum=true&wait=true", "")
 	require.Contains(t, body, `"action":"get"`)
 }
 
@@ -155,7 +155,7 @@ func TestLongPollOverHTTP10(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	c.send("GET /v2/keys/k?wait=true HTTP/1.0\r\nConnection: keep-alive\r\n\r\n")
-	resp := c.head("GET")
+	resp := c.readHeader("GET")
 	require.Empty(t, resp.TransferEncoding)
 	f.put("/k", "v")
 	body, err := io.ReadAll(resp.Body)
@@ -167,7 +167,7 @@ func TestLongPollWithConnectionClose(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	c.send(request("GET", "/v2/keys/k?wait=true", "", "Connection: close"))
-	resp := c.head("GET")
+	resp := c.readHeader("GET")
 	require.True(t, resp.Close)
 	f.put("/k", "v")
 	_, err := io.ReadAll(resp.Body)
@@ -180,7 +180,7 @@ func TestClientThatStopsReading(t *testing.T) {
 	f := newFixture(t, Limits{WriteTimeout: 100 * time.Millisecond})
 	c := f.dial()
 	c.send(request("GET", "/v2/keys/k?wait=true&stream=true", ""))
-	c.head("GET")
+	c.readHeader("GET")
 	value := strings.Repeat("x", 10_000)
 	f.eventually("the watcher is gone", func() bool {
 		f.put("/k", value)
@@ -279,7 +279,7 @@ func TestPipelineLimitDuringWatch(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	c.send(request("GET", "/v2/keys/k?wait=true", ""))
-	c.head("GET")
+	c.readHeader("GET")
 	for range 2 * maxPipelined / 1000 {
 		if _, err := io.WriteString(c, strings.Repeat("x", 1000)); err != nil {
 			break // the connection is closed already
@@ -318,8 +318,8 @@ func TestResponsesBeforeClose(t *testing.T) {
 			if tt.halfClosed {
 				require.NoError(t, tcp.CloseWrite())
 			}
-			f.requireNothingLeft()
-			_, body := c.answer("GET")
+			f.requireNoLeaks()
+			_, body := c.readResponse("GET")
 			require.Contains(t, body, value)
 		})
 	}
@@ -335,16 +335,16 @@ func TestShutdownEndsWatches(t *testing.T) {
 		for range 5 {
 			c := f.dial()
 			c.send(request("GET", "/v2/keys/k?"+query, ""))
-			heads = append(heads, c.head("GET"))
+			heads = append(heads, c.readHeader("GET"))
 			conns = append(conns, c)
 		}
 	}
 	silent := f.dial()
 	idle := f.dial()
 	idleAfterPoll := f.dial()
-	idle.ask("GET", "/v2/keys/", "")
+	idle.roundTrip("GET", "/v2/keys/", "")
 	idleAfterPoll.send(request("GET", "/v2/keys/other?wait=true", ""))
-	resp := idleAfterPoll.head("GET")
+	resp := idleAfterPoll.readHeader("GET")
 	f.put("/other", "x")
 	_, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
@@ -366,20 +366,20 @@ func TestShutdownEndsWatches(t *testing.T) {
 }
 
 // When the replica is closed, watches end as in a shutdown.
-func TestReplicaStopsEndsWatches(t *testing.T) {
+func TestWatchesEndWhenReplicaStops(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	c.send(request("GET", "/v2/keys/k?wait=true&stream=true", ""))
-	resp := c.head("GET")
+	resp := c.readHeader("GET")
 	require.NoError(t, f.node.Close())
 	body, err := io.ReadAll(resp.Body)
 	require.NoError(t, err)
 	require.Empty(t, body)
-	resp, text := c.ask("GET", "/v2/keys/k", "")
+	resp, text := c.roundTrip("GET", "/v2/keys/k", "")
 	require.Equal(t, 500, resp.StatusCode)
 	require.Equal(t,
 		`{"errorCode":300,"message":"Raft Internal Error","cause":"member is stopping: the request was not processed","index":0}`+"\n", text)
-	resp, text = c.ask("PUT", "/v2/keys/k", "value=x")
+	resp, text = c.roundTrip("PUT", "/v2/keys/k", "value=x")
 	require.Equal(t, 500, resp.StatusCode)
 	require.Contains(t, text, `"errorCode":300`)
 }
@@ -405,12 +405,12 @@ func TestCanceledHijack(t *testing.T) {
 	require.NoError(t, far.Close())
 }
 
-func TestOutdatedWatch(t *testing.T) {
+func TestWatchFromCompactedIndex(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for i := range kernel.DefaultHistoryEvents + 10 {
 		f.put("/k", fmt.Sprint(i))
 	}
-	resp, body := f.dial().ask("GET", "/v2/keys/k?wait=true&waitIndex=5", "")
+	resp, body := f.dial().roundTrip("GET", "/v2/keys/k?wait=true&waitIndex=5", "")
 	require.Equal(t, 400, resp.StatusCode)
 	require.Equal(t, "1013", resp.Header.Get("X-Etcd-Index"))
 	require.Equal(t, `{"errorCode":401,"message":"The event in requested index is outdated and cleared",`+

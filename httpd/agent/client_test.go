@@ -14,13 +14,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/httpd"
-	"holdfast/transport/transporttest"
-
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
 	"go.uber.org/goleak"
+
+	"holdfast/httpd"
+	"holdfast/transport/transporttest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -11,10 +11,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/node"
-
-	"github.com/valyala/fasthttp"
 )
 
 const (

@@ -6,10 +6,10 @@ import (
 	"net/http"
 	"sync/atomic"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/node"
-
-	"github.com/valyala/fasthttp"
 )
 
 // proxyUpload streams an upload to a member. An upload cannot be replayed, so the agent first finds a member that

@@ -11,8 +11,8 @@ import (
 	"holdfast/node/backup"
 )
 
-// What is wrong with a body is said in the words of JSON.
-func TestBodies(t *testing.T) {
+// Errors in a request body are described in terms of JSON, not Go types.
+func TestInvalidRequestBodies(t *testing.T) {
 	for body, want := range map[string]string{
 		`[]`:                                   "invalid request body: unexpected JSON array; send a JSON object",
 		`{"backup_id":3}`:                      "invalid request body: field backup_id has the wrong type (number); ",

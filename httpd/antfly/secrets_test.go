@@ -11,13 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/transport/transporttest"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 // startMember returns a client of a member that serves the API at m1:2379.

@@ -1,14 +1,14 @@
 package antfly
 
 import (
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/backup"
 	"holdfast/node/health"
-
-	"github.com/valyala/fasthttp"
 )
 
 // status is the response to GET /status. The first four fields are Antfly's.

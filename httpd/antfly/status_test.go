@@ -5,11 +5,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/health"
-
-	"github.com/stretchr/testify/assert"
 )
 
 // Everybody may ask for the status. With users it does not tell the names of tables.

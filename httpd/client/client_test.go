@@ -13,10 +13,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/transport/transporttest"
-
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"holdfast/transport/transporttest"
 )
 
 // Endpoints may be written in short forms. Invalid ones are errors.
@@ -51,7 +51,7 @@ func TestKeyPath(t *testing.T) {
 // the next endpoint.
 func TestDeadlineIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := inMemory(t, time.Second, silent, answerWith(`{"action":"get","node":{"key":"/a","value":"v"}}`))
+		c := inMemory(t, time.Second, unresponsive, respondWith(`{"action":"get","node":{"key":"/a","value":"v"}}`))
 		result, err := c.GetKey(context.Background(), "/a", nil)
 		require.NoError(t, err)
 		assert.Equal(t, "v", result.Node.Value)
@@ -84,9 +84,9 @@ func inMemory(t *testing.T, timeout time.Duration, handlers ...http.HandlerFunc)
 	return c
 }
 
-func silent(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
+func unresponsive(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
-func answerWith(body string) http.HandlerFunc {
+func respondWith(body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte(body)) }
 }
 
@@ -98,10 +98,10 @@ func TestWriteIsSentOnce(t *testing.T) {
 			w.Header().Set("Content-Length", "100")
 			_, _ = w.Write([]byte(`{"action":`))
 		},
-		"no answer in time": silent,
+		"no answer in time": unresponsive,
 		"error of the store": func(w http.ResponseWriter, _ *http.Request) {
 			w.WriteHeader(500)
-			answerWith(`{"errorCode":300,"message":"m"}`)(w, nil)
+			respondWith(`{"errorCode":300,"message":"m"}`)(w, nil)
 		},
 		"error of a proxy": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(504) },
 	} {
@@ -139,7 +139,7 @@ func TestWatchSurvivesFailover(t *testing.T) {
 		case 1:
 			return // ended cleanly
 		}
-		answerWith(`{"action":"set","node":{"key":"/a","value":"v","modifiedIndex":`+strconv.Itoa(index)+`}}`)(w, r)
+		respondWith(`{"action":"set","node":{"key":"/a","value":"v","modifiedIndex":`+strconv.Itoa(index)+`}}`)(w, r)
 	}
 	one := httptest.NewServer(http.HandlerFunc(handler))
 	two := httptest.NewServer(http.HandlerFunc(handler))
@@ -162,9 +162,9 @@ func TestWatchSurvivesFailover(t *testing.T) {
 
 // After a server that accepts the connection but does not respond, the watch tries the next
 // one.
-func TestWatchLeavesSilentServer(t *testing.T) {
+func TestWatchFailsOverFromUnresponsiveServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := inMemory(t, time.Second, silent)
+		c := inMemory(t, time.Second, unresponsive)
 		_, err := c.Watch("/a", false, 0).Next(context.Background())
 		var unreachable *UnreachableError
 		require.ErrorAs(t, err, &unreachable)
@@ -174,7 +174,7 @@ func TestWatchLeavesSilentServer(t *testing.T) {
 
 // A server that rejects every watch, such as a gateway without a store, does not count as connected, so the watch
 // fails.
-func TestWatchLeavesRefusingServer(t *testing.T) {
+func TestWatchFailsIfServerAlwaysRejects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := inMemory(t, 150*time.Millisecond, func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, "bad gateway", http.StatusBadGateway)

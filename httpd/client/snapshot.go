@@ -70,7 +70,7 @@ func (c *Client) snapshotFrom(
 	if err == nil && inTime && response.StatusCode == http.StatusOK {
 		s := &Snapshot{Endpoint: endpoint, Contents: contentsOf(response.Header), body: response.Body, cancel: cancel}
 		s.stall = time.AfterFunc(c.stall, func() { cancel(ErrStalled) })
-		s.Reader = progress{ctx: ctx, r: response.Body, made: func() { s.stall.Reset(c.stall) }}
+		s.Reader = progressReader{ctx: ctx, r: response.Body, made: func() { s.stall.Reset(c.stall) }}
 		return s, nil
 	}
 	defer cancel(nil)
@@ -110,15 +110,15 @@ func contentsOf(h http.Header) *kernel.Contents {
 	return &c
 }
 
-// progress is a reader that calls its made function after each read that returns data, to reset the stall timeout.
-type progress struct {
+// progressReader is a reader that calls its made function after each read that returns data, to reset the stall timeout.
+type progressReader struct {
 	ctx  context.Context
 	r    io.Reader
 	made func()
 }
 
 // Read implements io.Reader.
-func (p progress) Read(b []byte) (int, error) {
+func (p progressReader) Read(b []byte) (int, error) {
 	n, err := p.r.Read(b)
 	if n > 0 {
 		p.made()
@@ -127,6 +127,47 @@ func (p progress) Read(b []byte) (int, error) {
 		if cause := context.Cause(p.ctx); cause != nil {
 			err = cause
 		}
+	}
+	return n, err
+}
+
+// Restore replaces the entire store with the size-byte archive in file, using the first reachable endpoint. If sent is
+// not nil, it is called from another goroutine with the number of bytes sent so far.
+//
+// There is no timeout, because the duration depends on the size of the store. After an *UnknownOutcomeError the store
+// may have been replaced; after any other error it is unchanged.
+func (c *Client) Restore(ctx context.Context, file io.ReaderAt, size int64, sent func(int64)) error {
+	content := body{
+		mediaType: "application/octet-stream",
+		size:      size,
+		open:      func() io.Reader { return &countingReader{r: io.NewSectionReader(file, 0, size), sent: sent} },
+	}
+	r, err := c.failover(ctx, http.MethodPut, "/v1/snapshot", content, func(Response) bool { return false })
+	message := strings.TrimSpace(string(r.Body[:min(len(r.Body), maxErrorBytes)]))
+	switch {
+	case err != nil || r.Status == http.StatusOK:
+		return err
+	case r.Status == http.StatusInternalServerError:
+		return &UnknownOutcomeError{Endpoint: r.Endpoint, Err: errors.New(message)}
+	case message == "" || strings.HasPrefix(message, "<"):
+		return r.unexpected()
+	}
+	return &StoreError{Status: r.Status, Endpoint: r.Endpoint, Message: message}
+}
+
+// countingReader is a reader that reports the number of bytes read so far.
+type countingReader struct {
+	r    io.Reader
+	n    int64
+	sent func(int64)
+}
+
+// Read implements io.Reader.
+func (c *countingReader) Read(p []byte) (int, error) {
+	n, err := c.r.Read(p)
+	c.n += int64(n)
+	if c.sent != nil {
+		c.sent(c.n)
 	}
 	return n, err
 }

@@ -33,7 +33,7 @@ func TestSnapshotTriesNextEndpoint(t *testing.T) {
 			http.Error(w, "503 no leader: the request was not processed; try again", http.StatusServiceUnavailable)
 		}
 		good := func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.URL) }
-		c := inMemory(t, 100*time.Millisecond, nil, silent, refusing, good)
+		c := inMemory(t, 100*time.Millisecond, nil, unresponsive, refusing, good)
 		for stale, want := range map[bool]string{false: "/v1/snapshot", true: "/v1/snapshot?stale=true"} {
 			s, err := c.Snapshot(t.Context(), stale)
 			require.NoError(t, err)
@@ -47,7 +47,7 @@ func TestSnapshotTriesNextEndpoint(t *testing.T) {
 		var refusal *StoreError
 		require.ErrorAs(t, err, &refusal)
 		assert.Equal(t, "no leader: the request was not processed (status 503)", refusal.Error())
-		_, err = inMemory(t, 50*time.Millisecond, silent).Snapshot(t.Context(), false)
+		_, err = inMemory(t, 50*time.Millisecond, unresponsive).Snapshot(t.Context(), false)
 		var unreachable *UnreachableError
 		require.ErrorAs(t, err, &unreachable)
 		assert.ErrorContains(t, err, "timed out")
@@ -55,7 +55,7 @@ func TestSnapshotTriesNextEndpoint(t *testing.T) {
 }
 
 // A response that is not a snapshot gives an error and is not read completely.
-func TestSnapshotOfAnotherService(t *testing.T) {
+func TestSnapshotRejectsInvalidResponse(t *testing.T) {
 	for name, handler := range map[string]http.HandlerFunc{
 		"another service": http.NotFound,
 		"a proxy's page": func(w http.ResponseWriter, _ *http.Request) {
@@ -83,7 +83,7 @@ func TestSnapshotOfAnotherService(t *testing.T) {
 
 // A snapshot may take longer than the timeout, but not stall. If the connection ends early, the
 // reader returns an error.
-func TestSnapshotStallsOrEnds(t *testing.T) {
+func TestSnapshotDownloadStallAndTruncation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := beginning(func(*http.Request) { <-time.After(200 * time.Millisecond) })
 		s, err := inMemory(t, 100*time.Millisecond, slow).Snapshot(t.Context(), false)

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/transport/certs"
-
-	"github.com/valyala/fasthttp"
 )
 
 // Config supplies data that is not available from the node or the server.
@@ -51,7 +51,15 @@ func API(n *node.Node, server *httpd.Server, cfg Config) *httpd.API {
 	return &httpd.API{
 		Routes: []httpd.Route{
 			{Path: "/", Read: node.Public, Write: node.Public, Local: httpd.AllStates, Serve: h.serveRoot},
-			{Path: "/ui", Subtree: true, Read: node.Public, Write: node.Public, Local: httpd.AllStates, Polled: true, Serve: serveFile},
+			{
+				Path:    "/ui",
+				Subtree: true,
+				Read:    node.Public,
+				Write:   node.Public,
+				Local:   httpd.AllStates,
+				Polled:  true,
+				Serve:   serveFile,
+			},
 			data("/v1/overview", node.AnyUser, node.Idle, h.serveOverview),
 			data("/v1/overview/nodes", node.AnyUser, node.Idle, h.serveNodes),
 			data("/v1/browse", node.PerKey, 0, serveBrowse),

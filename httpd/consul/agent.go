@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/cluster"
-
-	"github.com/valyala/fasthttp"
 )
 
 // member is a node as Consul describes it.
@@ -161,7 +161,7 @@ func (h handler) leave(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 	failWith(ctx, h.node.Leave(context.Background(), r.Caller()))
 }
 
-// forceLeave removes a node. A client agent forwards the request to a member and, with prune, then updates its own node
+// forceLeave removes a node. A client agent proxies the request to a member and, with prune, then updates its own node
 // list.
 func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 	prune := ctx.QueryArgs().Has("prune")

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/cluster"
-
-	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -49,7 +49,14 @@ func API(n *node.Node) *httpd.API {
 	agents := node.Idle | node.ClientAgent
 	return &httpd.API{
 		Routes: []httpd.Route{
-			{Path: "/v1/snapshot", Read: node.Root, Write: node.Root, Serve: h.serveSnapshot, Upload: true, NeedsReady: isConsistentRead},
+			{
+				Path:       "/v1/snapshot",
+				Read:       node.Root,
+				Write:      node.Root,
+				Serve:      h.serveSnapshot,
+				Upload:     true,
+				NeedsReady: isConsistentRead,
+			},
 			{Path: joinPath, Subtree: true, Read: node.Joining, Write: node.Joining, Serve: h.serve, Local: agents},
 			{Path: "/v1/agent", Subtree: true, Read: node.Root, Write: node.Root, Serve: h.serve, Local: agents},
 			{Path: "/v1/status", Subtree: true, Read: node.Public, Write: node.Public, Serve: h.serve, Local: node.Idle},

@@ -6,11 +6,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/cluster"
-
-	"github.com/valyala/fasthttp"
 )
 
 func leaderAddr(m *node.Member) string {

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"testing"
 
-	"holdfast/node"
-
 	"github.com/stretchr/testify/assert"
+
+	"holdfast/node"
 )
 
 // The answer without a quorum says once what is wrong, and that nothing has changed.
-func TestRestoreRefusedWithoutQuorum(t *testing.T) {
+func TestRestoreRejectedWithoutQuorum(t *testing.T) {
 	for _, err := range []error{node.ErrNoLeader, fmt.Errorf("restore: %w (%w)", node.ErrTimeout, node.ErrNoLeader)} {
 		status, text := restoreStatus(err)
 		assert.Equal(t, 503, status)

@@ -87,9 +87,9 @@ func Run(ctx context.Context, cfg Config) error {
 // start checks that the client ports are free, opens the operations ports, starts the node and then opens the client
 // ports.
 func start(ctx context.Context, cfg *Config, p *ports) error {
-	err := probe(cfg.ClientPorts)
+	err := checkListen(cfg.ClientPorts)
 	if err == nil && cfg.HTTPOnlyPorts != nil {
-		err = probe(cfg.HTTPOnlyPorts)
+		err = checkListen(cfg.HTTPOnlyPorts)
 	}
 	if err == nil && cfg.OpsPorts != nil {
 		err = p.open(cfg.OpsPorts, cfg.Server.ServeOps)
@@ -106,8 +106,8 @@ func start(ctx context.Context, cfg *Config, p *ports) error {
 	return err
 }
 
-// probe returns an error if the listeners cannot be opened.
-func probe(listen func() ([]net.Listener, error)) error {
+// checkListen returns an error if the listeners cannot be opened.
+func checkListen(listen func() ([]net.Listener, error)) error {
 	listeners, err := listen()
 	if err != nil {
 		return err

@@ -7,11 +7,11 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/node/auth"
-
-	"github.com/valyala/fasthttp"
 )
 
 // beginAuth is like begin, but also sets the JSON content type, which the auth API sends even without a body.
@@ -42,8 +42,8 @@ func changeAccess(ctx *fasthttp.RequestCtx, r *httpd.Request, change auth.Change
 	return before, after
 }
 
-// serveAuthSwitch serves /v2/auth/enable.
-func (h *handler) serveAuthSwitch(ctx *fasthttp.RequestCtx, r *httpd.Request) {
+// serveAuthEnable serves /v2/auth/enable.
+func (h *handler) serveAuthEnable(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	switch {
 	case !h.beginAuth(ctx, "GET", "PUT", "DELETE"):
 	case !ctx.IsGet():

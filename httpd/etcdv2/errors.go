@@ -7,14 +7,14 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/auth"
-
-	"github.com/valyala/fasthttp"
 )
 
 // Error codes that do not come from the state machine, with etcd's numbers and messages.
@@ -136,10 +136,16 @@ func sendError(ctx *fasthttp.RequestCtx, e *kernel.Error) {
 	send(ctx, appendError(buffer[:0], e))
 }
 
-// sendKeysFailure responds to a key request that this node could neither serve nor forward.
+// sendKeysFailure responds to a key request that this node could neither serve nor proxy.
 func sendKeysFailure(ctx *fasthttp.RequestCtx, status int, cause string) {
 	sendError(ctx, newError(codeRaftInternal, cause))
 	ctx.SetStatusCode(status)
+}
+
+// sendBodyTooLarge implements httpd.API.BodyTooLarge. Most large bodies are values, so it uses the keys API's format.
+func sendBodyTooLarge(ctx *fasthttp.RequestCtx, cause string) {
+	sendError(ctx, newError(codeInvalidForm, cause))
+	ctx.SetStatusCode(fasthttp.StatusRequestEntityTooLarge)
 }
 
 // sendMessage responds with an error of the members and auth APIs.

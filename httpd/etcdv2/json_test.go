@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 	"holdfast/node"
-
-	"github.com/stretchr/testify/require"
 )
 
 // oldJSON returns s as encoding/json of Go 1.19 writes it, with which etcd 3.4.23 is built. Later
@@ -41,7 +41,7 @@ func oldJSON(t *testing.T, s string) string {
 	return old.String()
 }
 
-func TestStringsAreEncodingJSONs(t *testing.T) {
+func TestAppendStringMatchesEncodingJSON(t *testing.T) {
 	for c := range 256 {
 		s := "a" + string([]byte{byte(c)}) + "b"
 		require.Equal(t, oldJSON(t, s), string(appendString(nil, s)))
@@ -190,7 +190,7 @@ func TestLongListingsUseLittleMemory(t *testing.T) {
 	require.Equal(t, 1, pieces)
 }
 
-func TestRefusals(t *testing.T) {
+func TestErrorResponses(t *testing.T) {
 	wrapped := fmt.Errorf("forward: %w (%w)", node.ErrUnknown, errors.New("context deadline exceeded"))
 	for _, c := range []struct {
 		err    error

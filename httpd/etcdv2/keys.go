@@ -8,13 +8,13 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/auth"
-
-	"github.com/valyala/fasthttp"
 )
 
 const (

@@ -3,12 +3,12 @@ package etcdv2
 import (
 	"mime"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
-
-	"github.com/valyala/fasthttp"
 )
 
 // keysRequest is a parsed request of the keys API. Its strings point into the memory of the
@@ -100,8 +100,8 @@ func (q *keysRequest) parse(p *params, key []byte, isGet bool) *kernel.Error {
 		return newError(codeIndexNotNumber, `invalid value for "waitIndex"`)
 	}
 	c.PrevIndex = tree.Index(prevIndex)
-	if refused := q.parseSwitches(p); refused != nil {
-		return refused
+	if invalid := q.parseFlags(p); invalid != nil {
+		return invalid
 	}
 	if q.wait && !isGet {
 		return newError(kernel.CodeInvalidField, `"wait" can only be used with GET requests`)
@@ -122,14 +122,14 @@ func (q *keysRequest) parse(p *params, key []byte, isGet bool) *kernel.Error {
 	if q.prevExist, ok = p.bool(paramPrevExist); !ok {
 		return newError(kernel.CodeInvalidField, "invalid value for prevExist")
 	}
-	if refused := q.parseRefresh(p); refused != nil {
-		return refused
+	if invalid := q.parseRefresh(p); invalid != nil {
+		return invalid
 	}
 	c.Value = httpd.UnsafeString(p.text(paramValue))
 	return nil
 }
 
-func (q *keysRequest) parseSwitches(p *params) *kernel.Error {
+func (q *keysRequest) parseFlags(p *params) *kernel.Error {
 	for _, s := range [...]struct {
 		which param
 		into  *bool
@@ -151,7 +151,7 @@ func (q *keysRequest) parseSwitches(p *params) *kernel.Error {
 	return nil
 }
 
-func (q *keysRequest) parseRefresh(p *params) (refused *kernel.Error) {
+func (q *keysRequest) parseRefresh(p *params) (invalid *kernel.Error) {
 	var ok bool
 	c := &q.command
 	if c.Refresh, ok = p.bool(paramRefresh); !ok {

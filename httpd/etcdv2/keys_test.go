@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
 	"holdfast/transport/transporttest"
-
-	"github.com/stretchr/testify/require"
 )
 
 // The operation of each write is the one that etcd's apply chooses.

@@ -3,11 +3,11 @@ package etcdv2
 import (
 	"io"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-
-	"github.com/valyala/fasthttp"
 )
 
 // lister encodes a node and, for a directory, its children. It either buffers the whole listing in out, up to a limit,

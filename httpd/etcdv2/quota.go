@@ -9,13 +9,13 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/tree"
 	"holdfast/transport/fair"
-
-	"github.com/valyala/fasthttp"
 )
 
 const (

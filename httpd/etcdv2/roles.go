@@ -1,11 +1,11 @@
 package etcdv2
 
 import (
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/node/auth"
-
-	"github.com/valyala/fasthttp"
 )
 
 // role is the JSON form of a role.

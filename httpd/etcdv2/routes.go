@@ -5,11 +5,11 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/node"
-
-	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -76,7 +76,7 @@ func API(n *node.Node) *httpd.API {
 				Path:       authPrefix + "/enable",
 				Read:       node.Public,
 				Write:      node.Root,
-				Serve:      h.serveAuthSwitch,
+				Serve:      h.serveAuthEnable,
 				Error:      sendMessage,
 				NeedsReady: always,
 			},
@@ -86,10 +86,18 @@ func API(n *node.Node) *httpd.API {
 			}),
 			accessRoute("/tokens", h.serveTokens, func(a *access.Access, id string) bool { return a.Token(id) != nil }),
 			{Path: "/v2/quota", Read: node.AnyUser, Write: node.Root, Serve: serveQuota, NeedsReady: always},
-			{Path: usagePrefix, Subtree: true, Read: node.Root, Write: node.Root, Serve: serveUsage(httpd.NewQueue()), NeedsReady: always},
+			{
+				Path:       usagePrefix,
+				Subtree:    true,
+				Read:       node.Root,
+				Write:      node.Root,
+				Serve:      serveUsage(httpd.NewQueue()),
+				NeedsReady: always,
+			},
 			public("/version", h.serveVersion),
 		},
-		Etcd: true,
+		Etcd:         true,
+		BodyTooLarge: sendBodyTooLarge,
 		Deny: func(ctx *fasthttp.RequestCtx, _ *httpd.Request, _ int) {
 			sendMessage(ctx, fasthttp.StatusUnauthorized, errDenied.Cause)
 		},

@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/node/auth"
-
-	"github.com/valyala/fasthttp"
 )
 
 // maxTokenTTL is the longest time to live of a token, 100 years, in seconds.

@@ -3,11 +3,11 @@ package etcdv2
 import (
 	"fmt"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/node/auth"
-
-	"github.com/valyala/fasthttp"
 )
 
 // user is the JSON form of a user in requests and in responses to changes.

@@ -3,12 +3,12 @@ package etcdv2
 import (
 	"slices"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/httpd"
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/watch"
-
-	"github.com/valyala/fasthttp"
 )
 
 // serveWatch serves a GET with wait=true.

@@ -4,14 +4,14 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/kernel/access"
-	"holdfast/node/auth"
-
 	"go.etcd.io/etcd/api/v3/authpb"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"holdfast/kernel/access"
+	"holdfast/node/auth"
 )
 
 func serveAuthenticate(c *call, r *pb.AuthenticateRequest) error {
@@ -36,7 +36,7 @@ func serveAuthStatus(c *call, _ *pb.AuthStatusRequest) error {
 }
 
 // changesAccess adapts a method that changes users or roles. The response contains only a header.
-func changesAccess[R any, P request[R]](changeOf func(*call, P) (auth.Change, error)) func(*call) error {
+func changesAccess[R any, P request[R]](changeOf func(*call, P) (auth.Change, error)) handler {
 	return unary(func(c *call, r P) error {
 		change, err := changeOf(c, r)
 		if err == nil {

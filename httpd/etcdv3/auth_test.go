@@ -114,7 +114,7 @@ func TestPermissions(t *testing.T) {
 
 // The v2 API has the same users and accepts their tokens, but range permissions and the missing guest role grant
 // nothing there.
-func TestOneSetOfUsers(t *testing.T) {
+func TestUsersAreSharedWithV2(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.secure()
 	for token, want := range map[string]int{
@@ -218,7 +218,7 @@ func TestRootRoleAfterEnablingThroughV2(t *testing.T) {
 }
 
 // A watch ends when its permission does, without delivering a later event. The other watches of its stream continue.
-func TestWatchLosesItsPermission(t *testing.T) {
+func TestWatchIsCanceledWhenPermissionIsRevoked(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	anonymous := m.watch(t.Context(), &pb.WatchCreateRequest{RangeEnd: everything})
 	m.secure()

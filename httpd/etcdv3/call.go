@@ -8,15 +8,15 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/httpd"
-	"holdfast/kernel/access"
-	"holdfast/node"
-	"holdfast/node/auth"
-
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
+
+	"holdfast/httpd"
+	"holdfast/kernel/access"
+	"holdfast/node"
+	"holdfast/node/auth"
 )
 
 // stream is the transport of a call. RecvMsg takes an [*incoming], and SendMsg a [*message].
@@ -157,7 +157,7 @@ func receive[R any, P request[R]](c *call) (_ P, bytes int, _ error) {
 }
 
 // unary adapts the handler of a method with a single request.
-func unary[R any, P request[R]](serve func(*call, P) error) func(*call) error {
+func unary[R any, P request[R]](serve func(*call, P) error) handler {
 	return func(c *call) error {
 		r, size, err := receive[R, P](c)
 		if err == io.EOF { // gRPC never wraps it

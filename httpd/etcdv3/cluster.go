@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
 )
@@ -53,12 +52,12 @@ func serveMemberList(c *call, r *pb.MemberListRequest) error {
 	return c.sendProto(&pb.MemberListResponse{Header: c.header(0), Members: c.members()})
 }
 
-// checkPeerURLs is like [httpd.CheckPeerURLs], but returns etcd's v3 error for the URLs that etcd rejects too.
+// checkPeerURLs is like [node.CheckPeerURLs], but returns etcd's v3 error for the URLs that etcd rejects too.
 func checkPeerURLs(list []string) ([]string, error) {
-	urls, err := httpd.CheckPeerURLs(list)
+	urls, err := node.CheckPeerURLs(list)
 	switch {
-	case errors.Is(err, httpd.ErrUnixPeerURL):
-		return nil, status.Error(codes.InvalidArgument, httpd.ErrUnixPeerURL.Error())
+	case errors.Is(err, node.ErrUnixPeerURL):
+		return nil, status.Error(codes.InvalidArgument, node.ErrUnixPeerURL.Error())
 	case err != nil:
 		return nil, rpctypes.ErrGRPCMemberBadURLs
 	}
@@ -86,8 +85,8 @@ func serveMemberAdd(c *call, r *pb.MemberAddRequest) error {
 
 func serveMemberRemove(c *call, r *pb.MemberRemoveRequest) error {
 	err := c.member.RemoveMember(c.ctx, c.caller, r.ID)
-	if rejected, ok := errors.AsType[*kernel.Error](err); ok && rejected.Code == kernel.CodeUnsafeChange &&
-		c.isOnlyVoter(r.ID) {
+	rejected, ok := errors.AsType[*kernel.Error](err)
+	if ok && rejected.Code == kernel.CodeUnsafeChange && c.isOnlyVoter(r.ID) {
 		return rpctypes.ErrGRPCMemberNotEnoughStarted
 	}
 	if err != nil {

@@ -100,7 +100,6 @@ func (in *incoming) decode(b []byte) error {
 // countElements counts the comparisons and operations of an encoded TxnRequest, stopping once the count exceeds
 // limit. A transaction that is nested too deeply also counts as over the limit, because decoding is recursive.
 func countElements(txn []byte, depth, limit int, count *int) {
-	const compareField, nestedTxnField = 1, 4
 	if depth > mvcc.MaxTxnDepth {
 		*count += limit
 	}
@@ -109,11 +108,11 @@ func countElements(txn []byte, depth, limit int, count *int) {
 		if *count > limit {
 			return
 		}
-		if field == compareField {
+		if field == fieldTxnCompare {
 			continue
 		}
 		for field, op := range nestedFields(element) {
-			if field == nestedTxnField {
+			if field == fieldRequestTxn {
 				countElements(op, depth+1, limit, count)
 			}
 		}

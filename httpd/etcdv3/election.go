@@ -10,8 +10,7 @@ import (
 	"holdfast/node"
 )
 
-// This file serves the Lock and Election services. The literal numbers are the field numbers of the messages in
-// schema.go.
+// This file serves the Lock and Election services. Their messages are described in schema.go.
 
 // These errors use the same messages as etcd's clientv3/concurrency package.
 var (
@@ -30,7 +29,7 @@ func serveLock(c *call, r fields) error {
 		return err
 	}
 	m := c.newResponse(revision)
-	m.text(2, holder.Key)
+	m.text(fieldLockKey, holder.Key)
 	return c.send(m)
 }
 
@@ -46,12 +45,12 @@ func serveCampaign(c *call, r fields) error {
 		return err
 	}
 	var key message
-	key.text(1, r.text("name"))
-	key.text(2, leader.Key)
-	key.number(3, leader.Create)
-	key.number(4, leader.Lease)
+	key.text(fieldLeaderKeyName, r.text("name"))
+	key.text(fieldLeaderKeyKey, leader.Key)
+	key.number(fieldLeaderKeyRev, leader.Create)
+	key.number(fieldLeaderKeyLease, leader.Lease)
 	m := c.newResponse(revision)
-	m.embed(2, &key)
+	m.embed(fieldCampaignLeader, &key)
 	return c.send(m)
 }
 
@@ -92,6 +91,6 @@ func serveObserve(c *call, r fields) error {
 
 func (c *call) sendLeader(leader *mvcc.KeyValue, revision int64) error {
 	m := c.newResponse(revision)
-	repeated(m, []*mvcc.KeyValue{leader}, pointerBytes, keyValues{field: 2})
+	repeated(m, []*mvcc.KeyValue{leader}, pointerBytes, keyValues{field: fieldLeaderKV})
 	return c.send(m)
 }

@@ -141,7 +141,12 @@ func (s *server) newJSONCall(ctx *fasthttp.RequestCtx, r *httpd.Request, method 
 		j.hold(len(j.body))
 		j.err = j.run()
 	})
-	j.next, j.stop = next, sync.OnceFunc(func() { cancel(); stop(); disconnect() })
+	j.next = next
+	j.stop = sync.OnceFunc(func() {
+		cancel()
+		stop()
+		disconnect()
+	})
 	return j
 }
 

@@ -62,7 +62,8 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 		part := page
 		inner := new(message)
 		n := prefixWithin(page.KVs, c.server.limits.RequestBytes, rangeKeyValues(r))
-		if last = n == len(page.KVs); last {
+		last = n == len(page.KVs)
+		if last {
 			inner = c.newResponse(revision)
 		} else {
 			part = mvcc.Page{KVs: page.KVs[:n]}
@@ -70,7 +71,7 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 		}
 		var m message
 		inner.page(part, r)
-		m.embed(1, inner)
+		m.embed(fieldRangeStreamResponse, inner)
 		if err := c.send(&m); err != nil {
 			return err
 		}
@@ -79,7 +80,7 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 }
 
 func servePut(c *call, r *pb.PutRequest) error {
-	result, err := c.keys.Do(c.ctx, putOf(r), false, shownBy(r.PrevKv, r.Key, nil)...)
+	result, err := c.keys.Do(c.ctx, putOf(r), false, revealedSpans(r.PrevKv, r.Key, nil)...)
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func servePut(c *call, r *pb.PutRequest) error {
 }
 
 func serveDeleteRange(c *call, r *pb.DeleteRangeRequest) error {
-	result, err := c.keys.Do(c.ctx, deleteOf(r), false, shownBy(r.PrevKv, r.Key, r.RangeEnd)...)
+	result, err := c.keys.Do(c.ctx, deleteOf(r), false, revealedSpans(r.PrevKv, r.Key, r.RangeEnd)...)
 	if err != nil {
 		return err
 	}
@@ -99,7 +100,7 @@ func serveDeleteRange(c *call, r *pb.DeleteRangeRequest) error {
 }
 
 func serveTxn(c *call, r *pb.TxnRequest) error {
-	result, err := c.keys.Do(c.ctx, txnOf(r), serializable(r), shownByTxn(r)...)
+	result, err := c.keys.Do(c.ctx, txnOf(r), serializable(r), revealedSpansOfTxn(r)...)
 	if err != nil {
 		return err
 	}
@@ -117,25 +118,25 @@ func serveCompact(c *call, r *pb.CompactionRequest) error {
 	return c.sendHeader(c.keys.Compact(c.ctx, r.Revision))
 }
 
-// shownBy returns the span whose previous values a write's response reveals, or nil if prevKV is false.
-func shownBy(prevKV bool, key, end []byte) []mvcc.Span {
+// revealedSpans returns the span whose previous values a write's response reveals, or nil if prevKV is false.
+func revealedSpans(prevKV bool, key, end []byte) []mvcc.Span {
 	if !prevKV {
 		return nil
 	}
 	return []mvcc.Span{spanOf(key, end)}
 }
 
-func shownByTxn(r *pb.TxnRequest) (spans []mvcc.Span) {
+func revealedSpansOfTxn(r *pb.TxnRequest) (spans []mvcc.Span) {
 	for _, branch := range [...][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range branch {
 			switch op := op.Request.(type) {
 			case *pb.RequestOp_RequestPut:
-				spans = append(spans, shownBy(op.RequestPut.PrevKv, op.RequestPut.Key, nil)...)
+				spans = append(spans, revealedSpans(op.RequestPut.PrevKv, op.RequestPut.Key, nil)...)
 			case *pb.RequestOp_RequestDeleteRange:
 				spans = append(spans,
-					shownBy(op.RequestDeleteRange.PrevKv, op.RequestDeleteRange.Key, op.RequestDeleteRange.RangeEnd)...)
+					revealedSpans(op.RequestDeleteRange.PrevKv, op.RequestDeleteRange.Key, op.RequestDeleteRange.RangeEnd)...)
 			case *pb.RequestOp_RequestTxn:
-				spans = append(spans, shownByTxn(op.RequestTxn)...)
+				spans = append(spans, revealedSpansOfTxn(op.RequestTxn)...)
 			}
 		}
 	}
@@ -174,9 +175,16 @@ func spanOf(key, end []byte) mvcc.Span { return mvcc.Span{Key: string(key), End:
 
 func rangeOf(r *pb.RangeRequest) *mvcc.Range {
 	op := &mvcc.Range{
-		Span: spanOf(r.Key, r.RangeEnd), Revision: r.Revision, Limit: r.Limit, CountOnly: r.CountOnly,
-		SortBy: fieldOf(sortFields, r.SortTarget), Descending: r.SortOrder == pb.RangeRequest_DESCEND,
-		MinMod: r.MinModRevision, MaxMod: r.MaxModRevision, MinCreate: r.MinCreateRevision, MaxCreate: r.MaxCreateRevision,
+		Span:       spanOf(r.Key, r.RangeEnd),
+		Revision:   r.Revision,
+		Limit:      r.Limit,
+		CountOnly:  r.CountOnly,
+		SortBy:     fieldOf(sortFields, r.SortTarget),
+		Descending: r.SortOrder == pb.RangeRequest_DESCEND,
+		MinMod:     r.MinModRevision,
+		MaxMod:     r.MaxModRevision,
+		MinCreate:  r.MinCreateRevision,
+		MaxCreate:  r.MaxCreateRevision,
 	}
 	if r.SortOrder < pb.RangeRequest_NONE || r.SortOrder > pb.RangeRequest_DESCEND {
 		op.SortBy = invalidField

@@ -11,6 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.uber.org/goleak"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv2"
 	"holdfast/kernel"
@@ -18,13 +25,6 @@ import (
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
 	"holdfast/transport/transporttest"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
-	"go.uber.org/goleak"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
 )
 
 func TestMain(m *testing.M) {

@@ -143,7 +143,7 @@ func TestHealthService(t *testing.T) {
 	}
 }
 
-func TestAlarmLastsWhileStoreIsFull(t *testing.T) {
+func TestNoSpaceAlarmClearsWhenSpaceIsFreed(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.put("a", make([]byte, 4096))
 	store := m.node.Member()
@@ -159,7 +159,7 @@ func TestAlarmLastsWhileStoreIsFull(t *testing.T) {
 }
 
 // A client may wipe a member as soon as its removal has succeeded, as kubeadm does.
-func TestMemberRemoveWaitsUntilTheVoteIsNotNeeded(t *testing.T) {
+func TestMemberRemoveWaitsForConfigurationChange(t *testing.T) {
 	for name, c := range map[string]struct{ through, removed int }{
 		"leader removes itself":   {through: 0, removed: 0},
 		"leader removes follower": {through: 0, removed: 1},
@@ -178,7 +178,7 @@ func TestMemberRemoveWaitsUntilTheVoteIsNotNeeded(t *testing.T) {
 }
 
 // Clients compare the errors for unsafe membership changes with etcd's to decide whether to retry.
-func TestUnsafeRemovalHasEtcdsErrors(t *testing.T) {
+func TestUnsafeRemovalReturnsEtcdErrors(t *testing.T) {
 	remove := func(m *member) error {
 		return errorOf(m.MemberRemove(t.Context(), &pb.MemberRemoveRequest{ID: m.node.Member().ID()}))
 	}

@@ -128,7 +128,7 @@ func repeated[T any, E element[T]](m *message, list []T, itemBytes int, e E) {
 		p.refs.Store(1)
 		m.pieces = append(m.pieces, p)
 		m.size += int64(size)
-		m.memory = m.memory + n*itemBytes
+		m.memory += n * itemBytes
 	}
 }
 

@@ -11,9 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/httpd"
-	"holdfast/node"
-
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
@@ -22,6 +19,9 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/emptypb"
+
+	"holdfast/httpd"
+	"holdfast/node"
 )
 
 // A client agent proxies each call to a member over gRPC. It does not decode messages, but carries them as the unknown
@@ -111,7 +111,7 @@ func (u upstream) awaitEnd(members node.Upstream) {
 func (c *call) proxy() error {
 	if c.method.shape == bidiStream {
 		requests, ctx := receiveAll(c, 0, func(r *emptypb.Empty) *emptypb.Empty { return r })
-		return c.proxyTo(ctx, func(to grpc.ClientStream) { go forwardAll(requests, to) })
+		return c.proxyTo(ctx, func(to grpc.ClientStream) { go relayRequests(requests, to) })
 	}
 	return unary(func(c *call, r *emptypb.Empty) error {
 		ctx, cancel := context.WithTimeoutCause(c.ctx, httpd.ProxyTimeout+time.Second, node.ErrTimeout)
@@ -120,13 +120,14 @@ func (c *call) proxy() error {
 			ctx, _ = c.lifetime()
 		}
 		return c.proxyTo(ctx, func(to grpc.ClientStream) {
+			// RecvMsg reports these errors.
 			_ = to.SendMsg(r)
 			_ = to.CloseSend()
-		}) // RecvMsg reports their errors
+		})
 	})(c)
 }
 
-func forwardAll(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
+func relayRequests(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
 	for done := to.Context().Done(); ; {
 		select {
 		case r, ok := <-requests:
@@ -142,16 +143,16 @@ func forwardAll(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
 	}
 }
 
-// proxyTo opens the call on the first reachable member, calls send to forward the requests, and relays the responses.
+// proxyTo opens the call on the first reachable member, calls send to transmit the requests, and relays the responses.
 // A read is retried on another member if its connection breaks.
 func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error {
 	members := c.server.node.Upstream()
 	md := metadata.Pairs(clusterKey, httpd.FormatIdentity(members.FoundCluster()), originKey, c.caller.Client.Host)
-	if credentials := string(c.caller.Authorization); strings.ContainsFunc(credentials, func(r rune) bool {
-		return r < ' ' || r > '~'
-	}) {
+	credentials := string(c.caller.Authorization)
+	if strings.ContainsFunc(credentials, func(r rune) bool { return r < ' ' || r > '~' }) {
 		return rpctypes.ErrGRPCInvalidAuthToken // not valid in metadata
-	} else if credentials != "" {
+	}
+	if credentials != "" {
 		md.Set(rpctypes.TokenFieldNameGRPC, credentials)
 	}
 	if c.needsLeader {
@@ -194,8 +195,8 @@ func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientS
 		var response emptypb.Empty
 		err := to.RecvMsg(&response)
 		if err == nil {
-			if err := c.send(&message{tail: response.ProtoReflect().GetUnknown()}); err != nil ||
-				c.method.shape < serverStream {
+			err = c.send(&message{tail: response.ProtoReflect().GetUnknown()})
+			if err != nil || c.method.shape < serverStream {
 				return true, err
 			}
 			continue

@@ -8,8 +8,7 @@ import (
 	"holdfast/kernel/mvcc"
 )
 
-// This file encodes the messages of etcd's rpc.proto and kv.proto that contain keys. The literal numbers are their
-// field numbers.
+// This file encodes the messages of etcd's rpc.proto and kv.proto that contain keys.
 
 // Sizes of list elements in memory.
 const (
@@ -43,15 +42,14 @@ func (c *call) newResponse(revision int64) *message {
 }
 
 func (m *message) header(h *pb.ResponseHeader) {
-	fields := [...]int64{int64(h.ClusterId), int64(h.MemberId), h.Revision, int64(h.RaftTerm)}
-	size := 0
-	for _, v := range fields {
-		size += numberSize(v)
-	}
-	m.nested(1, size)
-	for i, v := range fields {
-		m.number(protowire.Number(1+i), v)
-	}
+	cluster := int64(h.ClusterId)
+	member := int64(h.MemberId)
+	term := int64(h.RaftTerm)
+	m.nested(fieldHeader, numberSize(cluster)+numberSize(member)+numberSize(h.Revision)+numberSize(term))
+	m.number(fieldHeaderClusterID, cluster)
+	m.number(fieldHeaderMemberID, member)
+	m.number(fieldHeaderRevision, h.Revision)
+	m.number(fieldHeaderRaftTerm, term)
 }
 
 // keyValues encodes KeyValue messages as a field.
@@ -63,7 +61,11 @@ type keyValues struct {
 // rangeKeyValues returns the encoding of the keys in the response to r. With keys_only, etcd omits the lease as well,
 // unless it sorts by value.
 func rangeKeyValues(r *pb.RangeRequest) keyValues {
-	return keyValues{field: 2, omitValue: r.KeysOnly, omitLease: r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE}
+	return keyValues{
+		field:     fieldRangeKVs,
+		omitValue: r.KeysOnly,
+		omitLease: r.KeysOnly && r.SortTarget != pb.RangeRequest_VALUE,
+	}
 }
 
 func (f keyValues) contentSize(kv *mvcc.KeyValue) int {
@@ -81,21 +83,23 @@ func (f keyValues) size(kv *mvcc.KeyValue) int { return nestedSize(f.contentSize
 
 func (f keyValues) add(m *message, kv *mvcc.KeyValue) {
 	m.nested(f.field, f.contentSize(kv))
-	m.text(1, kv.Key)
-	m.tail = appendNumber(appendNumber(appendNumber(m.tail, 2, kv.Create), 3, kv.Mod), 4, kv.Version)
+	m.text(fieldKVKey, kv.Key)
+	m.number(fieldKVCreateRevision, kv.Create)
+	m.number(fieldKVModRevision, kv.Mod)
+	m.number(fieldKVVersion, kv.Version)
 	if !f.omitValue {
-		m.text(5, kv.Value)
+		m.text(fieldKVValue, kv.Value)
 	}
 	if !f.omitLease {
-		m.number(6, kv.Lease)
+		m.number(fieldKVLease, kv.Lease)
 	}
 }
 
 // page adds the fields of a RangeResponse.
 func (m *message) page(p mvcc.Page, r *pb.RangeRequest) {
 	repeated(m, p.KVs, pointerBytes, rangeKeyValues(r))
-	m.flag(3, p.More)
-	m.number(4, p.Count)
+	m.flag(fieldRangeMore, p.More)
+	m.number(fieldRangeCount, p.Count)
 }
 
 // previous adds a repeated field with the previous key-value pair of each event that has one.
@@ -112,15 +116,15 @@ func (m *message) previous(field protowire.Number, events []mvcc.Event) {
 // put adds the fields of a PutResponse.
 func (m *message) put(r *pb.PutRequest, result *mvcc.Result) {
 	if r.PrevKv {
-		m.previous(2, result.Events)
+		m.previous(fieldPutPrevKV, result.Events)
 	}
 }
 
 // deleteRange adds the fields of a DeleteRangeResponse.
 func (m *message) deleteRange(r *pb.DeleteRangeRequest, result *mvcc.Result) {
-	m.number(2, int64(len(result.Events)))
+	m.number(fieldDeleteDeleted, int64(len(result.Events)))
 	if r.PrevKv {
-		m.previous(3, result.Events)
+		m.previous(fieldDeletePrevKVs, result.Events)
 	}
 }
 
@@ -128,7 +132,7 @@ func (m *message) deleteRange(r *pb.DeleteRangeRequest, result *mvcc.Result) {
 // nested transactions are empty. A transaction can read all keys many times, so each range counts against the memory
 // limit. The result is false if the call was canceled or its connection closed.
 func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool {
-	m.flag(2, result.Succeeded)
+	m.flag(fieldTxnSucceeded, result.Succeeded)
 	branch := r.Failure
 	if result.Succeeded {
 		branch = r.Success
@@ -144,26 +148,26 @@ func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool
 		inner.header(header)
 		switch op := op.Request.(type) {
 		case *pb.RequestOp_RequestRange:
+			kind = fieldResponseRange
 			page, err := c.page(result, len(op.RequestRange.RangeEnd) == 0)
 			inner.page(page, op.RequestRange)
-			kind = 1
 			if err != nil || !c.hold(inner.memory+len(inner.tail)) {
 				return false
 			}
 		case *pb.RequestOp_RequestPut:
-			kind = 2
+			kind = fieldResponsePut
 			inner.put(op.RequestPut, result)
 		case *pb.RequestOp_RequestDeleteRange:
-			kind = 3
+			kind = fieldResponseDeleteRange
 			inner.deleteRange(op.RequestDeleteRange, result)
 		case *pb.RequestOp_RequestTxn:
-			kind = 4
+			kind = fieldResponseTxn
 			if !c.encodeTxn(&inner, op.RequestTxn, result) {
 				return false
 			}
 		}
 		wrapper.embed(kind, &inner)
-		m.embed(3, &wrapper)
+		m.embed(fieldTxnResponses, &wrapper)
 	}
 	return true
 }
@@ -171,7 +175,10 @@ func (c *call) encodeTxn(m *message, r *pb.TxnRequest, result *mvcc.Result) bool
 // events encodes the Event messages of a WatchResponse.
 type events struct{ prevKV bool }
 
-var currentField, previousField = keyValues{field: 2}, keyValues{field: 3}
+var (
+	currentField  = keyValues{field: fieldEventKV}
+	previousField = keyValues{field: fieldEventPrevKV}
+)
 
 func eventType(e mvcc.Event) int64 {
 	if e.Deleted() {
@@ -191,8 +198,8 @@ func (f events) contentSize(e mvcc.Event) int {
 func (f events) size(e mvcc.Event) int { return nestedSize(f.contentSize(e)) }
 
 func (f events) add(m *message, e mvcc.Event) {
-	m.nested(11, f.contentSize(e))
-	m.number(1, eventType(e))
+	m.nested(fieldWatchEvents, f.contentSize(e))
+	m.number(fieldEventType, eventType(e))
 	currentField.add(m, e.KV)
 	if f.prevKV && e.Prev != nil {
 		previousField.add(m, e.Prev)
@@ -201,8 +208,8 @@ func (f events) add(m *message, e mvcc.Event) {
 
 // watchEvents adds the fields of a WatchResponse with events. fragment is set if more fragments follow.
 func (m *message) watchEvents(id int64, list []mvcc.Event, encoding events, fragment bool) {
-	m.number(2, id)
-	m.flag(7, fragment)
+	m.number(fieldWatchID, id)
+	m.flag(fieldWatchFragment, fragment)
 	repeated(m, list, eventBytes, encoding)
 }
 

@@ -76,7 +76,9 @@ func (m *Method) schema() (request proto.Message, response protoreflect.MessageD
 	service, name, _ := strings.Cut(m.Name[1:], "/")
 	service, generated := strings.CutPrefix(service, "etcdserverpb.")
 	if !generated {
-		return dynamicpb.NewMessage(electionSchema().ByName(protoreflect.Name(name + "Request"))), electionSchema().ByName(protoreflect.Name(name + "Response"))
+		messages := electionSchema()
+		request = dynamicpb.NewMessage(messages.ByName(protoreflect.Name(name + "Request")))
+		return request, messages.ByName(protoreflect.Name(name + "Response"))
 	}
 	d := pb.File_rpc_proto.Services().ByName(protoreflect.Name(service)).Methods().ByName(protoreflect.Name(name))
 	requestType, _ := protoregistry.GlobalTypes.FindMessageByName(d.Input().FullName()) // registered by package pb
@@ -94,7 +96,7 @@ func (f fields) text(name protoreflect.Name) string  { return string(f.get(name)
 func (f fields) number(name protoreflect.Name) int64 { return f.get(name).Int() }
 
 // dynamic is like unary for the methods in electionMessages.
-func dynamic(serve func(*call, fields) error) func(*call) error {
+func dynamic(serve func(*call, fields) error) handler {
 	return unary(func(c *call, raw *emptypb.Empty) error {
 		r, _ := c.method.schema()
 		if err := proto.Unmarshal(raw.ProtoReflect().GetUnknown(), r); err != nil {

@@ -109,8 +109,8 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 	if !w.hold(w.memory[id]) {
 		return node.ErrBusy
 	}
-	if err := w.sendProto(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true}); err != nil ||
-		compacted == 0 {
+	err = w.sendProto(&pb.WatchResponse{Header: w.header(revision), WatchId: id, Created: true})
+	if err != nil || compacted == 0 {
 		return err
 	}
 	return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: id, CompactRevision: compacted})

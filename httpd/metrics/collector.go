@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/node"
-
 	"github.com/prometheus/client_golang/prometheus"
+
+	"holdfast/node"
 )
 
 // family describes one metric: its name, its meaning, and how its values are read from a scrape.

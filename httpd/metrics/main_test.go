@@ -14,6 +14,12 @@ import (
 	"testing"
 	"time"
 
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
@@ -23,12 +29,6 @@ import (
 	"holdfast/node/replica"
 	"holdfast/transport/certs"
 	"holdfast/transport/transporttest"
-
-	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
-	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {

@@ -7,6 +7,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
@@ -14,18 +21,11 @@ import (
 	"holdfast/node"
 	"holdfast/node/replica"
 	"holdfast/transport/transporttest"
-
-	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
-	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/common/expfmt"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 // The response is in the text format and has its content type. Each metric has a help text, and a
 // name to which Prometheus' own linter has no objection.
-func TestPage(t *testing.T) {
+func TestExpositionFormat(t *testing.T) {
 	f := newFixture(t, httpd.Limits{}).withFollower()
 	answer, body := f.ask(opsAddr, "GET", "/metrics", "")
 	require.Equal(t, 200, answer.StatusCode)
@@ -54,7 +54,7 @@ func TestPage(t *testing.T) {
 }
 
 // Each limit has a metric for the value that it limits, and the value does not exceed it.
-func TestEachLimitHasItsValue(t *testing.T) {
+func TestLimitMetricsHaveMatchingGauges(t *testing.T) {
 	f := newFixture(t, httpd.Limits{})
 	shown := f.figures()
 	limits := 0
@@ -219,7 +219,7 @@ func TestMethods(t *testing.T) {
 }
 
 // A server without a replica shows the metrics of its process, also on the client port if it should.
-func TestWithoutReplica(t *testing.T) {
+func TestMetricsOnNonMember(t *testing.T) {
 	n := node.New(node.Config{})
 	server := httpd.New(n, httpd.Config{})
 	shown, err := Handler(n, server, sources)

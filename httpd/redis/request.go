@@ -31,8 +31,8 @@ var ignored = map[string]string{
 	"cnm_https_port":                  "nodes join through the peer port",
 }
 
-// refused lists the unsupported fields, which must be empty.
-var refused = []string{"user_defined_modules", "witness_disk"}
+// unsupported lists the unsupported fields, which must be empty.
+var unsupported = []string{"user_defined_modules", "witness_disk"}
 
 // parseRequest parses the body of an action and runs the checks that need no other state.
 func parseRequest(action string, body []byte) (*bootstrap.Request, []bootstrap.Warning, *bootstrap.Problem) {
@@ -50,7 +50,7 @@ func parseRequest(action string, body []byte) (*bootstrap.Request, []bootstrap.W
 		return nil, nil, bootstrap.NewProblem(bootstrap.ConfigError, nil,
 			"the request body is not a JSON object; see docs/redis-enterprise.md for an example")
 	}
-	for _, field := range refused {
+	for _, field := range unsupported {
 		if value := all[field]; !isEmpty(value) {
 			return nil, nil, bootstrap.FieldProblem(field, "not supported; omit this field")
 		}

@@ -11,7 +11,7 @@ import (
 
 // A deadline is not set again if the one that is set is as late, or earlier by no more than the
 // slack.
-func TestDeadlineMustSet(t *testing.T) {
+func TestDeadlineNeedsSyscall(t *testing.T) {
 	at := func(s int) time.Time { return time.Unix(int64(1000+s), 0) }
 	for _, row := range []struct {
 		name        string
@@ -47,7 +47,7 @@ func (c *countingConn) SetDeadline(time.Time) error      { c.both++; return nil 
 
 // Requests in quick succession set no deadlines. Each kind of wait gets its own deadline.
 // SetDeadline resets what fasthttpConn remembers.
-func TestDeadlinesAreSetRarely(t *testing.T) {
+func TestDeadlineUpdatesAreCoalesced(t *testing.T) {
 	bare := new(countingConn)
 	c := &fasthttpConn{serverConn: &serverConn{Conn: bare, server: &connections{deadlineSlack: time.Second}}}
 	var b [1]byte

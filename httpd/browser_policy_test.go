@@ -49,22 +49,22 @@ func TestBrowserPolicy(t *testing.T) {
 		for _, target := range targets {
 			conn := f.dial()
 			conn.send(strings.Replace(request(c.method, target, "", "X: y", c.header), "Host: h", "Host: "+c.host, 1))
-			resp, _ := conn.answer(c.method)
+			resp, _ := conn.readResponse(c.method)
 			assert.Equal(t, c.status, resp.StatusCode, "%s %+v", target, c)
 			assert.Equal(t, c.allowOrigin, resp.Header.Get("Access-Control-Allow-Origin"), "%s %+v", target, c)
 		}
 	}
 }
 
-// A client agent applies its own policy, not that of the server to which it forwards.
+// A client agent applies its own policy, not that of the server to which it proxies.
 func TestBrowserPolicyOfClientAgent(t *testing.T) {
-	c := newTrio(t, withServers(func(s *Server) {
+	c := newTestCluster(t, withServers(func(s *Server) {
 		s.browsers = BrowserPolicy{Origins: []string{"*"}, Hosts: []string{"store.example"}}
 	}))
 	c.clientAgent(1)
-	resp, _ := c.ask(4, "PUT", "/v2/keys/k", "", "Origin: http://evil.example")
+	resp, _ := c.roundTrip(4, "PUT", "/v2/keys/k", "", "Origin: http://evil.example")
 	assert.Equal(t, 403, resp.StatusCode)
-	resp, _ = c.ask(4, "GET", "/v2/keys/", "", "Origin: http://evil.example")
+	resp, _ = c.roundTrip(4, "GET", "/v2/keys/", "", "Origin: http://evil.example")
 	assert.Equal(t, 200, resp.StatusCode)
 	assert.Empty(t, resp.Header.Get("Access-Control-Allow-Origin"))
 }

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/node"
-
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
+
+	"holdfast/node"
 )
 
 // longRequest is a request that runs until end is closed or its context is canceled.
@@ -45,8 +45,8 @@ func longRequests(paths ...string) (mount func(*Server), began <-chan longReques
 	}, running
 }
 
-// The work on a request ends when its client leaves.
-func TestClientLeaves(t *testing.T) {
+// A slow request is canceled when its client disconnects.
+func TestDisconnectCancelsSlowRequest(t *testing.T) {
 	mount, began := longRequests("/long")
 	f := newFixture(t, Limits{}, mount)
 	c := f.dial()
@@ -58,8 +58,8 @@ func TestClientLeaves(t *testing.T) {
 	assert.ErrorIs(t, context.Cause(work), errClientGone)
 }
 
-// What the client sends meanwhile is answered afterwards, on the same connection.
-func TestClientGoesOn(t *testing.T) {
+// A request that is pipelined behind a slow one is served afterward.
+func TestPipelinedRequestAfterSlowRequest(t *testing.T) {
 	mount, began := longRequests("/long")
 	f := newFixture(t, Limits{}, mount)
 	c := f.dial()
@@ -70,17 +70,17 @@ func TestClientGoesOn(t *testing.T) {
 	c.send(next[9:])
 	require.NoError(t, work.Err())
 	close(work.end)
-	resp, _ := c.answer("POST")
+	resp, _ := c.readResponse("POST")
 	assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
-	resp, body := c.answer("GET")
+	resp, body := c.readResponse("GET")
 	assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
 	assert.Contains(t, body, "etcdserver")
-	resp, _ = c.ask("GET", "/version", "")
+	resp, _ = c.roundTrip("GET", "/version", "")
 	assert.Equal(t, fasthttp.StatusOK, resp.StatusCode)
 }
 
-// A server that stops ends the work, and still answers.
-func TestStopEndsWork(t *testing.T) {
+// A shutdown cancels a slow request, which still gets a response.
+func TestShutdownCancelsSlowRequest(t *testing.T) {
 	t.Parallel()
 	mount, began := longRequests("/long")
 	f := newFixture(t, Limits{}, mount)

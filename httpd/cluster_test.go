@@ -11,42 +11,42 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
-// trio is a cluster of three members with their HTTP servers. Among themselves members are the
+// testCluster is a cluster of three members with their HTTP servers. Among themselves members are the
 // hosts n1 to n3. For HTTP they are h1 to h3. So one kind of connection can be cut without the
 // other.
-type trio struct {
+type testCluster struct {
 	t             *testing.T
 	network       *transporttest.Memory
 	dir           string
 	initial       []cluster.InitialMember
-	members       [4]*one // the first is members[1]
-	snapshotBytes uint64  // replica.Config.SnapshotBytes of members that start later
-	agent         *Server // a client agent, if there is one
+	members       [4]*testMember // the first is members[1]
+	snapshotBytes uint64         // replica.Config.SnapshotBytes of members that start later
+	agent         *Server        // a client agent, if there is one
 	// prepare modifies the server of each member before it accepts connections.
 	prepare []func(*Server)
 	// With these networks member i also serves TLS, at server:i.
 	tlsServer, tlsClients transport.Network
 }
 
-type one struct {
+type testMember struct {
 	*node.Member
 	node   *node.Node
 	server *Server
 	served chan error
 }
 
-func newTrio(t *testing.T, options ...func(*trio)) *trio {
-	c := &trio{t: t, network: transporttest.NewMemory(), dir: t.TempDir()}
+func newTestCluster(t *testing.T, options ...func(*testCluster)) *testCluster {
+	c := &testCluster{t: t, network: transporttest.NewMemory(), dir: t.TempDir()}
 	for _, option := range options {
 		option(c)
 	}
@@ -65,7 +65,7 @@ func newTrio(t *testing.T, options ...func(*trio)) *trio {
 		c.start(i)
 	}
 	for i := 1; i <= 3; i++ {
-		c.ready(i)
+		c.waitReady(i)
 	}
 	// Wait until all have published their addresses, so that no other write comes between those of
 	// a test.
@@ -79,12 +79,12 @@ func newTrio(t *testing.T, options ...func(*trio)) *trio {
 	return c
 }
 
-// withServers is an option of newTrio that calls f for each member's server before it accepts connections.
-func withServers(f func(*Server)) func(*trio) {
-	return func(c *trio) { c.prepare = append(c.prepare, f) }
+// withServers is an option of newTestCluster that calls f for each member's server before it accepts connections.
+func withServers(f func(*Server)) func(*testCluster) {
+	return func(c *testCluster) { c.prepare = append(c.prepare, f) }
 }
 
-func (c *trio) start(i int) {
+func (c *testCluster) start(i int) {
 	name := fmt.Sprintf("n%d", i)
 	addr := fmt.Sprintf("h%d:2379", i)
 	cfg := cluster.Config{
@@ -109,7 +109,7 @@ func (c *trio) start(i int) {
 	http := c.network.Host(fmt.Sprintf("h%d", i))
 	ln, err := http.Listen(addr)
 	require.NoError(c.t, err)
-	o := &one{
+	o := &testMember{
 		Member: m,
 		node:   a,
 		server: newServer(a, Config{Network: http, TLSNetwork: c.tlsClients}, c.prepare...),
@@ -122,7 +122,7 @@ func (c *trio) start(i int) {
 	c.members[i] = o
 }
 
-func (c *trio) stop(i int) {
+func (c *testCluster) stop(i int) {
 	o := c.members[i]
 	c.members[i] = nil
 	if o == nil {
@@ -133,49 +133,49 @@ func (c *trio) stop(i int) {
 	require.NoError(c.t, o.node.Close())
 }
 
-func (c *trio) ready(i int) {
+func (c *testCluster) waitReady(i int) {
 	require.Eventually(c.t, func() bool { return c.members[i].Status().Ready }, 20*time.Second, time.Millisecond)
 }
 
-// alone restarts member 3 without a connection to its peers, so that it cannot catch up.
-func (c *trio) alone() {
+// restartIsolated restarts member 3 without a connection to its peers, so that it cannot catch up.
+func (c *testCluster) restartIsolated() {
 	c.stop(3)
-	c.cut()
+	c.partition()
 	c.start(3)
 }
 
-func (c *trio) cut() {
+func (c *testCluster) partition() {
 	c.network.Cut("n3", "n1")
 	c.network.Cut("n3", "n2")
 }
 
-func (c *trio) heal() {
+func (c *testCluster) heal() {
 	c.network.Heal("n3", "n1")
 	c.network.Heal("n3", "n2")
 }
 
 // dial connects to a member's client port.
-func (c *trio) dial(i int) *conn {
+func (c *testCluster) dial(i int) *conn {
 	nc, err := c.network.Host("client").Dial(context.Background(), fmt.Sprintf("h%d:2379", i))
 	require.NoError(c.t, err)
 	c.t.Cleanup(func() { _ = nc.Close() })
-	require.NoError(c.t, nc.SetDeadline(time.Now().Add(answerTimeout)))
+	require.NoError(c.t, nc.SetDeadline(time.Now().Add(responseTimeout)))
 	return &conn{Conn: nc, t: c.t, br: bufio.NewReader(nc)}
 }
 
-func (c *trio) ask(i int, method, target, body string, headers ...string) (*http.Response, string) {
-	return c.dial(i).ask(method, target, body, headers...)
+func (c *testCluster) roundTrip(i int, method, target, body string, headers ...string) (*http.Response, string) {
+	return c.dial(i).roundTrip(method, target, body, headers...)
 }
 
 // Requests to a member that is catching up wait, and are then served from a current state.
 func TestRequestsWaitForCatchUp(t *testing.T) {
-	c := newTrio(t)
-	first, _ := c.ask(3, "PUT", "/v2/keys/a", "value=1")
-	c.alone()
+	c := newTestCluster(t)
+	first, _ := c.roundTrip(3, "PUT", "/v2/keys/a", "value=1")
+	c.restartIsolated()
 	require.Eventually(t, func() bool {
-		resp, _ := c.ask(1, "PUT", "/v2/keys/a", "value=2")
+		resp, _ := c.roundTrip(1, "PUT", "/v2/keys/a", "value=2")
 		return resp.StatusCode == 200
-	}, answerTimeout, time.Millisecond)
+	}, responseTimeout, time.Millisecond)
 	rows := []struct {
 		method, target, want string
 		conn                 *conn
@@ -193,7 +193,7 @@ func TestRequestsWaitForCatchUp(t *testing.T) {
 	require.False(t, c.members[3].Ready())
 	c.heal()
 	for _, row := range rows {
-		_, body := row.conn.answer(row.method)
+		_, body := row.conn.readResponse(row.method)
 		assert.Contains(t, body, row.want, row.target)
 	}
 }
@@ -201,10 +201,10 @@ func TestRequestsWaitForCatchUp(t *testing.T) {
 // A member that has not caught up answers requests for the members from its disk, even if it can
 // reach no other member.
 func TestMembersBeforeCatchUp(t *testing.T) {
-	c := newTrio(t)
+	c := newTestCluster(t)
 	machines := "http://h1:2379, http://h2:2379, http://h3:2379"
-	_, members := c.ask(3, "GET", "/v2/members", "")
-	c.alone()
+	_, members := c.roundTrip(3, "GET", "/v2/members", "")
+	c.restartIsolated()
 	c.stop(1)
 	c.stop(2)
 	for target, want := range map[string]string{
@@ -212,7 +212,7 @@ func TestMembersBeforeCatchUp(t *testing.T) {
 		"/v2/members":  members,
 		"/version":     `{"etcdserver":"3.7.4","etcdcluster":"3.7.0","storage":"3.7.0"}`,
 	} {
-		got, body := c.ask(3, "GET", target, "")
+		got, body := c.roundTrip(3, "GET", target, "")
 		assert.Equal(t, 200, got.StatusCode, target)
 		assert.Equal(t, want, body, target)
 	}
@@ -221,33 +221,33 @@ func TestMembersBeforeCatchUp(t *testing.T) {
 // A member that cannot catch up rejects a client agent's request, and fails other requests after the request timeout.
 func TestRequestsFailWithoutCatchUp(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t)
-	c.alone()
-	got, body := c.ask(3, "PUT", "/v2/keys/a?value=1", "", "X-Holdfast-Forwarded: agent")
+	c := newTestCluster(t)
+	c.restartIsolated()
+	got, body := c.roundTrip(3, "PUT", "/v2/keys/a?value=1", "", "X-Holdfast-Forwarded: agent")
 	assert.Equal(t, 503, got.StatusCode)
 	assert.Equal(t, "refused", got.Header.Get("X-Holdfast-Forwarded"))
 	assert.Equal(t, "member has not caught up with the leader since startup\n", body)
-	got, body = c.ask(3, "GET", "/v2/keys/a", "")
+	got, body = c.roundTrip(3, "GET", "/v2/keys/a", "")
 	assert.Equal(t, 500, got.StatusCode)
 	assert.Contains(t, body, "member has not caught up with the leader since startup")
 }
 
 // A follower serves Consul's Raft endpoints with the leader's data, and has the leader transfer its leadership.
 func TestFollowerServesRaftEndpoints(t *testing.T) {
-	c := newTrio(t)
+	c := newTestCluster(t)
 	follower := 1
 	if leader, _ := c.members[1].Leader(); leader == c.members[1].ID() {
 		follower = 2
 	}
 	require.Eventually(t, func() bool {
-		_, body := c.ask(follower, "GET", "/v1/operator/autopilot/health", "")
+		_, body := c.roundTrip(follower, "GET", "/v1/operator/autopilot/health", "")
 		return strings.Contains(body, `"FailureTolerance":1,"Healthy":true`)
-	}, answerTimeout, time.Millisecond)
+	}, responseTimeout, time.Millisecond)
 	id := c.members[follower].ID()
-	resp, body := c.ask(follower, "POST", fmt.Sprintf("/v1/operator/raft/transfer-leader?id=%x", id), "")
+	resp, body := c.roundTrip(follower, "POST", fmt.Sprintf("/v1/operator/raft/transfer-leader?id=%x", id), "")
 	require.Equal(t, 200, resp.StatusCode, body)
 	require.Eventually(t, func() bool {
 		leader, _ := c.members[follower].Leader()
 		return leader == id
-	}, answerTimeout, time.Millisecond)
+	}, responseTimeout, time.Millisecond)
 }

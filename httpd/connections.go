@@ -8,12 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/valyala/fasthttp"
+
 	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/fair"
-
-	"github.com/valyala/fasthttp"
 )
 
 // connections tracks a server's open connections and watches, enforces the limits on them, and closes them at a

@@ -9,16 +9,16 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// etcd's probes work on both ports without credentials, and only those that test the quorum fail without it.
-func TestEtcdProbes(t *testing.T) {
+// etcd's checks work on both ports without credentials, and only those that test the quorum fail without it.
+func TestEtcdHealthChecks(t *testing.T) {
 	t.Parallel()
 	const (
 		healthy    = `{"health":"true","reason":""}`
 		readFailed = `[-]linearizable_read failed: the node cannot serve a quorum read; run "holdfast status"` + "\n"
 	)
-	probes := []struct {
+	checks := []struct {
 		target, body string
-		failure      string // the body without a quorum, if the probe fails
+		failure      string // the body without a quorum, if the check fails
 	}{
 		{target: "/livez", body: "ok\n"},
 		{target: "/livez?verbose", body: "[+]serializable_read ok\nok\n"},
@@ -37,33 +37,33 @@ func TestEtcdProbes(t *testing.T) {
 		{target: "/health", body: healthy, failure: `{"health":"false","reason":"RAFT NO LEADER"}` + "\n"},
 		{target: "/health?exclude=NOSPACE&serializable=true", body: healthy},
 	}
-	c := newTrio(t)
+	c := newTestCluster(t)
 	c.secure()
 	expect := func(target string, status int, body string) {
 		t.Helper()
 		assert.EventuallyWithT(t, func(t *assert.CollectT) { // a quorum read can time out on a busy machine
-			resp, text := c.ask(3, "GET", target, "")
+			resp, text := c.roundTrip(3, "GET", target, "")
 			assert.Equal(t, status, resp.StatusCode, target)
 			assert.Equal(t, body, text, target)
 			var ops fasthttp.RequestCtx
-			ops.Init2(pair{}, nil, false)
+			ops.Init2(addrConn{}, nil, false)
 			ops.Request.SetRequestURI(target)
 			c.members[3].server.handleOps(&ops)
 			assert.Equal(t, status, ops.Response.StatusCode(), target)
 			assert.Equal(t, body, string(ops.Response.Body()), target)
-		}, answerTimeout, time.Millisecond)
+		}, responseTimeout, time.Millisecond)
 	}
-	for _, p := range probes {
+	for _, p := range checks {
 		expect(p.target, 200, p.body)
 	}
 	expect("/livez/non_learner", 404, "404 page not found\n")
-	resp, body := c.ask(3, "GET", "/debug/vars", "")
+	resp, body := c.roundTrip(3, "GET", "/debug/vars", "")
 	require.Equal(t, 200, resp.StatusCode)
 	assert.NotContains(t, body, "cmdline")
 
 	c.stop(1)
 	c.stop(2)
-	for _, p := range probes {
+	for _, p := range checks {
 		if p.failure == "" {
 			expect(p.target, 200, p.body)
 		} else {

@@ -1,8 +1,6 @@
 package metrics
 
-import (
-	"github.com/prometheus/client_golang/prometheus"
-)
+import "github.com/prometheus/client_golang/prometheus"
 
 // raftStates lists the Raft states, named as in node.Status.
 var raftStates = []string{"follower", "candidate", "leader", "shutdown"}

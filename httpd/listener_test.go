@@ -10,15 +10,15 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node"
-
 	"github.com/stretchr/testify/require"
+
+	"holdfast/node"
 )
 
 // When the process has no file descriptors left, clients get a response that says so. They are
 // served again once there are some. The server has no replica: that opens files now and then, and the
 // test has to have all descriptors.
-func TestNoDescriptorsLeft(t *testing.T) {
+func TestFileDescriptorExhaustion(t *testing.T) {
 	server := newServer(node.New(node.Config{}), Config{})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

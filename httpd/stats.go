@@ -5,9 +5,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/node"
-
 	"github.com/valyala/fasthttp"
+
+	"holdfast/node"
 )
 
 // Methods are the method labels of the request counters. The last label covers all other methods and requests that

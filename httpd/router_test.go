@@ -16,41 +16,41 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/auth"
 	"holdfast/node/cluster"
 	"holdfast/node/replica"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
 )
 
 var update = flag.Bool("update", false, "rewrite the table in docs/security.md")
 
 // secure enables authentication. Guests get no permissions; the password of root and ann is their name.
-func (c *trio) secure() {
+func (c *testCluster) secure() {
 	for _, change := range [][2]string{
 		{"users/root", `{"user":"root","password":"root"}`},
 		{"users/ann", `{"user":"ann","password":"ann"}`},
 		{"roles/guest", `{"role":"guest"}`},
 		{"enable", ""},
 	} {
-		resp, body := c.ask(1, "PUT", "/v2/auth/"+change[0], change[1], as("root"))
+		resp, body := c.roundTrip(1, "PUT", "/v2/auth/"+change[0], change[1], basicAuth("root"))
 		require.Less(c.t, resp.StatusCode, 300, body)
 	}
 	for _, m := range c.members {
 		if m != nil {
-			require.Eventually(c.t, func() bool { return m.Access().Enabled }, answerTimeout, time.Millisecond)
+			require.Eventually(c.t, func() bool { return m.Access().Enabled }, responseTimeout, time.Millisecond)
 		}
 	}
 }
 
-// node starts a node n4 that is not one of the trio's members, and serves it at h4. With a nil configure the node is
+// node starts a node n4 that is not one of the testCluster's members, and serves it at h4. With a nil configure the node is
 // still starting.
-func (c *trio) node(configure func(*cluster.Config)) *Server {
+func (c *testCluster) node(configure func(*cluster.Config)) *Server {
 	host := c.network.Host("h4")
 	cfg := cluster.Config{
 		Name: "n4", DataDir: filepath.Join(c.dir, "n4"), Network: c.network.Host("n4"), ListenPeer: []string{"n4:2380"},
@@ -77,32 +77,32 @@ func (c *trio) node(configure func(*cluster.Config)) *Server {
 }
 
 // nodeStates are the states of a node whose cluster has authentication on. enter returns the node's server and its
-// number for trio.dial.
+// number for testCluster.dial.
 var nodeStates = []struct {
 	name  string
 	open  bool // the node has no users, and nothing to protect
-	enter func(c *trio) (*Server, int)
+	enter func(c *testCluster) (*Server, int)
 }{
-	{"member", false, func(c *trio) (*Server, int) {
+	{"member", false, func(c *testCluster) (*Server, int) {
 		c.secure()
 		return c.members[3].server, 3
 	}},
-	{"starting", false, func(c *trio) (*Server, int) { return c.node(nil), 4 }},
-	{"idle", true, func(c *trio) (*Server, int) {
+	{"starting", false, func(c *testCluster) (*Server, int) { return c.node(nil), 4 }},
+	{"idle", true, func(c *testCluster) (*Server, int) {
 		return c.node(func(cfg *cluster.Config) { cfg.Mode = cluster.Server }), 4
 	}},
-	{"awaiting consent", false, func(c *trio) (*Server, int) {
+	{"awaiting consent", false, func(c *testCluster) (*Server, int) {
 		c.secure()
 		s := c.node(func(cfg *cluster.Config) {
 			cfg.Mode = cluster.Server
 			cfg.Join = []string{"n1:2380"}
-			cfg.StartGossip = func(cluster.GossipConfig) (cluster.Gossip, error) { return &directory{}, nil }
+			cfg.StartGossip = func(cluster.GossipConfig) (cluster.Gossip, error) { return &fakeGossip{}, nil }
 		})
 		return s, 4
 	}},
-	{"joining", false, func(c *trio) (*Server, int) {
+	{"joining", false, func(c *testCluster) (*Server, int) {
 		c.secure()
-		resp, body := c.ask(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, as("root"),
+		resp, body := c.roundTrip(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, basicAuth("root"),
 			"Content-Type: "+TypeJSON)
 		require.Equal(c.t, 201, resp.StatusCode, body)
 		return c.node(func(cfg *cluster.Config) { // the leader cannot reach it, so its state stays empty
@@ -111,12 +111,12 @@ var nodeStates = []struct {
 			cfg.Existing = true
 		}), 4
 	}},
-	{"catching up", false, func(c *trio) (*Server, int) {
+	{"catching up", false, func(c *testCluster) (*Server, int) {
 		c.secure()
-		c.alone()
+		c.restartIsolated()
 		return c.members[3].server, 3
 	}},
-	{"no leader", false, func(c *trio) (*Server, int) {
+	{"no leader", false, func(c *testCluster) (*Server, int) {
 		c.snapshotBytes = 1 // the log after the snapshot counts as long
 		c.secure()
 		c.stop(1)
@@ -125,7 +125,7 @@ var nodeStates = []struct {
 		c.start(3)
 		return c.members[3].server, 3
 	}},
-	{"left", false, func(c *trio) (*Server, int) {
+	{"left", false, func(c *testCluster) (*Server, int) {
 		c.secure()
 		require.NoError(c.t, c.members[3].node.Leave(context.Background(), node.Embedder()))
 		c.stop(3)
@@ -134,12 +134,12 @@ var nodeStates = []struct {
 			cfg.DataDir = filepath.Join(c.dir, "n3")
 		}), 4
 	}},
-	{"client agent", false, func(c *trio) (*Server, int) {
+	{"client agent", false, func(c *testCluster) (*Server, int) {
 		c.secure()
 		c.clientAgent(1, 2, 3)
 		return c.agent, 4
 	}},
-	{"client agent, no server", false, func(c *trio) (*Server, int) {
+	{"client agent, no server", false, func(c *testCluster) (*Server, int) {
 		c.secure()
 		d := c.clientAgent(1, 2, 3)
 		c.stop(1)
@@ -151,13 +151,13 @@ var nodeStates = []struct {
 }
 
 // statusWithoutCredentials sends a request to a route. It can run on any goroutine.
-func (c *trio) statusWithoutCredentials(at int, method string, r *Route) int {
+func (c *testCluster) statusWithoutCredentials(at int, method string, r *Route) int {
 	var nc net.Conn
 	if !assert.Eventually(c.t, func() bool { // the listener's backlog may be full
 		var err error
 		nc, err = c.network.Host("client").Dial(context.Background(), fmt.Sprintf("h%d:2379", at))
 		return err == nil
-	}, answerTimeout, time.Millisecond) {
+	}, responseTimeout, time.Millisecond) {
 		return 0
 	}
 	defer nc.Close()
@@ -190,7 +190,7 @@ func TestRoutesWithoutCredentials(t *testing.T) {
 		for i, state := range nodeStates {
 			t.Run(state.name, func(t *testing.T) {
 				t.Parallel()
-				c := newTrio(t)
+				c := newTestCluster(t)
 				s, at := state.enter(c)
 				kinds[i] = s.node.State()
 				cells[i] = make([]string, len(routes))
@@ -241,7 +241,7 @@ func TestRoutesWithoutCredentials(t *testing.T) {
 }
 
 // tryRoute tries all methods of a route, and returns its cell of the table.
-func (c *trio) tryRoute(s *Server, at int, r *Route, mayBeOpen bool) string {
+func (c *testCluster) tryRoute(s *Server, at int, r *Route, mayBeOpen bool) string {
 	if r.Serve == nil {
 		return c.tryV3(at, r)
 	}
@@ -299,7 +299,7 @@ func TestUndeclaredRouteIsDenied(t *testing.T) {
 	} {
 		for port, handle := range map[string]fasthttp.RequestHandler{"client": f.server.handle, "ops": f.server.handleOps} {
 			var ctx fasthttp.RequestCtx
-			ctx.Init2(pair{}, nil, false)
+			ctx.Init2(addrConn{}, nil, false)
 			ctx.Request.Header.SetMethod(c.method)
 			ctx.Request.SetRequestURI(c.path)
 			handle(&ctx)
@@ -316,7 +316,7 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 		}
 		t.Run(state.name, func(t *testing.T) {
 			t.Parallel()
-			c := newTrio(t)
+			c := newTestCluster(t)
 			_, at := state.enter(c)
 			for _, r := range []struct {
 				user, target string
@@ -327,7 +327,7 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 				{"ann", "/api/v1/status", 200},
 				{"eve", "/api/v1/status", 401},
 			} {
-				resp, body := c.ask(at, "GET", r.target, "", as(r.user))
+				resp, body := c.roundTrip(at, "GET", r.target, "", basicAuth(r.user))
 				assert.Equal(t, r.status, resp.StatusCode, "%s as %s: %s", r.target, r.user, body)
 			}
 		})
@@ -336,7 +336,7 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 
 // A server that was told to join cannot be bootstrapped as another cluster while its own is unreachable.
 func TestJoiningServerRejectsBootstrap(t *testing.T) {
-	c := newTrio(t)
+	c := newTestCluster(t)
 	s := c.node(func(cfg *cluster.Config) {
 		cfg.Mode = cluster.Server
 		cfg.RetryJoin = []string{"down:2380"}
@@ -352,7 +352,7 @@ func TestJoiningServerRejectsBootstrap(t *testing.T) {
 		{from: "127.0.0.1", method: "POST", path: "/v1/bootstrap/validate/recover_cluster", status: 409},
 	} {
 		var ctx fasthttp.RequestCtx
-		ctx.Init2(pair{local: "10.0.0.1", remote: r.from}, nil, false)
+		ctx.Init2(addrConn{local: "10.0.0.1", remote: r.from}, nil, false)
 		ctx.Request.Header.SetMethod(r.method)
 		ctx.Request.Header.SetContentType(TypeJSON)
 		ctx.Request.SetRequestURI(r.path)
@@ -373,51 +373,51 @@ func TestResponseIsAuthorized(t *testing.T) {
 			ctx.Response.SetBodyString("secret")
 		}}},
 	})
-	resp, body := f.dial().ask("GET", "/slow", "")
+	resp, body := f.dial().roundTrip("GET", "/slow", "")
 	assert.Equal(t, 401, resp.StatusCode)
 	assert.NotContains(t, body, "secret")
 }
 
 // A watch that follows another one on a hijacked connection is checked like the first.
-func TestFollowingWatchIsAuthorized(t *testing.T) {
+func TestNextWatchOnConnectionIsAuthorized(t *testing.T) {
 	f := secured(t)
-	resp, _ := f.dial().ask("PUT", "/v2/keys/ann/k?value=v", "", as("ann"))
+	resp, _ := f.dial().roundTrip("PUT", "/v2/keys/ann/k?value=v", "", basicAuth("ann"))
 	watch := "/v2/keys/ann/k?wait=true&waitIndex=" + resp.Header.Get("X-Etcd-Index")
 	for want, second := range map[int]string{
-		200: request("GET", watch, "", as("ann")),
+		200: request("GET", watch, "", basicAuth("ann")),
 		401: request("GET", watch, ""),
-		421: strings.Replace(request("GET", watch, "", as("ann")), "Host: h", "Host: evil.example", 1),
+		421: strings.Replace(request("GET", watch, "", basicAuth("ann")), "Host: h", "Host: evil.example", 1),
 	} {
 		c := f.dial()
-		resp, _ := c.ask("GET", watch, "", as("ann"))
+		resp, _ := c.roundTrip("GET", watch, "", basicAuth("ann"))
 		require.Equal(t, 200, resp.StatusCode)
 		c.send(second)
-		resp, _ = c.answer("GET")
+		resp, _ = c.readResponse("GET")
 		assert.Equal(t, want, resp.StatusCode)
 	}
 }
 
 // An upload ends without effect as soon as its sender loses the permission, and it cannot be held open.
-func TestHeldUpload(t *testing.T) {
+func TestUploadIsAbortedWhenUnauthorizedOrStalled(t *testing.T) {
 	for name, c := range map[string]struct {
 		begin  func(f *fixture) (header string, interrupt func())
 		status int
 	}{
 		"authentication is enabled": {func(f *fixture) (string, func()) {
 			f.setAuth("DELETE", "enable", "")
-			return as(""), func() { f.setAuth("PUT", "enable", "") }
+			return basicAuth(""), func() { f.setAuth("PUT", "enable", "") }
 		}, 403},
 		"the user is deleted": {func(f *fixture) (string, func()) {
 			f.setAuth("PUT", "users/eve", `{"user":"eve","password":"eve","roles":["root"]}`)
-			return as("eve"), func() { f.setAuth("DELETE", "users/eve", "") }
+			return basicAuth("eve"), func() { f.setAuth("DELETE", "users/eve", "") }
 		}, 403},
 		"an unrelated change": {func(f *fixture) (string, func()) {
-			return as("root"), func() { f.setAuth("DELETE", "users/ann", "") }
+			return basicAuth("root"), func() { f.setAuth("DELETE", "users/ann", "") }
 		}, 200},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := secured(t)
-			_, archive := f.dial().ask("GET", snapshotPath, "", as("root"))
+			_, archive := f.dial().roundTrip("GET", snapshotPath, "", basicAuth("root"))
 			header, interrupt := c.begin(f)
 			upload := request("PUT", snapshotPath, archive, header)
 			conn := f.dial()
@@ -428,7 +428,7 @@ func TestHeldUpload(t *testing.T) {
 			})
 			interrupt()
 			conn.send(upload[len(upload)-1:])
-			resp, body := conn.answer("PUT")
+			resp, body := conn.readResponse("PUT")
 			assert.Equal(t, c.status, resp.StatusCode, body)
 			assert.Equal(t, c.status == 200, f.member.Applied().Restored != "")
 		})
@@ -443,7 +443,7 @@ func TestHeldUpload(t *testing.T) {
 				time.Sleep(10 * time.Millisecond)
 			}
 		})
-		resp, _ := conn.answer("PUT")
+		resp, _ := conn.readResponse("PUT")
 		assert.Equal(t, 408, resp.StatusCode)
 		require.NoError(t, conn.Close())
 		wg.Wait()

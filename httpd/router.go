@@ -3,13 +3,12 @@ package httpd
 import (
 	"bytes"
 	"html"
-	"slices"
 	"time"
+
+	"github.com/valyala/fasthttp"
 
 	"holdfast/node"
 	"holdfast/transport"
-
-	"github.com/valyala/fasthttp"
 )
 
 // findRoute returns the route of a path, or nil.
@@ -147,11 +146,7 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		}
 	}
 	if route == nil {
-		if !slices.ContainsFunc(s.apis, func(a *API) bool {
-			return a.Unimplemented != nil && a.Unimplemented(ctx, string(r.Path))
-		}) {
-			NotFound(ctx)
-		}
+		s.serveUnknownPath(ctx, r)
 		return
 	}
 	need := route.need(r.Header)
@@ -180,6 +175,15 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		s.setCORS(ctx)
 		r.Deny(ctx, err)
 	}
+}
+
+func (s *Server) serveUnknownPath(ctx *fasthttp.RequestCtx, r *Request) {
+	for _, api := range s.apis {
+		if api.Unimplemented != nil && api.Unimplemented(ctx, string(r.Path)) {
+			return
+		}
+	}
+	NotFound(ctx)
 }
 
 func (s *Server) handleOps(ctx *fasthttp.RequestCtx) {

@@ -18,19 +18,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
 	"holdfast/node"
 	"holdfast/node/cluster"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
 )
 
-// directory is the gossip and the peer network of a client agent whose servers are members of a trio. The agent hears
+// fakeGossip is the gossip and the peer network of a client agent whose servers are members of a testCluster. The agent hears
 // of only the listed servers, and reaches only their peer ports.
-type directory struct {
+type fakeGossip struct {
 	cluster.Gossip // has no other calls
 	transport.Network
 	t       *testing.T
@@ -40,7 +40,7 @@ type directory struct {
 	servers []int
 }
 
-func (d *directory) Nodes() (nodes []cluster.Node) {
+func (d *fakeGossip) Nodes() (nodes []cluster.Node) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, i := range d.servers {
@@ -54,7 +54,7 @@ func (d *directory) Nodes() (nodes []cluster.Node) {
 	return nodes
 }
 
-func (d *directory) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (d *fakeGossip) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if !slices.ContainsFunc(d.Nodes(), func(n cluster.Node) bool { return n.PeerAddr == addr }) {
 		return nil, syscall.ECONNREFUSED
 	}
@@ -62,7 +62,7 @@ func (d *directory) Dial(ctx context.Context, addr string) (net.Conn, error) {
 }
 
 // set changes the list, and waits until the agent uses exactly these servers.
-func (d *directory) set(servers ...int) {
+func (d *fakeGossip) set(servers ...int) {
 	d.mu.Lock()
 	d.servers = servers
 	d.mu.Unlock()
@@ -75,17 +75,17 @@ func (d *directory) set(servers ...int) {
 		return slices.Equal(want, slices.DeleteFunc(d.agent.ServerURLs(), func(u string) bool {
 			return strings.HasPrefix(u, "https:")
 		}))
-	}, answerTimeout, time.Millisecond)
+	}, responseTimeout, time.Millisecond)
 }
 
-func (d *directory) Update(cluster.Node) {}
-func (d *directory) Forget(string)       {}
-func (d *directory) Close() error        { return nil }
+func (d *fakeGossip) Update(cluster.Node) {}
+func (d *fakeGossip) Forget(string)       {}
+func (d *fakeGossip) Close() error        { return nil }
 
 // clientAgent starts a client agent at h4, which dial(4) connects to.
-func (c *trio) clientAgent(servers ...int) *directory {
+func (c *testCluster) clientAgent(servers ...int) *fakeGossip {
 	host := c.network.Host("h4")
-	d := &directory{Network: host, t: c.t}
+	d := &fakeGossip{Network: host, t: c.t}
 	a := node.New(node.Config{Config: cluster.Config{
 		Name:       "agent",
 		Mode:       cluster.Client,
@@ -115,9 +115,9 @@ func (c *trio) clientAgent(servers ...int) *directory {
 	return d
 }
 
-// A client agent answers with the response of a server, whatever the request is. Without one it says so.
-func TestClientAgentPassesOn(t *testing.T) {
-	c := newTrio(t)
+// A client agent relays the response of a member to any request, and reports when it has no member.
+func TestClientAgentProxiesRequests(t *testing.T) {
+	c := newTestCluster(t)
 	d := c.clientAgent()
 	for target, status := range map[string]int{
 		"/v2/keys/a":           503,
@@ -128,7 +128,7 @@ func TestClientAgentPassesOn(t *testing.T) {
 		"/api/v1/backups":      503,
 		"/db/v1/secrets":       503,
 	} {
-		resp, body := c.ask(4, "GET", target, "")
+		resp, body := c.roundTrip(4, "GET", target, "")
 		assert.Equal(t, status, resp.StatusCode, target)
 		if status != 200 {
 			assert.Contains(t, body, "no known servers", target)
@@ -156,28 +156,27 @@ func TestClientAgentPassesOn(t *testing.T) {
 		{method: "POST", target: "/v3/kv/range", status: 400},
 		{method: "GET", target: "/v1/keys", status: 404},
 	} {
-		resp, _ := c.ask(4, row.method, row.target, row.body)
+		resp, _ := c.roundTrip(4, row.method, row.target, row.body)
 		assert.Equal(t, row.status, resp.StatusCode, row.method+" "+row.target)
 	}
 	// A server may have the address of this client agent. It must not ask itself for ever.
-	resp, _ := c.ask(4, "GET", "/v1/agent/members", "", HeaderProxied+": agent")
+	resp, _ := c.roundTrip(4, "GET", "/v1/agent/members", "", HeaderProxied+": agent")
 	assert.Equal(t, 503, resp.StatusCode)
 	c.stop(1)
-	resp, _ = c.ask(4, "PUT", "/v2/keys/b", "value=1")
+	resp, _ = c.roundTrip(4, "PUT", "/v2/keys/b", "value=1")
 	assert.Equal(t, 201, resp.StatusCode, "another server is asked")
 }
 
-// While a client agent knows a server, it tells about itself only who may ask that server for the same, and a server
-// removes the node of force-leave.
-func TestClientAgentAsksForRights(t *testing.T) {
-	c := newTrio(t)
+// A client agent has a member authorize the requests that it serves locally, and proxies force-leave.
+func TestClientAgentDelegatesAuthorization(t *testing.T) {
+	c := newTestCluster(t)
 	c.clientAgent(1, 2)
 	for _, change := range [][]string{
 		{"users/root", `{"user":"root","password":"root"}`},
 		{"users/ann", `{"user":"ann","password":"ann"}`},
 		{"enable", ""},
 	} {
-		resp, body := c.ask(4, "PUT", "/v2/auth/"+change[0], change[1], as("root"))
+		resp, body := c.roundTrip(4, "PUT", "/v2/auth/"+change[0], change[1], basicAuth("root"))
 		require.Less(t, resp.StatusCode, 300, body)
 	}
 	c.stop(3)
@@ -189,31 +188,31 @@ func TestClientAgentAsksForRights(t *testing.T) {
 		{"PUT", "force-leave/nobody", 500}, {"PUT", "force-leave/n3?prune", 200},
 	} {
 		for user, want := range map[string]int{"": 403, "ann": 403, "root": r.status} {
-			resp, body := c.ask(4, r.method, "/v1/agent/"+r.target, "", as(user))
+			resp, body := c.roundTrip(4, r.method, "/v1/agent/"+r.target, "", basicAuth(user))
 			assert.Equal(t, want, resp.StatusCode, "%s as %q: %s", r.target, user, body)
 			if want == 403 {
 				assert.Equal(t, "Permission denied: this operation requires a user or token with the root role", body)
 			}
 		}
 	}
-	_, body := c.ask(4, "GET", "/v1/agent/self", "", as("root"))
+	_, body := c.roundTrip(4, "GET", "/v1/agent/self", "", basicAuth("root"))
 	assert.Contains(t, body, `"NodeName":"agent"`, "its own answer, not that of the server")
 	members, _ := c.members[1].Members()
 	assert.Len(t, members, 2)
 }
 
-// pair is a connection between two addresses.
-type pair struct {
+// addrConn is a connection between two addresses.
+type addrConn struct {
 	net.Conn
 	local, remote string
 }
 
-func (p pair) LocalAddr() net.Addr  { return &net.TCPAddr{IP: net.ParseIP(p.local)} }
-func (p pair) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(p.remote)} }
+func (p addrConn) LocalAddr() net.Addr  { return &net.TCPAddr{IP: net.ParseIP(p.local)} }
+func (p addrConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(p.remote)} }
 
-// Without a server a client agent tells about itself only who asks from its own host.
+// Without a member, a client agent accepts management requests only from its own host.
 func TestSameHost(t *testing.T) {
-	for p, same := range map[pair]bool{
+	for p, same := range map[addrConn]bool{
 		{local: "127.0.0.1", remote: "127.0.0.1"}: true,
 		{local: "10.0.0.1", remote: "10.0.0.1"}:   true,
 		{local: "::1", remote: "::1"}:             true,
@@ -224,23 +223,23 @@ func TestSameHost(t *testing.T) {
 	}
 }
 
-// A client agent shows the health that the servers tell it. It is ready if one of them reads for it.
+// A client agent reports the health of the cluster, and is ready if a member can serve a read.
 func TestClientAgentHealth(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t)
+	c := newTestCluster(t)
 	d := c.clientAgent()
 	shows := func(status, ready string) {
 		t.Helper()
 		require.Eventually(t, func() bool { // the servers notice some changes late
-			_, body := c.ask(4, "GET", "/api/v1/status", "")
-			var probe fasthttp.RequestCtx
-			probe.Init2(pair{}, nil, false)
-			probe.Request.SetRequestURI("/readyz")
-			c.agent.handleOps(&probe)
-			reason := strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(string(probe.Response.Body())), "ready"),
+			_, body := c.roundTrip(4, "GET", "/api/v1/status", "")
+			var check fasthttp.RequestCtx
+			check.Init2(addrConn{}, nil, false)
+			check.Request.SetRequestURI("/readyz")
+			c.agent.handleOps(&check)
+			reason := strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(string(check.Response.Body())), "ready"),
 				"not ready: ")
 			return strings.HasPrefix(body, `{"health":"`+status+`"`) && reason == ready
-		}, answerTimeout, time.Millisecond)
+		}, responseTimeout, time.Millisecond)
 	}
 	const none = "no known servers; run 'holdfast join ADDRESS' with a server's peer address"
 	shows("unknown", none)
@@ -255,7 +254,7 @@ func TestClientAgentHealth(t *testing.T) {
 // A member may need longer than node.ProbeTimeout to respond, for example if it is far from the leader.
 func TestClientAgentIsReadyThroughSlowServer(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t, withServers(func(s *Server) {
+	c := newTestCluster(t, withServers(func(s *Server) {
 		handle := s.http.Handler
 		s.http.Handler = func(ctx *fasthttp.RequestCtx) {
 			if string(ctx.Path()) == "/health" {
@@ -266,17 +265,17 @@ func TestClientAgentIsReadyThroughSlowServer(t *testing.T) {
 	}))
 	c.clientAgent(1)
 	require.Eventually(t, func() bool {
-		var probe fasthttp.RequestCtx
-		probe.Init2(pair{}, nil, false)
-		probe.Request.SetRequestURI("/readyz")
-		c.agent.handleOps(&probe)
-		return probe.Response.StatusCode() == fasthttp.StatusOK
-	}, answerTimeout, time.Millisecond)
+		var check fasthttp.RequestCtx
+		check.Init2(addrConn{}, nil, false)
+		check.Request.SetRequestURI("/readyz")
+		c.agent.handleOps(&check)
+		return check.Response.StatusCode() == fasthttp.StatusOK
+	}, responseTimeout, time.Millisecond)
 }
 
 // A watch through a client agent ends with its client or its member. The client can then resume it.
 func TestClientAgentWatches(t *testing.T) {
-	c := newTrio(t)
+	c := newTestCluster(t)
 	d := c.clientAgent(1)
 	stream := c.dial(4)
 	poll := c.dial(4)
@@ -284,22 +283,22 @@ func TestClientAgentWatches(t *testing.T) {
 	body := stream.watch("/v2/keys/s?wait=true&stream=true&recursive=true")
 	once := poll.watch("/v2/keys/p?wait=true")
 	left.watch("/v2/keys/p?wait=true")
-	c.ask(2, "PUT", "/v2/keys/s/1", "value=1")
+	c.roundTrip(2, "PUT", "/v2/keys/s/1", "value=1")
 	line, err := body.ReadString('\n')
 	require.NoError(t, err)
 	require.Contains(t, line, `"/s/1"`)
 
 	streams := func() int64 { return c.members[1].server.longPolls.Load() }
-	require.Eventually(t, func() bool { return streams() == 2 }, answerTimeout, time.Millisecond)
+	require.Eventually(t, func() bool { return streams() == 2 }, responseTimeout, time.Millisecond)
 	require.NoError(t, left.Close())
-	require.Eventually(t, func() bool { return streams() == 1 }, answerTimeout, time.Millisecond,
+	require.Eventually(t, func() bool { return streams() == 1 }, responseTimeout, time.Millisecond,
 		"the client's hang-up ends its watch on the server")
 
 	d.set(2, 3)
 	c.stop(1)
-	c.ready(2)
+	c.waitReady(2)
 	for _, key := range []string{"s/2", "p"} {
-		resp, _ := c.ask(4, "PUT", "/v2/keys/"+key, "value=1")
+		resp, _ := c.roundTrip(4, "PUT", "/v2/keys/"+key, "value=1")
 		require.Equal(t, 201, resp.StatusCode)
 	}
 	for _, ended := range []io.Reader{body, once} {
@@ -311,38 +310,37 @@ func TestClientAgentWatches(t *testing.T) {
 		Node struct{ ModifiedIndex uint64 }
 	}
 	require.NoError(t, json.Unmarshal([]byte(line), &event))
-	_, line = stream.ask("GET", fmt.Sprint("/v2/keys/s?wait=true&recursive=true&waitIndex=", event.Node.ModifiedIndex+1), "")
+	_, line = stream.roundTrip("GET", fmt.Sprint("/v2/keys/s?wait=true&recursive=true&waitIndex=", event.Node.ModifiedIndex+1), "")
 	require.Contains(t, line, `"/s/2"`)
 }
 
 // A snapshot can be downloaded and restored through a client agent, and the member's errors reach the client.
 func TestClientAgentStreamsSnapshots(t *testing.T) {
-	c := newTrio(t)
+	c := newTestCluster(t)
 	c.clientAgent(1, 2, 3)
-	c.ask(4, "PUT", "/v2/keys/a", "value=old")
-	_, archive := c.ask(4, "GET", snapshotPath, "")
-	c.ask(4, "PUT", "/v2/keys/a", "value=new")
-	resp, body := c.ask(4, "PUT", snapshotPath, archive)
+	c.roundTrip(4, "PUT", "/v2/keys/a", "value=old")
+	_, archive := c.roundTrip(4, "GET", snapshotPath, "")
+	c.roundTrip(4, "PUT", "/v2/keys/a", "value=new")
+	resp, body := c.roundTrip(4, "PUT", snapshotPath, archive)
 	require.Equal(t, 200, resp.StatusCode, body)
-	_, body = c.ask(4, "GET", "/v2/keys/a?quorum=true", "")
+	_, body = c.roundTrip(4, "GET", "/v2/keys/a?quorum=true", "")
 	assert.Contains(t, body, `"value":"old"`)
 
 	c.secure()
-	resp, body = c.ask(4, "PUT", snapshotPath, strings.Repeat("x", 1<<20))
+	resp, body = c.roundTrip(4, "PUT", snapshotPath, strings.Repeat("x", 1<<20))
 	assert.Equal(t, 403, resp.StatusCode, body)
 }
 
-// A server answers requests for backups only when they are made. A client agent waits for that, whatever time it gives
-// to other requests, and ends it when its client leaves.
+// A client agent waits for a backup to finish, and cancels it when the client disconnects.
 func TestClientAgentWaitsForBackups(t *testing.T) {
 	mount, began := longRequests("/api/v1/backup", "/db/v1/restore", "/api/v1/backups")
-	c := newTrio(t, withServers(mount))
+	c := newTestCluster(t, withServers(mount))
 	c.clientAgent(1)
 	for _, target := range [][]string{{"POST", "/api/v1/backup"}, {"POST", "/db/v1/restore"}, {"GET", "/api/v1/backups"}} {
 		client := c.dial(4)
 		client.send(request(target[0], target[1], ""))
 		close((<-began).end)
-		resp, body := client.answer(target[0])
+		resp, body := client.readResponse(target[0])
 		require.Equal(t, 200, resp.StatusCode, body)
 
 		client.send(request(target[0], target[1], ""))
@@ -354,15 +352,15 @@ func TestClientAgentWaitsForBackups(t *testing.T) {
 }
 
 // A client agent does not wait for the backup of a server that has failed without closing its connections.
-func TestClientAgentLeavesFailedServer(t *testing.T) {
+func TestClientAgentAbortsRequestToFailedServer(t *testing.T) {
 	mount, began := longRequests("/api/v1/backup")
-	c := newTrio(t, withServers(mount))
+	c := newTestCluster(t, withServers(mount))
 	d := c.clientAgent(1)
 	client := c.dial(4)
 	client.send(request("POST", "/api/v1/backup", ""))
 	<-began
 	d.set(2, 3)
-	resp, body := client.answer("POST")
+	resp, body := client.readResponse("POST")
 	assert.Equal(t, 500, resp.StatusCode)
 	assert.Contains(t, body, "outcome unknown")
 }
@@ -370,18 +368,18 @@ func TestClientAgentLeavesFailedServer(t *testing.T) {
 // watch sends a watch and returns the body of its response.
 func (c *conn) watch(target string) *bufio.Reader {
 	c.send("GET " + target + " HTTP/1.1\r\nHost: h\r\n\r\n")
-	resp := c.head(http.MethodGet)
+	resp := c.readHeader(http.MethodGet)
 	require.Equal(c.t, 200, resp.StatusCode)
 	return bufio.NewReader(resp.Body)
 }
 
-// A server of another cluster at a known address rejects whatever a client agent forwards, before the agent has noticed
+// A server of another cluster at a known address rejects whatever a client agent proxies, before the agent has noticed
 // it.
 func TestClientAgentSkipsForeignServer(t *testing.T) {
 	for name, alone := range map[string]bool{"another ID": true, "another lineage": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newTrio(t)
+			c := newTestCluster(t)
 			d := c.clientAgent(1, 2, 3)
 			c.stop(1)
 			if alone {
@@ -394,18 +392,18 @@ func TestClientAgentSkipsForeignServer(t *testing.T) {
 				require.NoError(t, errors.Join(r.Run(), r.Close()))
 			}
 			c.start(1)
-			c.ready(1)
-			resp, _ := c.ask(1, "GET", "/version", "", HeaderProxied+": agent",
+			c.waitReady(1)
+			resp, _ := c.roundTrip(1, "GET", "/version", "", HeaderProxied+": agent",
 				"X-Holdfast-Cluster: "+FormatIdentity(d.agent.FoundCluster()))
 			require.Equal(t, "refused", resp.Header.Get(HeaderProxied))
 
 			require.Eventually(t, func() bool {
-				resp, _ := c.ask(4, "PUT", "/v2/keys/a", "value=1")
+				resp, _ := c.roundTrip(4, "PUT", "/v2/keys/a", "value=1")
 				return resp.StatusCode < 300
 			}, 30*time.Second, time.Millisecond)
-			resp, _ = c.ask(1, "GET", "/v2/keys/a", "")
+			resp, _ = c.roundTrip(1, "GET", "/v2/keys/a", "")
 			assert.Equal(t, 404, resp.StatusCode)
-			_, body := c.ask(4, "GET", "/v2/keys/a?wait=true&waitIndex=1", "")
+			_, body := c.roundTrip(4, "GET", "/v2/keys/a?wait=true&waitIndex=1", "")
 			assert.Contains(t, body, `"value":"1"`)
 			assert.Len(t, c.agent.node.Health().Members, 3)
 			d.set(2, 3)
@@ -416,16 +414,16 @@ func TestClientAgentSkipsForeignServer(t *testing.T) {
 // A fresh status confirms the members, on any node, only while all of them respond.
 func TestFreshStatus(t *testing.T) {
 	t.Parallel()
-	c := newTrio(t)
+	c := newTestCluster(t)
 	c.clientAgent(1, 2, 3)
 	confirms := func(node int) bool {
-		_, body := c.ask(node, "GET", "/api/v1/status?fresh=true", "")
+		_, body := c.roundTrip(node, "GET", "/api/v1/status?fresh=true", "")
 		return strings.Contains(body, `"confirmed":true`)
 	}
 	for node := 1; node <= 4; node++ {
 		require.Eventually(t, func() bool { return confirms(node) }, 30*time.Second, time.Millisecond)
 	}
-	c.cut() // no request has failed yet
+	c.partition() // no request has failed yet
 	for node := 1; node <= 4; node++ {
 		require.False(t, confirms(node), node)
 	}

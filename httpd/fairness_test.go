@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+
 	"holdfast/node/auth"
 	"holdfast/node/logs"
 	"holdfast/transport/fair"
 	"holdfast/transport/transporttest"
-
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
 )
 
 // dialFrom connects from one host of an in-memory network.
@@ -24,22 +24,22 @@ func dialFrom(t testing.TB, network *transporttest.Memory, host, addr string) *c
 	c, err := network.Host(host).Dial(context.Background(), addr)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
-	require.NoError(t, c.SetDeadline(time.Now().Add(answerTimeout)))
+	require.NoError(t, c.SetDeadline(time.Now().Add(responseTimeout)))
 	return &conn{Conn: c, t: t, br: bufio.NewReader(c)}
 }
 
 // watchStatus begins a watch and returns the status of the response.
 func (c *conn) watchStatus(headers ...string) int {
 	go func() { _, _ = io.WriteString(c, request("GET", "/v2/keys/w?wait=true", "", headers...)) }() // it may be rejected
-	return c.head("GET").StatusCode
+	return c.readHeader("GET").StatusCode
 }
 
 // Connections that do nothing keep no client out of a port, not even one at the same address.
-func TestIdleConnectionsGiveWay(t *testing.T) {
+func TestIdleConnectionsAreEvicted(t *testing.T) {
 	const opsAddr = "server:4200"
 	for name, hold := range map[string]func(*conn){
 		"silent":    func(*conn) {},
-		"idle":      func(c *conn) { c.ask("GET", "/version", "") },
+		"idle":      func(c *conn) { c.roundTrip("GET", "/version", "") },
 		"half head": func(c *conn) { c.send("GET /heal") },
 		"half body": func(c *conn) { c.send("PUT /v2/keys/k HTTP/1.1\r\nHost: h\r\nContent-Length: 10\r\n\r\nval") },
 	} {
@@ -55,7 +55,7 @@ func TestIdleConnectionsGiveWay(t *testing.T) {
 					f.eventually("the accept", func() bool { return f.server.lastNumber.Load() > before })
 				}
 				for _, host := range []string{"other", "attacker"} {
-					resp, _ := dialFrom(t, f.network, host, addr).ask("GET", path, "")
+					resp, _ := dialFrom(t, f.network, host, addr).roundTrip("GET", path, "")
 					require.Equal(t, 200, resp.StatusCode, "%s at %s", host, addr)
 				}
 			}
@@ -66,7 +66,7 @@ func TestIdleConnectionsGiveWay(t *testing.T) {
 }
 
 // One client may fill the port with watches. Another one then gets up to half, also behind the same proxy.
-func TestWatchesGiveWay(t *testing.T) {
+func TestWatchesAreEvictedFairly(t *testing.T) {
 	for name, watch := range map[string]func(f *fixture, client string) int{
 		"direct": func(f *fixture, client string) int { return dialFrom(f.t, f.network, client, clientAddr).watchStatus() },
 		"proxied": func(f *fixture, client string) int {
@@ -113,10 +113,10 @@ func TestRunningWritesKeepTheirConnections(t *testing.T) {
 	}
 	other := dialFrom(t, f.network, "other", addr)
 	go func() { _, _ = io.WriteString(other, request("GET", "/version", "")) }() // it may be rejected first
-	require.Equal(t, 503, other.head("GET").StatusCode)
+	require.Equal(t, 503, other.readHeader("GET").StatusCode)
 	resume()
 	for _, c := range writers {
-		require.Equal(t, 201, c.head("PUT").StatusCode)
+		require.Equal(t, 201, c.readHeader("PUT").StatusCode)
 	}
 }
 
@@ -124,29 +124,29 @@ func TestRunningWritesKeepTheirConnections(t *testing.T) {
 func TestEvictedConnectionRejectsWrites(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
-	c.ask("GET", "/version", "")
+	c.roundTrip("GET", "/version", "")
 	f.server.mu.Lock()
 	for _, open := range f.server.sortedConns() {
 		open.evicted.Store(true)
 	}
 	f.server.mu.Unlock()
-	resp, _ := c.ask("PUT", "/v2/keys/k", "value=v")
+	resp, _ := c.roundTrip("PUT", "/v2/keys/k", "value=v")
 	require.Equal(t, 503, resp.StatusCode)
 	require.False(t, f.stored("/k"))
 }
 
 // Slow readers at a client agent do not block its other clients, and a server tells the agent's clients apart.
-func TestClientAgentServesOthers(t *testing.T) {
+func TestSlowReadersDoNotBlockClientAgent(t *testing.T) {
 	const slowReaders = 257
-	c := newTrio(t)
+	c := newTestCluster(t)
 	c.clientAgent(1)
-	c.ask(1, "PUT", "/v2/keys/large", "value="+strings.Repeat("v", 400<<10))
+	c.roundTrip(1, "PUT", "/v2/keys/large", "value="+strings.Repeat("v", 400<<10))
 	for range slowReaders {
 		slow := dialFrom(t, c.network, "attacker", "h4:2379")
 		slow.send(request("GET", "/v2/keys/large", "", "X-Holdfast-Client: client"))
-		require.Equal(t, 200, slow.head("GET").StatusCode)
+		require.Equal(t, 200, slow.readHeader("GET").StatusCode)
 	}
-	resp, _ := c.ask(4, "PUT", "/v2/keys/a", "value=1")
+	resp, _ := c.roundTrip(4, "PUT", "/v2/keys/a", "value=1")
 	require.Equal(t, 201, resp.StatusCode)
 	s := c.members[1].server
 	s.mu.Lock()
@@ -158,27 +158,27 @@ func TestClientAgentServesOthers(t *testing.T) {
 func TestPasswordQueueBehindProxy(t *testing.T) {
 	f := newFixture(t, Limits{})
 	root := "Authorization: Basic " + base64.StdEncoding.EncodeToString([]byte("root:pw"))
-	f.dial().ask("PUT", "/v2/auth/users/root", `{"user":"root","password":"pw"}`, "Content-Type: application/json")
-	resp, _ := f.dial().ask("PUT", "/v2/auth/enable", "")
+	f.dial().roundTrip("PUT", "/v2/auth/users/root", `{"user":"root","password":"pw"}`, "Content-Type: application/json")
+	resp, _ := f.dial().roundTrip("PUT", "/v2/auth/enable", "")
 	require.Equal(t, 200, resp.StatusCode)
 	var guesses []*conn
 	for i := range 2 * auth.MaxWaitingPerClient {
 		guess := "Authorization: Basic " + base64.StdEncoding.EncodeToString(fmt.Append(nil, "root:", i))
 		c := f.dial()
 		guesses = append(guesses, c)
-		c.ask("GET", "/version", "") // waits for the accept: the backlog is short
+		c.roundTrip("GET", "/version", "") // waits for the accept: the backlog is short
 		c.send(request("GET", "/v2/auth/users", "", guess, "X-Holdfast-Client: guesser"))
 	}
-	resp, _ = f.dial().ask("GET", "/v2/auth/users", "", root, "X-Holdfast-Client: admin")
+	resp, _ = f.dial().roundTrip("GET", "/v2/auth/users", "", root, "X-Holdfast-Client: admin")
 	require.Equal(t, 200, resp.StatusCode)
 	for _, c := range guesses {
-		require.NoError(t, c.SetDeadline(time.Now().Add(answerTimeout)))
-		require.Contains(t, []int{401, 503}, c.head("GET").StatusCode)
+		require.NoError(t, c.SetDeadline(time.Now().Add(responseTimeout)))
+		require.Contains(t, []int{401, 503}, c.readHeader("GET").StatusCode)
 	}
 }
 
 // Requests for /metrics run one at a time, and cannot occupy all connections of the ops port.
-func TestScrapesLeaveRoomForHealthChecks(t *testing.T) {
+func TestScrapesDoNotStarveHealthChecks(t *testing.T) {
 	f := newFixture(t, Limits{})
 	blocked := make(chan struct{})
 	defer close(blocked)
@@ -196,7 +196,7 @@ func TestScrapesLeaveRoomForHealthChecks(t *testing.T) {
 	}
 	require.Contains(t, <-statuses, "503")
 	for path, status := range map[string]int{"/metrics": 503, "/healthz": 200, "/debug/kernel": 200} {
-		resp, _ := dialFrom(t, f.network, "client", "server:4200").ask("GET", path, "")
+		resp, _ := dialFrom(t, f.network, "client", "server:4200").roundTrip("GET", path, "")
 		require.Equal(t, status, resp.StatusCode, path)
 	}
 }

@@ -1,0 +1,145 @@
+package httpd
+
+import (
+	"errors"
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+
+	"holdfast/transport/fair"
+)
+
+// listener accepts connections for fasthttp, up to a limit per port.
+type listener struct {
+	net.Listener
+	server   *connections
+	port     *port
+	httpOnly bool // see [Server.ServeHTTPOnly]
+}
+
+// Accept implements net.Listener. It retries after temporary errors, such as running out of file descriptors, and
+// returns an error only when the listener is closed.
+func (ln *listener) Accept() (net.Conn, error) {
+	pause := acceptPauseMin
+	for {
+		c, err := ln.Listener.Accept()
+		switch {
+		case err == nil:
+		case ln.server.stopping() || errors.Is(err, net.ErrClosed) || errors.Is(err, io.EOF):
+			return nil, err
+		default:
+			ln.server.log.Warnf("failed to accept a connection on %v: %v; retrying in %v", ln.Addr(), err, pause)
+			time.Sleep(pause)
+			pause = min(2*pause, acceptPauseMax)
+			continue
+		}
+		pause = acceptPauseMin
+		conn := &serverConn{
+			Conn:     c,
+			server:   ln.server,
+			port:     ln.port,
+			httpOnly: ln.httpOnly,
+			client:   fair.ClientAt(c.RemoteAddr()),
+		}
+		if ln.server.addConn(conn) {
+			return &fasthttpConn{serverConn: conn, mayBeHTTP2: ln.port == &ln.server.clientPort && !ln.httpOnly}, nil
+		}
+		ln.server.refusedConns.add(c)
+	}
+}
+
+const tooManyConnsText = "too many connections; try again later"
+
+const tooManyConns = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: text/plain; charset=utf-8\r\n" +
+	"Connection: close\r\nContent-Length: 38\r\n\r\n" + tooManyConnsText + "\n"
+
+// refuseConn sends status 503 because there are too many connections. The caller delays closing the connection, because
+// a client that has already sent its request would otherwise lose the response. The response fits in the socket buffer,
+// so the deadline matters only on unbuffered networks.
+func refuseConn(c net.Conn) {
+	if c.SetWriteDeadline(time.Now().Add(drainTimeout)) == nil {
+		_, _ = io.WriteString(c, tooManyConns)
+	}
+	if w, ok := c.(interface{ CloseWrite() error }); ok {
+		_ = w.CloseWrite()
+	}
+}
+
+// refusedConns holds recently rejected connections that are not closed yet.
+type refusedConns struct {
+	mu    sync.Mutex
+	conns [maxRefusedConns]net.Conn
+	next  int
+}
+
+// add rejects a connection. It is closed after drainTimeout, or sooner if maxRefusedConns more connections are
+// rejected.
+func (r *refusedConns) add(c net.Conn) {
+	refuseConn(c)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if before := r.conns[r.next]; before != nil {
+		_ = before.Close()
+	}
+	r.conns[r.next] = c
+	r.next = (r.next + 1) % maxRefusedConns
+	time.AfterFunc(drainTimeout, func() { _ = c.Close() })
+}
+
+// reserveListener keeps one file descriptor in reserve. When the process runs out of descriptors, it uses the reserve
+// to accept a connection and respond with 503. Otherwise the client would hang until other connections close.
+type reserveListener struct {
+	net.Listener
+	reserve io.Closer // nil if no descriptor could be reserved
+	// onRefused is called for each client that is rejected this way.
+	onRefused func()
+}
+
+func (s *connections) withReserve(ln net.Listener, refused *uint64) *reserveListener {
+	return &reserveListener{Listener: ln, onRefused: func() {
+		s.mu.Lock()
+		*refused++
+		s.mu.Unlock()
+	}}
+}
+
+// Accept implements net.Listener. Only one goroutine at a time may call it.
+func (ln *reserveListener) Accept() (net.Conn, error) {
+	for {
+		ln.openReserve()
+		c, err := ln.Listener.Accept()
+		if ln.reserve == nil || !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) {
+			if _, refused := ln.reserve.(net.Conn); refused || errors.Is(err, net.ErrClosed) {
+				ln.closeReserve()
+			}
+			return c, err
+		}
+		ln.closeReserve()
+		c, err = ln.Listener.Accept()
+		ln.openReserve()
+		if err != nil || ln.reserve != nil {
+			return c, err // descriptors are available again
+		}
+		ln.onRefused() // count first, so that the metric is updated before the client sees the response
+		refuseConn(c)
+		ln.reserve = c // stays open until the next client needs the descriptor
+	}
+}
+
+func (ln *reserveListener) openReserve() {
+	if ln.reserve == nil {
+		if f, err := os.Open(os.DevNull); err == nil {
+			ln.reserve = f
+		}
+	}
+}
+
+func (ln *reserveListener) closeReserve() {
+	if ln.reserve != nil {
+		_ = ln.reserve.Close()
+		ln.reserve = nil
+	}
+}
