@@ -455,9 +455,9 @@ func TestUploadIsAbortedWhenUnauthorizedOrStalled(t *testing.T) {
 func TestPrivilegedCommandIsCheckedWhenApplied(t *testing.T) {
 	f := secured(t)
 	secret := &kernel.SetSecret{Name: "s", Sealed: "v"}
-	_, err := replicaOf(f.member).Propose(context.Background(), secret)
+	_, err := replicaOf(f.member).Propose(t.Context(), replica.Unprivileged(), secret)
 	require.ErrorIs(t, err, node.ErrForbidden, "a guest")
-	_, err = replicaOf(f.member).Propose(replica.WithPermission(context.Background(), func(a *access.Access) bool {
+	_, err = replicaOf(f.member).Propose(t.Context(), replica.Client(func(a *access.Access) bool {
 		if a.User("ann") != nil {
 			f.setAuth("DELETE", "users/ann", "")
 		}
@@ -465,7 +465,7 @@ func TestPrivilegedCommandIsCheckedWhenApplied(t *testing.T) {
 	}), secret)
 	require.ErrorIs(t, err, node.ErrForbidden)
 	require.Empty(t, replicaOf(f.member).Applied().Secrets)
-	result, err := replicaOf(f.member).Propose(replica.Internal(context.Background()), secret)
+	result, err := replicaOf(f.member).Propose(t.Context(), replica.Internal(), secret)
 	require.NoError(t, err)
 	require.Nil(t, result.Err)
 }

@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -172,12 +171,12 @@ func (n *Node) NameOf(a *access.Access, c Caller) string {
 	return auth.NameIn(a, c.Authorization)
 }
 
-// as returns a context for proposals on behalf of c. They take effect only if c still has the root role when they are
-// applied.
-func (n *Node) as(ctx context.Context, c Caller) context.Context {
+// proposer returns the caller for the privileged commands that are proposed on behalf of c. They take effect only if c
+// still has the root role when they are applied.
+func (n *Node) proposer(c Caller) replica.Caller {
 	if c.embedder {
-		return replica.Internal(ctx)
+		return replica.Internal()
 	}
 	c.Authorization = bytes.Clone(c.Authorization)
-	return replica.WithPermission(ctx, func(a *access.Access) bool { return n.Check(a, c, Root) == nil })
+	return replica.Client(func(a *access.Access) bool { return n.Check(a, c, Root) == nil })
 }

@@ -8,6 +8,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
+	"holdfast/node/replica"
 	"holdfast/node/watch"
 )
 
@@ -140,7 +141,7 @@ func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand
 		default:
 			return Result{}, err
 		}
-		result, err := m.replica.Propose(ctx, command)
+		result, err := m.replica.Propose(ctx, replica.Unprivileged(), command)
 		switch {
 		case err != nil:
 			return Result{}, err

@@ -55,7 +55,7 @@ func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 
 // propose proposes a management command on behalf of a caller.
 func (m *Member) propose(ctx context.Context, c Caller, command kernel.Command) error {
-	result, err := m.replica.Propose(m.node.as(ctx, c), command)
+	result, err := m.replica.Propose(ctx, m.node.proposer(c), command)
 	if err == nil && result.Err != nil {
 		return result.Err
 	}

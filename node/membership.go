@@ -107,7 +107,7 @@ func (m *Member) RemoveMember(ctx context.Context, c Caller, id uint64) error {
 // RemoveServer removes the member with the given ID. Unlike RemoveMember, it also works while this member is not ready,
 // and its errors are worded for operators.
 func (m *Member) RemoveServer(ctx context.Context, c Caller, id uint64) error {
-	return m.node.manager.RemoveMember(m.node.as(ctx, c), id)
+	return m.node.manager.RemoveMember(ctx, m.node.proposer(c), id)
 }
 
 func (m *Member) changeMember(ctx context.Context, c Caller, id uint64, command kernel.Command) error {

@@ -21,17 +21,18 @@ func (n *Node) Datacenter() string { return cmp.Or(n.cfg.Datacenter, cluster.Def
 // and the other an idle server, that server is added to the cluster. An idle server presents the caller's credentials
 // to the cluster, and the error wraps [cluster.ErrNoConsent] if they are rejected.
 func (n *Node) Join(ctx context.Context, c Caller, addr string) error {
-	return n.manager.Join(n.as(ctx, c), addr, cluster.Credential{Authorization: string(c.Authorization), NeedsTLS: c.OverTLS})
+	credential := cluster.Credential{Authorization: string(c.Authorization), NeedsTLS: c.OverTLS}
+	return n.manager.Join(ctx, n.proposer(c), addr, credential)
 }
 
 // Leave removes this node from its cluster and closes Done. An error explains why the node is still a member. Done is
 // closed even then, so the caller must be authorized beforehand.
-func (n *Node) Leave(ctx context.Context, c Caller) error { return n.manager.Leave(n.as(ctx, c)) }
+func (n *Node) Leave(ctx context.Context, c Caller) error { return n.manager.Leave(ctx, n.proposer(c)) }
 
 // ForceLeave removes an unreachable node, given its name, member ID or address. With prune the node also disappears
 // from Nodes. The error is [cluster.ErrNoNode] if there is no such node. A client agent only updates its own list.
 func (n *Node) ForceLeave(ctx context.Context, c Caller, name string, prune bool) error {
-	return n.manager.ForceLeave(n.as(ctx, c), name, prune)
+	return n.manager.ForceLeave(ctx, n.proposer(c), name, prune)
 }
 
 // Upstream describes the members to which a client agent proxies requests. Its methods are safe for concurrent use.

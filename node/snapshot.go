@@ -139,7 +139,7 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 		return err
 	}
 	defer m.upload.discard(file)
-	meta, err := m.restoreFile(m.node.as(ctx, r.caller), file)
+	meta, err := m.restoreFile(ctx, m.node.proposer(r.caller), file)
 	if err != nil {
 		log.Warnf("restore: %v", err)
 		return err
@@ -149,7 +149,7 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	return nil
 }
 
-func (m *Member) restoreFile(ctx context.Context, file *os.File) (archive.Meta, error) {
+func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, file *os.File) (archive.Meta, error) {
 	meta, _, err := archive.Verify(file)
 	if err != nil {
 		return meta, err
@@ -161,13 +161,14 @@ func (m *Member) restoreFile(ctx context.Context, file *os.File) (archive.Meta, 
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return meta, err
 	}
-	return meta, m.replica.Restore(ctx, rand.Text(), func(to *kernel.Stager) (w kernel.Swap, err error) {
+	stage := func(to *kernel.Stager) (swap kernel.Swap, err error) {
 		_, err = archive.Read(file, func(_ archive.Meta, state io.Reader) (err error) {
-			w, err = to.Snapshot(state)
+			swap, err = to.Snapshot(state)
 			return err
 		})
-		return w, err
-	})
+		return swap, err
+	}
+	return meta, m.replica.Restore(ctx, caller, rand.Text(), stage)
 }
 
 // bootstrapTarget adapts a Node to the bootstrap.Node interface.
@@ -180,7 +181,7 @@ func (t bootstrapTarget) RestoreFile(path string) error {
 		return err
 	}
 	defer file.Close()
-	_, err = t.Member().restoreFile(replica.Internal(context.Background()), file)
+	_, err = t.Member().restoreFile(context.Background(), replica.Internal(), file)
 	return err
 }
 

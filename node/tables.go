@@ -15,12 +15,11 @@ const restoreRetryPause = time.Second
 
 // BackupTables writes a backup of some or all tables, and returns when it is complete. See [backup.Creator.Create].
 func (m *Member) BackupTables(ctx context.Context, c Caller, request backup.Request) (*backup.Result, error) {
-	ctx = m.node.as(ctx, c)
 	writer := fmt.Sprintf("%x/%x", m.Identity().Lineage, m.ID()) // unique among the members of all clusters
 	if m.Identity().Lineage == [16]byte{} {
 		writer = ""
 	}
-	result, err := m.backups.Create(ctx, writer, request, tableStore{Replica: m.replica}.View)
+	result, err := m.backups.Create(ctx, writer, request, m.tableStore(m.node.proposer(c)).View)
 	if err == nil && result.Status == backup.Completed {
 		if err := m.replica.RecordSuccess(ctx, replica.TableBackup, time.Now()); err != nil {
 			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
@@ -43,17 +42,17 @@ func (m *Member) ListBackups(ctx context.Context, location string) (*backup.List
 func (m *Member) RestoreTables(
 	ctx context.Context, c Caller, request backup.RestoreRequest,
 ) (*backup.RestoreResult, error) {
-	return m.restores.Start(m.node.as(ctx, c), request, tableStore{Replica: m.replica})
+	return m.restores.Start(ctx, request, m.tableStore(m.node.proposer(c)))
 }
 
 // CancelRestore cancels the cluster's table restore and returns its final state, or nil if none is running.
 func (m *Member) CancelRestore(ctx context.Context, c Caller) (*backup.RestoreProgress, error) {
-	return backup.Cancel(m.node.as(ctx, c), tableStore{Replica: m.replica})
+	return backup.Cancel(ctx, m.tableStore(m.node.proposer(c)))
 }
 
 // runRestoreJobs runs the table restores that are assigned to this member, until ctx is canceled.
 func (m *Member) runRestoreJobs(ctx context.Context) {
-	ctx = replica.Internal(ctx) // the job was authorized when it was created
+	store := m.tableStore(replica.Internal()) // the job was authorized when it was created
 	var failure string
 	for {
 		var retry <-chan time.Time
@@ -66,7 +65,7 @@ func (m *Member) runRestoreJobs(ctx context.Context) {
 		case <-m.replica.OwnRestoreJob():
 		case <-retry:
 		}
-		switch err := m.restores.Resume(ctx, tableStore{Replica: m.replica}); {
+		switch err := m.restores.Resume(ctx, store); {
 		case err == nil:
 			failure = ""
 		case err.Error() != failure && ctx.Err() == nil:
@@ -76,17 +75,34 @@ func (m *Member) runRestoreJobs(ctx context.Context) {
 	}
 }
 
-// tableStore implements backup.Store.
-type tableStore struct{ *replica.Replica }
+// tableStore implements backup.Store on behalf of one caller.
+type tableStore struct {
+	replica *replica.Replica
+	caller  replica.Caller
+}
+
+func (m *Member) tableStore(caller replica.Caller) tableStore {
+	return tableStore{replica: m.replica, caller: caller}
+}
 
 // ID returns the member ID.
-func (s tableStore) ID() uint64 { return s.Status().ID }
+func (s tableStore) ID() uint64 { return s.replica.Status().ID }
 
-// View returns a linearizable view, or ErrForbidden if the caller in ctx is not permitted to read it.
+// View returns a linearizable view, or ErrForbidden if the caller is not permitted to read it.
 func (s tableStore) View(ctx context.Context) (*kernel.View, error) {
-	v, err := s.Linearizable(ctx)
-	if err == nil && !replica.Permitted(ctx, v.Access) {
+	v, err := s.replica.Linearizable(ctx)
+	if err == nil && !s.caller.Permitted(v.Access) {
 		return nil, ErrForbidden
 	}
 	return v.View, err
+}
+
+// Restore implements backup.Store.
+func (s tableStore) Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error {
+	return s.replica.Restore(ctx, s.caller, id, stage)
+}
+
+// RestoreStep implements backup.Store.
+func (s tableStore) RestoreStep(ctx context.Context, step kernel.Command) error {
+	return s.replica.RestoreStep(ctx, s.caller, step)
 }

@@ -9,6 +9,7 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/node/auth"
+	"holdfast/node/replica"
 )
 
 // CurrentAccess returns the users and roles in effect, or ErrAccessUnknown. It confirms them with the leader if
@@ -37,7 +38,7 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 		if over := view.Usage.Check(after.Size() - view.Access.Size()); over != nil {
 			return nil, nil, over
 		}
-		switch result, err := m.replica.Propose(ctx, kernel.NewReplaceAccess(after)); {
+		switch result, err := m.replica.Propose(ctx, replica.Unprivileged(), kernel.NewReplaceAccess(after)); {
 		case err != nil:
 			return nil, nil, err
 		case result.Err == nil:
@@ -142,7 +143,7 @@ func (m *Member) identifyLogin(a *access.Access, tokenHash string) (auth.Identit
 				Password:  login.Password,
 				TTL:       m.node.loginTTL(),
 			}
-			_, _ = m.replica.Propose(m.node.ctx, renewal)
+			_, _ = m.replica.Propose(m.node.ctx, replica.Unprivileged(), renewal)
 		}()
 	}
 	return auth.LoggedIn(login), nil

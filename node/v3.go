@@ -12,6 +12,7 @@ import (
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/auth"
+	"holdfast/node/replica"
 )
 
 // V3 provides the operations of the v3 key space to one caller. It is not safe for concurrent use.
@@ -189,7 +190,7 @@ func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func
 		if v.last.access.Enabled {
 			h.AccessRevision = v.last.access.Revision
 		}
-		switch result, err := v.m.replica.Propose(ctx, command); {
+		switch result, err := v.m.replica.Propose(ctx, replica.Unprivileged(), command); {
 		case errors.Is(err, kernel.ErrLimit):
 			return kernel.V3Result{}, mvcc.ErrTooLarge
 		case err != nil:

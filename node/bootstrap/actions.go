@@ -93,7 +93,7 @@ func addAdministrator(ctx context.Context, r *replica.Replica, name, hash, rootH
 		next = next.WithUser(access.User{Name: access.RootName, Password: rootHash, Roles: roles})
 	}
 	next.Enabled = true
-	result, err := r.Propose(ctx, kernel.NewReplaceAccess(next))
+	result, err := r.Propose(ctx, replica.Unprivileged(), kernel.NewReplaceAccess(next))
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

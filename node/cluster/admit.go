@@ -23,10 +23,10 @@ func (m *Member) expects(id uint64, addr string) bool {
 		len(table) == 0 && slices.Contains(m.replica.Servers(), replica.Server{ID: id, Addr: addr})
 }
 
-// admit adds an idle server on behalf of the caller in ctx, and returns the member ID that the server must use. If
+// admit adds an idle server on behalf of a caller, and returns the member ID that the server must use. If
 // "member add" has already created a member at that address, its ID is used and no permission is needed. Otherwise
 // admit returns replica.ErrForbidden if authentication is enabled and the caller is not root.
-func (m *Member) admit(ctx context.Context, p *querier, addr string, id uint64) (uint64, error) {
+func (m *Member) admit(ctx context.Context, caller replica.Caller, p *querier, addr string, id uint64) (uint64, error) {
 	table, _, _ := m.replica.Cluster()
 	url := m.cfg.defaultPeerURL(addr)
 	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
@@ -36,7 +36,7 @@ func (m *Member) admit(ctx context.Context, p *querier, addr string, id uint64) 
 	switch {
 	case m.expects(id, addr):
 		return id, nil
-	case added < 0 && !replica.Permitted(ctx, m.replica.Access()):
+	case added < 0 && !caller.Permitted(m.replica.Access()):
 		return 0, replica.ErrForbidden
 	}
 	n, err := p.statusOf(ctx, addr)
@@ -64,8 +64,8 @@ func (m *Member) admit(ctx context.Context, p *querier, addr string, id uint64) 
 	learner := n.WasLearner || slices.ContainsFunc(table, func(k kernel.Member) bool {
 		return k.Learner && (hasPeerURL(&k, url) || k.UID == n.Replaces || k.ID == n.Former)
 	})
-	if err = m.removeReplaced(ctx, table, n); err == nil {
-		err = m.changeMembers(ctx, &kernel.AddMember{
+	if err = m.removeReplaced(ctx, caller, table, n); err == nil {
+		err = m.changeMembers(ctx, caller, &kernel.AddMember{
 			Member: kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}, Learner: learner},
 		})
 	}
@@ -79,7 +79,7 @@ func (m *Member) admit(ctx context.Context, p *querier, addr string, id uint64) 
 
 // removeReplaced removes the members that an idle server supersedes: the member that it explicitly replaces, any member
 // at its address, and its own unused entry at an earlier address.
-func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *status) error {
+func (m *Member) removeReplaced(ctx context.Context, caller replica.Caller, table []kernel.Member, n *status) error {
 	for _, k := range table {
 		unused := len(k.ClientURLs) == 0 && (k.ID == n.Member || k.ID == n.Former)
 		if !unused && !hasPeerURL(&k, "http://"+n.PeerAddr) {
@@ -93,7 +93,7 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 					k.ID, k.UID)
 			}
 		}
-		if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: k.ID}); err != nil {
+		if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: k.ID}); err != nil {
 			return err
 		}
 	}
@@ -102,7 +102,7 @@ func (m *Member) removeReplaced(ctx context.Context, table []kernel.Member, n *s
 
 // JoinHandler provides the parts of a join that belong to higher layers.
 type JoinHandler interface {
-	// AuthorizeJoin verifies a credential, and returns a check for [replica.WithPermission]. It returns
+	// AuthorizeJoin verifies a credential, and returns a check for [replica.Client]. It returns
 	// [replica.ErrForbidden] if the credential is wrong.
 	AuthorizeJoin(a *access.Access, authorization []byte, from net.Addr) (func(*access.Access) bool, error)
 	// DescribeCluster returns the JSON for [Manager.DescribeCluster].
@@ -133,9 +133,11 @@ func (mgr *Manager) serveAdmit(ctx context.Context, from peer.Caller, q joinRequ
 	case m.expects(q.Member, q.PeerAddr): // already added, so no leader is needed
 		return q.Member, nil
 	}
-	if ctx, err = authenticate(ctx, h, m, from, q.Authorization); err == nil {
-		id, err = m.admit(ctx, mgr.querier, q.PeerAddr, q.Member)
+	caller, err := authenticate(ctx, h, m, from, q.Authorization)
+	if err != nil {
+		return 0, joinError(err)
 	}
+	id, err = m.admit(ctx, caller, mgr.querier, q.PeerAddr, q.Member)
 	return id, joinError(err)
 }
 
@@ -148,35 +150,35 @@ func (mgr *Manager) serveDescribe(ctx context.Context, from peer.Caller, q joinR
 	case h == nil:
 		return nil, errStarting
 	}
-	ctx, err := authenticate(ctx, h, m, from, q.Authorization)
+	caller, err := authenticate(ctx, h, m, from, q.Authorization)
 	if err != nil {
 		return nil, joinError(err)
 	}
-	if !replica.Permitted(ctx, m.replica.Access()) {
+	if !caller.Permitted(m.replica.Access()) {
 		return nil, ErrNoConsent
 	}
 	return h.DescribeCluster(m.replica)
 }
 
-// authenticate waits until m has the current permissions, and returns a context that carries the credential's
-// permissions. h may be nil if there is no credential.
+// authenticate waits until m has the current permissions, and returns the caller that the credential identifies.
+// h may be nil if there is no credential.
 func authenticate(
 	ctx context.Context, h JoinHandler, m *Member, from peer.Caller, authorization string,
-) (context.Context, error) {
+) (replica.Caller, error) {
 	if err := m.catchUp(ctx); err != nil {
-		return nil, err
+		return replica.Unprivileged(), err
 	}
 	access := m.replica.Access()
 	if !access.Enabled || authorization == "" {
-		return ctx, nil
+		return replica.Unprivileged(), nil
 	}
 	allowed, err := h.AuthorizeJoin(access, []byte(authorization), from.Addr)
 	if err != nil {
 		host, _, _ := net.SplitHostPort(from.Addr.String())
 		m.warnf("rejected the join credentials of the node at %s: %v", host, err)
-		return nil, err
+		return replica.Unprivileged(), err
 	}
-	return replica.WithPermission(ctx, allowed), nil
+	return replica.Client(allowed), nil
 }
 
 // joinError maps err to the error that is returned to a joining server.

@@ -23,9 +23,10 @@ import (
 
 var rootCredential = Credential{Authorization: "Bearer root"}
 
-func asRoot(t *testing.T) context.Context {
-	return replica.WithPermission(t.Context(), func(*access.Access) bool { return true })
-}
+var (
+	guestCaller = replica.Unprivileged()
+	rootCaller  = replica.Client(func(*access.Access) bool { return true })
+)
 
 // credentialRecorder records the credentials that a member has received.
 type credentialRecorder struct {
@@ -67,7 +68,7 @@ func (r *runningServer) enableAuth() *credentialRecorder {
 	access.Enabled = true
 	change := kernel.NewReplaceAccess(access)
 	eventually(t, "authentication", func() bool {
-		_, _ = m.Propose(t.Context(), change) // an election can interrupt it; the change applies at most once
+		_, _ = m.Propose(t.Context(), guestCaller, change) // an election can interrupt it; the change applies at most once
 		return m.Access().Enabled
 	})
 	return p
@@ -101,21 +102,23 @@ func TestAdmissionRequiresRootApproval(t *testing.T) {
 		e := c.start("e", nil)
 		d.mustJoin("e")
 		b.awaitsConsent()
-		require.ErrorIs(t, a.Join(t.Context(), "d", rootCredential), ErrNoConsent, "a guest")
-		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{}), ErrNoConsent)
-		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{Authorization: "Bearer wrong"}), ErrNoConsent)
-		require.ErrorIs(t, d.Join(t.Context(), "a", Credential{Authorization: "Bearer secret", NeedsTLS: true}),
+		require.ErrorIs(t, a.Join(t.Context(), guestCaller, "d", rootCredential), ErrNoConsent, "a guest")
+		require.ErrorIs(t, d.Join(t.Context(), guestCaller, "a", Credential{}), ErrNoConsent)
+		require.ErrorIs(t, d.Join(t.Context(), guestCaller, "a", Credential{Authorization: "Bearer wrong"}), ErrNoConsent)
+		require.ErrorIs(t,
+			d.Join(t.Context(), guestCaller, "a", Credential{Authorization: "Bearer secret", NeedsTLS: true}),
 			ErrClearText)
-		require.ErrorIs(t, d.Join(t.Context(), "e", rootCredential), ErrNoConsent, "only gossip suggests the member")
+		require.ErrorIs(t, d.Join(t.Context(), guestCaller, "e", rootCredential), ErrNoConsent,
+			"only gossip suggests the member")
 		require.Equal(t, []string{"Bearer wrong"}, received.all())
 		require.Len(t, tableOf(a), 1)
 
-		require.NoError(t, a.Join(asRoot(t), "d", Credential{}))
+		require.NoError(t, a.Join(t.Context(), rootCaller, "d", Credential{}))
 		d.waitForVoters(2)
 		e.awaitsConsent()
-		require.NoError(t, e.Join(t.Context(), "a", rootCredential))
+		require.NoError(t, e.Join(t.Context(), guestCaller, "a", rootCredential))
 		e.waitForVoters(3)
-		require.NoError(t, a.Member().changeMembers(asRoot(t), &kernel.AddMember{
+		require.NoError(t, a.Member().changeMembers(t.Context(), rootCaller, &kernel.AddMember{
 			Member: kernel.Member{ID: 7, PeerURLs: []string{"https://b:2380"}},
 		}))
 		b.waitForVoters(4)
@@ -176,8 +179,8 @@ func TestForgedGossipDoesNotChangeMembership(t *testing.T) {
 			web.tracker.refreshServers(t.Context(), nil)
 			return slices.Equal(web.ServerURLs(), []string{"http://a:2379", "http://b:2379"})
 		})
-		require.ErrorIs(t, b.ForceLeave(t.Context(), "web2", false), ErrNoNode)
-		require.ErrorIs(t, b.ForceLeave(t.Context(), "a", false), ErrAlive)
+		require.ErrorIs(t, b.ForceLeave(t.Context(), guestCaller, "web2", false), ErrNoNode)
+		require.ErrorIs(t, b.ForceLeave(t.Context(), guestCaller, "a", false), ErrAlive)
 		require.Len(t, tableOf(a), 3)
 		require.True(t, a.Member().hasMember(down))
 
@@ -254,9 +257,9 @@ func TestForceLeavePrefersMembers(t *testing.T) {
 			})
 		}
 		for _, name := range names[:3] {
-			require.ErrorIs(t, a.ForceLeave(t.Context(), name, false), ErrAlive)
+			require.ErrorIs(t, a.ForceLeave(t.Context(), guestCaller, name, false), ErrAlive)
 		}
-		require.NoError(t, a.ForceLeave(t.Context(), "d", false))
+		require.NoError(t, a.ForceLeave(t.Context(), guestCaller, "d", false))
 		a.waitForVoters(2)
 	})
 }
@@ -271,7 +274,7 @@ func TestStaticClusterWithoutGossip(t *testing.T) {
 			cfg.Initial = nil
 		})
 		a.waitForVoters(1)
-		require.ErrorContains(t, a.Join(t.Context(), "b", Credential{}), "does not use gossip")
+		require.ErrorContains(t, a.Join(t.Context(), guestCaller, "b", Credential{}), "does not use gossip")
 		b := c.start("b", joining("a:2380", Credential{}))
 		d := c.start("d", joining("a:2380", Credential{}))
 		b.waitForVoters(3)
@@ -286,8 +289,8 @@ func TestStaticClusterWithoutGossip(t *testing.T) {
 			statuses = append(statuses, n.Status)
 		}
 		require.Equal(t, []NodeStatus{Alive, Alive, Failed}, statuses)
-		require.ErrorIs(t, a.ForceLeave(t.Context(), "b", false), ErrAlive)
-		require.NoError(t, a.ForceLeave(t.Context(), "d", false))
+		require.ErrorIs(t, a.ForceLeave(t.Context(), guestCaller, "b", false), ErrAlive)
+		require.NoError(t, a.ForceLeave(t.Context(), guestCaller, "d", false))
 		a.waitForVoters(2)
 	})
 }
@@ -345,13 +348,13 @@ func TestAgentCertificatePermissions(t *testing.T) {
 		require.ErrorContains(t, rogue.requestAdmission(t.Context(), "a:2380", Credential{}), "agent certificate")
 		_, err = rogue.DescribeCluster(t.Context(), "a:2380", Credential{})
 		require.ErrorContains(t, err, "agent certificate")
-		_, err = a.Member().admit(asRoot(t), a.querier, "rogue:2380", rogue.memberID())
+		_, err = a.Member().admit(t.Context(), rootCaller, a.querier, "rogue:2380", rogue.memberID())
 		require.ErrorIs(t, err, transport.ErrAgentCertificate)
 
 		// A member certificate issued by a different CA grants no role.
 		a.enableAuth()
 		b := c.start("b", with(certs.User, Server))
-		require.NoError(t, b.Join(t.Context(), "a", Credential{
+		require.NoError(t, b.Join(t.Context(), guestCaller, "a", Credential{
 			Authorization: rootCredential.Authorization,
 			NeedsTLS:      true,
 		}))
@@ -380,7 +383,7 @@ func TestForeignClusterCannotAdoptNodes(t *testing.T) {
 		left.waitForVoters(2)
 		a.enableAuth()
 		eventually(t, "authentication", func() bool { return left.Member().replica.Access().Enabled })
-		require.NoError(t, left.Leave(asRoot(t)))
+		require.NoError(t, left.Leave(t.Context(), rootCaller))
 		left.end()
 		other.waitForVoters(1)
 
@@ -398,10 +401,12 @@ func TestForeignClusterCannotAdoptNodes(t *testing.T) {
 		require.False(t, web.tracker.refreshServers(t.Context(), nil))
 
 		waiting := c.start("waiting", joining("a:2380", Credential{}))
-		require.ErrorContains(t, waiting.Join(t.Context(), "other", Credential{}), "was configured to join another cluster")
+		require.ErrorContains(t, waiting.Join(t.Context(), guestCaller, "other", Credential{}),
+			"was configured to join another cluster")
 		require.ErrorIs(t, waiting.requestAdmission(t.Context(), "other:2380", Credential{}), ErrNoConsent)
 
-		require.NoError(t, left.Join(t.Context(), "other", Credential{}), "the operator of a server may still move it")
+		require.NoError(t, left.Join(t.Context(), guestCaller, "other", Credential{}),
+			"the operator of a server may still move it")
 		left.waitForVoters(2)
 	})
 }

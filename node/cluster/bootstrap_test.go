@@ -70,7 +70,7 @@ func TestInitialMemberWaitsForMajority(t *testing.T) {
 		a = c.start("a", expecting(2))
 		require.Len(t, a.Member().replica.Voters(), 2)
 		require.False(t, a.Member().replica.Ready())
-		require.ErrorIs(t, a.RemoveMember(t.Context(), id), errNotReady, "before the cluster is set up")
+		require.ErrorIs(t, a.RemoveMember(t.Context(), guestCaller, id), errNotReady, "before the cluster is set up")
 		b := c.start("b", expecting(2))
 		b.waitForVoters(2)
 		require.Equal(t, id, b.Member().ID())
@@ -140,8 +140,8 @@ func TestJoinRejectsOtherDatacenter(t *testing.T) {
 		b := c.start("b", west)
 		web := c.start("web", func(cfg *Config) { west(cfg); cfg.Mode = Client })
 		for _, err := range []error{
-			a.Join(t.Context(), "b", Credential{}), b.Join(t.Context(), "a", Credential{}),
-			web.Join(t.Context(), "a", Credential{}),
+			a.Join(t.Context(), guestCaller, "b", Credential{}), b.Join(t.Context(), guestCaller, "a", Credential{}),
+			web.Join(t.Context(), guestCaller, "a", Credential{}),
 		} {
 			require.ErrorIs(t, err, ErrTwoClusters)
 			require.ErrorContains(t, err, "--datacenter")
@@ -213,7 +213,7 @@ func TestBootstrapBlockedByFormerMember(t *testing.T) {
 		a := c.first("a")
 		b := c.start("b", nil)
 		a.mustJoin("b")
-		require.NoError(t, b.Leave(t.Context()))
+		require.NoError(t, b.Leave(t.Context(), guestCaller))
 		b.end()
 		a.end()
 		list := []string{"a:2380", "b:2380", "d:2380", "e:2380"}

@@ -10,6 +10,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/wait"
+	"holdfast/node/replica"
 )
 
 // ErrHasCluster means that this server already belongs to a cluster or is joining one.
@@ -57,7 +58,7 @@ func (mgr *Manager) Enter(ctx context.Context, e Entry) (*Member, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = mgr.Join(ctx, e.Through, e.Credential)
+	err = mgr.Join(ctx, replica.Unprivileged(), e.Through, e.Credential)
 	if err == nil || errors.Is(err, errNotAdded) { // the reconciler keeps retrying
 		var m *Member
 		if m, err = mgr.awaitJoin(ctx, e.Timeout); err == nil {

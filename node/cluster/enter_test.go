@@ -85,7 +85,7 @@ func TestEnterCreatesCluster(t *testing.T) {
 	require.ErrorContains(t, err, "did not add this server")
 	wait.Sleep(t.Context(), time.Second)
 	assert.Nil(t, c.Member())
-	require.NoError(t, c.Join(t.Context(), "n1:2380", Credential{}))
+	require.NoError(t, c.Join(t.Context(), guestCaller, "n1:2380", Credential{}))
 	eventually(t, "joined", func() bool { return c.Member() != nil })
 	for _, one := range []*Manager{c, b, a} {
 		require.NoError(t, one.Close())

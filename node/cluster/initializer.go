@@ -68,7 +68,7 @@ func (in *initializer) setUp(ctx context.Context) {
 }
 
 func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
-	result, err := in.replica.Propose(replica.Internal(ctx), c)
+	result, err := in.replica.Propose(ctx, replica.Internal(), c)
 	if _, update := c.(*kernel.UpdateMember); update && err == nil && result.Err != nil &&
 		result.Err.Code == kernel.CodeMemberExists {
 		in.cfg.Log.Warnf("peer URL: cannot register this member's URLs, because another member has the URL %s; correct --initial-advertise-peer-urls",

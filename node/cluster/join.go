@@ -41,9 +41,9 @@ var (
 // side is a member and the other an idle server, Join adds that server and waits a few seconds for its promotion. It
 // fails if the server is not added, unless the cluster has no leader, in which case the server is added later.
 //
-// If authentication is enabled, adding a server requires the root role. A member checks the caller in ctx, and an idle
+// If authentication is enabled, adding a server requires the root role. A member checks the caller, and an idle
 // server sends the credential to addr. If the check fails, the error wraps ErrNoConsent.
-func (mgr *Manager) Join(ctx context.Context, addr string, credential Credential) error {
+func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string, credential Credential) error {
 	if mgr.gossip == nil {
 		return errNoGossip
 	}
@@ -63,7 +63,7 @@ func (mgr *Manager) Join(ctx context.Context, addr string, credential Credential
 	for ; ctx.Err() == nil; wait.Sleep(ctx, idleInterval/2) {
 		var errs error
 		peers = slices.DeleteFunc(peers, func(peer *status) bool {
-			done, err := mgr.tryCompleteJoin(ctx, addr, peer, credential)
+			done, err := mgr.tryCompleteJoin(ctx, caller, addr, peer, credential)
 			errs = cmp.Or(errs, err)
 			return done
 		})
@@ -198,7 +198,7 @@ func (mgr *Manager) connect(ctx context.Context, s *status, introduce, direct bo
 // tryCompleteJoin makes one attempt to complete a join: if either this node or peer is an idle server, it is added to
 // the other's cluster. peer was resolved from addr. done reports whether the join is complete.
 func (mgr *Manager) tryCompleteJoin(
-	ctx context.Context, addr string, peer *status, credential Credential,
+	ctx context.Context, caller replica.Caller, addr string, peer *status, credential Credential,
 ) (done bool, err error) {
 	m := mgr.Member()
 	switch {
@@ -226,7 +226,7 @@ func (mgr *Manager) tryCompleteJoin(
 		return false, nil
 	}
 	if err = m.catchUp(ctx); err == nil {
-		_, err = m.admit(ctx, mgr.querier, now.PeerAddr, now.Member)
+		_, err = m.admit(ctx, caller, mgr.querier, now.PeerAddr, now.Member)
 	}
 	if errors.Is(err, replica.ErrForbidden) {
 		err = withConsentAdvice(ErrNoConsent, peer.PeerAddr)

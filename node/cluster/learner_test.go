@@ -58,7 +58,7 @@ func TestLearnerRejoinsAsLearner(t *testing.T) {
 		a := c.first("a")
 		a.waitForVoters(1)
 		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}
-		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), added) == nil })
+		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), guestCaller, added) == nil })
 		var ids []uint64
 		join := func(when string) *runningServer {
 			b := c.start("b", nil)
@@ -74,7 +74,7 @@ func TestLearnerRejoinsAsLearner(t *testing.T) {
 		}
 		b := join("at first")
 
-		require.NoError(t, b.Leave(t.Context()))
+		require.NoError(t, b.Leave(t.Context(), guestCaller))
 		b.end()
 		b = join("after leaving")
 
@@ -91,7 +91,7 @@ func TestDeadLearnerIsNotRemoved(t *testing.T) {
 		a := c.first("a")
 		a.waitForVoters(1)
 		added := &kernel.AddMember{Member: kernel.Member{ID: 2, PeerURLs: []string{"http://b:2380"}, Learner: true}}
-		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), added) == nil })
+		eventually(t, "added", func() bool { return a.Member().changeMembers(t.Context(), guestCaller, added) == nil })
 		b := c.start("b", nil)
 		b.mustJoin("a")
 		eventually(t, "started", func() bool { return a.Member().isStartedLearner(2) })

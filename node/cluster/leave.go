@@ -37,9 +37,9 @@ const (
 // Leave removes this node from its cluster. The process should exit afterward, even on error; see Done. Leave fails if
 // this member is the last voter, the remaining members would have no quorum, or there is no leader. If the removal was
 // proposed but not confirmed, the error wraps replica.ErrUnknown.
-func (mgr *Manager) Leave(ctx context.Context) error {
+func (mgr *Manager) Leave(ctx context.Context, caller replica.Caller) error {
 	mgr.leaving.Do(func() {
-		mgr.leaveErr = mgr.leave(ctx)
+		mgr.leaveErr = mgr.leave(ctx, caller)
 		if mgr.leaveErr != nil {
 			mgr.warnf("%v", mgr.leaveErr)
 		}
@@ -48,9 +48,9 @@ func (mgr *Manager) Leave(ctx context.Context) error {
 	return mgr.leaveErr
 }
 
-func (mgr *Manager) leave(ctx context.Context) error {
+func (mgr *Manager) leave(ctx context.Context, caller replica.Caller) error {
 	if m := mgr.Member(); m != nil {
-		err := m.leave(ctx)
+		err := m.leave(ctx, caller)
 		if errors.Is(err, replica.ErrUnknown) {
 			return fmt.Errorf("this server is stopping and may still be a member: %w", err)
 		}
@@ -71,7 +71,7 @@ func (mgr *Manager) leave(ctx context.Context) error {
 
 // leave removes this member from the member table, which makes a leader transfer leadership. It then waits for the
 // removal from raft's configuration, because the member's vote may be needed until then.
-func (m *Member) leave(ctx context.Context) error {
+func (m *Member) leave(ctx context.Context, caller replica.Caller) error {
 	ctx, cancel := context.WithTimeout(ctx, max(leaveTimeout, 4*m.replica.Roster().ElectionTimeout()))
 	defer cancel()
 	m.leaving.Store(true)
@@ -80,7 +80,7 @@ func (m *Member) leave(ctx context.Context) error {
 	cancelReady()
 	m.replica.StopServing() // a removed member cannot learn the outcome of writes
 	learner := m.isStartedLearner(m.id)
-	err := m.changeMembers(ctx, &kernel.RemoveMember{ID: m.id})
+	err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: m.id})
 	if learner && (err == nil || errors.Is(err, replica.ErrUnknown)) {
 		if err := m.identity.Update(func(id *datadir.Identity) { id.LeftAsLearner = true }); err != nil {
 			m.warnf("%v; to rejoin as a learner, run 'holdfast member add --learner' first", err)
@@ -132,7 +132,7 @@ func reasonOf(err error) error {
 
 // ForceLeave removes an unresponsive member, given its name, member ID or address. If prune is set or the node is a
 // client agent, it is also dropped from gossip.
-func (mgr *Manager) ForceLeave(ctx context.Context, name string, prune bool) error {
+func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name string, prune bool) error {
 	if mgr.cfg.Mode == Client && mgr.gossip != nil {
 		mgr.tracker.refreshServers(ctx, nil) // the servers may just have removed the node
 	}
@@ -160,7 +160,7 @@ func (mgr *Manager) ForceLeave(ctx context.Context, name string, prune bool) err
 	}
 	n := found[0]
 	if m != nil && m.hasMember(n.Member) {
-		if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: n.Member}); err != nil {
+		if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: n.Member}); err != nil {
 			return fmt.Errorf("remove %s: %w", n.label(), reasonOf(err))
 		}
 	} else if stale != nil && n.Cluster != 0 && !m.replica.MemberRemoved(n.Member) {
@@ -214,12 +214,12 @@ func (mgr *Manager) isReachable(ctx context.Context, peerAddr string) bool {
 
 // RemoveMember removes the member with the given ID, even if it is running, and waits until its vote is no longer
 // needed.
-func (mgr *Manager) RemoveMember(ctx context.Context, id uint64) error {
+func (mgr *Manager) RemoveMember(ctx context.Context, caller replica.Caller, id uint64) error {
 	m := mgr.Member()
 	if m == nil {
 		return fmt.Errorf("%w: this server is %s", replica.ErrNoLeader, NoCluster)
 	}
-	if err := m.changeMembers(ctx, &kernel.RemoveMember{ID: id}); err != nil {
+	if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: id}); err != nil {
 		return reasonOf(err)
 	}
 	return m.replica.AwaitRemoval(ctx, id)

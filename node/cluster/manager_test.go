@@ -92,7 +92,7 @@ func (c *servers) first(name string) *runningServer {
 
 func (r *runningServer) mustJoin(other string) {
 	r.servers.t.Helper()
-	require.NoError(r.servers.t, r.Join(context.Background(), other, Credential{}))
+	require.NoError(r.servers.t, r.Join(context.Background(), guestCaller, other, Credential{}))
 }
 
 // waitForVoters waits until the cluster has count voters.
@@ -165,7 +165,7 @@ func TestLeaveAndRejoin(t *testing.T) {
 		a.mustJoin("d")
 		put(t, a.Member(), "/x", "1")
 		old := a.Member().ID()
-		require.NoError(t, a.Leave(context.Background()))
+		require.NoError(t, a.Leave(context.Background(), guestCaller))
 		<-a.Done()
 		a.end()
 		b.waitForVoters(2)
@@ -197,7 +197,7 @@ func TestLeavePreservesData(t *testing.T) {
 		b := c.start("b", nil)
 		a.mustJoin("b")
 		put(t, a.Member(), "/old", "1")
-		require.NoError(t, b.Leave(context.Background()))
+		require.NoError(t, b.Leave(context.Background(), guestCaller))
 		b.end()
 		_, err := OpenRecovery(context.Background(), filepath.Join(c.dir, "b"), c.memory.Host("shell"), os.Stderr)
 		require.ErrorIs(t, err, ErrMajority)
@@ -244,7 +244,7 @@ func TestLeaveRejectedIfQuorumWouldBeLost(t *testing.T) {
 		b.end() // crash, not yet detected by the other members
 		// Let b's last response age, so that the leader does not propose the removal.
 		time.Sleep(time.Millisecond)
-		err := a.Leave(context.Background())
+		err := a.Leave(context.Background(), guestCaller)
 		require.ErrorIs(t, err, ErrStillMember)
 		require.ErrorContains(t, err, "a quorum")
 		<-a.Done()
@@ -252,9 +252,9 @@ func TestLeaveRejectedIfQuorumWouldBeLost(t *testing.T) {
 		a = c.start("a", nil)
 		b = c.start("b", nil)
 		a.waitForVoters(2)
-		require.NoError(t, b.Leave(context.Background()))
+		require.NoError(t, b.Leave(context.Background(), guestCaller))
 		a.waitForVoters(1)
-		err = a.Leave(context.Background())
+		err = a.Leave(context.Background(), guestCaller)
 		require.ErrorIs(t, err, ErrStillMember)
 		require.ErrorContains(t, err, "the only voter")
 		a.end()
@@ -278,7 +278,7 @@ func TestClustersDoNotMerge(t *testing.T) {
 			from *runningServer
 			to   string
 		}{{a, "x"}, {x, "a"}, {b, "x"}} {
-			err := try.from.Join(context.Background(), try.to, Credential{})
+			err := try.from.Join(context.Background(), guestCaller, try.to, Credential{})
 			require.ErrorIs(t, err, ErrTwoClusters)
 			require.ErrorContains(t, err, "remove raft/")
 		}
@@ -303,7 +303,7 @@ func TestWipedServerIsReplaced(t *testing.T) {
 		a.mustJoin("b")
 		a.mustJoin("d")
 		old := d.Member().ID()
-		_, err := a.Member().admit(context.Background(), a.querier, "d:2380", 7)
+		_, err := a.Member().admit(context.Background(), guestCaller, a.querier, "d:2380", 7)
 		require.ErrorContains(t, err, "responded at this address")
 		d.end()
 		require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "d")))
@@ -329,17 +329,17 @@ func TestForceLeave(t *testing.T) {
 		a.mustJoin("b")
 		a.mustJoin("d")
 		ctx := context.Background()
-		require.ErrorIs(t, b.ForceLeave(ctx, "nobody", false), ErrNoNode)
-		err := b.ForceLeave(ctx, "d", false)
+		require.ErrorIs(t, b.ForceLeave(ctx, guestCaller, "nobody", false), ErrNoNode)
+		err := b.ForceLeave(ctx, guestCaller, "d", false)
 		require.ErrorIs(t, err, ErrAlive)
 		require.ErrorContains(t, err, "run 'holdfast leave' on that node")
 		id := d.Member().ID()
 		d.end()
 		eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Roster().Responsive(id) })
-		require.NoError(t, b.ForceLeave(ctx, formatID(id), false))
+		require.NoError(t, b.ForceLeave(ctx, guestCaller, formatID(id), false))
 		a.waitForVoters(2)
 		require.Equal(t, Left, b.Nodes()[2].Status)
-		require.NoError(t, b.ForceLeave(ctx, "d:2380", true), "a second time")
+		require.NoError(t, b.ForceLeave(ctx, guestCaller, "d:2380", true), "a second time")
 	})
 }
 
@@ -364,8 +364,8 @@ func TestForceLeaveAfterAddressChange(t *testing.T) {
 				return len(nodes) == 3 && nodes[1].PeerAddr == "b2:2380" && nodes[1].Status == Alive
 			})
 		}
-		require.ErrorIs(t, d.ForceLeave(context.Background(), "b", false), ErrAlive)
-		require.ErrorIs(t, d.ForceLeave(context.Background(), "b:2380", true), ErrNoNode)
+		require.ErrorIs(t, d.ForceLeave(context.Background(), guestCaller, "b", false), ErrAlive)
+		require.ErrorIs(t, d.ForceLeave(context.Background(), guestCaller, "b:2380", true), ErrNoNode)
 		a.waitForVoters(3)
 	})
 }
@@ -382,7 +382,7 @@ func TestRemovedServerRestartsIdle(t *testing.T) {
 		id := d.Member().ID()
 		d.end()
 		eventually(t, "the leader misses d", func() bool { return !a.Member().replica.Roster().Responsive(id) })
-		require.NoError(t, b.ForceLeave(context.Background(), "d", false))
+		require.NoError(t, b.ForceLeave(context.Background(), guestCaller, "d", false))
 		fatal := make(chan error, 1)
 		d = c.start("d", func(cfg *Config) { cfg.Fatal = func(err error) { fatal <- err } })
 		err := <-fatal
@@ -421,7 +421,7 @@ func TestLeaveTwice(t *testing.T) {
 	a.mustJoin("b")
 	var wg sync.WaitGroup
 	for range 2 {
-		wg.Go(func() { assert.NoError(t, a.Leave(context.Background())) })
+		wg.Go(func() { assert.NoError(t, a.Leave(context.Background(), guestCaller)) })
 	}
 	wg.Wait()
 	b.waitForVoters(1)
@@ -472,7 +472,7 @@ func TestForceLeaveWithoutLeader(t *testing.T) {
 		a.end()
 		b.end()
 		a = c.start("a", nil)
-		require.Error(t, a.ForceLeave(t.Context(), "b:2380", false))
+		require.Error(t, a.ForceLeave(t.Context(), guestCaller, "b:2380", false))
 	})
 }
 
@@ -485,7 +485,7 @@ func TestUnconfirmedLeaveIsUnknown(t *testing.T) {
 		a.mustJoin("b")
 		put(t, a.Member(), "/x", "1")
 		b.end() // no time has passed since its last response, so the leader proposes the removal
-		err := a.Leave(context.Background())
+		err := a.Leave(context.Background(), guestCaller)
 		require.ErrorIs(t, err, replica.ErrUnknown)
 		require.NotErrorIs(t, err, ErrStillMember)
 	})
@@ -506,7 +506,7 @@ func TestHealthUnconfirmedDuringReplacement(t *testing.T) {
 		require.NoError(t, os.RemoveAll(c.config("d").DataDir))
 		d = c.start("d", joining("a:2380", Credential{}))
 		d.awaitsConsent()
-		require.NoError(t, a.RemoveMember(asRoot(t), lost))
+		require.NoError(t, a.RemoveMember(t.Context(), rootCaller, lost))
 		for _, s := range []*runningServer{a, b} {
 			eventually(t, "the removal", func() bool { return s.Member().replica.Health().FreshReport().Confirmed })
 			report := s.FreshHealth()
@@ -514,7 +514,7 @@ func TestHealthUnconfirmedDuringReplacement(t *testing.T) {
 			require.Contains(t, report.Message(), "is waiting to join the cluster")
 		}
 
-		require.NoError(t, a.Join(asRoot(t), "d", Credential{}))
+		require.NoError(t, a.Join(t.Context(), rootCaller, "d", Credential{}))
 		eventually(t, "the replacement", func() bool { return b.FreshHealth().Confirmed })
 		require.Len(t, b.Member().replica.Voters(), 3)
 	})

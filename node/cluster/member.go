@@ -301,14 +301,14 @@ func (m *Member) catchUp(ctx context.Context) error {
 
 var errNotReady = errors.New("the cluster is not ready")
 
-// changeMembers proposes a membership change on behalf of the caller in ctx. A rejection is returned as a
+// changeMembers proposes a membership change on behalf of a caller. A rejection is returned as a
 // *kernel.Error.
-func (m *Member) changeMembers(ctx context.Context, change kernel.MemberChange) error {
+func (m *Member) changeMembers(ctx context.Context, caller replica.Caller, change kernel.MemberChange) error {
 	if _, version, _ := m.replica.Cluster(); version == "" {
 		// Wait for setUp, which could not re-add a removed initial member.
 		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
 	}
-	result, err := m.replica.Propose(ctx, change)
+	result, err := m.replica.Propose(ctx, caller, change)
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

@@ -51,7 +51,7 @@ func change(t *testing.T, m *running, command kernel.MemberChange) *kernel.Error
 	var result replica.ProposeResult
 	unknown := false
 	eventually(t, "a change of members", func() bool {
-		result, err = m.Replica().Propose(context.Background(), command)
+		result, err = m.Replica().Propose(context.Background(), guestCaller, command)
 		unknown = unknown || errors.Is(err, replica.ErrUnknown)
 		return err == nil
 	})
@@ -211,7 +211,7 @@ func TestRemovedMemberAcknowledgesForwardedWrites(t *testing.T) {
 			noticed = true
 		default:
 		}
-		_, err := third.Replica().Propose(context.Background(), write)
+		_, err := third.Replica().Propose(context.Background(), guestCaller, write)
 		require.NotErrorIs(t, err, replica.ErrUnknown)
 	}
 	require.Nil(t, <-rejected)

@@ -158,7 +158,7 @@ func TestUpdateWaitsForConfiguration(t *testing.T) {
 		old := replica.Server{ID: d.Member().ID(), Addr: "d:2380"}
 		d.end()
 		eventually(t, "the update", func() bool {
-			return a.Member().changeMembers(t.Context(), &kernel.UpdateMember{
+			return a.Member().changeMembers(t.Context(), guestCaller, &kernel.UpdateMember{
 				ID:       old.ID,
 				PeerURLs: []string{"http://x:2380"},
 			}) == nil

@@ -168,7 +168,7 @@ func (r *reconciler) removeDeadServers(ctx context.Context, m *Member) {
 		if time.Since(since) < limit {
 			continue
 		}
-		if err := m.changeMembers(replica.Internal(ctx), &kernel.RemoveMember{ID: k.ID}); err != nil {
+		if err := m.changeMembers(ctx, replica.Internal(), &kernel.RemoveMember{ID: k.ID}); err != nil {
 			if reason := reasonOf(err).Error(); ctx.Err() == nil && r.removalErrors[k.ID] != reason {
 				r.removalErrors[k.ID] = reason
 				r.mgr.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)

@@ -34,7 +34,7 @@ func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 	c := &kernel.KeyCommand{Op: kernel.OpSet, Path: path, Value: value}
 	deadline := time.Now().Add(20 * time.Second)
 	for {
-		a, err := m.Replica().Propose(context.Background(), c)
+		a, err := m.Replica().Propose(context.Background(), guestCaller, c)
 		if err == nil {
 			return a
 		}

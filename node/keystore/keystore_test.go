@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"holdfast/kernel"
+	"holdfast/node/replica"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -42,13 +43,13 @@ func TestSetAndDeleteSecret(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, os.FileMode(0o600), info.Mode())
 
-	require.NoError(t, k.Delete(background, "b"))
+	require.NoError(t, k.Delete(background, replica.Unprivileged(), "b"))
 	_, err = k.Resolve("b")
 	assert.ErrorContains(t, err, "holdfast secrets set b")
 	assert.ErrorContains(t, err, "set B for this process")
-	assert.Equal(t, NotFound, causeOf(t, k.Delete(background, "b")))
+	assert.Equal(t, NotFound, causeOf(t, k.Delete(background, replica.Unprivileged(), "b")))
 	for name, value := range map[string]string{"a/b": "v", "": "v", "a": "", "c": strings.Repeat("v", MaxValueBytes+1)} {
-		_, err := k.Set(background, name, value)
+		_, err := k.Set(background, replica.Unprivileged(), name, value)
 		assert.Equal(t, Invalid, causeOf(t, err))
 		assert.NotContains(t, err.Error(), "vvv")
 	}
@@ -131,10 +132,10 @@ func TestWrongKey(t *testing.T) {
 		require.ErrorContains(t, k.Check(), name)
 		_, err := k.Resolve("a.b")
 		require.ErrorContains(t, err, name)
-		_, err = k.Set(background, "c", "value")
+		_, err = k.Set(background, replica.Unprivileged(), "c", "value")
 		require.ErrorContains(t, err, name)
 		require.Equal(t, Unavailable, causeOf(t, err))
-		_, err = k.Rotate(background)
+		_, err = k.Rotate(background, replica.Unprivileged())
 		require.ErrorContains(t, err, name)
 		require.NoError(t, os.WriteFile(k.file, right, 0o600))
 		require.NoError(t, k.Check())
@@ -148,7 +149,7 @@ func TestWrongKey(t *testing.T) {
 	require.NoError(t, os.WriteFile(k.file, append(text, right...), 0o600))
 	k.gives(t, "a.b", "value")
 	require.NoError(t, wrong.write(k.file))
-	require.NoError(t, k.Delete(background, "a.b"))
+	require.NoError(t, k.Delete(background, replica.Unprivileged(), "a.b"))
 	k.set(t, "a.b", "value")
 }
 
@@ -175,11 +176,11 @@ func TestTamperedSecretIsRejected(t *testing.T) {
 // With several voters, changes are rejected with a suggested fix. All members list the stored secrets.
 func TestChangesRequireSingleVoter(t *testing.T) {
 	for _, k := range start(t, 3) {
-		_, err := k.Set(background, "db.key", "value")
+		_, err := k.Set(background, replica.Unprivileged(), "db.key", "value")
 		require.ErrorContains(t, err, "set DB_KEY in each member's environment")
 		require.Equal(t, Unavailable, causeOf(t, err))
-		require.Equal(t, Unavailable, causeOf(t, k.Delete(background, "db.key")))
-		_, err = k.Rotate(background)
+		require.Equal(t, Unavailable, causeOf(t, k.Delete(background, replica.Unprivileged(), "db.key")))
+		_, err = k.Rotate(background, replica.Unprivileged())
 		require.Equal(t, Unavailable, causeOf(t, err))
 		require.Empty(t, k.List())
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/node/cluster"
+	"holdfast/node/replica"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"
@@ -54,7 +55,7 @@ func start(t *testing.T, members int) []*Keystore {
 }
 
 func (k *Keystore) set(t *testing.T, name, value string) {
-	_, err := k.Set(context.Background(), name, value)
+	_, err := k.Set(context.Background(), replica.Unprivileged(), name, value)
 	require.NoError(t, err)
 }
 

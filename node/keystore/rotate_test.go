@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"holdfast/node/replica"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -46,7 +48,7 @@ func TestRotateInterrupted(t *testing.T) {
 	halfway := 0
 	for n, done := 0, false; !done; n++ {
 		ctx := interruptedAfter(n)
-		_, err := k.Rotate(ctx)
+		_, err := k.Rotate(ctx, replica.Unprivileged())
 		ctx.stop()
 		done = err == nil
 		for i := range secrets {
@@ -66,7 +68,7 @@ func TestRotateInterrupted(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, after, 1)
 	assert.NotEqual(t, before[0].id, after[0].id)
-	_, err = k.Rotate(background)
+	_, err = k.Rotate(background, replica.Unprivileged())
 	require.NoError(t, err)
 	assert.NoError(t, k.Check())
 }
@@ -80,7 +82,7 @@ func TestRotateLinkedKeyFile(t *testing.T) {
 	require.NoError(t, os.Symlink(real, k.file))
 	before, err := readKeys(real)
 	require.NoError(t, err)
-	_, err = k.Rotate(background)
+	_, err = k.Rotate(background, replica.Unprivileged())
 	require.NoError(t, err)
 	after, err := readKeys(real)
 	require.NoError(t, err)

@@ -13,7 +13,7 @@ import (
 // Set creates or replaces a secret. This member must be the cluster's only voter, because the key is not replicated.
 //
 // After replica.ErrUnknown, the secret may or may not have been stored. It is safe to retry.
-func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
+func (k *Keystore) Set(ctx context.Context, caller replica.Caller, name, value string) (Entry, error) {
 	variable := EnvironmentName(name)
 	switch {
 	case !kernel.ValidSecretName(name):
@@ -26,7 +26,8 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 			"secret %s: the value is %d bytes, which exceeds the limit of %d; use a shorter value",
 			name, len(value), MaxValueBytes)
 	}
-	c, err := k.begin(ctx, "set "+variable+" in each member's environment instead, and restart the members one at a time")
+	c, err := k.begin(ctx, caller,
+		"set "+variable+" in each member's environment instead, and restart the members one at a time")
 	if err != nil {
 		return Entry{}, err
 	}
@@ -59,11 +60,11 @@ func (k *Keystore) Set(ctx context.Context, name, value string) (Entry, error) {
 }
 
 // Delete removes a stored secret. It requires a single-voter cluster, but not the key.
-func (k *Keystore) Delete(ctx context.Context, name string) error {
+func (k *Keystore) Delete(ctx context.Context, caller replica.Caller, name string) error {
 	if !kernel.ValidSecretName(name) {
 		return reject(Invalid, `invalid secret name; use only letters, digits, ".", "_" and "-"`)
 	}
-	c, err := k.begin(ctx, "the encrypted secret can be deleted only when the cluster has a single voter")
+	c, err := k.begin(ctx, caller, "the encrypted secret can be deleted only when the cluster has a single voter")
 	if err != nil {
 		return err
 	}
@@ -76,8 +77,8 @@ func (k *Keystore) Delete(ctx context.Context, name string) error {
 
 // Rotate generates a new key, re-encrypts all secrets, and returns the count. The old key stays in the key file
 // until no secret uses it. If Rotate is interrupted, all secrets remain readable and it is safe to retry.
-func (k *Keystore) Rotate(ctx context.Context) (int, error) {
-	c, err := k.begin(ctx, "the key can be rotated only when the cluster has a single voter")
+func (k *Keystore) Rotate(ctx context.Context, caller replica.Caller) (int, error) {
+	c, err := k.begin(ctx, caller, "the key can be rotated only when the cluster has a single voter")
 	if err != nil {
 		return 0, err
 	}
@@ -135,13 +136,14 @@ func (k *Keystore) encryptAll(ctx context.Context, c *change) error {
 // change holds the state and keys on which a change to the secrets is based.
 type change struct {
 	replica *replica.Replica
+	caller  replica.Caller
 	view    replica.View
 	keys    keys
 }
 
 // begin checks that this member can change secrets and, on success, locks k.changes. instead is the advice to include
 // in the error if there are several voters.
-func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err error) {
+func (k *Keystore) begin(ctx context.Context, caller replica.Caller, instead string) (c *change, err error) {
 	r := k.replica.Load()
 	if r == nil {
 		return nil, reject(Unavailable, "this node is not part of a cluster yet; see docs/consul.md")
@@ -161,7 +163,7 @@ func (k *Keystore) begin(ctx context.Context, instead string) (c *change, err er
 			k.changes.Unlock()
 		}
 	}()
-	c = &change{replica: r}
+	c = &change{replica: r, caller: caller}
 	c.keys, c.view, err = k.keysAndView(func() (replica.View, error) { return r.Linearizable(ctx) })
 	if err != nil {
 		return nil, err
@@ -182,7 +184,7 @@ func (k *Keystore) checkReadable(c *change) error {
 }
 
 func (c *change) propose(ctx context.Context, name string, command kernel.Command) error {
-	result, err := c.replica.Propose(ctx, command)
+	result, err := c.replica.Propose(ctx, c.caller, command)
 	if err == nil && result.Err != nil && result.Err.Code == kernel.CodeQuotaExceeded {
 		return reject(Invalid, "secret %s: %s; delete keys, or raise the quota", name, result.Err.Cause)
 	}

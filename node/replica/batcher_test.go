@@ -6,11 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/kernel"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/kernel"
 )
 
 // A batch is sealed immediately if no entry is in flight. Otherwise a small batch waits, since every entry costs each
@@ -89,7 +89,7 @@ func TestSmallBatchIsProposedAfterDelay(t *testing.T) {
 	defer apply()
 	responses := make(chan error, 2)
 	propose := func() {
-		_, err := r.Propose(context.Background(), set("/k", "v"))
+		_, err := r.Propose(context.Background(), Unprivileged(), set("/k", "v"))
 		responses <- err
 	}
 	go propose()

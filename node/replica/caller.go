@@ -1,51 +1,41 @@
 package replica
 
 import (
-	"context"
-
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 )
 
-// caller is the origin of a privileged operation. The zero value is a guest.
-type caller struct {
+// Caller is the origin of a proposal. It determines whether a [kernel.Privileged] command is allowed. The zero value is
+// [Unprivileged].
+type Caller struct {
 	internal bool
 	allowed  func(*access.Access) bool
 }
 
-type callerKey struct{}
+// Unprivileged returns a caller that may manage the cluster only while authentication is disabled. It is the caller
+// for a guest, and for commands that are not privileged.
+func Unprivileged() Caller { return Caller{} }
 
-func callerOf(ctx context.Context) caller {
-	c, _ := ctx.Value(callerKey{}).(caller)
-	return c
-}
+// Client returns the caller for a client with credentials. allowed reports whether the given users and roles permit the
+// client to manage the cluster. It is called only while authentication is enabled, without any lock held.
+func Client(allowed func(*access.Access) bool) Caller { return Caller{allowed: allowed} }
 
-// WithPermission returns a context for operations on behalf of a client. allowed reports whether the given users and
-// roles permit the client to manage the cluster. It is called only while authentication is on, without any lock held.
-func WithPermission(ctx context.Context, allowed func(*access.Access) bool) context.Context {
-	return context.WithValue(ctx, callerKey{}, caller{allowed: allowed})
-}
+// Internal returns the caller for the cluster's own operations, which bypass authorization.
+func Internal() Caller { return Caller{internal: true} }
 
-// Internal returns a context for internal cluster operations, which bypass authorization.
-func Internal(ctx context.Context) context.Context {
-	return context.WithValue(ctx, callerKey{}, caller{internal: true})
-}
-
-// Permitted reports whether a allows the caller in ctx to manage the cluster. A context not derived from
-// [WithPermission] or [Internal] represents a guest, which is permitted only while authentication is disabled.
-func Permitted(ctx context.Context, a *access.Access) bool {
-	c := callerOf(ctx)
+// Permitted reports whether a allows the caller to manage the cluster.
+func (c Caller) Permitted(a *access.Access) bool {
 	return c.internal || !a.Enabled || c.allowed != nil && c.allowed(a)
 }
 
 // encodeAs encodes a command. If the command is privileged, it first checks the caller's permission and records the
 // access revision. If the applied state was stale, the state machine rejects that revision.
-func (s *state) encodeAs(ctx context.Context, c kernel.Command) ([]byte, error) {
+func (s *state) encodeAs(caller Caller, c kernel.Command) ([]byte, error) {
 	if p, ok := c.(kernel.Privileged); ok {
 		switch a := s.access.Load(); {
-		case !Permitted(ctx, a):
+		case !caller.Permitted(a):
 			return nil, ErrForbidden
-		case callerOf(ctx).internal:
+		case caller.internal:
 			p.Authorize(kernel.InternalRevision)
 		default:
 			p.Authorize(a.Revision)

@@ -12,12 +12,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 )
 
 func swap(path, value string, index tree.Index) kernel.Command {
@@ -55,7 +55,7 @@ func TestRejectedCommandsAreNotLogged(t *testing.T) {
 		second := c.put(lead, "/k", "2").Event.Index
 		end := lead.currentRaft().LastIndex()
 		for _, r := range c.live {
-			result, err := r.Propose(t.Context(), swap("/k", "3", first))
+			result, err := r.Propose(t.Context(), Unprivileged(), swap("/k", "3", first))
 			require.NoError(t, err)
 			require.NotNil(t, result.Err)
 			require.Equal(t, kernel.CodeTestFailed, result.Err.Code)
@@ -72,7 +72,7 @@ func TestRejectedCommandsAreNotLogged(t *testing.T) {
 		require.Equal(t, end, lead.currentRaft().LastIndex(), "%d members", members)
 		require.EqualValues(t, members, lead.counters.rejectedUnlogged.Load())
 		require.EqualValues(t, members, lead.swapsFailed())
-		result, err := lead.Propose(t.Context(), swap("/k", "3", second))
+		result, err := lead.Propose(t.Context(), Unprivileged(), swap("/k", "3", second))
 		require.NoError(t, err)
 		require.Nil(t, result.Err)
 		require.Greater(t, lead.currentRaft().LastIndex(), end)
@@ -91,7 +91,7 @@ func TestConcurrentCompareAndSwapHasOneWinner(t *testing.T) {
 			var accepted, unknown atomic.Int32
 			for i := range 24 {
 				wg.Go(func() {
-					result, err := c.live[i%3].Propose(context.Background(), swap("/k", "x", index))
+					result, err := c.live[i%3].Propose(context.Background(), Unprivileged(), swap("/k", "x", index))
 					if errors.Is(err, ErrUnknown) {
 						unknown.Add(1)
 					} else if err == nil && result.Err == nil {
@@ -121,7 +121,7 @@ func TestDeposedLeaderDoesNotRejectOnStaleState(t *testing.T) {
 		// The majority will advance the key to this version without the old leader.
 		done := make(chan ProposeResult, 1)
 		go func() {
-			result, err := c.live[old].Propose(context.Background(), swap("/k", "3", first+1))
+			result, err := c.live[old].Propose(context.Background(), Unprivileged(), swap("/k", "3", first+1))
 			if err == nil {
 				done <- result
 			}

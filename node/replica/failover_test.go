@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
 	"holdfast/wal"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A new leader expires keys that were set under the previous leader.
@@ -127,7 +127,7 @@ func TestCloseWithUnappliedEntries(t *testing.T) {
 		for range 2 {
 			before := r.currentRaft().CommitIndex()
 			go func() {
-				_, err := r.Propose(Internal(context.Background()), set("/k", "v"))
+				_, err := r.Propose(context.Background(), Internal(), set("/k", "v"))
 				requested <- err
 			}()
 			c.eventually("committed", func() bool { return r.currentRaft().CommitIndex() > before })

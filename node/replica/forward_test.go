@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/internal/forward"
 	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/peer"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A command that cannot be read never reaches the log, where it would stop every member.
@@ -24,7 +24,7 @@ func TestUnreadableCommandIsNotProposed(t *testing.T) {
 		before := c.live[lead].currentRaft().LastIndex()
 		_, err := c.live[(lead+1)%3].propose(context.Background(), []byte{99, 1, 0, 0})
 		require.ErrorIs(t, err, ErrUnreadable)
-		_, err = c.live[lead].Propose(context.Background(), set("no slash", ""))
+		_, err = c.live[lead].Propose(context.Background(), Unprivileged(), set("no slash", ""))
 		require.ErrorIs(t, err, kernel.ErrMalformed)
 		require.Equal(t, before, c.live[lead].currentRaft().LastIndex())
 	})

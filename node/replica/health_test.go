@@ -6,12 +6,12 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/members"
+
+	"github.com/stretchr/testify/require"
 )
 
 // requireHealth waits until a member's health report has the given state and contains words.
@@ -40,7 +40,8 @@ func TestHealth(t *testing.T) {
 		silent := c.peers[last].Addr[:2]
 		c.stop(last)
 		for _, i := range []int{leader, first} {
-			h := c.requireHealth(c.live[i], health.Degraded, `member `+silent+`:2380 \(`+silent+`\) has not responded for \d+ s`)
+			h := c.requireHealth(c.live[i], health.Degraded,
+				`member `+silent+`:2380 \(`+silent+`\) has not responded for \d+ s`)
 			require.True(t, h.Serves())
 			require.Equal(t, health.MemberFailed, h.Members[last].State)
 			require.True(t, h.Members[leader].Leader)
@@ -87,7 +88,7 @@ func TestHealthDuringRestore(t *testing.T) {
 		c.raiseLevel()
 		r := c.live[0]
 		stage := &kernel.StageChunk{RestoreID: "r", Number: 1}
-		_, err := r.Propose(t.Context(), stage)
+		_, err := r.Propose(t.Context(), Unprivileged(), stage)
 		require.NoError(t, err)
 		c.requireHealth(r, health.Degraded, "a restore is in progress: 0 keys and directories received")
 		require.NoError(t, r.endRestore(t.Context(), "r"))

@@ -9,13 +9,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
-
 	"holdfast/kernel"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 )
 
 // testTimeout is how long tests wait for a condition.
@@ -94,7 +94,7 @@ func (c *testCluster) setUp() {
 	}
 	for _, command := range append(commands, &kernel.SetClusterVersion{Version: "3.4.0"}) {
 		c.eventually("set up", func() bool {
-			_, err := c.live[0].Propose(Internal(context.Background()), command)
+			_, err := c.live[0].Propose(context.Background(), Internal(), command)
 			return err == nil
 		})
 	}
@@ -152,7 +152,7 @@ func (c *testCluster) propose(r *Replica, command kernel.Command) ProposeResult 
 	var result ProposeResult
 	c.eventually("a write", func() bool {
 		var err error
-		result, err = r.Propose(context.Background(), command)
+		result, err = r.Propose(context.Background(), Unprivileged(), command)
 		if err != nil && !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNotReady) {
 			require.ErrorIs(c.t, err, ErrNoLeader)
 		}

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // newRemovableCluster starts a cluster whose members can be removed. The channel receives the ID of each removed member
@@ -40,7 +40,7 @@ func TestFailureAfterRemovalIsFatal(t *testing.T) {
 		command := &kernel.RemoveMember{ID: removed.cfg.ID}
 		c.eventually("the removal is reported", func() bool {
 			// Rejected until all members have responded, and again once it is applied.
-			_, _ = c.live[leader].Propose(t.Context(), command)
+			_, _ = c.live[leader].Propose(t.Context(), Unprivileged(), command)
 			return len(reported) > 0
 		})
 		require.ErrorIs(t, <-reported, ErrRemoved)
@@ -77,7 +77,8 @@ func TestRemovedMemberVotesWhileNeeded(t *testing.T) {
 	for i, began := 0, time.Now(); time.Since(began) < 3*r.cfg.ElectionTimeout; i++ { // allow several reconcile rounds
 		c.put(r, fmt.Sprintf("/k%d", i%10), "1")
 	}
-	require.True(t, slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.ID == removed.ID }), "the removed member is still a voter")
+	require.True(t, slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.ID == removed.ID }),
+		"the removed member is still a voter")
 
 	c.start(failed)
 	select {
@@ -152,7 +153,7 @@ func TestMembershipChangeRequiresRecentHeartbeats(t *testing.T) {
 					if name == "update" {
 						change = &kernel.UpdateMember{ID: c.peers[i].ID, PeerURLs: []string{"http://elsewhere:2380"}}
 					}
-					result, err := r.Propose(t.Context(), change)
+					result, err := r.Propose(t.Context(), Unprivileged(), change)
 					require.NoError(t, err)
 					require.NotNil(t, result.Err)
 					require.Contains(t, result.Err.Cause, "only 1 of 2 voters would be reachable")

@@ -8,16 +8,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/node/internal/bubble"
 	"holdfast/node/internal/forward"
 	"holdfast/node/internal/metric"
 	"holdfast/node/internal/request"
 	"holdfast/node/logs"
 	"holdfast/node/members"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestProposalKindOf(t *testing.T) {
@@ -52,7 +52,8 @@ func TestQueueRejectionsAreCounted(t *testing.T) {
 	b.queue = nil
 	b.bytes = maxQueuedBytes
 	require.ErrorIs(t, b.submit(proposal{command: make([]byte, request.SmallBytes+1)}), ErrBusy)
-	require.NoError(t, b.submit(proposal{command: make([]byte, request.SmallBytes)}), "large commands leave room for small ones")
+	require.NoError(t, b.submit(proposal{command: make([]byte, request.SmallBytes)}),
+		"large commands leave room for small ones")
 	require.EqualValues(t, 2, counts.queueRejected.Load())
 
 	reads := &readIndexer{counters: counts}
@@ -72,7 +73,7 @@ func TestForwardsAreCounted(t *testing.T) {
 		before := follower.Metrics()
 		leaderBefore := c.live[lead].Metrics()
 		for range 3 {
-			_, err := follower.Propose(context.Background(), set("/k", "v"))
+			_, err := follower.Propose(context.Background(), Unprivileged(), set("/k", "v"))
 			require.NoError(t, err)
 		}
 		_, err := follower.Linearizable(context.Background())
@@ -108,7 +109,7 @@ func TestLeaderChangesAreCounted(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
 		defer cancel()
-		_, err := c.live[old].Propose(ctx, set("/k", "lost"))
+		_, err := c.live[old].Propose(ctx, Unprivileged(), set("/k", "lost"))
 		require.ErrorIs(t, err, ErrUnknown)
 		c.put(c.live[(old+1)%3], "/k", "2")
 		c.memory.HealAll()

@@ -8,12 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
 	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/peer"
+
+	"github.com/hashicorp/raft"
 )
 
 // ErrOldAddressInUse means that a member that announced a move is still responding at its old address.
@@ -31,7 +31,7 @@ type Mover struct {
 
 // proposer proposes commands. See [Replica.Propose].
 type proposer interface {
-	Propose(context.Context, kernel.Command) (ProposeResult, error)
+	Propose(context.Context, Caller, kernel.Command) (ProposeResult, error)
 	proposeLocally(ctx context.Context, command []byte, timeout time.Duration) (ProposeResult, error)
 }
 
@@ -51,7 +51,8 @@ var moveMethod = peer.Method[moveRequest, struct{}]{
 // there is one.
 func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
 	if m.batcher.isLeading() {
-		return proposalError(m.proposer.Propose(Internal(ctx), &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}))
+		update := &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}
+		return proposalError(m.proposer.Propose(ctx, Internal(), update))
 	}
 	err := ErrNoLeader
 	move := moveRequest{Member: m.cfg.ID, PeerURLs: peerURLs}
@@ -78,7 +79,7 @@ func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) 
 		return none, transport.ErrForeign
 	}
 	move := &kernel.UpdateMember{ID: q.Member, PeerURLs: q.PeerURLs}
-	command, err := m.state.encodeAs(Internal(ctx), move)
+	command, err := m.state.encodeAs(Internal(), move)
 	if err != nil {
 		return none, err
 	}

@@ -23,24 +23,24 @@ const maxAccessRetries = 16
 // it. A rejection by the state machine is a result, not an error. Propose does not retain c. It sets the
 // RequestID of a [kernel.V3Command].
 //
-// A [kernel.Privileged] command is authorized for the caller in ctx (see [Permitted]), which overwrites its access
+// A [kernel.Privileged] command is authorized for the caller (see [Caller.Permitted]), which overwrites its access
 // revision. It takes effect only if the caller is still permitted when it is applied. Privileged commands and
 // [Internal] callers also work on a member that does not serve clients, such as one that is starting or leaving.
 //
 // After ErrUnknown the command may or may not be applied. After any other error it is not, and never will be. These
 // include ErrNoLeader, ErrBusy, ErrStopped, ErrForbidden and the errors of [kernel.AppendCommand].
-func (r *Replica) Propose(ctx context.Context, c kernel.Command) (ProposeResult, error) {
+func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) (ProposeResult, error) {
 	_, privileged := c.(kernel.Privileged)
 	if v3, ok := c.(kernel.V3Command); ok {
 		v3.Header().RequestID = r.state.v3Results.lastID.Add(1)
 	}
 	for range maxAccessRetries {
-		command, err := r.state.encodeAs(ctx, c)
+		command, err := r.state.encodeAs(caller, c)
 		if err != nil {
 			return ProposeResult{}, err
 		}
 		var result ProposeResult
-		if !privileged && !callerOf(ctx).internal {
+		if !privileged && !caller.internal {
 			err = r.gate.checkServing()
 		}
 		if err == nil {

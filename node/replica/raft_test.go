@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // If a deposed leader's log extends beyond an installed snapshot, raft rejects every entry until it is restarted
@@ -256,7 +256,7 @@ func TestAwaitProgress(t *testing.T) {
 	command := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/a", Value: "1"}
 	done := make(chan error)
 	go func() {
-		_, err := r.Propose(context.Background(), command)
+		_, err := r.Propose(context.Background(), Unprivileged(), command)
 		done <- err
 	}()
 	<-log.waits

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/raft"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/node/internal/bubble"
 	"holdfast/node/internal/timing"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 )
 
 func newTestRound(after uint64, voters ...raft.ServerID) *readRound {
@@ -114,7 +114,7 @@ func TestReadWaitsForCommittedEntries(t *testing.T) {
 	require.NoError(t, err)
 	r.state.mu.Lock() // block the apply goroutine
 	before := r.currentRaft().CommitIndex()
-	go func() { _, _ = r.Propose(context.Background(), set("/k", "2")) }()
+	go func() { _, _ = r.Propose(context.Background(), Unprivileged(), set("/k", "2")) }()
 	c.eventually("committed", func() bool { return r.currentRaft().CommitIndex() > before })
 	got := make(chan string, 1)
 	go func() {

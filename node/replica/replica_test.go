@@ -8,11 +8,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A write through any member is visible, once it is acknowledged, in a local read of that member
@@ -88,7 +88,7 @@ func TestDeposedLeader(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 400*time.Millisecond)
 		defer cancel()
-		_, err := c.live[old].Propose(ctx, set("/k", "lost"))
+		_, err := c.live[old].Propose(ctx, Unprivileged(), set("/k", "lost"))
 		require.ErrorIs(t, err, ErrUnknown)
 		next := c.live[(old+1)%3]
 		c.put(next, "/k", "2")
@@ -148,7 +148,8 @@ func TestConcurrentWriters(t *testing.T) {
 			go func() {
 				defer wg.Done()
 				for i := range 50 {
-					result, err := c.live[w%3].Propose(context.Background(), set(fmt.Sprintf("/w%d", w), fmt.Sprint(i)))
+					result, err := c.live[w%3].Propose(context.Background(), Unprivileged(),
+						set(fmt.Sprintf("/w%d", w), fmt.Sprint(i)))
 					if err != nil {
 						t.Errorf("write: %v", err)
 						return

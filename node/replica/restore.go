@@ -31,15 +31,17 @@ const (
 // has applied the new state.
 //
 // It returns an error from Linearizable if there is initially no quorum, an error from stage, a [kernel.Error] if the
-// state machine rejects a step, or ErrForbidden unless the caller in ctx is [Permitted] at every step. These errors
+// state machine rejects a step, or ErrForbidden unless the caller is permitted at every step. These errors
 // leave the store unchanged. ErrUnknown means that the outcome of the last command is unknown.
-func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error {
+func (r *Replica) Restore(
+	ctx context.Context, caller Caller, id string, stage func(*kernel.Stager) (kernel.Swap, error),
+) error {
 	// Fail fast if there is no leader, because the steps below retry for a long time.
 	view, err := r.Linearizable(ctx)
 	if err != nil {
 		return err
 	}
-	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, c) })
+	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, caller, c) })
 	w, err := stage(s)
 	if err == nil {
 		if w.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
@@ -52,7 +54,7 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 	var rejection *kernel.Error
 	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &rejection) {
 		// Abort the restore now. Otherwise it would block other restores until the leader times it out.
-		ending, cancel := context.WithTimeout(Internal(context.Background()), r.RequestTimeout())
+		ending, cancel := context.WithTimeout(context.Background(), r.RequestTimeout())
 		defer cancel()
 		if failed := r.endRestore(ending, id); failed != nil && failed.Error() != err.Error() {
 			err = errors.Join(err, failed)
@@ -63,12 +65,13 @@ func (r *Replica) Restore(ctx context.Context, id string, stage func(*kernel.Sta
 
 // RestoreStep proposes a step of a [kernel.RestoreJob]. It returns a [kernel.Error] if the state machine rejects the
 // step. After any other error the step may have been applied.
-func (r *Replica) RestoreStep(ctx context.Context, step kernel.Command) error {
-	return r.proposeStep(ctx, step)
+func (r *Replica) RestoreStep(ctx context.Context, caller Caller, step kernel.Command) error {
+	return r.proposeStep(ctx, caller, step)
 }
 
+// endRestore aborts a restore. It needs no permission, because the caller may have lost it.
 func (r *Replica) endRestore(ctx context.Context, id string) error {
-	err := r.proposeStep(ctx, &kernel.AbortRestore{RestoreID: id})
+	err := r.proposeStep(ctx, Internal(), &kernel.AbortRestore{RestoreID: id})
 	var ended *kernel.Error
 	if errors.As(err, &ended) && ended.Code == kernel.CodeRestoreEnded {
 		return nil // nothing was staged
@@ -77,12 +80,12 @@ func (r *Replica) endRestore(ctx context.Context, id string) error {
 }
 
 // proposeStep proposes a restore command, and retries until its outcome is known. Restore steps are idempotent.
-func (r *Replica) proposeStep(ctx context.Context, c kernel.Command) error {
+func (r *Replica) proposeStep(ctx context.Context, caller Caller, c kernel.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTimeout)
 	defer cancel()
 	unknown := false // whether an earlier attempt may have been applied
 	for {
-		result, err := r.Propose(ctx, c)
+		result, err := r.Propose(ctx, caller, c)
 		if err == nil {
 			return stepError(c, result.Err, unknown)
 		}

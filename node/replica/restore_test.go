@@ -11,19 +11,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 	"holdfast/node/health"
 	"holdfast/node/internal/bubble"
+
+	"github.com/stretchr/testify/require"
 )
 
 func (c *testCluster) raiseLevel() {
 	raise := &kernel.RaiseFeatureLevel{Level: kernel.BuildFeatureLevel, Lineage: kernel.Lineage{9}}
 	c.eventually("the feature level", func() bool {
-		_, err := c.live[0].Propose(context.Background(), raise)
+		_, err := c.live[0].Propose(context.Background(), Unprivileged(), raise)
 		return err == nil && c.live[1].FeatureLevel() == kernel.BuildFeatureLevel &&
 			c.live[2].FeatureLevel() == kernel.BuildFeatureLevel
 	})
@@ -64,7 +64,7 @@ func TestRestoreSurvivesLeaderFailure(t *testing.T) {
 		lead := c.leader()
 		follower := c.live[(lead+1)%3]
 		soon := &kernel.KeyCommand{Op: kernel.OpSet, Path: "/soon", HasTTL: true, TTLSeconds: 1}
-		_, err := follower.Propose(context.Background(), soon)
+		_, err := follower.Propose(context.Background(), Unprivileged(), soon)
 		require.NoError(t, err)
 		saved := archiveOf(t, follower)
 
@@ -75,9 +75,10 @@ func TestRestoreSurvivesLeaderFailure(t *testing.T) {
 			c.stop(lead)
 			return 0, io.EOF
 		}), bytes.NewReader(saved[len(saved)/2:]))
-		err = follower.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
-			return s.Snapshot(half)
-		})
+		err = follower.Restore(context.Background(), Unprivileged(), rand.Text(),
+			func(s *kernel.Stager) (kernel.Swap, error) {
+				return s.Snapshot(half)
+			})
 		require.NoError(t, err)
 		require.Nil(t, c.live[lead])
 		has := func(path string) bool {
@@ -106,13 +107,14 @@ func TestRestoredClustersHaveDistinctRevisions(t *testing.T) {
 			return c.live[0]
 		}
 		restore := func(r *Replica, archive []byte, foreign bool) {
-			require.NoError(t, r.Restore(t.Context(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
-				w, err := s.Snapshot(bytes.NewReader(archive))
-				if foreign {
-					w.Origin = kernel.Lineage{}
-				}
-				return w, err
-			}))
+			require.NoError(t,
+				r.Restore(t.Context(), Unprivileged(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
+					w, err := s.Snapshot(bytes.NewReader(archive))
+					if foreign {
+						w.Origin = kernel.Lineage{}
+					}
+					return w, err
+				}))
 		}
 		revisionOf := func(r *Replica) int64 {
 			discard := func(kernel.Command) error { return nil }
@@ -151,17 +153,18 @@ func TestFailedRestoreHasNoEffect(t *testing.T) {
 
 		large := &tree.Node{Path: "/a", Value: strings.Repeat("v", 1<<20), Created: 1, Modified: 1}
 		broken := errors.New("broken")
-		err := c.live[0].Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
-			require.NoError(t, s.Node(large))
-			require.NoError(t, s.Node(&tree.Node{Path: "/b", Created: 1, Modified: 1}), "which stages the first")
-			var running *kernel.Error
-			require.ErrorAs(t, c.live[1].Restore(context.Background(), rand.Text(), whole), &running)
-			require.Equal(t, kernel.CodeRestoreRunning, running.Code)
-			return kernel.Swap{}, broken
-		})
+		err := c.live[0].Restore(context.Background(), Unprivileged(), rand.Text(),
+			func(s *kernel.Stager) (kernel.Swap, error) {
+				require.NoError(t, s.Node(large))
+				require.NoError(t, s.Node(&tree.Node{Path: "/b", Created: 1, Modified: 1}), "which stages the first")
+				var running *kernel.Error
+				require.ErrorAs(t, c.live[1].Restore(context.Background(), Unprivileged(), rand.Text(), whole), &running)
+				require.Equal(t, kernel.CodeRestoreRunning, running.Code)
+				return kernel.Swap{}, broken
+			})
 		require.ErrorIs(t, err, broken)
 		c.sameState(hash)
-		require.NoError(t, c.live[1].Restore(context.Background(), rand.Text(), whole))
+		require.NoError(t, c.live[1].Restore(context.Background(), Unprivileged(), rand.Text(), whole))
 		c.sameState(hash)
 	})
 }
@@ -173,9 +176,10 @@ func TestRestoreWithoutQuorum(t *testing.T) {
 		c.raiseLevel()
 		c.stop(1)
 		c.stop(2)
-		err := c.live[0].Restore(context.Background(), rand.Text(), func(*kernel.Stager) (kernel.Swap, error) {
-			return kernel.Swap{}, errors.New("begun")
-		})
+		err := c.live[0].Restore(context.Background(), Unprivileged(), rand.Text(),
+			func(*kernel.Stager) (kernel.Swap, error) {
+				return kernel.Swap{}, errors.New("begun")
+			})
 		require.Error(t, err)
 		require.True(t, errors.Is(err, ErrNoLeader) || errors.Is(err, ErrTimeout), "%v", err)
 		require.NotContains(t, err.Error(), "begun")
@@ -200,7 +204,8 @@ func TestIdleRestoreIsAborted(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.raiseLevel()
 		lead := c.live[c.leader()]
-		require.NoError(t, lead.proposeStep(context.Background(), &kernel.StageChunk{RestoreID: "r", Number: 1}))
+		require.NoError(t,
+			lead.proposeStep(context.Background(), Unprivileged(), &kernel.StageChunk{RestoreID: "r", Number: 1}))
 		staged := lead.state.view().Clock.Now
 		c.eventually("cluster time advances without clients", func() bool { return lead.state.view().Clock.Now > staged })
 		require.Equal(t, kernel.Restoring{ID: "r", Chunks: 1}, lead.state.view().Restoring, "it has just begun")
@@ -224,11 +229,12 @@ func TestRestoreFromAnotherLineage(t *testing.T) {
 		r := c.live[0]
 		saved := archiveOf(t, r)
 		restore := func(change func(*kernel.Swap)) tree.Index {
-			require.NoError(t, r.Restore(context.Background(), rand.Text(), func(s *kernel.Stager) (kernel.Swap, error) {
-				w, err := s.Snapshot(bytes.NewReader(saved))
-				change(&w)
-				return w, err
-			}))
+			require.NoError(t, r.Restore(context.Background(), Unprivileged(), rand.Text(),
+				func(s *kernel.Stager) (kernel.Swap, error) {
+					w, err := s.Snapshot(bytes.NewReader(saved))
+					change(&w)
+					return w, err
+				}))
 			return r.state.view().Index
 		}
 		require.Less(t, restore(func(*kernel.Swap) {}), tree.Index(100))
@@ -261,7 +267,7 @@ func TestLeaderTakesOverRestoreJob(t *testing.T) {
 			c.setUp()
 			c.raiseLevel()
 			propose := func(r *Replica, command kernel.Command) {
-				c.eventually("a command", func() bool { return r.RestoreStep(t.Context(), command) == nil })
+				c.eventually("a command", func() bool { return r.RestoreStep(t.Context(), Unprivileged(), command) == nil })
 			}
 			lead := c.leader()
 			other := (lead + 1) % 3

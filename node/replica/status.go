@@ -193,7 +193,7 @@ func (r *Replica) LastSuccess(task Task) time.Time {
 // RecordSuccess records that a task succeeded at the given time. It returns the same errors as Propose.
 func (r *Replica) RecordSuccess(ctx context.Context, task Task, at time.Time) error {
 	label := &kernel.SetLabel{Member: 0, Name: string(task), Value: at.UTC().Format(time.RFC3339Nano)}
-	result, err := r.Propose(Internal(ctx), label)
+	result, err := r.Propose(ctx, Internal(), label)
 	if err == nil && result.Err != nil {
 		err = result.Err
 	}

@@ -9,15 +9,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/internal/wait"
 	"holdfast/transport"
 	"holdfast/wal/durable"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // slowDisks delays every sync in the directories of a cluster.
@@ -98,7 +98,7 @@ func testRestartOnSlowDisks(t *testing.T, size int, delay time.Duration) {
 	term := c.live[c.leader()].Status().Term
 	time.Sleep(time.Minute)
 	for _, r := range c.live {
-		_, err := r.Propose(context.Background(), set("/k", "second"))
+		_, err := r.Propose(context.Background(), Unprivileged(), set("/k", "second"))
 		require.NoError(t, err)
 		v, err := r.Linearizable(context.Background())
 		require.NoError(t, err)
@@ -121,7 +121,7 @@ func TestAllDisksStall(t *testing.T) {
 		c := newCluster(t, 3, defaultTiming) // fails the test on a fatal error
 		leader := c.live[c.leader()]
 		disks.set("", stall)
-		_, err := leader.Propose(context.Background(), set("/k", "1"))
+		_, err := leader.Propose(context.Background(), Unprivileged(), set("/k", "1"))
 		require.ErrorIs(t, err, ErrUnknown)
 
 		status := leader.Status()
@@ -132,7 +132,7 @@ func TestAllDisksStall(t *testing.T) {
 		assert.Equal(t, health.Unhealthy, report.State)
 		assert.Contains(t, report.Message(), "the disk is not responding")
 		leader.AwaitProgress() // the service manager must not restart the member
-		_, err = leader.Propose(context.Background(), set("/k", "2"))
+		_, err = leader.Propose(context.Background(), Unprivileged(), set("/k", "2"))
 		require.ErrorIs(t, err, ErrNoLeader, "the write is rejected, so a client can retry it elsewhere")
 
 		disks.set("", 0)
@@ -175,7 +175,7 @@ func TestOneDiskStalls(t *testing.T) {
 				stalled := c.live[i%3]
 				other := c.live[(i+1)%3]
 				disks.set(stalled.cfg.Dir, 25*time.Second)
-				_, err := stalled.Propose(context.Background(), set("/k", "1"))
+				_, err := stalled.Propose(context.Background(), Unprivileged(), set("/k", "1"))
 				require.ErrorIs(t, err, ErrUnknown)
 				c.put(other, "/k", "2")
 				c.eventually("a warning", reports(other, "the disk is not responding"))
@@ -229,7 +229,7 @@ func TestSlowNetwork(t *testing.T) {
 				term := c.live[leader].Status().Term
 				time.Sleep(time.Minute)
 				for _, r := range c.live {
-					_, err := r.Propose(context.Background(), set("/k", "1"))
+					_, err := r.Propose(context.Background(), Unprivileged(), set("/k", "1"))
 					require.NoError(t, err)
 					_, err = r.Linearizable(context.Background())
 					require.NoError(t, err)

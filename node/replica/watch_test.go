@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/watch"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A long poll completes with its event, a rejected watch returns its error, and all watches terminate when the member
@@ -29,7 +29,7 @@ func TestWatchTermination(t *testing.T) {
 	require.Equal(t, "1", got[0].Node.Value)
 
 	for i := range kernel.DefaultHistoryEvents + 10 {
-		_, err := r.Propose(context.Background(), set("/b", fmt.Sprint(i)))
+		_, err := r.Propose(context.Background(), Unprivileged(), set("/b", fmt.Sprint(i)))
 		require.NoError(t, err)
 	}
 	_, err = r.Watch("/b", false, false, 1, nil)
@@ -56,7 +56,7 @@ func TestStreamingWatchReceivesAllEvents(t *testing.T) {
 	go func() {
 		defer close(done)
 		for i := range writes {
-			if _, err := r.Propose(context.Background(), set("/d/a", fmt.Sprint(i))); err != nil {
+			if _, err := r.Propose(context.Background(), Unprivileged(), set("/d/a", fmt.Sprint(i))); err != nil {
 				t.Errorf("write: %v", err)
 			}
 		}
@@ -116,7 +116,7 @@ func TestWatchIsAuthorizedAfterRestart(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		access := (&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName, Password: "hash"})
 		command := kernel.NewReplaceAccess(access)
-		result, err := c.live[1].Propose(context.Background(), command)
+		result, err := c.live[1].Propose(context.Background(), Unprivileged(), command)
 		require.NoError(t, err)
 		require.Nil(t, result.Err)
 		require.True(t, c.live[1].Access().Enabled)

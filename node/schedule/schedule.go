@@ -135,7 +135,7 @@ func (s *Schedule) pause(d time.Duration) {
 // attempt saves a snapshot if one is still due after a linearizable read, which ensures that a new leader sees its
 // predecessor's last success.
 func (s *Schedule) attempt(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(replica.Internal(ctx), attemptTimeout)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	r := s.replica
 	view, err := r.Linearizable(ctx)
