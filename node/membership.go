@@ -26,7 +26,7 @@ var (
 func (m *Member) Members() (members []kernel.Member, version string) { return m.replica.Members() }
 
 // Servers returns all members in the latest Raft configuration, and the voters among them.
-func (m *Member) Servers() (all, voters []Server) { return m.replica.Servers(), m.replica.Voters() }
+func (m *Member) Servers() (all, voters []Peer) { return m.replica.Servers(), m.replica.Voters() }
 
 // Votes reports whether this member is a voter.
 func (m *Member) Votes() bool { return m.replica.Roster().IsVoter() }
@@ -145,7 +145,7 @@ func (m *Member) PromoteMember(ctx context.Context, c Caller, id uint64) error {
 func (m *Member) CheckPromoted(ctx context.Context, id uint64) error {
 	found, err := m.findMember(ctx, id)
 	switch {
-	case err != nil || slices.ContainsFunc(m.replica.Voters(), func(v Server) bool { return v.ID == id }):
+	case err != nil || slices.ContainsFunc(m.replica.Voters(), func(v Peer) bool { return v.ID == id }):
 		return err
 	case len(found.ClientURLs) == 0:
 		return ErrNotStarted

@@ -15,7 +15,7 @@ import (
 type (
 	Status          = replica.Status          // a member's view of itself and its leader
 	View            = replica.View            // an immutable state of the store
-	Server          = replica.Server          // a member in the Raft configuration
+	Peer            = members.Peer            // a member in the Raft configuration
 	Contact         = members.Contact         // the leader's last exchange with a member
 	ClusterEvent    = members.Event           // an election or a membership change
 	Metrics         = replica.Metrics         // a member's counters

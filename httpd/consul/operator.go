@@ -83,7 +83,7 @@ func (h handler) transfer(ctx *fasthttp.RequestCtx, r *httpd.Request, view node.
 	var to uint64
 	if text := string(ctx.QueryArgs().Peek("id")); text != "" {
 		id, err := strconv.ParseUint(text, 16, 64)
-		known := slices.ContainsFunc(view.Voters, func(v node.Server) bool { return v.ID == id })
+		known := slices.ContainsFunc(view.Voters, func(v node.Peer) bool { return v.ID == id })
 		switch {
 		case err != nil || !known:
 			fail(ctx, fasthttp.StatusInternalServerError, "Could not find address for server id "+text)
@@ -116,7 +116,7 @@ func (h handler) removePeer(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string
 		return
 	}
 	number, err := strconv.ParseUint(id, 16, 64)
-	i := slices.IndexFunc(servers, func(s node.Server) bool {
+	i := slices.IndexFunc(servers, func(s node.Peer) bool {
 		return addr != "" && s.Addr == addr || err == nil && s.ID == number
 	})
 	switch {

@@ -18,7 +18,7 @@ import (
 // isVoter reports whether a member is a voter in the latest Raft configuration.
 func (c *call) isVoter(id uint64) bool {
 	_, voters := c.member.Servers()
-	return slices.ContainsFunc(voters, func(s node.Server) bool { return s.ID == id })
+	return slices.ContainsFunc(voters, func(s node.Peer) bool { return s.ID == id })
 }
 
 func (c *call) isOnlyVoter(id uint64) bool {

@@ -11,6 +11,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/health"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport/peer"
 )
@@ -20,7 +21,7 @@ import (
 func (m *Member) expects(id uint64, addr string) bool {
 	table, _, _ := m.replica.Cluster()
 	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id && hasPeerURL(&k, "http://"+addr) }) ||
-		len(table) == 0 && slices.Contains(m.replica.Servers(), replica.Server{ID: id, Addr: addr})
+		len(table) == 0 && slices.Contains(m.replica.Servers(), members.Peer{ID: id, Addr: addr})
 }
 
 // admit adds an idle server on behalf of a caller, and returns the member ID that the server must use. If

@@ -9,7 +9,7 @@ import (
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/wait"
-	"holdfast/node/replica"
+	"holdfast/node/members"
 )
 
 // This file implements --bootstrap and --bootstrap-expect. It queries the other nodes, and package formation decides.
@@ -39,7 +39,7 @@ func (mgr *Manager) mayBootstrap(ctx context.Context) (bool, error) {
 func (mgr *Manager) singleMemberIdentity() (datadir.Identity, error) {
 	addr, err := hostPort(mgr.cfg.peerURL())
 	id := mgr.memberID()
-	return formation.NewIdentity(id, []replica.Server{{ID: id, Addr: addr}}), err
+	return formation.NewIdentity(id, []members.Peer{{ID: id, Addr: addr}}), err
 }
 
 // expectServers takes one step toward creating the cluster with --bootstrap-expect.

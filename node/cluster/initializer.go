@@ -10,6 +10,7 @@ import (
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/wait"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 )
 
@@ -95,7 +96,7 @@ func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
 	}
 	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
 	// A member is added to the table before it is added to the configuration, which hasNewPeerURLs needs.
-	configured := slices.ContainsFunc(in.replica.Servers(), func(s replica.Server) bool { return s.ID == in.id })
+	configured := slices.ContainsFunc(in.replica.Servers(), func(s members.Peer) bool { return s.ID == in.id })
 	if i < 0 || !configured || !in.finishJoin() {
 		return nil
 	}
@@ -159,7 +160,7 @@ func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
 		return false
 	}
 	servers := in.replica.Servers()
-	i := slices.IndexFunc(servers, func(s replica.Server) bool { return s.ID == in.id })
+	i := slices.IndexFunc(servers, func(s members.Peer) bool { return s.ID == in.id })
 	return i >= 0 && hasAddr(urls, servers[i].Addr) && hasAddr(own.PeerURLs, servers[i].Addr)
 }
 
@@ -192,7 +193,7 @@ func (in *initializer) isSetUp() bool {
 }
 
 // peerURLs returns the peer URLs of an initial voter.
-func (in *initializer) peerURLs(p replica.Server) []string {
+func (in *initializer) peerURLs(p members.Peer) []string {
 	for _, i := range in.cfg.Initial {
 		if formation.StaticMemberID(i.peerURL(), in.cfg.Token) == p.ID {
 			return i.PeerURLs

@@ -14,6 +14,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/wal"
@@ -316,7 +317,7 @@ func (m *Member) changeMembers(ctx context.Context, caller replica.Caller, chang
 }
 
 func (m *Member) isVoter(id uint64) bool {
-	return slices.ContainsFunc(m.replica.Voters(), func(v replica.Server) bool { return v.ID == id })
+	return slices.ContainsFunc(m.replica.Voters(), func(v members.Peer) bool { return v.ID == id })
 }
 
 // hasJoined reports whether a member is a voter, or was added as a learner and has started.

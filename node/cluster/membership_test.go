@@ -12,14 +12,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/logs"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport/raftrpc"
-
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 )
 
 // growing is a cluster that begins with one member. Its members are numbered from 1.
@@ -418,7 +419,7 @@ func TestRestartWithNewPeerURL(t *testing.T) {
 		at := func(m *running, id uint64, addr string) {
 			t.Helper()
 			eventually(t, addr, func() bool {
-				return slices.Contains(m.Replica().Servers(), replica.Server{ID: id, Addr: addr})
+				return slices.Contains(m.Replica().Servers(), members.Peer{ID: id, Addr: addr})
 			})
 		}
 		copied, logged := moved(3)
@@ -471,7 +472,7 @@ func TestClonedMemberReplacesOriginal(t *testing.T) {
 		votesAt := func(addr string) {
 			t.Helper()
 			eventually(t, addr, func() bool {
-				return slices.Contains(first.Replica().Voters(), replica.Server{ID: 3, Addr: addr})
+				return slices.Contains(first.Replica().Voters(), members.Peer{ID: 3, Addr: addr})
 			})
 		}
 		votesAt("n4:2380")
@@ -496,7 +497,7 @@ func TestSingleMemberChangesPeerURL(t *testing.T) {
 		cfg.ListenPeer = []string{"n1:3380"}
 		m = start(t, cfg)
 		eventually(t, "moved", func() bool {
-			return slices.Contains(m.Replica().Servers(), replica.Server{ID: m.ID(), Addr: "n1:3380"})
+			return slices.Contains(m.Replica().Servers(), members.Peer{ID: m.ID(), Addr: "n1:3380"})
 		})
 	})
 }

@@ -9,7 +9,6 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/internal/wait"
 	"holdfast/node/members"
-	"holdfast/node/replica"
 	"holdfast/transport"
 )
 
@@ -35,7 +34,7 @@ func (m *Member) hasMoved(known string) bool {
 // announceMove announces this member's new peer URL until it appears in raft's configuration. Peers accept the
 // announcement only from a member of the same lineage.
 func (m *Member) announceMove(ctx context.Context) {
-	self := replica.Server{ID: m.id, Addr: m.cfg.peerAddr()}
+	self := members.Peer{ID: m.id, Addr: m.cfg.peerAddr()}
 	reason := ""
 	for tries := 1; !slices.Contains(m.replica.Servers(), self) && ctx.Err() == nil; tries++ {
 		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
@@ -126,7 +125,7 @@ func (q *querier) queryMembers(
 	}
 	for _, id := range slices.Sorted(maps.Keys(at)) {
 		seen = append(seen, members.Sighting{
-			Server:     replica.Server{ID: id, Addr: at[id]},
+			Peer:       members.Peer{ID: id, Addr: at[id]},
 			Vacated:    reached[configured[id]],
 			Registered: registered[id],
 		})

@@ -6,11 +6,11 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
-	"holdfast/node/replica"
-
-	"github.com/stretchr/testify/require"
+	"holdfast/node/members"
 )
 
 // Servers restart with their disks at new addresses, elect a leader, and update the configuration.
@@ -43,7 +43,7 @@ func TestRestartAtNewAddresses(t *testing.T) {
 				r.end()
 			}
 			var running []*runningServer
-			var want []replica.Server
+			var want []members.Peer
 			for i, host := range test.hosts {
 				if host == "" {
 					continue
@@ -57,13 +57,13 @@ func TestRestartAtNewAddresses(t *testing.T) {
 						cfg.StartGossip = nil
 					}
 				}))
-				want = append(want, replica.Server{ID: old[i].Member().ID(), Addr: host + ":2380"})
+				want = append(want, members.Peer{ID: old[i].Member().ID(), Addr: host + ":2380"})
 			}
 			for _, r := range running {
 				eventually(t, "all vote at their new addresses", func() bool {
 					voters := r.Member().replica.Voters()
 					return r.Member().replica.Ready() &&
-						!slices.ContainsFunc(want, func(s replica.Server) bool { return !slices.Contains(voters, s) })
+						!slices.ContainsFunc(want, func(s members.Peer) bool { return !slices.Contains(voters, s) })
 				})
 				require.Equal(t, "1", r.read("/x"))
 			}
@@ -155,7 +155,7 @@ func TestUpdateWaitsForConfiguration(t *testing.T) {
 		a.mustJoin("d")
 		b.waitForVoters(3)
 		d.waitForVoters(3)
-		old := replica.Server{ID: d.Member().ID(), Addr: "d:2380"}
+		old := members.Peer{ID: d.Member().ID(), Addr: "d:2380"}
 		d.end()
 		eventually(t, "the update", func() bool {
 			return a.Member().changeMembers(t.Context(), guestCaller, &kernel.UpdateMember{

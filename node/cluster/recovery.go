@@ -55,7 +55,7 @@ type Recovery struct {
 	dir    string
 	former uint64 // previous member ID, if Left is set
 	id     datadir.Identity
-	self   replica.Server
+	self   members.Peer
 	member *replica.StoppedMember
 	// alone is set before open to accept a single-member cluster. Afterward it reports whether the cluster has a single
 	// member.
@@ -138,7 +138,7 @@ func (r *Recovery) open(ctx context.Context, network transport.Network, log io.W
 
 // findSelf determines the sole server of the recovered cluster. A server that has left gets a new ID.
 func (r *Recovery) findSelf() error {
-	isSelf := func(s replica.Server) bool { return s.ID == r.id.Member }
+	isSelf := func(s members.Peer) bool { return s.ID == r.id.Member }
 	// The log may end with the member's own removal, which it has not applied or recorded in raft/id yet.
 	left := r.id.Removed || r.member.State.MemberRemoved(r.id.Member)
 	if i := slices.IndexFunc(r.member.Servers, isSelf); i >= 0 && !left {
@@ -148,7 +148,7 @@ func (r *Recovery) findSelf() error {
 	if !left && !r.id.Recovering {
 		return fmt.Errorf("%s: member %016x is %w; recover a different member", r.dir, r.id.Member, ErrNotMember)
 	}
-	r.self = replica.Server{Addr: placeholderAddr}
+	r.self = members.Peer{Addr: placeholderAddr}
 	for _, former := range append(r.member.Former, r.member.Servers...) {
 		if isSelf(former) {
 			r.self.Addr = former.Addr
@@ -185,7 +185,7 @@ func (r *Recovery) withCorruptionAdvice(err error) error {
 // checkNeeded returns an error if the cluster can elect a leader without a recovery.
 func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) error {
 	voters := r.member.Voters
-	isSelf := func(s replica.Server) bool { return s.ID == r.id.Member || s.ID == r.former }
+	isSelf := func(s members.Peer) bool { return s.ID == r.id.Member || s.ID == r.former }
 	single := len(voters) == 1 && isSelf(voters[0]) && !r.Left
 	if single && r.alone {
 		return nil
@@ -220,7 +220,7 @@ func (r *Recovery) checkNeeded(ctx context.Context, network transport.Network) e
 // queryServers queries servers and returns two lists of addresses: running members of this cluster, and foreign
 // members, which have the same cluster ID but a different lineage.
 func (r *Recovery) queryServers(
-	ctx context.Context, network transport.Network, servers []replica.Server,
+	ctx context.Context, network transport.Network, servers []members.Peer,
 ) (running, foreign []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -312,7 +312,7 @@ func writeMember(dir string, state *kernel.State) error {
 		dir:    dir,
 		target: datadir.New(dir),
 		member: stopped,
-		self:   replica.Server{ID: id, Addr: placeholderAddr},
+		self:   members.Peer{ID: id, Addr: placeholderAddr},
 		id:     datadir.Identity{Member: id, Cluster: formation.ClusterID([]uint64{id}), LogCreated: true},
 	}
 	return errors.Join(r.Run(), stopped.Close())

@@ -10,15 +10,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
 	"holdfast/node/internal/datadir"
 	"holdfast/node/internal/formation"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 	"holdfast/transport/transporttest"
-
-	"github.com/stretchr/testify/require"
 )
 
 // startError starts a member, which must fail, and returns the error.
@@ -333,7 +334,7 @@ func TestInterruptedFirstStart(t *testing.T) {
 		require.NoError(t, openAndClose(dir))
 		id := cut
 		if log {
-			id.Voters = append(id.Voters, replica.Server{ID: old, Addr: "n1:2380"})
+			id.Voters = append(id.Voters, members.Peer{ID: old, Addr: "n1:2380"})
 			require.NoError(t, os.Mkdir(filepath.Join(dir, raftDir, logDir), 0o700))
 		}
 		require.NoError(t, datadir.SaveIdentity(dir, id))

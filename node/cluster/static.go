@@ -13,22 +13,23 @@ import (
 	"holdfast/node/internal/formation"
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/wait"
+	"holdfast/node/members"
 	"holdfast/node/replica"
 )
 
 // identifyInitial returns the identity and initial configuration of a new member of a static cluster. It fails if a
 // peer reports that the member has run before.
 func identifyInitial(ctx context.Context, cfg *Config) (id datadir.Identity, err error) {
-	var voters []replica.Server
+	var voters []members.Peer
 	for _, initial := range cfg.Initial {
 		addr, err := hostPort(initial.peerURL())
 		if err != nil {
 			return id, err
 		}
-		voters = append(voters, replica.Server{ID: formation.StaticMemberID(initial.peerURL(), cfg.Token), Addr: addr})
+		voters = append(voters, members.Peer{ID: formation.StaticMemberID(initial.peerURL(), cfg.Token), Addr: addr})
 	}
 	self := formation.StaticMemberID(cfg.peerURL(), cfg.Token)
-	if !slices.ContainsFunc(voters, func(v replica.Server) bool { return v.ID == self }) {
+	if !slices.ContainsFunc(voters, func(v members.Peer) bool { return v.ID == self }) {
 		return id, fmt.Errorf("start: --initial-cluster does not include this member's peer URL %s; list every member",
 			cfg.peerURL())
 	}
@@ -59,7 +60,7 @@ func (c *Config) errBootstrapped(id uint64, addr string) error {
 // The leader of a new cluster adds all initial members immediately. If this member is still missing after
 // BootstrapTimeout, startup fails, because it could form a second, empty cluster with the same ID together
 // with other excluded members.
-func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, peers []replica.Server) error {
+func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, peers []members.Peer) error {
 	deadline := time.Now().Add(cfg.BootstrapTimeout)
 	for {
 		staleAt := ""    // address of a peer that is not up to date

@@ -23,8 +23,8 @@ import (
 
 // Sighting is an authenticated response from a member of this lineage.
 type Sighting struct {
-	// Server holds the member's ID and advertised address.
-	Server
+	// Peer holds the member's ID and advertised address.
+	Peer
 	// Vacated is set if the configured address refuses connections, or is served by a process with a different address
 	// or ID.
 	Vacated bool
@@ -94,7 +94,7 @@ func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderl
 			moved[id] = a
 		}
 	}
-	for _, s := range append(slices.Clip(seen), Sighting{Server: b.roster.Self}) {
+	for _, s := range append(slices.Clip(seen), Sighting{Peer: b.roster.Self}) {
 		if id, to := ServerID(s.ID), raft.ServerAddress(s.Addr); to == configured[id] {
 			delete(moved, id)
 		} else if moved[id].to != to {
@@ -128,7 +128,7 @@ func (b *AddressBook) TakeAnnounced() []string {
 
 // NoteAnnounced records the address that a member of the configuration has announced.
 func (b *AddressBook) NoteAnnounced(id uint64, addr raft.ServerAddress) {
-	if !slices.ContainsFunc(b.roster.Servers(), func(s Server) bool { return s.ID == id }) {
+	if !slices.ContainsFunc(b.roster.Servers(), func(s Peer) bool { return s.ID == id }) {
 		return
 	}
 	b.mu.Lock()

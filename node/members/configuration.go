@@ -17,8 +17,8 @@ import (
 // member starts.
 const PlaceholderAddr = "127.0.0.1:2380"
 
-// Server is a member in the raft configuration.
-type Server struct {
+// Peer is the ID and the address of a member in the raft configuration.
+type Peer struct {
 	ID   uint64 // member ID
 	Addr string // peer address, as host:port
 }
@@ -32,16 +32,16 @@ func MemberID(id raft.ServerID) uint64 {
 	return v
 }
 
-// ServersOf converts raft servers to Servers.
-func ServersOf(servers []raft.Server) (list []Server) {
+// PeersOf converts raft servers to Peers.
+func PeersOf(servers []raft.Server) (list []Peer) {
 	for _, s := range servers {
-		list = append(list, Server{ID: MemberID(s.ID), Addr: string(raftrpc.HostPort(s.Address))})
+		list = append(list, Peer{ID: MemberID(s.ID), Addr: string(raftrpc.HostPort(s.Address))})
 	}
 	return list
 }
 
 // Addrs returns the addresses of all servers whose ID is not skip.
-func Addrs(servers []Server, skip uint64) (addrs []string) {
+func Addrs(servers []Peer, skip uint64) (addrs []string) {
 	for _, s := range servers {
 		if s.ID != skip {
 			addrs = append(addrs, s.Addr)

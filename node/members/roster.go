@@ -66,15 +66,15 @@ type Source interface {
 // progress. All fields are required. Its methods are safe for concurrent use once raft has started.
 type Roster struct {
 	Source
-	Self      Server
+	Self      Peer
 	Transport *raftrpc.Transport
 }
 
 // Servers returns the members of the latest configuration, including learners.
-func (r *Roster) Servers() []Server { return ServersOf(Latest(r.Raft())) }
+func (r *Roster) Servers() []Peer { return PeersOf(Latest(r.Raft())) }
 
 // Voters returns the voters of the latest configuration.
-func (r *Roster) Voters() []Server { return ServersOf(Voters(Latest(r.Raft()))) }
+func (r *Roster) Voters() []Peer { return PeersOf(Voters(Latest(r.Raft()))) }
 
 // Leader returns the member ID of the leader, or 0 if none is known.
 func (r *Roster) Leader() uint64 {

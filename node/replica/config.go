@@ -34,9 +34,6 @@ const (
 	DefaultSnapshotCheck = time.Second
 )
 
-// Server is a member in the raft configuration.
-type Server = members.Server
-
 // Config configures a replica. Fields are required unless a default is documented.
 type Config struct {
 	// ID and ClusterID identify this member and its cluster. Name is used only for display.
@@ -52,7 +49,7 @@ type Config struct {
 	Addr string
 	// Voters is the initial configuration, which is written if the log is empty. If Voters is empty, a new member waits
 	// for a leader to send it a configuration.
-	Voters []Server
+	Voters []members.Peer
 	// Peers lists the addresses of other members, for use until the log contains a configuration.
 	Peers []string
 

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holdfast/kernel"
+	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 )
@@ -107,7 +108,7 @@ func TestExportSnapshotOfEmptyMember(t *testing.T) {
 		live:   make([]*Replica, 1),
 		muxes:  make([]*transport.Mux, 1),
 	}
-	c.peers = []Server{{ID: 1, Addr: "n0:2380"}, {ID: 2, Addr: "n1:2380"}}
+	c.peers = []members.Peer{{ID: 1, Addr: "n0:2380"}, {ID: 2, Addr: "n1:2380"}}
 	c.start(0)
 	defer c.stop(0)
 	_, err := c.live[0].ExportSnapshot(0)

@@ -36,31 +36,31 @@ func TestElectionUsesNewAddress(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		r := c.live[0]
-		second := members.Sighting{Server: Server{ID: 2, Addr: "b:1"}}
-		third := members.Sighting{Server: Server{ID: 3, Addr: "c:1"}}
+		second := members.Sighting{Peer: members.Peer{ID: 2, Addr: "b:1"}}
+		third := members.Sighting{Peer: members.Peer{ID: 3, Addr: "c:1"}}
 		for name, test := range map[string]struct {
 			seen              []members.Sighting
 			leaderless, votes bool
 		}{
 			"one, whose old address is silent": {[]members.Sighting{second}, true, false},
 			"one, whose old address is vacant": {
-				[]members.Sighting{{Server: second.Server, Vacated: true}},
+				[]members.Sighting{{Peer: second.Peer, Vacated: true}},
 				true,
 				true,
 			},
 			"one, whose newer log has the address": {
-				[]members.Sighting{{Server: second.Server, Registered: members.LogPosition{Term: 1 << 40}}},
+				[]members.Sighting{{Peer: second.Peer, Registered: members.LogPosition{Term: 1 << 40}}},
 				true,
 				true,
 			},
 			"one, whose older log has the address": {
-				[]members.Sighting{{Server: second.Server, Registered: members.LogPosition{Index: 1 << 40}}},
+				[]members.Sighting{{Peer: second.Peer, Registered: members.LogPosition{Index: 1 << 40}}},
 				true,
 				false,
 			},
 			"a majority": {[]members.Sighting{second, third}, true, true},
 			"there is a leader": {
-				[]members.Sighting{{Server: second.Server, Vacated: true}, third},
+				[]members.Sighting{{Peer: second.Peer, Vacated: true}, third},
 				false,
 				false,
 			},
@@ -68,7 +68,7 @@ func TestElectionUsesNewAddress(t *testing.T) {
 			r.Addresses().NoteSightings(test.seen, nil, test.leaderless)
 			require.Equal(t, test.votes, r.peers.CheckAddress("2", "b:1") == nil, name)
 			require.Equal(t, !test.votes, r.peers.CheckAddress("2", raft.ServerAddress(c.peers[1].Addr)) == nil, name)
-			r.Addresses().NoteSightings([]members.Sighting{{Server: c.peers[1]}, {Server: c.peers[2]}}, nil, false)
+			r.Addresses().NoteSightings([]members.Sighting{{Peer: c.peers[1]}, {Peer: c.peers[2]}}, nil, false)
 		}
 	})
 }
@@ -82,7 +82,7 @@ func TestVoteIsNotRegrantedToReusedAddress(t *testing.T) {
 		r := c.live[0]
 		granted := func(id uint64) bool {
 			const addr = "reused:2380"
-			r.Addresses().NoteSightings([]members.Sighting{{Server: Server{ID: id, Addr: addr}, Vacated: true}}, nil, true)
+			r.Addresses().NoteSightings([]members.Sighting{{Peer: members.Peer{ID: id, Addr: addr}, Vacated: true}}, nil, true)
 			ln, err := c.memory.Host("reused").Listen(addr)
 			require.NoError(t, err)
 			candidate, err := raftrpc.New(raftrpc.Config{

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 
@@ -26,7 +27,7 @@ type testCluster struct {
 	t         *testing.T
 	memory    *transporttest.Memory
 	dir       string
-	peers     []Server
+	peers     []members.Peer
 	configure func(*Config)
 	live      []*Replica // nil entries are stopped members
 	muxes     []*transport.Mux
@@ -42,7 +43,7 @@ func newCluster(t *testing.T, n int, configure func(*Config)) *testCluster {
 		muxes:     make([]*transport.Mux, n),
 	}
 	for i := range n {
-		c.peers = append(c.peers, Server{ID: uint64(i + 1), Addr: fmt.Sprintf("n%d:2380", i)})
+		c.peers = append(c.peers, members.Peer{ID: uint64(i + 1), Addr: fmt.Sprintf("n%d:2380", i)})
 	}
 	for i := range n {
 		c.start(i)

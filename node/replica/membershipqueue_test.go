@@ -9,6 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/bubble"
+	"holdfast/node/members"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -77,7 +78,7 @@ func TestRemovedMemberVotesWhileNeeded(t *testing.T) {
 	for i, began := 0, time.Now(); time.Since(began) < 3*r.cfg.ElectionTimeout; i++ { // allow several reconcile rounds
 		c.put(r, fmt.Sprintf("/k%d", i%10), "1")
 	}
-	require.True(t, slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.ID == removed.ID }),
+	require.True(t, slices.ContainsFunc(r.Servers(), func(s members.Peer) bool { return s.ID == removed.ID }),
 		"the removed member is still a voter")
 
 	c.start(failed)
@@ -97,7 +98,7 @@ func TestNewLeaderCompletesRemoval(t *testing.T) {
 	leader := c.leader()
 	r, removed := c.live[leader], c.peers[(leader+1)%4]
 	has := func(r *Replica) bool {
-		return slices.ContainsFunc(r.Servers(), func(s Server) bool { return s.ID == removed.ID })
+		return slices.ContainsFunc(r.Servers(), func(s members.Peer) bool { return s.ID == removed.ID })
 	}
 
 	// A malformed change is rejected by the goroutine that changes the configuration.

@@ -314,7 +314,7 @@ var (
 type Replication struct {
 	LeaderID        uint64 // 0 if unknown
 	LeaderSince     time.Time
-	Servers, Voters []Server
+	Servers, Voters []members.Peer
 	// Contacts is keyed by member ID. It is meaningful only if it comes from the leader.
 	Contacts map[uint64]members.Contact
 }

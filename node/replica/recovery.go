@@ -27,7 +27,7 @@ type StoppedMember struct {
 	LastTerm  uint64
 	// Servers is the latest configuration in the log, and Voters is its voting subset. Former lists the servers of
 	// earlier configurations.
-	Servers, Voters, Former []Server
+	Servers, Voters, Former []members.Peer
 
 	stores *stores
 	term   uint64 // the member's current term
@@ -78,13 +78,13 @@ func (m *StoppedMember) read() error {
 	_, err = applyLog(m.State, m.stores.log, func(l *raft.Log) error {
 		m.LastTerm = l.Term
 		if l.Type == raft.LogConfiguration {
-			m.Former = append(m.Former, members.ServersOf(latest.Servers)...)
+			m.Former = append(m.Former, members.PeersOf(latest.Servers)...)
 			latest = raft.DecodeConfiguration(l.Data)
 		}
 		return nil
 	})
-	m.Servers = members.ServersOf(latest.Servers)
-	m.Voters = members.ServersOf(members.Voters(latest.Servers))
+	m.Servers = members.PeersOf(latest.Servers)
+	m.Voters = members.PeersOf(members.Voters(latest.Servers))
 	return err
 }
 
@@ -113,7 +113,7 @@ func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
 // KeepOnly writes a single snapshot whose index is one past the end of the log. Nothing changes until the snapshot is
 // complete. The old log is then obsolete and is removed at the next start, as after a snapshot install. KeepOnly is
 // therefore crash-safe and can be retried.
-func (m *StoppedMember) KeepOnly(self Server, described kernel.Member, lineage kernel.Lineage) error {
+func (m *StoppedMember) KeepOnly(self members.Peer, described kernel.Member, lineage kernel.Lineage) error {
 	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
 	end := uint64(m.State.AppliedIndex())
 	sole := raft.Configuration{

@@ -187,7 +187,7 @@ func (r *Replica) checkMembership(leaderless int) bool {
 func (r *Replica) connectMembership() {
 	cfg := &r.cfg
 	r.gate = newServingGate(r.state, &r.raft, r.stores.endAtOpen, cfg.Log)
-	r.roster = &members.Roster{Source: rosterSource{r: r}, Self: Server{ID: cfg.ID, Addr: cfg.Addr}}
+	r.roster = &members.Roster{Source: rosterSource{r: r}, Self: members.Peer{ID: cfg.ID, Addr: cfg.Addr}}
 	r.addresses = members.NewAddressBook(r.roster, cfg.Log)
 	guardConfig := &guard.Config{
 		ID:             cfg.ID,

@@ -70,13 +70,13 @@ func (r *Replica) Leader() (id, term uint64) {
 }
 
 // Servers returns the voters and learners in the latest configuration.
-func (r *Replica) Servers() []Server {
-	return members.ServersOf(members.Latest(r.currentRaft()))
+func (r *Replica) Servers() []members.Peer {
+	return members.PeersOf(members.Latest(r.currentRaft()))
 }
 
 // Voters returns the voters of the latest configuration.
-func (r *Replica) Voters() []Server {
-	return members.ServersOf(members.Voters(members.Latest(r.currentRaft())))
+func (r *Replica) Voters() []members.Peer {
+	return members.PeersOf(members.Voters(members.Latest(r.currentRaft())))
 }
 
 // Identity returns the cluster identity that this member presents to its peers.

@@ -28,7 +28,7 @@ type Identity struct {
 	// HadLog lists the members that have had a log in this cluster; see replica.Config.
 	HadLog []uint64
 	// Voters is the initial configuration. It is cleared once it has been written to the log.
-	Voters     []members.Server
+	Voters     []members.Peer
 	LogCreated bool
 	// Removed is set once the cluster has removed this member.
 	Removed bool
@@ -186,7 +186,7 @@ func decodeIdentity(path string, b []byte) (id Identity, err error) {
 		if err != nil {
 			return id, damaged(path, "voters: "+err.Error())
 		}
-		id.Voters = append(id.Voters, members.Server{ID: voter, Addr: v.Addr})
+		id.Voters = append(id.Voters, members.Peer{ID: voter, Addr: v.Addr})
 	}
 	return id, nil
 }

@@ -81,7 +81,7 @@ func NewBootstrapper(cfg Config) *Bootstrapper { return &Bootstrapper{cfg: cfg} 
 
 // Reset discards the state in memory, and assigns a random member ID.
 func (b *Bootstrapper) Reset() {
-	b.setAcceptor(Acceptor{Server: members.Server{ID: NewMemberID()}})
+	b.setAcceptor(Acceptor{Peer: members.Peer{ID: NewMemberID()}})
 }
 
 // Load reads the state of a server that has no log. A new server gets a random member ID.
@@ -137,7 +137,7 @@ func (b *Bootstrapper) Acceptor() Acceptor {
 // part of that configuration. The identity may be used only once the configuration has been chosen.
 func (b *Bootstrapper) Identity() (id datadir.Identity, ok bool) {
 	own := b.Acceptor()
-	if !slices.ContainsFunc(own.Voters, func(v members.Server) bool { return v.ID == own.ID }) {
+	if !slices.ContainsFunc(own.Voters, func(v members.Peer) bool { return v.ID == own.ID }) {
 		return id, false
 	}
 	return NewIdentity(own.ID, own.Voters), true

@@ -13,7 +13,7 @@ import (
 )
 
 // NewIdentity returns the identity of an initial member of the cluster that consists of voters.
-func NewIdentity(member uint64, voters []members.Server) datadir.Identity {
+func NewIdentity(member uint64, voters []members.Peer) datadir.Identity {
 	return datadir.Identity{Member: member, Cluster: clusterIDOf(voters), Voters: voters}
 }
 
@@ -44,7 +44,7 @@ func ClusterID(ids []uint64) uint64 {
 	return max(binary.BigEndian.Uint64(sum[:]), 1)
 }
 
-func clusterIDOf(voters []members.Server) uint64 {
+func clusterIDOf(voters []members.Peer) uint64 {
 	var ids []uint64
 	for _, v := range voters {
 		ids = append(ids, v.ID)

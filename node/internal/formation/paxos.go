@@ -25,10 +25,10 @@ func (b ballot) compare(o ballot) int {
 
 // Acceptor is the Paxos state of one server. It is stored in raft/bootstrap until the server has a log.
 type Acceptor struct {
-	members.Server
+	members.Peer
 	Promised, Accepted ballot
 	// Voters is the configuration that the server accepted in ballot Accepted.
-	Voters []members.Server
+	Voters []members.Peer
 }
 
 // step returns the server's next Paxos state, given the states of the other servers in a quorum. chosen reports whether
@@ -54,9 +54,9 @@ func (p Acceptor) step(others []Acceptor) (next Acceptor, chosen bool) {
 		p.Accepted = p.Promised
 		p.Voters = latest.Voters
 		if p.Voters == nil {
-			p.Voters = []members.Server{p.Server}
+			p.Voters = []members.Peer{p.Peer}
 			for _, o := range others[:min(len(others), kernel.MaxMembers-1)] {
-				p.Voters = append(p.Voters, o.Server)
+				p.Voters = append(p.Voters, o.Peer)
 			}
 		}
 	case p.Promised.Server != p.ID && all(func(o Acceptor) bool { return o.ID > p.ID }): // one proposer avoids livelock

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
-	"holdfast/node/members"
-
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
+
+	"holdfast/node/members"
 )
 
 // As long as quorums intersect, at most one configuration is chosen, regardless of interleaving and stale views. A
@@ -17,9 +17,9 @@ func TestOneConfigurationIsChosen(t *testing.T) {
 		expect := rapid.IntRange(1, 4).Draw(t, "expect")
 		history := make([][]Acceptor, rapid.IntRange(expect, 2*expect-1).Draw(t, "servers")) // state history of each server
 		for i := range history {
-			history[i] = []Acceptor{{Server: members.Server{ID: uint64(i + 1)}}}
+			history[i] = []Acceptor{{Peer: members.Peer{ID: uint64(i + 1)}}}
 		}
-		var decided []members.Server
+		var decided []members.Peer
 		step := func(i int, others []Acceptor) bool {
 			next, chosen := history[i][len(history[i])-1].step(others)
 			history[i] = append(history[i], next)

@@ -88,7 +88,7 @@ func (c *Campaigns) Exchange(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.RequestTimeout)
 	defer cancel()
 	servers, _ := c.peers.raft.Latest()
-	others := members.Addrs(members.ServersOf(servers), c.cfg.ID)
+	others := members.Addrs(members.PeersOf(servers), c.cfg.ID)
 	for reply := range lastCommittedMethod.CallAll(ctx, c.cfg.peers(), others, c.report()) {
 		if reply.Err == nil { // a member that is down repeats the exchange when it starts
 			c.note(reply.Value)

@@ -37,7 +37,7 @@ func (d *RemovalDetector) Register(s *peer.Server) { removalMethod.Handle(s, d.s
 func (d *RemovalDetector) Check(ctx context.Context, leaderless int, startedEmpty bool) bool {
 	table, _ := d.roster.Table()
 	servers := d.roster.Servers()
-	isSelf := func(s members.Server) bool { return s.ID == d.cfg.ID }
+	isSelf := func(s members.Peer) bool { return s.ID == d.cfg.ID }
 	addrs := d.addresses.Others()
 	if len(table) == 0 && startedEmpty { // this member is new
 		if len(servers) > 0 {
