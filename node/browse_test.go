@@ -6,33 +6,20 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
-	"holdfast/node/cluster"
-	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
 
 // The pages of Browse, joined together, equal a naive grouping of all keys.
-func TestBrowse(t *testing.T) {
-	n := node.New(node.Config{Config: cluster.Config{
-		Name:       "one",
-		DataDir:    t.TempDir(),
-		ListenPeer: []string{"one:2380"},
-		PeerURLs:   []string{"http://one:2380"},
-		Network:    transporttest.NewMemory().Host("one"),
-	}})
+func TestBrowsePagesCoverAllKeys(t *testing.T) {
+	m := startNode(t).Member()
 	ctx := context.Background()
 	root := node.Embedder()
-	require.NoError(t, n.Start(ctx))
-	defer n.Close()
-	m := n.Member()
-	require.True(t, m.WaitReady(time.Minute))
 
 	// "." sorts just before the slash, and "0" just after it.
 	stored := map[bool][]string{

@@ -2,8 +2,31 @@ package node_test
 
 import (
 	"testing"
+	"time"
 
+	"holdfast/node"
+	"holdfast/node/cluster"
+	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// startNode starts a single-member cluster, and waits until it serves requests.
+func startNode(t *testing.T) *node.Node {
+	t.Helper()
+	n := node.New(node.Config{Config: cluster.Config{
+		Name:       "one",
+		DataDir:    t.TempDir(),
+		ListenPeer: []string{"one:2380"},
+		PeerURLs:   []string{"http://one:2380"},
+		Network:    transporttest.NewMemory().Host("one"),
+	}})
+	require.NoError(t, n.Start(t.Context()))
+	t.Cleanup(func() { assert.NoError(t, n.Close()) })
+	require.True(t, n.Member().WaitReady(time.Minute))
+	return n
+}

@@ -3,9 +3,13 @@ package node
 import (
 	"errors"
 	"fmt"
-	"slices"
 
+	"holdfast/kernel"
+	"holdfast/node/auth"
 	"holdfast/node/backup"
+	"holdfast/node/cluster"
+	"holdfast/node/internal/request"
+	"holdfast/node/keystore"
 	"holdfast/node/replica"
 	"holdfast/node/watch"
 )
@@ -26,19 +30,60 @@ const (
 // String returns "unknown", "applied" or "rejected".
 func (o Outcome) String() string { return [...]string{"unknown", "applied", "rejected"}[o] }
 
-// OutcomeOf returns the outcome of an operation that returned err.
+// OutcomeOf returns the outcome of an operation that returned err. An error is [Rejected] only if it is known to have
+// had no effect; any other error is [Unknown].
+//
+// [V3.Campaign], [Node.Join] and [Member.RotateSecrets] consist of several steps, and are safe to repeat. Their outcome
+// is that of the step that failed.
 func OutcomeOf(err error) Outcome {
 	switch {
 	case err == nil:
 		return Applied
-	case errors.Is(err, ErrUnknown), errors.Is(err, backup.ErrNoResult):
+	case errors.Is(err, ErrUnknown): // checked first, because it may wrap the rejection of a retry
 		return Unknown
+	case isRejection(err):
+		return Rejected
 	}
-	return Rejected
+	return Unknown
 }
 
-// ErrUnknown is wrapped by the error of an operation whose outcome is [Unknown]. That error may also wrap one of the
-// errors below as its cause, so check [OutcomeOf] first.
+// rejections lists the sentinel errors, other than the temporary ones, that guarantee that nothing was changed. An
+// error that has no such meaning by itself is marked with request.Reject where it occurs.
+var rejections = []error{
+	kernel.ErrLimit, kernel.ErrMalformed, request.ErrUnreadable,
+	ErrForbidden, ErrAccessUnknown, ErrAuthDisabled, auth.ErrBusy, auth.ErrWrong,
+	ErrNoMember, ErrRemoved, ErrNotStarted, ErrLagging, ErrTooManyLearners, ErrNotLearner,
+	cluster.ErrNoNode, cluster.ErrAlive, cluster.ErrStillMember,
+	ErrTooManySnapshots, ErrRestoring, ErrTooLarge, ErrNoSpace, backup.ErrBusy, backup.ErrRestoring,
+}
+
+func isRejection(err error) bool {
+	return wrapsType[*kernel.Error](err) ||
+		wrapsType[*request.RejectedError](err) ||
+		wrapsType[*auth.Error](err) ||
+		wrapsType[*backup.RequestError](err) ||
+		wrapsType[*keystore.RequestError](err) ||
+		firstWrapped(err, temporary) != nil ||
+		firstWrapped(err, rejections) != nil
+}
+
+func wrapsType[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
+}
+
+// firstWrapped returns the first of the sentinel errors that err wraps, or nil.
+func firstWrapped(err error, sentinels []error) error {
+	for _, sentinel := range sentinels {
+		if errors.Is(err, sentinel) {
+			return sentinel
+		}
+	}
+	return nil
+}
+
+// ErrUnknown means that an operation was proposed, but not confirmed. Its error may also wrap one of the errors below
+// as the cause, so check [OutcomeOf] first.
 var ErrUnknown = replica.ErrUnknown
 
 // Temporary errors. The operation may succeed if it is retried, possibly on another member.
@@ -56,11 +101,10 @@ var temporary = []error{ErrNoLeader, ErrBusy, ErrStopped, ErrNotReady, ErrTooMan
 // Temporary returns the temporary sentinel error that err wraps. It returns nil if there is none, or if the outcome is
 // unknown.
 func Temporary(err error) error {
-	if i := slices.IndexFunc(temporary, func(e error) bool { return errors.Is(err, e) }); i >= 0 &&
-		OutcomeOf(err) == Rejected {
-		return temporary[i]
+	if OutcomeOf(err) != Rejected {
+		return nil
 	}
-	return nil
+	return firstWrapped(err, temporary)
 }
 
 // Authorization errors. Operations may also return [holdfast/node/auth.ErrBusy].

@@ -14,6 +14,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/archive"
+	"holdfast/node/internal/request"
 	"holdfast/node/replica"
 )
 
@@ -136,7 +137,7 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 	log := r.member.node.cfg.Log
 	file, err := m.upload.receive(from)
 	if err != nil {
-		return err
+		return request.Reject(err)
 	}
 	defer m.upload.discard(file)
 	meta, err := m.restoreFile(ctx, m.node.proposer(r.caller), file)
@@ -152,14 +153,14 @@ func (r *Restore) Run(ctx context.Context, from io.Reader) error {
 func (m *Member) restoreFile(ctx context.Context, caller replica.Caller, file *os.File) (archive.Meta, error) {
 	meta, _, err := archive.Verify(file)
 	if err != nil {
-		return meta, err
+		return meta, request.Reject(err)
 	}
 	if limit := m.node.cfg.MaxRestoreBytes; limit > 0 && uint64(meta.Size) > limit {
 		return meta, fmt.Errorf("%w: it contains %d MiB of data, and the limit is %d MiB",
 			ErrTooLarge, meta.Size>>20, limit>>20)
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
-		return meta, err
+		return meta, request.Reject(err)
 	}
 	stage := func(to *kernel.Stager) (swap kernel.Swap, err error) {
 		_, err = archive.Read(file, func(_ archive.Meta, state io.Reader) (err error) {

@@ -7,6 +7,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/backup"
+	"holdfast/node/internal/request"
 	"holdfast/node/replica"
 )
 
@@ -14,19 +15,19 @@ import (
 const restoreRetryPause = time.Second
 
 // BackupTables writes a backup of some or all tables, and returns when it is complete. See [backup.Creator.Create].
-func (m *Member) BackupTables(ctx context.Context, c Caller, request backup.Request) (*backup.Result, error) {
+func (m *Member) BackupTables(ctx context.Context, c Caller, req backup.Request) (*backup.Result, error) {
 	writer := fmt.Sprintf("%x/%x", m.Identity().Lineage, m.ID()) // unique among the members of all clusters
 	if m.Identity().Lineage == [16]byte{} {
 		writer = ""
 	}
-	result, err := m.backups.Create(ctx, writer, request, m.tableStore(m.node.proposer(c)).View)
+	result, err := m.backups.Create(ctx, writer, req, m.tableStore(m.node.proposer(c)).View)
 	if err == nil && result.Status == backup.Completed {
 		if err := m.replica.RecordSuccess(ctx, replica.TableBackup, time.Now()); err != nil {
 			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
-				request.BackupID, err)
+				req.BackupID, err)
 		}
 	}
-	return result, err
+	return result, request.Reject(err) // a backup does not change the store
 }
 
 // BackupProgress describes this member's current or last backup.
@@ -34,15 +35,16 @@ func (m *Member) BackupProgress() backup.Progress { return m.backups.Progress() 
 
 // ListBackups lists the backups at a location. See [backup.Creator.List].
 func (m *Member) ListBackups(ctx context.Context, location string) (*backup.Listing, error) {
-	return m.backups.List(ctx, location)
+	listing, err := m.backups.List(ctx, location)
+	return listing, request.Reject(err)
 }
 
 // RestoreTables verifies a backup and starts to restore its tables in the background. [backup.LastRestore] reports the
 // progress. See [backup.Restorer.Start].
 func (m *Member) RestoreTables(
-	ctx context.Context, c Caller, request backup.RestoreRequest,
+	ctx context.Context, c Caller, req backup.RestoreRequest,
 ) (*backup.RestoreResult, error) {
-	return m.restores.Start(ctx, request, m.tableStore(m.node.proposer(c)))
+	return m.restores.Start(ctx, req, m.tableStore(m.node.proposer(c)))
 }
 
 // CancelRestore cancels the cluster's table restore and returns its final state, or nil if none is running.

@@ -9,6 +9,7 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/node/auth"
+	"holdfast/node/internal/request"
 	"holdfast/node/replica"
 )
 
@@ -26,14 +27,15 @@ func (m *Member) CurrentAccess() (*access.Access, error) {
 func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change) (before, after *access.Access, err error) {
 	for range maxAccessAttempts {
 		view, err := m.Linearizable(ctx)
-		if err == nil {
-			err = m.node.Check(view.Access, c, Root)
-		}
-		if err == nil {
-			after, err = change(view.Access)
-		}
 		if err != nil {
 			return nil, nil, err
+		}
+		if err := m.node.Check(view.Access, c, Root); err != nil {
+			return nil, nil, err
+		}
+		after, err = change(view.Access)
+		if err != nil {
+			return nil, nil, request.Reject(err)
 		}
 		if over := view.Usage.Check(after.Size() - view.Access.Size()); over != nil {
 			return nil, nil, over

@@ -12,6 +12,7 @@ import (
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/auth"
+	"holdfast/node/internal/request"
 	"holdfast/node/replica"
 )
 
@@ -89,7 +90,7 @@ func anyUser(*grant) bool { return true }
 // shown so that Do also checks read permission for them.
 func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvcc.Span) (mvcc.Result, error) {
 	if err := v.m.node.V3Limits().Validate(op); err != nil {
-		return mvcc.Result{}, err
+		return mvcc.Result{}, request.Reject(err)
 	}
 	allowed := func(g *grant) bool {
 		return g.Allows(op) && !slices.ContainsFunc(shown, func(s mvcc.Span) bool { return !g.Read.Covers(s) })
@@ -102,7 +103,8 @@ func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvc
 	if err != nil {
 		return mvcc.Result{}, err
 	}
-	return view.V3.Keys.Do(op, nil)
+	result, err := view.V3.Keys.Do(op, nil)
+	return result, request.Reject(err)
 }
 
 // Compact discards the history before a revision, and returns the current revision. It requires the root role.
@@ -186,20 +188,20 @@ func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func
 			return kernel.V3Result{}, err
 		}
 		h := command.Header()
-		*h = (kernel.V3Header{Restricted: v.last.restricted, Roles: v.last.roles})
+		*h = kernel.V3Header{Restricted: v.last.restricted, Roles: v.last.roles}
 		if v.last.access.Enabled {
 			h.AccessRevision = v.last.access.Revision
 		}
 		switch result, err := v.m.replica.Propose(ctx, replica.Unprivileged(), command); {
 		case errors.Is(err, kernel.ErrLimit):
-			return kernel.V3Result{}, mvcc.ErrTooLarge
+			return kernel.V3Result{}, request.Reject(mvcc.ErrTooLarge)
 		case err != nil:
 			return kernel.V3Result{}, err
 		case result.Err != nil: // the command had no effect, and this member now has the new users and roles
 		case errors.Is(result.V3.Err, kernel.ErrLeaseDenied):
 			return kernel.V3Result{}, ErrForbidden
 		default:
-			return *result.V3, result.V3.Err
+			return *result.V3, request.Reject(result.V3.Err)
 		}
 	}
 	return kernel.V3Result{}, ErrBusy

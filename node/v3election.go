@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"holdfast/kernel/mvcc"
+	"holdfast/node/internal/request"
 	"holdfast/node/watchv3"
 )
 
@@ -115,7 +116,7 @@ func (v *V3) Proclaim(ctx context.Context, c Candidate, value string) (revision 
 		&mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{&mvcc.Put{Key: c.Key, Value: value, Lease: c.Lease}}},
 		false)
 	if err == nil && !result.Succeeded {
-		err = ErrCandidateGone
+		err = request.Reject(ErrCandidateGone)
 	}
 	return result.Revision, err
 }

@@ -7,14 +7,14 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/auth"
+
+	"github.com/valyala/fasthttp"
 )
 
 // Error codes that do not come from the state machine, with etcd's numbers and messages.
@@ -75,14 +75,14 @@ var errDenied = newError(kernel.CodeUnauthorized, "Insufficient credentials")
 
 // errorOf maps the error of an operation to an error of the keys API.
 func errorOf(err error) *kernel.Error {
+	if errors.Is(err, node.ErrUnknown) { // omit the cause, which could suggest that nothing was changed
+		return newError(codeRaftInternal, node.ErrUnknown.Error())
+	}
 	if rejected, ok := errors.AsType[*kernel.Error](err); ok {
 		return rejected
 	}
-	switch {
-	case errors.Is(err, node.ErrForbidden):
+	if errors.Is(err, node.ErrForbidden) {
 		return errDenied
-	case node.OutcomeOf(err) == node.Unknown:
-		err = node.ErrUnknown
 	}
 	return newError(codeRaftInternal, cmp.Or(node.Temporary(err), err).Error())
 }
@@ -104,7 +104,7 @@ func succeeded(ctx *fasthttp.RequestCtx, r *httpd.Request, err error) bool {
 	case outcome == node.Applied:
 		return true
 	case outcome == node.Unknown:
-		sendMessage(ctx, fasthttp.StatusInternalServerError, node.ErrUnknown.Error())
+		sendMessage(ctx, fasthttp.StatusInternalServerError, errorOf(err).Cause)
 	case httpd.IsDenial(err):
 		r.Deny(ctx, err)
 	case isInvalid:

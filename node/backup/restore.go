@@ -12,6 +12,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
+	"holdfast/node/internal/request"
 	"holdfast/node/logs"
 )
 
@@ -77,23 +78,23 @@ const triggered = "triggered"
 // Start verifies an entire backup and then assigns the restore job to this member; see Resume. On error nothing is
 // changed, unless the error reports an unknown outcome. It returns a *RequestError for an invalid request or backup,
 // ErrRestoring, or an error from the store or the storage.
-func (r *Restorer) Start(ctx context.Context, request RestoreRequest, store Store) (*RestoreResult, error) {
-	switch request.Mode {
+func (r *Restorer) Start(ctx context.Context, req RestoreRequest, store Store) (*RestoreResult, error) {
+	switch req.Mode {
 	case "":
-		request.Mode = FailIfExists
+		req.Mode = FailIfExists
 	case FailIfExists, SkipIfExists, Overwrite:
 	default:
 		return nil, reject("restore_mode %.100q: unknown mode; use %s, %s or %s",
-			request.Mode, FailIfExists, SkipIfExists, Overwrite)
+			req.Mode, FailIfExists, SkipIfExists, Overwrite)
 	}
 	if !r.checking.TryLock() {
 		return nil, ErrRestoring
 	}
 	defer r.checking.Unlock()
 	job := new(jobRecorder)
-	p, err := r.check(ctx, request, store, job)
+	p, err := r.check(ctx, req, store, job)
 	if err != nil {
-		return nil, err
+		return nil, request.Reject(err)
 	}
 	result := &RestoreResult{JobID: job.ID, Status: triggered, Warnings: p.Warnings}
 	for _, t := range p.Tables {
@@ -103,7 +104,7 @@ func (r *Restorer) Start(ctx context.Context, request RestoreRequest, store Stor
 		}
 		result.Tables = append(result.Tables, TableResult{Name: t.Name, Status: status})
 	}
-	err = job.record(ctx, store, kernel.RestoreStep{Anywhere: !isFile(request.Location)}, step{Begun: p}, len(p.Tables)+1)
+	err = job.record(ctx, store, kernel.RestoreStep{Anywhere: !isFile(req.Location)}, step{Begun: p}, len(p.Tables)+1)
 	result.Revision = job.Revision
 	var rejection *kernel.Error
 	switch {

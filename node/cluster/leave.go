@@ -11,6 +11,7 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/health"
 	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/request"
 	"holdfast/node/replica"
 	"holdfast/transport"
 )
@@ -125,7 +126,7 @@ func (m *Member) awaitRemoval(ctx context.Context) bool {
 func reasonOf(err error) error {
 	var rejected *kernel.Error
 	if errors.As(err, &rejected) && rejected.Cause != "" {
-		return errors.New(rejected.Cause)
+		return request.Reject(errors.New(rejected.Cause))
 	}
 	return err
 }
@@ -153,8 +154,8 @@ func (mgr *Manager) ForceLeave(ctx context.Context, caller replica.Caller, name 
 	case len(found) == 0:
 		return fmt.Errorf("%w with name '%s'", ErrNoNode, name)
 	case len(found) > 1:
-		return fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s",
-			len(found), name, found[0].PeerAddr, found[1].PeerAddr)
+		return request.Reject(fmt.Errorf("%d nodes are named %s; specify one by its address: %s, %s",
+			len(found), name, found[0].PeerAddr, found[1].PeerAddr))
 	case running:
 		return fmt.Errorf("%w: %s is still responding; run 'holdfast leave' on that node", ErrAlive, found[0].label())
 	}

@@ -8,16 +8,17 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/kernel/tree"
 	"holdfast/node/health"
+	"holdfast/node/internal/request"
 	"holdfast/node/internal/wait"
 	"holdfast/node/watch"
 	"holdfast/node/watchv3"
+
+	"github.com/hashicorp/raft"
 )
 
 // View is a point-in-time view of the kernel's state, with this member's raft term at that time.
@@ -84,7 +85,7 @@ func (r *Replica) Linearizable(ctx context.Context) (View, error) {
 		case ctx.Err() != nil:
 			return View{}, fmt.Errorf("%w (%w)", ErrTimeout, err)
 		case !errors.Is(err, ErrNoLeader):
-			return View{}, err
+			return View{}, request.Reject(err)
 		}
 		if err := r.awaitLeader(ctx, changed); err != nil {
 			return View{}, err

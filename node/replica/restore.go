@@ -8,6 +8,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
+	"holdfast/node/internal/request"
 	"holdfast/node/internal/wait"
 	"holdfast/node/members"
 )
@@ -43,6 +44,7 @@ func (r *Replica) Restore(
 	}
 	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, caller, c) })
 	w, err := stage(s)
+	err = request.Reject(err) // staged data is not visible before the swap
 	if err == nil {
 		if w.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
 			now := time.Now().UnixMicro()

@@ -29,3 +29,21 @@ var ErrUnknown = errors.New("request timed out, outcome unknown")
 
 // ErrRemoved means that this member was removed from its cluster.
 var ErrRemoved = errors.New("the member has been permanently removed from the cluster")
+
+// RejectedError marks an error, such as an I/O error, that stopped a request before it could change the store. It does
+// not override an ErrUnknown that it wraps.
+type RejectedError struct{ cause error }
+
+// Reject wraps err in a [RejectedError] with the same message. It returns nil if err is nil.
+func Reject(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &RejectedError{cause: err}
+}
+
+// Error implements error.
+func (e *RejectedError) Error() string { return e.cause.Error() }
+
+// Unwrap returns the marked error.
+func (e *RejectedError) Unwrap() error { return e.cause }
