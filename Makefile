@@ -10,7 +10,7 @@ TAGS     ?=
 # eight tests per package also run in parallel.
 PACKAGES  = $(shell echo $$((2 * $$(getconf _NPROCESSORS_ONLN))))
 # The slowest packages start first, so that the others compile in the meantime.
-SLOW_PKGS = ./node/replica ./node/cluster ./wal
+SLOW_PKGS = ./node/internal/replica ./node/internal/cluster ./wal
 
 # Packages tested with the race detector: the server and its in-process test clients.
 RACE_PKGS  = ./cmd/holdfast ./httpd/... ./node/... ./wal/... ./transport/... ./jepsen ./kernel/... ./cmd/holdfast/internal/...

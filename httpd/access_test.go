@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/node"
+	"holdfast/node/auth"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/node/auth"
-	"holdfast/node/cluster"
 )
 
 // basicAuth returns the header for a user whose password is his name.
@@ -197,7 +197,7 @@ func TestDataDirectoryOwnerIsAuthorized(t *testing.T) {
 	f := secured(t)
 	var log bytes.Buffer
 	f.server.audit = &audit{to: &log}
-	header, done, err := auth.ProveOwner(cluster.OwnerFile(f.dir))
+	header, done, err := auth.ProveOwner(node.OwnerFile(f.dir))
 	require.NoError(t, err)
 	change := func() int {
 		resp, _ := f.dial().roundTrip("PUT", "/v2/auth/users/root", `{"user":"root","password":"new"}`, "Authorization: "+header)

@@ -18,20 +18,19 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/node"
+	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
-
-	"holdfast/node"
-	"holdfast/node/cluster"
-	"holdfast/transport"
-	"holdfast/transport/transporttest"
 )
 
 // fakeGossip is the gossip and the peer network of a client agent whose servers are members of a testCluster. The agent hears
 // of only the listed servers, and reaches only their peer ports.
 type fakeGossip struct {
-	cluster.Gossip // has no other calls
+	node.Gossip // has no other calls
 	transport.Network
 	t       *testing.T
 	agent   node.Upstream
@@ -40,13 +39,13 @@ type fakeGossip struct {
 	servers []int
 }
 
-func (d *fakeGossip) Nodes() (nodes []cluster.Node) {
+func (d *fakeGossip) Nodes() (nodes []node.Info) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, i := range d.servers {
-		nodes = append(nodes, cluster.Node{
-			Role:     cluster.RoleServer,
-			Status:   cluster.Alive,
+		nodes = append(nodes, node.Info{
+			Role:     node.RoleServer,
+			Status:   node.Alive,
 			Cluster:  1,
 			PeerAddr: fmt.Sprintf("n%d:2380", i),
 		})
@@ -55,7 +54,7 @@ func (d *fakeGossip) Nodes() (nodes []cluster.Node) {
 }
 
 func (d *fakeGossip) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	if !slices.ContainsFunc(d.Nodes(), func(n cluster.Node) bool { return n.PeerAddr == addr }) {
+	if !slices.ContainsFunc(d.Nodes(), func(n node.Info) bool { return n.PeerAddr == addr }) {
 		return nil, syscall.ECONNREFUSED
 	}
 	return d.Network.Dial(ctx, addr)
@@ -78,21 +77,21 @@ func (d *fakeGossip) set(servers ...int) {
 	}, responseTimeout, time.Millisecond)
 }
 
-func (d *fakeGossip) Update(cluster.Node) {}
-func (d *fakeGossip) Forget(string)       {}
-func (d *fakeGossip) Close() error        { return nil }
+func (d *fakeGossip) Update(node.Info) {}
+func (d *fakeGossip) Forget(string)    {}
+func (d *fakeGossip) Close() error     { return nil }
 
 // clientAgent starts a client agent at h4, which dial(4) connects to.
 func (c *testCluster) clientAgent(servers ...int) *fakeGossip {
 	host := c.network.Host("h4")
 	d := &fakeGossip{Network: host, t: c.t}
-	a := node.New(node.Config{Config: cluster.Config{
+	a := node.New(node.Config{Config: node.ClusterConfig{
 		Name:       "agent",
-		Mode:       cluster.Client,
+		Mode:       node.ModeClient,
 		Network:    d,
 		ListenPeer: []string{"h4:2380"},
 		PeerURLs:   []string{"http://h4:2380"},
-		StartGossip: func(cfg cluster.GossipConfig) (cluster.Gossip, error) {
+		StartGossip: func(cfg node.GossipConfig) (node.Gossip, error) {
 			d.changed = cfg.Delegate.NodesChanged
 			return d, nil
 		},
@@ -251,14 +250,14 @@ func TestClientAgentHealth(t *testing.T) {
 	shows("unknown", none)
 }
 
-// A member may need longer than node.ProbeTimeout to respond, for example if it is far from the leader.
+// A member may need longer than node.HealthCheckTimeout to respond, for example if it is far from the leader.
 func TestClientAgentIsReadyThroughSlowServer(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, withServers(func(s *Server) {
 		handle := s.http.Handler
 		s.http.Handler = func(ctx *fasthttp.RequestCtx) {
 			if string(ctx.Path()) == "/health" {
-				time.Sleep(node.ProbeTimeout * 3 / 2)
+				time.Sleep(node.HealthCheckTimeout * 3 / 2)
 			}
 			handle(ctx)
 		}
@@ -386,7 +385,7 @@ func TestClientAgentSkipsForeignServer(t *testing.T) {
 				require.NoError(t, os.RemoveAll(filepath.Join(c.dir, "n1")))
 				c.initial = c.initial[:1]
 			} else {
-				r, err := cluster.OpenRecovery(t.Context(), filepath.Join(c.dir, "n1"),
+				r, err := node.OpenRecovery(t.Context(), filepath.Join(c.dir, "n1"),
 					transporttest.NewMemory().Host("shell"), io.Discard)
 				require.NoError(t, err)
 				require.NoError(t, errors.Join(r.Run(), r.Close()))

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/node"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/node/cluster"
 )
 
 // auditLines takes the lines of an audit log, one each.
@@ -151,7 +151,7 @@ func TestAuditLimit(t *testing.T) {
 func TestAuditOnNonMembers(t *testing.T) {
 	c := newTestCluster(t)
 	log := make(auditLines, 1)
-	c.node(func(cfg *cluster.Config) { cfg.Mode = cluster.Server }).audit = &audit{to: log}
+	c.node(func(cfg *node.ClusterConfig) { cfg.Mode = node.ModeServer }).audit = &audit{to: log}
 	c.roundTrip(4, "POST", "/v1/bootstrap/create_cluster", "{}", "Content-Type: "+TypeJSON)
 	assert.Equal(t, "/v1/bootstrap/create_cluster", (<-log).Path)
 

@@ -11,14 +11,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/node/cluster"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // testCluster is a cluster of three members with their HTTP servers. Among themselves members are the
@@ -28,9 +27,9 @@ type testCluster struct {
 	t             *testing.T
 	network       *transporttest.Memory
 	dir           string
-	initial       []cluster.InitialMember
+	initial       []node.InitialMember
 	members       [4]*testMember // the first is members[1]
-	snapshotBytes uint64         // replica.Config.SnapshotBytes of members that start later
+	snapshotBytes uint64         // node.ReplicaConfig.SnapshotBytes of members that start later
 	agent         *Server        // a client agent, if there is one
 	// prepare modifies the server of each member before it accepts connections.
 	prepare []func(*Server)
@@ -51,7 +50,7 @@ func newTestCluster(t *testing.T, options ...func(*testCluster)) *testCluster {
 		option(c)
 	}
 	for i := 1; i <= 3; i++ {
-		c.initial = append(c.initial, cluster.InitialMember{
+		c.initial = append(c.initial, node.InitialMember{
 			Name:     fmt.Sprintf("n%d", i),
 			PeerURLs: []string{fmt.Sprintf("http://n%d:2380", i)},
 		})
@@ -87,7 +86,7 @@ func withServers(f func(*Server)) func(*testCluster) {
 func (c *testCluster) start(i int) {
 	name := fmt.Sprintf("n%d", i)
 	addr := fmt.Sprintf("h%d:2379", i)
-	cfg := cluster.Config{
+	cfg := node.ClusterConfig{
 		Name:       name,
 		DataDir:    filepath.Join(c.dir, name),
 		Network:    c.network.Host(name),

@@ -7,30 +7,27 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-	"github.com/valyala/fasthttp"
-	"go.uber.org/goleak"
-
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
-	"holdfast/node/cluster"
 	"holdfast/node/logs"
-	"holdfast/node/replica"
 	"holdfast/node/watch"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
+	"github.com/valyala/fasthttp"
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// When raft stops, it forgets some futures, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
 		// fasthttp's clock for the Date header runs for ever, once started.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		// Its worker pool sleeps up to ten seconds before it sees its end.
@@ -83,7 +80,7 @@ func newFixtureOver(
 	f := &fixture{t: t, network: transporttest.NewMemory(), served: make(chan error, 1), logged: make(logLines, 100)}
 	log := logs.New(logs.Options{Output: f.logged})
 	f.dir = t.TempDir()
-	f.node = node.New(node.Config{Config: cluster.Config{
+	f.node = node.New(node.Config{Config: node.ClusterConfig{
 		Name:       "one",
 		DataDir:    f.dir,
 		Network:    f.network.Host("server"),
@@ -92,7 +89,7 @@ func newFixtureOver(
 		ClientURLs: []string{"http://" + clientAddr},
 		Build:      "0.0.0-test",
 		Fatal:      func(err error) { panic(err) },
-		Replica:    replica.Config{ElectionTimeout: 50 * time.Millisecond, Tick: 100 * time.Millisecond},
+		Replica:    node.ReplicaConfig{ElectionTimeout: 50 * time.Millisecond, Tick: 100 * time.Millisecond},
 	}})
 	require.NoError(t, f.node.Start(t.Context()))
 	t.Cleanup(func() { require.NoError(t, f.node.Close()) })
@@ -217,11 +214,6 @@ func (f *fixture) put(key, value string) tree.Index {
 // eventually waits for a condition.
 func (f *fixture) eventually(what string, condition func() bool) {
 	require.Eventually(f.t, condition, 10*time.Second, time.Millisecond, what)
-}
-
-// replicaOf reaches below the facade, for states that are hard to hold otherwise.
-func replicaOf(m *node.Member) *replica.Replica {
-	return (*replica.Replica)(reflect.ValueOf(m).Elem().FieldByName("replica").UnsafePointer())
 }
 
 // token is the response that creates a token.

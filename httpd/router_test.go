@@ -16,16 +16,12 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/node"
+	"holdfast/node/auth"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"github.com/valyala/fasthttp"
-
-	"holdfast/kernel"
-	"holdfast/kernel/access"
-	"holdfast/node"
-	"holdfast/node/auth"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
 )
 
 var update = flag.Bool("update", false, "rewrite the table in docs/security.md")
@@ -50,9 +46,9 @@ func (c *testCluster) secure() {
 
 // node starts a node n4 that is not one of the testCluster's members, and serves it at h4. With a nil configure the node is
 // still starting.
-func (c *testCluster) node(configure func(*cluster.Config)) *Server {
+func (c *testCluster) node(configure func(*node.ClusterConfig)) *Server {
 	host := c.network.Host("h4")
-	cfg := cluster.Config{
+	cfg := node.ClusterConfig{
 		Name: "n4", DataDir: filepath.Join(c.dir, "n4"), Network: c.network.Host("n4"), ListenPeer: []string{"n4:2380"},
 		PeerURLs: []string{"http://n4:2380"}, ClientURLs: []string{"http://h4:2379"}, Fatal: func(err error) { panic(err) },
 	}
@@ -89,14 +85,14 @@ var nodeStates = []struct {
 	}},
 	{"starting", false, func(c *testCluster) (*Server, int) { return c.node(nil), 4 }},
 	{"idle", true, func(c *testCluster) (*Server, int) {
-		return c.node(func(cfg *cluster.Config) { cfg.Mode = cluster.Server }), 4
+		return c.node(func(cfg *node.ClusterConfig) { cfg.Mode = node.ModeServer }), 4
 	}},
 	{"awaiting consent", false, func(c *testCluster) (*Server, int) {
 		c.secure()
-		s := c.node(func(cfg *cluster.Config) {
-			cfg.Mode = cluster.Server
+		s := c.node(func(cfg *node.ClusterConfig) {
+			cfg.Mode = node.ModeServer
 			cfg.Join = []string{"n1:2380"}
-			cfg.StartGossip = func(cluster.GossipConfig) (cluster.Gossip, error) { return &fakeGossip{}, nil }
+			cfg.StartGossip = func(node.GossipConfig) (node.Gossip, error) { return &fakeGossip{}, nil }
 		})
 		return s, 4
 	}},
@@ -105,7 +101,7 @@ var nodeStates = []struct {
 		resp, body := c.roundTrip(1, "POST", "/v2/members", `{"peerURLs":["http://unreachable:2380"]}`, basicAuth("root"),
 			"Content-Type: "+TypeJSON)
 		require.Equal(c.t, 201, resp.StatusCode, body)
-		return c.node(func(cfg *cluster.Config) { // the leader cannot reach it, so its state stays empty
+		return c.node(func(cfg *node.ClusterConfig) { // the leader cannot reach it, so its state stays empty
 			cfg.PeerURLs = []string{"http://unreachable:2380"}
 			cfg.Initial = c.initial
 			cfg.Existing = true
@@ -129,8 +125,8 @@ var nodeStates = []struct {
 		c.secure()
 		require.NoError(c.t, c.members[3].node.Leave(context.Background(), node.Embedder()))
 		c.stop(3)
-		return c.node(func(cfg *cluster.Config) {
-			cfg.Mode = cluster.Server
+		return c.node(func(cfg *node.ClusterConfig) {
+			cfg.Mode = node.ModeServer
 			cfg.DataDir = filepath.Join(c.dir, "n3")
 		}), 4
 	}},
@@ -337,8 +333,8 @@ func TestCredentialsWorkWithoutLeader(t *testing.T) {
 // A server that was told to join cannot be bootstrapped as another cluster while its own is unreachable.
 func TestJoiningServerRejectsBootstrap(t *testing.T) {
 	c := newTestCluster(t)
-	s := c.node(func(cfg *cluster.Config) {
-		cfg.Mode = cluster.Server
+	s := c.node(func(cfg *node.ClusterConfig) {
+		cfg.Mode = node.ModeServer
 		cfg.RetryJoin = []string{"down:2380"}
 	})
 	for _, r := range []struct {
@@ -448,24 +444,4 @@ func TestUploadIsAbortedWhenUnauthorizedOrStalled(t *testing.T) {
 		require.NoError(t, conn.Close())
 		wg.Wait()
 	})
-}
-
-// A privileged command is proposed only for a caller that is permitted, and a permission that is lost between the check
-// and the application of the command does not count.
-func TestPrivilegedCommandIsCheckedWhenApplied(t *testing.T) {
-	f := secured(t)
-	secret := &kernel.SetSecret{Name: "s", Sealed: "v"}
-	_, err := replicaOf(f.member).Propose(t.Context(), replica.Unprivileged(), secret)
-	require.ErrorIs(t, err, node.ErrForbidden, "a guest")
-	_, err = replicaOf(f.member).Propose(t.Context(), replica.Client(func(a *access.Access) bool {
-		if a.User("ann") != nil {
-			f.setAuth("DELETE", "users/ann", "")
-		}
-		return a.User("ann") != nil
-	}), secret)
-	require.ErrorIs(t, err, node.ErrForbidden)
-	require.Empty(t, replicaOf(f.member).Applied().Secrets)
-	result, err := replicaOf(f.member).Propose(t.Context(), replica.Internal(), secret)
-	require.NoError(t, err)
-	require.Nil(t, result.Err)
 }

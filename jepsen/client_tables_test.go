@@ -10,7 +10,6 @@ import (
 	"holdfast/httpd/daemon"
 	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/cluster"
 	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 
@@ -26,7 +25,7 @@ func TestClientRestoresTables(t *testing.T) {
 	log := logs.New(logs.Options{Output: t.Output()})
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
-	n := node.New(node.Config{Backups: backup.Locations{Dirs: []string{dir}}, Config: cluster.Config{
+	n := node.New(node.Config{Backups: backup.Locations{Dirs: []string{dir}}, Config: node.ClusterConfig{
 		Name:       "m1",
 		DataDir:    t.TempDir(),
 		Network:    host,

@@ -9,7 +9,7 @@ import (
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// The raft library abandons some futures on shutdown, which leaks the goroutines waiting for them.
-		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
 		// fasthttp leaves two goroutines behind: the Date header updater, which never exits, and a pool cleaner that
 		// checks for shutdown every ten seconds.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),

@@ -20,7 +20,6 @@ import (
 	"holdfast/httpd/ops"
 	"holdfast/jepsen"
 	"holdfast/node"
-	"holdfast/node/cluster"
 	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 
@@ -122,7 +121,7 @@ func member(t *testing.T) (network *transporttest.Memory, endpoint string) {
 	host := network.Host("m1")
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
-	m := node.New(node.Config{Config: cluster.Config{
+	m := node.New(node.Config{Config: node.ClusterConfig{
 		Name:          "m1",
 		DataDir:       t.TempDir(),
 		Network:       host,

@@ -15,7 +15,7 @@
 //
 // # Concurrency
 //
-// Package node/replica owns the state and serializes access to it. Readers use [State.View], an immutable O(1) copy
+// Package node/internal/replica owns the state and serializes access to it. Readers use [State.View], an immutable O(1) copy
 // that is safe to use while the state changes.
 //
 // # Adding an operation

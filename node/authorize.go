@@ -8,8 +8,7 @@ import (
 
 	"holdfast/kernel/access"
 	"holdfast/node/auth"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
+	"holdfast/node/internal/replica"
 	"holdfast/transport/fair"
 )
 
@@ -51,9 +50,9 @@ var (
 	ErrNotCaughtUp = fmt.Errorf(
 		"%w: this node has not caught up with its cluster; try again later, or use another member",
 		ErrAccessUnknown)
-	errSeeksCluster = fmt.Errorf("%w: this server has not joined its cluster yet; until then, management requests are accepted only from the local host",
+	errNotJoined = fmt.Errorf("%w: this server has not joined its cluster yet; until then, management requests are accepted only from the local host",
 		ErrAccessUnknown)
-	errAwaitsConsent = fmt.Errorf("%w: this server is waiting for approval to join a cluster that has authentication enabled; run 'holdfast --username root join'",
+	errAwaitingApproval = fmt.Errorf("%w: this server is waiting for approval to join a cluster that has authentication enabled; run 'holdfast --username root join'",
 		ErrAccessUnknown)
 )
 
@@ -80,9 +79,9 @@ func (n *Node) currentAccess(c Caller, need Permission) (*access.Access, error) 
 	case m != nil:
 		return m.replica.CurrentAccess(), nil
 	case n.manager.AwaitsConsent() && need != Joining:
-		return nil, errAwaitsConsent
+		return nil, errAwaitingApproval
 	case n.manager.SeeksCluster() && need != AnyUser && !c.SameHost:
-		return nil, errSeeksCluster
+		return nil, errNotJoined
 	}
 	return n.manager.IdleAccess(), nil
 }
@@ -114,7 +113,7 @@ func (n *Node) Check(a *access.Access, c Caller, need Permission) error {
 
 // IsOwner reports whether a caller has proved that it can write to the data directory, see [auth.ProveOwner].
 func (n *Node) IsOwner(c Caller) bool {
-	return len(c.Authorization) > 0 && auth.IsOwner(cluster.OwnerFile(n.cfg.DataDir), c.Authorization)
+	return len(c.Authorization) > 0 && auth.IsOwner(OwnerFile(n.cfg.DataDir), c.Authorization)
 }
 
 // identify authenticates a caller. The error is ErrUnauthenticated or [auth.ErrBusy].

@@ -47,10 +47,12 @@ type BrowseQuery struct {
 // or v3 Range. If nothing matches, the page is empty.
 func (m *Member) Browse(ctx context.Context, c Caller, q BrowseQuery) (page []Entry, more bool, err error) {
 	add := func(e Entry) bool {
-		if more = len(page) == q.Limit; !more {
-			page = append(page, e)
+		if len(page) == q.Limit {
+			more = true
+			return false
 		}
-		return !more
+		page = append(page, e)
+		return true
 	}
 	if q.V3 {
 		err = m.V3(c).browse(ctx, q, add)
@@ -73,7 +75,8 @@ func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err er
 	// A pattern such as "/conf*" covers a prefix, but not the directory that contains it.
 	mayRead := func(q Query) bool { return m.authorizeRead(&Listing{View: l.View}, c, q) == nil }
 	if errors.Is(err, ErrForbidden) && !q.Exact && mayRead(Query{Path: q.Prefix}) {
-		err, l.Visible = nil, func(n *tree.Node) bool { return mayRead(Query{Path: n.Path, AsDir: n.Dir}) }
+		err = nil
+		l.Visible = func(n *tree.Node) bool { return mayRead(Query{Path: n.Path, AsDir: n.Dir}) }
 	}
 	if err != nil {
 		return err
@@ -116,7 +119,7 @@ func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) er
 	if q.Exact {
 		span = mvcc.Span{Key: q.Prefix}
 	}
-	view, err := v.read(ctx, true, func(g *grant) bool { return g.Allows(&mvcc.Range{Span: span}) })
+	view, err := v.read(ctx, true, func(g *permissions) bool { return g.Allows(&mvcc.Range{Span: span}) })
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,6 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/node/cluster"
 	"holdfast/transport/transporttest"
 )
 
@@ -19,7 +18,7 @@ func Example() {
 	check(err)
 	defer os.RemoveAll(dir)
 
-	n := node.New(node.Config{Config: cluster.Config{
+	n := node.New(node.Config{Config: node.ClusterConfig{
 		Name:       "one",
 		DataDir:    dir,
 		ListenPeer: []string{"one:2380"},

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"holdfast/node"
-	"holdfast/node/cluster"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"
@@ -18,7 +17,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // startNode starts a single-member cluster, and waits until it serves requests.
 func startNode(t *testing.T) *node.Node {
 	t.Helper()
-	n := node.New(node.Config{Config: cluster.Config{
+	n := node.New(node.Config{Config: node.ClusterConfig{
 		Name:       "one",
 		DataDir:    t.TempDir(),
 		ListenPeer: []string{"one:2380"},

@@ -9,12 +9,22 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/backup"
-	"holdfast/node/cluster"
 	"holdfast/node/health"
-	"holdfast/node/replica"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
 	"holdfast/node/schedule"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
+)
+
+// Types that describe a member and its cluster.
+type (
+	Status       = replica.Status  // a member's view of itself and its leader
+	View         = replica.View    // an immutable state of the store
+	Peer         = members.Peer    // a member in the Raft configuration
+	Contact      = members.Contact // the leader's last exchange with a member
+	ClusterEvent = members.Event   // an election or a membership change
 )
 
 // Member is a node's replica of the store. Its methods are safe for concurrent use.
@@ -22,14 +32,14 @@ import (
 // Operations that need the leader wait for at most [Node.RequestTimeout], and then return a [Temporary] error or
 // ErrUnknown. If the state machine rejects an operation, the error is a *kernel.Error.
 type Member struct {
-	node      *Node
-	member    *cluster.Member
-	replica   *replica.Replica
-	backups   *backup.Creator
-	restores  *backup.Restorer
-	schedule  *schedule.Schedule // nil without scheduled snapshots
-	downloads snapshotSlots
-	upload    uploadFile
+	node          *Node
+	clusterMember *cluster.Member
+	replica       *replica.Replica
+	backups       *backup.Creator
+	restores      *backup.Restorer
+	schedule      *schedule.Schedule // nil without scheduled snapshots
+	downloads     snapshotSlots
+	upload        uploadFile
 
 	readsSuccess, readsFail atomic.Uint64
 	renewingLogin           atomic.Bool
@@ -38,7 +48,7 @@ type Member struct {
 func newMember(n *Node, joined *cluster.Member, tempDir string) *Member {
 	cfg := &n.cfg
 	m := &Member{
-		node: n, member: joined, replica: joined.Replica(),
+		node: n, clusterMember: joined, replica: joined.Replica(),
 		backups: &backup.Creator{Locations: cfg.Backups, Version: cfg.Build, Log: cfg.Log.Module("backup")},
 		restores: &backup.Restorer{
 			Locations: cfg.Backups,
@@ -94,7 +104,7 @@ func (m *Member) SetQuota(ctx context.Context, c Caller, bytes int64) error {
 }
 
 // ID returns the member ID.
-func (m *Member) ID() uint64 { return m.member.ID() }
+func (m *Member) ID() uint64 { return m.clusterMember.ID() }
 
 // Identity returns the member's cluster ID and lineage.
 func (m *Member) Identity() transport.ClusterIdentity { return m.replica.Identity() }
@@ -118,12 +128,12 @@ func (m *Member) AwaitProgress() { m.replica.AwaitProgress() }
 // FreshHealth is like [Node.Health], but the leader contacts every member first.
 func (m *Member) FreshHealth() health.Report { return m.node.manager.FreshHealth() }
 
-// CheckQuorumRead returns nil if the member can serve a linearizable read promptly; see ProbeTimeout.
+// CheckQuorumRead returns nil if the member can serve a linearizable read promptly; see HealthCheckTimeout.
 func (m *Member) CheckQuorumRead() error {
 	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
 	defer cancel()
 	_, err := m.replica.Linearizable(ctx)
-	if errors.Is(err, ErrNotReady) && m.WaitReady(ProbeTimeout) {
+	if errors.Is(err, ErrNotReady) && m.WaitReady(HealthCheckTimeout) {
 		_, err = m.replica.Linearizable(ctx)
 	}
 	return err
@@ -169,7 +179,7 @@ func (m *Member) HistoryHash(index kernel.LogIndex) (health.HistoryHash, bool) {
 func (m *Member) SetSnapshotEntries(entries uint64) { m.replica.SetSnapshotEntries(entries) }
 
 // SetDeadServerAfter changes how long a member may be unreachable before this member, as the leader, removes it.
-func (m *Member) SetDeadServerAfter(limit time.Duration) { m.member.SetDeadServerAfter(limit) }
+func (m *Member) SetDeadServerAfter(limit time.Duration) { m.clusterMember.SetDeadServerAfter(limit) }
 
 // Ready reports whether the member serves clients: it has caught up since startup and is not leaving.
 func (m *Member) Ready() bool { return m.replica.Ready() }

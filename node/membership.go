@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"holdfast/kernel"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/replica"
 )
 
 // Errors returned by membership changes.
@@ -28,8 +28,8 @@ func (m *Member) Members() (members []kernel.Member, version string) { return m.
 // Servers returns all members in the latest Raft configuration, and the voters among them.
 func (m *Member) Servers() (all, voters []Peer) { return m.replica.Servers(), m.replica.Voters() }
 
-// Votes reports whether this member is a voter.
-func (m *Member) Votes() bool { return m.replica.Roster().IsVoter() }
+// IsVoter reports whether this member is a voter.
+func (m *Member) IsVoter() bool { return m.replica.Roster().IsVoter() }
 
 // IsLearner reports whether this member was added as a learner and has not been promoted. Until it has received the
 // member table, it reports whether this member cannot vote.
@@ -40,7 +40,7 @@ func (m *Member) IsLearner() bool {
 			return listed.Learner
 		}
 	}
-	return !m.Votes()
+	return !m.IsVoter()
 }
 
 // Replication is a member's view of the Raft configuration and of each server's progress.

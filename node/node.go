@@ -9,41 +9,26 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/kernel/mvcc"
 	"holdfast/node/auth"
-	"holdfast/node/backup"
 	"holdfast/node/bootstrap"
-	"holdfast/node/cluster"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/replica"
 	"holdfast/node/keystore"
-	"holdfast/node/replica"
-	"holdfast/node/schedule"
 )
 
-// Config configures a node. Only the required fields of cluster.Config must be set.
-type Config struct {
-	// Config identifies the node and determines how it finds its cluster. If Config.Fatal is nil, a fatal error closes
-	// [Node.Done] instead.
-	cluster.Config
-	// Revision is the commit from which the program was built.
-	Revision string
-	// Secrets encrypts the stored secrets. The default uses the key file in DataDir.
-	Secrets *keystore.Keystore
-	// Backups are the locations that table backups may use. The zero value allows none.
-	Backups backup.Locations
-	// MaxRestoreBytes limits the uncompressed size of the data in a restore. Zero means no limit.
-	MaxRestoreBytes uint64
-	// Schedule configures scheduled snapshots. An empty Location disables them.
-	Schedule schedule.Config
-	// Checks configures the checks that precede a bootstrap action, see [Node.Bootstrap].
-	Checks bootstrap.Config
-	// V3Limits limits the v3 requests that this node accepts. Zero fields select the defaults.
-	V3Limits mvcc.Limits
-	// LoginTimeout is how long a token from [Member.Login] stays valid after its last use on this member. The default
-	// is DefaultLoginTimeout, and the maximum MaxLoginTimeout.
-	LoginTimeout time.Duration
-	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
-	MaxLearners *int
-}
+// EtcdVersion is the etcd release that the APIs report. Clients use it to decide which v3 features are available.
+const EtcdVersion = "3.7.4"
+
+// Errors returned by [Node.Start] and [Node.Err], wrapped with advice for the operator. See also the errors about a
+// data directory, such as [ErrDamaged].
+var (
+	// ErrUnverified means that the peers cannot confirm whether this member has run before.
+	ErrUnverified = cluster.ErrUnverified
+	// ErrNotMember means that this member is not in the cluster's member table.
+	ErrNotMember = cluster.ErrNotMember
+	// ErrSelfRemoved means that this member was permanently removed from its cluster.
+	ErrSelfRemoved = replica.ErrRemoved
+)
 
 // State is the stage of a node's life cycle. States are bits, so that they can be combined into a set.
 type State uint8
@@ -62,7 +47,7 @@ type Node struct {
 	passwords *auth.Checker
 	manager   *cluster.Manager
 	bootstrap *bootstrap.Bootstrap // nil on a client agent
-	started   atomic.Bool          // set once agent and bootstrap are initialized
+	started   atomic.Bool          // set once manager and bootstrap are initialized
 	member    atomic.Pointer[Member]
 	joined    chan struct{}
 
@@ -94,7 +79,7 @@ func (n *Node) Start(ctx context.Context) (err error) {
 	cfg.Log = n.cfg.Log.Module("cluster")
 	cfg.Replica.Warnings = n.Warnings
 	cfg.Fatal = func(err error) {
-		if n.cfg.Fatal == nil || errors.Is(err, replica.ErrRemoved) { // a removal is not fatal: shut down gracefully
+		if n.cfg.Fatal == nil || errors.Is(err, ErrSelfRemoved) { // a removal is not fatal: shut down gracefully
 			n.finish(err)
 		} else {
 			n.cfg.Fatal(err)

@@ -7,10 +7,9 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/auth"
 	"holdfast/node/backup"
-	"holdfast/node/cluster"
+	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
 	"holdfast/node/keystore"
-	"holdfast/node/replica"
 	"holdfast/node/watch"
 )
 
@@ -53,7 +52,7 @@ var rejections = []error{
 	kernel.ErrLimit, kernel.ErrMalformed, request.ErrUnreadable,
 	ErrForbidden, ErrAccessUnknown, ErrAuthDisabled, auth.ErrBusy, auth.ErrWrong,
 	ErrNoMember, ErrRemoved, ErrNotStarted, ErrLagging, ErrTooManyLearners, ErrNotLearner,
-	cluster.ErrNoNode, cluster.ErrAlive, cluster.ErrStillMember,
+	ErrNoNode, ErrAlive, ErrStillMember,
 	ErrTooManySnapshots, ErrRestoring, ErrTooLarge, ErrNoSpace, backup.ErrBusy, backup.ErrRestoring,
 }
 

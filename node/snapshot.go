@@ -14,8 +14,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/archive"
+	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
-	"holdfast/node/replica"
 )
 
 const (
@@ -24,6 +24,8 @@ const (
 	MaxSnapshots = 2
 	// minFreeBytes is the disk space that an upload must leave free, because a member stops if its log cannot grow.
 	minFreeBytes = 512 << 20
+	// uploadChunkBytes is how much of an upload is written between two checks of the free disk space.
+	uploadChunkBytes = 16 << 20
 )
 
 // Errors returned by snapshots and restores. They leave the store unchanged.
@@ -203,18 +205,7 @@ func (u *uploadFile) receive(from io.Reader) (file *os.File, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("create temporary file for the archive: %w", err)
 	}
-	const each = 16 << 20
-	for n := int64(each); err == nil && n == each; {
-		if free, known := freeBytes(filepath.Dir(u.path)); known && free < minFreeBytes+each {
-			err = fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free",
-				ErrNoSpace, free>>20, minFreeBytes>>20)
-			break
-		}
-		n, err = io.CopyN(file, from, each)
-		if errors.Is(err, io.EOF) {
-			err = nil
-		}
-	}
+	err = u.copy(file, from)
 	if err == nil {
 		_, err = file.Seek(0, io.SeekStart)
 	}
@@ -223,6 +214,23 @@ func (u *uploadFile) receive(from io.Reader) (file *os.File, err error) {
 		return nil, err
 	}
 	return file, nil
+}
+
+// copy writes an upload to the file, and fails with ErrNoSpace before it would fill the disk.
+func (u *uploadFile) copy(file *os.File, from io.Reader) error {
+	for {
+		if free, known := freeBytes(filepath.Dir(u.path)); known && free < minFreeBytes+uploadChunkBytes {
+			return fmt.Errorf("%w: %d MiB is free, and at least %d MiB must remain free",
+				ErrNoSpace, free>>20, minFreeBytes>>20)
+		}
+		_, err := io.CopyN(file, from, uploadChunkBytes)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 func (u *uploadFile) discard(file *os.File) {

@@ -9,8 +9,8 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/kernel/clustertime"
 	"holdfast/node/auth"
+	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
-	"holdfast/node/replica"
 )
 
 // CurrentAccess returns the users and roles in effect, or ErrAccessUnknown. It confirms them with the leader if

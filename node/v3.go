@@ -12,8 +12,8 @@ import (
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/node/auth"
+	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
-	"holdfast/node/replica"
 )
 
 // V3 provides the operations of the v3 key space to one caller. It is not safe for concurrent use.
@@ -26,14 +26,14 @@ import (
 // not retry writes. If the store rejects an operation, the error comes from package mvcc or lease. All other errors are
 // as for [Member].
 type V3 struct {
-	m      *Member
-	caller Caller
-	who    auth.Identity // a guest until the credentials have been verified
-	last   grant         // caches the scope
+	m           *Member
+	caller      Caller
+	identity    auth.Identity // a guest until the credentials have been verified
+	permissions permissions   // caches the scope
 }
 
-// grant holds a caller's permissions under one version of the users and roles.
-type grant struct {
+// permissions holds a caller's permissions under one version of the users and roles.
+type permissions struct {
 	access.V3Scope
 	access     *access.Access
 	roles      []string
@@ -50,38 +50,38 @@ func (n *Node) V3Limits() mvcc.Limits { return n.cfg.V3Limits }
 func (m *Member) Revision() int64 { return m.replica.V3Hub().Revision() }
 
 // authorize authenticates the caller against a, and returns ErrForbidden unless allowed accepts its permissions.
-func (v *V3) authorize(a *access.Access, allowed func(*grant) bool) error {
+func (v *V3) authorize(a *access.Access, allowed func(*permissions) bool) error {
 	if !a.Enabled || v.caller.embedder {
-		v.last = grant{V3Scope: access.FullV3Scope, access: a}
+		v.permissions = permissions{V3Scope: access.FullV3Scope, access: a}
 		return nil
 	}
-	if v.who.IsGuest() {
+	if v.identity.IsGuest() {
 		who, err := v.m.node.identify(a, v.caller)
 		if err != nil {
 			return err
 		}
-		v.who = who
+		v.identity = who
 	}
-	if !v.who.Valid(a) { // the guest role does not apply to v3 keys
+	if !v.identity.Valid(a) { // the guest role does not apply to v3 keys
 		return ErrUnauthenticated
 	}
-	if v.last.access != a {
-		roles := v.who.Roles(a)
-		v.last = grant{
+	if v.permissions.access != a {
+		roles := v.identity.Roles(a)
+		v.permissions = permissions{
 			V3Scope:    a.V3Scope(roles),
 			access:     a,
 			roles:      roles,
 			restricted: !slices.Contains(roles, access.RootName),
 		}
 	}
-	if v.last.restricted && !allowed(&v.last) {
+	if v.permissions.restricted && !allowed(&v.permissions) {
 		return ErrForbidden
 	}
 	return nil
 }
 
 // anyUser allows every authenticated caller.
-func anyUser(*grant) bool { return true }
+func anyUser(*permissions) bool { return true }
 
 // Do executes an operation atomically. A write returns once this member has applied it. A read is linearizable, unless
 // serializable is set; it may then be stale, but is never older than an earlier read from this member.
@@ -92,7 +92,7 @@ func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvc
 	if err := v.m.node.V3Limits().Validate(op); err != nil {
 		return mvcc.Result{}, request.Reject(err)
 	}
-	allowed := func(g *grant) bool {
+	allowed := func(g *permissions) bool {
 		return g.Allows(op) && !slices.ContainsFunc(shown, func(s mvcc.Span) bool { return !g.Read.Covers(s) })
 	}
 	if !mvcc.ReadOnly(op) {
@@ -109,7 +109,7 @@ func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvc
 
 // Compact discards the history before a revision, and returns the current revision. It requires the root role.
 func (v *V3) Compact(ctx context.Context, revision int64) (current int64, _ error) {
-	result, err := v.propose(ctx, &kernel.Compact{Revision: revision}, func(*grant) bool { return false })
+	result, err := v.propose(ctx, &kernel.Compact{Revision: revision}, func(*permissions) bool { return false })
 	return result.Revision, err
 }
 
@@ -144,9 +144,9 @@ func (v *V3) Revoke(ctx context.Context, id int64) (revision int64, _ error) {
 // permission for all keys attached to the leases whose IDs shown returns.
 func (v *V3) Leases(ctx context.Context, serializable bool, shown func(*lease.Table) []int64) (View, error) {
 	view, err := v.read(ctx, serializable, anyUser)
-	if err == nil && v.last.restricted &&
+	if err == nil && v.permissions.restricted &&
 		slices.ContainsFunc(shown(view.V3.Leases), func(id int64) bool {
-			return !v.last.Read.CoversLease(view.V3.Keys, id)
+			return !v.permissions.Read.CoversLease(view.V3.Keys, id)
 		}) {
 		return View{}, ErrForbidden
 	}
@@ -154,7 +154,7 @@ func (v *V3) Leases(ctx context.Context, serializable bool, shown func(*lease.Ta
 }
 
 // read returns a view of the store, after authorizing the caller against the users and roles in that view.
-func (v *V3) read(ctx context.Context, serializable bool, allowed func(*grant) bool) (view View, err error) {
+func (v *V3) read(ctx context.Context, serializable bool, allowed func(*permissions) bool) (view View, err error) {
 	v.m.AwaitReady(ctx)
 	for range maxAccessAttempts {
 		if serializable {
@@ -177,7 +177,9 @@ func (v *V3) read(ctx context.Context, serializable bool, allowed func(*grant) b
 
 // propose authorizes and applies a command, and retries if users or roles change in between. A denied command is not
 // written to the log, except that permissions for the keys attached to a lease are checked when the command is applied.
-func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func(*grant) bool) (kernel.V3Result, error) {
+func (v *V3) propose(
+	ctx context.Context, command kernel.V3Command, allowed func(*permissions) bool,
+) (kernel.V3Result, error) {
 	v.m.AwaitReady(ctx)
 	for range maxAccessAttempts {
 		err := v.authorize(v.m.Access(), allowed)
@@ -188,9 +190,9 @@ func (v *V3) propose(ctx context.Context, command kernel.V3Command, allowed func
 			return kernel.V3Result{}, err
 		}
 		h := command.Header()
-		*h = kernel.V3Header{Restricted: v.last.restricted, Roles: v.last.roles}
-		if v.last.access.Enabled {
-			h.AccessRevision = v.last.access.Revision
+		*h = kernel.V3Header{Restricted: v.permissions.restricted, Roles: v.permissions.roles}
+		if v.permissions.access.Enabled {
+			h.AccessRevision = v.permissions.access.Revision
 		}
 		switch result, err := v.m.replica.Propose(ctx, replica.Unprivileged(), command); {
 		case errors.Is(err, kernel.ErrLimit):

@@ -46,10 +46,10 @@ func (v *V3) Campaign(
 ) (c Candidate, revision int64, err error) {
 	if lease == 0 {
 		granted, _, err := v.Grant(ctx, 0, defaultCandidateTTL)
-		lease = granted.ID
 		if err != nil {
 			return c, 0, err
 		}
+		lease = granted.ID
 	}
 	candidates := mvcc.Prefix(name + "/")
 	own := mvcc.Span{Key: fmt.Sprintf("%s/%x", name, lease)}
@@ -159,7 +159,8 @@ func (v *V3) Observe(ctx context.Context, name string, send func(leader *mvcc.Ke
 		case errors.Is(err, ErrNoCandidate):
 			err = nil
 		case err == nil && leader.Mod != sent:
-			sent, err = leader.Mod, send(leader, at)
+			sent = leader.Mod
+			err = send(leader, at)
 		}
 		if err == nil {
 			at, err = v.awaitChange(ctx, at, mvcc.Prefix(name+"/"))

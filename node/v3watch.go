@@ -33,7 +33,7 @@ func (v *V3) Watch(ctx context.Context) (*WatchStream, error) {
 
 // check returns an error unless the applied users and roles allow the caller to read a span.
 func (s *WatchStream) check(span mvcc.Span) error {
-	return s.v3.authorize(s.v3.m.Access(), func(g *grant) bool { return g.Read.Covers(span) })
+	return s.v3.authorize(s.v3.m.Access(), func(g *permissions) bool { return g.Read.Covers(span) })
 }
 
 // Add is like [watchv3.Stream.Add], but first checks that the caller may read the span.
@@ -57,7 +57,7 @@ func (s *WatchStream) Poll(send func(watchv3.Response) error) error {
 		s.Cancel(w.ID)
 		return send(watchv3.Response{Watch: w, Denied: reason})
 	}
-	if a := s.v3.m.Access(); a.Enabled && (a != s.checked || !s.v3.who.Valid(a)) { // a token can expire at any time
+	if a := s.v3.m.Access(); a.Enabled && (a != s.checked || !s.v3.identity.Valid(a)) { // a token can expire at any time
 		s.checked = a
 		for _, w := range s.Requests() {
 			if reason := s.check(w.Span); reason != nil {

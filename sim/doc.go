@@ -24,7 +24,7 @@
 // requests. Phase two is the quiet period: all faults are healed, except for destroyed disks.
 //
 // The checkers of package jepsen then verify the client history and the members' own reports
-// (replica.Observer). In addition, every process exit must be explained by a fault, a write must be
+// (node.Observer). In addition, every process exit must be explained by a fault, a write must be
 // acknowledged in time, and quorum reads must succeed on every surviving member. See Verdict.
 //
 // If Options.Before is set, some members start on an earlier version and are upgraded in place

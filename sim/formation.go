@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
-	"holdfast/node/replica"
+	"holdfast/node"
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/operator"
@@ -29,8 +29,8 @@ type formation struct {
 	then       [2]func(bool) // completion callback for each operator's request
 }
 
-// node is the configuration of a machine in a run with a formation.
-type node struct {
+// nodeSetup is the configuration of a machine in a run with a formation.
+type nodeSetup struct {
 	flags           note.NodeFlags
 	intendedCluster string // label of the unrelated cluster that the node belongs to; empty for the main cluster
 	// joins makes the node start with --retry-join set to the current servers.
@@ -71,7 +71,7 @@ func newFormation(s *scenario) *formation {
 		pick := func(which uint64, lo, hi int64) int64 {
 			return w.draws.between(forFormation, 100+uint64(i), which, lo, hi)
 		}
-		n := &node{joins: true, flags: note.NodeFlags{
+		n := &nodeSetup{joins: true, flags: note.NodeFlags{
 			Name:           m.Name,
 			Expect:         plan.Expect,
 			GossipInterval: time.Duration(plan.GossipNanos),
@@ -160,7 +160,7 @@ func (f *formation) ended(m *machine, e engine.Exit) bool {
 		last = m.Output()[n-1]
 	}
 	if m.Panicked() || !e.Exited || e.Code != 1 ||
-		!strings.Contains(last, replica.ErrRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
+		!strings.Contains(last, node.ErrSelfRemoved.Error()) && !strings.HasPrefix(last, "--join:") {
 		return false
 	}
 	if n := m.node; n.flags.DeadAfter > 0 && n.intendedCluster == "" { // the leader may have removed a server without a join list

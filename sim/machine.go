@@ -25,7 +25,7 @@ type machine struct {
 	foreignProcess *foreignProcess
 	configurations ownConfigurations
 	membership     membership
-	node           *node // nil in a run without a formation
+	node           *nodeSetup // nil in a run without a formation
 	// earlierIncarnations is the number of incarnations that ran the earlier version.
 	earlierIncarnations int
 	// earlierOver, if set, ends the outage that is recorded while the earlier version runs.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
-	"holdfast/node/replica"
+	"holdfast/node"
 	"holdfast/sim/disk"
 	"holdfast/sim/engine"
 	"holdfast/sim/operator"
@@ -104,7 +104,7 @@ func (s *scenario) removed(m *machine) {
 // checkRemovedExit reports a violation if a member exited because of its removal while it was still a voter in the
 // committed configuration.
 func (s *scenario) checkRemovedExit(m *machine) {
-	if m.printed(replica.ErrRemoved) && s.w.participated(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
+	if m.printed(node.ErrSelfRemoved) && s.w.participated(m) && slices.Contains(s.nemesis.voters, m.membership.formerID) {
 		s.w.violate(
 			"%s: exited after its removal from the member table, but is still a voter in the committed configuration",
 			m.Name)

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/node/replica"
+	"holdfast/node"
 )
 
 // In a mixed-version run, some members start on an earlier version of the guest and are upgraded in place at different
@@ -169,7 +169,7 @@ func MixedProbes() []string {
 	return []string{
 		probeEarlierStart, probeUpgrade, probeVoteAcross, probeSnapshotAcross, probeUpgradedLeader, probeEarlierLeads,
 		probePresentLeads,
-		probeInstallForward, probeInstallBackward, string(replica.ProbeFeatureLevel),
+		probeInstallForward, probeInstallBackward, string(node.ProbeFeatureLevel),
 	}
 }
 

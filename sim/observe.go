@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"holdfast/jepsen"
-	"holdfast/node/replica"
+	"holdfast/node"
 	"holdfast/sim/internal/note"
 	"holdfast/sim/limits"
 )
@@ -91,7 +91,7 @@ func (w *world) notedProbe(p *process, name string) error {
 		w.reached(name)
 		return nil
 	}
-	if !slices.Contains(replica.Probes(), replica.Probe(name)) && name != string(replica.ProbeFeatureLevel) {
+	if !slices.Contains(node.Probes(), node.Probe(name)) && name != string(node.ProbeFeatureLevel) {
 		return fmt.Errorf("unknown probe %.64q", name)
 	}
 	w.reached(name)

@@ -8,7 +8,7 @@ import (
 
 	"holdfast/jepsen"
 	"holdfast/kernel"
-	"holdfast/node/replica"
+	"holdfast/node"
 	"holdfast/sim/client"
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
@@ -206,15 +206,17 @@ const paidTrailingBytes = 64 << 10
 // longestQuiet caps the length of the quiet period.
 const longestQuiet = 60_000_000_000
 
+var replicaDefaults = node.DefaultReplicaConfig()
+
 // daemonKnobs holds the daemon's default timings and sizes.
 var daemonKnobs = note.Knobs{
 	HistoryEvents:   kernel.DefaultHistoryEvents,
-	ElectionTimeout: replica.DefaultElectionTimeout,
-	Tick:            replica.DefaultTick,
-	SnapshotEntries: replica.DefaultSnapshotEntries,
-	SnapshotBytes:   replica.DefaultSnapshotBytes,
-	TrailingBytes:   replica.DefaultTrailingBytes,
-	SnapshotCheck:   replica.DefaultSnapshotCheck,
+	ElectionTimeout: replicaDefaults.ElectionTimeout,
+	Tick:            replicaDefaults.Tick,
+	SnapshotEntries: replicaDefaults.SnapshotEntries,
+	SnapshotBytes:   replicaDefaults.SnapshotBytes,
+	TrailingBytes:   replicaDefaults.TrailingBytes,
+	SnapshotCheck:   replicaDefaults.SnapshotCheck,
 	SegmentBytes:    wal.DefaultSegmentBytes,
 }
 

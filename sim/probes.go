@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"holdfast/jepsen"
-	"holdfast/node/replica"
+	"holdfast/node"
 )
 
 // Probes detected by the host. A probe is a rare state that runs should reach. Members report additional probes.
@@ -58,7 +58,7 @@ const (
 // a gap in coverage.
 func Probes() []string {
 	var out []string
-	for _, p := range replica.Probes() {
+	for _, p := range node.Probes() {
 		out = append(out, string(p))
 	}
 	return append(out, probeInstallDuringExpiry, probeWrappedWatch, probeLateExpiry, probeTornWrite, probeTwoLeaders,

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
-	"holdfast/node/replica"
+	"holdfast/node"
 	"holdfast/sim/engine"
 	"holdfast/sim/internal/note"
 
@@ -45,8 +45,8 @@ func TestWholeRunProbes(t *testing.T) {
 func TestUnknownProbe(t *testing.T) {
 	w := testWorld(t, Plan{})
 	p := reporter(w.add(&machine{Machine: engine.Machine{Name: "m1"}}))
-	w.noted(p, note.Probe, []byte(replica.ProbeRaftRestart))
-	assert.Equal(t, probeCounts{string(replica.ProbeRaftRestart): 1}, w.probeCounts)
+	w.noted(p, note.Probe, []byte(node.Probes()[0]))
+	assert.Equal(t, probeCounts{string(node.Probes()[0]): 1}, w.probeCounts)
 	assert.Empty(t, w.violations)
 	w.noted(p, note.Probe, []byte("an unknown state"))
 	assert.Len(t, w.probeCounts, 1)

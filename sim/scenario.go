@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/node/cluster"
+	"holdfast/node"
 	"holdfast/sim/client"
 	"holdfast/sim/engine"
 )
@@ -211,7 +211,7 @@ func (s *scenario) ended(m *machine, e engine.Exit) {
 		s.checkRemovedExit(m)
 		m.cond.downUntil = 1 << 62
 		return
-	case m.membership.joins > 0 && (!w.participated(m) || m.printed(cluster.ErrUnverified)) && e.Exited && e.Code == 1:
+	case m.membership.joins > 0 && (!w.participated(m) || m.printed(node.ErrUnverified)) && e.Exited && e.Code == 1:
 		// Joining timed out.
 		fallthrough
 	case m.isForeign() && e.Exited && e.Code == 1: // a peer reported that its log is missing

@@ -421,7 +421,7 @@ func slowCommits(p *Plan) {
 	}
 }
 
-const requestTimeout = "node/replica.baseRequestTimeout"
+const requestTimeout = "node/internal/replica.baseRequestTimeout"
 
 // constrained reports whether the options specify what the run should contain.
 func (o *Options) constrained() bool {

@@ -9,18 +9,18 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/wal/durable"
+
 	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/wal/durable"
 )
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// When Raft stops, it forgets the futures of entries that are committed and not yet
 		// applied, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
 		// fasthttp's clock for the Date header never stops.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		// fasthttp's worker pool sleeps up to ten seconds before it ends.

@@ -15,18 +15,16 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/jepsen"
 	"holdfast/node"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
 	"holdfast/transport"
 	"holdfast/wal"
+
+	"github.com/stretchr/testify/require"
 )
 
 // machine is a member with its disk and its history.
@@ -53,7 +51,7 @@ func (m *machine) start() error {
 	if err != nil {
 		return err
 	}
-	member := node.New(node.Config{Config: cluster.Config{
+	member := node.New(node.Config{Config: node.ClusterConfig{
 		Name:       m.name,
 		DataDir:    m.dir,
 		Network:    network,
@@ -62,7 +60,7 @@ func (m *machine) start() error {
 		ClientURLs: []string{m.url()},
 		Initial:    m.w.initial,
 		Token:      "t",
-		Replica: replica.Config{
+		Replica: node.ReplicaConfig{
 			ElectionTimeout: 200 * time.Millisecond, Tick: 100 * time.Millisecond, SnapshotEntries: 200,
 			SnapshotCheck: 100 * time.Millisecond, TrailingBytes: 4 << 10, SegmentBytes: 16 << 10,
 			Observer: historyObserver{w: m.w, name: m.name, life: m.life},
@@ -109,8 +107,8 @@ type historyObserver struct {
 	life int
 }
 
-// Applied implements replica.Observer.
-func (o historyObserver) Applied(a replica.AppliedState) {
+// Applied implements node.Observer.
+func (o historyObserver) Applied(a node.AppliedState) {
 	c := jepsen.Commit{
 		Member:     o.name,
 		Life:       o.life,
@@ -131,7 +129,7 @@ func (o historyObserver) Applied(a replica.AppliedState) {
 	o.w.run.Commits = append(o.w.run.Commits, c)
 }
 
-// Role implements replica.Observer.
+// Role implements node.Observer.
 func (o historyObserver) Role(state string, term uint64) {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()
@@ -144,16 +142,16 @@ func (o historyObserver) Role(state string, term uint64) {
 	})
 }
 
-// Storing implements replica.Observer.
+// Storing implements node.Observer.
 func (o historyObserver) Storing(uint64, uint64, uint64) {}
 
-// Configured implements replica.Observer.
-func (o historyObserver) Configured(replica.ConfigurationState) {}
+// Configured implements node.Observer.
+func (o historyObserver) Configured(node.ConfigurationState) {}
 
-// Reached implements replica.Observer.
-func (o historyObserver) Reached(replica.Probe) {}
+// Reached implements node.Observer.
+func (o historyObserver) Reached(node.Probe) {}
 
-// Voted implements replica.Observer.
+// Voted implements node.Observer.
 func (o historyObserver) Voted(term uint64, candidate string, readBack bool) {
 	o.w.mu.Lock()
 	defer o.w.mu.Unlock()

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"holdfast/jepsen"
-	"holdfast/node/cluster"
+	"holdfast/node"
 	"holdfast/transport/transporttest"
 	"holdfast/wal"
 
@@ -111,7 +111,7 @@ type world struct {
 	rng      *rand.Rand
 	memory   *transporttest.Memory
 	delay    atomic.Int64 // of each message of a member, in nanoseconds
-	initial  []cluster.InitialMember
+	initial  []node.InitialMember
 	machines []*machine
 	began    time.Time
 	env      jepsen.Env
@@ -132,7 +132,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		name := fmt.Sprintf("n%d", i+1)
 		m := &machine{w: w, name: name, dir: filepath.Join(dir, name), disk: newDisk()}
 		w.machines = append(w.machines, m)
-		w.initial = append(w.initial, cluster.InitialMember{Name: name, PeerURLs: []string{"http://" + name + ":2380"}})
+		w.initial = append(w.initial, node.InitialMember{Name: name, PeerURLs: []string{"http://" + name + ":2380"}})
 	}
 	wal.SetDisk(t, func(op, path string, do func() error) error {
 		for _, m := range w.machines {

@@ -5,10 +5,10 @@ import (
 	"os"
 	"testing"
 
+	"holdfast/jepsen/script"
+
 	"github.com/rogpeppe/go-internal/testscript"
 	"go.uber.org/goleak"
-
-	"holdfast/jepsen/script"
 )
 
 // TestMain lets scripts run this test binary as the program "holdfast".
@@ -25,7 +25,7 @@ func (w withoutLeaks) Run() int {
 	code := w.tests.Run()
 	err := goleak.Find(
 		// When raft stops, it abandons some futures, so goroutines that wait for them never exit.
-		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
 		// fasthttp's clock never stops, and its worker pool stops up to ten seconds later.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))

@@ -11,20 +11,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/httpd"
 	"holdfast/node"
-	"holdfast/node/cluster"
 	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // startMember returns a client of a member that serves the API at m1:2379.
 func startMember(t *testing.T) *http.Client {
 	host := transporttest.NewMemory().Host("m1")
 	n := node.New(node.Config{
-		Config: cluster.Config{
+		Config: node.ClusterConfig{
 			Name:       "m1",
 			DataDir:    t.TempDir(),
 			Network:    host,

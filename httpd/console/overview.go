@@ -6,14 +6,13 @@ import (
 	"sync"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel"
 	"holdfast/node"
 	"holdfast/node/auth"
-	"holdfast/node/cluster"
 	"holdfast/node/health"
+
+	"github.com/valyala/fasthttp"
 )
 
 // overview is the response of /v1/overview. The OpenAPI document describes the fields.
@@ -260,7 +259,7 @@ func (h *handler) serveNodes(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	}
 	// As in Consul's API, only the root role may list client agents.
 	nodes := slices.DeleteFunc(slices.Clone(list.nodes), func(n knownNode) bool {
-		return !root && n.Role != string(cluster.RoleServer)
+		return !root && n.Role != string(node.RoleServer)
 	})
 	httpd.SendJSON(ctx, fasthttp.StatusOK, map[string]any{"nodes": nodes})
 }

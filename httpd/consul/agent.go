@@ -10,11 +10,10 @@ import (
 	"strings"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
-	"holdfast/node/cluster"
+
+	"github.com/valyala/fasthttp"
 )
 
 // member is a node as Consul describes it.
@@ -32,7 +31,7 @@ type member struct {
 	DelegateCur uint8
 }
 
-func (h handler) newMember(n *cluster.Node) member {
+func (h handler) newMember(n *node.Info) member {
 	host, portText, _ := net.SplitHostPort(n.PeerAddr)
 	port, _ := strconv.ParseUint(portText, 10, 16)
 	m := member{
@@ -40,7 +39,7 @@ func (h handler) newMember(n *cluster.Node) member {
 		ProtocolMin: 1, ProtocolMax: 5, ProtocolCur: 2, DelegateMin: 2, DelegateMax: 5, DelegateCur: 4,
 		Tags: map[string]string{"build": n.Build + ":", "dc": h.node.Datacenter(), "role": "node", "vsn": "2"},
 	}
-	if n.Role == cluster.RoleServer {
+	if n.Role == node.RoleServer {
 		m.Tags["role"] = "consul"
 		m.Tags["id"] = formatID(n.Member)
 		m.Tags["port"] = portText
@@ -74,7 +73,7 @@ func (h handler) self(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 			"NodeName":          self.Name,
 			"NodeID":            formatID(self.Member),
 			"Revision":          revision,
-			"Server":            self.Role == cluster.RoleServer,
+			"Server":            self.Role == node.RoleServer,
 			"Version":           version,
 		},
 		"Member": h.newMember(&self),
@@ -84,9 +83,9 @@ func (h handler) self(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
 }
 
 // stats returns the values that "consul info" prints.
-func (h handler) stats(self *cluster.Node) map[string]map[string]string {
+func (h handler) stats(self *node.Info) map[string]map[string]string {
 	nodes := h.node.Nodes()
-	count := func(matches func(*cluster.Node) bool) string {
+	count := func(matches func(*node.Info) bool) string {
 		n := 0
 		for i := range nodes {
 			if matches(&nodes[i]) {
@@ -109,16 +108,16 @@ func (h handler) stats(self *cluster.Node) map[string]map[string]string {
 		},
 		"serf_lan": {
 			"members": strconv.Itoa(len(nodes)),
-			"failed":  count(func(n *cluster.Node) bool { return n.Status == cluster.Failed }),
-			"left":    count(func(n *cluster.Node) bool { return n.Status == cluster.Left }),
+			"failed":  count(func(n *node.Info) bool { return n.Status == node.Failed }),
+			"left":    count(func(n *node.Info) bool { return n.Status == node.Left }),
 		},
 	}
-	if self.Role == cluster.RoleClient {
+	if self.Role == node.RoleClient {
 		stats["consul"] = map[string]string{
 			"acl":    "disabled",
 			"server": "false",
-			"known_servers": count(func(n *cluster.Node) bool {
-				return n.Role == cluster.RoleServer && n.Status == cluster.Alive
+			"known_servers": count(func(n *node.Info) bool {
+				return n.Role == node.RoleServer && n.Status == node.Alive
 			}),
 		}
 		return stats
@@ -173,12 +172,12 @@ func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name str
 		}
 	}
 	switch err := h.node.ForceLeave(context.Background(), r.Caller(), name, prune); {
-	case isAgent && err != nil && !errors.Is(err, cluster.ErrNoNode):
+	case isAgent && err != nil && !errors.Is(err, node.ErrNoNode):
 		fail(ctx, fasthttp.StatusInternalServerError,
 			"the node was removed from the cluster, but this client agent failed to update its local member list: "+
 				err.Error())
 	case isAgent:
-	case errors.Is(err, cluster.ErrNoNode):
+	case errors.Is(err, node.ErrNoNode):
 		fail(ctx, fasthttp.StatusInternalServerError, fmt.Sprintf("agent: No node found with name '%s'", name))
 	default:
 		failWith(ctx, err)

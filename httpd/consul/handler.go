@@ -8,11 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
-	"holdfast/node/cluster"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -141,7 +140,7 @@ func failWith(ctx *fasthttp.RequestCtx, err error) {
 	case err == nil:
 	case errors.Is(err, node.ErrForbidden):
 		fail(ctx, fasthttp.StatusForbidden, permissionDenied)
-	case errors.Is(err, cluster.ErrNoConsent):
+	case errors.Is(err, node.ErrNoConsent):
 		fail(ctx, fasthttp.StatusForbidden, err.Error())
 	case temporary == node.ErrNoLeader || temporary == node.ErrNotReady:
 		fail(ctx, fasthttp.StatusServiceUnavailable, err.Error())

@@ -6,11 +6,10 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/node"
-	"holdfast/node/cluster"
+
+	"github.com/valyala/fasthttp"
 )
 
 func leaderAddr(m *node.Member) string {
@@ -72,11 +71,11 @@ func (h handler) configuration(ctx *fasthttp.RequestCtx, _ *httpd.Request, view 
 }
 
 // find returns the node with the given member ID. If there is none, it returns an empty Node with status Failed.
-func find(nodes []cluster.Node, id uint64) cluster.Node {
-	if i := slices.IndexFunc(nodes, func(n cluster.Node) bool { return n.Member == id }); i >= 0 {
+func find(nodes []node.Info, id uint64) node.Info {
+	if i := slices.IndexFunc(nodes, func(n node.Info) bool { return n.Member == id }); i >= 0 {
 		return nodes[i]
 	}
-	return cluster.Node{Status: cluster.Failed}
+	return node.Info{Status: node.Failed}
 }
 
 func (h handler) transfer(ctx *fasthttp.RequestCtx, r *httpd.Request, view node.Replication) {

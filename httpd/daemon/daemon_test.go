@@ -10,30 +10,28 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/node"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"holdfast/httpd"
-	"holdfast/node"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
-	"holdfast/transport/transporttest"
 )
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// raft forgets futures of entries that are committed and not yet applied when it stops. Each
 		// leaves the goroutine that waits for it.
-		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
 		// These two of fasthttp end later, or never.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
 }
 
-func config(t *testing.T, memory *transporttest.Memory, dir string, mode cluster.Mode) Config {
+func config(t *testing.T, memory *transporttest.Memory, dir string, mode node.Mode) Config {
 	host := memory.Host("n1")
-	n := node.New(node.Config{Config: cluster.Config{
+	n := node.New(node.Config{Config: node.ClusterConfig{
 		Name:       "n1",
 		DataDir:    dir,
 		Mode:       mode,
@@ -42,7 +40,7 @@ func config(t *testing.T, memory *transporttest.Memory, dir string, mode cluster
 		PeerURLs:   []string{"http://n1:2380"},
 		ClientURLs: []string{"http://n1:2379"},
 		Token:      "t",
-		Replica:    replica.Config{ElectionTimeout: 100 * time.Millisecond},
+		Replica:    node.ReplicaConfig{ElectionTimeout: 100 * time.Millisecond},
 		Fatal:      func(err error) { t.Errorf("fatal: %v", err) },
 	}})
 	return Config{
@@ -73,7 +71,7 @@ func TestRunAndStop(t *testing.T) {
 		defer stop()
 		started := make(chan struct{})
 		ended := make(chan error, 1)
-		cfg := config(t, memory, dir, cluster.Static)
+		cfg := config(t, memory, dir, node.ModeStatic)
 		cfg.Started = func(m *node.Member) {
 			assert.True(t, m.WaitReady(10*time.Second))
 			close(started)
@@ -101,7 +99,7 @@ func TestRunAndStop(t *testing.T) {
 func TestStopDuringStart(t *testing.T) {
 	memory := transporttest.NewMemory()
 	dir := t.TempDir()
-	cfg := config(t, memory, dir, cluster.Static)
+	cfg := config(t, memory, dir, node.ModeStatic)
 	ctx, stop := context.WithCancel(t.Context())
 	leave := make(chan struct{})
 	close(leave)
@@ -113,7 +111,7 @@ func TestStopDuringStart(t *testing.T) {
 	cfg.Started = func(*node.Member) { assert.Fail(t, "it serves") }
 	require.NoError(t, Run(ctx, cfg))
 
-	cfg.Node = config(t, memory, dir, cluster.Static).Node
+	cfg.Node = config(t, memory, dir, node.ModeStatic).Node
 	cfg.Started = nil
 	require.NoError(t, cfg.Node.Start(t.Context()))
 	for range 50 { // each time, a select could take either
@@ -131,7 +129,7 @@ func TestStopDuringStart(t *testing.T) {
 func TestPortInUse(t *testing.T) {
 	memory := transporttest.NewMemory()
 	dir := t.TempDir()
-	cfg := config(t, memory, dir, cluster.Static)
+	cfg := config(t, memory, dir, node.ModeStatic)
 	l, err := memory.Host("n1").Listen("n1:2379")
 	require.NoError(t, err)
 	defer l.Close()
@@ -143,7 +141,7 @@ func TestPortInUse(t *testing.T) {
 // without an error when it is to leave.
 func TestIdleServer(t *testing.T) {
 	memory := transporttest.NewMemory()
-	cfg := config(t, memory, t.TempDir(), cluster.Server)
+	cfg := config(t, memory, t.TempDir(), node.ModeServer)
 	leave := make(chan struct{})
 	waiting := make(chan struct{})
 	ended := make(chan error, 1)

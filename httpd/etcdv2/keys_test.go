@@ -6,14 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
 	"holdfast/node"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
 	"holdfast/transport/transporttest"
+
+	"github.com/stretchr/testify/require"
 )
 
 // The operation of each write is the one that etcd's apply chooses.
@@ -99,14 +97,14 @@ func BenchmarkEventEncode(b *testing.B) {
 
 // viewOf returns a store with some keys, whose values value computes.
 func viewOf(t *testing.T, keys []string, value func(key string) string) node.View {
-	n := node.New(node.Config{Config: cluster.Config{
+	n := node.New(node.Config{Config: node.ClusterConfig{
 		Name:       "m",
 		DataDir:    t.TempDir(),
 		Network:    transporttest.NewMemory().Host("m"),
 		ListenPeer: []string{"m:2380"},
 		PeerURLs:   []string{"http://m:2380"},
 		ClientURLs: []string{"http://m:2379"},
-		Replica:    replica.Config{ElectionTimeout: 50 * time.Millisecond},
+		Replica:    node.ReplicaConfig{ElectionTimeout: 50 * time.Millisecond},
 	}})
 	require.NoError(t, n.Start(t.Context()))
 	defer func() { require.NoError(t, n.Close()) }()

@@ -11,26 +11,24 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/httpd/etcdv2"
+	"holdfast/kernel"
+	"holdfast/node"
+	"holdfast/transport/transporttest"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
-
-	"holdfast/httpd"
-	"holdfast/httpd/etcdv2"
-	"holdfast/kernel"
-	"holdfast/node"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
-	"holdfast/transport/transporttest"
 )
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// raft drops the futures of entries that are committed but not applied when it stops.
-		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
 		// These goroutines of fasthttp exit later, or never.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
@@ -83,17 +81,17 @@ func startCluster(t *testing.T, size int, limits httpd.Limits) []*member {
 func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func(int, *node.Config, *Config)) []*member {
 	network := transporttest.NewMemory()
 	members := make([]*member, size)
-	var initial []cluster.InitialMember
+	var initial []node.InitialMember
 	for i := range members {
 		members[i] = &member{t: t, name: fmt.Sprint("n", i), network: network}
-		initial = append(initial, cluster.InitialMember{
+		initial = append(initial, node.InitialMember{
 			Name:     members[i].name,
 			PeerURLs: []string{"http://" + members[i].name + ":2380"},
 		})
 	}
 	for i, m := range members {
 		host := network.Host(m.name)
-		cfg := node.Config{Config: cluster.Config{
+		cfg := node.Config{Config: node.ClusterConfig{
 			Name:       m.name,
 			DataDir:    t.TempDir(),
 			Network:    host,
@@ -102,7 +100,7 @@ func startConfigured(t *testing.T, size int, limits httpd.Limits, configure func
 			ListenPeer: []string{m.name + ":2380"},
 			PeerURLs:   initial[i].PeerURLs,
 			ClientURLs: []string{"http://" + m.name + ":2379"},
-			Replica:    replica.Config{ElectionTimeout: time.Second},
+			Replica:    node.ReplicaConfig{ElectionTimeout: time.Second},
 		}}
 		api := Config{ProgressInterval: MinProgressInterval}
 		configure(i, &cfg, &api)

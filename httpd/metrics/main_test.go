@@ -14,27 +14,25 @@ import (
 	"testing"
 	"time"
 
-	dto "github.com/prometheus/client_model/go"
-	"github.com/prometheus/common/expfmt"
-	"github.com/prometheus/common/model"
-	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
-
 	"holdfast/httpd"
 	"holdfast/httpd/daemon"
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/node"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
 	"holdfast/transport/certs"
 	"holdfast/transport/transporttest"
+
+	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 )
 
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		// When raft stops, it forgets some futures, and what waits for them never ends.
-		goleak.IgnoreAnyFunction("holdfast/node/replica.(*raftInstance).Await.func1"),
+		goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"),
 		// fasthttp's clock for the Date header runs for ever, once started, and
 		// its worker pool sleeps up to ten seconds before it sees its end.
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
@@ -61,10 +59,10 @@ type fixture struct {
 func newFixture(t *testing.T, limits httpd.Limits) *fixture {
 	f := &fixture{t: t, network: transporttest.NewMemory()}
 	host := f.network.Host("n1")
-	m := node.New(node.Config{Revision: "abc", Config: cluster.Config{
+	m := node.New(node.Config{Revision: "abc", Config: node.ClusterConfig{
 		Name: "one", Build: "0.0.0-test", DataDir: filepath.Join(t.TempDir(), "data"), Network: host, Token: "test",
 		ListenPeer: []string{"n1:2380"}, PeerURLs: []string{"http://n1:2380"}, ClientURLs: []string{"http://" + clientAddr},
-		Replica: replica.Config{ElectionTimeout: 50 * time.Millisecond},
+		Replica: node.ReplicaConfig{ElectionTimeout: 50 * time.Millisecond},
 		Fatal:   func(err error) { panic(err) },
 	}})
 	err := m.Start(context.Background())

@@ -7,20 +7,19 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/httpd"
+	"holdfast/httpd/daemon"
+	"holdfast/httpd/etcdv3"
+	"holdfast/httpd/ops"
+	"holdfast/node"
+	"holdfast/transport/transporttest"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/httpd"
-	"holdfast/httpd/daemon"
-	"holdfast/httpd/etcdv3"
-	"holdfast/httpd/ops"
-	"holdfast/node"
-	"holdfast/node/replica"
-	"holdfast/transport/transporttest"
 )
 
 // The response is in the text format and has its content type. Each metric has a help text, and a
@@ -262,7 +261,7 @@ func FuzzLabels(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, name string) {
 		parsed := parse(t, pageOf(t, scrape{
-			member:  &node.Metrics{Status: node.Status{Name: name}, Followers: []replica.FollowerMetrics{{Name: name}}},
+			member:  &node.Metrics{Status: node.Status{Name: name}, Followers: []node.FollowerMetrics{{Name: name}}},
 			sources: sources,
 		}))
 		require.Equal(t, strings.ToValidUTF8(name, "\uFFFD"), labelOf(parsed["holdfast_member_info"], "name"))

@@ -8,8 +8,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/kernel/access"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/replica"
 	"holdfast/transport/fair"
 )
 

@@ -12,10 +12,10 @@ import (
 
 	"holdfast/kernel/access"
 	"holdfast/node/auth"
-	"holdfast/node/cluster"
 	"holdfast/node/health"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/replica"
 	"holdfast/node/logs"
-	"holdfast/node/replica"
 	"holdfast/transport/fair"
 )
 

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/cluster"
 	"holdfast/node/health"
-	"holdfast/node/replica"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/replica"
 )
 
 // clusterInfo describes a cluster for the checks that a node runs before joining.

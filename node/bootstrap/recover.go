@@ -13,7 +13,8 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/access"
 	"holdfast/node/archive"
-	"holdfast/node/cluster"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/datadir"
 	"holdfast/transport/fair"
 )
 
@@ -146,7 +147,7 @@ func (b *Bootstrap) openRecoverySource(ctx context.Context, r *Request) (*recove
 // openData opens a stopped member's data directory, given its path or that of its raft/ subdirectory.
 func (b *Bootstrap) openData(ctx context.Context, s *recoverySource, r *Request) error {
 	dir := s.path
-	if parent := filepath.Dir(dir); !cluster.HasMember(dir) && cluster.HasMember(parent) {
+	if parent := filepath.Dir(dir); !datadir.HasMember(dir) && datadir.HasMember(parent) {
 		dir = parent
 	}
 	if err := b.checkLocal(r, 0); err != nil {

@@ -11,7 +11,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/auth"
-	"holdfast/node/cluster"
+	"holdfast/node/internal/cluster"
 )
 
 // Request holds the parameters of an action. The JSON field names match Redis Enterprise.

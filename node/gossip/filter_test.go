@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/cluster"
+	"holdfast/node/internal/cluster"
 	"holdfast/transport"
 
 	"github.com/hashicorp/memberlist"

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/node/cluster"
+	"holdfast/node/internal/cluster"
 
 	"github.com/hashicorp/memberlist"
 )

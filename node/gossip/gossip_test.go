@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/cluster"
+	"holdfast/node/internal/cluster"
 	"holdfast/transport"
 
 	"github.com/stretchr/testify/require"

@@ -12,7 +12,7 @@ import (
 	"sync"
 
 	"holdfast/kernel"
-	"holdfast/node/cluster"
+	"holdfast/node/internal/cluster"
 
 	"github.com/hashicorp/memberlist"
 	"golang.org/x/time/rate"

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/node/cluster"
+	"holdfast/node/internal/cluster"
 	"holdfast/transport"
 	"holdfast/transport/fair"
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/node/logs"
-	"holdfast/node/members"
 	"holdfast/transport/peer"
 )
 

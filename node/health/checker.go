@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
-	"holdfast/node/members"
 	"holdfast/transport/peer"
 )
 

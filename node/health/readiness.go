@@ -4,10 +4,10 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
+
+	"github.com/hashicorp/raft"
 )
 
 // ErrLearner is returned by [Checker.CheckVoter] on a learner.

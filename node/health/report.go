@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
 	"holdfast/transport"
 )
 

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
-	"holdfast/node/members"
 )
 
 const (

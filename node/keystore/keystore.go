@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"holdfast/kernel"
+	"holdfast/node/internal/replica"
 	"holdfast/node/logs"
-	"holdfast/node/replica"
 )
 
 // Keystore provides access to secrets on one member. It is safe for concurrent use.

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
+	"holdfast/node/internal/replica"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/replica"
 	"holdfast/transport/transporttest"
 
 	"github.com/stretchr/testify/assert"

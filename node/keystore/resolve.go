@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
+	"holdfast/node/internal/replica"
 )
 
 // environmentOverrides maps secret names to environment variables that do not follow the naming convention.

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"holdfast/node/replica"
+	"holdfast/node/internal/replica"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"

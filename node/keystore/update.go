@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/kernel"
-	"holdfast/node/replica"
+	"holdfast/node/internal/replica"
 )
 
 // Set creates or replaces a secret. This member must be the cluster's only voter, because the key is not replicated.

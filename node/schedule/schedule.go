@@ -14,8 +14,8 @@ import (
 
 	"holdfast/node/archive"
 	"holdfast/node/backup"
+	"holdfast/node/internal/replica"
 	"holdfast/node/logs"
-	"holdfast/node/replica"
 )
 
 const (

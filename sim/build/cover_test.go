@@ -40,7 +40,7 @@ func TestCoverage(t *testing.T) {
 func TestCoverageIncludesServerPackages(t *testing.T) {
 	folders, err := storeFolders(t.Context(), "")
 	require.NoError(t, err)
-	assert.Subset(t, folders, []string{"kernel", "node", "node/replica", "httpd", "wal"})
+	assert.Subset(t, folders, []string{"kernel", "node", "node/internal/replica", "httpd", "wal"})
 	assert.NotContains(t, folders, "jepsen")
 	assert.NotContains(t, folders, "sim/guest")
 }

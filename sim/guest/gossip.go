@@ -13,17 +13,17 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/node/cluster"
+	"holdfast/node"
 )
 
 // exchangeTimeout bounds one gossip exchange with another node.
 const exchangeTimeout = 2 * time.Second
 
-// gossip implements cluster.Gossip in place of memberlist, which does not compile to WebAssembly. A node regularly
+// gossip implements node.Gossip in place of memberlist, which does not compile to WebAssembly. A node regularly
 // exchanges its table with a random other node over the simulated network, so its view is delayed, incomplete or stale
 // whenever that network has faults. A node whose heartbeat stops advancing counts as failed.
 type gossip struct {
-	cfg       cluster.GossipConfig
+	cfg       node.GossipConfig
 	failAfter time.Duration
 	stop      context.CancelFunc
 
@@ -34,7 +34,7 @@ type gossip struct {
 
 // rumor is a node's self-reported state at one heartbeat.
 type rumor struct {
-	Node  cluster.Node
+	Node  node.Info
 	Beat  int64
 	heard time.Time // when Beat last advanced
 }
@@ -45,7 +45,7 @@ type table struct {
 	Rumors []rumor
 }
 
-func startGossip(cfg cluster.GossipConfig, interval, failAfter time.Duration) *gossip {
+func startGossip(cfg node.GossipConfig, interval, failAfter time.Duration) *gossip {
 	ctx, stop := context.WithCancel(context.Background())
 	g := &gossip{cfg: cfg, failAfter: failAfter, stop: stop, known: map[string]rumor{}}
 	g.Update(cfg.Self)
@@ -104,7 +104,7 @@ func (g *gossip) table(join bool) table {
 	g.self.Beat = max(g.self.Beat+1, time.Now().UnixMicro())
 	t := table{Join: join, Rumors: []rumor{g.self}}
 	for _, r := range g.known {
-		if r.Node.Status != cluster.Failed {
+		if r.Node.Status != node.Failed {
 			t.Rumors = append(t.Rumors, r)
 		}
 	}
@@ -113,9 +113,9 @@ func (g *gossip) table(join bool) table {
 
 // merge merges a peer's table, applying the same join and per-node checks as production gossip.
 func (g *gossip) merge(theirs table) error {
-	var nodes []cluster.Node
+	var nodes []node.Info
 	for _, r := range theirs.Rumors {
-		if r.Node.Status == cluster.Alive {
+		if r.Node.Status == node.Alive {
 			nodes = append(nodes, r.Node)
 		}
 	}
@@ -123,7 +123,7 @@ func (g *gossip) merge(theirs table) error {
 		return err
 	}
 	for _, r := range theirs.Rumors {
-		if g.cfg.Delegate.CheckMerge(g.alive(r.Node.PeerAddr), []cluster.Node{r.Node}) == nil && g.learn(r) {
+		if g.cfg.Delegate.CheckMerge(g.alive(r.Node.PeerAddr), []node.Info{r.Node}) == nil && g.learn(r) {
 			g.cfg.Delegate.NodesChanged()
 		}
 	}
@@ -139,7 +139,7 @@ func (g *gossip) learn(r rumor) bool {
 	case r.Node.PeerAddr == g.self.Node.PeerAddr:
 		g.self.Beat = max(g.self.Beat, r.Beat) // supersede a previous node at this address
 		return false
-	case r.Beat <= old.Beat, !known && r.Node.Status == cluster.Left:
+	case r.Beat <= old.Beat, !known && r.Node.Status == node.Left:
 		return false
 	}
 	r.heard = time.Now()
@@ -151,22 +151,22 @@ func (g *gossip) detectFailures() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for addr, r := range g.known {
-		if r.Node.Status >= cluster.Left || time.Since(r.heard) < g.failAfter {
+		if r.Node.Status >= node.Left || time.Since(r.heard) < g.failAfter {
 			continue
 		}
-		if r.Node.Status == cluster.Leaving {
-			r.Node.Status = cluster.Left
+		if r.Node.Status == node.Leaving {
+			r.Node.Status = node.Left
 		} else {
-			r.Node.Status = cluster.Failed
+			r.Node.Status = node.Failed
 		}
 		g.known[addr] = r
 		g.cfg.Delegate.NodesChanged()
 	}
 }
 
-func (g *gossip) alive(except string) []cluster.Node {
-	return slices.DeleteFunc(g.Nodes(), func(n cluster.Node) bool {
-		return n.Status != cluster.Alive || n.PeerAddr == except
+func (g *gossip) alive(except string) []node.Info {
+	return slices.DeleteFunc(g.Nodes(), func(n node.Info) bool {
+		return n.Status != node.Alive || n.PeerAddr == except
 	})
 }
 
@@ -179,7 +179,7 @@ func (g *gossip) others() (addrs []string) {
 	return addrs
 }
 
-// Join implements cluster.Gossip.
+// Join implements node.Gossip.
 func (g *gossip) Join(ctx context.Context, addr string) error {
 	if err := eachAddress(ctx, addr, func(addr string) error { return g.exchange(ctx, addr, true) }); err != nil {
 		return fmt.Errorf("join %s: %w", addr, err)
@@ -187,20 +187,20 @@ func (g *gossip) Join(ctx context.Context, addr string) error {
 	return nil
 }
 
-// Nodes implements cluster.Gossip.
-func (g *gossip) Nodes() []cluster.Node {
+// Nodes implements node.Gossip.
+func (g *gossip) Nodes() []node.Info {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	nodes := []cluster.Node{g.self.Node}
+	nodes := []node.Info{g.self.Node}
 	for r := range maps.Values(g.known) {
 		nodes = append(nodes, r.Node)
 	}
 	return nodes
 }
 
-// Update implements cluster.Gossip.
-func (g *gossip) Update(self cluster.Node) {
-	if self.Role == cluster.RoleServer {
+// Update implements node.Gossip.
+func (g *gossip) Update(self node.Info) {
+	if self.Role == node.RoleServer {
 		noteIdentity(self.Cluster, self.Member)
 	}
 	self.ClientURLs = nil // not gossiped
@@ -209,19 +209,19 @@ func (g *gossip) Update(self cluster.Node) {
 	g.self.Node = self
 }
 
-// Forget implements cluster.Gossip.
+// Forget implements node.Gossip.
 func (g *gossip) Forget(peerAddr string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.known[peerAddr].Node.Status >= cluster.Left {
+	if g.known[peerAddr].Node.Status >= node.Left {
 		delete(g.known, peerAddr)
 	}
 }
 
-// Leave implements cluster.Gossip.
+// Leave implements node.Gossip.
 func (g *gossip) Leave() (err error) {
 	g.mu.Lock()
-	g.self.Node.Status = cluster.Left
+	g.self.Node.Status = node.Left
 	g.mu.Unlock()
 	if others := g.others(); len(others) > 0 {
 		err = g.exchange(context.Background(), others[0], false)
@@ -229,7 +229,7 @@ func (g *gossip) Leave() (err error) {
 	return err
 }
 
-// Close implements cluster.Gossip.
+// Close implements node.Gossip.
 func (g *gossip) Close() error {
 	g.stop()
 	return g.cfg.Streams.Close()

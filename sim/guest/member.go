@@ -19,9 +19,7 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/node"
 	"holdfast/node/backup"
-	"holdfast/node/cluster"
 	"holdfast/node/logs"
-	"holdfast/node/replica"
 	"holdfast/sim/engine/simnet"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
@@ -45,7 +43,7 @@ func member(args []string) error {
 		if !ok {
 			return fmt.Errorf("guest: member: invalid initial cluster %q; expected NAME=URL", one)
 		}
-		run.Initial = append(run.Initial, cluster.InitialMember{Name: peer, PeerURLs: []string{url}})
+		run.Initial = append(run.Initial, node.InitialMember{Name: peer, PeerURLs: []string{url}})
 	}
 	return serve(args[1], *run, daemon.Config{})
 }
@@ -59,18 +57,18 @@ func configure(name, ip, knobsArg string, network transport.Network) (*node.Conf
 		return nil, err
 	}
 	log := logs.New(logs.Options{Output: os.Stderr, NoTime: true})
-	cfg := cluster.Config{
+	cfg := node.ClusterConfig{
 		Name:          name,
 		DataDir:       dataDir(name),
 		Network:       network,
 		ListenPeer:    []string{ip + ":2380"},
 		PeerURLs:      []string{"http://" + ip + ":2380"},
 		ClientURLs:    []string{"http://" + ip + ":2379"},
-		Token:         cluster.DefaultToken,
+		Token:         node.DefaultToken,
 		Log:           log,
 		HistoryEvents: knobs.HistoryEvents,
 		QuotaBytes:    knobs.QuotaBytes,
-		Replica: replica.Config{
+		Replica: node.ReplicaConfig{
 			ElectionTimeout: knobs.ElectionTimeout, Tick: knobs.Tick, SnapshotEntries: knobs.SnapshotEntries,
 			SnapshotBytes: knobs.SnapshotBytes, TrailingBytes: knobs.TrailingBytes, SnapshotCheck: knobs.SnapshotCheck,
 			SegmentBytes: knobs.SegmentBytes, Observer: &observer{},
@@ -148,8 +146,8 @@ type observer struct {
 	access *access.Access  // last reported users and roles; nil before the first report
 }
 
-// Applied implements replica.Observer.
-func (o *observer) Applied(a replica.AppliedState) {
+// Applied implements node.Observer.
+func (o *observer) Applied(a node.AppliedState) {
 	if len(a.Members) != len(o.table) || len(a.Members) > 0 && &a.Members[0] != &o.table[0] {
 		o.table = a.Members
 		t := jepsen.Table{LogIndex: uint64(a.Index)}
@@ -184,18 +182,18 @@ func (o *observer) Applied(a replica.AppliedState) {
 	}
 }
 
-// Role implements replica.Observer.
+// Role implements node.Observer.
 func (o *observer) Role(state string, term uint64) {
 	note.Send(note.Role, fmt.Sprintf("%s %d", state, term))
 }
 
-// Storing implements replica.Observer.
+// Storing implements node.Observer.
 func (o *observer) Storing(first, last, term uint64) {
 	note.Send(note.Storing, fmt.Sprintf("%d %d %d", first, last, term))
 }
 
-// Configured implements replica.Observer.
-func (o *observer) Configured(c replica.ConfigurationState) {
+// Configured implements node.Observer.
+func (o *observer) Configured(c node.ConfigurationState) {
 	out := jepsen.Configuration{Stage: string(c.Stage), Index: c.Index, Term: c.Term}
 	for _, s := range c.Servers {
 		out.Servers = append(out.Servers, jepsen.MemberInfo{
@@ -215,10 +213,10 @@ func sendJSON(kind note.Kind, v any) {
 	note.SendBytes(kind, b)
 }
 
-// Reached implements replica.Observer.
-func (o *observer) Reached(p replica.Probe) { note.Send(note.Probe, string(p)) }
+// Reached implements node.Observer.
+func (o *observer) Reached(p node.Probe) { note.Send(note.Probe, string(p)) }
 
-// Voted implements replica.Observer.
+// Voted implements node.Observer.
 func (o *observer) Voted(term uint64, candidate string, readBack bool) {
 	how := "given"
 	if readBack {

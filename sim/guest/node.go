@@ -13,7 +13,6 @@ import (
 
 	"holdfast/httpd/daemon"
 	"holdfast/node"
-	"holdfast/node/cluster"
 	"holdfast/sim/engine/simnet"
 	"holdfast/sim/internal/note"
 	"holdfast/transport"
@@ -32,7 +31,7 @@ func gossipNode(args []string) error {
 	if err != nil {
 		return fmt.Errorf("guest: node: %w", err)
 	}
-	cfg.Mode = cluster.Server
+	cfg.Mode = node.ModeServer
 	cfg.PeerURLs = []string{"http://" + flags.Advertise + ":2380"}
 	cfg.LookupHost = lookupHost
 	cfg.DeadServerAfter = flags.DeadAfter
@@ -40,7 +39,7 @@ func gossipNode(args []string) error {
 	cfg.BootstrapExpect = flags.Expect
 	cfg.Join = flags.Join
 	cfg.RetryJoin = flags.RetryJoin
-	cfg.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) {
+	cfg.StartGossip = func(c node.GossipConfig) (node.Gossip, error) {
 		return startGossip(c, flags.GossipInterval, flags.FailAfter), nil
 	}
 	var run daemon.Config
@@ -50,7 +49,7 @@ func gossipNode(args []string) error {
 	}
 	run.Started = func(m *node.Member) { noteIdentity(m.Status().ClusterID, m.ID()) }
 	if flags.Client {
-		cfg.Mode = cluster.Client
+		cfg.Mode = node.ModeClient
 		run.Waiting = func() { go noteServers(run.Node.Upstream()) }
 	}
 	interrupted, err := onSignal(flags.IP, note.LeavePort)

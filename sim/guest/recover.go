@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strconv"
@@ -19,9 +18,8 @@ import (
 	"holdfast/jepsen"
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
+	"holdfast/node"
 	"holdfast/node/archive"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
 	"holdfast/sim/internal/note"
 	"holdfast/transport/transporttest"
 )
@@ -58,15 +56,15 @@ func recoverCopy(args []string) error {
 	d.knobs = args[1]
 	dir := dataDir(d.Name)
 	switch err := d.checkRecovery(dir); {
-	case errors.Is(err, cluster.ErrNoData), errors.Is(err, cluster.ErrNotMember): // the member was still joining
-	case errors.Is(err, cluster.ErrAlone) && hasLearner(dir):
+	case errors.Is(err, node.ErrNoData), errors.Is(err, node.ErrNotMember): // the member was still joining
+	case errors.Is(err, node.ErrAlone) && hasLearner(dir):
 		// No recovery is needed, and the later steps require a single member.
-	case err != nil && !errors.Is(err, cluster.ErrAlone):
+	case err != nil && !errors.Is(err, node.ErrAlone):
 		return fmt.Errorf("recover: %w", err)
 	case d.Adopt:
 		d.adopt(dir)
 	default:
-		if !errors.Is(err, cluster.ErrAlone) {
+		if !errors.Is(err, node.ErrAlone) {
 			must("recover", d.recover(dir, d.Applied))
 		}
 		d.restore()
@@ -80,7 +78,7 @@ func (d *drill) restore() {
 	s := d.start(d.Name, d.IP, nil).awaitReady()
 	saved := s.restoreOnline()
 	s.stop()
-	if err := cluster.Restore(dataDir(name), saved.Copy()); !errors.Is(err, cluster.ErrHasData) {
+	if err := node.RestoreDataDir(dataDir(name), saved.Copy()); !errors.Is(err, node.ErrHasData) {
 		must("offline restore", err)
 		must("offline restore", checkSuccessor(saved, dataDir(name)))
 	}
@@ -88,13 +86,13 @@ func (d *drill) restore() {
 	s.request("PUT", "/v2/quota?bytes="+strconv.Itoa(2*drillQuota), nil)
 	s.stop()
 	if !d.Interrupted {
-		mustFail("second offline restore", cluster.Restore(dataDir(name), saved.Copy()), cluster.ErrHasData)
+		mustFail("second offline restore", node.RestoreDataDir(dataDir(name), saved.Copy()), node.ErrHasData)
 		d.injectOperatorErrors(name)
 	}
 }
 
-func (d *drill) openRecovery(dir string) (*cluster.Recovery, error) {
-	return cluster.OpenRecovery(context.Background(), dir, d.memory.Host(d.IP), io.Discard)
+func (d *drill) openRecovery(dir string) (*node.Recovery, error) {
+	return node.OpenRecovery(context.Background(), dir, d.memory.Host(d.IP), io.Discard)
 }
 
 // checkRecovery returns the reason why dir cannot be recovered, if any.
@@ -108,7 +106,7 @@ func (d *drill) checkRecovery(dir string) error {
 
 // recover converts the member into a single-member cluster and checks that it retains every entry up to index applied.
 func (d *drill) recover(dir string, applied uint64) error {
-	before, unreadable := readState(dir)
+	before, unreadable := node.ReadDataDir(dir)
 	r, err := d.openRecovery(dir)
 	if err != nil {
 		return err
@@ -127,25 +125,17 @@ func (d *drill) recover(dir string, applied uint64) error {
 
 // hasLearner reports whether the cluster of the sole voter in dir has another member.
 func hasLearner(dir string) bool {
-	s, err := readState(dir)
+	s, err := node.ReadDataDir(dir)
 	must("read "+dir, err)
 	return len(s.Members()) > 1
 }
 
-func readState(dir string) (*kernel.State, error) {
-	m, err := replica.OpenStopped(filepath.Join(dir, "raft"), io.Discard)
-	if err != nil {
-		return nil, err
-	}
-	return m.State, m.Close()
-}
-
 // checkSuccessor checks that dir holds a new single-member cluster with the same contents as old.
 func checkSuccessor(old *kernel.State, dir string) error {
-	if _, err := cluster.CheckDataDir(dir); err != nil {
+	if _, err := node.CheckDataDir(dir); err != nil {
 		return err
 	}
-	s, err := readState(dir)
+	s, err := node.ReadDataDir(dir)
 	if err != nil {
 		return err
 	}

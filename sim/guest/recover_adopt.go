@@ -8,12 +8,11 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/jepsen"
 	"holdfast/node"
 	"holdfast/node/bootstrap"
-	"holdfast/node/cluster"
+
+	"github.com/valyala/fasthttp"
 )
 
 // The servers of the cluster that a drill recovers through the bootstrap API.
@@ -26,8 +25,8 @@ const (
 // startServer starts a server that finds its cluster by gossip. adjust, if not nil, changes its settings.
 func (d *drill) startServer(name, ip string, adjust func(*node.Config)) *server {
 	return d.start(name, ip, func(cfg *node.Config) {
-		cfg.Mode, cfg.QuotaBytes = cluster.Server, 0
-		cfg.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) {
+		cfg.Mode, cfg.QuotaBytes = node.ModeServer, 0
+		cfg.StartGossip = func(c node.GossipConfig) (node.Gossip, error) {
 			return startGossip(c, time.Second/2, drillTimeout), nil
 		}
 		if adjust != nil {
@@ -39,7 +38,7 @@ func (d *drill) startServer(name, ip string, adjust func(*node.Config)) *server 
 // adopt makes an idle server recover the cluster from the data in dir, with recover_cluster.
 func (d *drill) adopt(dir string) {
 	s := d.startServer(firstName, d.IP, nil)
-	if !d.Interrupted && cluster.HasMember(dir) {
+	if !d.Interrupted && node.HasMember(dir) {
 		for _, path := range []string{"relative", "/missing", dir + "/raft/id", dir} {
 			body := fmt.Appendf(nil, `{"cluster":{"name":"drill"},"node":{"paths":{"persistent_path":%q}},%s}`,
 				path, rootCredentials)
@@ -71,7 +70,7 @@ func (d *drill) adopt(dir string) {
 
 var (
 	rootCredentials = fmt.Sprintf(`"credentials":{"username":%q,"password":%[1]q}`, jepsen.Root)
-	rootJoin        = cluster.Credential{Authorization: jepsen.Authorization(jepsen.Root)}
+	rootJoin        = node.Credential{Authorization: jepsen.Authorization(jepsen.Root)}
 )
 
 // regrow adds a second server to a recovered cluster with authentication, loses that cluster again while the first
@@ -93,27 +92,27 @@ func (d *drill) regrow(first *server) {
 		cfg.Bootstrap, cfg.RetryJoin = true, []string{d.IP + ":2380"}
 	})
 	impostor := node.Caller{Authorization: []byte(jepsen.Authorization(jepsen.Root + ":wrong"))}
-	mustFail("join with a wrong password", second.Join(ctx, impostor, d.IP), cluster.ErrNoConsent)
-	mustFail("add a server as a guest", first.Join(ctx, node.Caller{}, secondIP), cluster.ErrNoConsent)
+	mustFail("join with a wrong password", second.Join(ctx, impostor, d.IP), node.ErrNoConsent)
+	mustFail("add a server as a guest", first.Join(ctx, node.Caller{}, secondIP), node.ErrNoConsent)
 	must("add a server", first.Join(ctx, root, secondIP))
 	second.awaitReady().request("PUT", "/v2/keys/drill?value=kept", nil)
-	mustFail("force-leave of a running server", first.ForceLeave(ctx, root, secondName, false), cluster.ErrAlive)
-	mustFail("force-leave of an unknown node", first.ForceLeave(ctx, root, "unknown", false), cluster.ErrNoNode)
+	mustFail("force-leave of a running server", first.ForceLeave(ctx, root, secondName, false), node.ErrAlive)
+	mustFail("force-leave of an unknown node", first.ForceLeave(ctx, root, "unknown", false), node.ErrNoNode)
 	other := d.startServer("other", "10.0.6.2", func(cfg *node.Config) {
-		cfg.Mode, cfg.Datacenter = cluster.Client, "other"
+		cfg.Mode, cfg.Datacenter = node.ModeClient, "other"
 	})
-	mustFail("join from another datacenter", other.Join(ctx, root, d.IP), cluster.ErrTwoClusters)
+	mustFail("join from another datacenter", other.Join(ctx, root, d.IP), node.ErrTwoClusters)
 	other.stop()
-	other = d.startServer("other", "10.0.6.2", func(cfg *node.Config) { cfg.Mode = cluster.Client })
+	other = d.startServer("other", "10.0.6.2", func(cfg *node.Config) { cfg.Mode = node.ModeClient })
 	must("join a client agent", other.Join(ctx, root, d.IP))
 	other.stop()
 
 	first.stop()
-	mustFail("recover next to a running member", d.checkRecovery(dir), cluster.ErrMajority)
+	mustFail("recover next to a running member", d.checkRecovery(dir), node.ErrMajority)
 	first = d.startServer(firstName, d.IP, func(cfg *node.Config) { cfg.Bootstrap = true }).awaitReady()
 	must("leave", first.Leave(ctx, root))
 	first.stop()
-	mustFail("recover after leaving a running cluster", d.checkRecovery(dir), cluster.ErrMajority)
+	mustFail("recover after leaving a running cluster", d.checkRecovery(dir), node.ErrMajority)
 
 	first = d.startServer(firstName, d.IP, func(cfg *node.Config) { cfg.Bootstrap = true })
 	if _, err := first.Authorize(node.Caller{}, node.Root); err == nil || first.Member() != nil {
@@ -135,6 +134,6 @@ func (d *drill) regrow(first *server) {
 	first = d.startServer(firstName, d.IP, nil).awaitReady()
 	first.request("GET", "/v2/keys/drill", nil)
 	second = d.startServer(secondName, secondIP, nil)
-	mustFail("join the recovered cluster from the old one", second.Join(ctx, root, d.IP), cluster.ErrTwoClusters)
-	mustFail("leave as the only voter", first.Leave(ctx, root), cluster.ErrStillMember)
+	mustFail("join the recovered cluster from the old one", second.Join(ctx, root, d.IP), node.ErrTwoClusters)
+	mustFail("leave as the only voter", first.Leave(ctx, root), node.ErrStillMember)
 }

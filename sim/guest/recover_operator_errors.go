@@ -14,7 +14,6 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node"
-	"holdfast/node/cluster"
 	"holdfast/wal"
 )
 
@@ -36,7 +35,7 @@ func (d *drill) injectOperatorErrors(name string) {
 			must(mistake, errors.New("the member started"))
 		}
 	}
-	asServer := func(cfg *node.Config) { cfg.Mode = cluster.Server }
+	asServer := func(cfg *node.Config) { cfg.Mode = node.ModeServer }
 
 	rejected("peer URL without a port", func(cfg *node.Config) { cfg.PeerURLs = []string{"http://" + d.IP} })
 	rejected("long name", func(cfg *node.Config) { cfg.Name = strings.Repeat("n", kernel.MaxNameBytes+1) })
@@ -44,13 +43,13 @@ func (d *drill) injectOperatorErrors(name string) {
 
 	must("create etcd's directories", os.MkdirAll("/etcd/member/snap", 0o700))
 	for _, wrong := range []string{"/etcd/member", "/etcd", filepath.Join(dir, "raft")} {
-		_, err := cluster.CheckDataDir(wrong)
-		mustFail("check "+wrong, err, cluster.ErrNotDataDirectory)
+		_, err := node.CheckDataDir(wrong)
+		mustFail("check "+wrong, err, node.ErrNotDataDirectory)
 		mustFail("start in "+wrong, start(func(cfg *node.Config) { asServer(cfg); cfg.DataDir = wrong }),
-			cluster.ErrNotDataDirectory)
-		mustFail("recover "+wrong, d.checkRecovery(wrong), cluster.ErrNoData)
+			node.ErrNotDataDirectory)
+		mustFail("recover "+wrong, d.checkRecovery(wrong), node.ErrNoData)
 	}
-	_, err := cluster.CheckDataDir("/new/data")
+	_, err := node.CheckDataDir("/new/data")
 	must("check a new directory", err)
 
 	raft := filepath.Join(dir, "raft")
@@ -68,15 +67,15 @@ func (d *drill) injectOperatorErrors(name string) {
 	}
 	for _, field := range []string{`{`, `"member_id":"`, `"cluster_id":"`, `"lineage_id":"`} {
 		edit("id", field, field+"x", func() {
-			_, err := cluster.CheckDataDir(dir)
-			mustFail("check a damaged ID file", err, cluster.ErrDamaged)
-			mustFail("start with a damaged ID file", start(asServer), cluster.ErrDamaged)
-			mustFail("recover with a damaged ID file", d.checkRecovery(dir), cluster.ErrDamaged)
+			_, err := node.CheckDataDir(dir)
+			mustFail("check a damaged ID file", err, node.ErrDamaged)
+			mustFail("start with a damaged ID file", start(asServer), node.ErrDamaged)
+			mustFail("recover with a damaged ID file", d.checkRecovery(dir), node.ErrDamaged)
 		})
 	}
 	edit("id", `"version":`, `"version":1`, func() { rejected("data of a later version", asServer) })
 	edit("id", `{`, `{"recovering":true,`, func() {
-		mustFail("start during a recovery", start(asServer), cluster.ErrRecovering)
+		mustFail("start during a recovery", start(asServer), node.ErrRecovering)
 	})
 	edit("log/header", "", "x", func() { mustFail("recover a damaged log", d.checkRecovery(dir), wal.ErrCorrupt) })
 
@@ -86,7 +85,7 @@ func (d *drill) injectOperatorErrors(name string) {
 		cfg.Token = "other"
 		cfg.PeerURLs = []string{"http://127.0.0.1:2380"}
 		cfg.HistoryEvents++
-		cfg.Initial = []cluster.InitialMember{
+		cfg.Initial = []node.InitialMember{
 			{Name: cfg.Name, PeerURLs: cfg.PeerURLs},
 			{Name: secondName, PeerURLs: []string{"http://" + secondIP + ":2380"}},
 		}
@@ -103,11 +102,11 @@ func (d *drill) addUnreachable(s *server) {
 	cfg.BootstrapTimeout = time.Second
 	cfg.ListenPeer = []string{secondIP + ":2381"}
 	cfg.Fatal = nil
-	cfg.Initial = []cluster.InitialMember{
+	cfg.Initial = []node.InitialMember{
 		{Name: cfg.Name, PeerURLs: cfg.PeerURLs},
 		{Name: firstName, PeerURLs: []string{"http://" + s.ip + ":2380"}},
 	}
-	mustFail("start before being added", node.New(*cfg).Start(ctx), cluster.ErrNotMember)
+	mustFail("start before being added", node.New(*cfg).Start(ctx), node.ErrNotMember)
 	_, err := s.Member().AddMember(ctx, node.Embedder(), cfg.PeerURLs, false)
 	must("add a member", err)
 	n := node.New(*cfg)
@@ -116,5 +115,5 @@ func (d *drill) addUnreachable(s *server) {
 	must("wait for the first entry", n.Err())
 	s.stop()
 	await("give up without peers", func() bool { return n.Err() != nil })
-	mustFail("give up without peers", n.Err(), cluster.ErrUnverified)
+	mustFail("give up without peers", n.Err(), node.ErrUnverified)
 }

@@ -28,7 +28,7 @@ type Limit struct {
 	Unreached string
 }
 
-// Name returns the qualified name of the limit, such as "node/replica.maxInflight".
+// Name returns the qualified name of the limit, such as "node/internal/replica.maxInflight".
 func (l *Limit) Name() string { return l.Package + "." + l.Const }
 
 // Probe returns the name of the probe that fires when a member reaches the limit.
@@ -43,7 +43,7 @@ type Value struct {
 // Variable is the environment variable that holds a process's limits; see [Encode].
 const Variable = "HOLDFAST_LIMITS"
 
-// Encode formats values for [Variable], as in "node/replica.maxInflight=1,...".
+// Encode formats values for [Variable], as in "node/internal/replica.maxInflight=1,...".
 func Encode(values []Value) string {
 	parts := make([]string, len(values))
 	for i, v := range values {

@@ -12,12 +12,12 @@ import (
 func TestEnvironmentOverridesLimits(t *testing.T) {
 	before := values
 	defer func() { values = before }()
-	one := ByName("node/replica.maxInflight")
+	one := ByName("node/internal/replica.maxInflight")
 	other := ByName("httpd.ChunkBytes")
 	require.NotEqual(t, -1, one)
 	require.NotEqual(t, -1, other)
-	text := Encode([]Value{{Limit: "node/replica.maxInflight", Value: 1}, {Limit: "httpd.ChunkBytes", Value: 99}})
-	assert.Equal(t, "node/replica.maxInflight=1,httpd.ChunkBytes=99", text)
+	text := Encode([]Value{{Limit: "node/internal/replica.maxInflight", Value: 1}, {Limit: "httpd.ChunkBytes", Value: 99}})
+	assert.Equal(t, "node/internal/replica.maxInflight=1,httpd.ChunkBytes=99", text)
 	values = decode(text + ",httpd.none=3,httpd.MaxPooled=x")
 	assert.Equal(t, 1, Of(one, 2))
 	assert.Equal(t, int64(99), Of(other, int64(5)))

@@ -10,7 +10,6 @@ import (
 	"holdfast/httpd/etcdv3"
 	"holdfast/httpd/ops"
 	"holdfast/node"
-	"holdfast/node/cluster"
 	"holdfast/node/logs"
 	"holdfast/transport/transporttest"
 
@@ -24,7 +23,7 @@ func startMember(t *testing.T) *transporttest.Memory {
 	host := network.Host("m1")
 	ln, err := host.Listen("m1:2379")
 	require.NoError(t, err)
-	m := node.New(node.Config{Config: cluster.Config{
+	m := node.New(node.Config{Config: node.ClusterConfig{
 		Name:       "m1",
 		DataDir:    t.TempDir(),
 		Network:    host,

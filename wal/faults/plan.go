@@ -14,7 +14,7 @@ const Environment = "HOLDFAST_FAULTS"
 // MaxRules is the maximum number of rules in a plan.
 const MaxRules = 64
 
-// Plan specifies the faults to inject. Its size and snapshot fields override those in replica.Config unless they are 0.
+// Plan specifies the faults to inject. Its size and snapshot fields override those in node.ReplicaConfig unless they are 0.
 // Small values produce several segments and snapshots quickly.
 type Plan struct {
 	// Root is the absolute path of the data directory, as passed to the daemon.

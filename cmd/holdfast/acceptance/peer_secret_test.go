@@ -14,8 +14,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/process"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
+	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 
@@ -62,7 +61,7 @@ func TestPeerKeyRotation(t *testing.T) {
 			{knowing(first), transport.ErrOtherSecret, "the peer uses a different --encrypt key"},
 			{knowing(second), nil, ""},
 		} {
-			_, err := replica.QueryClusterInfo(ctx, from.network, strings.TrimPrefix(m.PeerURL, "http://"))
+			err := node.CheckPeer(ctx, from.network, strings.TrimPrefix(m.PeerURL, "http://"))
 			require.ErrorIs(t, err, from.told)
 			require.Contains(t, m.LogTail(), from.logged)
 		}
@@ -70,10 +69,10 @@ func TestPeerKeyRotation(t *testing.T) {
 	// Recovery must not treat the other members as lost just because they reject the connection.
 	stopped := c.Members[0]
 	require.NoError(t, stopped.Stop())
-	_, err = cluster.OpenRecovery(ctx, stopped.DataDir, overTLS, io.Discard)
+	_, err = node.OpenRecovery(ctx, stopped.DataDir, overTLS, io.Discard)
 	require.ErrorIs(t, err, transport.ErrNeedsSecret)
-	_, err = cluster.OpenRecovery(ctx, stopped.DataDir, knowing(second), io.Discard)
-	require.ErrorIs(t, err, cluster.ErrMajority)
+	_, err = node.OpenRecovery(ctx, stopped.DataDir, knowing(second), io.Discard)
+	require.ErrorIs(t, err, node.ErrMajority)
 }
 
 // When a member with a key rejects an unauthenticated peer, both sides log the reason. The messages are listed in
@@ -94,7 +93,7 @@ func TestUnauthenticatedPeerIsRejected(t *testing.T) {
 	recorded := new(bytes.Buffer)
 	friend := transport.Secret(recorder{Network: transport.TCP(), sent: recorded},
 		transport.SecretConfig{Keys: [][]byte{key}})
-	_, err = replica.QueryClusterInfo(t.Context(), friend, at)
+	err = node.CheckPeer(t.Context(), friend, at)
 	require.NoError(t, err)
 	for _, row := range []struct {
 		who, at      string
@@ -129,7 +128,7 @@ func TestUnauthenticatedPeerIsRejected(t *testing.T) {
 			logged:  "the connection between the two nodes is being relayed or intercepted",
 		},
 	} {
-		_, err := replica.QueryClusterInfo(t.Context(), row.network, row.at)
+		err := node.CheckPeer(t.Context(), row.network, row.at)
 		require.ErrorContains(t, err, row.told, row.who)
 		require.Contains(t, m.LogTail(), row.logged, row.who)
 	}

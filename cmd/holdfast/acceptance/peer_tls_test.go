@@ -16,8 +16,7 @@ import (
 	"time"
 
 	"holdfast/jepsen/process"
-	"holdfast/node/cluster"
-	"holdfast/node/replica"
+	"holdfast/node"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 
@@ -38,14 +37,14 @@ func TestEnablePeerTLSWithRollingRestart(t *testing.T) {
 	}
 	w.stop(ctx, t, c)
 	for _, m := range c.Members {
-		_, err := replica.QueryClusterInfo(ctx, transport.TCP(), strings.TrimPrefix(m.PeerURL, "http://"))
+		err := node.CheckPeer(ctx, transport.TCP(), strings.TrimPrefix(m.PeerURL, "http://"))
 		require.Error(t, err)
 		require.Contains(t, m.LogTail(), "the peer does not use TLS; start it with --peer-cert-file")
 	}
 	// Recovery must not treat the other members as lost just because they reject the connection.
 	stopped := c.Members[0]
 	require.NoError(t, stopped.Stop())
-	_, err := cluster.OpenRecovery(ctx, stopped.DataDir, transport.TCP(), io.Discard)
+	_, err := node.OpenRecovery(ctx, stopped.DataDir, transport.TCP(), io.Discard)
 	require.ErrorIs(t, err, transport.ErrNeedsTLS)
 }
 

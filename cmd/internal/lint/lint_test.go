@@ -166,8 +166,8 @@ func checkReach(p goPackage) (problems []string) {
 func TestImportViolations(t *testing.T) {
 	for _, p := range []goPackage{
 		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/wal"}},
-		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/node/replica"}},
-		{ImportPath: "holdfast/node/replica", Imports: []string{"holdfast/httpd"}},
+		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/node/internal/replica"}},
+		{ImportPath: "holdfast/node/internal/replica", Imports: []string{"holdfast/httpd"}},
 		{ImportPath: "holdfast/transport/raftrpc", Imports: []string{"holdfast/wal"}},
 		{ImportPath: "holdfast/httpd", Imports: []string{"holdfast/sim/guest"}},
 		{ImportPath: "holdfast/jepsen/conform", Imports: []string{"holdfast/httpd"}},

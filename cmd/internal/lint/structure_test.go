@@ -15,7 +15,6 @@ var boundaries = []struct {
 	except       []string
 	advice       string
 }{
-	{from: "holdfast/httpd", denied: "holdfast/node/replica", advice: "use package node"},
 	{
 		from:   "holdfast/sim/engine",
 		denied: module,
@@ -45,10 +44,6 @@ func TestBoundaryViolations(t *testing.T) {
 		from, to string
 		problems int
 	}{
-		{"httpd", "node/replica", 1},
-		{"httpd/consul", "node/replica", 1},
-		{"httpd/consul", "node", 0},
-		{"node", "node/replica", 0},
 		{"sim/engine", "kernel", 1},
 		{"sim/engine", "sim", 1},
 		{"sim/engine/network", "transport", 1},

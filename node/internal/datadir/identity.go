@@ -11,7 +11,7 @@ import (
 	"sync"
 
 	"holdfast/kernel"
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
 	"holdfast/wal/durable"
 )
 

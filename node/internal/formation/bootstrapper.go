@@ -13,8 +13,8 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/members"
 	"holdfast/node/logs"
-	"holdfast/node/members"
 	"holdfast/wal/durable"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"holdfast/kernel"
 	"holdfast/node/internal/datadir"
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
 )
 
 // NewIdentity returns the identity of an initial member of the cluster that consists of voters.

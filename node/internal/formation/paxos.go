@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
 )
 
 // With --bootstrap-expect N, the servers agree on an initial Raft configuration of at least N voters by single-decree

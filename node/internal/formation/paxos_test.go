@@ -4,10 +4,10 @@ import (
 	"slices"
 	"testing"
 
+	"holdfast/node/internal/members"
+
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"holdfast/node/members"
 )
 
 // As long as quorums intersect, at most one configuration is chosen, regardless of interleaving and stale views. A

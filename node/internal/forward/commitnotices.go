@@ -3,12 +3,12 @@ package forward
 import (
 	"sync"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/wait"
 	"holdfast/node/logs"
-	"holdfast/node/members"
+
+	"github.com/hashicorp/raft"
 )
 
 // CommitNotices lets a follower apply a committed entry early. A follower normally learns of a commit

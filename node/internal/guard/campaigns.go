@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
 	"holdfast/transport/peer"
+
+	"github.com/hashicorp/raft"
 )
 
 // A member restarted from an old copy of its data directory is missing entries that it has

@@ -3,12 +3,12 @@ package guard
 import (
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
 	"holdfast/transport"
 	"holdfast/transport/peer"
+
+	"github.com/stretchr/testify/require"
 )
 
 // A member does not campaign if its log ends before an entry reported as committed. As in voting, the term is compared

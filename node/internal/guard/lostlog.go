@@ -6,11 +6,11 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/hashicorp/raft"
-
 	"holdfast/kernel"
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
 	"holdfast/transport"
+
+	"github.com/hashicorp/raft"
 )
 
 // hadLog tracks which members have ever had a log in this cluster.

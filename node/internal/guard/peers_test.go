@@ -5,14 +5,14 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hashicorp/raft"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
+	"holdfast/node/internal/members"
 	"holdfast/node/logs"
-	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 )
 
 // fakeMember logStartedElection in for member 1 of a cluster of three.

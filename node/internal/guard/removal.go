@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"holdfast/kernel"
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
 	"holdfast/transport/peer"
 )
 

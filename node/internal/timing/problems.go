@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/raft"
-
-	"holdfast/node/members"
+	"holdfast/node/internal/members"
 	"holdfast/transport/raftrpc"
+
+	"github.com/hashicorp/raft"
 )
 
 // A problem is a condition that slows down or stops this member.

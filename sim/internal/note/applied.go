@@ -11,7 +11,7 @@ import (
 	"holdfast/kernel/tree"
 )
 
-// Applied describes a log entry that a member has applied. It is the serializable form of replica.AppliedState.
+// Applied describes a log entry that a member has applied. It is the serializable form of node.AppliedState.
 type Applied struct {
 	Index, Term uint64
 	Hash        uint64

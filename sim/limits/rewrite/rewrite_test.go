@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/sim/limits"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"holdfast/sim/limits"
 )
 
 // A limit that was renamed or deleted would otherwise be varied without any effect.
@@ -40,7 +40,7 @@ func TestEveryLimitIsUsed(t *testing.T) {
 
 // File replaces constants with overrides and instruments comparisons, preserving all other code and line numbers.
 func TestFile(t *testing.T) {
-	i := limits.ByName("node/replica.maxInflight")
+	i := limits.ByName("node/internal/replica.maxInflight")
 	at := strconv.Itoa(i)
 	for _, row := range []struct{ name, before, after string }{
 		{
@@ -74,7 +74,7 @@ func TestFile(t *testing.T) {
 		{"nothing", "func f(n int) bool { return n > maxOther }", ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
-			got, err := File("node/replica", "package replica\n\n"+row.before+"\n")
+			got, err := File("node/internal/replica", "package replica\n\n"+row.before+"\n")
 			require.NoError(t, err)
 			want := "package replica\n\n" + row.before + "\n"
 			if row.after != "" {
@@ -84,6 +84,6 @@ func TestFile(t *testing.T) {
 			assert.Equal(t, want, got)
 		})
 	}
-	_, err := File("node/replica", "packag")
+	_, err := File("node/internal/replica", "packag")
 	assert.ErrorIs(t, err, ErrSource)
 }

@@ -9,8 +9,8 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
+	"holdfast/node"
 	"holdfast/node/auth"
-	"holdfast/node/cluster"
 
 	"github.com/urfave/cli/v3"
 )
@@ -30,7 +30,7 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 		return err
 	}
 	defer c.Close()
-	header, done, err := auth.ProveOwner(cluster.OwnerFile(dir))
+	header, done, err := auth.ProveOwner(node.OwnerFile(dir))
 	if err != nil {
 		return commandError(program.CommandName(cmd), dir, err,
 			"set --data-dir to the data directory of a running member, and run as a user with write access to it")

@@ -13,7 +13,7 @@ import (
 	"holdfast/cmd/holdfast/internal/daemoncmd"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
-	"holdfast/node/cluster"
+	"holdfast/node"
 
 	"github.com/urfave/cli/v3"
 )
@@ -58,7 +58,7 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 		return program.Usage(cmd, "--data-dir is required, because the working directory contains %s",
 			strings.Join(named, ", "))
 	}
-	r, err := cluster.OpenRecovery(ctx, dir, network, cmd.Root().ErrWriter)
+	r, err := node.OpenRecovery(ctx, dir, network, cmd.Root().ErrWriter)
 	if err != nil {
 		return fmt.Errorf("recover: %w", err)
 	}
@@ -81,7 +81,7 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 }
 
 // describeRecovery summarizes the contents of the data directory and what a recovery would discard.
-func describeRecovery(r *cluster.Recovery, dir string) []byte {
+func describeRecovery(r *node.Recovery, dir string) []byte {
 	var text bytes.Buffer
 	fmt.Fprintf(&text, "%s: member %s\n", dir, describeMember(r.Member))
 	if r.Left {

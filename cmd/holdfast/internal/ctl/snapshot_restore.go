@@ -15,8 +15,8 @@ import (
 	"holdfast/cmd/internal/program"
 	"holdfast/httpd/client"
 	"holdfast/kernel"
+	"holdfast/node"
 	"holdfast/node/archive"
-	"holdfast/node/cluster"
 
 	"github.com/urfave/cli/v3"
 )
@@ -121,7 +121,7 @@ func restoreOffline(ctx context.Context, cmd *cli.Command, name string) error {
 		return commandError("snapshot restore", name, stripPath(err),
 			"nothing was changed; "+fileAdvice(name, `specify a file created by "holdfast snapshot save"`))
 	}
-	if err := cluster.Restore(dir, state); err != nil {
+	if err := node.RestoreDataDir(dir, state); err != nil {
 		return fmt.Errorf("snapshot restore: %w", err)
 	}
 	return printTextOrJSON(cmd, meta, fmt.Sprintf("Restored snapshot into %s as a new single-member cluster.\n"+

@@ -6,7 +6,7 @@ import (
 	"syscall"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/node/cluster"
+	"holdfast/node"
 	"holdfast/transport"
 
 	"github.com/urfave/cli/v3"
@@ -18,10 +18,10 @@ const checkConfig = "check-config"
 // checkStart reports startup errors that can be detected without starting the node. If the node is already running,
 // ports that are in use are not an error.
 func checkStart(cmd *cli.Command, o Options) error {
-	running := o.Mode == cluster.Client // a client agent has no data directory to check, so assume that it is running
+	running := o.Mode == node.ModeClient // a client agent has no data directory to check, so assume that it is running
 	if !running {
 		var err error
-		if running, err = cluster.CheckDataDir(o.DataDir); err != nil {
+		if running, err = node.CheckDataDir(o.DataDir); err != nil {
 			return fmt.Errorf("agent: %w", err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 	"holdfast/httpd"
 	"holdfast/httpd/etcdv3"
 	"holdfast/kernel/mvcc"
-	"holdfast/node/cluster"
+	"holdfast/node"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -76,7 +76,7 @@ func TestAPIFlags(t *testing.T) {
 	_, unchanged := new(Options).requestLimits(small)
 	assert.Equal(t, httpd.Limits{MaxClientMemory: 8 << 20, MaxBodyBytes: httpd.DefaultMaxBodyBytes}, unchanged)
 
-	agent := Options{Mode: cluster.Client}
+	agent := Options{Mode: node.ModeClient}
 	withLittleMemory, _ := agent.requestLimits(small)
 	assert.Zero(t, withLittleMemory)
 	withEnoughMemory, _ := agent.requestLimits(httpd.Limits{MaxClientMemory: 128 << 20})
@@ -142,7 +142,7 @@ func TestAdvertisedPeerURLs(t *testing.T) {
 		o := optionsOf(t, strings.Fields(flags)...)
 		assert.Equal(t, strings.Split(want, ","), o.AdvertisePeerURLs, flags)
 		if o.InitialCluster != nil {
-			assert.Equal(t, []cluster.InitialMember{{Name: o.Name, PeerURLs: o.AdvertisePeerURLs}}, o.InitialCluster, flags)
+			assert.Equal(t, []node.InitialMember{{Name: o.Name, PeerURLs: o.AdvertisePeerURLs}}, o.InitialCluster, flags)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/node/replica"
+	"holdfast/node"
 	"holdfast/wal/faults"
 )
 
@@ -28,7 +28,7 @@ func init() {
 		return
 	}
 	fmt.Fprintln(os.Stderr, "holdfast: disk fault injection is enabled: "+os.Getenv(faults.Environment))
-	tuneReplica = func(c *replica.Config) {
+	tuneReplica = func(c *node.ReplicaConfig) {
 		p := inject.Plan()
 		c.SegmentBytes = p.SegmentBytes
 		c.TrailingBytes = p.TrailingBytes

@@ -9,8 +9,8 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
+	"holdfast/node"
 	"holdfast/node/bootstrap"
-	"holdfast/node/cluster"
 
 	"github.com/urfave/cli/v3"
 )
@@ -66,7 +66,7 @@ func flags() []cli.Flag {
 			b.text("join-credential-file", "",
 				"`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
 			b.boolean("client", "run as a client agent, which stores no data and forwards requests to the members"),
-			b.text("datacenter", cluster.DefaultDatacenter,
+			b.text("datacenter", node.DefaultDatacenter,
 				"cluster `NAME`; a node only joins nodes that use the same name"),
 			b.number("max-learners", maxLearners,
 				"reject a request to add a learner if the cluster has this `NUMBER` of learners"),
@@ -105,7 +105,7 @@ func flags() []cli.Flag {
 			b.text("initial-cluster", "", "all `MEMBERS` of a static cluster, as comma-separated name=peer-url pairs"),
 			b.text("initial-cluster-state", stateNew,
 				"initial cluster `STATE`: new, or existing for a member added with \"holdfast member add\""),
-			b.text("initial-cluster-token", cluster.DefaultToken,
+			b.text("initial-cluster-token", node.DefaultToken,
 				"`TOKEN` that distinguishes clusters that use the same addresses"),
 		}),
 		cmdline.Category("Consul-style cluster formation", []cli.Flag{

@@ -22,7 +22,7 @@ import (
 	"holdfast/httpd/etcdv3"
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
-	"holdfast/node/cluster"
+	"holdfast/node"
 	"holdfast/node/schedule"
 	"holdfast/transport/certs"
 
@@ -65,11 +65,11 @@ type Options struct {
 	ListenOpsURLs       []string
 	OptionalOpsPort     bool // ListenOpsURLs has its default value, so the node also starts without that port
 	Browsers            httpd.BrowserPolicy
-	EtcdMetricsPort     bool                    // the operations port was specified with etcd's flag; see ops.Config
-	ClientMetrics       bool                    // serve /metrics on the client port
-	UI                  bool                    // serve the web console
-	InitialCluster      []cluster.InitialMember // in flag order; nil for a single-member cluster
-	InitialClusterState string                  // stateNew or stateExisting
+	EtcdMetricsPort     bool                 // the operations port was specified with etcd's flag; see ops.Config
+	ClientMetrics       bool                 // serve /metrics on the client port
+	UI                  bool                 // serve the web console
+	InitialCluster      []node.InitialMember // in flag order; nil for a single-member cluster
+	InitialClusterState string               // stateNew or stateExisting
 	InitialClusterToken string
 	HeartbeatInterval   time.Duration
 	ElectionTimeout     time.Duration
@@ -88,7 +88,7 @@ type Options struct {
 	HTTPOnlyPaths []string      // see httpd.Config
 	MaxLearners   *int          // nil if not set
 
-	Mode              cluster.Mode
+	Mode              node.Mode
 	Bootstrap         bool
 	BootstrapExpect   int
 	Datacenter        string
@@ -251,7 +251,7 @@ func badName(name string) string {
 }
 
 func (p *optionParser) token() string {
-	token := cmp.Or(p.cmd.String("initial-cluster-token"), cluster.DefaultToken)
+	token := cmp.Or(p.cmd.String("initial-cluster-token"), node.DefaultToken)
 	if len(token) > maxTokenBytes {
 		p.fail("initial-cluster-token", fmt.Sprintf("exceeds %d bytes", maxTokenBytes), "use a shorter token")
 	}
@@ -413,21 +413,21 @@ func (p *optionParser) listenURLs(flag string) []string {
 
 // parseInitialCluster parses a member list in the format of --initial-cluster. As in etcd, a member with several peer
 // URLs is listed once for each. On error, advice suggests a fix.
-func parseInitialCluster(text string) (members []cluster.InitialMember, advice string, err error) {
+func parseInitialCluster(text string) (members []node.InitialMember, advice string, err error) {
 	for _, entry := range cmdline.SplitList(text) {
 		name, peerURL, err := parseInitialEntry(entry)
 		if err != nil {
 			return nil, "use the form NAME=http://HOST:PORT,NAME=http://HOST:PORT", err
 		}
-		if slices.ContainsFunc(members, func(m cluster.InitialMember) bool {
+		if slices.ContainsFunc(members, func(m node.InitialMember) bool {
 			return m.Name != name && slices.Contains(addresses(m.PeerURLs), HostPort(peerURL))
 		}) {
 			return nil, "give each member its own address", fmt.Errorf("%s has a duplicate address", entry)
 		}
-		i := slices.IndexFunc(members, func(m cluster.InitialMember) bool { return m.Name == name })
+		i := slices.IndexFunc(members, func(m node.InitialMember) bool { return m.Name == name })
 		if i < 0 {
 			i = len(members)
-			members = append(members, cluster.InitialMember{Name: name})
+			members = append(members, node.InitialMember{Name: name})
 		}
 		urls := append(members[i].PeerURLs, peerURL)
 		slices.Sort(urls)

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"holdfast/node/cluster"
+	"holdfast/node"
 )
 
 // etcdDefaultCluster is etcd's default for --initial-cluster, which its sample files repeat. It stands for a single
@@ -63,14 +63,14 @@ func (p *optionParser) peerOptions(o *Options) {
 	}
 	o.InitialCluster = p.initialCluster(o.Name)
 	var listed []string
-	self := slices.IndexFunc(o.InitialCluster, func(m cluster.InitialMember) bool { return m.Name == o.Name })
+	self := slices.IndexFunc(o.InitialCluster, func(m node.InitialMember) bool { return m.Name == o.Name })
 	if self >= 0 {
 		listed = o.InitialCluster[self].PeerURLs
 	}
 	o.AdvertisePeerURLs = withListedHosts(advertised, listed)
 	switch {
 	case slices.Equal(addresses(o.AdvertisePeerURLs), addresses(listed)):
-	case cluster.HasMember(o.DataDir):
+	case node.HasMember(o.DataDir):
 	case len(o.InitialCluster) == 1 && slices.Equal(listed, []string{etcdDefaultPeerURL}) && p.optional(flag) == "":
 		// No other member relies on the listed URL, and members that are added later need one that works.
 		o.InitialCluster[self].PeerURLs = o.AdvertisePeerURLs
@@ -130,7 +130,7 @@ func sameAddress(a, b string) bool {
 }
 
 // initialCluster parses --initial-cluster for the member with the given name.
-func (p *optionParser) initialCluster(name string) []cluster.InitialMember {
+func (p *optionParser) initialCluster(name string) []node.InitialMember {
 	const flag = "initial-cluster"
 	text := strings.Join(p.list(flag), ",")
 	if text == "" || text == etcdDefaultCluster && name != defaultName {

@@ -15,7 +15,6 @@ import (
 	"holdfast/kernel"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
-	"holdfast/node/cluster"
 
 	"github.com/dustin/go-humanize"
 	"github.com/urfave/cli/v3"
@@ -178,7 +177,7 @@ func (p *optionParser) loginTimeout() time.Duration {
 // requestLimits returns the node's limits on v3 requests, and raises the server's limits so that such requests fit.
 func (o *Options) requestLimits(server httpd.Limits) (mvcc.Limits, httpd.Limits) {
 	limits := o.V3Limits
-	if o.Mode == cluster.Client && limits.RequestBytes == 0 { // leave the limit to the members if the memory allows it
+	if o.Mode == node.ModeClient && limits.RequestBytes == 0 { // leave the limit to the members if the memory allows it
 		largest := mvcc.Limits{RequestBytes: mvcc.MaxRequestBytes, TxnOps: limits.TxnOps}
 		if etcdv3.ServerLimits(largest.OrDefault()).MaxClientMemory <= server.MaxClientMemory {
 			limits = largest

@@ -8,7 +8,7 @@ import (
 	"regexp"
 	"strings"
 
-	"holdfast/node/cluster"
+	"holdfast/node"
 )
 
 // defaultPeerPort is used for join addresses that do not specify a port.
@@ -26,15 +26,15 @@ func (p *optionParser) consulOptions(o *Options) {
 	case server && client:
 		p.fail("client", "cannot be combined with --server", "remove one of the flags")
 	case server:
-		o.Mode = cluster.Server
+		o.Mode = node.ModeServer
 	case client:
-		o.Mode = cluster.Client
+		o.Mode = node.ModeClient
 	}
 	const neither = "requires --server or --client"
 	switch {
-	case o.Mode == cluster.Static && o.Join != nil:
+	case o.Mode == node.ModeStatic && o.Join != nil:
 		p.fail("join", neither, "add one of these flags")
-	case o.Mode == cluster.Static && o.RetryJoin != nil:
+	case o.Mode == node.ModeStatic && o.RetryJoin != nil:
 		p.fail("retry-join", neither, "add one of these flags")
 	case o.Bootstrap && !server:
 		p.fail("bootstrap", "only a node started with --server can create a cluster", "add --server")
@@ -42,10 +42,10 @@ func (p *optionParser) consulOptions(o *Options) {
 		p.fail("bootstrap-expect", "only a node started with --server can create a cluster", "add --server")
 	case o.Bootstrap && o.BootstrapExpect > 0:
 		p.fail("bootstrap-expect", "cannot be combined with --bootstrap", "remove one of the flags")
-	case o.Mode != cluster.Static && strings.Contains(strings.Join(o.AdvertisePeerURLs, ","), "%"):
+	case o.Mode != node.ModeStatic && strings.Contains(strings.Join(o.AdvertisePeerURLs, ","), "%"):
 		p.fail("initial-advertise-peer-urls", "gossip does not support IPv6 zones",
 			"advertise an address that is not link-local, or use --initial-cluster")
-	case o.Mode != cluster.Static && o.InitialCluster != nil:
+	case o.Mode != node.ModeStatic && o.InitialCluster != nil:
 		p.fail("initial-cluster", "cannot be combined with --server or --client", "remove one of the flags")
 	}
 	o.Datacenter = strings.ToLower(p.cmd.String("datacenter"))
@@ -54,7 +54,7 @@ func (p *optionParser) consulOptions(o *Options) {
 			"use 1 to 64 letters, digits, hyphens and underscores")
 	}
 	o.JoinAuthorization = p.joinAuthorization(o)
-	if o.Mode != cluster.Static && !p.cmd.IsSet("name") {
+	if o.Mode != node.ModeStatic && !p.cmd.IsSet("name") {
 		o.Name = o.peerHost()
 	}
 }
@@ -73,10 +73,10 @@ func (p *optionParser) joinAuthorization(o *Options) string {
 	line, _, _ := strings.Cut(string(content), "\n")
 	line = strings.TrimSuffix(line, "\r")
 	switch {
-	case o.Mode != cluster.Server || o.Join == nil && o.RetryJoin == nil:
+	case o.Mode != node.ModeServer || o.Join == nil && o.RetryJoin == nil:
 		p.fail(flag, "only applies to a node that joins a cluster as a member",
 			"use --server with either --join or --retry-join")
-	case err != nil && cluster.HasMember(o.DataDir):
+	case err != nil && node.HasMember(o.DataDir):
 		return ""
 	case err != nil:
 		p.fail(flag, err.Error(), "specify a readable file")

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"holdfast/node/cluster"
+	"holdfast/node"
 
 	"github.com/urfave/cli/v3"
 )
@@ -40,13 +40,13 @@ func defaultDataDir(name string) string {
 // NamedDataDirs returns the default data directories in the working directory that hold a member started with --name.
 func NamedDataDirs() []string {
 	dirs, _ := filepath.Glob("*" + namedDirSuffix) // the pattern is valid
-	return slices.DeleteFunc(dirs, func(dir string) bool { return !cluster.HasMember(dir) })
+	return slices.DeleteFunc(dirs, func(dir string) bool { return !node.HasMember(dir) })
 }
 
 // checkDefaultDataDir keeps a member from silently starting empty next to its data, as it would after a change of
 // --name or a switch from etcd. The directories of the other members in --initial-cluster are expected.
 func (p *optionParser) checkDefaultDataDir(o *Options) {
-	if !usesDefaultDataDir(p.cmd) || o.Mode == cluster.Client || cluster.HasMember(o.DataDir) {
+	if !usesDefaultDataDir(p.cmd) || o.Mode == node.ModeClient || node.HasMember(o.DataDir) {
 		return
 	}
 	if p.cmd.IsSet("data-dir") {
@@ -60,11 +60,11 @@ func (p *optionParser) checkDefaultDataDir(o *Options) {
 			startEmpty)
 	}
 	for _, dir := range append(NamedDataDirs(), DefaultDataDir) {
-		isListed := slices.ContainsFunc(o.InitialCluster, func(m cluster.InitialMember) bool {
+		isListed := slices.ContainsFunc(o.InitialCluster, func(m node.InitialMember) bool {
 			return defaultDataDir(m.Name) == dir
 		})
 		switch {
-		case isListed || !cluster.HasMember(dir):
+		case isListed || !node.HasMember(dir):
 		case dir == DefaultDataDir || name == defaultName: // --name was probably added or removed
 			p.fail("name",
 				fmt.Sprintf("selects the new data directory %s, but %s contains a member's data", o.DataDir, dir),

@@ -11,7 +11,7 @@ import (
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
 	"holdfast/kernel"
-	"holdfast/node/cluster"
+	"holdfast/node"
 	"holdfast/node/schedule"
 
 	"github.com/dustin/go-humanize"
@@ -98,7 +98,7 @@ func (p *optionParser) scheduleOptions(o *Options) schedule.Config {
 		// Omit the value, which may contain credentials.
 		p.err = &program.UsageError{Text: fmt.Sprintf("%s: --%s: %v", program.CommandName(p.cmd), flag, err)}
 	}
-	if o.Mode == cluster.Client {
+	if o.Mode == node.ModeClient {
 		p.fail(flag, "a client agent does not store data", "set this flag on the members")
 	}
 	return c

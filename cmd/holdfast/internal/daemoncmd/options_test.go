@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"holdfast/httpd"
-	"holdfast/node/cluster"
+	"holdfast/node"
 	"holdfast/node/schedule"
 	"holdfast/transport/certs"
 
@@ -67,7 +67,7 @@ func TestParseFlags(t *testing.T) {
 		ListenPeerURLs:      []string{"http://10.0.0.1:3"},
 		AdvertisePeerURLs:   []string{"http://10.0.0.1:3"},
 		ListenOpsURLs:       []string{"http://localhost:4"},
-		InitialCluster: []cluster.InitialMember{
+		InitialCluster: []node.InitialMember{
 			{Name: "n2", PeerURLs: []string{"http://10.0.0.2:3"}},
 			{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}},
 		},
@@ -145,7 +145,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		ListenPeerURLs:      []string{"http://10.0.0.1:3"},
 		AdvertisePeerURLs:   []string{"http://10.0.0.1:3"},
 		AdvertiseClientURLs: []string{"http://10.0.0.1:1"},
-		InitialCluster:      []cluster.InitialMember{{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
+		InitialCluster:      []node.InitialMember{{Name: "n1", PeerURLs: []string{"http://10.0.0.1:3"}}},
 		InitialClusterState: stateExisting,
 		InitialClusterToken: "t",
 		HeartbeatInterval:   time.Second,
@@ -153,7 +153,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		SnapshotCount:       1000,
 		HistoryEvents:       5,
 		QuotaBytes:          4096,
-		Mode:                cluster.Server,
+		Mode:                node.ModeServer,
 		Bootstrap:           true,
 		BootstrapExpect:     3,
 		DeadServerAfter:     time.Hour,
@@ -164,7 +164,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 		JoinAuthorization:   "Bearer t",
 		Datacenter:          "west",
 	}
-	config := func(o Options) cluster.Config {
+	config := func(o Options) node.ClusterConfig {
 		c := memberConfig(o, nil, nil)
 		// Functions cannot be compared.
 		c.Fatal = nil
@@ -201,13 +201,13 @@ func TestConsulFlags(t *testing.T) {
 		"-encrypt", key,
 		"-listen-peer-urls", "http://10.0.0.1:2380")
 	assert.Equal(t, "10.0.0.1", o.Name)
-	assert.Equal(t, cluster.Server, o.Mode)
+	assert.Equal(t, node.ModeServer, o.Mode)
 	assert.Equal(t, []string{"10.0.0.2:2380", "10.0.0.3:1"}, o.Join)
 	assert.Equal(t, []string{"node.example.org:2380", "[::1]:2380"}, o.RetryJoin)
 	assert.Equal(t, byte(31), o.Encrypt[0][31])
 	both := optionsOf(t, "-encrypt", "none,"+key).Encrypt
 	assert.Equal(t, [][]byte{nil, o.Encrypt[0]}, both)
-	assert.Equal(t, cluster.Client, optionsOf(t, "-client").Mode)
+	assert.Equal(t, node.ModeClient, optionsOf(t, "-client").Mode)
 }
 
 // The daemon accepts what templates produce, with the same result as for the plain form.

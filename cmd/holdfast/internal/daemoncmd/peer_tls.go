@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"holdfast/cmd/internal/program"
-	"holdfast/node/cluster"
+	"holdfast/node"
 	"holdfast/node/logs"
-	"holdfast/node/members"
 	"holdfast/transport"
 	"holdfast/transport/certs"
 
@@ -56,7 +55,7 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	o.PeerTLSUse = p.optional("peer-tls")
 	auto := p.cmd.Bool("peer-auto-tls") && t.CertFile == ""
 	onlyHTTP := len(o.ListenPeerURLs) > 0 && !p.securePeers
-	if o.PeerTLSUse == "" && o.Mode == cluster.Static && onlyHTTP && t.CertFile != "" && t.KeyFile != "" && t.CAFile == "" {
+	if o.PeerTLSUse == "" && o.Mode == node.ModeStatic && onlyHTTP && t.CertFile != "" && t.KeyFile != "" && t.CAFile == "" {
 		o.PeerTLSUse = peerTLSOff // as in etcd
 		p.warn("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
 	}
@@ -101,7 +100,7 @@ func (p *optionParser) peerAutoTLS(o *Options) {
 	}
 	without := func(key []byte) bool { return key == nil }
 	switch {
-	case o.Encrypt == nil && o.Mode == cluster.Static:
+	case o.Encrypt == nil && o.Mode == node.ModeStatic:
 		p.warn("--peer-auto-tls encrypts peer traffic, but does not authenticate peers; add --encrypt (see docs/tls.md)")
 	case !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return !without(key) }):
 		p.fail(flag, "requires --encrypt, because self-signed certificates do not authenticate peers",
@@ -126,7 +125,7 @@ func (p *optionParser) parsePeerAddress(text string) (string, error) {
 }
 
 // peerHost returns the host at which peers contact this node.
-func (o *Options) peerHost() string { return urlHost(members.MainURL(o.AdvertisePeerURLs)) }
+func (o *Options) peerHost() string { return urlHost(node.MainPeerURL(o.AdvertisePeerURLs)) }
 
 // peerNetwork loads the peer certificates and wraps network with TLS, if enabled, and shared-key authentication.
 func (c *certificates) peerNetwork(o *Options, network transport.Network, log *logs.Logger) (transport.Network, error) {
@@ -147,9 +146,9 @@ func (c *certificates) peerNetwork(o *Options, network transport.Network, log *l
 		return nil, err
 	}
 	switch isAgent := store.Kind() == certs.Agent; {
-	case isAgent && o.Mode != cluster.Client:
+	case isAgent && o.Mode != node.ModeClient:
 		return nil, fmt.Errorf("--peer-cert-file %s: %w", options.CertFile, transport.ErrAgentCertificate)
-	case !isAgent && o.Mode == cluster.Client && options.CertFile != "":
+	case !isAgent && o.Mode == node.ModeClient && options.CertFile != "":
 		log.Warnf("this client agent has a member certificate, so anyone who can read %s has full access to the cluster; "+
 			"replace it with a certificate from \"holdfast cert issue --agent\"", options.KeyFile)
 	}

@@ -29,17 +29,15 @@ import (
 	"holdfast/node"
 	"holdfast/node/backup"
 	"holdfast/node/bootstrap"
-	"holdfast/node/cluster"
 	"holdfast/node/gossip"
 	"holdfast/node/keystore"
 	"holdfast/node/logs"
-	"holdfast/node/replica"
 	"holdfast/transport"
 )
 
 // tuneReplica sets replica options that have no flags. It is replaced only in builds with fault injection (see
 // faults.go).
-var tuneReplica = func(*replica.Config) {}
+var tuneReplica = func(*node.ReplicaConfig) {}
 
 // now is the wall clock used by the bootstrap API. It is replaced only in builds with fault injection.
 var now = time.Now
@@ -75,7 +73,7 @@ func run(ctx context.Context, o Options) error {
 	if warning := limit.Warning(process); warning != "" {
 		log.Warnf("%s", warning)
 	}
-	if o.Mode == cluster.Client {
+	if o.Mode == node.ModeClient {
 		limit.ClientConns /= 2 // each proxied watch also needs a connection to a member
 	}
 	v3Limits, serverLimits := o.requestLimits(httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes})
@@ -151,7 +149,7 @@ func run(ctx context.Context, o Options) error {
 	waiting := func() {
 		svc.listening.Store(true)
 		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, o.describePorts())
-		if o.Mode == cluster.Server && isExposed(o.ListenClientURLs) && len(o.Join)+len(o.RetryJoin) == 0 {
+		if o.Mode == node.ModeServer && isExposed(o.ListenClientURLs) && len(o.Join)+len(o.RetryJoin) == 0 {
 			log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
 		}
 	}
@@ -250,8 +248,8 @@ func isExposed(urls []string) bool {
 
 // notifySignals returns a context that is canceled when the node should stop, and a channel that is closed when it
 // should leave the cluster. A second signal terminates the process immediately.
-func notifySignals(ctx context.Context, mode cluster.Mode) (stopped context.Context, leave <-chan struct{}, stop func()) {
-	if mode == cluster.Static {
+func notifySignals(ctx context.Context, mode node.Mode) (stopped context.Context, leave <-chan struct{}, stop func()) {
+	if mode == node.ModeStatic {
 		stopped, stop = signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
 		return stopped, nil, stop
 	}
@@ -264,8 +262,8 @@ func notifySignals(ctx context.Context, mode cluster.Mode) (stopped context.Cont
 	}
 }
 
-func memberConfig(o Options, log *logs.Logger, network transport.Network) cluster.Config {
-	c := cluster.Config{
+func memberConfig(o Options, log *logs.Logger, network transport.Network) node.ClusterConfig {
+	c := node.ClusterConfig{
 		Name:            o.Name,
 		DataDir:         o.DataDir,
 		Network:         network,
@@ -285,9 +283,9 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 		DeadServerAfter: o.DeadServerAfter,
 		Join:            o.Join,
 		RetryJoin:       o.RetryJoin,
-		JoinCredential:  cluster.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""},
+		JoinCredential:  node.Credential{Authorization: o.JoinAuthorization, NeedsTLS: o.PeerTLSUse != ""},
 		LookupHost:      net.DefaultResolver.LookupHost,
-		Replica: replica.Config{
+		Replica: node.ReplicaConfig{
 			ElectionTimeout: o.ElectionTimeout, HeartbeatInterval: o.HeartbeatInterval, SnapshotEntries: o.SnapshotCount,
 		},
 		Fatal: func(err error) {
@@ -300,9 +298,9 @@ func memberConfig(o Options, log *logs.Logger, network transport.Network) cluste
 	for _, u := range o.ListenPeerURLs {
 		c.ListenPeer = append(c.ListenPeer, HostPort(u))
 	}
-	if o.Mode != cluster.Static || o.Encrypt != nil {
+	if o.Mode != node.ModeStatic || o.Encrypt != nil {
 		options := gossip.Options{Listen: c.ListenPeer, Keys: o.Encrypt, RequireTLS: o.PeerTLSUse == peerTLSRequire}
-		c.StartGossip = func(c cluster.GossipConfig) (cluster.Gossip, error) { return gossip.Start(c, options) }
+		c.StartGossip = func(c node.GossipConfig) (node.Gossip, error) { return gossip.Start(c, options) }
 	}
 	tuneReplica(&c.Replica)
 	return c

@@ -164,7 +164,7 @@ func (s *service) describe() (ready bool, status string) {
 		return false, "waiting for the disk to respond"
 	case !state.Ready:
 		return false, "waiting to catch up with a leader"
-	case !m.Votes() && !m.IsLearner():
+	case !m.IsVoter() && !m.IsLearner():
 		return false, "waiting to become a voter"
 	case state.LeaderID == 0:
 		return true, "no leader; serving reads only"

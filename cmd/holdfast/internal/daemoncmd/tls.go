@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
-	"holdfast/node/cluster"
+	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/certs"
@@ -73,7 +73,7 @@ func (p *optionParser) tlsOptions(o *Options) {
 		p.warn("--client-cert-auth has no effect, and clients connect without a certificate, because no listener uses TLS; use https:// in --listen-client-urls")
 	}
 	o.ExpiryWarning = p.duration("cert-expiry-warning", 0)
-	t.Dials = t.VerifyClients && o.Mode == cluster.Client
+	t.Dials = t.VerifyClients && o.Mode == node.ModeClient
 	for _, u := range o.AdvertiseClientURLs {
 		if IsHTTPS(u) && !isSocket(u) {
 			t.Hosts = append(t.Hosts, urlHost(u))
@@ -178,7 +178,7 @@ func (c *certificates) clientTLS(o *Options, network transport.Network, log *log
 // selfSigned sets the certificate and key files of a node with --auto-tls. It generates a new certificate if none
 // exists or the existing one does not cover the node's current hosts.
 func selfSigned(o *Options, to *certs.Options) error {
-	if _, err := cluster.CheckDataDir(o.DataDir); err != nil {
+	if _, err := node.CheckDataDir(o.DataDir); err != nil {
 		return err
 	}
 	var hosts []string
@@ -187,7 +187,7 @@ func selfSigned(o *Options, to *certs.Options) error {
 			hosts = append(hosts, h)
 		}
 	}
-	dir := filepath.Join(o.DataDir, cluster.TLSDir)
+	dir := filepath.Join(o.DataDir, node.TLSDir)
 	to.CertFile = filepath.Join(dir, "cert.pem")
 	to.KeyFile = filepath.Join(dir, "key.pem")
 	to.TrustAnyServer = true // the other members also use self-signed certificates
@@ -216,7 +216,7 @@ func warnUnencrypted(o *Options, log *logs.Logger) {
 	if o.PeerTLSUse == "" {
 		urls = slices.Concat(urls, o.ListenPeerURLs)
 	}
-	if o.PeerTLSUse != peerTLSRequire && o.Mode != cluster.Client && slices.ContainsFunc(o.ListenClientURLs, IsHTTPS) {
+	if o.PeerTLSUse != peerTLSRequire && o.Mode != node.ModeClient && slices.ContainsFunc(o.ListenClientURLs, IsHTTPS) {
 		log.Warnf("the client port uses TLS but the peer port does not require it, so keys and values may be replicated in plaintext; " +
 			"use --peer-auto-tls with --encrypt, or peer certificates (see docs/tls.md)")
 	}

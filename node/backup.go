@@ -1,0 +1,110 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/backup"
+	"holdfast/node/internal/replica"
+	"holdfast/node/internal/request"
+)
+
+// restoreRetryPause is the delay before a failed table restore is resumed.
+const restoreRetryPause = time.Second
+
+// BackupTables writes a backup of some or all tables, and returns when it is complete. See [backup.Creator.Create].
+func (m *Member) BackupTables(ctx context.Context, c Caller, req backup.Request) (*backup.Result, error) {
+	writer := fmt.Sprintf("%x/%x", m.Identity().Lineage, m.ID()) // unique among the members of all clusters
+	if m.Identity().Lineage == [16]byte{} {
+		writer = ""
+	}
+	result, err := m.backups.Create(ctx, writer, req, m.tableStore(m.node.proposer(c)).View)
+	if err == nil && result.Status == backup.Completed {
+		if err := m.replica.RecordSuccess(ctx, replica.TableBackup, time.Now()); err != nil {
+			m.backups.Log.Warnf("backup %q completed, but updating the last-success metric failed: %v",
+				req.BackupID, err)
+		}
+	}
+	return result, request.Reject(err) // a backup does not change the store
+}
+
+// BackupProgress describes this member's current or last backup.
+func (m *Member) BackupProgress() backup.Progress { return m.backups.Progress() }
+
+// ListBackups lists the backups at a location. See [backup.Creator.List].
+func (m *Member) ListBackups(ctx context.Context, location string) (*backup.Listing, error) {
+	listing, err := m.backups.List(ctx, location)
+	return listing, request.Reject(err)
+}
+
+// RestoreTables verifies a backup and starts to restore its tables in the background. [backup.LastRestore] reports the
+// progress. See [backup.Restorer.Start].
+func (m *Member) RestoreTables(
+	ctx context.Context, c Caller, req backup.RestoreRequest,
+) (*backup.RestoreResult, error) {
+	return m.restores.Start(ctx, req, m.tableStore(m.node.proposer(c)))
+}
+
+// CancelRestore cancels the cluster's table restore and returns its final state, or nil if none is running.
+func (m *Member) CancelRestore(ctx context.Context, c Caller) (*backup.RestoreProgress, error) {
+	return backup.Cancel(ctx, m.tableStore(m.node.proposer(c)))
+}
+
+// runRestoreJobs runs the table restores that are assigned to this member, until ctx is canceled.
+func (m *Member) runRestoreJobs(ctx context.Context) {
+	store := m.tableStore(replica.Internal()) // the job was authorized when it was created
+	var failure string
+	for {
+		var retry <-chan time.Time
+		if failure != "" {
+			retry = time.After(restoreRetryPause)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-m.replica.OwnRestoreJob():
+		case <-retry:
+		}
+		switch err := m.restores.Resume(ctx, store); {
+		case err == nil:
+			failure = ""
+		case err.Error() != failure && ctx.Err() == nil:
+			failure = err.Error()
+			m.restores.Log.Warnf("restore: %v; retrying", err)
+		}
+	}
+}
+
+// tableStore implements backup.Store on behalf of one caller.
+type tableStore struct {
+	replica *replica.Replica
+	caller  replica.Caller
+}
+
+func (m *Member) tableStore(caller replica.Caller) tableStore {
+	return tableStore{replica: m.replica, caller: caller}
+}
+
+// ID returns the member ID.
+func (s tableStore) ID() uint64 { return s.replica.Status().ID }
+
+// View returns a linearizable view, or ErrForbidden if the caller is not permitted to read it.
+func (s tableStore) View(ctx context.Context) (*kernel.View, error) {
+	v, err := s.replica.Linearizable(ctx)
+	if err == nil && !s.caller.Permitted(v.Access) {
+		return nil, ErrForbidden
+	}
+	return v.View, err
+}
+
+// Restore implements backup.Store.
+func (s tableStore) Restore(ctx context.Context, id string, stage func(*kernel.Stager) (kernel.Swap, error)) error {
+	return s.replica.Restore(ctx, s.caller, id, stage)
+}
+
+// RestoreStep implements backup.Store.
+func (s tableStore) RestoreStep(ctx context.Context, step kernel.Command) error {
+	return s.replica.RestoreStep(ctx, s.caller, step)
+}

@@ -1,0 +1,85 @@
+package node
+
+import (
+	"time"
+
+	"holdfast/kernel/mvcc"
+	"holdfast/node/backup"
+	"holdfast/node/bootstrap"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
+	"holdfast/node/keystore"
+	"holdfast/node/schedule"
+)
+
+// Config configures a node. Only the required fields of [ClusterConfig] must be set.
+type Config struct {
+	// Config identifies the node and determines how it finds its cluster. If Config.Fatal is nil, a fatal error closes
+	// [Node.Done] instead.
+	cluster.Config
+	// Revision is the commit from which the program was built.
+	Revision string
+	// Secrets encrypts the stored secrets. The default uses the key file in DataDir.
+	Secrets *keystore.Keystore
+	// Backups are the locations that table backups may use. The zero value allows none.
+	Backups backup.Locations
+	// MaxRestoreBytes limits the uncompressed size of the data in a restore. Zero means no limit.
+	MaxRestoreBytes uint64
+	// Schedule configures scheduled snapshots. An empty Location disables them.
+	Schedule schedule.Config
+	// Checks configures the checks that precede a bootstrap action, see [Node.Bootstrap].
+	Checks bootstrap.Config
+	// V3Limits limits the v3 requests that this node accepts. Zero fields select the defaults.
+	V3Limits mvcc.Limits
+	// LoginTimeout is how long a token from [Member.Login] stays valid after its last use on this member. The default
+	// is DefaultLoginTimeout, and the maximum MaxLoginTimeout.
+	LoginTimeout time.Duration
+	// MaxLearners, if not nil, is the number of learners at which [Member.AddMember] rejects another one.
+	MaxLearners *int
+}
+
+// The parts of a [Config].
+type (
+	// ClusterConfig identifies a node and determines how it finds its cluster. Name, DataDir, Network, ListenPeer and
+	// PeerURLs are required.
+	ClusterConfig = cluster.Config
+	// ReplicaConfig holds Raft's timeouts and sizes. Zero fields select the values of [DefaultReplicaConfig].
+	ReplicaConfig = replica.Config
+	// InitialMember is one member of a new static cluster.
+	InitialMember = cluster.InitialMember
+	// Credential is root's password or token, which a joining server presents to a member.
+	Credential = cluster.Credential
+	// Mode determines how a node finds its cluster.
+	Mode = cluster.Mode
+)
+
+// Values of [Mode].
+const (
+	ModeStatic = cluster.Static // takes the member list from Config.Initial, as in etcd
+	ModeServer = cluster.Server // finds a cluster through gossip, as in Consul, and is idle until it joins
+	ModeClient = cluster.Client // runs a client agent, which finds servers through gossip and stores no data
+)
+
+const (
+	// DefaultToken is the command line's default for Config.Token, as in etcd.
+	DefaultToken = cluster.DefaultToken
+	// DefaultDatacenter is the default of Config.Datacenter, as in Consul.
+	DefaultDatacenter = cluster.DefaultDatacenter
+)
+
+// DefaultReplicaConfig returns the default timeouts and snapshot thresholds.
+func DefaultReplicaConfig() ReplicaConfig {
+	return ReplicaConfig{
+		ElectionTimeout:   replica.DefaultElectionTimeout,
+		HeartbeatInterval: replica.DefaultHeartbeatInterval,
+		Tick:              replica.DefaultTick,
+		SnapshotBytes:     replica.DefaultSnapshotBytes,
+		TrailingBytes:     replica.DefaultTrailingBytes,
+		SnapshotEntries:   replica.DefaultSnapshotEntries,
+		SnapshotCheck:     replica.DefaultSnapshotCheck,
+	}
+}
+
+// MainPeerURL returns the one of a node's peer URLs to which its peers connect.
+func MainPeerURL(urls []string) string { return members.MainURL(urls) }

@@ -1,0 +1,74 @@
+package node
+
+import (
+	"context"
+	"io"
+	"path/filepath"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/replica"
+	"holdfast/transport"
+)
+
+// Errors about a data directory, which are returned wrapped with advice for the operator.
+var (
+	// ErrNotDataDirectory means that the data directory contains files that holdfast did not create.
+	ErrNotDataDirectory = datadir.ErrNotDataDirectory
+	// ErrInUse means that another process has locked the data directory.
+	ErrInUse = datadir.ErrInUse
+	// ErrDamaged means that raft/id is unreadable, or that either raft/id or the log is missing.
+	ErrDamaged = datadir.ErrDamaged
+	// ErrHasData is returned by [RestoreDataDir] for a data directory that a node has already used.
+	ErrHasData = datadir.ErrHasData
+	// ErrNoData means that the directory contains no cluster data.
+	ErrNoData = cluster.ErrNoData
+	// ErrRecovering means that a recovery of the data directory was interrupted.
+	ErrRecovering = cluster.ErrRecovering
+	// ErrAlone means that the member needs no recovery, because it is the only voter.
+	ErrAlone = cluster.ErrAlone
+	// ErrMajority means that a recovery was refused, because the cluster may still have a quorum.
+	ErrMajority = cluster.ErrMajority
+)
+
+// TLSDir is the subdirectory of a data directory that holds the certificate that a node has generated for itself.
+const TLSDir = datadir.TLSDir
+
+// CheckDataDir runs the startup checks on a data directory without modifying it. inUse reports whether a running node
+// has locked the directory, which is not an error.
+func CheckDataDir(dir string) (inUse bool, err error) { return datadir.Check(dir) }
+
+// HasMember reports whether dir contains the data of a member that has run before.
+func HasMember(dir string) bool { return datadir.HasMember(dir) }
+
+// OwnerFile returns the path of the file in dir with which an operator proves access to it. See package node/auth.
+func OwnerFile(dir string) string { return datadir.OwnerFile(dir) }
+
+// ReadDataDir returns the state that is stored in the data directory of a stopped member. Like a start of the member,
+// it repairs a torn write at the end of the log. It does not lock the directory.
+func ReadDataDir(dir string) (*kernel.State, error) {
+	stopped, err := replica.OpenStopped(filepath.Join(dir, "raft"), io.Discard)
+	if err != nil {
+		return nil, err
+	}
+	return stopped.State, stopped.Close()
+}
+
+// RestoreDataDir creates a single-member cluster from state in the data directory dir, and modifies state. The cluster
+// gets new IDs and keeps all data except the member list.
+//
+// Rather than overwrite data, it returns an error that wraps ErrHasData, ErrInUse or ErrNotDataDirectory. If it is
+// interrupted, it leaves no member in dir and is safe to retry.
+func RestoreDataDir(dir string, state *kernel.State) error { return cluster.Restore(dir, state) }
+
+// Recovery creates a single-member cluster from the data directory of a stopped member, after the cluster has
+// permanently lost its quorum. Nothing is changed until its Run method is called.
+type Recovery = cluster.Recovery
+
+// OpenRecovery reads the data directory of a stopped member. The caller must close the result. It fails with
+// ErrMajority if a quorum is still reachable, because a recovery would then create a second cluster. Log repairs are
+// reported to log.
+func OpenRecovery(ctx context.Context, dir string, network transport.Network, log io.Writer) (*Recovery, error) {
+	return cluster.OpenRecovery(ctx, dir, network, log)
+}

@@ -1,0 +1,6 @@
+package node
+
+import "holdfast/node/internal/replica"
+
+// ReplicaOf gives tests access to the replica below a member.
+func ReplicaOf(m *Member) *replica.Replica { return m.replica }

@@ -1,0 +1,194 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/node/health"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
+	"holdfast/transport/peer"
+)
+
+// expects reports whether the member table lists a server with this ID and peer address. While the table is empty, it
+// checks the initial configuration instead.
+func (m *Member) expects(id uint64, addr string) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id && hasPeerURL(&k, "http://"+addr) }) ||
+		len(table) == 0 && slices.Contains(m.replica.Servers(), members.Peer{ID: id, Addr: addr})
+}
+
+// admit adds an idle server on behalf of a caller, and returns the member ID that the server must use. If
+// "member add" has already created a member at that address, its ID is used and no permission is needed. Otherwise
+// admit returns replica.ErrForbidden if authentication is enabled and the caller is not root.
+func (m *Member) admit(ctx context.Context, caller replica.Caller, p *querier, addr string, id uint64) (uint64, error) {
+	table, _, _ := m.replica.Cluster()
+	url := m.cfg.defaultPeerURL(addr)
+	// An initial member can vote before it has published its client URLs, so its ID is never given to another server.
+	added := slices.IndexFunc(table, func(k kernel.Member) bool {
+		return hasPeerURL(&k, url) && len(k.ClientURLs) == 0 && !m.isVoter(k.ID)
+	})
+	switch {
+	case m.expects(id, addr):
+		return id, nil
+	case added < 0 && !caller.Permitted(m.replica.Access()):
+		return 0, replica.ErrForbidden
+	}
+	n, err := p.statusOf(ctx, addr)
+	switch {
+	case err != nil:
+		return 0, fmt.Errorf(
+			"member %s cannot reach the joining server: %w; check that server's --initial-advertise-peer-urls",
+			m.cfg.Name, err)
+	case n.Member == id && n.Starting:
+		return 0, fmt.Errorf("%s is already joining a cluster", n.label())
+	case n.Member != id || n.PeerAddr != addr || !n.idle():
+		return 0, fmt.Errorf("a different node, %s, responded at this address; set a unique --initial-advertise-peer-urls on each server",
+			n.label())
+	case n.Waits:
+		return 0, fmt.Errorf("the last bootstrap request to %s failed; retry it, or run 'holdfast join' on that node",
+			n.label())
+	case added >= 0 && n.Replaces == 0:
+		return table[added].ID, nil
+	}
+	if m.hasMember(id) || m.replica.MemberRemoved(id) {
+		// An initial member that has moved or was removed before its first start.
+		id = NewMemberID()
+	}
+	// A learner must not become a voter by leaving or by losing its data.
+	learner := n.WasLearner || slices.ContainsFunc(table, func(k kernel.Member) bool {
+		return k.Learner && (hasPeerURL(&k, url) || k.UID == n.Replaces || k.ID == n.Former)
+	})
+	if err = m.removeReplaced(ctx, caller, table, n); err == nil {
+		err = m.changeMembers(ctx, caller, &kernel.AddMember{
+			Member: kernel.Member{ID: id, UID: n.Replaces, PeerURLs: []string{url}, Learner: learner},
+		})
+	}
+	if err == nil {
+		m.logf("added peer %s (%s, member %016x), starting replication", addr, n.Name, id)
+	} else if !m.hasMember(id) { // otherwise a concurrent request added the server
+		return 0, err
+	}
+	return id, nil
+}
+
+// removeReplaced removes the members that an idle server supersedes: the member that it explicitly replaces, any member
+// at its address, and its own unused entry at an earlier address.
+func (m *Member) removeReplaced(ctx context.Context, caller replica.Caller, table []kernel.Member, n *status) error {
+	for _, k := range table {
+		unused := len(k.ClientURLs) == 0 && (k.ID == n.Member || k.ID == n.Former)
+		if !unused && !hasPeerURL(&k, "http://"+n.PeerAddr) {
+			if n.Replaces == 0 || k.UID != n.Replaces {
+				continue
+			}
+			if slices.ContainsFunc(m.replica.Health().Report().Members, func(h health.Member) bool {
+				return h.ID == k.ID && h.State != health.MemberFailed
+			}) {
+				return fmt.Errorf("member %016x with uid %d is still running; only a failed member can be replaced",
+					k.ID, k.UID)
+			}
+		}
+		if err := m.changeMembers(ctx, caller, &kernel.RemoveMember{ID: k.ID}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// JoinHandler provides the parts of a join that belong to higher layers.
+type JoinHandler interface {
+	// AuthorizeJoin verifies a credential, and returns a check for [replica.Client]. It returns
+	// [replica.ErrForbidden] if the credential is wrong.
+	AuthorizeJoin(a *access.Access, authorization []byte, from net.Addr) (func(*access.Access) bool, error)
+	// DescribeCluster returns the JSON for [Manager.DescribeCluster].
+	DescribeCluster(*replica.Replica) ([]byte, error)
+}
+
+// HandleJoins sets the handler for joining servers. Until then no join credential is accepted.
+func (mgr *Manager) HandleJoins(h JoinHandler) {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	mgr.joins = h
+}
+
+func (mgr *Manager) joinHandler() JoinHandler {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.joins
+}
+
+func (mgr *Manager) serveAdmit(ctx context.Context, from peer.Caller, q joinRequest) (id uint64, err error) {
+	m := mgr.Member()
+	h := mgr.joinHandler()
+	switch {
+	case m == nil:
+		return 0, errNoCluster
+	case h == nil && q.Authorization != "":
+		return 0, errStarting
+	case m.expects(q.Member, q.PeerAddr): // already added, so no leader is needed
+		return q.Member, nil
+	}
+	caller, err := authenticate(ctx, h, m, from, q.Authorization)
+	if err != nil {
+		return 0, joinError(err)
+	}
+	id, err = m.admit(ctx, caller, mgr.querier, q.PeerAddr, q.Member)
+	return id, joinError(err)
+}
+
+func (mgr *Manager) serveDescribe(ctx context.Context, from peer.Caller, q joinRequest) (json.RawMessage, error) {
+	m := mgr.Member()
+	h := mgr.joinHandler()
+	switch {
+	case m == nil:
+		return nil, errNoCluster
+	case h == nil:
+		return nil, errStarting
+	}
+	caller, err := authenticate(ctx, h, m, from, q.Authorization)
+	if err != nil {
+		return nil, joinError(err)
+	}
+	if !caller.Permitted(m.replica.Access()) {
+		return nil, ErrNoConsent
+	}
+	return h.DescribeCluster(m.replica)
+}
+
+// authenticate waits until m has the current permissions, and returns the caller that the credential identifies.
+// h may be nil if there is no credential.
+func authenticate(
+	ctx context.Context, h JoinHandler, m *Member, from peer.Caller, authorization string,
+) (replica.Caller, error) {
+	if err := m.catchUp(ctx); err != nil {
+		return replica.Unprivileged(), err
+	}
+	access := m.replica.Access()
+	if !access.Enabled || authorization == "" {
+		return replica.Unprivileged(), nil
+	}
+	allowed, err := h.AuthorizeJoin(access, []byte(authorization), from.Addr)
+	if err != nil {
+		host, _, _ := net.SplitHostPort(from.Addr.String())
+		m.warnf("rejected the join credentials of the node at %s: %v", host, err)
+		return replica.Unprivileged(), err
+	}
+	return replica.Client(allowed), nil
+}
+
+// joinError maps err to the error that is returned to a joining server.
+func joinError(err error) error {
+	switch {
+	case errors.Is(err, replica.ErrForbidden):
+		return ErrNoConsent
+	case errors.Is(err, errNotReady):
+		return errNotReady
+	}
+	return err
+}

@@ -1,0 +1,95 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/formation"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/wait"
+)
+
+// This file implements --bootstrap and --bootstrap-expect. It queries the other nodes, and package formation decides.
+
+// NewMemberID returns a random, nonzero member ID.
+func NewMemberID() uint64 { return formation.NewMemberID() }
+
+// mayBootstrap reports whether a new server with --bootstrap may create a cluster. It returns false if the join list
+// leads to an existing cluster, and waits while that is unknown. This protects against a leftover flag on a server that
+// has lost its disk.
+func (mgr *Manager) mayBootstrap(ctx context.Context) (bool, error) {
+	for ctx.Err() == nil {
+		r := mgr.querier.query(ctx, mgr.cfg.joinList())
+		if peer, err := r.namedCluster(); peer != nil || err != nil {
+			mgr.warnf("settings: --bootstrap is ignored because the join addresses belong to an existing cluster; remove the flag")
+			return false, nil
+		}
+		if mgr.bootstrapper.MayCreateAlone(newSurvey(r, nil)) {
+			return true, nil
+		}
+		wait.Sleep(ctx, rejoinInterval)
+	}
+	return false, ctx.Err()
+}
+
+// singleMemberIdentity returns the identity for creating a single-member cluster.
+func (mgr *Manager) singleMemberIdentity() (datadir.Identity, error) {
+	addr, err := hostPort(mgr.cfg.peerURL())
+	id := mgr.memberID()
+	return formation.NewIdentity(id, []members.Peer{{ID: id, Addr: addr}}), err
+}
+
+// expectServers takes one step toward creating the cluster with --bootstrap-expect.
+func (mgr *Manager) expectServers(r *queryResult, gossiped []Node) {
+	if mgr.cfg.BootstrapExpect == 0 {
+		return
+	}
+	survey := newSurvey(r, gossiped)
+	survey.Cluster = cmp.Or(mgr.tracker.view.Load().cluster, mgr.querier.contacts.anyCluster())
+	hasQuorum, chosen := mgr.bootstrapper.Step(survey, mgr.cfg.BootstrapExpect)
+	if chosen {
+		mgr.startAsInitialMember()
+	}
+	if hasQuorum {
+		mgr.wake() // poll again soon
+	}
+}
+
+// startAsInitialMember sends this server's identity to Wait, which starts the member. It returns false if the server is
+// not in the accepted configuration. That configuration must already have been chosen.
+func (mgr *Manager) startAsInitialMember() bool {
+	id, ok := mgr.bootstrapper.Identity()
+	if ok && mgr.claim() {
+		mgr.logf("bootstrap: creating the cluster with %d servers", len(id.Voters))
+		mgr.admitted <- id
+	}
+	return ok
+}
+
+// newSurvey converts the responses to a query, and the nodes known through gossip, to the input of package formation.
+func newSurvey(r *queryResult, gossiped []Node) *formation.Survey {
+	survey := &formation.Survey{Down: r.down, Unknown: r.unknown}
+	for _, addr := range slices.Sorted(maps.Keys(r.found)) {
+		s := r.found[addr]
+		survey.Responded = append(survey.Responded, formation.Peer{
+			Name:     s.Name,
+			Addr:     s.PeerAddr,
+			Cluster:  s.Cluster,
+			Expect:   s.Expect,
+			Member:   s.Member,
+			Idle:     s.idle(),
+			HasData:  s.HasData,
+			Acceptor: s.Acceptor,
+		})
+	}
+	for _, n := range gossiped {
+		if n.Status != Left && r.found[n.PeerAddr] == nil {
+			silent := formation.Peer{Name: n.Name, Addr: n.PeerAddr, Cluster: n.Cluster, Expect: n.Expect}
+			survey.Silent = append(survey.Silent, silent)
+		}
+	}
+	return survey
+}

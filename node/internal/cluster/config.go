@@ -1,0 +1,179 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
+	"holdfast/node/logs"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+)
+
+// Errors returned by Start, wrapped with advice for the operator.
+var (
+	// ErrBootstrapped means that this member has no log, but its peers report that it has run before.
+	ErrBootstrapped = errors.New("member ID has already been bootstrapped")
+	// ErrUnverified means that the peers cannot confirm whether this member has run before, because they are
+	// unreachable or have no leader.
+	ErrUnverified = errors.New("membership cannot be verified yet")
+	// ErrOtherCluster means that an initial member already belongs to a different cluster.
+	ErrOtherCluster = errors.New("belongs to another cluster")
+	// ErrOtherMember means that the data directory belongs to another member of the same cluster.
+	ErrOtherMember = errors.New("the directory belongs to another member")
+	// ErrNotMember means that this member is not in the cluster's member table.
+	ErrNotMember = errors.New("not a member of the cluster")
+	// ErrRecovering means that a recovery of the data directory was interrupted.
+	ErrRecovering = errors.New("a previous recovery was interrupted")
+)
+
+// InitialMember is one member of --initial-cluster.
+type InitialMember struct {
+	Name     string
+	PeerURLs []string
+}
+
+// peerURL returns the URL at which the member is contacted.
+func (m InitialMember) peerURL() string { return members.MainURL(m.PeerURLs) }
+
+// Mode determines how a node finds its cluster.
+type Mode int
+
+const (
+	// Static takes the member list from Config.Initial, as in etcd.
+	Static Mode = iota
+	// Server finds a cluster through gossip, as in Consul. The server is idle until it joins.
+	Server
+	// Client runs a client agent, which finds servers through gossip and stores no data.
+	Client
+)
+
+// Config configures a node. Fields are required unless a default is documented.
+type Config struct {
+	Name    string
+	DataDir string
+	Network transport.Network
+	// ListenPeer lists the host:port addresses on which to listen for peers.
+	ListenPeer []string
+	// PeerURLs and ClientURLs are the URLs advertised to peers and to clients. Peers connect to the [members.MainURL].
+	// Its scheme is only listed: Network determines whether connections use TLS.
+	PeerURLs   []string
+	ClientURLs []string
+	// Initial lists the members of a new static cluster, including this member. Default: only this member.
+	Initial []InitialMember
+	// Existing indicates that this member has been added to an existing cluster. The member then never bootstraps, and
+	// waits for the leader to replicate to it.
+	Existing bool
+	// Token distinguishes clusters whose members have the same addresses. The command line's
+	// default is [DefaultToken].
+	Token string
+	// HistoryEvents is the capacity of the event history in a new cluster. Zero selects the kernel's default.
+	HistoryEvents int
+	// QuotaBytes is the initial quota of a new cluster. It defaults to DefaultQuotaBytes, and then to
+	// kernel.DefaultQuotaBytes.
+	QuotaBytes, DefaultQuotaBytes int64
+	// Replica holds the replica's tuning options, such as timeouts and sizes. The member overwrites the fields for its
+	// identity, directory, network, logger and persistence callbacks.
+	Replica replica.Config
+	// BootstrapTimeout limits how long a new member waits for its peers to confirm that it has not run before. Default:
+	// DefaultBootstrapTimeout.
+	BootstrapTimeout time.Duration
+	// Mode determines how the node finds its cluster. The fields below are used only by StartManager, not by Start.
+	Mode Mode
+	// Datacenter must be the same on all nodes that join each other. Default: DefaultDatacenter.
+	Datacenter string
+	// Bootstrap makes a new server create a single-member cluster. BootstrapExpect is the number of servers to wait for
+	// before creating a cluster together.
+	Bootstrap       bool
+	BootstrapExpect int
+	// DeadServerAfter is how long a member may be unreachable before the leader removes it. Zero disables removal.
+	DeadServerAfter time.Duration
+	// Join and RetryJoin list peer addresses (host:port) of other nodes. A node without a cluster fails to start if no
+	// Join address is reachable, whereas RetryJoin is retried in the background. Both are retried whenever the node
+	// loses contact with its cluster.
+	Join, RetryJoin []string
+	// JoinCredential is presented to the members at the join addresses if their cluster requires authentication.
+	JoinCredential Credential
+	// LookupHost resolves the host of a join address. If it is nil, resolution is left to Network.
+	LookupHost func(ctx context.Context, host string) ([]string, error)
+	// StartGossip starts the gossip protocol. If it is nil, gossip is disabled and this node cannot join other nodes.
+	StartGossip func(GossipConfig) (Gossip, error)
+	// Build is the program version advertised to other nodes.
+	Build string
+	// Fatal and Log are as in replica.Config.
+	Fatal func(error)
+	Log   *logs.Logger
+}
+
+// apiVersion is the cluster version: the version of etcd's API that all members support.
+const apiVersion = "3.7.0"
+
+// DefaultDatacenter is the default of Config.Datacenter, as in Consul.
+const DefaultDatacenter = "dc1"
+
+// DefaultBootstrapTimeout is the default of Config.BootstrapTimeout.
+const DefaultBootstrapTimeout = 10 * time.Second
+
+// queryTimeout limits a single query to a peer. A query opens a connection, and the peer may have to contact its
+// leader, so it can take six round trips.
+const queryTimeout = 4 * time.Second
+
+// hostPort returns the host:port of a URL.
+func hostPort(raw string) (string, error) {
+	u, err := url.Parse(raw)
+	if err != nil || u.Host == "" || u.Port() == "" {
+		return "", fmt.Errorf("peer URL: %q: missing host or port; use the form http://host:2380", raw)
+	}
+	return u.Host, nil
+}
+
+// peerURLOf is the inverse of hostPort. It escapes the zone of an IPv6 address.
+func peerURLOf(addr string) string { return (&url.URL{Scheme: "http", Host: addr}).String() }
+
+// hasPeerURL reports whether one of m's peer URLs matches url, ignoring the scheme.
+func hasPeerURL(m *kernel.Member, url string) bool {
+	addr, err := hostPort(url)
+	return err == nil && hasAddr(m.PeerURLs, addr)
+}
+
+// hasAddr reports whether one of the URLs has the given host:port.
+func hasAddr(urls []string, addr string) bool {
+	return slices.ContainsFunc(urls, func(u string) bool { return string(members.PeerAddr(u)) == addr })
+}
+
+// peerURL returns the URL at which this node is contacted.
+func (c *Config) peerURL() string { return members.MainURL(c.PeerURLs) }
+
+// defaultPeerURL returns the URL to register for another member of which only the address is known. It has the scheme
+// of this node's URL. That member registers its actual URLs when it starts.
+func (c *Config) defaultPeerURL(addr string) string {
+	scheme, _, _ := strings.Cut(c.peerURL(), "://")
+	return (&url.URL{Scheme: scheme, Host: addr}).String()
+}
+
+// joinList returns all configured join addresses.
+func (c *Config) joinList() []string { return slices.Concat(c.Join, c.RetryJoin) }
+
+func (c *Config) datacenter() string { return cmp.Or(c.Datacenter, DefaultDatacenter) }
+
+// peerAddr returns this node's advertised peer address.
+func (c *Config) peerAddr() string {
+	addr, _ := hostPort(c.peerURL()) // validated at startup
+	return addr
+}
+
+// anonymousClient returns an RPC client that does not claim to belong to a cluster.
+func (c *Config) anonymousClient() peer.Client {
+	return peer.Client{Network: c.Network, Identity: transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel}}
+}
+
+// formatID formats a member ID as in log messages.
+func formatID(id uint64) string { return fmt.Sprintf("%016x", id) }

@@ -1,0 +1,303 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/replica"
+	"holdfast/transport"
+)
+
+// An idle server belongs to no cluster. It generates a member ID, and requests admission to a cluster reported by one
+// of its contacts. It starts its replica only after a member confirms that it has been added.
+
+// errNoMember means that an idle server has found no member of any cluster.
+var errNoMember = errors.New("no cluster member is reachable")
+
+// requestAdmission makes one attempt to obtain an identity for this idle server, from a member or by creating the
+// cluster with --bootstrap-expect, and sends the identity to Wait. It queries the address through, or the join list if
+// through is empty. Credentials are sent only to the addresses that were specified with them, never to an address from
+// gossip.
+func (mgr *Manager) requestAdmission(ctx context.Context, through string, credential Credential) error {
+	if err := mgr.tracker.lock(ctx); err != nil {
+		return err
+	}
+	defer mgr.tracker.unlock()
+	if mgr.claimed.Load() {
+		return nil
+	}
+	entries := []string{through}
+	if through == "" {
+		entries = mgr.cfg.joinList()
+		credential = mgr.cfg.JoinCredential
+	}
+	// Through may come from an unauthenticated caller.
+	r, err := mgr.findMembers(ctx, entries, through != "" && mgr.AwaitsConsent())
+	if err != nil || ctx.Err() != nil {
+		return cmp.Or(err, ctx.Err())
+	}
+	if r.reports(mgr.bootstrapper.Acceptor().ClusterID()) && mgr.startAsInitialMember() {
+		// The cluster exists, so its configuration was chosen.
+		return nil
+	}
+	member := r.chooseMember(credential.Authorization != "")
+	if member == nil {
+		if through == "" {
+			mgr.expectServers(r, mgr.gossip.Nodes())
+		}
+		return errNoMember
+	}
+	view := mgr.tracker.view.Load().with(member)
+	mgr.tracker.view.Store(&view)
+	if !slices.Contains(r.named, member.dialed) {
+		credential = Credential{}
+	}
+	id := datadir.Identity{Cluster: member.Cluster, Lineage: member.Lineage, JoinAddr: mgr.cfg.peerAddr()}
+	id.Member, err = callWithCredential(ctx, admitMethod, mgr.cfg.anonymousClient(), member.dialed,
+		joinRequest{Member: mgr.memberID(), PeerAddr: mgr.cfg.peerAddr()}, credential)
+	switch {
+	case errors.Is(err, ErrNoConsent):
+		return withConsentAdvice(err, mgr.cfg.peerAddr())
+	case err == nil && id.Member == 0:
+		return fmt.Errorf("%s returned no member ID", member.dialed)
+	case err == nil && mgr.claim():
+		mgr.admitted <- id // Wait receives id in another goroutine and calls becomeMember
+	}
+	return err
+}
+
+// findMembers queries the join addresses in entries, the contacts, and the servers that they or gossip suggest. The
+// result omits clusters that this idle server is not allowed to join. If unverified is set, being listed in entries
+// does not make a node trusted.
+func (mgr *Manager) findMembers(ctx context.Context, entries []string, unverified bool) (*queryResult, error) {
+	own := mgr.bootstrapper.Acceptor()
+	for _, v := range own.Voters {
+		mgr.querier.contacts.add(v.Addr, 0)
+	}
+	contacts := mgr.querier.contacts.addrs()
+	var former []string
+	if mgr.JoinsAtStart() { // without a join list, a server that has left waits for an operator
+		former = mgr.formerPeers
+	}
+	r := mgr.querier.query(ctx, entries, slices.Concat(contacts, former, mgr.querier.sampleServers(mgr.gossip.Nodes()))...)
+	named, err := r.namedCluster()
+	if err != nil {
+		return nil, err
+	}
+	trusted := func(s *status) bool {
+		return s.Found == own.ClusterID() ||
+			former != nil && s.Lineage == mgr.formerLineage && s.Lineage != kernel.Lineage{} ||
+			!unverified && slices.Contains(r.named, s.dialed)
+	}
+	var hints []string
+	for addr, s := range r.found {
+		if s.Found == 0 || named != nil && s.Found != named.Found && !unverified {
+			continue
+		}
+		if trusted(s) || slices.Contains(contacts, addr) && mgr.mayJoin(s.Found, s.FoundLineage) {
+			mgr.querier.contacts.add(addr, s.Found)
+			if s.Cluster == 0 {
+				hints = append(hints, mgr.querier.sampleServers(s.Members)...)
+			}
+		}
+	}
+	maps.Copy(r.found, mgr.querier.survey(ctx, slices.DeleteFunc(hints, func(addr string) bool {
+		return r.found[addr] != nil || r.failed[addr] != nil
+	})))
+	maps.DeleteFunc(r.found, func(_ string, s *status) bool {
+		if s.Found != 0 && named != nil && s.Found != named.Found && !unverified {
+			return true
+		}
+		return s.Cluster != 0 && !trusted(s) &&
+			!(mgr.querier.contacts.reported(s.Cluster) && mgr.mayJoin(s.Cluster, s.Lineage))
+	})
+	return r, nil
+}
+
+// withConsentAdvice extends ErrNoConsent with instructions for admitting the server at addr.
+func withConsentAdvice(err error, addr string) error {
+	return fmt.Errorf("%w; run 'holdfast --username root join %s' on a member, or 'holdfast --username root join MEMBER' on the new server, "+
+		"or start that server with --join MEMBER --join-credential-file FILE", err, addr)
+}
+
+func (mgr *Manager) memberID() uint64 {
+	if m := mgr.Member(); m != nil {
+		return m.id
+	}
+	return mgr.bootstrapper.Acceptor().ID
+}
+
+// becomeMember starts the member of a formerly idle server with the identity that Wait received from Manager.admitted.
+// Any earlier member's data is set aside.
+func (mgr *Manager) becomeMember(ctx context.Context, id datadir.Identity) (*Member, error) {
+	if id.Member != 0 { // otherwise the identity is already in the data directory
+		former, err := datadir.SetAside(mgr.cfg.DataDir)
+		if err != nil {
+			return nil, fmt.Errorf("data directory: %w; check that the disk is writable and has free space", err)
+		}
+		if former != "" && !datadir.IsFormerDirOf(former, id.Lineage) {
+			mgr.warnf("data directory: the data from this server's former cluster was moved to %s; delete it when it is no longer needed, or see docs/troubleshooting.md",
+				former)
+		}
+		mgr.logf("this server is member %016x of cluster %x", id.Member, id.Cluster)
+	}
+	mgr.mu.Lock()
+	id.Labels = mgr.entry.Labels
+	id.UID = mgr.entry.Replaces
+	mgr.mu.Unlock()
+	m, err := startMember(ctx, mgr.cfg, mgr.dir, mgr.mux, &id)
+	if err != nil {
+		return nil, err
+	}
+	mgr.mu.Lock()
+	mgr.member = m
+	mgr.entry.Credential = Credential{}
+	mgr.mu.Unlock()
+	mgr.wake()
+	return m, nil
+}
+
+// NoCluster is the error message that an idle server returns for requests that need a cluster.
+const NoCluster = "not part of a cluster; see docs/consul.md"
+
+// IdleAccess returns the users and roles that protect an idle server. A new server has none, so
+// authentication is off. A server that has left a cluster still holds its data and is protected by its users.
+//
+// It returns nil if the permissions are unknown: the old data is unreadable, or the server is becoming a member.
+func (mgr *Manager) IdleAccess() *access.Access {
+	if mgr.claimed.Load() {
+		return nil
+	}
+	return mgr.formerAccess
+}
+
+// JoinsAtStart reports whether this node was configured with addresses to join.
+func (mgr *Manager) JoinsAtStart() bool { return len(mgr.cfg.Join)+len(mgr.cfg.RetryJoin) > 0 }
+
+// isNewJoiner reports whether this is an idle server with join addresses and authentication disabled. Such a server
+// cannot verify the credentials of the target cluster's users.
+func (mgr *Manager) isNewJoiner() bool {
+	access := mgr.IdleAccess()
+	return access != nil && !access.Enabled && mgr.JoinsAtStart()
+}
+
+// SeeksCluster reports whether this is a new server with join addresses that has not yet found its cluster.
+func (mgr *Manager) SeeksCluster() bool {
+	return mgr.isNewJoiner() && mgr.tracker.view.Load().cluster == 0
+}
+
+// AwaitsConsent reports whether this is a new server with join addresses that is waiting to be admitted to a cluster
+// that requires authentication.
+func (mgr *Manager) AwaitsConsent() bool { return mgr.isNewJoiner() && mgr.ClusterRequiresAuth() }
+
+// mayJoin reports whether this idle server may join a cluster that its own operator did not specify. This prevents
+// anyone who bootstraps an unprotected server from capturing nodes intended for another cluster.
+func (mgr *Manager) mayJoin(cluster uint64, lineage kernel.Lineage) bool {
+	switch found := mgr.tracker.view.Load().cluster; {
+	case mgr.cfg.Mode == Server && (mgr.formerAccess == nil || mgr.formerAccess.Enabled):
+		return lineage == mgr.formerLineage
+	case !mgr.JoinsAtStart():
+		return true
+	case found != 0:
+		return cluster == found
+	}
+	return mgr.contacted.Load()
+}
+
+// loadFormerAccess loads the users that protect an idle server, from the first of dirs that has authentication enabled.
+// After an error the users remain unknown.
+func (mgr *Manager) loadFormerAccess(dirs []string) error {
+	for _, dir := range dirs {
+		id, hasLog, err := datadir.LoadIdentity(dir)
+		if err != nil {
+			return err
+		}
+		if !hasLog {
+			continue
+		}
+		mgr.formerLineage = id.Lineage
+		m, err := replica.OpenStopped(datadir.RaftPath(dir), io.Discard)
+		if err == nil {
+			err = m.Close()
+		}
+		if err != nil {
+			return err
+		}
+		mgr.formerPeers = nil
+		for _, s := range m.Servers {
+			mgr.formerPeers = append(mgr.formerPeers, s.Addr)
+		}
+		if m.State.Access().Enabled {
+			mgr.formerAccess = m.State.Access()
+			return nil
+		}
+	}
+	mgr.formerAccess = new(access.Access)
+	return nil
+}
+
+// openIdleServer opens a server that is not a member, and creates a cluster if Config.Bootstrap is in effect. If hasLog
+// is set, the data directory contains the log of the former member id.
+func (mgr *Manager) openIdleServer(ctx context.Context, id datadir.Identity, hasLog bool) error {
+	mgr.bootstrapper.Reset()
+	oldData, err := datadir.FormerDirs(mgr.cfg.DataDir)
+	if err == nil && !hasLog {
+		err = mgr.bootstrapper.Load()
+	}
+	if err != nil {
+		return err
+	}
+	mgr.hasData = hasLog || len(oldData) > 0
+	mgr.wasLearner = id.LeftAsLearner
+	if mgr.cfg.Bootstrap && !mgr.hasData {
+		if mgr.cfg.Bootstrap, err = mgr.mayBootstrap(ctx); err != nil {
+			return err
+		}
+	}
+	if mgr.cfg.Bootstrap && !mgr.hasData {
+		mgr.logf("bootstrap: creating a single-member cluster; 3 or 5 servers are recommended, because a single server cannot survive a disk failure")
+		first, err := mgr.singleMemberIdentity()
+		if err != nil {
+			return err
+		}
+		mgr.member, err = startMember(ctx, mgr.cfg, mgr.dir, nil, &first)
+		return err
+	}
+	if id.Removed {
+		mgr.logf("this server has left its cluster and is waiting to join a cluster; its old data is kept in %s until it joins",
+			mgr.cfg.DataDir)
+	}
+	if hasLog {
+		oldData = append([]string{mgr.cfg.DataDir}, oldData...)
+	}
+	if err := mgr.loadFormerAccess(oldData); err != nil {
+		mgr.warnf("cannot read the users of this server's former cluster, so all management requests are denied: %v; start it with --join, or move its old data elsewhere",
+			err)
+	}
+	if mgr.hasData && (mgr.cfg.BootstrapExpect > 0 || mgr.cfg.Bootstrap && !hasLog) {
+		mgr.ignoreBootstrap(oldData[0])
+	}
+	mgr.mux, err = listenPeer(mgr.cfg, transport.ClusterIdentity{FeatureLevel: kernel.BuildFeatureLevel})
+	if err != nil {
+		return err
+	}
+	mgr.mux.Listener(transport.ProtoRaft) // queue connections from a new leader until the replica has started
+	return nil
+}
+
+// ignoreBootstrap prevents a server with old cluster data in dir from creating a new cluster. Otherwise, servers that
+// had all left would start over without their data.
+func (mgr *Manager) ignoreBootstrap(dir string) {
+	mgr.cfg.Bootstrap = false
+	mgr.cfg.BootstrapExpect = 0
+	mgr.warnf("settings: --bootstrap and --bootstrap-expect are ignored because %s contains data from a previous cluster; start a remaining member of that cluster or, if none remains, run: holdfast recover --data-dir %s; to start without the data, move it elsewhere",
+		dir, dir)
+}

@@ -1,0 +1,275 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/formation"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
+	"holdfast/node/internal/wait"
+)
+
+const (
+	// retryPause is the delay before retrying an initialization step or a peer query.
+	retryPause = 20 * time.Millisecond
+	// featureLevelInterval is how often the leader checks whether all members have been upgraded.
+	featureLevelInterval = 2 * time.Second
+)
+
+// initializer publishes a member's attributes and, on the first leader, sets up the cluster.
+type initializer struct {
+	cfg      *Config
+	id       uint64
+	identity *datadir.IdentityFile
+	replica  *replica.Replica
+	// peerURLsRejected is set if the cluster did not accept this member's peer URLs. They are tried again at the next
+	// start.
+	peerURLsRejected bool
+}
+
+// setUp runs in the background after a member starts. It proposes the commands that the log must
+// contain before the cluster serves clients, in this order:
+//
+//  1. The leader raises the feature level to 1, which assigns the lineage, and adds the members
+//     of the initial configuration.
+//  2. Every member publishes its own labels, peer URLs, name and client URLs.
+//  3. The leader sets the quota and the cluster version.
+//
+// In a new single-member cluster, three of these commands increment the store index, so the
+// first client write gets index 4, as in etcd.
+//
+// After an upgrade, setUp keeps running until the cluster reaches this build's feature level.
+func (in *initializer) setUp(ctx context.Context) {
+	for named := false; ctx.Err() == nil; {
+		next := in.nextCommand(ctx)
+		if _, publish := next.(*kernel.PublishMember); publish && !named {
+			named = true
+			in.logRename()
+		}
+		if next == nil {
+			switch {
+			case !in.isSetUp() || !in.recordPublished():
+				wait.Sleep(ctx, retryPause)
+			case in.replica.FeatureLevel() < kernel.BuildFeatureLevel:
+				wait.Sleep(ctx, featureLevelInterval)
+			default:
+				return
+			}
+			continue
+		}
+		if err := in.propose(ctx, next); err != nil && ctx.Err() == nil {
+			wait.Sleep(ctx, retryPause)
+		}
+	}
+}
+
+func (in *initializer) propose(ctx context.Context, c kernel.Command) error {
+	result, err := in.replica.Propose(ctx, replica.Internal(), c)
+	if _, update := c.(*kernel.UpdateMember); update && err == nil && result.Err != nil &&
+		result.Err.Code == kernel.CodeMemberExists {
+		in.cfg.Log.Warnf("peer URL: cannot register this member's URLs, because another member has the URL %s; correct --initial-advertise-peer-urls",
+			result.Err.Cause)
+		in.peerURLsRejected = true
+	}
+	if err == nil && result.Err != nil && result.Err.Code != kernel.CodeMemberExists {
+		in.cfg.Log.Warnf("initialize cluster: %v", result.Err)
+		return result.Err
+	}
+	return err
+}
+
+// nextCommand returns the next command that this member should propose, or nil if there is none
+// now.
+func (in *initializer) nextCommand(ctx context.Context) kernel.Command {
+	level := in.replica.FeatureLevel() // read first, so that the table is at least as new
+	known, version, settings := in.replica.Cluster()
+	leads := in.replica.Status().LeaderID == in.id
+	if leads {
+		if c := in.membersCommand(ctx, level, known, version == ""); c != nil {
+			return c
+		}
+	}
+	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
+	// A member is added to the table before it is added to the configuration, which hasNewPeerURLs needs.
+	configured := slices.ContainsFunc(in.replica.Servers(), func(s members.Peer) bool { return s.ID == in.id })
+	if i < 0 || !configured || !in.finishJoin() {
+		return nil
+	}
+	if c := in.labelCommand(); c != nil { // publish labels before the client URLs, which allow promotion
+		return c
+	}
+	if in.hasNewPeerURLs(&known[i]) {
+		return &kernel.UpdateMember{ID: in.id, PeerURLs: in.cfg.PeerURLs}
+	}
+	if !in.attributesPublished(&known[i]) {
+		return &kernel.PublishMember{ID: in.id, Name: in.cfg.Name, ClientURLs: in.cfg.ClientURLs}
+	}
+	if leads && version == "" {
+		return in.versionCommand(settings)
+	}
+	return nil
+}
+
+// membersCommand returns the leader's next command to raise the feature level or add an initial member, or nil if there
+// is none.
+func (in *initializer) membersCommand(ctx context.Context, level int, known []kernel.Member, creating bool) kernel.Command {
+	if next := in.nextFeatureLevel(ctx, level); next > level {
+		return &kernel.RaiseFeatureLevel{Level: next, Lineage: formation.NewLineage()}
+	}
+	if !creating {
+		return nil // from now on, raft's configuration follows the member table
+	}
+	for _, v := range in.replica.Servers() {
+		if !slices.ContainsFunc(known, func(k kernel.Member) bool { return k.ID == v.ID }) {
+			return &kernel.AddMember{Member: kernel.Member{ID: v.ID, UID: in.identity.Get().UID, PeerURLs: in.peerURLs(v)}}
+		}
+	}
+	return nil
+}
+
+// versionCommand returns the next of the final initialization commands, which set the quota, the event history capacity
+// and the cluster version.
+func (in *initializer) versionCommand(settings kernel.Settings) kernel.Command {
+	if settings.QuotaBytes == 0 {
+		return &kernel.SetQuota{
+			Bytes:   cmp.Or(in.cfg.QuotaBytes, in.cfg.DefaultQuotaBytes, kernel.DefaultQuotaBytes),
+			IfUnset: true,
+		}
+	}
+	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
+		return &kernel.SetHistoryEvents{Events: n}
+	}
+	return &kernel.SetClusterVersion{Version: apiVersion}
+}
+
+// attributesPublished reports whether the member table has this member's current name and client URLs.
+func (in *initializer) attributesPublished(own *kernel.Member) bool {
+	return own.Name == in.cfg.Name && slices.Equal(own.ClientURLs, in.cfg.ClientURLs)
+}
+
+// hasNewPeerURLs reports whether this member's flags have changed its peer URLs without changing its address, for
+// example to https. A new address needs more checks; see [Member.announceMove].
+func (in *initializer) hasNewPeerURLs(own *kernel.Member) bool {
+	urls := in.cfg.PeerURLs
+	if in.peerURLsRejected || slices.Equal(urls, own.PeerURLs) || slices.Equal(urls, in.identity.Get().PeerURLs) {
+		return false
+	}
+	servers := in.replica.Servers()
+	i := slices.IndexFunc(servers, func(s members.Peer) bool { return s.ID == in.id })
+	return i >= 0 && hasAddr(urls, servers[i].Addr) && hasAddr(own.PeerURLs, servers[i].Addr)
+}
+
+// nextFeatureLevel returns a feature level that all members support. Every build supports level 1, so a new cluster
+// gets its lineage without waiting for any member.
+func (in *initializer) nextFeatureLevel(ctx context.Context, level int) int {
+	if level == 0 || level >= kernel.BuildFeatureLevel {
+		return max(level, 1)
+	}
+	return in.replica.SupportedFeatureLevel(ctx)
+}
+
+// isSetUp reports whether the cluster is set up and has this member's name and URLs.
+func (in *initializer) isSetUp() bool {
+	known, version, settings := in.replica.Cluster()
+	i := slices.IndexFunc(known, func(k kernel.Member) bool { return k.ID == in.id })
+	if version == "" || i < 0 || !in.attributesPublished(&known[i]) || in.hasNewPeerURLs(&known[i]) ||
+		in.labelCommand() != nil {
+		return false
+	}
+	if n := in.cfg.HistoryEvents; n != 0 && n != settings.HistoryEvents {
+		in.cfg.Log.Warnf("settings: --history-events %d is ignored: the cluster's value is %d; the flag applies only when the cluster is created",
+			n, settings.HistoryEvents)
+	}
+	if n := in.cfg.QuotaBytes; n != 0 && n < settings.QuotaBytes {
+		in.cfg.Log.Warnf("settings: --quota-backend-bytes %d is ignored: the cluster's quota is %d bytes; to lower it, run: holdfast quota set %d",
+			n, settings.QuotaBytes, n)
+	}
+	return true
+}
+
+// peerURLs returns the peer URLs of an initial voter.
+func (in *initializer) peerURLs(p members.Peer) []string {
+	for _, i := range in.cfg.Initial {
+		if formation.StaticMemberID(i.peerURL(), in.cfg.Token) == p.ID {
+			return i.PeerURLs
+		}
+	}
+	return []string{in.cfg.defaultPeerURL(p.Addr)}
+}
+
+// labelCommand returns a command that sets the next unpublished label, or nil.
+func (in *initializer) labelCommand() kernel.Command {
+	labels := in.identity.Get().Labels
+	if len(labels) == 0 {
+		return nil
+	}
+	state := in.replica.Applied()
+	for _, l := range labels {
+		if l.Member != 0 {
+			l.Member = in.id
+		}
+		if state.Label(l.Member, l.Name) != l.Value {
+			return &kernel.SetLabel{Member: l.Member, Name: l.Name, Value: l.Value}
+		}
+	}
+	return nil
+}
+
+// recordPublished records the published peer URLs in raft/id, and removes the published labels and UID from it. It
+// reports whether it succeeded.
+func (in *initializer) recordPublished() bool {
+	id := in.identity.Get()
+	urls := in.cfg.PeerURLs
+	if in.peerURLsRejected {
+		urls = id.PeerURLs
+	}
+	if len(id.Labels) == 0 && id.UID == 0 && slices.Equal(id.PeerURLs, urls) {
+		return true
+	}
+	err := in.identity.Update(func(id *datadir.Identity) {
+		id.Labels = nil
+		id.UID = 0
+		id.PeerURLs = urls
+	})
+	if err != nil {
+		in.cfg.Log.Warnf("%v; retrying", err)
+		return false
+	}
+	return true
+}
+
+// finishJoin deletes old copies of this cluster's data once this member has received a new copy, and reports whether
+// the join is complete. The applied state and the configuration must already include this member, so that the new copy
+// is usable for recovery.
+func (in *initializer) finishJoin() bool {
+	id := in.identity.Get()
+	if id.JoinAddr == "" {
+		return true
+	}
+	if err := datadir.RemoveFormerDirs(in.cfg.DataDir, id.Lineage); err != nil {
+		in.cfg.Log.Warnf("data directory: cannot delete the old copy of the data: %v; delete it manually", err)
+	}
+	if err := in.identity.Update(func(id *datadir.Identity) { id.JoinAddr = "" }); err != nil {
+		in.cfg.Log.Warnf("%v; retrying", err)
+		return false
+	}
+	return true
+}
+
+// logRename logs a pending name change, and warns if another member has the same name.
+func (in *initializer) logRename() {
+	known, _, _ := in.replica.Cluster()
+	for _, k := range known {
+		switch {
+		case k.ID == in.id && k.Name != "" && k.Name != in.cfg.Name:
+			in.cfg.Log.Infof("name: renaming this member from %q to %q, as set by --name", k.Name, in.cfg.Name)
+		case k.ID != in.id && k.Name == in.cfg.Name:
+			in.cfg.Log.Warnf("name: member %016x is also named %q; set a unique --name on each member", k.ID, k.Name)
+		}
+	}
+}

@@ -1,0 +1,351 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/guard"
+	"holdfast/node/internal/replica"
+	"holdfast/node/internal/wait"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+)
+
+const (
+	// rejoinInterval is the delay between join attempts while no cluster is known. reconnectInterval applies if only
+	// some nodes are missing.
+	rejoinInterval    = time.Second
+	reconnectInterval = 10 * time.Second
+	// defaultPeerPort is used for join addresses without a port.
+	defaultPeerPort = "2380"
+	// joinTimeout limits how long Join waits until the cluster has added the servers.
+	joinTimeout = 5 * time.Second
+)
+
+var (
+	errNoGossip = errors.New("this member belongs to a static cluster, which does not use gossip; add a server with 'holdfast member add', or run 'holdfast join' on the new node with this member's peer address")
+	errNotAdded = errors.New("the server was not added")
+)
+
+// Join connects this node, the nodes at addr, and all nodes known to either side. The port defaults to 2380. If one
+// side is a member and the other an idle server, Join adds that server and waits a few seconds for its promotion. It
+// fails if the server is not added, unless the cluster has no leader, in which case the server is added later.
+//
+// If authentication is enabled, adding a server requires the root role. A member checks the caller, and an idle
+// server sends the credential to addr. If the check fails, the error wraps ErrNoConsent.
+func (mgr *Manager) Join(ctx context.Context, caller replica.Caller, addr string, credential Credential) error {
+	if mgr.gossip == nil {
+		return errNoGossip
+	}
+	if _, _, err := net.SplitHostPort(addr); err != nil {
+		addr = net.JoinHostPort(strings.Trim(addr, "[]"), defaultPeerPort)
+	}
+	mgr.mu.Lock()
+	mgr.entry.failed = false
+	mgr.mu.Unlock()
+	peers, err := mgr.contact(ctx, true, addr)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	var reason error
+	for ; ctx.Err() == nil; wait.Sleep(ctx, idleInterval/2) {
+		var errs error
+		peers = slices.DeleteFunc(peers, func(peer *status) bool {
+			done, err := mgr.tryCompleteJoin(ctx, caller, addr, peer, credential)
+			errs = cmp.Or(errs, err)
+			return done
+		})
+		if len(peers) == 0 || errors.Is(errs, ErrNoConsent) || errors.Is(errs, ErrClearText) ||
+			errors.Is(errs, replica.ErrRemoved) {
+			return errs
+		}
+		// Do not let a timeout mask the rejection from an earlier attempt. Check the deadline directly, because a
+		// connection can time out before ctx is done.
+		deadline, _ := ctx.Deadline()
+		timedOut := ctx.Err() != nil || !time.Now().Before(deadline) || errors.Is(errs, errNoMember)
+		if !timedOut || errs == nil || reason == nil {
+			reason = errs
+		}
+	}
+	// If authentication is disabled, an idle server keeps requesting admission in the background.
+	auth := mgr.ClusterRequiresAuth()
+	if s := mgr.status(); s.Cluster != 0 {
+		auth = s.Auth || !s.Ready
+	}
+	if reason != nil && (auth || !errors.Is(reason, errNotReady)) {
+		return fmt.Errorf("%w: %w", errNotAdded, reasonOf(reason))
+	}
+	mgr.warnf("join: contacted %s, but some servers are not voters yet; they will be promoted once the cluster has a leader and they have caught up",
+		addr)
+	return nil
+}
+
+// contact connects to all nodes that entries resolve to, except members of other clusters, and returns them. It fails
+// if there are none. direct indicates an explicit join command.
+func (mgr *Manager) contact(ctx context.Context, direct bool, entries ...string) (peers []*status, err error) {
+	r := mgr.querier.query(ctx, entries)
+	if err := mgr.chooseCluster(ctx, r, direct); err != nil {
+		return nil, fmt.Errorf("join %s: %w", strings.Join(entries, ","), err)
+	}
+	// Do not introduce a member that has already reached its cluster, because its join list may be out of date.
+	introduce := direct || mgr.cfg.Mode != Client && (mgr.Member() == nil || !mgr.contacted.Load())
+	addrs := slices.Sorted(maps.Keys(r.found))
+	addrs = slices.AppendSeq(addrs, maps.Keys(r.failed))
+	errs := make([]error, len(addrs))
+	var wg sync.WaitGroup
+	for i, addr := range addrs {
+		wg.Go(func() {
+			if s := r.found[addr]; s != nil {
+				errs[i] = mgr.connect(ctx, s, introduce, direct)
+				return
+			}
+			// Prefer the gossip error, which has better advice.
+			errs[i] = mgr.gossip.Join(ctx, addr)
+			if errs[i] == nil && !errors.Is(r.failed[addr], transport.ErrAgentCertificate) {
+				errs[i] = fmt.Errorf("join %s: %w", addr, r.failed[addr])
+			}
+		})
+	}
+	wg.Wait()
+	for i, addr := range addrs {
+		if errs[i] == nil {
+			peers = append(peers, cmp.Or(r.found[addr], &status{}))
+		}
+	}
+	if len(peers) == 0 && (!r.self || len(r.found) > 0) {
+		return nil, cmp.Or(errors.Join(errs...), ctx.Err())
+	}
+	mgr.contacted.Store(true)
+	mgr.wake()
+	return peers, nil
+}
+
+// chooseCluster selects the cluster for a client agent or idle server, based on the responses from the join
+// addresses. Only an explicit join command (direct) replaces a cluster that was found earlier.
+func (mgr *Manager) chooseCluster(ctx context.Context, r *queryResult, direct bool) error {
+	v := mgr.tracker.view.Load()
+	if mgr.Member() != nil || v.cluster != 0 && !direct {
+		return nil
+	}
+	peer, err := r.namedCluster()
+	switch {
+	case peer == nil:
+		return err
+	case mgr.AwaitsConsent() && !mgr.mayJoin(peer.Found, peer.FoundLineage):
+		return fmt.Errorf("%w: this server was configured to join another cluster; restart it with a different --join",
+			ErrTwoClusters)
+	case mgr.cfg.Mode == Client:
+		if err := checkMerge(mgr.tracker.servers(), []Node{peer.Node}); err != nil {
+			return err
+		}
+		mgr.tracker.refreshServers(ctx, peer)
+		return nil
+	case v.cluster == 0 && peer.Cluster != 0: // set the view now, so that AwaitsConsent is accurate immediately
+		first := v.with(peer)
+		mgr.tracker.view.CompareAndSwap(v, &first)
+	}
+	mgr.querier.contacts.add(peer.dialed, peer.Found)
+	return nil
+}
+
+// connect exchanges gossip with the node that reported s, unless that node belongs to another cluster. If introduce is
+// set and that node is an idle server, connect also registers this node as its contact.
+func (mgr *Manager) connect(ctx context.Context, s *status, introduce, direct bool) error {
+	self := mgr.status()
+	ours := self.Node
+	if mgr.cfg.Mode == Client || !direct {
+		ours.Cluster = self.Found
+		ours.Lineage = self.FoundLineage
+	}
+	if err := checkMerge([]Node{ours}, []Node{s.Node}); err != nil {
+		return fmt.Errorf("join %s: %w", s.dialed, err)
+	}
+	if direct && self.Cluster == 0 {
+		mgr.querier.contacts.add(s.dialed, s.Found)
+	}
+	if introduce && s.idle() {
+		q := introduction{PeerAddr: self.PeerAddr, Cluster: self.Found, Lineage: self.FoundLineage, Direct: direct}
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		if _, err := introduceMethod.Call(ctx, mgr.cfg.anonymousClient(), s.dialed, q); err != nil && self.Cluster != 0 {
+			return fmt.Errorf("join %s: %w", s.dialed, err)
+		}
+	} else if s.idle() && s.Found != self.Found {
+		return nil
+	}
+	if g := s.findIn(mgr.gossip.Nodes()); !s.Gossip || !direct && g != nil && sameNode(g, &s.Node) {
+		return nil
+	}
+	if err := mgr.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) {
+		// ErrNotJoined means that the peer has just become a member.
+		return err
+	}
+	return nil
+}
+
+// tryCompleteJoin makes one attempt to complete a join: if either this node or peer is an idle server, it is added to
+// the other's cluster. peer was resolved from addr. done reports whether the join is complete.
+func (mgr *Manager) tryCompleteJoin(
+	ctx context.Context, caller replica.Caller, addr string, peer *status, credential Credential,
+) (done bool, err error) {
+	m := mgr.Member()
+	switch {
+	case mgr.cfg.Mode == Client:
+		if peer.idle() && mgr.ClusterRequiresAuth() { // a client agent cannot relay root's consent
+			return false, withConsentAdvice(ErrNoConsent, peer.PeerAddr)
+		}
+		return true, nil
+	case m == nil:
+		err = mgr.requestAdmission(ctx, addr, credential)
+		if errors.Is(err, errNoMember) && peer.Cluster == 0 {
+			return true, nil
+		}
+		return false, err
+	case !peer.idle():
+		return m.hasJoined(m.id), m.checkRemoved(ctx, peer.dialed)
+	}
+	now, err := mgr.querier.statusOf(ctx, peer.dialed)
+	switch {
+	case err != nil:
+		return false, err
+	case now.Cluster != 0:
+		return m.hasJoined(now.Member), checkMerge([]Node{mgr.describe()}, []Node{now.Node})
+	case now.Starting:
+		return false, nil
+	}
+	if err = m.catchUp(ctx); err == nil {
+		_, err = m.admit(ctx, caller, mgr.querier, now.PeerAddr, now.Member)
+	}
+	if errors.Is(err, replica.ErrForbidden) {
+		err = withConsentAdvice(ErrNoConsent, peer.PeerAddr)
+	}
+	return false, err
+}
+
+// checkRemoved queries the member at addr, and stops this member with an error if it has been removed. It covers a
+// member that was removed before it applied its own addition, whose log may list no peer for the replica to query.
+func (m *Member) checkRemoved(ctx context.Context, addr string) error {
+	if addr == "" || m.hasMember(m.id) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	client := peer.Client{Network: m.cfg.Network, Identity: m.mux.Identity()}
+	removed, err := guard.QueryRemoval(ctx, client, addr, m.id)
+	if err != nil || removed != guard.Removed {
+		return nil // the caller retries
+	}
+	m.fatal(replica.ErrRemoved)
+	return m.cfg.errRemoved(m.id)
+}
+
+// joinAtStart contacts the nodes in Config.Join, and fails if none is reachable. A restarting member only logs the
+// failure, because it may be the first to come up.
+func (mgr *Manager) joinAtStart(ctx context.Context) error {
+	if len(mgr.cfg.Join) == 0 {
+		return nil
+	}
+	_, err := mgr.contact(ctx, false, mgr.cfg.Join...)
+	if err != nil && mgr.Member() != nil {
+		mgr.warnf("--join: %v; retrying", err)
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("--join: %w; use --retry-join to retry automatically", err)
+	}
+	return nil
+}
+
+// keepJoined reconnects to lost nodes, and retries the join list while members are missing or no cluster is known.
+func (mgr *Manager) keepJoined(ctx context.Context) {
+	for reason := ""; ctx.Err() == nil; {
+		lost, member, complete := mgr.lostNodes()
+		var wg sync.WaitGroup
+		wg.Go(func() { mgr.reconnect(ctx, lost) })
+		m := mgr.Member()
+		if mgr.JoinsAtStart() && (!complete || !mgr.contacted.Load()) {
+			entries := mgr.cfg.joinList()
+			if mgr.cfg.Mode == Client && mgr.tracker.view.Load().cluster == 0 {
+				entries = append(entries, mgr.querier.contacts.addrs()...)
+			}
+			_, err := mgr.contact(ctx, false, entries...)
+			// Do not warn about members that are merely down or not yet started.
+			if err != nil && ctx.Err() == nil && reason != err.Error() && (m == nil || errors.Is(err, ErrTwoClusters)) {
+				reason = err.Error()
+				mgr.warnf("%v; retrying", err)
+			}
+		}
+		wg.Wait()
+		hasLeader := m != nil && m.replica.Status().LeaderID != 0
+		if m != nil && !hasLeader {
+			_ = m.checkRemoved(ctx, member) // checkRemoved reports the error through Fatal
+		}
+		if hasLeader && (member != "" || complete) || mgr.cfg.Mode == Client && complete {
+			wait.Sleep(ctx, reconnectInterval)
+		} else {
+			wait.Sleep(ctx, rejoinInterval)
+		}
+	}
+}
+
+// lostNodes returns the servers to reconnect to: on a member, the other members that gossip does not report as alive;
+// otherwise, the failed servers. member is the address of a random running member, or "". complete reports whether a
+// member sees all members, or a client agent sees at least one.
+func (mgr *Manager) lostNodes() (lost []Node, member string, complete bool) {
+	self := mgr.status()
+	gossiped := mgr.gossip.Nodes()
+	running := slices.DeleteFunc(slices.Clone(gossiped), func(n Node) bool {
+		return n.Status != Alive || n.Cluster == 0 || n.Cluster != self.Found || n.PeerAddr == self.PeerAddr
+	})
+	if len(running) > 0 {
+		member = running[rand.IntN(len(running))].PeerAddr
+	}
+	m := mgr.Member()
+	if m == nil {
+		lost = slices.DeleteFunc(gossiped, func(n Node) bool { return n.Status != Failed || n.Role != RoleServer })
+		return lost[:min(len(lost), kernel.MaxMembers)], member, mgr.cfg.Mode == Client && member != ""
+	}
+	servers := m.replica.Servers()
+	for _, s := range servers {
+		if n := (Node{Member: s.ID, PeerAddr: s.Addr}); s.ID != m.id && n.findIn(running) == nil {
+			lost = append(lost, n)
+		}
+	}
+	return lost, member, len(servers) > 0 && len(lost) == 0
+}
+
+// reconnect rejoins the gossip of each lost node that responds again. A different node at the same address is ignored,
+// because addresses can be reused.
+func (mgr *Manager) reconnect(ctx context.Context, lost []Node) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	for _, n := range lost {
+		wg.Go(func() {
+			s, err := mgr.querier.statusOf(ctx, n.PeerAddr)
+			if err != nil {
+				return
+			}
+			self := mgr.status()
+			switch {
+			case s.Cluster != 0 && s.Cluster == self.Found:
+			case s.idle() && self.Cluster != 0 && s.Member == n.Member: // an initial member that has not started yet
+			case s.idle() && self.idle() && s.Name == n.Name && self.Found == 0:
+			default:
+				return
+			}
+			_ = mgr.connect(ctx, s, true, s.idle()) // the next round retries
+		})
+	}
+}

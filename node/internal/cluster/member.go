@@ -1,0 +1,331 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
+	"holdfast/transport"
+	"holdfast/wal"
+)
+
+// Member is a running cluster member. Its replica runs raft.
+type Member struct {
+	cfg      Config
+	id       uint64
+	identity *datadir.IdentityFile
+	replica  *replica.Replica
+	mux      *transport.Mux
+	dir      *datadir.Dir
+	moved    bool // the peer URL differs from the registered URL
+	leaving  atomic.Bool
+	// deadServerAfter is the current value of Config.DeadServerAfter.
+	deadServerAfter atomic.Int64
+	removed         chan struct{} // closed when a leaving member's removal is complete
+	removal         sync.Once
+	stop            context.CancelFunc
+	wg              sync.WaitGroup
+}
+
+// Start starts a new member, or restarts the member in cfg.DataDir. Errors wrap the sentinel errors of this package and
+// package wal, and add advice for the operator.
+func Start(ctx context.Context, cfg Config) (*Member, error) {
+	if err := checkLimits(cfg); err != nil {
+		return nil, err
+	}
+	dir := datadir.New(cfg.DataDir)
+	if err := dir.Open(); err != nil {
+		return nil, err
+	}
+	return startMember(ctx, cfg, dir, nil, nil)
+}
+
+// startMember starts a member in an open directory. mux is an already open peer port and id an already assigned
+// identity; either may be nil. On failure, the lock is released.
+func startMember(
+	ctx context.Context, cfg Config, dir *datadir.Dir, mux *transport.Mux, id *datadir.Identity,
+) (*Member, error) {
+	if cfg.BootstrapTimeout <= 0 {
+		cfg.BootstrapTimeout = DefaultBootstrapTimeout
+	}
+	if len(cfg.Initial) == 0 {
+		cfg.Initial = []InitialMember{{Name: cfg.Name, PeerURLs: cfg.PeerURLs}}
+	}
+	m := &Member{cfg: cfg, dir: dir, mux: mux, removed: make(chan struct{})}
+	m.SetDeadServerAfter(cfg.DeadServerAfter)
+	if err := m.open(ctx, id); err != nil {
+		return nil, errors.Join(err, dir.Close())
+	}
+	background, cancel := context.WithCancel(context.Background())
+	m.stop = cancel
+	m.wg.Go(func() { m.initializer().setUp(background) })
+	if cfg.Existing && cfg.Mode != Server {
+		m.wg.Go(func() { m.awaitFirstEntry(background) })
+	}
+	if m.moved {
+		m.wg.Go(func() { m.announceMove(background) })
+	}
+	return m, nil
+}
+
+func (m *Member) initializer() *initializer {
+	return &initializer{cfg: &m.cfg, id: m.id, identity: m.identity, replica: m.replica}
+}
+
+// checkLimits returns an error if the name or URLs are too long to be published.
+func checkLimits(cfg Config) error {
+	_, err := kernel.AppendCommand(nil, &kernel.AddMember{Member: kernel.Member{
+		ID: 1, Name: cfg.Name, PeerURLs: cfg.PeerURLs, ClientURLs: cfg.ClientURLs,
+	}})
+	if err != nil {
+		return fmt.Errorf("start: %w; shorten the name or the URLs", err)
+	}
+	return nil
+}
+
+// open starts the replica. It can be repeated safely after an interrupted start. assigned is the identity of a
+// formerly idle server, or nil.
+func (m *Member) open(ctx context.Context, assigned *datadir.Identity) error {
+	rc := m.cfg.Replica
+	rc.Name = m.cfg.Name
+	rc.Network = m.cfg.Network
+	rc.Log = m.cfg.Log.Module("replica")
+	rc.Dir = datadir.RaftPath(m.cfg.DataDir)
+	var err error
+	if rc.Addr, err = hostPort(m.cfg.peerURL()); err != nil {
+		return err
+	}
+	id, restart, err := identify(ctx, &m.cfg, assigned)
+	if err != nil {
+		return err
+	}
+	if id.Removed {
+		return m.cfg.errRemoved(id.Member)
+	}
+	m.id = id.Member
+	m.identity = datadir.NewIdentityFile(m.cfg.DataDir, id)
+	rc.Fatal = m.fatal
+	rc.ID = id.Member
+	rc.ClusterID = id.Cluster
+	rc.Voters = id.Voters
+	for _, i := range m.cfg.Initial {
+		if addr, err := hostPort(i.peerURL()); err == nil && addr != rc.Addr {
+			rc.Peers = append(rc.Peers, addr)
+		}
+	}
+	rc.SaveLineage = func(l kernel.Lineage) error {
+		return m.identity.Update(func(id *datadir.Identity) { id.Lineage = l })
+	}
+	rc.HadLog = id.HadLog
+	rc.SaveHadLog = func(members []uint64) error {
+		return m.identity.Update(func(id *datadir.Identity) { id.HadLog = members })
+	}
+	self := transport.ClusterIdentity{Cluster: id.Cluster, Lineage: id.Lineage, FeatureLevel: kernel.BuildFeatureLevel}
+	if m.mux != nil {
+		m.mux.SetIdentity(self)
+	} else if m.mux, err = listenPeer(m.cfg, self); err != nil {
+		return err
+	}
+	if !restart || len(id.Labels) > 0 {
+		if err := datadir.SaveIdentity(m.cfg.DataDir, id); err != nil {
+			return errors.Join(err, m.mux.Close())
+		}
+	}
+	rc.Mux = m.mux
+	if m.replica, err = replica.Open(rc); err != nil {
+		return errors.Join(withDiskAdvice(err), m.mux.Close())
+	}
+	if restart || m.cfg.Mode == Server { // an initial member may have moved since it was chosen
+		if err := m.compareFlags(id); err != nil {
+			return errors.Join(err, m.replica.Close())
+		}
+	}
+	if !id.LogCreated {
+		if err := m.identity.Update(func(id *datadir.Identity) {
+			id.LogCreated = true
+			id.Voters = nil
+		}); err != nil {
+			return errors.Join(err, m.replica.Close())
+		}
+	}
+	// Delete the bootstrap state. If the log were lost later, the server would reuse the member ID in that file and
+	// could vote twice in a term.
+	if err := datadir.RemoveBootstrapFile(m.cfg.DataDir); err != nil {
+		return errors.Join(withDiskAdvice(err), m.replica.Close())
+	}
+	return nil
+}
+
+// listenPeer opens the peer ports.
+func listenPeer(cfg Config, self transport.ClusterIdentity) (*transport.Mux, error) {
+	var ports []net.Listener
+	for _, addr := range cfg.ListenPeer {
+		port, err := cfg.Network.Listen(addr)
+		if err != nil {
+			err = fmt.Errorf("peer port: %w; stop the process that is using the port, or choose another port with --listen-peer-urls",
+				err)
+			for _, opened := range ports {
+				err = errors.Join(err, opened.Close())
+			}
+			return nil, err
+		}
+		ports = append(ports, port)
+	}
+	return transport.NewMux(ports[0], self, ports[1:]...), nil
+}
+
+// fatal reports an error that stops this member. A removal is also recorded in raft/id.
+func (m *Member) fatal(err error) {
+	if errors.Is(err, replica.ErrRemoved) {
+		saveErr := m.identity.Update(func(id *datadir.Identity) { id.Removed = true })
+		if m.leaving.Load() && saveErr == nil {
+			m.removal.Do(func() { close(m.removed) })
+			return
+		}
+		err = errors.Join(m.cfg.errRemoved(m.id), saveErr)
+	}
+	m.cfg.Fatal(err)
+}
+
+// withDiskAdvice adds advice to an error from a failed or full disk. Corruption errors already include advice.
+func withDiskAdvice(err error) error {
+	var path *fs.PathError
+	var link *os.LinkError
+	failed := errors.As(err, &path) || errors.As(err, &link)
+	if !failed || errors.Is(err, wal.ErrCorrupt) || errors.Is(err, wal.ErrEntriesLost) {
+		return err
+	}
+	if errors.Is(err, fs.ErrPermission) {
+		return fmt.Errorf("%w; make sure that all files in --data-dir are owned by the user that runs holdfast", err)
+	}
+	return fmt.Errorf(
+		"%w; check that the disk is writable and has free space, then restart; see docs/troubleshooting.md",
+		err)
+}
+
+// ID returns the member ID.
+func (m *Member) ID() uint64 { return m.id }
+
+// Replica returns the member's replica.
+func (m *Member) Replica() *replica.Replica { return m.replica }
+
+// SetDeadServerAfter changes Config.DeadServerAfter at run time.
+func (m *Member) SetDeadServerAfter(limit time.Duration) { m.deadServerAfter.Store(int64(limit)) }
+
+// Close stops the member without removing it from the cluster.
+func (m *Member) Close() error {
+	m.stop()
+	err := m.replica.Close()
+	m.wg.Wait()
+	return errors.Join(err, m.dir.Close())
+}
+
+func (m *Member) logf(format string, args ...any) { m.cfg.Log.Infof(format, args...) }
+
+func (m *Member) warnf(format string, args ...any) { m.cfg.Log.Warnf(format, args...) }
+
+// identify returns this member's identity. assigned is the identity of a formerly idle server. If assigned is nil or
+// has no member ID, the identity comes from the data directory, flags or peers. restart reports whether it was loaded
+// from the directory.
+func identify(ctx context.Context, cfg *Config, assigned *datadir.Identity) (id datadir.Identity, restart bool, err error) {
+	if assigned != nil && assigned.Member != 0 {
+		return *assigned, false, nil
+	}
+	// On a restart, the bootstrap flags are ignored; see compareFlags.
+	id, restart, err = datadir.LoadIdentity(cfg.DataDir)
+	if err != nil || restart {
+		if err == nil && id.Recovering {
+			err = fmt.Errorf("start: %s: %w; to complete it, run: holdfast recover --data-dir %s",
+				cfg.DataDir, ErrRecovering, cfg.DataDir)
+		}
+		if assigned != nil { // the data was adopted from another server
+			id.Labels = assigned.Labels
+		}
+		return id, restart, err
+	}
+	if cfg.Existing {
+		id, err = identifyExisting(ctx, cfg)
+		return id, false, err
+	}
+	id, err = identifyInitial(ctx, cfg)
+	return id, false, err
+}
+
+// errRemoved returns the error for a member that was removed from its cluster.
+func (c *Config) errRemoved(id uint64) error {
+	if c.Mode == Server {
+		return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, restart this server and run 'holdfast join'",
+			c.DataDir, id, replica.ErrRemoved)
+	}
+	return fmt.Errorf("%s: member %016x: %w; to rejoin the cluster, run 'holdfast member add' and start this server with an empty --data-dir and --initial-cluster-state existing",
+		c.DataDir, id, replica.ErrRemoved)
+}
+
+// nameOf returns a member's name, or its ID if it has no name.
+func (m *Member) nameOf(id uint64) string {
+	known, _, _ := m.replica.Cluster()
+	for _, k := range known {
+		if k.ID == id && k.Name != "" {
+			return k.Name
+		}
+	}
+	return formatID(id)
+}
+
+// hasMember reports whether id is in the applied member table.
+func (m *Member) hasMember(id uint64) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == id })
+}
+
+// catchUp waits until this member has applied all committed entries, so that its member table and permissions are
+// current.
+func (m *Member) catchUp(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	if _, err := m.replica.Linearizable(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errNotReady, err)
+	}
+	return nil
+}
+
+var errNotReady = errors.New("the cluster is not ready")
+
+// changeMembers proposes a membership change on behalf of a caller. A rejection is returned as a
+// *kernel.Error.
+func (m *Member) changeMembers(ctx context.Context, caller replica.Caller, change kernel.MemberChange) error {
+	if _, version, _ := m.replica.Cluster(); version == "" {
+		// Wait for setUp, which could not re-add a removed initial member.
+		return fmt.Errorf("%w: %w", errNotReady, replica.ErrNotReady)
+	}
+	result, err := m.replica.Propose(ctx, caller, change)
+	if err == nil && result.Err != nil {
+		err = result.Err
+	}
+	return err
+}
+
+func (m *Member) isVoter(id uint64) bool {
+	return slices.ContainsFunc(m.replica.Voters(), func(v members.Peer) bool { return v.ID == id })
+}
+
+// hasJoined reports whether a member is a voter, or was added as a learner and has started.
+func (m *Member) hasJoined(id uint64) bool { return m.isVoter(id) || m.isStartedLearner(id) }
+
+func (m *Member) isStartedLearner(id uint64) bool {
+	table, _, _ := m.replica.Cluster()
+	return slices.ContainsFunc(table, func(k kernel.Member) bool {
+		return k.ID == id && k.Learner && len(k.ClientURLs) > 0
+	})
+}

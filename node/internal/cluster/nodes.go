@@ -1,0 +1,145 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/health"
+	"holdfast/node/internal/members"
+)
+
+// Nodes returns all nodes, sorted by name. Member names, IDs and addresses come from the log; statuses and non-members
+// come from gossip. Members missing from gossip are queried directly.
+func (mgr *Manager) Nodes() []Node {
+	self := mgr.describe()
+	m := mgr.Member()
+	var others, members []Node
+	if mgr.gossip != nil {
+		others = slices.DeleteFunc(mgr.gossip.Nodes(), func(n Node) bool { return n.PeerAddr == self.PeerAddr })
+	}
+	switch {
+	case m != nil:
+		members = slices.DeleteFunc(m.nodes(), func(n Node) bool { return n.Member == self.Member })
+		mgr.observeMembers(members, others)
+	case mgr.cfg.Mode == Client:
+		members = mgr.tracker.view.Load().members
+	}
+	nodes := append([]Node{self}, members...)
+	others = slices.DeleteFunc(others, func(o Node) bool {
+		return o.Member != 0 && slices.ContainsFunc(nodes, func(n Node) bool { return n.Member == o.Member })
+	})
+	nodes = append(nodes, others...)
+	for i := range nodes {
+		if m != nil && m.replica.MemberRemoved(nodes[i].Member) {
+			nodes[i].Status = Left
+		}
+	}
+	slices.SortFunc(nodes, func(a, b Node) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.PeerAddr, b.PeerAddr))
+	})
+	return nodes
+}
+
+// observeMembers sets each member's status from gossip, or by querying the member directly.
+func (mgr *Manager) observeMembers(members, gossiped []Node) {
+	var unknown []string
+	for i := range members {
+		if n := &members[i]; n.findIn(gossiped) != nil && len(n.ClientURLs) > 0 {
+			n.observe(n.findIn(gossiped))
+		} else {
+			unknown = append(unknown, n.PeerAddr)
+		}
+	}
+	found := mgr.querier.survey(mgr.background, unknown)
+	for i := range members {
+		if n, s := &members[i], found[members[i].PeerAddr]; s != nil && s.Member == n.Member {
+			n.Name = s.Name // the name may not be in the log yet
+			n.observe(&s.Node)
+		}
+	}
+}
+
+// nodes returns the members in the log, with their status initialized to Failed.
+func (m *Member) nodes() (nodes []Node) {
+	table, _ := m.replica.Members() // works even without a leader
+	id := m.mux.Identity()
+	for _, k := range table {
+		addr, err := hostPort(members.MainURL(k.PeerURLs))
+		if err != nil {
+			continue // the member has no address to report
+		}
+		nodes = append(nodes, Node{
+			Name:       cmp.Or(k.Name, formatID(k.ID)),
+			Role:       RoleServer,
+			PeerAddr:   addr,
+			Status:     Failed,
+			Member:     k.ID,
+			ClientURLs: k.ClientURLs,
+			Cluster:    id.Cluster,
+			Lineage:    id.Lineage,
+		})
+	}
+	return nodes
+}
+
+// Self returns the metadata that this node advertises.
+func (mgr *Manager) Self() Node { return mgr.describe() }
+
+// UnavailableReason returns the reason why a client agent or idle server cannot serve requests.
+func (mgr *Manager) UnavailableReason() string {
+	if mgr.cfg.Mode == Client {
+		return noServers
+	}
+	return NoCluster
+}
+
+// Datacenter returns the datacenter name, which is the same on all nodes of a cluster.
+func (mgr *Manager) Datacenter() string { return mgr.cfg.datacenter() }
+
+// Health returns the health of the cluster. A client agent queries the servers, and an idle server reports Unknown.
+func (mgr *Manager) Health() health.Report {
+	if m := mgr.Member(); m != nil {
+		return m.replica.Health().Report()
+	}
+	if mgr.cfg.Mode == Client {
+		return mgr.tracker.clientHealth()
+	}
+	return health.UnknownReport(NoCluster)
+}
+
+// FreshHealth returns the member's [health.Checker.FreshReport], which is not confirmed while another server is
+// joining. A server that has lost its data is removed and then added again, and in between the remaining members look
+// complete. The node must be a member.
+func (mgr *Manager) FreshHealth() health.Report {
+	m := mgr.Member()
+	report := m.replica.Health().FreshReport()
+	if !report.Confirmed || mgr.gossip == nil {
+		return report
+	}
+	var addrs []string
+	for _, n := range mgr.gossip.Nodes() {
+		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.Addr == n.PeerAddr })
+		// Include failed servers, because gossip may not have noticed the restart yet.
+		if n.Role == RoleServer && !listed && len(addrs) < kernel.MaxMembers {
+			addrs = append(addrs, n.PeerAddr)
+		}
+	}
+	ctx, cancel := context.WithTimeout(mgr.background, joiningTimeout)
+	defer cancel()
+	found := mgr.querier.survey(ctx, addrs)
+	for _, addr := range slices.Sorted(maps.Keys(found)) {
+		s := found[addr]
+		listed := slices.ContainsFunc(report.Members, func(h health.Member) bool { return h.ID == s.Member })
+		if s.Found == m.mux.Identity().Cluster && !listed && !s.Waits && !m.replica.MemberRemoved(s.Member) {
+			report.AddJoining("server " + s.label())
+		}
+	}
+	return report
+}
+
+// joiningTimeout limits how long FreshHealth waits for servers that are not members. Some of them no longer exist.
+const joiningTimeout = time.Second

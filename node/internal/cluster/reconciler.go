@@ -1,0 +1,181 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/replica"
+)
+
+const (
+	// idleInterval and memberInterval are the periods of the reconciler on an idle server and on a member. It also runs
+	// whenever the node list changes.
+	idleInterval   = 100 * time.Millisecond
+	memberInterval = 500 * time.Millisecond
+	// aloneTicks is the number of idleIntervals after which a server logs that it has no peers.
+	aloneTicks = 5
+	// idleSurveyTicks and clientSurveyTicks are the number of idleIntervals between surveys (status queries to other
+	// nodes) while the node list is unchanged.
+	idleSurveyTicks   = 5
+	clientSurveyTicks = 10
+	// quietRejections is the number of identical rejections after which an idle server logs the reason. Early
+	// rejections are often transient.
+	quietRejections = 3
+)
+
+// reconciler runs a node's periodic tasks: a member removes dead servers, an idle server searches for its cluster, and
+// a client agent refreshes its server list. It is used by one goroutine.
+type reconciler struct {
+	mgr *Manager
+
+	// Used while the node is not a member.
+	ticks       int    // number of idleIntervals so far
+	lastSurvey  int    // tick of the last survey
+	nextSurvey  int    // tick at which the next survey is due
+	rejection   string // last reason why this idle server was not admitted
+	rejections  int    // consecutive rejections for that reason
+	loggedAlone bool   // the "no known peers" message has been logged
+
+	// Used once the node is a member.
+	leader            uint64               // last logged leader
+	unresponsiveSince map[uint64]time.Time // when this leader first saw each member unresponsive
+	removalErrors     map[uint64]string    // last logged reason why a removal failed
+}
+
+// run runs the tasks until ctx is canceled.
+func (r *reconciler) run(ctx context.Context) {
+	ticker := time.NewTicker(idleInterval)
+	defer ticker.Stop()
+	isMember := false
+	for ctx.Err() == nil {
+		select {
+		case <-r.mgr.changed:
+			r.nextSurvey = min(r.nextSurvey, r.lastSurvey+1) // a flood of gossip causes at most one survey per tick
+		case <-ticker.C:
+			r.ticks++
+		case <-ctx.Done():
+			return
+		}
+		if m := r.mgr.Member(); m != nil {
+			if !isMember {
+				isMember = true
+				ticker.Reset(memberInterval)
+			}
+			r.logLeader(m)
+			r.removeDeadServers(ctx, m)
+		} else if r.ticks >= r.nextSurvey && r.mgr.gossip != nil {
+			r.survey(ctx)
+		}
+		r.mgr.publish()
+	}
+}
+
+// survey queries the other nodes on behalf of an idle server or a client agent, and schedules the next survey.
+func (r *reconciler) survey(ctx context.Context) {
+	var retrySoon bool
+	if r.mgr.cfg.Mode == Server {
+		r.nextSurvey = r.ticks + idleSurveyTicks
+		retrySoon = r.findCluster(ctx)
+	} else {
+		r.nextSurvey = r.ticks + clientSurveyTicks
+		// Members that respond but have no client URLs are still creating the cluster.
+		retrySoon = r.mgr.tracker.refreshServers(ctx, nil) && len(r.mgr.ServerURLs()) == 0
+	}
+	r.lastSurvey = r.ticks
+	if retrySoon {
+		r.nextSurvey = r.ticks + 1
+	}
+}
+
+// findCluster makes one periodic attempt to join a cluster. It reports whether to retry soon.
+func (r *reconciler) findCluster(ctx context.Context) (soon bool) {
+	mgr := r.mgr
+	if r.ticks >= aloneTicks && len(mgr.gossip.Nodes()) == 1 && mgr.tracker.view.Load().cluster == 0 && !r.loggedAlone {
+		r.loggedAlone = true
+		if mgr.JoinsAtStart() {
+			mgr.logf("no known peers yet: still trying to reach %s", strings.Join(mgr.cfg.joinList(), ", "))
+		} else {
+			mgr.logf("no known peers: waiting to join a cluster; run 'holdfast join ADDRESS' on this server, or 'holdfast join %s' on a member",
+				mgr.cfg.peerAddr())
+		}
+	}
+	mgr.mu.Lock()
+	through, credential := mgr.entry.Through, mgr.entry.Credential
+	mgr.mu.Unlock()
+	err := mgr.requestAdmission(ctx, through, credential)
+	if err == nil || ctx.Err() != nil || errors.Is(err, errNoMember) {
+		return false
+	}
+	if err.Error() != r.rejection {
+		r.rejection = err.Error()
+		r.rejections = 0
+	}
+	r.rejections++
+	if r.rejections == quietRejections {
+		mgr.warnf("this server is not a member yet: %v", err)
+	}
+	return r.rejections < quietRejections && !errors.Is(err, ErrNoConsent)
+}
+
+// logLeader logs leader changes.
+func (r *reconciler) logLeader(m *Member) {
+	leader := m.replica.Status().LeaderID
+	if leader == r.leader {
+		return
+	}
+	r.leader = leader
+	switch leader {
+	case 0:
+		r.mgr.logf("the cluster has no leader")
+	case m.id:
+		r.mgr.logf("cluster leadership acquired")
+	default:
+		r.mgr.logf("new leader elected: %s", m.nameOf(leader))
+	}
+}
+
+// removeDeadServers removes the members that have not responded for Config.DeadServerAfter, except members that have
+// never started and those added as learners. Removing a learner would not help the quorum, and it could rejoin as a
+// voter. It does nothing on a follower. The replica rejects any removal that would lose quorum.
+func (r *reconciler) removeDeadServers(ctx context.Context, m *Member) {
+	limit := time.Duration(m.deadServerAfter.Load())
+	if limit <= 0 {
+		return
+	}
+	if m.replica.Status().LeaderID != m.id {
+		r.unresponsiveSince = nil // only the leader tracks member liveness
+		return
+	}
+	if r.unresponsiveSince == nil {
+		r.unresponsiveSince = map[uint64]time.Time{}
+		r.removalErrors = map[uint64]string{}
+	}
+	table, _, _ := m.replica.Cluster()
+	for _, k := range table {
+		if k.ID == m.id || k.Learner || len(k.ClientURLs) == 0 || m.replica.Roster().Responsive(k.ID) {
+			delete(r.unresponsiveSince, k.ID)
+			delete(r.removalErrors, k.ID)
+			continue
+		}
+		since, known := r.unresponsiveSince[k.ID]
+		if !known {
+			r.unresponsiveSince[k.ID] = time.Now()
+			continue
+		}
+		if time.Since(since) < limit {
+			continue
+		}
+		if err := m.changeMembers(ctx, replica.Internal(), &kernel.RemoveMember{ID: k.ID}); err != nil {
+			if reason := reasonOf(err).Error(); ctx.Err() == nil && r.removalErrors[k.ID] != reason {
+				r.removalErrors[k.ID] = reason
+				r.mgr.warnf("%s is unreachable but cannot be removed: %s", m.nameOf(k.ID), reason)
+			}
+			continue
+		}
+		delete(r.unresponsiveSince, k.ID)
+		r.mgr.warnf("removed %s (member %016x), which was unreachable for %v", k.Name, k.ID, limit)
+	}
+}

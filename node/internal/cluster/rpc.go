@@ -1,0 +1,219 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/health"
+	"holdfast/node/internal/formation"
+	"holdfast/node/internal/members"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+)
+
+// callTimeout bounds one RPC, including a membership change.
+const callTimeout = 10 * time.Second
+
+// Nodes use these RPCs to verify information from gossip. Responses can be trusted, because a call fails unless the
+// peer has member credentials.
+var (
+	nodeService = peer.Service{Proto: transport.ProtoNode, MaxRequestBytes: 8 << 10, MaxResponseBytes: 1 << 20}
+	joinErrors  = map[string]error{"denied": ErrNoConsent, "not_ready": errNotReady}
+
+	statusMethod    = peer.Method[struct{}, status]{Service: nodeService, Name: "status", Access: peer.Nodes}
+	healthMethod    = peer.Method[struct{}, health.Report]{Service: nodeService, Name: "health", Access: peer.Nodes}
+	introduceMethod = peer.Method[introduction, struct{}]{Service: nodeService, Name: "introduce", Access: peer.Servers}
+	admitMethod     = peer.Method[joinRequest, uint64]{
+		Service: nodeService,
+		Name:    "admit",
+		Access:  peer.Servers,
+		Errors:  joinErrors,
+	}
+	describeMethod = peer.Method[joinRequest, json.RawMessage]{
+		Service: nodeService,
+		Name:    "describe",
+		Access:  peer.Servers,
+		Errors:  joinErrors,
+	}
+)
+
+// introduction notifies an idle server that an operator has connected the caller to it; see contacts.
+type introduction struct {
+	PeerAddr string `json:"peer_addr"`
+	// Cluster and Lineage identify the cluster that the caller belongs to or has found.
+	Cluster uint64         `json:"cluster,omitempty"`
+	Lineage kernel.Lineage `json:"lineage,omitzero"`
+	// Direct is true for an explicit join command, and false for an entry in the caller's join list.
+	Direct bool `json:"direct,omitempty"`
+}
+
+// joinRequest is sent by a joining server to a member.
+type joinRequest struct {
+	// Authorization is the join credential, in the form of the HTTP header.
+	Authorization string `json:"authorization,omitempty"`
+	// Member and PeerAddr identify the server to admit.
+	Member   uint64 `json:"member,omitempty"`
+	PeerAddr string `json:"peer_addr,omitempty"`
+}
+
+// status is a node's description of itself and its cluster.
+type status struct {
+	Node
+	Gossip bool // whether gossip is enabled
+	// Found and FoundLineage identify the node's own cluster if it is a member. Otherwise they identify the cluster
+	// that it has found (see clusterView), and Node.Cluster is 0. Members lists that cluster's members.
+	Found        uint64
+	FoundLineage kernel.Lineage
+	Members      []Node
+	// Replaces is an idle server's [Entry.Replaces], and Former is Manager.formerID. Waits is set after a failed Enter,
+	// and prevents the server from being added. Starting is set once an identity is being assigned; see Manager.claim.
+	Replaces, Former uint64
+	Waits, Starting  bool
+	HasData          bool               // an idle server holds data from a cluster
+	WasLearner       bool               // an idle server left its cluster as a learner
+	Acceptor         formation.Acceptor `json:",omitzero"`
+	// The remaining fields are set only by members. If Ready is false, Auth may be false even though authentication is
+	// enabled.
+	Auth, Ready, Leader bool
+	Applied             uint64
+	NoLeader            bool                // the member has no known leader
+	Registered          members.LogPosition `json:",omitzero"` // set only if NoLeader is true
+
+	dialed string // the address at which the node responded
+}
+
+// Credential is root's password or token, which a joining server presents to a member.
+type Credential struct {
+	// Authorization has the form of the HTTP header. It is empty if there is no credential.
+	Authorization string
+	// NeedsTLS forbids sending the credential over a connection without TLS.
+	NeedsTLS bool
+}
+
+var (
+	// ErrNoConsent means that authentication is on and root has not approved a new member.
+	ErrNoConsent = errors.New("authentication is enabled, so adding a server requires root credentials")
+	// ErrClearText means that a credential was not sent because the peer connection is not encrypted.
+	ErrClearText = errors.New("cannot send credentials over a peer connection without TLS; start all servers with peer TLS (see docs/tls.md), or run 'holdfast join' as root on a member")
+)
+
+// DescribeCluster returns the result of [JoinHandler.DescribeCluster] on the member at a peer address. The error wraps
+// ErrNoConsent if authentication is on and the credential is not root's.
+func (mgr *Manager) DescribeCluster(ctx context.Context, addr string, c Credential) (json.RawMessage, error) {
+	return callWithCredential(ctx, describeMethod, mgr.cfg.anonymousClient(), addr, joinRequest{}, c)
+}
+
+// callWithCredential sends a joining server's request without credentials, and retries with c only if the cluster
+// requires them.
+func callWithCredential[R any](
+	ctx context.Context, m peer.Method[joinRequest, R], client peer.Client, addr string, q joinRequest, c Credential,
+) (R, error) {
+	call := func() (R, error) {
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		return m.Call(ctx, client, addr, q)
+	}
+	result, err := call()
+	if !errors.Is(err, ErrNoConsent) || c.Authorization == "" {
+		return result, err
+	}
+	q.Authorization = c.Authorization
+	client.RequireTLS = c.NeedsTLS
+	result, err = call()
+	switch {
+	case errors.Is(err, peer.ErrNoTLS):
+		err = ErrClearText
+	case errors.Is(err, ErrNoConsent):
+		err = fmt.Errorf("%s rejected the credentials: %w", addr, err)
+	}
+	return result, err
+}
+
+var (
+	errNoCluster = errors.New("this node is not part of a cluster yet")
+	errStarting  = errors.New("this member is still starting; try again")
+)
+
+// newRPCServer returns the server that handles RPCs from other nodes.
+func (mgr *Manager) newRPCServer() *peer.Server {
+	s := peer.NewServer(nodeService, mgr.mux, callTimeout)
+	statusMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (status, error) { return *mgr.status(), nil })
+	healthMethod.Handle(s, func(context.Context, peer.Caller, struct{}) (health.Report, error) {
+		if m := mgr.Member(); m != nil {
+			return m.replica.Health().Report(), nil
+		}
+		return health.Report{}, errNoCluster
+	})
+	introduceMethod.Handle(s, func(_ context.Context, _ peer.Caller, q introduction) (struct{}, error) {
+		return struct{}{}, mgr.acceptIntroduction(&q)
+	})
+	admitMethod.Handle(s, mgr.serveAdmit)
+	describeMethod.Handle(s, mgr.serveDescribe)
+	return s
+}
+
+// acceptIntroduction records the caller as a contact of this idle server.
+func (mgr *Manager) acceptIntroduction(q *introduction) error {
+	if self := mgr.describe(); !self.idle() {
+		return nil
+	}
+	if err := (&Node{PeerAddr: q.PeerAddr}).Validate(); err != nil {
+		return err
+	}
+	switch {
+	case !q.Direct && (mgr.JoinsAtStart() || mgr.cfg.BootstrapExpect > 0): // the caller's join list may be out of date
+		return ErrNotJoined
+	case q.Cluster != 0 && !mgr.mayJoin(q.Cluster, q.Lineage):
+		return fmt.Errorf(
+			"%s is waiting to join a different cluster; to override this, run 'holdfast join %s' on that server",
+			mgr.cfg.Name, q.PeerAddr)
+	}
+	mgr.querier.contacts.add(q.PeerAddr, q.Cluster)
+	mgr.wake()
+	return nil
+}
+
+func (mgr *Manager) status() *status {
+	s := &status{
+		Starting: mgr.claimed.Load(),
+		Node:     mgr.describe(),
+		Gossip:   mgr.cfg.StartGossip != nil,
+		Former:   mgr.formerID,
+	}
+	s.Found = s.Cluster
+	s.FoundLineage = s.Lineage
+	if s.Cluster == 0 {
+		v := mgr.tracker.view.Load()
+		s.HasData = mgr.hasData
+		s.WasLearner = mgr.wasLearner
+		s.Found = v.cluster
+		s.FoundLineage = v.lineage
+		s.Members = v.members
+		s.Acceptor = mgr.bootstrapper.Acceptor()
+	}
+	mgr.mu.Lock()
+	s.Replaces = mgr.entry.Replaces
+	s.Waits = mgr.entry.failed
+	mgr.mu.Unlock()
+	if m := mgr.Member(); m != nil && s.Cluster != 0 {
+		// Read these two fields first, so that the other fields are at least as new.
+		s.Ready = m.replica.Ready()
+		s.Applied = uint64(m.replica.Status().Applied)
+		s.Members = m.nodes()
+		s.Leader = m.replica.Status().LeaderID == m.id
+		s.Auth = m.replica.Access().Enabled
+		s.NoLeader = m.replica.Status().LeaderID == 0
+		if s.NoLeader {
+			s.Registered = m.replica.Addresses().Registration()
+		}
+		// A joining member is ready only once it has applied its own client URLs, and with them all earlier permission
+		// changes.
+		own := s.findIn(s.Members)
+		s.Ready = s.Ready && own != nil && len(own.ClientURLs) > 0
+	}
+	return s
+}

@@ -1,0 +1,264 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/datadir"
+	"holdfast/node/internal/formation"
+	"holdfast/node/internal/guard"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/replica"
+	"holdfast/node/internal/wait"
+)
+
+// identifyInitial returns the identity and initial configuration of a new member of a static cluster. It fails if a
+// peer reports that the member has run before.
+func identifyInitial(ctx context.Context, cfg *Config) (id datadir.Identity, err error) {
+	var voters []members.Peer
+	for _, initial := range cfg.Initial {
+		addr, err := hostPort(initial.peerURL())
+		if err != nil {
+			return id, err
+		}
+		voters = append(voters, members.Peer{ID: formation.StaticMemberID(initial.peerURL(), cfg.Token), Addr: addr})
+	}
+	self := formation.StaticMemberID(cfg.peerURL(), cfg.Token)
+	if !slices.ContainsFunc(voters, func(v members.Peer) bool { return v.ID == self }) {
+		return id, fmt.Errorf("start: --initial-cluster does not include this member's peer URL %s; list every member",
+			cfg.peerURL())
+	}
+	id = formation.NewIdentity(self, voters)
+	return id, checkNotBootstrapped(ctx, cfg, id.Member, id.Cluster, id.Voters)
+}
+
+// errOtherCluster returns the error for a peer that belongs to another cluster.
+func errOtherCluster(addr string, theirs, ours uint64) error {
+	return fmt.Errorf("start: --initial-cluster: %s %w: its cluster ID is %x, but the ID derived from this list and --initial-cluster-token is %x; use the same values on all members, or add this member to that cluster and start it with --initial-cluster-state existing",
+		addr, ErrOtherCluster, theirs, ours)
+}
+
+// errBootstrapped returns the error for a member that has no log but is known to the peer at addr. Reusing its old ID
+// could let it vote twice in a term.
+func (c *Config) errBootstrapped(id uint64, addr string) error {
+	return fmt.Errorf("start: %s: member %016x has no log in this directory, but %s reports that it was already initialized: %w; run 'holdfast member remove %016x', then add it again",
+		c.DataDir, id, addr, ErrBootstrapped, id)
+}
+
+// checkNotBootstrapped queries the peers and returns an error if this member has run before.
+//
+// The response of an up-to-date peer is authoritative. A peer that has a log but no leader cannot
+// determine which entries are committed, so the query is retried, and startup fails after
+// BootstrapTimeout. If no peer responds, the member is assumed to be new, as is usual when a cluster
+// first starts.
+//
+// The leader of a new cluster adds all initial members immediately. If this member is still missing after
+// BootstrapTimeout, startup fails, because it could form a second, empty cluster with the same ID together
+// with other excluded members.
+func checkNotBootstrapped(ctx context.Context, cfg *Config, id, cluster uint64, peers []members.Peer) error {
+	deadline := time.Now().Add(cfg.BootstrapTimeout)
+	for {
+		staleAt := ""    // address of a peer that is not up to date
+		unlistedAt := "" // address of a peer whose member table lacks this member
+		for _, p := range peers {
+			if p.ID == id {
+				continue
+			}
+			queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
+			info, err := replica.QueryClusterInfo(queryCtx, cfg.Network, p.Addr)
+			cancel()
+			if err != nil {
+				continue
+			}
+			if info.ClusterID != cluster {
+				return errOtherCluster(p.Addr, info.ClusterID, cluster)
+			}
+			i := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return k.ID == id })
+			switch {
+			case i >= 0 && len(info.Members[i].ClientURLs) > 0:
+				return cfg.errBootstrapped(id, p.Addr)
+			case info.Freshness == replica.UpToDate && i >= 0:
+				return nil
+			case info.Freshness == replica.UpToDate:
+				queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
+				removed, err := guard.QueryRemoval(queryCtx, cfg.anonymousClient(), p.Addr, id)
+				cancel()
+				if err == nil && removed != guard.NotRemoved {
+					return cfg.errRemoved(id)
+				}
+				unlistedAt = p.Addr
+			case info.Freshness == replica.Behind:
+				staleAt = p.Addr
+			}
+		}
+		if staleAt == "" && unlistedAt == "" {
+			return nil
+		}
+		if time.Now().After(deadline) {
+			if unlistedAt != "" {
+				return fmt.Errorf("start: %s: member %016x is %w at %s; add it to that cluster first, then start it with --initial-cluster-state existing",
+					cfg.DataDir, id, ErrNotMember, unlistedAt)
+			}
+			return fmt.Errorf("start: %s: member %016x has no log in this directory, and %s cannot confirm that it is a new member: %w; start the other members first",
+				cfg.DataDir, id, staleAt, ErrUnverified)
+		}
+		wait.Sleep(ctx, retryPause)
+		if err := ctx.Err(); err != nil {
+			return fmt.Errorf("start: query peers: %w", err)
+		}
+	}
+}
+
+// identifyExisting returns the identity of a new member of an existing cluster. It waits up to
+// BootstrapTimeout while the cluster is unreachable or has no leader.
+func identifyExisting(ctx context.Context, cfg *Config) (datadir.Identity, error) {
+	deadline := time.Now().Add(cfg.BootstrapTimeout)
+	for {
+		id, err := queryExisting(ctx, cfg)
+		if !errors.Is(err, ErrUnverified) || time.Now().After(deadline) {
+			return id, err
+		}
+		wait.Sleep(ctx, retryPause)
+		if err := ctx.Err(); err != nil {
+			return id, fmt.Errorf("start: query peers: %w", err)
+		}
+	}
+}
+
+// queryExisting queries an existing cluster for the ID under which this member was added. It trusts only up-to-date
+// peers. A stale peer may not have learned that this member has already run and voted, or may still list a removed
+// member with the same peer URL.
+func queryExisting(ctx context.Context, cfg *Config) (id datadir.Identity, err error) {
+	var failures []string
+	stale, unlisted := false, false
+	for _, i := range cfg.Initial {
+		addr, err := hostPort(i.peerURL())
+		if err != nil {
+			return id, err
+		}
+		if hasAddr(cfg.PeerURLs, addr) {
+			continue
+		}
+		queryCtx, cancel := context.WithTimeout(ctx, queryTimeout)
+		info, err := replica.QueryClusterInfo(queryCtx, cfg.Network, addr)
+		cancel()
+		if err != nil {
+			failures = append(failures, err.Error())
+			continue
+		}
+		own := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return hasPeerURL(&k, cfg.peerURL()) })
+		switch {
+		case info.Freshness != replica.UpToDate:
+			stale = true
+			failures = append(failures, addr+" has no leader")
+		case own >= 0 && len(info.Members[own].ClientURLs) > 0:
+			return id, cfg.errBootstrapped(info.Members[own].ID, addr)
+		case own >= 0:
+			return datadir.Identity{Member: info.Members[own].ID, Cluster: info.ClusterID, Lineage: info.Lineage}, nil
+		default:
+			unlisted = true
+			failures = append(failures, fmt.Sprintf("%s has no member with peer URL %s", addr, cfg.peerURL()))
+		}
+	}
+	cause, advice := ErrUnverified, "start the other members first, or correct their peer URLs in --initial-cluster"
+	switch {
+	case len(failures) == 0:
+		return id, errors.New("start: --initial-cluster-state existing: --initial-cluster lists no other members; list the current members of the cluster")
+	case stale:
+		advice = "start a majority of the other members first"
+	case unlisted:
+		cause, advice = ErrNotMember, "add this member first with 'holdfast member add', using its advertised peer URL"
+	}
+	return id, fmt.Errorf("start: --initial-cluster-state existing: %w: %s; %s",
+		cause, strings.Join(failures, ", "), advice)
+}
+
+// DefaultToken is the default of --initial-cluster-token.
+const DefaultToken = "holdfast-cluster"
+
+// compareFlags compares the flags of a restarted member with its log. Several flags apply only to
+// the first start, but scripts typically pass them every time, so a mismatch is logged and ignored.
+//
+// If the name and peer URL match another member of the cluster, the wrong data directory was
+// specified, and startup fails.
+func (m *Member) compareFlags(id datadir.Identity) error {
+	var members []string
+	addr := "" // this member's registered address
+	for _, v := range m.replica.Servers() {
+		members = append(members, m.cfg.defaultPeerURL(v.Addr))
+		if v.ID == id.Member {
+			addr = v.Addr
+		}
+	}
+	if addr == "" {
+		return nil // no leader has replicated the configuration yet
+	}
+	own := m.cfg.defaultPeerURL(addr)
+	if !hasAddr(m.cfg.PeerURLs, addr) {
+		// Check the name too, because the address may have been reassigned.
+		table, _ := m.replica.Members()
+		if slices.ContainsFunc(table, func(k kernel.Member) bool {
+			return k.ID != id.Member && hasPeerURL(&k, m.cfg.peerURL()) && (k.Name == m.cfg.Name || k.Name == "")
+		}) {
+			return fmt.Errorf("start: %s: %w: that member's peer URL is %s, not %s; set --data-dir to this member's directory, or correct --initial-advertise-peer-urls",
+				m.cfg.DataDir, ErrOtherMember, own, m.cfg.peerURL())
+		}
+		m.moved = m.hasMoved(own)
+	}
+	var given []string
+	var ids []uint64
+	for _, i := range m.cfg.Initial {
+		given = append(given, i.peerURL())
+		ids = append(ids, formation.StaticMemberID(i.peerURL(), m.cfg.Token))
+	}
+	slices.Sort(members)
+	slices.Sort(given)
+	if len(given) > 1 && formation.ClusterID(ids) != id.Cluster && !slices.Equal(given, members) {
+		m.logIgnoredFlag("--initial-cluster with "+strings.Join(given, ","),
+			"the current members are "+strings.Join(members, ","))
+	}
+	if computed := formation.StaticMemberID(own, m.cfg.Token); computed != id.Member && m.cfg.Token != DefaultToken &&
+		!m.cfg.Existing {
+		m.logIgnoredFlag("--initial-cluster-token "+m.cfg.Token,
+			fmt.Sprintf("this member's ID is %016x, not %016x", id.Member, computed))
+	}
+	return nil
+}
+
+// logIgnoredFlag logs that a flag has no effect, and the value that is used instead.
+func (m *Member) logIgnoredFlag(flag, instead string) {
+	m.warnf("settings: %s is ignored: %s; the flag applies only when a member starts for the first time", flag, instead)
+}
+
+// awaitFirstEntry waits for a new member to receive its configuration, and stops the member if no peer responds for
+// BootstrapTimeout. Otherwise, a member that was removed along with those peers would wait forever.
+func (m *Member) awaitFirstEntry(ctx context.Context) {
+	responds := func(peer InitialMember) bool {
+		addr, err := hostPort(peer.peerURL())
+		if err != nil || hasAddr(m.cfg.PeerURLs, addr) {
+			return false
+		}
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+		defer cancel()
+		_, err = replica.QueryClusterInfo(ctx, m.cfg.Network, addr)
+		return err == nil
+	}
+	for lastResponse := time.Now(); ; {
+		wait.Sleep(ctx, m.cfg.BootstrapTimeout/8)
+		if ctx.Err() != nil || len(m.replica.Servers()) > 0 {
+			return
+		}
+		if slices.ContainsFunc(m.cfg.Initial, responds) {
+			lastResponse = time.Now()
+		} else if time.Since(lastResponse) > m.cfg.BootstrapTimeout && ctx.Err() == nil && len(m.replica.Servers()) == 0 {
+			m.cfg.Fatal(fmt.Errorf("join: %w: no member in --initial-cluster has responded for %v; check with 'holdfast member list' that this member was not removed, and list the current members in --initial-cluster",
+				ErrUnverified, m.cfg.BootstrapTimeout))
+			return
+		}
+	}
+}

@@ -1,0 +1,177 @@
+package members
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+
+	"holdfast/node/logs"
+	"holdfast/transport/raftrpc"
+
+	"github.com/hashicorp/raft"
+)
+
+// Only a leader can change an address in raft's configuration. If too many members move for a leader to be elected,
+// they must first reach each other without one. Package cluster locates them, and the address book routes raft's
+// requests by ID.
+//
+// A moved member is indistinguishable from a copy of a partitioned member, and the two could vote for different
+// leaders. A new address is therefore used for elections only if there is no leader, and either the member has
+// verifiably left its old address, a leader has already recorded the new address, or the voters that have not moved
+// cannot form a quorum.
+
+// Sighting is an authenticated response from a member of this lineage.
+type Sighting struct {
+	// Peer holds the member's ID and advertised address.
+	Peer
+	// Vacated is set if the configured address refuses connections, or is served by a process with a different address
+	// or ID.
+	Vacated bool
+	// Registered is the result of that member's [AddressBook.Registration].
+	Registered LogPosition
+}
+
+// Registration returns this member's last log position if the configuration lists its current address, and zero
+// otherwise. From this, a member with an older log can detect that it missed the address change.
+func (b *AddressBook) Registration() LogPosition {
+	end := b.logEnd() // read first, so that the configuration is at least as new
+	if !slices.Contains(b.roster.Servers(), b.roster.Self) {
+		return LogPosition{}
+	}
+	return end
+}
+
+// logEnd returns the position of the last entry, which may be in a snapshot.
+func (b *AddressBook) logEnd() (end LogPosition) {
+	stats := b.roster.Raft().Stats()
+	for _, prefix := range []string{"last_log_", "last_snapshot_"} {
+		term, _ := strconv.ParseUint(stats[prefix+"term"], 10, 64) // cannot fail: raft formats both values from integers
+		index, _ := strconv.ParseUint(stats[prefix+"index"], 10, 64)
+		if last := (LogPosition{Index: index, Term: term}); end.Before(last) {
+			end = last
+		}
+	}
+	return end
+}
+
+// AddressBook tracks the members that were seen at an address other than their configured address.
+type AddressBook struct {
+	roster *Roster
+	log    *logs.Logger
+
+	mu    sync.Mutex
+	moved map[raft.ServerID]newAddress
+	// announced holds the unverified addresses that members have recently announced.
+	announced map[uint64]string
+}
+
+// NewAddressBook returns an empty address book.
+func NewAddressBook(roster *Roster, log *logs.Logger) *AddressBook {
+	return &AddressBook{roster: roster, log: log, announced: map[uint64]string{}}
+}
+
+type newAddress struct {
+	from, to raft.ServerAddress // valid only while from is the configured address
+	votes    bool               // whether raft uses the new address
+}
+
+// NoteSightings records the addresses at which members responded. displaced lists the members whose configured address
+// is now used by another node. leaderless indicates that no reachable member has had a leader recently, and allows raft
+// to use the new addresses.
+func (b *AddressBook) NoteSightings(seen []Sighting, displaced []uint64, leaderless bool) {
+	servers := Latest(b.roster.Raft())
+	configured := map[raft.ServerID]raft.ServerAddress{}
+	for _, s := range servers {
+		configured[s.ID] = raftrpc.HostPort(s.Address)
+	}
+	end := b.logEnd()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	moved := map[raft.ServerID]newAddress{}
+	for id, a := range b.moved {
+		if a.from == configured[id] && a.from != "" {
+			moved[id] = a
+		}
+	}
+	for _, s := range append(slices.Clip(seen), Sighting{Peer: b.roster.Self}) {
+		if id, to := ServerID(s.ID), raft.ServerAddress(s.Addr); to == configured[id] {
+			delete(moved, id)
+		} else if moved[id].to != to {
+			moved[id] = newAddress{from: configured[id], to: to}
+		}
+	}
+	b.moved = moved
+	voters := Voters(servers)
+	stayed := slices.DeleteFunc(slices.Clone(voters), func(s raft.Server) bool {
+		return moved[s.ID].to != "" || slices.ContainsFunc(displaced, func(id uint64) bool { return ServerID(id) == s.ID })
+	})
+	for _, s := range seen {
+		id := ServerID(s.ID)
+		recorded := end.Before(s.Registered)
+		if a := moved[id]; leaderless && a.from != "" && !a.votes &&
+			(s.Vacated || recorded || len(stayed) <= len(voters)/2) {
+			moved[id] = newAddress{from: a.from, to: a.to, votes: true}
+			b.log.Infof("member %s has moved from %s to %s; using the new address for leader election", id, a.from, a.to)
+		}
+	}
+}
+
+// TakeAnnounced returns and clears the addresses announced since the last call.
+func (b *AddressBook) TakeAnnounced() []string {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	addrs := slices.Sorted(maps.Values(b.announced))
+	clear(b.announced)
+	return addrs
+}
+
+// NoteAnnounced records the address that a member of the configuration has announced.
+func (b *AddressBook) NoteAnnounced(id uint64, addr raft.ServerAddress) {
+	if !slices.ContainsFunc(b.roster.Servers(), func(s Peer) bool { return s.ID == id }) {
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.announced[id] = string(addr)
+}
+
+func (b *AddressBook) get(id raft.ServerID) newAddress {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.moved[id]
+}
+
+// Locate returns the address that raft should dial for a server, given its ID and configured address.
+func (b *AddressBook) Locate(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
+	configured = raftrpc.HostPort(configured)
+	if a := b.get(id); a.votes && a.from == configured {
+		return a.to
+	}
+	return configured
+}
+
+// current is like Locate, but also handles this member.
+func (b *AddressBook) current(s raft.Server) raft.ServerAddress {
+	if s.ID == ServerID(b.roster.Self.ID) {
+		return raft.ServerAddress(b.roster.Self.Addr)
+	}
+	return b.Locate(s.ID, s.Address)
+}
+
+// Others returns the last known address of each other member.
+func (b *AddressBook) Others() (addrs []string) {
+	at := map[raft.ServerID]string{}
+	for _, s := range b.roster.Servers() {
+		at[ServerID(s.ID)] = s.Addr
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for id, a := range b.moved {
+		if string(a.from) == at[id] {
+			at[id] = string(a.to)
+		}
+	}
+	delete(at, ServerID(b.roster.Self.ID))
+	return slices.Sorted(maps.Values(at))
+}

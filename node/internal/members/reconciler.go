@@ -1,0 +1,234 @@
+package members
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/node/logs"
+	"holdfast/transport/raftrpc"
+
+	"github.com/hashicorp/raft"
+)
+
+// ErrNotLeader means that a change was not checked because this member is not the leader.
+var ErrNotLeader = errors.New("this member is not the leader")
+
+// Reconciler checks membership changes, and updates raft's configuration to match the member table. It has no
+// effect on a follower. Only one goroutine may use it, which serializes the changes.
+type Reconciler struct {
+	ctx       context.Context // done when the member stops
+	roster    *Roster
+	addresses *AddressBook
+	timeout   time.Duration
+	interval  time.Duration
+	log       *logs.Logger
+	rounds    map[raft.ServerID]catchUpRound // catch-up progress of each learner
+}
+
+// NewReconciler returns a reconciler that stops waiting when ctx is done. timeout limits how long raft may take to
+// accept a configuration change. interval is the unit of [Reconciler.Interval].
+func NewReconciler(
+	ctx context.Context, roster *Roster, addresses *AddressBook, timeout, interval time.Duration, log *logs.Logger,
+) *Reconciler {
+	return &Reconciler{
+		ctx:       ctx,
+		roster:    roster,
+		addresses: addresses,
+		timeout:   timeout,
+		interval:  interval,
+		log:       log,
+		rounds:    map[raft.ServerID]catchUpRound{},
+	}
+}
+
+// Interval returns the delay before the next call to Reconcile. settled is the result of the previous call.
+func (r *Reconciler) Interval(settled bool) time.Duration {
+	switch {
+	case len(r.rounds) > 0 && r.roster.Raft().State() == raft.Leader:
+		return pollInterval // promote learners promptly to restore fault tolerance
+	case settled:
+		return 2 * r.interval
+	}
+	return r.interval / 2
+}
+
+// Check decides whether a membership change may be proposed now. Every change passes through it, whichever API or
+// background task requested it. It waits up to two election timeouts for the previous change to complete and for the
+// voters to respond, as long as leading returns true.
+//
+// It returns nil, a *kernel.Error that rejects the change, ErrNotLeader, or the error of the reconciler's context.
+func (r *Reconciler) Check(c kernel.MemberChange, leading func() bool) error {
+	member := c.Target()
+	deadline := time.Now().Add(2 * r.roster.ElectionTimeout())
+	responded := r.roster.Poll()
+	commit := r.roster.Raft().CommitIndex()
+	_, promotes := c.(*kernel.PromoteMember)
+	for {
+		reason := "a previous membership change is still in progress; try again when the affected member is reachable"
+		if possible, _ := r.Reconcile(); possible {
+			current, err := r.roster.Committed()
+			if err != nil {
+				return fmt.Errorf("%w: %w", ErrNotLeader, err)
+			}
+			table, _ := r.roster.Table()
+			// Allow a URL that is registered to another member if this member has been seen running at that address.
+			seen := r.addresses.get(ServerID(member.ID)).to
+			if url := urlInUse(&member, table); url != "" && PeerAddr(url) != seen {
+				return &kernel.Error{Code: kernel.CodeMemberExists, Cause: url}
+			}
+			reason = unsafeChange(c, current.Servers, r.addresses.current, responded)
+			if promotes && (!responded(ServerID(member.ID)) || r.roster.Progress(member.ID).Match < commit) {
+				reason = "the learner has not caught up with the leader"
+			}
+			if reason == "" {
+				return nil
+			}
+		}
+		switch {
+		case !leading():
+			return ErrNotLeader
+		case time.Now().After(deadline):
+			return &kernel.Error{Code: kernel.CodeUnsafeChange, Cause: reason}
+		case !wait.Sleep(r.ctx, pollInterval):
+			return r.ctx.Err()
+		}
+	}
+}
+
+// AwaitMove reconciles until m is no longer a voter at its old address. It returns false after two election timeouts.
+func (r *Reconciler) AwaitMove(m *kernel.Member) bool {
+	return r.reconcileUntil(func() bool { return !r.votesAtOldAddress(m) })
+}
+
+// AwaitPromotion reconciles until a member is a voter. It returns false after two election timeouts.
+func (r *Reconciler) AwaitPromotion(id uint64) bool {
+	return r.reconcileUntil(func() bool {
+		current, err := r.roster.Committed()
+		return err == nil && current.IsVoter(id)
+	})
+}
+
+func (r *Reconciler) reconcileUntil(done func() bool) bool {
+	for deadline := time.Now().Add(2 * r.roster.ElectionTimeout()); !done(); r.Reconcile() {
+		if time.Now().After(deadline) || !wait.Sleep(r.ctx, pollInterval) {
+			return false
+		}
+	}
+	return true
+}
+
+// Reconcile updates raft's configuration to match the member table. possible reports whether another membership change
+// can start: every remaining step is waiting, either for a learner to catch up or because a voter is needed for quorum.
+// settled additionally means that no step is waiting for such a voter.
+func (r *Reconciler) Reconcile() (possible, settled bool) {
+	for {
+		rf := r.roster.Raft()
+		term := rf.CurrentTerm()
+		// Once an entry of this term is applied, all entries of earlier terms are applied too.
+		if rf.State() != raft.Leader || r.roster.LastCommandTerm() != term {
+			return false, false
+		}
+		current, err := r.roster.Committed()
+		if err != nil {
+			r.log.Warnf("members: %v", err)
+			return false, false
+		}
+		table, setUp := r.roster.Table()
+		if !setUp {
+			return false, false
+		}
+		r.pruneRounds(current.Servers)
+		step := nextStep(current.Servers, table, ServerID(r.roster.Self.ID),
+			rackSizes(current.Servers, r.roster.Applied().Labels), r.addresses.current,
+			func(s *raft.Server) bool { return r.followerCaughtUp(s, term) },
+			func(id raft.ServerID) bool { return r.canSpare(id, current.Servers) })
+		if step.kind == stepNone || step.kind == stepWait {
+			return true, step.kind == stepNone
+		}
+		if err := r.changeConfiguration(rf, step, current); err != nil {
+			if rf.State() == raft.Leader {
+				r.log.Warnf("members: %s: %v; retrying", step, err)
+			}
+			return false, false
+		}
+		r.log.Infof("members: %s", step)
+		if step.kind == stepTransfer {
+			return false, false
+		}
+	}
+}
+
+// changeConfiguration performs one step and waits until it is committed. raft rejects it if current is out of date.
+func (r *Reconciler) changeConfiguration(rf Raft, step configurationStep, current *Configuration) error {
+	s, timeout := step.server, r.timeout
+	switch {
+	case step.kind == stepTransfer:
+		successor, ok := r.roster.Successor(current.Servers)
+		if !ok {
+			return ErrNoSuccessor
+		}
+		return rf.Await(rf.LeadershipTransferToServer(successor.ID, successor.Address))
+	case step.kind == stepRemove:
+		return rf.Await(rf.RemoveServer(s.ID, current.Index, timeout))
+	case step.kind == stepDemote:
+		return rf.Await(rf.DemoteVoter(s.ID, current.Index, timeout))
+	case step.kind == stepAddress:
+		defer r.roster.Transport.ChangingAddress(s)()
+	}
+	if step.kind == stepPromote || s.Suffrage == raft.Voter {
+		return rf.Await(rf.AddVoter(s.ID, s.Address, current.Index, timeout))
+	}
+	return rf.Await(rf.AddNonvoter(s.ID, s.Address, current.Index, timeout))
+}
+
+// votesAtOldAddress reports whether the committed configuration lists m as a voter at an address that is not in m's
+// peer URLs.
+func (r *Reconciler) votesAtOldAddress(m *kernel.Member) bool {
+	current, err := r.roster.Committed()
+	return err != nil || len(PeerAddrs(m)) > 0 && slices.ContainsFunc(current.Servers, func(s raft.Server) bool {
+		return s.ID == ServerID(m.ID) && s.Suffrage == raft.Voter &&
+			!slices.Contains(PeerAddrs(m), raftrpc.HostPort(s.Address))
+	})
+}
+
+// canSpare reports whether a quorum remains without the given voter. It repeats the quorum check immediately before the
+// voter is demoted or removed.
+func (r *Reconciler) canSpare(id raft.ServerID, servers []raft.Server) bool {
+	if whyNeeded(id, servers, r.roster.responsive) != "" {
+		return false // waiting for a voter that is known to be down would delay promotions
+	}
+	responded := r.roster.Poll()
+	return r.roster.Await(r.ctx, func() bool { return whyNeeded(id, servers, responded) == "" })
+}
+
+// catchUpRound is one round of a learner's catch-up. The learner must reach the round's initial commit index within an
+// election timeout (Raft dissertation, section 4.2.1).
+type catchUpRound struct {
+	target uint64
+	began  time.Time
+}
+
+// followerCaughtUp reports whether a learner has caught up in the given term.
+func (r *Reconciler) followerCaughtUp(s *raft.Server, term uint64) bool {
+	id := s.ID
+	round, known := r.rounds[id]
+	if !known || time.Since(round.began) > r.roster.ElectionTimeout() {
+		round = catchUpRound{target: r.roster.Raft().CommitIndex(), began: time.Now()}
+		r.rounds[id] = round
+	}
+	p := r.roster.Transport.Progress(id)
+	return p.Term == term && p.Addr == s.Address && p.Match >= round.target && r.roster.responsive(id)
+}
+
+// pruneRounds deletes the catch-up rounds of servers that are no longer learners.
+func (r *Reconciler) pruneRounds(servers []raft.Server) {
+	maps.DeleteFunc(r.rounds, func(id raft.ServerID, _ catchUpRound) bool {
+		return !slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id && s.Suffrage != raft.Voter })
+	})
+}

@@ -1,0 +1,144 @@
+package members
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"holdfast/kernel"
+	"holdfast/transport/raftrpc"
+
+	"github.com/hashicorp/raft"
+)
+
+// configurationStep is a single change to raft's configuration.
+type configurationStep struct {
+	kind   stepKind
+	server raft.Server
+}
+
+type stepKind int
+
+const (
+	stepNone     stepKind = iota
+	stepTransfer          // transfer leadership, because this member was removed
+	stepRemove
+	stepDemote  // demote a voter that has moved; see nextStep
+	stepAddress // change an address, but not the suffrage
+	stepAdd     // add a learner
+	stepPromote
+	stepWait // postpone removing or demoting a voter that is needed for quorum
+)
+
+// rackSizes maps each member that has a rack label to the number of voters in that rack.
+func rackSizes(servers []raft.Server, labels []kernel.Label) map[raft.ServerID]int {
+	racks := map[raft.ServerID]string{}
+	voters := map[string]int{}
+	for _, l := range labels {
+		if l.Name == kernel.LabelRack {
+			racks[ServerID(l.Member)] = strings.ToLower(l.Value)
+		}
+	}
+	for _, s := range Voters(servers) {
+		voters[racks[s.ID]]++
+	}
+	of := map[raft.ServerID]int{}
+	for id, rack := range racks {
+		of[id] = voters[rack]
+	}
+	return of
+}
+
+// nextStep returns the next change needed for the configuration to match the member table. It depends
+// only on the difference between the two, so a new leader resumes where the previous leader stopped. An
+// empty table means that the cluster is not initialized.
+//
+// A voter that has moved is first demoted, and is promoted again once it has caught up at its new
+// address. The old process may be partitioned rather than stopped. If the new process runs from a copy
+// of its directory, two disks would share one vote, and entries acknowledged by one could be lost when
+// the other votes for a leader that lacks them. Demotion ensures that no quorum depends on that member
+// during the move. A voter that already votes from its new address, according to at, is not demoted.
+//
+// A voter is removed or demoted only if canSpare allows it. The quorum was checked when the change was
+// accepted, but another voter may have failed since.
+//
+// If several learners have caught up, the learner whose rack has the fewest voters is promoted first.
+func nextStep(servers []raft.Server, table []kernel.Member, self raft.ServerID, inRack map[raft.ServerID]int,
+	at func(raft.Server) raft.ServerAddress, caughtUp func(*raft.Server) bool, canSpare func(raft.ServerID) bool,
+) configurationStep {
+	if len(table) == 0 {
+		return configurationStep{}
+	}
+	var removed, promoted, waiting configurationStep
+	for _, s := range servers {
+		i := slices.IndexFunc(table, func(m kernel.Member) bool { return ServerID(m.ID) == s.ID })
+		var addrs []raft.ServerAddress
+		if i >= 0 {
+			addrs = PeerAddrs(&table[i])
+		}
+		// raft rejects duplicate addresses, so when two members swap addresses, the first temporarily gets its new
+		// address qualified with its ID.
+		wanted := s.Address
+		if len(addrs) > 0 && !slices.Contains(addrs, wanted) {
+			wanted = addrs[0]
+			if slices.ContainsFunc(servers, func(o raft.Server) bool { return o.Address == addrs[0] }) {
+				wanted = raftrpc.Qualify(wanted, s.ID)
+			}
+		}
+		switch {
+		case i < 0 && s.ID == self:
+			removed = configurationStep{kind: stepTransfer, server: s}
+		case i < 0 && s.Suffrage == raft.Voter && !canSpare(s.ID):
+			waiting = configurationStep{kind: stepWait, server: s}
+		case i < 0:
+			return configurationStep{kind: stepRemove, server: s}
+		case wanted != s.Address:
+			switch {
+			case s.Suffrage != raft.Voter || s.ID == self || slices.Contains(addrs, at(s)):
+				s.Address = wanted
+				return configurationStep{kind: stepAddress, server: s}
+			case canSpare(s.ID):
+				return configurationStep{kind: stepDemote, server: s}
+			}
+			waiting = configurationStep{kind: stepWait, server: s}
+		case table[i].Learner: // waits for a PromoteMember
+		// Promote only members that have published their client URLs. The table then records that the member has run,
+		// which prevents it from returning under the same ID with an empty disk.
+		case s.Suffrage != raft.Voter && len(table[i].ClientURLs) > 0 && caughtUp(&s):
+			if promoted.kind == stepNone || inRack[s.ID] < inRack[promoted.server.ID] {
+				promoted = configurationStep{kind: stepPromote, server: s}
+			}
+		}
+	}
+	if removed.kind != stepNone {
+		return removed
+	}
+	for i := range table {
+		addrs := PeerAddrs(&table[i])
+		// raft rejects duplicate addresses, and a removed voter may still occupy the new member's address.
+		known := func(s raft.Server) bool { return s.ID == ServerID(table[i].ID) || s.Address == addrs[0] }
+		if len(addrs) > 0 && !slices.ContainsFunc(servers, known) {
+			return configurationStep{
+				kind:   stepAdd,
+				server: raft.Server{Suffrage: raft.Nonvoter, ID: ServerID(table[i].ID), Address: addrs[0]},
+			}
+		}
+	}
+	if promoted.kind != stepNone {
+		return promoted
+	}
+	return waiting
+}
+
+// String returns a description of the step for logging.
+func (s configurationStep) String() string {
+	format := map[stepKind]string{
+		stepTransfer: "transferring leadership because this member (%s at %s) was removed",
+		stepRemove:   "removing %s at %s",
+		stepDemote:   "demoting %s (previously at %s) to learner until it catches up at its new address",
+		stepAddress:  "changing the address of %s to %s",
+		stepAdd:      "adding %s at %s as a learner",
+		stepPromote:  "promoting %s at %s to voter",
+	}[s.kind]
+	return fmt.Sprintf(format, s.server.ID, s.server.Address)
+}

@@ -1,0 +1,98 @@
+package replica
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/members"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+
+	"github.com/hashicorp/raft"
+)
+
+// The types in this file implement the interfaces through which other packages call back into the replica. They keep
+// these methods out of the API of [Replica].
+
+// rosterSource implements [members.Source].
+type rosterSource struct{ r *Replica }
+
+func (s rosterSource) Raft() members.Raft             { return s.r.currentRaft() }
+func (s rosterSource) Applied() *kernel.View          { return s.r.state.view() }
+func (s rosterSource) LastCommandTerm() uint64        { return s.r.state.lastCommandTerm.Load() }
+func (s rosterSource) ElectionTimeout() time.Duration { return s.r.timing.ElectionTimeout() }
+func (s rosterSource) PeerClient() peer.Client        { return s.r.cfg.peers() }
+
+func (s rosterSource) Table() (table []kernel.Member, setUp bool) {
+	table, version, _ := s.r.Cluster()
+	return table, version != ""
+}
+
+func (s rosterSource) Committed() (*members.Configuration, error) {
+	return s.r.stores.committedConfiguration()
+}
+
+// healthSource implements [health.LocalMember].
+type healthSource struct{ r *Replica }
+
+func (s healthSource) Ready() bool                  { return s.r.gate.checkServing() == nil }
+func (s healthSource) Stalled() bool                { return s.r.timing.Stalled() }
+func (s healthSource) Conflict() (time.Time, error) { return s.r.gate.currentConflict() }
+func (s healthSource) LeaderChanged() time.Time     { return s.r.leader.lastChange() }
+func (s healthSource) Usage() kernel.Usage          { return s.r.Usage() }
+
+func (s healthSource) Warnings() []string {
+	list := s.r.timing.Warnings()
+	if s.r.cfg.Warnings != nil {
+		list = append(list, s.r.cfg.Warnings()...)
+	}
+	return list
+}
+
+// forwardFollower implements [forward.Follower].
+type forwardFollower struct{ r *Replica }
+
+func (f forwardFollower) LeaderAddr() string   { return f.r.leader.otherLeader() }
+func (f forwardFollower) AppliedIndex() uint64 { return f.r.state.appliedIndex.Load() }
+
+// DialTimeout returns the election timeout, because a new leader may have been elected by then.
+func (f forwardFollower) DialTimeout() time.Duration { return f.r.timing.ElectionTimeout() }
+
+func (f forwardFollower) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return f.r.peers.Dial(ctx, addr, transport.ProtoMember)
+}
+
+// forwardLeader implements [forward.Leader].
+type forwardLeader struct{ r *Replica }
+
+func (l forwardLeader) LastCommandTerm() uint64       { return l.r.state.lastCommandTerm.Load() }
+func (l forwardLeader) RequestTimeout() time.Duration { return l.r.RequestTimeout() }
+func (l forwardLeader) IsMember(c net.Conn) bool      { return l.r.peers.IsMember(c) }
+
+func (l forwardLeader) Submit(command []byte, done func(ProposeResult, error)) error {
+	return l.r.submit(proposal{command: command, done: done})
+}
+
+func (l forwardLeader) ReadIndex(ctx context.Context) (kernel.LogIndex, error) {
+	return l.r.readIndexer.readIndex(ctx)
+}
+
+// guardedMember implements [guard.IdentityStore] and [guard.Log].
+type guardedMember struct{ r *Replica }
+
+func (m guardedMember) SaveLineage(l kernel.Lineage) error { return m.r.cfg.SaveLineage(l) }
+func (m guardedMember) SaveHadLog(ids []uint64) error      { return m.r.cfg.SaveHadLog(ids) }
+
+func (m guardedMember) LastCommitted() members.LogPosition {
+	var snapshot members.LogPosition
+	snapshot.Index, snapshot.Term = m.r.stores.appliedSnapshotEnd()
+	staged, err := m.r.stores.log.GetCommitIndex()
+	index := max(staged, m.r.raft.commitIndex())
+	var entry raft.Log
+	if err != nil || index <= snapshot.Index || m.r.stores.log.GetLog(index, &entry) != nil {
+		return snapshot
+	}
+	return members.LogPosition{Index: index, Term: entry.Term}
+}

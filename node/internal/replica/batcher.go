@@ -1,0 +1,515 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/kernel/clustertime"
+	"holdfast/node/internal/forward"
+	"holdfast/node/internal/request"
+	"holdfast/node/internal/wait"
+
+	"github.com/hashicorp/raft"
+)
+
+// Batcher limits.
+const (
+	maxQueuedCommands = 65536
+	maxQueuedBytes    = 64 << 20
+	maxInflight       = 2
+	// maxBatchBytes keeps an entry well below the maximum message size.
+	maxBatchBytes = 1 << 20
+
+	// A batch of at least minOverlapCommands is sealed even while another entry is in flight. The value was tuned with
+	// three members and 8, 16, 64 and 256 writers (docs/performance.md). Smaller batches wait for at most
+	// maxOverlapDelay.
+	minOverlapCommands = 64
+	maxOverlapDelay    = 5 * time.Millisecond
+)
+
+// Compile-time check that a full batch plus one command fits in an entry.
+const _ = uint(kernel.MaxBatchEntryBytes - maxBatchBytes - kernel.MaxCommandBytes)
+
+// proposal is an encoded command and its completion callback.
+type proposal struct {
+	command []byte
+	decoded *kernel.KeyCommand // set only for conditional commands
+	// done receives the result or the error. It is called exactly once and must not block.
+	done func(ProposeResult, error)
+}
+
+// batcher combines waiting commands into raft entries. Sealing a batch encodes its commands as one
+// entry; later commands go into the next batch. Each entry costs one log sync on every member, so
+// larger batches are more efficient:
+//
+//   - A batch is sealed only when the local log has no sync in progress. raft accepts no entries
+//     during a sync, so sealing earlier would only produce a smaller batch.
+//   - While another entry is in flight, a batch of fewer than minOverlapCommands commands is delayed
+//     by the duration of that entry's sync, or until the entry is applied.
+//   - At most maxInflight entries are in flight.
+type batcher struct {
+	cfg         *Config
+	state       *state
+	counters    *counters
+	readIndexer *readIndexer
+	followers   *forward.Server // receives the commit notices; set before run is called
+
+	mu         sync.Mutex
+	queue      []proposal
+	bytes      int              // total size of waiting commands, including conditional commands
+	leadership *leadership      // nil while this member is not the leader
+	inflight   []*inflightEntry // submitted to raft but not yet applied, in log order
+	syncing    bool             // the last in-flight entry is not yet synced to the local log
+	overlapAt  time.Time        // earliest time to seal a small batch while an entry is in flight
+	expiring   bool             // an expire command is queued or in flight
+	closed     bool
+	wake       chan struct{}
+	notifier   commitNotifier
+
+	conditions conditions
+
+	proposed chan *inflightEntry // entries submitted to raft, in log order
+}
+
+func newBatcher(cfg *Config, s *state, counters *counters, reads *readIndexer) *batcher {
+	b := &batcher{
+		cfg:         cfg,
+		state:       s,
+		counters:    counters,
+		readIndexer: reads,
+		wake:        make(chan struct{}, 1),
+		proposed:    make(chan *inflightEntry, maxInflight),
+		conditions:  newConditions(),
+	}
+	b.notifier.timer = time.AfterFunc(time.Hour, b.notifyLate)
+	return b
+}
+
+// submit queues a proposal. If it returns an error, nothing was queued and done is not called.
+func (b *batcher) submit(p proposal) error {
+	decoded, conditional := kernel.DecodeConditional(p.command)
+	b.mu.Lock()
+	err := b.checkOpen()
+	if err == nil && !b.hasRoom(len(p.command)) {
+		err = ErrBusy
+	}
+	if err != nil {
+		b.mu.Unlock()
+		if errors.Is(err, ErrBusy) {
+			b.counters.queueRejected.Add(1)
+		}
+		return err
+	}
+	// Wake the batcher only if it can make progress. Otherwise the event that it is waiting for will wake it.
+	wake := false
+	if conditional {
+		p.decoded = decoded
+		b.conditions.waiting = append(b.conditions.waiting, p)
+		wake = b.conditions.inflight[decoded.Path] == 0
+	} else {
+		b.queue = append(b.queue, p)
+		// The first command of a small batch starts the timer for overlapAt.
+		wake = b.worthSealing() || b.raftIsFree() && len(b.queue) == 1
+	}
+	b.bytes += len(p.command)
+	b.mu.Unlock()
+	if wake {
+		wait.Signal(b.wake)
+	}
+	return nil
+}
+
+// hasRoom reports whether the queue can take a command of the given size. The caller must hold mu.
+func (b *batcher) hasRoom(size int) bool {
+	full := b.waiting() >= maxQueuedCommands || request.CountedBytes(b.bytes+size, size) > maxQueuedBytes
+	return !full
+}
+
+// checkOpen returns an error if the batcher is not accepting proposals. The caller must hold mu.
+func (b *batcher) checkOpen() error {
+	switch {
+	case b.closed:
+		return ErrStopped
+	case b.leadership == nil:
+		return ErrNoLeader
+	}
+	return nil
+}
+
+// waiting returns the number of commands not yet sealed into an entry. The caller must hold mu.
+func (b *batcher) waiting() int { return len(b.queue) + b.conditions.count() }
+
+// onSynced is called after each sync of this member's log.
+func (b *batcher) onSynced() {
+	b.mu.Lock()
+	b.syncing = false
+	if n := len(b.inflight); n > 0 {
+		b.overlapAt = time.Now().Add(min(time.Since(b.inflight[n-1].sealedAt), maxOverlapDelay))
+	}
+	b.mu.Unlock()
+	wait.Signal(b.wake)
+}
+
+// setLeadership sets the leadership under which batches are sealed. If l is nil, all waiting commands fail with
+// ErrNoLeader.
+func (b *batcher) setLeadership(l *leadership) {
+	b.mu.Lock()
+	rejected := b.replaceLeadership(l)
+	b.mu.Unlock()
+	failAll(rejected, ErrNoLeader)
+	wait.Signal(b.wake)
+}
+
+// endLeadership clears the current leadership if it is still l.
+func (b *batcher) endLeadership(l *leadership) {
+	b.mu.Lock()
+	var rejected []proposal
+	if b.leadership == l {
+		rejected = b.replaceLeadership(nil)
+	}
+	b.mu.Unlock()
+	failAll(rejected, ErrNoLeader)
+}
+
+func (b *batcher) replaceLeadership(l *leadership) (rejected []proposal) {
+	b.leadership = l
+	b.syncing = false
+	if l == nil {
+		rejected = b.takeAll()
+	}
+	return rejected
+}
+
+func (b *batcher) hasInflight() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.inflight) > 0
+}
+
+// isLeading reports whether the batcher is acting as the leader.
+func (b *batcher) isLeading() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.leadership != nil
+}
+
+// session returns the leader's current clock session, or the zero value on a follower.
+func (b *batcher) session() kernel.ClockSession {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.leadership == nil {
+		return kernel.ClockSession{}
+	}
+	return b.leadership.session
+}
+
+func (b *batcher) close() {
+	b.mu.Lock()
+	b.closed = true
+	b.notifier.timer.Stop()
+	b.leadership = nil
+	rejected := b.takeAll()
+	b.mu.Unlock()
+	failAll(rejected, ErrStopped)
+	wait.Signal(b.wake)
+}
+
+// takeAll removes and returns all waiting proposals. Commands whose conditions are being evaluated are not included,
+// and remain counted in b.bytes. The caller must hold mu.
+func (b *batcher) takeAll() []proposal {
+	all := append(b.queue, b.conditions.takeAll()...)
+	b.queue = nil
+	for _, p := range all {
+		b.bytes -= len(p.command)
+	}
+	return all
+}
+
+// failAll fails proposals that were never submitted to raft.
+func failAll(list []proposal, err error) {
+	for _, p := range list {
+		p.done(ProposeResult{}, err)
+	}
+}
+
+// proposeInBackground queues an internal command on the leader, without forwarding. done is always called with the
+// outcome, even if queuing fails, and must not block.
+func (b *batcher) proposeInBackground(c kernel.Command, done func(ProposeResult, error)) {
+	command, err := kernel.AppendCommand(nil, c)
+	if err == nil {
+		err = b.submit(proposal{command: command, done: done})
+	}
+	if err != nil {
+		done(ProposeResult{}, err)
+	}
+}
+
+// expire proposes an expire command, unless one is already queued or in flight.
+func (b *batcher) expire() {
+	b.mu.Lock()
+	if b.expiring || b.leadership == nil || b.closed {
+		b.mu.Unlock()
+		return
+	}
+	b.expiring = true
+	b.mu.Unlock()
+	b.proposeInBackground(&kernel.Expire{}, func(_ ProposeResult, err error) { b.onExpireDone(err == nil) })
+}
+
+// onExpireDone is called when an expire command completes. Each command removes a limited number of keys, so it
+// proposes another immediately if more are due.
+func (b *batcher) onExpireDone(applied bool) {
+	b.mu.Lock()
+	b.expiring = false
+	b.mu.Unlock()
+	if applied && b.state.expiryDue() {
+		b.expire()
+	}
+}
+
+// inflightEntry is an entry that has been submitted to raft but not yet applied.
+type inflightEntry struct {
+	raft      logAppender
+	data      []byte
+	future    raft.ApplyFuture
+	proposals []proposal
+	sealedAt  time.Time
+}
+
+// run seals batches and submits them to raft until the replica stops.
+func (b *batcher) run() {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(b.awaitOutcomes)
+	wg.Go(b.confirmRejections)
+	defer close(b.proposed)
+	overlap := time.NewTimer(time.Hour) // fires at overlapAt
+	defer overlap.Stop()
+	for {
+		b.evaluateConditions()
+		// Yield so that runnable goroutines can add commands to this batch.
+		runtime.Gosched()
+		l, batch, delay := b.nextBatch()
+		if l != nil {
+			b.propose(l, batch)
+			continue
+		}
+		if delay > 0 {
+			overlap.Reset(delay)
+		}
+		select {
+		case <-b.wake:
+		case <-overlap.C:
+		case <-b.state.stop:
+			return
+		}
+	}
+}
+
+// raftIsFree reports whether raft can accept an entry now. The caller must hold mu.
+func (b *batcher) raftIsFree() bool {
+	return b.leadership != nil && !b.syncing && len(b.inflight) < maxInflight
+}
+
+// worthSealing reports whether a batch should be sealed before overlapAt: raft is free, and either no entry is in
+// flight or the batch is large. The caller must hold mu.
+func (b *batcher) worthSealing() bool {
+	return b.raftIsFree() && (len(b.inflight) == 0 || len(b.queue) >= minOverlapCommands || b.bytes >= maxBatchBytes)
+}
+
+// overlapDelay returns the time until overlapAt, or 0 if the queued commands can be sealed now or are blocked for
+// another reason. The caller must hold mu.
+func (b *batcher) overlapDelay() time.Duration {
+	if len(b.queue) == 0 || !b.raftIsFree() || b.worthSealing() {
+		return 0
+	}
+	return max(0, time.Until(b.overlapAt))
+}
+
+// nextBatch dequeues a batch if one can be sealed now. Otherwise it returns a nil leadership and the overlapDelay.
+func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Duration) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if delay := b.overlapDelay(); delay > 0 {
+		return nil, nil, delay
+	}
+	if len(b.queue) == 0 || !b.raftIsFree() {
+		return nil, nil, 0
+	}
+	n, bytes := 0, 0
+	for n < len(b.queue) && n < kernel.MaxCommandsPerEntry && (n == 0 || bytes+len(b.queue[n].command) <= maxBatchBytes) {
+		bytes += len(b.queue[n].command)
+		n++
+	}
+	batch = b.queue[:n:n]
+	b.queue = b.queue[n:]
+	if len(b.queue) == 0 {
+		b.queue = make([]proposal, 0, n) // the next batch is likely to be of similar size
+	}
+	b.bytes -= bytes
+	b.syncing = true
+	return b.leadership, batch, 0
+}
+
+// propose seals a batch and submits it to raft. The entry records the time since the session was opened. The clock is
+// read after the last command is added, so that a TTL never starts before its command was submitted.
+func (b *batcher) propose(l *leadership, batch []proposal) {
+	commands := make([][]byte, len(batch))
+	size := kernel.EntryOverheadBytes
+	for i, p := range batch {
+		commands[i] = p.command
+		size += len(p.command) + kernel.CommandOverheadBytes
+	}
+	elapsed := clustertime.Time(time.Since(l.sealedAt))
+	e := &inflightEntry{
+		raft:      l.raft,
+		data:      kernel.AppendBatch(make([]byte, 0, size), l.session, elapsed, commands),
+		proposals: batch,
+		sealedAt:  l.sealedAt.Add(time.Duration(elapsed)),
+	}
+	b.counters.batchCommands.Observe(uint64(len(batch)))
+	b.counters.batchBytes.Observe(uint64(len(e.data)))
+	b.mu.Lock()
+	b.inflight = append(b.inflight, e)
+	b.conditions.addInflight(batch)
+	b.mu.Unlock()
+	// raft's main loop accepts the entry as soon as it is idle. The timeout matters only if the loop is blocked on a
+	// hung disk.
+	e.future = l.raft.ApplyLog(raft.Log{Data: e.data}, b.cfg.RequestTimeout())
+	b.proposed <- e
+}
+
+// entryApplied completes the proposals of an applied entry, if this member proposed it. This avoids the three goroutine
+// handoffs of raft's future. The entry is identified by its data pointer, because raft does not copy data on the
+// leader.
+func (b *batcher) entryApplied(data []byte, done *appliedEntry) {
+	b.mu.Lock()
+	e := b.removeInflight(func(e *inflightEntry) bool { return len(data) > 0 && &e.data[0] == &data[0] })
+	notify := e != nil && b.notifier.noteApplied(e, done, len(b.queue)+len(b.inflight) > 0)
+	b.mu.Unlock()
+	if e == nil {
+		return
+	}
+	wait.Signal(b.wake)
+	b.counters.commitTime.ObserveDuration(time.Since(e.sealedAt))
+	for i, p := range e.proposals {
+		p.done(ProposeResult{Result: done.results[i], LogIndex: done.index, Term: done.term}, nil)
+	}
+	if notify {
+		b.followers.NotifyCommitted(done.index, done.term)
+	}
+}
+
+// removeInflight removes and returns the matching entry, or returns nil. The caller must hold mu, and is responsible
+// for completing the entry's proposals.
+func (b *batcher) removeInflight(matches func(*inflightEntry) bool) *inflightEntry {
+	i := slices.IndexFunc(b.inflight, matches)
+	if i < 0 {
+		return nil
+	}
+	e := b.inflight[i]
+	b.inflight = slices.Delete(b.inflight, i, i+1)
+	b.conditions.removeInflight(e.proposals)
+	return e
+}
+
+// awaitOutcomes waits for the future of each entry in log order, and fails the proposals that entryApplied has not
+// completed.
+func (b *batcher) awaitOutcomes() {
+	for e := range b.proposed {
+		err := e.raft.Await(e.future)
+		b.mu.Lock()
+		failed := b.removeInflight(func(other *inflightEntry) bool { return other == e })
+		if failed != nil {
+			// If raft rejected the entry, the log will never sync it.
+			b.syncing = false
+		}
+		b.mu.Unlock()
+		if failed == nil {
+			continue
+		}
+		wait.Signal(b.wake)
+		if err == nil {
+			err = ErrUnknown // the entry is in the log, but there is no result
+		} else {
+			if errors.Is(err, raft.ErrLeadershipLost) {
+				b.cfg.notifyReached(ProbeDeposedWithWrites)
+			}
+			err = translateRaftError(err)
+		}
+		for _, p := range e.proposals {
+			p.done(ProposeResult{}, err)
+		}
+	}
+}
+
+// translateRaftError translates the error from a raft proposal. It returns ErrNoLeader if the entry was definitely not
+// appended, and ErrUnknown otherwise.
+func translateRaftError(err error) error {
+	switch {
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrEnqueueTimeout),
+		errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		return fmt.Errorf("%w (%w)", ErrNoLeader, err)
+	default:
+		return fmt.Errorf("%w (%w)", ErrUnknown, err)
+	}
+}
+
+// commitNotifier decides when a leader sends commit notices. Without them, followers learn the commit
+// index from the next AppendEntries request, which takes 50 to 100 ms on an idle cluster.
+// [forward.CommitNotices] implements the follower side.
+//
+// No notice is sent while other entries are in flight or queued, because their AppendEntries requests
+// carry the commit index. Otherwise the notice is sent immediately, unless the entry was sealed within
+// quickWrite of the previous entry being applied. That suggests a client writing in a loop, so the
+// leader first waits notifyDelay for another write.
+//
+// quickWrite is based on measurements: back-to-back writes follow the previous response within 0.2 ms
+// at the median, and within 0.4 ms at the 90th percentile. A client that reads from another member in
+// between takes longer.
+type commitNotifier struct {
+	pending   bool // a client-visible change was applied since the last notice
+	last      *appliedEntry
+	appliedAt time.Time // when last was applied
+	timer     *time.Timer
+}
+
+const (
+	quickWrite  = 500 * time.Microsecond
+	notifyDelay = 2 * time.Millisecond
+)
+
+// noteApplied records an entry applied on the leader, and reports whether to notify the followers now. more indicates
+// that further entries are pending.
+func (n *commitNotifier) noteApplied(e *inflightEntry, done *appliedEntry, more bool) (notify bool) {
+	sincePrevious := e.sealedAt.Sub(n.appliedAt)
+	n.pending = n.pending || done.changed
+	n.last = done
+	n.appliedAt = time.Now()
+	if !n.pending || more {
+		return false
+	}
+	if sincePrevious < quickWrite {
+		n.timer.Reset(notifyDelay)
+		return false
+	}
+	n.pending = false
+	return true
+}
+
+// notifyLate sends a delayed commit notice, unless further entries are pending.
+func (b *batcher) notifyLate() {
+	b.mu.Lock()
+	notify := b.notifier.pending && len(b.queue)+len(b.inflight) == 0
+	b.notifier.pending = b.notifier.pending && !notify
+	last := b.notifier.last
+	b.mu.Unlock()
+	if notify {
+		b.followers.NotifyCommitted(last.index, last.term)
+	}
+}

@@ -1,0 +1,133 @@
+package replica
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/timing"
+	"holdfast/node/logs"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+)
+
+// Default values for [Config].
+const (
+	// DefaultElectionTimeout is how long a follower waits without leader contact before it campaigns.
+	DefaultElectionTimeout = timing.DefaultElectionTimeout
+	// DefaultHeartbeatInterval is the maximum interval between messages from an idle leader to a follower.
+	DefaultHeartbeatInterval = 100 * time.Millisecond
+	// DefaultTick is how often a leader expires keys.
+	DefaultTick = 500 * time.Millisecond
+	// DefaultSnapshotBytes is the log growth that triggers a snapshot. The threshold increases if the last snapshot was
+	// larger; see snapshotDue.
+	DefaultSnapshotBytes = 64 << 20
+	// DefaultTrailingBytes is how much of the log is retained before the newest snapshot, so that a follower can catch
+	// up after a brief outage without a snapshot.
+	DefaultTrailingBytes = 32 << 20
+	// DefaultSnapshotEntries is the number of log entries that triggers a snapshot, as with etcd's --snapshot-count.
+	// Like DefaultSnapshotBytes, it scales with the snapshot size.
+	DefaultSnapshotEntries = 100_000
+	// DefaultSnapshotCheck is how often the snapshot thresholds are checked.
+	DefaultSnapshotCheck = time.Second
+)
+
+// Config configures a replica. Fields are required unless a default is documented.
+type Config struct {
+	// ID and ClusterID identify this member and its cluster. Name is used only for display.
+	ID, ClusterID uint64
+	Name          string
+	// Dir is an existing directory for the log, the stable store and the snapshots.
+	Dir string
+	// Network is used to dial peers. Mux is this member's peer port, and carries its cluster identity. [Replica.Close]
+	// closes Mux; if Open fails, the caller must close it.
+	Network transport.Network
+	Mux     *transport.Mux
+	// Addr is the host:port at which peers reach this member.
+	Addr string
+	// Voters is the initial configuration, which is written if the log is empty. If Voters is empty, a new member waits
+	// for a leader to send it a configuration.
+	Voters []members.Peer
+	// Peers lists the addresses of other members, for use until the log contains a configuration.
+	Peers []string
+
+	// ElectionTimeout, HeartbeatInterval and Tick default to the constants above. The interval must be at most a fifth
+	// of the timeout. ElectionTimeout is a minimum, which grows while the disk, the CPU or the network is slow.
+	ElectionTimeout, HeartbeatInterval, Tick time.Duration
+	// SnapshotBytes, TrailingBytes, SnapshotEntries and SnapshotCheck default to the constants above.
+	SnapshotBytes, TrailingBytes uint64
+	SnapshotEntries              uint64
+	SnapshotCheck                time.Duration
+	// SegmentBytes is the size of a log segment. Zero selects the default of package wal.
+	SegmentBytes int
+
+	// SaveLineage persists the cluster's lineage for use in the Mux identity after a restart. It is called when the
+	// lineage is committed, before any later entry is applied. An error stops the member. Default: no-op.
+	SaveLineage func(kernel.Lineage) error
+	// HadLog lists the members that have had a log in this lineage, as last passed to SaveHadLog. If they return
+	// without a log, they are excluded from elections and replication (see package guard). SaveHadLog is called when the
+	// list changes, before any later entry is applied. Default: no-op.
+	HadLog     []uint64
+	SaveHadLog func([]uint64) error
+	// Fatal is called once on an unrecoverable error, such as a log failure or an unreadable entry, and should exit the
+	// process. It is also called once with ErrRemoved, in which case a graceful shutdown is sufficient.
+	Fatal func(error)
+	// Warnings returns the problems of this node that need an operator's attention, such as a certificate that expires
+	// soon. Any warning makes the cluster degraded. It is called from many goroutines. Default: none.
+	Warnings func() []string
+	// Observer is notified of this member's activity. Default: none.
+	Observer Observer
+	// Log receives the log lines of raft and of this package. Default: discarded.
+	Log *logs.Logger
+}
+
+func (c Config) complete() (Config, error) {
+	required := []struct {
+		field   string
+		missing bool
+	}{
+		{field: "ID", missing: c.ID == 0},
+		{field: "Dir", missing: c.Dir == ""},
+		{field: "Network", missing: c.Network == nil},
+		{field: "Mux", missing: c.Mux == nil},
+		{field: "Addr", missing: c.Addr == ""},
+		{field: "Fatal", missing: c.Fatal == nil},
+	}
+	for _, r := range required {
+		if r.missing {
+			return c, fmt.Errorf("replica: config: %s is required", r.field)
+		}
+	}
+	c.ElectionTimeout = cmp.Or(max(c.ElectionTimeout, 0), DefaultElectionTimeout)
+	c.HeartbeatInterval = cmp.Or(max(c.HeartbeatInterval, 0), DefaultHeartbeatInterval)
+	c.Tick = cmp.Or(max(c.Tick, 0), DefaultTick)
+	c.SnapshotBytes = cmp.Or(c.SnapshotBytes, DefaultSnapshotBytes)
+	c.TrailingBytes = cmp.Or(c.TrailingBytes, DefaultTrailingBytes)
+	c.SnapshotCheck = cmp.Or(max(c.SnapshotCheck, 0), DefaultSnapshotCheck)
+	if c.SaveLineage == nil {
+		c.SaveLineage = func(kernel.Lineage) error { return nil }
+	}
+	if c.SaveHadLog == nil {
+		c.SaveHadLog = func([]uint64) error { return nil }
+	}
+	return c, nil
+}
+
+const baseRequestTimeout = 5 * time.Second
+
+// RequestTimeout returns how long a request may take: as in etcd, five seconds plus two election timeouts. It is a
+// minimum; see [Replica.RequestTimeout].
+func (c *Config) RequestTimeout() time.Duration {
+	return requestTimeout(cmp.Or(c.ElectionTimeout, DefaultElectionTimeout))
+}
+
+func requestTimeout(electionTimeout time.Duration) time.Duration {
+	return baseRequestTimeout + 2*electionTimeout
+}
+
+// peers returns the client for RPCs to other members.
+func (c *Config) peers() peer.Client {
+	return peer.Client{Network: c.Network, Identity: c.Mux.Identity()}
+}

@@ -1,0 +1,94 @@
+package replica
+
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/forward"
+	"holdfast/node/internal/members"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A command that cannot be read never reaches the log, where it would stop every member.
+func TestUnreadableCommandIsNotProposed(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		before := c.live[lead].currentRaft().LastIndex()
+		_, err := c.live[(lead+1)%3].propose(context.Background(), []byte{99, 1, 0, 0})
+		require.ErrorIs(t, err, ErrUnreadable)
+		_, err = c.live[lead].Propose(context.Background(), Unprivileged(), set("no slash", ""))
+		require.ErrorIs(t, err, kernel.ErrMalformed)
+		require.Equal(t, before, c.live[lead].currentRaft().LastIndex())
+	})
+}
+
+// A peer that has not identified itself as a member may only query the members.
+func TestUnidentifiedPeerCannotPropose(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	r := c.live[c.leader()]
+	self := r.cfg.Mux.Identity()
+	self.Lineage = kernel.Lineage{1}
+	r.cfg.Mux.SetIdentity(self)
+	outsider := peer.Client{Network: c.memory.Host("other"), Identity: transport.ClusterIdentity{FeatureLevel: 1}}
+	for _, name := range []string{"hash", "last-committed", "move", "health", "replication", "transfer-leadership"} {
+		_, err := rawMethod(name).Call(t.Context(), outsider, c.peers[0].Addr, nil)
+		require.ErrorContains(t, err, "only members of this cluster", name)
+	}
+	info, err := QueryClusterInfo(t.Context(), outsider.Network, c.peers[0].Addr)
+	require.NoError(t, err)
+	require.Equal(t,
+		ClusterInfo{ClusterID: 99, Lineage: self.Lineage, Freshness: UpToDate, Members: r.Applied().Members}, info)
+
+	follower := anonymousFollower{Client: outsider, leader: c.peers[0].Addr}
+	client := forward.NewClient(follower, forward.NewCommitNotices(follower, nil, nil))
+	defer client.Close()
+	_, err = client.Propose(t.Context(), nil)
+	require.ErrorContains(t, err, "only members of this cluster")
+	_, err = client.ReadIndex(t.Context())
+	require.ErrorContains(t, err, "only members of this cluster")
+}
+
+// anonymousFollower forwards requests without belonging to the cluster.
+type anonymousFollower struct {
+	peer.Client
+	leader string
+}
+
+func (f anonymousFollower) LeaderAddr() string         { return f.leader }
+func (f anonymousFollower) DialTimeout() time.Duration { return testTimeout }
+func (f anonymousFollower) AppliedIndex() uint64       { return 0 }
+
+func (f anonymousFollower) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	c, _, err := transport.DialProto(ctx, f.Network, addr, transport.ProtoMember, f.Identity)
+	return c, err
+}
+
+// rawMethod returns an untyped RPC method between members.
+func rawMethod(name string) peer.Method[any, any] {
+	return peer.Method[any, any]{Service: members.Service, Name: name}
+}
+
+// Followers apply a single write as soon as it is acknowledged, not with raft's next request.
+func TestCommitNoticeReachesIdleFollowers(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		lead := c.leader()
+		for i := range 20 {
+			time.Sleep(time.Duration(i%7) * 17 * time.Millisecond) // vary the timing relative to raft's requests
+			at := c.put(c.live[(lead+i)%3], "/k", "v").LogIndex
+			began := time.Now()
+			for _, r := range c.live {
+				c.eventually("seen", func() bool { return r.state.appliedIndex.Load() >= uint64(at) })
+			}
+			require.Less(t, time.Since(began), 10*time.Millisecond)
+		}
+	})
+}

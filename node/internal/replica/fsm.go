@@ -1,0 +1,247 @@
+package replica
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/kernel/tree"
+	"holdfast/node/health"
+	"holdfast/node/internal/guard"
+	"holdfast/node/internal/members"
+	"holdfast/node/watch"
+
+	"github.com/hashicorp/raft"
+)
+
+// fsm adapts the kernel to raft's state machine interface. It also receives configuration entries, so that the applied
+// index reaches the commit index on an idle cluster.
+type fsm struct {
+	cfg      *Config
+	owner    fatalHandler
+	state    *state
+	gate     *servingGate
+	hub      *watch.Hub
+	batcher  *batcher
+	counters *counters
+	journal  *members.Journal
+	peers    *guard.Peers
+	restores *restoreSupervisor
+	sessions *sessionManager
+	// restoringOwnSnapshot is set while raft starts from a local snapshot. All other restored snapshots come from a
+	// leader.
+	restoringOwnSnapshot *atomic.Bool
+}
+
+var _ raft.BatchingFSM = (*fsm)(nil)
+
+// appliedEntry is the result of an entry. raft returns it in the leader's future.
+type appliedEntry struct {
+	results []kernel.Result
+	index   kernel.LogIndex
+	term    uint64
+	changed bool // whether the entry produced events
+}
+
+// ApplyBatch applies committed entries and publishes their events in order. An entry that cannot be decoded stops the
+// member. No later entry is applied, because a snapshot could make the gap permanent.
+func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
+	out := make([]any, len(logs))
+	for done := 0; done < len(logs); {
+		done += f.apply(logs[done:], out[done:])
+	}
+	return out
+}
+
+// apply applies entries and returns how many it consumed. It stops after an archive restore, which terminates all
+// watches, and after a change of users or roles, which terminates the watches that lost their permission.
+func (f *fsm) apply(logs []*raft.Log, out []any) int {
+	s := f.state
+	began := time.Since(s.start)
+	var events []*tree.Event
+	var broken error
+	var term uint64
+	var swapped *kernel.Swapped
+	s.mu.Lock()
+	job := s.kernel.Job()
+	access := s.kernel.Access()
+	for i, l := range logs {
+		if l.Type == raft.LogConfiguration {
+			c := &members.Configuration{Index: l.Index, Servers: raft.DecodeConfiguration(l.Data).Servers}
+			s.configuration.Store(c)
+			if o := f.cfg.Observer; o != nil {
+				o.Configured(ConfigurationState{
+					Stage:   ConfigurationApplied,
+					Index:   l.Index,
+					Term:    l.Term,
+					Servers: c.Servers,
+				})
+			}
+		}
+		if l.Type != raft.LogCommand {
+			s.kernel.Skip(kernel.LogIndex(l.Index))
+			s.lastEntryTerm = l.Term
+			continue
+		}
+		level := s.kernel.ClusterFeatureLevel()
+		done, err := s.kernel.Apply(kernel.LogIndex(l.Index), l.Data)
+		if err != nil {
+			broken = fmt.Errorf("apply: cannot decode entry %d (term %d): %w", l.Index, l.Term, err)
+			s.broken = broken
+			break
+		}
+		if err := f.adoptCluster(s.kernel); err != nil {
+			broken = err
+			s.broken = err
+			break
+		}
+		if level < s.kernel.ClusterFeatureLevel() && s.kernel.ClusterVersion() != "" {
+			f.cfg.notifyReached(ProbeFeatureLevel)
+		}
+		term = l.Term
+		s.lastEntryTerm = l.Term
+		s.hashes.put(health.HistoryHash{Index: kernel.LogIndex(l.Index), Hash: s.kernel.HistoryHash()})
+		out[i] = &appliedEntry{
+			results: done.Results,
+			index:   kernel.LogIndex(l.Index),
+			term:    l.Term,
+			changed: len(done.Events)+len(done.Changes) > 0,
+		}
+		s.v3Results.applied(done.Results)
+		if o := f.cfg.Observer; o != nil {
+			seen := newAppliedState(s.kernel, l.Term, done.Events)
+			seen.Swapped = done.Swapped
+			seen.Entry = l.Data
+			seen.Results = done.Results
+			o.Applied(seen)
+		}
+		if events == nil {
+			events = done.Events
+		} else {
+			events = append(events, done.Events...)
+		}
+		swapped = done.Swapped
+		if swapped != nil || s.kernel.Access() != access {
+			logs = logs[:i+1]
+			break
+		}
+	}
+	ended := s.publishApplied(term)
+	f.counters.applyTime.ObserveDuration(ended - began)
+	deadlines := hasDeadlines(s.kernel)
+	changed := s.kernel.Access()
+	if now := s.kernel.Job(); now != job {
+		f.restores.onJobChanged(now)
+	}
+	s.mu.Unlock()
+	s.hasTTLs.Store(deadlines)
+	f.gate.noteProgress()
+	if swapped != nil {
+		var before []*tree.Event
+		before, events = splitAtRestore(events, swapped)
+		f.hub.PublishReset(before)
+		f.sessions.reopen()
+	}
+	f.hub.Publish(events)
+	if changed != access {
+		f.hub.AccessChanged(changed)
+	}
+	for i, l := range logs {
+		if done, ok := out[i].(*appliedEntry); ok {
+			f.batcher.entryApplied(l.Data, done)
+		}
+	}
+	if broken != nil {
+		f.owner.fatal(broken)
+		<-s.stop
+	}
+	return len(logs)
+}
+
+// adoptCluster persists the lineage and the member list after each command entry and snapshot, before anything later is
+// applied. An error stops the member.
+func (f *fsm) adoptCluster(k *kernel.State) error {
+	f.journal.ObserveTable(k.Members(), f.gate.serving.Load())
+	return f.peers.AdoptCluster(k)
+}
+
+// splitAtRestore splits events into those before and after an archive restore replaced the store. Events of later commands
+// in the same entry must not reach watches that started before the restore.
+func splitAtRestore(events []*tree.Event, swapped *kernel.Swapped) (before, after []*tree.Event) {
+	i := slices.IndexFunc(events, func(e *tree.Event) bool { return e.Index > swapped.Index })
+	if i < 0 {
+		i = len(events)
+	}
+	return events[:i:i], events[i:]
+}
+
+// Apply implements raft.FSM.
+func (f *fsm) Apply(l *raft.Log) any { return f.ApplyBatch([]*raft.Log{l})[0] }
+
+// Snapshot copies the state in O(1). raft persists the copy while further entries are applied.
+func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
+	s := f.state
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.broken != nil {
+		return nil, s.broken
+	}
+	if s.kernel.Restoring().ID != "" {
+		f.cfg.notifyReached(ProbeSnapshotDuringRestore)
+	}
+	return fsmSnapshot{Snapshot: s.kernel.Snapshot()}, nil
+}
+
+type fsmSnapshot struct{ *kernel.Snapshot }
+
+func (s fsmSnapshot) Persist(sink raft.SnapshotSink) error {
+	if _, err := s.WriteTo(sink); err != nil {
+		return fmt.Errorf("persist snapshot: %w", err)
+	}
+	return nil // raft closes the sink
+}
+
+func (fsmSnapshot) Release() {}
+
+// Restore replaces the state with a snapshot. Existing watchers would miss events, so they are terminated without an
+// error, and their clients resume from the snapshot's event history.
+func (f *fsm) Restore(source io.ReadCloser) error {
+	k, err := kernel.LoadSnapshot(source)
+	if err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	if err := f.adoptCluster(k); err != nil {
+		f.owner.fatal(err)
+		return fmt.Errorf("restore: %w", err)
+	}
+	s := f.state
+	s.mu.Lock()
+	s.kernel = k
+	s.lastEntryTerm = 0
+	s.configuration.Store(nil) // loaded lazily from the snapshot
+	// The snapshot does not record the term of its last entry. The clock session's term is a lower bound.
+	s.publishApplied(k.ClockSession().Term)
+	deadlines := hasDeadlines(k)
+	if o := f.cfg.Observer; o != nil {
+		seen := newAppliedState(k, k.ClockSession().Term, nil)
+		seen.Restored = true
+		o.Applied(seen)
+	}
+	f.restores.onJobChanged(k.Job())
+	s.mu.Unlock()
+	s.hasTTLs.Store(deadlines)
+	f.gate.noteProgress()
+	f.hub.EndAll(false)
+	if !f.restoringOwnSnapshot.Swap(false) {
+		f.counters.snapshotsInstalled.Add(1)
+	}
+	return nil
+}
+
+func hasDeadlines(k *kernel.State) bool {
+	_, ok := k.NextDeadline()
+	return ok
+}

@@ -1,0 +1,123 @@
+package replica
+
+import (
+	"context"
+	"net"
+	"testing"
+
+	"holdfast/node/internal/bubble"
+	"holdfast/node/internal/guard"
+	"holdfast/node/internal/members"
+	"holdfast/transport"
+	"holdfast/transport/raftrpc"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+)
+
+// A copy of a member's directory that runs at another address gets no votes.
+func TestVoteRequestFromOtherAddressIsRejected(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		conn, other := net.Pipe()
+		defer conn.Close()
+		defer other.Close()
+		r := c.live[0]
+		member := raft.RPCHeader{ID: []byte(members.ServerID(c.peers[1].ID)), Addr: []byte(c.peers[1].Addr)}
+		moved := raft.RPCHeader{ID: member.ID, Addr: []byte("elsewhere:2380")}
+		require.NoError(t, r.peers.Admit(conn, raftrpc.ClassVote, member))
+		require.ErrorIs(t, r.peers.Admit(conn, raftrpc.ClassVote, moved), guard.ErrOtherAddress)
+		require.NoError(t, r.peers.Admit(conn, raftrpc.ClassAppend, moved), "a leader is accepted at any address")
+	})
+}
+
+// A new address is used for elections only if there is no leader, and it cannot belong to a copy of a running member.
+func TestElectionUsesNewAddress(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		r := c.live[0]
+		second := members.Sighting{Peer: members.Peer{ID: 2, Addr: "b:1"}}
+		third := members.Sighting{Peer: members.Peer{ID: 3, Addr: "c:1"}}
+		for name, test := range map[string]struct {
+			seen              []members.Sighting
+			leaderless, votes bool
+		}{
+			"one, whose old address is silent": {[]members.Sighting{second}, true, false},
+			"one, whose old address is vacant": {
+				[]members.Sighting{{Peer: second.Peer, Vacated: true}},
+				true,
+				true,
+			},
+			"one, whose newer log has the address": {
+				[]members.Sighting{{Peer: second.Peer, Registered: members.LogPosition{Term: 1 << 40}}},
+				true,
+				true,
+			},
+			"one, whose older log has the address": {
+				[]members.Sighting{{Peer: second.Peer, Registered: members.LogPosition{Index: 1 << 40}}},
+				true,
+				false,
+			},
+			"a majority": {[]members.Sighting{second, third}, true, true},
+			"there is a leader": {
+				[]members.Sighting{{Peer: second.Peer, Vacated: true}, third},
+				false,
+				false,
+			},
+		} {
+			r.Addresses().NoteSightings(test.seen, nil, test.leaderless)
+			require.Equal(t, test.votes, r.peers.CheckAddress("2", "b:1") == nil, name)
+			require.Equal(t, !test.votes, r.peers.CheckAddress("2", raft.ServerAddress(c.peers[1].Addr)) == nil, name)
+			r.Addresses().NoteSightings([]members.Sighting{{Peer: c.peers[1]}, {Peer: c.peers[2]}}, nil, false)
+		}
+	})
+}
+
+// A vote is not granted again in its term to another member that has taken the candidate's address.
+func TestVoteIsNotRegrantedToReusedAddress(t *testing.T) {
+	bubble.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.stop(1)
+		c.stop(2)
+		r := c.live[0]
+		granted := func(id uint64) bool {
+			const addr = "reused:2380"
+			r.Addresses().NoteSightings([]members.Sighting{{Peer: members.Peer{ID: id, Addr: addr}, Vacated: true}}, nil, true)
+			ln, err := c.memory.Host("reused").Listen(addr)
+			require.NoError(t, err)
+			candidate, err := raftrpc.New(raftrpc.Config{
+				LocalID:      members.ServerID(id),
+				LocalAddr:    addr,
+				Listener:     ln,
+				AppliedIndex: func() uint64 { return 0 },
+				VoteTimeout:  testTimeout,
+				Dial: func(ctx context.Context, addr string) (net.Conn, error) {
+					return r.peers.Dial(ctx, addr, transport.ProtoRaft)
+				},
+			})
+			require.NoError(t, err)
+			defer candidate.Close()
+			var resp raft.RequestVoteResponse
+			require.NoError(t,
+				candidate.Raft().RequestVote("1", raft.ServerAddress(c.peers[0].Addr), &raft.RequestVoteRequest{
+					RPCHeader: raft.RPCHeader{
+						ProtocolVersion: raft.ProtocolVersionMax,
+						ID:              []byte(members.ServerID(id)),
+						Addr:            []byte(addr),
+					},
+					Term: 1000, LastLogIndex: 1000, LastLogTerm: 999, LeadershipTransfer: true,
+				}, &resp))
+			return resp.Granted
+		}
+		require.True(t, granted(2))
+		require.False(t, granted(3))
+	})
+}
+
+func TestLastCommittedFollowsWrites(t *testing.T) {
+	c := newCluster(t, 1, nil)
+	r := c.live[0]
+	result := c.put(r, "/a", "1")
+	want := members.LogPosition{Index: uint64(result.LogIndex), Term: result.Term}
+	require.Equal(t, want, guardedMember{r: r}.LastCommitted())
+}

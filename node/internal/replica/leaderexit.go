@@ -1,0 +1,109 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/timing"
+	"holdfast/node/internal/wait"
+	"holdfast/transport"
+
+	"github.com/hashicorp/raft"
+)
+
+// initialDialDelay is the first delay between attempts to connect to the leader, and doubles after each attempt.
+// Retries are needed because an exiting process may close its connections before its listener.
+const initialDialDelay = 5 * time.Millisecond
+
+// exitDetector starts an election early when the leader's process has exited.
+type exitDetector struct {
+	ctx      context.Context // done when the replica stops
+	cfg      *Config
+	raft     *raftHandle
+	timing   *timing.Monitor
+	roster   *members.Roster
+	stores   *stores
+	wg       *sync.WaitGroup
+	checking atomic.Bool
+}
+
+// onPeerDisconnect is called when either side closes a connection on which peer sent AppendEntries
+// requests. If the leader's process has exited, the voters need not wait for the election timeout.
+//
+// raft would wait for one election timeout, and then for a second voter to time out, because a voter
+// denies votes while it has a leader. When a process exits, however, the operating system closes its
+// connections and refuses new ones. The remaining voters then campaign in ID order, using raft's
+// leadership transfer (Raft dissertation, section 3.10), which voters accept even with a known leader.
+//
+// A false positive only costs an election, since the voting rules are unchanged. A hung or partitioned
+// leader keeps its connections open, so the normal timeout applies.
+func (d *exitDetector) onPeerDisconnect(peer raft.ServerID) {
+	rf := d.raft.Load()
+	if rf == nil { // raft is still starting
+		return
+	}
+	if _, leader := rf.LeaderWithID(); leader != peer || !d.checking.CompareAndSwap(false, true) {
+		return
+	}
+	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // safe: Close waits for the transport before it waits for wg
+}
+
+// replaceExitedLeader checks whether the leader's process has exited. If so, it waits for this member's turn and starts
+// an election, unless there is a new leader by then. The remaining voters campaign in ID order until one wins; an
+// earlier voter can lose because its log is behind.
+func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerID) {
+	defer d.checking.Store(false)
+	// Do not disrupt a candidate that this member votes for in the meantime.
+	voted := d.stores.lastVoteTerm()
+	noNewLeader := func() bool {
+		_, id := rf.LeaderWithID()
+		return (id == leader || id == "") && rf.State() == raft.Follower && d.stores.lastVoteTerm() == voted
+	}
+	place, votes := d.successorRank(rf, leader)
+	addr, id := rf.LeaderWithID()
+	if !votes || id != leader || !d.hasExited(string(addr)) {
+		return
+	}
+	if !wait.Sleep(d.ctx, time.Duration(place)*d.timing.CandidateDelay()) || !noNewLeader() {
+		return
+	}
+	d.cfg.Log.Infof("election: leader %s at %s has exited; starting an election", leader, addr)
+	if err := d.roster.Transport.StartElection(noNewLeader); err != nil {
+		d.cfg.Log.Warnf("election: %v; waiting for the election timeout instead", err)
+	}
+}
+
+// successorRank returns this member's zero-based position among the voters other than the leader, sorted by ID. votes
+// is false if this member is not a voter.
+func (d *exitDetector) successorRank(rf *raftInstance, leader raft.ServerID) (place int, votes bool) {
+	var successors []uint64
+	for _, s := range members.Voters(members.Latest(rf)) {
+		if s.ID != leader {
+			successors = append(successors, members.MemberID(s.ID))
+		}
+	}
+	slices.Sort(successors)
+	place = slices.Index(successors, d.cfg.ID)
+	return place, place >= 0
+}
+
+// hasExited reports whether the leader's address refuses connections. It retries for up to CandidateDelay. A timeout is
+// inconclusive, and returns false.
+func (d *exitDetector) hasExited(addr string) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), d.timing.CandidateDelay())
+	defer cancel()
+	for pause := initialDialDelay; ; pause *= 2 {
+		c, err := d.cfg.Network.Dial(ctx, addr)
+		if err != nil {
+			return transport.IsRefused(err)
+		}
+		_ = c.Close() // the leader is still listening
+		if !wait.Sleep(d.ctx, pause) || ctx.Err() != nil {
+			return false
+		}
+	}
+}

@@ -1,0 +1,98 @@
+package replica
+
+import (
+	"sync"
+	"time"
+
+	"holdfast/node/internal/forward"
+	"holdfast/node/internal/members"
+
+	"github.com/hashicorp/raft"
+)
+
+// leaderTracker records which member is the leader, and notifies the components that wait for a change.
+type leaderTracker struct {
+	gate     *servingGate
+	self     uint64
+	raft     *raftHandle
+	counters *counters
+	journal  members.Journal
+
+	mu      sync.Mutex
+	changed chan struct{} // closed and replaced on every leader change
+	since   time.Time     // time of the last leader change
+	last    leaderTerm    // most recently observed leader
+}
+
+type leaderTerm struct {
+	id   raft.ServerID
+	term uint64
+}
+
+// isNew records a leader and reports whether it differs from the previous leader. A restarted raft instance reports the
+// same leader again.
+func (l *leaderTracker) isNew(seen leaderTerm) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if seen.id == "" || seen == l.last {
+		return false
+	}
+	l.last = seen
+	return true
+}
+
+// nextChange returns a channel that is closed on the next leader change.
+func (l *leaderTracker) nextChange() <-chan struct{} {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.changed
+}
+
+// lastChange returns the time of the last leader change, or the zero time if there has never been a leader.
+func (l *leaderTracker) lastChange() time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.since
+}
+
+// noteChange wakes all goroutines waiting for a leader change.
+func (l *leaderTracker) noteChange() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.since = time.Now()
+	close(l.changed)
+	l.changed = make(chan struct{})
+}
+
+// otherLeader returns the address of the leader, or "" if there is none or it is this member.
+func (l *leaderTracker) otherLeader() string {
+	addr, id := l.raft.Load().LeaderWithID()
+	if members.MemberID(id) == l.self {
+		return ""
+	}
+	return string(addr)
+}
+
+// track records leader changes and maintains the connection to the leader.
+func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, client *forward.Client) {
+	check := time.NewTicker(time.Second)
+	defer check.Stop()
+	for {
+		select {
+		case <-check.C:
+			client.KeepConnected()
+		case o := <-seen:
+			leader := o.Data.(raft.LeaderObservation)
+			if l.isNew(leaderTerm{id: leader.LeaderID, term: rf.CurrentTerm()}) {
+				l.counters.leaderChanges.Add(1)
+				l.journal.ObserveLeader(members.MemberID(leader.LeaderID), rf.CurrentTerm())
+			}
+			l.noteChange()
+			l.gate.noteProgress()
+			client.SetLeader(string(leader.LeaderAddr))
+			client.KeepConnected()
+		case <-rf.stopping:
+			return
+		}
+	}
+}

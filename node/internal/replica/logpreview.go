@@ -1,0 +1,63 @@
+package replica
+
+import (
+	"errors"
+	"sync"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/members"
+	"holdfast/node/logs"
+
+	"github.com/hashicorp/raft"
+)
+
+// logPreview caches the members, cluster version, users and roles as of the end of the log, including unapplied
+// entries.
+type logPreview struct {
+	stores *stores
+	logger *logs.Logger
+
+	mu       sync.Mutex
+	upTo     *members.LogPosition // the end of the log for which result was computed
+	result   *kernel.LogPreview
+	complete bool // result covers the whole log
+}
+
+// get returns the result of read, cached until end changes.
+func (p *logPreview) get(end *members.LogPosition, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.upTo != end {
+		p.upTo = end
+		p.result, p.complete = p.read(end.Index, maxBytes)
+	}
+	return p.result, p.complete
+}
+
+// read scans the unapplied entries up to index end, stopping early if the log has been truncated. If the unapplied log
+// exceeds maxBytes, it returns only the applied state.
+func (p *logPreview) read(end, maxBytes uint64) (_ *kernel.LogPreview, complete bool) {
+	p.stores.state.mu.Lock()
+	preview := p.stores.state.kernel.LogPreview()
+	next := uint64(p.stores.state.kernel.AppliedIndex()) + 1
+	p.stores.state.mu.Unlock()
+	if preview.ClusterVersion() != "" && p.stores.log.BytesSince(next-1) > maxBytes {
+		return preview, false
+	}
+	for ; next <= end; next++ {
+		var l raft.Log
+		err := p.stores.log.GetLog(next, &l)
+		if err == nil && l.Type == raft.LogCommand {
+			err = preview.Read(l.Data)
+		}
+		if errors.Is(err, raft.ErrLogNotFound) {
+			break
+		}
+		if err != nil {
+			p.logger.Warnf("cannot read entry %d: %v; later membership and permission changes are unavailable until this member has caught up",
+				next, err)
+			return preview, false
+		}
+	}
+	return preview, true
+}

@@ -1,0 +1,159 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync/atomic"
+
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/timing"
+	"holdfast/transport/raftrpc"
+	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
+)
+
+// logStore wraps [wal.Log] for raft, and adds the following behavior:
+//
+//   - It reports when raft empties the log after a snapshot install. raft keeps its old last index
+//     in memory. If that index is beyond the snapshot, or equal with a different term, raft rejects
+//     every entry until it is restarted (hashicorp/raft#697).
+//   - It returns the term of the newest snapshot's last entry even after compaction. raft looks up
+//     the previous entry of an AppendEntries request in the log, unless it is raft's own last
+//     entry. A member whose log starts right after its snapshot with uncommitted entries would
+//     otherwise reject every request from a leader that has no newer snapshot to send.
+//   - It reports an unreadable entry that has not been applied yet, which would make raft panic.
+//   - It never deletes a committed entry; see DeleteRange.
+type logStore struct {
+	*wal.Log
+	owner    logOwner
+	timing   *timing.Monitor
+	observer Observer                   // may be nil
+	raft     *atomic.Pointer[raft.Raft] // holds nil while raft is being created
+	used     *[]raft.Server             // last configuration reported to the observer
+}
+
+// logOwner is the member that a logStore belongs to.
+type logOwner interface {
+	fatalHandler
+	appliedSnapshotEnd() (index, term uint64)
+	appliedIndex() uint64
+	commitIndex() uint64
+	// noteConflict is called with an error if a deletion was denied, and with nil after entries were stored.
+	noteConflict(error)
+	// noteLogEmptied is called after a deletion that has left the log empty.
+	noteLogEmptied()
+}
+
+// GetLog reads an entry. If index is the last index of the newest snapshot and has been compacted, GetLog
+// returns a placeholder of type raftrpc.TermOnly with the index and term.
+//
+// raft never applies a placeholder, since the state machine already includes it. A leader can read one if
+// the entry is compacted just before it is sent. The transport then rejects it, and raft, failing to find
+// the preceding entry, sends the snapshot. Index 1 has no preceding entry, so it never gets a placeholder.
+func (s logStore) GetLog(index uint64, e *raft.Log) error {
+	err := s.Log.GetLog(index, e)
+	if errors.Is(err, raft.ErrLogNotFound) && index > 1 {
+		if end, term := s.owner.appliedSnapshotEnd(); end == index {
+			*e = raft.Log{Index: index, Term: term, Type: raftrpc.TermOnly}
+			return nil
+		}
+	}
+	// Failing to read an applied entry is harmless, because followers can receive a snapshot instead. An unapplied
+	// entry is fatal: a follower cannot proceed, and a leader has a faulty disk. A failed or closed log has already
+	// been reported.
+	if err != nil && index > s.owner.appliedIndex() && !errors.Is(err, raft.ErrLogNotFound) &&
+		!errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed) {
+		s.owner.fatal(fmt.Errorf("read committed log entry: %w", err))
+	}
+	return err
+}
+
+// StoreLogs persists the commit index with the entries, so that it survives a restart. raft's own option for this is
+// not used, because it makes NewRaft apply those entries and deadlock if there are many.
+func (s logStore) StoreLogs(logs []*raft.Log) error {
+	if err := s.StageCommitIndex(s.owner.commitIndex()); err != nil {
+		return fmt.Errorf("stage commit index: %w", err)
+	}
+	s.report(logs)
+	err := s.timing.MeasureWrite(func() error { return s.Log.StoreLogs(logs) })
+	if err == nil {
+		s.owner.noteConflict(nil)
+	}
+	return err
+}
+
+// report notifies the observer of entries that are about to be stored.
+func (s logStore) report(logs []*raft.Log) {
+	if s.observer == nil {
+		return
+	}
+	if rf := s.raft.Load(); rf != nil {
+		if used := members.Latest(rf); !slices.Equal(used, *s.used) {
+			*s.used = used
+			s.observer.Configured(ConfigurationState{Stage: ConfigurationUsed, Servers: used})
+		}
+	}
+	for first := 0; first < len(logs); {
+		last := first
+		for last+1 < len(logs) && logs[last+1].Term == logs[first].Term {
+			last++
+		}
+		s.observer.Storing(logs[first].Index, logs[last].Index, logs[first].Term)
+		first = last + 1
+	}
+	for _, l := range logs {
+		if l.Type == raft.LogConfiguration {
+			*s.used = raft.DecodeConfiguration(l.Data).Servers
+			s.observer.Configured(ConfigurationState{
+				Stage:   ConfigurationStored,
+				Index:   l.Index,
+				Term:    l.Term,
+				Servers: *s.used,
+			})
+		}
+	}
+}
+
+// StoreLog implements raft.LogStore.
+func (s logStore) StoreLog(e *raft.Log) error { return s.StoreLogs([]*raft.Log{e}) }
+
+// ErrCommitted means that raft tried to delete committed entries that no snapshot covers.
+var ErrCommitted = errors.New("committed entries must not be deleted")
+
+// DeleteRange deletes entries, but never committed entries that no snapshot covers.
+//
+// raft empties the log after a snapshot install. Committed entries after the snapshot are kept, because
+// this member has acknowledged them. raft also truncates a suffix that conflicts with the leader's log.
+// A legitimate leader has every committed entry (Leader Completeness), so truncating committed entries
+// means that the leader belongs to another cluster or has lost data. DeleteRange then returns an error,
+// and raft rejects the leader's request.
+func (s logStore) DeleteRange(lo, hi uint64) error {
+	known, err := s.GetCommitIndex()
+	if err != nil {
+		return err
+	}
+	snapshotEnd, _ := s.owner.appliedSnapshotEnd()
+	committed := max(known, s.owner.commitIndex())
+	switch {
+	case min(hi, committed) <= snapshotEnd || committed < lo:
+	case lo <= snapshotEnd:
+		hi = snapshotEnd
+	default:
+		err := fmt.Errorf("the leader requested deletion of entries starting at index %d: %w (commit index %d)",
+			lo, ErrCommitted, committed)
+		s.owner.noteConflict(err)
+		return err
+	}
+	deleteRange := func() error { return s.Log.DeleteRange(lo, hi) }
+	if lo > snapshotEnd && lo > committed {
+		err = s.timing.MeasureWrite(deleteRange) // a conflicting suffix, which raft's main goroutine waits for
+	} else {
+		err = deleteRange()
+	}
+	if last, lastErr := s.LastIndex(); err == nil && lastErr == nil && last == 0 {
+		s.owner.noteLogEmptied()
+	}
+	return err
+}

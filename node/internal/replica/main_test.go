@@ -1,0 +1,178 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/members"
+	"holdfast/transport"
+	"holdfast/transport/transporttest"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+)
+
+// testTimeout is how long tests wait for a condition.
+const testTimeout = 30 * time.Second
+
+// testCluster is a cluster of in-process members on an in-memory network, with real logs on disk.
+type testCluster struct {
+	t         *testing.T
+	memory    *transporttest.Memory
+	dir       string
+	peers     []members.Peer
+	configure func(*Config)
+	live      []*Replica // nil entries are stopped members
+	muxes     []*transport.Mux
+}
+
+func newCluster(t *testing.T, n int, configure func(*Config)) *testCluster {
+	c := &testCluster{
+		t:         t,
+		memory:    transporttest.NewMemory(),
+		dir:       t.TempDir(),
+		configure: configure,
+		live:      make([]*Replica, n),
+		muxes:     make([]*transport.Mux, n),
+	}
+	for i := range n {
+		c.peers = append(c.peers, members.Peer{ID: uint64(i + 1), Addr: fmt.Sprintf("n%d:2380", i)})
+	}
+	for i := range n {
+		c.start(i)
+	}
+	t.Cleanup(func() {
+		for i := range n {
+			c.stop(i)
+		}
+	})
+	c.setUp()
+	return c
+}
+
+func (c *testCluster) start(i int) {
+	c.t.Helper()
+	nw := c.memory.Host(fmt.Sprintf("n%d", i))
+	ln, err := nw.Listen(c.peers[i].Addr)
+	require.NoError(c.t, err)
+	dir := filepath.Join(c.dir, fmt.Sprint(i))
+	require.NoError(c.t, os.MkdirAll(dir, 0o700))
+	c.muxes[i] = transport.NewMux(ln, transport.ClusterIdentity{Cluster: 99, Lineage: kernel.Lineage{9}})
+	cfg := Config{
+		ID: c.peers[i].ID, ClusterID: 99, Dir: dir, Network: nw, Mux: c.muxes[i], Addr: c.peers[i].Addr, Voters: c.peers,
+		ElectionTimeout: 250 * time.Millisecond, Tick: 50 * time.Millisecond,
+		Fatal: func(err error) { c.t.Errorf("member %d: fatal: %v", i, err) },
+	}
+	if c.configure != nil {
+		c.configure(&cfg)
+	}
+	c.live[i], err = Open(cfg)
+	require.NoError(c.t, err)
+}
+
+func (c *testCluster) stop(i int) {
+	if r := c.live[i]; r != nil {
+		c.live[i] = nil
+		require.NoError(c.t, r.Close())
+	}
+}
+
+// setUp sets up the cluster, and waits until all members serve clients.
+func (c *testCluster) setUp() {
+	c.t.Helper()
+	var commands []kernel.Command
+	for _, p := range c.peers {
+		commands = append(commands, &kernel.AddMember{Member: kernel.Member{
+			ID: p.ID, Name: p.Addr, PeerURLs: []string{"http://" + p.Addr}, ClientURLs: []string{"http://" + p.Addr},
+		}})
+	}
+	for _, command := range append(commands, &kernel.SetClusterVersion{Version: "3.4.0"}) {
+		c.eventually("set up", func() bool {
+			_, err := c.live[0].Propose(context.Background(), Internal(), command)
+			return err == nil
+		})
+	}
+	for _, r := range c.live {
+		c.eventually("ready", func() bool { return r.gate.checkServing() == nil && r.gate.synced.Load() })
+	}
+}
+
+func (c *testCluster) eventually(what string, f func() bool) {
+	c.t.Helper()
+	deadline := time.Now().Add(testTimeout)
+	for !f() {
+		require.True(c.t, time.Now().Before(deadline), "%s: not in time", what)
+		time.Sleep(2 * time.Millisecond)
+	}
+}
+
+// leader returns the index of the running member that is the leader.
+func (c *testCluster) leader() int {
+	c.t.Helper()
+	found := -1
+	c.eventually("a leader", func() bool {
+		for i, r := range c.live {
+			if r != nil && r.currentRaft().State() == raft.Leader {
+				found = i
+			}
+		}
+		return found >= 0
+	})
+	return found
+}
+
+func set(path, value string) kernel.Command {
+	return &kernel.KeyCommand{Op: kernel.OpSet, Path: path, Value: value}
+}
+
+func encoded(c kernel.Command) []byte {
+	b, err := kernel.AppendCommand(nil, c)
+	if err != nil {
+		panic(err)
+	}
+	return b
+}
+
+// put writes until the write is acknowledged. After an unknown outcome it writes the same value
+// again.
+func (c *testCluster) put(r *Replica, path, value string) ProposeResult {
+	c.t.Helper()
+	return c.propose(r, set(path, value))
+}
+
+// propose retries a command until it succeeds, because a busy machine can cause unexpected elections.
+func (c *testCluster) propose(r *Replica, command kernel.Command) ProposeResult {
+	c.t.Helper()
+	var result ProposeResult
+	c.eventually("a write", func() bool {
+		var err error
+		result, err = r.Propose(context.Background(), Unprivileged(), command)
+		if err != nil && !errors.Is(err, ErrUnknown) && !errors.Is(err, ErrNotReady) {
+			require.ErrorIs(c.t, err, ErrNoLeader)
+		}
+		return err == nil
+	})
+	require.Nil(c.t, result.Err)
+	return result
+}
+
+func value(v View, path string) string {
+	n, rejected := v.Get(path)
+	if rejected != nil {
+		return "refused: " + rejected.Error()
+	}
+	return n.Value
+}
+
+// raft never completes the futures of entries that are committed and not yet applied when it stops.
+// Each of them leaves a goroutine that waits for it, see Await.
+func TestMain(m *testing.M) {
+	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("holdfast/node/internal/replica.(*raftInstance).Await.func1"))
+}

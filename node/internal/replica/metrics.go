@@ -1,0 +1,359 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/health"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/metric"
+	"holdfast/node/watch"
+	"holdfast/node/watchv3"
+	"holdfast/transport"
+	"holdfast/transport/raftrpc"
+	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
+)
+
+// ProposalKind classifies the result of a client's proposal.
+type ProposalKind int
+
+// Kinds of proposals. Only ProposalApplied and ProposalUnknown can have changed the state.
+const (
+	// ProposalApplied means that the state machine returned a result, which may be a rejection.
+	ProposalApplied ProposalKind = iota
+	// ProposalUnknown corresponds to ErrUnknown.
+	ProposalUnknown
+	// ProposalBusy corresponds to ErrBusy.
+	ProposalBusy
+	// ProposalNoLeader corresponds to ErrNoLeader after all retries.
+	ProposalNoLeader
+	// ProposalNotReady corresponds to ErrNotReady and ErrStopped.
+	ProposalNotReady
+	// ProposalUnreadable corresponds to ErrUnreadable and all other errors.
+	ProposalUnreadable
+	// ProposalKinds is the number of kinds.
+	ProposalKinds = iota
+)
+
+// String returns the kind's label in /metrics.
+func (k ProposalKind) String() string {
+	return [ProposalKinds]string{"answered", "unknown", "busy", "no_leader", "not_ready", "unreadable"}[k]
+}
+
+// proposalKindOf classifies the error of a proposal. ErrUnknown is checked first, since it may wrap one of the others.
+func proposalKindOf(err error) ProposalKind {
+	switch {
+	case err == nil:
+		return ProposalApplied
+	case errors.Is(err, ErrUnknown):
+		return ProposalUnknown
+	case errors.Is(err, ErrNoLeader):
+		return ProposalNoLeader
+	case errors.Is(err, ErrBusy):
+		return ProposalBusy
+	case errors.Is(err, ErrNotReady), errors.Is(err, ErrStopped):
+		return ProposalNotReady
+	}
+	return ProposalUnreadable
+}
+
+// Metrics holds a member's counters and gauges. Counters and histograms are cumulative since Open, and are not reset by
+// a raft restart or a restore.
+type Metrics struct {
+	Status
+	// LastLogIndex is raft's last index, in the log or in a snapshot. SnapshotIndex is the last index in the newest
+	// intact snapshot.
+	LastLogIndex, SnapshotIndex uint64
+	// LastContact is the time since the last contact with the leader. It is zero on the leader, and negative if there
+	// has been no contact.
+	LastContact time.Duration
+	// LeaderChanges counts the new leaders, and new terms of the same leader, that this member has seen.
+	LeaderChanges uint64
+	// SnapshotsTaken counts local snapshots, and SnapshotsInstalled counts snapshots received from a leader.
+	// RaftRestarts counts raft restarts after an install.
+	SnapshotsTaken, SnapshotsInstalled, RaftRestarts uint64
+	// SnapshotsFailed counts the failed attempts to take a local snapshot.
+	SnapshotsFailed uint64
+
+	// Proposals counts the proposals of this member's clients by outcome.
+	Proposals [ProposalKinds]uint64
+	// QueuedCommands and QueuedBytes measure the leader's proposal queue. Rejections due to either limit are counted in
+	// QueuedCommands.
+	QueuedCommands, QueuedBytes metric.Gauge
+	// RejectedUnlogged counts the conditional commands that this member, as the leader, rejected without logging them.
+	RejectedUnlogged uint64
+	// InflightEntries counts the entries submitted to raft but not yet applied.
+	InflightEntries metric.Gauge
+	// BatchCommands and BatchBytes are the sizes of the entries that this member proposed as a
+	// leader. CommitTime is the time from sealing an entry until it was applied here, in
+	// nanoseconds.
+	BatchCommands, BatchBytes, CommitTime metric.Histogram
+	// ApplyTime and SyncTime are the durations of state machine calls and log syncs, in nanoseconds.
+	ApplyTime, SyncTime metric.Histogram
+
+	// ReadRounds and ReadRoundsFailed count successful and failed read rounds. WaitingReads counts the reads queued for
+	// the next round.
+	ReadRounds, ReadRoundsFailed uint64
+	WaitingReads                 metric.Gauge
+	// ApplyWaiters counts the client requests waiting for a log index to be applied. It has no limit of its own.
+	ApplyWaiters uint64
+
+	// Forwards counts the forwarded requests awaiting a response, and ForwardUnsent the bytes queued for the leader.
+	// ForwardsSent is the total number of forwarded requests.
+	Forwards, ForwardUnsent metric.Gauge
+	ForwardsSent            uint64
+	// ForwardConns counts the connections from other members. ResponseUnsent is the largest per-connection response
+	// backlog, in bytes.
+	ForwardConns, ResponseUnsent metric.Gauge
+
+	// Watchers counts the waiting watchers. WatchersLagged counts how often a watcher fell back to the event history,
+	// because its queue reached WatchQueueLimit or its oldest queued event became too old. OldestQueuedDistance is the
+	// number of event bytes produced since the oldest queued event, which is an upper bound on the size of all queued
+	// events.
+	Watchers       metric.Gauge
+	WatchersLagged uint64
+	// V3Watches counts the watches of the v3 key space.
+	V3Watches            metric.Gauge
+	WatchQueueLimit      uint64
+	OldestQueuedDistance metric.Gauge
+	// EventQueue counts the events waiting for dispatch. Events are never dropped: a full queue blocks the apply loop.
+	EventQueue metric.Gauge
+
+	Store kernel.Sizes
+	Log   wal.Stats
+	// LogSinceSnapshot is the size of the log after the newest snapshot, in bytes. Reaching Limit triggers a snapshot.
+	LogSinceSnapshot metric.Gauge
+	Transport        raftrpc.Stats
+	Peers            transport.MuxStats
+	// Followers describes replication to each other member. It is set only on the leader.
+	Followers []FollowerMetrics
+}
+
+// counters holds the metrics that no other component tracks.
+type counters struct {
+	proposals        [ProposalKinds]atomic.Uint64
+	queueRejected    atomic.Uint64
+	rejectedUnlogged atomic.Uint64
+
+	readRounds       atomic.Uint64
+	readRoundsFailed atomic.Uint64
+	readsRejected    atomic.Uint64
+
+	leaderChanges      atomic.Uint64
+	raftRestarts       atomic.Uint64
+	snapshotsTaken     atomic.Uint64
+	snapshotsFailed    atomic.Uint64
+	snapshotsInstalled atomic.Uint64
+
+	batchCommands *metric.Recorder
+	batchBytes    *metric.Recorder
+	commitTime    *metric.Recorder
+	applyTime     *metric.Recorder
+	syncTime      *metric.Recorder
+	roundTrips    roundTrips
+}
+
+func newCounters() *counters {
+	return &counters{
+		batchCommands: metric.NewRecorder(metric.CommandBounds),
+		batchBytes:    metric.NewRecorder(metric.ByteBounds),
+		commitTime:    metric.NewRecorder(metric.TimeBounds),
+		applyTime:     metric.NewRecorder(metric.TimeBounds),
+		syncTime:      metric.NewRecorder(metric.TimeBounds),
+	}
+}
+
+// Metrics returns the current metrics. The result is not an atomic snapshot, because each component is locked
+// separately.
+func (r *Replica) Metrics() Metrics {
+	m := r.counters
+	out := Metrics{
+		Status:             r.Status(),
+		SnapshotIndex:      r.stores.newestSnapshotIndex(),
+		LeaderChanges:      m.leaderChanges.Load(),
+		SnapshotsTaken:     m.snapshotsTaken.Load(),
+		SnapshotsFailed:    m.snapshotsFailed.Load(),
+		SnapshotsInstalled: m.snapshotsInstalled.Load(),
+		RaftRestarts:       m.raftRestarts.Load(),
+		BatchCommands:      m.batchCommands.Read(),
+		BatchBytes:         m.batchBytes.Read(),
+		CommitTime:         m.commitTime.Read(),
+		ApplyTime:          m.applyTime.Read(),
+		SyncTime:           m.syncTime.Read(),
+		ReadRounds:         m.readRounds.Load(),
+		ReadRoundsFailed:   m.readRoundsFailed.Load(),
+		RejectedUnlogged:   m.rejectedUnlogged.Load(),
+		Log:                r.stores.log.Stats(),
+		Transport:          r.TransportStats(),
+		Peers:              r.cfg.Mux.Stats(),
+	}
+	for i := range out.Proposals {
+		out.Proposals[i] = m.proposals[i].Load()
+	}
+	rf := r.currentRaft()
+	out.LastLogIndex = rf.LastIndex()
+	out.LastContact = lastContact(rf.Raft)
+	due, _ := r.snapshotter.snapshotDue()
+	out.LogSinceSnapshot = metric.Gauge{Now: r.stores.log.BytesSince(out.SnapshotIndex), Limit: due}
+	r.state.mu.Lock()
+	out.Store = r.state.kernel.Sizes()
+	r.state.mu.Unlock()
+	r.queueMetrics(&out)
+	if out.LeaderID == r.cfg.ID {
+		out.Followers = r.followerMetrics(out.LastLogIndex)
+	}
+	return out
+}
+
+// Events returns the latest elections and membership changes since Open, oldest first.
+func (r *Replica) Events() []members.Event { return r.leader.journal.Events() }
+
+func (r *Replica) queueMetrics(out *Metrics) {
+	m, b := r.counters, r.batcher
+	b.mu.Lock()
+	out.QueuedCommands = metric.Gauge{Now: uint64(b.waiting()), Limit: maxQueuedCommands, Rejected: m.queueRejected.Load()}
+	out.QueuedBytes = metric.Gauge{Now: uint64(b.bytes), Limit: maxQueuedBytes}
+	out.InflightEntries = metric.Gauge{Now: uint64(len(b.inflight)), Limit: maxInflight}
+	b.mu.Unlock()
+	out.WaitingReads = metric.Gauge{
+		Now:      r.readIndexer.waitingReads(),
+		Limit:    maxWaitingReads,
+		Rejected: m.readsRejected.Load(),
+	}
+	out.ApplyWaiters = r.state.waiters.len()
+	client := r.forwardClient.Stats()
+	out.Forwards = client.Waiting
+	out.ForwardUnsent = client.Unsent
+	out.ForwardsSent = client.Sent
+	server := r.forwardServer.Stats()
+	out.ForwardConns = server.Conns
+	out.ResponseUnsent = server.Unsent
+	w := r.hub.Stats()
+	out.Watchers = metric.Gauge{Now: w.Watchers, Limit: watch.MaxWatchers, Rejected: w.Rejected}
+	v3Watches, rejected := r.state.v3Hub.Load()
+	out.V3Watches = metric.Gauge{Now: uint64(v3Watches), Limit: watchv3.MaxWatches, Rejected: rejected}
+	out.WatchersLagged = w.Lagged
+	out.WatchQueueLimit = watch.MaxQueuedEvents
+	out.OldestQueuedDistance = metric.Gauge{Now: w.QueuedBytes, Limit: w.QueuedBytesLimit}
+	out.EventQueue = metric.Gauge{Now: w.Pending, Limit: w.PendingLimit}
+}
+
+// lastContact returns the time since the last contact with a leader: 0 on the leader, or -1 if there was none.
+func lastContact(rf *raft.Raft) time.Duration {
+	last := rf.LastContact()
+	switch {
+	case rf.State() == raft.Leader:
+		return 0
+	case last.IsZero():
+		return -1
+	}
+	return max(time.Since(last), 0)
+}
+
+// SlowThreshold is the minimum duration for a request, fsync or replication round trip to be logged as slow, as in
+// etcd.
+const SlowThreshold = 100 * time.Millisecond
+
+func (r *Replica) observeSync(took time.Duration) {
+	r.counters.syncTime.ObserveDuration(took)
+	if took >= SlowThreshold {
+		r.cfg.Log.InfoRecurring("slow fsync",
+			fmt.Sprintf("writing the log took %v; the disk may be overloaded", took.Round(time.Millisecond)))
+	}
+}
+
+func (r *Replica) observeAppend(peer raft.ServerID, addr raft.ServerAddress, took time.Duration) {
+	if took < SlowThreshold {
+		return
+	}
+	m := health.Member{ID: members.MemberID(peer), Addr: string(addr)}
+	table, _, _ := r.Cluster()
+	for i := range table {
+		if table[i].ID == m.ID {
+			m.Name = table[i].Name
+		}
+	}
+	r.cfg.Log.InfoRecurring("slow replication to "+m.Label(),
+		fmt.Sprintf("a round trip took %v; check that member's disk, CPU and network", took.Round(time.Millisecond)))
+}
+
+// FollowerMetrics describes the replication from a leader to one other member.
+type FollowerMetrics struct {
+	ID   uint64
+	Name string // empty until the member has started
+	// Appends counts the completed AppendEntries requests, excluding heartbeats. AppendSeconds is their total
+	// round-trip time.
+	Appends       uint64
+	AppendSeconds float64
+	// LagEntries is the number of entries that the follower has not acknowledged.
+	LagEntries uint64
+	// RoundTrip holds the durations of successful requests in nanoseconds, and Failures counts the failed requests.
+	// Both include heartbeats.
+	RoundTrip metric.Histogram
+	Failures  uint64
+}
+
+// roundTrips records the AppendEntries requests to each follower.
+type roundTrips struct {
+	mu     sync.Mutex
+	byPeer map[raft.ServerID]*peerTrips
+}
+
+type peerTrips struct {
+	times    *metric.Recorder
+	failures atomic.Uint64
+}
+
+func (t *roundTrips) of(peer raft.ServerID) *peerTrips {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byPeer[peer] == nil {
+		if t.byPeer == nil || len(t.byPeer) >= kernel.MaxMembers { // reset, because most entries belong to removed members
+			t.byPeer = map[raft.ServerID]*peerTrips{}
+		}
+		t.byPeer[peer] = &peerTrips{times: metric.NewRecorder(metric.TimeBounds)}
+	}
+	return t.byPeer[peer]
+}
+
+func (t *roundTrips) observe(peer raft.ServerID, took time.Duration, ok bool) {
+	if trips := t.of(peer); ok {
+		trips.times.ObserveDuration(took)
+	} else {
+		trips.failures.Add(1)
+	}
+}
+
+func (r *Replica) followerMetrics(lastIndex uint64) (list []FollowerMetrics) {
+	stats := r.transport.PeerStats()
+	for _, m := range r.health.Members() {
+		if m.ID == r.cfg.ID {
+			continue
+		}
+		id := members.ServerID(m.ID)
+		f := FollowerMetrics{ID: m.ID, Name: m.Name, LagEntries: lastIndex - min(lastIndex, r.transport.Progress(id).Match)}
+		trips := r.counters.roundTrips.of(id)
+		f.RoundTrip = trips.times.Read()
+		f.Failures = trips.failures.Load()
+		for _, s := range stats {
+			if s.ID == id {
+				f.Appends = s.Success
+				f.AppendSeconds = s.Latency.Average * float64(s.Success)
+			}
+		}
+		list = append(list, f)
+	}
+	return list
+}
+
+// TransportStats returns the counters of the peer transport.
+func (r *Replica) TransportStats() raftrpc.Stats { return r.transport.Stats() }
+
+// PeerStats returns the counters of each follower that this member replicates to.
+func (r *Replica) PeerStats() []raftrpc.PeerStats { return r.transport.PeerStats() }

@@ -1,0 +1,140 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/members"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+
+	"github.com/hashicorp/raft"
+)
+
+// ErrOldAddressInUse means that a member that announced a move is still responding at its old address.
+var ErrOldAddressInUse = errors.New("a member with this ID is still running at the old address; if this data directory is a copy of that member's directory, stop this process")
+
+// Mover announces this member's new address to the cluster, and handles announcements from other members.
+type Mover struct {
+	cfg       *Config
+	state     *state
+	roster    *members.Roster
+	addresses *members.AddressBook
+	batcher   *batcher
+	proposer  proposer
+}
+
+// proposer proposes commands. See [Replica.Propose].
+type proposer interface {
+	Propose(context.Context, Caller, kernel.Command) (ProposeResult, error)
+	proposeLocally(ctx context.Context, command []byte, timeout time.Duration) (ProposeResult, error)
+}
+
+type moveRequest struct {
+	Member   uint64   `json:"member"`
+	PeerURLs []string `json:"peer_urls"`
+}
+
+var moveMethod = peer.Method[moveRequest, struct{}]{
+	Service: members.Service,
+	Name:    "move",
+	Errors:  map[string]error{"no_leader": ErrNoLeader, "stopped": ErrStopped, "unknown": ErrUnknown},
+}
+
+// Announce notifies the leader of this member's new peer URLs. The request goes to all members, because a member that
+// has moved receives no heartbeats and may not know the leader. On failure, Announce returns the leader's error if
+// there is one.
+func (m *Mover) Announce(ctx context.Context, peerURLs []string) error {
+	if m.batcher.isLeading() {
+		update := &kernel.UpdateMember{ID: m.cfg.ID, PeerURLs: peerURLs}
+		return proposalError(m.proposer.Propose(ctx, Internal(), update))
+	}
+	err := ErrNoLeader
+	move := moveRequest{Member: m.cfg.ID, PeerURLs: peerURLs}
+	for reply := range moveMethod.CallAll(ctx, m.cfg.peers(), m.addresses.Others(), move) {
+		var failed *peer.Error
+		switch {
+		case !errors.As(reply.Err, &failed):
+			return nil
+		case !errors.Is(err, ErrNoLeader): // keep the leader's error
+		case !failed.Remote || errors.Is(failed, ErrStopped):
+			err = fmt.Errorf("%w (%w)", ErrNoLeader, failed)
+		default:
+			err = failed
+		}
+	}
+	return err
+}
+
+// serveMove proposes an address change for another member of the same lineage. It fails if the member still responds at
+// its old address: one process is then running from a copy of the other's directory, and both could vote in the same
+// term.
+func (m *Mover) serveMove(ctx context.Context, from peer.Caller, q moveRequest) (none struct{}, err error) {
+	if from.Identity.Lineage != m.cfg.Mux.Identity().Lineage {
+		return none, transport.ErrForeign
+	}
+	move := &kernel.UpdateMember{ID: q.Member, PeerURLs: q.PeerURLs}
+	command, err := m.state.encodeAs(Internal(), move)
+	if err != nil {
+		return none, err
+	}
+	addrs := members.PeerAddrs(new(move.Target()))
+	if len(addrs) > 0 {
+		m.addresses.NoteAnnounced(q.Member, addrs[0])
+	}
+	at := m.addresses.Locate(members.ServerID(q.Member), m.roster.Progress(q.Member).Addr)
+	if m.batcher.isLeading() && m.roster.Responsive(q.Member) && !slices.Contains(addrs, at) {
+		return none, ErrOldAddressInUse
+	}
+	return none, proposalError(m.proposer.proposeLocally(ctx, command, m.cfg.RequestTimeout()))
+}
+
+// reclaimAddress announces this member's address if the cluster has registered a different address, where the leader
+// cannot reach it. This happens if a copy of the data directory was started during a partition. The leader rejects the
+// change while the copy is running.
+func (m *Mover) reclaimAddress(ctx context.Context) {
+	for _, addr := range m.addresses.Others() {
+		queryCtx, cancel := context.WithTimeout(ctx, 2*m.roster.ElectionTimeout()) // the peer may query its leader
+		info, err := QueryClusterInfo(queryCtx, m.cfg.Network, addr)
+		cancel()
+		if err != nil || info.Freshness != UpToDate || info.Lineage != m.cfg.Mux.Identity().Lineage {
+			continue
+		}
+		i := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return k.ID == m.cfg.ID })
+		if i < 0 || len(info.Members[i].PeerURLs) == 0 ||
+			slices.Contains(members.PeerAddrs(&info.Members[i]), raft.ServerAddress(m.cfg.Addr)) {
+			return
+		}
+		known, err := url.Parse(members.MainURL(info.Members[i].PeerURLs))
+		if err != nil {
+			return
+		}
+		own := *known
+		own.Host = m.cfg.Addr
+		if members.BecomesLoopback(own.String(), known.String()) {
+			return
+		}
+		announceCtx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout())
+		err = m.Announce(announceCtx, []string{own.String()})
+		cancel()
+		if err != nil {
+			m.cfg.Log.WarnRecurring(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own),
+				err)
+			return
+		}
+		m.cfg.Log.Infof("peer URL: this member's registered URL %v is unreachable; changed it to %v", known, &own)
+		return
+	}
+}
+
+func proposalError(result ProposeResult, err error) error {
+	if err == nil && result.Err != nil {
+		err = result.Err
+	}
+	return err
+}

@@ -1,0 +1,97 @@
+package replica
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"holdfast/node/internal/timing"
+	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+type recordingObserver struct{ calls []string }
+
+func (w *recordingObserver) Applied(AppliedState)           {}
+func (w *recordingObserver) Role(state string, term uint64) { w.calls = append(w.calls, state) }
+
+// Storing implements replica.Observer.
+func (w *recordingObserver) Storing(first, last, term uint64) {
+	w.calls = append(w.calls, fmt.Sprintf("%d to %d of term %d", first, last, term))
+}
+
+// Configured implements replica.Observer.
+func (w *recordingObserver) Configured(c ConfigurationState) {
+	w.calls = append(w.calls, fmt.Sprintf("configuration %d %s: %d servers", c.Index, c.Stage, len(c.Servers)))
+}
+
+// Reached implements replica.Observer.
+func (w *recordingObserver) Reached(p Probe) { w.calls = append(w.calls, "reached: "+string(p)) }
+
+func (w *recordingObserver) Voted(term uint64, candidate string, readBack bool) {
+	if readBack {
+		candidate += " read back"
+	}
+	w.calls = append(w.calls, candidate)
+}
+
+func observedStore(stable *wal.Stable, seen Observer, owner fatalHandler) stableStore {
+	return stableStore{
+		Stable:   stable,
+		owner:    owner,
+		timing:   timing.NewMonitor(timing.Config{}, nil),
+		observer: seen,
+		raft:     noRaft(),
+	}
+}
+
+// A vote is reported when it is durable, and again when it is read at a start.
+func TestVotesAreObserved(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "stable")
+	stable, err := wal.OpenStable(dir)
+	require.NoError(t, err)
+	seen := &recordingObserver{}
+	owner := &fakeOwner{}
+	defer func() { assert.NoError(t, owner.failure) }()
+	s := observedStore(stable, seen, owner)
+	require.NoError(t, s.readBack())
+	require.NoError(t, s.SetUint64(keyTerm, 2))
+	require.NoError(t, s.SetUint64(keyVoteTerm, 2))
+	assert.Empty(t, seen.calls, "half a vote")
+	require.NoError(t, s.Set(keyVoteCand, []byte("a:2380")))
+	require.NoError(t, s.readBack())
+	assert.Equal(t, []string{"a:2380", "a:2380 read back"}, seen.calls)
+	// A vote after a torn record fires the probe.
+	seen.calls = nil
+	s.torn = true
+	require.NoError(t, s.SetUint64(keyVoteTerm, 3))
+	require.NoError(t, s.Set(keyVoteCand, []byte("b:2380")))
+	assert.Equal(t, []string{"b:2380", "reached: " + string(ProbeVoteAfterTornRecord)}, seen.calls)
+}
+
+// A member that cannot write its term and vote stops.
+func TestFailedVoteIsFatal(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "stable")
+	stable, err := wal.OpenStable(dir)
+	require.NoError(t, err)
+	owner := &fakeOwner{}
+	seen := &recordingObserver{}
+	s := observedStore(stable, seen, owner)
+	require.NoError(t, os.RemoveAll(dir))
+	require.ErrorIs(t, s.SetUint64(keyTerm, 2), wal.ErrFailed)
+	require.ErrorIs(t, owner.failure, wal.ErrFailed)
+	require.Error(t, s.Set(keyVoteCand, []byte("a:2380")))
+	assert.Empty(t, seen.calls)
+}
+
+// Entries are reported before they are stored, grouped by term.
+func TestStoredEntriesAreObserved(t *testing.T) {
+	seen := &recordingObserver{}
+	s := logStore{observer: seen, raft: noRaft()}
+	s.report([]*raft.Log{{Index: 4, Term: 2}, {Index: 5, Term: 2}, {Index: 6, Term: 3}})
+	assert.Equal(t, []string{"4 to 5 of term 2", "6 to 6 of term 3"}, seen.calls)
+}

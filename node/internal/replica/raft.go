@@ -1,0 +1,394 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/wait"
+	"holdfast/transport/peer"
+	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
+)
+
+// bootstrap writes the initial configuration if there is no existing state. raft stores term 1 before the entry, so
+// bootstrap also completes an attempt that was interrupted between the two writes.
+func (r *Replica) bootstrap() error {
+	if len(r.cfg.Voters) == 0 {
+		return nil
+	}
+	var first raft.Configuration
+	for _, p := range r.cfg.Voters {
+		first.Servers = append(first.Servers, raft.Server{ID: members.ServerID(p.ID), Address: raft.ServerAddress(p.Addr)})
+	}
+	st := r.stores
+	exists, err := raft.HasExistingState(st.log, st.stable, st.snapshots)
+	if err != nil {
+		return fmt.Errorf("bootstrap: check for existing state: %w", err)
+	}
+	if !exists {
+		err = raft.BootstrapCluster(r.raftConfig(nil), st.log, st.stable, st.snapshots, r.transport.Raft(), first)
+	} else if st.bootstrapInterrupted() {
+		err = st.log.StoreLog(&raft.Log{
+			Index: 1,
+			Term:  1,
+			Type:  raft.LogConfiguration,
+			Data:  raft.EncodeConfiguration(first),
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("bootstrap: %w", err)
+	}
+	return nil
+}
+
+func (r *Replica) raftConfig(notify chan bool) *raft.Config {
+	c := raft.DefaultConfig()
+	c.LocalID = members.ServerID(r.cfg.ID)
+	// These timeouts apply only until the first call of raftInstance.updateTimeouts.
+	c.HeartbeatTimeout = r.cfg.ElectionTimeout
+	c.ElectionTimeout = r.cfg.ElectionTimeout
+	c.LeaderLeaseTimeout = r.cfg.ElectionTimeout
+	// An idle follower receives an AppendEntries request every one to two commit timeouts. These act as heartbeats,
+	// because package raftrpc suppresses raft's own (sent every 10 to 20% of HeartbeatTimeout).
+	c.CommitTimeout = r.cfg.HeartbeatInterval / 2
+	// Entries are batches of up to 1 MiB, so 16 entries fill a message.
+	c.MaxAppendEntries = 16
+	// Disable raft's own snapshot trigger in favor of the snapshotter.
+	c.SnapshotThreshold = math.MaxUint64
+	c.SnapshotInterval = 24 * time.Hour
+	c.NoLegacyTelemetry = true
+	c.ShutdownOnRemove = false
+	c.Logger = r.raftLogger
+	if notify != nil {
+		c.NotifyCh = notify
+	}
+	return c
+}
+
+// startRaft starts a raft instance on the stores, and the goroutines that track its leader and its
+// own leadership.
+func (r *Replica) startRaft() error {
+	// raft's main loop blocks on sends to notify, so the session manager must receive promptly.
+	notify := make(chan bool, 8)
+	var started atomic.Pointer[raft.Raft] // nil while NewRaft runs, which also writes the term
+	stable := stableStore{
+		Stable:   r.stores.stable,
+		owner:    r,
+		timing:   r.timing,
+		observer: r.cfg.Observer,
+		torn:     r.stores.stable.Interrupted(),
+		raft:     &started,
+	}
+	if err := stable.readBack(); err != nil {
+		return err
+	}
+	// NewRaft restores the newest snapshot, if there is one.
+	own := new(atomic.Bool)
+	own.Store(r.stores.newestSnapshotIndex() > 0)
+	log := r.newLogStore(&started)
+	created, err := raft.NewRaft(r.raftConfig(notify), r.newFSM(own), log, stable, r.stores.snapshots, r.transport.Raft())
+	if err != nil {
+		return fmt.Errorf("start raft: %w", err)
+	}
+	rf, err := newRaftInstance(created, &r.cfg, r.timing)
+	if err != nil {
+		return errors.Join(fmt.Errorf("start raft: %w", err), created.Shutdown().Error())
+	}
+	seen := make(chan raft.Observation, 16)
+	rf.RegisterObserver(raft.NewObserver(seen, false, func(o *raft.Observation) bool {
+		switch seen := o.Data.(type) {
+		case raft.LeaderObservation:
+			return true
+		case raft.RaftState:
+			rf.updateTimeouts()
+			r.transport.Recheck()
+		case raft.PeerObservation:
+			r.transport.Recheck() // called on raft's goroutine, so that no change is missed
+		case raft.ResumedHeartbeatObservation:
+			r.raftLogger.peerRecovered(o.Raft, seen.PeerID)
+		}
+		return false
+	}))
+	started.Store(rf.Raft)
+	observeRole(rf.Raft, r.cfg.Observer)
+	r.raft.Store(rf)
+	rf.updateTimeouts()
+	r.raftTasks.Go(func() { r.sessions.run(rf, notify) })
+	r.raftTasks.Go(func() { r.leader.track(rf, seen, r.forwardClient) })
+	if r.cfg.Mux.Identity().Lineage != (kernel.Lineage{}) { // peers with a lineage reject a member that has none
+		r.transport.AnnounceStart(r.knownPeers(rf))
+	}
+	if err := r.electSoleVoter(rf); err != nil {
+		return errors.Join(fmt.Errorf("start raft: %w", err), rf.shutDown())
+	}
+	return nil
+}
+
+// knownPeers returns the servers in the configuration, or the configured peer addresses if a new member has no
+// configuration yet.
+func (r *Replica) knownPeers(rf *raftInstance) []raft.Server {
+	servers := members.Latest(rf)
+	if len(servers) == 0 {
+		for _, addr := range r.cfg.Peers {
+			servers = append(servers, raft.Server{Address: raft.ServerAddress(addr)})
+		}
+	}
+	return servers
+}
+
+// electSoleVoter makes a sole voter campaign immediately, since there can be no other leader.
+func (r *Replica) electSoleVoter(rf *raftInstance) error {
+	voters := members.Voters(members.Latest(rf))
+	if len(voters) != 1 || voters[0].ID != members.ServerID(r.cfg.ID) {
+		return nil
+	}
+	return r.transport.StartElection(func() bool { return rf.State() == raft.Follower })
+}
+
+func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
+	return &fsm{
+		cfg:                  &r.cfg,
+		owner:                r,
+		state:                r.state,
+		gate:                 r.gate,
+		hub:                  r.hub,
+		batcher:              r.batcher,
+		counters:             r.counters,
+		journal:              &r.leader.journal,
+		peers:                r.peers,
+		restores:             r.restores,
+		sessions:             r.sessions,
+		restoringOwnSnapshot: restoringOwnSnapshot,
+	}
+}
+
+func (r *Replica) newLogStore(rf *atomic.Pointer[raft.Raft]) logStore {
+	return logStore{
+		Log:      r.stores.log,
+		owner:    r,
+		timing:   r.timing,
+		observer: r.cfg.Observer,
+		raft:     rf,
+		used:     new([]raft.Server),
+	}
+}
+
+// The following methods implement logOwner.
+
+func (r *Replica) appliedSnapshotEnd() (index, term uint64) { return r.stores.appliedSnapshotEnd() }
+func (r *Replica) appliedIndex() uint64                     { return r.state.appliedIndex.Load() }
+func (r *Replica) commitIndex() uint64                      { return r.raft.commitIndex() }
+func (r *Replica) noteConflict(err error)                   { r.gate.noteConflict(err) }
+func (r *Replica) noteLogEmptied()                          { wait.Signal(r.logEmptied) }
+
+// restartRaftAfterInstalls checks after each snapshot install whether raft must be restarted.
+func (r *Replica) restartRaftAfterInstalls() {
+	defer close(r.raftRestartsDone)
+	for {
+		select {
+		case <-r.logEmptied:
+			if err := r.restartRaftIfStuck(); err != nil {
+				r.fatal(fmt.Errorf("restart raft after installing a snapshot: %w", err))
+				return
+			}
+		case <-r.state.stop:
+			return
+		}
+	}
+}
+
+// restartRaftIfStuck replaces a stuck raft instance (see isStuck) with a new instance on the same stores.
+func (r *Replica) restartRaftIfStuck() error {
+	rf := r.currentRaft()
+	// Use VerifyLeader as a barrier: raft's main loop handles it only after the install.
+	_ = rf.Await(rf.VerifyLeader())
+	if stuck, err := r.stores.isStuck(rf.Raft); err != nil || !stuck {
+		return err
+	}
+	r.warnf("restarting raft: installing a snapshot removed log entries up to index %d, which raft still references",
+		rf.LastIndex())
+	// The new instance restores the snapshot again. Stop serving until it has caught up, to keep local reads monotonic.
+	r.gate.catchUpTo.Store(&members.LogPosition{Term: r.state.lastCommandTerm.Load(), Index: r.state.appliedIndex.Load()})
+	r.gate.serving.Store(false)
+	r.transport.Retire()
+	if err := rf.shutDown(); err != nil {
+		return fmt.Errorf("stop previous raft instance: %w", err)
+	}
+	r.raftTasks.Wait()
+	select {
+	case <-r.state.stop:
+		return nil
+	default:
+	}
+	if err := wal.Reconcile(r.stores.log, r.stores.snapshots); err != nil {
+		return fmt.Errorf("reconcile log and snapshots: %w", err)
+	}
+	if err := r.startRaft(); err != nil {
+		return err
+	}
+	r.counters.raftRestarts.Add(1)
+	r.cfg.notifyReached(ProbeRaftRestart)
+	return nil
+}
+
+// installCheckInterval is how often AwaitProgress checks whether a snapshot is being installed.
+const installCheckInterval = time.Second
+
+// AwaitProgress is a liveness check. It returns once the state lock can be acquired and raft's main loop
+// handles a request. If either hangs, it blocks until the member stops.
+//
+// raft handles no requests during a snapshot install, which can take minutes, so an install counts as
+// progress. Package raftrpc aborts a stalled install. Waiting for the disk also counts, because a restart
+// would not help.
+func (r *Replica) AwaitProgress() {
+	r.StoreStats() // acquires the state lock
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		rf := r.currentRaft()
+		_ = rf.Await(rf.VerifyLeader()) // only completion matters
+	}()
+	tick := time.NewTicker(installCheckInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-done:
+			return
+		case <-tick.C:
+			if r.transport.Installing() || r.timing.Writing() {
+				return
+			}
+		}
+	}
+}
+
+// RaftStats returns raft's internal statistics, keyed as in Consul.
+func (r *Replica) RaftStats() map[string]string { return r.currentRaft().Stats() }
+
+// TransferLeadership transfers leadership to the given voter or, if id is 0, to the most up-to-date voter. It returns
+// ErrNoLeader if this member is not the leader.
+func (r *Replica) TransferLeadership(id uint64) error {
+	rf := r.currentRaft()
+	if rf.State() != raft.Leader {
+		return ErrNoLeader
+	}
+	current := &members.Configuration{Servers: members.Latest(rf)}
+	to, ok := r.roster.Successor(current.Servers)
+	if id != 0 {
+		i := current.Find(id)
+		ok = i >= 0 && current.Servers[i].Suffrage == raft.Voter
+		if ok {
+			to = current.Servers[i]
+		}
+	}
+	if !ok {
+		return members.ErrNoSuccessor
+	}
+	if err := rf.Await(rf.LeadershipTransferToServer(to.ID, to.Address)); err != nil {
+		return fmt.Errorf("transfer leadership to %s: %w", to.ID, err)
+	}
+	return nil
+}
+
+// SetSnapshotEntries changes Config.SnapshotEntries at run time. Zero selects the default.
+func (r *Replica) SetSnapshotEntries(entries uint64) { r.snapshotter.entries.Store(entries) }
+
+// These methods let an operator inspect and move the leader through any member.
+var (
+	replicationMethod = peer.Method[struct{}, Replication]{Service: members.Service, Name: "replication"}
+	transferMethod    = peer.Method[uint64, struct{}]{
+		Service: members.Service,
+		Name:    "transfer-leadership",
+		Errors:  map[string]error{"no-leader": ErrNoLeader},
+	}
+)
+
+// Replication is a member's view of the Raft configuration and of each server's progress.
+type Replication struct {
+	LeaderID        uint64 // 0 if unknown
+	LeaderSince     time.Time
+	Servers, Voters []members.Peer
+	// Contacts is keyed by member ID. It is meaningful only if it comes from the leader.
+	Contacts map[uint64]members.Contact
+}
+
+// Replication returns this member's view of replication.
+func (r *Replica) Replication() Replication {
+	status := r.Status()
+	view := Replication{
+		LeaderID:    status.LeaderID,
+		LeaderSince: status.LeaderSince,
+		Servers:     r.Servers(),
+		Voters:      r.Voters(),
+		Contacts:    map[uint64]members.Contact{},
+	}
+	for _, s := range view.Servers {
+		view.Contacts[s.ID] = r.roster.Contact(s.ID)
+	}
+	return view
+}
+
+// LeaderReplication returns the leader's view of replication. Any error wraps ErrNoLeader.
+func (r *Replica) LeaderReplication(ctx context.Context) (Replication, error) {
+	addr, isLeader := r.leaderAddr()
+	if isLeader {
+		return r.Replication(), nil
+	}
+	if addr == "" {
+		return Replication{}, ErrNoLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
+	defer cancel()
+	view, err := replicationMethod.Call(ctx, r.cfg.peers(), addr, struct{}{})
+	if err != nil {
+		return Replication{}, fmt.Errorf("%w (%w)", ErrNoLeader, err)
+	}
+	return view, nil
+}
+
+func (r *Replica) serveReplication(context.Context, peer.Caller, struct{}) (Replication, error) {
+	if _, isLeader := r.leaderAddr(); !isLeader {
+		return Replication{}, ErrNoLeader
+	}
+	return r.Replication(), nil
+}
+
+// RequestTransfer calls TransferLeadership on the leader. It returns ErrUnknown if the leader does not respond.
+func (r *Replica) RequestTransfer(ctx context.Context, id uint64) error {
+	addr, isLeader := r.leaderAddr()
+	if isLeader {
+		return r.TransferLeadership(id)
+	}
+	if addr == "" {
+		return ErrNoLeader
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.RequestTimeout())
+	defer cancel()
+	_, err := transferMethod.Call(ctx, r.cfg.peers(), addr, id)
+	if failure, ok := errors.AsType[*peer.Error](err); ok && !failure.Remote {
+		return fmt.Errorf("%w (%w)", ErrUnknown, err)
+	}
+	return err
+}
+
+func (r *Replica) serveTransfer(_ context.Context, _ peer.Caller, id uint64) (struct{}, error) {
+	return struct{}{}, r.TransferLeadership(id)
+}
+
+// leaderAddr returns the leader's peer address, or "" if it is unknown, and reports whether this member is the leader.
+func (r *Replica) leaderAddr() (addr string, isLeader bool) {
+	leader, _ := r.Leader()
+	for _, s := range r.Servers() {
+		if s.ID == leader {
+			addr = s.Addr
+		}
+	}
+	return addr, leader == r.cfg.ID
+}

@@ -1,0 +1,182 @@
+package replica
+
+import (
+	"errors"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/timing"
+
+	"github.com/hashicorp/raft"
+)
+
+// raftInstance is a running raft instance. restartRaftIfStuck may replace it with a new instance on the same stores.
+type raftInstance struct {
+	*raft.Raft
+	cfg      *Config
+	timing   *timing.Monitor
+	stopping chan struct{} // closed before raft is shut down
+	stopped  chan struct{} // closed when shutdown is complete
+
+	configMu sync.Mutex    // serializes changes to config
+	config   *atomic.Value // holds the raft.Config that raft reads; see reconfigure
+}
+
+func newRaftInstance(rf *raft.Raft, cfg *Config, t *timing.Monitor) (*raftInstance, error) {
+	config := reflect.ValueOf(rf).Elem().FieldByName("conf")
+	if !config.IsValid() || config.Type() != reflect.TypeFor[atomic.Value]() {
+		return nil, errors.New("this version of hashicorp/raft is not supported: its configuration cannot be changed")
+	}
+	return &raftInstance{
+		Raft:     rf,
+		cfg:      cfg,
+		timing:   t,
+		stopping: make(chan struct{}),
+		stopped:  make(chan struct{}),
+		config:   (*atomic.Value)(config.Addr().UnsafePointer()),
+	}, nil
+}
+
+// LeaderWithID returns the current leader, or empty strings if there is none. A candidate has no leader, although raft
+// may report one: if a heartbeat arrives during an election that TimeoutNow started, raft records its sender without
+// becoming a follower, and does not clear it for as long as it campaigns. A member with a stalled disk has no leader
+// either, because raft handles no messages and no timeouts while it waits for the disk.
+func (rf *raftInstance) LeaderWithID() (raft.ServerAddress, raft.ServerID) {
+	if rf.State() == raft.Candidate || rf.timing.Stalled() {
+		return "", ""
+	}
+	return rf.Raft.LeaderWithID()
+}
+
+// updateTimeouts passes the current timeouts to raft. Call it also whenever raft's role changes.
+func (rf *raftInstance) updateTimeouts() {
+	rf.timing.Update()
+	minimum := rf.cfg.ElectionTimeout
+	follower := rf.timing.FollowerTimeout()
+	if err := rf.shortenFollowerTimer(follower); err != nil {
+		rf.cfg.Log.WarnRecurring("cannot lower the election timeout", err)
+	}
+	rf.reconfigure(func(c *raft.Config) {
+		c.ElectionTimeout = max(rf.timing.ElectionTimeout(), follower)
+		c.HeartbeatTimeout = follower
+		c.LeaderLeaseTimeout = minimum // unused, but ReloadConfig rejects a lease above HeartbeatTimeout
+		if rf.State() == raft.Leader {
+			c.HeartbeatTimeout = minimum // raft derives the interval between heartbeats from it
+			// The lease is longer than the followers' timeout, so that the leader survives the first writes on disks
+			// that have just become slow.
+			c.LeaderLeaseTimeout = max(2*minimum, c.ElectionTimeout)
+		}
+	})
+}
+
+// reconfigure changes the configuration of the running instance. It may be called on raft's goroutine.
+//
+// It stores the configuration as raft's ReloadConfig does, but can also change LeaderLeaseTimeout. With
+// a fixed lease, a slow network or a starved CPU would depose every leader, and raft offers no other way to prevent
+// that. The lease only decides when a leader steps down. No read relies on it (see readIndexer).
+func (rf *raftInstance) reconfigure(change func(*raft.Config)) {
+	rf.configMu.Lock()
+	defer rf.configMu.Unlock()
+	c := rf.config.Load().(raft.Config)
+	change(&c)
+	rf.config.Store(c)
+}
+
+// shortenFollowerTimer lowers HeartbeatTimeout on a follower. Unlike reconfigure, it also restarts the timer that is
+// running, which could otherwise delay a failover by its previous length.
+func (rf *raftInstance) shortenFollowerTimer(timeout time.Duration) error {
+	rf.configMu.Lock()
+	defer rf.configMu.Unlock()
+	rc := rf.ReloadableConfig()
+	if rf.State() != raft.Follower || rc.HeartbeatTimeout <= timeout {
+		return nil
+	}
+	rc.HeartbeatTimeout = timeout
+	return rf.ReloadConfig(rc)
+}
+
+// shutDown stops raft. Await then returns ErrRaftShutdown for futures that raft never completes.
+func (rf *raftInstance) shutDown() error {
+	close(rf.stopping)
+	err := rf.Shutdown().Error()
+	close(rf.stopped)
+	return err
+}
+
+// isStopped reports whether shutDown was called. Close checks this because a raft restart may have been interrupted.
+func (rf *raftInstance) isStopped() bool {
+	select {
+	case <-rf.stopping:
+		return true
+	default:
+		return false
+	}
+}
+
+// Await waits for a future. If raft stops between committing an entry and applying it, the future never completes.
+// Await then returns ErrRaftShutdown, and the outcome is unknown.
+func (rf *raftInstance) Await(f raft.Future) error {
+	done := make(chan error, 1)
+	go func() { done <- f.Error() }() // leaks only if raft never completes the future
+	select {
+	case err := <-done:
+		return err
+	case <-rf.stopped:
+	}
+	select {
+	case err := <-done:
+		return err
+	default:
+		return raft.ErrRaftShutdown
+	}
+}
+
+// raftHandle holds the current raft instance, which is nil during startup.
+type raftHandle struct{ atomic.Pointer[raftInstance] }
+
+func (h *raftHandle) term() uint64 {
+	if rf := h.Load(); rf != nil {
+		return rf.CurrentTerm()
+	}
+	return 0
+}
+
+func (h *raftHandle) commitIndex() uint64 {
+	if rf := h.Load(); rf != nil {
+		return rf.CommitIndex()
+	}
+	return 0
+}
+
+// Latest implements [guard.Raft] and [timing.Raft].
+func (h *raftHandle) Latest() (servers []raft.Server, started bool) {
+	if rf := h.Load(); rf != nil {
+		return members.Latest(rf), true
+	}
+	return nil, false
+}
+
+// UpdateTimeouts implements [timing.Raft].
+func (h *raftHandle) UpdateTimeouts() {
+	if rf := h.Load(); rf != nil {
+		rf.updateTimeouts()
+	}
+}
+
+// current implements raftSource.
+func (h *raftHandle) current() leaderRaft { return h.Load() }
+
+// replicates reports whether this member is the leader of term and the peer at addr is in its configuration.
+func (h *raftHandle) replicates(term uint64, peer raft.ServerID, addr raft.ServerAddress) bool {
+	rf := h.Load()
+	if rf == nil || rf.State() != raft.Leader || rf.CurrentTerm() != term {
+		return false
+	}
+	return slices.ContainsFunc(members.Latest(rf), func(s raft.Server) bool {
+		return s.ID == peer && s.Address == addr
+	})
+}

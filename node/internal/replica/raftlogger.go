@@ -1,0 +1,100 @@
+package replica
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strings"
+
+	"holdfast/node/internal/guard"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/timing"
+	"holdfast/node/logs"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+// raftLogger adapts raft's logging. Many of raft's warnings describe normal events, such as elections and followers
+// catching up, and are demoted to the debug level.
+type raftLogger struct {
+	hclog.Logger // receives debug messages
+	log          *logs.Logger
+	timing       *timing.Monitor
+}
+
+func newRaftLogger(log *logs.Logger, t *timing.Monitor) raftLogger {
+	return raftLogger{Logger: log.Raw(), log: log, timing: t}
+}
+
+// Info implements hclog.Logger.
+func (l raftLogger) Info(text string, args ...any) { l.Debug(text, args...) }
+
+// Warn implements hclog.Logger.
+func (l raftLogger) Warn(text string, args ...any) {
+	switch text {
+	case "Election timeout reached, restarting election":
+		l.log.InfoRecurring("cannot elect a leader",
+			l.explain("a majority of voters is unreachable, slow or not up to date"))
+	case "failed to contact quorum of nodes, stepping down":
+		l.log.Warnf("stepping down as leader: %s", l.explain("a majority of voters is unreachable or slow"))
+	default:
+		l.Debug(text, args...)
+	}
+}
+
+// explain returns the likely cause of a lost quorum: this member's own problems if it has any, and otherwise fallback.
+func (l raftLogger) explain(fallback string) string {
+	return cmp.Or(strings.Join(l.timing.Warnings(), "; "), fallback)
+}
+
+// Error implements hclog.Logger. Repeated failures to reach a peer are logged as a single recurring problem.
+func (l raftLogger) Error(text string, args ...any) {
+	var detail strings.Builder
+	var cause any
+	for i := 0; i+1 < len(args); i += 2 {
+		if args[i] == "error" {
+			cause = args[i+1]
+		}
+		fmt.Fprintf(&detail, " %v=%v", args[i], args[i+1])
+	}
+	if err, ok := cause.(error); ok &&
+		(errors.Is(err, guard.ErrMissingCommitted) || errors.Is(err, timing.ErrStalled) || errors.Is(err, raft.ErrNotLeader)) {
+		return // the request was never sent: the reason is logged elsewhere, or the leader was deposed
+	}
+	if addr, found := unreachablePeer(text, args); found {
+		l.log.InfoRecurring(unreachableText(addr), cause)
+		return
+	}
+	l.log.WarnRecurring(text, strings.TrimPrefix(detail.String(), " "))
+}
+
+// unreachablePeer returns the peer's address if a raft log message reports an unreachable peer.
+func unreachablePeer(text string, args []any) (addr raft.ServerAddress, found bool) {
+	switch text {
+	case "failed to heartbeat to", "failed to appendEntries to", "failed to pipeline appendEntries",
+		"failed to make requestVote RPC":
+	default:
+		return "", false
+	}
+	switch peer := args[1].(type) {
+	case raft.Server:
+		return peer.Address, true
+	case raft.ServerAddress:
+		return peer, true
+	}
+	return "", false
+}
+
+func unreachableText(addr raft.ServerAddress) string {
+	return fmt.Sprintf("peer %s is unreachable", addr)
+}
+
+// peerRecovered logs that a peer is reachable again.
+func (l raftLogger) peerRecovered(rf *raft.Raft, id raft.ServerID) {
+	for _, s := range members.Latest(rf) {
+		if s.ID == id {
+			l.log.Recovered(unreachableText(s.Address), fmt.Sprintf("peer %s is reachable again", s.Address))
+		}
+	}
+}

@@ -1,0 +1,133 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/members"
+	"holdfast/node/logs"
+	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
+)
+
+// StoppedMember provides offline access to a member's log, snapshots and vote. It is used to recover from
+// that member's data after the cluster has permanently lost its quorum.
+//
+// raft.RecoverCluster is not used because it saves the state unchanged, whereas the recovered cluster needs
+// a new lineage and a member table without the other members.
+type StoppedMember struct {
+	// State is the result of applying every log entry, committed or not.
+	State *kernel.State
+	// Committed is the last index known to be committed. LastTerm is the term of the last log entry.
+	Committed kernel.LogIndex
+	LastTerm  uint64
+	// Servers is the latest configuration in the log, and Voters is its voting subset. Former lists the servers of
+	// earlier configurations.
+	Servers, Voters, Former []members.Peer
+
+	stores *stores
+	term   uint64 // the member's current term
+}
+
+// OpenStopped loads the files in dir, with the same checks and repairs as [Open]. Repairs are reported to log.
+func OpenStopped(dir string, log io.Writer) (*StoppedMember, error) {
+	return openStopped(dir, log, (*StoppedMember).read)
+}
+
+// CreateStopped creates a member in the empty directory dir, with state taken from another cluster. The caller must
+// call KeepOnly to save that state.
+func CreateStopped(dir string, state *kernel.State) (*StoppedMember, error) {
+	return openStopped(dir, io.Discard, func(m *StoppedMember) error {
+		// Advance the term so that the next leader opens a new clock session instead of continuing the old session.
+		m.State = state
+		m.term = state.ClockSession().Term + 1
+		return m.stores.stable.SetUint64(keyTerm, m.term)
+	})
+}
+
+func openStopped(dir string, log io.Writer, load func(*StoppedMember) error) (*StoppedMember, error) {
+	cfg := &Config{Dir: dir, Log: logs.New(logs.Options{Output: log, NoTime: true})}
+	stores, err := openStores(cfg, newState(nil), wal.Options{Fatal: func(err error) { cfg.Log.Errorf("fatal: %v", err) }})
+	if err != nil {
+		return nil, err
+	}
+	m := &StoppedMember{stores: stores}
+	if err := load(m); err != nil {
+		return nil, errors.Join(err, m.Close())
+	}
+	return m, nil
+}
+
+func (m *StoppedMember) read() error {
+	known, err := m.stores.log.GetCommitIndex()
+	if err != nil {
+		return fmt.Errorf("read the commit index: %w", err)
+	}
+	if m.term, err = m.stores.stable.GetUint64(keyTerm); err != nil {
+		return fmt.Errorf("read the term: %w", err)
+	}
+	latest, err := m.restoreSnapshot()
+	if err != nil {
+		return err
+	}
+	m.Committed = max(m.State.AppliedIndex(), kernel.LogIndex(known))
+	_, err = applyLog(m.State, m.stores.log, func(l *raft.Log) error {
+		m.LastTerm = l.Term
+		if l.Type == raft.LogConfiguration {
+			m.Former = append(m.Former, members.PeersOf(latest.Servers)...)
+			latest = raft.DecodeConfiguration(l.Data)
+		}
+		return nil
+	})
+	m.Servers = members.PeersOf(latest.Servers)
+	m.Voters = members.PeersOf(members.Voters(latest.Servers))
+	return err
+}
+
+// restoreSnapshot loads the newest snapshot into State and returns its configuration.
+func (m *StoppedMember) restoreSnapshot() (c raft.Configuration, err error) {
+	m.State = kernel.New()
+	list, err := m.stores.snapshots.List()
+	if err != nil || len(list) == 0 {
+		return c, err
+	}
+	meta, state, err := m.stores.snapshots.Open(list[0].ID)
+	if err != nil {
+		return c, err
+	}
+	defer state.Close()
+	if m.State, err = kernel.LoadSnapshot(state); err != nil {
+		return c, fmt.Errorf("snapshot %s: %w", meta.ID, err)
+	}
+	m.LastTerm = meta.Term
+	return meta.Configuration, nil
+}
+
+// KeepOnly makes this member the sole member of a cluster with a new lineage. described is this member's entry, and is
+// added to the member table if missing.
+//
+// KeepOnly writes a single snapshot whose index is one past the end of the log. Nothing changes until the snapshot is
+// complete. The old log is then obsolete and is removed at the next start, as after a snapshot install. KeepOnly is
+// therefore crash-safe and can be retried.
+func (m *StoppedMember) KeepOnly(self members.Peer, described kernel.Member, lineage kernel.Lineage) error {
+	m.State.KeepOnlyMember(described, lineage, m.State.AppliedIndex()+1, time.Now().UnixMicro())
+	end := uint64(m.State.AppliedIndex())
+	sole := raft.Configuration{
+		Servers: []raft.Server{{ID: members.ServerID(self.ID), Address: raft.ServerAddress(self.Addr)}},
+	}
+	sink, err := m.stores.snapshots.Create(raft.SnapshotVersionMax, end, m.term, sole, end, nil)
+	if err != nil {
+		return err
+	}
+	if _, err := m.State.Snapshot().WriteTo(sink); err != nil {
+		return errors.Join(err, sink.Cancel())
+	}
+	return sink.Close()
+}
+
+// Close closes the member's log.
+func (m *StoppedMember) Close() error { return m.stores.log.Close() }

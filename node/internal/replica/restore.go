@@ -1,0 +1,207 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/kernel/tree"
+	"holdfast/node/internal/members"
+	"holdfast/node/internal/request"
+	"holdfast/node/internal/wait"
+)
+
+const (
+	// restoreStepTimeout limits how long one restore command is retried across leader changes.
+	restoreStepTimeout = time.Minute
+	// restoreRetryPause is the delay between attempts.
+	restoreRetryPause = 100 * time.Millisecond
+	// restoreIdleTimeout is how long, in cluster time, a restore may stall before the leader aborts it. It must exceed
+	// restoreStepTimeout.
+	restoreIdleTimeout = 2 * restoreStepTimeout
+)
+
+// Restore replaces the whole store, or one table, on all members. id identifies the restore. stage passes the new nodes
+// to the Stager, and returns a Swap that describes what they replace. The change becomes visible atomically after stage
+// returns. Watches are terminated, and their clients must reread the store. If the nodes come from another lineage, the
+// store index and the v3 revision each advance to their [kernel.SuccessorIndex].
+//
+// Cluster membership is unchanged, and the restore continues across leader changes. Restore returns once this member
+// has applied the new state.
+//
+// It returns an error from Linearizable if there is initially no quorum, an error from stage, a [kernel.Error] if the
+// state machine rejects a step, or ErrForbidden unless the caller is permitted at every step. These errors
+// leave the store unchanged. ErrUnknown means that the outcome of the last command is unknown.
+func (r *Replica) Restore(
+	ctx context.Context, caller Caller, id string, stage func(*kernel.Stager) (kernel.Swap, error),
+) error {
+	// Fail fast if there is no leader, because the steps below retry for a long time.
+	view, err := r.Linearizable(ctx)
+	if err != nil {
+		return err
+	}
+	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, caller, c) })
+	w, err := stage(s)
+	err = request.Reject(err) // staged data is not visible before the swap
+	if err == nil {
+		if w.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
+			now := time.Now().UnixMicro()
+			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, now)
+			w.MinRevision = kernel.SuccessorIndex(tree.Index(w.Revision), w.SavedAt, now)
+		}
+		err = s.Swap(w)
+	}
+	var rejection *kernel.Error
+	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &rejection) {
+		// Abort the restore now. Otherwise it would block other restores until the leader times it out.
+		ending, cancel := context.WithTimeout(context.Background(), r.RequestTimeout())
+		defer cancel()
+		if failed := r.endRestore(ending, id); failed != nil && failed.Error() != err.Error() {
+			err = errors.Join(err, failed)
+		}
+	}
+	return err
+}
+
+// RestoreStep proposes a step of a [kernel.RestoreJob]. It returns a [kernel.Error] if the state machine rejects the
+// step. After any other error the step may have been applied.
+func (r *Replica) RestoreStep(ctx context.Context, caller Caller, step kernel.Command) error {
+	return r.proposeStep(ctx, caller, step)
+}
+
+// endRestore aborts a restore. It needs no permission, because the caller may have lost it.
+func (r *Replica) endRestore(ctx context.Context, id string) error {
+	err := r.proposeStep(ctx, Internal(), &kernel.AbortRestore{RestoreID: id})
+	var ended *kernel.Error
+	if errors.As(err, &ended) && ended.Code == kernel.CodeRestoreEnded {
+		return nil // nothing was staged
+	}
+	return err
+}
+
+// proposeStep proposes a restore command, and retries until its outcome is known. Restore steps are idempotent.
+func (r *Replica) proposeStep(ctx context.Context, caller Caller, c kernel.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, restoreStepTimeout)
+	defer cancel()
+	unknown := false // whether an earlier attempt may have been applied
+	for {
+		result, err := r.Propose(ctx, caller, c)
+		if err == nil {
+			return stepError(c, result.Err, unknown)
+		}
+		if errors.Is(err, ErrForbidden) {
+			if commit, ok := c.(*kernel.CommitRestore); ok && r.Applied().Restored == commit.RestoreID {
+				return nil // an earlier attempt succeeded, and replaced the caller's permissions
+			}
+			if _, isChunk := c.(*kernel.StageChunk); !unknown || isChunk {
+				return err
+			}
+			return fmt.Errorf("restore: %w: the caller's permission was revoked before the retry", ErrUnknown)
+		}
+		unknown = unknown || errors.Is(err, ErrUnknown)
+		invalid := errors.Is(err, ErrUnreadable) || errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed)
+		if invalid || errors.Is(err, ErrStopped) || ctx.Err() != nil || !wait.Sleep(r.ctx, restoreRetryPause) {
+			if unknown && !errors.Is(err, ErrUnknown) {
+				err = fmt.Errorf("%w (%w)", ErrUnknown, err)
+			}
+			return fmt.Errorf("restore: %w", err)
+		}
+	}
+}
+
+// stepError returns the error for the result of a step. The state machine records only the latest restore and job, so a
+// retried swap or job start is rejected if an earlier attempt succeeded and another restore followed. The outcome is
+// then unknown.
+func stepError(c kernel.Command, rejection *kernel.Error, unknown bool) error {
+	_, isCommit := c.(*kernel.CommitRestore)
+	_, isJobStep := c.(*kernel.AdvanceJob)
+	switch {
+	case rejection == nil:
+		return nil
+	case unknown &&
+		(isCommit && rejection.Code == kernel.CodeRestoreEnded || isJobStep && rejection.Code == kernel.CodeRestoreRunning):
+		return fmt.Errorf("restore: another restore may have run concurrently: %w", ErrUnknown)
+	}
+	return rejection
+}
+
+// OwnRestoreJob returns a channel that is signaled when a [kernel.RestoreJob] is assigned to this member, and at
+// startup if a job is already assigned.
+func (r *Replica) OwnRestoreJob() <-chan struct{} { return r.restores.ownJob }
+
+// takeOverTimeouts is the number of election timeouts after which the leader takes over a table restore from an
+// unresponsive member.
+const takeOverTimeouts = 10
+
+// restoreSupervisor keeps restores from stalling when the member that runs them fails.
+type restoreSupervisor struct {
+	cfg     *Config
+	state   *state
+	batcher *batcher
+	roster  *members.Roster
+	leader  *leaderTracker
+	ownJob  chan struct{} // see Replica.OwnRestoreJob
+}
+
+// onJobChanged signals ownJob if a running job is assigned to this member.
+func (s *restoreSupervisor) onJobChanged(job *kernel.RestoreJob) {
+	if !job.Running() || job.Member != s.cfg.ID {
+		return
+	}
+	wait.Signal(s.ownJob)
+}
+
+// takeOverJob reassigns the restore job of an unresponsive member to the leader. A job that can run only on that member
+// is not reassigned unless the member has left the cluster.
+func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
+	if !job.Running() || job.Member == s.cfg.ID {
+		return
+	}
+	heard := wait.Later(s.roster.Progress(job.Member).Heard, s.leader.lastChange())
+	silent := time.Since(heard) >= takeOverTimeouts*s.roster.ElectionTimeout()
+	if isMember && !(silent && job.Anywhere) {
+		return
+	}
+	step := job.Next(kernel.RestoreStep{Member: s.cfg.ID, Anywhere: job.Anywhere})
+	step.Authorize(kernel.InternalRevision)
+	s.batcher.proposeInBackground(step, func(result ProposeResult, err error) {
+		if err != nil {
+			s.cfg.Log.Warnf("restore: %v; will retry", err)
+		} else if result.Err == nil {
+			s.cfg.Log.Warnf("restore: member %s is unreachable; resuming the restore on this member",
+				members.ServerID(job.Member))
+		}
+	})
+}
+
+// supervise runs on the leader at every tick. It takes over the job of an unresponsive member, and aborts a restore
+// that has been idle for restoreIdleTimeout, to free its memory and unblock other restores. The idle time is
+// replicated, so it survives leader changes.
+func (s *restoreSupervisor) supervise() {
+	s.state.mu.Lock()
+	staged := s.state.kernel.Restoring()
+	idle := s.state.kernel.StagingIdle()
+	job := s.state.kernel.Job()
+	isMember := job == nil
+	if !isMember {
+		_, isMember = s.state.kernel.Member(job.Member)
+	}
+	s.state.mu.Unlock()
+	s.takeOverJob(job, isMember)
+	if staged.ID == "" {
+		return
+	}
+	if time.Duration(idle) < restoreIdleTimeout {
+		s.batcher.expire() // propose an entry to advance cluster time, which measures the idle time
+		return
+	}
+	s.batcher.proposeInBackground(&kernel.AbortRestore{RestoreID: staged.ID}, func(result ProposeResult, err error) {
+		if err != nil {
+			s.cfg.Log.Warnf("restore: %v; will retry", err)
+		} else if result.Err == nil {
+			s.cfg.Log.Warnf("restore: aborted after %v without progress; nothing was changed", restoreIdleTimeout)
+		}
+	})
+}

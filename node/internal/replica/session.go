@@ -1,0 +1,137 @@
+package replica
+
+import (
+	"sync"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/wait"
+	"holdfast/transport/raftrpc"
+
+	"github.com/hashicorp/raft"
+)
+
+// leadership represents this member's tenure as the leader of one term, and its clock session.
+type leadership struct {
+	raft    logAppender
+	session kernel.ClockSession
+	// When the session's opening entry was encoded; elapsed time is measured from here with the monotonic clock.
+	sealedAt time.Time
+}
+
+// logAppender appends entries to the log of a leader.
+type logAppender interface {
+	// ApplyLog submits an entry to raft, and returns once it is queued. The future fails if queuing exceeds the
+	// timeout. Zero means no timeout.
+	ApplyLog(entry raft.Log, timeout time.Duration) raft.ApplyFuture
+	// Await waits until the future is done, or raft has stopped.
+	Await(raft.Future) error
+}
+
+// sessionManager performs the leader's background work: clock sessions, key expiry and restore supervision.
+type sessionManager struct {
+	cfg       *Config
+	state     *state
+	batcher   *batcher
+	restores  *restoreSupervisor
+	transport *raftrpc.Transport
+	ended     chan struct{}  // signals that another clock session must be opened
+	opening   sync.WaitGroup // goroutines waiting for a session's opening entry
+}
+
+// reopen makes a leader open a new clock session. It has no effect on a follower.
+func (m *sessionManager) reopen() { wait.Signal(m.ended) }
+
+// run opens a clock session whenever this member becomes the leader, and expires keys while it remains the leader.
+func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
+	defer m.opening.Wait()
+	tick := time.NewTicker(m.cfg.Tick)
+	defer tick.Stop()
+	tick.Stop() // only a leader expires keys
+
+	resigned := false // set if the disk has stalled in the current term
+	for {
+		select {
+		case isLeader := <-notify:
+			resigned = false
+			if isLeader {
+				tick.Reset(m.cfg.Tick)
+				m.openSession(rf)
+			} else {
+				tick.Stop()
+				m.batcher.setLeadership(nil)
+			}
+		case <-m.ended:
+			// Reopen only if the session would change, because reopening delays cluster time. Compare with the
+			// batcher's session: after a restore, the state may still have an earlier leader's session.
+			if rf.State() == raft.Leader && !resigned && m.batcher.session() != m.nextSession(rf) {
+				m.openSession(rf)
+			}
+		case <-tick.C:
+			resigned = resigned || rf.timing.Stalled()
+			if resigned {
+				m.resign(rf)
+				continue
+			}
+			if rf.State() == raft.Leader && !m.batcher.isLeading() {
+				// The opening entry failed, although this member is still the leader.
+				m.openSession(rf)
+			}
+			if m.state.hasTTLs.Load() {
+				m.batcher.expire()
+			}
+			m.restores.supervise()
+		case <-rf.stopping:
+			m.batcher.setLeadership(nil)
+			return
+		}
+	}
+}
+
+// resign ends the term of a leader whose disk has stalled. It rejects new commands immediately, and starts an election
+// once raft can continue. Clients cannot renew their leases during a stall, and a new clock session keeps that time
+// from counting against them. Otherwise a sole voter, which never loses its quorum, would expire them all.
+func (m *sessionManager) resign(rf *raftInstance) {
+	m.batcher.setLeadership(nil)
+	if rf.timing.Stalled() {
+		return
+	}
+	if err := m.transport.StartElection(func() bool { return rf.State() == raft.Leader }); err != nil {
+		m.cfg.Log.WarnRecurring("cannot step down after a disk stall", err) // the next tick tries again
+	}
+}
+
+// nextSession returns the clock session that the leader should open.
+func (m *sessionManager) nextSession(rf *raftInstance) kernel.ClockSession {
+	return kernel.ClockSession{Term: rf.CurrentTerm(), ArchiveRestores: m.state.clockSession().ArchiveRestores}
+}
+
+// openSession proposes the entry that opens a clock session. Batches can be proposed as soon as raft accepts the entry,
+// because they follow it in the log.
+func (m *sessionManager) openSession(rf *raftInstance) {
+	l := &leadership{raft: rf, session: m.nextSession(rf)}
+	l.sealedAt = time.Now()
+	if rf.LastIndex() > rf.CommitIndex()+1 { // +1 for the no-op entry that raft appends in each term
+		m.cfg.notifyReached(ProbeUncommittedTail)
+	}
+	entry := kernel.AppendOpening(nil, l.session, l.sealedAt.UnixNano())
+	// No timeout is needed, because raft's main loop receives the entry in any role.
+	f := rf.ApplyLog(raft.Log{Data: entry}, 0)
+	m.batcher.setLeadership(l)
+	m.opening.Go(func() {
+		err := rf.Await(f)
+		if err == nil {
+			// If leadership was lost and regained between reading the term and the append, the session has the wrong
+			// term.
+			done, ok := f.Response().(*appliedEntry)
+			if ok && done.term == l.session.Term {
+				if m.state.clockSession() != l.session {
+					m.reopen() // a restore was applied between nextSession and the append
+				}
+				return
+			}
+		}
+		// If this member is still the leader, the next tick opens another session.
+		m.batcher.endLeadership(l)
+	})
+}

@@ -1,0 +1,89 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"holdfast/node/internal/timing"
+	"holdfast/transport/raftrpc"
+	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
+)
+
+// stableStore wraps the stable store for raft. It reports terms and votes to the observer, and stops the member if a
+// write fails. Otherwise the member would keep running without persisting its votes, and raft would panic in the next
+// term.
+type stableStore struct {
+	*wal.Stable
+	owner    fatalHandler
+	timing   *timing.Monitor
+	observer Observer                   // may be nil
+	torn     bool                       // a torn record was found at startup
+	raft     *atomic.Pointer[raft.Raft] // holds nil while raft is being created
+}
+
+// write runs and measures a write, and stops the member if it fails.
+func (s stableStore) write(set func() error) error {
+	err := s.timing.MeasureWrite(set)
+	if errors.Is(err, wal.ErrFailed) {
+		s.owner.fatal(fmt.Errorf("term and vote: %w", err))
+	}
+	return err
+}
+
+var (
+	keyTerm     = []byte("CurrentTerm")
+	keyVoteTerm = []byte("LastVoteTerm")
+	keyVoteCand = []byte("LastVoteCand")
+)
+
+// SetUint64 implements raft.StableStore. It reports new terms to the observer, because raft emits no observation when a
+// candidate increments its term.
+func (s stableStore) SetUint64(key []byte, value uint64) error {
+	err := s.write(func() error { return s.Stable.SetUint64(key, value) })
+	if err != nil || s.observer == nil || string(key) != string(keyTerm) {
+		return err
+	}
+	if rf := s.raft.Load(); rf != nil {
+		s.observer.Role(strings.ToLower(rf.State().String()), value)
+	}
+	return nil
+}
+
+// Set implements raft.StableStore. raft writes a vote's term before its candidate, so this write makes the vote
+// durable.
+func (s stableStore) Set(key, value []byte) error {
+	err := s.write(func() error { return s.Stable.Set(key, value) })
+	if err != nil || s.observer == nil || string(key) != string(keyVoteCand) {
+		return err
+	}
+	term, err := s.Stable.GetUint64(keyVoteTerm)
+	if err != nil {
+		return fmt.Errorf("read last vote term from stable store: %w", err)
+	}
+	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(value))), false)
+	if s.torn {
+		s.observer.Reached(ProbeVoteAfterTornRecord)
+	}
+	return nil
+}
+
+// readBack reports the persisted vote, if any, to the observer.
+func (s stableStore) readBack() error {
+	if s.observer == nil {
+		return nil
+	}
+	candidate, err := s.Get(keyVoteCand)
+	if errors.Is(err, wal.ErrNotFound) {
+		return nil
+	}
+	term, termErr := s.GetUint64(keyVoteTerm)
+	if err = errors.Join(err, termErr); err != nil {
+		return fmt.Errorf("read last vote from stable store: %w", err)
+	}
+	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(candidate))), true)
+	return nil
+}

@@ -1,0 +1,321 @@
+package replica
+
+import (
+	"container/heap"
+	"context"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/clustertime"
+	"holdfast/node/health"
+	"holdfast/node/internal/members"
+	"holdfast/node/watchv3"
+)
+
+// state guards the kernel. Only raft's apply goroutine applies entries. Other goroutines either use an immutable view
+// without locking, or hold mu to read the kernel or count a rejected command.
+type state struct {
+	mu         sync.Mutex
+	kernel     *kernel.State
+	cachedView atomic.Pointer[kernel.View]   // view of the current state; created lazily
+	access     atomic.Pointer[access.Access] // the kernel's users and roles, readable without creating a view
+	logins     atomic.Pointer[access.Logins] // the kernel's logins, readable without creating a view
+	now        atomic.Int64                  // the kernel's cluster time
+	hashes     hashRing
+	broken     error // set by an entry that cannot be applied; nothing is applied after it
+	// lastEntryTerm is the term of the last applied entry of any type. It is 0 after a snapshot restore, until the next
+	// entry is applied.
+	lastEntryTerm uint64
+
+	// appliedIndex is the kernel's log index. lastCommandTerm is the term of the last applied entry
+	// with commands. Both may be read without the lock.
+	appliedIndex, lastCommandTerm atomic.Uint64
+	waiters                       applyWaiters
+	v3Results                     *v3Results
+	v3Hub                         *watchv3.Hub
+	stop                          <-chan struct{} // closed when the replica stops
+	removed                       chan struct{}   // closed once this member has been removed; see checkMembership
+
+	hasTTLs       atomic.Bool                           // whether any key has a TTL, or a lease exists
+	configuration atomic.Pointer[members.Configuration] // last applied configuration; nil after a restore
+
+	start     time.Time
+	changedAt atomic.Int64 // when an entry was last applied, in nanoseconds since start
+}
+
+func newState(stop <-chan struct{}) *state {
+	s := &state{
+		kernel:    kernel.New(),
+		stop:      stop,
+		removed:   make(chan struct{}),
+		start:     time.Now(),
+		v3Results: newV3Results(),
+		v3Hub:     watchv3.NewHub(),
+	}
+	s.access.Store(s.kernel.Access())
+	s.logins.Store(s.kernel.Logins())
+	return s
+}
+
+// view returns the current state. The view is created lazily, so that a write-only workload never triggers
+// copy-on-write.
+func (s *state) view() *kernel.View {
+	if v := s.cachedView.Load(); v != nil {
+		return v
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	v := s.cachedView.Load()
+	if v == nil {
+		v = s.kernel.View()
+		s.cachedView.Store(v)
+	}
+	return v
+}
+
+// viewWithClock returns the current state with its clock advanced by the time since the last entry. The adjustment is
+// capped at one tick, the maximum gap between entries while any key has a TTL. It affects only the TTLs in responses;
+// expiry is driven by the log.
+func (s *state) viewWithClock(tick time.Duration) *kernel.View {
+	v := s.view()
+	since := min(time.Since(s.start)-time.Duration(s.changedAt.Load()), tick)
+	if since <= 0 {
+		return v
+	}
+	later := *v
+	later.Clock.Now += clustertime.Time(since)
+	return &later
+}
+
+// publishApplied makes applied entries visible to readers, and wakes the waiters. term is the term of the last command
+// entry, or 0 if there was none. lastCommandTerm is stored last, so that a reader that observes it also gets an
+// up-to-date view. publishApplied returns the time since start. The caller must hold mu.
+func (s *state) publishApplied(term uint64) (at time.Duration) {
+	index := s.kernel.AppliedIndex()
+	at = time.Since(s.start)
+	s.changedAt.Store(int64(at))
+	s.cachedView.Store(nil)
+	s.access.Store(s.kernel.Access())
+	s.logins.Store(s.kernel.Logins())
+	s.now.Store(int64(s.kernel.Now()))
+	s.v3Hub.Publish(s.kernel.V3().Keys.History()) // after access, which watches check before they deliver events
+	s.appliedIndex.Store(uint64(index))
+	if term != 0 {
+		s.lastCommandTerm.Store(term)
+	}
+	s.waiters.wake(index)
+	return at
+}
+
+// waitApplied waits until the kernel has applied index.
+func (s *state) waitApplied(ctx context.Context, index kernel.LogIndex) error {
+	if s.appliedIndex.Load() >= uint64(index) {
+		return nil
+	}
+	waiter := s.waiters.add(index)
+	defer s.waiters.remove(waiter)
+	// Recheck in case the index was applied before the waiter was added.
+	if s.appliedIndex.Load() >= uint64(index) {
+		return nil
+	}
+	select {
+	case <-waiter.done:
+		return nil
+	case <-s.stop:
+		return ErrStopped
+	case <-s.removed:
+		return errStoppedByRemoval
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s *state) clockSession() kernel.ClockSession {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.kernel.ClockSession()
+}
+
+// expiryDue reports whether any key is due to expire at the current cluster time.
+func (s *state) expiryDue() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next, ok := s.kernel.NextDeadline()
+	return ok && next <= s.kernel.Now()
+}
+
+// reject returns the result for a command that the leader rejects without logging it.
+func (s *state) reject(rejection *kernel.Error) (ProposeResult, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.lastEntryTerm == 0 { // a snapshot was installed, so this member is no longer the leader
+		return ProposeResult{}, ErrNoLeader
+	}
+	rejection.Index = s.kernel.Index()
+	return ProposeResult{
+		Result:   kernel.Result{Err: rejection},
+		LogIndex: s.kernel.AppliedIndex(),
+		Term:     s.lastEntryTerm,
+		Unlogged: true,
+	}, nil
+}
+
+// countRejection counts a forwarded command that the leader rejected without logging it. Clients expect the failure to
+// appear in the statistics of the member that they contacted.
+func (s *state) countRejection(command []byte, rejected *kernel.Error) {
+	c, ok := kernel.DecodeConditional(command)
+	if !ok {
+		return
+	}
+	s.mu.Lock()
+	s.kernel.CountFailed(c, rejected)
+	s.mu.Unlock()
+}
+
+// keptHashes is the number of recent history hashes retained.
+const keptHashes = 4096
+
+// hashRing stores the history hashes of the last keptHashes log indices.
+type hashRing struct {
+	at   [keptHashes]health.HistoryHash
+	last health.HistoryHash
+}
+
+func (r *hashRing) put(h health.HistoryHash) {
+	r.at[h.Index%keptHashes] = h
+	r.last = h
+}
+
+func (r *hashRing) get(index kernel.LogIndex) (health.HistoryHash, bool) {
+	if index == 0 {
+		return r.last, r.last.Index != 0
+	}
+	h := r.at[index%keptHashes]
+	return h, h.Index == index
+}
+
+// hubStore adapts state to [watch.Store].
+type hubStore state
+
+func (s *hubStore) Acquire() *kernel.State {
+	s.mu.Lock()
+	return s.kernel
+}
+
+func (s *hubStore) Release() { s.mu.Unlock() }
+
+// applyWaiters tracks the callers waiting for a log index to be applied.
+type applyWaiters struct {
+	mu      sync.Mutex
+	waiting waiterHeap
+}
+
+type applyWaiter struct {
+	index kernel.LogIndex
+	done  chan struct{}
+	at    int // position in the heap, or -1 if removed
+}
+
+type waiterHeap []*applyWaiter
+
+func (h waiterHeap) Len() int           { return len(h) }
+func (h waiterHeap) Less(i, j int) bool { return h[i].index < h[j].index }
+func (h waiterHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].at = i
+	h[j].at = j
+}
+func (h *waiterHeap) Push(x any) {
+	w := x.(*applyWaiter)
+	w.at = len(*h)
+	*h = append(*h, w)
+}
+func (h *waiterHeap) Pop() any {
+	old := *h
+	w := old[len(old)-1]
+	old[len(old)-1] = nil
+	*h = old[:len(old)-1]
+	w.at = -1
+	return w
+}
+
+// wake releases all waiters up to and including index.
+func (w *applyWaiters) wake(index kernel.LogIndex) {
+	w.mu.Lock()
+	for len(w.waiting) > 0 && w.waiting[0].index <= index {
+		close(heap.Pop(&w.waiting).(*applyWaiter).done)
+	}
+	w.mu.Unlock()
+}
+
+func (w *applyWaiters) add(index kernel.LogIndex) *applyWaiter {
+	waiter := &applyWaiter{index: index, done: make(chan struct{})}
+	w.mu.Lock()
+	heap.Push(&w.waiting, waiter)
+	w.mu.Unlock()
+	return waiter
+}
+
+func (w *applyWaiters) remove(waiter *applyWaiter) {
+	w.mu.Lock()
+	if waiter.at >= 0 {
+		heap.Remove(&w.waiting, waiter.at)
+	}
+	w.mu.Unlock()
+}
+
+func (w *applyWaiters) len() uint64 {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return uint64(len(w.waiting))
+}
+
+// v3Results passes the results of forwarded v3 commands from the apply loop to their proposers. These results can be
+// too large for the leader to send, and this member computes them anyway.
+type v3Results struct {
+	lastID atomic.Uint64
+
+	mu      sync.Mutex
+	awaited map[uint64]*kernel.V3Result // by request ID; nil until the command is applied
+}
+
+// newV3Results returns an empty v3Results. Request IDs start at a random number to avoid collisions with other members
+// and earlier processes.
+func newV3Results() *v3Results {
+	r := &v3Results{awaited: map[uint64]*kernel.V3Result{}}
+	r.lastID.Store(rand.Uint64())
+	return r
+}
+
+// register records a request ID, so that its result is retained until take is called. It does not block.
+func (r *v3Results) register(id uint64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.awaited[id] = nil
+}
+
+// take stops waiting for a result and returns it, or nil if this member has not applied the command.
+func (r *v3Results) take(id uint64) *kernel.V3Result {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	result := r.awaited[id]
+	delete(r.awaited, id)
+	return result
+}
+
+// applied records the awaited results of an entry. It must be called before the entry's index is published.
+func (r *v3Results) applied(results []kernel.Result) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i := 0; i < len(results) && len(r.awaited) > 0; i++ {
+		if result := results[i].V3; result != nil {
+			if _, ok := r.awaited[result.RequestID]; ok {
+				r.awaited[result.RequestID] = result
+			}
+		}
+	}
+}

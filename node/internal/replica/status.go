@@ -1,0 +1,204 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"holdfast/kernel"
+	"holdfast/node/internal/members"
+	"holdfast/transport"
+	"holdfast/transport/peer"
+)
+
+// Status describes a member and its view of the cluster.
+type Status struct {
+	// ID, LeaderID and ClusterID identify this member, the leader (0 if unknown) and the cluster.
+	ID, LeaderID, ClusterID uint64
+	Name                    string
+	// State is "leader", "follower", "candidate" or "shutdown".
+	State string
+	Term  uint64
+	// Applied and Commit are the indices of the last applied and last committed log entries.
+	Applied, Commit kernel.LogIndex
+	// Started is when this member started. LeaderSince is when it first observed the current leader, or zero if there
+	// is no leader.
+	Started, LeaderSince time.Time
+	// Ready reports whether this member serves reads and writes.
+	Ready bool
+	// Stalled reports whether this member is waiting for a disk that does not respond.
+	Stalled bool
+	// Diverged reports whether members have different states at the same log index, with no majority.
+	Diverged bool
+}
+
+// Status returns the member's role, leader and log position.
+func (r *Replica) Status() Status {
+	rf := r.currentRaft()
+	_, leader := rf.LeaderWithID()
+	s := Status{
+		ID:        r.cfg.ID,
+		ClusterID: r.cfg.ClusterID,
+		Name:      r.cfg.Name,
+		LeaderID:  members.MemberID(leader),
+		State:     strings.ToLower(rf.State().String()),
+		Term:      rf.CurrentTerm(),
+		Applied:   kernel.LogIndex(r.state.appliedIndex.Load()),
+		Commit:    kernel.LogIndex(rf.CommitIndex()),
+		Started:   r.started,
+		Ready:     r.gate.checkServing() == nil,
+		Diverged:  r.auditor.Diverged(),
+	}
+	if r.timing.Stalled() {
+		s.State = "follower" // raft cannot step down until the disk responds
+		s.Ready = false
+		s.Stalled = true
+	}
+	if leader != "" {
+		s.LeaderSince = r.leader.lastChange()
+	}
+	return s
+}
+
+// Leader returns the ID of the leader, or 0 if it is unknown, and the current term. It is cheaper than Status.
+func (r *Replica) Leader() (id, term uint64) {
+	rf := r.currentRaft()
+	_, leader := rf.LeaderWithID()
+	return members.MemberID(leader), rf.CurrentTerm()
+}
+
+// Servers returns the voters and learners in the latest configuration.
+func (r *Replica) Servers() []members.Peer {
+	return members.PeersOf(members.Latest(r.currentRaft()))
+}
+
+// Voters returns the voters of the latest configuration.
+func (r *Replica) Voters() []members.Peer {
+	return members.PeersOf(members.Voters(members.Latest(r.currentRaft())))
+}
+
+// Identity returns the cluster identity that this member presents to its peers.
+func (r *Replica) Identity() transport.ClusterIdentity { return r.cfg.Mux.Identity() }
+
+// RequestTimeout returns the maximum time that a request waits for the cluster.
+func (r *Replica) RequestTimeout() time.Duration { return requestTimeout(r.timing.ElectionTimeout()) }
+
+// Members returns the member table and the cluster version, even if this member is not ready. Until it has caught up
+// they are read from the snapshot and log on disk, because raft applies nothing without a leader. Both results are
+// empty if the member has never received data from its cluster.
+func (r *Replica) Members() (members []kernel.Member, version string) {
+	if r.gate.caughtUp() {
+		members, version, _ = r.Cluster()
+		return members, version
+	}
+	p, _ := r.preview.get(r.gate.catchUpTo.Load(), r.cfg.SnapshotBytes)
+	return p.Members(), p.ClusterVersion()
+}
+
+// Ready reports whether this member serves client requests locally.
+func (r *Replica) Ready() bool { return r.gate.serving.Load() || r.gate.checkServing() == nil }
+
+// CatchingUp reports whether this member does not serve clients yet, but may do so later. It returns false for a member
+// that is leaving, removed or stopped.
+func (r *Replica) CatchingUp() bool {
+	return !r.gate.serving.Load() && !r.gate.retired.Load() && errors.Is(r.gate.checkServing(), ErrNotReady)
+}
+
+// StopServing rejects further client requests, because this member is about to leave the cluster. Requests in
+// progress are completed.
+func (r *Replica) StopServing() {
+	r.gate.retired.Store(true)
+	r.gate.serving.Store(false)
+	r.gate.noteProgress()
+}
+
+// WaitReady waits until this member is ready, and reports whether it is. It gives up when ctx is done, or when the
+// member is leaving, removed or stopped.
+func (r *Replica) WaitReady(ctx context.Context) bool {
+	for {
+		changed := r.gate.nextChange()
+		if !r.CatchingUp() || ctx.Err() != nil {
+			return r.Ready()
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+		case <-r.state.removed:
+		case <-r.state.stop:
+		}
+	}
+}
+
+// NewestSnapshotBytes returns the size of the newest snapshot, or 0 if there is none.
+func (r *Replica) NewestSnapshotBytes() uint64 { return r.stores.newestSnapshotEnd().size }
+
+func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (ClusterInfo, error) {
+	info := ClusterInfo{ClusterID: r.cfg.ClusterID, Lineage: r.Identity().Lineage, Freshness: Behind}
+	rf := r.currentRaft()
+	last, err := r.stores.log.LastIndex()
+	_, leader := rf.LeaderWithID()
+	switch {
+	case leader != "" && r.gate.caughtUp() && r.state.lastCommandTerm.Load() == rf.CurrentTerm() && r.appliedAll():
+		info.Freshness = UpToDate
+	case err == nil && last <= 1 && r.stores.newestSnapshotIndex() == 0:
+		info.Freshness = Empty
+	}
+	info.Members = r.state.view().Members
+	return info, nil
+}
+
+// appliedAll waits until this member has applied everything committed before the call, and reports whether it did so
+// within an election timeout. Without this wait, a lagging follower could give a removed member's ID to a new member at
+// the same address.
+func (r *Replica) appliedAll() bool {
+	ctx, cancel := context.WithTimeout(r.ctx, r.timing.ElectionTimeout())
+	defer cancel()
+	index, err := r.readIndex(ctx)
+	return err == nil && r.state.waitApplied(ctx, index) == nil
+}
+
+// SupportedFeatureLevel returns the highest feature level that the builds of all members support, or 0 if a member does
+// not respond within an election timeout.
+func (r *Replica) SupportedFeatureLevel(ctx context.Context) int {
+	ctx, cancel := context.WithTimeout(ctx, r.timing.ElectionTimeout())
+	defer cancel()
+	level := kernel.BuildFeatureLevel
+	for reply := range peer.Gather(ctx, members.Addrs(r.Servers(), r.cfg.ID), r.cfg.peers().Handshake) {
+		if reply.Err != nil {
+			return 0
+		}
+		level = min(level, int(reply.Value.FeatureLevel))
+	}
+	return level
+}
+
+// Task identifies a recurring job. Its last success is stored as a cluster label, which survives restarts and leader
+// changes.
+type Task string
+
+// Tasks whose last success is recorded.
+const (
+	TableBackup       Task = "last-backup"
+	ScheduledSnapshot Task = "last-snapshot"
+)
+
+// LastSuccess returns when a task last succeeded on any member, or the zero time.
+func (r *Replica) LastSuccess(task Task) time.Time {
+	at, _ := time.Parse(time.RFC3339Nano, r.Applied().Label(0, string(task))) // a missing label yields the zero time
+	return at
+}
+
+// RecordSuccess records that a task succeeded at the given time. It returns the same errors as Propose.
+func (r *Replica) RecordSuccess(ctx context.Context, task Task, at time.Time) error {
+	label := &kernel.SetLabel{Member: 0, Name: string(task), Value: at.UTC().Format(time.RFC3339Nano)}
+	result, err := r.Propose(ctx, Internal(), label)
+	if err == nil && result.Err != nil {
+		err = result.Err
+	}
+	if err != nil {
+		return fmt.Errorf("record %s: %w", task, err)
+	}
+	return nil
+}

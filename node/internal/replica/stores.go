@@ -1,0 +1,200 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"sync"
+
+	"holdfast/node/internal/members"
+	"holdfast/wal"
+
+	"github.com/hashicorp/raft"
+)
+
+// keptSnapshots is the number of snapshots retained: the newest, and a fallback in case it is corrupt.
+const keptSnapshots = 2
+
+// stores is a member's durable state: its log, its term and vote, and its snapshots.
+type stores struct {
+	log       *wal.Log
+	stable    *wal.Stable
+	snapshots *wal.Snapshots
+	state     *state // used to check whether the newest snapshot has been applied
+
+	endAtOpen      members.LogPosition // the last entry in the log or in a snapshot
+	newestSnapshot newestSnapshot
+}
+
+// openStores opens, repairs and reconciles the files in cfg.Dir. options provides the log's callbacks.
+func openStores(cfg *Config, s *state, options wal.Options) (_ *stores, err error) {
+	st := &stores{state: s}
+	options.SegmentBytes = cfg.SegmentBytes
+	options.Logf = cfg.Log.Module("wal").Warnf
+	if st.log, err = wal.Open(filepath.Join(cfg.Dir, "log"), options); err != nil {
+		return nil, err
+	}
+	if !st.log.HadWatermark() {
+		cfg.notifyReached(ProbeNoWatermark)
+	}
+	stablePath := filepath.Join(cfg.Dir, "stable")
+	if st.stable, err = wal.OpenStable(stablePath); err != nil {
+		return nil, errors.Join(fmt.Errorf("load raft term and vote: %w", err), st.log.Close())
+	}
+	if st.snapshots, err = wal.OpenSnapshots(filepath.Join(cfg.Dir, "snapshots"), keptSnapshots); err != nil {
+		return nil, errors.Join(err, st.log.Close())
+	}
+	st.snapshots.LogTo(options.Logf)
+	if err = wal.Reconcile(st.log, st.snapshots); err == nil {
+		err = st.findEnd(stablePath)
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("verify raft state on disk: %w", err), st.log.Close())
+	}
+	return st, nil
+}
+
+// findEnd sets endAtOpen. It fails if there are entries but no term and vote: a member that has lost its vote could
+// vote twice in one term.
+func (st *stores) findEnd(stablePath string) error {
+	last, err := st.log.LastIndex()
+	if err != nil {
+		return err
+	}
+	if last > 0 {
+		var l raft.Log
+		if err := st.log.GetLog(last, &l); err != nil {
+			return fmt.Errorf("read last log entry: %w", err)
+		}
+		st.endAtOpen = members.LogPosition{Index: last, Term: l.Term}
+	}
+	list, err := st.snapshots.List()
+	if err != nil {
+		return fmt.Errorf("list snapshots: %w", err)
+	}
+	if len(list) > 0 && list[0].Index > last {
+		st.endAtOpen = members.LogPosition{Index: list[0].Index, Term: list[0].Term}
+	}
+	if _, err := st.stable.GetUint64(keyTerm); err != nil && st.endAtOpen.Index > 0 {
+		return fmt.Errorf("%s: the raft term and vote are missing, but the log has entries up to index %d: %w; remove raft/ and add the member again; do not restore an old copy of the data directory",
+			stablePath, st.endAtOpen.Index, err)
+	}
+	return nil
+}
+
+// bootstrapInterrupted reports whether the disk contains term 1 and nothing else: no entry, no
+// snapshot, no vote.
+func (st *stores) bootstrapInterrupted() bool {
+	end, err := st.log.LastIndex()
+	term, termErr := st.stable.GetUint64(keyTerm)
+	_, voteErr := st.stable.GetUint64(keyVoteTerm)
+	return err == nil && termErr == nil && voteErr != nil && end == 0 && term == 1 && st.newestSnapshotIndex() == 0
+}
+
+// lastVoteTerm returns the term of this member's last vote, 0 if it has never voted.
+func (st *stores) lastVoteTerm() uint64 {
+	term, err := st.stable.GetUint64(keyVoteTerm)
+	if err != nil { // no vote has been stored
+		return 0
+	}
+	return term
+}
+
+// isStuck reports whether raft's last entry is neither in the log nor in a snapshot. It reads raft's index first,
+// because a concurrent append extends the log before it updates that index.
+func (st *stores) isStuck(rf *raft.Raft) (bool, error) {
+	// Fast path: a non-empty log needs no raft statistics or disk reads.
+	if last, err := st.log.LastIndex(); err == nil && last != 0 {
+		return false, nil
+	}
+	stats := rf.Stats()
+	last, err := st.log.LastIndex()
+	if err != nil {
+		return false, fmt.Errorf("read last log index: %w", err)
+	}
+	list, err := st.snapshots.List()
+	switch {
+	case err != nil:
+		return false, fmt.Errorf("list snapshots: %w", err)
+	case last != 0:
+		return false, nil
+	case len(list) == 0:
+		return raftIndexIsBeyond(stats, &raft.SnapshotMeta{}), nil
+	}
+	return raftIndexIsBeyond(stats, list[0]), nil
+}
+
+// raftIndexIsBeyond reports whether raft's last entry, according to stats, is missing from the snapshot: its index is
+// higher, or equal with a different term. In the latter case raft fails the consistency check of every AppendEntries
+// request.
+func raftIndexIsBeyond(stats map[string]string, s *raft.SnapshotMeta) bool {
+	index, err := strconv.ParseUint(stats["last_log_index"], 10, 64)
+	term, termErr := strconv.ParseUint(stats["last_log_term"], 10, 64)
+	if err != nil || termErr != nil {
+		return true // unrecognized format; an unnecessary restart is harmless
+	}
+	return index > s.Index || index == s.Index && term != s.Term
+}
+
+// newestSnapshot caches the end of the newest intact snapshot.
+type newestSnapshot struct {
+	mu      sync.Mutex
+	valid   bool
+	changes uint64 // value of Snapshots.Changes when end was read
+	end     snapshotEnd
+}
+
+// snapshotEnd is a snapshot's last log index, the term of that entry, and the snapshot's size in
+// bytes.
+type snapshotEnd struct{ index, term, size uint64 }
+
+// newestSnapshotEnd returns the end of the newest intact snapshot, or zeros if there is none.
+func (st *stores) newestSnapshotEnd() snapshotEnd {
+	n := &st.newestSnapshot
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	// Read the change counter first, so that the next call detects a snapshot that completes concurrently.
+	if now := st.snapshots.Changes(); !n.valid || now != n.changes {
+		list, err := st.snapshots.List()
+		n.valid = err == nil
+		n.changes = now
+		n.end = snapshotEnd{}
+		if err == nil && len(list) > 0 {
+			n.end = snapshotEnd{index: list[0].Index, term: list[0].Term, size: uint64(list[0].Size)}
+		}
+	}
+	return n.end
+}
+
+// newestSnapshotIndex returns the last log index of the newest intact snapshot, even if it has not been applied.
+func (st *stores) newestSnapshotIndex() uint64 {
+	return st.newestSnapshotEnd().index
+}
+
+// appliedSnapshotEnd returns the last index and term of the newest snapshot if it has been applied, and zeros
+// otherwise. All entries up to that index are committed.
+func (st *stores) appliedSnapshotEnd() (index, term uint64) {
+	newest := st.newestSnapshotEnd()
+	if newest.index > st.state.appliedIndex.Load() {
+		return 0, 0 // the snapshot is being installed, or failed to load
+	}
+	return newest.index, newest.term
+}
+
+// committedConfiguration returns the last applied configuration, or the snapshot's configuration after a restore.
+func (st *stores) committedConfiguration() (*members.Configuration, error) {
+	if c := st.state.configuration.Load(); c != nil {
+		return c, nil
+	}
+	list, err := st.snapshots.List()
+	if err != nil {
+		return nil, fmt.Errorf("read snapshot configuration: %w", err)
+	}
+	if len(list) == 0 || list[0].Index > st.state.appliedIndex.Load() {
+		return &members.Configuration{}, nil
+	}
+	c := &members.Configuration{Index: list[0].ConfigurationIndex, Servers: list[0].Configuration.Servers}
+	st.state.configuration.CompareAndSwap(nil, c)
+	return c, nil
+}

@@ -1,0 +1,255 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
+	"holdfast/node/internal/replica"
+	"holdfast/node/watch"
+)
+
+// maxAccessAttempts bounds how often an operation is authorized again because users or roles changed concurrently.
+const maxAccessAttempts = 16
+
+// Query selects a key or directory of the v2 key space.
+type Query struct {
+	// Path is a clean absolute path, such as "/app/config". It has no trailing slash unless it is the root.
+	Path string
+	// AsDir addresses the contents of a directory rather than the directory itself, like a trailing slash in a URL. As
+	// in etcd, a permission for "/app/*" covers "/app" only with AsDir.
+	AsDir bool
+	// Recursive includes all descendants.
+	Recursive bool
+}
+
+// allowedBy reports whether the caller's permissions for the path allow a read or a watch.
+func (q Query) allowedBy(may access.Scope) bool {
+	return may.Self && (may.Below || !q.Recursive) || may.Below && q.AsDir
+}
+
+// Listing is the result of [Member.Get]. The children of a directory are in View.
+type Listing struct {
+	View View
+	Node *tree.Node
+	// Visible selects the children that the caller may see. It is nil if the caller may see all of them.
+	Visible func(*tree.Node) bool
+}
+
+// Get reads a key or directory. With quorum the read is linearizable. Otherwise it may be stale, but is never older
+// than an earlier read from this member. A missing key is a *kernel.Error with kernel.CodeKeyNotFound.
+func (m *Member) Get(ctx context.Context, c Caller, q Query, quorum bool) (l Listing, err error) {
+	if quorum {
+		l.View, err = m.replica.Linearizable(ctx)
+	} else {
+		l.View, err = m.replica.Local()
+	}
+	if err != nil {
+		m.readsFail.Add(1)
+		return Listing{}, err
+	}
+	if l.View.Access.Enabled {
+		err = m.authorizeRead(&l, c, q)
+		if err != nil && m.accessChanged(l.View.Access) {
+			if newer, readErr := m.replica.Local(); readErr == nil {
+				l.View = newer
+				err = m.authorizeRead(&l, c, q)
+			}
+		}
+		if err != nil {
+			return Listing{}, err
+		}
+	}
+	var missing *kernel.Error
+	l.Node, missing = l.View.Get(q.Path)
+	if missing != nil {
+		m.readsFail.Add(1)
+		return Listing{}, missing
+	}
+	m.readsSuccess.Add(1)
+	return l, nil
+}
+
+// authorizeRead checks a read against the permissions in l.View, and sets l.Visible if they cover only some children.
+func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
+	a := l.View.Access
+	if !a.Enabled {
+		return nil
+	}
+	who, err := m.node.identify(a, c) // as in etcd, invalid credentials are rejected even if guests are allowed
+	if err != nil {
+		return err
+	}
+	roles := who.Roles(a)
+	switch may := a.MayRead(roles, q.Path); {
+	case !q.allowedBy(may):
+		return ErrForbidden
+	case !may.Below:
+		l.Visible = func(child *tree.Node) bool {
+			may := a.MayRead(roles, child.Path)
+			return may.Self || may.Below && child.Dir
+		}
+	case !may.Self:
+		// etcd lets "/app/*" match a key named /app. Allow that only if guests can read the key.
+		if n, _ := l.View.Get(q.Path); n != nil && !n.Dir && !a.MayRead([]string{access.GuestRole}, q.Path).Self {
+			return ErrForbidden
+		}
+	}
+	return nil
+}
+
+// accessChanged catches up with the leader and reports whether the users and roles are newer than a. This keeps a
+// lagging member from denying a permission that was just granted.
+func (m *Member) accessChanged(a *access.Access) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), m.quorumReadTimeout())
+	defer cancel()
+	_, err := m.replica.Linearizable(ctx)
+	return err == nil && m.replica.Access().Revision != a.Revision
+}
+
+// Result describes an applied write.
+type Result struct {
+	Event *tree.Event
+	// Replaced reports whether there was a node at the path, even if the caller may not see it in Event.Prev.
+	Replaced bool
+	// LogIndex and Term identify the Raft entry that contains the write.
+	LogIndex kernel.LogIndex
+	Term     uint64
+}
+
+// Write applies a key operation, and returns when this member has applied it. It sets the command's AccessRevision, and
+// does not retain the command. asDir is as in [Query].
+//
+// A command that exceeds a limit of package kernel fails with kernel.ErrLimit. A caller that may write a key but not
+// read it cannot use conditions on its value, and does not receive the previous node.
+func (m *Member) Write(ctx context.Context, c Caller, command *kernel.KeyCommand, asDir bool) (Result, error) {
+	recursive := command.Recursive
+	for range maxAccessAttempts {
+		a := m.replica.Access()
+		command.AccessRevision = 0
+		command.Recursive = recursive
+		mayRead, err := m.authorizeWrite(a, c, command, asDir)
+		switch {
+		case err == nil:
+		case m.accessChanged(a):
+			continue
+		case !m.replica.Ready(): // the caller's permission may not have been applied yet
+			return Result{}, ErrNotReady
+		default:
+			return Result{}, err
+		}
+		result, err := m.replica.Propose(ctx, replica.Unprivileged(), command)
+		switch {
+		case err != nil:
+			return Result{}, err
+		case result.Err != nil && result.Err.Code == kernel.CodeAccessChanged:
+			continue // the command had no effect, and this member now has the new permissions
+		case result.Err != nil:
+			return Result{}, result.Err
+		}
+		applied := Result{
+			Event:    result.Event,
+			Replaced: result.Event.Prev != nil,
+			LogIndex: result.LogIndex,
+			Term:     result.Term,
+		}
+		if applied.Replaced && !mayRead {
+			redacted := *result.Event
+			redacted.Prev = nil
+			applied.Event = &redacted
+		}
+		return applied, nil
+	}
+	return Result{}, ErrBusy
+}
+
+// authorizeWrite checks a write against a, and records a's revision in the command.
+func (m *Member) authorizeWrite(
+	a *access.Access, c Caller, command *kernel.KeyCommand, asDir bool,
+) (mayRead bool, err error) {
+	if !a.Enabled {
+		return true, nil
+	}
+	who, err := m.node.identify(a, c)
+	if err != nil {
+		return false, err
+	}
+	roles := who.Roles(a)
+	may := a.MayWrite(roles, command.Path)
+	allowed := may.Self && (may.Below || !command.Recursive)
+	switch command.Op {
+	case kernel.OpCreateInOrder:
+		allowed = may.Below && (may.Self || asDir)
+	case kernel.OpSet, kernel.OpCreate: // a directory with a TTL needs permission for all descendants, which expire with it
+		allowed = allowed && (may.Below || !command.Dir || !command.HasTTL)
+	case kernel.OpUpdate: // let the kernel check, because the key may become a directory before the command is applied
+		command.Recursive = may.Below
+	}
+	mayRead = a.MayRead(roles, command.Path).Self
+	if !allowed || !mayRead && (command.PrevValue != "" || command.Refresh) {
+		return false, ErrForbidden
+	}
+	command.AccessRevision = a.Revision
+	return mayRead, nil
+}
+
+// WatchQuery selects the events of a watch.
+type WatchQuery struct {
+	Query
+	// Since is the store index of the first event. Zero means the next event.
+	Since tree.Index
+	// Stream keeps the watch open after its first event.
+	Stream bool
+}
+
+// watchedPath returns the path in the form that the replica expects. It is a copy, because the watch outlives the call.
+func (q *WatchQuery) watchedPath(dirOnly bool) string {
+	if dirOnly && q.Path != "/" {
+		return q.Path + "/"
+	}
+	return strings.Clone(q.Path)
+}
+
+// Watch starts a watch, which the caller must close. The watch ends when the caller loses its permission, or when
+// authentication changes from disabled to enabled.
+//
+// If the events from q.Since are no longer retained, the error is a *kernel.Error with code 401.
+func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, err error) {
+	for range maxAccessAttempts {
+		a := m.replica.Access()
+		var allowed func(*access.Access) bool
+		var dirOnly bool
+		allowed, dirOnly, err = m.authorizeWatch(a, c, q.Query)
+		if err == nil {
+			w, err = m.replica.Watch(q.watchedPath(dirOnly), q.Recursive, q.Stream, q.Since, allowed)
+		}
+		if !errors.Is(err, ErrForbidden) || !m.accessChanged(a) {
+			return w, err
+		}
+	}
+	return nil, ErrBusy
+}
+
+// authorizeWatch returns the check that a watch must pass now and after each change of users and roles. The check is
+// nil while authentication is disabled, because the caller has not been identified. dirOnly reports that the caller may
+// see only the contents of a directory at the path, not a key at that path.
+func (m *Member) authorizeWatch(
+	a *access.Access, c Caller, query Query,
+) (_ func(*access.Access) bool, dirOnly bool, _ error) {
+	if !a.Enabled {
+		return nil, false, nil
+	}
+	who, err := m.node.identify(a, c)
+	if err != nil {
+		return nil, false, err
+	}
+	q := Query{Path: strings.Clone(query.Path), AsDir: query.AsDir, Recursive: query.Recursive}
+	hidesKey := !a.MayRead(who.Roles(a), q.Path).Self
+	return func(a *access.Access) bool {
+		may := a.MayRead(who.Roles(a), q.Path)
+		return q.allowedBy(may) && (may.Self || hidesKey)
+	}, hidesKey, nil
+}
