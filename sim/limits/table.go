@@ -42,7 +42,7 @@ var ofServer = []Limit{
 	{Package: "httpd", Const: "MaxPooled", Low: 64, High: 4 << 10},
 	{Package: "httpd/etcdv2", Const: "lengthBytes", Low: 64, High: 2 << 10},
 	{Package: "httpd/etcdv2", Const: "maxBuffered", Low: 64, High: 4 << 10, Compared: []string{"flushIfLarge: w.limit"}},
-	{Package: "httpd", Const: "ChunkBytes", Low: 64, High: 4 << 10, Unreached: uncompared},
+	{Package: "httpd/etcdv2", Const: "httpd.ChunkBytes", Low: 64, High: 4 << 10, Unreached: uncompared},
 	{Package: "node", Const: "MaxSnapshots", Type: "uint64", Low: 1, High: 2},
 	{Package: "httpd", Const: "maxPipelined", Low: 100, High: 2 << 10},
 	{Package: "httpd", Const: "pipelineBuffer", Low: 16, High: 512},
