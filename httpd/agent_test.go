@@ -194,8 +194,10 @@ func TestClientAgentDelegatesAuthorization(t *testing.T) {
 			}
 		}
 	}
+	resp, _ := c.roundTrip(4, "GET", "/v1/agent/self?token=%01", "")
+	assert.Equal(t, 403, resp.StatusCode, "a token that is not a valid header value")
 	_, body := c.roundTrip(4, "GET", "/v1/agent/self", "", basicAuth("root"))
-	assert.Contains(t, body, `"NodeName":"agent"`, "its own answer, not that of the server")
+	assert.Contains(t, body, `"NodeName":"agent"`, "the agent describes itself, not the member")
 	members, _ := c.members[1].Members()
 	assert.Len(t, members, 2)
 }

@@ -135,16 +135,27 @@ func (r *Request) Access() *access.Access {
 }
 
 // AwaitReady waits for a member that is catching up, for at most [node.Node.RequestTimeout] or until the server shuts
-// down. If the member is still not ready, its operations return node.ErrNotReady.
+// down. If the member is still not ready, its operations return node.ErrNotReady. The wait also ends when the client
+// disconnects, so that a write is not applied long after the client has repeated it on another member.
 //
 // A request from a client agent is rejected instead, so that the agent tries another member. AwaitReady then returns
 // false, and the handler must return.
 func (r *Request) AwaitReady(ctx *fasthttp.RequestCtx) bool {
-	if r.fromAgent() && !r.Member.Ready() {
+	if r.Member.Ready() {
+		return true
+	}
+	if r.fromAgent() {
 		rejectProxied(ctx, node.ErrNotReady)
 		return false
 	}
-	r.Member.AwaitReady(r.server.serving)
+	waiting, cancel := context.WithCancel(r.server.serving)
+	defer cancel()
+	if !r.IsUpload() { // the body of an upload is still unread
+		connected, stop := r.WhileConnected(ctx)
+		defer stop()
+		context.AfterFunc(connected, cancel)
+	}
+	r.Member.AwaitReady(waiting)
 	return true
 }
 

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net/http"
 
+	"golang.org/x/net/http/httpguts"
+
 	"holdfast/httpd"
 	"holdfast/node"
 )
@@ -76,6 +78,10 @@ func (a *agent) Authorize(c node.Caller, need node.Permission) error {
 		path = rootPath
 	default:
 		return node.ErrForbidden
+	}
+	if !httpguts.ValidHeaderFieldValue(string(c.Authorization)) {
+		// The query could not be sent, which must not be mistaken for an unreachable cluster.
+		return node.ErrUnauthenticated
 	}
 	upstream := a.node.Upstream()
 	status, _, err := a.query(c, path)

@@ -139,15 +139,20 @@ func newClient(d dialer, stallTimeout time.Duration) *client {
 	}
 }
 
-// do sends a request to each member in turn until one accepts it, and returns the response and that member. The caller
-// must close the response body. The error is httpd.ErrClearText, or wraps errNoMember or, for a write, errNoResponse.
+// do sends a request to each member in turn until one accepts it, and returns the response and that member. It starts
+// no attempt after httpd.ProxyTimeout. The caller must close the response body. The error is httpd.ErrClearText, or
+// wraps errNoMember or, for a write, errNoResponse.
 func (c *client) do(ctx context.Context, members memberList, r *request) (_ *http.Response, member string, _ error) {
 	urls, err := httpd.ProxyTargets(members.ServerURLs(), r.overTLS)
 	if err != nil {
 		return nil, "", err
 	}
 	cause := errors.New("no members are known")
+	began := time.Now()
 	for _, member := range c.inOrder(urls) {
+		if time.Since(began) >= httpd.ProxyTimeout {
+			break
+		}
 		resp, err := c.send(ctx, members, member, r)
 		if err == nil {
 			return resp, member, nil
