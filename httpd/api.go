@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 // API is a set of routes with a common error format.
@@ -67,9 +67,9 @@ type Route struct {
 	Upload bool
 	// Polled keeps the route's requests out of the latency metrics, which a polling client would distort.
 	Polled bool
-	// NextWatch starts a watch that follows another one on the same connection, which avoids a round trip through
+	// NextFeed starts a feed that follows another one on the same connection, which avoids a round trip through
 	// fasthttp. If it returns false, the request goes to Serve. It is used only if Read is node.PerKey.
-	NextWatch func(*Request) (Watch, bool)
+	NextFeed func(*Request) (Feed, bool)
 	// Redact returns the path of a failed request for the audit log, without names that could be mistyped secrets.
 	Redact func(*Request) string
 

@@ -11,9 +11,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/transport/fair"
+
+	"github.com/valyala/fasthttp"
 )
 
 // serverConn is an accepted connection. fasthttp serves it through a fasthttpConn. During a watch
@@ -51,8 +51,8 @@ type serverConn struct {
 	ended atomic.Bool
 	// calls is set by the first gRPC call or gateway request.
 	calls atomic.Pointer[CallConn]
-	// watch is the watch that is waiting on this connection, or nil.
-	watch atomic.Pointer[clientWatch]
+	// feed is the feed that is waiting on this connection, or nil.
+	feed atomic.Pointer[FeedResponse]
 }
 
 // Close implements io.Closer. Only the first call has an effect.

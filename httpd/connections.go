@@ -8,12 +8,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/node"
 	"holdfast/node/logs"
 	"holdfast/transport"
 	"holdfast/transport/fair"
+
+	"github.com/valyala/fasthttp"
 )
 
 // connections tracks a server's open connections and watches, enforces the limits on them, and closes them at a
@@ -179,24 +179,24 @@ func (s *connections) signalChange() {
 	}
 }
 
-// addWatch registers a waiting watch so that Shutdown can end it. If the shutdown has already begun, the watch ends
+// addFeed registers a waiting feed so that Shutdown can end it. If the shutdown has already begun, the feed ends
 // immediately.
-func (s *connections) addWatch(w *clientWatch) {
-	w.conn.serverConn.watch.Store(w)
-	s.watchCount(w).Add(1)
+func (s *connections) addFeed(w *FeedResponse) {
+	w.conn.serverConn.feed.Store(w)
+	s.feedCount(w).Add(1)
 	if s.stopping() {
 		w.stop()
 	}
 }
 
-func (s *connections) removeWatch(w *clientWatch) {
-	if w.conn.serverConn.watch.CompareAndSwap(w, nil) {
-		s.watchCount(w).Add(-1)
+func (s *connections) removeFeed(w *FeedResponse) {
+	if w.conn.serverConn.feed.CompareAndSwap(w, nil) {
+		s.feedCount(w).Add(-1)
 	}
 }
 
-// watchCount returns the counter for w's kind of watch: streams or long polls.
-func (s *connections) watchCount(w *clientWatch) *atomic.Int64 {
+// feedCount returns the counter for w's kind of feed: streams or long polls.
+func (s *connections) feedCount(w *FeedResponse) *atomic.Int64 {
 	if w.stream {
 		return &s.streams
 	}

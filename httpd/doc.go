@@ -11,7 +11,7 @@
 //
 //   - Requests are parsed by the rules of net/http, which etcd uses, although the server is fasthttp.
 //   - No client can make the process grow without bound (see limits.go) or crash it. A panic closes only one connection.
-//   - A watch sends its headers immediately, and ends as soon as its client disconnects. Afterward the connection can serve
-//     further requests.
+//   - A [Feed], such as a watch, sends its headers immediately, and ends as soon as its client disconnects. Afterward the
+//     connection can serve further requests.
 //   - Shutdown lets requests finish. It ends watches with a complete response, after which clients can resume elsewhere.
 package httpd

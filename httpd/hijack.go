@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/transport"
+
+	"github.com/valyala/fasthttp"
 )
 
 // hijackedConn is a connection that this package reads and writes without fasthttp.
@@ -17,7 +17,7 @@ type hijackedConn struct {
 	*serverConn
 	// buffered is what the client has sent after its request.
 	buffered []byte
-	// readDeadline is used only by the reading goroutine. Writers must hold clientWatch.mu.
+	// readDeadline is used only by the reading goroutine. Writers must hold FeedResponse.mu.
 	readDeadline, writeDeadline deadline
 	tryWriter                   *transport.TryWriter
 }

@@ -15,7 +15,6 @@ import (
 	"holdfast/kernel/tree"
 	"holdfast/node"
 	"holdfast/node/logs"
-	"holdfast/node/watch"
 	"holdfast/transport"
 	"holdfast/transport/transporttest"
 
@@ -221,11 +220,3 @@ type token struct {
 	ID, Role, Creator, Token string
 	Expires                  *time.Time
 }
-
-// plainFormat is an EventFormat for tests without an API.
-type plainFormat struct{}
-
-func (plainFormat) AppendEvent(dst []byte, e *tree.Event) []byte {
-	return fmt.Appendln(dst, e.Index, e.Node.Value)
-}
-func (plainFormat) AppendHeaders(dst []byte, _ *watch.Watcher) []byte { return dst }

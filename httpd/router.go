@@ -5,10 +5,10 @@ import (
 	"html"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/node"
 	"holdfast/transport"
+
+	"github.com/valyala/fasthttp"
 )
 
 // findRoute returns the route of a path, or nil.
@@ -37,7 +37,7 @@ const (
 )
 
 // route parses the head of a request and finds its route. Every request on the client port passes through it in every
-// node state. A request that follows a watch may pass twice: see Server.nextWatch.
+// node state. A request that follows a watch may pass twice: see Server.nextFeed.
 func (s *Server) route(r *Request) routeResult {
 	h := r.Header
 	if s.certificateUsers {

@@ -59,7 +59,7 @@ func (s *connections) beginStop() {
 	s.mu.Unlock()
 	s.grpc.beginStop()
 	for _, c := range conns {
-		if w := c.watch.Load(); w != nil {
+		if w := c.feed.Load(); w != nil {
 			w.stop()
 		}
 	}

@@ -137,7 +137,7 @@ func (f *fixture) reads(sent string) bool {
 		if !strings.HasPrefix(sent, "GET") {
 			return sent == "" || c.active.Load()
 		}
-		w := c.watch.Load()
+		w := c.feed.Load()
 		if w == nil {
 			return false
 		}

@@ -13,12 +13,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
-	"holdfast/kernel/tree"
 	"holdfast/node"
-	"holdfast/node/watch"
+
+	"github.com/stretchr/testify/require"
 )
 
 type sentEvent struct {
@@ -195,11 +193,11 @@ func TestClientThatStopsReading(t *testing.T) {
 }
 
 // watchOn returns a stream on a fake connection.
-func watchOn(bare net.Conn) *clientWatch {
+func watchOn(bare net.Conn) *FeedResponse {
 	server := &Server{connections: newConnections(nil, new(Config))}
-	return &clientWatch{
+	return &FeedResponse{
 		server:   server,
-		format:   plainFormat{},
+		feed:     silentFeed{},
 		stream:   true,
 		chunked:  true,
 		keepConn: true,
@@ -207,21 +205,32 @@ func watchOn(bare net.Conn) *clientWatch {
 	}
 }
 
-func largeEvents(n int) []*watch.SharedEvent {
-	events := make([]*watch.SharedEvent, n)
-	for i := range events {
-		events[i] = &watch.SharedEvent{Event: &tree.Event{
-			Action: tree.ActionSet, Node: &tree.Node{Path: "/k", Value: strings.Repeat("v", 10_000)},
-		}}
+// silentFeed is a stream that produces nothing by itself.
+type silentFeed struct{}
+
+func (silentFeed) Streams() bool                   { return true }
+func (silentFeed) AppendHeaders(dst []byte) []byte { return dst }
+func (silentFeed) Take() ([]Chunk, bool)           { return nil, false }
+func (silentFeed) Deliver(*FeedResponse)           {}
+func (silentFeed) Close()                          {}
+
+func textChunk(text string) Chunk {
+	return NewChunk(func(dst []byte) []byte { return append(dst, text...) })
+}
+
+func largeChunks(n int) []Chunk {
+	chunks := make([]Chunk, n)
+	for i := range chunks {
+		chunks[i] = textChunk(strings.Repeat("v", 10_000))
 	}
-	return events
+	return chunks
 }
 
 // A stream that has many large events to send does not copy all of them.
 func TestStreamUsesLittleMemory(t *testing.T) {
 	bare := &writeSizes{countingConn: new(countingConn)}
 	w := watchOn(bare)
-	events := largeEvents(1000)
+	events := largeChunks(1000)
 	require.NoError(t, w.encode(events, false))
 	_, err := w.flush(true)
 	require.NoError(t, err)
@@ -238,7 +247,7 @@ func TestStreamUsesLittleMemory(t *testing.T) {
 func TestStreamStopsBetweenWrites(t *testing.T) {
 	bare := &writeSizes{countingConn: new(countingConn)}
 	w := watchOn(bare)
-	events := largeEvents(100)
+	events := largeChunks(100)
 	w.stopping.Store(true)
 	done, err := w.send(events, false, true)
 	require.NoError(t, err)
@@ -418,12 +427,12 @@ func TestWatchFromCompactedIndex(t *testing.T) {
 }
 
 // An event is encoded once, and each kind of response sends a part of that encoding.
-func TestChunkedEvent(t *testing.T) {
+func TestChunkFraming(t *testing.T) {
 	for _, value := range []string{"", strings.Repeat("v", 70_000)} {
 		want := "7 " + value + "\n"
-		e := chunkedEvent(encodeChunked(plainFormat{}, &tree.Event{Index: 7, Node: &tree.Node{Value: value}}))
-		require.Equal(t, want, string(e.json()))
-		require.Equal(t, fmt.Sprintf("%x\r\n%s\r\n", len(want), want), string(e.chunk()))
-		require.Equal(t, string(e.chunk())+lastChunk, string(e.withEnd()))
+		e := textChunk(want)
+		require.Equal(t, want, string(e.payload()))
+		require.Equal(t, fmt.Sprintf("%x\r\n%s\r\n", len(want), want), string(e.framed()))
+		require.Equal(t, string(e.framed())+lastChunk, string(e.withEnd()))
 	}
 }

@@ -106,14 +106,14 @@ func TestViewKeepsItsEvents(t *testing.T) {
 	view := l.s.View()
 	l.sets(10)
 
-	events, failure := view.EventsSince(2)
+	events, failure := EventsSince(&view.History, 2)
 	require.Nil(t, failure)
 	require.Len(t, events, 2)
 	assert.Equal(t, tree.Index(2), events[0].Index)
 	assert.Equal(t, view.Index, events[1].Index)
 	assert.Equal(t, view.Index, view.History.Last())
 
-	_, failure = view.EventsSince(1)
+	_, failure = EventsSince(&view.History, 1)
 	require.NotNil(t, failure)
 	assert.Equal(t, CodeEventCleared, failure.Code)
 }

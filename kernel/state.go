@@ -139,7 +139,7 @@ func (s *State) StagingIdle() clustertime.Time {
 // CodeEventCleared if since is older than the history. As in etcd, the cause contains the oldest available index and
 // the requested index.
 func (s *State) Replay(since tree.Index, f func(*tree.Event) bool) *Error {
-	events, failure := eventsSince(&s.history, since)
+	events, failure := EventsSince(&s.history, since)
 	for _, e := range events {
 		if !f(e) {
 			break
@@ -148,7 +148,12 @@ func (s *State) Replay(since tree.Index, f func(*tree.Event) bool) *Error {
 	return failure
 }
 
-func eventsSince(history *tree.History, since tree.Index) ([]*tree.Event, *Error) {
+// History returns the recent v2 events in O(1). The result is a copy, which later entries do not change.
+func (s *State) History() tree.History { return s.history.Copy() }
+
+// EventsSince returns the events of a history with an index of at least since, oldest first, in O(1). It fails like
+// [State.Replay].
+func EventsSince(history *tree.History, since tree.Index) ([]*tree.Event, *Error) {
 	events, ok := history.Since(since)
 	if !ok {
 		return nil, &Error{

@@ -80,12 +80,6 @@ func (v *View) Get(path string) (*tree.Node, *Error) {
 	return resolve(&v.tree, path, v.Index)
 }
 
-// EventsSince returns the v2 events with an index of at least since, oldest first, in O(1). It fails like
-// [State.Replay].
-func (v *View) EventsSince(since tree.Index) ([]*tree.Event, *Error) {
-	return eventsSince(&v.History, since)
-}
-
 // MemberRemoved is like [State.MemberRemoved].
 func (v *View) MemberRemoved(id uint64) bool { return slices.Contains(v.removed, id) }
 

@@ -9,8 +9,8 @@ import (
 	"holdfast/node/backup"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
+	"holdfast/node/internal/watch"
 	"holdfast/node/keystore"
-	"holdfast/node/watch"
 )
 
 // Outcome classifies the effect of an operation on the store.
@@ -87,12 +87,12 @@ var ErrUnknown = replica.ErrUnknown
 
 // Temporary errors. The operation may succeed if it is retried, possibly on another member.
 var (
-	ErrNoLeader        = replica.ErrNoLeader      // the cluster has no leader
-	ErrBusy            = replica.ErrBusy          // a queue is full
-	ErrStopped         = replica.ErrStopped       // this member is stopping
-	ErrNotReady        = replica.ErrNotReady      // this member has not caught up since it started
-	ErrTooManyWatchers = watch.ErrTooManyWatchers // this member has the maximum number of watches
-	ErrTimeout         = replica.ErrTimeout       // the leader did not confirm a read in time
+	ErrNoLeader        = replica.ErrNoLeader       // the cluster has no leader
+	ErrBusy            = replica.ErrBusy           // a queue is full
+	ErrStopped         = replica.ErrStopped        // this member is stopping
+	ErrNotReady        = replica.ErrNotReady       // this member has not caught up since it started
+	ErrTooManyWatchers = watch.ErrTooManyV2Watches // this member has the maximum number of watches
+	ErrTimeout         = replica.ErrTimeout        // the leader did not confirm a read in time
 )
 
 var temporary = []error{ErrNoLeader, ErrBusy, ErrStopped, ErrNotReady, ErrTooManyWatchers, ErrTimeout}

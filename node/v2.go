@@ -9,7 +9,7 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/replica"
-	"holdfast/node/watch"
+	"holdfast/node/internal/watch"
 )
 
 // maxAccessAttempts bounds how often an operation is authorized again because users or roles changed concurrently.
@@ -196,6 +196,15 @@ func (m *Member) authorizeWrite(
 	return mayRead, nil
 }
 
+type (
+	// Watcher is a v2 watch; see [Member.Watch].
+	Watcher = watch.Watcher
+	// WatchReceiver consumes the events of a [Watcher].
+	WatchReceiver = watch.Receiver
+	// WatchEvent is a v2 event with an encoding that its watchers share.
+	WatchEvent = watch.SharedEvent
+)
+
 // WatchQuery selects the events of a watch.
 type WatchQuery struct {
 	Query
@@ -217,7 +226,7 @@ func (q *WatchQuery) watchedPath(dirOnly bool) string {
 // authentication changes from disabled to enabled.
 //
 // If the events from q.Since are no longer retained, the error is a *kernel.Error with code 401.
-func (m *Member) Watch(c Caller, q WatchQuery) (w *watch.Watcher, err error) {
+func (m *Member) Watch(c Caller, q WatchQuery) (w *Watcher, err error) {
 	for range maxAccessAttempts {
 		a := m.replica.Access()
 		var allowed func(*access.Access) bool

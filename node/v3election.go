@@ -7,7 +7,6 @@ import (
 
 	"holdfast/kernel/mvcc"
 	"holdfast/node/internal/request"
-	"holdfast/node/watchv3"
 )
 
 // Locks and elections use the same key layout as etcd's clientv3/concurrency package, so the two interoperate. Each
@@ -180,15 +179,15 @@ func (v *V3) awaitChange(ctx context.Context, after int64, spans ...mvcc.Span) (
 	}
 	defer stream.Close()
 	for _, span := range spans {
-		if _, _, compacted, err := stream.Add(watchv3.Request{Span: span, Start: after + 1}); err != nil || compacted != 0 {
+		if _, _, compacted, err := stream.Add(WatchRequest{Span: span, Start: after + 1}); err != nil || compacted != 0 {
 			return 0, err
 		}
 	}
-	var responses []watchv3.Response
+	var responses []WatchResponse
 	for len(responses) == 0 {
 		select {
 		case <-stream.Ready():
-			_ = stream.Poll(func(r watchv3.Response) error { responses = append(responses, r); return nil })
+			_ = stream.Poll(func(r WatchResponse) error { responses = append(responses, r); return nil })
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
 		}

@@ -6,12 +6,29 @@ import (
 
 	"holdfast/kernel/access"
 	"holdfast/kernel/mvcc"
-	"holdfast/node/watchv3"
+	"holdfast/node/internal/watch"
 )
 
-// WatchStream is a set of v3 watches that belong to one caller. See [watchv3.Stream] for its other methods.
+type (
+	// WatchRequest describes a v3 watch.
+	WatchRequest = watch.V3Request
+	// WatchResponse is the next message for the client of a [WatchStream].
+	WatchResponse = watch.V3Response
+)
+
+// AllWatches is the ID of a progress notification that applies to every watch of a stream.
+const AllWatches = watch.AllWatches
+
+// Errors returned by [WatchStream.Add].
+var (
+	ErrEmptyWatchSpan   = watch.ErrEmptySpan
+	ErrDuplicateWatchID = watch.ErrDuplicateID
+	ErrTooManyV3Watches = watch.ErrTooManyV3Watches
+)
+
+// WatchStream is a set of v3 watches that belong to one caller. See [watch.Stream] for its other methods.
 type WatchStream struct {
-	*watchv3.Stream
+	*watch.Stream
 	v3 *V3
 	// checked is the version of the users and roles against which all watches were last authorized.
 	checked *access.Access
@@ -36,8 +53,8 @@ func (s *WatchStream) check(span mvcc.Span) error {
 	return s.v3.authorize(s.v3.m.Access(), func(g *permissions) bool { return g.Read.Covers(span) })
 }
 
-// Add is like [watchv3.Stream.Add], but first checks that the caller may read the span.
-func (s *WatchStream) Add(r watchv3.Request) (id, revision, compacted int64, err error) {
+// Add is like [watch.Stream.Add], but first checks that the caller may read the span.
+func (s *WatchStream) Add(r WatchRequest) (id, revision, compacted int64, err error) {
 	a := s.v3.m.Access()
 	err = s.check(r.Span)
 	if errors.Is(err, ErrForbidden) && s.v3.m.accessChanged(a) {
@@ -49,13 +66,13 @@ func (s *WatchStream) Add(r watchv3.Request) (id, revision, compacted int64, err
 	return s.Stream.Add(r)
 }
 
-// Poll is like [watchv3.Stream.Poll], but cancels watches for which the caller has lost read permission; see
-// [watchv3.Response.Denied]. A member publishes users and roles before the events that follow them, so no event from
+// Poll is like [watch.Stream.Poll], but cancels watches for which the caller has lost read permission; see
+// WatchResponse.Denied. A member publishes users and roles before the events that follow them, so no event from
 // after a revocation is delivered.
-func (s *WatchStream) Poll(send func(watchv3.Response) error) error {
-	deny := func(w *watchv3.Request, reason error) error {
+func (s *WatchStream) Poll(send func(WatchResponse) error) error {
+	deny := func(w *WatchRequest, reason error) error {
 		s.Cancel(w.ID)
-		return send(watchv3.Response{Watch: w, Denied: reason})
+		return send(WatchResponse{Watch: w, Denied: reason})
 	}
 	if a := s.v3.m.Access(); a.Enabled && (a != s.checked || !s.v3.identity.Valid(a)) { // a token can expire at any time
 		s.checked = a
@@ -67,7 +84,7 @@ func (s *WatchStream) Poll(send func(watchv3.Response) error) error {
 			}
 		}
 	}
-	return s.Stream.Poll(func(r watchv3.Response) error {
+	return s.Stream.Poll(func(r WatchResponse) error {
 		if len(r.Events) > 0 {
 			if reason := s.check(r.Watch.Span); reason != nil {
 				return deny(r.Watch, reason)

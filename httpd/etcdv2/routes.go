@@ -5,11 +5,11 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel/access"
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
 const (
@@ -50,14 +50,14 @@ func API(n *node.Node) *httpd.API {
 	return &httpd.API{
 		Routes: []httpd.Route{
 			{
-				Path:      keysPrefix,
-				Subtree:   true,
-				Read:      node.PerKey,
-				Write:     node.PerKey,
-				Serve:     h.serveKeys,
-				Error:     sendKeysFailure,
-				IsWatch:   isWatch,
-				NextWatch: h.nextWatch,
+				Path:     keysPrefix,
+				Subtree:  true,
+				Read:     node.PerKey,
+				Write:    node.PerKey,
+				Serve:    h.serveKeys,
+				Error:    sendKeysFailure,
+				IsWatch:  isWatch,
+				NextFeed: h.nextWatch,
 			},
 			{
 				Path:       membersPrefix,

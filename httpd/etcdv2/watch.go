@@ -3,46 +3,102 @@ package etcdv2
 import (
 	"slices"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/httpd"
 	"holdfast/kernel/tree"
 	"holdfast/node"
-	"holdfast/node/watch"
+
+	"github.com/valyala/fasthttp"
 )
 
 // serveWatch serves a GET with wait=true.
 func (h *handler) serveWatch(ctx *fasthttp.RequestCtx, r *httpd.Request, q node.WatchQuery) {
-	w, err := r.Member.Watch(r.KeyCaller(), q)
+	feed, err := h.startWatch(r, q)
 	if err != nil {
 		sendKeysError(ctx, r, err)
 		return
 	}
-	r.ServeWatch(ctx, httpd.Watch{Watcher: w, Stream: q.Stream, Format: h})
+	r.ServeFeed(ctx, feed)
 }
 
-// nextWatch implements httpd.Route.NextWatch.
-func (h *handler) nextWatch(r *httpd.Request) (httpd.Watch, bool) {
+// nextWatch implements httpd.Route.NextFeed.
+func (h *handler) nextWatch(r *httpd.Request) (httpd.Feed, bool) {
 	x, invalid := parseKeys(r, nil)
 	defer x.release()
 	if invalid != nil || !x.request.watches() {
-		return httpd.Watch{}, false
+		return nil, false
 	}
-	w, err := r.Member.Watch(r.KeyCaller(), x.request.watchQuery())
-	return httpd.Watch{Watcher: w, Stream: x.request.stream, Format: h}, err == nil
+	feed, err := h.startWatch(r, x.request.watchQuery())
+	return feed, err == nil
 }
 
-// AppendEvent implements httpd.EventFormat.
-func (h *handler) AppendEvent(dst []byte, e *tree.Event) []byte {
-	return appendEvent(slices.Grow(dst, eventBytes(e)), e, false)
+func (h *handler) startWatch(r *httpd.Request, q node.WatchQuery) (httpd.Feed, error) {
+	watcher, err := r.Member.Watch(r.KeyCaller(), q)
+	if err != nil {
+		return nil, err
+	}
+	return &watchFeed{handler: h, watcher: watcher, stream: q.Stream}, nil
 }
 
-// AppendHeaders implements httpd.EventFormat.
-func (h *handler) AppendHeaders(dst []byte, w *watch.Watcher) []byte {
-	dst = append(append(append(append(dst, "\r\n"...), headerClusterID...), ": "...), h.clusterID()...)
-	dst = httpd.AppendHeader(dst, headerEtcdIndex, uint64(w.Index))
-	dst = httpd.AppendHeader(dst, headerRaftIndex, uint64(w.LogIndex))
-	return httpd.AppendHeader(dst, headerRaftTerm, w.Term)
+// watchFeed passes the events of a long poll or a stream to its HTTP response, each as one line of JSON.
+type watchFeed struct {
+	handler  *handler
+	watcher  *node.Watcher
+	response *httpd.FeedResponse // set by Deliver
+	stream   bool
+}
+
+// Streams implements httpd.Feed.
+func (f *watchFeed) Streams() bool { return f.stream }
+
+// AppendHeaders implements httpd.Feed. The headers tell the client the index at which its watch starts.
+func (f *watchFeed) AppendHeaders(dst []byte) []byte {
+	dst = append(dst, "\r\n"...)
+	dst = append(dst, headerClusterID...)
+	dst = append(dst, ": "...)
+	dst = append(dst, f.handler.clusterID()...)
+	dst = httpd.AppendHeader(dst, headerEtcdIndex, uint64(f.watcher.Index))
+	dst = httpd.AppendHeader(dst, headerRaftIndex, uint64(f.watcher.LogIndex))
+	return httpd.AppendHeader(dst, headerRaftTerm, f.watcher.Term)
+}
+
+// Take implements httpd.Feed.
+func (f *watchFeed) Take() (chunks []httpd.Chunk, ended bool) {
+	events, ended := f.watcher.Take()
+	return appendChunks(nil, events), ended
+}
+
+// Deliver implements httpd.Feed.
+func (f *watchFeed) Deliver(to *httpd.FeedResponse) {
+	f.response = to
+	f.watcher.Deliver(f)
+}
+
+// Close implements httpd.Feed.
+func (f *watchFeed) Close() { f.watcher.Close() }
+
+// Receive implements node.WatchReceiver. A panic closes only this watch's connection.
+func (f *watchFeed) Receive(events []*node.WatchEvent, ended, mayWait bool) (done bool) {
+	defer func() {
+		if fault := recover(); fault != nil {
+			f.response.Abort(fault)
+			done = true
+		}
+	}()
+	var buffer [16]httpd.Chunk // avoids an allocation in most calls
+	return f.response.Send(appendChunks(buffer[:0], events), ended, mayWait)
+}
+
+// appendChunks appends the encoding of each event, which is computed once for all of its watchers.
+func appendChunks(dst []httpd.Chunk, events []*node.WatchEvent) []httpd.Chunk {
+	dst = slices.Grow(dst, len(events))
+	for _, e := range events {
+		dst = append(dst, e.Encoded(encodeEventChunk))
+	}
+	return dst
+}
+
+func encodeEventChunk(e *tree.Event) []byte {
+	return httpd.NewChunk(func(dst []byte) []byte { return appendEvent(slices.Grow(dst, eventBytes(e)), e, false) })
 }
 
 // isWatch implements httpd.Route.IsWatch.

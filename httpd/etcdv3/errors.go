@@ -4,16 +4,15 @@ import (
 	"context"
 	"errors"
 
-	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	"holdfast/kernel"
 	"holdfast/kernel/lease"
 	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/auth"
-	"holdfast/node/watchv3"
+
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 )
 
 // statuses maps internal errors to etcd's errors, which clients match by message. The first match applies. An unknown
@@ -28,7 +27,7 @@ var statuses = []struct{ err, status error }{
 	{err: node.ErrBusy, status: rpctypes.ErrGRPCRequestTooManyRequests},
 	{err: auth.ErrBusy, status: rpctypes.ErrGRPCRequestTooManyRequests},
 	{err: node.ErrTooManySnapshots, status: rpctypes.ErrGRPCRequestTooManyRequests},
-	{err: watchv3.ErrTooManyWatches, status: rpctypes.ErrGRPCRequestTooManyRequests},
+	{err: node.ErrTooManyV3Watches, status: rpctypes.ErrGRPCRequestTooManyRequests},
 	{err: node.ErrForbidden, status: rpctypes.ErrGRPCPermissionDenied},
 	{err: context.Canceled, status: rpctypes.ErrGRPCCanceled},
 	{err: context.DeadlineExceeded, status: rpctypes.ErrGRPCDeadlineExceeded},

@@ -6,14 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/httpd"
+	"holdfast/node"
+
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
-
-	"holdfast/httpd"
-	"holdfast/node"
-	"holdfast/node/watchv3"
 )
 
 // watchBytes is the memory that a watch is assumed to occupy without its keys.
@@ -75,14 +74,14 @@ func (w *watchCall) handle(r *pb.WatchRequest) error {
 
 // rejections maps watch creation errors to etcd's messages.
 var rejections = map[error]string{
-	watchv3.ErrEmptySpan:   "mvcc: watcher range is empty",
-	watchv3.ErrDuplicateID: "mvcc: duplicate watch ID provided on the WatchStream",
+	node.ErrEmptyWatchSpan:   "mvcc: watcher range is empty",
+	node.ErrDuplicateWatchID: "mvcc: duplicate watch ID provided on the WatchStream",
 }
 
 func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 	reject := func(reason string) error {
 		return w.sendProto(&pb.WatchResponse{
-			Header: w.currentHeader(), WatchId: watchv3.AllWatches, Created: true, Canceled: true, CancelReason: reason,
+			Header: w.currentHeader(), WatchId: node.AllWatches, Created: true, Canceled: true, CancelReason: reason,
 		})
 	}
 	if r.StartRevision < 0 {
@@ -90,7 +89,7 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 	}
 	span := spanOf(r.Key, r.RangeEnd)
 	span.Key = cmp.Or(span.Key, "\x00") // the smallest key
-	id, revision, compacted, err := w.watches.Add(watchv3.Request{
+	id, revision, compacted, err := w.watches.Add(node.WatchRequest{
 		Span:     span,
 		ID:       r.WatchId,
 		Start:    r.StartRevision,
@@ -131,7 +130,7 @@ func (w *watchCall) denial(err error) string {
 }
 
 // deliver sends events, a progress notification, or the end of a watch.
-func (w *watchCall) deliver(r watchv3.Response) error {
+func (w *watchCall) deliver(r node.WatchResponse) error {
 	if r.Denied != nil {
 		return w.sendCanceled(&pb.WatchResponse{Header: w.header(0), WatchId: r.Watch.ID, CancelReason: w.denial(r.Denied)})
 	}

@@ -5,11 +5,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"holdfast/httpd"
 	"holdfast/node"
 	"holdfast/node/health"
+
+	"github.com/prometheus/client_golang/prometheus"
 )
 
 // infoFamilies describe the build and the node's overall state.
@@ -138,13 +138,13 @@ var watchFamilies = slices.Concat(
 		gauge("holdfast_snapshot_interval_seconds",
 			"Time between scheduled snapshots, or 0 if this member has no schedule.",
 			func(s *scrape) uint64 { return uint64(s.http.SnapshotInterval / time.Second) }),
-		counter("holdfast_watchers_lagged_total", "Number of times a slow watcher fell back to the event history.",
+		counter("holdfast_watchers_lagged_total", "Number of times a slow watcher fell behind the event history.",
 			func(s *scrape) uint64 { return s.member.WatchersLagged }),
-		gauge("holdfast_watch_backlog_limit_events", "Maximum number of events queued for one watcher.",
-			func(s *scrape) uint64 { return s.member.WatchQueueLimit }),
+		gauge("holdfast_watch_backlog_limit_events", "Maximum number of events kept for one stalled watcher.",
+			func(s *scrape) uint64 { return s.member.WatchBacklogEventLimit }),
 	},
-	bounded("holdfast_watch_backlog", "bytes", "Size of the events buffered for slow watchers.",
-		func(s *scrape) node.Gauge { return s.member.OldestQueuedDistance }),
+	bounded("holdfast_watch_backlog", "bytes", "Size of the events kept for slow watchers beyond the event history.",
+		func(s *scrape) node.Gauge { return s.member.WatchBacklog }),
 	bounded("holdfast_watch_queue", "events", "Number of events awaiting dispatch to watchers. Writes stall at the limit.",
 		func(s *scrape) node.Gauge { return s.member.EventQueue }),
 )

@@ -22,7 +22,7 @@ const Raft = "github.com/hashicorp/raft"
 // Folders returns the directories of the server packages that use locks or atomics.
 func Folders() []string {
 	return []string{
-		"node/internal/replica", "node/logs", "node/watch", "node/watchv3", "httpd/etcdv3", "node/internal/members", "node/health",
+		"node/internal/replica", "node/logs", "node/internal/watch", "httpd/etcdv3", "node/internal/members", "node/health",
 		"node/internal/forward", "node/internal/guard", "node/internal/metric", "node/internal/timing",
 		"node/internal/cluster", "node/internal/datadir", "node/internal/formation",
 		"node/backup", "node/keystore", "wal", "wal/durable",

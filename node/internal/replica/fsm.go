@@ -12,7 +12,6 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/members"
-	"holdfast/node/watch"
 
 	"github.com/hashicorp/raft"
 )
@@ -24,7 +23,6 @@ type fsm struct {
 	owner    fatalHandler
 	state    *state
 	gate     *servingGate
-	hub      *watch.Hub
 	batcher  *batcher
 	counters *counters
 	journal  *members.Journal
@@ -130,9 +128,13 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		}
 	}
 	ended := s.publishApplied(term)
+	if swapped != nil {
+		s.v2Hub.Reset(s.kernel, eventsBeforeRestore(events, swapped))
+	} else {
+		s.v2Hub.Publish(s.kernel, events)
+	}
 	f.counters.applyTime.ObserveDuration(ended - began)
 	deadlines := hasDeadlines(s.kernel)
-	changed := s.kernel.Access()
 	if now := s.kernel.Job(); now != job {
 		f.restores.onJobChanged(now)
 	}
@@ -140,14 +142,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	s.hasTTLs.Store(deadlines)
 	f.gate.noteProgress()
 	if swapped != nil {
-		var before []*tree.Event
-		before, events = splitAtRestore(events, swapped)
-		f.hub.PublishReset(before)
 		f.sessions.reopen()
-	}
-	f.hub.Publish(events)
-	if changed != access {
-		f.hub.AccessChanged(changed)
 	}
 	for i, l := range logs {
 		if done, ok := out[i].(*appliedEntry); ok {
@@ -168,14 +163,14 @@ func (f *fsm) adoptCluster(k *kernel.State) error {
 	return f.peers.AdoptCluster(k)
 }
 
-// splitAtRestore splits events into those before and after an archive restore replaced the store. Events of later commands
-// in the same entry must not reach watches that started before the restore.
-func splitAtRestore(events []*tree.Event, swapped *kernel.Swapped) (before, after []*tree.Event) {
+// eventsBeforeRestore returns the events that precede an archive restore. Events of later commands in the same entry
+// must not reach watches that started before the restore.
+func eventsBeforeRestore(events []*tree.Event, swapped *kernel.Swapped) []*tree.Event {
 	i := slices.IndexFunc(events, func(e *tree.Event) bool { return e.Index > swapped.Index })
 	if i < 0 {
-		i = len(events)
+		return events
 	}
-	return events[:i:i], events[i:]
+	return events[:i]
 }
 
 // Apply implements raft.FSM.
@@ -224,6 +219,7 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	s.configuration.Store(nil) // loaded lazily from the snapshot
 	// The snapshot does not record the term of its last entry. The clock session's term is a lower bound.
 	s.publishApplied(k.ClockSession().Term)
+	s.v2Hub.Reset(k, nil)
 	deadlines := hasDeadlines(k)
 	if o := f.cfg.Observer; o != nil {
 		seen := newAppliedState(k, k.ClockSession().Term, nil)
@@ -234,7 +230,6 @@ func (f *fsm) Restore(source io.ReadCloser) error {
 	s.mu.Unlock()
 	s.hasTTLs.Store(deadlines)
 	f.gate.noteProgress()
-	f.hub.EndAll(false)
 	if !f.restoringOwnSnapshot.Swap(false) {
 		f.counters.snapshotsInstalled.Add(1)
 	}

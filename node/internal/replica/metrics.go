@@ -11,8 +11,7 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/metric"
-	"holdfast/node/watch"
-	"holdfast/node/watchv3"
+	"holdfast/node/internal/watch"
 	"holdfast/transport"
 	"holdfast/transport/raftrpc"
 	"holdfast/wal"
@@ -112,17 +111,16 @@ type Metrics struct {
 	// backlog, in bytes.
 	ForwardConns, ResponseUnsent metric.Gauge
 
-	// Watchers counts the waiting watchers. WatchersLagged counts how often a watcher fell back to the event history,
-	// because its queue reached WatchQueueLimit or its oldest queued event became too old. OldestQueuedDistance is the
-	// number of event bytes produced since the oldest queued event, which is an upper bound on the size of all queued
-	// events.
-	Watchers       metric.Gauge
-	WatchersLagged uint64
-	// V3Watches counts the watches of the v3 key space.
-	V3Watches            metric.Gauge
-	WatchQueueLimit      uint64
-	OldestQueuedDistance metric.Gauge
-	// EventQueue counts the events waiting for dispatch. Events are never dropped: a full queue blocks the apply loop.
+	// Watchers counts the waiting v2 watchers, and V3Watches the watches of the v3 key space.
+	Watchers, V3Watches metric.Gauge
+	// WatchBacklog is the size in bytes of the events that have left the event history, and are kept for slow v2
+	// watchers. WatchBacklogEventLimit limits them for a client that is not reading. WatchersLagged counts how often a
+	// watcher fell that far behind.
+	WatchBacklog           metric.Gauge
+	WatchBacklogEventLimit uint64
+	WatchersLagged         uint64
+	// EventQueue counts the v2 events that have not been matched against the watchers yet. Events are never dropped: at
+	// the limit, the apply loop matches them itself.
 	EventQueue metric.Gauge
 
 	Store kernel.Sizes
@@ -234,14 +232,14 @@ func (r *Replica) queueMetrics(out *Metrics) {
 	server := r.forwardServer.Stats()
 	out.ForwardConns = server.Conns
 	out.ResponseUnsent = server.Unsent
-	w := r.hub.Stats()
-	out.Watchers = metric.Gauge{Now: w.Watchers, Limit: watch.MaxWatchers, Rejected: w.Rejected}
+	w := r.state.v2Hub.Stats()
+	out.Watchers = metric.Gauge{Now: w.Watchers, Limit: watch.MaxV2Watches, Rejected: w.Rejected}
 	v3Watches, rejected := r.state.v3Hub.Load()
-	out.V3Watches = metric.Gauge{Now: uint64(v3Watches), Limit: watchv3.MaxWatches, Rejected: rejected}
+	out.V3Watches = metric.Gauge{Now: uint64(v3Watches), Limit: watch.MaxV3Watches, Rejected: rejected}
 	out.WatchersLagged = w.Lagged
-	out.WatchQueueLimit = watch.MaxQueuedEvents
-	out.OldestQueuedDistance = metric.Gauge{Now: w.QueuedBytes, Limit: w.QueuedBytesLimit}
-	out.EventQueue = metric.Gauge{Now: w.Pending, Limit: w.PendingLimit}
+	out.WatchBacklogEventLimit = watch.MaxBacklogEvents
+	out.WatchBacklog = metric.Gauge{Now: w.BacklogBytes, Limit: w.BacklogBytesLimit}
+	out.EventQueue = metric.Gauge{Now: w.Unmatched, Limit: w.UnmatchedLimit}
 }
 
 // lastContact returns the time since the last contact with a leader: 0 on the leader, or -1 if there was none.

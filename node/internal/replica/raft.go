@@ -158,7 +158,6 @@ func (r *Replica) newFSM(restoringOwnSnapshot *atomic.Bool) *fsm {
 		owner:                r,
 		state:                r.state,
 		gate:                 r.gate,
-		hub:                  r.hub,
 		batcher:              r.batcher,
 		counters:             r.counters,
 		journal:              &r.leader.journal,

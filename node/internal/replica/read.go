@@ -15,8 +15,7 @@ import (
 	"holdfast/node/health"
 	"holdfast/node/internal/request"
 	"holdfast/node/internal/wait"
-	"holdfast/node/watch"
-	"holdfast/node/watchv3"
+	"holdfast/node/internal/watch"
 
 	"github.com/hashicorp/raft"
 )
@@ -145,25 +144,17 @@ func (r *Replica) awaitLeader(ctx context.Context, changed <-chan struct{}) erro
 	}
 }
 
-// Watch starts a watch: see [watch.Request] for the parameters. It returns ErrNotReady, ErrStopped, ErrForbidden,
-// watch.ErrTooManyWatchers, or a *kernel.Error with code 401 if the events are no longer in the event history.
+// Watch starts a watch: see [watch.V2Request] for the parameters. It returns ErrNotReady, ErrStopped, ErrForbidden,
+// watch.ErrTooManyV2Watches, or a *kernel.Error with code 401 if the events are no longer in the event history.
 func (r *Replica) Watch(
 	path string, recursive, stream bool, since tree.Index, allowed func(*access.Access) bool,
 ) (*watch.Watcher, error) {
 	if err := r.checkLocalRead(); err != nil {
 		return nil, err
 	}
-	return watchResult(r.hub.Watch(watch.Request{
-		Path:      path,
-		Recursive: recursive,
-		Stream:    stream,
-		Since:     since,
-		Allowed:   allowed,
-	}))
-}
-
-// watchResult translates the errors of package watch.
-func watchResult(w *watch.Watcher, err error) (*watch.Watcher, error) {
+	r.state.awaitPublished()
+	request := watch.V2Request{Path: path, Recursive: recursive, Stream: stream, Since: since, Allowed: allowed}
+	w, err := r.state.v2Hub.Watch(request, r.raft.term())
 	switch {
 	case errors.Is(err, watch.ErrClosed):
 		err = ErrStopped
@@ -174,7 +165,7 @@ func watchResult(w *watch.Watcher, err error) (*watch.Watcher, error) {
 }
 
 // Watchers returns the number of waiting watchers.
-func (r *Replica) Watchers() int { return r.hub.Len() }
+func (r *Replica) Watchers() int { return int(r.state.v2Hub.Stats().Watchers) }
 
 // syncOnce performs a linearizable read, unless one has succeeded since startup. See servingGate.synced.
 func (r *Replica) syncOnce() error {
@@ -311,7 +302,7 @@ func (r *Replica) MemberRemoved(id uint64) bool { return r.state.view().MemberRe
 func (r *Replica) Access() *access.Access { return r.state.access.Load() }
 
 // V3Hub returns the hub of the v3 watches.
-func (r *Replica) V3Hub() *watchv3.Hub { return r.state.v3Hub }
+func (r *Replica) V3Hub() *watch.V3Hub { return r.state.v3Hub }
 
 // Login returns the login with the given token hash and its remaining lifetime in cluster time, or nil if there is
 // none. Unlike Applied, it does not trigger copy-on-write.

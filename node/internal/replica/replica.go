@@ -14,7 +14,6 @@ import (
 	"holdfast/node/internal/guard"
 	"holdfast/node/internal/members"
 	"holdfast/node/internal/timing"
-	"holdfast/node/watch"
 	"holdfast/transport"
 	"holdfast/transport/peer"
 	"holdfast/transport/raftrpc"
@@ -42,7 +41,6 @@ type Replica struct {
 	forwardClient *forward.Client
 	forwardServer *forward.Server
 	notices       *forward.CommitNotices
-	hub           *watch.Hub
 	// preview backs Members, which must be fast and therefore skips a long log. fullPreview backs CurrentAccess.
 	preview, fullPreview *logPreview
 
@@ -101,10 +99,8 @@ func Open(cfg Config) (*Replica, error) {
 		r.cancel()
 		return nil, err
 	}
-	r.hub = watch.NewHub((*hubStore)(r.state), r.raft.term)
 	if err := r.start(); err != nil {
 		r.cancel()
-		r.hub.Close()
 		return nil, errors.Join(err, r.stores.log.Close())
 	}
 	return r, nil
@@ -142,6 +138,7 @@ func (r *Replica) startBackgroundWork() {
 	r.wg.Go(r.health.SendWarnings)
 	r.wg.Go(func() { r.timing.SampleDiskWhileSlow(r.ctx) })
 	r.wg.Go(func() { rpc.Serve(r.ctx) })
+	r.wg.Go(func() { r.state.v2Hub.Run(r.state.stop) })
 	r.wg.Go(func() { r.state.v3Hub.Run(r.state.stop) })
 	r.wg.Go(func() { r.campaigns.Exchange(r.ctx) })
 	r.wg.Go(func() { r.membership.run(r.ctx, r.checkMembership) })
@@ -357,7 +354,7 @@ func (r *Replica) Close() error {
 		if err := r.cfg.Mux.Close(); err != nil {
 			r.warnf("%v", err)
 		}
-		r.hub.EndAll(true)
+		r.state.v2Hub.Close()
 		r.batcher.close()
 		<-r.raftRestartsDone
 		r.transport.Retire() // fail the requests that raft has not received yet
@@ -373,7 +370,6 @@ func (r *Replica) Close() error {
 		}
 		r.wg.Wait()
 		r.raftTasks.Wait()
-		r.hub.Close()
 		if err := r.stores.log.Close(); err != nil {
 			r.warnf("close log: %v", err)
 		}

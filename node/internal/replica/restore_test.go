@@ -249,12 +249,10 @@ func TestRestoreFromAnotherLineage(t *testing.T) {
 }
 
 // Commands after a swap can be in the same entry. Watches from before the swap end before their events.
-func TestSplitAtRestore(t *testing.T) {
+func TestEventsBeforeRestore(t *testing.T) {
 	events := []*tree.Event{{Index: 5}, {Index: 9}, {Index: 10}, {Index: 11}}
 	for swap, before := range map[tree.Index]int{5: 1, 9: 2, 10: 3, 11: 4, 12: 4} {
-		first, rest := splitAtRestore(events, &kernel.Swapped{Index: swap})
-		require.Equal(t, events[:before], first)
-		require.Equal(t, events[before:], rest)
+		require.Equal(t, events[:before], eventsBeforeRestore(events, &kernel.Swapped{Index: swap}))
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"holdfast/kernel/clustertime"
 	"holdfast/node/health"
 	"holdfast/node/internal/members"
-	"holdfast/node/watchv3"
+	"holdfast/node/internal/watch"
 )
 
 // state guards the kernel. Only raft's apply goroutine applies entries. Other goroutines either use an immutable view
@@ -36,7 +36,8 @@ type state struct {
 	appliedIndex, lastCommandTerm atomic.Uint64
 	waiters                       applyWaiters
 	v3Results                     *v3Results
-	v3Hub                         *watchv3.Hub
+	v2Hub                         *watch.V2Hub
+	v3Hub                         *watch.V3Hub
 	stop                          <-chan struct{} // closed when the replica stops
 	removed                       chan struct{}   // closed once this member has been removed; see checkMembership
 
@@ -54,8 +55,9 @@ func newState(stop <-chan struct{}) *state {
 		removed:   make(chan struct{}),
 		start:     time.Now(),
 		v3Results: newV3Results(),
-		v3Hub:     watchv3.NewHub(),
+		v3Hub:     watch.NewV3Hub(),
 	}
+	s.v2Hub = watch.NewV2Hub(s.kernel)
 	s.access.Store(s.kernel.Access())
 	s.logins.Store(s.kernel.Logins())
 	return s
@@ -198,15 +200,12 @@ func (r *hashRing) get(index kernel.LogIndex) (health.HistoryHash, bool) {
 	return h, h.Index == index
 }
 
-// hubStore adapts state to [watch.Store].
-type hubStore state
-
-func (s *hubStore) Acquire() *kernel.State {
+// awaitPublished waits for the entries that are being applied. Afterward the v2 hub has every entry that the caller may
+// have seen, because the apply loop publishes them before it releases mu.
+func (s *state) awaitPublished() {
 	s.mu.Lock()
-	return s.kernel
+	defer s.mu.Unlock()
 }
-
-func (s *hubStore) Release() { s.mu.Unlock() }
 
 // applyWaiters tracks the callers waiting for a log index to be applied.
 type applyWaiters struct {

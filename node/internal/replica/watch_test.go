@@ -10,7 +10,7 @@ import (
 	"holdfast/kernel/access"
 	"holdfast/kernel/tree"
 	"holdfast/node/internal/bubble"
-	"holdfast/node/watch"
+	"holdfast/node/internal/watch"
 
 	"github.com/stretchr/testify/require"
 )

@@ -12,13 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
-
 	"holdfast/kernel"
 	"holdfast/kernel/tree"
-	"holdfast/node"
-	"holdfast/node/watch"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // requireNoLeaks waits until the server has no connections and no watches.
@@ -145,11 +143,11 @@ func TestSlowStreamsDoNotDelayOthers(t *testing.T) {
 		bytes, events int
 		tls           bool
 	}{
-		{version: "1.1", bytes: 1000, events: 3 * watch.MaxQueuedEvents / 2},
-		{version: "1.0", bytes: 1000, events: 3 * watch.MaxQueuedEvents / 2},
+		{version: "1.1", bytes: 1000, events: 3 * kernel.DefaultHistoryEvents / 2},
+		{version: "1.0", bytes: 1000, events: 3 * kernel.DefaultHistoryEvents / 2},
 		{version: "1.1", bytes: 300_000, events: 20},
 		{version: "1.0", bytes: 300_000, events: 20},
-		{version: "1.1", bytes: 1000, events: 3 * watch.MaxQueuedEvents / 2, tls: true},
+		{version: "1.1", bytes: 1000, events: 3 * kernel.DefaultHistoryEvents / 2, tls: true},
 		{version: "1.1", bytes: 300_000, events: 20, tls: true},
 	} {
 		t.Run(fmt.Sprint(row.version, " ", row.bytes, " ", row.tls), func(t *testing.T) {
@@ -177,8 +175,8 @@ func TestSlowStreamsDoNotDelayOthers(t *testing.T) {
 				require.NoError(t, err)
 				require.Equal(t, value, parseEvent(t, line).Node.Value)
 			}
-			if row.events > watch.MaxQueuedEvents {
-				require.EqualValues(t, len(slow), f.member.Metrics().WatchersLagged, "nothing more waits for the slow ones")
+			if row.events > kernel.DefaultHistoryEvents {
+				require.EqualValues(t, len(slow), f.member.Metrics().WatchersLagged, "only the slow ones fell behind the history")
 			}
 			for _, c := range slow {
 				require.NoError(t, c.Close())
@@ -255,14 +253,11 @@ func TestShutdownDuringEndOfWatch(t *testing.T) {
 	f := newFixture(t, Limits{})
 	bare := &stoppingConn{countingConn: new(countingConn), stop: f.server.beginStop}
 	w := watchOn(bare)
-	watcher, err := f.member.Watch(node.Caller{}, node.WatchQuery{Query: node.Query{Path: "/k"}})
-	require.NoError(t, err)
 	w.server = f.server
-	w.watcher = watcher
 	w.conn.serverConn.server = f.server.connections
 	w.conn.serverConn.port = &f.server.clientPort
 	require.True(t, f.server.addConn(w.conn.serverConn))
-	require.True(t, w.Receive(nil, true, true))
+	require.True(t, w.Send(nil, true, true))
 	require.False(t, bare.torn)
 	require.True(t, w.woken, "the reading goroutine is woken")
 	done, again := w.checkRead()
@@ -391,7 +386,7 @@ func TestIdleTimeoutAfterWatch(t *testing.T) {
 	require.True(t, mustRead())
 	require.Equal(t, 3, bare.reads)
 
-	w.state = watchDone
+	w.state = feedDone
 	w.endedAt = time.Now().Add(-idle / 2)
 	require.True(t, mustRead())
 	require.Equal(t, 4, bare.reads, "earlier than the one that was set")
@@ -411,15 +406,15 @@ func TestPanicDuringDelivery(t *testing.T) {
 	}
 	// A watch is registered after its head is sent.
 	f.eventually("both are registered", func() bool { return f.server.Stats().LongPolls == 2 })
-	var first *clientWatch
+	var first *FeedResponse
 	f.server.mu.Lock()
 	for _, c := range f.server.sortedConns() {
-		if w := c.watch.Load(); w != nil && first == nil {
+		if w := c.feed.Load(); w != nil && first == nil {
 			first = w
 		}
 	}
 	f.server.mu.Unlock()
-	require.True(t, first.Receive([]*watch.SharedEvent{nil}, true, false))
+	require.True(t, first.Send([]Chunk{nil}, true, false))
 	require.Contains(t, <-f.logged, "panic while serving a request")
 	require.True(t, c.closed())
 	require.Equal(t, 1, f.watchers())

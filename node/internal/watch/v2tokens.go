@@ -1,10 +1,6 @@
 package watch
 
-import (
-	"time"
-
-	"holdfast/kernel/access"
-)
+import "time"
 
 // maxExpirySeconds caps the expiry timer, because timers do not follow changes of the wall clock.
 const maxExpirySeconds = 60
@@ -12,21 +8,19 @@ const maxExpirySeconds = 60
 // tokenExpiry reauthorizes watches when a token expires, using one timer for all watches. It is guarded by the hub's
 // lock.
 type tokenExpiry struct {
-	access *access.Access // source of the tokens
-	next   uint64         // next token expiry in Unix time, or 0 if there is none
-	timer  *time.Timer
+	next  uint64 // next token expiry in Unix time, or 0 if there is none
+	timer *time.Timer
 }
 
-// scheduleExpiry sets the timer for the next token expiry in a. The caller must hold mu.
-func (h *Hub) scheduleExpiry(a *access.Access) {
+// scheduleExpiry sets the timer for the next token expiry. The caller must hold mu.
+func (h *V2Hub) scheduleExpiry() {
 	e := &h.expiry
-	e.access = a
 	e.next = 0
-	if !a.Enabled || h.ended {
+	if !h.access.Enabled || h.closed {
 		return // a pending timer fires harmlessly
 	}
 	now := time.Now()
-	e.next = a.NextExpiry(uint64(now.Unix()))
+	e.next = h.access.NextExpiry(uint64(now.Unix()))
 	if e.next == 0 {
 		return
 	}
@@ -40,12 +34,13 @@ func (h *Hub) scheduleExpiry(a *access.Access) {
 }
 
 // expireTokens terminates the watches whose token has expired.
-func (h *Hub) expireTokens() {
+func (h *V2Hub) expireTokens() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if next := h.expiry.next; next != 0 && next <= uint64(time.Now().Unix()) {
-		h.endForbidden(h.expiry.access)
+		h.match()
+		h.endForbidden(h.access)
 		return
 	}
-	h.scheduleExpiry(h.expiry.access)
+	h.scheduleExpiry()
 }

@@ -1,4 +1,4 @@
-package watchv3
+package watch
 
 import (
 	"cmp"
@@ -6,11 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/kernel/mvcc"
+
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
-
-	"holdfast/kernel/mvcc"
 )
 
 // fixture is a store and one stream. It runs no goroutine: a test decides when the hub matches events.
@@ -22,7 +22,7 @@ type fixture struct {
 }
 
 func newFixture(t require.TestingT) *fixture {
-	return &fixture{Stream: NewHub().NewStream("client"), t: t, store: mvcc.New()}
+	return &fixture{Stream: NewV3Hub().NewStream("client"), t: t, store: mvcc.New()}
 }
 
 func (*fixture) HasLease(int64) bool { return false }
@@ -42,18 +42,18 @@ func (f *fixture) match() {
 }
 
 // poll polls the stream if it is ready, as its owner would, and reports whether it was.
-func (f *fixture) poll(receive func(Response)) bool {
+func (f *fixture) poll(receive func(V3Response)) bool {
 	select {
 	case <-f.Ready():
 	default:
 		return false
 	}
-	require.NoError(f.t, f.Poll(func(r Response) error { receive(r); return nil }))
+	require.NoError(f.t, f.Poll(func(r V3Response) error { receive(r); return nil }))
 	return true
 }
 
-func (f *fixture) drain() (list []Response) {
-	for f.match(); f.poll(func(r Response) { list = append(list, r) }); {
+func (f *fixture) drain() (list []V3Response) {
+	for f.match(); f.poll(func(r V3Response) { list = append(list, r) }); {
 	}
 	return list
 }
@@ -62,12 +62,12 @@ var large = strings.Repeat("v", responseBytes/2)
 
 // client is what the client of a watch has received.
 type client struct {
-	Request
+	V3Request
 	through int64 // the revision through which it has all events
 }
 
 // receive checks that a response contains exactly the events after the previous response.
-func (c *client) receive(f *fixture, r Response) {
+func (c *client) receive(f *fixture, r V3Response) {
 	require.GreaterOrEqual(f.t, r.Revision, max(c.through, c.Start))
 	var want []mvcc.Event
 	for _, e := range f.log {
@@ -98,7 +98,7 @@ func TestWatchesMatchTheLog(t *testing.T) {
 				f.do(&mvcc.Delete{Span: mvcc.Span{Key: key, End: mvcc.Unbounded}})
 			}
 		}
-		receive := func(r Response) {
+		receive := func(r V3Response) {
 			switch c := clients[r.Watch.ID]; {
 			case r.Watch.ID == AllWatches:
 				progressed = true
@@ -116,7 +116,7 @@ func TestWatchesMatchTheLog(t *testing.T) {
 		t.Repeat(map[string]func(*rapid.T){
 			"write1": write, "write2": write,
 			"add": func(t *rapid.T) {
-				r := Request{
+				r := V3Request{
 					Span: mvcc.Span{
 						Key: keys.Draw(t, "key"),
 						End: rapid.SampledFrom([]string{"", "d2", mvcc.Unbounded}).Draw(t, "end"),
@@ -133,7 +133,7 @@ func TestWatchesMatchTheLog(t *testing.T) {
 				require.Equal(t, r.Start != 0 && r.Start < f.store.History().Compacted, compacted != 0)
 				if compacted == 0 {
 					r.ID = id
-					clients[id] = &client{Request: r, through: cmp.Or(r.Start, revision+1) - 1}
+					clients[id] = &client{V3Request: r, through: cmp.Or(r.Start, revision+1) - 1}
 				}
 			},
 			"cancel": func(t *rapid.T) {
@@ -150,7 +150,7 @@ func TestWatchesMatchTheLog(t *testing.T) {
 			"progress": func(*rapid.T) { f.RequestProgress() },
 			"poll":     func(*rapid.T) { f.poll(receive) },
 			"write during a poll": func(t *rapid.T) {
-				f.poll(func(r Response) { receive(r); write(t); f.match() })
+				f.poll(func(r V3Response) { receive(r); write(t); f.match() })
 			},
 		})
 		f.do(&mvcc.Put{Key: "z"})
@@ -176,7 +176,7 @@ func TestWatchesMatchTheLog(t *testing.T) {
 func TestCompactionEndsOnlyLaggingWatches(t *testing.T) {
 	f := newFixture(t)
 	for _, key := range []string{"idle", "busy"} {
-		_, _, _, err := f.Add(Request{Span: mvcc.Span{Key: key}})
+		_, _, _, err := f.Add(V3Request{Span: mvcc.Span{Key: key}})
 		require.NoError(t, err)
 	}
 	for range 200 {
@@ -201,22 +201,22 @@ func TestCompactionEndsOnlyLaggingWatches(t *testing.T) {
 
 func TestAddRejects(t *testing.T) {
 	f := newFixture(t)
-	add := func(r Request) error {
+	add := func(r V3Request) error {
 		_, _, _, err := f.Add(r)
 		return err
 	}
 	key := mvcc.Span{Key: "a"}
-	assert.Equal(t, ErrEmptySpan, add(Request{Span: mvcc.Span{Key: "b", End: "b"}}))
-	require.NoError(t, add(Request{Span: key, ID: 5}))
-	assert.Equal(t, ErrDuplicateID, add(Request{Span: key, ID: 5}))
-	for range MaxWatches * 4 / 5 {
-		require.NoError(t, add(Request{Span: key}))
+	assert.Equal(t, ErrEmptySpan, add(V3Request{Span: mvcc.Span{Key: "b", End: "b"}}))
+	require.NoError(t, add(V3Request{Span: key, ID: 5}))
+	assert.Equal(t, ErrDuplicateID, add(V3Request{Span: key, ID: 5}))
+	for range MaxV3Watches * 4 / 5 {
+		require.NoError(t, add(V3Request{Span: key}))
 	}
-	assert.Equal(t, ErrTooManyWatches, add(Request{Span: key}))
+	assert.Equal(t, ErrTooManyV3Watches, add(V3Request{Span: key}))
 	for _, owner := range "abcdefgh" { // other clients get the rest
-		for f.Stream = f.hub.NewStream(string(owner)); add(Request{Span: key}) == nil; {
+		for f.Stream = f.hub.NewStream(string(owner)); add(V3Request{Span: key}) == nil; {
 		}
 	}
 	watches, _ := f.hub.Load()
-	assert.Equal(t, MaxWatches, watches)
+	assert.Equal(t, MaxV3Watches, watches)
 }

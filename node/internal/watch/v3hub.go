@@ -1,4 +1,4 @@
-package watchv3
+package watch
 
 import (
 	"maps"
@@ -10,15 +10,15 @@ import (
 	"holdfast/node/internal/wait"
 )
 
-// MaxWatches is the maximum number of v3 watches per member.
-const MaxWatches = 65536
+// MaxV3Watches is the maximum number of v3 watches per member.
+const MaxV3Watches = 65536
 
 // ownerFactor limits each owner to this multiple of the remaining watch capacity, so that one client cannot starve the
 // others.
 const ownerFactor = 4
 
-// Hub tracks the watches of a member. Its methods are safe for concurrent use.
-type Hub struct {
+// V3Hub tracks the v3 watches of a member. Its methods are safe for concurrent use.
+type V3Hub struct {
 	latest  atomic.Pointer[mvcc.History]
 	changed chan struct{}
 
@@ -26,20 +26,20 @@ type Hub struct {
 	// revision is the last revision that has been matched against the watches. A watch that is not pending has no
 	// undelivered events up to this revision, however far back its position is.
 	revision int64
-	byKey    map[string][]*watch // the watches of single keys
-	spans    []*watch            // all other watches
+	byKey    map[string]list[*v3Watch] // the watches of single keys
+	spans    list[*v3Watch]            // all other watches
 	count    int
 	byOwner  map[string]int
 	rejected uint64
 }
 
-// NewHub returns a hub for a new store. The caller must start [Hub.Run].
-func NewHub() *Hub {
+// NewV3Hub returns a hub for a new store. The caller must start [V3Hub.Run].
+func NewV3Hub() *V3Hub {
 	history := mvcc.New().History()
-	h := &Hub{
+	h := &V3Hub{
 		changed:  make(chan struct{}, 1),
 		revision: history.Revision,
-		byKey:    map[string][]*watch{},
+		byKey:    map[string]list[*v3Watch]{},
 		byOwner:  map[string]int{},
 	}
 	h.latest.Store(&history)
@@ -48,7 +48,7 @@ func NewHub() *Hub {
 
 // Publish makes a history available to watches, without blocking. Calls must not be concurrent. A history older than
 // the latest published history is ignored, because a member reapplies some entries after a Raft restart.
-func (h *Hub) Publish(history mvcc.History) {
+func (h *V3Hub) Publish(history mvcc.History) {
 	last := h.latest.Load()
 	if history.Revision > last.Revision || history.Revision == last.Revision && history.Compacted > last.Compacted {
 		h.latest.Store(new(history))
@@ -57,7 +57,7 @@ func (h *Hub) Publish(history mvcc.History) {
 }
 
 // Run wakes the streams that have new events, until stop is closed.
-func (h *Hub) Run(stop <-chan struct{}) {
+func (h *V3Hub) Run(stop <-chan struct{}) {
 	for {
 		select {
 		case <-h.changed:
@@ -71,10 +71,10 @@ func (h *Hub) Run(stop <-chan struct{}) {
 }
 
 // Revision returns the revision of the latest history.
-func (h *Hub) Revision() int64 { return h.latest.Load().Revision }
+func (h *V3Hub) Revision() int64 { return h.latest.Load().Revision }
 
-// Load returns the number of watches, and the number of watches rejected because of MaxWatches.
-func (h *Hub) Load() (watches int, rejected uint64) {
+// Load returns the number of watches, and the number of watches rejected because of MaxV3Watches.
+func (h *V3Hub) Load() (watches int, rejected uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.count, h.rejected
@@ -83,7 +83,7 @@ func (h *Hub) Load() (watches int, rejected uint64) {
 // match advances h.revision to the latest history, which it returns, and marks the watches that have new events. Its
 // cost per span is logarithmic in the number of events, so a hub that falls behind becomes more efficient. The caller
 // must hold mu.
-func (h *Hub) match() *mvcc.History {
+func (h *V3Hub) match() *mvcc.History {
 	history := h.latest.Load()
 	first := h.revision + 1
 	h.revision = history.Revision
@@ -117,44 +117,35 @@ func (h *Hub) match() *mvcc.History {
 }
 
 // all returns the watches in an order that does not depend on map iteration, so that simulations are repeatable.
-func (h *Hub) all() []*watch {
-	list := slices.Clone(h.spans)
+func (h *V3Hub) all() []*v3Watch {
+	watches := slices.Clone(h.spans)
 	for _, key := range slices.Sorted(maps.Keys(h.byKey)) {
-		list = append(list, h.byKey[key]...)
+		watches = append(watches, h.byKey[key]...)
 	}
-	return list
+	return watches
 }
 
-func (h *Hub) add(w *watch) {
+func (h *V3Hub) add(w *v3Watch) {
 	h.byOwner[w.stream.owner]++
 	h.count++
 	if w.Single() {
-		w.slot, h.byKey[w.Key] = len(h.byKey[w.Key]), append(h.byKey[w.Key], w)
+		h.byKey[w.Key] = h.byKey[w.Key].with(w)
 	} else {
-		w.slot, h.spans = len(h.spans), append(h.spans, w)
+		h.spans = h.spans.with(w)
 	}
 }
 
-func (h *Hub) remove(w *watch) {
+func (h *V3Hub) remove(w *v3Watch) {
 	h.byOwner[w.stream.owner]--
 	if h.byOwner[w.stream.owner] == 0 {
 		delete(h.byOwner, w.stream.owner)
 	}
 	h.count--
 	if !w.Single() {
-		h.spans = without(h.spans, w)
-	} else if rest := without(h.byKey[w.Key], w); len(rest) > 0 {
+		h.spans = h.spans.without(w)
+	} else if rest := h.byKey[w.Key].without(w); len(rest) > 0 {
 		h.byKey[w.Key] = rest
 	} else {
 		delete(h.byKey, w.Key)
 	}
-}
-
-// without removes w from a list in O(1), by moving the last element into its slot.
-func without(list []*watch, w *watch) []*watch {
-	last := len(list) - 1
-	list[w.slot] = list[last]
-	list[last].slot = w.slot
-	list[last] = nil
-	return list[:last]
 }

@@ -1,4 +1,4 @@
-package watchv3
+package watch
 
 import (
 	"cmp"
@@ -12,9 +12,9 @@ import (
 
 // Errors returned by [Stream.Add].
 var (
-	ErrEmptySpan      = errors.New("the watched range is empty")
-	ErrDuplicateID    = errors.New("the stream already has a watch with this ID")
-	ErrTooManyWatches = errors.New("too many watches")
+	ErrEmptySpan        = errors.New("the watched range is empty")
+	ErrDuplicateID      = errors.New("the stream already has a watch with this ID")
+	ErrTooManyV3Watches = errors.New("too many watches")
 )
 
 // AllWatches is the ID of a progress notification that applies to every watch of a stream.
@@ -24,8 +24,8 @@ const AllWatches = -1
 // that a lagging watch does not delay the other watches on its stream.
 const responseBytes = 256 << 10
 
-// Request describes a watch.
-type Request struct {
+// V3Request describes a v3 watch.
+type V3Request struct {
 	mvcc.Span
 	// ID identifies the watch within its stream. Zero selects the next unused ID, counting from 0.
 	ID int64
@@ -39,12 +39,12 @@ type Request struct {
 	PrevKV, Fragment bool
 }
 
-// Response is the next message for a client. If it has no events and does not end its watch, it is a progress
+// V3Response is the next message for a client. If it has no events and does not end its watch, it is a progress
 // notification.
-type Response struct {
+type V3Response struct {
 	// Watch is the watch's request, with its actual ID. For a response to [Stream.RequestProgress], the ID is
 	// AllWatches.
-	Watch *Request
+	Watch *V3Request
 	// Revision is the revision through which all of the watch's events have now been delivered. It is 0 if Compacted is
 	// set.
 	Revision int64
@@ -57,19 +57,21 @@ type Response struct {
 	Denied error
 }
 
-type watch struct {
-	Request
+type v3Watch struct {
+	V3Request
 	stream *Stream
 	quiet  bool // no events were delivered since the last Tick
 
-	// These fields are guarded by Hub.mu.
+	// These fields are guarded by V3Hub.mu.
 	next    int64 // the first revision that has not been read
 	pending bool  // whether the watch is in Stream.pending
 	slot    int   // the position in its list in the hub
 }
 
-// markFrom marks the watch as pending, with possible events at or after revision. The caller must hold Hub.mu.
-func (w *watch) markFrom(revision int64) {
+func (w *v3Watch) listSlot() *int { return &w.slot }
+
+// markFrom marks the watch as pending, with possible events at or after revision. The caller must hold V3Hub.mu.
+func (w *v3Watch) markFrom(revision int64) {
 	if w.pending || w.next > w.stream.hub.revision {
 		return
 	}
@@ -79,29 +81,29 @@ func (w *watch) markFrom(revision int64) {
 	wait.Signal(w.stream.ready)
 }
 
-// Stream is a set of watches whose responses are delivered in one sequence. It must be used by one goroutine at a time.
+// Stream is a set of v3 watches whose responses are delivered in one sequence. Only one goroutine may use it at a time.
 type Stream struct {
-	hub     *Hub
+	hub     *V3Hub
 	owner   string
 	ready   chan struct{}
-	watches sorted.Map[int64, *watch]
+	watches sorted.Map[int64, *v3Watch]
 	nextID  int64
-	pending []*watch // the watches that may have events; guarded by Hub.mu
-	reads   []read   // reused by Poll
+	pending []*v3Watch // the watches that may have events; guarded by V3Hub.mu
+	reads   []read     // reused by Poll
 
 	progressRequested, ticked bool
 }
 
 // read is the position from which Poll reads a watch's events.
 type read struct {
-	*watch
+	*v3Watch
 	from int64
 }
 
 // NewStream returns an empty stream, which the caller must close. owner identifies the client, for example by address.
 // One owner may use up to 80% of the watch capacity not used by other owners.
-func (h *Hub) NewStream(owner string) *Stream {
-	return &Stream{hub: h, owner: owner, watches: sorted.NewMap[int64, *watch](), ready: make(chan struct{}, 1)}
+func (h *V3Hub) NewStream(owner string) *Stream {
+	return &Stream{hub: h, owner: owner, watches: sorted.NewMap[int64, *v3Watch](), ready: make(chan struct{}, 1)}
 }
 
 // Ready returns a channel that receives a value when [Stream.Poll] should be called.
@@ -109,7 +111,7 @@ func (s *Stream) Ready() <-chan struct{} { return s.ready }
 
 // Add starts a watch. It returns the watch's ID and the current revision. If Start is 0, the watch begins after that
 // revision. If Start has been compacted, compacted is the store's compacted revision, and the watch has already ended.
-func (s *Stream) Add(r Request) (id, revision, compacted int64, err error) {
+func (s *Stream) Add(r V3Request) (id, revision, compacted int64, err error) {
 	h := s.hub
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -119,9 +121,9 @@ func (s *Stream) Add(r Request) (id, revision, compacted int64, err error) {
 		return 0, history.Revision, 0, ErrEmptySpan
 	case r.ID != 0 && s.has(r.ID) || r.ID == AllWatches:
 		return 0, history.Revision, 0, ErrDuplicateID
-	case h.byOwner[s.owner] >= ownerFactor*(MaxWatches-h.count):
+	case h.byOwner[s.owner] >= ownerFactor*(MaxV3Watches-h.count):
 		h.rejected++
-		return 0, history.Revision, 0, ErrTooManyWatches
+		return 0, history.Revision, 0, ErrTooManyV3Watches
 	case r.ID == 0:
 		for s.has(s.nextID) {
 			s.nextID++
@@ -132,7 +134,7 @@ func (s *Stream) Add(r Request) (id, revision, compacted int64, err error) {
 	if r.Start != 0 && r.Start < history.Compacted {
 		return r.ID, history.Revision, history.Compacted, nil
 	}
-	w := &watch{Request: r, stream: s, quiet: true, next: cmp.Or(r.Start, history.Revision+1)}
+	w := &v3Watch{V3Request: r, stream: s, quiet: true, next: cmp.Or(r.Start, history.Revision+1)}
 	s.watches.Set(r.ID, w)
 	h.add(w)
 	w.markFrom(w.next)
@@ -145,10 +147,10 @@ func (s *Stream) has(id int64) bool {
 }
 
 // Requests returns the requests of the current watches, sorted by ID.
-func (s *Stream) Requests() []*Request {
-	list := make([]*Request, 0, s.watches.Len())
+func (s *Stream) Requests() []*V3Request {
+	list := make([]*V3Request, 0, s.watches.Len())
 	for _, w := range s.watches.Values() {
-		list = append(list, &w.Request)
+		list = append(list, &w.V3Request)
 	}
 	return list
 }
@@ -163,7 +165,7 @@ func (s *Stream) Cancel(id int64) bool {
 	defer s.hub.mu.Unlock()
 	s.hub.remove(w)
 	if w.pending {
-		s.pending = slices.DeleteFunc(s.pending, func(other *watch) bool { return other == w })
+		s.pending = slices.DeleteFunc(s.pending, func(other *v3Watch) bool { return other == w })
 	}
 	return true
 }
@@ -186,7 +188,7 @@ func (s *Stream) RequestProgress() {
 	wait.Signal(s.ready)
 }
 
-// Tick schedules a progress notification for watches with no events since the previous Tick; see [Request.Progress].
+// Tick schedules a progress notification for watches with no events since the previous Tick; see [V3Request.Progress].
 func (s *Stream) Tick() {
 	s.ticked = true
 	wait.Signal(s.ready)
@@ -194,7 +196,7 @@ func (s *Stream) Tick() {
 
 // Poll calls send for each pending response, and returns the first error from send. The stream must be closed after an
 // error. send may retain the response, and may cancel its watch.
-func (s *Stream) Poll(send func(Response) error) error {
+func (s *Stream) Poll(send func(V3Response) error) error {
 	through := s.takePending()
 	caughtUp := true
 	for i, r := range s.reads {
@@ -205,7 +207,7 @@ func (s *Stream) Poll(send func(Response) error) error {
 			s.Cancel(r.ID)
 		case next <= through:
 			caughtUp = false
-			s.resume(r.watch, next)
+			s.resume(r.v3Watch, next)
 		}
 		if response.Compacted != 0 || len(response.Events) > 0 {
 			r.quiet = false
@@ -227,7 +229,7 @@ func (s *Stream) takePending() int64 {
 	through := s.hub.match().Revision
 	s.reads = s.reads[:0]
 	for _, w := range s.pending {
-		s.reads = append(s.reads, read{watch: w, from: w.next})
+		s.reads = append(s.reads, read{v3Watch: w, from: w.next})
 		w.next = through + 1
 		w.pending = false
 	}
@@ -237,7 +239,7 @@ func (s *Stream) takePending() int64 {
 }
 
 // resume rewinds a partially read watch, so that the next Poll continues at revision.
-func (s *Stream) resume(w *watch, revision int64) {
+func (s *Stream) resume(w *v3Watch, revision int64) {
 	s.hub.mu.Lock()
 	defer s.hub.mu.Unlock()
 	w.next = revision
@@ -246,8 +248,8 @@ func (s *Stream) resume(w *watch, revision int64) {
 
 // collect returns the watch's next events up to a revision, and the revision at which to continue. The response does
 // not refer to the history, so a blocked client does not keep compacted events in memory.
-func (r read) collect(history *mvcc.History, through int64) (_ Response, next int64) {
-	response := Response{Watch: &r.Request}
+func (r read) collect(history *mvcc.History, through int64) (_ V3Response, next int64) {
+	response := V3Response{Watch: &r.V3Request}
 	events, complete := history.Since(r.from)
 	if !complete {
 		response.Compacted = history.Compacted
@@ -276,7 +278,7 @@ func (r read) collect(history *mvcc.History, through int64) (_ Response, next in
 
 // notifyProgress sends the progress notifications that are due. All watches have caught up with the revision. A client
 // resumes after the revision of a notification, so none is sent for a revision before a watch's Start.
-func (s *Stream) notifyProgress(revision int64, send func(Response) error) error {
+func (s *Stream) notifyProgress(revision int64, send func(V3Response) error) error {
 	if !s.ticked && !s.progressRequested {
 		return nil
 	}
@@ -287,7 +289,7 @@ func (s *Stream) notifyProgress(revision int64, send func(Response) error) error
 			continue
 		}
 		if w.Progress && w.quiet && w.Start <= revision {
-			if err := send(Response{Watch: &w.Request, Revision: revision}); err != nil {
+			if err := send(V3Response{Watch: &w.V3Request, Revision: revision}); err != nil {
 				return err
 			}
 		}
@@ -298,5 +300,5 @@ func (s *Stream) notifyProgress(revision int64, send func(Response) error) error
 		return nil
 	}
 	s.progressRequested = false
-	return send(Response{Watch: &Request{ID: AllWatches}, Revision: revision})
+	return send(V3Response{Watch: &V3Request{ID: AllWatches}, Revision: revision})
 }

@@ -9,16 +9,16 @@ import (
 	"sync"
 	"time"
 
-	"github.com/valyala/fasthttp"
-
 	"holdfast/node"
+
+	"github.com/valyala/fasthttp"
 )
 
-// This file implements reading from a connection during a watch, including the fast path for the client's next watch.
+// This file implements reading from a connection during a feed, including the fast path for the client's next feed.
 
-// readConn reads the connection until the watch has ended and the client's next request has begun. It
+// readConn reads the connection until the feed has ended and the client's next request has begun. It
 // returns false if the connection is to be closed instead.
-func (w *clientWatch) readConn() (again bool) {
+func (w *FeedResponse) readConn() (again bool) {
 	for {
 		if done, again := w.checkRead(); done {
 			return again
@@ -26,7 +26,7 @@ func (w *clientWatch) readConn() (again bool) {
 		err := w.conn.readMore()
 		switch {
 		case errors.Is(err, os.ErrDeadlineExceeded):
-			// The idle timeout applies only after the watch. While the watch is open, checkRead extends the deadline.
+			// The idle timeout applies only after the feed. While the feed is open, checkRead extends the deadline.
 			w.conn.readDeadline.current = longAgo
 		case errors.Is(err, io.EOF):
 			return w.endHalfClosed()
@@ -36,18 +36,18 @@ func (w *clientWatch) readConn() (again bool) {
 	}
 }
 
-// endHalfClosed ends the watch of a client that has half-closed the connection, as etcd does. The client can still read
+// endHalfClosed ends the feed of a client that has half-closed the connection, as etcd does. The client can still read
 // the end of the body and the responses to any pipelined requests.
-func (w *clientWatch) endHalfClosed() (again bool) {
-	w.watcher.Close()
-	w.Receive(nil, true, true)
+func (w *FeedResponse) endHalfClosed() (again bool) {
+	w.feed.Close()
+	w.Send(nil, true, true)
 	done, again := w.checkRead()
 	return done && again
 }
 
 // checkRead runs before each read. If done is true, readConn must stop and return the second result. Otherwise
 // checkRead records whether another request has begun, and sets the read deadline.
-func (w *clientWatch) checkRead() (done, again bool) {
+func (w *FeedResponse) checkRead() (done, again bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := w.conn
@@ -58,13 +58,13 @@ func (w *clientWatch) checkRead() (done, again bool) {
 		c.readDeadline.current = longAgo
 	}
 	switch {
-	case w.state == watchClosed:
+	case w.state == feedClosed:
 		return true, false
-	case w.state == watchDone && len(c.buffered) > 0:
+	case w.state == feedDone && len(c.buffered) > 0:
 		return true, true
-	case w.state == watchDone && w.server.stopping():
+	case w.state == feedDone && w.server.stopping():
 		return true, false
-	case w.state == watchDone:
+	case w.state == feedDone:
 		idleSince = w.endedAt
 		if now.Sub(idleSince) >= w.server.limits.IdleTimeout-w.server.deadlineSlack {
 			return true, false
@@ -75,7 +75,7 @@ func (w *clientWatch) checkRead() (done, again bool) {
 	default:
 		w.pipelined = len(c.buffered) > 0
 	}
-	// Set the deadline with the lock held, so that it cannot overwrite the deadline that wakeReader sets when the watch
+	// Set the deadline with the lock held, so that it cannot overwrite the deadline that wakeReader sets when the feed
 	// ends.
 	if c.readUntil(idleSince.Add(w.server.limits.IdleTimeout)) != nil {
 		return true, false
@@ -83,11 +83,11 @@ func (w *clientWatch) checkRead() (done, again bool) {
 	return false, false
 }
 
-// nextWatch starts the next watch directly on a hijacked connection, because handing the connection back to fasthttp
-// would cost as much as the watch itself. It returns nil for other requests and for rejected watches. Those remain in
+// nextFeed starts the next feed directly on a hijacked connection, because handing the connection back to fasthttp
+// would cost as much as the feed itself. It returns nil for other requests and for rejected feeds. Those remain in
 // c.buffered and are served by fasthttp.
-func (s *Server) nextWatch(c *hijackedConn) *clientWatch {
-	if !bytes.HasPrefix(c.buffered, watchPrefix) {
+func (s *Server) nextFeed(c *hijackedConn) *FeedResponse {
+	if !bytes.HasPrefix(c.buffered, feedPrefix) {
 		return nil
 	}
 	head := headReaders.Get().(*headReader)
@@ -98,20 +98,20 @@ func (s *Server) nextWatch(c *hijackedConn) *clientWatch {
 	}
 	r := s.newRequest(&head.header, c.serverConn, c.client)
 	defer r.release()
-	if s.route(r) != routed || r.Route == nil || r.Route.Read != node.PerKey || r.Route.NextWatch == nil ||
+	if s.route(r) != routed || r.Route == nil || r.Route.Read != node.PerKey || r.Route.NextFeed == nil ||
 		r.Member == nil {
 		return nil
 	}
-	w, ok := r.Route.NextWatch(r)
+	feed, ok := r.Route.NextFeed(r)
 	if !ok {
 		return nil
 	}
 	c.buffered = c.buffered[:copy(c.buffered, c.buffered[length:])]
-	s.requests.countWatch()
-	return r.newClientWatch(w)
+	s.requests.countFeed()
+	return r.newFeedResponse(feed)
 }
 
-var watchPrefix = []byte("GET ")
+var feedPrefix = []byte("GET ")
 
 // headReader parses the head of a request with fasthttp's parser.
 type headReader struct {

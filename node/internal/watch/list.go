@@ -1,0 +1,26 @@
+package watch
+
+// list is an unordered set of watches with removal in O(1). Its order does not depend on map iteration, so simulations
+// are repeatable.
+type list[W listed] []W
+
+// listed is a watch that is in at most one list.
+type listed interface {
+	// listSlot returns the field that holds the watch's position in its list.
+	listSlot() *int
+}
+
+// with returns the list with w added.
+func (l list[W]) with(w W) list[W] {
+	*w.listSlot() = len(l)
+	return append(l, w)
+}
+
+// without returns the list with w removed. The last element takes its place.
+func (l list[W]) without(w W) list[W] {
+	slot, last := *w.listSlot(), len(l)-1
+	l[slot] = l[last]
+	*l[slot].listSlot() = slot
+	clear(l[last:])
+	return l[:last]
+}

@@ -1,0 +1,90 @@
+package watch
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+
+	"holdfast/kernel/tree"
+)
+
+// maxBacklogBytes limits the backlog of a v2History, regardless of the number of watchers.
+const maxBacklogBytes = 16 << 20
+
+// v2History is the sequence of events that v2 watchers read: the backlog, followed by the store's history.
+//
+// The backlog contains the events that the store evicted before a matching watcher had read them. It is usually empty.
+// Events that no watcher needs never enter it, so they cannot displace the events of a quiet key.
+type v2History struct {
+	store tree.History
+	// epoch counts how often the store was replaced. Store indices are comparable only within an epoch.
+	epoch        uint64
+	backlog      []backlogEvent // sorted by position
+	backlogBytes int
+}
+
+// position identifies an event in a v2History.
+type position struct {
+	epoch uint64
+	index tree.Index
+}
+
+type backlogEvent struct {
+	*tree.Event
+	epoch uint64
+}
+
+func (e backlogEvent) compare(p position) int {
+	return cmp.Or(cmp.Compare(e.epoch, p.epoch), cmp.Compare(e.Index, p.index))
+}
+
+// inStore reports whether the store has not yet evicted a position.
+func (h *v2History) inStore(p position) bool {
+	return p.epoch == h.epoch && p.index >= h.store.First()
+}
+
+// contains reports whether the event at p can still be read.
+func (h *v2History) contains(p position) bool {
+	if h.inStore(p) {
+		return true
+	}
+	_, found := slices.BinarySearchFunc(h.backlog, p, backlogEvent.compare)
+	return found
+}
+
+// since returns the events from p to the end of its epoch.
+func (h *v2History) since(p position) iter.Seq[*tree.Event] {
+	return func(yield func(*tree.Event) bool) {
+		first, _ := slices.BinarySearchFunc(h.backlog, p, backlogEvent.compare)
+		for _, e := range h.backlog[first:] {
+			if e.epoch != p.epoch || !yield(e.Event) {
+				return
+			}
+		}
+		if p.epoch != h.epoch {
+			return
+		}
+		events, _ := h.store.Since(max(p.index, h.store.First()))
+		for _, e := range events {
+			if !yield(e) {
+				return
+			}
+		}
+	}
+}
+
+// retain appends an evicted event to the backlog, and drops the oldest events that then exceed maxBacklogBytes.
+func (h *v2History) retain(e *tree.Event) {
+	h.backlog = append(h.backlog, backlogEvent{Event: e, epoch: h.epoch})
+	h.backlogBytes += eventSize(e)
+	for h.backlogBytes > maxBacklogBytes && len(h.backlog) > 1 {
+		h.backlogBytes -= eventSize(h.backlog[0].Event)
+		h.backlog[0] = backlogEvent{}
+		h.backlog = h.backlog[1:]
+	}
+}
+
+func (h *v2History) clearBacklog() {
+	h.backlog = nil
+	h.backlogBytes = 0
+}

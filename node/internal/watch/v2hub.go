@@ -1,0 +1,340 @@
+package watch
+
+import (
+	"errors"
+	"iter"
+	"slices"
+	"sync"
+
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/sorted"
+	"holdfast/kernel/tree"
+	"holdfast/node/internal/wait"
+)
+
+// Errors returned by [V2Hub.Watch].
+var (
+	// ErrTooManyV2Watches means that MaxV2Watches watches are already waiting.
+	ErrTooManyV2Watches = errors.New("too many watchers")
+	// ErrForbidden means that V2Request.Allowed denied the watch.
+	ErrForbidden = errors.New("insufficient credentials")
+	// ErrClosed means that the hub no longer accepts watches.
+	ErrClosed = errors.New("the watch hub is closed")
+)
+
+const (
+	// MaxV2Watches is the maximum number of waiting v2 watches per member.
+	MaxV2Watches = 65536
+	// maxUnmatchedEvents limits the published events that wait for the hub's goroutine. Beyond it, the apply loop
+	// matches them itself.
+	maxUnmatchedEvents = 8192
+	// deliverGroup is the number of watchers served by one delivery goroutine.
+	deliverGroup = 64
+)
+
+// V2Hub tracks the v2 watches of a member. Its methods are safe for concurrent use, but Publish and Reset must be called
+// by one goroutine at a time.
+type V2Hub struct {
+	changed chan struct{}
+
+	// publishedMu lets the apply loop publish while the hub is matching. It is acquired after mu.
+	publishedMu sync.Mutex
+	published   update
+
+	// mu guards the fields below, and the watchers.
+	mu       sync.Mutex
+	history  v2History // all of its events have been matched against the watchers
+	logIndex kernel.LogIndex
+	access   *access.Access // the users, roles and tokens that the watchers were checked against
+	cache    eventCache
+	spare    []*tree.Event // an empty buffer for published.events
+	byPath   sorted.Map[string, *pathWatchers]
+	woken    []*Watcher // watchers whose delivery is about to start
+	expiry   tokenExpiry
+	closed   bool
+
+	waiting int // watchers that accept further events
+	pending int // watchers with unread events
+	behind  int // watchers with unread events in the backlog
+
+	rejected, lagged uint64 // see V2Stats
+}
+
+// update is the latest state of the store, with the events that have not been matched yet.
+type update struct {
+	events   []*tree.Event
+	history  tree.History
+	logIndex kernel.LogIndex
+	access   *access.Access
+}
+
+// pathWatchers holds the watchers of one path, until they have read their last event.
+type pathWatchers struct{ list[*Watcher] }
+
+// NewV2Hub returns a hub for a store. The caller must start [V2Hub.Run].
+func NewV2Hub(k *kernel.State) *V2Hub {
+	h := &V2Hub{changed: make(chan struct{}, 1), byPath: sorted.NewMap[string, *pathWatchers]()}
+	h.Reset(k, nil)
+	return h
+}
+
+// Publish makes the store's state available to watches. events are all events since the previous call. If users, roles
+// or tokens have changed, the watches that lost their permission end before these events. The store must not change
+// during the call.
+func (h *V2Hub) Publish(k *kernel.State, events []*tree.Event) {
+	if k.Access() != h.published.access { // only this goroutine writes the field
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.match()
+		h.endForbidden(k.Access())
+		h.setPublished(k, events)
+		return
+	}
+	if h.setPublished(k, events) > maxUnmatchedEvents {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.match()
+	}
+}
+
+// setPublished stores an update for the hub's goroutine, and returns the number of unmatched events.
+func (h *V2Hub) setPublished(k *kernel.State, events []*tree.Event) int {
+	h.publishedMu.Lock()
+	defer h.publishedMu.Unlock()
+	p := &h.published
+	history := k.History()
+	if len(events) > 0 || history.First() != p.history.First() {
+		wait.Signal(h.changed)
+	}
+	p.events = append(p.events, events...)
+	p.history = history
+	p.logIndex = k.AppliedIndex()
+	p.access = k.Access()
+	return len(p.events)
+}
+
+// Reset is like Publish for a store that a snapshot or an archive has replaced. Watches would miss changes, so they all
+// end without an error, after lastEvents, the unpublished events of the previous store.
+func (h *V2Hub) Reset(k *kernel.State, lastEvents []*tree.Event) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.match()
+	h.endForbidden(k.Access())
+	last := h.history.store.Last()
+	if len(lastEvents) > 0 {
+		last = lastEvents[len(lastEvents)-1].Index
+	}
+	h.advance(lastEvents, tree.NewHistory(tree.HistoryLimits{}, last)) // evicts all events
+	h.endAll()
+	h.history.epoch++
+	h.history.store = k.History()
+	h.setPublished(k, nil)
+}
+
+// Run starts the delivery to the watchers that have new events, until stop is closed.
+func (h *V2Hub) Run(stop <-chan struct{}) {
+	for {
+		select {
+		case <-h.changed:
+			h.mu.Lock()
+			h.match()
+			h.mu.Unlock()
+		case <-stop:
+			return
+		}
+	}
+}
+
+// Close ends all watches without an error, and rejects new ones. It may be called more than once.
+func (h *V2Hub) Close() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.closed = true
+	h.match()
+	h.endAll()
+}
+
+// V2Stats describes the load on a [V2Hub].
+type V2Stats struct {
+	// Watchers is the number of waiting watchers. Rejected counts the watches rejected because of MaxV2Watches.
+	Watchers, Rejected uint64
+	// Lagged counts how often the store evicted an event of a watcher that had none in the backlog.
+	Lagged uint64
+	// BacklogBytes is the size of the evicted events that are kept for slow watchers.
+	BacklogBytes, BacklogBytesLimit uint64
+	// Unmatched is the number of published events that have not been matched against the watchers yet.
+	Unmatched, UnmatchedLimit uint64
+}
+
+// Stats returns the hub's current sizes and counters.
+func (h *V2Hub) Stats() V2Stats {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.publishedMu.Lock()
+	defer h.publishedMu.Unlock()
+	return V2Stats{
+		Watchers:          uint64(h.waiting),
+		Rejected:          h.rejected,
+		Lagged:            h.lagged,
+		BacklogBytes:      uint64(h.history.backlogBytes),
+		BacklogBytesLimit: maxBacklogBytes,
+		Unmatched:         uint64(len(h.published.events)),
+		UnmatchedLimit:    maxUnmatchedEvents,
+	}
+}
+
+// match advances the hub to the latest published state. The caller must hold mu, as for all methods below.
+func (h *V2Hub) match() {
+	h.publishedMu.Lock()
+	latest := h.published
+	h.published.events = h.spare
+	h.publishedMu.Unlock()
+
+	h.logIndex = latest.logIndex
+	h.advance(latest.events, latest.history)
+	clear(latest.events)
+	h.spare = latest.events[:0]
+}
+
+// advance marks the watchers of new events as pending, and switches to the store's history after these events.
+func (h *V2Hub) advance(events []*tree.Event, history tree.History) {
+	if h.waiting > 0 {
+		for _, e := range events {
+			for w := range h.candidates(e) {
+				w.mark(e)
+			}
+		}
+	}
+	if h.pending > 0 {
+		h.retainUnread(h.history.store.All(), history.First())
+		h.retainUnread(events, history.First())
+	}
+	h.history.store = history
+	h.startDeliveries()
+}
+
+// retainUnread moves the events before an index to the backlog, if a watcher has yet to read them.
+func (h *V2Hub) retainUnread(events []*tree.Event, before tree.Index) {
+	for _, e := range events {
+		if e.Index >= before {
+			return
+		}
+		needed := false
+		for w := range h.candidates(e) {
+			if w.claim(e) {
+				needed = true
+			}
+		}
+		if needed {
+			h.history.retain(e)
+		}
+	}
+}
+
+// candidates returns the watchers that an event may match: those of its path, of every ancestor and, if a directory was
+// removed, of every descendant.
+func (h *V2Hub) candidates(e *tree.Event) iter.Seq[*Watcher] {
+	return func(yield func(*Watcher) bool) {
+		if e.Node == nil || e.Refresh {
+			return
+		}
+		for path := e.Node.Path; ; path = tree.Parent(path) {
+			if watchers, ok := h.byPath.Get(path); ok {
+				for _, w := range watchers.list {
+					if !yield(w) {
+						return
+					}
+				}
+			}
+			if path == "/" {
+				break
+			}
+		}
+		if e.Action.Removes() && e.Node.Dir {
+			for _, w := range h.below(e.Node.Path) {
+				if !yield(w) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// below returns the watchers of the descendants of a directory.
+func (h *V2Hub) below(dir string) []*Watcher {
+	var found []*Watcher
+	h.byPath.Ascend(dir+"/", func(path string, watchers *pathWatchers) bool {
+		if !tree.Below(path, dir) {
+			return false
+		}
+		found = append(found, watchers.list...)
+		return true
+	})
+	return found
+}
+
+// startDeliveries starts one goroutine per group of woken watchers. A goroutine per watcher would cost more than the
+// delivery itself.
+func (h *V2Hub) startDeliveries() {
+	for group := range slices.Chunk(h.woken, deliverGroup) {
+		go deliver(slices.Clone(group))
+	}
+	clear(h.woken)
+	h.woken = h.woken[:0]
+}
+
+func (h *V2Hub) add(w *Watcher) {
+	watchers, ok := h.byPath.Get(w.path)
+	if !ok {
+		watchers = new(pathWatchers)
+		h.byPath.Set(w.path, watchers)
+	}
+	watchers.list = watchers.with(w)
+	w.siblings = watchers
+}
+
+func (h *V2Hub) remove(w *Watcher) {
+	watchers := w.siblings
+	if watchers == nil {
+		return
+	}
+	w.siblings = nil
+	watchers.list = watchers.without(w)
+	if len(watchers.list) == 0 {
+		h.byPath.Delete(w.path)
+	}
+}
+
+// leaveBacklog records that a watcher no longer needs the backlog, and frees it if no other one does.
+func (h *V2Hub) leaveBacklog() {
+	h.behind--
+	if h.behind == 0 {
+		h.history.clearBacklog()
+	}
+}
+
+// endAll ends all watches after the events that have been matched.
+func (h *V2Hub) endAll() {
+	h.endIf(func(*Watcher) bool { return true })
+}
+
+// endForbidden ends the watches that a does not allow, after the events that have been matched.
+func (h *V2Hub) endForbidden(a *access.Access) {
+	h.access = a
+	h.scheduleExpiry()
+	h.endIf(func(w *Watcher) bool { return !w.isAllowed(a) })
+}
+
+func (h *V2Hub) endIf(mustEnd func(*Watcher) bool) {
+	h.byPath.Scan(func(_ string, watchers *pathWatchers) bool {
+		for _, w := range watchers.list {
+			if !w.ended && mustEnd(w) {
+				w.endAfter(h.history.store.Last())
+				w.wake()
+			}
+		}
+		return true
+	})
+	h.startDeliveries()
+}

@@ -1,0 +1,303 @@
+package watch
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// v2Store applies commands to a kernel and publishes their events, like a replica.
+type v2Store struct {
+	t     *testing.T
+	state *kernel.State
+	hub   *V2Hub
+}
+
+// runV2 runs a test in a synctest bubble, with a store whose history holds a number of events.
+func runV2(t *testing.T, historyEvents int, test func(*testing.T, *v2Store)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &v2Store{t: t, state: kernel.New()}
+		s.hub = NewV2Hub(s.state)
+		go s.hub.Run(t.Context().Done())
+		s.publish(&kernel.SetHistoryEvents{Events: historyEvents})
+		test(t, s)
+		s.hub.Close()
+		synctest.Wait()
+		require.Zero(t, s.hub.byPath.Len())
+		require.Equal(t, []int{0, 0, 0}, []int{s.hub.waiting, s.hub.pending, s.hub.behind})
+		require.Zero(t, s.hub.Stats().BacklogBytes)
+	})
+}
+
+func (s *v2Store) apply(c kernel.Command) []*tree.Event {
+	command, err := kernel.AppendCommand(nil, c)
+	require.NoError(s.t, err)
+	k := s.state
+	applied, err := k.Apply(k.AppliedIndex()+1, kernel.AppendBatch(nil, k.ClockSession(), 0, [][]byte{command}))
+	require.NoError(s.t, err)
+	return applied.Events
+}
+
+// publish applies a command, and waits until all deliveries have finished or are blocked.
+func (s *v2Store) publish(c kernel.Command) {
+	s.hub.Publish(s.state, s.apply(c))
+	synctest.Wait()
+}
+
+func (s *v2Store) setKey(path string, valueBytes int) kernel.Command {
+	return &kernel.KeyCommand{
+		Op:             kernel.OpSet,
+		Path:           path,
+		Value:          strings.Repeat("v", valueBytes),
+		AccessRevision: s.state.Access().Revision,
+	}
+}
+
+// write sets a key n times, and returns the store indices.
+func (s *v2Store) write(path string, n, valueBytes int) []tree.Index {
+	var indices []tree.Index
+	for range n {
+		s.publish(s.setKey(path, valueBytes))
+		indices = append(indices, s.state.Index())
+	}
+	return indices
+}
+
+// recorder is a receiver whose client does not read until resume is called.
+type recorder struct {
+	watcher *Watcher
+	reading chan struct{}
+	events  []*SharedEvent
+	calls   int
+	ended   bool
+}
+
+func (r *recorder) Receive(events []*SharedEvent, ended, mayWait bool) bool {
+	select {
+	case <-r.reading:
+	default:
+		if !mayWait {
+			return false
+		}
+		<-r.reading
+	}
+	if r.ended {
+		panic("Receive was called after the end")
+	}
+	r.events = append(r.events, events...)
+	r.ended = ended
+	r.calls++
+	return true
+}
+
+func (r *recorder) resume() *recorder {
+	close(r.reading)
+	synctest.Wait()
+	return r
+}
+
+func (r *recorder) indices() []tree.Index {
+	var indices []tree.Index
+	for _, e := range r.events {
+		indices = append(indices, e.Index)
+	}
+	return indices
+}
+
+func (s *v2Store) watch(request V2Request) *recorder {
+	w, err := s.hub.Watch(request, 1)
+	require.NoError(s.t, err)
+	r := &recorder{watcher: w, reading: make(chan struct{})}
+	r.events, r.ended = w.Take()
+	if !r.ended {
+		w.Deliver(r)
+	}
+	synctest.Wait()
+	return r
+}
+
+func (s *v2Store) stream(path string) *recorder { return s.watch(V2Request{Path: path, Stream: true}) }
+
+func TestSlowWatcherDoesNotDelayOthers(t *testing.T) {
+	runV2(t, 1000, func(t *testing.T, s *v2Store) {
+		slow, closed := s.stream("/k"), s.stream("/k")
+		fast, other := s.stream("/k").resume(), s.stream("/other").resume()
+		written := s.write("/k", 100, 1)
+		require.Equal(t, written, fast.indices())
+		require.Zero(t, other.calls)
+
+		require.Equal(t, written, slow.resume().indices())
+		require.Equal(t, 2, slow.calls, "the first event, and then the others together")
+		for i, e := range slow.events {
+			require.Same(t, fast.events[i], e, "the encoding is shared")
+		}
+		closed.watcher.Close()
+		require.Equal(t, written[:1], closed.resume().indices())
+	})
+}
+
+// A client that stops reading later receives the event in flight, MaxBacklogEvents more and the store's history. If
+// there were more events, its watch ends without a gap.
+func TestSlowWatcherReceivesEvictedEvents(t *testing.T) {
+	for _, test := range []struct{ history, events, valueBytes, want int }{
+		{history: 5000, events: 3000, valueBytes: 1, want: 3000},
+		{history: 1000, events: 1 + MaxBacklogEvents + 1000, valueBytes: 1, want: 1 + MaxBacklogEvents + 1000},
+		{history: 1000, events: 3000, valueBytes: 1, want: 1 + MaxBacklogEvents},
+		{history: 1, events: 1000, valueBytes: 7000, want: 1000},
+		{history: 100, events: 50, valueBytes: 1 << 20, want: 50},
+		{history: 1, events: 20, valueBytes: 1 << 20, want: 1}, // exceeds maxBacklogBytes
+	} {
+		t.Run(fmt.Sprint(test), func(t *testing.T) {
+			runV2(t, test.history, func(t *testing.T, s *v2Store) {
+				slow := s.stream("/k")
+				written := s.write("/k", test.events, test.valueBytes)
+				require.LessOrEqual(t, s.hub.Stats().BacklogBytes, uint64(maxBacklogBytes))
+				require.Equal(t, written[:test.want], slow.resume().indices())
+				require.Equal(t, test.want < test.events, slow.ended)
+			})
+		})
+	}
+}
+
+// Neither unwatched events nor another slow watcher displace the events of a quiet key.
+func TestSlowWatcherOfQuietKey(t *testing.T) {
+	runV2(t, 10, func(t *testing.T, s *v2Store) {
+		quiet, busy := s.stream("/quiet"), s.stream("/busy")
+		poll := s.watch(V2Request{Path: "/poll"}).resume()
+		var written []tree.Index
+		for range 4 {
+			written = append(written, s.write("/quiet", 3, 1)...)
+			s.write("/busy", 1000, 4000)
+			s.write("/unwatched", 20, 1<<19)
+		}
+		require.Equal(t, written, quiet.resume().indices())
+		require.False(t, quiet.ended)
+		require.True(t, busy.resume().ended)
+		require.Equal(t, s.write("/poll", 2, 1)[:1], poll.indices())
+		require.True(t, poll.ended)
+	})
+}
+
+func TestWatcherReceivesBatchLargerThanHistory(t *testing.T) {
+	runV2(t, 10, func(t *testing.T, s *v2Store) {
+		stream := s.stream("/k").resume()
+		poll := s.watch(V2Request{Path: "/k"}).resume()
+		var events []*tree.Event
+		for range maxUnmatchedEvents + 1 {
+			events = append(events, s.apply(s.setKey("/k", 1))...)
+		}
+		s.hub.Publish(s.state, events)
+		synctest.Wait()
+		require.Len(t, stream.events, len(events))
+		require.False(t, stream.ended)
+		require.Equal(t, []tree.Index{events[0].Index}, poll.indices())
+	})
+}
+
+// A watch receives the events that were in the history when it started, regardless of later writes.
+func TestReplayIsNotDiscarded(t *testing.T) {
+	runV2(t, 5000, func(t *testing.T, s *v2Store) {
+		written := s.write("/k", 5000, 1)
+		slow := s.watch(V2Request{Path: "/k", Stream: true, Since: written[0]})
+		s.write("/other", 5000, 1)
+		require.Equal(t, written, slow.resume().indices())
+
+		_, err := s.hub.Watch(V2Request{Path: "/k", Since: written[0]}, 1)
+		var cleared *kernel.Error
+		require.ErrorAs(t, err, &cleared)
+		require.Equal(t, kernel.CodeEventCleared, cleared.Code)
+	})
+}
+
+func TestWatchFromFutureIndex(t *testing.T) {
+	runV2(t, 10, func(t *testing.T, s *v2Store) {
+		stream := s.watch(V2Request{Path: "/k", Stream: true, Since: s.state.Index() + 51})
+		written := s.write("/k", 100, 1)
+		require.Equal(t, written[50:], stream.resume().indices())
+	})
+}
+
+// Watches end after the events of the previous store, even if the new store reuses their indices.
+func TestResetEndsWatches(t *testing.T) {
+	runV2(t, 1000, func(t *testing.T, s *v2Store) {
+		before, idle := s.stream("/k"), s.stream("/idle").resume()
+		written := s.write("/k", 5, 1)
+		lastEvents := s.apply(s.setKey("/k", 1))
+		written = append(written, s.state.Index())
+		s.state = kernel.New()
+		s.hub.Reset(s.state, lastEvents)
+
+		s.publish(&kernel.SetHistoryEvents{Events: 1})
+		after := s.stream("/k")
+		rewritten := s.write("/k", 20, 1)
+		require.Equal(t, written, before.resume().indices())
+		require.True(t, before.ended)
+		require.True(t, idle.ended)
+		require.Equal(t, rewritten, after.resume().indices())
+		require.False(t, after.ended)
+	})
+}
+
+func TestRevocationEndsWatchAfterEarlierEvents(t *testing.T) {
+	runV2(t, 2, func(t *testing.T, s *v2Store) {
+		denied := s.stream("/k")
+		allowed := s.watch(V2Request{Path: "/k", Stream: true, Allowed: func(*access.Access) bool { return true }})
+		written := s.write("/k", 5, 1)
+		enabled := (&access.Access{Enabled: true}).WithUser(access.User{Name: access.RootName, Password: "hash"})
+		events := s.apply(kernel.NewReplaceAccess(enabled))
+		s.hub.Publish(s.state, append(events, s.apply(s.setKey("/k", 1))...))
+		s.write("/k", 5, 1)
+		require.Equal(t, written, denied.resume().indices())
+		require.True(t, denied.ended)
+		require.Len(t, allowed.resume().events, 11)
+		_, err := s.hub.Watch(V2Request{Path: "/k"}, 1)
+		require.ErrorIs(t, err, ErrForbidden)
+	})
+}
+
+func TestV2WatchesAreLimited(t *testing.T) {
+	runV2(t, 10, func(t *testing.T, s *v2Store) {
+		written := s.write("/k", 1, 1)
+		s.hub.waiting = MaxV2Watches
+		_, err := s.hub.Watch(V2Request{Path: "/k"}, 1)
+		require.ErrorIs(t, err, ErrTooManyV2Watches)
+		require.True(t, s.watch(V2Request{Path: "/k", Since: written[0]}).ended, "it does not have to wait")
+		stats := s.hub.Stats()
+		require.Equal(t, []uint64{MaxV2Watches, 1}, []uint64{stats.Watchers, stats.Rejected})
+		s.hub.waiting = 0
+	})
+}
+
+// Publishing is on the path of every write, and most events match no watcher.
+func TestMatchingDoesNotAllocate(t *testing.T) {
+	runV2(t, 10, func(t *testing.T, s *v2Store) {
+		s.stream("/a").resume()
+		events := s.apply(s.setKey("/a/b/c", 1))
+		require.Zero(t, testing.AllocsPerRun(100, func() {
+			s.hub.Publish(s.state, events)
+			s.hub.mu.Lock()
+			defer s.hub.mu.Unlock()
+			s.hub.match()
+		}))
+	})
+}
+
+func TestEventCacheCountsEncodings(t *testing.T) {
+	var cache eventCache
+	first := cache.share(new(tree.Event))
+	first.Encoded(func(*tree.Event) []byte { return make([]byte, maxCachedBytes) })
+	cache.share(new(tree.Event)).Encoded(func(*tree.Event) []byte { return make([]byte, maxCachedBytes) })
+	require.Same(t, first, cache.share(first.Event))
+	cache.share(new(tree.Event))
+	require.NotSame(t, first, cache.share(first.Event))
+}

@@ -1,0 +1,359 @@
+package watch
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+
+	"holdfast/kernel"
+	"holdfast/kernel/access"
+	"holdfast/kernel/tree"
+)
+
+const (
+	// MaxBacklogEvents limits the events in the backlog that a watcher may claim while its client is not reading, so
+	// that the watcher of a busy key does not displace the events of the others. The watch ends after these events.
+	MaxBacklogEvents = 1024
+	// replayBytes is the size up to which such a watcher may claim more events, if they precede the start of its watch.
+	replayBytes = 1 << 20
+	// chunkBytes limits the size of the events passed to one Receive call, unless a single event is larger.
+	chunkBytes = 64 << 10
+)
+
+// V2Request describes a v2 watch.
+type V2Request struct {
+	// Path is the key or directory to watch. With a trailing slash, events for a key of that name are skipped.
+	Path      string
+	Recursive bool
+	// Stream is false for a long poll, which ends with its first event.
+	Stream bool
+	// Since is the store index of the first event, or 0 for the next event.
+	Since tree.Index
+	// Allowed authorizes the watch while authentication is enabled. It is called at the start, after each change of
+	// users, roles or tokens, and when a token expires. It must not block. Nil denies access.
+	Allowed func(*access.Access) bool
+}
+
+// Receiver consumes the events of a [Watcher], typically by writing them to a client connection.
+type Receiver interface {
+	// Receive is called with events in order. ended marks the final call, which happens when:
+	//
+	//   - the watch is a long poll, and events contains its event;
+	//   - the client is so slow that its next event has left the history;
+	//   - the client has lost its permission; or
+	//   - this member has installed a snapshot, has restored an archive, or is stopping.
+	//
+	// Calls for one Watcher are never concurrent. Each delivers at most chunkBytes of events, or a single event. The
+	// receiver must not modify or retain the slice.
+	//
+	// Unless mayWait is set, Receive must not block, because that would delay other watches. It returns false if it
+	// would block, and is then called again with the same events and mayWait set.
+	Receive(events []*SharedEvent, ended, mayWait bool) (done bool)
+}
+
+// Watcher is a v2 watch: a cursor in the hub's history.
+type Watcher struct {
+	// Index, LogIndex and Term are the store index, raft log index and raft term at the start of the watch, for use in
+	// response headers.
+	Index    tree.Index
+	LogIndex kernel.LogIndex
+	Term     uint64
+
+	hub       *V2Hub
+	allowed   func(*access.Access) bool // see V2Request.Allowed
+	past      []*SharedEvent            // the result of Take
+	path      string
+	recursive bool
+	dirOnly   bool // skip events for a non-directory key at path
+	stream    bool
+	complete  bool // past contains all events of the watch
+
+	// The remaining fields are guarded by V2Hub.mu.
+
+	pending    bool // there is an unread event, and it is at next
+	ended      bool // last is set
+	delivering bool // a goroutine is calling the receiver
+	blocked    bool // the receiver is waiting for its client, or has not been set yet
+
+	next position   // no event before it is unread
+	last tree.Index // no event after it is delivered
+	// claimed and claimedBytes measure the unread events in the backlog.
+	claimed, claimedBytes int
+
+	receiver Receiver      // nil before Deliver and after the last event
+	siblings *pathWatchers // the list that contains the watcher, or nil
+	slot     int           // the position in that list
+}
+
+// Watch starts a watch after the latest published state. term is the current raft term. It returns a *kernel.Error with
+// code 401 if the requested events are no longer in the store's history, ErrForbidden, ErrTooManyV2Watches or
+// ErrClosed. A watch that loses its permission later ends without an error.
+func (h *V2Hub) Watch(r V2Request, term uint64) (*Watcher, error) {
+	w := &Watcher{
+		Term:      term,
+		hub:       h,
+		allowed:   r.Allowed,
+		path:      r.Path,
+		recursive: r.Recursive,
+		stream:    r.Stream,
+		blocked:   true,
+		last:      math.MaxUint64,
+	}
+	if r.Path != "/" {
+		w.path, w.dirOnly = strings.CutSuffix(r.Path, "/")
+	}
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.match()
+	if !w.isAllowed(h.access) {
+		return nil, ErrForbidden
+	}
+	w.Index = h.history.store.Last()
+	w.LogIndex = h.logIndex
+	w.next = position{epoch: h.history.epoch, index: cmp.Or(r.Since, w.Index+1)}
+	past, cleared := kernel.EventsSince(&h.history.store, w.next.index)
+	if cleared != nil {
+		return nil, cleared
+	}
+	h.waiting++
+	if i := slices.IndexFunc(past, w.matches); i >= 0 {
+		w.mark(past[i])
+		w.past, w.complete = w.read(nil)
+	}
+	switch {
+	case w.complete:
+		return w, nil
+	case h.closed:
+		w.release()
+		return nil, ErrClosed
+	case h.waiting > MaxV2Watches:
+		w.release()
+		h.rejected++
+		return nil, ErrTooManyV2Watches
+	}
+	h.add(w)
+	return w, nil
+}
+
+// Take returns the first chunk of the events that precede the start of the watch. ended reports whether they complete
+// the watch. It must be called once, before Deliver.
+func (w *Watcher) Take() (events []*SharedEvent, ended bool) {
+	events = w.past
+	w.past = nil
+	return events, w.complete
+}
+
+// Deliver starts delivering the remaining events to a receiver. It must be called at most once, and not after Take has
+// returned ended.
+func (w *Watcher) Deliver(to Receiver) {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	w.receiver = to
+	w.blocked = false
+	if w.pending || w.ended {
+		w.wake()
+		w.hub.startDeliveries()
+	}
+}
+
+// Close stops the watch. A call to Receive may still be in progress, but no further events are read. Close is
+// idempotent.
+func (w *Watcher) Close() {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	w.release()
+}
+
+func (w *Watcher) listSlot() *int { return &w.slot }
+
+func (w *Watcher) matches(e *tree.Event) bool {
+	if !e.Matches(w.path, w.recursive) {
+		return false
+	}
+	return !w.dirOnly || e.Node.Path != w.path || e.Node.Dir && (e.Prev == nil || e.Prev.Dir)
+}
+
+func (w *Watcher) isAllowed(a *access.Access) bool {
+	return !a.Enabled || w.allowed != nil && w.allowed(a)
+}
+
+// mark moves the cursor to a new event if that is the watcher's first unread one. The caller must hold V2Hub.mu, as for
+// all methods down to release.
+func (w *Watcher) mark(e *tree.Event) {
+	if w.pending || w.ended || e.Index < w.next.index || !w.matches(e) {
+		return
+	}
+	w.next.index = e.Index
+	w.pending = true
+	w.hub.pending++
+	if !w.stream {
+		w.endAfter(e.Index)
+	}
+	w.wake()
+}
+
+// claim reports whether the watcher needs an event that the store is evicting. It ends the watch if it has too many.
+func (w *Watcher) claim(e *tree.Event) bool {
+	h := w.hub
+	if !w.pending || w.next.epoch != h.history.epoch || e.Index < w.next.index || e.Index > w.last || !w.matches(e) {
+		return false
+	}
+	size := eventSize(e)
+	isReplay := e.Index <= w.Index && w.claimedBytes+size <= replayBytes
+	if w.blocked && w.claimed >= MaxBacklogEvents && !isReplay {
+		w.endAfter(e.Index - 1)
+		return false
+	}
+	if w.claimed == 0 {
+		h.behind++
+		h.lagged++
+	}
+	w.claimed++
+	w.claimedBytes += size
+	return true
+}
+
+// read appends the next chunk of events to an empty buffer, and advances the cursor. ended reports that it is the last
+// chunk.
+func (w *Watcher) read(buffer []*SharedEvent) (events []*SharedEvent, ended bool) {
+	h := w.hub
+	if !w.pending && !w.ended {
+		return buffer, false
+	}
+	if !w.pending || !h.history.contains(w.next) {
+		w.release() // if an event was dropped, the client receives error 401 when it resumes
+		return buffer, true
+	}
+	events = buffer
+	total := 0
+	for e := range h.history.since(w.next) {
+		if e.Index > w.last {
+			break
+		}
+		if !w.matches(e) {
+			continue
+		}
+		w.next.index = e.Index
+		size := eventSize(e)
+		total += size
+		if total > chunkBytes && len(events) > 0 {
+			return events, false
+		}
+		events = append(events, h.cache.share(e))
+		if !h.history.inStore(w.next) {
+			w.claimed--
+			w.claimedBytes -= size
+			if w.claimed == 0 {
+				h.leaveBacklog()
+			}
+		}
+	}
+	w.next.index++
+	w.pending = false
+	h.pending--
+	if w.ended {
+		w.release()
+	}
+	return events, w.ended
+}
+
+// endAfter makes index the last store index that the watch covers.
+func (w *Watcher) endAfter(index tree.Index) {
+	w.last = min(w.last, index)
+	if !w.ended {
+		w.ended = true
+		w.hub.waiting--
+	}
+}
+
+// wake schedules a delivery unless one is running; see V2Hub.startDeliveries.
+func (w *Watcher) wake() {
+	if w.receiver != nil && !w.delivering {
+		w.delivering = true
+		w.hub.woken = append(w.hub.woken, w)
+	}
+}
+
+// release ends the watch immediately, and removes it from the hub.
+func (w *Watcher) release() {
+	h := w.hub
+	w.endAfter(0)
+	w.receiver = nil
+	if w.pending {
+		w.pending = false
+		h.pending--
+	}
+	if w.claimed > 0 {
+		w.claimed = 0
+		h.leaveBacklog()
+	}
+	h.remove(w)
+}
+
+// deliver serves the watchers round-robin, so that one with many events does not delay the others.
+func deliver(watchers []*Watcher) {
+	var buffer []*SharedEvent
+	for len(watchers) > 0 {
+		watchers = slices.DeleteFunc(watchers, func(w *Watcher) bool {
+			clear(buffer)
+			c := w.nextChunk(buffer[:0])
+			buffer = c.events
+			return !w.send(c)
+		})
+	}
+}
+
+// chunk holds the arguments for one call to Receive.
+type chunk struct {
+	receiver Receiver // nil if the watcher was closed
+	events   []*SharedEvent
+	ended    bool
+}
+
+func (w *Watcher) nextChunk(buffer []*SharedEvent) chunk {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	c := chunk{receiver: w.receiver}
+	c.events, c.ended = w.read(buffer)
+	return c
+}
+
+// send passes a chunk to its receiver, and reports whether the caller must deliver another one. If the receiver would
+// block, a new goroutine takes over.
+func (w *Watcher) send(c chunk) (more bool) {
+	if c.receiver == nil {
+		return false
+	}
+	if !c.receiver.Receive(c.events, c.ended, false) {
+		c.events = slices.Clone(c.events)
+		go w.sendWaiting(c)
+		return false
+	}
+	return !c.ended && w.continueDelivery()
+}
+
+// sendWaiting delivers a chunk and any later ones to a receiver that waits for its client.
+func (w *Watcher) sendWaiting(c chunk) {
+	w.hub.mu.Lock()
+	w.blocked = true
+	w.hub.mu.Unlock()
+	for c.receiver != nil {
+		c.receiver.Receive(c.events, c.ended, true)
+		if c.ended || !w.continueDelivery() {
+			return
+		}
+		clear(c.events)
+		c = w.nextChunk(c.events[:0])
+	}
+}
+
+// continueDelivery reports whether there is more to deliver. If not, it marks the delivery as finished.
+func (w *Watcher) continueDelivery() bool {
+	w.hub.mu.Lock()
+	defer w.hub.mu.Unlock()
+	w.delivering = w.pending || w.ended
+	w.blocked = w.blocked && w.delivering
+	return w.delivering
+}
