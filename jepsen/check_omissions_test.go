@@ -350,10 +350,13 @@ func TestOrderDetectsMissingIndex(t *testing.T) {
 	})
 }
 
-func TestTTLIgnoresStarvationOutsideKeyLifetime(t *testing.T) {
-	late := func(from, to int64) []Finding {
+func TestTTLAllowsOnlyForStarvationAfterDeadline(t *testing.T) {
+	// The key expires about 5 s late.
+	late := func(starvations ...Stall) []Finding {
 		s := newRunBuilder(t)
-		s.r.Starvations = []Stall{{From: s.now + from, To: s.now + to}}
+		for _, starved := range starvations {
+			s.r.Starvations = append(s.r.Starvations, Stall{From: s.now + starved.From, To: s.now + starved.To})
+		}
 		s.do(Operation{Op: Write, Key: "/t/c", Arg: "v", TTL: 1})
 		for range 12 {
 			s.now += 500 * ms
@@ -362,6 +365,8 @@ func TestTTLIgnoresStarvationOutsideKeyLifetime(t *testing.T) {
 		s.pass(time.Second)
 		return findings(t, s.end(), "ttl")
 	}
-	require.Empty(t, late(0, 6000*ms))
-	require.NotEmpty(t, late(-6000*ms, 100*ms))
+	require.Empty(t, late(Stall{From: 0, To: 6000 * ms}))
+	require.NotEmpty(t, late(Stall{From: -6000 * ms, To: 1000 * ms}), "starvation before the deadline")
+	brief := Stall{From: 1000 * ms, To: 3000 * ms}
+	require.NotEmpty(t, late(brief, brief, brief), "concurrent starvation counts once")
 }

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// expiryTolerance is the fixed tolerance for late expiry. It covers commit latency and batches of keys too large for one
-// expiry command.
+// expiryTolerance is the fixed tolerance for late expiry. It covers commit latency and batches of keys too large for
+// one expiry command.
 const expiryTolerance = 1500 * time.Millisecond
 
 // checkTTL checks key lifetimes against true time, assuming a clock drift of at most Rho. A key must
@@ -16,11 +16,11 @@ const expiryTolerance = 1500 * time.Millisecond
 // plus one tick, the commit latency, and the time spent changing clock sessions. Wall clocks are
 // irrelevant.
 //
-// The deadline is extended by every clock stall, by the time for which a member was starved, and by every interval of
-// more than two ticks without a commit. Such an interval can also be caused by a leader that fails to expire keys,
-// however. During the quiet period, a quorum read therefore ends the interval, because a leader that can confirm a read
-// can also commit. After the settling time, intervals without commits no longer extend the deadline, unless the cluster
-// never recovers, which checkService reports.
+// The deadline is extended by every clock stall, by the time after the deadline for which a member was starved, and by
+// every interval of more than two ticks without a commit. Such an interval can also be caused by a leader that fails to
+// expire keys, however. During the quiet period, a quorum read therefore ends the interval, because a leader that can
+// confirm a read can also commit. After the settling time, intervals without commits no longer extend the deadline,
+// unless the cluster never recovers, which checkService reports.
 func checkTTL(r *Run, _ Limits) Result {
 	c := &collector{checker: "ttl"}
 	if len(r.Commits) == 0 {
@@ -126,10 +126,11 @@ func (t *ttlCheck) stalled(from, to int64) (sum int64) {
 	return sum
 }
 
-// starved returns the total time between from and to for which members were short of CPU time.
+// starved returns the time between from and to for which at least one member was short of CPU time.
 func (t *ttlCheck) starved(from, to int64) (sum int64) {
 	for _, s := range t.run.Starvations {
 		sum += max(0, min(s.To, to)-max(s.From, from))
+		from = max(from, s.To) // the intervals are sorted by their start, and may overlap
 	}
 	return sum
 }
@@ -231,7 +232,7 @@ func (t *ttlCheck) checkEnd(set, end *loggedEvent, at int64) {
 	}
 	due := set.At + int64(ttl/(1-min(t.run.Rho, 0.9))) + int64(t.run.Tick) + t.stalled(set.At, at) +
 		int64(expiryTolerance+t.run.CommitLatency)
-	due += t.starved(set.At, at)
+	due += t.starved(set.At+int64(ttl), at)
 	if at <= due {
 		return
 	}
