@@ -7,6 +7,8 @@ import (
 	"holdfast/kernel"
 	"holdfast/node/auth"
 	"holdfast/node/backup"
+	"holdfast/node/internal/cluster"
+	"holdfast/node/internal/members"
 	"holdfast/node/internal/replica"
 	"holdfast/node/internal/request"
 	"holdfast/node/internal/watch"
@@ -52,7 +54,8 @@ var rejections = []error{
 	kernel.ErrLimit, kernel.ErrMalformed, request.ErrUnreadable,
 	ErrForbidden, ErrAccessUnknown, ErrAuthDisabled, auth.ErrBusy, auth.ErrWrong,
 	ErrNoMember, ErrRemoved, ErrNotStarted, ErrLagging, ErrTooManyLearners, ErrNotLearner,
-	ErrNoNode, ErrAlive, ErrStillMember,
+	ErrNoNode, ErrAlive, ErrStillMember, ErrNoConsent, ErrTwoClusters, cluster.ErrClearText,
+	ErrNoCandidate, members.ErrNoSuccessor, replica.ErrEmpty,
 	ErrTooManySnapshots, ErrRestoring, ErrTooLarge, ErrNoSpace, backup.ErrBusy, backup.ErrRestoring,
 }
 

@@ -189,10 +189,9 @@ func (mgr *Manager) connect(ctx context.Context, s *status, introduce, direct bo
 		return nil
 	}
 	if err := mgr.gossip.Join(ctx, s.dialed); !errors.Is(err, ErrNotJoined) {
-		// ErrNotJoined means that the peer has just become a member.
 		return err
 	}
-	return nil
+	return nil // the peer has just become a member
 }
 
 // tryCompleteJoin makes one attempt to complete a join: if either this node or peer is an idle server, it is added to

@@ -80,6 +80,7 @@ func (l *leaderTracker) track(rf *raftInstance, seen <-chan raft.Observation, cl
 	for {
 		select {
 		case <-check.C:
+			l.gate.noteProgress() // the end of a disk stall reveals the leader without an observation
 			client.KeepConnected()
 		case o := <-seen:
 			leader := o.Data.(raft.LeaderObservation)

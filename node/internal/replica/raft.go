@@ -119,6 +119,7 @@ func (r *Replica) startRaft() error {
 	started.Store(rf.Raft)
 	observeRole(rf.Raft, r.cfg.Observer)
 	r.raft.Store(rf)
+	r.gate.noteProgress()
 	rf.updateTimeouts()
 	r.raftTasks.Go(func() { r.sessions.run(rf, notify) })
 	r.raftTasks.Go(func() { r.leader.track(rf, seen, r.forwardClient) })

@@ -119,8 +119,9 @@ func (r *Replica) StopServing() {
 func (r *Replica) WaitReady(ctx context.Context) bool {
 	for {
 		changed := r.gate.nextChange()
-		if !r.CatchingUp() || ctx.Err() != nil {
-			return r.Ready()
+		err := r.gate.checkServing()
+		if !errors.Is(err, ErrNotReady) || r.gate.retired.Load() || ctx.Err() != nil {
+			return err == nil
 		}
 		select {
 		case <-changed:
