@@ -64,7 +64,7 @@ func (g *generator) maybe(p float64, list *[]string, param string) {
 	}
 }
 
-// pick returns a random element of odd with probability g.oddity, and of plain otherwise.
+// pick returns a random element of odd with probability g.edgeCaseRate, and of plain otherwise.
 func (g *generator) pick(plain, odd []string) string {
 	if g.chance(g.edgeCaseRate) {
 		return odd[g.rng.IntN(len(odd))]

@@ -74,7 +74,7 @@ func (f *fixture) createAs(member string, v *kernel.View) error {
 	return err
 }
 
-const viewFiles = 9 // in a backup of someView
+const viewFiles = 9 // in a backup of sampleView
 
 // After a member is killed, any member can retry the backup immediately. The first attempt's files are removed, and
 // other backups are unaffected.

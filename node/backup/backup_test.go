@@ -256,7 +256,7 @@ func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // A failed or canceled backup leaves no files behind.
 func TestFailedBackupRemovesFiles(t *testing.T) {
-	const files = 9 // in a backup of someView
+	const files = 9 // in a backup of sampleView
 	v := sampleView(t)
 	for _, n := range []int{0, 1, 4, files} { // the attempt file is removed last
 		f := newFixture(t)

@@ -166,8 +166,8 @@ const (
 )
 
 // waitForPreviousRestore returns a linearizable view in which no restore is in progress. If a running restore has
-// replaced all its tables, clients consider it finished, so waitForEnd waits up to endTimeout for its final step. Any
-// other running restore results in ErrRestoring.
+// replaced all its tables, clients consider it finished, so this function waits up to endTimeout for its final step.
+// Any other running restore results in ErrRestoring.
 func waitForPreviousRestore(ctx context.Context, store Store) (*kernel.View, error) {
 	for deadline := time.Now().Add(endTimeout); ; time.Sleep(endPoll) {
 		view, err := store.View(ctx)

@@ -128,7 +128,7 @@ func TestSlowVoterDoesNotDeposeNewLeader(t *testing.T) {
 			if _, ok := o.Data.(raft.RequestVoteRequest); ok {
 				once.Do(func() {
 					close(requested)
-					// Simulate a sync longer than candidateDelay, but well below raftrpc.DefaultVoteTimeout.
+					// Simulate a sync longer than CandidateDelay, but well below raftrpc.DefaultVoteTimeout.
 					time.Sleep(second.exits.timing.CandidateDelay() * 5 / 4)
 				})
 			}

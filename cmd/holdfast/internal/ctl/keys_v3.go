@@ -85,7 +85,7 @@ func hintV2(ctx context.Context, c *client.Client, key string) string {
 	return fmt.Sprintf("the separate v2 key space has a match for %q; omit --v3", client.CleanKey(key))
 }
 
-// keyError is like failRequest for a v2 key command, but also looks for a missing key in the v3 key space.
+// keyError is like requestError for a v2 key command, but also looks for a missing key in the v3 key space.
 func keyError(ctx context.Context, cmd *cli.Command, c *client.Client, what string, err error) error {
 	if e, ok := errors.AsType[*client.StoreError](err); ok && e.Code == int(kernel.CodeKeyNotFound) &&
 		cmd.Category == cmdline.CategoryKeys {

@@ -425,7 +425,7 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 // leaderPollInterval is how often the current leader is queried during a leadership transfer.
 const leaderPollInterval = 50 * time.Millisecond
 
-// memberChangeError is like failRequest, with advice specific to membership changes.
+// memberChangeError is like requestError, with advice specific to membership changes.
 func memberChangeError(cmd *cli.Command, c *client.Client, err error) error {
 	var rejection *client.StoreError
 	var unknown *client.UnknownOutcomeError
