@@ -101,6 +101,7 @@ func Open(cfg Config) (*Replica, error) {
 	}
 	if err := r.start(); err != nil {
 		r.cancel()
+		r.state.v2Hub.Close()
 		return nil, errors.Join(err, r.stores.log.Close())
 	}
 	return r, nil

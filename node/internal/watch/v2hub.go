@@ -33,8 +33,8 @@ const (
 	deliverGroup = 64
 )
 
-// V2Hub tracks the v2 watches of a member. Its methods are safe for concurrent use, but Publish and Reset must be called
-// by one goroutine at a time.
+// V2Hub tracks the v2 watches of a member. Its methods are safe for concurrent use, but Publish and Reset must be
+// called by one goroutine at a time.
 type V2Hub struct {
 	changed chan struct{}
 
@@ -53,6 +53,8 @@ type V2Hub struct {
 	woken    []*Watcher // watchers whose delivery is about to start
 	expiry   tokenExpiry
 	closed   bool
+	// completed is a reusable buffer for markWatchers.
+	completed []*Watcher
 
 	waiting int // watchers that accept further events
 	pending int // watchers with unread events
@@ -69,7 +71,8 @@ type update struct {
 	access   *access.Access
 }
 
-// pathWatchers holds the watchers of one path, until they have read their last event.
+// pathWatchers holds the watchers of one path: long polls until their event, and streams until they have read their
+// last.
 type pathWatchers struct{ list[*Watcher] }
 
 // NewV2Hub returns a hub for a store. The caller must start [V2Hub.Run].
@@ -201,9 +204,7 @@ func (h *V2Hub) match() {
 func (h *V2Hub) advance(events []*tree.Event, history tree.History) {
 	if h.waiting > 0 {
 		for _, e := range events {
-			for w := range h.candidates(e) {
-				w.mark(e)
-			}
+			h.markWatchers(e)
 		}
 	}
 	if h.pending > 0 {
@@ -212,6 +213,22 @@ func (h *V2Hub) advance(events []*tree.Event, history tree.History) {
 	}
 	h.history.store = history
 	h.startDeliveries()
+}
+
+// markWatchers marks the watchers of an event. It removes the long polls that the event completes, so that later events
+// are not matched against them.
+func (h *V2Hub) markWatchers(e *tree.Event) {
+	for w := range h.candidates(e) {
+		w.mark(e)
+		if w.pollEvent != nil {
+			h.completed = append(h.completed, w)
+		}
+	}
+	for _, w := range h.completed {
+		h.remove(w)
+	}
+	clear(h.completed)
+	h.completed = h.completed[:0]
 }
 
 // retainUnread moves the events before an index to the backlog, if a watcher has yet to read them.

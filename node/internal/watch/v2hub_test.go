@@ -155,7 +155,7 @@ func TestSlowWatcherReceivesEvictedEvents(t *testing.T) {
 		{history: 1000, events: 3000, valueBytes: 1, want: 1 + MaxBacklogEvents},
 		{history: 1, events: 1000, valueBytes: 7000, want: 1000},
 		{history: 100, events: 50, valueBytes: 1 << 20, want: 50},
-		{history: 1, events: 20, valueBytes: 1 << 20, want: 1}, // exceeds maxBacklogBytes
+		{history: 1, events: 20, valueBytes: 1 << 20, want: 7}, // exceeds maxClaimedBytes
 	} {
 		t.Run(fmt.Sprint(test), func(t *testing.T) {
 			runV2(t, test.history, func(t *testing.T, s *v2Store) {
@@ -185,6 +185,32 @@ func TestSlowWatcherOfQuietKey(t *testing.T) {
 		require.True(t, busy.resume().ended)
 		require.Equal(t, s.write("/poll", 2, 1)[:1], poll.indices())
 		require.True(t, poll.ended)
+	})
+}
+
+func TestLargeValuesDoNotDisplaceEventsOfOtherWatchers(t *testing.T) {
+	runV2(t, 10, func(t *testing.T, s *v2Store) {
+		quiet, busy := s.stream("/quiet"), s.stream("/busy")
+		written := s.write("/quiet", 3, 1)
+		s.write("/busy", 400, 64<<10)
+		require.Equal(t, written, quiet.resume().indices())
+		require.False(t, quiet.ended)
+		require.True(t, busy.resume().ended)
+	})
+}
+
+// Otherwise a large batch would cost time in proportion to long polls times events.
+func TestLongPollIsNotMatchedAfterItsEvent(t *testing.T) {
+	runV2(t, 1, func(t *testing.T, s *v2Store) {
+		w, err := s.hub.Watch(V2Request{Path: "/k"}, 1)
+		require.NoError(t, err)
+		written := s.write("/k", 5, 1)
+		require.Zero(t, s.hub.byPath.Len())
+		require.Zero(t, s.hub.Stats().BacklogBytes)
+
+		poll := &recorder{watcher: w, reading: make(chan struct{})}
+		w.Deliver(poll)
+		require.Equal(t, written[:1], poll.resume().indices())
 	})
 }
 

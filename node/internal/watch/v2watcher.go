@@ -15,7 +15,10 @@ const (
 	// MaxBacklogEvents limits the events in the backlog that a watcher may claim while its client is not reading, so
 	// that the watcher of a busy key does not displace the events of the others. The watch ends after these events.
 	MaxBacklogEvents = 1024
-	// replayBytes is the size up to which such a watcher may claim more events, if they precede the start of its watch.
+	// maxClaimedBytes limits the size of those events. It leaves part of maxBacklogBytes to the other watchers.
+	maxClaimedBytes = 14 << 20
+	// replayBytes is the size up to which such a watcher may claim more than MaxBacklogEvents, if they precede the
+	// start of its watch.
 	replayBytes = 1 << 20
 	// chunkBytes limits the size of the events passed to one Receive call, unless a single event is larger.
 	chunkBytes = 64 << 10
@@ -75,6 +78,9 @@ type Watcher struct {
 	ended      bool // last is set
 	delivering bool // a goroutine is calling the receiver
 	blocked    bool // the receiver is waiting for its client, or has not been set yet
+
+	// pollEvent is the one event of a long poll, once it has occurred. A long poll does not read the history.
+	pollEvent *tree.Event
 
 	next position   // no event before it is unread
 	last tree.Index // no event after it is delivered
@@ -185,10 +191,12 @@ func (w *Watcher) mark(e *tree.Event) {
 	if w.pending || w.ended || e.Index < w.next.index || !w.matches(e) {
 		return
 	}
-	w.next.index = e.Index
-	w.pending = true
-	w.hub.pending++
-	if !w.stream {
+	if w.stream {
+		w.next.index = e.Index
+		w.pending = true
+		w.hub.pending++
+	} else {
+		w.pollEvent = e
 		w.endAfter(e.Index)
 	}
 	w.wake()
@@ -202,7 +210,9 @@ func (w *Watcher) claim(e *tree.Event) bool {
 	}
 	size := eventSize(e)
 	isReplay := e.Index <= w.Index && w.claimedBytes+size <= replayBytes
-	if w.blocked && w.claimed >= MaxBacklogEvents && !isReplay {
+	tooMany := w.claimed >= MaxBacklogEvents && !isReplay
+	tooLarge := w.claimed > 0 && w.claimedBytes+size > maxClaimedBytes
+	if w.blocked && (tooMany || tooLarge) {
 		w.endAfter(e.Index - 1)
 		return false
 	}
@@ -219,6 +229,10 @@ func (w *Watcher) claim(e *tree.Event) bool {
 // chunk.
 func (w *Watcher) read(buffer []*SharedEvent) (events []*SharedEvent, ended bool) {
 	h := w.hub
+	if e := w.pollEvent; e != nil {
+		w.release()
+		return append(buffer, h.cache.share(e)), true
+	}
 	if !w.pending && !w.ended {
 		return buffer, false
 	}
@@ -281,6 +295,7 @@ func (w *Watcher) release() {
 	h := w.hub
 	w.endAfter(0)
 	w.receiver = nil
+	w.pollEvent = nil
 	if w.pending {
 		w.pending = false
 		h.pending--
