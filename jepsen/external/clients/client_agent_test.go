@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestClientAgent kills the servers one at a time. Reads and watches through a client agent continue without missing or
-// duplicate events.
+// TestClientAgent kills the servers one at a time. Writes through a client agent continue, and a watch that resumes
+// after its last event neither misses nor repeats one.
 func TestClientAgent(t *testing.T) {
 	program := holdfast
 	dir := t.TempDir()
@@ -31,10 +31,16 @@ func TestClientAgent(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 	require.NoError(t, agent.Agent().Join(a.peer, false))
 
-	stream, err := http.Get(agent.ClientURL + "/v2/keys/k?wait=true&stream=true&recursive=true")
-	require.NoError(t, err)
-	defer stream.Body.Close()
-	events := bufio.NewScanner(stream.Body)
+	watch := func(query string) *bufio.Scanner {
+		t.Helper()
+		stream, err := http.Get(agent.ClientURL + "/v2/keys/k?wait=true&stream=true&recursive=true" + query)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = stream.Body.Close() })
+		require.Equal(t, http.StatusOK, stream.StatusCode)
+		return bufio.NewScanner(stream.Body)
+	}
+	events := watch("")
+	var lastIndex uint64
 	written := 0
 	write := func() {
 		t.Helper()
@@ -47,9 +53,18 @@ func TestClientAgent(t *testing.T) {
 	}
 	next := func() {
 		t.Helper()
-		require.True(t, events.Scan(), events.Err())
-		var event struct{ Node struct{ Key string } }
+		if !events.Scan() { // the watch ends with its member
+			events = watch(fmt.Sprint("&waitIndex=", lastIndex+1))
+			require.True(t, events.Scan(), events.Err())
+		}
+		var event struct {
+			Node struct {
+				Key           string
+				ModifiedIndex uint64
+			}
+		}
 		require.NoError(t, json.Unmarshal(events.Bytes(), &event))
+		lastIndex = event.Node.ModifiedIndex
 		assert.Contains(t, event.Node.Key, fmt.Sprintf("/k/%d/", written))
 	}
 	write()

@@ -65,7 +65,7 @@ func flags() []cli.Flag {
 				"comma-separated peer `ADDRESSES` to join, retrying until one responds; a host name may resolve to several nodes"),
 			b.text("join-credential-file", "",
 				"`FILE` containing USER:PASSWORD or a token with the root role, for joining a cluster that requires authentication"),
-			b.boolean("client", "run as a client agent, which stores no data and forwards requests to the members"),
+			b.boolean("client", "run as a client agent, which stores no data and proxies requests to the members"),
 			b.text("datacenter", node.DefaultDatacenter,
 				"cluster `NAME`; a node only joins nodes that use the same name"),
 			b.number("max-learners", maxLearners,
