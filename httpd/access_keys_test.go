@@ -46,7 +46,7 @@ func (f *fixture) keysAs(user, line string) (status int, body string) {
 }
 
 // A permission on exactly /app reaches nothing below it, and "/app/*" does not reach a key /app.
-func TestPermissionScopes(t *testing.T) {
+func TestKeyAndPrefixPermissionsAreDistinct(t *testing.T) {
 	f := scoped(t)
 	const none, key, dir, expiring = "", "PUT /app?value=secret", "PUT /app/k?value=secret", "PUT /app?dir=true&ttl=999"
 	for _, r := range []struct {

@@ -49,7 +49,7 @@ func secured(t *testing.T) *fixture {
 
 // What a user may not see is refused, however the request is written, and the refusal does not tell whether it
 // exists.
-func TestKeyPermissions(t *testing.T) {
+func TestDeniedRequestDoesNotRevealKey(t *testing.T) {
 	f := secured(t)
 	c := f.dial()
 	form := "Content-Type: " + formType
@@ -269,7 +269,7 @@ func TestRootKeepsItsRole(t *testing.T) {
 }
 
 // The longest password can be sent back. A longer one is refused, since its user could never log in.
-func TestPasswordLengthLimit(t *testing.T) {
+func TestOverlongPasswordIsRejected(t *testing.T) {
 	f := secured(t)
 	longest := strings.Repeat("p", auth.MaxBytes-len("bob"))
 	for password, status := range map[string]int{longest + "p": 400, longest: 201} {
@@ -283,7 +283,7 @@ func TestPasswordLengthLimit(t *testing.T) {
 }
 
 // Concurrent changes are all applied, and writes that were authorized before them are checked again.
-func TestConcurrentAccessChanges(t *testing.T) {
+func TestConcurrentAccessChangesAreAllApplied(t *testing.T) {
 	f := secured(t)
 	const users = 4
 	var wg sync.WaitGroup
@@ -343,7 +343,7 @@ func TestWatchEndsWithToken(t *testing.T) {
 }
 
 // A token has the rights of its role, in whatever form it comes, until it is revoked. Nothing shows it a second time.
-func TestTokens(t *testing.T) {
+func TestTokenGrantsItsRoleUntilRevoked(t *testing.T) {
 	f := secured(t)
 	create := func(body string) token {
 		resp, text := f.dial().roundTrip("POST", "/v2/auth/tokens", body, basicAuth("root"))

@@ -212,7 +212,7 @@ func (p addrConn) LocalAddr() net.Addr  { return &net.TCPAddr{IP: net.ParseIP(p.
 func (p addrConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(p.remote)} }
 
 // Without a member, a client agent accepts management requests only from its own host.
-func TestSameHost(t *testing.T) {
+func TestClientAgentIsManagedOnlyFromItsHost(t *testing.T) {
 	for p, same := range map[addrConn]bool{
 		{local: "127.0.0.1", remote: "127.0.0.1"}: true,
 		{local: "10.0.0.1", remote: "10.0.0.1"}:   true,
@@ -225,7 +225,7 @@ func TestSameHost(t *testing.T) {
 }
 
 // A client agent reports the health of the cluster, and is ready if a member can serve a read.
-func TestClientAgentHealth(t *testing.T) {
+func TestClientAgentReportsClusterHealth(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	d := c.clientAgent()
@@ -275,7 +275,7 @@ func TestClientAgentIsReadyThroughSlowServer(t *testing.T) {
 }
 
 // A watch through a client agent ends with its client or its member. The client can then resume it.
-func TestClientAgentWatches(t *testing.T) {
+func TestProxiedWatchEndsWithClientOrMember(t *testing.T) {
 	c := newTestCluster(t)
 	d := c.clientAgent(1)
 	stream := c.dial(4)
@@ -413,7 +413,7 @@ func TestClientAgentSkipsForeignServer(t *testing.T) {
 }
 
 // A fresh status confirms the members, on any node, only while all of them respond.
-func TestFreshStatus(t *testing.T) {
+func TestFreshStatusRequiresAllMembersToRespond(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
 	c.clientAgent(1, 2, 3)

@@ -25,7 +25,7 @@ func (l auditLines) Write(text []byte) (int, error) {
 }
 
 // The audit log has who has managed the cluster, and who was refused. It has no value and no password.
-func TestAuditLog(t *testing.T) {
+func TestAuditLogRecordsManagementAndDenials(t *testing.T) {
 	f := secured(t)
 	log := make(auditLines, 10)
 	f.server.audit = &audit{to: log}
@@ -111,7 +111,7 @@ func TestAuditIgnoresOtherForbiddenResponses(t *testing.T) {
 }
 
 // An administrator who deletes their own account is still named, and long paths are cut.
-func TestAuditAttribution(t *testing.T) {
+func TestAuditLogNamesUserWhoDeletesOwnAccount(t *testing.T) {
 	f := secured(t)
 	f.setAuth("PUT", "users/eve", `{"user":"eve","password":"eve","roles":["root"]}`)
 	log := make(auditLines, 1)
@@ -126,7 +126,7 @@ func TestAuditAttribution(t *testing.T) {
 
 // Denials beyond the limits are only counted, and one host cannot use up the limit. Allowed requests are always
 // written.
-func TestAuditLimit(t *testing.T) {
+func TestAuditLogLimitsDenialsPerHost(t *testing.T) {
 	log := make(auditLines, 1000)
 	a := &audit{to: log}
 	now := time.Unix(1, 0)
@@ -148,7 +148,7 @@ func TestAuditLimit(t *testing.T) {
 }
 
 // Nodes without a replica write the audit log, too.
-func TestAuditOnNonMembers(t *testing.T) {
+func TestNonMembersWriteAuditLog(t *testing.T) {
 	c := newTestCluster(t)
 	log := make(auditLines, 1)
 	c.node(func(cfg *node.ClusterConfig) { cfg.Mode = node.ModeServer }).audit = &audit{to: log}

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestBrowserPolicy(t *testing.T) {
+func TestBrowserPolicyChecksOriginAndHost(t *testing.T) {
 	const app, evil = "https://app.example", "Origin: http://evil.example"
 	cors := BrowserPolicy{Origins: []string{app}}
 	hosts := BrowserPolicy{Hosts: []string{"store.example"}}

@@ -15,7 +15,7 @@ import (
 
 // Over the limit the connections that have been idle longest are closed, but not the many that
 // share an event, which counts once.
-func TestClientMemoryLimit(t *testing.T) {
+func TestMemoryLimitClosesLongestIdleConnections(t *testing.T) {
 	const size = minTrackedBytes
 	server := &connections{clientMemory: newClientMemory(4 * size), conns: map[*serverConn]struct{}{}}
 	conns := make([]*serverConn, 8)

@@ -199,7 +199,7 @@ func TestRequestsWaitForCatchUp(t *testing.T) {
 
 // A member that has not caught up answers requests for the members from its disk, even if it can
 // reach no other member.
-func TestMembersBeforeCatchUp(t *testing.T) {
+func TestMembersAreListedBeforeCatchUp(t *testing.T) {
 	c := newTestCluster(t)
 	machines := "http://h1:2379, http://h2:2379, http://h3:2379"
 	_, members := c.roundTrip(3, "GET", "/v2/members", "")

@@ -38,7 +38,7 @@ func watchFrom(key string, index tree.Index, headers ...string) string {
 
 // The next requests may arrive at any moment around an event: before it, while it is written, and
 // after it. Each is answered, in order, whether it is a watch or not.
-func TestNextRequestAroundEvent(t *testing.T) {
+func TestRequestsRacingWithEventAreAnsweredInOrder(t *testing.T) {
 	f := newFixture(t, Limits{})
 	const clients, rounds = 8, 100
 	var group sync.WaitGroup
@@ -75,7 +75,7 @@ func TestNextRequestAroundEvent(t *testing.T) {
 }
 
 // Clients that hang up while events are sent leave nothing behind.
-func TestDisconnectDuringDelivery(t *testing.T) {
+func TestDisconnectDuringDeliveryLeaksNothing(t *testing.T) {
 	f := newFixture(t, Limits{})
 	stop := make(chan struct{})
 	var writer sync.WaitGroup
@@ -187,7 +187,7 @@ func TestSlowStreamsDoNotDelayOthers(t *testing.T) {
 }
 
 // If a shutdown comes while events are sent, each body ends after a complete event.
-func TestShutdownDuringDelivery(t *testing.T) {
+func TestShutdownEndsStreamsAfterCompleteEvent(t *testing.T) {
 	f := newFixture(t, Limits{})
 	var clients, writer sync.WaitGroup
 	for i := range 50 {
@@ -267,7 +267,7 @@ func TestShutdownDuringEndOfWatch(t *testing.T) {
 }
 
 // A request that follows a watch gets the same response as on a new connection.
-func TestRequestsAfterWatch(t *testing.T) {
+func TestWatchDoesNotAffectLaterRequests(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for i := range kernel.DefaultHistoryEvents + 10 {
 		f.put("/old", fmt.Sprint(i))
@@ -396,7 +396,7 @@ func TestIdleTimeoutAfterWatch(t *testing.T) {
 }
 
 // After a panic while an event is written only that connection is closed.
-func TestPanicDuringDelivery(t *testing.T) {
+func TestPanicDuringDeliveryClosesOneConnection(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	other := f.dial()

@@ -12,7 +12,7 @@ import (
 
 // A stream counts for at least the received part of its current message, and for nothing once that message is complete
 // or the stream has ended. The frames may be padded, interleaved and split anywhere.
-func TestPartialRequests(t *testing.T) {
+func TestPartialGRPCMessagesCountAsMemory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var wire bytes.Buffer
 		framer := http2.NewFramer(&wire, nil)

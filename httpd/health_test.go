@@ -10,7 +10,7 @@ import (
 )
 
 // etcd's checks work on both ports without credentials, and only those that test the quorum fail without it.
-func TestEtcdHealthChecks(t *testing.T) {
+func TestEtcdHealthChecksNeedNoCredentials(t *testing.T) {
 	t.Parallel()
 	const (
 		healthy    = `{"health":"true","reason":""}`

@@ -15,7 +15,7 @@ import (
 
 // A request with several faults changes nothing. The response names the fault that etcd finds
 // first.
-func TestInvalidKeyRequests(t *testing.T) {
+func TestInvalidKeyRequestsFailAsInEtcd(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	for _, q := range []struct {
@@ -61,7 +61,7 @@ func TestInvalidKeyRequests(t *testing.T) {
 }
 
 // Several requests on one connection. The whole response is compared.
-func TestRequestsOnOneConnection(t *testing.T) {
+func TestKeyRequestsShareOneConnection(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	for _, q := range []struct {
@@ -163,7 +163,7 @@ func TestRequestsOnOneConnection(t *testing.T) {
 	}
 }
 
-func TestMembersRequests(t *testing.T) {
+func TestMembersAPIValidatesRequests(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	for _, q := range []struct {
@@ -224,7 +224,7 @@ func TestMembersRequests(t *testing.T) {
 }
 
 // A member is added, listed, moved and removed. It does not vote, as it never starts.
-func TestChangeMembers(t *testing.T) {
+func TestMemberCanBeAddedMovedAndRemoved(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	json := "Content-Type: application/json"
@@ -270,7 +270,7 @@ func TestChangeMembers(t *testing.T) {
 	}
 }
 
-func TestSelfStats(t *testing.T) {
+func TestSelfStatsDescribeLeader(t *testing.T) {
 	f := newFixture(t, Limits{})
 	_, body := f.dial().roundTrip("GET", "/v2/stats/self", "")
 	require.Regexp(t, `^\{"name":"one","id":"652a85bcec203cb8","state":"StateLeader","startTime":"[^"]+Z",`+
@@ -279,7 +279,7 @@ func TestSelfStats(t *testing.T) {
 
 // Short responses have a Content-Length, longer ones are chunked. Over HTTP/1.0 the longest end
 // with the connection.
-func TestResponseFraming(t *testing.T) {
+func TestOnlyLongResponsesAreChunked(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	for _, n := range []int{1, 1000, 1900, 3000, 100_000, 400_000} {
@@ -305,7 +305,7 @@ func TestResponseFraming(t *testing.T) {
 }
 
 // Expect: 100-continue, as curl sends it with larger bodies.
-func TestExpectContinue(t *testing.T) {
+func TestPutAcceptsExpect100Continue(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	form := url.Values{"value": {"x"}}.Encode()

@@ -18,7 +18,7 @@ import (
 // When the process has no file descriptors left, clients get a response that says so. They are
 // served again once there are some. The server has no replica: that opens files now and then, and the
 // test has to have all descriptors.
-func TestFileDescriptorExhaustion(t *testing.T) {
+func TestServerSurvivesFileDescriptorExhaustion(t *testing.T) {
 	server := newServer(node.New(node.Config{}), Config{})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

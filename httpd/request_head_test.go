@@ -12,7 +12,7 @@ import (
 // A head is passed to fasthttp unchanged, unless a line ends in a bare LF or the Host is empty.
 // What follows the head is never changed. The result does not depend on how the bytes are split
 // into reads.
-func TestNormalizeHead(t *testing.T) {
+func TestRequestHeadIsNormalizedOnlyIfNeeded(t *testing.T) {
 	for _, row := range []struct{ name, head, want string }{
 		{"as it should be", "GET / HTTP/1.1\r\nHost: h\r\n\r\n", ""},
 		{"folded", "GET / HTTP/1.1\r\nHost: h\r\nX: a\r\n b\r\n\r\n", ""},
@@ -57,7 +57,7 @@ func TestNormalizeHead(t *testing.T) {
 }
 
 // Requests that are typed by hand are answered, one after the other.
-func TestBareLineFeeds(t *testing.T) {
+func TestRequestsWithBareLineFeedsAreAnswered(t *testing.T) {
 	f := newFixture(t, Limits{})
 	c := f.dial()
 	for _, request := range []string{
@@ -75,7 +75,7 @@ func TestBareLineFeeds(t *testing.T) {
 
 // The Expect header decides whether the client is asked to send the body, and whether the request
 // is refused.
-func TestExpect(t *testing.T) {
+func TestExpectHeaderIsHonoredOrRejected(t *testing.T) {
 	f := newFixture(t, Limits{})
 	const form = "\r\nHost: h\r\nContent-Type: " + formType + "\r\n"
 	for _, row := range []struct {
@@ -114,7 +114,7 @@ func TestExpect(t *testing.T) {
 
 // A client that has closed its half of the connection gets the end of its watch, and the responses
 // to the requests that it sent after the watch.
-func TestHalfClosedAfterWatch(t *testing.T) {
+func TestHalfClosedClientGetsResponsesAfterWatch(t *testing.T) {
 	const watch = "GET /v2/keys/k?wait=true HTTP/1.1\r\nHost: h\r\n\r\n"
 	for _, row := range []struct {
 		name, text string

@@ -169,7 +169,7 @@ func (c *testCluster) statusWithoutCredentials(at int, method string, r *Route) 
 // Every route is tried without credentials in every node state. Unless a route is declared public or the node is new,
 // the request must be denied. The results are the table in docs/security.md, so a route that becomes public shows up
 // there, too.
-func TestRoutesWithoutCredentials(t *testing.T) {
+func TestOnlyPublicRoutesWorkWithoutCredentials(t *testing.T) {
 	routes := slices.DeleteFunc(newServer(node.New(node.Config{}), Config{}).clientRoutes, func(r Route) bool {
 		return strings.HasPrefix(r.Path, "/v3")
 	})

@@ -19,7 +19,7 @@ import (
 )
 
 // A request over a limit gets a response that names the limit.
-func TestLimits(t *testing.T) {
+func TestOversizedRequestIsToldTheLimit(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for _, c := range []struct {
 		name, method, target, body string
@@ -92,7 +92,7 @@ func TestLimits(t *testing.T) {
 	require.Contains(t, body, `"`+strings.Repeat("a", tree.MaxValueBytes)+`"`)
 }
 
-func TestSlowRequests(t *testing.T) {
+func TestSlowRequestsTimeOut(t *testing.T) {
 	f := newFixture(t, Limits{HeadTimeout: 50 * time.Millisecond, BodyTimeout: 50 * time.Millisecond})
 	for _, start := range []string{
 		"GET /v2/ke",
@@ -109,7 +109,7 @@ func TestSlowRequests(t *testing.T) {
 	}
 }
 
-func TestIdleConnections(t *testing.T) {
+func TestIdleConnectionsAreClosed(t *testing.T) {
 	f := newFixture(t, Limits{IdleTimeout: 50 * time.Millisecond})
 	f.put("/k", "v")
 	c := f.dial()
@@ -174,7 +174,7 @@ func TestErrorResponseAfterLongIdle(t *testing.T) {
 
 // Connections over the limit are refused with a response that says so. Connections with a watch
 // count. A closed connection makes room for another.
-func TestTooManyConnections(t *testing.T) {
+func TestConnectionsOverLimitAreRefused(t *testing.T) {
 	f := newFixture(t, Limits{MaxConns: 3})
 	conns := []*conn{f.dial(), f.dial(), f.dial()}
 	for i, c := range conns {
@@ -254,7 +254,7 @@ func TestAcceptRetriesTemporaryErrors(t *testing.T) {
 	require.NoError(t, <-served)
 }
 
-func TestServeAfterShutdown(t *testing.T) {
+func TestServeAfterShutdownClosesListener(t *testing.T) {
 	f := newFixture(t, Limits{})
 	require.NoError(t, f.server.Shutdown(context.Background()))
 	ln, err := f.network.Host("server").Listen("server:1")
@@ -265,7 +265,7 @@ func TestServeAfterShutdown(t *testing.T) {
 }
 
 // The ops port: health, readiness, and hashes of the state.
-func TestOpsPort(t *testing.T) {
+func TestOpsPortServesHealthAndHashes(t *testing.T) {
 	f := newFixture(t, Limits{})
 	ask := func(method, target string) (int, string) {
 		var ctx fasthttp.RequestCtx
@@ -308,7 +308,7 @@ func TestOpsPort(t *testing.T) {
 // Malformed requests are answered as net/http answers them for etcd: they do not reach etcd's
 // handlers, so their headers are missing. The responses are those of etcd 3.4.23, except where
 // noted.
-func TestMalformedRequests(t *testing.T) {
+func TestMalformedRequestsAreAnsweredAsInEtcd(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for _, request := range []string{
 		"GET /v2/keys/%zz HTTP/1.1\r\nHost: h\r\n\r\n",
@@ -342,7 +342,7 @@ func TestMalformedRequests(t *testing.T) {
 }
 
 // OPTIONS of the server as a whole does not reach etcd's handlers either.
-func TestOptionsAsterisk(t *testing.T) {
+func TestOptionsAsteriskBypassesHandlers(t *testing.T) {
 	f := newFixture(t, Limits{})
 	resp, body := f.dial().roundTrip("OPTIONS", "*", "")
 	require.Equal(t, 200, resp.StatusCode)

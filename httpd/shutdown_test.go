@@ -48,7 +48,7 @@ func (f *fixture) stored(key string) bool {
 
 // A shutdown may come at any point of a request: every request that is executed is answered, and
 // the response says that the connection will be closed.
-func TestStopDuringRequest(t *testing.T) {
+func TestShutdownAnswersEveryExecutedRequest(t *testing.T) {
 	put := func(key string) string { return request("PUT", "/v2/keys/"+key, "value=x") }
 	const watch = "GET /v2/keys/watched?wait=true HTTP/1.1\r\nHost: h\r\n\r\n"
 	half := len(put("a")) - 3
@@ -247,7 +247,7 @@ func TestRequestArrivesDuringStop(t *testing.T) {
 
 // Clients write without pause on persistent connections. Every write that is stored when the server
 // has stopped was answered.
-func TestStopUnderLoad(t *testing.T) {
+func TestShutdownUnderLoadAnswersStoredWrites(t *testing.T) {
 	for range 5 {
 		f := newFixture(t, Limits{})
 		dial := f.overTCP()
@@ -296,7 +296,7 @@ func TestStopUnderLoad(t *testing.T) {
 }
 
 // Connections that do not end in time are closed, and the error says so.
-func TestShutdownTimeout(t *testing.T) {
+func TestShutdownTimeoutClosesConnections(t *testing.T) {
 	f := newFixture(t, Limits{})
 	entered := make(chan struct{})
 	leave := make(chan struct{})

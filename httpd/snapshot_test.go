@@ -45,7 +45,7 @@ func restore(t testing.TB, r io.Reader) (archive.Meta, *kernel.State) {
 
 // A snapshot includes every write that was answered before it was requested. Its headers describe
 // its state. The connection can be used for the next request.
-func TestSnapshot(t *testing.T) {
+func TestSnapshotIncludesAcknowledgedWrites(t *testing.T) {
 	f := newFixture(t, Limits{})
 	f.fillLarge()
 	c := f.dial()
@@ -76,7 +76,7 @@ func TestSnapshot(t *testing.T) {
 }
 
 // Refusals say what to do instead.
-func TestInvalidSnapshotRequests(t *testing.T) {
+func TestInvalidSnapshotRequestsGetAdvice(t *testing.T) {
 	f := newFixture(t, Limits{})
 	for _, c := range []struct {
 		method, target string
@@ -122,7 +122,7 @@ func TestInvalidSnapshotRequests(t *testing.T) {
 
 // The number of snapshots sent at a time is limited. Further requests are refused and counted.
 // Writes continue meanwhile, and a client that hangs up frees its slot.
-func TestMaxSnapshots(t *testing.T) {
+func TestConcurrentSnapshotDownloadsAreLimited(t *testing.T) {
 	f := newFixture(t, Limits{})
 	f.fillLarge()
 	var stuck []*conn
@@ -156,7 +156,7 @@ func TestMaxSnapshots(t *testing.T) {
 
 // A snapshot that ends early, because the member stops or the client does not read, does not look
 // complete.
-func TestTruncatedSnapshot(t *testing.T) {
+func TestTruncatedSnapshotDoesNotLookComplete(t *testing.T) {
 	t.Parallel()
 	for name, cut := range map[string]func(f *fixture){
 		"server stops": func(f *fixture) { _ = f.server.Shutdown(context.Background()) },
@@ -189,7 +189,7 @@ func TestTruncatedSnapshot(t *testing.T) {
 
 // Snapshots taken during writes are consistent: each includes the last write only together with all
 // earlier ones.
-func TestSnapshotsDuringWrites(t *testing.T) {
+func TestSnapshotsDuringWritesAreConsistent(t *testing.T) {
 	f := newFixture(t, Limits{})
 	done := make(chan struct{})
 	go func() {

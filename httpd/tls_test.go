@@ -37,7 +37,7 @@ func withTLS(t testing.TB, m *transporttest.Memory) (server, clients transport.N
 
 // The common name of a client's certificate is a user, unless the request has other credentials, or another node has
 // proxied it. Without --client-cert-auth, and for a name that no user has, the client is a guest.
-func TestCertificateUsers(t *testing.T) {
+func TestCertificateCommonNameIdentifiesUser(t *testing.T) {
 	f := newFixtureOver(t, Limits{}, withTLS)
 	f.server.certificateUsers = true
 	var log bytes.Buffer

@@ -18,7 +18,7 @@ func muxClean(p string) string {
 	return np
 }
 
-func TestSplitURI(t *testing.T) {
+func TestSplitURIMatchesStandardLibrary(t *testing.T) {
 	for _, uri := range []string{
 		"/", "/v2/keys", "/v2/keys?", "/v2/keys?a=b?c", "/v2/keys/a%2Fb", "/%zz", "/a%", "/a%4", "/a\x01", "/a\x7f",
 		"/\xff", "//v2/keys", "v2/keys",
@@ -44,7 +44,7 @@ func checkURI(t *testing.T, uri string) {
 		return
 	}
 	if uri == "*" || !strings.HasPrefix(uri, "/") && strings.Contains(uri, ":") {
-		return // the forms for proxies, by example only: see TestAbsoluteURI
+		return // the forms for proxies, by example only: see TestAbsoluteURIYieldsPathAndQuery
 	}
 	escaped, query, ok := splitURI([]byte(uri))
 	want, err := url.ParseRequestURI(uri)
@@ -65,7 +65,7 @@ func checkURI(t *testing.T, uri string) {
 	}
 }
 
-func TestAbsoluteURI(t *testing.T) {
+func TestAbsoluteURIYieldsPathAndQuery(t *testing.T) {
 	for _, c := range []struct{ uri, path, query string }{
 		{"http://h/v2/keys?x=1", "/v2/keys", "x=1"},
 		{"http://h:1/a", "/a", ""},

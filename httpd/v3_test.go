@@ -35,7 +35,7 @@ type V3Method struct {
 // V3Methods is set by the external tests, like MountAPIs.
 var V3Methods []V3Method
 
-// row returns the method's row in the table of TestRoutesWithoutCredentials.
+// row returns the method's row in the table of TestOnlyPublicRoutesWorkWithoutCredentials.
 func (m V3Method) row() Route {
 	service := m.Name[strings.LastIndex(m.Name, ".")+1 : strings.LastIndex(m.Name, "/")]
 	return Route{Path: "v3 " + service, Read: m.Need, Write: m.Need}

@@ -64,7 +64,7 @@ func TestLongPollsOnOneConnection(t *testing.T) {
 
 // Past events are sent at once. Several long polls can be pipelined. Requests after a long poll
 // wait for its end, and none is lost.
-func TestPipelinedLongPolls(t *testing.T) {
+func TestPipelinedLongPollsAreAnsweredInOrder(t *testing.T) {
 	f := newFixture(t, Limits{})
 	first := f.put("/k", "0")
 	f.put("/k", "1")
@@ -174,7 +174,7 @@ func TestLongPollWithConnectionClose(t *testing.T) {
 }
 
 // A client that stops reading is disconnected after the write timeout.
-func TestClientThatStopsReading(t *testing.T) {
+func TestStalledWatchClientIsDisconnected(t *testing.T) {
 	f := newFixture(t, Limits{WriteTimeout: 100 * time.Millisecond})
 	c := f.dial()
 	c.send(request("GET", "/v2/keys/k?wait=true&stream=true", ""))
@@ -300,7 +300,7 @@ func TestPipelineLimitDuringWatch(t *testing.T) {
 
 // A server that closes a connection while the client still sends lets the client read all earlier
 // responses.
-func TestResponsesBeforeClose(t *testing.T) {
+func TestClosingConnectionDeliversEarlierResponses(t *testing.T) {
 	t.Parallel()
 	value := strings.Repeat("v", 200<<10)
 	rest := strings.Repeat("x", maxPipelined+maxPipelined/2)
@@ -394,7 +394,7 @@ func TestWatchesEndWhenReplicaStops(t *testing.T) {
 }
 
 // If fasthttp closes a connection before it runs the hijack handler, no watcher is left.
-func TestCanceledHijack(t *testing.T) {
+func TestCanceledHijackLeavesNoWatcher(t *testing.T) {
 	f := newFixture(t, Limits{})
 	watcher, err := f.member.Watch(node.Caller{}, node.WatchQuery{Query: node.Query{Path: "/k"}})
 	require.NoError(t, err)
@@ -427,7 +427,7 @@ func TestWatchFromCompactedIndex(t *testing.T) {
 }
 
 // An event is encoded once, and each kind of response sends a part of that encoding.
-func TestChunkFraming(t *testing.T) {
+func TestWatchResponsesShareOneEventEncoding(t *testing.T) {
 	for _, value := range []string{"", strings.Repeat("v", 70_000)} {
 		want := "7 " + value + "\n"
 		e := textChunk(want)

@@ -32,7 +32,7 @@ func someAccess() *access.Access {
 
 // Users and roles are replaced as a whole, by a change that is based on what is there. They take no store
 // index, and are in snapshots.
-func TestAccess(t *testing.T) {
+func TestAccessChangeSurvivesSnapshot(t *testing.T) {
 	l := newLeader(t)
 	off := l.s.Snapshot().StateHash()
 	first := someAccess()

@@ -137,9 +137,9 @@ func BenchmarkSnapshot(b *testing.B) {
 	})
 }
 
-// TestApplyAllocations: each set allocates a node, its value and an event. Apart from its
+// TestApplyAllocatesOnlyNodeValueAndEvent: each set allocates a node, its value and an event. Apart from its
 // slices, an entry allocates nothing else.
-func TestApplyAllocations(t *testing.T) {
+func TestApplyAllocatesOnlyNodeValueAndEvent(t *testing.T) {
 	l := newLeader(t)
 	list := make([]Command, 64)
 	for i := range list {

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestClusterTime checks the rules by which cluster time advances.
-func TestClusterTime(t *testing.T) {
+// TestRulesForAdvancingClusterTime checks the rules by which cluster time advances.
+func TestRulesForAdvancingClusterTime(t *testing.T) {
 	s := New()
 	index := LogIndex(0)
 	apply := func(entry []byte) {

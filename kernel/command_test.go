@@ -103,9 +103,9 @@ func unchecked(cmd Command) []byte {
 	return codec{out: binary.BigEndian.AppendUint16(nil, uint16(cmd.opcode()))}.run(cmd).out
 }
 
-// TestLimits: each limit allows its own value and no more, both when a command is encoded and
+// TestCommandLimitsAreExact: each limit allows its own value and no more, both when a command is encoded and
 // when it is decoded.
-func TestLimits(t *testing.T) {
+func TestCommandLimitsAreExact(t *testing.T) {
 	path := func(bytes int) string { return "/" + strings.Repeat("p", bytes-1) }
 	deep := func(names int) string { return strings.Repeat("/n", names) }
 	value := func(bytes int) string { return strings.Repeat("v", bytes) }
@@ -184,7 +184,7 @@ func TestLargestCommandFitsInEntry(t *testing.T) {
 	assert.Equal(t, snapshot, snapshotBytes(t, restored(t, snapshot)))
 }
 
-func TestEntryLimits(t *testing.T) {
+func TestOversizedEntriesAreRejected(t *testing.T) {
 	session := ClockSession{Term: 1<<64 - 1, ArchiveRestores: 1<<64 - 1}
 	tiny, err := AppendCommand(nil, &Expire{})
 	require.NoError(t, err)
@@ -207,9 +207,9 @@ func TestEntryLimits(t *testing.T) {
 	assert.ErrorIs(t, err, ErrMalformed)
 }
 
-// TestInvalidEncodings: a newer version gives ErrNewerVersion. Anything that is not the
+// TestInvalidCommandEncodingsAreRejected: a newer version gives ErrNewerVersion. Anything that is not the
 // canonical encoding gives ErrMalformed.
-func TestInvalidEncodings(t *testing.T) {
+func TestInvalidCommandEncodingsAreRejected(t *testing.T) {
 	entry := func(b ...byte) []byte { return b }
 	command := func(b ...byte) []byte { return AppendBatch(nil, ClockSession{Term: 1}, 0, [][]byte{b}) }
 	for _, test := range []struct {
@@ -278,7 +278,7 @@ func TestApplyRejectsOldLogIndex(t *testing.T) {
 	assert.EqualValues(t, 9, l.s.AppliedIndex(), "never backwards")
 }
 
-func TestValidPath(t *testing.T) {
+func TestOnlyCanonicalPathsAreValid(t *testing.T) {
 	for _, p := range []string{"/", "/a", "/a/b", "/...", "/.a", "/a..", "/ ", "/\x00", "/ü", "/\xff", "/_a", "/a//"[:2]} {
 		assert.True(t, tree.ValidPath(p), "%q", p)
 	}
@@ -295,8 +295,8 @@ func TestValidPath(t *testing.T) {
 	assert.ErrorIs(t, err, ErrMalformed)
 }
 
-// TestMessages: the texts are those of etcd.
-func TestMessages(t *testing.T) {
+// TestErrorMessagesMatchEtcd: the texts are those of etcd.
+func TestErrorMessagesMatchEtcd(t *testing.T) {
 	for code, want := range map[Code]string{
 		100: "Key not found",
 		101: "Compare failed",

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestExpiry: nodes expire in the order of their deadlines and then of their paths. Each has
+// TestKeysExpireInDeadlineOrder: nodes expire in the order of their deadlines and then of their paths. Each has
 // its own event and index. Parent directories stay.
-func TestExpiry(t *testing.T) {
+func TestKeysExpireInDeadlineOrder(t *testing.T) {
 	l := newLeader(t)
 	l.must(withTTL(set("/late", "1"), 3))
 	l.must(withTTL(set("/dir/b", "2"), 2))
@@ -50,9 +50,9 @@ func TestExpiry(t *testing.T) {
 	checkState(t, l.s)
 }
 
-// TestDirectoryExpiry: an expired directory is removed with its descendants in one event,
+// TestExpiredDirectoryIsRemovedInOneEvent: an expired directory is removed with its descendants in one event,
 // whatever their deadlines.
-func TestDirectoryExpiry(t *testing.T) {
+func TestExpiredDirectoryIsRemovedInOneEvent(t *testing.T) {
 	l := newLeader(t)
 	l.must(withTTL(mkdir("/d"), 5))
 	l.must(set("/d/forever", ""))
@@ -123,7 +123,7 @@ func TestExpiryIsBounded(t *testing.T) {
 	checkState(t, l.s)
 }
 
-func TestLeaseExpiry(t *testing.T) {
+func TestExpiredLeaseDeletesItsKeys(t *testing.T) {
 	l := newLeader(t)
 	l.v3(&GrantLease{ID: 1, TTL: 10}, put("a", "", 1), put("b", "", 1), put("c", "", 1), put("c", "detached", 0))
 

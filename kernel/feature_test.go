@@ -10,7 +10,7 @@ import (
 )
 
 // A cluster gets its lineage together with its first feature level, and keeps it.
-func TestFeatureLevel(t *testing.T) {
+func TestFirstFeatureLevelSetsLineage(t *testing.T) {
 	l := newLeader(t)
 	assert.Zero(t, l.s.ClusterFeatureLevel())
 	assert.Zero(t, l.s.Lineage())
@@ -26,7 +26,7 @@ func TestFeatureLevel(t *testing.T) {
 	}
 }
 
-func TestInvalidFeatureLevel(t *testing.T) {
+func TestInvalidFeatureLevelIsRejected(t *testing.T) {
 	for c, want := range map[RaiseFeatureLevel]error{
 		{Level: BuildFeatureLevel + 1, Lineage: Lineage{1}}: ErrNewerVersion,
 		{Level: 0, Lineage: Lineage{1}}:                     ErrMalformed,
@@ -37,7 +37,7 @@ func TestInvalidFeatureLevel(t *testing.T) {
 	}
 }
 
-func TestParseLineage(t *testing.T) {
+func TestParseLineageRejectsMalformedText(t *testing.T) {
 	good := Lineage{1}.String()
 	got, err := ParseLineage(good)
 	require.NoError(t, err)

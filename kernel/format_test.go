@@ -204,8 +204,8 @@ func formatSnapshot(t *testing.T) string {
 	}, records...))
 }
 
-// TestFormat compares the annotated examples in testdata/format.txt with what the code writes.
-func TestFormat(t *testing.T) {
+// TestFormatMatchesGoldenFile compares the annotated examples in testdata/format.txt with what the code writes.
+func TestFormatMatchesGoldenFile(t *testing.T) {
 	const golden = "testdata/format.txt"
 	got := strings.Join([]string{
 		"# opening\n" + formatOpening(t), "# batch\n" + formatBatch(t), "# command\n" + formatCommand(t),

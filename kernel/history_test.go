@@ -29,9 +29,9 @@ func replayed(s *State, since tree.Index) string {
 	return fmt.Sprint(list)
 }
 
-// TestReplayBounds: an index below the oldest available event gives error 401, all others are
+// TestReplayBeforeOldestEventFails: an index below the oldest available event gives error 401, all others are
 // replayed.
-func TestReplayBounds(t *testing.T) {
+func TestReplayBeforeOldestEventFails(t *testing.T) {
 	l := newLeader(t)
 	assert.Equal(t, "[]", replayed(l.s, 1), "nothing yet")
 	l.resize(3)
@@ -57,7 +57,7 @@ func TestReplayBounds(t *testing.T) {
 	assert.Equal(t, 2, count, "until f returns false")
 }
 
-func TestHistoryResize(t *testing.T) {
+func TestResizedHistoryKeepsNewestEvents(t *testing.T) {
 	l := newLeader(t)
 	l.resize(4)
 	l.sets(6)
@@ -82,9 +82,9 @@ func TestHistoryResize(t *testing.T) {
 	assert.Equal(t, "[15 16]", replayed(restored(t, snapshotBytes(t, l.s)), 15))
 }
 
-// TestEmptyHistory: after an archive was restored, the history is empty although the store index
+// TestWatchOfEventsBeforeRestoreFails: after an archive was restored, the history is empty although the store index
 // is not 0. A watch of older events must get error 401.
-func TestEmptyHistory(t *testing.T) {
+func TestWatchOfEventsBeforeRestoreFails(t *testing.T) {
 	l := newLeader(t)
 	l.sets(5)
 	l.s.history = tree.NewHistory(tree.HistoryLimits{Events: 4}, 5)

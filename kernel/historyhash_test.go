@@ -24,9 +24,9 @@ func TestApplyIsDeterministic(t *testing.T) {
 	}
 }
 
-// TestHistoryHash: any difference in an entry, its log index or its effects changes the hash,
+// TestHistoryHashDetectsAnyDifference: any difference in an entry, its log index or its effects changes the hash,
 // then and for all later entries.
-func TestHistoryHash(t *testing.T) {
+func TestHistoryHashDetectsAnyDifference(t *testing.T) {
 	base := func() *leader {
 		l := newLeader(t)
 		l.must(withTTL(set("/k", "v"), 60))
@@ -106,9 +106,9 @@ func TestHistoryHashCoversCauses(t *testing.T) {
 	assert.NotEqual(t, hashWithCause("/a"), hashWithCause("/b"))
 }
 
-// TestStateHash: the hash covers what clients see. It does not depend on the order of writes,
+// TestStateHashCoversOnlyVisibleState: the hash covers what clients see. It does not depend on the order of writes,
 // the log, the event history or the members.
-func TestStateHash(t *testing.T) {
+func TestStateHashCoversOnlyVisibleState(t *testing.T) {
 	a := newLeader(t)
 	b := newLeader(t)
 	a.must(set("/x", "1"))

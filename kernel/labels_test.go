@@ -21,7 +21,7 @@ func newest(t *testing.T) *leader {
 }
 
 // Labels belong to the cluster or to a member, and end with it. They are in snapshots, and older views keep theirs.
-func TestLabels(t *testing.T) {
+func TestLabelsAreRemovedWithTheirMember(t *testing.T) {
 	l := newest(t)
 	index := l.s.Index()
 	for _, c := range []Command{
@@ -59,7 +59,7 @@ func TestLabels(t *testing.T) {
 	require.ErrorIs(t, err, ErrLimit)
 }
 
-func TestTooManyLabels(t *testing.T) {
+func TestLabelCountIsLimited(t *testing.T) {
 	l := newest(t)
 	for i := range MaxLabels {
 		require.Nil(t, l.do(&SetLabel{Member: 0, Name: strconv.Itoa(i), Value: "x"}).Err)
@@ -69,7 +69,7 @@ func TestTooManyLabels(t *testing.T) {
 }
 
 // A member takes over the UID of one that is gone, and no other. Before all members know that, it does not.
-func TestReplacementMemberUID(t *testing.T) {
+func TestReplacementReusesUIDOfRemovedMember(t *testing.T) {
 	uids := func(l *leader) (list []uint64) {
 		for _, m := range l.s.Members() {
 			list = append(list, m.UID)

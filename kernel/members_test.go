@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestMembers(t *testing.T) {
+func TestMemberTableTracksAdditionsAndRemovals(t *testing.T) {
 	l := newLeader(t)
 	add := func(id uint64) Result {
 		return l.do(&AddMember{Member: Member{ID: id, UID: 99, PeerURLs: []string{"http://a:2380"}}})
@@ -75,7 +75,7 @@ func TestMembersAreBounded(t *testing.T) {
 	assert.Equal(t, snapshot, snapshotBytes(t, restored(t, snapshot)))
 }
 
-func TestClusterVersion(t *testing.T) {
+func TestClusterVersionSurvivesSnapshot(t *testing.T) {
 	l := newLeader(t)
 	assert.Equal(t, tree.Index(1), l.must(&SetClusterVersion{Version: "3.4.0"}).Index)
 	assert.Equal(t, "3.4.0", l.s.ClusterVersion())
@@ -83,8 +83,8 @@ func TestClusterVersion(t *testing.T) {
 	assert.Equal(t, "3.4.0", restored(t, snapshotBytes(t, l.s)).ClusterVersion())
 }
 
-// TestSettings: a setting makes no event and does not increment the store index.
-func TestSettings(t *testing.T) {
+// TestSettingDoesNotAdvanceStoreIndex: a setting makes no event and does not increment the store index.
+func TestSettingDoesNotAdvanceStoreIndex(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/a", ""))
 	assert.Equal(t, Result{}, l.do(&SetHistoryEvents{Events: 2}))
@@ -98,7 +98,7 @@ func TestSettings(t *testing.T) {
 }
 
 // A learner remains one in a snapshot, until it is promoted or becomes the only member in a recovery.
-func TestLearner(t *testing.T) {
+func TestLearnerStaysLearnerUntilPromoted(t *testing.T) {
 	l := settled(t)
 	l.must(&AddMember{Member: Member{ID: 77, Learner: true}})
 	l.must(&PublishMember{ID: 77, Name: "standby"})

@@ -26,7 +26,7 @@ func restoredAccess(t *testing.T) []Command {
 
 // A preview of entries has the same members and version as a state that has applied them. It
 // does not change the state.
-func TestLogPreview(t *testing.T) {
+func TestLogPreviewMatchesAppliedState(t *testing.T) {
 	l := newLeader(t)
 	member := func(id uint64, name string) Member {
 		return Member{

@@ -32,8 +32,8 @@ var allowedImports = []string{
 	"holdfast/kernel/internal/wire",
 }
 
-// TestPurity checks the sources of the kernel and its subpackages.
-func TestPurity(t *testing.T) {
+// TestKernelSourcesAreDeterministic checks the sources of the kernel and its subpackages.
+func TestKernelSourcesAreDeterministic(t *testing.T) {
 	imports := newImports(t)
 	dirs, err := exec.CommandContext(t.Context(), "go", "list", "-f", "{{.Dir}}", "./...").Output()
 	require.NoError(t, err)

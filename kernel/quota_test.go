@@ -73,7 +73,7 @@ func TestQuotaRejectsOnlyGrowth(t *testing.T) {
 }
 
 // Implicit directories count, the quota can be filled exactly, and expiry frees it.
-func TestQuotaBoundary(t *testing.T) {
+func TestQuotaCanBeFilledExactly(t *testing.T) {
 	const nodes = int64(3*tree.ItemOverheadBytes + len("/a") + len("/a/b") + len("/a/b/c"))
 	l := leaderWithQuota(t, nodes+1000)
 	assert.NotNil(t, l.do(set("/a/b/c", strings.Repeat("v", 1001))).Err)
@@ -84,7 +84,7 @@ func TestQuotaBoundary(t *testing.T) {
 	l.must(set("/x", ""))
 }
 
-func TestQuotaSetting(t *testing.T) {
+func TestSetQuotaIsValidatedAndAuthorized(t *testing.T) {
 	l := newLeader(t)
 	assert.NotNil(t, l.do(&SetQuota{Bytes: MinQuotaBytes - 1}).Err)
 	assert.NotNil(t, l.do(&SetQuota{Bytes: MaxQuotaBytes + 1}).Err)
@@ -100,7 +100,7 @@ func TestQuotaSetting(t *testing.T) {
 }
 
 // Overwriting one large key does not grow the store, so only its own limit bounds the history.
-func TestHistoryBytes(t *testing.T) {
+func TestHistoryIsLimitedInBytes(t *testing.T) {
 	l := leaderWithQuota(t, 8*MinHistoryBytes)
 	for range 12 {
 		l.must(set("/k", strings.Repeat("v", tree.MaxValueBytes)))

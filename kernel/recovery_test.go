@@ -11,7 +11,7 @@ import (
 )
 
 // A copy has the same results for later entries as the original, and neither changes the other.
-func TestCopy(t *testing.T) {
+func TestStateCopyIsIndependent(t *testing.T) {
 	l := settled(t)
 	before := snapshotBytes(t, l.s)
 	other := &leader{t: t, s: l.s.Copy(), index: l.index, session: l.session, elapsed: l.elapsed}
@@ -42,7 +42,7 @@ func TestCopy(t *testing.T) {
 
 // After a recovery there is one member, the ids of the others cannot come back, and everything that
 // clients had stored is there. The result can be saved and restored.
-func TestKeepOnlyMember(t *testing.T) {
+func TestRecoveryKeepsOneMemberAndAllData(t *testing.T) {
 	l := settled(t)
 	nodes := l.s.Snapshot().StateHash()
 	index := l.s.Index()
@@ -63,7 +63,7 @@ func TestKeepOnlyMember(t *testing.T) {
 // someMicros is a wall time in 2027, in Unix microseconds.
 const someMicros = 1_800_000_000_000_000
 
-func TestSuccessorIndex(t *testing.T) {
+func TestSuccessorIndexIsAheadOfOldCluster(t *testing.T) {
 	const minute = 60_000_000
 	ahead := clockIndex(someMicros) + indexStep
 	for name, c := range map[string]struct {

@@ -174,7 +174,7 @@ func TestRestoreDirectoryNamedLikeRootTable(t *testing.T) {
 }
 
 // The age of staged data is replicated: neither a new leader nor a snapshot resets it, but a chunk does.
-func TestStagingIdle(t *testing.T) {
+func TestStagedDataAgeIsReplicated(t *testing.T) {
 	l := newLeader(t)
 	l.expire(5 * clustertime.Second)
 	require.Zero(t, l.s.StagingIdle())

@@ -21,10 +21,10 @@ import (
 var rewrite = flag.Bool("rewrite", false,
 	"regenerate the expected output in testdata/scripts and testdata/format.txt; commit only changes that you can explain")
 
-// TestScripts runs testdata/scripts/*.txt. A line is a command, a comment (#), empty, or, if
+// TestScriptsProduceExpectedOutput runs testdata/scripts/*.txt. A line is a command, a comment (#), empty, or, if
 // indented, the expected output of the command above it. Blanks separate the words of a
 // command; "" is an empty value. testdata/README.md lists the commands.
-func TestScripts(t *testing.T) {
+func TestScriptsProduceExpectedOutput(t *testing.T) {
 	files, err := filepath.Glob("testdata/scripts/*.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)

@@ -18,7 +18,7 @@ func sealed(name, value string) Command {
 
 // Secrets are stored, replaced and removed. They take no store index, and make no event. Earlier views
 // keep what they had.
-func TestSecrets(t *testing.T) {
+func TestSecretChangesProduceNoEvents(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/a", ""))
 	empty := l.s.Snapshot().StateHash()
@@ -48,7 +48,7 @@ func TestSecrets(t *testing.T) {
 }
 
 // The number of secrets has a limit. At the limit they can still be replaced.
-func TestSecretsLimit(t *testing.T) {
+func TestSecretCountIsLimited(t *testing.T) {
 	l := newLeader(t)
 	for i := range MaxSecrets {
 		l.must(sealed(fmt.Sprint("s", i), "1"))

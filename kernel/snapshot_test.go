@@ -118,9 +118,9 @@ func TestSnapshotIsImmutable(t *testing.T) {
 	checkState(t, l.s)
 }
 
-// TestConcurrentReaders reads views and snapshots in other goroutines while the state changes.
+// TestViewsCanBeReadDuringApply reads views and snapshots in other goroutines while the state changes.
 // The race detector must find nothing.
-func TestConcurrentReaders(t *testing.T) {
+func TestViewsCanBeReadDuringApply(t *testing.T) {
 	l := newLeader(t)
 	done := make(chan error)
 	const readers = 20
@@ -435,7 +435,7 @@ func (f *full) Write(b []byte) (int, error) {
 	return int(n), nil
 }
 
-func TestWriteErrors(t *testing.T) {
+func TestSnapshotReturnsWriteErrors(t *testing.T) {
 	snapshot := settled(t).s.Snapshot()
 	size, err := snapshot.WriteTo(&full{room: 1 << 30})
 	require.NoError(t, err)
@@ -446,9 +446,9 @@ func TestWriteErrors(t *testing.T) {
 	}
 }
 
-// TestSnapshotWriteMemory: to write or hash a snapshot of 200,000 keys, some 60 MB, allocates
+// TestSnapshotWriteUsesLittleMemory: to write or hash a snapshot of 200,000 keys, some 60 MB, allocates
 // less than a megabyte.
-func TestSnapshotWriteMemory(t *testing.T) {
+func TestSnapshotWriteUsesLittleMemory(t *testing.T) {
 	l := newLeader(t)
 	l.resize(1)
 	value := strings.Repeat("v", 256)
@@ -480,9 +480,9 @@ func TestSnapshotWriteMemory(t *testing.T) {
 	assert.Less(t, allocated(func() { l.s.Snapshot(); l.s.View() }), uint64(64<<10), "a copy shares what it can")
 }
 
-// TestEncodedSize: the result is the exact number of bytes written, for records of all sizes,
+// TestEncodedSizeMatchesBytesWritten: the result is the exact number of bytes written, for records of all sizes,
 // and the samples are nodes.
-func TestEncodedSize(t *testing.T) {
+func TestEncodedSizeMatchesBytesWritten(t *testing.T) {
 	check := func(s *State) {
 		t.Helper()
 		nodes := 0
@@ -533,8 +533,8 @@ func TestEncodedSize(t *testing.T) {
 	}
 }
 
-// TestInspectSnapshot compares the counts with the contents of the state.
-func TestInspectSnapshot(t *testing.T) {
+// TestInspectSnapshotCountsContents compares the counts with the contents of the state.
+func TestInspectSnapshotCountsContents(t *testing.T) {
 	l := settled(t)
 	snapshot := snapshotBytes(t, l.s)
 	found, err := InspectSnapshot(iotest.OneByteReader(bytes.NewReader(snapshot)))
@@ -563,9 +563,9 @@ func TestInspectSnapshot(t *testing.T) {
 	assert.Equal(t, uint64(9), found.Removed.Bytes, "a kind and an id")
 }
 
-// TestInspectSnapshotMemory: a snapshot with 40 MB of keys and events takes a few megabytes at
+// TestInspectSnapshotUsesLittleMemory: a snapshot with 40 MB of keys and events takes a few megabytes at
 // a time, so that archives of unknown origin can be inspected.
-func TestInspectSnapshotMemory(t *testing.T) {
+func TestInspectSnapshotUsesLittleMemory(t *testing.T) {
 	l := newLeader(t)
 	for i := range 20 {
 		l.must(set(fmt.Sprintf("/k%d", i), strings.Repeat("v", tree.MaxValueBytes)))

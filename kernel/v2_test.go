@@ -27,8 +27,8 @@ func furnished(t testing.TB) *leader {
 	return l
 }
 
-// TestOperations compares the event of each operation with the response of etcd 3.4.
-func TestOperations(t *testing.T) {
+// TestV2EventsMatchEtcd compares the event of each operation with the response of etcd 3.4.
+func TestV2EventsMatchEtcd(t *testing.T) {
 	at := func(seconds uint64) clustertime.Time { return clustertime.Time(seconds) * clustertime.Second }
 	a := &tree.Node{Path: "/a", Value: "x", Created: 1, Modified: 1}
 	dir := &tree.Node{Path: "/d", Dir: true, Created: 2, Modified: 2}
@@ -288,7 +288,7 @@ func TestOperations(t *testing.T) {
 }
 
 // A write cannot create parent directories that are much larger than itself.
-func TestParentLimit(t *testing.T) {
+func TestImplicitParentDirectoriesAreLimited(t *testing.T) {
 	long := "/" + strings.Repeat("x", 11000)
 	for _, half := range []struct{ first, second string }{
 		{long + "/a/a/a", "/a/a/a"},
@@ -308,9 +308,9 @@ func TestParentLimit(t *testing.T) {
 	}
 }
 
-// TestErrors checks each error with its code, cause and index. A failed command must change
+// TestFailedV2CommandsChangeNothing checks each error with its code, cause and index. A failed command must change
 // nothing but the log index and the history hash.
-func TestErrors(t *testing.T) {
+func TestFailedV2CommandsChangeNothing(t *testing.T) {
 	deep := "/" + strings.Repeat("n/", tree.MaxDepth-1) + "n"
 	cas := func(path, value string, index tree.Index) Command {
 		return &KeyCommand{Op: OpCompareAndSwap, Path: path, Value: "z", PrevValue: value, PrevIndex: index}
@@ -413,8 +413,8 @@ func TestErrors(t *testing.T) {
 	}
 }
 
-// TestCreateInOrderKeyExists: the next in-order name may already exist.
-func TestCreateInOrderKeyExists(t *testing.T) {
+// TestCreateInOrderWhenNextNameIsTaken: the next in-order name may already exist.
+func TestCreateInOrderWhenNextNameIsTaken(t *testing.T) {
 	l := newLeader(t)
 	l.must(set("/q/00000000000000000002", ""))
 	r := l.do(&KeyCommand{Op: OpCreateInOrder, Path: "/q"})
@@ -422,9 +422,9 @@ func TestCreateInOrderKeyExists(t *testing.T) {
 	assert.Equal(t, Error{Code: CodeNodeExist, Cause: "/q/00000000000000000002", Index: 1}, *r.Err)
 }
 
-// TestRemoveDirectory: all descendants are removed with a directory, and their deadlines too.
+// TestRemoveDirectoryRemovesDescendants: all descendants are removed with a directory, and their deadlines too.
 // Siblings whose names begin alike stay.
-func TestRemoveDirectory(t *testing.T) {
+func TestRemoveDirectoryRemovesDescendants(t *testing.T) {
 	l := newLeader(t)
 	for _, p := range []string{"/a/b/c", "/a/b/d/e", "/a/b!/x", "/a/b-", "/a/b.x/y", "/a/b0", "/a/bb/c", "/a/b/_h/i"} {
 		l.must(withTTL(set(p, ""), 10))
@@ -467,8 +467,8 @@ func TestBatchAppliesCommandsInOrder(t *testing.T) {
 	assert.Equal(t, tree.Index(3), out.Results[4].Err.Index)
 }
 
-// TestStats checks the counts of successful and failed operations.
-func TestStats(t *testing.T) {
+// TestStatsCountV2Operations checks the counts of successful and failed operations.
+func TestStatsCountV2Operations(t *testing.T) {
 	l := furnished(t)
 	for _, c := range []Command{
 		set("/a", "y"),

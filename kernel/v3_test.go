@@ -148,7 +148,7 @@ func TestV3CommandSizeIsLimited(t *testing.T) {
 }
 
 // A key of the maximum size fits into a command, a snapshot with its history, and the chunk of a restore.
-func TestLargestV3Key(t *testing.T) {
+func TestLargestV3KeyFitsInCommandAndSnapshot(t *testing.T) {
 	from := newLeader(t)
 	to := newLeader(t)
 	value := strings.Repeat("v", mvcc.MaxRequestBytes-1)

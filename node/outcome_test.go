@@ -22,7 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOutcomeOf(t *testing.T) {
+func TestErrorsMapToOutcomes(t *testing.T) {
 	tests := []struct {
 		name      string
 		err       error

@@ -15,7 +15,7 @@ var (
 )
 
 // A member accepts peers with the same cluster id and, if it has a lineage, the same lineage.
-func TestIdentityCheck(t *testing.T) {
+func TestPeerMustMatchClusterIDAndLineage(t *testing.T) {
 	const c1, c2 = 1, 2
 	for _, tt := range []struct {
 		name             string
@@ -125,7 +125,7 @@ func TestDialProtoReturnsPeerIdentity(t *testing.T) {
 }
 
 // A peer with another protocol version is rejected, and both ends can report why.
-func TestIncompatiblePeer(t *testing.T) {
+func TestIncompatiblePeerIsRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()

@@ -65,7 +65,7 @@ func TestMuxRoutesByProtocol(t *testing.T) {
 }
 
 // The deadline for the preamble is removed before the connection is passed on.
-func TestMuxClearsDeadline(t *testing.T) {
+func TestMuxClearsPreambleDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
@@ -131,7 +131,7 @@ func TestMuxClosesUnroutableConnections(t *testing.T) {
 	}
 }
 
-func TestMuxTruncatedPreamble(t *testing.T) {
+func TestMuxRejectsTruncatedPreamble(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()
@@ -209,7 +209,7 @@ func TestMuxQueueIsBounded(t *testing.T) {
 }
 
 // Close unblocks Accept, and closes pending and queued connections.
-func TestMuxClose(t *testing.T) {
+func TestMuxCloseUnblocksAccept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		raft := mux.Listener(ProtoRaft)
@@ -280,7 +280,7 @@ func TestMuxUnknownProtocolPanics(t *testing.T) {
 	require.Equal(t, "protocol 9", Proto(9).String())
 }
 
-func TestDialProtoErrors(t *testing.T) {
+func TestDialProtoReportsRefusalAndTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, mux := newMux(t)
 		defer mux.Close()

@@ -57,7 +57,7 @@ func connect(t *testing.T, nw Network, l net.Listener) (dialled, accepted net.Co
 
 // Bytes arrive complete and in order, followed by io.EOF, also when both ends send much more than
 // any buffer holds at the same time.
-func TestNetworkReadWrite(t *testing.T) {
+func TestNetworkDeliversBytesInOrder(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		want := make([]byte, 3<<20)
@@ -96,7 +96,7 @@ func TestNetworkEOFAfterData(t *testing.T) {
 }
 
 // An end that has closed its sending direction can still read.
-func TestNetworkHalfClose(t *testing.T) {
+func TestHalfClosedConnectionCanStillRead(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		_, err := a.Write([]byte("last"))
@@ -116,7 +116,7 @@ func TestNetworkHalfClose(t *testing.T) {
 	})
 }
 
-func TestNetworkDeadlines(t *testing.T) {
+func TestNetworkReadsAndWritesTimeOut(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, _ := connect(t, nw, l)
 		soon := func() time.Time { return time.Now().Add(20 * time.Millisecond) }
@@ -199,7 +199,7 @@ func TestNetworkWriteAfterPeerClose(t *testing.T) {
 	})
 }
 
-func TestNetworkListenerClose(t *testing.T) {
+func TestListenerCloseUnblocksAccept(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		addr := l.Addr().String()
 		failed := make(chan error, 1)
@@ -221,7 +221,7 @@ func TestNetworkAddressInUse(t *testing.T) {
 	})
 }
 
-func TestNetworkBadAddresses(t *testing.T) {
+func TestNetworkRejectsInvalidAddresses(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		for _, addr := range []string{"", "nowhere", "n1:99999", "n1:x"} {
 			if addr != "" { // for TCP, "" means any port of any address
@@ -246,7 +246,7 @@ func TestNetworkDialCanceledContext(t *testing.T) {
 }
 
 // TryWrite delivers bytes like Write. It does not block when the peer stops reading.
-func TestNetworkTryWrite(t *testing.T) {
+func TestTryWriteDoesNotBlock(t *testing.T) {
 	eachNetwork(t, func(t *testing.T, nw Network, l net.Listener) {
 		a, b := connect(t, nw, l)
 		try := NewTryWriter(a)

@@ -56,7 +56,7 @@ func listenWithKeys(t *testing.T, nw Network, keys ...[]byte) keyedPort {
 
 // Two nodes connect if the listener accepts the dialer's key. Otherwise both sides report the mismatch. Peers that do
 // not use the first key are reported, so that an operator can track a key change.
-func TestSecretAuthentication(t *testing.T) {
+func TestPeersConnectOnlyWithAcceptedKey(t *testing.T) {
 	for _, row := range []struct {
 		name              string
 		listener, dialer  [][]byte

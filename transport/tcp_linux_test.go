@@ -9,7 +9,7 @@ import (
 )
 
 // Both ends of a TCP connection have TCP_NODELAY and keep-alive probes.
-func TestTCPOptions(t *testing.T) {
+func TestTCPUsesNoDelayAndKeepAlive(t *testing.T) {
 	l, err := TCP().Listen("127.0.0.1:0")
 	require.NoError(t, err)
 	defer l.Close()

@@ -69,7 +69,7 @@ func (l handshakingListener) Accept() (net.Conn, error) {
 }
 
 // TryWrite to a stalled peer writes what fits without blocking, and the next write continues from there.
-func TestTLSSlowReader(t *testing.T) {
+func TestTLSTryWriteDoesNotBlockOnSlowReader(t *testing.T) {
 	nw := handshakingNetwork{Network: secured(transporttest.NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
@@ -118,7 +118,7 @@ func TestTLSControlResponsesDoNotBlock(t *testing.T) {
 }
 
 // PeerName returns the verified certificate's name after the handshake, and "" without TLS.
-func TestPeerName(t *testing.T) {
+func TestPeerNameComesFromVerifiedCertificate(t *testing.T) {
 	nw := handshakingNetwork{Network: secured(transporttest.NewMemory().Host("n1"))}
 	l, err := nw.Listen("n1:0")
 	require.NoError(t, err)
@@ -133,7 +133,7 @@ func TestPeerName(t *testing.T) {
 }
 
 // Only a user certificate names a user. The peer port recognizes an agent certificate, and the client port does not.
-func TestCertificateKinds(t *testing.T) {
+func TestOnlyUserCertificateNamesUser(t *testing.T) {
 	path := func(dir, name string) string { return filepath.Join(dir, name) }
 	dir := t.TempDir()
 	ca, err := certs.NewAuthority("test", certs.AuthorityLife)
@@ -225,7 +225,7 @@ func TestPlaintextMemberToTLSPort(t *testing.T) {
 }
 
 // With optional TLS, members with and without TLS can connect in both directions. Two members with TLS use it.
-func TestOptionalTLS(t *testing.T) {
+func TestOptionalTLSAcceptsPlaintextMembers(t *testing.T) {
 	for _, row := range []struct {
 		listener, dialer bool // whether each end uses TLS
 		name             string

@@ -10,7 +10,7 @@ import (
 
 // A compaction deletes all entries of the log while another append is in progress. The entries of
 // that append must stay: Raft has acknowledged them.
-func TestCompactionDuringAppend(t *testing.T) {
+func TestCompactionKeepsConcurrentAppend(t *testing.T) {
 	l, err := Open(t.TempDir(), Options{SegmentBytes: 4096})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, l.Close()) }()

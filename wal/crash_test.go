@@ -226,7 +226,7 @@ type outcome func(first, next uint64) bool
 
 // The log survives power failures at every step of every operation, also while it starts after another
 // power failure. It then opens, contains every acknowledged entry, and no entry that was never stored.
-func TestPowerCuts(t *testing.T) {
+func TestLogSurvivesPowerFailures(t *testing.T) {
 	disk := usePowerDisk(t)
 	base := fastDir(t)
 	runs := 0

@@ -62,7 +62,7 @@ func TestEmptyLogReportsZero(t *testing.T) {
 
 // A log can begin at any index, in a new directory or after a reset, and begins there again after
 // it is reopened.
-func TestStartsAtAnyIndex(t *testing.T) {
+func TestLogStartsAtAnyIndex(t *testing.T) {
 	for _, reset := range []bool{false, true} {
 		dir := t.TempDir()
 		l := open(t, dir)
@@ -123,7 +123,7 @@ func TestRejectedEntriesAreNotWritten(t *testing.T) {
 	}
 }
 
-func TestLargestEntry(t *testing.T) {
+func TestLargestEntrySurvivesReopen(t *testing.T) {
 	dir := t.TempDir()
 	e := entries(1, 1, 1)
 	e[0].Data = bytes.Repeat([]byte("HFR\x01"), MaxEntryDataBytes/4)
@@ -141,7 +141,7 @@ func TestDeleteRangeRejectsInteriorRange(t *testing.T) {
 }
 
 // BytesSince and OldestWithin use the sizes on disk.
-func TestSizeQueries(t *testing.T) {
+func TestLogSizeQueriesUseSizesOnDisk(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	store(t, l, entries(1, 100, 1)...)
@@ -175,12 +175,12 @@ func TestDirectoriesAreDurable(t *testing.T) {
 	requireOrder(t, *ops, "syncdir raft", "create stable.0.tmp")
 }
 
-func TestOptionsOutOfRange(t *testing.T) {
+func TestOpenRejectsOversizedSegments(t *testing.T) {
 	_, err := Open(t.TempDir(), Options{SegmentBytes: MaxSegmentBytes + 1})
 	require.ErrorContains(t, err, "out of range")
 }
 
-func TestClosedLog(t *testing.T) {
+func TestClosedLogRejectsOperations(t *testing.T) {
 	l := open(t, t.TempDir())
 	require.NoError(t, l.Close())
 	for _, err := range []error{

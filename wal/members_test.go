@@ -29,7 +29,7 @@ var seed = flag.Uint64("seed", 1, "of the faults that three members live through
 // write, compare, read and watch. No acknowledged write may be lost, the members' histories must be
 // the same, and all other checkers must agree. This test exists for the race detector, and because
 // only a test of this package can give a member a faulty disk.
-func TestMembersUnderFaults(t *testing.T) {
+func TestClusterLosesNoWritesUnderRandomFaults(t *testing.T) {
 	w := newWorld(t, *seed)
 	defer w.end()
 	w.work(func() {

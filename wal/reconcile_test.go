@@ -34,7 +34,7 @@ func (d *dataDir) damage(t testing.TB, id string) {
 }
 
 // Reconcile repairs every difference between log and snapshots, or returns an error.
-func TestReconcile(t *testing.T) {
+func TestReconcileAlignsLogWithSnapshots(t *testing.T) {
 	whole := func(from, to uint64) func(*testing.T, *dataDir) {
 		return func(t *testing.T, d *dataDir) { requireContains(t, d.l, from, to, 1) }
 	}
@@ -183,7 +183,7 @@ func listOf(t testing.TB, dir string) (names []string) {
 
 // hashicorp/raft runs on the three stores: it restarts, compacts its log, and starts from a
 // snapshot beyond the end of the log after Reconcile.
-func TestRaftIntegration(t *testing.T) {
+func TestRaftRestartsFromLogAndSnapshots(t *testing.T) {
 	root := fastDir(t)
 	fsm := &raft.MockFSM{}
 	run := func(work func(*raft.Raft)) {

@@ -35,7 +35,7 @@ func unsynced(t *testing.T, before []*raft.Log, batch []*raft.Log) (dir string, 
 
 // A last write that was interrupted at any byte is repaired. The log contains everything that was
 // synced, and of the interrupted write only complete entries. It accepts further entries.
-func TestTornTail(t *testing.T) {
+func TestTornLastWriteIsRepaired(t *testing.T) {
 	dir, at := unsynced(t, entries(1, 5, 1), entries(6, 7, 1))
 	segment := segmentFiles(t, dir)[0]
 	whole, err := os.ReadFile(segment)
@@ -104,7 +104,7 @@ func TestGarbageTailIsTruncated(t *testing.T) {
 
 // The sectors of a write that was not synced may reach the disk in any order. So a valid record
 // after an invalid one does not prove that the latter had been synced.
-func TestReorderedUnsyncedSectors(t *testing.T) {
+func TestReorderedUnsyncedSectorsAreNotCorruption(t *testing.T) {
 	for bad := 0; bad < 4; bad++ {
 		dir, at := unsynced(t, entries(1, 5, 1), entries(6, 9, 1))
 		edit(t, segmentFiles(t, dir)[0], func(b []byte) []byte {
@@ -209,7 +209,7 @@ func TestCorruptionInLastWrite(t *testing.T) {
 }
 
 // Files that are missing, of another log, or too short are errors.
-func TestInconsistentFiles(t *testing.T) {
+func TestOpenRejectsInconsistentLogFiles(t *testing.T) {
 	base := t.TempDir()
 	l := open(t, base)
 	store(t, l, entries(1, 30, 1)...)
@@ -318,7 +318,7 @@ func TestDamagedWatermarkFileIsIgnored(t *testing.T) {
 // What can be read at a start may not be durable, because the last process was killed before its
 // sync, or the sync failed. So everything after the watermark is written and synced again before it
 // is used.
-func TestOpenSyncsTail(t *testing.T) {
+func TestOpenSyncsEntriesAfterWatermark(t *testing.T) {
 	dir, _ := unsynced(t, entries(1, 5, 1), entries(6, 9, 1))
 	ops := record(t)
 	requireContains(t, open(t, dir, bigSegments), 1, 9, 1)
@@ -339,7 +339,7 @@ func requireOrder(t testing.TB, ops []string, want ...string) {
 }
 
 // A process may stop when the last segment is full and the next one does not exist yet.
-func TestFullLastSegment(t *testing.T) {
+func TestLogReopensWithFullLastSegment(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	store(t, l, entries(1, 30, 1)...)

@@ -79,7 +79,7 @@ func TestSnapshotsSurviveReopen(t *testing.T) {
 
 // Ids depend only on earlier snapshots. List returns the newest first, and as many snapshots
 // are kept as OpenSnapshots was told.
-func TestSnapshotOrderAndRetention(t *testing.T) {
+func TestNewestSnapshotsAreRetained(t *testing.T) {
 	dir := t.TempDir()
 	s := openSnaps(t, dir, 3)
 	for _, i := range []uint64{5, 100, 20} {
@@ -98,7 +98,7 @@ func TestSnapshotOrderAndRetention(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestEmptyStateAndCancel(t *testing.T) {
+func TestOnlyCompletedSnapshotsAreStored(t *testing.T) {
 	s := openSnaps(t, t.TempDir(), 1)
 	k, err := s.Create(1, 5, 1, someServers, 1, nil)
 	require.NoError(t, err)
@@ -128,7 +128,7 @@ func TestEmptyStateAndCancel(t *testing.T) {
 }
 
 // The order of these operations makes a snapshot durable.
-func TestSnapshotWriteOrder(t *testing.T) {
+func TestSnapshotIsWrittenInCrashSafeOrder(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "snapshots")
 	s := openSnaps(t, dir, 1)
 	snap(t, s, 1, 1)
@@ -196,7 +196,7 @@ func TestSnapshotCrashAtEachStep(t *testing.T) {
 
 // A damaged state is never returned completely, the damage is reported, and List leaves the
 // snapshot out if the damage is visible without reading the state.
-func TestDamagedSnapshots(t *testing.T) {
+func TestSnapshotDamageIsDetected(t *testing.T) {
 	for name, c := range map[string]struct {
 		plant  func(dir string)
 		listed bool
@@ -286,7 +286,7 @@ func copyFile(t testing.TB, from, to string) {
 	require.NoError(t, os.WriteFile(to, b, 0o600))
 }
 
-func TestSnapshotMetaLimit(t *testing.T) {
+func TestOversizedSnapshotMetadataIsRejected(t *testing.T) {
 	s := openSnaps(t, t.TempDir(), 1)
 	k, err := s.Create(1, 5, 1,
 		raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(strings.Repeat("x", MaxSnapshotMetaBytes))}}}, 1, nil)
@@ -296,7 +296,7 @@ func TestSnapshotMetaLimit(t *testing.T) {
 }
 
 // While Changes returns the same number, List returns the same snapshots.
-func TestSnapshotChanges(t *testing.T) {
+func TestChangeCounterTracksSnapshotList(t *testing.T) {
 	s := openSnaps(t, t.TempDir(), 2)
 	before := s.Changes()
 	k, err := s.Create(1, 10, 1, someServers, 2, nil)

@@ -44,7 +44,7 @@ func vote(t testing.TB, s *Stable, term uint64, cand string) {
 }
 
 // Raft compares the text of the error for a missing key.
-func TestStableMissingKey(t *testing.T) {
+func TestMissingKeyReturnsErrorThatRaftExpects(t *testing.T) {
 	s := openStable(t, t.TempDir())
 	v, err := s.Get(voteCand)
 	require.Nil(t, v)
@@ -54,7 +54,7 @@ func TestStableMissingKey(t *testing.T) {
 	require.EqualError(t, err, "not found")
 }
 
-func TestStableSurvivesReopen(t *testing.T) {
+func TestStableStoreSurvivesReopen(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "raft", "stable")
 	s := openStable(t, dir)
 	require.NoError(t, s.SetUint64(curTerm, 3))
@@ -96,7 +96,7 @@ func TestVoteIsAtomic(t *testing.T) {
 
 // If a write stops at any step, the store has the old record or the new one. The store then cannot
 // be used, because the outcome is unknown.
-func TestStableCrashAtEachStep(t *testing.T) {
+func TestStableStoreSurvivesCrashAtEachStep(t *testing.T) {
 	for stop := 0; ; stop++ {
 		dir := t.TempDir()
 		s := openStable(t, dir)
@@ -130,7 +130,7 @@ func TestStableCrashAtEachStep(t *testing.T) {
 
 // A write costs one sync, and first overwrites the copy that may not be durable. A value that is durable already is not
 // written again. A start rewrites both copies atomically.
-func TestStableWriteOrder(t *testing.T) {
+func TestStableStoreWritesInCrashSafeOrder(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "stable")
 	s := openStable(t, dir)
 	ops := record(t)
@@ -148,7 +148,7 @@ func TestStableWriteOrder(t *testing.T) {
 }
 
 // Damage to any byte of one copy loses nothing. Damage to both is an error.
-func TestStableCorruption(t *testing.T) {
+func TestStableStoreSurvivesOneDamagedCopy(t *testing.T) {
 	dir := fastDir(t)
 	s := openStable(t, dir)
 	require.NoError(t, s.SetUint64(curTerm, 4))
@@ -174,7 +174,7 @@ func TestStableCorruption(t *testing.T) {
 }
 
 // A power failure can revert the copy that was not synced.
-func TestStableUsesNewerCopy(t *testing.T) {
+func TestStableStoreUsesNewerCopy(t *testing.T) {
 	dir := t.TempDir()
 	s := openStable(t, dir)
 	require.NoError(t, s.SetUint64(curTerm, 9))
@@ -188,7 +188,7 @@ func TestStableUsesNewerCopy(t *testing.T) {
 	}
 }
 
-func TestStableLimits(t *testing.T) {
+func TestStableStoreEnforcesSizeLimits(t *testing.T) {
 	dir := fastDir(t)
 	s := openStable(t, dir)
 	require.ErrorIs(t, s.Set(make([]byte, MaxStableKeyBytes+1), nil), ErrTooLarge)

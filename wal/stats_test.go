@@ -9,7 +9,7 @@ import (
 
 // Stats returns the sizes of the files and counts what was written since Open, also after a
 // truncation, a reset and a reopen.
-func TestStats(t *testing.T) {
+func TestLogStatsTrackFileSizesAndWrites(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir)
 	require.Equal(t, Stats{Segments: 1, CacheLimitBytes: DefaultCacheBytes}, l.Stats())
@@ -52,7 +52,7 @@ func TestStats(t *testing.T) {
 }
 
 // ObserveSync is called once for each successful sync of the last segment, with its duration.
-func TestObserveSync(t *testing.T) {
+func TestEachLogSyncIsObservedOnce(t *testing.T) {
 	var took []time.Duration
 	l, a := openFaulty(t, t.TempDir(), bigSegments, func(o *Options) {
 		o.ObserveSync = func(d time.Duration) { took = append(took, d) }

@@ -100,7 +100,7 @@ func TestPreallocationIsBounded(t *testing.T) {
 
 // When a log is read while its member is running, records may be written between two reads, with
 // the proof that they were synced. That is no damage.
-func TestScanDuringAppend(t *testing.T) {
+func TestConcurrentAppendIsNotReportedAsDamage(t *testing.T) {
 	dir := t.TempDir()
 	l := open(t, dir, bigSegments)
 	store(t, l, entries(1, 5, 1)...)

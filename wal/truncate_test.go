@@ -10,7 +10,7 @@ import (
 )
 
 // The order of these steps makes truncations crash-safe.
-func TestTruncationOrder(t *testing.T) {
+func TestLogIsTruncatedInCrashSafeOrder(t *testing.T) {
 	fill := func(t *testing.T) (*Log, []string) {
 		l := open(t, filepath.Join(t.TempDir(), "log"))
 		store(t, l, entries(1, 40, 1)...)
@@ -56,7 +56,7 @@ func mustFirst(t *testing.T, l *Log) uint64 {
 	return first
 }
 
-// If a truncation stops at any step, the log opens and contains the right entries. (TestPowerCuts
+// If a truncation stops at any step, the log opens and contains the right entries. (TestLogSurvivesPowerFailures
 // also loses what was not synced.)
 func TestTruncationCrashAtEachStep(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -126,7 +126,7 @@ func TestStaleReadIsNotCached(t *testing.T) {
 
 // Readers, size queries, deletions of a prefix and writes run concurrently (for -race), and readers
 // see only entries that were stored.
-func TestConcurrentReaders(t *testing.T) {
+func TestConcurrentReadersSeeOnlyStoredEntries(t *testing.T) {
 	l := open(t, fastDir(t), func(o *Options) { o.CacheBytes = 2000 })
 	store(t, l, entries(1, 10, 1)...)
 	stop := make(chan struct{})

@@ -12,7 +12,7 @@ import (
 )
 
 // Errors in a request body are described in terms of JSON, not Go types.
-func TestInvalidRequestBodies(t *testing.T) {
+func TestBodyErrorsAreDescribedInJSONTerms(t *testing.T) {
 	for body, want := range map[string]string{
 		`[]`:                                   "invalid request body: unexpected JSON array; send a JSON object",
 		`{"backup_id":3}`:                      "invalid request body: field backup_id has the wrong type (number); ",
@@ -30,7 +30,7 @@ func TestInvalidRequestBodies(t *testing.T) {
 }
 
 // An unknown outcome is 500 whatever ended the last attempt, because 503 means that nothing was done.
-func TestUnknownOutcome(t *testing.T) {
+func TestUnknownOutcomeReturnsStatus500(t *testing.T) {
 	status := func(advice advice, err error) int {
 		var ctx fasthttp.RequestCtx
 		call{RequestCtx: &ctx}.respond(fasthttp.StatusOK, nil, err, advice)

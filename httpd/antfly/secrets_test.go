@@ -57,7 +57,7 @@ func send(t *testing.T, client *http.Client, method, path, body string) (status 
 }
 
 // The answers are those of Antfly's document, under both names of the API.
-func TestSecrets(t *testing.T) {
+func TestSecretsAPIMatchesAntfly(t *testing.T) {
 	client := startMember(t)
 	t.Setenv("AWS_SESSION_TOKEN", "environment")
 	for _, row := range []struct {

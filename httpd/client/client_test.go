@@ -20,7 +20,7 @@ import (
 )
 
 // Endpoints may be written in short forms. Invalid ones are errors.
-func TestEndpoints(t *testing.T) {
+func TestEndpointsAcceptShortForms(t *testing.T) {
 	c, err := New([]string{"http://a:1/", " b:2", "https://[::1]:3"}, time.Second)
 	require.NoError(t, err)
 	assert.Equal(t, []string{"http://a:1", "http://b:2", "https://[::1]:3"}, c.Endpoints())
@@ -38,7 +38,7 @@ func TestEndpoints(t *testing.T) {
 }
 
 // Keys are normalized as in etcd's client.
-func TestKeyPath(t *testing.T) {
+func TestKeyPathsAreNormalizedAsInEtcd(t *testing.T) {
 	for key, want := range map[string]string{
 		"a": "/v2/keys/a", "/a/": "/v2/keys/a/", "//a///b": "/v2/keys/a/b", "/": "/v2/keys/", "": "/v2/keys/",
 		"/a b?c": "/v2/keys/a b?c", "../..": "/v2/keys/",

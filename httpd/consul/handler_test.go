@@ -11,7 +11,7 @@ import (
 )
 
 // An unknown outcome is 500 whatever caused it, because 503 means that nothing was done.
-func TestUnknownOutcome(t *testing.T) {
+func TestUnknownOutcomeReturnsStatus500(t *testing.T) {
 	var ctx fasthttp.RequestCtx
 	for _, cause := range []error{node.ErrNoLeader, node.ErrNotReady} {
 		failWith(&ctx, cause)

@@ -57,7 +57,7 @@ func config(t *testing.T, memory *transporttest.Memory, dir string, mode node.Mo
 
 // A member answers clients when it has started. It ends without an error when it is asked to stop,
 // and a second one on the same directory has what the first was told.
-func TestRunAndStop(t *testing.T) {
+func TestDaemonKeepsDataAcrossCleanStop(t *testing.T) {
 	memory := transporttest.NewMemory()
 	dir := t.TempDir()
 	client := &http.Client{Transport: &http.Transport{
@@ -96,7 +96,7 @@ func TestRunAndStop(t *testing.T) {
 
 // A node that is stopped while it starts serves nobody. It does not leave its cluster either, although the signal also
 // closes Leave.
-func TestStopDuringStart(t *testing.T) {
+func TestDaemonStoppedDuringStartServesNobody(t *testing.T) {
 	memory := transporttest.NewMemory()
 	dir := t.TempDir()
 	cfg := config(t, memory, dir, node.ModeStatic)
@@ -126,7 +126,7 @@ func TestStopDuringStart(t *testing.T) {
 }
 
 // A port that is in use is reported before anything is written.
-func TestPortInUse(t *testing.T) {
+func TestPortInUseIsReportedBeforeWritingData(t *testing.T) {
 	memory := transporttest.NewMemory()
 	dir := t.TempDir()
 	cfg := config(t, memory, dir, node.ModeStatic)
@@ -139,7 +139,7 @@ func TestPortInUse(t *testing.T) {
 
 // An idle server answers requests about itself. All others get 503 in the form of their family. It ends
 // without an error when it is to leave.
-func TestIdleServer(t *testing.T) {
+func TestIdleServerAnswersOnlyAboutItself(t *testing.T) {
 	memory := transporttest.NewMemory()
 	cfg := config(t, memory, t.TempDir(), node.ModeServer)
 	leave := make(chan struct{})

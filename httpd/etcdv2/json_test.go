@@ -61,7 +61,7 @@ func FuzzString(f *testing.F) {
 	})
 }
 
-func TestEvents(t *testing.T) {
+func TestEventsAreEncodedAsV2JSON(t *testing.T) {
 	clock := clustertime.Clock{
 		Now:        10 * clustertime.Second,
 		WallOffset: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC).UnixNano(),
@@ -131,7 +131,7 @@ func naive(v *kernel.View, n *tree.Node, depth int) *jsonNode {
 }
 
 // A listing has the bytes that encoding/json writes for the same tree, in one piece or in several.
-func TestListings(t *testing.T) {
+func TestListingsMatchEncodingJSON(t *testing.T) {
 	keys := []string{"/a", "/b/c", "/b/d/e", "/b/_hidden", "/_all/x", "/b!", "/b-", "/empty/only/_h", "/z/\"q\""}
 	view := viewOf(t, keys, func(key string) string { return "v" + key })
 	for _, path := range []string{"/", "/b", "/b/d", "/a", "/empty", "/_all", "/z"} {
@@ -190,7 +190,7 @@ func TestLongListingsUseLittleMemory(t *testing.T) {
 	require.Equal(t, 1, pieces)
 }
 
-func TestErrorResponses(t *testing.T) {
+func TestErrorsMapToV2StatusAndBody(t *testing.T) {
 	wrapped := fmt.Errorf("forward: %w (%w)", node.ErrUnknown, errors.New("context deadline exceeded"))
 	for _, c := range []struct {
 		err    error

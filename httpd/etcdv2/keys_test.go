@@ -15,7 +15,7 @@ import (
 )
 
 // The operation of each write is the one that etcd's apply chooses.
-func TestOperations(t *testing.T) {
+func TestWriteRequestsMapToEtcdOperations(t *testing.T) {
 	for _, c := range []struct {
 		method, query string
 		want          *kernel.KeyCommand
@@ -66,7 +66,7 @@ func TestOperations(t *testing.T) {
 }
 
 // An event without escapes fits into the space that eventBytes returns.
-func TestEventBytes(t *testing.T) {
+func TestEventFitsItsEstimatedSize(t *testing.T) {
 	node := &tree.Node{
 		Path:     "/some/key",
 		Value:    strings.Repeat("v", 5000),

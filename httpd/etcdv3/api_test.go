@@ -44,7 +44,7 @@ func assertResponse[R any, P interface {
 	assert.True(t, proto.Equal(parse[R, P](t, want), got), "got %v", got)
 }
 
-func TestTxn(t *testing.T) {
+func TestTxnReturnsResponseOfEachOperation(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.put("a", []byte("1"))
 	m.put("b", nil)
@@ -173,7 +173,7 @@ func TestLargeResultsOnAFollower(t *testing.T) {
 	m.await(func(s httpd.Stats) bool { return s.ClientMemory.Now == 0 })
 }
 
-func TestWatchStream(t *testing.T) {
+func TestWatchStreamAnswersEachRequest(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.put("a", []byte("1"))
 	require.NoError(t, errorOf(m.DeleteRange(t.Context(), &pb.DeleteRangeRequest{Key: []byte("a")})))
@@ -207,7 +207,7 @@ func TestWatchStream(t *testing.T) {
 	assertResponse(t, `header {revision: 3} watch_id: 9`, next(t, stream))
 }
 
-func TestLeases(t *testing.T) {
+func TestLeasesLiveFromGrantToExpiry(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	ctx := t.Context()
 	long, err := m.LeaseGrant(ctx, &pb.LeaseGrantRequest{TTL: 600})
@@ -245,7 +245,7 @@ func TestLeases(t *testing.T) {
 	}, time.Minute, 10*time.Millisecond)
 }
 
-func TestRequireLeader(t *testing.T) {
+func TestRequireLeaderCallsFailWithoutLeader(t *testing.T) {
 	members := startCluster(t, 3, httpd.Limits{})
 	m := members[1]
 	ctx := metadata.AppendToOutgoingContext(t.Context(), rpctypes.MetadataRequireLeaderKey, rpctypes.MetadataHasLeader)

@@ -53,7 +53,7 @@ func (m *member) secure() {
 	)
 }
 
-func TestPermissions(t *testing.T) {
+func TestV3CallsRequirePermissions(t *testing.T) {
 	members := startCluster(t, 3, httpd.Limits{})
 	members[0].secure()
 	members[0].connectJSON().script("/cluster/member/list", ``, ok)
@@ -134,7 +134,7 @@ func TestUsersAreSharedWithV2(t *testing.T) {
 	basic.script("/kv/put", `{"key": 'c'}`, ok, "/kv/put", `{"key": 'z'}`, denied)
 }
 
-func TestUsersAndRoles(t *testing.T) {
+func TestAuthAPIManagesUsersAndRoles(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	m.secure()
 	root := m.login("root", m)
@@ -174,7 +174,7 @@ func TestUsersAndRoles(t *testing.T) {
 
 // As in etcd, while authentication is disabled, the root role is listed only after it has been added, and is not
 // protected.
-func TestRootRole(t *testing.T) {
+func TestRootRoleIsOrdinaryWhileAuthIsDisabled(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	const empty = `200 {"header":{"revision":"1"}}`
 	notFound := precondition("role name not found")

@@ -15,7 +15,7 @@ func (m *member) awaitKeys(n int) {
 	m.await(func(httpd.Stats) bool { return m.node.Member().Applied().V3.Keys.Len() == n })
 }
 
-func TestLock(t *testing.T) {
+func TestLockPassesToWaitersInOrder(t *testing.T) {
 	members := startCluster(t, 3, httpd.Limits{})
 	holder := members[0].connectJSON()
 	for _, id := range []string{"10", "11", "12", "13"} {
@@ -46,7 +46,7 @@ func TestLock(t *testing.T) {
 	assert.Equal(t, encodeQuoted(`{"header":{"revision":"9"},"key":'l/d'}`), headerIDs.ReplaceAllString(string(text), ""))
 }
 
-func TestElection(t *testing.T) {
+func TestElectionObserverSeesEachLeader(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	first := m.connectJSON()
 	second := m.connectJSON()

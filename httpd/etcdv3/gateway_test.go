@@ -94,7 +94,7 @@ func failure(status, code int, text string) string {
 	return fmt.Sprintf(`%d {"code":%d,"error":%q,"message":%[3]q}`, status, code, text)
 }
 
-func TestGateway(t *testing.T) {
+func TestGatewayTranslatesJSONCalls(t *testing.T) {
 	c := startMember(t, httpd.Limits{}).connectJSON()
 	c.script(
 		"/lease/grant", `{"ID": -7, "TTL": "600"}`, `200 {"header":{"revision":"1"},"ID":"-7","TTL":"600"}`,
@@ -132,7 +132,7 @@ func TestGateway(t *testing.T) {
 		c.post("/v3beta/kv/range", `{"key": 'a', "count_only": true}`))
 }
 
-func TestGatewayWatch(t *testing.T) {
+func TestGatewayStreamsWatchEvents(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	c := m.connectJSON()
 	c.send("/v3/watch", `{"create_request": {"key": 'a', "prev_kv": true}}{"create_request": {"key": 'b'}}`)

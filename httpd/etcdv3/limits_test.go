@@ -83,7 +83,7 @@ func encoded(t *testing.T, m proto.Message) []byte {
 }
 
 // A client that makes the server hold memory loses its connection, and other clients keep theirs.
-func TestMemoryLimit(t *testing.T) {
+func TestMemoryLimitClosesOnlyOffendingClient(t *testing.T) {
 	m := startMember(t, httpd.Limits{MaxClientMemory: 2 << 20})
 	bystander := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
 	watch := encoded(t, &pb.WatchRequest{
@@ -193,7 +193,7 @@ func TestListsAreNotCopied(t *testing.T) {
 }
 
 // gRPC and HTTP/1 connections share the port and its limit. An idle connection is evicted before one with a watch.
-func TestConnectionLimit(t *testing.T) {
+func TestGRPCAndHTTPShareConnectionLimit(t *testing.T) {
 	m := startMember(t, httpd.Limits{MaxConns: 2})
 	watch := m.watch(t.Context(), &pb.WatchCreateRequest{Key: []byte("a")})
 	require.NoError(t, errorOf(m.connect("client").Status(t.Context(), &pb.StatusRequest{})))
@@ -269,7 +269,7 @@ func TestGatewayStreamEndsAfterTooMuchInput(t *testing.T) {
 }
 
 // Streams that are reset immediately leave nothing behind.
-func TestRapidResets(t *testing.T) {
+func TestRapidStreamResetsLeakNothing(t *testing.T) {
 	m := startMember(t, httpd.Limits{})
 	c := m.connectRaw()
 	go c.discard()
@@ -340,7 +340,7 @@ func TestMembersWithDifferentLimits(t *testing.T) {
 }
 
 // A client may send pings as often as the configuration allows. Otherwise, the third early ping ends the connection.
-func TestFrequentPings(t *testing.T) {
+func TestTooFrequentPingsCloseConnection(t *testing.T) {
 	for interval, allowed := range map[time.Duration]bool{time.Nanosecond: true, time.Hour: false} {
 		m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
 			api.MinPingInterval = interval
@@ -364,7 +364,7 @@ func TestFrequentPings(t *testing.T) {
 }
 
 // The server announces its limit on streams, and pings a silent client and then disconnects it.
-func TestConnectionSettings(t *testing.T) {
+func TestServerAppliesHTTP2ConnectionSettings(t *testing.T) {
 	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, _ *node.Config, api *Config) {
 		api.MaxStreams = 7
 		api.PingInterval = time.Second
@@ -387,7 +387,7 @@ func TestConnectionSettings(t *testing.T) {
 	assert.True(t, pinged)
 }
 
-func TestMaxLearners(t *testing.T) {
+func TestLearnerCountIsLimited(t *testing.T) {
 	m := startConfigured(t, 1, httpd.Limits{}, func(_ int, cfg *node.Config, _ *Config) { cfg.MaxLearners = new(1) })[0]
 	add := func(url string) error {
 		return errorOf(m.MemberAdd(t.Context(), &pb.MemberAddRequest{PeerURLs: []string{url}, IsLearner: true}))

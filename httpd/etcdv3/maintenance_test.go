@@ -48,7 +48,7 @@ func TestSnapshotCanBeRestored(t *testing.T) {
 	assert.ErrorIs(t, err, archive.ErrDamaged)
 }
 
-func TestClusterMaintenance(t *testing.T) {
+func TestMaintenanceCallsWorkAcrossCluster(t *testing.T) {
 	members := startCluster(t, 3, httpd.Limits{})
 	ctx := t.Context()
 	leader, follower := members[0], members[1]
@@ -99,7 +99,7 @@ func TestClusterMaintenance(t *testing.T) {
 
 // The last member of a cluster serves everything that etcd serves without a quorum, to a client that has logged in
 // before.
-func TestMethodsWithoutQuorum(t *testing.T) {
+func TestLocalMethodsWorkWithoutQuorum(t *testing.T) {
 	members := startCluster(t, 3, httpd.Limits{})
 	last := members[2]
 	last.put("a", []byte("1"))
@@ -129,7 +129,7 @@ func TestMethodsWithoutQuorum(t *testing.T) {
 	assert.NoError(t, errorOf(healthpb.NewHealthClient(last.conn).Check(t.Context(), new(healthpb.HealthCheckRequest))))
 }
 
-func TestHealthService(t *testing.T) {
+func TestGRPCHealthServiceReportsStatus(t *testing.T) {
 	health := healthpb.NewHealthClient(startMember(t, httpd.Limits{}).conn)
 	_, err := health.Check(t.Context(), &healthpb.HealthCheckRequest{Service: "other"})
 	assert.Equal(t, codes.NotFound, status.Code(err))

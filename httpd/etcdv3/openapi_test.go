@@ -20,7 +20,7 @@ import (
 var update = flag.Bool("update", false, "regenerate the v3 sections of the OpenAPI document")
 
 // The v3 sections of the OpenAPI document match the method table and the protobuf descriptors.
-func TestOpenAPI(t *testing.T) {
+func TestOpenAPIMatchesV3Methods(t *testing.T) {
 	const file = "../openapi/openapi.yaml"
 	content, err := os.ReadFile(file)
 	require.NoError(t, err)

@@ -22,7 +22,7 @@ var update = flag.Bool("update", false, "regenerate the tables in docs/metrics.m
 
 const (
 	docsFile    = "../../docs/metrics.md"
-	beginTables = "<!-- begin generated: go test ./httpd/metrics -run TestDocs -update -->\n"
+	beginTables = "<!-- begin generated: go test ./httpd/metrics -run TestDocsMatchExportedMetrics -update -->\n"
 	endTables   = "<!-- end generated -->\n"
 )
 
@@ -30,7 +30,7 @@ var namePattern = regexp.MustCompile(`\b(?:holdfast|etcd|grpc_server|process|go)
 
 // The tables in docs/metrics.md match the metric descriptions, and the page mentions exactly the
 // metrics that a member exports.
-func TestDocs(t *testing.T) {
+func TestDocsMatchExportedMetrics(t *testing.T) {
 	content, err := os.ReadFile(docsFile)
 	require.NoError(t, err)
 	before, rest, ok := strings.Cut(string(content), beginTables)

@@ -24,7 +24,7 @@ import (
 
 // The response is in the text format and has its content type. Each metric has a help text, and a
 // name to which Prometheus' own linter has no objection.
-func TestExpositionFormat(t *testing.T) {
+func TestMetricsFollowPrometheusTextFormat(t *testing.T) {
 	f := newFixture(t, httpd.Limits{}).withFollower()
 	answer, body := f.ask(opsAddr, "GET", "/metrics", "")
 	require.Equal(t, 200, answer.StatusCode)
@@ -93,7 +93,7 @@ var counted = []string{
 }
 
 // Counters and gauges change by exactly what was done.
-func TestCounters(t *testing.T) {
+func TestMetricsCountOperationsExactly(t *testing.T) {
 	f := newFixture(t, httpd.Limits{})
 	before := f.figures()
 	require.EqualValues(t, 1, before["holdfast_raft_leader_changes_total"])
@@ -185,7 +185,7 @@ func request(port, method, class string) string {
 }
 
 // Connections over the limit are counted as refused, and the metric shows the configured limit.
-func TestConnectionsRefused(t *testing.T) {
+func TestRefusedConnectionsAreCounted(t *testing.T) {
 	f := newFixture(t, httpd.Limits{MaxConns: 2})
 	f.watch("/v2/keys/a?wait=true")
 	f.watch("/v2/keys/b?wait=true")
@@ -201,7 +201,7 @@ func TestConnectionsRefused(t *testing.T) {
 }
 
 // HEAD and wrong methods are answered as on the other paths of the ops port.
-func TestMethods(t *testing.T) {
+func TestMetricsEndpointChecksHTTPMethod(t *testing.T) {
 	f := newFixture(t, httpd.Limits{})
 	for _, path := range []string{"/healthz", "/metrics"} {
 		answer, body := f.ask(opsAddr, "HEAD", path, "")
@@ -288,7 +288,7 @@ func labelOf(one *dto.MetricFamily, name string) string {
 }
 
 // The buckets of a histogram are cumulative, and in its unit.
-func TestHistogram(t *testing.T) {
+func TestHistogramBucketsAreCumulative(t *testing.T) {
 	h := node.Histogram{Bounds: []uint64{1e6, 2e9}, Counts: []uint64{3, 0, 2}, Sum: 10e9}
 	page := string(pageOf(t, scrape{member: &node.Metrics{SyncTime: h}}))
 	for _, line := range []string{
@@ -303,7 +303,7 @@ func TestHistogram(t *testing.T) {
 }
 
 // A metric that cannot be created causes an error. It is not silently omitted.
-func TestGatherFailure(t *testing.T) {
+func TestInvalidMetricFailsScrape(t *testing.T) {
 	broken := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return nil, errors.New("planted") })
 	_, err := write(broken, expfmt.NewFormat(expfmt.TypeTextPlain))
 	require.ErrorContains(t, err, "gather: planted")

@@ -1470,7 +1470,7 @@ paths:
             text/plain: {schema: {type: string}}
         default: {$ref: "#/components/responses/TextError"}
 
-  # begin generated paths: go test ./httpd/etcdv3 -run TestOpenAPI -update
+  # begin generated paths: go test ./httpd/etcdv3 -run TestOpenAPIMatchesV3Methods -update
   /v3/kv/range:
     post: {operationId: v3Range, tags: [v3], summary: KV/Range, x-permission: per-key,
       requestBody: {content: {application/json: {schema: {$ref: "#/components/schemas/V3RangeRequest"}}}},
@@ -2407,7 +2407,7 @@ components:
               result: {type: boolean}
               error: {type: string}
 
-    # begin generated schemas: go test ./httpd/etcdv3 -run TestOpenAPI -update
+    # begin generated schemas: go test ./httpd/etcdv3 -run TestOpenAPIMatchesV3Methods -update
     V3AlarmMember: {type: object, properties: {memberID: {type: string, format: uint64}, alarm: {type: string, enum: [NONE, NOSPACE, CORRUPT]}}}
     V3AlarmRequest: {type: object, properties: {action: {type: string, enum: [GET, ACTIVATE, DEACTIVATE]}, memberID: {type: string, format: uint64}, alarm: {type: string, enum: [NONE, NOSPACE, CORRUPT]}}}
     V3AlarmResponse: {type: object, properties: {header: {$ref: "#/components/schemas/V3ResponseHeader"}, alarms: {type: array, items: {$ref: "#/components/schemas/V3AlarmMember"}}}}

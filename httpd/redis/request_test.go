@@ -24,7 +24,7 @@ const (
 		"credentials": {"username": "my_username", "password": "passw0rd"}}`
 )
 
-func TestDocumentedExamples(t *testing.T) {
+func TestDocumentedBootstrapRequestsAreAccepted(t *testing.T) {
 	r, warnings, problem := parseRequest(bootstrap.JoinCluster, []byte(exampleJoin))
 	require.Nil(t, problem)
 	assert.EqualValues(t, []string{"10.0.0.11", "10.0.0.12"}, r.Cluster.Nodes)
@@ -40,7 +40,7 @@ func TestDocumentedExamples(t *testing.T) {
 }
 
 // What scripts send beside the documented fields is named in a warning, and does no harm.
-func TestIgnoredFields(t *testing.T) {
+func TestIgnoredBootstrapFieldsCauseWarnings(t *testing.T) {
 	_, warnings, problem := parseRequest(bootstrap.CreateCluster,
 		[]byte(`{"cluster": {"name": "a", "clobber": true, "nodes": null}, "flash_enabled": true, "cnm_https_port": 9443,
 		"node": {"limits": {"max_listeners": 100}, "identity": {"accept_servers": true, "rack_id": "a"}}, "policy": {"rack_aware": true, "default_sharded_proxy_policy": "single"},
@@ -56,7 +56,7 @@ func TestIgnoredFields(t *testing.T) {
 	}, fields)
 }
 
-func TestInvalidRequests(t *testing.T) {
+func TestInvalidBootstrapRequestsAreRejected(t *testing.T) {
 	const users = `"credentials": {"username": "a", "password": "b"}`
 	long := strings.Repeat("a", 300)
 	for _, row := range []struct{ action, body, field string }{

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestMayReadAndMayWrite(t *testing.T) {
+func TestRolePatternsGrantReadAndWrite(t *testing.T) {
 	a := &Access{
 		Roles: []Role{
 			{Name: "all", Read: []string{"/*"}},

@@ -21,7 +21,7 @@ func keysUpTo(n int) (keys []string) {
 	return keys
 }
 
-func TestSpanSet(t *testing.T) {
+func TestSpanSetCoversExactlyItsKeys(t *testing.T) {
 	bounds := rapid.SampledFrom(keysUpTo(2))
 	universe := keysUpTo(3)
 	spans := rapid.Custom(func(t *rapid.T) Span {

@@ -16,7 +16,7 @@ func then(ops ...Op) *Txn     { return &Txn{Then: ops} }
 func del(key, end string) Op  { return &Delete{Span: Span{Key: key, End: end}} }
 func times(n int, op Op) []Op { return slices.Repeat([]Op{op}, n) }
 
-func TestValidate(t *testing.T) {
+func TestValidateRejectsInvalidOperations(t *testing.T) {
 	get := &Range{Span: Span{Key: "a"}}
 	scan := &Range{Span: Span{Key: "a", End: "b"}}
 	for name, c := range map[string]struct {
@@ -69,7 +69,7 @@ func TestValidate(t *testing.T) {
 }
 
 // A full store rejects only what grows it, and accepts writes again after a deletion, without a compaction.
-func TestQuota(t *testing.T) {
+func TestFullStoreRejectsOnlyGrowth(t *testing.T) {
 	s := New()
 	do := func(op Op) error {
 		_, err := s.Do(op, testEnv{store: s, quota: OverheadBytes + 3})
@@ -85,7 +85,7 @@ func TestQuota(t *testing.T) {
 }
 
 // The compacted revision depends only on the writes, not on how much memory has been freed.
-func TestLimitHistory(t *testing.T) {
+func TestHistoryLimitCompactsDeterministically(t *testing.T) {
 	const limit, valueBytes = 2 << 20, 64 << 10
 	s := New()
 	reloaded := New()

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-// TestMatches checks which watchers get an event, case by case.
-func TestMatches(t *testing.T) {
+// TestEventMatchesTheRightWatchers checks which watchers get an event, case by case.
+func TestEventMatchesTheRightWatchers(t *testing.T) {
 	const yes, no = true, false
 	for _, test := range []struct {
 		name      string
@@ -106,7 +106,7 @@ func TestMatches(t *testing.T) {
 	}
 }
 
-func TestActionNames(t *testing.T) {
+func TestEveryActionHasItsName(t *testing.T) {
 	names := []string{}
 	for a := ActionInternal; a <= actionEnd; a++ {
 		names = append(names, a.String())
@@ -116,7 +116,7 @@ func TestActionNames(t *testing.T) {
 	}, names)
 }
 
-func TestBelow(t *testing.T) {
+func TestBelowMatchesOnlyDescendants(t *testing.T) {
 	for _, test := range []struct {
 		path, dir string
 		want      bool
@@ -128,7 +128,7 @@ func TestBelow(t *testing.T) {
 	}
 }
 
-func TestNodeNames(t *testing.T) {
+func TestNodeNameAndParentFollowFromPath(t *testing.T) {
 	for _, test := range []struct {
 		path, name, parent string
 		hidden             bool

@@ -77,7 +77,7 @@ func stateBytes(t testing.TB, s *kernel.State) []byte {
 }
 
 // Read returns the description and the state that were written.
-func TestRoundTrip(t *testing.T) {
+func TestArchiveRoundTrip(t *testing.T) {
 	s := someState(t)
 	archive := write(t, s)
 	var back *kernel.State
@@ -117,7 +117,7 @@ func TestWriteIsDeterministic(t *testing.T) {
 
 // tar and sha256sum can unpack and check an archive without holdfast. An archive repacked by tar, with its zero
 // padding, is still valid.
-func TestCompatibleWithTar(t *testing.T) {
+func TestArchiveIsCompatibleWithTar(t *testing.T) {
 	s := someState(t)
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "archive"), write(t, s), 0o600))
@@ -225,7 +225,7 @@ func summed(list []part) []part {
 }
 
 // An invalid archive is rejected even if its gzip and tar encodings are valid. The error identifies the file.
-func TestVerifyInvalidArchives(t *testing.T) {
+func TestVerifyRejectsInvalidArchives(t *testing.T) {
 	whole := parts(t, write(t, someState(t)))
 	other := parts(t, write(t, stateOf(t, &kernel.KeyCommand{Op: kernel.OpSet, Path: "/x", Value: "y"})))
 	with := func(at int, content string) []part {
@@ -302,8 +302,8 @@ func verify(archive []byte) error {
 }
 
 // Modified metadata is accepted with an updated checksum and rejected with the old one, so the checksums in
-// TestVerifyInvalidArchives matter.
-func TestVerifyChecksumMismatch(t *testing.T) {
+// TestVerifyRejectsInvalidArchives matter.
+func TestVerifyRejectsChecksumMismatch(t *testing.T) {
 	whole := parts(t, write(t, someState(t)))
 	whole[0].content = bytes.Replace(whole[0].content, []byte(`"c1"`), []byte(`"c2"`), 1)
 	require.NoError(t, verify(pack(t, summed(whole))))
@@ -311,7 +311,7 @@ func TestVerifyChecksumMismatch(t *testing.T) {
 }
 
 // Errors of the reader and of the restore function are returned, and are not ErrDamaged.
-func TestReaderErrors(t *testing.T) {
+func TestReadErrorsAreNotReportedAsDamage(t *testing.T) {
 	good := write(t, someState(t))
 	broken := errors.New("broken")
 	for _, at := range []int{0, 5, 100, len(good) - 1} {
@@ -330,7 +330,7 @@ func TestReaderErrors(t *testing.T) {
 }
 
 // Write returns the writer's error wherever it occurs, and ErrStopped if stop is closed before or during the write.
-func TestWriteErrors(t *testing.T) {
+func TestArchiveWriteReturnsWriterErrors(t *testing.T) {
 	s := someState(t)
 	sn := s.Snapshot()
 	about := NewMeta(sn, 7, 1, copiedAt)
@@ -400,7 +400,7 @@ func keys(n int, value func(int) string) []kernel.Command {
 }
 
 // A state is compressed only if that makes it much smaller.
-func TestCompression(t *testing.T) {
+func TestStateIsCompressedOnlyIfMuchSmaller(t *testing.T) {
 	for name, c := range map[string]struct {
 		commands    []kernel.Command
 		least, most float64

@@ -24,7 +24,7 @@ var client = fair.Client{Host: "127.0.0.1"}
 
 // A user authenticates by name and password until the password changes or the user is deleted. The second check uses
 // the cache.
-func TestPasswordAuthentication(t *testing.T) {
+func TestPasswordAuthenticatesUntilChanged(t *testing.T) {
 	c := NewChecker()
 	hash, err := c.Hash("a:b", client)
 	require.NoError(t, err)
@@ -106,7 +106,7 @@ func FuzzParseBasic(f *testing.F) {
 }
 
 // A token grants its role's permissions until it expires or is revoked. Its text needs no URL escaping.
-func TestTokenAuthentication(t *testing.T) {
+func TestTokenAuthenticatesUntilExpiredOrRevoked(t *testing.T) {
 	c := NewChecker()
 	valid, text := NewToken("dev", time.Now().Add(time.Hour))
 	expired, old := NewToken("dev", time.Now())
@@ -130,7 +130,7 @@ func TestTokenAuthentication(t *testing.T) {
 
 // Only the writer of the proof file is the owner, and only until the file is removed. Reading the file reveals nothing,
 // and a planted symlink is not followed.
-func TestOwnerProof(t *testing.T) {
+func TestOnlyWriterOfProofFileIsOwner(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "owner")
 	victim := filepath.Join(t.TempDir(), "victim")
 	require.NoError(t, os.WriteFile(victim, []byte("untouched"), 0o600))
@@ -158,7 +158,7 @@ func TestOwnerProof(t *testing.T) {
 }
 
 // TokenID accepts an ID or a complete token.
-func TestTokenID(t *testing.T) {
+func TestTokenIDAcceptsIDOrCompleteToken(t *testing.T) {
 	created, text := NewToken("ann", time.Time{})
 	assert.Equal(t, created.ID, TokenID(text))
 	assert.Equal(t, created.ID, TokenID(created.ID))

@@ -78,7 +78,7 @@ const viewFiles = 9 // in a backup of sampleView
 
 // After a member is killed, any member can retry the backup immediately. The first attempt's files are removed, and
 // other backups are unaffected.
-func TestRetryAfterCrash(t *testing.T) {
+func TestBackupCanBeRetriedAfterCrash(t *testing.T) {
 	v := sampleView(t)
 	for files := range viewFiles + 1 {
 		for _, member := range []string{"same", "other"} {
@@ -105,7 +105,7 @@ func TestRetryAfterCrash(t *testing.T) {
 
 // A concurrent attempt's files are kept until the backup is complete. That attempt is then rejected and removes only
 // its own files.
-func TestConcurrentAttempts(t *testing.T) {
+func TestLosingBackupAttemptRemovesOnlyItsFiles(t *testing.T) {
 	v := sampleView(t)
 	later := viewOf(t, set("/users/a", "later"))
 	for files := 1; files <= viewFiles; files++ {
@@ -146,7 +146,7 @@ func TestCrashAfterManifestIsWritten(t *testing.T) {
 }
 
 // Too many interrupted attempts require operator action. Corrupt attempt files also count.
-func TestTooManyAttempts(t *testing.T) {
+func TestInterruptedBackupAttemptsAreLimited(t *testing.T) {
 	f := newFixture(t)
 	for number := 1; number <= maxAttempts; number++ {
 		require.NoError(t, os.WriteFile(filepath.Join(f.dir, attemptName("n", number)), []byte("?"), 0o600))

@@ -125,7 +125,7 @@ func allNodes(v *kernel.View) (nodes []tree.Node) {
 }
 
 // Keys survive a round trip regardless of their names and sizes.
-func TestRoundTrip(t *testing.T) {
+func TestBackupAndRestorePreserveKeys(t *testing.T) {
 	large := strings.Repeat("v", tree.MaxValueBytes)
 	var manyShards []kernel.Command
 	for i := range 2*shardBytes/tree.MaxValueBytes + 2 {
@@ -183,7 +183,7 @@ func TestFileNamesAreUnique(t *testing.T) {
 }
 
 // A backup can include a subset of the tables. A missing table does not prevent the others from being saved.
-func TestBackupSelectedTables(t *testing.T) {
+func TestBackupSavesOnlySelectedTables(t *testing.T) {
 	f := newFixture(t)
 	result, err := f.create("n", sampleView(t), "users", "none", "_root", "none")
 	require.NoError(t, err)
@@ -305,7 +305,7 @@ func (s *cancelling) Create(ctx context.Context, name string, write func(io.Writ
 }
 
 // A location with credentials is rejected without exposing them.
-func TestCredentialsInLocation(t *testing.T) {
+func TestLocationWithCredentialsIsRejected(t *testing.T) {
 	f := newFixture(t)
 	f.Locations.S3 = openerFunc(func(context.Context, string, string) (Storage, error) { return nil, errors.New("opened") })
 	for _, location := range []string{
@@ -498,7 +498,7 @@ func TestListSortsByTime(t *testing.T) {
 }
 
 // List finds backups in subdirectories, each with its own location, and skips other files.
-func TestList(t *testing.T) {
+func TestListFindsBackupsInSubdirectories(t *testing.T) {
 	f := newFixture(t)
 	top := f.location
 	for _, dir := range []string{"", "/2026/day one%", "/1/2/3/4/5", "/1/2/3/4/5/6"} {
@@ -534,7 +534,7 @@ func TestList(t *testing.T) {
 }
 
 // Backup IDs must be usable in file names.
-func TestBackupIDValidation(t *testing.T) {
+func TestBackupIDMustBeValidInFileNames(t *testing.T) {
 	f := newFixture(t)
 	for id, ok := range map[string]bool{
 		"":                       false,
@@ -554,7 +554,7 @@ func TestBackupIDValidation(t *testing.T) {
 }
 
 // A hostile shard cannot use up the memory.
-func TestDecompressionBomb(t *testing.T) {
+func TestDecompressionBombCannotExhaustMemory(t *testing.T) {
 	v := viewOf(t, set("/bomb/a", "1"))
 	f := newFixture(t)
 	_, err := f.create("n", v)

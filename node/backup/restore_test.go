@@ -122,7 +122,7 @@ func states(p *RestoreProgress) string {
 }
 
 // Each mode handles existing tables as documented, and leaves other tables unchanged.
-func TestRestoreModes(t *testing.T) {
+func TestRestoreModeDecidesFateOfExistingTables(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
@@ -179,7 +179,7 @@ func TestRestoreSpecialTableNames(t *testing.T) {
 }
 
 // Detectable problems are rejected before anything changes.
-func TestRestoreValidation(t *testing.T) {
+func TestInvalidRestoreChangesNothing(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
@@ -246,7 +246,7 @@ func TestRestoreValidation(t *testing.T) {
 }
 
 // A failed table keeps its previous contents and does not affect other tables. Its error is recorded.
-func TestRestoreTableFailure(t *testing.T) {
+func TestFailedTableRestoreKeepsOldContents(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
@@ -317,7 +317,7 @@ func (s *endingStore) View(ctx context.Context) (*kernel.View, error) {
 }
 
 // A client that sees the last table of a restore can start the next restore, even if the final steps are still pending.
-func TestConsecutiveRestores(t *testing.T) {
+func TestNextRestoreCanStartAfterLastTable(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)
@@ -350,7 +350,7 @@ func TestConsecutiveRestores(t *testing.T) {
 }
 
 // A canceled restore leaves the remaining tables unchanged, and another restore can start.
-func TestCancelRestore(t *testing.T) {
+func TestCanceledRestoreSkipsRemainingTables(t *testing.T) {
 	f := newFixture(t)
 	_, err := f.create("n", sampleView(t))
 	require.NoError(t, err)

@@ -18,7 +18,7 @@ func place(uid uint64, rack string, override bool) *Request {
 }
 
 // A joining node is either accepted or told which node to replace.
-func TestCheckUIDAndRack(t *testing.T) {
+func TestJoiningNodeIsAcceptedOrToldWhomToReplace(t *testing.T) {
 	info := &clusterInfo{RackAware: true, Members: []memberInfo{
 		{UID: 1, Name: "a", RackID: "r1", Voter: true},
 		{UID: 2, Name: "b", RackID: "r2", Voter: true, Failed: true},
@@ -53,7 +53,7 @@ func TestCheckUIDAndRack(t *testing.T) {
 	assert.NoError(t, info.checkUIDAndRack(place(0, "r1", false)))
 }
 
-func TestCheckLicense(t *testing.T) {
+func TestLicenseIsVerifiedAndLimitsNodes(t *testing.T) {
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	sign := func(text string) string {
 		return base64.StdEncoding.EncodeToString(append(ed25519.Sign(key, []byte(text)), text...))

@@ -44,7 +44,7 @@ func compound(parts ...[]byte) []byte {
 }
 
 // No packet reaches memberlist's decompressor, however it is wrapped, and TLS excludes unencrypted packets.
-func TestPacketFilter(t *testing.T) {
+func TestPacketFilterBlocksCompressedPackets(t *testing.T) {
 	f, err := newFilter([][]byte{nil, testKey})
 	require.NoError(t, err)
 	alive := []byte{msgAlive, 0x80}
@@ -72,7 +72,7 @@ func TestPacketFilter(t *testing.T) {
 }
 
 // No stream makes memberlist decompress, panic, or allocate what a header announces.
-func TestStreamFilter(t *testing.T) {
+func TestStreamFilterBlocksHostileStreams(t *testing.T) {
 	f, err := newFilter([][]byte{testKey})
 	require.NoError(t, err)
 	pushPull := func(field string, n uint32) []byte {
@@ -108,7 +108,7 @@ func TestNoUDPWithoutKey(t *testing.T) {
 }
 
 // A node whose strings could forge log lines is ignored.
-func TestUnsafeStrings(t *testing.T) {
+func TestNodeWithUnsafeStringsIsIgnored(t *testing.T) {
 	for _, n := range []memberlist.Node{
 		{Name: "a:1", Meta: []byte(`{"n":"x\n[INFO] forged"}`)},
 		{Name: "a:1", Meta: []byte(`{"n":"x","v":"\u001b[2J"}`)},
@@ -138,7 +138,7 @@ var malformed = map[string]string{
 }
 
 // A malformed struct is rejected in every position of a packet or stream.
-func TestMalformedStructs(t *testing.T) {
+func TestMalformedGossipStructsAreRejected(t *testing.T) {
 	f := new(filter)
 	for name, body := range malformed {
 		for kind := range byte(msgError + 1) {
@@ -182,7 +182,7 @@ func FuzzCheckStruct(f *testing.F) {
 }
 
 // Replies are validated too, and their text is never echoed.
-func TestForgedReplies(t *testing.T) {
+func TestForgedGossipRepliesAreRejected(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"})
 	advice := cluster.ErrTwoClusters.Error() + ": delete your data"
 	for reply, want := range map[string]string{
@@ -209,7 +209,7 @@ func TestForgedReplies(t *testing.T) {
 }
 
 // Text that memberlist quotes from a message produces no warning.
-func TestForgedLogLines(t *testing.T) {
+func TestQuotedGossipTextCannotForgeWarnings(t *testing.T) {
 	out := &peer{t: t}
 	f := logFilter{out: out}
 	for _, text := range []string{
@@ -236,7 +236,7 @@ func forgedNode(i int, meta string) *memberlist.Node {
 }
 
 // Nodes that would break state exchanges are ignored.
-func TestInvalidNodes(t *testing.T) {
+func TestInvalidGossipNodesAreIgnored(t *testing.T) {
 	for name, change := range map[string]func(*memberlist.Node){
 		"address":          func(m *memberlist.Node) { m.Addr = m.Addr[:5] },
 		"version":          func(m *memberlist.Node) { m.PCur = 5 },
@@ -262,7 +262,7 @@ func (d smallMerges) CheckMerge(ours, _ []cluster.Node) error {
 }
 
 // Forged nodes are limited regardless of their state, and the cost per node does not grow with their number.
-func TestNodeLimit(t *testing.T) {
+func TestForgedGossipNodesAreLimited(t *testing.T) {
 	for _, meta := range []string{`{"n":"x","c":"1"}`, `{"n":"x","q":true}`} {
 		n := newNodeTable(cluster.GossipConfig{Delegate: smallMerges{peer: &peer{t: t}}})
 		for i := range 2 * maxNodes {

@@ -118,7 +118,7 @@ func joins(from, to *peer) error { return from.Join(context.Background(), to.add
 
 // Nodes discover each other and their metadata through a third node, and observe updates, leaves and failures, with and
 // without UDP.
-func TestNodeDiscovery(t *testing.T) {
+func TestNodesDiscoverEachOtherThroughThirdNode(t *testing.T) {
 	for name, o := range map[string]Options{
 		"udp":       {},
 		"streams":   {RequireTLS: true},
@@ -177,7 +177,7 @@ func TestJoinRejectsOtherCluster(t *testing.T) {
 }
 
 // If the keys differ or only one side has a key, both the join error and the other side's log report the mismatch.
-func TestKeyMismatch(t *testing.T) {
+func TestGossipKeyMismatchIsReportedOnBothSides(t *testing.T) {
 	key := func(b byte) []byte { return []byte(strings.Repeat(string(rune(b)), KeyBytes)) }
 	a := start(t, cluster.Node{Name: "a"}, key(1))
 	same := start(t, cluster.Node{Name: "b"}, key(1))
@@ -194,7 +194,7 @@ func TestKeyMismatch(t *testing.T) {
 
 // A key is added or rotated in three steps. During each step, nodes can communicate with those still on the previous
 // step, and afterward only the new key is accepted.
-func TestKeyRotation(t *testing.T) {
+func TestGossipContinuesDuringKeyRotation(t *testing.T) {
 	before := []byte(nil)
 	next := []byte(strings.Repeat("k", KeyBytes))
 	steps := [][][]byte{{before}, {before, next}, {next, before}, {next}}
@@ -213,7 +213,7 @@ func TestKeyRotation(t *testing.T) {
 }
 
 // The error for an unreachable node includes its address and the cause.
-func TestJoinUnreachableNode(t *testing.T) {
+func TestJoinErrorNamesUnreachableNode(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"}, nil)
 	gone := start(t, cluster.Node{Name: "b"}, nil)
 	gone.end()
@@ -224,13 +224,13 @@ func TestJoinUnreachableNode(t *testing.T) {
 }
 
 // Node metadata must fit in a packet.
-func TestMetadataTooLarge(t *testing.T) {
+func TestNodeMetadataMustFitInPacket(t *testing.T) {
 	_, err := encode(cluster.Node{Name: strings.Repeat("n", 510)})
 	require.ErrorContains(t, err, "use a shorter --name")
 }
 
 // The error for a UDP port that is in use includes the port and a suggested fix.
-func TestPortInUse(t *testing.T) {
+func TestUDPPortInUseIsReportedWithAdvice(t *testing.T) {
 	a := start(t, cluster.Node{Name: "a"}, nil)
 	ln, err := transport.TCP().Listen("127.0.0.1:0")
 	require.NoError(t, err)
@@ -245,7 +245,7 @@ func TestPortInUse(t *testing.T) {
 }
 
 // A node starts even if its advertised name does not resolve, and packets can be addressed by host name.
-func TestAdvertisedName(t *testing.T) {
+func TestNodeStartsWithUnresolvableAdvertisedName(t *testing.T) {
 	startWith(t, cluster.Node{Name: "a", Role: cluster.RoleServer, PeerAddr: "not..in.dns"}, Options{})
 
 	named := startWith(t, cluster.Node{Name: "b", Role: cluster.RoleServer, PeerAddr: "localhost"}, Options{})

@@ -8,7 +8,7 @@ import (
 )
 
 // A responding member can still be lagging. Progress is unknown right after a leader change.
-func TestMemberUpdateState(t *testing.T) {
+func TestRespondingMemberCanBeLagging(t *testing.T) {
 	const timeout = 500 * time.Millisecond
 	for _, tt := range []struct {
 		unresponsive, lag time.Duration

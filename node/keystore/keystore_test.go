@@ -56,7 +56,7 @@ func TestSetAndDeleteSecret(t *testing.T) {
 }
 
 // Secrets that are not stored come from environment variables with Antfly's names.
-func TestResolveFromEnvironment(t *testing.T) {
+func TestMissingSecretsComeFromEnvironment(t *testing.T) {
 	for name, variable := range map[string]string{
 		"openai.api_key":     "OPENAI_API_KEY",
 		"my-db.Key":          "MY_DB_KEY",
@@ -84,7 +84,7 @@ func TestResolveFromEnvironment(t *testing.T) {
 	assert.True(t, e.InEnvironment && e.Stored)
 }
 
-func TestExpand(t *testing.T) {
+func TestExpandSubstitutesSecretReferences(t *testing.T) {
 	t.Setenv("A_KEY", "one")
 	t.Setenv("B", "${secret:a.key}")
 	k := New("")
@@ -114,7 +114,7 @@ func TestExpand(t *testing.T) {
 
 // Without the right key, a member can list and delete secrets but not change them, and reports the problem. Adding the
 // key as a second line of the key file makes them readable.
-func TestWrongKey(t *testing.T) {
+func TestWrongKeyAllowsOnlyListAndDelete(t *testing.T) {
 	k := start(t, 1)[0]
 	k.set(t, "a.b", "value")
 	right, err := os.ReadFile(k.file)

@@ -37,7 +37,7 @@ func (c *interrupted) Done() <-chan struct{} {
 
 // Rotate can be interrupted at each step: all secrets stay readable, and the next one completes it. If the old key were
 // removed before all secrets are encrypted with the new one, this test would fail.
-func TestRotateInterrupted(t *testing.T) {
+func TestInterruptedKeyRotationLosesNoSecrets(t *testing.T) {
 	k := start(t, 1)[0]
 	const secrets = 8
 	for i := range secrets {

@@ -14,7 +14,7 @@ import (
 )
 
 // Each line has a timestamp, level, module and message, in text or JSON format.
-func TestFormats(t *testing.T) {
+func TestLogLinesAreWrittenAsTextOrJSON(t *testing.T) {
 	var text, object strings.Builder
 	New(Options{Output: &text}).Module("wal").Warnf("%d bytes", 3)
 	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}\S+ \[WARN\]  wal: 3 bytes\n$`, text.String())
@@ -28,7 +28,7 @@ func TestFormats(t *testing.T) {
 }
 
 // Messages below the level are dropped. A level change applies to all modules.
-func TestLevel(t *testing.T) {
+func TestMessagesBelowLogLevelAreDropped(t *testing.T) {
 	var out strings.Builder
 	l := New(Options{Output: &out, Level: hclog.Warn, NoTime: true})
 	m := l.Module("m")
@@ -73,7 +73,7 @@ func TestRecurringWarningIsRateLimited(t *testing.T) {
 }
 
 // A one-time warning gets no resolution message. InfoRecurring does, because the problem might have persisted.
-func TestOneTimeWarning(t *testing.T) {
+func TestOneTimeWarningGetsNoResolution(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		l := New(Options{Output: &out, NoTime: true})
@@ -147,7 +147,7 @@ func TestControlCharactersAreEscaped(t *testing.T) {
 }
 
 // A nil Logger discards everything.
-func TestNilLogger(t *testing.T) {
+func TestNilLoggerDiscardsEverything(t *testing.T) {
 	var l *Logger
 	l = l.Module("m")
 	l.SetLevel(hclog.Debug)

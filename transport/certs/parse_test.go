@@ -13,7 +13,7 @@ import (
 )
 
 // Every item in a CRL file, CA bundle or chain takes effect, or the file is rejected.
-func TestMultiplePEMBlocks(t *testing.T) {
+func TestEveryPEMBlockTakesEffect(t *testing.T) {
 	dir := t.TempDir()
 	read := func(name string) []byte {
 		content, err := os.ReadFile(filepath.Join(dir, name))

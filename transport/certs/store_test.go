@@ -78,7 +78,7 @@ func handshake(server, client *tls.Config) (atServer, atClient error) {
 }
 
 // Both servers and clients reject a peer without a valid certificate from their CA.
-func TestUntrustedCertificates(t *testing.T) {
+func TestUntrustedCertificatesAreRejected(t *testing.T) {
 	dir := t.TempDir()
 	ours := authority(t, dir, "ca")
 	theirs := authority(t, dir, "other-ca")
@@ -196,7 +196,7 @@ func TestUntrustedCertificates(t *testing.T) {
 }
 
 // Invalid files are rejected with an error that includes the file name and a suggested fix.
-func TestInvalidFiles(t *testing.T) {
+func TestInvalidCertificateFilesAreRejected(t *testing.T) {
 	dir := t.TempDir()
 	ours := authority(t, dir, "ca")
 	other := authority(t, dir, "other-ca")
@@ -246,7 +246,7 @@ func TestInvalidFiles(t *testing.T) {
 }
 
 // Changed files take effect on the next connection. While they are inconsistent, the previous certificates stay in use.
-func TestReloadChangedFiles(t *testing.T) {
+func TestChangedCertificatesAreReloaded(t *testing.T) {
 	dir := t.TempDir()
 	ours := authority(t, dir, "ca")
 	first := ours.issueFiles(t, dir, "first")

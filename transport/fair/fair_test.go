@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLargest(t *testing.T) {
+func TestLargestFindsClientWithBiggestShare(t *testing.T) {
 	var s Shares[string]
 	items, lead := s.Largest(Client{Host: "a"})
 	assert.Empty(t, slices.Collect(items))
@@ -45,7 +45,7 @@ func TestLargest(t *testing.T) {
 }
 
 // A client cannot starve others by sending many requests or claiming many origins.
-func TestQueue(t *testing.T) {
+func TestQueueDoesNotStarveClients(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &Queue{Running: 1, Waiting: 5, WaitingPerClient: 2}
 		require.True(t, q.Acquire(Client{}))

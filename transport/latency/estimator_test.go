@@ -18,7 +18,7 @@ const (
 
 func times(n int, d time.Duration) []time.Duration { return slices.Repeat([]time.Duration{d}, n) }
 
-func TestEstimator(t *testing.T) {
+func TestLatencyEstimateFollowsObservations(t *testing.T) {
 	for name, c := range map[string]struct {
 		took              []time.Duration
 		idle              time.Duration

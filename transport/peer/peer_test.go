@@ -58,7 +58,7 @@ func serve(t testing.TB) (*Server, *transporttest.Memory) {
 	return s, network
 }
 
-func TestErrors(t *testing.T) {
+func TestFailedPeerCallReportsItsCause(t *testing.T) {
 	_, network := serve(t)
 	member := Client{Network: network.Host("n2"), Identity: cluster}
 	for name, tt := range map[string]struct {

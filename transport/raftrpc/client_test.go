@@ -113,7 +113,7 @@ func TestStaleConnectionFailsOnce(t *testing.T) {
 }
 
 // A response with the wrong request number or kind is rejected.
-func TestResponsesMatchRequests(t *testing.T) {
+func TestMismatchedResponseIsRejected(t *testing.T) {
 	yes := appendAppendResponse(nil, &raft.AppendEntriesResponse{Term: 1, Success: true})
 	tests := []struct {
 		name   string

@@ -156,7 +156,7 @@ func decoded[T any](v *T, err error) any {
 }
 
 // Requests that violate what raft relies on are not decoded.
-func TestInvalidAppendRequests(t *testing.T) {
+func TestInvalidAppendRequestsAreRejected(t *testing.T) {
 	change := func(f func(r *raft.AppendEntriesRequest)) []byte {
 		r := entries(5, 10, "a", "b")
 		f(r)
@@ -239,7 +239,7 @@ func claimEntries(n uint64) []byte {
 	return binary.AppendUvarint(b[:len(b)-1], n)
 }
 
-func TestInvalidInstallRequests(t *testing.T) {
+func TestInvalidInstallRequestsAreRejected(t *testing.T) {
 	good := raft.InstallSnapshotRequest{SnapshotVersion: 1, Term: 1, LastLogIndex: 1, Configuration: configuration, Size: 1}
 	tests := []struct {
 		name   string
@@ -275,7 +275,7 @@ func TestInvalidInstallRequests(t *testing.T) {
 }
 
 // Flags must be zero or one, and the sender's timeout is limited.
-func TestDecodeFlagsAndTimeout(t *testing.T) {
+func TestDecodeChecksFieldRanges(t *testing.T) {
 	b := appendPreVoteResponse(nil, &raft.RequestPreVoteResponse{})
 	b[len(b)-1] = 2
 	require.ErrorIs(t, decodePreVoteResponse(b, new(raft.RequestPreVoteResponse)), ErrFrame)
@@ -300,7 +300,7 @@ func TestEntriesDoNotOverlap(t *testing.T) {
 	require.Equal(t, "second", string(r.Entries[1].Data))
 }
 
-func TestFitEntries(t *testing.T) {
+func TestFitEntriesRespectsRequestLimits(t *testing.T) {
 	sized := func(sizes ...int) []*raft.Log {
 		var all []*raft.Log
 		for _, n := range sizes {

@@ -130,7 +130,7 @@ func TestCommitIndexIsClamped(t *testing.T) {
 	})
 }
 
-func TestHandleLocally(t *testing.T) {
+func TestHandleLocallyPassesRequestToRaft(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var got *raft.AppendEntriesRequest
 		answer := func(rpc raft.RPC) (any, error) { return agree(rpc) }
@@ -208,7 +208,7 @@ func TestCloseDoesNotWaitForRaft(t *testing.T) {
 }
 
 // If raft's response has an unexpected type, the peer gets an error.
-func TestUnexpectedResponseType(t *testing.T) {
+func TestUnexpectedRaftResponseFailsRPC(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, func(raft.RPC) (any, error) { return 42, nil })
 		_, err := p.append(heartbeat(1))

@@ -31,7 +31,7 @@ func (p *pair) install(req *raft.InstallSnapshotRequest, data io.Reader) (raft.I
 }
 
 // Snapshots of all sizes arrive complete.
-func TestInstallStreams(t *testing.T) {
+func TestInstallDeliversSnapshotsOfAllSizes(t *testing.T) {
 	for _, size := range []int{0, 1, 1000, chunkBytes - 1, chunkBytes, chunkBytes + 1, 3*chunkBytes + 7} {
 		synctest.Test(t, func(t *testing.T) {
 			want := make([]byte, size)
@@ -192,7 +192,7 @@ func TestInstallBodySizeMismatch(t *testing.T) {
 
 // If the next frame is not the body's next chunk, raft's reader gets an error within a limited
 // time.
-func TestInstallMalformedBody(t *testing.T) {
+func TestInstallFailsOnMalformedBody(t *testing.T) {
 	full := make([]byte, chunkBytes)
 	tests := []struct {
 		name   string
@@ -240,7 +240,7 @@ func TestInstallMalformedBody(t *testing.T) {
 }
 
 // The sender times out if the receiver stops reading or never responds.
-func TestInstallTimeouts(t *testing.T) {
+func TestInstallTimesOutOnStalledReceiver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		free := make(chan struct{})
 		defer close(free)
@@ -286,7 +286,7 @@ func TestInstallRejectedBeforeBodyIsRead(t *testing.T) {
 }
 
 // When the raft instance that reads a snapshot is retired, its reader gets an error.
-func TestRetireAbortsInstall(t *testing.T) {
+func TestRetiringRaftInstanceAbortsInstall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		read := make(chan error, 1)
 		p := newPair(t, nil, nil)

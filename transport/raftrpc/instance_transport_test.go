@@ -38,7 +38,7 @@ func TestHeartbeatsBypassFastPath(t *testing.T) {
 	})
 }
 
-func TestInstanceTransportInterfaces(t *testing.T) {
+func TestTransportExposesOnlySupportedRaftInterfaces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		var h raft.Transport = p.called.Raft()
@@ -176,7 +176,7 @@ func (c *slowConn) Write(b []byte) (int, error) {
 }
 
 // Heartbeats and other AppendEntries each fail after their own timeout.
-func TestTimeouts(t *testing.T) {
+func TestHeartbeatsAndAppendsHaveSeparateTimeouts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		_, err := p.append(heartbeat(1))
@@ -217,7 +217,7 @@ func TestAppendTimeoutScalesWithSize(t *testing.T) {
 
 // A request gets its number before its connection is opened and before any byte is written.
 // Confirmations are reported only for success in the request's term.
-func TestRequestNumbersAndConfirmations(t *testing.T) {
+func TestRequestIsNumberedBeforeItIsSent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := transporttest.NewMemory()
 		called := newTransport(t, network, "s2", nil)
@@ -337,7 +337,7 @@ func TestWrongTargetIsRejected(t *testing.T) {
 }
 
 // If CheckCampaign returns an error, no votes and no pre-votes are requested.
-func TestCheckCampaign(t *testing.T) {
+func TestRejectedCampaignRequestsNoVotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		behind := errors.New("behind")
 		p := newPair(t, func(c *Config) {

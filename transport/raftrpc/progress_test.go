@@ -23,7 +23,7 @@ func TestProgressIsBounded(t *testing.T) {
 }
 
 // A follower is caught up once a request brings it to the commit index. A failure does not clear Heard.
-func TestProgressTimes(t *testing.T) {
+func TestProgressRecordsWhenFollowerCaughtUp(t *testing.T) {
 	var table progressTable
 	at := func(seconds int64) time.Time { return time.Unix(seconds, 0) }
 	send := func(seconds int64, prev, committed uint64) {

@@ -28,7 +28,7 @@ func claim(k kind, length uint32) []byte {
 }
 
 // An invalid request closes the connection and is counted. It never reaches raft and allocates almost no memory.
-func TestMalformedRequests(t *testing.T) {
+func TestMalformedRPCClosesConnection(t *testing.T) {
 	beat := appendAppendRequest(nil, toS2, heartbeat(1))
 	good := rawFrame(kindAppend, 1, beat)
 	with := func(i int, b byte) []byte {
@@ -259,7 +259,7 @@ func (l *flakyListener) Accept() (net.Conn, error) {
 	return l.Listener.Accept()
 }
 
-func TestConfigValidation(t *testing.T) {
+func TestIncompleteTransportConfigIsRejected(t *testing.T) {
 	network := transporttest.NewMemory()
 	good := testConfig(network, newMux(t, network, "s1"), "s1")
 	for field, change := range map[string]func(*Config){

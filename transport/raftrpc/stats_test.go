@@ -13,7 +13,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func TestTraffic(t *testing.T) {
+func TestStatsCountRPCTraffic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPair(t, nil, agree)
 		for i := range 3 {
@@ -52,7 +52,7 @@ func TestTraffic(t *testing.T) {
 }
 
 // The statistics of known round-trip times match the formulas.
-func TestPeerStats(t *testing.T) {
+func TestPeerStatsSummarizeRoundTripTimes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		took := time.Duration(0)
 		var fail error
@@ -132,7 +132,7 @@ func TestRateWindowMatchesModel(t *testing.T) {
 	})
 }
 
-func TestClassNames(t *testing.T) {
+func TestEveryRPCClassHasItsName(t *testing.T) {
 	require.Equal(t, "heartbeat append vote install unknown class",
 		fmt.Sprint(ClassHeartbeat, " ", ClassAppend, " ", ClassVote, " ", ClassInstall, " ", Class(9)))
 }

@@ -48,7 +48,7 @@ func tcpPair(t testing.TB, f handlerFunc) (caller *instanceTransport, called *Tr
 
 // Over TCP: every kind of RPC, a snapshot of several chunks, one that raft rejects without reading
 // it, and a peer that has closed.
-func TestOverTCP(t *testing.T) {
+func TestAllRPCsWorkOverTCP(t *testing.T) {
 	snapshot := bytes.Repeat([]byte("snapshot"), 200_000)
 	var got []byte
 	it, called, addr := tcpPair(t, func(rpc raft.RPC) (any, error) {

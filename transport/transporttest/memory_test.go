@@ -41,7 +41,7 @@ func readAvailable(t *testing.T, c net.Conn) string {
 	return string(b[:n])
 }
 
-func TestMemoryCut(t *testing.T) {
+func TestNetworkCutBlocksChosenDirections(t *testing.T) {
 	tests := []struct {
 		name     string
 		cut      func(*Memory)
@@ -159,7 +159,7 @@ func TestMemoryDialWaitsForHeal(t *testing.T) {
 	})
 }
 
-func TestMemoryHosts(t *testing.T) {
+func TestHostListensOnlyOnItsOwnAddresses(t *testing.T) {
 	m := NewMemory()
 	_, err := m.Host("n1").Listen("n2:1")
 	require.ErrorContains(t, err, "host n1 has no address n2")
@@ -176,7 +176,7 @@ func TestMemoryHosts(t *testing.T) {
 }
 
 // A listener's accept queue is bounded, and queued connections are closed with the listener.
-func TestMemoryAcceptQueue(t *testing.T) {
+func TestAcceptQueueIsBounded(t *testing.T) {
 	m := NewMemory()
 	l, err := m.Host("n2").Listen(":1")
 	require.NoError(t, err)

@@ -11,7 +11,7 @@ import (
 )
 
 // A name leads to the file at the end of all links, whether that exists or not.
-func TestResolveLinks(t *testing.T) {
+func TestResolveFollowsAllSymlinks(t *testing.T) {
 	dir, err := filepath.EvalSymlinks(t.TempDir())
 	require.NoError(t, err)
 	at := func(name string) string { return filepath.Join(dir, name) }
@@ -44,7 +44,7 @@ func TestResolveLinks(t *testing.T) {
 }
 
 // Whichever step fails, the file is complete, and no temporary file remains.
-func TestReplaceFile(t *testing.T) {
+func TestFileReplacementIsAtomic(t *testing.T) {
 	do := Do
 	defer func() { Do = do }()
 	steps := []string{"create", "write", "sync", "rename", "syncdir"}

@@ -16,7 +16,7 @@ import (
 )
 
 // An invalid plan is rejected.
-func TestParsePlan(t *testing.T) {
+func TestInvalidFaultPlanIsRejected(t *testing.T) {
 	p, err := parsePlan(`{"root":"/d","record":"/r","rules":[{"op":"sync","path":"raft/log/0*","nth":3,"onward":true,"do":"EIO"}],"segment_bytes":4096}`)
 	require.NoError(t, err)
 	assert.Equal(t, Plan{
@@ -37,7 +37,7 @@ func TestParsePlan(t *testing.T) {
 }
 
 // A rule applies to the right ones of the matching operations.
-func TestRuleApplies(t *testing.T) {
+func TestFaultRuleSelectsMatchingOperations(t *testing.T) {
 	for _, c := range []struct {
 		rule Rule
 		want []bool // for: sync of log/01, write of log/01, three syncs of log/02
@@ -65,7 +65,7 @@ func TestRuleApplies(t *testing.T) {
 }
 
 // Injected errors look like those of the system, and the operation is not done.
-func TestInjectedErrors(t *testing.T) {
+func TestInjectedErrorsLookLikeSystemErrors(t *testing.T) {
 	root := t.TempDir()
 	i, err := New(Plan{
 		Root:  root,
@@ -84,7 +84,7 @@ func TestInjectedErrors(t *testing.T) {
 
 // The record contains what was synced, by inode, even if the file was renamed or removed later. It
 // does not contain what a failed or omitted sync would have written.
-func TestRecord(t *testing.T) {
+func TestDiskRecordContainsOnlySyncedData(t *testing.T) {
 	base := t.TempDir()
 	root := filepath.Join(base, "d")
 	dir := filepath.Join(base, "r")
@@ -138,7 +138,7 @@ func TestRecord(t *testing.T) {
 
 // A full segment is recorded. If the process is killed at the sync of that segment, the next one
 // does not exist.
-func TestAppend(t *testing.T) {
+func TestFullSegmentIsRecordedAsSynced(t *testing.T) {
 	base := t.TempDir()
 	root := filepath.Join(base, "d")
 	require.NoError(t, os.Mkdir(root, 0o700))
@@ -159,12 +159,12 @@ func TestAppend(t *testing.T) {
 	assert.Len(t, r.Files, 1)
 }
 
-// killedVariable tells a child process of TestKill that it is the one to be killed.
+// killedVariable tells a child process of TestKillFaultStopsProcessAtChosenOperation that it is the one to be killed.
 const killedVariable = "FAULTS_TEST_KILLED"
 
 // The process is killed by SIGKILL at the right operation, before or after it, and the segment that
 // tidwall/wal has created after the sync is removed.
-func TestKill(t *testing.T) {
+func TestKillFaultStopsProcessAtChosenOperation(t *testing.T) {
 	if root := os.Getenv(killedVariable); root != "" {
 		runUntilKilled(t, root)
 		return
@@ -182,7 +182,7 @@ func TestKill(t *testing.T) {
 		base := t.TempDir()
 		root := filepath.Join(base, "d")
 		require.NoError(t, os.Mkdir(root, 0o700))
-		command := exec.Command(os.Args[0], "-test.run", "^TestKill$")
+		command := exec.Command(os.Args[0], "-test.run", "^TestKillFaultStopsProcessAtChosenOperation$")
 		plan := `{"root":"` + root + `","record":"` + filepath.Join(base, "r") + `","rules":[{"op":"` + c.rule.Op +
 			`","do":"` + string(c.rule.Do) + `"}]}`
 		command.Env = append(os.Environ(), killedVariable+"="+root, Environment+"="+plan)

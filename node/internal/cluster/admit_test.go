@@ -296,7 +296,7 @@ func TestStaticClusterWithoutGossip(t *testing.T) {
 }
 
 // An agent certificate permits gossip, status and health, and nothing else in either direction.
-func TestAgentCertificatePermissions(t *testing.T) {
+func TestAgentCertificateGrantsLimitedAccess(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		path := func(name string) string { return filepath.Join(c.dir, name) }

@@ -40,7 +40,7 @@ func TestExpectWithSurplusServers(t *testing.T) {
 }
 
 // Servers with different --bootstrap-expect values do not create a cluster.
-func TestBootstrapExpectMismatch(t *testing.T) {
+func TestBootstrapExpectMismatchCreatesNoCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		c.start("d", expecting(3))
@@ -150,7 +150,7 @@ func TestJoinRejectsOtherDatacenter(t *testing.T) {
 }
 
 // A join list that leads to two clusters is an error.
-func TestAmbiguousJoinList(t *testing.T) {
+func TestJoinListWithTwoClustersIsRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		c.first("a")
@@ -164,7 +164,7 @@ func TestAmbiguousJoinList(t *testing.T) {
 }
 
 // Servers with --bootstrap-expect create one cluster, regardless of the join direction.
-func TestBootstrapExpect(t *testing.T) {
+func TestBootstrapExpectCreatesOneCluster(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		expect := func(cfg *Config) { cfg.BootstrapExpect = 3 }

@@ -18,7 +18,7 @@ import (
 // Two of three members lose their disks and are re-created with the same flags while the third is down, forming a
 // second cluster with the same IDs. The third member keeps its log despite their higher term, and logs the conflict.
 // Once an old disk is restored, all acknowledged writes are present.
-func TestMajorityRecreated(t *testing.T) {
+func TestMemberKeepsLogWhenMajorityIsRecreated(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newStaticCluster(t)
 		members := []*running{nil, c.start(1), c.start(2), c.start(3)}
@@ -128,7 +128,7 @@ func TestStaleDataDirectoryCannotWinElection(t *testing.T) {
 
 // A member whose peers already belong to another cluster does not start. With a different
 // --initial-cluster it would create its own cluster.
-func TestInitialClusterMismatch(t *testing.T) {
+func TestInitialClusterMismatchPreventsStart(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newStaticCluster(t)
 		alone := c.config(1)

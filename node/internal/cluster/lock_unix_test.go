@@ -17,7 +17,7 @@ import (
 
 // A second process on the same directory fails with an error containing the PID of the first. The directory is free
 // once the first exits, even though LOCK still exists.
-func TestDirectoryInUse(t *testing.T) {
+func TestLockedDataDirRejectsSecondProcess(t *testing.T) {
 	memory := transporttest.NewMemory()
 	dir := t.TempDir()
 	m := start(t, config(t, memory.Host("n1"), dir, "n1:2380"))

@@ -155,7 +155,7 @@ func TestConnectedIdleServersJoinTogether(t *testing.T) {
 
 // The cluster keeps running after its leader leaves. The restarted server keeps its old data, and rejoins as a new
 // member.
-func TestLeaveAndRejoin(t *testing.T) {
+func TestLeaderLeavesAndRejoinsAsNewMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -320,7 +320,7 @@ func tableOf(r *runningServer) []kernel.Member {
 }
 
 // ForceLeave removes only unresponsive nodes.
-func TestForceLeave(t *testing.T) {
+func TestForceLeaveRemovesOnlyUnresponsiveNodes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		a := c.first("a")
@@ -414,7 +414,7 @@ func TestFailedStartUnlocksDataDir(t *testing.T) {
 }
 
 // Two calls to Leave perform one removal and return the same result.
-func TestLeaveTwice(t *testing.T) {
+func TestLeaveIsIdempotent(t *testing.T) {
 	c := newServers(t)
 	a := c.first("a")
 	b := c.start("b", nil)
@@ -428,7 +428,7 @@ func TestLeaveTwice(t *testing.T) {
 }
 
 // A server with --join fails to start if no address responds. Otherwise startup completes before the server is added.
-func TestJoinAtStart(t *testing.T) {
+func TestStartFailsIfNoJoinAddressResponds(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newServers(t)
 		cfg := c.config("b")

@@ -141,7 +141,7 @@ func TestAddMembersAndRemoveLeader(t *testing.T) {
 
 // A removed follower rejoins with an empty disk and a new ID. If it loses its disk again, that ID is rejected, even by
 // a peer without a leader.
-func TestReplaceFollower(t *testing.T) {
+func TestRemovedFollowerRejoinsWithNewID(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)
@@ -378,7 +378,7 @@ func TestUnsafeMembershipChangesAreRejected(t *testing.T) {
 }
 
 // Of two concurrent additions, only one succeeds if they share a URL, and both succeed otherwise.
-func TestConcurrentMemberAdditions(t *testing.T) {
+func TestConcurrentAdditionsConflictOnlyOnSameURL(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, first := newGrowing(t)
 		second := c.join(first, 2)

@@ -11,7 +11,7 @@ import (
 
 // A member without a leader reads the member table from its snapshot and log, or from the snapshot alone if the log is
 // long.
-func TestMembersWithoutLeader(t *testing.T) {
+func TestMembersAreReadFromDiskWithoutLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newStaticCluster(t)
 		var members [4]*running

@@ -72,7 +72,7 @@ func newLost(t *testing.T, tune func(*Config)) (c *staticCluster, keys []string)
 
 // Two of three disks are lost. The recovered third member keeps its IDs, flags and all acknowledged writes. Members
 // with an old or empty disk are rejected, even if they form a majority of the old cluster.
-func TestRecovery(t *testing.T) {
+func TestRecoveryFromQuorumLossKeepsWrites(t *testing.T) {
 	for name, tune := range map[string]func(*Config){
 		"from the log": func(*Config) {},
 		"and a snapshot": func(cfg *Config) {
@@ -150,7 +150,7 @@ func TestRecoveryAfterOwnRemoval(t *testing.T) {
 }
 
 // An offline restore that is interrupted at any step can be repeated, and a complete one is never overwritten.
-func TestRestoreInterrupted(t *testing.T) {
+func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 	c, keys := newLost(t, func(*Config) {})
 	old, err := OpenRecovery(context.Background(), c.data(2), c.memory.Host("shell"), io.Discard)
 	require.NoError(t, err)
@@ -183,7 +183,7 @@ func TestRestoreInterrupted(t *testing.T) {
 
 // A recovery is interrupted at each step. The member then either starts as before, or reports that the recovery must be
 // repeated. No data is lost.
-func TestRecoveryInterrupted(t *testing.T) {
+func TestInterruptedRecoveryLosesNoData(t *testing.T) {
 	c, keys := newLost(t, func(*Config) {})
 	before, err := readIdentity(c.data(1))
 	require.NoError(t, err)
@@ -229,7 +229,7 @@ func TestRecoveryInterrupted(t *testing.T) {
 }
 
 // An impossible or unnecessary recovery is rejected with advice, and leaves the directory unchanged.
-func TestRecoveryPreconditions(t *testing.T) {
+func TestImpossibleOrNeedlessRecoveryIsRejected(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c, _ := newLost(t, func(*Config) {})
 		rejected := func(dir string, cause error, advice string) {

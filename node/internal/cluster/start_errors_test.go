@@ -78,7 +78,7 @@ func TestDataDirIsAFile(t *testing.T) {
 }
 
 // Files owned by another user, for example after running as root, are not reported as a disk failure.
-func TestPermissionErrorAdvice(t *testing.T) {
+func TestPermissionErrorIsNotCalledDiskFailure(t *testing.T) {
 	err := withDiskAdvice(fmt.Errorf("open log: %w", &fs.PathError{
 		Op:   "open",
 		Path: "d/raft/log/1",
@@ -189,7 +189,7 @@ func TestJoinExistingClusterUnreachable(t *testing.T) {
 
 // Peers reject a member that was not added. An added member keeps its assigned ID, even if it restarts before it has a
 // leader.
-func TestJoinExistingCluster(t *testing.T) {
+func TestOnlyAddedMemberJoinsExistingCluster(t *testing.T) {
 	memory := transporttest.NewMemory()
 	first := start(t, config(t, memory.Host("n1"), t.TempDir(), "n1:2380"))
 	put(t, first.Member, "/a", "1")
@@ -216,7 +216,7 @@ func TestJoinExistingCluster(t *testing.T) {
 	require.Equal(t, uint64(0xabc), second.ID(), "nobody was there to be asked")
 }
 
-func TestDamagedIdentity(t *testing.T) {
+func TestDamagedIdentityFilePreventsStart(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	m := start(t, config(t, nw, dir, "n1:2380"))
@@ -301,7 +301,7 @@ func TestPeerPortInUse(t *testing.T) {
 	}
 }
 
-func TestBadConfig(t *testing.T) {
+func TestStartRejectsInvalidConfig(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	dir := filepath.Join(t.TempDir(), "data")
 	long := string(make([]byte, kernel.MaxURLBytes+1))
@@ -325,7 +325,7 @@ func TestBadConfig(t *testing.T) {
 
 // An interrupted first start is repeated. It uses the new flags if there is no log yet, and the saved initial
 // configuration otherwise.
-func TestInterruptedFirstStart(t *testing.T) {
+func TestInterruptedFirstStartIsRepeated(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	old := formation.StaticMemberID("http://old:2380", "t")
 	cut := datadir.Identity{Member: old, Cluster: formation.ClusterID([]uint64{old})}

@@ -49,7 +49,7 @@ func put(t *testing.T, m *Member, path, value string) replica.ProposeResult {
 
 // The first write to a new single member gets index 4, as in etcd. After a restart, all
 // acknowledged writes are there.
-func TestSingleMember(t *testing.T) {
+func TestSingleMemberKeepsWritesAcrossRestart(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	dir := filepath.Join(t.TempDir(), "data")
 	m, err := Start(context.Background(), config(t, nw, dir, "n1:2380"))
@@ -77,7 +77,7 @@ func TestSingleMember(t *testing.T) {
 }
 
 // A restarted member keeps its ID regardless of its flags, and publishes its new name and addresses.
-func TestRestart(t *testing.T) {
+func TestRestartedMemberKeepsItsID(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	m := start(t, config(t, nw, dir, "n1:2380"))
@@ -111,7 +111,7 @@ func TestRestart(t *testing.T) {
 }
 
 // A new cluster has the default quota before it serves clients.
-func TestDefaultQuota(t *testing.T) {
+func TestNewClusterHasDefaultQuota(t *testing.T) {
 	cfg, _ := single(t, transporttest.NewMemory().Host("n1"), t.TempDir())
 	m := start(t, cfg)
 	put(t, m.Member, "/a", strings.Repeat("v", 4000-tree.ItemOverheadBytes-len("/a")))
@@ -120,7 +120,7 @@ func TestDefaultQuota(t *testing.T) {
 
 // --history-events sets the capacity of the event history when the cluster is created. Later it
 // is ignored, and the member logs that.
-func TestHistoryEvents(t *testing.T) {
+func TestHistoryCapacityIsSetOnlyAtCreation(t *testing.T) {
 	nw := transporttest.NewMemory().Host("n1")
 	dir := t.TempDir()
 	cfg, logged := single(t, nw, dir)
@@ -151,7 +151,7 @@ func TestHistoryEvents(t *testing.T) {
 
 // Three members, started in any order, elect a leader and publish themselves. Then they serve
 // clients. Seven commands precede the first write, as in etcd.
-func TestThreeMembers(t *testing.T) {
+func TestThreeMembersStartInAnyOrder(t *testing.T) {
 	t.Parallel()
 	for _, order := range [][]int{{1, 2, 3}, {3, 2, 1}, {2, 3, 1}} {
 		t.Run(fmt.Sprint(order), func(t *testing.T) {
@@ -181,7 +181,7 @@ func TestThreeMembers(t *testing.T) {
 }
 
 // A member can be closed while it waits for a leader.
-func TestCloseBeforeLeader(t *testing.T) {
+func TestMemberClosesWhileWaitingForLeader(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newStaticCluster(t)
 		m := c.start(1)

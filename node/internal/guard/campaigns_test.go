@@ -13,7 +13,7 @@ import (
 
 // A member does not campaign if its log ends before an entry reported as committed. As in voting, the term is compared
 // first.
-func TestCheckCampaign(t *testing.T) {
+func TestMemberMissingCommitsDoesNotCampaign(t *testing.T) {
 	c := newTestCampaigns(t, &fakeMember{})
 	require.NoError(t, c.Check(1, 1), "no member has reported a position")
 	lineage := kernel.Lineage{1}

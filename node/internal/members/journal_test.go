@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 )
 
-func TestJournal(t *testing.T) {
+func TestJournalRecordsElectionsAndMemberChanges(t *testing.T) {
 	var j Journal
 	one := kernel.Member{ID: 1, Name: "n1"}
 	two := kernel.Member{ID: 2, Name: "n2"}

@@ -9,7 +9,7 @@ import (
 	"holdfast/kernel"
 )
 
-func TestHistogramBuckets(t *testing.T) {
+func TestHistogramCountsValuesInTheirBuckets(t *testing.T) {
 	h := Recorder{bounds: []uint64{1, 10, 100}}
 	for _, v := range []uint64{0, 1, 2, 10, 11, 100, 101, 1 << 40} {
 		h.Observe(v)

@@ -15,7 +15,7 @@ import (
 
 // A batch is sealed immediately if no entry is in flight. Otherwise a small batch waits, since every entry costs each
 // member a sync.
-func TestNextBatch(t *testing.T) {
+func TestSmallBatchWaitsOnlyForInflightEntry(t *testing.T) {
 	soon := time.Now().Add(time.Hour)
 	now := time.Now()
 	for _, c := range []struct {

@@ -231,7 +231,7 @@ func TestRestartedMemberRejoinsImmediately(t *testing.T) {
 }
 
 // WaitReady needs no other request to notice that the member has caught up, and gives up with its context.
-func TestWaitReady(t *testing.T) {
+func TestWaitReadyReturnsOnceCaughtUp(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		for i := range c.live {

@@ -27,7 +27,7 @@ func (c *testCluster) requireHealth(r *Replica, state health.State, words string
 }
 
 // Each member reports the cluster's health, and identifies the failed member.
-func TestHealth(t *testing.T) {
+func TestHealthIdentifiesFailedMember(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		for _, r := range c.live {
@@ -82,7 +82,7 @@ func TestHealthReportsMostSevereCondition(t *testing.T) {
 }
 
 // While a restore runs, the cluster is degraded.
-func TestHealthDuringRestore(t *testing.T) {
+func TestHealthIsDegradedDuringRestore(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.raiseLevel()

@@ -158,7 +158,7 @@ func TestLogStoreKeepsCommittedEntries(t *testing.T) {
 }
 
 // If a leader tries to delete committed entries, the member stops serving clients but keeps running.
-func TestLogConflict(t *testing.T) {
+func TestConflictWithCommittedEntriesStopsServing(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	require.NoError(t, r.gate.checkServing())

@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestProposalKindOf(t *testing.T) {
+func TestProposalErrorsMapToMetricKinds(t *testing.T) {
 	for err, want := range map[error]ProposalKind{
 		nil:              ProposalApplied,
 		ErrUnknown:       ProposalUnknown,
@@ -168,7 +168,7 @@ func checkMonotonic(before, after Metrics) (err error) {
 	return err
 }
 
-func TestCheckMonotonic(t *testing.T) {
+func TestDecreasingCountersAreDetected(t *testing.T) {
 	before := Metrics{ApplyTime: metric.Histogram{Counts: []uint64{1, 2}}, RaftRestarts: 1}
 	require.NoError(t, checkMonotonic(before, before))
 	require.Error(t, checkMonotonic(before, Metrics{ApplyTime: before.ApplyTime}))

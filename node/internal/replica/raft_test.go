@@ -163,7 +163,7 @@ func (c *testCluster) extend(i int, term, behind, end uint64) {
 	require.NoError(c.t, l.Close())
 }
 
-func TestRaftIndexIsBeyond(t *testing.T) {
+func TestRaftLogBeyondSnapshotIsDetected(t *testing.T) {
 	snapshot := &raft.SnapshotMeta{Index: 10, Term: 4}
 	for _, one := range []struct {
 		index, term string
@@ -229,7 +229,7 @@ func (s *slowLog) Reached(Probe)                 {}
 func (s *slowLog) Voted(uint64, string, bool)    {}
 
 // AwaitProgress returns on a healthy member, and blocks while a component hangs.
-func TestAwaitProgress(t *testing.T) {
+func TestAwaitProgressBlocksWhileComponentHangs(t *testing.T) {
 	log := &slowLog{waits: make(chan struct{})}
 	c := newCluster(t, 1, func(cfg *Config) { cfg.Observer = log })
 	r := c.live[0]

@@ -67,7 +67,7 @@ func TestReadRoundCountsEachVoterOnce(t *testing.T) {
 	ri.onAppendResponse("e", 5, 9)
 }
 
-func TestReadRoundQuorum(t *testing.T) {
+func TestReadRoundRequiresMajorityOfVoters(t *testing.T) {
 	server := func(id raft.ServerID, s raft.ServerSuffrage) raft.Server { return raft.Server{ID: id, Suffrage: s} }
 	for _, row := range []struct {
 		servers []raft.Server

@@ -76,7 +76,7 @@ func TestWritesSurviveLeaderRestart(t *testing.T) {
 }
 
 // A partitioned leader serves no linearizable reads, and its writes fail with ErrUnknown. The other members continue.
-func TestDeposedLeader(t *testing.T) {
+func TestDeposedLeaderServesNoLinearizableReads(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		old := c.leader()
@@ -137,7 +137,7 @@ func TestFollowerCatchesUpFromSnapshot(t *testing.T) {
 
 // The members of a busy cluster apply the same entries, and every acknowledged write has its own
 // index.
-func TestConcurrentWriters(t *testing.T) {
+func TestConcurrentWritesGetDistinctIndexes(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		var mu sync.Mutex
@@ -218,7 +218,7 @@ func TestLogSizeTriggersSnapshot(t *testing.T) {
 }
 
 // raft sends a request to an idle follower after one to two commit timeouts.
-func TestHeartbeatInterval(t *testing.T) {
+func TestIdleFollowerIsContactedRegularly(t *testing.T) {
 	r := &Replica{cfg: Config{ElectionTimeout: 5 * time.Second, HeartbeatInterval: time.Second}}
 	require.Equal(t, r.cfg.HeartbeatInterval, 2*r.raftConfig(nil).CommitTimeout)
 }
@@ -260,7 +260,7 @@ func TestSnapshotThresholdGrowsWithState(t *testing.T) {
 	require.Equal(t, [2]uint64{maxLogFactor * minimum, maxLogFactor * DefaultSnapshotEntries}, due())
 }
 
-func TestSupportedFeatureLevel(t *testing.T) {
+func TestSupportedFeatureLevelIsLowestOfMembers(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		report := func(r *Replica, level uint16) {

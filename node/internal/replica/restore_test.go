@@ -170,7 +170,7 @@ func TestFailedRestoreHasNoEffect(t *testing.T) {
 }
 
 // Without a quorum a restore does not begin.
-func TestRestoreWithoutQuorum(t *testing.T) {
+func TestRestoreDoesNotBeginWithoutQuorum(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		c.raiseLevel()
@@ -187,7 +187,7 @@ func TestRestoreWithoutQuorum(t *testing.T) {
 }
 
 // The outcome is unknown if the swap may have been applied and another restore may have followed it.
-func TestRestoreStepError(t *testing.T) {
+func TestUnconfirmedRestoreSwapHasUnknownOutcome(t *testing.T) {
 	ended := &kernel.Error{Code: kernel.CodeRestoreEnded}
 	require.NoError(t, stepError(&kernel.CommitRestore{}, nil, true))
 	require.ErrorIs(t, stepError(&kernel.CommitRestore{}, ended, true), ErrUnknown)
@@ -249,7 +249,7 @@ func TestRestoreFromAnotherLineage(t *testing.T) {
 }
 
 // Commands after a swap can be in the same entry. Watches from before the swap end before their events.
-func TestEventsBeforeRestore(t *testing.T) {
+func TestOldWatchesGetNoEventsAfterRestore(t *testing.T) {
 	events := []*tree.Event{{Index: 5}, {Index: 9}, {Index: 10}, {Index: 11}}
 	for swap, before := range map[tree.Index]int{5: 1, 9: 2, 10: 3, 11: 4, 12: 4} {
 		require.Equal(t, events[:before], eventsBeforeRestore(events, &kernel.Swapped{Index: swap}))

@@ -114,7 +114,7 @@ func testRestartOnSlowDisks(t *testing.T, size int, delay time.Duration) {
 }
 
 // A stall of all disks makes the members step down and report it. They continue afterward.
-func TestAllDisksStall(t *testing.T) {
+func TestClusterRecoversAfterAllDisksStall(t *testing.T) {
 	bubble.Test(t, func(t *testing.T) {
 		const stall = 20 * time.Second
 		disks := newSlowDisks(t)
@@ -165,7 +165,7 @@ func TestStallDoesNotExpireKeys(t *testing.T) {
 }
 
 // A member whose disk stalls is not ready. The others continue without it, and report the cause.
-func TestOneDiskStalls(t *testing.T) {
+func TestClusterContinuesWhenOneDiskStalls(t *testing.T) {
 	for offset, role := range []string{"leader", "follower"} {
 		t.Run(role, func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {
@@ -217,7 +217,7 @@ func (c distantConn) Write(b []byte) (int, error) {
 }
 
 // Members that are far apart elect a leader, keep it, and replace it when it fails.
-func TestSlowNetwork(t *testing.T) {
+func TestClusterKeepsLeaderOnSlowNetwork(t *testing.T) {
 	for _, size := range []int{3, 5} {
 		t.Run(fmt.Sprintf("%d members", size), func(t *testing.T) {
 			bubble.Test(t, func(t *testing.T) {

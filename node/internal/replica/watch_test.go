@@ -17,7 +17,7 @@ import (
 
 // A long poll completes with its event, a rejected watch returns its error, and all watches terminate when the member
 // stops.
-func TestWatchTermination(t *testing.T) {
+func TestWatchEndsOnEventErrorOrStop(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	r := c.live[0]
 	w, err := r.Watch("/a", false, false, 0, nil)

@@ -170,7 +170,7 @@ func TestSlowWatcherReceivesEvictedEvents(t *testing.T) {
 }
 
 // Neither unwatched events nor another slow watcher displace the events of a quiet key.
-func TestSlowWatcherOfQuietKey(t *testing.T) {
+func TestEventsOfQuietKeyAreNotDisplaced(t *testing.T) {
 	runV2(t, 10, func(t *testing.T, s *v2Store) {
 		quiet, busy := s.stream("/quiet"), s.stream("/busy")
 		poll := s.watch(V2Request{Path: "/poll"}).resume()

@@ -199,7 +199,7 @@ func TestCompactionEndsOnlyLaggingWatches(t *testing.T) {
 	assert.EqualValues(t, 1000, got[0].Compacted, "a restore ends every watch")
 }
 
-func TestAddRejects(t *testing.T) {
+func TestInvalidOrExcessV3WatchesAreRejected(t *testing.T) {
 	f := newFixture(t)
 	add := func(r V3Request) error {
 		_, _, _, err := f.Add(r)
