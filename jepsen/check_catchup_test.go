@@ -9,7 +9,7 @@ import (
 
 // The catch-up time of a restarted member starts when it runs Raft with a leader in the quiet period, and ends when it
 // has applied all earlier entries.
-func TestCatchUpAfterRestart(t *testing.T) {
+func TestCatchUpTimeIsMeasuredAfterRestart(t *testing.T) {
 	run := func(bend func(*Run)) *Run {
 		r := &Run{
 			QuietAt: 100, End: 1000, Election: 100,

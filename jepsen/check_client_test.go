@@ -17,7 +17,7 @@ func posts(s *runBuilder) {
 	s.do(Operation{Op: List, Key: "/q"})
 }
 
-func TestInOrderChecker(t *testing.T) {
+func TestInOrderCheckerDetectsMisorderedKeys(t *testing.T) {
 	requireDetects(t, "in-order", posts, []corruption{
 		{
 			name:     "duplicate name",
@@ -82,7 +82,7 @@ func localReads(s *runBuilder) {
 	s.do(Operation{Op: LocalRead, Key: "/r", Member: at2})
 }
 
-func TestLocalReadsChecker(t *testing.T) {
+func TestLocalReadsCheckerDetectsStaleReads(t *testing.T) {
 	requireDetects(t, "local-reads", localReads, []corruption{
 		{
 			name:     "non-monotonic read",
@@ -165,7 +165,7 @@ func registers(s *runBuilder) {
 	s.do(Operation{Op: List, Key: "/"})
 }
 
-func TestLinearizableChecker(t *testing.T) {
+func TestLinearizableCheckerDetectsViolations(t *testing.T) {
 	requireDetects(t, "linearizable", registers, []corruption{
 		{name: "a create fails although the key is absent", describe: func(s *runBuilder) {
 			o := &s.r.History[4]

@@ -36,10 +36,10 @@ var unchecked = map[string]string{
 	"KeptConn":     "the client",
 	"EventsAt":     "the client",
 	"Error":        "free text; violations are recorded in Malformed",
-	"SavedAccess":  "for snapshots, see TestManagementPermissions",
+	"SavedAccess":  "for snapshots, see TestManagementPermissionsAreChecked",
 	"V3":           "for the v3 API, see package etcdv3",
-	"Cluster":      "for runs with a formation, see TestFormationCheckers",
-	"Saved":        "for backups of tables, see TestTableRestoreViolations",
+	"Cluster":      "for runs with a formation, see TestFormationCheckersDetectViolations",
+	"Saved":        "for backups of tables, see TestIncorrectTableRestoresAreDetected",
 	"Outcome":      "derived from the response by the client",
 }
 

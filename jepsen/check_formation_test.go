@@ -27,7 +27,7 @@ func formedRun() *Run {
 	return r
 }
 
-func TestFormationCheckers(t *testing.T) {
+func TestFormationCheckersDetectViolations(t *testing.T) {
 	for _, row := range []struct {
 		name          string
 		change        func(r *Run, nodes []NodeLife)

@@ -60,7 +60,7 @@ func manages(s *runBuilder) {
 	s.manage(healthRequest, "", http.StatusOK)
 }
 
-func TestManagementPermissions(t *testing.T) {
+func TestManagementPermissionsAreChecked(t *testing.T) {
 	request := func(request, user string, status int) func(*runBuilder) {
 		return func(s *runBuilder) { s.manage(request, user, status) }
 	}
@@ -112,7 +112,7 @@ func TestManagementPermissions(t *testing.T) {
 }
 
 // A member without a leader may use its local permissions, which can be older or newer than the committed permissions.
-func TestManagementWithoutLeader(t *testing.T) {
+func TestLeaderlessMemberMayUseLocalPermissions(t *testing.T) {
 	t.Run("it never got the revocation", func(t *testing.T) {
 		s := newRunBuilder(t)
 		manages(s)

@@ -29,7 +29,7 @@ func lastOf(s *runBuilder, member string) *Commit {
 	}
 }
 
-func TestInvariantsChecker(t *testing.T) {
+func TestRaftInvariantViolationsAreDetected(t *testing.T) {
 	requireDetects(t, "invariants", leaderships, []corruption{
 		{
 			name:     "two leaders in a term",
@@ -190,7 +190,7 @@ func watchAt(s *runBuilder, n int) *Operation {
 	return nil
 }
 
-func TestWatchChecker(t *testing.T) {
+func TestWatchCheckerDetectsWrongEvents(t *testing.T) {
 	// silence adds a watch that misses an event applied long before the watch ended.
 	silence := func(s *runBuilder, o Operation) *Operation {
 		s.chat(o.Member, 50*time.Millisecond)
@@ -357,7 +357,7 @@ func lives(s *runBuilder) {
 	s.do(Operation{Op: Write, Key: "/t/last", Arg: "w", TTL: 100})
 }
 
-func TestTTLChecker(t *testing.T) {
+func TestTTLCheckerDetectsEarlyAndLateExpiry(t *testing.T) {
 	requireDetects(t, "ttl", lives, []corruption{
 		{name: "a key expires early", describe: func(s *runBuilder) {
 			o := find(s, MakeDir, OK)

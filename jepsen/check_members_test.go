@@ -34,7 +34,7 @@ func threeVoters(s *runBuilder) {
 	s.pass(11 * time.Second)
 }
 
-func TestMembersChecker(t *testing.T) {
+func TestMembersCheckerDetectsViolations(t *testing.T) {
 	requireDetects(t, "members", threeVoters, []corruption{
 		{name: "a leader without a majority", describe: func(s *runBuilder) {
 			s.r.Votes = slices.DeleteFunc(s.r.Votes, func(v Vote) bool { return v.Term == 3 && v.Member != "n2" })
@@ -165,7 +165,7 @@ func replaceMember(s *runBuilder) {
 	request("DELETE", 204, three)
 }
 
-func TestMemberChangeViolations(t *testing.T) {
+func TestInvalidMemberChangesAreDetected(t *testing.T) {
 	silent := func(member string) func(*runBuilder) {
 		return func(s *runBuilder) {
 			s.r.Unresponsive = append(s.r.Unresponsive, Unresponsive{Member: member, To: s.now})

@@ -87,7 +87,7 @@ func eachEvent(s *runBuilder, match func(e *Event) bool, change func(e *Event)) 
 
 func action(name string) func(*Event) bool { return func(e *Event) bool { return e.Action == name } }
 
-func TestOrderChecker(t *testing.T) {
+func TestOrderCheckerDetectsViolations(t *testing.T) {
 	requireDetects(t, "order", everything, []corruption{
 		{name: "a member has another event", describe: func(s *runBuilder) {
 			s.do(Operation{Op: Write, Key: "/w", Arg: "x"})
@@ -347,7 +347,7 @@ func TestOrderAllowsTruncatedHistory(t *testing.T) {
 }
 
 // An empty run passes. It is up to the caller to reject it.
-func TestEmptyRunPasses(t *testing.T) {
+func TestEmptyRunPassesCheckers(t *testing.T) {
 	requireValid(t, &Run{})
 }
 

@@ -113,7 +113,7 @@ func changesPermissions(s *runBuilder) {
 	s.do(Operation{Op: Read, Key: "/access/a", User: visitor})
 }
 
-func TestPermissionsChecker(t *testing.T) {
+func TestPermissionsCheckerDetectsViolations(t *testing.T) {
 	at := func(s *runBuilder, op Kind, user string) *Operation {
 		for i := range s.r.History {
 			if o := &s.r.History[i]; o.Op == op && o.User == user {
@@ -252,7 +252,7 @@ func TestDenialWithoutUsersIsViolation(t *testing.T) {
 }
 
 // While a member catches up, a request may be served from a state older than the member had applied.
-func TestPermissionsDuringCatchUp(t *testing.T) {
+func TestOlderPermissionsAreAllowedInCatchUp(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "0"})
 	s.do(Operation{Op: Write, Key: "/a", Arg: "1"})
@@ -288,7 +288,7 @@ func TestSlowWatcherLosesPermission(t *testing.T) {
 }
 
 // If several requests with an unknown outcome can explain a change, a later change may need the first of them.
-func TestAmbiguousCause(t *testing.T) {
+func TestAccessChangeWithAmbiguousCauseIsAllowed(t *testing.T) {
 	s := newRunBuilder(t)
 	s.prepare()
 	s.allow(true)

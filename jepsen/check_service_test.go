@@ -152,7 +152,7 @@ func (s *runBuilder) fail(o Operation, took time.Duration, code int) *Operation 
 	return &s.r.History[len(s.r.History)-1]
 }
 
-func TestServiceChecker(t *testing.T) {
+func TestServiceCheckerDetectsUnavailability(t *testing.T) {
 	row := func(o Operation, n int, took time.Duration) func(*runBuilder) {
 		return func(s *runBuilder) {
 			for range n {
@@ -270,7 +270,7 @@ func TestServiceChecker(t *testing.T) {
 }
 
 // Responses that the API does not define for a request are violations.
-func TestResponsesChecker(t *testing.T) {
+func TestUndefinedResponsesAreViolations(t *testing.T) {
 	refused := func(k Kind, code int) func(*runBuilder) {
 		return func(s *runBuilder) {
 			o := &s.r.History[0]

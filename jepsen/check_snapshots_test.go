@@ -41,7 +41,7 @@ func savesStates(s *runBuilder) {
 }
 
 // A saved snapshot must be a complete point-in-time copy of the state.
-func TestSnapshotViolations(t *testing.T) {
+func TestInconsistentSnapshotsAreDetected(t *testing.T) {
 	second := func(change func(o *Operation)) func(*runBuilder) {
 		return func(s *runBuilder) { change(&s.r.History[3]) }
 	}
@@ -85,7 +85,7 @@ func TestSnapshotViolations(t *testing.T) {
 }
 
 // An archive is rejected if it is corrupt or truncated, or if its index differs from the response header.
-func TestDamagedArchive(t *testing.T) {
+func TestDamagedArchiveIsRejected(t *testing.T) {
 	s := newRunBuilder(t)
 	s.do(Operation{Op: Write, Key: "/a", Arg: "x"})
 	good := s.respondToSave()

@@ -89,7 +89,7 @@ func (s *testServer) listen(t *testing.T) func(context.Context, string) (net.Con
 }
 
 // With every Behavior, the client classifies the outcome of a write correctly, and the next operation is unaffected.
-func TestBehaviors(t *testing.T) {
+func TestWriteOutcomeIsCorrectForEveryBehavior(t *testing.T) {
 	const seeds = 200
 	for _, c := range []struct {
 		conduct jepsen.Behavior
@@ -130,7 +130,7 @@ func TestBehaviors(t *testing.T) {
 }
 
 // An operation whose context expires during a pause is marked as abandoned.
-func TestContextExpiresDuringPause(t *testing.T) {
+func TestOperationExpiringInPauseIsAbandoned(t *testing.T) {
 	for seed := range uint64(50) {
 		synctest.Test(t, func(t *testing.T) {
 			cl := newMisbehavior(t, &testServer{answer: func(int) string { return whole }}, seed)
@@ -143,7 +143,7 @@ func TestContextExpiresDuringPause(t *testing.T) {
 }
 
 // An unread connection stays open after the client is closed.
-func TestNeverReadsKeepsConnection(t *testing.T) {
+func TestUnreadConnectionOutlivesClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &testServer{answer: func(int) string { return whole }}
 		cl := newMisbehavior(t, s, 1)
@@ -163,7 +163,7 @@ func TestNeverReadsKeepsConnection(t *testing.T) {
 
 // A client that reads a stream slowly or pauses receives each event exactly once, including events sent during the
 // pause.
-func TestSlowStreams(t *testing.T) {
+func TestSlowStreamReaderGetsEachEventOnce(t *testing.T) {
 	const events = 400
 	for _, how := range []jepsen.Behavior{jepsen.ReadsSlowly, jepsen.Pauses} {
 		for seed := range uint64(100) {
@@ -187,7 +187,7 @@ func TestSlowStreams(t *testing.T) {
 }
 
 // Pipelined requests receive their responses in order, each with its own process number.
-func TestPipeline(t *testing.T) {
+func TestPipelinedResponsesArriveInOrder(t *testing.T) {
 	closing := strings.Replace(whole, "\r\n", "\r\nConnection: close\r\n", 1)
 	event := head + chunk(found) + "0\r\n\r\n"
 	for _, c := range []struct {
@@ -219,7 +219,7 @@ func TestPipeline(t *testing.T) {
 }
 
 // If the client truncates a pipeline, incomplete requests fail, and complete requests have an unknown outcome.
-func TestTruncatedPipeline(t *testing.T) {
+func TestTruncatedPipelineFailsIncompleteRequests(t *testing.T) {
 	seen := map[int32]bool{}
 	for seed := range uint64(100) {
 		synctest.Test(t, func(t *testing.T) {

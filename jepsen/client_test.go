@@ -29,7 +29,7 @@ func newClient(t *testing.T, endpoint string) *jepsen.Client {
 }
 
 // Each kind of operation sends its documented request, for any key and value.
-func TestRequests(t *testing.T) {
+func TestOperationsSendDocumentedRequests(t *testing.T) {
 	const get, put, del = "GET /v2/keys/k", "PUT /v2/keys/k", "DELETE /v2/keys/k"
 	for _, c := range []struct {
 		o    jepsen.Operation
@@ -485,7 +485,7 @@ func TestResponseFieldsAreRecorded(t *testing.T) {
 }
 
 // An operation fails only if it definitely had no effect.
-func TestOutcomes(t *testing.T) {
+func TestOperationFailsOnlyIfItHadNoEffect(t *testing.T) {
 	closed, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	nobody := "http://" + closed.Addr().String()
@@ -699,7 +699,7 @@ func TestConnectionsAreReused(t *testing.T) {
 }
 
 // An operation on a stale connection fails and is not retried. The next operation uses a new connection.
-func TestStaleConnection(t *testing.T) {
+func TestStaleConnectionFailsWithoutRetry(t *testing.T) {
 	for _, c := range []struct {
 		kind jepsen.Kind
 		want jepsen.Outcome
@@ -734,7 +734,7 @@ func TestStaleConnection(t *testing.T) {
 }
 
 // A connection is not reused after "Connection: close".
-func TestConnectionClose(t *testing.T) {
+func TestConnectionCloseHeaderPreventsReuse(t *testing.T) {
 	s := newScript(t, func(c net.Conn, _ int) {
 		readRequest(c)
 		say(c, strings.Replace(whole, "\r\n", "\r\nConnection: close\r\n", 1))
@@ -753,7 +753,7 @@ func chunk(body string) string { return fmt.Sprintf("%x\r\n%s\r\n", len(body), b
 
 // A watch ends successfully on a timeout, on cancellation, or after the final chunk. The events of a stream are kept
 // regardless of how it ended.
-func TestWatchTermination(t *testing.T) {
+func TestEndedWatchKeepsItsEvents(t *testing.T) {
 	event := func(i int) string {
 		return fmt.Sprintf(`{"action":"set","node":{"key":"/k","value":"v","modifiedIndex":%d,"createdIndex":%d}}`+"\n",
 			i, i)

@@ -17,7 +17,7 @@ func explained(t *testing.T, key string, h History) *Explanation {
 }
 
 // The explanation states why each operation cannot come next, and includes the state.
-func TestExplain(t *testing.T) {
+func TestExplainStatesWhyNoOperationFits(t *testing.T) {
 	wrote := Operation{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, ModifiedIndex: 5}
 	for why, o := range map[string]Operation{
 		`it returned "b", but the key is "a" (index = 5)`:                                                                 {Op: Read, Outcome: OK, Result: "b", ModifiedIndex: 6},
@@ -57,14 +57,14 @@ func TestExplainReportsFirstInvalidOperation(t *testing.T) {
 }
 
 // A linearizable history has no explanation.
-func TestExplainLinearizableHistory(t *testing.T) {
+func TestLinearizableHistoryHasNoExplanation(t *testing.T) {
 	h := History{{Process: 1, Call: 10, Return: 20, Op: Write, Key: "/k", Arg: "a", Outcome: OK, ModifiedIndex: 5}}
 	assert.Nil(t, Explain(&Run{History: h}, "/k", time.Second))
 	assert.Nil(t, Explain(&Run{History: h}, "/other", time.Second))
 }
 
 // Mentioned returns exactly the operations in the text of a finding, in order of appearance.
-func TestMentioned(t *testing.T) {
+func TestMentionedListsOperationsOfFinding(t *testing.T) {
 	r := &Run{History: History{
 		{Process: 1, Call: 10_000, Return: 20_000, Op: Write, Key: "/k", Arg: "a", Outcome: OK, Member: "m"},
 		{Process: 2, Call: 30_000, Return: 40_000, Op: Read, Key: "/k", Result: "z", Outcome: OK, Member: "m"},

@@ -10,7 +10,7 @@ import (
 
 // The order checker accepts the kernel's rejections, and detects a store that enforces a different quota than it
 // reports.
-func TestQuotaModel(t *testing.T) {
+func TestOrderCheckerDetectsWrongQuota(t *testing.T) {
 	for reported, want := range map[int64]string{2000: "", 1000: "beyond its quota of 1000", 9000: "returned code 1005"} {
 		s := newRunBuilder(t)
 		s.entry(&kernel.SetQuota{Bytes: 2000})

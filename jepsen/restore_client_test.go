@@ -12,7 +12,7 @@ import (
 )
 
 // A client restores the last snapshot that it has saved.
-func TestClientRestores(t *testing.T) {
+func TestClientRestoresLastSavedSnapshot(t *testing.T) {
 	network, endpoint := member(t)
 	start := time.Now()
 	c := &jepsen.Client{

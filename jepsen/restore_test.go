@@ -81,7 +81,7 @@ func restoreAt(s *runBuilder) (o *Operation, after History) {
 	return &s.r.History[at], s.r.History[at+2:] // skip the stream that the restore terminated
 }
 
-func TestRestoreViolations(t *testing.T) {
+func TestIncorrectRestoresAreDetected(t *testing.T) {
 	good := func(s *runBuilder) { restores1(s) }
 	for checker, bends := range map[string][]corruption{
 		"order": {

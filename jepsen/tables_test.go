@@ -112,7 +112,7 @@ func (s *runBuilder) eachSwap(change func(*Event)) {
 	}
 }
 
-func TestTableRestoreViolations(t *testing.T) {
+func TestIncorrectTableRestoresAreDetected(t *testing.T) {
 	refusal := `status 400: {"error":"backup \"x\" not found in file:///backup"}`
 	for checker, bends := range map[string][]corruption{
 		"order": {

@@ -36,7 +36,7 @@ func TestShortFormIsUnique(t *testing.T) {
 	assert.Equal(t, "p3-17", values.Long("p3-17", 7))
 }
 
-func TestTooLong(t *testing.T) {
+func TestOversizedValuesAreRecognized(t *testing.T) {
 	for _, c := range []struct {
 		o    Operation
 		want bool

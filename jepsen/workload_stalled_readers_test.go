@@ -46,7 +46,7 @@ func withMember(t *testing.T) (env jepsen.Env, history func() jepsen.History) {
 }
 
 // Misbehaving clients still observe correct results.
-func TestMisbehavingClients(t *testing.T) {
+func TestMisbehavingClientsSeeCorrectResults(t *testing.T) {
 	t.Parallel()
 	env, history := withMember(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -58,7 +58,7 @@ func TestMisbehavingClients(t *testing.T) {
 }
 
 // An unread stream does not prevent another stream from receiving all events.
-func TestStalledReaders(t *testing.T) {
+func TestStalledReaderDoesNotBlockOtherStreams(t *testing.T) {
 	t.Parallel()
 	env, history := withMember(t)
 	env.WatchTimeout = time.Minute

@@ -184,7 +184,7 @@ func (r *recording) Write(line []byte) (int, error) {
 
 // Against a real member, every workload produces all of its expected successes and rejections, its history passes all
 // checkers, and its final state can be read back.
-func TestWorkloads(t *testing.T) {
+func TestEveryWorkloadPassesOnRealMember(t *testing.T) {
 	for _, want := range []ends{
 		{
 			workload: "register",
@@ -424,7 +424,7 @@ func TestWorkloadRarelySwitchesMembers(t *testing.T) {
 }
 
 // Invalid settings are rejected, and a recorder error stops the workload.
-func TestWorkloadErrors(t *testing.T) {
+func TestWorkloadStopsOnConfigOrRecorderError(t *testing.T) {
 	good := jepsen.Env{
 		Clients:   1,
 		Endpoints: []string{"http://a:1"},
@@ -452,7 +452,7 @@ func TestWorkloadErrors(t *testing.T) {
 }
 
 // No operation starts after the context is done.
-func TestWorkloadTermination(t *testing.T) {
+func TestWorkloadStopsWhenContextIsDone(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	for _, name := range jepsen.Workloads() {

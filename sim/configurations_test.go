@@ -48,7 +48,7 @@ func (r *reporting) leads(i int, term uint64) {
 
 // A majority is counted over the voters, not all machines. Until a change commits, either configuration can be in
 // effect.
-func TestMajorityOfVoters(t *testing.T) {
+func TestMajorityCountsOnlyVoters(t *testing.T) {
 	r := newReporting(t, 5)
 	r.configured(0, jepsen.Used, 0, 0, 0, 1, 2)
 	r.configured(0, jepsen.Applied, 1, 1, 0, 1, 2)

@@ -18,7 +18,7 @@ func drawn(seed uint64, nodes int) Decisions {
 }
 
 // A log survives a round trip, and an edited line is detected.
-func TestDecisionsRoundTrip(t *testing.T) {
+func TestDecisionLogRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawn(rapid.Uint64().Draw(t, "seed"), rapid.SampledFrom([]int{3, 5}).Draw(t, "nodes"))
 		d.Module = "m"
@@ -43,7 +43,7 @@ func TestDecisionsRoundTrip(t *testing.T) {
 }
 
 // Decisions without a verdict have no end record and count as edited.
-func TestDecisionsWithoutVerdict(t *testing.T) {
+func TestLogWithoutVerdictCountsAsEdited(t *testing.T) {
 	d := drawn(1, 3)
 	var b bytes.Buffer
 	require.NoError(t, d.Write(&b))
@@ -55,7 +55,7 @@ func TestDecisionsWithoutVerdict(t *testing.T) {
 }
 
 // The error for an invalid log identifies the line or fault, and the reason.
-func TestInvalidDecisionLog(t *testing.T) {
+func TestInvalidDecisionLogErrorHasLocation(t *testing.T) {
 	d := drawn(1, 3)
 	d.Plan.Spares = 0
 	d.Faults = nil
@@ -92,7 +92,7 @@ func TestInvalidDecisionLog(t *testing.T) {
 }
 
 // The minimum and maximum N of every kind are accepted, and values outside them are rejected.
-func TestFaultParameterBounds(t *testing.T) {
+func TestFaultParametersAreBounded(t *testing.T) {
 	for i := range kinds {
 		k := &kinds[i]
 		d := drawn(1, 3)

@@ -14,7 +14,7 @@ import (
 )
 
 // The state is printed for a running member, a destroyed member and the client machine.
-func TestDescribe(t *testing.T) {
+func TestDescribePrintsStateOfMachines(t *testing.T) {
 	var out bytes.Buffer
 	rec := &Recording{}
 	w := testWorld(t, Plan{})

@@ -13,7 +13,7 @@ import (
 
 // An entry must be stored by a majority before it is applied. An entry with the same index but a different term does
 // not count.
-func TestMajority(t *testing.T) {
+func TestEntryNeedsMajorityBeforeApply(t *testing.T) {
 	w := testWorld(t, Plan{Nodes: 5})
 	var members []*process
 	for range 5 {

@@ -88,7 +88,7 @@ func TestAcknowledgedChangesAppearInMemberTable(t *testing.T) {
 }
 
 // Only runs with spare machines change the membership, and they destroy a disk only to replace it.
-func TestSpareMachines(t *testing.T) {
+func TestMembershipChangesNeedSpareMachines(t *testing.T) {
 	with, total := 0, 1200
 	for seed := range uint64(total) {
 		o := Options{Seed: seed, Nodes: 3, Duration: 20 * time.Second}

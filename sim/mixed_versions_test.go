@@ -76,7 +76,7 @@ func TestGeneratedUpgradesAreValid(t *testing.T) {
 }
 
 // A member is upgraded on schedule and keeps its disk. The log records both modules and reproduces the run.
-func TestMixedVersionRun(t *testing.T) {
+func TestUpgradedMemberKeepsDiskAndRunReplays(t *testing.T) {
 	var timeline, log bytes.Buffer
 	o := mixedOptions(toyBefore())
 	o.Timeline = &timeline
@@ -135,7 +135,7 @@ func TestOldMembersRunOldModule(t *testing.T) {
 }
 
 // A plan with upgrades needs the earlier module, and valid times.
-func TestInvalidUpgrades(t *testing.T) {
+func TestInvalidUpgradesAreRejected(t *testing.T) {
 	o := mixedOptions(nil)
 	_, err := Run(t.Context(), o)
 	require.ErrorIs(t, err, ErrOptions)
@@ -162,7 +162,7 @@ func TestInvalidUpgrades(t *testing.T) {
 }
 
 // An upgrade kills only a process of the earlier version. It is postponed after a wipe and skipped in the quiet period.
-func TestUpgradeIsPostponed(t *testing.T) {
+func TestUpgradeIsPostponedAfterWipe(t *testing.T) {
 	n := testNemesis(t)
 	w := n.s.w
 	w.plan.Upgrades = []int64{2e9, 1, Never}
@@ -189,7 +189,7 @@ func TestUpgradeIsPostponed(t *testing.T) {
 }
 
 // The probes of runs with mixed versions are counted.
-func TestMixedVersionProbes(t *testing.T) {
+func TestMixedVersionProbesAreCounted(t *testing.T) {
 	begin := func(m *machine, at int64) *process {
 		advance(t, m.w, at)
 		m.proc.Kill()

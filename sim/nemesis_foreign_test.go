@@ -27,7 +27,7 @@ func (n *nemesis) clientsReach(i int) bool { return !n.s.w.net.Condition(n.s.cli
 
 // All members but one get empty disks. The remaining member restarts once they have formed another cluster. Their
 // reports are ignored, and their disks are restored afterward.
-func TestForeignClusterFault(t *testing.T) {
+func TestForeignClusterFaultSwapsAndRestoresDisks(t *testing.T) {
 	n := foreignNemesis(t)
 	w, m := n.s.w, n.s.members
 	own := m[1].Disk
@@ -59,7 +59,7 @@ func TestForeignClusterFault(t *testing.T) {
 }
 
 // The clone runs under the original's name on another member's machine while the original is isolated.
-func TestCloneFault(t *testing.T) {
+func TestCloneRunsWhileOriginalIsIsolated(t *testing.T) {
 	n := foreignNemesis(t)
 	w, m := n.s.w, n.s.members
 	own := m[1].Disk

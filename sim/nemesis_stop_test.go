@@ -12,7 +12,7 @@ import (
 
 // A member that is signaled exits with status 0 and restarts. A member that does not listen for the signal keeps
 // running.
-func TestGracefulStop(t *testing.T) {
+func TestSignaledMemberExitsAndRestarts(t *testing.T) {
 	for _, c := range []struct {
 		behaviour string
 		stops     int

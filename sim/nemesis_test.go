@@ -48,7 +48,7 @@ func TestLaterFaultTakesPrecedence(t *testing.T) {
 }
 
 // A link stays clogged until all overlapping clog faults have ended.
-func TestOverlappingClogs(t *testing.T) {
+func TestLinkStaysCloggedUntilLastClogEnds(t *testing.T) {
 	n := testNemesis(t)
 	n.inject(Fault{ID: 1, Kind: "clog", Member: "m1", Other: "m2", For: 100})
 	n.inject(Fault{ID: 2, Kind: "clog", Member: "m1", Other: "m2", For: 200})
@@ -74,7 +74,7 @@ func TestDiskDestructionRequiresHealthyCluster(t *testing.T) {
 }
 
 // Bit rot on an empty disk has no effect and is not counted.
-func TestBitRotOnEmptyDisk(t *testing.T) {
+func TestBitRotOnEmptyDiskHasNoEffect(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[0]
 	n.inject(Fault{ID: 1, Kind: "rot", Member: "m1", For: 100})
@@ -86,7 +86,7 @@ func TestBitRotOnEmptyDisk(t *testing.T) {
 
 // Tail corruption isolates one follower, corrupts the other, and then isolates the leader. If the fault ends early,
 // nothing is corrupted.
-func TestLogTailCorruption(t *testing.T) {
+func TestTailCorruptionFaultHitsOneFollower(t *testing.T) {
 	strike := func() *nemesis {
 		n := testNemesis(t)
 		n.s.w.leader = n.s.members[0]
@@ -113,7 +113,7 @@ func TestLogTailCorruption(t *testing.T) {
 }
 
 // Each new leader is isolated within the time limit or at its first commit, and the previous leader is reconnected.
-func TestShortLeaderships(t *testing.T) {
+func TestShortLeadershipFaultIsolatesEachLeader(t *testing.T) {
 	atCommit := map[bool]int{}
 	for id := range 20 {
 		n := testNemesis(t)
@@ -153,7 +153,7 @@ func TestShortLeaderships(t *testing.T) {
 }
 
 // The process is killed, restarts within an election timeout, and runs slowly until the fault ends.
-func TestSlowStart(t *testing.T) {
+func TestSlowStartFaultRestartsProcessSlowly(t *testing.T) {
 	n := testNemesis(t)
 	m := n.s.members[1]
 	n.inject(Fault{ID: 1, Kind: "slow-start", Member: "m2", N: 2000, For: 1e9})

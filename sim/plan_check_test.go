@@ -74,7 +74,7 @@ func TestPlanNumbersAreBounded(t *testing.T) {
 }
 
 // Values that a member or client would reject or ignore are invalid. Merely unusual values are accepted.
-func TestPlanCheck(t *testing.T) {
+func TestPlanCheckRejectsOnlyInvalidValues(t *testing.T) {
 	for want, spoil := range map[string]func(*Plan){
 		"nodes: 9 is out of range; expected 3 to 7": func(p *Plan) { p.Nodes = 9 },
 		"latency_max: 1000 is out of range; expected 2000 to": func(p *Plan) {
@@ -129,7 +129,7 @@ func TestPlanCheck(t *testing.T) {
 }
 
 // Returning members must catch up quickly, unless the plan prevents it.
-func TestRequiresFastCatchUp(t *testing.T) {
+func TestFastCatchUpIsRequiredIfPlanAllows(t *testing.T) {
 	for _, c := range []struct {
 		plan Plan
 		want bool

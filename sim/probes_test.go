@@ -16,7 +16,7 @@ import (
 )
 
 // Whole-run probes are derived from the members' reports.
-func TestWholeRunProbes(t *testing.T) {
+func TestWholeRunProbesFollowMemberReports(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	w.commits = []jepsen.Commit{
 		{Member: "m1", Life: 1, At: 10, Term: 2},
@@ -42,7 +42,7 @@ func TestWholeRunProbes(t *testing.T) {
 }
 
 // An unknown probe in a note is an error and is not counted.
-func TestUnknownProbe(t *testing.T) {
+func TestUnknownProbeIsAnError(t *testing.T) {
 	w := testWorld(t, Plan{})
 	p := reporter(w.add(&machine{Machine: engine.Machine{Name: "m1"}}))
 	w.noted(p, note.Probe, []byte(node.Probes()[0]))
@@ -62,7 +62,7 @@ func TestProbeNamesAreUnique(t *testing.T) {
 }
 
 // The probe is reached if a member is elected before a running leader has stepped down.
-func TestTwoLeadersProbe(t *testing.T) {
+func TestProbeDetectsTwoLeaders(t *testing.T) {
 	w := testNemesis(t).s.w
 	note := func(m int, text string) {
 		require.NoError(t, w.notedRole(w.machines[m].proc, text))
@@ -98,7 +98,7 @@ func TestSnapshotDuringWriteProbe(t *testing.T) {
 	assert.Equal(t, probeCounts{probeSaveDuringChange: 1}, w.probeCounts)
 }
 
-func TestClientProbes(t *testing.T) {
+func TestProbesCountPipelinedAndCutRequests(t *testing.T) {
 	w := &world{probeCounts: probeCounts{}}
 	w.countClientProbes(jepsen.History{
 		{Process: 1, Outcome: jepsen.OK}, {Process: 1 + jepsen.ProcessStride, Outcome: jepsen.Fail},

@@ -30,7 +30,7 @@ func toyOptions(seed uint64, mode string) Options {
 }
 
 // Each failure mode of the toy store produces the matching verdict, and a correct store passes.
-func TestVerdicts(t *testing.T) {
+func TestEachFailureModeGetsItsVerdict(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	for mode, want := range map[string]Verdict{
 		"good":      VerdictOK,
@@ -82,7 +82,7 @@ func TestRunComparesWithTrace(t *testing.T) {
 
 // A decision log reproduces its run, and removing a fault changes the run. An edited log is not mistaken for
 // nondeterminism.
-func TestReplay(t *testing.T) {
+func TestDecisionLogReproducesRun(t *testing.T) {
 	var log bytes.Buffer
 	o := toyOptions(6, "good")
 	o.Log = &log
@@ -113,7 +113,7 @@ func TestReplay(t *testing.T) {
 }
 
 // A run that is stopped at a step prints the state of all machines.
-func TestUntilStep(t *testing.T) {
+func TestRunStoppedAtStepPrintsMachines(t *testing.T) {
 	var timeline bytes.Buffer
 	o := toyOptions(6, "good")
 	o.UntilStep = 20_000
@@ -126,7 +126,7 @@ func TestUntilStep(t *testing.T) {
 }
 
 // A run that exceeds the real-time limit ends with VerdictTimeout.
-func TestWallTimeLimit(t *testing.T) {
+func TestWallTimeLimitEndsRunWithTimeout(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(ErrWallTime)
 	rep, err := Run(ctx, toyOptions(6, "good"))
@@ -155,7 +155,7 @@ func TestWallTimeLimitDuringTurn(t *testing.T) {
 }
 
 // Invalid options are rejected with a descriptive error.
-func TestInvalidOptions(t *testing.T) {
+func TestInvalidRunOptionsAreRejected(t *testing.T) {
 	for want, o := range map[string]Options{
 		"nodes: 2":    {Nodes: 2, Duration: MinDuration, Module: toy},
 		"duration: 0": {Nodes: 3, Module: toy},
@@ -169,7 +169,7 @@ func TestInvalidOptions(t *testing.T) {
 }
 
 // Each verdict has a distinct exit status, which also differs from the statuses for failures and usage errors.
-func TestExitCodes(t *testing.T) {
+func TestEachVerdictHasDistinctExitCode(t *testing.T) {
 	seen := map[int]bool{1: true, 2: true}
 	for _, v := range []Verdict{
 		VerdictOK, VerdictSafety, VerdictLiveness, VerdictCrash, VerdictNondeterminism, VerdictTimeout,

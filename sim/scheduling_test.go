@@ -13,7 +13,7 @@ import (
 )
 
 // Half of the runs have interrupts, which differ for each process.
-func TestInterruptDistribution(t *testing.T) {
+func TestHalfOfRunsHaveInterrupts(t *testing.T) {
 	off := 0
 	drawn := map[string]bool{}
 	for seed := range 100 {

@@ -205,7 +205,7 @@ func TestVerdictWithUnfinishedRun(t *testing.T) {
 }
 
 // An operation that spans the end of the history is kept with an unknown outcome.
-func TestCompletePrefix(t *testing.T) {
+func TestOperationSpanningHistoryEndIsUnknown(t *testing.T) {
 	h := jepsen.History{
 		op(0, 1, 10, jepsen.Write, jepsen.OK, "a", 5), op(1, 2, 6, jepsen.Read, jepsen.OK, "a", 5),
 		op(1, 8, 12, jepsen.CAS, jepsen.OK, "b", 6), op(1, 13, 14, jepsen.Read, jepsen.OK, "c", 7),
@@ -221,7 +221,7 @@ func TestCompletePrefix(t *testing.T) {
 
 // A watch counts as wrapped if its own member applies a full history's worth of events during it, or if it gets error
 // 401.
-func TestCountWrappedWatches(t *testing.T) {
+func TestWatchesOutrunByHistoryAreCounted(t *testing.T) {
 	run := &jepsen.Run{Ring: 3, Addrs: map[string]string{"a": "m1", "b": "m2"}}
 	for i, at := range []int64{10, 20, 30} {
 		run.Commits = append(run.Commits,

@@ -14,7 +14,7 @@ import (
 	"holdfast/jepsen/process"
 )
 
-func TestLoad(t *testing.T) {
+func TestLoadCommandMeasuresLiveStore(t *testing.T) {
 	store := process.TestCluster(t, process.TestProgram(t), 1).Members[0].ClientURL
 	report := filepath.Join(t.TempDir(), "report.json")
 	short := []string{

@@ -22,7 +22,7 @@ func call(t *testing.T, args ...string) (code int, stdout, stderr string) {
 }
 
 // Invalid flag values and combinations are rejected with an explanation before any measurement starts.
-func TestUsageErrors(t *testing.T) {
+func TestBenchRejectsInvalidFlags(t *testing.T) {
 	for want, args := range map[string][]string{
 		`unknown command "rn" (did you mean run?)`:                {"rn"},
 		`flag -slices: must be between 1 and 1000`:                {"--slices", "0"},
@@ -60,7 +60,7 @@ func TestUsageErrors(t *testing.T) {
 }
 
 // A measurement that cannot run exits with status 1 and suggests a fix.
-func TestMeasurementCannotRun(t *testing.T) {
+func TestFailedMeasurementSuggestsFix(t *testing.T) {
 	for want, args := range map[string][]string{
 		"a: dial tcp 127.0.0.1:1: connect: connection refused; check that the store is running": {
 			"--target", "a=127.0.0.1:1",

@@ -13,7 +13,7 @@ import (
 )
 
 // Usage errors exit with status 2, and missing prerequisites with status 1. Both suggest a fix.
-func TestUsageErrors(t *testing.T) {
+func TestUsageAndSetupErrorsSuggestFix(t *testing.T) {
 	full := t.TempDir()
 	daemon := filepath.Join(full, "etcd")
 	require.NoError(t, os.WriteFile(daemon, []byte("#!/bin/sh\n"), 0o755))

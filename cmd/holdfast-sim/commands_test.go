@@ -60,7 +60,7 @@ func TestFailedRunWritesReport(t *testing.T) {
 }
 
 // The run command parses a scenario's arguments back into the same scenario.
-func TestArgsRoundTrip(t *testing.T) {
+func TestScenarioArgsRoundTrip(t *testing.T) {
 	for _, want := range []sweep.Scenario{
 		{Seed: 1, Nodes: 3, Duration: time.Minute, Module: sweep.DefaultModule},
 		{
@@ -95,7 +95,7 @@ func TestArgsRoundTrip(t *testing.T) {
 }
 
 // If the guest always crashes, its log shrinks to an empty one that can still be replayed.
-func TestShrinkEndToEnd(t *testing.T) {
+func TestShrinkReducesCrashToEmptyLog(t *testing.T) {
 	t.Setenv(asCommand, "1")
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
@@ -113,7 +113,7 @@ func TestShrinkEndToEnd(t *testing.T) {
 	assert.Contains(t, stdout, "hash: matches the recording")
 }
 
-func TestShrinkUsageErrors(t *testing.T) {
+func TestShrinkRejectsInvalidArguments(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
 	for want, args := range map[string][]string{
@@ -143,7 +143,7 @@ func TestShrinkUsageErrors(t *testing.T) {
 }
 
 // The shrunk command accepts the same flags as shrink and rejects the same values.
-func TestShrunkUsageErrors(t *testing.T) {
+func TestShrunkRejectsSameFlagsAsShrink(t *testing.T) {
 	module := noGuest(t)
 	log, _ := writeRun(t, module)
 	for want, args := range map[string][]string{
@@ -191,7 +191,7 @@ func TestWorkerRejectsInvalidInput(t *testing.T) {
 }
 
 // The corpus command reads a sweep's ledger and rejects seeds that require extra flags.
-func TestWriteCorpus(t *testing.T) {
+func TestCorpusCommandReadsSweepLedger(t *testing.T) {
 	dir := t.TempDir()
 	ledgerOf := func(name, flags string, probes []string) string {
 		head := fmt.Sprintf(`{"module":"cafe","flags":%q}`, flags)

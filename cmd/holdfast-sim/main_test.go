@@ -46,7 +46,7 @@ func noGuest(t *testing.T) string {
 }
 
 // A usage error exits with status 2 and suggests a fix.
-func TestUsageErrors(t *testing.T) {
+func TestUsageErrorsSuggestFix(t *testing.T) {
 	dir := t.TempDir()
 	wasm := noGuest(t)
 	text := filepath.Join(dir, "text.wasm")

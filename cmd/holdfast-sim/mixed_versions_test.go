@@ -22,7 +22,7 @@ func hashOf(t *testing.T, module string) string {
 
 // Replaying a mixed-version log requires both recorded modules, unless --other-module is set. A single-version log
 // ignores --before.
-func TestReplayMixedVersions(t *testing.T) {
+func TestMixedVersionReplayNeedsBothModules(t *testing.T) {
 	module := noGuest(t)
 	before := otherGuest(t)
 	one := writeLog(t, module, func(s string) string { return strings.Replace(s, `"id":1`, `"id":2`, 1) })

@@ -16,7 +16,7 @@ func same(s string) string { return s }
 
 // The report command writes an HTML page next to the log and a summary to standard output. As with replay, the exit
 // status reflects the verdict.
-func TestReport(t *testing.T) {
+func TestReportCommandWritesPageAndSummary(t *testing.T) {
 	module := noGuest(t)
 	cache := t.TempDir()
 	log := writeLog(t, module, func(s string) string { return strings.Replace(s, `"seed":"0x5"`, `"seed":"0x6"`, 1) })
@@ -33,7 +33,7 @@ func TestReport(t *testing.T) {
 }
 
 // The HTML page and the summary can each be redirected to a file or disabled.
-func TestReportOutputs(t *testing.T) {
+func TestReportOutputsCanBeRedirected(t *testing.T) {
 	module := noGuest(t)
 	cache := t.TempDir()
 	dir := t.TempDir()
@@ -79,7 +79,7 @@ func TestReportAndDiffUsageErrors(t *testing.T) {
 
 // The differences between two logs are printed field by field and fault by fault, in the order of
 // the logs.
-func TestDiff(t *testing.T) {
+func TestDiffPrintsChangedFieldsAndFaults(t *testing.T) {
 	module := noGuest(t)
 	a := writeLog(t, module, same)
 	code, stdout, _ := call(t, "diff", a, a)

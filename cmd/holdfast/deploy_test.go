@@ -34,13 +34,13 @@ func parseAgent(t *testing.T, args []string) daemoncmd.Options {
 	return options
 }
 
-func TestDeploySystemdUnit(t *testing.T) {
+func TestSystemdUnitHasValidFlags(t *testing.T) {
 	line := matchIn(t, "deploy/holdfast.service", `^ExecStart=/usr/bin/holdfast (.*)`)
 	options := parseAgent(t, strings.Fields(strings.ReplaceAll(line, "/etc/holdfast/", "../../.ci/package/")))
 	assert.Equal(t, "/var/lib/"+matchIn(t, "deploy/holdfast.service", `^StateDirectory=(.*)`), options.DataDir)
 }
 
-func TestDeployDockerfile(t *testing.T) {
+func TestDockerfileHasValidCommands(t *testing.T) {
 	var args []string
 	require.NoError(t, yaml.Unmarshal([]byte(matchIn(t, "Dockerfile", `^CMD (.*)`)), &args))
 	parseAgent(t, args)
@@ -48,7 +48,7 @@ func TestDeployDockerfile(t *testing.T) {
 	assert.Equal(t, matchIn(t, "go.mod", `^go (\d+\.\d+)`), matchIn(t, "Dockerfile", `^ARG GO_IMAGE=golang:(.*)`))
 }
 
-func TestDeployCompose(t *testing.T) {
+func TestComposeFileConfiguresThreeServers(t *testing.T) {
 	var file struct {
 		Services map[string]struct {
 			Command     []string
@@ -68,7 +68,7 @@ func TestDeployCompose(t *testing.T) {
 	}
 }
 
-func TestDeployKubernetes(t *testing.T) {
+func TestKubernetesManifestHasValidFlags(t *testing.T) {
 	var set struct {
 		ServiceName string `yaml:"serviceName"`
 		Replicas    int

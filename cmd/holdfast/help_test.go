@@ -49,7 +49,7 @@ func TestEveryCommandHasAnExample(t *testing.T) {
 }
 
 // Each example selects its command, has valid flags, and has as many arguments as the synopsis specifies.
-func TestExamplesParse(t *testing.T) {
+func TestHelpExamplesParse(t *testing.T) {
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.WriteFile("holdfast.yaml", nil, 0o600))
 	for name, list := range examples {
@@ -172,7 +172,7 @@ func checkGenerated(t *testing.T, page, want string) (introduction string) {
 }
 
 // All numbers, durations and lists use the types in flag_values.go.
-func TestFlagTypes(t *testing.T) {
+func TestFlagsUseSharedValueTypes(t *testing.T) {
 	require.NoError(t, newApp(nil, io.Discard, io.Discard).Walk(func(cmd *cli.Command) error {
 		for _, f := range cmd.Flags {
 			switch f.(type) {

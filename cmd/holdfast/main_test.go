@@ -36,9 +36,9 @@ func (w withoutLeaks) Run() int {
 	return code
 }
 
-// TestScripts runs commands and compares their output and the requests that they send. The
+// TestCommandScripts runs commands and compares their output and the requests that they send. The
 // server is a fake that each script defines; see fake_server_test.go.
-func TestScripts(t *testing.T) {
+func TestCommandScripts(t *testing.T) {
 	testscript.Run(t, script.WithVerbs(testscript.Params{
 		Dir: "testdata/scripts",
 		Setup: func(env *testscript.Env) error {

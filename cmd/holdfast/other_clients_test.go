@@ -4,5 +4,5 @@ package main
 
 import "testing"
 
-// TestOtherClients runs the scripts that need curl, etcdctl or rclone.
-func TestOtherClients(t *testing.T) { runLive(t, "testdata/other_clients") }
+// TestScriptsWithOtherClients runs the scripts that need curl, etcdctl or rclone.
+func TestScriptsWithOtherClients(t *testing.T) { runLive(t, "testdata/other_clients") }

@@ -26,7 +26,7 @@ func testClient(t *testing.T, target Target, w Workload) *client {
 	return c
 }
 
-func TestRequests(t *testing.T) {
+func TestEachLoadSendsExpectedV2Request(t *testing.T) {
 	target, requests := serveText(t, "HTTP/1.1 200 OK\r\nContent-Length: 21\r\n\r\n"+`{"modifiedIndex":412}`)
 	for _, c := range []struct {
 		protocol Protocol
@@ -60,7 +60,7 @@ func TestRequests(t *testing.T) {
 	assert.Equal(t, "dir/d099999/k09999999", string(testClient(t, target, Get).key(9_999_999)))
 }
 
-func TestSnapshotOverHTTP(t *testing.T) {
+func TestSnapshotDownloadChecksResponse(t *testing.T) {
 	for response, want := range map[string]string{
 		"200 OK\r\nContent-Length: 5\r\n\r\nstate": "",
 		"200 OK\r\nContent-Length: 0\r\n\r\n":      "unexpected EOF",
@@ -80,7 +80,7 @@ func TestSnapshotOverHTTP(t *testing.T) {
 }
 
 // The client takes the current index from a swap's response, whether or not the swap succeeded.
-func TestSwapKeepsIndex(t *testing.T) {
+func TestSwapTakesIndexFromResponse(t *testing.T) {
 	for _, step := range []struct {
 		response string
 		swapped  bool
@@ -109,7 +109,7 @@ func TestSwapKeepsIndex(t *testing.T) {
 }
 
 // After a response with "Connection: close" the client connects again.
-func TestConnectionClose(t *testing.T) {
+func TestClientReconnectsAfterConnectionClose(t *testing.T) {
 	c := testClient(t, serve(t, func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }),
 		Get)
 	for range 3 {
@@ -122,7 +122,7 @@ func TestConnectionClose(t *testing.T) {
 }
 
 // The response of the bare server equals that of the store, except for the date.
-func TestBareServer(t *testing.T) {
+func TestBareServerRespondsLikeStore(t *testing.T) {
 	defer http.DefaultClient.CloseIdleConnections()
 	target, _ := startMember(t)
 	url := "http://" + target.Addresses[0] + "/v2/keys/probe"

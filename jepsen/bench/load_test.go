@@ -99,7 +99,7 @@ func TestMeasureComparesTwoStores(t *testing.T) {
 }
 
 // An interrupted measurement returns its results and removes the keys.
-func TestInterruptedMeasurement(t *testing.T) {
+func TestInterruptedMeasurementRemovesKeys(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	removed := make(chan bool, 1)
 	target := serve(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -119,7 +119,7 @@ func TestInterruptedMeasurement(t *testing.T) {
 	assert.Len(t, removed, 1)
 }
 
-func TestUnusableStore(t *testing.T) {
+func TestMeasureReportsUnusableStore(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, listener.Close())
@@ -137,7 +137,7 @@ func TestUnusableStore(t *testing.T) {
 }
 
 // Failed requests are counted, and the client backs off after each.
-func TestFailuresAreCounted(t *testing.T) {
+func TestFailedRequestsAreCounted(t *testing.T) {
 	l := smallLoad(TTL)
 	l.Clients = 1
 	l.Slices = 1
@@ -154,7 +154,7 @@ func TestFailuresAreCounted(t *testing.T) {
 }
 
 // Disconnected watchers count as a failure. They reconnect, and the measurement continues.
-func TestWatchersReconnect(t *testing.T) {
+func TestDisconnectedWatchersReconnect(t *testing.T) {
 	l := smallLoad(Watch)
 	l.Slices = 3
 	// 1 creates the key, 2 is the first round.
@@ -165,7 +165,7 @@ func TestWatchersReconnect(t *testing.T) {
 	assert.GreaterOrEqual(t, sum.count, sum.requests*int64(l.Watchers))
 }
 
-func TestWatchTimeout(t *testing.T) {
+func TestWatcherTimeoutsAreReported(t *testing.T) {
 	l := smallLoad(Watch)
 	// It also limits the requests that must succeed.
 	l.Slices = 1
@@ -181,7 +181,7 @@ func TestWatchTimeout(t *testing.T) {
 }
 
 // At a fixed rate, each request is sent once, and latency includes the time that it was overdue.
-func TestFixedRate(t *testing.T) {
+func TestFixedRateLatencyIncludesOverdueTime(t *testing.T) {
 	target, index := startMember(t)
 	l := smallLoad(TTL)
 	before := index()
@@ -210,7 +210,7 @@ func TestFixedRate(t *testing.T) {
 	assert.Less(t, sum.requests, int64(200))
 }
 
-func TestTLSAndCredentials(t *testing.T) {
+func TestLoadUsesTLSAndCredentials(t *testing.T) {
 	server := httptest.NewTLSServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		assert.Equal(t, "Basic YTpiPQ==", r.Header.Get("Authorization"))
 	}))

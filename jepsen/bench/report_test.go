@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSpread(t *testing.T) {
+func TestSpreadHasMinMedianAndMax(t *testing.T) {
 	assert.Nil(t, SpreadOf(nil))
 	assert.Equal(t, &Spread{Min: 1, Median: 2.5, Max: 9}, SpreadOf([]float64{9, 1, 2, 3}))
 }
 
-func TestRowThresholds(t *testing.T) {
+func TestReportRowsCheckThresholds(t *testing.T) {
 	type values = []float64
 	for name, c := range map[string]struct {
 		ours, theirs values

@@ -30,7 +30,7 @@ func smallConfig(t *testing.T, program, against process.Program, only string) Co
 
 // Every kind of benchmark fills its rows and removes its data. Thresholds are not checked, because
 // the sizes are tiny and the machine may be busy.
-func TestBenchmarks(t *testing.T) {
+func TestEveryBenchmarkFillsRowsAndCleansUp(t *testing.T) {
 	holdfast := holdfast(t)
 	etcd := process.TestEtcd(t)
 	etcdV3, patient := etcd, holdfast
@@ -84,7 +84,7 @@ func TestBenchmarks(t *testing.T) {
 }
 
 // A daemon that exits fails its benchmark and the thresholds, and the other benchmarks still run.
-func TestDaemonExits(t *testing.T) {
+func TestDaemonExitFailsOnlyItsBenchmark(t *testing.T) {
 	script := filepath.Join(t.TempDir(), "etcd")
 	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\necho disk failure >&2\nexit 3\n"), 0o755))
 	p, err := process.FromPath(script)
@@ -99,7 +99,7 @@ func TestDaemonExits(t *testing.T) {
 }
 
 // MinRatio replaces every threshold for etcd.
-func TestMinRatio(t *testing.T) {
+func TestMinRatioReplacesEtcdThresholds(t *testing.T) {
 	missing := process.Holdfast("no/such/file")
 	config := smallConfig(t, missing, missing, "^load/.*member")
 	config.MinRatio = 0.97
@@ -114,7 +114,7 @@ func TestMinRatio(t *testing.T) {
 	}
 }
 
-func TestValidate(t *testing.T) {
+func TestValidateRejectsUnsupportedBenchmarks(t *testing.T) {
 	v3 := process.Program{Path: "etcd37", V3: true}
 	consul := process.Program{Path: "consul", Consul: true}
 	only := regexp.MustCompile

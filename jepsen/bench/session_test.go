@@ -15,7 +15,7 @@ import (
 )
 
 // A blocked attempt does not delay later attempts. All attempts have finished when firstSuccess returns.
-func TestFirstSuccess(t *testing.T) {
+func TestBlockedAttemptDoesNotDelayOthers(t *testing.T) {
 	var running atomic.Int64
 	_, err := firstSuccess(t.Context(), time.Millisecond, func(ctx context.Context, n int) error {
 		running.Add(1)
@@ -50,7 +50,7 @@ func TestFirstSuccessReportsLastError(t *testing.T) {
 }
 
 // The number of concurrent attempts is limited. When an attempt finishes, another starts.
-func TestAttemptsAreBounded(t *testing.T) {
+func TestConcurrentAttemptsAreBounded(t *testing.T) {
 	var running, peak atomic.Int64
 	full := make(chan struct{})
 	_, err := firstSuccess(t.Context(), time.Microsecond, func(ctx context.Context, n int) error {

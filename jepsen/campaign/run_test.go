@@ -20,7 +20,7 @@ import (
 )
 
 // These tests show that the runner detects failures. .ci/run uses it on a correct cluster with all nemeses.
-func TestRunner(t *testing.T) {
+func TestCampaignDetectsFailures(t *testing.T) {
 	program := process.TestProgram(t, "faults")
 	config := func(t *testing.T, preset string) Config {
 		cfg := Presets()[preset]

@@ -22,7 +22,7 @@ func series(value func(second float64) float64) (points []point) {
 }
 
 // A flat series is accepted despite noise, spikes and cycles. Growth is detected.
-func TestEvaluate(t *testing.T) {
+func TestSoakDetectsGrowthButToleratesNoise(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	q := resource{name: "live heap", share: 0.15, margin: 8}
 	noise := func() float64 { return 3 * rng.NormFloat64() }
@@ -86,7 +86,7 @@ func TestEvaluateRequiresEnoughSamples(t *testing.T) {
 	}
 }
 
-func TestAvailability(t *testing.T) {
+func TestFailuresAreExcusedOnlyNearFaults(t *testing.T) {
 	const second = int64(time.Second)
 	failed := jepsen.History{{Op: jepsen.Write, Key: "/k", Call: 20 * second, Return: 21 * second, Outcome: jepsen.Unknown}}
 	assert.Error(t, checkAvailability(failed, []Fault{{Start: second, End: 10 * second}}, nil, 60*second))

@@ -41,7 +41,7 @@ func TestDamagePreservesSyncedData(t *testing.T) {
 }
 
 // Each damageMode has the right effect on bytes that were appended since the last sync.
-func TestDamageModes(t *testing.T) {
+func TestDamageModesAlterUnsyncedAppends(t *testing.T) {
 	old := make([]byte, 100)
 	for i := range old {
 		old[i] = 'o'
@@ -81,7 +81,7 @@ func TestDamageModes(t *testing.T) {
 
 // Unsynced directory entries are lost or kept independently, removed files reappear with their content, and the same
 // seed produces the same damage.
-func TestBuild(t *testing.T) {
+func TestUnsyncedNamesAreLostIndependently(t *testing.T) {
 	base := t.TempDir()
 	root := filepath.Join(base, "d")
 	record := filepath.Join(base, "r")

@@ -15,7 +15,7 @@ func answered(body string) *response {
 }
 
 // Only the allowed differences are ignored. The script starts at index 10 on server a, and at 10 or 510 on server b.
-func TestDifference(t *testing.T) {
+func TestComparisonIgnoresOnlyAllowedDifferences(t *testing.T) {
 	const node = `{"action":"get","node":{"key":"/r/a","value":"1","expiration":"2030-01-01T00:00:05.5Z","ttl":5,"modifiedIndex":11,"createdIndex":11}}` + "\n"
 	sorted := &Call{Method: "GET", Query: []string{"sorted=true"}}
 	get := &Call{Method: "GET"}

@@ -50,7 +50,7 @@ func replayCorpus(t *testing.T, base, differences string) {
 
 // A single member and a follower in a three-member cluster both match the recordings, except for the listed
 // differences.
-func TestCorpus(t *testing.T) {
+func TestResponsesMatchEtcdRecordings(t *testing.T) {
 	t.Parallel()
 	program := process.TestProgram(t)
 	t.Run("single member", func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestCorpus(t *testing.T) {
 }
 
 // Responses to membership changes match the recordings, on a single member and on a follower.
-func TestMembershipChanges(t *testing.T) {
+func TestMemberChangesMatchEtcdRecordings(t *testing.T) {
 	t.Parallel()
 	changes := scenarios(t, 4, func(s *Scenario) bool { return s.hasTag(TagDestructive) })
 	program := process.TestProgram(t)

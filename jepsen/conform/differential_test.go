@@ -53,7 +53,7 @@ func compare(t *testing.T, a, b string, seed uint64, n, shown int) []*Mismatch {
 }
 
 // Holdfast and etcd respond identically to random scripts.
-func TestRandomScripts(t *testing.T) {
+func TestRandomScriptsMatchEtcd(t *testing.T) {
 	t.Parallel()
 	a := process.TestCluster(t, process.TestEtcd(t), 1)
 	b := process.TestCluster(t, process.TestProgram(t), 1, "--cors", "*")
@@ -164,7 +164,7 @@ func corrupting(t *testing.T, to string, spoil func(*http.Response, []byte) []by
 }
 
 // Generate is deterministic, and different seeds produce different scripts.
-func TestGenerateIsDeterministic(t *testing.T) {
+func TestScriptGenerationIsDeterministic(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range uint64(300) {
 		s := Generate(seed)

@@ -143,7 +143,7 @@ var rawRequests = []struct{ name, text, differs string }{
 
 // Both servers respond identically to each raw request and agree on closing the connection. The listed differences must
 // occur.
-func TestRawRequests(t *testing.T) {
+func TestRawRequestsMatchEtcd(t *testing.T) {
 	etcd := process.TestCluster(t, process.TestEtcd(t), 1).Members[0].ClientURL
 	ours := process.TestCluster(t, process.TestProgram(t), 1, "--cors", "*").Members[0].ClientURL
 	for n, row := range rawRequests {

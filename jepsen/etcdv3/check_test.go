@@ -143,7 +143,7 @@ func (s *sample) moveTo(name string, at int64) {
 	s.named[name].Return = (at + 1) * milli
 }
 
-func TestCorrectHistory(t *testing.T) {
+func TestCorrectV3HistoryPassesCheckers(t *testing.T) {
 	for _, res := range Check(newSample().History) {
 		assert.Empty(t, res.Findings, res.Checker)
 		assert.Positive(t, res.Checked, res.Checker)
@@ -151,7 +151,7 @@ func TestCorrectHistory(t *testing.T) {
 	}
 }
 
-func TestViolations(t *testing.T) {
+func TestV3CheckersDetectViolations(t *testing.T) {
 	for _, c := range []struct {
 		name, checker, finding string
 		spoil                  func(*sample)

@@ -37,7 +37,7 @@ func small(t *testing.T, name string, count int, want map[string]int) Case {
 
 // A small attack of each kind passes, and fails if other responses are expected. For the full
 // sizes, run holdfast-jepsen hostile.
-func TestCases(t *testing.T) {
+func TestDaemonWithstandsEachAttack(t *testing.T) {
 	replay := replayCase(500, 100, 4)
 	replay.count = 40
 	replay.want = map[string]int{allEvents: 40}
@@ -83,7 +83,7 @@ func TestCases(t *testing.T) {
 }
 
 // Each limit is inclusive, and a value above it is detected.
-func TestCheck(t *testing.T) {
+func TestResourceUseAboveLimitIsDetected(t *testing.T) {
 	atLimits := func() *Result {
 		return &Result{
 			Case:      Case{want: map[string]int{"200": 2, "503": atLeastOne}},
@@ -118,14 +118,14 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestCountLines(t *testing.T) {
+func TestCountLinesIgnoresTornLine(t *testing.T) {
 	long := strings.Repeat("x", 100_000) + "\n"
 	assert.Equal(t, 2, countLines(bufio.NewReader(strings.NewReader(long+long+"torn")), 3))
 	assert.Equal(t, 1, countLines(bufio.NewReader(strings.NewReader(long+long)), 1))
 }
 
 // A server that leaks is detected by the same measurement as real daemons.
-func TestLeaksAreDetected(t *testing.T) {
+func TestServerLeaksAreDetected(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		leaks leaks

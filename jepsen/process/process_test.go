@@ -51,7 +51,7 @@ func settled(ctx context.Context, t *testing.T, c *process.Cluster) (leader, fol
 
 // A member keeps its data and its addresses after a kill and a restart. A cluster of three elects
 // another leader when the first one is killed.
-func TestKillAndRestart(t *testing.T) {
+func TestKilledMemberKeepsDataAndAddresses(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	c := process.TestCluster(t, process.TestEtcd(t), 3)
@@ -93,7 +93,7 @@ func TestStartFailureIncludesLog(t *testing.T) {
 }
 
 // If a daemon never becomes ready, startup fails when the context expires, and the process is stopped.
-func TestStartTimesOut(t *testing.T) {
+func TestStartTimesOutIfDaemonIsNeverReady(t *testing.T) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "daemon")
 	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\necho $$ >"+dir+"/pid\nexec sleep 600\n"), 0o755))
@@ -116,7 +116,7 @@ func TestStartTimesOut(t *testing.T) {
 }
 
 // A program that is not a store receives only its own arguments.
-func TestNonStoreProgram(t *testing.T) {
+func TestNonStoreProgramGetsOnlyItsArguments(t *testing.T) {
 	m := process.Other(t.TempDir(), "echo", "/bin/sh", "-c", `echo "$0 $@"; exit 3`, "a", "--b")
 	require.NoError(t, m.Start())
 	code, _, err := m.Wait(t.Context())
@@ -127,7 +127,7 @@ func TestNonStoreProgram(t *testing.T) {
 }
 
 // Programs are identified by file name, and the error for a missing program suggests a fix.
-func TestFromPath(t *testing.T) {
+func TestProgramIsIdentifiedByFileName(t *testing.T) {
 	_, err := process.FromPath("no/such/daemon")
 	require.Error(t, err)
 	assert.Contains(t, err.Error(), "make build")

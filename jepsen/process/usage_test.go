@@ -11,7 +11,7 @@ import (
 )
 
 // The kernel reports memory in units of 1,024 bytes. A program name may resemble other fields.
-func TestParseMemory(t *testing.T) {
+func TestParseProcessMemoryUsage(t *testing.T) {
 	const status = "Name:\tVmRSS: 1 kB\nVmHWM:\t   30000 kB\nVmRSS:\t   20000 kB\nRssAnon:\t   10000 kB\nRssFile:\t 1 kB\n"
 	u, err := parseMemory(status)
 	require.NoError(t, err)
@@ -29,7 +29,7 @@ func TestParseMemory(t *testing.T) {
 }
 
 // CPU time is not rounded to the 10 ms resolution of /proc.
-func TestCPUTimeResolution(t *testing.T) {
+func TestCPUTimeIsNotRoundedToTicks(t *testing.T) {
 	var rest time.Duration
 	for range 10 {
 		u, err := UsageOf(os.Getpid())
@@ -40,7 +40,7 @@ func TestCPUTimeResolution(t *testing.T) {
 }
 
 // The usage of this process is plausible, and a nonexistent process produces an error.
-func TestUsageOf(t *testing.T) {
+func TestProcessUsageIsPlausible(t *testing.T) {
 	u, err := UsageOf(os.Getpid())
 	require.NoError(t, err)
 	assert.Positive(t, u.Anonymous)
@@ -55,7 +55,7 @@ func TestUsageOf(t *testing.T) {
 }
 
 // Metrics are matched by a prefix of their name and labels. A missing metric is an error.
-func TestMetrics(t *testing.T) {
+func TestMetricsAreMatchedByPrefix(t *testing.T) {
 	m, err := ReadMetrics(strings.NewReader("# HELP a b 1\na 4.5e+06\nb{x=\"1 2\",y=\"3\"} 2\nb{x=\"4\"} 3\n\n"))
 	require.NoError(t, err)
 	assert.Equal(t, Metrics{"a": 4.5e6, `b{x="1 2",y="3"}`: 2, `b{x="4"}`: 3}, m)

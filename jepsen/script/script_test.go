@@ -32,8 +32,8 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("holdfast/jepsen/process.serveStarts"))
 }
 
-// TestScripts runs the scenarios. In a script, $LIB is the directory of the shared procedures.
-func TestScripts(t *testing.T) {
+// TestClusterScripts runs the scenarios. In a script, $LIB is the directory of the shared procedures.
+func TestClusterScripts(t *testing.T) {
 	bin := *binDir
 	if bin == "" {
 		bin = filepath.Dir(process.TestProgram(t).Path)
@@ -114,7 +114,7 @@ func expandMatrix(t *testing.T, file, dir string) (paths []string) {
 }
 
 // The search for leaked secrets must request every path that the server's source mentions.
-func TestSecretsCoverAllPaths(t *testing.T) {
+func TestSecretLeakSearchCoversAllPaths(t *testing.T) {
 	script, err := os.ReadFile("testdata/secrets.txtar")
 	require.NoError(t, err)
 	literal := regexp.MustCompile(`"(/[a-z][a-zA-Z0-9./_-]*)"`)

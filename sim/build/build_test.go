@@ -36,7 +36,7 @@ func TestGuestBuildIsReproducible(t *testing.T) {
 }
 
 // A failed build returns the output of the go command.
-func TestGuestBuildError(t *testing.T) {
+func TestFailedGuestBuildReturnsOutput(t *testing.T) {
 	err := Guest(t.Context(), Options{Package: "holdfast/sim/nowhere", Out: filepath.Join(t.TempDir(), "g.wasm")})
 	require.ErrorIs(t, err, ErrFailed)
 	assert.ErrorContains(t, err, "nowhere")

@@ -14,7 +14,7 @@ import (
 )
 
 // Instrumented source reports each block, and the profile survives a round trip through a file.
-func TestCoverage(t *testing.T) {
+func TestCoverageProfileReportsEachBlock(t *testing.T) {
 	c := Coverage{}
 	source, err := c.instrument("p/p.go", "package p\n\nfunc f(b bool) int {\n\tif b {\n\t\treturn 1\n\t}\n\treturn 0\n}\n")
 	require.NoError(t, err)

@@ -15,7 +15,7 @@ import (
 )
 
 // The clients read the arguments that the host writes.
-func TestArgs(t *testing.T) {
+func TestClientArgsRoundTrip(t *testing.T) {
 	cfg := Config{
 		Endpoints: []string{"http://10.0.0.1:2379", "http://10.0.0.2:2379"},
 		Seed:      1<<64 - 1,
@@ -41,7 +41,7 @@ func TestArgs(t *testing.T) {
 
 // All workloads run concurrently with distinct process numbers, followed by the final reader and the stalled stream
 // client. Run returns even if no member responds.
-func TestRun(t *testing.T) {
+func TestClientsRunAllWorkloadsAndFinish(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		epoch := time.Now()
 		cfg := Config{
@@ -74,7 +74,7 @@ func TestRun(t *testing.T) {
 	})
 }
 
-func TestRunRejectsInvalidConfig(t *testing.T) {
+func TestClientsRejectInvalidConfig(t *testing.T) {
 	now := time.Now()
 	network := transporttest.NewMemory().Host("c1")
 	require.Error(t, Run(network, Config{Endpoints: []string{"http://m1:2379"}, Epoch: now, End: now}, io.Discard))

@@ -13,7 +13,7 @@ import (
 
 // Rot damages only synced bytes of files with synced names below the path, and reports where. It
 // does not change unsynced data or other files.
-func TestRot(t *testing.T) {
+func TestBitRotDamagesOnlySyncedBytes(t *testing.T) {
 	hit := map[string]int{}
 	many := 0
 	offsets := map[int64]bool{}
@@ -80,7 +80,7 @@ func TestRot(t *testing.T) {
 }
 
 // Rot returns false if nothing is synced.
-func TestRotWithoutSyncedData(t *testing.T) {
+func TestBitRotNeedsSyncedData(t *testing.T) {
 	d, m := mounted()
 	write(t, m, "f", "abc")
 	syncPath(t, m, ".")
@@ -96,7 +96,7 @@ func TestRotWithoutSyncedData(t *testing.T) {
 }
 
 // Rot never damages trailing zeros, but can damage interior zeros.
-func TestRotSkipsTrailingZeros(t *testing.T) {
+func TestBitRotSkipsTrailingZeros(t *testing.T) {
 	zeros := string(make([]byte, 3*SectorBytes))
 	d, m := mounted()
 	require.Zero(t, write(t, m, "f", "a"+zeros).Sync())
@@ -112,7 +112,7 @@ func TestRotSkipsTrailingZeros(t *testing.T) {
 }
 
 // Wipe permanently removes a tree and nothing else.
-func TestWipe(t *testing.T) {
+func TestWipeRemovesOnlyGivenTree(t *testing.T) {
 	for seed := range uint64(20) {
 		d, m := mounted()
 		require.Zero(t, m.Mkdir("data", 0o700))

@@ -132,7 +132,7 @@ func sameNames(t *rapid.T, want map[string]uint64, got []entry) {
 }
 
 // Unsynced sectors and names are counted until they are synced.
-func TestUnsynced(t *testing.T) {
+func TestUnsyncedDataIsCountedUntilSync(t *testing.T) {
 	d, m := mounted()
 	check := func(sectors, names int) {
 		t.Helper()
@@ -155,7 +155,7 @@ func TestUnsynced(t *testing.T) {
 }
 
 // A copy contains the volatile state, fully synced, and is independent of the original.
-func TestCopy(t *testing.T) {
+func TestDiskCopyIsSyncedAndIndependent(t *testing.T) {
 	d, m := mounted()
 	require.Zero(t, m.Mkdir("data", 0o700))
 	write(t, m, "data/f", "abc")
@@ -170,7 +170,7 @@ func TestCopy(t *testing.T) {
 }
 
 // Invalid operations fail as they do on a real file system.
-func TestErrors(t *testing.T) {
+func TestInvalidFileOperationsReturnErrno(t *testing.T) {
 	_, m := mounted()
 	require.Zero(t, m.Mkdir("d", 0o755))
 	h := write(t, m, "d/f", "x")
@@ -225,7 +225,7 @@ func (h *hookLog) After(op Op, _ string, _, _ int64, _ []byte, _ sys.Errno) {
 }
 
 // An operation has no effect if the process dies at its start. The next process sees all earlier operations.
-func TestKillBeforeOperation(t *testing.T) {
+func TestKillBeforeOperationLeavesDiskUnchanged(t *testing.T) {
 	d := New()
 	log := &hookLog{}
 	m := d.Mount(log)
@@ -269,7 +269,7 @@ func TestHooksReceiveListings(t *testing.T) {
 	assert.Equal(t, want, log.of[OpReaddir])
 }
 
-func TestSymlinks(t *testing.T) {
+func TestAbsoluteSymlinksAreFollowed(t *testing.T) {
 	d, m := mounted()
 	require.Zero(t, m.Mkdir("dir", 0o700))
 	require.Zero(t, m.Symlink("/dir", "link"))

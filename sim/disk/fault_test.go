@@ -34,7 +34,7 @@ func (f *faulty) After(op Op, _ string, _, _ int64, _ []byte, errno sys.Errno) {
 }
 
 // Every operation can fail. A failed operation has no effect, and its error is reported to the hooks.
-func TestErrorInjection(t *testing.T) {
+func TestInjectedDiskErrorLeavesNoEffect(t *testing.T) {
 	for name, c := range map[string]struct {
 		op Op
 		do func(m sys.FS, h sys.File) sys.Errno
@@ -116,7 +116,7 @@ func TestFailedWriteLeavesPrefix(t *testing.T) {
 
 // After a failed sync some sectors may be durable. A later successful sync may or may not save the
 // others, but it saves those that were written again.
-func TestFailedSync(t *testing.T) {
+func TestFailedSyncMayLoseSectors(t *testing.T) {
 	content := bytes.Repeat([]byte("c"), 3*SectorBytes)
 	part := 0
 	saved := 0
@@ -160,7 +160,7 @@ func TestFailedSync(t *testing.T) {
 
 // After a failed sync of a directory some of the names may be durable. The next sync saves the
 // rest.
-func TestFailedDirectorySync(t *testing.T) {
+func TestFailedDirectorySyncCanBeRetried(t *testing.T) {
 	counts := map[int]bool{}
 	for seed := range uint64(200) {
 		d := New()
@@ -179,7 +179,7 @@ func TestFailedDirectorySync(t *testing.T) {
 
 // A full disk accepts as much as fits and nothing that would need more space. Existing data can be
 // overwritten, truncated and removed.
-func TestFullDisk(t *testing.T) {
+func TestFullDiskAcceptsOnlyWhatFits(t *testing.T) {
 	d, m := mounted()
 	h := write(t, m, "f", "12345")
 	d.SetCapacity(8)

@@ -272,7 +272,7 @@ func (w *watcher) Before(Op, string) Fault {
 }
 
 // Only a write that crosses the end of a sector and is not all zeros can be torn.
-func TestTornWriteConditions(t *testing.T) {
+func TestOnlyWritesAcrossSectorsCanTear(t *testing.T) {
 	d := New()
 	w := &watcher{d: d}
 	h := write(t, d.Mount(w), "f", "")

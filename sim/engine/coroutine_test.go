@@ -13,7 +13,7 @@ import (
 )
 
 // A coroutine resumes where it yielded, and exits when it is stopped.
-func TestCoroutine(t *testing.T) {
+func TestCoroutineResumesWhereItYielded(t *testing.T) {
 	var did []string
 	var b *coroutine
 	b = newCoroutine(func() {

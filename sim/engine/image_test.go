@@ -35,7 +35,7 @@ func dataSection(pieces ...[]byte) []byte {
 }
 
 // The data is laid out as by an instantiation, and the rest of the module does not change.
-func TestSplitImage(t *testing.T) {
+func TestSplitImagePreservesDataLayout(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		pieces [][]byte
@@ -86,7 +86,7 @@ func TestSplitImageIgnoresUnsupportedModules(t *testing.T) {
 }
 
 // The data is removed from real guests.
-func TestSplitGuestImage(t *testing.T) {
+func TestSplitImageRemovesDataFromGuests(t *testing.T) {
 	rest, image := splitImage(TestGuest)
 	require.NotEmpty(t, image)
 	assert.Less(t, len(rest), len(TestGuest)-len(image)/2)

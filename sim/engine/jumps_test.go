@@ -30,7 +30,7 @@ var (
 )
 
 // Forward jumps become branches. The table keeps the entry point, backward jump targets and resume points.
-func TestDirectJumps(t *testing.T) {
+func TestForwardJumpsBecomeBranches(t *testing.T) {
 	assert.Equal(t, oneFunction(functionHead,
 		[]byte{
 			opLocalGet, 0, opIf, noResult, opBlock, noResult, opLocalGet, 0, opBrTable, 4, 2, 3, 0, 5, 0, opEnd,

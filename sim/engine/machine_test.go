@@ -9,7 +9,7 @@ import (
 )
 
 // A panic is remembered regardless of how much output follows it.
-func TestPanicIsRecorded(t *testing.T) {
+func TestGuestPanicIsRecorded(t *testing.T) {
 	var l lines
 	l.add([]byte("2031 [ERR] panic: not at the beginning\n"), func([]byte) {})
 	assert.False(t, l.panicked)

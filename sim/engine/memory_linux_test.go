@@ -10,7 +10,7 @@ import (
 )
 
 // A process cannot write beyond its memory, even if the previous user of that memory had grown it.
-func TestGuardPages(t *testing.T) {
+func TestGuardPagesStopWritesBeyondMemory(t *testing.T) {
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	var ms memoryPool
 	m := taken(t, &ms)

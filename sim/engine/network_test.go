@@ -114,7 +114,7 @@ func TestErrnosMatchWASI(t *testing.T) {
 }
 
 // A one-way cut does not affect the other direction. Blocked data is retransmitted.
-func TestOneWayCut(t *testing.T) {
+func TestOneWayCutSparesOtherDirection(t *testing.T) {
 	w := newWires(t, 2)
 	a, b := w.connect(w.listen(1), 0)
 	w.net.SetCondition(0, 1, Condition{Cut: true})
@@ -176,7 +176,7 @@ func TestDialCanceledDuringPartition(t *testing.T) {
 }
 
 // A clog delays everything and loses nothing: data and then the reset arrive, in order.
-func TestCloggedLink(t *testing.T) {
+func TestCloggedLinkDelaysButLosesNothing(t *testing.T) {
 	w := newWires(t, 2)
 	a, b := w.connect(w.listen(1), 0)
 	w.net.SetCondition(0, 1, Condition{Clogged: true})
@@ -200,7 +200,7 @@ func TestCloggedLink(t *testing.T) {
 }
 
 // Delayed connections pause for the given time and then resume. New connections are not affected.
-func TestDelayConns(t *testing.T) {
+func TestDelayPausesOnlyExistingConnections(t *testing.T) {
 	w := newWires(t, 2)
 	assert.Zero(t, w.net.DelayConns(0, 1, 1e9))
 	l := w.listen(1)
@@ -218,7 +218,7 @@ func TestDelayConns(t *testing.T) {
 }
 
 // A slow link adds latency with a heavy tail.
-func TestSlowLink(t *testing.T) {
+func TestSlowLinkAddsHeavyTailedLatency(t *testing.T) {
 	w := newWires(t, 2)
 	plainly := int64(0)
 	for range 1000 {
@@ -242,7 +242,7 @@ func TestSlowLink(t *testing.T) {
 }
 
 // A lossy link delays data, keeps the order, and loses no byte. A reset may get lost.
-func TestLossyLink(t *testing.T) {
+func TestLossyLinkDeliversAllBytesInOrder(t *testing.T) {
 	w := newWires(t, 2)
 	l := w.listen(1)
 	a, b := w.connect(l, 0)
@@ -271,7 +271,7 @@ func TestLossyLink(t *testing.T) {
 }
 
 // A flaky link breaks connections at both ends.
-func TestFlakyLink(t *testing.T) {
+func TestFlakyLinkBreaksConnections(t *testing.T) {
 	w := newWires(t, 2)
 	l := w.listen(1)
 	broken, sent := 0, 0
@@ -304,7 +304,7 @@ func TestFlakyLink(t *testing.T) {
 }
 
 // ResetConns resets only the connections between the two machines. If half is set, the peer is not notified.
-func TestResetConns(t *testing.T) {
+func TestResetAffectsOnlyGivenMachines(t *testing.T) {
 	w := newWires(t, 3)
 	l := w.listen(1)
 	a, b := w.connect(l, 0)
@@ -358,7 +358,7 @@ func TestKilledProcessClosesItsSockets(t *testing.T) {
 
 // A powered-off machine sends nothing, so connections stay half-open and dials block. Senders get a reset if it
 // restarts, and time out otherwise.
-func TestPowerOff(t *testing.T) {
+func TestPowerOffLeavesConnectionsHalfOpen(t *testing.T) {
 	w := newWires(t, 2)
 	l := w.listen(1)
 	idle, _ := w.connect(l, 0)
@@ -415,7 +415,7 @@ func TestPowerOffWithInflightData(t *testing.T) {
 }
 
 // Latencies vary by link but are symmetric. The zero Condition encodes as an empty JSON object.
-func TestLinkLatencies(t *testing.T) {
+func TestLinkLatenciesVaryButAreSymmetric(t *testing.T) {
 	w := newWires(t, 5)
 	seen := map[int64]bool{}
 	for from := range 5 {
@@ -431,7 +431,7 @@ func TestLinkLatencies(t *testing.T) {
 }
 
 // After a shutdown the other end reads all data and the end of the stream, and can still send.
-func TestShutdown(t *testing.T) {
+func TestSocketShutdownClosesOneDirection(t *testing.T) {
 	w := newWires(t, 2)
 	a, b := w.connect(w.listen(1), 0)
 	w.send(a, "last")

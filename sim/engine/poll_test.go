@@ -87,7 +87,7 @@ func singleProcess() *Process {
 }
 
 // Nonblocking files are ready immediately, even with a pending timeout. The readiness file needs a socket event.
-func TestPollFilesWithTimeout(t *testing.T) {
+func TestPollReportsFilesReadyBeforeTimeout(t *testing.T) {
 	p := singleProcess()
 	later := subscription{user: 1, tag: pollClock, clock: 1, timeout: 1e9}
 	door := subscription{user: 2, tag: pollRead, fd: testReadinessFD}
@@ -103,7 +103,7 @@ func TestPollFilesWithTimeout(t *testing.T) {
 }
 
 // The first clock that is due ends the wait, and only its event is returned.
-func TestPollClocks(t *testing.T) {
+func TestPollEndsAtFirstDueClock(t *testing.T) {
 	p := singleProcess()
 	p.local = 7_000
 	p.m.w.now = 7_000
@@ -150,7 +150,7 @@ func TestPollWakesOnSocketReadiness(t *testing.T) {
 }
 
 // Invalid subscriptions immediately produce an error event; valid subscriptions do not.
-func TestPollInvalidSubscription(t *testing.T) {
+func TestPollReportsInvalidSubscription(t *testing.T) {
 	p := singleProcess()
 	later := subscription{user: 1, tag: pollClock, clock: clockMonotonic, timeout: 1e9}
 	tag := subscription{user: 2, tag: 7, fd: 9}
@@ -167,7 +167,7 @@ func TestPollInvalidSubscription(t *testing.T) {
 }
 
 // The run's hash covers the whole call, including pending subscriptions and errors.
-func TestPollIsHashed(t *testing.T) {
+func TestRunHashCoversPollCalls(t *testing.T) {
 	hash := func(timeout uint64, a []uint64) uint64 {
 		p := singleProcess()
 		mem := wazerotest.NewFixedMemory(65536)

@@ -37,7 +37,7 @@ func (e *eventTap) Arrived(tag int, data []byte, unread bool) {
 }
 
 // The dialer's end buffers no more than its receive window. Taps see both directions.
-func TestReceiveWindow(t *testing.T) {
+func TestReceiveWindowLimitsBuffering(t *testing.T) {
 	const window = 10
 	var out, in eventTap
 	w := newWires(t, 2)

@@ -120,7 +120,7 @@ func (p *play) end() {
 func plain() *Tracer { return NewTracer(nil, nil, nil) }
 
 // Every guest test that exits must succeed. Background servers keep running.
-func TestGuestPrograms(t *testing.T) {
+func TestGuestProgramsExitSuccessfully(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	for name, parts := range map[string][][]string{
 		"bulk through a window":     {{"echo", ":7"}, {"bulk", "10.0.0.1:7"}},
@@ -150,7 +150,7 @@ func TestGuestPrograms(t *testing.T) {
 
 // A killed process loses its memory and keeps its files. Its peers get a reset and reconnect after
 // the restart.
-func TestKillAndRestart(t *testing.T) {
+func TestKilledProcessLosesMemoryButKeepsFiles(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	p := newPlay(t, 3, plain(), []string{"count"}, []string{"echo", ":7"}, []string{"ping", "10.0.0.2:7", "6s"})
 	p.start(0, 1, 2)
@@ -173,7 +173,7 @@ func TestKillAndRestart(t *testing.T) {
 }
 
 // A cut link delivers nothing. Once it is restored, all data arrives exactly once.
-func TestPartition(t *testing.T) {
+func TestPartitionHoldsDataUntilHealed(t *testing.T) {
 	p := newPlay(t, 3, plain(), []string{"echo", ":7"}, []string{"bulk", "10.0.0.1:7"})
 	p.start(0)
 	p.until(50 * time.Millisecond)
@@ -190,7 +190,7 @@ func TestPartition(t *testing.T) {
 }
 
 // A process that exits with an error is a crash, with its status.
-func TestCrashIsRecorded(t *testing.T) {
+func TestErrorExitIsRecordedAsCrash(t *testing.T) {
 	p := newPlay(t, 3, plain(), []string{"exit"})
 	p.start(0)
 	p.until(time.Second)
@@ -222,7 +222,7 @@ func playMixed(t *testing.T, seed uint64, log *bytes.Buffer, against *Trace, lea
 }
 
 // The same seed produces the same steps, and a different seed does not.
-func TestRunIsDeterministic(t *testing.T) {
+func TestSameSeedProducesSameSteps(t *testing.T) {
 	var logs [2]bytes.Buffer
 	first := playMixed(t, 11, &logs[0], nil, nil)
 	second := playMixed(t, 11, &logs[1], first.record, nil)

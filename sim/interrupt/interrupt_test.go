@@ -65,7 +65,7 @@ func plain() {}
 var number = regexp.MustCompile(`Interrupt\((\d+)\)`)
 
 // File inserts a uniquely numbered call at each synchronization point and preserves line numbers.
-func TestFile(t *testing.T) {
+func TestRewriteInsertsPreemptionPoints(t *testing.T) {
 	got, err := File("x", before)
 	require.NoError(t, err)
 	assert.Equal(t, after, number.ReplaceAllString(got, "Interrupt(N)"))
@@ -82,7 +82,7 @@ func TestFile(t *testing.T) {
 }
 
 // Folders must list every server package that uses a lock or an atomic.
-func TestFoldersAreComplete(t *testing.T) {
+func TestEveryPackageWithLocksIsInstrumented(t *testing.T) {
 	packages, err := exec.Command("go", "list", "-deps", "holdfast/httpd/daemon").Output()
 	require.NoError(t, err)
 	require.Contains(t, string(packages), "holdfast/wal")

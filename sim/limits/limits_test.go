@@ -51,7 +51,7 @@ func TestReachedLimitIsReported(t *testing.T) {
 	}
 }
 
-func TestTable(t *testing.T) {
+func TestLimitsHaveValidRangesAndNames(t *testing.T) {
 	for _, l := range All() {
 		assert.LessOrEqual(t, l.Low, l.High, l.Name())
 		assert.Positive(t, l.Low, l.Name())

@@ -77,7 +77,7 @@ func TestCampaignStopsAtBudget(t *testing.T) {
 	assert.Equal(t, maxSeeds, s.Seeds, "runs that cost nothing end too")
 }
 
-func TestCampaignErrors(t *testing.T) {
+func TestCampaignStopsOnErrorOrCancellation(t *testing.T) {
 	broken := errors.New("no such module")
 	plays := 0
 	c := Campaign{First: 16, RunSeed: func(context.Context, string, uint64) (RunResult, error) {

@@ -14,7 +14,7 @@ import (
 )
 
 // Every mutant is described, and has a unique ID by which it can be found.
-func TestAll(t *testing.T) {
+func TestEveryMutantHasDescriptionAndUniqueID(t *testing.T) {
 	var ids []string
 	for _, m := range All() {
 		ids = append(ids, m.ID)

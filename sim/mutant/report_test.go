@@ -32,7 +32,7 @@ func page(t *testing.T, r *Report) string {
 	return b.String()
 }
 
-func TestWriteTable(t *testing.T) {
+func TestMutantTableListsCaughtAndMissed(t *testing.T) {
 	r := &Report{
 		Budget:    DefaultBudget,
 		Command:   "holdfast-sim mutants",
@@ -66,7 +66,7 @@ func TestWriteTable(t *testing.T) {
 }
 
 // With several campaigns, the report shows medians. A campaign that missed the mutant sorts after all that caught it.
-func TestWriteTableMultipleCampaigns(t *testing.T) {
+func TestMutantTableShowsCampaignMedians(t *testing.T) {
 	r := &Report{
 		Budget: DefaultBudget, Campaigns: 3, Clean: Score{Seeds: 9},
 		Rows: []Row{
@@ -106,7 +106,7 @@ func TestWriteTableMultipleCampaigns(t *testing.T) {
 	assert.Equal(t, 1, r.Missed(), "one campaign of three is not enough")
 }
 
-func TestMedian(t *testing.T) {
+func TestMedianTracksUnfinishedCampaigns(t *testing.T) {
 	assert.Equal(t, measured{}, median(nil))
 	assert.Equal(t, measured{value: 2, open: false}, median([]measured{{value: 3, open: false}, {value: 1, open: false}}))
 	assert.Equal(t, measured{value: 2, open: true}, median([]measured{{value: 1, open: true}, {value: 3, open: false}}),

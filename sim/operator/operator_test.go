@@ -50,7 +50,7 @@ func startMember(t *testing.T) *transporttest.Memory {
 
 // An operator retries until the change is applied, fails over if a member does not respond, and stops after a rejected
 // change unless Once is set.
-func TestRun(t *testing.T) {
+func TestOperatorRetriesAndFailsOver(t *testing.T) {
 	network := startMember(t)
 	run := func(endpoints []string, changes ...Change) (list []Report) {
 		task, err := ParseArgs([]string{Task{Endpoints: endpoints, Changes: changes, RetryFor: time.Second}.Arg()})
@@ -85,7 +85,7 @@ func TestRun(t *testing.T) {
 	assert.Equal(t, Unknown, unknown[0].Outcome)
 }
 
-func TestParseArgs(t *testing.T) {
+func TestOperatorRejectsMalformedArgs(t *testing.T) {
 	for _, bad := range [][]string{nil, {"{}"}, {"{"}, {"a", "b"}} {
 		_, err := ParseArgs(bad)
 		assert.Error(t, err, bad)

@@ -9,7 +9,7 @@ import (
 
 const hunk = "@@ -2,5 +2,5 @@\n a\n b\n-c\n+X\n d\n e\n"
 
-func TestParseDiff(t *testing.T) {
+func TestUnifiedDiffIsParsedIntoEdits(t *testing.T) {
 	change := Edit{File: "wal/log.go", Old: "a\nb\nc\nd\ne\n", New: "a\nb\nX\nd\ne\n", Line: 2}
 	inDependency := change
 	inDependency.Module = "example.com/raft"

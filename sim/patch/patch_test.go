@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestApply(t *testing.T) {
+func TestEditRequiresExactlyOneMatch(t *testing.T) {
 	for name, c := range map[string]struct {
 		content, old, want string
 	}{
@@ -74,7 +74,7 @@ func build(t *testing.T, dir string, s Sources, edits []Edit) string {
 
 // One build can change files of the main module, of GOROOT and of a dependency. It does not change
 // the files themselves, and the result does not depend on the directory.
-func TestWrite(t *testing.T) {
+func TestOverlayPatchesModuleGOROOTAndDependency(t *testing.T) {
 	var programs [2]string
 	for i := range programs {
 		programs[i] = build(t, tree(t), Sources{}, everywhere)
@@ -93,7 +93,7 @@ func TestWrite(t *testing.T) {
 
 // Files of GOROOT can also be changed if it is in the module cache, like a toolchain that the go command has
 // downloaded.
-func TestWriteWithGOROOTInModuleCache(t *testing.T) {
+func TestOverlayPatchesGOROOTInModuleCache(t *testing.T) {
 	goroot, err := Sources{}.run(t.Context(), "env", "GOROOT")
 	require.NoError(t, err)
 	cache := t.TempDir()
@@ -164,7 +164,7 @@ func TestWriteExtendsBaseModfile(t *testing.T) {
 	assert.Equal(t, other, flags.Modfile, "nothing to add to it")
 }
 
-func TestCheckFails(t *testing.T) {
+func TestCheckRejectsInapplicableEdits(t *testing.T) {
 	dir := tree(t)
 	require.NoError(t, Check(t.Context(), Sources{Dir: dir}, everywhere))
 	for name, c := range map[string]struct {
@@ -184,7 +184,7 @@ func TestCheckFails(t *testing.T) {
 }
 
 // One program contains all variants, and behaves like the original unless one is selected.
-func TestVariants(t *testing.T) {
+func TestVariantIsActiveOnlyWhenSelected(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "go.mod"), []byte("module m\n"), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(`package main
@@ -221,7 +221,7 @@ func main() { print(sum(one, 2)) }
 }
 
 // Edits of GOROOT use the pinned toolchain, whichever one the environment selects. Other edits do not.
-func TestToolchainIsPinned(t *testing.T) {
+func TestGOROOTEditsUsePinnedToolchain(t *testing.T) {
 	dir := tree(t)
 	t.Setenv("GOTOOLCHAIN", "invalid")
 	flags, err := Write(t.Context(), t.TempDir(), Sources{Dir: dir}, everywhere)

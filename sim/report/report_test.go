@@ -259,7 +259,7 @@ func golden(t *testing.T, name, got string) {
 }
 
 // Each kind of verdict has a summary with the member, the time and the key.
-func TestSummaries(t *testing.T) {
+func TestSummaryNamesMemberTimeAndKey(t *testing.T) {
 	for name, src := range map[string]*Source{
 		"green":        scene(),
 		"linearizable": red(scene(), "linearizable", "/a", "the operations on /a are not linearizable", 2704*ms),
@@ -291,7 +291,7 @@ func TestSummaries(t *testing.T) {
 }
 
 // The explanation for a rejected operation gives the actual and the required state.
-func TestExplanation(t *testing.T) {
+func TestExplanationShowsActualAndRequiredState(t *testing.T) {
 	src := red(scene(), "linearizable", "/a", "no order", 2704*ms)
 	f := focusOn(src)
 	require.NotNil(t, f.explanation)
@@ -302,14 +302,14 @@ func TestExplanation(t *testing.T) {
 }
 
 // A finding without an operation has the time of the finding only.
-func TestFindingWithoutOperation(t *testing.T) {
+func TestFindingWithoutOperationUsesOwnTime(t *testing.T) {
 	f := focusOn(red(scene(), "invariants", "", "two leaders of term 3", 2100*ms))
 	assert.Equal(t, -1, f.main)
 	assert.Equal(t, int64(2100*ms), f.from)
 }
 
 // A finding about missing progress covers the time from the start of the quiet period.
-func TestProgressFinding(t *testing.T) {
+func TestProgressFindingStartsAtQuietPeriod(t *testing.T) {
 	src := scene()
 	src.Report.Verdict = sim.VerdictLiveness
 	src.Report.Fired = "progress"
@@ -364,7 +364,7 @@ func pageOf(t *testing.T, src *Source) string {
 }
 
 // Arbitrary keys and values do not affect the page's markup, and can be recovered from its data.
-func TestPageEscapesValues(t *testing.T) {
+func TestReportPageEscapesValues(t *testing.T) {
 	nasty := []string{
 		"</script><script>alert(1)</script>", "<!--<script>", "{{data}}{{script}}", "\u2028\u2029\x00\x1b[31m",
 		"]]>\"'`${x}&lt;", "é 😀 \U0010ffff",
@@ -393,7 +393,7 @@ func TestPageEscapesValues(t *testing.T) {
 }
 
 // A page loads no external resources. Its only URL is the SVG namespace.
-func TestPageIsSelfContained(t *testing.T) {
+func TestReportPageIsSelfContained(t *testing.T) {
 	page := pageOf(t, scene())
 	for _, address := range regexp.MustCompile(`https?://[^"'\s)]+`).FindAllString(page, -1) {
 		assert.Contains(t, []string{"http://www.w3.org/2000/svg"}, address)
@@ -403,7 +403,7 @@ func TestPageIsSelfContained(t *testing.T) {
 }
 
 // Items beyond the limits are left out and counted, and the page stays small.
-func TestPageIsBounded(t *testing.T) {
+func TestReportPageSizeIsBounded(t *testing.T) {
 	src := red(scene(), "linearizable", "/a", "no order", 2704*ms)
 	rec := src.Recording
 	for i := range 3 * MaxPageMessages / 2 {
@@ -442,6 +442,6 @@ func TestPageIsBounded(t *testing.T) {
 }
 
 // The page is deterministic.
-func TestPageIsDeterministic(t *testing.T) {
+func TestReportPageIsDeterministic(t *testing.T) {
 	assert.Equal(t, pageOf(t, scene()), pageOf(t, scene()))
 }

@@ -173,7 +173,7 @@ func indexes(d *sim.Decisions) []int {
 }
 
 // On error, Run returns the smallest log so far. Errors from speculative concurrent tests are ignored.
-func TestErrors(t *testing.T) {
+func TestShrinkReturnsSmallestLogOnError(t *testing.T) {
 	d := drawn(7, 5)
 	tests := 0
 	broken := errors.New("no more disk")

@@ -14,7 +14,7 @@ import (
 )
 
 // Two builds run the same seeds alternately. A ratio below the threshold fails.
-func TestCompareSpeed(t *testing.T) {
+func TestSpeedComparisonFailsBelowThreshold(t *testing.T) {
 	own := simulator{program: "own"}
 	other := simulator{program: "other"}
 	var order []string
@@ -51,7 +51,7 @@ func TestCompareSpeed(t *testing.T) {
 }
 
 // The speed is parsed even if a seed failed. If it is missing, the error includes the command.
-func TestCallSweep(t *testing.T) {
+func TestSpeedIsParsedFromSweepOutput(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "holdfast-sim")
 	script := func(text string) {
 		require.NoError(t, os.WriteFile(program, []byte("#!/bin/sh\n"+text), 0o700))

@@ -32,7 +32,7 @@ func TestCorpusCoversAllProbes(t *testing.T) {
 	}
 }
 
-func TestInvalidCorpus(t *testing.T) {
+func TestInvalidCorpusIsRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"# one\nseed=1 nodes=3":                                 "corpus: line 2: ",
 		"seed=0x1 nodes=3 duration=20s":                         "no probe is listed",
@@ -99,7 +99,7 @@ func reaching(seed uint64, seconds int, probes ...string) entry {
 
 // The corpus has few seeds, short ones first. Each probe is reached twice if possible. Probes that
 // no seed reaches are reported.
-func TestChooseCorpus(t *testing.T) {
+func TestCorpusPrefersFewShortSeeds(t *testing.T) {
 	p := sim.Probes()
 	chosen, missing := chooseCorpus([]entry{
 		reaching(9, 30, p[1:]...), // expensive, and it reaches nothing new

@@ -11,7 +11,7 @@ import (
 )
 
 // The window reassembles lines that arrive in pieces, and keeps only those that are requested.
-func TestStepWindow(t *testing.T) {
+func TestStepWindowKeepsRequestedLines(t *testing.T) {
 	w := &stepWindow{from: 2, to: 3}
 	for _, piece := range []string{"1 a", "\n2 ", "b\n3 c\n4", " d\n5 e\n"} {
 		n, err := w.Write([]byte(piece))
@@ -22,7 +22,7 @@ func TestStepWindow(t *testing.T) {
 }
 
 // Equal timelines, and one that is longer than the other.
-func TestShowEvents(t *testing.T) {
+func TestDiffShowsEqualAndLongerTimelines(t *testing.T) {
 	acts := []sim.TimelineEvent{
 		{At: 1e9, Who: "m1", What: "start", Detail: "incarnation 1"},
 		{At: 2e9, Who: "m1", What: "leader", Detail: "term 2"},

@@ -31,7 +31,7 @@ func playedWith(t *testing.T, name string, seeds uint64, special map[uint64]runR
 }
 
 // A resumed sweep counts passing seeds without rerunning them, and reruns all others.
-func TestSweepResumes(t *testing.T) {
+func TestResumedSweepSkipsPassedSeeds(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ledger")
 	first, really, last := playedWith(t, name, 4, map[uint64]runResult{2: failedRun(2, sim.VerdictSafety), 3: undecided(3)})
 	_, err := first.run(t.Context())
@@ -50,7 +50,7 @@ func TestSweepResumes(t *testing.T) {
 	assert.Equal(t, whole.totals, again.totals)
 }
 
-func TestTruncatedLedger(t *testing.T) {
+func TestSweepResumesFromTruncatedLedger(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "ledger")
 	sw, _, _ := playedWith(t, name, 3, nil)
 	_, err := sw.run(t.Context())
@@ -69,7 +69,7 @@ func TestTruncatedLedger(t *testing.T) {
 	assert.Equal(t, string(text), string(after))
 }
 
-func TestMismatchedLedger(t *testing.T) {
+func TestMismatchedLedgerIsRejected(t *testing.T) {
 	head := ledgerHead{Module: "cafe", Flags: "--nodes 3"}
 	for name, c := range map[string]struct{ text, message string }{
 		"another module": {

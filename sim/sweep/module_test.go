@@ -11,7 +11,7 @@ import (
 )
 
 // A module is read once, and again when its file has changed or has been replaced.
-func TestReadModule(t *testing.T) {
+func TestModuleIsRereadOnlyWhenChanged(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "guest.wasm")
 	write := func(text string) {
 		require.NoError(t, os.WriteFile(name, []byte(text), 0o644))

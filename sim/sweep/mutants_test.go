@@ -41,7 +41,7 @@ func newMutantTest(t *testing.T, redFrom map[string]uint64) (*mutantTest, *bytes
 	}, &out
 }
 
-func TestMutantsAllCaught(t *testing.T) {
+func TestMutationTestPassesIfAllAreCaught(t *testing.T) {
 	h, out := newMutantTest(t, map[string]uint64{"M01": 0x10, "M02": 0x12})
 	var page mutant.Report
 	ok, err := h.run(t.Context(), twoMutants, &page)
@@ -63,7 +63,7 @@ func TestMutantsAllCaught(t *testing.T) {
 }
 
 // Each campaign has its own seeds, and the clean module runs the seeds of all campaigns.
-func TestMutantsMultipleCampaigns(t *testing.T) {
+func TestMutantCampaignsUseSeparateSeeds(t *testing.T) {
 	h, out := newMutantTest(t, map[string]uint64{"M01": 0x10, "M02": 0x10 + mutant.CampaignStride + 2})
 	h.Campaigns = 3
 	var page mutant.Report
@@ -84,7 +84,7 @@ func TestMutantsMultipleCampaigns(t *testing.T) {
 }
 
 // A limited number of missed mutants, and of undecided clean runs, is allowed.
-func TestMutantsMaxMissed(t *testing.T) {
+func TestMutationTestAllowsLimitedMisses(t *testing.T) {
 	h, _ := newMutantTest(t, map[string]uint64{"M01": 0x10})
 	h.MaxMissed = 1
 	ok, err := h.run(t.Context(), twoMutants, &mutant.Report{})
@@ -106,7 +106,7 @@ func TestMutantsMaxMissed(t *testing.T) {
 }
 
 // The test fails if a mutant is missed, or if the clean module fails on a seed that was used for a mutant.
-func TestMutantsFailures(t *testing.T) {
+func TestMutationTestFailsOnMissOrFalseAlarm(t *testing.T) {
 	h, out := newMutantTest(t, map[string]uint64{"M01": 0x10})
 	var page mutant.Report
 	ok, err := h.run(t.Context(), twoMutants, &page)
@@ -127,7 +127,7 @@ func TestMutantsFailures(t *testing.T) {
 }
 
 // An undecided run does not catch a mutant. A run without a report is an error.
-func TestOutcomeOf(t *testing.T) {
+func TestUndecidedRunDoesNotCatchMutant(t *testing.T) {
 	out, err := outcomeOf(&runResult{report: &Result{Verdict: verdictFailed, Detail: "nothing tested\nmore"}})
 	require.NoError(t, err)
 	assert.False(t, out.Failed())

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestReportRoundTrip(t *testing.T) {
+func TestRunReportRoundTrip(t *testing.T) {
 	sent := passedRun(0xffffffffffffffff).report
 	sent.Hash = 0x8000000000000001
 	text, err := json.Marshal(sent)
@@ -27,7 +27,7 @@ func TestReportRoundTrip(t *testing.T) {
 	require.Error(t, json.Unmarshal([]byte(`{"seed":"xyz"}`), &got))
 }
 
-func TestTailWriter(t *testing.T) {
+func TestTailWriterKeepsLastBytes(t *testing.T) {
 	w := &tailWriter{max: 8}
 	for _, text := range []string{"abc", "defghij", "", "klmnopqrstuvwxyz", "!"} {
 		n, err := w.Write([]byte(text))
@@ -61,7 +61,7 @@ func TestEachLimitsConcurrency(t *testing.T) {
 }
 
 // If the second run of a seed differs the test stops and names the step.
-func TestDeterminism(t *testing.T) {
+func TestDeterminismCheckNamesDivergentStep(t *testing.T) {
 	different := runResult{report: &Result{Verdict: sim.VerdictNondeterminism, Detail: "first difference: step 77"}}
 	for bad, want := range map[uint64]int{0: 0, 3: 13} {
 		var out bytes.Buffer
@@ -148,7 +148,7 @@ func TestSmokeWithCheckerTimeout(t *testing.T) {
 	}
 }
 
-func TestBench(t *testing.T) {
+func TestBenchFailsBelowMinimumSpeed(t *testing.T) {
 	fast := func(_ context.Context, s Scenario) runResult { return passedRun(s.Seed) } // 12 virtual s per CPU s
 	var out bytes.Buffer
 	long := Scenario{Nodes: 3, Duration: time.Hour} // longer than the simulated run
@@ -177,7 +177,7 @@ func TestBench(t *testing.T) {
 }
 
 // Hashes are compared for all complete runs, even if a checker timed out.
-func TestComplete(t *testing.T) {
+func TestCompleteRunsIncludeCheckerTimeouts(t *testing.T) {
 	for want, reps := range map[bool][]sim.Report{
 		true: {
 			{Verdict: sim.VerdictOK},

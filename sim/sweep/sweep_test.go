@@ -45,7 +45,7 @@ func lastLine(text string) string {
 	return lines[len(lines)-1]
 }
 
-func TestSweepVerdicts(t *testing.T) {
+func TestSweepVerdictReflectsSeedResults(t *testing.T) {
 	dull := passedRun(0)
 	dull.report.Stats = sim.Stats{}
 	dulls := map[uint64]runResult{}

@@ -44,7 +44,7 @@ func failedRun(seed uint64, verdict sim.Verdict) runResult {
 	return o
 }
 
-func TestTotals(t *testing.T) {
+func TestSweepTotalsAddUpRunResults(t *testing.T) {
 	var all totals
 	for _, o := range []runResult{
 		passedRun(1), passedRun(2), failedRun(3, sim.VerdictSafety),
@@ -81,7 +81,7 @@ func TestMedianLeaderChanges(t *testing.T) {
 }
 
 // Every requirement is checked separately, and its bound is inclusive.
-func TestRequirements(t *testing.T) {
+func TestSweepRequirementsHaveInclusiveBounds(t *testing.T) {
 	enough := func() totals {
 		return totals{
 			passed: 20, ok: 60, failed: 20, unknown: 20, checks: 100, checkTimeouts: 1,
@@ -124,7 +124,7 @@ func TestRequirements(t *testing.T) {
 	}
 }
 
-func TestProgressLine(t *testing.T) {
+func TestProgressLineShowsSeedsAndSpeed(t *testing.T) {
 	var all totals
 	assert.Equal(t, "[....................] 0/8 seeds 0.00/s, 0s virtual, 0.0 virtual s/CPU s, 0 faults",
 		all.line(8, 0, nil))
@@ -138,7 +138,7 @@ func TestProgressLine(t *testing.T) {
 }
 
 // On a terminal, the status line is redrawn. Otherwise, new lines are printed at a limited rate.
-func TestProgressOutput(t *testing.T) {
+func TestProgressIsRedrawnOnlyOnTerminal(t *testing.T) {
 	var b bytes.Buffer
 	p := newProgress(&b)
 	assert.False(t, p.terminal)

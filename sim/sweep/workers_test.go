@@ -51,7 +51,7 @@ func TestWorkerIsReused(t *testing.T) {
 }
 
 // If a worker dies only its current run is lost. The next run gets another worker.
-func TestWorkerCrash(t *testing.T) {
+func TestWorkerCrashLosesOnlyCurrentRun(t *testing.T) {
 	ws := &workerPool{}
 	defer ws.close()
 	s := Scenario{

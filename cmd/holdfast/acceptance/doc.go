@@ -4,7 +4,7 @@
 // script first runs against a real etcd, which shows that the script is correct, and then against
 // Holdfast. Tests with other projects' Go clients are in the module jepsen/external.
 //
-// TestDocs runs the shell examples of the README and the guides.
+// TestDocExamplesRun runs the shell examples of the README and the guides.
 //
 // The package has only tests, with the build tag "gate". They need the programs
 // etcd, etcdctl and curl (apt-get install etcd-server etcd-client curl).

@@ -59,9 +59,9 @@ func readPage(t *testing.T, path string) string {
 	return string(content)
 }
 
-// TestOperationsGuides sets up the cluster of the production guide, and then runs the other guides against it.
-// Line numbers in a failure count from the start of the first page.
-func TestOperationsGuides(t *testing.T) {
+// TestOperationsGuideExamplesRun sets up the cluster of the production guide, and then runs the other guides against
+// it. Line numbers in a failure count from the start of the first page.
+func TestOperationsGuideExamplesRun(t *testing.T) {
 	t.Parallel()
 	names := []string{"production.md", "monitoring.md", "members.md", "upgrades.md", "backup.md", "disaster.md"}
 	var markdown string
@@ -72,8 +72,8 @@ func TestOperationsGuides(t *testing.T) {
 	assert.NoError(t, page.run(t, filepath.Dir(process.TestProgram(t).Path), markdown))
 }
 
-// The sample configuration must match the one that TestOperationsGuides runs.
-func TestSampleConfiguration(t *testing.T) {
+// The sample configuration must match the one that TestOperationsGuideExamplesRun runs.
+func TestSampleConfigMatchesProductionGuide(t *testing.T) {
 	_, block, _ := strings.Cut(readPage(t, "docs/production.md"), "```yaml\n")
 	block, _, _ = strings.Cut(block, "```")
 	var guide, sample map[string]any

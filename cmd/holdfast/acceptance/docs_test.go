@@ -58,8 +58,8 @@ var docPages = []docPage{
 // pageTimeout bounds the run time of one page's examples.
 const pageTimeout = 3 * time.Minute
 
-// TestDocs runs the examples of the documentation against real processes.
-func TestDocs(t *testing.T) {
+// TestDocExamplesRun runs the examples of the documentation against real processes.
+func TestDocExamplesRun(t *testing.T) {
 	binDir := filepath.Dir(process.TestProgram(t).Path)
 	for _, page := range docPages {
 		t.Run(filepath.Base(page.path), func(t *testing.T) {

@@ -23,7 +23,7 @@ import (
 
 // A running three-member cluster enables a shared key and self-signed TLS, then rotates the key. No acknowledged write
 // is lost, and afterward a peer without the new key is denied access.
-func TestPeerKeyRotation(t *testing.T) {
+func TestPeerKeyRotationLosesNoWrites(t *testing.T) {
 	first := bytes.Repeat([]byte{1}, 32)
 	second := bytes.Repeat([]byte{2}, 32)
 	one := base64.StdEncoding.EncodeToString(first)

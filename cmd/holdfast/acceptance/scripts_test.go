@@ -34,17 +34,17 @@ func eachServer(t *testing.T, members int, test func(t *testing.T, endpoint, bin
 	}
 }
 
-// TestScripts runs the scripts in testdata with etcdctl and with holdfast as the client. In a
+// TestClientScripts runs the scripts in testdata with etcdctl and with holdfast as the client. In a
 // script $CTL is the client and $DIR an unused directory of the store.
-func TestScripts(t *testing.T) {
+func TestClientScripts(t *testing.T) {
 	_, err := exec.LookPath("etcdctl")
 	require.NoError(t, err, "etcdctl: not found in PATH; install it with: apt-get install etcd-client")
 	eachServer(t, 1, func(t *testing.T, endpoint, binDir string) { runScripts(t, "testdata", endpoint, binDir) })
 }
 
-// TestAccessCommands runs the user, role and auth commands. They affect the whole store, so each client needs exclusive
-// access.
-func TestAccessCommands(t *testing.T) {
+// TestUserAndRoleCommands runs the user, role and auth commands. They affect the whole store, so each client needs
+// exclusive access.
+func TestUserAndRoleCommands(t *testing.T) {
 	eachServer(t, 1, func(t *testing.T, endpoint, binDir string) { runScripts(t, "testdata/access", endpoint, binDir) })
 }
 

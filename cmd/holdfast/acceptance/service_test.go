@@ -62,7 +62,7 @@ func (s manager) hears(line string) (all []string) {
 }
 
 // The service manager receives the ready, watchdog, reloading and stopping notifications.
-func TestServiceManager(t *testing.T) {
+func TestSystemdIsNotified(t *testing.T) {
 	m, err := process.Place(process.TestProgram(t), t.TempDir())
 	require.NoError(t, err)
 	s := manage(t, m)
@@ -151,7 +151,7 @@ func TestReloadOnSIGHUP(t *testing.T) {
 }
 
 // If the audit log was renamed, SIGHUP starts a new file.
-func TestAuditLogRotation(t *testing.T) {
+func TestSIGHUPReopensAuditLog(t *testing.T) {
 	m, err := process.Place(process.TestProgram(t), t.TempDir())
 	require.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "audit")

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestCredentialViolations checks that CI detects a password, a token and a hash in test output.
-func TestCredentialViolations(t *testing.T) {
+// TestLintDetectsCredentialsInOutput checks that CI detects a password, a token and a hash in test output.
+func TestLintDetectsCredentialsInOutput(t *testing.T) {
 	search := func(line string) (string, error) {
 		file := filepath.Join(t.TempDir(), "log")
 		require.NoError(t, os.WriteFile(file, []byte("=== RUN   TestA\n"+line+"\n"), 0o644))

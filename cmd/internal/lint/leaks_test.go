@@ -66,7 +66,7 @@ func findStart(name, content string) (at string) {
 	return at
 }
 
-func TestLeakCheckViolations(t *testing.T) {
+func TestLintRequiresGoroutineLeakChecks(t *testing.T) {
 	const checked = "package a\nfunc TestMain(m *testing.M) { goleak.VerifyTestMain(m) }\n"
 	for _, body := range []string{"go f()", "time.AfterFunc(1, f)", "context.AfterFunc(ctx, f)", "group.Go(f)"} {
 		source := "package a\nfunc F() { " + body + " }\n"

@@ -70,7 +70,7 @@ func anchorsOf(markdown string) (anchors []string) {
 	return anchors
 }
 
-func TestLinkViolations(t *testing.T) {
+func TestLintDetectsBrokenLinks(t *testing.T) {
 	check := func(name, content string) []string {
 		return checkLinks(fstest.MapFS{"docs/a.md": {}, name: {}}, map[string]string{
 			"docs/a.md": "# Keys: `/v2/keys`\n## Limits\n## Limits\n```sh\n# comment\n```\n",

@@ -33,8 +33,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestRepository applies every rule to this repository.
-func TestRepository(t *testing.T) {
+// TestRepositoryPassesLint applies every rule to this repository.
+func TestRepositoryPassesLint(t *testing.T) {
 	t.Run("imports", func(t *testing.T) {
 		for _, p := range listPackages(t) {
 			assert.Empty(t, checkImports(p))
@@ -163,7 +163,7 @@ func checkReach(p goPackage) (problems []string) {
 	return problems
 }
 
-func TestImportViolations(t *testing.T) {
+func TestLintDetectsForbiddenImports(t *testing.T) {
 	for _, p := range []goPackage{
 		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/wal"}},
 		{ImportPath: "holdfast/kernel", Imports: []string{"holdfast/node/internal/replica"}},
@@ -290,7 +290,7 @@ func loadTypes(t *testing.T, dir string, patterns ...string) []*packages.Package
 	return list
 }
 
-func TestPurityViolations(t *testing.T) {
+func TestLintDetectsImpureKernelCode(t *testing.T) {
 	for name, body := range map[string]string{
 		"clock":     `import "time"; var V = time.Now()`,
 		"renamed":   `import clock "time"; var V = clock.Since`,
@@ -529,7 +529,7 @@ func checkPackageDocs(files map[string]string) (problems []string) {
 	return problems
 }
 
-func TestFileViolations(t *testing.T) {
+func TestLintEnforcesPerFileRules(t *testing.T) {
 	for _, text := range []string{
 		"// TO" + "DO: later", "x // FIX" + "ME", "see ../sha" + "red/design", "cd /wo" + "rk/main", "(/ro" + "ot/go)",
 	} {

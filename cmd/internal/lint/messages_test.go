@@ -20,7 +20,7 @@ var (
 )
 
 // Every message that the troubleshooting guide quotes must occur in a string literal of the product.
-func TestTroubleshootingMessages(t *testing.T) {
+func TestTroubleshootingQuotesRealMessages(t *testing.T) {
 	files := readTree(t)
 	var literals []string
 	for name, content := range files {

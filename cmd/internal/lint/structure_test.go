@@ -39,7 +39,7 @@ func checkBoundaries(p goPackage) (problems []string) {
 	return problems
 }
 
-func TestBoundaryViolations(t *testing.T) {
+func TestLintEnforcesPackageBoundaries(t *testing.T) {
 	for _, c := range []struct {
 		from, to string
 		problems int

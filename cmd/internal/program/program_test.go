@@ -17,7 +17,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // Each kind of error produces the expected exit code and message. Usage errors also refer to the help.
-func TestRun(t *testing.T) {
+func TestErrorsMapToExitCodesAndMessages(t *testing.T) {
 	for _, c := range []struct {
 		args []string
 		code int

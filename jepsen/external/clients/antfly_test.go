@@ -13,8 +13,8 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// TestAntflyClient makes the calls of Antfly's Go client for the backups of a cluster.
-func TestAntflyClient(t *testing.T) {
+// TestAntflyBackupCallsWork makes the calls of Antfly's Go client for the backups of a cluster.
+func TestAntflyBackupCallsWork(t *testing.T) {
 	dir := t.TempDir()
 	backups := t.TempDir()
 	ctx := t.Context()

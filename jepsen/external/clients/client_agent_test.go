@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestClientAgent kills the servers one at a time. Writes through a client agent continue, and a watch that resumes
-// after its last event neither misses nor repeats one.
-func TestClientAgent(t *testing.T) {
+// TestClientAgentSurvivesServerKills kills the servers one at a time. Writes through a client agent continue, and a
+// watch that resumes after its last event neither misses nor repeats one.
+func TestClientAgentSurvivesServerKills(t *testing.T) {
 	program := holdfast
 	dir := t.TempDir()
 	a := startNode(t, program, dir, "a", "--server", "--bootstrap")

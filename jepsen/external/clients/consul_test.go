@@ -36,8 +36,8 @@ func startNode(t *testing.T, program process.Program, dir, name string, flags ..
 // consulTime limits how long a test waits for a condition.
 const consulTime = 20 * time.Second
 
-// TestConsulClient makes every call of Consul's Go client that Holdfast supports.
-func TestConsulClient(t *testing.T) {
+// TestConsulClientCallsWork makes every call of Consul's Go client that Holdfast supports.
+func TestConsulClientCallsWork(t *testing.T) {
 	program := holdfast
 	dir := t.TempDir()
 	a := startNode(t, program, dir, "a", "--server", "--bootstrap")

@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/etcd/client/v2"
 )
 
-// TestClientV2Access makes every call of AuthAPI, AuthUserAPI and AuthRoleAPI.
-func TestClientV2Access(t *testing.T) {
+// TestEtcdV2ClientManagesUsersAndRoles makes every call of AuthAPI, AuthUserAPI and AuthRoleAPI.
+func TestEtcdV2ClientManagesUsersAndRoles(t *testing.T) {
 	eachServer(t, 1, func(t *testing.T, endpoint string) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()

@@ -11,8 +11,8 @@ import (
 	"go.etcd.io/etcd/client/v2"
 )
 
-// TestClientV2 uses etcd's own Go client for every operation on keys.
-func TestClientV2(t *testing.T) {
+// TestEtcdV2ClientKeyOperationsWork uses etcd's own Go client for every operation on keys.
+func TestEtcdV2ClientKeyOperationsWork(t *testing.T) {
 	eachServer(t, 1, func(t *testing.T, endpoint string) {
 		c, err := client.New(client.Config{Endpoints: []string{endpoint}, HeaderTimeoutPerRequest: timeout})
 		require.NoError(t, err)

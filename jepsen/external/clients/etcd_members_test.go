@@ -10,8 +10,8 @@ import (
 	"go.etcd.io/etcd/client/v2"
 )
 
-// TestMemberChanges needs three members, because a single etcd loses its quorum when a member is added.
-func TestMemberChanges(t *testing.T) {
+// TestEtcdV2ClientChangesMembers needs three members, because a single etcd loses its quorum when a member is added.
+func TestEtcdV2ClientChangesMembers(t *testing.T) {
 	eachServer(t, 3, changeWithGoClient)
 }
 

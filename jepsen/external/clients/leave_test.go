@@ -15,9 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestLeaveUnderLoad makes each of four servers leave and rejoin while a client writes through a client agent. No write
-// fails or is lost.
-func TestLeaveUnderLoad(t *testing.T) {
+// TestLeaveUnderLoadLosesNoWrites makes each of four servers leave and rejoin while a client writes through a client
+// agent. No write fails or is lost.
+func TestLeaveUnderLoadLosesNoWrites(t *testing.T) {
 	program := holdfast
 	dir := t.TempDir()
 	first := startNode(t, program, dir, "a", "--server", "--bootstrap")

@@ -31,8 +31,8 @@ type apiClient struct {
 	called    map[*openapi3.Operation]bool
 }
 
-// TestOpenAPI calls every operation in the document that the daemon serves.
-func TestOpenAPI(t *testing.T) {
+// TestEveryOpenAPIOperationIsServed calls every operation in the document that the daemon serves.
+func TestEveryOpenAPIOperationIsServed(t *testing.T) {
 	dir := t.TempDir()
 	backups := t.TempDir()
 	const stableLeader = "--election-timeout=2000"

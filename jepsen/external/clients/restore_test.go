@@ -16,9 +16,9 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// TestRestoreAcrossLeaders kills the leader while a follower restores a table. The restore continues under the next
-// leader, and readers see either the old or the new table.
-func TestRestoreAcrossLeaders(t *testing.T) {
+// TestTableRestoreSurvivesLeaderKill kills the leader while a follower restores a table. The restore continues under
+// the next leader, and readers see either the old or the new table.
+func TestTableRestoreSurvivesLeaderKill(t *testing.T) {
 	ctx := t.Context()
 	dir := t.TempDir()
 	// Avoid elections on a busy machine.

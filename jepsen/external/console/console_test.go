@@ -16,7 +16,7 @@ import (
 	"holdfast/jepsen/process"
 )
 
-func TestConsole(t *testing.T) {
+func TestWebConsoleBuildsAndWorks(t *testing.T) {
 	t.Chdir("../../..") // the daemon is built in its own module
 	dir := t.TempDir()
 	web := filepath.Join(dir, "web")

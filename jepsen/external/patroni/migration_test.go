@@ -18,9 +18,9 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// TestMigration follows the procedure in docs/migration.md for both of Patroni's APIs. The primary must keep running,
-// and a switchover must work afterward.
-func TestMigration(t *testing.T) {
+// TestMigrationKeepsPrimary follows the procedure in docs/migration.md for both of Patroni's APIs. The primary must
+// keep running, and a switchover must work afterward.
+func TestMigrationKeepsPrimary(t *testing.T) {
 	t.Chdir("../../..") // the daemon is built in its own module
 	if *bin == "" {
 		*bin = process.TestProgram(t).Path

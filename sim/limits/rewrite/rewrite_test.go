@@ -39,7 +39,7 @@ func TestEveryLimitIsUsed(t *testing.T) {
 }
 
 // File replaces constants with overrides and instruments comparisons, preserving all other code and line numbers.
-func TestFile(t *testing.T) {
+func TestRewriteMakesLimitsOverridable(t *testing.T) {
 	i := limits.ByName("node/internal/replica.maxInflight")
 	at := strconv.Itoa(i)
 	for _, row := range []struct{ name, before, after string }{

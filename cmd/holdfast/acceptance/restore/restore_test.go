@@ -25,7 +25,7 @@ func TestMain(m *testing.M) {
 
 var full = flag.Bool("full", false, "run the scenarios at full size")
 
-func TestBackupsAndSnapshots(t *testing.T) {
+func TestBackupAndRestoreSurviveFaults(t *testing.T) {
 	program := process.TestProgram(t)
 	t.Run("mixed states are detected", func(t *testing.T) { checkReaderDetectsMixedState(t, program) })
 	cfg := Config{
@@ -84,7 +84,7 @@ func checkReaderDetectsMixedState(t *testing.T, program process.Program) {
 }
 
 // Both stray and missing files are detected.
-func TestCheckFiles(t *testing.T) {
+func TestStrayAndMissingFilesAreDetected(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, (&run{ctx: t.Context(), Config: Config{Keys: MinKeys, Out: io.Discard}}).makeBackup(dir))
 	p := &directory{path: dir}

@@ -126,7 +126,7 @@ func (s *service) lostAnswer(w http.ResponseWriter, r *http.Request) {
 
 // Bucket credentials can be stored secrets, and changes take effect on the next use. A secret that the member cannot
 // read produces a clear error.
-func TestStoredCredentials(t *testing.T) {
+func TestBucketCredentialsCanBeStoredSecrets(t *testing.T) {
 	s := newService(t)
 	id := "first"
 	var sent string
@@ -271,7 +271,7 @@ func TestAbortedUploadLeavesNoObject(t *testing.T) {
 }
 
 // If the service fails permanently, a backup either leaves no files or reports the leftover files.
-func TestBackupWithFailingService(t *testing.T) {
+func TestFailedBackupRemovesOrReportsFiles(t *testing.T) {
 	s := newService(t)
 	state := kernel.New()
 	_, err := state.Apply(1, kernel.AppendOpening(nil, kernel.ClockSession{Term: 1}, 0))
@@ -347,7 +347,7 @@ func TestErrorsHideCredentials(t *testing.T) {
 }
 
 // If one of the two credentials is missing, the error identifies it and no request is sent.
-func TestIncompleteCredentials(t *testing.T) {
+func TestIncompleteCredentialsSendNoRequest(t *testing.T) {
 	newService(t)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
 	_, err := fromEnvironment.Open(t.Context(), testBucket, "")

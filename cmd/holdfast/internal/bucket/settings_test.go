@@ -16,7 +16,7 @@ import (
 )
 
 // Settings come from the environment first, and then from the profile.
-func TestSettingsPrecedence(t *testing.T) {
+func TestEnvironmentOverridesAWSProfile(t *testing.T) {
 	const config = `[default]
 region = eu-west-1
 endpoint_url = http://default:9000
@@ -55,7 +55,7 @@ s3 =
 }
 
 // A service with a private CA is reachable with AWS_CA_BUNDLE.
-func TestCABundle(t *testing.T) {
+func TestAWSCABundleTrustsPrivateCA(t *testing.T) {
 	server := httptest.NewTLSServer(newService(t))
 	defer server.Close()
 	bundle := filepath.Join(t.TempDir(), "ca.pem")

@@ -13,7 +13,7 @@ import (
 )
 
 // The audit log can be renamed and reopened during writes without losing lines.
-func TestAuditLogReopen(t *testing.T) {
+func TestAuditLogReopenLosesNoLines(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit")
 	a, err := openAuditLog(path)
 	require.NoError(t, err)

@@ -42,7 +42,7 @@ func TestEveryEtcdFlagIsClassified(t *testing.T) {
 }
 
 // Each of etcd's flags is in exactly one table, and is documented.
-func TestEtcdFlagTables(t *testing.T) {
+func TestEtcdFlagsAreListedOnceAndDocumented(t *testing.T) {
 	own := program.FlagNames(flags())
 	assert.Subset(t, own, slices.Concat(cmdline.SharedWithEtcd, cmdline.EtcdOptional, cmdline.EtcdDurations))
 	doc, err := os.ReadFile("../../../../docs/etcd.md")
@@ -56,7 +56,7 @@ func TestEtcdFlagTables(t *testing.T) {
 	}
 }
 
-func TestAPIFlags(t *testing.T) {
+func TestEtcdAPIFlagsSetOptions(t *testing.T) {
 	o := optionsOf(t, "--max-request-bytes=10485760", "--max-txn-ops=5000", "--max-concurrent-streams=100",
 		"--grpc-keepalive-min-time=1s", "--grpc-keepalive-interval=1m", "--grpc-keepalive-timeout=3s",
 		"--watch-progress-notify-interval=1ms", "--auth-token-ttl=30", "--enable-grpc-gateway=false", "--enable-v2=false")
@@ -84,7 +84,7 @@ func TestAPIFlags(t *testing.T) {
 }
 
 // Empty and zero values select the defaults, as in etcd.
-func TestEmptyEtcdFlags(t *testing.T) {
+func TestEmptyEtcdFlagsSelectDefaults(t *testing.T) {
 	args := []string{
 		"--max-request-bytes=0", "--max-txn-ops=0", "--max-concurrent-streams=4294967295", "--snapshot-count=0",
 		"--grpc-keepalive-interval=0", "--grpc-keepalive-timeout=0s", "--auth-token-ttl=0", "--tls-max-version=",
@@ -96,7 +96,7 @@ func TestEmptyEtcdFlags(t *testing.T) {
 }
 
 // etcd starts with these values, so they are adjusted rather than rejected.
-func TestAdjustedEtcdFlags(t *testing.T) {
+func TestValuesThatEtcdAcceptsAreAdjusted(t *testing.T) {
 	for given, equivalent := range map[string]string{
 		"--quota-backend-bytes=-2":                    "--quota-backend-bytes=-1",
 		"--grpc-keepalive-interval=-1s":               "",
@@ -111,7 +111,7 @@ func TestAdjustedEtcdFlags(t *testing.T) {
 	}
 }
 
-func TestTLSRestrictions(t *testing.T) {
+func TestTLSFlagsRestrictNamesAndVersions(t *testing.T) {
 	o := optionsOf(t, "--listen-client-urls=https://127.0.0.1:1", "--auto-tls", "--self-signed-cert-validity=10",
 		"--trusted-ca-file=ca", "--client-cert-allowed-hostname=a,b", "--tls-max-version=TLS1.2",
 		"--peer-cert-file=c", "--peer-key-file=k", "--peer-trusted-ca-file=ca", "--peer-cert-allowed-cn=c,d",
@@ -127,7 +127,7 @@ func TestTLSRestrictions(t *testing.T) {
 	assert.True(t, o.peerPortIsOpen())
 }
 
-func TestAdvertisedPeerURLs(t *testing.T) {
+func TestAdvertisedPeerURLsFollowFlags(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--listen-peer-urls=http://0.0.0.0:1":                               "http://localhost:1",
 		"--listen-peer-urls=http://127.0.0.1:1,http://10.0.0.1:1":           "http://10.0.0.1:1",
@@ -148,7 +148,7 @@ func TestAdvertisedPeerURLs(t *testing.T) {
 }
 
 // etcd's file has durations in nanoseconds, and takes the place of the ETCD_* variables.
-func TestEtcdConfigFile(t *testing.T) {
+func TestEtcdConfigFileReplacesEtcdVariables(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "etcd.yml")
 	text := "listen-client-urls: http://0.0.0.0:2\nexperimental-watch-progress-notify-interval: 7000000000\nlisten-client-urls: http://0.0.0.0:1\n"
 	require.NoError(t, os.WriteFile(file, []byte(text), 0o600))

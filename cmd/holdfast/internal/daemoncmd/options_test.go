@@ -30,7 +30,7 @@ func optionsOf(t *testing.T, args ...string) Options {
 }
 
 // Without flags the daemon is a single member that listens on loopback.
-func TestDefaultOptions(t *testing.T) {
+func TestDefaultIsSingleMemberOnLoopback(t *testing.T) {
 	assert.Equal(t, Options{
 		Name:                "default",
 		DataDir:             "holdfast.data",
@@ -57,7 +57,7 @@ func TestDefaultOptions(t *testing.T) {
 }
 
 // Every flag takes effect, with one dash or two. The advertised URLs default to the listen URLs.
-func TestParseFlags(t *testing.T) {
+func TestDaemonFlagsTakeEffect(t *testing.T) {
 	assert.Equal(t, Options{
 		Name:                "n1",
 		DataDir:             "d",
@@ -110,14 +110,14 @@ func TestParseFlags(t *testing.T) {
 }
 
 // Only a node on loopback addresses checks the Host header by default.
-func TestDefaultHostWhitelist(t *testing.T) {
+func TestHostCheckIsDefaultOnlyOnLoopback(t *testing.T) {
 	assert.Equal(t, []string{"*"},
 		optionsOf(t, "--listen-client-urls", "http://127.0.0.1:1,http://10.0.0.1:1").Browsers.Hosts)
 	assert.Equal(t, []string{"a.example"}, optionsOf(t, "--advertise-client-urls", "http://a.example:1").Browsers.Hosts)
 }
 
 // The order of precedence is command line, environment, file, defaults. In the file, a value may be a list.
-func TestOptionPrecedence(t *testing.T) {
+func TestFlagsOverrideEnvironmentAndFile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "holdfast.yaml")
 	require.NoError(t, os.WriteFile(file, []byte("name: file\ndata-dir: file\nheartbeat-interval: 50\n"+
 		"initial-cluster-token: file\nlisten-client-urls:\n  - http://127.0.0.1:1\n  - http://127.0.0.1:2\n"), 0o600))
@@ -195,7 +195,7 @@ func TestAllOptionsAffectConfig(t *testing.T) {
 }
 
 // With --server, the name defaults to the node's address, and join addresses default to port 2380.
-func TestConsulFlags(t *testing.T) {
+func TestConsulFlagsDefaultNameAndJoinPort(t *testing.T) {
 	key := "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="
 	o := optionsOf(t, "-server", "-join", "10.0.0.2, http://10.0.0.3:1", "-retry-join=node.example.org,[::1]",
 		"-encrypt", key,

@@ -23,7 +23,7 @@ import (
 
 // While a member is loading its data, the ops port reports that it is alive but not ready, and the client port is
 // closed. A client port that is in use is still reported immediately.
-func TestStartWithSlowDisk(t *testing.T) {
+func TestLoadingMemberIsAliveButNotReady(t *testing.T) {
 	data := filepath.Join(t.TempDir(), "data")
 	id := filepath.Join(data, "raft", "id")
 	require.NoError(t, os.MkdirAll(filepath.Dir(id), 0o700))
@@ -94,7 +94,7 @@ func TestStartWithSlowDisk(t *testing.T) {
 }
 
 // A node serves on sockets, replaces the file that a crash has left behind, and does not touch one that is in use.
-func TestUnixSockets(t *testing.T) {
+func TestServesOnUnixSockets(t *testing.T) {
 	t.Chdir(t.TempDir())
 	crashed, err := net.ListenUnix("unix", &net.UnixAddr{Name: "localhost:2379"})
 	require.NoError(t, err)
@@ -131,7 +131,7 @@ func TestUnixSockets(t *testing.T) {
 }
 
 // The ports of --listen-client-http-urls and --listen-metrics-urls serve no more than they do in etcd.
-func TestRestrictedPorts(t *testing.T) {
+func TestHTTPAndMetricsPortsAreLimited(t *testing.T) {
 	for flag, want := range map[string]struct{ v2, v3 int }{
 		"--enable-grpc-gateway=true":  {v2: 404, v3: 200},
 		"--enable-grpc-gateway=false": {v2: 404, v3: 404},

@@ -9,7 +9,7 @@ import (
 	"holdfast/node/bootstrap"
 )
 
-func TestDescribe(t *testing.T) {
+func TestDescribeReportsHostResources(t *testing.T) {
 	dir := t.TempDir()
 	info := Host{Listen: []string{"127.0.0.9", "0.0.0.0", "localhost"}}.Describe(dir, dir)
 	assert.Equal(t, runtime.GOMAXPROCS(0), info.Cores)
@@ -26,7 +26,7 @@ func TestDescribe(t *testing.T) {
 	})
 }
 
-func TestPrettyName(t *testing.T) {
+func TestPrettyNameIsReadFromOSRelease(t *testing.T) {
 	assert.Equal(t, "Debian GNU/Linux 12 (bookworm)",
 		prettyName([]byte("ID=debian\nPRETTY_NAME=\"Debian GNU/Linux 12 (bookworm)\"\n")))
 	assert.Empty(t, prettyName([]byte("NAME=x\n")))

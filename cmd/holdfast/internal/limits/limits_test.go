@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestLimitsForProcess(t *testing.T) {
+func TestLimitsScaleWithFilesAndMemory(t *testing.T) {
 	for _, row := range []struct {
 		files, memory uint64
 		want          Limits
@@ -76,7 +76,7 @@ func TestLimitsForProcess(t *testing.T) {
 	assert.GreaterOrEqual(t, ReadProcess().Files, uint64(64))
 }
 
-func TestCgroupMemory(t *testing.T) {
+func TestMemoryLimitIsReadFromCgroup(t *testing.T) {
 	file := func(text string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(text)} }
 	for _, row := range []struct {
 		name string
@@ -108,7 +108,7 @@ func TestCgroupMemory(t *testing.T) {
 }
 
 // Connections above the limit are closed. Closing an accepted connection frees a slot.
-func TestLimitConns(t *testing.T) {
+func TestConnectionsAboveLimitAreClosed(t *testing.T) {
 	memory := transporttest.NewMemory()
 	l, err := LimitConns(memory.Host("server"), 2).Listen("server:1")
 	require.NoError(t, err)

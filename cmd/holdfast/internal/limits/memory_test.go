@@ -9,7 +9,7 @@ import (
 	"holdfast/kernel"
 )
 
-func TestLimitHeap(t *testing.T) {
+func TestHeapLimitAndQuotaFollowMemory(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	t.Setenv("GOMEMLIMIT", "")
 	m := LimitHeap(Process{Memory: 400 << 20})

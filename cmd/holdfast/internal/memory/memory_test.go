@@ -14,7 +14,7 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // Memory is released only when the member is idle and the gain is worth the cost.
-func TestReleasePolicy(t *testing.T) {
+func TestMemoryIsReleasedOnlyIfWorthwhile(t *testing.T) {
 	start := time.Unix(1000, 0)
 	base := usage{collections: 5, allocated: 1 << 30, goroutines: 50}
 	for _, row := range []struct {
@@ -96,7 +96,7 @@ func TestReleasePolicy(t *testing.T) {
 }
 
 // Memory is not released under load, even if collections are rare, but is released afterward.
-func TestNoReleaseUnderLoad(t *testing.T) {
+func TestMemoryIsNotReleasedUnderLoad(t *testing.T) {
 	at := time.Unix(1000, 0)
 	u := usage{collections: 5, allocated: 1 << 30, goroutines: 50}
 	var p policy
@@ -114,7 +114,7 @@ func TestNoReleaseUnderLoad(t *testing.T) {
 var kept [][]byte
 
 // Garbage is collected promptly even if nothing else is allocated.
-func TestReleaseWhenIdle(t *testing.T) {
+func TestMemoryIsReleasedWhenIdle(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // disable automatic collection
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})

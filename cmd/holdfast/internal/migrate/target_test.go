@@ -36,7 +36,7 @@ func sample() kernel.Import {
 	}
 }
 
-func TestCompare(t *testing.T) {
+func TestCompareReportsDifferingKeysAndLeases(t *testing.T) {
 	for _, c := range []struct {
 		name   string
 		change func(f *kernel.Import)

@@ -39,9 +39,10 @@ const (
 	poll    = 100 * time.Millisecond
 )
 
-// TestLeaderFailures creates, updates, deletes, lists and watches objects while the leader is killed and frozen.
-// ConfigMaps use kube-apiserver's watch cache. Secrets do not, so that their lists and watches reach the cluster.
-func TestLeaderFailures(t *testing.T) {
+// TestAPIServerSurvivesLeaderFailures creates, updates, deletes, lists and watches objects while the leader is killed
+// and frozen. ConfigMaps use kube-apiserver's watch cache. Secrets do not, so that their lists and watches reach the
+// cluster.
+func TestAPIServerSurvivesLeaderFailures(t *testing.T) {
 	cluster := etcd37.Start(t, 3)
 	server, api := startAPIServer(t, cluster, "--watch-cache-sizes=secrets#0", "--etcd-compaction-interval=20s")
 	cached := newWorkload(t, api, "configmaps")

@@ -18,9 +18,9 @@ import (
 	"holdfast/jepsen/process"
 )
 
-// TestMigration moves a kube-apiserver from etcd to Holdfast without restarting it, so that its watches try to resume
-// at etcd's revisions.
-func TestMigration(t *testing.T) {
+// TestAPIServerMigratesWithoutRestart moves a kube-apiserver from etcd to Holdfast without restarting it, so that its
+// watches try to resume at etcd's revisions.
+func TestAPIServerMigratesWithoutRestart(t *testing.T) {
 	source := etcd37.StartReference(t)
 	target := etcd37.Start(t, 3)
 	relay := process.TestRelay(t, source.ClientURL)

@@ -16,8 +16,8 @@ import (
 	"holdfast/jepsen/script"
 )
 
-// TestScripts runs the scenarios. In a script, $LIB is the directory of the shared procedures.
-func TestScripts(t *testing.T) {
+// TestV3ClientScripts runs the scenarios. In a script, $LIB is the directory of the shared procedures.
+func TestV3ClientScripts(t *testing.T) {
 	bin, err := filepath.Abs(etcd37.Path(""))
 	require.NoError(t, err)
 	lib, err := filepath.Abs("testdata/lib")

@@ -38,7 +38,7 @@ var differences = map[string]string{
 // failedSubtest matches the indented line that reports a failure.
 var failedSubtest = regexp.MustCompile(`(?m)^ +--- FAIL: .*`)
 
-func TestCommon(t *testing.T) {
+func TestEtcdCommonSuite(t *testing.T) {
 	bin := t.TempDir()
 	links := map[string]string{
 		"etcd":     "testdata/etcd",

@@ -36,8 +36,8 @@ const (
 	sequenceTimeout  = 30 * time.Second
 )
 
-func TestGRPC(t *testing.T)    { runSequences(t, false) }
-func TestGateway(t *testing.T) { runSequences(t, true) }
+func TestGRPCResponsesMatchEtcd(t *testing.T)    { runSequences(t, false) }
+func TestGatewayResponsesMatchEtcd(t *testing.T) { runSequences(t, true) }
 
 func runSequences(t *testing.T, useGateway bool) {
 	t.Setenv("GOTMPDIR", "/dev/shm") // for the data directories, so that syncs are free

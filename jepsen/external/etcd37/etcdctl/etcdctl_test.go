@@ -44,8 +44,8 @@ func start(t *testing.T, endpoints []string, args ...string) (p *os.Process, rea
 	}
 }
 
-// TestLock increments a counter in a file under the lock, which a killed client holds at first.
-func TestLock(t *testing.T) {
+// TestEtcdctlLockIsExclusive increments a counter in a file under the lock, which a killed client holds at first.
+func TestEtcdctlLockIsExclusive(t *testing.T) {
 	urls := etcd37.Start(t, 3).URLs()
 	holder, readLine := start(t, urls, "lock", "--ttl=2", "counter")
 	require.Contains(t, readLine(), "counter/")
@@ -68,8 +68,8 @@ func TestLock(t *testing.T) {
 	assert.Equal(t, "9\n", string(count))
 }
 
-// TestElect checks that a waiting candidate takes over when the leader resigns.
-func TestElect(t *testing.T) {
+// TestEtcdctlElectHandsOverOnResign checks that a waiting candidate takes over when the leader resigns.
+func TestEtcdctlElectHandsOverOnResign(t *testing.T) {
 	urls := etcd37.Start(t, 3).URLs()
 	first, readFirst := start(t, urls[:1], "elect", "office", "first")
 	key := readFirst()
@@ -89,8 +89,9 @@ func TestElect(t *testing.T) {
 	require.Equal(t, []string{key, "second"}, []string{observe(), observe()})
 }
 
-// TestCheckPerf requires that no request fails. It only logs etcdctl's verdict, which depends on the machine's speed.
-func TestCheckPerf(t *testing.T) {
+// TestEtcdctlCheckPerfHasNoErrors requires that no request fails. It only logs etcdctl's verdict, which depends on the
+// machine's speed.
+func TestEtcdctlCheckPerfHasNoErrors(t *testing.T) {
 	out, _ := etcdctl(t, etcd37.Start(t, 3).URLs(), "check", "perf", "--load=s", "--auto-compact").CombinedOutput()
 	report := regexp.MustCompile(`.*p/s.*\n`).ReplaceAllString(string(out), "") // without the progress bar
 	t.Log(report)

@@ -29,9 +29,9 @@ const (
 	configDir = "/etc/kubernetes"
 )
 
-// TestJoinAndReset joins a second control plane node, which kubeadm adds as a learner and then promotes. It then resets
-// the first node, whose member kubeadm finds by its peer URL.
-func TestJoinAndReset(t *testing.T) {
+// TestKubeadmJoinAndReset joins a second control plane node, which kubeadm adds as a learner and then promotes. It then
+// resets the first node, whose member kubeadm finds by its peer URL.
+func TestKubeadmJoinAndReset(t *testing.T) {
 	if !inSandbox(t) {
 		return
 	}

@@ -98,8 +98,8 @@ func migrate(t *testing.T, source *process.Node, change func(i int) error, conte
 	}
 }
 
-// TestV2 imports from the etcd 3.4 in PATH.
-func TestV2(t *testing.T) {
+// TestMigrateImportsEtcdV2Data imports from the etcd 3.4 in PATH.
+func TestMigrateImportsEtcdV2Data(t *testing.T) {
 	source := process.TestCluster(t, process.TestEtcd(t), 1).Members[0]
 	connect := func(url string) *client.Client {
 		c, err := client.New([]string{url}, timeout)
@@ -160,8 +160,8 @@ func TestV2(t *testing.T) {
 	})
 }
 
-// TestV3 imports from etcd 3.7, which is compacted from time to time.
-func TestV3(t *testing.T) {
+// TestMigrateImportsEtcdV3Data imports from etcd 3.7, which is compacted from time to time.
+func TestMigrateImportsEtcdV3Data(t *testing.T) {
 	source := etcd37.StartReference(t)
 	connect := func(url string) *clientv3.Client {
 		c, err := clientv3.New(clientv3.Config{Endpoints: []string{url}, Logger: zap.NewNop()})

@@ -27,7 +27,7 @@ const timeout = 5 * time.Minute
 // example matches a program, followed by its output.
 var example = regexp.MustCompile("(?s)```(sh|go|python)\n(.*?)```\n\n```text\n(.*?)```")
 
-func TestRecipes(t *testing.T) {
+func TestDocumentedV3RecipesRun(t *testing.T) {
 	url := etcd37.Start(t, 1).URLs()[0]
 	page, err := os.ReadFile("../../../../docs/recipes-v3.md")
 	require.NoError(t, err)

@@ -34,7 +34,7 @@ const (
 	revisionsPerPhase = 50
 )
 
-func TestHistories(t *testing.T) {
+func TestHistoriesPassEtcdRobustnessChecks(t *testing.T) {
 	for name, kind := range map[string]traffic.Traffic{
 		"Kubernetes":         traffic.Kubernetes,
 		"EtcdPutDeleteLease": traffic.EtcdPutDeleteLease,

@@ -136,9 +136,9 @@ var storageTests = map[string]storageTest{
 	"WatchErrorIsBlockingFurtherEvents":      on(suite.RunWatchErrorIsBlockingFurtherEvents),
 }
 
-// TestStorage runs each test function against a new member. Kubernetes lists with RangeStream by default, so the tests
-// that depend on this run a second time with Range, as in Kubernetes 1.36 and earlier.
-func TestStorage(t *testing.T) {
+// TestKubernetesStorageSuite runs each test function against a new member. Kubernetes lists with RangeStream by
+// default, so the tests that depend on this run a second time with Range, as in Kubernetes 1.36 and earlier.
+func TestKubernetesStorageSuite(t *testing.T) {
 	for name, test := range storageTests {
 		t.Run(name, func(t *testing.T) {
 			if name == "GetListWithoutErrorAggregation" {
