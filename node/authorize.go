@@ -62,10 +62,10 @@ var (
 //
 // The error wraps ErrForbidden, ErrAccessUnknown or [auth.ErrBusy].
 func (n *Node) Authorize(c Caller, need Permission) (*access.Access, error) {
-	a, unknown := n.currentAccess(c, need)
+	a, whyUnknown := n.currentAccess(c, need)
 	err := n.Check(a, c, need)
-	if errors.Is(err, ErrAccessUnknown) && unknown != nil {
-		err = unknown
+	if errors.Is(err, ErrAccessUnknown) && whyUnknown != nil {
+		err = whyUnknown
 	}
 	return a, err
 }

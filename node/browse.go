@@ -66,7 +66,8 @@ func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err er
 	q.Prefix = "/" + strings.TrimPrefix(q.Prefix, "/")
 	query := Query{Path: q.Prefix}
 	if !q.Exact {
-		query = Query{Path: q.Prefix[:max(strings.LastIndexByte(q.Prefix, '/'), 1)], AsDir: true}
+		dirEnd := max(strings.LastIndexByte(q.Prefix, '/'), 1) // the root keeps its slash
+		query = Query{Path: q.Prefix[:dirEnd], AsDir: true}
 	}
 	var l Listing
 	if l.View, err = m.replica.Local(); err == nil {
@@ -109,7 +110,16 @@ func (m *Member) browseV2(c Caller, q BrowseQuery, add func(Entry) bool) (err er
 		from = max(from, strings.TrimSuffix(q.After, "/")+"\x00")
 	}
 	l.View.ChildrenFrom(query.Path, from, func(n *tree.Node) bool {
-		return strings.HasPrefix(n.Path, q.Prefix) && (n.Hidden() || l.Visible != nil && !l.Visible(n) || add(entry(n)))
+		if !strings.HasPrefix(n.Path, q.Prefix) {
+			return false
+		}
+		if n.Hidden() {
+			return true
+		}
+		if l.Visible != nil && !l.Visible(n) {
+			return true
+		}
+		return add(entry(n))
 	})
 	return nil
 }
@@ -119,7 +129,7 @@ func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) er
 	if q.Exact {
 		span = mvcc.Span{Key: q.Prefix}
 	}
-	view, err := v.read(ctx, true, func(g *permissions) bool { return g.Allows(&mvcc.Range{Span: span}) })
+	view, err := v.read(ctx, serializableRead, func(g *permissions) bool { return g.Allows(&mvcc.Range{Span: span}) })
 	if err != nil {
 		return err
 	}
@@ -127,16 +137,19 @@ func (v *V3) browse(ctx context.Context, q BrowseQuery, add func(Entry) bool) er
 	longest := max(MaxListedKeyBytes, len(q.Prefix)+1)
 	// next returns the first key that follows the entry and all keys that it represents, or nil.
 	next := func(key string) *mvcc.KeyValue {
-		if len(key) < longest && (len(key) <= len(q.Prefix) || !strings.HasSuffix(key, "/")) {
+		isDir := len(key) > len(q.Prefix) && strings.HasSuffix(key, "/")
+		if len(key) < longest && !isDir {
 			return keys.Seek(max(key+"\x00", span.Key))
-		} else if end := mvcc.Prefix(key).End; end != mvcc.Unbounded {
+		}
+		if end := mvcc.Prefix(key).End; end != mvcc.Unbounded {
 			return keys.Seek(max(end, span.Key))
 		}
 		return nil
 	}
 	for kv := next(q.After); kv != nil && span.Contains(kv.Key); {
 		e := Entry{Key: kv.Key, Value: kv.Value, Created: kv.Create, Modified: kv.Mod, Version: kv.Version, Lease: kv.Lease}
-		if i := strings.IndexByte(kv.Key[len(q.Prefix):min(len(kv.Key), longest)], '/'); i >= 0 {
+		afterPrefix := kv.Key[len(q.Prefix):min(len(kv.Key), longest)]
+		if i := strings.IndexByte(afterPrefix, '/'); i >= 0 {
 			e = Entry{Key: kv.Key[:len(q.Prefix)+i+1], Dir: true}
 		} else if len(kv.Key) >= longest {
 			e = Entry{Key: kv.Key[:longest], Truncated: true}

@@ -145,8 +145,10 @@ func (m *Member) PromoteMember(ctx context.Context, c Caller, id uint64) error {
 func (m *Member) CheckPromoted(ctx context.Context, id uint64) error {
 	found, err := m.findMember(ctx, id)
 	switch {
-	case err != nil || slices.ContainsFunc(m.replica.Voters(), func(v Peer) bool { return v.ID == id }):
+	case err != nil:
 		return err
+	case slices.ContainsFunc(m.replica.Voters(), func(v Peer) bool { return v.ID == id }):
+		return nil
 	case len(found.ClientURLs) == 0:
 		return ErrNotStarted
 	}

@@ -37,10 +37,12 @@ func (m *Member) ChangeAccess(ctx context.Context, c Caller, change auth.Change)
 		if err != nil {
 			return nil, nil, request.Reject(err)
 		}
-		if over := view.Usage.Check(after.Size() - view.Access.Size()); over != nil {
-			return nil, nil, over
+		growth := after.Size() - view.Access.Size()
+		if quotaErr := view.Usage.Check(growth); quotaErr != nil {
+			return nil, nil, quotaErr
 		}
-		switch result, err := m.replica.Propose(ctx, replica.Unprivileged(), kernel.NewReplaceAccess(after)); {
+		result, err := m.replica.Propose(ctx, replica.Unprivileged(), kernel.NewReplaceAccess(after))
+		switch {
 		case err != nil:
 			return nil, nil, err
 		case result.Err == nil:

@@ -28,7 +28,10 @@ type Query struct {
 
 // allowedBy reports whether the caller's permissions for the path allow a read or a watch.
 func (q Query) allowedBy(may access.Scope) bool {
-	return may.Self && (may.Below || !q.Recursive) || may.Below && q.AsDir
+	if may.Below {
+		return may.Self || q.AsDir
+	}
+	return may.Self && !q.Recursive
 }
 
 // Listing is the result of [Member.Get]. The children of a directory are in View.
@@ -90,11 +93,13 @@ func (m *Member) authorizeRead(l *Listing, c Caller, q Query) error {
 	case !may.Below:
 		l.Visible = func(child *tree.Node) bool {
 			may := a.MayRead(roles, child.Path)
-			return may.Self || may.Below && child.Dir
+			return may.Self || (may.Below && child.Dir)
 		}
 	case !may.Self:
 		// etcd lets "/app/*" match a key named /app. Allow that only if guests can read the key.
-		if n, _ := l.View.Get(q.Path); n != nil && !n.Dir && !a.MayRead([]string{access.GuestRole}, q.Path).Self {
+		n, _ := l.View.Get(q.Path)
+		isKey := n != nil && !n.Dir
+		if isKey && !a.MayRead([]string{access.GuestRole}, q.Path).Self {
 			return ErrForbidden
 		}
 	}
@@ -184,12 +189,18 @@ func (m *Member) authorizeWrite(
 	case kernel.OpCreateInOrder:
 		allowed = may.Below && (may.Self || asDir)
 	case kernel.OpSet, kernel.OpCreate: // a directory with a TTL needs permission for all descendants, which expire with it
-		allowed = allowed && (may.Below || !command.Dir || !command.HasTTL)
+		if command.Dir && command.HasTTL {
+			allowed = allowed && may.Below
+		}
 	case kernel.OpUpdate: // let the kernel check, because the key may become a directory before the command is applied
 		command.Recursive = may.Below
 	}
 	mayRead = a.MayRead(roles, command.Path).Self
-	if !allowed || !mayRead && (command.PrevValue != "" || command.Refresh) {
+	if !allowed {
+		return false, ErrForbidden
+	}
+	revealsValue := command.PrevValue != "" || command.Refresh
+	if revealsValue && !mayRead {
 		return false, ErrForbidden
 	}
 	command.AccessRevision = a.Revision

@@ -80,6 +80,15 @@ func (v *V3) authorize(a *access.Access, allowed func(*permissions) bool) error 
 	return nil
 }
 
+// Values of the serializable parameter of reads.
+const (
+	linearizableRead = false
+	serializableRead = true
+)
+
+// rootOnly allows no caller that lacks the root role.
+func rootOnly(*permissions) bool { return false }
+
 // anyUser allows every authenticated caller.
 func anyUser(*permissions) bool { return true }
 
@@ -93,7 +102,8 @@ func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvc
 		return mvcc.Result{}, request.Reject(err)
 	}
 	allowed := func(g *permissions) bool {
-		return g.Allows(op) && !slices.ContainsFunc(shown, func(s mvcc.Span) bool { return !g.Read.Covers(s) })
+		unreadable := func(s mvcc.Span) bool { return !g.Read.Covers(s) }
+		return g.Allows(op) && !slices.ContainsFunc(shown, unreadable)
 	}
 	if !mvcc.ReadOnly(op) {
 		result, err := v.propose(ctx, &kernel.V3Write{Op: op}, allowed)
@@ -109,7 +119,7 @@ func (v *V3) Do(ctx context.Context, op mvcc.Op, serializable bool, shown ...mvc
 
 // Compact discards the history before a revision, and returns the current revision. It requires the root role.
 func (v *V3) Compact(ctx context.Context, revision int64) (current int64, _ error) {
-	result, err := v.propose(ctx, &kernel.Compact{Revision: revision}, func(*permissions) bool { return false })
+	result, err := v.propose(ctx, &kernel.Compact{Revision: revision}, rootOnly)
 	return result.Revision, err
 }
 
@@ -144,13 +154,18 @@ func (v *V3) Revoke(ctx context.Context, id int64) (revision int64, _ error) {
 // permission for all keys attached to the leases whose IDs shown returns.
 func (v *V3) Leases(ctx context.Context, serializable bool, shown func(*lease.Table) []int64) (View, error) {
 	view, err := v.read(ctx, serializable, anyUser)
-	if err == nil && v.permissions.restricted &&
-		slices.ContainsFunc(shown(view.V3.Leases), func(id int64) bool {
-			return !v.permissions.Read.CoversLease(view.V3.Keys, id)
-		}) {
-		return View{}, ErrForbidden
+	if err != nil {
+		return View{}, err
 	}
-	return view, err
+	if !v.permissions.restricted {
+		return view, nil
+	}
+	for _, id := range shown(view.V3.Leases) {
+		if !v.permissions.Read.CoversLease(view.V3.Keys, id) {
+			return View{}, ErrForbidden
+		}
+	}
+	return view, nil
 }
 
 // read returns a view of the store, after authorizing the caller against the users and roles in that view.
@@ -168,7 +183,8 @@ func (v *V3) read(ctx context.Context, serializable bool, allowed func(*permissi
 		if err = v.authorize(view.Access, allowed); err == nil {
 			return view, nil
 		}
-		if !serializable || !errors.Is(err, ErrForbidden) || !v.m.accessChanged(view.Access) {
+		mayBeStale := serializable && errors.Is(err, ErrForbidden)
+		if !mayBeStale || !v.m.accessChanged(view.Access) {
 			return View{}, err
 		}
 	}
@@ -184,7 +200,7 @@ func (v *V3) propose(
 	for range maxAccessAttempts {
 		err := v.authorize(v.m.Access(), allowed)
 		if errors.Is(err, ErrForbidden) { // this member may not have applied the permission yet
-			_, err = v.read(ctx, false, allowed)
+			_, err = v.read(ctx, linearizableRead, allowed)
 		}
 		if err != nil {
 			return kernel.V3Result{}, err
@@ -194,7 +210,8 @@ func (v *V3) propose(
 		if v.permissions.access.Enabled {
 			h.AccessRevision = v.permissions.access.Revision
 		}
-		switch result, err := v.m.replica.Propose(ctx, replica.Unprivileged(), command); {
+		result, err := v.m.replica.Propose(ctx, replica.Unprivileged(), command)
+		switch {
 		case errors.Is(err, kernel.ErrLimit):
 			return kernel.V3Result{}, request.Reject(mvcc.ErrTooLarge)
 		case err != nil:

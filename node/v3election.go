@@ -52,7 +52,7 @@ func (v *V3) Campaign(
 	}
 	candidates := mvcc.Prefix(name + "/")
 	own := mvcc.Span{Key: fmt.Sprintf("%s/%x", name, lease)}
-	result, err := v.Do(ctx, &mvcc.Put{Key: own.Key, Value: value, Lease: lease}, false, candidates)
+	result, err := v.Do(ctx, &mvcc.Put{Key: own.Key, Value: value, Lease: lease}, linearizableRead, candidates)
 	if err != nil {
 		return c, 0, err
 	}
@@ -68,7 +68,7 @@ func (v *V3) Campaign(
 		},
 	}
 	for err == nil {
-		result, err = v.Do(ctx, query, false)
+		result, err = v.Do(ctx, query, linearizableRead)
 		switch cause := Temporary(err); {
 		case ctx.Err() != nil:
 			err = context.Cause(ctx)
@@ -91,8 +91,8 @@ func (v *V3) Campaign(
 		// Delete the key only if it is unmodified. The client may have retried the call on another member, and may even
 		// be the leader by now; see confirm.
 		unchanged := mvcc.Compare{Span: own, Field: mvcc.FieldMod, Number: put.Mod}
-		_, _ = v.Do(context.WithoutCancel(ctx),
-			&mvcc.Txn{If: []mvcc.Compare{unchanged}, Then: []mvcc.Op{&mvcc.Delete{Span: own}}}, false)
+		withdraw := &mvcc.Txn{If: []mvcc.Compare{unchanged}, Then: []mvcc.Op{&mvcc.Delete{Span: own}}}
+		_, _ = v.Do(context.WithoutCancel(ctx), withdraw, linearizableRead) // on failure, the key expires with its lease
 	}
 	return Candidate{}, 0, err
 }
@@ -111,9 +111,9 @@ func (v *V3) confirm(
 
 // Proclaim replaces a candidate's value. The error may be ErrCandidateGone.
 func (v *V3) Proclaim(ctx context.Context, c Candidate, value string) (revision int64, _ error) {
-	result, err := v.Do(ctx,
-		&mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{&mvcc.Put{Key: c.Key, Value: value, Lease: c.Lease}}},
-		false)
+	put := &mvcc.Put{Key: c.Key, Value: value, Lease: c.Lease}
+	txn := &mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{put}}
+	result, err := v.Do(ctx, txn, linearizableRead)
 	if err == nil && !result.Succeeded {
 		err = request.Reject(ErrCandidateGone)
 	}
@@ -122,16 +122,17 @@ func (v *V3) Proclaim(ctx context.Context, c Candidate, value string) (revision 
 
 // Resign withdraws a candidate. It succeeds if the candidate no longer exists.
 func (v *V3) Resign(ctx context.Context, c Candidate) (revision int64, _ error) {
-	result, err := v.Do(ctx,
-		&mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{&mvcc.Delete{Span: mvcc.Span{Key: c.Key}}}}, false)
+	deleteKey := &mvcc.Delete{Span: mvcc.Span{Key: c.Key}}
+	txn := &mvcc.Txn{If: []mvcc.Compare{c.exists()}, Then: []mvcc.Op{deleteKey}}
+	result, err := v.Do(ctx, txn, linearizableRead)
 	return result.Revision, err
 }
 
 // Leader returns the key of an election's leader as of a revision, and the current revision. If at is 0, it returns the
 // current leader. The error may be ErrNoCandidate.
 func (v *V3) Leader(ctx context.Context, name string, at int64) (_ *mvcc.KeyValue, revision int64, _ error) {
-	result, err := v.Do(ctx,
-		&mvcc.Range{Span: mvcc.Prefix(name + "/"), Revision: at, SortBy: mvcc.FieldCreate, Limit: 1}, false)
+	oldest := &mvcc.Range{Span: mvcc.Prefix(name + "/"), Revision: at, SortBy: mvcc.FieldCreate, Limit: 1}
+	result, err := v.Do(ctx, oldest, linearizableRead)
 	if err != nil {
 		return nil, 0, err
 	}
@@ -179,15 +180,22 @@ func (v *V3) awaitChange(ctx context.Context, after int64, spans ...mvcc.Span) (
 	}
 	defer stream.Close()
 	for _, span := range spans {
-		if _, _, compacted, err := stream.Add(WatchRequest{Span: span, Start: after + 1}); err != nil || compacted != 0 {
+		_, _, compacted, err := stream.Add(WatchRequest{Span: span, Start: after + 1})
+		if err != nil {
 			return 0, err
+		}
+		if compacted != 0 {
+			return 0, nil
 		}
 	}
 	var responses []WatchResponse
 	for len(responses) == 0 {
 		select {
 		case <-stream.Ready():
-			_ = stream.Poll(func(r WatchResponse) error { responses = append(responses, r); return nil })
+			_ = stream.Poll(func(r WatchResponse) error { // fails only if this function does
+				responses = append(responses, r)
+				return nil
+			})
 		case <-ctx.Done():
 			return 0, context.Cause(ctx)
 		}

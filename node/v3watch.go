@@ -74,13 +74,17 @@ func (s *WatchStream) Poll(send func(WatchResponse) error) error {
 		s.Cancel(w.ID)
 		return send(WatchResponse{Watch: w, Denied: reason})
 	}
-	if a := s.v3.m.Access(); a.Enabled && (a != s.checked || !s.v3.identity.Valid(a)) { // a token can expire at any time
+	a := s.v3.m.Access()
+	needsCheck := a.Enabled && (a != s.checked || !s.v3.identity.Valid(a)) // a token can expire at any time
+	if needsCheck {
 		s.checked = a
 		for _, w := range s.Requests() {
-			if reason := s.check(w.Span); reason != nil {
-				if err := deny(w, reason); err != nil {
-					return err
-				}
+			reason := s.check(w.Span)
+			if reason == nil {
+				continue
+			}
+			if err := deny(w, reason); err != nil {
+				return err
 			}
 		}
 	}

@@ -72,8 +72,11 @@ func (a *Auditor) Run(ctx context.Context) error {
 	var last kernel.LogIndex
 	for wait.Sleep(ctx, auditInterval) {
 		mine, known := a.history.HistoryHashAt(0)
+		if !known || mine.Index == last {
+			continue
+		}
 		// Without a lineage, the other members might belong to another cluster with the same ID.
-		if !known || mine.Index == last || a.roster.PeerClient().Identity.Lineage == (kernel.Lineage{}) {
+		if a.roster.PeerClient().Identity.Lineage == (kernel.Lineage{}) {
 			continue
 		}
 		last = mine.Index

@@ -214,7 +214,8 @@ func (c *Checker) Members() []Member {
 	var list []Member
 	for i := range table {
 		m := Member{ID: table[i].ID, UID: table[i].UID, Name: table[i].Name, Learner: table[i].Learner, State: MemberAlive}
-		m.Addr = string(members.PeerAddr(members.MainURL(table[i].PeerURLs)))
+		mainURL := members.MainURL(table[i].PeerURLs)
+		m.Addr = string(members.PeerAddr(mainURL))
 		list = append(list, m)
 	}
 	for _, s := range servers {
@@ -250,10 +251,12 @@ func (c *Checker) reportFromLeader(leader uint64, fresh bool) Report {
 		Fresh:    fresh,
 	})
 	var failed *peer.Error
+	validState := report.State == "" || severity(report.State) >= 0
+	responded := err == nil || (errors.As(err, &failed) && failed.Peer.Cluster != 0)
 	switch {
-	case err == nil && (report.State == "" || severity(report.State) >= 0):
+	case err == nil && validState:
 		return report
-	case err == nil || errors.As(err, &failed) && failed.Peer.Cluster != 0:
+	case responded:
 		// The peer is running, but may no longer be the leader.
 		h.Members[i].Leader = true
 		h.add(Healthy, "%s is the leader but did not report the health of the other members", h.Members[i].Label())
@@ -292,7 +295,8 @@ func (c *Checker) reportWithoutLeader() Report {
 			unresponsive = append(unresponsive, m.Label())
 		}
 	}
-	cause := fmt.Sprintf("no leader for %s", formatDuration(time.Since(wait.Later(c.local.LeaderChanged(), c.started))))
+	leaderlessSince := wait.Later(c.local.LeaderChanged(), c.started)
+	cause := fmt.Sprintf("no leader for %s", formatDuration(time.Since(leaderlessSince)))
 	if voters := h.Voters(); len(unresponsive) > 0 {
 		cause += fmt.Sprintf(": a quorum requires %d of %d voters; no response from %s",
 			voters/2+1, voters, strings.Join(unresponsive, " and "))

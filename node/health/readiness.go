@@ -48,17 +48,20 @@ func (c *Checker) confirmMembers() (missing []string) {
 		missing = nil
 		table, _ := c.roster.Table()
 		for _, m := range c.Members() {
-			switch p := c.roster.Progress(m.ID); {
+			p := c.roster.Progress(m.ID)
+			isSelf := m.ID == c.roster.Self.ID
+			isVoter := m.Voter && current.IsVoter(m.ID)
+			hasClientURLs := func(k kernel.Member) bool { return k.ID == m.ID && len(k.ClientURLs) > 0 }
+			switch {
 			case c.roster.Applied().MemberRemoved(m.ID):
 				missing = append(missing, m.Label()+" is being removed")
-			case !m.Learner && (!m.Voter || !current.IsVoter(m.ID)):
+			case !m.Learner && !isVoter:
 				missing = append(missing, m.Label()+" is not a voter yet")
-			case m.Name == "" &&
-				!slices.ContainsFunc(table, func(k kernel.Member) bool { return k.ID == m.ID && len(k.ClientURLs) > 0 }):
+			case m.Name == "" && !slices.ContainsFunc(table, hasClientURLs):
 				missing = append(missing, m.Label()+" has not published its name yet")
-			case m.ID == c.roster.Self.ID && m.Addr == members.PlaceholderAddr && m.Addr != c.roster.Self.Addr:
+			case isSelf && m.Addr == members.PlaceholderAddr && m.Addr != c.roster.Self.Addr:
 				missing = append(missing, m.Label()+" has not published its address yet")
-			case m.ID == c.roster.Self.ID:
+			case isSelf: // the remaining checks apply only to followers
 			case !responded(members.ServerID(m.ID)) || p.Term != term:
 				missing = append(missing, m.Label()+" did not respond to the latest heartbeat")
 			case p.Match < max(commit, current.Index):

@@ -77,12 +77,13 @@ func (c *Checker) addWarnings(h *Report) {
 // SendWarnings periodically sends this member's warnings to the other members, and once more after they clear. Sending
 // them only to the leader would hide the problems that keep a member from having one. It returns when the member stops.
 func (c *Checker) SendWarnings() {
-	for had := false; wait.Sleep(c.ctx, warningInterval); {
+	hadWarnings := false
+	for wait.Sleep(c.ctx, warningInterval) {
 		warnings := c.local.Warnings()
-		if len(warnings) > 0 || had {
+		if len(warnings) > 0 || hadWarnings {
 			c.sendToOthers(warnings)
 		}
-		had = len(warnings) > 0
+		hadWarnings = len(warnings) > 0
 	}
 }
 

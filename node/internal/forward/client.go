@@ -183,7 +183,8 @@ func (c *Client) Propose(ctx context.Context, command []byte) (request.Result, e
 	}
 	result, err := decodeResult(response.body)
 	result.Unlogged = response.kind == frameUnlogged
-	if err != nil || response.kind != frameResult && !result.Unlogged {
+	isResult := response.kind == frameResult || response.kind == frameUnlogged
+	if err != nil || !isResult {
 		conn.fail(fmt.Errorf("unexpected response type %d: %w", response.kind, errFrame))
 		return request.Result{}, fmt.Errorf("%w (cannot decode the leader's response)", request.ErrUnknown)
 	}
@@ -347,7 +348,7 @@ func (c *leaderConn) forget(id uint64) {
 
 func (c *leaderConn) read() {
 	defer close(c.readerDone)
-	br := bufio.NewReaderSize(c.nc, 64<<10)
+	br := bufio.NewReaderSize(c.nc, readBufferBytes)
 	for {
 		f, err := readFrame(br)
 		if err != nil {

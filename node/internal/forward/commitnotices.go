@@ -89,7 +89,10 @@ func (c *CommitNotices) deliver(index kernel.LogIndex, term uint64) {
 	// this term or a later one.
 	current := rf.CurrentTerm()
 	addr, id := rf.LeaderWithID()
-	if id == "" || members.MemberID(id) == c.roster.Self.ID || current != term || rf.CurrentTerm() != term {
+	if id == "" || members.MemberID(id) == c.roster.Self.ID {
+		return
+	}
+	if current != term || rf.CurrentTerm() != term {
 		return
 	}
 	err := c.roster.Transport.HandleLocally(&raft.AppendEntriesRequest{

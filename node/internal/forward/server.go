@@ -130,7 +130,7 @@ func (s *Server) serve(nc net.Conn, w *frameWriter) {
 		delete(s.conns, nc)
 		s.mu.Unlock()
 	}()
-	br := bufio.NewReaderSize(nc, 64<<10)
+	br := bufio.NewReaderSize(nc, readBufferBytes)
 	for {
 		f, err := readFrame(br)
 		if err != nil {

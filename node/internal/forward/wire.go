@@ -41,6 +41,9 @@ const (
 	tagEmpty = '-'
 )
 
+// readBufferBytes is the size of the read buffer on each side of a connection.
+const readBufferBytes = 64 << 10
+
 var errFrame = errors.New("bad frame")
 
 type frame struct {
@@ -145,7 +148,8 @@ func uvarints(b []byte, into []uint64) ([]byte, error) {
 // appendIndex appends the log index of a committed entry and its term. A read index is sent in the
 // same form.
 func appendIndex(dst []byte, index kernel.LogIndex, term uint64) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(index)), term)
+	dst = binary.AppendUvarint(dst, uint64(index))
+	return binary.AppendUvarint(dst, term)
 }
 
 func decodeIndex(b []byte) (index kernel.LogIndex, term uint64, err error) {

@@ -117,7 +117,8 @@ var ErrMissingCommitted = errors.New("this member's log is missing committed ent
 // is missing committed entries.
 func (c *Campaigns) Check(index, term uint64) error {
 	at := c.reported()
-	if !(members.LogPosition{Index: index, Term: term}).Before(at) {
+	logEnd := members.LogPosition{Index: index, Term: term}
+	if !logEnd.Before(at) {
 		return nil
 	}
 	if c.peers.CheckAddress(members.ServerID(c.cfg.ID), raft.ServerAddress(c.cfg.Addr)) != nil {

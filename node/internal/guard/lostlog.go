@@ -24,6 +24,11 @@ type hadLog struct {
 	table   []kernel.Member // last member table seen by noteMembers
 }
 
+func (h *hadLog) contains(server raft.ServerID) bool {
+	ids := *h.members.Load()
+	return slices.ContainsFunc(ids, func(id uint64) bool { return members.ServerID(id) == server })
+}
+
 // noteMembers persists the IDs of the members that have had a log, as shown by their published client URLs. Only
 // removed members are dropped, because the table is incomplete during log replay.
 func (g *Peers) noteMembers(k *kernel.State) error {
@@ -62,8 +67,8 @@ func (g *Peers) checkPeerLog(addr string, peer transport.ClusterIdentity) error 
 		return errRaftStarting
 	}
 	for _, s := range servers {
-		if g.addresses.Locate(s.ID, s.Address) == raft.ServerAddress(addr) &&
-			slices.ContainsFunc(*g.hadLog.members.Load(), func(id uint64) bool { return members.ServerID(id) == s.ID }) {
+		located := g.addresses.Locate(s.ID, s.Address)
+		if located == raft.ServerAddress(addr) && g.hadLog.contains(s.ID) {
 			return fmt.Errorf("member %s at %s: %w", s.ID, addr, errLostLog)
 		}
 	}

@@ -13,6 +13,9 @@ import (
 // query happens after two calls, or one election timeout.
 const LeaderlessTicks = 8
 
+// firstQueryTick is the number of calls without a leader that triggers the first query.
+const firstQueryTick = 2
+
 // RemovalDetector detects that this member was removed, and serves removal queries from other members.
 type RemovalDetector struct {
 	cfg       *Config
@@ -37,7 +40,6 @@ func (d *RemovalDetector) Register(s *peer.Server) { removalMethod.Handle(s, d.s
 func (d *RemovalDetector) Check(ctx context.Context, leaderless int, startedEmpty bool) bool {
 	table, _ := d.roster.Table()
 	servers := d.roster.Servers()
-	isSelf := func(s members.Peer) bool { return s.ID == d.cfg.ID }
 	addrs := d.addresses.Others()
 	if len(table) == 0 && startedEmpty { // this member is new
 		if len(servers) > 0 {
@@ -45,15 +47,20 @@ func (d *RemovalDetector) Check(ctx context.Context, leaderless int, startedEmpt
 		}
 		addrs = d.cfg.Peers // a joining member can be removed before it receives any entry
 	}
-	missing := len(table) > 0 && !slices.ContainsFunc(table, func(m kernel.Member) bool { return m.ID == d.cfg.ID }) ||
-		len(servers) > 0 && !slices.ContainsFunc(servers, isSelf)
-	if !missing && leaderless%LeaderlessTicks != 2 {
+	inTable := slices.ContainsFunc(table, func(m kernel.Member) bool { return m.ID == d.cfg.ID })
+	inConfiguration := slices.ContainsFunc(servers, func(s members.Peer) bool { return s.ID == d.cfg.ID })
+	missingFromTable := len(table) > 0 && !inTable
+	missingFromConfiguration := len(servers) > 0 && !inConfiguration
+	queryDue := leaderless%LeaderlessTicks == firstQueryTick
+	needsQuery := missingFromTable || missingFromConfiguration || queryDue
+	if !needsQuery {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.roster.ElectionTimeout())
 	defer cancel()
 	for _, addr := range addrs {
-		if removed, err := QueryRemoval(ctx, d.cfg.peers(), addr, d.cfg.ID); err == nil && removed == Removed {
+		removal, err := QueryRemoval(ctx, d.cfg.peers(), addr, d.cfg.ID)
+		if err == nil && removal == Removed {
 			return true
 		}
 	}

@@ -90,8 +90,11 @@ func (m guardedMember) LastCommitted() members.LogPosition {
 	snapshot.Index, snapshot.Term = m.r.stores.appliedSnapshotEnd()
 	staged, err := m.r.stores.log.GetCommitIndex()
 	index := max(staged, m.r.raft.commitIndex())
+	if err != nil || index <= snapshot.Index {
+		return snapshot
+	}
 	var entry raft.Log
-	if err != nil || index <= snapshot.Index || m.r.stores.log.GetLog(index, &entry) != nil {
+	if err := m.r.stores.log.GetLog(index, &entry); err != nil {
 		return snapshot
 	}
 	return members.LogPosition{Index: index, Term: entry.Term}

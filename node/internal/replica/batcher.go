@@ -114,7 +114,8 @@ func (b *batcher) submit(p proposal) error {
 	} else {
 		b.queue = append(b.queue, p)
 		// The first command of a small batch starts the timer for overlapAt.
-		wake = b.worthSealing() || b.raftIsFree() && len(b.queue) == 1
+		startsTimer := len(b.queue) == 1 && b.raftIsFree()
+		wake = startsTimer || b.worthSealing()
 	}
 	b.bytes += len(p.command)
 	b.mu.Unlock()
@@ -149,7 +150,8 @@ func (b *batcher) onSynced() {
 	b.mu.Lock()
 	b.syncing = false
 	if n := len(b.inflight); n > 0 {
-		b.overlapAt = time.Now().Add(min(time.Since(b.inflight[n-1].sealedAt), maxOverlapDelay))
+		syncTime := time.Since(b.inflight[n-1].sealedAt)
+		b.overlapAt = time.Now().Add(min(syncTime, maxOverlapDelay))
 	}
 	b.mu.Unlock()
 	wait.Signal(b.wake)
@@ -319,7 +321,10 @@ func (b *batcher) raftIsFree() bool {
 // worthSealing reports whether a batch should be sealed before overlapAt: raft is free, and either no entry is in
 // flight or the batch is large. The caller must hold mu.
 func (b *batcher) worthSealing() bool {
-	return b.raftIsFree() && (len(b.inflight) == 0 || len(b.queue) >= minOverlapCommands || b.bytes >= maxBatchBytes)
+	if !b.raftIsFree() {
+		return false
+	}
+	return len(b.inflight) == 0 || len(b.queue) >= minOverlapCommands || b.bytes >= maxBatchBytes
 }
 
 // overlapDelay returns the time until overlapAt, or 0 if the queued commands can be sealed now or are blocked for
@@ -342,8 +347,12 @@ func (b *batcher) nextBatch() (l *leadership, batch []proposal, delay time.Durat
 		return nil, nil, 0
 	}
 	n, bytes := 0, 0
-	for n < len(b.queue) && n < kernel.MaxCommandsPerEntry && (n == 0 || bytes+len(b.queue[n].command) <= maxBatchBytes) {
-		bytes += len(b.queue[n].command)
+	for n < len(b.queue) && n < kernel.MaxCommandsPerEntry {
+		size := len(b.queue[n].command)
+		if n > 0 && bytes+size > maxBatchBytes {
+			break
+		}
+		bytes += size
 		n++
 	}
 	batch = b.queue[:n:n]
@@ -390,7 +399,8 @@ func (b *batcher) propose(l *leadership, batch []proposal) {
 func (b *batcher) entryApplied(data []byte, done *appliedEntry) {
 	b.mu.Lock()
 	e := b.removeInflight(func(e *inflightEntry) bool { return len(data) > 0 && &e.data[0] == &data[0] })
-	notify := e != nil && b.notifier.noteApplied(e, done, len(b.queue)+len(b.inflight) > 0)
+	morePending := len(b.queue)+len(b.inflight) > 0
+	notify := e != nil && b.notifier.noteApplied(e, done, morePending)
 	b.mu.Unlock()
 	if e == nil {
 		return
@@ -506,7 +516,9 @@ func (n *commitNotifier) noteApplied(e *inflightEntry, done *appliedEntry, more 
 func (b *batcher) notifyLate() {
 	b.mu.Lock()
 	notify := b.notifier.pending && len(b.queue)+len(b.inflight) == 0
-	b.notifier.pending = b.notifier.pending && !notify
+	if notify {
+		b.notifier.pending = false
+	}
 	last := b.notifier.last
 	b.mu.Unlock()
 	if notify {

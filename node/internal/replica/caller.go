@@ -25,7 +25,10 @@ func Internal() Caller { return Caller{internal: true} }
 
 // Permitted reports whether a allows the caller to manage the cluster.
 func (c Caller) Permitted(a *access.Access) bool {
-	return c.internal || !a.Enabled || c.allowed != nil && c.allowed(a)
+	if c.internal || !a.Enabled {
+		return true
+	}
+	return c.allowed != nil && c.allowed(a)
 }
 
 // encodeAs encodes a command. If the command is privileged, it first checks the caller's permission and records the

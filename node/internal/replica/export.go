@@ -52,7 +52,8 @@ func (r *Replica) ExportSnapshot(since kernel.LogIndex) (*ExportedSnapshot, erro
 	if since == 0 && !hasLeader() {
 		exported, err := r.exportLog()
 		// Discard the result if a leader may have overwritten entries during the read.
-		if !hasLeader() && rf.LastContact().Equal(contacted) && rf.CurrentTerm() == term {
+		undisturbed := !hasLeader() && rf.LastContact().Equal(contacted) && rf.CurrentTerm() == term
+		if undisturbed {
 			return exported, err
 		}
 	}
@@ -108,7 +109,8 @@ func (r *Replica) exportLog() (*ExportedSnapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	committed := max(k.AppliedIndex(), kernel.LogIndex(max(known, r.raft.commitIndex())))
+	known = max(known, r.raft.commitIndex())
+	committed := max(k.AppliedIndex(), kernel.LogIndex(known))
 	term, err := applyLog(k, r.stores.log, func(*raft.Log) error { return nil })
 	if err != nil {
 		return nil, err

@@ -68,16 +68,7 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	access := s.kernel.Access()
 	for i, l := range logs {
 		if l.Type == raft.LogConfiguration {
-			c := &members.Configuration{Index: l.Index, Servers: raft.DecodeConfiguration(l.Data).Servers}
-			s.configuration.Store(c)
-			if o := f.cfg.Observer; o != nil {
-				o.Configured(ConfigurationState{
-					Stage:   ConfigurationApplied,
-					Index:   l.Index,
-					Term:    l.Term,
-					Servers: c.Servers,
-				})
-			}
+			f.applyConfiguration(l)
 		}
 		if l.Type != raft.LogCommand {
 			s.kernel.Skip(kernel.LogIndex(l.Index))
@@ -135,8 +126,8 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 	}
 	f.counters.applyTime.ObserveDuration(ended - began)
 	deadlines := hasDeadlines(s.kernel)
-	if now := s.kernel.Job(); now != job {
-		f.restores.onJobChanged(now)
+	if newJob := s.kernel.Job(); newJob != job {
+		f.restores.onJobChanged(newJob)
 	}
 	s.mu.Unlock()
 	s.hasTTLs.Store(deadlines)
@@ -154,6 +145,15 @@ func (f *fsm) apply(logs []*raft.Log, out []any) int {
 		<-s.stop
 	}
 	return len(logs)
+}
+
+// applyConfiguration records a committed configuration entry. The caller must hold the state's lock.
+func (f *fsm) applyConfiguration(l *raft.Log) {
+	servers := raft.DecodeConfiguration(l.Data).Servers
+	f.state.configuration.Store(&members.Configuration{Index: l.Index, Servers: servers})
+	if o := f.cfg.Observer; o != nil {
+		o.Configured(ConfigurationState{Stage: ConfigurationApplied, Index: l.Index, Term: l.Term, Servers: servers})
+	}
 }
 
 // adoptCluster persists the lineage and the member list after each command entry and snapshot, before anything later is

@@ -46,8 +46,11 @@ func (d *exitDetector) onPeerDisconnect(peer raft.ServerID) {
 	if rf == nil { // raft is still starting
 		return
 	}
-	if _, leader := rf.LeaderWithID(); leader != peer || !d.checking.CompareAndSwap(false, true) {
+	if _, leader := rf.LeaderWithID(); leader != peer {
 		return
+	}
+	if !d.checking.CompareAndSwap(false, true) {
+		return // another check is in progress
 	}
 	d.wg.Go(func() { d.replaceExitedLeader(rf, peer) }) // safe: Close waits for the transport before it waits for wg
 }
@@ -61,14 +64,21 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerI
 	voted := d.stores.lastVoteTerm()
 	noNewLeader := func() bool {
 		_, id := rf.LeaderWithID()
-		return (id == leader || id == "") && rf.State() == raft.Follower && d.stores.lastVoteTerm() == voted
+		if id != leader && id != "" {
+			return false
+		}
+		return rf.State() == raft.Follower && d.stores.lastVoteTerm() == voted
 	}
-	place, votes := d.successorRank(rf, leader)
+	rank, isVoter := d.successorRank(rf, leader)
 	addr, id := rf.LeaderWithID()
-	if !votes || id != leader || !d.hasExited(string(addr)) {
+	if !isVoter || id != leader {
 		return
 	}
-	if !wait.Sleep(d.ctx, time.Duration(place)*d.timing.CandidateDelay()) || !noNewLeader() {
+	if !d.hasExited(string(addr)) {
+		return
+	}
+	untilTurn := time.Duration(rank) * d.timing.CandidateDelay()
+	if !wait.Sleep(d.ctx, untilTurn) || !noNewLeader() {
 		return
 	}
 	d.cfg.Log.Infof("election: leader %s at %s has exited; starting an election", leader, addr)
@@ -77,9 +87,9 @@ func (d *exitDetector) replaceExitedLeader(rf *raftInstance, leader raft.ServerI
 	}
 }
 
-// successorRank returns this member's zero-based position among the voters other than the leader, sorted by ID. votes
-// is false if this member is not a voter.
-func (d *exitDetector) successorRank(rf *raftInstance, leader raft.ServerID) (place int, votes bool) {
+// successorRank returns this member's zero-based position among the voters other than the leader, sorted by ID.
+// isVoter is false if this member is not a voter.
+func (d *exitDetector) successorRank(rf *raftInstance, leader raft.ServerID) (rank int, isVoter bool) {
 	var successors []uint64
 	for _, s := range members.Voters(members.Latest(rf)) {
 		if s.ID != leader {
@@ -87,8 +97,8 @@ func (d *exitDetector) successorRank(rf *raftInstance, leader raft.ServerID) (pl
 		}
 	}
 	slices.Sort(successors)
-	place = slices.Index(successors, d.cfg.ID)
-	return place, place >= 0
+	rank = slices.Index(successors, d.cfg.ID)
+	return rank, rank >= 0
 }
 
 // hasExited reports whether the leader's address refuses connections. It retries for up to CandidateDelay. A timeout is

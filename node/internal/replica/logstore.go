@@ -60,11 +60,14 @@ func (s logStore) GetLog(index uint64, e *raft.Log) error {
 			return nil
 		}
 	}
+	if err == nil || errors.Is(err, raft.ErrLogNotFound) {
+		return err
+	}
 	// Failing to read an applied entry is harmless, because followers can receive a snapshot instead. An unapplied
 	// entry is fatal: a follower cannot proceed, and a leader has a faulty disk. A failed or closed log has already
 	// been reported.
-	if err != nil && index > s.owner.appliedIndex() && !errors.Is(err, raft.ErrLogNotFound) &&
-		!errors.Is(err, wal.ErrFailed) && !errors.Is(err, wal.ErrClosed) {
+	reported := errors.Is(err, wal.ErrFailed) || errors.Is(err, wal.ErrClosed)
+	if !reported && index > s.owner.appliedIndex() {
 		s.owner.fatal(fmt.Errorf("read committed log entry: %w", err))
 	}
 	return err
@@ -138,8 +141,9 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 	committed := max(known, s.owner.commitIndex())
 	switch {
 	case min(hi, committed) <= snapshotEnd || committed < lo:
+		// Every entry in the range is either uncommitted or covered by the snapshot.
 	case lo <= snapshotEnd:
-		hi = snapshotEnd
+		hi = snapshotEnd // keep the committed entries after the snapshot
 	default:
 		err := fmt.Errorf("the leader requested deletion of entries starting at index %d: %w (commit index %d)",
 			lo, ErrCommitted, committed)
@@ -152,8 +156,11 @@ func (s logStore) DeleteRange(lo, hi uint64) error {
 	} else {
 		err = deleteRange()
 	}
-	if last, lastErr := s.LastIndex(); err == nil && lastErr == nil && last == 0 {
+	if err != nil {
+		return err
+	}
+	if last, err := s.LastIndex(); err == nil && last == 0 {
 		s.owner.noteLogEmptied()
 	}
-	return err
+	return nil
 }

@@ -321,7 +321,8 @@ func (t *roundTrips) of(peer raft.ServerID) *peerTrips {
 }
 
 func (t *roundTrips) observe(peer raft.ServerID, took time.Duration, ok bool) {
-	if trips := t.of(peer); ok {
+	trips := t.of(peer)
+	if ok {
 		trips.times.ObserveDuration(took)
 	} else {
 		trips.failures.Add(1)
@@ -335,7 +336,8 @@ func (r *Replica) followerMetrics(lastIndex uint64) (list []FollowerMetrics) {
 			continue
 		}
 		id := members.ServerID(m.ID)
-		f := FollowerMetrics{ID: m.ID, Name: m.Name, LagEntries: lastIndex - min(lastIndex, r.transport.Progress(id).Match)}
+		acknowledged := min(lastIndex, r.transport.Progress(id).Match)
+		f := FollowerMetrics{ID: m.ID, Name: m.Name, LagEntries: lastIndex - acknowledged}
 		trips := r.counters.roundTrips.of(id)
 		f.RoundTrip = trips.times.Read()
 		f.Failures = trips.failures.Load()

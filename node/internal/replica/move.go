@@ -102,34 +102,46 @@ func (m *Mover) reclaimAddress(ctx context.Context) {
 		queryCtx, cancel := context.WithTimeout(ctx, 2*m.roster.ElectionTimeout()) // the peer may query its leader
 		info, err := QueryClusterInfo(queryCtx, m.cfg.Network, addr)
 		cancel()
-		if err != nil || info.Freshness != UpToDate || info.Lineage != m.cfg.Mux.Identity().Lineage {
+		if err != nil {
+			continue
+		}
+		if info.Freshness != UpToDate || info.Lineage != m.cfg.Mux.Identity().Lineage {
 			continue
 		}
 		i := slices.IndexFunc(info.Members, func(k kernel.Member) bool { return k.ID == m.cfg.ID })
-		if i < 0 || len(info.Members[i].PeerURLs) == 0 ||
-			slices.Contains(members.PeerAddrs(&info.Members[i]), raft.ServerAddress(m.cfg.Addr)) {
-			return
+		if i >= 0 {
+			m.correctRegistration(ctx, &info.Members[i])
 		}
-		known, err := url.Parse(members.MainURL(info.Members[i].PeerURLs))
-		if err != nil {
-			return
-		}
-		own := *known
-		own.Host = m.cfg.Addr
-		if members.BecomesLoopback(own.String(), known.String()) {
-			return
-		}
-		announceCtx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout())
-		err = m.Announce(announceCtx, []string{own.String()})
-		cancel()
-		if err != nil {
-			m.cfg.Log.WarnRecurring(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own),
-				err)
-			return
-		}
-		m.cfg.Log.Infof("peer URL: this member's registered URL %v is unreachable; changed it to %v", known, &own)
 		return
 	}
+}
+
+// correctRegistration announces this member's address, unless its entry in the member table already contains it.
+func (m *Mover) correctRegistration(ctx context.Context, registered *kernel.Member) {
+	if len(registered.PeerURLs) == 0 {
+		return
+	}
+	if slices.Contains(members.PeerAddrs(registered), raft.ServerAddress(m.cfg.Addr)) {
+		return
+	}
+	known, err := url.Parse(members.MainURL(registered.PeerURLs))
+	if err != nil {
+		return
+	}
+	own := *known
+	own.Host = m.cfg.Addr
+	if members.BecomesLoopback(own.String(), known.String()) {
+		return
+	}
+	announceCtx, cancel := context.WithTimeout(ctx, m.cfg.RequestTimeout())
+	err = m.Announce(announceCtx, []string{own.String()})
+	cancel()
+	if err != nil {
+		m.cfg.Log.WarnRecurring(fmt.Sprintf("peer URL: this member is registered at %v instead of %v", known, &own),
+			err)
+		return
+	}
+	m.cfg.Log.Infof("peer URL: this member's registered URL %v is unreachable; changed it to %v", known, &own)
 }
 
 func proposalError(result ProposeResult, err error) error {

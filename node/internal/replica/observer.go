@@ -99,14 +99,14 @@ func observeRole(rf *raft.Raft, o Observer) {
 	if o == nil {
 		return
 	}
-	used := func() {
+	reportConfiguration := func() {
 		o.Configured(ConfigurationState{Stage: ConfigurationUsed, Servers: members.Latest(rf)})
 	}
-	used()
+	reportConfiguration()
 	o.Role(strings.ToLower(rf.State().String()), rf.CurrentTerm())
 	rf.RegisterObserver(raft.NewObserver(nil, false, func(seen *raft.Observation) bool {
 		if state, ok := seen.Data.(raft.RaftState); ok {
-			used()
+			reportConfiguration()
 			o.Role(strings.ToLower(state.String()), rf.CurrentTerm())
 		}
 		return false

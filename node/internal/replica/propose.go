@@ -47,7 +47,8 @@ func (r *Replica) Propose(ctx context.Context, caller Caller, c kernel.Command) 
 			result, err = r.propose(ctx, command)
 		}
 		r.counters.proposals[proposalKindOf(err)].Add(1)
-		if !privileged || result.Err == nil || result.Err.Code != kernel.CodeAccessChanged {
+		accessChanged := result.Err != nil && result.Err.Code == kernel.CodeAccessChanged
+		if !privileged || !accessChanged {
 			return result, err
 		}
 	}

@@ -58,15 +58,21 @@ func (l raftLogger) Error(text string, args ...any) {
 		}
 		fmt.Fprintf(&detail, " %v=%v", args[i], args[i+1])
 	}
-	if err, ok := cause.(error); ok &&
-		(errors.Is(err, guard.ErrMissingCommitted) || errors.Is(err, timing.ErrStalled) || errors.Is(err, raft.ErrNotLeader)) {
-		return // the request was never sent: the reason is logged elsewhere, or the leader was deposed
+	if err, ok := cause.(error); ok && neverSent(err) {
+		return // the reason is logged elsewhere, or the leader was deposed
 	}
 	if addr, found := unreachablePeer(text, args); found {
 		l.log.InfoRecurring(unreachableText(addr), cause)
 		return
 	}
 	l.log.WarnRecurring(text, strings.TrimPrefix(detail.String(), " "))
+}
+
+// neverSent reports whether err means that this member withheld a request.
+func neverSent(err error) bool {
+	return errors.Is(err, guard.ErrMissingCommitted) ||
+		errors.Is(err, timing.ErrStalled) ||
+		errors.Is(err, raft.ErrNotLeader)
 }
 
 // unreachablePeer returns the peer's address if a raft log message reports an unreachable peer.

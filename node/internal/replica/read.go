@@ -235,7 +235,8 @@ func (r *Replica) lastKnownAccess() *access.Access {
 		a = p.Access()
 		members = p.Members()
 	}
-	if !slices.ContainsFunc(members, func(m kernel.Member) bool { return m.ID == r.cfg.ID && len(m.ClientURLs) > 0 }) {
+	hasOwnURLs := func(m kernel.Member) bool { return m.ID == r.cfg.ID && len(m.ClientURLs) > 0 }
+	if !slices.ContainsFunc(members, hasOwnURLs) {
 		return nil
 	}
 	return a

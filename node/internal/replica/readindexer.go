@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -154,7 +155,13 @@ func (ri *readIndexer) soleVoterIndex() (kernel.LogIndex, bool) {
 		return 0, false
 	}
 	var round readRound
-	if ri.begin(&round) != nil || round.quorum > 0 || ri.checkStillLeader(&round) != nil {
+	if err := ri.begin(&round); err != nil {
+		return 0, false
+	}
+	if round.quorum > 0 {
+		return 0, false
+	}
+	if err := ri.checkStillLeader(&round); err != nil {
 		return 0, false
 	}
 	ri.counters.readRounds.Add(1)
@@ -276,15 +283,14 @@ func (ri *readIndexer) onAppendResponse(peer raft.ServerID, term, number uint64)
 	ri.mu.Lock()
 	defer ri.mu.Unlock()
 	round := ri.running
-	if round == nil || term != round.term || number <= round.after || round.responses[peer] {
+	if round == nil || term != round.term || number <= round.after {
+		return // the request does not belong to the running round
+	}
+	if round.responses[peer] || !slices.Contains(round.voters, peer) {
 		return
 	}
-	for _, v := range round.voters {
-		if v == peer {
-			round.responses[peer] = true
-			if len(round.responses) == round.quorum {
-				close(round.confirmed)
-			}
-		}
+	round.responses[peer] = true
+	if len(round.responses) == round.quorum {
+		close(round.confirmed)
 	}
 }

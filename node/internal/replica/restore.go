@@ -43,23 +43,24 @@ func (r *Replica) Restore(
 		return err
 	}
 	s := kernel.NewStager(id, func(c kernel.Command) error { return r.proposeStep(ctx, caller, c) })
-	w, err := stage(s)
+	swap, err := stage(s)
 	err = request.Reject(err) // staged data is not visible before the swap
 	if err == nil {
-		if w.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
+		if swap.Origin != view.Lineage { // skip past any index that the source cluster may have issued since the backup
 			now := time.Now().UnixMicro()
-			w.MinIndex = kernel.SuccessorIndex(w.Index, w.SavedAt, now)
-			w.MinRevision = kernel.SuccessorIndex(tree.Index(w.Revision), w.SavedAt, now)
+			swap.MinIndex = kernel.SuccessorIndex(swap.Index, swap.SavedAt, now)
+			swap.MinRevision = kernel.SuccessorIndex(tree.Index(swap.Revision), swap.SavedAt, now)
 		}
-		err = s.Swap(w)
+		err = s.Swap(swap)
 	}
 	var rejection *kernel.Error
 	if err != nil && !errors.Is(err, ErrUnknown) && !errors.As(err, &rejection) {
 		// Abort the restore now. Otherwise it would block other restores until the leader times it out.
-		ending, cancel := context.WithTimeout(context.Background(), r.RequestTimeout())
+		abortCtx, cancel := context.WithTimeout(context.Background(), r.RequestTimeout())
 		defer cancel()
-		if failed := r.endRestore(ending, id); failed != nil && failed.Error() != err.Error() {
-			err = errors.Join(err, failed)
+		abortErr := r.endRestore(abortCtx, id)
+		if abortErr != nil && abortErr.Error() != err.Error() {
+			err = errors.Join(err, abortErr)
 		}
 	}
 	return err
@@ -85,25 +86,26 @@ func (r *Replica) endRestore(ctx context.Context, id string) error {
 func (r *Replica) proposeStep(ctx context.Context, caller Caller, c kernel.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, restoreStepTimeout)
 	defer cancel()
-	unknown := false // whether an earlier attempt may have been applied
+	maybeApplied := false // whether an earlier attempt may have been applied
 	for {
 		result, err := r.Propose(ctx, caller, c)
 		if err == nil {
-			return stepError(c, result.Err, unknown)
+			return stepError(c, result.Err, maybeApplied)
 		}
 		if errors.Is(err, ErrForbidden) {
 			if commit, ok := c.(*kernel.CommitRestore); ok && r.Applied().Restored == commit.RestoreID {
 				return nil // an earlier attempt succeeded, and replaced the caller's permissions
 			}
-			if _, isChunk := c.(*kernel.StageChunk); !unknown || isChunk {
+			if _, isChunk := c.(*kernel.StageChunk); !maybeApplied || isChunk {
 				return err
 			}
 			return fmt.Errorf("restore: %w: the caller's permission was revoked before the retry", ErrUnknown)
 		}
-		unknown = unknown || errors.Is(err, ErrUnknown)
+		maybeApplied = maybeApplied || errors.Is(err, ErrUnknown)
 		invalid := errors.Is(err, ErrUnreadable) || errors.Is(err, kernel.ErrLimit) || errors.Is(err, kernel.ErrMalformed)
-		if invalid || errors.Is(err, ErrStopped) || ctx.Err() != nil || !wait.Sleep(r.ctx, restoreRetryPause) {
-			if unknown && !errors.Is(err, ErrUnknown) {
+		giveUp := invalid || errors.Is(err, ErrStopped) || ctx.Err() != nil
+		if giveUp || !wait.Sleep(r.ctx, restoreRetryPause) {
+			if maybeApplied && !errors.Is(err, ErrUnknown) {
 				err = fmt.Errorf("%w (%w)", ErrUnknown, err)
 			}
 			return fmt.Errorf("restore: %w", err)
@@ -114,14 +116,15 @@ func (r *Replica) proposeStep(ctx context.Context, caller Caller, c kernel.Comma
 // stepError returns the error for the result of a step. The state machine records only the latest restore and job, so a
 // retried swap or job start is rejected if an earlier attempt succeeded and another restore followed. The outcome is
 // then unknown.
-func stepError(c kernel.Command, rejection *kernel.Error, unknown bool) error {
+func stepError(c kernel.Command, rejection *kernel.Error, maybeApplied bool) error {
 	_, isCommit := c.(*kernel.CommitRestore)
 	_, isJobStep := c.(*kernel.AdvanceJob)
-	switch {
-	case rejection == nil:
+	if rejection == nil {
 		return nil
-	case unknown &&
-		(isCommit && rejection.Code == kernel.CodeRestoreEnded || isJobStep && rejection.Code == kernel.CodeRestoreRunning):
+	}
+	commitTooLate := isCommit && rejection.Code == kernel.CodeRestoreEnded
+	jobTooLate := isJobStep && rejection.Code == kernel.CodeRestoreRunning
+	if maybeApplied && (commitTooLate || jobTooLate) {
 		return fmt.Errorf("restore: another restore may have run concurrently: %w", ErrUnknown)
 	}
 	return rejection
@@ -161,7 +164,8 @@ func (s *restoreSupervisor) takeOverJob(job *kernel.RestoreJob, isMember bool) {
 	}
 	heard := wait.Later(s.roster.Progress(job.Member).Heard, s.leader.lastChange())
 	silent := time.Since(heard) >= takeOverTimeouts*s.roster.ElectionTimeout()
-	if isMember && !(silent && job.Anywhere) {
+	canTakeOver := !isMember || (silent && job.Anywhere)
+	if !canTakeOver {
 		return
 	}
 	step := job.Next(kernel.RestoreStep{Member: s.cfg.ID, Anywhere: job.Anywhere})
@@ -184,8 +188,8 @@ func (s *restoreSupervisor) supervise() {
 	staged := s.state.kernel.Restoring()
 	idle := s.state.kernel.StagingIdle()
 	job := s.state.kernel.Job()
-	isMember := job == nil
-	if !isMember {
+	isMember := true
+	if job != nil {
 		_, isMember = s.state.kernel.Member(job.Member)
 	}
 	s.state.mu.Unlock()

@@ -45,15 +45,16 @@ func (m *sessionManager) reopen() { wait.Signal(m.ended) }
 // run opens a clock session whenever this member becomes the leader, and expires keys while it remains the leader.
 func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 	defer m.opening.Wait()
+	// Only a leader expires keys, so the ticker starts out paused, and runs only while this member leads.
 	tick := time.NewTicker(m.cfg.Tick)
-	defer tick.Stop()
-	tick.Stop() // only a leader expires keys
+	tick.Stop()
+	defer tick.Stop() // it may be running again by then
 
-	resigned := false // set if the disk has stalled in the current term
+	stalledInTerm := false // stays set after the disk recovers, until leadership changes
 	for {
 		select {
 		case isLeader := <-notify:
-			resigned = false
+			stalledInTerm = false
 			if isLeader {
 				tick.Reset(m.cfg.Tick)
 				m.openSession(rf)
@@ -64,12 +65,13 @@ func (m *sessionManager) run(rf *raftInstance, notify <-chan bool) {
 		case <-m.ended:
 			// Reopen only if the session would change, because reopening delays cluster time. Compare with the
 			// batcher's session: after a restore, the state may still have an earlier leader's session.
-			if rf.State() == raft.Leader && !resigned && m.batcher.session() != m.nextSession(rf) {
+			leading := rf.State() == raft.Leader && !stalledInTerm
+			if leading && m.batcher.session() != m.nextSession(rf) {
 				m.openSession(rf)
 			}
 		case <-tick.C:
-			resigned = resigned || rf.timing.Stalled()
-			if resigned {
+			if stalledInTerm || rf.timing.Stalled() {
+				stalledInTerm = true
 				m.resign(rf)
 				continue
 			}
@@ -118,20 +120,23 @@ func (m *sessionManager) openSession(rf *raftInstance) {
 	// No timeout is needed, because raft's main loop receives the entry in any role.
 	f := rf.ApplyLog(raft.Log{Data: entry}, 0)
 	m.batcher.setLeadership(l)
-	m.opening.Go(func() {
-		err := rf.Await(f)
-		if err == nil {
-			// If leadership was lost and regained between reading the term and the append, the session has the wrong
-			// term.
-			done, ok := f.Response().(*appliedEntry)
-			if ok && done.term == l.session.Term {
-				if m.state.clockSession() != l.session {
-					m.reopen() // a restore was applied between nextSession and the append
-				}
-				return
-			}
-		}
-		// If this member is still the leader, the next tick opens another session.
+	m.opening.Go(func() { m.awaitOpening(l, f) })
+}
+
+// awaitOpening waits for the entry that opens the session of l, and ends that leadership if the entry fails. If this
+// member is still the leader, the next tick then opens another session.
+func (m *sessionManager) awaitOpening(l *leadership, f raft.ApplyFuture) {
+	if err := l.raft.Await(f); err != nil {
 		m.batcher.endLeadership(l)
-	})
+		return
+	}
+	// If leadership was lost and regained between reading the term and the append, the session has the wrong term.
+	entry, ok := f.Response().(*appliedEntry)
+	if !ok || entry.term != l.session.Term {
+		m.batcher.endLeadership(l)
+		return
+	}
+	if m.state.clockSession() != l.session {
+		m.reopen() // a restore was applied between nextSession and the append
+	}
 }

@@ -52,8 +52,11 @@ func (s *snapshotter) snapshotDue() (bytes, entries uint64) {
 // snapshotIfDue takes a snapshot if the log after index last exceeds a threshold.
 func (s *snapshotter) snapshotIfDue(last uint64) {
 	end, err := s.stores.log.LastIndex()
-	if err != nil || end <= last || s.stores.state.appliedIndex.Load() <= last {
+	if err != nil {
 		return
+	}
+	if end <= last || s.stores.state.appliedIndex.Load() <= last {
+		return // nothing was applied since the last snapshot
 	}
 	bytes, entries := s.snapshotDue()
 	if s.stores.log.BytesSince(last) < bytes && end-last < entries {
@@ -63,7 +66,8 @@ func (s *snapshotter) snapshotIfDue(last uint64) {
 		s.cfg.notifyReached(ProbeSnapshotDuringBatch)
 	}
 	rf := s.raft.Load()
-	keep := end - min(end, s.stores.log.OldestWithin(s.cfg.TrailingBytes)-1)
+	oldestKept := s.stores.log.OldestWithin(s.cfg.TrailingBytes)
+	keep := end - min(end, oldestKept-1)
 	rf.reconfigure(func(c *raft.Config) { c.TrailingLogs = keep })
 	const failed = "snapshot failed and will be retried"
 	switch err := rf.Snapshot().Error(); {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -44,8 +45,11 @@ var (
 // candidate increments its term.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
 	err := s.write(func() error { return s.Stable.SetUint64(key, value) })
-	if err != nil || s.observer == nil || string(key) != string(keyTerm) {
+	if err != nil {
 		return err
+	}
+	if s.observer == nil || !bytes.Equal(key, keyTerm) {
+		return nil
 	}
 	if rf := s.raft.Load(); rf != nil {
 		s.observer.Role(strings.ToLower(rf.State().String()), value)
@@ -57,14 +61,18 @@ func (s stableStore) SetUint64(key []byte, value uint64) error {
 // durable.
 func (s stableStore) Set(key, value []byte) error {
 	err := s.write(func() error { return s.Stable.Set(key, value) })
-	if err != nil || s.observer == nil || string(key) != string(keyVoteCand) {
+	if err != nil {
 		return err
+	}
+	if s.observer == nil || !bytes.Equal(key, keyVoteCand) {
+		return nil
 	}
 	term, err := s.Stable.GetUint64(keyVoteTerm)
 	if err != nil {
 		return fmt.Errorf("read last vote term from stable store: %w", err)
 	}
-	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(value))), false)
+	const readBack = false
+	s.observer.Voted(term, candidateAddr(value), readBack)
 	if s.torn {
 		s.observer.Reached(ProbeVoteAfterTornRecord)
 	}
@@ -84,6 +92,13 @@ func (s stableStore) readBack() error {
 	if err = errors.Join(err, termErr); err != nil {
 		return fmt.Errorf("read last vote from stable store: %w", err)
 	}
-	s.observer.Voted(term, string(raftrpc.HostPort(raft.ServerAddress(candidate))), true)
+	const readBack = true
+	s.observer.Voted(term, candidateAddr(candidate), readBack)
 	return nil
+}
+
+// candidateAddr returns the peer address in a value of keyVoteCand.
+func candidateAddr(stored []byte) string {
+	addr := raft.ServerAddress(stored)
+	return string(raftrpc.HostPort(addr))
 }

@@ -84,7 +84,8 @@ func (s *state) view() *kernel.View {
 // expiry is driven by the log.
 func (s *state) viewWithClock(tick time.Duration) *kernel.View {
 	v := s.view()
-	since := min(time.Since(s.start)-time.Duration(s.changedAt.Load()), tick)
+	idle := time.Since(s.start) - time.Duration(s.changedAt.Load())
+	since := min(idle, tick)
 	if since <= 0 {
 		return v
 	}
@@ -246,7 +247,8 @@ func (h *waiterHeap) Pop() any {
 func (w *applyWaiters) wake(index kernel.LogIndex) {
 	w.mu.Lock()
 	for len(w.waiting) > 0 && w.waiting[0].index <= index {
-		close(heap.Pop(&w.waiting).(*applyWaiter).done)
+		waiter := heap.Pop(&w.waiting).(*applyWaiter)
+		close(waiter.done)
 	}
 	w.mu.Unlock()
 }

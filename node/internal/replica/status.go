@@ -120,8 +120,11 @@ func (r *Replica) WaitReady(ctx context.Context) bool {
 	for {
 		changed := r.gate.nextChange()
 		err := r.gate.checkServing()
-		if !errors.Is(err, ErrNotReady) || r.gate.retired.Load() || ctx.Err() != nil {
+		if !errors.Is(err, ErrNotReady) {
 			return err == nil
+		}
+		if r.gate.retired.Load() || ctx.Err() != nil {
+			return false
 		}
 		select {
 		case <-changed:
@@ -140,8 +143,9 @@ func (r *Replica) serveClusterInfo(context.Context, peer.Caller, struct{}) (Clus
 	rf := r.currentRaft()
 	last, err := r.stores.log.LastIndex()
 	_, leader := rf.LeaderWithID()
+	inCurrentTerm := leader != "" && r.gate.caughtUp() && r.state.lastCommandTerm.Load() == rf.CurrentTerm()
 	switch {
-	case leader != "" && r.gate.caughtUp() && r.state.lastCommandTerm.Load() == rf.CurrentTerm() && r.appliedAll():
+	case inCurrentTerm && r.appliedAll():
 		info.Freshness = UpToDate
 	case err == nil && last <= 1 && r.stores.newestSnapshotIndex() == 0:
 		info.Freshness = Empty
@@ -166,7 +170,8 @@ func (r *Replica) SupportedFeatureLevel(ctx context.Context) int {
 	ctx, cancel := context.WithTimeout(ctx, r.timing.ElectionTimeout())
 	defer cancel()
 	level := kernel.BuildFeatureLevel
-	for reply := range peer.Gather(ctx, members.Addrs(r.Servers(), r.cfg.ID), r.cfg.peers().Handshake) {
+	others := members.Addrs(r.Servers(), r.cfg.ID)
+	for reply := range peer.Gather(ctx, others, r.cfg.peers().Handshake) {
 		if reply.Err != nil {
 			return 0
 		}
@@ -194,10 +199,7 @@ func (r *Replica) LastSuccess(task Task) time.Time {
 // RecordSuccess records that a task succeeded at the given time. It returns the same errors as Propose.
 func (r *Replica) RecordSuccess(ctx context.Context, task Task, at time.Time) error {
 	label := &kernel.SetLabel{Member: 0, Name: string(task), Value: at.UTC().Format(time.RFC3339Nano)}
-	result, err := r.Propose(ctx, Internal(), label)
-	if err == nil && result.Err != nil {
-		err = result.Err
-	}
+	err := proposalError(r.Propose(ctx, Internal(), label))
 	if err != nil {
 		return fmt.Errorf("record %s: %w", task, err)
 	}

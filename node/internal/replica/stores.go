@@ -89,7 +89,13 @@ func (st *stores) bootstrapInterrupted() bool {
 	end, err := st.log.LastIndex()
 	term, termErr := st.stable.GetUint64(keyTerm)
 	_, voteErr := st.stable.GetUint64(keyVoteTerm)
-	return err == nil && termErr == nil && voteErr != nil && end == 0 && term == 1 && st.newestSnapshotIndex() == 0
+	if err != nil || termErr != nil {
+		return false
+	}
+	if voteErr == nil {
+		return false // the member has voted
+	}
+	return end == 0 && term == 1 && st.newestSnapshotIndex() == 0
 }
 
 // lastVoteTerm returns the term of this member's last vote, 0 if it has never voted.
@@ -134,7 +140,10 @@ func raftIndexIsBeyond(stats map[string]string, s *raft.SnapshotMeta) bool {
 	if err != nil || termErr != nil {
 		return true // unrecognized format; an unnecessary restart is harmless
 	}
-	return index > s.Index || index == s.Index && term != s.Term
+	if index == s.Index {
+		return term != s.Term
+	}
+	return index > s.Index
 }
 
 // newestSnapshot caches the end of the newest intact snapshot.
@@ -155,10 +164,11 @@ func (st *stores) newestSnapshotEnd() snapshotEnd {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	// Read the change counter first, so that the next call detects a snapshot that completes concurrently.
-	if now := st.snapshots.Changes(); !n.valid || now != n.changes {
+	changes := st.snapshots.Changes()
+	if !n.valid || changes != n.changes {
 		list, err := st.snapshots.List()
 		n.valid = err == nil
-		n.changes = now
+		n.changes = changes
 		n.end = snapshotEnd{}
 		if err == nil && len(list) > 0 {
 			n.end = snapshotEnd{index: list[0].Index, term: list[0].Term, size: uint64(list[0].Size)}

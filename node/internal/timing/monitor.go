@@ -172,7 +172,8 @@ func (m *Monitor) FollowerTimeout() time.Duration {
 
 // sampleDisk measures a small write. A failure is not fatal, because the file holds no data.
 func (m *Monitor) sampleDisk() {
-	err := m.disk.measure(func() error { return durable.WriteFile(filepath.Join(m.cfg.Dir, sampleFile), []byte("\n")) })
+	path := filepath.Join(m.cfg.Dir, sampleFile)
+	err := m.disk.measure(func() error { return durable.WriteFile(path, []byte("\n")) })
 	if err != nil {
 		m.cfg.Log.WarnRecurring("cannot measure the disk latency", err)
 	}
@@ -192,7 +193,8 @@ func (m *Monitor) SampleDiskAtStart() {
 func (m *Monitor) SampleDiskWhileSlow(ctx context.Context) {
 	for wait.Sleep(ctx, m.cfg.ElectionTimeout) {
 		last := m.disk.writes.Last()
-		idle := m.disk.waiting() == 0 && time.Since(last.End) >= sampleIdleFactor*min(last.Took, latency.Max)
+		minIdle := sampleIdleFactor * min(last.Took, latency.Max)
+		idle := m.disk.waiting() == 0 && time.Since(last.End) >= minIdle
 		if idle && m.raisesTimeout(m.disk.writes.Estimate(time.Now())) {
 			m.sampleDisk()
 		}

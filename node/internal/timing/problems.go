@@ -61,8 +61,9 @@ func (m *Monitor) slowCPU() problem {
 
 func (m *Monitor) slowNetwork() problem {
 	p := problem{summary: "the network is slow", recovery: "the network is fast again", over: !m.isSlow(m.Latency())}
+	peer, took := m.slowestRoundTrip()
 	// A paused process also measures long round trips.
-	if peer, took := m.slowestRoundTrip(); m.isSlow(took) && took > 2*m.cpu.Estimate(time.Now()) {
+	if m.isSlow(took) && took > 2*m.cpu.Estimate(time.Now()) {
 		p.detail = m.describe("a round trip to "+string(peer)+" takes", took, "check the network")
 	}
 	return p
