@@ -48,7 +48,8 @@ func (c *clock) restart(now clustertime.Time) {
 // session.
 func (c *clock) advance(s ClockSession, elapsed clustertime.Time) {
 	if s == c.session && s.Term != 0 {
-		c.now = max(c.now, c.base+min(elapsed, clustertime.Max-c.base))
+		elapsed = min(elapsed, clustertime.Max-c.base)
+		c.now = max(c.now, c.base+elapsed)
 	}
 }
 

@@ -72,7 +72,7 @@ func (c *codec) flags(list ...*bool) {
 // text encodes or decodes a string of at most limit bytes. name identifies the field in errors.
 func (c *codec) text(name string, v *string, limit int) {
 	if c.decoding {
-		*v = c.String(len(c.Rest), true)
+		*v = c.String(len(c.Rest))
 	} else {
 		c.out = wire.AppendString(c.out, *v)
 	}

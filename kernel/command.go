@@ -32,6 +32,8 @@ type Result struct {
 // A new API gets a new family. Never renumber or reuse an opcode; see [BuildFeatureLevel] before adding one.
 type opcode uint16
 
+const familyMask opcode = 0xff00
+
 const (
 	familyKeys opcode = 0x0100 // the low byte is an Op, except in opExpire
 	opExpire   opcode = 0x0108
@@ -105,7 +107,8 @@ func opcodeOf(b []byte) opcode {
 
 // keyOp returns the operation of a KeyCommand, or 0 for any other opcode.
 func (o opcode) keyOp() Op {
-	if op := Op(o); o&0xff00 == familyKeys && op.valid() {
+	op := Op(o)
+	if o&familyMask == familyKeys && op.valid() {
 		return op
 	}
 	return 0

@@ -124,7 +124,8 @@ func readCommands(r *wire.Reader, buffer []decodedCommand) []decodedCommand {
 }
 
 func appendSession(dst []byte, s ClockSession) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(dst, s.Term), s.ArchiveRestores)
+	dst = binary.AppendUvarint(dst, s.Term)
+	return binary.AppendUvarint(dst, s.ArchiveRestores)
 }
 
 // LogIndex is the position of an entry in the Raft log.

@@ -42,11 +42,13 @@ func (data *Import) Replace(s *State) (*State, error) {
 		}
 		out.access = s.access.Successor(*data.Access)
 	}
+	const maxTTL = clustertime.MaxTTLSeconds * clustertime.Second
 	nodes := tree.NewLoader()
 	for _, n := range data.Nodes {
 		shifted := *n
 		if n.Deadline != 0 {
-			shifted.Deadline = s.clock.now + min(max(n.Deadline, 1), clustertime.MaxTTLSeconds*clustertime.Second)
+			ttl := min(max(n.Deadline, 1), maxTTL)
+			shifted.Deadline = s.clock.now + ttl
 		}
 		if !tree.ValidPath(n.Path) || len(n.Value) > tree.MaxValueBytes {
 			return nil, fmt.Errorf("v2 key %.200q: the path is invalid, or the value exceeds %d bytes: %w",
@@ -59,13 +61,15 @@ func (data *Import) Replace(s *State) (*State, error) {
 	v3 := v3Loader{V3: V3{Keys: mvcc.NewAt(max(data.Revision, 1), 0), Leases: lease.New()}}
 	for _, l := range data.Leases {
 		l.TTL = max(l.TTL, lease.MinTTL)
-		l.Deadline = int64(s.clock.now + min(clustertime.Time(l.Deadline), clustertime.MaxTTLSeconds*clustertime.Second))
+		remaining := min(clustertime.Time(l.Deadline), maxTTL)
+		l.Deadline = int64(s.clock.now + remaining)
 		if err := v3.Leases.Load(l); err != nil {
 			return nil, fmt.Errorf("lease %x: %w", l.ID, err)
 		}
 	}
 	for _, kv := range data.Keys {
-		if err := errors.Join(mvcc.Validate(&mvcc.Put{Key: kv.Key, Value: kv.Value}), v3.addKey(kv)); err != nil {
+		validateErr := mvcc.Validate(&mvcc.Put{Key: kv.Key, Value: kv.Value})
+		if err := errors.Join(validateErr, v3.addKey(kv)); err != nil {
 			return nil, fmt.Errorf("v3 key %.200q: %w", kv.Key, err)
 		}
 	}

@@ -43,7 +43,7 @@ func (t *memberTable) setLabel(l Label) *Error {
 	switch {
 	case l.Value == "" && exists:
 		t.labels = slices.Delete(slices.Clone(t.labels), i, i+1)
-	case l.Value == "":
+	case l.Value == "": // nothing to remove
 	case !exists && len(t.labels) >= MaxLabels:
 		return &Error{Code: CodeInvalidField, Cause: "there are " + strconv.Itoa(MaxLabels) + " labels already"}
 	default:
@@ -67,5 +67,7 @@ func (v *View) Label(member uint64, name string) string {
 }
 
 func appendLabel(b []byte, l *Label) []byte {
-	return wire.AppendString(wire.AppendString(binary.BigEndian.AppendUint64(b, l.Member), l.Name), l.Value)
+	b = binary.BigEndian.AppendUint64(b, l.Member)
+	b = wire.AppendString(b, l.Name)
+	return wire.AppendString(b, l.Value)
 }

@@ -76,7 +76,8 @@ func (t *memberTable) remove(id uint64) *Error {
 	t.members = slices.Delete(slices.Clone(t.members), i, i+1)
 	t.labels = slices.DeleteFunc(slices.Clone(t.labels), func(l Label) bool { return l.Member == id })
 	// The ID must not be added again: a member with an old ID and an empty log could vote twice in one term.
-	t.removed = append(slices.Clip(t.removed[max(0, len(t.removed)+1-MaxRemovedMembers):]), id)
+	excess := max(0, len(t.removed)+1-MaxRemovedMembers)
+	t.removed = append(slices.Clip(t.removed[excess:]), id)
 	return nil
 }
 
@@ -242,7 +243,7 @@ func appendMember(dst []byte, m *Member) []byte {
 
 func readMember(r *wire.Reader) Member {
 	m := Member{
-		ID: r.Uint64(), UID: r.Uvarint(), Name: r.String(MaxNameBytes, true),
+		ID: r.Uint64(), UID: r.Uvarint(), Name: r.String(MaxNameBytes),
 		PeerURLs: r.Strings(MaxURLs, MaxURLBytes), ClientURLs: r.Strings(MaxURLs, MaxURLBytes),
 	}
 	m.Learner = len(r.Rest) > 0

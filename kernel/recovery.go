@@ -64,6 +64,7 @@ func (s *State) KeepOnlyMember(self Member, lineage Lineage, index LogIndex, now
 	s.staging = nil
 	s.index = SuccessorIndex(s.index, s.clock.unixMicro(), now)
 	s.clearHistory()
-	s.v3.Keys.ResetHistory(int64(SuccessorIndex(tree.Index(s.v3.Keys.Revision()), s.clock.unixMicro(), now)))
+	revision := SuccessorIndex(tree.Index(s.v3.Keys.Revision()), s.clock.unixMicro(), now)
+	s.v3.Keys.ResetHistory(int64(revision))
 	s.Skip(index)
 }

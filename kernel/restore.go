@@ -115,7 +115,8 @@ func (st *staging) size() int64 {
 
 func (st *staging) load(chunk []byte) error {
 	st.sum = nextSum(st.sum, chunk)
-	for r := (&wire.Reader{Rest: chunk}); len(r.Rest) > 0; {
+	r := &wire.Reader{Rest: chunk}
+	for len(r.Rest) > 0 {
 		rec := wire.Reader{Rest: r.Bytes(MaxChunkBytes)}
 		if r.Err != nil {
 			return r.Err
@@ -251,7 +252,10 @@ func (w *Swap) problem(st *staging) string {
 }
 
 func validTable(name string) bool {
-	return name == RootDirTable || !strings.Contains(name, "/") && tree.ValidPath("/"+name)
+	if name == RootDirTable {
+		return true
+	}
+	return !strings.Contains(name, "/") && tree.ValidPath("/"+name)
 }
 
 // tableDir returns the directory of a table other than RootTable.
@@ -273,9 +277,10 @@ func (r *CommitRestore) apply(s *State) Result {
 	highest := w.Index
 	if w.Table == "" {
 		st.replaceStore(s, w)
-	} else if failure := st.replaceTable(s, w); failure != nil {
-		return Result{Err: failure}
 	} else {
+		if failure := st.replaceTable(s, w); failure != nil {
+			return Result{Err: failure}
+		}
 		highest = st.nodes.Modified
 	}
 	s.index = max(s.index, highest, w.MinIndex) + 1
@@ -294,7 +299,8 @@ func (st *staging) replaceStore(s *State, w *Swap) {
 	// Skip every revision that a client may have seen, and the next one, at which a watch would resume.
 	revision := max(s.v3.Keys.Revision(), st.v3.Keys.Revision()) + indexStep
 	s.v3 = st.v3
-	s.v3.Keys.ResetHistory(max(revision, int64(min(w.MinRevision, maxRevision))))
+	minRevision := int64(min(w.MinRevision, maxRevision))
+	s.v3.Keys.ResetHistory(max(revision, minRevision))
 	s.tree = st.nodes.Tree
 	s.secrets = st.secrets
 	if st.access != nil {
@@ -338,7 +344,9 @@ func (st *staging) replaceTable(s *State, w *Swap) *Error {
 	st.nodes.Tree.Scan(func(_ string, n *tree.Node) bool {
 		if n.Deadline != 0 {
 			shifted := *n
-			shifted.Deadline = max(min(s.clock.now+max(n.Deadline-w.Now, 0), clustertime.MaxDeadline), 1)
+			remaining := max(n.Deadline-w.Now, 0)
+			deadline := min(s.clock.now+remaining, clustertime.MaxDeadline)
+			shifted.Deadline = max(deadline, 1) // 0 would mean never
 			n = &shifted
 		}
 		s.tree.Put(n)
@@ -352,7 +360,8 @@ func inTable(n *tree.Node, table string) bool {
 		return !n.Dir && tree.Parent(n.Path) == "/"
 	}
 	dir := tableDir(table)
-	return tree.Below(n.Path, dir) || n.Dir && n.Path == dir
+	isTableDir := n.Dir && n.Path == dir
+	return isTableDir || tree.Below(n.Path, dir)
 }
 
 // tableNodes returns the nodes of a table, or nil if it does not exist.

@@ -91,11 +91,12 @@ func (a *AdvanceJob) apply(s *State) Result {
 	next.AnyRevision = false
 	switch {
 	case j != nil && j.ID == a.JobID:
-		if (j.Revision == next.Revision || step.AnyRevision) && j.Member == step.Member && j.Ended == step.Ended &&
-			strings.HasSuffix(j.Text, step.Text) {
+		sameStep := j.Member == step.Member && j.Ended == step.Ended && strings.HasSuffix(j.Text, step.Text)
+		if sameStep && (j.Revision == next.Revision || step.AnyRevision) {
 			return Result{} // a retry
 		}
-		if j.Ended || j.Revision != a.Revision && !step.AnyRevision {
+		movedOn := j.Revision != a.Revision && !step.AnyRevision
+		if j.Ended || movedOn {
 			return reject(CodeRestoreEnded, a.JobID)
 		}
 		next.Revision = j.Revision + 1

@@ -19,10 +19,18 @@ type Secret struct {
 
 // ValidSecretName reports whether name has 1 to MaxNameBytes of the characters that Secret.Name allows.
 func ValidSecretName(name string) bool {
-	return name != "" && len(name) <= MaxNameBytes && !strings.ContainsFunc(name, func(r rune) bool {
-		letter := r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z'
-		return !letter && (r < '0' || r > '9') && r != '.' && r != '_' && r != '-'
-	})
+	if name == "" || len(name) > MaxNameBytes {
+		return false
+	}
+	for _, r := range name {
+		switch {
+		case 'a' <= r && r <= 'z', 'A' <= r && r <= 'Z', '0' <= r && r <= '9':
+		case r == '.', r == '_', r == '-':
+		default:
+			return false
+		}
+	}
+	return true
 }
 
 func (c *codec) secretName(name *string) {
@@ -48,7 +56,8 @@ func (w *SetSecret) fields(c *codec) {
 
 func (w *SetSecret) apply(s *State) Result {
 	next := sorted.Upsert(s.secrets, Secret{Name: w.Name, Sealed: w.Sealed}, w.Name, compareSecret)
-	if failure := s.Usage().Check(secretsSize(next) - secretsSize(s.secrets)); failure != nil {
+	growth := secretsSize(next) - secretsSize(s.secrets)
+	if failure := s.Usage().Check(growth); failure != nil {
 		return Result{Err: failure}
 	}
 	if len(next) > MaxSecrets {
@@ -99,7 +108,7 @@ func appendSecret(b []byte, s *Secret) []byte {
 
 // readSecret reads a secret and appends it to list, which must remain sorted by name.
 func readSecret(r *wire.Reader, list []Secret) []Secret {
-	s := Secret{Name: r.String(MaxNameBytes, true), Sealed: r.String(MaxSecretBytes, true)}
+	s := Secret{Name: r.String(MaxNameBytes), Sealed: r.String(MaxSecretBytes)}
 	if !ValidSecretName(s.Name) || s.Sealed == "" || len(list) >= MaxSecrets {
 		r.Fail("a secret")
 		return list

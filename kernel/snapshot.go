@@ -194,19 +194,21 @@ func (sn *Snapshot) EncodedSize(sample func(record []byte)) int64 {
 		nodes++
 		return nodes <= sampledFirst || nodes%sampledEach == 1
 	}
-	sn.records(func(record []byte) {
+	visitRecord := func(record []byte) {
 		if record[0] == recordV3 && sampled() {
 			sample(record)
 		}
 		out.record(record)
-	}, func(n *tree.Node) bool {
+	}
+	visitNode := func(n *tree.Node) bool {
 		if sampled() {
 			b = tree.AppendNode(append(b[:0], recordNode), n)
 			sample(b)
 		}
 		out.add(1 + tree.EncodedSize(n))
 		return true
-	})
+	}
+	sn.records(visitRecord, visitNode)
 	return out.n
 }
 

@@ -58,8 +58,13 @@ func (i *SnapshotInfo) add(kind byte, rec []byte) {
 	case recordEvent:
 		i.Events.add(rec)
 	case recordV3:
-		if count := [...]*RecordCount{v3Lease: &i.Leases, v3Key: &i.V3Keys, v3Change: &i.V3Events}[rec[1]]; count != nil {
-			count.add(rec)
+		switch rec[1] {
+		case v3Lease:
+			i.Leases.add(rec)
+		case v3Key:
+			i.V3Keys.add(rec)
+		case v3Change:
+			i.V3Events.add(rec)
 		}
 	case recordNode:
 		dir, hasTTL := tree.NodeFlags(rec[1:])

@@ -66,10 +66,7 @@ func (l *loader) read(r io.Reader) error {
 func (l *loader) load(rec []byte) error {
 	r := &wire.Reader{Rest: rec}
 	kind := r.Byte()
-	position := strings.IndexByte(recordOrder, kind)
-	last := strings.IndexByte(recordOrder, l.last)
-	repeated := kind == l.last && strings.IndexByte(singleRecords, kind) >= 0
-	if position < 0 || position < last || repeated || l.last == 0 && kind != recordState {
+	if !mayFollow(kind, l.last) {
 		return fmt.Errorf("record %q out of place: %w", kind, ErrMalformed)
 	}
 	l.last = kind
@@ -116,11 +113,32 @@ func (l *loader) load(rec []byte) error {
 	if l.info != nil {
 		l.info.add(kind, rec)
 	}
-	if l.visit != nil &&
-		(kind == recordAccess || kind == recordSecret || kind == recordNode || kind == recordV3 && !isV3Change(rec)) {
+	if l.visit != nil && isRestored(kind, rec) {
 		return l.visit(rec)
 	}
 	return nil
+}
+
+// mayFollow reports whether a record of this kind may follow one of the kind last, which is 0 for the first record.
+func mayFollow(kind, last byte) bool {
+	switch last {
+	case 0:
+		return kind == recordState
+	case kind:
+		return strings.IndexByte(singleRecords, kind) < 0
+	}
+	return strings.IndexByte(recordOrder, kind) > strings.IndexByte(recordOrder, last)
+}
+
+// isRestored reports whether a restore stages a record.
+func isRestored(kind byte, rec []byte) bool {
+	switch kind {
+	case recordAccess, recordSecret, recordNode:
+		return true
+	case recordV3:
+		return !isV3Change(rec)
+	}
+	return false
 }
 
 func (l *loader) state(r *wire.Reader) {
@@ -137,7 +155,7 @@ func (l *loader) state(r *wire.Reader) {
 	quota := r.Uvarint()
 	level := r.Uvarint()
 	r.Fill(s.lineage[:])
-	s.version = r.String(MaxNameBytes, true)
+	s.version = r.String(MaxNameBytes)
 	switch {
 	case r.Err == nil && level > BuildFeatureLevel:
 		r.Err = newerFeatureLevel(level)
@@ -156,7 +174,8 @@ func (l *loader) state(r *wire.Reader) {
 func (l *loader) member(r *wire.Reader) {
 	m := readMember(r)
 	list := l.s.cluster.members
-	if m.ID == 0 || m.UID == 0 || m.UID > l.s.cluster.lastUID || len(list) >= MaxMembers {
+	validUID := m.UID != 0 && m.UID <= l.s.cluster.lastUID
+	if m.ID == 0 || !validUID || len(list) >= MaxMembers {
 		r.Fail("a member")
 		return
 	}
@@ -240,11 +259,12 @@ func (l *loader) end(r *wire.Reader) {
 // restore decodes the output of appendRestore. The staged data follows in separate records.
 func (l *loader) restore(r *wire.Reader) {
 	s := l.s
-	s.swapped = swapped{id: r.String(MaxNameBytes, true), Swapped: Swapped{Index: tree.Index(r.Uvarint())}}
-	if (s.swapped.id == "") != (s.swapped.Index == 0) || s.swapped.Index > s.index {
+	s.swapped = swapped{id: r.String(MaxNameBytes), Swapped: Swapped{Index: tree.Index(r.Uvarint())}}
+	incomplete := (s.swapped.id == "") != (s.swapped.Index == 0)
+	if incomplete || s.swapped.Index > s.index {
 		r.Fail("a restore")
 	}
-	id := r.String(MaxNameBytes, true)
+	id := r.String(MaxNameBytes)
 	if r.Err != nil || id == "" {
 		return
 	}
@@ -301,10 +321,11 @@ func (l *loader) stagedV3(r *wire.Reader) {
 }
 
 func (l *loader) label(r *wire.Reader) {
-	next := Label{Member: r.Uint64(), Name: r.String(MaxNameBytes, true), Value: r.String(MaxNameBytes, true)}
+	next := Label{Member: r.Uint64(), Name: r.String(MaxNameBytes), Value: r.String(MaxNameBytes)}
 	list := l.s.cluster.labels
 	_, isMember := l.s.cluster.find(next.Member)
-	if next.Name == "" || next.Value == "" || next.Member != 0 && !isMember || len(list) >= MaxLabels {
+	validOwner := next.Member == 0 || isMember
+	if next.Name == "" || next.Value == "" || !validOwner || len(list) >= MaxLabels {
 		r.Fail("a label")
 		return
 	}

@@ -42,14 +42,18 @@ func (v V3) records(kind byte) iter.Seq[[]byte] {
 			}
 		}
 		for kv := range v.Keys.All() {
-			b = appendVersion(wire.AppendString(append(b[:0], kind, v3Key), kv.Key), kv)
+			b = append(b[:0], kind, v3Key)
+			b = wire.AppendString(b, kv.Key)
+			b = appendVersion(b, kv)
 			if !yield(b) {
 				return
 			}
 		}
 		events, _ := history.Since(history.Compacted) // never discarded
 		for _, e := range slices.Backward(events) {
-			b = appendNumbers(wire.AppendString(append(b[:0], kind, v3Change), e.KV.Key), e.KV.Mod)
+			b = append(b[:0], kind, v3Change)
+			b = wire.AppendString(b, e.KV.Key)
+			b = appendNumbers(b, e.KV.Mod)
 			if e.Prev != nil {
 				b = appendVersion(b, e.Prev)
 			}
@@ -75,7 +79,7 @@ func appendVersion(b []byte, kv *mvcc.KeyValue) []byte {
 func readVersion(r *wire.Reader, key string) *mvcc.KeyValue {
 	return &mvcc.KeyValue{
 		Key:     key,
-		Value:   r.String(mvcc.MaxRequestBytes-len(key), true),
+		Value:   r.String(mvcc.MaxRequestBytes - len(key)),
 		Create:  r.Int64(),
 		Mod:     r.Int64(),
 		Version: r.Int64(),
@@ -96,7 +100,8 @@ func newV3Loader() v3Loader { return v3Loader{V3: newV3()} }
 // retains no leases or keys.
 func (l *v3Loader) load(r *wire.Reader, keep bool) {
 	kind := r.Byte()
-	if kind < l.last || (kind == v3Revisions) != (l.last == 0) {
+	isFirst := l.last == 0
+	if kind < l.last || isFirst != (kind == v3Revisions) {
 		r.Fail("order of v3 records")
 		return
 	}
@@ -115,12 +120,12 @@ func (l *v3Loader) load(r *wire.Reader, keep bool) {
 		saved := lease.Lease{ID: r.Int64(), TTL: r.Int64(), Deadline: r.Int64()}
 		add = func() error { return l.Leases.Load(saved) }
 	case v3Key:
-		kv := readVersion(r, r.String(mvcc.MaxRequestBytes, true))
+		kv := readVersion(r, r.String(mvcc.MaxRequestBytes))
 		add = func() error { return l.addKey(kv) }
 	case v3Change:
-		key := r.String(mvcc.MaxRequestBytes, true)
+		key := r.String(mvcc.MaxRequestBytes)
 		revision := r.Int64()
-		prev := (*mvcc.KeyValue)(nil)
+		var prev *mvcc.KeyValue
 		if len(r.Rest) > 0 {
 			prev = readVersion(r, key)
 		}
@@ -170,9 +175,10 @@ func (v *V3) stage(r *wire.Reader) {
 		return
 	case v.Keys.Len() > 0:
 		l.last = v3Key
-	case len(r.Rest) > 0 && r.Rest[0] != v3Revisions || v.Leases.Len() > 0:
+	case v.Leases.Len() > 0, len(r.Rest) > 0 && r.Rest[0] != v3Revisions:
 		l.last = v3Revisions
 	}
-	l.load(r, true)
+	const keep = true
+	l.load(r, keep)
 	*v = l.V3
 }

@@ -82,18 +82,21 @@ func (k *KeyCommand) fields(c *codec) {
 		k.Recursive = flags&keyRecursive != 0
 		k.Refresh = flags&keyRefresh != 0
 		k.HasTTL = flags&keyHasTTL != 0
-		k.Path = c.String(MaxCommandBytes, false)
-		k.Value = c.String(MaxCommandBytes, false)
+		k.Path = c.SharedString(MaxCommandBytes)
+		k.Value = c.SharedString(MaxCommandBytes)
 		k.TTLSeconds = c.Uvarint()
-		k.PrevValue = c.String(MaxCommandBytes, false)
+		k.PrevValue = c.SharedString(MaxCommandBytes)
 		k.PrevIndex = tree.Index(c.Uvarint())
 	} else {
 		b := binary.AppendUvarint(c.out, k.AccessRevision)
 		flags := wire.FlagIf(k.Dir, keyDir) | wire.FlagIf(k.Recursive, keyRecursive) |
 			wire.FlagIf(k.Refresh, keyRefresh) | wire.FlagIf(k.HasTTL, keyHasTTL)
 		b = append(b, flags)
-		b = binary.AppendUvarint(wire.AppendString(wire.AppendString(b, k.Path), k.Value), k.TTLSeconds)
-		c.out = binary.AppendUvarint(wire.AppendString(b, k.PrevValue), uint64(k.PrevIndex))
+		b = wire.AppendString(b, k.Path)
+		b = wire.AppendString(b, k.Value)
+		b = binary.AppendUvarint(b, k.TTLSeconds)
+		b = wire.AppendString(b, k.PrevValue)
+		c.out = binary.AppendUvarint(b, uint64(k.PrevIndex))
 	}
 	c.check(k.validate())
 }
@@ -170,7 +173,8 @@ func (s *State) deadline(c *KeyCommand) clustertime.Time {
 	if !c.HasTTL {
 		return 0
 	}
-	return max(s.clock.now+clustertime.Time(c.TTLSeconds)*clustertime.Second, 1)
+	ttl := clustertime.Time(c.TTLSeconds) * clustertime.Second
+	return max(s.clock.now+ttl, 1) // 0 would mean never
 }
 
 func (s *State) set(c *KeyCommand) (*tree.Event, *Error) {
@@ -178,17 +182,18 @@ func (s *State) set(c *KeyCommand) (*tree.Event, *Error) {
 		return nil, s.newError(CodeRootReadOnly, "/")
 	}
 	old := s.tree.Get(c.Path)
-	if old == nil {
-		if c.Refresh {
-			_, failure := resolve(&s.tree, c.Path, s.index)
-			return nil, failure
-		}
-		if failure := s.checkNew(c, c.Path); failure != nil {
-			return nil, failure
-		}
-	} else if old.Dir {
-		return nil, s.newError(CodeNotFile, c.Path)
-	} else if failure := s.checkOverwrite(c, old); failure != nil {
+	var failure *Error
+	switch {
+	case old == nil && c.Refresh:
+		_, failure = resolve(&s.tree, c.Path, s.index)
+	case old == nil:
+		failure = s.checkNew(c, c.Path)
+	case old.Dir:
+		failure = s.newError(CodeNotFile, c.Path)
+	default:
+		failure = s.checkOverwrite(c, old)
+	}
+	if failure != nil {
 		return nil, failure
 	}
 	n := s.newNode(c, c.Path, old)
@@ -252,7 +257,8 @@ func (s *State) checkParents(path string) (int64, *Error) {
 // digits, so names sort in creation order.
 func (s *State) createInOrder(c *KeyCommand) (*tree.Event, *Error) {
 	digits := strconv.FormatUint(uint64(s.index+1), 10)
-	path := strings.TrimSuffix(c.Path, "/") + "/" + "00000000000000000000"[len(digits):] + digits
+	padding := "00000000000000000000"[len(digits):]
+	path := strings.TrimSuffix(c.Path, "/") + "/" + padding + digits
 	if !tree.ValidPath(path) {
 		return nil, s.newError(CodeInvalidField, "path too long")
 	}
@@ -347,8 +353,9 @@ func (s *State) compare(c *KeyCommand) (*tree.Node, *Error) {
 		causes = append(causes, "["+c.PrevValue+" != "+n.Value+"]")
 	}
 	if c.PrevIndex != 0 && c.PrevIndex != n.Modified {
-		causes = append(causes,
-			"["+strconv.FormatUint(uint64(c.PrevIndex), 10)+" != "+strconv.FormatUint(uint64(n.Modified), 10)+"]")
+		want := strconv.FormatUint(uint64(c.PrevIndex), 10)
+		got := strconv.FormatUint(uint64(n.Modified), 10)
+		causes = append(causes, "["+want+" != "+got+"]")
 	}
 	return nil, s.newError(CodeTestFailed, strings.Join(causes, " "))
 }
@@ -472,7 +479,8 @@ func (s *State) ConditionError(c *KeyCommand) *Error {
 // ConditionFails reports whether ConditionError would return an error. It avoids formatting the cause, which can
 // contain two large values.
 func (s *State) ConditionFails(c *KeyCommand) bool {
-	if s.checkAccessRevision(c.AccessRevision) != nil || c.Op != OpCompareAndSwap && c.Op != OpCompareAndDelete {
+	compares := c.Op == OpCompareAndSwap || c.Op == OpCompareAndDelete
+	if s.checkAccessRevision(c.AccessRevision) != nil || !compares {
 		return s.ConditionError(c) != nil
 	}
 	n := s.tree.Get(c.Path)

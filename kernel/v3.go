@@ -111,10 +111,11 @@ func (h *V3Header) fields(c *codec) {
 
 // RequestID returns the V3Header.RequestID of an encoded command, or false if it is not a [V3Command].
 func RequestID(command []byte) (uint64, bool) {
-	if opcodeOf(command)&0xff00 != familyV3 || len(command) < 2+8 {
+	const opcodeBytes, idBytes = 2, 8
+	if opcodeOf(command)&familyMask != familyV3 || len(command) < opcodeBytes+idBytes {
 		return 0, false
 	}
-	return binary.BigEndian.Uint64(command[2:]), true
+	return binary.BigEndian.Uint64(command[opcodeBytes:]), true
 }
 
 // V3Write executes an operation on the v3 keys; see [mvcc.Store.Do].
@@ -282,7 +283,8 @@ func (k *RenewLeases) fields(c *codec) {
 func (k *RenewLeases) apply(s *State) Result {
 	return s.applyV3(k, func(r *V3Result) error {
 		for _, id := range k.IDs {
-			r.TTLs = append(r.TTLs, s.v3.Leases.Renew(id, int64(s.clock.now)).TTL)
+			renewed := s.v3.Leases.Renew(id, int64(s.clock.now))
+			r.TTLs = append(r.TTLs, renewed.TTL)
 		}
 		return nil
 	})

@@ -53,6 +53,9 @@ func IsSettingsError(err error) bool {
 	}
 	var header tls.RecordHeaderError
 	var certificate *tls.CertificateVerificationError
+	if errors.As(err, &header) || errors.As(err, &certificate) {
+		return true
+	}
 	var alert *net.OpError
-	return errors.As(err, &header) || errors.As(err, &certificate) || errors.As(err, &alert) && alert.Op == "remote error"
+	return errors.As(err, &alert) && alert.Op == "remote error"
 }

@@ -42,7 +42,9 @@ func (id ClusterIdentity) Check(peer ClusterIdentity, proto Proto) error {
 		return nil
 	}
 	sameCluster := peer.Cluster == id.Cluster || peer.Cluster == 0
-	sameLineage := peer.Lineage == id.Lineage || id.Lineage == none || peer.Lineage == none && proto != ProtoRaft
+	lacksLineage := id.Lineage == none
+	mayOmitLineage := peer.Lineage == none && proto != ProtoRaft
+	sameLineage := peer.Lineage == id.Lineage || lacksLineage || mayOmitLineage
 	if sameCluster && sameLineage {
 		return nil
 	}

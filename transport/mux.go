@@ -225,16 +225,17 @@ func (m *Mux) route(c net.Conn, e *pendingConn) {
 
 	m.mu.Lock()
 	evicted := !m.pending.Remove(e.share)
-	passed, rejection := false, m.onReject
+	queued := false
+	onReject := m.onReject
 	switch {
-	case evicted || m.closed:
+	case evicted || m.closed: // already closed
 	case errors.Is(err, ErrForeign):
 		m.stats.ClosedForeign++
 		// Call the callback after unlocking, because it may wait for a goroutine that calls Identity.
-		defer func() { rejection(c.RemoteAddr(), err) }()
+		defer func() { onReject(c.RemoteAddr(), err) }()
 	case errors.Is(err, errPeerVersion):
 		m.stats.ClosedBadPreamble++
-		defer func() { rejection(c.RemoteAddr(), err) }()
+		defer func() { onReject(c.RemoteAddr(), err) }()
 	case err != nil:
 		var ne net.Error
 		if errors.As(err, &ne) && ne.Timeout() {
@@ -242,17 +243,26 @@ func (m *Mux) route(c net.Conn, e *pendingConn) {
 		} else {
 			m.stats.ClosedBadPreamble++
 		}
-	case p.proto == 0 || p.proto >= protoEnd || m.listeners[p.proto] == nil || m.listeners[p.proto].isClosed():
+	case !m.hasListener(p.proto):
 		m.stats.ClosedNoListener++
 	case m.listeners[p.proto].offer(peerConn{Conn: c, proto: p.proto, peer: p.peer}):
-		passed = true
+		queued = true
 	default:
 		m.stats.ClosedQueueFull++
 	}
 	m.mu.Unlock()
-	if !passed {
+	if !queued {
 		c.Close()
 	}
+}
+
+// hasListener reports whether proto is a known protocol with an open listener. The caller holds mu.
+func (m *Mux) hasListener(proto Proto) bool {
+	if proto == 0 || proto >= protoEnd {
+		return false
+	}
+	listener := m.listeners[proto]
+	return listener != nil && !listener.isClosed()
 }
 
 // handshake reads the preamble of an accepted connection and sends the response.

@@ -65,9 +65,13 @@ const (
 // rejections maps status codes to errors. It covers the rejections that are sent before the cluster identity is
 // checked.
 var rejections = map[Proto]error{
-	statusNeedsTLS: ErrNeedsTLS, statusWithoutTLS: ErrWithoutTLS,
-	statusNeedsSecret: ErrNeedsSecret, statusWithoutSecret: ErrWithoutSecret, statusOtherSecret: ErrOtherSecret, statusRelayed: ErrRelayed,
-	statusMembersOnly: ErrAgentCertificate,
+	statusNeedsTLS:      ErrNeedsTLS,
+	statusWithoutTLS:    ErrWithoutTLS,
+	statusNeedsSecret:   ErrNeedsSecret,
+	statusWithoutSecret: ErrWithoutSecret,
+	statusOtherSecret:   ErrOtherSecret,
+	statusRelayed:       ErrRelayed,
+	statusMembersOnly:   ErrAgentCertificate,
 }
 
 // rejectionOf returns the error for the rejection that starts with head, or nil if head is not a rejection. head must
@@ -81,8 +85,10 @@ func rejectionOf(head []byte) error {
 
 // appendPreamble appends the preamble for protocol p. If p is a status code, the result is a response.
 func appendPreamble(b []byte, p Proto, self ClusterIdentity) []byte {
-	b = append(append(b, preambleMagic...), byte(p), preambleVersion)
-	return self.append(binary.LittleEndian.AppendUint16(b, self.FeatureLevel))
+	b = append(b, preambleMagic...)
+	b = append(b, byte(p), preambleVersion)
+	b = binary.LittleEndian.AppendUint16(b, self.FeatureLevel)
+	return self.append(b)
 }
 
 var errPeerVersion = errors.New("incompatible version")
@@ -148,9 +154,10 @@ func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake fu
 	// Close the connection to interrupt the handshake if ctx is canceled.
 	stop := context.AfterFunc(ctx, func() { c.Close() })
 	deadline := time.Now().Add(PreambleTimeout)
-	ends, bounded := ctx.Deadline()
-	if bounded = bounded && ends.Before(deadline); bounded {
-		deadline = ends
+	ctxDeadline, hasDeadline := ctx.Deadline()
+	ctxEndsFirst := hasDeadline && ctxDeadline.Before(deadline)
+	if ctxEndsFirst {
+		deadline = ctxDeadline
 	}
 	err = c.SetDeadline(deadline)
 	if err == nil {
@@ -162,7 +169,7 @@ func dialAndHandshake(ctx context.Context, nw Network, addr string, handshake fu
 	switch {
 	case !stop():
 		err = ctx.Err() // ctx was canceled, which closed c
-	case bounded && errors.Is(err, os.ErrDeadlineExceeded):
+	case ctxEndsFirst && errors.Is(err, os.ErrDeadlineExceeded):
 		err = context.DeadlineExceeded // the context's deadline expired first
 	}
 	if err != nil {

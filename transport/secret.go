@@ -88,7 +88,9 @@ const secretBytes = sha256.Size
 
 // appendSecretMessage appends an authentication message with the given body.
 func appendSecretMessage(b, body []byte) []byte {
-	return append(append(append(b, preambleMagic...), statusAccepted, preambleSecret, 0, 0), body...)
+	b = append(b, preambleMagic...)
+	b = append(b, statusAccepted, preambleSecret, 0, 0)
+	return append(b, body...)
 }
 
 // isSecretMessage reports whether head is the header of an authentication message.
@@ -223,12 +225,13 @@ func (c *secretConn) admit() error {
 		return ErrPreamble // the peer reports the error or retries without TLS
 	}
 	key := slices.IndexFunc(c.cfg.Keys, isNone)
+	hasSecret := slices.ContainsFunc(c.cfg.Keys, func(k []byte) bool { return !isNone(k) })
 	switch proves := isSecretMessage(head); {
 	case !proves && key < 0:
 		return c.reject(statusNeedsSecret, ErrWithoutSecret)
 	case !proves:
 		c.first = head
-	case !slices.ContainsFunc(c.cfg.Keys, func(k []byte) bool { return !isNone(k) }):
+	case !hasSecret:
 		return c.reject(statusWithoutSecret, ErrNeedsSecret)
 	default:
 		var err error
@@ -270,7 +273,8 @@ func (c *secretConn) verify(head []byte) (key int, err error) {
 	if !hmac.Equal(channel, hello[headBytes+secretBytes:]) {
 		return 0, c.reject(statusRelayed, ErrRelayed)
 	}
-	_, err = c.Conn.Write(appendSecretMessage(nil, proof(c.cfg.Keys[key], byListener, hello, nonce)))
+	response := proof(c.cfg.Keys[key], byListener, hello, nonce)
+	_, err = c.Conn.Write(appendSecretMessage(nil, response))
 	return key, err
 }
 

@@ -82,7 +82,8 @@ func (n *tlsNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 		return secured, nil
 	}
 	_ = c.Close() // the handshake error takes precedence
-	if header := (tls.RecordHeaderError{}); errors.As(err, &header) {
+	var header tls.RecordHeaderError
+	if errors.As(err, &header) {
 		err = cmp.Or(rejectionOf(header.RecordHeader[:]), err)
 	}
 	if !n.cfg.Optional || ctx.Err() != nil {

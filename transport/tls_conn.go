@@ -206,7 +206,8 @@ func (c *tlsConn) write(p []byte, mayWait bool) (n int, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for {
-		if sent, err := c.out.flush(mayWait); err != nil || !sent {
+		sent, err := c.out.flush(mayWait)
+		if err != nil || !sent {
 			return n, err
 		}
 		n += min(c.encrypted, len(p)-n)
@@ -324,7 +325,7 @@ func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
 	defer o.mu.Unlock()
 	if !mayWait && len(o.waiting) > 0 {
 		n, err := o.try.TryWrite(o.waiting)
-		o.sent(n)
+		o.discard(n)
 		return len(o.waiting) == 0, err
 	}
 	for len(o.waiting) > 0 {
@@ -343,8 +344,8 @@ func (o *tlsOut) flush(mayWait bool) (sent bool, err error) {
 	return true, nil
 }
 
-// sent removes the first n bytes from the buffer.
-func (o *tlsOut) sent(n int) {
+// discard removes the first n bytes from the buffer.
+func (o *tlsOut) discard(n int) {
 	o.waiting = o.waiting[n:]
 	if len(o.waiting) == 0 {
 		o.waiting = nil

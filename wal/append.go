@@ -55,7 +55,8 @@ func (l *Log) store(entries []*raft.Log) error {
 	size := tail.size
 	l.mu.RUnlock()
 	first := entries[0].Index
-	if first < next || first > next && !empty {
+	leavesGap := first > next && !empty
+	if first < next || leavesGap {
 		return fmt.Errorf("store entry %d: expected index %d: %w", first, next, ErrGap)
 	}
 	if first > next {
@@ -87,9 +88,10 @@ func (l *Log) append(entries []*raft.Log, first uint64, size int64) ([]segment, 
 	var written []segment
 	writtenBytes := 0
 	for _, e := range entries {
-		n := frameHeaderBytes + len(e.Data) + len(e.Extensions)
-		l.scratch = appendFrame(l.scratch[:0], l.key, first, size+int64(prefixLen(n)), e, l.storeCall, l.durable,
-			commitLag(e.Index, l.commit.Load()))
+		n := entryBytes(e)
+		framePos := size + int64(prefixLen(n))
+		lag := commitLag(e.Index, l.commit.Load())
+		l.scratch = appendFrame(l.scratch[:0], l.key, first, framePos, e, l.storeCall, l.durable, lag)
 		l.tidwallBatch.Write(e.Index, l.scratch)
 		part.offsets = append(part.offsets, uint32(size))
 		size += int64(prefixLen(n) + n)

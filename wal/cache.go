@@ -46,7 +46,8 @@ func (c *cache) add(e raft.Log) {
 		delete(c.entries, old.Index)
 		c.head++
 	}
-	if c.head > 1024 && c.head > len(c.order)/2 {
+	const minEvicted = 1024 // fewer are not worth the copying
+	if c.head > minEvicted && c.head > len(c.order)/2 {
 		c.order = append(c.order[:0], c.order[c.head:]...)
 		c.head = 0
 	}

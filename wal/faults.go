@@ -47,10 +47,11 @@ func (a *injectedAppender) WriteBatch(b *tidwall.Batch) error {
 		return err
 	}
 	next := path
-	return a.inject.Append(path, func() error { return a.appender.WriteBatch(b) },
-		func() (filled bool, err error) {
-			next, err = a.newest()
-			return next != path, err
-		},
-		func() error { return os.Remove(next) })
+	write := func() error { return a.appender.WriteBatch(b) }
+	filled := func() (_ bool, err error) {
+		next, err = a.newest()
+		return next != path, err
+	}
+	undo := func() error { return os.Remove(next) }
+	return a.inject.Append(path, write, filled, undo)
 }

@@ -132,10 +132,10 @@ func Inspect(w io.Writer, dir string) error {
 	}
 	p := &printer{w: w}
 	for _, part := range []func(string) error{p.log, p.stable, p.snapshots} {
-		if ferr := part(root); ferr != nil {
-			p.printf("  FAULT: %v\n", ferr)
+		if partErr := part(root); partErr != nil {
+			p.printf("  FAULT: %v\n", partErr)
 			if err == nil {
-				err = fmt.Errorf("inspect: %w", ferr)
+				err = fmt.Errorf("inspect: %w", partErr)
 			}
 		}
 	}
@@ -181,8 +181,9 @@ func (p *printer) log(root string) error {
 		p.printf("\n")
 	}
 	if scan.tailCause != "" {
+		validBytes := scan.segments[len(scan.segments)-1].size
 		p.printf("  torn write at offset %d: %s; the write was never synced, so the next start will truncate %d bytes\n",
-			scan.segments[len(scan.segments)-1].size, scan.tailCause, scan.fileSize-scan.segments[len(scan.segments)-1].size)
+			validBytes, scan.tailCause, scan.fileSize-validBytes)
 	}
 	if scan.zeroBytes > 0 {
 		p.printf("  preallocated: %d bytes of zeros after the last record\n", scan.zeroBytes)

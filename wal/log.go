@@ -128,7 +128,8 @@ func Open(dir string, o Options) (*Log, error) {
 	l.segments = scan.segments
 	l.storeCall = scan.storeCall
 	l.commit.Store(scan.commit)
-	l.hadWatermark = scan.watermarkCause == "" || l.segments[0].first == l.segments[len(l.segments)-1].next()
+	first, next := l.bounds()
+	l.hadWatermark = scan.watermarkCause == "" || first == next
 	if err := l.openFiles(); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}

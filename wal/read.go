@@ -131,7 +131,8 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 		return nil, err
 	}
 	defer f.Close()
-	buf := make([]byte, min(max(p.end-p.off, readAheadBytes), p.size-p.off))
+	size := max(p.end-p.off, readAheadBytes)
+	buf := make([]byte, min(size, p.size-p.off))
 	if _, err := f.ReadAt(buf, p.off); err != nil {
 		if err == io.EOF {
 			err = &CorruptionError{File: f.Name(), Offset: p.off, Cause: "the file was truncated"}
@@ -157,7 +158,7 @@ func readEntries(dir string, k frameKey, index uint64, p diskRange) ([]raft.Log,
 		}
 		entries = append(entries, h.entry(buf[width:width+n]))
 		buf = buf[width+n:]
-		off = off + int64(width+n)
+		off += int64(width + n)
 		index++
 	}
 	return entries, nil
@@ -190,14 +191,16 @@ func (l *Log) OldestWithin(maxBytes uint64) uint64 {
 	if l.empty() {
 		return 0
 	}
-	var after int64 // size of the segments after s
+	remaining := maxBytes
 	for i := len(l.segments) - 1; i >= 0; i-- {
 		s := l.segments[i]
-		if uint64(after+s.size) > maxBytes {
-			n := sort.Search(len(s.offsets), func(j int) bool { return uint64(after+s.size-int64(s.offsets[j])) <= maxBytes })
-			return s.first + uint64(n)
+		if uint64(s.size) > remaining {
+			// Only the records that start at minOffset or later fit.
+			minOffset := s.size - int64(remaining)
+			skipped := sort.Search(len(s.offsets), func(j int) bool { return int64(s.offsets[j]) >= minOffset })
+			return s.first + uint64(skipped)
 		}
-		after += s.size
+		remaining -= uint64(s.size)
 	}
 	return l.segments[0].first
 }

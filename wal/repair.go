@@ -40,15 +40,16 @@ type logScan struct {
 func scanLog(dir string) (*logScan, error) {
 	h, err := readLogHeader(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		if fault := checkMissingHeader(dir); fault != nil {
-			err = fault
+		if headerErr := checkMissingHeader(dir); headerErr != nil {
+			err = headerErr
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
 	scan := &logScan{header: h, key: newFrameKey(h.salt)}
-	if scan.watermark, scan.storeCall, scan.watermarkCause, err = readWatermark(dir, scan.key); err != nil {
+	scan.watermark, scan.storeCall, scan.watermarkCause, err = readWatermark(dir, scan.key)
+	if err != nil {
 		return scan, err
 	}
 	if h.resetTo != 0 {
@@ -112,10 +113,10 @@ func (scan *logScan) addSegment(dir string, first uint64, last bool) error {
 // nothing, because the sectors of an unsynced write can reach the disk in any order.
 func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 	path := segmentPath(dir, s.first)
-	o := s.size
+	validBytes := s.size
 	scan.fileSize = s.fileSize
 	if s.zeroTail {
-		scan.zeroBytes = s.fileSize - o
+		scan.zeroBytes = s.fileSize - validBytes
 	} else {
 		scan.tailCause = s.stopCause
 	}
@@ -125,7 +126,7 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 			Cause: fmt.Sprintf("the file is missing; entries up to %d had been synced", scan.watermark.index),
 		}
 	}
-	if scan.watermark.covers(s.first, o) {
+	if scan.watermark.covers(s.first, validBytes) {
 		what := s.stopCause
 		switch {
 		case what == "":
@@ -135,7 +136,7 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 		}
 		return &CorruptionError{
 			File:   path,
-			Offset: o,
+			Offset: validBytes,
 			Cause: fmt.Sprintf("%s, but the log was already synced through entry %d (offset %d)",
 				what, scan.watermark.index, scan.watermark.offset),
 		}
@@ -143,7 +144,7 @@ func (scan *logScan) classifyTail(dir string, s *segmentScan) error {
 	if s.proof > 0 {
 		return &CorruptionError{
 			File:   path,
-			Offset: o,
+			Offset: validBytes,
 			Cause: fmt.Sprintf("%s, but the record at offset %d indicates that the data was already synced",
 				s.stopCause, s.proof),
 		}
@@ -189,9 +190,11 @@ func (scan *logScan) repair(dir string, logf func(string, ...any)) error {
 // rewrite overwrites a part of a file with the same bytes. After a failed sync, the kernel may mark pages clean
 // although they never reached the disk, so another sync alone would not write them.
 func rewrite(f *os.File, from, to int64) error {
-	buf := make([]byte, min(to-from, 1<<20))
+	const maxBufferBytes = 1 << 20
+	buf := make([]byte, min(to-from, maxBufferBytes))
 	for from < to {
-		n, err := f.ReadAt(buf[:min(to-from, int64(len(buf)))], from)
+		size := min(to-from, int64(len(buf)))
+		n, err := f.ReadAt(buf[:size], from)
 		if err != nil && err != io.EOF {
 			return err
 		}

@@ -51,11 +51,14 @@ func listSegments(dir string) ([]uint64, error) {
 			continue
 		}
 		first, err := strconv.ParseUint(name[:segmentNameLen], 10, 64)
-		if suffix := name[segmentNameLen:]; len(firsts) > 0 && firsts[len(firsts)-1] == first &&
-			!strings.HasSuffix(suffix, ".START") && !strings.HasSuffix(suffix, ".END") {
+		suffix := name[segmentNameLen:]
+		isCopy := len(firsts) > 0 && firsts[len(firsts)-1] == first
+		isTruncation := strings.HasSuffix(suffix, ".START") || strings.HasSuffix(suffix, ".END")
+		if isCopy && !isTruncation {
 			continue
 		}
-		if err != nil || first == 0 || len(name) > segmentNameLen || f.IsDir() {
+		validName := err == nil && first != 0 && suffix == ""
+		if !validName || f.IsDir() {
 			return nil, &CorruptionError{File: filepath.Join(dir, name), Cause: "unexpected file in the log directory"}
 		}
 		firsts = append(firsts, first)
@@ -103,7 +106,8 @@ func (s *segmentScan) scanRest(dir string, k frameKey) error {
 		}
 	}
 	if s.stopCause != "" {
-		if s.zeroTail, err = onlyZeros(io.NewSectionReader(f, s.size, s.fileSize-s.size)); err != nil {
+		rest := io.NewSectionReader(f, s.size, s.fileSize-s.size)
+		if s.zeroTail, err = onlyZeros(rest); err != nil {
 			return fmt.Errorf("read segment %s: %w", f.Name(), err)
 		}
 	}
@@ -207,15 +211,15 @@ func findSyncProof(dir string, k frameKey, first uint64, from int64) (at int64, 
 // records.
 func (s *segmentScan) checkTail(dir string, k frameKey) error {
 	for s.stopCause != "" {
-		o := s.size
-		at, found, err := findSyncProof(dir, k, s.first, o)
+		validBytes := s.size
+		at, found, err := findSyncProof(dir, k, s.first, validBytes)
 		if err != nil {
 			return err
 		}
 		if err := s.scanRest(dir, k); err != nil {
 			return err
 		}
-		if s.size == o {
+		if s.size == validBytes {
 			if found && s.stopCause != "" {
 				s.proof = at
 			}

@@ -110,7 +110,7 @@ func readSnapMeta(dir string, id snapID) (snapMeta, error) { return (*metaCache)
 
 // metaCache avoids decoding the same metadata twice. The files are still read each time, to detect corruption.
 type metaCache struct {
-	of map[snapID]cachedMeta // only snapshots that the last scan found
+	byID map[snapID]cachedMeta // only snapshots that the last scan found
 }
 
 type cachedMeta struct {
@@ -123,7 +123,7 @@ func (k *metaCache) decode(id snapID, b []byte) (snapMeta, string) {
 	if k == nil {
 		return decodeSnapMeta(b)
 	}
-	if known, ok := k.of[id]; ok && bytes.Equal(known.text, b) {
+	if known, ok := k.byID[id]; ok && bytes.Equal(known.text, b) {
 		m := known.meta
 		m.Configuration = m.Configuration.Clone()
 		m.Peers = bytes.Clone(m.Peers)
@@ -134,23 +134,23 @@ func (k *metaCache) decode(id snapID, b []byte) (snapMeta, string) {
 		known := cachedMeta{text: b, meta: m}
 		known.meta.Configuration = m.Configuration.Clone()
 		known.meta.Peers = bytes.Clone(m.Peers)
-		k.of[id] = known
+		k.byID[id] = known
 	}
 	return m, cause
 }
 
 // keepOnly evicts the metadata of snapshots that are not in found.
 func (k *metaCache) keepOnly(found []foundSnapshot) {
-	if k == nil || len(k.of) <= len(found) {
+	if k == nil || len(k.byID) <= len(found) {
 		return
 	}
 	kept := make(map[snapID]cachedMeta, len(found))
 	for i := range found {
-		if known, ok := k.of[found[i].id]; ok {
+		if known, ok := k.byID[found[i].id]; ok {
 			kept[found[i].id] = known
 		}
 	}
-	k.of = kept
+	k.byID = kept
 }
 
 // read is like readSnapMeta, but uses the cache.

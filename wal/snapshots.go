@@ -47,7 +47,7 @@ func OpenSnapshots(dir string, keep int) (*Snapshots, error) {
 		keep:     keep,
 		logf:     func(string, ...any) {},
 		reported: map[string]bool{},
-		metas:    metaCache{of: map[snapID]cachedMeta{}},
+		metas:    metaCache{byID: map[snapID]cachedMeta{}},
 	}
 	files, err := os.ReadDir(dir)
 	if err != nil {
@@ -140,13 +140,13 @@ func (s *Snapshots) Damaged() ([]error, error) {
 	if err != nil {
 		return nil, err
 	}
-	var faults []error
+	var corruptions []error
 	for _, f := range found {
 		if f.corruption != nil {
-			faults = append(faults, f.corruption)
+			corruptions = append(corruptions, f.corruption)
 		}
 	}
-	return faults, nil
+	return corruptions, nil
 }
 
 // Open returns a snapshot's metadata and a reader of its state. The reader withholds the last bytes until it has

@@ -341,5 +341,5 @@ func TestListDetectsChangedFiles(t *testing.T) {
 
 	third := snap(t, s, 300, 7) // replaces the oldest one
 	require.Equal(t, []string{third, newer}, ids(t, s))
-	require.Len(t, s.metas.of, 2)
+	require.Len(t, s.metas.byID, 2)
 }

@@ -58,21 +58,24 @@ func decodeStable(b []byte) (r stableRecord, cause string) {
 	b = b[stableHeadBytes:]
 	last := ""
 	for i := range n {
-		if len(b) < 6 {
+		const lengthBytes = 2 + 4 // of the key and the value
+		if len(b) < lengthBytes {
 			return r, "a key is truncated"
 		}
-		kl := int(le.Uint16(b))
-		vl := int(le.Uint32(b[2:]))
-		if kl > MaxStableKeyBytes || vl > MaxStableValueBytes || len(b) < 6+kl+vl {
+		keyLen := int(le.Uint16(b))
+		valueLen := int(le.Uint32(b[2:]))
+		b = b[lengthBytes:]
+		end := keyLen + valueLen
+		if keyLen > MaxStableKeyBytes || valueLen > MaxStableValueBytes || len(b) < end {
 			return r, "a key is truncated or too long"
 		}
-		key := string(b[6 : 6+kl])
+		key := string(b[:keyLen])
 		if i > 0 && key <= last {
 			return r, "keys are not in order"
 		}
-		r.values[key] = b[6+kl : 6+kl+vl : 6+kl+vl]
+		r.values[key] = b[keyLen:end:end]
 		last = key
-		b = b[6+kl+vl:]
+		b = b[end:]
 	}
 	if len(b) > 0 {
 		return r, "trailing data after the last key"

@@ -49,7 +49,8 @@ func (r *tailFile) preallocate(size, limit int64) error {
 	if size <= r.end {
 		return nil
 	}
-	end := min(limit, size+min(max(size, minPreallocatedBytes), maxPreallocatedBytes))
+	growth := min(max(size, minPreallocatedBytes), maxPreallocatedBytes)
+	end := min(limit, size+growth)
 	for at := size; at < end; {
 		n := min(end-at, int64(len(zeros)))
 		if err := durable.WriteAt(r.f, zeros[:n], at); err != nil {

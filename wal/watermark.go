@@ -23,7 +23,10 @@ type watermark struct {
 // covers reports whether the byte at an offset of a segment lies before the watermark, and so had
 // been synced.
 func (w watermark) covers(segment uint64, offset int64) bool {
-	return w.segment > segment || w.segment == segment && w.offset > offset
+	if w.segment != segment {
+		return w.segment > segment
+	}
+	return w.offset > offset
 }
 
 // Each record contains the watermark as of the time it was written. The newest watermark is in the file "hint", which

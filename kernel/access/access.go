@@ -106,7 +106,10 @@ func (a *Access) WithoutUser(name string) *Access {
 // WithoutRole returns a copy without the named role, its tokens and its grants, so that a later role of the same name
 // inherits none of them. Users who lose the root role also lose the tokens that they created.
 func (a *Access) WithoutRole(name string) *Access {
-	next := a.withoutTokens(func(t Token) bool { return t.Role == name || name == RootName && t.Creator != "" })
+	next := a.withoutTokens(func(t Token) bool {
+		creatorLosesRoot := name == RootName && t.Creator != ""
+		return t.Role == name || creatorLosesRoot
+	})
 	next.Roles = slices.DeleteFunc(slices.Clone(a.Roles), func(r Role) bool { return r.Name == name })
 	next.Users = slices.Clone(a.Users)
 	for i := range next.Users {

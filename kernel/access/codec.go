@@ -25,12 +25,16 @@ func (a *Access) Append(b []byte) []byte {
 	b = binary.AppendUvarint(append(b, flags), uint64(len(a.Users)))
 	for i := range a.Users {
 		u := &a.Users[i]
-		b = appendOptional(wire.AppendString(wire.AppendString(b, u.Name), u.Password), u.Roles)
+		b = wire.AppendString(b, u.Name)
+		b = wire.AppendString(b, u.Password)
+		b = appendOptional(b, u.Roles)
 	}
 	b = binary.AppendUvarint(b, uint64(len(a.Roles)))
 	for i := range a.Roles {
 		r := &a.Roles[i]
-		b = appendOptional(appendOptional(wire.AppendString(b, r.Name), r.Read), r.Write)
+		b = wire.AppendString(b, r.Name)
+		b = appendOptional(b, r.Read)
+		b = appendOptional(b, r.Write)
 		if flags&accessHasRanges != 0 {
 			b = appendRanges(b, r.Ranges)
 		}
@@ -38,8 +42,11 @@ func (a *Access) Append(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(len(a.Tokens)))
 	for i := range a.Tokens {
 		t := &a.Tokens[i]
-		b = wire.AppendString(wire.AppendString(wire.AppendString(b, t.ID), t.Hash), t.Role)
-		b = wire.AppendString(binary.AppendUvarint(b, t.Expires), t.Creator)
+		b = wire.AppendString(b, t.ID)
+		b = wire.AppendString(b, t.Hash)
+		b = wire.AppendString(b, t.Role)
+		b = binary.AppendUvarint(b, t.Expires)
+		b = wire.AppendString(b, t.Creator)
 	}
 	return b
 }
@@ -65,9 +72,11 @@ func appendRanges(b []byte, list []RangePermission) []byte {
 
 func readRanges(r *wire.Reader) (list []RangePermission) {
 	for range r.Count(MaxBytes) {
-		span := mvcc.Span{Key: r.String(MaxBytes, true), End: r.String(MaxBytes, true)}
+		span := mvcc.Span{Key: r.String(MaxBytes), End: r.String(MaxBytes)}
 		flags := r.Byte()
-		if span.Key == "" || !span.Contains(span.Key) || flags == 0 || flags&^(rangeRead|rangeWrite) != 0 {
+		selectsKeys := span.Key != "" && span.Contains(span.Key)
+		validFlags := flags != 0 && flags&^(rangeRead|rangeWrite) == 0
+		if !selectsKeys || !validFlags {
 			r.Fail("a range permission")
 			return nil
 		}
@@ -116,8 +125,8 @@ func readAccess(r *wire.Reader) *Access {
 	last := ""
 	for range r.Count(MaxBytes) {
 		u := User{
-			Name:     r.String(wire.MaxNameBytes, true),
-			Password: r.String(wire.MaxNameBytes, true),
+			Name:     r.String(wire.MaxNameBytes),
+			Password: r.String(wire.MaxNameBytes),
 			Roles:    readOptional(r, wire.MaxNameBytes),
 		}
 		if u.Name <= last {
@@ -130,7 +139,7 @@ func readAccess(r *wire.Reader) *Access {
 	last = ""
 	for range r.Count(MaxBytes) {
 		role := Role{
-			Name:  r.String(wire.MaxNameBytes, true),
+			Name:  r.String(wire.MaxNameBytes),
 			Read:  readOptional(r, tree.MaxPathBytes),
 			Write: readOptional(r, tree.MaxPathBytes),
 		}
@@ -160,7 +169,9 @@ func AppendRecord(b []byte, kind byte, a *Access) []byte {
 	if a.Revision == 0 {
 		return b
 	}
-	return a.Append(binary.AppendUvarint(append(b, kind), a.Revision))
+	b = append(b, kind)
+	b = binary.AppendUvarint(b, a.Revision)
+	return a.Append(b)
 }
 
 // ReadRecord decodes the output of AppendRecord. The caller has already read the kind byte.
@@ -177,13 +188,14 @@ func ReadRecord(r *wire.Reader) *Access {
 func readTokens(r *wire.Reader) (list []Token) {
 	for range r.Count(MaxBytes) {
 		t := Token{
-			ID:      r.String(wire.MaxNameBytes, true),
-			Hash:    r.String(wire.MaxNameBytes, true),
-			Role:    r.String(wire.MaxNameBytes, true),
+			ID:      r.String(wire.MaxNameBytes),
+			Hash:    r.String(wire.MaxNameBytes),
+			Role:    r.String(wire.MaxNameBytes),
 			Expires: r.Uvarint(),
-			Creator: r.String(wire.MaxNameBytes, true),
+			Creator: r.String(wire.MaxNameBytes),
 		}
-		if t.ID == "" || len(list) > 0 && t.ID <= list[len(list)-1].ID {
+		outOfOrder := len(list) > 0 && t.ID <= list[len(list)-1].ID
+		if t.ID == "" || outOfOrder {
 			r.Fail("order of tokens")
 			return nil
 		}

@@ -97,7 +97,7 @@ func (t *LoginTable) Put(l *Login) {
 	t.byToken.Set(l.TokenHash, l)
 	t.deadlines.Add(l.TokenHash, l.Deadline)
 	t.byUser.Set(l)
-	t.count(l.User, 1)
+	t.adjustCount(l.User, 1)
 }
 
 // Remove removes the login with this token hash, if there is one.
@@ -108,12 +108,13 @@ func (t *LoginTable) Remove(tokenHash string) {
 	}
 	t.deadlines.Remove(tokenHash, l.Deadline)
 	t.byUser.Delete(l)
-	t.count(l.User, -1)
+	t.adjustCount(l.User, -1)
 }
 
-func (t *LoginTable) count(user string, change int) {
+func (t *LoginTable) adjustCount(user string, change int) {
 	t.cached = nil
-	if n, _ := t.counts.Delete(user); n+change > 0 {
+	n, _ := t.counts.Delete(user)
+	if n+change > 0 {
 		t.counts.Set(user, n+change)
 	}
 }
@@ -155,9 +156,9 @@ func AppendLogin(b []byte, l *Login) []byte {
 // Load adds the next login of a snapshot.
 func (t *LoginTable) Load(r *wire.Reader) {
 	l := &Login{
-		TokenHash: r.String(wire.MaxNameBytes, true),
-		User:      r.String(wire.MaxNameBytes, true),
-		Password:  r.String(wire.MaxNameBytes, true),
+		TokenHash: r.String(wire.MaxNameBytes),
+		User:      r.String(wire.MaxNameBytes),
+		Password:  r.String(wire.MaxNameBytes),
 		Deadline:  r.Time(clustertime.MaxDeadline),
 	}
 	if last, _, ok := t.byToken.Max(); ok && l.TokenHash <= last {

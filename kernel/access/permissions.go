@@ -39,8 +39,12 @@ func (a *Access) scope(roles []string, path string, patterns func(*Role) []strin
 			if wildcard && strings.HasPrefix(path, prefix) {
 				return Scope{Self: true, Below: true}
 			}
-			s.Self = s.Self || pattern == path
-			s.Below = s.Below || wildcard && path != "/" && prefix == path+"/"
+			if pattern == path {
+				s.Self = true
+			}
+			if wildcard && path != "/" && prefix == path+"/" {
+				s.Below = true
+			}
 		}
 	}
 	return s
@@ -66,12 +70,15 @@ func (a *Access) V3Scope(roles []string) V3Scope {
 			return FullV3Scope
 		}
 		r := a.Role(name)
-		for i := 0; r != nil && i < len(r.Ranges); i++ {
-			if r.Ranges[i].Read {
-				read = append(read, r.Ranges[i].Span)
+		if r == nil {
+			continue
+		}
+		for _, permission := range r.Ranges {
+			if permission.Read {
+				read = append(read, permission.Span)
 			}
-			if r.Ranges[i].Write {
-				write = append(write, r.Ranges[i].Span)
+			if permission.Write {
+				write = append(write, permission.Span)
 			}
 		}
 	}

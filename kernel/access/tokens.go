@@ -48,8 +48,12 @@ func (a *Access) withoutTokens(revoke func(Token) bool) *Access {
 // NextExpiry returns the earliest token expiration after now, or 0 if there is none. Both times are in Unix seconds.
 func (a *Access) NextExpiry(now uint64) (at uint64) {
 	for i := range a.Tokens {
-		if e := a.Tokens[i].Expires; e > now && (at == 0 || e < at) {
-			at = e
+		expires := a.Tokens[i].Expires
+		if expires <= now {
+			continue
+		}
+		if at == 0 || expires < at {
+			at = expires
 		}
 	}
 	return at

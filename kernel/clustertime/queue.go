@@ -20,7 +20,10 @@ type item[K cmp.Ordered] struct {
 // NewQueue returns an empty queue.
 func NewQueue[K cmp.Ordered]() Queue[K] {
 	less := func(a, b item[K]) bool {
-		return a.deadline < b.deadline || a.deadline == b.deadline && a.key < b.key
+		if a.deadline != b.deadline {
+			return a.deadline < b.deadline
+		}
+		return a.key < b.key
 	}
 	return Queue[K]{items: sorted.NewSet(less)}
 }

@@ -122,7 +122,10 @@ func (t *Table) Revoke(id int64) bool {
 
 // Load adds a saved lease. It returns an error if l is invalid or is not loaded in ascending ID order.
 func (t *Table) Load(l Lease) error {
-	if last, _, ok := t.byID.Max(); ok && l.ID <= last || l.ID == 0 || l.TTL < MinTTL || l.TTL > MaxTTL || l.Deadline < 0 {
+	lastID, _, hasLeases := t.byID.Max()
+	outOfOrder := hasLeases && l.ID <= lastID
+	validTTL := l.TTL >= MinTTL && l.TTL <= MaxTTL
+	if outOfOrder || l.ID == 0 || !validTTL || l.Deadline < 0 {
 		return errors.New("invalid lease")
 	}
 	t.set(l)

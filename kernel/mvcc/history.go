@@ -86,7 +86,9 @@ func (h *History) oldestWithin(offset int64) int64 {
 func (h *History) compact(revision int64) {
 	h.Compacted = revision
 	start := h.offsetAt(h.find(revision))
-	if start-h.offsetAt(0) > 2*graceBytes+(h.end-start)/4 {
+	compactedBytes := start - h.offsetAt(0)
+	liveBytes := h.end - start
+	if compactedBytes > 2*graceBytes+liveBytes/4 {
 		h.oldest = min(h.oldestWithin(start-graceBytes), revision)
 		i := h.find(h.oldest)
 		h.events = slices.Clone(h.events[i:])

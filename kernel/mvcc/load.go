@@ -7,7 +7,8 @@ import (
 
 // check returns an error unless kv could have been written by the given revision.
 func (kv *KeyValue) check(revision int64) error {
-	if kv.Key == "" || kv.Create < 1 || kv.Mod < kv.Create || kv.Mod > revision || kv.Version < 1 {
+	validRevisions := 1 <= kv.Create && kv.Create <= kv.Mod && kv.Mod <= revision
+	if kv.Key == "" || !validRevisions || kv.Version < 1 {
 		return errors.New("invalid key or revisions")
 	}
 	return nil
@@ -58,7 +59,8 @@ func (l *HistoryLoader) Add(key string, revision int64, prev *KeyValue) error {
 	if n := len(l.events); n > 0 {
 		latest = l.events[n-1].KV.Mod
 	}
-	if kv == nil || kv.Mod != revision || revision > latest || revision < l.store.history.Compacted {
+	inOrder := l.store.history.Compacted <= revision && revision <= latest
+	if kv == nil || kv.Mod != revision || !inOrder {
 		return errors.New("the history does not match the keys")
 	}
 	if prev != nil {

@@ -53,8 +53,12 @@ type Range struct {
 }
 
 func (r *Range) accepts(kv *KeyValue) bool {
-	return kv.Mod >= r.MinMod && (r.MaxMod == 0 || kv.Mod <= r.MaxMod) && kv.Create >= r.MinCreate &&
-		(r.MaxCreate == 0 || kv.Create <= r.MaxCreate)
+	return inBounds(kv.Mod, r.MinMod, r.MaxMod) && inBounds(kv.Create, r.MinCreate, r.MaxCreate)
+}
+
+// inBounds reports whether a revision is within inclusive bounds. An upper bound of 0 means none.
+func inBounds(revision, lower, upper int64) bool {
+	return revision >= lower && (upper == 0 || revision <= upper)
 }
 
 // Page is the result of a [Range].
@@ -125,7 +129,8 @@ func (r *Range) page(keys iter.Seq[*KeyValue], count int64) Page {
 			return cmp.Or(order, cmp.Compare(a.Key, b.Key))
 		})
 	}
-	if p.More = r.Limit > 0 && int64(len(p.KVs)) > r.Limit; p.More {
+	p.More = r.Limit > 0 && int64(len(p.KVs)) > r.Limit
+	if p.More {
 		p.KVs = p.KVs[:r.Limit]
 	}
 	if cap(p.KVs) > 2*len(p.KVs) { // do not retain the omitted keys while the page is sent
@@ -156,7 +161,7 @@ func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
 			replaced = append(replaced, e.Prev)
 		}
 	}
-	return func(yield func(*KeyValue) bool) {
+	merged := func(yield func(*KeyValue) bool) {
 		slices.SortFunc(replaced, FieldKey.compare)
 		rest := replaced
 		for kv := range s.current(span) {
@@ -170,7 +175,8 @@ func (s *Store) at(span Span, revision int64) (iter.Seq[*KeyValue], int64) {
 			}
 		}
 		slices.Values(rest)(yield)
-	}, max(count, 0)
+	}
+	return merged, max(count, 0)
 }
 
 // count returns the number of current keys in a span without visiting them.

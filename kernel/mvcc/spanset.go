@@ -31,7 +31,12 @@ func (s Span) end() string {
 }
 
 // reaches reports whether the upper bound a is at least b.
-func reaches(a, b string) bool { return a == Unbounded || b != Unbounded && a >= b }
+func reaches(a, b string) bool {
+	if a == Unbounded {
+		return true
+	}
+	return b != Unbounded && a >= b
+}
 
 // SpanSet is an immutable union of spans. The zero value is empty.
 type SpanSet struct {
@@ -40,14 +45,16 @@ type SpanSet struct {
 
 // Union returns the set of the keys that any of the spans selects. No span may have an empty Key.
 func Union(spans ...Span) (set SpanSet) {
-	for _, s := range slices.SortedFunc(slices.Values(spans), func(a, b Span) int {
-		return strings.Compare(a.Key, b.Key)
-	}) {
-		switch last := len(set.spans) - 1; {
-		case !s.Contains(s.Key): // empty
-		case last < 0 || !set.spans[last].Contains(s.Key) && set.spans[last].End != s.Key:
+	byKey := func(a, b Span) int { return strings.Compare(a.Key, b.Key) }
+	for _, s := range slices.SortedFunc(slices.Values(spans), byKey) {
+		if !s.Contains(s.Key) {
+			continue // empty
+		}
+		last := len(set.spans) - 1
+		joinsLast := last >= 0 && (set.spans[last].Contains(s.Key) || set.spans[last].End == s.Key)
+		if !joinsLast {
 			set.spans = append(set.spans, Span{Key: s.Key, End: s.end()})
-		case reaches(s.end(), set.spans[last].End):
+		} else if reaches(s.end(), set.spans[last].End) {
 			set.spans[last].End = s.end()
 		}
 	}
@@ -75,7 +82,10 @@ func (set SpanSet) find(key string) (Span, bool) {
 func (set SpanSet) CoversLease(s *Store, lease int64) bool {
 	for from := ""; from != Unbounded; {
 		var next *KeyValue
-		s.leased.Ascend(&KeyValue{Lease: lease, Key: from}, func(kv *KeyValue) bool { next = kv; return false })
+		s.leased.Ascend(&KeyValue{Lease: lease, Key: from}, func(kv *KeyValue) bool {
+			next = kv
+			return false
+		})
 		if next == nil || next.Lease != lease {
 			break
 		}

@@ -24,7 +24,10 @@ func NewAt(revision, compacted int64) *Store {
 	return &Store{
 		keys: sorted.NewMap[string, *KeyValue](),
 		leased: sorted.NewSet(func(a, b *KeyValue) bool {
-			return a.Lease < b.Lease || a.Lease == b.Lease && a.Key < b.Key
+			if a.Lease != b.Lease {
+				return a.Lease < b.Lease
+			}
+			return a.Key < b.Key
 		}),
 		history: History{Revision: revision, Compacted: compacted, oldest: compacted},
 	}
@@ -113,7 +116,8 @@ func (s *Store) LimitHistory(bytes int64) {
 	if h.end-h.offsetAt(0) <= bytes {
 		return
 	}
-	if revision := min(h.oldestWithin(h.end-bytes), h.Revision); revision > h.Compacted {
+	revision := min(h.oldestWithin(h.end-bytes), h.Revision)
+	if revision > h.Compacted {
 		s.view = nil
 		h.compact(revision)
 	}

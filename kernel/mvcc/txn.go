@@ -139,7 +139,8 @@ func (p *planner) plan(op Op, r *Result) error {
 		case prev == nil && (op.IgnoreValue || op.IgnoreLease):
 			return ErrKeyNotFound
 		case !op.IgnoreValue:
-			p.growth += (&KeyValue{Key: op.Key, Value: op.Value}).Size() - prev.Size()
+			next := KeyValue{Key: op.Key, Value: op.Value}
+			p.growth += next.Size() - prev.Size()
 		}
 	case *Txn:
 		r.Succeeded = true
@@ -161,14 +162,18 @@ func (p *planner) plan(op Op, r *Result) error {
 }
 
 func (p *planner) test(c *Compare) bool {
-	before := p.visits
+	empty := true
 	for kv := range p.current(c.Span) {
+		empty = false
 		p.visits--
 		if !c.holds(kv) {
 			return false
 		}
 	}
-	return p.visits < before || c.Field != FieldValue && c.holds(new(KeyValue))
+	if empty {
+		return c.Field != FieldValue && c.holds(new(KeyValue))
+	}
+	return true
 }
 
 // execute performs the operations that plan has chosen. Their changes get the given revision.

@@ -151,7 +151,9 @@ func (v *validator) txn(t *Txn, maxOps, depth int) error {
 		if err := v.span(c.Span, false); err != nil {
 			return err
 		}
-		if c.Field < FieldVersion || c.Field > FieldLease || c.Relation < Equal || c.Relation > NotEqual {
+		validField := c.Field >= FieldVersion && c.Field <= FieldLease
+		validRelation := c.Relation >= Equal && c.Relation <= NotEqual
+		if !validField || !validRelation {
 			return ErrInvalidOp
 		}
 	}
@@ -248,7 +250,9 @@ type writeOrder struct {
 func (o *writeOrder) check(op Op) error {
 	switch op := op.(type) {
 	case *Put:
-		if (op.IgnoreValue || op.IgnoreLease) && o.deletedFrom != "" && op.Key >= o.deletedFrom {
+		needsKey := op.IgnoreValue || op.IgnoreLease
+		mayBeDeleted := o.deletedFrom != "" && op.Key >= o.deletedFrom
+		if needsKey && mayBeDeleted {
 			return ErrDuplicateKey
 		}
 		o.add(writeOrder{highestPut: op.Key})
@@ -277,7 +281,10 @@ func (o *writeOrder) check(op Op) error {
 
 func (o *writeOrder) add(other writeOrder) {
 	o.highestPut = max(o.highestPut, other.highestPut)
-	if o.deletedFrom == "" || other.deletedFrom != "" && other.deletedFrom < o.deletedFrom {
+	if other.deletedFrom == "" {
+		return
+	}
+	if o.deletedFrom == "" || other.deletedFrom < o.deletedFrom {
 		o.deletedFrom = other.deletedFrom
 	}
 }

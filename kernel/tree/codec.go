@@ -11,7 +11,8 @@ import (
 // DecodeNodes calls visit for each node in b, a concatenation of AppendNode's output. It returns an error from visit
 // unchanged. Any other error wraps kernel.ErrMalformed.
 func DecodeNodes(b []byte, visit func(*Node) error) error {
-	for r := (&wire.Reader{Rest: b}); len(r.Rest) > 0; {
+	r := &wire.Reader{Rest: b}
+	for len(r.Rest) > 0 {
 		n := ReadNode(r)
 		if r.Err != nil {
 			return fmt.Errorf("nodes: %w", r.Err)
@@ -78,7 +79,7 @@ func ReadNode(r *wire.Reader) *Node {
 	if flags >= nodeFlagsEnd {
 		r.Fail("flags of a node")
 	}
-	n := &Node{Dir: flags&nodeDir != 0, Path: r.String(MaxPathBytes, true), Value: r.String(MaxValueBytes, true)}
+	n := &Node{Dir: flags&nodeDir != 0, Path: r.String(MaxPathBytes), Value: r.String(MaxValueBytes)}
 	n.Created = Index(r.Uvarint())
 	n.Modified = Index(r.Uvarint())
 	if flags&nodeDeadline != 0 {
@@ -87,7 +88,10 @@ func ReadNode(r *wire.Reader) *Node {
 			r.Fail("deadline of a node")
 		}
 	}
-	if n.Path == "/" || !ValidPath(n.Path) || n.Dir && n.Value != "" || n.Created == 0 || n.Modified == 0 {
+	validPath := n.Path != "/" && ValidPath(n.Path)
+	dirWithValue := n.Dir && n.Value != ""
+	hasIndices := n.Created != 0 && n.Modified != 0
+	if !validPath || dirWithValue || !hasIndices {
 		r.Fail("a node")
 	}
 	return n
@@ -109,7 +113,11 @@ func ReadEvent(r *wire.Reader) *Event {
 	if flags&eventPrev != 0 {
 		e.Prev = ReadNode(r)
 	}
-	if e.Index == 0 || (e.Node == nil) != (e.Action == ActionInternal) || e.Node == nil && e.Prev != nil {
+	validNodes := e.Node != nil
+	if e.Action == ActionInternal {
+		validNodes = e.Node == nil && e.Prev == nil
+	}
+	if e.Index == 0 || !validNodes {
 		r.Fail("an event")
 	}
 	return e
@@ -127,8 +135,11 @@ func DecodeEvent(b []byte) (*Event, error) {
 
 // EncodedSize returns the number of bytes that AppendNode appends.
 func EncodedSize(n *Node) int {
-	size := 1 + wire.UvarintSize(uint64(len(n.Path))) + len(n.Path) + wire.UvarintSize(uint64(len(n.Value))) + len(n.Value) +
-		wire.UvarintSize(uint64(n.Created)) + wire.UvarintSize(uint64(n.Modified))
+	size := 1 // flags
+	size += wire.UvarintSize(uint64(len(n.Path))) + len(n.Path)
+	size += wire.UvarintSize(uint64(len(n.Value))) + len(n.Value)
+	size += wire.UvarintSize(uint64(n.Created))
+	size += wire.UvarintSize(uint64(n.Modified))
 	if n.Deadline != 0 {
 		size += wire.UvarintSize(uint64(n.Deadline))
 	}

@@ -58,7 +58,8 @@ func (h *History) Since(index Index) ([]*Event, bool) {
 	if index < first {
 		return nil, false
 	}
-	return h.All()[min(index-first, Index(len(h.events))):], true
+	skip := min(index-first, Index(len(h.events)))
+	return h.All()[skip:], true
 }
 
 // Add appends an event, and drops the oldest ones that then exceed the limits. Unless the history is empty, the event's

@@ -50,5 +50,6 @@ func Below(path, dir string) bool {
 // HiddenBelow reports whether a component of path below dir starts with "_", which hides the path from a listing or
 // watch of dir. path must be a descendant of dir.
 func HiddenBelow(path, dir string) bool {
-	return strings.Contains(path[len(strings.TrimSuffix(dir, "/")):], "/_")
+	relative := path[len(strings.TrimSuffix(dir, "/")):]
+	return strings.Contains(relative, "/_")
 }

@@ -127,8 +127,18 @@ const renewBefore = 30 * 24 * time.Hour
 // Covers reports whether certFile and keyFile hold a key pair that is valid for all hosts and is not due for renewal.
 func Covers(certFile, keyFile string, hosts []string) bool {
 	pair, _, err := readCertificate(certFile, keyFile)
-	return err == nil && checkValidity(certFile, pair.Leaf) == nil && time.Until(pair.Leaf.NotAfter) > renewBefore &&
-		!slices.ContainsFunc(hosts, func(h string) bool { return pair.Leaf.VerifyHostname(h) != nil })
+	if err != nil {
+		return false
+	}
+	if checkValidity(certFile, pair.Leaf) != nil || time.Until(pair.Leaf.NotAfter) <= renewBefore {
+		return false
+	}
+	for _, host := range hosts {
+		if pair.Leaf.VerifyHostname(host) != nil {
+			return false
+		}
+	}
+	return true
 }
 
 // template is a certificate before it is signed.
@@ -140,9 +150,12 @@ func newTemplate(name string, life time.Duration) *template {
 	serial[0] &= 0x7f
 	now := time.Now()
 	return &template{Certificate: x509.Certificate{
-		SerialNumber: new(big.Int).SetBytes(serial), Subject: pkix.Name{CommonName: name},
-		NotBefore: now.Add(-maxClockSkew), NotAfter: now.Add(life), KeyUsage: x509.KeyUsageDigitalSignature,
-		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		SerialNumber: new(big.Int).SetBytes(serial),
+		Subject:      pkix.Name{CommonName: name},
+		NotBefore:    now.Add(-maxClockSkew),
+		NotAfter:     now.Add(life),
+		KeyUsage:     x509.KeyUsageDigitalSignature,
+		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}}
 }
 
@@ -205,7 +218,9 @@ func writeNew(name string, content []byte, mode os.FileMode) error {
 		return fmt.Errorf("%w; choose a writable directory", err)
 	}
 	_, err = f.Write(content)
-	if err = errors.Join(err, f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(name))); err != nil {
+	err = errors.Join(err, f.Sync(), f.Close())
+	err = errors.Join(err, durable.SyncDir(filepath.Dir(name)))
+	if err != nil {
 		return errors.Join(fmt.Errorf("write %s: %w", name, err), os.Remove(name))
 	}
 	return nil
@@ -233,10 +248,14 @@ func (a *Authority) Renew(listFile, certFile string, life time.Duration) (time.T
 	next.NotAfter = t.NotAfter
 	if old.Equal(a.certificate) {
 		parent = &next
-	} else if next.NotAfter, err = a.limit(next.NotAfter); err != nil {
-		return time.Time{}, err
-	} else if err := keepReplaced(listFile, certFile, old); err != nil {
-		return time.Time{}, err
+	} else {
+		next.NotAfter, err = a.limit(next.NotAfter)
+		if err != nil {
+			return time.Time{}, err
+		}
+		if err := keepReplaced(listFile, certFile, old); err != nil {
+			return time.Time{}, err
+		}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &next, parent, old.PublicKey, a.key)
 	if err != nil {
@@ -253,7 +272,8 @@ func keepReplaced(listFile, certFile string, old *x509.Certificate) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := revokedIn(lists).check(tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}}); err != nil {
+	state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{old}}
+	if err := revokedIn(lists).check(state); err != nil {
 		return fmt.Errorf("%s: %w; remove the certificate and key files, and issue a new certificate", certFile, err)
 	}
 	replaced, err := readReplaced(certFile, old)

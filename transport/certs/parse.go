@@ -21,7 +21,9 @@ func decodePEM(name string, content []byte) (blocks []*pem.Block, outside []byte
 			outside = append(outside, content...)
 			break
 		}
-		outside = append(outside, content[:bytes.LastIndex(content[:len(content)-len(rest)], begin)]...)
+		consumed := content[:len(content)-len(rest)]
+		blockStart := bytes.LastIndex(consumed, begin)
+		outside = append(outside, content[:blockStart]...)
 		blocks = append(blocks, block)
 		content = rest
 	}
@@ -34,7 +36,13 @@ func decodePEM(name string, content []byte) (blocks []*pem.Block, outside []byte
 // isText reports whether b has no control characters other than white space. DER data always contains control
 // characters.
 func isText(b []byte) bool {
-	return !slices.ContainsFunc(b, func(c byte) bool { return c < '\t' || c > '\r' && c < ' ' })
+	for _, c := range b {
+		isSpace := '\t' <= c && c <= '\r'
+		if c < ' ' && !isSpace {
+			return false
+		}
+	}
+	return true
 }
 
 func readAuthorities(name string) ([]*x509.Certificate, error) {
@@ -88,7 +96,8 @@ func readRevocations(name string, authorities []*x509.Certificate) (revocationLi
 		return nil, err
 	}
 	for _, list := range lists {
-		if !slices.ContainsFunc(authorities, func(a *x509.Certificate) bool { return list.CheckSignatureFrom(a) == nil }) {
+		signedList := func(ca *x509.Certificate) bool { return list.CheckSignatureFrom(ca) == nil }
+		if !slices.ContainsFunc(authorities, signedList) {
 			return nil, fmt.Errorf(
 				"%s: the CRL issued by %q is not signed by a trusted CA; remove it, or add its issuer to the CA file",
 				name, list.Issuer)

@@ -73,14 +73,20 @@ const retryInterval = time.Second
 type stamps [4]os.FileInfo
 
 func (s stamps) equal(other stamps) bool {
-	for i, a := range s {
-		b := other[i]
-		if (a == nil) != (b == nil) ||
-			a != nil && (!os.SameFile(a, b) || a.Size() != b.Size() || !a.ModTime().Equal(b.ModTime())) {
+	for i := range s {
+		if !unchanged(s[i], other[i]) {
 			return false
 		}
 	}
 	return true
+}
+
+// unchanged reports whether two results of os.Stat describe the same version of a file, or are both nil.
+func unchanged(a, b os.FileInfo) bool {
+	if a == nil || b == nil {
+		return a == nil && b == nil
+	}
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime())
 }
 
 // loaded holds the parsed contents of the files.
@@ -102,14 +108,14 @@ func Open(o Options) (*Store, error) {
 }
 
 // Server returns the current TLS configuration for inbound connections.
-func (s *Store) Server() *tls.Config { return s.now().server }
+func (s *Store) Server() *tls.Config { return s.refresh().server }
 
 // Client returns the current TLS configuration for outbound connections.
-func (s *Store) Client() *tls.Config { return s.now().client }
+func (s *Store) Client() *tls.Config { return s.refresh().client }
 
 // Kind returns the kind of the store's own certificate, or User if it has none.
 func (s *Store) Kind() Kind {
-	if own := s.now().certificate; own != nil {
+	if own := s.refresh().certificate; own != nil {
 		return KindOf(own.Leaf)
 	}
 	return User
@@ -121,15 +127,16 @@ func (s *Store) Reload() {
 	s.retry = time.Now()
 	s.failure = ""
 	s.mu.Unlock()
-	s.now()
+	s.refresh()
 }
 
-// now returns the current certificates, reloading them if the files have changed or a retry is due.
-func (s *Store) now() *loaded {
+// refresh returns the current certificates, reloading them if the files have changed or a retry is due.
+func (s *Store) refresh() *loaded {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stamps := s.options.stamps()
-	if stamps.equal(s.stamps) && (s.retry.IsZero() || time.Now().Before(s.retry)) {
+	retryDue := !s.retry.IsZero() && !time.Now().Before(s.retry)
+	if stamps.equal(s.stamps) && !retryDue {
 		return s.current
 	}
 	s.stamps = stamps
@@ -137,7 +144,8 @@ func (s *Store) now() *loaded {
 	if err == nil && s.current.checkPurpose(&s.options) == nil {
 		err = changed.checkPurpose(&s.options)
 	}
-	if s.options.Changed != nil && (err == nil || err.Error() != s.failure) {
+	alreadyReported := err != nil && err.Error() == s.failure
+	if s.options.Changed != nil && !alreadyReported {
 		s.options.Changed(err)
 	}
 	if err != nil {
@@ -341,9 +349,9 @@ func readFile(name string) ([]byte, error) {
 	if err == nil {
 		content, err = os.ReadFile(name)
 	}
-	var at *os.PathError
-	if errors.As(err, &at) {
-		return nil, fmt.Errorf("%s: %w; specify a file that this process can read", name, at.Err)
+	var pathErr *os.PathError
+	if errors.As(err, &pathErr) {
+		return nil, fmt.Errorf("%s: %w; specify a file that this process can read", name, pathErr.Err)
 	}
 	return content, err
 }
@@ -360,7 +368,7 @@ type Expiry struct {
 // earliest expiry in the chain. For the CA file, which keeps old CAs during a rotation, it reports the latest expiry
 // among the chain's issuers, or among all CAs if none is an issuer.
 func (s *Store) Expiries() (list []Expiry) {
-	l := s.now()
+	l := s.refresh()
 	if s.options.CertFile != "" {
 		list = append(list, expiryOf(s.options.CertFile, slices.MinFunc(l.chain, byExpiry)))
 	}
@@ -378,11 +386,13 @@ func byExpiry(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter
 
 // lastToExpire selects the CA that Expiries reports.
 func lastToExpire(trusted, chain []*x509.Certificate) *x509.Certificate {
-	issuers := slices.DeleteFunc(slices.Clone(trusted), func(a *x509.Certificate) bool {
-		return !slices.ContainsFunc(chain, func(c *x509.Certificate) bool {
-			return string(c.RawIssuer) == string(a.RawSubject)
-		})
-	})
+	var issuers []*x509.Certificate
+	for _, ca := range trusted {
+		issuedByCA := func(c *x509.Certificate) bool { return string(c.RawIssuer) == string(ca.RawSubject) }
+		if slices.ContainsFunc(chain, issuedByCA) {
+			issuers = append(issuers, ca)
+		}
+	}
 	if len(issuers) == 0 {
 		issuers = trusted
 	}
@@ -391,7 +401,7 @@ func lastToExpire(trusted, chain []*x509.Certificate) *x509.Certificate {
 
 // Check returns an error if a peer with the same options would reject the certificates in use.
 func (s *Store) Check() error {
-	l := s.now()
+	l := s.refresh()
 	o := &s.options
 	var expired error
 	for _, e := range s.Expiries() {
@@ -400,8 +410,11 @@ func (s *Store) Check() error {
 				e.File, e.Name, e.NotAfter.Format(time.RFC3339)))
 		}
 	}
-	if err := errors.Join(expired, l.checkPurpose(o)); err != nil || !o.Members || l.chain == nil {
+	if err := errors.Join(expired, l.checkPurpose(o)); err != nil {
 		return err
+	}
+	if !o.Members || l.chain == nil {
+		return nil
 	}
 	err := l.verifyClient(l.chain)
 	if err == nil {

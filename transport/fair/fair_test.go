@@ -41,7 +41,7 @@ func TestLargestFindsClientWithBiggestShare(t *testing.T) {
 		assert.True(t, s.Remove(share))
 		assert.False(t, s.Remove(share))
 	}
-	assert.Zero(t, s.Total()+s.root.children.Len()+len(s.root.named), "nothing is left of former clients")
+	assert.Zero(t, s.Total()+s.root.children.Len()+len(s.root.byName), "nothing is left of former clients")
 }
 
 // A client cannot starve others by sending many requests or claiming many origins.

@@ -70,7 +70,8 @@ func (q *Queue) isFull(c Client) bool {
 func (q *Queue) evict(c Client) {
 	waiters, _ := q.waiters.Largest(c)
 	var newest *waiter
-	for newest = range waiters {
+	for w := range waiters {
+		newest = w
 	}
 	q.waiters.Remove(newest.share)
 	q.rejected++

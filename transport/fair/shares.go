@@ -36,7 +36,7 @@ type Share[T any] struct {
 	parent   *Share[T]
 	element  *list.Element // this node's element in parent.children
 	children list.List     // elements are *Share[T], oldest first
-	named    map[string]*Share[T]
+	byName   map[string]*Share[T]
 }
 
 // Add records that c holds an item of the given weight, and returns a handle to pass to Remove.
@@ -49,13 +49,13 @@ func (s *Shares[T]) Add(c Client, item T, weight int) *Share[T] {
 }
 
 func (n *Share[T]) group(name string) *Share[T] {
-	if n.named == nil {
-		n.named = map[string]*Share[T]{}
+	if n.byName == nil {
+		n.byName = map[string]*Share[T]{}
 	}
-	if n.named[name] == nil {
-		n.named[name] = n.adopt(&Share[T]{name: name})
+	if n.byName[name] == nil {
+		n.byName[name] = n.adopt(&Share[T]{name: name})
 	}
-	return n.named[name]
+	return n.byName[name]
 }
 
 func (n *Share[T]) adopt(child *Share[T]) *Share[T] {
@@ -72,7 +72,7 @@ func (s *Shares[T]) Remove(leaf *Share[T]) bool {
 		n.parent.weight -= leaf.weight
 		if n.children.Len() == 0 {
 			n.parent.children.Remove(n.element)
-			delete(n.parent.named, n.name)
+			delete(n.parent.byName, n.name)
 		}
 	}
 	leaf.parent = nil
@@ -89,7 +89,7 @@ func (n *Share[T]) child(name string) *Share[T] {
 	if n == nil {
 		return nil
 	}
-	return n.named[name]
+	return n.byName[name]
 }
 
 func (n *Share[T]) total() int {
@@ -113,7 +113,8 @@ func (s *Shares[T]) Largest(c Client) (items iter.Seq[T], lead int) {
 			largest = own
 		}
 		for e := n.children.Front(); e != nil; e = e.Next() {
-			if child := e.Value.(*Share[T]); largest == nil || child.weight > largest.weight {
+			child := e.Value.(*Share[T])
+			if largest == nil || child.weight > largest.weight {
 				largest = child
 			}
 		}

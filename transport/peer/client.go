@@ -86,8 +86,11 @@ func (m Method[P, R]) roundTrip(conn io.ReadWriter, params P, result *R) (r resp
 		return r, err
 	}
 	err = decode(conn, m.Service.MaxResponseBytes, &r)
-	if err != nil || r.Error != "" {
+	if err != nil {
 		return r, err
+	}
+	if r.Error != "" {
+		return r, nil
 	}
 	return r, json.Unmarshal(r.Result, result)
 }

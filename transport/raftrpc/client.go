@@ -51,10 +51,12 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	begin := time.Now()
 	timeout := it.t.extend(req.timeout)
 	p := bufferPool.Get().(*[]byte)
-	b := req.encode(startFrame((*p)[:0], req.kind, 0), envelope{target: req.target, timeout: timeout})
+	b := startFrame((*p)[:0], req.kind, 0)
+	b = req.encode(b, envelope{target: req.target, timeout: timeout})
 	defer func() { releaseBuffer(p, b) }()
 	setLatency(b, it.t.reportedLatency(req.target, begin))
-	deadline := begin.Add(timeout + time.Duration(len(b))*time.Second/bytesPerSecond)
+	transferTime := time.Duration(len(b)) * time.Second / bytesPerSecond
+	deadline := begin.Add(timeout + transferTime)
 
 	rc, err := it.connect(req.class, req.target, req.addr, begin, deadline)
 	if err != nil {
@@ -75,7 +77,8 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	reusable := it.t.monitor.onRequestDone(rc, end, err)
 	// Rejections count too, because they are all that a removed or displaced member receives. A peer that waited for
 	// raft until the timeout, however, has stalled.
-	if err == nil || errors.Is(err, ErrRemote) && took < timeout {
+	rejectedInTime := errors.Is(err, ErrRemote) && took < timeout
+	if err == nil || rejectedInTime {
 		it.t.latencies.recordResponse(req, begin, end, response.latency)
 	}
 	if err == nil {
@@ -84,11 +87,12 @@ func (it *instanceTransport) exchange(req outboundRequest) (time.Duration, error
 	active := it.removeInflight(rc)
 	// The peer closes the connection after some errors. Reusing a closed connection costs an append only a retry, but
 	// a lost vote can cost an election round, so a vote connection is not reused after an error.
-	if active && reusable && (err == nil || errors.Is(err, ErrRemote) && req.class != ClassVote) {
+	harmlessErr := errors.Is(err, ErrRemote) && req.class != ClassVote
+	if active && reusable && (err == nil || harmlessErr) {
 		it.t.putIdle(rc, end)
 		return took, err
 	}
-	it.t.closeConn(rc.conn, false)
+	it.t.closeConn(rc.conn, outboundConn)
 	if err != nil && !errors.Is(err, ErrRemote) {
 		// The cause, usually a peer restart, has probably broken the other connections to the peer too.
 		it.t.dropIdle(rc.addr)
@@ -173,13 +177,14 @@ func (it *instanceTransport) dial(
 	ctx, cancel := context.WithDeadline(it.ctx, now.Add(dialTimeout))
 	defer cancel()
 	if class == ClassAppend || class == ClassInstall {
-		defer it.t.monitor.onDial(&dial{peer: peer, began: now, cancel: cancel})()
+		done := it.t.monitor.onDial(&dial{peer: peer, began: now, cancel: cancel})
+		defer done()
 	}
 	c, err := it.t.cfg.Dial(ctx, string(addr))
 	if err != nil {
 		return nil, err
 	}
-	if !it.t.trackConn(c, false) {
+	if !it.t.trackConn(c, outboundConn) {
 		c.Close()
 		return nil, ErrClosed
 	}

@@ -225,7 +225,7 @@ func TestIdleConnectionsAreBounded(t *testing.T) {
 		for i := range maxIdleConns + 10 {
 			a, b := net.Pipe()
 			defer b.Close()
-			require.True(t, p.caller.trackConn(a, false))
+			require.True(t, p.caller.trackConn(a, outboundConn))
 			rc := newRPCConn(a)
 			rc.class = ClassAppend
 			rc.addr = raft.ServerAddress(rune('a' + i))

@@ -137,8 +137,8 @@ func (e envelope) append(b []byte) []byte {
 
 func (d *decoder) envelope() envelope {
 	target := raft.ServerID(d.bytes("target", maxNameBytes))
-	ms := d.uvarint("timeout")
-	return envelope{target: target, timeout: time.Duration(min(ms, uint64(maxRaftWait.Milliseconds()))) * time.Millisecond}
+	millis := min(d.uvarint("timeout"), uint64(maxRaftWait.Milliseconds()))
+	return envelope{target: target, timeout: time.Duration(millis) * time.Millisecond}
 }
 
 // checkConfiguration returns an error if b is not a valid configuration, because raft would panic when decoding it.

@@ -453,7 +453,7 @@ func BenchmarkDecodeAppend64KiB(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		if err := checkSum(&head, h, payload); err != nil {
+		if err := verifyChecksum(&head, h, payload); err != nil {
 			b.Fatal(err)
 		}
 		if _, _, err := decodeAppendRequest(payload); err != nil {

@@ -108,8 +108,8 @@ func parseHeader(b *[headerBytes]byte) (header, error) {
 	return h, nil
 }
 
-// checkSum verifies the frame's checksum.
-func checkSum(b *[headerBytes]byte, h header, payload []byte) error {
+// verifyChecksum verifies the frame's checksum.
+func verifyChecksum(b *[headerBytes]byte, h header, payload []byte) error {
 	if crc32.Update(crc32.Checksum(b[:12], castagnoli), castagnoli, payload) != h.sum {
 		return fmt.Errorf("checksum mismatch (frame kind %d, %d bytes): %w", h.kind, h.length, ErrFrame)
 	}

@@ -78,9 +78,12 @@ func (s *heartbeatSuppressor) redundant(id raft.ServerID, term uint64, now time.
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	last, known := s.contacts[id]
-	return known && last.term == term && last.number > s.forcedAfter.Load() &&
-		now.Sub(last.appendBegin) < cfg.HeartbeatTimeout/suppressDivisor &&
-		now.Sub(last.heartbeatTime) < cfg.IdleTimeout/keepOpenDivisor
+	if !known || last.term != term || last.number <= s.forcedAfter.Load() {
+		return false
+	}
+	recentAppend := now.Sub(last.appendBegin) < cfg.HeartbeatTimeout/suppressDivisor
+	connInUse := now.Sub(last.heartbeatTime) < cfg.IdleTimeout/keepOpenDivisor
+	return recentAppend && connInUse
 }
 
 // force implements [Transport.ForceHeartbeats].

@@ -45,7 +45,7 @@ func (it *instanceTransport) sendInstall(
 	if err != nil {
 		return err
 	}
-	defer it.t.closeConn(rc.conn, false)
+	defer it.t.closeConn(rc.conn, outboundConn)
 	it.addInflight(rc)
 	defer it.removeInflight(rc)
 
@@ -93,9 +93,11 @@ func (t *Transport) sendBody(rc *rpcConn, data io.Reader, size int64) error {
 	for sent := int64(0); sent < size; {
 		n := int(min(size-sent, chunkBytes))
 		buf = startFrame(buf[:0], kindChunk, rc.lastRequest)[:headerBytes+n]
-		if got, err := io.ReadFull(data, buf[headerBytes:]); errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		got, err := io.ReadFull(data, buf[headerBytes:])
+		if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 			return fmt.Errorf("expected %d bytes, got %d: %w", size, sent+int64(got), ErrSnapshotBody)
-		} else if err != nil {
+		}
+		if err != nil {
 			return fmt.Errorf("read snapshot at offset %d: %w", sent, err)
 		}
 		sent += int64(n)
@@ -260,7 +262,7 @@ func (r *bodyReader) nextChunk() error {
 	if _, err := io.ReadFull(r.rc.br, chunk); err != nil {
 		return err
 	}
-	if err := checkSum(&raw, h, chunk); err != nil {
+	if err := verifyChecksum(&raw, h, chunk); err != nil {
 		return err
 	}
 	r.t.counters.receivedMore(ClassInstall, headerBytes+want)

@@ -62,8 +62,9 @@ func (p *progressTable) record(id raft.ServerID, addr raft.ServerAddress, r *raf
 	if began.After(last.Heard) {
 		last.Heard = began
 	}
-	if committed := r.LeaderCommitIndex; committed > 0 && matchIndex(r) >= committed && began.After(last.CaughtUp) {
-		// Committed is 0 in a heartbeat.
+	committed := r.LeaderCommitIndex // 0 in a heartbeat
+	caughtUp := committed > 0 && matchIndex(r) >= committed
+	if caughtUp && began.After(last.CaughtUp) {
 		last.CaughtUp = began
 	}
 }

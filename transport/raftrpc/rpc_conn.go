@@ -58,7 +58,7 @@ func (rc *rpcConn) readRest(raw *[headerBytes]byte, h header, reserve func(int) 
 	if err != nil {
 		return frame{}, fmt.Errorf("read frame payload (kind %d, %d bytes): %w", h.kind, h.length, err)
 	}
-	return frame{header: h, payload: payload}, checkSum(raw, h, payload)
+	return frame{header: h, payload: payload}, verifyChecksum(raw, h, payload)
 }
 
 // readResponse reads the response to the last request, which was of kind k. The caller sets the deadline. With
@@ -69,7 +69,8 @@ func (rc *rpcConn) readResponse(k kind) (frame, error) {
 	if err != nil {
 		return frame{}, fmt.Errorf("wait for response: %w", unexpected(err))
 	}
-	if h.request != rc.lastRequest || h.kind != k|responseBit && h.kind != kindError {
+	expectedKind := h.kind == k|responseBit || h.kind == kindError
+	if h.request != rc.lastRequest || !expectedKind {
 		return frame{}, fmt.Errorf("unexpected response (kind %d, request %d), expected request %d with kind %d: %w",
 			h.kind, h.request, rc.lastRequest, k, ErrFrame)
 	}

@@ -31,7 +31,7 @@ func (t *Transport) acceptLoop() {
 			}
 		}
 		pause = acceptBackoffMin
-		if !t.trackConn(c, true) {
+		if !t.trackConn(c, inboundConn) {
 			t.counters.add(&t.counters.ClosedTooMany)
 			c.Close()
 			continue
@@ -44,7 +44,7 @@ func (t *Transport) acceptLoop() {
 // serve handles the requests on a connection sequentially.
 func (t *Transport) serve(c net.Conn) {
 	defer t.wg.Done()
-	defer t.closeConn(c, true)
+	defer t.closeConn(c, inboundConn)
 	rc := newRPCConn(c)
 	for {
 		err := t.serveRequest(rc)
@@ -100,7 +100,8 @@ func (t *Transport) handleRequest(rc *rpcConn, f frame, rpc inboundRequest) erro
 	if !anyTarget && rpc.to.target != t.cfg.LocalID {
 		return t.respondError(rc, f, t.wrongServer(rpc.to))
 	}
-	if err := t.cfg.Admit(rc.conn, rpc.class, rpc.command.(raft.WithRPCHeader).GetRPCHeader()); err != nil {
+	sender := rpc.command.(raft.WithRPCHeader).GetRPCHeader()
+	if err := t.cfg.Admit(rc.conn, rpc.class, sender); err != nil {
 		return t.reject(rc, f, err)
 	}
 	if started {

@@ -162,30 +162,41 @@ func (t *Transport) run(f func()) {
 	}
 }
 
+// direction tells which side opened a connection.
+type direction int
+
+const (
+	outboundConn direction = iota
+	inboundConn
+)
+
 // trackConn registers a connection so that Close closes it. It returns false, and registers
 // nothing, if the transport is closed or has too many inbound connections.
-func (t *Transport) trackConn(c net.Conn, inbound bool) bool {
+func (t *Transport) trackConn(c net.Conn, dir direction) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.closed || inbound && t.inbound >= maxInboundConns {
+	if t.closed {
+		return false
+	}
+	if dir == inboundConn && t.inbound >= maxInboundConns {
 		return false
 	}
 	t.conns = append(t.conns, c)
-	if inbound {
+	if dir == inboundConn {
 		t.inbound++
 	}
 	return true
 }
 
 // closeConn closes a registered connection and removes it.
-func (t *Transport) closeConn(c net.Conn, inbound bool) {
+func (t *Transport) closeConn(c net.Conn, dir direction) {
 	c.Close()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if i := slices.Index(t.conns, c); i >= 0 {
 		t.conns = slices.Delete(t.conns, i, i+1)
 	}
-	if inbound {
+	if dir == inboundConn {
 		t.inbound--
 	}
 }
@@ -274,7 +285,8 @@ func (t *Transport) StartElection(condition func() bool) error {
 	if !condition() {
 		return nil
 	}
-	if _, err := it.callRaft(raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: t.header()}}, &timer); err != nil {
+	rpc := raft.RPC{Command: &raft.TimeoutNowRequest{RPCHeader: t.header()}}
+	if _, err := it.callRaft(rpc, &timer); err != nil {
 		return fmt.Errorf("raftrpc: start election: %w", err)
 	}
 	return nil
@@ -327,12 +339,15 @@ func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time
 	fresh := now.Add(-t.cfg.IdleTimeout / 2)
 	freshVote := now.Add(-voteIdleTimeouts * t.extend(t.cfg.VoteTimeout))
 	t.dropIdleIf(func(rc *rpcConn) bool {
-		return rc.idleSince.Before(fresh) || rc.class == ClassVote && rc.idleSince.Before(freshVote)
+		staleVote := rc.class == ClassVote && rc.idleSince.Before(freshVote)
+		return staleVote || rc.idleSince.Before(fresh)
 	})
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i := len(t.idle) - 1; i >= 0; i-- {
-		if rc := t.idle[i]; (rc.class == class || rc.class == ClassVote) && rc.addr == addr {
+		rc := t.idle[i]
+		usable := rc.class == class || rc.class == ClassVote
+		if usable && rc.addr == addr {
 			t.idle = slices.Delete(t.idle, i, i+1)
 			rc.class = class
 			return rc
@@ -344,7 +359,7 @@ func (t *Transport) takeIdle(class Class, addr raft.ServerAddress, now time.Time
 // putIdle keeps a connection for reuse, unless it was opened for a snapshot.
 func (t *Transport) putIdle(rc *rpcConn, now time.Time) {
 	if rc.class == ClassInstall {
-		t.closeConn(rc.conn, false)
+		t.closeConn(rc.conn, outboundConn)
 		return
 	}
 	rc.idleSince = now
@@ -359,7 +374,7 @@ func (t *Transport) putIdle(rc *rpcConn, now time.Time) {
 	}
 	t.mu.Unlock()
 	if surplus != nil {
-		t.closeConn(surplus.conn, false)
+		t.closeConn(surplus.conn, outboundConn)
 	}
 }
 
@@ -385,6 +400,6 @@ func (t *Transport) dropIdleIf(match func(*rpcConn) bool) {
 	})
 	t.mu.Unlock()
 	for _, rc := range dropped {
-		t.closeConn(rc.conn, false)
+		t.closeConn(rc.conn, outboundConn)
 	}
 }

@@ -115,7 +115,7 @@ func (c *conn) write(b []byte, wait bool) (int, error) {
 			return written, c.fail("write", net.ErrClosed)
 		case p.writeDeadline.passed:
 			return written, c.fail("write", os.ErrDeadlineExceeded)
-		case p.ended || p.broken && c.rd.linkUp(): // the reset arrives over the reverse link
+		case p.ended, p.broken && c.rd.linkUp(): // the reset arrives over the reverse link
 			return written, c.fail("write", syscall.EPIPE)
 		}
 		if room := BufferSize - len(p.buf); room > 0 {

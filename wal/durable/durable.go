@@ -44,9 +44,11 @@ func Commit(f *os.File, path string) error {
 	if err := errors.Join(Sync(f), f.Close()); err != nil {
 		return err
 	}
-	if err := Rename(f.Name(), path); errors.Is(err, syscall.EBUSY) {
+	err := Rename(f.Name(), path)
+	if errors.Is(err, syscall.EBUSY) {
 		return ErrMounted
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))

@@ -75,15 +75,17 @@ func parsePlan(text string) (p Plan, err error) {
 	if err := decoder.Decode(&p); err != nil {
 		return p, fmt.Errorf("%s: %w; expected a JSON plan, see wal/faults", Environment, err)
 	}
-	if !path.IsAbs(p.Root) || p.Record != "" && !path.IsAbs(p.Record) {
+	validRecord := p.Record == "" || path.IsAbs(p.Record)
+	if !path.IsAbs(p.Root) || !validRecord {
 		return p, fmt.Errorf("%s: root %q and record %q must be absolute paths", Environment, p.Root, p.Record)
 	}
 	if len(p.Rules) > MaxRules {
 		return p, fmt.Errorf("%s: %d rules exceed the limit of %d", Environment, len(p.Rules), MaxRules)
 	}
 	for i, r := range p.Rules {
-		_, badPattern := path.Match(r.Path, "")
-		if !slices.Contains(actions, r.Do) || !slices.Contains(operations, r.Op) || r.Nth < 0 || badPattern != nil {
+		_, patternErr := path.Match(r.Path, "")
+		known := slices.Contains(actions, r.Do) && slices.Contains(operations, r.Op)
+		if !known || r.Nth < 0 || patternErr != nil {
 			return p, fmt.Errorf("%s: rule %d: %+v: invalid operation, action, count or pattern; see wal/faults",
 				Environment, i, r)
 		}
@@ -96,9 +98,15 @@ func (r Rule) applies(op, name string, count *int) bool {
 	if r.Op != "" && r.Op != op {
 		return false
 	}
-	if matched, err := path.Match(r.Path, name); r.Path != "" && (err != nil || !matched) {
-		return false
+	if r.Path != "" {
+		matched, err := path.Match(r.Path, name)
+		if err != nil || !matched {
+			return false
+		}
 	}
 	*count++
-	return r.Nth == 0 || *count == r.Nth || r.Onward && *count > r.Nth
+	if r.Onward {
+		return *count >= r.Nth
+	}
+	return r.Nth == 0 || *count == r.Nth
 }

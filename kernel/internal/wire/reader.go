@@ -49,8 +49,8 @@ func (r *Reader) Uvarint() uint64 {
 		return uint64(r.Byte())
 	}
 	v, n := binary.Uvarint(r.Rest)
-	if n <= 0 || n > 1 && r.Rest[n-1] == 0 {
-		// Truncated, over 64 bits, or not the shortest encoding.
+	padded := n > 1 && r.Rest[n-1] == 0 // not the shortest encoding
+	if n <= 0 || padded {
 		r.Fail("bad number")
 		return 0
 	}
@@ -112,15 +112,14 @@ func (r *Reader) Bytes(limit int) []byte {
 	return v
 }
 
-// String reads a string. If clone is false, the result points into the input and must not outlive
-// it.
-func (r *Reader) String(limit int, clone bool) string {
+// String reads a string of at most limit bytes. The result does not share memory with the input.
+func (r *Reader) String(limit int) string { return string(r.Bytes(limit)) }
+
+// SharedString is like String, but the result points into the input and must not outlive it.
+func (r *Reader) SharedString(limit int) string {
 	b := r.Bytes(limit)
 	if len(b) == 0 {
 		return ""
-	}
-	if clone {
-		return string(b)
 	}
 	return unsafe.String(&b[0], len(b))
 }
@@ -133,7 +132,7 @@ func (r *Reader) Strings(limit, each int) []string {
 	}
 	list := make([]string, n)
 	for i := range list {
-		list[i] = r.String(each, true)
+		list[i] = r.String(each)
 	}
 	return list
 }
