@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"regexp"
-	"slices"
 	"strings"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
@@ -86,11 +85,17 @@ func helpText(cmd *cli.Command) string {
 	}
 	if len(cmd.VisibleCommands()) > 0 {
 		fmt.Fprintf(&text, "\nRun \"%s COMMAND --help\" for details about a command.\n", cmd.FullName())
-	} else if lineage := cmd.Lineage(); !slices.Contains([]string{cmdline.CategoryServer, cmdline.CategoryLocal},
-		lineage[len(lineage)-2].Category) {
+	} else if usesGlobalOptions(cmd) {
 		text.WriteString("\nRun \"holdfast --help\" for the global options.\n")
 	}
 	return text.String()
+}
+
+// usesGlobalOptions reports whether the global options apply to cmd, which must not be the root command.
+func usesGlobalOptions(cmd *cli.Command) bool {
+	lineage := cmd.Lineage() // from cmd up to the root
+	topLevel := lineage[len(lineage)-2]
+	return topLevel.Category != cmdline.CategoryServer && topLevel.Category != cmdline.CategoryLocal
 }
 
 // synopsis returns the usage line of a command.

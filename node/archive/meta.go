@@ -79,7 +79,9 @@ func decodeMeta(b []byte) (m Meta, err error) {
 		return Meta{}, fmt.Errorf("%s: version %d: %w", metaFile, m.Version, kernel.ErrNewerVersion)
 	}
 	_, err = strconv.ParseUint(m.ClusterID, 16, 64)
-	if err != nil || m.Version != version || m.Size <= 0 || m.Index == 0 || m.Committed >= m.Index || m.ID != m.id() {
+	validIDs := err == nil && m.ID == m.id()
+	validIndexes := m.Index != 0 && m.Committed < m.Index
+	if m.Version != version || m.Size <= 0 || !validIDs || !validIndexes {
 		return Meta{}, fmt.Errorf("%s: %w: a field is missing or invalid", metaFile, ErrDamaged)
 	}
 	return m, nil

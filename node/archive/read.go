@@ -132,7 +132,7 @@ func expectEOF(r io.Reader) error {
 	return err
 }
 
-// expectPadding is like atEnd, but allows the zero padding that tar(1) appends.
+// expectPadding is like expectEOF, but allows the zero padding that tar(1) appends.
 func expectPadding(r io.Reader) error {
 	padding, err := io.ReadAll(io.LimitReader(r, maxPaddingBytes))
 	switch {
@@ -232,13 +232,22 @@ func (t *trailerSum) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// expectEOFOrTrailer is like atEnd, but allows the trailer of etcd's Snapshot call.
+// expectEOFOrTrailer is like expectEOF, but allows the trailer of etcd's Snapshot call.
 func expectEOFOrTrailer(r io.Reader, sum *trailerSum) error {
 	rest, err := io.ReadAll(io.LimitReader(r, TrailerBlockBytes+sha256.Size))
+	if err != nil {
+		return err
+	}
+	if len(rest) == 0 {
+		return nil
+	}
 	padding := len(rest) - sha256.Size
-	if err == nil && len(rest) > 0 &&
-		(padding < 0 || padding >= TrailerBlockBytes || !bytes.Equal(rest, sum.Sum(make([]byte, padding)))) {
+	if padding < 0 || padding >= TrailerBlockBytes {
 		return errTrailingData
 	}
-	return err
+	trailer := sum.Sum(make([]byte, padding))
+	if !bytes.Equal(rest, trailer) {
+		return errTrailingData
+	}
+	return nil
 }

@@ -70,8 +70,8 @@ func measure(state *kernel.Snapshot, meta *Meta) (level int, err error) {
 	}
 	sampled := io.MultiWriter(&plain, z)
 	meta.Size = state.EncodedSize(func(record []byte) {
-		if _, failed := sampled.Write(record); failed != nil {
-			err = failed
+		if _, writeErr := sampled.Write(record); writeErr != nil {
+			err = writeErr
 		}
 	})
 	if err = errors.Join(err, z.Close()); err != nil {

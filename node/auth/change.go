@@ -111,7 +111,8 @@ type UserUpdate struct {
 // Apply returns a copy of a with the user created or updated. It can be used as a [Change].
 func (in *UserUpdate) Apply(a *access.Access) (_ *access.Access, err error) {
 	var u access.User
-	if len(in.Grant)+len(in.Revoke) == 0 && (a.User(in.Name) == nil || len(in.Roles) > 0) {
+	changesRoles := len(in.Grant) > 0 || len(in.Revoke) > 0
+	if !changesRoles && (a.User(in.Name) == nil || len(in.Roles) > 0) {
 		u, err = in.create(a)
 	} else {
 		u, err = in.update(a)

@@ -82,7 +82,9 @@ func SetPassword(name, passwordHash string) Change {
 // GrantRole grants a role to a user. Granting the same role again has no effect.
 func GrantRole(user, role string) Change {
 	return changeUser(user, func(a *access.Access, u *access.User) error {
-		u.Roles = slices.Compact(slices.Sorted(slices.Values(append(u.Roles, role))))
+		u.Roles = append(u.Roles, role)
+		slices.Sort(u.Roles)
+		u.Roles = slices.Compact(u.Roles)
 		_, err := FindRole(a, role)
 		return err
 	})

@@ -153,8 +153,11 @@ func (i Identity) hasPassword(a *access.Access) bool {
 // HMAC is not needed.
 func (c *Checker) sum(name, password string) [sha256.Size]byte {
 	var memory [256]byte
-	b := binary.AppendUvarint(append(memory[:0], c.key[:]...), uint64(len(name)))
-	return sha256.Sum256(append(append(b, name...), password...))
+	b := append(memory[:0], c.key[:]...)
+	b = binary.AppendUvarint(b, uint64(len(name)))
+	b = append(b, name...)
+	b = append(b, password...)
+	return sha256.Sum256(b)
 }
 
 // NameIn returns the unverified name in an Authorization header. It returns "" if a has no such user or token, because

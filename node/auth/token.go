@@ -85,7 +85,10 @@ func parseToken(text string) (id, secret string, ok bool) {
 func checkToken(a *access.Access, text string) (Identity, error) {
 	id, secret, ok := parseToken(text)
 	t := a.Token(id)
-	if !ok || t == nil || Expired(t) || subtle.ConstantTimeCompare([]byte(hashSecret(secret)), []byte(t.Hash)) != 1 {
+	if !ok || t == nil || Expired(t) {
+		return Identity{}, ErrWrong
+	}
+	if subtle.ConstantTimeCompare([]byte(hashSecret(secret)), []byte(t.Hash)) != 1 {
 		return Identity{}, ErrWrong
 	}
 	return Identity{name: t.ID, hash: t.Hash, isToken: true}, nil

@@ -53,13 +53,14 @@ func readAttempt(ctx context.Context, s Storage, id string, number int) (*attemp
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	a := &attempt{number: number}
-	if err == nil &&
-		(json.Unmarshal(content, a) != nil || a.BackupID != id || a.Writer == "" || strings.ContainsAny(a.Writer, `/\`)) {
-		err = errDamaged
-	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", attemptName(id, number), err)
+	}
+	a := &attempt{number: number}
+	err = json.Unmarshal(content, a)
+	validWriter := a.Writer != "" && !strings.ContainsAny(a.Writer, `/\`)
+	if err != nil || a.BackupID != id || !validWriter {
+		return nil, fmt.Errorf("%s: %w", attemptName(id, number), errDamaged)
 	}
 	return a, nil
 }

@@ -91,11 +91,13 @@ func readSummaries(ctx context.Context, s Storage, location string, files []File
 			}
 			defer memory.Release(size)
 			m, err := readManifest(ctx, s, f.Name)
-			if errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion) ||
-				errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist) {
+			invalid := errors.Is(err, errDamaged) || errors.Is(err, kernel.ErrNewerVersion)
+			unreadable := errors.Is(err, fs.ErrPermission) || errors.Is(err, fs.ErrNotExist)
+			if invalid || unreadable {
 				f.Err = err
 				return nil
-			} else if err != nil {
+			}
+			if err != nil {
 				return err
 			}
 			listed[i] = Summary{

@@ -251,8 +251,11 @@ func kindOf(n *tree.Node) string {
 // assigned to this member, so the caller should retry.
 func (r *Restorer) Resume(ctx context.Context, store Store) error {
 	view, err := store.View(ctx)
-	if err != nil || !view.Job.Running() || view.Job.Member != store.ID() {
+	if err != nil {
 		return err
+	}
+	if !view.Job.Running() || view.Job.Member != store.ID() {
+		return nil
 	}
 	job := newJobRecorder(*view.Job)
 	p, err := progressOf(view)
@@ -331,8 +334,11 @@ func Cancel(ctx context.Context, store Store) (*RestoreProgress, error) {
 	var rejected error
 	for tried := uint64(0); ; {
 		view, err := store.View(ctx)
-		if err != nil || !view.Job.Running() {
+		if err != nil {
 			return nil, err
+		}
+		if !view.Job.Running() {
+			return nil, nil
 		}
 		if view.Job.Revision == tried { // the revision is unchanged, so a retry would also fail
 			return nil, rejected

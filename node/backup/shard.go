@@ -48,6 +48,13 @@ type shardHeader struct {
 	Writer      string           `json:"writer"` // see attempt; not used by restores
 }
 
+// matches reports whether both headers describe the same shard. It ignores Writer.
+func (h *shardHeader) matches(other *shardHeader) bool {
+	sameBackup := h.BackupID == other.BackupID && h.Index == other.Index && h.ClusterTime == other.ClusterTime
+	sameTable := h.Table == other.Table && bytes.Equal(h.Directory, other.Directory)
+	return sameBackup && sameTable && h.Number == other.Number
+}
+
 // shardWriter writes shards sequentially.
 type shardWriter struct {
 	zstd    *zstd.Encoder
@@ -68,13 +75,13 @@ func newShardWriter(modTime time.Time, counted func(keys, nodes uint64)) (*shard
 // write writes a shard that begins with node n. It returns the shard's manifest entry and the first node of the next
 // shard, which is nil after the last shard.
 func (sw *shardWriter) write(
-	w io.Writer, a shardHeader, n *tree.Node, next func() (*tree.Node, bool),
+	w io.Writer, header shardHeader, n *tree.Node, next func() (*tree.Node, bool),
 ) (s Shard, _ *tree.Node, err error) {
 	out := &hashingStream{w: w, hash: sha256.New()}
 	buffered := bufio.NewWriterSize(out, chunkBytes/4)
 	sw.zstd.Reset(buffered)
 	t := tar.NewWriter(sw.zstd)
-	content, err := json.Marshal(&a)
+	content, err := json.Marshal(&header)
 	if err == nil {
 		err = sw.writeFile(t, headerFile, content)
 	}
@@ -207,27 +214,26 @@ type shardReader struct {
 }
 
 // readHeader reads and decodes shard.json.
-func (r *shardReader) readHeader() (a shardHeader, err error) {
+func (r *shardReader) readHeader() (header shardHeader, err error) {
 	content, err := r.readFile(headerFile, maxHeaderBytes)
 	if err != nil {
-		return a, err
+		return header, err
 	}
-	if err := json.Unmarshal(content, &a); err != nil {
-		return a, fmt.Errorf("%w: %w", errDamaged, err)
+	if err := json.Unmarshal(content, &header); err != nil {
+		return header, fmt.Errorf("%w: %w", errDamaged, err)
 	}
-	return a, nil
+	return header, nil
 }
 
 func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) error {
-	a, err := r.readHeader()
+	header, err := r.readHeader()
 	if err != nil {
 		return err
 	}
-	if a.BackupID != r.want.BackupID || a.Table != r.want.Table || !bytes.Equal(a.Directory, r.want.Directory) ||
-		a.Number != r.want.Number || a.Index != r.want.Index || a.ClusterTime != r.want.ClusterTime {
+	if !header.matches(&r.want) {
 		return fmt.Errorf(
 			"%w: the shard header does not match the manifest (found shard %d of table %.100q, backup %.200q)",
-			errDamaged, a.Number, a.Table, a.BackupID)
+			errDamaged, header.Number, header.Table, header.BackupID)
 	}
 	for files := 1; r.nodes > 0; files++ {
 		if err := context.Cause(ctx); err != nil {
@@ -240,16 +246,16 @@ func (r *shardReader) read(ctx context.Context, visit func(*tree.Node) error) er
 		if len(content) == 0 {
 			return fmt.Errorf("%w: the file is empty", errDamaged)
 		}
-		var visited error
+		var visitErr error
 		err = tree.DecodeNodes(content, func(n *tree.Node) error {
 			if err := r.check(n); err != nil {
 				return err
 			}
-			visited = visit(n)
-			return visited
+			visitErr = visit(n)
+			return visitErr
 		})
-		if visited != nil {
-			return visited
+		if visitErr != nil {
+			return visitErr
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", errDamaged, err)

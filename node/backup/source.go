@@ -135,8 +135,9 @@ func (s *source) restore(
 		return "", "", err
 	case readErr != nil:
 		return Failed, fmt.Sprintf("read the backup: %v", readErr), nil
-	case !errors.As(err, &rejection) || rejection.Code == kernel.CodeRestoreEnded ||
-		rejection.Code == kernel.CodeRestoreRunning:
+	case !errors.As(err, &rejection):
+		return "", "", err
+	case rejection.Code == kernel.CodeRestoreEnded, rejection.Code == kernel.CodeRestoreRunning:
 		return "", "", err
 	case mode == SkipIfExists && rejection.Code == kernel.CodeNodeExist && rejection.Cause == t.table().swapName():
 		return Skipped, "", nil // the table was created after the restore began

@@ -81,8 +81,10 @@ func (l *Locations) open(ctx context.Context, location, writer string) (Storage,
 // parseLocation parses and validates a location. Errors omit any credentials in the URL.
 func parseLocation(location string) (*url.URL, error) {
 	u, err := url.Parse(location)
+	// A password with special characters can make the URL invalid, or be parsed as a port or an opaque part.
+	mayHaveUser := err != nil || u.User != nil || u.Port() != "" || u.Opaque != ""
 	switch {
-	case strings.Contains(location, "@") && (err != nil || u.User != nil || u.Port() != "" || u.Opaque != ""):
+	case mayHaveUser && strings.Contains(location, "@"):
 		return nil, reject("location %.200q: the URL must not contain credentials; store the bucket's credentials with: holdfast secrets set aws.secret_access_key",
 			withoutUser(location))
 	case err != nil || u.RawQuery != "" || u.Fragment != "":

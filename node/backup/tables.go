@@ -107,7 +107,11 @@ func (t table) check(n *tree.Node) error {
 			break
 		}
 	}
-	if t.dir == "" && !below && !n.Dir || t.dir == top && (below || n.Dir) {
+	isRootKey := !below && !n.Dir
+	if isRootKey && t.dir == "" {
+		return nil
+	}
+	if !isRootKey && t.dir == top {
 		return nil
 	}
 	return fmt.Errorf("%w: found a key that belongs to another table", errDamaged)

@@ -75,9 +75,9 @@ func (w *backupWriter) write(tables []table, done func()) error {
 // files of a complete backup must not be removed.
 func (w *backupWriter) writeManifest() error {
 	name := manifestName(w.attempt.BackupID)
-	failed := w.createJSON(name, &w.manifest)
-	if failed == nil || errors.Is(failed, fs.ErrExist) {
-		return failed
+	createErr := w.createJSON(name, &w.manifest)
+	if createErr == nil || errors.Is(createErr, fs.ErrExist) {
+		return createErr
 	}
 	w.maybeCreated = ""
 	ctx, cancel := w.cleanupContext()
@@ -87,10 +87,10 @@ func (w *backupWriter) writeManifest() error {
 	case err == nil && m.SHA256 == w.manifest.SHA256:
 		return nil
 	case err == nil || errors.Is(err, fs.ErrNotExist):
-		return failed
+		return createErr
 	}
 	w.created = nil
-	return fmt.Errorf("%w; cannot determine whether the backup is complete: %w", failed, err)
+	return fmt.Errorf("%w; cannot determine whether the backup is complete: %w", createErr, err)
 }
 
 // checkNew returns an error if the backup already exists. In that case it also removes leftover attempts, because the
@@ -221,24 +221,24 @@ func pathOf(n *tree.Node) []byte {
 func (w *backupWriter) rollback(err error) error {
 	ctx, cancel := w.cleanupContext()
 	defer cancel()
-	left := false
+	filesRemain := false
 	if w.maybeCreated != "" {
-		writer, failed := writerOf(ctx, w.storage, w.maybeCreated)
+		writer, cleanupErr := writerOf(ctx, w.storage, w.maybeCreated)
 		switch {
-		case failed == nil && writer == w.attempt.Writer:
+		case cleanupErr == nil && writer == w.attempt.Writer:
 			w.created = append(w.created, w.maybeCreated)
-		case failed != nil && !errors.Is(failed, fs.ErrNotExist) && !errors.Is(failed, errDamaged):
-			left = true
-			err = fmt.Errorf("%w; cannot determine whether %s was written: %w", err, w.maybeCreated, failed)
+		case cleanupErr != nil && !errors.Is(cleanupErr, fs.ErrNotExist) && !errors.Is(cleanupErr, errDamaged):
+			filesRemain = true
+			err = fmt.Errorf("%w; cannot determine whether %s was written: %w", err, w.maybeCreated, cleanupErr)
 		}
 	}
 	for i, name := range slices.Backward(w.created) {
-		if i == 0 && left {
+		if i == 0 && filesRemain {
 			break
 		}
-		if failed := w.storage.Remove(ctx, name); failed != nil && !errors.Is(failed, fs.ErrNotExist) {
-			left = true
-			err = fmt.Errorf("%w; %s was written and cannot be removed: %w", err, name, failed)
+		if cleanupErr := w.storage.Remove(ctx, name); cleanupErr != nil && !errors.Is(cleanupErr, fs.ErrNotExist) {
+			filesRemain = true
+			err = fmt.Errorf("%w; %s was written and cannot be removed: %w", err, name, cleanupErr)
 		}
 	}
 	return err

@@ -87,7 +87,8 @@ func headerOf(s kernel.Secret) (h header, err error) {
 
 func (k *key) seal(name, value string, created, updated time.Time) kernel.Secret {
 	head := header{key: k.id, created: created, updated: updated}.append(nil)
-	sealed := k.aead.Seal(head, nil, []byte(value), append(head[:headerBytes:headerBytes], name...))
+	authenticated := append(head[:headerBytes:headerBytes], name...) // copies head, because Seal appends to it
+	sealed := k.aead.Seal(head, nil, []byte(value), authenticated)
 	return kernel.Secret{Name: name, Sealed: string(sealed)}
 }
 

@@ -47,8 +47,8 @@ func readKeys(path string) (keys, error) {
 	var list keys
 	for line := range strings.FieldsSeq(string(text)) {
 		raw, err := base64.StdEncoding.DecodeString(line)
-		k, bad := keyOf(raw)
-		if err != nil || bad != nil {
+		k, keyErr := keyOf(raw)
+		if err != nil || keyErr != nil {
 			return nil, fmt.Errorf("key file: %s: line %d is not a base64-encoded %d-byte key; %s",
 				path, len(list)+1, KeyBytes, advice)
 		}

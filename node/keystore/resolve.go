@@ -30,8 +30,8 @@ func (k *Keystore) Resolve(name string) (string, error) {
 	if !kernel.ValidSecretName(name) {
 		return "", reject(Invalid, `invalid secret name %.64q; use only letters, digits, ".", "_" and "-"`, name)
 	}
-	value, problem := k.stored(name)
-	if problem == nil {
+	value, storeErr := k.stored(name)
+	if storeErr == nil {
 		return value, nil
 	}
 	variable := EnvironmentName(name)
@@ -39,17 +39,17 @@ func (k *Keystore) Resolve(name string) (string, error) {
 		return value, nil
 	}
 	switch {
-	case errors.Is(problem, errNoState):
+	case errors.Is(storeErr, errNoState):
 		return "", reject(Unavailable,
 			"secret %s: environment variable %s is not set, and stored secrets are not available during startup; set the variable and restart",
 			name, variable)
-	case errors.Is(problem, errNotStored):
+	case errors.Is(storeErr, errNotStored):
 		return "", reject(NotFound,
 			"secret %s not found in the store or the environment; run 'holdfast secrets set %s', or set %s for this process",
 			name, name, variable)
 	}
 	return "", reject(Unavailable,
-		"secret %s: environment variable %s is not set, and the stored secret cannot be used: %v", name, variable, problem)
+		"secret %s: environment variable %s is not set, and the stored secret cannot be used: %v", name, variable, storeErr)
 }
 
 var (

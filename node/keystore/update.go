@@ -185,11 +185,13 @@ func (k *Keystore) checkReadable(c *change) error {
 
 func (c *change) propose(ctx context.Context, name string, command kernel.Command) error {
 	result, err := c.replica.Propose(ctx, c.caller, command)
-	if err == nil && result.Err != nil && result.Err.Code == kernel.CodeQuotaExceeded {
+	switch {
+	case err != nil:
+		return err
+	case result.Err == nil:
+		return nil
+	case result.Err.Code == kernel.CodeQuotaExceeded:
 		return reject(Invalid, "secret %s: %s; delete keys, or raise the quota", name, result.Err.Cause)
 	}
-	if err == nil && result.Err != nil {
-		return reject(Unavailable, "secret %s: %s", name, strings.ToLower(result.Err.Cause))
-	}
-	return err
+	return reject(Unavailable, "secret %s: %s", name, strings.ToLower(result.Err.Cause))
 }

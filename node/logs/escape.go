@@ -32,6 +32,7 @@ type lineWriter struct{ to io.Writer }
 
 // Write implements io.Writer.
 func (w lineWriter) Write(entry []byte) (int, error) {
-	_, err := w.to.Write([]byte(Escape(string(bytes.TrimSuffix(entry, []byte("\n")))) + "\n"))
+	line := bytes.TrimSuffix(entry, []byte("\n"))
+	_, err := w.to.Write([]byte(Escape(string(line)) + "\n"))
 	return len(entry), err
 }

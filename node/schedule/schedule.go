@@ -139,8 +139,11 @@ func (s *Schedule) attempt(ctx context.Context) (err error) {
 	defer cancel()
 	r := s.replica
 	view, err := r.Linearizable(ctx)
-	if err != nil || time.Since(s.lastSuccess()) < s.cfg.Interval {
+	if err != nil {
 		return err
+	}
+	if time.Since(s.lastSuccess()) < s.cfg.Interval {
+		return nil
 	}
 	storage, err := s.cfg.Open(ctx, fmt.Sprintf("snapshot-%x", r.Status().ID))
 	if err != nil {
@@ -190,7 +193,8 @@ func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest str
 	if s.cfg.Retain == 0 {
 		return nil
 	}
-	files, err := storage.Find(ctx, newest[strings.LastIndexByte(newest, '-'):], false)
+	lineageSuffix := newest[strings.LastIndexByte(newest, '-'):]
+	files, err := storage.Find(ctx, lineageSuffix, false)
 	if err != nil {
 		return err
 	}
@@ -202,7 +206,8 @@ func (s *Schedule) prune(ctx context.Context, storage backup.Storage, newest str
 	}
 	slices.Sort(older)
 	var failed error
-	for _, name := range older[:max(0, len(older)+1-s.cfg.Retain)] {
+	excess := max(0, len(older)+1-s.cfg.Retain) // newest also counts toward Retain
+	for _, name := range older[:excess] {
 		if err := storage.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			failed = fmt.Errorf("%s: %w", name, err) // continue, so that one undeletable file does not block pruning
 		}

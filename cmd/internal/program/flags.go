@@ -47,7 +47,7 @@ func Names(name string, names []string, usage string) cli.Flag {
 
 // InBounds returns an error unless n is between minimum and maximum, inclusive.
 func InBounds[T int | float64 | time.Duration](n, minimum, maximum T) error {
-	if !(n >= minimum && n <= maximum) {
+	if !(n >= minimum && n <= maximum) { // negated so that NaN is rejected
 		return fmt.Errorf("must be between %v and %v", minimum, maximum)
 	}
 	return nil

@@ -105,7 +105,8 @@ func (e *actionError) Unwrap() error { return e.error }
 
 // prepare applies the common settings to every command, because the library does not propagate them to subcommands.
 func prepare(app *cli.Command) {
-	app.Version, app.HideHelpCommand = Version, app.Command("help") != nil
+	app.Version = Version
+	app.HideHelpCommand = app.Command("help") != nil
 	// Prevent the library from calling os.Exit.
 	app.ExitErrHandler = func(context.Context, *cli.Command, error) {}
 	cli.VersionPrinter = func(cmd *cli.Command) { _ = PrintVersion(cmd.Root().Writer, cmd.Root().Name) }
@@ -116,7 +117,8 @@ func prepare(app *cli.Command) {
 		cmd.Action = markErrors(cmd.Action)
 		cmd.OnUsageError = func(_ context.Context, cmd *cli.Command, err error, _ bool) error {
 			_, misspelled, _ := strings.Cut(err.Error(), "flag provided but not defined: -")
-			return Usage(cmd, "%v%s", err, DidYouMean("--", misspelled, FlagNames(append(cmd.Root().Flags, cmd.Flags...))))
+			names := FlagNames(append(cmd.Root().Flags, cmd.Flags...))
+			return Usage(cmd, "%v%s", err, DidYouMean("--", misspelled, names))
 		}
 		return nil
 	})

@@ -124,8 +124,8 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 	writer := rand.Text()
 	err := s.upload(ctx, name, writer, false, r)
 	_ = r.Close() // unblock write
-	if failed := <-written; failed != nil && !errors.Is(failed, io.ErrClosedPipe) {
-		return failed
+	if writeErr := <-written; writeErr != nil && !errors.Is(writeErr, io.ErrClosedPipe) {
+		return writeErr
 	}
 	if err == nil {
 		return nil
@@ -138,17 +138,17 @@ func (s *storage) Create(ctx context.Context, name string, write func(io.Writer)
 func (s *storage) resolveUpload(ctx context.Context, name, writer string, err error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTimeout)
 	defer cancel()
-	info, failed := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
+	info, statErr := s.client.StatObject(ctx, s.bucket, s.prefix+name, minio.StatObjectOptions{})
 	switch {
-	case failed == nil && info.UserMetadata[writerKey] == writer:
+	case statErr == nil && info.UserMetadata[writerKey] == writer:
 		return nil
-	case failed == nil:
+	case statErr == nil:
 		return fmt.Errorf("%w: %w", fs.ErrExist, s.redact(err))
-	case errors.Is(s.storageError(failed), fs.ErrNotExist) || errors.Is(s.storageError(err), fs.ErrPermission):
+	case errors.Is(s.storageError(statErr), fs.ErrNotExist) || errors.Is(s.storageError(err), fs.ErrPermission):
 		return s.storageError(err)
 	}
 	return fmt.Errorf("%w; cannot determine whether the object was written: %w",
-		s.storageError(err), s.storageError(failed))
+		s.storageError(err), s.storageError(statErr))
 }
 
 // Open implements backup.Storage.

@@ -41,7 +41,8 @@ func (secret Secret) credentials(
 	for _, name := range []string{accessKeyID, secretAccessKey, sessionToken} {
 		value, err := secret(name)
 		var missing *keystore.RequestError
-		if err != nil && !(errors.As(err, &missing) && missing.Cause == keystore.NotFound) {
+		notFound := errors.As(err, &missing) && missing.Cause == keystore.NotFound
+		if err != nil && !notFound {
 			return nil, nil, fmt.Errorf("credentials: %w", err)
 		}
 		found[name] = value

@@ -44,17 +44,16 @@ func readSettings() (s settings, err error) {
 		profile = file.Section("default")
 	}
 	value := func(key string) string { return profile.Key(key).String() }
-	s.region, s.roleARN = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), value("region")), value(
-		"role_arn")
+	s.region = cmp.Or(os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"), value("region"))
+	s.roleARN = value("role_arn")
 	endpoint := cmp.Or(os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"),
 		s3Setting(file.Section("services "+value("services")), "endpoint_url"), value("endpoint_url"), amazon)
-	if strings.EqualFold(cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"),
-		value("ignore_configured_endpoint_urls")), "true") {
+	ignoreEndpoint := cmp.Or(os.Getenv("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), value("ignore_configured_endpoint_urls"))
+	if strings.EqualFold(ignoreEndpoint, "true") {
 		endpoint = amazon
 	}
 	u, err := url.Parse(endpoint)
-	if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.Trim(u.Path, "/") != "" ||
-		u.User != nil || u.RawQuery != "" {
+	if err != nil || !isEndpoint(u) {
 		// Omit the URL from the error, because it could contain a password.
 		return s, errors.New("AWS_ENDPOINT_URL or endpoint_url must contain only a scheme, host and port, such as https://s3.example.com")
 	}
@@ -80,6 +79,13 @@ func readSettings() (s settings, err error) {
 		}
 	}
 	return s, nil
+}
+
+// isEndpoint reports whether u is an HTTP or HTTPS URL with a host, and without a user, path or query.
+func isEndpoint(u *url.URL) bool {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	onlyHost := u.User == nil && strings.Trim(u.Path, "/") == "" && u.RawQuery == ""
+	return isHTTP && u.Host != "" && onlyHost
 }
 
 func profileName() string {

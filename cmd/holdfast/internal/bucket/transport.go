@@ -64,27 +64,27 @@ type retryTransport struct{ *http.Transport }
 
 // RoundTrip implements http.RoundTripper.
 func (t retryTransport) RoundTrip(r *http.Request) (*http.Response, error) {
-	sent := func() {}
+	awaitBodyClosed := func() {}
 	if r.Body != nil && r.Body != http.NoBody {
 		body := &notifyingBody{ReadCloser: r.Body, closed: make(chan struct{})}
 		r = r.Clone(r.Context())
 		r.Body = body
 		r.GetBody = nil
-		sent = func() { <-body.closed }
+		awaitBodyClosed = func() { <-body.closed }
 	}
 	response, err := t.Transport.RoundTrip(r)
-	if err == nil && response.StatusCode < http.StatusMultipleChoices && r.Method == http.MethodGet &&
-		!r.URL.Query().Has("list-type") {
+	isDownload := r.Method == http.MethodGet && !r.URL.Query().Has("list-type")
+	if err == nil && isDownload && response.StatusCode < http.StatusMultipleChoices {
 		return response, nil
 	}
 	if err == nil {
 		// If the service responded without reading the whole request body, the connection is closed after the response.
-		content, failed := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
-		if err = errors.Join(failed, response.Body.Close()); err == nil {
+		content, readErr := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
+		if err = errors.Join(readErr, response.Body.Close()); err == nil {
 			response.Body = io.NopCloser(bytes.NewReader(content))
 		}
 	}
-	sent()
+	awaitBodyClosed()
 	if err != nil {
 		return nil, err
 	}

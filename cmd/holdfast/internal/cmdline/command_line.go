@@ -70,7 +70,8 @@ func Scan(app *cli.Command, args []string) []string {
 			operands = append(operands, rest...)
 			break
 		}
-		if match == nil || cmd.StopOnNthArg != nil && len(operands) >= *cmd.StopOnNthArg {
+		flagsEnded := cmd.StopOnNthArg != nil && len(operands) >= *cmd.StopOnNthArg
+		if match == nil || flagsEnded {
 			operands = append(operands, arg)
 			if cmd.StopOnNthArg != nil && len(operands) > *cmd.StopOnNthArg {
 				operands = append(operands, rest...)
@@ -117,8 +118,9 @@ func Scan(app *cli.Command, args []string) []string {
 			flags = append(flags, arg)
 		}
 	}
-	if len(line.Command.Commands) > 0 || guessed && len(operands) > 2 ||
-		args[len(args)-1] == "--generate-shell-completion" {
+	lacksSubcommand := len(line.Command.Commands) > 0
+	guessedWrong := guessed && len(operands) > 2 // more than KEY and VALUE
+	if lacksSubcommand || guessedWrong || args[len(args)-1] == "--generate-shell-completion" {
 		return args
 	}
 	if len(operands) > 0 {
@@ -128,7 +130,9 @@ func Scan(app *cli.Command, args []string) []string {
 }
 
 func (l *Line) record(name, value string, accumulates bool) {
-	if before, ok := l.flags[name]; ok && before != value && !accumulates && !slices.Contains(l.repeated, name) {
+	before, ok := l.flags[name]
+	changed := ok && before != value
+	if changed && !accumulates && !slices.Contains(l.repeated, name) {
 		l.repeated = append(l.repeated, name)
 	}
 	l.flags[name] = value
@@ -149,7 +153,8 @@ func (l *Line) WantsJSON() bool {
 	}
 	value, given := l.flags["json"]
 	on, _ := strconv.ParseBool(value)
-	return !l.printsText() && (format == FormatJSON || given && (on || value == ""))
+	hasJSONFlag := given && (on || value == "")
+	return !l.printsText() && (format == FormatJSON || hasJSONFlag)
 }
 
 // Check rejects the global flags that the command does not use, and warns about repeated flags.

@@ -42,9 +42,12 @@ func authAction(method string) cli.ActionFunc {
 				return requestError(what, c, err)
 			}
 			if outputFormat(cmd) != cmdline.FormatJSON {
-				if err := write(out, []byte(authLine(method == http.MethodPut))); err != nil ||
-					method == http.MethodDelete {
+				enabled := method == http.MethodPut
+				if err := write(out, []byte(authLine(enabled))); err != nil {
 					return err
+				}
+				if !enabled { // guest access matters only while authentication is enabled
+					return nil
 				}
 			}
 		}
@@ -76,10 +79,11 @@ type guestAccess struct{ Read, Write string }
 // notice returns a warning that describes guest access and how to revoke it, or "" if guests have no access.
 func (g guestAccess) notice() string {
 	var can []string
-	for _, p := range [][2]string{{"read", g.Read}, {"write", g.Write}} {
-		if p[1] == "all" || p[1] == "some" {
-			can = append(can, p[0]+" "+p[1]+" keys")
-		}
+	if g.Read == "all" || g.Read == "some" {
+		can = append(can, "read "+g.Read+" keys")
+	}
+	if g.Write == "all" || g.Write == "some" {
+		can = append(can, "write "+g.Write+" keys")
 	}
 	switch {
 	case len(can) == 0:

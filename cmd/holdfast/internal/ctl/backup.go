@@ -30,6 +30,9 @@ import (
 // progressInterval is how often the progress line is updated.
 const progressInterval = 500 * time.Millisecond
 
+// clearLine moves a terminal's cursor to the start of the line and erases the line.
+const clearLine = "\r\x1b[K"
+
 // listTimeout is the default timeout of "backup list", which reads every manifest.
 const listTimeout = 5 * time.Minute
 
@@ -88,8 +91,11 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 	} else if result.Status == backup.Completed {
 		err = write(cmd.Root().Writer, fmt.Appendf(nil, "Saved %d tables in %s\n", len(result.Tables), request.Location))
 	}
-	if err != nil || result.Status == backup.Completed {
+	if err != nil {
 		return err
+	}
+	if result.Status == backup.Completed {
+		return nil
 	}
 	var missing []string
 	for _, t := range result.Tables {
@@ -104,10 +110,11 @@ func backupCreate(ctx context.Context, cmd *cli.Command) error {
 
 // printWarnings prints a member's warnings to standard error. With --json, they are included in the result instead.
 func printWarnings(cmd *cli.Command, warnings []string) {
+	if outputFormat(cmd) == cmdline.FormatJSON {
+		return
+	}
 	for _, w := range warnings {
-		if outputFormat(cmd) != cmdline.FormatJSON {
-			cmdline.Warn(cmd, "warning: %s", logs.Escape(w))
-		}
+		cmdline.Warn(cmd, "warning: %s", logs.Escape(w))
 	}
 }
 
@@ -129,9 +136,9 @@ func longManagementRequest(
 	defer stop()
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
-	ended := showProgress(ctx, cmd, progress)
+	stopProgress := showProgress(ctx, cmd, progress)
 	body, err := c.AntflyLong(ctx, method, path, nil, content)
-	ended()
+	stopProgress()
 	if err == nil {
 		err = json.Unmarshal(body, result)
 	}
@@ -161,11 +168,11 @@ func showProgress(ctx context.Context, cmd *cli.Command, line func(context.Conte
 		for {
 			select {
 			case <-ctx.Done():
-				_, _ = io.WriteString(terminal, "\r\x1b[K")
+				_, _ = io.WriteString(terminal, clearLine)
 				return
 			case <-tick.C:
 				if text := line(ctx, c); text != "" {
-					_, _ = io.WriteString(terminal, "\r\x1b[K"+text)
+					_, _ = io.WriteString(terminal, clearLine+text)
 				}
 			}
 		}
@@ -179,7 +186,10 @@ func showProgress(ctx context.Context, cmd *cli.Command, line func(context.Conte
 func backupProgress(ctx context.Context, c *client.Client) string {
 	var p backup.Progress
 	body, err := c.AntflyLong(ctx, http.MethodGet, "/backup", nil, nil)
-	if err != nil || json.Unmarshal(body, &p) != nil || p.Status != backup.Running {
+	if err != nil {
+		return ""
+	}
+	if err := json.Unmarshal(body, &p); err != nil || p.Status != backup.Running {
 		return ""
 	}
 	return fmt.Sprintf("%d of %d tables, %d keys", p.TablesDone, p.Tables, p.Keys)

@@ -87,8 +87,11 @@ func restore(ctx context.Context, cmd *cli.Command) error {
 	if err != nil {
 		return err
 	}
-	if err := printTextOrJSON(cmd, p, describeRestore(p)); err != nil || p.Status == backup.Completed {
+	if err := printTextOrJSON(cmd, p, describeRestore(p)); err != nil {
 		return err
+	}
+	if p.Status == backup.Completed {
+		return nil
 	}
 	return commandError("restore", request.BackupID, errors.New("not all tables were restored"),
 		"retry the failed tables with --tables")
@@ -118,13 +121,15 @@ func awaitRestore(ctx context.Context, cmd *cli.Command, started *backup.Restore
 		return nil, err
 	}
 	defer c.Close()
-	defer showProgress(ctx, cmd, restoreLine)()
+	stopProgress := showProgress(ctx, cmd, restoreLine)
+	defer stopProgress()
 	for lastResponse := time.Now(); ; {
 		p, err := restoreProgress(ctx, c)
+		hasJob := err == nil && p != nil
 		switch {
-		case err == nil && p != nil && p.JobID == started.JobID && p.Status != backup.Running:
+		case hasJob && p.JobID == started.JobID && p.Status != backup.Running:
 			return p, nil
-		case err == nil && p != nil && p.JobID != started.JobID && p.Revision > started.Revision:
+		case hasJob && p.JobID != started.JobID && p.Revision > started.Revision:
 			return nil, commandError("restore", c.Endpoints()[0],
 				errors.New("the result is no longer available because another restore has started"),
 				"check the contents of the tables")

@@ -102,14 +102,13 @@ func startBootstrap(ctx context.Context, cmd *cli.Command, prefix, verb string) 
 		return nil, err
 	}
 	body, err := bootstrapBody(cmd)
-	if err == nil {
-		if err = c.StartBootstrap(ctx, prefix+verb+"_cluster", body); err != nil {
-			err = managementError(cmd, c, err)
-		}
-	}
 	if err != nil {
 		c.Close()
 		return nil, err
+	}
+	if err := c.StartBootstrap(ctx, prefix+verb+"_cluster", body); err != nil {
+		defer c.Close()
+		return nil, managementError(cmd, c, err)
 	}
 	return c, nil
 }
@@ -184,7 +183,7 @@ func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 	}
 	defer c.Close()
 	began := time.Now()
-	ended := showProgress(ctx, cmd, func(ctx context.Context, c *client.Client) string {
+	stopProgress := showProgress(ctx, cmd, func(ctx context.Context, c *client.Client) string {
 		s, _, err := c.Bootstrap(ctx)
 		if err != nil {
 			return ""
@@ -192,7 +191,7 @@ func bootstrapNode(ctx context.Context, cmd *cli.Command, verb string) error {
 		return fmt.Sprintf("%s, %v", s.State, time.Since(began).Round(time.Second))
 	})
 	s, err := awaitBootstrap(ctx, c)
-	ended()
+	stopProgress()
 	switch {
 	case err != nil:
 		return managementError(cmd, c, err)

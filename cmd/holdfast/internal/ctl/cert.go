@@ -120,13 +120,11 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	}
 	var hosts []string
 	for _, list := range args[1:] {
-		if len(cmdline.SplitList(list)) == 0 ||
-			slices.ContainsFunc(cmdline.SplitList(list), func(host string) bool {
-				return strings.ContainsAny(host, "/ ")
-			}) {
+		entries := cmdline.SplitList(list)
+		if len(entries) == 0 || slices.ContainsFunc(entries, isInvalidHost) {
 			return program.Usage(cmd, "invalid host %q; use a host name or an address such as 10.0.0.1", list)
 		}
-		for _, host := range cmdline.SplitList(list) {
+		for _, host := range entries {
 			host, _, _ = strings.Cut(strings.Trim(host, "[]"), "%") // certificates cannot contain IPv6 zones
 			hosts = append(hosts, host)
 		}
@@ -153,6 +151,8 @@ func issueAction(_ context.Context, cmd *cli.Command) error {
 	issued, err := authority.Issue(kind, name, hosts, lifetime(cmd, name))
 	return saveCertificate(cmd, name, issued, err)
 }
+
+func isInvalidHost(host string) bool { return strings.ContainsAny(host, "/ ") }
 
 func revokeCertificate(cmd *cli.Command, authority *certs.Authority, name, list string) error {
 	revoked, _ := certificateFiles(cmd, name)

@@ -22,15 +22,18 @@ import (
 func authenticate(cmd *cli.Command, c *client.Client) error {
 	username := cmd.String("username")
 	token := strings.TrimSpace(cmd.String("token"))
-	switch typedUser, typedToken := cmdline.HasFlag(cmd, "username"), cmdline.HasFlag(cmd, "token"); {
+	typedUser := cmdline.HasFlag(cmd, "username")
+	typedToken := cmdline.HasFlag(cmd, "token")
+	skipUser := username == "" || typedToken
+	switch {
 	case typedToken && token == "":
 		return program.Usage(cmd, "--token is empty; set a value or omit the flag")
 	case username != "" && token != "" && typedUser == typedToken:
 		return program.Usage(cmd,
 			"both a user and a token are set; use only one of --username (HOLDFAST_USERNAME) and --token (HOLDFAST_TOKEN)")
-	case cmdline.HasFlag(cmd, "password-file") && (username == "" || typedToken):
+	case cmdline.HasFlag(cmd, "password-file") && skipUser:
 		return program.Usage(cmd, "--password-file is only used with --username")
-	case token != "" && (username == "" || typedToken):
+	case token != "" && skipUser:
 		if strings.ContainsFunc(token, unicode.IsControl) {
 			return program.Usage(cmd, "the token contains a line break or another control character")
 		}

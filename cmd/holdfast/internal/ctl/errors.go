@@ -73,26 +73,26 @@ func advice(rejection *client.StoreError) string {
 	case errors.Is(rejection, rpctypes.ErrCompacted):
 		code = int(kernel.CodeEventCleared)
 	}
-	switch code {
-	case 100:
+	switch kernel.Code(code) {
+	case kernel.CodeKeyNotFound:
 		return `list the existing keys with "holdfast ls"`
-	case 101:
+	case kernel.CodeTestFailed:
 		return "read the current value and retry"
-	case 102:
+	case kernel.CodeNotFile:
 		return "specify a key, or use a directory command (ls, setdir, updatedir, rmdir, rm --recursive)"
-	case 104:
+	case kernel.CodeNotDir:
 		return "check that each parent in the path is a directory"
-	case 105:
+	case kernel.CodeNodeExist:
 		return `use a different key, or overwrite the value with "holdfast set"`
-	case 107:
+	case kernel.CodeRootReadOnly:
 		return "specify a key other than /"
-	case 108:
+	case kernel.CodeDirNotEmpty:
 		return `empty the directory first, or use "holdfast rm --recursive"`
-	case 110:
+	case kernel.CodeUnauthorized:
 		return "use an account that has this permission"
-	case int(kernel.CodeQuotaExceeded):
+	case kernel.CodeQuotaExceeded:
 		return `delete keys ("holdfast du" shows the largest), or raise the quota with "holdfast quota set"`
-	case 401:
+	case kernel.CodeEventCleared:
 		return "only recent events are retained, so read the key again and watch from the returned index"
 	}
 	if rejection.Status == http.StatusUnauthorized {

@@ -85,9 +85,12 @@ func importCommand() *cli.Command {
 			&cli.BoolFlag{Name: "yes", Usage: "overwrite existing keys without confirmation", Local: true},
 		}, keySpaceFlags("import"), sourceFlags()),
 		Action: func(ctx context.Context, cmd *cli.Command) error {
-			if args, err := program.Arguments(cmd, 0, 1); err != nil {
+			args, err := program.Arguments(cmd, 0, 1)
+			if err != nil {
 				return err
-			} else if (len(args) == 1) == cmd.IsSet("from") {
+			}
+			hasFile := len(args) == 1
+			if hasFile == cmd.IsSet("from") { // both or neither
 				return program.Usage(cmd, "specify either --from URL or FILE")
 			}
 			if cmd.IsSet("from") {
@@ -170,8 +173,8 @@ func importFile(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		present := migrate.Export(state.View(), string(file.Prefix))
 		present.Select(len(file.V2) > 0, len(file.V3) > 0)
 		if len(present.V2)+len(present.V3) > 0 {
-			if err := confirmImport(ctx, cmd,
-				fmt.Sprintf("write to the prefix %q, which already has %v", file.Prefix, present)); err != nil {
+			effect := fmt.Sprintf("write to the prefix %q, which already has %v", file.Prefix, present)
+			if err := confirmImport(ctx, cmd, effect); err != nil {
 				return err
 			}
 		}
@@ -290,7 +293,9 @@ func (m *etcdImport) checkTarget(ctx context.Context) (*kernel.State, error) {
 		return nil, requestError("import", m.target, err)
 	}
 	v := state.View()
-	if keys, leases := v.Len()+v.V3.Keys.Len(), v.V3.Leases.Len(); keys+leases > 0 && !m.confirmed {
+	keys := v.Len() + v.V3.Keys.Len()
+	leases := v.V3.Leases.Len()
+	if keys+leases > 0 && !m.confirmed {
 		m.confirmed = true
 		err = confirmImport(ctx, m.cmd, fmt.Sprintf("replace the %d keys and directories and the %d leases at %s",
 			keys, leases, strings.Join(m.target.Endpoints(), ",")))

@@ -79,7 +79,11 @@ func hintV3(ctx context.Context, cmd *cli.Command, c *client.Client, key string)
 
 // hintV2 is like hintV3, but checks the v2 key space for a key that was not found in v3.
 func hintV2(ctx context.Context, c *client.Client, key string) string {
-	if r, err := c.GetKey(ctx, key, url.Values{}); err != nil || client.CleanKey(key) == "/" && len(r.Node.Nodes) == 0 {
+	result, err := c.GetKey(ctx, key, url.Values{})
+	if err != nil {
+		return ""
+	}
+	if client.CleanKey(key) == "/" && len(result.Node.Nodes) == 0 { // the root always exists
 		return ""
 	}
 	return fmt.Sprintf("the separate v2 key space has a match for %q; omit --v3", client.CleanKey(key))
@@ -87,8 +91,9 @@ func hintV2(ctx context.Context, c *client.Client, key string) string {
 
 // keyError is like requestError for a v2 key command, but also looks for a missing key in the v3 key space.
 func keyError(ctx context.Context, cmd *cli.Command, c *client.Client, what string, err error) error {
-	if e, ok := errors.AsType[*client.StoreError](err); ok && e.Code == int(kernel.CodeKeyNotFound) &&
-		cmd.Category == cmdline.CategoryKeys {
+	e, ok := errors.AsType[*client.StoreError](err)
+	notFound := ok && e.Code == int(kernel.CodeKeyNotFound)
+	if notFound && cmd.Category == cmdline.CategoryKeys {
 		if hint := hintV3(ctx, cmd, c, cmd.Args().First()); hint != "" {
 			return commandError(what, e.Endpoint, err, hint)
 		}
@@ -236,8 +241,8 @@ func setV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	lease := new(pb.LeaseGrantResponse)
 	if ttl := cmd.Uint64("ttl"); ttl > 0 { // if the write fails, the lease expires unused
-		if err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{TTL: int64(min(ttl, math.MaxInt64))},
-			lease); err != nil {
+		grant := &pb.LeaseGrantRequest{TTL: int64(min(ttl, math.MaxInt64))}
+		if err := c.WriteV3(ctx, "lease/grant", grant, lease); err != nil {
 			return requestError(describeV3(cmd), c, err)
 		}
 	}

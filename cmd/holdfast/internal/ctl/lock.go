@@ -129,9 +129,11 @@ func runLocked(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 	}
 	if lost := context.Cause(held); lost != nil {
 		return commandError(what, l.key, lost, "the command was not started; try again")
-	} else if coded, ok := errors.AsType[codedError](err); ok {
+	}
+	if coded, ok := errors.AsType[codedError](err); ok {
 		return commandError(what, name, coded, "the command was not started; try again later")
-	} else if err != nil {
+	}
+	if err != nil {
 		return requestError(what, c, err)
 	}
 	go func() { lose(l.monitor(held)) }()
@@ -220,10 +222,14 @@ func (l *lock) monitor(ctx context.Context) error {
 func (l *lock) read(ctx context.Context, request *pb.RangeRequest) (*pb.RangeResponse, error) {
 	for {
 		response := new(pb.RangeResponse)
-		switch err := l.client.ReadV3(ctx, "kv/range", request, response); {
-		case err == nil && (len(response.Kvs) == 0 || response.Kvs[0].CreateRevision != l.token):
-			return nil, codedError{error: fmt.Errorf("%w: its key was deleted", errLockLost), code: exitCondition}
-		case err == nil || ctx.Err() != nil || exitCode(err) == exitDenied:
+		err := l.client.ReadV3(ctx, "kv/range", request, response)
+		if err == nil {
+			if len(response.Kvs) == 0 || response.Kvs[0].CreateRevision != l.token {
+				return nil, codedError{error: fmt.Errorf("%w: its key was deleted", errLockLost), code: exitCondition}
+			}
+			return response, nil
+		}
+		if ctx.Err() != nil || exitCode(err) == exitDenied {
 			return response, err
 		}
 		time.Sleep(lockRetryPause)
@@ -240,7 +246,9 @@ func (l *lock) awaitDeletion(ctx context.Context, kv *mvccpb.KeyValue, revision 
 		StartRevision: revision + 1,
 		Filters:       []pb.WatchCreateRequest_FilterType{pb.WatchCreateRequest_NOPUT},
 	}
-	if err := l.client.WatchV3(ctx, watch, func(*pb.WatchResponse) bool { return false }); err != nil && ctx.Err() == nil {
+	stopAtFirstEvent := func(*pb.WatchResponse) bool { return false }
+	err := l.client.WatchV3(ctx, watch, stopAtFirstEvent)
+	if err != nil && ctx.Err() == nil {
 		time.Sleep(lockRetryPause)
 	}
 }
@@ -255,7 +263,8 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 	child.Stdin = cmd.Root().Reader
 	child.Stdout = cmd.Root().Writer
 	child.Stderr = cmd.Root().ErrWriter
-	defer setProcessGroup(child)()
+	restoreTerminal := setProcessGroup(child)
+	defer restoreTerminal()
 	if err := child.Start(); err != nil {
 		return commandError(what, command[0], err, "check that the command exists and is executable")
 	}
@@ -291,7 +300,11 @@ func (l *lock) run(held context.Context, cmd *cli.Command, command []string, sig
 // killAfter waits for the command's process group to exit, and kills it when the timeout expires or ctx is done. It
 // waits for the whole group because a shell may exit before its children.
 func killAfter(ctx context.Context, child *exec.Cmd, timeout time.Duration) {
-	for end := time.Now().Add(timeout); time.Now().Before(end) && ctx.Err() == nil && signalCommand(child, 0); {
+	end := time.Now().Add(timeout)
+	for time.Now().Before(end) && ctx.Err() == nil {
+		if running := signalCommand(child, 0); !running { // signal 0 only checks for existence
+			break
+		}
 		time.Sleep(min(lockRetryPause, time.Until(end)))
 	}
 	signalCommand(child, syscall.SIGKILL)

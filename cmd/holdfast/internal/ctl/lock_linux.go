@@ -20,7 +20,9 @@ func setProcessGroup(child *exec.Cmd) (restore func()) {
 	terminal := int(os.Stdin.Fd())
 	output, err := os.Stdout.Stat()
 	piped := err == nil && output.Mode()&os.ModeNamedPipe != 0 // the next program, such as a pager, may need the terminal
-	if group, err := unix.IoctlGetInt(terminal, unix.TIOCGPGRP); err != nil || group != unix.Getpgrp() || piped {
+	group, err := unix.IoctlGetInt(terminal, unix.TIOCGPGRP)
+	inForeground := err == nil && group == unix.Getpgrp()
+	if !inForeground || piped {
 		return func() {}
 	}
 	child.SysProcAttr.Foreground = true

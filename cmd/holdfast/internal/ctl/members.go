@@ -85,12 +85,14 @@ func clusterHealth(ctx context.Context, cmd *cli.Command, c *client.Client) erro
 	defer stop()
 	for {
 		healthy, err := checkHealth(ctx, cmd, c)
-		if !cmd.Bool("forever") || err != nil {
-			if err == nil && !healthy {
-				err = commandError("cluster-health", strings.Join(c.Endpoints(), ","), errUnhealthy,
-					"check the members' logs")
-			}
+		if err != nil {
 			return err
+		}
+		if !cmd.Bool("forever") {
+			if healthy {
+				return nil
+			}
+			return commandError("cluster-health", strings.Join(c.Endpoints(), ","), errUnhealthy, "check the members' logs")
 		}
 		if outputFormat(cmd) != cmdline.FormatJSON {
 			fmt.Fprintf(cmd.Root().Writer, "\nnext check after 10 second...\n\n")
@@ -132,9 +134,15 @@ func checkHealth(ctx context.Context, cmd *cli.Command, c *client.Client) (healt
 		report.Healthy = report.Healthy || health.Healthy
 		report.Members = append(report.Members, health)
 	}
-	word := map[bool]string{true: "healthy", false: "unhealthy"}[report.Healthy]
-	fmt.Fprintf(&text, "cluster is %s\n", word)
+	fmt.Fprintf(&text, "cluster is %s\n", healthWord(report.Healthy))
 	return report.Healthy, printTextOrJSON(cmd, report, text.String())
+}
+
+func healthWord(healthy bool) string {
+	if healthy {
+		return "healthy"
+	}
+	return "unhealthy"
 }
 
 // checkMember tries a member's client URLs in turn until one responds.
@@ -155,7 +163,7 @@ func checkMember(ctx context.Context, c *client.Client, m client.Member, text *b
 		health.Healthy = healthy
 		health.URL = url
 		health.Error = ""
-		word := map[bool]string{true: "healthy", false: "unhealthy"}[healthy]
+		word := healthWord(healthy)
 		fmt.Fprintf(text, "member %s is %s: got %s result from %s\n", m.ID, word, word, url)
 		return health
 	}
@@ -228,8 +236,8 @@ func memberAdd(ctx context.Context, cmd *cli.Command) error {
 	}
 	defer c.Close()
 	added, raw, err := c.AddMember(ctx, urls, cmd.Bool("learner"))
-	if rejection := (*client.StoreError)(nil); errors.As(err, &rejection) &&
-		strings.Contains(rejection.Message, "peerURL exists") {
+	var rejection *client.StoreError
+	if errors.As(err, &rejection) && strings.Contains(rejection.Message, "peerURL exists") {
 		return commandError("member add", rejection.Endpoint, err,
 			`a member already uses this address; if its data is lost, remove it first with "holdfast member remove"`)
 	}
@@ -349,13 +357,15 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 			}
 		}
 	}
-	id, notID := strconv.ParseUint(text, 16, 64)
+	id, err := strconv.ParseUint(text, 16, 64)
+	isID := err == nil
 	var found []string
 	for _, m := range members {
 		isAt := slices.ContainsFunc(m.PeerURLs, func(u string) bool {
 			return slices.Contains(addresses, daemoncmd.HostPort(u))
 		})
-		if isAt || m.Name == text || notID == nil && m.ID == strconv.FormatUint(id, 16) {
+		hasID := isID && m.ID == strconv.FormatUint(id, 16)
+		if isAt || m.Name == text || hasID {
 			found = append(found, m.ID)
 		}
 	}
@@ -365,7 +375,7 @@ func resolveMember(ctx context.Context, cmd *cli.Command, c *client.Client, text
 	case len(found) > 1:
 		return "", commandError(what, text, fmt.Errorf("matches multiple members: %s", strings.Join(found, " and ")),
 			"specify one of these IDs")
-	case notID == nil:
+	case isID:
 		return text, nil
 	}
 	return "", commandError(what, text,
@@ -404,16 +414,19 @@ func transferLeader(ctx context.Context, cmd *cli.Command) error {
 		if _, ok := errors.AsType[*client.APIError](err); ok {
 			return commandError(what, c.Endpoints()[0], err,
 				`the new leader must be a running voter; see "holdfast status"`)
-		} else if err != nil {
+		}
+		if err != nil {
 			return memberChangeError(cmd, c, err)
 		}
-		for deadline := time.Now().Add(c.SlowTimeout); err != nil || leader.ID == before.ID; leader, err = c.Leader(ctx) {
+		deadline := time.Now().Add(c.SlowTimeout)
+		for err != nil || leader.ID == before.ID { // requests fail during the election
 			if time.Now().After(deadline) {
 				return commandError(what, c.Endpoints()[0],
 					codedError{error: errors.New("timed out waiting for a new leader"), code: exitUnknown},
 					`see "holdfast status"`)
 			}
 			time.Sleep(leaderPollInterval)
+			leader, err = c.Leader(ctx)
 		}
 	}
 	if target != "" && leader.ID != target {

@@ -21,8 +21,8 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	if err := cmdline.RejectFlags(cmd, "username", "token"); err != nil {
 		return err
 	}
+	// Clear credentials set in the environment.
 	if err := errors.Join(cmd.Root().Set("username", ""), cmd.Root().Set("token", "")); err != nil {
-		// Clear credentials set in the environment.
 		return err
 	}
 	c, err := newClient(cmd)
@@ -44,8 +44,8 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 	if err != nil {
 		return err
 	}
-	if _, err := c.Access(ctx, http.MethodPut, "users/"+name, map[string]string{"user": name, "password": password},
-		nil); err != nil {
+	request := map[string]string{"user": name, "password": password}
+	if _, err := c.Access(ctx, http.MethodPut, "users/"+name, request, nil); err != nil {
 		return requestError(program.CommandName(cmd), c, err)
 	}
 	return write(cmd.Root().Writer, []byte("Password updated\n"))
@@ -55,12 +55,12 @@ func replaceLostPassword(ctx context.Context, cmd *cli.Command, name, dir string
 func findMember(ctx context.Context, cmd *cli.Command, c *client.Client, path, dir string) error {
 	for range c.Endpoints() {
 		_, err := c.Access(ctx, http.MethodGet, path, nil, nil)
+		if err == nil {
+			return nil
+		}
 		var rejection *client.StoreError
 		if !errors.As(err, &rejection) || rejection.Status != http.StatusUnauthorized {
-			if err != nil {
-				return requestError(program.CommandName(cmd), c, err)
-			}
-			return nil
+			return requestError(program.CommandName(cmd), c, err)
 		}
 		c.Next()
 	}

@@ -128,7 +128,8 @@ func describeUsage(u etcdv2.Usage) string {
 	whole := u.Total.Key == "/" && u.Total.Dir
 	if whole && u.V3.Bytes > 0 {
 		row(u.V3, `(v3 keys and leases; see "holdfast du --v3")`)
-		u.Total.Bytes, u.Total.Nodes = u.Total.Bytes+u.V3.Bytes, u.Total.Nodes+u.V3.Nodes
+		u.Total.Bytes += u.V3.Bytes
+		u.Total.Nodes += u.V3.Nodes
 	}
 	if other := u.SizeBytes - u.Total.Bytes; whole && other > 0 {
 		fmt.Fprintf(table, "%s\t-\t(users, roles, tokens and secrets)\n", formatSize(other))

@@ -54,9 +54,9 @@ func recoverMember(ctx context.Context, cmd *cli.Command) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	dir := cmd.String("data-dir")
-	if named := daemoncmd.NamedDataDirs(); !cmd.IsSet("data-dir") && len(named) > 0 {
+	if candidates := daemoncmd.NamedDataDirs(); !cmd.IsSet("data-dir") && len(candidates) > 0 {
 		return program.Usage(cmd, "--data-dir is required, because the working directory contains %s",
-			strings.Join(named, ", "))
+			strings.Join(candidates, ", "))
 	}
 	r, err := node.OpenRecovery(ctx, dir, network, cmd.Root().ErrWriter)
 	if err != nil {

@@ -44,7 +44,7 @@ func roleCommand() *cli.Command {
 				Flags:     permissions(),
 				Action:    rolePermissions("grant"),
 			},
-				rolePermissionsV3(true), ""),
+				rolePermissionsV3("grant"), ""),
 			withV3(&cli.Command{
 				Name:      "revoke",
 				Usage:     "revoke a permission from a role",
@@ -52,7 +52,7 @@ func roleCommand() *cli.Command {
 				Flags:     permissions(),
 				Action:    rolePermissions("revoke"),
 			},
-				rolePermissionsV3(false), ""),
+				rolePermissionsV3("revoke"), ""),
 		},
 	}
 }
@@ -91,12 +91,19 @@ func permissionFlags(cmd *cli.Command) (pattern string, read, write bool, err er
 	read = cmd.Bool("read")
 	write = cmd.Bool("write")
 	both := cmd.Bool("readwrite")
-	switch clean := canonicalPattern(pattern); {
+	clean := canonicalPattern(pattern)
+	selected := 0
+	for _, set := range []bool{read, write, both} {
+		if set {
+			selected++
+		}
+	}
+	switch {
 	case pattern == "":
 		err = program.Usage(cmd, "No path specified; please use `--path`")
 	case clean != pattern && !cmd.Bool("v3"):
 		err = program.Usage(cmd, "Not canonical path; please use `--path=%s`", clean)
-	case read && write || both == (read || write):
+	case selected != 1:
 		err = program.Usage(cmd, "Please specify exactly one of --read, --write or --readwrite")
 	}
 	return pattern, read || both, write || both, err
@@ -195,7 +202,7 @@ func roleGetV3(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 
 // rolePermissionsV3 grants or revokes access to one range. The API stores a single permission per range, so the command
 // combines it with the existing one, as it does for v2 keys.
-func rolePermissionsV3(grant bool) v3Action {
+func rolePermissionsV3(change string) v3Action {
 	return func(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		pattern, read, writable, err := permissionFlags(cmd)
 		if err != nil {
@@ -214,11 +221,12 @@ func rolePermissionsV3(grant bool) v3Action {
 		})
 		hadRead := i >= 0 && role.Perm[i].PermType != authpb.Permission_WRITE
 		hadWrite := i >= 0 && role.Perm[i].PermType != authpb.Permission_READ
+		holdsRequested := (read && hadRead) || (writable && hadWrite)
 		switch {
-		case grant:
+		case change == "grant":
 			read = read || hadRead
 			writable = writable || hadWrite
-		case read && hadRead || writable && hadWrite:
+		case holdsRequested:
 			read = hadRead && !read
 			writable = hadWrite && !writable
 		default:
@@ -226,11 +234,11 @@ func rolePermissionsV3(grant bool) v3Action {
 				errors.New("the role does not have this permission"),
 				`list its permissions with "holdfast role get --v3"`)
 		}
-		if writable {
-			p.PermType = map[bool]authpb.Permission_Type{
-				false: authpb.Permission_WRITE,
-				true:  authpb.Permission_READWRITE,
-			}[read]
+		switch {
+		case read && writable:
+			p.PermType = authpb.Permission_READWRITE
+		case writable:
+			p.PermType = authpb.Permission_WRITE
 		}
 		if read || writable {
 			err = c.WriteV3(ctx, "auth/role/grant", &pb.AuthRoleGrantPermissionRequest{Name: name, Perm: p},

@@ -83,14 +83,14 @@ func snapshotRestore(ctx context.Context, cmd *cli.Command) error {
 	ctx, cancel := withExplicitTimeout(ctx, cmd)
 	defer cancel()
 	var sent atomic.Int64
-	ended := showProgress(ctx, cmd, func(context.Context, *client.Client) string {
+	stopProgress := showProgress(ctx, cmd, func(context.Context, *client.Client) string {
 		if n := sent.Load(); n < size {
 			return fmt.Sprintf("%3d %% of %d MiB sent", 100*n/size, size>>20)
 		}
 		return "Upload complete; waiting for the members to apply the snapshot..."
 	})
 	err = c.Restore(ctx, file, size, sent.Store)
-	ended()
+	stopProgress()
 	if err != nil {
 		return restoreError(c, err)
 	}

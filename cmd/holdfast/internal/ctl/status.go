@@ -84,10 +84,11 @@ func status(ctx context.Context, cmd *cli.Command, c *client.Client) error {
 		return commandError("status", response.Endpoint, errors.New("the response is not a cluster status"),
 			"check that --endpoints is the client URL of a node running this version")
 	}
-	switch err := printResponse(cmd, response.Body, describeStatus(&s)); {
-	case err != nil:
+	if err := printResponse(cmd, response.Body, describeStatus(&s)); err != nil {
 		return err
-	case cmd.Bool("wait") && (!s.Confirmed || !s.serves()):
+	}
+	switch {
+	case cmd.Bool("wait") && !s.allReady():
 		return commandError("status", response.Endpoint, fmt.Errorf("not all members are ready after %v", timeout),
 			"do not stop another member; see docs/monitoring.md")
 	case !s.serves():
@@ -100,6 +101,9 @@ const statusPath = "/api/v1/status"
 
 func (s *clusterStatus) serves() bool { return s.Health == "healthy" || s.Health == "degraded" }
 
+// allReady reports whether the cluster serves requests and every member has confirmed that it has caught up.
+func (s *clusterStatus) allReady() bool { return s.Confirmed && s.serves() }
+
 // awaitConfirmed polls the status until every member has joined, is reachable and has caught up. On timeout, it returns
 // the last result.
 func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration) (last client.Response, lastErr error) {
@@ -110,11 +114,7 @@ func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration
 		if ctx.Err() != nil && err != nil && !first {
 			return last, lastErr
 		}
-		var s clusterStatus
-		var protocol *client.ProtocolError
-		if err == nil && (json.Unmarshal(response.Body, &s) != nil || s.Health == "" || s.Confirmed && s.serves()) ||
-			client.IsCertificateRejected(err) || client.IsUntrusted(err) ||
-			errors.As(err, &protocol) && protocol.Status < http.StatusInternalServerError {
+		if isFinalStatus(response, err) {
 			return response, err
 		}
 		last, lastErr = response, err
@@ -124,6 +124,23 @@ func awaitConfirmed(ctx context.Context, c *client.Client, timeout time.Duration
 			return last, lastErr
 		}
 	}
+}
+
+// isFinalStatus reports whether the result of a status request shows that all members are ready, or is a failure that
+// waiting cannot fix.
+func isFinalStatus(response client.Response, err error) bool {
+	if err == nil {
+		var s clusterStatus
+		if err := json.Unmarshal(response.Body, &s); err != nil || s.Health == "" {
+			return true // not a cluster status
+		}
+		return s.allReady()
+	}
+	if client.IsCertificateRejected(err) || client.IsUntrusted(err) {
+		return true
+	}
+	var protocol *client.ProtocolError
+	return errors.As(err, &protocol) && protocol.Status < http.StatusInternalServerError
 }
 
 func describeStatus(s *clusterStatus) string {

@@ -153,8 +153,10 @@ func runForEvent(ctx context.Context, cmd *cli.Command, command []string, event 
 	child.Stderr = cmd.Root().ErrWriter
 	err := child.Run()
 	var exit *exec.ExitError
+	// The environment cannot hold very long strings or NUL bytes.
+	badEvent := errors.Is(err, syscall.E2BIG) || strings.Contains(event.Node.Key+event.Node.Value, "\x00")
 	switch {
-	case errors.As(err, &exit), errors.Is(err, syscall.E2BIG), strings.Contains(event.Node.Key+event.Node.Value, "\x00"):
+	case errors.As(err, &exit), badEvent:
 		fmt.Fprintf(cmd.Root().ErrWriter, "holdfast exec-watch %s: %s: %v; continuing to watch\n",
 			event.Node.Key, command[0], err)
 		return nil

@@ -54,7 +54,8 @@ func (c *certificates) check() (err error) {
 func (c *certificates) expiries() (list []certs.Expiry) {
 	for _, s := range c.stores {
 		for _, e := range s.Expiries() {
-			switch i := slices.IndexFunc(list, func(other certs.Expiry) bool { return other.File == e.File }); {
+			i := slices.IndexFunc(list, func(other certs.Expiry) bool { return other.File == e.File })
+			switch {
 			case i < 0:
 				list = append(list, e)
 			case e.NotAfter.Before(list[i].NotAfter):

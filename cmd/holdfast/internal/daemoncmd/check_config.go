@@ -53,7 +53,8 @@ func checkPorts(urls []string, flag string, running bool) (errs error) {
 	for _, u := range urls {
 		list, err := listenAll(network, network, []string{u}, flag)
 		err = errors.Join(err, closeAll(list))
-		if err != nil && !(running && errors.Is(err, syscall.EADDRINUSE)) {
+		usedByNode := running && errors.Is(err, syscall.EADDRINUSE)
+		if err != nil && !usedByNode {
 			errs = errors.Join(errs, err)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"holdfast/cmd/holdfast/internal/cmdline"
 	"holdfast/cmd/internal/program"
@@ -151,7 +152,8 @@ func (p *optionParser) options() Options {
 	o.MaxClockOffset = p.maxClockOffset()
 	o.SocketDir = p.optional("socket-dir")
 	o.LicenseKey = p.licenseKey()
-	o.BackupDirs, o.Browsers = p.backupDirs(), p.browserPolicy(&o)
+	o.BackupDirs = p.backupDirs()
+	o.Browsers = p.browserPolicy(&o)
 	p.consulOptions(&o)
 	p.apiOptions(&o)
 	p.secretOptions(&o)
@@ -242,12 +244,18 @@ func badName(name string) string {
 		return "the name is empty"
 	case len(name) > kernel.MaxNameBytes:
 		return fmt.Sprintf("exceeds %d bytes", kernel.MaxNameBytes)
-	case strings.ContainsFunc(name, func(r rune) bool {
-		return r <= ' ' || r == '=' || r == ',' || r == 0x7f || r == 0xfffd
-	}):
+	case strings.ContainsFunc(name, isForbiddenInName):
 		return `must not contain spaces, control characters, "=" or ","`
 	}
 	return ""
+}
+
+func isForbiddenInName(r rune) bool {
+	switch r {
+	case '=', ',', unicode.MaxASCII, unicode.ReplacementChar: // MaxASCII is the control character DEL
+		return true
+	}
+	return r <= ' '
 }
 
 func (p *optionParser) token() string {
@@ -419,9 +427,10 @@ func parseInitialCluster(text string) (members []node.InitialMember, advice stri
 		if err != nil {
 			return nil, "use the form NAME=http://HOST:PORT,NAME=http://HOST:PORT", err
 		}
-		if slices.ContainsFunc(members, func(m node.InitialMember) bool {
+		sharesAddress := func(m node.InitialMember) bool {
 			return m.Name != name && slices.Contains(addresses(m.PeerURLs), HostPort(peerURL))
-		}) {
+		}
+		if slices.ContainsFunc(members, sharesAddress) {
 			return nil, "give each member its own address", fmt.Errorf("%s has a duplicate address", entry)
 		}
 		i := slices.IndexFunc(members, func(m node.InitialMember) bool { return m.Name == name })
@@ -501,7 +510,8 @@ func ParseAddress(text string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%q is not a URL", text)
 	}
-	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	isHTTP := u.Scheme == "http" || u.Scheme == "https"
+	if !isHTTP || u.Host == "" {
 		return "", fmt.Errorf("%q is not an http URL", text)
 	}
 	if strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {

@@ -56,7 +56,8 @@ func (p *optionParser) peerOptions(o *Options) {
 	if len(o.ListenPeerURLs) == 0 {
 		return // an error is already recorded
 	}
-	preferred := max(slices.IndexFunc(o.ListenPeerURLs, func(u string) bool { return isExposed([]string{u}) }), 0)
+	exposed := slices.IndexFunc(o.ListenPeerURLs, func(u string) bool { return isExposed([]string{u}) })
+	preferred := max(exposed, 0) // the first URL if none is exposed
 	advertised := p.advertisedURLs(flag, "listen-peer-urls", o.ListenPeerURLs[preferred:preferred+1])
 	if len(advertised) == 0 {
 		return
@@ -124,16 +125,20 @@ func sameAddress(a, b string) bool {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
 	defer cancel()
-	ofA, errA := net.DefaultResolver.LookupHost(ctx, urlHost(a))
-	ofB, errB := net.DefaultResolver.LookupHost(ctx, urlHost(b))
-	return errA == nil && errB == nil && slices.ContainsFunc(ofA, func(ip string) bool { return slices.Contains(ofB, ip) })
+	ipsA, errA := net.DefaultResolver.LookupHost(ctx, urlHost(a))
+	ipsB, errB := net.DefaultResolver.LookupHost(ctx, urlHost(b))
+	if errA != nil || errB != nil {
+		return false
+	}
+	return slices.ContainsFunc(ipsA, func(ip string) bool { return slices.Contains(ipsB, ip) })
 }
 
 // initialCluster parses --initial-cluster for the member with the given name.
 func (p *optionParser) initialCluster(name string) []node.InitialMember {
 	const flag = "initial-cluster"
 	text := strings.Join(p.list(flag), ",")
-	if text == "" || text == etcdDefaultCluster && name != defaultName {
+	renamedDefault := text == etcdDefaultCluster && name != defaultName
+	if text == "" || renamedDefault {
 		return nil
 	}
 	p.securePeers = p.securePeers || strings.Contains(text, "=https://")

@@ -23,8 +23,7 @@ import (
 // maxLearners is the default and the maximum of --max-learners. A cluster needs one voter.
 const maxLearners = kernel.MaxMembers - 1
 
-// apiFlags returns etcd's flags for the v3 API. As in etcd, 0 selects the default. text and number construct string and
-// numeric flags.
+// apiFlags returns etcd's flags for the v3 API. As in etcd, 0 selects the default.
 func apiFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("max-request-bytes", "",
@@ -143,7 +142,8 @@ func (p *optionParser) optionalDuration(flag string, minimum time.Duration) time
 // loginTimeout parses --auth-token-ttl and --auth-token, whose form is TYPE,OPTION=VALUE,...
 func (p *optionParser) loginTimeout() time.Duration {
 	const flag = "auth-token"
-	timeout := time.Duration(p.boundedNumber("auth-token-ttl", uint64(node.MaxLoginTimeout/time.Second))) * time.Second
+	seconds := p.boundedNumber("auth-token-ttl", uint64(node.MaxLoginTimeout/time.Second))
+	timeout := time.Duration(seconds) * time.Second
 	kind, list, _ := strings.Cut(p.cmd.String(flag), ",")
 	if kind == "simple" || kind == "" {
 		return timeout
@@ -192,14 +192,21 @@ func (o *Options) requestLimits(server httpd.Limits) (mvcc.Limits, httpd.Limits)
 	return limits, server
 }
 
+// isOrigin reports whether text consists of only a scheme and a host, without wildcards.
+func isOrigin(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" {
+		return false
+	}
+	return strings.EqualFold(text, u.Scheme+"://"+u.Host) && !strings.Contains(text, "*")
+}
+
 // browserPolicy parses --cors and --host-whitelist. Without a whitelist, the Host header is checked only if all client
 // URLs are loopback addresses, because other nodes may be reached under any name.
 func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
 	for _, origin := range p.list("cors") {
 		origin = strings.TrimSuffix(origin, "/")
-		if u, err := url.Parse(origin); origin != "*" &&
-			(err != nil || u.Host == "" || !strings.EqualFold(origin, u.Scheme+"://"+u.Host) ||
-				strings.Contains(origin, "*")) {
+		if origin != "*" && !isOrigin(origin) {
 			p.fail("cors", origin+" is not an origin", "use https://HOST, https://HOST:PORT, or * for all origins")
 		}
 		policy.Origins = append(policy.Origins, origin)
@@ -217,7 +224,9 @@ func (p *optionParser) browserPolicy(o *Options) (policy httpd.BrowserPolicy) {
 		policy.Hosts = []string{"*"}
 	}
 	for _, u := range o.AdvertiseClientURLs {
-		if host := urlHost(u); host != "localhost" && net.ParseIP(host) == nil && !slices.Contains(policy.Hosts, "*") {
+		host := urlHost(u)
+		isName := host != "localhost" && net.ParseIP(host) == nil
+		if isName && !slices.Contains(policy.Hosts, "*") {
 			policy.Hosts = append(policy.Hosts, host)
 		}
 	}

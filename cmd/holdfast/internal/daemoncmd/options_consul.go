@@ -72,8 +72,9 @@ func (p *optionParser) joinAuthorization(o *Options) string {
 	content, err := os.ReadFile(path)
 	line, _, _ := strings.Cut(string(content), "\n")
 	line = strings.TrimSuffix(line, "\r")
+	joins := o.Join != nil || o.RetryJoin != nil
 	switch {
-	case o.Mode != node.ModeServer || o.Join == nil && o.RetryJoin == nil:
+	case o.Mode != node.ModeServer || !joins:
 		p.fail(flag, "only applies to a node that joins a cluster as a member",
 			"use --server with either --join or --retry-join")
 	case err != nil && node.HasMember(o.DataDir):

@@ -17,7 +17,7 @@ const (
 	logJSON = "json"
 )
 
-// logFlags returns the logging flags. text constructs a string flag.
+// logFlags returns the logging flags.
 func logFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("log-level", "info", "minimum log `LEVEL`: debug, info, warn or error"),

@@ -69,7 +69,7 @@ func (p *optionParser) backupDirs() (dirs []string) {
 	return dirs
 }
 
-// scheduleFlags returns the flags for scheduled snapshots. text and number construct string and numeric flags.
+// scheduleFlags returns the flags for scheduled snapshots.
 func scheduleFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("snapshot-location", "",

@@ -18,7 +18,7 @@ import (
 // noKey is the --encrypt entry that represents nodes without a key.
 const noKey = "none"
 
-// encryptFlag returns the flag for the cluster's shared key. text constructs a string flag.
+// encryptFlag returns the flag for the cluster's shared key.
 func encryptFlag(b flagBuilder) cli.Flag {
 	return b.text("encrypt", "",
 		"shared `KEY` from \"holdfast keygen\" that authenticates peers and encrypts gossip; see docs/tls.md for rotation")

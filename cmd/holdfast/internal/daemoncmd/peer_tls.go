@@ -20,7 +20,7 @@ const (
 	peerTLSRequire = "require"
 )
 
-// peerTLSFlags returns etcd's peer TLS flags and --peer-tls. text and flag construct string and boolean flags.
+// peerTLSFlags returns etcd's peer TLS flags and --peer-tls.
 func peerTLSFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("peer-cert-file", "", "PEM certificate `FILE` for peer connections"),
@@ -55,7 +55,8 @@ func (p *optionParser) peerTLSOptions(o *Options) {
 	o.PeerTLSUse = p.optional("peer-tls")
 	auto := p.cmd.Bool("peer-auto-tls") && t.CertFile == ""
 	onlyHTTP := len(o.ListenPeerURLs) > 0 && !p.securePeers
-	if o.PeerTLSUse == "" && o.Mode == node.ModeStatic && onlyHTTP && t.CertFile != "" && t.KeyFile != "" && t.CAFile == "" {
+	certificateWithoutCA := t.CertFile != "" && t.KeyFile != "" && t.CAFile == ""
+	if o.PeerTLSUse == "" && o.Mode == node.ModeStatic && onlyHTTP && certificateWithoutCA {
 		o.PeerTLSUse = peerTLSOff // as in etcd
 		p.warn("--peer-cert-file has no effect, and peers connect without TLS, because every peer URL uses http:// and --peer-trusted-ca-file is not set; see docs/tls.md")
 	}
@@ -98,14 +99,15 @@ func (p *optionParser) peerAutoTLS(o *Options) {
 	if p.optional("peer-trusted-ca-file") != "" { // etcd also ignores it
 		p.warn("--peer-trusted-ca-file has no effect, because --peer-auto-tls does not verify certificates; to verify them, set --peer-cert-file")
 	}
-	without := func(key []byte) bool { return key == nil }
+	hasKey := slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return key != nil })
+	allowsNoKey := slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return key == nil })
 	switch {
 	case o.Encrypt == nil && o.Mode == node.ModeStatic:
 		p.warn("--peer-auto-tls encrypts peer traffic, but does not authenticate peers; add --encrypt (see docs/tls.md)")
-	case !slices.ContainsFunc(o.Encrypt, func(key []byte) bool { return !without(key) }):
+	case !hasKey:
 		p.fail(flag, "requires --encrypt, because self-signed certificates do not authenticate peers",
 			`start all nodes with the same --encrypt key from "holdfast keygen"`)
-	case o.PeerTLSUse == peerTLSRequire && slices.ContainsFunc(o.Encrypt, without):
+	case o.PeerTLSUse == peerTLSRequire && allowsNoKey:
 		p.fail(flag, `"none" in --encrypt allows unauthenticated peers`,
 			`remove "none", or use --peer-tls prefer until all nodes have the key`)
 	}

@@ -26,6 +26,7 @@ import (
 	"holdfast/httpd/metrics"
 	"holdfast/httpd/ops"
 	"holdfast/kernel"
+	"holdfast/kernel/mvcc"
 	"holdfast/node"
 	"holdfast/node/backup"
 	"holdfast/node/bootstrap"
@@ -70,37 +71,13 @@ func run(ctx context.Context, o Options) error {
 		// Not fatal: clients may use a host that is not advertised, and the files can be replaced without a restart.
 		log.Warnf("TLS: %v", err)
 	}
-	if warning := limit.Warning(process); warning != "" {
-		log.Warnf("%s", warning)
-	}
-	if o.Mode == node.ModeClient {
-		limit.ClientConns /= 2 // each proxied watch also needs a connection to a member
-	}
-	v3Limits, serverLimits := o.requestLimits(httpd.Limits{MaxConns: limit.ClientConns, MaxClientMemory: limit.BodyBytes})
-	needed := limits.MemoryForBodies(serverLimits.MaxClientMemory)
-	if serverLimits.MaxClientMemory > limit.BodyBytes && needed > process.Memory {
-		log.Warnf("limits: many large requests may exhaust this node's %s of memory; give it %s, or lower --max-request-bytes and --max-txn-ops",
-			formatSize(int64(process.Memory)), formatSize(int64(needed)))
-	}
-	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
-	cfg := node.Config{
-		Config:          memberConfig(o, log, limits.LimitConns(peers, limit.PeerConns)),
-		Revision:        program.Revision(),
-		Secrets:         secrets,
-		Backups:         backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve)},
-		MaxRestoreBytes: limit.RestoreBytes,
-		Schedule:        o.Schedule,
-		Checks:          bootstrapConfig(&o),
-		V3Limits:        v3Limits,
-		LoginTimeout:    o.LoginTimeout,
-		MaxLearners:     o.MaxLearners,
-	}
+	v3Limits, serverLimits := clientLimits(&o, process, limit, log)
+
+	cfg := nodeConfig(&o, limits.LimitConns(peers, limit.PeerConns), log)
+	cfg.MaxRestoreBytes = limit.RestoreBytes
+	cfg.V3Limits = v3Limits
 	cfg.Replica.Warnings = files.warnings
 	cfg.DefaultQuotaBytes = usable.DefaultQuota()
-	cfg.Schedule.Log = log
-	cfg.Schedule.Open = func(ctx context.Context, writer string) (backup.Storage, error) {
-		return bucket.OpenLocation(ctx, o.Schedule.Location, writer, secrets.Resolve)
-	}
 	n := node.New(cfg)
 	svc := &service{
 		node:         n,
@@ -138,30 +115,20 @@ func run(ctx context.Context, o Options) error {
 	}
 	started := func(m *node.Member) {
 		svc.listening.Store(true)
-		log.Infof("holdfast %s: member %016x %q: %s, data %s",
-			program.Version, m.ID(), o.Name, o.describePorts(), o.DataDir)
-		if o.UI && !isSocket(o.AdvertiseClientURLs[0]) {
-			log.Infof("web console: %s/ui/", o.AdvertiseClientURLs[0])
-		}
+		logStarted(&o, m, log)
 		go memory.ReleaseWhenIdle(background)
 		go raiseQuota(background, m, o.QuotaBytes, log)
 	}
 	waiting := func() {
 		svc.listening.Store(true)
-		log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, o.describePorts())
-		if o.Mode == node.ModeServer && isExposed(o.ListenClientURLs) && len(o.Join)+len(o.RetryJoin) == 0 {
-			log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
-		}
+		logWaiting(&o, log)
 	}
 	// Unregister the callback before the deferred stop cancels ctx, which would be mistaken for a signal.
-	defer context.AfterFunc(ctx, func() {
-		if n.Member() != nil {
-			log.Infof("received a signal, shutting down; this node remains a member of the cluster")
-		} else {
-			log.Infof("received a signal, shutting down")
-		}
+	unregister := context.AfterFunc(ctx, func() {
+		logShutdown(n, log)
 		stop() // a second signal terminates the process immediately
-	})()
+	})
+	defer unregister()
 	listen := &ports{options: &o, plain: network, secured: secured, log: log}
 	err = daemon.Run(ctx, daemon.Config{
 		Node:          n,
@@ -181,6 +148,68 @@ func run(ctx context.Context, o Options) error {
 		return fmt.Errorf("agent: %w", escapedError{error: err})
 	}
 	return nil
+}
+
+// clientLimits returns the limits on v3 requests and on the client ports. It warns if the process has too few resources.
+func clientLimits(o *Options, process limits.Process, limit limits.Limits, log *logs.Logger) (mvcc.Limits, httpd.Limits) {
+	if warning := limit.Warning(process); warning != "" {
+		log.Warnf("%s", warning)
+	}
+	conns := limit.ClientConns
+	if o.Mode == node.ModeClient {
+		conns /= 2 // each proxied watch also needs a connection to a member
+	}
+	v3, server := o.requestLimits(httpd.Limits{MaxConns: conns, MaxClientMemory: limit.BodyBytes})
+	needed := limits.MemoryForBodies(server.MaxClientMemory)
+	if server.MaxClientMemory > limit.BodyBytes && needed > process.Memory {
+		log.Warnf("limits: many large requests may exhaust this node's %s of memory; give it %s, or lower --max-request-bytes and --max-txn-ops",
+			formatSize(int64(process.Memory)), formatSize(int64(needed)))
+	}
+	return v3, server
+}
+
+// nodeConfig returns the part of the node's configuration that follows from the options alone.
+func nodeConfig(o *Options, peers transport.Network, log *logs.Logger) node.Config {
+	secrets := keystore.New(cmp.Or(o.SecretsKeyFile, keystore.KeyFile(o.DataDir)), o.SecretReferences...)
+	cfg := node.Config{
+		Config:       memberConfig(*o, log, peers),
+		Revision:     program.Revision(),
+		Secrets:      secrets,
+		Backups:      backup.Locations{Dirs: o.BackupDirs, S3: bucket.Secret(secrets.Resolve)},
+		Schedule:     o.Schedule,
+		Checks:       bootstrapConfig(o),
+		LoginTimeout: o.LoginTimeout,
+		MaxLearners:  o.MaxLearners,
+	}
+	cfg.Schedule.Log = log
+	cfg.Schedule.Open = func(ctx context.Context, writer string) (backup.Storage, error) {
+		return bucket.OpenLocation(ctx, o.Schedule.Location, writer, secrets.Resolve)
+	}
+	return cfg
+}
+
+func logStarted(o *Options, m *node.Member, log *logs.Logger) {
+	log.Infof("holdfast %s: member %016x %q: %s, data %s",
+		program.Version, m.ID(), o.Name, o.describePorts(), o.DataDir)
+	if o.UI && !isSocket(o.AdvertiseClientURLs[0]) {
+		log.Infof("web console: %s/ui/", o.AdvertiseClientURLs[0])
+	}
+}
+
+func logWaiting(o *Options, log *logs.Logger) {
+	log.Infof("holdfast %s: node %q is waiting for a cluster: %s", program.Version, o.Name, o.describePorts())
+	joins := len(o.Join) > 0 || len(o.RetryJoin) > 0
+	if o.Mode == node.ModeServer && isExposed(o.ListenClientURLs) && !joins {
+		log.Warnf("this node accepts unauthenticated bootstrap requests until it joins a cluster; see docs/redis-enterprise.md")
+	}
+}
+
+func logShutdown(n *node.Node, log *logs.Logger) {
+	if n.Member() != nil {
+		log.Infof("received a signal, shutting down; this node remains a member of the cluster")
+	} else {
+		log.Infof("received a signal, shutting down")
+	}
 }
 
 // describePorts lists the node's listen URLs for the log.

@@ -99,8 +99,8 @@ func (r *settingsReader) applySettings() error {
 			"ignoring etcd settings that Holdfast does not use: "+strings.Join(r.ignored, ", ")+"; see docs/etcd.md")
 	}
 	if len(r.problems) > 0 {
-		text := strings.ReplaceAll(strings.Join(r.problems, "\n"+cmd.FullName()+": "), "--data-dir DATA_DIR",
-			"--data-dir "+dataDir(cmd))
+		text := strings.Join(r.problems, "\n"+cmd.FullName()+": ")
+		text = strings.ReplaceAll(text, "--data-dir DATA_DIR", "--data-dir "+dataDir(cmd))
 		return &program.UsageError{Text: cmdline.AgentCommand + ": " + text}
 	}
 	return nil
@@ -115,18 +115,20 @@ func (r *settingsReader) apply(settings []setting) {
 	for _, s := range settings {
 		where := s.location()
 		flag := cmp.Or(cmdline.EtcdAliases[s.name], s.name)
-		on, notBool := cmdline.ParseBool(s.value, false)
+		on, err := cmdline.ParseBool(s.value, false)
+		isFalse := err == nil && !on
 		if s.name == "debug" && on {
 			flag = "log-level"
 			s.value = "debug"
 		}
 		reason, rejected := cmdline.EtcdRejected[s.name]
+		misplaced := s.from == fromFile && slices.Contains(commandLineOnly, flag)
 		switch {
-		case slices.Contains(own, flag) && (s.from != fromFile || !slices.Contains(commandLineOnly, flag)):
+		case slices.Contains(own, flag) && !misplaced:
 			r.set(s, flag, where)
 		case rejected && s.value != "" && strings.HasPrefix(s.name, "peer-client-"):
 			r.peerClientFiles = append(r.peerClientFiles, s)
-		case rejected && s.value != "" && (on || notBool != nil):
+		case rejected && s.value != "" && !isFalse:
 			r.problem("%s: %s", where, reason)
 		case rejected:
 		case s.name == "feature-gates" && cmdline.CheckFeatureGates(s.value) != nil:
@@ -159,10 +161,12 @@ func (r *settingsReader) checkPeerClientFiles() {
 
 // set sets a flag unless it was already set by a source with higher precedence.
 func (r *settingsReader) set(s setting, flag, where string) {
-	if cmdline.HasFlag(r.cmd, flag) || r.cmd.IsSet(flag) && s.from != fromCommandLine {
+	setEarlier := r.cmd.IsSet(flag) && s.from != fromCommandLine
+	if cmdline.HasFlag(r.cmd, flag) || setEarlier {
 		// Overriding the file is common and needs no warning. Warn only if the setting was also given under another
 		// name.
-		if (s.from != fromFile || flag != s.name) && s.value != cmdline.FormatValue(r.cmd.Value(flag)) {
+		overridesFile := s.from == fromFile && flag == s.name
+		if !overridesFile && s.value != cmdline.FormatValue(r.cmd.Value(flag)) {
 			r.notes = append(r.notes, fmt.Sprintf("%s is ignored because --%s is set", s.label(), flag))
 		}
 		return
@@ -170,8 +174,12 @@ func (r *settingsReader) set(s setting, flag, where string) {
 	if err := r.cmd.Set(flag, s.value); err != nil {
 		r.problem("%s: invalid value %q: %v", where, s.value, err)
 	}
-	r.etcdFile = r.etcdFile || s.name == "config-file"
-	r.etcdMetricsURLs = r.etcdMetricsURLs || s.name == "listen-metrics-urls" && s.value != ""
+	if s.name == "config-file" {
+		r.etcdFile = true
+	}
+	if s.name == "listen-metrics-urls" && s.value != "" {
+		r.etcdMetricsURLs = true
+	}
 	if s.from == fromEtcdVariable {
 		r.etcdVariables = append(r.etcdVariables, s.where)
 	}
@@ -235,16 +243,18 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		last[pair[0].Value] = pair[0]
 	}
 	for pair := range slices.Chunk(mapping.Content, 2) {
-		name := prefix + pair[0].Value
+		key := pair[0]
+		name := prefix + key.Value
 		value := cmp.Or(pair[1].Alias, pair[1])
 		name = cmp.Or(cmdline.EtcdSectionKeys[name], name)
-		where := fmt.Sprintf("--config %s, line %d", path, pair[0].Line)
-		if last[pair[0].Value] != pair[0] {
+		where := fmt.Sprintf("--config %s, line %d", path, key.Line)
+		if last[key.Value] != key {
 			r.notes = append(r.notes, fmt.Sprintf("%s: ignoring %s, because it is set again later", where, name))
 			continue
 		}
-		if inner, ok := cmdline.EtcdSections[name]; ok && isTop &&
-			(value.Kind == yaml.MappingNode || value.Tag == "!!null") {
+		isNull := value.Tag == "!!null"
+		inner, isSection := cmdline.EtcdSections[name]
+		if isSection && isTop && (value.Kind == yaml.MappingNode || isNull) {
 			settings = append(settings, r.section(path, value, inner, false)...)
 			continue
 		}
@@ -255,14 +265,15 @@ func (r *settingsReader) section(path string, mapping *yaml.Node, prefix string,
 		case value.Kind != yaml.ScalarNode && value.Decode(&values) != nil:
 			r.problem("%s: %s must be a single value or a list of values", where, name)
 		case len(values) == 0:
-		case r.etcdFile && (value.Tag == "!!null" || values[0] == "" && len(values) == 1):
+		case r.etcdFile && (isNull || slices.Equal(values, []string{""})):
 			// etcd's sample configuration lists unset keys with empty values.
-		case value.Tag == "!!null":
+		case isNull:
 			r.problem("%s: %s has no value; set a value or remove the line", where, name)
 		default:
 			text := strings.Join(values, ",")
 			nanoseconds, err := cmdline.ParseNumber(text, 0)
-			if r.etcdFile && err == nil && slices.Contains(cmdline.EtcdDurations, cmp.Or(cmdline.EtcdAliases[name], name)) {
+			isDuration := slices.Contains(cmdline.EtcdDurations, cmp.Or(cmdline.EtcdAliases[name], name))
+			if r.etcdFile && isDuration && err == nil {
 				text = time.Duration(nanoseconds).String()
 			}
 			settings = append(settings, setting{name: name, value: text, from: fromFile, where: where})

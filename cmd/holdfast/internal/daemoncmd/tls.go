@@ -26,7 +26,7 @@ const maxAutoTLSYears = 290
 // tlsVersions lists the valid values of --tls-min-version and --tls-max-version.
 var tlsVersions = map[string]uint16{"TLS1.2": tls.VersionTLS12, "TLS1.3": tls.VersionTLS13}
 
-// tlsFlags returns the etcd-compatible flags for client TLS. The arguments construct string, numeric and boolean flags.
+// tlsFlags returns the etcd-compatible flags for client TLS.
 func tlsFlags(b flagBuilder) []cli.Flag {
 	return []cli.Flag{
 		b.text("cert-file", "", "PEM certificate `FILE` for https:// client and operations URLs"),

@@ -33,8 +33,8 @@ func cgroupMemory(root fs.FS) uint64 {
 		// container's cgroup.
 		for group := path.Join("/", fields[2]); ; group = path.Dir(group) {
 			text, err := fs.ReadFile(root, path.Join(mount, group, file))
-			if limit, parseErr := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64); err == nil &&
-				parseErr == nil && limit < noLimit {
+			limit, parseErr := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64)
+			if err == nil && parseErr == nil && limit < noLimit {
 				lowest = min(lowest, limit)
 			}
 			if group == "/" {

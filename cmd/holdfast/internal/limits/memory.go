@@ -39,7 +39,9 @@ func LimitHeap(p Process) Memory {
 
 // DefaultQuota returns the default quota in bytes for a new cluster, rounded down to a multiple of 1 MiB.
 func (m Memory) DefaultQuota() int64 {
-	return max(int64(min(m/defaultQuotaFraction, kernel.DefaultQuotaBytes))>>20, 1) << 20
+	const mib = 1 << 20
+	quota := int64(min(m/defaultQuotaFraction, kernel.DefaultQuotaBytes))
+	return max(quota/mib, 1) * mib
 }
 
 // MaxQuota returns the largest quota that fits in memory, in bytes.

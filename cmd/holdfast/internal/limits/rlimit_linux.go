@@ -18,7 +18,9 @@ func rlimitMemory() uint64 {
 	for resource, pages := range map[int]uint64{syscall.RLIMIT_AS: virtual, syscall.RLIMIT_DATA: data} {
 		var limit syscall.Rlimit
 		if syscall.Getrlimit(resource, &limit) == nil && limit.Cur < noLimit {
-			lowest = min(lowest, max(limit.Cur-min(limit.Cur, pages*uint64(os.Getpagesize())), minHeapBytes))
+			used := pages * uint64(os.Getpagesize())
+			free := limit.Cur - min(limit.Cur, used)
+			lowest = min(lowest, max(free, minHeapBytes))
 		}
 	}
 	return lowest

@@ -129,14 +129,18 @@ func ReadFile(r io.Reader) (*File, error) {
 	}
 	dir := client.CleanKey(string(f.Prefix))
 	for _, n := range f.V2 {
-		if key := string(n.Key); key == "/" || !tree.ValidPath(key) || key != dir && !tree.Below(key, dir) ||
-			n.TTL < 0 {
+		key := string(n.Key)
+		validKey := key != "/" && tree.ValidPath(key)
+		inPrefix := validKey && (key == dir || tree.Below(key, dir))
+		if !inPrefix || n.TTL < 0 {
 			return nil, fmt.Errorf("v2 key %.200q is invalid or outside the prefix %q", key, f.Prefix)
 		}
 	}
 	for _, kv := range f.V3 {
-		if _, known := f.Leases[kv.Lease]; kv.Key == "" || !strings.HasPrefix(string(kv.Key), string(f.Prefix)) ||
-			kv.Lease != 0 && !known {
+		inPrefix := kv.Key != "" && strings.HasPrefix(string(kv.Key), string(f.Prefix))
+		_, leaseListed := f.Leases[kv.Lease]
+		leaseMissing := kv.Lease != 0 && !leaseListed
+		if !inPrefix || leaseMissing {
 			return nil, fmt.Errorf("v3 key %.200q is outside the prefix %q, or its lease is missing", kv.Key, f.Prefix)
 		}
 	}
@@ -150,7 +154,12 @@ func (f *File) Write(ctx context.Context, c *client.Client) error {
 			return fmt.Errorf("v2 key %.200q: %w", n.Key, err)
 		}
 	}
-	granted := map[int64]bool{0: true}
+	return f.writeV3(ctx, c)
+}
+
+// writeV3 stores the v3 keys in batches, and grants each lease before its first use.
+func (f *File) writeV3(ctx context.Context, c *client.Client) error {
+	granted := map[int64]bool{0: true} // 0 means no lease
 	maxOps := mvcc.DefaultTxnOps
 	for rest := f.V3; len(rest) > 0; {
 		var txn pb.TxnRequest
@@ -161,8 +170,8 @@ func (f *File) Write(ctx context.Context, c *client.Client) error {
 				break
 			}
 			if !granted[kv.Lease] {
-				err := c.WriteV3(ctx, "lease/grant", &pb.LeaseGrantRequest{ID: kv.Lease, TTL: f.Leases[kv.Lease]},
-					new(pb.LeaseGrantResponse))
+				request := &pb.LeaseGrantRequest{ID: kv.Lease, TTL: f.Leases[kv.Lease]}
+				err := c.WriteV3(ctx, "lease/grant", request, new(pb.LeaseGrantResponse))
 				if err != nil && !errors.Is(err, rpctypes.ErrLeaseExist) {
 					return fmt.Errorf("lease %d: %w", kv.Lease, err)
 				}
@@ -172,11 +181,11 @@ func (f *File) Write(ctx context.Context, c *client.Client) error {
 			txn.Success = append(txn.Success, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 		}
 		err := c.WriteV3(ctx, "kv/txn", &txn, new(pb.TxnResponse))
+		tooLarge := errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)
 		switch {
 		case err == nil:
 			rest = rest[len(txn.Success):]
-		case len(txn.Success) > 1 &&
-			(errors.Is(err, rpctypes.ErrTooManyOps) || errors.Is(err, rpctypes.ErrRequestTooLarge)):
+		case tooLarge && len(txn.Success) > 1:
 			maxOps = len(txn.Success) / 2 // the member's limits are below the defaults
 		default:
 			return fmt.Errorf("v3 keys from %.200q: %w", txn.Success[0].GetRequestPut().Key, err)

@@ -63,7 +63,8 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 		s.v2 = newV2Source(c, cfg.Hidden)
 		if _, err := s.v2.index(ctx); err != nil {
 			c.Close()
-			if client.StatusOf(err) != http.StatusNotFound || !cfg.V3 || len(cfg.Hidden) > 0 {
+			canSkipV2 := cfg.V3 && len(cfg.Hidden) == 0
+			if client.StatusOf(err) != http.StatusNotFound || !canSkipV2 {
 				return nil, fmt.Errorf("v2 API: %w", err)
 			}
 			cfg.Logf("The source does not serve the v2 API, so only v3 keys are imported.")
@@ -71,13 +72,7 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 		}
 	}
 	if cfg.V3 {
-		security := insecure.NewCredentials()
-		if cfg.URL.Scheme == "https" {
-			security = credentials.NewTLS(cfg.TLS)
-		}
-		conn, err := grpc.NewClient("passthrough:///"+url.PathEscape(cfg.URL.Host), grpc.WithAuthority(cfg.URL.Host),
-			grpc.WithNoProxy(),
-			grpc.WithTransportCredentials(security), grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
+		conn, err := dialV3(cfg)
 		if err != nil {
 			s.Close()
 			return nil, fmt.Errorf("v3 API: %w", err)
@@ -85,6 +80,18 @@ func Open(ctx context.Context, cfg Config) (*Source, error) {
 		s.v3 = &v3Source{cfg: cfg, conn: conn, progress: &s.progress, pageKeys: pageKeys}
 	}
 	return s, nil
+}
+
+func dialV3(cfg Config) (*grpc.ClientConn, error) {
+	security := insecure.NewCredentials()
+	if cfg.URL.Scheme == "https" {
+		security = credentials.NewTLS(cfg.TLS)
+	}
+	return grpc.NewClient("passthrough:///"+url.PathEscape(cfg.URL.Host),
+		grpc.WithAuthority(cfg.URL.Host),
+		grpc.WithNoProxy(),
+		grpc.WithTransportCredentials(security),
+		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)))
 }
 
 // Close closes the connections.
@@ -151,10 +158,13 @@ func (s *Source) Read(ctx context.Context) (*Copy, error) {
 		}
 	}
 	if s.v2 != nil {
-		c.noteAccessError("v2", s.v2.readAccess(ctx, &c.access, s.v3 != nil && s.v3.token != ""))
+		v3Protected := s.v3 != nil && s.v3.token != ""
+		err := s.v2.readAccess(ctx, &c.access, v3Protected)
+		c.noteAccessError("v2", err)
 	}
 	if s.v3 != nil {
-		c.noteAccessError("v3", s.v3.retry(ctx, func(ctx context.Context) error { return s.v3.readAccess(ctx, &c.access) }))
+		err := s.v3.retry(ctx, func(ctx context.Context) error { return s.v3.readAccess(ctx, &c.access) })
+		c.noteAccessError("v3", err)
 	}
 	return c, nil
 }

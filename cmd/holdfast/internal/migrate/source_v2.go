@@ -57,8 +57,8 @@ func (s *v2Source) noteHidden(key string) {
 // get reads a subtree. If it does not exist, the result has only an index.
 func (s *v2Source) get(ctx context.Context, key string) (client.Result, error) {
 	result, err := s.client.GetKey(ctx, key, url.Values{"recursive": {"true"}, "quorum": {"true"}})
-	if e, ok := errors.AsType[*client.StoreError](err); ok &&
-		(e.Code == int(kernel.CodeKeyNotFound) || e.Code == int(kernel.CodeNotDir)) {
+	e, rejected := errors.AsType[*client.StoreError](err)
+	if rejected && (e.Code == int(kernel.CodeKeyNotFound) || e.Code == int(kernel.CodeNotDir)) {
 		return client.Result{Index: e.Index}, nil
 	}
 	return result, err
@@ -83,14 +83,15 @@ func (s *v2Source) scan(ctx context.Context, wait time.Duration) error {
 		event, err := s.client.Watch("/", true, s.scanned).Next(replaying)
 		cancel()
 		rejection, _ := errors.AsType[*client.StoreError](err)
+		isLive := err == nil && event.Node.ModifiedIndex > current
 		switch {
 		case rejection != nil && rejection.Code == int(kernel.CodeEventCleared):
 			oldest := current + 1
-			// Otherwise skip all events.
+			// If the cause does not name the oldest index, skip all events.
 			_, _ = fmt.Sscanf(rejection.Cause, "the requested history has been cleared [%d/", &oldest)
 			s.scanned = max(s.scanned+1, oldest-1)
 			s.missed = true
-		case errors.Is(err, context.DeadlineExceeded) || err == nil && event.Node.ModifiedIndex > current:
+		case errors.Is(err, context.DeadlineExceeded) || isLive:
 			// The remaining indices belong to refreshes or members. A live event may have overtaken a hidden one, so it
 			// is left for the next scan.
 			return ctx.Err()
@@ -122,7 +123,8 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 				Modified: tree.Index(n.ModifiedIndex),
 			}
 			if n.Expiration != "" { // the TTL can be zero or negative just before the expiration
-				node.Deadline = max(clustertime.Time(min(n.TTLSeconds, clustertime.MaxTTLSeconds))*clustertime.Second, 1)
+				seconds := min(n.TTLSeconds, clustertime.MaxTTLSeconds)
+				node.Deadline = max(clustertime.Time(seconds)*clustertime.Second, 1)
 			}
 			nodes[n.Key] = node
 			c.Index = max(c.Index, node.Modified)
@@ -135,7 +137,9 @@ func (s *v2Source) read(ctx context.Context, c *Copy) error {
 		}
 	}
 	for _, key := range append([]string{"/"}, slices.Sorted(maps.Keys(s.hidden))...) {
-		if parent := path.Dir(key); parent != "/" && (nodes[parent] == nil || !nodes[parent].Dir) {
+		parent := path.Dir(key)
+		parentIsDir := parent == "/" || (nodes[parent] != nil && nodes[parent].Dir)
+		if !parentIsDir {
 			continue
 		}
 		result, err := s.get(ctx, key)

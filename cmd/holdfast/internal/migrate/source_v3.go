@@ -39,6 +39,9 @@ const (
 // allKeys selects every key if it is both the start and the end of a range.
 var allKeys = []byte(mvcc.Unbounded)
 
+// deniedErrors lists the errors that a retry with the same credentials cannot fix.
+var deniedErrors = []error{rpctypes.ErrAuthFailed, rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty}
+
 // v3Source maintains a copy of the v3 keys. It uses gRPC, because etcd's JSON gateway can be disabled, and does not
 // support users from client certificates.
 type v3Source struct {
@@ -61,8 +64,8 @@ func (s *v3Source) retry(ctx context.Context, do func(context.Context) error) (e
 			err = do(metadata.AppendToOutgoingContext(ctx, rpctypes.TokenFieldNameGRPC, s.token))
 		}
 		err = rpctypes.Error(err)
-		if err == nil || attempt == attempts ||
-			slices.Contains([]error{rpctypes.ErrAuthFailed, rpctypes.ErrPermissionDenied, rpctypes.ErrUserEmpty}, err) {
+		denied := slices.Contains(deniedErrors, err)
+		if err == nil || denied || attempt == attempts {
 			return err
 		}
 		s.token = ""
@@ -113,7 +116,8 @@ func keyValue(kv *mvccpb.KeyValue) *mvcc.KeyValue {
 // list replaces the copy with the keys at the current revision.
 func (s *v3Source) list(ctx context.Context) error {
 	keys := map[string]*mvcc.KeyValue{}
-	for request := (&pb.RangeRequest{Key: allKeys, RangeEnd: allKeys, Limit: s.pageKeys}); ; {
+	request := &pb.RangeRequest{Key: allKeys, RangeEnd: allKeys, Limit: s.pageKeys}
+	for {
 		page, err := call(ctx, s, pb.NewKVClient(s.conn).Range, request)
 		if err != nil {
 			if !errors.Is(rpctypes.Error(err), rpctypes.ErrCompacted) {
@@ -131,7 +135,8 @@ func (s *v3Source) list(ctx context.Context) error {
 			s.revision = request.Revision
 			return nil
 		}
-		s.progress.Do(func() { s.cfg.Logf("Read %d of %d v3 keys.", len(keys), int64(len(keys)-len(page.Kvs))+page.Count) })
+		total := int64(len(keys)-len(page.Kvs)) + page.Count // Count excludes the earlier pages
+		s.progress.Do(func() { s.cfg.Logf("Read %d of %d v3 keys.", len(keys), total) })
 	}
 }
 
@@ -141,9 +146,12 @@ func (s *v3Source) catchUp(ctx context.Context) error {
 		return s.list(ctx)
 	}
 	now, err := call(ctx, s, pb.NewKVClient(s.conn).Range, &pb.RangeRequest{Key: allKeys, CountOnly: true})
-	current := now.GetHeader().GetRevision()
-	if err != nil || current == s.revision {
+	if err != nil {
 		return err
+	}
+	current := now.GetHeader().GetRevision()
+	if current == s.revision {
+		return nil
 	}
 	if current > s.revision { // otherwise the source was restored
 		if err := s.watch(ctx, current); !errors.Is(err, rpctypes.ErrCompacted) {

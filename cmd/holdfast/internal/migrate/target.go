@@ -115,18 +115,19 @@ func mergeAccess(target, source *access.Access) (merged *access.Access, warnings
 	}
 	for _, u := range source.Users {
 		// A root user without a password would let "auth enable" lock everyone out.
-		if u.Name != access.RootName {
-			if slices.Contains(u.Roles, access.RootName) {
-				// In Holdfast, root covers both key spaces, the secrets and the cluster.
-				admins = append(admins, u.Name)
-			}
-			u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool {
-				return role == access.RootName || merged.Role(role) == nil
-			})
-			merged = grant(merged, u)
-			if merged.User(u.Name).Password == "" {
-				locked = append(locked, u.Name)
-			}
+		if u.Name == access.RootName {
+			continue
+		}
+		if slices.Contains(u.Roles, access.RootName) {
+			// In Holdfast, root covers both key spaces, the secrets and the cluster.
+			admins = append(admins, u.Name)
+		}
+		u.Roles = slices.DeleteFunc(slices.Clone(u.Roles), func(role string) bool {
+			return role == access.RootName || merged.Role(role) == nil
+		})
+		merged = grant(merged, u)
+		if merged.User(u.Name).Password == "" {
+			locked = append(locked, u.Name)
 		}
 	}
 	if len(kept) > 0 {
@@ -161,7 +162,8 @@ func (c *Copy) compare(other kernel.Import, withLeases bool) string {
 		expiredLeases[l.ID] = clustertime.Time(l.Deadline) <= elapsed
 	}
 	for _, n := range c.Nodes {
-		if expiredNodes[path.Dir(n.Path)] || n.Deadline != 0 && n.Deadline <= elapsed {
+		expired := n.Deadline != 0 && n.Deadline <= elapsed
+		if expired || expiredNodes[path.Dir(n.Path)] {
 			expiredNodes[n.Path] = true
 		}
 	}
@@ -199,7 +201,10 @@ func differences[T any, V comparable](
 	}
 	for _, item := range want {
 		name, value, optional := describe(item)
-		if found, ok := unmatched[name]; ok && found != value || !ok && !optional {
+		found, ok := unmatched[name]
+		changed := ok && found != value
+		missing := !ok && !optional
+		if changed || missing {
 			names = append(names, name)
 		}
 		delete(unmatched, name)
