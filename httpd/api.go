@@ -84,6 +84,15 @@ func (r *Route) need(h *fasthttp.RequestHeader) node.Permission {
 	return r.Write
 }
 
+// servesWithoutMember reports whether a node in this state serves a request that has no member. A node that joined a
+// cluster after the request arrived is treated as idle.
+func (r *Route) servesWithoutMember(state node.State) bool {
+	if r.Local&state != 0 {
+		return true
+	}
+	return state == node.Joined && r.Local&node.Idle != 0
+}
+
 // hasPrefix reports whether the route's path begins with one of the prefixes.
 func (r *Route) hasPrefix(prefixes []string) bool {
 	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(r.Path, prefix) })
@@ -136,7 +145,9 @@ type Endpoint[F any] struct {
 func FindEndpoint[F any](endpoints []Endpoint[F], method, path []byte) (serve F, argument string, allowed []string) {
 	for _, e := range endpoints {
 		argument, matches := strings.CutPrefix(string(path), e.Path)
-		if !matches || (argument != "") != strings.HasSuffix(e.Path, "/") {
+		hasArgument := argument != ""
+		takesArgument := strings.HasSuffix(e.Path, "/")
+		if !matches || hasArgument != takesArgument {
 			continue
 		}
 		if string(method) == e.Method {

@@ -59,11 +59,15 @@ func (a *audit) record(ctx *fasthttp.RequestCtx, r *Request) {
 	}
 	status := ctx.Response.StatusCode()
 	manages := r.Route != nil && r.Route.need(r.Header) >= node.Root
-	r.denied = r.denied || status == fasthttp.StatusUnauthorized ||
-		manages && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
+	forbidden := manages && status == fasthttp.StatusForbidden && !r.Route.api.Etcd
+	if forbidden || status == fasthttp.StatusUnauthorized {
+		r.denied = true
+	}
+	outcomePending := r.proxied && ctx.Hijacked()
+	succeeded := status < fasthttp.StatusMultipleChoices && !outcomePending
 	// If this node did not authorize the request, a failure does not show whether the caller was permitted.
-	authorized := r.access != nil || status < fasthttp.StatusMultipleChoices && !(r.proxied && ctx.Hijacked())
-	if r.denied || manages && authorized {
+	authorized := r.access != nil || succeeded
+	if r.denied || (manages && authorized) {
 		a.add(newAuditLine(ctx, r))
 	}
 }
@@ -80,15 +84,17 @@ func newAuditLine(ctx *fasthttp.RequestCtx, r *Request) auditLine {
 		Allowed: !r.denied,
 	}
 	// A request that was rejected before routing has no route yet.
-	if route := findRoute(r.server.clientRoutes, r.Path); route != nil && route.Redact != nil &&
-		(r.denied || ctx.Response.StatusCode() >= fasthttp.StatusBadRequest) {
+	route := findRoute(r.server.clientRoutes, r.Path)
+	failed := r.denied || ctx.Response.StatusCode() >= fasthttp.StatusBadRequest
+	if failed && route != nil && route.Redact != nil {
 		r.Route = route
 		line.Path = route.Redact(r)
 	}
 	c := r.KeyCaller()
 	upstream := r.server.node.Upstream()
 	line.User = auditedUser(r.server.node, r.Access(), c)
-	if line.User == "" && line.Allowed && upstream != nil && upstream.ClusterRequiresAuth() {
+	allowedWithoutName := line.User == "" && line.Allowed
+	if allowedWithoutName && upstream != nil && upstream.ClusterRequiresAuth() {
 		line.User = auth.NameIn(nil, c.Authorization)
 	}
 	return line
@@ -137,18 +143,21 @@ func (a *audit) write(line *auditLine) error {
 	line.Path = shorten(line.Path)
 	line.Missing = a.missing
 	text, err := json.Marshal(line)
-	if err == nil {
-		_, err = a.to.Write(append(text, '\n'))
+	if err != nil {
+		return err
 	}
-	if err == nil {
-		a.missing = 0
+	if _, err := a.to.Write(append(text, '\n')); err != nil {
+		return err
 	}
-	return err
+	a.missing = 0
+	return nil
 }
 
 // shorten percent-encodes untrusted text, so that JSON escapes cannot enlarge it, and truncates it.
 func shorten(text string) string {
-	text = strings.ReplaceAll((&url.URL{Path: text[:min(len(text), maxAuditedFieldBytes+1)]}).EscapedPath(), "%3F", "?")
+	kept := min(len(text), maxAuditedFieldBytes+1) // the extra byte shows that the text is too long
+	u := url.URL{Path: text[:kept]}
+	text = strings.ReplaceAll(u.EscapedPath(), "%3F", "?")
 	text = strings.ReplaceAll(text, "&", "%26")
 	if len(text) > maxAuditedFieldBytes {
 		return text[:maxAuditedFieldBytes] + "..."

@@ -22,7 +22,11 @@ func (r *Request) authorize(need node.Permission) (err error) {
 // reauthorize checks a read again after its response was produced, if users or roles have changed in the meantime.
 func (r *Request) reauthorize(need node.Permission) error {
 	m := r.server.node.Member() // an idle server may have become a member
-	if m == nil || r.Member != nil && r.access != nil && m.Access().Revision <= r.access.Revision {
+	if m == nil {
+		return nil
+	}
+	checkedByMember := r.Member != nil && r.access != nil
+	if checkedByMember && m.Access().Revision <= r.access.Revision {
 		return nil
 	}
 	return r.server.node.Check(m.Access(), r.Caller(), need)
@@ -40,7 +44,9 @@ func (r *Request) MarkDenied() { r.denied = true }
 func (r *Request) Deny(ctx *fasthttp.RequestCtx, err error) {
 	r.denied = true
 	ctx.Response.ResetBody()
-	switch api, unknown := r.Route.api, errors.Is(err, node.ErrAccessUnknown); {
+	api := r.Route.api
+	unknown := errors.Is(err, node.ErrAccessUnknown)
+	switch {
 	case errors.Is(err, node.ErrUnauthenticated):
 		api.Deny(ctx, r, fasthttp.StatusUnauthorized)
 	case errors.Is(err, node.ErrForbidden):

@@ -31,8 +31,10 @@ func (p *BrowserPolicy) acceptsHost(h *fasthttp.RequestHeader) bool {
 	if i := strings.LastIndexByte(host, ':'); i > strings.LastIndexByte(host, ']') {
 		host = host[:i]
 	}
-	if host == "" || host == "-" || len(p.Hosts) == 0 && !strings.Contains(host, ".") {
-		// headNormalizer replaces an empty Host with "-".
+	if host == "" || host == "-" { // headNormalizer replaces an empty Host with "-"
+		return true
+	}
+	if len(p.Hosts) == 0 && !strings.Contains(host, ".") {
 		return true
 	}
 	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil {
@@ -61,7 +63,8 @@ func (p *BrowserPolicy) allowedOrigin(h *fasthttp.RequestHeader) string {
 // prevent these, because browsers submit forms without a preflight request. The rules match
 // [net/http.CrossOriginProtection]. A WebSocket counts as a write, because CORS does not apply to it at all.
 func (p *BrowserPolicy) isForgedWrite(h *fasthttp.RequestHeader) bool {
-	isRead := h.IsGet() && !IsWebSocket(h) || h.IsHead() || h.IsOptions()
+	isPlainGet := h.IsGet() && !IsWebSocket(h)
+	isRead := isPlainGet || h.IsHead() || h.IsOptions()
 	if isRead || p.allowedOrigin(h) != "" {
 		return false
 	}
@@ -70,7 +73,8 @@ func (p *BrowserPolicy) isForgedWrite(h *fasthttp.RequestHeader) bool {
 	}
 	origin := h.PeekCanonical(headerOrigin)
 	_, host, found := bytes.Cut(origin, []byte("://"))
-	return len(origin) > 0 && (!found || !bytes.EqualFold(host, h.Host()))
+	sameOrigin := found && bytes.EqualFold(host, h.Host())
+	return len(origin) > 0 && !sameOrigin
 }
 
 // corsHeaders calls set for each CORS header of a response for an allowed origin. The values are etcd's.

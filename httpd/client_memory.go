@@ -114,7 +114,10 @@ func (m *clientMemory) drop(use *memoryUse) {
 	delete(m.byConn, use.conn)
 	if use.shared == nil {
 		m.total -= use.bytes
-	} else if use.shared.users--; use.shared.users == 0 {
+		return
+	}
+	use.shared.users--
+	if use.shared.users == 0 {
 		delete(m.shared, use.shared.last)
 		m.total -= use.shared.bytes
 	}

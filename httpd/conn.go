@@ -232,8 +232,12 @@ func (c *fasthttpConn) shutdownError() error {
 
 // onConnState is fasthttp's callback for the first byte of a request and the end of a response.
 func onConnState(c net.Conn, state fasthttp.ConnState) {
-	if c, ok := c.(*fasthttpConn); ok && (state == fasthttp.StateActive || state == fasthttp.StateIdle) {
-		c.active.Store(state == fasthttp.StateActive)
+	conn, ok := c.(*fasthttpConn)
+	if !ok {
+		return
+	}
+	if state == fasthttp.StateActive || state == fasthttp.StateIdle {
+		conn.active.Store(state == fasthttp.StateActive)
 	}
 }
 

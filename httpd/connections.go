@@ -110,8 +110,10 @@ func (p *port) victim(client fair.Client) (victim *serverConn) {
 	conns, lead := p.conns.Largest(client)
 	longest := uint64(notIdle)
 	for c := range conns {
-		if since := c.idleSince.Load(); since < longest ||
-			lead > 1 && since == longest && longest == notIdle && !c.writesKey.Load() {
+		since := c.idleSince.Load()
+		noneIdle := since == notIdle && longest == notIdle
+		mayInterrupt := noneIdle && lead > 1 && !c.writesKey.Load()
+		if since < longest || mayInterrupt {
 			victim, longest = c, since
 		}
 		if longest <= c.number { // the remaining connections were accepted later

@@ -11,7 +11,7 @@ import (
 	"github.com/valyala/fasthttp"
 )
 
-// Feed is the source of a response that stays open until there is something to send, such as a feed. The server sends
+// Feed is the source of a response that stays open until there is something to send, such as a watch. The server sends
 // the headers immediately, and then the chunks that the feed produces.
 type Feed interface {
 	// Streams reports whether the response stays open after the first chunk. Otherwise it is a long poll.
@@ -148,8 +148,8 @@ func (w *FeedResponse) Send(chunks []Chunk, ended, mayWait bool) (done bool) {
 		return true
 	}
 	defer func() {
-		if fault := recover(); fault != nil {
-			w.server.logPanic(fault)
+		if recovered := recover(); recovered != nil {
+			w.server.logPanic(recovered)
 			w.closeConn()
 			done = true
 		}
@@ -167,8 +167,8 @@ func (w *FeedResponse) Send(chunks []Chunk, ended, mayWait bool) (done bool) {
 }
 
 // Abort logs a panic of the feed, and closes the connection and the feed.
-func (w *FeedResponse) Abort(fault any) {
-	w.server.logPanic(fault)
+func (w *FeedResponse) Abort(recovered any) {
+	w.server.logPanic(recovered)
 	w.close()
 }
 
@@ -176,8 +176,12 @@ func (w *FeedResponse) Abort(fault any) {
 // holds the remainder, and chunks must not be copied again.
 func (w *FeedResponse) send(chunks []Chunk, ended, mayWait bool) (done bool, err error) {
 	if len(w.unwritten) > 0 {
-		if done, err := w.flush(mayWait); err != nil || !done || w.finished() || !ended {
-			return done, err
+		flushed, err := w.flush(mayWait)
+		if err != nil || !flushed {
+			return flushed, err
+		}
+		if w.finished() || !ended {
+			return true, nil
 		}
 		chunks = nil
 	}
@@ -256,7 +260,13 @@ func (w *FeedResponse) end() {
 func (w *FeedResponse) stop() {
 	w.stopping.Store(true)
 	w.feed.Close()
-	go w.Send(nil, true, true)
+	go w.sendEnd()
+}
+
+// sendEnd terminates the body, and waits until that has been written.
+func (w *FeedResponse) sendEnd() {
+	const ended, mayWait = true, true
+	w.Send(nil, ended, mayWait)
 }
 
 // errFeedEnded is returned when a feed ends while several chunks are being written. The body ends
@@ -302,7 +312,8 @@ func (w *FeedResponse) encoded(c Chunk) []byte {
 func (w *FeedResponse) endBody() {
 	w.server.removeFeed(w)
 	w.state = feedEnding
-	if !w.chunked || w.out == nil && len(w.unwritten) > 0 {
+	sharedChunkPending := w.out == nil && len(w.unwritten) > 0
+	if !w.chunked || sharedChunkPending {
 		return // no terminator is needed, or the pending chunk already includes it
 	}
 	if w.out == nil {
@@ -327,8 +338,10 @@ func (w *FeedResponse) finish() {
 // flush writes the pending bytes. If mayWait is false, it writes only as much as the socket accepts without blocking.
 // It returns an error if the client reads nothing for WriteTimeout; the caller must then close the connection.
 func (w *FeedResponse) flush(mayWait bool) (done bool, err error) {
-	if n := len(w.unwritten); n > 0 {
-		if n, err = w.conn.writeUntil(w.unwritten, time.Now().Add(w.server.limits.WriteTimeout), mayWait); err != nil {
+	if len(w.unwritten) > 0 {
+		until := time.Now().Add(w.server.limits.WriteTimeout)
+		n, err := w.conn.writeUntil(w.unwritten, until, mayWait)
+		if err != nil {
 			return true, err
 		}
 		w.unwritten = w.unwritten[n:]
@@ -362,7 +375,10 @@ func (w *FeedResponse) appendHead(dst []byte) []byte {
 	dst = append(dst, "HTTP/1.1 200 OK\r\nDate: "...)
 	dst = fasthttp.AppendHTTPDate(dst, time.Now())
 	add := func(name, value string) {
-		dst = append(append(append(append(dst, "\r\n"...), name...), ": "...), value...)
+		dst = append(dst, "\r\n"...)
+		dst = append(dst, name...)
+		dst = append(dst, ": "...)
+		dst = append(dst, value...)
 	}
 	add("Content-Type", TypeJSON)
 	corsHeaders(w.origin, add)
@@ -405,13 +421,15 @@ const (
 
 // NewChunk returns a chunk with the bytes that appendPayload appends, which must not be empty.
 func NewChunk(appendPayload func(dst []byte) []byte) Chunk {
-	const after = "\r\n" + lastChunk
+	const trailer = "\r\n" + lastChunk
 	b := appendPayload(make([]byte, maxLengthLine))
 	var line [maxLengthLine]byte
-	length := append(strconv.AppendUint(line[:0], uint64(len(b)-maxLengthLine), 16), "\r\n"...)
+	payloadBytes := len(b) - maxLengthLine
+	length := strconv.AppendUint(line[:0], uint64(payloadBytes), 16)
+	length = append(length, "\r\n"...)
 	from := maxLengthLine - len(length)
 	copy(b[from:], length)
-	return append(b, after...)[from:]
+	return append(b, trailer...)[from:]
 }
 
 // withEnd returns the framed payload, followed by the body terminator.

@@ -40,7 +40,7 @@ func (w *FeedResponse) readConn() (again bool) {
 // the end of the body and the responses to any pipelined requests.
 func (w *FeedResponse) endHalfClosed() (again bool) {
 	w.feed.Close()
-	w.Send(nil, true, true)
+	w.sendEnd()
 	done, again := w.checkRead()
 	return done && again
 }
@@ -98,15 +98,19 @@ func (s *Server) nextFeed(c *hijackedConn) *FeedResponse {
 	}
 	r := s.newRequest(&head.header, c.serverConn, c.client)
 	defer r.release()
-	if s.route(r) != routed || r.Route == nil || r.Route.Read != node.PerKey || r.Route.NextFeed == nil ||
-		r.Member == nil {
+	if s.route(r) != routed || r.Route == nil {
+		return nil
+	}
+	hasFastPath := r.Route.Read == node.PerKey && r.Route.NextFeed != nil
+	if !hasFastPath || r.Member == nil {
 		return nil
 	}
 	feed, ok := r.Route.NextFeed(r)
 	if !ok {
 		return nil
 	}
-	c.buffered = c.buffered[:copy(c.buffered, c.buffered[length:])]
+	remaining := copy(c.buffered, c.buffered[length:])
+	c.buffered = c.buffered[:remaining]
 	s.requests.countFeed()
 	return r.newFeedResponse(feed)
 }
@@ -133,8 +137,13 @@ func (r *headReader) read(b []byte) (length int, ok bool) {
 	r.source.Reset(b)
 	r.buffered.Reset(&r.source)
 	h := &r.header
-	if h.Read(r.buffered) != nil || h.ContentLength() > 0 || h.ContentLength() == -1 || len(h.Peek("Expect")) > 0 ||
-		r.uri.Parse(h.Host(), h.RequestURI()) != nil {
+	if h.Read(r.buffered) != nil {
+		return 0, false
+	}
+	if hasBody(h) || len(h.Peek("Expect")) > 0 {
+		return 0, false
+	}
+	if r.uri.Parse(h.Host(), h.RequestURI()) != nil {
 		return 0, false
 	}
 	return len(b) - r.source.Len() - r.buffered.Buffered(), true

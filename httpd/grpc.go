@@ -1,6 +1,7 @@
 package httpd
 
 import (
+	"bytes"
 	"io"
 	"maps"
 	"net"
@@ -168,8 +169,11 @@ func (c *fasthttpConn) detectHTTP2(p []byte) (n int, err error) {
 		more, err = c.readRaw(p[n:])
 		n += more
 	}
-	if err != nil || string(p[:min(n, len(http2Start))]) != http2Start {
+	if err != nil {
 		return n, err
+	}
+	if !bytes.HasPrefix(p[:n], []byte(http2Start)) {
+		return n, nil
 	}
 	c.hijacked.Store(true)
 	c.active.Store(false)

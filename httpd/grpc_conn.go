@@ -130,7 +130,8 @@ func (c *CallConn) BeginCall(method GRPCMethod, stream bool) (_ *GRPCCounters, o
 	})
 	counters, inProgress := c.server.grpc.begin(method)
 	limit := c.server.limits.MaxClientMemory
-	return counters, ok && (!stream || inProgress*callBytes <= limit+limit/4)
+	overloaded := stream && inProgress*callBytes > limit+limit/4
+	return counters, ok && !overloaded
 }
 
 // BeginRequest is called when a call has received its only request, which occupies the given number of bytes until
@@ -140,15 +141,19 @@ func (c *CallConn) BeginCall(method GRPCMethod, stream bool) (_ *GRPCCounters, o
 // the memory limit. A burst of requests is thus rejected before it can cause the connection to be closed.
 func (c *CallConn) BeginRequest(bytes int, write bool) (ok bool) {
 	open := c.update(func() {
-		if ok = c.held == 0 || uint64(c.size()+bytes) <= c.server.limits.MaxClientMemory/2; ok {
+		ok = c.held == 0 || uint64(c.size()+bytes) <= c.server.limits.MaxClientMemory/2
+		if ok {
 			c.countRequest(bytes, write, 1)
 		}
 	})
-	if ok && (!open || c.evicted.Load()) {
+	if !ok {
+		return false
+	}
+	if !open || c.evicted.Load() {
 		c.EndRequest(bytes, write)
 		return false
 	}
-	return ok
+	return true
 }
 
 // EndRequest releases what a successful BeginRequest reserved. It must be called with the same arguments.
@@ -193,7 +198,9 @@ func (c *CallConn) update(change func()) (open bool) {
 	defer c.mu.Unlock()
 	change()
 	size := c.size()
-	if max(size-c.reported, c.reported-size) < minTrackedBytes && (size > 0 || c.reported == 0) {
+	difference := max(size-c.reported, c.reported-size)
+	releasedAll := size <= 0 && c.reported != 0
+	if difference < minTrackedBytes && !releasedAll {
 		return c.calls.Load() == c
 	}
 	c.reported = size

@@ -47,8 +47,10 @@ func newPartialResponses() *partialMessages {
 func (r *partialMessages) received(p []byte) {
 	r.in.scan(p, func(f *frameScanner, data []byte) {
 		m, open := r.streams[f.stream]
+		isLastFrame := f.kind <= frameHeaders && f.flags&flagEndStream != 0
+		streamEnded := isLastFrame && f.data == 0
 		switch {
-		case f.kind == frameReset || f.kind <= frameHeaders && f.flags&flagEndStream != 0 && f.data == 0:
+		case f.kind == frameReset || streamEnded:
 			r.forget(f.stream)
 		case f.kind == frameHeaders && !open && !r.isClient:
 			r.streams[f.stream] = m
@@ -83,7 +85,8 @@ func (r *partialMessages) forget(stream uint32) {
 }
 
 func (m *partialMessage) add(data []byte) {
-	for m.bytes += frameBytes; len(data) > 0; {
+	m.bytes += frameBytes
+	for len(data) > 0 {
 		n := 1
 		if m.prefix < messagePrefixBytes { // the first byte, a flag, is shifted out
 			m.prefix++
@@ -134,13 +137,21 @@ func (f *frameScanner) scan(p []byte, visit func(f *frameScanner, data []byte)) 
 // parseHeader starts the next frame, and reports whether its header is complete.
 func (f *frameScanner) parseHeader() bool {
 	h := f.header
-	if len(h) < frameHeaderBytes || len(h) == frameHeaderBytes && h[3] == frameData && h[4]&flagPadded != 0 {
+	if len(h) < frameHeaderBytes {
 		return false
 	}
-	f.skip = int(binary.BigEndian.Uint32(h)>>8) - len(h[frameHeaderBytes:])
-	f.kind = h[3]
-	f.flags = h[4]
-	f.stream = binary.BigEndian.Uint32(h[5:]) &^ (1 << 31)
+	// The header has a 24-bit length, the type, the flags, a reserved bit and a 31-bit stream ID.
+	const reservedBit = 1 << 31
+	length := int(binary.BigEndian.Uint32(h) >> 8)
+	kind, flags := h[3], h[4]
+	padded := kind == frameData && flags&flagPadded != 0
+	if padded && len(h) == frameHeaderBytes {
+		return false // the padding length is still missing
+	}
+	f.skip = length - len(h[frameHeaderBytes:])
+	f.kind = kind
+	f.flags = flags
+	f.stream = binary.BigEndian.Uint32(h[5:]) &^ reservedBit
 	f.header = h[:0]
 	if f.kind == frameData {
 		f.data = f.skip

@@ -92,8 +92,8 @@ func (s *Server) serveHijacked(c *hijackedConn, run func(*hijackedConn) bool) {
 // runHijacked calls run and recovers from a panic, so that only this connection is closed.
 func (s *Server) runHijacked(c *hijackedConn, run func(*hijackedConn) bool) (again bool) {
 	defer func() {
-		if fault := recover(); fault != nil {
-			s.logPanic(fault)
+		if recovered := recover(); recovered != nil {
+			s.logPanic(recovered)
 			again = false
 		}
 	}()

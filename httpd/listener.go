@@ -111,7 +111,8 @@ func (ln *reserveListener) Accept() (net.Conn, error) {
 	for {
 		ln.openReserve()
 		c, err := ln.Listener.Accept()
-		if ln.reserve == nil || !errors.Is(err, syscall.EMFILE) && !errors.Is(err, syscall.ENFILE) {
+		outOfDescriptors := errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+		if ln.reserve == nil || !outOfDescriptors {
 			if _, refused := ln.reserve.(net.Conn); refused || errors.Is(err, net.ErrClosed) {
 				ln.closeReserve()
 			}

@@ -119,7 +119,13 @@ func isSameHost(c net.Conn) bool {
 	}
 	from, isTCP := c.RemoteAddr().(*net.TCPAddr)
 	to, _ := c.LocalAddr().(*net.TCPAddr)
-	return isTCP && (from.IP.IsLoopback() || to != nil && !from.IP.IsUnspecified() && from.IP.Equal(to.IP))
+	if !isTCP {
+		return false
+	}
+	if from.IP.IsLoopback() {
+		return true
+	}
+	return to != nil && !from.IP.IsUnspecified() && from.IP.Equal(to.IP)
 }
 
 // Access returns the users and roles that the request was authorized against. If it has not been authorized, Access

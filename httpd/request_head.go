@@ -19,7 +19,8 @@ type headNormalizer struct {
 // normalize returns the replacement for p, the next bytes read from a connection, or nil if p needs no change. Bytes
 // after the end of the headers are left unchanged.
 func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
-	if h.inHead && h.lines == 0 && h.length == 0 && isNormal(p) {
+	atStart := h.inHead && h.lines == 0 && h.length == 0
+	if atStart && isNormal(p) {
 		h.inHead = false
 		return nil
 	}
@@ -39,7 +40,7 @@ func (h *headNormalizer) normalize(p []byte) (normalized []byte) {
 		}
 		length := h.length + n
 		bareLF := length == 0 || h.last != '\r'
-		blank := length == 0 || length == 1 && !bareLF
+		blank := length == 0 || (length == 1 && !bareLF)
 		switch {
 		case h.lines == 1 && h.length == 0 && isEmptyHost(p[at:end]):
 			normalized = append(append(normalized, p[done:at]...), "Host: -\r\n"...)
@@ -95,15 +96,23 @@ func expectsContinue(h *fasthttp.RequestHeader) bool {
 	return false
 }
 
+// chunkedLength is fasthttp's content length of a chunked body.
+const chunkedLength = -1
+
+// hasBody reports whether the head of a request announces a body.
+func hasBody(h *fasthttp.RequestHeader) bool {
+	n := h.ContentLength()
+	return n > 0 || n == chunkedLength
+}
+
 // normalizeExpect makes fasthttp match net/http: it sends "100 Continue" only if there is a body, and rejects any other
 // expectation without reading the body.
 func normalizeExpect(h *fasthttp.RequestHeader) {
-	const chunked = -1
 	switch {
 	case len(h.PeekCanonical(headerExpect)) == 0:
 	case !expectsContinue(h):
 		h.SetContentLength(0)
-	case h.ContentLength() > 0 || h.ContentLength() == chunked:
+	case hasBody(h):
 		h.SetCanonical(headerExpect, expectContinue)
 	default:
 		h.DelBytes(headerExpect)

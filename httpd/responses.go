@@ -104,7 +104,7 @@ func (r *Request) Stream(ctx *fasthttp.RequestCtx, body Body) {
 	b := &streamedBody{Body: body, conn: ctx.Conn(), pieceTimeout: r.server.limits.WriteTimeout}
 	b.end = time.Now().Add(cmp.Or(body.Timeout, StreamedResponseTimeout))
 	if ctx.Request.Header.IsHTTP11() {
-		ctx.Response.SetBodyStream(b, -1)
+		ctx.Response.SetBodyStream(b, chunkedLength)
 		return
 	}
 	// HTTP/1.0 has no chunked encoding, so the response is delimited by closing the connection.
@@ -145,7 +145,8 @@ func (b *streamedBody) WriteTo(to io.Writer) (int64, error) {
 // Write implements io.Writer. It renews the write deadline before each piece.
 func (b *streamedBody) Write(p []byte) (int, error) {
 	now := time.Now()
-	if err := b.conn.SetWriteDeadline(now.Add(min(b.pieceTimeout, b.end.Sub(now)))); err != nil {
+	timeout := min(b.pieceTimeout, b.end.Sub(now))
+	if err := b.conn.SetWriteDeadline(now.Add(timeout)); err != nil {
 		return 0, err
 	}
 	n, err := b.to.Write(p)

@@ -14,7 +14,8 @@ import (
 // findRoute returns the route of a path, or nil.
 func findRoute(routes []Route, path []byte) *Route {
 	for i := range routes {
-		if r := &routes[i]; string(path) == r.Path || r.Subtree && isUnder(path, r.Path) {
+		r := &routes[i]
+		if string(path) == r.Path || (r.Subtree && isUnder(path, r.Path)) {
 			return r
 		}
 	}
@@ -54,7 +55,8 @@ func (s *Server) route(r *Request) routeResult {
 	if !ok {
 		return uriInvalid
 	}
-	r.Path = AppendUnescaped(r.Path, escaped, false)
+	const plusIsSpace = false
+	r.Path = AppendUnescaped(r.Path, escaped, plusIsSpace)
 	r.Query = query
 	switch {
 	case !s.browsers.acceptsHost(h) && !r.overTLS():
@@ -93,7 +95,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 	r := s.newRequest(&ctx.Request.Header, ctx.Conn(), clientOf(ctx))
 	defer r.release()
 	result := s.route(r)
-	if c, ok := ctx.Conn().(*fasthttpConn); ok && !ctx.IsGet() && (r.Route == nil || r.Route.Write != node.PerKey) {
+	isKeyRoute := r.Route != nil && r.Route.Write == node.PerKey
+	if c, ok := ctx.Conn().(*fasthttpConn); ok && !ctx.IsGet() && !isKeyRoute {
 		c.writesKey.Store(false)
 	}
 	switch result { // as in etcd, these responses have no CORS headers
@@ -134,9 +137,8 @@ func (s *Server) handle(ctx *fasthttp.RequestCtx) {
 func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 	route := r.Route
 	if r.Member == nil {
-		// If the node joined a cluster after the request arrived, treat it as idle, because r.Member is nil.
 		switch state := s.node.State(); {
-		case route != nil && (route.Local&state != 0 || state == node.Joined && route.Local&node.Idle != 0):
+		case route != nil && route.servesWithoutMember(state):
 		case state != node.ClientAgent:
 			r.Unavailable(ctx, s.node.UnavailableReason())
 			return
@@ -167,7 +169,8 @@ func (s *Server) dispatch(ctx *fasthttp.RequestCtx, r *Request) {
 		return
 	}
 	route.Serve(ctx, r)
-	if !ctx.IsGet() && !ctx.IsHead() || r.proxied { // writes are checked again when they are applied
+	isRead := ctx.IsGet() || ctx.IsHead()
+	if !isRead || r.proxied { // writes are checked again when they are applied
 		return
 	}
 	if err := r.reauthorize(need); err != nil {

@@ -116,8 +116,7 @@ func (s *Server) headReceived(h *fasthttp.RequestHeader) (c fasthttp.RequestConf
 		hideBody(h)
 		return c
 	}
-	const chunked = -1
-	if n := h.ContentLength(); n > MaxHeadBytes || n == chunked {
+	if n := h.ContentLength(); n > MaxHeadBytes || n == chunkedLength {
 		c.ReadTimeout = s.limits.BodyTimeout
 	}
 	return c
@@ -126,8 +125,7 @@ func (s *Server) headReceived(h *fasthttp.RequestHeader) (c fasthttp.RequestConf
 // ignoreBody is headReceived for the ops port, which reads no bodies. The connection closes after a request that has
 // one.
 func ignoreBody(h *fasthttp.RequestHeader) (c fasthttp.RequestConfig) {
-	const chunked = -1
-	if n := h.ContentLength(); n > 0 || n == chunked {
+	if hasBody(h) {
 		h.SetContentLength(0)
 		h.SetConnectionClose()
 	}
@@ -192,8 +190,8 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 			c.writesKey.Store(!ctx.IsGet()) // handle clears this if the request is not for a key
 		}
 		defer func() {
-			if fault := recover(); fault != nil {
-				s.logPanic(fault)
+			if recovered := recover(); recovered != nil {
+				s.logPanic(recovered)
 				ctx.Response.Reset()
 				Error(ctx, fasthttp.StatusInternalServerError, "internal error; see this member's log")
 				ctx.SetConnectionClose()
@@ -216,7 +214,11 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 		}()
 		// Set an error status, because an evicted connection may still be open and fasthttp would respond with 200 by
 		// default.
-		if ok && (!c.beginRequest() || !c.setOrigin(ctx.Request.Header.PeekCanonical(headerClient))) {
+		admitted := true
+		if ok {
+			admitted = c.beginRequest() && c.setOrigin(ctx.Request.Header.PeekCanonical(headerClient))
+		}
+		if !admitted {
 			Error(ctx, fasthttp.StatusServiceUnavailable, tooManyConnsText)
 			ctx.SetConnectionClose()
 			return
@@ -230,14 +232,13 @@ func (s *Server) recoverAndCount(handler fasthttp.RequestHandler, counts *reques
 	}
 }
 
-func (s *connections) logPanic(fault any) {
-	s.log.Panic("panic while serving a request", fault)
+func (s *connections) logPanic(recovered any) {
+	s.log.Panic("panic while serving a request", recovered)
 }
 
 // badRequest responds to a request that fasthttp could not parse or that timed out.
 func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 	var tooLong *fasthttp.ErrSmallBuffer
-	var slow net.Error
 	if c, ok := ctx.Conn().(*fasthttpConn); ok && errors.As(err, new(fasthttp.ErrBrokenChunk)) {
 		err = errors.Join(err, c.readErr) // ErrBrokenChunk does not unwrap to its cause, which may be a timeout
 	}
@@ -252,7 +253,7 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 		malformed(ctx)
 		ctx.SetStatusCode(fasthttp.StatusNotImplemented)
 		ctx.Response.SetBodyString("Unsupported transfer encoding")
-	case errors.Is(err, fasthttp.ErrTimeout) || errors.As(err, &slow) && slow.Timeout():
+	case isTimeout(err):
 		if s.stage.Load() >= stageRejectPartial {
 			Error(ctx, fasthttp.StatusServiceUnavailable,
 				"503 this member is shutting down: the request was not processed; try another member")
@@ -264,6 +265,14 @@ func (s *Server) badRequest(ctx *fasthttp.RequestCtx, err error) {
 	default:
 		malformed(ctx)
 	}
+}
+
+func isTimeout(err error) bool {
+	if errors.Is(err, fasthttp.ErrTimeout) {
+		return true
+	}
+	netErr, ok := errors.AsType[net.Error](err)
+	return ok && netErr.Timeout()
 }
 
 // bodyTooLarge responds to a request whose body exceeds the limit.

@@ -84,7 +84,8 @@ func (s *connections) interruptReads(stage int32) {
 	defer s.mu.Unlock()
 	s.stage.Store(stage)
 	for _, c := range s.sortedConns() {
-		if !c.draining.Load() && !c.http2.Load() && (stage == stageRejectPartial || !c.active.Load()) {
+		readsRequests := !c.draining.Load() && !c.http2.Load()
+		if readsRequests && (stage == stageRejectPartial || !c.active.Load()) {
 			_ = c.Conn.SetReadDeadline(longAgo) // fails only if already closed
 		}
 	}
@@ -108,7 +109,8 @@ func (s *connections) closeRemaining() (unanswered int) {
 	left := s.sortedConns()
 	s.mu.Unlock()
 	for _, c := range left {
-		if !c.draining.Load() && (!c.http2.Load() || c.idleSince.Load() == notIdle) {
+		answered := c.draining.Load() || (c.http2.Load() && c.idleSince.Load() != notIdle)
+		if !answered {
 			unanswered++
 		}
 		_ = c.Close()

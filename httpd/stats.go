@@ -74,7 +74,8 @@ func (s *Server) Stats() Stats {
 // backups, are expected to take long. Watches and uploads continue after the handler has returned, and are not
 // recorded. JSON gateway calls are recorded in the gRPC metrics instead.
 func (s *Server) observeLatency(ctx *fasthttp.RequestCtx, r *Request, took time.Duration) {
-	if ctx.Hijacked() || r.isCall || r.Route != nil && r.Route.Polled {
+	polled := r.Route != nil && r.Route.Polled
+	if ctx.Hijacked() || r.isCall || polled {
 		return
 	}
 	method := methodNumber(ctx.Method())

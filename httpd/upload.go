@@ -36,7 +36,7 @@ func (s *Server) isUpload(h *fasthttp.RequestHeader) bool {
 
 func hideBody(h *fasthttp.RequestHeader) {
 	framing := chunkedUpload
-	if n := h.ContentLength(); n != -1 { // -1 means chunked
+	if n := h.ContentLength(); n != chunkedLength {
 		framing = strconv.Itoa(max(n, 0))
 	}
 	h.Set(headerUpload, framing)
@@ -146,8 +146,9 @@ func (r *Request) Receive(ctx *fasthttp.RequestCtx, upload Upload, read func(io.
 		response = fasthttp.AppendHTTPDate(response, time.Now())
 		response = fmt.Appendf(response, "\r\nContent-Type: %s\r\nContent-Length: %d\r\nConnection: close\r\n\r\n%s",
 			typeText, len(text), text)
-		// Fails only if the client has disconnected.
-		_, _ = c.writeUntil(response, time.Now().Add(s.limits.WriteTimeout), true)
+		const mayWait = true
+		until := time.Now().Add(s.limits.WriteTimeout)
+		_, _ = c.writeUntil(response, until, mayWait) // fails only if the client has disconnected
 		return false
 	}, upload.Close)
 }

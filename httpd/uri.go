@@ -39,11 +39,12 @@ func pathOfAbsolute(uri []byte) ([]byte, bool) {
 		return nil, false
 	}
 	for _, c := range uri[:i] {
-		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') {
+		isLetter := ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z')
+		if !isLetter {
 			return nil, false
 		}
 	}
-	rest := uri[i+3:]
+	rest := uri[i+len("://"):]
 	if j := bytes.IndexByte(rest, '/'); j >= 0 {
 		return rest[j:], true
 	}

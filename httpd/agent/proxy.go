@@ -20,6 +20,8 @@ import (
 const (
 	// minRetryPause is the first pause before a request that no member has accepted is retried.
 	minRetryPause = 20 * time.Millisecond
+	// retryPauseDivisor makes later pauses a fraction of the time that the request has already waited.
+	retryPauseDivisor = 16
 	// watchBufferBytes is the size of the buffer that a watch holds while it waits.
 	watchBufferBytes = 4 << 10
 )
@@ -62,7 +64,7 @@ func (a *agent) Proxy(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 			r.Unavailable(ctx, node.ErrNoLeader.Error())
 		default:
 			// Back off so that waiting requests do not flood starting members.
-			time.Sleep(max(minRetryPause, time.Since(began)/16))
+			time.Sleep(max(minRetryPause, time.Since(began)/retryPauseDivisor))
 			continue
 		}
 		x.release()

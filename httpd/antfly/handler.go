@@ -80,17 +80,21 @@ func serve(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 
 // usesBackups reports whether a request accesses a backup location, and so has no timeout.
 func usesBackups(ctx *fasthttp.RequestCtx) bool {
-	return ctx.IsPost() || bytes.HasSuffix(ctx.Path(), []byte("/backups")) ||
-		ctx.IsDelete() && bytes.HasSuffix(ctx.Path(), []byte("/restore"))
+	if ctx.IsPost() || bytes.HasSuffix(ctx.Path(), []byte("/backups")) {
+		return true
+	}
+	return ctx.IsDelete() && bytes.HasSuffix(ctx.Path(), []byte("/restore"))
 }
 
 // redact hides the name of a secret that does not exist, because it could be a mistyped value.
 func redact(r *httpd.Request) string {
 	prefix := r.Route.Path + "/secrets/"
 	name, isSecret := strings.CutPrefix(string(r.Path), prefix)
-	if !isSecret || name == "rotate" ||
-		r.Member != nil &&
-			slices.ContainsFunc(r.Member.Applied().Secrets, func(s kernel.Secret) bool { return s.Name == name }) {
+	if !isSecret || name == "rotate" {
+		return string(r.Path)
+	}
+	hasName := func(s kernel.Secret) bool { return s.Name == name }
+	if r.Member != nil && slices.ContainsFunc(r.Member.Applied().Secrets, hasName) {
 		return string(r.Path)
 	}
 	return prefix + "?"
@@ -141,6 +145,13 @@ var (
 	}
 )
 
+// secretStatus maps the cause of a rejected secret operation to an HTTP status.
+var secretStatus = map[keystore.Cause]int{
+	keystore.Invalid:     fasthttp.StatusBadRequest,
+	keystore.NotFound:    fasthttp.StatusNotFound,
+	keystore.Unavailable: fasthttp.StatusServiceUnavailable,
+}
+
 // respond sends the result of an operation, or maps its error to a response.
 func (c call) respond(status int, result any, err error, advice advice) {
 	ctx := c.RequestCtx
@@ -153,11 +164,7 @@ func (c call) respond(status int, result any, err error, advice advice) {
 	case outcome == node.Unknown:
 		fail(ctx, fasthttp.StatusInternalServerError, err.Error()+"; "+advice.unknown)
 	case isSecret:
-		fail(ctx, map[keystore.Cause]int{
-			keystore.Invalid:     fasthttp.StatusBadRequest,
-			keystore.NotFound:    fasthttp.StatusNotFound,
-			keystore.Unavailable: fasthttp.StatusServiceUnavailable,
-		}[secret.Cause], err.Error())
+		fail(ctx, secretStatus[secret.Cause], err.Error())
 	case errors.As(err, new(*backup.RequestError)):
 		fail(ctx, fasthttp.StatusBadRequest, err.Error())
 	case errors.Is(err, node.ErrForbidden):

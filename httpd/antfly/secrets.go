@@ -62,7 +62,8 @@ func setSecret(c call) {
 }
 
 func deleteSecret(c call) {
-	c.respond(fasthttp.StatusNoContent, nil, c.member.DeleteSecret(c.work, c.caller, c.argument), secretAdvice)
+	err := c.member.DeleteSecret(c.work, c.caller, c.argument)
+	c.respond(fasthttp.StatusNoContent, nil, err, secretAdvice)
 }
 
 // rotateSecrets serves POST /secrets/rotate, which is not part of Antfly's API.

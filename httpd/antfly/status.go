@@ -66,8 +66,9 @@ func newStatus(health health.Report, v *kernel.View) status {
 	}
 	if v != nil {
 		s.GuestAccess = auth.GuestAccessOf(v.Access)
+		s.AuthEnabled = v.Access.Enabled
 		// Any user may read the status, but table names are only for root, which can use GET /restore.
-		if s.AuthEnabled = v.Access.Enabled; !s.AuthEnabled {
+		if !s.AuthEnabled {
 			s.Restore = backup.LastRestore(v)
 		}
 	}

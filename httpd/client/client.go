@@ -80,7 +80,8 @@ func ForURL(server *url.URL, timeout time.Duration) *Client {
 func newClient(endpoints []string, timeout time.Duration) *Client {
 	c := &Client{endpoints: endpoints, timeout: timeout, stall: stallTimeout, SlowTimeout: max(timeout, defaultSlowTimeout)}
 	dial := func(ctx context.Context, _, addr string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, min(dialTimeout, timeout/time.Duration(len(endpoints))))
+		share := timeout / time.Duration(len(endpoints))
+		ctx, cancel := context.WithTimeout(ctx, min(dialTimeout, share))
 		defer cancel()
 		conn, err := transport.TCP().Dial(ctx, addr)
 		return conn, cmp.Or(errors.Unwrap(err), err) // the cause already contains the address
@@ -101,7 +102,7 @@ func (c *Client) Endpoints() []string { return c.endpoints }
 
 // Next moves the first endpoint to the end of the list.
 func (c *Client) Next() {
-	c.endpoints = append(c.endpoints[1:len(c.endpoints):len(c.endpoints)], c.endpoints[0])
+	c.endpoints = slices.Concat(c.endpoints[1:], c.endpoints[:1])
 }
 
 func normalize(endpoint string) (string, error) {
@@ -147,7 +148,7 @@ type Response struct {
 
 // err returns nil for a 2xx status, and otherwise a *StoreError or a *ProtocolError.
 func (r Response) err() error {
-	if r.Status/100 == 2 {
+	if isSuccess(r.Status) {
 		return nil
 	}
 	e := &StoreError{Status: r.Status, Endpoint: r.Endpoint}
@@ -182,7 +183,8 @@ func first[T any](ctx context.Context, c *Client, try func(endpoint string, time
 	var storeErr error
 	deadline := time.Now().Add(c.timeout)
 	for i, endpoint := range c.endpoints {
-		resp, err := try(endpoint, time.Until(deadline)/time.Duration(len(c.endpoints)-i))
+		share := time.Until(deadline) / time.Duration(len(c.endpoints)-i)
+		resp, err := try(endpoint, share)
 		if err == nil || !canTryNext(err) {
 			return resp, err
 		}
@@ -218,7 +220,8 @@ func (c *Client) getOne(
 func (c *Client) GetFrom(ctx context.Context, endpoint, path string) (Response, error) {
 	endpoint = strings.TrimRight(endpoint, "/")
 	isHTTPS := func(url string) bool { return strings.HasPrefix(url, "https://") }
-	if !isHTTPS(endpoint) && !slices.Contains(c.endpoints, endpoint) && slices.ContainsFunc(c.endpoints, isHTTPS) {
+	trusted := isHTTPS(endpoint) || slices.Contains(c.endpoints, endpoint)
+	if !trusted && slices.ContainsFunc(c.endpoints, isHTTPS) {
 		return Response{}, errClearText
 	}
 	return c.getOne(ctx, endpoint, path, nil, c.timeout)
@@ -277,7 +280,7 @@ func (c *Client) write(ctx context.Context, method, path string, query url.Value
 		return r, err
 	}
 	err = r.err()
-	if r.Status/100 == 5 && !unapplied(r) {
+	if isServerError(r.Status) && !unapplied(r) {
 		err = &UnknownOutcomeError{Endpoint: r.Endpoint, Err: err}
 	}
 	return r, err
@@ -303,7 +306,8 @@ func (c *Client) failover(
 		attempt := ctx
 		cancel := func() {}
 		if deadline, ok := ctx.Deadline(); ok && method == http.MethodGet {
-			attempt, cancel = context.WithTimeout(ctx, time.Until(deadline)/time.Duration(len(c.endpoints)-i))
+			share := time.Until(deadline) / time.Duration(len(c.endpoints)-i)
+			attempt, cancel = context.WithTimeout(ctx, share)
 		}
 		r, err := c.roundTrip(attempt, method, endpoint, target, content)
 		cancel()
@@ -340,7 +344,10 @@ func (c *Client) roundTrip(ctx context.Context, method, endpoint, target string,
 		defer response.Body.Close()
 		r, err = readResponse(response, endpoint)
 	}
-	if err != nil && method != http.MethodGet && connected.Load() && !IsCertificateRejected(err) {
+	if err == nil || method == http.MethodGet {
+		return r, err
+	}
+	if connected.Load() && !IsCertificateRejected(err) {
 		err = &UnknownOutcomeError{Endpoint: endpoint, Err: err}
 	}
 	return r, err
@@ -394,7 +401,16 @@ func readResponse(response *http.Response, endpoint string) (Response, error) {
 }
 
 // canTryNext reports whether the request might succeed on another endpoint. Other errors would recur on every member.
-func canTryNext(err error) bool { return StatusOf(err) == 0 || StatusOf(err)/100 == 5 }
+func canTryNext(err error) bool {
+	status := StatusOf(err)
+	return status == 0 || isServerError(status)
+}
+
+// isSuccess reports whether an HTTP status is 2xx.
+func isSuccess(status int) bool { return status/100 == 2 }
+
+// isServerError reports whether an HTTP status is 5xx.
+func isServerError(status int) bool { return status/100 == 5 }
 
 // plain strips the method and URL from a transport error, because the final message already includes the endpoint and
 // key.

@@ -22,7 +22,7 @@ func (c *Client) Antfly(ctx context.Context, method, path string, body any) ([]b
 // AntflyLong is like Antfly, but waits for the response until ctx is done.
 func (c *Client) AntflyLong(ctx context.Context, method, path string, query url.Values, body any) ([]byte, error) {
 	r, err := c.Do(ctx, method, "/api/v1"+path+target("", query), body)
-	if err != nil || r.Status/100 == 2 {
+	if err != nil || isSuccess(r.Status) {
 		return r.Body, err
 	}
 	var failure struct{ Error string }

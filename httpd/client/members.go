@@ -82,7 +82,9 @@ func (c *Client) Leader(ctx context.Context) (Member, error) {
 // Health queries the health of the member at clientURL. A 503 status from an unhealthy member is not an error.
 func (c *Client) Health(ctx context.Context, clientURL string) (bool, error) {
 	resp, err := c.GetFrom(ctx, clientURL, "/health")
-	if _, ok := errors.AsType[*ProtocolError](err); err != nil && (!ok || resp.Status != http.StatusServiceUnavailable) {
+	_, isProtocolError := errors.AsType[*ProtocolError](err)
+	unhealthy := isProtocolError && resp.Status == http.StatusServiceUnavailable
+	if err != nil && !unhealthy {
 		return false, err
 	}
 	// etcd sends "true" as a string. Older versions sent a boolean.

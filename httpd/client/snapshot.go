@@ -86,13 +86,17 @@ func (c *Client) snapshotFrom(
 		return nil, fmt.Errorf("truncated response: %w", plain(err))
 	}
 	message := strings.TrimSpace(string(text))
-	if response.StatusCode/100 == 5 && message != "" && !strings.HasPrefix(message, "<") {
+	if isServerError(response.StatusCode) && isPlainText(message) {
+		message = strings.TrimPrefix(message, strconv.Itoa(response.StatusCode)+" ")
 		// Drop the server's advice, because the command line adds its own.
-		message, _, _ = strings.Cut(strings.TrimPrefix(message, fmt.Sprint(response.StatusCode, " ")), "; ")
+		message, _, _ = strings.Cut(message, "; ")
 		return nil, &StoreError{Status: response.StatusCode, Endpoint: endpoint, Message: message}
 	}
 	return nil, Response{Endpoint: endpoint, Status: response.StatusCode, Body: text}.unexpected()
 }
+
+// isPlainText reports whether the body of an error is a message, rather than empty or the HTML page of a proxy.
+func isPlainText(message string) bool { return message != "" && !strings.HasPrefix(message, "<") }
 
 // contentsOf returns the object counts in a snapshot's response headers, or nil if any is missing.
 func contentsOf(h http.Header) *kernel.Contents {
@@ -149,7 +153,7 @@ func (c *Client) Restore(ctx context.Context, file io.ReaderAt, size int64, sent
 		return err
 	case r.Status == http.StatusInternalServerError:
 		return &UnknownOutcomeError{Endpoint: r.Endpoint, Err: errors.New(message)}
-	case message == "" || strings.HasPrefix(message, "<"):
+	case !isPlainText(message):
 		return r.unexpected()
 	}
 	return &StoreError{Status: r.Status, Endpoint: r.Endpoint, Message: message}

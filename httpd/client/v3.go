@@ -54,12 +54,13 @@ func (c *Client) WriteV3(ctx context.Context, method string, request, response p
 		return err
 	}
 	r, err := c.write(ctx, http.MethodPost, "/v3/"+method, nil, content)
-	if err == nil {
-		if err = r.decodeV3(response); err != nil {
-			err = &UnknownOutcomeError{Endpoint: r.Endpoint, Err: err}
-		}
+	if err != nil {
+		return err
 	}
-	return err
+	if err := r.decodeV3(response); err != nil {
+		return &UnknownOutcomeError{Endpoint: r.Endpoint, Err: err}
+	}
+	return nil
 }
 
 func protoBody(request proto.Message) (body, error) {
@@ -125,8 +126,11 @@ func (c *Client) WatchV3(
 	for i := 0; ; i++ {
 		endpoint := c.endpoints[i%len(c.endpoints)]
 		created, err := c.streamV3(ctx, endpoint, watch, handle)
-		if ctx.Err() != nil || err == nil || !canTryNext(err) {
-			return cmp.Or(ctx.Err(), err)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err == nil || !canTryNext(err) {
+			return err
 		}
 		if created {
 			lastContact = time.Now()
@@ -171,7 +175,7 @@ func (c *Client) streamV3(
 		if err := decoder.Decode((*json.RawMessage)(&r.Body)); err != nil {
 			return created, fmt.Errorf("the watch ended: %w", plain(err))
 		}
-		late.Stop()
+		late.Stop() // only the first message has a timeout
 		switch err := r.decodeV3(message); {
 		case err != nil:
 			return created, err
@@ -189,7 +193,8 @@ func (c *Client) streamV3(
 				Message:  cmp.Or(reason, message.CancelReason),
 			}
 		case len(message.Events) > 0:
-			watch.StartRevision = message.Events[len(message.Events)-1].GetKv().GetModRevision() + 1
+			last := message.Events[len(message.Events)-1]
+			watch.StartRevision = last.GetKv().GetModRevision() + 1
 			if !handle(message) {
 				return true, nil
 			}

@@ -101,18 +101,17 @@ func (w *Watcher) poll(ctx context.Context, endpoint string) (resp Response, con
 		return Response{}, false, cmp.Or(plain(context.Cause(ctx)), err)
 	}
 	defer response.Body.Close()
-	timer.Stop()
-	// Save the starting index in case the connection fails before the first event.
-	if index := parseIndex(response.Header.Get("X-Etcd-Index")); w.waitIndex == 0 && index > 0 &&
-		response.StatusCode == http.StatusOK {
-		defer func() {
-			if err != nil {
-				w.waitIndex = index + 1
-			}
-		}()
-	}
-	if resp, err = readResponse(response, endpoint); err == nil {
+	timer.Stop() // the headers have arrived, and the event has no deadline
+	connected = response.StatusCode == http.StatusOK
+	index := parseIndex(response.Header.Get("X-Etcd-Index"))
+	resp, err = readResponse(response, endpoint)
+	if err == nil {
 		err = resp.err()
 	}
-	return resp, response.StatusCode == http.StatusOK, err
+	// Save the starting index if the connection failed before the first event.
+	interrupted := connected && err != nil
+	if interrupted && w.waitIndex == 0 && index > 0 {
+		w.waitIndex = index + 1
+	}
+	return resp, connected, err
 }

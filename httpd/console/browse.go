@@ -44,7 +44,8 @@ func serveBrowse(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	if httpd.IsDenial(err) {
 		r.Deny(ctx, err)
 		return
-	} else if err != nil {
+	}
+	if err != nil {
 		fail(ctx, fasthttp.StatusServiceUnavailable, err.Error())
 		return
 	}
@@ -78,7 +79,8 @@ func parseBrowse(args *fasthttp.Args) (node.BrowseQuery, error) {
 		After:  string(args.Peek("after")),
 		Limit:  defaultEntries,
 	}
-	if q.Exact = args.Has("key"); q.Exact {
+	if args.Has("key") {
+		q.Exact = true
 		q.Prefix = string(args.Peek("key"))
 	}
 	if args.Has("limit") {

@@ -145,7 +145,9 @@ func (h *handler) serveOverview(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 				Term:     e.Term,
 			})
 		}
-		o.Store, o.Counters = measure(new(m.Metrics()), new(h.server.Stats()))
+		metrics := m.Metrics()
+		stats := h.server.Stats()
+		o.Store, o.Counters = measure(&metrics, &stats)
 	}
 	o.Time = time.Now()
 	httpd.SendJSON(ctx, fasthttp.StatusOK, o)

@@ -153,11 +153,13 @@ func idleRaft() map[string]string {
 }
 
 func (h handler) join(ctx *fasthttp.RequestCtx, r *httpd.Request, addr string) {
-	failWith(ctx, h.node.Join(context.Background(), r.Caller(), addr))
+	err := h.node.Join(context.Background(), r.Caller(), addr)
+	failWith(ctx, err)
 }
 
 func (h handler) leave(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string) {
-	failWith(ctx, h.node.Leave(context.Background(), r.Caller()))
+	err := h.node.Leave(context.Background(), r.Caller())
+	failWith(ctx, err)
 }
 
 // forceLeave removes a node. A client agent proxies the request to a member and, with prune, then updates its own node
@@ -176,7 +178,7 @@ func (h handler) forceLeave(ctx *fasthttp.RequestCtx, r *httpd.Request, name str
 		fail(ctx, fasthttp.StatusInternalServerError,
 			"the node was removed from the cluster, but this client agent failed to update its local member list: "+
 				err.Error())
-	case isAgent:
+	case isAgent: // the member's response stands
 	case errors.Is(err, node.ErrNoNode):
 		fail(ctx, fasthttp.StatusInternalServerError, fmt.Sprintf("agent: No node found with name '%s'", name))
 	default:

@@ -116,7 +116,10 @@ func (h handler) removePeer(ctx *fasthttp.RequestCtx, r *httpd.Request, _ string
 	}
 	number, err := strconv.ParseUint(id, 16, 64)
 	i := slices.IndexFunc(servers, func(s node.Peer) bool {
-		return addr != "" && s.Addr == addr || err == nil && s.ID == number
+		if addr != "" {
+			return s.Addr == addr
+		}
+		return err == nil && s.ID == number
 	})
 	switch {
 	case i < 0 && id != "":
@@ -173,7 +176,8 @@ func (h handler) health(ctx *fasthttp.RequestCtx, _ *httpd.Request, view node.Re
 			StableSince: view.LeaderSince.UTC(),
 		})
 	}
-	tolerance := max(responsive-len(view.Voters)/2-1, 0)
+	quorum := len(view.Voters)/2 + 1
+	tolerance := max(responsive-quorum, 0)
 	send(ctx, map[string]any{"Healthy": healthy, "FailureTolerance": tolerance, "Servers": list})
 	if !healthy {
 		ctx.SetStatusCode(fasthttp.StatusTooManyRequests)

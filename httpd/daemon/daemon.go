@@ -87,23 +87,29 @@ func Run(ctx context.Context, cfg Config) error {
 // start checks that the client ports are free, opens the operations ports, starts the node and then opens the client
 // ports.
 func start(ctx context.Context, cfg *Config, p *ports) error {
-	err := checkListen(cfg.ClientPorts)
-	if err == nil && cfg.HTTPOnlyPorts != nil {
-		err = checkListen(cfg.HTTPOnlyPorts)
+	if err := checkListen(cfg.ClientPorts); err != nil {
+		return err
 	}
-	if err == nil && cfg.OpsPorts != nil {
-		err = p.open(cfg.OpsPorts, cfg.Server.ServeOps)
+	if cfg.HTTPOnlyPorts != nil {
+		if err := checkListen(cfg.HTTPOnlyPorts); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = cfg.Node.Start(ctx)
+	if cfg.OpsPorts != nil {
+		if err := p.open(cfg.OpsPorts, cfg.Server.ServeOps); err != nil {
+			return err
+		}
 	}
-	if err == nil {
-		err = p.open(cfg.ClientPorts, cfg.Server.Serve)
+	if err := cfg.Node.Start(ctx); err != nil {
+		return err
 	}
-	if err == nil && cfg.HTTPOnlyPorts != nil {
-		err = p.open(cfg.HTTPOnlyPorts, cfg.Server.ServeHTTPOnly)
+	if err := p.open(cfg.ClientPorts, cfg.Server.Serve); err != nil {
+		return err
 	}
-	return err
+	if cfg.HTTPOnlyPorts == nil {
+		return nil
+	}
+	return p.open(cfg.HTTPOnlyPorts, cfg.Server.ServeHTTPOnly)
 }
 
 // checkListen returns an error if the listeners cannot be opened.

@@ -25,7 +25,9 @@ func (h *handler) beginAuth(ctx *fasthttp.RequestCtx, methods ...string) bool {
 
 // serveCollection dispatches a request for users, roles or tokens to list or, if the path specifies a name, to element.
 func serveCollection(ctx *fasthttp.RequestCtx, r *httpd.Request, list func(), element func(name string)) {
-	switch _, name, _ := strings.Cut(strings.Trim(string(r.Path[len(authPrefix):]), "/"), "/"); {
+	rest := strings.Trim(string(r.Path[len(authPrefix):]), "/")
+	_, name, _ := strings.Cut(rest, "/")
+	switch {
 	case name == "":
 		list()
 	case auth.IsName(name):
@@ -44,20 +46,25 @@ func changeAccess(ctx *fasthttp.RequestCtx, r *httpd.Request, change auth.Change
 
 // serveAuthEnable serves /v2/auth/enable.
 func (h *handler) serveAuthEnable(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	switch {
-	case !h.beginAuth(ctx, "GET", "PUT", "DELETE"):
-	case !ctx.IsGet():
-		changeAccess(ctx, r, auth.SetEnabled(ctx.IsPut()))
-	case !r.AwaitReady(ctx):
-	default:
-		if a, err := r.Member.CurrentAccess(); succeeded(ctx, r, err) {
-			status := map[string]any{"enabled": a.Enabled}
-			if a.Enabled && ctx.QueryArgs().Has("guest") { // without this parameter, the response is identical to etcd's
-				status["guest_access"] = auth.GuestAccessOf(a)
-			}
-			sendJSON(ctx, status)
-		}
+	if !h.beginAuth(ctx, "GET", "PUT", "DELETE") {
+		return
 	}
+	if !ctx.IsGet() {
+		changeAccess(ctx, r, auth.SetEnabled(ctx.IsPut()))
+		return
+	}
+	if !r.AwaitReady(ctx) {
+		return
+	}
+	a, err := r.Member.CurrentAccess()
+	if !succeeded(ctx, r, err) {
+		return
+	}
+	status := map[string]any{"enabled": a.Enabled}
+	if a.Enabled && ctx.QueryArgs().Has("guest") { // without this parameter, the response is identical to etcd's
+		status["guest_access"] = auth.GuestAccessOf(a)
+	}
+	sendJSON(ctx, status)
 }
 
 // decodeBody parses the first JSON value in the body, as etcd does. It rejects invalid UTF-8, which the decoder would

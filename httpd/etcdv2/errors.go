@@ -152,7 +152,8 @@ func sendBodyTooLarge(ctx *fasthttp.RequestCtx, cause string) {
 func sendMessage(ctx *fasthttp.RequestCtx, status int, text string) {
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 	ctx.SetStatusCode(status)
-	ctx.Response.SetBody(append(appendString([]byte(`{"message":`), text), '}'))
+	body := appendString([]byte(`{"message":`), text)
+	ctx.Response.SetBody(append(body, '}'))
 }
 
 // tooLarge returns the error for a command that exceeds one of the kernel's limits.
@@ -176,7 +177,8 @@ func appendError(dst []byte, e *kernel.Error) []byte {
 	dst = append(dst, `,"message":`...)
 	dst = appendString(dst, message(e.Code))
 	// etcd omits the cause of a "Not a file" error for the root.
-	if e.Cause != "" && (e.Code != kernel.CodeNotFile || e.Cause != "/") {
+	rootNotFile := e.Code == kernel.CodeNotFile && e.Cause == "/"
+	if e.Cause != "" && !rootNotFile {
 		dst = append(dst, `,"cause":`...)
 		dst = appendString(dst, e.Cause)
 	}

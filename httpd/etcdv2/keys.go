@@ -61,7 +61,8 @@ func (x *exchange) release() {
 func (h *handler) serveKeys(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	isGet := ctx.IsGet()
 	reads := isGet || ctx.IsHead()
-	if !reads && !ctx.IsPut() && !ctx.IsPost() && !ctx.IsDelete() {
+	allowed := reads || ctx.IsPut() || ctx.IsPost() || ctx.IsDelete()
+	if !allowed {
 		httpd.MethodNotAllowed(ctx, "HEAD,GET,PUT,POST,DELETE")
 		return
 	}
@@ -120,7 +121,8 @@ func (x *exchange) write(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 
 func (x *exchange) sendEvent(ctx *fasthttp.RequestCtx, result *node.Result) {
 	e := result.Event
-	if e.Action == tree.ActionCreate || e.Action == tree.ActionSet && !result.Replaced {
+	setsNewKey := e.Action == tree.ActionSet && !result.Replaced
+	if e.Action == tree.ActionCreate || setsNewKey {
 		ctx.SetStatusCode(fasthttp.StatusCreated)
 	}
 	actionOnly := x.request.noValueOnSuccess && !e.Action.Removes()

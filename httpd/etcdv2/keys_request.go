@@ -53,23 +53,23 @@ func keyOf(path []byte) []byte {
 // and POST have a form in their body, only one content type is parsed, and the body comes before
 // the query.
 func readParams(p *params, h *fasthttp.RequestHeader, body, query []byte) *kernel.Error {
-	fault := ""
+	problem := ""
 	p.reset(len(query) + len(body))
 	if h.IsPut() || h.IsPost() {
-		fault = readBody(p, h.ContentType(), body)
+		problem = readBody(p, h.ContentType(), body)
 	}
 	if len(query) > 0 {
-		if bad := p.scan(query); fault == "" {
-			fault = bad
+		if queryProblem := p.scan(query); problem == "" {
+			problem = queryProblem
 		}
 	}
-	if fault != "" {
-		return newError(codeInvalidForm, fault)
+	if problem != "" {
+		return newError(codeInvalidForm, problem)
 	}
 	return nil
 }
 
-func readBody(p *params, contentType, body []byte) (fault string) {
+func readBody(p *params, contentType, body []byte) (problem string) {
 	if isForm(contentType) {
 		return p.scan(body)
 	}
@@ -78,12 +78,12 @@ func readBody(p *params, contentType, body []byte) (fault string) {
 	}
 	media, _, err := mime.ParseMediaType(string(contentType))
 	if media == formType {
-		fault = p.scan(body)
+		problem = p.scan(body)
 	}
 	if err != nil {
-		fault = err.Error()
+		problem = err.Error()
 	}
-	return fault
+	return problem
 }
 
 // parse validates the parameters in the same order as etcd, so that a request with several mistakes gets the same
@@ -130,21 +130,21 @@ func (q *keysRequest) parse(p *params, key []byte, isGet bool) *kernel.Error {
 }
 
 func (q *keysRequest) parseFlags(p *params) *kernel.Error {
-	for _, s := range [...]struct {
-		which param
+	for _, flag := range [...]struct {
+		id    param
 		into  *bool
 		cause string
 	}{
-		{which: paramRecursive, into: &q.recursive, cause: `invalid value for "recursive"`},
-		{which: paramSorted, into: &q.sorted, cause: `invalid value for "sorted"`},
-		{which: paramWait, into: &q.wait, cause: `invalid value for "wait"`},
-		{which: paramDir, into: &q.command.Dir, cause: `invalid value for "dir"`},
-		{which: paramQuorum, into: &q.quorum, cause: `invalid value for "quorum"`},
-		{which: paramStream, into: &q.stream, cause: `invalid value for "stream"`},
+		{id: paramRecursive, into: &q.recursive, cause: `invalid value for "recursive"`},
+		{id: paramSorted, into: &q.sorted, cause: `invalid value for "sorted"`},
+		{id: paramWait, into: &q.wait, cause: `invalid value for "wait"`},
+		{id: paramDir, into: &q.command.Dir, cause: `invalid value for "dir"`},
+		{id: paramQuorum, into: &q.quorum, cause: `invalid value for "quorum"`},
+		{id: paramStream, into: &q.stream, cause: `invalid value for "stream"`},
 	} {
 		var ok bool
-		if *s.into, ok = p.bool(s.which); !ok {
-			return newError(kernel.CodeInvalidField, s.cause)
+		if *flag.into, ok = p.bool(flag.id); !ok {
+			return newError(kernel.CodeInvalidField, flag.cause)
 		}
 	}
 	q.command.Recursive = q.recursive

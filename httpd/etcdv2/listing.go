@@ -27,36 +27,38 @@ type lister struct {
 func (w *lister) list(n *tree.Node, limit int) {
 	w.limit = limit
 	w.out = append(w.out, `{"action":"get","node":`...)
-	w.node(n, true)
+	w.appendNode(n, true)
 	w.out = append(w.out, '}', '\n')
 }
 
-// node encodes n and, if withNodes is set, its children. It returns false if the listing must stop.
-func (w *lister) node(n *tree.Node, withNodes bool) bool {
+// appendNode encodes n and, if withChildren is set, its children. It returns false if the listing must stop.
+func (w *lister) appendNode(n *tree.Node, withChildren bool) bool {
 	w.out = appendNodeOpen(w.out, n, w.view.Clock, false)
-	if n.Dir && withNodes && !w.nodes(n.Path) {
+	if n.Dir && withChildren && !w.appendChildren(n.Path) {
 		return false
 	}
 	w.out = appendNodeClose(w.out, n)
 	return w.flushIfLarge()
 }
 
-func (w *lister) nodes(dir string) bool {
-	some, ok := false, true
+// appendChildren encodes the "nodes" field of a directory, unless it has no visible children. It returns false if the
+// listing must stop.
+func (w *lister) appendChildren(dir string) bool {
+	opened, ok := false, true
 	w.view.Children(dir, func(child *tree.Node) bool {
 		if child.Hidden() || w.visible != nil && !w.visible(child) {
 			return true
 		}
-		if some {
+		if opened {
 			w.out = append(w.out, ',')
 		} else {
 			w.out = append(w.out, `,"nodes":[`...)
 		}
-		some = true
-		ok = w.node(child, w.recursive)
+		opened = true
+		ok = w.appendNode(child, w.recursive)
 		return ok
 	})
-	if some {
+	if opened {
 		w.out = append(w.out, ']')
 	}
 	return ok

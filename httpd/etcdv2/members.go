@@ -106,7 +106,8 @@ func (h *handler) serveMachines(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 func changeMembers(ctx *fasthttp.RequestCtx, r *httpd.Request, rest string) {
 	name, promote := rest, false
 	if ctx.IsPost() {
-		if name, promote = strings.CutSuffix(rest, "/promote"); !promote {
+		name, promote = strings.CutSuffix(rest, "/promote")
+		if !promote {
 			addMember(ctx, r)
 			return
 		}

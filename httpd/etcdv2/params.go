@@ -2,6 +2,7 @@ package etcdv2
 
 import (
 	"bytes"
+	"math"
 	"strings"
 
 	"holdfast/httpd"
@@ -85,7 +86,7 @@ const badSemicolon = "invalid semicolon separator in query"
 
 // scan parses a query or form body like url.ParseQuery, which skips invalid pairs and continues. It returns the message
 // of url.ParseQuery's error, or "".
-func (p *params) scan(query []byte) (fault string) {
+func (p *params) scan(query []byte) (problem string) {
 	for len(query) > 0 {
 		pair := query
 		if i := bytes.IndexByte(query, '&'); i >= 0 {
@@ -94,34 +95,34 @@ func (p *params) scan(query []byte) (fault string) {
 			query = nil
 		}
 		if bytes.IndexByte(pair, ';') >= 0 {
-			fault = badSemicolon
+			problem = badSemicolon
 			continue
 		}
 		if len(pair) == 0 {
 			continue
 		}
-		if bad := p.pair(pair); bad != "" && fault == "" {
-			fault = bad
+		pairProblem := p.addPair(pair)
+		if problem == "" {
+			problem = pairProblem
 		}
 	}
-	return fault
+	return problem
 }
 
-func (p *params) pair(pair []byte) (fault string) {
-	name := pair
-	value := []byte(nil)
-	if i := bytes.IndexByte(pair, '='); i >= 0 {
-		name, value = pair[:i], pair[i+1:]
+// addPair records a "name=value" pair, unless the name is unknown or was already given. It returns the message for an
+// invalid escape, or "".
+func (p *params) addPair(pair []byte) (problem string) {
+	name, value, _ := bytes.Cut(pair, []byte("="))
+	if problem := httpd.BadEscape(name); problem != "" {
+		return problem
 	}
-	fault = httpd.BadEscape(name)
-	if fault == "" {
-		fault = httpd.BadEscape(value)
+	if problem := httpd.BadEscape(value); problem != "" {
+		return problem
 	}
-	if fault != "" {
-		return fault
-	}
-	if which, ok := paramOf(p.unescape(name)); ok && !p.given[which] {
-		p.given[which], p.values[which] = true, p.unescape(value)
+	id, known := paramOf(p.unescape(name))
+	if known && !p.given[id] {
+		p.given[id] = true
+		p.values[id] = p.unescape(value)
 	}
 	return ""
 }
@@ -132,16 +133,17 @@ func (p *params) unescape(s []byte) []byte {
 		return s
 	}
 	from := len(p.decoded)
-	p.decoded = httpd.AppendUnescaped(p.decoded, s, true)
+	const plusIsSpace = true
+	p.decoded = httpd.AppendUnescaped(p.decoded, s, plusIsSpace)
 	return p.decoded[from:]
 }
 
 // bool parses a boolean by the rules of strconv.ParseBool. A missing parameter is false.
-func (p *params) bool(which param) (value, ok bool) {
-	if !p.given[which] {
+func (p *params) bool(id param) (value, ok bool) {
+	if !p.given[id] {
 		return false, true
 	}
-	switch string(p.values[which]) {
+	switch string(p.values[id]) {
 	case "1", "t", "T", "true", "TRUE", "True":
 		return true, true
 	case "0", "f", "F", "false", "FALSE", "False":
@@ -151,11 +153,11 @@ func (p *params) bool(which param) (value, ok bool) {
 }
 
 // uint parses a decimal number by the rules of strconv.ParseUint. A missing parameter is 0.
-func (p *params) uint(which param) (value uint64, ok bool) {
-	if !p.given[which] {
+func (p *params) uint(id param) (value uint64, ok bool) {
+	if !p.given[id] {
 		return 0, true
 	}
-	s := p.values[which]
+	s := p.values[id]
 	if len(s) == 0 {
 		return 0, false
 	}
@@ -164,7 +166,7 @@ func (p *params) uint(which param) (value uint64, ok bool) {
 			return 0, false
 		}
 		next := value*10 + uint64(c-'0')
-		if value > (1<<64-1)/10 || next < value*10 {
+		if value > math.MaxUint64/10 || next < value*10 {
 			return 0, false
 		}
 		value = next
@@ -173,7 +175,7 @@ func (p *params) uint(which param) (value uint64, ok bool) {
 }
 
 // text returns the value of a parameter. A missing parameter is empty.
-func (p *params) text(which param) []byte { return p.values[which] }
+func (p *params) text(id param) []byte { return p.values[id] }
 
 // isForm reports whether contentType is exactly the standard form type, without parameters.
 func isForm(contentType []byte) bool {

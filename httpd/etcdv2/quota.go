@@ -60,7 +60,10 @@ type Usage struct {
 
 // serveQuota serves /v2/quota. A PUT sets the quota from the "bytes" parameter.
 func serveQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	if !httpd.Allows(ctx, "GET", "PUT") || ctx.IsPut() && !setQuota(ctx, r) {
+	if !httpd.Allows(ctx, "GET", "PUT") {
+		return
+	}
+	if ctx.IsPut() && !setQuota(ctx, r) {
 		return
 	}
 	view, err := r.Member.Linearizable(context.Background())
@@ -85,7 +88,8 @@ func setQuota(ctx *fasthttp.RequestCtx, r *httpd.Request) bool {
 			fmt.Sprintf(`"bytes" must be a number from %d to %d`, kernel.MinQuotaBytes, int64(kernel.MaxQuotaBytes)))
 		return false
 	}
-	return succeeded(ctx, r, r.Member.SetQuota(context.Background(), r.Caller(), bytes))
+	err = r.Member.SetQuota(context.Background(), r.Caller(), bytes)
+	return succeeded(ctx, r, err)
 }
 
 // serveUsage returns the handler for /v2/usage/KEY, which reports a directory's space usage, and for
@@ -114,11 +118,15 @@ func serveUsage(scans *fair.Queue) httpd.Handler {
 		}
 		if args := ctx.QueryArgs(); args.Has("v3") {
 			sendJSON(ctx, usageOfV3(view.View, string(args.Peek("v3")), limit))
-		} else if n, missing := view.Get(path.Join("/", string(r.Path[len(usagePrefix):]))); missing != nil {
-			sendError(ctx, missing)
-		} else {
-			sendJSON(ctx, usageOf(view.View, n, limit))
+			return
 		}
+		key := path.Join("/", string(r.Path[len(usagePrefix):]))
+		n, missing := view.Get(key)
+		if missing != nil {
+			sendError(ctx, missing)
+			return
+		}
+		sendJSON(ctx, usageOf(view.View, n, limit))
 	}
 }
 
@@ -142,7 +150,8 @@ func (u *Usage) keepLargest(limit int) {
 }
 
 func newUsage(v *kernel.View, total UsageEntry) *Usage {
-	v3 := UsageEntry{Bytes: v.V3.Keys.Size() + int64(v.V3.Leases.Len())*lease.SizeBytes, Nodes: int64(v.V3.Keys.Len())}
+	leaseBytes := int64(v.V3.Leases.Len()) * lease.SizeBytes
+	v3 := UsageEntry{Bytes: v.V3.Keys.Size() + leaseBytes, Nodes: int64(v.V3.Keys.Len())}
 	return &Usage{
 		Quota:    Quota{SizeBytes: v.Usage.Size, QuotaBytes: v.Usage.Quota},
 		Total:    total,
@@ -160,7 +169,10 @@ func usageOf(v *kernel.View, node *tree.Node, limit int) *Usage {
 	v.Children(node.Path, func(child *tree.Node) bool {
 		e := UsageEntry{Key: child.Path, Dir: child.Dir, Bytes: child.Size(), Nodes: 1}
 		if child.Dir {
-			v.Descendants(child.Path, func(n *tree.Node) bool { e.add(n.Size(), 1); return true })
+			v.Descendants(child.Path, func(n *tree.Node) bool {
+				e.add(n.Size(), 1)
+				return true
+			})
 		}
 		u.add(e, limit)
 		return true

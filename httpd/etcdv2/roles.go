@@ -35,7 +35,7 @@ func describeRole(r *access.Role) role {
 
 // serveRoles serves /v2/auth/roles.
 func (h *handler) serveRoles(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	serveCollection(ctx, r, func() {
+	serveAll := func() {
 		if h.beginAuth(ctx, "GET") {
 			var list []role
 			for _, one := range r.Access().WithRole(auth.RootRole).Roles {
@@ -43,7 +43,8 @@ func (h *handler) serveRoles(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 			}
 			sendJSON(ctx, map[string]any{"roles": list})
 		}
-	}, func(name string) {
+	}
+	serveOne := func(name string) {
 		switch {
 		case !h.beginAuth(ctx, "GET", "PUT", "DELETE"):
 		case ctx.IsPut():
@@ -55,7 +56,8 @@ func (h *handler) serveRoles(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 				sendJSON(ctx, describeRole(found))
 			}
 		}
-	})
+	}
+	serveCollection(ctx, r, serveAll, serveOne)
 }
 
 // putRole creates a role, or changes its permissions.
@@ -66,18 +68,15 @@ func putRole(ctx *fasthttp.RequestCtx, r *httpd.Request, name string) {
 	case in.Role != name:
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Role JSON name does not match the name in the URL")
 	case in.Grant.isEmpty() && in.Revoke.isEmpty():
-		if _, after := changeAccess(ctx, r, auth.CreateRole(access.Role{
-			Name:  name,
-			Read:  in.Permissions.KV.Read,
-			Write: in.Permissions.KV.Write,
-		})); after != nil {
+		create := auth.CreateRole(access.Role{Name: name, Read: in.Permissions.KV.Read, Write: in.Permissions.KV.Write})
+		if _, after := changeAccess(ctx, r, create); after != nil {
 			httpd.SendJSON(ctx, fasthttp.StatusCreated, in)
 		}
 	case !in.Permissions.isEmpty():
 		sendMessage(ctx, fasthttp.StatusBadRequest, "Role JSON contains both permissions and grant/revoke")
 	default:
-		if _, after := changeAccess(ctx, r,
-			auth.UpdateRole(name, in.Grant.patterns(), in.Revoke.patterns())); after != nil {
+		update := auth.UpdateRole(name, in.Grant.patterns(), in.Revoke.patterns())
+		if _, after := changeAccess(ctx, r, update); after != nil {
 			sendJSON(ctx, describeRole(after.Role(name)))
 		}
 	}

@@ -37,7 +37,7 @@ func describeToken(t *access.Token) token {
 
 // serveTokens serves /v2/auth/tokens.
 func (h *handler) serveTokens(ctx *fasthttp.RequestCtx, r *httpd.Request) {
-	serveCollection(ctx, r, func() {
+	serveAll := func() {
 		switch {
 		case !h.beginAuth(ctx, "GET", "POST"):
 		case ctx.IsPost():
@@ -51,11 +51,13 @@ func (h *handler) serveTokens(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 			}
 			sendJSON(ctx, map[string]any{"tokens": list})
 		}
-	}, func(id string) {
+	}
+	serveOne := func(id string) {
 		if h.beginAuth(ctx, "DELETE") {
 			changeAccess(ctx, r, auth.RevokeToken(id))
 		}
-	})
+	}
+	serveCollection(ctx, r, serveAll, serveOne)
 }
 
 func createToken(ctx *fasthttp.RequestCtx, r *httpd.Request) {

@@ -38,7 +38,7 @@ func describeUser(a *access.Access, u *access.User) describedUser {
 // serveUsers serves /v2/auth/users.
 func (h *handler) serveUsers(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	a := r.Access()
-	serveCollection(ctx, r, func() {
+	serveAll := func() {
 		if h.beginAuth(ctx, "GET") {
 			var list []describedUser
 			for i := range a.Users {
@@ -46,7 +46,8 @@ func (h *handler) serveUsers(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 			}
 			sendJSON(ctx, map[string]any{"users": list})
 		}
-	}, func(name string) {
+	}
+	serveOne := func(name string) {
 		switch {
 		case !h.beginAuth(ctx, "GET", "PUT", "DELETE"):
 		case ctx.IsPut():
@@ -58,7 +59,8 @@ func (h *handler) serveUsers(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 				sendJSON(ctx, describeUser(a, u))
 			}
 		}
-	})
+	}
+	serveCollection(ctx, r, serveAll, serveOne)
 }
 
 // putUser creates a user, or changes its password or roles.

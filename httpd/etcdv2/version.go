@@ -19,7 +19,9 @@ func (h *handler) serveVersion(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 	_, cluster := r.Member.Members()
 	ctx.Response.Header.SetContentType(httpd.TypeJSON)
 	body := []byte(`{"etcdserver":"` + node.EtcdVersion + `"`)
-	body = appendString(append(body, `,"etcdcluster":`...), cmp.Or(cluster, "not_decided"))
-	body = appendString(append(body, `,"storage":`...), cmp.Or(cluster, "unknown"))
+	body = append(body, `,"etcdcluster":`...)
+	body = appendString(body, cmp.Or(cluster, "not_decided"))
+	body = append(body, `,"storage":`...)
+	body = appendString(body, cmp.Or(cluster, "unknown"))
 	ctx.Response.SetBody(append(body, '}'))
 }

@@ -79,8 +79,8 @@ func (f *watchFeed) Close() { f.watcher.Close() }
 // Receive implements node.WatchReceiver. A panic closes only this watch's connection.
 func (f *watchFeed) Receive(events []*node.WatchEvent, ended, mayWait bool) (done bool) {
 	defer func() {
-		if fault := recover(); fault != nil {
-			f.response.Abort(fault)
+		if recovered := recover(); recovered != nil {
+			f.response.Abort(recovered)
 			done = true
 		}
 	}()
@@ -98,7 +98,11 @@ func appendChunks(dst []httpd.Chunk, events []*node.WatchEvent) []httpd.Chunk {
 }
 
 func encodeEventChunk(e *tree.Event) []byte {
-	return httpd.NewChunk(func(dst []byte) []byte { return appendEvent(slices.Grow(dst, eventBytes(e)), e, false) })
+	const actionOnly = false
+	return httpd.NewChunk(func(dst []byte) []byte {
+		dst = slices.Grow(dst, eventBytes(e))
+		return appendEvent(dst, e, actionOnly)
+	})
 }
 
 // isWatch implements httpd.Route.IsWatch.

@@ -116,7 +116,9 @@ func roleGrantPermission(_ *call, r *pb.AuthRoleGrantPermissionRequest) (auth.Ch
 		Read:  kind == authpb.Permission_READ || kind == authpb.Permission_READWRITE,
 		Write: kind == authpb.Permission_WRITE || kind == authpb.Permission_READWRITE,
 	}
-	if p.Key == "" || !p.Contains(p.Key) || !p.Read && !p.Write {
+	validSpan := p.Key != "" && p.Contains(p.Key)
+	validKind := p.Read || p.Write
+	if !validSpan || !validKind {
 		return nil, rpctypes.ErrGRPCInvalidAuthMgmt
 	}
 	return auth.GrantRange(r.Name, p), nil

@@ -65,25 +65,27 @@ func (c *call) readMetadata(get func(key string) string) {
 	c.caller.Authorization = []byte(credentials)
 	c.cluster = get(clusterKey)
 	if c.cluster != "" { // the certificate is the agent's, not its client's
-		c.caller.Certified, c.caller.Client.Origin = "", get(originKey)
+		c.caller.Certified = ""
+		c.caller.Client.Origin = get(originKey)
 	}
 }
 
 // run serves a call of either transport, and returns its gRPC status.
 func (c *call) run() (err error) {
 	began := time.Now()
-	counters, admitted := c.conn.BeginCall(httpd.GRPCMethod{Name: c.method.Name, Type: c.method.shape.grpcType()},
-		c.method.shape != single)
+	method := httpd.GRPCMethod{Name: c.method.Name, Type: c.method.shape.grpcType()}
+	longRunning := c.method.shape != single
+	counters, admitted := c.conn.BeginCall(method, longRunning)
 	defer func() {
 		if recovered := recover(); recovered != nil {
 			c.conn.LogPanic(recovered)
 			err = status.Error(codes.Internal, "internal error; see this member's log")
 		}
 		if httpd.IsDenial(err) || errors.Is(err, auth.ErrWrong) {
-			c.audit(false)
+			c.audit(auditDenied)
 		}
 		var took time.Duration
-		if c.method.shape == single {
+		if !longRunning {
 			took = time.Since(began)
 		}
 		err = c.statusOf(err)
@@ -115,11 +117,17 @@ func (c *call) run() (err error) {
 			return err
 		}
 		if need == root {
-			c.audit(true)
+			c.audit(auditAllowed)
 		}
 	}
 	return c.method.serve(c)
 }
+
+// The arguments of call.audit.
+const (
+	auditAllowed = true
+	auditDenied  = false
+)
 
 func (c *call) audit(allowed bool) {
 	a := c.access

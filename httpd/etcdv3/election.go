@@ -25,7 +25,8 @@ func serveLock(c *call, r fields) error {
 	holder, revision, err := c.keys.Campaign(ctx, r.text("name"), r.number("lease"), "")
 	if errors.Is(err, node.ErrCandidateGone) {
 		return errSessionExpired
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	m := c.newResponse(revision)
@@ -34,7 +35,8 @@ func serveLock(c *call, r fields) error {
 }
 
 func serveUnlock(c *call, r fields) error {
-	result, err := c.keys.Do(c.ctx, &mvcc.Delete{Span: mvcc.Span{Key: r.text("key")}}, false)
+	op := &mvcc.Delete{Span: mvcc.Span{Key: r.text("key")}}
+	result, err := c.keys.Do(c.ctx, op, linearizable)
 	return c.sendHeader(result.Revision, err)
 }
 

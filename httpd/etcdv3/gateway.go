@@ -94,7 +94,7 @@ func (s *server) serveJSON(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		var w jsonWriter
 		err := w.convert(first, response)
 		ctx.Response.SetBodyRaw(w.out)
-		j.next()
+		j.next() // lets the call finish
 		if cmp.Or(err, j.Close()) != nil {
 			sendError(ctx, j.statusOf(node.ErrUnknown), single)
 		}
@@ -197,11 +197,12 @@ func (in *incoming) convertRequest(text []byte) ([]byte, error) {
 		return nil, mvcc.ErrTooManyOps
 	}
 	request, _ := in.call.method.schema()
-	if err := (protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: maxDepth}).Unmarshal(text,
-		request); err != nil {
+	options := protojson.UnmarshalOptions{DiscardUnknown: true, RecursionLimit: maxDepth}
+	if err := options.Unmarshal(text, request); err != nil {
 		// The rest of the error quotes the request, which may contain a password.
 		where := errorPosition.FindString(err.Error())
-		what := strings.TrimSpace(string(request.ProtoReflect().Descriptor().Name()) + " " + where)
+		name := request.ProtoReflect().Descriptor().Name()
+		what := strings.TrimSpace(string(name) + " " + where)
 		return nil, status.Errorf(codes.InvalidArgument,
 			"the body is not a valid %s; keys and values must be encoded in base64", what)
 	}
@@ -219,7 +220,8 @@ func (j *jsonCall) SendMsg(m any) error {
 // writeBody writes the remaining responses. In a stream, each is a line with a result or an error.
 func (j *jsonCall) writeBody(to io.Writer) error {
 	m := j.unsent
-	for j.unsent = nil; m != nil; m, _ = j.next() {
+	j.unsent = nil
+	for ; m != nil; m, _ = j.next() {
 		if err := writeJSON(to, &j.call, m, "\n"); err != nil {
 			return err
 		}
@@ -248,7 +250,8 @@ func writeJSON(to io.Writer, c *call, m *message, separator string) error {
 		after = "}" + separator
 		flushBytes = chunkRequests * max(c.server.limits.RequestBytes, mvcc.DefaultRequestBytes)
 	}
-	size := int(min(m.len()*3/2+responseBytes, int64(flushBytes+httpd.ChunkBytes))) // base64 adds a third
+	estimate := m.len()*3/2 + responseBytes // base64 adds a third
+	size := int(min(estimate, int64(flushBytes+httpd.ChunkBytes)))
 	if !c.hold(size) {
 		m.pieces.Free()
 		return net.ErrClosed
@@ -287,7 +290,7 @@ func errorBody(err error, s shape) map[string]any {
 // httpStatus maps a status code as specified in google/rpc/code.proto.
 func httpStatus(code codes.Code) int {
 	const clientClosedRequest = 499
-	return cmp.Or(map[codes.Code]int{
+	byCode := map[codes.Code]int{
 		codes.Canceled:           clientClosedRequest,
 		codes.InvalidArgument:    http.StatusBadRequest,
 		codes.FailedPrecondition: http.StatusBadRequest,
@@ -299,5 +302,6 @@ func httpStatus(code codes.Code) int {
 		codes.Unimplemented:      http.StatusNotImplemented,
 		codes.Unavailable:        http.StatusServiceUnavailable,
 		codes.DeadlineExceeded:   http.StatusGatewayTimeout,
-	}[code], http.StatusInternalServerError)
+	}
+	return cmp.Or(byCode[code], http.StatusInternalServerError)
 }

@@ -46,8 +46,14 @@ func (w *jsonWriter) object(d protoreflect.MessageDescriptor, size int) error {
 		n, err := binary.ReadUvarint(w.in) // the value, or its length
 		number, kind := protowire.DecodeTag(tag)
 		f := d.Fields().ByNumber(number)
-		if tagErr != nil || err != nil || f == nil || kind != wireType(f) ||
-			kind == protowire.BytesType && n > uint64(max(w.in.Remaining()-end, 0)) {
+		if tagErr != nil || err != nil {
+			return errEncoding
+		}
+		if f == nil || kind != wireType(f) {
+			return errEncoding
+		}
+		available := max(w.in.Remaining()-end, 0)
+		if kind == protowire.BytesType && n > uint64(available) {
 			return errEncoding
 		}
 		w.beginValue(previous, f)
@@ -107,7 +113,9 @@ func (w *jsonWriter) beginValue(previous, f protoreflect.FieldDescriptor) {
 		w.out = append(w.out, ',')
 	}
 	if previous != f {
-		w.out = append(append(append(w.out, '"'), f.Name()...), `":`...)
+		w.out = append(w.out, '"')
+		w.out = append(w.out, f.Name()...)
+		w.out = append(w.out, `":`...)
 		if f.IsList() {
 			w.out = append(w.out, '[')
 		}
@@ -127,9 +135,13 @@ func (w *jsonWriter) scalar(f protoreflect.FieldDescriptor, n uint64) error {
 		quoted, _ := json.Marshal(string(text)) // never fails
 		w.out = append(w.out, quoted...)
 	case protoreflect.Int64Kind:
-		w.out = append(strconv.AppendInt(append(w.out, '"'), int64(n), 10), '"')
+		w.out = append(w.out, '"')
+		w.out = strconv.AppendInt(w.out, int64(n), 10)
+		w.out = append(w.out, '"')
 	case protoreflect.Uint64Kind:
-		w.out = append(strconv.AppendUint(append(w.out, '"'), n, 10), '"')
+		w.out = append(w.out, '"')
+		w.out = strconv.AppendUint(w.out, n, 10)
+		w.out = append(w.out, '"')
 	case protoreflect.BoolKind:
 		w.out = strconv.AppendBool(w.out, n != 0)
 	case protoreflect.EnumKind:

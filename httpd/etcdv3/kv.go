@@ -9,6 +9,9 @@ import (
 	"holdfast/node"
 )
 
+// linearizable is the "serializable" argument of [node.V3.Do] for an operation that needs a quorum.
+const linearizable = false
+
 func serveRange(c *call, r *pb.RangeRequest) error {
 	revision, page, err := c.read(rangeOf(r), r.Serializable)
 	if err != nil {
@@ -80,7 +83,8 @@ func serveRangeStream(c *call, r *pb.RangeRequest) error {
 }
 
 func servePut(c *call, r *pb.PutRequest) error {
-	result, err := c.keys.Do(c.ctx, putOf(r), false, revealedSpans(r.PrevKv, r.Key, nil)...)
+	revealed := revealedSpans(r.PrevKv, r.Key, nil)
+	result, err := c.keys.Do(c.ctx, putOf(r), linearizable, revealed...)
 	if err != nil {
 		return err
 	}
@@ -90,7 +94,8 @@ func servePut(c *call, r *pb.PutRequest) error {
 }
 
 func serveDeleteRange(c *call, r *pb.DeleteRangeRequest) error {
-	result, err := c.keys.Do(c.ctx, deleteOf(r), false, revealedSpans(r.PrevKv, r.Key, r.RangeEnd)...)
+	revealed := revealedSpans(r.PrevKv, r.Key, r.RangeEnd)
+	result, err := c.keys.Do(c.ctx, deleteOf(r), linearizable, revealed...)
 	if err != nil {
 		return err
 	}
@@ -100,7 +105,7 @@ func serveDeleteRange(c *call, r *pb.DeleteRangeRequest) error {
 }
 
 func serveTxn(c *call, r *pb.TxnRequest) error {
-	result, err := c.keys.Do(c.ctx, txnOf(r), serializable(r), revealedSpansOfTxn(r)...)
+	result, err := c.keys.Do(c.ctx, txnOf(r), isSerializable(r), revealedSpansOfTxn(r)...)
 	if err != nil {
 		return err
 	}
@@ -143,8 +148,8 @@ func revealedSpansOfTxn(r *pb.TxnRequest) (spans []mvcc.Span) {
 	return spans
 }
 
-// serializable reports whether a transaction consists of serializable reads.
-func serializable(r *pb.TxnRequest) bool {
+// isSerializable reports whether a transaction consists of serializable reads.
+func isSerializable(r *pb.TxnRequest) bool {
 	for _, branch := range [...][]*pb.RequestOp{r.Success, r.Failure} {
 		for _, op := range branch {
 			if !op.GetRequestRange().GetSerializable() {

@@ -40,11 +40,14 @@ func serveKeepAlive(c *call) error {
 			ids = append(ids, <-requests)
 		}
 		ttls, revision, err := c.keys.Renew(ctx, ids)
-		for i := 0; i < len(ids) && err == nil; i++ {
-			err = c.sendProto(&pb.LeaseKeepAliveResponse{Header: c.header(revision), ID: ids[i], TTL: ttls[i]})
-		}
 		if err != nil {
 			return err
+		}
+		for i, id := range ids {
+			response := &pb.LeaseKeepAliveResponse{Header: c.header(revision), ID: id, TTL: ttls[i]}
+			if err := c.sendProto(response); err != nil {
+				return err
+			}
 		}
 	}
 }

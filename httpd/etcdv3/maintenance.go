@@ -116,7 +116,8 @@ func serveHashKV(c *call, r *pb.HashKVRequest) error {
 // hashKeys returns a checksum of this member's keys as of a revision, and its current revision. Checksums are equal
 // among members, but differ from etcd's.
 func (c *call) hashKeys(at int64) (sum uint32, revision int64, _ error) {
-	revision, page, err := c.read(&mvcc.Range{Span: mvcc.All, Revision: at}, true)
+	const serializable = true
+	revision, page, err := c.read(&mvcc.Range{Span: mvcc.All, Revision: at}, serializable)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -151,12 +152,14 @@ func serveMoveLeader(c *call, r *pb.MoveLeaderRequest) error {
 // so the responses do not report the remaining bytes. It needs no quorum, because etcd's recovery procedure begins with
 // a snapshot of a surviving member.
 func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
-	snapshot, err := c.member.Snapshot(c.caller, c.member.Sync(c.ctx))
+	since := c.member.Sync(c.ctx)
+	snapshot, err := c.member.Snapshot(c.caller, since)
 	if err != nil {
 		return err
 	}
 	defer snapshot.Close()
-	defer time.AfterFunc(httpd.StreamedResponseTimeout, func() { _ = c.conn.Close() }).Stop()
+	timeout := time.AfterFunc(httpd.StreamedResponseTimeout, func() { _ = c.conn.Close() })
+	defer timeout.Stop()
 	_, clusterVersion := c.member.Members()
 	blobs := &blobWriter{call: c, version: clusterVersion}
 	hash := sha256.New()
@@ -164,7 +167,8 @@ func serveSnapshot(c *call, _ *pb.SnapshotRequest) error {
 	if err := cmp.Or(snapshot.WriteArchive(out), out.Flush()); err != nil {
 		return cmp.Or(blobs.err, err)
 	}
-	padding := make([]byte, (archive.TrailerBlockBytes-blobs.size%archive.TrailerBlockBytes)%archive.TrailerBlockBytes)
+	const block = archive.TrailerBlockBytes
+	padding := make([]byte, (block-blobs.size%block)%block)
 	hash.Write(padding)
 	_, err = blobs.Write(hash.Sum(padding))
 	return err

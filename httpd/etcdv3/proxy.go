@@ -133,8 +133,9 @@ func relayRequests(requests <-chan *emptypb.Empty, to grpc.ClientStream) {
 		case r, ok := <-requests:
 			if !ok {
 				_ = to.CloseSend() // never fails
+				return
 			}
-			if !ok || to.SendMsg(r) != nil { // RecvMsg reports the error
+			if to.SendMsg(r) != nil { // RecvMsg reports the error
 				return
 			}
 		case <-done:
@@ -178,6 +179,9 @@ func (c *call) proxyTo(ctx context.Context, send func(grpc.ClientStream)) error 
 	return context.Cause(ctx)
 }
 
+// transportCodes are the status codes with which gRPC itself reports a broken call.
+var transportCodes = []codes.Code{codes.Unavailable, codes.Canceled, codes.DeadlineExceeded, codes.Internal}
+
 // proxyOnce proxies the call to the member at url. done is false if the call may be retried on another member.
 func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientStream)) (done bool, _ error) {
 	conn, err := c.server.upstreams.get(upstream{client: c.conn, url: url}, c.server.node.Upstream())
@@ -202,12 +206,12 @@ func (c *call) proxyOnce(ctx context.Context, url string, send func(grpc.ClientS
 			continue
 		}
 		s := status.Convert(err)
-		switch code := s.Code(); {
+		fromMember := strings.HasPrefix(s.Message(), "etcdserver: ") || !slices.Contains(transportCodes, s.Code())
+		switch {
 		case errors.Is(err, io.EOF):
 			return true, nil
-		case strings.HasPrefix(s.Message(), "etcdserver: ") ||
-			!slices.Contains([]codes.Code{codes.Unavailable, codes.Canceled, codes.DeadlineExceeded, codes.Internal}, code):
-			return true, err // the member's own status
+		case fromMember:
+			return true, err
 		case c.method.write:
 			return true, node.ErrUnknown
 		case ctx.Err() != nil:

@@ -80,7 +80,8 @@ func (m *Method) schema() (request proto.Message, response protoreflect.MessageD
 		request = dynamicpb.NewMessage(messages.ByName(protoreflect.Name(name + "Request")))
 		return request, messages.ByName(protoreflect.Name(name + "Response"))
 	}
-	d := pb.File_rpc_proto.Services().ByName(protoreflect.Name(service)).Methods().ByName(protoreflect.Name(name))
+	methods := pb.File_rpc_proto.Services().ByName(protoreflect.Name(service)).Methods()
+	d := methods.ByName(protoreflect.Name(name))
 	requestType, _ := protoregistry.GlobalTypes.FindMessageByName(d.Input().FullName()) // registered by package pb
 	return requestType.New().Interface(), d.Output()
 }

@@ -30,7 +30,8 @@ func serveWatch(c *call) error {
 	watches, err := c.keys.Watch(c.ctx)
 	if cause := node.Temporary(err); cause != nil && !c.needsLeader {
 		return status.Error(codes.Unavailable, cause.Error()) // clients abandon their watches after etcd's "no leader"
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	defer watches.Close()
@@ -101,7 +102,8 @@ func (w *watchCall) create(r *pb.WatchCreateRequest) error {
 	})
 	if httpd.IsDenial(err) {
 		return reject(w.denial(err))
-	} else if err != nil {
+	}
+	if err != nil {
 		return reject(cmp.Or(rejections[err], err.Error()))
 	}
 	w.memory[id] = watchBytes + len(span.Key) + len(span.End)
@@ -125,7 +127,7 @@ func (w *watchCall) sendCanceled(response *pb.WatchResponse) error {
 
 // denial records that a watch was denied, and returns the reason for the client.
 func (w *watchCall) denial(err error) string {
-	w.audit(false)
+	w.audit(auditDenied)
 	return w.statusOf(err).Error()
 }
 

@@ -75,7 +75,8 @@ var grpcFamilies = []family{
 
 // alias returns one of the given families under another name.
 func alias(name string, families []family, original string) family {
-	f := families[slices.IndexFunc(families, func(f family) bool { return f.name == original })]
+	i := slices.IndexFunc(families, func(f family) bool { return f.name == original })
+	f := families[i]
 	f.name = name
 	f.help = "Same as " + original + "."
 	return f

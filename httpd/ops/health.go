@@ -70,8 +70,11 @@ func (h handler) readsSerializable(r *httpd.Request) bool {
 
 // checkReady returns nil if this node can serve reads and writes. A member must also be a voter.
 func (h handler) checkReady(r *httpd.Request) error {
-	if err := h.node.CheckReady(); err != nil || h.node.State() != node.ClientAgent {
+	if err := h.node.CheckReady(); err != nil {
 		return err
+	}
+	if h.node.State() != node.ClientAgent {
+		return nil
 	}
 	return r.CheckUpstream()
 }

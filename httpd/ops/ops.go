@@ -76,10 +76,13 @@ func queued(serve fasthttp.RequestHandler, methods ...string) httpd.Handler {
 	return func(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 		if serve == nil {
 			httpd.NotFound(ctx)
-		} else if httpd.Allows(ctx, methods...) && r.AwaitTurn(ctx, queue) {
-			defer queue.Release()
-			serve(ctx)
+			return
 		}
+		if !httpd.Allows(ctx, methods...) || !r.AwaitTurn(ctx, queue) {
+			return
+		}
+		defer queue.Release()
+		serve(ctx)
 	}
 }
 

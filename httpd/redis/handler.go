@@ -23,22 +23,19 @@ type handler struct{ node *node.Node }
 func API(n *node.Node) *httpd.API {
 	h := handler{node: n}
 	api := &httpd.API{Deny: h.deny, DeniesUnknown: true}
-	add := func(path string, subtree bool, serve httpd.Handler) {
-		api.Routes = append(api.Routes, httpd.Route{
-			Path:    path,
-			Subtree: subtree,
-			Read:    node.Root,
-			Write:   node.Root,
-			Serve:   serve,
-			Local:   node.Idle,
-		})
+	rootRoute := func(path string, serve httpd.Handler) httpd.Route {
+		return httpd.Route{Path: path, Read: node.Root, Write: node.Root, Serve: serve, Local: node.Idle}
 	}
 	for _, path := range StatusPaths {
-		add(path, true, h.serveBootstrap)
+		route := rootRoute(path, h.serveBootstrap)
+		route.Subtree = true
+		api.Routes = append(api.Routes, route)
 	}
-	add("/v1/cluster", false, read(h.cluster))
-	add("/v1/nodes", false, read(h.nodes))
-	add("/v1/cluster/check", false, read(h.check))
+	api.Routes = append(api.Routes,
+		rootRoute("/v1/cluster", read(h.cluster)),
+		rootRoute("/v1/nodes", read(h.nodes)),
+		rootRoute("/v1/cluster/check", read(h.check)),
+	)
 	return api
 }
 
@@ -63,7 +60,8 @@ func (h handler) serveBootstrap(ctx *fasthttp.RequestCtx, r *httpd.Request) {
 // act starts or validates an action. Because an idle node accepts actions without credentials, act rejects requests
 // from web pages: forms cannot send JSON, and scripts send an Origin header.
 func (h handler) act(ctx *fasthttp.RequestCtx, r *httpd.Request, action string, validate bool) {
-	if kind, _, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType())); err != nil || kind != httpd.TypeJSON {
+	mediaType, _, err := mime.ParseMediaType(string(ctx.Request.Header.ContentType()))
+	if err != nil || mediaType != httpd.TypeJSON {
 		fail(ctx, fasthttp.StatusBadRequest, "invalid_schema",
 			"the request body must be JSON; set Content-Type: application/json")
 		return
@@ -80,7 +78,6 @@ func (h handler) act(ctx *fasthttp.RequestCtx, r *httpd.Request, action string, 
 		return request, warnings, problem
 	}
 	var status bootstrap.Status
-	var err error
 	if validate {
 		status, err = h.node.Bootstrap().Validate(action, parse)
 	} else {
@@ -125,11 +122,12 @@ func read(describe func(*kernel.View) any) httpd.Handler {
 // node that is already bootstrapping or bootstrapped receives 409.
 func (h handler) deny(ctx *fasthttp.RequestCtx, r *httpd.Request, status int) {
 	b := h.node.Bootstrap()
-	body := map[string]any{"error_code": "unauthorized", "description": map[int]string{
+	descriptions := map[int]string{
 		fasthttp.StatusUnauthorized:       "invalid or missing credentials; provide an administrator's user name and password",
 		fasthttp.StatusForbidden:          "this operation requires a user with the root role",
 		fasthttp.StatusServiceUnavailable: "cannot check permissions: this node has not caught up with its cluster; try again later",
-	}[status]}
+	}
+	body := map[string]any{"error_code": "unauthorized", "description": descriptions[status]}
 	if b != nil && slices.Contains(StatusPaths, r.Route.Path) {
 		state := b.Status().State
 		body["bootstrap_status"] = map[string]bootstrap.State{"state": state}

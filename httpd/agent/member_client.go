@@ -178,7 +178,7 @@ func (c *client) send(ctx context.Context, members memberList, member string, r 
 	kind := r.kind // the closures below outlive the call, and must not retain the request's body
 	timer := time.AfterFunc(c.stallTimeout, func() { cancel(errTimeout) })
 	if kind == slowRequest {
-		timer.Stop()
+		timer.Stop() // only the reads of its response body have a timeout
 	}
 	if kind != ordinaryRequest {
 		go func() { cancel(awaitFailure(ctx, members, member, kind)) }()
@@ -240,7 +240,10 @@ func awaitFailure(ctx context.Context, members memberList, member string, kind r
 			return ctx.Err()
 		case <-ticker.C:
 		}
-		if !members.ServerRuns(member) || kind == watchRequest && !slices.Contains(members.ServerURLs(), member) {
+		if !members.ServerRuns(member) {
+			return errMemberGone
+		}
+		if kind == watchRequest && !slices.Contains(members.ServerURLs(), member) {
 			return errMemberGone
 		}
 	}
